@@ -464,7 +464,8 @@ static void look(struct node *n)
 static void step_piece(struct node *n, const struct raft_piece *piece)
 {
 	struct raft_piece full = *piece;
-	full.members = raft_members_at(n->raft, piece->index);
+	if (piece->transfer != 0)
+		full.members = raft_members_at(n->raft, piece->index);
 	raft_piece(n->raft, &full);
 }
 

@@ -395,6 +395,7 @@ void raft_check(const struct raft *r)
 	ASSERT(l->persisting <= l->last);
 	ASSERT(l->first <= l->applied + 1);
 	ASSERT(l->first <= l->durable + 1);
+	ASSERT(l->applied_bytes <= r->config.cache_bytes || l->first > l->durable);
 	ASSERT(l->runs[0].first < l->first);
 	ASSERT(r->configs[0].index <= r->committed);
 	if (r->role != RAFT_LEADER) {
@@ -403,6 +404,11 @@ void raft_check(const struct raft *r)
 	}
 	ASSERT(r->hs.vote == r->config.server_id + 1);
 	ASSERT(log_term(l, r->term_first) == r->hs.term || r->term_first <= l->runs[0].first);
-	for (uint32_t i = 0; i < r->peer_count; i++)
-		ASSERT(r->peers[i]->match < r->peers[i]->next);
+	for (uint32_t i = 0; i < r->peer_count; i++) {
+		const struct peer *p = r->peers[i];
+		uint32_t newest = (p->flight_first + p->flight_count - 1) % FLIGHTS_MAX;
+		ASSERT(p->match < p->next);
+		ASSERT(p->flight_count == 0 ||
+			p->flight_bytes - p->flights[newest].bytes < r->config.window_bytes);
+	}
 }

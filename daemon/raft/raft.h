@@ -189,7 +189,8 @@ struct raft_piece {
 	struct rt_slice bytes;
 };
 
-/* The answer to a raft_want. When the transfer is lost: the beginning of a new one. */
+/* The answer to a raft_want; no other comes for that server before it. When the transfer is lost: the beginning of a
+ * new one. With nothing in it but the peer: there is no piece now, and it is asked for again in a while. */
 void raft_piece(struct raft *r, const struct raft_piece *piece);
 /* The answer to raft_effects.take, but for the last piece: the transfer is kept up to offset. */
 void raft_taken(struct raft *r, uint64_t transfer, uint64_t offset);

@@ -175,6 +175,7 @@ struct peer {
 	uint64_t offset;   /* that it wants next */
 	uint64_t state_index;
 	bool want;        /* a piece is to be asked for */
+	bool wanted;      /* it was, and the driver has not answered */
 	int64_t piece_ms; /* when something last moved */
 
 	/* Reads that it asks for: one question under way, one that waits. */

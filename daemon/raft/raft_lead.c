@@ -46,6 +46,8 @@ void peer_reset(struct raft *r, struct peer *p)
 	*p = (struct peer){ .id = p->id,
 		.progress = RAFT_PROBING,
 		.next = r->log.last + 1,
+		.fetching = p->fetching, /* the driver answers, whoever leads by then */
+		.wanted = p->wanted,
 		.heard_ms = r->now_ms };
 }
 

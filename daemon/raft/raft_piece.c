@@ -25,20 +25,24 @@ void piece_effects(struct raft *r, struct peer *p)
 {
 	/* Nothing moves: a message may be lost. If it was only slow, the same piece comes twice. */
 	bool there = r->now_ms - p->heard_ms < r->config.election_ms;
-	if (!there || (!p->want && r->now_ms - p->piece_ms < 2 * r->config.election_ms))
+	if (!there || p->wanted ||
+		(!p->want && r->now_ms - p->piece_ms < 2 * r->config.election_ms))
 		return;
 	r->wants[r->want_count++] =
 		(struct raft_want){ .peer = p->id, .transfer = p->transfer, .offset = p->offset };
 	p->want = false;
+	p->wanted = true;
 	p->piece_ms = r->now_ms;
 }
 
 void raft_piece(struct raft *r, const struct raft_piece *piece)
 {
-	ASSERT(piece->transfer != 0);
 	ASSERT(piece->index <= r->committed);
 	struct peer *p = peer_of(r, piece->peer);
-	if (r->role != RAFT_LEADER || p == NULL || p->progress != RAFT_NEEDS_STATE)
+	if (p == NULL)
+		return;
+	p->wanted = false;
+	if (r->role != RAFT_LEADER || p->progress != RAFT_NEEDS_STATE || piece->transfer == 0)
 		return;
 	if (piece->transfer != p->transfer && piece->offset != 0)
 		return;

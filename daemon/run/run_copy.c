@@ -157,6 +157,14 @@ static int make_piece(struct run_copy *c, const struct store_want *q, struct rt_
 	return rc;
 }
 
+/* It is asked for again. */
+static void tell_no_piece(struct run_copy *c, uint32_t peer)
+{
+	struct core_piece *p = rt_alloc(sizeof *p);
+	*p = (struct core_piece){ .letter.kind = CORE_PIECE, .piece.peer = peer };
+	mail_put(&c->run->core_mail, &p->letter);
+}
+
 void copy_want(struct run_copy *c, const struct store_want *q)
 {
 	int64_t now_ms = run_now_ms();
@@ -164,8 +172,10 @@ void copy_want(struct run_copy *c, const struct store_want *q)
 	int rc = 0;
 	bool known = c->copy != NULL && q->transfer == c->transfer;
 	if (c->copy != NULL && !known && !copy_is_fresh(c)) {
-		if (q->peer != c->peer && now_ms - c->asked_ms < COPY_IN_USE_MS)
-			return; /* it asks again */
+		if (q->peer != c->peer && now_ms - c->asked_ms < COPY_IN_USE_MS) {
+			tell_no_piece(c, q->peer);
+			return;
+		}
 		end_copy(c);
 	}
 	if (c->copy == NULL)
@@ -176,6 +186,7 @@ void copy_want(struct run_copy *c, const struct store_want *q)
 	c->asked_ms = now_ms;
 	if (rc == 0)
 		return;
+	tell_no_piece(c, q->peer);
 	end_copy(c);
 	if (store_db_error(c->run->db)->code != 0)
 		run_fatal("the state file cannot be read: %s", err.text);

@@ -14,7 +14,7 @@
  *   core -> log    entries wanted, by a range  one at a time for each other server
  *   log  -> core   these entries               likewise
  *   core -> store  a piece of the state wanted one at a time for each other server
- *   store -> core  this piece                  likewise; none when there is none yet: it is asked for again
+ *   store -> core  this piece                  likewise; or that there is none yet
  *   core -> store  a piece of another's state  one at a time
  *   store -> core  it is kept; or, after the last one, all of it: a new state in memory, and in the state file
  *   store -> log   begin anew behind that      one for each such state; comes back when it is done

@@ -198,6 +198,10 @@ void srv_word_answer(struct srv *s, uint64_t conn, struct rt_slice text);
 /* True when everything that was read has been answered and sent: nothing is lost by closing. */
 bool srv_idle(const struct srv *s);
 
+/* Asserts what must hold between two calls: that what is counted is there, and within its bound. It looks at every
+ * connection: for tests. */
+void srv_check(const struct srv *s);
+
 /* What a person may want to know: one line for the log. */
 struct srv_notice {
 	const char *what; /* static text */

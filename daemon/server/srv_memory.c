@@ -39,3 +39,25 @@ void srv_shed(struct srv *s, uint64_t bytes)
 		c->bytes = 0;
 	}
 }
+
+void srv_check(const struct srv *s)
+{
+	const struct srv_config *most = &s->config;
+	uint64_t writes = 0, watches = 0, bytes = 0;
+	for (uint32_t i = 0, seen = 0; seen < s->conn_count; i++) {
+		const struct srv_conn *c = s->conns[i];
+		if (c == NULL)
+			continue;
+		ASSERT(c->writes_count <= most->writes_in_flight);
+		ASSERT(c->writes_bytes <=
+			(uint64_t)most->write_bytes_in_flight + most->frame_bytes);
+		ASSERT(c->watch_bytes <= most->watch_bytes);
+		ASSERT(c->in.len <= c->in.max && c->out.len <= c->out.max);
+		writes += c->writes_count;
+		watches += c->watch_count;
+		bytes += c->bytes;
+		seen++;
+	}
+	ASSERT(writes == s->in_flight && watches == s->watch_count && bytes == s->client_bytes);
+	ASSERT(writes <= most->writes_in_flight_all);
+}

@@ -133,6 +133,7 @@ static struct chunk *chunk_new(struct srv_ring *r, size_t need)
 	*slot(r, r->first + r->count++) = c;
 	r->bytes += cap;
 	r->counted += cap;
+	ASSERT(r->count == 1 || r->bytes <= r->max_bytes);
 	return c;
 }
 

@@ -10,6 +10,7 @@ fuzz_targets = {
   'client': [files('../lib/client_peer.c'), [client_core_dep]],
   'log': [files('../lib/sim_disk.c'), [store_dep]],
   'raft': [[], [raft_dep]],
+  'ensemble': [files('../lib/raft_world.c', '../lib/safety.c'), [raft_dep]],
   'node': [files('../lib/one_node.c', '../lib/make.c'), [node_dep]],
 }
 

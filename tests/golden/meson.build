@@ -12,7 +12,7 @@ foreach name : [
 endforeach
 
 # Scenarios of ensembles, likewise.
-golden_raft_exe = executable('golden_raft', 'golden_raft.c', 'golden.c', '../lib/raft_world.c',
+golden_raft_exe = executable('golden_raft', 'golden_raft.c', 'golden.c', '../lib/raft_world.c', '../lib/safety.c',
   dependencies: [raft_dep], include_directories: root_inc, build_by_default: false)
 foreach name : [
   'alone_in_its_configuration', 'back_tracking', 'broken_connection', 'check_quorum', 'contact',

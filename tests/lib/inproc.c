@@ -540,6 +540,7 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 	flush_dirty(p, shard, &did);
 	did |= send_touches(p, shard);
 	fill_random(p, shard);
+	srv_check(s);
 	return did || srv_has_work(s);
 }
 

@@ -8,7 +8,8 @@
 
 struct inproc_job {
 	struct inproc_job *next;
-	enum { JOB_FETCH, JOB_WANT, JOB_TAKE } kind;
+	enum job_kind { JOB_FETCH, JOB_WANT, JOB_TAKE } kind;
+	uint32_t peer;
 	struct raft_fetch fetch;
 	struct raft_want want;
 	struct raft_piece piece;
@@ -21,30 +22,30 @@ static void job_free(struct inproc_job *j)
 	rt_free(j);
 }
 
-static struct inproc_job *job_new(struct inproc *p)
+/* However slow a disk is, orders for it do not pile up: one of a kind for each other server. */
+static struct inproc_job *job_new(struct inproc *p, enum job_kind kind, uint32_t peer)
 {
 	struct inproc_job **at = &p->jobs;
-	while (*at != NULL)
-		at = &(*at)->next;
-	return *at = rt_calloc(1, sizeof **at);
+	for (; *at != NULL; at = &(*at)->next)
+		if ((*at)->kind == kind && (*at)->peer == peer)
+			UNREACHABLE("orders for a slow disk pile up");
+	*at = rt_alloc(sizeof **at);
+	**at = (struct inproc_job){ .kind = kind, .peer = peer };
+	return *at;
 }
 
 static void jobs_add(struct inproc *p, const struct node_effects *fx)
 {
-	for (size_t i = 0; i < fx->fetch_count; i++) {
-		struct inproc_job *j = job_new(p);
-		j->kind = JOB_FETCH;
-		j->fetch = fx->fetches[i];
-	}
-	for (size_t i = 0; i < fx->want_count; i++) {
-		struct inproc_job *j = job_new(p);
-		j->kind = JOB_WANT;
-		j->want = fx->wants[i];
-	}
+	/* who was taken out, and is let in again, is a new one */
+	for (struct inproc_job *j = p->jobs; j != NULL && fx->members_changed; j = j->next)
+		j->peer = 0;
+	for (size_t i = 0; i < fx->fetch_count; i++)
+		job_new(p, JOB_FETCH, fx->fetches[i].peer)->fetch = fx->fetches[i];
+	for (size_t i = 0; i < fx->want_count; i++)
+		job_new(p, JOB_WANT, fx->wants[i].peer)->want = fx->wants[i];
 	if (fx->take == NULL)
 		return;
-	struct inproc_job *j = job_new(p);
-	j->kind = JOB_TAKE;
+	struct inproc_job *j = job_new(p, JOB_TAKE, fx->take->peer);
 	j->piece = *fx->take;
 	j->bytes = rt_alloc(fx->take->bytes.len);
 	memcpy(j->bytes, fx->take->bytes.p, fx->take->bytes.len);

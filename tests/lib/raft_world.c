@@ -1,16 +1,7 @@
 #include "tests/lib/raft_world.h"
 
 #include "schema/disk_gen.h"
-#include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
-
-static uint64_t sum_of(uint64_t index, uint64_t term, struct rt_slice payload)
-{
-	uint64_t sum = rt_hash_u64(index, term);
-	for (uint32_t i = 0; i < payload.len; i++)
-		sum = rt_hash_u64(sum ^ payload.p[i], i);
-	return sum;
-}
 
 struct blob_chunk {
 	struct raft_chunk chunk;
@@ -100,7 +91,7 @@ void world_done(struct world *w)
 	}
 	message_list_done(&w->net);
 	rt_blob_unref(w->members);
-	rt_free(w->chosen);
+	safety_done(&w->safety);
 }
 
 int64_t world_clock(const struct world *w, const struct world_server *s)
@@ -110,13 +101,14 @@ int64_t world_clock(const struct world *w, const struct world_server *s)
 
 /* ---- the disk ---- */
 
-static void disk_entry(struct world_server *s, const struct raft_entry *e)
+static void disk_entry(struct world *w, struct world_server *s, const struct raft_entry *e)
 {
 	ASSERT(e->index > s->log_index);
-	ASSERT(e->origin.conn ==
-		sum_of(e->index, e->term, e->payload)); /* its memory was there until now */
+	ASSERT(e->origin.conn == safety_sum(e)); /* its memory was there until now */
 	log_cut(s, e->index);
 	ASSERT(e->index == s->log_index + s->log_count + 1);
+	safety_logs(&w->safety, s->id, e,
+		s->log_count > 0 ? s->log[s->log_count - 1].term : s->log_term);
 	if (s->log_count == s->log_cap) {
 		s->log_cap = s->log_cap ? s->log_cap * 2 : 64;
 		s->log = rt_realloc(s->log, s->log_cap * sizeof *s->log);
@@ -124,7 +116,8 @@ static void disk_entry(struct world_server *s, const struct raft_entry *e)
 	s->log[s->log_count++] = (struct world_entry){ e->term, rt_blob_new(e->payload) };
 }
 
-static void disk_write(struct world_server *s, const struct world_write *x, uint32_t entries)
+static void disk_write(
+	struct world *w, struct world_server *s, const struct world_write *x, uint32_t entries)
 {
 	if (x->hard_state_dirty) {
 		ASSERT(x->hard_state.term >= s->hard_state.term);
@@ -134,7 +127,7 @@ static void disk_write(struct world_server *s, const struct world_write *x, uint
 		s->damaged = s->damaged && s->hard_state.mend_index == 0;
 	}
 	for (uint32_t i = 0; i < entries; i++)
-		disk_entry(s, &x->entries[i]);
+		disk_entry(w, s, &x->entries[i]);
 }
 
 void world_crash(struct world *w, uint32_t id, uint32_t whole, uint32_t part)
@@ -144,10 +137,10 @@ void world_crash(struct world *w, uint32_t id, uint32_t whole, uint32_t part)
 		const struct world_write *x = rt_list_entry(it, struct world_write, link);
 		if (whole == 0) {
 			if (part > 0)
-				disk_write(s, x, part - 1 < x->count ? part - 1 : x->count);
+				disk_write(w, s, x, part - 1 < x->count ? part - 1 : x->count);
 			break;
 		}
-		disk_write(s, x, x->count);
+		disk_write(w, s, x, x->count);
 		whole--;
 	}
 	process_done(s);
@@ -234,43 +227,6 @@ void world_join(struct world *w, uint32_t id)
 
 /* ---- what must hold ---- */
 
-static void check_leader(struct world *w, const struct world_server *s)
-{
-	const struct raft_status *st = &s->status;
-	for (uint32_t i = w->leader_count; i > 0; i--) {
-		if (w->leaders[i - 1].term != st->term)
-			continue;
-		ASSERT(w->leaders[i - 1].id == s->id); /* one leader a term */
-		return;
-	}
-	ASSERT(w->leader_count < sizeof w->leaders / sizeof *w->leaders);
-	w->leaders[w->leader_count].term = st->term;
-	w->leaders[w->leader_count++].id = s->id;
-	uint64_t has = w->chosen_last;
-	while (has > 0 && w->chosen[has].by_term >= st->term)
-		has--;
-	ASSERT(st->last_index >= has); /* leader completeness */
-}
-
-static void check_chosen(struct world *w, const struct world_server *s, const struct raft_entry *e)
-{
-	uint64_t sum = sum_of(e->index, e->term, e->payload);
-	if (e->index <= w->chosen_last) {
-		ASSERT(w->chosen[e->index].term == e->term); /* every server applies the same */
-		ASSERT(w->chosen[e->index].sum == sum);
-		return;
-	}
-	ASSERT(e->index == w->chosen_last + 1);
-	if (e->index >= w->chosen_cap) {
-		w->chosen_cap = w->chosen_cap ? w->chosen_cap * 2 : 1024;
-		w->chosen = rt_realloc(w->chosen, w->chosen_cap * sizeof *w->chosen);
-	}
-	w->chosen_last = e->index;
-	w->chosen[e->index].term = e->term;
-	w->chosen[e->index].sum = sum;
-	w->chosen[e->index].by_term = s->status.term;
-}
-
 static void check_reads(struct world_server *s, const struct raft_effects *fx)
 {
 	uint32_t kept = 0;
@@ -324,8 +280,7 @@ static void take_write(struct world *w, struct world_server *s, const struct raf
 	for (uint32_t i = 0; i < x->count; i++) {
 		struct raft_entry *e = &x->entries[i];
 		*e = *raft_entry_at(s->raft, x->first + i);
-		e->origin.conn =
-			sum_of(e->index, e->term, e->payload); /* nobody waits for it here */
+		e->origin.conn = safety_sum(e); /* nobody waits for it here */
 	}
 	rt_list_append(&s->writes, &x->link);
 }
@@ -357,10 +312,9 @@ static void apply(struct world *w, struct world_server *s)
 {
 	while (s->now.index < raft_committed(s->raft) && !s->status.installing) {
 		const struct raft_entry *e = raft_entry_at(s->raft, s->now.index + 1);
-		check_chosen(w, s, e);
+		(void)safety_applies(&w->safety, s->id, s->status.term, e);
 		s->now.index = e->index;
 		s->now.term = e->term;
-		s->now.sum += sum_of(e->index, e->term, e->payload);
 	}
 	if (!s->status.installing)
 		raft_applied(s->raft, s->now.index);
@@ -384,7 +338,7 @@ void world_end(struct world *w, uint32_t id)
 	take_jobs(w, s, &fx);
 	s->wake_ms = fx.wake_at_ms;
 	if (s->status.role == RAFT_LEADER)
-		check_leader(w, s);
+		safety_leads(&w->safety, id, s->status.term, s->status.last_index);
 	if (fx.read_number != 0)
 		check_reads(s, &fx);
 	apply(w, s);
@@ -398,7 +352,7 @@ bool world_sync(struct world *w, uint32_t id)
 		return false;
 	struct world_write *x = rt_list_entry(s->writes.next, struct world_write, link);
 	uint64_t number = x->number;
-	disk_write(s, x, x->count);
+	disk_write(w, s, x, x->count);
 	rt_list_remove(&x->link);
 	rt_free(x);
 	raft_durable(world_begin(w, id), number);
@@ -424,14 +378,12 @@ static void fetch(struct world *w, struct world_server *s, const struct raft_fet
 	world_end(w, s->id);
 }
 
-/* The saved state as bytes: its sum, and something that is as long as a state. A source that went on to another
- * state meanwhile begins a new transfer. */
+/* The saved state as bytes: something that is as long as a state. A source that went on to another state
+ * meanwhile begins a new transfer. */
 static void piece_of(struct world *w, struct world_server *s, const struct raft_want *want)
 {
-	uint8_t bytes[256];
+	static const uint8_t bytes[256];
 	ASSERT(w->state_bytes <= sizeof bytes);
-	for (uint32_t i = 0; i < w->state_bytes; i++)
-		bytes[i] = (uint8_t)(s->saved.sum >> i % 8 * 8);
 	uint64_t transfer = s->saved.index * 16 + s->id;
 	uint64_t offset = want->transfer == transfer && want->offset < w->state_bytes ? want->offset
 										      : 0;
@@ -445,9 +397,9 @@ static void piece_of(struct world *w, struct world_server *s, const struct raft_
 		.members = rt_blob_slice(s->saved.members),
 		.bytes = rt_slice_of(
 			bytes + offset, left < w->piece_bytes ? left : w->piece_bytes) };
-	struct raft *r = world_begin(w, s->id);
-	if (s->saved.index > 0)
-		raft_piece(r, &p);
+	if (s->saved.index == 0)
+		p = (struct raft_piece){ .peer = want->peer };
+	raft_piece(world_begin(w, s->id), &p);
 	world_end(w, s->id);
 }
 
@@ -458,11 +410,7 @@ static void install(struct world *w, struct world_server *s, const struct world_
 	log_cut(s, 0);
 	s->log_index = j->piece.index;
 	s->log_term = j->piece.term;
-	uint64_t sum = 0;
-	for (uint64_t i = 1; i <= j->piece.index; i++)
-		sum += w->chosen[i].sum;
-	state_set(
-		&s->saved, (struct world_state){ j->piece.index, j->piece.term, sum, j->members });
+	state_set(&s->saved, (struct world_state){ j->piece.index, j->piece.term, j->members });
 	s->now = s->saved;
 	s->part_transfer = 0;
 	w->installs++;
@@ -547,6 +495,14 @@ void world_drop(struct world_message *m)
 	rt_free(m);
 }
 
+struct world_message *world_copy(const struct world_message *m)
+{
+	struct world_message *copy = rt_alloc(sizeof *m + m->len);
+	memcpy(copy, m, sizeof *m + m->len);
+	rt_list_init(&copy->link);
+	return copy;
+}
+
 void world_deliver(struct world *w, struct world_message *m)
 {
 	rt_list_remove(&m->link);
@@ -586,6 +542,6 @@ void world_read(struct world *w, uint32_t id)
 	struct world_server *s = &w->servers[id];
 	uint64_t number = raft_read(world_begin(w, id));
 	if (s->read_count < sizeof s->reads / sizeof *s->reads)
-		s->reads[s->read_count++] = (struct world_read){ number, w->chosen_last };
+		s->reads[s->read_count++] = (struct world_read){ number, w->safety.applied };
 	world_end(w, id);
 }

@@ -2,9 +2,8 @@
  * network between them. Nothing happens by itself: the scenarios (tests/golden) and the random simulator (tests/sim)
  * decide what comes next.
  *
- * The state that the log builds is a sum over all entries. What must hold whatever happens is asserted all the time:
- * one leader a term; a leader has all that was committed before its term; every server applies the same entries; a
- * read shows all that anybody had applied when it was asked; and raft_check. */
+ * The state that the log builds is no more than its last entry's number. What must hold whatever happens is asserted
+ * all the time: all of safety.h; a read shows all that anybody had applied when it was asked; and raft_check. */
 #ifndef PANDO_TESTS_RAFT_WORLD_H
 #define PANDO_TESTS_RAFT_WORLD_H
 
@@ -12,6 +11,7 @@
 #include "schema/runtime/rt_blob.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_rand.h"
+#include "tests/lib/safety.h"
 
 #define WORLD_SERVERS 9u /* numbers 1 to 8 */
 
@@ -23,7 +23,6 @@ struct world_entry {
 struct world_state {
 	uint64_t index;
 	uint64_t term;
-	uint64_t sum;
 	struct rt_blob *members;
 };
 
@@ -106,19 +105,7 @@ struct world {
 	struct rt_blob *members; /* of a server that knows nothing else */
 	uint32_t state_bytes;    /* of a transfer, in pieces of piece_bytes */
 	uint32_t piece_bytes;
-	/* what is committed, and in which term at the latest that was so */
-	struct {
-		uint64_t term;
-		uint64_t sum;
-		uint64_t by_term;
-	} * chosen;
-	uint64_t chosen_last;
-	uint64_t chosen_cap;
-	struct {
-		uint64_t term;
-		uint32_t id;
-	} leaders[4096];
-	uint32_t leader_count;
+	struct safety safety;
 	uint64_t installs; /* of states */
 	void *arg;
 	/* Called for every message that leaves its server; it belongs to whoever takes it. NULL: into net. */
@@ -154,6 +141,8 @@ bool world_job(struct world *w, uint32_t id);
 /* Takes the message out of its list and gives it to the server it is for, if that is up. */
 void world_deliver(struct world *w, struct world_message *m);
 void world_drop(struct world_message *m);
+/* The same once more, in no list yet. */
+struct world_message *world_copy(const struct world_message *m);
 /* A client's write of that value; its index, or 0. */
 uint64_t world_propose(struct world *w, uint32_t id, struct rt_slice value);
 void world_read(struct world *w, uint32_t id);

@@ -259,6 +259,7 @@ static int sim_pwrite(void *ctx, int file, const void *bytes, size_t len, uint64
 	if (n != 0) {
 		content_write(&f->now, &f->now_len, bytes, n, offset);
 		pending_add(f, bytes, n, offset);
+		f->write_end = offset + n;
 	}
 	return rc;
 }
@@ -478,6 +479,11 @@ uint8_t *sim_disk_bytes(struct sim_disk *d, const char *name, size_t *ret_len)
 		return NULL;
 	*ret_len = f->now_len;
 	return f->now;
+}
+
+size_t sim_disk_write_end(struct sim_disk *d, const char *name)
+{
+	return inode_of(d, name)->write_end;
 }
 
 void sim_disk_poke(

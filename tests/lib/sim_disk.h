@@ -31,6 +31,7 @@ struct sim_inode {
 	size_t synced_len;
 	struct sim_write *pending;
 	size_t pending_count;
+	size_t write_end; /* of the newest one */
 };
 
 struct sim_name {
@@ -104,6 +105,8 @@ void sim_disk_crash(struct sim_disk *d, const struct sim_crash *how);
 /* A file's bytes, as they read and as they are synced: for damage. NULL when there is none of
  * that name. */
 uint8_t *sim_disk_bytes(struct sim_disk *d, const char *name, size_t *ret_len);
+/* Where the newest write to that file ended. */
+size_t sim_disk_write_end(struct sim_disk *d, const char *name);
 void sim_disk_flip(struct sim_disk *d, const char *name, size_t byte, unsigned bit);
 /* Writes (and syncs) behind the back of the program. */
 void sim_disk_poke(

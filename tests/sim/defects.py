@@ -63,6 +63,9 @@ DEFECTS = [
     ("a new leader answers reads before it knows what is committed", "raft_read.c",
      "	if (r->committed < r->term_first)\n		return; /* Q2 */\n", ""),
     ("an earlier life's read is answered", "raft_read.c", "m->life != r->life || ", ""),
+    ("an entry of an older term is committed by counting", "raft_lead.c",
+     "index <= r->committed || index < r->term_first)", "index <= r->committed)"),
+    ("entries are sent beyond the window", "raft_lead.c", " && p->flight_bytes < r->config.window_bytes", ""),
     ("a server that mends its log votes", "raft_elect.c", "!behind && r->hs.mend_index == 0 &&", "!behind &&"),
 ]
 
@@ -131,6 +134,24 @@ SERVER_DEFECTS = [
     ("what a full disk did not take is forgotten when the file is cut", "daemon/store/store_db_vfs.c",
      "	if (rc != SQLITE_OK)\n		return rc; /* what has yet to be written stays */\n	f->flow.len = 0;\n",
      "	f->flow.len = 0;\n	if (rc != SQLITE_OK)\n		return rc;\n"),
+    ("an event comes behind the answer that shows its change", "daemon/server/srv_feed.c",
+     "if (!feed_changes(s, batch, r->zxid))", "if (!feed_changes(s, batch, r->zxid - 1))"),
+    ("the check of a fenced write is skipped", "recipes/grant.c",
+     "pando_multi_check(m, g->node, PANDO_ANY_VERSION);", "0;"),
+    ("a torn end of the log is accepted", "daemon/store/store_log_batch.c",
+     " || rec.crc != store_log_record_crc(*chain, p, rec.bytes)", ""),
+    ("a state that comes has no sessions for the clock", "daemon/node/node.c",
+     "	state_each_session(state, adopt_session, n);\n", ""),
+    ("a new leader goes on with the deadlines that it had", "daemon/node/node_sessions.c",
+     "	clock_begin(&n->clock, n->now_ms);\n", ""),
+    ("who is given a state forgets whom it has heard", "daemon/node/node.c", "	n->knows_ms = n->now_ms;\n", ""),
+    ("more writes are on their way than all clients may have", "daemon/server/srv_request.c",
+     " s->in_flight < s->config.writes_in_flight_all &&", ""),
+    ("a slow disk is asked for the same piece again and again", "daemon/raft/raft_piece.c", " p->wanted ||", ""),
+    ("a damaged log begins anew behind what is not durable", "daemon/run/run_start.c",
+     "		o.before_mending = make_state_durable;\n", ""),
+    ("the last mark shares its sector with what it confirms", "daemon/store/store_log.c",
+     "rc = mark_apart(log);", "rc = store_log_mark(log);"),
 ]
 
 
@@ -152,11 +173,11 @@ def main():
     args = parser.parse_args()
     source = os.path.abspath(args.source)
     build = os.path.abspath(args.build or source + "/build")
-    flags = ["-std=gnu11", "-O1", "-D_GNU_SOURCE", "-DPANDO_CHECKS=0", "-w", "-I" + source, "-I" + build]
+    flags = ["-std=gnu11", "-O2", "-D_GNU_SOURCE", "-DPANDO_CHECKS=0", "-w", "-I" + source, "-I" + build]
     flags += ["-I" + source + "/libclient/include", "-I" + source + "/recipes/include"]
     names = ["daemon/raft/libpando_raft.a", "daemon/base/libpando_base.a", "schema/libpando_peer.a",
              "schema/libpando_disk.a", "schema/libpando_errors.a", "schema/libpando_rt.a"]
-    sources = ["tests/lib/raft_world.c", "tests/sim/sim_raft.c"]
+    sources = ["tests/lib/raft_world.c", "tests/lib/safety.c", "tests/sim/sim_raft.c"]
     libraries = []
     runs = ["--from", str(args.seed)]
     defects = [(name, "daemon/raft/" + file, old, new) for name, file, old, new in DEFECTS]
@@ -168,7 +189,8 @@ def main():
         libraries = ["-lsqlite3", "-levent_core", "-lcrypto", "-lpthread"]
         sources = ["tests/sim/" + f for f in sorted(os.listdir(source + "/tests/sim"))
                    if f.endswith(".c") and f != "sim_raft.c"]
-        sources += ["tests/lib/%s.c" % part for part in ("inproc", "inproc_disk", "make", "sim_disk", "sim_vfs")]
+        sources += ["tests/lib/%s.c" % part
+                    for part in ("inproc", "inproc_disk", "make", "safety", "sim_disk", "sim_vfs")]
         defects = SERVER_DEFECTS
         runs = ["--seed", str(args.seed), "--minutes", str(args.minutes)]
     archives = ["-Wl,--start-group"] + [build + "/" + a for a in names] + ["-Wl,--end-group"] + libraries

@@ -1,5 +1,5 @@
 # Random runs of whole ensembles in one process, each made again from its seed.
-sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/raft_world.c',
+sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/raft_world.c', '../lib/safety.c',
   dependencies: [raft_dep], include_directories: root_inc, build_by_default: false)
 test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
 test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
@@ -18,7 +18,8 @@ sim_commit_h = vcs_tag(input: 'sim_commit.h.in', output: 'sim_commit.h', replace
 sim_exe = executable('sim', sim_commit_h,
   'sim.c', 'sim_check.c', 'sim_client.c', 'sim_data.c', 'sim_faults.c', 'sim_holder.c', 'sim_loop.c', 'sim_net.c',
   'sim_server.c', 'sim_shrink.c', 'sim_timeline.c', 'sim_user.c',
-  '../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../lib/sim_disk.c', '../lib/sim_vfs.c',
+  '../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../lib/safety.c', '../lib/sim_disk.c',
+  '../lib/sim_vfs.c',
   link_with: [sim_recipes_lib, run_lib], dependencies: [client_core_dep] + run_deps,
   include_directories: [root_inc, client_inc, recipes_inc],
   install: true, install_dir: get_option('libexecdir') / 'pando') # for pando sim

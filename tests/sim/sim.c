@@ -297,6 +297,7 @@ static void demand_progress(struct sim *sim)
 
 struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts;
+	uint64_t strays, fenced_off, masks;
 	uint64_t runs, steps, terms, entries, reads, writes, syncs, events, expired, faults;
 	int64_t us;
 	uint64_t hash;
@@ -306,7 +307,7 @@ static void add(struct totals *t, const struct sim *sim)
 {
 	t->runs++;
 	t->steps += sim->steps;
-	t->terms += sim->check.terms;
+	t->terms += sim->check.safety.leader_count;
 	t->entries += sim->check.applied;
 	t->reads += sim->check.reads;
 	t->writes += sim->check.writes;
@@ -323,6 +324,9 @@ static void add(struct totals *t, const struct sim *sim)
 	t->locks += sim->check.locks;
 	t->crashes += sim->check.crashes;
 	t->cuts += sim->check.cuts;
+	t->strays += sim->check.strays;
+	t->fenced_off += sim->check.fenced_off;
+	t->masks |= sim->check.masks;
 }
 
 static bool goes_wrong(const struct sim *sim)
@@ -370,6 +374,40 @@ static uint64_t seconds_used(void)
 	struct timespec used;
 	clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
 	return (uint64_t)used.tv_sec;
+}
+
+/* One line; record.py reads it. */
+static void tell(const struct totals *t)
+{
+	const struct {
+		uint64_t count;
+		const char *what;
+	} all[] = {
+		{ t->faults, "faults" },
+		{ t->crashes, "crashes" },
+		{ t->cuts, "times a cut network" },
+		{ (uint64_t)__builtin_popcountll(t->masks), "of the 64 ways to cut three servers" },
+		{ t->strays, "messages astray" },
+		{ t->terms, "terms with a leader" },
+		{ t->entries, "entries" },
+		{ t->writes, "writes" },
+		{ t->reads, "reads" },
+		{ t->syncs, "syncs" },
+		{ t->events, "events" },
+		{ t->expired, "sessions expired" },
+		{ t->damages, "logs damaged" },
+		{ t->unharmed, "disks with changes that did no harm" },
+		{ t->broken, "that failed" },
+		{ t->installs, "states handed over" },
+		{ t->changes, "changes of members" },
+		{ t->locks, "times a lock" },
+		{ t->fenced_off, "writes fenced off" },
+		{ t->steps, "steps" },
+	};
+	printf("%llu runs, %.2f hours: ", (unsigned long long)t->runs, (double)t->us / 3600e6);
+	for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
+		printf("%llu %s, ", (unsigned long long)all[i].count, all[i].what);
+	printf("trace %016llx\n", (unsigned long long)t->hash);
 }
 
 static int usage(void)
@@ -432,22 +470,6 @@ int main(int argc, char **argv)
 	struct totals t = { 0 };
 	for (; t.runs < count && (seconds == 0 || seconds_used() < seconds); seed++)
 		run(seed, &part, verbose, timeline, &t);
-	printf("%llu runs, %.2f hours: %llu faults, %llu crashes, %llu times a cut network, %llu terms with a leader, "
-	       "%llu entries, %llu writes, %llu reads, "
-	       "%llu syncs, %llu events, %llu sessions expired, %llu logs damaged, "
-	       "%llu disks with changes that did no harm, "
-	       "%llu that failed, %llu states handed over, "
-	       "%llu changes of members, %llu times a lock; "
-	       "%llu steps, trace %016llx\n",
-		(unsigned long long)t.runs, (double)t.us / 3600e6, (unsigned long long)t.faults,
-		(unsigned long long)t.crashes, (unsigned long long)t.cuts,
-		(unsigned long long)t.terms, (unsigned long long)t.entries,
-		(unsigned long long)t.writes, (unsigned long long)t.reads,
-		(unsigned long long)t.syncs, (unsigned long long)t.events,
-		(unsigned long long)t.expired, (unsigned long long)t.damages,
-		(unsigned long long)t.unharmed, (unsigned long long)t.broken,
-		(unsigned long long)t.installs, (unsigned long long)t.changes,
-		(unsigned long long)t.locks, (unsigned long long)t.steps,
-		(unsigned long long)t.hash);
+	tell(&t);
 	return 0;
 }

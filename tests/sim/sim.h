@@ -20,10 +20,12 @@
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_set.h"
 #include "tests/lib/inproc.h"
+#include "tests/lib/safety.h"
 
 #define SIM_SERVERS 7u /* numbered from 1 on */
 #define SIM_CLIENTS 50u
 #define SIM_PATHS 8u /* registers that clients share: /k0 ... */
+#define SIM_FENCED "/fenced" /* only the lock's holder writes there: its fencing number */
 #define SIM_SHARDS 2u
 #define MS INT64_C(1000)
 #define SECOND (1000 * MS)
@@ -77,7 +79,7 @@ struct sim_server {
 	int64_t clock_ms; /* what its clock was at the world's beginning */
 	int64_t ppm;      /* that it is faster than the world's */
 	int64_t wall_ms;  /* likewise, of the time of day */
-	struct sim_event io[SIM_SHARDS], core, disk, mark, save, start, stop, stun;
+	struct sim_event io[SIM_SHARDS], core, disk, mark, save, start, stop, stun, relapse;
 	struct sim_data *data;
 	bool broken;            /* an error of the disk ends the process */
 	int64_t stuck_until_us; /* the disk */
@@ -271,7 +273,6 @@ int64_t holder_session(const struct sim_client *c);
 /* ---- sim_check.c ---- */
 
 struct check_entry {
-	uint64_t sum;    /* of term and payload */
 	uint64_t digest; /* of the state after it; 0 while nobody has said */
 	uint8_t kind, level;
 	int64_t time_ms; /* that it says */
@@ -320,6 +321,7 @@ struct check_name {
 };
 
 struct sim_check {
+	struct safety safety;
 	struct check_entry *entries; /* by index */
 	uint64_t entry_cap;
 	uint64_t applied; /* by anybody */
@@ -333,15 +335,14 @@ struct sim_check {
 	uint32_t name_count;
 	struct rt_set sessions;
 	struct check_session *ended; /* at the entry that is looked at */
-	uint64_t term;               /* the newest that had a leader */
-	uint32_t leaders[4096];      /* by term */
 	uint8_t level;               /* of the newest write */
 	int64_t time_ms;             /* the latest of all entries */
 	int64_t fence;               /* of the lock's newest holder */
-	uint64_t locks;
-	uint64_t expired, reads, writes, told_events, syncs, terms, installs, damages, changes;
+	uint64_t locks, fenced_off;
+	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;
 	uint64_t unharmed, broken; /* disks */
-	uint64_t crashes, cuts;
+	uint64_t crashes, cuts, strays;
+	uint64_t masks; /* a bit for each way in which the six links of three servers were cut */
 };
 
 void check_init(struct sim *sim);
@@ -350,7 +351,6 @@ void check_done(struct sim *sim);
 void check_logs(struct sim_server *s, const struct raft_entry *e);
 void check_applies(struct sim_server *s, const struct raft_entry *e);
 void check_applied(struct sim_server *s, const struct feed_batch *fb);
-void check_leader(struct sim_server *s, const struct node_status *st);
 
 /* What an entry of that request is known by. */
 uint64_t check_sum(int64_t session_id, int32_t op, struct rt_slice body);
@@ -408,6 +408,8 @@ void timeline_done(struct sim *sim);
 /* From now on the lane (a server's number, or timeline_link) shows that; number: a term. */
 void timeline_mark(struct sim *sim, uint32_t lane, uint32_t value, uint64_t number);
 static inline uint32_t timeline_link(uint32_t from, uint32_t to) { return from * 16 + to; }
+/* Something is done to that server, or with 0 to clients or all. Static text. */
+void timeline_fault(struct sim *sim, uint32_t server, const char *what);
 void timeline_end(struct sim *sim, const char *what);
 /* False, with errno, when the file cannot be written. */
 bool timeline_write(struct sim *sim, const char *path);
@@ -419,6 +421,8 @@ struct sim_plan {
 	bool old;           /* some run the version before this one, until they are started again */
 	uint32_t founders;  /* of the servers: members from the beginning */
 	int32_t timeout_ms; /* of sessions, at least */
+	/* Limits of the servers, as in inproc_config; low enough to be met, or 0. */
+	uint32_t writes_in_flight, writes_in_flight_all, history_bytes, renew_steps;
 	/* Of the bad time that is: */
 	int64_t faults_us; /* how long things go wrong */
 	int64_t pause_us;  /* between two faults, at most */
@@ -427,6 +431,7 @@ struct sim_plan {
 	int64_t delay_us; /* between servers, at most, mostly */
 	int64_t disk_us;  /* of a sync, at most, mostly */
 	uint32_t hiccup;  /* one message in so many is much later; 0 for none */
+	uint32_t stray;   /* likewise, of raft's: it is lost, overtaken, or comes twice */
 };
 
 void plan_draw(struct sim *sim);

@@ -30,6 +30,7 @@ void check_done(struct sim *sim)
 		x = rt_set_each(&k->sessions, &at))
 		rt_free(x);
 	rt_set_done(&k->sessions);
+	safety_done(&k->safety);
 	for (uint32_t i = 0; i < k->name_count; i++)
 		rt_free(k->names[i].was);
 	rt_free(k->names);
@@ -87,17 +88,12 @@ static void note_request(struct check_entry *x, struct rt_slice payload)
 
 void check_applies(struct sim_server *s, const struct raft_entry *e)
 {
-	struct sim *sim = s->sim;
-	struct sim_check *k = &sim->check;
-	struct check_entry *x = entry_at(k, e->index);
-	uint64_t sum = rt_hash(e->payload.p, e->payload.len, e->term) | 1;
-	if (x->sum == 0) {
-		x->sum = sum;
-		note_request(x, e->payload);
-	} else if (x->sum != sum) {
-		sim_fail(sim, "server %u applies another entry %llu (of term %llu) than others did",
-			s->id, (unsigned long long)e->index, (unsigned long long)e->term);
-	}
+	struct sim_check *k = &s->sim->check;
+	struct node_status st = { 0 };
+	if (e->index > k->safety.applied)
+		node_status(s->p->node, &st);
+	if (safety_applies(&k->safety, s->id, st.term, e))
+		note_request(entry_at(k, e->index), e->payload);
 }
 
 /* ---- what entries do ---- */
@@ -212,6 +208,16 @@ static void value_written(struct sim *sim, const struct change *ch)
 	n->was[number] = 1;
 }
 
+/* Nobody has applied this before: so whoever has been told that it has the lock got it by an earlier entry. */
+static void fence_written(struct sim *sim, const struct change *ch)
+{
+	int64_t fence = (int64_t)rt_load64(ch->node.data->bytes);
+	if (fence < sim->check.fence)
+		sim_fail(sim,
+			"entry %lld writes with fencing number %lld, after %lld was given out",
+			(long long)ch->zxid, (long long)fence, (long long)sim->check.fence);
+}
+
 /* ---- events ---- */
 
 static void event_add(struct sim_check *k, const struct change *ch)
@@ -246,6 +252,8 @@ static void node_change(struct sim *sim, const struct change *ch)
 	const struct change_node *n = &ch->node;
 	if (ch->kind == CHANGE_CREATED || ch->kind == CHANGE_DATA)
 		value_written(sim, ch);
+	if (ch->kind == CHANGE_DATA && rt_slice_is(n->path, SIM_FENCED))
+		fence_written(sim, ch);
 	if (ch->kind == CHANGE_CREATED || ch->kind == CHANGE_DATA || ch->kind == CHANGE_DELETED)
 		event_add(k, ch);
 	if (n->stat.owner != 0 && (ch->kind == CHANGE_CREATED || ch->kind == CHANGE_DELETED))
@@ -326,26 +334,6 @@ void check_applied(struct sim_server *s, const struct feed_batch *fb)
 		request_done(sim, index);
 		plan_committed(sim);
 	}
-}
-
-void check_leader(struct sim_server *s, const struct node_status *st)
-{
-	struct sim *sim = s->sim;
-	struct sim_check *k = &sim->check;
-	uint32_t *leader = &k->leaders[st->term % (sizeof k->leaders / sizeof *k->leaders)];
-	if (st->term <= k->term && *leader != 0 && *leader != s->id)
-		sim_fail(sim, "server %u leads in term %llu, and so did server %u", s->id,
-			(unsigned long long)st->term, *leader);
-	*leader = s->id;
-	if (st->term <= k->term)
-		return;
-	k->term = st->term;
-	k->terms++;
-	if (st->last_index < k->applied)
-		sim_fail(sim,
-			"server %u leads in term %llu with %llu entries, where %llu are committed",
-			s->id, (unsigned long long)st->term, (unsigned long long)st->last_index,
-			(unsigned long long)k->applied);
 }
 
 /* ---- what clients ask ---- */

@@ -32,7 +32,8 @@ struct sim_data {
 	bool orderly;          /* it ended so: all that it had is confirmed */
 	bool spoilt;           /* bytes have changed since it ended */
 	bool doubtful;         /* likewise, and the first write has not yet looked at the pages */
-	bool aside;            /* it did, and the state file has to get out of the way */
+	bool of_log;           /* these were bytes of a segment */
+	bool aside;            /* the state file is damaged, and has to get out of the way */
 	uint64_t retain;       /* bytes of log */
 	bool voted;            /* the log has the oldest write's hard state, */
 	size_t taken;          /* and so many of its entries */
@@ -42,6 +43,8 @@ struct sim_data {
 	uint64_t transfer; /* its number */
 	struct store_take *take;
 	uint64_t first; /* entry that the log begins with */
+	uint64_t last, last_term; /* and ends with */
+	uint64_t synced; /* up to here a start has to find it, or to know that it does not */
 };
 
 /* ---- what the program says ---- */
@@ -131,6 +134,22 @@ static bool recycle(struct sim_data *d, uint64_t retain)
 	return true;
 }
 
+static int log_append(struct sim_data *d, const struct inproc_entry *e)
+{
+	struct store_log_record r = { DISK_RECORD_KIND_ENTRY, e->term, e->index, e->payload };
+	if (d->synced >= e->index)
+		d->synced = e->index - 1;
+	int rc = store_log_append(d->run.log, &r, 1);
+	if (rc != 0)
+		return rc;
+	safety_logs(&d->s->sim->check.safety, d->s->id,
+		&(struct raft_entry){ .term = e->term, .index = e->index, .payload = e->payload },
+		e->index == d->last + 1 ? d->last_term : SAFETY_UNKNOWN);
+	d->last = e->index;
+	d->last_term = e->term;
+	return 0;
+}
+
 static bool log_write(void *arg, const struct inproc_write *w, bool *ret_taken)
 {
 	struct sim_data *d = enter(arg);
@@ -142,10 +161,7 @@ static bool log_write(void *arg, const struct inproc_write *w, bool *ret_taken)
 	int rc = w->hard_state_dirty && !d->voted ? store_log_hard_state(log, &hs) : 0;
 	d->voted = rc == 0;
 	while (rc == 0 && d->taken < w->count) {
-		const struct inproc_entry *e = &w->entries[d->taken];
-		struct store_log_record r = { DISK_RECORD_KIND_ENTRY, e->term, e->index,
-			e->payload };
-		rc = store_log_append(log, &r, 1);
+		rc = log_append(d, &w->entries[d->taken]);
 		d->taken += rc == 0;
 	}
 	*ret_taken = rc == 0;
@@ -163,6 +179,8 @@ static bool log_flush(void *arg)
 {
 	struct sim_data *d = enter(arg);
 	int rc = store_log_flush(d->run.log);
+	if (rc == 0)
+		d->synced = d->last;
 	return rc == 0 || log_ends(d, rc);
 }
 
@@ -303,8 +321,11 @@ static bool state_want(void *arg, const struct raft_want *w)
 			end_copy(d);
 	}
 	int rc = make_piece(d, w, &err);
-	if (rc != 0)
-		end_copy(d); /* it asks again */
+	if (rc != 0) {
+		struct raft_piece none = { .peer = w->peer };
+		end_copy(d);
+		inproc_step(d->s->p, &(struct node_event){ .kind = NODE_PIECE, .piece = &none });
+	}
 	rc = store_db_error(d->run.db)->code;
 	return rc == 0 || ends(d, rc, "its state file fails", err.text);
 }
@@ -333,11 +354,14 @@ static int put_in_place(struct sim_data *d, const struct disk_meta *meta, struct
 {
 	struct run *r = &d->run;
 	struct store_db_meta found;
+	d->synced = 0;
 	int rc = store_log_reset(r->log, meta->applied_index, meta->applied_term);
 	if (rc != 0) {
 		*ret_err = *store_log_error(r->log);
 		return rc;
 	}
+	d->synced = d->last = meta->applied_index;
+	d->last_term = meta->applied_term;
 	end_copy(d);
 	store_cut_free(d->cut);
 	d->cut = NULL;
@@ -422,6 +446,8 @@ static void configure(struct sim_data *d)
 	c->server_id = s->id;
 	c->tick_time_ms = 1000;
 	c->log_segment_bytes = SEGMENT_BYTES;
+	if (s->sim->plan.history_bytes != 0)
+		c->watch_history_bytes = s->sim->plan.history_bytes;
 	c->member_count = count;
 	c->members = calloc(count, sizeof *c->members);
 	for (uint32_t i = 0; i < count; i++) {
@@ -460,6 +486,7 @@ void data_lose(struct sim_server *s)
 	sim_disk_init(&d->disk);
 	d->spoilt = d->doubtful = false;
 	d->orderly = true;
+	d->synced = 0;
 }
 
 static void close_all(struct sim_data *d)
@@ -523,6 +550,11 @@ bool data_start(struct sim_server *s)
 	p->hard_state = (struct raft_hard_state){ tail.hard_state.term, tail.hard_state.vote,
 		tail.hard_state.mend_index, tail.hard_state.mend_term };
 	p->damaged = r->join || tail.hard_state.mend_index != 0;
+	if (!p->damaged && tail.last_index < d->synced)
+		sim_fail(s->sim, "server %u had synced %llu entries, finds %llu, and misses none",
+			s->id, (unsigned long long)d->synced, (unsigned long long)tail.last_index);
+	d->synced = d->last = tail.last_index;
+	d->last_term = tail.last_term;
 	r->ids = tail.ids;
 	memcpy(p->folder_id, r->ids.folder_id, sizeof p->folder_id);
 	bool damaged = tail.damaged || sim_disk_has(&d->disk, STORE_DAMAGED_NAME);
@@ -533,6 +565,8 @@ bool data_start(struct sim_server *s)
 		sim_disk_remove(&d->disk, STORE_DAMAGED_NAME);
 	s->sim->check.damages += damaged;
 	s->sim->check.unharmed += d->spoilt && !damaged;
+	if (tail.damaged && d->of_log)
+		d->doubtful = false; /* that was it: nothing may be found a second time */
 	d->spoilt = d->orderly = false;
 	d->first = 0;
 	return true;
@@ -545,11 +579,11 @@ static void die_writing(struct sim_data *d)
 	struct rt_rand *r = &s->sim->disk;
 	bool taken = true;
 	struct rt_err err;
-	d->disk.fail_at = d->disk.ops + 1 + (uint64_t)sim_draw(r, 20);
+	d->disk.fail_at = d->disk.ops + 1 + (uint64_t)sim_draw(r, sim_draw(r, 2) ? 4 : 20);
 	d->disk.fail_rc = -EIO;
 	d->disk.fail_all = d->disk.halts = true;
 	int rc = 0;
-	if (sim_draw(r, 4) == 0 && d->cut == NULL &&
+	if (sim_draw(r, 2) == 0 && d->cut == NULL &&
 		store_fold_zxid(d->run.fold) <= (int64_t)node_durable_index(s->p->node) &&
 		(d->cut = store_fold_cut(d->run.fold)) != NULL)
 		rc = store_db_write(d->run.db, d->cut, &err);
@@ -601,6 +635,7 @@ void data_fill(struct sim_server *s, bool full)
 	if (s->data->disk.full == full)
 		return;
 	sim_say(s->sim, "server %u's disk %s", s->id, full ? "is full" : "has room");
+	timeline_fault(s->sim, s->id, full ? "disk full" : "room");
 	s->data->disk.full = full;
 	if (s->up)
 		inproc_step(
@@ -616,22 +651,45 @@ void data_mend(struct sim_server *s)
 
 bool data_is_spoilt(const struct sim_server *s) { return s->data->doubtful; }
 
+static bool is_segment(const char *name) { return strncmp(name, "log-", 4) == 0; }
+
+/* Any of its files; but as often the newest segment, which no start can do without. */
+static const char *draw_file(struct sim_data *d)
+{
+	struct rt_rand *r = &d->s->sim->disk;
+	const struct sim_names *all = &d->disk.now;
+	const char *name = all->v[sim_draw(r, (int64_t)all->count)].name;
+	for (size_t i = sim_draw(r, 2) ? 0 : all->count; i < all->count; i++) {
+		const char *other = all->v[i].name;
+		if (is_segment(other) && (!is_segment(name) || strcmp(other, name) > 0))
+			name = other;
+	}
+	return name;
+}
+
+/* Any of so many; but as often one of the two that were written last. */
+static size_t draw_sector(struct sim_data *d, const char *name, size_t sectors)
+{
+	struct rt_rand *r = &d->s->sim->disk;
+	size_t recent = sim_disk_write_end(&d->disk, name) / SECTOR - (size_t)sim_draw(r, 2);
+	return sim_draw(r, 2) && recent < sectors ? recent : (size_t)sim_draw(r, (int64_t)sectors);
+}
+
 /* Of one that is down: a bit flips, a write never came to the disk, or came to another place. What nothing confirms
- * yet cannot be told from what was torn: so only of one that ended in order. */
+ * yet cannot be told from what was torn: so of one that did not end in order, only the header of a segment. */
 void data_spoil(struct sim_server *s)
 {
 	struct sim_data *d = s->data;
 	struct rt_rand *r = &s->sim->disk;
 	size_t len = 0;
-	const char *name = d->disk.now.v[sim_draw(r, (int64_t)d->disk.now.count)].name;
+	const char *name = draw_file(d);
 	const uint8_t *bytes = sim_disk_bytes(&d->disk, name, &len);
-	if (!d->orderly || len < SECTOR)
+	if (len < SECTOR || (!d->orderly && !is_segment(name)))
 		return;
 	if (len == SEGMENT_BYTES)
 		len -= 2 * SECTOR; /* for a log that ends there has no mark in another sector */
-	int64_t sectors = (int64_t)(len / SECTOR);
-	size_t at = (size_t)sim_draw(r, sectors) * SECTOR,
-	       from = (size_t)sim_draw(r, sectors) * SECTOR;
+	size_t at = d->orderly ? draw_sector(d, name, len / SECTOR) * SECTOR : 0;
+	size_t from = draw_sector(d, name, len / SECTOR) * SECTOR;
 	uint8_t sector[SECTOR] = { 0 };
 	int64_t how = sim_draw(r, 3);
 	if (how == 0)
@@ -642,6 +700,7 @@ void data_spoil(struct sim_server *s)
 	if (how != 0)
 		sim_disk_poke(&d->disk, name, at, sector, SECTOR);
 	d->spoilt = d->doubtful = true;
+	d->of_log = is_segment(name);
 	sim_say(s->sim, "server %u's disk has other bytes than it was given, at %zu of %s", s->id,
 		at, name);
 }

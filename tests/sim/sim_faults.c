@@ -80,6 +80,7 @@ static void draw_faults(struct sim *sim)
 		30 * MS, 1500 * MS };
 	p->disk_us = 100 + sim_draw(r, disks_us[sim_draw(r, 8)]);
 	p->hiccup = sim_draw(r, 2) ? 100 + (uint32_t)sim_draw(r, 10000) : 0;
+	p->stray = sim_draw(r, 4) == 0 ? 10 + (uint32_t)sim_draw(r, 200) : 0;
 	p->weight_all = 0;
 	for (uint32_t i = 0; i < FAULTS; i++) {
 		p->weights[i] = sim_draw(r, 3) == 0 ? 0 : (uint32_t)sim_draw(r, most[i] + 1);
@@ -94,10 +95,16 @@ void plan_draw(struct sim *sim)
 	struct sim_plan *p = &sim->plan;
 	p->servers = sizes[sim_draw(r, sizeof sizes / sizeof sizes[0])];
 	p->old = sim_draw(r, 3) == 0;
-	p->clients = 1 + (uint32_t)sim_draw(r, 10);
+	p->clients = 1 + (uint32_t)sim_draw(r, sim_draw(r, 20) == 0 ? SIM_CLIENTS : 10);
 	if (sim->part->clients != 0 && sim->part->clients < p->clients)
 		p->clients = sim->part->clients;
 	p->timeout_ms = 2000 + (int32_t)sim_draw(r, 4000);
+	if (sim_draw(r, 3) == 0) {
+		p->writes_in_flight = (uint32_t)sim_draw(r, 5);
+		p->writes_in_flight_all = (uint32_t)sim_draw(r, 9);
+		p->history_bytes = (uint32_t)sim_draw(r, 4) * 8192;
+		p->renew_steps = (uint32_t)sim_draw(r, 9);
+	}
 	draw_faults(sim);
 	sim->voters_min = p->founders = p->servers;
 	if (sim_draw(r, 3) == 0)
@@ -204,6 +211,7 @@ static void change(struct sim *sim, struct sim_server *asked)
 		id);
 	struct wire_reconfig_request q = { .config_version = -1 };
 	*(leaves ? &q.leaving_servers : &q.joining_servers) = rt_slice_str(text);
+	timeline_fault(sim, id, leaves ? "to leave" : observes ? "to observe" : "to vote");
 	rt_buf_init(&b, 4096);
 	MAKE(&b, wire_reconfig_request, q);
 	inproc_peer(server_now(asked), NODE_RECONFIG, ++sim->changes, make_slice(&b));
@@ -212,14 +220,23 @@ static void change(struct sim *sim, struct sim_server *asked)
 	server_start(&sim->servers[id]);
 }
 
+/* What a start has mended may not be on the disk yet: so now and then the power fails right behind it. */
+static void start_later(struct sim *sim, struct sim_server *s, int64_t after_us)
+{
+	sim_after(sim, &s->start, after_us);
+	if (sim_draw(&sim->faults, 4) == 0)
+		sim_after(sim, &s->relapse, after_us + sim_draw(&sim->faults, 300 * MS));
+}
+
 /* A disk loses some of its log, or all that it has. Only what an ensemble must survive: one at a time, and never one
  * of two. */
 static void damage(struct sim *sim, struct sim_server *s)
 {
 	if (sim->voters_min < 3 || anybody_mends(sim) || s->p == NULL)
 		return;
-	server_crash(s, SIM_STOPPED);
-	sim_after(sim, &s->start, sim_draw(&sim->disk, SECOND));
+	timeline_fault(sim, s->id, "damage");
+	server_crash(s, sim_draw(&sim->disk, 3) == 0 ? SIM_KILLED : SIM_STOPPED);
+	start_later(sim, s, sim_draw(&sim->disk, SECOND));
 	if (sim_draw(&sim->disk, 4) != 0) {
 		data_spoil(s);
 		return;
@@ -233,6 +250,7 @@ static void damage(struct sim *sim, struct sim_server *s)
 static void power_cut(struct sim *sim, struct sim_event *event)
 {
 	sim_say(sim, "the power fails");
+	timeline_fault(sim, 0, "power");
 	for (uint32_t id = 1; id <= sim->plan.servers; id++)
 		if (sim->servers[id].up) {
 			server_crash(&sim->servers[id], SIM_POWER);
@@ -292,6 +310,26 @@ static void client_fault(struct sim *sim, struct sim_client *c, enum fault fault
 	}
 }
 
+/* Those that come whenever they are drawn, and that no lane of the picture shows by itself. */
+static void show(struct sim *sim, const struct sim_server *s, enum fault fault)
+{
+	static const char *const of_server[FAULTS] = { [FAULT_CRASH] = "crash",
+		[FAULT_BOUNCE] = "crash",
+		[FAULT_HAND_OVER] = "hand over",
+		[FAULT_ROLL] = "restart",
+		[FAULT_BREAK] = "link breaks",
+		[FAULT_CLOCK] = "clock",
+		[FAULT_STUCK] = "disk stuck",
+		[FAULT_BROKEN] = "disk fails" };
+	static const char *const of_client[FAULTS] = { [FAULT_CLIENT_DIES] = "client dies",
+		[FAULT_CLIENT_PAUSES] = "client pauses",
+		[FAULT_CLIENT_CUT] = "client cut off" };
+	if (of_server[fault] != NULL)
+		timeline_fault(sim, s->id, of_server[fault]);
+	if (of_client[fault] != NULL)
+		timeline_fault(sim, 0, of_client[fault]);
+}
+
 static void act(struct sim *sim, enum fault fault)
 {
 	struct rt_rand *r = &sim->faults;
@@ -303,11 +341,12 @@ static void act(struct sim *sim, enum fault fault)
 		s = l;
 	if (s->p == NULL)
 		s = &sim->servers[1]; /* that one has not come yet */
+	show(sim, s, fault);
 	switch (fault) {
 	case FAULT_CRASH:
 	case FAULT_BOUNCE:
 		server_crash(s, sim_draw(r, 2) ? SIM_KILLED : SIM_POWER);
-		sim_after(sim, &s->start, fault == FAULT_BOUNCE ? some_us / 1000 : some_us);
+		start_later(sim, s, fault == FAULT_BOUNCE ? some_us / 1000 : some_us);
 		break;
 	case FAULT_POWER:
 		sim->power_waits = true;
@@ -376,14 +415,16 @@ int64_t plan_act(struct sim *sim)
 void plan_heal(struct sim *sim)
 {
 	sim_say(sim, "everything is mended");
+	timeline_fault(sim, 0, "all mended");
 	sim->power_waits = false;
 	mend(sim);
-	sim->plan.hiccup = 0;
+	sim->plan.hiccup = sim->plan.stray = 0;
 	sim->plan.delay_us = sim->plan.disk_us = MS;
 	for (uint32_t id = 1; id <= sim->plan.servers; id++) {
 		struct sim_server *s = &sim->servers[id];
 		sim_cancel(sim, &s->stop);
 		sim_cancel(sim, &s->stun);
+		sim_cancel(sim, &s->relapse);
 		if (s->stuck_until_us > sim->now_us && sim_is_set(&s->disk) && !s->disk.waits)
 			sim_at(sim, &s->disk, sim->now_us);
 		s->stuck_until_us = 0;

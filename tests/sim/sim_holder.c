@@ -2,7 +2,8 @@
  *
  *   - who is told that it has the lock, is alone with it: everybody else who had it has dropped it, or knows, by
  *     its own clock, that its session may be over
- *   - each holder's fencing number is above all earlier ones */
+ *   - each holder's fencing number is above all earlier ones
+ *   - a write that was made for a grant is refused once another has the lock, however late it is sent */
 #include "tests/sim/sim.h"
 
 #include <stdio.h>
@@ -14,6 +15,7 @@ struct holder {
 	struct pando *client;
 	struct pando_grant *lock;
 	bool has;
+	struct pando_multi *write; /* made while it had the lock, and not sent yet */
 };
 
 static bool believes(struct sim_client *c)
@@ -22,6 +24,30 @@ static bool believes(struct sim_client *c)
 	loop_enter(c);
 	return h != NULL && h->has &&
 	       pando_session_left(h->client) > check_clocks_ms(c->timeout_ms);
+}
+
+static void prepare_write(struct holder *h, int64_t fence)
+{
+	uint8_t data[8];
+	rt_store64(data, (uint64_t)fence);
+	h->write = pando_multi_new(h->client);
+	pando_multi_check_grant(h->write, h->lock);
+	pando_multi_set(h->write, SIM_FENCED, data, sizeof data, PANDO_ANY_VERSION);
+}
+
+static void on_written(struct pando *client, const struct pando_reply *reply, void *arg)
+{
+	struct sim *sim = arg;
+	sim->check.writes += reply->result == PANDO_OK;
+	sim->check.fenced_off += reply->result == PANDO_NO_NODE;
+}
+
+static void send_write(struct sim_client *c)
+{
+	struct holder *h = c->holder;
+	(void)pando_multi_run_async(h->client, h->write, PANDO_FOREVER, on_written, c->sim);
+	pando_multi_free(h->write);
+	h->write = NULL;
 }
 
 static void taken(struct sim_client *c)
@@ -40,6 +66,8 @@ static void taken(struct sim_client *c)
 	sim->check.locks++;
 	h->has = true;
 	c->answered++;
+	if (h->write == NULL)
+		prepare_write(h, fence);
 }
 
 static void on_grant(struct pando_grant *lock, enum pando_grant_event event, void *arg)
@@ -81,12 +109,14 @@ void holder_lost(struct sim_client *c)
 	process(c);
 }
 
-/* Drops what it has, or asks for it: between two of these it works, or thinks. */
+/* Writes, drops what it has, or asks for it: between two of these it works, or thinks. */
 void holder_act(struct sim_client *c)
 {
 	struct holder *h = c->holder;
 	loop_enter(c);
-	if (h->has) {
+	if (h->write != NULL && sim_draw(&c->sim->load, 4) == 0) {
+		send_write(c);
+	} else if (h->has) {
 		h->has = false;
 		pando_grant_drop(h->lock);
 	} else {
@@ -113,6 +143,9 @@ void holder_begin(struct sim_client *c)
 	ASSERT(rc == PANDO_OK);
 	rc = pando_start(h->client);
 	ASSERT(rc == PANDO_OK);
+	rc = pando_create_async(
+		h->client, SIM_FENCED, &(struct pando_node){ 0 }, PANDO_FOREVER, NULL, NULL);
+	ASSERT(rc == PANDO_OK);
 	h->lock = pando_lock_new(h->client, "/lock",
 		&(struct pando_grant_options){ .fn = on_grant, .arg = c, .id = name });
 	ASSERT(h->lock != NULL);
@@ -129,6 +162,7 @@ void holder_end(struct sim_client *c)
 	c->conn = NULL;
 	h->has = false;
 	loop_enter(c);
+	pando_multi_free(h->write);
 	pando_grant_free(h->lock);
 	pando_close(h->client);
 	c->holder = NULL;

@@ -2,13 +2,18 @@
  * whose messages arrive in order, each whole, until it breaks; what had not arrived by then is lost.
  *
  * A link that is blocked in one direction carries nothing that way, and after two seconds without an answer either
- * connection over it ends. A new one needs both directions. */
+ * connection over it ends. A new one needs both directions.
+ *
+ * Raft needs less than a stream gives, and in some runs gets less: single messages of its are lost, overtaken, or come
+ * twice. The node's own, such as writes on their way to the leader, are lost and doubled by connections that break. */
 #include "tests/sim/sim.h"
 
+#include "schema/peer_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
 #define SILENCE_US (2 * SECOND) /* after which a connection is given up */
+#define STRAY_US SECOND         /* so late at most comes a message that is out of its order */
 
 struct message {
 	struct sim_event event;
@@ -157,12 +162,8 @@ static void run_message(struct sim *sim, struct sim_event *event)
 		deliver(sim, m);
 }
 
-void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
+static void send_at(struct sim *sim, struct sim_link *l, struct rt_slice message, int64_t at_us)
 {
-	struct sim *sim = from->sim;
-	struct sim_link *l = &sim->links[from->id][to];
-	if (to == 0 || to > SIM_SERVERS || !l->open)
-		return;
 	struct message *m = rt_alloc(sizeof *m + message.len);
 	*m = (struct message){ .event = { .run = run_message, .drop = drop_message },
 		.link = l,
@@ -170,7 +171,26 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 		.len = message.len };
 	memcpy(m->bytes, message.p, message.len);
 	rt_list_init(&m->stuck);
-	sim_at(sim, &m->event, arrival(sim, &l->last_us));
+	sim_at(sim, &m->event, at_us);
+}
+
+void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
+{
+	struct sim *sim = from->sim;
+	struct sim_link *l = &sim->links[from->id][to];
+	enum { LOST, OVERTAKEN, TWICE, IN_ORDER } fate = IN_ORDER;
+	if (to == 0 || to > SIM_SERVERS || !l->open)
+		return;
+	if (sim->plan.stray != 0 && message.p[0] < PEER_MESSAGE_FORWARD &&
+		sim_draw(&sim->net, sim->plan.stray) == 0) {
+		fate = (unsigned)sim_draw(&sim->net, IN_ORDER);
+		sim->check.strays++;
+	}
+	if (fate == IN_ORDER || fate == TWICE)
+		send_at(sim, l, message, arrival(sim, &l->last_us));
+	if (fate == OVERTAKEN || fate == TWICE)
+		send_at(sim, l, message,
+			sim->now_us + delay_us(sim) + sim_draw(&sim->net, STRAY_US));
 }
 
 void net_break(struct sim *sim, uint32_t from, uint32_t to)
@@ -214,11 +234,13 @@ void net_server_down(struct sim_server *s)
 void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1])
 {
 	bool cuts = false;
+	uint64_t mask = 0;
 	for (uint32_t a = 1; a <= sim->plan.servers; a++)
 		for (uint32_t b = 1; b <= sim->plan.servers; b++) {
 			struct sim_link *l = &sim->links[a][b];
 			bool was = l->blocked;
 			l->blocked = a != b && (blocked[a] >> b & 1);
+			mask = a != b ? mask << 1 | l->blocked : mask;
 			if (was == l->blocked)
 				continue;
 			timeline_mark(sim, timeline_link(a, b), l->blocked, 0);
@@ -235,6 +257,8 @@ void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1])
 			sim_after(sim, &l->flow, delay_us(sim));
 		}
 	sim->check.cuts += cuts;
+	if (sim->plan.servers == 3)
+		sim->check.masks |= UINT64_C(1) << mask;
 }
 
 /* ---- between servers and clients ---- */

@@ -95,7 +95,7 @@ static void show_changes(const struct world *w)
 static void show(const struct world *w)
 {
 	printf("%lld ms, committed %llu\n", (long long)w->now_ms,
-		(unsigned long long)w->chosen_last);
+		(unsigned long long)w->safety.applied);
 	for (uint32_t id = 1; id < WORLD_SERVERS; id++) {
 		const struct world_server *x = &w->servers[id];
 		const struct raft_status *st = &x->status;
@@ -158,8 +158,7 @@ static void on_sent(struct world *w, struct world_message *m)
 	put_on_its_way(w, m);
 	if (below(&s->net, 100) >= s->twice_percent)
 		return;
-	struct world_message *copy = rt_alloc(sizeof *copy + m->len);
-	memcpy(copy, m, sizeof *m + m->len);
+	struct world_message *copy = world_copy(m);
 	copy->at_ms += below(&s->net, 10 * s->delay_ms);
 	put_on_its_way(w, copy);
 }
@@ -518,8 +517,8 @@ static void run(void)
 		do_act(s, (enum act)act);
 	}
 	heal(s);
-	total_chosen += s->w.chosen_last;
-	total_terms += s->w.leader_count;
+	total_chosen += s->w.safety.applied;
+	total_terms += s->w.safety.leader_count;
 	total_installs += s->w.installs;
 	steps_most = s->steps > steps_most ? s->steps : steps_most;
 	for (uint32_t id = 1; id < WORLD_SERVERS; id++)

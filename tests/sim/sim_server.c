@@ -52,7 +52,7 @@ static void note_role(struct sim_server *s)
 	node_status(s->p->node, &st);
 	bool leads = st.role == NODE_LEADER || st.role == NODE_ALONE;
 	if (leads && s->leads != st.term) {
-		check_leader(s, &st);
+		safety_leads(&s->sim->check.safety, s->id, st.term, st.last_index);
 		sim_say(s->sim, "server %u leads in term %llu, from entry %llu on", s->id,
 			(unsigned long long)st.term, (unsigned long long)st.last_index);
 	}
@@ -238,6 +238,16 @@ static void run_stun(struct sim *sim, struct sim_event *event)
 		server_pause(s, SECOND + sim_draw(&sim->turns, 2 * SECOND));
 }
 
+static void run_relapse(struct sim *sim, struct sim_event *event)
+{
+	struct sim_server *s = server_of(sim, event);
+	if (!s->up)
+		return;
+	timeline_fault(sim, s->id, "crash");
+	server_crash(s, SIM_POWER);
+	sim_after(sim, &s->start, sim_draw(&sim->disk, SECOND));
+}
+
 static void run_stop(struct sim *sim, struct sim_event *event)
 {
 	server_crash(server_of(sim, event), sim_draw(&sim->disk, 2) ? SIM_STOPPED : SIM_KILLED);
@@ -274,6 +284,7 @@ void server_init(struct sim *sim, uint32_t id)
 		.start.run = run_start,
 		.stop.run = run_stop,
 		.stun.run = run_stun,
+		.relapse.run = run_relapse,
 		.awake.run = run_missed };
 	for (uint32_t i = 0; i < SIM_SHARDS; i++)
 		s->io[i].run = run_io;
@@ -301,6 +312,10 @@ void server_start(struct sim_server *s)
 			.server_id = s->id,
 			.members = rt_blob_slice(sim->members[s->id]),
 			.timeout_min_ms = sim->plan.timeout_ms,
+			.writes_in_flight = sim->plan.writes_in_flight,
+			.writes_in_flight_all = sim->plan.writes_in_flight_all,
+			.history_bytes = sim->plan.history_bytes,
+			.renew_steps = sim->plan.renew_steps,
 			.stopped = true,
 			.send = hook_send,
 			.logs = hook_logs,
@@ -327,6 +342,7 @@ void server_start(struct sim_server *s)
 	s->leads = 0;
 	s->paused_until_us = 0;
 	inproc_start(server_now(s));
+	state_check(node_state(s->p->node));
 	net_server_up(s);
 	server_look(s);
 }
@@ -340,6 +356,7 @@ void server_crash(struct sim_server *s, enum sim_end how)
 		 part = (uint32_t)sim_draw(&sim->disk, 5);
 	sim_say(sim, "server %u %s", s->id, how == SIM_STOPPED ? "ends" : "crashes");
 	sim->check.crashes += how != SIM_STOPPED;
+	state_check(node_state(s->p->node));
 	data_end(s, how);
 	if (how == SIM_STOPPED)
 		whole = UINT32_MAX;

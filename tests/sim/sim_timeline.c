@@ -1,5 +1,5 @@
-/* A run as a picture: a lane for each server, coloured by what it was; what nothing got through; how the log grew; and
- * what went wrong in the end. For people, in a browser. */
+/* A run as a picture: a lane for each server, coloured by what it was; what was done to it; what nothing got through;
+ * how the log grew; and what went wrong in the end. For people, in a browser. */
 #include "tests/sim/sim.h"
 
 #include <stdio.h>
@@ -8,15 +8,19 @@
 
 #define WIDTH 1500
 #define LEFT 90
-#define LANE 34
+#define LANE 52
+#define WORDS 22 /* of a lane, above its bar: two rows for the names of faults */
+#define LETTER 5.5
 #define LINK 5
 #define CURVE 70
+#define FAULT_LANE UINT32_MAX
 
 struct mark {
 	int64_t us;
 	uint32_t lane; /* a server; or behind them, a link */
 	uint32_t value;
 	uint64_t number;
+	const char *fault; /* in FAULT_LANE; the value is then the server */
 };
 
 struct sim_timeline {
@@ -46,6 +50,15 @@ void timeline_done(struct sim *sim)
 	sim->timeline = NULL;
 }
 
+static void add(struct sim_timeline *t, struct mark m)
+{
+	if (t->count == t->cap) {
+		t->cap = t->cap > 0 ? 2 * t->cap : 256;
+		t->v = rt_realloc(t->v, t->cap * sizeof *t->v);
+	}
+	t->v[t->count++] = m;
+}
+
 void timeline_mark(struct sim *sim, uint32_t lane, uint32_t value, uint64_t number)
 {
 	struct sim_timeline *t = sim->timeline;
@@ -57,11 +70,13 @@ void timeline_mark(struct sim *sim, uint32_t lane, uint32_t value, uint64_t numb
 				return;
 			break;
 		}
-	if (t->count == t->cap) {
-		t->cap = t->cap > 0 ? 2 * t->cap : 256;
-		t->v = rt_realloc(t->v, t->cap * sizeof *t->v);
-	}
-	t->v[t->count++] = (struct mark){ sim->now_us, lane, value, number };
+	add(t, (struct mark){ sim->now_us, lane, value, number, NULL });
+}
+
+void timeline_fault(struct sim *sim, uint32_t server, const char *what)
+{
+	if (sim->timeline != NULL)
+		add(sim->timeline, (struct mark){ sim->now_us, FAULT_LANE, server, 0, what });
 }
 
 void timeline_end(struct sim *sim, const char *what)
@@ -72,7 +87,7 @@ void timeline_end(struct sim *sim, const char *what)
 
 static double x_of(const struct sim *sim, int64_t us)
 {
-	return LEFT + (double)us / (double)sim->now_us * (WIDTH - LEFT - 20);
+	return LEFT + (double)us / (double)sim->now_us * (WIDTH - LEFT - 70);
 }
 
 static void put_text(FILE *f, double x, double y, const char *more, const char *text)
@@ -111,6 +126,26 @@ static void draw_lane(const struct sim *sim, FILE *f, uint32_t lane, double y, d
 	}
 }
 
+/* A tick for each; its name where there is room, else only under the pointer. */
+static void draw_faults(const struct sim *sim, FILE *f, uint32_t server, double y)
+{
+	const struct sim_timeline *t = sim->timeline;
+	double free_from[2] = { 0 };
+	for (const struct mark *m = t->v; m < t->v + t->count; m++) {
+		if (m->lane != FAULT_LANE || m->value != server)
+			continue;
+		double x = x_of(sim, m->us);
+		int row = x < free_from[0];
+		fprintf(f, "<path d='M%.1f %.1f l-3 -6 h6 z' fill='#c0392b'>", x, y + WORDS + 5);
+		fprintf(f, "<title>%.3f s: %s</title></path>\n", (double)m->us / 1e6, m->fault);
+		if (x < free_from[row])
+			continue;
+		put_text(f, x - 3, y + WORDS - 3 - 9 * row, "font-size='9' fill='#c0392b'",
+			m->fault);
+		free_from[row] = x + LETTER * (double)(strlen(m->fault) + 1);
+	}
+}
+
 static bool was_cut(const struct sim_timeline *t, uint32_t link)
 {
 	for (size_t i = 0; i < t->count; i++)
@@ -142,7 +177,7 @@ static uint32_t draw_links(const struct sim *sim, FILE *f, uint32_t y)
 static void draw_curve(const struct sim *sim, FILE *f, uint32_t y)
 {
 	const struct sim_check *k = &sim->check;
-	put_text(f, 4, y + CURVE / 2, "", "entries");
+	put_text(f, 4, y + CURVE / 2, "", "committed");
 	fprintf(f, "<polyline fill='none' stroke='#333' points='");
 	uint64_t step = k->applied / 1000 + 1;
 	for (uint64_t i = 1; i <= k->applied; i += step)
@@ -160,7 +195,7 @@ bool timeline_write(struct sim *sim, const char *path)
 	fprintf(f,
 		"<svg xmlns='http://www.w3.org/2000/svg' width='%d' height='%u' font-family='sans-serif' "
 		"font-size='12'>\n<rect width='100%%' height='100%%' fill='white'/>\n",
-		WIDTH, draw_links(sim, NULL, y + n * LANE) + CURVE + 60);
+		WIDTH, draw_links(sim, NULL, y + n * LANE + WORDS) + CURVE + 60);
 	char title[96];
 	snprintf(title, sizeof title, "seed %llu, %.1f s", (unsigned long long)sim->seed,
 		(double)sim->now_us / 1e6);
@@ -170,7 +205,8 @@ bool timeline_write(struct sim *sim, const char *path)
 			colours[i]);
 		put_text(f, 316 + i * 160, 18, "", names[i]);
 	}
-	for (int64_t us = 0; us < sim->now_us; us += 5 * SECOND) {
+	int64_t step_us = (sim->now_us / (100 * SECOND) + 1) * 5 * SECOND;
+	for (int64_t us = 0; us < sim->now_us; us += step_us) {
 		char second[24];
 		snprintf(second, sizeof second, "%lld s", (long long)(us / SECOND));
 		put_text(f, x_of(sim, us), y - 8, "fill='#777'", second);
@@ -178,10 +214,13 @@ bool timeline_write(struct sim *sim, const char *path)
 	for (uint32_t id = 1; id <= n; id++, y += LANE) {
 		char name[24];
 		snprintf(name, sizeof name, "server %u", id);
-		put_text(f, 4, y + LANE / 2, "", name);
-		draw_lane(sim, f, id, y, LANE - 6);
+		put_text(f, 4, y + (LANE + WORDS) / 2, "", name);
+		draw_lane(sim, f, id, y + WORDS, LANE - WORDS - 4);
+		draw_faults(sim, f, id, y);
 	}
-	y = draw_links(sim, f, y + 10) + 10;
+	put_text(f, 4, y + WORDS, "", "other faults");
+	draw_faults(sim, f, 0, y);
+	y = draw_links(sim, f, y + WORDS + 10) + 10;
 	draw_curve(sim, f, y);
 	if (sim->timeline->end[0] != '\0') {
 		fprintf(f,
