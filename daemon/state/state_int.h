@@ -27,6 +27,7 @@ struct ttl {
 
 /* What only a node that has (or had) children needs, or one of those above. */
 struct kids {
+	struct rt_blob *block;
 	uint32_t first;
 	uint32_t count;
 	int64_t created; /* ever: the next sequence number */
@@ -68,6 +69,7 @@ struct ledger {
 
 /* What only an ephemeral node needs; such a node never has children. */
 struct ephemeral {
+	struct rt_blob *block;
 	struct rt_list link;
 	struct session *session;
 	uint32_t node;
@@ -81,25 +83,32 @@ struct written {
 	int32_t aversion;
 };
 
+/* Most nodes have nothing but their block. Of the others it stands in what else they have. */
+enum znode_shape { ZNODE_PLAIN, ZNODE_KIDS, ZNODE_EPHEMERAL };
+
+#define ACL_NUMBER_MAX ((1u << 30) - 1)
+
 struct znode {
-	uint32_t hash; /* of the path */
+	union {
+		struct rt_blob
+			*block; /* data, name, and struct written if it was: see state_block.c */
+		struct kids *kids;
+		struct ephemeral *owned;
+	} u;
+	uint32_t acl : 30;
+	uint32_t shape : 2;
 	uint32_t parent;
 	uint32_t next; /* siblings */
-	uint32_t prev;
-	uint32_t acl;
-	uint32_t name_len : 31;
-	uint32_t ephemeral : 1;
-	struct rt_blob *block; /* data, name, and struct written if it was: see state_block.c */
+	union {
+		uint32_t prev;
+		uint32_t hash; /* of the path: between tree_load and tree_loaded */
+	};
 	int64_t czxid;
 	int64_t ctime_ms;
-	union {
-		struct kids *kids;       /* NULL before the first child */
-		struct ephemeral *owned; /* of an ephemeral node */
-	} u;
 	int64_t id; /* never used again; 0 while the slot is free */
 };
-/* A million nodes are what a server has to hold in little memory, and each that is looked for is waited for. */
-_Static_assert(sizeof(struct znode) == CACHE_LINE_BYTES, "a node is one line of the cache");
+_Static_assert(
+	sizeof(struct znode) <= 48, "a server has to hold millions of them in little memory");
 
 struct path_slot {
 	uint32_t handle;
@@ -165,6 +174,7 @@ struct state {
 	uint32_t next_unused; /* handles from it on were never used */
 	uint32_t free_handle; /* chained through next */
 	struct path_table paths;
+	struct rt_buf path; /* room for that of a node which goes, or comes back */
 
 	struct acl_table acls;
 	struct rt_set sessions;
@@ -173,7 +183,8 @@ struct state {
 	uint64_t ended_cost;        /* see DISK_ENDED_RESULTS_BYTES */
 	struct state_counts counts;
 	struct rt_heap due; /* containers and nodes with a time to live: see state_ttl.c */
-	struct rt_set quotas;
+	struct rt_set quotas;          /* by path */
+	struct rt_set quota_targets;   /* those whose path has a node, by its handle */
 	struct rt_list touched_quotas; /* by the entry that is being applied */
 
 	struct rt_blob *members; /* see state_members */
@@ -207,16 +218,40 @@ static inline struct znode *tree_at(const struct state *s, uint32_t handle)
 	return &s->slabs[handle >> SLAB_BITS][handle & (SLAB_NODES - 1)];
 }
 
+static inline bool znode_is_ephemeral(const struct znode *n) { return n->shape == ZNODE_EPHEMERAL; }
+
 /* NULL for a node that never had children, and for an ephemeral one. */
 static inline struct kids *znode_kids(const struct znode *n)
 {
-	return n->ephemeral ? NULL : n->u.kids;
+	return n->shape == ZNODE_KIDS ? n->u.kids : NULL;
 }
 
 /* The session's id; 0 when the node is not ephemeral. */
 static inline int64_t znode_owner(const struct znode *n)
 {
-	return n->ephemeral ? n->u.owned->session->id : 0;
+	return znode_is_ephemeral(n) ? n->u.owned->session->id : 0;
+}
+
+static inline struct rt_blob *znode_block(const struct znode *n)
+{
+	return n->shape == ZNODE_PLAIN  ? n->u.block
+	       : n->shape == ZNODE_KIDS ? n->u.kids->block
+					: n->u.owned->block;
+}
+
+/* Both references are the caller's business. */
+static inline void znode_set_block(struct znode *n, struct rt_blob *block)
+{
+	*(n->shape == ZNODE_PLAIN        ? &n->u.block
+		: n->shape == ZNODE_KIDS ? &n->u.kids->block
+					 : &n->u.owned->block) = block;
+}
+
+/* Likewise. */
+static inline void znode_set_acl(struct znode *n, uint32_t number)
+{
+	ASSERT(number <= ACL_NUMBER_MAX);
+	n->acl = number & ACL_NUMBER_MAX;
 }
 
 /* state_block.c: the memory of a node's own. */
@@ -235,13 +270,12 @@ void tree_init_fixed(struct state *s);
 void tree_done(struct state *s);
 uint32_t tree_find(const struct state *s, struct rt_slice path); /* 0 when missing */
 uint32_t tree_hash(const struct state *s, struct rt_slice path);
-bool tree_is(const struct state *s, const struct znode *n, struct rt_slice path);
 /* Makes a node with path (whose last part begins at name_at) under parent; the caller sets the rest. The parent's
  * counters are the caller's as well. */
 uint32_t tree_insert(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
 	struct rt_slice data);
-/* While a state file is loaded: the same, but neither the table of paths nor the quotas know the node before
- * tree_loaded has made that table, as large as it has to be; false when a path is there twice. Handles are then
+/* While a state file is loaded: the same, but neither its parent, the table of paths nor the quotas know the node
+ * before tree_loaded has made that table, as large as it has to be; false when a path is there twice. Handles are then
  * in the order of ids, without a gap. */
 uint32_t tree_load(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
 	struct rt_slice data, const struct written *written);
@@ -326,7 +360,7 @@ bool ttl_over(const struct znode *n, int64_t time_ms, int64_t never_used_ms);
 /* state_quota.c. The tree says what happens to a node: it is in now, is about to go out, has other data. */
 void quota_init(struct state *s);
 void quota_done(struct state *s);
-void quota_came(struct state *s, uint32_t handle);
+void quota_came(struct state *s, uint32_t handle, struct rt_slice path);
 void quota_goes(struct state *s, uint32_t handle);
 void quota_set(struct state *s, uint32_t handle);
 /* codes zk: whether a node with so many bytes may be made there, or get so many. */

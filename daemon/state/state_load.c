@@ -13,7 +13,7 @@ struct loading {
 
 bool state_load_list(struct state *s, const struct disk_acls *row)
 {
-	return row->id > 0 && row->id <= UINT32_MAX && row->entries.p != NULL &&
+	return row->id > 0 && row->id <= ACL_NUMBER_MAX && row->entries.p != NULL &&
 	       acl_load(s, (uint32_t)row->id, row->entries);
 }
 
@@ -104,7 +104,7 @@ bool state_load_node(struct state *s, const struct disk_nodes *row)
 	uint32_t parent = 0;
 	if (!root)
 		parent = row->parent == l->parent_id ? l->parent : handle_of(s, row->parent);
-	if (root ? s->counts.nodes != 0 : parent == 0 || tree_at(s, parent)->ephemeral)
+	if (root ? s->counts.nodes != 0 : parent == 0 || znode_is_ephemeral(tree_at(s, parent)))
 		return false;
 	struct rt_slice path = root ? rt_slice_str("/") : path_of_child(s, l, parent, row->name);
 	s->next_node_id = row->id;
@@ -114,7 +114,7 @@ bool state_load_node(struct state *s, const struct disk_nodes *row)
 	uint32_t handle = tree_load(
 		s, parent, path, path.len - row->name.len, row->data, written ? &w : NULL);
 	struct znode *n = tree_at(s, handle);
-	n->acl = (uint32_t)row->acl;
+	znode_set_acl(n, (uint32_t)row->acl);
 	acl_ref(&s->acls, n->acl);
 	n->czxid = row->czxid;
 	n->ctime_ms = row->ctime;

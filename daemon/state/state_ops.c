@@ -88,7 +88,7 @@ void state_stat_of(const struct state *s, const struct znode *n, struct base_sta
 		.version = w.version,
 		.cversion = k != NULL ? k->cversion : 0,
 		.aversion = w.aversion,
-		.data_bytes = n->block->len,
+		.data_bytes = znode_block(n)->len,
 		.children = k != NULL ? k->count : 0,
 	};
 }
@@ -219,7 +219,7 @@ static int create_judge(const struct op_context *c, const struct write *w, struc
 		return ZK_BAD_ARGUMENTS;
 	if (tree_find(s, *ret_path) != 0)
 		return ZK_NODE_EXISTS;
-	if (parent->ephemeral)
+	if (znode_is_ephemeral(parent))
 		return ZK_NO_CHILDREN_FOR_EPHEMERALS;
 	if (mode->ephemeral && c->level >= 2 &&
 		c->session->ephemeral_bytes + ret_path->len > DISK_EPHEMERAL_BYTES) {
@@ -252,7 +252,7 @@ int op_create(const struct op_context *c, struct write *w)
 				.pzxid = before.parent_pzxid,
 				.cversion = before.parent_cversion });
 	struct znode *n = tree_at(s, handle);
-	n->acl = acl;
+	znode_set_acl(n, acl);
 	n->czxid = c->zxid;
 	n->ctime_ms = c->time_ms;
 	if (mode.ephemeral)
@@ -374,11 +374,11 @@ int op_set_acl(const struct op_context *c, const struct wire_set_acl_request *q,
 	}
 	s->digest -= digest_of_stat(s, n);
 	acl_unref(s, n->acl);
-	n->acl = acl;
+	znode_set_acl(n, acl);
 	struct written w = znode_written(n);
 	w.aversion = plus_one(w.aversion);
-	struct rt_blob *before = n->block;
-	n->block = block_new(znode_name(n), znode_data(n), &w);
+	struct rt_blob *before = znode_block(n);
+	znode_set_block(n, block_new(znode_name(n), znode_data(n), &w));
 	rt_blob_unref(before);
 	s->digest += digest_of_stat(s, n);
 	tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path));

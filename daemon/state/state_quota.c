@@ -9,6 +9,7 @@
  * Q3  after each entry of level 2 the stats that it touched are true; older entries leave them alone */
 #include "daemon/state/state_int.h"
 #include "schema/runtime/rt_buf.h"
+#include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
 #define QUOTA_ROOT "/zookeeper/quota"
@@ -37,14 +38,29 @@ static struct rt_slice path_of(const struct quota *q)
 	return (struct rt_slice){ q->path, q->len };
 }
 
+static uint32_t target_hash(const struct state *s, uint32_t handle)
+{
+	return (uint32_t)rt_hash_u64(handle, s->hash_seed);
+}
+
 /* The quota whose path is that node's, or NULL. */
 static struct quota *quota_at(const struct state *s, uint32_t handle)
 {
-	uint32_t hash = tree_at(s, handle)->hash, at;
-	struct quota *q = rt_set_first(&s->quotas, hash, &at);
+	uint32_t hash = target_hash(s, handle), at;
+	struct quota *q = rt_set_first(&s->quota_targets, hash, &at);
 	while (q != NULL && q->target != handle)
-		q = rt_set_next(&s->quotas, hash, &at);
+		q = rt_set_next(&s->quota_targets, hash, &at);
 	return q;
+}
+
+/* Q2 */
+static void aim(struct state *s, struct quota *q, uint32_t target)
+{
+	if (q->target != 0)
+		rt_set_remove(&s->quota_targets, target_hash(s, q->target), q);
+	q->target = target;
+	if (target != 0)
+		rt_set_add(&s->quota_targets, target_hash(s, target), q);
 }
 
 static struct quota *quota_of(const struct state *s, struct rt_slice path)
@@ -138,7 +154,7 @@ static struct quota *quota_for(struct state *s, struct rt_slice path)
 	q = rt_calloc(1, sizeof *q + path.len);
 	rt_list_init(&q->touched);
 	q->hash = tree_hash(s, path);
-	q->target = tree_find(s, path);
+	aim(s, q, tree_find(s, path));
 	q->len = path.len;
 	memcpy(q->path, path.p, path.len);
 	read_limits(s, q);
@@ -149,6 +165,7 @@ static struct quota *quota_for(struct state *s, struct rt_slice path)
 static void quota_free(struct state *s, struct quota *q)
 {
 	rt_list_remove(&q->touched);
+	aim(s, q, 0);
 	rt_set_remove(&s->quotas, q->hash, q);
 	rt_free(q);
 }
@@ -168,15 +185,12 @@ static void own_node(struct state *s, const struct znode *n, uint32_t node)
 	rt_buf_done(&path);
 }
 
-void quota_came(struct state *s, uint32_t handle)
+void quota_came(struct state *s, uint32_t handle, struct rt_slice path)
 {
-	const struct znode *n = tree_at(s, handle);
-	uint32_t at;
-	for (struct quota *q = rt_set_first(&s->quotas, n->hash, &at); q != NULL;
-		q = rt_set_next(&s->quotas, n->hash, &at))
-		if (q->target == 0 && tree_is(s, n, path_of(q)))
-			q->target = handle; /* Q2 */
-	own_node(s, n, handle);
+	struct quota *q = s->quotas.count > 0 ? quota_of(s, path) : NULL;
+	if (q != NULL)
+		aim(s, q, handle);
+	own_node(s, tree_at(s, handle), handle);
 	touch_up(s, handle);
 }
 
@@ -185,7 +199,7 @@ void quota_goes(struct state *s, uint32_t handle)
 	touch_up(s, handle);
 	struct quota *q = quota_at(s, handle);
 	if (q != NULL)
-		q->target = 0;
+		aim(s, q, 0);
 	own_node(s, tree_at(s, handle), 0);
 }
 
@@ -206,7 +220,7 @@ static struct usage usage_of(const struct state *s, const struct quota *q)
 		return (struct usage){ 0 };
 	const struct znode *n = tree_at(s, q->target);
 	const struct kids *k = znode_kids(n);
-	struct usage u = { 1, n->block->len };
+	struct usage u = { 1, znode_block(n)->len };
 	if (k != NULL) {
 		u.count += k->below;
 		u.bytes += (int64_t)k->below_bytes;
@@ -268,7 +282,7 @@ int quota_judge_set(const struct op_context *c, uint32_t handle, uint32_t bytes)
 {
 	if (c->level < 2 || c->s->quotas.count == 0)
 		return ZK_OK;
-	int64_t before = tree_at(c->s, handle)->block->len;
+	int64_t before = znode_block(tree_at(c->s, handle))->len;
 	return judge_up(c, handle, (struct usage){ 0, (int64_t)bytes - before });
 }
 
@@ -332,6 +346,7 @@ void quota_loaded(struct state *s)
 void quota_init(struct state *s)
 {
 	rt_set_init(&s->quotas);
+	rt_set_init(&s->quota_targets);
 	rt_list_init(&s->touched_quotas);
 }
 
@@ -341,6 +356,7 @@ void quota_done(struct state *s)
 	for (void *q = rt_set_each(&s->quotas, &at); q != NULL; q = rt_set_each(&s->quotas, &at))
 		rt_free(q);
 	rt_set_done(&s->quotas);
+	rt_set_done(&s->quota_targets);
 }
 
 void quota_check(const struct state *s)

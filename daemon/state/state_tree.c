@@ -115,7 +115,7 @@ static void table_remove(struct path_table *t, uint32_t handle, uint32_t hash)
 }
 
 /* Compares from the leaf upwards: the last part differs first, and the upper nodes are warm. */
-bool tree_is(const struct state *s, const struct znode *n, struct rt_slice path)
+static bool tree_is(const struct state *s, const struct znode *n, struct rt_slice path)
 {
 	uint32_t left = path.len;
 	while (n->parent != 0) {
@@ -188,10 +188,11 @@ void state_expect(const struct state *s, const struct rt_slice *paths, uint32_t 
 			handle = slots_guess(&t->old, hashes[i]);
 		nodes[i] = tree_at(s, handle != 0 ? handle : ROOT);
 		__builtin_prefetch(nodes[i]);
+		__builtin_prefetch(&nodes[i]->id); /* half of them lie in two lines */
 	}
 	for (uint32_t i = 0; i < count; i++) {
 		/* the name, which is compared, stands behind the data */
-		const char *block = (const char *)nodes[i]->block;
+		const char *block = (const char *)znode_block(nodes[i]);
 		__builtin_prefetch(block);
 		__builtin_prefetch(block + CACHE_LINE_BYTES);
 		__builtin_prefetch(block + 2 * CACHE_LINE_BYTES);
@@ -222,10 +223,12 @@ static uint32_t handle_new(struct state *s)
 struct kids *tree_kids(struct state *s, uint32_t handle)
 {
 	struct znode *n = tree_at(s, handle);
-	ASSERT(!n->ephemeral); /* T3 */
-	if (n->u.kids == NULL) {
-		n->u.kids = rt_alloc(sizeof *n->u.kids);
-		*n->u.kids = (struct kids){ .pzxid = n->czxid };
+	ASSERT(!znode_is_ephemeral(n)); /* T3 */
+	if (n->shape == ZNODE_PLAIN) {
+		struct kids *k = rt_alloc(sizeof *k);
+		*k = (struct kids){ .block = n->u.block, .pzxid = n->czxid };
+		n->shape = ZNODE_KIDS;
+		n->u.kids = k;
 	}
 	return n->u.kids;
 }
@@ -268,24 +271,39 @@ static void weigh(struct state *s, uint32_t handle, int32_t nodes, int64_t bytes
 	}
 }
 
-uint32_t tree_load(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
+/* A node that is counted, and among nobody's children yet. */
+static uint32_t node_new(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
 	struct rt_slice data, const struct written *written)
 {
 	ASSERT(name_at <= path.len);
 	struct rt_slice name = { path.p + name_at, path.len - name_at };
 	uint32_t handle = handle_new(s);
-	struct znode *n = tree_at(s, handle);
-	*n = (struct znode){ .hash = tree_hash(s, path),
-		.parent = parent,
-		.next = parent != 0 ? tree_kids(s, parent)->first : 0,
-		.name_len = name.len & INT32_MAX,
-		.block = block_new(name, data, written),
-		.id = s->next_node_id++ };
+	*tree_at(s, handle) = (struct znode){
+		.u.block = block_new(name, data, written), .parent = parent, .id = s->next_node_id++
+	};
 	if (parent != 0)
-		sibling_link(s, handle);
+		(void)tree_kids(s, parent);
 	s->counts.nodes++;
 	s->counts.data_bytes += path.len + data.len;
 	weigh(s, parent, 1, data.len);
+	return handle;
+}
+
+static void come_first(struct state *s, uint32_t handle)
+{
+	struct znode *n = tree_at(s, handle);
+	n->prev = 0;
+	if (n->parent == 0)
+		return;
+	n->next = tree_kids(s, n->parent)->first;
+	sibling_link(s, handle);
+}
+
+uint32_t tree_load(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
+	struct rt_slice data, const struct written *written)
+{
+	uint32_t handle = node_new(s, parent, path, name_at, data, written);
+	tree_at(s, handle)->hash = tree_hash(s, path);
 	return handle;
 }
 
@@ -316,6 +334,7 @@ bool tree_loaded(struct state *s)
 				return false;
 		v[i] = (struct path_slot){ handle, n->hash };
 		t->count++;
+		come_first(s, handle);
 	}
 	return true;
 }
@@ -323,18 +342,19 @@ bool tree_loaded(struct state *s)
 uint32_t tree_insert(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
 	struct rt_slice data)
 {
-	uint32_t handle = tree_load(s, parent, path, name_at, data, NULL);
-	table_add(&s->paths, handle, tree_at(s, handle)->hash);
-	quota_came(s, handle);
+	uint32_t handle = node_new(s, parent, path, name_at, data, NULL);
+	come_first(s, handle);
+	table_add(&s->paths, handle, tree_hash(s, path));
+	quota_came(s, handle, path);
 	return handle;
 }
 
 struct rt_blob *tree_set_block(struct state *s, uint32_t handle, struct rt_blob *block)
 {
 	struct znode *n = tree_at(s, handle);
-	struct rt_blob *before = n->block;
+	struct rt_blob *before = znode_block(n);
 	int64_t more = (int64_t)block->len - before->len;
-	n->block = block;
+	znode_set_block(n, block);
 	s->counts.data_bytes += (uint64_t)more;
 	if (more != 0)
 		weigh(s, n->parent, 0, more);
@@ -351,15 +371,24 @@ struct rt_blob *tree_write(
 void tree_set_owner(struct state *s, uint32_t handle, struct session *owner)
 {
 	struct znode *n = tree_at(s, handle);
-	ASSERT(n->u.kids == NULL); /* T3 */
+	ASSERT(n->shape == ZNODE_PLAIN); /* T3 */
 	struct ephemeral *e = rt_alloc(sizeof *e);
-	*e = (struct ephemeral){ .session = owner, .node = handle };
+	*e = (struct ephemeral){ .block = n->u.block, .session = owner, .node = handle };
 	rt_list_append(&owner->ephemerals, &e->link);
 	owner->ephemeral_count++;
 	owner->ephemeral_bytes += tree_path_len(s, n);
 	s->counts.ephemerals++;
-	n->ephemeral = true;
+	n->shape = ZNODE_EPHEMERAL;
 	n->u.owned = e;
+}
+
+/* Valid until the next call. */
+static struct rt_slice path_of(struct state *s, const struct znode *n)
+{
+	size_t len = tree_path_len(s, n);
+	rt_buf_clear(&s->path);
+	tree_path(s, n, rt_buf_grow(&s->path, len), len);
+	return rt_slice_of(s->path.p, len);
 }
 
 void tree_unlink(struct state *s, uint32_t handle)
@@ -368,16 +397,16 @@ void tree_unlink(struct state *s, uint32_t handle)
 	ASSERT(handle != ROOT);
 	ASSERT(znode_kids(n) == NULL || znode_kids(n)->count == 0);
 	quota_goes(s, handle);
-	size_t path_bytes = tree_path_len(s, n);
-	s->counts.data_bytes -= path_bytes + n->block->len;
-	table_remove(&s->paths, handle, n->hash);
+	struct rt_slice path = path_of(s, n);
+	s->counts.data_bytes -= path.len + znode_block(n)->len;
+	table_remove(&s->paths, handle, tree_hash(s, path));
 	sibling_unlink(s, handle);
-	weigh(s, n->parent, -1, -(int64_t)n->block->len);
+	weigh(s, n->parent, -1, -(int64_t)znode_block(n)->len);
 	s->counts.nodes--;
-	if (n->ephemeral) {
+	if (znode_is_ephemeral(n)) {
 		rt_list_remove(&n->u.owned->link);
 		n->u.owned->session->ephemeral_count--;
-		n->u.owned->session->ephemeral_bytes -= path_bytes;
+		n->u.owned->session->ephemeral_bytes -= path.len;
 		s->counts.ephemerals--;
 	}
 }
@@ -385,17 +414,17 @@ void tree_unlink(struct state *s, uint32_t handle)
 void tree_relink(struct state *s, uint32_t handle)
 {
 	struct znode *n = tree_at(s, handle);
-	table_add(&s->paths, handle, n->hash);
+	struct rt_slice path = path_of(s, n);
+	table_add(&s->paths, handle, tree_hash(s, path));
 	sibling_link(s, handle);
-	weigh(s, n->parent, 1, n->block->len);
-	quota_came(s, handle);
+	weigh(s, n->parent, 1, znode_block(n)->len);
+	quota_came(s, handle, path);
 	s->counts.nodes++;
-	size_t path_bytes = tree_path_len(s, n);
-	s->counts.data_bytes += path_bytes + n->block->len;
-	if (n->ephemeral) {
+	s->counts.data_bytes += path.len + znode_block(n)->len;
+	if (znode_is_ephemeral(n)) {
 		rt_list_append(&n->u.owned->session->ephemerals, &n->u.owned->link);
 		n->u.owned->session->ephemeral_count++;
-		n->u.owned->session->ephemeral_bytes += path_bytes;
+		n->u.owned->session->ephemeral_bytes += path.len;
 		s->counts.ephemerals++;
 	}
 }
@@ -406,10 +435,10 @@ void tree_free(struct state *s, uint32_t handle)
 	ASSERT(n->id != 0); /* T5 */
 	untouch_node(s, n);
 	acl_unref(s, n->acl);
-	rt_blob_unref(n->block);
-	if (n->ephemeral) {
+	rt_blob_unref(znode_block(n));
+	if (znode_is_ephemeral(n)) {
 		rt_free(n->u.owned);
-	} else if (n->u.kids != NULL) {
+	} else if (n->shape == ZNODE_KIDS) {
 		ttl_free(s, n->u.kids->ttl);
 		rt_free(n->u.kids);
 	}
@@ -423,7 +452,7 @@ size_t tree_path_len(const struct state *s, const struct znode *n)
 		return 1;
 	size_t len = 0;
 	for (; n->parent != 0; n = tree_at(s, n->parent))
-		len += 1 + (size_t)n->name_len;
+		len += 1 + (size_t)znode_name(n).len;
 	return len;
 }
 
@@ -450,7 +479,7 @@ static void insert_fixed(struct state *s, const char *path, const char *name, ui
 		parent = 0;
 	uint32_t handle = tree_insert(s, parent, p, name_at, rt_slice_str(""));
 	ASSERT(parent != 0 || handle == ROOT);
-	tree_at(s, handle)->acl = acl;
+	znode_set_acl(tree_at(s, handle), acl);
 	acl_ref(&s->acls, acl);
 }
 
@@ -462,6 +491,7 @@ void tree_init(struct state *s)
 	s->slabs = rt_alloc(sizeof *s->slabs);
 	s->slabs[0] = slab_new();
 	s->slab_count = 1;
+	rt_buf_init(&s->path, SIZE_MAX);
 }
 
 /* What every new tree has. */
@@ -496,6 +526,7 @@ void tree_done(struct state *s)
 	for (uint32_t i = 0; i < s->slab_count; i++)
 		rt_free(s->slabs[i]);
 	rt_free(s->slabs);
+	rt_buf_done(&s->path);
 	rt_free(s->paths.now.v);
 	rt_free(s->paths.old.v);
 }

@@ -177,12 +177,12 @@ static void check_node(const struct state *s, uint32_t handle, uint64_t *data_by
 	tree_path(s, n, path, len);
 	ASSERT(tree_find(s, rt_slice_of(path, len)) == handle); /* T2 */
 	rt_free(path);
-	*data_bytes += len + n->block->len;
+	*data_bytes += len + znode_block(n)->len;
 	ASSERT(n->acl < s->acls.cap);
 	ASSERT(s->acls.lists[n->acl] != NULL);
 	ASSERT(znode_written(n).mzxid >= n->czxid);
 	const struct kids *k = znode_kids(n);
-	if (n->ephemeral) {
+	if (znode_is_ephemeral(n)) {
 		ASSERT(n->u.owned->node == handle); /* T3 */
 		ASSERT(n->u.owned->session == session_find(s, znode_owner(n)));
 	} else if (k != NULL) {
@@ -193,7 +193,7 @@ static void check_node(const struct state *s, uint32_t handle, uint64_t *data_by
 			ASSERT(c->parent == handle); /* T1 */
 			children++;
 			below += 1 + state_descendants(c);
-			bytes += c->block->len;
+			bytes += znode_block(c)->len;
 			if (znode_kids(c) != NULL)
 				bytes += znode_kids(c)->below_bytes;
 		}
@@ -211,7 +211,7 @@ void state_check(const struct state *s)
 		if (n->id == 0)
 			continue;
 		nodes++;
-		ephemerals += n->ephemeral;
+		ephemerals += znode_is_ephemeral(n);
 		check_node(s, handle, &data_bytes);
 	}
 	quota_check(s);
