@@ -120,11 +120,6 @@ void store_db_vfs_cut_wal(struct store_db_vfs *v, uint64_t bytes);
  * but 0 ends the scan. */
 typedef int store_db_row_fn(void *arg, sqlite3_value **columns, int count);
 
-struct store_db_ref {
-	int64_t id;
-	const struct store_row *row;
-};
-
 struct store_db {
 	char *path;
 	struct store_db_options options;
@@ -150,8 +145,7 @@ struct store_db {
 
 	struct store_copy *copy; /* of the file, that is not whole yet; or NULL */
 
-	struct rt_buf scratch;     /* a row's encoding, of which the CRC is made */
-	struct store_db_ref *refs; /* of the cut that is written, in order */
+	struct rt_buf scratch; /* a row's encoding, of which the CRC is made */
 };
 
 /* Fills *ret_err with what SQLite says and keeps it in the db when it is final; returns the

@@ -1,53 +1,6 @@
 /* Transactions and checkpoints of the state file. */
 #include "daemon/store/store_db_int.h"
 
-#include <stdlib.h>
-
-#include "daemon/store/store_map.h"
-
-#define GROUPS (2 * STORE_TABLES)
-
-static size_t group_of(const struct store_row *r) { return 2 * (size_t)r->table + r->fresh; }
-
-static size_t refs_bytes(const struct store_cut *cut)
-{
-	return (store_cut_rows(cut) + 1) * sizeof(struct store_db_ref);
-}
-
-static int by_id(const void *a, const void *b)
-{
-	int64_t x = ((const struct store_db_ref *)a)->id, y = ((const struct store_db_ref *)b)->id;
-	return x < y ? -1 : x > y;
-}
-
-/* The cut's rows, table after table, each in the order of the keys: pages are then written once,
- * and in order. What is new comes last, since nodes and results get the highest keys; as a rule it is
- * in order already. */
-static void gather(struct store_db *db, const struct store_cut *cut)
-{
-	size_t rows = store_cut_rows(cut), counts[GROUPS] = { 0 };
-	db->refs = store_map(refs_bytes(cut), false);
-	const struct store_row *r;
-	for (struct store_cut_walk w = { 0 }; (r = store_cut_each(cut, &w)) != NULL;)
-		counts[group_of(r)]++;
-	size_t at[GROUPS], ends[GROUPS], end = 0;
-	for (size_t t = 0; t < GROUPS; t++) {
-		at[t] = end;
-		end += counts[t];
-		ends[t] = end;
-	}
-	ASSERT(end == rows);
-	for (struct store_cut_walk w = { 0 }; (r = store_cut_each(cut, &w)) != NULL;)
-		db->refs[at[group_of(r)]++] = (struct store_db_ref){ r->id, r };
-	for (size_t t = 0, begin = 0; t < GROUPS; begin = ends[t++]) {
-		bool sorted = true;
-		for (size_t i = begin + 1; i < ends[t] && sorted; i++)
-			sorted = db->refs[i - 1].id < db->refs[i].id;
-		if (!sorted)
-			qsort(db->refs + begin, ends[t] - begin, sizeof *db->refs, by_id);
-	}
-}
-
 static int step_once(sqlite3_stmt *s)
 {
 	int rc = sqlite3_step(s);
@@ -100,8 +53,7 @@ static int put_row(struct store_db *db, sqlite3_stmt *s, const struct store_row 
 		store_db_bind_members(db, s, &row);
 		return step_once(s);
 	}
-	struct store_row_life life = store_row_life(r);
-	const struct base_stat *st = &life.stat;
+	const struct base_stat *st = &r->node.stat;
 	struct disk_nodes row = {
 		.id = r->id,
 		.parent = r->node.parent,
@@ -117,51 +69,30 @@ static int put_row(struct store_db *db, sqlite3_stmt *s, const struct store_row 
 		.cversion = st->cversion,
 		.aversion = st->aversion,
 		.owner = st->owner,
-		.created = life.created,
-		.ttl_ms = life.ttl_ms,
+		.created = r->node.created,
+		.ttl_ms = r->node.ttl_ms,
 	};
 	store_db_bind_node(db, s, &row);
 	return step_once(s);
 }
 
-/* Rows stand in memory as they came, and are put by id: each would be waited for. */
-static void fetch_ahead(const struct store_db *db, size_t i, size_t count)
-{
-	if (i + 8 < count)
-		__builtin_prefetch(db->refs[i + 8].row);
-	if (i + 4 < count) {
-		const struct store_row *r = db->refs[i + 4].row;
-		if (r->table == STORE_TABLE_NODES && !r->deleted) {
-			__builtin_prefetch(r->node.data);
-			if (!r->as_made)
-				__builtin_prefetch(r->node.life);
-		}
-	}
-}
+struct writing {
+	struct store_db *db;
+	size_t rows;
+};
 
-static int put_rows(struct store_db *db, size_t count)
+static int write_row(void *arg, const struct store_row *r)
 {
-	for (size_t i = 0; i < count; i++) {
-		const struct store_row *r = db->refs[i].row;
-		int rc;
-		if (i % STORE_DB_SLICE_ROWS == STORE_DB_SLICE_ROWS - 1 &&
-			!store_db_vfs_pace(db->vfs, 0))
-			return SQLITE_INTERRUPT;
-		fetch_ahead(db, i, count);
-		if (r->deleted) {
-			(void)sqlite3_bind_int64(db->drop[r->table], 1, r->id);
-			rc = step_once(db->drop[r->table]);
-		} else {
-			rc = put_row(db, db->put[r->table], r);
-		}
-		if (rc != SQLITE_OK)
-			return rc;
-		if (r->deleted)
-			db->status.rows_deleted++;
-		else
-			db->status.rows_put++;
-	}
-	return SQLITE_OK;
+	struct writing *w = arg;
+	struct store_db *db = w->db;
+	if (++w->rows % STORE_DB_SLICE_ROWS == 0 && !store_db_vfs_pace(db->vfs, 0))
+		return SQLITE_INTERRUPT;
+	if (r->deleted)
+		(void)sqlite3_bind_int64(db->drop[r->table], 1, r->id);
+	int rc = r->deleted ? step_once(db->drop[r->table]) : put_row(db, db->put[r->table], r);
+	if (rc == SQLITE_OK)
+		++*(r->deleted ? &db->status.rows_deleted : &db->status.rows_put);
+	return rc;
 }
 
 static int put_meta(struct store_db *db, const struct disk_meta *m)
@@ -218,15 +149,16 @@ static struct disk_meta meta_of(const struct store_db *db, const struct feed_mar
 	return m;
 }
 
-static int transact(struct store_db *db, const struct disk_meta *m, size_t rows)
+/* cut may be NULL. */
+static int transact(struct store_db *db, const struct disk_meta *m, const struct store_cut *cut)
 {
 	int rc = sqlite3_exec(db->sql, "BEGIN IMMEDIATE", NULL, NULL, NULL);
 	if (rc == SQLITE_OK && (!db->found || db->meta.format < DISK_STATE_FORMAT))
 		rc = make_tables(db);
 	if (rc == SQLITE_OK)
 		rc = make_statements(db);
-	if (rc == SQLITE_OK)
-		rc = put_rows(db, rows);
+	if (rc == SQLITE_OK && cut != NULL)
+		rc = store_cut_each(cut, write_row, &(struct writing){ .db = db });
 	if (rc == SQLITE_OK)
 		rc = put_meta(db, m);
 	if (rc == SQLITE_OK)
@@ -290,10 +222,7 @@ int store_db_write(struct store_db *db, const struct store_cut *cut, struct rt_e
 	if (rc != 0)
 		return rc;
 	struct disk_meta m = meta_of(db, mark);
-	gather(db, cut);
-	rc = transact(db, &m, store_cut_rows(cut));
-	store_unmap(db->refs, refs_bytes(cut));
-	db->refs = NULL;
+	rc = transact(db, &m, cut);
 	if (rc != SQLITE_OK) {
 		rc = store_db_fail(db, rc, "transaction", ret_err);
 		if (!sqlite3_get_autocommit(db->sql))
@@ -375,7 +304,7 @@ int store_db_adopt(struct store_db *db, const struct store_log_ids *ids, struct 
 	m.server_id = ids->server_id;
 	m.format = DISK_STATE_FORMAT;
 	db->vfs->failed_what = NULL;
-	int rc = transact(db, &m, 0);
+	int rc = transact(db, &m, NULL);
 	if (rc != SQLITE_OK)
 		return store_db_fail(db, rc, "transaction", ret_err);
 	db->meta = m;

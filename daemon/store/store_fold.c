@@ -1,56 +1,62 @@
 /* The fold and its cuts. See store_fold.h.
  *
- * Rows live in chunks that never move, found through a set keyed by table and id. The set is split
- * in parts, so that no single growth of one holds up the core thread: a million rows are 16
- * thousand a part, and the parts fill up at different times.
+ * Rows never move, and are found through a set keyed by table and id. The set is split in parts, so that no single
+ * growth of one holds up the core thread: a million rows are 16 thousand a part, and the parts fill up at different
+ * times.
+ *
+ * New nodes come with ids that follow each other, and to most of them nothing else happens before the cut. They need
+ * neither the set nor a row: each id has a birth, of a sixth of a row's size, and gets a row only when that cannot say
+ * it all.
  *
  * Invariants:
- *  I1  A used row is in the set once, and holds one reference to its data; an unused one holds
- *  nothing.
+ *  I1  A row is in the set once, or has one birth, or is free; then it is deleted. Rows that are not deleted, and
+ *      births that have a name, hold one reference to their data.
  *  I2  A row that is fresh is not deleted: a delete of it frees it instead.
- *  I3  bytes is the sum of row_bytes over used rows.
- *  I4  A node's row that is not as_made has a life of its own, and nobody else has one. */
+ *  I3  rows and bytes count births that have a name as the rows that they stand for. */
 #include "daemon/store/store_fold.h"
 
-#include "daemon/store/store_map.h"
+#include <stdlib.h>
+
+#include "daemon/store/store_pile.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_set.h"
 
-#define CHUNK_ROOM (STORE_LARGE_PAGE_BYTES - sizeof(struct store_row))
 #define PARTS 64u
 #define ROW_BYTES 152u /* that a row takes in the file, and some more, besides its name and data */
+#define AHEAD 8u       /* what is needed so many steps later is on its way from memory */
 
-/* Not in the heap, where nodes that stay would come to stand between rows that go. */
-struct chunk {
-	struct chunk *next;
-	uint32_t used; /* bytes handed out */
-	_Alignas(sizeof(struct store_row)) uint8_t bytes[CHUNK_ROOM];
-};
-_Static_assert(sizeof(struct chunk) == STORE_LARGE_PAGE_BYTES, "a chunk is one large page");
-
-/* In the order of their making. */
-struct chunks {
-	struct chunk *first;
-	struct chunk *last;
-};
-
-union life {
-	struct store_row_life life;
-	union life *next_free;
+struct birth {
+	union {
+		struct rt_blob *data;
+		struct store_row *row; /* without a name. NULL: the node is gone again */
+	};
+	uint32_t parent_before;  /* its own id */
+	uint32_t czxid_after;    /* that of the first birth */
+	uint32_t ctime_after_ms; /* likewise */
+	uint16_t acl;
+	uint8_t name_after; /* the data's end */
+	uint8_t name_len;
 };
 
 /* What the fold fills and a cut takes away. */
 struct row_pool {
-	struct chunks row_chunks; /* new nodes come out by id */
-	struct chunks life_chunks;
-	uint32_t dropped; /* of the first chunk: where the rows begin that are not let go yet */
+	struct store_pile all; /* of struct store_row */
 	struct store_row *free;
-	union life *free_lives;
 	struct rt_set parts[PARTS]; /* of the fold only */
+	struct store_pile births;   /* by id */
+	struct {
+		int64_t id, czxid, ctime_ms;
+	} first;     /* of them */
+	size_t born; /* of them, whose nodes are still there */
 	size_t rows;
 	uint64_t bytes;
 	uint64_t changes; /* that it was made of */
+};
+
+static const struct row_pool empty_pool = {
+	.all = { .item_bytes = sizeof(struct store_row), .at_random = true },
+	.births = { .item_bytes = sizeof(struct birth) },
 };
 
 struct store_fold {
@@ -99,55 +105,110 @@ static void row_drop(struct store_row *r)
 	}
 }
 
-static void *chunks_take(struct chunks *s, uint32_t bytes)
-{
-	struct chunk *c = s->last;
-	if (c == NULL || c->used + bytes > CHUNK_ROOM) {
-		/* all but the first in a large page: rows are found at random */
-		c = store_map(sizeof *c, s->last != NULL);
-		if (s->last != NULL)
-			s->last->next = c;
-		else
-			s->first = c;
-		s->last = c;
-	}
-	void *p = c->bytes + c->used;
-	c->used += bytes;
-	return p;
-}
-
-/* Frees the first. */
-static void chunks_drop(struct chunks *s)
-{
-	struct chunk *c = s->first;
-	s->first = c->next;
-	store_unmap(c, sizeof *c);
-}
-
 static struct store_row *row_take(struct row_pool *p)
 {
 	struct store_row *r = p->free;
 	if (r == NULL)
-		return chunks_take(&p->row_chunks, sizeof *r);
+		return store_pile_push(&p->all);
 	p->free = r->next_free;
 	return r;
 }
 
-static struct store_row_life *life_take(struct row_pool *p)
+/* NULL is fine. */
+static void row_expect(const struct store_row *r)
 {
-	union life *l = p->free_lives;
-	if (l == NULL)
-		return chunks_take(&p->life_chunks, sizeof *l);
-	p->free_lives = l->next_free;
-	return &l->life;
+	if (r == NULL)
+		return;
+	__builtin_prefetch(r);
+	__builtin_prefetch(&r->node.stat.pzxid);
+	__builtin_prefetch(&r->node.ttl_ms);
 }
 
-static void life_drop(struct row_pool *p, struct store_row_life *life)
+/* ---- births ---- */
+
+/* NULL for an id that has none. */
+static struct birth *birth_of(const struct row_pool *p, int64_t id)
 {
-	union life *l = (union life *)life;
-	l->next_free = p->free_lives;
-	p->free_lives = l;
+	uint64_t place = (uint64_t)id - (uint64_t)p->first.id;
+	return place < p->births.count ? store_pile_at(&p->births, place) : NULL;
 }
+
+/* Of one that has a name. */
+static struct store_row birth_row(const struct row_pool *p, const struct birth *b, int64_t id)
+{
+	int64_t czxid = p->first.czxid + b->czxid_after;
+	int64_t ctime_ms = p->first.ctime_ms + b->ctime_after_ms;
+	return (struct store_row){ .table = STORE_TABLE_NODES,
+		.fresh = true,
+		.id = id,
+		.node = { .data = b->data,
+			.name = b->data->bytes + b->data->len + b->name_after,
+			.name_len = b->name_len,
+			.acl = b->acl,
+			.parent = id - b->parent_before,
+			.stat = { .czxid = czxid,
+				.mzxid = czxid,
+				.pzxid = czxid,
+				.ctime_ms = ctime_ms,
+				.mtime_ms = ctime_ms } } };
+}
+
+static bool is_as_made(const struct change_node *c)
+{
+	const struct base_stat *s = &c->stat;
+	return s->mzxid == s->czxid && s->pzxid == s->czxid && s->mtime_ms == s->ctime_ms &&
+	       s->owner == 0 && s->version == 0 && s->cversion == 0 && s->aversion == 0 &&
+	       c->created == 0 && c->ttl_ms == 0;
+}
+
+/* False when a birth cannot say all of that node. */
+static bool birth_fill(const struct row_pool *p, const struct change_node *c, struct birth *b)
+{
+	return c->name_in_data && c->name.len > 0 && is_as_made(c) &&
+	       !__builtin_sub_overflow(c->id, c->parent_id, &b->parent_before) &&
+	       !__builtin_sub_overflow(c->stat.czxid, p->first.czxid, &b->czxid_after) &&
+	       !__builtin_sub_overflow(c->stat.ctime_ms, p->first.ctime_ms, &b->ctime_after_ms) &&
+	       !__builtin_sub_overflow(c->name.p - c->data->bytes, c->data->len, &b->name_after) &&
+	       !__builtin_add_overflow(c->acl, 0, &b->acl) &&
+	       !__builtin_add_overflow(c->name.len, 0, &b->name_len);
+}
+
+/* A node was made. False when it needs a row. */
+static bool birth_add(struct row_pool *p, const struct change_node *c)
+{
+	if (p->born == 0) { /* nodes that come and go leave nothing behind */
+		while (p->births.count > 0)
+			store_pile_pop(&p->births);
+		p->first.id = c->id;
+		p->first.czxid = c->stat.czxid;
+		p->first.ctime_ms = c->stat.ctime_ms;
+	}
+	if (c->id - p->first.id != (int64_t)p->births.count)
+		return false;
+	struct birth *b = store_pile_push(&p->births);
+	p->born++;
+	if (!birth_fill(p, c, b)) {
+		*b = (struct birth){ .row = NULL };
+		return false;
+	}
+	b->data = rt_blob_ref(c->data);
+	p->rows++;
+	p->bytes += ROW_BYTES + c->name.len + c->data->len; /* I3 */
+	return true;
+}
+
+/* Its row, which it gets now if it has none; NULL when the node is gone. */
+static struct store_row *birth_grow(struct row_pool *p, struct birth *b, int64_t id)
+{
+	if (b->name_len != 0) {
+		struct store_row *r = row_take(p);
+		*r = birth_row(p, b, id);
+		*b = (struct birth){ .row = r };
+	}
+	return b->row;
+}
+
+/* ---- rows ---- */
 
 /* Nodes made one after the other are told of one after the other: four of them share a cache line. */
 static uint64_t row_hash(const struct store_fold *fold, enum store_table table, int64_t id)
@@ -160,6 +221,9 @@ static struct rt_set *row_part(struct row_pool *p, uint64_t hash) { return &p->p
 
 static struct store_row *row_find(struct store_fold *fold, enum store_table table, int64_t id)
 {
+	struct birth *b = table == STORE_TABLE_NODES ? birth_of(&fold->pool, id) : NULL;
+	if (b != NULL)
+		return birth_grow(&fold->pool, b, id);
 	uint64_t hash = row_hash(fold, table, id);
 	const struct rt_set *s = row_part(&fold->pool, hash);
 	uint32_t at;
@@ -174,22 +238,31 @@ static struct store_row *row_find(struct store_fold *fold, enum store_table tabl
 static struct store_row *row_add(struct store_fold *fold, enum store_table table, int64_t id)
 {
 	uint64_t hash = row_hash(fold, table, id);
+	struct birth *b = table == STORE_TABLE_NODES ? birth_of(&fold->pool, id) : NULL;
 	struct store_row *r = row_take(&fold->pool);
 	r->table = (uint8_t)table;
-	r->used = true;
+	r->in_set = b == NULL;
 	r->deleted = true; /* holds nothing yet */
 	r->fresh = false;
 	r->id = id;
-	rt_set_add(row_part(&fold->pool, hash), (uint32_t)hash, r);
+	if (r->in_set)
+		rt_set_add(row_part(&fold->pool, hash), (uint32_t)hash, r);
+	else
+		b->row = r;
 	fold->pool.rows++;
 	return r;
 }
 
 static void row_vanish(struct store_fold *fold, struct store_row *r)
 {
-	uint64_t hash = row_hash(fold, r->table, r->id);
-	rt_set_remove(row_part(&fold->pool, hash), (uint32_t)hash, r);
-	r->used = false;
+	if (r->in_set) {
+		uint64_t hash = row_hash(fold, r->table, r->id);
+		rt_set_remove(row_part(&fold->pool, hash), (uint32_t)hash, r);
+	} else {
+		birth_of(&fold->pool, r->id)->row = NULL;
+		fold->pool.born--;
+	}
+	r->in_set = false;
 	r->next_free = fold->pool.free;
 	fold->pool.free = r;
 	fold->pool.rows--;
@@ -205,8 +278,6 @@ static void fold_delete(struct store_fold *fold, enum store_table table, int64_t
 		return;
 	}
 	p->bytes -= row_bytes(r);
-	if (table == STORE_TABLE_NODES && !r->deleted && !r->as_made)
-		life_drop(p, r->node.life); /* I4 */
 	row_drop(r);
 	r->deleted = true;
 	if (r->fresh) { /* I2 */
@@ -249,35 +320,15 @@ static void node_name(struct store_row *r, const struct change_node *c)
 	r->own_name = true;
 }
 
-static bool is_as_made(const struct change_node *c)
-{
-	const struct base_stat *s = &c->stat;
-	return s->mzxid == s->czxid && s->pzxid == s->czxid && s->mtime_ms == s->ctime_ms &&
-	       s->owner == 0 && s->version == 0 && s->cversion == 0 && s->aversion == 0 &&
-	       c->created == 0 && c->ttl_ms == 0;
-}
-
-static void node_life(struct row_pool *p, struct store_row *r, const struct change_node *c)
-{
-	if (r->as_made && is_as_made(c)) {
-		r->node.made.czxid = c->stat.czxid;
-		r->node.made.ctime_ms = c->stat.ctime_ms;
-		return;
-	}
-	if (r->as_made)
-		r->node.life = life_take(p);
-	r->as_made = false;
-	*r->node.life = (struct store_row_life){ c->stat, c->created, c->ttl_ms };
-}
-
 static void fold_node(struct store_fold *fold, enum change_kind kind, const struct change_node *c)
 {
+	if (kind == CHANGE_CREATED && birth_add(&fold->pool, c))
+		return;
 	struct store_row *r = fold_put(fold, STORE_TABLE_NODES, c->id, kind == CHANGE_CREATED);
 	struct store_row_node *n = &r->node;
 	if (r->deleted) {
 		/* new here: a node's name and parent never change */
 		r->deleted = false;
-		r->as_made = true;
 		n->parent = c->parent_id;
 		n->data = NULL;
 		r->own_name = false;
@@ -288,7 +339,9 @@ static void fold_node(struct store_fold *fold, enum change_kind kind, const stru
 		n->data = rt_blob_ref(c->data);
 	}
 	n->acl = c->acl;
-	node_life(&fold->pool, r, c);
+	n->stat = c->stat;
+	n->created = c->created;
+	n->ttl_ms = c->ttl_ms;
 	fold->pool.bytes += row_bytes(r);
 }
 
@@ -405,6 +458,23 @@ static void fold_change(struct store_fold *fold, const struct change *c)
 	UNREACHABLE("no such change");
 }
 
+/* Of the writes behind that change, the farther one's place in the set, and the nearer one's row. */
+static void expect_rows(struct store_fold *fold, const struct feed_batch *b, uint32_t i)
+{
+	uint32_t at;
+	if (i + AHEAD >= b->change_count)
+		return;
+	const struct change *far = &b->changes[i + AHEAD], *near = &b->changes[i + AHEAD / 2];
+	if (far->kind == CHANGE_DATA) {
+		uint64_t hash = row_hash(fold, STORE_TABLE_NODES, far->node.id);
+		rt_set_expect(row_part(&fold->pool, hash), (uint32_t)hash);
+	}
+	if (near->kind == CHANGE_DATA) {
+		uint64_t hash = row_hash(fold, STORE_TABLE_NODES, near->node.id);
+		row_expect(rt_set_first(row_part(&fold->pool, hash), (uint32_t)hash, &at));
+	}
+}
+
 void store_fold_add(struct store_fold *fold, const struct feed_batch *b)
 {
 	if (b->last_zxid == 0) {
@@ -414,8 +484,12 @@ void store_fold_add(struct store_fold *fold, const struct feed_batch *b)
 	ASSERT(b->mark.zxid >= fold->mark.zxid);
 	uint64_t entries = fold->mark.zxid != 0 ? (uint64_t)(b->mark.zxid - fold->mark.zxid) : 0;
 	uint64_t before = fold->pool.changes;
-	for (uint32_t i = 0; i < b->change_count; i++)
+	bool large = fold->pool.all.count > STORE_PILE_CHUNK_ITEMS;
+	for (uint32_t i = 0; i < b->change_count; i++) {
+		if (large)
+			expect_rows(fold, b, i);
 		fold_change(fold, &b->changes[i]);
+	}
 	if (fold->pool.changes - before < entries)
 		fold->pool.changes = before + entries;
 	fold->mark = b->mark;
@@ -425,6 +499,7 @@ void store_fold_add(struct store_fold *fold, const struct feed_batch *b)
 struct store_fold *store_fold_new(void)
 {
 	struct store_fold *fold = rt_calloc(1, sizeof *fold);
+	fold->pool = empty_pool;
 	fold->seed = (uintptr_t)fold; /* ids are not a client's to choose: any seed does */
 	return fold;
 }
@@ -443,7 +518,7 @@ struct store_cut *store_fold_cut(struct store_fold *fold)
 	cut->mark = fold->mark;
 	for (size_t i = 0; i < PARTS; i++)
 		rt_set_done(&cut->pool.parts[i]); /* nobody looks for a row of it */
-	fold->pool = (struct row_pool){ 0 };
+	fold->pool = empty_pool;
 	fold->moved = false;
 	return cut;
 }
@@ -453,49 +528,85 @@ size_t store_cut_rows(const struct store_cut *cut) { return cut->pool.rows; }
 uint64_t store_cut_changes(const struct store_cut *cut) { return cut->pool.changes; }
 uint64_t store_cut_bytes(const struct store_cut *cut) { return cut->pool.bytes; }
 
-const struct store_row *store_cut_each(const struct store_cut *cut, struct store_cut_walk *at)
+/* ---- a cut's rows, in order ---- */
+
+struct ref {
+	int64_t id;
+	uint32_t table;
+	uint32_t place;
+};
+
+static int by_table_and_id(const void *a, const void *b)
 {
-	if (!at->begun) {
-		at->begun = true;
-		at->chunk = cut->pool.row_chunks.first;
-		at->place = 0;
-	}
-	for (; at->chunk != NULL;
-		at->chunk = ((const struct chunk *)at->chunk)->next, at->place = 0) {
-		const struct chunk *c = at->chunk;
-		while (at->place < c->used) {
-			const struct store_row *r = (const void *)(c->bytes + at->place);
-			at->place += sizeof *r;
-			if (r->used)
-				return r;
-		}
-	}
-	return NULL;
+	const struct ref *x = a, *y = b;
+	if (x->table != y->table)
+		return x->table < y->table ? -1 : 1;
+	return x->id < y->id ? -1 : x->id > y->id;
 }
 
-/* So many rows with what they hold, and their chunks; true when that was all. */
+static int each_in_set(const struct row_pool *p, store_row_fn *fn, void *arg)
+{
+	struct ref *refs = rt_alloc(p->all.count * sizeof *refs);
+	size_t count = 0;
+	int rc = 0;
+	ASSERT(p->all.count <= UINT32_MAX);
+	for (uint32_t i = 0; i < p->all.count; i++) {
+		const struct store_row *r = store_pile_at(&p->all, i);
+		if (r->in_set)
+			refs[count++] = (struct ref){ r->id, r->table, i };
+	}
+	qsort(refs, count, sizeof *refs, by_table_and_id);
+	for (size_t i = 0; rc == 0 && i < count; i++) {
+		if (i + AHEAD < count) {
+			const struct store_row *near =
+				store_pile_at(&p->all, refs[i + AHEAD / 2].place);
+			row_expect(store_pile_at(&p->all, refs[i + AHEAD].place));
+			if (near->table == STORE_TABLE_NODES && !near->deleted) {
+				__builtin_prefetch(near->node.data);
+				__builtin_prefetch(near->node.name);
+			}
+		}
+		rc = fn(arg, store_pile_at(&p->all, refs[i].place));
+	}
+	rt_free(refs);
+	return rc;
+}
+
+_Static_assert(STORE_TABLE_NODES == STORE_TABLES - 1, "births have the highest ids, and come last");
+
+int store_cut_each(const struct store_cut *cut, store_row_fn *fn, void *arg)
+{
+	const struct row_pool *p = &cut->pool;
+	int rc = each_in_set(p, fn, arg);
+	for (size_t i = 0; rc == 0 && i < p->births.count; i++) {
+		const struct birth *b = store_pile_at(&p->births, i);
+		if (b->name_len != 0) {
+			struct store_row r = birth_row(p, b, p->first.id + (int64_t)i);
+			rc = fn(arg, &r);
+		} else if (b->row != NULL) {
+			rc = fn(arg, b->row);
+		}
+	}
+	return rc;
+}
+
+/* So many rows with what they hold, and their memory; true when that was all. */
 static bool pool_drop(struct row_pool *p, size_t rows)
 {
-	while (p->row_chunks.first != NULL && rows > 0) {
-		struct chunk *c = p->row_chunks.first;
-		for (; p->dropped < c->used && rows > 0; rows--) {
-			struct store_row *r = (void *)(c->bytes + p->dropped);
-			p->dropped += sizeof *r;
-			if (r->used)
-				row_drop(r);
-		}
-		if (p->dropped < c->used)
-			break;
-		p->dropped = 0;
-		chunks_drop(&p->row_chunks);
-		/* there are hardly more of these */
-		if (p->life_chunks.first != NULL)
-			chunks_drop(&p->life_chunks);
+	for (; rows > 0 && p->births.count > 0; rows--) {
+		const struct birth *b = store_pile_at(&p->births, p->births.count - 1);
+		if (b->name_len != 0)
+			rt_blob_unref(b->data);
+		store_pile_pop(&p->births);
 	}
-	if (p->row_chunks.first != NULL)
+	for (; rows > 0 && p->all.count > 0; rows--) {
+		row_drop(store_pile_at(&p->all, p->all.count - 1));
+		store_pile_pop(&p->all);
+	}
+	if (p->births.count > 0 || p->all.count > 0)
 		return false;
-	while (p->life_chunks.first != NULL)
-		chunks_drop(&p->life_chunks);
+	store_pile_done(&p->births);
+	store_pile_done(&p->all);
 	for (size_t i = 0; i < PARTS; i++)
 		rt_set_done(&p->parts[i]);
 	return true;

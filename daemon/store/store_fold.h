@@ -26,26 +26,15 @@ enum store_table {
 	STORE_TABLES
 };
 
-/* What a node gets in its life. Most that wait have only been made, and need none of it. */
-struct store_row_life {
+struct store_row_node {
+	struct rt_blob *data; /* a reference of this row's */
+	const uint8_t *name;  /* in the memory of the data, or the row's own */
+	uint32_t name_len;
+	uint32_t acl;
+	int64_t parent;
 	struct base_stat stat;
 	int64_t created;
 	int64_t ttl_ms;
-};
-
-struct store_row_node {
-	int64_t parent;
-	struct rt_blob *data; /* a reference of this row's */
-	union {
-		struct {
-			int64_t czxid;
-			int64_t ctime_ms;
-		} made;                      /* when the row says as_made */
-		struct store_row_life *life; /* else; in memory of the fold's */
-	};
-	const uint8_t *name; /* in the memory of the data, or the row's own */
-	uint32_t name_len;
-	uint32_t acl;
 };
 
 struct store_row_session {
@@ -81,10 +70,9 @@ struct store_row_members {
 
 struct store_row {
 	uint8_t table; /* enum store_table */
-	bool used;     /* false: in the fold's list of free rows, or never used */
+	bool in_set;   /* the fold finds it by its hash */
 	bool deleted;  /* to delete from the file: only the id counts */
 	bool fresh;    /* the file does not have it: a delete makes it vanish */
-	bool as_made;  /* a node to which nothing has happened since */
 	bool own_name;
 	int64_t id;
 	union {
@@ -97,9 +85,6 @@ struct store_row {
 		struct store_row *next_free;
 	};
 };
-
-_Static_assert(sizeof(struct store_row) <= 64,
-	"a row is one line of the cache; hundreds of thousands may wait");
 
 struct store_fold;
 struct store_cut;
@@ -135,31 +120,16 @@ uint64_t store_cut_changes(const struct store_cut *cut);
 /* Room that they need, as store_fold_bytes has it. */
 uint64_t store_cut_bytes(const struct store_cut *cut);
 
-/* Its rows, in no order: start with a walk of zeros; NULL at the end. */
-struct store_cut_walk {
-	const void *chunk;
-	uint32_t place;
-	bool begun;
-};
-const struct store_row *store_cut_each(const struct store_cut *cut, struct store_cut_walk *at);
+/* Calls fn with each of its rows, which is valid during the call: table after table, each in the order of its ids, so
+ * that pages are written once, and in order. Anything but 0 ends that, and is returned. */
+typedef int store_row_fn(void *arg, const struct store_row *row);
+int store_cut_each(const struct store_cut *cut, store_row_fn *fn, void *arg);
 
 /* Frees about so many rows of it, so that dropping a large one does not hold up the core thread;
  * true when that was the last of it and the cut is gone. It must not be read any more. */
 bool store_cut_release(struct store_cut *cut, size_t rows);
 /* All of it. NULL is fine. */
 void store_cut_free(struct store_cut *cut);
-
-static inline struct store_row_life store_row_life(const struct store_row *r)
-{
-	const struct store_row_node *n = &r->node;
-	if (!r->as_made)
-		return *n->life;
-	return (struct store_row_life){ .stat = { .czxid = n->made.czxid,
-						.mzxid = n->made.czxid,
-						.pzxid = n->made.czxid,
-						.ctime_ms = n->made.ctime_ms,
-						.mtime_ms = n->made.ctime_ms } };
-}
 
 static inline struct rt_slice store_row_name(const struct store_row *r)
 {

@@ -87,6 +87,12 @@ void *rt_set_next(const struct rt_set *s, uint32_t hash, uint32_t *at)
 	return scan(s, hash, (*at + 1) & s->mask, at);
 }
 
+void rt_set_expect(const struct rt_set *s, uint32_t hash)
+{
+	if (s->slots != NULL)
+		__builtin_prefetch(&s->slots[hash & s->mask]);
+}
+
 void *rt_set_each(const struct rt_set *s, uint32_t *at)
 {
 	if (s->slots == NULL)

@@ -32,6 +32,8 @@ void rt_set_add(struct rt_set *s, uint32_t hash, void *p);
 void rt_set_remove(struct rt_set *s, uint32_t hash, const void *p);
 void *rt_set_first(const struct rt_set *s, uint32_t hash, uint32_t *ret_at);
 void *rt_set_next(const struct rt_set *s, uint32_t hash, uint32_t *at);
+/* That hash will soon be looked for: only a hint. */
+void rt_set_expect(const struct rt_set *s, uint32_t hash);
 /* Walks everything: start with *at = 0; NULL at the end. */
 void *rt_set_each(const struct rt_set *s, uint32_t *at);
 

@@ -22,6 +22,10 @@ struct world {
 	struct thing nodes[IDS], sessions[IDS], lists[LISTS];
 	struct thing file[STORE_TABLES][IDS];
 	int64_t zxid;
+	bool in_order; /* nodes are made so, as the tree does it */
+	size_t made;
+	size_t taken; /* rows of the cut */
+	int64_t last_key;
 };
 
 /* With the name behind them, as the tree has it. */
@@ -71,6 +75,8 @@ static struct change *put_node(
 
 static void change_node(struct world *w, struct feed_batch *b, size_t i)
 {
+	if (w->in_order && i >= w->made)
+		i = w->made++;
 	struct thing *t = &w->nodes[i];
 	t->value = (int64_t)rt_rand_u64(&w->rnd);
 	if (!t->live) {
@@ -167,27 +173,29 @@ static void one_batch(struct world *w, struct store_fold *fold)
 	feed_done(&b);
 }
 
-static void take_row(struct world *w, const struct store_row *r)
+static int take_row(void *arg, const struct store_row *r)
 {
+	struct world *w = arg;
 	struct thing *f = &w->file[r->table][r->id - 1];
-	ck_assert(r->used);
+	int64_t key = r->table * IDS + r->id;
+	ck_assert(w->taken++ == 0 || !w->in_order || key > w->last_key);
+	w->last_key = key;
 	ck_assert(!r->deleted || f->live); /* what the file does not have is not deleted from it */
 	f->live = !r->deleted;
 	if (r->deleted)
-		return;
+		return 0;
 	if (r->table == STORE_TABLE_NODES) {
 		struct rt_slice name = store_row_name(r);
 		memcpy(f->name, name.p, name.len);
 		f->name[name.len] = '\0';
 		f->data = r->node.data;
-		struct store_row_life life = store_row_life(r);
-		f->value = life.created;
-		ck_assert_int_eq(life.ttl_ms, f->value / 3);
-		ck_assert_int_eq(life.stat.czxid, r->id - 1);
-		ck_assert_int_eq(life.stat.mzxid, f->value != 0 ? f->value / 5 : r->id - 1);
-		ck_assert_int_eq(life.stat.pzxid, f->value != 0 ? 0 : r->id - 1);
-		ck_assert_int_eq(life.stat.mtime_ms, f->value != 0 ? 0 : 100);
-		ck_assert_int_eq(life.stat.version, f->value % 7);
+		f->value = r->node.created;
+		ck_assert_int_eq(r->node.ttl_ms, f->value / 3);
+		ck_assert_int_eq(r->node.stat.czxid, r->id - 1);
+		ck_assert_int_eq(r->node.stat.mzxid, f->value != 0 ? f->value / 5 : r->id - 1);
+		ck_assert_int_eq(r->node.stat.pzxid, f->value != 0 ? 0 : r->id - 1);
+		ck_assert_int_eq(r->node.stat.mtime_ms, f->value != 0 ? 0 : 100);
+		ck_assert_int_eq(r->node.stat.version, f->value % 7);
 		ck_assert_int_eq(r->node.parent, (r->id - 1) / 2);
 	} else if (r->table == STORE_TABLE_SESSIONS) {
 		f->value = (int64_t)r->session.number;
@@ -195,6 +203,7 @@ static void take_row(struct world *w, const struct store_row *r)
 		ck_assert_uint_eq(r->list.entries_len, sizeof f->value);
 		memcpy(&f->value, r->list.entries, sizeof f->value);
 	}
+	return 0;
 }
 
 static void compare(struct world *w, struct thing *things, enum store_table table, size_t count)
@@ -238,10 +247,9 @@ static struct store_cut *one_cut(struct world *w, struct store_fold *fold)
 	ck_assert_uint_eq(store_fold_rows(fold), 0);
 	ck_assert_uint_eq(store_fold_bytes(fold), 0);
 	ck_assert_int_eq(store_fold_zxid(fold), 0);
-	const struct store_row *r;
-	for (struct store_cut_walk at = { 0 }; (r = store_cut_each(cut, &at)) != NULL; rows--)
-		take_row(w, r);
-	ck_assert_uint_eq(rows, 0);
+	w->taken = 0;
+	ck_assert_int_eq(store_cut_each(cut, take_row, w), 0);
+	ck_assert_uint_eq(w->taken, rows);
 	compare(w, w->lists, STORE_TABLE_LISTS, LISTS);
 	compare(w, w->sessions, STORE_TABLE_SESSIONS, IDS);
 	compare(w, w->nodes, STORE_TABLE_NODES, IDS);
@@ -250,7 +258,7 @@ static struct store_cut *one_cut(struct world *w, struct store_fold *fold)
 
 START_TEST(test_cuts_add_up_to_the_state)
 {
-	struct world w = { 0 };
+	struct world w = { .in_order = _i % 2 };
 	rt_rand_seed(&w.rnd, (uint64_t)_i + 1);
 	struct store_fold *fold = store_fold_new();
 	struct store_cut *old = NULL;
@@ -295,6 +303,54 @@ static void add_change(
 	feed_done(&b);
 }
 
+static int keep_last(void *arg, const struct store_row *r)
+{
+	*(struct store_row *)arg = *r;
+	return 0;
+}
+
+/* New nodes wait in a short form, whose fields are narrow: one that is just too much for any of them must not be cut
+ * off. Behind so many others that they fill several chunks of memory. */
+START_TEST(test_a_new_node_comes_out_as_it_went_in)
+{
+	const int64_t far = INT64_C(1) << 32, count = 40000;
+	struct store_fold *fold = store_fold_new();
+	struct rt_blob *data = rt_blob_room(1000);
+	struct change_node n;
+	struct feed_batch b;
+	data->len = 10;
+	for (int64_t i = 0; i < count; i++) {
+		int odd = i == count - 1 ? _i : 0;
+		int64_t zxid = 5 + (odd == 1 ? far : i), ms = odd == 2 ? far : odd == 3 ? -1 : i;
+		n = (struct change_node){ .id = 2 * far + i,
+			.parent_id = odd == 4 ? far + i : far + count,
+			.name = { data->bytes + 10 + (odd == 5 ? 256 : 255), odd == 6 ? 256 : 255 },
+			.name_in_data = true,
+			.data = rt_blob_ref(data),
+			.acl = odd == 7 ? 65536 : 65535,
+			.stat = { .czxid = zxid,
+				.mzxid = zxid,
+				.pzxid = zxid,
+				.ctime_ms = ms,
+				.mtime_ms = ms } };
+		*only_change(&b, zxid) = (struct change){ .kind = CHANGE_CREATED, .node = n };
+		store_fold_add(fold, &b);
+		feed_done(&b);
+	}
+	struct store_cut *cut = store_fold_cut(fold);
+	struct store_row r;
+	ck_assert_uint_eq(store_cut_rows(cut), count);
+	ck_assert_int_eq(store_cut_each(cut, keep_last, &r), 0);
+	ck_assert(r.id == n.id && r.node.parent == n.parent_id && r.node.acl == n.acl);
+	ck_assert(r.node.name == n.name.p && r.node.name_len == n.name.len);
+	ck_assert(r.node.stat.czxid == n.stat.czxid && r.node.stat.ctime_ms == n.stat.ctime_ms);
+	store_cut_free(cut);
+	ck_assert_uint_eq(data->refs, 1);
+	rt_blob_unref(data);
+	store_fold_free(fold);
+}
+END_TEST
+
 START_TEST(test_created_and_deleted_vanishes)
 {
 	struct store_fold *fold = store_fold_new();
@@ -318,10 +374,10 @@ START_TEST(test_created_and_deleted_vanishes)
 	struct store_cut *second = store_fold_cut(fold);
 	ck_assert_uint_eq(store_cut_rows(first), 1);
 	ck_assert_uint_eq(store_cut_rows(second), 1);
-	struct store_cut_walk at = { 0 };
-	const struct store_row *r = store_cut_each(second, &at);
-	ck_assert(r->deleted);
-	ck_assert_int_eq(r->id, 7);
+	struct store_row r;
+	ck_assert_int_eq(store_cut_each(second, keep_last, &r), 0);
+	ck_assert(r.deleted);
+	ck_assert_int_eq(r.id, 7);
 	ck_assert_uint_eq(data->refs, 2);
 	store_cut_free(second);
 	store_cut_free(first);
@@ -417,6 +473,7 @@ int main(void)
 	TCase *t = tcase_create("fold");
 	tcase_set_timeout(t, 60);
 	tcase_add_loop_test(t, test_cuts_add_up_to_the_state, 0, 100);
+	tcase_add_loop_test(t, test_a_new_node_comes_out_as_it_went_in, 0, 8);
 	tcase_add_test(t, test_created_and_deleted_vanishes);
 	tcase_add_test(t, test_churn_takes_no_memory);
 	tcase_add_test(t, test_dropped_with_rows);
