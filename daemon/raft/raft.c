@@ -147,8 +147,14 @@ static void release(struct raft *r)
 {
 	struct raft_log *l = &r->log;
 	uint64_t keep = r->peer_count > 0 ? r->config.cache_bytes : 0;
+	uint64_t wanted = raft_pin(r);
+	/* A leader knows who is behind. Others keep what those may lack who keep up, in case that they come to lead. */
+	if (r->role != RAFT_LEADER) {
+		keep = keep < r->config.window_bytes ? keep : r->config.window_bytes;
+		wanted = 0;
+	}
 	while (l->first <= l->applied && l->first <= l->durable &&
-		(keep == 0 || l->applied_bytes > keep))
+		(keep == 0 || l->applied_bytes > keep || l->first < wanted))
 		log_release_first(l);
 }
 
