@@ -2,6 +2,7 @@
 #include "daemon/run/run_int.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 #include "config.h"
 #include "schema/runtime/rt_mem.h"
 
+#define FILES_READY 65536 /* half a mebibyte of the kernel's */
 #define HAND_OVER_MS 1000
 
 static void on_panic(const char *file, int line, const char *what)
@@ -36,6 +38,12 @@ static void raise_files(void)
 		l.rlim_cur = l.rlim_max;
 		setrlimit(RLIMIT_NOFILE, &l);
 	}
+	/* Once there are threads, each doubling of the kernel's table of them stops whoever accepts for 10 to 20 ms: eight
+	 * times while ten thousand clients come from a server that has died. Now it costs nothing. */
+	long most = sysconf(_SC_OPEN_MAX);
+	int fd = fcntl(STDERR_FILENO, F_DUPFD, (most < FILES_READY ? (int)most : FILES_READY) - 1);
+	if (fd >= 0)
+		close(fd);
 }
 
 static void start_thread(pthread_t *t, void *(*fn)(void *), void *arg, const char *name)

@@ -1,6 +1,7 @@
 /* pando bench: the kinds of load; bench.h tells how they are made. */
 #include "tools/pando/bench.h"
 
+#include <fcntl.h>
 #include <netdb.h>
 #include <poll.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 #include "tools/pando/app.h"
 
 #define OWN_ROOT "/bench"
+#define FILES_BESIDE 64 /* the connections */
 
 struct options {
 	struct conf conf;
@@ -515,7 +517,7 @@ static const struct mode modes[] = {
 static void raise_files(uint32_t connections)
 {
 	struct rlimit r;
-	rlim_t want = (rlim_t)connections + 64;
+	rlim_t want = (rlim_t)connections + FILES_BESIDE;
 	if (getrlimit(RLIMIT_NOFILE, &r) != 0 || r.rlim_cur >= want)
 		return;
 	if (r.rlim_max < want)
@@ -524,6 +526,15 @@ static void raise_files(uint32_t connections)
 	if (setrlimit(RLIMIT_NOFILE, &r) != 0)
 		die("%u connections need more open files than this user may have (ulimit -Hn)",
 			connections);
+}
+
+/* With threads, the kernel takes 10 to 20 ms each time that it doubles its table of open files: that would be counted
+ * as the server's. */
+static void make_room_for_files(uint32_t connections)
+{
+	int fd = fcntl(STDERR_FILENO, F_DUPFD, (int)connections + FILES_BESIDE - 1);
+	if (fd >= 0)
+		close(fd);
 }
 
 static int bench(struct app *a, const struct call *c)
@@ -543,6 +554,7 @@ static int bench(struct app *a, const struct call *c)
 	if (o.conf.threads > o.conf.connections)
 		o.conf.threads = o.conf.connections;
 	raise_files(o.conf.connections);
+	make_room_for_files(o.conf.connections);
 	b.conf = o.conf;
 	if (m->handshakes)
 		b.conf.in_flight = 1; /* no rings of slots for connections that send nothing */
