@@ -429,9 +429,9 @@ static void apply_some(struct core *c)
 	tell_quota(c, &b->quota);
 	atomic_fetch_add(&r->ephemerals_refused, b->ephemerals_refused);
 	atomic_fetch_add(&r->lists_refused, b->lists_refused);
+	feed_announce(r, b, tail + 1);
 	node_applied(r->node, b, run_now_ms());
 	store_fold_add(r->fold, b);
-	feed_announce(r, b, tail + 1);
 }
 
 /* Another server's state is in the state file, and the log goes on behind it: now in memory too. */

@@ -25,6 +25,7 @@
 #define NO_HELLO "what it says is no hello of a pando server"
 #define REFUSAL_BYTES 500u /* of the words in one */
 #define SILENCE_MS 2000    /* that what was sent may stay without an answer of the other kernel */
+#define CALM_EVERY_MS 20
 #define KEEP_ALIVE_S 1     /* that it may be silent until the other kernel is asked */
 
 void frame_head(uint8_t *head, uint32_t word, const void *message)
@@ -303,12 +304,24 @@ static void make_room(struct conn *c, size_t need, bool full)
 	c->in_end = have;
 }
 
+/* On a connection that is only read the kernel answers each message with a packet of its own, before recv returns. It
+ * can be told to wait for a few, but forgets that after a pause. */
+static void calm_acks(struct conn *c)
+{
+	int off = 0;
+	if (c->pr->now_ms - c->calm_ms < CALM_EVERY_MS)
+		return;
+	c->calm_ms = c->pr->now_ms;
+	setsockopt(c->fd, IPPROTO_TCP, TCP_QUICKACK, &off, sizeof off);
+}
+
 void conn_read(struct conn *c)
 {
 	if (c->in == NULL) {
 		c->in_cap = c->peer != NULL ? IN_HELLO_BYTES : IN_BYTES;
 		c->in = rt_alloc(c->in_cap);
 	}
+	calm_acks(c);
 	size_t room = c->in_cap - c->in_end;
 	ssize_t n = recv(c->fd, c->in + c->in_end, room, MSG_DONTWAIT);
 	if (n < 0 && (errno == EAGAIN || errno == EINTR))

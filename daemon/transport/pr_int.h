@@ -31,6 +31,7 @@ struct conn {
 	enum conn_state state;
 	int fd;
 	int64_t by_ms; /* to be open */
+	int64_t calm_ms; /* when the kernel was last told not to answer each message */
 	/* what was read and not handed out is [begin, end) */
 	uint8_t *in;
 	size_t in_cap, in_begin, in_end;

@@ -287,12 +287,8 @@ static void on_accept(evutil_socket_t fd, short what, void *arg)
 	}
 }
 
-static void on_wake(evutil_socket_t fd, short what, void *arg)
-{
-	uint64_t n;
-	ssize_t got = read(fd, &n, sizeof n);
-	(void)got; /* an empty counter is no trouble: somebody was quicker */
-}
+/* Each write is an edge: the counter need not be read, and has room for centuries. */
+static void on_wake(evutil_socket_t fd, short what, void *arg) {}
 
 /* Closes those that never made a session, and those that linger too long. */
 static void on_sweep(evutil_socket_t fd, short what, void *arg)
@@ -318,6 +314,19 @@ static void on_sweep(evutil_socket_t fd, short what, void *arg)
 	}
 }
 
+/* One that knows edges, whatever libevent's variables in the environment say; or NULL. */
+static struct event_base *base_new(void)
+{
+	struct event_config *config = event_config_new();
+	if (config == NULL)
+		return NULL;
+	event_config_require_features(config, EV_FEATURE_ET);
+	event_config_set_flag(config, EVENT_BASE_FLAG_IGNORE_ENV);
+	struct event_base *base = event_base_new_with_config(config);
+	event_config_free(config);
+	return base;
+}
+
 int tr_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr_options *options,
 	struct tr_loop **ret, struct rt_err *ret_err)
 {
@@ -328,7 +337,7 @@ int tr_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr_opti
 	l->listen_fd = -1;
 	rt_list_init(&l->conns);
 	rt_list_init(&l->lingering);
-	l->base = event_base_new();
+	l->base = base_new();
 	l->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	if (l->base == NULL || l->wake_fd < 0) {
 		int rc = rt_err_set(
@@ -340,7 +349,7 @@ int tr_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr_opti
 		rt_free(l);
 		return rc;
 	}
-	event_assign(&l->wake_event, l->base, l->wake_fd, EV_READ | EV_PERSIST, on_wake, l);
+	event_assign(&l->wake_event, l->base, l->wake_fd, EV_READ | EV_PERSIST | EV_ET, on_wake, l);
 	event_add(&l->wake_event, NULL);
 	event_assign(&l->sweep, l->base, -1, EV_PERSIST, on_sweep, l);
 	struct timeval every = { 0, SWEEP_MS * 1000 };
