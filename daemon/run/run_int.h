@@ -319,6 +319,9 @@ struct run {
 	 * It holds recycling up, but not for more than twice logRetainBytes, nor on a full disk. */
 	atomic_ullong pin_index;
 	atomic_ullong log_first; /* the log has all entries from this one on; 0: not known yet */
+	/* The last segment was filled by few syncs of much each. Zeros ahead of these gain nothing, and would take half
+	 * of the disk's time. */
+	atomic_bool log_streams;
 
 	int64_t store_rested_us; /* the store thread's time when it last rested; its alone */
 

@@ -9,11 +9,13 @@
 #define ROOM_RETRY_MS 200
 #define STOP_PATIENCE_MS 5000
 #define PINNED_RETAIN 2u /* times logRetainBytes: who is farther behind needs the state */
+#define STREAM_BYTES (32u << 10) /* a sync: see run.log_streams */
 #define MARK_AFTER_MS 10 /* of idleness: then the last batch is confirmed (architecture, 4) */
 
 struct log_thread {
 	struct run *run;
 	uint64_t life; /* of the segment written to */
+	uint64_t syncs; /* before that */
 	bool stopping;
 	bool marked;
 	struct run_letter *fetches; /* struct log_fetch, the first of them is worked on */
@@ -59,6 +61,9 @@ static void note_room(struct log_thread *t)
 	atomic_store(&r->log_spares, spares);
 	atomic_store(&r->log_recycled, st.recycled);
 	if (st.life != t->life) {
+		uint64_t most = (uint64_t)r->conf->log_segment_bytes / STREAM_BYTES;
+		atomic_store(&r->log_streams, t->life != 0 && st.syncs - t->syncs < most);
+		t->syncs = st.syncs;
 		t->life = st.life;
 		store_want_spare(r);
 	}

@@ -120,8 +120,8 @@ static void make_spare(struct store *t)
 	struct run *r = t->run;
 	struct rt_err err;
 	t->spare_due_ms = INT64_MAX;
-	int rc = store_log_prepare_spare(
-		r->fs, r->log_dir, (uint64_t)r->conf->log_segment_bytes, &err);
+	int rc = store_log_prepare_spare(r->fs, r->log_dir, (uint64_t)r->conf->log_segment_bytes,
+		!atomic_load(&r->log_streams), &err);
 	if (rc == 0)
 		return;
 	say(RUN_CONF_WARN, "no spare log segment could be made, writes will be slower: %s",

@@ -13,6 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define STORE_FILE_BLOCK_BYTES 4096u
+
 typedef void store_file_name_fn(void *arg, const char *name);
 
 struct store_fs_ops {
@@ -27,6 +29,9 @@ struct store_fs_ops {
 	int (*create)(void *ctx, int dir, const char *name);
 	/* An existing file; -ENOENT. */
 	int (*open)(void *ctx, int dir, const char *name, bool writable);
+	/* Likewise, for writes that go past the page cache: their memory, offset and length are multiples of
+	 * STORE_FILE_BLOCK_BYTES. Other handles of the file read and sync them. -EINVAL: there are none here. */
+	int (*open_direct)(void *ctx, int dir, const char *name);
 	/* Atomically, over what had the name before. */
 	int (*rename)(void *ctx, int dir, const char *from, const char *to);
 	int (*remove)(void *ctx, int dir, const char *name);

@@ -92,6 +92,12 @@ static int posix_open(void *ctx, int dir, const char *name, bool writable)
 	return fd >= 0 ? fd : -errno;
 }
 
+static int posix_open_direct(void *ctx, int dir, const char *name)
+{
+	int fd = openat(dir, name, O_WRONLY | O_DIRECT | O_CLOEXEC);
+	return fd >= 0 ? fd : -errno;
+}
+
 static int posix_rename(void *ctx, int dir, const char *from, const char *to)
 {
 	return renameat(dir, from, dir, to) != 0 ? -errno : 0;
@@ -167,6 +173,7 @@ static const struct store_fs_ops posix_ops = {
 	.dir_sync = posix_dir_sync,
 	.create = posix_create,
 	.open = posix_open,
+	.open_direct = posix_open_direct,
 	.rename = posix_rename,
 	.remove = posix_remove,
 	.size = posix_size,

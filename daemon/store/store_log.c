@@ -69,7 +69,19 @@ static void log_check(const struct store_log *log)
 	ASSERT(log->durable_index <= log->at.last_index);
 }
 
-/* Writes `len` bytes that begin with room for a batch header, which it fills in. */
+static int log_put_bytes(struct store_log *log, const uint8_t *p, size_t len)
+{
+	int rc = 0;
+	if (log->append.fs == NULL) {
+		char name[STORE_LOG_NAME_BYTES];
+		store_log_name(log->life, name);
+		rc = store_append_begin(&log->append, &log->fs, log->dir, name, log->file,
+			log->file_bytes, log->written);
+	}
+	return rc != 0 ? rc : store_append_put(&log->append, p, len);
+}
+
+/* Appends `len` bytes that begin with room for a batch header, which it fills in. */
 static int log_write(struct store_log *log, uint8_t *p, size_t len, uint32_t count)
 {
 	struct disk_batch_header h = {
@@ -84,7 +96,7 @@ static int log_write(struct store_log *log, uint8_t *p, size_t len, uint32_t cou
 	size_t padded = store_log_align(len);
 	ASSERT(padded <= log->file_bytes - log->written);
 	memset(p + len, 0, padded - len);
-	int rc = log->fs.ops->pwrite(log->fs.ctx, log->file, p, padded, log->written);
+	int rc = log_put_bytes(log, p, padded);
 	if (rc != 0)
 		return log_fail_here(log, rc, "write");
 	log->written += padded;
@@ -93,7 +105,7 @@ static int log_write(struct store_log *log, uint8_t *p, size_t len, uint32_t cou
 	return 0;
 }
 
-int store_log_write_batch(struct store_log *log)
+static int end_batch(struct store_log *log)
 {
 	if (log->batch_count == 0)
 		return 0;
@@ -113,8 +125,18 @@ int store_log_write_batch(struct store_log *log)
 	return 0;
 }
 
+int store_log_write_out(struct store_log *log)
+{
+	int rc = end_batch(log);
+	if (rc != 0)
+		return rc;
+	rc = store_append_write(&log->append);
+	return rc != 0 ? log_fail_here(log, rc, "write") : 0;
+}
+
 static int log_sync(struct store_log *log)
 {
+	ASSERT(!log->append.waits);
 	if (!log->no_sync) {
 		int rc = log->fs.ops->sync(log->fs.ctx, log->file);
 		if (rc != 0)
@@ -133,7 +155,7 @@ int store_log_flush(struct store_log *log)
 		return log->err.code; /* I6 */
 	if (log->batch_count == 0 && log->data_end <= log->durable_offset)
 		return 0;
-	int rc = store_log_write_batch(log);
+	int rc = store_log_write_out(log);
 	return rc != 0 ? rc : log_sync(log);
 }
 
@@ -162,7 +184,7 @@ static int log_make_room(struct store_log *log, uint64_t payload_bytes)
 {
 	uint64_t bytes = DISK_RECORD_HEADER_BYTES + payload_bytes;
 	if (log->batch_count != 0 && log->batch_len + bytes > STORE_LOG_BATCH_BYTES) {
-		int rc = store_log_write_batch(log);
+		int rc = end_batch(log);
 		if (rc != 0)
 			return rc;
 	}
@@ -207,7 +229,7 @@ static int log_append_entry(struct store_log *log, const struct store_log_record
 	ASSERT(r->kind == DISK_RECORD_KIND_ENTRY);
 	ASSERT(r->index >= 1);
 	ASSERT(store_log_in_order(&log->at, r->index, r->term));
-	int rc = r->index <= log->at.last_index ? store_log_write_batch(log) : 0; /* I5 */
+	int rc = r->index <= log->at.last_index ? end_batch(log) : 0; /* I5 */
 	if (rc == 0)
 		rc = log_make_room(log, r->payload.len);
 	if (rc != 0)
@@ -267,7 +289,7 @@ int store_log_reset(struct store_log *log, uint64_t index, uint64_t term)
 {
 	if (log->err.code != 0)
 		return log->err.code;
-	int rc = store_log_write_batch(log); /* I5 */
+	int rc = end_batch(log); /* I5 */
 	if (rc == 0)
 		rc = log_make_room(log, 0);
 	if (rc != 0)
@@ -303,7 +325,8 @@ int store_log_mark(struct store_log *log)
 	if (log->batch_count != 0 || log->data_end > log->durable_offset ||
 		log->data_end <= log->confirmed_offset)
 		return 0;
-	return write_mark(log);
+	int rc = write_mark(log);
+	return rc != 0 ? rc : store_log_write_out(log);
 }
 
 /* Marks up to one that shares no sector with the last records, if the segment has room: a sector that is lost with both
@@ -316,7 +339,7 @@ static int mark_apart(struct store_log *log)
 		log->written < apart + DISK_BATCH_HEADER_BYTES &&
 		log->file_bytes - log->written >= DISK_BATCH_HEADER_BYTES)
 		rc = write_mark(log);
-	return rc;
+	return rc != 0 ? rc : store_log_write_out(log);
 }
 
 int store_log_stop(struct store_log *log)
@@ -480,6 +503,7 @@ int store_log_verify(const struct store_fs *fs, const char *path,
 
 void store_log_forget_files(struct store_log *log)
 {
+	store_append_done(&log->append);
 	if (log->file >= 0)
 		log->fs.ops->close(log->fs.ctx, log->file);
 	log->file = -1;

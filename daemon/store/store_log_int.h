@@ -2,6 +2,7 @@
 #ifndef PANDO_STORE_LOG_INT_H
 #define PANDO_STORE_LOG_INT_H
 
+#include "daemon/store/store_append.h"
 #include "daemon/store/store_log.h"
 
 #define STORE_LOG_NAME_BYTES 23u /* "spare-", 16 digits, the end; "log-" likewise */
@@ -91,6 +92,7 @@ struct store_log {
 
 	/* The segment that is written to. */
 	int file;
+	struct store_append append; /* begun by its first batch */
 	uint64_t life;
 	uint32_t salt;
 	uint64_t file_bytes;
@@ -204,8 +206,8 @@ int store_log_fail(struct store_log *log, int rc, const char *what, const char *
  * that may be tried again and have changed nothing. */
 int store_log_fail_or_full(struct store_log *log, int rc, const char *what, const char *name);
 
-/* Writes the records of the batch buffer, if there are any, without a sync. */
-int store_log_write_batch(struct store_log *log);
+/* Writes all records that were taken, without a sync. */
+int store_log_write_out(struct store_log *log);
 
 /* The log has all entries from this one on. */
 uint64_t store_log_first_index(const struct store_log *log);

@@ -229,7 +229,7 @@ int store_log_read(struct store_log *log, uint64_t first, uint64_t last, uint64_
 	store_log_entry_fn *visit, void *arg, struct rt_err *ret_err)
 {
 	ASSERT(first <= last);
-	int rc = log->err.code != 0 ? log->err.code : store_log_write_batch(log);
+	int rc = log->err.code != 0 ? log->err.code : store_log_write_out(log);
 	if (rc != 0) {
 		if (ret_err != NULL)
 			*ret_err = log->err;

@@ -198,6 +198,7 @@ int store_log_segment_begin(struct store_log *log, uint64_t life)
 	int rc = begin_file(log, life, salt, &file);
 	if (rc != 0)
 		return rc;
+	store_append_done(&log->append);
 	if (log->file >= 0)
 		log->fs.ops->close(log->fs.ctx, log->file);
 	log->file = file;

@@ -160,19 +160,23 @@ int store_log_recycle(struct store_log *log, uint64_t upto_index, uint64_t retai
 #define SPARE_WRITE_BYTES (256u << 10)
 #define SPARE_SLICE_BYTES (2u << 20)
 
-static int spare_fill(const struct store_fs *fs, int file, uint64_t bytes)
+static int spare_fill(const struct store_fs *fs, int dir, int file, uint64_t bytes)
 {
-	int rc = fs->ops->allocate(fs->ctx, file, bytes);
+	struct store_append a = { 0 };
+	int rc = store_append_begin(&a, fs, dir, STORE_LOG_SPARE_TMP, file, bytes, 0);
 	uint8_t *zeros = rt_calloc(1, SPARE_WRITE_BYTES);
 	for (uint64_t at = 0; rc == 0 && at < bytes;) {
 		size_t n = bytes - at < SPARE_WRITE_BYTES ? (size_t)(bytes - at)
 							  : SPARE_WRITE_BYTES;
-		rc = fs->ops->pwrite(fs->ctx, file, zeros, n, at);
+		rc = store_append_put(&a, zeros, n);
+		if (rc == 0)
+			rc = store_append_write(&a);
 		at += n;
 		if (rc == 0 && (at % SPARE_SLICE_BYTES == 0 || at == bytes))
 			rc = fs->ops->sync(fs->ctx, file);
 	}
 	rt_free(zeros);
+	store_append_done(&a);
 	return rc;
 }
 
@@ -204,7 +208,7 @@ static int spare_is_ready(const struct store_fs *fs, int dir, uint64_t bytes)
 	return rc;
 }
 
-static int spare_make(const struct store_fs *fs, int dir, uint64_t bytes)
+static int spare_make(const struct store_fs *fs, int dir, uint64_t bytes, bool zeros)
 {
 	int rc = fs->ops->remove(fs->ctx, dir, STORE_LOG_SPARE_TMP); /* of an attempt that failed */
 	if (rc != 0 && rc != -ENOENT)
@@ -212,7 +216,9 @@ static int spare_make(const struct store_fs *fs, int dir, uint64_t bytes)
 	int file = fs->ops->create(fs->ctx, dir, STORE_LOG_SPARE_TMP);
 	if (file < 0)
 		return file;
-	rc = spare_fill(fs, file, bytes);
+	rc = fs->ops->allocate(fs->ctx, file, bytes);
+	if (rc == 0)
+		rc = zeros ? spare_fill(fs, dir, file, bytes) : fs->ops->sync(fs->ctx, file);
 	fs->ops->close(fs->ctx, file);
 	if (rc == 0)
 		rc = fs->ops->rename(fs->ctx, dir, STORE_LOG_SPARE_TMP, STORE_LOG_SPARE);
@@ -224,8 +230,8 @@ static int spare_make(const struct store_fs *fs, int dir, uint64_t bytes)
 	return fs->ops->dir_sync(fs->ctx, dir);
 }
 
-int store_log_prepare_spare(
-	const struct store_fs *fs, const char *path, uint64_t segment_bytes, struct rt_err *ret_err)
+int store_log_prepare_spare(const struct store_fs *fs, const char *path, uint64_t segment_bytes,
+	bool zeros, struct rt_err *ret_err)
 {
 	uint64_t bytes = store_log_segment_size(segment_bytes);
 	int rc = fs->ops->dir_open(fs->ctx, path, false);
@@ -233,7 +239,7 @@ int store_log_prepare_spare(
 		int dir = rc;
 		rc = spare_is_ready(fs, dir, bytes);
 		if (rc == 0)
-			rc = spare_make(fs, dir, bytes);
+			rc = spare_make(fs, dir, bytes, zeros);
 		fs->ops->close(fs->ctx, dir);
 	}
 	if (rc >= 0)

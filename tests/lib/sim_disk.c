@@ -205,6 +205,15 @@ static int sim_open(void *ctx, int dir, const char *name, bool writable)
 	return rc != 0 ? rc : n != NULL ? n->inode : -ENOENT;
 }
 
+#define DIRECT 0x10000 /* in a handle, which then is only for pwrite */
+
+static int sim_open_direct(void *ctx, int dir, const char *name)
+{
+	const struct sim_disk *d = ctx;
+	int file = d->direct ? sim_open(ctx, dir, name, true) : -EINVAL;
+	return file < 0 ? file : file | DIRECT;
+}
+
 static int sim_rename(void *ctx, int dir, const char *from, const char *to)
 {
 	struct sim_disk *d = ctx;
@@ -253,7 +262,8 @@ static int sim_pwrite(void *ctx, int file, const void *bytes, size_t len, uint64
 	struct sim_disk *d = ctx;
 	int rc = op(d);
 	size_t n = rc != 0 ? len / 2 : len;
-	struct sim_inode *f = &d->inodes[file];
+	struct sim_inode *f = &d->inodes[file & ~DIRECT];
+	ASSERT(!(file & DIRECT) || ((uintptr_t)bytes | len | offset) % STORE_FILE_BLOCK_BYTES == 0);
 	if (d->full && offset + len > f->now_len)
 		return -ENOSPC;
 	if (n != 0) {
@@ -305,6 +315,7 @@ static const struct store_fs_ops sim_ops = {
 	.dir_sync = sim_dir_sync,
 	.create = sim_create,
 	.open = sim_open,
+	.open_direct = sim_open_direct,
 	.rename = sim_rename,
 	.remove = sim_remove,
 	.size = sim_size,

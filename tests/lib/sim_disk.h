@@ -63,6 +63,7 @@ struct sim_disk {
 	int fail_rc;      /* with this: -EIO, -ENOSPC */
 	bool fail_all;    /* and all after it */
 	bool halts; /* that is the process's end, not the disk's: a sync that fails loses nothing */
+	bool direct; /* it has writes past the page cache; what they leave after a crash is as of all others */
 	bool full;  /* new files, and files that grow, are refused with -ENOSPC */
 	/* Called before each operation: a crash point. Not copied by sim_disk_copy. */
 	void (*before_op)(void *arg);

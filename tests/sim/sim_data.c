@@ -270,7 +270,8 @@ void data_save(struct sim_server *s)
 	if (!recycle(d, d->retain))
 		return;
 	if (sim_draw(&s->sim->disk, 4) == 0)
-		(void)!store_log_prepare_spare(&d->fs, r->log_dir, SEGMENT_BYTES, &err);
+		(void)!store_log_prepare_spare(
+			&d->fs, r->log_dir, SEGMENT_BYTES, sim_draw(&s->sim->disk, 2), &err);
 }
 
 static int make_piece(struct sim_data *d, const struct raft_want *w, struct rt_err *ret_err)
@@ -524,6 +525,7 @@ bool data_start(struct sim_server *s)
 	struct store_log_tail tail;
 	struct rt_err err;
 	memset(r, 0, sizeof *r);
+	d->disk.direct = sim_draw(&s->sim->disk, 2);
 	d->fs = sim_disk_fs(&d->disk);
 	sim_vfs_init(&d->vfs, &d->disk);
 	d->conf.entry_level = p->config.level_max;

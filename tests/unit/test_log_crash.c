@@ -474,7 +474,7 @@ static void long_history(uint64_t seed)
 				OK(add(log, (uint32_t)rt_rand_below(&rnd, 700)));
 			OK(flush(log));
 			if (rt_rand_below(&rnd, 3) == 0)
-				OK(store_log_prepare_spare(&fs, PATH, SEGMENT, NULL));
+				OK(store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL));
 			uint64_t retain = rt_rand_below(&rnd, 3) * 3 * SEGMENT;
 			uint64_t term;
 			OK(recycle(log, last_entry(&term), retain, 0));
