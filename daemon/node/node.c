@@ -618,8 +618,12 @@ static uint32_t look_ahead(const struct node *n, uint64_t committed)
 {
 	struct rt_slice payloads[STATE_EXPECT_MAX];
 	uint32_t count = 0;
-	for (; count < STATE_EXPECT_MAX && n->applied + count < committed; count++)
+	for (; count < STATE_EXPECT_MAX && n->applied + count < committed; count++) {
 		payloads[count] = raft_entry_at(n->raft, n->applied + 1 + count)->payload;
+		/* other threads have had them since: up to where their paths end, as a rule */
+		__builtin_prefetch(payloads[count].p);
+		__builtin_prefetch(payloads[count].p + 64);
+	}
 	node_expect(n, payloads, count);
 	return count;
 }

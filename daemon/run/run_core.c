@@ -5,8 +5,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define ROOM_CHECK_BYTES (1u << 20)
-#define SMALL_BYTES (64u << 10) /* buffers of proposals */
-#define BURST_BYTES (4u << 20)
+#define SMALL_ROW_BYTES 512u /* as store_fold_bytes counts them */
 #define CONTACT_OLD_MS 500
 #define CONTACT_POKE_MS 100
 #define HOLD_MS 16         /* writes that are slowed down wait for a part of each such time */
@@ -36,49 +35,6 @@ struct core {
 	struct standing_teller teller;
 	struct say_limiter slow_apply, slow_lock, hold, quota;
 };
-
-static void release_proposals(struct raft_chunk *chunk)
-{
-	struct run_proposals *p =
-		(struct run_proposals *)(void *)((char *)chunk -
-						 offsetof(struct run_proposals, chunk));
-	struct run *r = p->run;
-	/* One that grew for a burst is not kept, nor one that now carries little: in the end all would be as large
-	 * as the largest turn. */
-	bool keep = p->buf.cap <= SMALL_BYTES ||
-		    (p->buf.cap <= BURST_BYTES && p->buf.cap / 4 <= p->buf.len);
-	pthread_mutex_lock(&r->pool_mutex);
-	keep = keep && r->pool_count < 16;
-	if (keep) {
-		p->letter.next = (struct run_letter *)r->pool;
-		r->pool = p;
-		r->pool_count++;
-	}
-	pthread_mutex_unlock(&r->pool_mutex);
-	if (!keep) {
-		rt_buf_done(&p->buf);
-		rt_free(p);
-	}
-}
-
-struct run_proposals *proposals_get(struct run *r)
-{
-	pthread_mutex_lock(&r->pool_mutex);
-	struct run_proposals *p = r->pool;
-	if (p != NULL) {
-		r->pool = (struct run_proposals *)p->letter.next;
-		r->pool_count--;
-	}
-	pthread_mutex_unlock(&r->pool_mutex);
-	if (p == NULL) {
-		p = rt_calloc(1, sizeof *p);
-		rt_buf_init(&p->buf, UINT32_MAX / 2);
-	}
-	rt_buf_clear(&p->buf);
-	p->run = r;
-	p->chunk = (struct raft_chunk){ .refs = 1, .release = release_proposals };
-	return p;
-}
 
 /* For whoever compares the sizes of what is proposed with a ZooKeeper's. */
 static void note_entry(struct run *r, uint64_t bytes)
@@ -540,16 +496,27 @@ static bool holds_now(uint64_t waiting, uint64_t limit)
 	return free < quarter && (uint64_t)(run_now_ms() % HOLD_MS) * quarter >= free * HOLD_MS;
 }
 
-/* While it writes a cut, the store thread rests the less the nearer those behind it come to what makes writes wait. */
-static void tell_behind(struct core *c, uint64_t changes, uint64_t changes_max)
+/* How far it is from one value to the other, up to BEHIND_FULL. */
+static uint32_t way(uint64_t now, uint64_t from, uint64_t to)
+{
+	return now >= to     ? BEHIND_FULL
+	       : now <= from ? 0
+			     : (uint32_t)((now - from) * BEHIND_FULL / (to - from));
+}
+
+/* While it writes a cut, the store thread rests the less the nearer those behind it come to what makes writes wait; or
+ * the more rows there are that take nearly as much memory to wait as their nodes do. */
+static void tell_behind(struct core *c, uint64_t changes, uint64_t log_bytes)
 {
 	struct run *r = c->run;
-	uint64_t free = changes_max - changes_max / 4;
-	free = free > c->written_changes ? free - c->written_changes : 1;
-	uint64_t by_changes = (changes - c->written_changes) * BEHIND_FULL / free;
-	uint64_t by_rows = atomic_load(&r->fold_rows) * BEHIND_FULL / (2 * LIMIT_FOLD_ROWS);
-	uint64_t behind = by_changes > by_rows ? by_changes : by_rows;
-	atomic_store(&r->behind, behind < BEHIND_FULL ? (uint32_t)behind : BEHIND_FULL);
+	uint64_t rows = atomic_load(&r->fold_rows),
+		 log_bytes_max = (uint64_t)r->conf->max_pending_log_bytes;
+	bool small = atomic_load(&r->fold_bytes) < rows * SMALL_ROW_BYTES;
+	uint32_t by_changes = way(changes, c->written_changes, start_changes_max(r) / 4 * 3);
+	uint32_t by_log = way(log_bytes, log_bytes_max / 2, log_bytes_max / 4 * 3);
+	uint32_t by_rows = small ? way(rows, 0, LIMIT_FOLD_ROWS) : 0;
+	uint32_t by_limits = by_changes > by_log ? by_changes : by_log;
+	atomic_store(&r->behind, by_limits > by_rows ? by_limits : by_rows);
 }
 
 /* Holds the shards' writes back while more waits in memory than there should be. */
@@ -583,7 +550,7 @@ static void watch_memory(struct core *c)
 	/* a start would apply them again */
 	uint64_t changes = c->written_changes + r->recovered.changes + store_fold_changes(r->fold);
 	uint64_t changes_max = start_changes_max(r);
-	tell_behind(c, changes, changes_max);
+	tell_behind(c, changes, behind);
 	bool hold = st.bytes_in_flight > (uint64_t)r->conf->max_pending_bytes ||
 		    holds_now(changes, changes_max) || holds_now(behind, behind_max);
 	bool much = changes >= changes_max / 2 || behind >= behind_max / 2;

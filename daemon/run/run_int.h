@@ -84,7 +84,6 @@ enum io_letter_kind {
 struct run_proposals {
 	struct run_letter letter;
 	struct raft_chunk chunk;
-	struct run *run;
 	uint32_t shard;
 	struct rt_buf buf;
 };
@@ -258,6 +257,7 @@ struct run_io {
 	struct run_letter
 		*asks; /* questions about sessions, to be answered after a round of reading */
 	int64_t turn_began_us;
+	size_t proposed_bytes; /* in the last turn that had writes */
 	bool held; /* what the shard was told of run.hold_writes */
 	bool stopping;
 	atomic_bool idle; /* while stopping: everything it has read is answered */
@@ -323,7 +323,7 @@ struct run {
 	 * of the disk's time. */
 	atomic_bool log_streams;
 
-	int64_t store_rested_us; /* the store thread's time when it last rested; its alone */
+	int64_t store_rested_us; /* when the store thread last did; its alone */
 
 	/* The other servers; NULL for one whose configuration names none. The core's thread. */
 	struct pr *pr;
@@ -356,11 +356,6 @@ struct run {
 	struct run_io ios[LIMIT_IO_THREADS];
 	uint32_t io_count;
 	uint32_t next_io; /* of the next accepted socket */
-
-	/* empty buffers for proposals, so that a busy server does not ask the kernel for memory */
-	pthread_mutex_t pool_mutex;
-	struct run_proposals *pool;
-	uint32_t pool_count;
 
 	/* How this server stood at the end of the core's last turn. */
 	pthread_mutex_t standing_mutex;
@@ -460,7 +455,6 @@ void io_done(struct run_io *io);
 
 /* Hands to the log what a step of the node wants persisted; its bytes there. */
 uint64_t core_persist(struct run *r, const struct node_effects *fx);
-struct run_proposals *proposals_get(struct run *r);
 /* One event, its time filled in; what follows from it is done at the end of the core's turn. */
 void core_step(struct run *r, const struct node_event *ev);
 

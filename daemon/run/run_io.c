@@ -6,6 +6,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
 #define STOP_PATIENCE_MS 10000
@@ -291,16 +292,29 @@ static void send_touches(struct run_io *io)
 	mail_put(&io->run->core_mail, &letter->letter);
 }
 
+static void release_proposals(struct raft_chunk *chunk)
+{
+	struct run_proposals *p = rt_list_entry(chunk, struct run_proposals, chunk);
+	rt_buf_done(&p->buf);
+	rt_free(p);
+}
+
+/* The shard gets room for as much again, so that it seldom has to move what it has; what it has not used is given back,
+ * since entries may live long. */
 static void send_proposals(struct run_io *io)
 {
-	struct run *r = io->run;
 	if (!srv_has_proposals(io->srv))
 		return;
-	struct run_proposals *p = proposals_get(r);
+	struct run_proposals *p = rt_alloc(sizeof *p);
+	*p = (struct run_proposals){ .letter.kind = CORE_PROPOSALS,
+		.chunk = { .refs = 1, .release = release_proposals },
+		.shard = io->number };
+	rt_buf_init(&p->buf, UINT32_MAX / 2);
+	(void)rt_buf_reserve(&p->buf, io->proposed_bytes);
 	srv_take_proposals(io->srv, &p->buf);
-	p->letter.kind = CORE_PROPOSALS;
-	p->shard = io->number;
-	mail_put(&r->core_mail, &p->letter);
+	io->proposed_bytes = p->buf.cap = p->buf.len;
+	p->buf.p = rt_realloc(p->buf.p, p->buf.cap);
+	mail_put(&io->run->core_mail, &p->letter);
 }
 
 static void send_barrier(struct run_io *io)

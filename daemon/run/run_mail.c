@@ -12,7 +12,6 @@ static int64_t clock_us(clockid_t which)
 
 int64_t run_now_us(void) { return clock_us(CLOCK_MONOTONIC); }
 int64_t run_now_ms(void) { return clock_us(CLOCK_MONOTONIC) / 1000; }
-int64_t run_thread_us(void) { return clock_us(CLOCK_THREAD_CPUTIME_ID); }
 int64_t run_wall_ms(void) { return clock_us(CLOCK_REALTIME) / 1000; }
 
 void mail_init(struct run_mail *m, void (*wake)(void *arg), void *wake_arg)

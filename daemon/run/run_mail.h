@@ -45,8 +45,6 @@ void mail_awake(struct run_mail *m);
 
 int64_t run_now_ms(void);
 int64_t run_now_us(void);
-/* What this thread has had of a processor. */
-int64_t run_thread_us(void);
 int64_t run_wall_ms(void);
 
 #endif

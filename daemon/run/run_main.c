@@ -69,7 +69,6 @@ static void run_init(struct run *r, const struct run_conf *conf)
 	pthread_rwlockattr_setkind_np(&attr, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
 	pthread_rwlock_init(&r->tree, &attr);
 	pthread_rwlockattr_destroy(&attr);
-	pthread_mutex_init(&r->pool_mutex, NULL);
 	pthread_mutex_init(&r->standing_mutex, NULL);
 	pthread_condattr_t monotonic;
 	pthread_condattr_init(&monotonic);
@@ -102,17 +101,10 @@ static void run_done(struct run *r)
 	node_free(r->node);
 	pr_free(r->pr);
 	store_log_close(r->log);
-	while (r->pool != NULL) {
-		struct run_proposals *p = r->pool;
-		r->pool = (struct run_proposals *)p->letter.next;
-		rt_buf_done(&p->buf);
-		rt_free(p);
-	}
 	mail_done(&r->core_mail);
 	mail_done(&r->log_mail);
 	mail_done(&r->store_mail);
 	gate_done(&r->gate);
-	pthread_mutex_destroy(&r->pool_mutex);
 	pthread_mutex_destroy(&r->standing_mutex);
 	pthread_cond_destroy(&r->standing_changed);
 	pthread_rwlock_destroy(&r->tree);
@@ -315,6 +307,7 @@ int main(int argc, char **argv)
 	struct rt_err err;
 	enum run_conf_todo todo;
 	rt_set_panic_hook(on_panic);
+	store_db_set_up();
 	rt_buf_init(&notices, 1u << 20);
 	run_conf_defaults(&conf);
 	int status = 0;

@@ -14,8 +14,8 @@
 #define ROOM_EVERY_MS 500
 #define SAY_FULL_EVERY_MS 10000
 #define RETRY_MS 500
-#define DISK_REST_US 1000
 #define REST_MIN_US 500
+#define REST_MAX_US 10000
 /* Rows of a transaction that make it one of a burst, which leaves memory behind; and for how long there is none until
  * that goes back to the kernel: sooner, the next one would ask for it again. */
 #define BURST_ROWS 1000u
@@ -213,19 +213,21 @@ void store_want_spare(struct run *r)
 }
 
 /* Clients' threads go first, and so do the log's syncs: between two slices this thread rests, for as long as it has
- * worked and half of that again, and less the more waits for it. */
+ * worked and half of that again, and less the more waits for it. Time that it has waited for the disk or a processor
+ * counts as work: then others want these. */
 uint32_t store_pace(void *arg, uint64_t bytes)
 {
 	struct run *r = arg;
 	uint32_t behind = atomic_load(&r->behind);
 	uint32_t slices = behind > BEHIND_FULL / 2 ? HURRIED_SLICES : 1;
-	int64_t worked_us = run_thread_us() - r->store_rested_us;
-	int64_t rest_us = worked_us * 3 / 2 + (bytes != 0 ? DISK_REST_US : 0);
+	int64_t rest_us = (run_now_us() - r->store_rested_us) * 3 / 2;
+	if (rest_us > REST_MAX_US)
+		rest_us = REST_MAX_US;
 	if (rest_us < REST_MIN_US)
 		return slices;
 	if (behind < BEHIND_FULL && !atomic_load(&r->stopping))
 		usleep((useconds_t)((uint64_t)rest_us * (BEHIND_FULL - behind) / BEHIND_FULL));
-	r->store_rested_us = run_thread_us();
+	r->store_rested_us = run_now_us();
 	return slices;
 }
 
@@ -284,6 +286,7 @@ void *store_main(void *arg)
 		}
 		struct run_letter *letter =
 			mail_wait(&r->store_mail, copy_work(t.copy) ? 0 : t.room_due_ms);
+		r->store_rested_us = run_now_us();
 		while (letter != NULL) {
 			struct run_letter *next = letter->next;
 			read_letter(&t, letter);

@@ -170,6 +170,18 @@ static uint32_t slots_guess(const struct path_slots *t, uint32_t hash)
 	return t->v[i].handle;
 }
 
+/* The search for what is not there, as before a create, mostly goes on into the next line. Inline, or gcc takes
+ * it for a function that does nothing. */
+__attribute__((always_inline)) static inline void slots_expect(
+	const struct path_slots *t, uint32_t hash)
+{
+	if (t->v == NULL)
+		return;
+	const char *home = (const char *)&t->v[slot_home(t, hash)];
+	__builtin_prefetch(home);
+	__builtin_prefetch(home + CACHE_LINE_BYTES);
+}
+
 void state_expect(const struct state *s, const struct rt_slice *paths, uint32_t count)
 {
 	const struct path_table *t = &s->paths;
@@ -178,9 +190,8 @@ void state_expect(const struct state *s, const struct rt_slice *paths, uint32_t 
 	ASSERT(count <= STATE_EXPECT_MAX);
 	for (uint32_t i = 0; i < count; i++) {
 		hashes[i] = tree_hash(s, paths[i]);
-		__builtin_prefetch(&t->now.v[slot_home(&t->now, hashes[i])]);
-		if (t->old.v != NULL)
-			__builtin_prefetch(&t->old.v[slot_home(&t->old, hashes[i])]);
+		slots_expect(&t->now, hashes[i]);
+		slots_expect(&t->old, hashes[i]);
 	}
 	for (uint32_t i = 0; i < count; i++) {
 		uint32_t handle = slots_guess(&t->now, hashes[i]);

@@ -185,6 +185,8 @@ void store_db_disconnect(struct store_db *db)
 #define TEXT_OF(x) #x
 #define STRING_OF(x) TEXT_OF(x)
 
+void store_db_set_up(void) { (void)sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0); }
+
 /* Settings of every connection; none of them reads the file. */
 static int settle(struct store_db *db, struct rt_err *ret_err)
 {

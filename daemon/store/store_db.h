@@ -43,11 +43,14 @@
 #define STORE_DB_SLICE_ROWS 256u
 /* SQLite's cache. Writes go through a table in the order of its keys, so that only the inner pages
  * are used twice. */
-#define STORE_DB_CACHE_KIB 2048
+#define STORE_DB_CACHE_KIB 512
 /* The WAL keeps this much of its room from one checkpoint to the next. */
 #define STORE_DB_WAL_KEEP_BYTES 16777216
 
 struct store_db;
+
+/* Once, before there are threads or a db: spares SQLite a lock at each allocation. All works without it, too. */
+void store_db_set_up(void);
 
 /* Called between two slices of work, by the thread that is in store_db_write or store_db_checkpoint;
  * it may sleep. bytes were written (and synced) since the last call; 0 after a slice of rows. Returns

@@ -185,8 +185,8 @@ void store_db_measure(struct store_db *db);
 int store_db_scan(struct store_db *db, int table, int64_t from, store_db_row_fn *fn, void *arg,
 	int *ret_stop);
 
-/* A table's statement to put a row; returns SQLite's code. */
-int store_db_prepare_put(struct store_db *db, int table, sqlite3_stmt **ret);
+/* A table's statement to put so many rows; returns SQLite's code. */
+int store_db_prepare_put(struct store_db *db, int table, uint32_t rows, sqlite3_stmt **ret);
 
 /* Rows: to a put statement with their CRC, and from a scan. Reading returns NULL, or what is wrong
  * with the row, whose id is then in *ret all the same. */
@@ -196,7 +196,8 @@ void store_db_bind_session(struct store_db *db, sqlite3_stmt *s, const struct di
 void store_db_bind_ended(struct store_db *db, sqlite3_stmt *s, const struct disk_ended *row);
 void store_db_bind_results(struct store_db *db, sqlite3_stmt *s, const struct disk_results *row);
 void store_db_bind_members(struct store_db *db, sqlite3_stmt *s, const struct disk_members *row);
-void store_db_bind_node(struct store_db *db, sqlite3_stmt *s, const struct disk_nodes *row);
+void store_db_bind_nodes(
+	struct store_db *db, sqlite3_stmt *s, const struct disk_nodes *rows, uint32_t count);
 const char *store_db_read_meta(struct store_db *db, sqlite3_value **v, struct disk_meta *ret);
 const char *store_db_read_list(struct store_db *db, sqlite3_value **v, struct disk_acls *ret);
 const char *store_db_read_session(

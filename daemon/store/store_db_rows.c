@@ -5,7 +5,7 @@
 #define SCAN(name, columns)                                                                        \
 	"SELECT 1 FROM " name " WHERE id >= ? AND pando_row(" columns ") ORDER BY id"
 /* The values' marks are put behind it, as many as there are columns. */
-#define PUT(name, columns) "INSERT OR REPLACE INTO " name " (" columns ") VALUES ("
+#define PUT(name, columns) "INSERT OR REPLACE INTO " name " (" columns ") VALUES "
 #define DROP(name) "DELETE FROM " name " WHERE id = ?"
 
 #define TABLE(name, macro, format)                                                                 \
@@ -30,6 +30,7 @@ struct columns {
 	sqlite3_value **v;
 	sqlite3_stmt *s;
 	int at;
+	bool more;         /* rows follow in the statement */
 	const char *wrong; /* NULL: nothing yet */
 };
 
@@ -87,7 +88,7 @@ static const char *get_crc(struct columns *c, uint32_t crc)
 static void put_crc(struct columns *c, uint32_t crc)
 {
 	(void)sqlite3_bind_int64(c->s, ++c->at, crc);
-	ASSERT(c->at == sqlite3_bind_parameter_count(c->s));
+	ASSERT(c->more || c->at == sqlite3_bind_parameter_count(c->s));
 }
 
 static void put_i64(struct columns *c, int64_t v) { (void)sqlite3_bind_int64(c->s, ++c->at, v); }
@@ -306,26 +307,35 @@ const char *store_db_read_members(struct store_db *db, sqlite3_value **v, struct
 	return get_crc(&c, crc_members(db, ret));
 }
 
-void store_db_bind_node(struct store_db *db, sqlite3_stmt *s, const struct disk_nodes *v)
+static void put_node(struct store_db *db, struct columns *c, const struct disk_nodes *v)
+{
+	put_i64(c, v->id);
+	put_i64(c, v->parent);
+	put_text(c, v->name);
+	put_blob(c, v->data);
+	put_i64(c, v->acl);
+	put_i64(c, v->czxid);
+	put_i64(c, v->mzxid);
+	put_i64(c, v->pzxid);
+	put_i64(c, v->ctime);
+	put_i64(c, v->mtime);
+	put_i64(c, v->version);
+	put_i64(c, v->cversion);
+	put_i64(c, v->aversion);
+	put_i64(c, v->owner);
+	put_i64(c, v->created);
+	put_i64(c, v->ttl_ms);
+	put_crc(c, crc_node(db, v));
+}
+
+void store_db_bind_nodes(
+	struct store_db *db, sqlite3_stmt *s, const struct disk_nodes *rows, uint32_t count)
 {
 	struct columns c = { .s = s };
-	put_i64(&c, v->id);
-	put_i64(&c, v->parent);
-	put_text(&c, v->name);
-	put_blob(&c, v->data);
-	put_i64(&c, v->acl);
-	put_i64(&c, v->czxid);
-	put_i64(&c, v->mzxid);
-	put_i64(&c, v->pzxid);
-	put_i64(&c, v->ctime);
-	put_i64(&c, v->mtime);
-	put_i64(&c, v->version);
-	put_i64(&c, v->cversion);
-	put_i64(&c, v->aversion);
-	put_i64(&c, v->owner);
-	put_i64(&c, v->created);
-	put_i64(&c, v->ttl_ms);
-	put_crc(&c, crc_node(db, v));
+	for (uint32_t i = 0; i < count; i++) {
+		c.more = i + 1 < count;
+		put_node(db, &c, &rows[i]);
+	}
 }
 
 const char *store_db_read_node(struct store_db *db, sqlite3_value **v, struct disk_nodes *ret)
@@ -379,20 +389,22 @@ const char *store_db_read_any(struct store_db *db, int table, sqlite3_value **v)
 	}
 }
 
-int store_db_prepare_put(struct store_db *db, int table, sqlite3_stmt **ret)
+int store_db_prepare_put(struct store_db *db, int table, uint32_t rows, sqlite3_stmt **ret)
 {
-	char sql[800];
 	const struct store_db_table *t = &store_db_tables[table];
-	size_t len = strlen(t->put);
-	ASSERT(len + 2 * strlen(t->columns) < sizeof sql);
-	memcpy(sql, t->put, len);
-	for (const char *p = t->columns; p != NULL; p = strchr(p + 1, ',')) {
-		sql[len++] = '?';
-		sql[len++] = ',';
+	struct rt_buf sql;
+	rt_buf_init(&sql, SIZE_MAX);
+	rt_buf_str(&sql, t->put);
+	for (uint32_t i = 0; i < rows; i++) {
+		rt_buf_str(&sql, i == 0 ? "(?" : ",(?");
+		for (const char *p = t->columns; (p = strchr(p + 1, ',')) != NULL;)
+			rt_buf_str(&sql, ",?");
+		rt_buf_char(&sql, ')');
 	}
-	sql[len - 1] = ')';
-	sql[len] = '\0';
-	return store_db_prepare(db, sql, ret);
+	rt_buf_char(&sql, '\0');
+	int rc = store_db_prepare(db, (const char *)sql.p, ret);
+	rt_buf_done(&sql);
+	return rc;
 }
 
 /* pando_row(...): hands the row to the scan's caller; false, so that SQLite goes on to the next. */

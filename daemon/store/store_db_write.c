@@ -1,11 +1,39 @@
 /* Transactions and checkpoints of the state file. */
 #include "daemon/store/store_db_int.h"
 
+/* New nodes go in so many at once: SQLite then stays at the end of the table, and does not look for it anew each time.
+ * Such a statement takes as long to prepare as some hundred rows save. */
+#define TOGETHER_ROWS 32u
+#define TOGETHER_FROM_ROWS 1000u
+
 static int step_once(sqlite3_stmt *s)
 {
 	int rc = sqlite3_step(s);
 	int again = sqlite3_reset(s);
 	return rc == SQLITE_DONE ? SQLITE_OK : again != SQLITE_OK ? again : rc;
+}
+
+static struct disk_nodes node_row(const struct store_row *r)
+{
+	const struct base_stat *st = &r->node.stat;
+	return (struct disk_nodes){
+		.id = r->id,
+		.parent = r->node.parent,
+		.name = store_row_name(r),
+		.data = rt_blob_slice(r->node.data),
+		.acl = r->node.acl,
+		.czxid = st->czxid,
+		.mzxid = st->mzxid,
+		.pzxid = st->pzxid,
+		.ctime = st->ctime_ms,
+		.mtime = st->mtime_ms,
+		.version = st->version,
+		.cversion = st->cversion,
+		.aversion = st->aversion,
+		.owner = st->owner,
+		.created = r->node.created,
+		.ttl_ms = r->node.ttl_ms,
+	};
 }
 
 /* Bound bytes are not copied: the row must live until it is in the file. */
@@ -53,33 +81,28 @@ static int put_row(struct store_db *db, sqlite3_stmt *s, const struct store_row 
 		store_db_bind_members(db, s, &row);
 		return step_once(s);
 	}
-	const struct base_stat *st = &r->node.stat;
-	struct disk_nodes row = {
-		.id = r->id,
-		.parent = r->node.parent,
-		.name = store_row_name(r),
-		.data = rt_blob_slice(r->node.data),
-		.acl = r->node.acl,
-		.czxid = st->czxid,
-		.mzxid = st->mzxid,
-		.pzxid = st->pzxid,
-		.ctime = st->ctime_ms,
-		.mtime = st->mtime_ms,
-		.version = st->version,
-		.cversion = st->cversion,
-		.aversion = st->aversion,
-		.owner = st->owner,
-		.created = r->node.created,
-		.ttl_ms = r->node.ttl_ms,
-	};
-	store_db_bind_node(db, s, &row);
+	struct disk_nodes row = node_row(r);
+	store_db_bind_nodes(db, s, &row, 1);
 	return step_once(s);
 }
 
 struct writing {
 	struct store_db *db;
 	size_t rows;
+	sqlite3_stmt *together; /* or NULL */
+	struct disk_nodes waiting[TOGETHER_ROWS];
+	uint32_t waiting_count;
 };
+
+static int put_together(struct writing *w, const struct store_row *r)
+{
+	w->waiting[w->waiting_count++] = node_row(r);
+	if (w->waiting_count < TOGETHER_ROWS)
+		return SQLITE_OK;
+	w->waiting_count = 0;
+	store_db_bind_nodes(w->db, w->together, w->waiting, TOGETHER_ROWS);
+	return step_once(w->together);
+}
 
 static int write_row(void *arg, const struct store_row *r)
 {
@@ -87,11 +110,30 @@ static int write_row(void *arg, const struct store_row *r)
 	struct store_db *db = w->db;
 	if (++w->rows % STORE_DB_SLICE_ROWS == 0 && !store_db_vfs_pace(db->vfs, 0))
 		return SQLITE_INTERRUPT;
-	if (r->deleted)
+	if (r->deleted) {
+		db->status.rows_deleted++;
 		(void)sqlite3_bind_int64(db->drop[r->table], 1, r->id);
-	int rc = r->deleted ? step_once(db->drop[r->table]) : put_row(db, db->put[r->table], r);
+		return step_once(db->drop[r->table]);
+	}
+	db->status.rows_put++;
+	if (w->together != NULL && r->table == STORE_TABLE_NODES && r->fresh)
+		return put_together(w, r);
+	return put_row(db, db->put[r->table], r);
+}
+
+static int write_rows(struct store_db *db, const struct store_cut *cut)
+{
+	struct writing w = { .db = db };
+	int rc = SQLITE_OK;
+	if (store_cut_rows(cut) >= TOGETHER_FROM_ROWS)
+		rc = store_db_prepare_put(db, STORE_TABLE_NODES, TOGETHER_ROWS, &w.together);
 	if (rc == SQLITE_OK)
-		++*(r->deleted ? &db->status.rows_deleted : &db->status.rows_put);
+		rc = store_cut_each(cut, write_row, &w);
+	for (uint32_t i = 0; rc == SQLITE_OK && i < w.waiting_count; i++) {
+		store_db_bind_nodes(db, db->put[STORE_TABLE_NODES], &w.waiting[i], 1);
+		rc = step_once(db->put[STORE_TABLE_NODES]);
+	}
+	(void)sqlite3_finalize(w.together);
 	return rc;
 }
 
@@ -123,7 +165,7 @@ static int make_statements(struct store_db *db)
 	for (size_t i = 0; rc == SQLITE_OK && i < STORE_DB_TABLES; i++) {
 		if (db->put[i] != NULL)
 			continue;
-		rc = store_db_prepare_put(db, (int)i, &db->put[i]);
+		rc = store_db_prepare_put(db, (int)i, 1, &db->put[i]);
 		if (rc == SQLITE_OK)
 			rc = store_db_prepare(db, store_db_tables[i].drop, &db->drop[i]);
 	}
@@ -158,7 +200,7 @@ static int transact(struct store_db *db, const struct disk_meta *m, const struct
 	if (rc == SQLITE_OK)
 		rc = make_statements(db);
 	if (rc == SQLITE_OK && cut != NULL)
-		rc = store_cut_each(cut, write_row, &(struct writing){ .db = db });
+		rc = write_rows(db, cut);
 	if (rc == SQLITE_OK)
 		rc = put_meta(db, m);
 	if (rc == SQLITE_OK)

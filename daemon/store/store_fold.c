@@ -114,8 +114,8 @@ static struct store_row *row_take(struct row_pool *p)
 	return r;
 }
 
-/* NULL is fine. */
-static void row_expect(const struct store_row *r)
+/* NULL is fine. Inline, or gcc may take it for a function that does nothing. */
+__attribute__((always_inline)) static inline void row_expect(const struct store_row *r)
 {
 	if (r == NULL)
 		return;

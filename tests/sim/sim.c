@@ -17,6 +17,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "daemon/store/store_db.h"
 #include "schema/runtime/rt_blob.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
@@ -463,6 +464,7 @@ int main(int argc, char **argv)
 	count = count != 0 ? count : seconds != 0 ? UINT64_MAX : 1;
 	setvbuf(stdout, NULL, _IOLBF, 0); /* whoever ends it from outside sees the seed */
 	rt_set_panic_hook(panicked);
+	store_db_set_up();
 	signal(SIGSEGV, crashed);
 	if (smaller)
 		return shrink(seed, &part, run_part);
