@@ -67,6 +67,8 @@ class Line:
 
     def goal_text(self):
         row = self.row
+        if row.goal is None:
+            return ""
         return "%s %s" % ("at least" if row.more else "at most",
                           amount(row.goal, row.unit) if row.absolute else "%gx" % row.goal)
 

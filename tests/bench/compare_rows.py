@@ -5,6 +5,7 @@ common share what it found; `value(found)` is what a row compares, over all roun
 """
 
 import collections
+import concurrent.futures
 import json
 import re
 import shutil
@@ -36,15 +37,16 @@ class Group:
                 ticks += sum(int(field) for field in stat.read().rpartition(")")[2].split()[11:13])
         return ticks
 
-    def command(self, load, *options, among=None):
+    def command(self, load, *options, among=None, watched=None):
+        """among: the servers that get the load; watched: those whose processor time counts. Without them, all."""
         among = among or self.servers
         return [self.pando, "-s", ",".join(server.hosts for server in among), "-o", "json", "bench",
-                "--pid", ",".join("%d" % server.process.pid for server in self.servers),
+                "--pid", ",".join("%d" % server.process.pid for server in watched or self.servers),
                 *("%s" % option for option in options), load]
 
-    def bench(self, load, *options, among=None):
+    def bench(self, load, *options, **which):
         """What `pando bench` found. Any answer that was wrong ends the comparison."""
-        done = subprocess.run(self.command(load, *options, among=among), check=False,
+        done = subprocess.run(self.command(load, *options, **which), check=False,
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         if done.returncode != 0:
             raise RuntimeError("%s: pando bench %s: %s" % (self.kind, load, done.stderr.decode()))
@@ -139,8 +141,8 @@ killed, stopped = without_leader(False), without_leader(True)
 # ---- Everything at once ----
 
 def disturbed(group):
-    """Writes at half the speed that two servers of three manage; then again, while the third comes back
-    without its disk and a crowd of clients connects."""
+    """Writes at half the speed that two servers of three manage; then again, while the third dies, its crowd of
+    clients comes over, and it comes back without its disk."""
     e = group.ensemble
     third = e.others(e.wait_whole())[0]
     two = e.others(third)
@@ -151,15 +153,22 @@ def disturbed(group):
     most = group.bench("set", "--seconds", seconds, "--warmup", 0.5, among=two)["per_second"]
     options = ("--seconds", 2 * seconds, "--warmup", 0.5, "--rate", int(most / 2))
     quiet = group.bench("set", *options, among=two)
-    third.kill9()
-    third.wipe()
-    third.start()
-    with subprocess.Popen(group.command("idle", "--connections", group.scale.sessions, among=two),
-                          stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as crowd:
-        busy = group.bench("set", *options, among=two)
-        crowd.stdin.close()
+    crowd = group.command("reconnect", "--connections", group.scale.sessions, among=[third, *two], watched=two)
+    with subprocess.Popen(crowd, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as clients, \
+            concurrent.futures.ThreadPoolExecutor() as pool:
+        clients.stderr.readline()  # all are there
+        writes = pool.submit(group.bench, "set", *options, among=two, watched=two)
+        time.sleep(1)  # well behind their warm-up: all that follows is measured
+        third.kill9()
+        third.wipe()
+        third.start()
+        busy = writes.result()
+        moved, trouble = clients.communicate()
+    if clients.returncode != 0:
+        raise RuntimeError("%s: %s" % (group.kind, trouble.decode()))
     e.wait_whole()
-    return {"rate": int(most / 2), "quiet_us": quiet["latency_us"], "busy_us": busy["latency_us"]}
+    return {"rate": int(most / 2), "quiet_us": quiet["latency_us"], "busy_us": busy["latency_us"],
+            "moved_s": json.loads(moved)["seconds"]}
 
 
 # ---- What of it is compared ----
@@ -183,13 +192,17 @@ def gap(share):
     return value
 
 
+def disturbed_ms(share):
+    return lambda rounds: median("busy_us", share)(rounds) / 1000
+
+
 def p99_grows(rounds):
     return statistics.median(found["busy_us"]["p99"] / found["quiet_us"]["p99"] for found in rounds)
 
 
 class Row:
     """`goal` is a multiple of ZooKeeper's value, or with `absolute` a value: to be reached where `more` is better,
-    not to be passed where less is. `cpu_goal` is the share of ZooKeeper's processor time for an operation.
+    not to be passed where less is; or None. `cpu_goal` is the share of ZooKeeper's processor time for an operation.
     `fresh`: it is measured once, on a server that was just started."""
 
     def __init__(self, name, servers, measure, value, unit, goal, absolute=False, more=False, cpu_goal=None,
@@ -234,6 +247,9 @@ ROWS = [
     Row("no write after kill -9 of the leader, p99", 3, killed, gap(0.99), "ms", 500, absolute=True),
     Row("no write after SIGSTOP of the leader, p99", 3, stopped, gap(0.99), "ms", 1500, absolute=True),
     Row("p99 at half load, disturbed : quiet", 3, disturbed, p99_grows, "", 2, absolute=True),
+    Row("p99 at half load, disturbed", 3, disturbed, disturbed_ms("p99"), "ms", None, absolute=True),
+    Row("p99.9 at half load, disturbed", 3, disturbed, disturbed_ms("p99.9"), "ms", None, absolute=True),
+    Row("{sessions:,} sessions reconnect meanwhile", 3, disturbed, median("moved_s"), "s", None, absolute=True),
     Row("{sessions:,} idle sessions, memory", 1, idle, median("resident_mb"), "MB", 30, absolute=True, fresh=True),
     Row("{nodes:,} nodes of 100 B, memory after a start", 1, fill, median("started_mb"), "MB", 220, absolute=True,
         fresh=True),

@@ -536,6 +536,8 @@ def bench_beside_others(t, server):
     tool.must("bench", *few[:-1], "/new", "create")
     tool.fails(3, "no such node", "get", "/new")
     tool.must("delete", "-r", "/ours")
+    moved = tool.must("-o", "json", "bench", "--connections", "50", "--seconds", "0.01", "reconnect")
+    t.eq(json.loads(moved)["errors"], 0, "every session is taken up again")
     tool.fails(NO_SERVER, "127.0.0.1:1: ", "-s", "127.0.0.1:1", "bench", "get")
 
 

@@ -382,19 +382,23 @@ static uint64_t run_fill(const struct options *o, struct bench *b)
 	return run_new(&fill, b, "/fill", (fill.count + fill.fan_out - 1) / fill.fan_out, &ph);
 }
 
-static void open_reported(const struct options *o, struct bench *b, uint32_t window)
+/* New sessions; or those that there are, anew. */
+static void open_reported(const struct options *o, struct bench *b)
 {
 	struct report rep = report_of(o, "sessions");
 	struct result res;
 	double before = pids_cpu_seconds(o->pids, o->pids_n);
-	bench_open(b, 0, window, &res);
+	if (b->workers == NULL)
+		bench_open(b, 0, o->conf.in_flight, &res);
+	else
+		bench_move(b, o->conf.in_flight, &res);
 	res.server_cpu = pids_cpu_seconds(o->pids, o->pids_n) - before;
 	report_end(&rep, &res);
 }
 
 static uint64_t run_sessions(const struct options *o, struct bench *b)
 {
-	open_reported(o, b, o->conf.in_flight);
+	open_reported(o, b);
 	bench_close(b);
 	return 0;
 }
@@ -410,7 +414,7 @@ static uint64_t run_idle(const struct options *o, struct bench *b)
 {
 	pthread_t hold;
 	uint64_t end = o->seconds > 0 ? now_ns() + (uint64_t)(o->seconds * 1e9) : UINT64_MAX;
-	open_reported(o, b, o->conf.in_flight);
+	open_reported(o, b);
 	if (pthread_create(&hold, NULL, idle_until, b) != 0)
 		die("cannot make a thread");
 	/* With a time given, standard input does not matter: it may be /dev/null. */
@@ -424,6 +428,22 @@ static uint64_t run_idle(const struct options *o, struct bench *b)
 	pthread_join(hold, NULL);
 	bench_close(b);
 	return 0;
+}
+
+/* All sessions are at the first server. When that has gone they move to the others; if there are none, they come back
+ * to it at once. */
+static uint64_t run_reconnect(const struct options *o, struct bench *b)
+{
+	struct conf *c = &b->conf;
+	c->servers = 1;
+	open_all(o, b, 0);
+	if (o->conf.servers > 1) {
+		fprintf(stderr, "pando bench: all sessions are open; end the first server now\n");
+		bench_await_loss(b, c->timeout_ms / 3);
+		c->servers = o->conf.servers - 1;
+		memmove(c->server, c->server + 1, c->servers * sizeof c->server[0]);
+	}
+	return run_idle(o, b);
 }
 
 /* One round: every connection asks for the node with a watch, one more writes it, and the time runs
@@ -510,6 +530,7 @@ static const struct mode modes[] = {
 	{ "fill", run_fill, 100, false },
 	{ "sessions", run_sessions, 0, true },
 	{ "idle", run_idle, 0, true },
+	{ "reconnect", run_reconnect, 0, true },
 	{ "watch", run_watch, 128, false },
 	{ 0 },
 };
@@ -546,7 +567,7 @@ static int bench(struct app *a, const struct call *c)
 		m++;
 	if (m->name == NULL)
 		return app_fail(a, USAGE,
-			"%s: no such load; get, set, mixed, create, fill, sessions, idle or watch",
+			"%s: no such load; get, set, mixed, create, fill, sessions, idle, reconnect or watch",
 			c->args[0]);
 	read_options(&o, a, c);
 	if (o.conf.size == UINT32_MAX)
@@ -562,7 +583,8 @@ static int bench(struct app *a, const struct call *c)
 }
 
 static const struct cmd cmds[] = {
-	{ "bench", "LOAD", "measure: get, set, mixed, create, fill, sessions, idle or watch",
+	{ "bench", "LOAD",
+		"measure: get, set, mixed, create, fill, sessions, idle, reconnect, watch",
 		bench_opts, bench, CMD_OFFLINE | CMD_NO_SHELL },
 	{ 0 },
 };

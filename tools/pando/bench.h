@@ -103,6 +103,8 @@ struct conn {
 	uint32_t xid_got;
 	uint32_t slot; /* where its ring of slots begins */
 	int64_t zxid;  /* the greatest seen: replies never go back */
+	int64_t session_id; /* 0 before the first handshake */
+	uint8_t password[16];
 	uint64_t opened_ns;
 	uint8_t *keep_in; /* the beginning of a frame, until its rest arrives */
 	uint32_t keep_in_len, keep_in_cap;
@@ -176,6 +178,11 @@ void tmpl_done(struct tmpl *t);
 /* Makes the workers and opens every session, at most `window` handshakes at once; extra connections
  * are given to the first worker. The handshakes' latencies are in the result. */
 void bench_open(struct bench *b, uint32_t extra, uint32_t window, struct result *ret);
+
+/* Waits until the server of the first connection has gone, but no longer than that. */
+void bench_await_loss(struct bench *b, int timeout_ms);
+/* Cuts all connections, and takes their sessions up again at the servers that b->conf names now; else as bench_open. */
+void bench_move(struct bench *b, uint32_t window, struct result *ret);
 
 /* Runs one phase on all workers; the calling thread measures. `pids` may be empty. */
 void bench_run(struct bench *b, const struct phase *ph, const int *pids, unsigned pids_n,

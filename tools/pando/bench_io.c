@@ -10,6 +10,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -313,8 +314,13 @@ static void handle_handshake(struct worker *w, struct conn *c, const uint8_t *p,
 	rt_get_i32(&r); /* protocol version */
 	int32_t timeout_ms = rt_get_i32(&r);
 	int64_t session = rt_get_i64(&r);
-	if (r.bad || timeout_ms <= 0 || session == 0)
-		conn_lost(w, c, "the handshake was refused");
+	struct rt_slice password = rt_get_slice(&r);
+	if (r.bad || timeout_ms <= 0 || session == 0 || password.len != sizeof c->password ||
+		(c->session_id != 0 && session != c->session_id))
+		conn_lost(w, c,
+			c->session_id != 0 ? "its session is lost" : "the handshake was refused");
+	c->session_id = session;
+	memcpy(c->password, password.p, sizeof c->password);
 	c->up = true;
 	w->ups++;
 	w->done++;
@@ -451,16 +457,15 @@ void worker_turn(struct worker *w, int timeout_ms)
 
 /* ---- Sessions ---- */
 
-static void put_handshake(struct worker *w)
+static void put_handshake(struct worker *w, const struct conn *c)
 {
 	struct rt_writer out = rt_writer_of(w->out, w->out_cap);
-	static const uint8_t password[16];
 	rt_put_i32(&out, 45);
 	rt_put_i32(&out, 0); /* protocol version */
 	rt_put_i64(&out, 0); /* last zxid seen */
 	rt_put_i32(&out, w->conf->timeout_ms);
-	rt_put_i64(&out, 0); /* a new session */
-	rt_put_slice(&out, rt_slice_of(password, sizeof password));
+	rt_put_i64(&out, c->session_id);
+	rt_put_slice(&out, rt_slice_of(c->password, sizeof c->password));
 	rt_put_bool(&out, false); /* not read-only */
 	w->out_len = (size_t)(out.p - w->out);
 }
@@ -488,7 +493,7 @@ static void conn_start(struct worker *w, uint32_t i)
 	if (connect(c->fd, (struct sockaddr *)&to, sizeof to) != 0 && errno != EINPROGRESS)
 		conn_lost(w, c, strerror(errno));
 	conn_epoll(w, c, EPOLL_CTL_ADD, EPOLLIN);
-	put_handshake(w);
+	put_handshake(w, c);
 	conn_flush(w, c);
 }
 
@@ -565,20 +570,11 @@ static void collect(struct bench *b, struct result *ret)
 	}
 }
 
-void bench_open(struct bench *b, uint32_t extra, uint32_t window, struct result *ret)
+static void shake_hands(struct bench *b, uint32_t window, struct result *ret)
 {
 	struct open_arg args[THREADS_MAX];
-	for (unsigned i = 0; i < 10000; i++) {
-		char four[5];
-		snprintf(four, sizeof four, "%04u", i);
-		memcpy(digits[i], four, 4);
-	}
-	b->workers = rt_calloc(b->conf.threads, sizeof *b->workers);
-	for (unsigned i = 0; i < b->conf.threads; i++) {
-		worker_init(&b->workers[i], &b->conf, i, extra);
-		args[i].w = &b->workers[i];
-		args[i].window = window / b->conf.threads + 1;
-	}
+	for (unsigned i = 0; i < b->conf.threads; i++)
+		args[i] = (struct open_arg){ &b->workers[i], window / b->conf.threads + 1 };
 	memset(ret, 0, sizeof *ret);
 	ret->own_cpu = -own_cpu_seconds();
 	uint64_t start = now_ns();
@@ -587,6 +583,40 @@ void bench_open(struct bench *b, uint32_t extra, uint32_t window, struct result 
 	ret->seconds = (double)(now_ns() - start) / 1e9;
 	ret->own_cpu += own_cpu_seconds();
 	collect(b, ret);
+}
+
+void bench_open(struct bench *b, uint32_t extra, uint32_t window, struct result *ret)
+{
+	for (unsigned i = 0; i < 10000; i++) {
+		char four[5];
+		snprintf(four, sizeof four, "%04u", i);
+		memcpy(digits[i], four, 4);
+	}
+	b->workers = rt_calloc(b->conf.threads, sizeof *b->workers);
+	for (unsigned i = 0; i < b->conf.threads; i++)
+		worker_init(&b->workers[i], &b->conf, i, extra);
+	shake_hands(b, window, ret);
+}
+
+void bench_await_loss(struct bench *b, int timeout_ms)
+{
+	(void)poll(&(struct pollfd){ .fd = b->workers[0].conns[0].fd, .events = POLLIN }, 1,
+		timeout_ms);
+}
+
+void bench_move(struct bench *b, uint32_t window, struct result *ret)
+{
+	/* without a wait for last packets, which would keep the ports */
+	static const struct linger at_once = { .l_onoff = 1 };
+	for (struct worker *w = b->workers; w < b->workers + b->conf.threads; w++) {
+		for (struct conn *c = w->conns; c < w->conns + w->conns_n; c++) {
+			setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
+			close(c->fd);
+			c->up = false;
+		}
+		w->ups = 0;
+	}
+	shake_hands(b, window, ret);
 }
 
 static void *close_main(void *arg)
