@@ -219,6 +219,7 @@ struct raft_fetch {
 /* A server needs the state: raft_piece is the answer. Transfer 0: begin one. */
 struct raft_want {
 	uint32_t peer;
+	uint64_t index; /* a new transfer is of no use unless its state has this entry */
 	uint64_t transfer;
 	uint64_t offset;
 };

@@ -150,6 +150,7 @@ struct peer {
 	uint64_t next;    /* entry to send next */
 	bool paused;      /* probing: one message is on its way */
 	bool fetching;
+	uint64_t unreadable;  /* the newest entry that it needed, and that the log did not give */
 	bool told;            /* something was sent to it in this turn */
 	uint64_t told_commit; /* the newest that it was sent */
 	uint64_t told_round;
@@ -358,6 +359,8 @@ void receive_read_index(
 
 /* That server needs the state. */
 void piece_begin(struct raft *r, struct peer *p);
+/* The entry that it has to have for the log to give it the rest. */
+uint64_t piece_floor(const struct raft *r, const struct peer *p);
 /* Asks for the piece that it wants next. */
 void piece_effects(struct raft *r, struct peer *p);
 void receive_state(struct raft *r, const struct peer_header *h, const struct peer_state *m);

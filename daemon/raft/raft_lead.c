@@ -273,9 +273,10 @@ void raft_fetched(struct raft *r, uint32_t id, const struct raft_entry *entries,
 	if (p == NULL || !p->fetching)
 		return;
 	p->fetching = false;
-	if (r->role != RAFT_LEADER || !may_send(r, p))
+	if (r->role != RAFT_LEADER || !may_send(r, p) || p->next >= r->log.first)
 		return;
 	if (count == 0) {
+		p->unreadable = p->next;
 		piece_begin(r, p);
 		return;
 	}
@@ -362,7 +363,7 @@ static void go_on(struct raft *r, struct peer *p, uint64_t match, uint64_t commo
 	flights_land(p, p->match);
 	if (p->next <= common || p->progress == RAFT_PROBING)
 		p->next = common + 1; /* D1 */
-	if (p->progress == RAFT_NEEDS_STATE && common < r->log.runs[0].first) {
+	if (p->progress == RAFT_NEEDS_STATE && common < piece_floor(r, p)) {
 		/* it has the state, but the log has moved on meanwhile: a newer one is needed */
 		if (p->transfer != 0 && common >= p->state_index)
 			piece_begin(r, p);

@@ -21,6 +21,11 @@ void piece_begin(struct raft *r, struct peer *p)
 	p->want = true;
 }
 
+uint64_t piece_floor(const struct raft *r, const struct peer *p)
+{
+	return p->unreadable > r->log.runs[0].first ? p->unreadable : r->log.runs[0].first;
+}
+
 void piece_effects(struct raft *r, struct peer *p)
 {
 	/* Nothing moves: a message may be lost. If it was only slow, the same piece comes twice. */
@@ -28,8 +33,10 @@ void piece_effects(struct raft *r, struct peer *p)
 	if (!there || p->wanted ||
 		(!p->want && r->now_ms - p->piece_ms < 2 * r->config.election_ms))
 		return;
-	r->wants[r->want_count++] =
-		(struct raft_want){ .peer = p->id, .transfer = p->transfer, .offset = p->offset };
+	r->wants[r->want_count++] = (struct raft_want){ .peer = p->id,
+		.index = piece_floor(r, p),
+		.transfer = p->transfer,
+		.offset = p->offset };
 	p->want = false;
 	p->wanted = true;
 	p->piece_ms = r->now_ms;

@@ -64,10 +64,7 @@ void installed_free(struct core_installed *i)
 void copy_ask(struct run *r, const struct raft_want *want)
 {
 	struct store_want *q = rt_calloc(1, sizeof *q);
-	*q = (struct store_want){ .letter.kind = STORE_WANT,
-		.peer = want->peer,
-		.transfer = want->transfer,
-		.offset = want->offset };
+	*q = (struct store_want){ .letter.kind = STORE_WANT, .want = *want };
 	mail_put(&r->store_mail, &q->letter);
 }
 
@@ -97,19 +94,23 @@ static void end_copy(struct run_copy *c)
 }
 
 /* Whether the log still has what comes behind it. */
-static bool copy_is_fresh(const struct run_copy *c)
+static bool copy_is_fresh(const struct run_copy *c, const struct raft_want *q)
 {
 	struct store_copy_status st;
 	store_copy_status(c->copy, &st);
-	return st.index + 1 >= atomic_load(&c->run->log_first);
+	return st.index >= q->index && st.index + 1 >= atomic_load(&c->run->log_first);
 }
 
-static int begin_copy(struct run_copy *c, struct rt_err *ret_err)
+static int begin_copy(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err)
 {
 	struct run *r = c->run;
 	uint64_t transfer = 0;
 	struct store_db_status st;
 	store_db_status(r->db, &st);
+	if (st.written_index < q->index)
+		return rt_err_set(ret_err, PANDO_EAGAIN,
+			"entry 0x%llx is on its way to the state file",
+			(unsigned long long)q->index);
 	if (!store_has_room(r, st.file_bytes))
 		return rt_err_set(ret_err, PANDO_ENOSPC,
 			"there is no room for a copy of the state file (%llu bytes)",
@@ -124,7 +125,7 @@ static int begin_copy(struct run_copy *c, struct rt_err *ret_err)
 }
 
 /* Reads a piece, after as much of the copy as it needs. */
-static int make_piece(struct run_copy *c, const struct store_want *q, struct rt_err *ret_err)
+static int make_piece(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err)
 {
 	struct store_copy_status st;
 	uint64_t offset = q->transfer == c->transfer ? q->offset : 0;
@@ -165,13 +166,13 @@ static void tell_no_piece(struct run_copy *c, uint32_t peer)
 	mail_put(&c->run->core_mail, &p->letter);
 }
 
-void copy_want(struct run_copy *c, const struct store_want *q)
+void copy_want(struct run_copy *c, const struct raft_want *q)
 {
 	int64_t now_ms = run_now_ms();
 	struct rt_err err;
 	int rc = 0;
 	bool known = c->copy != NULL && q->transfer == c->transfer;
-	if (c->copy != NULL && !known && !copy_is_fresh(c)) {
+	if (c->copy != NULL && !known && !copy_is_fresh(c, q)) {
 		if (q->peer != c->peer && now_ms - c->asked_ms < COPY_IN_USE_MS) {
 			tell_no_piece(c, q->peer);
 			return;
@@ -179,7 +180,7 @@ void copy_want(struct run_copy *c, const struct store_want *q)
 		end_copy(c);
 	}
 	if (c->copy == NULL)
-		rc = begin_copy(c, &err);
+		rc = begin_copy(c, q, &err);
 	if (rc == 0)
 		rc = make_piece(c, q, &err);
 	c->peer = q->peer;

@@ -148,12 +148,9 @@ struct core_fetched {
 };
 void fetched_free(struct core_fetched *f);
 
-/* A raft_want. */
 struct store_want {
 	struct run_letter letter;
-	uint32_t peer;
-	uint64_t transfer;
-	uint64_t offset;
+	struct raft_want want;
 };
 
 /* The answer, for raft_piece, but for the members, which the core knows. */
@@ -398,7 +395,7 @@ bool store_has_room(struct run *r, uint64_t bytes);
 struct run_copy;
 struct run_copy *copy_new(struct run *r);
 void copy_free(struct run_copy *c);
-void copy_want(struct run_copy *c, const struct store_want *q);
+void copy_want(struct run_copy *c, const struct raft_want *q);
 void copy_take(struct run_copy *c, const struct store_arrival *a);
 void copy_reset(struct run_copy *c); /* the log has begun anew */
 bool copy_work(struct run_copy *c);  /* a little of what is to be copied; true when there is more */

@@ -250,7 +250,7 @@ static void read_letter(struct store *t, struct run_letter *letter)
 		make_spare(t);
 		break;
 	case STORE_WANT:
-		copy_want(t->copy, (struct store_want *)letter);
+		copy_want(t->copy, &((struct store_want *)letter)->want);
 		break;
 	case STORE_TAKE:
 		copy_take(t->copy, (struct store_arrival *)letter);

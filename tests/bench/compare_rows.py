@@ -7,6 +7,7 @@ common share what it found; `value(found)` is what a row compares, over all roun
 import collections
 import concurrent.futures
 import json
+import os
 import re
 import shutil
 import statistics
@@ -160,10 +161,12 @@ def disturbed(group):
         writes = pool.submit(group.bench, "set", *options, among=two, watched=two)
         time.sleep(1)  # well behind their warm-up: all that follows is measured
         third.kill9()
-        third.wipe()
+        # put aside: to delete a gigabyte would stop the disk that the others write to
+        os.rename(third.data, third.data + ".old")
         third.start()
         busy = writes.result()
         moved, trouble = clients.communicate()
+    shutil.rmtree(third.data + ".old")
     if clients.returncode != 0:
         raise RuntimeError("%s: %s" % (group.kind, trouble.decode()))
     e.wait_whole()

@@ -15,6 +15,7 @@
  *   sync ID...                  all that was written
  *   job ID...                   one thing that the log or the state file was asked for
  *   spoil ID...                 the next state that has come whole cannot be installed there
+ *   rot ID...                   what their logs have now cannot be read back for others
  *   deliver A>B [N]             the oldest messages (all) of that link, shown
  *   settle                      everything that is on its way arrives, until there is nothing
  *   stuck ID...                 their disks write nothing any more, but for sync
@@ -433,7 +434,8 @@ static bool to_each(struct scenario *s, const struct golden_line *l, struct rt_s
 	bool job = rt_slice_is(verb, "job"), read = rt_slice_is(verb, "read");
 	bool cut = rt_slice_is(verb, "cut"), wait = rt_slice_is(verb, "wait");
 	bool stuck = rt_slice_is(verb, "stuck"), spoil = rt_slice_is(verb, "spoil");
-	bool any = start || sync || job || read || cut || wait || stuck || spoil;
+	bool rot = rt_slice_is(verb, "rot");
+	bool any = start || sync || job || read || cut || wait || stuck || spoil || rot;
 	for (size_t i = 1; i < l->count && any; i++) {
 		uint32_t id = server(l->words[i]);
 		if (start)
@@ -448,6 +450,8 @@ static bool to_each(struct scenario *s, const struct golden_line *l, struct rt_s
 			s->stuck[id] = true;
 		else if (spoil)
 			s->w.servers[id].spoils_state = true;
+		else if (rot)
+			s->w.servers[id].rotten = s->w.servers[id].status.durable;
 		else if (wait)
 			wait_longer(s, id);
 		while (sync && world_sync(&s->w, id))

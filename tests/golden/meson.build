@@ -19,7 +19,8 @@ foreach name : [
   'crash_of_the_leader', 'elections', 'follower_logs', 'handing_over', 'last_term', 'members', 'mending', 'old_copy',
   'old_term', 'old_term_committed',
   'outside_of_its_configuration', 'partitioned_server', 'reads', 'reads_of_an_earlier_life', 'slow_disks',
-  'slow_follower', 'spoilt_state', 'state_over_entries', 'strange_messages', 'stuck_disk', 'votes', 'windows',
+  'rotten_log', 'slow_follower', 'spoilt_state',
+  'state_over_entries', 'strange_messages', 'stuck_disk', 'votes', 'windows',
 ]
   test('golden raft ' + name, golden_raft_exe, args: files('raft' / name + '.txt'), timeout: 60)
 endforeach

@@ -366,8 +366,8 @@ static void fetch(struct world *w, struct world_server *s, const struct raft_fet
 {
 	struct raft_entry list[8];
 	uint32_t n = 0, bytes = 0;
-	for (uint64_t i = f->first; i > s->log_index && i <= f->last && n < 8 && bytes < f->bytes;
-		i++) {
+	uint64_t gone = s->rotten > s->log_index ? s->rotten : s->log_index;
+	for (uint64_t i = f->first; i > gone && i <= f->last && n < 8 && bytes < f->bytes; i++) {
 		const struct world_entry *e = &s->log[i - s->log_index - 1];
 		list[n++] = (struct raft_entry){
 			.term = e->term, .index = i, .payload = rt_blob_slice(e->payload)
@@ -397,7 +397,7 @@ static void piece_of(struct world *w, struct world_server *s, const struct raft_
 		.members = rt_blob_slice(s->saved.members),
 		.bytes = rt_slice_of(
 			bytes + offset, left < w->piece_bytes ? left : w->piece_bytes) };
-	if (s->saved.index == 0)
+	if (s->saved.index == 0 || s->saved.index < want->index)
 		p = (struct raft_piece){ .peer = want->peer };
 	raft_piece(world_begin(w, s->id), &p);
 	world_end(w, s->id);

@@ -77,6 +77,7 @@ struct world_server {
 	struct world_entry *log;
 	uint32_t log_count;
 	uint32_t log_cap;
+	uint64_t rotten; /* up to this entry nothing can be read for others */
 	struct world_state saved;
 	uint64_t part_transfer; /* of a state that is on its way here */
 	uint32_t part_bytes;

@@ -318,10 +318,12 @@ static bool state_want(void *arg, const struct raft_want *w)
 	struct rt_err err;
 	if (d->copy != NULL && w->transfer != d->transfer) {
 		store_copy_status(d->copy, &st);
-		if (st.index + 1 < d->first)
+		if (st.index < w->index || st.index + 1 < d->first)
 			end_copy(d);
 	}
-	int rc = make_piece(d, w, &err);
+	struct store_db_status db;
+	store_db_status(d->run.db, &db);
+	int rc = db.written_index < w->index ? PANDO_EAGAIN : make_piece(d, w, &err);
 	if (rc != 0) {
 		struct raft_piece none = { .peer = w->peer };
 		end_copy(d);

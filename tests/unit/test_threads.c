@@ -336,6 +336,12 @@ START_TEST(test_a_state_goes_over)
 	write_tree(&a, &t);
 	written(&a);
 
+	/* raft waits for an answer, also when there is no state that would do */
+	copy_ask(&a.run, &(struct raft_want){ .peer = 2, .index = UINT32_MAX });
+	struct core_piece *none = letter_of(&a, CORE_PIECE);
+	ck_assert(none->piece.peer == 2 && none->piece.transfer == 0);
+	rt_free(none);
+
 	int pieces = 0;
 	while (!send_piece(&a, &b, &want, pieces == 1, &i))
 		pieces++;
