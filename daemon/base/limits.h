@@ -132,7 +132,7 @@
  * before. A message is no longer than what the smallest log segment holds, which is a mebibyte. */
 #define LIMIT_STATE_PIECE_BYTES (768u << 10)
 
-/* Applied entries kept in memory for servers that are a little behind; others are read from the log. */
+/* Applied entries that a leader keeps in memory for servers which lack them; others are read from the log. */
 #define LIMIT_ENTRY_CACHE_BYTES (64u << 20)
 
 /* Rows that wait for the state file's next transaction; above it the transaction does not wait for its time. Some

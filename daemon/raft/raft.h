@@ -92,7 +92,8 @@ struct raft_config {
 	int64_t election_ms;   /* the shortest timeout; the longest is twice that */
 	uint32_t append_bytes; /* of entries in one message; one entry always goes */
 	uint32_t window_bytes; /* of entries on their way to one server */
-	uint64_t cache_bytes;  /* of applied entries that are kept in memory for who is behind */
+	uint64_t
+		cache_bytes; /* of applied entries that a leader keeps in memory for who lacks them */
 };
 
 /* What the disk said at the start. */

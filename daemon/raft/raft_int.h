@@ -149,7 +149,7 @@ struct peer {
 	int64_t match_ms; /* when that was heard */
 	uint64_t next;    /* entry to send next */
 	bool paused;      /* probing: one message is on its way */
-	bool fetching;
+	uint64_t fetching;    /* the first entry that the driver is reading for it; 0 for none */
 	uint64_t unreadable;  /* the newest entry that it needed, and that the log did not give */
 	bool told;            /* something was sent to it in this turn */
 	uint64_t told_commit; /* the newest that it was sent */

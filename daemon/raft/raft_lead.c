@@ -3,7 +3,7 @@
  *     PROBING ------- it has what stands before next ------> STREAMING
  *        ^  <-- refused: something was lost, or differs ------   |
  *        |                                                       |
- *        +------- the log does not reach back to next: NEEDS_STATE, until a state is installed
+ *        +------- the log does not give next any more: NEEDS_STATE, until a state is installed
  *
  * D1  match < next; match is durable there, or was in an earlier life whose log now mends (then it is not counted)
  * D2  committed: what a majority has durable, when it is of this leader's own term (3.6.2) */
@@ -244,12 +244,12 @@ static void feed(struct raft *r, struct peer *p)
 		uint64_t left = r->log.last + 1 - p->next;
 		send_append(r, p, NULL, left < UINT32_MAX ? (uint32_t)left : UINT32_MAX);
 	}
-	if (may_send(r, p) && !p->fetching) {
+	if (may_send(r, p) && p->fetching == 0) {
 		r->fetches[r->fetch_count++] = (struct raft_fetch){ .peer = p->id,
 			.first = p->next,
 			.last = r->log.first - 1,
 			.bytes = r->config.append_bytes };
-		p->fetching = true;
+		p->fetching = p->next;
 	}
 	bool news = p->told_round < r->round || (!p->paused && p->told_commit < r->committed);
 	if (!p->told && (r->beat || news))
@@ -270,17 +270,18 @@ void lead_effects(struct raft *r)
 void raft_fetched(struct raft *r, uint32_t id, const struct raft_entry *entries, uint32_t count)
 {
 	struct peer *p = peer_of(r, id);
-	if (p == NULL || !p->fetching)
+	if (p == NULL || p->fetching == 0)
 		return;
-	p->fetching = false;
-	if (r->role != RAFT_LEADER || !may_send(r, p) || p->next >= r->log.first)
+	/* It may have turned out meanwhile that the server needs others. */
+	bool needed = p->fetching == p->next;
+	p->fetching = 0;
+	if (r->role != RAFT_LEADER || !may_send(r, p) || !needed)
 		return;
 	if (count == 0) {
 		p->unreadable = p->next;
 		piece_begin(r, p);
 		return;
 	}
-	/* It may have turned out meanwhile that the server needs others. */
 	if (entries[0].index == p->next && log_term(&r->log, p->next) == entries[0].term)
 		send_append(r, p, entries, count);
 }

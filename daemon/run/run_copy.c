@@ -93,7 +93,7 @@ static void end_copy(struct run_copy *c)
 	c->copy = NULL;
 }
 
-/* Whether the log still has what comes behind it. */
+/* Whether the log can still give what comes behind it. */
 static bool copy_is_fresh(const struct run_copy *c, const struct raft_want *q)
 {
 	struct store_copy_status st;

@@ -147,6 +147,9 @@ static void do_effects(struct core *c)
 	c->checkpoint_bytes += bytes;
 	c->room_bytes += bytes;
 	ask_shards(r, &fx);
+	for (size_t i = 0; i < fx.want_count; i++)
+		if (fx.wants[i].index > atomic_load(&r->state_index) && fx.wants[i].transfer == 0)
+			c->cut_due_ms = 0; /* that server waits for the state file to have it */
 }
 
 /* A cut is in the state file: the log may forget what that has, and the cut's memory goes. */

@@ -15,7 +15,7 @@
 struct log_thread {
 	struct run *run;
 	uint64_t life; /* of the segment written to */
-	uint64_t syncs; /* before that */
+	uint64_t syncs, bytes; /* written before that */
 	bool stopping;
 	bool marked;
 	struct run_letter *fetches; /* struct log_fetch, the first of them is worked on */
@@ -61,9 +61,10 @@ static void note_room(struct log_thread *t)
 	atomic_store(&r->log_spares, spares);
 	atomic_store(&r->log_recycled, st.recycled);
 	if (st.life != t->life) {
-		uint64_t most = (uint64_t)r->conf->log_segment_bytes / STREAM_BYTES;
-		atomic_store(&r->log_streams, t->life != 0 && st.syncs - t->syncs < most);
+		uint64_t most = (st.written_bytes - t->bytes) / STREAM_BYTES;
+		atomic_store(&r->log_streams, st.syncs - t->syncs < most);
 		t->syncs = st.syncs;
+		t->bytes = st.written_bytes;
 		t->life = st.life;
 		store_want_spare(r);
 	}

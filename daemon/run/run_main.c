@@ -38,8 +38,8 @@ static void raise_files(void)
 		l.rlim_cur = l.rlim_max;
 		setrlimit(RLIMIT_NOFILE, &l);
 	}
-	/* Once there are threads, each doubling of the kernel's table of them stops whoever accepts for 10 to 20 ms: eight
-	 * times while ten thousand clients come from a server that has died. Now it costs nothing. */
+	/* Once there are threads, each doubling of the kernel's table of them stops whoever accepts for 10 to 20 ms:
+	 * eight times while ten thousand clients come from a server that has died. Now it costs nothing. */
 	long most = sysconf(_SC_OPEN_MAX);
 	int fd = fcntl(STDERR_FILENO, F_DUPFD, (most < FILES_READY ? (int)most : FILES_READY) - 1);
 	if (fd >= 0)

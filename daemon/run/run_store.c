@@ -214,10 +214,12 @@ void store_want_spare(struct run *r)
 
 /* Clients' threads go first, and so do the log's syncs: between two slices this thread rests, for as long as it has
  * worked and half of that again, and less the more waits for it. Time that it has waited for the disk or a processor
- * counts as work: then others want these. */
+ * counts as work: then others want these. But no rest is longer than REST_MAX_US. */
 uint32_t store_pace(void *arg, uint64_t bytes)
 {
 	struct run *r = arg;
+	if (r->store_rested_us == 0)
+		return HURRIED_SLICES; /* a start, or a repair: there are no others yet */
 	uint32_t behind = atomic_load(&r->behind);
 	uint32_t slices = behind > BEHIND_FULL / 2 ? HURRIED_SLICES : 1;
 	int64_t rest_us = (run_now_us() - r->store_rested_us) * 3 / 2;

@@ -13,7 +13,7 @@ int store_append_begin(struct store_append *a, const struct store_fs *fs, int di
 	int file, uint64_t file_bytes, uint64_t offset)
 {
 	*a = (struct store_append){ .fs = fs, .file = file, .direct = -1, .at = offset };
-	if (file_bytes % BLOCK == 0)
+	if (name != NULL && file_bytes % BLOCK == 0)
 		a->direct = fs->ops->open_direct(fs->ctx, dir, name);
 	if (a->direct < 0)
 		return 0; /* whatever the reason: the cache does it too */

@@ -22,7 +22,8 @@ struct store_append {
 	bool waits; /* some of that is not written */
 };
 
-/* From this offset on in the open file of that name and size. fs and the handle have to live until store_append_done. */
+/* From this offset on in the open file of that name and size. fs and the handle must live until store_append_done.
+ * Without a name writes go through the cache, and wait for no disk. */
 __attribute__((warn_unused_result)) int store_append_begin(struct store_append *a,
 	const struct store_fs *fs, int dir, const char *name, int file, uint64_t file_bytes,
 	uint64_t offset);

@@ -1,6 +1,6 @@
 /* The fold: what the feed changed since the state file's last transaction, one row for each node,
  * session and list, so that what waits for the disk is bounded by the number of distinct rows
- * changed.
+ * changed. Of a node that came and went meanwhile 24 bytes may be left.
  *
  *     store_fold_add(fold, batch)         core thread, every batch of the feed, in order
  *     cut = store_fold_cut(fold)          core thread: all of that, at one batch boundary; O(1)
@@ -121,7 +121,8 @@ uint64_t store_cut_changes(const struct store_cut *cut);
 uint64_t store_cut_bytes(const struct store_cut *cut);
 
 /* Calls fn with each of its rows, which is valid during the call: table after table, each in the order of its ids, so
- * that pages are written once, and in order. Anything but 0 ends that, and is returned. */
+ * that pages are written once, and in order. What a row points to lives as long as the cut. Anything but 0 ends
+ * that, and is returned. */
 typedef int store_row_fn(void *arg, const struct store_row *row);
 int store_cut_each(const struct store_cut *cut, store_row_fn *fn, void *arg);
 

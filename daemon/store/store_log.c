@@ -75,8 +75,8 @@ static int log_put_bytes(struct store_log *log, const uint8_t *p, size_t len)
 	if (log->append.fs == NULL) {
 		char name[STORE_LOG_NAME_BYTES];
 		store_log_name(log->life, name);
-		rc = store_append_begin(&log->append, &log->fs, log->dir, name, log->file,
-			log->file_bytes, log->written);
+		rc = store_append_begin(&log->append, &log->fs, log->dir,
+			log->no_sync ? NULL : name, log->file, log->file_bytes, log->written);
 	}
 	return rc != 0 ? rc : store_append_put(&log->append, p, len);
 }
@@ -178,7 +178,7 @@ uint64_t store_log_payload_max(const struct store_log *log)
 	return store_log_payload_max_of(log->segment_bytes);
 }
 
-/* Makes the batch buffer ready for one more record: its batch written when it is large enough,
+/* Makes the batch buffer ready for one more record: its batch ended when it is large enough,
  * the segment changed when it is full. */
 static int log_make_room(struct store_log *log, uint64_t payload_bytes)
 {

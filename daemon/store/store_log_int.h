@@ -10,7 +10,7 @@
 #define STORE_LOG_SPARE_TMP "spare.tmp"
 #define STORE_LOG_NEXT_TMP "next.tmp"
 
-/* A batch is written when it has reached this, flush or not, so that the buffer stays in the
+/* A batch is ended when it has reached this, flush or not, so that the buffer stays in the
  * processor's cache. One record may be larger: then it is a batch of its own. */
 #define STORE_LOG_BATCH_BYTES (256u << 10)
 

@@ -25,7 +25,7 @@ test('test_text', executable('test_text', 'test_text.c', files('../../tools/pand
 rot_env = {'PANDO_BITS': '1', 'CK_RUN_CASE': 'rot'}
 
 # The log, on a simulated disk.
-foreach name : ['test_log', 'test_log_crash', 'test_log_mend', 'test_log_read']
+foreach name : ['test_append', 'test_log', 'test_log_crash', 'test_log_mend', 'test_log_read']
   exe = executable(name, name + '.c', '../lib/log_history.c', '../lib/sim_disk.c',
     dependencies: [check_dep, threads_dep, store_dep], include_directories: root_inc, build_by_default: false)
   test(name, exe, protocol: 'tap', suite: 'store', timeout: 900)

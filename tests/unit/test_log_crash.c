@@ -391,8 +391,8 @@ static int random_step(struct sim_disk *d, struct store_log *log, struct rt_rand
 		return add_hard_state(log, history.hs.term + rt_rand_below(rnd, 2),
 			(uint32_t)rt_rand_below(rnd, 4));
 	case 2:
-		(void)!store_log_prepare_spare(
-			&fs, PATH, rt_rand_below(rnd, 8) == 0 ? 2 * SEGMENT : SEGMENT, NULL);
+		(void)!store_log_prepare_spare(&fs, PATH,
+			rt_rand_below(rnd, 8) == 0 ? 2 * SEGMENT : SEGMENT, last % 2, NULL);
 		return 0;
 	case 3:
 		return last > history.have + 3
@@ -432,6 +432,7 @@ static void random_history(uint64_t seed)
 	struct rt_rand rnd;
 	rt_rand_seed(&rnd, seed);
 	for (int life = 0; life < 12; life++) {
+		d.direct = rt_rand_below(&rnd, 2);
 		struct store_log *log = must_open(&d);
 		history_hard_state();
 		ck_assert(store_log_hard_state_eq(&history_tail.hard_state, &history.hs));
