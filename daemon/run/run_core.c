@@ -6,6 +6,7 @@
 
 #define ROOM_CHECK_BYTES (1u << 20)
 #define SMALL_ROW_BYTES 512u /* as store_fold_bytes counts them */
+#define NEW_NODE_WEIGHT 4u
 #define CONTACT_OLD_MS 500
 #define CONTACT_POKE_MS 100
 #define HOLD_MS 16         /* writes that are slowed down wait for a part of each such time */
@@ -499,6 +500,16 @@ static bool holds_now(uint64_t waiting, uint64_t limit)
 	return free < quarter && (uint64_t)(run_now_ms() % HOLD_MS) * quarter >= free * HOLD_MS;
 }
 
+/* The rows of the fold, weighed by how little their waiting is worth. Large ones wait in hardly more memory than their
+ * nodes take anyway. New nodes stand at the end of the file, and share no more pages however long they wait. */
+static uint64_t rows_pressing(const struct run *r)
+{
+	uint64_t rows = store_fold_rows(r->fold);
+	if (store_fold_bytes(r->fold) >= rows * SMALL_ROW_BYTES)
+		return 0;
+	return rows + (NEW_NODE_WEIGHT - 1) * store_fold_new_nodes(r->fold);
+}
+
 /* How far it is from one value to the other, up to BEHIND_FULL. */
 static uint32_t way(uint64_t now, uint64_t from, uint64_t to)
 {
@@ -508,16 +519,14 @@ static uint32_t way(uint64_t now, uint64_t from, uint64_t to)
 }
 
 /* While it writes a cut, the store thread rests the less the nearer those behind it come to what makes writes wait; or
- * the more rows there are that take nearly as much memory to wait as their nodes do. */
+ * the more rows press. */
 static void tell_behind(struct core *c, uint64_t changes, uint64_t log_bytes)
 {
 	struct run *r = c->run;
-	uint64_t rows = atomic_load(&r->fold_rows),
-		 log_bytes_max = (uint64_t)r->conf->max_pending_log_bytes;
-	bool small = atomic_load(&r->fold_bytes) < rows * SMALL_ROW_BYTES;
+	uint64_t log_bytes_max = (uint64_t)r->conf->max_pending_log_bytes;
 	uint32_t by_changes = way(changes, c->written_changes, start_changes_max(r) / 4 * 3);
 	uint32_t by_log = way(log_bytes, log_bytes_max / 2, log_bytes_max / 4 * 3);
-	uint32_t by_rows = small ? way(rows, 0, LIMIT_FOLD_ROWS) : 0;
+	uint32_t by_rows = way(rows_pressing(r) + r->recovered.rows, 0, 2 * LIMIT_FOLD_ROWS);
 	uint32_t by_limits = by_changes > by_log ? by_changes : by_log;
 	atomic_store(&r->behind, by_limits > by_rows ? by_limits : by_rows);
 }
@@ -579,6 +588,7 @@ static bool cut_is_due(const struct core *c, uint64_t log_bytes_max)
 	const struct run *r = c->run;
 	return run_now_ms() >= c->cut_due_ms || c->cut_bytes >= log_bytes_max ||
 	       store_fold_rows(r->fold) >= start_cut_rows(r->conf) ||
+	       rows_pressing(r) >= LIMIT_FOLD_ROWS ||
 	       store_fold_changes(r->fold) >= start_changes_max(r) / 2;
 }
 

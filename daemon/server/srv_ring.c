@@ -5,7 +5,8 @@
  *
  * R1  chunks [first, first + count) are there, oldest first, none of them empty
  * R2  everything above `floor` is in them
- * R3  whoever has read a chunk to its end knows the same last_zxid and whole as the chunk, so that it can go on */
+ * R3  whoever has read a chunk to its end knows the same last_zxid, last_number and whole as the chunk, so that it can
+ *     go on */
 #include "daemon/server/srv_ring.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -15,6 +16,7 @@
 
 struct chunk {
 	int64_t last_zxid; /* 0 in an empty one: the first is told in full */
+	uint32_t last_number;
 	size_t cap;
 	size_t counted;
 	size_t used;
@@ -30,6 +32,7 @@ struct chunk {
 #define HAS_PARENT 8
 #define HAS_READERS 16
 #define HAS_PARENT_READERS 32
+#define IS_NEXT 64 /* zxid and number are one more than the last ones, and left out */
 /* That byte and six numbers. */
 #define HEAD_MAX_BYTES (1 + 6 * 10)
 
@@ -200,11 +203,14 @@ static uint32_t path_kept(const struct chunk *c, struct rt_slice path)
 static void put_record(struct chunk *c, const struct record *rec)
 {
 	uint8_t *p = c->bytes + c->used;
-	*p++ = (uint8_t)(rec->kind | (rec->has_parent ? HAS_PARENT : 0) |
+	bool next = rec->zxid - 1 == c->last_zxid && rec->number == c->last_number + 1;
+	*p++ = (uint8_t)(rec->kind | (next ? IS_NEXT : 0) | (rec->has_parent ? HAS_PARENT : 0) |
 			 (rec->readers != 0 ? HAS_READERS : 0) |
 			 (rec->parent_readers != 0 ? HAS_PARENT_READERS : 0));
-	p = put_number(p, (uint64_t)(rec->zxid - c->last_zxid));
-	p = put_number(p, rec->number);
+	if (!next) {
+		p = put_number(p, (uint64_t)(rec->zxid - c->last_zxid));
+		p = put_number(p, rec->number);
+	}
 	if (rec->readers != 0)
 		p = put_number(p, rec->readers);
 	if (rec->parent_readers != 0)
@@ -218,6 +224,7 @@ static void put_record(struct chunk *c, const struct record *rec)
 	}
 	c->used = (size_t)(p - c->bytes) + rec->rest.len;
 	c->last_zxid = rec->zxid;
+	c->last_number = rec->number;
 }
 
 /* And moves on behind it. */
@@ -227,8 +234,8 @@ static struct record take_record(const struct chunk *c, struct srv_ring_cursor *
 	uint8_t head = *p++;
 	struct record rec = { .kind = (enum change_kind)(head & KIND_BITS),
 		.has_parent = (head & HAS_PARENT) != 0 };
-	rec.zxid = at->zxid + (int64_t)take_number(&p);
-	rec.number = (uint32_t)take_number(&p);
+	rec.zxid = at->zxid + (head & IS_NEXT ? 1 : (int64_t)take_number(&p));
+	rec.number = head & IS_NEXT ? at->number + 1 : (uint32_t)take_number(&p);
 	if (head & HAS_READERS)
 		rec.readers = take_number(&p);
 	if (head & HAS_PARENT_READERS)
@@ -240,6 +247,7 @@ static struct record take_record(const struct chunk *c, struct srv_ring_cursor *
 		at->whole = (size_t)(p - c->bytes);
 	at->at = (size_t)(p - c->bytes) + rec.rest.len;
 	at->zxid = rec.zxid;
+	at->number = rec.number;
 	return rec;
 }
 
@@ -331,7 +339,7 @@ struct srv_ring_cursor srv_ring_after(const struct srv_ring *r, int64_t zxid)
 		number--;
 	if (number == r->first + r->count && r->count > 0) {
 		const struct chunk *c = *slot(r, number - 1);
-		return (struct srv_ring_cursor){ number - 1, c->used, c->last_zxid,
+		return (struct srv_ring_cursor){ number - 1, c->used, c->last_zxid, c->last_number,
 			c->whole }; /* R3 */
 	}
 	struct srv_ring_cursor at = { .chunk = number }; /* of what comes next, if nothing has */

@@ -75,6 +75,7 @@ struct srv_ring_cursor {
 	uint64_t chunk;
 	size_t at;
 	int64_t zxid; /* of the change before it, and where its path stands in full: what comes next leans on them */
+	uint32_t number;
 	size_t whole;
 };
 

@@ -505,6 +505,7 @@ struct store_fold *store_fold_new(void)
 }
 
 size_t store_fold_rows(const struct store_fold *fold) { return fold->pool.rows; }
+size_t store_fold_new_nodes(const struct store_fold *fold) { return fold->pool.born; }
 uint64_t store_fold_bytes(const struct store_fold *fold) { return fold->pool.bytes; }
 uint64_t store_fold_changes(const struct store_fold *fold) { return fold->pool.changes; }
 int64_t store_fold_zxid(const struct store_fold *fold) { return fold->moved ? fold->mark.zxid : 0; }

@@ -99,6 +99,8 @@ void store_fold_add(struct store_fold *fold, const struct feed_batch *b);
 
 /* Rows that a cut would have now. */
 size_t store_fold_rows(const struct store_fold *fold);
+/* Of these, nodes that the file does not have. */
+size_t store_fold_new_nodes(const struct store_fold *fold);
 /* Room that they need in the file, data included; rather too much than too little. */
 uint64_t store_fold_bytes(const struct store_fold *fold);
 /* What a start would have to apply again if there were no cut: changes of nodes, or entries where these are more. */
