@@ -11,6 +11,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define CHECKPOINT_WAL_BYTES (8u << 20) /* that wait in the WAL */
+#define WAL_KEEP_BYTES (16u << 20)      /* of its file, while little is written */
 #define ROOM_EVERY_MS 500
 #define SAY_FULL_EVERY_MS 10000
 #define RETRY_MS 500
@@ -148,11 +149,34 @@ static bool try_again(struct store *t, int rc, const char *what, struct rt_err *
 
 static void note_burst(struct store *t, const struct store_cut *cut)
 {
-	if (store_cut_rows(cut) < BURST_ROWS)
+	if (store_cut_rows(cut) < BURST_ROWS && store_cut_bytes(cut) < CHECKPOINT_WAL_BYTES)
 		return;
 	if (t->rest_due_ms == INT64_MAX)
 		heap_work();
 	t->rest_due_ms = run_now_ms() + REST_INTERVALS * t->run->conf->state_interval_ms;
+}
+
+/* To give a large WAL's room back may stop the whole disk for tens of milliseconds, and the next transaction would take
+ * it again. So it stays for as long as a good part of it is used, and nobody else needs the room. */
+static bool wal_is_too_large(struct run *r, uint64_t used_bytes)
+{
+	struct store_db_status st;
+	store_db_status(r->db, &st);
+	return st.wal_bytes > WAL_KEEP_BYTES &&
+	       (used_bytes < st.wal_bytes / 8 || !store_has_room(r, 2 * st.wal_bytes));
+}
+
+static void checkpoint(struct store *t, bool truncate)
+{
+	struct rt_err err;
+	(void)try_again(t, store_db_checkpoint(t->run->db, truncate, &err),
+		"the state file cannot be checkpointed", &err);
+}
+
+static void shrink_wal(struct store *t)
+{
+	if (wal_is_too_large(t->run, 0))
+		checkpoint(t, true);
 }
 
 static void write_cut(struct store *t, struct store_write *w)
@@ -167,8 +191,7 @@ static void write_cut(struct store *t, struct store_write *w)
 		try_again(t, store_db_write(r->db, w->cut, &err),
 			"the state file cannot be written", &err)) {
 		/* what can be given back is given back */
-		(void)try_again(t, store_db_checkpoint(r->db, true, &err),
-			"the state file cannot be checkpointed", &err);
+		checkpoint(t, true);
 		t->behind = atomic_load(&r->stopping); /* the log has it all */
 		if (!t->behind)
 			usleep(RETRY_MS * 1000);
@@ -177,8 +200,8 @@ static void write_cut(struct store *t, struct store_write *w)
 	/* little at a time, so that a checkpoint is never long */
 	if (w->checkpoint || st.wal_pending_bytes > CHECKPOINT_WAL_BYTES ||
 		st.checkpointed_index == 0 || atomic_load(&r->disk_full))
-		(void)try_again(t, store_db_checkpoint(r->db, atomic_load(&r->disk_full), &err),
-			"the state file cannot be checkpointed", &err);
+		checkpoint(
+			t, atomic_load(&r->disk_full) || wal_is_too_large(r, st.wal_pending_bytes));
 	store_db_status(r->db, &st);
 	note_burst(t, w->cut);
 	w->checkpointed_index = st.checkpointed_index;
@@ -191,13 +214,11 @@ static void free_log(struct store *t)
 {
 	struct run *r = t->run;
 	struct store_db_status st;
-	struct rt_err err;
 	if (!atomic_load(&r->disk_full))
 		return;
 	store_db_status(r->db, &st);
-	if (st.checkpointed_index != st.written_index)
-		(void)try_again(t, store_db_checkpoint(r->db, true, &err),
-			"the state file cannot be checkpointed", &err);
+	if (st.checkpointed_index != st.written_index || st.wal_bytes > WAL_KEEP_BYTES)
+		checkpoint(t, true);
 	store_db_status(r->db, &st);
 	atomic_store(&r->state_index, st.checkpointed_index);
 	struct run_letter *letter = rt_calloc(1, sizeof *letter);
@@ -284,6 +305,7 @@ void *store_main(void *arg)
 			make_spare(&t);
 		if (run_now_ms() >= t.rest_due_ms) {
 			heap_rest();
+			shrink_wal(&t);
 			t.rest_due_ms = INT64_MAX;
 		}
 		struct run_letter *letter =
@@ -296,5 +318,6 @@ void *store_main(void *arg)
 		}
 	}
 	copy_free(t.copy);
+	shrink_wal(&t); /* the next start would read it all */
 	return NULL;
 }

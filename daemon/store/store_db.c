@@ -263,10 +263,6 @@ int store_db_connect(struct store_db *db, bool create, struct rt_err *ret_err)
 		return rc;
 	rc = connect_once(
 		db, db->vfs->read_only ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE, ret_err);
-	if (rc == 0)
-		rc = store_db_exec(db,
-			"PRAGMA journal_size_limit = " STRING_OF(STORE_DB_WAL_KEEP_BYTES),
-			"settings", ret_err);
 	if (rc != 0)
 		store_db_disconnect(db);
 	else

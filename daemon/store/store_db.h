@@ -44,8 +44,6 @@
 /* SQLite's cache. Writes go through a table in the order of its keys, so that only the inner pages
  * are used twice. */
 #define STORE_DB_CACHE_KIB 512
-/* The WAL keeps this much of its room from one checkpoint to the next. */
-#define STORE_DB_WAL_KEEP_BYTES 16777216
 
 struct store_db;
 
@@ -126,8 +124,8 @@ __attribute__((warn_unused_result)) int store_db_write(
 	struct store_db *db, const struct store_cut *cut, struct rt_err *ret_err);
 
 /* Copies what the WAL has to the file and syncs it: checkpointed_index is then written_index.
- * truncate: also gives all of the WAL's room back, for a full disk; otherwise it keeps
- * STORE_DB_WAL_KEEP_BYTES. No work when there is nothing to copy (or to give back). */
+ * truncate: also gives all of the WAL's room back; otherwise it keeps that, for the next
+ * transactions. No work when there is nothing to copy (or to give back). */
 __attribute__((warn_unused_result)) int store_db_checkpoint(
 	struct store_db *db, bool truncate, struct rt_err *ret_err);
 

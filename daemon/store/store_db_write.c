@@ -310,8 +310,7 @@ int store_db_checkpoint(struct store_db *db, bool truncate, struct rt_err *ret_e
 		return 0;
 	if (db->copy != NULL)
 		store_copy_finish(db->copy);
-	int mode = truncate || wal > STORE_DB_WAL_KEEP_BYTES ? SQLITE_CHECKPOINT_TRUNCATE
-							     : SQLITE_CHECKPOINT_PASSIVE;
+	int mode = truncate ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_PASSIVE;
 	int in_wal = 0, copied = 0;
 	db->vfs->failed_what = NULL;
 	/* Renewed: an older commit that is left there would hide what the file gets now. And all is
