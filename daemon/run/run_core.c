@@ -1,4 +1,5 @@
 /* The core thread: runs the node. Letters in; entries to the log, batches to the feed, questions to shards. */
+#include "daemon/run/run_brake.h"
 #include "daemon/run/run_int.h"
 #include "daemon/run/run_standing.h"
 
@@ -9,7 +10,6 @@
 #define NEW_NODE_WEIGHT 4u
 #define CONTACT_OLD_MS 500
 #define CONTACT_POKE_MS 100
-#define HOLD_MS 16         /* writes that are slowed down wait for a part of each such time */
 #define RELEASE_ROWS 1000u /* of a cut that is done with, freed in one turn */
 
 struct core {
@@ -31,6 +31,9 @@ struct core {
 	uint64_t log_first;          /* as the node knows it */
 	bool marked;                 /* the folder, as one whose state is wrong */
 	bool slowed; /* writes are, for the state file; it is told and counted once, until half of it is done */
+	struct run_brake changes_brake, log_brake;
+	int64_t writing_since_ms;
+	int64_t last_write_ms; /* that the cut before took */
 	int64_t contact_poke_ms;
 	int64_t cut_due_ms; /* when what has been folded must go; INT64_MAX for nothing */
 	struct standing_teller teller;
@@ -158,6 +161,7 @@ static void stored(struct core *c, const struct store_write *w)
 {
 	struct run *r = c->run;
 	c->writing = false;
+	c->last_write_ms = run_now_ms() - c->writing_since_ms;
 	c->written_changes = 0;
 	r->stored_nodes = w->nodes;
 	if (w->checkpointed_index >= (uint64_t)store_cut_mark(w->cut)->zxid)
@@ -492,12 +496,16 @@ static void mark_differs(struct core *c, const struct node_status *st)
 	mail_put(&c->run->store_mail, &letter->letter);
 }
 
-/* In the last quarter below the limit writes wait for a part of the time, the longer the fewer are left: so they slow
- * down to what the state file takes, and do not stand still for as long as one of its transactions lasts. */
-static bool holds_now(uint64_t waiting, uint64_t limit)
+static bool brakes(struct core *c, uint64_t changes, uint64_t log_bytes)
 {
-	uint64_t quarter = limit / 4, free = waiting < limit ? limit - waiting : 0;
-	return free < quarter && (uint64_t)(run_now_ms() % HOLD_MS) * quarter >= free * HOLD_MS;
+	const struct run *r = c->run;
+	int64_t now_ms = run_now_ms(), took_ms = c->writing ? now_ms - c->writing_since_ms : 0;
+	took_ms = took_ms > c->last_write_ms ? took_ms : c->last_write_ms;
+	bool for_changes =
+		brake_holds(&c->changes_brake, changes, start_changes_max(r), took_ms, now_ms);
+	bool for_log = brake_holds(&c->log_brake, log_bytes,
+		(uint64_t)r->conf->max_pending_log_bytes, took_ms, now_ms);
+	return for_changes || for_log;
 }
 
 /* The rows of the fold, weighed by how little their waiting is worth. Large ones wait in hardly more memory than their
@@ -563,8 +571,8 @@ static void watch_memory(struct core *c)
 	uint64_t changes = c->written_changes + r->recovered.changes + store_fold_changes(r->fold);
 	uint64_t changes_max = start_changes_max(r);
 	tell_behind(c, changes, behind);
-	bool hold = st.bytes_in_flight > (uint64_t)r->conf->max_pending_bytes ||
-		    holds_now(changes, changes_max) || holds_now(behind, behind_max);
+	bool hold = brakes(c, changes, behind) ||
+		    st.bytes_in_flight > (uint64_t)r->conf->max_pending_bytes;
 	bool much = changes >= changes_max / 2 || behind >= behind_max / 2;
 	if (!much)
 		c->slowed = false;
@@ -631,6 +639,7 @@ static void cut_fold(struct core *c, bool now)
 	atomic_store(&r->cut_bytes, store_cut_bytes(w->cut));
 	c->written_changes = store_cut_changes(w->cut);
 	c->writing = true;
+	c->writing_since_ms = run_now_ms();
 	c->held = w;
 	write_cut(c);
 }
@@ -682,8 +691,8 @@ static int64_t wake_at_ms(const struct core *c)
 		return 0;
 	int64_t node_ms = node_wake_at_ms(c->run->node);
 	int64_t cut_ms = c->writing ? INT64_MAX : c->cut_due_ms;
-	if (atomic_load(&c->run->hold_writes) && cut_ms > run_now_ms() + HOLD_MS / 4)
-		cut_ms = run_now_ms() + HOLD_MS / 4;
+	if (atomic_load(&c->run->hold_writes) && cut_ms > run_now_ms() + BRAKE_STEP_MS)
+		cut_ms = run_now_ms() + BRAKE_STEP_MS;
 	return cut_ms < node_ms ? cut_ms : node_ms;
 }
 

@@ -21,6 +21,10 @@ test('test_text', executable('test_text', 'test_text.c', files('../../tools/pand
     dependencies: [check_dep, rt_dep], include_directories: root_inc, build_by_default: false),
   protocol: 'tap', timeout: 120)
 
+test('test_brake', executable('test_brake', 'test_brake.c',
+    dependencies: [check_dep, rt_dep], include_directories: root_inc, build_by_default: false),
+  protocol: 'tap', timeout: 120)
+
 # Every single bit of a folder flipped, where the fast suite takes some.
 rot_env = {'PANDO_BITS': '1', 'CK_RUN_CASE': 'rot'}
 
