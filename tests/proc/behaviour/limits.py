@@ -132,7 +132,7 @@ def watches(t):
 def history(t):
     with start(t, watchHistoryBytes=0) as s, s.client() as c:
         zxid = c.call("create", "/a").zxid
-        for _ in range(2000):
+        for _ in range(4000):  # more than the one chunk that there always is
             c.send("set", "/a")
         while c.pending:
             c.recv()
