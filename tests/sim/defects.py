@@ -77,6 +77,7 @@ RARE = {
     "a joint configuration asks the new voters only",
     "a read does not ask whether the leader still is one",
     "a server that mends its log votes",
+    "an entry of an older term is committed by counting",
 }
 
 
@@ -123,6 +124,8 @@ SERVER_DEFECTS = [
      "	s->number = c->number;", "	s->number = 0;"),
     ("what a failed sync has left of the state file is believed", "daemon/store/store_db_write.c",
      "? store_db_vfs_renew_wal(db->vfs)", "? SQLITE_OK"),
+    ("a state file without its sessions", "daemon/store/store_fold.c",
+     "		fold_session(fold, c->kind, &c->session);\n", ""),
     ("a deposed leader's newest writes come before older ones", "daemon/node/node_forward.c",
      "	rt_list_move(&logged, &f->all);\n", ""),
     ("old words of a session are asked for again and again", "daemon/node/node_clock.c",

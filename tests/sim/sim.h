@@ -64,6 +64,7 @@ __attribute__((format(printf, 2, 3))) void sim_say(struct sim *sim, const char *
 /* Something is wrong with what is tested: says what, and how to see it again. */
 __attribute__((format(printf, 2, 3))) _Noreturn void sim_fail(
 	struct sim *sim, const char *fmt, ...);
+/* Never two as operands, arguments or members of one thing: compilers differ in which comes first. */
 int64_t sim_draw(struct rt_rand *r, int64_t below);
 
 /* ---- sim_server.c ---- */

@@ -385,19 +385,15 @@ void client_die(struct sim_client *c)
 void client_init(struct sim *sim, uint32_t id)
 {
 	struct sim_client *c = &sim->clients[id];
-	*c = (struct sim_client){ .sim = sim,
-		.id = id,
-		.phase = CLIENT_AWAY,
-		.act.run = run_act,
-		.kind = (enum client_kind)sim_draw(&sim->load, 3),
-		.only = sim_draw(&sim->load, 4) == 0
-				? 1 + (uint32_t)sim_draw(&sim->load, sim->plan.founders)
-				: 0,
-		.clock_ms = 1 + sim_draw(&sim->load, 1000000),
-		.ppm = sim_draw(&sim->load, 2001) - 1000,
-		.timeout_ms = sim->plan.timeout_ms + (int32_t)sim_draw(&sim->load, 6000),
-		.pause_us = 1 + sim_draw(&sim->load, 2) * sim_draw(&sim->load, 100 * MS) +
-			    sim_draw(&sim->load, SECOND) };
+	struct rt_rand *r = &sim->load;
+	*c = (struct sim_client){ .sim = sim, .id = id, .phase = CLIENT_AWAY, .act.run = run_act };
+	c->kind = (enum client_kind)sim_draw(r, 3);
+	c->only = sim_draw(r, 4) == 0 ? 1 + (uint32_t)sim_draw(r, sim->plan.founders) : 0;
+	c->clock_ms = 1 + sim_draw(r, 1000000);
+	c->ppm = sim_draw(r, 2001) - 1000;
+	c->timeout_ms = sim->plan.timeout_ms + (int32_t)sim_draw(r, 6000);
+	c->pause_us = sim_draw(r, 2) ? sim_draw(r, 100 * MS) : 0;
+	c->pause_us += 1 + sim_draw(r, SECOND);
 	rt_buf_init(&c->in, 64u << 20);
 	client_begin(c);
 }

@@ -696,9 +696,9 @@ void data_spoil(struct sim_server *s)
 	size_t from = draw_sector(d, name, len / SECTOR) * SECTOR;
 	uint8_t sector[SECTOR] = { 0 };
 	int64_t how = sim_draw(r, 3);
+	size_t bit = (size_t)sim_draw(r, 8 * SECTOR);
 	if (how == 0)
-		sim_disk_flip(
-			&d->disk, name, at + (size_t)sim_draw(r, SECTOR), (unsigned)sim_draw(r, 8));
+		sim_disk_flip(&d->disk, name, at + bit / 8, bit % 8);
 	if (how == 1)
 		memcpy(sector, bytes + from, SECTOR);
 	if (how != 0)

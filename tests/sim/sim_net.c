@@ -189,8 +189,7 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 	if (fate == IN_ORDER || fate == TWICE)
 		send_at(sim, l, message, arrival(sim, &l->last_us));
 	if (fate == OVERTAKEN || fate == TWICE)
-		send_at(sim, l, message,
-			sim->now_us + delay_us(sim) + sim_draw(&sim->net, STRAY_US));
+		send_at(sim, l, message, sim->now_us + 1 + sim_draw(&sim->net, STRAY_US));
 }
 
 void net_break(struct sim *sim, uint32_t from, uint32_t to)

@@ -274,9 +274,6 @@ void server_init(struct sim *sim, uint32_t id)
 	struct sim_server *s = &sim->servers[id];
 	*s = (struct sim_server){ .sim = sim,
 		.id = id,
-		.clock_ms = 1000 + sim_draw(&sim->turns, 100000000),
-		.ppm = sim_draw(&sim->turns, 2001) - 1000,
-		.wall_ms = 1700000000000 + sim_draw(&sim->turns, 2000),
 		.core.run = run_core,
 		.disk.run = run_disk,
 		.mark.run = run_mark,
@@ -286,6 +283,9 @@ void server_init(struct sim *sim, uint32_t id)
 		.stun.run = run_stun,
 		.relapse.run = run_relapse,
 		.awake.run = run_missed };
+	s->clock_ms = 1000 + sim_draw(&sim->turns, 100000000);
+	s->ppm = sim_draw(&sim->turns, 2001) - 1000;
+	s->wall_ms = 1700000000000 + sim_draw(&sim->turns, 2000);
 	for (uint32_t i = 0; i < SIM_SHARDS; i++)
 		s->io[i].run = run_io;
 	rt_list_init(&s->conns);
