@@ -504,6 +504,13 @@ void sim_disk_poke(
 	ASSERT(f != NULL);
 	content_write(&f->now, &f->now_len, bytes, len, offset);
 	content_write(&f->synced, &f->synced_len, bytes, len, offset);
+	/* an older write that is synced later does not bring back what could not be read meanwhile */
+	for (size_t i = 0; i < f->pending_count; i++) {
+		const struct sim_write *w = &f->pending[i];
+		for (size_t at = offset; w->bytes != NULL && at < offset + len; at++)
+			if (at >= w->offset && at - w->offset < w->len)
+				w->bytes[at - w->offset] = f->now[at];
+	}
 }
 
 void sim_disk_flip(struct sim_disk *d, const char *name, size_t byte, unsigned bit)
