@@ -2,7 +2,7 @@
 
 import html
 
-WIDTH, MARGIN, NAMES, BARS = 900, 24, 320, 400
+WIDTH, MARGIN, NAMES, BARS = 900, 24, 326, 380
 ROW, BAR = 38, 12
 FILL = {"pando": "#0b7a75", "zookeeper": "#b9bec6"}
 INK, FAINT, GOAL = "#1f2933", "#66707c", "#c2410c"
