@@ -171,7 +171,8 @@ void raft_abstain(struct raft *r);
 /* ---- entries from the log, the state from its file ---- */
 
 /* The answer to a raft_fetch: entries from its first index on, one behind the other, as many as there are and
- * bytes allow, at least one. Count 0: the log does not have them any more (see raft_forget). */
+ * bytes allow, at least one. Count 0: the log does not have them any more (see raft_forget), or cannot read
+ * them. */
 void raft_fetched(struct raft *r, uint32_t peer, const struct raft_entry *entries, uint32_t count);
 /* The log will have no entry up to index any more. */
 void raft_forget(struct raft *r, uint64_t index);

@@ -212,8 +212,8 @@ __attribute__((warn_unused_result)) int store_log_stop(struct store_log *log);
 typedef void store_log_entry_fn(void *arg, const struct store_log_record *record);
 
 /* Calls visit for the entries that count, from first to last in order, synced or not: at least one, and as many as
- * max_bytes of payload and one segment have. Whoever reads on from there finds the place at once. It takes a fraction
- * of a millisecond when the file is in the page cache, so that it can be done between two flushes.
+ * max_bytes of payload and one segment have. Whoever reads on from there finds the place at once. So it reads little
+ * more than it hands over, and can be done between two flushes.
  *   PANDO_ENOENT   the log does not have `first`, any more or yet
  *   PANDO_EAGAIN   nothing was visited: a segment that was there before the open has to be looked through, of which
  *                  this was a part. Call again
