@@ -80,12 +80,29 @@ static bool fails(struct shrinking *s, bool quiet)
 	return status != 0;
 }
 
+static uint32_t faults_left(const struct sim_part *p)
+{
+	uint32_t left = 0;
+	for (uint32_t i = 1; i <= p->faults; i++)
+		left += !p->without[i];
+	return left;
+}
+
+/* A long run takes minutes to shrink: who loses patience has what was reached until then. */
+static void tell_progress(const struct shrinking *s)
+{
+	printf("fails with %u faults: --seed %llu", faults_left(s->part),
+		(unsigned long long)s->seed);
+	part_print(s->part);
+	printf("\n");
+}
+
 /* Halves first, then smaller and smaller pieces, down to each fault on its own. */
-static uint32_t drop_faults(struct shrinking *s)
+static void drop_faults(struct shrinking *s)
 {
 	struct sim_part *p = s->part;
-	uint32_t left = 0;
-	for (uint32_t n = p->faults; n > 0; n /= 2)
+	for (uint32_t n = p->faults; n > 0; n /= 2) {
+		uint32_t had = faults_left(p);
 		for (uint32_t first = 1; first <= p->faults; first += n) {
 			struct sim_part before = *p;
 			bool new = false;
@@ -96,6 +113,9 @@ static uint32_t drop_faults(struct shrinking *s)
 			if (new && !fails(s, true))
 				*p = before;
 		}
+		if (faults_left(p) < had)
+			tell_progress(s);
+	}
 	while (p->faults > 1 && p->without[p->faults]) {
 		struct sim_part before = *p;
 		p->without[p->faults--] = false;
@@ -104,9 +124,6 @@ static uint32_t drop_faults(struct shrinking *s)
 			break;
 		}
 	}
-	for (uint32_t i = 1; i <= p->faults; i++)
-		left += !p->without[i];
-	return left;
 }
 
 int shrink(uint64_t seed, struct sim_part *part,
@@ -132,8 +149,8 @@ int shrink(uint64_t seed, struct sim_part *part,
 	drop_faults(&s);
 	for (part->clients = 1; part->clients < most && !fails(&s, true);)
 		part->clients++;
-	uint32_t left = drop_faults(&s);
-	printf("%u of %llu faults are left, after %u runs\n", left, (unsigned long long)all,
-		s.attempts);
+	drop_faults(&s);
+	printf("%u of %llu faults are left, after %u runs\n", faults_left(part),
+		(unsigned long long)all, s.attempts);
 	return fails(&s, false);
 }
