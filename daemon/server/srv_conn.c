@@ -24,6 +24,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->want_slice);
 	rt_list_init(&s->want_random);
 	rt_list_init(&s->want_leader);
+	rt_list_init(&s->want_room);
 	rt_list_init(&s->want_barrier);
 	rt_list_init(&s->listings);
 	rt_list_init(&s->dirty);
@@ -541,6 +542,8 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 				c->listing != NULL ? &s->want_slice : &s->want_view, &c->ready);
 			return;
 		}
+		if (served == WAIT_ROOM)
+			rt_list_append(&s->want_room, &c->ready);
 		if (served == WAIT_BARRIER)
 			rt_list_append(&s->want_barrier, &c->ready);
 		if (served != SERVED)
@@ -561,12 +564,19 @@ static void run_first(struct srv *s, struct rt_list *from, const struct state *v
 		conn_mark_dirty(s, c);
 }
 
+static bool room_has_come(const struct srv *s)
+{
+	return !rt_list_empty(&s->want_room) && writes_have_room(s);
+}
+
 void srv_work(struct srv *s, const struct state *view)
 {
 	ASSERT(view == NULL || state_zxid(view) == s->zxid);
 	struct rt_list *from = view != NULL ? &s->want_view : &s->ready;
 	bool slice = view != NULL && !rt_list_empty(&s->want_slice);
 	listings_answer(s);
+	while (room_has_come(s)) /* before anybody else can take it */
+		run_first(s, &s->want_room, NULL);
 	s->turn_bytes = 0; /* what the feed had to say before is no read's doing */
 	while (!rt_list_empty(from) && (view == NULL || !turn_is_full(s)))
 		run_first(s, from, view);
@@ -594,7 +604,8 @@ bool srv_idle(const struct srv *s)
 
 bool srv_has_work(const struct srv *s)
 {
-	return !rt_list_empty(&s->ready) || srv_wants_view(s) || s->listings_complete > 0;
+	return !rt_list_empty(&s->ready) || room_has_come(s) || srv_wants_view(s) ||
+	       s->listings_complete > 0;
 }
 
 bool srv_wants_view(const struct srv *s)

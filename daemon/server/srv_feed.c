@@ -124,19 +124,6 @@ static void feed_result_seen(struct srv *s, const struct result *r)
 		request_result(s, c, r);
 }
 
-/* Room among all the writes in flight: whoever waited for it looks again. */
-void writes_resume(struct srv *s)
-{
-	if (!s->starved || s->hold_writes || s->in_flight >= s->config.writes_in_flight_all ||
-		s->proposals.len >= LIMIT_TURN_PROPOSAL_BYTES)
-		return;
-	s->starved = false;
-	for (uint32_t i = 0; i < s->conn_cap; i++)
-		if (s->conns[i] != NULL && s->conns[i]->phase == CONN_OPEN &&
-			s->conns[i]->in.len > s->conns[i]->in_at)
-			conn_mark_ready(s, s->conns[i]);
-}
-
 /* The changes up to that zxid, as far as clients have room. */
 static bool feed_changes(struct srv *s, const struct feed_batch *batch, int64_t zxid)
 {
@@ -170,6 +157,5 @@ bool srv_feed(struct srv *s, const struct feed_batch *batch)
 		return false;
 	s->fed_changes = s->fed_results = 0;
 	s->zxid = batch->last_zxid;
-	writes_resume(s);
 	return true;
 }

@@ -168,6 +168,7 @@ struct srv {
 	struct rt_list want_slice;   /* long listings, after all others */
 	struct rt_list want_random;  /* handshakes that wait for a password */
 	struct rt_list want_leader;  /* likewise, for one */
+	struct rt_list want_room;    /* among the writes of all; who has waited longest first */
 	struct rt_list want_barrier; /* syncs; by number of their barriers */
 	uint64_t barrier;            /* the newest that the driver was given */
 	struct rt_list dirty;
@@ -194,7 +195,6 @@ struct srv {
 	bool hold_writes;
 	bool refuse_growth;
 	bool refuse_sessions;
-	bool starved; /* some connection waits for room among the writes in flight */
 
 	struct rt_set watch_paths;
 	struct rt_set watches;
@@ -278,7 +278,9 @@ void out_reserve_buffer(struct srv *s, struct rt_buf *b);
 void out_release_buffer(struct srv *s, struct rt_buf *b);
 
 /* srv_request.c */
-enum served { SERVED, WAIT_WRITES, WAIT_VIEW, WAIT_ANSWER, WAIT_BARRIER };
+enum served { SERVED, WAIT_WRITES, WAIT_ROOM, WAIT_VIEW, WAIT_ANSWER, WAIT_BARRIER };
+/* Whether the bounds of all connections together allow another write. */
+bool writes_have_room(const struct srv *s);
 /* What became of a numbered write that this server answers itself: an error_response, and for ZK_OK the
  * answer's body. It goes through the log, since its number is used up. */
 void propose_outcome(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
@@ -321,9 +323,6 @@ void reconfig_done(struct srv *s);
 /* Whether the sync at the head of the input, a frame of so many bytes with its length, may be answered; if not, the
  * connection belongs into want_barrier. */
 bool sync_passed(struct srv *s, struct srv_conn *c, size_t bytes);
-
-/* srv_feed.c */
-void writes_resume(struct srv *s);
 
 /* srv_read.c */
 /* A node's Stat as this connection gets it: on an extended one the owner also says what kind of node it is. */

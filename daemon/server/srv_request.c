@@ -72,29 +72,35 @@ static void propose_write(struct srv *s, struct srv_conn *c, const struct wire_r
 		c->phase = CONN_CLOSING;
 }
 
-static bool room_for_write(struct srv *s, struct srv_conn *c)
+bool writes_have_room(const struct srv *s)
+{
+	return !s->hold_writes && s->in_flight < s->config.writes_in_flight_all &&
+	       s->proposals.len < LIMIT_TURN_PROPOSAL_BYTES;
+}
+
+/* What its next write has to wait for; SERVED for nothing. */
+static enum served write_waits(struct srv *s, struct srv_conn *c)
 {
 	if (c->writes_count >= s->config.writes_in_flight ||
 		c->writes_bytes > s->config.write_bytes_in_flight) {
 		conn_note_wait(c, &s->stats.writes_waited);
-		return false;
+		return WAIT_WRITES;
 	}
-	if (!s->hold_writes && s->in_flight < s->config.writes_in_flight_all &&
-		s->proposals.len < LIMIT_TURN_PROPOSAL_BYTES)
-		return true;
+	if (writes_have_room(s))
+		return SERVED;
 	if (!s->hold_writes && s->proposals.len < LIMIT_TURN_PROPOSAL_BYTES)
 		conn_note_wait(c, &s->stats.writes_waited_all);
-	s->starved = true; /* whoever makes room looks at all connections again */
-	return false;
+	return WAIT_ROOM;
 }
 
-void srv_hold_writes(struct srv *s, bool hold)
+void srv_hold_writes(struct srv *s, bool hold) { s->hold_writes = hold; }
+
+void srv_refuse_growth(struct srv *s, bool refuse)
 {
-	s->hold_writes = hold;
-	writes_resume(s);
+	if (refuse && !s->refuse_growth)
+		rt_list_move(&s->ready, &s->want_room); /* a refusal needs none */
+	s->refuse_growth = refuse;
 }
-
-void srv_refuse_growth(struct srv *s, bool refuse) { s->refuse_growth = refuse; }
 
 bool srv_has_proposals(const struct srv *s) { return s->proposals.len > 0; }
 
@@ -106,7 +112,6 @@ bool srv_take_proposals(struct srv *s, struct rt_buf *inout)
 	s->proposals = *inout;
 	s->proposals.max = full.max;
 	*inout = full;
-	writes_resume(s);
 	return true;
 }
 
@@ -215,8 +220,9 @@ static enum served serve_numbered(
 		undecodable(s, c, h);
 		return SERVED;
 	}
-	if (!room_for_write(s, c))
-		return WAIT_WRITES;
+	enum served wait = write_waits(s, c);
+	if (wait != SERVED)
+		return wait;
 	struct rt_slice body = rt_slice_of(r->p, rt_left(r));
 	struct wire_error_response refusal = { ZK_OK };
 	if (!write_op(h->op)) {
@@ -255,8 +261,9 @@ static enum served serve_write(struct srv *s, struct srv_conn *c,
 		reply_error(s, c, h->xid, h->op, ZK_SYSTEM_ERROR);
 		return SERVED;
 	}
-	if (!room_for_write(s, c))
-		return WAIT_WRITES;
+	enum served wait = write_waits(s, c);
+	if (wait != SERVED)
+		return wait;
 	struct rt_reader r = rt_reader_of(body.p, body.len);
 	struct wire_write_number number;
 	bool numbered = c->extended && wire_write_number_decode(&r, &number) == 0;

@@ -1110,6 +1110,36 @@ START_TEST(test_writes_in_flight_of_all_are_bounded_and_everybody_gets_on)
 }
 END_TEST
 
+/* Would catch: whoever has an answer, or has connected first, takes the room again, and the others wait for ever. */
+START_TEST(test_connections_take_turns_at_the_room_for_writes)
+{
+	config.writes_in_flight_all = 1;
+	begin_again();
+	struct zk_client *c[3];
+	for (int i = 0; i < 3; i++)
+		c[i] = zk_session(p, 0);
+	for (int n = 0; n < 10; n++) {
+		for (int i = 0; i < 2; i++) {
+			zk_set(c[i], "/", "x");
+			if (_i)
+				zk_get(c[i], "/", false);
+		}
+	}
+	zk_create(c[2], "/late", "", 0);
+	inproc_io(p, 0);
+	int64_t before = state_zxid(node_state(p->node));
+	while (strlen(zk_told(c[2])) == 0) {
+		ck_assert_int_lt(state_zxid(node_state(p->node)), before + 5);
+		inproc_core(p);
+		inproc_sync(p);
+		inproc_core(p);
+		inproc_io(p, 0);
+	}
+	for (int i = 0; i < 3; i++)
+		zk_free(c[i]);
+}
+END_TEST
+
 /* c sends an operation with a record of the schema as its body. */
 #define SEND(c, op, record, ...)                                                                   \
 	do {                                                                                       \
@@ -1578,6 +1608,7 @@ static Suite *suite(void)
 	tcase_add_test(t, test_listing_above_the_reply_limit_is_refused_not_cut);
 	tcase_add_test(t, test_writes_in_flight_of_a_connection_are_bounded);
 	tcase_add_test(t, test_writes_in_flight_of_all_are_bounded_and_everybody_gets_on);
+	tcase_add_loop_test(t, test_connections_take_turns_at_the_room_for_writes, 0, 2);
 	tcase_add_test(t, test_growth_is_refused_in_its_order_and_the_rest_goes_on);
 	tcase_add_test(t, test_sessions_open_and_move_while_growth_is_refused);
 	tcase_add_test(t, test_paths_of_a_sessions_ephemeral_nodes_are_bounded);
