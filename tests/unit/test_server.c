@@ -1125,6 +1125,7 @@ START_TEST(test_connections_take_turns_at_the_room_for_writes)
 				zk_get(c[i], "/", false);
 		}
 	}
+	inproc_io(p, 0);
 	zk_create(c[2], "/late", "", 0);
 	inproc_io(p, 0);
 	int64_t before = state_zxid(node_state(p->node));
