@@ -73,6 +73,7 @@ foreach name, of : {
   'test_listing': [inproc, [node_dep, server_dep]],
   'test_once': [inproc, [node_dep, server_dep]],
   'test_server': [inproc, [node_dep, server_dep]],
+  'test_server_bounds': [inproc, [node_dep, server_dep]],
   'test_server_ensemble': [inproc, [node_dep, server_dep]],
   'test_server_random': [inproc, [node_dep, server_dep]],
   'test_watch': [inproc, [node_dep, server_dep]],

@@ -1,16 +1,7 @@
 /* A shard of the server where it depends on other servers: syncs that wait for the leader, and
  * clients that are let go when there is none. With a node behind it,
  * driven in one thread (tests/lib/inproc.h). One rule a test. */
-#include "tests/unit/unit.h"
-
-#include "tests/lib/zk_client.h"
-
-static struct inproc *p;
-
-static void begin(void) { p = inproc_new(&(struct inproc_config){ .seed = 1, .shards = 2 }); }
-static void end(void) { inproc_free(p); }
-
-#define ck_told(client, text) ck_assert_str_eq(zk_told(client), text)
+#include "tests/unit/one_server.h"
 
 static uint64_t sessions(void)
 {
