@@ -24,16 +24,18 @@ sim_exe = executable('sim', sim_commit_h,
   include_directories: [root_inc, client_inc, recipes_inc],
   install: true, install_dir: get_option('libexecdir') / 'pando') # for pando sim
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], timeout: 900)
-# A full disk, and a write-ahead log that is made shorter before all of it could be written.
-test('sim full disk', sim_exe, args: ['--seed', '48738099'], timeout: 300)
-# A server alone whose disk has no room for its term: it leads in that again and again.
-test('sim term again', sim_exe, args: ['--seed', '207803183'], timeout: 300)
-# A server that is given a new state while it has clients, without a leader.
-test('sim new state', sim_exe, args: ['--seed', '264211406'], timeout: 300)
-# A client that loses a second session before it has heard what became of its writes in the first.
-test('sim two sessions lost', sim_exe, args: ['--seed', '857969622'], timeout: 300)
-# A full disk does not take that its log is mended; then the server crashes, and nobody may believe that it had it.
-test('sim mended in vain', sim_exe, args: ['--seed', '60454742'], timeout: 300)
+# Days that the first hundred do not have. The first four show the mistakes of defects.py that have these words in
+# their names; when the simulator draws differently, that program finds them their new seeds.
+foreach name, args : {
+  'begins anew': ['--seed', '105'],
+  'deadlines': ['--seed', '163'],
+  'cut off still answers': ['--seed', '191'],
+  'heard nobody': ['--seed', '210'],
+  'damage under a write': ['--seed', '259'],
+  'room for one write': ['--seed', '6010396', '--minutes', '10'],
+}
+  test('sim ' + name, sim_exe, args: args, timeout: 300)
+endforeach
 
 # Runs that nobody has seen yet: tools/test has two minutes of short ones beside its other tests, these are long ones.
 # And would they find a mistake? Builds the core anew with one after the other. Sanitizers and coverage add nothing.
