@@ -126,13 +126,11 @@ LONG_FILES = {
     "tests/unit/test_client.c": (1200, "one fixture, and what it is used for"),
     "tests/unit/test_conf.c": (1100, "likewise"),
     "tests/unit/test_log.c": (1300, "likewise"),
-    "tests/unit/test_server.c": (1600, "likewise"),
     "schema/gen.py": (1110, "one program whose parts (parser, C of each kind) read best in a row"),
 }
 LONG_FUNCTIONS = {
     ("tests/unit/test_db.c", "test_dump"): (73, "one list of what has to stand in it"),
     ("tests/unit/test_log.c", "test_gap_to_the_state_file"): (80, "a table of cases and what each is told"),
-    ("tests/unit/test_server.c", "suite"): (80, "one line for each test"),
 }
 # A picture that stands beside its legend.
 LONG_LINES = {}
