@@ -398,7 +398,9 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 	quota_settle(&c);
 	ASSERT(s->undo_count == 0);
 #if PANDO_CHECKS
-	state_check(s);
+	/* a small tree after each entry, a large one so much more seldom that an entry costs the same */
+	if (e->index % (1 + s->next_unused / 256) == 0)
+		state_check(s);
 #endif
 	return 0;
 }
