@@ -332,6 +332,13 @@ struct rt_slice state_entry_path(struct rt_slice payload)
 	return whole ? rt_get_slice(&r) : (struct rt_slice){ 0 };
 }
 
+/* A small tree after each entry, a large one so much more seldom that an entry costs the same. */
+static void check_now_and_then(const struct state *s)
+{
+	if (PANDO_CHECKS && s->zxid % (1 + s->next_unused / 256) == 0)
+		state_check(s);
+}
+
 int state_apply(struct state *s, const struct state_entry *e, struct feed_batch *fb)
 {
 	ASSERT(e->index > s->zxid);
@@ -397,10 +404,6 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 	}
 	quota_settle(&c);
 	ASSERT(s->undo_count == 0);
-#if PANDO_CHECKS
-	/* a small tree after each entry, a large one so much more seldom that an entry costs the same */
-	if (e->index % (1 + s->next_unused / 256) == 0)
-		state_check(s);
-#endif
+	check_now_and_then(s);
 	return 0;
 }
