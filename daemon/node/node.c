@@ -441,6 +441,17 @@ static void keep_level(struct node *n)
 	}
 }
 
+/* On its way through the log a server meets members of long ago, and may not be among them. */
+static void note_arrival(struct node *n)
+{
+	if (n->arrived || !n->now.has_leader)
+		return;
+	if (n->arrival_index == 0)
+		n->arrival_index = n->now.leader_committed;
+	n->arrived = n->leads ||
+		     (!n->leaves && n->arrival_index != 0 && n->now.committed >= n->arrival_index);
+}
+
 /* Looks at how raft stands now, and does what follows from a change. */
 static void look(struct node *n)
 {
@@ -451,6 +462,7 @@ static void look(struct node *n)
 	n->leads = n->now.role == RAFT_LEADER;
 	if (n->now.members_index != n->members_index)
 		members_learn(n);
+	note_arrival(n);
 	if (led && !n->leads)
 		forward_deposed(n);
 	if (n->leads && !led) {
@@ -710,7 +722,7 @@ const struct state *node_state(const struct node *n) { return n->state; }
 /* Others decide without it: until then it serves, and may even lead. */
 static bool is_out(const struct node *n)
 {
-	return n->leaves && !n->leads && (members_settled(n) || !n->now.has_leader);
+	return n->leaves && !n->leads && ((n->arrived && members_settled(n)) || !n->now.has_leader);
 }
 
 static const char *why_not(const struct node *n)
@@ -732,6 +744,8 @@ static const char *why_not(const struct node *n)
 	if (!n->now.has_leader)
 		return "there is no leader: too few of the ensemble's servers can be reached, or an election is on "
 		       "its way";
+	if (!n->arrived)
+		return "this server has just started, and is catching up with the leader's log";
 	return NULL;
 }
 

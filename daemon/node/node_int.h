@@ -207,6 +207,8 @@ struct node {
 	uint64_t voters;        /* by place among them */
 	bool votes;             /* this server does */
 	bool leaves;            /* it is no member, or will not be one */
+	bool arrived;           /* since its start, it has once been a member that had caught up */
+	uint64_t arrival_index; /* with that: what was committed when it first heard a leader */
 	bool members_changed;   /* since the last effects */
 	uint8_t ensemble_id[16];
 	struct state *state;

@@ -63,19 +63,21 @@ static struct node_member first_member(void)
 	return st.members[0];
 }
 
-/* Servers 1, 2 and 3, who vote: an encoded entry_members. */
-static struct rt_slice three(void)
+/* So many servers from 1 on, who vote: an encoded entry_members. */
+static struct rt_slice voters(uint8_t count)
 {
 	static uint8_t entry[300];
 	uint8_t bytes[200];
 	struct rt_writer w = rt_writer_of(bytes, sizeof bytes);
-	for (uint32_t id = 1; id <= 3; id++)
+	for (uint32_t id = 1; id <= count; id++)
 		disk_member_encode(&w, &(struct disk_member){ .server_id = id, .votes = 1 });
-	struct disk_entry_members m = { .members = { bytes, (uint32_t)(w.p - bytes), 3 } };
+	struct disk_entry_members m = { .members = { bytes, (uint32_t)(w.p - bytes), count } };
 	w = rt_writer_of(entry, sizeof entry);
 	disk_entry_members_encode(&w, &m);
 	return rt_slice_of(entry, (size_t)(w.p - entry));
 }
+
+static struct rt_slice three(void) { return voters(3); }
 
 /* This server, 2, is one of them. */
 static void join_three(void)
@@ -477,6 +479,51 @@ START_TEST(test_server_that_is_sent_the_state_says_so_from_the_first_piece_on)
 	node_status(n, &st);
 	ck_assert_ptr_null(st.not_serving);
 	ck_assert_uint_eq(st.state_bytes, 0);
+}
+END_TEST
+
+/* Server 1 leads, and sends the entry of that index: these members, or nothing at all when there are none. */
+static void say_entry(uint64_t index, struct rt_slice members, uint64_t committed)
+{
+	uint8_t entry[400], bytes[1000];
+	struct rt_writer w = rt_writer_of(entry, sizeof entry);
+	uint8_t kind = members.len > 0 ? DISK_ENTRY_KIND_MEMBERS : DISK_ENTRY_KIND_NOOP;
+	disk_entry_header_encode(&w, &(struct disk_entry_header){ .kind = kind, .level = 1 });
+	memcpy(w.p, members.p, members.len);
+	struct peer_entry e = { 1, rt_slice_of(entry, DISK_ENTRY_HEADER_BYTES + members.len) };
+	struct peer_append m = {
+		.prev_index = index - 1, .prev_term = index > 1, .committed = committed
+	};
+	w = rt_writer_of(bytes + PEER_HEADER_BYTES, sizeof bytes - PEER_HEADER_BYTES);
+	peer_append_encode(&w, &m);
+	peer_entry_encode(&w, &e);
+	say(PEER_MESSAGE_APPEND, 1, bytes, &w);
+}
+
+static void expect_reason(const char *words, bool lets_clients_go)
+{
+	struct node_status st;
+	node_status(n, &st);
+	const char *why = st.not_serving != NULL ? st.not_serving : "it serves";
+	ck_assert_msg(strstr(why, words) != NULL, "not \"%s\" but: %s", words, why);
+	ck_assert_int_eq(st.contact_ms < 0, lets_clients_go);
+}
+
+/* It would take clients, drop them, and tell its administrator to stop it, on its way through the log. */
+START_TEST(test_server_that_joins_is_not_taken_out_by_members_of_long_ago)
+{
+	const struct rt_slice none = rt_slice_str("");
+	join_three();
+	say_entry(1, none, 3);
+	expect_reason("catching up", false);
+	say_entry(2, voters(1), 3);
+	expect_reason("catching up", false);
+	say_entry(3, none, 3);
+	expect_reason("catching up", false);
+	say_entry(4, three(), 100); /* it need not win a race with a busy leader */
+	expect_reason("it serves", false);
+	say_entry(5, voters(1), 100);
+	expect_reason("taken out", true);
 }
 END_TEST
 
@@ -909,6 +956,7 @@ int main(void)
 	tcase_add_test(t, test_leader_takes_writes_of_more_servers_than_there_can_be_at_once);
 	tcase_add_test(t, test_entry_of_another_server_that_apply_could_not_decode_is_not_taken);
 	tcase_add_test(t, test_server_that_is_sent_the_state_says_so_from_the_first_piece_on);
+	tcase_add_test(t, test_server_that_joins_is_not_taken_out_by_members_of_long_ago);
 	tcase_add_test(t, test_server_with_a_new_state_may_have_heard_anybody_until_then);
 	tcase_add_test(t, test_state_of_another_server_brings_the_level_that_it_needs);
 	tcase_add_test(t, test_members_change_on_condition_of_the_version_that_clients_see);
