@@ -465,17 +465,22 @@ def session_ends(t, server):
                                  env=environment(other))
         listens = subprocess.Popen([TOOL, "elect", "-l", "/led"], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                                    env=environment(other))
+        said = pandotest.Output(listens.stdout)
+        t.eq(said.wait_line(bool, PATIENCE), "nobody leads", "before")
         until(t, "the watches", lambda: "zk_watch_count\t2\n" in other.word("mntr"))
         other.kill9()
         shutil.rmtree(other.data)
         other.start()
         _, err = waits.communicate(timeout=PATIENCE)
         until(t, "the watch", lambda: "zk_watch_count\t1\n" in other.word("mntr"))
-        Tool(t, other).must("elect", "--id", "ann", "/led", "--", "true")
-        t.eq(listens.stdout.readline(), b"nobody leads\n", "before")
-        t.ok(listens.stdout.readline().startswith(b"ann leads"), "after")
+        # she leads until she has been seen: who is gone again before anybody looks is not shown
+        with subprocess.Popen([TOOL, "elect", "--id", "ann", "/led", "--", "cat"], stdin=subprocess.PIPE,
+                              env=environment(other)) as ann:
+            t.ok(said.wait_line(lambda line: line.startswith("ann leads"), PATIENCE), "after")
+        t.eq(ann.returncode, 0, "elect")
         listens.send_signal(signal.SIGINT)
-        t.eq(listens.communicate(timeout=PATIENCE)[1], b"", "elect -l")
+        listens.wait(PATIENCE)
+        t.eq(listens.stderr.read(), b"", "elect -l")
     t.eq((waits.returncode, b"session has ended" in err), (NO_SERVER, True), "stat -w: %r" % err)
 
 
