@@ -37,11 +37,14 @@ class Member:
     def signal(self, which):
         self.process.send_signal(which)
 
-    def end(self, which):
-        self.signal(signal.SIGCONT)
-        self.signal(which)
+    def wait(self):
+        """No SIGCONT to one that ends: the leak sanitizer stops it then, and would wait for that for ever."""
         self.process.wait(PATIENCE)
         self.output.thread.join(PATIENCE)
+
+    def kill(self):
+        self.signal(signal.SIGKILL)
+        self.wait()
 
 
 def prepare(server):
@@ -120,7 +123,7 @@ def trouble(server, recipes, members, done, program, draw):
     victim = draw.randrange(len(members))
     member = members[victim]
     if kind == "kill":
-        member.end(signal.SIGKILL)
+        member.kill()
         done.append(member)
         members[victim] = Member(program, server.hosts, member.recipe, recipes[member.recipe])
     elif kind == "stop":
@@ -153,11 +156,13 @@ def crowd(t, options, recipes):
             with server.client() as c:
                 wait_until(lambda: "queue" not in recipes or not c.must("children", "/recipe/queue/entries"),
                            "an empty queue", PATIENCE)
-        finally:
             for member in members:  # all at once: they wait for each other
                 member.signal(signal.SIGTERM)
             for member in members:
-                member.end(signal.SIGTERM)
+                member.wait()
+        finally:
+            for member in members:
+                member.kill()
         everybody = members + done
         check(t, server, recipes, everybody, kinds.count("kill") + len(members))
         print("# %s, %d rounds" % (", ".join("%d %s" % (kinds.count(k), k) for k in sorted(set(kinds))),

@@ -199,7 +199,8 @@ def counters(t, program):
             counter += 1
         client.stop()
         for member in members:
-            member.end(signal.SIGTERM)
+            member.signal(signal.SIGTERM)
+            member.wait()
         with server.client() as c:
             values = [int.from_bytes(c.must("get", "/recipe/long")[0], "big"), int(c.must("get", "/recipe/counter")[0])]
         for value, member, whose in zip(values, members, ("Curator's DistributedAtomicLong", "kazoo's Counter")):
@@ -224,7 +225,8 @@ def queue(t, program):
         client.stop()
         with server.client() as c:
             pandotest.wait_until(lambda: not c.must("children", "/recipe/queue/entries"), "an empty queue", PATIENCE)
-            member.end(signal.SIGTERM)
+            member.signal(signal.SIGTERM)
+            member.wait()
             names = c.must("children", "/log/queue")
             taken += [c.must("get", "/log/queue/" + name)[0] for name in names]
         t.eq(sorted(taken), sorted(items), "each item once, by one of them")

@@ -41,7 +41,7 @@ def cache(t, program):
             t.ok(member.output.wait_line(lambda line: line == "changed", PATIENCE), "a change behind that")
             t.ok(hand_over.requests(server) < 50, "takes a few: %d" % hand_over.requests(server))
         finally:
-            member.end(9)
+            member.kill()
 
 
 def main():
