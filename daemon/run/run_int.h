@@ -255,7 +255,6 @@ struct run_io {
 		*asks; /* questions about sessions, to be answered after a round of reading */
 	int64_t turn_began_us;
 	size_t proposed_bytes; /* in the last turn that had writes */
-	bool held; /* what the shard was told of run.hold_writes */
 	bool stopping;
 	atomic_bool idle; /* while stopping: everything it has read is answered */
 	int64_t stop_by_ms;

@@ -27,12 +27,12 @@ static void shed_clients(struct run_io *io)
 static void hook_begin(void *arg)
 {
 	struct run_io *io = arg;
+	mail_awake(&io->mail);
 	io->turn_began_us = run_now_us();
 	srv_turn(io->srv, io->turn_began_us / 1000);
 	srv_contact(io->srv, atomic_load(&io->run->contact_ms), atomic_load(&io->run->serves));
 	shed_clients(io);
-	io->held = atomic_load(&io->run->hold_writes);
-	srv_hold_writes(io->srv, io->held);
+	srv_hold_writes(io->srv, atomic_load(&io->run->hold_writes));
 	srv_refuse_growth(io->srv,
 		atomic_load(io->run->pr == NULL ? &io->run->disk_full : &io->run->refuse_growth));
 	srv_refuse_sessions(io->srv, atomic_load(&io->run->sessions_full));
@@ -375,7 +375,6 @@ static void note_slow_turn(struct run_io *io)
 
 static void turn(struct run_io *io)
 {
-	struct run *r = io->run;
 	read_letters(io);
 	drain(io); /* before the questions: an attach that was applied before one was asked must be known */
 	answer_asks(io);
@@ -389,18 +388,13 @@ static void turn(struct run_io *io)
 	send_touches(io);
 	fill_random(io);
 	atomic_store_explicit(&io->client_bytes, srv_client_bytes(io->srv), memory_order_relaxed);
-	bool watching = srv_has_watches(io->srv);
-	atomic_store(&io->watching, watching);
-	/* whoever a watch was just added for: a batch published meanwhile was not announced to this shard */
-	if (watching && atomic_load(&io->fed) != atomic_load(&r->feed_tail))
-		mail_poke(&io->mail);
+	/* before work_left: a batch published until now may not have been announced to this shard */
+	atomic_store(&io->watching, srv_has_watches(io->srv));
 	note_slow_turn(io);
 }
 
 static bool work_left(const struct run_io *io)
 {
-	if (io->held && !atomic_load(&io->run->hold_writes))
-		return true;
 	return srv_has_work(io->srv) || io->asks != NULL ||
 	       atomic_load(&io->fed) != atomic_load(&io->run->feed_tail);
 }
@@ -426,8 +420,7 @@ void *io_main(void *arg)
 	struct run_io *io = arg;
 	for (;;) {
 		bool block = mail_sleep(&io->mail) && !work_left(io) && !io->stopping;
-		tr_wait(io->loop, block);
-		mail_awake(&io->mail);
+		tr_wait(io->loop, block); /* with hook_begin */
 		turn(io);
 		if (io->stopping) {
 			/* others may still need this shard's part of an answer: all end together */

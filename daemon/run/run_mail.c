@@ -55,11 +55,9 @@ void mail_put(struct run_mail *m, struct run_letter *letter)
 
 void mail_poke(struct run_mail *m)
 {
-	if (m->wake == NULL) {
-		pthread_mutex_lock(&m->mutex);
-		m->poked = true;
-		pthread_mutex_unlock(&m->mutex);
-	}
+	pthread_mutex_lock(&m->mutex);
+	atomic_store(&m->poked, true);
+	pthread_mutex_unlock(&m->mutex);
 	rouse(m);
 }
 
@@ -68,7 +66,6 @@ static struct run_letter *take_locked(struct run_mail *m)
 	struct run_letter *first = m->first;
 	m->first = NULL;
 	m->last = &m->first;
-	m->poked = false;
 	return first;
 }
 
@@ -83,7 +80,7 @@ struct run_letter *mail_take(struct run_mail *m)
 struct run_letter *mail_wait(struct run_mail *m, int64_t until_ms)
 {
 	pthread_mutex_lock(&m->mutex);
-	while (m->first == NULL && !m->poked) {
+	while (m->first == NULL && !atomic_load(&m->poked)) {
 		atomic_store(&m->sleeping, true);
 		if (until_ms == INT64_MAX) {
 			pthread_cond_wait(&m->arrived, &m->mutex);
@@ -93,7 +90,7 @@ struct run_letter *mail_wait(struct run_mail *m, int64_t until_ms)
 				break;
 		}
 	}
-	atomic_store(&m->sleeping, false);
+	mail_awake(m);
 	struct run_letter *first = take_locked(m);
 	pthread_mutex_unlock(&m->mutex);
 	return first;
@@ -103,9 +100,13 @@ bool mail_sleep(struct run_mail *m)
 {
 	atomic_store(&m->sleeping, true);
 	pthread_mutex_lock(&m->mutex);
-	bool empty = m->first == NULL;
+	bool empty = m->first == NULL && !atomic_load(&m->poked);
 	pthread_mutex_unlock(&m->mutex);
 	return empty;
 }
 
-void mail_awake(struct run_mail *m) { atomic_store(&m->sleeping, false); }
+void mail_awake(struct run_mail *m)
+{
+	atomic_store(&m->sleeping, false);
+	atomic_store(&m->poked, false);
+}

@@ -19,7 +19,7 @@ struct run_mail {
 	pthread_cond_t arrived;
 	struct run_letter *first;
 	struct run_letter **last;
-	bool poked;
+	atomic_bool poked;
 	atomic_bool sleeping;
 	void (*wake)(void *arg); /* NULL: use the condition */
 	void *wake_arg;
@@ -30,7 +30,7 @@ void mail_done(struct run_mail *m);
 
 /* From any thread. The letter is the reader's from now on. */
 void mail_put(struct run_mail *m, struct run_letter *letter);
-/* Wakes the reader without a letter. */
+/* Wakes the reader without a letter; one that is awake looks once more before it sleeps. */
 void mail_poke(struct run_mail *m);
 
 /* All letters, oldest first, or NULL. Does not wait. */
@@ -39,8 +39,9 @@ struct run_letter *mail_take(struct run_mail *m);
 struct run_letter *mail_wait(struct run_mail *m, int64_t until_ms);
 
 /* For readers that wait elsewhere: announce sleep; true when there is nothing to read yet and it is safe to
- * sleep: whoever puts a letter later will call wake. Cancel with mail_awake. */
+ * sleep: whoever puts a letter later will call wake. */
 bool mail_sleep(struct run_mail *m);
+/* Ends that, and takes the pokes so far: to be called before looking at what pokes are about. */
 void mail_awake(struct run_mail *m);
 
 int64_t run_now_ms(void);

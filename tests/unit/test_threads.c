@@ -72,6 +72,29 @@ static void order(struct run_mail *to, int kind)
 	mail_put(to, l);
 }
 
+static void count_wake(void *arg) { ++*(int *)arg; }
+
+/* An I/O thread would sleep through the news that there is a leader again, and its handshakes with it. */
+START_TEST(test_a_poke_while_the_reader_works_is_not_lost)
+{
+	struct run_mail m;
+	int wakes = 0;
+	mail_init(&m, count_wake, &wakes);
+	mail_poke(&m);
+	ck_assert_ptr_null(mail_take(&m));
+	ck_assert(!mail_sleep(&m));
+	ck_assert_int_eq(wakes, 0);
+	mail_awake(&m);
+	ck_assert(mail_sleep(&m));
+	mail_poke(&m);
+	mail_poke(&m);
+	ck_assert_int_eq(wakes, 1);
+	mail_awake(&m);
+	ck_assert(mail_sleep(&m));
+	mail_done(&m);
+}
+END_TEST
+
 /* ---- the log thread ---- */
 
 static void log_up(struct server *s, uint64_t have_index)
@@ -390,6 +413,7 @@ int main(void)
 {
 	Suite *suite = suite_create("threads");
 	TCase *tc = tcase_create("log");
+	tcase_add_test(tc, test_a_poke_while_the_reader_works_is_not_lost);
 	tcase_add_test(tc, test_entries_for_other_servers);
 	tcase_add_test(tc, test_a_state_goes_over);
 	suite_add_tcase(suite, tc);
