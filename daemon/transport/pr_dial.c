@@ -17,6 +17,8 @@
 #define PAUSE_MAX_MS 1000
 /* Patience of the attempt after a break, which may go to where nobody is any more. */
 #define AT_ONCE_MS 500
+/* Its SYN is dropped when it meets the listener of a process that is just ending; the kernel's next is a second away. */
+#define KNOCK_MS 100
 /* Until the old addresses of a name are tried while nobody knows new ones. */
 #define OLD_NAME_MS 500
 /* A connection that lived so long was a good one. */
@@ -213,7 +215,9 @@ static void dial(struct peer *e)
 	e->began_ms = p->now_ms;
 	e->address_tried = 0;
 	e->only_refused = true;
+	e->knock_ms = e->at_once ? p->now_ms + KNOCK_MS : INT64_MAX;
 	if (e->at_once) {
+		pr_due(p, e->knock_ms);
 		dial_next(e);
 		return;
 	}
@@ -279,6 +283,17 @@ static void give_up(struct peer *e)
 	}
 }
 
+static void knock_again(struct peer *e)
+{
+	e->knock_ms = INT64_MAX;
+	if (e->conn->state != CONN_DIALS)
+		return;
+	conn_end(e->conn);
+	e->conn = NULL;
+	e->address_tried = 0;
+	dial_next(e);
+}
+
 void peer_timers(struct peer *e)
 {
 	struct pr *p = e->pr;
@@ -292,6 +307,8 @@ void peer_timers(struct peer *e)
 		e->next_ms = INT64_MAX;
 		rt_err_set(&e->reason, PANDO_EIO, "its name is not known yet");
 		dial_next(e);
+	} else if (e->state == PEER_DIALS && e->knock_ms <= p->now_ms) {
+		knock_again(e);
 	} else if (e->state == PEER_DIALS && e->conn->by_ms <= p->now_ms) {
 		if (!e->at_once) /* the next attempt begins with another address */
 			e->address_first = (e->address_first + e->address_tried) % e->address_count;
@@ -301,7 +318,7 @@ void peer_timers(struct peer *e)
 		peer_broke(e, ETIMEDOUT);
 	}
 	if (e->state == PEER_DIALS)
-		pr_due(p, e->conn->by_ms);
+		pr_due(p, e->knock_ms < e->conn->by_ms ? e->knock_ms : e->conn->by_ms);
 	else if (e->state != PEER_OPEN)
 		pr_due(p, e->next_ms);
 }

@@ -66,6 +66,7 @@ struct peer {
 	struct sockaddr_storage addresses[PEER_ADDRESSES];
 	unsigned address_count, address_first, address_tried;
 	bool at_once; /* it follows a break, at the same address; whether it is refused is told */
+	int64_t knock_ms; /* when that one begins anew, if not even a kernel has answered; or INT64_MAX */
 	bool only_refused; /* by every address up to now */
 	int64_t began_ms;
 	int64_t next_ms; /* in PEER_RESTS: of the next one; in PEER_NAMING: when old addresses do */

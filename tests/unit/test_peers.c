@@ -561,17 +561,43 @@ END_TEST
 
 /* --- strangers */
 
-static int dial(struct node *n)
+static struct sockaddr_in address_of(struct node *n)
 {
-	struct sockaddr_in to = { .sin_family = AF_INET,
+	return (struct sockaddr_in){ .sin_family = AF_INET,
 		.sin_port = htons(pr_port(n->pr)),
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+}
+
+static int dial_address(struct sockaddr_in to)
+{
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	ck_assert_int_ge(fd, 0);
 	ck_assert_int_eq(connect(fd, (struct sockaddr *)&to, sizeof to), 0);
 	ck_assert_int_eq(fcntl(fd, F_SETFL, O_NONBLOCK), 0);
 	return fd;
 }
+
+static int dial(struct node *n) { return dial_address(address_of(n)); }
+
+/* A kernel drops the SYN that meets a listener while it is being closed; here, one whose queue is full. */
+START_TEST(test_gone_although_the_first_packet_is_lost)
+{
+	struct node *a, *b;
+	pair(&a, &b);
+	struct sockaddr_in at = address_of(b);
+	end(b);
+	int full = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	ck_assert_int_eq(setsockopt(full, SOL_SOCKET, SO_REUSEADDR, &(int){ 1 }, sizeof(int)), 0);
+	ck_assert_int_eq(bind(full, (struct sockaddr *)&at, sizeof at), 0);
+	ck_assert_int_eq(listen(full, 0), 0);
+	int queued = dial_address(at);
+	until(has(&a->log, "lost 2"));
+	close(full);
+	close(queued);
+	until(has(&a->log, "gone 2"));
+	end_all();
+}
+END_TEST
 
 static void put_frame(struct rt_buf *out, uint32_t len, struct rt_slice message, uint32_t crc_error)
 {
@@ -846,6 +872,7 @@ static Suite *suite(void)
 	tcase_add_test(t, test_large);
 	tcase_add_test(t, test_other_limits);
 	tcase_add_test(t, test_gone);
+	tcase_add_test(t, test_gone_although_the_first_packet_is_lost);
 	tcase_add_test(t, test_no_pause_for_who_is_there);
 	tcase_add_test(t, test_hello_again);
 	tcase_add_test(t, test_too_much);
