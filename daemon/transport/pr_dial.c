@@ -17,7 +17,7 @@
 #define PAUSE_MAX_MS 1000
 /* Patience of the attempt after a break, which may go to where nobody is any more. */
 #define AT_ONCE_MS 500
-/* Its SYN is dropped when it meets the listener of a process that is just ending; the kernel's next is a second away. */
+/* Its SYN is dropped when it meets the listener of a process that is ending; the kernel's next is a second away. */
 #define KNOCK_MS 100
 /* Until the old addresses of a name are tried while nobody knows new ones. */
 #define OLD_NAME_MS 500
