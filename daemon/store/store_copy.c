@@ -85,6 +85,14 @@ int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *f
 	return 0;
 }
 
+/* Nobody needs the copy after a crash. But left to itself the kernel writes all of it at once, and the log's next sync
+ * stands behind that. */
+static int write_slice(struct store_copy *c, size_t bytes)
+{
+	int rc = c->fs.ops->pwrite(c->fs.ctx, c->file, c->slice, bytes, c->status.there);
+	return rc != 0 || c->db->vfs->no_sync ? rc : c->fs.ops->sync(c->fs.ctx, c->file);
+}
+
 int store_copy_step(struct store_copy *c, struct rt_err *ret_err)
 {
 	struct store_copy_status *st = &c->status;
@@ -100,7 +108,7 @@ int store_copy_step(struct store_copy *c, struct rt_err *ret_err)
 			(void)rt_err_set(&c->err, PANDO_EIO, "%s: cannot read at byte %llu",
 				db->path, (unsigned long long)st->there);
 		else
-			rc = c->fs.ops->pwrite(c->fs.ctx, c->file, c->slice, (size_t)n, st->there);
+			rc = write_slice(c, (size_t)n);
 		if (rc < 0)
 			(void)rt_err_set(&c->err, store_file_code(rc),
 				"%s: cannot copy it for another server: %s", db->path,

@@ -115,7 +115,10 @@ START_TEST(test_a_state_arrives)
 		write_some(&a, 20); /* goes on meanwhile */
 		if (rt_rand_below(&rnd, 4) == 0)
 			OK(store_db_checkpoint(a.db, rt_rand_below(&rnd, 2) == 0, &err));
+		uint64_t pending = sim_disk_pending_bytes(&a.disk);
 		OK(store_copy_step(copy, &err));
+		/* it leaves nothing behind that the log's syncs would have to wait for later */
+		ck_assert_uint_eq(sim_disk_pending_bytes(&a.disk), pending);
 		ck_assert(send(copy, take, &rnd, &at));
 		if (rt_rand_below(&rnd, 10) == 0) { /* the same again, or one too far */
 			uint64_t kept = at;
