@@ -27,10 +27,10 @@ test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], timeout: 900)
 # Days that the first hundred do not have. The first four show the mistakes of defects.py that have these words in
 # their names; when the simulator draws differently, that program finds them their new seeds.
 foreach name, args : {
-  'begins anew': ['--seed', '105'],
-  'deadlines': ['--seed', '163'],
-  'cut off still answers': ['--seed', '191'],
-  'heard nobody': ['--seed', '210'],
+  'begins anew': ['--seed', '370'],
+  'deadlines': ['--seed', '134'],
+  'cut off still answers': ['--seed', '277'],
+  'heard nobody': ['--seed', '227'],
   'damage under a write': ['--seed', '259'],
   'room for one write': ['--seed', '6010396', '--minutes', '10'],
 }
