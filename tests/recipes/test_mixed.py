@@ -199,6 +199,7 @@ def counters(t, program):
             counter += 1
         client.stop()
         for member in members:
+            member.signal(signal.SIGCONT)
             member.signal(signal.SIGTERM)
             member.wait()
         with server.client() as c:
