@@ -475,9 +475,10 @@ def session_ends(t, server):
         until(t, "the watch", lambda: "zk_watch_count\t1\n" in other.word("mntr"))
         # she leads until she has been seen: who is gone again before anybody looks is not shown
         with subprocess.Popen([TOOL, "elect", "--id", "ann", "/led", "--", "cat"], stdin=subprocess.PIPE,
-                              env=environment(other)) as ann:
-            t.ok(said.wait_line(lambda line: line.startswith("ann leads"), PATIENCE), "after")
-        t.eq(ann.returncode, 0, "elect")
+                              stderr=subprocess.PIPE, env=environment(other)) as ann:
+            until(t, "a second line", lambda: len(said.lines) > 1)
+            t.ok(said.lines[1].startswith("ann leads"), "after")
+            t.eq((ann.communicate(timeout=PATIENCE)[1], ann.returncode), (b"", 0), "elect")
         listens.send_signal(signal.SIGINT)
         listens.wait(PATIENCE)
         t.eq(listens.stderr.read(), b"", "elect -l")
