@@ -32,10 +32,13 @@ void mail_done(struct run_mail *m)
 	pthread_mutex_destroy(&m->mutex);
 }
 
-static void rouse(struct run_mail *m)
+/* Of several senders only one pays for the system call. Which, is settled under the mutex: later, a reader may have
+ * said that it sleeps and not wait yet. It would miss the signal, and no sender would give another. */
+static void unlock_and_rouse(struct run_mail *m)
 {
-	/* exchange: of several senders only one pays for the system call */
-	if (!atomic_exchange(&m->sleeping, false))
+	bool sleeping = atomic_exchange(&m->sleeping, false);
+	pthread_mutex_unlock(&m->mutex);
+	if (!sleeping)
 		return;
 	if (m->wake != NULL)
 		m->wake(m->wake_arg);
@@ -49,16 +52,14 @@ void mail_put(struct run_mail *m, struct run_letter *letter)
 	pthread_mutex_lock(&m->mutex);
 	*m->last = letter;
 	m->last = &letter->next;
-	pthread_mutex_unlock(&m->mutex);
-	rouse(m);
+	unlock_and_rouse(m);
 }
 
 void mail_poke(struct run_mail *m)
 {
 	pthread_mutex_lock(&m->mutex);
 	atomic_store(&m->poked, true);
-	pthread_mutex_unlock(&m->mutex);
-	rouse(m);
+	unlock_and_rouse(m);
 }
 
 static struct run_letter *take_locked(struct run_mail *m)
