@@ -19,7 +19,7 @@ struct log_thread {
 	bool stopping;
 	bool marked;
 	struct run_letter *fetches; /* struct log_fetch, the first of them is worked on */
-	bool recycling; /* the state file has moved: there may be segments to let go of, one between two flushes */
+	bool recycling;     /* there may be segments to let go of, one between two flushes */
 	int64_t stop_by_ms; /* while there is no room */
 	struct say_limiter slow_fsync, no_room, unreadable;
 };
@@ -66,6 +66,9 @@ static void note_room(struct log_thread *t)
 		t->syncs = st.syncs;
 		t->bytes = st.written_bytes;
 		t->life = st.life;
+		/* One for one. A transaction may last for many segments: to make new ones meanwhile, and remove as many
+		 * behind it, would stop the disk for a tenth of a second. */
+		t->recycling = true;
 		store_want_spare(r);
 	}
 }
