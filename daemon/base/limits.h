@@ -43,8 +43,8 @@
 #define LIMIT_PENDING_ROWS 1000000u
 
 /* Key maxPendingLogBytes: log that the state file does not have yet, and that can therefore not be let go of; above it
- * shards hold their writes back, so that the data folder has a bound. */
-#define LIMIT_PENDING_LOG_BYTES (768u << 20)
+ * shards hold their writes back, so that the data folder has a bound. So much is kept anyway (logRetainBytes). */
+#define LIMIT_PENDING_LOG_BYTES (1u << 30)
 
 /* Key maxWatchBytesPerConnection: memory of the watches of one connection, paths included; above it a request that
  * would leave one is refused. */

@@ -134,7 +134,7 @@ static const struct run_conf_key table[] = {
 	USED("maxPendingRows", NULL, INT, max_pending_rows, 1000, INT_MAX64, "1000000",
 		"changes that the state file does not have above which all writes wait"),
 	USED("maxPendingLogBytes", NULL, BYTES, max_pending_log_bytes, 1 << 20, INT64_C(1) << 40,
-		"805306368",
+		"1073741824",
 		"log that the state file does not have yet above which all writes wait"),
 	USED("closeTimeoutMs", NULL, MS, close_timeout_ms, 1, HOUR_MS, "10000",
 		"time in which a connection that is to be closed may read its last replies"),

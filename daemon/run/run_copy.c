@@ -124,7 +124,6 @@ static int begin_copy(struct run_copy *c, const struct raft_want *q, struct rt_e
 	return rc;
 }
 
-/* Reads a piece, after as much of the copy as it needs. */
 static int make_piece(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err)
 {
 	struct store_copy_status st;
@@ -134,12 +133,6 @@ static int make_piece(struct run_copy *c, const struct raft_want *q, struct rt_e
 	uint64_t end = offset + LIMIT_STATE_PIECE_BYTES < st.bytes
 			       ? offset + LIMIT_STATE_PIECE_BYTES
 			       : st.bytes;
-	while (st.there < end) {
-		int rc = store_copy_step(c->copy, ret_err);
-		if (rc != 0)
-			return rc;
-		store_copy_status(c->copy, &st);
-	}
 	size_t n = (size_t)(end - offset);
 	struct core_piece *p = rt_alloc(sizeof *p + n);
 	*p = (struct core_piece){ .letter.kind = CORE_PIECE,
@@ -171,6 +164,9 @@ void copy_want(struct run_copy *c, const struct raft_want *q)
 	int64_t now_ms = run_now_ms();
 	struct rt_err err;
 	int rc = 0;
+	/* a new one costs little, and spares that server the log in between */
+	if (q->transfer == 0 && now_ms - c->asked_ms >= COPY_IN_USE_MS)
+		end_copy(c);
 	bool known = c->copy != NULL && q->transfer == c->transfer;
 	if (c->copy != NULL && !known && !copy_is_fresh(c, q)) {
 		if (q->peer != c->peer && now_ms - c->asked_ms < COPY_IN_USE_MS) {
@@ -185,8 +181,10 @@ void copy_want(struct run_copy *c, const struct raft_want *q)
 		rc = make_piece(c, q, &err);
 	c->peer = q->peer;
 	c->asked_ms = now_ms;
-	if (rc == 0)
+	if (rc == 0) {
+		(void)store_pace(c->run, 0);
 		return;
+	}
 	tell_no_piece(c, q->peer);
 	end_copy(c);
 	if (store_db_error(c->run->db)->code != 0)
@@ -195,23 +193,15 @@ void copy_want(struct run_copy *c, const struct raft_want *q)
 		"server %u needs the whole state and cannot be sent it yet: %s", q->peer, err.text);
 }
 
-bool copy_work(struct run_copy *c)
+void copy_tick(struct run_copy *c)
 {
-	struct store_copy_status st;
 	if (c->refused_ms != 0 && run_now_ms() - c->refused_ms >= REFUSED_PAUSE_MS) {
 		c->refused_ms = 0;
 		tell_installed(c, c->installed);
 		c->installed = NULL;
 	}
-	if (c->copy == NULL)
-		return false;
-	if (run_now_ms() - c->asked_ms > COPY_IDLE_MS) {
+	if (c->copy != NULL && run_now_ms() - c->asked_ms > COPY_IDLE_MS)
 		end_copy(c);
-		return false;
-	}
-	store_copy_status(c->copy, &st);
-	/* what goes wrong is said to who next asks */
-	return st.there < st.bytes && store_copy_step(c->copy, NULL) == 0;
 }
 
 /* ---- from another ---- */

@@ -397,7 +397,7 @@ void copy_free(struct run_copy *c);
 void copy_want(struct run_copy *c, const struct raft_want *q);
 void copy_take(struct run_copy *c, const struct store_arrival *a);
 void copy_reset(struct run_copy *c); /* the log has begun anew */
-bool copy_work(struct run_copy *c);  /* a little of what is to be copied; true when there is more */
+void copy_tick(struct run_copy *c);  /* time has passed */
 /* For the core: orders to the store thread. */
 void copy_ask(struct run *r, const struct raft_want *want);
 void copy_arrival(struct run *r, const struct raft_piece *piece, const struct store_log_ids *ids);

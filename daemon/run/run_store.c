@@ -22,7 +22,7 @@
 #define BURST_ROWS 1000u
 #define REST_INTERVALS 30 /* of stateIntervalMs */
 /* Together up to a sync when the next transaction is due before this one is written. */
-#define HURRIED_SLICES 8u
+#define HURRIED_SLICES 32u
 
 struct store {
 	struct run *run;
@@ -308,8 +308,8 @@ void *store_main(void *arg)
 			shrink_wal(&t);
 			t.rest_due_ms = INT64_MAX;
 		}
-		struct run_letter *letter =
-			mail_wait(&r->store_mail, copy_work(t.copy) ? 0 : t.room_due_ms);
+		copy_tick(t.copy);
+		struct run_letter *letter = mail_wait(&r->store_mail, t.room_due_ms);
 		r->store_rested_us = run_now_us();
 		while (letter != NULL) {
 			struct run_letter *next = letter->next;

@@ -1,5 +1,5 @@
-/* The state file copied aside. Between two checkpoints SQLite does not write to it: what is committed goes to the WAL.
- * So a copy that was begun behind a checkpoint, and is whole before the next, is that checkpoint's state.
+/* The state file as it stood behind one checkpoint. Only checkpoints write to it, and as a rule to a small part. So it
+ * is read where it is, and a page is put aside just before it is written over.
  *
  * The file is read through SQLite's own handle: closing another one of the same file would end the lock on it. */
 #include "daemon/store/store_copy.h"
@@ -9,22 +9,25 @@
 #include "daemon/store/store_db_int.h"
 #include "schema/runtime/rt_mem.h"
 
+#define PAGE ((uint64_t)STORE_DB_PAGE_BYTES)
+#define SYNC_PAGES (STORE_DB_SLICE_BYTES / STORE_DB_PAGE_BYTES)
+
 struct store_copy {
-	struct store_db *db; /* NULL: the copy is whole, or has failed */
+	struct store_db *db; /* NULL: the copy has failed */
 	struct store_fs fs;
-	int file;
+	int file;         /* with the pages that were put aside, in that order */
+	uint32_t aside;   /* how many */
+	uint32_t *places; /* by page: which of them it is, from 1; 0: it stands in the state file */
 	struct store_copy_status status;
 	struct rt_err err;
-	uint8_t *slice;
 };
 
-static int copy_end(struct store_copy *c)
+static void copy_end(struct store_copy *c)
 {
-	c->db->copy = NULL;
+	c->db->vfs->copy = NULL;
 	c->db = NULL;
-	rt_free(c->slice);
-	c->slice = NULL;
-	return c->err.code;
+	c->fs.ops->close(c->fs.ctx, c->file);
+	rt_free(c->places);
 }
 
 static int copy_file(struct store_copy *c, const char *folder)
@@ -42,19 +45,10 @@ static int copy_file(struct store_copy *c, const char *folder)
 	return c->file < 0 ? c->file : 0;
 }
 
-static sqlite3_file *file_of(const struct store_db *db)
-{
-	sqlite3_file *file = NULL;
-	int rc = sqlite3_file_control(db->sql, "main", SQLITE_FCNTL_FILE_POINTER, &file);
-	ASSERT(rc == SQLITE_OK);
-	return file;
-}
-
 int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *folder,
 	struct store_copy **ret, struct rt_err *ret_err)
 {
-	if (db->copy != NULL)
-		store_copy_finish(db->copy);
+	ASSERT(db->vfs->copy == NULL);
 	int rc = store_db_checkpoint(db, false, ret_err);
 	if (rc != 0)
 		return rc;
@@ -64,7 +58,7 @@ int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *f
 	struct store_copy *c = rt_calloc(1, sizeof *c);
 	*c = (struct store_copy){ .fs = *fs,
 		.status = { .index = db->meta.applied_index, .term = db->meta.applied_term } };
-	sqlite3_file *file = file_of(db);
+	sqlite3_file *file = store_db_vfs_main(db->vfs);
 	sqlite3_int64 bytes = 0;
 	rc = file->pMethods->xFileSize(file, &bytes);
 	if (rc != SQLITE_OK) {
@@ -78,62 +72,71 @@ int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *f
 		return rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot make it: %s", folder,
 			STORE_COPY_NAME, store_file_text(rc));
 	}
-	c->slice = rt_alloc(STORE_COPY_SLICE_BYTES);
+	c->places = rt_calloc(c->status.bytes / PAGE + 1, sizeof *c->places);
 	c->db = db;
-	db->copy = c;
+	db->vfs->copy = c;
 	*ret = c;
 	return 0;
 }
 
-/* Nobody needs the copy after a crash. But left to itself the kernel writes all of it at once, and the log's next sync
- * stands behind that. */
-static int write_slice(struct store_copy *c, size_t bytes)
+static void fail_aside(struct store_copy *c, int rc, const char *what)
 {
-	int rc = c->fs.ops->pwrite(c->fs.ctx, c->file, c->slice, bytes, c->status.there);
-	return rc != 0 || c->db->vfs->no_sync ? rc : c->fs.ops->sync(c->fs.ctx, c->file);
+	(void)rt_err_set(&c->err, store_file_code(rc),
+		"%s: cannot %s its copy for another server: %s", c->db->path, what,
+		store_file_text(rc));
+	copy_end(c);
 }
 
-int store_copy_step(struct store_copy *c, struct rt_err *ret_err)
+/* Always all of it, for only then is it compared with what was written. False: the copy has failed. */
+static bool read_page(struct store_copy *c, uint64_t page, uint8_t *ret)
 {
-	struct store_copy_status *st = &c->status;
-	if (c->db != NULL) {
-		struct store_db *db = c->db;
-		sqlite3_file *file = file_of(db);
-		uint64_t left = st->bytes - st->there;
-		int n = (int)(left < STORE_COPY_SLICE_BYTES ? left : STORE_COPY_SLICE_BYTES);
-		int rc = file->pMethods->xRead(file, c->slice, n, (sqlite3_int64)st->there);
-		if (rc != SQLITE_OK && db->vfs->changed_file != NULL)
-			(void)store_db_fail(db, rc, "copy", &c->err); /* for good */
-		else if (rc != SQLITE_OK)
-			(void)rt_err_set(&c->err, PANDO_EIO, "%s: cannot read at byte %llu",
-				db->path, (unsigned long long)st->there);
-		else
-			rc = write_slice(c, (size_t)n);
-		if (rc < 0)
-			(void)rt_err_set(&c->err, store_file_code(rc),
-				"%s: cannot copy it for another server: %s", db->path,
-				store_file_text(rc));
-		if (rc == 0)
-			st->there += (uint64_t)n;
-		if (rc != 0 || st->there == st->bytes)
-			(void)copy_end(c);
-		(void)store_db_vfs_pace(db->vfs, (uint64_t)n);
+	if (c->places[page] != 0) {
+		int64_t got = c->fs.ops->pread(
+			c->fs.ctx, c->file, ret, PAGE, (c->places[page] - 1) * PAGE);
+		if (got != (int64_t)PAGE)
+			fail_aside(c, got < 0 ? (int)got : -EIO, "read");
+		return c->db != NULL;
 	}
-	if (c->err.code != 0 && ret_err != NULL)
-		*ret_err = c->err;
-	return c->err.code;
+	sqlite3_file *file = store_db_vfs_main(c->db->vfs);
+	int rc = file->pMethods->xRead(file, ret, (int)PAGE, (sqlite3_int64)(page * PAGE));
+	if (rc == SQLITE_OK || (rc == SQLITE_IOERR_SHORT_READ && page == c->status.bytes / PAGE))
+		return true;
+	if (c->db->vfs->changed_file != NULL)
+		(void)store_db_fail(c->db, rc, "copy", &c->err); /* for good */
+	else
+		(void)rt_err_set(&c->err, PANDO_EIO, "%s: cannot read at byte %llu", c->db->path,
+			(unsigned long long)(page * PAGE));
+	copy_end(c);
+	return false;
 }
 
-void store_copy_finish(struct store_copy *c)
+static void put_aside(struct store_copy *c, uint64_t page)
 {
-	while (c->db != NULL)
-		(void)!store_copy_step(c, NULL);
+	uint8_t bytes[PAGE];
+	if (!read_page(c, page, bytes))
+		return;
+	int rc = c->fs.ops->pwrite(c->fs.ctx, c->file, bytes, PAGE, c->aside * PAGE);
+	c->places[page] = ++c->aside;
+	/* Nobody needs them after a crash. But left to itself the kernel writes all of them at once, and the log's next
+	 * sync stands behind that. */
+	if (rc == 0 && c->aside % SYNC_PAGES == 0 && !c->db->vfs->no_sync)
+		rc = c->fs.ops->sync(c->fs.ctx, c->file);
+	if (rc != 0)
+		fail_aside(c, rc, "write");
+}
+
+void store_copy_keep(struct store_copy *c, uint64_t offset, uint64_t end)
+{
+	end = end < c->status.bytes ? end : c->status.bytes;
+	for (uint64_t page = offset / PAGE; c->db != NULL && page * PAGE < end; page++)
+		if (c->places[page] == 0)
+			put_aside(c, page);
 }
 
 void store_copy_give_up(struct store_copy *c)
 {
 	(void)rt_err_set(&c->err, PANDO_EAGAIN, "%s: was closed while it was copied", c->db->path);
-	(void)copy_end(c);
+	copy_end(c);
 }
 
 void store_copy_status(const struct store_copy *c, struct store_copy_status *ret)
@@ -142,24 +145,25 @@ void store_copy_status(const struct store_copy *c, struct store_copy_status *ret
 }
 
 int store_copy_read(
-	const struct store_copy *c, uint64_t offset, void *ret, size_t len, struct rt_err *ret_err)
+	struct store_copy *c, uint64_t offset, void *ret, size_t len, struct rt_err *ret_err)
 {
-	ASSERT(offset <= c->status.there);
-	ASSERT(len <= c->status.there - offset);
-	int64_t got = c->fs.ops->pread(c->fs.ctx, c->file, ret, len, offset);
-	if (got == (int64_t)len)
-		return 0;
-	int rc = got < 0 ? (int)got : -EIO;
-	return rt_err_set(ret_err, store_file_code(rc), "%s: cannot read it: %s", STORE_COPY_NAME,
-		store_file_text(rc));
+	uint8_t page[PAGE], *to = ret;
+	ASSERT(offset <= c->status.bytes && len <= c->status.bytes - offset);
+	while (len > 0 && c->db != NULL && read_page(c, offset / PAGE, page)) {
+		size_t at = offset % PAGE, n = len < PAGE - at ? len : PAGE - at;
+		memcpy(to, page + at, n);
+		to += n;
+		offset += n;
+		len -= n;
+	}
+	if (c->err.code != 0 && ret_err != NULL)
+		*ret_err = c->err;
+	return c->err.code;
 }
 
 void store_copy_free(struct store_copy *c)
 {
-	if (c == NULL)
-		return;
-	if (c->db != NULL)
-		(void)copy_end(c);
-	c->fs.ops->close(c->fs.ctx, c->file);
+	if (c != NULL && c->db != NULL)
+		copy_end(c);
 	rt_free(c);
 }

@@ -2,9 +2,8 @@
  *
  * Who has it, while the server goes on:
  *
- *     store_copy_new(db, fs, folder, &copy, &err)        the file is checkpointed, and will be copied aside
- *     store_copy_step(copy, &err)                        a slice of it, until store_copy_status says that it is whole
- *     store_copy_read(copy, offset, ret, len, &err)      any part that is there, any number of times
+ *     store_copy_new(db, fs, folder, &copy, &err)        the file is checkpointed; what changes later is kept as it was
+ *     store_copy_read(copy, offset, ret, len, &err)      any part, any number of times
  *     store_copy_free(copy)
  *
  * Who wants it, under names beside the state file:
@@ -34,28 +33,24 @@
 
 struct store_copy;
 
-/* Checkpoints the db and begins a copy. As long as that is not whole, a checkpoint of the db finishes it first; the db
- * may be closed, and the copy has then failed. fs must outlive it. PANDO_ENOENT: there is no state file yet;
+/* Checkpoints the db, which may have one copy at a time. It takes room only for what later checkpoints write over. The
+ * db may be closed, and the copy has then failed. fs must outlive it. PANDO_ENOENT: there is no state file yet;
  * PANDO_ENOSPC and PANDO_EAGAIN: later; what makes the db fail: see store_db_error. */
 __attribute__((warn_unused_result)) int store_copy_new(struct store_db *db,
 	const struct store_fs *fs, const char *folder, struct store_copy **ret,
 	struct rt_err *ret_err);
-/* Copies up to STORE_COPY_SLICE_BYTES more. An error is final for the copy, and harms nothing else. */
-#define STORE_COPY_SLICE_BYTES (1u << 20)
-__attribute__((warn_unused_result)) int store_copy_step(
-	struct store_copy *copy, struct rt_err *ret_err);
 
 struct store_copy_status {
 	uint64_t index; /* the state is that after this entry */
 	uint64_t term;
 	uint64_t bytes; /* of all */
-	uint64_t there; /* that can be read */
 };
 void store_copy_status(const struct store_copy *copy, struct store_copy_status *ret);
 
-/* len bytes that are there. */
-__attribute__((warn_unused_result)) int store_copy_read(const struct store_copy *copy,
-	uint64_t offset, void *ret, size_t len, struct rt_err *ret_err);
+/* len bytes of it. An error, which may be one that it met during a checkpoint, is final for the copy. It harms nothing
+ * else, but for PANDO_ECORRUPT: the state file has rotted. */
+__attribute__((warn_unused_result)) int store_copy_read(
+	struct store_copy *copy, uint64_t offset, void *ret, size_t len, struct rt_err *ret_err);
 /* NULL is fine. */
 void store_copy_free(struct store_copy *copy);
 

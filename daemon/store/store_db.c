@@ -522,8 +522,8 @@ void store_db_close(struct store_db *db)
 {
 	if (db == NULL)
 		return;
-	if (db->copy != NULL)
-		store_copy_give_up(db->copy);
+	if (db->vfs->copy != NULL)
+		store_copy_give_up(db->vfs->copy);
 	store_db_disconnect(db);
 	store_db_vfs_free(db->vfs);
 	rt_buf_done(&db->scratch);

@@ -74,6 +74,7 @@ struct store_db_vfs {
 	sqlite3_vfs *below;
 	sqlite3_file *main; /* the one that is open, below; NULL for none */
 	sqlite3_file *wal;  /* likewise */
+	bool real_files;    /* those below are the operating system's */
 	bool read_only;
 	bool no_sync;
 	uint64_t slice_bytes;
@@ -81,6 +82,7 @@ struct store_db_vfs {
 	uint64_t since;  /* written since the last slice's end */
 	store_db_pace_fn *pace;
 	void *pace_arg;
+	struct store_copy *copy; /* of the file, which is told before that changes; or NULL */
 
 	uint64_t wal_written_bytes;
 	uint64_t file_written_bytes;
@@ -104,6 +106,8 @@ struct store_db_vfs {
 struct store_db_vfs *store_db_vfs_new(const struct store_db_options *options);
 /* No connection may use it any more. NULL is fine. */
 void store_db_vfs_free(struct store_db_vfs *v);
+/* The state file, which has to be open, as SQLite sees it. */
+sqlite3_file *store_db_vfs_main(const struct store_db_vfs *v);
 /* Size of the open WAL, 0 for none. */
 uint64_t store_db_vfs_wal_bytes(const struct store_db_vfs *v);
 /* The end of a slice; false: give up. */
@@ -143,8 +147,6 @@ struct store_db {
 	sqlite3_stmt *drop[STORE_DB_TABLES];
 	uint32_t crc_of_name[STORE_DB_TABLES];
 
-	struct store_copy *copy; /* of the file, that is not whole yet; or NULL */
-
 	struct rt_buf scratch; /* a row's encoding, of which the CRC is made */
 };
 
@@ -160,8 +162,8 @@ extern const char store_db_remedy[];
 /* Gives the state other ids, in one transaction, and checkpoints all of it: the WAL is empty then. */
 int store_db_adopt(struct store_db *db, const struct store_log_ids *ids, struct rt_err *ret_err);
 
-/* store_copy.c: before the file changes, and before the db is closed. */
-void store_copy_finish(struct store_copy *copy);
+/* store_copy.c: before these bytes of the file change, and before the db is closed. */
+void store_copy_keep(struct store_copy *copy, uint64_t offset, uint64_t end);
 void store_copy_give_up(struct store_copy *copy);
 
 /* A connection with its settings; checks nothing but that it is a database. create: makes the file,

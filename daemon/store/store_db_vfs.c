@@ -18,6 +18,8 @@
 #include "daemon/store/store_db_int.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
 
 #include "schema/runtime/rt_mem.h"
 
@@ -35,10 +37,12 @@ struct vfs_file {
 	int flags;
 	struct store_db_sums sums; /* of the database and its WAL */
 	struct store_db_flow flow;
+	int hint_fd; /* the same file, only to tell the kernel things that SQLite has no word for; or -1 */
 };
 
 /* The file below stands right behind ours. */
 static sqlite3_file *below(struct vfs_file *f) { return (sqlite3_file *)(void *)(f + 1); }
+static struct vfs_file *above(sqlite3_file *file) { return (struct vfs_file *)(void *)file - 1; }
 static struct vfs_file *file_of(sqlite3_file *file) { return (struct vfs_file *)(void *)file; }
 static struct store_db_vfs *vfs_of(sqlite3_vfs *vfs) { return vfs->pAppData; }
 
@@ -83,6 +87,8 @@ static int file_close(sqlite3_file *file)
 	if (f->v->main == below(f))
 		f->v->main = NULL;
 	int rc = below(f)->pMethods->xClose(below(f));
+	if (f->hint_fd >= 0)
+		close(f->hint_fd); /* not sooner: that ends this process's locks on the file */
 	return rc == SQLITE_OK ? flushed : rc;
 }
 
@@ -123,6 +129,18 @@ bool store_db_vfs_pace(struct store_db_vfs *v, uint64_t bytes)
 	if (slices != 0)
 		v->slices = slices;
 	return slices != 0;
+}
+
+/* Of slices that have one sync together, each goes to the disk while the next is made. Only speed depends on that: what
+ * fails is told by the sync. */
+static void begin_writing(struct vfs_file *f)
+{
+	if (f->v->no_sync || !f->v->real_files)
+		return;
+	if (f->hint_fd < 0)
+		f->hint_fd = open(f->name, O_RDONLY | O_CLOEXEC);
+	if (f->hint_fd >= 0)
+		(void)sync_file_range(f->hint_fd, 0, 0, SYNC_FILE_RANGE_WRITE);
 }
 
 static int slice_end(struct vfs_file *f)
@@ -172,12 +190,19 @@ static int wal_make(struct vfs_file *f)
 	return rc;
 }
 
+static void before_change(struct vfs_file *f, uint64_t offset, uint64_t end)
+{
+	if (f->v->copy != NULL && f->v->main == below(f))
+		store_copy_keep(f->v->copy, offset, end);
+}
+
 static int file_write(sqlite3_file *file, const void *bytes, int n, sqlite3_int64 offset)
 {
 	struct vfs_file *f = file_of(file);
 	struct store_db_vfs *v = f->v;
 	if (v->read_only)
 		return SQLITE_READONLY;
+	before_change(f, (uint64_t)offset, (uint64_t)offset + (uint64_t)n);
 	if (v->changed_file != NULL)
 		return SQLITE_IOERR_DATA;
 	int rc = f->absent ? wal_make(f) : SQLITE_OK;
@@ -196,7 +221,11 @@ static int file_write(sqlite3_file *file, const void *bytes, int n, sqlite3_int6
 	else
 		v->file_written_bytes += (uint64_t)n;
 	v->since += (uint64_t)n;
-	return v->since >= v->slice_bytes * v->slices ? slice_end(f) : SQLITE_OK;
+	if (v->since >= v->slice_bytes * v->slices)
+		return slice_end(f);
+	if (v->since % v->slice_bytes < (uint64_t)n)
+		begin_writing(f);
+	return SQLITE_OK;
 }
 
 static int file_truncate(sqlite3_file *file, sqlite3_int64 size)
@@ -206,6 +235,7 @@ static int file_truncate(sqlite3_file *file, sqlite3_int64 size)
 		return SQLITE_READONLY;
 	if (f->absent)
 		return SQLITE_OK;
+	before_change(f, (uint64_t)size, UINT64_MAX);
 	store_db_sums_forget(&f->sums, (uint64_t)size, UINT64_MAX);
 	int rc = flush(f);
 	if (rc != SQLITE_OK)
@@ -317,6 +347,7 @@ static int vfs_open(
 		.wal = (flags & SQLITE_OPEN_WAL) != 0,
 		.name = name,
 		.flags = flags,
+		.hint_fd = -1,
 		.sums.wal = (flags & SQLITE_OPEN_WAL) != 0,
 		.flow.file = below(f) };
 	int there = 1;
@@ -414,6 +445,7 @@ struct store_db_vfs *store_db_vfs_new(const struct store_db_options *options)
 		return NULL;
 	struct store_db_vfs *v = rt_calloc(1, sizeof *v);
 	v->below = to;
+	v->real_files = options->vfs == NULL;
 	v->read_only = options->read_only || options->inspect;
 	v->no_sync = options->unsafe_no_sync;
 	v->slice_bytes = options->slice_bytes != 0 ? options->slice_bytes : STORE_DB_SLICE_BYTES;
@@ -459,15 +491,16 @@ uint64_t store_db_vfs_wal_bytes(const struct store_db_vfs *v)
 	return (uint64_t)size;
 }
 
-static struct vfs_file *wal_of(struct store_db_vfs *v)
+sqlite3_file *store_db_vfs_main(const struct store_db_vfs *v)
 {
-	return (struct vfs_file *)(void *)v->wal - 1; /* see below() */
+	ASSERT(v->main != NULL);
+	return &above(v->main)->file;
 }
 
 /* Reads it, frame by frame as SQLite does, and may write it again. */
 static int wal_pass(struct store_db_vfs *v, uint64_t size, bool renew)
 {
-	sqlite3_file *file = &wal_of(v)->file;
+	sqlite3_file *file = &above(v->wal)->file;
 	uint8_t *piece = rt_alloc(PASS_BYTES);
 	int rc = SQLITE_OK;
 	for (uint64_t at = 0, end; rc == SQLITE_OK && at < size; at = end) {
@@ -490,7 +523,7 @@ int store_db_vfs_renew_wal(struct store_db_vfs *v)
 	if (size == 0)
 		return SQLITE_OK;
 	int rc = wal_pass(v, size, true);
-	return rc == SQLITE_OK ? file_sync(&wal_of(v)->file, SQLITE_SYNC_NORMAL) : rc;
+	return rc == SQLITE_OK ? file_sync(&above(v->wal)->file, SQLITE_SYNC_NORMAL) : rc;
 }
 
 int store_db_vfs_compare_wal(struct store_db_vfs *v, uint64_t bytes)
@@ -502,5 +535,5 @@ int store_db_vfs_compare_wal(struct store_db_vfs *v, uint64_t bytes)
 void store_db_vfs_cut_wal(struct store_db_vfs *v, uint64_t bytes)
 {
 	if (store_db_vfs_wal_bytes(v) > bytes)
-		(void)file_truncate(&wal_of(v)->file, (sqlite3_int64)bytes);
+		(void)file_truncate(&above(v->wal)->file, (sqlite3_int64)bytes);
 }

@@ -289,9 +289,8 @@ int store_db_write(struct store_db *db, const struct store_cut *cut, struct rt_e
  * file may just have been put there, out of a backup. */
 static int sync_file(struct store_db *db)
 {
-	sqlite3_file *file = NULL;
-	int rc = sqlite3_file_control(db->sql, "main", SQLITE_FCNTL_FILE_POINTER, &file);
-	return rc == SQLITE_OK ? file->pMethods->xSync(file, SQLITE_SYNC_NORMAL) : rc;
+	sqlite3_file *file = store_db_vfs_main(db->vfs);
+	return file->pMethods->xSync(file, SQLITE_SYNC_NORMAL);
 }
 
 int store_db_checkpoint(struct store_db *db, bool truncate, struct rt_err *ret_err)
@@ -308,8 +307,6 @@ int store_db_checkpoint(struct store_db *db, bool truncate, struct rt_err *ret_e
 	uint64_t wal = store_db_vfs_wal_bytes(db->vfs);
 	if (db->status.checkpointed_index == db->meta.applied_index && !(truncate && wal != 0))
 		return 0;
-	if (db->copy != NULL)
-		store_copy_finish(db->copy);
 	int mode = truncate ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_PASSIVE;
 	int in_wal = 0, copied = 0;
 	db->vfs->failed_what = NULL;

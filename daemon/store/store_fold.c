@@ -15,8 +15,6 @@
  *  I3  rows and bytes count births that have a name as the rows that they stand for. */
 #include "daemon/store/store_fold.h"
 
-#include <stdlib.h>
-
 #include "daemon/store/store_pile.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
@@ -537,12 +535,49 @@ struct ref {
 	uint32_t place;
 };
 
-static int by_table_and_id(const void *a, const void *b)
+#define DIGIT_BITS 8u
+#define DIGITS (1u << DIGIT_BITS)
+#define ID_BITS 64u
+
+/* The table is the highest digit, above those of the id. */
+static uint32_t digit_of(const struct ref *r, uint32_t shift)
 {
-	const struct ref *x = a, *y = b;
-	if (x->table != y->table)
-		return x->table < y->table ? -1 : 1;
-	return x->id < y->id ? -1 : x->id > y->id;
+	return shift == ID_BITS ? r->table : ((uint64_t)(r->id ^ INT64_MIN) >> shift) % DIGITS;
+}
+
+static void sort_by_digit(const struct ref *from, struct ref *to, size_t count, uint32_t shift)
+{
+	uint32_t next[DIGITS + 1] = { 0 };
+	for (size_t i = 0; i < count; i++)
+		next[digit_of(&from[i], shift) + 1]++;
+	for (uint32_t d = 1; d < DIGITS; d++)
+		next[d] += next[d - 1];
+	for (size_t i = 0; i < count; i++)
+		to[next[digit_of(&from[i], shift)]++] = from[i];
+}
+
+/* By table and id; takes the array and returns one. A radix sort, of the digits in which one table's ids differ: qsort
+ * would be a tenth of the transaction. */
+static struct ref *sorted(struct ref *refs, size_t count)
+{
+	const struct ref *last[STORE_TABLES] = { 0 };
+	uint64_t differing = 0;
+	for (const struct ref *r = refs; r < refs + count; r++) {
+		if (last[r->table] != NULL)
+			differing |= (uint64_t)(r->id ^ last[r->table]->id);
+		last[r->table] = r;
+	}
+	struct ref *other = rt_alloc(count * sizeof *other);
+	for (uint32_t shift = 0; shift <= ID_BITS; shift += DIGIT_BITS) {
+		if (shift < ID_BITS && (differing >> shift) % DIGITS == 0)
+			continue;
+		struct ref *from = refs;
+		sort_by_digit(from, other, count, shift);
+		refs = other;
+		other = from;
+	}
+	rt_free(other);
+	return refs;
 }
 
 static int each_in_set(const struct row_pool *p, store_row_fn *fn, void *arg)
@@ -553,10 +588,12 @@ static int each_in_set(const struct row_pool *p, store_row_fn *fn, void *arg)
 	ASSERT(p->all.count <= UINT32_MAX);
 	for (uint32_t i = 0; i < p->all.count; i++) {
 		const struct store_row *r = store_pile_at(&p->all, i);
+		if (i + 2 * AHEAD < p->all.count)
+			__builtin_prefetch(store_pile_at(&p->all, i + 2 * AHEAD));
 		if (r->in_set)
 			refs[count++] = (struct ref){ r->id, r->table, i };
 	}
-	qsort(refs, count, sizeof *refs, by_table_and_id);
+	refs = sorted(refs, count);
 	for (size_t i = 0; rc == 0 && i < count; i++) {
 		if (i + AHEAD < count) {
 			const struct store_row *near =

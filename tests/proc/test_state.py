@@ -40,7 +40,7 @@ BUSY = {"stateIntervalMs": 20, "logSegmentBytes": SEGMENT, "logRetainBytes": 2 *
 # The state file is written at an orderly stop only.
 LAZY = dict(BUSY, stateIntervalMs=3600000)
 # How much log the state file may not have yet, as pando-disk(7) has it, and what may be on its way by then.
-LOG_BEHIND = 768 * MIB + 64 * MIB
+LOG_BEHIND = 1024 * MIB + 64 * MIB
 USER = "anna:secret"
 PAGE = os.path.join(pandotest.ROOT, "man", "pando-disk.7")
 TOOL = os.environ.get("PANDO_TOOL", os.path.join(pandotest.ROOT, "build", "tools", "pando"))

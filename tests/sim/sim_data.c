@@ -286,10 +286,6 @@ static int make_piece(struct sim_data *d, const struct raft_want *w, struct rt_e
 	store_copy_status(d->copy, &st);
 	uint64_t offset = w->transfer == d->transfer && w->offset < st.bytes ? w->offset : 0;
 	uint64_t end = offset + PIECE_BYTES < st.bytes ? offset + PIECE_BYTES : st.bytes;
-	for (; rc == 0 && st.there < end; store_copy_status(d->copy, &st))
-		rc = store_copy_step(d->copy, ret_err);
-	if (rc != 0)
-		return rc;
 	uint8_t bytes[PIECE_BYTES];
 	struct raft_piece piece = { .peer = w->peer,
 		.transfer = d->transfer,

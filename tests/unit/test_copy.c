@@ -75,7 +75,7 @@ static bool send(
 	struct store_copy_status st;
 	store_copy_status(copy, &st);
 	size_t n = 1 + rt_rand_below(rnd, sizeof bytes);
-	n = n < st.there - *at ? n : (size_t)(st.there - *at);
+	n = n < st.bytes - *at ? n : (size_t)(st.bytes - *at);
 	OK(store_copy_read(copy, *at, bytes, n, &err));
 	struct store_piece piece = { st.index, *at, rt_slice_of(bytes, n) };
 	return store_take_piece(take, &piece, at, &err) == 0;
@@ -107,7 +107,6 @@ START_TEST(test_a_state_arrives)
 	OK(store_take_new(&b.fs, FOLDER, &take, &err));
 	store_copy_status(copy, &st);
 	ck_assert_uint_eq(st.index, index);
-	ck_assert_uint_eq(st.there, 0);
 	ck_assert_uint_gt(st.bytes, 128u << 10); /* more than SQLite's files read at once */
 	ck_assert(!sim_disk_has(&a.disk, STORE_COPY_NAME));
 	uint64_t at = 0;
@@ -115,10 +114,8 @@ START_TEST(test_a_state_arrives)
 		write_some(&a, 20); /* goes on meanwhile */
 		if (rt_rand_below(&rnd, 4) == 0)
 			OK(store_db_checkpoint(a.db, rt_rand_below(&rnd, 2) == 0, &err));
-		uint64_t pending = sim_disk_pending_bytes(&a.disk);
-		OK(store_copy_step(copy, &err));
-		/* it leaves nothing behind that the log's syncs would have to wait for later */
-		ck_assert_uint_eq(sim_disk_pending_bytes(&a.disk), pending);
+		/* little is left behind that the log's syncs would have to wait for later */
+		ck_assert_uint_le(sim_disk_pending_bytes(&a.disk), STORE_DB_SLICE_BYTES + 8192);
 		ck_assert(send(copy, take, &rnd, &at));
 		if (rt_rand_below(&rnd, 10) == 0) { /* the same again, or one too far */
 			uint64_t kept = at;
@@ -157,10 +154,8 @@ START_TEST(test_damage_on_the_way)
 	write_some(&a, 5);
 	struct store_copy *copy;
 	OK(store_copy_new(a.db, &a.fs, FOLDER, &copy, &err));
-	OK(store_copy_step(copy, &err));
 	struct store_copy_status st;
 	store_copy_status(copy, &st);
-	ck_assert_uint_eq(st.there, st.bytes);
 	uint8_t *bytes = rt_alloc(st.bytes);
 	OK(store_copy_read(copy, 0, bytes, st.bytes, &err));
 	uint64_t refused = 0;
@@ -206,7 +201,8 @@ START_TEST(test_rot_is_not_copied)
 	struct store_copy_status st;
 	store_copy_status(copy, &st);
 	sim_disk_flip(&a.disk, STORE_DB_NAME, st.bytes - 2000, 3);
-	ck_assert_int_eq(store_copy_step(copy, &err), PANDO_ECORRUPT);
+	uint8_t byte; /* another one of that page */
+	ck_assert_int_eq(store_copy_read(copy, st.bytes - 1, &byte, 1, &err), PANDO_ECORRUPT);
 	ck_assert_ptr_nonnull(strstr(err.text, STORE_DB_NAME ": at byte"));
 	ck_assert_int_eq(store_db_error(a.db)->code, PANDO_ECORRUPT);
 	struct store_cut *cut = db_model_step(&a.model, 5);
@@ -217,31 +213,65 @@ START_TEST(test_rot_is_not_copied)
 }
 END_TEST
 
+/* All of it, for the caller to free. */
+static struct rt_buf bytes_of(struct store_copy *copy)
+{
+	struct store_copy_status st;
+	struct rt_buf b;
+	store_copy_status(copy, &st);
+	rt_buf_init(&b, st.bytes);
+	OK(store_copy_read(copy, 0, rt_buf_grow(&b, st.bytes), st.bytes, &err));
+	return b;
+}
+
+/* It writes nothing while the file stays as it is; and a second server that asks, much later, gets the same bytes. */
+START_TEST(test_only_what_changes_is_put_aside)
+{
+	struct server a;
+	struct store_copy *copy;
+	up(&a, 1);
+	write_some(&a, 2000);
+	OK(store_copy_new(a.db, &a.fs, FOLDER, &copy, &err));
+	a.disk.full = true;
+	struct rt_buf first = bytes_of(copy);
+	a.disk.full = false;
+	for (int i = 0; i < 10; i++) {
+		write_some(&a, 5u << i);
+		OK(store_db_checkpoint(a.db, i % 2 == 0, &err));
+		ck_assert_uint_le(sim_disk_pending_bytes(&a.disk), STORE_DB_SLICE_BYTES + 8192);
+		struct rt_buf again = bytes_of(copy);
+		ck_assert_mem_eq(again.p, first.p, first.len);
+		rt_buf_done(&again);
+	}
+	rt_buf_done(&first);
+	store_copy_free(copy);
+	down(&a);
+}
+END_TEST
+
 /* The copy has no room: that harms nobody. */
 START_TEST(test_no_room_for_a_copy)
 {
 	struct server a;
+	uint8_t byte;
 	up(&a, 1);
 	write_some(&a, 50);
 	struct store_copy *copy;
-	OK(store_copy_new(a.db, &a.fs, FOLDER, &copy, &err));
-	a.disk.full = true;
-	ck_assert_int_eq(store_copy_step(copy, &err), PANDO_ENOSPC);
-	ck_assert_int_eq(store_copy_step(copy, &err), PANDO_ENOSPC);
-	a.disk.full = false;
-	store_copy_free(copy);
+	struct sim_disk other;
+	sim_disk_init(&other);
+	struct store_fs fs = sim_disk_fs(&other);
+	OK(store_copy_new(a.db, &fs, FOLDER, &copy, &err));
 	write_some(&a, 50);
-	OK(store_copy_new(a.db, &a.fs, FOLDER, &copy, &err));
-	write_some(&a, 50);
-	OK(store_db_checkpoint(a.db, false, &err)); /* ends it first */
-	struct store_copy_status st;
-	store_copy_status(copy, &st);
-	ck_assert_uint_eq(st.there, st.bytes);
+	other.full = true;
+	OK(store_db_checkpoint(a.db, false, &err));
+	ck_assert_int_eq(store_copy_read(copy, 0, &byte, 1, &err), PANDO_ENOSPC);
 	store_copy_free(copy);
+	sim_disk_done(&other);
+	write_some(&a, 50);
 
 	OK(store_copy_new(a.db, &a.fs, FOLDER, &copy, &err));
 	store_db_close(a.db);
-	ck_assert_int_eq(store_copy_step(copy, &err), PANDO_EAGAIN);
+	ck_assert_int_eq(store_copy_read(copy, 0, &byte, 1, &err), PANDO_EAGAIN);
 	store_copy_free(copy);
 	OK(store_db_open(PATH, &a.options, &a.db, &a.meta, &err));
 	down(&a);
@@ -256,6 +286,7 @@ int main(void)
 	tcase_add_loop_test(t, test_a_state_arrives, 0, 8);
 	tcase_add_test(t, test_damage_on_the_way);
 	tcase_add_test(t, test_rot_is_not_copied);
+	tcase_add_test(t, test_only_what_changes_is_put_aside);
 	tcase_add_test(t, test_no_room_for_a_copy);
 	suite_add_tcase(suite, t);
 	return unit_run(suite);

@@ -593,10 +593,7 @@ static struct rt_slice copy_of(struct server *s)
 	struct store_copy *copy;
 	struct store_copy_status st;
 	ck_assert_int_eq(store_copy_new(s->run.db, &s->fs, FOLDER, &copy, &err), 0);
-	do {
-		ck_assert_int_eq(store_copy_step(copy, &err), 0);
-		store_copy_status(copy, &st);
-	} while (st.there < st.bytes);
+	store_copy_status(copy, &st);
 	uint8_t *p = rt_alloc(st.bytes);
 	ck_assert_int_eq(store_copy_read(copy, 0, p, st.bytes, &err), 0);
 	store_copy_free(copy);
