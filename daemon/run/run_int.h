@@ -34,6 +34,7 @@
 
 #include "daemon/node/node.h"
 #include "daemon/run/run_conf.h"
+#include "daemon/run/run_helper.h"
 #include "daemon/run/run_mail.h"
 #include "daemon/run/run_say.h"
 #include "daemon/server/srv.h"
@@ -221,7 +222,7 @@ struct run_recovered {
 struct io_socket {
 	struct run_letter letter;
 	int fd;
-	struct sockaddr_storage from;
+	struct srv_peer peer;
 };
 
 struct io_ask {
@@ -349,6 +350,8 @@ struct run {
 	pthread_t signals_thread;
 	pthread_t log_thread;
 	pthread_t store_thread;
+	pthread_t helper_thread;
+	struct run_helper helper; /* of the I/O threads */
 	struct run_io ios[LIMIT_IO_THREADS];
 	uint32_t io_count;
 	uint32_t next_io; /* of the next accepted socket */

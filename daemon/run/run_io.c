@@ -38,25 +38,23 @@ static void hook_begin(void *arg)
 	srv_refuse_sessions(io->srv, atomic_load(&io->run->sessions_full));
 }
 
-static void hook_accepted(void *arg, int fd, const struct sockaddr_storage *from)
+static void hook_accepted(void *arg, int fd, const struct srv_peer *peer)
 {
 	struct run_io *io = arg;
 	struct run *r = io->run;
-	struct srv_peer peer;
-	tr_peer_of(from, &peer);
-	if (!gate_enter(r, fd, peer.address)) {
+	if (!gate_enter(r, fd, peer->address)) {
 		close(fd);
 		return;
 	}
 	struct run_io *to = &r->ios[r->next_io++ % r->io_count];
 	if (to == io) {
-		tr_adopt(io->loop, fd, from);
+		tr_adopt(io->loop, fd, peer);
 		return;
 	}
 	struct io_socket *letter = rt_calloc(1, sizeof *letter);
 	letter->letter.kind = IO_SOCKET;
 	letter->fd = fd;
-	letter->from = *from;
+	letter->peer = *peer;
 	mail_put(&to->mail, &letter->letter);
 }
 
@@ -80,6 +78,12 @@ static void hook_trouble(void *arg, const char *what, int error)
 	struct run_io *io = arg;
 	say_limited(&io->trouble, run_now_ms(), RUN_CONF_ERROR, "%s: %s%s", what, strerror(error),
 		error == EMFILE ? "; raise the limit of open files (ulimit -n, LimitNOFILE)" : "");
+}
+
+static void hook_share(void *arg, void (*fn)(void *, size_t), void *fn_arg, size_t count)
+{
+	struct run_io *io = arg;
+	helper_share(&io->run->helper, fn, fn_arg, count);
 }
 
 static void wake_loop(void *arg) { tr_wake(((struct run_io *)arg)->loop); }
@@ -124,8 +128,8 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 	};
 	io->srv = srv_new(&config);
 	fill_random(io);
-	struct tr_hooks hooks = { io, hook_begin, hook_accepted, hook_gone, hook_late,
-		hook_trouble };
+	struct tr_hooks hooks = { io, hook_begin, hook_accepted, hook_gone, hook_late, hook_trouble,
+		hook_share };
 	struct tr_options options = { .keep_alive = conf->client_tcp_keep_alive,
 		.handshake_timeout_ms = conf->handshake_timeout_ms,
 		.close_timeout_ms = conf->close_timeout_ms };
@@ -241,7 +245,7 @@ static void read_letters(struct run_io *io)
 				close(((struct io_socket *)letter)->fd);
 			else
 				tr_adopt(io->loop, ((struct io_socket *)letter)->fd,
-					&((struct io_socket *)letter)->from);
+					&((struct io_socket *)letter)->peer);
 			rt_free(letter);
 			break;
 		case IO_ASK:

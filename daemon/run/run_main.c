@@ -79,6 +79,7 @@ static void run_init(struct run *r, const struct run_conf *conf)
 	mail_init(&r->core_mail, NULL, NULL);
 	mail_init(&r->log_mail, NULL, NULL);
 	mail_init(&r->store_mail, NULL, NULL);
+	helper_init(&r->helper);
 	gate_init(&r->gate);
 	r->log_dir = folder_join(run_conf_log_dir(conf), "log");
 }
@@ -104,6 +105,7 @@ static void run_done(struct run *r)
 	mail_done(&r->core_mail);
 	mail_done(&r->log_mail);
 	mail_done(&r->store_mail);
+	helper_done(&r->helper);
 	gate_done(&r->gate);
 	pthread_mutex_destroy(&r->standing_mutex);
 	pthread_cond_destroy(&r->standing_changed);
@@ -171,6 +173,7 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	start_node(r, &tail);
 	start_thread(&r->log_thread, log_main, r, "log");
 	start_thread(&r->store_thread, store_main, r, "store");
+	start_thread(&r->helper_thread, helper_main, &r->helper, "helper");
 	tr_listen(r->ios[0].loop, fd);
 	for (uint32_t i = 0; i < r->io_count; i++)
 		start_thread(&r->ios[i].thread, io_main, &r->ios[i], "io");
@@ -238,6 +241,8 @@ static void *signals_main(void *arg)
 static void stop(struct run *r)
 {
 	pthread_join(r->signals_thread, NULL);
+	helper_stop(&r->helper);
+	pthread_join(r->helper_thread, NULL);
 	mail_put(&r->log_mail, letter_of(LOG_STOP));
 	pthread_join(r->log_thread, NULL);
 	mail_put(&r->store_mail, letter_of(STORE_STOP));

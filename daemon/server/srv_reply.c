@@ -71,8 +71,11 @@ void reply_too_long(
 void reply_event(struct srv *s, struct srv_conn *c, const struct event *e)
 {
 	struct wire_watcher_event ev = { .type = e->type, .state = 3, .path = e->path };
-	/* older clients would take a zxid for what they have seen, and lose the rest of a multi */
 	size_t bytes = wire_watcher_event_size(&ev);
+	/* thousands may be told this and nothing else: a buffer of the pool's for each would be megabytes */
+	if (c->out.p == NULL)
+		(void)rt_buf_reserve(&c->out, 4 + WIRE_REPLY_HEADER_BYTES + bytes);
+	/* older clients would take a zxid for what they have seen, and lose the rest of a multi */
 	struct rt_writer w =
 		reply_begin(s, c, WIRE_XID_NOTIFICATION, c->extended ? e->zxid : -1, 0, bytes);
 	wire_watcher_event_encode(&w, &ev);

@@ -26,6 +26,8 @@
 #define LINGER_MS 2000
 #define ACCEPT_PAUSE_MS 100 /* after the descriptors ran out */
 #define SWEEP_MS 500        /* how often silent connections are looked for */
+#define FLUSH_CONNS 2048u   /* that are looked at together */
+#define SHARE_CONNS 128u    /* for fewer it does not pay to wake another thread */
 
 struct tr_conn {
 	struct rt_list link;
@@ -39,6 +41,13 @@ struct tr_conn {
 	struct event read_event;
 	struct event write_event;
 	char address[48];
+};
+
+/* All that another thread needs to write to a connection. */
+struct sending {
+	struct tr_conn *conn;
+	int fd;
+	struct rt_slice out; /* afterwards, what the kernel has taken of it */
 };
 
 struct tr_loop {
@@ -57,6 +66,7 @@ struct tr_loop {
 	struct event listen_event;
 	struct event accept_pause;
 	struct event sweep;
+	struct sending sendings[FLUSH_CONNS];
 };
 
 static int64_t now_ms(void)
@@ -194,15 +204,41 @@ static void on_writable(evutil_socket_t fd, short what, void *arg)
 		conn_flush(c);
 }
 
+/* On any thread. What fails here fails again in conn_flush, which knows what to do. */
+static void send_once(void *arg, size_t i)
+{
+	struct sending *s = (struct sending *)arg + i;
+	ssize_t n = s->out.len > 0 ? send(s->fd, s->out.p, s->out.len, MSG_NOSIGNAL | MSG_DONTWAIT)
+				   : 0;
+	s->out.len = n > 0 ? (uint32_t)n : 0;
+}
+
+static size_t take_dirty(struct tr_loop *l)
+{
+	size_t count = 0;
+	for (struct srv_conn *sc; count < FLUSH_CONNS && (sc = srv_next_dirty(l->shard)) != NULL;) {
+		struct tr_conn *c = srv_conn_user(sc);
+		l->sendings[count++] = (struct sending){ c, c->fd, srv_output(sc) };
+	}
+	return count;
+}
+
 void tr_flush(struct tr_loop *l)
 {
-	struct srv_conn *sc;
-	while ((sc = srv_next_dirty(l->shard)) != NULL)
-		conn_flush(srv_conn_user(sc));
+	for (size_t count; (count = take_dirty(l)) > 0;) {
+		bool shared = count >= SHARE_CONNS;
+		if (shared)
+			l->hooks.share(l->hooks.arg, send_once, l->sendings, count);
+		for (const struct sending *s = l->sendings; s < l->sendings + count; s++) {
+			if (shared && s->out.len > 0)
+				srv_output_sent(l->shard, s->conn->srv, s->out.len);
+			conn_flush(s->conn);
+		}
+	}
 	l->begun = false;
 }
 
-void tr_peer_of(const struct sockaddr_storage *from, struct srv_peer *ret)
+static void peer_of(const struct sockaddr_storage *from, struct srv_peer *ret)
 {
 	*ret = (struct srv_peer){ .address = "?", .name = "?" };
 	char text[INET6_ADDRSTRLEN] = "?";
@@ -232,26 +268,23 @@ void tr_peer_of(const struct sockaddr_storage *from, struct srv_peer *ret)
 	rt_buf_done(&b);
 }
 
-void tr_adopt(struct tr_loop *l, int fd, const struct sockaddr_storage *from)
+void tr_adopt(struct tr_loop *l, int fd, const struct srv_peer *peer)
 {
 	begin(l);
 	int one = 1;
-	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
 	if (l->options.keep_alive)
 		setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof one);
-	struct srv_peer peer;
-	tr_peer_of(from, &peer);
 	struct tr_conn *c = rt_calloc(1, sizeof *c);
 	c->loop = l;
 	c->fd = fd;
 	c->deadline_ms = l->options.handshake_timeout_ms > 0
 				 ? now_ms() + l->options.handshake_timeout_ms
 				 : INT64_MAX;
-	memcpy(c->address, peer.address, sizeof c->address);
+	memcpy(c->address, peer->address, sizeof c->address);
 	rt_list_append(&l->conns, &c->link);
 	event_assign(&c->read_event, l->base, fd, EV_READ | EV_PERSIST, on_readable, c);
 	event_assign(&c->write_event, l->base, fd, EV_WRITE | EV_PERSIST, on_writable, c);
-	c->srv = srv_accept(l->shard, &peer, c);
+	c->srv = srv_accept(l->shard, peer, c);
 	want_read(c, true);
 }
 
@@ -271,7 +304,9 @@ static void on_accept(evutil_socket_t fd, short what, void *arg)
 		socklen_t len = sizeof from;
 		int got = accept4(fd, (struct sockaddr *)&from, &len, SOCK_NONBLOCK | SOCK_CLOEXEC);
 		if (got >= 0) {
-			l->hooks.accepted(l->hooks.arg, got, &from);
+			struct srv_peer peer;
+			peer_of(&from, &peer);
+			l->hooks.accepted(l->hooks.arg, got, &peer);
 			continue;
 		}
 		if (errno == EINTR || errno == ECONNABORTED)
@@ -398,6 +433,9 @@ void tr_free(struct tr_loop *l)
 
 void tr_listen(struct tr_loop *l, int fd)
 {
+	/* Connections inherit it: the answer to a handshake is its acknowledgement, as with all later requests. */
+	int zero = 0;
+	setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &zero, sizeof zero);
 	l->listen_fd = fd;
 	l->accepting = true;
 	event_assign(&l->listen_event, l->base, fd, EV_READ | EV_PERSIST, on_accept, l);

@@ -26,13 +26,15 @@ struct tr_hooks {
 	/* Before the first input or accept of a wait; sets the shard's time. */
 	void (*begin)(void *arg);
 	/* A socket was accepted: hand it to some loop's tr_adopt, or close it. */
-	void (*accepted)(void *arg, int fd, const struct sockaddr_storage *from);
+	void (*accepted)(void *arg, int fd, const struct srv_peer *peer);
 	/* A connection of this loop is gone. */
 	void (*gone)(void *arg, const char *address);
 	/* A connection is closed because it took too long: for its handshake, or to read its last replies. */
 	void (*late)(void *arg, const char *address, bool handshake);
 	/* Something that an administrator should know, with errno's text in it. */
 	void (*trouble)(void *arg, const char *what, int error);
+	/* Calls fn with each number below count before it returns, in any order, on any threads. */
+	void (*share)(void *arg, void (*fn)(void *fn_arg, size_t i), void *fn_arg, size_t count);
 };
 
 struct tr_options {
@@ -55,8 +57,7 @@ int tr_bind(const char *host, uint16_t port, int backlog, int *ret_fd, uint16_t 
 	struct rt_err *ret_err);
 
 /* A connection for this loop's shard; takes the descriptor. */
-void tr_adopt(struct tr_loop *l, int fd, const struct sockaddr_storage *from);
-void tr_peer_of(const struct sockaddr_storage *from, struct srv_peer *ret);
+void tr_adopt(struct tr_loop *l, int fd, const struct srv_peer *peer);
 
 /* Runs one round of the loop: what is there now, or, with block, what comes first. */
 void tr_wait(struct tr_loop *l, bool block);

@@ -470,6 +470,22 @@ def several_io_threads(t):
                          % threads)
 
 
+def many_are_told_at_once(t):
+    """Two threads write to them: nothing may be lost or come twice, also where the kernel takes only a part, or a
+    client has gone."""
+    path, rounds = "/" + "x" * 700000, 20
+    with t.server({"ioThreads": 1, "maxClientCnxns": 0}) as s, s.client(timeout=40000) as writer:
+        clients = [s.client(timeout=40000) for _ in range(200)]
+        for c in clients:
+            c.must("add_watch", "/", 1 if c is clients[0] else 0)  # recursive: it is told the long names
+        for n in range(rounds):
+            clients.pop().drop()
+            writer.must("create", path + "%d" % n)
+        t.ok(clients[0].take_events() == [(zkwire.CREATED, path + "%d" % n) for n in range(rounds)], "long events")
+        for c in clients[1:]:
+            t.eq(c.take_events(), [(zkwire.CHILD, "/")] * rounds, "short events")
+
+
 TESTS = [
     ("start: one line with address, folder, zxid, nodes and time", start_line),
     ("start: ./pando-data by default", defaults),
@@ -491,6 +507,7 @@ TESTS = [
     ("ensemble: a single server line", one_server_line),
     ("settings: skipACL", skip_acl),
     ("settings: ioThreads", several_io_threads),
+    ("events: to many connections at once", many_are_told_at_once),
 ]
 
 

@@ -1,6 +1,7 @@
 /* The log and the store thread on real files, with letters from a test that plays the core. */
 #include "daemon/run/run_int.h"
 
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -92,6 +93,82 @@ START_TEST(test_a_poke_while_the_reader_works_is_not_lost)
 	mail_awake(&m);
 	ck_assert(mail_sleep(&m));
 	mail_done(&m);
+}
+END_TEST
+
+struct post {
+	struct run_mail mail;
+	atomic_uint read;
+};
+
+enum { POST_LETTERS = 400000 };
+
+static void *read_post(void *arg)
+{
+	struct post *p = arg;
+	while (atomic_load(&p->read) < POST_LETTERS)
+		for (struct run_letter *l = mail_wait(&p->mail, INT64_MAX), *next; l != NULL;
+			l = next) {
+			next = l->next;
+			atomic_fetch_add(&p->read, 1);
+		}
+	return NULL;
+}
+
+/* A signal that came just before the reader's wait would be the last one ever: this would not end. */
+START_TEST(test_a_reader_that_falls_asleep_is_woken)
+{
+	static struct run_letter letters[POST_LETTERS];
+	struct post p = { 0 };
+	pthread_t reader;
+	mail_init(&p.mail, NULL, NULL);
+	OK(pthread_create(&reader, NULL, read_post, &p));
+	for (uint32_t i = 0; i < POST_LETTERS; i++) {
+		mail_put(&p.mail, &letters[i]);
+		for (volatile uint32_t pause = i % 257; pause > 0; pause--)
+			continue;
+	}
+	OK(pthread_join(reader, NULL));
+	mail_done(&p.mail);
+}
+END_TEST
+
+/* ---- the helper ---- */
+
+struct calls {
+	pthread_t caller;
+	atomic_bool helped;
+	uint8_t made[1001];
+};
+
+/* The caller's first call lasts until the helper has come. */
+static void call(void *arg, size_t i)
+{
+	struct calls *c = arg;
+	if (!pthread_equal(pthread_self(), c->caller)) {
+		atomic_store(&c->helped, true);
+		sched_yield();
+	}
+	while (!atomic_load(&c->helped))
+		sched_yield();
+	c->made[i]++;
+}
+
+/* A reply would be sent twice, or its buffer used again while it is sent. */
+START_TEST(test_shared_calls_are_made_once_and_waited_for)
+{
+	struct run_helper h;
+	pthread_t thread;
+	helper_init(&h);
+	OK(pthread_create(&thread, NULL, helper_main, &h));
+	for (size_t count = 0; count <= 1000; count += 25) {
+		struct calls c = { .caller = pthread_self(), .helped = count % 2 == 0 };
+		helper_share(&h, call, &c, count);
+		ck_assert_uint_eq(strspn((char *)c.made, "\1"), count);
+	}
+	helper_stop(&h);
+	OK(pthread_join(thread, NULL));
+	helper_done(&h);
 }
 END_TEST
 
@@ -203,6 +280,25 @@ START_TEST(test_entries_for_other_servers)
 	log_down(&s);
 	for (struct run_letter *l = mail_take(&s.run.core_mail); l != NULL; l = NULL)
 		fetched_free((struct core_fetched *)l);
+	down(&s);
+}
+END_TEST
+
+/* Else they would be let go of in heaps, behind each transaction, and most of them removed and made anew. */
+START_TEST(test_a_new_segment_lets_an_old_one_go)
+{
+	struct server s;
+	up(&s);
+	s.conf.log_retain_bytes = 2 * SEGMENT;
+	atomic_store(&s.run.state_index, 1000);
+	log_up(&s, 0);
+	write_entries(&s, 1000);
+	for (int turn = 0; turn < 2; turn++) {
+		fetch(&s, 2, 1000, 0);
+		ck_assert_uint_eq(fetched(&s, 2, 1000), 1);
+	}
+	ck_assert_uint_gt(atomic_load(&s.run.log_recycled), 0);
+	log_down(&s);
 	down(&s);
 }
 END_TEST
@@ -414,6 +510,9 @@ int main(void)
 	Suite *suite = suite_create("threads");
 	TCase *tc = tcase_create("log");
 	tcase_add_test(tc, test_a_poke_while_the_reader_works_is_not_lost);
+	tcase_add_test(tc, test_a_reader_that_falls_asleep_is_woken);
+	tcase_add_test(tc, test_shared_calls_are_made_once_and_waited_for);
+	tcase_add_test(tc, test_a_new_segment_lets_an_old_one_go);
 	tcase_add_test(tc, test_entries_for_other_servers);
 	tcase_add_test(tc, test_a_state_goes_over);
 	suite_add_tcase(suite, tc);
