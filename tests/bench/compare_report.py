@@ -14,7 +14,7 @@ import pandotest
 
 RESULTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "results")
 README = os.path.join(pandotest.ROOT, "README.md")
-BEGIN, END = "<!-- written by tests/bench/compare -->\n", "<!-- until here -->\n"
+BEGIN, END = "<!-- written by tests/bench/%s -->\n", "<!-- until here -->\n"
 NAMES = {"pando": "pando", "zookeeper": "ZooKeeper", "floor": "constants"}
 
 
@@ -166,8 +166,8 @@ def machine(options):
         "%(date)s, pando %(pando)s beside ZooKeeper %(zookeeper)s (%(java)s, default options).\n"
         "%(cores)d cores (%(processor)s), shared by servers and load generator;\n%(memory_gb)d GB, Linux %(kernel)s, "
         "%(file_system)s; a synced write of 4 KiB takes %(sync_us)d µs. Load of the machine before: %(load).1f.\n" % it
-        + "Medians of %(rounds)d rounds, the two in turns, each measured for %(seconds)g s; memory and start once."
-        % it["scale"])
+        + "Medians of %(rounds)d rounds, the two in turns, each measured for %(seconds)g s; memory, start and the long "
+        "run once." % it["scale"])
     return it
 
 
@@ -190,13 +190,17 @@ def publish(where, lines):
     for name, more in (("speed", True), ("cost", False)):
         with open(os.path.join(RESULTS, name + ".svg"), "w", encoding="utf-8") as out:
             out.write(picture.draw([line for line in lines if line.row.more == more], more, where, amount))
+    into_readme("compare", ["![Speed of pando and ZooKeeper](tests/bench/results/speed.svg)", "",
+                            *narrow_table(lines), "", *where["text"].split("\n"),
+                            "[Time and memory as a picture](tests/bench/results/cost.svg)."])
+
+
+def into_readme(program, lines):
+    begin = BEGIN % program
     with open(README, encoding="utf-8") as readme:
-        before, _, rest = readme.read().partition(BEGIN)
+        before, _, rest = readme.read().partition(begin)
     _, found, after = rest.partition(END)
     if not found:
-        raise SystemExit("README.md has no place for the table: the lines %s%s" % (BEGIN, END))
-    text = ["![Speed of pando and ZooKeeper](tests/bench/results/speed.svg)", "",
-            *narrow_table(lines), "", *where["text"].split("\n"),
-            "[Time and memory as a picture](tests/bench/results/cost.svg)."]
+        raise SystemExit("README.md has no place for the table: the lines %s%s" % (begin, END))
     with open(README, "w", encoding="utf-8") as readme:
-        readme.write(before + BEGIN + "\n".join(text) + "\n" + END + after)
+        readme.write(before + begin + "\n".join(lines) + "\n" + END + after)

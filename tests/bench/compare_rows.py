@@ -6,6 +6,7 @@ common share what it found; `value(found)` is what a row compares, over all roun
 
 import collections
 import concurrent.futures
+import contextlib
 import json
 import os
 import re
@@ -15,13 +16,16 @@ import subprocess
 import time
 
 import failover
+import pandotest
 
 MB = 1e6
 
 # How much of everything: a run of some minutes, and one of a minute or two that only shows that all of it works.
-Scale = collections.namedtuple("Scale", "rounds seconds warmup sessions watchers storms nodes kills stops")
-FULL = Scale(rounds=3, seconds=2, warmup=0.5, sessions=10000, watchers=1000, storms=20, nodes=1000000, kills=5, stops=1)
-QUICK = Scale(rounds=1, seconds=0.5, warmup=0.2, sessions=1000, watchers=1000, storms=5, nodes=50000, kills=1, stops=1)
+Scale = collections.namedtuple("Scale", "rounds seconds warmup sessions watchers storms nodes kills stops lasting")
+FULL = Scale(rounds=3, seconds=2, warmup=0.5, sessions=10000, watchers=1000, storms=20, nodes=1000000, kills=5, stops=1,
+             lasting=15)
+QUICK = Scale(rounds=1, seconds=0.5, warmup=0.2, sessions=1000, watchers=1000, storms=5, nodes=50000, kills=1, stops=1,
+              lasting=1)
 
 
 class Group:
@@ -54,6 +58,16 @@ class Group:
         return json.loads(done.stdout)
 
 
+def settle(groups):
+    """Waits until nobody is busy any more with what came before: state files, snapshots, garbage."""
+    def idle():
+        before = sum(g.cpu_ticks() for g in groups)
+        time.sleep(0.2)
+        return sum(g.cpu_ticks() for g in groups) - before <= 2
+    with contextlib.suppress(TimeoutError):
+        pandotest.wait_until(idle, "idle servers", 20)
+
+
 def resident_mb(server):
     with open("/proc/%d/status" % server.process.pid, encoding="ascii") as status:
         return int(re.search(r"VmRSS:\s*(\d+)", status.read())[1]) * 1024 / MB
@@ -79,6 +93,13 @@ def load(name, *options):
     def measure(group):
         return group.bench(name, "--seconds", group.scale.seconds, "--warmup", group.scale.warmup, *options)
     return measure
+
+
+def lasting(group):
+    """For longer than a server can put off writing its state. It has worked before, like those of the other rows."""
+    group.bench("mixed", "--seconds", 3 * group.scale.seconds)
+    settle([group])
+    return group.bench("create", "--seconds", group.scale.lasting, "--keep")
 
 
 def watchers(group):
@@ -153,7 +174,9 @@ def disturbed(group):
                 "--keep", among=two)
     most = group.bench("set", "--seconds", seconds, "--warmup", 0.5, among=two)["per_second"]
     options = ("--seconds", 2 * seconds, "--warmup", 0.5, "--rate", int(most / 2))
+    settle([group])
     quiet = group.bench("set", *options, among=two)
+    settle([group])
     crowd = group.command("reconnect", "--connections", group.scale.sessions, among=[third, *two], watched=two)
     with subprocess.Popen(crowd, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as clients, \
             concurrent.futures.ThreadPoolExecutor() as pool:
@@ -234,6 +257,8 @@ ROWS = [
     speed("getData 128 B, 64 x 32", 1, 12, "get", cpu_goal=1 / 15),
     speed("setData 128 B, 64 x 32", 1, 5, "set", cpu_goal=1 / 6),
     speed("create 1 KiB, 64 x 32", 1, 7, "create"),
+    Row("create 1 KiB, 64 x 32, for {lasting} s", 1, lasting, median("per_second"), "/s", None, absolute=True,
+        more=True, fresh=True),
     speed("getData 128 B, 64 x 1", 1, 2.3, "get", *ONE_EACH),
     speed("setData 128 B, 64 x 1", 1, 2, "set", *ONE_EACH),
     latency("getData 128 B, 1 x 1, p50", 1, 0.6, "get"),

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""growth.py [--most SHARE]: whether one server stays as fast when there is more of everything: nodes, all of them read
-and written at random, below one parent; connections, each with one request under way; and nodes that somebody watches
-while others are written.
+"""growth.py [--most SHARE]: whether one server stays as fast when there is more of everything: nodes, all below one
+parent; connections, each with one request under way; and nodes that somebody watches while others are written.
 
-get/s and set/s are those of a full load; get and set, in microseconds, what one client waits for one answer, median."""
+It is measured in turns with a server that stays small, and each median has its ratio to that one's behind it. That
+takes a quarter of an hour; without --most the table then stands in README.md."""
 
-import json
+import contextlib
 import os
 import resource
 import subprocess
@@ -14,62 +14,97 @@ import sys
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
 
+import compare_report as report  # noqa: E402
+import compare_rows as rows  # noqa: E402
 import pandotest  # noqa: E402
 
 TOOL = os.environ.get("PANDO_TOOL", os.path.join(pandotest.ROOT, "build", "tools", "pando"))
-SETTINGS = {"maxClientCnxns": 0, "maxWatchBytesPerConnection": 1 << 30, "maxClientBytes": 4 << 30}
-NODES = [1000, 10000, 100000, 1000000, 10000000]
-CONNECTIONS = [10, 100, 1000, 10000, 20000]
-WATCHES = [1, 1000, 100000, 1000000]
+LONG_MS = 600000
+SETTINGS = {"maxClientCnxns": 0, "maxWatchBytesPerConnection": 1 << 30, "maxClientBytes": 4 << 30,
+            "maxSessionTimeout": LONG_MS}
+NODES = [1000, 100000, 1000000, 10000000]
+CONNECTIONS = [10, 1000, 20000]
+WATCHES = [1, 1000000]
 AT_ONCE = 40000  # paths in a request: below jute.maxbuffer
+FILES_BESIDE = 400  # the connections
+ROUNDS = 3
+BRIEF = ("--seconds", 1, "--warmup", 0.3)
+LASTING = ("--seconds", 10, "--warmup", 3)  # for several transactions of the state file
+ALONE = ("--connections", 1, "--in-flight", 1, "--seconds", 0.4, "--warmup", 0.1)
 
 
-def bench(server, load, *options):
-    done = subprocess.run([TOOL, "-s", server.hosts, "-o", "json", "bench", "--keep",
-                           *("%s" % option for option in options), load], check=True, stdout=subprocess.PIPE)
-    return json.loads(done.stdout)
+class Pair:
+    """A server that grows, and one that does not."""
+
+    def __init__(self, stack, server_class):
+        self.large, self.small = (
+            rows.Group("pando", [stack.enter_context(server_class(SETTINGS))], None, None, TOOL) for _ in range(2))
+
+    def cell(self, load, value, unit, options, more=(), rounds=ROUNDS):
+        """more: options for the large one."""
+        found = {self.large: [], self.small: []}
+        for _ in range(rounds):
+            for group, own in ((self.small, ()), (self.large, more)):
+                rows.settle(found)
+                found[group].append(group.bench(load, "--keep", *options, *own))
+        large, small = value(found[self.large]), value(found[self.small])
+        return "%s (%.2f)" % (report.amount(large, unit), large / small)
+
+    def speeds(self, *options, **how):
+        return [self.cell(load, rows.median("per_second"), "/s", options, **how) for load in ("get", "set")]
+
+    def waits(self):
+        return [self.cell(load, rows.median("latency_us", "p50"), "µs", ALONE) for load in ("get", "set")]
 
 
-def measure(server, what, nodes=1000, connections=64, in_flight=32):
-    speeds, waits = [], []
-    for load in ("get", "set"):
-        full = bench(server, load, "--seconds", 3, "--nodes", nodes, "--connections", connections,
-                     "--in-flight", in_flight)
-        one = bench(server, load, "--seconds", 1, "--connections", 1, "--in-flight", 1)
-        speeds.append(full["per_second"])
-        waits.append(one["latency_us"]["p50"])
-    print("%-22s %12s %12s %8.0f %8.0f" % (what, *("{:,.0f}".format(speed) for speed in speeds), *waits), flush=True)
+def nodes(pair, n):
+    if n > NODES[0]:
+        yield ["{:,} children of a node, all in use".format(n),
+               *pair.speeds(*LASTING, more=("--nodes", n), rounds=1), "", ""]
+    yield ["{:,} children of a node, {:,} in use".format(n, NODES[0]), *pair.speeds(*BRIEF), *pair.waits()]
 
 
-def watch(server, client, first, last):
+def connections(pair, n):
+    n = min(n, resource.getrlimit(resource.RLIMIT_NOFILE)[1] - FILES_BESIDE)
+    speeds = pair.speeds(*BRIEF, "--in-flight", 1, "--connections", CONNECTIONS[0], more=("--connections", n))
+    with subprocess.Popen(pair.large.command("idle", "--connections", n), stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE) as holder:
+        if not holder.stdout.readline():
+            raise RuntimeError("pando bench idle failed")
+        yield ["{:,} connections".format(n), *speeds, *pair.waits()]
+        holder.communicate()
+
+
+def watches(pair, n):
     """One-shot watches of nodes that are not there yet."""
-    for begin in range(first, last, AT_ONCE):
-        paths = ["/watched/%07d" % n for n in range(begin, min(begin + AT_ONCE, last))]
-        client.must("set_watches", 0, exist=paths)
+    with pair.large.servers[0].client(timeout=LONG_MS, patience=600) as client:
+        for begin in range(0, n, AT_ONCE):
+            client.must("set_watches", 0, exist=["/watched/%07d" % k for k in range(begin, min(begin + AT_ONCE, n))])
+        yield ["{:,} watch{}".format(n, "es" * (n > 1)), *pair.speeds(*BRIEF), *pair.waits()]
+        client.must("exists", "/")  # its session, and with that its watches, have lasted
+
+
+def table(server_class, most):
+    yield ["", "getData", "setData", "one getData, p50", "one setData, p50"]
+    yield ["---"] * 5
+    for measure, numbers in ((nodes, NODES), (connections, CONNECTIONS), (watches, WATCHES)):
+        with contextlib.ExitStack() as stack:
+            pair = Pair(stack, server_class)
+            for n in numbers:
+                if n <= numbers[-1] * most:
+                    yield from measure(pair, n)
 
 
 def main():
     def more(parser):
-        parser.add_argument("--most", type=float, default=1, help="share of the greatest numbers; default 1")
+        parser.add_argument("--most", type=float, help="share of the greatest numbers")
     options, server_class = pandotest.arguments(__doc__, more)
-    print("%-22s %12s %12s %8s %8s" % ("", "get/s", "set/s", "get", "set"))
-
-    def upto(numbers):
-        return [n for n in numbers if n <= numbers[-1] * options.most]
-    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    with server_class(SETTINGS) as server:
-        for n in upto(NODES):
-            measure(server, "{:,} nodes".format(n), nodes=n)
-    with server_class(SETTINGS) as server:
-        for n in upto(CONNECTIONS):
-            n = min(n, files - 1000)
-            measure(server, "{:,} connections".format(n), connections=n, in_flight=1)
-    with server_class(SETTINGS) as server, server.client(timeout=600000, patience=600) as client:
-        before = 0
-        for n in upto(WATCHES):
-            watch(server, client, before, n)
-            before = n
-            measure(server, "{:,} watches".format(n))
+    version, lines = report.said("git", "describe", "--always", "--dirty"), []
+    for cells in table(server_class, options.most or 1):
+        lines.append("| %s |" % " | ".join(cells))
+        print(lines[-1], flush=True)
+    if options.most is None:
+        report.into_readme("growth.py", lines + ["", "pando %s, %d cores; data of 128 B." % (version, os.cpu_count())])
 
 
 if __name__ == "__main__":

@@ -451,7 +451,6 @@ static uint64_t run_reconnect(const struct options *o, struct bench *b)
 static uint64_t watch_round(struct worker *w, const struct tmpl *get, const struct tmpl *set)
 {
 	uint32_t watchers = w->conns_n - 1;
-	w->event_ns = 0;
 	w->events = 0;
 	w->quiet_since = now_ns();
 	for (uint32_t i = 0; i < watchers; i++)
@@ -460,13 +459,12 @@ static uint64_t watch_round(struct worker *w, const struct tmpl *get, const stru
 		worker_turn(w, 1000);
 	if (w->events != 0)
 		die("%llu events before anything changed", (unsigned long long)w->events);
-	w->event_ns = now_ns();
-	conn_send(w, &w->conns[watchers], set);
+	uint64_t ns = worker_await_all(w, set);
 	while (w->outstanding != 0 || w->events < watchers)
 		worker_turn(w, 1000);
 	if (w->events != watchers)
 		die("%llu events for %u watchers", (unsigned long long)w->events, watchers);
-	return w->now - w->event_ns;
+	return ns;
 }
 
 static uint64_t run_watch(const struct options *o, struct bench *b)

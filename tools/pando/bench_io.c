@@ -33,6 +33,8 @@ enum {
 	LATE_NS = 3000000, /* more than run_main's own pace explains */
 	REPLY_HEAD = 16,   /* xid, zxid, error */
 	STAT_LEN = 68,
+	NAP_US = 200,
+	NAP_CONNS = 100, /* no server tells so many during a nap */
 };
 
 static const uint64_t second_ns = 1000000000;
@@ -331,8 +333,6 @@ static void handle_unasked(struct worker *w, struct conn *c, uint32_t xid)
 {
 	if (xid == (uint32_t)XID_EVENT) {
 		w->events++;
-		if (w->event_ns != 0 && w->now > w->event_ns)
-			hist_add(&w->hist, w->now - w->event_ns);
 	} else if (xid == (uint32_t)XID_PING) {
 		w->done++;
 	} else {
@@ -455,6 +455,40 @@ void worker_turn(struct worker *w, int timeout_ms)
 	}
 }
 
+static void all_epoll(struct worker *w, uint32_t events)
+{
+	for (struct conn *c = w->conns; c < w->conns + w->conns_n; c++)
+		conn_epoll(w, c, EPOLL_CTL_MOD, events);
+}
+
+uint64_t worker_await_all(struct worker *w, const struct tmpl *t)
+{
+	struct epoll_event events[EVENTS_MAX];
+	struct conn *last = &w->conns[w->conns_n - 1];
+	all_epoll(w, EPOLLIN | EPOLLONESHOT);
+	uint64_t began = now_ns(), ns = 0;
+	conn_send(w, last, t);
+	while (last->blocked) { /* a large one */
+		(void)poll(&(struct pollfd){ .fd = last->fd, .events = POLLOUT }, 1, -1);
+		conn_unblock(w, last);
+	}
+	conn_epoll(w, last, EPOLL_CTL_MOD, EPOLLIN | EPOLLONESHOT);
+	for (uint32_t left = w->conns_n; left > 0;) {
+		int n = epoll_wait(w->epfd, events, EVENTS_MAX, QUIET_MAX_S * 1000);
+		if (n == 0)
+			die_with(NO_SERVER, "%u connections have heard nothing for %d s", left,
+				QUIET_MAX_S);
+		ns = now_ns() - began;
+		for (int i = 0; i < n; i++, left--)
+			hist_add(&w->hist, ns);
+		/* a server on this machine would have to wake this thread for each */
+		if (left > NAP_CONNS && n < EVENTS_MAX)
+			usleep(NAP_US);
+	}
+	all_epoll(w, EPOLLIN);
+	return ns;
+}
+
 /* ---- Sessions ---- */
 
 static void put_handshake(struct worker *w, const struct conn *c)
@@ -470,7 +504,8 @@ static void put_handshake(struct worker *w, const struct conn *c)
 	w->out_len = (size_t)(out.p - w->out);
 }
 
-static void conn_start(struct worker *w, uint32_t i)
+/* What no server has a part in, and so is not measured. */
+static void conn_prepare(struct worker *w, uint32_t i)
 {
 	struct conn *c = &w->conns[i];
 	uint32_t number = number_of(w, c);
@@ -481,6 +516,9 @@ static void conn_start(struct worker *w, uint32_t i)
 	if (c->fd < 0)
 		die("socket %u: %s", i, strerror(errno));
 	setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+	/* closed without a wait for last packets, which would keep the ports, and slow the next run down */
+	static const struct linger at_once = { .l_onoff = 1 };
+	setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
 	if (number >= PER_ADDRESS && ntohl(to.sin_addr.s_addr) >> 24 == 127) {
 		struct sockaddr_in from = { .sin_family = AF_INET };
 		from.sin_addr.s_addr = htonl(INADDR_LOOPBACK + number / PER_ADDRESS);
@@ -488,6 +526,11 @@ static void conn_start(struct worker *w, uint32_t i)
 		if (bind(c->fd, (struct sockaddr *)&from, sizeof from) != 0)
 			die("bind: %s", strerror(errno));
 	}
+}
+
+static void conn_start(struct worker *w, struct conn *c)
+{
+	struct sockaddr_in to = *server_of(w, c);
 	w->now = now_ns();
 	c->opened_ns = w->now;
 	if (connect(c->fd, (struct sockaddr *)&to, sizeof to) != 0 && errno != EINPROGRESS)
@@ -510,7 +553,7 @@ static void *open_main(void *arg)
 	w->quiet_since = now_ns();
 	while (w->ups < w->conns_n) {
 		while (next < w->conns_n && next - w->ups < window)
-			conn_start(w, next++);
+			conn_start(w, &w->conns[next++]);
 		worker_turn(w, 1000);
 	}
 	return NULL;
@@ -573,8 +616,11 @@ static void collect(struct bench *b, struct result *ret)
 static void shake_hands(struct bench *b, uint32_t window, struct result *ret)
 {
 	struct open_arg args[THREADS_MAX];
-	for (unsigned i = 0; i < b->conf.threads; i++)
+	for (unsigned i = 0; i < b->conf.threads; i++) {
 		args[i] = (struct open_arg){ &b->workers[i], window / b->conf.threads + 1 };
+		for (uint32_t k = 0; k < b->workers[i].conns_n; k++)
+			conn_prepare(&b->workers[i], k);
+	}
 	memset(ret, 0, sizeof *ret);
 	ret->own_cpu = -own_cpu_seconds();
 	uint64_t start = now_ns();
@@ -606,11 +652,8 @@ void bench_await_loss(struct bench *b, int timeout_ms)
 
 void bench_move(struct bench *b, uint32_t window, struct result *ret)
 {
-	/* without a wait for last packets, which would keep the ports */
-	static const struct linger at_once = { .l_onoff = 1 };
 	for (struct worker *w = b->workers; w < b->workers + b->conf.threads; w++) {
 		for (struct conn *c = w->conns; c < w->conns + w->conns_n; c++) {
-			setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
 			close(c->fd);
 			c->up = false;
 		}
