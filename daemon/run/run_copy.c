@@ -1,7 +1,8 @@
 /* The state on its way between servers, on the store thread: pieces of a copy for who asks, and pieces of another
  * server's put together until they are this server's state.
  *
- * There is one copy at a time, which all that need one share. It ends when nobody has asked for COPY_IDLE_MS.
+ * There is one copy at a time, which all that need one share. It ends when nobody has asked for COPY_IDLE_MS, or for
+ * COPY_IN_USE_MS behind a last piece: while it lasts checkpoints cost more, and a new one costs little.
  *
  * After the last piece: the file is checked and loaded, and complete under a name of its own; the log begins anew
  * behind it (LOG_RESET, answered by STORE_RESET); it takes the state file's place; the core is given the state. */
@@ -29,6 +30,7 @@ struct run_copy {
 	uint64_t transfer;       /* its number */
 	uint32_t peer;           /* that asked last */
 	int64_t asked_ms;
+	uint32_t readers; /* that have been given a first piece, and no last one; rather too many */
 
 	struct store_take *take;          /* or NULL */
 	struct core_installed *installed; /* what the core will be told; or NULL */
@@ -91,6 +93,7 @@ static void end_copy(struct run_copy *c)
 {
 	store_copy_free(c->copy);
 	c->copy = NULL;
+	c->readers = 0;
 }
 
 /* Whether the log can still give what comes behind it. */
@@ -111,7 +114,7 @@ static int begin_copy(struct run_copy *c, const struct raft_want *q, struct rt_e
 		return rt_err_set(ret_err, PANDO_EAGAIN,
 			"entry 0x%llx is on its way to the state file",
 			(unsigned long long)q->index);
-	if (!store_has_room(r, st.file_bytes))
+	if (!store_has_room(r, st.file_bytes)) /* every page may change meanwhile */
 		return rt_err_set(ret_err, PANDO_ENOSPC,
 			"there is no room for a copy of the state file (%llu bytes)",
 			(unsigned long long)st.file_bytes);
@@ -144,11 +147,14 @@ static int make_piece(struct run_copy *c, const struct raft_want *q, struct rt_e
 			.last = end == st.bytes,
 			.bytes = rt_slice_of(p->bytes, n) } };
 	int rc = store_copy_read(c->copy, offset, p->bytes, n, ret_err);
-	if (rc != 0)
+	if (rc != 0) {
 		rt_free(p);
-	else
-		mail_put(&c->run->core_mail, &p->letter);
-	return rc;
+		return rc;
+	}
+	c->readers += offset == 0;
+	c->readers -= end == st.bytes && c->readers > 0;
+	mail_put(&c->run->core_mail, &p->letter);
+	return 0;
 }
 
 /* It is asked for again. */
@@ -164,9 +170,6 @@ void copy_want(struct run_copy *c, const struct raft_want *q)
 	int64_t now_ms = run_now_ms();
 	struct rt_err err;
 	int rc = 0;
-	/* a new one costs little, and spares that server the log in between */
-	if (q->transfer == 0 && now_ms - c->asked_ms >= COPY_IN_USE_MS)
-		end_copy(c);
 	bool known = c->copy != NULL && q->transfer == c->transfer;
 	if (c->copy != NULL && !known && !copy_is_fresh(c, q)) {
 		if (q->peer != c->peer && now_ms - c->asked_ms < COPY_IN_USE_MS) {
@@ -180,7 +183,7 @@ void copy_want(struct run_copy *c, const struct raft_want *q)
 	if (rc == 0)
 		rc = make_piece(c, q, &err);
 	c->peer = q->peer;
-	c->asked_ms = now_ms;
+	c->asked_ms = run_now_ms();
 	if (rc == 0) {
 		(void)store_pace(c->run, 0);
 		return;
@@ -200,7 +203,8 @@ void copy_tick(struct run_copy *c)
 		tell_installed(c, c->installed);
 		c->installed = NULL;
 	}
-	if (c->copy != NULL && run_now_ms() - c->asked_ms > COPY_IDLE_MS)
+	if (c->copy != NULL &&
+		run_now_ms() - c->asked_ms > (c->readers > 0 ? COPY_IDLE_MS : COPY_IN_USE_MS))
 		end_copy(c);
 }
 

@@ -1,7 +1,8 @@
 /* Inside of daemon/run: the threads and what they share. The only place in pandod with locks.
  *
  * Threads: I/O 1..N (run_io.c), core (run_core.c), log (run_log.c), store (run_store.c), and the main one,
- * which waits for signals; a start has another one for a moment (run_load.c). Each has a mailbox; what travels:
+ * which waits for signals; a start has another one for a moment (run_load.c), and I/O threads have a helper
+ * (run_helper.h). The first four have mailboxes; what travels:
  *
  *   I/O  -> core   proposals, touches          bounded by the writes in flight and the connections
  *   core -> log    entries to persist          bounded by the entries in memory

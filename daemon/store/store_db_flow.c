@@ -55,21 +55,6 @@ static bool read_ahead(struct store_db_flow *f, size_t n, uint64_t offset)
 	return rc == SQLITE_OK;
 }
 
-/* Whoever copies the file asks for more than its VFS takes. */
-static int read_below(struct store_db_flow *f, uint8_t *ret, size_t n, uint64_t offset)
-{
-	int rc = SQLITE_OK;
-	size_t done = 0;
-	for (size_t part; rc == SQLITE_OK && done < n; done += part) {
-		part = n - done < PIECE_BYTES ? n - done : PIECE_BYTES;
-		rc = f->file->pMethods->xRead(
-			f->file, ret + done, (int)part, (sqlite3_int64)(offset + done));
-	}
-	if (rc == SQLITE_IOERR_SHORT_READ)
-		memset(ret + done, 0, n - done);
-	return rc;
-}
-
 int store_db_flow_read(struct store_db_flow *f, void *ret, size_t n, uint64_t offset)
 {
 	bool here = offset >= f->at && offset + n <= f->at + f->len;
@@ -81,7 +66,7 @@ int store_db_flow_read(struct store_db_flow *f, void *ret, size_t n, uint64_t of
 	here = here || read_ahead(f, n, offset);
 	f->next = offset + n;
 	if (!here)
-		return read_below(f, ret, n, offset);
+		return f->file->pMethods->xRead(f->file, ret, (int)n, (sqlite3_int64)offset);
 	memcpy(ret, f->piece + (offset - f->at), n);
 	return SQLITE_OK;
 }

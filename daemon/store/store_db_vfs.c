@@ -248,6 +248,7 @@ static int file_sync(sqlite3_file *file, int flags)
 {
 	struct vfs_file *f = file_of(file);
 	f->v->since = 0;
+	f->v->slices = 1; /* a hurry ends with its transaction or checkpoint */
 	return f->absent ? SQLITE_OK : sync_now(f, flags);
 }
 

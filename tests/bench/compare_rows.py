@@ -180,7 +180,7 @@ def disturbed(group):
     crowd = group.command("reconnect", "--connections", group.scale.sessions, among=[third, *two], watched=two)
     with subprocess.Popen(crowd, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as clients, \
             concurrent.futures.ThreadPoolExecutor() as pool:
-        clients.stderr.readline()  # all are there
+        said = clients.stderr.readline()  # all are there
         writes = pool.submit(group.bench, "set", *options, among=two, watched=two)
         time.sleep(1)  # well behind their warm-up: all that follows is measured
         third.kill9()
@@ -190,9 +190,9 @@ def disturbed(group):
         busy = writes.result()
         moved, trouble = clients.communicate()
     shutil.rmtree(third.data + ".old")
-    if clients.returncode != 0:
-        raise RuntimeError("%s: %s" % (group.kind, trouble.decode()))
     e.wait_whole()
+    if clients.returncode != 0:
+        raise RuntimeError("%s: %s" % (group.kind, (said + trouble).decode()))
     return {"rate": int(most / 2), "quiet_us": quiet["latency_us"], "busy_us": busy["latency_us"],
             "moved_s": json.loads(moved)["seconds"]}
 

@@ -141,7 +141,7 @@ struct worker {
 	uint64_t done; /* good replies within the measured time */
 	uint64_t errors;
 	uint64_t exists; /* replies with also_ok */
-	uint64_t events; /* notifications, timed from event_ns */
+	uint64_t events; /* notifications */
 	struct hist hist;
 };
 
@@ -197,7 +197,7 @@ void bench_close(struct bench *b);
 void worker_turn(struct worker *w, int timeout_ms);
 /* Sends that on the last connection, and waits until something has come on all of them. Reads none of it: that takes
  * longer than a server needs to send it, and would be counted as the server's. Returns the nanoseconds until then;
- * w->hist gets those of each connection. */
+ * w->hist gets those of each of the others. */
 uint64_t worker_await_all(struct worker *w, const struct tmpl *t);
 void conn_send(struct worker *w, struct conn *c, const struct tmpl *t);
 

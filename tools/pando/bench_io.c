@@ -480,7 +480,8 @@ uint64_t worker_await_all(struct worker *w, const struct tmpl *t)
 				QUIET_MAX_S);
 		ns = now_ns() - began;
 		for (int i = 0; i < n; i++, left--)
-			hist_add(&w->hist, ns);
+			if (&w->conns[events[i].data.u32] != last)
+				hist_add(&w->hist, ns);
 		/* a server on this machine would have to wake this thread for each */
 		if (left > NAP_CONNS && n < EVENTS_MAX)
 			usleep(NAP_US);
