@@ -31,7 +31,7 @@ struct core {
 	uint64_t log_first;          /* as the node knows it */
 	bool marked;                 /* the folder, as one whose state is wrong */
 	bool slowed; /* writes are, for the state file; it is told and counted once, until half of it is done */
-	int64_t hurry_until_ms; /* writes were slowed of late: the store thread does not rest */
+	bool hurry; /* they were since the store thread last had nothing to write: it does not rest */
 	struct run_brake changes_brake, log_brake;
 	int64_t writing_since_ms;
 	int64_t last_write_ms; /* that the cut before took */
@@ -506,8 +506,7 @@ static bool brakes(struct core *c, uint64_t changes, uint64_t log_bytes)
 		brake_holds(&c->changes_brake, changes, start_changes_max(r), took_ms, now_ms);
 	bool for_log = brake_holds(&c->log_brake, log_bytes,
 		(uint64_t)r->conf->max_pending_log_bytes, took_ms, now_ms);
-	if (for_changes || for_log)
-		c->hurry_until_ms = now_ms + 2 * took_ms;
+	c->hurry = c->writing && (c->hurry || for_changes || for_log);
 	return for_changes || for_log;
 }
 
@@ -539,7 +538,7 @@ static void tell_behind(struct core *c, uint64_t changes, uint64_t log_bytes)
 	uint32_t by_log = way(log_bytes, log_bytes_max / 2, log_bytes_max / 4 * 3);
 	uint32_t by_rows = way(rows_pressing(r) + r->recovered.rows, 0, 2 * LIMIT_FOLD_ROWS);
 	uint32_t by_limits = by_changes > by_log ? by_changes : by_log;
-	if (run_now_ms() < c->hurry_until_ms)
+	if (c->hurry)
 		by_limits = BEHIND_FULL;
 	atomic_store(&r->behind, by_limits > by_rows ? by_limits : by_rows);
 }
