@@ -50,6 +50,7 @@ struct raft_log {
 	uint64_t bytes;         /* of payload in memory */
 	uint64_t applied_bytes; /* of those, applied */
 	uint64_t applied;
+	uint64_t appended_bytes; /* of payload, since the start */
 
 	/* runs[0].first is the entry before the first that the disk has */
 	struct raft_run *runs;
@@ -158,6 +159,7 @@ struct peer {
 	uint32_t flight_first;
 	uint32_t flight_count;
 	uint64_t flight_bytes;
+	uint64_t paced_bytes; /* what it has used of the pace: see gives_way */
 
 	int64_t back_ms; /* when next was last set back */
 
@@ -231,6 +233,7 @@ struct raft {
 	/* leader */
 	uint64_t term_first; /* the first entry of its own */
 	int64_t heartbeat_ms;
+	int64_t committed_ms; /* when a leader last committed something */
 	bool beat; /* a heartbeat is due */
 	uint64_t round;
 	int64_t write_ms; /* when the disk last got on, or had nothing to do */

@@ -82,6 +82,7 @@ void commit_advance(struct raft *r)
 	if (index <= r->committed || index < r->term_first) /* D2 */
 		return;
 	r->committed = index;
+	r->committed_ms = r->now_ms;
 	members_committed(r);
 }
 
@@ -182,6 +183,31 @@ void lead_tick(struct raft *r)
 		r->peers[i]->paused = false;
 }
 
+/* A server that catches up would take all of the leader's network, disk and time that it can get. So while a write
+ * waits for others, who are getting on without it, it is sent as much as is written, and half a window more each
+ * heartbeat. No timer is needed: that write is committed, or a heartbeat comes. */
+static uint64_t pace_bytes(const struct raft *r)
+{
+	uint64_t per_ms = r->config.window_bytes / 2 / (uint64_t)r->config.heartbeat_ms + 1;
+	return r->log.appended_bytes + (uint64_t)r->now_ms * per_ms;
+}
+
+static bool gives_way(const struct raft *r, const struct peer *p)
+{
+	return p->next <= r->committed && r->committed < r->log.last &&
+	       r->now_ms - r->committed_ms < r->config.heartbeat_ms &&
+	       p->paced_bytes > pace_bytes(r) + r->config.window_bytes;
+}
+
+/* Up to a window can be saved up. What went while nobody waited is not held against it for long. */
+static void note_pace(const struct raft *r, struct peer *p, uint32_t bytes)
+{
+	uint64_t least = pace_bytes(r), most = least + r->config.window_bytes;
+	p->paced_bytes = bytes + (p->paced_bytes < least         ? least
+					 : p->paced_bytes > most ? most
+								 : p->paced_bytes);
+}
+
 /* What stands behind next, as one message: count entries of the list, or with NULL out of memory as many as go
  * into one. */
 static void send_append(
@@ -220,6 +246,7 @@ static void send_append(
 	p->flights[(p->flight_first + p->flight_count++) % FLIGHTS_MAX] =
 		(struct flight){ p->next - 1, bytes };
 	p->flight_bytes += bytes;
+	note_pace(r, p, bytes);
 }
 
 static bool may_send(const struct raft *r, const struct peer *p)
@@ -240,11 +267,11 @@ static void feed(struct raft *r, struct peer *p)
 		piece_begin(r, p);
 	if (p->progress == RAFT_NEEDS_STATE)
 		piece_effects(r, p);
-	while (may_send(r, p) && p->next >= r->log.first) {
+	while (may_send(r, p) && !gives_way(r, p) && p->next >= r->log.first) {
 		uint64_t left = r->log.last + 1 - p->next;
 		send_append(r, p, NULL, left < UINT32_MAX ? (uint32_t)left : UINT32_MAX);
 	}
-	if (may_send(r, p) && p->fetching == 0) {
+	if (may_send(r, p) && !gives_way(r, p) && p->fetching == 0) {
 		r->fetches[r->fetch_count++] = (struct raft_fetch){ .peer = p->id,
 			.first = p->next,
 			.last = r->log.first - 1,

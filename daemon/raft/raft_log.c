@@ -118,6 +118,7 @@ void log_append(struct raft_log *l, uint64_t term, struct rt_slice payload,
 	chunk->refs++;
 	l->last++;
 	l->bytes += payload.len;
+	l->appended_bytes += payload.len;
 	l->ring[l->last & l->ring_mask] = (struct raft_entry){
 		.term = term, .index = l->last, .payload = payload, .chunk = chunk, .origin = origin
 	};

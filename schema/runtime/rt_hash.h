@@ -1,5 +1,6 @@
 /* A fast keyed 64-bit hash of bytes for tables in memory: keyed by a random seed, so that a client cannot
- * choose names that collide. Its values never reach disk, wire or any order that a client can see. */
+ * choose names that collide. Those values never reach disk, wire or any order that a client can see. But the state's
+ * digest uses it with fixed seeds: it is part of the formats, and may not change. */
 #ifndef PANDO_RT_HASH_H
 #define PANDO_RT_HASH_H
 
