@@ -5,6 +5,7 @@
  * Such a statement takes as long to prepare as some hundred rows save. */
 #define TOGETHER_ROWS 32u
 #define TOGETHER_FROM_ROWS 1000u
+#define CHECK_SLICE_STEPS 50000 /* of SQLite's machine: about a millisecond */
 
 static int step_once(sqlite3_stmt *s)
 {
@@ -208,6 +209,8 @@ static int transact(struct store_db *db, const struct disk_meta *m, const struct
 	return rc;
 }
 
+static int pace_check(void *arg) { return !store_db_vfs_pace(arg, 0); }
+
 /* Loading goes from row to row, and sees neither the keys by which SQLite finds a page nor the free
  * pages. With a damaged key a row would be written where the next load does not expect it, and the log
  * would forget it. So a file that was there is looked at once, before anything is written to it. */
@@ -216,8 +219,10 @@ static int check_pages(struct store_db *db, struct rt_err *ret_err)
 	sqlite3_stmt *s;
 	struct rt_err *e = &db->err;
 	int rc = store_db_prepare(db, "PRAGMA quick_check(1)", &s);
+	sqlite3_progress_handler(db->sql, CHECK_SLICE_STEPS, pace_check, db->vfs);
 	if (rc == SQLITE_OK)
 		rc = sqlite3_step(s);
+	sqlite3_progress_handler(db->sql, 0, NULL, NULL);
 	const char *text = rc == SQLITE_ROW ? (const char *)sqlite3_column_text(s, 0) : NULL;
 	if (db->vfs->failed_what != NULL) /* which it may have taken for damage */
 		rc = SQLITE_IOERR_READ;
