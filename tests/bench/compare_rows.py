@@ -11,6 +11,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import statistics
 import subprocess
 import time
@@ -21,11 +22,11 @@ import pandotest
 MB = 1e6
 
 # How much of everything: a run of some minutes, and one of a minute or two that only shows that all of it works.
-Scale = collections.namedtuple("Scale", "rounds seconds warmup sessions watchers storms nodes kills stops lasting")
+Scale = collections.namedtuple("Scale", "rounds seconds warmup sessions watchers storms nodes kills stops lasting calm")
 FULL = Scale(rounds=3, seconds=2, warmup=0.5, sessions=10000, watchers=1000, storms=20, nodes=1000000, kills=5, stops=1,
-             lasting=15)
+             lasting=15, calm=5)
 QUICK = Scale(rounds=1, seconds=0.5, warmup=0.2, sessions=1000, watchers=1000, storms=5, nodes=50000, kills=1, stops=1,
-              lasting=1)
+              lasting=1, calm=0)
 
 
 class Group:
@@ -163,8 +164,11 @@ killed, stopped = without_leader(False), without_leader(True)
 # ---- Everything at once ----
 
 def disturbed(group):
-    """Writes at half the speed that two servers of three manage; then again, while the third dies, its crowd of
-    clients comes over, and it comes back without its disk."""
+    """Writes at half the speed that two servers of three manage; then again, while the crowd of clients of the third,
+    which has died, comes over, and it comes back without its disk.
+
+    Its death comes before the measured time, and the crowd is held until then. Servers do not share a machine; here
+    they do, and a virtual one may stop its disk for 100 ms, seconds later, to give the host that process's memory."""
     e = group.ensemble
     third = e.others(e.wait_whole())[0]
     two = e.others(third)
@@ -173,19 +177,24 @@ def disturbed(group):
     group.bench("fill", "--root", "/disturbed-%d" % time.time(), "--count", group.scale.nodes // 5, "--size", 100,
                 "--keep", among=two)
     most = group.bench("set", "--seconds", seconds, "--warmup", 0.5, among=two)["per_second"]
-    options = ("--seconds", 2 * seconds, "--warmup", 0.5, "--rate", int(most / 2))
+    options = ("--seconds", 3 * seconds, "--warmup", 0.5, "--rate", int(most / 2))
     settle([group])
+    time.sleep(group.scale.calm)
     quiet = group.bench("set", *options, among=two)
-    settle([group])
     crowd = group.command("reconnect", "--connections", group.scale.sessions, among=[third, *two], watched=two)
     with subprocess.Popen(crowd, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as clients, \
             concurrent.futures.ThreadPoolExecutor() as pool:
         said = clients.stderr.readline()  # all are there
-        writes = pool.submit(group.bench, "set", *options, among=two, watched=two)
-        time.sleep(1)  # well behind their warm-up: all that follows is measured
-        third.kill9()
-        # put aside: to delete a gigabyte would stop the disk that the others write to
-        os.rename(third.data, third.data + ".old")
+        clients.send_signal(signal.SIGSTOP)
+        try:
+            third.kill9()
+            # put aside: to delete a gigabyte would stop the disk that the others write to
+            os.rename(third.data, third.data + ".old")
+            time.sleep(group.scale.calm)
+            writes = pool.submit(group.bench, "set", *options, among=two, watched=two)
+            time.sleep(0.8)  # behind their warm-up: all that follows is measured
+        finally:
+            clients.send_signal(signal.SIGCONT)
         third.start()
         busy = writes.result()
         moved, trouble = clients.communicate()
@@ -218,8 +227,8 @@ def gap(share):
     return value
 
 
-def disturbed_ms(share):
-    return lambda rounds: median("busy_us", share)(rounds) / 1000
+def disturbed_ms(share, run="busy_us"):
+    return lambda rounds: median(run, share)(rounds) / 1000
 
 
 def p99_grows(rounds):
@@ -275,6 +284,7 @@ ROWS = [
     Row("no write after kill -9 of the leader, p99", 3, killed, gap(0.99), "ms", 500, absolute=True),
     Row("no write after SIGSTOP of the leader, p99", 3, stopped, gap(0.99), "ms", 1500, absolute=True),
     Row("p99 at half load, disturbed : quiet", 3, disturbed, p99_grows, "", 2, absolute=True),
+    Row("p99 at half load, quiet", 3, disturbed, disturbed_ms("p99", "quiet_us"), "ms", None, absolute=True),
     Row("p99 at half load, disturbed", 3, disturbed, disturbed_ms("p99"), "ms", None, absolute=True),
     Row("p99.9 at half load, disturbed", 3, disturbed, disturbed_ms("p99.9"), "ms", None, absolute=True),
     Row("{sessions:,} sessions reconnect meanwhile", 3, disturbed, median("moved_s"), "s", None, absolute=True),

@@ -2,7 +2,7 @@
 """growth.py [--most SHARE]: whether one server stays as fast when there is more of everything: nodes, all below one
 parent; connections, each with one request under way; and nodes that somebody watches while others are written.
 
-It is measured in turns with a server that stays small, and each median has its ratio to that one's behind it. That
+It is measured in turns with a server that stays small, and each figure has its ratio to that one's behind it. That
 takes a quarter of an hour; without --most the table then stands in README.md."""
 
 import contextlib
@@ -104,7 +104,8 @@ def main():
         lines.append("| %s |" % " | ".join(cells))
         print(lines[-1], flush=True)
     if options.most is None:
-        report.into_readme("growth.py", lines + ["", "pando %s, %d cores; data of 128 B." % (version, os.cpu_count())])
+        how = "pando %s, %d cores, data of 128 B. Medians of %d short rounds; \"all in use\": one of %d s."
+        report.into_readme("growth.py", lines + ["", how % (version, os.cpu_count(), ROUNDS, LASTING[1])])
 
 
 if __name__ == "__main__":
