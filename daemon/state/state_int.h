@@ -163,6 +163,9 @@ struct touched {
 	uint32_t cap;
 };
 
+#define RETIRED_BLOCKS 2048u /* as a rule the feed is done with one after so many writes */
+#define RETIRED_BYTES 900u   /* larger ones the allocator does not keep at hand */
+
 struct state {
 	int64_t zxid;
 	uint64_t digest; /* see state_digest.c */
@@ -204,6 +207,9 @@ struct state {
 	struct undo *undo;
 	uint32_t undo_count;
 	uint32_t undo_cap;
+
+	uint32_t retired_next;
+	struct rt_blob *retired[RETIRED_BLOCKS]; /* see tree_retire; NULL at first */
 };
 
 /* Small enough to stand in the heap, beside the data: what is larger gets pages of its own from the kernel, and those
@@ -285,6 +291,8 @@ struct rt_blob *tree_set_block(struct state *s, uint32_t handle, struct rt_blob 
 /* The same with a new block, for these data. */
 struct rt_blob *tree_write(
 	struct state *s, uint32_t handle, struct rt_slice data, const struct written *written);
+/* Takes the reference to a block that was written over, of a node with so long a path, and lets it go now or later. */
+void tree_retire(struct state *s, struct rt_blob *block, size_t path_bytes);
 /* Out of the tree but not freed: tree_relink or tree_free must follow. */
 void tree_unlink(struct state *s, uint32_t handle);
 void tree_relink(struct state *s, uint32_t handle);

@@ -347,7 +347,7 @@ int op_set(const struct op_context *c, const struct wire_set_data_request *q,
 	if (c->undo)
 		undo_push(s, UNDO_SET, handle)->block = before;
 	else
-		rt_blob_unref(before);
+		tree_retire(s, before, q->path.len);
 	state_stat_of(s, n, ret_stat);
 	return ZK_OK;
 }

@@ -379,6 +379,20 @@ struct rt_blob *tree_write(
 	return tree_set_block(s, handle, block_new(znode_name(tree_at(s, handle)), data, written));
 }
 
+/* The feed lets go of hundreds at once. The allocator would merge and sort them, and hand out cold memory from all over
+ * a large heap. One that is freed just before the next is made, it hands straight back. */
+void tree_retire(struct state *s, struct rt_blob *block, size_t path_bytes)
+{
+	if (block->refs == 1 || block->len + path_bytes > RETIRED_BYTES) {
+		rt_blob_unref(block);
+		return;
+	}
+	rt_blob_unref(s->retired[s->retired_next]);
+	s->retired[s->retired_next] = block;
+	s->retired_next = (s->retired_next + 1) % RETIRED_BLOCKS;
+	__builtin_prefetch(s->retired[s->retired_next]);
+}
+
 void tree_set_owner(struct state *s, uint32_t handle, struct session *owner)
 {
 	struct znode *n = tree_at(s, handle);
@@ -537,6 +551,8 @@ void tree_done(struct state *s)
 	for (uint32_t i = 0; i < s->slab_count; i++)
 		rt_free(s->slabs[i]);
 	rt_free(s->slabs);
+	for (uint32_t i = 0; i < RETIRED_BLOCKS; i++)
+		rt_blob_unref(s->retired[i]);
 	rt_buf_done(&s->path);
 	rt_free(s->paths.now.v);
 	rt_free(s->paths.old.v);
