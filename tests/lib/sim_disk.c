@@ -174,7 +174,7 @@ static int inode_new(struct sim_disk *d)
 		return i;
 	}
 	for (int i = 0; i < SIM_FILES_MAX; i++) {
-		if (!inode_is_lost(d, i))
+		if (d->inodes[i].held || !inode_is_lost(d, i))
 			continue;
 		inode_clear(&d->inodes[i]);
 		d->inodes[i].used = true;
@@ -192,8 +192,10 @@ static int sim_create(void *ctx, int dir, const char *name)
 	if (name_find(&d->now, name) != NULL)
 		return -EEXIST;
 	int inode = d->full ? -ENOSPC : inode_new(d);
-	if (inode >= 0)
-		names_change(d, "", name, inode);
+	if (inode < 0)
+		return inode;
+	d->inodes[inode].held = true;
+	names_change(d, "", name, inode);
 	return inode;
 }
 
@@ -307,7 +309,12 @@ static int sim_sync(void *ctx, int file)
 	return rc;
 }
 
-static void sim_close(void *ctx, int handle) {}
+static void sim_close(void *ctx, int handle)
+{
+	struct sim_disk *d = ctx;
+	if (handle >= 0 && handle < SIM_FILES_MAX)
+		d->inodes[handle].held = false;
+}
 
 static const struct store_fs_ops sim_ops = {
 	.dir_open = sim_dir_open,
@@ -457,8 +464,10 @@ void sim_disk_crash(struct sim_disk *d, const struct sim_crash *how)
 {
 	size_t piece = 0;
 	uint64_t bytes = 0;
-	for (size_t i = 0; i < SIM_FILES_MAX; i++)
+	for (size_t i = 0; i < SIM_FILES_MAX; i++) {
 		inode_crash(&d->inodes[i], how, &piece, &bytes);
+		d->inodes[i].held = false;
+	}
 	size_t names = d->change_count;
 	if (how->keep == SIM_KEEP_NONE)
 		names = 0;

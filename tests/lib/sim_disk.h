@@ -25,6 +25,7 @@ struct sim_write {
 
 struct sim_inode {
 	bool used;
+	bool held;    /* who made it has not closed it: it needs no name */
 	uint8_t *now; /* as it reads */
 	size_t now_len;
 	uint8_t *synced; /* as a crash leaves it, but for pending */

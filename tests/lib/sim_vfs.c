@@ -130,6 +130,8 @@ static int sim_open(
 	f->handle = fs.ops->open(fs.ctx, SIM_FILES_MAX, name, (flags & SQLITE_OPEN_READWRITE) != 0);
 	if (f->handle == -ENOENT && (flags & SQLITE_OPEN_CREATE) != 0) {
 		f->handle = fs.ops->create(fs.ctx, SIM_FILES_MAX, name);
+		/* the number stays good for as long as the file has a name */
+		fs.ops->close(fs.ctx, f->handle);
 		f->new_name = (flags & (SQLITE_OPEN_WAL | SQLITE_OPEN_MAIN_JOURNAL)) != 0;
 	}
 	if (f->handle < 0)
