@@ -623,7 +623,11 @@ const struct raft_entry *node_entry(const struct node *n, uint64_t index)
 	return raft_entry_at(n->raft, index);
 }
 
-bool node_ready(const struct node *n) { return n->corrupt || n->applied < raft_committed(n->raft); }
+uint64_t node_ready(const struct node *n)
+{
+	uint64_t committed = raft_committed(n->raft);
+	return n->applied < committed ? committed - n->applied : n->corrupt;
+}
 
 /* The next writes' nodes are on their way from memory before the first is applied; how many entries that are. */
 static uint32_t look_ahead(const struct node *n, uint64_t committed)

@@ -194,8 +194,8 @@ int64_t node_wake_at_ms(const struct node *n);
 /* An entry that an effect names; valid until it is durable and applied. */
 const struct raft_entry *node_entry(const struct node *n, uint64_t index);
 
-/* True when committed entries wait for apply. */
-bool node_ready(const struct node *n);
+/* Committed entries that wait for apply; not 0 either when node_apply has an error to tell. */
+uint64_t node_ready(const struct node *n);
 /* Applies up to max entries and fills fb (cleared by the caller). The caller holds the tree's lock on the
  * write side. PANDO_EFORMAT or PANDO_ECORRUPT: this server must stop; what was applied before stands in fb. */
 int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_err *ret_err);

@@ -10,6 +10,8 @@
 #define NEW_NODE_WEIGHT 4u
 #define CONTACT_OLD_MS 500
 #define CONTACT_POKE_MS 100
+#define SMALL_TREE_BYTES (32u << 20)
+#define NODE_BYTES 100u    /* beside path and data, roughly */
 #define RELEASE_ROWS 1000u /* of a cut that is done with, freed in one turn */
 
 struct core {
@@ -34,6 +36,7 @@ struct core {
 	bool hurry; /* they were since the store thread last had nothing to write: it does not rest */
 	struct run_brake changes_brake, log_brake;
 	int64_t writing_since_ms;
+	int64_t sleeps_until_ms;
 	int64_t last_write_ms; /* that the cut before took */
 	int64_t contact_poke_ms;
 	int64_t cut_due_ms; /* when what has been folded must go; INT64_MAX for nothing */
@@ -314,7 +317,7 @@ static bool feed_has_room(struct run *r, uint64_t tail)
 	return behind == UINT64_MAX || tail - behind < LIMIT_FEED_BATCHES;
 }
 
-/* Wakes the shards that a batch concerns; the others see it when they next look at the tree, but none may
+/* Tells the shards that a batch concerns; the others see it when they next look at the tree, but none may
  * sleep so long that the ring fills. */
 static void feed_announce(struct run *r, const struct feed_batch *b, uint64_t tail)
 {
@@ -328,7 +331,7 @@ static void feed_announce(struct run *r, const struct feed_batch *b, uint64_t ta
 		uint64_t fed = atomic_load(&io->fed);
 		if (sessions || b->results[i].count > 0 || atomic_load(&io->watching) ||
 			(fed != UINT64_MAX && tail - fed > LIMIT_FEED_BATCHES / 2))
-			mail_poke(&io->mail);
+			io_announce(io);
 	}
 }
 
@@ -438,7 +441,7 @@ static void apply_ready(struct core *c)
 {
 	struct run *r = c->run;
 	c->applying = false;
-	for (uint32_t batches = 0; c->installed != NULL || node_ready(r->node); batches++) {
+	for (uint32_t batches = 0; c->installed != NULL || node_ready(r->node) > 0; batches++) {
 		c->applying = batches == LIMIT_FEED_BATCHES;
 		if (c->applying)
 			return;
@@ -688,31 +691,34 @@ static void watch_contact(struct core *c)
 		mail_poke(&r->ios[i].mail);
 }
 
+static int64_t sooner(int64_t a_ms, int64_t b_ms) { return a_ms < b_ms ? a_ms : b_ms; }
+
 /* When the core has to look again even if nothing comes. */
 static int64_t wake_at_ms(const struct core *c)
 {
+	const struct run *r = c->run;
 	if (c->releasing != NULL || c->applying)
 		return 0;
-	int64_t node_ms = node_wake_at_ms(c->run->node);
-	int64_t cut_ms = c->writing ? INT64_MAX : c->cut_due_ms;
-	if (atomic_load(&c->run->hold_writes) && cut_ms > run_now_ms() + BRAKE_STEP_MS)
-		cut_ms = run_now_ms() + BRAKE_STEP_MS;
-	return cut_ms < node_ms ? cut_ms : node_ms;
+	int64_t ms = sooner(node_wake_at_ms(r->node), c->writing ? INT64_MAX : c->cut_due_ms);
+	if (atomic_load(&r->hold_writes))
+		ms = sooner(ms, run_now_ms() + BRAKE_STEP_MS);
+	if (r->pr == NULL)
+		return ms;
+	if (run_now_ms() - atomic_load(&r->contact_ms) >= CONTACT_OLD_MS)
+		ms = sooner(ms, c->contact_poke_ms);
+	return sooner(ms, pr_due_ms(r->pr));
 }
 
 /* Letters, or something from another server, or the time. */
 static struct run_letter *wait_for_work(struct core *c)
 {
 	struct run *r = c->run;
-	int64_t until_ms = wake_at_ms(c);
+	int64_t until_ms = c->sleeps_until_ms = wake_at_ms(c);
 	if (r->pr == NULL)
 		return mail_wait(&r->core_mail, until_ms);
-	if (run_now_ms() - atomic_load(&r->contact_ms) >= CONTACT_OLD_MS &&
-		c->contact_poke_ms < until_ms)
-		until_ms = c->contact_poke_ms;
-	bool sleeps = mail_sleep(&r->core_mail);
-	pr_wait(r->pr, sleeps ? until_ms : 0);
+	pr_sleep(r->pr, mail_sleep(&r->core_mail) ? until_ms : 0);
 	mail_awake(&r->core_mail);
+	pr_work(r->pr);
 	return mail_take(&r->core_mail);
 }
 
@@ -725,14 +731,25 @@ static void read_letters(struct core *c, struct run_letter *letter)
 	}
 }
 
-static void turn(struct core *c)
+/* Only a few entries, or its own work would wait. And only to a small tree: each thread has a heap of its own, and a
+ * tree that stands in two of them may come to take its size in each. */
+static bool stand_in_may_apply(const struct core *c)
+{
+	struct state_counts tree;
+	state_counts(node_state(c->run->node), &tree);
+	return c->installed == NULL && node_ready(c->run->node) <= LIMIT_STAND_IN_ENTRIES &&
+	       tree.data_bytes + tree.nodes * NODE_BYTES <= SMALL_TREE_BYTES;
+}
+
+/* What follows from the letters and messages that were read. */
+static void turn(struct core *c, bool stand_in)
 {
 	struct run *r = c->run;
-	read_letters(c, wait_for_work(c));
 	note_forgotten(c);
 	core_step(r, &(struct node_event){ .kind = NODE_TICK });
 	do_effects(c);
-	apply_ready(c);
+	if (!stand_in || stand_in_may_apply(c))
+		apply_ready(c);
 	tell_passed(r);
 	tell_reconfigured(r);
 	feed_let_go(r);
@@ -743,12 +760,34 @@ static void turn(struct core *c)
 	watch_contact(c);
 }
 
+void core_hand(struct run *r, struct run_letter *letter)
+{
+	if (!mail_stand_in(&r->core_mail)) {
+		mail_put(&r->core_mail, letter);
+		return;
+	}
+	struct core *c = r->core;
+	bool work_left = false;
+	if (c == NULL) {
+		mail_put(&r->core_mail, letter);
+	} else {
+		read_letter(c, letter);
+		turn(c, true);
+		work_left = node_ready(r->node) > 0 || wake_at_ms(c) < c->sleeps_until_ms;
+	}
+	mail_stand_down(&r->core_mail, work_left);
+}
+
 void *core_main(void *arg)
 {
 	struct core c = { .run = arg, .cut_due_ms = INT64_MAX };
 	tell_sessions(c.run);
-	while (!c.stopping)
-		turn(&c);
+	c.run->core = &c;
+	while (!c.stopping) {
+		read_letters(&c, wait_for_work(&c));
+		turn(&c, false);
+	}
+	c.run->core = NULL;
 	/* The end: all that was applied goes into the state file, so that the next start reads little back. */
 	c.applying = false;
 	for (bool last = false; !last;) {

@@ -24,6 +24,9 @@
  *   core -> I/O    the feed (a ring, not letters), questions about sessions, whether to hold writes
  *   I/O  -> I/O    accepted sockets, parts of four-letter answers
  *
+ * While there is little to do, an I/O thread or the log thread stands in for a core that sleeps (core_hand), and the
+ * core for a shard (io_announce): see run_mail.h. "The core's" and "the shard's" means whoever has that part now.
+ *
  * The tree's lock: core writes, I/O threads read. A batch is put into the feed's ring under the write lock,
  * so that who holds the read lock and has drained the ring has seen everything that the tree shows. The ring of what
  * happened lately (server/srv_ring.h) is another thing: it is filled under the same hold. */
@@ -345,6 +348,7 @@ struct run {
 	uint32_t former_count;
 	int64_t former_until_ms;
 
+	struct core *core; /* for who stands in for it; NULL when nobody may */
 	struct run_mail core_mail;
 	struct run_mail log_mail;
 	struct run_mail store_mail;
@@ -381,6 +385,12 @@ struct run {
 		entry_bytes_max; /* of entries; all 0 before the first */
 	atomic_ullong slow_fsyncs, slow_turns, slow_applies, slow_locks;
 };
+
+/* A letter for the core; if that sleeps, the calling thread does the core's turn itself. It must not hold the tree's
+ * lock. */
+void core_hand(struct run *r, struct run_letter *letter);
+/* For the core: there is a batch in the feed that concerns this shard. */
+void io_announce(struct run_io *io);
 
 void *core_main(void *arg);
 void *log_main(void *arg);

@@ -24,10 +24,8 @@ static void shed_clients(struct run_io *io)
 	srv_shed(io->srv, others < all - share ? all - others : share);
 }
 
-static void hook_begin(void *arg)
+static void begin_turn(struct run_io *io)
 {
-	struct run_io *io = arg;
-	mail_awake(&io->mail);
 	io->turn_began_us = run_now_us();
 	srv_turn(io->srv, io->turn_began_us / 1000);
 	srv_contact(io->srv, atomic_load(&io->run->contact_ms), atomic_load(&io->run->serves));
@@ -36,6 +34,13 @@ static void hook_begin(void *arg)
 	srv_refuse_growth(io->srv,
 		atomic_load(io->run->pr == NULL ? &io->run->disk_full : &io->run->refuse_growth));
 	srv_refuse_sessions(io->srv, atomic_load(&io->run->sessions_full));
+}
+
+static void hook_begin(void *arg)
+{
+	struct run_io *io = arg;
+	mail_awake(&io->mail);
+	begin_turn(io);
 }
 
 static void hook_accepted(void *arg, int fd, const struct srv_peer *peer)
@@ -133,7 +138,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 	struct tr_options options = { .keep_alive = conf->client_tcp_keep_alive,
 		.handshake_timeout_ms = conf->handshake_timeout_ms,
 		.close_timeout_ms = conf->close_timeout_ms };
-	int rc = tr_new(io->srv, &hooks, &options, &io->loop, ret_err);
+	int rc = tr_loop_new(io->srv, &hooks, &options, &io->loop, ret_err);
 	mail_init(&io->mail, wake_loop, io);
 	return rc;
 }
@@ -141,7 +146,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 void io_done(struct run_io *io)
 {
 	mail_done(&io->mail);
-	tr_free(io->loop);
+	tr_loop_free(io->loop);
 	srv_free(io->srv);
 }
 
@@ -318,7 +323,10 @@ static void send_proposals(struct run_io *io)
 	srv_take_proposals(io->srv, &p->buf);
 	io->proposed_bytes = p->buf.cap = p->buf.len;
 	p->buf.p = rt_realloc(p->buf.p, p->buf.cap);
-	mail_put(&io->run->core_mail, &p->letter);
+	if (p->buf.len <= LIMIT_STAND_IN_BYTES)
+		core_hand(io->run, &p->letter);
+	else
+		mail_put(&io->run->core_mail, &p->letter);
 }
 
 static void send_barrier(struct run_io *io)
@@ -403,6 +411,29 @@ static bool work_left(const struct run_io *io)
 	       atomic_load(&io->fed) != atomic_load(&io->run->feed_tail);
 }
 
+/* Of a turn only the feed, and the answers that come of it. False: there is more to do. */
+static bool short_turn(struct run_io *io)
+{
+	struct run *r = io->run;
+	uint64_t fed = atomic_load(&io->fed);
+	const struct feed_batch *batch = &r->feed[fed % LIMIT_FEED_BATCHES];
+	if (fed + 1 != atomic_load(&r->feed_tail) || !srv_feed_is_light(io->srv, batch))
+		return false;
+	begin_turn(io);
+	while (!srv_feed(io->srv, batch))
+		continue;
+	atomic_store(&io->fed, fed + 1);
+	return tr_flush_few(io->loop) && !work_left(io) && !srv_has_proposals(io->srv);
+}
+
+void io_announce(struct run_io *io)
+{
+	if (mail_stand_in(&io->mail))
+		mail_stand_down(&io->mail, !short_turn(io));
+	else
+		mail_poke(&io->mail);
+}
+
 static bool all_idle(struct run *r)
 {
 	for (uint32_t i = 0; i < r->io_count; i++)
@@ -423,7 +454,7 @@ void *io_main(void *arg)
 {
 	struct run_io *io = arg;
 	for (;;) {
-		bool block = mail_sleep(&io->mail) && !work_left(io) && !io->stopping;
+		bool block = !io->stopping && !work_left(io) && mail_sleep(&io->mail);
 		tr_wait(io->loop, block); /* with hook_begin */
 		turn(io);
 		if (io->stopping) {

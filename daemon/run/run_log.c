@@ -256,7 +256,7 @@ static bool persist(struct log_thread *t, struct run_letter *letter)
 	struct core_durable *done = rt_calloc(1, sizeof *done);
 	done->letter.kind = CORE_DURABLE;
 	done->write = write;
-	mail_put(&r->core_mail, &done->letter);
+	core_hand(r, &done->letter);
 	return true;
 }
 

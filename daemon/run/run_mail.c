@@ -23,11 +23,12 @@ void mail_init(struct run_mail *m, void (*wake)(void *arg), void *wake_arg)
 	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
 	pthread_cond_init(&m->arrived, &attr);
 	pthread_condattr_destroy(&attr);
-	atomic_init(&m->sleeping, false);
+	pthread_cond_init(&m->vacated, NULL);
 }
 
 void mail_done(struct run_mail *m)
 {
+	pthread_cond_destroy(&m->vacated);
 	pthread_cond_destroy(&m->arrived);
 	pthread_mutex_destroy(&m->mutex);
 }
@@ -36,7 +37,8 @@ void mail_done(struct run_mail *m)
  * said that it sleeps and not wait yet. It would miss the signal, and no sender would give another. */
 static void unlock_and_rouse(struct run_mail *m)
 {
-	bool sleeping = atomic_exchange(&m->sleeping, false);
+	bool sleeping = m->sleeping;
+	m->sleeping = false;
 	pthread_mutex_unlock(&m->mutex);
 	if (!sleeping)
 		return;
@@ -58,7 +60,7 @@ void mail_put(struct run_mail *m, struct run_letter *letter)
 void mail_poke(struct run_mail *m)
 {
 	pthread_mutex_lock(&m->mutex);
-	atomic_store(&m->poked, true);
+	m->poked = true;
 	unlock_and_rouse(m);
 }
 
@@ -78,11 +80,21 @@ struct run_letter *mail_take(struct run_mail *m)
 	return first;
 }
 
+static bool is_empty(const struct run_mail *m) { return m->first == NULL && !m->poked; }
+
+static void awake_locked(struct run_mail *m)
+{
+	m->sleeping = false;
+	while (m->stood_in)
+		pthread_cond_wait(&m->vacated, &m->mutex);
+	m->poked = false;
+}
+
 struct run_letter *mail_wait(struct run_mail *m, int64_t until_ms)
 {
 	pthread_mutex_lock(&m->mutex);
-	while (m->first == NULL && !atomic_load(&m->poked)) {
-		atomic_store(&m->sleeping, true);
+	while (is_empty(m)) {
+		m->sleeping = true;
 		if (until_ms == INT64_MAX) {
 			pthread_cond_wait(&m->arrived, &m->mutex);
 		} else {
@@ -91,7 +103,7 @@ struct run_letter *mail_wait(struct run_mail *m, int64_t until_ms)
 				break;
 		}
 	}
-	mail_awake(m);
+	awake_locked(m);
 	struct run_letter *first = take_locked(m);
 	pthread_mutex_unlock(&m->mutex);
 	return first;
@@ -99,15 +111,34 @@ struct run_letter *mail_wait(struct run_mail *m, int64_t until_ms)
 
 bool mail_sleep(struct run_mail *m)
 {
-	atomic_store(&m->sleeping, true);
 	pthread_mutex_lock(&m->mutex);
-	bool empty = m->first == NULL && !atomic_load(&m->poked);
+	bool empty = m->sleeping = is_empty(m);
 	pthread_mutex_unlock(&m->mutex);
 	return empty;
 }
 
 void mail_awake(struct run_mail *m)
 {
-	atomic_store(&m->sleeping, false);
-	atomic_store(&m->poked, false);
+	pthread_mutex_lock(&m->mutex);
+	awake_locked(m);
+	pthread_mutex_unlock(&m->mutex);
+}
+
+bool mail_stand_in(struct run_mail *m)
+{
+	pthread_mutex_lock(&m->mutex);
+	bool may = m->sleeping && !m->stood_in;
+	m->stood_in = m->stood_in || may;
+	pthread_mutex_unlock(&m->mutex);
+	return may;
+}
+
+void mail_stand_down(struct run_mail *m, bool work_left)
+{
+	pthread_mutex_lock(&m->mutex);
+	m->stood_in = false;
+	pthread_cond_signal(&m->vacated);
+	pthread_mutex_unlock(&m->mutex);
+	if (work_left)
+		mail_poke(m);
 }

@@ -141,6 +141,19 @@ static bool feed_changes(struct srv *s, const struct feed_batch *batch, int64_t 
 	return true;
 }
 
+bool srv_feed_is_light(const struct srv *s, const struct feed_batch *batch)
+{
+	uint64_t bytes = 0;
+	if (batch->change_count > LIMIT_STAND_IN_CHANGES ||
+		batch->results[s->config.shard].count > LIMIT_STAND_IN_CONNS)
+		return false;
+	for (const struct change *c = batch->changes; c < batch->changes + batch->change_count; c++)
+		if (change_is_node(c) && c->node.path.p != NULL) /* of it, and of its parent */
+			bytes += 2 * wire_watcher_event_size(
+					     &(struct wire_watcher_event){ .path = c->node.path });
+	return bytes * s->watching <= LIMIT_STAND_IN_EVENT_BYTES;
+}
+
 bool srv_feed(struct srv *s, const struct feed_batch *batch)
 {
 	const struct feed_results *results = &batch->results[s->config.shard];

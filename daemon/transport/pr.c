@@ -19,7 +19,6 @@
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
 
-#define EVENTS 64
 #define BACKLOG 128
 #define ACCEPTS_A_ROUND 16
 #define ACCEPT_PAUSE_MS 100 /* after the descriptors ran out */
@@ -334,27 +333,38 @@ static void handle(struct pr *p, const struct epoll_event *ev)
 		conn_read(c);
 }
 
-void pr_wait(struct pr *p, int64_t until_ms)
+int64_t pr_due_ms(const struct pr *p) { return p->timer_ms; }
+
+void pr_sleep(struct pr *p, int64_t until_ms)
 {
-	int64_t by_ms = until_ms < p->timer_ms ? until_ms : p->timer_ms;
 	int timeout = -1;
-	if (by_ms != INT64_MAX) {
-		int64_t left = by_ms - clock_ms();
+	if (until_ms != INT64_MAX) {
+		int64_t left = until_ms - clock_ms();
 		timeout = left <= 0 ? 0 : left < INT32_MAX ? (int)left : INT32_MAX;
 	}
 	int awake = PR_AWAKE;
 	if (timeout != 0 && !atomic_compare_exchange_strong(&p->wake_state, &awake, PR_ASLEEP))
 		timeout = 0; /* woken before */
-	struct epoll_event events[EVENTS];
-	int n = epoll_wait(p->epoll_fd, events, EVENTS, timeout);
+	p->event_count = epoll_wait(p->epoll_fd, p->events, PR_EVENTS, timeout);
 	atomic_store(&p->wake_state, PR_AWAKE);
+}
+
+void pr_work(struct pr *p)
+{
 	p->now_ms = clock_ms();
-	for (int i = 0; i < n; i++)
-		handle(p, &events[i]);
+	for (int i = 0; i < p->event_count; i++)
+		handle(p, &p->events[i]);
+	p->event_count = 0;
 	if (p->timer_ms <= p->now_ms)
 		run_timers(p);
 	if (!rt_list_empty(&p->ended))
 		sweep(p);
+}
+
+void pr_wait(struct pr *p, int64_t until_ms)
+{
+	pr_sleep(p, until_ms < p->timer_ms ? until_ms : p->timer_ms);
+	pr_work(p);
 }
 
 void pr_wake(struct pr *p)

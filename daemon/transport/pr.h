@@ -97,6 +97,11 @@ void pr_flush(struct pr *p);
 /* Waits for something to happen, at most until then (CLOCK_MONOTONIC milliseconds; INT64_MAX: for ever), and handles
  * what there is. May come back without anything that the caller sees. */
 void pr_wait(struct pr *p, int64_t until_ms);
+/* The same in parts, for who lets other threads send meanwhile: pr_sleep, until pr_due_ms at the latest, then pr_work.
+ * Only pr_sleep may overlap with other calls, which may move pr_due_ms. */
+int64_t pr_due_ms(const struct pr *p);
+void pr_sleep(struct pr *p, int64_t until_ms);
+void pr_work(struct pr *p);
 /* Ends a pr_wait, the present or the next one; from any thread. */
 void pr_wake(struct pr *p);
 

@@ -4,6 +4,7 @@
 #define PANDO_PR_INT_H
 
 #include <stdatomic.h>
+#include <sys/epoll.h>
 #include <sys/socket.h>
 
 #include "daemon/transport/pr.h"
@@ -16,6 +17,7 @@ enum {
 	FRAME_HEADER_BYTES = 8,
 	PEER_ADDRESSES = 8, /* of one name; the others are not tried */
 	PR_TOLD = 32,
+	PR_EVENTS = 64, /* of a round */
 };
 /* In a frame's length: it is no message, but says why the connection ends, in words. */
 #define FRAME_REFUSAL (UINT32_C(1) << 31)
@@ -97,6 +99,8 @@ struct pr {
 	uint16_t port;
 	bool accepting;
 	atomic_int wake_state;
+	struct epoll_event events[PR_EVENTS]; /* between pr_sleep and pr_work */
+	int event_count;
 
 	int64_t now_ms;   /* of this round */
 	int64_t timer_ms; /* not later than what is due first */

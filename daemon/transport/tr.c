@@ -238,6 +238,22 @@ void tr_flush(struct tr_loop *l)
 	l->begun = false;
 }
 
+bool tr_flush_few(struct tr_loop *l)
+{
+	struct srv_conn *sc;
+	for (uint32_t n = 0; n < LIMIT_STAND_IN_CONNS && (sc = srv_first_dirty(l->shard)); n++) {
+		struct tr_conn *c = srv_conn_user(sc);
+		struct sending s = { c, c->fd, srv_output(sc) };
+		send_once(&s, 0);
+		srv_output_sent(l->shard, sc, s.out.len);
+		if (srv_output(sc).len > 0 || srv_finished(sc) || c->writing ||
+			c->reading != srv_reading(sc))
+			return false; /* X1: its events have to change */
+		(void)srv_next_dirty(l->shard);
+	}
+	return srv_first_dirty(l->shard) == NULL;
+}
+
 static void peer_of(const struct sockaddr_storage *from, struct srv_peer *ret)
 {
 	*ret = (struct srv_peer){ .address = "?", .name = "?" };
@@ -362,7 +378,7 @@ static struct event_base *base_new(void)
 	return base;
 }
 
-int tr_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr_options *options,
+int tr_loop_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr_options *options,
 	struct tr_loop **ret, struct rt_err *ret_err)
 {
 	struct tr_loop *l = rt_calloc(1, sizeof *l);
@@ -411,7 +427,7 @@ bool tr_has_input(const struct srv_conn *sc)
 	return ioctl(c->fd, FIONREAD, &bytes) == 0 && bytes > 0;
 }
 
-void tr_free(struct tr_loop *l)
+void tr_loop_free(struct tr_loop *l)
 {
 	if (l == NULL)
 		return;

@@ -1,8 +1,8 @@
 /* The sockets of one I/O thread: a libevent loop around one shard of the server. Plain events, no
  * bufferevents: bytes go straight from the socket into the shard's buffers and from there back. No locks:
- * everything here belongs to the loop's thread but tr_wake.
+ * everything here belongs to the loop's thread but tr_wake and tr_flush_few.
  *
- *     loop = tr_new(...)
+ *     loop = tr_loop_new(...)
  *     for (;;) {
  *             tr_wait(loop, block)      reads what has arrived, accepts; the hooks' `begin` comes first
  *             ... the shard's work ...
@@ -44,10 +44,10 @@ struct tr_options {
 };
 
 /* 0 or PANDO_EIO. */
-int tr_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr_options *options,
+int tr_loop_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr_options *options,
 	struct tr_loop **ret, struct rt_err *ret_err);
 /* Closes what is open. NULL is fine. */
-void tr_free(struct tr_loop *l);
+void tr_loop_free(struct tr_loop *l);
 
 /* Listens on a socket from tr_bind (owned from now on); its connections go to the hook. */
 void tr_listen(struct tr_loop *l, int fd);
@@ -65,6 +65,9 @@ void tr_wait(struct tr_loop *l, bool block);
 void tr_wake(struct tr_loop *l);
 /* Writes what the shard has for its clients, closes what is finished. */
 void tr_flush(struct tr_loop *l);
+/* Writes to a few of them, and touches no event: so another thread may call it during tr_wait, if `begin` waits for
+ * that thread. False: something is left for tr_flush. */
+bool tr_flush_few(struct tr_loop *l);
 /* Whether a connection's socket holds bytes that were not read yet. */
 bool tr_has_input(const struct srv_conn *c);
 /* Reads and accepts nothing any more. */

@@ -1,5 +1,5 @@
 /* Immutable bytes with a reference count, shared by the tree, the feed and whoever reads it. The count is
- * a plain number: only the core thread (in tests: the one thread) may ref and unref; others read. */
+ * a plain number: only who does the core's turn (in tests: the one thread) may ref and unref; others read. */
 #ifndef PANDO_RT_BLOB_H
 #define PANDO_RT_BLOB_H
 

@@ -486,6 +486,30 @@ def many_are_told_at_once(t):
             t.eq(c.take_events(), [(zkwire.CHILD, "/")] * rounds, "short events")
 
 
+def lone_writes(t):
+    """They would wake the core thread twice each. What a thread that stands in leaves undone, the sleeper does: an
+    answer of which the kernel takes only a part, requests that waited for the write."""
+    def core_switches():
+        with open("/proc/%d/status" % s.process.pid, encoding="ascii") as status:
+            return re.findall(r"^State:.*|ctxt_switches:.*", status.read(), re.M)
+
+    def write_passes_the_core():
+        before = core_switches()
+        c.must("set", "/", b"x")
+        return "sleeping" in before[0] and core_switches() == before
+    with t.server({"maxUnreadBytes": 64 << 20}) as s, s.client(timeout=40000) as c, s.client(timeout=40000) as slow:
+        wait_until(write_passes_the_core, "a write for which the core thread is not woken", PATIENCE)
+        c.must("create", "/large", b"x" * 1000000)
+        slow.must("get", "/", True)
+        slow.send_bytes(b"".join(slow.encode("get", "/large") for _ in range(20)) + slow.encode("create", "/done"))
+        wait_until(lambda: c.err("exists", "/done") == 0, "the slow client's requests")
+        c.must("set", "/", b"last")
+        t.eq([slow.recv().err for _ in range(21)], [0] * 21, "answers that had to wait")
+        t.eq(slow.take_events(), [(zkwire.CHANGED, "/")], "the event behind them")
+        c.send_bytes(c.encode("set", "/", b"behind") + c.encode("get", "/"))
+        t.eq([c.recv().err for _ in range(2)], [0, 0], "a read behind a write")
+
+
 TESTS = [
     ("start: one line with address, folder, zxid, nodes and time", start_line),
     ("start: ./pando-data by default", defaults),
@@ -508,6 +532,7 @@ TESTS = [
     ("settings: skipACL", skip_acl),
     ("settings: ioThreads", several_io_threads),
     ("events: to many connections at once", many_are_told_at_once),
+    ("threads: a lone write passes few of them", lone_writes),
 ]
 
 

@@ -119,7 +119,7 @@ START_TEST(test_log_whose_entries_cannot_follow_each_other_is_damage)
 					make_slice(&b), &fb, &err),
 				0);
 		step((struct node_event){ .kind = NODE_START, .ensemble_id = ensemble_id });
-		ck_assert_msg(node_ready(n) != cases[i].whole, "case %zu", i);
+		ck_assert_msg((node_ready(n) > 0) != cases[i].whole, "case %zu", i);
 		feed_clear(&fb);
 		ck_assert_int_eq(
 			node_apply(n, &fb, 1000, &err), cases[i].whole ? 0 : PANDO_ECORRUPT);

@@ -96,6 +96,75 @@ START_TEST(test_a_poke_while_the_reader_works_is_not_lost)
 }
 END_TEST
 
+/* A letter would be overtaken by a later one, or two threads would work at the same things. */
+START_TEST(test_only_one_stands_in_and_only_for_who_sleeps_without_letters)
+{
+	struct run_mail m;
+	struct run_letter letter;
+	int wakes = 0;
+	mail_init(&m, count_wake, &wakes);
+	ck_assert(!mail_stand_in(&m));
+	ck_assert(mail_sleep(&m));
+	ck_assert(mail_stand_in(&m));
+	ck_assert(!mail_stand_in(&m));
+	mail_stand_down(&m, false);
+	ck_assert_int_eq(wakes, 0);
+	ck_assert(mail_stand_in(&m));
+	mail_stand_down(&m, true);
+	ck_assert_int_eq(wakes, 1);
+	ck_assert(!mail_stand_in(&m));
+	mail_awake(&m);
+	mail_put(&m, &letter);
+	ck_assert(!mail_sleep(&m));
+	ck_assert(!mail_stand_in(&m));
+	mail_done(&m);
+}
+END_TEST
+
+struct desk {
+	struct run_mail mail;
+	atomic_bool taken;
+	atomic_bool end;
+};
+
+static void work_at(struct desk *d)
+{
+	ck_assert(!atomic_exchange(&d->taken, true));
+	sched_yield();
+	atomic_store(&d->taken, false);
+}
+
+static void *read_at_desk(void *arg)
+{
+	struct desk *d = arg;
+	while (!atomic_load(&d->end)) {
+		(void)mail_wait(&d->mail, INT64_MAX);
+		work_at(d);
+	}
+	return NULL;
+}
+
+/* Two threads would be in the node at once. */
+START_TEST(test_a_reader_that_wakes_waits_for_its_stand_in)
+{
+	struct desk d = { 0 };
+	pthread_t reader;
+	mail_init(&d.mail, NULL, NULL);
+	OK(pthread_create(&reader, NULL, read_at_desk, &d));
+	for (int i = 0; i < 200; i++) {
+		while (!mail_stand_in(&d.mail))
+			sched_yield();
+		mail_poke(&d.mail);
+		work_at(&d);
+		mail_stand_down(&d.mail, false);
+	}
+	atomic_store(&d.end, true);
+	mail_poke(&d.mail);
+	OK(pthread_join(reader, NULL));
+	mail_done(&d.mail);
+}
+END_TEST
+
 struct post {
 	struct run_mail mail;
 	atomic_uint read;
@@ -511,6 +580,8 @@ int main(void)
 	TCase *tc = tcase_create("log");
 	tcase_add_test(tc, test_a_poke_while_the_reader_works_is_not_lost);
 	tcase_add_test(tc, test_a_reader_that_falls_asleep_is_woken);
+	tcase_add_test(tc, test_only_one_stands_in_and_only_for_who_sleeps_without_letters);
+	tcase_add_test(tc, test_a_reader_that_wakes_waits_for_its_stand_in);
 	tcase_add_test(tc, test_shared_calls_are_made_once_and_waited_for);
 	tcase_add_test(tc, test_a_new_segment_lets_an_old_one_go);
 	tcase_add_test(tc, test_entries_for_other_servers);
