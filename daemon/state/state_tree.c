@@ -207,6 +207,7 @@ void state_expect(const struct state *s, const struct rt_slice *paths, uint32_t 
 		__builtin_prefetch(block);
 		__builtin_prefetch(block + CACHE_LINE_BYTES);
 		__builtin_prefetch(block + 2 * CACHE_LINE_BYTES);
+		__builtin_prefetch(block + 3 * CACHE_LINE_BYTES);
 	}
 }
 

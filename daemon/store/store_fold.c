@@ -122,6 +122,15 @@ __attribute__((always_inline)) static inline void row_expect(const struct store_
 	__builtin_prefetch(&r->node.ttl_ms);
 }
 
+/* Likewise, of a row that is here already. */
+__attribute__((always_inline)) static inline void data_expect(const struct store_row *r)
+{
+	if (r->table != STORE_TABLE_NODES || r->deleted)
+		return;
+	__builtin_prefetch(r->node.data);
+	__builtin_prefetch(r->node.name);
+}
+
 /* ---- births ---- */
 
 /* NULL for an id that has none. */
@@ -596,13 +605,8 @@ static int each_in_set(const struct row_pool *p, store_row_fn *fn, void *arg)
 	refs = sorted(refs, count);
 	for (size_t i = 0; rc == 0 && i < count; i++) {
 		if (i + AHEAD < count) {
-			const struct store_row *near =
-				store_pile_at(&p->all, refs[i + AHEAD / 2].place);
 			row_expect(store_pile_at(&p->all, refs[i + AHEAD].place));
-			if (near->table == STORE_TABLE_NODES && !near->deleted) {
-				__builtin_prefetch(near->node.data);
-				__builtin_prefetch(near->node.name);
-			}
+			data_expect(store_pile_at(&p->all, refs[i + AHEAD / 2].place));
 		}
 		rc = fn(arg, store_pile_at(&p->all, refs[i].place));
 	}
@@ -633,11 +637,19 @@ static bool pool_drop(struct row_pool *p, size_t rows)
 {
 	for (; rows > 0 && p->births.count > 0; rows--) {
 		const struct birth *b = store_pile_at(&p->births, p->births.count - 1);
+		if (p->births.count > AHEAD) {
+			const struct birth *next = store_pile_at(&p->births, p->births.count - AHEAD);
+			__builtin_prefetch(next->data);
+		}
 		if (b->name_len != 0)
 			rt_blob_unref(b->data);
 		store_pile_pop(&p->births);
 	}
 	for (; rows > 0 && p->all.count > 0; rows--) {
+		if (p->all.count > 2 * AHEAD) {
+			row_expect(store_pile_at(&p->all, p->all.count - 2 * AHEAD));
+			data_expect(store_pile_at(&p->all, p->all.count - AHEAD));
+		}
 		row_drop(store_pile_at(&p->all, p->all.count - 1));
 		store_pile_pop(&p->all);
 	}
