@@ -21,6 +21,7 @@ sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
 import pandotest  # noqa: E402
 import zkwire  # noqa: E402
 from older import Older  # noqa: E402
+from proxy import Proxy  # noqa: E402
 
 PATIENCE = 300
 TOOL = os.environ.get("PANDO_TOOL", os.path.join(pandotest.ROOT, "build", "tools", "pando"))
@@ -545,6 +546,27 @@ def bench_beside_others(t, server):
     moved = tool.must("-o", "json", "bench", "--connections", "50", "--seconds", "0.01", "reconnect")
     t.eq(json.loads(moved)["errors"], 0, "every session is taken up again")
     tool.fails(NO_SERVER, "127.0.0.1:1: ", "-s", "127.0.0.1:1", "bench", "get")
+    kept = ["bench", *few[:-1], "/kept", "--nodes", "5"]
+    tool.must(*kept, "--keep", "get")
+    before = tool.json("stat", "/kept/bench-data/n00000000")
+    tool.must(*kept, "--kept", "get")
+    t.eq(tool.json("stat", "/kept/bench-data/n00000000"), before, "what was kept is neither written nor removed")
+    tool.must("delete", "-r", "/kept")
+
+
+def bench_is_not_heard(t, server):
+    """It would wait for ever to get rid of a large request."""
+    class Deaf(Proxy):
+        def _to_server(self, client, server):
+            while 0 < len(data := client.recv(65536)) < 1000:
+                server.sendall(data)
+            over.wait()
+    over, tool = threading.Event(), Tool(t, server)
+    with Deaf(server.address) as deaf:
+        tool.fails(NO_SERVER, "no answer for 1000 ms", "-s", deaf.hosts, "bench", "--connections", "1",
+                   "--root", "/deaf", "--size", "%d" % (16 << 20), "--session-timeout", "1000", "watch")
+        over.set()
+    tool.run("delete", "-r", "/deaf")
 
 
 def server_dies(t, server):
@@ -576,7 +598,7 @@ def main():
     tests = [nodes, usage, permissions, forbidden_places, hidden_nodes, broken_output, multi, settings,
              dump_and_load, kinds, large_trees, numbers_go_on, imports, interrupted, health_of_ensembles,
              top_after_silence, silent_servers, session_ends, orphans, half_a_quota, names_with_two_addresses,
-             bench_beside_others, server_restarts, server_dies]
+             bench_beside_others, bench_is_not_heard, server_restarts, server_dies]
     # one server for all: the last test ends it
     with runner.server() as server:
         for test in tests:

@@ -27,6 +27,7 @@ struct options {
 	uint64_t fan_out;
 	uint32_t read_share;
 	bool keep;
+	bool kept;
 	bool json;
 	int pids[PIDS_MAX];
 	unsigned pids_n;
@@ -57,6 +58,7 @@ enum {
 	OPT_THREADS,
 	OPT_PID,
 	OPT_KEEP,
+	OPT_KEPT,
 };
 
 static const struct opt bench_opts[] = {
@@ -77,6 +79,7 @@ static const struct opt bench_opts[] = {
 	{ OPT_THREADS, "threads", "N", "of the generator (1)" },
 	{ OPT_PID, "pid", "PID[,...]", "report CPU time and memory of these servers" },
 	{ OPT_KEEP, "keep", NULL, "leave the nodes there" },
+	{ OPT_KEPT, "kept", NULL, "get, set, mixed: they are there, from a run with --keep" },
 	{ 0 },
 };
 
@@ -158,7 +161,8 @@ static void read_options(struct options *o, const struct app *a, const struct ca
 		.nodes = (uint64_t)number(c, OPT_NODES, 1000, 1, NODES_MAX),
 		.fan_out = (uint64_t)number(c, OPT_FAN_OUT, 1000, 1, NODES_MAX),
 		.read_share = (uint32_t)(number(c, OPT_READ_SHARE, 70, 0, 100) * 10),
-		.keep = call_has(c, OPT_KEEP),
+		.keep = call_has(c, OPT_KEEP) || call_has(c, OPT_KEPT),
+		.kept = call_has(c, OPT_KEPT),
 		.json = a->out.json,
 	};
 	size_t len = strlen(o->root);
@@ -301,7 +305,7 @@ static uint64_t run_data(const struct options *o, struct bench *b)
 	bool own_root = make_root(o, b);
 	make_dir(o, b, "/data");
 	/* Nodes of a run before may have another size. */
-	if (each_node(o, b, REQ_CREATE, below, o->nodes, ERR_NODE_EXISTS) != 0)
+	if (!o->kept && each_node(o, b, REQ_CREATE, below, o->nodes, ERR_NODE_EXISTS) != 0)
 		each_node(o, b, REQ_SET, below, o->nodes, 0);
 	ph.share = o->read_share;
 	if (strcmp(o->mode, "mixed") != 0)

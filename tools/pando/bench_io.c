@@ -25,7 +25,6 @@
 enum {
 	EVENTS_MAX = 256,
 	BUFFER_MIN = 256 * 1024,
-	QUIET_MAX_S = 30, /* so long without an answer while some are owed: given up */
 	SHARE_ALL = 1000,
 	/* A loopback address has some 28,000 ports towards one server: beyond that, more addresses.
 	 * */
@@ -431,6 +430,12 @@ static void conn_readable(struct worker *w, struct conn *c)
 	conn_top_up(w, c);
 }
 
+__attribute__((noreturn)) static void give_up(const struct worker *w)
+{
+	die_with(NO_SERVER, "no answer for %d ms, a session's timeout (%llu requests unanswered)",
+		w->conf->timeout_ms, (unsigned long long)w->outstanding);
+}
+
 void worker_turn(struct worker *w, int timeout_ms)
 {
 	struct epoll_event events[EVENTS_MAX];
@@ -439,9 +444,8 @@ void worker_turn(struct worker *w, int timeout_ms)
 		die("epoll_wait: %s", strerror(errno));
 	if (n <= 0) {
 		w->now = now_ns();
-		if (w->now > w->quiet_since + QUIET_MAX_S * second_ns)
-			die_with(NO_SERVER, "no answer for %d s (%llu requests unanswered)",
-				QUIET_MAX_S, (unsigned long long)w->outstanding);
+		if (w->now > w->quiet_since + (uint64_t)w->conf->timeout_ms * 1000000)
+			give_up(w);
 	}
 	for (int i = 0; i < n; i++) {
 		struct conn *c = &w->conns[events[i].data.u32];
@@ -469,15 +473,17 @@ uint64_t worker_await_all(struct worker *w, const struct tmpl *t)
 	uint64_t began = now_ns(), ns = 0;
 	conn_send(w, last, t);
 	while (last->blocked) { /* a large one */
-		(void)poll(&(struct pollfd){ .fd = last->fd, .events = POLLOUT }, 1, -1);
+		struct pollfd room = { .fd = last->fd, .events = POLLOUT };
+		if (poll(&room, 1, w->conf->timeout_ms) == 0)
+			give_up(w);
 		conn_unblock(w, last);
 	}
 	conn_epoll(w, last, EPOLL_CTL_MOD, EPOLLIN | EPOLLONESHOT);
 	for (uint32_t left = w->conns_n; left > 0;) {
-		int n = epoll_wait(w->epfd, events, EVENTS_MAX, QUIET_MAX_S * 1000);
+		int n = epoll_wait(w->epfd, events, EVENTS_MAX, w->conf->timeout_ms);
 		if (n == 0)
-			die_with(NO_SERVER, "%u connections have heard nothing for %d s", left,
-				QUIET_MAX_S);
+			die_with(NO_SERVER, "%u connections have heard nothing for %d ms", left,
+				w->conf->timeout_ms);
 		ns = now_ns() - began;
 		for (int i = 0; i < n; i++, left--)
 			if (&w->conns[events[i].data.u32] != last)
