@@ -166,8 +166,8 @@ def machine(options):
         "%(date)s, pando %(pando)s beside ZooKeeper %(zookeeper)s (%(java)s, default options).\n"
         "%(cores)d cores (%(processor)s), shared by servers and load generator;\n%(memory_gb)d GB, Linux %(kernel)s, "
         "%(file_system)s; a synced write of 4 KiB takes %(sync_us)d µs. Load of the machine before: %(load).1f.\n" % it
-        + "Medians of %(rounds)d rounds, the two in turns, each measured for %(seconds)g s; memory, start and the long "
-        "run once." % it["scale"])
+        + "Medians of %(rounds)d rounds, the two in turns, each measured for %(seconds)g s (1 x 1: in %(turns)d "
+        "parts);\nmemory, start and the long run once." % it["scale"])
     return it
 
 

@@ -22,11 +22,12 @@ import pandotest
 MB = 1e6
 
 # How much of everything: a run of some minutes, and one of a minute or two that only shows that all of it works.
-Scale = collections.namedtuple("Scale", "rounds seconds warmup sessions watchers storms nodes kills stops lasting calm")
-FULL = Scale(rounds=3, seconds=2, warmup=0.5, sessions=10000, watchers=1000, storms=20, nodes=1000000, kills=5, stops=1,
-             lasting=15, calm=5)
-QUICK = Scale(rounds=1, seconds=0.5, warmup=0.2, sessions=1000, watchers=1000, storms=5, nodes=50000, kills=1, stops=1,
-              lasting=1, calm=0)
+Scale = collections.namedtuple(
+    "Scale", "rounds turns seconds warmup sessions watchers storms nodes kills stops lasting calm")
+FULL = Scale(rounds=3, turns=5, seconds=2, warmup=0.5, sessions=10000, watchers=1000, storms=20, nodes=1000000, kills=5,
+             stops=1, lasting=15, calm=5)
+QUICK = Scale(rounds=1, turns=1, seconds=0.5, warmup=0.2, sessions=1000, watchers=1000, storms=5, nodes=50000, kills=1,
+              stops=1, lasting=1, calm=0)
 
 
 class Group:
@@ -93,6 +94,19 @@ def live_mb(server):
 def load(name, *options):
     def measure(group):
         return group.bench(name, "--seconds", group.scale.seconds, "--warmup", group.scale.warmup, *options)
+    return measure
+
+
+def one_client(name, at_leader=None):
+    """A short turn, of which a round has several: what else a machine does changes within seconds, and by more than
+    these figures differ."""
+    def measure(group):
+        e, among = group.ensemble, None
+        if e is not None:
+            leader = e.wait_whole()
+            among = [leader] if at_leader else e.others(leader)[:1]
+        return group.bench(name, "--seconds", group.scale.seconds / group.scale.turns, "--warmup", 0.1,
+                           "--connections", 1, "--in-flight", 1, among=among)
     return measure
 
 
@@ -238,12 +252,13 @@ def p99_grows(rounds):
 class Row:
     """`goal` is a multiple of ZooKeeper's value, or with `absolute` a value: to be reached where `more` is better,
     not to be passed where less is; or None. `cpu_goal` is the share of ZooKeeper's processor time for an operation.
-    `fresh`: it is measured once, on a server that was just started."""
+    `fresh`: it is measured once, on a server that was just started. `brief`: a round has several turns of it."""
 
     def __init__(self, name, servers, measure, value, unit, goal, absolute=False, more=False, cpu_goal=None,
-                 fresh=False):
+                 fresh=False, brief=False):
         self.name, self.servers, self.measure, self.value, self.unit = name, servers, measure, value, unit
         self.goal, self.absolute, self.more, self.cpu_goal, self.fresh = goal, absolute, more, cpu_goal, fresh
+        self.brief = brief
 
     def title(self, scale):
         """The name, with the numbers that were used."""
@@ -254,9 +269,8 @@ def speed(name, servers, goal, *options, cpu_goal=None):
     return Row(name, servers, load(*options), median("per_second"), "/s", goal, more=True, cpu_goal=cpu_goal)
 
 
-def latency(name, servers, goal, *options):
-    return Row(name, servers, load(*options, "--connections", 1, "--in-flight", 1), median("latency_us", "p50"),
-               "µs", goal)
+def latency(name, servers, goal, measure):
+    return Row(name, servers, measure, median("latency_us", "p50"), "µs", goal, brief=True)
 
 
 ONE_EACH = ("--in-flight", 1)
@@ -270,8 +284,8 @@ ROWS = [
         more=True, fresh=True),
     speed("getData 128 B, 64 x 1", 1, 2.3, "get", *ONE_EACH),
     speed("setData 128 B, 64 x 1", 1, 2, "set", *ONE_EACH),
-    latency("getData 128 B, 1 x 1, p50", 1, 0.6, "get"),
-    latency("setData 128 B, 1 x 1, p50", 1, 0.6, "set"),
+    latency("getData 128 B, 1 x 1, p50", 1, 0.6, one_client("get")),
+    latency("setData 128 B, 1 x 1, p50", 1, 0.6, one_client("set")),
     Row("opening {sessions:,} sessions", 1, opening, median("per_second"), "/s", 3, more=True),
     Row("{watchers:,} watchers of a node told, p50", 1, watchers, median("told_ms"), "ms", 0.4),
     speed("setData 128 B, 64 x 32", 3, 5, "set", cpu_goal=1 / 5),
@@ -279,7 +293,8 @@ ROWS = [
     speed("70 % reads 1 KiB, 64 x 32", 3, 6, "mixed", "--read-share", 70, *KIB),
     speed("99 % reads 1 KiB, 64 x 32", 3, 8, "mixed", "--read-share", 99, *KIB),
     speed("setData 128 B, 64 x 1", 3, 2.5, "set", *ONE_EACH),
-    latency("setData 128 B, 1 x 1, p50", 3, 0.5, "set"),
+    latency("setData 128 B, 1 x 1 at the leader, p50", 3, 0.5, one_client("set", at_leader=True)),
+    latency("setData 128 B, 1 x 1 at a follower, p50", 3, 0.5, one_client("set", at_leader=False)),
     Row("no write after kill -9 of the leader, median", 3, killed, gap(0.5), "ms", 200, absolute=True),
     Row("no write after kill -9 of the leader, p99", 3, killed, gap(0.99), "ms", 500, absolute=True),
     Row("no write after SIGSTOP of the leader, p99", 3, stopped, gap(0.99), "ms", 1500, absolute=True),

@@ -7,6 +7,7 @@ takes a quarter of an hour; without --most the table then stands in README.md.""
 
 import contextlib
 import os
+import re
 import resource
 import subprocess
 import sys
@@ -27,10 +28,24 @@ CONNECTIONS = [10, 1000, 20000]
 WATCHES = [1, 1000000]
 AT_ONCE = 40000  # paths in a request: below jute.maxbuffer
 FILES_BESIDE = 400  # the connections
-ROUNDS = 3
-BRIEF = ("--seconds", 1, "--warmup", 0.3)
+FEW_ROWS = 30000  # each connection has one too
+ROUNDS = 7
+BRIEF = ("--seconds", 0.4, "--warmup", 0.1)
 LASTING = ("--seconds", 10, "--warmup", 3)  # for several transactions of the state file
-ALONE = ("--connections", 1, "--in-flight", 1, "--seconds", 0.4, "--warmup", 0.1)
+ALONE = ("--connections", 1, "--in-flight", 1, "--seconds", 0.2, "--warmup", 0.05)
+STEADY = ("--rate", 100000, "--seconds", 4, "--warmup", 1)
+
+
+def make_nodes(group, n):
+    group.bench("get", "--keep", "--nodes", n, "--count", 1)
+
+
+def settle(groups):
+    """Until no state file has much left to write of what came before."""
+    def waiting(group):
+        return int(re.search(r"state_rows_waiting\t(\d+)", group.servers[0].word("mntr"))[1])
+    pandotest.wait_until(lambda: max(map(waiting, groups)) < FEW_ROWS, "the state file", 600)
+    rows.settle(groups)
 
 
 class Pair:
@@ -39,29 +54,37 @@ class Pair:
     def __init__(self, stack, server_class):
         self.large, self.small = (
             rows.Group("pando", [stack.enter_context(server_class(SETTINGS))], None, None, TOOL) for _ in range(2))
+        for group in (self.large, self.small):
+            make_nodes(group, NODES[0])
 
     def cell(self, load, value, unit, options, more=(), rounds=ROUNDS):
         """more: options for the large one."""
         found = {self.large: [], self.small: []}
         for _ in range(rounds):
             for group, own in ((self.small, ()), (self.large, more)):
-                rows.settle(found)
-                found[group].append(group.bench(load, "--keep", *options, *own))
+                settle(found)
+                found[group].append(group.bench(load, "--kept", *options, *own))
         large, small = value(found[self.large]), value(found[self.small])
         return "%s (%.2f)" % (report.amount(large, unit), large / small)
 
-    def speeds(self, *options, **how):
-        return [self.cell(load, rows.median("per_second"), "/s", options, **how) for load in ("get", "set")]
+    def speed(self, load, *options, **how):
+        return self.cell(load, rows.median("per_second"), "/s", options, **how)
 
-    def waits(self):
-        return [self.cell(load, rows.median("latency_us", "p50"), "µs", ALONE) for load in ("get", "set")]
+    def speeds(self, *options, **how):
+        return [self.speed(load, *options, **how) for load in ("get", "set")]
+
+    def waits(self, **how):
+        alone = [self.cell(load, rows.median("latency_us", "p50"), "µs", ALONE, **how) for load in ("get", "set")]
+        return [*alone, self.cell("set", rows.median("latency_us", "p99"), "µs", STEADY, rounds=1, **how)]
 
 
 def nodes(pair, n):
-    if n > NODES[0]:
-        yield ["{:,} children of a node, all in use".format(n),
-               *pair.speeds(*LASTING, more=("--nodes", n), rounds=1), "", ""]
+    make_nodes(pair.large, n)
     yield ["{:,} children of a node, {:,} in use".format(n, NODES[0]), *pair.speeds(*BRIEF), *pair.waits()]
+    if n > NODES[0]:
+        every = ("--nodes", n)
+        yield ["{:,} children of a node, all in use".format(n), pair.speed("get", *BRIEF, more=every),
+               pair.speed("set", *LASTING, more=every, rounds=1), *pair.waits(more=every)]
 
 
 def connections(pair, n):
@@ -85,8 +108,8 @@ def watches(pair, n):
 
 
 def table(server_class, most):
-    yield ["", "getData", "setData", "one getData, p50", "one setData, p50"]
-    yield ["---"] * 5
+    yield ["", "getData", "setData", "one getData, p50", "one setData, p50", "100,000 setData/s, p99"]
+    yield ["---"] * 6
     for measure, numbers in ((nodes, NODES), (connections, CONNECTIONS), (watches, WATCHES)):
         with contextlib.ExitStack() as stack:
             pair = Pair(stack, server_class)
@@ -104,8 +127,10 @@ def main():
         lines.append("| %s |" % " | ".join(cells))
         print(lines[-1], flush=True)
     if options.most is None:
-        how = "pando %s, %d cores, data of 128 B. Medians of %d short rounds; \"all in use\": one of %d s."
-        report.into_readme("growth.py", lines + ["", how % (version, os.cpu_count(), ROUNDS, LASTING[1])])
+        how = ("pando %s, %d cores, data of 128 B. Medians of %d short rounds; setData with all in use: one of %d s;\n"
+               "the last column: one of %d s.")
+        how %= (version, os.cpu_count(), ROUNDS, LASTING[1], STEADY[3])
+        report.into_readme("growth.py", lines + ["", how])
 
 
 if __name__ == "__main__":
