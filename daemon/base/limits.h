@@ -118,7 +118,8 @@
 #define LIMIT_STAND_IN_ENTRIES 4u
 #define LIMIT_STAND_IN_CHANGES 16u
 #define LIMIT_STAND_IN_CONNS 4u
-/* Bytes of events that these changes could make if every connection with a watch were told of each. */
+/* Events that these changes could make, if all connections with a watch were told of those that are watched: each
+ * counts as its path and 1 KiB. */
 #define LIMIT_STAND_IN_EVENT_BYTES (256u << 10)
 
 /* Containers and nodes with a time to live whose end is proposed in one step of the core. */

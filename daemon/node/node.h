@@ -10,7 +10,7 @@
  * ensemble learns from the leader what of it is committed: what is behind its state file is applied after START.
  *
  * Ownership: an event's memory is borrowed for the call, but for the proposals' chunk (below). Effects are
- * valid until the next call. One thread (core). */
+ * valid until the next call. One thread at a time. */
 #ifndef PANDO_NODE_H
 #define PANDO_NODE_H
 

@@ -1,5 +1,5 @@
 /* The log thread: everything that has arrived since the last sync is one write and one sync. It decides
- * nothing. */
+ * nothing, but may stand in for the core, which does. */
 #include "daemon/run/run_int.h"
 
 #include <unistd.h>

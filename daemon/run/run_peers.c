@@ -1,5 +1,5 @@
-/* The other servers: who they are, what they are told first, and how an ensemble begins. All of it on the core's
- * thread, or before there is one. */
+/* The other servers: who they are, what they are told first, and how an ensemble begins. All of it in the core's
+ * turns, or before there are any. */
 #include "daemon/run/run_int.h"
 
 #include <errno.h>

@@ -21,7 +21,7 @@
  * for each write in flight, whatever its client does.
  *
  * Ownership: a srv_conn lives from srv_accept to srv_closed; its driver closes the socket and then calls
- * srv_closed. One thread. */
+ * srv_closed. One thread at a time. */
 #ifndef PANDO_SRV_H
 #define PANDO_SRV_H
 

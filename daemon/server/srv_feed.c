@@ -1,6 +1,8 @@
 /* The feed: events to watchers and replies to writers, in the order in which things happened. */
 #include "daemon/server/srv_int.h"
 
+#define EVENT_WORK_BYTES 1024u /* to make an event takes as long as to copy so much */
+
 static void session_attached(struct srv *s, const struct change_session *x)
 {
 	struct srv_conn *c = conn_by_session(s, x->id);
@@ -143,14 +145,14 @@ static bool feed_changes(struct srv *s, const struct feed_batch *batch, int64_t 
 
 bool srv_feed_is_light(const struct srv *s, const struct feed_batch *batch)
 {
+	struct srv_happened h;
 	uint64_t bytes = 0;
 	if (batch->change_count > LIMIT_STAND_IN_CHANGES ||
 		batch->results[s->config.shard].count > LIMIT_STAND_IN_CONNS)
 		return false;
-	for (const struct change *c = batch->changes; c < batch->changes + batch->change_count; c++)
-		if (change_is_node(c) && c->node.path.p != NULL) /* of it, and of its parent */
-			bytes += 2 * wire_watcher_event_size(
-					     &(struct wire_watcher_event){ .path = c->node.path });
+	for (uint32_t i = 0; i < batch->change_count && s->watching > 0; i++)
+		if (srv_happened_of(batch, i, s->config.hash_seed, &h) && watch_may_concern(s, &h))
+			bytes += 2 * (EVENT_WORK_BYTES + h.path.len); /* of it, and of its parent */
 	return bytes * s->watching <= LIMIT_STAND_IN_EVENT_BYTES;
 }
 

@@ -34,7 +34,7 @@ void srv_shed(struct srv *s, uint64_t bytes)
 			"connection closed: clients hold maxClientBytes, and it the most; bytes",
 			(int64_t)c->bytes, NOTICE_WARN);
 		conn_cut(s, c);
-		/* its driver frees the memory when it closes the socket, before the turn is over */
+		/* its driver frees the memory when it closes the socket, at its next flush */
 		s->client_bytes -= c->bytes;
 		c->bytes = 0;
 	}

@@ -1,6 +1,6 @@
 /* The loop of the connections between servers.
  *
- * P1  hooks are called within pr_wait only; what other calls find broken is marked, and due at once
+ * P1  hooks are called within pr_work only; what other calls find broken is marked, and due at once
  * P2  connections and peers that end are unlinked and freed when a round is over, so that whatever a hook does, the
  *     rest of the round may still look at them
  * P3  wake_state is PR_ASLEEP only while the loop may be waiting, and who takes it from there writes to wake_fd */

@@ -21,7 +21,8 @@
  * one. A machine that went away without a word is noticed after 2 s when there was something to send, else after 3;
  * once it is back, within 1 s.
  *
- * One thread, but for pr_wake. What a peer sends is input: what cannot be right ends its connection, with a reason. */
+ * One thread at a time, but for pr_wake and pr_sleep. What a peer sends is input: what cannot be right ends its
+ * connection, with a reason. */
 #ifndef PANDO_PR_H
 #define PANDO_PR_H
 
@@ -66,7 +67,7 @@ struct pr_config {
 		queue_bytes; /* on their way to one server; above it that connection is given up and made anew */
 	int64_t connect_ms; /* patience of one attempt, the hello included; and with who connects and says none */
 	struct pr_hooks
-		hooks; /* only called within pr_wait; they may call all of this but pr_wait and pr_free */
+		hooks; /* only called within pr_wait or pr_work; they may call all of this but those and pr_free */
 };
 
 /* 0; PANDO_EBUSY (port taken), PANDO_EACCES, PANDO_EINVAL (no such name), PANDO_EIO. */

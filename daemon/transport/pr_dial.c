@@ -438,7 +438,7 @@ void peer_flush(struct peer *e)
 	size_t n = e->out_end - e->out_begin;
 	ssize_t sent = send(e->conn->fd, e->out + e->out_begin, n, MSG_NOSIGNAL | MSG_DONTWAIT);
 	if (sent < 0 && errno != EAGAIN && errno != EINTR) {
-		e->anew = true; /* hooks are called in pr_wait only */
+		e->anew = true; /* hooks are called in pr_work only */
 		pr_due(e->pr, 0);
 		return;
 	}

@@ -245,7 +245,8 @@ bool tr_flush_few(struct tr_loop *l)
 		struct tr_conn *c = srv_conn_user(sc);
 		struct sending s = { c, c->fd, srv_output(sc) };
 		send_once(&s, 0);
-		srv_output_sent(l->shard, sc, s.out.len);
+		if (s.out.len > 0)
+			srv_output_sent(l->shard, sc, s.out.len);
 		if (srv_output(sc).len > 0 || srv_finished(sc) || c->writing ||
 			c->reading != srv_reading(sc))
 			return false; /* X1: its events have to change */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
@@ -199,6 +200,38 @@ START_TEST(test_a_reader_that_falls_asleep_is_woken)
 	}
 	OK(pthread_join(reader, NULL));
 	mail_done(&p.mail);
+}
+END_TEST
+
+static void no_begin(void *arg) {}
+static void no_gone(void *arg, const char *address) {}
+
+/* What a client held would be counted again before its socket is closed, and the next one closed for it as well. */
+START_TEST(test_who_is_shed_in_a_short_turn_is_the_only_one)
+{
+	struct srv *shard = srv_new(&(struct srv_config){
+		.frame_bytes = 1000, .reply_bytes = 1000, .identity_bytes = 100 });
+	struct tr_loop *loop;
+	struct srv_stats stats;
+	int ends[2][2];
+	OK(tr_loop_new(shard, &(struct tr_hooks){ .begin = no_begin, .gone = no_gone },
+		&(struct tr_options){ 0 }, &loop, NULL));
+	for (int i = 0; i < 2; i++) {
+		OK(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends[i]));
+		tr_adopt(loop, ends[i][0], &(struct srv_peer){ 0 });
+		ck_assert_int_eq(write(ends[i][1], "", 1), 1); /* a frame begins */
+	}
+	tr_wait(loop, false);
+	uint64_t room = srv_client_bytes(shard) - 1;
+	srv_shed(shard, room);
+	ck_assert(!tr_flush_few(loop));
+	srv_shed(shard, room);
+	srv_stats(shard, &stats);
+	ck_assert_uint_eq(stats.shed, 1);
+	tr_loop_free(loop);
+	srv_free(shard);
+	close(ends[0][1]);
+	close(ends[1][1]);
 }
 END_TEST
 
@@ -582,6 +615,7 @@ int main(void)
 	tcase_add_test(tc, test_a_reader_that_falls_asleep_is_woken);
 	tcase_add_test(tc, test_only_one_stands_in_and_only_for_who_sleeps_without_letters);
 	tcase_add_test(tc, test_a_reader_that_wakes_waits_for_its_stand_in);
+	tcase_add_test(tc, test_who_is_shed_in_a_short_turn_is_the_only_one);
 	tcase_add_test(tc, test_shared_calls_are_made_once_and_waited_for);
 	tcase_add_test(tc, test_a_new_segment_lets_an_old_one_go);
 	tcase_add_test(tc, test_entries_for_other_servers);

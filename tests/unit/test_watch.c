@@ -598,23 +598,29 @@ START_TEST(test_a_change_is_light_unless_many_may_be_told_much)
 {
 	enum { CLIENTS = 8 };
 	static char path[LIMIT_STAND_IN_EVENT_BYTES / CLIENTS];
+	memset(path, 'x', sizeof path);
+	path[0] = '/';
 	struct zk_client *watching[CLIENTS];
 	struct feed_batch b;
 	feed_init(&b);
-	*feed_change(&b) =
-		(struct change){ .kind = CHANGE_DATA, .node.path = rt_slice_of(path, sizeof path) };
-	ck_assert(srv_feed_is_light(p->shards[0], &b));
 	for (int i = 0; i < CLIENTS; i++) {
 		watching[i] = zk_session(p, 0);
-		add_watch(watching[i], "/", 1);
+		add_watch(watching[i], "/", 0);
 	}
 	inproc_settle(p);
+	struct change c = { .kind = CHANGE_DATA, .node.path = rt_slice_of(path, sizeof path) };
+	*feed_change(&b) = c;
+	ck_assert(srv_feed_is_light(p->shards[0], &b)); /* nobody watches it */
+	c.kind = CHANGE_CREATED;
+	c.node.parent_id = 1;
+	b.changes[0] = c;
 	ck_assert(!srv_feed_is_light(p->shards[0], &b));
-	b.changes[0].node.path.len = 100;
+	c.node.path.len = 2;
+	b.changes[0] = c;
 	ck_assert(srv_feed_is_light(p->shards[0], &b));
-	while (b.change_count <= LIMIT_STAND_IN_CHANGES)
-		*feed_change(&b) = (struct change){ .kind = CHANGE_SESSION_CLOSED };
-	ck_assert(!srv_feed_is_light(p->shards[0], &b));
+	while (b.change_count < LIMIT_STAND_IN_CHANGES)
+		*feed_change(&b) = c;
+	ck_assert(!srv_feed_is_light(p->shards[0], &b)); /* short events, but many */
 	for (int i = 0; i < CLIENTS; i++)
 		zk_free(watching[i]);
 	feed_done(&b);
