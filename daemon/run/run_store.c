@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <sched.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -15,6 +16,7 @@
 #define ROOM_EVERY_MS 500
 #define SAY_FULL_EVERY_MS 10000
 #define RETRY_MS 500
+#define NICER 10
 #define REST_MIN_US 500
 #define REST_MAX_US 10000
 /* Rows of a transaction that make it one of a burst, which leaves memory behind; and for how long there is none until
@@ -291,13 +293,21 @@ static void read_letter(struct store *t, struct run_letter *letter)
 	rt_free(letter);
 }
 
+/* Waking up does not push a client's thread aside, and beside one this thread has a tenth of a processor: not all of
+ * its work has rests, least of all making a tree of another server's state. Linux has both for each thread, and hands
+ * them down to those that it starts. Where they cannot be had, others wait longer. */
+static void give_way(void)
+{
+	(void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){ 0 });
+	(void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + NICER);
+}
+
 void *store_main(void *arg)
 {
 	struct store t = { .run = arg, .spare_due_ms = INT64_MAX, .rest_due_ms = INT64_MAX };
 	struct run *r = t.run;
 	t.copy = copy_new(r);
-	/* so that waking up does not push a client's thread aside; where that cannot be had, it does */
-	(void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){ 0 });
+	give_way();
 	while (!t.stopping) {
 		watch_room(&t);
 		free_log(&t);
