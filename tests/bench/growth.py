@@ -33,7 +33,6 @@ ROUNDS = 7
 BRIEF = ("--seconds", 0.4, "--warmup", 0.1)
 LASTING = ("--seconds", 10, "--warmup", 3)  # for several transactions of the state file
 ALONE = ("--connections", 1, "--in-flight", 1, "--seconds", 0.2, "--warmup", 0.05)
-STEADY = ("--rate", 100000, "--seconds", 4, "--warmup", 1)
 
 
 def make_nodes(group, n):
@@ -74,16 +73,15 @@ class Pair:
         return [self.speed(load, *options, **how) for load in ("get", "set")]
 
     def waits(self, **how):
-        alone = [self.cell(load, rows.median("latency_us", "p50"), "µs", ALONE, **how) for load in ("get", "set")]
-        return [*alone, self.cell("set", rows.median("latency_us", "p99"), "µs", STEADY, rounds=1, **how)]
+        return [self.cell(load, rows.median("latency_us", "p50"), "µs", ALONE, **how) for load in ("get", "set")]
 
 
 def nodes(pair, n):
     make_nodes(pair.large, n)
-    yield ["{:,} children of a node, {:,} in use".format(n, NODES[0]), *pair.speeds(*BRIEF), *pair.waits()]
+    yield ["{:,} children, {:,} in use".format(n, NODES[0]), *pair.speeds(*BRIEF), *pair.waits()]
     if n > NODES[0]:
         every = ("--nodes", n)
-        yield ["{:,} children of a node, all in use".format(n), pair.speed("get", *BRIEF, more=every),
+        yield ["{:,} children, all in use".format(n), pair.speed("get", *BRIEF, more=every),
                pair.speed("set", *LASTING, more=every, rounds=1), *pair.waits(more=every)]
 
 
@@ -108,8 +106,8 @@ def watches(pair, n):
 
 
 def table(server_class, most):
-    yield ["", "getData", "setData", "one getData, p50", "one setData, p50", "100,000 setData/s, p99"]
-    yield ["---"] * 6
+    yield ["", "getData", "setData", "one getData, p50", "one setData, p50"]
+    yield ["---"] * 5
     for measure, numbers in ((nodes, NODES), (connections, CONNECTIONS), (watches, WATCHES)):
         with contextlib.ExitStack() as stack:
             pair = Pair(stack, server_class)
@@ -127,10 +125,8 @@ def main():
         lines.append("| %s |" % " | ".join(cells))
         print(lines[-1], flush=True)
     if options.most is None:
-        how = ("pando %s, %d cores, data of 128 B. Medians of %d short rounds; setData with all in use: one of %d s;\n"
-               "the last column: one of %d s.")
-        how %= (version, os.cpu_count(), ROUNDS, LASTING[1], STEADY[3])
-        report.into_readme("growth.py", lines + ["", how])
+        how = "pando %s, %d cores, data of 128 B. Medians of %d short rounds; setData with all in use: one of %d s."
+        report.into_readme("growth.py", lines + ["", how % (version, os.cpu_count(), ROUNDS, LASTING[1])])
 
 
 if __name__ == "__main__":
