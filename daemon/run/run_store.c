@@ -29,6 +29,7 @@
 struct store {
 	struct run *run;
 	bool stopping;
+	bool gives_way;
 	bool behind; /* a cut could not be written before the end: no later one may be, it would not fit */
 	int64_t room_due_ms;
 	int64_t say_due_ms;
@@ -265,6 +266,16 @@ static void mark_differs(struct run *r, uint64_t index)
 			err.text);
 }
 
+/* To make a tree of another server's state has no rests, and would take a processor from whoever else is on this
+ * machine. Linux has a nice value for each thread, hands it down to those that it starts, and lets only root take it
+ * back. Not from the beginning, since more rows wait in memory for a thread that gives way. */
+static void give_way(struct store *t)
+{
+	if (!t->gives_way)
+		(void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + NICER);
+	t->gives_way = true;
+}
+
 static void read_letter(struct store *t, struct run_letter *letter)
 {
 	switch ((enum store_letter_kind)letter->kind) {
@@ -278,6 +289,7 @@ static void read_letter(struct store *t, struct run_letter *letter)
 		copy_want(t->copy, &((struct store_want *)letter)->want);
 		break;
 	case STORE_TAKE:
+		give_way(t);
 		copy_take(t->copy, (struct store_arrival *)letter);
 		break;
 	case STORE_RESET:
@@ -293,21 +305,13 @@ static void read_letter(struct store *t, struct run_letter *letter)
 	rt_free(letter);
 }
 
-/* Waking up does not push a client's thread aside, and beside one this thread has a tenth of a processor: not all of
- * its work has rests, least of all making a tree of another server's state. Linux has both for each thread, and hands
- * them down to those that it starts. Where they cannot be had, others wait longer. */
-static void give_way(void)
-{
-	(void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){ 0 });
-	(void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + NICER);
-}
-
 void *store_main(void *arg)
 {
 	struct store t = { .run = arg, .spare_due_ms = INT64_MAX, .rest_due_ms = INT64_MAX };
 	struct run *r = t.run;
 	t.copy = copy_new(r);
-	give_way();
+	/* so that waking up does not push a client's thread aside; where that cannot be had, it does */
+	(void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){ 0 });
 	while (!t.stopping) {
 		watch_room(&t);
 		free_log(&t);

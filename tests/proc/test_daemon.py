@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """pandod as a program: command line, start, errors, messages, end."""
 
-import glob
 import json
 import os
 import re
@@ -511,19 +510,6 @@ def lone_writes(t):
         t.eq([c.recv().err for _ in range(2)], [0, 0], "a read behind a write")
 
 
-def store_gives_way(t):
-    """On a machine that is busy, clients would wait while a tree is made of another server's state."""
-    def niceness():
-        found = {}
-        for path in glob.glob("/proc/%d/task/*/comm" % s.process.pid):
-            with open(path, encoding="ascii") as name:
-                found[name.read().strip()] = os.getpriority(os.PRIO_PROCESS, int(path.split("/")[4]))
-        return found
-    with t.server() as s:
-        wait_until(lambda: niceness()["store"] == min(os.nice(0) + 10, 19), "the store thread to give way", PATIENCE)
-        t.eq({nice for name, nice in niceness().items() if name != "store"}, {os.nice(0)}, "all others")
-
-
 TESTS = [
     ("start: one line with address, folder, zxid, nodes and time", start_line),
     ("start: ./pando-data by default", defaults),
@@ -547,7 +533,6 @@ TESTS = [
     ("settings: ioThreads", several_io_threads),
     ("events: to many connections at once", many_are_told_at_once),
     ("threads: a lone write passes few of them", lone_writes),
-    ("threads: that of the state file gives way", store_gives_way),
 ]
 
 

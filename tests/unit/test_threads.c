@@ -1,10 +1,12 @@
 /* The log and the store thread on real files, with letters from a test that plays the core. */
 #include "daemon/run/run_int.h"
 
+#include <dirent.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "schema/runtime/rt_mem.h"
@@ -72,6 +74,19 @@ static void order(struct run_mail *to, int kind)
 	struct run_letter *l = rt_calloc(1, sizeof *l);
 	l->kind = kind;
 	mail_put(to, l);
+}
+
+static int nicer_threads(void)
+{
+	int count = 0;
+	DIR *tasks = opendir("/proc/self/task");
+	ck_assert_ptr_nonnull(tasks);
+	for (const struct dirent *e; (e = readdir(tasks)) != NULL;) {
+		id_t thread = (id_t)strtoul(e->d_name, NULL, 10); /* of the dots 0, this one */
+		count += getpriority(PRIO_PROCESS, thread) > getpriority(PRIO_PROCESS, 0);
+	}
+	closedir(tasks);
+	return count;
 }
 
 static void count_wake(void *arg) { ++*(int *)arg; }
@@ -596,6 +611,8 @@ START_TEST(test_a_state_goes_over)
 	must_be_same(i->state, t.state);
 	installed_free(i);
 
+	/* who took it would hold up clients on a busy machine; who gave it would fall behind for no reason */
+	ck_assert_int_eq(nicer_threads(), getpriority(PRIO_PROCESS, 0) < PRIO_MAX - 1);
 	store_down(&a);
 	store_down(&b);
 	log_down(&b);
