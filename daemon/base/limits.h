@@ -92,6 +92,10 @@
 /* What may be created and deleted below a node while it is listed in slices; above it the rest is read at once. */
 #define LIMIT_LISTING_CHANGES_BYTES (1u << 20)
 
+/* Connections that are read in one turn of a loop; the others in the next. Each takes a buffer until it is served, and
+ * its socket is still in the processor's cache when the answer leaves. */
+#define LIMIT_TURN_CONNS 256u
+
 /* Bytes read from one connection in one turn of its loop; a larger frame is read over several turns. */
 #define LIMIT_READ_BYTES (64u << 10)
 

@@ -3,7 +3,9 @@
  * X1  a connection is registered for reading exactly when its shard wants input (srv_reading) and it is not
  *     quiesced; for writing exactly when the kernel refused some of its output
  * X2  a connection that ends in order is shut down first and closed when the client has closed, or a while
- *     later: closing at once, with input unread, would make the kernel throw away the last replies */
+ *     later: closing at once, with input unread, would make the kernel throw away the last replies
+ * X3  those in the list of the readable are registered for reading and not lingering. The kernel is asked again only
+ *     when that list is empty, so nobody is read twice while another waits */
 #include "daemon/transport/tr.h"
 
 #include <arpa/inet.h>
@@ -31,6 +33,7 @@
 
 struct tr_conn {
 	struct rt_list link;
+	struct rt_list readable;
 	struct tr_loop *loop;
 	struct srv_conn *srv; /* NULL while lingering */
 	int fd;
@@ -57,6 +60,7 @@ struct tr_loop {
 	struct tr_options options;
 	struct rt_list conns;
 	struct rt_list lingering;
+	struct rt_list readable; /* X3 */
 	int wake_fd;
 	int listen_fd;
 	bool begun;
@@ -93,6 +97,7 @@ static void conn_close(struct tr_conn *c)
 	if (c->writing)
 		event_del(&c->write_event);
 	rt_list_remove(&c->link);
+	rt_list_remove(&c->readable);
 	close(c->fd);
 	l->hooks.gone(l->hooks.arg, c->address);
 	rt_free(c);
@@ -105,6 +110,8 @@ static void want_read(struct tr_conn *c, bool want)
 		event_add(&c->read_event, NULL);
 	else if (!want && c->reading)
 		event_del(&c->read_event);
+	if (!want)
+		rt_list_remove(&c->readable);
 	c->reading = want;
 }
 
@@ -130,17 +137,22 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
 	struct tr_conn *c = arg;
 	begin(c->loop);
-	if (c->srv == NULL) {
+	if (c->srv == NULL)
 		linger_read(c);
-		return;
-	}
+	else if (rt_list_empty(&c->readable))
+		rt_list_append(&c->loop->readable, &c->readable);
+}
+
+static void conn_read(struct tr_conn *c)
+{
+	rt_list_remove(&c->readable);
 	size_t room = 0;
 	uint8_t *p = srv_input_room(c->loop->shard, c->srv, &room);
 	if (p == NULL) {
 		want_read(c, false); /* X1; the flush after its work looks again */
 		return;
 	}
-	ssize_t n = recv(fd, p, room, 0);
+	ssize_t n = recv(c->fd, p, room, 0);
 	if (n > 0)
 		srv_input(c->loop->shard, c->srv, (size_t)n);
 	else if (n == 0 || (errno != EAGAIN && errno != EINTR))
@@ -159,6 +171,7 @@ static void linger(struct tr_conn *c)
 	}
 	want_write(c, false);
 	c->deadline_ms = now_ms() + LINGER_MS;
+	rt_list_remove(&c->readable);
 	rt_list_remove(&c->link);
 	rt_list_append(&l->lingering, &c->link);
 	if (!c->reading) {
@@ -299,6 +312,7 @@ void tr_adopt(struct tr_loop *l, int fd, const struct srv_peer *peer)
 				 : INT64_MAX;
 	memcpy(c->address, peer->address, sizeof c->address);
 	rt_list_append(&l->conns, &c->link);
+	rt_list_init(&c->readable);
 	event_assign(&c->read_event, l->base, fd, EV_READ | EV_PERSIST, on_readable, c);
 	event_assign(&c->write_event, l->base, fd, EV_WRITE | EV_PERSIST, on_writable, c);
 	c->srv = srv_accept(l->shard, peer, c);
@@ -389,6 +403,7 @@ int tr_loop_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr
 	l->listen_fd = -1;
 	rt_list_init(&l->conns);
 	rt_list_init(&l->lingering);
+	rt_list_init(&l->readable);
 	l->base = base_new();
 	l->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	if (l->base == NULL || l->wake_fd < 0) {
@@ -476,8 +491,11 @@ void tr_quiesce(struct tr_loop *l)
 
 void tr_wait(struct tr_loop *l, bool block)
 {
-	event_base_loop(l->base, block ? EVLOOP_ONCE : EVLOOP_ONCE | EVLOOP_NONBLOCK);
+	if (rt_list_empty(&l->readable))
+		event_base_loop(l->base, block ? EVLOOP_ONCE : EVLOOP_ONCE | EVLOOP_NONBLOCK);
 	begin(l);
+	for (uint32_t n = 0; n < LIMIT_TURN_CONNS && !rt_list_empty(&l->readable); n++)
+		conn_read(rt_list_entry(l->readable.next, struct tr_conn, readable));
 }
 
 void tr_wake(struct tr_loop *l)

@@ -59,7 +59,8 @@ int tr_bind(const char *host, uint16_t port, int backlog, int *ret_fd, uint16_t 
 /* A connection for this loop's shard; takes the descriptor. */
 void tr_adopt(struct tr_loop *l, int fd, const struct srv_peer *peer);
 
-/* Runs one round of the loop: what is there now, or, with block, what comes first. */
+/* Runs one round of the loop: what is there now, or, with block, what comes first. It reads LIMIT_TURN_CONNS
+ * connections at most; the next rounds read the others, and wait for nothing. */
 void tr_wait(struct tr_loop *l, bool block);
 /* Ends a tr_wait from any thread. */
 void tr_wake(struct tr_loop *l);

@@ -3,10 +3,13 @@
 huge node again and again. Each holds bounded memory, and a bystander gets on meanwhile: what is checked of that is
 that its requests are answered, not how fast."""
 
+import contextlib
 import os
 import re
 import resource
+import signal
 import socket
+import struct
 import sys
 import threading
 
@@ -66,26 +69,59 @@ class Bystander:
         self.t.ok(self.count >= before + rounds, "the bystander gets on: " + what)
 
 
-def silent_crowd(t):
-    """Ten thousand that say nothing."""
+@contextlib.contextmanager
+def room_for(connections):
+    """Gives how many of them this process may have."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    wanted = 10000 if hard == resource.RLIM_INFINITY else min(10000, hard - 300)
     try:
-        with t.server(SETTINGS) as s, Bystander(t, s) as by:
-            before = resident(s)
-            crowd = [socket.create_connection(s.address, zkwire.PATIENCE) for _ in range(wanted)]
-            pandotest.wait_until(lambda: int(metrics(s)["zk_num_alive_connections"]) > wanted, "all accepted", 300)
-            by.gets_on("beside %d silent connections" % wanted)
-            grown = resident(s) - before
-            t.ok(grown < wanted * 8192 or sanitized(s.path), "%d bytes for %d connections" % (grown, wanted))
-            with s.client() as late:
-                t.eq(late.err("exists", "/"), 0, "one more can make a session")
-            for sock in crowd:
-                sock.close()
-            pandotest.wait_until(lambda: int(metrics(s)["zk_num_alive_connections"]) < 10, "all gone", 300)
+        yield connections if hard == resource.RLIM_INFINITY else min(connections, hard - 300)
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+
+
+def silent_crowd(t):
+    """Ten thousand that say nothing."""
+    with room_for(10000) as wanted, t.server(SETTINGS) as s, Bystander(t, s) as by:
+        before = resident(s)
+        crowd = [socket.create_connection(s.address, zkwire.PATIENCE) for _ in range(wanted)]
+        pandotest.wait_until(lambda: int(metrics(s)["zk_num_alive_connections"]) > wanted, "all accepted", 300)
+        by.gets_on("beside %d silent connections" % wanted)
+        grown = resident(s) - before
+        t.ok(grown < wanted * 8192 or sanitized(s.path), "%d bytes for %d connections" % (grown, wanted))
+        with s.client() as late:
+            t.eq(late.err("exists", "/"), 0, "one more can make a session")
+        for sock in crowd:
+            sock.close()
+        pandotest.wait_until(lambda: int(metrics(s)["zk_num_alive_connections"]) < 10, "all gone", 300)
+
+
+def all_at_once(t):
+    """Three thousand that ask at the same moment, and some of them leave before they are read.
+
+    Catches a server that takes a buffer for each before it serves the first, one that forgets whom it has put off, and,
+    with a sanitizer, one that reads a connection which it has closed meanwhile for an event that it could not send."""
+    long_path = "/" + "x" * 15000
+    with room_for(3000) as wanted, t.server(dict(SETTINGS, ioThreads=1)) as s, s.client(timeout=LONG) as writer:
+        crowd = [s.client(timeout=LONG) for _ in range(wanted)]
+        for client in crowd:
+            client.err("exists", "/news", True)
+        before = resident(s)
+        for leaving in (0, wanted // 10):
+            s.signal(signal.SIGSTOP)
+            if leaving:
+                writer.send("create", "/news")
+            for client in crowd:
+                client.send("exists", long_path)
+            for _ in range(leaving):
+                with crowd.pop() as client:
+                    client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            s.signal(signal.SIGCONT)
+            t.eq({client.recv().err for client in crowd}, {zkwire.NONODE}, "all are answered")
+        grown = resident(s, "VmHWM") - before
+        t.ok(grown < 12 * MIB or sanitized(s.path), "%d bytes more at the most" % grown)
+        for client in crowd:
+            client.drop()
 
 
 def no_files_left(t):
@@ -309,8 +345,8 @@ def reasons(t):
         t.ok(s.output.wait_line(lambda line: "no handshake" in line, zkwire.PATIENCE), "and said so")
 
 
-TESTS = (silent_crowd, no_files_left, half_frames, never_reads, million_requests, lists_a_huge_node, watches_everything,
-         session_flood, leaves_holes, ipv6, reasons)
+TESTS = (silent_crowd, all_at_once, no_files_left, half_frames, never_reads, million_requests, lists_a_huge_node,
+         watches_everything, session_flood, leaves_holes, ipv6, reasons)
 
 
 def main():

@@ -26,9 +26,9 @@ enum {
 	EVENTS_MAX = 256,
 	BUFFER_MIN = 256 * 1024,
 	SHARE_ALL = 1000,
-	/* A loopback address has some 28,000 ports towards one server: beyond that, more addresses.
-	 * */
-	PER_ADDRESS = 20000,
+	/* A loopback address has some 28,000 ports towards one server, and Linux looks long for each of the second
+	 * half: beyond so many connections, more addresses. */
+	PER_ADDRESS = 10000,
 	LATE_NS = 3000000, /* more than run_main's own pace explains */
 	REPLY_HEAD = 16,   /* xid, zxid, error */
 	STAT_LEN = 68,
