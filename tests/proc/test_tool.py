@@ -558,8 +558,9 @@ def bench_is_not_heard(t, server):
     """It would wait for ever to get rid of a large request."""
     class Deaf(Proxy):
         def _to_server(self, client, server):
-            while 0 < len(data := client.recv(65536)) < 1000:
-                server.sendall(data)
+            with contextlib.suppress(ConnectionError):
+                while 0 < len(data := client.recv(65536)) < 1000:
+                    server.sendall(data)
             over.wait()
     over, tool = threading.Event(), Tool(t, server)
     with Deaf(server.address) as deaf:
@@ -567,6 +568,24 @@ def bench_is_not_heard(t, server):
                    "--root", "/deaf", "--size", "%d" % (16 << 20), "--session-timeout", "1000", "watch")
         over.set()
     tool.run("delete", "-r", "/deaf")
+
+
+def bench_nudges(t, server):
+    """It would give up a server that answers a write only when the next request comes, as ZooKeeper may."""
+    class Sleepy(Proxy):
+        def _to_server(self, client, server):
+            with contextlib.suppress(ConnectionError):
+                while data := client.recv(65536):
+                    if data[8:12] == zkwire.i32(zkwire.OPS["set"]) and not woken_by:
+                        woken_by.append(client.recv(65536))
+                        data += woken_by[0]
+                    server.sendall(data)
+    woken_by = []
+    with Sleepy(server.address) as sleepy:
+        found = Tool(t, server).json("-s", sleepy.hosts, "bench", "--connections", "1", "--in-flight", "1", "--root",
+                                     "/sleepy", "--nodes", "1", "--count", "3", "set")
+    t.eq(woken_by, [zkwire.frame(zkwire.i32(-2) + zkwire.i32(zkwire.OPS["ping"]))], "a ping")
+    t.eq(found["done"], 3, "which is not counted")
 
 
 def server_dies(t, server):
@@ -598,7 +617,7 @@ def main():
     tests = [nodes, usage, permissions, forbidden_places, hidden_nodes, broken_output, multi, settings,
              dump_and_load, kinds, large_trees, numbers_go_on, imports, interrupted, health_of_ensembles,
              top_after_silence, silent_servers, session_ends, orphans, half_a_quota, names_with_two_addresses,
-             bench_beside_others, bench_is_not_heard, server_restarts, server_dies]
+             bench_beside_others, bench_is_not_heard, bench_nudges, server_restarts, server_dies]
     # one server for all: the last test ends it
     with runner.server() as server:
         for test in tests:

@@ -36,7 +36,6 @@ enum req_type {
 	REQ_DELETE = 2,
 	REQ_GET = 4,
 	REQ_SET = 5,
-	REQ_PING = 11,
 	REQ_CLOSE = -11,
 };
 
@@ -45,6 +44,7 @@ enum {
 	ERR_NOT_EMPTY = -111,
 	XID_EVENT = -1,
 	XID_PING = -2,
+	OP_PING = 11,
 };
 
 /* Nanoseconds in logarithmic buckets. */
@@ -101,6 +101,7 @@ struct conn {
 	bool blocked; /* the kernel takes no more: `keep_out` waits for EPOLLOUT */
 	uint32_t xid_sent;
 	uint32_t xid_got;
+	uint32_t xid_nudged; /* xid_sent when a ping was sent after it */
 	uint32_t slot; /* where its ring of slots begins */
 	int64_t zxid;  /* the greatest seen: replies never go back */
 	int64_t session_id; /* 0 before the first handshake */

@@ -77,7 +77,7 @@ void tmpl_make(struct tmpl *t, enum req_type type, const char *pattern, uint32_t
 	rt_put_i32(&w, 0); /* the length, below */
 	rt_put_i32(&w, 0); /* xid, patched */
 	rt_put_i32(&w, (int32_t)type);
-	if (type != REQ_PING && type != REQ_CLOSE)
+	if (type != REQ_CLOSE)
 		rt_put_slice(&w, rt_slice_str(pattern));
 	if (type == REQ_CREATE || type == REQ_SET) {
 		uint8_t *data;
@@ -107,7 +107,6 @@ void tmpl_make(struct tmpl *t, enum req_type type, const char *pattern, uint32_t
 		rt_put_i32(&w, -1);
 		t->reply_len = REPLY_HEAD;
 		break;
-	case REQ_PING:
 	case REQ_CLOSE:
 		t->reply_len = REPLY_HEAD;
 		break;
@@ -299,6 +298,18 @@ void conn_send(struct worker *w, struct conn *c, const struct tmpl *t)
 	conn_flush(w, c);
 }
 
+static void conn_ping(struct worker *w, struct conn *c)
+{
+	if (c->blocked)
+		return;
+	struct rt_writer out = rt_writer_of(w->out, w->out_cap);
+	rt_put_i32(&out, 8); /* the length */
+	rt_put_i32(&out, XID_PING);
+	rt_put_i32(&out, OP_PING);
+	w->out_len = (size_t)(out.p - w->out);
+	conn_flush(w, c);
+}
+
 /* ---- Reading ---- */
 
 /* The first few are shown, all are counted. */
@@ -332,9 +343,7 @@ static void handle_unasked(struct worker *w, struct conn *c, uint32_t xid)
 {
 	if (xid == (uint32_t)XID_EVENT) {
 		w->events++;
-	} else if (xid == (uint32_t)XID_PING) {
-		w->done++;
-	} else {
+	} else if (xid != (uint32_t)XID_PING) {
 		conn_error(w, c, "reply out of order: xid", (int32_t)xid);
 		conn_lost(w, c, "the order of replies is lost");
 	}
@@ -436,6 +445,19 @@ __attribute__((noreturn)) static void give_up(const struct worker *w)
 		w->conf->timeout_ms, (unsigned long long)w->outstanding);
 }
 
+/* A member of ZooKeeper 3.8.0 sometimes sleeps on a committed write until the next request comes, which from its own
+ * clients is a ping. Only one for the same wait: a server that answers nothing else is to be given up. */
+static void nudge(struct worker *w)
+{
+	struct conn *c = w->conns, *end = w->conns + w->conns_n;
+	while (c < end && c->xid_got == c->xid_sent)
+		c++;
+	if (c == end || c->xid_nudged == c->xid_sent)
+		return;
+	c->xid_nudged = c->xid_sent;
+	conn_ping(w, c);
+}
+
 void worker_turn(struct worker *w, int timeout_ms)
 {
 	struct epoll_event events[EVENTS_MAX];
@@ -446,6 +468,8 @@ void worker_turn(struct worker *w, int timeout_ms)
 		w->now = now_ns();
 		if (w->now > w->quiet_since + (uint64_t)w->conf->timeout_ms * 1000000)
 			give_up(w);
+		if (w->now > w->quiet_since + second_ns)
+			nudge(w);
 	}
 	for (int i = 0; i < n; i++) {
 		struct conn *c = &w->conns[events[i].data.u32];
@@ -786,9 +810,6 @@ static void *hold_main(void *arg)
 {
 	struct bench *b = ((struct hold_arg *)arg)->b;
 	struct worker *w = ((struct hold_arg *)arg)->w;
-	struct tmpl ping;
-	tmpl_make(&ping, REQ_PING, "", 0, false);
-	rt_store32(ping.p + 4, (uint32_t)XID_PING);
 	uint64_t round_ns = (uint64_t)w->conf->timeout_ms * 1000000 / 3;
 	uint64_t start = now_ns(), pinged = 0;
 	while (!atomic_load(&b->end)) {
@@ -796,16 +817,9 @@ static void *hold_main(void *arg)
 		w->now = now_ns();
 		w->quiet_since = w->now; /* between pings it may be quiet */
 		uint64_t due = (w->now - start) / 1000 * w->conns_n / (round_ns / 1000);
-		for (; pinged < due; pinged++) {
-			struct conn *c = &w->conns[pinged % w->conns_n];
-			if (c->blocked)
-				continue;
-			memcpy(w->out, ping.p, ping.len);
-			w->out_len = ping.len;
-			conn_flush(w, c);
-		}
+		for (; pinged < due; pinged++)
+			conn_ping(w, &w->conns[pinged % w->conns_n]);
 	}
-	tmpl_done(&ping);
 	return NULL;
 }
 
