@@ -30,6 +30,23 @@ QUICK = Scale(rounds=1, turns=1, seconds=0.5, warmup=0.2, sessions=1000, watcher
               stops=1, lasting=1, calm=0)
 
 
+class Floor(pandotest.Server):
+    """Answers from constants: what the kernel and the generator leave possible."""
+
+    path = None
+
+    def command(self):
+        return [self.path, "--port", "%d" % self.port, "--log", os.path.join(self.folder, "log")]
+
+    def ready(self):
+        return pandotest.wait_until(lambda: self.process.poll() is not None or self.probe(), "the first connection")
+
+    def probe(self):
+        with contextlib.suppress(ConnectionError):
+            self.client().drop()
+            return True
+
+
 class Group:
     """Servers of one kind that run together: one, or an ensemble. `pando` is the command's path."""
 

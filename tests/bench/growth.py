@@ -11,15 +11,19 @@ import re
 import resource
 import subprocess
 import sys
+from functools import partial
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
 
 import compare_report as report  # noqa: E402
 import compare_rows as rows  # noqa: E402
+import host  # noqa: E402
 import pandotest  # noqa: E402
 
 TOOL = os.environ.get("PANDO_TOOL", os.path.join(pandotest.ROOT, "build", "tools", "pando"))
+rows.Floor.path = os.path.join(os.path.dirname(TOOL), "..", "tests", "bench", "floor")
+HOST = host.Host(patience_s=600)
 LONG_MS = 600000
 SETTINGS = {"maxClientCnxns": 0, "maxWatchBytesPerConnection": 1 << 30, "maxClientBytes": 4 << 30,
             "maxSessionTimeout": LONG_MS}
@@ -42,6 +46,8 @@ def make_nodes(group, n):
 def settle(groups):
     """Until no state file has much left to write of what came before."""
     def waiting(group):
+        if group.kind == "floor":
+            return 0
         return int(re.search(r"state_rows_waiting\t(\d+)", group.servers[0].word("mntr"))[1])
     pandotest.wait_until(lambda: max(map(waiting, groups)) < FEW_ROWS, "the state file", 600)
     rows.settle(groups)
@@ -50,9 +56,9 @@ def settle(groups):
 class Pair:
     """A server that grows, and one that does not."""
 
-    def __init__(self, stack, server_class):
+    def __init__(self, stack, server_class, kind="pando"):
         self.large, self.small = (
-            rows.Group("pando", [stack.enter_context(server_class(SETTINGS))], None, None, TOOL) for _ in range(2))
+            rows.Group(kind, [stack.enter_context(server_class(SETTINGS))], None, None, TOOL) for _ in range(2))
         for group in (self.large, self.small):
             make_nodes(group, NODES[0])
 
@@ -61,8 +67,8 @@ class Pair:
         found = {self.large: [], self.small: []}
         for _ in range(rounds):
             for group, own in ((self.small, ()), (self.large, more)):
-                settle(found)
-                found[group].append(group.bench(load, "--kept", *options, *own))
+                measure = partial(group.bench, load, "--kept", *options, *own)
+                found[group].append(HOST.calmest(measure, partial(settle, found)))
         large, small = value(found[self.large]), value(found[self.small])
         return "%s (%.2f)" % (report.amount(large, unit), large / small)
 
@@ -87,13 +93,18 @@ def nodes(pair, n):
 
 def connections(pair, n):
     n = min(n, resource.getrlimit(resource.RLIMIT_NOFILE)[1] - FILES_BESIDE)
-    speeds = pair.speeds(*BRIEF, "--in-flight", 1, "--connections", CONNECTIONS[0], more=("--connections", n))
+    few, many = (*BRIEF, "--in-flight", 1, "--connections", CONNECTIONS[0]), ("--connections", n)
+    speeds = pair.speeds(*few, more=many)
     with subprocess.Popen(pair.large.command("idle", "--connections", n), stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE) as holder:
         if not holder.stdout.readline():
             raise RuntimeError("pando bench idle failed")
         yield ["{:,} connections".format(n), *speeds, *pair.waits()]
         holder.communicate()
+    if n > CONNECTIONS[-2]:  # how much of that is the kernel's and the generator's
+        with contextlib.ExitStack() as stack:
+            floors = Pair(stack, rows.Floor, "floor")
+            yield ["the same, answered from constants", *floors.speeds(*few, more=many), "-", "-"]
 
 
 def watches(pair, n):
@@ -126,7 +137,7 @@ def main():
         print(lines[-1], flush=True)
     if options.most is None:
         how = "pando %s, %d cores, data of 128 B. Medians of %d short rounds; setData with all in use: one of %d s."
-        report.into_readme("growth.py", lines + ["", how % (version, os.cpu_count(), ROUNDS, LASTING[1])])
+        report.into_readme("growth.py", lines + ["", how % (version, os.cpu_count(), ROUNDS, LASTING[1]), *HOST.text()])
 
 
 if __name__ == "__main__":
