@@ -1,6 +1,8 @@
 #include "daemon/run/run_helper.h"
 
+#include <sched.h>
 #include <stdatomic.h>
+#include <unistd.h>
 
 #define PORTION 8u /* calls: who is done waits for no more of them */
 
@@ -35,6 +37,7 @@ void *helper_main(void *arg)
 {
 	struct run_helper *h = arg;
 	pthread_mutex_lock(&h->mutex);
+	h->thread_id = gettid();
 	while (!h->stopping) {
 		if (h->offered == NULL) {
 			pthread_cond_wait(&h->changed, &h->mutex);
@@ -60,10 +63,25 @@ void helper_stop(struct run_helper *h)
 	pthread_cond_broadcast(&h->changed);
 }
 
+/* Linux often runs a thread where it was woken from, although another processor is idle, and takes milliseconds to
+ * move one of the two. The helper would only push aside whom it is to help. */
+static void keep_away(const struct run_helper *h)
+{
+	cpu_set_t others;
+	int here = sched_getcpu();
+	if (h->thread_id == 0 || here < 0 || sched_getaffinity(0, sizeof others, &others) != 0)
+		return;
+	CPU_CLR(here, &others);
+	(void)sched_setaffinity(
+		h->thread_id, sizeof others, &others); /* refused if there is none */
+}
+
 void helper_share(struct run_helper *h, void (*fn)(void *arg, size_t i), void *arg, size_t count)
 {
 	struct helper_job job = { .fn = fn, .arg = arg, .count = count };
 	pthread_mutex_lock(&h->mutex);
+	if (h->taken == NULL)
+		keep_away(h);
 	h->offered = &job; /* of several, the newest has most left to do */
 	pthread_mutex_unlock(&h->mutex);
 	pthread_cond_broadcast(&h->changed);
