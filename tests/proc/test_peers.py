@@ -107,15 +107,16 @@ def all_at_once(t):
         for client in crowd:
             client.err("exists", "/news", True)
         before = resident(s)
-        for leaving in (0, wanted // 10):
+        for leaving in ([], crowd[::10]):
             s.signal(signal.SIGSTOP)
             if leaving:
                 writer.send("create", "/news")
             for client in crowd:
                 client.send("exists", long_path)
-            for _ in range(leaving):
-                with crowd.pop() as client:
-                    client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            for client in leaving:
+                client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                client.drop()
+                crowd.remove(client)
             s.signal(signal.SIGCONT)
             t.eq({client.recv().err for client in crowd}, {zkwire.NONODE}, "all are answered")
         grown = resident(s, "VmHWM") - before
