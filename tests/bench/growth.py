@@ -35,6 +35,7 @@ FILES_BESIDE = 400  # the connections
 FEW_ROWS = 30000  # each connection has one too
 ROUNDS = 7
 BRIEF = ("--seconds", 0.4, "--warmup", 0.1)
+CROWDED = ("--seconds", 1.2, "--warmup", 0.5)  # for each of thousands of connections to have several turns
 LASTING = ("--seconds", 10, "--warmup", 3)  # for several transactions of the state file
 ALONE = ("--connections", 1, "--in-flight", 1, "--seconds", 0.2, "--warmup", 0.05)
 
@@ -93,7 +94,7 @@ def nodes(pair, n):
 
 def connections(pair, n):
     n = min(n, resource.getrlimit(resource.RLIMIT_NOFILE)[1] - FILES_BESIDE)
-    few, many = (*BRIEF, "--in-flight", 1, "--connections", CONNECTIONS[0]), ("--connections", n)
+    few, many = (*CROWDED, "--in-flight", 1, "--connections", CONNECTIONS[0]), ("--connections", n)
     speeds = pair.speeds(*few, more=many)
     with subprocess.Popen(pair.large.command("idle", "--connections", n), stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE) as holder:

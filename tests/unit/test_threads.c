@@ -289,8 +289,8 @@ START_TEST(test_shared_calls_are_made_once_and_waited_for)
 }
 END_TEST
 
-/* It would take the processor of whom it helps, or one that the server was told to leave alone. */
-START_TEST(test_the_helper_may_run_everywhere_but_here)
+/* It would wait for a busy processor while whom it helps, and waits for it, leaves another idle. */
+START_TEST(test_the_helper_may_go_on_everywhere)
 {
 	struct run_helper h;
 	pthread_t thread;
@@ -299,10 +299,8 @@ START_TEST(test_the_helper_may_run_everywhere_but_here)
 	helper_init(&h);
 	OK(pthread_create(&thread, NULL, helper_main, &h));
 	for (int i = 0; i < 2; i++) /* behind the first it runs for certain */
-		helper_share(&h, call, &(struct calls){ .caller = pthread_self() }, 100);
+		helper_share(&h, call, &(struct calls){ .caller = pthread_self() }, 1000);
 	OK(pthread_getaffinity_np(thread, sizeof its, &its));
-	ck_assert_int_eq(CPU_COUNT(&its), CPU_COUNT(&mine) > 1 ? CPU_COUNT(&mine) - 1 : 1);
-	CPU_OR(&its, &its, &mine);
 	ck_assert(CPU_EQUAL(&its, &mine));
 	helper_stop(&h);
 	OK(pthread_join(thread, NULL));
@@ -655,7 +653,7 @@ int main(void)
 	tcase_add_test(tc, test_a_reader_that_wakes_waits_for_its_stand_in);
 	tcase_add_test(tc, test_who_is_shed_in_a_short_turn_is_the_only_one);
 	tcase_add_test(tc, test_shared_calls_are_made_once_and_waited_for);
-	tcase_add_test(tc, test_the_helper_may_run_everywhere_but_here);
+	tcase_add_test(tc, test_the_helper_may_go_on_everywhere);
 	tcase_add_test(tc, test_a_new_segment_lets_an_old_one_go);
 	tcase_add_test(tc, test_entries_for_other_servers);
 	tcase_add_test(tc, test_a_state_goes_over);
