@@ -1,11 +1,6 @@
 config_h = configure_file(output: 'config.h', configuration: {'PANDO_VERSION': '"@0@"'.format(meson.project_version())})
 crypto_dep = dependency('libcrypto')
 
-conf_sources = files('run_conf.c', 'run_conf_args.c', 'run_conf_keys.c', 'run_conf_members.c',
-  'run_conf_parse.c')
-conf_lib = static_library('pando_conf', conf_sources, include_directories: root_inc, dependencies: base_dep)
-conf_dep = declare_dependency(link_with: conf_lib, dependencies: base_dep)
-
 run_deps = [conf_dep, node_dep, server_dep, store_dep, transport_dep, threads_dep, crypto_dep]
 run_lib = static_library('pando_run',
   'run_aside.c',
@@ -37,4 +32,3 @@ configure_file(input: 'pandod.service.in', output: 'pandod.service',
     'sysconfdir': prefix / get_option('sysconfdir'),
   },
   install: true, install_dir: prefix / 'lib' / 'systemd' / 'system')
-install_data('pando.conf.sample', rename: 'pando.conf', install_dir: get_option('sysconfdir') / 'pando')

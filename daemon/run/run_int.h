@@ -37,7 +37,7 @@
 #include <stdatomic.h>
 
 #include "daemon/node/node.h"
-#include "daemon/run/run_conf.h"
+#include "daemon/conf/conf.h"
 #include "daemon/run/run_helper.h"
 #include "daemon/run/run_mail.h"
 #include "daemon/run/run_say.h"

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "daemon/run/run_conf.h"
+#include "daemon/conf/conf.h"
 
 /* Before the first thread. */
 void say_init(enum run_conf_level level, enum run_conf_format format);

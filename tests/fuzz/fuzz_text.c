@@ -4,7 +4,7 @@
  * A configuration that is taken, and that can be printed, reads back as the same one. */
 #include "tests/fuzz/fuzz.h"
 
-#include "daemon/run/run_conf.h"
+#include "daemon/conf/conf.h"
 #include "tests/fuzz/small_tree.h"
 #include "tests/lib/make.h"
 

@@ -243,11 +243,11 @@ def keys(source, path, page):
         for word in [name] + aliases:
             known.add(word)
             if not has_word(page, word):
-                yield path, 1, "manual", "key %s of run_conf_keys.c is not in it (.It Cm %s)" % (word, word)
+                yield path, 1, "manual", "key %s of conf_keys.c is not in it (.It Cm %s)" % (word, word)
     for number, line in enumerate(page_text(page).split("\n"), 1):
         m = re.match(r"\.It Cm (\S+)\s*$", line)
         if m and m[1] not in known:
-            yield path, number, "manual", "key %s is in no row of run_conf_keys.c; take it out" % m[1]
+            yield path, number, "manual", "key %s is in no row of conf_keys.c; take it out" % m[1]
 
 
 def limit_value(expression):
@@ -262,7 +262,7 @@ def limits(path, text, source, page_path, page):
         name, limit, value = m[1], m[2], limit_value(m[3])
         line = line_of(text, m.start(2))
         if name not in defaults:
-            yield path, line, "limits", "%s: there is no key %s in run_conf_keys.c" % (limit, name)
+            yield path, line, "limits", "%s: there is no key %s in conf_keys.c" % (limit, name)
         elif defaults[name] is not None and value != limit_value(defaults[name]):
             yield path, line, "limits", "%s is %s, but the key %s has the default %s: make them one" % (
                 limit, value, name, defaults[name])

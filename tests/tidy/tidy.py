@@ -139,7 +139,7 @@ def check_manual(root, pandod):
         except OSError:
             yield page, 1, "manual", "there is no such page"
             pages[page] = None
-    table = read(root, "daemon/run/run_conf_keys.c")
+    table = read(root, "daemon/conf/conf_keys.c")
     conf, server, metrics = (pages["man/%s" % name] for name in ("pando.conf.5", "pandod.8", "pando-metrics.7"))
     if conf is not None:
         yield from rules.keys(table, "man/pando.conf.5", conf)

@@ -12,7 +12,7 @@ endforeach
 
 # The configuration, with the sample that is installed.
 test('test_conf', executable('test_conf', 'test_conf.c',
-    c_args: '-DPANDO_SAMPLE_CONF="@0@"'.format(meson.project_source_root() / 'daemon/run/pando.conf.sample'),
+    c_args: '-DPANDO_SAMPLE_CONF="@0@"'.format(meson.project_source_root() / 'daemon/conf/pando.conf.sample'),
     dependencies: [check_dep, conf_dep], include_directories: root_inc, build_by_default: false),
   protocol: 'tap', timeout: 120)
 

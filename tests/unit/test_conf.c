@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "daemon/base/limits.h"
-#include "daemon/run/run_conf.h"
+#include "daemon/conf/conf.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_rand.h"

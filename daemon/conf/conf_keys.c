@@ -9,7 +9,7 @@
  * it.
  *
  * I2: every used row has a default that its own parser accepts (tested). */
-#include "daemon/run/run_conf_int.h"
+#include "daemon/conf/conf_int.h"
 
 #include <strings.h>
 

@@ -2,7 +2,7 @@
 #ifndef PANDO_RUN_CONF_INT_H
 #define PANDO_RUN_CONF_INT_H
 
-#include "daemon/run/run_conf.h"
+#include "daemon/conf/conf.h"
 
 /* A name found in the table: its row and its place there. row is NULL when there is none. */
 struct run_conf_match {
@@ -42,7 +42,7 @@ __attribute__((format(printf, 2, 3))) void run_conf_notice(
 __attribute__((warn_unused_result)) int run_conf_read_file(
 	const char *path, const char *what, struct rt_buf *out, struct rt_err *ret_err);
 
-/* run_conf_members.c: a line server.N=value; and what follows from all of them, also for
+/* conf_members.c: a line server.N=value; and what follows from all of them, also for
  * server_id, client_port and client_addr. */
 __attribute__((warn_unused_result)) int run_conf_take_member(struct run_conf *conf, const char *key,
 	const char *value, const char *where, struct rt_buf *notices, struct rt_err *ret_err);

@@ -8,7 +8,7 @@
  *
  * I3: strings from outside hold no NUL byte and no line break, so that what is printed can be read
  * back. */
-#include "daemon/run/run_conf_int.h"
+#include "daemon/conf/conf_int.h"
 
 #include <strings.h>
 

@@ -6,7 +6,7 @@
  * stands for \t \n \r \f and \uXXXX. A line that begins with # or ! is a comment. Unlike Java,
  * bytes above 0x7f stand for themselves, so that names in UTF-8 work. Nothing here looks past
  * `end`, whatever the bytes. */
-#include "daemon/run/run_conf_int.h"
+#include "daemon/conf/conf_int.h"
 
 #include <errno.h>
 #include <fcntl.h>

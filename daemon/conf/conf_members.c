@@ -1,7 +1,7 @@
 /* The servers of the ensemble, and which of them this one is.
  *
  * M1: members are in rising order of their ids, without doubles. */
-#include "daemon/run/run_conf_int.h"
+#include "daemon/conf/conf_int.h"
 
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"

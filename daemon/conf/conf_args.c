@@ -1,5 +1,5 @@
 /* pandod's command line. */
-#include "daemon/run/run_conf_int.h"
+#include "daemon/conf/conf_int.h"
 
 #include "schema/errors_gen.h"
 
