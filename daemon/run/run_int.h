@@ -45,7 +45,7 @@
 #include "daemon/server/srv_ring.h"
 #include "daemon/store/store_db.h"
 #include "daemon/store/store_fold.h"
-#include "daemon/store/store_log.h"
+#include "daemon/store/log/store_log.h"
 #include "daemon/transport/pr.h"
 #include "daemon/transport/tr.h"
 #include "schema/errors_gen.h"

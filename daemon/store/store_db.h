@@ -33,7 +33,7 @@
 #define PANDO_STORE_DB_H
 
 #include "daemon/store/store_fold.h"
-#include "daemon/store/store_log.h"
+#include "daemon/store/log/store_log.h"
 
 #define STORE_DB_NAME "state.db"
 

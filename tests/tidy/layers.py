@@ -148,7 +148,7 @@ UNCOMMENTED = {
     "daemon/server/srv.h": {"srv_has_proposals"},
     "daemon/state/state_int.h": {"state_stat_of"},
     "daemon/state/view.h": {"state_node_stat"},
-    "daemon/store/store_log_int.h": {"store_log_id_zero"},
+    "daemon/store/log/store_log_int.h": {"store_log_id_zero"},
 }
 
 # Words of a workplace, which say nothing to a reader of the sources.

@@ -1,4 +1,4 @@
-#include "daemon/store/store_append.h"
+#include "daemon/store/log/store_append.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Batches as they stand in a segment: their checksums, whether they stand up, and a window for who reads many of
  * them one after the other. */
-#include "daemon/store/store_log_int.h"
+#include "daemon/store/log/store_log_int.h"
 
 #include <errno.h>
 

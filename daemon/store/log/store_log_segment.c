@@ -13,7 +13,7 @@
  * whose header does not stand up has been damaged. What else the file holds does not matter:
  * batch headers of another life, or with another salt, are not read. A segment that is no longer
  * needed therefore becomes a spare as it is. */
-#include "daemon/store/store_log_int.h"
+#include "daemon/store/log/store_log_int.h"
 
 #include <errno.h>
 

@@ -11,7 +11,7 @@
  *  P2  back_index is the lowest index that was taken back in a segment, 1 for a reset. The newest segment that begins
  *      with an index, or took it back, has the entry that counts: had a later one been written, it would stand in a
  *      newer segment of which the same is true. */
-#include "daemon/store/store_log_int.h"
+#include "daemon/store/log/store_log_int.h"
 
 #include "schema/runtime/rt_mem.h"
 

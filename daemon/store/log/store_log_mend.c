@@ -12,7 +12,7 @@
  *
  * Half of this would look like a log that is whole but shorter. So a marker stands in the folder from before the first
  * step until the log itself says, in a hard state, that it mends. */
-#include "daemon/store/store_log_int.h"
+#include "daemon/store/log/store_log_int.h"
 
 #include <errno.h>
 

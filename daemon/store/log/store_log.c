@@ -12,11 +12,11 @@
  *  I5  An entry that takes others back begins a batch, and a reset is a batch of its own.
  *  I6  Once err.code is set nothing is written any more. full.code forbids nothing: when it is set
  *      everything taken is synced, and the segment is as it was. */
-#include "daemon/store/store_log.h"
+#include "daemon/store/log/store_log.h"
 
 #include <errno.h>
 
-#include "daemon/store/store_log_int.h"
+#include "daemon/store/log/store_log_int.h"
 #include "schema/runtime/rt_mem.h"
 
 #define SECTOR_BYTES 512u

@@ -2,8 +2,8 @@
 #ifndef PANDO_STORE_LOG_INT_H
 #define PANDO_STORE_LOG_INT_H
 
-#include "daemon/store/store_append.h"
-#include "daemon/store/store_log.h"
+#include "daemon/store/log/store_append.h"
+#include "daemon/store/log/store_log.h"
 
 #define STORE_LOG_NAME_BYTES 23u /* "spare-", 16 digits, the end; "log-" likewise */
 #define STORE_LOG_SPARE "spare.log"

@@ -37,7 +37,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "daemon/store/store_log_int.h"
+#include "daemon/store/log/store_log_int.h"
 #include "schema/runtime/rt_mem.h"
 
 /* Read at a time; less than a batch only when that is larger. */

@@ -3,7 +3,7 @@
  * Recycling takes one file at a time, the oldest segment, and syncs the directory behind it before
  * anything else is done: whatever a crash keeps, the segments follow one another without a gap,
  * and a file is not written to as a spare while the disk may still call it a segment. */
-#include "daemon/store/store_log_int.h"
+#include "daemon/store/log/store_log_int.h"
 
 #include <errno.h>
 
