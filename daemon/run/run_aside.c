@@ -17,7 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "daemon/store/store_copy.h"
+#include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 
 #define COPY_BYTES (1u << 20)

@@ -13,7 +13,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "daemon/store/store_copy.h"
+#include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 
 #define COPY_IDLE_MS 30000

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "daemon/store/store_copy.h"
+#include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 
 #define PROGRESS_MS 2000

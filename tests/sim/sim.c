@@ -17,7 +17,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "daemon/store/store_db.h"
+#include "daemon/store/db/store_db.h"
 #include "schema/runtime/rt_blob.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "daemon/run/run_int.h"
-#include "daemon/store/store_copy.h"
+#include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/inproc_int.h"
 #include "tests/lib/sim_vfs.h"

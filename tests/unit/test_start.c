@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 #include "daemon/base/proposals.h"
-#include "daemon/store/store_copy.h"
+#include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
 #include "tests/lib/sim_vfs.h"

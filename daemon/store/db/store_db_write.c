@@ -1,5 +1,5 @@
 /* Transactions and checkpoints of the state file. */
-#include "daemon/store/store_db_int.h"
+#include "daemon/store/db/store_db_int.h"
 
 /* New nodes go in so many at once: SQLite then stays at the end of the table, and does not look for it anew each time.
  * Such a statement takes as long to prepare as some hundred rows save. */

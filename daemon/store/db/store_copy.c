@@ -2,11 +2,11 @@
  * is read where it is, and a page is put aside just before it is written over.
  *
  * The file is read through SQLite's own handle: closing another one of the same file would end the lock on it. */
-#include "daemon/store/store_copy.h"
+#include "daemon/store/db/store_copy.h"
 
 #include <errno.h>
 
-#include "daemon/store/store_db_int.h"
+#include "daemon/store/db/store_db_int.h"
 #include "schema/runtime/rt_mem.h"
 
 #define PAGE ((uint64_t)STORE_DB_PAGE_BYTES)

@@ -1,6 +1,6 @@
 /* The state file's rows as lines of JSON. What a column holds is taken from SQLite, so that damaged
  * rows show as they are. */
-#include "daemon/store/store_db_int.h"
+#include "daemon/store/db/store_db_int.h"
 
 /* A line: a row of SQLite's greatest size in base64, and some. */
 #define LINE_BYTES (1u << 31)

@@ -22,7 +22,7 @@
 #ifndef PANDO_STORE_COPY_H
 #define PANDO_STORE_COPY_H
 
-#include "daemon/store/store_db.h"
+#include "daemon/store/db/store_db.h"
 
 #define STORE_COPY_NAME "state.copy" /* gone from its folder as soon as it is made */
 #define STORE_TAKE_PART "state.part"

@@ -15,7 +15,7 @@
  *
  * A disk that, losing power, may damage what stands beside the bytes it writes is taken for
  * granted: SQLite then ends each commit at the end of a sector. */
-#include "daemon/store/store_db_int.h"
+#include "daemon/store/db/store_db_int.h"
 
 #include <errno.h>
 #include <fcntl.h>

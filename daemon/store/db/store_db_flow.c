@@ -1,6 +1,6 @@
 /* Between our files and those of the VFS below: what SQLite writes and reads page by page goes in larger pieces. See
  * store_db_int.h. */
-#include "daemon/store/store_db_int.h"
+#include "daemon/store/db/store_db_int.h"
 #include "schema/runtime/rt_mem.h"
 
 #define PIECE_BYTES                                                                                \

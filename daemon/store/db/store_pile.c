@@ -1,4 +1,4 @@
-#include "daemon/store/store_pile.h"
+#include "daemon/store/db/store_pile.h"
 
 #include <sys/mman.h>
 

@@ -1,5 +1,5 @@
 /* Rows of the state file between the generated structs and SQLite's columns, with their CRCs. */
-#include "daemon/store/store_db_int.h"
+#include "daemon/store/db/store_db_int.h"
 #include "schema/runtime/rt_crc32c.h"
 
 #define SCAN(name, columns)                                                                        \

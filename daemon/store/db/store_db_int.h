@@ -2,7 +2,7 @@
 #ifndef PANDO_STORE_DB_INT_H
 #define PANDO_STORE_DB_INT_H
 
-#include "daemon/store/store_db.h"
+#include "daemon/store/db/store_db.h"
 #include "schema/runtime/rt_buf.h"
 
 #include <sqlite3.h>

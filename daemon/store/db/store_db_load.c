@@ -1,6 +1,6 @@
 /* Reading the state file: into memory at a start, and all of it, damage or not, for
  * --check-data. */
-#include "daemon/store/store_db_int.h"
+#include "daemon/store/db/store_db_int.h"
 
 struct load {
 	struct store_db *db;

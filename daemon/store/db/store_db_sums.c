@@ -1,5 +1,5 @@
 /* What stands in the state file and in its WAL, by checksums. See store_db_int.h. */
-#include "daemon/store/store_db_int.h"
+#include "daemon/store/db/store_db_int.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
 

@@ -32,7 +32,7 @@
 #ifndef PANDO_STORE_DB_H
 #define PANDO_STORE_DB_H
 
-#include "daemon/store/store_fold.h"
+#include "daemon/store/db/store_fold.h"
 #include "daemon/store/log/store_log.h"
 
 #define STORE_DB_NAME "state.db"

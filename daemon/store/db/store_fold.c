@@ -13,9 +13,9 @@
  *      births that have a name, hold one reference to their data.
  *  I2  A row that is fresh is not deleted: a delete of it frees it instead.
  *  I3  rows and bytes count births that have a name as the rows that they stand for. */
-#include "daemon/store/store_fold.h"
+#include "daemon/store/db/store_fold.h"
 
-#include "daemon/store/store_pile.h"
+#include "daemon/store/db/store_pile.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_set.h"

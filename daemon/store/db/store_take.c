@@ -1,9 +1,9 @@
 /* A state file that comes from another server, piece by piece. See store_copy.h. */
-#include "daemon/store/store_copy.h"
+#include "daemon/store/db/store_copy.h"
 
 #include <errno.h>
 
-#include "daemon/store/store_db_int.h"
+#include "daemon/store/db/store_db_int.h"
 #include "schema/runtime/rt_mem.h"
 
 /* Written before it is synced: no sync has much to do. */

@@ -4,7 +4,7 @@
  * Life of the file: nothing -> an empty database in WAL mode (store_db_connect with create) -> the
  * first transaction, which makes the tables too. A crash before its commit leaves a database
  * without tables: not found, made anew. */
-#include "daemon/store/store_db_int.h"
+#include "daemon/store/db/store_db_int.h"
 
 #include <errno.h>
 
