@@ -27,13 +27,11 @@
 #include <stdint.h>
 
 #include "daemon/base/member.h"
+#include "daemon/os/os_say.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_err.h"
 
 #define RUN_CONF_MEMBERS_MAX 64u /* server lines */
-
-enum run_conf_level { RUN_CONF_ERROR, RUN_CONF_WARN, RUN_CONF_INFO, RUN_CONF_DEBUG };
-enum run_conf_format { RUN_CONF_TEXT, RUN_CONF_JSON };
 
 enum run_conf_todo {
 	RUN_CONF_SERVE,

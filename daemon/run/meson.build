@@ -1,7 +1,7 @@
 config_h = configure_file(output: 'config.h', configuration: {'PANDO_VERSION': '"@0@"'.format(meson.project_version())})
 crypto_dep = dependency('libcrypto')
 
-run_deps = [conf_dep, node_dep, server_dep, store_dep, transport_dep, threads_dep, crypto_dep]
+run_deps = [conf_dep, node_dep, os_dep, server_dep, store_dep, transport_dep, threads_dep, crypto_dep]
 run_lib = static_library('pando_run',
   'run_aside.c',
   'run_auth.c',
@@ -9,15 +9,12 @@ run_lib = static_library('pando_run',
   'run_copy.c', 'run_core.c',
   'run_folder.c',
   'run_gate.c',
-  'run_heap.c',
   'run_helper.c',
   'run_io.c',
   'run_load.c',
   'run_log.c',
-  'run_mail.c',
   'run_metrics.c',
   'run_peers.c',
-  'run_say.c',
   'run_standing.c',
   'run_start.c',
   'run_store.c',

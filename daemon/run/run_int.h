@@ -25,7 +25,7 @@
  *   I/O  -> I/O    accepted sockets, parts of four-letter answers
  *
  * While there is little to do, an I/O thread or the log thread stands in for a core that sleeps (core_hand), and the
- * core for a shard (io_announce): see run_mail.h. "The core's" and "the shard's" means whoever has that part now.
+ * core for a shard (io_announce): see os_mail.h. "The core's" and "the shard's" means whoever has that part now.
  *
  * The tree's lock: core writes, I/O threads read. A batch is put into the feed's ring under the write lock,
  * so that who holds the read lock and has drained the ring has seen everything that the tree shows. The ring of what
@@ -36,11 +36,13 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "daemon/node/node.h"
 #include "daemon/conf/conf.h"
+#include "daemon/node/node.h"
+#include "daemon/os/os_clock.h"
+#include "daemon/os/os_heap.h"
+#include "daemon/os/os_mail.h"
+#include "daemon/os/os_say.h"
 #include "daemon/run/run_helper.h"
-#include "daemon/run/run_mail.h"
-#include "daemon/run/run_say.h"
 #include "daemon/server/srv.h"
 #include "daemon/server/srv_ring.h"
 #include "daemon/store/db/store_db.h"
@@ -451,13 +453,6 @@ int dump_data(const struct run_conf *conf);
  * --new-ensemble makes a server alone of a member. Exit status. */
 int set_data_aside(const struct run_conf *conf);
 int begin_new_ensemble(const struct run_conf *conf);
-
-/* run_heap.c: for the first thread, before it allocates; and whenever its heap may have grown, but from any thread. */
-void heap_init(void);
-void heap_look(void);
-/* From any thread: gives back to the kernel what is free of all heaps, and ends that when there is work again. */
-void heap_rest(void);
-void heap_work(void);
 
 /* Before the threads: 0 or PANDO_E... with text. */
 int io_init(struct run *r, uint32_t number, struct rt_err *ret_err);

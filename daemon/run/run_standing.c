@@ -1,6 +1,6 @@
 #include "daemon/run/run_standing.h"
 
-#include "daemon/run/run_say.h"
+#include "daemon/os/os_say.h"
 
 #define TELL_AFTER_MS 2000
 #define TELL_EVERY_MS 10000

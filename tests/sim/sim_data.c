@@ -62,7 +62,7 @@ __attribute__((format(printf, 1, 0))) static void say_it(const char *fmt, va_lis
 	rt_buf_done(&b);
 }
 
-/* These take the places of those in run_say.c. */
+/* These take the places of those in os_say.c. */
 void say(enum run_conf_level level, const char *fmt, ...)
 {
 	va_list ap;

@@ -23,7 +23,8 @@ LAYERS = {
         FLOOR + ["daemon/base/", "daemon/raft/", "daemon/state/", "daemon/server/", WIRE, DISK, PEER],
         PURE_HEADERS,
     ),
-    "daemon/conf/": (FLOOR + ["daemon/base/", DISK], ANY_SYSTEM),
+    "daemon/os/": (FLOOR, ANY_SYSTEM),
+    "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h", DISK], ANY_SYSTEM),
     "daemon/store/": (FLOOR + ["daemon/base/", "daemon/raft/raft.h", DISK], ANY_SYSTEM),
     "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/server/srv.h", "daemon/node/node.h"], ANY_SYSTEM),
     "daemon/admin/": (FLOOR + ["daemon/base/", "daemon/node/node.h"], ANY_SYSTEM),
@@ -46,7 +47,7 @@ LIBRARIES = {
     "event2/": ["daemon/transport/", "daemon/admin/", "daemon/run/", "libclient/include/"],
     "openssl/": ["daemon/transport/", "daemon/run/", "libclient/loop/", "libclient/sync/"],
     "jansson.h": ["daemon/admin/", "tools/"],
-    "pthread.h": ["daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH,
+    "pthread.h": ["daemon/os/", "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH,
     "stdatomic.h": ["daemon/run/", "libclient/loop/", "libclient/sync/"] + PEERS + BENCH,
 }
 
@@ -90,13 +91,13 @@ BANNED_CALLS = {
     "atoi|atol|atoll|atof": "a parser that refuses what is no number (conf_parse.c)",
     "alloca": "an array of fixed size, or rt_alloc",
     "rand|srand|random|srandom|drand48": "rt_rand (reproducible) or getrandom (secret)",
-    "sleep|usleep|nanosleep": "wait for what is to happen: a letter (run_mail.h) or an event",
+    "sleep|usleep|nanosleep": "wait for what is to happen: a letter (os_mail.h) or an event",
     "localtime|gmtime|ctime|asctime": "the _r functions",
     "strerror_r": "strerror",
     "strdup|strndup": "rt_alloc",
     "setlocale": "nothing: no behaviour depends on a locale",
     "printf|fprintf|vprintf|vfprintf|dprintf|vdprintf|puts|putchar|fputs|fputc|perror|snprintf|vsnprintf":
-        "rt_buf_fmt, and run_say.h to tell people",
+        "rt_buf_fmt, and os_say.h to tell people",
 }
 # The recipes stand on <pando/pando.h> and libc alone: what the project has of its own is not theirs to take.
 LIBC_ALONE = {names for names in BANNED_CALLS if "strdup" in names or "snprintf" in names}
@@ -110,7 +111,7 @@ ALLOWED_CALLS = {
     ("daemon/run/run_check.c", "fprintf"): "what goes wrong with a dump must not stand in it",
     ("daemon/run/run_aside.c", "printf"): "what --set-aside and --new-ensemble did is standard output",
     ("daemon/run/run_aside.c", "fprintf"): "and what went wrong is not",
-    ("daemon/run/run_say.c", "dprintf"): "one line on the log's own behalf, when it could not be written",
+    ("daemon/os/os_say.c", "dprintf"): "one line on the log's own behalf, when it could not be written",
     ("daemon/run/run_log.c", "usleep"): "the disk is full: nobody tells when it has room again",
     ("daemon/run/run_store.c", "usleep"): "likewise; and the pace between two slices of a checkpoint",
     ("daemon/run/run_copy.c", "usleep"): "likewise",
@@ -144,7 +145,6 @@ UNCOMMENTED = {
     "schema/runtime/rt_mem.h": {"rt_alloc"},
     "schema/runtime/rt_rand.h": {"rt_rand_seed", "rt_rand_u64"},
     "daemon/run/run_int.h": {"core_main", "log_main", "store_main", "io_main", "store_want_spare"},
-    "daemon/run/run_mail.h": {"run_now_ms", "run_now_us", "run_wall_ms"},
     "daemon/server/srv.h": {"srv_has_proposals"},
     "daemon/state/state_int.h": {"state_stat_of"},
     "daemon/state/view.h": {"state_node_stat"},

@@ -55,8 +55,4 @@ bool mail_sleep(struct run_mail *m);
  * about. */
 void mail_awake(struct run_mail *m);
 
-int64_t run_now_ms(void);
-int64_t run_now_us(void);
-int64_t run_wall_ms(void);
-
 #endif

@@ -1,18 +1,9 @@
-#include "daemon/run/run_mail.h"
+#include "daemon/os/os_mail.h"
 
 #include <stddef.h>
 #include <time.h>
 
-static int64_t clock_us(clockid_t which)
-{
-	struct timespec ts;
-	clock_gettime(which, &ts);
-	return (int64_t)ts.tv_sec * 1000000 + ts.tv_nsec / 1000;
-}
-
-int64_t run_now_us(void) { return clock_us(CLOCK_MONOTONIC); }
-int64_t run_now_ms(void) { return clock_us(CLOCK_MONOTONIC) / 1000; }
-int64_t run_wall_ms(void) { return clock_us(CLOCK_REALTIME) / 1000; }
+#include "daemon/os/os_clock.h"
 
 void mail_init(struct run_mail *m, void (*wake)(void *arg), void *wake_arg)
 {

@@ -6,7 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "daemon/conf/conf.h"
+enum run_conf_level { RUN_CONF_ERROR, RUN_CONF_WARN, RUN_CONF_INFO, RUN_CONF_DEBUG };
+enum run_conf_format { RUN_CONF_TEXT, RUN_CONF_JSON };
 
 /* Before the first thread. */
 void say_init(enum run_conf_level level, enum run_conf_format format);

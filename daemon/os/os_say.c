@@ -1,10 +1,12 @@
-#include "daemon/run/run_say.h"
+#include "daemon/os/os_say.h"
 
 #include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <time.h>
 #include <unistd.h>
+
+#include "schema/runtime/rt_buf.h"
 
 static enum run_conf_level least = RUN_CONF_INFO;
 static enum run_conf_format how = RUN_CONF_TEXT;

@@ -1,8 +1,10 @@
 /* The first thread's heap, in which the tree stands: it grows in large steps, and from some size on in large pages.
  * They save most of the time that the kernel takes for a start, and a good part of what looking for nodes costs. */
-#include "daemon/run/run_int.h"
+#include "daemon/os/os_heap.h"
 
 #include <malloc.h>
+#include <stdbool.h>
+#include <stdint.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
