@@ -34,6 +34,7 @@ if get_option('fuzz')
   add_project_link_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 
+config_h = configure_file(output: 'config.h', configuration: {'PANDO_VERSION': '"@0@"'.format(meson.project_version())})
 root_inc = include_directories('.')
 threads_dep = dependency('threads')
 event_dep = dependency('libevent_core', version: '>=2.1')

@@ -10,5 +10,5 @@ subdir('transport')
 subdir('run')
 
 pandod_exe = executable('pandod', 'run/run_main.c',
-  include_directories: [root_inc, include_directories('run')],
+  include_directories: root_inc,
   link_with: run_lib, dependencies: run_deps, install: true, install_dir: get_option('sbindir'))

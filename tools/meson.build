@@ -13,7 +13,7 @@ pando_sources = files(
   'pando/shell.c', 'pando/text.c', 'pando/threaded.c', 'pando/top.c', 'pando/transfer.c', 'pando/tree.c',
   'pando/walk.c', 'pando/watching.c')
 pando_exe = executable('pando', pando_sources,
-  include_directories: [root_inc, include_directories('../daemon/run')],
+  include_directories: root_inc,
   dependencies: [rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
   install: true)

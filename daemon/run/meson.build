@@ -1,4 +1,3 @@
-config_h = configure_file(output: 'config.h', configuration: {'PANDO_VERSION': '"@0@"'.format(meson.project_version())})
 crypto_dep = dependency('libcrypto')
 
 run_deps = [conf_dep, node_dep, os_dep, server_dep, store_dep, transport_dep, threads_dep, crypto_dep]

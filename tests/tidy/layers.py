@@ -8,6 +8,7 @@ PURE_HEADERS_AND_STDLIB = PURE_HEADERS | {"stdlib.h"}
 
 FLOOR = ["schema/runtime/", "schema/errors_gen.h"]
 WIRE, DISK, PEER = "schema/wire_gen.h", "schema/disk_gen.h", "schema/peer_gen.h"
+STORE = ["daemon/store/store_file.h", "daemon/store/store_ids.h"]
 ANY_SYSTEM = None
 
 # Folder: what it may include of the project (a folder ends in /) beside itself, and of the system. The most
@@ -25,7 +26,9 @@ LAYERS = {
     ),
     "daemon/os/": (FLOOR, ANY_SYSTEM),
     "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h", DISK], ANY_SYSTEM),
-    "daemon/store/": (FLOOR + ["daemon/base/", "daemon/raft/raft.h", DISK], ANY_SYSTEM),
+    "daemon/store/": (FLOOR, ANY_SYSTEM),
+    "daemon/store/log/": (FLOOR + STORE + ["daemon/base/", DISK], ANY_SYSTEM),
+    "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", DISK], ANY_SYSTEM),
     "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/server/srv.h", "daemon/node/node.h"], ANY_SYSTEM),
     "daemon/admin/": (FLOOR + ["daemon/base/", "daemon/node/node.h"], ANY_SYSTEM),
     "daemon/run/": (FLOOR + ["daemon/", WIRE, DISK, PEER, "config.h"], ANY_SYSTEM),
@@ -43,7 +46,7 @@ BENCH = ["tools/pando/bench.c", "tools/pando/bench.h", "tools/pando/bench_io.c"]
 
 # Libraries that only some of the folders with ANY_SYSTEM may know: header's beginning, folders.
 LIBRARIES = {
-    "sqlite3.h": ["daemon/store/", "tools/"],
+    "sqlite3.h": ["daemon/store/db/", "tools/"],
     "event2/": ["daemon/transport/", "daemon/admin/", "daemon/run/", "libclient/include/"],
     "openssl/": ["daemon/transport/", "daemon/run/", "libclient/loop/", "libclient/sync/"],
     "jansson.h": ["daemon/admin/", "tools/"],

@@ -33,7 +33,10 @@
 #define PANDO_STORE_DB_H
 
 #include "daemon/store/db/store_fold.h"
-#include "daemon/store/log/store_log.h"
+#include "daemon/store/store_file.h"
+#include "daemon/store/store_ids.h"
+#include "schema/disk_gen.h"
+#include "schema/runtime/rt_err.h"
 
 #define STORE_DB_NAME "state.db"
 

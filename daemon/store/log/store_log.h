@@ -35,10 +35,9 @@
 #define PANDO_STORE_LOG_H
 
 #include "daemon/store/store_file.h"
+#include "daemon/store/store_ids.h"
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_err.h"
-
-#define STORE_LOG_ID_BYTES 16u
 
 /* Key logSegmentBytes. */
 #define STORE_LOG_SEGMENT_BYTES (64u << 20)
@@ -74,12 +73,6 @@ typedef int store_log_visit_fn(void *arg, const struct store_log_record *record)
  * fetched from memory together. Valid during the call. */
 #define STORE_LOG_AHEAD 16u
 typedef void store_log_ahead_fn(void *arg, const struct rt_slice *payloads, uint32_t count);
-
-struct store_log_ids {
-	uint8_t ensemble_id[STORE_LOG_ID_BYTES];
-	uint8_t folder_id[STORE_LOG_ID_BYTES];
-	uint32_t server_id;
-};
 
 struct store_log_options {
 	/* Of segments made from now on, rounded down to 4096; 0: STORE_LOG_SEGMENT_BYTES. */
