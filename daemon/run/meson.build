@@ -1,6 +1,4 @@
-crypto_dep = dependency('libcrypto')
-
-run_deps = [conf_dep, node_dep, os_dep, server_dep, store_dep, transport_dep, threads_dep, crypto_dep]
+run_deps = [conf_dep, node_dep, os_dep, server_dep, store_dep, transport_dep, threads_dep, auth_dep]
 run_lib = static_library('pando_run',
   'run_aside.c',
   'run_auth.c',

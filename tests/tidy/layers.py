@@ -26,6 +26,7 @@ LAYERS = {
     ),
     "daemon/os/": (FLOOR, ANY_SYSTEM),
     "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h", DISK], ANY_SYSTEM),
+    "daemon/auth/": (FLOOR, ANY_SYSTEM),
     "daemon/store/": (FLOOR, ANY_SYSTEM),
     "daemon/store/log/": (FLOOR + STORE + ["daemon/base/", DISK], ANY_SYSTEM),
     "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", DISK], ANY_SYSTEM),
@@ -48,7 +49,7 @@ BENCH = ["tools/pando/bench.c", "tools/pando/bench.h", "tools/pando/bench_io.c"]
 LIBRARIES = {
     "sqlite3.h": ["daemon/store/db/", "tools/"],
     "event2/": ["daemon/transport/", "daemon/admin/", "daemon/run/", "libclient/include/"],
-    "openssl/": ["daemon/transport/", "daemon/run/", "libclient/loop/", "libclient/sync/"],
+    "openssl/": ["daemon/auth/", "daemon/transport/", "libclient/loop/", "libclient/sync/"],
     "jansson.h": ["daemon/admin/", "tools/"],
     "pthread.h": ["daemon/os/", "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH,
     "stdatomic.h": ["daemon/run/", "libclient/loop/", "libclient/sync/"] + PEERS + BENCH,
