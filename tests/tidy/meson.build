@@ -15,3 +15,5 @@ foreach name : ['wire', 'disk', 'peer']
 endforeach
 test('tidy', python, args: [files('tidy.py')] + tidy_args, depends: tidy_libs + [pandod_exe],
   suite: ['fast', 'tidy'], timeout: 120)
+
+test('lint-selftest', python, args: files('test_lint.py'), suite: ['fast', 'tidy'], timeout: 300)
