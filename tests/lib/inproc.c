@@ -97,6 +97,7 @@ static void tell_standing(struct inproc *p)
 	p->contact_ms = st.contact_ms;
 	p->leaderless = st.not_serving != NULL;
 	p->may_read = p->config.read_only_mode && st.may_read;
+	p->refuse_growth = st.refuse_growth;
 }
 
 static void do_effects(struct inproc *p)
@@ -520,6 +521,8 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 		!p->leaderless ? SRV_ALL
 		: p->may_read  ? SRV_READERS
 			       : SRV_NOBODY);
+	if (p->config.members.p != NULL)
+		srv_refuse_growth(s, p->refuse_growth);
 	for (struct inproc_client *c = p->clients; c != NULL; c = c->next) {
 		if (c->shard != shard || c->conn == NULL)
 			continue;

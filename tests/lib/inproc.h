@@ -112,6 +112,7 @@ struct inproc {
 	int64_t contact_ms; /* see srv_contact; of a server alone, what the test says; else INT64_MAX */
 	bool leaderless; /* likewise */
 	bool may_read;   /* readers are served then; config.read_only_mode at first */
+	bool refuse_growth; /* of a member of an ensemble: see node_status */
 	struct node *node;
 	struct srv *shards[INPROC_SHARDS];
 	struct srv_ring *ring;

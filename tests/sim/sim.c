@@ -274,7 +274,7 @@ static void demand_progress(struct sim *sim)
 		}
 		answered[i] = c->answered;
 	}
-	int64_t healed_us = sim->now_us;
+	int64_t healed_us = sim->check.healed_us = sim->now_us;
 	run_until(sim, healed_us + CALM_US);
 	while (owes(sim, answered, healed_us, what)) {
 		if (sim->now_us >= healed_us + PROGRESS_US)
@@ -298,7 +298,7 @@ static void demand_progress(struct sim *sim)
 
 struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts;
-	uint64_t strays, fenced_off, masks;
+	uint64_t strays, fenced_off, refused, masks;
 	uint64_t runs, steps, terms, entries, reads, writes, syncs, events, expired, faults;
 	int64_t us;
 	uint64_t hash;
@@ -327,6 +327,7 @@ static void add(struct totals *t, const struct sim *sim)
 	t->cuts += sim->check.cuts;
 	t->strays += sim->check.strays;
 	t->fenced_off += sim->check.fenced_off;
+	t->refused += sim->check.refused;
 	t->masks |= sim->check.masks;
 }
 
@@ -340,6 +341,7 @@ static void have_bad_time(struct sim *sim)
 	sim_say(sim, "%u servers, %u clients, %lld s of faults", sim->plan.servers,
 		sim->plan.clients, (long long)(sim->plan.faults_us / SECOND));
 	int64_t end_us = sim->now_us + sim->plan.faults_us;
+	sim->check.healed_us = 0;
 	run_until(sim, sim->now_us + 2 * SECOND);
 	while (sim->now_us < end_us && goes_wrong(sim)) {
 		int64_t pause_us = plan_act(sim);
@@ -392,6 +394,7 @@ static void tell(const struct totals *t)
 		{ t->terms, "terms with a leader" },
 		{ t->entries, "entries" },
 		{ t->writes, "writes" },
+		{ t->refused, "refused on full disks" },
 		{ t->reads, "reads" },
 		{ t->syncs, "syncs" },
 		{ t->events, "events" },

@@ -193,6 +193,7 @@ struct client_op {
 	uint64_t sum;  /* of a write: what its entry must have, see check_sum */
 	int64_t floor; /* zxid: somebody was told of it before this was sent */
 	int64_t sent_us;
+	uint64_t number; /* of the value that it writes */
 	bool watch;
 };
 
@@ -339,7 +340,8 @@ struct sim_check {
 	uint8_t level;               /* of the newest write */
 	int64_t time_ms;             /* the latest of all entries */
 	int64_t fence;               /* of the lock's newest holder */
-	uint64_t locks, fenced_off;
+	int64_t healed_us;           /* since when all is well; 0 in a bad time */
+	uint64_t locks, fenced_off, refused;
 	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;
 	uint64_t unharmed, broken; /* disks */
 	uint64_t crashes, cuts, strays;
@@ -369,6 +371,8 @@ uint32_t check_name(struct sim *sim);
 bool check_was_written(const struct sim *sim, uint32_t name, uint64_t number);
 /* The client has the answer to that write: it will not be applied from now on. */
 void check_answered(struct sim *sim, uint32_t name, uint64_t number);
+/* A write that was made at that time is refused because disks are full. */
+void check_refused(struct sim_client *c, int64_t asked_us);
 /* Number i of all changes of nodes; NULL when it has not happened yet. */
 const struct check_event *check_event(const struct sim *sim, size_t i);
 /* Number of the first one after that zxid. */

@@ -180,6 +180,14 @@ void check_answered(struct sim *sim, uint32_t name, uint64_t number)
 	sim->check.names[name].answered = number;
 }
 
+void check_refused(struct sim_client *c, int64_t asked_us)
+{
+	struct sim_check *k = &c->sim->check;
+	if (k->healed_us != 0 && asked_us >= k->healed_us)
+		sim_fail(c->sim, "client %u: a write is refused, though all disks have room", c->id);
+	k->refused++;
+}
+
 static void value_written(struct sim *sim, const struct change *ch)
 {
 	struct rt_slice data = rt_blob_slice(ch->node.data);

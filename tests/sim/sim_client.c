@@ -42,6 +42,7 @@ static void request(
 		.sum = check_sum(c->session_id, op, make_slice(body)),
 		.floor = c->sim->check.told,
 		.sent_us = c->sim->now_us,
+		.number = c->writes,
 		.watch = watch };
 	send_frame(c, o->xid, op, make_slice(body));
 	rt_buf_done(body);
@@ -256,6 +257,16 @@ static void check_write(struct sim_client *c, const struct client_op *o, int64_t
 	c->sim->check.writes++;
 }
 
+static void check_refusal(struct sim_client *c, const struct client_op *o)
+{
+	if (o->op == WIRE_OP_DELETE)
+		sim_fail(c->sim, "client %u: its delete %d is refused", c->id, o->xid);
+	if (check_was_written(c->sim, c->name, o->number))
+		sim_fail(c->sim, "client %u: its write %d was applied, and refused", c->id, o->xid);
+	check_answered(c->sim, c->name, o->number);
+	check_refused(c, o->sent_us);
+}
+
 static void reply(struct sim_client *c, const struct wire_reply_header *h, struct rt_reader *r)
 {
 	struct sim *sim = c->sim;
@@ -286,6 +297,8 @@ static void reply(struct sim_client *c, const struct wire_reply_header *h, struc
 	} else if (o->op == WIRE_OP_SYNC) {
 		c->floor = o->floor > c->floor ? o->floor : c->floor;
 		sim->check.syncs++;
+	} else if (h->err == ZK_SYSTEM_ERROR) {
+		check_refusal(c, o);
 	} else {
 		check_write(c, o, h->zxid);
 	}

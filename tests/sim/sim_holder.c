@@ -15,6 +15,7 @@ struct holder {
 	struct pando *client;
 	struct pando_grant *lock;
 	bool has;
+	bool needs_node; /* SIM_FENCED: its creation is yet to be sent, or was refused */
 	struct pando_multi *write; /* made while it had the lock, and not sent yet */
 };
 
@@ -40,6 +41,18 @@ static void on_written(struct pando *client, const struct pando_reply *reply, vo
 	struct sim *sim = arg;
 	sim->check.writes += reply->result == PANDO_OK;
 	sim->check.fenced_off += reply->result == PANDO_NO_NODE;
+}
+
+static void on_node_made(struct pando *client, const struct pando_reply *reply, void *arg)
+{
+	struct holder *h = arg;
+	h->needs_node = reply->result != PANDO_OK && reply->result != PANDO_NODE_EXISTS;
+}
+
+static void make_node(struct holder *h)
+{
+	h->needs_node = pando_create_async(h->client, SIM_FENCED, &(struct pando_node){ 0 },
+				PANDO_FOREVER, on_node_made, h) != PANDO_OK;
 }
 
 static void send_write(struct sim_client *c)
@@ -114,6 +127,8 @@ void holder_act(struct sim_client *c)
 {
 	struct holder *h = c->holder;
 	loop_enter(c);
+	if (h->needs_node)
+		make_node(h);
 	if (h->write != NULL && sim_draw(&c->sim->load, 4) == 0) {
 		send_write(c);
 	} else if (h->has) {
@@ -143,9 +158,7 @@ void holder_begin(struct sim_client *c)
 	ASSERT(rc == PANDO_OK);
 	rc = pando_start(h->client);
 	ASSERT(rc == PANDO_OK);
-	rc = pando_create_async(
-		h->client, SIM_FENCED, &(struct pando_node){ 0 }, PANDO_FOREVER, NULL, NULL);
-	ASSERT(rc == PANDO_OK);
+	make_node(h);
 	h->lock = pando_lock_new(h->client, "/lock",
 		&(struct pando_grant_options){ .fn = on_grant, .arg = c, .id = name });
 	ASSERT(h->lock != NULL);

@@ -177,6 +177,8 @@ static void check_write(const struct user_op *o, const struct pando_reply *reply
 			o->c->id, (unsigned long long)o->number, applied ? "" : "not ",
 			reply->result);
 	check_answered(sim, name, o->number);
+	if (reply->result == PANDO_SYSTEM_ERROR)
+		check_refused(o->c, o->asked_us);
 	if (reply->result == PANDO_OK && reply->zxid <= o->floor)
 		sim_fail(sim,
 			"client %u: its write %llu is answered with %lld, but somebody was told of %lld before it",
