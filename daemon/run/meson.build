@@ -10,12 +10,12 @@ run_lib = static_library('pando_run',
   'run_io.c',
   'run_load.c',
   'run_log.c',
-  'run_metrics.c',
+  '../admin/admin_metrics.c',
   'run_peers.c',
-  'run_standing.c',
+  '../admin/admin_standing.c',
   'run_start.c',
   'run_store.c',
-  'run_words.c',
+  '../admin/admin_words.c',
   include_directories: root_inc, dependencies: run_deps)
 
 # The systemd unit and the sample configuration, with the paths of this installation in them.

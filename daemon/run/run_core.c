@@ -1,7 +1,7 @@
 /* The core thread: runs the node. Letters in; entries to the log, batches to the feed, questions to shards. */
 #include "daemon/run/run_brake.h"
 #include "daemon/run/run_int.h"
-#include "daemon/run/run_standing.h"
+#include "daemon/admin/admin_standing.h"
 
 #include "schema/runtime/rt_mem.h"
 

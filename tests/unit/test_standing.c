@@ -1,7 +1,7 @@
 /* How a server stands in its ensemble, as the four-letter words tell it. */
 #include "tests/unit/unit.h"
 
-#include "daemon/run/run_standing.h"
+#include "daemon/admin/admin_standing.h"
 
 static struct rt_buf out;
 

@@ -1,7 +1,7 @@
 /* mntr: metrics under the names that ZooKeeper's have, which monitoring agents read; those that ZooKeeper does not
  * have begin with zk_pando_, since agents stumble over a line that does not begin with zk_. */
 #include "daemon/run/run_int.h"
-#include "daemon/run/run_standing.h"
+#include "daemon/admin/admin_standing.h"
 
 #include <dirent.h>
 #include <sys/resource.h>

@@ -1,4 +1,4 @@
-#include "daemon/run/run_standing.h"
+#include "daemon/admin/admin_standing.h"
 
 #include "daemon/os/os_say.h"
 

@@ -1,7 +1,7 @@
 /* The four-letter words, in the formats that monitoring agents parse. Those that concern connections are asked
  * of every shard in turn (a letter to each; the last one's answer goes back to the shard that was asked). */
 #include "daemon/run/run_int.h"
-#include "daemon/run/run_standing.h"
+#include "daemon/admin/admin_standing.h"
 
 #include <stdlib.h>
 #include <string.h>
