@@ -8,6 +8,7 @@ subdir('conf')
 subdir('auth')
 subdir('store')
 subdir('transport')
+subdir('admin')
 subdir('run')
 
 pandod_exe = executable('pandod', 'run/run_main.c',

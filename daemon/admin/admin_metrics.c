@@ -1,12 +1,12 @@
 /* mntr: metrics under the names that ZooKeeper's have, which monitoring agents read; those that ZooKeeper does not
  * have begin with zk_pando_, since agents stumble over a line that does not begin with zk_. */
-#include "daemon/run/run_int.h"
-#include "daemon/admin/admin_standing.h"
+#include "daemon/admin/admin.h"
 
 #include <dirent.h>
 #include <sys/resource.h>
 
 #include "config.h"
+#include "daemon/admin/admin_standing.h"
 
 enum source { OF_SHARDS, OF_STATE, OF_RUN };
 
@@ -20,7 +20,7 @@ struct metric {
 #define FIELD(type, field, wanted) _Generic(&((type *)0)->field, wanted * : offsetof(type, field))
 #define SHARDS(field) OF_SHARDS, FIELD(struct srv_stats, field, uint64_t)
 #define STATE(field) OF_STATE, FIELD(struct state_counts, field, uint64_t)
-#define RUN(field) OF_RUN, FIELD(struct run, field, atomic_ullong)
+#define RUN(field) OF_RUN, FIELD(struct admin_counters, field, uint64_t)
 
 static const struct metric metrics[] = {
 	{ "zk_max_latency", SHARDS(latency_max_ms) },
@@ -81,8 +81,8 @@ static const struct metric metrics[] = {
 	{ "zk_pando_slow_locks", RUN(slow_locks) },
 };
 
-static uint64_t value_of(const struct metric *m, const struct run *r, const struct srv_stats *s,
-	const struct state_counts *n)
+static uint64_t value_of(const struct metric *m, const struct admin_counters *c,
+	const struct srv_stats *s, const struct state_counts *n)
 {
 	switch (m->source) {
 	case OF_SHARDS:
@@ -92,7 +92,7 @@ static uint64_t value_of(const struct metric *m, const struct run *r, const stru
 	case OF_RUN:
 		break;
 	}
-	return atomic_load((const atomic_ullong *)(const void *)((const char *)r + m->offset));
+	return *(const uint64_t *)(const void *)((const char *)c + m->offset);
 }
 
 static void put(struct rt_buf *out, const char *name, uint64_t v)
@@ -121,39 +121,33 @@ static uint64_t open_descriptors(void)
 	return n > 3 ? n - 3 : 0; /* ., .. and the folder itself */
 }
 
-void metrics_print(struct run *r, const struct srv_stats *s, struct rt_buf *out)
+void metrics_print(const struct admin_report *r, struct rt_buf *out)
 {
-	struct node_status standing;
+	const struct admin_counters *c = &r->counters;
+	const struct srv_stats *s = &r->shards;
 	struct state_counts n;
 	struct rlimit files = { 0 };
-	uint64_t client_bytes = 0;
-	run_standing(r, &standing);
-	state_counts(node_state(r->node), &n);
+	state_counts(r->state, &n);
 	getrlimit(RLIMIT_NOFILE, &files);
-	for (uint32_t i = 0; i < r->io_count; i++)
-		client_bytes += atomic_load(&r->ios[i].client_bytes);
 	rt_buf_fmt(out, "zk_version\t%s\n", RUN_VERSION_TEXT);
 	put(out, "zk_pando_server_id", (uint64_t)r->conf->server_id);
-	standing_put_metrics(&standing, run_now_ms(), s->syncs, out);
-	if (standing.role == NODE_LEADER) {
-		put(out, "zk_last_proposal_size", atomic_load(&r->entry_bytes));
-		put(out, "zk_min_proposal_size", atomic_load(&r->entry_bytes_min));
-		put(out, "zk_max_proposal_size", atomic_load(&r->entry_bytes_max));
+	standing_put_metrics(&r->status, r->now_ms, s->syncs, out);
+	if (r->status.role == NODE_LEADER) {
+		put(out, "zk_last_proposal_size", c->entry_bytes);
+		put(out, "zk_min_proposal_size", c->entry_bytes_min);
+		put(out, "zk_max_proposal_size", c->entry_bytes_max);
 	}
-	put(out, "zk_uptime", (uint64_t)(run_wall_ms() - r->start_wall_ms));
+	put(out, "zk_uptime", r->uptime_ms);
 	put_average(out, "zk_avg_latency", s->latency_sum_ms, s->latency_count, 1);
 	for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++)
-		put(out, metrics[i].name, value_of(&metrics[i], r, s, &n));
-	put(out, "zk_max_fsynctime", atomic_load(&r->fsync_us_max) / 1000);
-	put_average(
-		out, "zk_avg_fsynctime", atomic_load(&r->fsync_us), atomic_load(&r->fsyncs), 1000);
+		put(out, metrics[i].name, value_of(&metrics[i], c, s, &n));
+	put(out, "zk_max_fsynctime", c->fsync_us_max / 1000);
+	put_average(out, "zk_avg_fsynctime", c->fsync_us, c->fsyncs, 1000);
 	put(out, "zk_open_file_descriptor_count", open_descriptors());
 	put(out, "zk_max_file_descriptor_count", files.rlim_cur);
-	pthread_mutex_lock(&r->gate.mutex);
-	put(out, "zk_connection_rejected", r->gate.refused);
-	pthread_mutex_unlock(&r->gate.mutex);
-	put(out, "zk_pando_client_bytes", client_bytes);
-	put(out, "zk_pando_disk_full", atomic_load(&r->disk_full));
-	put(out, "zk_pando_watch_history_bytes", srv_ring_bytes(r->ring));
-	put(out, "zk_pando_watch_history_from", (uint64_t)srv_ring_floor(r->ring));
+	put(out, "zk_connection_rejected", c->connections_refused);
+	put(out, "zk_pando_client_bytes", c->client_bytes);
+	put(out, "zk_pando_disk_full", c->disk_full);
+	put(out, "zk_pando_watch_history_bytes", r->history_bytes);
+	put(out, "zk_pando_watch_history_from", (uint64_t)r->history_floor);
 }

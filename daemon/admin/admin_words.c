@@ -1,7 +1,5 @@
-/* The four-letter words, in the formats that monitoring agents parse. Those that concern connections are asked
- * of every shard in turn (a letter to each; the last one's answer goes back to the shard that was asked). */
-#include "daemon/run/run_int.h"
-#include "daemon/admin/admin_standing.h"
+/* The four-letter words, in the formats that monitoring agents parse. */
+#include "daemon/admin/admin.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -9,40 +7,30 @@
 #include <unistd.h>
 
 #include "config.h"
+#include "daemon/admin/admin_standing.h"
+#include "daemon/os/os_clock.h"
 #include "schema/runtime/rt_mem.h"
 
-enum word_kind { WORD_PLAIN, WORD_GATHER };
-
-struct word {
-	char name[5];
-	enum word_kind kind;
-	/* what each shard does for it: adds to lines, or begins something anew; NULL when its numbers are enough */
-	void (*part)(struct run_io *io, struct rt_buf *lines);
-	void (*print)(struct run_io *io, struct io_gather *g, struct rt_buf *out);
-};
-
-static void print_ruok(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_ruok(const struct admin_report *r, struct rt_buf *out)
 {
 	rt_buf_str(out, "imok");
 }
-static void print_isro(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_isro(const struct admin_report *r, struct rt_buf *out)
 {
-	struct node_status st;
-	run_standing(io->run, &st);
-	rt_buf_str(out, st.not_serving == NULL ? "rw"
-			: st.may_read          ? "ro"
-					       : "null"); /* ZooKeeper's word for neither */
+	const struct node_status *st = &r->status;
+	rt_buf_str(out, st->not_serving == NULL ? "rw"
+			: st->may_read          ? "ro"
+						: "null"); /* ZooKeeper's word for neither */
 }
 
-static void print_conf(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_conf(const struct admin_report *r, struct rt_buf *out)
 {
-	const struct run_conf *conf = io->run->conf;
+	const struct run_conf *conf = r->conf;
 	run_conf_print(conf, false, out);
 	if (conf->data_log_dir == NULL)
 		rt_buf_fmt(out, "dataLogDir=%s\n", run_conf_log_dir(conf));
 	/* what holds now: reconfig may have changed what the file says */
-	const struct znode *members =
-		state_find(node_state(io->run->node), rt_slice_str("/zookeeper/config"));
+	const struct znode *members = state_find(r->state, rt_slice_str("/zookeeper/config"));
 	struct rt_slice text = members != NULL ? state_node_data(members) : (struct rt_slice){ 0 };
 	if (text.len > 0) {
 		rt_buf_str(out, "membership: \n");
@@ -51,7 +39,7 @@ static void print_conf(struct run_io *io, struct io_gather *g, struct rt_buf *ou
 	}
 }
 
-static void print_envi(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_envi(const struct admin_report *r, struct rt_buf *out)
 {
 	struct utsname u;
 	char host[256] = "?", dir[4096] = "?";
@@ -67,34 +55,22 @@ static void print_envi(struct run_io *io, struct io_gather *g, struct rt_buf *ou
 }
 
 /* There are no trace masks: nothing is traced, and what stmk asks for changes nothing. */
-static void print_gtmk(struct run_io *io, struct io_gather *g, struct rt_buf *out)
-{
-	rt_buf_char(out, '0');
-}
+static void print_gtmk(const struct admin_report *r, struct rt_buf *out) { rt_buf_char(out, '0'); }
 
-static void print_dirs(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_dirs(const struct admin_report *r, struct rt_buf *out)
 {
-	const struct run *r = io->run;
 	rt_buf_fmt(out, "datadir_size: %llu\nlogdir_size: %llu\n",
-		(unsigned long long)(atomic_load(&r->state_bytes) + atomic_load(&r->wal_bytes)),
-		(unsigned long long)atomic_load(&r->log_bytes));
+		(unsigned long long)(r->counters.state_bytes + r->counters.wal_bytes),
+		(unsigned long long)r->counters.log_bytes);
 }
 
-static void print_crst(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_crst(const struct admin_report *r, struct rt_buf *out)
 {
 	rt_buf_str(out, "Connection stats reset.\n");
 }
-static void print_srst(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_srst(const struct admin_report *r, struct rt_buf *out)
 {
 	rt_buf_str(out, "Server stats reset.\n");
-}
-
-static struct srv_stats sum_of(const struct run *r, const struct io_gather *g)
-{
-	struct srv_stats sum = { 0 };
-	for (uint32_t i = 0; i < r->io_count; i++)
-		srv_stats_add(&sum, &g->stats[i]);
-	return sum;
 }
 
 static void put_latency(struct rt_buf *out, const struct srv_stats *s)
@@ -105,10 +81,11 @@ static void put_latency(struct rt_buf *out, const struct srv_stats *s)
 	rt_buf_fmt(out, "/%llu\n", (unsigned long long)s->latency_max_ms);
 }
 
-static void put_server(
-	struct run *r, const struct node_status *st, const struct srv_stats *s, struct rt_buf *out)
+static void put_server(const struct admin_report *r, struct rt_buf *out)
 {
-	const struct state *view = node_state(r->node);
+	const struct node_status *st = &r->status;
+	const struct srv_stats *s = &r->shards;
+	const struct state *view = r->state;
 	struct state_counts n;
 	state_counts(view, &n);
 	put_latency(out, s);
@@ -121,44 +98,39 @@ static void put_server(
 	rt_buf_fmt(out, "Node count: %llu\n", (unsigned long long)n.nodes);
 	if (st->role == NODE_LEADER)
 		rt_buf_fmt(out, "Proposal sizes last/min/max: %llu/%llu/%llu\n",
-			atomic_load(&r->entry_bytes), atomic_load(&r->entry_bytes_min),
-			atomic_load(&r->entry_bytes_max));
+			(unsigned long long)r->counters.entry_bytes,
+			(unsigned long long)r->counters.entry_bytes_min,
+			(unsigned long long)r->counters.entry_bytes_max);
 	standing_put_place(st, out); /* behind all that agents look for */
 }
 
-static void print_srvr(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_srvr(const struct admin_report *r, struct rt_buf *out)
 {
-	struct srv_stats sum = sum_of(io->run, g);
-	struct node_status st;
-	run_standing(io->run, &st);
-	standing_put_trouble(&st, out);
+	standing_put_trouble(&r->status, out);
 	rt_buf_fmt(out, "Zookeeper version: %s\n", RUN_VERSION_TEXT);
-	put_server(io->run, &st, &sum, out);
+	put_server(r, out);
 }
 
-static void print_stat(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_stat(const struct admin_report *r, struct rt_buf *out)
 {
-	struct srv_stats sum = sum_of(io->run, g);
-	struct node_status st;
-	run_standing(io->run, &st);
-	standing_put_trouble(&st, out);
+	standing_put_trouble(&r->status, out);
 	rt_buf_fmt(out, "Zookeeper version: %s\nClients:\n", RUN_VERSION_TEXT);
-	for (uint32_t i = 0; i < io->run->io_count; i++)
-		rt_buf_put(out, g->lines[i].p, g->lines[i].len);
+	for (uint32_t i = 0; i < r->shard_count; i++)
+		rt_buf_put(out, r->lines[i].p, r->lines[i].len);
 	rt_buf_char(out, '\n');
-	put_server(io->run, &st, &sum, out);
+	put_server(r, out);
 }
 
-static void print_cons(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_cons(const struct admin_report *r, struct rt_buf *out)
 {
-	for (uint32_t i = 0; i < io->run->io_count; i++)
-		rt_buf_put(out, g->lines[i].p, g->lines[i].len);
+	for (uint32_t i = 0; i < r->shard_count; i++)
+		rt_buf_put(out, r->lines[i].p, r->lines[i].len);
 	rt_buf_char(out, '\n');
 }
 
-static void print_wchs(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_wchs(const struct admin_report *r, struct rt_buf *out)
 {
-	struct srv_stats s = sum_of(io->run, g);
+	struct srv_stats s = r->shards;
 	rt_buf_fmt(out, "%llu connections watching %llu paths\nTotal watches:%llu\n",
 		(unsigned long long)s.watching, (unsigned long long)s.watch_paths,
 		(unsigned long long)s.watches);
@@ -204,13 +176,13 @@ static int by_path(const void *a, const void *b)
 }
 
 /* All shards' watches, each pair of session and path once; the caller frees the array. */
-static size_t watch_lines(const struct run *r, const struct io_gather *g,
-	int (*order)(const void *, const void *), struct watch_line **ret)
+static size_t watch_lines(const struct admin_report *r, int (*order)(const void *, const void *),
+	struct watch_line **ret)
 {
 	size_t count = 0, kept = 0, cap = 0;
 	struct watch_line *v = NULL;
-	for (uint32_t i = 0; i < r->io_count; i++) {
-		const struct rt_buf *lines = &g->lines[i];
+	for (uint32_t i = 0; i < r->shard_count; i++) {
+		const struct rt_buf *lines = &r->lines[i];
 		if (lines->overflow)
 			break; /* its last record is not whole, and nothing of this will be shown */
 		for (size_t at = 0; at < lines->len;) {
@@ -245,10 +217,10 @@ static void put_path(struct rt_buf *out, const char *before, const struct watch_
 	rt_buf_char(out, '\n');
 }
 
-static void print_wchc(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_wchc(const struct admin_report *r, struct rt_buf *out)
 {
 	struct watch_line *v;
-	size_t n = watch_lines(io->run, g, by_session, &v);
+	size_t n = watch_lines(r, by_session, &v);
 	for (size_t i = 0; i < n; i++) {
 		if (i == 0 || compare_sessions(&v[i], &v[i - 1]) != 0)
 			rt_buf_fmt(out, "0x%llx\n", (unsigned long long)v[i].session_id);
@@ -258,10 +230,10 @@ static void print_wchc(struct run_io *io, struct io_gather *g, struct rt_buf *ou
 	rt_free(v);
 }
 
-static void print_wchp(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_wchp(const struct admin_report *r, struct rt_buf *out)
 {
 	struct watch_line *v;
-	size_t n = watch_lines(io->run, g, by_path, &v);
+	size_t n = watch_lines(r, by_path, &v);
 	for (size_t i = 0; i < n; i++) {
 		if (i == 0 || compare_paths(&v[i], &v[i - 1]) != 0)
 			put_path(out, "", &v[i]);
@@ -273,9 +245,9 @@ static void print_wchp(struct run_io *io, struct io_gather *g, struct rt_buf *ou
 
 /* As ZooKeeper prints its log of digests; here it is the one of now. Servers that agree have the same at the same
  * zxid. */
-static void print_hash(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_hash(const struct admin_report *r, struct rt_buf *out)
 {
-	const struct state *view = node_state(io->run->node);
+	const struct state *view = r->state;
 	rt_buf_fmt(out, "%llx: %llu\n", (unsigned long long)state_zxid(view),
 		(unsigned long long)state_digest(view));
 }
@@ -298,9 +270,9 @@ static void dump_count(void *arg, int64_t session_id, const struct rt_slice *pat
 		++*(uint64_t *)arg;
 }
 
-static void print_dump(struct run_io *io, struct io_gather *g, struct rt_buf *out)
+static void print_dump(const struct admin_report *r, struct rt_buf *out)
 {
-	const struct state *view = node_state(io->run->node);
+	const struct state *view = r->state;
 	uint64_t with = 0;
 	state_each_ephemeral(view, dump_count, &with);
 	rt_buf_str(out, "SessionTracker dump:\n");
@@ -312,26 +284,22 @@ static void print_dump(struct run_io *io, struct io_gather *g, struct rt_buf *ou
 	state_each_ephemeral(view, dump_line, out);
 }
 
-static void print_mntr(struct run_io *io, struct io_gather *g, struct rt_buf *out)
-{
-	struct srv_stats sum = sum_of(io->run, g);
-	metrics_print(io->run, &sum, out);
-}
+static void print_mntr(const struct admin_report *r, struct rt_buf *out) { metrics_print(r, out); }
 
-static void part_stat(struct run_io *io, struct rt_buf *lines)
+static void part_stat(struct srv *shard, struct rt_buf *lines)
 {
-	srv_list_conns(io->srv, true, run_wall_ms(), lines);
+	srv_list_conns(shard, true, run_wall_ms(), lines);
 }
-static void part_cons(struct run_io *io, struct rt_buf *lines)
+static void part_cons(struct srv *shard, struct rt_buf *lines)
 {
-	srv_list_conns(io->srv, false, run_wall_ms(), lines);
+	srv_list_conns(shard, false, run_wall_ms(), lines);
 }
-static void part_watches(struct run_io *io, struct rt_buf *lines)
+static void part_watches(struct srv *shard, struct rt_buf *lines)
 {
-	srv_each_watch(io->srv, put_watch, lines);
+	srv_each_watch(shard, put_watch, lines);
 }
-static void part_crst(struct run_io *io, struct rt_buf *lines) { srv_reset_conns(io->srv); }
-static void part_srst(struct run_io *io, struct rt_buf *lines) { srv_reset_stats(io->srv); }
+static void part_crst(struct srv *shard, struct rt_buf *lines) { srv_reset_conns(shard); }
+static void part_srst(struct srv *shard, struct rt_buf *lines) { srv_reset_stats(shard); }
 
 static const struct word words[] = {
 	{ "ruok", WORD_PLAIN, NULL, print_ruok },
@@ -354,79 +322,10 @@ static const struct word words[] = {
 	{ "srst", WORD_GATHER, part_srst, print_srst },
 };
 
-static const struct word *find(const char *name)
+const struct word *words_find(const char *name)
 {
 	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
 		if (memcmp(words[i].name, name, 4) == 0)
 			return &words[i];
 	return NULL;
-}
-
-static void answer(struct run_io *io, uint64_t conn, struct rt_buf *out)
-{
-	if (out->overflow) {
-		rt_buf_clear(out);
-		rt_buf_str(out, "The answer is longer than maxReplyBytes.\n");
-	}
-	srv_word_answer(io->srv, conn, rt_slice_of(out->p, out->len));
-	rt_buf_done(out);
-}
-
-void words_begin(struct run_io *io, const struct srv_word *asked)
-{
-	struct run *r = io->run;
-	const struct word *word = find(asked->word);
-	struct rt_buf out;
-	rt_buf_init(&out, (size_t)r->conf->max_reply_bytes);
-	if (word == NULL || !run_conf_allows_word(r->conf, asked->word)) {
-		if (word != NULL)
-			rt_buf_fmt(&out, "%s is not executed because it is not in the whitelist.\n",
-				asked->word);
-		say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN,
-			"four-letter word %s refused: %s", asked->word,
-			word == NULL ? "no such word" : "not in 4lw.commands.whitelist");
-		answer(io, asked->conn, &out);
-		return;
-	}
-	if (word->kind == WORD_PLAIN) {
-		word->print(io, NULL, &out);
-		answer(io, asked->conn, &out);
-		return;
-	}
-	struct io_gather *g = rt_calloc(1, sizeof *g);
-	g->word = *asked;
-	g->asker = io;
-	atomic_init(&g->left, r->io_count);
-	for (uint32_t i = 0; i < r->io_count; i++) {
-		rt_buf_init(&g->lines[i], (size_t)r->conf->max_reply_bytes);
-		g->letters[i].kind = IO_GATHER;
-	}
-	for (uint32_t i = 0; i < r->io_count; i++)
-		mail_put(&r->ios[i].mail, &g->letters[i]);
-}
-
-void words_part(struct run_io *io, struct io_gather *g)
-{
-	uint32_t n = io->number;
-	const struct word *word = find(g->word.word);
-	srv_stats(io->srv, &g->stats[n]);
-	if (word->part != NULL)
-		word->part(io, &g->lines[n]);
-	if (atomic_fetch_sub(&g->left, 1) > 1)
-		return;
-	g->letters[0].kind = IO_GATHERED;
-	mail_put(&g->asker->mail, &g->letters[0]);
-}
-
-void words_finish(struct run_io *io, struct io_gather *g)
-{
-	struct rt_buf out;
-	rt_buf_init(&out, (size_t)io->run->conf->max_reply_bytes);
-	find(g->word.word)->print(io, g, &out);
-	for (uint32_t i = 0; i < io->run->io_count; i++)
-		out.overflow = out.overflow || g->lines[i].overflow;
-	answer(io, g->word.conn, &out);
-	for (uint32_t i = 0; i < io->run->io_count; i++)
-		rt_buf_done(&g->lines[i]);
-	rt_free(g);
 }

@@ -1,4 +1,4 @@
-run_deps = [conf_dep, node_dep, os_dep, server_dep, store_dep, transport_dep, threads_dep, auth_dep]
+run_deps = [admin_dep, conf_dep, node_dep, os_dep, server_dep, store_dep, transport_dep, threads_dep, auth_dep]
 run_lib = static_library('pando_run',
   'run_aside.c',
   'run_auth.c',
@@ -10,12 +10,10 @@ run_lib = static_library('pando_run',
   'run_io.c',
   'run_load.c',
   'run_log.c',
-  '../admin/admin_metrics.c',
   'run_peers.c',
-  '../admin/admin_standing.c',
   'run_start.c',
   'run_store.c',
-  '../admin/admin_words.c',
+  'run_words.c',
   include_directories: root_inc, dependencies: run_deps)
 
 # The systemd unit and the sample configuration, with the paths of this installation in them.

@@ -487,16 +487,10 @@ void gate_done(struct run_gate *g);
 bool gate_enter(struct run *r, int fd, const char *address);
 void gate_leave(struct run *r, const char *address);
 
-/* admin_words.c: called on the asker's thread, which holds the tree's lock for reading. */
+/* run_words.c: called on the asker's thread, which holds the tree's lock for reading. */
 void words_begin(struct run_io *io, const struct srv_word *word);
 void words_part(struct run_io *io, struct io_gather *g);
 void words_finish(struct run_io *io, struct io_gather *g);
-
-/* Clients and agents compare versions with ZooKeeper's; what follows the dash says who really answers. */
-#define RUN_VERSION_TEXT "3.8.0-pando-" PANDO_VERSION ", built from source"
-
-/* admin_metrics.c: what mntr prints; s is the sum of all shards' numbers. Likewise under the tree's lock. */
-void metrics_print(struct run *r, const struct srv_stats *s, struct rt_buf *out);
 
 /* How this server stood when the core last looked. */
 void run_standing(struct run *r, struct node_status *ret);

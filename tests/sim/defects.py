@@ -188,7 +188,8 @@ def main():
         names += ["tests/sim/libsim_recipes.a", "daemon/node/libpando_node.a", "daemon/server/libpando_server.a",
                   "daemon/state/libpando_state.a", "libclient/libpando_client_core.a", "schema/libpando_wire.a",
                   "daemon/run/libpando_run.a", "daemon/conf/libpando_conf.a", "daemon/store/libpando_store.a",
-                  "daemon/os/libpando_os.a", "daemon/transport/libpando_transport.a"]
+                  "daemon/admin/libpando_admin.a", "daemon/os/libpando_os.a",
+                  "daemon/transport/libpando_transport.a"]
         libraries = ["-lsqlite3", "-levent_core", "-lcrypto", "-lpthread"]
         sources = ["tests/sim/" + f for f in sorted(os.listdir(source + "/tests/sim"))
                    if f.endswith(".c") and f != "sim_raft.c"]

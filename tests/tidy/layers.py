@@ -31,7 +31,11 @@ LAYERS = {
     "daemon/store/log/": (FLOOR + STORE + ["daemon/base/", DISK], ANY_SYSTEM),
     "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", DISK], ANY_SYSTEM),
     "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/server/srv.h", "daemon/node/node.h"], ANY_SYSTEM),
-    "daemon/admin/": (FLOOR + ["daemon/base/", "daemon/node/node.h"], ANY_SYSTEM),
+    "daemon/admin/": (
+        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
+                 "config.h"],
+        ANY_SYSTEM,
+    ),
     "daemon/run/": (FLOOR + ["daemon/", WIRE, DISK, PEER, "config.h"], ANY_SYSTEM),
     "libclient/include/": (["pando/"], PURE_HEADERS_AND_STDLIB | {"event2/event.h"}),
     "libclient/core/": (FLOOR + ["pando/pando.h", WIRE], PURE_HEADERS_AND_STDLIB),
@@ -48,7 +52,7 @@ BENCH = ["tools/pando/bench.c", "tools/pando/bench.h", "tools/pando/bench_io.c"]
 # Libraries that only some of the folders with ANY_SYSTEM may know: header's beginning, folders.
 LIBRARIES = {
     "sqlite3.h": ["daemon/store/db/", "tools/"],
-    "event2/": ["daemon/transport/", "daemon/admin/", "daemon/run/", "libclient/include/"],
+    "event2/": ["daemon/transport/", "daemon/run/", "libclient/include/"],
     "openssl/": ["daemon/auth/", "daemon/transport/", "libclient/loop/", "libclient/sync/"],
     "jansson.h": ["daemon/admin/", "tools/"],
     "pthread.h": ["daemon/os/", "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH,

@@ -277,7 +277,7 @@ def words_and_metrics(source, path, page):
     metrics = set(re.findall(r'"((?:zk|pando)_[a-z0-9_]+)', code))
     metrics |= set(re.findall(r'\\n((?:zk|pando)_[a-z0-9_]+)', code))
     if not words or not metrics:
-        yield path, 1, "manual", "no words or no metrics found in daemon/run: mend this test"
+        yield path, 1, "manual", "no words or no metrics found in daemon/admin: mend this test"
     for kind, names in (("four-letter word", words), ("metric", sorted(metrics))):
         for name in names:
             if not has_word(page, name):

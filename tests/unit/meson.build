@@ -50,8 +50,8 @@ test_start = executable('test_start', 'test_start.c', '../lib/make.c', '../lib/s
 test('test_start', test_start, protocol: 'tap', suite: 'store', timeout: 900)
 test('test_start-long', test_start, env: rot_env, protocol: 'tap', suite: 'long', timeout: 7200)
 
-test('test_standing', executable('test_standing', 'test_standing.c', link_with: run_lib,
-    dependencies: [check_dep] + run_deps, include_directories: root_inc, build_by_default: false),
+test('test_standing', executable('test_standing', 'test_standing.c',
+    dependencies: [check_dep, admin_dep], include_directories: root_inc, build_by_default: false),
   protocol: 'tap')
 
 # Threads of a server, one at a time.

@@ -1,0 +1,138 @@
+/* Four-letter words on their way between threads; daemon/admin has what they say. Those that concern connections are
+ * asked of every shard in turn (a letter to each; the last one's answer goes back to the shard that was asked). */
+#include "daemon/run/run_int.h"
+
+#include "daemon/admin/admin.h"
+#include "schema/runtime/rt_mem.h"
+
+static void fill_counters(struct run *r, struct admin_counters *ret)
+{
+	*ret = (struct admin_counters){
+		.fsyncs = atomic_load(&r->fsyncs),
+		.fsync_us = atomic_load(&r->fsync_us),
+		.fsync_us_max = atomic_load(&r->fsync_us_max),
+		.log_bytes = atomic_load(&r->log_bytes),
+		.log_spares = atomic_load(&r->log_spares),
+		.log_recycled = atomic_load(&r->log_recycled),
+		.state_index = atomic_load(&r->state_index),
+		.state_bytes = atomic_load(&r->state_bytes),
+		.wal_bytes = atomic_load(&r->wal_bytes),
+		.fold_rows = atomic_load(&r->fold_rows),
+		.disk_full = atomic_load(&r->disk_full),
+		.writes_held = atomic_load(&r->writes_held),
+		.entry_bytes = atomic_load(&r->entry_bytes),
+		.entry_bytes_min = atomic_load(&r->entry_bytes_min),
+		.entry_bytes_max = atomic_load(&r->entry_bytes_max),
+		.quotas_passed = atomic_load(&r->quotas_passed),
+		.quotas_refused = atomic_load(&r->quotas_refused),
+		.ephemerals_refused = atomic_load(&r->ephemerals_refused),
+		.lists_refused = atomic_load(&r->lists_refused),
+		.late_handshakes = atomic_load(&r->late_handshakes),
+		.late_replies = atomic_load(&r->late_replies),
+		.slow_fsyncs = atomic_load(&r->slow_fsyncs),
+		.slow_turns = atomic_load(&r->slow_turns),
+		.slow_applies = atomic_load(&r->slow_applies),
+		.slow_locks = atomic_load(&r->slow_locks),
+	};
+	for (uint32_t i = 0; i < r->io_count; i++)
+		ret->client_bytes += atomic_load(&r->ios[i].client_bytes);
+	pthread_mutex_lock(&r->gate.mutex);
+	ret->connections_refused = r->gate.refused;
+	pthread_mutex_unlock(&r->gate.mutex);
+}
+
+/* The part of a report that needs neither the other shards nor the tree. */
+static void fill_report(struct run *r, struct admin_report *ret)
+{
+	*ret = (struct admin_report){ .conf = r->conf,
+		.now_ms = run_now_ms(),
+		.uptime_ms = (uint64_t)(run_wall_ms() - r->start_wall_ms) };
+	run_standing(r, &ret->status);
+	fill_counters(r, &ret->counters);
+}
+
+/* The rest, under the tree's read lock. */
+static void add_gathered(struct run *r, const struct io_gather *g, struct admin_report *report)
+{
+	report->state = node_state(r->node);
+	report->lines = g->lines;
+	report->shard_count = r->io_count;
+	report->history_bytes = srv_ring_bytes(r->ring);
+	report->history_floor = srv_ring_floor(r->ring);
+	for (uint32_t i = 0; i < r->io_count; i++)
+		srv_stats_add(&report->shards, &g->stats[i]);
+}
+
+static void answer(struct run_io *io, uint64_t conn, struct rt_buf *out)
+{
+	if (out->overflow) {
+		rt_buf_clear(out);
+		rt_buf_str(out, "The answer is longer than maxReplyBytes.\n");
+	}
+	srv_word_answer(io->srv, conn, rt_slice_of(out->p, out->len));
+	rt_buf_done(out);
+}
+
+void words_begin(struct run_io *io, const struct srv_word *asked)
+{
+	struct run *r = io->run;
+	const struct word *word = words_find(asked->word);
+	struct rt_buf out;
+	rt_buf_init(&out, (size_t)r->conf->max_reply_bytes);
+	if (word == NULL || !run_conf_allows_word(r->conf, asked->word)) {
+		if (word != NULL)
+			rt_buf_fmt(&out, "%s is not executed because it is not in the whitelist.\n",
+				asked->word);
+		say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN,
+			"four-letter word %s refused: %s", asked->word,
+			word == NULL ? "no such word" : "not in 4lw.commands.whitelist");
+		answer(io, asked->conn, &out);
+		return;
+	}
+	if (word->kind == WORD_PLAIN) {
+		struct admin_report report;
+		fill_report(r, &report);
+		word->print(&report, &out);
+		answer(io, asked->conn, &out);
+		return;
+	}
+	struct io_gather *g = rt_calloc(1, sizeof *g);
+	g->word = *asked;
+	g->asker = io;
+	atomic_init(&g->left, r->io_count);
+	for (uint32_t i = 0; i < r->io_count; i++) {
+		rt_buf_init(&g->lines[i], (size_t)r->conf->max_reply_bytes);
+		g->letters[i].kind = IO_GATHER;
+	}
+	for (uint32_t i = 0; i < r->io_count; i++)
+		mail_put(&r->ios[i].mail, &g->letters[i]);
+}
+
+void words_part(struct run_io *io, struct io_gather *g)
+{
+	uint32_t n = io->number;
+	const struct word *word = words_find(g->word.word);
+	srv_stats(io->srv, &g->stats[n]);
+	if (word->part != NULL)
+		word->part(io->srv, &g->lines[n]);
+	if (atomic_fetch_sub(&g->left, 1) > 1)
+		return;
+	g->letters[0].kind = IO_GATHERED;
+	mail_put(&g->asker->mail, &g->letters[0]);
+}
+
+void words_finish(struct run_io *io, struct io_gather *g)
+{
+	struct rt_buf out;
+	struct admin_report report;
+	fill_report(io->run, &report);
+	add_gathered(io->run, g, &report);
+	rt_buf_init(&out, (size_t)io->run->conf->max_reply_bytes);
+	words_find(g->word.word)->print(&report, &out);
+	for (uint32_t i = 0; i < io->run->io_count; i++)
+		out.overflow = out.overflow || g->lines[i].overflow;
+	answer(io, g->word.conn, &out);
+	for (uint32_t i = 0; i < io->run->io_count; i++)
+		rt_buf_done(&g->lines[i]);
+	rt_free(g);
+}
