@@ -379,7 +379,7 @@ struct pando_cache *pando_cache_new(
 	k->path = strdup(path);
 	k->watch = pando_watch_new(c, cache_event, k);
 	pthread_mutex_init(&k->mutex, NULL);
-	pthread_cond_init(&k->changed, NULL);
+	rc_cond_init(&k->changed);
 	good = k->path != NULL && k->watch != NULL && cached_init(&k->set);
 	if (good && pando_run(c, watch_at_home, k) == PANDO_OK)
 		return k;

@@ -360,7 +360,7 @@ static int take(struct pando_grant *g, int timeout_ms, bool only_now)
 	struct grant_waiter w = { .result = PANDO_OK };
 	struct asking a = { .grant = g, .waiter = &w, .only_now = only_now };
 	pthread_mutex_init(&w.mutex, NULL);
-	pthread_cond_init(&w.changed, NULL);
+	rc_cond_init(&w.changed);
 	rc = pando_run(g->client, take_at_home, &a);
 	if (rc == PANDO_OK)
 		rc = a.result;

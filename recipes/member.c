@@ -206,7 +206,7 @@ struct pando_member *pando_member_new(struct pando *c, const char *path, const v
 	m->watch = pando_watch_new(c, member_event, m);
 	m->listener = pando_listener_new(c, member_state, m);
 	pthread_mutex_init(&m->mutex, NULL);
-	pthread_cond_init(&m->changed, NULL);
+	rc_cond_init(&m->changed);
 	bool good = m->path != NULL && (data == NULL || m->data != NULL) && m->watch != NULL &&
 		    m->listener != NULL;
 	if (m->data != NULL)

@@ -91,6 +91,9 @@ struct rc_op *rc_op_answered(void *arg, const struct pando_reply *reply);
 /* Counts a request; when it was not accepted, op is finished with that. False then. */
 bool rc_op_sent(struct rc_op *op, int result);
 
+/* Initialises a condition variable for rc_wait_until, whose deadlines use the monotonic clock. */
+void rc_cond_init(pthread_cond_t *cond);
+
 /* Waits until *done, which changes under mutex with changed signalled, and says whether that came
  * in time. timeout_ms as everywhere. */
 bool rc_wait_until(

@@ -135,6 +135,15 @@ int rc_op_left(const struct rc_op *op)
 
 /* --- waiting ---------------------------------------------------------------------------------- */
 
+void rc_cond_init(pthread_cond_t *cond)
+{
+	pthread_condattr_t attr;
+	pthread_condattr_init(&attr);
+	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
+	pthread_cond_init(cond, &attr);
+	pthread_condattr_destroy(&attr);
+}
+
 bool rc_wait_until(
 	pthread_mutex_t *mutex, pthread_cond_t *changed, const bool *done, int timeout_ms)
 {
@@ -149,9 +158,8 @@ bool rc_wait_until(
 	int rc = 0;
 	pthread_mutex_lock(mutex);
 	while (!*done && rc != ETIMEDOUT)
-		rc = timeout_ms <= 0
-			     ? pthread_cond_wait(changed, mutex)
-			     : pthread_cond_clockwait(changed, mutex, CLOCK_MONOTONIC, &until);
+		rc = timeout_ms <= 0 ? pthread_cond_wait(changed, mutex)
+				     : pthread_cond_timedwait(changed, mutex, &until);
 	bool in_time = *done;
 	pthread_mutex_unlock(mutex);
 	return in_time;
@@ -193,7 +201,7 @@ int rc_wait(struct pando *c, rc_start_fn *start, void *what)
 		return rc;
 	struct rc_waiter w = { .start = start, .what = what, .client = c };
 	pthread_mutex_init(&w.mutex, NULL);
-	pthread_cond_init(&w.changed, NULL);
+	rc_cond_init(&w.changed);
 	rc = pando_run(c, waiter_start, &w);
 	if (rc == PANDO_OK)
 		rc_wait_until(&w.mutex, &w.changed, &w.done, PANDO_FOREVER);

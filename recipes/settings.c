@@ -273,7 +273,7 @@ struct pando_settings *pando_settings_new(struct pando *c, const char *root,
 	s->watches = calloc(layers, sizeof *s->watches);
 	s->all = pando_multi_new(c);
 	pthread_mutex_init(&s->mutex, NULL);
-	pthread_cond_init(&s->changed, NULL);
+	rc_cond_init(&s->changed);
 	good = s->names != NULL && s->paths != NULL && s->watches != NULL && s->all != NULL;
 	if (good && scope->application != NULL && strcmp(scope->application, SHARED) != 0)
 		good = add_layers(s, root, scope->application, scope);

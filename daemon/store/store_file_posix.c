@@ -165,7 +165,7 @@ static int64_t posix_pread(void *ctx, int file, void *ret, size_t len, uint64_t 
  * not be repeated. */
 static int posix_sync(void *ctx, int file) { return fdatasync(file) != 0 ? -errno : 0; }
 
-static void posix_close(void *ctx, int handle) { close(handle); }
+static void posix_close_file(void *ctx, int handle) { close(handle); }
 
 static const struct store_fs_ops posix_ops = {
 	.dir_open = posix_dir_open,
@@ -181,7 +181,7 @@ static const struct store_fs_ops posix_ops = {
 	.pwrite = posix_pwrite,
 	.pread = posix_pread,
 	.sync = posix_sync,
-	.close = posix_close,
+	.close = posix_close_file,
 };
 
 const struct store_fs store_fs_posix = { &posix_ops, NULL };
@@ -208,8 +208,4 @@ int store_file_code(int rc)
 	}
 }
 
-const char *store_file_text(int rc)
-{
-	const char *text = strerrordesc_np(-rc);
-	return text != NULL ? text : "unknown error";
-}
+const char *store_file_text(int rc) { return strerror(-rc); }
