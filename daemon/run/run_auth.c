@@ -3,25 +3,24 @@
 
 #include "daemon/auth/auth.h"
 
+struct applicant {
+	struct srv *srv;
+	uint64_t conn;
+};
+
+static bool add_identity(void *arg, struct rt_slice scheme, struct rt_slice id)
+{
+	const struct applicant *who = arg;
+	return srv_auth_add(who->srv, who->conn, scheme, id);
+}
+
 void auth_answer(struct run_io *io, const struct srv_auth *auth)
 {
-	if (rt_slice_is(auth->scheme, "ip")) {
-		srv_auth_answer(io->srv, auth->conn, true); /* its address was known before */
-		return;
-	}
-	if (!rt_slice_is(auth->scheme, "digest")) {
-		srv_auth_answer(io->srv, auth->conn, false);
-		return;
-	}
-	struct rt_buf id;
-	rt_buf_init(&id, UINT32_MAX / 2);
-	digest_identity(auth->credential, &id);
-	struct rt_slice slice = rt_slice_of(id.p, id.len);
-	const char *super = io->run->conf->super_digest;
-	bool fits = true;
-	if (super != NULL && rt_slice_is(slice, super))
-		fits = srv_auth_add(io->srv, auth->conn, rt_slice_str("super"), rt_slice_str(""));
-	fits = fits && srv_auth_add(io->srv, auth->conn, rt_slice_str("digest"), slice);
-	srv_auth_answer(io->srv, auth->conn, fits);
-	rt_buf_done(&id);
+	struct applicant who = { io->srv, auth->conn };
+	struct rt_err err;
+	enum auth_outcome outcome = auth_check(auth->scheme, auth->credential,
+		io->run->conf->super_digest, add_identity, &who, &err);
+	if (outcome == AUTH_BROKEN)
+		say_limited(&io->trouble, run_now_ms(), RUN_CONF_ERROR, "%s", err.text);
+	srv_auth_answer(io->srv, auth->conn, outcome == AUTH_ACCEPTED);
 }

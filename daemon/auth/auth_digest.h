@@ -1,0 +1,12 @@
+/* The digest scheme. */
+#ifndef PANDO_AUTH_DIGEST_H
+#define PANDO_AUTH_DIGEST_H
+
+#include "schema/runtime/rt_buf.h"
+#include "schema/runtime/rt_err.h"
+
+/* Appends the id that a credential proves. Returns 0, or PANDO_EIO with nothing appended when
+ * OpenSSL does not provide SHA-1. */
+int digest_identity(struct rt_slice credential, struct rt_buf *out, struct rt_err *ret_err);
+
+#endif
