@@ -70,6 +70,7 @@ struct srv_conn {
 
 	struct rt_buf ids; /* encoded disk_identity */
 	int32_t id_count;
+	int32_t auth_xid; /* in CONN_AUTH: most clients send -4, those in Go an ordinary xid */
 
 	struct rt_list watches; /* of struct watch */
 	uint64_t watch_count;

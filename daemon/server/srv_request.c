@@ -115,7 +115,8 @@ bool srv_take_proposals(struct srv *s, struct rt_buf *inout)
 	return true;
 }
 
-static void ask_auth(struct srv *s, struct srv_conn *c, const struct wire_auth_packet *q)
+static void ask_auth(
+	struct srv *s, struct srv_conn *c, int32_t xid, const struct wire_auth_packet *q)
 {
 	if (s->auth_count == s->auth_cap) {
 		s->auth_cap = s->auth_cap ? s->auth_cap * 2 : 4;
@@ -128,6 +129,7 @@ static void ask_auth(struct srv *s, struct srv_conn *c, const struct wire_auth_p
 	rt_buf_reserve(&s->auth_bytes, 1); /* two empty ones have a place as well */
 	rt_buf_slice(&s->auth_bytes, q->scheme);
 	rt_buf_slice(&s->auth_bytes, q->credential);
+	c->auth_xid = xid;
 	c->phase = CONN_AUTH;
 }
 
@@ -160,7 +162,7 @@ void srv_auth_answer(struct srv *s, uint64_t conn, bool accepted)
 		return;
 	c->phase = CONN_OPEN;
 	/* ZooKeeper answers auth packets with zxid 0, and ends the connection, not the session, of a refused one. */
-	reply_begin(s, c, WIRE_XID_AUTH, 0, accepted ? ZK_OK : ZK_AUTH_FAILED, 0);
+	reply_begin(s, c, c->auth_xid, 0, accepted ? ZK_OK : ZK_AUTH_FAILED, 0);
 	if (accepted) {
 		renew_identified(c);
 		conn_mark_ready(s, c);
@@ -280,7 +282,7 @@ static void serve_local(struct srv *s, struct srv_conn *c, const struct wire_req
 		reply_begin(s, c, h->xid, s->zxid, ZK_OK, 0);
 	} else if (h->op == WIRE_OP_AUTH) {
 		if (wire_auth_packet_decode(body, &auth) == 0 && auth.scheme.p != NULL)
-			ask_auth(s, c, &auth);
+			ask_auth(s, c, h->xid, &auth);
 		else
 			undecodable(s, c, h);
 	} else if (watch_op(h->op)) {

@@ -14,6 +14,7 @@ sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib"), HERE]
 
 import behaviour  # noqa: E402
 import behaviour.handshake  # noqa: E402,F401
+import behaviour.auth  # noqa: E402,F401
 import behaviour.frames  # noqa: E402,F401
 import behaviour.watches  # noqa: E402,F401
 import behaviour.paths  # noqa: E402,F401
