@@ -50,6 +50,10 @@ test('hold', debian_python, args: [files('test_hold.py')], env: tool_env, depend
   suite: ['fast', 'proc'], timeout: 600)
 test('shell', debian_python, args: [files('test_shell.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
+foreach name : ['lock_safety']
+  test(name.replace('_', '-'), debian_python, args: [files('test_@0@.py'.format(name))], env: tool_env,
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
+endforeach
 # An hour at full speed: the folder's size has a bound.
 test('state-long', debian_python, args: [files('test_state.py'), '--group', 'long', '--seconds', '3600'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['long', 'proc'], timeout: 7200)

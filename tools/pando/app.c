@@ -34,6 +34,7 @@ int app_globals(struct app *a, const struct call *c)
 			"in the shell, `connect` changes the servers and `addauth` says who you are; "
 			"--session and --read-only stand before `shell`");
 	a->read_only = a->read_only || read_only;
+	a->check_session = a->check_session || session != NULL;
 	if (output != NULL)
 		a->out.json = strcmp(output, "json") == 0;
 	if (servers != NULL)
@@ -102,13 +103,12 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 
 /* ---- Failing ---- */
 
-int app_fail(struct app *a, enum status status, const char *fmt, ...)
+/* One line on standard error; with status OK it is a warning. */
+__attribute__((format(printf, 3, 0))) static void report(
+	struct app *a, enum status status, const char *fmt, va_list ap)
 {
 	char text[1200];
-	va_list ap;
-	va_start(ap, fmt);
 	vsnprintf(text, sizeof text, fmt, ap);
-	va_end(ap);
 	out_flush(&a->out);
 	struct out *e = &a->err;
 	if (a->progress)
@@ -116,21 +116,40 @@ int app_fail(struct app *a, enum status status, const char *fmt, ...)
 	a->progress = false;
 	if (a->out.json) {
 		js_open(e, '{');
-		js_put_str(e, "error", text);
-		js_put_i64(e, "status", status);
+		js_put_str(e, status == OK ? "warning" : "error", text);
+		if (status != OK)
+			js_put_i64(e, "status", status);
 		js_close(e, '}');
 		js_end(e);
 	} else {
-		out_colour(e, RED);
+		out_colour(e, status == OK ? YELLOW : RED);
 		if (a->shell == NULL)
 			out_str(e, a->doing != NULL ? "pando " : "pando");
 		out_str(e, a->doing != NULL ? a->doing : "");
 		out_str(e, a->doing != NULL || a->shell == NULL ? ": " : "");
+		out_str(e, status == OK ? "warning: " : "");
 		out_colour(e, PLAIN);
-		out_fmt(e, "%s\n", text);
+		out_shown(e, text, strlen(text));
+		out_char(e, '\n');
 	}
 	out_flush(e);
+}
+
+int app_fail(struct app *a, enum status status, const char *fmt, ...)
+{
+	va_list ap;
+	va_start(ap, fmt);
+	report(a, status, fmt, ap);
+	va_end(ap);
 	return status;
+}
+
+void app_warn(struct app *a, const char *fmt, ...)
+{
+	va_list ap;
+	va_start(ap, fmt);
+	report(a, OK, fmt, ap);
+	va_end(ap);
 }
 
 static const struct meaning {
@@ -219,23 +238,35 @@ int app_refused_place(struct app *a, int result, const char *path)
 
 static volatile sig_atomic_t interrupts, told_to_end;
 
+void app_request_stop(int sig)
+{
+	interrupts = 1;
+	if (told_to_end == 0)
+		told_to_end = sig;
+}
+
 static void on_interrupt(int sig)
 {
 	interrupts = 1;
-	if (sig == SIGTERM)
-		told_to_end = 1;
+	if (sig != SIGINT)
+		app_request_stop(sig);
 }
 
 bool app_interrupted(void) { return interrupts != 0; }
 void app_calm(void) { interrupts = 0; }
 bool app_told_to_end(void) { return told_to_end != 0; }
+int app_stop_signal(void) { return told_to_end; }
 
 void app_catch(const struct app *a)
 {
 	struct sigaction act = { .sa_handler = on_interrupt };
 	sigaction(SIGINT, &act, NULL);
-	if (a->shell == NULL) /* whose end it is, as usual */
-		sigaction(SIGTERM, &act, NULL);
+	if (a->shell != NULL) /* whose end it is, as usual */
+		return;
+	sigaction(SIGTERM, &act, NULL);
+	struct sigaction hangup;
+	if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) /* nohup */
+		sigaction(SIGHUP, &act, NULL);
 }
 
 /* ---- Clients ---- */
@@ -338,6 +369,17 @@ static int wait_up(struct app *a, struct link *l)
 	return r == OK ? OK : app_stopped(a, r);
 }
 
+void app_check_session(struct app *a, struct pando *client)
+{
+	int granted_ms = pando_session_timeout(client);
+	if (a->check_session && granted_ms != a->session_ms)
+		app_warn(a,
+			"--session: the server granted a timeout of %g s instead of %g s; the limit is its %s",
+			granted_ms / 1000.0, (double)a->session_ms / 1000,
+			granted_ms > a->session_ms ? "minSessionTimeout" : "maxSessionTimeout");
+	a->check_session = false;
+}
+
 int app_open(struct app *a, struct link *l, const char *servers)
 {
 	if (l->client != NULL)
@@ -353,7 +395,9 @@ int app_open(struct app *a, struct link *l, const char *servers)
 	if (r == OK)
 		r = ask_wait(a, identity, PANDO_OK, "--auth");
 	ask_free(identity);
-	if (r != OK)
+	if (r == OK)
+		app_check_session(a, l->client);
+	else
 		app_close(l);
 	return r;
 }
@@ -455,6 +499,7 @@ int app_turn(struct app *a, int timeout_ms, int fd)
 	sigemptyset(&block);
 	sigaddset(&block, SIGINT);
 	sigaddset(&block, SIGTERM);
+	sigaddset(&block, SIGHUP);
 	sigprocmask(SIG_BLOCK, &block, &old);
 	if (!app_interrupted()) {
 		struct timespec t = { (time_t)(wait / 1000), (long)(wait % 1000) * 1000000 };

@@ -26,18 +26,19 @@ struct link {
 enum { LINK_LANES = 11 };
 
 struct app {
-	struct out out;       /* standard output: results */
-	struct out err;       /* standard error: what went wrong, and progress */
-	const char *servers;  /* HOST:PORT[,...][/chroot] */
-	const char *auth;     /* SCHEME:ID, or NULL */
-	int64_t timeout_ms;   /* how long to wait for a server */
-	int64_t session_ms;   /* how long servers keep a session that they do not hear of */
-	bool linearizable;    /* every command; else those that are told so */
-	bool read_only;       /* a server that can only read will do */
-	const char *doing;    /* the command that runs, for messages */
-	const char *hint;     /* what to do when it is interrupted, or NULL */
-	struct link main;     /* the servers that -s names */
-	struct link other;    /* a second tree, for commands that copy */
+	struct out out;      /* standard output: results */
+	struct out err;      /* standard error: what went wrong, and progress */
+	const char *servers; /* HOST:PORT[,...][/chroot] */
+	const char *auth;    /* SCHEME:ID, or NULL */
+	int64_t timeout_ms;  /* how long to wait for a server */
+	int64_t session_ms;  /* how long servers keep a session that they do not hear of */
+	bool check_session; /* --session was given, and not yet compared with what a server grants */
+	bool linearizable;  /* every command; else those that are told so */
+	bool read_only;     /* a server that can only read will do */
+	const char *doing;  /* the command that runs, for messages */
+	const char *hint;   /* what to do when it is interrupted, or NULL */
+	struct link main;   /* the servers that -s names */
+	struct link other;  /* a second tree, for commands that copy */
 	struct shell *shell;  /* NULL: no shell */
 	struct lines *script; /* what the shell reads from standard input, or NULL */
 	char *own_servers;    /* what servers points to after the shell's `connect` */
@@ -62,7 +63,10 @@ int app_globals(struct app *a, const struct call *c);
 __attribute__((format(printf, 3, 4))) int app_fail(
 	struct app *a, enum status status, const char *fmt, ...);
 
-/* The same for an enum pando_result that a request about path (may be NULL) ended with. */
+/* Prints a warning in the same form. */
+__attribute__((format(printf, 2, 3))) void app_warn(struct app *a, const char *fmt, ...);
+
+/* app_fail for an enum pando_result that a request about path (may be NULL) ended with. */
 int app_refused(struct app *a, int result, const char *path);
 /* The same for a request to create or delete path: the ACL that forbids it is that of the node above. */
 int app_refused_place(struct app *a, int result, const char *path);
@@ -83,6 +87,8 @@ struct pando *app_lane(struct link *l);
 void app_close(struct link *l);
 /* A client for these servers, not started yet; NULL when there is none. OK, or a status after a message. */
 int app_client(struct app *a, const char *servers, struct pando **ret);
+/* Warns, once, if this connected client was granted another session timeout than --session asked for. */
+void app_check_session(struct app *a, struct pando *client);
 /* Who --auth says that this is: a scheme, and an id, which is NULL when it says nothing. OK, or a status after a
  * message. */
 enum { SCHEME_SIZE = 64 };
@@ -109,8 +115,11 @@ int app_stopped(struct app *a, int status);
 bool app_interrupted(void);
 void app_calm(void);
 void app_catch(const struct app *a);
-/* Whether it was SIGTERM, ever. */
+/* Whether it was SIGTERM, or another signal that asks the process to exit, ever; and which one came first. */
 bool app_told_to_end(void);
+int app_stop_signal(void);
+/* Records such a signal. Async-signal-safe. */
+void app_request_stop(int sig);
 
 /* One request that is waited for:
  *

@@ -23,19 +23,18 @@ struct out;
 /* Exit statuses; pando(1) lists them. */
 enum status {
 	OK = 0,
-	FAILED = 1,        /* anything that has no number of its own */
-	USAGE = 2,         /* the command line is wrong, and nothing was done */
-	NO_NODE = 3,       /* the node does not exist */
-	NODE_EXISTS = 4,   /* it exists already */
-	BAD_VERSION = 5,   /* somebody else changed it meanwhile */
-	NOT_EMPTY = 6,     /* it has children */
-	NOT_ALLOWED = 7,   /* its ACL, or an authentication, says no */
-	NO_SERVER = 8,     /* no server answers, or the session is gone */
-	UNKNOWN = 9,       /* a write may or may not have happened */
-	REFUSED = 10,      /* a limit: quota, size, a full disk */
-	DEGRADED = 11,     /* the servers serve, but not all of them are well */
-	INTERRUPTED = 130, /* Ctrl-C */
-	TOLD_TO_END = 143  /* SIGTERM; inside it is INTERRUPTED as well */
+	FAILED = 1,       /* anything that has no number of its own */
+	USAGE = 2,        /* the command line is wrong, and nothing was done */
+	NO_NODE = 3,      /* the node does not exist */
+	NODE_EXISTS = 4,  /* it exists already */
+	BAD_VERSION = 5,  /* somebody else changed it meanwhile */
+	NOT_EMPTY = 6,    /* it has children */
+	NOT_ALLOWED = 7,  /* its ACL, or an authentication, says no */
+	NO_SERVER = 8,    /* no server answers, or the session is gone */
+	UNKNOWN = 9,      /* a write may or may not have happened */
+	REFUSED = 10,     /* a limit: quota, size, a full disk */
+	DEGRADED = 11,    /* the servers serve, but not all of them are well */
+	INTERRUPTED = 130 /* Ctrl-C; main turns it into 128 + N after another signal N */
 };
 
 /* One option. Options with a letter have it as their id. */

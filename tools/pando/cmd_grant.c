@@ -19,42 +19,72 @@ struct holding {
 	struct pando_grant *grant;
 	bool taken;
 	bool failed;
+	bool lost;    /* or given up, because the session was about to expire */
+	bool expired; /* lost with the session: the next holder may be running already */
+	int64_t doubt_left_ms; /* what was left of the session when the connection broke; 0 while connected */
 	struct run_guard guard;
 };
 
 static void say(struct app *a, const char *path, const char *what)
 {
-	out_fmt(&a->err, "pando %s: %s: %s\n", a->doing, path, what);
-	out_flush(&a->err);
+	app_warn(a, "%s: %s", path, what);
 }
 
 static void on_event(struct pando_grant *g, enum pando_grant_event event, void *arg)
 {
-	(void)g;
 	struct holding *h = arg;
 	switch (event) {
 	case PANDO_GRANT_TAKEN:
 		h->taken = true;
 		break;
 	case PANDO_GRANT_DOUBT:
+		h->doubt_left_ms = pando_session_left(h->app->main.client);
 		say(h->app, h->path,
-			"the connection broke; the command goes on while the session lasts");
+			"connection lost; reconnecting while the command keeps running");
 		break;
 	case PANDO_GRANT_SURE:
-		say(h->app, h->path, "connected again, and still held");
+		h->doubt_left_ms = 0;
+		if (!h->lost)
+			say(h->app, h->path, "reconnected; the lock is still held");
 		break;
 	case PANDO_GRANT_LOST:
-		say(h->app, h->path, "lost: the command is told to end");
-		h->guard.over = true;
+		if (!h->lost)
+			say(h->app, h->path, "lock lost; stopping the command");
+		h->expired = pando_grant_result(g) == PANDO_SESSION_EXPIRED;
+		h->lost = h->guard.over = true;
 		break;
 	case PANDO_GRANT_ASKED:
-		say(h->app, h->path, "somebody asks for it: the command is told to end");
+		say(h->app, h->path, "lock revoked; stopping the command");
 		h->guard.over = true;
 		break;
 	case PANDO_GRANT_FAILED:
 		h->failed = true;
 		break;
 	}
+}
+
+/* The job has to be dead a safety margin before the session can expire. It gets SIGTERM its grace period earlier,
+ * but at least half of the time that is left after a disconnect goes to reconnecting. */
+static int64_t job_time_left(void *arg)
+{
+	enum { MARGIN_MAX_MS = 1000 };
+	struct holding *h = arg;
+	struct pando *client = h->app->main.client;
+	if (h->expired)
+		return 0;
+	int64_t timeout_ms = pando_session_timeout(client), left_ms = pando_session_left(client);
+	int64_t margin_ms = timeout_ms / 16 < MARGIN_MAX_MS ? timeout_ms / 16 : MARGIN_MAX_MS;
+	/* The client notices a silent server when a third of the timeout is left. */
+	int64_t noticed_ms = h->doubt_left_ms > 0 ? h->doubt_left_ms : timeout_ms / 3;
+	int64_t grace_ms = noticed_ms / 2 > margin_ms ? noticed_ms / 2 - margin_ms : 0;
+	if (h->guard.grace_ms < grace_ms)
+		grace_ms = h->guard.grace_ms;
+	if (!h->lost && left_ms <= margin_ms + grace_ms) {
+		say(h->app, h->path,
+			"the session is about to expire; stopping the command before the lock can pass on");
+		h->lost = h->guard.over = true;
+	}
+	return left_ms - margin_ms;
 }
 
 /* Milliseconds of an option that is a time; false after a message. */
@@ -81,7 +111,11 @@ static int wait_until_taken(struct app *a, struct holding *h, int64_t patience_m
 	while (r == OK && !h->taken && !h->failed) {
 		int64_t left = until - app_now();
 		if (left <= 0)
-			return not_now(a, h->path);
+			return a->main.up
+				       ? not_now(a, h->path)
+				       : app_fail(a, REFUSED,
+						 "%s: not acquired in time, because the connection to the servers is down",
+						 h->path);
 		r = app_turn(a, left > 60000 ? 60000 : (int)left, -1);
 	}
 	int why = pando_grant_result(h->grant);
@@ -102,8 +136,14 @@ static int run_with(struct app *a, const struct call *c, struct holding *h)
 	snprintf(fence, sizeof fence, "PANDO_FENCE=%lld", (long long)pando_grant_fence(h->grant));
 	snprintf(place, len, "PANDO_NODE=%s", node);
 	const char *env[] = { fence, place };
+	h->guard.time_left = job_time_left;
+	h->guard.arg = h;
 	int r = run_program(a, c->rest, env, 2, &h->guard);
 	rt_free(place);
+	if (r == OK && (h->lost || !pando_grant_held(h->grant)))
+		return app_fail(a, NO_SERVER,
+			"%s: the lock was lost while the command ran, so its work may be incomplete",
+			h->path);
 	return r;
 }
 

@@ -108,5 +108,5 @@ int main(int argc, char **argv)
 	rt_free(a.own_auth);
 	out_done(&a.out);
 	out_done(&a.err);
-	return r == INTERRUPTED && app_told_to_end() ? TOLD_TO_END : r;
+	return r == INTERRUPTED && app_told_to_end() ? 128 + app_stop_signal() : r;
 }

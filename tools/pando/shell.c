@@ -259,6 +259,8 @@ static void run_line(struct shell *sh, const char *line, size_t len)
 				      : r; /* quit says nothing about what was before it */
 		a->out.json = json;        /* -o and --timeout are for one command */
 		a->timeout_ms = timeout_ms;
+		/* a signal that was caught to stop a job was meant for the shell too */
+		sh->ends = sh->ends || app_told_to_end();
 	}
 	words_done(&w);
 	out_flush(&a->out);
@@ -373,7 +375,7 @@ static int shell(struct app *a, const struct call *c)
 	while (a->waiters != NULL)
 		waiter_free(a->waiters);
 	a->shell = NULL;
-	return r;
+	return app_told_to_end() ? INTERRUPTED : r;
 }
 
 /* ---- The shell's own commands ---- */

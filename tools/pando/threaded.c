@@ -28,9 +28,11 @@ int threaded_open(struct app *a, struct pando **ret)
 	} else if (rc != PANDO_OK) {
 		r = app_refused(a, rc, rc == PANDO_AUTH_FAILED ? "--auth" : NULL);
 	}
-	if (r == OK)
-		*ret = c;
-	else
+	if (r != OK) {
 		pando_close(c);
-	return r;
+		return r;
+	}
+	app_check_session(a, c);
+	*ret = c;
+	return OK;
 }
