@@ -7,6 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 BUILD_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev libsqlite3-dev libssl-dev check
 	libjansson-dev libedit-dev)
 CLANG_PACKAGES=(clang libclang-rt-14-dev llvm)
+CROSS_PACKAGES=(musl-tools gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
 TEST_PACKAGES=(g++ python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
 	libcurator-recipes-java mandoc mount iproute2 sqlite3)

@@ -35,14 +35,16 @@ uint32_t rt_crc32c_portable(uint32_t crc, const void *bytes, size_t len)
 	return ~crc;
 }
 
-#if defined(__x86_64__)
+#if defined(__x86_64__) || defined(__AARCH64EL__)
 static uint64_t load64(const uint8_t *p)
 {
 	uint64_t v;
 	memcpy(&v, p, sizeof v);
 	return v;
 }
+#endif
 
+#if defined(__x86_64__)
 __attribute__((target("sse4.2"))) static uint32_t crc_sse42(
 	uint32_t crc, const uint8_t *p, size_t len)
 {
@@ -94,6 +96,42 @@ uint32_t rt_crc32c(uint32_t crc, const void *bytes, size_t len)
 	if (__builtin_cpu_supports("sse4.2"))
 		return crc_sse42(crc, bytes, len);
 	return rt_crc32c_portable(crc, bytes, len);
+}
+#elif defined(__AARCH64EL__)
+#include <sys/auxv.h>
+
+/* Older compilers declare the <arm_acle.h> intrinsics only if the whole file targets them. */
+#if defined(__clang__)
+#define TARGET_CRC __attribute__((target("crc")))
+#define CRC_8_BYTES __builtin_arm_crc32cd
+#define CRC_1_BYTE __builtin_arm_crc32cb
+#else
+#define TARGET_CRC __attribute__((target("+crc")))
+#define CRC_8_BYTES __builtin_aarch64_crc32cx
+#define CRC_1_BYTE __builtin_aarch64_crc32cb
+#endif
+
+TARGET_CRC static uint32_t crc_armv8(uint32_t crc, const uint8_t *p, size_t len)
+{
+	crc = ~crc;
+	for (; len >= 8; len -= 8, p += 8)
+		crc = CRC_8_BYTES(crc, load64(p));
+	for (; len > 0; len--)
+		crc = CRC_1_BYTE(crc, *p++);
+	return ~crc;
+}
+
+/* The instructions are optional in ARMv8.0. Looked up once, since musl's getauxval is a search. */
+static int has_crc;
+
+__attribute__((constructor)) static void detect_crc(void)
+{
+	has_crc = (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
+}
+
+uint32_t rt_crc32c(uint32_t crc, const void *bytes, size_t len)
+{
+	return has_crc ? crc_armv8(crc, bytes, len) : rt_crc32c_portable(crc, bytes, len);
 }
 #else
 uint32_t rt_crc32c(uint32_t crc, const void *bytes, size_t len)

@@ -15,7 +15,7 @@ ANY_SYSTEM = None
 # special folder counts. A name in QUOTES without a folder is looked for beside the file.
 LAYERS = {
     "schema/": (FLOOR, PURE_HEADERS),  # kind.h, and what the generator makes
-    "schema/runtime/": (["schema/runtime/"], PURE_HEADERS_AND_STDLIB),
+    "schema/runtime/": (["schema/runtime/"], PURE_HEADERS_AND_STDLIB | {"sys/auxv.h"}),  # CPU features, for CRC-32C
     "daemon/base/": (FLOOR, PURE_HEADERS),
     "daemon/raft/": (FLOOR + ["daemon/base/", DISK, PEER], PURE_HEADERS),
     "daemon/state/": (FLOOR + ["daemon/base/", WIRE, DISK], PURE_HEADERS_AND_STDLIB),
@@ -82,7 +82,7 @@ FACES = {("server", "state"): "daemon/state/view.h"}
 PURE_SYMBOLS = set(
     """memcpy memmove memset memcmp memchr memrchr memmem strlen strnlen strcmp strncmp strchr strcspn strspn
     malloc calloc realloc aligned_alloc free qsort bsearch abort __stack_chk_fail _GLOBAL_OFFSET_TABLE_
-    bcmp __tls_get_addr""".split()
+    bcmp __tls_get_addr getauxval""".split()
 )
 # Compilers put calls of these in; the long ones are those of the sanitizers and of coverage.
 PURE_SYMBOL_PREFIXES = ("__asan_", "__ubsan_", "__tsan_", "__sanitizer_", "__sancov_", "__gcov_", "__odr_asan",

@@ -1,0 +1,87 @@
+# shellcheck shell=bash
+# Helpers of the installation tests, and the check that both run on an installed pando.
+set -euo pipefail
+
+fail() {
+	printf 'FAILED: %s\n' "$*" >&2
+	exit 1
+}
+
+# expect WHAT WANTED GOT
+expect() {
+	[[ $3 == "$2" ]] || fail "$1: expected '$2', got '$3'"
+	printf 'ok - %s\n' "$1"
+}
+
+# need PROGRAM...: skip the test if one is missing. tools/test installs them all, and there a skip is a failure.
+need() {
+	local program
+	for program; do
+		command -v "$program" >/dev/null && continue
+		[[ ${PANDO_REQUIRE_INTEROP:-} != 1 ]] || fail "$program is not installed"
+		printf 'SKIPPED: %s is not installed\n' "$program"
+		exit 77
+	done
+}
+
+# Sets $work to a temporary directory that is removed on exit.
+make_work_dir() {
+	work=$(mktemp -d -t pando-install-XXXXXX)
+	trap 'rm -rf "$work"' EXIT
+}
+
+# isolated COMMAND...: run it in new mount, network and process namespaces. Its mounts and servers end with it,
+# and the default client port is free.
+isolated() {
+	local flags=(--mount --net --pid --fork --kill-child --mount-proc)
+	((EUID == 0)) || flags+=(--map-root-user)
+	if ! unshare "${flags[@]}" true; then
+		printf 'SKIPPED: this system does not allow creating namespaces\n'
+		exit 77
+	fi
+	unshare "${flags[@]}" "$@"
+}
+
+# readme_example SOURCE_DIR: print the README's C example.
+readme_example() {
+	awk '/^```/ && inside { exit } inside { print } /^```c$/ { inside = 1 }' "$1/README.md"
+}
+
+# start_server COMMAND...: start pandod in the background, set $server, and wait until it serves.
+start_server() {
+	ip link set lo up
+	: >server.log
+	"$@" 2>>server.log &
+	server=$!
+	until grep -q 'serving on 127.0.0.1:2181,' server.log; do
+		kill -0 "$server" 2>/dev/null || fail "the server did not start: $(cat server.log)"
+		sleep 0.05
+	done
+}
+
+stop_server() {
+	kill "$server"
+	wait "$server" || fail "the server did not stop cleanly: $(cat server.log)"
+}
+
+# use_installation PREFIX: use the running server through the command and through example.c, and build the
+# installed examples. Only PATH and PKG_CONFIG_PATH may say where pando is.
+use_installation() {
+	local flags example
+	pando create /installed yes >/dev/null
+	expect "the command writes and reads" yes "$(pando get /installed)"
+
+	read -ra flags < <(pkg-config --define-variable=prefix="$1" --cflags --libs libpando)
+	cc -Wall -Werror -o example example.c "${flags[@]}"
+	local before
+	before=$(pando ls /)
+	./example || fail "the README's example exits with status $?"
+	[[ $(pando ls /) != "$before" ]] || fail "the README's example created no znode"
+	printf "ok - the README's example runs\n"
+
+	read -ra flags < <(pkg-config --define-variable=prefix="$1" --cflags --libs libpando-recipes)
+	for example in "$1"/share/doc/pando/examples/*.c; do
+		cc -pthread -o recipe "$example" "${flags[@]}"
+		expect "${example##*/} finds both libraries" 2 "$(ldd recipe | grep -c "libpando.* => /")"
+	done
+}
