@@ -39,12 +39,36 @@ root_inc = include_directories('.')
 threads_dep = dependency('threads')
 event_dep = dependency('libevent_core', version: '>=2.1')
 event_threads_dep = dependency('libevent_pthreads', version: '>=2.1')
-check_dep = dependency('check', version: '>=0.15')
+if get_option('tests')
+  check_dep = dependency('check', version: '>=0.15', required: false)
+  if not check_dep.found()
+    error('The tests need the check library, 0.15 or later. Install it, or configure with -Dtests=false.')
+  endif
+endif
+
+# musl gives a thread 128 KiB of stack unless the program asks for more. Ask for glibc's usual 8 MiB.
+if not cc.has_header_symbol('features.h', '__GLIBC__')
+  add_project_link_arguments('-Wl,-z,stack-size=8388608', language: 'c')
+endif
+
+# Outside /usr the dynamic linker may not search the library directory, so installed files record where it is.
+bin_rpath = ''
+lib_rpath = ''
+pkgconfig_rpath = []
+if get_option('prefix') != '/usr'
+  bin_rpath = '$ORIGIN' / run_command(python, '-c', 'import os, sys; print(os.path.relpath(*sys.argv[1:]))',
+    get_option('prefix') / get_option('libdir'), get_option('prefix') / get_option('bindir'),
+    check: true).stdout().strip()
+  lib_rpath = '$ORIGIN'
+  pkgconfig_rpath = ['-Wl,-rpath,${libdir}']
+endif
 
 subdir('schema')
 subdir('daemon')
 subdir('libclient')
 subdir('recipes')
 subdir('tools')
-subdir('tests')
+subdir('tools/install')
+# The simulator is installed, for `pando sim`, so it is built even without the tests.
+subdir(get_option('tests') ? 'tests' : 'tests/sim')
 subdir('man')

@@ -24,5 +24,5 @@ client_lib = shared_library('pando',
 # What tools, recipes and tests are linked with: the same library that is installed.
 pando_dep = declare_dependency(link_with: client_lib, include_directories: client_inc)
 
-import('pkgconfig').generate(client_lib,
+import('pkgconfig').generate(client_lib, libraries: pkgconfig_rpath,
   name: 'libpando', filebase: 'libpando', description: 'Client of pando and of Apache ZooKeeper')

@@ -2,5 +2,3 @@ conf_lib = static_library('pando_conf',
   'conf.c', 'conf_args.c', 'conf_keys.c', 'conf_members.c', 'conf_parse.c',
   include_directories: root_inc, dependencies: base_dep)
 conf_dep = declare_dependency(link_with: conf_lib, dependencies: base_dep)
-
-install_data('pando.conf.sample', rename: 'pando.conf', install_dir: get_option('sysconfdir') / 'pando')

@@ -1,9 +1,3 @@
-# Random runs of whole ensembles in one process, each made again from its seed.
-sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/raft_world.c', '../lib/safety.c',
-  dependencies: [raft_dep], include_directories: root_inc, build_by_default: false)
-test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
-test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
-
 # Whole servers and their clients.
 sim_recipes_lib = static_library('sim_recipes',
   '../../libclient/loop/lp_servers.c', '../../libclient/sync/sy.c', '../../libclient/sync/sy_calls.c',
@@ -23,6 +17,16 @@ sim_exe = executable('sim', sim_commit_h,
   link_with: [sim_recipes_lib, run_lib], dependencies: [client_core_dep] + run_deps,
   include_directories: [root_inc, client_inc, recipes_inc],
   install: true, install_dir: get_option('libexecdir') / 'pando') # for pando sim
+if not get_option('tests')
+  subdir_done()
+endif
+
+# Random runs of whole ensembles in one process, each made again from its seed.
+sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/raft_world.c', '../lib/safety.c',
+  dependencies: [raft_dep], include_directories: root_inc, build_by_default: false)
+test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
+test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
+
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], timeout: 900)
 # Days that the first hundred do not have. The first four show the mistakes of defects.py that have these words in
 # their names; when the simulator draws differently, that program finds them their new seeds.

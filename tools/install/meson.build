@@ -1,0 +1,7 @@
+# What an installation needs besides programs, libraries and manual pages.
+conf_dir = get_option('prefix') / get_option('sysconfdir') / 'pando'
+
+# The current sample is always installed for reference. It becomes pando.conf only where there is none yet.
+sample_conf = files('../../daemon/conf/pando.conf.sample')
+install_data(sample_conf, install_dir: get_option('datadir') / 'doc/pando/examples')
+meson.add_install_script('install_conf.sh', sample_conf, conf_dir / 'pando.conf')
