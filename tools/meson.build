@@ -17,6 +17,6 @@ pando_exe = executable('pando', pando_sources,
   include_directories: root_inc,
   dependencies: [rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
-  install: true)
+  install: true, install_rpath: bin_rpath)
 install_data('pando/pando.bash', rename: 'pando',
   install_dir: get_option('datadir') / 'bash-completion' / 'completions')
