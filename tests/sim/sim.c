@@ -298,7 +298,7 @@ static void demand_progress(struct sim *sim)
 
 struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts;
-	uint64_t strays, fenced_off, refused, masks;
+	uint64_t strays, fenced_off, refused, modelled, masks;
 	uint64_t runs, steps, terms, entries, reads, writes, syncs, events, expired, faults;
 	int64_t us;
 	uint64_t hash;
@@ -328,6 +328,7 @@ static void add(struct totals *t, const struct sim *sim)
 	t->strays += sim->check.strays;
 	t->fenced_off += sim->check.fenced_off;
 	t->refused += sim->check.refused;
+	t->modelled += sim->check.modelled;
 	t->masks |= sim->check.masks;
 }
 
@@ -397,6 +398,7 @@ static void tell(const struct totals *t)
 		{ t->refused, "refused on full disks" },
 		{ t->reads, "reads" },
 		{ t->syncs, "syncs" },
+		{ t->modelled, "replies checked by the model" },
 		{ t->events, "events" },
 		{ t->expired, "sessions expired" },
 		{ t->damages, "logs damaged" },

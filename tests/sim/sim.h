@@ -10,6 +10,9 @@
  *     sim_holder.c   programs that share a lock, by libpando and its recipes; sim_loop.c is under them
  *     sim_shrink.c   makes a run that fails smaller
  *     sim_check.c    what all of them say, held against each other
+ *     sim_load.c     the requests that clients draw
+ *     sim_model.c    what the committed log must do, by ZooKeeper's rules; sim_tree.c is its tree
+ *     sim_tap.c      every reply to a client, held against the model
  *
  * Time stands in the world, in microseconds; every server has a clock of its own. There is one source of random
  * numbers for each purpose, so that a draw more in one does not change all others. */
@@ -21,6 +24,8 @@
 #include "schema/runtime/rt_set.h"
 #include "tests/lib/inproc.h"
 #include "tests/lib/safety.h"
+#include "tests/sim/sim_model.h"
+#include "tests/sim/sim_tap.h"
 
 #define SIM_SERVERS 7u /* numbered from 1 on */
 #define SIM_CLIENTS 50u
@@ -189,12 +194,10 @@ enum client_phase { CLIENT_AWAY = 1, CLIENT_CONNECTING, CLIENT_OPEN, CLIENT_DEAD
 struct client_op {
 	int32_t xid;
 	int32_t op;
-	uint32_t path; /* number of the register; UINT32_MAX for another one */
-	uint64_t sum;  /* of a write: what its entry must have, see check_sum */
+	uint32_t path; /* number of the register */
 	int64_t floor; /* zxid: somebody was told of it before this was sent */
-	int64_t sent_us;
-	uint64_t number; /* of the value that it writes */
-	bool watch;
+	uint64_t number; /* of the last value that it writes */
+	bool is_read, watch;
 };
 
 #define CLIENT_OPS 32u
@@ -204,6 +207,7 @@ struct sim_client {
 	uint32_t id;
 	enum client_phase phase;
 	struct sim_conn *conn;
+	struct sim_tap tap;
 	struct rt_buf in;
 	struct sim_event act;
 	int64_t session_id;
@@ -282,19 +286,11 @@ struct check_entry {
 	int64_t session_id;
 	uint32_t generation;
 	uint64_t number;
-	uint64_t request; /* check_sum */
 	/* When the leader of that term made it. */
 	uint64_t made_term;
 	int64_t made_us;
 	uint32_t made_by;
 	int64_t applied_us; /* by the first */
-};
-
-struct check_version {
-	int64_t zxid;
-	bool exists;
-	uint64_t value;
-	int64_t czxid, mzxid;
 };
 
 struct check_session {
@@ -304,7 +300,6 @@ struct check_session {
 	uint64_t number;    /* of its last write in this generation */
 	int64_t touched_us; /* last time that a server in contact heard the client */
 	int64_t closed;     /* zxid */
-	int64_t ephemerals;
 };
 
 /* A change of a node, as a watch of the whole tree is told it. */
@@ -328,15 +323,14 @@ struct sim_check {
 	uint64_t entry_cap;
 	uint64_t applied; /* by anybody */
 	int64_t told;     /* zxid: the newest that any client was told of */
-	struct check_version *versions[SIM_PATHS];
-	uint32_t version_count[SIM_PATHS];
-	uint32_t version_cap[SIM_PATHS];
+	struct model model;
+	size_t compared;   /* changes of the model's tree that the servers have made too */
+	uint64_t modelled; /* replies held against the model */
 	struct check_event *events;
 	size_t event_count, event_cap;
 	struct check_name *names;
 	uint32_t name_count;
 	struct rt_set sessions;
-	struct check_session *ended; /* at the entry that is looked at */
 	uint8_t level;               /* of the newest write */
 	int64_t time_ms;             /* the latest of all entries */
 	int64_t fence;               /* of the lock's newest holder */
@@ -355,12 +349,8 @@ void check_logs(struct sim_server *s, const struct raft_entry *e);
 void check_applies(struct sim_server *s, const struct raft_entry *e);
 void check_applied(struct sim_server *s, const struct feed_batch *fb);
 
-/* What an entry of that request is known by. */
-uint64_t check_sum(int64_t session_id, int32_t op, struct rt_slice body);
 struct check_session *check_session(struct sim *sim, int64_t id);
-/* The register as it was after that zxid. */
-const struct check_version *check_path(struct sim *sim, uint32_t path, int64_t zxid);
-/* zxid of its first change after that one; INT64_MAX for none. */
+/* zxid of the register's first change after that one; INT64_MAX for none. */
 int64_t check_changed(struct sim *sim, uint32_t path, int64_t after);
 /* A server in contact with the leader has read bytes of that session's client. */
 void check_touch(struct sim *sim, int64_t session_id);
@@ -371,8 +361,6 @@ uint32_t check_name(struct sim *sim);
 bool check_was_written(const struct sim *sim, uint32_t name, uint64_t number);
 /* The client has the answer to that write: it will not be applied from now on. */
 void check_answered(struct sim *sim, uint32_t name, uint64_t number);
-/* A write that was made at that time is refused because disks are full. */
-void check_refused(struct sim_client *c, int64_t asked_us);
 /* Number i of all changes of nodes; NULL when it has not happened yet. */
 const struct check_event *check_event(const struct sim *sim, size_t i);
 /* Number of the first one after that zxid. */

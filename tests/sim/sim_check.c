@@ -1,5 +1,5 @@
-/* What must be true of all servers together. Whoever applies an entry first says what it is and what it does; all
- * others have to agree, and whatever a client is told is looked up in that. */
+/* What must be true of all servers together. Whoever applies an entry first says what it is; what it does to the tree
+ * must be what the model says (sim_model.h), and all other servers have to agree. */
 #include "tests/sim/sim.h"
 
 #include "libclient/include/pando/pando.h"
@@ -10,17 +10,17 @@
 /* Clocks differ by 2 in 1000 at most (server_init), several of them are involved, and milliseconds are cut. */
 int64_t check_clocks_ms(int32_t timeout_ms) { return timeout_ms * 4 / 1000 + 3; }
 
-uint64_t check_sum(int64_t session_id, int32_t op, struct rt_slice body)
-{
-	return rt_hash(body.p, body.len, (uint64_t)session_id * 31 + (uint64_t)op);
-}
-
 uint64_t check_value(struct rt_slice data)
 {
 	return data.p != NULL ? rt_hash(data.p, data.len, 1) : 0;
 }
 
-void check_init(struct sim *sim) { rt_set_init(&sim->check.sessions); }
+void check_init(struct sim *sim)
+{
+	rt_set_init(&sim->check.sessions);
+	model_init(&sim->check.model);
+	sim->check.compared = sim->check.model.tree.change_count;
+}
 
 void check_done(struct sim *sim)
 {
@@ -36,8 +36,7 @@ void check_done(struct sim *sim)
 	rt_free(k->names);
 	rt_free(k->events);
 	rt_free(k->entries);
-	for (uint32_t i = 0; i < SIM_PATHS; i++)
-		rt_free(k->versions[i]);
+	model_done(&k->model);
 }
 
 /* ---- entries ---- */
@@ -83,7 +82,6 @@ static void note_request(struct check_entry *x, struct rt_slice payload)
 	x->session_id = q.session_id;
 	x->generation = q.generation;
 	x->number = q.number;
-	x->request = check_sum(q.session_id, q.op, rt_slice_of(r.p, rt_left(&r)));
 }
 
 void check_applies(struct sim_server *s, const struct raft_entry *e)
@@ -92,8 +90,10 @@ void check_applies(struct sim_server *s, const struct raft_entry *e)
 	struct node_status st = { 0 };
 	if (e->index > k->safety.applied)
 		node_status(s->p->node, &st);
-	if (safety_applies(&k->safety, s->id, st.term, e))
-		note_request(entry_at(k, e->index), e->payload);
+	if (!safety_applies(&k->safety, s->id, st.term, e))
+		return;
+	note_request(entry_at(k, e->index), e->payload);
+	model_apply(&k->model, (int64_t)e->index, e->payload);
 }
 
 /* ---- what entries do ---- */
@@ -118,7 +118,6 @@ static void session_ends(struct sim *sim, struct check_session *x, int64_t zxid)
 {
 	const struct check_entry *e = &sim->check.entries[zxid];
 	x->closed = zxid;
-	sim->check.ended = x;
 	for (uint32_t i = 0; i < sim->plan.clients; i++) {
 		if (user_believes(&sim->clients[i], x->id))
 			sim_fail(sim, "session %llx ends, and client %u still believes in it",
@@ -178,14 +177,6 @@ bool check_was_written(const struct sim *sim, uint32_t name, uint64_t number)
 void check_answered(struct sim *sim, uint32_t name, uint64_t number)
 {
 	sim->check.names[name].answered = number;
-}
-
-void check_refused(struct sim_client *c, int64_t asked_us)
-{
-	struct sim_check *k = &c->sim->check;
-	if (k->healed_us != 0 && asked_us >= k->healed_us)
-		sim_fail(c->sim, "client %u: a write is refused, though all disks have room", c->id);
-	k->refused++;
 }
 
 static void value_written(struct sim *sim, const struct change *ch)
@@ -254,33 +245,55 @@ size_t check_first_event(const struct sim *sim, int64_t zxid)
 	return i;
 }
 
+/* The model's next creation, deletion or set up to that zxid, which it moves past; NULL if there is none. */
+static const struct mtree_state *next_in_model(
+	struct sim_check *k, int64_t zxid, struct rt_slice *ret_path)
+{
+	while (k->compared < k->model.tree.change_count) {
+		const struct mtree_change *c = &k->model.tree.changes[k->compared];
+		const struct mtree_state *state = &c->path->states[c->index];
+		if (state->zxid > zxid)
+			break;
+		k->compared++;
+		*ret_path = c->path->name;
+		if (state->event != WIRE_EVENT_CHILDREN_CHANGED)
+			return state;
+	}
+	return NULL;
+}
+
+/* Finds a wrong write at once, even if its reply is lost and nobody reads the node. */
+static void compare_with_model(struct sim *sim, const struct change *ch)
+{
+	struct rt_slice path = rt_slice_str("nothing");
+	const struct mtree_state *due = next_in_model(&sim->check, ch->zxid, &path);
+	enum wire_event event = ch->kind == CHANGE_CREATED   ? WIRE_EVENT_CREATED
+				: ch->kind == CHANGE_DELETED ? WIRE_EVENT_DELETED
+							     : WIRE_EVENT_DATA_CHANGED;
+	if (due == NULL)
+		sim_fail(sim, "entry %lld changes %.*s, but in the model it does not (code %d)",
+			(long long)ch->zxid, (int)ch->node.path.len, (const char *)ch->node.path.p,
+			model_entry(&sim->check.model, ch->zxid)->result);
+	if (due->event != event || !rt_slice_eq(path, ch->node.path))
+		sim_fail(sim, "entry %lld causes event %d at %.*s, but in the model event %d at %.*s",
+			(long long)ch->zxid, event, (int)ch->node.path.len,
+			(const char *)ch->node.path.p, due->event, (int)path.len,
+			(const char *)path.p);
+}
+
 static void node_change(struct sim *sim, const struct change *ch)
 {
 	struct sim_check *k = &sim->check;
 	const struct change_node *n = &ch->node;
-	if (ch->kind == CHANGE_CREATED || ch->kind == CHANGE_DATA)
+	if (ch->kind != CHANGE_CREATED && ch->kind != CHANGE_DATA && ch->kind != CHANGE_DELETED)
+		return;
+	if (!rt_slice_is(n->path, "/zookeeper/config")) /* the model leaves membership out */
+		compare_with_model(sim, ch);
+	if (ch->kind != CHANGE_DELETED)
 		value_written(sim, ch);
 	if (ch->kind == CHANGE_DATA && rt_slice_is(n->path, SIM_FENCED))
 		fence_written(sim, ch);
-	if (ch->kind == CHANGE_CREATED || ch->kind == CHANGE_DATA || ch->kind == CHANGE_DELETED)
-		event_add(k, ch);
-	if (n->stat.owner != 0 && (ch->kind == CHANGE_CREATED || ch->kind == CHANGE_DELETED))
-		check_session(sim, n->stat.owner)->ephemerals += ch->kind == CHANGE_CREATED ? 1
-											    : -1;
-	if (n->path.len != 3 || n->path.p[1] != 'k' || ch->kind == CHANGE_STAT)
-		return;
-	uint32_t path = n->path.p[2] - '0';
-	ASSERT(path < SIM_PATHS);
-	if (k->version_count[path] == k->version_cap[path]) {
-		k->version_cap[path] = k->version_cap[path] > 0 ? 2 * k->version_cap[path] : 256;
-		k->versions[path] = rt_realloc(
-			k->versions[path], k->version_cap[path] * sizeof *k->versions[path]);
-	}
-	k->versions[path][k->version_count[path]++] = (struct check_version){ .zxid = ch->zxid,
-		.exists = ch->kind != CHANGE_DELETED,
-		.value = check_value(rt_blob_slice(n->data)),
-		.czxid = n->stat.czxid,
-		.mzxid = n->stat.mzxid };
+	event_add(k, ch);
 }
 
 /* A session's writes come in its order, none left out. */
@@ -334,11 +347,10 @@ void check_applied(struct sim_server *s, const struct feed_batch *fb)
 			else if (change_is_session(ch))
 				session_change(sim, ch);
 		}
-		if (k->ended != NULL && k->ended->ephemerals != 0)
-			sim_fail(sim, "session %llx ends at %llu, and %lld of its nodes live on",
-				(unsigned long long)k->ended->id, (unsigned long long)index,
-				(long long)k->ended->ephemerals);
-		k->ended = NULL;
+		struct rt_slice path;
+		if (next_in_model(k, (int64_t)index, &path) != NULL)
+			sim_fail(sim, "entry %llu leaves %.*s alone, but in the model it changes it",
+				(unsigned long long)index, (int)path.len, (const char *)path.p);
 		request_done(sim, index);
 		plan_committed(sim);
 	}
@@ -346,23 +358,10 @@ void check_applied(struct sim_server *s, const struct feed_batch *fb)
 
 /* ---- what clients ask ---- */
 
-const struct check_version *check_path(struct sim *sim, uint32_t path, int64_t zxid)
-{
-	const struct sim_check *k = &sim->check;
-	for (uint32_t i = k->version_count[path]; i > 0; i--)
-		if (k->versions[path][i - 1].zxid <= zxid)
-			return &k->versions[path][i - 1];
-	return NULL;
-}
-
 int64_t check_changed(struct sim *sim, uint32_t path, int64_t after)
 {
-	const struct sim_check *k = &sim->check;
-	int64_t first = INT64_MAX;
-	for (uint32_t i = k->version_count[path]; i > 0 && k->versions[path][i - 1].zxid > after;
-		i--)
-		first = k->versions[path][i - 1].zxid;
-	return first;
+	const char name[] = { '/', 'k', (char)('0' + path) };
+	return mtree_next_change(&sim->check.model.tree, rt_slice_of(name, sizeof name), after);
 }
 
 bool check_sessions_over(struct sim *sim)

@@ -1,6 +1,6 @@
 /* Clients on the wire protocol, as a stock one speaks it: several requests on their way, pings, another server when
- * one is silent, the same session there. They share a few registers, and have ephemeral nodes of their own. What they
- * are told is held against what the log says (sim_check.c). */
+ * one is silent, the same session there. They share a few registers, and have ephemeral nodes of their own. The tap
+ * checks what each reply says (sim_tap.h); order, freshness and watches are checked here. */
 #include "tests/sim/sim.h"
 
 #include <stdio.h>
@@ -9,8 +9,7 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
-
-#define NO_PATH UINT32_MAX
+#include "tests/sim/sim_load.h"
 
 static struct rt_slice path_of(char *buf, size_t room, uint32_t path)
 {
@@ -25,68 +24,70 @@ static void send_frame(struct sim_client *c, int32_t xid, int32_t op, struct rt_
 	struct rt_buf b;
 	rt_buf_init(&b, 1 << 20);
 	make_frame(&b, xid, op, body);
-	net_client_send(c->conn, make_slice(&b));
+	tap_send(c, make_slice(&b));
 	rt_buf_done(&b);
 	c->sent_us = c->sim->now_us;
 }
 
-/* Takes the body's memory. */
-static void request(
-	struct sim_client *c, int32_t op, uint32_t path, bool watch, struct rt_buf *body)
+/* Sends the body and empties it. */
+static void request(struct sim_client *c, struct client_op o, struct rt_buf *body)
 {
 	ASSERT(c->op_count < CLIENT_OPS);
-	struct client_op *o = &c->ops[(c->op_first + c->op_count++) % CLIENT_OPS];
-	*o = (struct client_op){ .xid = ++c->xid,
-		.op = op,
-		.path = path,
-		.sum = check_sum(c->session_id, op, make_slice(body)),
-		.floor = c->sim->check.told,
-		.sent_us = c->sim->now_us,
-		.number = c->writes,
-		.watch = watch };
-	send_frame(c, o->xid, op, make_slice(body));
-	rt_buf_done(body);
+	o.xid = ++c->xid;
+	o.floor = c->sim->check.told;
+	c->ops[(c->op_first + c->op_count++) % CLIENT_OPS] = o;
+	send_frame(c, o.xid, o.op, make_slice(body));
+	rt_buf_clear(body);
 }
 
-#define REQUEST(c, op, path, watch, record, ...)                                                   \
-	do {                                                                                       \
-		struct rt_buf b_;                                                                  \
-		rt_buf_init(&b_, 1 << 20);                                                         \
-		MAKE(&b_, record, __VA_ARGS__);                                                    \
-		request(c, op, path, watch, &b_);                                                  \
-	} while (0)
+/* Stock clients use both forms of these operations: with and without a Stat in the reply. */
+static int32_t draw_opcode(struct sim_client *c, int32_t op)
+{
+	if ((op != WIRE_OP_CREATE && op != WIRE_OP_GET_CHILDREN) || sim_draw(&c->sim->load, 2))
+		return op;
+	return op == WIRE_OP_CREATE ? WIRE_OP_CREATE2 : WIRE_OP_GET_CHILDREN2;
+}
+
+static void encode_op(struct rt_buf *b, const struct load_op *o, bool watch)
+{
+	struct rt_slice path = rt_slice_str(o->path), data = rt_slice_str(o->data);
+	int32_t flags = (o->ephemeral ? WIRE_CREATE_MODE_EPHEMERAL : 0) |
+			(o->sequential ? WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL : 0);
+	if (o->op == WIRE_OP_CREATE)
+		MAKE(b, wire_create_request, { path, data, make_open_acl(), flags });
+	else if (o->op == WIRE_OP_SET_DATA)
+		MAKE(b, wire_set_data_request, { path, data, o->version });
+	else if (o->op == WIRE_OP_DELETE)
+		MAKE(b, wire_delete_request, { path, o->version });
+	else if (o->op == WIRE_OP_CHECK)
+		MAKE(b, wire_check_version_request, { path, o->version });
+	else
+		MAKE(b, wire_path_watch_request, { path, watch });
+}
 
 static void send_some_request(struct sim_client *c)
 {
-	struct rt_rand *r = &c->sim->load;
-	uint32_t path = (uint32_t)sim_draw(r, SIM_PATHS);
-	char name[32], own[64], data[48];
-	struct rt_slice at = path_of(name, sizeof name, path);
-	snprintf(data, sizeof data, "%u.%llu", c->name, (unsigned long long)++c->writes);
-	int64_t what = sim_draw(r, 20);
-	if (what < 6) {
-		REQUEST(c, WIRE_OP_SET_DATA, path, false, wire_set_data_request,
-			{ at, rt_slice_str(data), -1 });
-	} else if (what < 9) {
-		REQUEST(c, WIRE_OP_CREATE, path, false, wire_create_request,
-			{ .path = at, .data = rt_slice_str(data), .acl = make_open_acl() });
-	} else if (what < 10) {
-		/* its version is a mark by which the entry is known */
-		REQUEST(c, WIRE_OP_DELETE, path, false, wire_delete_request, { at, -1 });
-	} else if (what < 12) {
-		snprintf(own, sizeof own, "/e%s", data);
-		REQUEST(c, WIRE_OP_CREATE, NO_PATH, false, wire_create_request,
-			{ .path = rt_slice_str(own),
-				.data = rt_slice_str(data),
-				.acl = make_open_acl(),
-				.flags = 1 });
-	} else {
-		if (what < 14)
-			REQUEST(c, WIRE_OP_SYNC, NO_PATH, false, wire_sync_request, { at });
-		if (c->op_count < CLIENT_OPS)
-			REQUEST(c, WIRE_OP_GET_DATA, path, what > 16, wire_path_watch_request,
-				{ at, what > 16 });
+	struct load_request q;
+	struct rt_buf b;
+	load_draw(c, &q);
+	rt_buf_init(&b, 1 << 20);
+	struct client_op o = { .path = q.key, .number = q.number, .is_read = q.is_read };
+	o.op = draw_opcode(c, q.op);
+	o.watch = q.op == WIRE_OP_GET_DATA && sim_draw(&c->sim->load, 2);
+	if (q.fresh && c->op_count + 1 < CLIENT_OPS) {
+		MAKE(&b, wire_sync_request, { rt_slice_str(q.ops[0].path) });
+		request(c, (struct client_op){ .op = WIRE_OP_SYNC }, &b);
 	}
+	for (uint32_t i = 0; i < q.count; i++) {
+		if (q.op == WIRE_OP_MULTI)
+			MAKE(&b, wire_multi_header,
+				{ .type = draw_opcode(c, q.ops[i].op), .err = -1 });
+		encode_op(&b, &q.ops[i], o.watch);
+	}
+	if (q.op == WIRE_OP_MULTI)
+		MAKE(&b, wire_multi_header, { .type = -1, .done = true, .err = -1 });
+	request(c, o, &b);
+	rt_buf_done(&b);
 }
 
 /* ---- connections ---- */
@@ -107,7 +108,7 @@ static void connect_somewhere(struct sim_client *c)
 	struct sim *sim = c->sim;
 	uint32_t server = c->only != 0 ? c->only
 				       : 1 + (uint32_t)sim_draw(&sim->load, sim->plan.servers);
-	c->conn = net_connect(c, server);
+	tap_connect(c, server);
 	if (c->conn == NULL)
 		return;
 	c->phase = CLIENT_CONNECTING;
@@ -119,7 +120,7 @@ static void connect_somewhere(struct sim_client *c)
 		.session_id = c->session_id,
 		.passwd = rt_slice_of(c->passwd, 16) };
 	make_connect(&b, &q, true);
-	net_client_send(c->conn, make_slice(&b));
+	tap_send(c, make_slice(&b));
 	rt_buf_done(&b);
 }
 
@@ -215,41 +216,18 @@ static void check_armed(struct sim_client *c, int64_t zxid)
 				(long long)c->armed[i]);
 }
 
-static void check_read(struct sim_client *c, const struct client_op *o, int64_t zxid, int32_t err,
-	struct rt_reader *r)
+static void check_read(struct sim_client *c, const struct client_op *o, int64_t zxid, int32_t err)
 {
-	struct wire_get_data_response a = { 0 };
-	const struct check_version *v = check_path(c->sim, o->path, zxid);
-	bool exists = v != NULL && v->exists;
 	if (zxid < c->floor)
 		sim_fail(c->sim, "client %u reads as of %lld, after a sync that stands for %lld",
 			c->id, (long long)zxid, (long long)c->floor);
-	if (err != (exists ? ZK_OK : ZK_NO_NODE))
-		sim_fail(c->sim, "client %u reads /k%u as of %lld: error %d", c->id, o->path,
-			(long long)zxid, err);
-	if (exists &&
-		(wire_get_data_response_decode(r, &a) != 0 || check_value(a.data) != v->value ||
-			a.stat.mzxid != v->mzxid || a.stat.czxid != v->czxid))
-		sim_fail(c->sim,
-			"client %u reads /k%u as of %lld: %.*s of %lld, where %lld set it last",
-			c->id, o->path, (long long)zxid, (int)a.data.len, (const char *)a.data.p,
-			(long long)a.stat.mzxid, (long long)v->mzxid);
-	if (exists && o->watch && c->armed[o->path] == 0)
+	if (err == ZK_OK && o->watch && c->armed[o->path] == 0)
 		c->armed[o->path] = zxid;
 	c->sim->check.reads++;
 }
 
 static void check_write(struct sim_client *c, const struct client_op *o, int64_t zxid)
 {
-	const struct sim_check *k = &c->sim->check;
-	if (zxid <= 0 || (uint64_t)zxid > k->applied)
-		sim_fail(c->sim,
-			"client %u: a write is answered with %lld, which nobody has applied", c->id,
-			(long long)zxid);
-	if (k->entries[zxid].request != o->sum)
-		sim_fail(c->sim,
-			"client %u: its write %d is answered with %lld, which is another entry",
-			c->id, o->xid, (long long)zxid);
 	if (zxid <= o->floor)
 		sim_fail(c->sim,
 			"client %u: its write %d is answered with %lld, but somebody was told of %lld before it",
@@ -259,12 +237,9 @@ static void check_write(struct sim_client *c, const struct client_op *o, int64_t
 
 static void check_refusal(struct sim_client *c, const struct client_op *o)
 {
-	if (o->op == WIRE_OP_DELETE)
-		sim_fail(c->sim, "client %u: its delete %d is refused", c->id, o->xid);
 	if (check_was_written(c->sim, c->name, o->number))
 		sim_fail(c->sim, "client %u: its write %d was applied, and refused", c->id, o->xid);
-	check_answered(c->sim, c->name, o->number);
-	check_refused(c, o->sent_us);
+	check_answered(c->sim, c->name, o->number); /* nor may it be later */
 }
 
 static void reply(struct sim_client *c, const struct wire_reply_header *h, struct rt_reader *r)
@@ -292,8 +267,8 @@ static void reply(struct sim_client *c, const struct wire_reply_header *h, struc
 	c->answered++;
 	if (h->err == ZK_SESSION_MOVED || h->err == ZK_SESSION_EXPIRED)
 		return; /* the connection ends */
-	if (o->op == WIRE_OP_GET_DATA) {
-		check_read(c, o, h->zxid, h->err, r);
+	if (o->is_read) {
+		check_read(c, o, h->zxid, h->err);
 	} else if (o->op == WIRE_OP_SYNC) {
 		c->floor = o->floor > c->floor ? o->floor : c->floor;
 		sim->check.syncs++;
@@ -327,6 +302,7 @@ void client_pause(struct sim_client *c, int64_t for_us)
 
 void client_received(struct sim_client *c, struct rt_slice bytes)
 {
+	tap_received(c, bytes);
 	if (c->user != NULL) {
 		user_received(c, bytes);
 		return;
@@ -416,5 +392,6 @@ void client_done(struct sim_client *c)
 	user_end(c);
 	holder_end(c);
 	hang_up(c);
+	tap_done(&c->tap);
 	rt_buf_done(&c->in);
 }

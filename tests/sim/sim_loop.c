@@ -96,7 +96,7 @@ static void link_follow(struct lp *lp, struct cl *cl)
 	lp->link_id = link.id;
 	if (!link.wanted)
 		return;
-	c->conn = net_connect(c, c->only != 0 ? c->only : link.server + 1);
+	tap_connect(c, c->only != 0 ? c->only : link.server + 1);
 	if (c->conn == NULL) {
 		cl_lost(cl, lp_now_ms());
 	} else if (!c->conn->dead) {
@@ -134,9 +134,9 @@ static void send_all(struct lp *lp, struct cl *cl)
 {
 	const uint8_t *from;
 	size_t len;
-	struct sim_conn *conn = client_of(lp)->conn;
-	while (lp->open && conn != NULL && (len = cl_output(cl, &from, lp_now_ms())) > 0) {
-		net_client_send(conn, rt_slice_of(from, len));
+	struct sim_client *c = client_of(lp);
+	while (lp->open && c->conn != NULL && (len = cl_output(cl, &from, lp_now_ms())) > 0) {
+		tap_send(c, rt_slice_of(from, len));
 		cl_sent(cl, len);
 	}
 }

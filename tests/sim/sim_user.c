@@ -12,6 +12,7 @@
 
 #include "libclient/core/cl.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/sim/sim_load.h"
 
 struct user {
 	struct cl *cl;
@@ -22,7 +23,6 @@ struct user {
 	bool wants_watch;
 	size_t event; /* number of the next one that is due: sim_check.events */
 	uint32_t name;
-	uint64_t writes;    /* made */
 	uint32_t asked;     /* requests on their way */
 	int64_t session_id; /* the newest in which it could write */
 	struct rt_list ops; /* not answered */
@@ -32,13 +32,12 @@ struct user_op {
 	struct rt_list link;
 	struct sim_client *c;
 	int op; /* enum kind */
-	uint32_t path;
-	uint64_t number;
+	struct load_request request;
 	int64_t floor;
 	int64_t asked_us;
 };
 
-enum kind { USER_SET = 1, USER_CREATE, USER_DELETE, USER_OWN, USER_GET, USER_WATCH };
+enum kind { USER_WRITE = 1, USER_READ, USER_WATCH };
 
 static int64_t now_ms(const struct sim_client *c)
 {
@@ -66,7 +65,7 @@ static void pump(struct sim_client *c)
 		u->link_id = link.id;
 		if (!link.wanted)
 			continue;
-		c->conn = net_connect(c, c->only != 0 ? c->only : link.server + 1);
+		tap_connect(c, c->only != 0 ? c->only : link.server + 1);
 		if (c->conn == NULL)
 			cl_lost(u->cl, now_ms(c));
 		else if (!c->conn->dead)
@@ -75,7 +74,7 @@ static void pump(struct sim_client *c)
 	const uint8_t *bytes;
 	size_t len;
 	while (c->conn != NULL && (len = cl_output(u->cl, &bytes, now_ms(c))) > 0) {
-		net_client_send(c->conn, rt_slice_of(bytes, len));
+		tap_send(c, rt_slice_of(bytes, len));
 		cl_sent(u->cl, len);
 	}
 	int64_t due_ms = cl_due_ms(u->cl);
@@ -159,48 +158,69 @@ static bool results_forgotten(struct sim *sim, const struct user *u)
 	       sim->check.time_ms > sim->check.entries[x->closed].time_ms + x->timeout_ms;
 }
 
+/* Whether the result is a verdict on the tree, as opposed to a request that never got that far. */
+static bool was_judged(int result)
+{
+	return result == PANDO_OK || result == PANDO_NO_NODE || result == PANDO_NODE_EXISTS ||
+	       result == PANDO_BAD_VERSION || result == PANDO_NOT_EMPTY ||
+	       result == PANDO_NO_CHILDREN_FOR_EPHEMERALS;
+}
+
 static void check_write(const struct user_op *o, const struct pando_reply *reply)
 {
 	struct sim *sim = o->c->sim;
 	uint32_t name = o->c->user->name;
-	bool applied = check_was_written(sim, name, o->number);
+	uint64_t number = o->request.number;
+	bool applied = check_was_written(sim, name, number);
+	if (number != 0)
+		check_answered(sim, name, number);
 	if (reply->result == PANDO_UNKNOWN && reply->cause == PANDO_SESSION_EXPIRED &&
-		results_forgotten(sim, o->c->user)) {
-		check_answered(sim, name, o->number);
+		results_forgotten(sim, o->c->user))
 		return;
-	}
 	if (reply->result == PANDO_UNKNOWN)
 		sim_fail(sim, "client %u: what became of its write %llu is unknown", o->c->id,
-			(unsigned long long)o->number);
-	if (o->op != USER_DELETE && applied != (reply->result == PANDO_OK))
+			(unsigned long long)number);
+	if (number != 0 && applied != (reply->result == PANDO_OK))
 		sim_fail(sim, "client %u: its write %llu was %sapplied, and answered with %d",
-			o->c->id, (unsigned long long)o->number, applied ? "" : "not ",
-			reply->result);
-	check_answered(sim, name, o->number);
-	if (reply->result == PANDO_SYSTEM_ERROR)
-		check_refused(o->c, o->asked_us);
-	if (reply->result == PANDO_OK && reply->zxid <= o->floor)
+			o->c->id, (unsigned long long)number, applied ? "" : "not ", reply->result);
+	const struct model_entry *e = model_entry(&sim->check.model, reply->zxid);
+	if (was_judged(reply->result) && (e == NULL || !e->has_reply || e->result != reply->result))
+		sim_fail(sim, "client %u: libpando reports %d for entry %lld, unlike the model",
+			o->c->id, reply->result, (long long)reply->zxid);
+	if (reply->result == PANDO_SYSTEM_ERROR && sim->check.healed_us != 0 &&
+		o->asked_us >= sim->check.healed_us)
+		sim_fail(sim, "client %u: a write is refused, though all disks have room", o->c->id);
+	if (was_judged(reply->result) && reply->zxid <= o->floor)
 		sim_fail(sim,
 			"client %u: its write %llu is answered with %lld, but somebody was told of %lld before it",
-			o->c->id, (unsigned long long)o->number, (long long)reply->zxid,
+			o->c->id, (unsigned long long)number, (long long)reply->zxid,
 			(long long)o->floor);
 	sim->check.writes++;
+}
+
+/* The tap has checked the bytes; this checks that the library hands them to the right caller. */
+static bool reports(int32_t op, const struct pando_reply *reply, const struct mtree_state *node)
+{
+	if (node == NULL || reply->result != PANDO_OK)
+		return node == NULL && reply->result == PANDO_NO_NODE;
+	if (op == WIRE_OP_GET_CHILDREN)
+		return reply->names_count == (size_t)node->stat.num_children;
+	return reply->stat->mzxid == node->stat.mzxid &&
+	       reply->stat->version == node->stat.version &&
+	       (op == WIRE_OP_EXISTS ||
+		       rt_slice_eq(rt_slice_of(reply->data, reply->data_len), node->data));
 }
 
 static void check_read(const struct user_op *o, const struct pando_reply *reply)
 {
 	struct sim *sim = o->c->sim;
-	if (reply->result != PANDO_OK && reply->result != PANDO_NO_NODE)
+	const char *path = o->request.ops[0].path;
+	if (!was_judged(reply->result))
 		return; /* it never arrived */
-	const struct check_version *v = check_path(sim, o->path, reply->zxid);
-	bool exists = v != NULL && v->exists;
-	if (exists != (reply->result == PANDO_OK) ||
-		(exists && (v->mzxid != reply->stat->mzxid ||
-				   check_value(rt_slice_of(reply->data, reply->data_len)) !=
-					   v->value)))
-		sim_fail(sim, "client %u reads /k%u as of %lld: %d, %.*s, which it was not",
-			o->c->id, o->path, (long long)reply->zxid, reply->result,
-			(int)reply->data_len, reply->data != NULL ? (const char *)reply->data : "");
+	if (!reports(o->request.op, reply,
+		    mtree_get(&sim->check.model.tree, rt_slice_str(path), reply->zxid)))
+		sim_fail(sim, "client %u: what libpando reports of %s as of %lld is not the model's",
+			o->c->id, path, (long long)reply->zxid);
 	if (reply->zxid < o->floor)
 		sim_fail(sim,
 			"client %u: a linearizable read is as of %lld, but somebody had been told of %lld",
@@ -230,7 +250,7 @@ static void done(struct pando *handle, const struct pando_reply *reply, void *ar
 		c->user->watches = reply->result == PANDO_OK;
 		if (c->user->watches)
 			c->user->event = check_first_event(c->sim, reply->zxid);
-	} else if (o->op == USER_GET) {
+	} else if (o->op == USER_READ) {
 		check_read(o, reply);
 		if (c->user->missed)
 			c->user->event = check_first_event(c->sim, reply->zxid);
@@ -238,8 +258,7 @@ static void done(struct pando *handle, const struct pando_reply *reply, void *ar
 	} else {
 		check_write(o, reply);
 	}
-	if (reply->result == PANDO_OK || reply->result == PANDO_NO_NODE ||
-		reply->result == PANDO_NODE_EXISTS)
+	if (was_judged(reply->result))
 		check_events(c, reply->zxid);
 	if (reply->zxid > c->sim->check.told)
 		c->sim->check.told = reply->zxid;
@@ -287,47 +306,69 @@ static void submit(struct sim_client *c, struct cl_request *r, struct user_op o)
 	ASSERT(rc == 0);
 }
 
+static struct pando_node node_of(const struct load_op *o)
+{
+	return (struct pando_node){ .data = o->data,
+		.data_len = strlen(o->data),
+		.flags = (o->ephemeral ? PANDO_EPHEMERAL : 0) |
+			 (o->sequential ? PANDO_SEQUENTIAL : 0) };
+}
+
+static int make_multi(
+	const struct cl_config *config, const struct load_request *q, struct cl_request **ret)
+{
+	struct pando_multi *m = cl_multi_new(config);
+	for (const struct load_op *o = q->ops; o < q->ops + q->count; o++) {
+		struct pando_node node = node_of(o);
+		if (o->op == WIRE_OP_CREATE)
+			pando_multi_create(m, o->path, &node);
+		else if (o->op == WIRE_OP_SET_DATA)
+			pando_multi_set(m, o->path, node.data, node.data_len, o->version);
+		else if (o->op == WIRE_OP_DELETE)
+			pando_multi_delete(m, o->path, o->version);
+		else
+			pando_multi_check(m, o->path, o->version);
+	}
+	int rc = cl_make_multi(config, m, ret);
+	pando_multi_free(m);
+	return rc;
+}
+
+static int make_libpando_request(
+	const struct cl_config *config, const struct load_request *q, struct cl_request **ret)
+{
+	const struct load_op *o = &q->ops[0];
+	struct pando_node node = node_of(o);
+	if (q->op == WIRE_OP_MULTI)
+		return make_multi(config, q, ret);
+	if (q->op == WIRE_OP_CREATE)
+		return cl_make_create(config, o->path, &node, ret);
+	if (q->op == WIRE_OP_SET_DATA)
+		return cl_make_set(config, o->path, node.data, node.data_len, o->version, ret);
+	if (q->op == WIRE_OP_DELETE)
+		return cl_make_delete(config, o->path, o->version, ret);
+	struct cl_config reading = *config;
+	reading.linearizable = q->fresh;
+	enum cl_read what = q->op == WIRE_OP_GET_DATA ? CL_GET
+			    : q->op == WIRE_OP_EXISTS ? CL_EXISTS
+						      : CL_CHILDREN;
+	return cl_make_read(&reading, what, o->path, NULL, ret);
+}
+
 static void ask_something(struct sim_client *c)
 {
 	struct user *u = c->user;
-	struct rt_rand *rand = &c->sim->load;
-	const struct cl_config *config = cl_config(u->cl);
 	struct cl_request *r = NULL;
-	char path[48], data[40] = "";
-	struct user_op o = { .path = (uint32_t)sim_draw(rand, SIM_PATHS),
-		.floor = c->sim->check.told };
-	int64_t what = sim_draw(rand, 20);
-	o.op = u->wants_watch ? USER_WATCH
-	       : what < 6     ? USER_SET
-	       : what < 9     ? USER_CREATE
-	       : what < 10    ? USER_DELETE
-	       : what < 12    ? USER_OWN
-			      : USER_GET;
-	snprintf(path, sizeof path, "/k%u", o.path);
-	if (o.op < USER_GET) {
-		o.number = ++u->writes;
-		snprintf(data, sizeof data, "%u.%llu", u->name, (unsigned long long)o.number);
-	}
-	if (o.op == USER_OWN)
-		snprintf(path, sizeof path, "/e%s", data);
-	struct pando_node node = { .data = data,
-		.data_len = strlen(data),
-		.flags = o.op == USER_OWN ? PANDO_EPHEMERAL : 0 };
-	int rc = 0;
-	if (o.op == USER_SET) {
-		rc = cl_make_set(config, path, data, strlen(data), PANDO_ANY_VERSION, &r);
-	} else if (o.op == USER_CREATE || o.op == USER_OWN) {
-		rc = cl_make_create(config, path, &node, &r);
-	} else if (o.op == USER_DELETE) {
-		rc = cl_make_delete(config, path, PANDO_ANY_VERSION, &r);
-	} else if (o.op == USER_GET) {
-		struct cl_config linearizable = *config;
-		linearizable.linearizable = what > 15;
-		o.floor = linearizable.linearizable ? o.floor : 0;
-		rc = cl_make_read(&linearizable, CL_GET, path, NULL, &r);
-	} else {
+	struct user_op o = { .op = USER_WATCH };
+	int rc;
+	if (u->wants_watch) {
 		u->wants_watch = false;
-		rc = cl_make_add_watch(config, "/", true, u->watch, &r);
+		rc = cl_make_add_watch(cl_config(u->cl), "/", true, u->watch, &r);
+	} else {
+		load_draw(c, &o.request);
+		o.op = o.request.is_read ? USER_READ : USER_WRITE;
+		o.floor = o.op == USER_WRITE || o.request.fresh ? c->sim->check.told : 0;
+		rc = make_libpando_request(cl_config(u->cl), &o.request, &r);
 	}
 	ASSERT(rc == 0);
 	submit(c, r, o);

@@ -1,0 +1,129 @@
+/* The clients' workload; see sim_load.h. It looks at the model to choose versions and names, so that conditional writes
+ * both succeed and narrowly fail. */
+#include "tests/sim/sim_load.h"
+
+#include <stdio.h>
+
+#include "tests/sim/sim.h"
+
+#define FIRST_PARENT 4u
+#define FIRST_QUEUE 6u
+
+static uint32_t draw(struct sim_client *c, uint32_t below)
+{
+	return (uint32_t)sim_draw(&c->sim->load, below);
+}
+
+static const struct mtree_state *newest(const struct sim_client *c, const char *path)
+{
+	return mtree_get(&c->sim->check.model.tree, rt_slice_str(path), MTREE_NOW);
+}
+
+/* Any, the current one, a stale one, or the one that a write on its way may bring about. */
+static int32_t draw_version(struct sim_client *c, const char *path)
+{
+	const struct mtree_state *node = newest(c, path);
+	int32_t current = node != NULL ? node->stat.version : 0;
+	uint32_t what = draw(c, 10);
+	return what < 4 ? -1 : what < 7 ? current : what < 9 ? current - 1 : current + 1;
+}
+
+/* The child of a register: its only one, or one of the newest in its sequence. */
+static void draw_child(struct sim_client *c, uint32_t key, struct load_op *o)
+{
+	snprintf(o->path, sizeof o->path, "/k%u", key);
+	const struct mtree_state *parent = newest(c, o->path);
+	int32_t created = parent != NULL ? parent->next_sequence : 0;
+	int32_t back = 1 + (int32_t)draw(c, 3);
+	if (key < FIRST_QUEUE)
+		snprintf(o->path, sizeof o->path, "/k%u/c", key);
+	else
+		snprintf(o->path, sizeof o->path, "/k%u/s%010d", key,
+			created > back ? created - back : 0);
+}
+
+/* Appends a write to that register, or near it. */
+static void add_write(struct sim_client *c, uint32_t key, struct load_request *q)
+{
+	struct load_op *o = &q->ops[q->count++];
+	uint32_t what = draw(c, 24);
+	uint32_t parent = FIRST_PARENT + key % (SIM_PATHS - FIRST_PARENT);
+	snprintf(o->path, sizeof o->path, "/k%u", key);
+	if (what < 10) {
+		o->op = WIRE_OP_SET_DATA;
+	} else if (what < 14) {
+		o->op = WIRE_OP_CREATE;
+		o->ephemeral = draw(c, 8) == 0;
+	} else if (what < 16) {
+		o->op = WIRE_OP_DELETE;
+	} else if (what < 18) {
+		o->op = WIRE_OP_CREATE;
+		o->ephemeral = true;
+		snprintf(o->path, sizeof o->path, "/e%u.%llu", c->name,
+			(unsigned long long)c->writes + 1);
+	} else if (what < 21) {
+		o->op = WIRE_OP_CREATE;
+		o->ephemeral = draw(c, 2) == 0;
+		o->sequential = parent >= FIRST_QUEUE;
+		snprintf(o->path, sizeof o->path, "/k%u/%c", parent, o->sequential ? 's' : 'c');
+	} else {
+		o->op = what < 23 ? WIRE_OP_DELETE : WIRE_OP_SET_DATA;
+		draw_child(c, parent, o);
+	}
+	if (o->op != WIRE_OP_CREATE)
+		o->version = draw_version(c, o->path);
+	if (o->op != WIRE_OP_DELETE) {
+		q->number = ++c->writes;
+		snprintf(
+			o->data, sizeof o->data, "%u.%llu", c->name, (unsigned long long)q->number);
+	}
+}
+
+static void add_check(struct sim_client *c, uint32_t key, struct load_request *q)
+{
+	struct load_op *o = &q->ops[q->count++];
+	o->op = WIRE_OP_CHECK;
+	snprintf(o->path, sizeof o->path, "/k%u", key);
+	o->version = draw_version(c, o->path);
+}
+
+/* Half of the operations share a register, so that they depend on each other. */
+static void draw_multi(struct sim_client *c, struct load_request *q)
+{
+	uint32_t count = 2 + draw(c, LOAD_OPS - 1);
+	while (q->count < count) {
+		uint32_t key = draw(c, 2) == 0 ? q->key : draw(c, SIM_PATHS);
+		if (draw(c, 4) == 0)
+			add_check(c, key, q);
+		else
+			add_write(c, key, q);
+	}
+}
+
+static void draw_read(struct sim_client *c, struct load_request *q)
+{
+	struct load_op *o = &q->ops[q->count++];
+	uint32_t what = draw(c, 16);
+	q->is_read = true;
+	q->fresh = draw(c, 3) == 0;
+	o->op = what < 11 ? WIRE_OP_GET_DATA : what < 13 ? WIRE_OP_EXISTS : WIRE_OP_GET_CHILDREN;
+	if (what == 12)
+		draw_child(c, FIRST_PARENT + q->key % (SIM_PATHS - FIRST_PARENT), o);
+	else if (what == 15)
+		snprintf(o->path, sizeof o->path, "/");
+	else
+		snprintf(o->path, sizeof o->path, "/k%u", q->key);
+}
+
+void load_draw(struct sim_client *c, struct load_request *ret)
+{
+	*ret = (struct load_request){ .key = draw(c, SIM_PATHS) };
+	uint32_t what = draw(c, 10);
+	if (what < 5)
+		add_write(c, ret->key, ret);
+	else if (what < 6)
+		draw_multi(c, ret);
+	else
+		draw_read(c, ret);
+	ret->op = ret->count > 1 ? WIRE_OP_MULTI : ret->ops[0].op;
+}

@@ -1,0 +1,40 @@
+/* The workload of the clients that share registers: which request comes next, independent of how it is sent.
+ *
+ *     /k0 ... /k3    registers that are created, set and deleted, sometimes as ephemeral nodes
+ *     /k4, /k5       the same, with a child "c" that comes and goes
+ *     /k6, /k7       the same, with sequential children, persistent and ephemeral
+ *     /eNAME.N       ephemeral nodes that stay as long as their session
+ *
+ * Every value is "name.number" and is written at most once; see struct check_name. */
+#ifndef PANDO_SIM_LOAD_H
+#define PANDO_SIM_LOAD_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define LOAD_OPS 4u
+
+struct sim_client;
+
+struct load_op {
+	int32_t op; /* enum wire_op; a create is always WIRE_OP_CREATE */
+	char path[48];
+	char data[32];
+	int32_t version;
+	bool ephemeral, sequential;
+};
+
+struct load_request {
+	int32_t op;     /* WIRE_OP_MULTI, or that of its only operation */
+	uint32_t count; /* of operations */
+	struct load_op ops[LOAD_OPS];
+	uint32_t key;    /* the register that a getData reads */
+	bool is_read;    /* getData, exists or getChildren */
+	bool fresh;      /* the read must see all that anybody has been told of */
+	uint64_t number; /* of the last value that it writes; 0 for none */
+};
+
+/* Draws the client's next request. */
+void load_draw(struct sim_client *c, struct load_request *ret);
+
+#endif

@@ -1,0 +1,309 @@
+/* The sequential model; see sim_model.h. The rules for sessions and for writes that are sent twice are those of
+ * schema/disk.def and pando-protocol(7); the replies are ZooKeeper's. */
+#include "tests/sim/sim_model.h"
+
+#include "schema/errors_gen.h"
+#include "schema/runtime/rt_hash.h"
+#include "schema/runtime/rt_mem.h"
+#include "tests/lib/make.h"
+
+#define REPLY_BYTES (1u << 20)
+
+/* Declares `name` and decodes a record into it. A server has applied the entry, so it must be well formed. */
+#define DECODE(reader, record, name)                                                               \
+	struct record name;                                                                        \
+	if (record##_decode(reader, &(name)) != 0)                                                 \
+	UNREACHABLE("a committed entry holds no " #record)
+
+void model_init(struct model *m)
+{
+	*m = (struct model){ 0 };
+	mtree_init(&m->tree);
+	rt_set_init(&m->sessions);
+}
+
+void model_done(struct model *m)
+{
+	uint32_t at = 0;
+	for (struct model_session *s; (s = rt_set_each(&m->sessions, &at)) != NULL;) {
+		rt_free(s->numbered);
+		rt_free(s);
+	}
+	rt_set_done(&m->sessions);
+	for (int64_t i = 0; i < m->zxid; i++) {
+		rt_free(m->entries[i].payload);
+		rt_buf_done(&m->entries[i].reply);
+	}
+	rt_free(m->entries);
+	mtree_done(&m->tree);
+}
+
+const struct model_entry *model_entry(const struct model *m, int64_t zxid)
+{
+	return zxid >= 1 && zxid <= m->zxid ? &m->entries[zxid - 1] : NULL;
+}
+
+/* ---- sessions ---- */
+
+static uint32_t hash_of(int64_t session_id)
+{
+	return (uint32_t)rt_hash_u64((uint64_t)session_id, 1);
+}
+
+struct model_session *model_session(const struct model *m, int64_t id)
+{
+	uint32_t at;
+	struct model_session *s = rt_set_first(&m->sessions, hash_of(id), &at);
+	while (s != NULL && s->id != id)
+		s = rt_set_next(&m->sessions, hash_of(id), &at);
+	return s;
+}
+
+static struct model_session *live_session(const struct model *m, int64_t id)
+{
+	struct model_session *s = model_session(m, id);
+	return s != NULL && s->ended == 0 ? s : NULL;
+}
+
+static void open_session(struct model *m, struct rt_reader *r)
+{
+	DECODE(r, disk_entry_session_open, q);
+	struct model_session *s = rt_alloc(sizeof *s);
+	*s = (struct model_session){ .id = (int64_t)q.server_id << 56 | m->zxid,
+		.nonce = q.nonce,
+		.generation = 1,
+		.first_change = m->tree.change_count };
+	memcpy(s->passwd, q.passwd, sizeof s->passwd);
+	rt_set_add(&m->sessions, hash_of(s->id), s);
+}
+
+static void attach_session(struct model *m, struct rt_reader *r)
+{
+	DECODE(r, disk_entry_session_attach, q);
+	struct model_session *s = live_session(m, q.session_id);
+	if (s == NULL || q.nonce == s->nonce ||
+		!rt_slice_eq(q.passwd, rt_slice_of(s->passwd, sizeof s->passwd)))
+		return;
+	s->nonce = q.nonce;
+	s->generation++;
+	s->sent = 0;
+}
+
+/* Deletes its ephemeral nodes, oldest first. */
+static void end_session(struct model *m, const struct mtree_txn *txn, struct model_session *s)
+{
+	s->ended = txn->zxid;
+	for (size_t i = s->first_change; i < m->tree.change_count; i++) {
+		const struct mtree_path *path = m->tree.changes[i].path;
+		const struct mtree_state *then = &path->states[m->tree.changes[i].index];
+		if (then->event != WIRE_EVENT_CREATED || then->stat.ephemeral_owner != s->id)
+			continue;
+		const struct mtree_state *now = mtree_get(&m->tree, path->name, MTREE_NOW);
+		if (now != NULL && now->serial == then->serial) {
+			int32_t err = mtree_delete(&m->tree, txn, path->name, -1);
+			ASSERT(err == ZK_OK);
+		}
+	}
+}
+
+static void expire_session(struct model *m, const struct mtree_txn *txn, struct rt_reader *r)
+{
+	DECODE(r, disk_entry_session_expire, q);
+	struct model_session *s = live_session(m, q.session_id);
+	if (s != NULL && s->generation == q.generation)
+		end_session(m, txn, s);
+}
+
+/* A container goes once it has had children and has none, unless it was replaced after the leader looked. */
+static void expire_container(struct model *m, const struct mtree_txn *txn, struct rt_reader *r)
+{
+	DECODE(r, disk_entry_node_expire, q);
+	const struct mtree_state *n = mtree_get(&m->tree, q.path, MTREE_NOW);
+	if (n == NULL || !n->container || n->serial != q.node_id)
+		return;
+	bool too_old = q.never_used_ms > 0 && txn->time_ms - n->stat.ctime >= q.never_used_ms;
+	if (n->next_sequence > 0 || too_old)
+		(void)mtree_delete(&m->tree, txn, q.path, -1); /* stays if it has children again */
+}
+
+/* ---- writes ---- */
+
+/* A write in progress. */
+struct write {
+	struct mtree *tree;
+	const struct mtree_txn *txn;
+	uint8_t level;
+	struct rt_reader request;
+	struct rt_buf *reply;
+};
+
+static void reply_with_stat(struct write *w, struct rt_slice path)
+{
+	MAKE(w->reply, wire_stat, mtree_get(w->tree, path, MTREE_NOW)->stat);
+}
+
+static int32_t run_create(struct write *w, int32_t op)
+{
+	DECODE(&w->request, wire_create_request, q);
+	struct rt_slice path;
+	if (q.flags == WIRE_CREATE_MODE_CONTAINER && w->level < 2)
+		return ZK_BAD_ARGUMENTS; /* some member does not know containers yet */
+	int32_t err = mtree_create(w->tree, w->txn, &q, &path);
+	if (err != ZK_OK)
+		return err;
+	MAKE(w->reply, wire_create_response, { path });
+	if (op != WIRE_OP_CREATE)
+		reply_with_stat(w, path);
+	return ZK_OK;
+}
+
+/* Reads one operation from the request and, if it succeeds, appends its part of the reply. */
+static int32_t run_operation(struct write *w, int32_t op)
+{
+	if (op == WIRE_OP_CREATE || op == WIRE_OP_CREATE2 || op == WIRE_OP_CREATE_CONTAINER)
+		return run_create(w, op);
+	if (op == WIRE_OP_DELETE) {
+		DECODE(&w->request, wire_delete_request, q);
+		return mtree_delete(w->tree, w->txn, q.path, q.version);
+	}
+	if (op == WIRE_OP_CHECK) {
+		DECODE(&w->request, wire_check_version_request, q);
+		return mtree_check(w->tree, q.path, q.version);
+	}
+	if (op != WIRE_OP_SET_DATA)
+		UNREACHABLE("the model does not cover this write");
+	DECODE(&w->request, wire_set_data_request, q);
+	int32_t err = mtree_set(w->tree, w->txn, &q);
+	if (err == ZK_OK)
+		reply_with_stat(w, q.path);
+	return err;
+}
+
+/* Returns the code of the first operation that fails. Those behind it are run only to find their ends. */
+static int32_t run_multi(struct write *w)
+{
+	size_t changes_before = w->tree->change_count;
+	uint32_t count = 0, failed = 0;
+	int32_t result = ZK_OK;
+	for (;; count++) {
+		DECODE(&w->request, wire_multi_header, h);
+		if (h.done)
+			break;
+		MAKE(w->reply, wire_multi_header,
+			{ .type = h.type == WIRE_OP_CREATE_CONTAINER ? WIRE_OP_CREATE2 : h.type });
+		int32_t err = run_operation(w, h.type);
+		if (result == ZK_OK) {
+			result = err;
+			failed = count;
+		}
+	}
+	if (result != ZK_OK) {
+		mtree_roll_back(w->tree, changes_before);
+		rt_buf_clear(w->reply);
+		for (uint32_t i = 0; i < count; i++) {
+			int32_t err = i > failed    ? ZK_RUNTIME_INCONSISTENCY
+				      : i == failed ? result
+						    : ZK_OK;
+			MAKE(w->reply, wire_multi_header, { .type = WIRE_OP_ERROR, .err = err });
+			MAKE(w->reply, wire_error_response, { err });
+		}
+	}
+	MAKE(w->reply, wire_multi_header, { .type = -1, .done = true, .err = -1 });
+	return result;
+}
+
+static void run_write(struct model *m, const struct mtree_txn *txn, uint8_t level,
+	struct model_session *s, struct model_entry *e)
+{
+	struct write w = { &m->tree, txn, level, rt_reader_of(e->request.p, e->request.len),
+		&e->reply };
+	if (e->op == WIRE_OP_CLOSE_SESSION) {
+		end_session(m, txn, s);
+	} else if (e->op == WIRE_OP_MULTI) {
+		e->result = run_multi(&w);
+	} else if (e->op == WIRE_OP_ERROR) {
+		DECODE(&w.request, wire_error_response, refusal);
+		e->err = e->result = refusal.err;
+	} else {
+		e->err = e->result = run_operation(&w, e->op);
+	}
+}
+
+/* Whether the write is the session's next one. If not, sets the reply that says so, if any is due. */
+static bool admit(struct model *m, const struct disk_entry_request *q, struct model_entry *e)
+{
+	struct model_session *s = live_session(m, q->session_id);
+	if (s == NULL || s->generation != q->generation) {
+		e->has_reply = true;
+		e->err = e->result = s == NULL ? ZK_SESSION_EXPIRED : ZK_SESSION_MOVED;
+		return false;
+	}
+	if (q->number != s->sent + 1)
+		return false; /* forwarded twice, or ahead of one that was lost */
+	s->sent++;
+	if (e->number != 0) {
+		if (e->number <= (int64_t)s->numbered_count)
+			return false; /* retried: the reply is that of the first copy, zxid included */
+		if (e->number > (int64_t)s->numbered_count + 1) {
+			e->has_reply = true;
+			e->err = e->result = ZK_LATER;
+			return false;
+		}
+		s->numbered = mtree_grow(s->numbered, s->numbered_count, sizeof *s->numbered);
+		s->numbered[s->numbered_count++] = m->zxid;
+	}
+	e->has_reply = true;
+	return true;
+}
+
+static void apply_request(struct model *m, const struct disk_entry_header *h, struct rt_reader *r,
+	struct model_entry *e)
+{
+	DECODE(r, disk_entry_request, q);
+	if (h->kind == DISK_ENTRY_KIND_NUMBERED_REQUEST) {
+		DECODE(r, wire_write_number, n);
+		e->number = n.number;
+	}
+	e->session_id = q.session_id;
+	e->op = q.op;
+	e->request = rt_slice_of(r->p, rt_left(r));
+	struct mtree_txn txn = { m->zxid, h->time_ms, q.session_id };
+	if (admit(m, &q, e))
+		run_write(m, &txn, h->level, model_session(m, q.session_id), e);
+}
+
+void model_apply(struct model *m, int64_t zxid, struct rt_slice payload)
+{
+	ASSERT(zxid == m->zxid + 1);
+	m->entries = mtree_grow(m->entries, (size_t)m->zxid, sizeof *m->entries);
+	struct model_entry *e = &m->entries[m->zxid++];
+	*e = (struct model_entry){ .payload =
+					   memcpy(rt_alloc(payload.len), payload.p, payload.len) };
+	rt_buf_init(&e->reply, REPLY_BYTES);
+	struct rt_reader r = rt_reader_of(e->payload, payload.len);
+	DECODE(&r, disk_entry_header, h);
+	struct mtree_txn txn = { .zxid = zxid, .time_ms = h.time_ms };
+	switch (h.kind) {
+	case DISK_ENTRY_KIND_SESSION_OPEN:
+		open_session(m, &r);
+		break;
+	case DISK_ENTRY_KIND_SESSION_ATTACH:
+		attach_session(m, &r);
+		break;
+	case DISK_ENTRY_KIND_SESSION_EXPIRE:
+		expire_session(m, &txn, &r);
+		break;
+	case DISK_ENTRY_KIND_NODE_EXPIRE:
+		expire_container(m, &txn, &r);
+		break;
+	case DISK_ENTRY_KIND_REQUEST:
+	case DISK_ENTRY_KIND_NUMBERED_REQUEST:
+		apply_request(m, &h, &r, e);
+		break;
+	case DISK_ENTRY_KIND_NOOP:
+	case DISK_ENTRY_KIND_MEMBERS:
+		break;
+	default:
+		UNREACHABLE("the model does not cover this kind of entry");
+	}
+}

@@ -1,0 +1,28 @@
+/* A tap on a client's connection: it pairs requests with replies and holds every reply against the model
+ * (sim_model.h), whichever kind of client is behind it. All clients connect and send through it. */
+#ifndef PANDO_SIM_TAP_H
+#define PANDO_SIM_TAP_H
+
+#include "schema/runtime/rt_buf.h"
+
+struct sim_client;
+
+struct sim_tap {
+	struct rt_buf sent;     /* frames that await their replies; the last may be incomplete */
+	struct rt_buf received; /* an incomplete frame */
+	bool open;              /* the handshake has been answered */
+	bool extended;          /* the connection speaks pando's extension */
+	int64_t session_id;
+	int64_t opened_us;   /* when the client connected */
+	int64_t opened_zxid; /* the model's when the handshake was answered */
+	int64_t zxid;        /* of the latest reply */
+};
+
+void tap_done(struct sim_tap *tap);
+/* Sets c->conn to a new connection to that server, or to NULL if the server refuses it. */
+void tap_connect(struct sim_client *c, uint32_t server);
+void tap_send(struct sim_client *c, struct rt_slice bytes);
+/* To be called before the client sees the bytes. Fails the run at a wrong reply. */
+void tap_received(struct sim_client *c, struct rt_slice bytes);
+
+#endif

@@ -1,0 +1,80 @@
+/* The model's znode tree: ZooKeeper's rules for create, delete, setData and check, written for clarity and sharing no
+ * code with daemon/state. It keeps every past state of every path, so it can be read as of any zxid.
+ *
+ * It covers what simulated clients use: well-formed paths, the open ACL, no TTLs and no quotas. The tree copies paths
+ * but not data, which must outlive it. */
+#ifndef PANDO_SIM_TREE_H
+#define PANDO_SIM_TREE_H
+
+#include "schema/runtime/rt_set.h"
+#include "schema/wire_gen.h"
+
+#define MTREE_NOW INT64_MAX /* as a zxid: the newest state */
+#define MTREE_PATH_BYTES 256u
+
+/* The state of a path from one zxid on. */
+struct mtree_state {
+	int64_t zxid;
+	enum wire_event event; /* the change that led to it */
+	bool exists;
+	bool container;
+	int64_t serial;        /* 1 for the first node ever created, and so on */
+	int32_t next_sequence; /* children ever created */
+	struct rt_slice data;
+	struct wire_stat stat;
+};
+
+/* A path and its states, oldest first. */
+struct mtree_path {
+	struct rt_slice name;
+	struct mtree_state *states;
+	size_t count;
+};
+
+/* Refers to path->states[index]. */
+struct mtree_change {
+	struct mtree_path *path;
+	size_t index;
+};
+
+struct mtree {
+	struct rt_set paths;
+	struct mtree_change *changes; /* all of them, in order */
+	size_t change_count;
+	int64_t serial;
+};
+
+/* The transaction that an operation belongs to. */
+struct mtree_txn {
+	int64_t zxid;
+	int64_t time_ms;
+	int64_t session_id;
+};
+
+/* Returns the array `items` of `count` elements, moved if need be, with room for one more. */
+void *mtree_grow(void *items, size_t count, size_t item_bytes);
+
+void mtree_init(struct mtree *t);
+void mtree_done(struct mtree *t);
+
+/* The node as of that zxid, or NULL if there was none. Valid until the next write. */
+const struct mtree_state *mtree_get(const struct mtree *t, struct rt_slice path, int64_t zxid);
+/* The first zxid after `after` that created, deleted or set the node; INT64_MAX if none has. */
+int64_t mtree_next_change(const struct mtree *t, struct rt_slice path, int64_t after);
+/* Whether `names` are exactly the children that an existing node had at that zxid, in any order. */
+bool mtree_has_children(
+	const struct mtree *t, struct rt_slice path, int64_t zxid, struct rt_vec names);
+
+/* Operations return a ZooKeeper result code, and change nothing unless it is ZK_OK. *ret_path belongs to the tree. */
+int32_t mtree_create(struct mtree *t, const struct mtree_txn *txn,
+	const struct wire_create_request *q, struct rt_slice *ret_path);
+int32_t mtree_delete(
+	struct mtree *t, const struct mtree_txn *txn, struct rt_slice path, int32_t version);
+int32_t mtree_set(
+	struct mtree *t, const struct mtree_txn *txn, const struct wire_set_data_request *q);
+int32_t mtree_check(const struct mtree *t, struct rt_slice path, int32_t version);
+
+/* Takes back all changes but the first `change_count`. */
+void mtree_roll_back(struct mtree *t, size_t change_count);
+
+#endif
