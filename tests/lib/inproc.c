@@ -116,8 +116,18 @@ void inproc_step(struct inproc *p, struct node_event *ev)
 {
 	ev->now_ms = p->now_ms;
 	ev->wall_ms = p->wall_ms;
+	if (ev->kind == NODE_TICK || ev->kind == NODE_START)
+		p->ticked_ms = p->now_ms;
 	node_step(p->node, ev);
 	do_effects(p);
+}
+
+/* pandod ticks the node in every turn. Ticking only at node_wake_at_ms is not enough, because each event postpones
+ * that time: a busy node would never do its periodic work. */
+static void tick_if_overdue(struct inproc *p)
+{
+	if (p->now_ms - p->ticked_ms >= TICK_MS)
+		inproc_step(p, &(struct node_event){ .kind = NODE_TICK });
 }
 
 /* From the log alone. */
@@ -633,6 +643,7 @@ bool inproc_core(struct inproc *p)
 		inproc_step(p, &(struct node_event){ .kind = NODE_TICK });
 		did = true;
 	}
+	tick_if_overdue(p);
 	did |= ask_barriers(p);
 	did |= apply_ready(p);
 	return pass_barriers(p) || did;
@@ -689,6 +700,7 @@ void inproc_peer(
 {
 	inproc_step(p, &(struct node_event){
 			       .kind = kind, .peer = peer, .number = peer, .message = message });
+	tick_if_overdue(p);
 }
 
 void inproc_trim(struct inproc *p)

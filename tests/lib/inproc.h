@@ -109,6 +109,7 @@ struct inproc {
 	struct rt_rand rand;
 	int64_t now_ms;
 	int64_t wall_ms;
+	int64_t ticked_ms;  /* when the node last had a NODE_TICK */
 	int64_t contact_ms; /* see srv_contact; of a server alone, what the test says; else INT64_MAX */
 	bool leaderless; /* likewise */
 	bool may_read;   /* readers are served then; config.read_only_mode at first */
