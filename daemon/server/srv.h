@@ -54,6 +54,8 @@ struct srv_config {
 	int64_t zxid;                  /* of the state when the shard begins */
 	const struct srv_ring *ring;   /* shared by all shards, made with the same hash_seed */
 	bool skip_acl;
+	bool exists_needs_read; /* and so do the events of one-shot watches */
+	bool hide_event_zxid;   /* from all but extended connections */
 	bool reconfig_enabled;
 	bool members_change; /* there is a core that can do it: else reconfig is UNIMPLEMENTED */
 };

@@ -329,6 +329,8 @@ bool sync_passed(struct srv *s, struct srv_conn *c, size_t bytes);
 /* A node's Stat as this connection gets it: on an extended one the owner also says what kind of node it is. */
 struct wire_stat read_stat(
 	const struct srv_conn *c, const struct state *view, const struct znode *n);
+/* The node that a read of the path means, or NULL. As in ZooKeeper, the empty path is the root. */
+const struct znode *read_find(const struct state *view, struct rt_slice path);
 bool read_op(int32_t op);
 void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body, const struct state *view);

@@ -58,6 +58,11 @@ struct wire_stat read_stat(
 	return stat;
 }
 
+const struct znode *read_find(const struct state *view, struct rt_slice path)
+{
+	return state_find(view, path.len == 0 ? rt_slice_str("/") : path);
+}
+
 static struct wire_stat stat_of(const struct reading *q, const struct znode *n)
 {
 	return read_stat(q->c, q->view, n);
@@ -76,7 +81,7 @@ static const struct znode *readable_node(
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return NULL;
 	}
-	const struct znode *n = state_find(q->view, ret->path);
+	const struct znode *n = read_find(q->view, ret->path);
 	if (n == NULL)
 		refuse(q, ZK_NO_NODE);
 	else if (!permitted(q, n, WIRE_PERM_READ))
@@ -86,7 +91,8 @@ static const struct znode *readable_node(
 	return NULL;
 }
 
-/* exists leaves its watch whether the node is there or not, and asks for no permission. */
+/* exists leaves its watch whether the node is there or not, and asks for no permission unless
+ * existsNeedsRead is set. */
 static void read_exists(const struct reading *q)
 {
 	struct wire_path_watch_request r;
@@ -94,11 +100,19 @@ static void read_exists(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
+	const struct znode *n = read_find(q->view, r.path);
+	if (n == NULL && memchr(r.path.p, '\0', r.path.len) != NULL) {
+		refuse(q, ZK_BAD_ARGUMENTS); /* ZooKeeper checks this here, and in no other read */
+		return;
+	}
+	if (n != NULL && q->s->config.exists_needs_read && !permitted(q, n, WIRE_PERM_READ)) {
+		refuse(q, ZK_NO_AUTH);
+		return;
+	}
 	if (r.watch && !watch_add(q->s, q->c, WATCH_DATA, r.path, 0)) {
 		refuse(q, ZK_SYSTEM_ERROR);
 		return;
 	}
-	const struct znode *n = state_find(q->view, r.path);
 	if (n == NULL) {
 		refuse(q, ZK_NO_NODE);
 		return;
@@ -206,7 +220,7 @@ static void read_acl(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
-	const struct znode *n = state_find(q->view, r.path);
+	const struct znode *n = read_find(q->view, r.path);
 	if (n == NULL) {
 		refuse(q, ZK_NO_NODE);
 		return;
@@ -262,7 +276,7 @@ static void read_check(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
-	const struct znode *n = state_find(q->view, r.path);
+	const struct znode *n = read_find(q->view, r.path);
 	if (!state_path_valid(r.path))
 		refuse(q, ZK_BAD_ARGUMENTS);
 	else if (n == NULL)
@@ -278,7 +292,7 @@ static void read_check(const struct reading *q)
 /* One read of a multiRead: its own outcome, whatever became of the others. */
 static void put_part(const struct reading *q, int32_t op, struct rt_slice path, struct rt_buf *out)
 {
-	const struct znode *n = state_find(q->view, path);
+	const struct znode *n = read_find(q->view, path);
 	struct wire_error_response e = { .err = n == NULL                          ? ZK_NO_NODE
 						: !permitted(q, n, WIRE_PERM_READ) ? ZK_NO_AUTH
 										   : ZK_OK };
@@ -398,7 +412,7 @@ static void read_descendants(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
-	const struct znode *n = state_find(q->view, r.path);
+	const struct znode *n = read_find(q->view, r.path);
 	if (n == NULL) {
 		refuse(q, ZK_NO_NODE);
 	} else if (!permitted(q, n, WIRE_PERM_READ)) {

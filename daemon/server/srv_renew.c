@@ -169,7 +169,7 @@ static bool never_there(const struct state *view, struct rt_slice path, int64_t 
 static struct shown look(const struct slice *q, enum list list, struct rt_slice path)
 {
 	const int64_t since = q->r->from;
-	struct shown w = { .node = state_find(q->view, path) };
+	struct shown w = { .node = read_find(q->view, path) };
 	struct base_stat st;
 	if (w.node == NULL) {
 		bool believed = list == LIST_DATA || list == LIST_CHILD;
@@ -229,16 +229,16 @@ static void judge(const struct slice *q, enum list list, struct rt_slice path)
 	}
 	struct shown now = look(q, list, path);
 	r->missed |= now.missed;
-	if (one_shot && now.event != 0 && (now.never || !r->exact)) {
+	bool shown = now.node == NULL || (one_shot && !q->s->config.exists_needs_read) ||
+		     state_permits(q->view, now.node, WIRE_PERM_READ, conn_identities(q->c));
+	if (one_shot && shown && now.event != 0 && (now.never || !r->exact)) {
 		tell(q, now.event, path);
 		if (w != NULL)
 			watch_remove(q->s, w);
 		return;
 	}
 	r->doubtful |= r->step == ARM && one_shot && now.event == WIRE_EVENT_DELETED;
-	if (!one_shot && !r->exact &&
-		(now.node == NULL ||
-			state_permits(q->view, now.node, WIRE_PERM_READ, conn_identities(q->c)))) {
+	if (!one_shot && shown && !r->exact) {
 		tell(q, now.event, path);
 		tell(q, now.event2, path);
 	}

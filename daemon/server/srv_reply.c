@@ -68,6 +68,14 @@ void reply_too_long(
 	reply_error(s, c, h->xid, h->op, ZK_SYSTEM_ERROR);
 }
 
+/* ZooKeeper's C client before 3.5 takes an event's zxid as the last one it has seen. If its connection
+ * broke between two events of one zxid, it would never ask for the second. Its handshake has no
+ * readOnly byte, which came with the release that stopped this. */
+static bool gets_event_zxid(const struct srv *s, const struct srv_conn *c)
+{
+	return c->extended || (c->with_read_only && !s->config.hide_event_zxid);
+}
+
 void reply_event(struct srv *s, struct srv_conn *c, const struct event *e)
 {
 	struct wire_watcher_event ev = { .type = e->type, .state = 3, .path = e->path };
@@ -75,9 +83,8 @@ void reply_event(struct srv *s, struct srv_conn *c, const struct event *e)
 	/* thousands may be told this and nothing else: a buffer of the pool's for each would be megabytes */
 	if (c->out.p == NULL)
 		(void)rt_buf_reserve(&c->out, 4 + WIRE_REPLY_HEADER_BYTES + bytes);
-	/* older clients would take a zxid for what they have seen, and lose the rest of a multi */
-	struct rt_writer w =
-		reply_begin(s, c, WIRE_XID_NOTIFICATION, c->extended ? e->zxid : -1, 0, bytes);
+	struct rt_writer w = reply_begin(
+		s, c, WIRE_XID_NOTIFICATION, gets_event_zxid(s, c) ? e->zxid : -1, 0, bytes);
 	wire_watcher_event_encode(&w, &ev);
 	s->told_bytes += bytes;
 	s->stats.events++;

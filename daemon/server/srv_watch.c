@@ -150,7 +150,8 @@ void watch_done(struct srv *s)
 static bool lasting(const struct watch *w) { return w->kind >= WATCH_PERSISTENT; }
 
 /* Who asks for a watch with a read has shown that it may read, or, with exists, need not; a lasting watch shows names
- * and changes that its client never asked for one by one. */
+ * and changes that its client never asked for one by one. With existsNeedsRead, no watch may show what exists
+ * would refuse; a one-shot watch then stays armed, as its client believes it is. */
 static bool may_read(const struct srv *s, const struct srv_conn *c, const struct event *e)
 {
 	return e->readers.p == NULL || state_list_permits(e->readers, WIRE_PERM_READ,
@@ -170,7 +171,7 @@ static bool send_first(const struct srv *s, const struct srv_conn *c, size_t wai
 static bool fire(struct srv *s, struct watch *w, const struct event *e, bool past)
 {
 	struct srv_conn *c = w->conn;
-	if (lasting(w) && !may_read(s, c, e))
+	if ((lasting(w) || s->config.exists_needs_read) && !may_read(s, c, e))
 		return true;
 	bool told = c->told_event >= s->event_number || (past && renew_told(s, c, e));
 	if (!lasting(w)) {

@@ -117,19 +117,12 @@ def path_of(request):
     return request[1][0] if request[1] else None
 
 
-HIDDEN = "A one-shot watch fires whoever may read the node by then"
+HIDDEN = "By default a one-shot watch fires even if its client may no longer read the node"
 
 
 def hidden(got):
     """An event that ZooKeeper may keep from this session."""
     return got[0] == "event" and got[2].startswith(zk_sequence.SECRET)
-
-
-def empty_path(request, pando, real):
-    if request[0] == "multi_read" and len(pando[3]) == len(real[3]):
-        return all(p == r or op[1] == "" and p == (-1, zkwire.NONODE)
-                   for op, p, r in zip(request[1][0], pando[3], real[3]))
-    return path_of(request) == "" and pando[1] == zkwire.NONODE
 
 
 def check_watches(request, pando, real):
@@ -140,8 +133,7 @@ def check_watches(request, pando, real):
 # How pando-protocol(7) begins to explain it, and whether a difference is that one.
 ACCEPTED = (
     ("create2 in a multi is answered with type 15", multi_create2),
-    ("checkWatches tells of the connection's own watches", check_watches),
-    ("An empty path does not exist for reads", empty_path),
+    ("checkWatches considers only the connection's own watches", check_watches),
 )
 
 

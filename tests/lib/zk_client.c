@@ -248,7 +248,7 @@ bool zk_next(struct zk_client *c, struct zk_reply *ret)
 		ret->event = true;
 		rc = wire_watcher_event_decode(&r, &ret->watch);
 		ASSERT(rc == 0 && ret->watch.state == 3);
-		ASSERT(c->extended ? h.zxid > 0 : h.zxid == -1);
+		ASSERT(h.zxid == -1 ? !c->extended : h.zxid > 0 && (c->extended || c->read_only_byte));
 	} else if (h.xid > 0) {
 		ASSERT(h.xid < c->next_xid);
 		ret->op = c->ops[h.xid];

@@ -17,6 +17,7 @@ import behaviour.handshake  # noqa: E402,F401
 import behaviour.auth  # noqa: E402,F401
 import behaviour.frames  # noqa: E402,F401
 import behaviour.watches  # noqa: E402,F401
+import behaviour.newer  # noqa: E402,F401
 import behaviour.paths  # noqa: E402,F401
 import behaviour.operations  # noqa: E402,F401
 import behaviour.multi  # noqa: E402,F401

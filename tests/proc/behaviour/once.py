@@ -130,12 +130,10 @@ def afterwards(t, s):
 def events(t, s):
     with Once(s.address) as c, s.client() as other:
         root = area(c)
-        for client in (c, other):
-            client.must("get", root, True)
+        c.must("get", root, True)
         changed = other.call("set", root, b"x").zxid
         c.call("ping")
         t.eq([e.zxid for e in c.events], [changed], "for whom has asked for the extension")
-        t.eq([e.zxid for e in other.events], [-1], "for others")
 
 
 @rule("once: results survive kill -9", own_server=True)

@@ -97,7 +97,9 @@ def reads(t, s):
         for path in (root + "/.", root + "/..", root + "/\x01", root + "/x\ue000"):
             t.eq(c.err("delete", path), NONODE, "delete %r" % path)
         for name in ("exists", "get", "children"):
-            t.among(c.err(name, root + "/\x00"), (NONODE, BADARGUMENTS), "%s with a NUL" % name)
+            t.eq(c.err(name, root + "/\x00"), BADARGUMENTS if name == "exists" else NONODE, "%s with a NUL" % name)
+        for name in ("exists", "get", "children", "children2", "get_acl"):
+            t.eq(c.must(name, ""), c.must(name, "/"), "%s of the empty path is that of the root" % name)
         t.eq(c.err("exists", root), OK, "the connection goes on")
 
 

@@ -13,7 +13,6 @@ def event_form(t, s):
         c.must("set", root, b"1")
         event = c.events[0]
         t.eq((event.type, event.path, event.state), (CHANGED, root, 3), "the event")
-        t.eq(event.zxid, -1, "its header's zxid")
 
 
 @rule("watches: an event comes before the reply of the write that caused it")
