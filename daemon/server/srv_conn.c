@@ -267,7 +267,7 @@ struct srv_touch srv_asked(struct srv *s, int64_t session_id, uint32_t generatio
 	/* milliseconds are cut: only more than the timeout is certain */
 	t.silent = s->now_ms - c->heard_ms > c->timeout_ms;
 	if (t.silent) {
-		conn_notice(s, c, "nothing heard for its timeout, connection closed: session",
+		conn_notice(s, c, "connection closed: client was silent for its session timeout; session",
 			session_id, NOTICE_INFO_HEX);
 		conn_forget_session(s, c);
 		conn_cut(s, c);
@@ -414,7 +414,7 @@ static bool next_frame(struct srv *s, struct srv_conn *c, struct rt_slice *ret)
 	if (need - 4 > s->config.frame_bytes) {
 		s->stats.frames_refused++;
 		s->stats.frames_too_long++;
-		conn_notice(s, c, "connection closed: length of a frame is above jute.maxbuffer",
+		conn_notice(s, c, "connection closed: frame is longer than jute.maxbuffer; length",
 			(int64_t)(need - 4), NOTICE_WARN);
 		conn_cut(s, c);
 		return false;

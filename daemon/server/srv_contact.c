@@ -60,12 +60,11 @@ static void let_go(struct srv *s, struct srv_conn *c)
 	s->stats.let_go++;
 	if (c->phase == CONN_ATTACHING || c->phase == CONN_NEW)
 		conn_notice(s, c,
-			"handshake closed without an answer: this server has no leader; waited ms",
+			"handshake refused: this server has no leader; milliseconds waited",
 			s->now_ms - c->waits_since_ms, NOTICE_WARN);
 	else
 		conn_notice(s, c,
-			"connection closed: this server has had no leader for a third of its session's "
-			"timeout; session",
+			"connection closed: no leader for a third of the session timeout; session",
 			c->session_id, NOTICE_WARN_HEX);
 	conn_cut(s, c);
 }

@@ -21,7 +21,7 @@ static void session_closed(struct srv *s, const struct change_session *x)
 	bool by_itself = c->phase == CONN_CLOSING;
 	conn_forget_session(s, c);
 	if (!by_itself) {
-		conn_notice(s, c, "session expired, connection closed: session", x->id,
+		conn_notice(s, c, "connection closed: session expired; session", x->id,
 			NOTICE_INFO_HEX);
 		conn_cut(s, c);
 	}
@@ -37,7 +37,7 @@ static void state_replaced(struct srv *s)
 			c->phase == CONN_FINISHED)
 			continue;
 		conn_notice(s, c,
-			"connection closed: this server has got its state from another one; session",
+			"connection closed: this server has installed a snapshot; session",
 			c->session_id, NOTICE_INFO_HEX);
 		if (c->session_id != 0 && conn_by_session(s, c->session_id) == c)
 			conn_forget_session(s, c);

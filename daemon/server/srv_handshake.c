@@ -78,7 +78,7 @@ static void refuse(struct srv *s, struct srv_conn *c)
 {
 	s->stats.sessions_refused++;
 	conn_notice(s, c,
-		"handshake answered \"expired\": no such session, or a wrong password; session",
+		"handshake answered with \"session expired\": unknown session or wrong password; session",
 		c->session_id, NOTICE_INFO_HEX);
 	respond(s, c, NULL);
 	c->session_id = 0;
@@ -90,7 +90,7 @@ static void refuse_ahead(struct srv *s, struct srv_conn *c)
 {
 	s->stats.closed_ahead++;
 	conn_notice(s, c,
-		"handshake closed without an answer: the client has seen a zxid that this server has not",
+		"handshake refused: client has seen a later zxid than this server; zxid",
 		c->last_zxid_seen, NOTICE_WARN_HEX);
 	c->session_id = 0;
 	conn_cut(s, c);
@@ -175,7 +175,7 @@ static void read_as(struct srv *s, struct srv_conn *c, const struct wire_connect
 		refuse(s, c); /* it was that of an earlier connection alone */
 	} else {
 		conn_notice(s, c,
-			"handshake closed without an answer: this server has no leader, and does not know session",
+			"handshake refused: this server has no leader and does not know session",
 			x.id, NOTICE_INFO_HEX);
 		c->session_id = 0;
 		conn_cut(s, c);
@@ -211,7 +211,7 @@ struct rt_list *handshake_frame(
 	c->received++;
 	if (!good) {
 		s->stats.frames_refused++;
-		conn_notice(s, c, "connection closed: its first frame is no handshake; bytes",
+		conn_notice(s, c, "connection closed: first frame is not a handshake; length",
 			frame.len, NOTICE_WARN);
 		conn_cut(s, c);
 		return NULL;
@@ -219,7 +219,7 @@ struct rt_list *handshake_frame(
 	if (q.session_id == 0 && s->refuse_sessions) {
 		s->stats.sessions_over++;
 		conn_notice(s, c,
-			"handshake closed without an answer: there are maxSessions sessions", 0,
+			"handshake refused: maxSessions reached", 0,
 			NOTICE_WARN_BARE);
 		conn_cut(s, c);
 		return NULL;

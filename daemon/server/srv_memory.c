@@ -31,7 +31,7 @@ void srv_shed(struct srv *s, uint64_t bytes)
 			return; /* the rest is on its way out */
 		s->stats.shed++;
 		conn_notice(s, c,
-			"connection closed: clients hold maxClientBytes, and it the most; bytes",
+			"connection closed: maxClientBytes reached and this client uses the most memory; bytes",
 			(int64_t)c->bytes, NOTICE_WARN);
 		conn_cut(s, c);
 		/* its driver frees the memory when it closes the socket, at its next flush */

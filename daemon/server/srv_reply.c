@@ -34,7 +34,7 @@ struct rt_writer reply_begin(
 	if (p == NULL) {
 		s->stats.unread_closed++;
 		conn_notice(s, c,
-			"connection closed: its client does not read its replies; bytes waiting",
+			"connection closed: client is not reading its replies; unread bytes",
 			(int64_t)conn_output_bytes(c), NOTICE_WARN);
 		conn_cut(s, c);
 		return (struct rt_writer){ .full = true };
@@ -62,7 +62,7 @@ void reply_error(struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, int
 void reply_too_long(
 	struct srv *s, struct srv_conn *c, const struct wire_request_header *h, size_t bytes)
 {
-	conn_notice(s, c, "listing refused: it is longer than maxReplyBytes; bytes", (int64_t)bytes,
+	conn_notice(s, c, "listing refused: reply is longer than maxReplyBytes; bytes", (int64_t)bytes,
 		NOTICE_WARN);
 	s->stats.replies_refused++;
 	reply_error(s, c, h->xid, h->op, ZK_SYSTEM_ERROR);

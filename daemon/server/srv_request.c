@@ -169,21 +169,21 @@ void srv_auth_answer(struct srv *s, uint64_t conn, bool accepted)
 		return;
 	}
 	s->stats.auth_failed++;
-	conn_notice(s, c, "connection closed: authentication refused", 0, NOTICE_WARN_BARE);
+	conn_notice(s, c, "connection closed: authentication failed", 0, NOTICE_WARN_BARE);
 	conn_finish(s, c);
 }
 
 static void note_growth_refused(struct srv *s, const struct srv_conn *c, int32_t op)
 {
 	s->stats.growth_refused++;
-	conn_notice(s, c, "request refused: the disk is nearly full; operation", op, NOTICE_WARN);
+	conn_notice(s, c, "request refused: the disk is nearly full; opcode", op, NOTICE_WARN);
 }
 
 void request_note_undecodable(struct srv *s, const struct srv_conn *c, int32_t op)
 {
 	s->stats.undecodable++;
 	conn_notice(s, c,
-		"request answered with MARSHALLING_ERROR: it cannot be decoded; operation", op,
+		"request failed with MARSHALLING_ERROR: cannot decode it; opcode", op,
 		NOTICE_WARN);
 }
 
@@ -290,7 +290,7 @@ static void serve_local(struct srv *s, struct srv_conn *c, const struct wire_req
 	} else if (h->op == WIRE_OP_RECONFIG) {
 		reply_error(s, c, h->xid, h->op, refuse_reconfig(s, c, body));
 	} else {
-		conn_notice(s, c, "request answered with UNIMPLEMENTED; operation", h->op, NOTICE_INFO);
+		conn_notice(s, c, "request failed with UNIMPLEMENTED; opcode", h->op, NOTICE_INFO);
 		reply_error(s, c, h->xid, h->op, ZK_UNIMPLEMENTED);
 	}
 }
@@ -328,7 +328,7 @@ enum served request_serve(
 	if (wire_request_header_decode(&r, &h) != 0) {
 		s->stats.frames_refused++;
 		conn_notice(s, c,
-			"connection closed: a frame is too short for a request header; bytes",
+			"connection closed: frame is too short for a request header; length",
 			frame.len, NOTICE_WARN);
 		conn_cut(s, c);
 		return SERVED;
