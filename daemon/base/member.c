@@ -2,7 +2,7 @@
 
 #include "schema/errors_gen.h"
 
-#define FORM "; write HOST:PORT[:PORT][:participant|observer][;[ADDRESS:]CLIENTPORT]"
+#define FORM "; expected HOST:PORT[:PORT][:participant|observer][;[ADDRESS:]CLIENTPORT]"
 #define HOST_BYTES_MAX 255 /* of any name in the DNS */
 /* For "%.*s": what was given, cut so that the rest has room. */
 #define CUT(s) (int)((s).len < 60 ? (s).len : 60), (const char *)(s).p
@@ -36,7 +36,7 @@ static int take_port(
 		v = v * 10 + (s.p[i] - '0');
 	if (!is_number(s) || v < least || v > 65535)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"the %s '%.*s' is no number from %u to 65535" FORM, what, CUT(s),
+			"the %s '%.*s' is not a number from %u to 65535" FORM, what, CUT(s),
 			(unsigned)least);
 	*ret = v;
 	return 0;
@@ -60,7 +60,7 @@ static int take_host(struct rt_slice *rest, struct rt_slice *ret, struct rt_err 
 		if (!next_part(&inside, ']', &host) || inside.p == NULL ||
 			(inside.len > 0 && inside.p[0] != ':'))
 			return rt_err_set(ret_err, PANDO_EINVAL,
-				"what begins with [ is no [ADDRESS] with a colon behind it" FORM);
+				"malformed IPv6 address: [ADDRESS] must be followed by a colon" FORM);
 		*rest = inside.len > 0 ? rt_slice_of(inside.p + 1, inside.len - 1)
 				       : (struct rt_slice){ NULL, 0 };
 	} else if (!next_part(rest, ':', &host)) {
@@ -72,7 +72,7 @@ static int take_host(struct rt_slice *rest, struct rt_slice *ret, struct rt_err 
 		       memchr("/[]|,;=\"'\\", host.p[i], 10) == NULL;
 	if (!good)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"'%.*s' is neither an address nor a host name" FORM, CUT(host));
+			"'%.*s' is not an IP address or host name" FORM, CUT(host));
 	*ret = host;
 	return 0;
 }
@@ -87,7 +87,7 @@ static int take_client(struct rt_slice text, struct member *m, struct rt_err *re
 	}
 	uint32_t v;
 	int r = port.p != NULL ? take_port(port, "client port", 0, &v, ret_err)
-			       : rt_err_set(ret_err, PANDO_EINVAL, "there is no client port" FORM);
+			       : rt_err_set(ret_err, PANDO_EINVAL, "missing client port" FORM);
 	if (r == 0)
 		m->client_port = (int32_t)v;
 	return r;
@@ -99,17 +99,16 @@ int member_parse(struct rt_slice text, struct member *ret, struct rt_err *ret_er
 	struct rt_slice rest = text, server, part;
 	if (text.len > 0 && memchr(text.p, '|', text.len) != NULL)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"it has several addresses, separated by |, which pando does not support" FORM);
+			"multiple addresses separated by | are not supported" FORM);
 	if (!next_part(&rest, ';', &server) || server.len == 0)
-		return rt_err_set(ret_err, PANDO_EINVAL, "there is no address" FORM);
+		return rt_err_set(ret_err, PANDO_EINVAL, "missing address" FORM);
 	int r = take_host(&server, &m.host, ret_err);
 	if (r < 0)
 		return r;
 	if (!next_part(&server, ':', &part))
-		return rt_err_set(
-			ret_err, PANDO_EINVAL, "there is no port for the other servers" FORM);
+		return rt_err_set(ret_err, PANDO_EINVAL, "missing peer port" FORM);
 	uint32_t port;
-	r = take_port(part, "port", 1, &port, ret_err);
+	r = take_port(part, "peer port", 1, &port, ret_err);
 	if (r < 0)
 		return r;
 	m.peer_port = (uint16_t)port;
@@ -125,17 +124,55 @@ int member_parse(struct rt_slice text, struct member *ret, struct rt_err *ret_er
 		m.observer = same_word(part, "observer");
 		if (!m.observer && !same_word(part, "participant"))
 			return rt_err_set(ret_err, PANDO_EINVAL,
-				"'%.*s' is neither a port nor participant nor observer%s" FORM,
-				CUT(part),
-				m.election_port == 0 ? "; an IPv6 address stands in brackets" : "");
+				"'%.*s' is not a port, participant or observer%s" FORM, CUT(part),
+				m.election_port == 0 ? "; an IPv6 address must be in brackets"
+						     : "");
 	}
 	if (server.p != NULL)
-		return rt_err_set(ret_err, PANDO_EINVAL, "'%.*s' is too much" FORM, CUT(server));
+		return rt_err_set(ret_err, PANDO_EINVAL, "unexpected '%.*s' after the role" FORM,
+			CUT(server));
 	if (rest.p != NULL)
 		r = take_client(rest, &m, ret_err);
 	if (r == 0)
 		*ret = m;
 	return r;
+}
+
+bool member_parse_id(struct rt_slice text, uint32_t *ret)
+{
+	uint64_t v = 0;
+	if (!is_number(text))
+		return false;
+	for (uint32_t i = 0; i < text.len && v <= INT32_MAX; i++)
+		v = v * 10 + (text.p[i] - '0');
+	if (v > INT32_MAX)
+		return false;
+	*ret = (uint32_t)v;
+	return true;
+}
+
+bool member_complete(struct member *m)
+{
+	enum { OFFSET = 1000 }; /* as in the customary 2888:3888 */
+	if (m->election_port != 0 && m->election_port != m->peer_port)
+		return false;
+	m->election_port =
+		(uint16_t)(m->peer_port + (m->peer_port <= UINT16_MAX - OFFSET ? OFFSET : -OFFSET));
+	return true;
+}
+
+static uint8_t lower(uint8_t c) { return c >= 'A' && c <= 'Z' ? (uint8_t)(c | 0x20) : c; }
+
+bool member_same_address(struct rt_slice line, struct rt_slice other_line)
+{
+	struct member a, b;
+	if (member_parse(line, &a, NULL) != 0 || member_parse(other_line, &b, NULL) != 0 ||
+		a.peer_port != b.peer_port || a.host.len != b.host.len)
+		return false;
+	for (uint32_t i = 0; i < a.host.len; i++)
+		if (lower(a.host.p[i]) != lower(b.host.p[i]))
+			return false;
+	return true;
 }
 
 static void print_at(struct rt_slice host, uint32_t port, struct rt_buf *out)

@@ -9,6 +9,8 @@
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_err.h"
 
+#define MEMBER_ID_MAX 255u
+
 /* Slices point into the text. */
 struct member {
 	struct rt_slice host; /* without brackets */
@@ -23,7 +25,19 @@ struct member {
 __attribute__((warn_unused_result)) int member_parse(
 	struct rt_slice text, struct member *ret, struct rt_err *ret_err);
 
-/* Appends the line with all its parts, as ZooKeeper shows it. */
+/* Parses a decimal server id; false unless it is all digits and fits 31 bits. Does not apply
+ * MEMBER_ID_MAX. */
+bool member_parse_id(struct rt_slice text, uint32_t *ret);
+
+/* ZooKeeper's Java client rejects a line whose election port is missing or equals the peer port.
+ * Gives such a member a placeholder port, and returns whether it did. */
+bool member_complete(struct member *m);
+
+/* Whether both lines are valid and have the same host, ignoring case, and the same peer port. */
+bool member_same_address(struct rt_slice line, struct rt_slice other_line);
+
+/* Appends the line with all its parts, as ZooKeeper shows it. Apply writes this into the tree, so
+ * neither the output nor what member_parse accepts may change without a new apply level. */
 void member_print(const struct member *m, struct rt_buf *out);
 
 /* Appends "host:peerPort", where the other servers reach it. */

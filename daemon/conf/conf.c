@@ -37,7 +37,7 @@ void run_conf_say(struct rt_buf *out, struct rt_slice bytes)
 	size_t n = bytes.len < SAY_BYTES_MAX ? bytes.len : SAY_BYTES_MAX;
 	for (size_t i = 0; i < n; i++) {
 		uint8_t c = bytes.p[i];
-		if (c < 0x20 || c == 0x7f)
+		if (c < 0x20 || c >= 0x7f)
 			rt_buf_fmt(out, "\\x%02x", (unsigned)c);
 		else
 			rt_buf_char(out, (char)c);
@@ -72,17 +72,6 @@ __attribute__((format(printf, 5, 6))) static int bad_value(const struct run_conf
 	int r = rt_err_set(ret_err, PANDO_EINVAL, "%.*s", (int)b.len, (const char *)b.p);
 	rt_buf_done(&b);
 	return r;
-}
-
-void run_conf_notice(struct rt_buf *notices, const char *fmt, ...)
-{
-	if (notices == NULL)
-		return;
-	va_list ap;
-	va_start(ap, fmt);
-	rt_buf_vfmt(notices, fmt, ap);
-	va_end(ap);
-	rt_buf_char(notices, '\n');
 }
 
 bool run_conf_is_word(const char *words, const char *text, int *ret_at)
@@ -174,12 +163,12 @@ static int set_number(struct run_conf *conf, const struct run_conf_key *row, con
 	ASSERT(has_def);
 	if (!number_of(row->type, value, &v))
 		return bad_value(row, where, value, ret_err,
-			"is not a %s; write one from %ld to %ld (default %s)", noun, (long)row->min,
+			"is not a %s; expected %ld to %ld (default %s)", noun, (long)row->min,
 			(long)row->max, row->def);
 	/* The default may lie outside: a -1 that stands for something else. */
 	if (v != def && (v < row->min || v > row->max))
 		return bad_value(row, where, value, ret_err,
-			"is out of range; write a %s from %ld to %ld (default %s)", noun,
+			"is out of range; expected a %s from %ld to %ld (default %s)", noun,
 			(long)row->min, (long)row->max, row->def);
 	*(int64_t *)field_of(conf, row) = v;
 	return 0;
@@ -213,13 +202,12 @@ static int set_text(struct run_conf *conf, const struct run_conf_key *row, const
 		}
 		if (strpbrk(value, " \t[]/") != NULL)
 			return bad_value(row, where, value, ret_err,
-				"is neither an address nor a host name; write one, or * for all "
-				"addresses");
+				"is not an IP address or host name; use * for all addresses");
 	}
 	if (field == &conf->super_digest && !is_super_digest(value))
 		return bad_value(row, where, value, ret_err,
-			"is not a digest; write super: and the base64 form of the SHA-1 of "
-			"super:PASSWORD");
+			"is not a digest; expected super: followed by the base64-encoded SHA-1 "
+			"of super:PASSWORD");
 	run_conf_replace(field, value);
 	return 0;
 }
@@ -228,22 +216,24 @@ int run_conf_set_used(struct run_conf *conf, const struct run_conf_key *row, con
 	const char *where, struct rt_err *ret_err)
 {
 	if (*value == '\0' && row->type != RUN_CONF_T_LIST)
-		return rt_err_set(ret_err, PANDO_EINVAL, "%s: %s has no value; write %s=VALUE%s%s",
-			where, row->name, row->name, *row->def != '\0' ? ", the default is " : "",
-			row->def);
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"%s: %s has no value; expected %s=VALUE%s%s%s", where, row->name, row->name,
+			*row->def != '\0' ? " (default " : "", row->def,
+			*row->def != '\0' ? ")" : "");
 	int at;
 	switch (row->type) {
 	case RUN_CONF_T_BOOL:
 		if (!run_conf_is_word("no|yes|false|true", value, &at))
 			return bad_value(row, where, value, ret_err,
-				"is neither yes nor no; write yes, no, true or false (default %s)",
+				"is not a boolean; expected yes, no, true or false (default %s)",
 				row->def);
 		*(bool *)field_of(conf, row) = at % 2 == 1;
 		return 0;
 	case RUN_CONF_T_WORD:
 		if (!run_conf_is_word(row->words, value, &at))
 			return bad_value(row, where, value, ret_err,
-				"is unknown; write one of %s (default %s)", row->words, row->def);
+				"is not valid; expected one of %s (default %s)", row->words,
+				row->def);
 		*(int *)field_of(conf, row) = at;
 		return 0;
 	case RUN_CONF_T_INT:
@@ -260,20 +250,90 @@ int run_conf_set_used(struct run_conf *conf, const struct run_conf_key *row, con
 	UNREACHABLE("type of key");
 }
 
-static int unknown_key(struct rt_slice key, const char *where, struct rt_err *ret_err)
+static bool is_ascii(const char *text)
 {
+	while (*text != '\0' && (uint8_t)*text < 0x7f)
+		text++;
+	return *text == '\0';
+}
+
+/* ZooKeeper ignores unknown keys, so real files have them. That is only safe to copy where the key
+ * that was meant protects nothing. */
+static int unknown_key(const struct run_conf *conf, const char *key, const char *where,
+	struct rt_buf *notices, struct rt_err *ret_err)
+{
+	const struct run_conf_key *guard = run_conf_guard_near(key, strlen(key));
+	struct rt_slice near = run_conf_nearest(key, strlen(key));
+	bool fatal = guard != NULL || conf->in_dynamic_file || !is_ascii(key);
 	struct rt_buf b;
 	rt_buf_init(&b, 4096);
 	rt_buf_fmt(&b, "%s: unknown key ", where);
-	run_conf_say(&b, key);
-	struct rt_slice near = run_conf_nearest((const char *)key.p, key.len);
-	if (near.p != NULL)
+	run_conf_say(&b, rt_slice_str(key));
+	if (!fatal)
+		rt_buf_str(&b, " (ignored)");
+	if (!is_ascii(key))
+		rt_buf_str(&b,
+			"; it contains a non-ASCII character, such as a no-break space: retype the line");
+	else if (guard != NULL)
+		rt_buf_fmt(&b,
+			"; did you mean %s? That key affects access, durability or where the data "
+			"is, so correct or remove this line",
+			guard->name);
+	else if (near.p != NULL)
 		rt_buf_fmt(&b, "; did you mean %.*s?", (int)near.len, (const char *)near.p);
 	else
-		rt_buf_str(&b, "; see pando.conf(5) for those that there are");
-	int r = rt_err_set(ret_err, PANDO_EINVAL, "%.*s", (int)b.len, (const char *)b.p);
+		rt_buf_str(&b, "; see pando.conf(5) for the list of keys");
+	int r = 0;
+	if (fatal)
+		r = rt_err_set(ret_err, PANDO_EINVAL, "%.*s", (int)b.len, (const char *)b.p);
+	else
+		run_conf_warn(notices, "%.*s", (int)b.len, (const char *)b.p);
 	rt_buf_done(&b);
 	return r;
+}
+
+/* A line that ZooKeeper reads as the safe setting must not silently mean the unsafe one here.
+ * ZooKeeper turns an unrecognised key K of its file into the property zookeeper.K, so a key that
+ * already has that prefix has no effect there. */
+static int compare_with_zookeeper(const struct run_conf_key *row, const char *key,
+	const char *value, const char *where, struct rt_buf *notices, struct rt_err *ret_err)
+{
+	bool prefixed = strncmp(key, "zookeeper.", 10) == 0 && strcmp(where, "--set") != 0;
+	bool skips_acl = strcmp(row->name, "skipACL") == 0 &&
+			 run_conf_is_word("yes|true", value, NULL);
+	if (skips_acl && strcmp(value, "yes") != 0)
+		return bad_value(row, where, value, ret_err,
+			"is ambiguous: ZooKeeper skips ACL checks only for the exact word yes; use "
+			"skipACL=yes to turn them off, or skipACL=no to keep them");
+	if (skips_acl && prefixed)
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"%s: zookeeper.skipACL=yes is ambiguous: in a file, ZooKeeper ignores it and "
+			"checks ACLs; use skipACL=yes to turn them off, or remove the line",
+			where);
+	if (row->secret && prefixed)
+		run_conf_warn(notices,
+			"%s: %s takes effect here, but ZooKeeper ignores it in a file; remove the "
+			"prefix zookeeper. to confirm it",
+			where, key);
+	if (run_conf_is_word("datadir.autocreate|readonlymode.enabled", row->name, NULL) &&
+		strcasecmp(value, "yes") == 0)
+		run_conf_warn(notices,
+			"%s: %s=%s means true here, but false to ZooKeeper; use true or false",
+			where, row->name, value);
+	return 0;
+}
+
+/* Paths are taken literally, so such a character would select another directory. */
+static void note_invisible(const struct run_conf_key *row, const char *value, const char *where,
+	struct rt_buf *notices)
+{
+	if (row->type == RUN_CONF_T_PATH &&
+		(strstr(value, "\xc2\xa0") != NULL || strstr(value, "\xe2\x80\x8b") != NULL ||
+			strstr(value, "\xef\xbb\xbf") != NULL))
+		run_conf_warn(notices,
+			"%s: %s contains a no-break or zero-width space, which is part of the path; "
+			"retype the line if that is not intended",
+			where, row->name);
 }
 
 static bool starts_same(const char *a, const char *b)
@@ -292,8 +352,8 @@ static void note_twice(const struct run_conf *conf, struct run_conf_match m, con
 	if (first == NULL || m.row->name[n - 1] == '*' || m.row->name[n - 1] == 'N')
 		return;
 	if (starts_same(first, where))
-		run_conf_notice(notices, "%s: %s is given again; this line replaces the one at %s",
-			where, m.row->name, first);
+		run_conf_notice(notices, "%s: duplicate key %s; this line overrides %s", where,
+			m.row->name, first);
 }
 
 static bool may_be_dynamic(const struct run_conf_key *row)
@@ -302,28 +362,46 @@ static bool may_be_dynamic(const struct run_conf_key *row)
 	       strcmp(row->name, "group.N") == 0 || strcmp(row->name, "weight.N") == 0;
 }
 
+/* Monitoring tools read these two from the conf command. As they have no effect, a bad value is no
+ * error. */
+static void keep_for_echo(struct run_conf *conf, const struct run_conf_key *row, const char *value)
+{
+	int64_t v;
+	if (!number_of(RUN_CONF_T_INT, value, &v) || v < 0 || v > INT32_MAX)
+		return;
+	if (strcmp(row->name, "initLimit") == 0)
+		conf->init_limit = v;
+	else if (strcmp(row->name, "syncLimit") == 0)
+		conf->sync_limit = v;
+}
+
 static int assign_text(struct run_conf *conf, const char *key, const char *value, const char *where,
 	struct rt_buf *notices, struct rt_err *ret_err)
 {
 	struct run_conf_match m = run_conf_lookup(key, strlen(key));
 	if (m.row == NULL)
-		return unknown_key(rt_slice_str(key), where, ret_err);
+		return unknown_key(conf, key, where, notices, ret_err);
 	note_twice(conf, m, where, notices);
 	int r = 0;
 	if (conf->in_dynamic_file && !may_be_dynamic(m.row))
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: %.*s does not belong into the file of dynamicConfigFile, which names "
-			"the ensemble's servers; move it to the configuration file",
+			"%s: %.*s is not allowed in the dynamic configuration file, which only "
+			"lists members; move it to the main configuration file",
 			where, CUT(key));
 	if (m.row->type == RUN_CONF_T_SERVER) {
 		r = run_conf_take_member(conf, key, value, where, notices, ret_err);
+		conf->members_incomplete = conf->members_incomplete || r < 0;
 	} else if (m.row->class == RUN_CONF_USED) {
-		r = run_conf_set_used(conf, m.row, value, where, ret_err);
+		note_invisible(m.row, value, where, notices);
+		r = compare_with_zookeeper(m.row, key, value, where, notices, ret_err);
+		if (r == 0)
+			r = run_conf_set_used(conf, m.row, value, where, ret_err);
 	} else if (m.row->class == RUN_CONF_REFUSED) {
 		if (!run_conf_is_word(m.row->words, value, NULL))
-			return rt_err_set(ret_err, PANDO_EINVAL, "%s: %.*s is refused: %s", where,
-				CUT(key), m.row->text);
+			return rt_err_set(ret_err, PANDO_EINVAL, "%s: %.*s is not supported: %s",
+				where, CUT(key), m.row->text);
 	} else if (!run_conf_is_word(m.row->words, value, NULL)) {
+		keep_for_echo(conf, m.row, value);
 		run_conf_notice(
 			notices, "%s: %.*s has no effect: %s", where, CUT(key), m.row->text);
 	}
@@ -340,13 +418,13 @@ int run_conf_assign(struct run_conf *conf, struct rt_slice key, struct rt_slice 
 		uint8_t c = i < key.len ? key.p[i] : value.p[i - key.len];
 		if (c < 0x20 && c != '\t')
 			return rt_err_set(ret_err, PANDO_EINVAL,
-				"%s: the %s holds a control character (byte %u); no key or value "
-				"may",
+				"%s: the %s contains a control character (byte %u); remove it, "
+				"and write a literal backslash as \\\\",
 				where, i < key.len ? "key" : "value", (unsigned)c);
 	}
 	if (key.len == 0)
 		return rt_err_set(
-			ret_err, PANDO_EINVAL, "%s: there is no key; write KEY=VALUE", where);
+			ret_err, PANDO_EINVAL, "%s: missing key; expected KEY=VALUE", where);
 	char *k = run_conf_copy((const char *)key.p, key.len);
 	char *v = run_conf_copy((const char *)value.p, value.len);
 	int r = assign_text(conf, k, v, where, notices, ret_err);
@@ -364,7 +442,7 @@ int run_conf_set(struct run_conf *conf, const char *assignment, struct rt_buf *n
 		rt_buf_init(&b, 4096);
 		run_conf_say(&b, rt_slice_str(assignment));
 		int r = rt_err_set(ret_err, PANDO_EINVAL,
-			"--set %.*s: there is no value; write --set KEY=VALUE", (int)b.len,
+			"--set %.*s: missing value; expected --set KEY=VALUE", (int)b.len,
 			(const char *)b.p);
 		rt_buf_done(&b);
 		return r;
@@ -395,13 +473,13 @@ int run_conf_listen(struct run_conf *conf, const char *where, struct rt_err *ret
 	const char *wrong = NULL;
 	size_t len = colon == NULL ? 0 : (size_t)(colon - where);
 	if (colon == NULL)
-		wrong = "there is no port";
+		wrong = "missing port";
 	else if (memchr(where, ':', len) != NULL && !(where[0] == '[' && where[len - 1] == ']'))
-		wrong = "an IPv6 address stands in brackets";
+		wrong = "an IPv6 address must be in brackets";
 	if (wrong != NULL)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"--listen %.*s: %s; write ADDR:PORT, [V6ADDR]:PORT or *:PORT", CUT(where),
-			wrong);
+			"--listen %.*s: %s; expected ADDR:PORT, [V6ADDR]:PORT or *:PORT",
+			CUT(where), wrong);
 	struct run_conf_match addr = run_conf_lookup("clientPortAddress", 17);
 	struct run_conf_match port = run_conf_lookup("clientPort", 10);
 	char *a = len == 0 ? run_conf_copy("*", 1) : run_conf_copy(where, len);
@@ -419,6 +497,8 @@ int run_conf_listen(struct run_conf *conf, const char *where, struct rt_err *ret
 void run_conf_defaults(struct run_conf *conf)
 {
 	memset(conf, 0, sizeof *conf);
+	conf->init_limit = 10; /* as in ZooKeeper's sample configuration */
+	conf->sync_limit = 5;
 	size_t n;
 	const struct run_conf_key *rows = run_conf_keys(&n);
 	for (size_t i = 0; i < n; i++) {
@@ -468,8 +548,8 @@ static int finish_sessions(struct run_conf *conf, struct rt_err *ret_err)
 	const char *min_at = run_conf_given_at(conf, "minSessionTimeout");
 	const char *max_at = run_conf_given_at(conf, "maxSessionTimeout");
 	return rt_err_set(ret_err, PANDO_EINVAL,
-		"minSessionTimeout is %ld ms (%s), more than maxSessionTimeout, %ld ms (%s); write "
-		"minSessionTimeout not above maxSessionTimeout",
+		"minSessionTimeout of %ld ms (%s) exceeds maxSessionTimeout of %ld ms (%s); "
+		"lower the first or raise the second",
 		(long)conf->min_session_timeout_ms, min_at != NULL ? min_at : "2 ticks",
 		(long)conf->max_session_timeout_ms, max_at != NULL ? max_at : "20 ticks");
 }
@@ -483,38 +563,37 @@ static int size_for(const struct run_conf *conf, const char *name, int64_t *byte
 		return 0;
 	if (at != NULL)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: %s=%ld is too small for a %s of %ld; write at least %ld", at, name,
+			"%s: %s=%ld is too small for %s=%ld; it must be at least %ld", at, name,
 			(long)*bytes, cause, (long)cause_bytes, (long)least);
 	while (*bytes < least)
 		*bytes *= 2;
-	run_conf_notice(notices, "%s is raised to %ld, for a %s of %ld", name, (long)*bytes, cause,
+	run_conf_notice(notices, "%s raised to %ld to fit %s=%ld", name, (long)*bytes, cause,
 		(long)cause_bytes);
 	return 0;
 }
 
 /* A request has to fit into one file of the log, and its data into one reply. A listing is there up to four times
  * when it is answered, and one client alone must not be too many. */
-static int finish_sizes(struct run_conf *conf, struct rt_buf *notices, struct rt_err *ret_err)
+static void finish_sizes(struct run_conf *conf, struct run_conf_report *report)
 {
 	enum { ROOM = 1 << 20 }; /* far above what an entry or a reply adds */
 	int64_t request = conf->jute_maxbuffer_bytes;
-	int r = size_for(conf, "logSegmentBytes", &conf->log_segment_bytes, request + ROOM,
-		"jute.maxbuffer", request, notices, ret_err);
-	if (r == 0)
-		r = size_for(conf, "maxReplyBytes", &conf->max_reply_bytes, request + ROOM,
-			"jute.maxbuffer", request, notices, ret_err);
+	run_conf_passed(
+		report, size_for(conf, "logSegmentBytes", &conf->log_segment_bytes, request + ROOM,
+				"jute.maxbuffer", request, report->notices, &report->why));
+	run_conf_passed(
+		report, size_for(conf, "maxReplyBytes", &conf->max_reply_bytes, request + ROOM,
+				"jute.maxbuffer", request, report->notices, &report->why));
 	int64_t reply = conf->max_reply_bytes;
-	if (r == 0)
-		r = size_for(conf, "maxClientBytes", &conf->max_client_bytes, 4 * reply,
-			"maxReplyBytes", reply, notices, ret_err);
-	return r;
+	run_conf_passed(report, size_for(conf, "maxClientBytes", &conf->max_client_bytes, 4 * reply,
+					"maxReplyBytes", reply, report->notices, &report->why));
 }
 
 static void note_words(const struct run_conf *conf, struct rt_buf *notices)
 {
-	static const char *const words[] = { "*", "conf", "cons", "crst", "dirs", "dump", "envi",
-		"gtmk", "hash", "isro", "mntr", "ruok", "srst", "srvr", "stat", "stmk", "wchc",
-		"wchp", "wchs" };
+	static const char *const words[] = { "*", "conf", "cons", "crst", "diag", "dirs", "dump",
+		"envi", "gtmk", "hash", "isro", "mntr", "ruok", "srst", "srvr", "stat", "stmk",
+		"wchc", "wchp", "wchs" };
 	const char *at = run_conf_given_at(conf, "4lw.commands.whitelist");
 	for (const char *p = conf->four_letter_words; *p != '\0';) {
 		size_t n = strcspn(p, ", \t");
@@ -522,8 +601,8 @@ static void note_words(const struct run_conf *conf, struct rt_buf *notices)
 		for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
 			known = known || (strlen(words[i]) == n && memcmp(words[i], p, n) == 0);
 		if (!known)
-			run_conf_notice(notices,
-				"%s: 4lw.commands.whitelist: there is no command %.*s",
+			run_conf_warn(notices,
+				"%s: 4lw.commands.whitelist: unknown four-letter command %.*s",
 				at != NULL ? at : "default", (int)(n < 20 ? n : 20), p);
 		p += n + (p[n] != '\0');
 	}
@@ -532,26 +611,23 @@ static void note_words(const struct run_conf *conf, struct rt_buf *notices)
 static void note_dangers(const struct run_conf *conf, struct rt_buf *notices)
 {
 	if (conf->unsafe_no_fsync)
-		run_conf_notice(notices,
-			"%s: unsafeNoFsync=yes: THE LOG IS NOT SYNCED, a crash of the machine "
-			"loses acknowledged writes; this is for tests only",
+		run_conf_warn(notices,
+			"%s: unsafeNoFsync=yes: THE LOG IS NOT SYNCED, so a power failure or "
+			"kernel crash loses acknowledged writes; use this only for tests",
 			run_conf_given_at(conf, "unsafeNoFsync"));
 	if (conf->skip_acl)
-		run_conf_notice(notices,
-			"%s: skipACL=yes: every client may read and change every node",
+		run_conf_warn(notices,
+			"%s: skipACL=yes: ACL checks are off; any client can read and modify any znode",
 			run_conf_given_at(conf, "skipACL"));
 }
 
-int run_conf_finish(struct run_conf *conf, struct rt_buf *notices, struct rt_err *ret_err)
+void run_conf_complete(struct run_conf *conf, struct run_conf_report *report)
 {
 	ASSERT(!conf->finished);
-	int r = run_conf_finish_members(conf, notices, ret_err);
-	if (r == 0)
-		r = finish_sessions(conf, ret_err);
-	if (r == 0)
-		r = finish_sizes(conf, notices, ret_err);
-	if (r < 0)
-		return r;
+	struct rt_buf *notices = report->notices;
+	run_conf_finish_members(conf, report);
+	run_conf_passed(report, finish_sessions(conf, &report->why));
+	finish_sizes(conf, report);
 	if (conf->listen_backlog <= 0)
 		conf->listen_backlog = 1024;
 	/* ZooKeeper: a clientPort alone is bound on every address. Nothing at all is our own
@@ -566,8 +642,14 @@ int run_conf_finish(struct run_conf *conf, struct rt_buf *notices, struct rt_err
 	}
 	note_words(conf, notices);
 	note_dangers(conf, notices);
-	conf->finished = true;
-	return 0;
+	conf->finished = report->result == 0;
+}
+
+int run_conf_finish(struct run_conf *conf, struct rt_buf *notices, struct rt_err *ret_err)
+{
+	struct run_conf_report report = { .notices = notices, .first = ret_err };
+	run_conf_complete(conf, &report);
+	return report.result;
 }
 
 const char *run_conf_log_dir(const struct run_conf *conf)

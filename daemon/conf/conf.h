@@ -1,11 +1,12 @@
 /* pandod's configuration: one table of keys, one struct of values, one parser for files and
  *options.
  *
- * A configuration file is a Java properties file with ZooKeeper's keys, so that an existing zoo.cfg
- *works. A key is known in one of three ways: it is *used*; it is *accepted*, because it has no
- *meaning here, with a notice that says why; or it is *refused*, because ignoring it would give the
- *administrator less than was asked for. Any other key is an error that names the nearest known one.
- *pando.conf(5) describes them all.
+ * A configuration file is a Java properties file with ZooKeeper's keys, so that an existing
+ * zoo.cfg works. A key is known in one of three ways: it is *used*; it is *accepted*, because it
+ * has no meaning here, with a notice that says why; or it is *refused*, because ignoring it would
+ * give the administrator less than was asked for. Any other key is a warning that names the
+ * nearest known one, or an error if it resembles a key that guards access, durability or the
+ * data's location. pando.conf(5) describes them all.
  *
  *	struct run_conf conf;
  *	enum run_conf_todo todo;
@@ -15,10 +16,11 @@
  *	...print each line of notices, do what todo says...
  *	run_conf_done(&conf);
  *
- * Values come in the order file, then options from left to right; the last one wins. Strings belong
- *to the conf. Notices are whole lines, each with its place in front, appended to the caller's
- *buffer, which may be NULL. Not thread-safe while it is being filled; constant, and so free to
- *share, afterwards. */
+ * Values come in the order file, then options from left to right; the last one wins. Strings
+ * belong to the conf. Notices are whole lines, each with its place in front, appended to the
+ * caller's buffer, which may be NULL; run_conf_next_notice reads them. Reading continues after an
+ * error: the first is returned, and all are among the notices. Not thread-safe while it is being
+ * filled; constant, and so free to share, afterwards. */
 #ifndef PANDO_RUN_CONF_H
 #define PANDO_RUN_CONF_H
 
@@ -35,19 +37,20 @@
 
 enum run_conf_todo {
 	RUN_CONF_SERVE,
-	RUN_CONF_CHECK,      /* --check: the configuration is good, say so and end */
-	RUN_CONF_CHECK_DATA, /* --check-data: verify data_dir and end */
-	RUN_CONF_DUMP_DATA,  /* --dump-data: print data_dir and end */
-	RUN_CONF_SET_ASIDE,  /* --set-aside: put what is in data_dir aside and end */
+	RUN_CONF_CHECK,        /* --check: the configuration is good, say so and end */
+	RUN_CONF_CHECK_DATA,   /* --check-data: verify data_dir and end */
+	RUN_CONF_DUMP_DATA,    /* --dump-data: print data_dir and end */
+	RUN_CONF_SET_ASIDE,    /* --set-aside: put what is in data_dir aside and end */
 	RUN_CONF_NEW_ENSEMBLE, /* --new-ensemble: begin one from what is in data_dir and end */
-	RUN_CONF_VERSION,    /* --version */
-	RUN_CONF_HELP,       /* --help: print run_conf_help() */
+	RUN_CONF_VERSION,      /* --version */
+	RUN_CONF_HELP,         /* --help: print run_conf_help() */
 };
 
 enum {
 	RUN_CONF_FILE_BYTES_MAX = 16 << 20, /* a larger file is not a configuration */
 	RUN_CONF_LINE_BYTES_MAX = 64 << 10, /* key and value after unescaping, each */
 	RUN_CONF_KEYS_MAX = 320,
+	RUN_CONF_ERRORS_MAX = 100, /* a file with more is not read any further */
 };
 
 /* One server of the ensemble, of a line server.N=... */
@@ -86,6 +89,8 @@ struct run_conf {
 	bool standalone;       /* one server line is a server alone, which listens for no others */
 	bool read_only_mode;   /* readonlymode.enabled */
 	char *dynamic_file;
+	int64_t init_limit; /* these two have no effect; the conf command echoes them */
+	int64_t sync_limit;
 
 	/* sessions and time; both limits are set after run_conf_finish */
 	int64_t tick_time_ms;
@@ -111,6 +116,7 @@ struct run_conf {
 	int64_t max_pending_log_bytes; /* that the state file does not have */
 	int64_t close_timeout_ms;
 	int64_t watch_history_bytes;
+	bool watch_event_zxid;
 
 	/* access */
 	char *four_letter_words; /* as written; ask run_conf_allows_word() */
@@ -118,6 +124,7 @@ struct run_conf {
 	bool skip_acl;
 	bool reconfig_enabled;
 	bool enforce_quota;
+	bool exists_needs_read;
 
 	/* containers and TTL nodes */
 	bool ttl_nodes;
@@ -148,6 +155,7 @@ struct run_conf {
 	 * the table. */
 	char *set_at[RUN_CONF_KEYS_MAX];
 	bool in_dynamic_file;
+	bool members_incomplete; /* a server line was rejected */
 	bool finished;
 };
 
@@ -197,7 +205,8 @@ void run_conf_defaults(struct run_conf *conf);
 void run_conf_done(struct run_conf *conf);
 
 /* Reads the text of a configuration file, any bytes; `name` is what messages call it. 0 or
- * PANDO_EINVAL with *ret_err filled; what stood before the bad line has been taken then. */
+ * PANDO_EINVAL with *ret_err filled; the good lines have been taken even then. UTF-8, or UTF-16
+ * with a byte order mark. */
 __attribute__((warn_unused_result)) int run_conf_parse_text(struct run_conf *conf, const char *name,
 	const void *text, size_t len, struct rt_buf *notices, struct rt_err *ret_err);
 
@@ -225,6 +234,10 @@ __attribute__((warn_unused_result)) int run_conf_finish(
  * return. */
 __attribute__((warn_unused_result)) int run_conf_args(int argc, char **argv, struct run_conf *conf,
 	struct rt_buf *notices, enum run_conf_todo *ret_todo, struct rt_err *ret_err);
+
+/* Iterates over the notices; *inout_at starts at 0. The text points into the buffer. */
+bool run_conf_next_notice(const struct rt_buf *notices, size_t *inout_at,
+	enum run_conf_level *ret_level, struct rt_slice *ret_text);
 
 /* What --help prints. Static. */
 const char *run_conf_help(void);

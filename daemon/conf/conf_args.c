@@ -44,30 +44,29 @@ static const char help[] =
 	"       pandod --check-data DIR | --dump-data DIR | --set-aside DIR |\n"
 	"              --new-ensemble DIR\n"
 	"\n"
-	"A coordination server for ZooKeeper's clients.\n"
+	"A ZooKeeper-compatible coordination server.\n"
 	"\n"
-	"  -c, --config FILE    read this configuration file; it has the form and keys of zoo.cfg\n"
-	"      --data DIR       keep the data in this folder (dataDir); default ./pando-data\n"
+	"  -c, --config FILE    read this configuration file (zoo.cfg syntax and keys)\n"
+	"      --data DIR       data directory (dataDir); default ./pando-data\n"
 	"      --listen ADDR:PORT\n"
-	"                       serve clients there (clientPortAddress, clientPort); default\n"
-	"                       127.0.0.1:2181; *:PORT is all addresses, [ADDR]:PORT is for IPv6\n"
-	"      --id N           this is server N of the ensemble (serverId); or dataDir/myid says it\n"
-	"      --set KEY=VALUE  set any key of the configuration file\n"
-	"      --check          check the configuration, say what is wrong with it, and end\n"
-	"      --check-data DIR verify a data folder, or a copy of one, change nothing, say what is\n"
-	"                       found, and end: 0 all is well, 1 damage, 2 it cannot be read\n"
-	"      --dump-data DIR  print a data folder's state file and log as lines of JSON, and end\n"
-	"      --set-aside DIR  put the data of a stopped server aside, within the folder, and end: the\n"
-	"                       next start gets them anew from the other servers of the ensemble\n"
+	"                       client address (clientPortAddress, clientPort); default\n"
+	"                       127.0.0.1:2181; *:PORT for all addresses, [ADDR]:PORT for IPv6\n"
+	"      --id N           server id (serverId); default: the number in DIR/myid\n"
+	"      --set KEY=VALUE  set any configuration key\n"
+	"      --check          validate the configuration, list all problems and exit\n"
+	"      --check-data DIR verify a data directory or a copy of one, read-only, and exit:\n"
+	"                       status 0 if intact, 1 if corrupt, 2 if unreadable\n"
+	"      --dump-data DIR  print the state file and the log as JSON lines and exit\n"
+	"      --set-aside DIR  move a stopped member's data to DIR/aside-N and exit; the member\n"
+	"                       resyncs from the others at its next start\n"
 	"      --new-ensemble DIR\n"
-	"                       the majority of an ensemble is lost for good: begin a new one from the\n"
-	"                       data of this stopped server, and end; what it does not have is lost\n"
-	"  -V, --version        print the version and end\n"
-	"  -h, --help           print this and end\n"
+	"                       after permanent loss of quorum, force a new ensemble from this\n"
+	"                       stopped member's data and exit; writes that it lacks are lost\n"
+	"  -V, --version        print the version and exit\n"
+	"  -h, --help           print this help and exit\n"
 	"\n"
-	"Options override the file, and later options earlier ones. pando.conf(5) explains the "
-	"keys,\n"
-	"pandod(8) the server.\n";
+	"Options override the file, and later options override earlier ones.\n"
+	"See pando.conf(5) for the keys and pandod(8) for the server.\n";
 
 const char *run_conf_help(void) { return help; }
 
@@ -84,7 +83,7 @@ static int take_option(int argc, char **argv, int *at, struct given *ret, struct
 	*ret = (struct given){ 0 };
 	if (arg[0] != '-' || arg[1] == '\0')
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%.*s: pandod takes options only; for a configuration file write -c %.*s",
+			"%.*s: unexpected argument; to read a configuration file, use -c %.*s",
 			CUT(arg), CUT(arg));
 	for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
 		const struct option_row *row = &options[i];
@@ -101,9 +100,8 @@ static int take_option(int argc, char **argv, int *at, struct given *ret, struct
 			return rt_err_set(ret_err, PANDO_EINVAL, "%s takes no value", row->name);
 		if (row->value != NULL && value == NULL) {
 			if (*at == argc)
-				return rt_err_set(ret_err, PANDO_EINVAL,
-					"%s has no value; write %s %s", row->name, row->name,
-					row->value);
+				return rt_err_set(ret_err, PANDO_EINVAL, "%s needs a value: %s %s",
+					row->name, row->name, row->value);
 			value = argv[(*at)++];
 		}
 		*ret = (struct given){ row, value };
@@ -125,7 +123,7 @@ static int look_over(int argc, char **argv, const char **ret_file, enum run_conf
 		if (g.row->kind == OPT_FILE) {
 			if (*ret_file != NULL)
 				return rt_err_set(ret_err, PANDO_EINVAL,
-					"-c %.*s and -c %.*s: give one configuration file",
+					"-c %.*s and -c %.*s: only one configuration file can be given",
 					CUT(*ret_file), CUT(g.value));
 			*ret_file = g.value;
 		} else if (g.row->kind == OPT_CHECK && *ret_todo == RUN_CONF_SERVE) {
@@ -184,17 +182,17 @@ int run_conf_args(int argc, char **argv, struct run_conf *conf, struct rt_buf *n
 		*ret_todo = todo;
 		return 0;
 	}
-	if (file != NULL)
-		r = run_conf_load_file(conf, file, notices, ret_err);
-	for (int at = 1; r == 0 && at < argc;) {
+	struct run_conf_report report = { .notices = notices, .first = ret_err };
+	if (file != NULL && !run_conf_take_file(conf, file, &report))
+		return report.result;
+	for (int at = 1; at < argc;) {
 		struct given g;
-		r = take_option(argc, argv, &at, &g, ret_err);
-		if (r == 0)
-			r = apply_option(conf, &g, notices, ret_err);
+		r = take_option(argc, argv, &at, &g, NULL);
+		ASSERT(r == 0); /* look_over has seen them all */
+		run_conf_passed(&report, apply_option(conf, &g, notices, &report.why));
 	}
-	if (r == 0)
-		r = run_conf_finish(conf, notices, ret_err);
-	if (r == 0)
+	run_conf_complete(conf, &report);
+	if (report.result == 0)
 		*ret_todo = todo;
-	return r;
+	return report.result;
 }

@@ -3,6 +3,35 @@
 #define PANDO_RUN_CONF_INT_H
 
 #include "daemon/conf/conf.h"
+#include "schema/errors_gen.h"
+
+/* Collects errors, so that one run can list them all. The caller sets the first two fields. */
+struct run_conf_report {
+	struct rt_buf *notices; /* may be NULL */
+	struct rt_err *first;   /* receives the first error; may be NULL */
+	int result;             /* its code, or 0 */
+	unsigned errors;
+	struct rt_err why; /* for the call whose result goes to run_conf_passed */
+};
+
+/* Records report->why if `result` is an error. True if it is not. */
+bool run_conf_passed(struct run_conf_report *report, int result);
+
+/* Records a PANDO_EINVAL. */
+__attribute__((format(printf, 2, 3))) void run_conf_fail(
+	struct run_conf_report *report, const char *fmt, ...);
+
+/* run_conf_parse_text, run_conf_load_file and run_conf_finish into a shared report. The first two
+ * return false if the text could not be read to its end. */
+bool run_conf_take_text(struct run_conf *conf, const char *name, struct rt_slice text,
+	struct run_conf_report *report);
+bool run_conf_take_file(struct run_conf *conf, const char *path, struct run_conf_report *report);
+void run_conf_complete(struct run_conf *conf, struct run_conf_report *report);
+
+/* Appends text as UTF-8: converted if it starts with a UTF-16 byte order mark, unchanged otherwise.
+ * 0 or PANDO_EINVAL. */
+__attribute__((warn_unused_result)) int run_conf_decode(
+	const char *name, struct rt_slice text, struct rt_buf *out, struct rt_err *ret_err);
 
 /* A name found in the table: its row and its place there. row is NULL when there is none. */
 struct run_conf_match {
@@ -19,6 +48,10 @@ size_t run_conf_place(const char *name);
 /* The known key, alias or pattern that is fewest edits away from name, or null when none is near.
  * Static. */
 struct rt_slice run_conf_nearest(const char *name, size_t len);
+
+/* The key guarding access, durability or the data's location that this unknown name is probably a
+ * misspelling of; NULL if there is none. */
+const struct run_conf_key *run_conf_guard_near(const char *name, size_t len);
 
 /* One setting, from wherever: key and value are raw bytes, `where` is the place that messages begin
  * with. */
@@ -37,6 +70,10 @@ const char *run_conf_given_at(const struct run_conf *conf, const char *name);
 __attribute__((format(printf, 2, 3))) void run_conf_notice(
 	struct rt_buf *notices, const char *fmt, ...);
 
+/* The same at warning level. */
+__attribute__((format(printf, 2, 3))) void run_conf_warn(
+	struct rt_buf *notices, const char *fmt, ...);
+
 /* The bytes of a whole file, appended. 0, PANDO_ENOENT, PANDO_EACCES, PANDO_EIO, PANDO_ELIMIT;
  * `what` is the file's name in messages. */
 __attribute__((warn_unused_result)) int run_conf_read_file(
@@ -46,8 +83,7 @@ __attribute__((warn_unused_result)) int run_conf_read_file(
  * server_id, client_port and client_addr. */
 __attribute__((warn_unused_result)) int run_conf_take_member(struct run_conf *conf, const char *key,
 	const char *value, const char *where, struct rt_buf *notices, struct rt_err *ret_err);
-__attribute__((warn_unused_result)) int run_conf_finish_members(
-	struct run_conf *conf, struct rt_buf *notices, struct rt_err *ret_err);
+void run_conf_finish_members(struct run_conf *conf, struct run_conf_report *report);
 void run_conf_members_done(struct run_conf *conf);
 
 /* Whether the text is one of the words of "a|b|c", in any case; its place in *ret_at (may be NULL).
@@ -63,7 +99,7 @@ void run_conf_replace(char **where, const char *text);
 /* For "%.*s": text from outside that may be long, cut so that the rest of the message has room. */
 #define CUT(text) 200, (text)
 
-/* Appends bytes from outside to a message: cut, control characters escaped. */
+/* Appends bytes from outside to a message: cut, and escaped unless printable ASCII. */
 void run_conf_say(struct rt_buf *out, struct rt_slice bytes);
 
 #endif

@@ -39,24 +39,23 @@
 		.words = w, .text = tx                                                             \
 	}
 
-#define OWN_WAY "servers talk to each other in pando's own way, which has no such setting"
-#define NO_SNAPSHOTS "pando never writes a snapshot of the whole tree"
+#define OWN_WAY "pando's peer protocol has no such setting"
+#define NO_SNAPSHOTS "pando updates its state file incrementally and writes no periodic snapshots"
 #define NO_TLS                                                                                     \
-	"TLS is not supported by this version, and clients would talk in the clear; remove the "   \
-	"key, or put a TLS proxy in front"
-#define NO_SASL "SASL is not supported by this version"
+	"this version has no TLS, so traffic would be unencrypted; remove the key, or use a TLS proxy"
+#define NO_SASL "this version has no SASL"
 #define NO_SASL_REFUSED                                                                            \
-	"SASL is not supported by this version, so nobody would be asked for it; remove the key "  \
-	"only if clients may do without"
-#define JAVA "it tunes the inside of ZooKeeper's Java program"
-#define NO_ADMIN "this version has no HTTP admin server; use the four-letter words"
+	"this version has no SASL, so it would not be enforced; remove the key only if "           \
+	"unauthenticated connections are acceptable"
+#define JAVA "it tunes internals of ZooKeeper's Java server"
+#define NO_ADMIN "this version has no HTTP admin server; use the four-letter commands"
 
 static const struct run_conf_key table[] = {
 	/* Where things are. */
 	USED("dataDir", NULL, PATH, data_dir, 0, 0, "pando-data",
-		"folder of the data; relative to the folder that pandod is started in"),
+		"data directory; relative to pandod's working directory"),
 	USED("dataLogDir", NULL, PATH, data_log_dir, 0, 0, "",
-		"folder of the log, if it is not to be in dataDir"),
+		"directory of the log, if not dataDir"),
 	USED("datadir.autocreate", NULL, BOOL, data_dir_autocreate, 0, 0, "true",
 		"create dataDir and dataLogDir when they do not exist"),
 	USED("clientPort", NULL, INT, client_port, 0, 65535, "2181",
@@ -65,140 +64,140 @@ static const struct run_conf_key table[] = {
 		"address or host name to listen on; * is all addresses, and the default once "
 		"clientPort is given"),
 	USED("listenBacklog", "clientPortListenBacklog", INT, listen_backlog, -1, 65535, "1024",
-		"connections that may wait to be accepted; 0 and -1 mean the default"),
+		"length of the accept queue; 0 and -1 mean the default"),
 	USED("serverId", "myid", INT, server_id, 0, 255, "0",
-		"number of this server; the file myid in dataDir may say it as well"),
+		"server id; an alternative to the file myid in dataDir"),
 	USED("initialZxid", "testingonly.initialZxid", INT, initial_zxid, 0,
 		INT64_C(0x3fffffffffffffff), "0",
-		"zxid after which a new, empty data folder begins to count"),
+		"zxid after which a new, empty data directory starts"),
 
 	/* The ensemble. */
 	{ .name = "server.N",
 		.type = RUN_CONF_T_SERVER,
 		.class = RUN_CONF_USED,
 		.def = "",
-		.text = "a server of the ensemble; the same lines in each one's file" },
+		.text = "a member of the ensemble; use the same lines on every member" },
 	USED("entryLevel", NULL, INT, entry_level, 1, 2, "2",
-		"newest rules for applying entries that this server lets the ensemble use"),
+		"highest feature version that this member lets the ensemble use"),
 	USED("dynamicConfigFile", NULL, PATH, dynamic_file, 0, 0, "",
-		"file with the server lines, if they are not to stand here; it is only read"),
+		"separate file with the server.N lines; pandod never writes it"),
 	USED("quorumListenOnAllIPs", NULL, BOOL, peers_everywhere, 0, 0, "no",
-		"listen for the other servers at all addresses, not at that of the own line"),
+		"listen for peers on all addresses, not only the one in this member's line"),
 	USED("standaloneEnabled", NULL, BOOL, standalone, 0, 0, "yes",
-		"a single server line is a server alone; no: an ensemble of one, which others may "
-		"join"),
+		"a single server.N line means standalone; with no, an ensemble of one that can grow"),
 	USED("readonlymode.enabled", NULL, BOOL, read_only_mode, 0, 0, "no",
-		"without a leader, let clients that allow it read what this server has"),
+		"serve possibly stale reads to read-only clients while there is no quorum"),
 
 	/* Sessions. */
 	USED("tickTime", NULL, MS, tick_time_ms, 1, 107374182, "2000",
-		"length of a tick, the unit of the session timeouts' defaults"),
+		"unit of the default session timeout limits"),
 	USED("minSessionTimeout", NULL, MS, min_session_timeout_ms, 1, INT_MAX64, "-1",
-		"shortest session timeout that a client is given; -1 is 2 ticks"),
+		"minimum session timeout; -1 is 2 ticks"),
 	USED("maxSessionTimeout", NULL, MS, max_session_timeout_ms, 1, INT_MAX64, "-1",
-		"longest session timeout that a client is given; -1 is 20 ticks"),
+		"maximum session timeout; -1 is 20 ticks"),
 	USED("handshakeTimeoutMs", "nio.sessionlessCnxnTimeout", MS, handshake_timeout_ms, 1,
-		HOUR_MS, "10000", "time in which a new connection has to ask for a session"),
+		HOUR_MS, "10000", "time a new connection has to complete its handshake"),
 
 	/* Limits. */
 	USED("maxClientCnxns", NULL, INT, max_client_cnxns, 0, INT_MAX64, "0",
-		"connections from one address; 0 is no limit"),
+		"maximum connections from one IP address; 0 is no limit"),
 	USED("maxCnxns", NULL, INT, max_cnxns, 0, INT_MAX64, "0",
-		"connections altogether; 0 is no limit"),
+		"maximum connections in total; 0 is no limit"),
 	USED("maxSessions", NULL, INT, max_sessions, 1, INT_MAX64, "1000000",
-		"live sessions with which nobody is given a new one"),
+		"maximum number of sessions; above it, new sessions are refused"),
 	USED("globalOutstandingLimit", NULL, INT, global_outstanding_limit, 1, INT_MAX64, "100000",
-		"requests in work altogether before the server stops reading from its clients"),
+		"requests in flight in total before backpressure applies"),
 	USED("maxOutstandingPerConnection", NULL, INT, max_outstanding_per_connection, 1, 1000000,
-		"1024",
-		"writes in work for one connection before the server stops reading from it"),
+		"1024", "writes in flight on one connection before backpressure applies"),
 	USED("jute.maxbuffer", NULL, BYTES, jute_maxbuffer_bytes, 1024, 128 << 20, "1048575",
-		"largest request of a client"),
+		"maximum request size"),
 	USED("maxReplyBytes", NULL, BYTES, max_reply_bytes, 1 << 20, 1 << 30, "67108864",
-		"largest reply; a request whose reply would be larger is answered with an error"),
+		"maximum reply size; a request with a larger reply fails"),
 	USED("maxClientBytes", NULL, BYTES, max_client_bytes, 16 << 20, INT64_C(1) << 44,
 		"1073741824",
-		"buffers and watches of all connections; above it the one that holds most is closed"),
+		"memory for all connections' buffers and watches; above it, the largest is closed"),
 	USED("maxUnreadBytes", NULL, BYTES, max_unread_bytes, 4096, 1 << 30, "1048576",
-		"replies waiting for a client above which no more of its requests are looked at"),
+		"unread replies on one connection before backpressure applies"),
 	USED("maxOutstandingBytesPerConnection", NULL, BYTES, max_outstanding_bytes, 4096, 1 << 30,
 		"4194304",
-		"bytes of one connection's writes in work above which its further ones wait"),
+		"bytes of writes in flight on one connection before backpressure applies"),
 	USED("maxWatchBytesPerConnection", NULL, BYTES, max_watch_bytes, 4096, 1 << 30, "33554432",
-		"memory of one connection's watches; a request that would leave more is refused"),
+		"memory for one connection's watches; further watches are refused"),
 	USED("maxIdentityBytesPerConnection", NULL, BYTES, max_identity_bytes, 256, 8192, "8192",
-		"identities that one connection may gather with addauth"),
+		"total size of the identities that one connection adds with addauth"),
 	USED("maxPendingBytes", NULL, BYTES, max_pending_bytes, 1 << 20, INT64_C(1) << 40,
-		"268435456",
-		"writes in memory that are not applied yet above which all further ones wait"),
+		"268435456", "bytes of unapplied writes in memory before writes stall"),
 	USED("maxPendingRows", NULL, INT, max_pending_rows, 1000, INT_MAX64, "1000000",
-		"changes that the state file does not have above which all writes wait"),
+		"changes not yet in the state file before writes stall"),
 	USED("maxPendingLogBytes", NULL, BYTES, max_pending_log_bytes, 1 << 20, INT64_C(1) << 40,
-		"1073741824",
-		"log that the state file does not have yet above which all writes wait"),
+		"1073741824", "bytes of log not yet in the state file before writes stall"),
 	USED("closeTimeoutMs", NULL, MS, close_timeout_ms, 1, HOUR_MS, "10000",
-		"time in which a connection that is to be closed may read its last replies"),
+		"time a closing connection has to read its last replies"),
 	USED("watchHistoryBytes", NULL, BYTES, watch_history_bytes, 0, INT64_C(1) << 36, "33554432",
-		"memory for what happened lately, so that clients that reconnect miss no event"),
+		"memory for recent changes, which are replayed to watchers that reconnect"),
+	USED("watchEventZxid", NULL, BOOL, watch_event_zxid, 0, 0, "yes",
+		"watch events carry the zxid of their change, as in ZooKeeper 3.9"),
 
 	/* Access. */
 	USED("4lw.commands.whitelist", NULL, LIST, four_letter_words, 0, 0,
 		"conf,cons,crst,dirs,dump,envi,gtmk,hash,isro,mntr,ruok,srst,srvr,stat,stmk,wchs",
-		"four-letter words that are answered; * is all of them"),
+		"enabled four-letter commands; * enables all"),
 	USED("reconfigEnabled", NULL, BOOL, reconfig_enabled, 0, 0, "no",
-		"let clients that may write /zookeeper/config change the members of the ensemble"),
+		"allow membership changes by clients with WRITE on /zookeeper/config"),
 	USED("enforceQuota", NULL, BOOL, enforce_quota, 0, 0, "yes",
-		"refuse writes that would go beyond a hard quota"),
-	USED("skipACL", NULL, BOOL, skip_acl, 0, 0, "no", "check no access control list at all"),
+		"refuse writes that would exceed a hard quota"),
+	USED("existsNeedsRead", NULL, BOOL, exists_needs_read, 0, 0, "no",
+		"exists needs READ permission on the znode, as in ZooKeeper since 3.8.4"),
+	USED("skipACL", NULL, BOOL, skip_acl, 0, 0, "no",
+		"turn off all ACL checks; only the exact word yes does"),
 	{ .name = "DigestAuthenticationProvider.superDigest",
 		.type = RUN_CONF_T_STRING,
 		.class = RUN_CONF_USED,
 		.field = F(super_digest),
 		.def = "",
 		.secret = true,
-		.text = "super:DIGEST of the user whom no access control list binds" },
+		.text = "super:DIGEST of the superuser, who bypasses all ACLs" },
 
 	/* Containers and TTL nodes. */
 	USED("extendedTypesEnabled", NULL, BOOL, ttl_nodes, 0, 0, "yes",
-		"let clients make nodes with a time to live"),
+		"allow clients to create TTL nodes"),
 	USED("znode.container.checkIntervalMs", NULL, MS, container_check_interval_ms, 0, INT_MAX64,
-		"60000", "time between two searches for containers to remove; 0 removes none"),
+		"60000",
+		"interval between scans for empty containers and expired TTL nodes; 0 disables them"),
 	USED("znode.container.maxPerMinute", NULL, INT, container_max_per_minute, 1, INT_MAX64,
-		"10000", "containers removed in a minute at most"),
+		"10000", "maximum containers and TTL nodes deleted per minute"),
 	USED("znode.container.maxNeverUsedIntervalMs", NULL, MS, container_max_never_used_ms, 0,
 		INT64_MAX, "0",
-		"age at which a container that never had a child is removed; 0 keeps it"),
+		"age at which a container that never had a child is deleted; 0 keeps it"),
 
 	/* The machine. */
 	USED("ioThreads", NULL, INT, io_threads, 0, 64, "0",
-		"threads that serve clients; 0 is one for each core but one, at most 8"),
+		"threads that serve clients; 0 is the number of CPUs minus one, at most 8"),
 	USED("logSegmentBytes", NULL, BYTES, log_segment_bytes, 1 << 20, 1 << 30, "67108864",
-		"size of one file of the log"),
+		"size of one log segment"),
 	USED("logRetainBytes", NULL, BYTES, log_retain_bytes, 0, INT64_C(1) << 40, "1073741824",
-		"log kept behind what the state file has, for servers that come back"),
+		"log retained so that lagging members can catch up without a snapshot"),
 	USED("stateIntervalMs", NULL, MS, state_interval_ms, 10, 3600000, "2000",
-		"longest time between a change and the state file's transaction that has it"),
+		"maximum delay before a change is committed to the state file"),
 	USED("diskReserveBytes", NULL, BYTES, disk_reserve_bytes, 0, INT64_C(1) << 40, "0",
-		"free room on the disk below which the tree may not grow; 0 is what two files of the "
-		"log take, and a quarter more"),
+		"free disk space below which the tree may not grow; 0 is 2.25 log segments"),
 	USED("unsafeNoFsync", NULL, BOOL, unsafe_no_fsync, 0, 0, "no",
-		"for tests: do not sync the log, so that a crash of the machine loses acknowledged "
-		"writes"),
+		"for tests: do not fsync the log; a power failure loses acknowledged writes"),
 	USED("clientTcpKeepAlive", NULL, BOOL, client_tcp_keep_alive, 0, 0, "no",
-		"set SO_KEEPALIVE on the connections of clients"),
+		"set SO_KEEPALIVE on client connections"),
 
 	/* What is said. */
 	WORD("logLevel", log_level, "info", "error|warn|info|debug",
-		"least important kind of log line written"),
-	WORD("logFormat", log_format, "text", "text|json", "form of a log line"),
+		"lowest severity that is logged"),
+	WORD("logFormat", log_format, "text", "text|json", "format of log lines"),
 	USED("slowFsyncMs", "fsync.warningthresholdms", MS, slow_fsync_ms, 0, HOUR_MS, "1000",
-		"log a sync of the log that took longer; 0 logs none"),
+		"warn about a log fsync that takes longer; 0 disables the warning"),
 	USED("slowTurnMs", NULL, MS, slow_turn_ms, 0, HOUR_MS, "100",
-		"log a turn of an event loop that took longer; 0 logs none"),
+		"warn about an event-loop iteration that takes longer; 0 disables the warning"),
 	USED("slowApplyMs", NULL, MS, slow_apply_ms, 0, HOUR_MS, "100",
-		"log the applying of a batch that took longer; 0 logs none"),
+		"warn about a batch that takes longer to apply; 0 disables the warning"),
 	USED("slowLockMs", NULL, MS, slow_lock_ms, 0, HOUR_MS, "100",
-		"log a wait for the tree's lock that took longer; 0 logs none"),
+		"warn about a longer wait for the tree lock; 0 disables the warning"),
 
 	/* Refused: who the client is, and who may listen in. */
 	NOT("secureClientPort", NULL, NULL, NO_TLS),
@@ -208,54 +207,53 @@ static const struct run_conf_key table[] = {
 	NOT("ssl.*", NULL, NULL, NO_TLS),
 	NOT("X509AuthenticationProvider.superUser", NULL, NULL, NO_TLS),
 	NOT("authProvider.*", NULL, NULL,
-		"authentication providers are Java classes, and what this one checks would not be "
-		"checked; remove the key only if clients may do without it"),
+		"authentication providers are Java classes, so this one would not run; remove "
+		"the key only if its checks are not needed"),
 	NOT("sessionRequireClientSASLAuth", NULL, "false", NO_SASL_REFUSED),
 	NOT("superUser", NULL, NULL, NO_SASL_REFUSED),
 	NOT("SASLAuthenticationProvider.superPassword", NULL, NULL, NO_SASL_REFUSED),
 	NOT("letAnySaslUserDoX", NULL, NULL, NO_SASL_REFUSED),
 	NOT("enforce.auth.enabled", NULL, "false",
-		"clients cannot yet be made to authenticate, and all would be let in; remove the "
-		"key only if they may be"),
+		"this version cannot require authentication; remove the key only if "
+		"unauthenticated clients are acceptable"),
 	NOT("ensembleAuthName", NULL, NULL,
-		"clients cannot yet be checked for the ensemble that they mean; remove the key if "
-		"that may go unchecked"),
+		"this version does not check the ensemble name that clients send; remove the "
+		"key if that check is not needed"),
 	NOT("DigestAuthenticationProvider.enabled", NULL, "true",
 		"the digest scheme cannot be turned off; remove the key"),
 	NOT("DigestAuthenticationProvider.digestAlg", NULL, "SHA1|SHA-1",
-		"SHA1 is the only digest here, and access control lists made with another would "
-		"match nobody; write SHA1"),
+		"only SHA1 is implemented, so ACLs made with another algorithm would never "
+		"match; set it to SHA1"),
 	NOT("quorum.auth.enableSasl", NULL, "false", NO_SASL_REFUSED),
 	NOT("quorum.auth.learnerRequireSasl", NULL, "false", NO_SASL_REFUSED),
 	NOT("quorum.auth.serverRequireSasl", NULL, "false", NO_SASL_REFUSED),
-	NOT("audit.enable", NULL, "false", "this version writes no audit log; write false"),
+	NOT("audit.enable", NULL, "false", "this version has no audit log; set it to false"),
 
 	/* Refused: durability, and majorities that would not be those that were asked for. */
 	NOT("forceSync", NULL, "yes|true",
-		"the log is always synced before a write is acknowledged; for a test that may lose "
-		"data, write unsafeNoFsync=yes instead"),
+		"the log is always synced before a write is acknowledged; for tests that may "
+		"lose data, use unsafeNoFsync=yes"),
 	NOT("db.autocreate", NULL, "true",
-		"an empty data folder always begins a new tree in this version; write "
-		"datadir.autocreate=false to refuse a missing folder"),
+		"an empty data directory always starts a new tree; set datadir.autocreate=false "
+		"to refuse a missing directory"),
 	NOT("group.N", NULL, NULL,
-		"a majority of all servers decides, not one of groups; remove the group and weight "
-		"keys, and make it an observer whatever should not have a vote"),
+		"pando has majority quorums, not hierarchical ones; remove the group and weight "
+		"keys, and make non-voting members observers"),
 	NOT("weight.N", NULL, "1",
-		"each server has one vote; remove the key, and make it an observer whatever should "
-		"have none"),
+		"each participant has one vote; remove the key, and make non-voting members observers"),
 
 	/* Accepted: peers. */
-	IDLE("peerType", NULL, "participant",
-		"whether a server is an observer stands in its server line"),
-	IDLE("version", NULL, NULL, "the servers themselves know the newest configuration"),
-	IDLE("initLimit", NULL, NULL, "a server that is behind gets the time that it needs"),
+	IDLE("peerType", NULL, "participant", "a member's role is set in its server.N line"),
+	IDLE("version", NULL, NULL,
+		"the members store the current configuration version themselves"),
+	IDLE("initLimit", NULL, NULL, "a lagging member may take as long as it needs to catch up"),
 	IDLE("syncLimit", NULL, NULL,
-		"a leader that is silent for a second is replaced, and a slow follower holds up "
-		"nobody"),
+		"a leader that is silent for a second is replaced, and a slow follower does not "
+		"block the others"),
 	IDLE("connectToLearnerMasterLimit", NULL, NULL, OWN_WAY),
-	IDLE("electionAlg", NULL, "3", "there is one way to elect a leader, Raft's"),
-	IDLE("electionPortBindRetry", NULL, NULL, "one port serves everything between servers"),
-	IDLE("leaderServes", NULL, "yes", "a leader always serves clients as well"),
+	IDLE("electionAlg", NULL, "3", "leaders are always elected with Raft"),
+	IDLE("electionPortBindRetry", NULL, NULL, "all peer traffic uses one port"),
+	IDLE("leaderServes", NULL, "yes", "the leader always serves clients"),
 	IDLE("cnxTimeout", NULL, NULL, OWN_WAY),
 	IDLE("quorumCnxnTimeoutMs", NULL, NULL, OWN_WAY),
 	IDLE("quorum.cnxn.threads.size", NULL, NULL, OWN_WAY),
@@ -271,22 +269,20 @@ static const struct run_conf_key table[] = {
 	IDLE("observer.*", NULL, NULL, OWN_WAY),
 	IDLE("observerMaster.*", NULL, NULL, OWN_WAY),
 	IDLE("observerMasterPort", NULL, NULL, OWN_WAY),
-	IDLE("syncEnabled", NULL, NULL, "an observer always keeps what it has on its disk"),
-	IDLE("multiAddress.*", NULL, NULL, "a server has one address for the others"),
+	IDLE("syncEnabled", NULL, NULL, "observers always write their data to disk"),
+	IDLE("multiAddress.*", NULL, NULL, "each member has one peer address"),
 	IDLE("messageTracker.*", NULL, NULL, OWN_WAY),
 	IDLE("tcpKeepAlive", NULL, "true",
-		"connections between servers are always kept alive; for clients, write "
-		"clientTcpKeepAlive"),
+		"peer connections always use keepalive; for clients, set clientTcpKeepAlive"),
 	IDLE("request.timeout", NULL, NULL, OWN_WAY),
 	IDLE("forward_learner_requests_to_commit_processor_disabled", NULL, NULL, OWN_WAY),
-	IDLE("localSessionsEnabled", NULL, "false", "every session here is a durable one"),
-	IDLE("localSessionsUpgradingEnabled", NULL, NULL, "every session here is a durable one"),
-	IDLE("ipReachableTimeout", NULL, NULL, "a server has one address for the others"),
+	IDLE("localSessionsEnabled", NULL, "false", "all sessions are global and durable"),
+	IDLE("localSessionsUpgradingEnabled", NULL, NULL, "all sessions are global and durable"),
+	IDLE("ipReachableTimeout", NULL, NULL, "each member has one peer address"),
 	IDLE("quorum.auth.*", NULL, NULL, NO_SASL),
 	IDLE("sslQuorumReloadCertFiles", NULL, "false",
-		"there are no certificates to read again without TLS"),
-	IDLE("client.certReload", NULL, "false",
-		"there are no certificates to read again without TLS"),
+		"without TLS there are no certificates to reload"),
+	IDLE("client.certReload", NULL, "false", "without TLS there are no certificates to reload"),
 
 	/* Accepted: the disk. */
 	IDLE("snapCount", NULL, NULL, NO_SNAPSHOTS),
@@ -297,29 +293,24 @@ static const struct run_conf_key table[] = {
 	IDLE("autopurge.snapRetainCount", NULL, NULL, NO_SNAPSHOTS ", so there are none to purge"),
 	IDLE("autopurge.purgeInterval", NULL, "0", NO_SNAPSHOTS ", so there are none to purge"),
 	IDLE("preAllocSize", NULL, NULL,
-		"the log is in files of one size; write logSegmentBytes to change it"),
+		"log segments have a fixed size; set it with logSegmentBytes"),
 	IDLE("txnLogSizeLimitInKb", NULL, NULL,
-		"the log is in files of one size; write logSegmentBytes to change it"),
+		"log segments have a fixed size; set it with logSegmentBytes"),
 	IDLE("commitLogCount", NULL, NULL,
-		"write logRetainBytes for how much log is kept for servers that come back"),
-	IDLE("flushDelay", NULL, "0",
-		"what arrives during one sync is the next one's batch; there is no delay to set"),
-	IDLE("maxWriteQueuePollTime", NULL, NULL,
-		"what arrives during one sync is the next one's batch"),
-	IDLE("maxBatchSize", NULL, NULL, "what arrives during one sync is the next one's batch"),
-	IDLE("digest.enabled", NULL, NULL,
-		"every record of the log has its checksum, whatever this says"),
+		"use logRetainBytes to set how much log is kept for lagging members"),
+	IDLE("flushDelay", NULL, "0", "group commit is automatic and adds no delay"),
+	IDLE("maxWriteQueuePollTime", NULL, NULL, "group commit is automatic"),
+	IDLE("maxBatchSize", NULL, NULL, "group commit is automatic"),
+	IDLE("digest.enabled", NULL, NULL, "checksums and state digests are always on"),
 	IDLE("serializeLastProcessedZxid.enabled", NULL, NULL, NO_SNAPSHOTS),
 	IDLE("closeSessionTxn.enabled", NULL, NULL,
-		"the end of a session is always one entry of the log"),
+		"closing a session is always a single log entry"),
 
 	/* Accepted: nodes. */
-	IDLE("emulate353TTLNodes", NULL, "false",
-		"there are no TTL nodes of ZooKeeper 3.5.3 to read"),
+	IDLE("emulate353TTLNodes", NULL, "false", "pando does not read ZooKeeper 3.5.3 data files"),
 	IDLE("jute.maxbuffer.extrasize", NULL, NULL,
-		"the room that a record needs besides the request is always there"),
-	IDLE("enableEagerACLCheck", NULL, NULL,
-		"access is judged once, where the write is applied"),
+		"space for record overhead is reserved automatically"),
+	IDLE("enableEagerACLCheck", NULL, NULL, "ACLs are checked once, when the write is applied"),
 
 	/* Accepted: who the client is, as far as it asks for nothing more. */
 	IDLE("enforce.auth.schemes", NULL, NULL,
@@ -331,20 +322,19 @@ static const struct run_conf_key table[] = {
 	IDLE("kinit", NULL, NULL, NO_SASL),
 	IDLE("security.auth_to_local", NULL, NULL, NO_SASL),
 	IDLE("sasl.*", NULL, NULL, NO_SASL),
-	IDLE("audit.impl.class", NULL, NULL, "this version writes no audit log"),
+	IDLE("audit.impl.class", NULL, NULL, "this version has no audit log"),
 
 	/* Accepted: watching the server. */
 	IDLE("admin.enableServer", NULL, "false", NO_ADMIN),
 	IDLE("admin.*", NULL, NULL, NO_ADMIN),
 	IDLE("metricsProvider.*", NULL, NULL,
-		"metrics providers are Java classes; mntr gives the metrics"),
-	IDLE("pathStats.*", NULL, NULL, "there are no statistics by path"),
-	IDLE("jvm.pause.*", NULL, NULL,
-		"there is no Java virtual machine that could pause; see slowTurnMs"),
+		"metrics providers are Java classes; use mntr for metrics"),
+	IDLE("pathStats.*", NULL, NULL, "pando keeps no per-path statistics"),
+	IDLE("jvm.pause.*", NULL, NULL, "there is no JVM; slowTurnMs reports stalls"),
 
 	/* Accepted: threads, queues and caches of the Java program. */
-	IDLE("serverCnxnFactory", NULL, NULL, "there is one way to serve connections"),
-	IDLE("nio.*", NULL, NULL, JAVA "; write ioThreads to set the number of threads"),
+	IDLE("serverCnxnFactory", NULL, NULL, "pando has a single network implementation"),
+	IDLE("nio.*", NULL, NULL, JAVA "; use ioThreads to set the number of threads"),
 	IDLE("netty.*", NULL, NULL, JAVA),
 	IDLE("advancedFlowControlEnabled", NULL, NULL, JAVA),
 	IDLE("outstandingHandshake.limit", NULL, NULL, JAVA),
@@ -357,26 +347,25 @@ static const struct run_conf_key table[] = {
 	IDLE("maxGetChildrenResponseCacheSize", NULL, NULL, JAVA),
 	IDLE("intBufferStartingSizeBytes", NULL, NULL, JAVA),
 	IDLE("largeRequestMaxBytes", NULL, NULL,
-		"requests in work are bounded by globalOutstandingLimit and "
+		"requests in flight are limited by globalOutstandingLimit and "
 		"maxOutstandingPerConnection"),
 	IDLE("largeRequestThreshold", NULL, "-1",
-		"requests in work are bounded by globalOutstandingLimit and "
+		"requests in flight are limited by globalOutstandingLimit and "
 		"maxOutstandingPerConnection"),
 	IDLE("connection_throttle_*",
 		"connectionMaxTokens connectionTokenFillTime connectionTokenFillCount "
 		"connectionFreezeTime connectionDropIncrease connectionDropDecrease "
 		"connectionDecreaseRatio",
 		NULL,
-		"new connections are not throttled; write maxCnxns or maxClientCnxns to bound "
-		"them"),
+		"new connections are not throttled; limit them with maxCnxns or maxClientCnxns"),
 	IDLE("request_throttle*",
 		"requestThrottleLimit requestThrottleStallTime requestThrottleDropStale "
 		"throttledOpWaitTime throttled_op_wait_time",
 		NULL,
-		"requests in work are bounded by globalOutstandingLimit and "
+		"requests in flight are limited by globalOutstandingLimit and "
 		"maxOutstandingPerConnection"),
 	IDLE("request_stale_*", "requestStaleLatencyCheck requestStaleConnectionCheck", NULL,
-		"no request is dropped for its age"),
+		"requests are never dropped for being stale"),
 };
 
 #define TABLE_LEN (sizeof table / sizeof table[0])
@@ -509,6 +498,64 @@ struct rt_slice run_conf_nearest(const char *name, size_t len)
 			if (n < limit) {
 				limit = n;
 				found = rt_slice_of(word, wlen);
+			}
+		} while (next_alias(&list, &word, &wlen));
+	}
+	return found;
+}
+
+/* Besides the refused keys, these must not be ignored because of a typing error. */
+static bool is_guard(const struct run_conf_key *row)
+{
+	return row->class == RUN_CONF_REFUSED ||
+	       run_conf_is_word(
+		       "dataDir|dataLogDir|datadir.autocreate|initialZxid|dynamicConfigFile|"
+		       "server.N|serverId|standaloneEnabled|entryLevel|unsafeNoFsync|"
+		       "clientPortAddress|quorumListenOnAllIPs|4lw.commands.whitelist|"
+		       "reconfigEnabled|existsNeedsRead|skipACL|DigestAuthenticationProvider.superDigest",
+		       row->name, NULL);
+}
+
+/* The edits from a name to a word of the table, or SIZE_MAX if they are too many for a misspelling.
+ * Stricter than run_conf_nearest, because a match stops the server. */
+static size_t misspelling(const char *name, size_t len, const char *word, size_t wlen)
+{
+	bool pattern = wlen > 2 && word[wlen - 2] == '.';
+	const char *dot = memchr(name, '.', len);
+	if (pattern) {
+		/* ssl.* and server.N: compare the stems. A name without a dot loses its number. */
+		wlen -= 2;
+		if (dot != NULL)
+			len = (size_t)(dot - name);
+		while (len > 0 && name[len - 1] >= '0' && name[len - 1] <= '9')
+			len--;
+	}
+	size_t limit = wlen < 7 ? 1 : wlen < 15 ? 2 : wlen / 5;
+	if (len > NEAR_LEN_MAX || wlen > NEAR_LEN_MAX)
+		return SIZE_MAX;
+	size_t n = edits(name, len, word, wlen);
+	if (n <= limit)
+		return n;
+	/* dataDirectory, skipACLChecks */
+	return !pattern && len > wlen && strncasecmp(name, word, wlen) == 0 ? len - wlen : SIZE_MAX;
+}
+
+const struct run_conf_key *run_conf_guard_near(const char *name, size_t len)
+{
+	strip_prefix(&name, &len);
+	const struct run_conf_key *found = NULL;
+	size_t least = SIZE_MAX;
+	for (size_t i = 0; i < TABLE_LEN; i++) {
+		const char *list = table[i].aliases;
+		const char *word = table[i].name;
+		size_t wlen = strlen(word);
+		if (!is_guard(&table[i]))
+			continue;
+		do {
+			size_t n = misspelling(name, len, word, wlen);
+			if (n < least) {
+				least = n;
+				found = &table[i];
 			}
 		} while (next_alias(&list, &word, &wlen));
 	}

@@ -6,8 +6,6 @@
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 
-enum { MYID_BYTES_MAX = 1 << 16 };
-
 static void member_done(struct run_conf_member *m)
 {
 	rt_free(m->host);
@@ -55,12 +53,11 @@ static bool is_member(const struct run_conf *conf, size_t at, uint32_t id)
 int run_conf_take_member(struct run_conf *conf, const char *key, const char *value,
 	const char *where, struct rt_buf *notices, struct rt_err *ret_err)
 {
-	uint32_t id = 0;
-	for (const char *p = strrchr(key, '.') + 1; *p != '\0' && id <= 255; p++)
-		id = id * 10 + (uint32_t)(*p - '0');
-	if (id == 0 || id > 255) /* 0 is a server that is alone, and no leader */
+	uint32_t id;
+	if (!member_parse_id(rt_slice_str(strrchr(key, '.') + 1), &id) || id == 0 ||
+		id > MEMBER_ID_MAX)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: %.*s: servers have numbers from 1 to 255", where, CUT(key));
+			"%s: %.*s: the server id must be from 1 to 255", where, CUT(key));
 	struct member m;
 	struct rt_err why;
 	int r = member_parse(rt_slice_str(value), &m, &why);
@@ -73,11 +70,11 @@ int run_conf_take_member(struct run_conf *conf, const char *key, const char *val
 		rt_buf_done(&b);
 		return r;
 	}
+	member_complete(&m);
 	size_t at = place_of(conf, id);
 	if (is_member(conf, at, id)) {
-		run_conf_notice(notices,
-			"%s: server.%u is given again; this line replaces the one at %s", where,
-			(unsigned)id, conf->members[at].at);
+		run_conf_notice(notices, "%s: duplicate key server.%u; this line overrides %s",
+			where, (unsigned)id, conf->members[at].at);
 		member_done(&conf->members[at]);
 	} else {
 		conf->members = rt_realloc(
@@ -124,57 +121,69 @@ bool run_conf_reach(
 	return true;
 }
 
-static int read_dynamic_file(struct run_conf *conf, struct rt_buf *notices, struct rt_err *ret_err)
+static void read_dynamic_file(struct run_conf *conf, struct run_conf_report *report)
 {
 	if (conf->dynamic_file == NULL)
-		return 0;
-	if (conf->member_count > 0)
-		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: server.%u stands beside dynamicConfigFile (%s); the server lines are "
-			"either all here or all there",
+		return;
+	if (conf->member_count > 0) {
+		run_conf_fail(report,
+			"%s: server.%u cannot be combined with dynamicConfigFile (%s); keep all "
+			"server lines in one of the two files",
 			conf->members[0].at, (unsigned)conf->members[0].id,
 			run_conf_given_at(conf, "dynamicConfigFile"));
-	struct rt_buf text;
-	rt_buf_init(&text, RUN_CONF_FILE_BYTES_MAX + 2 * 4096);
-	int r = run_conf_read_file(conf->dynamic_file, "file of dynamicConfigFile", &text, ret_err);
+		conf->members_incomplete = true;
+		return;
+	}
 	conf->in_dynamic_file = true;
-	if (r == 0)
-		r = run_conf_parse_text(
-			conf, conf->dynamic_file, text.p, text.len, notices, ret_err);
+	if (!run_conf_take_file(conf, conf->dynamic_file, report))
+		conf->members_incomplete = true;
 	conf->in_dynamic_file = false;
-	rt_buf_done(&text);
-	if (r == 0 && conf->member_count == 0)
-		r = rt_err_set(ret_err, PANDO_EINVAL, "%.*s: there is no server line in it",
+	if (!conf->members_incomplete && conf->member_count == 0)
+		run_conf_fail(report, "%.*s: the dynamic configuration file has no server.N lines",
 			CUT(conf->dynamic_file));
-	return r;
+}
+
+static bool is_space(uint8_t c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
+
+static bool parse_myid(struct rt_slice text, uint32_t *ret_id)
+{
+	size_t begin = text.len >= 3 && memcmp(text.p, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	size_t end = text.len;
+	while (begin < end && is_space(text.p[begin]))
+		begin++;
+	while (begin < end && is_space(text.p[end - 1]))
+		end--;
+	return begin < end && member_parse_id(rt_slice_of(text.p + begin, end - begin), ret_id) &&
+	       *ret_id <= MEMBER_ID_MAX;
 }
 
 /* The number in dataDir/myid: *ret_id stays when there is no such file. */
 static int read_myid(const struct run_conf *conf, int64_t *ret_id, struct rt_err *ret_err)
 {
-	struct rt_buf path, text;
+	struct rt_buf path, raw, text;
 	rt_buf_init(&path, strlen(conf->data_dir) + sizeof "/myid");
 	rt_buf_str(&path, conf->data_dir);
 	rt_buf_put(&path, "/myid", sizeof "/myid");
-	rt_buf_init(&text, RUN_CONF_FILE_BYTES_MAX + 2 * 4096);
+	rt_buf_init(&raw, RUN_CONF_FILE_BYTES_MAX + 2 * 4096);
+	rt_buf_init(&text, 2 * raw.max);
 	const char *name = (const char *)path.p;
-	int r = run_conf_read_file(name, "file with this server's number", &text, ret_err);
+	uint32_t id;
+	int r = run_conf_read_file(name, "server id file", &raw, ret_err);
+	if (r == 0)
+		r = run_conf_decode(name, rt_slice_of(raw.p, raw.len), &text, ret_err);
 	if (r == PANDO_ENOENT) {
 		r = 0;
+	} else if (r == 0 && parse_myid(rt_slice_of(text.p, text.len), &id)) {
+		*ret_id = id;
 	} else if (r == 0) {
-		uint32_t id = 0;
-		size_t i = 0, end = text.len;
-		while (end > 0 && strchr(" \t\r\n", text.p[end - 1]) != NULL)
-			end--;
-		while (i < end && text.p[i] >= '0' && text.p[i] <= '9' && id <= 255)
-			id = id * 10 + (uint32_t)(text.p[i++] - '0');
-		if (end == 0 || i < end || id > 255)
-			r = rt_err_set(ret_err, PANDO_EINVAL,
-				"%.*s: it has to hold this server's number, from 0 to 255, and nothing else",
-				CUT(name));
-		else
-			*ret_id = id;
+		rt_buf_clear(&raw);
+		run_conf_say(&raw, rt_slice_of(text.p, text.len));
+		rt_buf_char(&raw, '\0');
+		r = rt_err_set(ret_err, PANDO_EINVAL,
+			"%.*s: expected only a server id from 0 to 255, found '%s'", CUT(name),
+			(const char *)raw.p);
 	}
+	rt_buf_done(&raw);
 	rt_buf_done(&path);
 	rt_buf_done(&text);
 	return r;
@@ -184,6 +193,8 @@ static int read_myid(const struct run_conf *conf, int64_t *ret_id, struct rt_err
 static int finish_id(struct run_conf *conf, struct rt_buf *notices, struct rt_err *ret_err)
 {
 	const char *at = run_conf_given_at(conf, "serverId");
+	if (conf->server_id == 0 && run_conf_self(conf) == NULL)
+		at = NULL; /* the default, written out: only a line server.0 makes it an id */
 	int64_t in_file = -1;
 	struct rt_err why;
 	int r = read_myid(conf, &in_file, &why);
@@ -191,11 +202,11 @@ static int finish_id(struct run_conf *conf, struct rt_buf *notices, struct rt_er
 		return rt_err_set(ret_err, r, "%s", why.text);
 	if (r < 0) /* a packet's placeholder, perhaps; a server alone needs no number */
 		run_conf_notice(
-			notices, "%s; it is ignored, since there are no server lines", why.text);
+			notices, "%s; ignored, because there are no server.N lines", why.text);
 	if (at != NULL && in_file >= 0 && in_file != conf->server_id)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: this is to be server %ld, and %.*s/myid says %ld: is that another server's "
-			"folder? Correct one of them",
+			"%s: the server id is %ld, but %.*s/myid says %ld; correct one of them, "
+			"and check that this is not another member's data directory",
 			at, (long)conf->server_id, CUT(conf->data_dir), (long)in_file);
 	if (at == NULL && in_file >= 0)
 		conf->server_id = in_file;
@@ -203,49 +214,51 @@ static int finish_id(struct run_conf *conf, struct rt_buf *notices, struct rt_er
 		conf->server_id = conf->members[0].id;
 	else if (at == NULL && conf->member_count > 1)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"which of the %zu servers this is, nobody says: write its number into %.*s/myid, "
-			"or use --id N or the key serverId",
+			"%zu servers are configured, but this one has no server id; put it in "
+			"%.*s/myid, or use --id N or serverId",
 			conf->member_count, CUT(conf->data_dir));
 	if (conf->member_count > 0 && run_conf_self(conf) == NULL)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"this is server %ld (%s), and there is no line server.%ld (%s has server.%u)",
+			"the server id is %ld (%s), but there is no server.%ld line (%s has "
+			"server.%u); add one or correct the id",
 			(long)conf->server_id, at != NULL ? at : "myid", (long)conf->server_id,
 			conf->members[0].at, (unsigned)conf->members[0].id);
 	return 0;
 }
 
-static int check_members(
-	const struct run_conf *conf, struct rt_buf *notices, struct rt_err *ret_err)
+static void check_members(const struct run_conf *conf, struct run_conf_report *report)
 {
 	size_t voters = 0;
 	if (conf->member_count > RUN_CONF_MEMBERS_MAX)
-		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: there are %zu server lines, and an ensemble has at most %u servers",
+		run_conf_fail(report, "%s: %zu servers are configured, but the limit is %u",
 			conf->members[RUN_CONF_MEMBERS_MAX].at, conf->member_count,
 			RUN_CONF_MEMBERS_MAX);
 	for (size_t i = 0; i < conf->member_count; i++) {
 		const struct run_conf_member *m = &conf->members[i];
 		voters += !m->observer;
-		for (size_t j = 0; j < i; j++)
-			if (strcmp(m->address, conf->members[j].address) == 0)
-				return rt_err_set(ret_err, PANDO_EINVAL,
-					"%s: server.%u has the address and port of server.%u (%s), %.*s",
-					m->at, (unsigned)m->id, (unsigned)conf->members[j].id,
-					conf->members[j].at, CUT(m->address));
+		size_t j = 0;
+		while (j < i && !member_same_address(
+					rt_slice_str(m->text), rt_slice_str(conf->members[j].text)))
+			j++;
+		if (j < i)
+			run_conf_fail(report,
+				"%s: server.%u has the same peer address as server.%u (%s): %.*s",
+				m->at, (unsigned)m->id, (unsigned)conf->members[j].id,
+				conf->members[j].at, CUT(m->address));
 	}
+	if (conf->members_incomplete)
+		return;
 	if (conf->member_count > 0 && voters == 0)
-		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: there are only observers, and nobody whom they could observe; make "
-			"at least one server a participant",
+		run_conf_fail(report,
+			"%s: all members are observers; at least one must be a participant",
 			conf->members[0].at);
 	if (voters == 2)
-		run_conf_notice(notices,
-			"two servers with a vote stand still when either is away; a third one would help");
+		run_conf_notice(report->notices,
+			"an ensemble of 2 voting members loses its quorum if either fails; add a third");
 	else if (voters > 2 && voters % 2 == 0)
-		run_conf_notice(notices,
-			"%zu servers with a vote survive the loss of %zu, no more than %zu would",
-			voters, (voters - 1) / 2, voters - 1);
-	return 0;
+		run_conf_notice(report->notices,
+			"%zu voting members tolerate no more failures (%zu) than %zu would", voters,
+			(voters - 1) / 2, voters - 1);
 }
 
 /* Clients are served where the own line says, unless other keys say it. */
@@ -258,8 +271,8 @@ static int finish_client(struct run_conf *conf, struct rt_buf *notices, struct r
 	if (m.client_port < 0) {
 		if (run_conf_given_at(conf, "clientPort") == NULL && conf->peer_port != 0)
 			run_conf_notice(notices,
-				"%s: there is no client port: clients are served at 127.0.0.1:%ld only; write "
-				"clientPort=%ld to serve them at all addresses",
+				"%s: no client port configured: listening on 127.0.0.1:%ld "
+				"only; set clientPort=%ld to listen on all addresses",
 				self->at, (long)conf->client_port, (long)conf->client_port);
 		return 0;
 	}
@@ -272,7 +285,7 @@ static int finish_client(struct run_conf *conf, struct rt_buf *notices, struct r
 	} else if (conf->client_port != m.client_port && strncmp(port_at, "--", 2) != 0) {
 		/* an option may well ask for another port than the file does */
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: clientPort=%ld and the client port %ld of server.%u (%s) differ; "
+			"%s: clientPort=%ld conflicts with client port %ld of server.%u (%s); "
 			"remove one of them",
 			port_at, (long)conf->client_port, (long)m.client_port, (unsigned)self->id,
 			self->at);
@@ -289,15 +302,15 @@ static int finish_client(struct run_conf *conf, struct rt_buf *notices, struct r
 	return r;
 }
 
-int run_conf_finish_members(struct run_conf *conf, struct rt_buf *notices, struct rt_err *ret_err)
+void run_conf_finish_members(struct run_conf *conf, struct run_conf_report *report)
 {
-	int r = read_dynamic_file(conf, notices, ret_err);
-	if (r == 0)
-		r = finish_id(conf, notices, ret_err);
-	if (r == 0)
-		r = check_members(conf, notices, ret_err);
-	if (r < 0 || conf->member_count == 0)
-		return r;
+	read_dynamic_file(conf, report);
+	/* With a line missing, errors about this server's own line would only mislead. */
+	bool identified = !conf->members_incomplete &&
+			  run_conf_passed(report, finish_id(conf, report->notices, &report->why));
+	check_members(conf, report);
+	if (!identified || conf->member_count == 0)
+		return;
 	const struct run_conf_member *self = run_conf_self(conf);
 	if (conf->member_count > 1 || !conf->standalone) {
 		struct member m = { .host = rt_slice_str(self->host) };
@@ -305,5 +318,5 @@ int run_conf_finish_members(struct run_conf *conf, struct rt_buf *notices, struc
 		conf->peer_port = self->peer_port;
 		run_conf_replace(&conf->peer_host, everywhere ? NULL : self->host);
 	}
-	return finish_client(conf, notices, ret_err);
+	run_conf_passed(report, finish_client(conf, report->notices, &report->why));
 }

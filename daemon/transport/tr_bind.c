@@ -14,17 +14,18 @@ static int listen_error(const char *where, int error, struct rt_err *ret_err)
 {
 	if (error == EADDRINUSE)
 		return rt_err_set(ret_err, PANDO_EBUSY,
-			"%s: the port is in use by another program; stop that, or choose another port with "
-			"--listen or the key clientPort",
+			"%s: the port is in use by another program; stop it, or choose another "
+			"port with --listen or clientPort",
 			where);
 	if (error == EACCES)
 		return rt_err_set(ret_err, PANDO_EACCES,
-			"%s: not permitted; ports below 1024 need a privilege, choose a higher one",
+			"%s: permission denied; ports below 1024 need CAP_NET_BIND_SERVICE, so "
+			"choose a higher one",
 			where);
 	if (error == EADDRNOTAVAIL)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: this machine does not have that address; see `ip addr`, and set clientPortAddress or "
-			"--listen",
+			"%s: not an address of this host; choose one from `ip addr` for "
+			"clientPortAddress or --listen",
 			where);
 	return rt_err_set(ret_err, PANDO_EIO, "%s: cannot listen: %s", where, strerror(error));
 }
@@ -61,6 +62,29 @@ static int bind_name(const struct addrinfo *all, int backlog)
 	return fd;
 }
 
+/* IPv4 and IPv6 on one socket. */
+static int bind_everywhere(uint16_t port, int backlog)
+{
+	struct sockaddr_in6 any6 = {
+		.sin6_family = AF_INET6, .sin6_port = htons(port), .sin6_addr = in6addr_any
+	};
+	struct sockaddr_in any4 = { .sin_family = AF_INET, .sin_port = htons(port) };
+	int fd = bind_one((struct sockaddr *)&any6, sizeof any6, true, backlog);
+	if (fd < 0 && errno != EADDRINUSE && errno != EACCES) /* a machine without IPv6 */
+		fd = bind_one((struct sockaddr *)&any4, sizeof any4, false, backlog);
+	return fd;
+}
+
+/* 0.0.0.0 or ::, however it is spelt. ZooKeeper serves both address families on either. */
+static bool is_wildcard(const struct addrinfo *a)
+{
+	const void *address = a->ai_addr;
+	if (a->ai_family == AF_INET)
+		return ((const struct sockaddr_in *)address)->sin_addr.s_addr == htonl(INADDR_ANY);
+	return a->ai_family == AF_INET6 &&
+	       IN6_IS_ADDR_UNSPECIFIED(&((const struct sockaddr_in6 *)address)->sin6_addr);
+}
+
 static uint16_t port_of(int fd)
 {
 	struct sockaddr_storage a = { 0 };
@@ -83,13 +107,7 @@ int tr_bind(const char *host, uint16_t port, int backlog, int *ret_fd, uint16_t 
 	where[b.len] = '\0';
 	rt_buf_done(&b);
 	if (host == NULL) {
-		struct sockaddr_in6 any6 = {
-			.sin6_family = AF_INET6, .sin6_port = htons(port), .sin6_addr = in6addr_any
-		};
-		struct sockaddr_in any4 = { .sin_family = AF_INET, .sin_port = htons(port) };
-		fd = bind_one((struct sockaddr *)&any6, sizeof any6, true, backlog);
-		if (fd < 0 && errno != EADDRINUSE && errno != EACCES) /* a machine without IPv6 */
-			fd = bind_one((struct sockaddr *)&any4, sizeof any4, false, backlog);
+		fd = bind_everywhere(port, backlog);
 	} else {
 		struct addrinfo hints = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE },
 				*all = NULL;
@@ -104,9 +122,9 @@ int tr_bind(const char *host, uint16_t port, int backlog, int *ret_fd, uint16_t 
 		int rc = getaddrinfo(host, service, &hints, &all);
 		if (rc != 0)
 			return rt_err_set(ret_err, PANDO_EINVAL,
-				"%s: no such address: %s; write an address of this machine", where,
-				gai_strerror(rc));
-		fd = bind_name(all, backlog);
+				"%s: cannot resolve the address: %s; use an address of this host",
+				where, gai_strerror(rc));
+		fd = is_wildcard(all) ? bind_everywhere(port, backlog) : bind_name(all, backlog);
 		int error = errno;
 		freeaddrinfo(all);
 		errno = error;

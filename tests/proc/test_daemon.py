@@ -111,10 +111,10 @@ def version_and_check(t):
         status, out, _ = run("--check", "--data", data, "--id", "2", "--set", "server.1=zoo1:2888:3888", "--set",
                              "server.2=zoo2:2888;2181")
         t.eq((status, out), (0, "the configuration is good\nserver.1=zoo1:2888:3888:participant\n"
-                             "server.2=zoo2:2888:2888:participant;0.0.0.0:2181 (this one)\n"),
+                             "server.2=zoo2:2888:3888:participant;0.0.0.0:2181 (this one)\n"),
              "--check lists the servers of an ensemble")
-        bad = write(folder, "bad.cfg", "# comment\n\ntickTime=500\ntickTiem=500\n")
-        refused(t, "--check of a bad file", ["bad.cfg:4", "tickTiem", "tickTime"], "-c", bad,
+        bad = write(folder, "bad.cfg", "# comment\n\ntickTime=500\ndataDri=x\n")
+        refused(t, "--check of a bad file", ["bad.cfg:4", "dataDri", "dataDir"], "-c", bad,
                 "--check")
 
 
@@ -125,8 +125,8 @@ def bad_command_lines(t):
         refused(t, "an unknown option", ["--nonsense"], *address, "--nonsense")
         refused(t, "an option without its value", ["--data"], "--data")
         refused(t, "--set without a value", ["tickTime"], *address, "--set", "tickTime")
-        refused(t, "an unknown key", ["maxClientCnxn", "maxClientCnxns"], *address, "--set",
-                "maxClientCnxn=5")
+        refused(t, "a misspelt guarding key", ["dataLogDri", "dataLogDir"], *address, "--set",
+                "dataLogDri=x")
         refused(t, "a number that is none", ["tickTime", "fast"], *address, "--set",
                 "tickTime=fast")
         refused(t, "a number out of range", ["tickTime", "-5"], *address, "--set", "tickTime=-5")
@@ -147,8 +147,7 @@ def bad_command_lines(t):
 def bad_files(t):
     with tempfile.TemporaryDirectory() as folder:
         for what, text, wanted in (
-                ("an unknown key", "tickTime=2000\nmaxClientCnxn=3\n",
-                 ["f.cfg:2", "maxClientCnxn", "maxClientCnxns"]),
+                ("a misspelt guarding key", "tickTime=2000\ndataDri=x\n", ["f.cfg:2", "dataDri", "dataDir"]),
                 ("a bad value", "\n\ntickTime=soon\n", ["f.cfg:3", "tickTime", "soon"]),
                 ("client authentication", "sessionRequireClientSASLAuth=true\n",
                  ["f.cfg:1", "sessionRequireClientSASLAuth"]),

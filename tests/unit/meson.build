@@ -64,6 +64,7 @@ inproc = files('../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../l
 foreach name, of : {
   'test_feed': [[], [base_dep]],
   'test_member': [[], [base_dep]],
+  'test_conf_input': [[], [conf_dep]],
   'test_raft': [[], [raft_dep]],
   'test_state': [files('../lib/make.c', '../lib/state_model.c'), [state_dep]],
   'test_meet': [[], [node_dep]],

@@ -47,37 +47,36 @@ END_TEST
 static const struct bad {
 	const char *text, *error; /* its beginning */
 } bads[] = {
-	{ "", "there is no address; write HOST:PORT" },
-	{ ";2181", "there is no address; " },
-	{ "zoo1", "there is no port for the other servers; " },
-	{ "zoo1;2181", "there is no port for the other servers; " },
-	{ ":2888", "'' is neither an address nor a host name; " },
-	{ "zoo 1:2888", "'zoo 1' is neither an address nor a host name; " },
-	{ "http://zoo1:2888", "the port '//zoo1' is no number from 1 to 65535; " },
-	{ "zoo1:0", "the port '0' is no number" },
-	{ "zoo1:65536", "the port '65536' is no number" },
-	{ "zoo1:99999999999999999999", "the port '99999999999999999999' is no number" },
-	{ "zoo1:-1", "the port '-1' is no number" },
-	{ "zoo1:", "the port '' is no number" },
-	{ "zoo1:2888:0", "the election port '0' is no number" },
-	{ "zoo1:2888:3888:leader",
-		"'leader' is neither a port nor participant nor observer; write" },
-	{ "zoo1:2888:3888:participants", "'participants' is neither a port" },
-	{ "zoo1:2888:3888:observer:1", "'1' is too much; " },
-	{ "zoo1:2888:3888:3889", "'3889' is neither a port nor participant" },
-	{ "2001:db8::1:2888:3888", "the port 'db8' is no number" },
+	{ "", "missing address; expected HOST:PORT" },
+	{ ";2181", "missing address; " },
+	{ "zoo1", "missing peer port; " },
+	{ "zoo1;2181", "missing peer port; " },
+	{ ":2888", "'' is not an IP address or host name; " },
+	{ "zoo 1:2888", "'zoo 1' is not an IP address or host name; " },
+	{ "http://zoo1:2888", "the peer port '//zoo1' is not a number from 1 to 65535; " },
+	{ "zoo1:0", "the peer port '0' is not a number" },
+	{ "zoo1:65536", "the peer port '65536' is not a number" },
+	{ "zoo1:99999999999999999999", "the peer port '99999999999999999999' is not a number" },
+	{ "zoo1:-1", "the peer port '-1' is not a number" },
+	{ "zoo1:", "the peer port '' is not a number" },
+	{ "zoo1:2888:0", "the election port '0' is not a number" },
+	{ "zoo1:2888:3888:leader", "'leader' is not a port, participant or observer; expected" },
+	{ "zoo1:2888:3888:participants", "'participants' is not a port" },
+	{ "zoo1:2888:3888:observer:1", "unexpected '1' after the role; " },
+	{ "zoo1:2888:3888:3889", "'3889' is not a port, participant" },
+	{ "2001:db8::1:2888:3888", "the peer port 'db8' is not a number" },
 	{ "1:2:abcd::1",
-		"'abcd' is neither a port nor participant nor observer; an IPv6 address stands in" },
-	{ "[::1:2888", "what begins with [ is no [ADDRESS]" },
-	{ "[::1]2888", "what begins with [ is no [ADDRESS]" },
-	{ "[::1]", "there is no port for the other servers; " },
-	{ "[]:1", "'' is neither an address nor a host name; " },
-	{ "zoo1:2888:3888;", "the client port '' is no number from 0 to 65535; " },
-	{ "zoo1:2888:3888;a:b", "the client port 'b' is no number" },
-	{ "zoo1:2888:3888;a:1:2", "the client port '1:2' is no number" },
-	{ "zoo1:2888:3888;1;2", "the client port '1;2' is no number" },
-	{ "zoo1:2888:3888;[::1]", "there is no client port; " },
-	{ "a:2888:3888|b:2888:3888", "it has several addresses, separated by |" },
+		"'abcd' is not a port, participant or observer; an IPv6 address must be in" },
+	{ "[::1:2888", "malformed IPv6 address" },
+	{ "[::1]2888", "malformed IPv6 address" },
+	{ "[::1]", "missing peer port; " },
+	{ "[]:1", "'' is not an IP address or host name; " },
+	{ "zoo1:2888:3888;", "the client port '' is not a number from 0 to 65535; " },
+	{ "zoo1:2888:3888;a:b", "the client port 'b' is not a number" },
+	{ "zoo1:2888:3888;a:1:2", "the client port '1:2' is not a number" },
+	{ "zoo1:2888:3888;1;2", "the client port '1;2' is not a number" },
+	{ "zoo1:2888:3888;[::1]", "missing client port; " },
+	{ "a:2888:3888|b:2888:3888", "multiple addresses separated by |" },
 };
 
 START_TEST(test_bad)
@@ -87,7 +86,7 @@ START_TEST(test_bad)
 	ck_assert_int_eq(member_parse(rt_slice_str(bads[_i].text), &m, &err), PANDO_EINVAL);
 	ck_assert_msg(strncmp(err.text, bads[_i].error, strlen(bads[_i].error)) == 0, "%s: '%s'",
 		bads[_i].text, err.text);
-	ck_assert_ptr_nonnull(strstr(err.text, "; write HOST:PORT"));
+	ck_assert_ptr_nonnull(strstr(err.text, "; expected HOST:PORT"));
 }
 END_TEST
 

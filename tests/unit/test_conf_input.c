@@ -1,0 +1,330 @@
+/* Configuration files as people write them: unknown keys, ambiguous values, several errors at once,
+ * and other encodings. */
+#include "tests/unit/unit.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "daemon/conf/conf.h"
+#include "schema/errors_gen.h"
+
+#define COUNT(rows) (int)(sizeof(rows) / sizeof((rows)[0]))
+#define BYTES(literal) literal, sizeof(literal) - 1
+
+static struct run_conf conf;
+static struct rt_buf notices;
+static struct rt_err err;
+static char directory[4096];
+
+static void setup(void)
+{
+	run_conf_defaults(&conf);
+	rt_buf_init(&notices, 1 << 20);
+	memset(&err, 0, sizeof err);
+	const char *tmp = getenv("TMPDIR");
+	snprintf(directory, sizeof directory, "%s/pando-conf-XXXXXX", tmp != NULL ? tmp : P_tmpdir);
+	ck_assert_ptr_nonnull(mkdtemp(directory));
+	ck_assert_int_eq(chdir(directory), 0);
+}
+
+static void teardown(void)
+{
+	run_conf_done(&conf);
+	rt_buf_done(&notices);
+	unlink("zoo.cfg");
+	unlink("zoo.dyn");
+	unlink("myid");
+	ck_assert_int_eq(rmdir(directory), 0);
+}
+
+static void write_file(const char *name, const char *bytes, size_t len)
+{
+	FILE *f = fopen(name, "w");
+	ck_assert_ptr_nonnull(f);
+	ck_assert_uint_eq(fwrite(bytes, 1, len, f), len);
+	ck_assert_int_eq(fclose(f), 0);
+}
+
+/* pandod -c zoo.cfg --check */
+static int check_file(void)
+{
+	char program[] = "pandod", file[] = "-czoo.cfg", option[] = "--check";
+	char *argv[] = { program, file, option };
+	enum run_conf_todo todo;
+	return run_conf_args(3, argv, &conf, &notices, &todo, &err);
+}
+
+static int check(const char *text)
+{
+	write_file("zoo.cfg", text, strlen(text));
+	return check_file();
+}
+
+/* The notices of one level, one a line. */
+static const char *reported(enum run_conf_level wanted)
+{
+	static char all[1 << 16];
+	size_t at = 0, len = 0;
+	enum run_conf_level level;
+	struct rt_slice text;
+	all[0] = '\0';
+	while (run_conf_next_notice(&notices, &at, &level, &text))
+		if (level == wanted)
+			len += (size_t)snprintf(all + len, sizeof all - len, "%.*s\n",
+				(int)text.len, (const char *)text.p);
+	return all;
+}
+
+static void assert_contains(const char *text, const char *part)
+{
+	ck_assert_msg(strstr(text, part) != NULL, "'%s' is not in '%s'", part, text);
+}
+
+static int count_lines(const char *text)
+{
+	int n = 0;
+	for (; *text != '\0'; text++)
+		n += *text == '\n';
+	return n;
+}
+
+static const struct row {
+	const char *text, *message;
+} warnings[] = {
+	{ "adminPort=9990", "zoo.cfg:1: unknown key adminPort (ignored); " },
+	{ "autopurge.purgeInteval=12", "(ignored); did you mean autopurge.purgeInterval?" },
+	{ "tickTme=1", "did you mean tickTime?" },
+	{ "maxClientConnections=5", "did you mean maxClientCnxns?" },
+	{ "jutemaxbuffer=5", "did you mean jute.maxbuffer?" },
+	{ "requestThrottleLimits=5", "did you mean requestThrottleLimit?" },
+	{ "tickTime\\u003d1", "unknown key tickTime=1 (ignored); did you mean tickTime?" },
+	{ "colour=blue", "unknown key colour (ignored); see pando.conf(5)" },
+	{ "serverPort=1", "unknown key serverPort (ignored)" },
+	{ "service.name=zk", "unknown key service.name (ignored)" },
+	{ "datadir.autocreate=yes", "means true here, but false to ZooKeeper" },
+	{ "readonlymode.enabled=Yes", "means true here, but false to ZooKeeper" },
+	{ "zookeeper.DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=",
+		"ZooKeeper ignores it in a file" },
+	{ "dataDir=data\xc2\xa0", "dataDir contains a no-break or zero-width space" },
+	{ "skipACL=yes", "ACL checks are off" },
+}, errors[] = {
+	{ "\n\n# x\nDATADIR=x", "zoo.cfg:4: unknown key DATADIR; did you mean dataDir? " },
+	{ "data_dir=x", "did you mean dataDir? " },
+	{ "dataDirectory=x", "did you mean dataDir? " },
+	{ "dataLogsDir=x", "did you mean dataLogDir? " },
+	{ "zookeeper.skipAcls=yes", "did you mean skipACL? " },
+	{ "clientPortAdress=127.0.0.1", "did you mean clientPortAddress? " },
+	{ "4lw.command.whitelist=ruok", "did you mean 4lw.commands.whitelist? " },
+	{ "existNeedsRead=yes", "did you mean existsNeedsRead? " },
+	{ "secureClientPrt=2281", "did you mean secureClientPort? " },
+	{ "SSL.keyStore.location=/k", "did you mean ssl.*? " },
+	{ "authprovider.1=x", "did you mean authProvider.*? " },
+	{ "forcesync=no", "did you mean forceSync? " },
+	{ "server.one=a:1:2", "did you mean server.N? " },
+	{ "sever.1=a:1:2", "did you mean server.N? " },
+	{ "server1=a:1:2", "did you mean server.N? " },
+	{ "\xc2\xa0\xc2\xa0" "dataDir=x", "unknown key \\xc2\\xa0\\xc2\\xa0dataDir; it contains a non-ASCII" },
+	{ "skipACL=true", "zoo.cfg:1: skipACL=true is ambiguous: ZooKeeper skips ACL checks only" },
+	{ "skipACL=TRUE", "is ambiguous" },
+	{ "skipACL=Yes", "is ambiguous" },
+	{ "zookeeper.skipACL=yes", "is ambiguous: in a file, ZooKeeper ignores it" },
+	{ "myid=1\nserver.1=Zoo:1:2\nserver.2=zoo:1:3", "same peer address" },
+};
+
+START_TEST(test_warning)
+{
+	ck_assert_msg(check(warnings[_i].text) == 0, "%s", err.text);
+	assert_contains(reported(RUN_CONF_WARN), warnings[_i].message);
+	ck_assert_str_eq(reported(RUN_CONF_ERROR), "");
+}
+END_TEST
+
+START_TEST(test_error)
+{
+	ck_assert_msg(check(errors[_i].text) == PANDO_EINVAL, "%s", errors[_i].text);
+	assert_contains(err.text, errors[_i].message);
+	ck_assert(!conf.skip_acl);
+}
+END_TEST
+
+START_TEST(test_set_takes_the_system_property_name_of_skip_acl)
+{
+	ck_assert_int_eq(run_conf_set(&conf, "zookeeper.skipACL=yes", NULL, &err), 0);
+	ck_assert(conf.skip_acl);
+}
+END_TEST
+
+START_TEST(test_all_problems_are_listed_in_order)
+{
+	ck_assert_int_eq(check("tickTime=soon\nadminPort=1\ndataDir=\\u12\nskipACL=true\n"
+			       "server.1=a:1\nserver.2=a:1\nserverId=3\nminSessionTimeout=1h\n"
+			       "logSegmentBytes=1m\n"),
+		PANDO_EINVAL);
+	assert_contains(err.text, "zoo.cfg:1: tickTime=soon");
+	static const char *const parts[] = { "zoo.cfg:1: ", "zoo.cfg:3: ", "zoo.cfg:4: ",
+		"no server.3 line", "zoo.cfg:6: ", "exceeds maxSessionTimeout", "zoo.cfg:9: " };
+	const char *rest = reported(RUN_CONF_ERROR);
+	ck_assert_int_eq(count_lines(rest), COUNT(parts));
+	for (int i = 0; i < COUNT(parts); i++) {
+		assert_contains(rest, parts[i]);
+		rest = strstr(rest, parts[i]);
+	}
+	assert_contains(reported(RUN_CONF_WARN), "zoo.cfg:2: unknown key adminPort");
+}
+END_TEST
+
+START_TEST(test_bad_server_line_causes_no_further_errors)
+{
+	ck_assert_int_eq(check("serverId=1\nserver.1=a\nserver.2=b:1:observer\n"), PANDO_EINVAL);
+	ck_assert_int_eq(count_lines(reported(RUN_CONF_ERROR)), 1);
+}
+END_TEST
+
+START_TEST(test_errors_are_limited)
+{
+	char text[3 * 1000 + 1] = { 0 };
+	for (size_t i = 0; i + 1 < sizeof text; i++)
+		text[i] = "=1\n"[i % 3];
+	ck_assert_int_eq(check(text), PANDO_EINVAL);
+	ck_assert_int_eq(count_lines(reported(RUN_CONF_ERROR)), RUN_CONF_ERRORS_MAX + 1);
+	assert_contains(reported(RUN_CONF_ERROR), "zoo.cfg:101: too many errors");
+}
+END_TEST
+
+START_TEST(test_limits_without_effect_are_kept)
+{
+	ck_assert_int_eq(check("initLimit=30\nsyncLimit=soon"), 0);
+	ck_assert_int_eq(conf.init_limit, 30);
+	ck_assert_int_eq(conf.sync_limit, 5);
+}
+END_TEST
+
+START_TEST(test_server_id_zero_without_its_line_is_unset)
+{
+	write_file("myid", BYTES("2\n"));
+	ck_assert_int_eq(check("dataDir=.\nserverId=0\nserver.1=a:1\nserver.2=b:1"), 0);
+	ck_assert_int_eq(conf.server_id, 2);
+}
+END_TEST
+
+static const struct encoding {
+	const char *mark, *indent, *eol;
+	int unit_bytes;
+	bool big_endian;
+} encodings[] = {
+	{ "", "", "\n", 1, false },
+	{ "", "", "\r\n", 1, false },
+	{ "", "", "\r", 1, false },
+	{ "", " \t", " \t\n\n", 1, false },
+	{ "\xef\xbb\xbf", "", "\r\n", 1, false },
+	{ "\xff\xfe", "", "\r\n", 2, false },
+	{ "\xfe\xff", " ", "\n", 2, true },
+};
+
+static void put_units(struct rt_buf *out, const struct encoding *e, const char *ascii, size_t len)
+{
+	for (size_t i = 0; i < len; i++) {
+		if (e->unit_bytes == 2 && e->big_endian)
+			rt_buf_char(out, '\0');
+		rt_buf_char(out, ascii[i]);
+		if (e->unit_bytes == 2 && !e->big_endian)
+			rt_buf_char(out, '\0');
+	}
+}
+
+static void write_encoded(const char *name, const struct encoding *e, const char *lines)
+{
+	struct rt_buf out;
+	rt_buf_init(&out, 4096);
+	rt_buf_str(&out, e->mark);
+	for (const char *p = lines; *p != '\0'; p = strchr(p, '\n') + 1) {
+		put_units(&out, e, e->indent, strlen(e->indent));
+		put_units(&out, e, p, strcspn(p, "\n"));
+		put_units(&out, e, e->eol, strlen(e->eol));
+	}
+	write_file(name, (const char *)out.p, out.len);
+	rt_buf_done(&out);
+}
+
+START_TEST(test_every_file_reads_the_same_in_every_encoding)
+{
+	write_encoded("zoo.cfg", &encodings[_i], "dataDir=.\n# note\ndynamicConfigFile=zoo.dyn\n");
+	write_encoded("zoo.dyn", &encodings[_i], "server.1=a:1:2;3\nserver.12=b:4:5;6\n");
+	write_encoded("myid", &encodings[_i], "12\n");
+	ck_assert_msg(check_file() == 0, "%s", err.text);
+	ck_assert_str_eq(reported(RUN_CONF_WARN), "");
+	ck_assert_str_eq(conf.data_dir, ".");
+	ck_assert_int_eq(conf.server_id, 12);
+	ck_assert_uint_eq(conf.member_count, 2);
+	ck_assert_str_eq(conf.members[1].text, "b:4:5:participant;0.0.0.0:6");
+}
+END_TEST
+
+START_TEST(test_concatenated_files_may_each_have_a_byte_order_mark)
+{
+	ck_assert_int_eq(check("\xef\xbb\xbftickTime=7\n\xef\xbb\xbf"
+			       "dataDir=x\n"),
+		0);
+	ck_assert_str_eq(conf.data_dir, "x");
+}
+END_TEST
+
+static const struct {
+	const char *bytes;
+	size_t len;
+} undecodable[] = {
+	{ BYTES("a\0=\0b\0") },
+	{ BYTES("\0a\0=\0b") },
+	{ BYTES("\xff\xfe"
+		"a\0=") },
+	{ BYTES("\xff\xfe\0\xd8"
+		"a\0") },
+	{ BYTES("\xff\xfe\0\0a\0\0\0") },
+};
+
+START_TEST(test_undecodable_file_is_named_as_such)
+{
+	write_file("zoo.cfg", undecodable[_i].bytes, undecodable[_i].len);
+	ck_assert_int_eq(check_file(), PANDO_EINVAL);
+	assert_contains(err.text, "save it as UTF-8");
+	ck_assert_int_eq(count_lines(reported(RUN_CONF_ERROR)), 1);
+}
+END_TEST
+
+static const struct row placeholders[] = {
+	{ "server.1=a:2881", "a:2881:3881:participant" },
+	{ "server.1=a:2881:2881", "a:2881:3881:participant" },
+	{ "server.1=a:65000;1", "a:65000:64000:participant;0.0.0.0:1" },
+	{ "server.1=a:2881:7", "a:2881:7:participant" },
+};
+
+START_TEST(test_election_port_differs_from_the_peer_port)
+{
+	ck_assert_int_eq(check(placeholders[_i].text), 0);
+	ck_assert_str_eq(conf.members[0].text, placeholders[_i].message);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("configuration input");
+	TCase *t = tcase_create("input");
+	tcase_add_checked_fixture(t, setup, teardown);
+	tcase_add_loop_test(t, test_warning, 0, COUNT(warnings));
+	tcase_add_loop_test(t, test_error, 0, COUNT(errors));
+	tcase_add_test(t, test_set_takes_the_system_property_name_of_skip_acl);
+	tcase_add_test(t, test_all_problems_are_listed_in_order);
+	tcase_add_test(t, test_bad_server_line_causes_no_further_errors);
+	tcase_add_test(t, test_errors_are_limited);
+	tcase_add_test(t, test_limits_without_effect_are_kept);
+	tcase_add_test(t, test_server_id_zero_without_its_line_is_unset);
+	tcase_add_loop_test(
+		t, test_every_file_reads_the_same_in_every_encoding, 0, COUNT(encodings));
+	tcase_add_test(t, test_concatenated_files_may_each_have_a_byte_order_mark);
+	tcase_add_loop_test(t, test_undecodable_file_is_named_as_such, 0, COUNT(undecodable));
+	tcase_add_loop_test(
+		t, test_election_port_differs_from_the_peer_port, 0, COUNT(placeholders));
+	suite_add_tcase(suite, t);
+	return unit_run(suite);
+}
