@@ -4,10 +4,13 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # What Debian 12 calls what a build needs, and what the whole test suite needs beside it.
-BUILD_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev libsqlite3-dev libssl-dev check
+PRODUCT_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev libsqlite3-dev libssl-dev
 	libjansson-dev libedit-dev)
+BUILD_PACKAGES=("${PRODUCT_PACKAGES[@]}" check)
+PACKAGING_PACKAGES=(build-essential debhelper)
 CLANG_PACKAGES=(clang libclang-rt-14-dev llvm)
-CROSS_PACKAGES=(musl-tools gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user)
+INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser musl-tools gcc-aarch64-linux-gnu
+	libc6-dev-arm64-cross qemu-user)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
 TEST_PACKAGES=(g++ python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
 	libcurator-recipes-java mandoc mount iproute2 sqlite3)
@@ -29,7 +32,7 @@ show_help() {
 need_packages() {
 	local missing=() as_root=() package
 	command -v dpkg-query >/dev/null || {
-		say "No Debian here: going on as if you had the likes of $*."
+		say "This is not a Debian system; assuming that the equivalents of these packages are installed: $*"
 		return 0
 	}
 	for package; do
@@ -39,15 +42,15 @@ need_packages() {
 	((${#missing[@]} > 0)) || return 0
 	if ((EUID != 0)); then
 		command -v sudo >/dev/null ||
-			die "not installed: ${missing[*]}. As root: apt-get install ${missing[*]}"
+			die "packages are missing; as root, run: apt-get install ${missing[*]}"
 		as_root=(sudo)
 	fi
 	say "Installing ${missing[*]}"
 	"${as_root[@]}" apt-get -qq update ||
-		say "The lists of packages could not be read anew; going on with the old ones."
+		say "apt-get update failed; using the existing package lists."
 	"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends \
 		install "${missing[@]}" >/dev/null ||
-		die "apt-get could not install ${missing[*]}: see above; mend that, or install them by hand"
+		die "apt-get could not install ${missing[*]}; fix the error above, or install them by hand"
 }
 
 # set_up FOLDER [MESON OPTIONS]: sets the build folder up when it is new, and changes its options when
@@ -64,17 +67,17 @@ set_up() {
 
 # build_in FOLDER [MESON OPTIONS]: sets it up, and builds.
 build_in() {
-	set_up "$@"
-	ninja -C "$1"
+	set_up "$@" && ninja -C "$1" all meson-test-prereq
 }
 
-# build_sanitized address|thread [CHECKS]: in build-address, which also checks whole structures after every
-# step unless CHECKS is false, or in build-thread.
-build_sanitized() {
+# set_up_sanitized address|thread [CHECKS]: configures build-address, which also checks whole structures after
+# every step unless CHECKS is false, or build-thread.
+set_up_sanitized() {
 	local sanitizers=$1 checks=false
 	[[ $1 == address ]] && sanitizers=address,undefined checks=${2:-true}
-	CC=clang build_in "build-$1" --werror "-Db_sanitize=$sanitizers" -Db_lundef=false "-Dchecks=$checks"
+	CC=clang set_up "build-$1" --werror "-Db_sanitize=$sanitizers" -Db_lundef=false "-Dchecks=$checks"
 }
+build_sanitized() { set_up_sanitized "$@" && build_in "build-$1"; }
 
 # A report of a sanitizer ends its program with an error. Some kernels place memory so much at random
 # that clang 14's sanitizers do not find theirs: hence no randomness.
@@ -91,4 +94,20 @@ ADDRESS_TESTS=(--no-suite long --no-suite interop --no-suite tidy --no-suite big
 THREAD_TESTS=(--suite tsan --suite threads)
 # All that run the programs; not what reads sources and pages, nor what takes hours in any build.
 ALL_TESTS=(--no-suite long --no-suite tidy --no-suite man)
-has_suite() { meson introspect "$1" --tests | grep -q ":$2\""; }
+
+# targets_of_suites DIRECTORY SUITE...: the ninja targets that the tests of these suites depend on.
+targets_of_suites() {
+	ninja -C "$1" build.ninja >&2
+	python3 - "$@" <<'PY'
+import json
+import os
+import sys
+
+build, suites = sys.argv[1], {"pando:" + name for name in sys.argv[2:]}
+tests, targets = (json.load(open("%s/meson-info/intro-%s.json" % (build, name))) for name in ("tests", "targets"))
+needed = {target for test in tests if suites & set(test["suite"]) for target in test["depends"]}
+for target in targets:
+    if target["id"] in needed:
+        print(os.path.relpath(target["filename"][0], os.path.realpath(build)))
+PY
+}
