@@ -13,3 +13,4 @@ if get_option('prefix') != '/usr'
       get_option('prefix') / get_option('sysconfdir')])
 endif
 test('aarch64', find_program('test_aarch64.sh'), args: source_root, suite: 'install', timeout: 300)
+test('packages', find_program('test_packages.sh'), args: source_root, suite: 'install', timeout: 900)
