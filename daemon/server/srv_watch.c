@@ -76,7 +76,7 @@ bool watch_add(struct srv *s, struct srv_conn *c, enum watch_kind kind, struct r
 {
 	if (c->watch_bytes + path.len > s->config.watch_bytes) {
 		s->stats.watches_refused++;
-		conn_notice(s, c, "watch refused: maxWatchBytes reached; bytes in use",
+		conn_notice(s, c, "watch refused: maxWatchBytesPerConnection reached; bytes in use",
 			(int64_t)c->watch_bytes, NOTICE_WARN);
 		return false;
 	}
