@@ -1,3 +1,5 @@
-os_lib = static_library('pando_os', 'os_clock.c', 'os_heap.c', 'os_mail.c', 'os_say.c',
-  include_directories: root_inc, dependencies: [rt_dep, threads_dep])
-os_dep = declare_dependency(link_with: os_lib, dependencies: [rt_dep, threads_dep])
+jansson_dep = dependency('jansson', version: '>=2.11')
+
+os_lib = static_library('pando_os', 'os_clock.c', 'os_heap.c', 'os_json.c', 'os_mail.c', 'os_say.c',
+  include_directories: root_inc, dependencies: [jansson_dep, rt_dep, threads_dep])
+os_dep = declare_dependency(link_with: os_lib, dependencies: [jansson_dep, rt_dep, threads_dep])

@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "daemon/os/os_json.h"
 #include "schema/runtime/rt_buf.h"
 
 static enum run_conf_level least = RUN_CONF_INFO;
@@ -22,18 +23,15 @@ void say_init(enum run_conf_level level, enum run_conf_format format)
 	how = format;
 }
 
-static void put_json_text(struct rt_buf *b, const uint8_t *p, size_t len)
+static void put_json(struct rt_buf *b, const char *when, unsigned ms, enum run_conf_level level,
+	const struct rt_buf *text)
 {
-	rt_buf_char(b, '"');
-	for (size_t i = 0; i < len; i++) {
-		if (p[i] == '"' || p[i] == '\\')
-			rt_buf_char(b, '\\');
-		if (p[i] < 0x20 || p[i] >= 0x7f)
-			rt_buf_fmt(b, "\\u%04x", p[i]);
-		else
-			rt_buf_char(b, (char)p[i]);
-	}
-	rt_buf_char(b, '"');
+	json_t *line = json_object();
+	os_json_set(line, "time", json_sprintf("%s.%03uZ", when, ms));
+	os_json_set(line, "level", json_string(names[level]));
+	os_json_set(line, "message", os_json_latin1(rt_slice_of(text->p, text->len)));
+	os_json_write(line, OS_JSON_ASCII, b);
+	rt_buf_char(b, '\n');
 }
 
 /* A line is one line whatever a client put into it. */
@@ -56,10 +54,7 @@ static void put_line(enum run_conf_level level, const struct rt_buf *text, bool 
 	rt_buf_init(&line, 64u << 10);
 	unsigned ms = (unsigned)(ts.tv_nsec / 1000000);
 	if (how == RUN_CONF_JSON) {
-		rt_buf_fmt(&line, "{\"time\":\"%s.%03uZ\",\"level\":\"%s\",\"message\":", when, ms,
-			names[level]);
-		put_json_text(&line, text->p, text->len);
-		rt_buf_str(&line, "}\n");
+		put_json(&line, when, ms, level, text);
 	} else {
 		rt_buf_fmt(&line, "%s.%03uZ %s ", when, ms, names[level]);
 		put_plain_text(&line, text->p, text->len);

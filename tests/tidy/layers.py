@@ -29,7 +29,7 @@ LAYERS = {
     "daemon/auth/": (FLOOR, ANY_SYSTEM),
     "daemon/store/": (FLOOR, ANY_SYSTEM),
     "daemon/store/log/": (FLOOR + STORE + ["daemon/base/", DISK], ANY_SYSTEM),
-    "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", DISK], ANY_SYSTEM),
+    "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
     "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/server/srv.h", "daemon/node/node.h"], ANY_SYSTEM),
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
@@ -54,7 +54,7 @@ LIBRARIES = {
     "sqlite3.h": ["daemon/store/db/", "tools/"],
     "event2/": ["daemon/transport/", "daemon/run/", "libclient/include/"],
     "openssl/": ["daemon/auth/", "daemon/transport/", "libclient/loop/", "libclient/sync/"],
-    "jansson.h": ["daemon/admin/", "tools/"],
+    "jansson.h": ["daemon/os/", "daemon/admin/", "tools/"],
     "pthread.h": ["daemon/os/", "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH,
     "stdatomic.h": ["daemon/run/", "libclient/loop/", "libclient/sync/"] + PEERS + BENCH,
 }
@@ -134,7 +134,6 @@ LINE_COLUMNS = 120
 LONG_FILES = {
     "tests/proc/test_state.py": (1400, "one fixture, and what it is used for"),
     "tests/unit/test_client.c": (1200, "one fixture, and what it is used for"),
-    "tests/unit/test_conf.c": (1100, "likewise"),
     "tests/unit/test_log.c": (1300, "likewise"),
     "schema/gen.py": (1110, "one program whose parts (parser, C of each kind) read best in a row"),
 }

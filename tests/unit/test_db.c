@@ -922,7 +922,7 @@ START_TEST(test_dump)
 		"{\"table\":\"sessions\",\"id\":77,\"passwd\":\"ab000000000000000000000000000000\",",
 		",\"timeout_ms\":4000,",
 		"{\"table\":\"nodes\",\"id\":1,\"parent\":0,\"name\":\"n\",\"data\":\"plain\",\"acl\":1,",
-		"\"data\":\"\\\"quoted\\\"\\\\\\u000a\\u0001\"",
+		"\"data\":\"\\\"quoted\\\"\\\\\\n\\u0001\"",
 		"\"data\":\"gr\xc3\xbc\xc3\x9f\"",
 		"\"data_base64\":\"//4=\"",
 		"\"data\":\"\"",

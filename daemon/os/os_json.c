@@ -1,0 +1,42 @@
+#include "daemon/os/os_json.h"
+
+#include "schema/runtime/rt_mem.h"
+
+json_t *os_json_latin1(struct rt_slice bytes)
+{
+	char *utf8 = rt_alloc(2 * (size_t)bytes.len + 1);
+	size_t n = 0;
+	for (uint32_t i = 0; i < bytes.len; i++) {
+		uint8_t byte = bytes.p[i];
+		if (byte >= 0x80) {
+			utf8[n++] = (char)(0xc0 | byte >> 6);
+			byte &= 0xbf;
+		}
+		utf8[n++] = (char)byte;
+	}
+	json_t *string = json_stringn(utf8, n);
+	rt_free(utf8);
+	return string;
+}
+
+void os_json_set(json_t *object, const char *key, json_t *value)
+{
+	if (json_object_set_new(object, key, value) != 0)
+		rt_panic(__FILE__, __LINE__, "out of memory while building JSON");
+}
+
+static int append(const char *text, size_t len, void *out)
+{
+	rt_buf_put(out, text, len);
+	return 0;
+}
+
+void os_json_write(json_t *value, enum os_json_charset charset, struct rt_buf *out)
+{
+	size_t flags = JSON_COMPACT | JSON_ENCODE_ANY;
+	if (charset == OS_JSON_ASCII)
+		flags |= JSON_ENSURE_ASCII;
+	if (json_dump_callback(value, append, out, flags) != 0)
+		rt_panic(__FILE__, __LINE__, "out of memory while writing JSON");
+	json_decref(value);
+}
