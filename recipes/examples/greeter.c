@@ -1,10 +1,9 @@
-/* A service that reads its configuration live, and says where it is.
+/* A service that follows its configuration and registers itself for discovery.
  *
  *	greeter HOST:PORT[,...] [PROFILE]
  *
- * It prints greeter.text whenever that changes, however the change came about: in the application's
- * layer, in the profile's, or in a value that it uses. When greeter.stop is true it ends. To change
- * it:
+ * It prints greeter.text whenever the value changes, whether in the application's layer, in the
+ * profile's, or through a key that it refers to. It exits when greeter.stop is true. To change it:
  *
  *	pando config set greeter greeter.text='Hello, ${who}' who=world
  *

@@ -1,11 +1,11 @@
-/* A scheduler with a standby that takes over.
+/* A scheduler with standbys that take over.
  *
  *	scheduler HOST:PORT[,...] NAME
  *
- * Start it several times: one leads and writes down each run of its job, the others wait. Kill the
- * leader, or stop it for longer than its session (SIGSTOP), and another goes on from the last run.
- * What the old leader still wants to write when it wakes up is refused by the server, since each
- * write holds only while its leadership does: no run happens twice, and none is lost.
+ * Start several: one leads and records each run of its job, and the others wait. Kill the leader,
+ * or pause it (SIGSTOP) for longer than its session timeout, and another continues from the last
+ * recorded run. Each record is a fenced write, so the server refuses whatever the old leader tries
+ * to write when it wakes up: no run is recorded twice, and none is skipped.
  *
  * Compile with: cc scheduler.c $(pkg-config --cflags --libs libpando-recipes) */
 #include <inttypes.h>
@@ -13,7 +13,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <time.h>
 
 #define SESSION_MS 6000
@@ -22,9 +21,8 @@
 static volatile sig_atomic_t stopping;
 static void stop(int signal_number) { stopping = signal_number; }
 
-/* Writes that run number `run` is done by this leader. False: it leads no more, or the servers are
- * away. */
-static bool commit_run(struct pando *c, struct pando_grant *leadership, long run)
+/* The fenced write: the check and the set are one transaction. */
+static int record_run(struct pando *c, struct pando_grant *leadership, long run)
 {
 	char text[32];
 	int len = snprintf(text, sizeof text, "%ld", run);
@@ -33,36 +31,39 @@ static bool commit_run(struct pando *c, struct pando_grant *leadership, long run
 	pando_multi_set(m, LAST_RUN, text, (size_t)len, PANDO_ANY_VERSION);
 	int result = pando_multi_run(c, m, SESSION_MS, NULL);
 	pando_multi_free(m);
-	if (result != PANDO_OK)
-		fprintf(stderr, "run %ld was not written: %s\n", run, pando_text(result));
-	return result == PANDO_OK;
+	return result;
 }
 
-static long last_run(struct pando *c)
+static int read_last_run(struct pando *c, long *ret_run)
 {
 	struct pando_reply *reply = NULL;
-	long run = 0;
-	if (pando_get(c, LAST_RUN, NULL, SESSION_MS, &reply) == PANDO_OK && reply->data != NULL)
-		run = atol(reply->data);
+	int result = pando_create(c, LAST_RUN, NULL, SESSION_MS, NULL);
+	if (result == PANDO_OK || result == PANDO_NODE_EXISTS)
+		result = pando_get(c, LAST_RUN, NULL, SESSION_MS, &reply);
+	if (result == PANDO_OK)
+		*ret_run = reply->data != NULL ? atol(reply->data) : 0;
 	pando_reply_free(reply);
-	return run;
+	return result;
 }
 
-static void lead(struct pando *c, struct pando_grant *leadership, const char *name)
+/* Returns when leadership is lost, a request fails, or the program is told to stop. */
+static int lead(struct pando *c, struct pando_grant *leadership, const char *name)
 {
-	pando_create(
-		c, LAST_RUN, NULL, SESSION_MS, NULL); /* for the first of all; else it is there */
-	long run = last_run(c);
-	printf("%s leads (%" PRId64 "), after run %ld\n", name, pando_grant_fence(leadership), run);
-	fflush(stdout);
+	long run = 0;
+	int result = read_last_run(c, &run);
+	if (result != PANDO_OK)
+		return result;
+	printf("%s leads with token %" PRId64 ", after run %ld\n", name,
+		pando_grant_fence(leadership), run);
 	while (!stopping && pando_grant_held(leadership)) {
-		/* here the job would be done */
-		if (!commit_run(c, leadership, run + 1))
-			break;
-		printf("%s: run %ld\n", name, ++run);
-		fflush(stdout);
+		/* Do the job here. */
+		result = record_run(c, leadership, ++run);
+		if (result != PANDO_OK)
+			return result;
+		printf("%s: run %ld\n", name, run);
 		nanosleep(&(struct timespec){ .tv_nsec = 100000000 }, NULL);
 	}
+	return PANDO_OK;
 }
 
 int main(int argc, char **argv)
@@ -72,6 +73,7 @@ int main(int argc, char **argv)
 		fprintf(stderr, "usage: scheduler HOST:PORT[,...] NAME\n");
 		return 2;
 	}
+	setvbuf(stdout, NULL, _IOLBF, 0);
 	signal(SIGTERM, stop);
 	signal(SIGINT, stop);
 	int result = pando_connect(argv[1], SESSION_MS, &c);
@@ -82,9 +84,15 @@ int main(int argc, char **argv)
 	struct pando_grant *leadership = pando_leader_new(
 		c, "/scheduler/leader", &(struct pando_grant_options){ .id = argv[2] });
 	while (!stopping && leadership != NULL) {
-		if (pando_grant_take(leadership, 1000) == PANDO_OK)
-			lead(c, leadership, argv[2]);
+		/* Wait a second at a time, to notice a signal. */
+		result = pando_grant_take(leadership, 1000);
+		if (result == PANDO_OK)
+			result = lead(c, leadership, argv[2]);
 		pando_grant_drop(leadership);
+		if (result != PANDO_OK && result != PANDO_TIMED_OUT) {
+			fprintf(stderr, "%s: %s; retrying\n", argv[2], pando_text(result));
+			nanosleep(&(struct timespec){ .tv_sec = 1 }, NULL);
+		}
 	}
 	pando_grant_free(leadership);
 	pando_close(c);

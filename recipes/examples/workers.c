@@ -1,11 +1,11 @@
 /* A pool of workers on a queue.
  *
- *	workers HOST:PORT[,...] put TEXT...     puts pieces of work in
- *	workers HOST:PORT[,...] work            works until the queue is empty
+ *	workers HOST:PORT[,...] put TEXT...     enqueues one item for each text
+ *	workers HOST:PORT[,...] work            processes items until the queue is empty
  *
- * Each piece is a text; the work is to count its letters, and the result goes below /results.
- * Result and end of the piece are written together: a worker that dies in the middle leaves the
- * piece to another, and no piece has two results.
+ * The work is to count the letters of the text, and the result is stored under /results. The result
+ * and the item's completion are one transaction: if a worker dies, another gets the item, and no
+ * item has two results.
  *
  * Compile with: cc workers.c $(pkg-config --cflags --libs libpando-recipes) */
 #include <pando/queue.h>
@@ -27,7 +27,7 @@ static int put(struct pando_queue *queue, char **texts)
 	return 0;
 }
 
-/* False when the piece is not this worker's any more: it will be done again, by somebody. */
+/* Returns false if the result was not stored, for example because the item was lost. */
 static bool finish(struct pando *c, const struct pando_item *item)
 {
 	char text[100];
@@ -51,9 +51,13 @@ static int work(struct pando *c, struct pando_queue *queue)
 	struct pando_item *item;
 	pando_create(c, "/results", NULL, PATIENCE_MS, NULL);
 	while (pando_queue_take(queue, 1000, &item) == PANDO_OK) {
-		if (!finish(c, item))
-			fprintf(stderr, "%s: left to others\n", item->node);
-		pando_item_free(item);
+		if (finish(c, item)) {
+			pando_item_free(item);
+			continue;
+		}
+		fprintf(stderr, "%s: not completed, returned to the queue\n", item->node);
+		pando_item_back(item);
+		return 1;
 	}
 	return 0;
 }
