@@ -5,7 +5,7 @@ import html
 WIDTH, MARGIN, NAMES, BARS = 900, 24, 326, 380
 ROW, BAR = 38, 12
 FILL = {"pando": "#0b7a75", "zookeeper": "#b9bec6"}
-INK, FAINT, GOAL = "#1f2933", "#66707c", "#c2410c"
+INK, FAINT = "#1f2933", "#66707c"
 
 
 def text(x, y, words, size=13, fill=INK, more=""):
@@ -17,9 +17,9 @@ def rect(x, y, width, height, fill):
 
 
 def bars(line, top, amount):
-    """One row: two bars, a thin line from the least to the greatest of the rounds, and what is to be reached."""
+    """One row: two bars, and a thin line from the least to the greatest of the rounds."""
     kinds = [kind for kind in FILL if line.values.get(kind) is not None]
-    full = max([line.spread[kind][-1] for kind in kinds] + [line.goal or 0])
+    full = max(line.spread[kind][-1] for kind in kinds)
     left, out = MARGIN + NAMES, [text(MARGIN, top + BAR + 5, line.name)]
     for i, kind in enumerate(kinds):
         y = top + i * (BAR + 1)
@@ -29,8 +29,6 @@ def bars(line, top, amount):
             out.append(rect(left + low, y + BAR / 2 - 0.5, high - low, 1, INK))
         out.append(text(left + BARS + 14, y + BAR - 1.5, amount(line.values[kind], line.row.unit), 12,
                         INK if kind == "pando" else FAINT))
-    if line.goal:
-        out.append(rect(left + BARS * line.goal / full - 1, top - 3, 2, 2 * BAR + 7, GOAL))
     if line.ratio:
         ratio = "%.2gx" % line.ratio if line.ratio < 10 else "%.0fx" % line.ratio
         out.append(text(WIDTH - MARGIN, top + BAR + 5, ratio, 15, INK, ' font-weight="bold" text-anchor="end"'))
@@ -40,8 +38,8 @@ def bars(line, top, amount):
 def legend(y):
     out, x = [], MARGIN
     for fill, words, room in ((FILL["pando"], "pando", 80), (FILL["zookeeper"], "ZooKeeper 3.8", 130),
-                              (GOAL, "what pando is to reach", 175), (INK, "least to greatest of the rounds", 0)):
-        wide = {GOAL: 2, INK: 14}.get(fill, 12)
+                              (INK, "range over the rounds", 0)):
+        wide = 14 if fill == INK else 12
         out += [rect(x, y - 10 if fill != INK else y - 5, wide, 12 if fill != INK else 1, fill),
                 text(x + wide + 6, y, words, 12, FAINT)]
         x += room
@@ -51,7 +49,7 @@ def legend(y):
 def draw(lines, more, where, amount):
     """A picture of these rows; `more` says that longer bars are better."""
     out, y = [], MARGIN + 16
-    title = "How much a second: longer is better" if more else "Time and memory: shorter is better"
+    title = "Throughput: longer is better" if more else "Time and memory: shorter is better"
     out.append(text(MARGIN, y, title, 19, INK, ' font-weight="bold"'))
     out += legend(y + 26)
     y += 44
@@ -63,8 +61,8 @@ def draw(lines, more, where, amount):
         for line in some:
             out += bars(line, y, amount)
             y += ROW
-    notes = ["Each row has a scale of its own, which begins at 0. 64 x 32: 64 connections with 32 requests on the way "
-             "each.", *where["text"].split("\n")]
+    notes = ["Each row has its own scale, starting at 0. 64 x 32: 64 connections with 32 requests in flight on each.",
+             where["text"].split("\n")[0]]
     for note in notes:
         for piece in fold(note, 130):
             y += 15

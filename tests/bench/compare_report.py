@@ -1,7 +1,6 @@
 """What `compare` found, as a table, as pictures, and for programs."""
 
 import datetime
-import json
 import os
 import re
 import statistics
@@ -12,9 +11,9 @@ import time
 import compare_picture as picture
 import pandotest
 
-RESULTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "results")
-README = os.path.join(pandotest.ROOT, "README.md")
-BEGIN, END = "<!-- written by tests/bench/%s -->\n", "<!-- until here -->\n"
+DOCS = os.path.join(pandotest.ROOT, "docs")
+PAGE = os.path.join(DOCS, "benchmarks.md")
+BEGIN, END = "<!-- written by tests/bench/%s -->\n", "<!-- end -->\n"
 NAMES = {"pando": "pando", "zookeeper": "ZooKeeper", "floor": "constants"}
 
 
@@ -37,7 +36,7 @@ def share(ratio):
 
 class Line:
     """One row with what was found. `values` and `cpu_us` are by kind of server; `ratio` and `cpu_ratio` are pando's
-    to ZooKeeper's, None without both; `met` says whether each goal was reached."""
+    to ZooKeeper's, None without both."""
 
     def __init__(self, row, found, scale):
         self.row, self.found, self.name = row, found, row.title(scale)
@@ -46,49 +45,28 @@ class Line:
         self.cpu_us = {kind: statistics.median(one["server_cpu_us_per_op"] for one in rounds)
                        for kind, rounds in found.items() if "server_cpu_us_per_op" in rounds[0] and row.more}
         self.ratio, self.cpu_ratio = self._ratio(self.values), self._ratio(self.cpu_us)
-        self.goal = row.goal if row.absolute else self._times(row.goal)
-        self.met = self._met()
-        self.cpu_met = None if None in (row.cpu_goal, self.cpu_ratio) else self.cpu_ratio <= row.cpu_goal
 
     @staticmethod
     def _ratio(values):
         ours, theirs = values.get("pando"), values.get("zookeeper")
         return ours / theirs if ours is not None and theirs else None
 
-    def _times(self, goal):
-        theirs = self.values.get("zookeeper")
-        return goal * theirs if theirs else None
-
-    def _met(self):
-        ours = self.values.get("pando")
-        if ours is None or self.goal is None:
-            return None
-        return ours >= self.goal if self.row.more else ours <= self.goal
-
-    def goal_text(self):
-        row = self.row
-        if row.goal is None:
-            return ""
-        return "%s %s" % ("at least" if row.more else "at most",
-                          amount(row.goal, row.unit) if row.absolute else "%gx" % row.goal)
-
     def cells(self, kinds):
-        row, missed = self.row, {False: ", missed", True: "", None: ""}
+        row = self.row
         memory = {kind: rounds[0].get("live_mb") for kind, rounds in self.found.items()}
         values = [amount(self.values.get(kind), row.unit) +
                   (" (%.0f live)" % memory[kind] if row.unit == "MB" and memory.get(kind) else "") for kind in kinds]
         cpu = [amount(self.cpu_us.get(kind), "µs") for kind in kinds]
-        return [self.name, *values, "%.3gx" % self.ratio if self.ratio else "-", self.goal_text() + missed[self.met],
-                *cpu, share(self.cpu_ratio) if self.cpu_ratio else "-",
-                "at most %s%s" % (share(row.cpu_goal), missed[self.cpu_met]) if row.cpu_goal else ""]
+        return [self.name, *values, "%.3gx" % self.ratio if self.ratio else "-", *cpu,
+                share(self.cpu_ratio) if self.cpu_ratio else "-"]
 
 
 def table_cells(lines, kinds):
     names = [NAMES[kind] for kind in kinds]
-    out = [["one server", *names, "ratio", "to reach", *("CPU, %s" % name for name in names), "ratio", "to reach"]]
+    out = [["One server", *names, "Ratio", *("CPU, %s" % name for name in names), "CPU ratio"]]
     for servers in (1, 3):
         if servers == 3:
-            out.append(["**three servers**"] + [""] * (len(out[0]) - 1))
+            out.append(["**Three servers**"] + [""] * (len(out[0]) - 1))
         out += [line.cells(kinds) for line in lines if line.row.servers == servers]
     return out
 
@@ -103,9 +81,8 @@ def table(lines, kinds):
 
 def narrow_table(lines):
     """The same for readers: of the processor time only the ratio."""
-    out = [cells[:5] + [cells[7]] for cells in table_cells(lines, ["pando", "zookeeper"])]
-    out[0][5] = "CPU"
-    out.insert(1, ["---"] * 6)
+    out = [cells[:4] + cells[-1:] for cells in table_cells(lines, ["pando", "zookeeper"])]
+    out.insert(1, ["---"] * 5)
     return ["| %s |" % " | ".join(cells) for cells in out]
 
 
@@ -162,13 +139,20 @@ def machine(options):
           "kernel": os.uname().release, "file_system": file_system(tempfile.tempdir),
           "sync_us": round(sync_us(tempfile.tempdir)), "load": os.getloadavg()[0],
           "scale": options.scale._asdict()}
-    it["text"] = (
-        "%(date)s, pando %(pando)s beside ZooKeeper %(zookeeper)s (%(java)s, default options).\n"
-        "%(cores)d cores (%(processor)s), shared by servers and load generator;\n%(memory_gb)d GB, Linux %(kernel)s, "
-        "%(file_system)s; a synced write of 4 KiB takes %(sync_us)d µs. Load of the machine before: %(load).1f.\n" % it
-        + "Medians of %(rounds)d rounds, the two in turns, each measured for %(seconds)g s (1 x 1: in %(turns)d "
-        "parts);\nmemory, start and the long run once." % it["scale"])
+    it["text"] = describe(it)
     return it
+
+
+def describe(it: dict) -> str:
+    """The versions, hardware and method of a run, one statement a line."""
+    return (
+        "Measured on %(date)s: pando %(pando)s, ZooKeeper %(zookeeper)s (%(java)s, default options).\n"
+        "Hardware: %(cores)d cores (%(processor)s) shared by the servers and the load generator, "
+        "%(memory_gb)d GB of RAM.\n"
+        "Linux %(kernel)s, %(file_system)s; a synced 4 KiB write takes %(sync_us)d µs. "
+        "Load average before the run: %(load).1f.\n" % it
+        + "Figures are medians of %(rounds)d alternating rounds of %(seconds)g s each (1 x 1: in %(turns)d parts).\n"
+        "Memory, startup time and the %(lasting)d s run are measured once." % it["scale"])
 
 
 # ---- Everything, for programs and for readers ----
@@ -176,31 +160,24 @@ def machine(options):
 def as_json(where, lines):
     return {"machine": where, "rows": [
         {"name": line.name, "servers": line.row.servers, "unit": line.row.unit, "values": line.values,
-         "ratio": line.ratio, "goal": line.goal_text(), "met": line.met, "cpu_us": line.cpu_us,
-         "cpu_ratio": line.cpu_ratio, "cpu_goal": line.row.cpu_goal, "cpu_met": line.cpu_met, "rounds": line.found}
+         "ratio": line.ratio, "cpu_us": line.cpu_us, "cpu_ratio": line.cpu_ratio, "rounds": line.found}
         for line in lines]}
 
 
 def publish(where, lines):
-    """Into results/ and README.md."""
-    os.makedirs(RESULTS, exist_ok=True)
-    with open(os.path.join(RESULTS, "latest.json"), "w", encoding="utf-8") as out:
-        json.dump(as_json(where, lines), out, indent=1, ensure_ascii=False)
-        out.write("\n")
+    """Into docs/benchmarks.md and its pictures."""
     for name, more in (("speed", True), ("cost", False)):
-        with open(os.path.join(RESULTS, name + ".svg"), "w", encoding="utf-8") as out:
+        with open(os.path.join(DOCS, "images", name + ".svg"), "w", encoding="utf-8") as out:
             out.write(picture.draw([line for line in lines if line.row.more == more], more, where, amount))
-    into_readme("compare", ["![Speed of pando and ZooKeeper](tests/bench/results/speed.svg)", "",
-                            *narrow_table(lines), "", *where["text"].split("\n"),
-                            "[Time and memory as a picture](tests/bench/results/cost.svg)."])
+    into_page("compare", [*narrow_table(lines), "", *where["text"].split("\n")])
 
 
-def into_readme(program, lines):
+def into_page(program, lines):
     begin = BEGIN % program
-    with open(README, encoding="utf-8") as readme:
-        before, _, rest = readme.read().partition(begin)
+    with open(PAGE, encoding="utf-8") as page:
+        before, _, rest = page.read().partition(begin)
     _, found, after = rest.partition(END)
     if not found:
-        raise SystemExit("README.md has no place for the table: the lines %s%s" % (begin, END))
-    with open(README, "w", encoding="utf-8") as readme:
-        readme.write(before + begin + "\n".join(lines) + "\n" + END + after)
+        raise SystemExit("%s has no place for the table; add the lines\n%s%s" % (PAGE, begin, END))
+    with open(PAGE, "w", encoding="utf-8") as page:
+        page.write(before + begin + "\n".join(lines) + "\n" + END + after)

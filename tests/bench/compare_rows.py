@@ -1,4 +1,4 @@
-"""The rows of `compare`: what is measured, how, and what is to be reached.
+"""The rows of `compare`: what is measured, and how.
 
 A measurement takes a Group of running servers and returns a dict. Rows that have a measurement in
 common share what it found; `value(found)` is what a row compares, over all rounds.
@@ -262,68 +262,57 @@ def disturbed_ms(share, run="busy_us"):
     return lambda rounds: median(run, share)(rounds) / 1000
 
 
-def p99_grows(rounds):
-    return statistics.median(found["busy_us"]["p99"] / found["quiet_us"]["p99"] for found in rounds)
-
-
 class Row:
-    """`goal` is a multiple of ZooKeeper's value, or with `absolute` a value: to be reached where `more` is better,
-    not to be passed where less is; or None. `cpu_goal` is the share of ZooKeeper's processor time for an operation.
-    `fresh`: it is measured once, on a server that was just started. `brief`: a round has several turns of it."""
+    """`more`: a larger value is better. `fresh`: it is measured once, on a server that was just started. `brief`: a
+    round has several turns of it."""
 
-    def __init__(self, name, servers, measure, value, unit, goal, absolute=False, more=False, cpu_goal=None,
-                 fresh=False, brief=False):
+    def __init__(self, name, servers, measure, value, unit, more=False, fresh=False, brief=False):
         self.name, self.servers, self.measure, self.value, self.unit = name, servers, measure, value, unit
-        self.goal, self.absolute, self.more, self.cpu_goal, self.fresh = goal, absolute, more, cpu_goal, fresh
-        self.brief = brief
+        self.more, self.fresh, self.brief = more, fresh, brief
 
     def title(self, scale):
         """The name, with the numbers that were used."""
         return self.name.format(**scale._asdict())
 
 
-def speed(name, servers, goal, *options, cpu_goal=None):
-    return Row(name, servers, load(*options), median("per_second"), "/s", goal, more=True, cpu_goal=cpu_goal)
+def speed(name, servers, *options):
+    return Row(name, servers, load(*options), median("per_second"), "/s", more=True)
 
 
-def latency(name, servers, goal, measure):
-    return Row(name, servers, measure, median("latency_us", "p50"), "µs", goal, brief=True)
+def latency(name, servers, measure):
+    return Row(name, servers, measure, median("latency_us", "p50"), "µs", brief=True)
 
 
 ONE_EACH = ("--in-flight", 1)
 KIB = ("--size", 1024)
 
 ROWS = [
-    speed("getData 128 B, 64 x 32", 1, 12, "get", cpu_goal=1 / 15),
-    speed("setData 128 B, 64 x 32", 1, 5, "set", cpu_goal=1 / 6),
-    speed("create 1 KiB, 64 x 32", 1, 7, "create"),
-    Row("create 1 KiB, 64 x 32, for {lasting} s", 1, lasting, median("per_second"), "/s", None, absolute=True,
-        more=True, fresh=True),
-    speed("getData 128 B, 64 x 1", 1, 2.3, "get", *ONE_EACH),
-    speed("setData 128 B, 64 x 1", 1, 2, "set", *ONE_EACH),
-    latency("getData 128 B, 1 x 1, p50", 1, 0.6, one_client("get")),
-    latency("setData 128 B, 1 x 1, p50", 1, 0.6, one_client("set")),
-    Row("opening {sessions:,} sessions", 1, opening, median("per_second"), "/s", 3, more=True),
-    Row("{watchers:,} watchers of a node told, p50", 1, watchers, median("told_ms"), "ms", 0.4),
-    speed("setData 128 B, 64 x 32", 3, 5, "set", cpu_goal=1 / 5),
-    speed("create 1 KiB, 64 x 32", 3, 5, "create"),
-    speed("70 % reads 1 KiB, 64 x 32", 3, 6, "mixed", "--read-share", 70, *KIB),
-    speed("99 % reads 1 KiB, 64 x 32", 3, 8, "mixed", "--read-share", 99, *KIB),
-    speed("setData 128 B, 64 x 1", 3, 2.5, "set", *ONE_EACH),
-    latency("setData 128 B, 1 x 1 at the leader, p50", 3, 0.5, one_client("set", at_leader=True)),
-    latency("setData 128 B, 1 x 1 at a follower, p50", 3, 0.5, one_client("set", at_leader=False)),
-    Row("no write after kill -9 of the leader, median", 3, killed, gap(0.5), "ms", 200, absolute=True),
-    Row("no write after kill -9 of the leader, p99", 3, killed, gap(0.99), "ms", 500, absolute=True),
-    Row("no write after SIGSTOP of the leader, p99", 3, stopped, gap(0.99), "ms", 1500, absolute=True),
-    Row("p99 at half load, disturbed : quiet", 3, disturbed, p99_grows, "", 2, absolute=True),
-    Row("p99 at half load, quiet", 3, disturbed, disturbed_ms("p99", "quiet_us"), "ms", None, absolute=True),
-    Row("p99 at half load, disturbed", 3, disturbed, disturbed_ms("p99"), "ms", None, absolute=True),
-    Row("p99.9 at half load, disturbed", 3, disturbed, disturbed_ms("p99.9"), "ms", None, absolute=True),
-    Row("{sessions:,} sessions reconnect meanwhile", 3, disturbed, median("moved_s"), "s", None, absolute=True),
-    Row("{sessions:,} idle sessions, memory", 1, idle, median("resident_mb"), "MB", 30, absolute=True, fresh=True),
-    Row("{nodes:,} nodes of 100 B, memory after a start", 1, fill, median("started_mb"), "MB", 220, absolute=True,
-        fresh=True),
-    Row("{nodes:,} nodes of 100 B, memory when filled", 1, fill, median("resident_mb"), "MB", 220,
-        absolute=True, fresh=True),
-    Row("{nodes:,} nodes of 100 B, start to serving", 1, fill, median("start_s"), "s", 1, absolute=True, fresh=True),
+    speed("getData 128 B, 64 x 32", 1, "get"),
+    speed("setData 128 B, 64 x 32", 1, "set"),
+    speed("create 1 KiB, 64 x 32", 1, "create"),
+    Row("create 1 KiB, 64 x 32, for {lasting} s", 1, lasting, median("per_second"), "/s", more=True, fresh=True),
+    speed("getData 128 B, 64 x 1", 1, "get", *ONE_EACH),
+    speed("setData 128 B, 64 x 1", 1, "set", *ONE_EACH),
+    latency("getData 128 B, 1 x 1, p50", 1, one_client("get")),
+    latency("setData 128 B, 1 x 1, p50", 1, one_client("set")),
+    Row("opening {sessions:,} sessions", 1, opening, median("per_second"), "/s", more=True),
+    Row("notifying {watchers:,} watchers of a node, p50", 1, watchers, median("told_ms"), "ms"),
+    speed("setData 128 B, 64 x 32", 3, "set"),
+    speed("create 1 KiB, 64 x 32", 3, "create"),
+    speed("70 % reads 1 KiB, 64 x 32", 3, "mixed", "--read-share", 70, *KIB),
+    speed("99 % reads 1 KiB, 64 x 32", 3, "mixed", "--read-share", 99, *KIB),
+    speed("setData 128 B, 64 x 1", 3, "set", *ONE_EACH),
+    latency("setData 128 B, 1 x 1 at the leader, p50", 3, one_client("set", at_leader=True)),
+    latency("setData 128 B, 1 x 1 at a follower, p50", 3, one_client("set", at_leader=False)),
+    Row("failover after kill -9 of the leader, median", 3, killed, gap(0.5), "ms"),
+    Row("failover after kill -9 of the leader, worst", 3, killed, gap(1), "ms"),
+    Row("failover after SIGSTOP of the leader, worst", 3, stopped, gap(1), "ms"),
+    Row("p99 at half load", 3, disturbed, disturbed_ms("p99", "quiet_us"), "ms"),
+    Row("p99 at half load, during a resync", 3, disturbed, disturbed_ms("p99"), "ms"),
+    Row("p99.9 at half load, during a resync", 3, disturbed, disturbed_ms("p99.9"), "ms"),
+    Row("reconnecting {sessions:,} sessions during a resync", 3, disturbed, median("moved_s"), "s"),
+    Row("{sessions:,} idle sessions, memory", 1, idle, median("resident_mb"), "MB", fresh=True),
+    Row("{nodes:,} nodes of 100 B, memory after a restart", 1, fill, median("started_mb"), "MB", fresh=True),
+    Row("{nodes:,} nodes of 100 B, memory when filled", 1, fill, median("resident_mb"), "MB", fresh=True),
+    Row("{nodes:,} nodes of 100 B, startup time", 1, fill, median("start_s"), "s", fresh=True),
 ]

@@ -3,7 +3,7 @@
 parent; connections, each with one request under way; and nodes that somebody watches while others are written.
 
 It is measured in turns with a server that stays small, and each figure has its ratio to that one's behind it. That
-takes a quarter of an hour; without --most the table then stands in README.md."""
+takes a quarter of an hour; without --most it rewrites the table in docs/benchmarks.md."""
 
 import contextlib
 import os
@@ -118,7 +118,7 @@ def watches(pair, n):
 
 
 def table(server_class, most):
-    yield ["", "getData", "setData", "one getData, p50", "one setData, p50"]
+    yield ["Load", "getData", "setData", "getData 1 x 1, p50", "setData 1 x 1, p50"]
     yield ["---"] * 5
     for measure, numbers in ((nodes, NODES), (connections, CONNECTIONS), (watches, WATCHES)):
         with contextlib.ExitStack() as stack:
@@ -137,8 +137,10 @@ def main():
         lines.append("| %s |" % " | ".join(cells))
         print(lines[-1], flush=True)
     if options.most is None:
-        how = "pando %s, %d cores, data of 128 B. Medians of %d short rounds; setData with all in use: one of %d s."
-        report.into_readme("growth.py", lines + ["", how % (version, os.cpu_count(), ROUNDS, LASTING[1]), *HOST.text()])
+        how = ["Measured with pando %s on %d cores, with 128 B of data per node." % (version, os.cpu_count()),
+               "Figures are medians of %d short rounds; setData with all nodes in use is one round of %d s."
+               % (ROUNDS, LASTING[1])]
+        report.into_page("growth.py", lines + ["", *how, *HOST.text()])
 
 
 if __name__ == "__main__":

@@ -52,6 +52,11 @@ class Host:
         if not self.repeated and not any(self.shares):
             return []
         median, most = 100 * statistics.median(self.shares), 100 * max(self.shares)
-        return [f"The machine's host took {median:.1f} % of the processors (median; at most {most:.0f} %).",
-                f"Of {len(self.shares)} measurements {self.repeated} were made again since it took over "
-                f"{100 * CALM:g} %: the calmest try counts, whatever its result."]
+        return steal_text(median, most, len(self.shares), self.repeated)
+
+
+def steal_text(median: float, most: float, count: int, repeated: int) -> list[str]:
+    """Reports steal time in percent, and how many of `count` measurements were repeated because of it."""
+    return [f"CPU steal time was {median:.1f} % (median; at most {most:.0f} %).",
+            f"{repeated} of {count} measurements were repeated because it exceeded {100 * CALM:g} %.",
+            "The attempt with the least steal time counts, whatever its result."]

@@ -19,7 +19,7 @@ import layers  # noqa: E402
 import rules  # noqa: E402
 import selftest  # noqa: E402
 
-FOLDERS = ["schema", "daemon", "libclient", "recipes", "tools", "tests", "man", ".ci"]
+FOLDERS = ["schema", "daemon", "libclient", "recipes", "tools", "tests", "man", "docs", ".ci"]
 TOP_FILES = ["README.md", "CONTRIBUTING.md", "meson.build", "meson_options.txt"]
 TEXT = re.compile(r"\.(c|h|py|def|md|sh|sample|service|[1-8])$|/meson\.build$|^tools/[\w-]+$|^\.ci/\w+$")
 HERE = "tests/tidy/"  # its own patterns and samples look like what they are to find

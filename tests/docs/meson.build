@@ -1,0 +1,15 @@
+# The README and the guides: their commands, programs, links and the names that they quote.
+docs_env = environment({
+  'PANDO_PANDOD': pandod_exe.full_path(),
+  'PANDO_TOOL': pando_exe.full_path(),
+  'PANDO_BUILD': meson.project_build_root(),
+})
+docs_python = find_program('/usr/bin/python3', 'python3')
+test('docs-references', docs_python, args: [files('test_references.py')], env: docs_env,
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'docs'], timeout: 300)
+
+# The guides compile with plain cc, which cannot link instrumented libraries.
+if get_option('b_sanitize') == 'none'
+  test('docs-sessions', docs_python, args: [files('test_sessions.py')], env: docs_env,
+    depends: [pandod_exe, pando_exe, client_lib, recipes_lib], suite: ['fast', 'docs'], timeout: 900)
+endif

@@ -1,0 +1,32 @@
+"""The Markdown pages of the project, and their fenced code blocks."""
+
+import collections
+import pathlib
+import re
+import textwrap
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+FENCE = re.compile(r"^( *)```(\w*)(?: title=(\S+))?\n(.*?)^\1```$", re.M | re.S)
+
+Block = collections.namedtuple("Block", "language title text")
+
+
+def all_pages():
+    return sorted(ROOT.glob("*.md")) + sorted(ROOT.glob("docs/*.md"))
+
+
+def name(page):
+    return str(page.relative_to(ROOT))
+
+
+def read(page):
+    return page.read_text(encoding="utf-8")
+
+
+def blocks(page):
+    return [Block(m[2], m[3], textwrap.dedent(m[4])) for m in FENCE.finditer(read(page))]
+
+
+def prose(page):
+    """The page without its code blocks."""
+    return FENCE.sub("", read(page))

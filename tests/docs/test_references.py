@@ -1,0 +1,116 @@
+#!/usr/bin/env python3
+"""Checks that what the documents refer to exists: links, files, metrics, keys and log messages."""
+
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
+import pages  # noqa: E402
+import pandotest  # noqa: E402
+
+ROOT = pages.ROOT
+STRING = r'"(?:[^"\\\n]|\\.)*"'
+
+
+def anchors(page):
+    """The anchors that GitHub gives to the page's headings."""
+    headings = re.findall(r"^#+ (.*)", pages.prose(page), re.M)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def links(t):
+    linked = set()
+    for page in pages.all_pages():
+        for link in re.findall(r"\]\(([^)\s]+)\)", pages.prose(page)):
+            if "://" in link:
+                continue
+            path, _, anchor = link.partition("#")
+            target = (page.parent / path).resolve() if path else page
+            if t.ok(target.exists(), f"{pages.name(page)}: broken link {link}") and anchor:
+                t.ok(anchor in anchors(target), f"{pages.name(page)}: no heading for {link}")
+            if page.name == "README.md":
+                linked.add(target)
+    for page in ROOT.glob("docs/*.md"):
+        t.ok(page in linked, f"README.md does not link to {pages.name(page)}")
+
+
+def source_paths(t):
+    for page in pages.all_pages():
+        for path in re.findall(r"`((?:daemon|libclient|man|recipes|schema|tests|tools)/[\w./-]*)[` ]",
+                               pages.prose(page)):
+            t.ok((ROOT / path).exists(), f"{pages.name(page)}: there is no {path}")
+
+
+def shell_syntax(t):
+    """These blocks need root or several hosts, so they are only parsed."""
+    for page in pages.all_pages():
+        for block in pages.blocks(page):
+            if block.language == "sh":
+                done = subprocess.run(["bash", "-n"], input=block.text, capture_output=True, text=True, check=False)
+                t.eq(done.returncode, 0, f"{pages.name(page)}: {done.stderr}")
+
+
+def configurations(t):
+    for page in pages.all_pages():
+        for block in pages.blocks(page):
+            if block.language != "ini":
+                continue
+            with tempfile.TemporaryDirectory(prefix="pando-docs-") as directory:
+                text = re.sub(r"zoo(\d)\.example\.net", r"127.0.0.\1", block.text)
+                pathlib.Path(directory, "pando.conf").write_text(text, encoding="utf-8")
+                command = [t.server_class.path, "-c", "pando.conf", "--data", directory, "--check"]
+                done = subprocess.run(command + ["--id", "1"] * ("server.1=" in text), cwd=directory,
+                                      capture_output=True, text=True, check=False)
+                t.ok(done.returncode == 0 and "unknown key" not in done.stderr, f"{pages.name(page)}: {done.stderr}")
+
+
+def daemon_strings():
+    """The daemon's string literals, one a line, with adjacent ones joined."""
+    source = "".join(pages.read(path) for path in sorted(ROOT.glob("daemon/**/*.[ch]")))
+    tokens = re.findall(rf"/\*.*?\*/|'(?:[^'\\]|\\.)'|((?:{STRING}\s*)+)", source, re.S)
+    return "\n".join("".join(part[1:-1] for part in re.findall(STRING, token)) for token in tokens if token)
+
+
+def metrics(t):
+    strings = daemon_strings()
+    for page in pages.all_pages():
+        for name in re.findall(r"`(zk_\w+)`", pages.prose(page)):
+            t.ok(re.search(rf"\b{name}\b", strings), f"{pages.name(page)}: pandod has no metric {name}")
+
+
+def headline_figures(t):
+    def figures(text):
+        return set(re.findall(r"\| ([\d,.]+(?:/s| [a-zA-Zµ]+))(?= )", text))
+
+    headline = figures(pages.read(ROOT / "README.md"))
+    t.ok(headline, "README.md has headline figures")
+    t.eq(headline - figures(pages.read(ROOT / "docs/benchmarks.md")), set(), "figures that only README.md has")
+
+
+def scheduler(t):
+    """tests/recipes/test_examples.py kills and pauses the original."""
+    listing = next(b.text for b in pages.blocks(ROOT / "docs/recipes.md") if b.title == "scheduler.c")
+    source = pages.read(ROOT / "recipes/examples/scheduler.c")
+    t.eq(listing, source[source.index("#include"):], "the listing in docs/recipes.md")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    runner = pandotest.Runner(options, server_class)
+    runner.run("links lead somewhere", links)
+    runner.run("source paths exist", source_paths)
+    runner.run("shell snippets parse", shell_syntax)
+    runner.run("pandod accepts the configurations", configurations)
+    runner.run("metrics exist", metrics)
+    runner.run("the README's figures are those of the benchmarks", headline_figures)
+    runner.run("the scheduler listing is the example program", scheduler)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

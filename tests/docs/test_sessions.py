@@ -1,0 +1,119 @@
+#!/usr/bin/env python3
+"""Runs the shell sessions of the README and the guides, and compares what they print.
+
+Each page gets an empty directory and one bash process. A code block with "title=NAME" is saved under that name. In a
+"console" block, a line that starts with "$ " is a command, and the lines after it are its whole output, in which "..."
+matches anything. The ports that the pages use are replaced by free ones. A page that starts no pandod is given one."""
+
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
+import pages  # noqa: E402
+import pandotest  # noqa: E402
+
+PATIENCE = 120
+BUILD = pathlib.Path(os.environ.get("PANDO_BUILD", pages.ROOT / "build"))
+PORT = re.compile(r"(?<=127\.0\.0\.1[:/])\d+")
+PROMPT = "\x1eready"
+
+
+class Ports(dict):
+    """Maps each port of a page to a free one."""
+
+    def __missing__(self, port):
+        self[port] = str(pandotest.free_port())
+        return self[port]
+
+    def replace(self, text):
+        return PORT.sub(lambda m: self[m[0]], text)
+
+
+class Shell:
+    """A bash process that keeps its variables and background jobs from one command to the next."""
+
+    def __init__(self, directory, servers):
+        def paths(*names):
+            return ":".join(str(BUILD / name) for name in names)
+
+        env = {key: value for key, value in os.environ.items() if not key.startswith("PANDO_")}
+        env.update(PANDO_SERVERS=servers, HOME=directory, LC_ALL="C.UTF-8", TERM="dumb",
+                   PATH=paths("tools", "daemon") + ":" + env["PATH"],
+                   PKG_CONFIG_PATH=paths("meson-uninstalled"), LD_LIBRARY_PATH=paths("libclient", "recipes"))
+        self.process = subprocess.Popen(["bash"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                        stderr=subprocess.STDOUT, cwd=directory, env=env, start_new_session=True)
+        self.output = pandotest.Output(self.process.stdout)
+        self.count = self.consumed = 0
+
+    def run(self, command):
+        """The output of the command, or None if it does not finish."""
+        self.count += 1
+        prompt = f"{PROMPT} {self.count}"
+        self.process.stdin.write(f"{{ {command}\n}} </dev/null\nprintf '\\n%s\\n' '{prompt}'\n".encode())
+        self.process.stdin.flush()
+        if self.output.wait_line(lambda line: line == prompt, PATIENCE) is None:
+            return None
+        start, end = self.consumed, self.output.lines.index(prompt)
+        self.consumed = end + 1
+        return "\n".join(self.output.lines[start:end]).rstrip("\n")
+
+    def close(self):
+        os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.stdin.close()
+        self.process.wait()
+
+
+def commands(text):
+    """Each command of a console block, with its expected output."""
+    for part in re.split(r"^\$ ", text, flags=re.M)[1:]:
+        command, _, output = part.partition("\n")
+        yield command, output.rstrip("\n")
+
+
+def matches(expected, output):
+    """Column widths depend on the port numbers, so runs of blanks count as one."""
+    expected, output = (re.sub(r"[ \t]+", " ", text) for text in (expected, output))
+    return re.fullmatch(".*?".join(map(re.escape, expected.split("..."))), output, re.S)
+
+
+def server_logs(directory):
+    return "".join(f"\n{log.name}:\n{log.read_text()[-2000:]}" for log in sorted(directory.glob("*.log")))
+
+
+def run_page(t, page):
+    blocks, ports = pages.blocks(page), Ports()
+    with contextlib.ExitStack() as stack:
+        directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-docs-")))
+        if not any(block.language == "console" and re.search(r"\bpandod .*&", block.text) for block in blocks):
+            ports["2181"] = str(stack.enter_context(t.server()).port)
+        shell = stack.enter_context(contextlib.closing(Shell(str(directory), ports.replace("127.0.0.1:2181"))))
+        for block in blocks:
+            text = ports.replace(block.text)
+            if block.title:
+                (directory / block.title).write_text(text, encoding="utf-8")
+            for command, expected in commands(text) if block.language == "console" else ():
+                output = shell.run(command)
+                if not t.ok(output is not None and matches(expected, output),
+                            f"$ {command}\nexpected:\n{expected}\ngot:\n{output}{server_logs(directory)}"):
+                    return  # later commands depend on this one
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    runner = pandotest.Runner(options, server_class)
+    for page in pages.all_pages():
+        if any(block.language == "console" for block in pages.blocks(page)):
+            runner.run(pages.name(page), run_page, page)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
