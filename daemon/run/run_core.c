@@ -1,5 +1,5 @@
 /* The core thread: runs the node. Letters in; entries to the log, batches to the feed, questions to shards. */
-#include "daemon/run/run_brake.h"
+#include "daemon/node/node_brake.h"
 #include "daemon/run/run_int.h"
 #include "daemon/admin/admin_standing.h"
 

@@ -1,7 +1,7 @@
 /* Inside of daemon/run: the threads and what they share. The only place in pandod with locks.
  *
- * Threads: I/O 1..N (run_io.c), core (run_core.c), log (run_log.c), store (run_store.c), and the main one,
- * which waits for signals; a start has another one for a moment (run_load.c), and I/O threads have a helper
+ * Threads: I/O 1..N (run_io.c), core (run_core.c), log (data_log.c), store (data_store.c), and the main one,
+ * which waits for signals; a start has another one for a moment (data_load.c), and I/O threads have a helper
  * (run_helper.h). The first four have mailboxes; what travels:
  *
  *   I/O  -> core   proposals, touches          bounded by the writes in flight and the connections
@@ -406,7 +406,7 @@ uint32_t store_pace(void *arg, uint64_t bytes);
 /* Whether a file of so many bytes may be made beside the state file; for the store thread. */
 bool store_has_room(struct run *r, uint64_t bytes);
 
-/* run_copy.c, on the store thread. */
+/* data_copy.c, on the store thread. */
 struct run_copy;
 struct run_copy *copy_new(struct run *r);
 void copy_free(struct run_copy *c);
@@ -420,36 +420,36 @@ void copy_arrival(struct run *r, const struct raft_piece *piece, const struct st
 /* A start, before anything else is read: ends what a crash has interrupted. */
 int copy_settle(struct run *r, struct rt_err *ret_err);
 
-/* run_start.c: whether other servers have what this one's disk may have lost. */
+/* data_start.c: whether other servers have what this one's disk may have lost. */
 bool start_has_others(const struct run_conf *conf);
-/* run_start.c: gives a state file another name that is damaged, as the error says: others have the state. */
+/* data_start.c: gives a state file another name that is damaged, as the error says: others have the state. */
 int start_set_aside(struct run *r, struct rt_err *inout_err);
-/* run_start.c: opens the state file into r->db. ids: whose it is, and that it may be made; or NULL. */
+/* data_start.c: opens the state file into r->db. ids: whose it is, and that it may be made; or NULL. */
 int start_open_state(struct run *r, const struct store_log_ids *ids, struct store_db_meta *ret,
 	struct rt_err *ret_err);
-/* run_start.c: changes that may wait for the state file. As many as it has nodes, if that is more than what the key
+/* data_start.c: changes that may wait for the state file. As many as it has nodes, if that is more than what the key
  * maxPendingRows says: these take a start longer than the changes do, and in a large file a row costs nearly as much
  * as a page of it, unless many go together. */
 uint64_t start_changes_max(const struct run *r);
 uint64_t start_count_nodes(const struct state *state);
-/* run_start.c: rows that are worth a transaction of the state file of their own. */
+/* data_start.c: rows that are worth a transaction of the state file of their own. */
 size_t start_cut_rows(const struct run_conf *conf);
-/* run_start.c: what is in the fold, as a cut for the store thread; the caller's. */
+/* data_start.c: what is in the fold, as a cut for the store thread; the caller's. */
 struct store_write *start_cut(struct run *r);
-/* run_start.c: the oldest cut of what was read back, the caller's; NULL when there is none left. */
+/* data_start.c: the oldest cut of what was read back, the caller's; NULL when there is none left. */
 struct store_write *start_next_cut(struct run *r);
-/* run_start.c: the state file and the log read back into r->node. 0 or PANDO_E... with text. */
+/* data_start.c: the state file and the log read back into r->node. 0 or PANDO_E... with text. */
 int start_recover(struct run *r, struct store_log_tail *ret_tail, struct rt_err *ret_err);
 /* A line now and then while something long is read. */
 void start_progress(int64_t *said_ms, const char *what, uint64_t n, uint64_t index);
-/* run_load.c: the state as the state file has it. 0 or PANDO_E... with text. */
+/* data_load.c: the state as the state file has it. 0 or PANDO_E... with text. */
 int start_load(struct run *r, struct store_db *db, const struct disk_meta *meta, struct state **ret,
 	struct rt_err *ret_err);
 
-/* run_check.c: --check-data and --dump-data. Exit status. */
+/* offline_check.c: --check-data and --dump-data. Exit status. */
 int check_data(const struct run_conf *conf);
 int dump_data(const struct run_conf *conf);
-/* run_aside.c: --set-aside puts state file and log of a stopped server into a new folder aside-N beside them;
+/* offline_aside.c: --set-aside puts state file and log of a stopped server into a new folder aside-N beside them;
  * --new-ensemble makes a server alone of a member. Exit status. */
 int set_data_aside(const struct run_conf *conf);
 int begin_new_ensemble(const struct run_conf *conf);
@@ -500,7 +500,7 @@ enum srv_serving run_serves(const struct node_status *st);
 /* run_auth.c */
 void auth_answer(struct run_io *io, const struct srv_auth *auth);
 
-/* run_folder.c: the data folder, and the log's if that is another, made if need be, and locked against a second
+/* data_folder.c: the data folder, and the log's if that is another, made if need be, and locked against a second
  * server for as long as the descriptors (-1 for none) are open. 0 or PANDO_E... */
 int folder_open(const struct run_conf *conf, int ret_lock_fds[2], struct rt_err *ret_err);
 /* For who only reads: a shared lock, which a server holds against. -1 and text when one serves the folder. */
@@ -511,7 +511,7 @@ int folder_look(const struct run_conf *conf, struct rt_err *ret_err);
 uint64_t folder_differs(const struct store_fs *fs, const char *dir);
 int folder_mark_differs(
 	const struct store_fs *fs, const char *dir, uint64_t index, struct rt_err *ret_err);
-/* The state file of an ensemble that is begun anew, until it is in its place: see run_aside.c. */
+/* The state file of an ensemble that is begun anew, until it is in its place: see offline_aside.c. */
 #define FOLDER_ANEW_NAME "state.anew"
 bool folder_is_anew(const char *dir);
 /* dir/name; the caller frees it. */

@@ -170,7 +170,7 @@ SERVER_DEFECTS = [
     ("more writes are on their way than all clients may have", "daemon/server/srv_request.c",
      " s->in_flight < s->config.writes_in_flight_all &&", ""),
     ("a slow disk is asked for the same piece again and again", "daemon/raft/raft_piece.c", " p->wanted ||", ""),
-    ("a damaged log begins anew behind what is not durable", "daemon/run/run_start.c",
+    ("a damaged log begins anew behind what is not durable", "daemon/data/data_start.c",
      "		o.before_mending = make_state_durable;\n", ""),
     ("the last mark shares its sector with what it confirms", "daemon/store/log/store_log.c",
      "rc = mark_apart(log);", "rc = store_log_mark(log);"),

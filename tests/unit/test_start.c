@@ -2,7 +2,7 @@
  * server comes up with every write that was acknowledged, at one entry of the log and exactly as it was there; or,
  * when bytes that were synced have changed, it refuses and names the file.
  *
- * The start is the real one (run_start.c). What the threads do while a server runs is done here by one, in an order
+ * The start is the real one (data_start.c). What the threads do while a server runs is done here by one, in an order
  * that makes the two files meet in many ways. Every run of a history makes the same entries, so the digest of the
  * state after each of them is known beforehand. */
 #include "daemon/run/run_int.h"
