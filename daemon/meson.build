@@ -8,6 +8,8 @@ subdir('conf')
 subdir('auth')
 subdir('store')
 subdir('transport')
+subdir('data')
+subdir('offline')
 subdir('admin')
 subdir('run')
 

@@ -6,12 +6,11 @@
  *
  * After the last piece: the file is checked and loaded, and complete under a name of its own; the log begins anew
  * behind it (LOG_RESET, answered by STORE_RESET); it takes the state file's place; the core is given the state. */
-#include "daemon/run/run_int.h"
+#include "daemon/data/data_int.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <unistd.h>
 
 #include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
@@ -19,12 +18,11 @@
 #define COPY_IDLE_MS 30000
 /* What somebody else may still be reading is not ended for another. */
 #define COPY_IN_USE_MS 3000
-#define FULL_PAUSE_MS 500
 /* Before a state that was refused is asked for again: it may be one that this program is too old for. */
 #define REFUSED_PAUSE_MS 2000
 
 struct run_copy {
-	struct run *run;
+	struct data *data;
 
 	struct store_copy *copy; /* or NULL */
 	uint64_t transfer;       /* its number */
@@ -39,10 +37,10 @@ struct run_copy {
 	struct say_limiter trouble, refused;
 };
 
-struct run_copy *copy_new(struct run *r)
+struct run_copy *copy_new(struct data *r)
 {
 	struct run_copy *c = rt_calloc(1, sizeof *c);
-	c->run = r;
+	c->data = r;
 	return c;
 }
 
@@ -63,14 +61,14 @@ void installed_free(struct core_installed *i)
 
 /* ---- orders ---- */
 
-void copy_ask(struct run *r, const struct raft_want *want)
+void copy_ask(struct data *r, const struct raft_want *want)
 {
 	struct store_want *q = rt_calloc(1, sizeof *q);
 	*q = (struct store_want){ .letter.kind = STORE_WANT, .want = *want };
-	mail_put(&r->store_mail, &q->letter);
+	data_post(r, DATA_TO_STORE, &q->letter);
 }
 
-void copy_arrival(struct run *r, const struct raft_piece *piece, const struct store_log_ids *ids)
+void copy_arrival(struct data *r, const struct raft_piece *piece, const struct store_log_ids *ids)
 {
 	struct store_arrival *a = rt_alloc(sizeof *a + piece->bytes.len);
 	*a = (struct store_arrival){ .letter.kind = STORE_TAKE, .piece = *piece, .ids = *ids };
@@ -78,13 +76,13 @@ void copy_arrival(struct run *r, const struct raft_piece *piece, const struct st
 	if (piece->bytes.len != 0)
 		memcpy(a->bytes, piece->bytes.p, piece->bytes.len);
 	a->piece.bytes.p = a->bytes;
-	mail_put(&r->store_mail, &a->letter);
+	data_post(r, DATA_TO_STORE, &a->letter);
 }
 
 static void tell_installed(struct run_copy *c, struct core_installed *i)
 {
 	i->letter.kind = CORE_INSTALLED;
-	mail_put(&c->run->core_mail, &i->letter);
+	data_post(c->data, DATA_TO_CORE, &i->letter);
 }
 
 /* ---- for others ---- */
@@ -101,12 +99,12 @@ static bool copy_is_fresh(const struct run_copy *c, const struct raft_want *q)
 {
 	struct store_copy_status st;
 	store_copy_status(c->copy, &st);
-	return st.index >= q->index && st.index + 1 >= atomic_load(&c->run->log_first);
+	return st.index >= q->index && st.index + 1 >= atomic_load(&c->data->gauges.log_first);
 }
 
 static int begin_copy(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err)
 {
-	struct run *r = c->run;
+	struct data *r = c->data;
 	uint64_t transfer = 0;
 	struct store_db_status st;
 	store_db_status(r->db, &st);
@@ -127,15 +125,21 @@ static int begin_copy(struct run_copy *c, const struct raft_want *q, struct rt_e
 	return rc;
 }
 
+/* A message is no longer than what a log segment holds; only the simulator's are so small that it matters. */
+static uint64_t piece_bytes(const struct data *r)
+{
+	uint64_t most = r->limits.segment_bytes / 4 * 3;
+	return most < LIMIT_STATE_PIECE_BYTES ? most : LIMIT_STATE_PIECE_BYTES;
+}
+
 static int make_piece(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err)
 {
 	struct store_copy_status st;
 	uint64_t offset = q->transfer == c->transfer ? q->offset : 0;
 	store_copy_status(c->copy, &st);
 	offset = offset < st.bytes ? offset : 0;
-	uint64_t end = offset + LIMIT_STATE_PIECE_BYTES < st.bytes
-			       ? offset + LIMIT_STATE_PIECE_BYTES
-			       : st.bytes;
+	uint64_t end = offset + piece_bytes(c->data);
+	end = end < st.bytes ? end : st.bytes;
 	size_t n = (size_t)(end - offset);
 	struct core_piece *p = rt_alloc(sizeof *p + n);
 	*p = (struct core_piece){ .letter.kind = CORE_PIECE,
@@ -153,7 +157,7 @@ static int make_piece(struct run_copy *c, const struct raft_want *q, struct rt_e
 	}
 	c->readers += offset == 0;
 	c->readers -= end == st.bytes && c->readers > 0;
-	mail_put(&c->run->core_mail, &p->letter);
+	data_post(c->data, DATA_TO_CORE, &p->letter);
 	return 0;
 }
 
@@ -162,10 +166,10 @@ static void tell_no_piece(struct run_copy *c, uint32_t peer)
 {
 	struct core_piece *p = rt_alloc(sizeof *p);
 	*p = (struct core_piece){ .letter.kind = CORE_PIECE, .piece.peer = peer };
-	mail_put(&c->run->core_mail, &p->letter);
+	data_post(c->data, DATA_TO_CORE, &p->letter);
 }
 
-void copy_want(struct run_copy *c, const struct raft_want *q)
+int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err)
 {
 	int64_t now_ms = run_now_ms();
 	struct rt_err err;
@@ -174,7 +178,7 @@ void copy_want(struct run_copy *c, const struct raft_want *q)
 	if (c->copy != NULL && !known && !copy_is_fresh(c, q)) {
 		if (q->peer != c->peer && now_ms - c->asked_ms < COPY_IN_USE_MS) {
 			tell_no_piece(c, q->peer);
-			return;
+			return 0;
 		}
 		end_copy(c);
 	}
@@ -185,15 +189,16 @@ void copy_want(struct run_copy *c, const struct raft_want *q)
 	c->peer = q->peer;
 	c->asked_ms = run_now_ms();
 	if (rc == 0) {
-		(void)store_pace(c->run, 0);
-		return;
+		(void)store_pace(c->data, 0);
+		return 0;
 	}
 	tell_no_piece(c, q->peer);
 	end_copy(c);
-	if (store_db_error(c->run->db)->code != 0)
-		run_fatal("the state file cannot be read: %s", err.text);
+	if (store_db_error(c->data->db)->code != 0)
+		return rt_err_set(ret_err, rc, "the state file cannot be read: %s", err.text);
 	say_limited(&c->trouble, now_ms, RUN_CONF_WARN,
 		"server %u needs the whole state and cannot be sent it yet: %s", q->peer, err.text);
+	return 0;
 }
 
 void copy_tick(struct run_copy *c)
@@ -216,13 +221,13 @@ static void tell_taken(struct run_copy *c, uint64_t transfer, uint64_t offset)
 	*t = (struct core_taken){
 		.letter.kind = CORE_TAKEN, .transfer = transfer, .offset = offset
 	};
-	mail_put(&c->run->core_mail, &t->letter);
+	data_post(c->data, DATA_TO_CORE, &t->letter);
 }
 
 /* Checks and loads what has come, and makes it this server's own. */
 static int complete(struct run_copy *c, struct core_installed *i, struct rt_err *ret_err)
 {
-	struct run *r = c->run;
+	struct data *r = c->data;
 	struct store_db *db = NULL;
 	struct store_db_meta meta;
 	struct store_db_options o = {
@@ -246,7 +251,7 @@ static int complete(struct run_copy *c, struct core_installed *i, struct rt_err 
 
 static void arrived(struct run_copy *c, const struct raft_piece *piece)
 {
-	struct run *r = c->run;
+	struct data *r = c->data;
 	struct rt_err err;
 	struct core_installed *i = rt_calloc(1, sizeof *i);
 	int rc = complete(c, i, &err);
@@ -270,12 +275,12 @@ static void arrived(struct run_copy *c, const struct raft_piece *piece)
 	*reset = (struct log_reset){
 		.letter.kind = LOG_RESET, .index = piece->index, .term = piece->term
 	};
-	mail_put(&r->log_mail, &reset->letter);
+	data_post(r, DATA_TO_LOG, &reset->letter);
 }
 
-void copy_take(struct run_copy *c, const struct store_arrival *a)
+int copy_take(struct run_copy *c, const struct store_arrival *a, struct rt_err *ret_err)
 {
-	struct run *r = c->run;
+	struct data *r = c->data;
 	struct rt_err err;
 	const struct raft_piece *p = &a->piece;
 	uint64_t offset = 0;
@@ -286,23 +291,23 @@ void copy_take(struct run_copy *c, const struct store_arrival *a)
 			&(struct store_piece){ p->transfer, p->offset, p->bytes }, &offset, &err);
 	if (rc != 0) {
 		if (rc != PANDO_ENOSPC)
-			run_fatal("the state that server %u sends cannot be written: %s", p->peer,
+			return rt_err_set(ret_err, rc,
+				"the state that server %u sends cannot be written: %s", p->peer,
 				err.text);
 		say_limited(&c->trouble, run_now_ms(), RUN_CONF_ERROR,
 			"the state that server %u sends has to wait: %s", p->peer, err.text);
-		if (!atomic_load(&r->stopping))
-			usleep(FULL_PAUSE_MS * 1000);
 	}
 	c->ids = a->ids;
 	if (p->last && offset == p->offset + p->bytes.len)
 		arrived(c, p);
 	else
 		tell_taken(c, p->transfer, offset);
+	return rc;
 }
 
-void copy_reset(struct run_copy *c)
+int copy_reset(struct run_copy *c, struct rt_err *ret_err)
 {
-	struct run *r = c->run;
+	struct data *r = c->data;
 	struct core_installed *i = c->installed;
 	struct store_db_meta meta;
 	struct rt_err err;
@@ -313,27 +318,27 @@ void copy_reset(struct run_copy *c)
 	if (rc == 0)
 		rc = start_open_state(r, &c->ids, &meta, &err);
 	if (rc != 0)
-		run_fatal("the state that another server has sent cannot be put in place; the next "
-			  "start tries again: %s",
+		return rt_err_set(ret_err, rc,
+			"the state that another server has sent cannot be put in place; the next "
+			"start tries again: %s",
 			err.text);
 	ASSERT(meta.found && meta.meta.applied_index == i->meta.applied_index);
 	c->installed = NULL;
 	i->ok = true;
 	i->meta = meta.meta; /* with this server's ids */
 	/* all segments before this one may go */
-	atomic_store(&r->state_index, i->meta.applied_index);
-	struct run_letter *letter = rt_calloc(1, sizeof *letter);
-	letter->kind = LOG_RECYCLE;
-	mail_put(&r->log_mail, letter);
+	atomic_store(&r->gauges.state_index, i->meta.applied_index);
+	data_order(r, DATA_TO_LOG, LOG_RECYCLE);
 	say(RUN_CONF_INFO, "took the whole state from another server, up to 0x%llx",
 		(unsigned long long)i->meta.applied_index);
 	tell_installed(c, i);
+	return 0;
 }
 
 /* ---- a start ---- */
 
 static int meta_of(
-	struct run *r, const char *name, struct store_db_meta *ret, struct rt_err *ret_err)
+	struct data *r, const char *name, struct store_db_meta *ret, struct rt_err *ret_err)
 {
 	struct store_db_options o = { .read_only = true, .vfs = r->vfs };
 	struct store_db *db;
@@ -345,7 +350,7 @@ static int meta_of(
 	return rc;
 }
 
-static int read_log(struct run *r, const struct disk_meta *have, const struct disk_meta *next,
+static int read_log(struct data *r, const struct disk_meta *have, const struct disk_meta *next,
 	struct store_log_tail *ret, struct rt_err *ret_err)
 {
 	struct store_log *log;
@@ -364,7 +369,7 @@ static int read_log(struct run *r, const struct disk_meta *have, const struct di
 }
 
 /* Whether the log was begun anew behind the state that has come. */
-static int ask_log(struct run *r, const struct disk_meta *next, bool *ret, struct rt_err *ret_err)
+static int ask_log(struct data *r, const struct disk_meta *next, bool *ret, struct rt_err *ret_err)
 {
 	struct store_db_meta old;
 	struct store_log_tail tail;
@@ -386,7 +391,7 @@ static int ask_log(struct run *r, const struct disk_meta *next, bool *ret, struc
 	return *ret ? 0 : rc;
 }
 
-int copy_settle(struct run *r, struct rt_err *ret_err)
+int copy_settle(struct data *r, struct rt_err *ret_err)
 {
 	struct store_db_meta next;
 	bool there = false, counts = false;

@@ -1,5 +1,5 @@
 /* The data folder: made if need be, checked, and locked against a second server. */
-#include "daemon/run/run_int.h"
+#include "daemon/data/data_int.h"
 
 #include <errno.h>
 #include <fcntl.h>

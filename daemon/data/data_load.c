@@ -6,8 +6,9 @@
  *
  * What is not a node comes before all nodes, and is little: the reader's thread puts it into the state itself, before
  * it gives the first batch away. */
-#include "daemon/run/run_int.h"
+#include "daemon/data/data_int.h"
 
+#include <pthread.h>
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
@@ -198,8 +199,8 @@ static int load(struct loading *l, struct rt_err *ret_err)
 	return refused ? PANDO_ECORRUPT : l->rc;
 }
 
-int start_load(struct run *r, struct store_db *db, const struct disk_meta *meta, struct state **ret,
-	struct rt_err *ret_err)
+int start_load(struct data *r, struct store_db *db, const struct disk_meta *meta,
+	struct state **ret, struct rt_err *ret_err)
 {
 	struct store_db_status status;
 	store_db_status(db, &status);

@@ -1,46 +1,53 @@
-/* The log thread: everything that has arrived since the last sync is one write and one sync. It decides
- * nothing, but may stand in for the core, which does. */
-#include "daemon/run/run_int.h"
-
-#include <unistd.h>
+/* The log worker: everything that has arrived since the last sync is one write and one sync. */
+#include "daemon/data/data_int.h"
 
 #include "schema/runtime/rt_mem.h"
 
 #define ROOM_RETRY_MS 200
 #define STOP_PATIENCE_MS 5000
 #define PINNED_RETAIN 2u /* times logRetainBytes: who is farther behind needs the state */
-#define STREAM_BYTES (32u << 10) /* a sync: see run.log_streams */
+#define STREAM_BYTES (32u << 10) /* a sync: see data_gauges.log_streams */
 #define MARK_AFTER_MS 10 /* of idleness: then the last batch is confirmed (architecture, 4) */
 
-struct log_thread {
-	struct run *run;
+struct log_worker {
+	struct data *data;
 	uint64_t life; /* of the segment written to */
 	uint64_t syncs, bytes; /* written before that */
 	bool stopping;
 	bool marked;
-	struct run_letter *fetches; /* struct log_fetch, the first of them is worked on */
+	int64_t mark_due_ms;
+	struct data_backlog writes;  /* LOG_PERSIST, LOG_RESET and LOG_STOP */
+	bool voted;                  /* the log has the oldest one's hard state, */
+	size_t taken;                /* and so many of its entries */
+	int64_t retry_ms;            /* it has to wait for room until then */
+	struct data_backlog fetches; /* struct log_fetch, the first of them is worked on */
 	bool recycling;     /* there may be segments to let go of, one between two flushes */
 	int64_t stop_by_ms; /* while there is no room */
 	struct say_limiter slow_fsync, no_room, unreadable;
+	struct rt_err failure; /* code 0: none */
 };
 
-static void must(struct log_thread *t, int rc)
+/* Anything but 0 is the worker's end; of several the first counts. */
+static void must(struct log_worker *t, int rc)
 {
+	if (rc == 0 || t->failure.code != 0)
+		return;
 	if (rc == PANDO_ELIMIT)
-		run_fatal(
+		rt_err_set(&t->failure, rc,
 			"an entry is larger than a log segment can hold (key logSegmentBytes): please report this");
-	if (rc != 0)
-		run_fatal(
+	else
+		rt_err_set(&t->failure, rc,
 			"the log cannot be written, and what was not acknowledged may be lost: %s",
-			store_log_error(t->run->log)->text);
+			store_log_error(t->data->log)->text);
 }
 
 /* Lets go of the oldest segment that nobody needs; true when there may be more. */
-static bool recycle(struct log_thread *t, uint64_t retain_bytes)
+static bool recycle(struct log_worker *t, uint64_t retain_bytes)
 {
-	struct run *r = t->run;
+	struct data *r = t->data;
 	bool more = false;
-	uint64_t upto = atomic_load(&r->state_index), pin = atomic_load(&r->pin_index);
+	uint64_t upto = atomic_load(&r->gauges.state_index),
+		 pin = atomic_load(&r->gauges.pin_index);
 	int rc = store_log_recycle(r->log, upto, retain_bytes, retain_bytes != 0 ? pin : 0, &more);
 	if (rc == 0 && !more && pin != 0 && retain_bytes != 0)
 		rc = store_log_recycle(r->log, upto, PINNED_RETAIN * retain_bytes, 0, &more);
@@ -49,72 +56,67 @@ static bool recycle(struct log_thread *t, uint64_t retain_bytes)
 	return rc == 0 && more;
 }
 
-static void note_room(struct log_thread *t)
+static void note_room(struct log_worker *t)
 {
-	struct run *r = t->run;
+	struct data *r = t->data;
 	struct store_log_status st;
 	uint32_t spares;
 	store_log_status(r->log, &st);
 	store_log_room(r->log, &spares);
-	atomic_store(&r->log_bytes, st.bytes);
-	atomic_store(&r->log_first, st.first_index);
-	atomic_store(&r->log_spares, spares);
-	atomic_store(&r->log_recycled, st.recycled);
+	atomic_store(&r->gauges.log_bytes, st.bytes);
+	atomic_store(&r->gauges.log_first, st.first_index);
+	atomic_store(&r->gauges.log_spares, spares);
+	atomic_store(&r->gauges.log_recycled, st.recycled);
 	if (st.life != t->life) {
 		uint64_t most = (st.written_bytes - t->bytes) / STREAM_BYTES;
-		atomic_store(&r->log_streams, st.syncs - t->syncs < most);
+		atomic_store(&r->gauges.log_streams, st.syncs - t->syncs < most);
 		t->syncs = st.syncs;
 		t->bytes = st.written_bytes;
 		t->life = st.life;
 		/* One for one. A transaction may last for many segments: to make new ones meanwhile, and remove as many
 		 * behind it, would stop the disk for a tenth of a second. */
 		t->recycling = true;
-		store_want_spare(r);
+		data_order(r, DATA_TO_STORE, STORE_SPARE);
 	}
 }
 
 /* The disk has no room for another segment, although growth was refused in time: whatever the log may forget goes,
  * and until there is room again nothing is acknowledged. */
-static void wait_for_room(struct log_thread *t)
+static void wait_for_room(struct log_worker *t)
 {
-	struct run *r = t->run;
+	struct data *r = t->data;
 	while (recycle(t, 0))
 		continue;
 	say_limited(&t->no_room, run_now_ms(), RUN_CONF_ERROR, "writes wait: %s",
 		store_log_error(r->log)->text);
-	if (!atomic_load(&r->stopping))
+	if (!atomic_load(&r->gauges.stopping))
 		t->stop_by_ms = run_now_ms() + STOP_PATIENCE_MS;
 	else if (run_now_ms() > t->stop_by_ms)
-		run_fatal(
+		rt_err_set(&t->failure, PANDO_ENOSPC,
 			"the disk is full, and the last writes, which were not acknowledged, are given up");
-	usleep(ROOM_RETRY_MS * 1000);
+	t->retry_ms = run_now_ms() + ROOM_RETRY_MS;
 }
 
-static void append(struct log_thread *t, const struct log_persist *job)
+/* After PANDO_ENOSPC the same again goes on where this has ended. */
+static int append(struct log_worker *t, const struct log_persist *job)
 {
-	struct store_log *log = t->run->log;
+	struct store_log *log = t->data->log;
 	struct disk_hard_state hs = { .term = job->hard_state.term,
 		.vote = job->hard_state.vote,
 		.mend_index = job->hard_state.mend_index,
 		.mend_term = job->hard_state.mend_term };
-	int rc = job->hard_state_dirty ? store_log_hard_state(log, &hs) : 0;
-	while (rc == PANDO_ENOSPC && !store_log_failed(log)) {
-		wait_for_room(t);
-		rc = store_log_hard_state(log, &hs);
-	}
-	must(t, rc);
+	int rc = job->hard_state_dirty && !t->voted ? store_log_hard_state(log, &hs) : 0;
+	if (rc != 0)
+		return rc;
 	struct store_log_status before, now;
 	store_log_status(log, &before);
-	rc = store_log_append(log, job->records, job->count);
-	while (rc == PANDO_ENOSPC && !store_log_failed(log)) {
-		wait_for_room(t);
-		/* some of them may have been taken */
-		store_log_status(log, &now);
-		size_t taken = (size_t)(now.entries - before.entries);
-		ASSERT(taken < job->count);
-		rc = store_log_append(log, job->records + taken, job->count - taken);
-	}
-	must(t, rc);
+	rc = store_log_append(log, job->records + t->taken, job->count - t->taken);
+	/* some of them may have been taken */
+	store_log_status(log, &now);
+	t->voted = rc != 0;
+	t->taken = rc != 0 ? t->taken + (size_t)(now.entries - before.entries) : 0;
+	ASSERT(t->taken <= job->count);
+	return rc;
 }
 
 /* ---- entries for other servers ---- */
@@ -147,10 +149,10 @@ static void gather(void *arg, const struct store_log_record *record)
 }
 
 /* One step of the oldest order. Whatever cannot be read is not there: that server gets the state then. */
-static void fetch_some(struct log_thread *t)
+static void fetch_some(struct log_worker *t)
 {
-	struct run *r = t->run;
-	struct log_fetch *q = (struct log_fetch *)t->fetches;
+	struct data *r = t->data;
+	struct log_fetch *q = (struct log_fetch *)t->fetches.first;
 	struct core_fetched *f = rt_calloc(1, sizeof *f);
 	struct rt_err err;
 	f->letter.kind = CORE_FETCHED;
@@ -160,7 +162,7 @@ static void fetch_some(struct log_thread *t)
 		r->log, q->first, q->last, q->bytes, gather, &(struct gathering){ .to = f }, &err);
 	if (store_log_failed(r->log))
 		must(t, rc);
-	if (rc == PANDO_EAGAIN) {
+	if (rc == PANDO_EAGAIN || t->failure.code != 0) {
 		fetched_free(f);
 		return;
 	}
@@ -171,124 +173,155 @@ static void fetch_some(struct log_thread *t)
 	const uint8_t *p = f->payloads.p;
 	for (uint32_t i = 0; i < f->count; p += f->entries[i++].payload.len)
 		f->entries[i].payload.p = p;
-	t->fetches = q->letter.next;
-	rt_free(q);
-	mail_put(&r->core_mail, &f->letter);
+	rt_free(backlog_take(&t->fetches));
+	data_post(r, DATA_TO_CORE, &f->letter);
 }
 
-static void fetch_later(struct log_thread *t, struct run_letter *letter)
-{
-	struct run_letter **end = &t->fetches;
-	while (*end != NULL)
-		end = &(*end)->next;
-	letter->next = NULL;
-	*end = letter;
-}
+/* ---- turns ---- */
 
-/* What the log has is void: the state has come from another server. */
-static void begin_anew(struct log_thread *t, struct log_reset *reset)
+/* The oldest of the writes; 0 when it is done with. */
+static int write_one(struct log_worker *t, uint64_t *inout_write)
 {
-	struct run *r = t->run;
-	int rc = store_log_reset(r->log, reset->index, reset->term);
-	while (rc == PANDO_ENOSPC && !store_log_failed(r->log)) {
-		wait_for_room(t);
+	struct data *r = t->data;
+	struct run_letter *letter = t->writes.first;
+	int rc = 0;
+	if (letter->kind == LOG_RESET) {
+		/* what the log has is void: the state has come from another server */
+		const struct log_reset *reset = (struct log_reset *)letter;
 		rc = store_log_reset(r->log, reset->index, reset->term);
+	} else if (letter->kind == LOG_PERSIST) {
+		rc = append(t, (struct log_persist *)letter);
 	}
-	must(t, rc);
-	reset->letter.kind = STORE_RESET;
-	mail_put(&r->store_mail, &reset->letter);
+	if (rc != 0)
+		return rc;
+	backlog_take(&t->writes);
+	if (letter->kind == LOG_RESET) {
+		letter->kind = STORE_RESET;
+		data_post(r, DATA_TO_STORE, letter);
+		return 0;
+	}
+	if (letter->kind == LOG_STOP)
+		t->stopping = true;
+	else
+		*inout_write = ((struct log_persist *)letter)->write;
+	rt_free(letter);
+	return 0;
 }
 
-static uint64_t append_all(struct log_thread *t, struct run_letter *letter)
+/* As many as there is room for. The number of the last one; 0 for none. */
+static uint64_t append_all(struct log_worker *t)
 {
 	uint64_t write = 0;
-	while (letter != NULL) {
-		struct run_letter *next = letter->next;
-		if (letter->kind == LOG_FETCH) {
-			fetch_later(t, letter);
-			letter = next;
-			continue;
-		}
-		if (letter->kind == LOG_RESET) {
-			begin_anew(t, (struct log_reset *)letter);
-			letter = next;
-			continue;
-		}
-		if (letter->kind == LOG_STOP) {
-			t->stopping = true;
-		} else if (letter->kind == LOG_RECYCLE) {
-			t->recycling = true;
-		} else {
-			append(t, (struct log_persist *)letter);
-			write = ((struct log_persist *)letter)->write;
-		}
-		rt_free(letter);
-		letter = next;
-	}
+	int rc = 0;
+	while (rc == 0 && t->writes.first != NULL)
+		rc = write_one(t, &write);
+	if (rc == PANDO_ENOSPC && !store_log_failed(t->data->log))
+		wait_for_room(t);
+	else
+		must(t, rc);
 	return write;
 }
 
-static void note_sync(struct log_thread *t, int64_t us)
+static void note_sync(struct log_worker *t, int64_t us)
 {
-	struct run *r = t->run;
-	atomic_fetch_add(&r->fsyncs, 1);
-	atomic_fetch_add(&r->fsync_us, (uint64_t)us);
-	if ((uint64_t)us > atomic_load(&r->fsync_us_max))
-		atomic_store(&r->fsync_us_max, (uint64_t)us);
+	struct data *r = t->data;
+	atomic_fetch_add(&r->gauges.fsyncs, 1);
+	atomic_fetch_add(&r->gauges.fsync_us, (uint64_t)us);
+	if ((uint64_t)us > atomic_load(&r->gauges.fsync_us_max))
+		atomic_store(&r->gauges.fsync_us_max, (uint64_t)us);
 	if (r->conf->slow_fsync_ms > 0 && us / 1000 >= r->conf->slow_fsync_ms) {
-		atomic_fetch_add(&r->slow_fsyncs, 1);
+		atomic_fetch_add(&r->gauges.slow_fsyncs, 1);
 		say_limited(&t->slow_fsync, run_now_ms(), RUN_CONF_WARN,
 			"writing and syncing the log took %lld ms (folder %s): every write waits for this disk",
 			(long long)(us / 1000), r->log_dir);
 	}
 }
 
-/* All that has come, and its sync; false when nobody waits for that. */
-static bool persist(struct log_thread *t, struct run_letter *letter)
+/* All that has come, and its sync. */
+static void persist(struct log_worker *t)
 {
-	struct run *r = t->run;
+	struct data *r = t->data;
 	int64_t from_us = run_now_us();
-	uint64_t write = append_all(t, letter);
-	must(t, store_log_flush(r->log));
-	if (write == 0)
-		return false;
+	uint64_t write = append_all(t);
+	if (t->failure.code == 0)
+		must(t, store_log_flush(r->log));
+	if (write == 0 || t->failure.code != 0)
+		return;
 	note_sync(t, run_now_us() - from_us);
+	t->marked = false;
 	struct core_durable *done = rt_calloc(1, sizeof *done);
 	done->letter.kind = CORE_DURABLE;
 	done->write = write;
-	core_hand(r, &done->letter);
-	return true;
+	data_post(r, DATA_TO_CORE, &done->letter);
 }
 
-void *log_main(void *arg)
+static void sort_letters(struct log_worker *t, struct run_letter *letter)
 {
-	struct log_thread t = { .run = arg, .marked = true };
-	struct run *r = t.run;
-	while (!t.stopping) {
-		note_room(&t);
-		bool busy = t.recycling || t.fetches != NULL;
-		int64_t until_ms = busy ? 0 : t.marked ? INT64_MAX : run_now_ms() + MARK_AFTER_MS;
-		struct run_letter *letter = mail_wait(&r->log_mail, until_ms);
-		if (letter != NULL) {
-			if (persist(&t, letter))
-				t.marked = false;
-		} else if (!busy) {
-			must(&t, store_log_mark(r->log));
-			t.marked = true;
+	for (struct run_letter *next; letter != NULL; letter = next) {
+		next = letter->next;
+		if (letter->kind == LOG_RECYCLE) {
+			t->recycling = true;
+			rt_free(letter);
+		} else {
+			backlog_add(letter->kind == LOG_FETCH ? &t->fetches : &t->writes, letter);
 		}
-		/* what can wait, a little between two syncs */
-		if (t.recycling)
-			t.recycling = recycle(&t, atomic_load(&r->disk_full)
-							  ? 0
-							  : (uint64_t)r->conf->log_retain_bytes);
-		if (t.fetches != NULL)
-			fetch_some(&t);
 	}
-	while (t.fetches != NULL) {
-		struct run_letter *next = t.fetches->next;
-		rt_free(t.fetches);
-		t.fetches = next;
-	}
-	must(&t, store_log_stop(r->log));
-	return NULL;
 }
+
+static bool is_busy(const struct log_worker *t) { return t->recycling || t->fetches.first != NULL; }
+
+struct log_worker *log_worker_new(struct data *r)
+{
+	struct log_worker *t = rt_calloc(1, sizeof *t);
+	t->data = r;
+	t->marked = true;
+	note_room(t);
+	return t;
+}
+
+void log_worker_free(struct log_worker *t)
+{
+	if (t == NULL)
+		return;
+	data_letters_free(DATA_TO_LOG, t->writes.first);
+	data_letters_free(DATA_TO_LOG, t->fetches.first);
+	rt_free(t);
+}
+
+int log_worker_turn(struct log_worker *t, struct run_letter *letters, struct rt_err *ret_err)
+{
+	struct data *r = t->data;
+	ASSERT(t->failure.code == 0 && !t->stopping);
+	sort_letters(t, letters);
+	int64_t now_ms = run_now_ms();
+	if (t->writes.first != NULL && now_ms >= t->retry_ms) {
+		persist(t);
+		t->mark_due_ms = run_now_ms() + MARK_AFTER_MS;
+	} else if (!t->marked && !is_busy(t) && now_ms >= t->mark_due_ms) {
+		must(t, store_log_mark(r->log));
+		t->marked = true;
+	}
+	/* what can wait, a little between two syncs */
+	if (t->recycling && t->failure.code == 0)
+		t->recycling = recycle(t, atomic_load(&r->gauges.disk_full)
+						  ? 0
+						  : (uint64_t)r->conf->log_retain_bytes);
+	if (t->fetches.first != NULL && t->failure.code == 0)
+		fetch_some(t);
+	if (t->stopping && t->failure.code == 0)
+		must(t, store_log_stop(r->log));
+	if (t->failure.code != 0)
+		*ret_err = t->failure;
+	else if (!t->stopping)
+		note_room(t);
+	return t->failure.code;
+}
+
+int64_t log_worker_wake_at_ms(const struct log_worker *t)
+{
+	int64_t write_ms = t->writes.first != NULL ? t->retry_ms : INT64_MAX;
+	int64_t mark_ms = t->marked ? INT64_MAX : t->mark_due_ms;
+	return is_busy(t) ? 0 : write_ms < mark_ms ? write_ms : mark_ms;
+}
+
+bool log_worker_stopped(const struct log_worker *t) { return t->stopping; }

@@ -1,5 +1,5 @@
 /* A start: the state file's rows, then the log's entries behind them, through the same apply as live ones. */
-#include "daemon/run/run_int.h"
+#include "daemon/data/data_int.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "daemon/store/db/store_copy.h"
+#include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
 #define PROGRESS_MS 2000
@@ -27,18 +28,12 @@ void start_progress(int64_t *said_ms, const char *what, uint64_t n, uint64_t ind
 
 /* Reading the log back. */
 struct recovery {
-	struct run *run;
+	struct data *data;
 	struct rt_err *ret_err;
 	int64_t said_ms;
 	uint64_t entries;
 	struct feed_batch batch;
 };
-
-uint64_t start_changes_max(const struct run *r)
-{
-	uint64_t least = (uint64_t)r->conf->max_pending_rows;
-	return r->stored_nodes > least ? r->stored_nodes : least;
-}
 
 uint64_t start_count_nodes(const struct state *state)
 {
@@ -47,13 +42,7 @@ uint64_t start_count_nodes(const struct state *state)
 	return counts.nodes;
 }
 
-size_t start_cut_rows(const struct run_conf *conf)
-{
-	size_t quarter = (size_t)conf->max_pending_rows / 4;
-	return quarter < LIMIT_FOLD_ROWS ? quarter : LIMIT_FOLD_ROWS;
-}
-
-struct store_write *start_cut(struct run *r)
+struct store_write *start_cut(struct data *r)
 {
 	struct store_write *w = rt_calloc(1, sizeof *w);
 	w->cut = store_fold_cut(r->fold);
@@ -61,7 +50,7 @@ struct store_write *start_cut(struct run *r)
 	return w;
 }
 
-static void keep_cut(struct run *r)
+static void keep_cut(struct data *r)
 {
 	struct run_recovered *c = &r->recovered;
 	struct store_write *w = start_cut(r);
@@ -75,7 +64,7 @@ static void keep_cut(struct run *r)
 	c->last = w;
 }
 
-struct store_write *start_next_cut(struct run *r)
+struct store_write *start_next_cut(struct data *r)
 {
 	struct run_recovered *c = &r->recovered;
 	struct store_write *w = c->first;
@@ -93,7 +82,7 @@ struct store_write *start_next_cut(struct run *r)
 
 static void recovery_flush(struct recovery *v)
 {
-	struct run *r = v->run;
+	struct data *r = v->data;
 	if (node_applied_index(r->node) == 0)
 		return; /* nothing yet: what every new tree has goes with the first entry */
 	heap_look();
@@ -101,7 +90,7 @@ static void recovery_flush(struct recovery *v)
 	srv_ring_add(r->ring, &v->batch);
 	store_fold_add(r->fold, &v->batch);
 	feed_clear(&v->batch);
-	if (store_fold_rows(r->fold) >= start_cut_rows(r->conf))
+	if (store_fold_rows(r->fold) >= flow_cut_rows(&r->limits))
 		keep_cut(r);
 }
 
@@ -110,18 +99,18 @@ _Static_assert(STORE_LOG_AHEAD <= STATE_EXPECT_MAX, "the node looks for all of t
 static void expect_records(void *arg, const struct rt_slice *payloads, uint32_t count)
 {
 	const struct recovery *v = arg;
-	node_expect(v->run->node, payloads, count);
+	node_expect(v->data->node, payloads, count);
 }
 
 static int recover_record(void *arg, const struct store_log_record *record)
 {
 	struct recovery *v = arg;
 	if (record->kind == DISK_RECORD_KIND_RESET)
-		node_recover_reset(v->run->node);
+		node_recover_reset(v->data->node);
 	if (record->kind != DISK_RECORD_KIND_ENTRY)
 		return 0;
 	int rc = node_recover(
-		v->run->node, record->index, record->term, record->payload, &v->batch, v->ret_err);
+		v->data->node, record->index, record->term, record->payload, &v->batch, v->ret_err);
 	if (rc == 0 && ++v->entries % LIMIT_APPLY_ENTRIES == 0) {
 		recovery_flush(v);
 		start_progress(
@@ -135,7 +124,7 @@ static int recover_record(void *arg, const struct store_log_record *record)
 static int make_state_durable(void *arg, struct rt_err *ret_err)
 {
 	const struct recovery *v = arg;
-	return store_db_checkpoint(v->run->db, false, ret_err);
+	return store_db_checkpoint(v->data->db, false, ret_err);
 }
 
 static int random_bytes(void *p, size_t n, struct rt_err *ret_err)
@@ -144,19 +133,6 @@ static int random_bytes(void *p, size_t n, struct rt_err *ret_err)
 		return 0;
 	return rt_err_set(
 		ret_err, PANDO_EIO, "the kernel gives no random bytes: %s", strerror(errno));
-}
-
-/* An ensemble's log that has never held anything, not even a vote: as if there were none, but for its id. */
-static int begin_again(struct run *r, struct store_log_tail *tail, struct rt_err *ret_err)
-{
-	struct store_log_ids ids = tail->ids;
-	int rc = peers_meet(r, &ids, &r->join, ret_err);
-	if (rc == 0 && memcmp(ids.ensemble_id, tail->ids.ensemble_id, sizeof ids.ensemble_id) != 0)
-		rc = rt_err_set(ret_err, PANDO_EINVAL,
-			"%s was begun for an ensemble that never came to be, while the other servers formed "
-			"another one: remove this folder, which holds nothing, and start again",
-			r->log_dir);
-	return rc;
 }
 
 /* What was found, without the advice for a server that is alone, which stands behind it. */
@@ -172,20 +148,25 @@ static const char *finding(struct rt_err *err)
 
 bool start_has_others(const struct run_conf *conf) { return conf->member_count > 1; }
 
-static int open_log(struct run *r, const struct store_db_meta *state, struct recovery *v,
-	struct store_log_tail *ret_tail, struct rt_err *ret_err)
+static struct store_log_options log_options(const struct run_conf *conf)
 {
-	const struct run_conf *conf = r->conf;
-	struct store_log_options o = {
+	return (struct store_log_options){
 		.segment_bytes = (uint64_t)conf->log_segment_bytes,
 		.unsafe_no_sync = conf->unsafe_no_fsync,
 		.ids.server_id = (uint32_t)conf->server_id,
 		.begin_index = (uint64_t)conf->initial_zxid,
 		.mend = start_has_others(conf),
-		.visit = recover_record,
-		.ahead = expect_records,
-		.arg = v,
 	};
+}
+
+/* Where there is neither a log nor a state file, r->log stays NULL. */
+static int open_log(struct data *r, const struct store_db_meta *state, struct recovery *v,
+	struct rt_err *ret_err)
+{
+	struct store_log_options o = log_options(r->conf);
+	o.visit = recover_record;
+	o.ahead = expect_records;
+	o.arg = v;
 	if (state->found) {
 		memcpy(o.ids.ensemble_id, state->meta.ensemble_id, sizeof o.ids.ensemble_id);
 		memcpy(o.ids.folder_id, state->meta.folder_id, sizeof o.ids.folder_id);
@@ -196,24 +177,17 @@ static int open_log(struct run *r, const struct store_db_meta *state, struct rec
 	int rc = random_bytes(&o.seed, sizeof o.seed, ret_err);
 	if (rc != 0)
 		return rc;
-	rc = store_log_open(r->fs, r->log_dir, &o, &r->log, ret_tail, ret_err);
-	if (rc == 0 && ret_tail->damaged)
+	rc = store_log_open(r->fs, r->log_dir, &o, &r->log, &r->tail, ret_err);
+	if (rc == 0 && r->tail.damaged)
 		say(RUN_CONF_ERROR,
 			"the log is damaged, and ends with entry 0x%llx until the other servers have mended it; what "
 			"was damaged is kept as damaged-N in %s: %s",
-			(unsigned long long)ret_tail->last_index, r->log_dir, finding(ret_err));
-	if (rc == 0 && r->pr != NULL && !state->found && ret_tail->hard_state.term == 0)
-		return begin_again(r, ret_tail, ret_err);
+			(unsigned long long)r->tail.last_index, r->log_dir, finding(ret_err));
 	if (rc != PANDO_ENOENT || state->found)
 		return rc;
-	/* a new server: an ensemble of its own, or that of the others; and a folder that is like no other */
-	o.create = true;
-	rc = random_bytes(o.ids.folder_id, sizeof o.ids.folder_id, ret_err);
-	if (rc == 0 && r->pr != NULL)
-		rc = peers_meet(r, &o.ids, &r->join, ret_err);
-	else if (rc == 0)
-		rc = random_bytes(o.ids.ensemble_id, sizeof o.ids.ensemble_id, ret_err);
-	return rc != 0 ? rc : store_log_open(r->fs, r->log_dir, &o, &r->log, ret_tail, ret_err);
+	/* a new server: a folder that is like no other */
+	r->tail = (struct store_log_tail){ .ids = o.ids };
+	return random_bytes(r->tail.ids.folder_id, sizeof r->tail.ids.folder_id, ret_err);
 }
 
 /* SQLite would say no more than "I/O error". */
@@ -238,7 +212,7 @@ static int may_use(const char *path, const char *suffix, struct rt_err *ret_err)
 }
 
 /* Opened only to be read: who it belongs to is known only after the log, when there is no state file yet. */
-int start_open_state(struct run *r, const struct store_log_ids *ids, struct store_db_meta *ret,
+int start_open_state(struct data *r, const struct store_log_ids *ids, struct store_db_meta *ret,
 	struct rt_err *ret_err)
 {
 	const struct run_conf *conf = r->conf;
@@ -288,7 +262,7 @@ static void first_members(const struct run_conf *conf, bool was_alone, struct rt
 	rt_buf_done(&extras);
 }
 
-int start_set_aside(struct run *r, struct rt_err *inout_err)
+int start_set_aside(struct data *r, struct rt_err *inout_err)
 {
 	say(RUN_CONF_ERROR,
 		"the state file is damaged, and is made again from the log or the other servers; it is kept as "
@@ -298,7 +272,7 @@ int start_set_aside(struct run *r, struct rt_err *inout_err)
 }
 
 /* The state file's rows into a new state; a damaged file is as good as none where others have the state. */
-static int read_state(struct run *r, struct store_db_meta *ret_meta, struct state **ret_state,
+static int read_state(struct data *r, struct store_db_meta *ret_meta, struct state **ret_state,
 	struct rt_err *ret_err)
 {
 	int rc = start_open_state(r, NULL, ret_meta, ret_err);
@@ -316,7 +290,81 @@ static int read_state(struct run *r, struct store_db_meta *ret_meta, struct stat
 	return rc;
 }
 
-int start_recover(struct run *r, struct store_log_tail *ret_tail, struct rt_err *ret_err)
+/* The state file that is to be made belongs to the log's ensemble. */
+static int adopt_state_file(struct data *r, struct rt_err *ret_err)
+{
+	struct store_db_meta meta;
+	store_db_close(r->db);
+	r->db = NULL;
+	return start_open_state(r, &r->tail.ids, &meta, ret_err);
+}
+
+int start_begin(struct data *r, const uint8_t ensemble_id[STORE_LOG_ID_BYTES], bool join,
+	struct rt_err *ret_err)
+{
+	int rc = 0;
+	r->needs_ensemble = false;
+	r->join = r->join || join;
+	if (r->log == NULL) {
+		struct store_log_options o = log_options(r->conf);
+		o.create = true;
+		o.ids = r->tail.ids;
+		memcpy(o.ids.ensemble_id, ensemble_id, sizeof o.ids.ensemble_id);
+		rc = random_bytes(&o.seed, sizeof o.seed, ret_err);
+		if (rc == 0)
+			rc = store_log_open(r->fs, r->log_dir, &o, &r->log, &r->tail, ret_err);
+	} else if (memcmp(ensemble_id, r->tail.ids.ensemble_id, STORE_LOG_ID_BYTES) != 0) {
+		rc = rt_err_set(ret_err, PANDO_EINVAL,
+			"%s was begun for an ensemble that never came to be, while the other servers formed "
+			"another one: remove this folder, which holds nothing, and start again",
+			r->log_dir);
+	}
+	return rc != 0 ? rc : adopt_state_file(r, ret_err);
+}
+
+/* There is no state file. An ensemble's log that has never held anything, not even a vote, is as if there were none,
+ * but for its id; a new server that is alone begins an ensemble of its own. */
+static int begin_unless_others(struct data *r, struct rt_err *ret_err)
+{
+	uint8_t ensemble_id[STORE_LOG_ID_BYTES];
+	r->needs_ensemble = r->conf->peer_port != 0 && r->tail.hard_state.term == 0;
+	if (r->needs_ensemble)
+		return 0;
+	if (r->log != NULL)
+		return adopt_state_file(r, ret_err);
+	int rc = random_bytes(ensemble_id, sizeof ensemble_id, ret_err);
+	return rc != 0 ? rc : start_begin(r, ensemble_id, false, ret_err);
+}
+
+struct node_event start_event(const struct data *r)
+{
+	const struct store_log_tail *tail = &r->tail;
+	return (struct node_event){ .kind = NODE_START,
+		.ensemble_id = tail->ids.ensemble_id,
+		.folder_id = tail->ids.folder_id,
+		.damaged = r->join,
+		.index = tail->last_index,
+		.hs = { tail->hard_state.term, tail->hard_state.vote, tail->hard_state.mend_index,
+			tail->hard_state.mend_term } };
+}
+
+void start_admit(const struct data *r, const struct admit_hooks *hooks, struct admit *ret)
+{
+	const struct run_conf *conf = r->conf;
+	struct admit_config config = { .server_id = (uint32_t)conf->server_id,
+		.life = rt_hash_u64(r->hash_seed, 2), /* the seed itself is nobody's business */
+		.level = (uint32_t)conf->entry_level,
+		.initial_zxid = (uint64_t)conf->initial_zxid,
+		.line_count = (uint32_t)conf->member_count,
+		.hooks = *hooks };
+	for (size_t i = 0; i < conf->member_count; i++) {
+		const struct run_conf_member *m = &conf->members[i];
+		config.lines[i] = (struct admit_line){ m->id, !m->observer, rt_slice_str(m->text) };
+	}
+	admit_init(ret, &config);
+}
+
+int start_recover(struct data *r, struct rt_err *ret_err)
 {
 	const struct run_conf *conf = r->conf;
 	struct node_config config = {
@@ -366,9 +414,9 @@ int start_recover(struct run *r, struct store_log_tail *ret_tail, struct rt_err 
 	r->fold = store_fold_new();
 	r->ring = srv_ring_new((uint64_t)conf->watch_history_bytes, r->hash_seed,
 		(int64_t)node_applied_index(r->node));
-	struct recovery v = { .run = r, .ret_err = ret_err, .said_ms = run_now_ms() };
+	struct recovery v = { .data = r, .ret_err = ret_err, .said_ms = run_now_ms() };
 	feed_init(&v.batch);
-	rc = open_log(r, &meta, &v, ret_tail, ret_err);
+	rc = open_log(r, &meta, &v, ret_err);
 	if (rc == PANDO_ECORRUPT && !meta.found) {
 		struct rt_err log_err = *ret_err;
 		rt_err_set(ret_err, rc, "%s (there is no state.db in %s, or an empty one)",
@@ -377,10 +425,6 @@ int start_recover(struct run *r, struct store_log_tail *ret_tail, struct rt_err 
 	if (rc == 0)
 		recovery_flush(&v);
 	feed_done(&v.batch);
-	if (rc != 0 || meta.found)
-		return rc;
-	/* the state file that is to be made belongs to the log's ensemble */
-	store_db_close(r->db);
-	r->db = NULL;
-	return start_open_state(r, &ret_tail->ids, &meta, ret_err);
+	r->join = rc == 0 && r->tail.hard_state.mend_index != 0;
+	return rc != 0 || meta.found ? rc : begin_unless_others(r, ret_err);
 }

@@ -1,13 +1,6 @@
-/* The store thread: writes cuts of the fold into the state file, a transaction each, checkpoints it in paced
+/* The store worker: writes cuts of the fold into the state file, a transaction each, checkpoints it in paced
  * slices, keeps a spare segment of the log ready, and watches the disk's room. No client waits for it. */
-#include "daemon/run/run_int.h"
-
-#include <errno.h>
-#include <sched.h>
-#include <string.h>
-#include <sys/resource.h>
-#include <sys/statvfs.h>
-#include <unistd.h>
+#include "daemon/data/data_int.h"
 
 #include "schema/runtime/rt_mem.h"
 
@@ -16,20 +9,16 @@
 #define ROOM_EVERY_MS 500
 #define SAY_FULL_EVERY_MS 10000
 #define RETRY_MS 500
-#define NICER 10
-#define REST_MIN_US 500
-#define REST_MAX_US 10000
 /* Rows of a transaction that make it one of a burst, which leaves memory behind; and for how long there is none until
  * that goes back to the kernel: sooner, the next one would ask for it again. */
 #define BURST_ROWS 1000u
 #define REST_INTERVALS 30 /* of stateIntervalMs */
-/* Together up to a sync when the next transaction is due before this one is written. */
-#define HURRIED_SLICES 32u
 
-struct store {
-	struct run *run;
+struct store_worker {
+	struct data *data;
 	bool stopping;
-	bool gives_way;
+	struct data_backlog letters;
+	int64_t retry_ms; /* the disk is full: no letter is read until then */
 	bool behind; /* a cut could not be written before the end: no later one may be, it would not fit */
 	int64_t room_due_ms;
 	int64_t say_due_ms;
@@ -37,71 +26,56 @@ struct store {
 	int64_t rest_due_ms;  /* when memory is to be given back; INT64_MAX for none */
 	uint64_t free_bytes;
 	struct run_copy *copy; /* of the state, for other servers or from one */
+	struct rt_err failure; /* code 0: none */
 };
 
-static uint64_t reserve_of(const struct run_conf *conf)
+static uint64_t free_of(const struct data *r, const char *dir)
 {
-	if (conf->disk_reserve_bytes > 0)
-		return (uint64_t)conf->disk_reserve_bytes;
-	return (uint64_t)conf->log_segment_bytes * 2 + (uint64_t)conf->log_segment_bytes / 4;
+	int64_t bytes = r->fs->ops->free_bytes(r->fs->ctx, dir);
+	return bytes < 0 ? UINT64_MAX /* nothing known: do not refuse service for that */
+			 : (uint64_t)bytes;
 }
 
-static uint64_t free_of(const char *dir)
+static uint64_t least_free(const struct data *r)
 {
-	struct statvfs v;
-	if (statvfs(dir, &v) != 0)
-		return UINT64_MAX; /* nothing known: do not refuse service for that */
-	return (uint64_t)v.f_bavail * v.f_frsize;
+	return flow_least_free(&r->limits,
+		atomic_load(&r->gauges.fold_bytes) + atomic_load(&r->gauges.cut_bytes),
+		atomic_load(&r->gauges.wal_pending));
 }
 
-/* What must stay free: the reserve, and what was accepted already and still has to get into the WAL, and from there
- * into the file. */
-static uint64_t least_free(const struct run *r)
+bool store_room_short(struct data *r)
 {
-	return reserve_of(r->conf) +
-	       2 * (atomic_load(&r->fold_bytes) + atomic_load(&r->cut_bytes)) +
-	       atomic_load(&r->wal_pending);
+	return flow_room_short(free_of(r, r->conf->data_dir), atomic_load(&r->gauges.free_pages),
+		least_free(r), false);
 }
 
-/* Deletes leave pages in the state file, not room on the disk: half of what must be free may be such. */
-static bool room_short(uint64_t free_bytes, uint64_t free_pages, uint64_t least)
+bool store_has_room(struct data *r, uint64_t bytes)
 {
-	return free_bytes < least / 2 || (free_bytes < least && free_bytes + free_pages < least);
-}
-
-bool store_room_short(struct run *r)
-{
-	return room_short(free_of(r->conf->data_dir), atomic_load(&r->free_pages), least_free(r));
-}
-
-bool store_has_room(struct run *r, uint64_t bytes)
-{
-	uint64_t least = least_free(r) + bytes;
-	return free_of(r->conf->data_dir) > least + least / 8;
+	return !flow_room_short(free_of(r, r->conf->data_dir), 0, least_free(r) + bytes, true);
 }
 
 /* Below the reserve the tree may not grow; above it, and some more so that it does not flap, it may again. */
-static void watch_room(struct store *t)
+static void watch_room(struct store_worker *t)
 {
-	struct run *r = t->run;
+	struct data *r = t->data;
 	int64_t now_ms = run_now_ms();
 	if (now_ms < t->room_due_ms)
 		return;
 	t->room_due_ms = now_ms + ROOM_EVERY_MS;
-	uint64_t log_free = free_of(r->log_dir), data_free = free_of(r->conf->data_dir);
+	uint64_t log_free = free_of(r, r->log_dir), data_free = free_of(r, r->conf->data_dir);
 	struct store_db_status st = { 0 };
 	store_db_status(r->db, &st);
 	t->free_bytes = log_free < data_free ? log_free : data_free;
-	atomic_store(&r->state_bytes, st.file_bytes);
-	atomic_store(&r->wal_bytes, st.wal_bytes);
-	atomic_store(&r->wal_pending, st.wal_pending_bytes);
-	atomic_store(&r->free_pages, st.free_bytes);
+	atomic_store(&r->gauges.state_bytes, st.file_bytes);
+	atomic_store(&r->gauges.wal_bytes, st.wal_bytes);
+	atomic_store(&r->gauges.wal_pending, st.wal_pending_bytes);
+	atomic_store(&r->gauges.free_pages, st.free_bytes);
 	uint64_t reserve = least_free(r);
-	bool was = atomic_load(&r->disk_full);
-	bool full = room_short(t->free_bytes, st.free_bytes, was ? reserve + reserve / 8 : reserve);
+	bool was = atomic_load(&r->gauges.disk_full);
+	bool full = flow_room_short(t->free_bytes, st.free_bytes, reserve, was);
 	/* without a spare segment deletes and sessions would have nowhere to go */
-	full = full || (t->spare_due_ms != INT64_MAX && atomic_load(&r->log_spares) == 0);
-	atomic_store(&r->disk_full, full);
+	full = full || (t->spare_due_ms != INT64_MAX && atomic_load(&r->gauges.log_spares) == 0);
+	atomic_store(&r->gauges.disk_full, full);
 	if (full && now_ms >= t->say_due_ms) {
 		t->say_due_ms = now_ms + SAY_FULL_EVERY_MS;
 		say(RUN_CONF_ERROR,
@@ -119,13 +93,13 @@ static void watch_room(struct store *t)
 	}
 }
 
-static void make_spare(struct store *t)
+static void make_spare(struct store_worker *t)
 {
-	struct run *r = t->run;
+	struct data *r = t->data;
 	struct rt_err err;
 	t->spare_due_ms = INT64_MAX;
 	int rc = store_log_prepare_spare(r->fs, r->log_dir, (uint64_t)r->conf->log_segment_bytes,
-		!atomic_load(&r->log_streams), &err);
+		!atomic_load(&r->gauges.log_streams), &err);
 	if (rc == 0)
 		return;
 	say(RUN_CONF_WARN, "no spare log segment could be made, writes will be slower: %s",
@@ -136,32 +110,34 @@ static void make_spare(struct store *t)
 
 /* Whether to try again: the disk is full, which passes. Everything else ends the server. With a file that is damaged it
  * would end each time; a member of an ensemble begins without that instead. */
-static bool try_again(struct store *t, int rc, const char *what, struct rt_err *err)
+static bool try_again(struct store_worker *t, int rc, const char *what, struct rt_err *err)
 {
 	if (rc == 0 || rc == PANDO_EAGAIN)
 		return false;
-	if (rc == PANDO_ECORRUPT && start_has_others(t->run->conf) &&
-		start_set_aside(t->run, err) == 0)
-		run_fatal("%s: the next start has it made again", what);
-	if (rc != PANDO_ENOSPC)
-		run_fatal("%s: %s", what, err->text);
+	if (rc == PANDO_ECORRUPT && start_has_others(t->data->conf) &&
+		start_set_aside(t->data, err) == 0)
+		rt_err_set(&t->failure, rc, "%s: the next start has it made again", what);
+	else if (rc != PANDO_ENOSPC)
+		rt_err_set(&t->failure, rc, "%s: %s", what, err->text);
+	if (t->failure.code != 0)
+		return false;
 	t->room_due_ms = 0;
 	watch_room(t);
 	return true;
 }
 
-static void note_burst(struct store *t, const struct store_cut *cut)
+static void note_burst(struct store_worker *t, const struct store_cut *cut)
 {
 	if (store_cut_rows(cut) < BURST_ROWS && store_cut_bytes(cut) < CHECKPOINT_WAL_BYTES)
 		return;
 	if (t->rest_due_ms == INT64_MAX)
 		heap_work();
-	t->rest_due_ms = run_now_ms() + REST_INTERVALS * t->run->conf->state_interval_ms;
+	t->rest_due_ms = run_now_ms() + REST_INTERVALS * t->data->conf->state_interval_ms;
 }
 
 /* To give a large WAL's room back may stop the whole disk for tens of milliseconds, and the next transaction would take
  * it again. So it stays for as long as a good part of it is used, and nobody else needs the room. */
-static bool wal_is_too_large(struct run *r, uint64_t used_bytes)
+static bool wal_is_too_large(struct data *r, uint64_t used_bytes)
 {
 	struct store_db_status st;
 	store_db_status(r->db, &st);
@@ -169,95 +145,85 @@ static bool wal_is_too_large(struct run *r, uint64_t used_bytes)
 	       (used_bytes < st.wal_bytes / 8 || !store_has_room(r, 2 * st.wal_bytes));
 }
 
-static void checkpoint(struct store *t, bool truncate)
+static void checkpoint(struct store_worker *t, bool truncate)
 {
 	struct rt_err err;
-	(void)try_again(t, store_db_checkpoint(t->run->db, truncate, &err),
-		"the state file cannot be checkpointed", &err);
+	if (t->failure.code == 0)
+		(void)try_again(t, store_db_checkpoint(t->data->db, truncate, &err),
+			"the state file cannot be checkpointed", &err);
 }
 
-static void shrink_wal(struct store *t)
+static void shrink_wal(struct store_worker *t)
 {
-	if (wal_is_too_large(t->run, 0))
+	if (wal_is_too_large(t->data, 0))
 		checkpoint(t, true);
 }
 
-static void write_cut(struct store *t, struct store_write *w)
+/* False: not now. */
+static bool write_cut(struct store_worker *t, struct store_write *w)
 {
-	struct run *r = t->run;
+	struct data *r = t->data;
 	struct rt_err err;
 	struct store_db_status st;
 	store_db_status(r->db, &st);
 	/* of before another server's state took the place of this one's */
 	bool old = (uint64_t)store_cut_mark(w->cut)->zxid < st.written_index;
-	while (!old && !t->behind &&
+	if (!old && !t->behind &&
 		try_again(t, store_db_write(r->db, w->cut, &err),
 			"the state file cannot be written", &err)) {
 		/* what can be given back is given back */
 		checkpoint(t, true);
-		t->behind = atomic_load(&r->stopping); /* the log has it all */
+		t->behind = atomic_load(&r->gauges.stopping); /* the log has it all */
 		if (!t->behind)
-			usleep(RETRY_MS * 1000);
+			return false;
 	}
+	if (t->failure.code != 0)
+		return false;
 	store_db_status(r->db, &st);
 	/* little at a time, so that a checkpoint is never long */
 	if (w->checkpoint || st.wal_pending_bytes > CHECKPOINT_WAL_BYTES ||
-		st.checkpointed_index == 0 || atomic_load(&r->disk_full))
-		checkpoint(
-			t, atomic_load(&r->disk_full) || wal_is_too_large(r, st.wal_pending_bytes));
+		st.checkpointed_index == 0 || atomic_load(&r->gauges.disk_full))
+		checkpoint(t, atomic_load(&r->gauges.disk_full) ||
+				      wal_is_too_large(r, st.wal_pending_bytes));
 	store_db_status(r->db, &st);
 	note_burst(t, w->cut);
 	w->checkpointed_index = st.checkpointed_index;
-	w->letter.kind = CORE_STORED;
-	mail_put(&r->core_mail, &w->letter);
+	return true;
 }
 
 /* On a full disk the log has to forget what it can before the next entry, and with it the next cut, can come. */
-static void free_log(struct store *t)
+static void free_log(struct store_worker *t)
 {
-	struct run *r = t->run;
+	struct data *r = t->data;
 	struct store_db_status st;
-	if (!atomic_load(&r->disk_full))
+	if (!atomic_load(&r->gauges.disk_full))
 		return;
 	store_db_status(r->db, &st);
 	if (st.checkpointed_index != st.written_index || st.wal_bytes > WAL_KEEP_BYTES)
 		checkpoint(t, true);
+	if (t->failure.code != 0)
+		return;
 	store_db_status(r->db, &st);
-	atomic_store(&r->state_index, st.checkpointed_index);
-	struct run_letter *letter = rt_calloc(1, sizeof *letter);
-	letter->kind = LOG_RECYCLE;
-	mail_put(&r->log_mail, letter);
+	atomic_store(&r->gauges.state_index, st.checkpointed_index);
+	data_order(r, DATA_TO_LOG, LOG_RECYCLE);
 }
 
-void store_want_spare(struct run *r)
-{
-	struct run_letter *letter = rt_calloc(1, sizeof *letter);
-	letter->kind = STORE_SPARE;
-	mail_put(&r->store_mail, letter);
-}
-
-/* Clients' threads go first, and so do the log's syncs: between two slices this thread rests, for as long as it has
- * worked and half of that again, and less the more waits for it. Time that it has waited for the disk or a processor
- * counts as work: then others want these. But no rest is longer than REST_MAX_US. */
 uint32_t store_pace(void *arg, uint64_t bytes)
 {
-	struct run *r = arg;
+	struct data *r = arg;
 	if (r->store_rested_us == 0)
 		return HURRIED_SLICES; /* a start, or a repair: there are no others yet */
-	uint32_t behind = atomic_load(&r->behind);
-	uint32_t slices = behind > BEHIND_FULL / 2 ? HURRIED_SLICES : 1;
-	int64_t rest_us = (run_now_us() - r->store_rested_us) * 3 / 2;
-	if (rest_us > REST_MAX_US)
-		rest_us = REST_MAX_US;
-	if (rest_us < REST_MIN_US)
-		return slices;
-	if (behind < BEHIND_FULL && !atomic_load(&r->stopping))
-		usleep((useconds_t)((uint64_t)rest_us * (BEHIND_FULL - behind) / BEHIND_FULL));
+	struct flow_rest rest =
+		flow_rest(run_now_us() - r->store_rested_us, atomic_load(&r->gauges.behind));
+	if (!rest.due)
+		return rest.slices;
+	if (rest.rest_us > 0 && r->hooks.rest != NULL && !atomic_load(&r->gauges.stopping))
+		r->hooks.rest(r->hooks.arg, rest.rest_us);
 	r->store_rested_us = run_now_us();
-	return slices;
+	return rest.slices;
 }
 
-static void mark_differs(struct run *r, uint64_t index)
+static void mark_differs(struct data *r, uint64_t index)
 {
 	struct rt_err err;
 	if (folder_mark_differs(r->fs, r->conf->data_dir, index, &err) != 0)
@@ -266,72 +232,109 @@ static void mark_differs(struct run *r, uint64_t index)
 			err.text);
 }
 
-/* To make a tree of another server's state has no rests, and would take a processor from whoever else is on this
- * machine. Linux has a nice value for each thread, hands it down to those that it starts, and lets only root take it
- * back. Not from the beginning, since more rows wait in memory for a thread that gives way. */
-static void give_way(struct store *t)
+static void take_piece(struct store_worker *t, const struct store_arrival *a)
 {
-	if (!t->gives_way)
-		(void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + NICER);
-	t->gives_way = true;
+	if (copy_take(t->copy, a, &t->failure) == PANDO_ENOSPC &&
+		!atomic_load(&t->data->gauges.stopping))
+		t->retry_ms = run_now_ms() + RETRY_MS;
 }
 
-static void read_letter(struct store *t, struct run_letter *letter)
+/* The oldest one. */
+static void read_letter(struct store_worker *t)
 {
+	struct run_letter *letter = t->letters.first;
 	switch ((enum store_letter_kind)letter->kind) {
 	case STORE_WRITE:
-		write_cut(t, (struct store_write *)letter);
+		if (!write_cut(t, (struct store_write *)letter) || t->failure.code != 0) {
+			t->retry_ms = run_now_ms() + RETRY_MS;
+			return;
+		}
+		backlog_take(&t->letters)->kind = CORE_STORED;
+		data_post(t->data, DATA_TO_CORE, letter);
 		return; /* it has gone back */
 	case STORE_SPARE:
 		make_spare(t);
 		break;
 	case STORE_WANT:
-		copy_want(t->copy, &((struct store_want *)letter)->want);
+		(void)copy_want(t->copy, &((struct store_want *)letter)->want, &t->failure);
 		break;
 	case STORE_TAKE:
-		give_way(t);
-		copy_take(t->copy, (struct store_arrival *)letter);
+		take_piece(t, (struct store_arrival *)letter);
 		break;
 	case STORE_RESET:
-		copy_reset(t->copy);
+		(void)copy_reset(t->copy, &t->failure);
 		break;
 	case STORE_DIFFERS:
-		mark_differs(t->run, ((struct store_differs *)letter)->index);
+		mark_differs(t->data, ((struct store_differs *)letter)->index);
 		break;
 	case STORE_STOP:
 		t->stopping = true;
 		break;
 	}
-	rt_free(letter);
+	rt_free(backlog_take(&t->letters));
 }
 
-void *store_main(void *arg)
+static void do_what_is_due(struct store_worker *t)
 {
-	struct store t = { .run = arg, .spare_due_ms = INT64_MAX, .rest_due_ms = INT64_MAX };
-	struct run *r = t.run;
-	t.copy = copy_new(r);
-	/* so that waking up does not push a client's thread aside; where that cannot be had, it does */
-	(void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){ 0 });
-	while (!t.stopping) {
-		watch_room(&t);
-		free_log(&t);
-		if (run_now_ms() >= t.spare_due_ms)
-			make_spare(&t);
-		if (run_now_ms() >= t.rest_due_ms) {
-			heap_rest();
-			shrink_wal(&t);
-			t.rest_due_ms = INT64_MAX;
-		}
-		copy_tick(t.copy);
-		struct run_letter *letter = mail_wait(&r->store_mail, t.room_due_ms);
-		r->store_rested_us = run_now_us();
-		while (letter != NULL) {
-			struct run_letter *next = letter->next;
-			read_letter(&t, letter);
-			letter = next;
-		}
+	watch_room(t);
+	free_log(t);
+	if (t->failure.code != 0)
+		return;
+	if (run_now_ms() >= t->spare_due_ms)
+		make_spare(t);
+	if (run_now_ms() >= t->rest_due_ms) {
+		heap_rest();
+		shrink_wal(t);
+		t->rest_due_ms = INT64_MAX;
 	}
-	copy_free(t.copy);
-	shrink_wal(&t); /* the next start would read it all */
-	return NULL;
+	copy_tick(t->copy);
 }
+
+struct store_worker *store_worker_new(struct data *r)
+{
+	struct store_worker *t = rt_alloc(sizeof *t);
+	*t = (struct store_worker){
+		.data = r, .spare_due_ms = INT64_MAX, .rest_due_ms = INT64_MAX, .copy = copy_new(r)
+	};
+	return t;
+}
+
+void store_worker_free(struct store_worker *t)
+{
+	if (t == NULL)
+		return;
+	if (t->copy != NULL)
+		copy_free(t->copy);
+	data_letters_free(DATA_TO_STORE, t->letters.first);
+	rt_free(t);
+}
+
+int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct rt_err *ret_err)
+{
+	ASSERT(t->failure.code == 0 && !t->stopping);
+	for (struct run_letter *next; letters != NULL; letters = next) {
+		next = letters->next;
+		backlog_add(&t->letters, letters);
+	}
+	t->data->store_rested_us = run_now_us();
+	while (t->failure.code == 0 && t->letters.first != NULL && run_now_ms() >= t->retry_ms)
+		read_letter(t);
+	if (t->failure.code == 0 && t->stopping) {
+		copy_free(t->copy);
+		t->copy = NULL;
+		shrink_wal(t); /* the next start would read it all */
+	} else if (t->failure.code == 0) {
+		do_what_is_due(t);
+	}
+	if (t->failure.code != 0)
+		*ret_err = t->failure;
+	return t->failure.code;
+}
+
+int64_t store_worker_wake_at_ms(const struct store_worker *t)
+{
+	return t->letters.first != NULL && t->retry_ms < t->room_due_ms ? t->retry_ms
+									: t->room_due_ms;
+}
+
+bool store_worker_stopped(const struct store_worker *t) { return t->stopping; }

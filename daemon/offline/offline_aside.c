@@ -4,7 +4,7 @@
  * as FOLDER_ANEW_NAME, the old log and the old state file are put aside, and it takes their place, with an empty log
  * behind it. Up to that name nothing has happened; from then on the same command ends what was interrupted, and a start
  * refuses the folder. */
-#include "daemon/run/run_int.h"
+#include "daemon/offline/offline.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -17,6 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "daemon/data/data.h"
 #include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -132,7 +133,7 @@ int set_data_aside(const struct run_conf *conf)
 
 /* What is read of the old ensemble. */
 struct anew {
-	struct run *run;
+	struct data *data;
 	struct store_db_meta old;
 	struct feed_batch batch;
 	struct rt_err *err;
@@ -147,16 +148,16 @@ static int read_entry(void *arg, const struct store_log_record *record)
 {
 	struct anew *a = arg;
 	if (record->kind == DISK_RECORD_KIND_RESET)
-		node_recover_reset(a->run->node);
+		node_recover_reset(a->data->node);
 	if (record->kind != DISK_RECORD_KIND_ENTRY)
 		return 0;
 	return node_recover(
-		a->run->node, record->index, record->term, record->payload, &a->batch, a->err);
+		a->data->node, record->index, record->term, record->payload, &a->batch, a->err);
 }
 
 static int read_log(struct anew *a)
 {
-	struct run *r = a->run;
+	struct data *r = a->data;
 	struct store_log *log;
 	struct store_log_tail tail;
 	struct store_log_options o = { .segment_bytes = (uint64_t)r->conf->log_segment_bytes,
@@ -181,7 +182,7 @@ static int read_log(struct anew *a)
 /* Whether this server needs others to decide anything. */
 static bool needs_others(const struct anew *a)
 {
-	struct rt_slice encoded = state_members(node_state(a->run->node), NULL);
+	struct rt_slice encoded = state_members(node_state(a->data->node), NULL);
 	struct rt_reader r = rt_reader_of(encoded.p, encoded.len);
 	struct disk_entry_members members;
 	struct disk_member m;
@@ -202,8 +203,8 @@ static bool needs_others(const struct anew *a)
 
 static void fold_batch(struct anew *a)
 {
-	node_seal(a->run->node, &a->batch);
-	store_fold_add(a->run->fold, &a->batch);
+	node_seal(a->data->node, &a->batch);
+	store_fold_add(a->data->fold, &a->batch);
 	a->time_ms = a->batch.mark.time_ms;
 	feed_clear(&a->batch);
 }
@@ -211,7 +212,7 @@ static void fold_batch(struct anew *a)
 /* The whole state in memory, as it will be; what the state file lacks of it, folded. */
 static int read_old(struct anew *a)
 {
-	struct run *r = a->run;
+	struct data *r = a->data;
 	struct state *state = NULL;
 	int rc = start_open_state(r, NULL, &a->old, a->err);
 	if (rc == 0 && a->old.found)
@@ -250,7 +251,7 @@ static int read_old(struct anew *a)
 /* The old state file as it is, everything in its WAL included. */
 static int copy_file(struct anew *a, struct store_take *take)
 {
-	struct run *r = a->run;
+	struct data *r = a->data;
 	int rc = store_db_checkpoint(r->db, true, a->err);
 	int dir = rc == 0 ? r->fs->ops->dir_open(r->fs->ctx, r->conf->data_dir, false) : -1;
 	int file = dir >= 0 ? r->fs->ops->open(r->fs->ctx, dir, STORE_DB_NAME, false) : -1;
@@ -281,7 +282,7 @@ static int copy_file(struct anew *a, struct store_take *take)
 /* The new state file, complete and durable under a name of its own. */
 static int write_new(struct anew *a)
 {
-	struct run *r = a->run;
+	struct data *r = a->data;
 	struct store_take *take = NULL;
 	struct store_db *db = NULL;
 	struct store_db_meta meta;
@@ -311,7 +312,7 @@ static int write_new(struct anew *a)
 }
 
 /* Gives a file of the data folder another name, durably. */
-static int rename_file(struct run *r, const char *from, const char *to, struct rt_err *ret_err)
+static int rename_file(struct data *r, const char *from, const char *to, struct rt_err *ret_err)
 {
 	int dir = r->fs->ops->dir_open(r->fs->ctx, r->conf->data_dir, false);
 	int rc = dir < 0 ? dir : r->fs->ops->rename(r->fs->ctx, dir, from, to);
@@ -325,7 +326,7 @@ static int rename_file(struct run *r, const char *from, const char *to, struct r
 }
 
 /* An empty log behind the new state; the old ensemble's, if it is still there, goes aside. */
-static int begin_log(struct run *r, const struct disk_meta *m, int number, struct rt_err *ret_err)
+static int begin_log(struct data *r, const struct disk_meta *m, int number, struct rt_err *ret_err)
 {
 	struct store_log *log;
 	struct store_log_tail tail;
@@ -362,7 +363,7 @@ static int begin_log(struct run *r, const struct disk_meta *m, int number, struc
 }
 
 /* Root may be doing this: what it makes must belong to who runs the server, as the lock does. */
-static int give_to_owner(const struct run *r, int lock_fd, struct rt_err *ret_err)
+static int give_to_owner(const struct data *r, int lock_fd, struct rt_err *ret_err)
 {
 	struct stat st;
 	if (geteuid() != 0)
@@ -388,7 +389,7 @@ static int give_to_owner(const struct run *r, int lock_fd, struct rt_err *ret_er
 }
 
 /* From the moment that there is a complete new state file: again after a crash at any point. */
-static int put_in_place(struct run *r, int lock_fd, struct rt_err *ret_err)
+static int put_in_place(struct data *r, int lock_fd, struct rt_err *ret_err)
 {
 	/* the file last: what belongs to it must not meet the new one */
 	static const char *const names[] = { "state.db-wal", "state.db-journal", "state.db" };
@@ -424,9 +425,9 @@ static void say_what_is_there(const struct anew *a)
 		a->lacks ? "; and what it had lost itself, and not got back yet" : "");
 }
 
-static int make_new(struct run *r, struct rt_err *ret_err)
+static int make_new(struct data *r, struct rt_err *ret_err)
 {
-	struct anew a = { .run = r, .err = ret_err };
+	struct anew a = { .data = r, .err = ret_err };
 	if (folder_differs(r->fs, r->conf->data_dir) != 0)
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"%s: this state was not what the majority of its ensemble had, so nothing begins from "
@@ -450,26 +451,23 @@ static int make_new(struct run *r, struct rt_err *ret_err)
 	if (rc == 0)
 		say_what_is_there(&a);
 	feed_done(&a.batch);
-	store_fold_free(r->fold);
-	store_db_close(r->db);
-	node_free(r->node);
+	store_db_close(r->db); /* it is about to be renamed */
+	r->db = NULL;
 	return rc;
 }
 
 int begin_new_ensemble(const struct run_conf *conf)
 {
-	static struct run run;
+	struct data data;
 	struct rt_err err;
 	int lock_fds[2] = { -1, -1 };
 	umask(0077); /* as a server's */
 	if (!take_folder(conf, lock_fds))
 		return 1;
-	run.conf = conf;
-	run.fs = &store_fs_posix;
-	run.log_dir = folder_join(run_conf_log_dir(conf), "log");
-	int rc = folder_is_anew(conf->data_dir) ? 0 : make_new(&run, &err);
+	data_init(&data, conf, &store_fs_posix, NULL);
+	int rc = folder_is_anew(conf->data_dir) ? 0 : make_new(&data, &err);
 	if (rc == 0)
-		rc = put_in_place(&run, lock_fds[0], &err);
+		rc = put_in_place(&data, lock_fds[0], &err);
 	if (rc == 0)
 		printf("%s: a new ensemble begins with this server: start it first, then the others, with "
 		       "empty folders; who comes with data of the old ensemble is refused\n",
@@ -480,7 +478,7 @@ int begin_new_ensemble(const struct run_conf *conf)
 		fprintf(stderr,
 			"If there is no backup: %sstart and stop this server once, as a member of its ensemble, "
 			"which puts the damage aside; then run this again\n",
-			access(run.log_dir, F_OK) == 0 ? "" : "make that folder, empty; ");
-	free(run.log_dir);
+			access(data.log_dir, F_OK) == 0 ? "" : "make that folder, empty; ");
+	data_done(&data);
 	return rc == 0 ? 0 : 1;
 }

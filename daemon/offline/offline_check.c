@@ -1,5 +1,5 @@
 /* pandod --check-data and --dump-data: a data folder looked at, not touched; a copy will do as well. */
-#include "daemon/run/run_int.h"
+#include "daemon/offline/offline.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "daemon/data/data.h"
 #include "schema/runtime/rt_mem.h"
 
 /* Exit statuses. */

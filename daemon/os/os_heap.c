@@ -8,16 +8,25 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "daemon/os/os_limits.h"
+
+#ifdef __GLIBC__
+
 #define STEP_BYTES (16 << 20)
 #define SMALL_BYTES                                                                                \
 	(32 << 20) /* a server that has no more than this wastes no part of a large page */
-/* Nobody can allocate meanwhile, for up to a fifth of a millisecond each mebibyte: a larger heap keeps what it has, for
- * the other servers would take this one for dead. */
-#define REST_BYTES (1 << 30)
-#define PAGE_BYTES 4096u
+/* While malloc_trim runs nobody can allocate, for up to a fifth of a millisecond each resident mebibyte of all heaps.
+ * Up to this size that is at most a tenth of a second; a larger process keeps what it has, or the other members would
+ * take it for dead. */
+#define REST_BYTES (512u << 20)
 
 static _Thread_local bool first_thread;
 static char *begin, *end;
+
+static uintptr_t page_of(const char *p)
+{
+	return (uintptr_t)p & ~((uintptr_t)sysconf(_SC_PAGESIZE) - 1);
+}
 
 void heap_init(void)
 {
@@ -36,7 +45,7 @@ void heap_look(void)
 		return; /* another server's state is read by the store thread */
 	char *now = sbrk(0);
 	if (now > end && now - begin > SMALL_BYTES) {
-		uintptr_t from = (uintptr_t)end & ~(uintptr_t)(PAGE_BYTES - 1);
+		uintptr_t from = page_of(end);
 		/* where there are none, small ones do */
 		(void)madvise((void *)from, (size_t)((uintptr_t)now - from), MADV_HUGEPAGE);
 	}
@@ -45,13 +54,13 @@ void heap_look(void)
 
 static void advise_all(int advice)
 {
-	uintptr_t from = (uintptr_t)begin & ~(uintptr_t)(PAGE_BYTES - 1);
+	uintptr_t from = page_of(begin);
 	(void)madvise((void *)from, (size_t)((uintptr_t)sbrk(0) - from), advice);
 }
 
 void heap_rest(void)
 {
-	if ((char *)sbrk(0) - begin > REST_BYTES)
+	if (os_resident_bytes() > REST_BYTES)
 		return;
 	/* in large pages the kernel would soon fill up again what is given back here */
 	advise_all(MADV_NOHUGEPAGE);
@@ -59,3 +68,12 @@ void heap_rest(void)
 }
 
 void heap_work(void) { advise_all(MADV_HUGEPAGE); }
+
+#else /* Other allocators have no such knobs, and return memory by themselves. */
+
+void heap_init(void) {}
+void heap_look(void) {}
+void heap_rest(void) {}
+void heap_work(void) {}
+
+#endif

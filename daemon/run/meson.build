@@ -1,19 +1,6 @@
-run_deps = [admin_dep, conf_dep, node_dep, os_dep, server_dep, store_dep, transport_dep, threads_dep, auth_dep]
+run_deps = [admin_dep, auth_dep, data_dep, offline_dep, transport_dep, threads_dep]
 run_lib = static_library('pando_run',
-  '../offline/offline_aside.c',
-  'run_auth.c',
-  '../offline/offline_check.c',
-  '../data/data_copy.c', 'run_core.c',
-  '../data/data_folder.c',
-  '../server/srv_gate.c',
-  'run_helper.c',
-  'run_io.c',
-  '../data/data_load.c',
-  '../data/data_log.c',
-  'run_peers.c',
-  '../data/data_start.c',
-  '../data/data_store.c',
-  'run_words.c',
+  'run_auth.c', 'run_core.c', 'run_disk.c', 'run_helper.c', 'run_io.c', 'run_peers.c', 'run_words.c',
   include_directories: root_inc, dependencies: run_deps)
 
 # The systemd unit and the sample configuration, with the paths of this installation in them.

@@ -1,12 +1,8 @@
 #include "daemon/run/run_helper.h"
 
-#include <sched.h>
 #include <stdatomic.h>
-#include <unistd.h>
 
 #define PORTION 8u /* calls: who is done waits for no more of them */
-/* Calls. Smaller jobs come one behind the other, of a server so busy that no processor is idle. */
-#define STORM 512u
 
 struct helper_job {
 	void (*fn)(void *arg, size_t i);
@@ -39,7 +35,6 @@ void *helper_main(void *arg)
 {
 	struct run_helper *h = arg;
 	pthread_mutex_lock(&h->mutex);
-	h->thread_id = gettid();
 	while (!h->stopping) {
 		if (h->offered == NULL) {
 			pthread_cond_wait(&h->changed, &h->mutex);
@@ -65,32 +60,13 @@ void helper_stop(struct run_helper *h)
 	pthread_cond_broadcast(&h->changed);
 }
 
-/* Linux often runs a thread where it was woken from, although another processor is idle, and takes milliseconds to
- * move one of the two: the helper would only push aside whom it is to help. So it is woken elsewhere. But it does not
- * have to stay there, where it may have to wait while this thread waits for it. */
-static void wake_elsewhere(struct run_helper *h, pid_t thread_id)
-{
-	cpu_set_t all, others;
-	int here = sched_getcpu();
-	bool steered = thread_id != 0 && here >= 0 && sched_getaffinity(0, sizeof all, &all) == 0;
-	if (steered) {
-		others = all;
-		CPU_CLR(here, &others);
-		steered = sched_setaffinity(thread_id, sizeof others, &others) == 0;
-	}
-	pthread_cond_broadcast(&h->changed);
-	if (steered)
-		(void)sched_setaffinity(thread_id, sizeof all, &all);
-}
-
 void helper_share(struct run_helper *h, void (*fn)(void *arg, size_t i), void *arg, size_t count)
 {
 	struct helper_job job = { .fn = fn, .arg = arg, .count = count };
 	pthread_mutex_lock(&h->mutex);
-	pid_t sleeper = h->taken == NULL && count >= STORM ? h->thread_id : 0;
 	h->offered = &job; /* of several, the newest has most left to do */
 	pthread_mutex_unlock(&h->mutex);
-	wake_elsewhere(h, sleeper);
+	pthread_cond_broadcast(&h->changed);
 	work(&job);
 	pthread_mutex_lock(&h->mutex);
 	if (h->offered == &job)

@@ -6,7 +6,6 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
-#include <sys/types.h>
 
 struct run_helper {
 	pthread_mutex_t mutex;
@@ -14,7 +13,6 @@ struct run_helper {
 	struct helper_job *offered; /* or NULL */
 	struct helper_job *taken;   /* or NULL */
 	bool stopping;
-	pid_t thread_id; /* 0 until it runs */
 };
 
 void helper_init(struct run_helper *h);

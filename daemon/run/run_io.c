@@ -16,24 +16,24 @@
 static void shed_clients(struct run_io *io)
 {
 	const struct run *r = io->run;
-	uint64_t all = (uint64_t)r->conf->max_client_bytes, share = all / r->io_count, others = 0;
+	uint64_t all = (uint64_t)r->conf->max_client_bytes, others = 0;
 	for (uint32_t i = 0; i < r->io_count; i++)
 		if (i != io->number)
 			others +=
 				atomic_load_explicit(&r->ios[i].client_bytes, memory_order_relaxed);
-	srv_shed(io->srv, others < all - share ? all - others : share);
+	srv_shed(io->srv, flow_client_share(all, r->io_count, others));
 }
 
 static void begin_turn(struct run_io *io)
 {
 	io->turn_began_us = run_now_us();
 	srv_turn(io->srv, io->turn_began_us / 1000);
-	srv_contact(io->srv, atomic_load(&io->run->contact_ms), atomic_load(&io->run->serves));
+	srv_contact(io->srv, atomic_load(&io->run->standing.contact_ms),
+		atomic_load(&io->run->standing.serves));
 	shed_clients(io);
-	srv_hold_writes(io->srv, atomic_load(&io->run->hold_writes));
-	srv_refuse_growth(io->srv,
-		atomic_load(io->run->pr == NULL ? &io->run->disk_full : &io->run->refuse_growth));
-	srv_refuse_sessions(io->srv, atomic_load(&io->run->sessions_full));
+	srv_hold_writes(io->srv, atomic_load(&io->run->data.gauges.hold_writes));
+	srv_refuse_growth(io->srv, data_refuses_growth(&io->run->data));
+	srv_refuse_sessions(io->srv, atomic_load(&io->run->standing.sessions_full));
 }
 
 static void hook_begin(void *arg)
@@ -43,15 +43,26 @@ static void hook_begin(void *arg)
 	begin_turn(io);
 }
 
+static bool may_connect(struct run_clients *all, int fd, const char *address)
+{
+	pthread_mutex_lock(&all->gate_mutex);
+	const char *why = gate_enter(&all->gate, fd, address);
+	if (why != NULL)
+		say_limited(&all->gate_limiter, run_now_ms(), RUN_CONF_WARN,
+			"%s: connection refused: %s", address, why);
+	pthread_mutex_unlock(&all->gate_mutex);
+	return why == NULL;
+}
+
 static void hook_accepted(void *arg, int fd, const struct srv_peer *peer)
 {
 	struct run_io *io = arg;
 	struct run *r = io->run;
-	if (!gate_enter(r, fd, peer->address)) {
+	if (!may_connect(&r->clients, fd, peer->address)) {
 		close(fd);
 		return;
 	}
-	struct run_io *to = &r->ios[r->next_io++ % r->io_count];
+	struct run_io *to = &r->ios[r->clients.next_io++ % r->io_count];
 	if (to == io) {
 		tr_adopt(io->loop, fd, peer);
 		return;
@@ -65,14 +76,18 @@ static void hook_accepted(void *arg, int fd, const struct srv_peer *peer)
 
 static void hook_gone(void *arg, const char *address)
 {
-	struct run_io *io = arg;
-	gate_leave(io->run, address);
+	struct run_clients *all = &((struct run_io *)arg)->run->clients;
+	pthread_mutex_lock(&all->gate_mutex);
+	gate_leave(&all->gate, address);
+	pthread_mutex_unlock(&all->gate_mutex);
 }
 
 static void hook_late(void *arg, const char *address, bool handshake)
 {
 	struct run_io *io = arg;
-	atomic_fetch_add(handshake ? &io->run->late_handshakes : &io->run->late_replies, 1);
+	atomic_fetch_add(
+		handshake ? &io->run->counters.late_handshakes : &io->run->counters.late_replies,
+		1);
 	say_limited(&io->refused, run_now_ms(), RUN_CONF_INFO, "%s: connection closed: %s", address,
 		handshake ? "no handshake within handshakeTimeoutMs"
 			  : "its last replies were not read within closeTimeoutMs");
@@ -88,7 +103,7 @@ static void hook_trouble(void *arg, const char *what, int error)
 static void hook_share(void *arg, void (*fn)(void *, size_t), void *fn_arg, size_t count)
 {
 	struct run_io *io = arg;
-	helper_share(&io->run->helper, fn, fn_arg, count);
+	helper_share(&io->run->clients.helper, fn, fn_arg, count);
 }
 
 static void wake_loop(void *arg) { tr_wake(((struct run_io *)arg)->loop); }
@@ -111,8 +126,8 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 	io->number = number;
 	uint64_t all = (uint64_t)conf->global_outstanding_limit / r->io_count;
 	struct srv_config config = {
-		.hash_seed = r->hash_seed,
-		.ring = r->ring,
+		.hash_seed = r->data.hash_seed,
+		.ring = r->data.ring,
 		.shard = number,
 		.server_id = (uint32_t)conf->server_id,
 		.timeout_min_ms = (int32_t)conf->min_session_timeout_ms,
@@ -126,7 +141,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 		.writes_in_flight = (uint32_t)conf->max_outstanding_per_connection,
 		.writes_in_flight_all = all > 0 ? (uint32_t)all : 1,
 		.renew_steps = LIMIT_RENEW_STEPS,
-		.zxid = state_zxid(node_state(r->node)),
+		.zxid = state_zxid(node_state(r->data.node)),
 		.skip_acl = conf->skip_acl,
 		.reconfig_enabled = conf->reconfig_enabled,
 		.members_change = r->pr != NULL,
@@ -167,26 +182,26 @@ static void drain(struct run_io *io)
 {
 	struct run *r = io->run;
 	uint64_t fed = atomic_load(&io->fed);
-	uint64_t tail = atomic_load(&r->feed_tail);
+	uint64_t tail = atomic_load(&r->feed.tail);
 	if (fed == tail)
 		return;
 	for (; fed < tail; fed++)
-		feed(io, &r->feed[fed % LIMIT_FEED_BATCHES]);
+		feed(io, &r->feed.batches[fed % LIMIT_FEED_BATCHES]);
 	atomic_store(&io->fed, tail);
-	if (atomic_load(&r->feed_full))
+	if (atomic_load(&r->feed.full))
 		mail_poke(&r->core_mail);
 }
 
 static void lock_for_reads(struct run_io *io)
 {
 	struct run *r = io->run;
-	if (pthread_rwlock_tryrdlock(&r->tree) == 0)
+	if (os_rwlock_try_read(&r->tree))
 		return;
 	int64_t from_us = run_now_us();
-	pthread_rwlock_rdlock(&r->tree);
+	os_rwlock_read(&r->tree);
 	int64_t ms = (run_now_us() - from_us) / 1000;
 	if (r->conf->slow_lock_ms > 0 && ms >= r->conf->slow_lock_ms) {
-		atomic_fetch_add(&r->slow_locks, 1);
+		atomic_fetch_add(&r->counters.slow_locks, 1);
 		say_limited(&io->slow_lock, run_now_ms(), RUN_CONF_WARN,
 			"reads waited %lld ms for the tree's lock", (long long)ms);
 	}
@@ -196,8 +211,8 @@ static void serve_reads(struct run_io *io)
 {
 	lock_for_reads(io);
 	drain(io);
-	srv_work(io->srv, node_state(io->run->node));
-	pthread_rwlock_unlock(&io->run->tree);
+	srv_work(io->srv, node_state(io->run->data.node));
+	os_rwlock_unlock(&io->run->tree);
 }
 
 static struct node_touch node_touch_of(const struct srv_touch *t)
@@ -264,7 +279,7 @@ static void read_letters(struct run_io *io)
 		case IO_GATHERED:
 			lock_for_reads(io);
 			words_finish(io, (struct io_gather *)letter);
-			pthread_rwlock_unlock(&io->run->tree);
+			os_rwlock_unlock(&io->run->tree);
 			break;
 		case IO_RECONFIGURED:
 			srv_reconfigured(io->srv, ((struct core_reconfig *)letter)->number,
@@ -379,7 +394,7 @@ static void note_slow_turn(struct run_io *io)
 	struct run *r = io->run;
 	int64_t ms = (run_now_us() - io->turn_began_us) / 1000;
 	if (r->conf->slow_turn_ms > 0 && ms >= r->conf->slow_turn_ms) {
-		atomic_fetch_add(&r->slow_turns, 1);
+		atomic_fetch_add(&r->counters.slow_turns, 1);
 		say_limited(&io->slow_turn, run_now_ms(), RUN_CONF_WARN,
 			"a turn of I/O thread %u took %lld ms", io->number, (long long)ms);
 	}
@@ -408,30 +423,7 @@ static void turn(struct run_io *io)
 static bool work_left(const struct run_io *io)
 {
 	return srv_has_work(io->srv) || io->asks != NULL ||
-	       atomic_load(&io->fed) != atomic_load(&io->run->feed_tail);
-}
-
-/* Of a turn only the feed, and the answers that come of it. False: there is more to do. */
-static bool short_turn(struct run_io *io)
-{
-	struct run *r = io->run;
-	uint64_t fed = atomic_load(&io->fed);
-	const struct feed_batch *batch = &r->feed[fed % LIMIT_FEED_BATCHES];
-	if (fed + 1 != atomic_load(&r->feed_tail) || !srv_feed_is_light(io->srv, batch))
-		return false;
-	begin_turn(io);
-	while (!srv_feed(io->srv, batch))
-		continue;
-	atomic_store(&io->fed, fed + 1);
-	return tr_flush_few(io->loop) && !work_left(io) && !srv_has_proposals(io->srv);
-}
-
-void io_announce(struct run_io *io)
-{
-	if (mail_stand_in(&io->mail))
-		mail_stand_down(&io->mail, !short_turn(io));
-	else
-		mail_poke(&io->mail);
+	       atomic_load(&io->fed) != atomic_load(&io->run->feed.tail);
 }
 
 static bool all_idle(struct run *r)
@@ -445,7 +437,7 @@ static bool all_idle(struct run *r)
 /* While stopping: whether nothing is left that is worth waiting for. */
 static bool may_end(const struct run_io *io)
 {
-	int64_t now_ms = run_now_ms(), contact_ms = atomic_load(&io->run->contact_ms);
+	int64_t now_ms = run_now_ms(), contact_ms = atomic_load(&io->run->standing.contact_ms);
 	return srv_idle(io->srv) || now_ms > io->stop_by_ms ||
 	       (contact_ms != INT64_MAX && now_ms - contact_ms > STOP_ALONE_MS);
 }

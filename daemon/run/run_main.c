@@ -13,6 +13,8 @@
 #include <unistd.h>
 
 #include "config.h"
+#include "daemon/offline/offline.h"
+#include "daemon/os/os_limits.h"
 #include "schema/runtime/rt_mem.h"
 
 #define FILES_READY 65536 /* half a mebibyte of the kernel's */
@@ -26,7 +28,7 @@ static void on_panic(const char *file, int line, const char *what)
 /* One core is left for the core thread and the log: with an I/O thread on each, all of them wait for one another. */
 static uint32_t io_threads(const struct run_conf *conf)
 {
-	long n = conf->io_threads > 0 ? (long)conf->io_threads : sysconf(_SC_NPROCESSORS_ONLN) - 1;
+	long n = conf->io_threads > 0 ? (long)conf->io_threads : (long)os_cpu_count() - 1;
 	return n < 1 ? 1 : n > (long)LIMIT_IO_THREADS ? LIMIT_IO_THREADS : (uint32_t)n;
 }
 
@@ -56,32 +58,26 @@ static void start_thread(pthread_t *t, void *(*fn)(void *), void *arg, const cha
 
 static void run_init(struct run *r, const struct run_conf *conf)
 {
+	struct rlimit files = { .rlim_cur = RLIM_INFINITY };
 	memset(r, 0, sizeof *r);
 	r->conf = conf;
-	r->fs = &store_fs_posix;
 	r->io_count = io_threads(conf);
 	r->start_wall_ms = run_wall_ms();
 	for (size_t i = 0; i < LIMIT_FEED_BATCHES; i++)
-		feed_init(&r->feed[i]);
-	pthread_rwlockattr_t attr;
-	pthread_rwlockattr_init(&attr);
-	/* the core must never starve behind readers that come and come */
-	pthread_rwlockattr_setkind_np(&attr, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
-	pthread_rwlock_init(&r->tree, &attr);
-	pthread_rwlockattr_destroy(&attr);
-	pthread_mutex_init(&r->standing_mutex, NULL);
+		feed_init(&r->feed.batches[i]);
+	os_rwlock_init(&r->tree);
+	pthread_mutex_init(&r->standing.mutex, NULL);
 	pthread_condattr_t monotonic;
 	pthread_condattr_init(&monotonic);
 	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-	pthread_cond_init(&r->standing_changed, &monotonic);
+	pthread_cond_init(&r->standing.changed, &monotonic);
 	pthread_condattr_destroy(&monotonic);
-	atomic_init(&r->contact_ms, INT64_MAX);
-	mail_init(&r->core_mail, NULL, NULL);
-	mail_init(&r->log_mail, NULL, NULL);
-	mail_init(&r->store_mail, NULL, NULL);
-	helper_init(&r->helper);
-	gate_init(&r->gate);
-	r->log_dir = folder_join(run_conf_log_dir(conf), "log");
+	disk_init(r);
+	helper_init(&r->clients.helper);
+	pthread_mutex_init(&r->clients.gate_mutex, NULL);
+	(void)getrlimit(RLIMIT_NOFILE, &files);
+	gate_init(&r->clients.gate, (uint64_t)conf->max_cnxns, (uint64_t)conf->max_client_cnxns,
+		files.rlim_cur);
 }
 
 static void run_done(struct run *r)
@@ -89,75 +85,37 @@ static void run_done(struct run *r)
 	for (uint32_t i = 0; i < r->io_count; i++)
 		io_done(&r->ios[i]);
 	for (size_t i = 0; i < LIMIT_FEED_BATCHES; i++)
-		feed_done(&r->feed[i]);
-	while (r->feed_spare_count > 0)
-		feed_done(&r->feed_spares[--r->feed_spare_count]);
-	for (struct store_write *w = start_next_cut(r); w != NULL; w = start_next_cut(r)) {
-		store_cut_free(w->cut);
-		rt_free(w);
-	}
-	store_fold_free(r->fold);
-	srv_ring_free(r->ring);
-	store_db_close(r->db);
-	node_free(r->node);
+		feed_done(&r->feed.batches[i]);
+	while (r->feed.spare_count > 0)
+		feed_done(&r->feed.spares[--r->feed.spare_count]);
+	data_core_free(r->data_core);
+	disk_done(r);
 	pr_free(r->pr);
-	store_log_close(r->log);
-	mail_done(&r->core_mail);
-	mail_done(&r->log_mail);
-	mail_done(&r->store_mail);
-	helper_done(&r->helper);
-	gate_done(&r->gate);
-	pthread_mutex_destroy(&r->standing_mutex);
-	pthread_cond_destroy(&r->standing_changed);
-	pthread_rwlock_destroy(&r->tree);
-	free(r->log_dir);
-}
-
-/* What START asks for: the first entries go to the log before anything else can. */
-static void start_node(struct run *r, const struct store_log_tail *tail)
-{
-	struct node_effects fx;
-	bool formed = tail->last_index > (uint64_t)r->conf->initial_zxid;
-	r->join = r->join || tail->hard_state.mend_index != 0;
-	if (r->pr != NULL)
-		peers_hello(r, &tail->ids, formed, true);
-	struct node_event ev = { .kind = NODE_START,
-		.ensemble_id = tail->ids.ensemble_id,
-		.folder_id = tail->ids.folder_id,
-		.damaged = r->join,
-		.now_ms = run_now_ms(),
-		.wall_ms = run_wall_ms(),
-		.index = tail->last_index,
-		.hs = { tail->hard_state.term, tail->hard_state.vote, tail->hard_state.mend_index,
-			tail->hard_state.mend_term } };
-	node_step(r->node, &ev);
-	node_effects(r->node, &fx);
-	core_persist(r, &fx);
-	node_status(r->node, &r->standing); /* before anybody can ask */
-	r->standing.may_read = r->standing.may_read && r->conf->read_only_mode;
-	atomic_store(&r->serves, run_serves(&r->standing));
-	if (r->pr == NULL)
-		return;
-	peers_update(r);
-	peers_compare(r);
+	helper_done(&r->clients.helper);
+	gate_done(&r->clients.gate);
+	pthread_mutex_destroy(&r->clients.gate_mutex);
+	pthread_mutex_destroy(&r->standing.mutex);
+	pthread_cond_destroy(&r->standing.changed);
+	os_rwlock_done(&r->tree);
 }
 
 static int serve(struct run *r, struct rt_err *ret_err)
 {
 	const struct run_conf *conf = r->conf;
 	int64_t from_ms = run_now_ms();
-	struct store_log_tail tail;
 	int rc = peers_open(r, ret_err);
 	if (rc == 0)
-		rc = start_recover(r, &tail, ret_err);
+		rc = start_recover(&r->data, ret_err);
+	if (rc == 0)
+		rc = peers_begin(r, ret_err);
 	if (rc != 0)
 		return rc;
-	if (tail.torn_bytes > 0)
+	if (r->data.tail.torn_bytes > 0)
 		say(RUN_CONF_WARN,
 			"the log's last %llu bytes were never confirmed as synced and are cut off: "
 			"nothing that was acknowledged "
 			"is lost",
-			(unsigned long long)tail.torn_bytes);
+			(unsigned long long)r->data.tail.torn_bytes);
 	for (uint32_t i = 0; rc == 0 && i < r->io_count; i++)
 		rc = io_init(r, i, ret_err);
 	int fd = -1;
@@ -168,12 +126,12 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	if (rc != 0)
 		return rc;
 	struct state_counts n;
-	state_counts(node_state(r->node), &n);
-	int64_t zxid = state_zxid(node_state(r->node));
-	start_node(r, &tail);
+	state_counts(node_state(r->data.node), &n);
+	int64_t zxid = state_zxid(node_state(r->data.node));
+	core_start(r);
 	start_thread(&r->log_thread, log_main, r, "log");
 	start_thread(&r->store_thread, store_main, r, "store");
-	start_thread(&r->helper_thread, helper_main, &r->helper, "helper");
+	start_thread(&r->clients.helper_thread, helper_main, &r->clients.helper, "helper");
 	tr_listen(r->ios[0].loop, fd);
 	for (uint32_t i = 0; i < r->io_count; i++)
 		start_thread(&r->ios[i].thread, io_main, &r->ios[i], "io");
@@ -183,7 +141,7 @@ static int serve(struct run *r, struct rt_err *ret_err)
 		v6 ? "[" : "", conf->client_addr != NULL ? conf->client_addr : "*", v6 ? "]" : "",
 		port, conf->data_dir, (unsigned long long)zxid, (unsigned long long)n.nodes,
 		(long long)(run_now_ms() - from_ms));
-	store_want_spare(r);
+	data_order(&r->data, DATA_TO_STORE, STORE_SPARE);
 	return 0;
 }
 
@@ -209,11 +167,12 @@ static void hand_over(struct run *r)
 	int64_t until_ms = run_now_ms() + HAND_OVER_MS;
 	struct timespec until = { .tv_sec = until_ms / 1000, .tv_nsec = until_ms % 1000 * 1000000 };
 	mail_put(&r->core_mail, letter_of(CORE_HAND_OVER));
-	pthread_mutex_lock(&r->standing_mutex);
-	while ((r->standing.role == NODE_LEADER || r->standing.role == NODE_LOOKING) &&
-		pthread_cond_timedwait(&r->standing_changed, &r->standing_mutex, &until) == 0)
+	pthread_mutex_lock(&r->standing.mutex);
+	while ((r->standing.status.role == NODE_LEADER ||
+		       r->standing.status.role == NODE_LOOKING) &&
+		pthread_cond_timedwait(&r->standing.changed, &r->standing.mutex, &until) == 0)
 		continue;
-	pthread_mutex_unlock(&r->standing_mutex);
+	pthread_mutex_unlock(&r->standing.mutex);
 }
 
 /* Waits to be told to stop. Then nothing is read any more, what was read is answered, and the core may end. */
@@ -228,7 +187,7 @@ static void *signals_main(void *arg)
 	say(RUN_CONF_INFO, "stopping on %s: no new requests, answering what was read",
 		sig == SIGTERM ? "SIGTERM" : "SIGINT");
 	hand_over(r);
-	atomic_store(&r->stopping, true);
+	atomic_store(&r->data.gauges.stopping, true);
 	for (uint32_t i = 0; i < r->io_count; i++)
 		mail_put(&r->ios[i].mail, letter_of(IO_STOP));
 	for (uint32_t i = 0; i < r->io_count; i++)
@@ -241,11 +200,11 @@ static void *signals_main(void *arg)
 static void stop(struct run *r)
 {
 	pthread_join(r->signals_thread, NULL);
-	helper_stop(&r->helper);
-	pthread_join(r->helper_thread, NULL);
-	mail_put(&r->log_mail, letter_of(LOG_STOP));
+	helper_stop(&r->clients.helper);
+	pthread_join(r->clients.helper_thread, NULL);
+	data_order(&r->data, DATA_TO_LOG, LOG_STOP);
 	pthread_join(r->log_thread, NULL);
-	mail_put(&r->store_mail, letter_of(STORE_STOP));
+	data_order(&r->data, DATA_TO_STORE, STORE_STOP);
 	pthread_join(r->store_thread, NULL);
 }
 
@@ -277,7 +236,7 @@ static int run_server(const struct run_conf *conf)
 	start_thread(&run.signals_thread, signals_main, &run, "signals");
 	core_main(&run);
 	stop(&run);
-	int64_t zxid = state_zxid(node_state(run.node));
+	int64_t zxid = state_zxid(node_state(run.data.node));
 	run_done(&run);
 	for (int i = 0; i < 2; i++)
 		if (lock_fds[i] >= 0)

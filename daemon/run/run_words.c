@@ -8,37 +8,37 @@
 static void fill_counters(struct run *r, struct admin_counters *ret)
 {
 	*ret = (struct admin_counters){
-		.fsyncs = atomic_load(&r->fsyncs),
-		.fsync_us = atomic_load(&r->fsync_us),
-		.fsync_us_max = atomic_load(&r->fsync_us_max),
-		.log_bytes = atomic_load(&r->log_bytes),
-		.log_spares = atomic_load(&r->log_spares),
-		.log_recycled = atomic_load(&r->log_recycled),
-		.state_index = atomic_load(&r->state_index),
-		.state_bytes = atomic_load(&r->state_bytes),
-		.wal_bytes = atomic_load(&r->wal_bytes),
-		.fold_rows = atomic_load(&r->fold_rows),
-		.disk_full = atomic_load(&r->disk_full),
-		.writes_held = atomic_load(&r->writes_held),
-		.entry_bytes = atomic_load(&r->entry_bytes),
-		.entry_bytes_min = atomic_load(&r->entry_bytes_min),
-		.entry_bytes_max = atomic_load(&r->entry_bytes_max),
-		.quotas_passed = atomic_load(&r->quotas_passed),
-		.quotas_refused = atomic_load(&r->quotas_refused),
-		.ephemerals_refused = atomic_load(&r->ephemerals_refused),
-		.lists_refused = atomic_load(&r->lists_refused),
-		.late_handshakes = atomic_load(&r->late_handshakes),
-		.late_replies = atomic_load(&r->late_replies),
-		.slow_fsyncs = atomic_load(&r->slow_fsyncs),
-		.slow_turns = atomic_load(&r->slow_turns),
-		.slow_applies = atomic_load(&r->slow_applies),
-		.slow_locks = atomic_load(&r->slow_locks),
+		.fsyncs = atomic_load(&r->data.gauges.fsyncs),
+		.fsync_us = atomic_load(&r->data.gauges.fsync_us),
+		.fsync_us_max = atomic_load(&r->data.gauges.fsync_us_max),
+		.log_bytes = atomic_load(&r->data.gauges.log_bytes),
+		.log_spares = atomic_load(&r->data.gauges.log_spares),
+		.log_recycled = atomic_load(&r->data.gauges.log_recycled),
+		.state_index = atomic_load(&r->data.gauges.state_index),
+		.state_bytes = atomic_load(&r->data.gauges.state_bytes),
+		.wal_bytes = atomic_load(&r->data.gauges.wal_bytes),
+		.fold_rows = atomic_load(&r->data.gauges.fold_rows),
+		.disk_full = atomic_load(&r->data.gauges.disk_full),
+		.writes_held = atomic_load(&r->data.gauges.writes_held),
+		.entry_bytes = atomic_load(&r->data.gauges.entry_bytes),
+		.entry_bytes_min = atomic_load(&r->data.gauges.entry_bytes_min),
+		.entry_bytes_max = atomic_load(&r->data.gauges.entry_bytes_max),
+		.quotas_passed = atomic_load(&r->counters.quotas_passed),
+		.quotas_refused = atomic_load(&r->counters.quotas_refused),
+		.ephemerals_refused = atomic_load(&r->counters.ephemerals_refused),
+		.lists_refused = atomic_load(&r->counters.lists_refused),
+		.late_handshakes = atomic_load(&r->counters.late_handshakes),
+		.late_replies = atomic_load(&r->counters.late_replies),
+		.slow_fsyncs = atomic_load(&r->data.gauges.slow_fsyncs),
+		.slow_turns = atomic_load(&r->counters.slow_turns),
+		.slow_applies = atomic_load(&r->counters.slow_applies),
+		.slow_locks = atomic_load(&r->counters.slow_locks),
 	};
 	for (uint32_t i = 0; i < r->io_count; i++)
 		ret->client_bytes += atomic_load(&r->ios[i].client_bytes);
-	pthread_mutex_lock(&r->gate.mutex);
-	ret->connections_refused = r->gate.refused;
-	pthread_mutex_unlock(&r->gate.mutex);
+	pthread_mutex_lock(&r->clients.gate_mutex);
+	ret->connections_refused = r->clients.gate.refused;
+	pthread_mutex_unlock(&r->clients.gate_mutex);
 }
 
 /* The part of a report that needs neither the other shards nor the tree. */
@@ -54,11 +54,11 @@ static void fill_report(struct run *r, struct admin_report *ret)
 /* The rest, under the tree's read lock. */
 static void add_gathered(struct run *r, const struct io_gather *g, struct admin_report *report)
 {
-	report->state = node_state(r->node);
+	report->state = node_state(r->data.node);
 	report->lines = g->lines;
 	report->shard_count = r->io_count;
-	report->history_bytes = srv_ring_bytes(r->ring);
-	report->history_floor = srv_ring_floor(r->ring);
+	report->history_bytes = srv_ring_bytes(r->data.ring);
+	report->history_floor = srv_ring_floor(r->data.ring);
 	for (uint32_t i = 0; i < r->io_count; i++)
 		srv_stats_add(&report->shards, &g->stats[i]);
 }

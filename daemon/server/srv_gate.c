@@ -1,23 +1,31 @@
 /* How many connections may be served: in all (maxCnxns), from one address (maxClientCnxns), and by the system's limit
  * of open files, of which some are kept: without one for its next segment the log would end the server. */
-#include "daemon/run/run_int.h"
+#include "daemon/server/srv_gate.h"
 
 #include <limits.h>
 #include <string.h>
-#include <sys/resource.h>
 
+#include "daemon/base/limits.h"
+#include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
-void gate_init(struct run_gate *g)
+struct run_gate_entry {
+	uint32_t count;
+	uint32_t hash;
+	char address[48];
+};
+
+void gate_init(
+	struct run_gate *g, uint64_t max_cnxns, uint64_t max_client_cnxns, uint64_t max_files)
 {
-	struct rlimit l;
-	*g = (struct run_gate){ .fd_end = INT_MAX };
-	if (getrlimit(RLIMIT_NOFILE, &l) == 0 && l.rlim_cur < INT_MAX)
+	*g = (struct run_gate){
+		.max_cnxns = max_cnxns, .max_client_cnxns = max_client_cnxns, .fd_end = INT_MAX
+	};
+	if (max_files < INT_MAX)
 		g->fd_end =
-			(int)(l.rlim_cur - (l.rlim_cur / 4 < LIMIT_FILES_KEPT ? l.rlim_cur / 4
-									      : LIMIT_FILES_KEPT));
-	pthread_mutex_init(&g->mutex, NULL);
+			(int)(max_files - (max_files / 4 < LIMIT_FILES_KEPT ? max_files / 4
+									    : LIMIT_FILES_KEPT));
 	rt_set_init(&g->by_address);
 }
 
@@ -28,7 +36,6 @@ void gate_done(struct run_gate *g)
 		e = rt_set_each(&g->by_address, &at))
 		rt_free(e);
 	rt_set_done(&g->by_address);
-	pthread_mutex_destroy(&g->mutex);
 }
 
 static struct run_gate_entry *find(const struct run_gate *g, const char *address, uint32_t hash)
@@ -45,17 +52,14 @@ static uint32_t hash_of(const char *address)
 	return (uint32_t)rt_hash(address, strlen(address), 0);
 }
 
-bool gate_enter(struct run *r, int fd, const char *address)
+const char *gate_enter(struct run_gate *g, int fd, const char *address)
 {
-	struct run_gate *g = &r->gate;
 	uint32_t hash = hash_of(address);
 	const char *why = NULL;
-	pthread_mutex_lock(&g->mutex);
 	struct run_gate_entry *e = find(g, address, hash);
-	if (r->conf->max_cnxns > 0 && g->total >= (uint64_t)r->conf->max_cnxns)
+	if (g->max_cnxns > 0 && g->total >= g->max_cnxns)
 		why = "maxCnxns connections are open";
-	else if (r->conf->max_client_cnxns > 0 && e != NULL &&
-		 e->count >= (uint64_t)r->conf->max_client_cnxns)
+	else if (g->max_client_cnxns > 0 && e != NULL && e->count >= g->max_client_cnxns)
 		why = "maxClientCnxns connections are open from there";
 	else if (fd >= g->fd_end) /* the kernel gives the lowest number that is free */
 		why = "there are nearly as many open files as the system permits; raise the limit "
@@ -71,18 +75,13 @@ bool gate_enter(struct run *r, int fd, const char *address)
 		g->total++;
 	} else {
 		g->refused++;
-		say_limited(&g->limiter, run_now_ms(), RUN_CONF_WARN, "%s: connection refused: %s",
-			address, why);
 	}
-	pthread_mutex_unlock(&g->mutex);
-	return why == NULL;
+	return why;
 }
 
-void gate_leave(struct run *r, const char *address)
+void gate_leave(struct run_gate *g, const char *address)
 {
-	struct run_gate *g = &r->gate;
 	uint32_t hash = hash_of(address);
-	pthread_mutex_lock(&g->mutex);
 	struct run_gate_entry *e = find(g, address, hash);
 	ASSERT(e != NULL);
 	g->total--;
@@ -90,5 +89,4 @@ void gate_leave(struct run *r, const char *address)
 		rt_set_remove(&g->by_address, hash, e);
 		rt_free(e);
 	}
-	pthread_mutex_unlock(&g->mutex);
 }

@@ -45,6 +45,8 @@ struct store_fs_ops {
 	int64_t (*pread)(void *ctx, int file, void *ret, size_t len, uint64_t offset);
 	/* What was written is durable after this (fdatasync: size included, times not). */
 	int (*sync)(void *ctx, int file);
+	/* What this user may still write to the filesystem that holds the directory. */
+	int64_t (*free_bytes)(void *ctx, const char *path);
 	/* Of a file or directory; nothing to report, all that matters was synced. */
 	void (*close)(void *ctx, int handle);
 };

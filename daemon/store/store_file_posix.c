@@ -8,6 +8,7 @@
 #include <stdio.h> /* renameat */
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "schema/errors_gen.h"
@@ -165,6 +166,15 @@ static int64_t posix_pread(void *ctx, int file, void *ret, size_t len, uint64_t 
  * not be repeated. */
 static int posix_sync(void *ctx, int file) { return fdatasync(file) != 0 ? -errno : 0; }
 
+static int64_t posix_free_bytes(void *ctx, const char *path)
+{
+	struct statvfs v;
+	if (statvfs(path, &v) != 0)
+		return -errno;
+	uint64_t bytes = (uint64_t)v.f_bavail * v.f_frsize;
+	return bytes < INT64_MAX ? (int64_t)bytes : INT64_MAX;
+}
+
 static void posix_close_file(void *ctx, int handle) { close(handle); }
 
 static const struct store_fs_ops posix_ops = {
@@ -181,6 +191,7 @@ static const struct store_fs_ops posix_ops = {
 	.pwrite = posix_pwrite,
 	.pread = posix_pread,
 	.sync = posix_sync,
+	.free_bytes = posix_free_bytes,
 	.close = posix_close_file,
 };
 

@@ -5,7 +5,9 @@
  * X2  a connection that ends in order is shut down first and closed when the client has closed, or a while
  *     later: closing at once, with input unread, would make the kernel throw away the last replies
  * X3  those in the list of the readable are registered for reading and not lingering. The kernel is asked again only
- *     when that list is empty, so nobody is read twice while another waits */
+ *     when that list is empty, so nobody is read twice while another waits
+ * X4  a shard's bytes come from a socket in conn_read and go to one in transmit, and nowhere else. Both run on the
+ *     loop's thread, or for a fan-out on the helper while that thread waits for it: never two for one connection */
 #include "daemon/transport/tr.h"
 
 #include <arpa/inet.h>
@@ -46,11 +48,11 @@ struct tr_conn {
 	char address[48];
 };
 
-/* All that another thread needs to write to a connection. */
+/* One write to a connection. */
 struct sending {
 	struct tr_conn *conn;
-	int fd;
-	struct rt_slice out; /* afterwards, what the kernel has taken of it */
+	struct rt_slice out;
+	ssize_t sent; /* afterwards: what the kernel has taken of it, 0 when it has no room, or -1 */
 };
 
 struct tr_loop {
@@ -180,22 +182,29 @@ static void linger(struct tr_conn *c)
 	}
 }
 
-static void conn_flush(struct tr_conn *c)
+/* X4. Touches nothing but its own sending and that one's socket. */
+static void transmit(void *sendings, size_t i)
 {
-	struct srv *s = c->loop->shard;
-	struct rt_slice out;
-	while ((out = srv_output(c->srv)).len > 0) {
-		ssize_t n = send(c->fd, out.p, out.len, MSG_NOSIGNAL | MSG_DONTWAIT);
-		if (n < 0) {
-			if (errno == EINTR)
-				continue;
-			if (errno == EAGAIN)
-				break;
-			conn_close(c);
-			return;
-		}
-		srv_output_sent(s, c->srv, (size_t)n);
+	struct sending *w = (struct sending *)sendings + i;
+	ssize_t n = 0;
+	while (w->out.len > 0 &&
+		(n = send(w->conn->fd, w->out.p, w->out.len, MSG_NOSIGNAL | MSG_DONTWAIT)) < 0 &&
+		errno == EINTR)
+		continue;
+	w->sent = n < 0 && errno == EAGAIN ? 0 : n;
+}
+
+/* What follows from a write: the connection ends, or waits for what it needs next. */
+static void conn_sent(const struct sending *w)
+{
+	struct tr_conn *c = w->conn;
+	if (w->sent < 0) {
+		conn_close(c);
+		return;
 	}
+	if (w->sent > 0)
+		srv_output_sent(c->loop->shard, c->srv, (size_t)w->sent);
+	struct rt_slice out = srv_output(c->srv);
 	if (out.len == 0 && srv_finished(c->srv)) {
 		linger(c);
 		return;
@@ -213,17 +222,11 @@ static void on_writable(evutil_socket_t fd, short what, void *arg)
 {
 	struct tr_conn *c = arg;
 	begin(c->loop);
-	if (c->srv != NULL)
-		conn_flush(c);
-}
-
-/* On any thread. What fails here fails again in conn_flush, which knows what to do. */
-static void send_once(void *arg, size_t i)
-{
-	struct sending *s = (struct sending *)arg + i;
-	ssize_t n = s->out.len > 0 ? send(s->fd, s->out.p, s->out.len, MSG_NOSIGNAL | MSG_DONTWAIT)
-				   : 0;
-	s->out.len = n > 0 ? (uint32_t)n : 0;
+	if (c->srv == NULL)
+		return;
+	struct sending w = { .conn = c, .out = srv_output(c->srv) };
+	transmit(&w, 0);
+	conn_sent(&w);
 }
 
 static size_t take_dirty(struct tr_loop *l)
@@ -231,7 +234,7 @@ static size_t take_dirty(struct tr_loop *l)
 	size_t count = 0;
 	for (struct srv_conn *sc; count < FLUSH_CONNS && (sc = srv_next_dirty(l->shard)) != NULL;) {
 		struct tr_conn *c = srv_conn_user(sc);
-		l->sendings[count++] = (struct sending){ c, c->fd, srv_output(sc) };
+		l->sendings[count++] = (struct sending){ .conn = c, .out = srv_output(sc) };
 	}
 	return count;
 }
@@ -239,33 +242,15 @@ static size_t take_dirty(struct tr_loop *l)
 void tr_flush(struct tr_loop *l)
 {
 	for (size_t count; (count = take_dirty(l)) > 0;) {
-		bool shared = count >= SHARE_CONNS;
-		if (shared)
-			l->hooks.share(l->hooks.arg, send_once, l->sendings, count);
-		for (const struct sending *s = l->sendings; s < l->sendings + count; s++) {
-			if (shared && s->out.len > 0)
-				srv_output_sent(l->shard, s->conn->srv, s->out.len);
-			conn_flush(s->conn);
-		}
+		if (count >= SHARE_CONNS)
+			l->hooks.share(l->hooks.arg, transmit, l->sendings, count);
+		else
+			for (size_t i = 0; i < count; i++)
+				transmit(l->sendings, i);
+		for (size_t i = 0; i < count; i++)
+			conn_sent(&l->sendings[i]);
 	}
 	l->begun = false;
-}
-
-bool tr_flush_few(struct tr_loop *l)
-{
-	struct srv_conn *sc;
-	for (uint32_t n = 0; n < LIMIT_STAND_IN_CONNS && (sc = srv_first_dirty(l->shard)); n++) {
-		struct tr_conn *c = srv_conn_user(sc);
-		struct sending s = { c, c->fd, srv_output(sc) };
-		send_once(&s, 0);
-		if (s.out.len > 0)
-			srv_output_sent(l->shard, sc, s.out.len);
-		if (srv_output(sc).len > 0 || srv_finished(sc) || c->writing ||
-			c->reading != srv_reading(sc))
-			return false; /* X1: its events have to change */
-		(void)srv_next_dirty(l->shard);
-	}
-	return srv_first_dirty(l->shard) == NULL;
 }
 
 static void peer_of(const struct sockaddr_storage *from, struct srv_peer *ret)

@@ -1,6 +1,6 @@
 /* The sockets of one I/O thread: a libevent loop around one shard of the server. Plain events, no
  * bufferevents: bytes go straight from the socket into the shard's buffers and from there back. No locks:
- * everything here belongs to the loop's thread but tr_wake and tr_flush_few.
+ * everything here belongs to the loop's thread but tr_wake.
  *
  *     loop = tr_loop_new(...)
  *     for (;;) {
@@ -66,9 +66,6 @@ void tr_wait(struct tr_loop *l, bool block);
 void tr_wake(struct tr_loop *l);
 /* Writes what the shard has for its clients, closes what is finished. */
 void tr_flush(struct tr_loop *l);
-/* Writes to a few of them, and touches no event: so another thread may call it during tr_wait, if `begin` waits for
- * that thread. False: something is left for tr_flush. */
-bool tr_flush_few(struct tr_loop *l);
 /* Whether a connection's socket holds bytes that were not read yet. */
 bool tr_has_input(const struct srv_conn *c);
 /* Reads and accepts nothing any more. */

@@ -1,6 +1,7 @@
 #include "tests/lib/inproc_int.h"
 
 #include "daemon/base/proposals.h"
+#include "daemon/node/node_flow.h"
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -91,13 +92,13 @@ static void post(struct inproc *p, const struct node_effects *fx)
 static void tell_standing(struct inproc *p)
 {
 	struct node_status st;
-	if (p->config.members.p == NULL)
+	if (p->config.members.p == NULL && p->config.effects == NULL)
 		return;
 	node_status(p->node, &st);
 	p->contact_ms = st.contact_ms;
-	p->leaderless = st.not_serving != NULL;
-	p->may_read = p->config.read_only_mode && st.may_read;
-	p->refuse_growth = st.refuse_growth;
+	enum srv_serving serving = flow_serving(&st, p->config.read_only_mode);
+	p->leaderless = serving != SRV_ALL;
+	p->may_read = serving == SRV_READERS;
 }
 
 static void do_effects(struct inproc *p)
@@ -105,6 +106,8 @@ static void do_effects(struct inproc *p)
 	struct node_effects fx;
 	node_effects(p->node, &fx);
 	disk_write(p, &fx);
+	if (p->config.effects != NULL)
+		p->config.effects(p->config.arg, &fx);
 	post(p, &fx);
 	tell_standing(p);
 	p->asks = rt_realloc(p->asks, (p->ask_count + fx.ask_count + 1) * sizeof *p->asks);
@@ -152,19 +155,18 @@ static void node_load(struct inproc *p)
 	node_seal(p->node, &fb);
 	srv_ring_add(p->ring, &fb);
 	feed_done(&fb);
-	p->last_index = p->log_count > 0 ? p->log[p->log_count - 1].index : 0;
+	p->start = (struct node_event){ .kind = NODE_START,
+		.hs = p->hard_state,
+		.damaged = p->damaged,
+		.folder_id = p->folder_id,
+		.index = p->log_count > 0 ? p->log[p->log_count - 1].index : 0 };
 }
 
 static void node_begin(struct inproc *p)
 {
-	if (p->config.store == NULL)
+	if (p->config.effects == NULL)
 		node_load(p);
-	struct node_event ev = { .kind = NODE_START,
-		.hs = p->hard_state,
-		.damaged = p->damaged,
-		.folder_id = p->folder_id,
-		.index = p->last_index };
-	inproc_step(p, &ev);
+	inproc_step(p, &p->start);
 }
 
 struct inproc *inproc_new(const struct inproc_config *config)
@@ -198,9 +200,11 @@ static void process_end(struct inproc *p)
 		c->conn = NULL;
 	for (uint32_t i = 0; i < p->config.shards; i++)
 		srv_free(p->shards[i]);
-	srv_ring_free(p->ring);
 	batches_drop(p);
-	node_free(p->node);
+	if (p->config.effects == NULL) {
+		srv_ring_free(p->ring);
+		node_free(p->node);
+	}
 	while (p->letters != NULL) {
 		struct inproc_letter *l = p->letters;
 		p->letters = l->next;
@@ -218,7 +222,7 @@ void inproc_kill(struct inproc *p, uint32_t whole, uint32_t part)
 {
 	process_end(p);
 	/* a disk of its own has what it has: the next start reads it, and until then nobody may count on more */
-	if (p->config.store != NULL)
+	if (p->config.effects != NULL)
 		whole = part = 0;
 	for (; p->writes != NULL && whole > 0; whole--)
 		disk_write_done(p, SIZE_MAX);
@@ -531,8 +535,10 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 		!p->leaderless ? SRV_ALL
 		: p->may_read  ? SRV_READERS
 			       : SRV_NOBODY);
-	if (p->config.members.p != NULL)
+	if (p->config.effects != NULL) {
 		srv_refuse_growth(s, p->refuse_growth);
+		srv_hold_writes(s, p->hold_writes);
+	}
 	for (struct inproc_client *c = p->clients; c != NULL; c = c->next) {
 		if (c->shard != shard || c->conn == NULL)
 			continue;
@@ -584,22 +590,13 @@ static bool pass_barriers(struct inproc *p)
 	return did;
 }
 
-static void publish(struct inproc *p, struct feed_batch *b)
+void inproc_publish(struct inproc *p, struct feed_batch *b)
 {
 	if (p->config.applied != NULL)
 		p->config.applied(p->config.arg, b);
 	srv_ring_add(p->ring, b);
 	p->batches = rt_realloc(p->batches, (p->batch_count + 1) * sizeof *p->batches);
 	p->batches[p->batch_count++] = b;
-}
-
-void inproc_install(struct inproc *p, struct state *state, const struct feed_mark *mark)
-{
-	struct feed_batch *b = rt_alloc(sizeof *b);
-	feed_init(b);
-	state_free(node_install(p->node, state, mark, b));
-	publish(p, b);
-	inproc_step(p, &(struct node_event){ .kind = NODE_TICK });
 }
 
 static bool apply_ready(struct inproc *p)
@@ -615,7 +612,7 @@ static bool apply_ready(struct inproc *p)
 		ASSERT(rc == 0);
 		for (; p->config.applies != NULL && next <= node_applied_index(p->node); next++)
 			p->config.applies(p->config.arg, node_entry(p->node, next));
-		publish(p, b);
+		inproc_publish(p, b);
 		node_applied(p->node, b, p->now_ms);
 		did = true;
 	}
@@ -649,24 +646,14 @@ bool inproc_core(struct inproc *p)
 	return pass_barriers(p) || did;
 }
 
-bool inproc_sync_to(struct inproc *p, uint64_t write)
+bool inproc_sync(struct inproc *p)
 {
-	const struct inproc_store *store = p->config.store;
 	struct node_event ev = { .kind = NODE_DURABLE };
-	bool taken = true;
-	while (p->writes != NULL && p->writes->number <= write) {
-		const struct inproc_write *w = p->writes;
-		for (size_t i = 0; i < w->count; i++)
-			ASSERT(rt_slice_eq(w->entries[i].payload, w->entries[i].source));
-		if (store != NULL && !store->write(p->config.arg, w, &taken))
-			return false;
-		if (!taken)
-			break;
-		ev.write = w->number;
+	while (p->writes != NULL) {
+		ev.write = p->writes->number;
+		disk_write_check(p->writes);
 		disk_write_done(p, SIZE_MAX);
 	}
-	if (store != NULL && !store->flush(p->config.arg))
-		return false;
 	if (ev.write != 0)
 		inproc_step(p, &ev);
 	if (!disk_jobs(p) && ev.write == 0)
@@ -674,16 +661,6 @@ bool inproc_sync_to(struct inproc *p, uint64_t write)
 	apply_ready(p);
 	pass_barriers(p);
 	return true;
-}
-
-bool inproc_sync(struct inproc *p) { return inproc_sync_to(p, UINT64_MAX); }
-
-void inproc_met(struct inproc *p, uint32_t peer, const struct inproc *other)
-{
-	inproc_step(p, &(struct node_event){ .kind = NODE_MET,
-			       .peer = peer,
-			       .number = or_else(other->config.level_max, DISK_LEVEL),
-			       .folder_id = other->folder_id });
 }
 
 bool inproc_reconfigured(struct inproc *p, int32_t *ret_err)

@@ -22,20 +22,6 @@
 #include "daemon/server/srv_ring.h"
 #include "schema/runtime/rt_rand.h"
 
-struct inproc_write;
-
-/* A real log and a real state file, in place of the model in inproc_disk.c. What is false ends the process: nothing
- * may be done with it any more but inproc_kill. */
-struct inproc_store {
-	/* Entries and hard state to the log; *ret_taken false: there is no room for all of them yet. */
-	bool (*write)(void *arg, const struct inproc_write *w, bool *ret_taken);
-	bool (*flush)(void *arg);
-	/* What the node asked for: they answer it. */
-	bool (*fetch)(void *arg, const struct raft_fetch *fetch);
-	bool (*want)(void *arg, const struct raft_want *want);
-	bool (*take)(void *arg, const struct raft_piece *piece);
-};
-
 struct inproc_config {
 	uint32_t shards; /* 0 is 1 */
 	uint64_t seed;
@@ -63,8 +49,10 @@ struct inproc_config {
 	void (*logs)(void *arg, const struct raft_entry *entry);
 	void (*applies)(void *arg, const struct raft_entry *entry);
 	void (*applied)(void *arg, const struct feed_batch *batch);
-	const struct inproc_store
-		*store; /* or NULL. inproc_start is then to find node, ring and last_index */
+	/* Not NULL: the server has a real data directory (daemon/data) in place of the model in inproc_disk.c, and this
+	 * is given the node's effects before its messages leave. Its driver then fills in node, ring and start before
+	 * inproc_start, frees the first two after inproc_kill, and ends the writes (disk_write_done). */
+	void (*effects)(void *arg, const struct node_effects *fx);
 	void *arg;
 };
 
@@ -113,7 +101,7 @@ struct inproc {
 	int64_t contact_ms; /* see srv_contact; of a server alone, what the test says; else INT64_MAX */
 	bool leaderless; /* likewise */
 	bool may_read;   /* readers are served then; config.read_only_mode at first */
-	bool refuse_growth; /* of a member of an ensemble: see node_status */
+	bool refuse_growth, hold_writes; /* with a data directory: what that says */
 	struct node *node;
 	struct srv *shards[INPROC_SHARDS];
 	struct srv_ring *ring;
@@ -130,11 +118,11 @@ struct inproc {
 	struct raft_hard_state hard_state; /* synced */
 	bool damaged;                      /* see node_event */
 	uint8_t folder_id[16];
-	struct inproc_job *jobs;          /* for log and store thread, oldest first */
+	struct inproc_job *jobs;          /* for the log thread, oldest first */
 	struct inproc_write *writes;      /* not yet; oldest first */
 	uint64_t barriers[INPROC_SHARDS]; /* that the shards have asked for; 0 when passed */
 	uint64_t lives;                   /* of the process */
-	uint64_t last_index;              /* of the log, at its start */
+	struct node_event start;          /* with a data directory: what that has found */
 	struct node_ask *asks;            /* of the node, not yet answered */
 	size_t ask_count;
 	struct rt_err err; /* of the node, when it had to stop */
@@ -145,7 +133,7 @@ void inproc_free(struct inproc *p);
 /* The process is killed and started again: connections and what was not synced are gone. */
 void inproc_restart(struct inproc *p);
 /* The same in two steps; between them there is no process: node and shards are NULL. Of what the log was given and
- * did not sync, the first `whole` writes survive, and `part` entries of the next one; with a store what that has. */
+ * did not sync, the first `whole` writes survive, and `part` entries of the next one. */
 void inproc_kill(struct inproc *p, uint32_t whole, uint32_t part);
 void inproc_start(struct inproc *p);
 
@@ -162,10 +150,6 @@ bool inproc_frame(struct inproc_client *c, struct rt_slice *ret);
 bool inproc_io(struct inproc *p, uint32_t shard);
 bool inproc_core(struct inproc *p);
 bool inproc_sync(struct inproc *p);
-/* Only the writes up to that number: those that there were when the sync began. */
-bool inproc_sync_to(struct inproc *p, uint64_t write);
-/* That server has said hello. */
-void inproc_met(struct inproc *p, uint32_t peer, const struct inproc *other);
 /* The answer to a NODE_RECONFIG. */
 bool inproc_reconfigured(struct inproc *p, int32_t *ret_err);
 /* What the connections to other servers tell: kind is NODE_RECEIVED, with a message, NODE_CONNECTED or NODE_LOST.

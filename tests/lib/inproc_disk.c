@@ -4,52 +4,24 @@
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_mem.h"
 
-/* ---- orders for its threads ---- */
+/* ---- entries that other servers need ---- */
 
 struct inproc_job {
 	struct inproc_job *next;
-	enum job_kind { JOB_FETCH, JOB_WANT, JOB_TAKE } kind;
-	uint32_t peer;
 	struct raft_fetch fetch;
-	struct raft_want want;
-	struct raft_piece piece;
-	uint8_t *bytes; /* the piece's */
 };
-
-static void job_free(struct inproc_job *j)
-{
-	rt_free(j->bytes);
-	rt_free(j);
-}
-
-/* However slow a disk is, orders for it do not pile up: one of a kind for each other server. */
-static struct inproc_job *job_new(struct inproc *p, enum job_kind kind, uint32_t peer)
-{
-	struct inproc_job **at = &p->jobs;
-	for (; *at != NULL; at = &(*at)->next)
-		if ((*at)->kind == kind && (*at)->peer == peer)
-			UNREACHABLE("orders for a slow disk pile up");
-	*at = rt_alloc(sizeof **at);
-	**at = (struct inproc_job){ .kind = kind, .peer = peer };
-	return *at;
-}
 
 static void jobs_add(struct inproc *p, const struct node_effects *fx)
 {
-	/* who was taken out, and is let in again, is a new one */
-	for (struct inproc_job *j = p->jobs; j != NULL && fx->members_changed; j = j->next)
-		j->peer = 0;
-	for (size_t i = 0; i < fx->fetch_count; i++)
-		job_new(p, JOB_FETCH, fx->fetches[i].peer)->fetch = fx->fetches[i];
-	for (size_t i = 0; i < fx->want_count; i++)
-		job_new(p, JOB_WANT, fx->wants[i].peer)->want = fx->wants[i];
-	if (fx->take == NULL)
-		return;
-	struct inproc_job *j = job_new(p, JOB_TAKE, fx->take->peer);
-	j->piece = *fx->take;
-	j->bytes = rt_alloc(fx->take->bytes.len);
-	memcpy(j->bytes, fx->take->bytes.p, fx->take->bytes.len);
-	j->piece.bytes.p = j->bytes;
+	ASSERT(fx->want_count == 0 &&
+		fx->take == NULL); /* who has the whole log needs nobody's state */
+	struct inproc_job **at = &p->jobs;
+	while (*at != NULL)
+		at = &(*at)->next;
+	for (size_t i = 0; i < fx->fetch_count; i++, at = &(*at)->next) {
+		*at = rt_alloc(sizeof **at);
+		**at = (struct inproc_job){ .fetch = fx->fetches[i] };
+	}
 }
 
 void disk_jobs_drop(struct inproc *p)
@@ -57,7 +29,7 @@ void disk_jobs_drop(struct inproc *p)
 	while (p->jobs != NULL) {
 		struct inproc_job *j = p->jobs;
 		p->jobs = j->next;
-		job_free(j);
+		rt_free(j);
 	}
 }
 
@@ -87,7 +59,8 @@ static void log_put(struct inproc *p, const struct inproc_entry *e)
 /* Entries and hard state to the log, as core_persist gives them to the log thread. */
 void disk_write(struct inproc *p, const struct node_effects *fx)
 {
-	jobs_add(p, fx);
+	if (p->config.effects == NULL)
+		jobs_add(p, fx);
 	if (fx->write == 0)
 		return;
 	struct inproc_write *w = rt_alloc(sizeof *w + fx->persist_count * sizeof w->entries[0]);
@@ -110,6 +83,12 @@ void disk_write(struct inproc *p, const struct node_effects *fx)
 	*at = w;
 }
 
+void disk_write_check(const struct inproc_write *w)
+{
+	for (size_t i = 0; i < w->count; i++)
+		ASSERT(rt_slice_eq(w->entries[i].payload, w->entries[i].source));
+}
+
 /* The oldest write: so many of its entries reach the disk. */
 void disk_write_done(struct inproc *p, size_t entries)
 {
@@ -120,7 +99,7 @@ void disk_write_done(struct inproc *p, size_t entries)
 		p->damaged = p->damaged && w->hard_state.mend_index == 0;
 	}
 	for (size_t i = 0; i < w->count; i++)
-		if (i < entries && p->config.store == NULL)
+		if (i < entries && p->config.effects == NULL)
 			log_put(p, &w->entries[i]);
 		else
 			entry_free(&w->entries[i]);
@@ -147,29 +126,15 @@ static void fetch(struct inproc *p, const struct raft_fetch *f)
 			   .kind = NODE_FETCHED, .peer = f->peer, .entries = list, .count = n });
 }
 
-static bool ask_store(struct inproc *p, const struct inproc_job *j)
-{
-	const struct inproc_store *store = p->config.store;
-	return j->kind == JOB_FETCH  ? store->fetch(p->config.arg, &j->fetch)
-	       : j->kind == JOB_WANT ? store->want(p->config.arg, &j->want)
-				     : store->take(p->config.arg, &j->piece);
-}
-
 bool disk_jobs(struct inproc *p)
 {
 	bool did = p->jobs != NULL;
 	struct inproc_job *all = p->jobs, *next;
-	bool lives = true;
 	p->jobs = NULL;
 	for (; all != NULL; all = next) {
 		next = all->next;
-		if (p->config.store != NULL)
-			lives = lives && ask_store(p, all);
-		else if (all->kind == JOB_FETCH)
-			fetch(p, &all->fetch);
-		else
-			UNREACHABLE("who has the whole log needs nobody's state");
-		job_free(all);
+		fetch(p, &all->fetch);
+		rt_free(all);
 	}
 	return did;
 }

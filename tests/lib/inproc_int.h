@@ -7,13 +7,15 @@
 /* ---- inproc.c ---- */
 
 void inproc_step(struct inproc *p, struct node_event *ev);
-/* Another server's state takes the place of this one's. */
-void inproc_install(struct inproc *p, struct state *state, const struct feed_mark *mark);
+/* The batch, from rt_alloc, goes to the shards, and is freed when all have seen it. */
+void inproc_publish(struct inproc *p, struct feed_batch *b);
 
 /* ---- inproc_disk.c ---- */
 
 /* Entries and hard state to the log, as core_persist gives them to the log thread; and what other threads are asked. */
 void disk_write(struct inproc *p, const struct node_effects *fx);
+/* The node may not change an entry before it is synced. */
+void disk_write_check(const struct inproc_write *w);
 /* The oldest write: so many of its entries reach the disk. */
 void disk_write_done(struct inproc *p, size_t entries);
 /* Of the log, that many entries stay. */

@@ -316,6 +316,12 @@ static void sim_close(void *ctx, int handle)
 		d->inodes[handle].held = false;
 }
 
+static int64_t sim_free_bytes(void *ctx, const char *path)
+{
+	const struct sim_disk *d = ctx;
+	return d->full || d->low ? 0 : INT64_C(1) << 40;
+}
+
 static const struct store_fs_ops sim_ops = {
 	.dir_open = sim_dir_open,
 	.dir_list = sim_dir_list,
@@ -330,6 +336,7 @@ static const struct store_fs_ops sim_ops = {
 	.pwrite = sim_pwrite,
 	.pread = sim_pread,
 	.sync = sim_sync,
+	.free_bytes = sim_free_bytes,
 	.close = sim_close,
 };
 

@@ -66,6 +66,7 @@ struct sim_disk {
 	bool halts; /* that is the process's end, not the disk's: a sync that fails loses nothing */
 	bool direct; /* it has writes past the page cache; what they leave after a crash is as of all others */
 	bool full;  /* new files, and files that grow, are refused with -ENOSPC */
+	bool low;   /* it says that nothing is free, and still takes everything */
 	/* Called before each operation: a crash point. Not copied by sim_disk_copy. */
 	void (*before_op)(void *arg);
 	void *before_arg;

@@ -172,6 +172,15 @@ SERVER_DEFECTS = [
     ("a slow disk is asked for the same piece again and again", "daemon/raft/raft_piece.c", " p->wanted ||", ""),
     ("a damaged log begins anew behind what is not durable", "daemon/data/data_start.c",
      "		o.before_mending = make_state_durable;\n", ""),
+    ("the state file runs ahead of the durable log", "daemon/data/data_core.c",
+     "(uint64_t)store_cut_mark(c->held->cut)->zxid > node_durable_index(r->node))", "false)"),
+    ("a write stall never ends", "daemon/node/node_flow.c", "	if (checkpointed)\n		c->let_go_bytes = log_bytes;\n", ""),
+    ("a disk that was full never has room again", "daemon/data/data_store.c",
+     "	atomic_store(&r->gauges.disk_full, full);", "	atomic_store(&r->gauges.disk_full, full || was);"),
+    ("a wiped server that joins votes at once", "daemon/node/node_admit.c",
+     "*ret_join = a->answer == MEET_JOIN;", "*ret_join = false;"),
+    ("a member that missed a change cannot answer the new leader", "daemon/node/node_admit.c",
+     "		answer_stranger(a, fx->messages[i].to, now_ms);", "		continue;"),
     ("the last mark shares its sector with what it confirms", "daemon/store/log/store_log.c",
      "rc = mark_apart(log);", "rc = store_log_mark(log);"),
 ]
@@ -206,10 +215,9 @@ def main():
     if args.servers:
         names += ["tests/sim/libsim_recipes.a", "daemon/node/libpando_node.a", "daemon/server/libpando_server.a",
                   "daemon/state/libpando_state.a", "libclient/libpando_client_core.a", "schema/libpando_wire.a",
-                  "daemon/run/libpando_run.a", "daemon/conf/libpando_conf.a", "daemon/store/libpando_store.a",
-                  "daemon/admin/libpando_admin.a", "daemon/os/libpando_os.a",
-                  "daemon/transport/libpando_transport.a"]
-        libraries = ["-lsqlite3", "-levent_core", "-lcrypto", "-lpthread"]
+                  "daemon/conf/libpando_conf.a", "daemon/data/libpando_data.a", "daemon/os/libpando_os.a",
+                  "daemon/store/libpando_store.a"]
+        libraries = ["-lsqlite3", "-ljansson", "-lpthread"]
         sources = ["tests/sim/" + f for f in sorted(os.listdir(source + "/tests/sim"))
                    if f.endswith(".c") and f != "sim_raft.c"]
         sources += ["tests/lib/%s.c" % part

@@ -15,7 +15,7 @@ sim_exe = executable('sim', sim_commit_h,
   'sim_load.c', 'sim_model.c', 'sim_tap.c', 'sim_tree.c',
   '../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../lib/safety.c', '../lib/sim_disk.c',
   '../lib/sim_vfs.c',
-  link_with: [sim_recipes_lib, run_lib], dependencies: [client_core_dep] + run_deps,
+  link_with: sim_recipes_lib, dependencies: [client_core_dep, data_dep],
   include_directories: [root_inc, client_inc, recipes_inc],
   install: true, install_dir: get_option('libexecdir') / 'pando') # for pando sim
 if not get_option('tests')

@@ -18,7 +18,6 @@
 #include <time.h>
 
 #include "daemon/store/db/store_db.h"
-#include "schema/runtime/rt_blob.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/sim/sim_commit.h"
@@ -176,7 +175,7 @@ static struct sim *sim_new(
 	for (uint32_t id = 1; id <= sim->plan.servers; id++)
 		server_init(sim, id);
 	for (uint32_t id = 1; id <= sim->plan.founders; id++)
-		server_start(&sim->servers[id]);
+		sim_after(sim, &sim->servers[id].start, sim_draw(&sim->turns, 100 * MS));
 	for (uint32_t i = 0; i < sim->plan.clients; i++)
 		client_init(sim, i);
 	return sim;
@@ -198,8 +197,6 @@ static void sim_free(struct sim *sim)
 	check_done(sim);
 	rt_heap_done(&sim->queue);
 	timeline_done(sim);
-	for (uint32_t id = 1; id <= SIM_SERVERS; id++)
-		rt_blob_unref(sim->members[id]);
 	rt_free(sim);
 }
 
@@ -298,7 +295,7 @@ static void demand_progress(struct sim *sim)
 
 struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts;
-	uint64_t strays, fenced_off, refused, modelled, masks;
+	uint64_t stalls, joins, strays, fenced_off, refused, modelled, masks;
 	uint64_t runs, steps, terms, entries, reads, writes, syncs, events, expired, faults;
 	int64_t us;
 	uint64_t hash;
@@ -325,6 +322,8 @@ static void add(struct totals *t, const struct sim *sim)
 	t->locks += sim->check.locks;
 	t->crashes += sim->check.crashes;
 	t->cuts += sim->check.cuts;
+	t->stalls += sim->check.stalls;
+	t->joins += sim->check.joins;
 	t->strays += sim->check.strays;
 	t->fenced_off += sim->check.fenced_off;
 	t->refused += sim->check.refused;
@@ -396,6 +395,7 @@ static void tell(const struct totals *t)
 		{ t->entries, "entries" },
 		{ t->writes, "writes" },
 		{ t->refused, "refused on full disks" },
+		{ t->stalls, "write stalls" },
 		{ t->reads, "reads" },
 		{ t->syncs, "syncs" },
 		{ t->modelled, "replies checked by the model" },
@@ -405,6 +405,7 @@ static void tell(const struct totals *t)
 		{ t->unharmed, "disks with changes that did no harm" },
 		{ t->broken, "that failed" },
 		{ t->installs, "states handed over" },
+		{ t->joins, "empty servers joined" },
 		{ t->changes, "changes of members" },
 		{ t->locks, "times a lock" },
 		{ t->fenced_off, "writes fenced off" },

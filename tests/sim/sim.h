@@ -19,6 +19,7 @@
 #ifndef PANDO_SIM_H
 #define PANDO_SIM_H
 
+#include "daemon/node/node_admit.h"
 #include "schema/runtime/rt_heap.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_set.h"
@@ -78,18 +79,21 @@ struct sim_server {
 	struct sim *sim;
 	uint32_t id;
 	struct inproc *p; /* NULL before its first start */
-	bool up;
+	bool runs;        /* its process does, */
+	bool up;          /* and has an ensemble, a node and shards */
+	struct admit admit;
+	struct rt_buf hello; /* that it says */
 	int64_t paused_until_us;
 	struct sim_event *missed; /* meanwhile, oldest first */
 	struct sim_event awake;
 	int64_t clock_ms; /* what its clock was at the world's beginning */
 	int64_t ppm;      /* that it is faster than the world's */
 	int64_t wall_ms;  /* likewise, of the time of day */
-	struct sim_event io[SIM_SHARDS], core, disk, mark, save, start, stop, stun, relapse;
+	struct sim_event io[SIM_SHARDS], core, disk, log, store, store_due, meet, start, stop, stun,
+		relapse;
 	struct sim_data *data;
 	bool broken;            /* an error of the disk ends the process */
 	int64_t stuck_until_us; /* the disk */
-	uint64_t syncing;       /* the write up to which the log syncs now */
 	bool serves;            /* as its shards were told last */
 	uint64_t leads;         /* term in which it does; 0 when it does not */
 	struct rt_list conns;   /* of clients */
@@ -104,8 +108,8 @@ enum sim_end { SIM_STOPPED = 1, SIM_KILLED, SIM_POWER };
 void server_crash(struct sim_server *s, enum sim_end how);
 /* The newest members that the leader has: a mask; 0 without a leader. */
 uint32_t server_members(struct sim *sim);
-/* It has another data folder, while it is down. */
-void server_new_folder(struct sim_server *s);
+/* Its configuration names every server that there has been so far. */
+void server_name_all(struct sim_server *s);
 void server_pause(struct sim_server *s, int64_t for_us);
 /* It is about to stop. */
 void server_hand_over(struct sim_server *s);
@@ -122,24 +126,44 @@ bool server_in_contact(const struct sim_server *s);
 
 /* ---- sim_data.c ---- */
 
-extern const struct inproc_store data_store;
 void data_new(struct sim_server *s);
 void data_free(struct sim_server *s);
-/* Reads log and state file back into s->p, which inproc_start is to follow. False: not now. */
-bool data_start(struct sim_server *s);
-/* The process ends, before inproc_kill. */
+/* The server lines of its configuration, as a mask; while its process does not run. */
+void data_configure(struct sim_server *s, uint32_t servers);
+
+/* A process's life. data_open reads log and state file back and sets s->admit up; false: not now. data_meet until it
+ * has an ensemble; data_start hands the node to s->p, for inproc_start. data_end is the last that a server does which
+ * is up, before inproc_kill; data_close is the end of every process. */
+bool data_open(struct sim_server *s, const struct admit_hooks *hooks);
+enum data_met { DATA_WAITS, DATA_MET, DATA_FAILED } data_meet(struct sim_server *s);
+void data_start(struct sim_server *s);
 void data_end(struct sim_server *s, enum sim_end how);
+void data_close(struct sim_server *s);
+void data_power_fails(struct sim_server *s);
+
+/* The core's part, as in daemon/data/data.h. */
+void data_begin_turn(struct sim_server *s);
+void data_effects(struct sim_server *s, const struct node_effects *fx);
 void data_applied(struct sim_server *s, const struct feed_batch *fb);
-/* What the log's and the store's threads do now and then. */
-void data_mark(struct sim_server *s);
-void data_save(struct sim_server *s);
-bool data_is_behind(const struct sim_server *s); /* the state file */
+bool data_end_turn(struct sim_server *s, const struct node_status *st);
+
+/* When each part wants its next turn, by the server's clock, and whether messages wait for the workers. */
+struct data_due {
+	int64_t core_ms, log_ms, store_ms;
+	bool log_letters, store_letters;
+} data_due(struct sim_server *s);
+/* The log worker's next turn is for the messages that there are now. A turn may leave the server broken. */
+void data_sync_begins(struct sim_server *s);
+void data_log_turn(struct sim_server *s);
+void data_store_turn(struct sim_server *s);
+
 /* What happens to disks: all is lost; bytes change; it fails; it is full. */
 void data_lose(struct sim_server *s);
 void data_spoil(struct sim_server *s);
 bool data_is_spoilt(const struct sim_server *s); /* and nobody has looked at it since */
 void data_fail(struct sim_server *s);
-void data_fill(struct sim_server *s, bool full);
+enum sim_room { SIM_ROOMY, SIM_LOW, SIM_FULL };
+void data_fill(struct sim_server *s, enum sim_room room);
 void data_mend(struct sim_server *s);
 
 /* ---- sim_net.c ---- */
@@ -148,6 +172,7 @@ void data_mend(struct sim_server *s);
 struct sim_link {
 	uint32_t from, to;
 	bool blocked; /* nothing gets from here to there */
+	bool wanted;  /* by the server that sends */
 	bool open;
 	uint64_t epoch;        /* of the connection */
 	int64_t last_us;       /* when the newest message arrives */
@@ -172,8 +197,9 @@ struct sim_conn {
 void net_init(struct sim *sim);
 void net_done(struct sim *sim);
 void net_send(struct sim_server *from, uint32_t to, struct rt_slice message);
-/* The process is there, or gone. */
-void net_server_up(struct sim_server *s);
+/* For its admit. */
+struct admit_hooks net_hooks(struct sim_server *s);
+/* The process is gone. */
 void net_server_down(struct sim_server *s);
 /* Directed: a mask of receivers for each sender. */
 void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1]);
@@ -338,6 +364,7 @@ struct sim_check {
 	uint64_t locks, fenced_off, refused;
 	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;
 	uint64_t unharmed, broken; /* disks */
+	uint64_t stalls, joins;
 	uint64_t crashes, cuts, strays;
 	uint64_t masks; /* a bit for each way in which the six links of three servers were cut */
 };
@@ -416,6 +443,7 @@ struct sim_plan {
 	int32_t timeout_ms; /* of sessions, at least */
 	/* Limits of the servers, as in inproc_config; low enough to be met, or 0. */
 	uint32_t writes_in_flight, writes_in_flight_all, history_bytes, renew_steps;
+	bool throttles; /* and so are those at which writes wait for the disk */
 	/* Of the bad time that is: */
 	int64_t faults_us; /* how long things go wrong */
 	int64_t pause_us;  /* between two faults, at most */
@@ -452,7 +480,6 @@ struct sim {
 	uint64_t steps;
 	struct rt_rand faults, net, disk, turns, load;
 	struct sim_plan plan;
-	struct rt_blob *members[SIM_SERVERS + 1]; /* as each one's configuration names them */
 	struct sim_server servers[SIM_SERVERS + 1];
 	struct sim_link links[SIM_SERVERS + 1][SIM_SERVERS + 1];
 	struct sim_client clients[SIM_CLIENTS];

@@ -4,8 +4,6 @@
 
 #include <stdio.h>
 
-#include "daemon/raft/raft.h"
-#include "schema/runtime/rt_blob.h"
 #include "schema/runtime/rt_hash.h"
 #include "tests/lib/make.h"
 
@@ -15,7 +13,6 @@ enum fault {
 	FAULT_POWER,  /* all at the same moment */
 	FAULT_HAND_OVER,
 	FAULT_ROLL, /* an orderly restart */
-	FAULT_SAVE,
 	FAULT_DAMAGE,
 	FAULT_CHANGE, /* a server joins, or leaves */
 	FAULT_PAUSE,
@@ -41,35 +38,10 @@ struct rt_slice plan_member(char line[64], uint32_t id, bool observes)
 	return rt_slice_str(line);
 }
 
-/* Of a founder; or of one that comes later, whose configuration names itself as well. */
-static struct rt_blob *voters(uint32_t founders, uint32_t self)
-{
-	struct raft_member list[SIM_SERVERS + 1];
-	uint32_t count = self > founders ? founders + 1 : founders;
-	struct rt_buf b;
-	struct rt_buf extras[SIM_SERVERS + 1];
-	for (uint32_t i = 0; i < count; i++) {
-		char line[64];
-		uint32_t id = i < founders ? i + 1 : self;
-		rt_buf_init(&extras[i], 4096);
-		MAKE(&extras[i], disk_member_extra, { .address = plan_member(line, id, false) });
-		list[i] = (struct raft_member){
-			.id = id, .votes = RAFT_VOTER, .extra = make_slice(&extras[i])
-		};
-	}
-	rt_buf_init(&b, 4096);
-	raft_members_encode(&b, list, count, false);
-	for (uint32_t i = 0; i < count; i++)
-		rt_buf_done(&extras[i]);
-	struct rt_blob *blob = rt_blob_new(rt_slice_of(b.p, b.len));
-	rt_buf_done(&b);
-	return blob;
-}
-
 static void draw_faults(struct sim *sim)
 {
-	static const uint32_t most[FAULTS] = { 8, 6, 3, 6, 4, 10, 6, 6, 8, 4, 4, 3, 10, 10, 4, 4, 4,
-		2, 3, 3, 3 };
+	static const uint32_t most[FAULTS] = { 8, 6, 3, 6, 4, 6, 6, 8, 4, 4, 3, 10, 10, 4, 4, 4, 2,
+		3, 3, 3 };
 	struct rt_rand *r = &sim->faults;
 	struct sim_plan *p = &sim->plan;
 	p->faults_us = 10 * SECOND + sim_draw(r, 50 * SECOND);
@@ -105,12 +77,11 @@ void plan_draw(struct sim *sim)
 		p->history_bytes = (uint32_t)sim_draw(r, 4) * 8192;
 		p->renew_steps = (uint32_t)sim_draw(r, 9);
 	}
+	p->throttles = sim_draw(r, 3) == 0;
 	draw_faults(sim);
 	sim->voters_min = p->founders = p->servers;
 	if (sim_draw(r, 3) == 0)
 		p->servers += (uint32_t)sim_draw(r, SIM_SERVERS + 1 - p->servers);
-	for (uint32_t id = 1; id <= p->servers; id++)
-		sim->members[id] = voters(p->founders, id);
 }
 
 void plan_next(struct sim *sim)
@@ -243,7 +214,8 @@ static void damage(struct sim *sim, struct sim_server *s)
 	}
 	sim->check.damages++;
 	s->p->damaged = true;
-	server_new_folder(s);
+	data_lose(s);
+	server_name_all(s);
 	sim_say(sim, "server %u has an empty disk", s->id);
 }
 
@@ -252,7 +224,7 @@ static void power_cut(struct sim *sim, struct sim_event *event)
 	sim_say(sim, "the power fails");
 	timeline_fault(sim, 0, "power");
 	for (uint32_t id = 1; id <= sim->plan.servers; id++)
-		if (sim->servers[id].up) {
+		if (sim->servers[id].runs) {
 			server_crash(&sim->servers[id], SIM_POWER);
 			sim_after(sim, &sim->servers[id].start, sim_draw(&sim->faults, SECOND));
 		}
@@ -292,7 +264,7 @@ static void disk_fault(struct sim *sim, struct sim_server *s, enum fault fault, 
 	} else if (fault == FAULT_BROKEN) {
 		data_fail(s);
 	} else {
-		data_fill(s, sim_draw(&sim->faults, 2));
+		data_fill(s, (enum sim_room)sim_draw(&sim->faults, SIM_FULL + 1));
 	}
 }
 
@@ -359,10 +331,6 @@ static void act(struct sim *sim, enum fault fault)
 		sim_after(sim, &s->stop, 1 + some_us / 50);
 		sim_after(sim, &s->start, some_us / 5);
 		break;
-	case FAULT_SAVE:
-		if (s->up && !s->save.waits)
-			sim_at(sim, &s->save, sim->now_us);
-		break;
 	case FAULT_CHANGE:
 		change(sim, s);
 		break;
@@ -427,6 +395,8 @@ void plan_heal(struct sim *sim)
 		sim_cancel(sim, &s->relapse);
 		if (s->stuck_until_us > sim->now_us && sim_is_set(&s->disk) && !s->disk.waits)
 			sim_at(sim, &s->disk, sim->now_us);
+		if (sim_is_set(&s->store) && !s->store.waits)
+			sim_at(sim, &s->store, sim->now_us);
 		s->stuck_until_us = 0;
 		if (s->p == NULL)
 			continue;

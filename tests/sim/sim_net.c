@@ -11,6 +11,7 @@
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/lib/inproc_int.h"
 
 #define SILENCE_US (2 * SECOND) /* after which a connection is given up */
 #define STRAY_US SECOND         /* so late at most comes a message that is out of its order */
@@ -64,7 +65,8 @@ static void drop_stuck(struct sim_link *l)
 static void tell(struct sim *sim, uint32_t who, enum node_event_kind kind, uint32_t peer)
 {
 	struct sim_server *s = &sim->servers[who];
-	inproc_peer(server_now(s), kind, peer, (struct rt_slice){ 0 });
+	server_now(s);
+	admit_event(&s->admit, &(struct node_event){ .kind = kind, .peer = peer });
 	server_look(s);
 }
 
@@ -78,6 +80,20 @@ static void link_end(struct sim *sim, struct sim_link *l)
 	sim->trouble_us = sim->now_us > sim->trouble_us ? sim->now_us : sim->trouble_us;
 }
 
+/* Whether `to` accepts the other's hello. */
+static bool greets(struct sim_server *from, struct sim_server *to, bool dialled)
+{
+	struct rt_err err;
+	uint32_t who = 0;
+	int rc = admit_hello(&to->admit, dialled ? from->id : 0,
+		rt_slice_of(from->hello.p, from->hello.len), server_now(to)->now_ms, &who, &err);
+	if (rc != 0)
+		sim_say(to->sim, "%u refuses %u: %s", to->id, from->id, err.text);
+	ASSERT(rc != 0 || who == from->id);
+	server_look(to);
+	return rc == 0;
+}
+
 /* An attempt to connect; or, when it is open, its end after a long silence. */
 static void run_dial(struct sim *sim, struct sim_event *event)
 {
@@ -85,7 +101,7 @@ static void run_dial(struct sim *sim, struct sim_event *event)
 		(struct sim_link *)(void *)((char *)event - offsetof(struct sim_link, dial));
 	struct sim_server *a = &sim->servers[l->from], *b = &sim->servers[l->to];
 	bool blocked = l->blocked || back(sim, l)->blocked;
-	if (!a->up || server_sleeps(a, event))
+	if (!a->runs || !l->wanted || server_sleeps(a, event))
 		return;
 	if (l->open) {
 		if (!blocked)
@@ -99,7 +115,7 @@ static void run_dial(struct sim *sim, struct sim_event *event)
 		plan_dial(sim, l, 100 * MS + sim_draw(&sim->net, SECOND));
 		return;
 	}
-	if (!b->up) {
+	if (!b->runs) {
 		/* the first attempt after a connection broke */
 		bool first = l->tries++ == 0;
 		plan_dial(sim, l, 50 * MS + sim_draw(&sim->net, l->tries < 5 ? 100 * MS : SECOND));
@@ -109,14 +125,18 @@ static void run_dial(struct sim *sim, struct sim_event *event)
 		}
 		return;
 	}
+	if (!greets(a, b, false) || !greets(b, a, true)) {
+		plan_dial(sim, l, 50 * MS + sim_draw(&sim->net, SECOND));
+		return;
+	}
 	l->open = true;
 	l->tries = 0;
 	sim->trouble_us = sim->now_us > sim->trouble_us ? sim->now_us : sim->trouble_us;
 	sim_trace(sim, 20, l->from * 8 + l->to);
-	inproc_met(server_now(a), b->id, b->p);
 	tell(sim, l->from, NODE_CONNECTED, l->to);
-	inproc_met(server_now(b), a->id, a->p);
-	server_look(b);
+	/* the other sees it come, and tries at once */
+	if (!back(sim, l)->open)
+		plan_dial(sim, back(sim, l), delay_us(sim));
 }
 
 static void deliver(struct sim *sim, struct message *m)
@@ -124,7 +144,10 @@ static void deliver(struct sim *sim, struct message *m)
 	struct sim_link *l = m->link;
 	struct sim_server *to = &sim->servers[l->to];
 	sim_trace(sim, rt_hash(m->bytes, m->len, l->from), l->to);
-	inproc_peer(server_now(to), NODE_RECEIVED, l->from, rt_slice_of(m->bytes, m->len));
+	server_now(to);
+	admit_event(&to->admit, &(struct node_event){ .kind = NODE_RECEIVED,
+					.peer = l->from,
+					.message = rt_slice_of(m->bytes, m->len) });
 	rt_free(m);
 	server_look(to);
 }
@@ -135,7 +158,7 @@ static void run_flow(struct sim *sim, struct sim_event *event)
 	struct sim_link *l =
 		(struct sim_link *)(void *)((char *)event - offsetof(struct sim_link, flow));
 	struct sim_server *to = &sim->servers[l->to];
-	if (!to->up || l->blocked || server_sleeps(to, event))
+	if (!to->runs || l->blocked || server_sleeps(to, event))
 		return;
 	while (!rt_list_empty(&l->stuck)) {
 		struct message *m = rt_list_entry(l->stuck.next, struct message, stuck);
@@ -151,7 +174,7 @@ static void run_message(struct sim *sim, struct sim_event *event)
 	struct message *m = (struct message *)event;
 	struct sim_link *l = m->link;
 	struct sim_server *to = &sim->servers[l->to];
-	if (m->epoch != l->epoch || !to->up) {
+	if (m->epoch != l->epoch || !to->runs) {
 		rt_free(m);
 		return;
 	}
@@ -202,18 +225,65 @@ void net_break(struct sim *sim, uint32_t from, uint32_t to)
 	plan_dial(sim, l, delay_us(sim));
 }
 
-void net_server_up(struct sim_server *s)
+/* ---- what a server's admit wants ---- */
+
+static struct sim_link *link_to(void *server, uint32_t id)
 {
-	struct sim *sim = s->sim;
-	for (uint32_t id = 1; id <= sim->plan.servers; id++) {
-		if (id == s->id)
-			continue;
-		sim->links[s->id][id].tries = 1; /* none was broken */
-		plan_dial(sim, &sim->links[s->id][id], delay_us(sim));
-		/* the others see it come, and try at once */
-		if (!sim->links[id][s->id].open)
-			plan_dial(sim, &sim->links[id][s->id], 2 * delay_us(sim));
+	struct sim_server *s = server;
+	ASSERT(id >= 1 && id <= SIM_SERVERS);
+	return &s->sim->links[s->id][id];
+}
+
+static void hook_hello(void *arg, struct rt_slice hello, bool again)
+{
+	struct sim_server *s = arg;
+	rt_buf_clear(&s->hello);
+	rt_buf_slice(&s->hello, hello);
+	for (uint32_t id = 1; again && id <= s->sim->plan.servers; id++) {
+		net_break(s->sim, s->id, id);
+		net_break(s->sim, id, s->id);
 	}
+}
+
+static void hook_dial(void *arg, uint32_t id, struct rt_slice line)
+{
+	struct sim *sim = ((struct sim_server *)arg)->sim;
+	struct sim_link *l = link_to(arg, id);
+	if (l->wanted)
+		return;
+	l->wanted = true;
+	l->tries = 1; /* none was broken */
+	plan_dial(sim, l, delay_us(sim));
+}
+
+static void hook_hang_up(void *arg, uint32_t id)
+{
+	struct sim *sim = ((struct sim_server *)arg)->sim;
+	struct sim_link *l = link_to(arg, id);
+	l->wanted = false;
+	link_end(sim, l);
+	net_break(sim, id, l->from);
+}
+
+static bool hook_connected(void *arg, uint32_t id) { return link_to(arg, id)->open; }
+
+static bool hook_answers(void *arg, uint32_t id)
+{
+	struct sim *sim = ((struct sim_server *)arg)->sim;
+	const struct sim_link *l = link_to(arg, id);
+	return sim->servers[id].runs && !l->blocked && !back(sim, l)->blocked;
+}
+
+static void hook_step(void *arg, const struct node_event *ev)
+{
+	struct node_event timed = *ev;
+	inproc_step(server_now(arg), &timed);
+}
+
+struct admit_hooks net_hooks(struct sim_server *s)
+{
+	return (struct admit_hooks){ s, hook_hello, hook_dial, hook_hang_up, hook_connected,
+		hook_answers, hook_step };
 }
 
 void net_server_down(struct sim_server *s)
@@ -223,6 +293,7 @@ void net_server_down(struct sim_server *s)
 		if (id == s->id)
 			continue;
 		link_end(sim, &sim->links[s->id][id]);
+		sim->links[s->id][id].wanted = false;
 		sim_cancel(sim, &sim->links[s->id][id].dial);
 		if (sim->links[id][s->id].open)
 			net_break(sim, id, s->id);

@@ -3,12 +3,11 @@
 #include "tests/sim/sim.h"
 
 #include "schema/disk_gen.h"
-#include "schema/runtime/rt_blob.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/lib/inproc_int.h"
 
-#define MARK_US (10 * MS)    /* the log's last write is confirmed after so long without another */
-#define SAVE_US (4 * SECOND) /* what the state file does not have waits so long at most */
+#define SLOW_STORE_US (4 * SECOND) /* so long at most takes a turn of the store worker */
 #define SWEEP_US (500 * MS)  /* a shard's loop wakes so often for nothing */
 
 static struct sim_server *server_of(struct sim *sim, const struct sim_event *event)
@@ -46,7 +45,7 @@ bool server_sleeps(struct sim_server *s, struct sim_event *event)
 	return true;
 }
 
-static void note_role(struct sim_server *s)
+static struct node_status note_role(struct sim_server *s)
 {
 	struct node_status st;
 	node_status(s->p->node, &st);
@@ -62,6 +61,7 @@ static void note_role(struct sim_server *s)
 		: st.role == NODE_LOOKING ? SIM_LOOKING
 					  : SIM_FOLLOWING,
 		st.term);
+	return st;
 }
 
 static void soon(struct sim_server *s, struct sim_event *event)
@@ -79,22 +79,65 @@ static int64_t world_us(const struct sim_server *s, int64_t clock_ms)
 	return world * MS;
 }
 
+/* At that time of the server's clock; INT64_MAX: never. */
+static void wake_at(struct sim_server *s, struct sim_event *event, int64_t clock_ms)
+{
+	if (clock_ms == INT64_MAX) {
+		sim_cancel(s->sim, event);
+		return;
+	}
+	int64_t at_us = clock_ms <= s->p->now_ms ? s->sim->now_us + 1 : world_us(s, clock_ms);
+	if (!sim_is_set(event) || (!event->waits && sim_time_of(event) != at_us))
+		sim_at(s->sim, event, at_us);
+}
+
+/* How long a worker's turn takes. */
+static int64_t disk_us(struct sim_server *s)
+{
+	struct sim *sim = s->sim;
+	int64_t us = 50 + sim_draw(&sim->disk, sim->plan.disk_us);
+	if (sim_draw(&sim->disk, 500) == 0)
+		us += sim_draw(&sim->disk, 30 * sim->plan.disk_us);
+	return us;
+}
+
+static void plan_workers(struct sim_server *s, const struct data_due *due)
+{
+	struct sim *sim = s->sim;
+	if (due->log_letters && !sim_is_set(&s->disk)) {
+		int64_t stuck_us = s->stuck_until_us > sim->now_us ? s->stuck_until_us - sim->now_us
+								   : 0;
+		data_sync_begins(s);
+		sim_after(sim, &s->disk, disk_us(s) + stuck_us);
+	}
+	if (due->store_letters && !sim_is_set(&s->store)) {
+		bool slow = sim->check.healed_us == 0 && sim_draw(&sim->disk, 20) == 0;
+		sim_after(sim, &s->store, slow ? sim_draw(&sim->disk, SLOW_STORE_US) : disk_us(s));
+	}
+	/* a worker that is at work does not look at the time */
+	wake_at(s, &s->log, sim_is_set(&s->disk) ? INT64_MAX : due->log_ms);
+	wake_at(s, &s->store_due, sim_is_set(&s->store) ? INT64_MAX : due->store_ms);
+}
+
 void server_look(struct sim_server *s)
 {
 	struct inproc *p = s->p;
 	if (!s->up)
 		return;
-	note_role(s);
+	struct node_status st = note_role(s);
+	bool released = data_end_turn(s, &st);
+	admit_tick(&s->admit, p->now_ms);
+	struct data_due due = data_due(s);
 	inproc_trim(p);
 	for (int32_t err; inproc_reconfigured(p, &err);) {
 		sim_say(s->sim, "server %u: its change of members is answered with %d", s->id, err);
 		s->sim->check.changes += err == 0;
 	}
-	bool core = p->letters != NULL;
+	bool core = p->letters != NULL || due.core_ms == 0;
 	for (uint32_t i = 0; i < SIM_SHARDS; i++) {
 		core = core || p->barriers[i] != 0;
 		if (p->fed[i] < p->batch_count || p->ask_count > 0 || srv_has_work(p->shards[i]) ||
-			s->serves == p->leaderless)
+			s->serves == p->leaderless || released)
 			soon(s, &s->io[i]);
 		else if (!sim_is_set(&s->io[i]) && !rt_list_empty(&s->conns))
 			sim_after(s->sim, &s->io[i], SWEEP_US);
@@ -105,24 +148,13 @@ void server_look(struct sim_server *s)
 			sim_after(s->sim, &s->core, 1 + sim_draw(&s->sim->turns, 60));
 	} else {
 		int64_t wake_ms = node_wake_at_ms(p->node);
+		wake_ms = wake_ms < due.core_ms ? wake_ms : due.core_ms;
 		if (wake_ms == INT64_MAX)
 			sim_cancel(s->sim, &s->core);
 		else
 			sim_at(s->sim, &s->core, world_us(s, wake_ms));
 	}
-	if ((p->writes != NULL || p->jobs != NULL) && !sim_is_set(&s->disk)) {
-		s->syncing = 0;
-		for (const struct inproc_write *w = p->writes; w != NULL; w = w->next)
-			s->syncing = w->number;
-		int64_t us = 50 + sim_draw(&s->sim->disk, s->sim->plan.disk_us);
-		if (sim_draw(&s->sim->disk, 500) == 0)
-			us += sim_draw(&s->sim->disk, 30 * s->sim->plan.disk_us);
-		if (s->stuck_until_us > s->sim->now_us)
-			us += s->stuck_until_us - s->sim->now_us;
-		sim_after(s->sim, &s->disk, us);
-	}
-	if (!sim_is_set(&s->save) && data_is_behind(s))
-		sim_after(s->sim, &s->save, sim_draw(&s->sim->disk, SAVE_US));
+	plan_workers(s, &due);
 }
 
 static void run_io(struct sim *sim, struct sim_event *event)
@@ -144,7 +176,8 @@ static void run_core(struct sim *sim, struct sim_event *event)
 	if (!s->up || server_sleeps(s, event))
 		return;
 	sim_trace(sim, 10, s->id);
-	inproc_core(server_now(s));
+	data_begin_turn(s);
+	inproc_core(s->p);
 	server_look(s);
 }
 
@@ -196,34 +229,45 @@ static void look_at_disk(struct sim_server *s)
 	sim_after(s->sim, &s->start, sim_draw(&s->sim->disk, SECOND));
 }
 
-static void run_disk(struct sim *sim, struct sim_event *event)
+/* Of s->disk, and of s->log unless that has begun meanwhile. */
+static void run_log(struct sim *sim, struct sim_event *event)
 {
 	struct sim_server *s = server_of(sim, event);
-	if (!s->up || server_sleeps(s, event))
+	if (!s->up || server_sleeps(s, event) || sim_is_set(&s->disk))
 		return;
-	sim_trace(sim, 11, s->syncing);
-	inproc_sync_to(server_now(s), s->syncing);
-	sim_after(sim, &s->mark, MARK_US);
+	sim_trace(sim, 11, s->id);
+	data_log_turn(s);
 	look_at_disk(s);
 }
 
-static void run_mark(struct sim *sim, struct sim_event *event)
+static void run_store(struct sim *sim, struct sim_event *event)
 {
 	struct sim_server *s = server_of(sim, event);
 	if (!s->up || server_sleeps(s, event))
 		return;
-	data_mark(s);
+	sim_trace(sim, 12, s->id);
+	data_store_turn(s);
 	look_at_disk(s);
 }
 
-static void run_save(struct sim *sim, struct sim_event *event)
+/* A process that has read its data, until it has an ensemble. */
+static void run_meet(struct sim *sim, struct sim_event *event)
 {
 	struct sim_server *s = server_of(sim, event);
-	if (!s->up || server_sleeps(s, event))
-		return;
-	server_now(s);
-	data_save(s);
-	look_at_disk(s);
+	enum data_met met = data_meet(s);
+	if (met == DATA_WAITS) {
+		sim_after(sim, event, ADMIT_LOOK_MS * MS);
+	} else if (met == DATA_FAILED) {
+		server_crash(s, SIM_KILLED);
+		sim_after(sim, &s->start, sim_draw(&sim->disk, SECOND));
+	} else {
+		data_start(s);
+		inproc_start(s->p);
+		s->up = true;
+		admit_start(&s->admit, s->p->node, &s->p->start, s->p->now_ms);
+		state_check(node_state(s->p->node));
+		server_look(s);
+	}
 }
 
 static void run_start(struct sim *sim, struct sim_event *event)
@@ -241,7 +285,7 @@ static void run_stun(struct sim *sim, struct sim_event *event)
 static void run_relapse(struct sim *sim, struct sim_event *event)
 {
 	struct sim_server *s = server_of(sim, event);
-	if (!s->up)
+	if (!s->runs)
 		return;
 	timeline_fault(sim, s->id, "crash");
 	server_crash(s, SIM_POWER);
@@ -259,6 +303,13 @@ static void hook_send(void *arg, uint32_t to, struct rt_slice message)
 {
 	net_send(arg, to, message);
 }
+static void hook_effects(void *arg, const struct node_effects *fx)
+{
+	struct sim_server *s = arg;
+	if (s->up)
+		admit_effects(&s->admit, fx, s->p->now_ms);
+	data_effects(s, fx);
+}
 static void hook_logs(void *arg, const struct raft_entry *e) { check_logs(arg, e); }
 static void hook_applies(void *arg, const struct raft_entry *e) { check_applies(arg, e); }
 static void hook_applied(void *arg, const struct feed_batch *fb)
@@ -275,9 +326,11 @@ void server_init(struct sim *sim, uint32_t id)
 	*s = (struct sim_server){ .sim = sim,
 		.id = id,
 		.core.run = run_core,
-		.disk.run = run_disk,
-		.mark.run = run_mark,
-		.save.run = run_save,
+		.disk.run = run_log,
+		.log.run = run_log,
+		.store.run = run_store,
+		.store_due.run = run_store,
+		.meet.run = run_meet,
 		.start.run = run_start,
 		.stop.run = run_stop,
 		.stun.run = run_stun,
@@ -289,19 +342,22 @@ void server_init(struct sim *sim, uint32_t id)
 	for (uint32_t i = 0; i < SIM_SHARDS; i++)
 		s->io[i].run = run_io;
 	rt_list_init(&s->conns);
+	rt_buf_init(&s->hello, 1 << 20);
 }
 
-void server_new_folder(struct sim_server *s)
+void server_name_all(struct sim_server *s)
 {
-	for (size_t i = 0; i < sizeof s->p->folder_id; i++)
-		s->p->folder_id[i] = (uint8_t)sim_draw(&s->sim->disk, 256);
-	data_lose(s);
+	uint32_t servers = 0;
+	for (uint32_t id = 1; id <= s->sim->plan.servers; id++)
+		if (id <= s->sim->plan.founders || s->sim->servers[id].p != NULL)
+			servers |= 1u << id;
+	data_configure(s, servers);
 }
 
 void server_start(struct sim_server *s)
 {
 	struct sim *sim = s->sim;
-	if (s->up)
+	if (s->runs)
 		return;
 	sim_cancel(sim, &s->start);
 	sim_say(sim, "server %u starts", s->id);
@@ -310,7 +366,6 @@ void server_start(struct sim_server *s)
 			.seed = rt_rand_u64(&sim->turns),
 			.random = true,
 			.server_id = s->id,
-			.members = rt_blob_slice(sim->members[s->id]),
 			.timeout_min_ms = sim->plan.timeout_ms,
 			.writes_in_flight = sim->plan.writes_in_flight,
 			.writes_in_flight_all = sim->plan.writes_in_flight_all,
@@ -321,59 +376,56 @@ void server_start(struct sim_server *s)
 			.logs = hook_logs,
 			.applies = hook_applies,
 			.applied = hook_applied,
-			.store = &data_store,
+			.effects = hook_effects,
 			.arg = s });
-		/* who comes later has to learn all, before it counts */
-		s->p->damaged = s->id > sim->plan.founders;
+		s->p->damaged =
+			true; /* it does not count until it has an ensemble, and all of its log */
 		data_new(s);
-		server_new_folder(s);
+		server_name_all(s);
 		bool old = sim->plan.old && s->id <= sim->plan.founders && sim_draw(&sim->turns, 2);
 		s->p->config.level_max = old ? DISK_LEVEL - 1 : DISK_LEVEL;
 	}
 	/* an upgrade comes with a restart */
 	if (sim_draw(&sim->turns, 3) == 0)
 		s->p->config.level_max = DISK_LEVEL;
-	if (!data_start(s)) {
-		sim_after(sim, &s->start, sim_draw(&sim->disk, SECOND));
-		return;
-	}
-	s->up = true;
+	struct admit_hooks hooks = net_hooks(s);
+	s->runs = true;
 	s->broken = false;
 	s->leads = 0;
 	s->paused_until_us = 0;
-	inproc_start(server_now(s));
-	state_check(node_state(s->p->node));
-	net_server_up(s);
-	server_look(s);
+	if (data_open(s, &hooks)) {
+		run_meet(sim, &s->meet);
+		return;
+	}
+	server_crash(s, SIM_KILLED);
+	sim_after(sim, &s->start, sim_draw(&sim->disk, SECOND));
 }
 
 void server_crash(struct sim_server *s, enum sim_end how)
 {
 	struct sim *sim = s->sim;
-	if (!s->up)
+	if (!s->runs)
 		return;
-	uint32_t whole = (uint32_t)sim_draw(&sim->disk, 4),
-		 part = (uint32_t)sim_draw(&sim->disk, 5);
 	sim_say(sim, "server %u %s", s->id, how == SIM_STOPPED ? "ends" : "crashes");
 	sim->check.crashes += how != SIM_STOPPED;
-	state_check(node_state(s->p->node));
-	data_end(s, how);
-	if (how == SIM_STOPPED)
-		whole = UINT32_MAX;
-	else if (how == SIM_POWER && sim_draw(&sim->disk, 2))
-		whole = part = 0;
-	s->up = false;
+	if (s->up) {
+		state_check(node_state(s->p->node));
+		data_end(s, how);
+		inproc_kill(s->p, 0, 0);
+	}
+	data_close(s);
+	if (how == SIM_POWER)
+		data_power_fails(s);
+	s->up = s->runs = false;
 	timeline_mark(sim, s->id, SIM_DOWN, 0);
 	s->leads = 0;
-	inproc_kill(s->p, whole, part);
 	net_server_down(s);
 	s->paused_until_us = 0;
 	run_missed(sim, &s->awake);
-	sim_cancel(sim, &s->awake);
-	sim_cancel(sim, &s->core);
-	sim_cancel(sim, &s->disk);
-	sim_cancel(sim, &s->mark);
-	sim_cancel(sim, &s->save);
+	struct sim_event *own[] = { &s->awake, &s->core, &s->disk, &s->log, &s->store,
+		&s->store_due, &s->meet };
+	for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
+		sim_cancel(sim, own[i]);
 	for (uint32_t i = 0; i < SIM_SHARDS; i++)
 		sim_cancel(sim, &s->io[i]);
 }
@@ -402,8 +454,8 @@ void server_done(struct sim_server *s)
 {
 	if (s->p == NULL)
 		return;
-	if (s->up)
-		server_crash(s, SIM_POWER);
+	server_crash(s, SIM_POWER);
+	rt_buf_done(&s->hello);
 	data_free(s);
 	inproc_free(s->p);
 }

@@ -30,6 +30,15 @@ LAYERS = {
     "daemon/store/": (FLOOR, ANY_SYSTEM),
     "daemon/store/log/": (FLOOR + STORE + ["daemon/base/", DISK], ANY_SYSTEM),
     "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
+    "daemon/data/": (
+        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/store/", "daemon/node/",
+                 "daemon/server/srv_ring.h", DISK],
+        ANY_SYSTEM,
+    ),
+    "daemon/offline/": (
+        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/data/data.h", "daemon/os/", "daemon/store/", DISK],
+        ANY_SYSTEM,
+    ),
     "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/server/srv.h", "daemon/node/node.h"], ANY_SYSTEM),
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
@@ -55,8 +64,10 @@ LIBRARIES = {
     "event2/": ["daemon/transport/", "daemon/run/", "libclient/include/"],
     "openssl/": ["daemon/auth/", "daemon/transport/", "libclient/loop/", "libclient/sync/"],
     "jansson.h": ["daemon/os/", "daemon/admin/", "tools/"],
-    "pthread.h": ["daemon/os/", "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH,
-    "stdatomic.h": ["daemon/run/", "libclient/loop/", "libclient/sync/"] + PEERS + BENCH,
+    "pthread.h": ["daemon/data/data_load.c", "daemon/os/",
+                  "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH,
+    "stdatomic.h": ["daemon/data/", "daemon/os/", "daemon/run/",
+                    "libclient/loop/", "libclient/sync/"] + PEERS + BENCH,
 }
 
 # X_int.h is for its own folder only. Others that are not a module's face:
@@ -120,9 +131,7 @@ ALLOWED_CALLS = {
     ("daemon/offline/offline_aside.c", "printf"): "what --set-aside and --new-ensemble did is standard output",
     ("daemon/offline/offline_aside.c", "fprintf"): "and what went wrong is not",
     ("daemon/os/os_say.c", "dprintf"): "one line on the log's own behalf, when it could not be written",
-    ("daemon/data/data_log.c", "usleep"): "the disk is full: nobody tells when it has room again",
-    ("daemon/data/data_store.c", "usleep"): "likewise; and the pace between two slices of a checkpoint",
-    ("daemon/data/data_copy.c", "usleep"): "likewise",
+    ("daemon/run/run_disk.c", "usleep"): "the pace between two slices of a checkpoint",
     ("daemon/run/run_io.c", "usleep"): "the very end: a shard that is done waits for the last of the others, which "
                                        "may still have a write in flight; nothing is served any more",
 }
@@ -151,7 +160,6 @@ UNCOMMENTED = {
     "schema/runtime/rt_buf.h": {"rt_buf_char", "rt_buf_u64", "rt_buf_i64"},
     "schema/runtime/rt_mem.h": {"rt_alloc"},
     "schema/runtime/rt_rand.h": {"rt_rand_seed", "rt_rand_u64"},
-    "daemon/run/run_int.h": {"core_main", "log_main", "store_main", "io_main", "store_want_spare"},
     "daemon/server/srv.h": {"srv_has_proposals"},
     "daemon/state/state_int.h": {"state_stat_of"},
     "daemon/state/view.h": {"state_node_stat"},

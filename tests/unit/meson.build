@@ -46,7 +46,7 @@ foreach name, seconds : { 'test_db': 900, 'test_db_rot': 900, 'test_copy': 300 }
 endforeach
 # A start with both of them, and damage to either.
 test_start = executable('test_start', 'test_start.c', '../lib/make.c', '../lib/sim_disk.c', '../lib/sim_vfs.c',
-  link_with: run_lib, dependencies: [check_dep] + run_deps, include_directories: root_inc, build_by_default: false)
+  dependencies: [check_dep, data_dep], include_directories: root_inc, build_by_default: false)
 test('test_start', test_start, protocol: 'tap', suite: 'store', timeout: 900)
 test('test_start-long', test_start, env: rot_env, protocol: 'tap', suite: 'long', timeout: 7200)
 

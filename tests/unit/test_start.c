@@ -5,12 +5,13 @@
  * The start is the real one (data_start.c). What the threads do while a server runs is done here by one, in an order
  * that makes the two files meet in many ways. Every run of a history makes the same entries, so the digest of the
  * state after each of them is known beforehand. */
-#include "daemon/run/run_int.h"
+#include "daemon/data/data.h"
 
 #include <errno.h>
 #include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "daemon/base/proposals.h"
 #include "daemon/store/db/store_copy.h"
@@ -32,7 +33,7 @@ struct server {
 	struct sim_vfs vfs;
 	struct store_fs fs;
 	struct run_conf conf;
-	struct run run;
+	struct data run;
 	struct feed_batch batch;
 	int64_t session;
 	uint64_t number;    /* of the session's last write */
@@ -48,17 +49,8 @@ struct server {
 
 static void down(struct server *s)
 {
-	struct run *r = &s->run;
 	feed_done(&s->batch);
-	for (struct store_write *w = start_next_cut(r); w != NULL; w = start_next_cut(r)) {
-		store_cut_free(w->cut);
-		rt_free(w);
-	}
-	store_fold_free(r->fold);
-	store_db_close(r->db);
-	node_free(r->node);
-	store_log_close(r->log);
-	srv_ring_free(r->ring);
+	data_done(&s->run);
 	sim_vfs_done(&s->vfs);
 	run_conf_done(&s->conf);
 }
@@ -66,7 +58,6 @@ static void down(struct server *s)
 /* Reads the folder back. The server is to be put down in any case. */
 static int up(struct server *s, struct sim_disk *disk, struct store_log_tail *ret_tail)
 {
-	memset(&s->run, 0, sizeof s->run);
 	s->disk = disk;
 	s->fs = sim_disk_fs(disk);
 	sim_vfs_init(&s->vfs, disk);
@@ -82,13 +73,12 @@ static int up(struct server *s, struct sim_disk *disk, struct store_log_tail *re
 			s->conf.members[i] =
 				(struct run_conf_member){ .id = i + 1, .text = strdup("a:1:1") };
 	}
-	s->run.conf = &s->conf;
-	s->run.fs = &s->fs;
+	data_init(&s->run, &s->conf, &s->fs, NULL);
 	s->run.vfs = s->vfs.name;
-	s->run.log_dir = (char *)(uintptr_t)(FOLDER "/log");
-	atomic_store(&s->run.stopping, true); /* no rests */
 	feed_init(&s->batch);
-	return start_recover(&s->run, ret_tail, &err);
+	int rc = start_recover(&s->run, &err);
+	*ret_tail = s->run.tail;
+	return rc;
 }
 
 static int persist(struct server *s, const struct node_effects *fx)
@@ -519,10 +509,10 @@ START_TEST(test_how_many_changes_may_wait)
 	learn(&d);
 	ck_assert_int_eq(up(&s, &d, &tail), 0);
 	ck_assert_uint_gt(s.run.stored_nodes, 4);
-	s.conf.max_pending_rows = 1;
-	ck_assert_uint_eq(start_changes_max(&s.run), s.run.stored_nodes);
-	s.conf.max_pending_rows = 1000;
-	ck_assert_uint_eq(start_changes_max(&s.run), 1000);
+	s.run.limits.pending_rows = 1;
+	ck_assert_uint_eq(flow_changes_max(&s.run.limits, s.run.stored_nodes), s.run.stored_nodes);
+	s.run.limits.pending_rows = 1000;
+	ck_assert_uint_eq(flow_changes_max(&s.run.limits, s.run.stored_nodes), 1000);
 	down(&s);
 	sim_disk_done(&d);
 }

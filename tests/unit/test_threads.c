@@ -1,14 +1,13 @@
 /* The log and the store thread on real files, with letters from a test that plays the core. */
 #include "daemon/run/run_int.h"
 
-#include <dirent.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
+#include "daemon/data/data_int.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
 #include "tests/unit/unit.h"
@@ -33,11 +32,7 @@ static void up(struct server *s)
 	s->conf.log_segment_bytes = SEGMENT;
 	struct run *r = &s->run;
 	r->conf = &s->conf;
-	r->fs = &store_fs_posix;
-	r->log_dir = folder_join(s->folder, "log");
-	mail_init(&r->core_mail, NULL, NULL);
-	mail_init(&r->log_mail, NULL, NULL);
-	mail_init(&r->store_mail, NULL, NULL);
+	disk_init(r);
 }
 
 static void down(struct server *s)
@@ -45,21 +40,14 @@ static void down(struct server *s)
 	struct run *r = &s->run;
 	char command[100];
 	ck_assert_ptr_null(s->letters);
-	for (struct run_letter *l = mail_take(&r->store_mail), *next; l != NULL; l = next) {
-		next = l->next; /* wishes for spares */
-		rt_free(l);
-	}
-	mail_done(&r->core_mail);
-	mail_done(&r->log_mail);
-	mail_done(&r->store_mail);
+	disk_done(r);
 	(void)snprintf(command, sizeof command, "rm -rf %s", s->folder);
 	OK(system(command));
-	free(r->log_dir);
 	run_conf_done(&s->conf);
 }
 
 /* The next letter to the core, which must be of that kind. */
-static void *letter_of(struct server *s, enum core_letter_kind kind)
+static void *letter_of(struct server *s, enum core_data_kind kind)
 {
 	while (s->letters == NULL)
 		s->letters = mail_wait(&s->run.core_mail, INT64_MAX);
@@ -74,19 +62,6 @@ static void order(struct run_mail *to, int kind)
 	struct run_letter *l = rt_calloc(1, sizeof *l);
 	l->kind = kind;
 	mail_put(to, l);
-}
-
-static int nicer_threads(void)
-{
-	int count = 0;
-	DIR *tasks = opendir("/proc/self/task");
-	ck_assert_ptr_nonnull(tasks);
-	for (const struct dirent *e; (e = readdir(tasks)) != NULL;) {
-		id_t thread = (id_t)strtoul(e->d_name, NULL, 10); /* of the dots 0, this one */
-		count += getpriority(PRIO_PROCESS, thread) > getpriority(PRIO_PROCESS, 0);
-	}
-	closedir(tasks);
-	return count;
 }
 
 static void count_wake(void *arg) { ++*(int *)arg; }
@@ -218,38 +193,6 @@ START_TEST(test_a_reader_that_falls_asleep_is_woken)
 }
 END_TEST
 
-static void no_begin(void *arg) {}
-static void no_gone(void *arg, const char *address) {}
-
-/* What a client held would be counted again before its socket is closed, and the next one closed for it as well. */
-START_TEST(test_who_is_shed_in_a_short_turn_is_the_only_one)
-{
-	struct srv *shard = srv_new(&(struct srv_config){
-		.frame_bytes = 1000, .reply_bytes = 1000, .identity_bytes = 100 });
-	struct tr_loop *loop;
-	struct srv_stats stats;
-	int ends[2][2];
-	OK(tr_loop_new(shard, &(struct tr_hooks){ .begin = no_begin, .gone = no_gone },
-		&(struct tr_options){ 0 }, &loop, NULL));
-	for (int i = 0; i < 2; i++) {
-		OK(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends[i]));
-		tr_adopt(loop, ends[i][0], &(struct srv_peer){ 0 });
-		ck_assert_int_eq(write(ends[i][1], "", 1), 1); /* a frame begins */
-	}
-	tr_wait(loop, false);
-	uint64_t room = srv_client_bytes(shard) - 1;
-	srv_shed(shard, room);
-	ck_assert(!tr_flush_few(loop));
-	srv_shed(shard, room);
-	srv_stats(shard, &stats);
-	ck_assert_uint_eq(stats.shed, 1);
-	tr_loop_free(loop);
-	srv_free(shard);
-	close(ends[0][1]);
-	close(ends[1][1]);
-}
-END_TEST
-
 /* ---- the helper ---- */
 
 struct calls {
@@ -289,25 +232,6 @@ START_TEST(test_shared_calls_are_made_once_and_waited_for)
 }
 END_TEST
 
-/* It would wait for a busy processor while whom it helps, and waits for it, leaves another idle. */
-START_TEST(test_the_helper_may_go_on_everywhere)
-{
-	struct run_helper h;
-	pthread_t thread;
-	cpu_set_t mine, its;
-	OK(sched_getaffinity(0, sizeof mine, &mine));
-	helper_init(&h);
-	OK(pthread_create(&thread, NULL, helper_main, &h));
-	for (int i = 0; i < 2; i++) /* behind the first it runs for certain */
-		helper_share(&h, call, &(struct calls){ .caller = pthread_self() }, 1000);
-	OK(pthread_getaffinity_np(thread, sizeof its, &its));
-	ck_assert(CPU_EQUAL(&its, &mine));
-	helper_stop(&h);
-	OK(pthread_join(thread, NULL));
-	helper_done(&h);
-}
-END_TEST
-
 /* ---- the log thread ---- */
 
 static void log_up(struct server *s, uint64_t have_index)
@@ -317,7 +241,7 @@ static void log_up(struct server *s, uint64_t have_index)
 		.segment_bytes = SEGMENT, .create = have_index == 0, .have_index = have_index
 	};
 	memset(&o.ids, 1, sizeof o.ids);
-	OK(store_log_open(s->run.fs, s->run.log_dir, &o, &s->run.log, &tail, NULL));
+	OK(store_log_open(s->run.data.fs, s->run.data.log_dir, &o, &s->run.data.log, &tail, NULL));
 	OK(pthread_create(&s->run.log_thread, NULL, log_main, &s->run));
 }
 
@@ -325,7 +249,8 @@ static void log_down(struct server *s)
 {
 	order(&s->run.log_mail, LOG_STOP);
 	OK(pthread_join(s->run.log_thread, NULL));
-	store_log_close(s->run.log);
+	store_log_close(s->run.data.log);
+	s->run.data.log = NULL;
 }
 
 static const char text[5000] = "entry";
@@ -372,14 +297,14 @@ static uint32_t fetched(struct server *s, uint32_t peer, uint64_t first)
 /* The state file has everything: what may go has gone when it returns, a file in each turn of the thread. */
 static uint64_t recycled(struct server *s, uint64_t pin_index)
 {
-	atomic_store(&s->run.state_index, 1000);
-	atomic_store(&s->run.pin_index, pin_index);
+	atomic_store(&s->run.data.gauges.state_index, 1000);
+	atomic_store(&s->run.data.gauges.pin_index, pin_index);
 	order(&s->run.log_mail, LOG_RECYCLE);
 	for (int turn = 0; turn < 20; turn++) {
 		fetch(s, 2, 1000, 0);
 		ck_assert_uint_eq(fetched(s, 2, 1000), 1);
 	}
-	return atomic_load(&s->run.log_first);
+	return atomic_load(&s->run.data.gauges.log_first);
 }
 
 START_TEST(test_entries_for_other_servers)
@@ -396,7 +321,7 @@ START_TEST(test_entries_for_other_servers)
 		at += n;
 		ck_assert_uint_eq(fetched(&s, 3, 1000), 1);
 	}
-	ck_assert_uint_eq(atomic_load(&s.run.log_first), 1);
+	ck_assert_uint_eq(atomic_load(&s.run.data.gauges.log_first), 1);
 
 	/* what somebody wants is kept, but not for ever */
 	s.conf.log_retain_bytes = 2 * SEGMENT;
@@ -414,8 +339,6 @@ START_TEST(test_entries_for_other_servers)
 	ck_assert_uint_gt(fetched(&s, 2, first), 0);
 	fetch(&s, 2, first, 10000); /* nobody waits for this one any more */
 	log_down(&s);
-	for (struct run_letter *l = mail_take(&s.run.core_mail); l != NULL; l = NULL)
-		fetched_free((struct core_fetched *)l);
 	down(&s);
 }
 END_TEST
@@ -426,14 +349,14 @@ START_TEST(test_a_new_segment_lets_an_old_one_go)
 	struct server s;
 	up(&s);
 	s.conf.log_retain_bytes = 2 * SEGMENT;
-	atomic_store(&s.run.state_index, 1000);
+	atomic_store(&s.run.data.gauges.state_index, 1000);
 	log_up(&s, 0);
 	write_entries(&s, 1000);
 	for (int turn = 0; turn < 2; turn++) {
 		fetch(&s, 2, 1000, 0);
 		ck_assert_uint_eq(fetched(&s, 2, 1000), 1);
 	}
-	ck_assert_uint_gt(atomic_load(&s.run.log_recycled), 0);
+	ck_assert_uint_gt(atomic_load(&s.run.data.gauges.log_recycled), 0);
 	log_down(&s);
 	down(&s);
 }
@@ -453,7 +376,7 @@ static void store_up(struct server *s, uint8_t folder)
 {
 	struct store_db_meta meta;
 	struct store_log_ids ids = ids_of(folder);
-	OK(start_open_state(&s->run, &ids, &meta, NULL));
+	OK(start_open_state(&s->run.data, &ids, &meta, NULL));
 	OK(pthread_create(&s->run.store_thread, NULL, store_main, &s->run));
 }
 
@@ -461,7 +384,6 @@ static void store_down(struct server *s)
 {
 	order(&s->run.store_mail, STORE_STOP);
 	OK(pthread_join(s->run.store_thread, NULL));
-	store_db_close(s->run.db);
 }
 
 /* A tree that grows, and what of it the state file does not have yet. */
@@ -554,7 +476,7 @@ static bool send_piece(struct server *a, struct server *b, struct raft_want *wan
 	struct core_installed **ret)
 {
 	struct store_log_ids ids = ids_of(1);
-	copy_ask(&a->run, want);
+	copy_ask(&a->run.data, want);
 	struct core_piece *p = letter_of(a, CORE_PIECE);
 	ck_assert_uint_eq(p->piece.peer, 2);
 	ck_assert_uint_eq(p->piece.offset, want->offset);
@@ -562,7 +484,7 @@ static bool send_piece(struct server *a, struct server *b, struct raft_want *wan
 	if (spoil)
 		p->bytes[p->piece.bytes.len / 2] ^= 4;
 	bool last = p->piece.last;
-	copy_arrival(&b->run, &p->piece, &ids);
+	copy_arrival(&b->run.data, &p->piece, &ids);
 	rt_free(p);
 	if (last) {
 		*ret = letter_of(b, CORE_INSTALLED);
@@ -592,7 +514,7 @@ START_TEST(test_a_state_goes_over)
 	written(&a);
 
 	/* raft waits for an answer, also when there is no state that would do */
-	copy_ask(&a.run, &(struct raft_want){ .peer = 2, .index = UINT32_MAX });
+	copy_ask(&a.run.data, &(struct raft_want){ .peer = 2, .index = UINT32_MAX });
 	struct core_piece *none = letter_of(&a, CORE_PIECE);
 	ck_assert(none->piece.peer == 2 && none->piece.transfer == 0);
 	rt_free(none);
@@ -618,11 +540,11 @@ START_TEST(test_a_state_goes_over)
 	struct state_counts n;
 	state_counts(i->state, &n);
 	ck_assert_uint_eq(n.nodes, 3004);
-	ck_assert_uint_eq(atomic_load(&b.run.state_index), 3001);
+	ck_assert_uint_eq(atomic_load(&b.run.data.gauges.state_index), 3001);
 
 	/* the newest state, once the log has nothing behind the older one any more */
 	installed_free(i);
-	atomic_store(&a.run.log_first, (unsigned long long)t.index);
+	atomic_store(&a.run.data.gauges.log_first, (unsigned long long)t.index);
 	want = (struct raft_want){ .peer = 2 };
 	while (!send_piece(&a, &b, &want, false, &i))
 		continue;
@@ -630,8 +552,6 @@ START_TEST(test_a_state_goes_over)
 	must_be_same(i->state, t.state);
 	installed_free(i);
 
-	/* who took it would hold up clients on a busy machine; who gave it would fall behind for no reason */
-	ck_assert_int_eq(nicer_threads(), getpriority(PRIO_PROCESS, 0) < PRIO_MAX - 1);
 	store_down(&a);
 	store_down(&b);
 	log_down(&b);
@@ -651,9 +571,7 @@ int main(void)
 	tcase_add_test(tc, test_a_reader_that_falls_asleep_is_woken);
 	tcase_add_test(tc, test_only_one_stands_in_and_only_for_who_sleeps_without_letters);
 	tcase_add_test(tc, test_a_reader_that_wakes_waits_for_its_stand_in);
-	tcase_add_test(tc, test_who_is_shed_in_a_short_turn_is_the_only_one);
 	tcase_add_test(tc, test_shared_calls_are_made_once_and_waited_for);
-	tcase_add_test(tc, test_the_helper_may_go_on_everywhere);
 	tcase_add_test(tc, test_a_new_segment_lets_an_old_one_go);
 	tcase_add_test(tc, test_entries_for_other_servers);
 	tcase_add_test(tc, test_a_state_goes_over);

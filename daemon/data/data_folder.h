@@ -1,0 +1,25 @@
+/* The data directory as a directory: its lock, and the marker files in it. */
+#ifndef PANDO_DATA_FOLDER_H
+#define PANDO_DATA_FOLDER_H
+
+#include "daemon/conf/conf.h"
+#include "daemon/store/store_file.h"
+
+/* The data folder, and the log's if that is another, made if need be, and locked against a second
+ * server for as long as the descriptors (-1 for none) are open. 0 or PANDO_E... */
+int folder_open(const struct run_conf *conf, int ret_lock_fds[2], struct rt_err *ret_err);
+/* For who only reads: a shared lock, which a server holds against. -1 and text when one serves the folder. */
+int folder_look(const struct run_conf *conf, struct rt_err *ret_err);
+/* The mark of a data folder whose state is not the majority's: the entry after which that was found; 0: there is no
+ * mark, or no folder. A start on it serves nobody (node_config); --set-aside takes it away with the state. */
+#define FOLDER_DIFFERS_NAME "state.differs"
+uint64_t folder_differs(const struct store_fs *fs, const char *dir);
+int folder_mark_differs(
+	const struct store_fs *fs, const char *dir, uint64_t index, struct rt_err *ret_err);
+/* The state file of an ensemble that is begun anew, until it is in its place: see offline_aside.c. */
+#define FOLDER_ANEW_NAME "state.anew"
+bool folder_is_anew(const char *dir);
+/* dir/name; the caller frees it. */
+char *folder_join(const char *dir, const char *name);
+
+#endif

@@ -1,0 +1,65 @@
+/* Inside of daemon/data. */
+#ifndef PANDO_DATA_INT_H
+#define PANDO_DATA_INT_H
+
+#include "daemon/data/data.h"
+#include "daemon/os/os_clock.h"
+#include "daemon/os/os_heap.h"
+#include "daemon/os/os_say.h"
+
+/* The message is that queue's reader's from now on. */
+static inline void data_post(struct data *r, enum data_queue to, struct run_letter *letter)
+{
+	r->hooks.post(r->hooks.arg, to, letter);
+}
+
+/* Messages that a worker has been given and has not dealt with, oldest first. Zeroed when empty. */
+struct data_backlog {
+	struct run_letter *first;
+	struct run_letter *last;
+};
+/* Adds one at the end. */
+void backlog_add(struct data_backlog *b, struct run_letter *letter);
+/* Takes the oldest out; there has to be one. */
+struct run_letter *backlog_take(struct data_backlog *b);
+
+/* ---- data_store.c ---- */
+
+/* Whether the disk has less room than what has been accepted may need; from any thread. */
+bool store_room_short(struct data *r);
+/* A store_db_pace_fn; arg is the data directory. */
+uint32_t store_pace(void *arg, uint64_t bytes);
+/* Whether a file of so many bytes may be made beside the state file; for the store thread. */
+bool store_has_room(struct data *r, uint64_t bytes);
+
+/* ---- data_copy.c, on the store thread. Those that return an int: as a worker's turn. ---- */
+
+struct run_copy;
+struct run_copy *copy_new(struct data *r);
+void copy_free(struct run_copy *c);
+/* Answers with CORE_PIECE. */
+int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err);
+/* PANDO_ENOSPC is no failure: the piece will come again, and should not at once. */
+int copy_take(struct run_copy *c, const struct store_arrival *a, struct rt_err *ret_err);
+int copy_reset(struct run_copy *c, struct rt_err *ret_err); /* the log has begun anew */
+void copy_tick(struct run_copy *c);                         /* time has passed */
+/* For the core: orders to the store thread. */
+void copy_ask(struct data *r, const struct raft_want *want);
+void copy_arrival(struct data *r, const struct raft_piece *piece, const struct store_log_ids *ids);
+
+/* ---- data_start.c ---- */
+
+/* Whether other servers have what this one's disk may have lost. */
+bool start_has_others(const struct run_conf *conf);
+/* Gives a state file another name that is damaged, as the error says: others have the state. */
+int start_set_aside(struct data *r, struct rt_err *inout_err);
+/* The nodes of a state. */
+uint64_t start_count_nodes(const struct state *state);
+/* What is in the fold, as a cut for the store thread; the caller's. */
+struct store_write *start_cut(struct data *r);
+/* The oldest cut of what was read back, the caller's; NULL when there is none left. */
+struct store_write *start_next_cut(struct data *r);
+/* A line now and then while something long is read. */
+void start_progress(int64_t *said_ms, const char *what, uint64_t n, uint64_t index);
+
+#endif

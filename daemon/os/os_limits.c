@@ -1,0 +1,122 @@
+#include "daemon/os/os_limits.h"
+
+#include <fcntl.h>
+#include <sched.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "schema/runtime/rt_buf.h"
+
+#define TEXT_BYTES 4096
+#define PATH_BYTES 8192
+#define CPUS_MAX 8192 /* the most that Linux can be built for */
+
+/* The start of dir/name as a string; empty when it cannot be read. */
+static void read_text(const char *dir, const char *name, char ret[TEXT_BYTES])
+{
+	struct rt_buf path;
+	rt_buf_init(&path, PATH_BYTES);
+	rt_buf_fmt(&path, "%s/%s", dir, name);
+	rt_buf_char(&path, '\0');
+	int fd = path.overflow ? -1 : open((const char *)path.p, O_RDONLY | O_CLOEXEC);
+	ssize_t n = fd >= 0 ? read(fd, ret, TEXT_BYTES - 1) : 0;
+	ret[n > 0 ? n : 0] = '\0';
+	if (fd >= 0)
+		close(fd);
+	rt_buf_done(&path);
+}
+
+/* Field `index` of a file of numbers. 0 for anything else, such as "max" or -1: both mean no limit. */
+static uint64_t read_number(const char *dir, const char *name, int index)
+{
+	char text[TEXT_BYTES];
+	read_text(dir, name, text);
+	const char *p = text;
+	for (; index > 0; index--) {
+		p += strcspn(p, " ");
+		p += strspn(p, " ");
+	}
+	return *p >= '0' && *p <= '9' ? strtoull(p, NULL, 10) : 0;
+}
+
+/* Whether a list such as "cpu,cpuacct" has the name. */
+static bool lists(const char *list, const char *name)
+{
+	for (size_t n; *list != '\0'; list += n + (list[n] == ',')) {
+		n = strcspn(list, ",");
+		if (n == strlen(name) && memcmp(list, name, n) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* The limit that one cgroup's directory sets; UINT64_MAX for none. */
+typedef uint64_t cgroup_limit_fn(const char *dir, bool v2);
+
+/* The least over a cgroup and its ancestors. A container may see only its own cgroup, mounted as
+ * the top one: directories that are missing set no limit. controllers is "" for v2. */
+static uint64_t least_on_path(
+	const char *root, const char *controllers, const char *path, cgroup_limit_fn *limit_of)
+{
+	struct rt_buf dir;
+	uint64_t least = UINT64_MAX;
+	rt_buf_init(&dir, PATH_BYTES);
+	rt_buf_fmt(&dir, "%s/sys/fs/cgroup/%s", root, controllers);
+	size_t top = dir.len;
+	rt_buf_str(&dir, path);
+	rt_buf_char(&dir, '\0');
+	for (size_t end = dir.len - 1; !dir.overflow && end >= top; end--) {
+		if (dir.p[end] != '/' && dir.p[end] != '\0')
+			continue;
+		dir.p[end] = '\0';
+		uint64_t limit = limit_of((const char *)dir.p, *controllers == '\0');
+		least = limit < least ? limit : least;
+	}
+	rt_buf_done(&dir);
+	return least;
+}
+
+/* The lines of /proc/self/cgroup are ID:CONTROLLERS:PATH; see cgroups(7). */
+static uint64_t cgroup_limit(const char *root, const char *controller, cgroup_limit_fn *limit_of)
+{
+	char text[TEXT_BYTES];
+	uint64_t least = UINT64_MAX;
+	read_text(root, "proc/self/cgroup", text);
+	for (char *rest = text, *line; (line = strsep(&rest, "\n")) != NULL;) {
+		strsep(&line, ":");
+		const char *controllers = strsep(&line, ":");
+		if (line == NULL || (*controllers != '\0' && !lists(controllers, controller)))
+			continue;
+		uint64_t limit = least_on_path(root, controllers, line, limit_of);
+		least = limit < least ? limit : least;
+	}
+	return least;
+}
+
+static uint64_t cpu_limit_of(const char *dir, bool v2)
+{
+	uint64_t quota = read_number(dir, v2 ? "cpu.max" : "cpu.cfs_quota_us", 0);
+	uint64_t period = read_number(dir, v2 ? "cpu.max" : "cpu.cfs_period_us", v2 ? 1 : 0);
+	return quota == 0 || period == 0 ? UINT64_MAX : (quota - 1) / period + 1;
+}
+
+uint64_t os_cgroup_cpus(const char *root) { return cgroup_limit(root, "cpu", cpu_limit_of); }
+
+uint32_t os_cpu_count(void)
+{
+	cpu_set_t mask[CPUS_MAX / CPU_SETSIZE];
+	long count = sched_getaffinity(0, sizeof mask, mask) == 0 ? CPU_COUNT_S(sizeof mask, mask)
+								  : sysconf(_SC_NPROCESSORS_ONLN);
+	uint64_t quota = os_cgroup_cpus("");
+	if (count < 1)
+		return 1;
+	return (uint32_t)(quota < (uint64_t)count ? quota : (uint64_t)count);
+}
+
+uint64_t os_resident_bytes(void)
+{
+	uint64_t pages = read_number("/proc/self", "statm", 1);
+	return pages > 0 ? pages * (uint64_t)sysconf(_SC_PAGESIZE) : UINT64_MAX;
+}

@@ -1,0 +1,17 @@
+/* How much of the machine this process may use, and does. */
+#ifndef PANDO_OS_LIMITS_H
+#define PANDO_OS_LIMITS_H
+
+#include <stdint.h>
+
+/* CPUs that it can keep busy: its affinity mask, capped by its cgroups' quota. At least 1. */
+uint32_t os_cpu_count(void);
+
+/* The tightest CPU quota of its cgroup and that one's ancestors (v1 or v2), in CPUs, rounded up;
+ * UINT64_MAX for none. root is put before /proc and /sys: "" except in tests. */
+uint64_t os_cgroup_cpus(const char *root);
+
+/* Its resident memory; UINT64_MAX when that is not known. */
+uint64_t os_resident_bytes(void);
+
+#endif
