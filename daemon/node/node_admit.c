@@ -7,7 +7,7 @@
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_mem.h"
 
-#define FORMER_MS 5000
+#define GUEST_MS 5000
 #define SECOND_MS 4000 /* by then a connection to a machine that has gone is known to be dead */
 
 void admit_init(struct admit *a, const struct admit_config *config)
@@ -114,6 +114,29 @@ static int is_second(struct admit *a, uint32_t dialled, const struct peer_hello 
 		h->from);
 }
 
+static struct caller *caller_place(struct admit *a, uint32_t id)
+{
+	for (uint32_t i = 0; i < NODE_MEMBERS_MAX; i++)
+		if (a->callers[i].server_id == id || a->callers[i].server_id == 0)
+			return &a->callers[i];
+	return &a->callers[id % NODE_MEMBERS_MAX];
+}
+
+static void note_caller(struct admit *a, const struct peer_hello *h)
+{
+	struct rt_reader r = rt_reader_of(h->members.p, h->members.len);
+	struct peer_server_line line;
+	while (rt_left(&r) > 0 && peer_server_line_decode(&r, &line) == 0) {
+		if (line.server_id != h->from || line.address.len == 0 ||
+			line.address.len > ADMIT_LINE_BYTES)
+			continue;
+		struct caller *c = caller_place(a, h->from);
+		c->server_id = h->from;
+		c->line_bytes = line.address.len;
+		memcpy(c->line, line.address.p, line.address.len);
+	}
+}
+
 int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_t now_ms,
 	uint32_t *ret_from, struct rt_err *ret_err)
 {
@@ -151,6 +174,7 @@ int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_
 				"two servers with one number, or a folder from elsewhere; stop the wrong one, "
 				"move its data folder away, and start it again: the others will fill a new one",
 				h.from);
+		note_caller(a, &h);
 		admit_event(a, &(struct node_event){ .kind = NODE_MET,
 				       .peer = h.from,
 				       .folder_id = h.folder_id,
@@ -180,6 +204,30 @@ static bool is_among(const uint32_t *ids, uint32_t count, uint32_t id)
 	return false;
 }
 
+/* Keeps the connection to a server that is no member for a while longer. False: it was no guest. */
+static bool keep_guest(struct admit *a, uint32_t id, int64_t now_ms)
+{
+	uint32_t i = 0;
+	while (i < a->guest_count && a->guests[i].server_id != id)
+		i++;
+	bool known = i < a->guest_count;
+	if (i < NODE_MEMBERS_MAX)
+		a->guests[i] = (struct guest){ id, now_ms + GUEST_MS };
+	a->guest_count += !known && i < NODE_MEMBERS_MAX;
+	return known;
+}
+
+/* A member that was away while others were added does not know them, but one of them may lead now, or need its vote.
+ * Answers travel on the connection that the sender makes, so it dials the address that the other gave in its hello. */
+static void answer_stranger(struct admit *a, uint32_t to, int64_t now_ms)
+{
+	if (is_among(a->dialled, a->dialled_count, to))
+		return;
+	const struct caller *c = caller_place(a, to);
+	if (c->server_id == to && !keep_guest(a, to, now_ms))
+		dial(a, to, rt_slice_of(c->line, c->line_bytes));
+}
+
 /* The members have changed. */
 static void update(struct admit *a, int64_t now_ms)
 {
@@ -193,29 +241,30 @@ static void update(struct admit *a, int64_t now_ms)
 	}
 	/* whoever leaves may lead until the others have taken over, and has to be heard so long */
 	for (uint32_t i = 0; i < a->dialled_count; i++)
-		if (!is_among(now, count, a->dialled[i]) &&
-			!is_among(a->former, a->former_count, a->dialled[i])) {
-			a->former[a->former_count++ % NODE_MEMBERS_MAX] = a->dialled[i];
-			a->former_until_ms = now_ms + FORMER_MS;
-		}
+		if (!is_among(now, count, a->dialled[i]))
+			keep_guest(a, a->dialled[i], now_ms);
 	memcpy(a->dialled, now, sizeof now);
 	a->dialled_count = count;
 }
 
 void admit_tick(struct admit *a, int64_t now_ms)
 {
-	if (a->former_count == 0 || now_ms < a->former_until_ms)
-		return;
-	for (uint32_t i = 0; i < a->former_count && i < NODE_MEMBERS_MAX; i++)
-		if (!is_among(a->dialled, a->dialled_count, a->former[i]))
-			a->config.hooks.hang_up(a->config.hooks.arg, a->former[i]);
-	a->former_count = 0;
+	for (uint32_t i = a->guest_count; i-- > 0;) {
+		uint32_t id = a->guests[i].server_id;
+		if (now_ms < a->guests[i].until_ms)
+			continue;
+		a->guests[i] = a->guests[--a->guest_count];
+		if (!is_among(a->dialled, a->dialled_count, id))
+			a->config.hooks.hang_up(a->config.hooks.arg, id);
+	}
 }
 
 void admit_effects(struct admit *a, const struct node_effects *fx, int64_t now_ms)
 {
 	if (fx->members_changed)
 		update(a, now_ms);
+	for (size_t i = 0; i < fx->message_count; i++)
+		answer_stranger(a, fx->messages[i].to, now_ms);
 	if (a->formed || node_applied_index(a->node) <= a->config.initial_zxid)
 		return;
 	a->formed = true;

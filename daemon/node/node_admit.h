@@ -15,6 +15,7 @@
 #include "daemon/node/node_meet.h"
 
 #define ADMIT_LINES_BYTES (8u << 10) /* of server lines in a hello */
+#define ADMIT_LINE_BYTES 640u        /* of one: two host names of full length, and the rest */
 
 /* A server.N line of the configuration. */
 struct admit_line {
@@ -74,10 +75,18 @@ struct admit {
 			other_life; /* that has connected while this one was believed to be there */
 		int64_t other_ms;   /* since when */
 	} reached[NODE_MEMBERS_MAX];
-	uint32_t former
-		[NODE_MEMBERS_MAX]; /* that are no members any more, but are heard until then */
-	uint32_t former_count;
-	int64_t former_until_ms;
+	/* Where those of this ensemble that have connected say that they are. */
+	struct caller {
+		uint32_t server_id;
+		uint32_t line_bytes;
+		uint8_t line[ADMIT_LINE_BYTES];
+	} callers[NODE_MEMBERS_MAX];
+	/* Servers that are dialled for a while, though they are no members as far as this one knows. */
+	struct guest {
+		uint32_t server_id;
+		int64_t until_ms;
+	} guests[NODE_MEMBERS_MAX];
+	uint32_t guest_count;
 };
 
 /* Calls no hook, and owns nothing that would have to be freed. */
