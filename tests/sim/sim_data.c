@@ -1,5 +1,5 @@
 /* A server's data directory as it ships (daemon/data), on a disk of tests/lib/sim_disk.h, which loses, tears, refuses
- * and rots. This file carries the messages between its parts, and holds what they say against what was done to the disk.
+ * and rots. This file carries the messages between its parts, and holds them against what was done to the disk.
  *
  * A process that ends leaves its disk as the system has it; a machine that does loses of what was not synced whatever
  * it likes; and either may come in the midst of a write. */
