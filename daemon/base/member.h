@@ -10,6 +10,8 @@
 #include "schema/runtime/rt_err.h"
 
 #define MEMBER_ID_MAX 255u
+/* The apply level from which a member may have id 0; older versions take 0 for "nobody". */
+#define MEMBER_ID_ZERO_LEVEL 3u
 
 /* Slices point into the text. */
 struct member {

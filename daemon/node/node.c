@@ -236,7 +236,7 @@ static void step_proposals(struct node *n, const struct node_event *ev)
 	size_t at = 0;
 	struct proposal p;
 	uint8_t *payload;
-	bool leads = raft_accepts(n->raft) && !forward_has_unsent(n);
+	bool leads = members_accept_clients(n) && !forward_has_unsent(n);
 	while ((payload = proposals_next(ev->proposals, ev->proposals_len, &at, &p)) != NULL) {
 		struct feed_origin origin = { .shard = ev->shard, .conn = p.conn };
 		if (leads)
@@ -308,7 +308,7 @@ static void step_received(struct node *n, const struct node_event *ev)
 		room_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_DIGEST)
 		digest_receive(n, &h, &r);
-	else if (h.kind == PEER_MESSAGE_RECONFIG)
+	else if (h.kind == PEER_MESSAGE_RECONFIG || h.kind == PEER_MESSAGE_RECONFIG_CHECK)
 		members_receive_reconfig(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_RECONFIGURED)
 		members_receive_reconfigured(n, &h, &r);

@@ -298,7 +298,7 @@ static void send_some(struct node *n)
 void forward_go_on(struct node *n)
 {
 	struct node_forward *f = &n->forward;
-	uint32_t leader = n->now.has_leader ? n->now.leader : 0;
+	uint32_t leader = n->now.has_leader ? n->now.leader : UINT32_MAX;
 	if (f->leader != leader || f->term != n->now.term) {
 		f->leader = leader;
 		f->term = n->now.term;
@@ -306,9 +306,9 @@ void forward_go_on(struct node *n)
 	}
 	if (!forward_has_unsent(n))
 		return;
-	if (raft_accepts(n->raft))
+	if (members_accept_clients(n))
 		propose_all(n);
-	else if (leader != 0 && leader != n->config.server_id)
+	else if (n->now.has_leader && leader != n->config.server_id)
 		while (forward_has_unsent(n) && f->flight_bytes < LIMIT_APPEND_WINDOW_BYTES)
 			send_some(n);
 }
@@ -380,7 +380,7 @@ void forward_receive(struct node *n, const struct peer_header *h, struct rt_read
 			continue;
 		uint8_t *p = x->payload + (payload.p - x->payload);
 		/* while leadership is handed over, it waits here as well: it may remain */
-		if (raft_accepts(n->raft) && !forward_has_unsent(n))
+		if (members_accept_clients(n) && !forward_has_unsent(n))
 			node_propose(n, p, payload.len, &x->chunk,
 				(struct feed_origin){ .shard = FEED_NO_SHARD });
 		else

@@ -33,7 +33,7 @@ struct node_forward {
 	uint64_t number; /* of the last message in it */
 	/* That the stream is for. */
 	uint64_t term;
-	uint32_t leader;
+	uint32_t leader; /* UINT32_MAX: none */
 	/* Streams that come here. */
 	struct forward_source {
 		uint32_t from;
@@ -97,6 +97,7 @@ struct node_change {
 	uint64_t number; /* the shard's; of an own client's */
 	struct disk_change_made name;
 	struct rt_blob *request; /* encoded peer_reconfig, until it is answered */
+	bool denied;             /* the client lacks permission: validate, but never propose */
 	bool told;               /* the leader knows of it, or works on it */
 	int64_t told_ms;         /* when that was; at first, when it was asked for */
 	bool answered;
@@ -132,6 +133,9 @@ void members_learn(struct node *n);
 void members_tick(struct node *n);
 /* Whether no change of the members is on its way: who is one, a majority knows. */
 bool members_settled(const struct node *n);
+/* Whether this server leads and may append clients' entries. A new ensemble logs its member list
+ * first, so that no session sees /zookeeper/config empty. */
+bool members_accept_clients(const struct node *n);
 void members_met(struct node *n, uint32_t server_id, const uint8_t folder_id[16], uint32_t level);
 void members_ask(struct node *n, const struct node_event *ev);
 void members_receive_reconfig(struct node *n, const struct peer_header *h, struct rt_reader *r);

@@ -12,16 +12,20 @@
  * A client's wish goes to the leader, which makes one change of it; it is answered when that is committed and applied
  * where the client is. Which servers exist, and who may want something else, is for the client's server to look at. */
 #include "daemon/base/member.h"
+#include "daemon/base/properties.h"
 #include "daemon/node/node_int.h"
+#include "daemon/server/srv.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/wire_gen.h"
 
-#define LOOK_MS 50       /* so often the leader looks whether something is to be done */
-#define TELL_MS 1000     /* so often it is told what it has not answered: both can be lost */
-#define GIVE_UP_MS 3000  /* without a leader: whoever asked should ask somebody else */
-#define ANSWERS_KEPT 16u /* of changes, for servers that ask again in the same term */
-#define LAG_MAX 1024u    /* entries that a server may be behind when it gets its vote */
+#define LOOK_MS 50           /* so often the leader looks whether something is to be done */
+#define TELL_MS 1000         /* so often it is told what it has not answered: both can be lost */
+#define GIVE_UP_MS 3000      /* without a leader: whoever asked should ask somebody else */
+#define ANSWERS_KEPT 16u     /* of changes, for servers that ask again in the same term */
+#define LAG_MAX 1024u        /* entries that a server may be behind when it gets its vote */
+#define CHECK_LEVEL 3u       /* from which a leader understands RECONFIG_CHECK */
+#define LINE_BYTES_MAX 1024u /* a server line with two host names of full length fits */
 
 /* ---- lists of members ---- */
 
@@ -136,18 +140,43 @@ static bool list_put(struct list *l, uint32_t id, uint8_t votes, struct rt_slice
 	return true;
 }
 
+/* Whether ZooKeeper's clients could not parse this line. If so, *ret is the corrected member. */
+static bool needs_completion(struct rt_slice line, struct member *ret)
+{
+	return member_parse(line, ret, NULL) == 0 && member_complete(ret);
+}
+
+/* Earlier versions logged such lines. They are corrected by a new entry rather than in apply, so
+ * that members of different versions keep identical trees. */
+static bool list_needs_completion(const struct list *l)
+{
+	struct member m;
+	for (uint32_t i = 0; i < l->count; i++)
+		if (needs_completion(l->extra[i].address, &m))
+			return true;
+	return false;
+}
+
 static enum raft_answer list_propose(struct node *n, struct list *l)
 {
-	struct rt_buf b;
+	struct rt_buf b, line;
 	rt_buf_init(&b, UINT32_MAX / 4);
+	rt_buf_init(&line, LINE_BYTES_MAX);
 	size_t at[NODE_MEMBERS_MAX];
 	for (uint32_t i = 0; i < l->count; i++) {
-		size_t bytes = disk_member_extra_size(&l->extra[i]);
+		struct disk_member_extra extra = l->extra[i];
+		struct member m;
+		if (needs_completion(extra.address, &m)) {
+			rt_buf_clear(&line);
+			member_print(&m, &line);
+			extra.address = rt_slice_of(line.p, line.len);
+		}
+		size_t bytes = disk_member_extra_size(&extra);
 		at[i] = b.len;
 		uint8_t *p = rt_buf_grow(&b, bytes);
 		ASSERT(p != NULL);
 		struct rt_writer w = rt_writer_of(p, bytes);
-		disk_member_extra_encode(&w, &l->extra[i]);
+		disk_member_extra_encode(&w, &extra);
 		for (uint32_t k = 0; i == 0 && k < l->made_count; k++) {
 			p = rt_buf_grow(&b, DISK_CHANGE_MADE_BYTES);
 			ASSERT(p != NULL);
@@ -160,6 +189,7 @@ static enum raft_answer list_propose(struct node *n, struct list *l)
 			rt_slice_of(b.p + at[i], (i + 1 < l->count ? at[i + 1] : b.len) - at[i]);
 	enum raft_answer a = raft_change(n->raft, l->v, l->count);
 	rt_buf_done(&b);
+	rt_buf_done(&line);
 	return a;
 }
 
@@ -305,6 +335,11 @@ static void raise_level(struct node *n)
 		}
 	if (met == n->member_count && level > n->level)
 		n->level = level;
+	/* An older version cannot work with a member 0. The level makes it stop and say why. */
+	bool has_zero = n->member_count > 0 && (n->config.server_id == 0 || n->members[0] == 0);
+	if (has_zero && n->level < MEMBER_ID_ZERO_LEVEL &&
+		n->config.level_max >= MEMBER_ID_ZERO_LEVEL)
+		n->level = MEMBER_ID_ZERO_LEVEL;
 }
 
 /* C1. True when somebody is given a vote: one at a time, so that a majority is never made of newcomers. */
@@ -368,7 +403,8 @@ void members_ask(struct node *n, const struct node_event *ev)
 	struct wire_reconfig_request q = { 0 };
 	struct rt_reader r = rt_reader_of(ev->message.p, ev->message.len);
 	int rc = wire_reconfig_request_decode(&r, &q);
-	bool numbered = ev->write_number != 0;
+	bool denied = ev->write_number == SRV_RECONFIG_DENIED;
+	bool numbered = ev->write_number != 0 && !denied;
 	struct peer_reconfig wish = {
 		.asker = numbered ? (uint64_t)ev->session_id : n->changes.asker,
 		.number = numbered ? (uint64_t)ev->write_number : ++n->changes.number,
@@ -378,6 +414,7 @@ void members_ask(struct node *n, const struct node_event *ev)
 		.config_version = q.config_version,
 	};
 	struct node_change *x = change_add(n, &wish);
+	x->denied = denied;
 	x->told_ms = n->now_ms;
 	x->from = n->config.server_id;
 	x->shard = ev->shard;
@@ -406,65 +443,105 @@ static bool next_part(struct rt_slice *rest, struct rt_slice *ret)
 	return true;
 }
 
-static bool number_of(struct rt_slice text, uint32_t *ret)
-{
-	uint32_t v = 0;
-	for (uint32_t i = 0; i < text.len; i++) {
-		if (text.p[i] < '0' || text.p[i] > '9' || v > 1000000)
-			return false;
-		v = v * 10 + (text.p[i] - '0');
-	}
-	*ret = v;
-	return text.len > 0 && v > 0;
-}
-
-/* server.N=LINE. Who votes goes on to, unless it is to observe from now on; others get their votes later (C1). */
-static bool join(struct list *l, const struct list *before, struct rt_slice part)
+/* server.N=LINE. Who votes goes on to, unless it is to observe from now on; others get their votes later (C1).
+ * The line is copied to `lines`, which must not have to grow. */
+static bool join(
+	struct list *l, const struct list *before, const struct property *p, struct rt_buf *lines)
 {
 	static const char prefix[] = "server.";
+	const size_t skip = sizeof prefix - 1;
 	struct member m;
-	const uint8_t *is = part.len > 0 ? memchr(part.p, '=', part.len) : NULL;
 	uint32_t id;
-	if (is == NULL || part.len < sizeof prefix ||
-		memcmp(part.p, prefix, sizeof prefix - 1) != 0)
+	if (p->key.len <= skip || memcmp(p->key.p, prefix, skip) != 0 ||
+		!member_parse_id(rt_slice_of(p->key.p + skip, p->key.len - skip), &id) ||
+		member_parse(p->value, &m, NULL) != 0)
 		return false;
-	const uint8_t *digits = part.p + sizeof prefix - 1;
-	if (is < digits || !number_of(rt_slice_of(digits, (size_t)(is - digits)), &id))
-		return false;
-	struct rt_slice line = rt_slice_of(is + 1, (size_t)(part.p + part.len - is - 1));
-	if (member_parse(line, &m, NULL) != 0)
-		return false;
+	ASSERT(p->value.len <= lines->cap - lines->len);
+	struct rt_slice line = rt_slice_of(lines->p + lines->len, p->value.len);
+	rt_buf_slice(lines, p->value);
 	bool votes = list_has(before, id) && before->v[list_place(before, id)].votes && !m.observer;
 	return list_put(l, id, votes ? RAFT_VOTER : 0, line);
 }
 
-/* What a request makes of the members. ZK_OK or the code of its answer. */
-static int32_t wanted(const struct list *before, const struct peer_reconfig *q, struct list *l)
+/* As in ZooKeeper, the text is a properties file in which a comma also ends a line. A full list may
+ * have the version line of /zookeeper/config, which is ignored. */
+static bool join_all(struct list *l, const struct list *before, struct rt_slice text, bool full,
+	struct rt_buf *lines)
+{
+	if (text.len == 0)
+		return true;
+	uint8_t *copy = rt_alloc(text.len);
+	for (uint32_t i = 0; i < text.len; i++)
+		copy[i] = text.p[i] == ',' ? '\n' : text.p[i];
+	struct properties reader;
+	struct property p;
+	properties_init(&reader, rt_slice_of(copy, text.len), LINE_BYTES_MAX);
+	bool good = rt_buf_reserve(lines, text.len); /* unescaping only shortens */
+	while (good && properties_next(&reader, &p))
+		good = p.error == PROPERTY_OK &&
+		       ((full && rt_slice_is(p.key, "version")) || join(l, before, &p, lines));
+	properties_done(&reader);
+	rt_free(copy);
+	return good && lines->len > 0;
+}
+
+/* Whether the request sets this member's line. Only such lines are validated, so that a bad list
+ * that an earlier version accepted can be repaired step by step. */
+static bool is_changed(const struct list *l, uint32_t i, const struct list *before)
+{
+	return !list_has(before, l->v[i].id) ||
+	       !rt_slice_eq(
+		       l->extra[i].address, before->extra[list_place(before, l->v[i].id)].address);
+}
+
+static bool shares_address(const struct list *l, const struct list *before)
+{
+	for (uint32_t i = 0; i < l->count; i++)
+		for (uint32_t k = 0; k < l->count; k++)
+			if (k != i && is_changed(l, i, before) &&
+				member_same_address(l->extra[i].address, l->extra[k].address))
+				return true;
+	return false;
+}
+
+/* Limits that ZooKeeper does not have. */
+static bool ids_are_usable(const struct node *n, const struct list *l, const struct list *before)
+{
+	for (uint32_t i = 0; i < l->count; i++) {
+		uint32_t id = l->v[i].id;
+		if (is_changed(l, i, before) &&
+			(id > MEMBER_ID_MAX || (id == 0 && n->level < MEMBER_ID_ZERO_LEVEL)))
+			return false;
+	}
+	return true;
+}
+
+/* What a request makes of the members; false if it is malformed. New lines point into `lines`. */
+static bool wanted(const struct list *before, const struct peer_reconfig *q, struct list *l,
+	struct rt_buf *lines)
 {
 	struct rt_slice part, rest = q->leaving_servers;
 	uint32_t id;
 	bool whole = q->new_members.len > 0, some = q->joining_servers.len + rest.len > 0;
 	if (whole == some)
-		return ZK_BAD_ARGUMENTS;
+		return false;
 	*l = *before;
 	while (next_part(&rest, &part)) {
-		if (!number_of(part, &id))
-			return ZK_BAD_ARGUMENTS;
+		if (!member_parse_id(part, &id))
+			return false;
 		list_remove(l, id);
 	}
-	rest = whole ? q->new_members : q->joining_servers;
 	if (whole)
 		l->count = 0;
-	while (next_part(&rest, &part))
-		if (!join(l, before, part))
-			return ZK_BAD_ARGUMENTS;
+	if (!join_all(l, before, whole ? q->new_members : q->joining_servers, whole, lines))
+		return false;
 	for (uint32_t i = 0; i < l->count; i++) {
 		uint32_t was = list_place(before, l->v[i].id);
 		if (list_has(before,
 			    l->v[i].id)) /* a list that begins anew has forgotten the folders */
 			memcpy(l->extra[i].folder_id, before->extra[was].folder_id, 16);
 	}
-	return ZK_OK;
+	return !shares_address(l, before);
 }
 
 static void answer(struct node_change *x, int32_t err, uint64_t index)
@@ -472,6 +549,34 @@ static void answer(struct node_change *x, int32_t err, uint64_t index)
 	x->answered = true;
 	x->err = err;
 	x->index = index;
+}
+
+/* The checks after version and syntax, in ZooKeeper's order: the new quorum, then the ACL. pando's
+ * own limits come last, so that they never replace an error that ZooKeeper would report. */
+static void propose_change(
+	struct node *n, struct node_change *x, const struct list *before, struct list *after)
+{
+	switch (raft_check_change(n->raft, after->v, after->count)) {
+	case RAFT_DONE:
+		break;
+	case RAFT_NOT_LEADER:
+	case RAFT_BUSY:
+		return; /* again in a moment */
+	case RAFT_NO_QUORUM:
+		answer(x, ZK_NEW_CONFIG_NO_QUORUM, 0);
+		return;
+	case RAFT_BAD:
+		answer(x, ZK_BAD_ARGUMENTS, 0);
+		return;
+	}
+	if (x->denied) {
+		answer(x, ZK_NO_AUTH, 0);
+	} else if (!ids_are_usable(n, after, before)) {
+		answer(x, ZK_BAD_ARGUMENTS, 0);
+	} else {
+		note_made(after, &x->name);
+		x->told = list_propose(n, after) == RAFT_DONE;
+	}
 }
 
 /* The leader takes one at a time. */
@@ -482,7 +587,7 @@ static void begin_change(struct node *n, struct node_change *x, const struct lis
 	struct rt_reader r = rt_reader_of(x->request->bytes, x->request->len);
 	int rc = peer_reconfig_decode(&r, &q);
 	ASSERT(rc == 0); /* looked at when it came */
-	if (was_made(before, &x->name)) {
+	if (!x->denied && was_made(before, &x->name)) {
 		answer(x, ZK_OK, n->now.members_index); /* C3 */
 		return;
 	}
@@ -493,26 +598,13 @@ static void begin_change(struct node *n, struct node_change *x, const struct lis
 		answer(x, ZK_BAD_VERSION, 0);
 		return;
 	}
-	int32_t err = wanted(before, &q, &after);
-	if (err != ZK_OK) {
-		answer(x, err, 0);
-		return;
-	}
-	note_made(&after, &x->name);
-	switch (list_propose(n, &after)) {
-	case RAFT_DONE:
-		x->told = true;
-		break;
-	case RAFT_NOT_LEADER:
-	case RAFT_BUSY:
-		break; /* again in a moment */
-	case RAFT_NO_QUORUM:
-		answer(x, ZK_NEW_CONFIG_NO_QUORUM, 0);
-		break;
-	case RAFT_BAD:
+	struct rt_buf lines;
+	rt_buf_init(&lines, x->request->len);
+	if (wanted(before, &q, &after, &lines))
+		propose_change(n, x, before, &after);
+	else
 		answer(x, ZK_BAD_ARGUMENTS, 0);
-		break;
-	}
+	rt_buf_done(&lines);
 }
 
 static void send_answer(struct node *n, const struct node_change *x)
@@ -521,6 +613,14 @@ static void send_answer(struct node *n, const struct node_change *x)
 	struct rt_writer w =
 		letter_begin(n, x->from, PEER_MESSAGE_RECONFIGURED, peer_reconfigured_size(&m));
 	peer_reconfigured_encode(&w, &m);
+}
+
+static bool leader_can_check(const struct node *n)
+{
+	for (uint32_t i = 0; i < n->changes.met_count; i++)
+		if (n->changes.met[i].server_id == n->now.leader)
+			return n->changes.met[i].level >= CHECK_LEVEL;
+	return false;
 }
 
 /* At a server that does not lead. */
@@ -537,10 +637,15 @@ static void tell_leader(struct node *n)
 				answer(x, ZK_CONNECTION_LOSS, 0);
 			continue;
 		}
+		if (x->denied && !leader_can_check(n)) {
+			answer(x, ZK_NO_AUTH, 0);
+			continue;
+		}
 		x->told = true;
 		x->told_ms = n->now_ms;
-		struct rt_writer w =
-			letter_begin(n, n->now.leader, PEER_MESSAGE_RECONFIG, x->request->len);
+		/* A message kind of its own: no leader can mistake it for a permitted request. */
+		uint8_t kind = x->denied ? PEER_MESSAGE_RECONFIG_CHECK : PEER_MESSAGE_RECONFIG;
+		struct rt_writer w = letter_begin(n, n->now.leader, kind, x->request->len);
 		rt_put_bytes(&w, x->request->bytes, x->request->len);
 	}
 }
@@ -574,6 +679,19 @@ bool members_settled(const struct node *n)
 	return !n->now.joint && n->now.members_index <= n->now.committed;
 }
 
+/* Whether the configuration names members that the log does not have yet. */
+static bool is_unlisted(const struct node *n)
+{
+	struct list l;
+	return n->now.members_index == 0 && n->first_members != NULL && list_read(n, &l) &&
+	       l.count > 0 && l.extra[0].address.p != NULL;
+}
+
+bool members_accept_clients(const struct node *n)
+{
+	return raft_accepts(n->raft) && !is_unlisted(n);
+}
+
 void members_tick(struct node *n)
 {
 	struct list now;
@@ -583,7 +701,7 @@ void members_tick(struct node *n)
 		tell_leader(n);
 		return;
 	}
-	if (n->now_ms < c->look_ms && !any_open(n))
+	if (n->now_ms < c->look_ms && !any_open(n) && !is_unlisted(n))
 		return;
 	c->look_ms = n->now_ms + LOOK_MS;
 	raise_level(n);
@@ -606,12 +724,13 @@ void members_tick(struct node *n)
 		if (c->v[i].answered)
 			continue;
 		begin_change(n, &c->v[i], &now);
-		return;
+		if (!c->v[i].answered) /* refused requests must not hold up the next */
+			return;
 	}
 	if (now.count == 0 || now.extra[0].address.p == NULL)
 		return; /* a server alone, which no configuration names: its log is its own, and needs no list */
 	bool first = n->now.members_index == 0;
-	if (put_folders(n, &now) || first || give_vote(n, &now))
+	if (put_folders(n, &now) || first || list_needs_completion(&now) || give_vote(n, &now))
 		(void)list_propose(n, &now); /* whatever hinders it, the next tick tries again */
 }
 
@@ -629,7 +748,9 @@ void members_receive_reconfig(struct node *n, const struct peer_header *h, struc
 			return;
 		}
 	}
-	change_add(n, &q)->from = h->from;
+	struct node_change *x = change_add(n, &q);
+	x->from = h->from;
+	x->denied = h->kind == PEER_MESSAGE_RECONFIG_CHECK;
 }
 
 void members_receive_reconfigured(struct node *n, const struct peer_header *h, struct rt_reader *r)

@@ -159,6 +159,9 @@ enum raft_answer {
 
 /* Proposes new members, votes 0 or RAFT_VOTER. Voters change through a joint configuration; it ends by itself. */
 enum raft_answer raft_change(struct raft *r, const struct raft_member *members, uint32_t count);
+/* What raft_change would answer now; nothing is proposed. */
+enum raft_answer raft_check_change(
+	const struct raft *r, const struct raft_member *members, uint32_t count);
 
 /* Hands leadership over to that voter, 0 for the one that has most. Proposals wait meanwhile; given up after an
  * election timeout. */

@@ -290,7 +290,8 @@ static uint32_t join_members(const struct members *old, const struct raft_member
 	return n;
 }
 
-enum raft_answer raft_change(struct raft *r, const struct raft_member *members, uint32_t count)
+enum raft_answer raft_check_change(
+	const struct raft *r, const struct raft_member *members, uint32_t count)
 {
 	const struct members *m = members_now(r);
 	if (r->role != RAFT_LEADER)
@@ -314,9 +315,17 @@ enum raft_answer raft_change(struct raft *r, const struct raft_member *members, 
 		return RAFT_NO_QUORUM;
 	struct raft_member both[MEMBERS_MAX];
 	bool joint;
-	uint32_t n = join_members(m, members, count, both, &joint);
-	if (n > MEMBERS_MAX)
-		return RAFT_BAD;
+	return join_members(m, members, count, both, &joint) > MEMBERS_MAX ? RAFT_BAD : RAFT_DONE;
+}
+
+enum raft_answer raft_change(struct raft *r, const struct raft_member *members, uint32_t count)
+{
+	enum raft_answer answer = raft_check_change(r, members, count);
+	if (answer != RAFT_DONE)
+		return answer;
+	struct raft_member both[MEMBERS_MAX];
+	bool joint;
+	uint32_t n = join_members(members_now(r), members, count, both, &joint);
 	/* learners come and go at once: no majority changes */
 	return joint ? change_members(r, both, n, true) : change_members(r, members, count, false);
 }

@@ -181,14 +181,17 @@ bool srv_next_auth(struct srv *s, struct srv_auth *ret);
 bool srv_auth_add(struct srv *s, uint64_t conn, struct rt_slice scheme, struct rt_slice id);
 void srv_auth_answer(struct srv *s, uint64_t conn, bool accepted);
 
-/* A client that may wants other members: the body of its request, valid until the next call. The driver answers when
+/* A client wants other members: the body of its request, valid until the next call. The driver answers when
  * what came of it is in the feed, or with the code of the protocol that says why nothing did. ZK_CONNECTION_LOSS:
  * nobody knows, and the connection ends. */
+#define SRV_RECONFIG_DENIED INT64_MIN
 struct srv_reconfig {
 	uint64_t conn;
 	struct rt_slice request;
 	int64_t session_id;
-	int64_t write_number; /* 0: of a client that numbers none */
+	/* 0: of a client that numbers none. SRV_RECONFIG_DENIED: the client lacks permission, so the
+	 * request only gets validated, and ZK_NO_AUTH if it is valid. */
+	int64_t write_number;
 };
 bool srv_next_reconfig(struct srv *s, struct srv_reconfig *ret);
 void srv_reconfigured(struct srv *s, uint64_t conn, int32_t err);

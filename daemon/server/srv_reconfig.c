@@ -104,15 +104,15 @@ enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_
 	struct rt_slice request = rt_slice_of(r->p, rt_left(r));
 	if (c->reconfig == NOT_ASKED) {
 		const struct znode *n = state_find(view, rt_slice_str(CONFIG_NODE));
-		if (wire_reconfig_request_decode(r, &q) != 0)
-			c->reconfig_err = ZK_MARSHALLING_ERROR;
-		else if (!s->config.skip_acl && n != NULL &&
-			 !state_permits(view, n, WIRE_PERM_WRITE, conn_identities(c)))
-			c->reconfig_err = ZK_NO_AUTH;
-		else {
-			ask(s, c, request, numbered ? number.number : 0);
+		if (wire_reconfig_request_decode(r, &q) == 0) {
+			/* ZooKeeper reports a missing permission only if nothing else is wrong. */
+			bool denied = !s->config.skip_acl && n != NULL &&
+				      !state_permits(view, n, WIRE_PERM_WRITE, conn_identities(c));
+			int64_t write_number = numbered ? number.number : 0;
+			ask(s, c, request, denied ? SRV_RECONFIG_DENIED : write_number);
 			return WAIT_ANSWER;
 		}
+		c->reconfig_err = ZK_MARSHALLING_ERROR;
 	}
 	answer(s, c, h, numbered ? &number : NULL, view);
 	return SERVED;

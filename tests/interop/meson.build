@@ -10,6 +10,8 @@ test('kazoo', debian_python, args: [files('test_kazoo.py')], env: interop_env, d
   suite: ['fast', 'interop'], timeout: 600)
 test('zkcli', debian_python, args: [files('test_zkcli.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop'], timeout: 600)
+test('reconfig-file', debian_python, args: [files('test_reconfig_file.py')], env: interop_env, depends: pandod_exe,
+  suite: ['fast', 'interop'], timeout: 600)
 
 # Debian's package has no pkg-config file.
 zookeeper_mt_dep = cc.find_library('zookeeper_mt', has_headers: 'zookeeper/zookeeper.h', required: false)

@@ -12,6 +12,8 @@ test('daemon', debian_python, args: [files('test_daemon.py')], env: proc_env, de
   suite: ['fast', 'proc', 'threads'], timeout: 600)
 test('members', debian_python, args: [files('test_members.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc', 'threads'], timeout: 600)
+test('reconfig', debian_python, args: [files('test_reconfig.py')], env: proc_env, depends: pandod_exe,
+  suite: ['fast', 'proc'], timeout: 600)
 test('kill9', debian_python, args: [files('test_kill9.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc'], timeout: 900)
 test('kill9-long', debian_python, args: [files('test_kill9.py'), '--rounds', '200'], env: proc_env, depends: pandod_exe,

@@ -621,7 +621,7 @@ START_TEST(test_members_that_make_no_sense_are_refused_and_nothing_is_proposed)
 		{ NULL, NULL, NULL },              /* nothing is wanted */
 		{ NULL, "3", "server.1=a:1:2;3" }, /* both ways at once */
 		{ NULL, "three", NULL },
-		{ NULL, "0", NULL },
+		{ NULL, "-1", NULL },
 		{ NULL, "3,,1", NULL },
 		{ NULL, "99999999999", NULL },
 		{ NULL, "1,2,3", NULL }, /* nobody is left */
@@ -812,14 +812,14 @@ START_TEST(test_change_of_members_is_no_stale_wish_when_a_leader_is_found_at_las
 END_TEST
 
 /* Server 1 leads in term 1, and says behind that entry that server 3 has that folder. */
-static void say_folder(uint64_t prev_index, uint8_t folder)
+static void say_members(uint64_t prev_index, uint8_t folder, const char *address)
 {
 	uint8_t list[300], entry[400], bytes[600];
 	struct rt_writer w = rt_writer_of(list, sizeof list);
 	for (uint32_t id = 1; id <= 3; id++) {
 		uint8_t extra[100];
 		struct rt_writer x = rt_writer_of(extra, sizeof extra);
-		struct disk_member_extra e = { .address = rt_slice_str("host:2888:3888") };
+		struct disk_member_extra e = { .address = rt_slice_str(address) };
 		memset(e.folder_id, id == 3 ? folder : 0, sizeof e.folder_id);
 		disk_member_extra_encode(&x, &e);
 		disk_member_encode(&w, &(struct disk_member){ .server_id = id,
@@ -839,6 +839,27 @@ static void say_folder(uint64_t prev_index, uint8_t folder)
 	ck_assert(!w.full);
 	say(PEER_MESSAGE_APPEND, 1, bytes, &w);
 }
+
+static void say_folder(uint64_t prev_index, uint8_t folder)
+{
+	say_members(prev_index, folder, "host:2888:3888");
+}
+
+START_TEST(test_leader_corrects_lines_with_equal_ports_that_an_earlier_version_logged)
+{
+	uint32_t id;
+	struct rt_slice line;
+	join_three();
+	say_members(0, 1, "host:2881:2881:participant");
+	lead();
+	has_all();
+	now_ms += 100;
+	has_all();
+	step((struct node_event){ .kind = NODE_TICK });
+	ck_assert(node_member_at(n, 2, &id, &line));
+	ck_assert(rt_slice_is(line, "host:2881:3881:participant"));
+}
+END_TEST
 
 static void meet_folder(uint8_t folder)
 {
@@ -964,6 +985,7 @@ int main(void)
 	tcase_add_test(
 		t, test_change_of_members_that_was_made_is_no_stale_wish_when_it_comes_again);
 	tcase_add_test(t, test_members_are_not_synced_before_their_votes_count_without_the_leader);
+	tcase_add_test(t, test_leader_corrects_lines_with_equal_ports_that_an_earlier_version_logged);
 	tcase_add_test(t, test_answer_to_a_change_of_members_that_was_lost_is_sent_again);
 	tcase_add_test(t, test_change_of_members_that_was_lost_is_asked_for_again);
 	tcase_add_test(t, test_change_of_members_is_no_stale_wish_when_a_leader_is_found_at_last);

@@ -1,0 +1,45 @@
+#!/usr/bin/env python3
+"""ZooKeeper's Java client parses /zookeeper/config, and zkCli.sh sends it back with reconfig -file."""
+
+import os
+import subprocess
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
+
+import pandotest  # noqa: E402
+
+ZKCLI = "/usr/share/zookeeper/bin/zkCli.sh"
+
+
+def round_trip(t):
+    """zkCli parses the file with the class that Curator uses for the znode, and rejects equal ports."""
+    settings = {"server.1": "127.0.0.1:%d" % pandotest.free_port(), "standaloneEnabled": "false",
+                "reconfigEnabled": "true", "skipACL": "yes"}
+    with t.server(settings) as server, server.client() as client:
+        text = client.must("get", "/zookeeper/config")[0].decode()
+        added = "server.2=127.0.0.1:%d:%d:participant;127.0.0.1:%d" % tuple(pandotest.free_port() for _ in range(3))
+        path = os.path.join(server.folder, "members.cfg")
+        with open(path, "w", encoding="ascii") as out:
+            out.write(added + "\n" + text)
+        done = subprocess.run([ZKCLI, "-server", server.hosts, "reconfig", "-file", path], cwd=server.folder,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=240, check=False,
+                              env=dict(os.environ, ZOO_LOG_DIR=server.folder))
+        t.ok("Committed new configuration" in done.stdout, "zkCli's output: %s" % done.stdout[-2000:])
+        after = client.must("get", "/zookeeper/config")[0].decode()
+        t.eq(after.splitlines()[:-1], [text.splitlines()[0], added], "the members")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    if not os.access(ZKCLI, os.X_OK) or pandotest.ZooKeeper.missing():
+        pandotest.skip("zkCli.sh is missing (package zookeeper)")
+    runner = pandotest.Runner(options, server_class)
+    runner.run("reconfig -file with a line that had no election port", round_trip)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
