@@ -111,11 +111,11 @@ static int wait_until_taken(struct app *a, struct holding *h, int64_t patience_m
 	while (r == OK && !h->taken && !h->failed) {
 		int64_t left = until - app_now();
 		if (left <= 0)
-			return a->main.up
-				       ? not_now(a, h->path)
-				       : app_fail(a, REFUSED,
-						 "%s: not acquired in time, because the connection to the servers is down",
-						 h->path);
+			return a->main.up ? not_now(a, h->path)
+					  : app_fail(a, REFUSED,
+						    "%s: not acquired in time, "
+						    "because the connection to the servers is down",
+						    h->path);
 		r = app_turn(a, left > 60000 ? 60000 : (int)left, -1);
 	}
 	int why = pando_grant_result(h->grant);

@@ -16,7 +16,8 @@ struct run_guard {
 /* Runs argv, found in PATH, and waits for its end. env: count strings NAME=VALUE beside the present ones and
  * PANDO_SERVERS. guard may be
  * NULL. Its exit status, 128 and the signal's number when one ended it, or FAILED after a message when it cannot be
- * run. Ctrl-C is the program's to obey; any other signal that would kill this process ends the program, and then whoever called this looks
+ * run. Ctrl-C is the program's to obey; any other signal that would kill this process ends the program, and then
+ * whoever called this looks
  * at app_told_to_end before going on to something else. */
 int run_program(struct app *a, char *const *argv, const char *const *env, size_t count,
 	struct run_guard *guard);
