@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "daemon/data/data.h"
+#include "daemon/os/os_json.h"
 #include "schema/runtime/rt_mem.h"
 
 /* Exit statuses. */
@@ -298,20 +299,6 @@ static int dump_line(void *arg, struct rt_slice line)
 	return ferror(stdout) ? PANDO_EIO : 0;
 }
 
-static void dump_json_text(const uint8_t *p, size_t n)
-{
-	putchar('"');
-	for (size_t i = 0; i < n; i++) {
-		if (p[i] == '"' || p[i] == '\\')
-			printf("\\%c", p[i]);
-		else if (p[i] < 0x20 || p[i] >= 0x7f)
-			printf("\\u%04x", p[i]);
-		else
-			putchar(p[i]);
-	}
-	putchar('"');
-}
-
 /* The fields behind the header, as the kind has them; false when they cannot be decoded. */
 static bool dump_fields(uint8_t kind, struct rt_reader *r, struct rt_buf *out)
 {
@@ -391,19 +378,26 @@ static int dump_record(void *arg, const struct store_log_record *record)
 {
 	struct rt_buf text;
 	rt_buf_init(&text, 1u << 30);
-	printf("{\"log\":\"%s\",\"term\":%llu,\"index\":%llu,\"record\":",
-		record->kind == DISK_RECORD_KIND_ENTRY   ? "entry"
-		: record->kind == DISK_RECORD_KIND_RESET ? "reset"
-							 : "hard_state",
-		(unsigned long long)record->term, (unsigned long long)record->index);
 	if (record->kind == DISK_RECORD_KIND_ENTRY)
 		dump_entry(record->payload, &text);
 	else if (record->kind == DISK_RECORD_KIND_HARD_STATE)
 		rt_buf_fmt(&text, "term %llu", (unsigned long long)record->term);
-	dump_json_text(text.p, text.len);
-	printf("}\n");
+	const char *kind = record->kind == DISK_RECORD_KIND_ENTRY   ? "entry"
+			   : record->kind == DISK_RECORD_KIND_RESET ? "reset"
+								    : "hard_state";
+	json_t *row = json_object();
+	os_json_set(row, "log", json_string(kind));
+	os_json_set(row, "term", json_integer((json_int_t)record->term));
+	os_json_set(row, "index", json_integer((json_int_t)record->index));
+	os_json_set(row, "record", os_json_latin1(rt_slice_of(text.p, text.len)));
 	rt_buf_done(&text);
-	return ferror(stdout) ? PANDO_EIO : 0;
+
+	struct rt_buf line;
+	rt_buf_init(&line, UINT32_MAX);
+	os_json_write(row, OS_JSON_ASCII, &line);
+	int rc = dump_line(NULL, rt_slice_of(line.p, line.len));
+	rt_buf_done(&line);
+	return rc;
 }
 
 static void dump_report(void *arg, const struct store_log_report *r)
