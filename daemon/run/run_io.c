@@ -143,6 +143,8 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 		.renew_steps = LIMIT_RENEW_STEPS,
 		.zxid = state_zxid(node_state(r->data.node)),
 		.skip_acl = conf->skip_acl,
+		.exists_needs_read = conf->exists_needs_read,
+		.hide_event_zxid = !conf->watch_event_zxid,
 		.reconfig_enabled = conf->reconfig_enabled,
 		.members_change = r->pr != NULL,
 	};

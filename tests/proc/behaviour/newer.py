@@ -1,7 +1,7 @@
 """What ZooKeeper added after 3.8.0: the zxid of a watch event, and READ for exists."""
 
 from behaviour import area, rule
-from zkwire import CHANGED
+from zkwire import ALL, CHANGED, CREATED, NOAUTH, NONODE, OK, READ, acl_world
 
 
 def event_zxids(s, **handshake):
@@ -34,3 +34,47 @@ def replayed_zxid(t, s):
         reply = c.call("set_watches", seen, [root], [], [])
         t.eq([(event.type, event.zxid) for event in c.events], [(CHANGED, changed)], "the first change")
         t.eq(reply.zxid, seen, "the reply")
+
+
+@rule("event zxid: watchEventZxid=no sends -1", own_server=True)
+def no_event_zxid(t):
+    if not t.real:
+        with t.server({"watchEventZxid": "no"}) as s:
+            t.eq(event_zxids(s)[1], [-1, -1], "a current client")
+
+
+@rule("existsNeedsRead: exists needs READ on a node that is there, and then sets no watch", own_server=True)
+def exists_needs_read(t):
+    if t.real:
+        return  # it depends on the release, not on a key
+    for settings, err in (({}, OK), ({"existsNeedsRead": "yes"}, NOAUTH),
+                          ({"existsNeedsRead": "yes", "skipACL": "yes"}, OK)):
+        with t.server(settings) as s, s.client() as c:
+            c.must("create", "/shut", b"", acl=acl_world(ALL & ~READ))
+            t.eq([c.err("exists", path, True) for path in ("/shut", "/shut/none", "/")], [err, NONODE, OK], settings)
+            c.must("set_acl", "/shut", acl_world(ALL))
+            c.must("set", "/shut", b"1")
+            t.eq(len(c.events), int(err == OK), "events with %s" % settings)
+
+
+@rule("existsNeedsRead: no watch shows what exists would refuse", own_server=True)
+def watches_need_read(t):
+    if t.real:
+        return
+    for history in ({}, {"watchHistoryBytes": 0}):  # a replay from the history, and one from the Stats
+        with t.server({"existsNeedsRead": "yes", **history}) as s, s.client() as owner, s.client() as live, \
+                s.client() as returning:
+            before = live.call("exists", "/shut", True).zxid
+            owner.must("auth", "digest", b"ann:secret")
+            owner.must("create", "/shut", b"", acl=[(ALL, "auth", "")])
+            owner.must("create", "/open")
+            owner.must("set", "/shut", b"1")
+            returning.must("set_watches", before, ["/shut"], ["/shut", "/open"], ["/shut"])
+            live.must("sync", "/")
+            t.eq(live.take_events(), [], "a watch that was set before the node was created")
+            t.eq(returning.take_events(), [(CREATED, "/open")], "watches that are registered again")
+            owner.must("set_acl", "/shut", acl_world(ALL))
+            owner.must("set", "/shut", b"2")
+            for client in (live, returning):
+                client.must("sync", "/")
+                t.eq(client.take_events(), [(CHANGED, "/shut")], "the first change that may be read")
