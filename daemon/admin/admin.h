@@ -5,13 +5,14 @@
 #include "daemon/admin/admin_report.h"
 
 /* Clients and agents compare versions with ZooKeeper's; what follows the dash says who really answers. */
-#define RUN_VERSION_TEXT "3.8.0-pando-" PANDO_VERSION ", built from source"
+#define RUN_VERSION_TEXT "3.8.0-pando-" PANDO_VERSION ", built on " PANDO_BUILD_DATE
 
 enum word_kind { WORD_PLAIN, WORD_GATHER };
 
 struct word {
 	char name[5];
 	enum word_kind kind;
+	bool always; /* is also answered by a server that does not serve clients */
 	/* what each shard does for it: adds to lines, or begins something anew; NULL when its numbers are enough */
 	void (*part)(struct srv *shard, struct rt_buf *lines);
 	void (*print)(const struct admin_report *r, struct rt_buf *out);
@@ -19,6 +20,16 @@ struct word {
 
 /* The command with these four letters (static), or NULL. */
 const struct word *words_find(const char *name);
+
+/* Whether 4lw.commands.whitelist lets the command run. */
+bool words_allowed(const struct word *word, const struct run_conf *conf);
+
+/* Whether the command runs on a server with this status. If not, words_print needs nothing from the
+ * shards, and `part` must not be called. */
+bool words_available(const struct word *word, const struct node_status *status);
+
+/* Appends the reply to the command, or ZooKeeper's one sentence if the command is not available. */
+void words_print(const struct word *word, const struct admin_report *r, struct rt_buf *out);
 
 /* Appends what mntr prints. The report is one for a WORD_GATHER command. */
 void metrics_print(const struct admin_report *r, struct rt_buf *out);

@@ -141,6 +141,8 @@ void metrics_print(const struct admin_report *r, struct rt_buf *out)
 	put_average(out, "zk_avg_latency", s->latency_sum_ms, s->latency_count, 1);
 	for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++)
 		put(out, metrics[i].name, value_of(&metrics[i], c, s, &n));
+	put(out, "zk_cnt_fsynctime", c->fsyncs);
+	put(out, "zk_sum_fsynctime", c->fsync_us / 1000);
 	put(out, "zk_max_fsynctime", c->fsync_us_max / 1000);
 	put_average(out, "zk_avg_fsynctime", c->fsync_us, c->fsyncs, 1000);
 	put(out, "zk_open_file_descriptor_count", open_descriptors());

@@ -5,16 +5,18 @@
 #define TELL_AFTER_MS 2000
 #define TELL_EVERY_MS 10000
 #define BEHIND_ENTRIES 10000u
+#define READ_ONLY_CODE 5u /* follows those of the roles */
 
 static const struct {
 	const char *mode;
 	const char *peer_state; /* NULL: ZooKeeper has none */
+	unsigned code;          /* the two as a number, for monitors that drop words; never changes */
 } roles[] = {
-	[NODE_LOOKING] = { "looking", "looking" },
-	[NODE_FOLLOWER] = { "follower", "following - broadcast" },
-	[NODE_OBSERVER] = { "observer", "observing - broadcast" },
-	[NODE_LEADER] = { "leader", "leading - broadcast" },
-	[NODE_ALONE] = { "standalone", NULL },
+	[NODE_LOOKING] = { "looking", "looking", 0 },
+	[NODE_FOLLOWER] = { "follower", "following - broadcast", 1 },
+	[NODE_OBSERVER] = { "observer", "observing - broadcast", 2 },
+	[NODE_LEADER] = { "leader", "leading - broadcast", 3 },
+	[NODE_ALONE] = { "standalone", NULL, 4 },
 };
 
 const char *standing_mode(const struct node_status *st)
@@ -34,9 +36,7 @@ void standing_put_trouble(const struct node_status *st, struct rt_buf *out)
 {
 	if (st->not_serving == NULL)
 		return;
-	rt_buf_fmt(out, "%s\nReason: ",
-		st->may_read ? "READ-ONLY mode; serving only read-only clients"
-			     : "This ZooKeeper instance is not currently serving requests");
+	rt_buf_str(out, "Reason: ");
 	put_reason(st, out);
 	rt_buf_char(out, '\n');
 }
@@ -46,9 +46,12 @@ static void put(struct rt_buf *out, const char *name, uint64_t v)
 	rt_buf_fmt(out, "%s\t%llu\n", name, (unsigned long long)v);
 }
 
+static unsigned state_code_of(const struct node_member *m) { return !m->there ? 2 : m->behind; }
+
 static const char *state_of(const struct node_member *m)
 {
-	return !m->there ? "away" : !m->behind ? "synced" : "behind";
+	static const char *const names[] = { "synced", "behind", "away" };
+	return names[state_code_of(m)];
 }
 
 static uint64_t lag_of(const struct node_status *st, const struct node_member *m)
@@ -89,6 +92,8 @@ static void put_members(const struct node_status *st, uint64_t syncs, struct rt_
 		there[m->votes] += m->there;
 		synced[m->votes] += m->there && !m->behind;
 		rt_buf_fmt(out, "zk_pando_member_%u_state\t%s\n", m->server_id, state_of(m));
+		rt_buf_fmt(
+			out, "zk_pando_member_%u_state_code\t%u\n", m->server_id, state_code_of(m));
 		if (m->match > 0) /* else nothing is known yet */
 			rt_buf_fmt(out, "zk_pando_member_%u_lag\t%llu\n", m->server_id,
 				(unsigned long long)lag_of(st, m));
@@ -107,6 +112,8 @@ void standing_put_metrics(
 	for (uint32_t i = 0; i < st->member_count; i++)
 		voters += st->members[i].votes;
 	rt_buf_fmt(out, "zk_server_state\t%s\n", standing_mode(st));
+	put(out, "zk_pando_server_state_code",
+		st->may_read ? READ_ONLY_CODE : roles[st->role].code);
 	put(out, "zk_pando_serving", st->not_serving == NULL);
 	if (st->not_serving != NULL) {
 		rt_buf_str(out, "zk_pando_reason\t");
@@ -115,6 +122,7 @@ void standing_put_metrics(
 	}
 	if (roles[st->role].peer_state != NULL) {
 		rt_buf_fmt(out, "zk_peer_state\t%s\n", roles[st->role].peer_state);
+		put(out, "zk_pando_peer_state_code", roles[st->role].code);
 		put(out, "zk_quorum_size", voters);
 		put(out, "zk_pando_leader", st->leader);
 		put(out, "zk_pando_leader_heard_ms",
@@ -145,10 +153,10 @@ static void tell_role(struct standing_teller *t, const struct node_status *st)
 	t->leader = st->leader;
 	t->term = st->term;
 	if (st->role == NODE_LEADER)
-		say(RUN_CONF_INFO, "this server leads the ensemble, term %llu",
+		say(RUN_CONF_INFO, "this server is the leader, term %llu",
 			(unsigned long long)st->term);
 	else if (st->leader != 0 && st->role != NODE_ALONE)
-		say(RUN_CONF_INFO, "server %u leads the ensemble, term %llu", st->leader,
+		say(RUN_CONF_INFO, "server %u is the leader, term %llu", st->leader,
 			(unsigned long long)st->term);
 }
 
@@ -177,13 +185,14 @@ void standing_tell(struct standing_teller *t, const struct node_status *st, int6
 	}
 	if (t->whole && st->mends)
 		say(RUN_CONF_ERROR,
-			"this server's log lacks entries that it had acknowledged: its data folder is an old copy, or "
-			"its disk loses what it has synced; it has no vote until the others have given them back");
+			"this server's log lacks entries that it had acknowledged: its data directory is "
+			"an old copy, or its disk loses synced writes; it will not vote until it has "
+			"resynced from the leader");
 	t->whole = !st->mends;
 	if (st->digest_other != t->other && st->digest_other != 0)
 		say(RUN_CONF_ERROR,
-			"server %u has another state than the majority (compared after entry %llu): it tells its "
-			"clients nothing any more; see its log",
+			"server %u has diverged from the majority (digest mismatch at entry %llu) and has stopped "
+			"serving clients; see its log",
 			st->digest_other, (unsigned long long)st->digest_index);
 	t->other = st->digest_other;
 }

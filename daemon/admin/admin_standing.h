@@ -10,7 +10,7 @@
  * another one without, which ZooKeeper has no word for. */
 const char *standing_mode(const struct node_status *st);
 
-/* For srvr and stat: nothing when clients are served, else ZooKeeper's sentence, and a line that says why. */
+/* For srvr, stat and diag: nothing when all clients are served, else a line that says why not. */
 void standing_put_trouble(const struct node_status *st, struct rt_buf *out);
 /* Likewise: leader, term and newest entry of an ensemble, and the leader's lines on the other members. */
 void standing_put_place(const struct node_status *st, struct rt_buf *out);

@@ -8,6 +8,7 @@
 
 #include "config.h"
 #include "daemon/admin/admin_standing.h"
+#include "daemon/base/member.h"
 #include "daemon/os/os_clock.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -23,12 +24,30 @@ static void print_isro(const struct admin_report *r, struct rt_buf *out)
 						: "null"); /* ZooKeeper's word for neither */
 }
 
+/* The keys that ZooKeeper adds for a member of an ensemble. Solr's status page, for one, reads them. */
+static void put_ensemble_keys(const struct admin_report *r, struct rt_buf *out)
+{
+	const struct run_conf_member *self = run_conf_self(r->conf);
+	struct member line;
+	if (self == NULL || member_parse(rt_slice_str(self->text), &line, NULL) != 0)
+		return;
+	bool observer = line.observer;
+	for (uint32_t i = 0; i < r->status.member_count; i++)
+		if (r->status.members[i].server_id == self->id)
+			observer = !r->status.members[i].votes; /* reconfig may have changed it */
+	rt_buf_fmt(out, "initLimit=%lld\nsyncLimit=%lld\nelectionAlg=3\n",
+		(long long)r->conf->init_limit, (long long)r->conf->sync_limit);
+	rt_buf_fmt(out, "electionPort=%u\nquorumPort=%u\npeerType=%d\n", line.election_port,
+		line.peer_port, observer);
+}
+
 static void print_conf(const struct admin_report *r, struct rt_buf *out)
 {
 	const struct run_conf *conf = r->conf;
 	run_conf_print(conf, false, out);
 	if (conf->data_log_dir == NULL)
 		rt_buf_fmt(out, "dataLogDir=%s\n", run_conf_log_dir(conf));
+	put_ensemble_keys(r, out);
 	/* what holds now: reconfig may have changed what the file says */
 	const struct znode *members = state_find(r->state, rt_slice_str("/zookeeper/config"));
 	struct rt_slice text = members != NULL ? state_node_data(members) : (struct rt_slice){ 0 };
@@ -73,12 +92,14 @@ static void print_srst(const struct admin_report *r, struct rt_buf *out)
 	rt_buf_str(out, "Server stats reset.\n");
 }
 
+/* Whole milliseconds: parsers written before ZooKeeper 3.6 reject a fraction, and later ones take
+ * both. zk_avg_latency has the fraction. */
 static void put_latency(struct rt_buf *out, const struct srv_stats *s)
 {
-	uint64_t avg = s->latency_count > 0 ? s->latency_sum_ms * 10000 / s->latency_count : 0;
-	rt_buf_fmt(out, "Latency min/avg/max: %llu/", (unsigned long long)s->latency_min_ms);
-	rt_buf_fixed(out, avg, 4);
-	rt_buf_fmt(out, "/%llu\n", (unsigned long long)s->latency_max_ms);
+	uint64_t n = s->latency_count, avg = n > 0 ? (s->latency_sum_ms + n / 2) / n : 0;
+	rt_buf_fmt(out, "Latency min/avg/max: %llu/%llu/%llu\n",
+		(unsigned long long)s->latency_min_ms, (unsigned long long)avg,
+		(unsigned long long)s->latency_max_ms);
 }
 
 static void put_server(const struct admin_report *r, struct rt_buf *out)
@@ -102,19 +123,26 @@ static void put_server(const struct admin_report *r, struct rt_buf *out)
 			(unsigned long long)r->counters.entry_bytes_min,
 			(unsigned long long)r->counters.entry_bytes_max);
 	standing_put_place(st, out); /* behind all that agents look for */
+	standing_put_trouble(st, out);
+}
+
+static void put_version(const struct admin_report *r, struct rt_buf *out)
+{
+	rt_buf_fmt(out, "Zookeeper version: %s\n", RUN_VERSION_TEXT);
+	if (r->status.may_read)
+		rt_buf_str(out, "READ-ONLY mode; serving only read-only clients\n");
 }
 
 static void print_srvr(const struct admin_report *r, struct rt_buf *out)
 {
-	standing_put_trouble(&r->status, out);
-	rt_buf_fmt(out, "Zookeeper version: %s\n", RUN_VERSION_TEXT);
+	put_version(r, out);
 	put_server(r, out);
 }
 
 static void print_stat(const struct admin_report *r, struct rt_buf *out)
 {
-	standing_put_trouble(&r->status, out);
-	rt_buf_fmt(out, "Zookeeper version: %s\nClients:\n", RUN_VERSION_TEXT);
+	put_version(r, out);
+	rt_buf_str(out, "Clients:\n");
 	for (uint32_t i = 0; i < r->shard_count; i++)
 		rt_buf_put(out, r->lines[i].p, r->lines[i].len);
 	rt_buf_char(out, '\n');
@@ -286,6 +314,16 @@ static void print_dump(const struct admin_report *r, struct rt_buf *out)
 
 static void print_mntr(const struct admin_report *r, struct rt_buf *out) { metrics_print(r, out); }
 
+/* What srvr and mntr would print, also on a server that does not serve. */
+static void print_diag(const struct admin_report *r, struct rt_buf *out)
+{
+	bool named = run_conf_allows_word(r->conf, "diag");
+	if (named || run_conf_allows_word(r->conf, "srvr"))
+		print_srvr(r, out);
+	if (named || run_conf_allows_word(r->conf, "mntr"))
+		metrics_print(r, out);
+}
+
 static void part_stat(struct srv *shard, struct rt_buf *lines)
 {
 	srv_list_conns(shard, true, run_wall_ms(), lines);
@@ -302,24 +340,25 @@ static void part_crst(struct srv *shard, struct rt_buf *lines) { srv_reset_conns
 static void part_srst(struct srv *shard, struct rt_buf *lines) { srv_reset_stats(shard); }
 
 static const struct word words[] = {
-	{ "ruok", WORD_PLAIN, NULL, print_ruok },
-	{ "isro", WORD_PLAIN, NULL, print_isro },
-	{ "conf", WORD_GATHER, NULL, print_conf },
-	{ "envi", WORD_PLAIN, NULL, print_envi },
-	{ "dirs", WORD_PLAIN, NULL, print_dirs },
-	{ "gtmk", WORD_PLAIN, NULL, print_gtmk },
-	{ "stmk", WORD_PLAIN, NULL, print_gtmk },
-	{ "srvr", WORD_GATHER, NULL, print_srvr },
-	{ "stat", WORD_GATHER, part_stat, print_stat },
-	{ "cons", WORD_GATHER, part_cons, print_cons },
-	{ "wchs", WORD_GATHER, NULL, print_wchs },
-	{ "wchc", WORD_GATHER, part_watches, print_wchc },
-	{ "wchp", WORD_GATHER, part_watches, print_wchp },
-	{ "dump", WORD_GATHER, NULL, print_dump },
-	{ "hash", WORD_GATHER, NULL, print_hash },
-	{ "mntr", WORD_GATHER, NULL, print_mntr },
-	{ "crst", WORD_GATHER, part_crst, print_crst },
-	{ "srst", WORD_GATHER, part_srst, print_srst },
+	{ "ruok", WORD_PLAIN, true, NULL, print_ruok },
+	{ "isro", WORD_PLAIN, true, NULL, print_isro },
+	{ "conf", WORD_GATHER, false, NULL, print_conf },
+	{ "envi", WORD_PLAIN, true, NULL, print_envi },
+	{ "dirs", WORD_PLAIN, false, NULL, print_dirs },
+	{ "gtmk", WORD_PLAIN, true, NULL, print_gtmk },
+	{ "stmk", WORD_PLAIN, true, NULL, print_gtmk },
+	{ "srvr", WORD_GATHER, false, NULL, print_srvr },
+	{ "stat", WORD_GATHER, false, part_stat, print_stat },
+	{ "cons", WORD_GATHER, false, part_cons, print_cons },
+	{ "wchs", WORD_GATHER, false, NULL, print_wchs },
+	{ "wchc", WORD_GATHER, false, part_watches, print_wchc },
+	{ "wchp", WORD_GATHER, false, part_watches, print_wchp },
+	{ "dump", WORD_GATHER, false, NULL, print_dump },
+	{ "hash", WORD_GATHER, false, NULL, print_hash },
+	{ "mntr", WORD_GATHER, false, NULL, print_mntr },
+	{ "diag", WORD_GATHER, true, NULL, print_diag },
+	{ "crst", WORD_GATHER, false, part_crst, print_crst },
+	{ "srst", WORD_GATHER, false, part_srst, print_srst },
 };
 
 const struct word *words_find(const char *name)
@@ -328,4 +367,26 @@ const struct word *words_find(const char *name)
 		if (memcmp(words[i].name, name, 4) == 0)
 			return &words[i];
 	return NULL;
+}
+
+bool words_allowed(const struct word *word, const struct run_conf *conf)
+{
+	/* A whitelist written for ZooKeeper cannot name diag, which shows no more than these two. */
+	if (word->print == print_diag &&
+		(run_conf_allows_word(conf, "srvr") || run_conf_allows_word(conf, "mntr")))
+		return true;
+	return run_conf_allows_word(conf, word->name);
+}
+
+bool words_available(const struct word *word, const struct node_status *status)
+{
+	return word->always || status->not_serving == NULL || status->may_read;
+}
+
+void words_print(const struct word *word, const struct admin_report *r, struct rt_buf *out)
+{
+	if (words_available(word, &r->status))
+		word->print(r, out);
+	else
+		rt_buf_str(out, "This ZooKeeper instance is not currently serving requests\n");
 }

@@ -67,7 +67,7 @@ static void answer(struct run_io *io, uint64_t conn, struct rt_buf *out)
 {
 	if (out->overflow) {
 		rt_buf_clear(out);
-		rt_buf_str(out, "The answer is longer than maxReplyBytes.\n");
+		rt_buf_str(out, "The reply is longer than maxReplyBytes.\n");
 	}
 	srv_word_answer(io->srv, conn, rt_slice_of(out->p, out->len));
 	rt_buf_done(out);
@@ -79,20 +79,20 @@ void words_begin(struct run_io *io, const struct srv_word *asked)
 	const struct word *word = words_find(asked->word);
 	struct rt_buf out;
 	rt_buf_init(&out, (size_t)r->conf->max_reply_bytes);
-	if (word == NULL || !run_conf_allows_word(r->conf, asked->word)) {
+	if (word == NULL || !words_allowed(word, r->conf)) {
 		if (word != NULL)
 			rt_buf_fmt(&out, "%s is not executed because it is not in the whitelist.\n",
 				asked->word);
 		say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN,
-			"four-letter word %s refused: %s", asked->word,
-			word == NULL ? "no such word" : "not in 4lw.commands.whitelist");
+			"four-letter command %s refused: %s", asked->word,
+			word == NULL ? "unknown command" : "not in 4lw.commands.whitelist");
 		answer(io, asked->conn, &out);
 		return;
 	}
-	if (word->kind == WORD_PLAIN) {
-		struct admin_report report;
-		fill_report(r, &report);
-		word->print(&report, &out);
+	struct admin_report report;
+	fill_report(r, &report);
+	if (word->kind == WORD_PLAIN || !words_available(word, &report.status)) {
+		words_print(word, &report, &out);
 		answer(io, asked->conn, &out);
 		return;
 	}
@@ -128,7 +128,7 @@ void words_finish(struct run_io *io, struct io_gather *g)
 	fill_report(io->run, &report);
 	add_gathered(io->run, g, &report);
 	rt_buf_init(&out, (size_t)io->run->conf->max_reply_bytes);
-	words_find(g->word.word)->print(&report, &out);
+	words_print(words_find(g->word.word), &report, &out);
 	for (uint32_t i = 0; i < io->run->io_count; i++)
 		out.overflow = out.overflow || g->lines[i].overflow;
 	answer(io, g->word.conn, &out);

@@ -116,7 +116,10 @@ class Member(Server):
 
     def metric(self, name):
         """A number of mntr, None when there is none."""
-        found = re.search(r"^%s\t(\d+)" % name, self.words("mntr"), re.M)
+        text = self.words("mntr")
+        if text.startswith("This ZooKeeper instance is not") and not self.real:
+            text = self.words("diag")
+        found = re.search(r"^%s\t(\d+)" % name, text, re.M)
         return found and int(found[1])
 
     def mode(self):

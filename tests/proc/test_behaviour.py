@@ -26,6 +26,7 @@ import behaviour.quotas  # noqa: E402,F401
 import behaviour.limits  # noqa: E402,F401
 import behaviour.once  # noqa: E402,F401
 import behaviour.sessions  # noqa: E402,F401
+import behaviour.monitors  # noqa: E402,F401
 import behaviour.words  # noqa: E402,F401
 import pandotest  # noqa: E402
 

@@ -41,8 +41,10 @@ START_TEST(test_a_leader_tells_of_its_members)
 	struct node_status st = five(NODE_LEADER);
 	standing_put_metrics(&st, 1040, 6, &out);
 	ck_assert_str_eq(text(), "zk_server_state\tleader\n"
+				 "zk_pando_server_state_code\t3\n"
 				 "zk_pando_serving\t1\n"
 				 "zk_peer_state\tleading - broadcast\n"
+				 "zk_pando_peer_state_code\t3\n"
 				 "zk_quorum_size\t4\n"
 				 "zk_pando_leader\t2\n"
 				 "zk_pando_leader_heard_ms\t40\n"
@@ -59,12 +61,16 @@ START_TEST(test_a_leader_tells_of_its_members)
 				 "zk_pando_stalled_ms\t12\n"
 				 "zk_stale_sessions_expired\t3\n"
 				 "zk_pando_member_1_state\tsynced\n"
+				 "zk_pando_member_1_state_code\t0\n"
 				 "zk_pando_member_1_lag\t0\n"
 				 "zk_pando_member_3_state\tbehind\n"
+				 "zk_pando_member_3_state_code\t1\n"
 				 "zk_pando_member_3_lag\t410\n"
 				 "zk_pando_member_4_state\taway\n"
+				 "zk_pando_member_4_state_code\t2\n"
 				 "zk_pando_member_4_lag\t50\n"
 				 "zk_pando_member_5_state\tsynced\n"
+				 "zk_pando_member_5_state_code\t0\n"
 				 "zk_pando_member_5_lag\t1\n"
 				 "zk_learners\t3\n"
 				 "zk_followers\t2\n"
@@ -118,8 +124,10 @@ START_TEST(test_read_only_mode)
 	st.may_read = true;
 	ck_assert_str_eq(standing_mode(&st), "read-only");
 	standing_put_trouble(&st, &out);
-	ck_assert_str_eq(
-		text(), "READ-ONLY mode; serving only read-only clients\nReason: no leader\n");
+	ck_assert_str_eq(text(), "Reason: no leader\n");
+	rt_buf_clear(&out);
+	standing_put_metrics(&st, 1040, 0, &out);
+	ck_assert_ptr_nonnull(strstr(text(), "zk_pando_server_state_code\t5\n"));
 }
 END_TEST
 
@@ -131,12 +139,11 @@ START_TEST(test_a_server_that_does_not_serve_says_why)
 	rt_buf_clear(&out);
 	st.not_serving = "no leader";
 	standing_put_trouble(&st, &out);
-	ck_assert_str_eq(text(),
-		"This ZooKeeper instance is not currently serving requests\nReason: no leader\n");
+	ck_assert_str_eq(text(), "Reason: no leader\n");
 	rt_buf_clear(&out);
 	standing_put_metrics(&st, 1040, 0, &out);
-	ck_assert_ptr_nonnull(strstr(text(), "zk_server_state\tlooking\nzk_pando_serving\t0\n"
-					     "zk_pando_reason\tno leader\n"));
+	ck_assert_ptr_nonnull(strstr(text(), "zk_server_state\tlooking\nzk_pando_server_state_code\t0\n"
+					     "zk_pando_serving\t0\nzk_pando_reason\tno leader\n"));
 	rt_buf_clear(&out);
 	st.state_bytes = 70000;
 	standing_put_trouble(&st, &out);

@@ -18,12 +18,20 @@ struct facts {
 	double nodes, connections, waiting;
 };
 
-static struct facts facts_of(const struct four *f)
+static struct facts facts_of(const struct health *h, int i)
 {
+	const struct four *f = &h->srvr[i];
 	struct facts x;
 	four_field(f, "Zookeeper version", x.version, sizeof x.version);
 	four_field(f, "Zxid", x.zxid, sizeof x.zxid);
 	four_field(f, "Latency min/avg/max", x.latency, sizeof x.latency);
+	char average[24] = "";
+	if (i < h->mntr_n)
+		four_field(&h->mntr[i], "zk_avg_latency", average, sizeof average);
+	if (*average != 0) /* pandod's srvr rounds it */
+		snprintf(x.latency, sizeof x.latency, "%.0f/%s/%.0f",
+			four_number(&h->mntr[i], "zk_min_latency"), average,
+			four_number(&h->mntr[i], "zk_max_latency"));
 	x.version[strcspn(x.version, ",")] = 0;
 	x.nodes = four_number(f, "Node count");
 	x.connections = four_number(f, "Connections");
@@ -46,7 +54,7 @@ static void status_json(struct out *o, const struct health *h, int i)
 	if (!s->serves)
 		js_put_str(o, "error", s->trouble);
 	if (s->answers) {
-		struct facts x = facts_of(&h->srvr[i]);
+		struct facts x = facts_of(h, i);
 		js_put_str(o, "mode", s->mode);
 		js_known(o, "id", s->id);
 		js_known(o, "leader", s->leader);
@@ -80,7 +88,7 @@ static void status_row(struct out *o, const struct health *h, int i, int width)
 		out_char(o, '\n');
 		return;
 	}
-	struct facts x = facts_of(&h->srvr[i]);
+	struct facts x = facts_of(h, i);
 	char nodes[32];
 	text_count(nodes, (uint64_t)x.nodes);
 	out_colour(o, s->serves ? GREEN : RED);

@@ -13,6 +13,8 @@
 
 enum { PATIENCE_MS = 5000, ANSWER_MAX = 64 << 20 };
 
+#define NOT_SERVING "This ZooKeeper instance is not currently serving requests\n"
+
 /* HOST:PORT, HOST or [ADDRESS]:PORT in two parts. */
 static void split_server(const char *server, char *host, size_t size, const char **ret_port)
 {
@@ -145,6 +147,36 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 	rt_free(sent);
 	rt_free(fds);
 	return app_interrupted() ? app_stopped(a, INTERRUPTED) : OK;
+}
+
+bool four_not_serving(const struct four *f)
+{
+	return f->answer.len > 0 && strcmp((const char *)f->answer.p, NOT_SERVING) == 0;
+}
+
+int four_ask_figures(struct app *a, const char *word, const struct four *before,
+	struct four **ret_servers, int *ret_n)
+{
+	int r = four_ask(a, word, before, ret_servers, ret_n), n = *ret_n;
+	struct four *fs = *ret_servers, *skip = rt_calloc((size_t)n, sizeof *skip), *more = NULL;
+	bool any = false;
+	for (int i = 0; i < n; i++) {
+		skip[i].silent = !four_not_serving(&fs[i]);
+		any |= !skip[i].silent;
+	}
+	if (r == OK && any) {
+		r = four_ask(a, "diag", skip, &more, &n);
+		for (int i = 0; i < n; i++) {
+			if (more[i].answer.len == 0)
+				continue; /* not asked, or a ZooKeeper, which just closes */
+			struct rt_buf sentence = fs[i].answer;
+			fs[i].answer = more[i].answer;
+			more[i].answer = sentence;
+		}
+		four_done(more, n);
+	}
+	rt_free(skip);
+	return r;
 }
 
 void four_done(struct four *servers, int n)

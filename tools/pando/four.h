@@ -19,6 +19,12 @@ struct four {
  * OK, or INTERRUPTED after a message; *ret_servers is for four_done either way. */
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
 	int *ret_n);
+/* The same for srvr or mntr. A server that replies only that it is not serving is then asked diag,
+ * whose reply, if there is one, takes the place of the first. */
+int four_ask_figures(struct app *a, const char *word, const struct four *before,
+	struct four **ret_servers, int *ret_n);
+/* Whether the whole reply is ZooKeeper's sentence for a server without a quorum. */
+bool four_not_serving(const struct four *f);
 void four_done(struct four *servers, int n);
 
 /* The text behind `key` and separators at the beginning of a line; "" without such a line. Cut to size. */

@@ -84,9 +84,9 @@ static void look(const struct health *h, int i, struct health_server *ret)
 int health_ask(struct app *a, struct health *ret)
 {
 	*ret = (struct health){ 0 };
-	int r = four_ask(a, "srvr", NULL, &ret->srvr, &ret->n);
+	int r = four_ask_figures(a, "srvr", NULL, &ret->srvr, &ret->n);
 	if (r == OK)
-		r = four_ask(a, "mntr", ret->srvr, &ret->mntr, &ret->mntr_n);
+		r = four_ask_figures(a, "mntr", ret->srvr, &ret->mntr, &ret->mntr_n);
 	ret->servers = rt_calloc((size_t)ret->n, sizeof *ret->servers);
 	for (int i = 0; i < ret->n; i++) {
 		look(ret, i, &ret->servers[i]);

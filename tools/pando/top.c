@@ -27,7 +27,7 @@ struct look {
 static int look(struct app *a, struct look *ret)
 {
 	*ret = (struct look){ .at_ms = app_now() };
-	int r = four_ask(a, "mntr", NULL, &ret->mntr, &ret->n);
+	int r = four_ask_figures(a, "mntr", NULL, &ret->mntr, &ret->n);
 	return r == OK ? four_ask(a, "cons", ret->mntr, &ret->cons, &ret->cons_n) : r;
 }
 
@@ -105,6 +105,14 @@ static size_t clients(
 	return n;
 }
 
+/* Whether a pandod says why it does not serve. */
+static bool has_reason(const struct four *mntr)
+{
+	char text[2];
+	four_field(mntr, "zk_pando_reason", text, sizeof text);
+	return *text != 0;
+}
+
 static void server_row(
 	struct out *o, const struct look *before, const struct look *at, int i, double seconds)
 {
@@ -112,8 +120,8 @@ static void server_row(
 	struct health_server s = { .lag = -1 };
 	char nodes[32], data[32], lag[24] = "-";
 	out_fmt(o, "%-22s ", now->server);
-	if (now->answer.len == 0) {
-		out_in(o, RED, now->trouble);
+	if (now->answer.len == 0 || four_not_serving(now)) {
+		out_in(o, RED, now->answer.len == 0 ? now->trouble : "not serving");
 		out_char(o, '\n');
 		return;
 	}
@@ -163,7 +171,8 @@ static void show_json(struct app *a, const struct look *old, const struct look *
 		health_of_mntr(now->mntr, now->n, f, &s);
 		js_open(o, '{');
 		js_put_str(o, "server", f->server);
-		js_put_bool(o, "serves", f->answer.len > 0);
+		js_put_bool(o, "serves",
+			f->answer.len > 0 && !four_not_serving(f) && !has_reason(f));
 		if (f->answer.len > 0) {
 			js_put_str(o, "mode", s.mode);
 			if (s.lag >= 0)

@@ -43,7 +43,7 @@ def join_and_leave(t):
         rest = e.others(leader)
         text = reconfig(rest[0], None, str(leader.number))
         t.ok("server.%d=" % leader.number not in text, "it is gone: %r" % text)
-        wait_until(lambda: "taken out" in leader.words("srvr"), "the old leader to say why it does not serve")
+        wait_until(lambda: "taken out" in leader.words("diag"), "the old leader to say why it does not serve")
         e.wait_whole(rest)
         leader.terminate()
         load.moves_on()
@@ -197,7 +197,7 @@ def two(t):
         load.judge(t)
         text = reconfig(third, None, None, ",".join("server.%d=%s" % (n, e[n].line()) for n in (1, 2, 3)))
         t.ok("server.4=" not in text and "server.3=" in text, "by a whole list: %r" % text)
-        wait_until(lambda: "taken out" in observer.words("srvr"), "it to say why it does not serve")
+        wait_until(lambda: "taken out" in observer.words("diag"), "it to say why it does not serve")
         observer.terminate()
         e.wait_whole([e[1], e[2], third])
         third.kill9()
@@ -336,7 +336,7 @@ def begin_from_observer(t):
 
 
 def level(server):
-    found = re.search(r"^zk_pando_entry_level\t(\d+)", server.words("mntr"), re.M)
+    found = re.search(r"^zk_pando_entry_level\t(\d+)", server.words("diag"), re.M)
     return found and int(found[1])
 
 

@@ -1,5 +1,6 @@
 """How servers stand in their ensemble, and what a client sees of one that has lost the others."""
 
+import json
 import os
 import re
 import subprocess
@@ -45,6 +46,10 @@ def words(t, e):
         t.ok("zk_synced_followers" not in own, "what only the leader knows")
         t.ok("Proposal" not in server.words("srvr"), "nor has it a line on proposals")
     t.eq([server.words("isro").strip() for server in e], ["rw"] * 3, "isro")
+    for server in e:
+        conf = dict(line.split("=", 1) for line in server.words("conf").splitlines() if "=" in line)
+        t.eq([conf["quorumPort"], conf["electionPort"]], conf["server.%d" % server.number].split(":")[1:3], "its ports")
+        t.ok(int(conf["initLimit"]) > 0 and int(conf["syncLimit"]) > 0 and conf["peerType"] == "0", "conf: %r" % conf)
 
 
 @rule("standing: a read behind a sync at one follower shows what was just written at the other")
@@ -101,14 +106,14 @@ def differs(t):
                 c.send("set", "/kept", b"%d" % n)
             for n in range(4200):
                 c.recv()
-        wait_until(lambda: "not what the majority has" in wrong.words("srvr"), "it to find out")
+        wait_until(lambda: "not what the majority has" in wrong.words("diag"), "it to find out")
         wait_until(lambda: "state.differs" in os.listdir(wrong.data), "the mark in its folder")
         for end in wrong.kill9, wrong.terminate:
             end()
             checked = subprocess.run([wrong.path, "--check-data", wrong.data], stdout=subprocess.PIPE, check=False)
             t.ok(b"DAMAGED state.differs" in checked.stdout, "--check-data: %r" % checked.stdout)
             wrong.start()
-            wait_until(lambda: "Reason: this server's state is not" in wrong.words("srvr"), "its reason")
+            wait_until(lambda: "Reason: this server's state is not" in wrong.words("diag"), "its reason")
             wait_until(lambda: "not serving: this server's state" in wrong.stderr(), "the same in its log")
         wrong.terminate()
         subprocess.run([wrong.path, "--set-aside", wrong.data], stdout=subprocess.PIPE, check=True)
@@ -127,12 +132,18 @@ def sent_on(t, e):
     with zkwire.Client(left.address, shake=False) as c:
         t.eq(c.handshake(), None, "a handshake is not answered")
     wait_until(lambda: left.mode() is None, "a server that says that it does not serve")
-    said = left.words("srvr")
-    t.ok(said.startswith("This ZooKeeper instance is not currently serving requests\n"), "srvr: %r" % said)
-    t.eq(left.words("isro").strip(), "null", "isro")
+    for word in "srvr stat mntr conf cons crst srst dirs dump hash wchs".split():
+        t.eq(left.words(word), "This ZooKeeper instance is not currently serving requests\n", word)
+    t.eq([left.words(word).strip() for word in ("ruok", "isro")], ["imok", "null"], "ruok and isro")
+    status, text = pando(left, "-o", "json", "status")
+    shown = json.loads(text)[0]
+    t.eq((status, shown["serves"]), (8, False), "pando status")
+    t.eq(json.loads(pando(left, "-o", "json", "top", "-n", "1", "-d", "100ms")[1])["serves"], False, "pando top")
     if not t.real:
-        t.ok("\nReason: " in said, "why: %r" % said)
-        t.eq(metrics(left)["zk_pando_serving"], "0", "mntr")
+        said = left.words("diag")
+        t.ok("\nReason: %s\n" % shown["error"] in said and "Mode:" not in said, "why: %r, %r" % (shown, said))
+        t.ok(shown["mode"] == "looking" and shown["nodes"] > 4 and shown["term"] > 0, "figures: %r" % shown)
+        t.eq((left.metric("zk_pando_serving"), left.metric("zk_pando_server_state_code")), (0, 0), "metrics")
     e.mend()
     with left.client(session=session.id, password=session.password) as c:
         t.eq(c.session.id, session.id, "the session lives on")
@@ -154,7 +165,7 @@ def let_go(t, e):
                 c.must("ping")
             except (zkwire.Closed, OSError):
                 answered = False
-    t.ok(metrics(left)["zk_pando_connections_let_go"] != "0", "it was let go for want of a leader")
+    t.ok(left.metric("zk_pando_connections_let_go") > 0, "it was let go for want of a leader")
 
 
 @rule("standing: in read-only mode who allows it may read without a leader", own=True)
@@ -186,7 +197,9 @@ def read_only(t):
             t.ok(status == 0 and '"data"' in text, "pando dump: %r" % text)
             t.eq(pando(left, "--read-only", "set", "/there", "x")[0], 8, "pando set: no server for that")
             t.eq(pando(left, "--timeout", "1s", "get", "/there")[0], 8, "who has not allowed it")
-            t.ok("\nMode: read-only\n" in left.words("srvr"), "srvr")
+            lines = left.words("srvr").splitlines()
+            t.ok(lines[0].startswith("Zookeeper version: ") and lines[1].startswith("READ-ONLY mode")
+                 and "Mode: read-only" in lines, "srvr: %r" % lines)
             with zkwire.Client(left.address, shake=False) as writer:
                 t.eq(writer.handshake(), None, "who wants to write goes elsewhere")
             e.mend()
