@@ -26,6 +26,10 @@ endif
 test('c-client', debian_python, args: [files('test_c_client.py')], env: interop_env, depends: c_client_depends,
   suite: ['fast', 'interop'], timeout: 600)
 
+test('go-client', debian_python, args: [files('test_go_client.py')], depends: pandod_exe,
+  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_GO_CACHE': meson.current_build_dir() / 'go-cache'},
+  suite: ['fast', 'interop'], timeout: 600)
+
 # Events over broken connections; a short form, and a thousand reconnects.
 test('reconnect', debian_python, args: [files('test_reconnect.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop'], timeout: 600)
