@@ -517,8 +517,8 @@ void cl_received(struct cl *cl, size_t bytes, int64_t now_ms)
 	if (cl->over || cl->link.id != link)
 		return;
 	if (!good) {
-		session_lost(cl, cl->phase == CL_SHAKING ? "it refuses the handshake"
-							 : "its answer makes no sense");
+		session_lost(cl, cl->phase == CL_SHAKING ? "the handshake was refused"
+							 : "malformed reply");
 		return;
 	}
 	if (in->at > 0) {
@@ -571,7 +571,7 @@ static void keep_alive(struct cl *cl)
 	if (cl->ping_ms != 0) {
 		int64_t since = cl->heard_ms > cl->ping_ms ? cl->heard_ms : cl->ping_ms;
 		if (cl->now_ms - since >= third)
-			session_lost(cl, "it has fallen silent");
+			session_lost(cl, "the server stopped responding");
 	} else if (cl->now_ms - sooner(cl->heard_ms, cl->spoke_ms) >= third) {
 		cl->want_ping = true;
 		cl->ping_ms =
@@ -600,7 +600,7 @@ void cl_probed(struct cl *cl, bool can_write, int64_t now_ms)
 	if (can_write) { /* that one next */
 		cl->order_at = (cl->order_at + cl->config.servers - 1) % cl->config.servers;
 		cl->failures = 0;
-		session_lost(cl, "it can only read, and another can write");
+		session_lost(cl, "the server is read-only and another one is writable");
 	}
 }
 
@@ -620,9 +620,9 @@ void cl_tick(struct cl *cl, int64_t now_ms)
 	if (cl->phase == CL_PAUSE && now_ms >= cl->pause_until_ms)
 		session_connect(cl);
 	else if (cl->phase == CL_OPENING && now_ms >= cl->phase_until_ms)
-		session_lost(cl, "no connection in time");
+		session_lost(cl, "connection timed out");
 	else if (cl->phase == CL_SHAKING && now_ms >= cl->phase_until_ms)
-		session_lost(cl, "no answer to the handshake in time");
+		session_lost(cl, "handshake timed out");
 	else if (cl->phase == CL_LIVE)
 		keep_alive(cl);
 	if (cl->phase == CL_LIVE && !cl->over)

@@ -164,7 +164,7 @@ void session_sent_away(struct cl *cl, int32_t op)
 	if (op != WIRE_OP_SET_WATCHES2)
 		cl->ops_unknown |= newer_op(op);
 	cl->sent_away = true;
-	session_lost(cl, "it does not know an operation, and closes the connection");
+	session_lost(cl, "the server closed the connection on an unsupported operation");
 }
 
 /* --- the end of a session */

@@ -182,7 +182,7 @@ static void link_follow(struct lp *lp, struct cl *cl)
 	if (lp_look_up(s->host, s->port, true, lp->address, &lp->addresses) != 0) {
 		lp->lookup = lp_job_new(lp, s, false);
 		if (lp->lookup == NULL) {
-			say_failed(lp, "no thread to look up its name");
+			say_failed(lp, "cannot create a thread to resolve the host name");
 			cl_lost(cl, lp_now_ms());
 		}
 	} else if (!address_next(lp)) {
