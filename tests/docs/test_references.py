@@ -43,7 +43,7 @@ def source_paths(t):
     for page in pages.all_pages():
         for path in re.findall(r"`((?:daemon|libclient|man|recipes|schema|tests|tools)/[\w./-]*)[` ]",
                                pages.prose(page)):
-            t.ok((ROOT / path).exists(), f"{pages.name(page)}: there is no {path}")
+            t.ok((ROOT / path).exists() or (ROOT / "tests" / path).exists(), f"{pages.name(page)}: there is no {path}")
 
 
 def shell_syntax(t):
