@@ -1,28 +1,29 @@
 # A fuzz target NAME is fuzz_NAME.c with LLVMFuzzerTestOneInput, a line here that says what it links, and
 # files in corpus/NAME, which the normal tests replay. With -Dfuzz=true (clang) there is fuzz_NAME to run:
 #   build/tests/fuzz/fuzz_NAME -max_total_time=60 NEW_CORPUS tests/fuzz/corpus/NAME
-fuzz_tree = files('small_tree.c', '../lib/make.c')
+fuzz_tree = files('small_tree.c')
 fuzz_targets = {
   'requests': [fuzz_tree, [schema_random_dep, state_dep]],
   'records': [[], [schema_random_dep]],
-  'connection': [files('../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c'), [node_dep, server_dep]],
+  'connection': [[], [node_dep, server_dep]],
   'text': [fuzz_tree, [conf_dep, state_dep]],
-  'client': [files('../lib/client_peer.c'), [client_core_dep]],
-  'log': [files('../lib/sim_disk.c'), [store_dep]],
+  'client': [[], [client_core_dep]],
+  'log': [[], [store_dep]],
   'raft': [[], [raft_dep]],
-  'ensemble': [files('../lib/raft_world.c', '../lib/safety.c'), [raft_dep]],
-  'node': [files('../lib/one_node.c', '../lib/make.c'), [node_dep]],
+  'ensemble': [[], [raft_dep]],
+  'node': [[], [node_dep]],
 }
 
 # Programs that only start up with libFuzzer's hooks in them need what those hooks call.
 fuzz_plain_args = get_option('fuzz') ? ['-fsanitize=fuzzer-no-link'] : []
 foreach name, of : fuzz_targets
   source = [files('fuzz_' + name + '.c'), of[0]]
-  replay = executable('replay_' + name, source, 'replay.c', dependencies: of[1], link_args: fuzz_plain_args,
+  deps = [test_lib_dep] + of[1]
+  replay = executable('replay_' + name, source, 'replay.c', dependencies: deps, link_args: fuzz_plain_args,
     build_by_default: false)
   test('replay fuzz corpus ' + name, replay, args: [meson.current_source_dir() / 'corpus' / name])
   if get_option('fuzz')
-    executable('fuzz_' + name, source, dependencies: of[1], link_args: ['-fsanitize=fuzzer'])
+    executable('fuzz_' + name, source, dependencies: deps, link_args: ['-fsanitize=fuzzer'])
   endif
 endforeach
 

@@ -2,8 +2,8 @@
 test('golden schema', python, args: files('schema/test_gen.py'), timeout: 60)
 
 # Scenarios of the replicated state. To accept what has changed: golden_state --rewrite FILE...
-golden_state_exe = executable('golden_state', 'golden_state.c', 'golden.c', '../lib/make.c',
-  dependencies: [state_dep], include_directories: root_inc, build_by_default: false)
+golden_state_exe = executable('golden_state', 'golden_state.c', 'golden.c',
+  dependencies: [test_lib_dep, state_dep], include_directories: root_inc, build_by_default: false)
 foreach name : [
   'acl', 'create', 'delete', 'entries', 'feed', 'members', 'multi', 'once', 'quota', 'sequence', 'session', 'set',
   'stat', 'ttl',
@@ -12,8 +12,8 @@ foreach name : [
 endforeach
 
 # Scenarios of ensembles, likewise.
-golden_raft_exe = executable('golden_raft', 'golden_raft.c', 'golden.c', '../lib/raft_world.c', '../lib/safety.c',
-  dependencies: [raft_dep], include_directories: root_inc, build_by_default: false)
+golden_raft_exe = executable('golden_raft', 'golden_raft.c', 'golden.c',
+  dependencies: [test_lib_dep, raft_dep], include_directories: root_inc, build_by_default: false)
 foreach name : [
   'alone_in_its_configuration', 'back_tracking', 'broken_connection', 'check_quorum', 'contact',
   'crash_of_the_leader', 'elections', 'follower_logs', 'handing_over', 'last_term', 'members', 'mending', 'old_copy',

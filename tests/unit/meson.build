@@ -30,8 +30,9 @@ rot_env = {'PANDO_BITS': '1', 'CK_RUN_CASE': 'rot'}
 
 # The log, on a simulated disk.
 foreach name : ['test_append', 'test_log', 'test_log_crash', 'test_log_mend', 'test_log_read']
-  exe = executable(name, name + '.c', '../lib/log_history.c', '../lib/sim_disk.c',
-    dependencies: [check_dep, threads_dep, store_dep], include_directories: root_inc, build_by_default: false)
+  exe = executable(name, name + '.c',
+    dependencies: [check_dep, test_lib_dep, threads_dep, store_dep], include_directories: root_inc,
+    build_by_default: false)
   test(name, exe, protocol: 'tap', suite: 'store', timeout: 900)
   if name == 'test_log'
     test(name + '-long', exe, env: rot_env, protocol: 'tap', suite: 'long', timeout: 7200)
@@ -40,13 +41,14 @@ endforeach
 
 # The state file, on the same.
 foreach name, seconds : { 'test_db': 900, 'test_db_rot': 900, 'test_copy': 300 }
-  test(name, executable(name, name + '.c', '../lib/db_model.c', '../lib/sim_disk.c', '../lib/sim_vfs.c',
-      dependencies: [check_dep, schema_random_dep, store_dep], include_directories: root_inc, build_by_default: false),
+  test(name, executable(name, name + '.c',
+      dependencies: [check_dep, test_lib_dep, schema_random_dep, store_dep], include_directories: root_inc,
+      build_by_default: false),
     protocol: 'tap', suite: 'store', timeout: seconds)
 endforeach
 # A start with both of them, and damage to either.
-test_start = executable('test_start', 'test_start.c', '../lib/make.c', '../lib/sim_disk.c', '../lib/sim_vfs.c',
-  dependencies: [check_dep, data_dep], include_directories: root_inc, build_by_default: false)
+test_start = executable('test_start', 'test_start.c',
+  dependencies: [check_dep, test_lib_dep, data_dep], include_directories: root_inc, build_by_default: false)
 test('test_start', test_start, protocol: 'tap', suite: 'store', timeout: 900)
 test('test_start-long', test_start, env: rot_env, protocol: 'tap', suite: 'long', timeout: 7200)
 
@@ -55,33 +57,33 @@ test('test_standing', executable('test_standing', 'test_standing.c',
   protocol: 'tap')
 
 # Threads of a server, one at a time.
-test('test_threads', executable('test_threads', 'test_threads.c', '../lib/make.c',
-    link_with: run_lib, dependencies: [check_dep] + run_deps, include_directories: root_inc, build_by_default: false),
+test('test_threads', executable('test_threads', 'test_threads.c',
+    link_with: run_lib, dependencies: [check_dep, test_lib_dep] + run_deps, include_directories: root_inc,
+    build_by_default: false),
   protocol: 'tap', suite: 'threads', timeout: 300)
 
 # The pure modules: what each of these is driven with stands in ../lib. The time is for sanitizers.
-inproc = files('../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../lib/zk_client.c')
-foreach name, of : {
-  'test_feed': [[], [base_dep]],
-  'test_member': [[], [base_dep]],
-  'test_conf_input': [[], [conf_dep]],
-  'test_raft': [[], [raft_dep]],
-  'test_state': [files('../lib/make.c', '../lib/state_model.c'), [state_dep]],
-  'test_meet': [[], [node_dep]],
-  'test_node': [files('../lib/make.c', '../lib/one_node.c'), [node_dep]],
-  'test_node_ensemble': [files('../lib/make.c', '../lib/one_node.c'), [node_dep]],
-  'test_forward': [inproc, [node_dep, server_dep]],
-  'test_listing': [inproc, [node_dep, server_dep]],
-  'test_once': [inproc, [node_dep, server_dep]],
-  'test_server': [inproc, [node_dep, server_dep]],
-  'test_server_bounds': [inproc, [node_dep, server_dep]],
-  'test_server_ensemble': [inproc, [node_dep, server_dep]],
-  'test_server_random': [inproc, [node_dep, server_dep]],
-  'test_watch': [inproc, [node_dep, server_dep]],
-  'test_watch_random': [inproc, [node_dep, server_dep]],
+foreach name, deps : {
+  'test_feed': [base_dep],
+  'test_member': [base_dep],
+  'test_conf_input': [conf_dep],
+  'test_raft': [raft_dep],
+  'test_state': [state_dep],
+  'test_meet': [node_dep],
+  'test_node': [node_dep],
+  'test_node_ensemble': [node_dep],
+  'test_forward': [node_dep, server_dep],
+  'test_listing': [node_dep, server_dep],
+  'test_once': [node_dep, server_dep],
+  'test_server': [node_dep, server_dep],
+  'test_server_bounds': [node_dep, server_dep],
+  'test_server_ensemble': [node_dep, server_dep],
+  'test_server_random': [node_dep, server_dep],
+  'test_watch': [node_dep, server_dep],
+  'test_watch_random': [node_dep, server_dep],
 }
-  test(name, executable(name, name + '.c', of[0],
-      dependencies: [check_dep] + of[1], include_directories: root_inc, build_by_default: false),
+  test(name, executable(name, name + '.c',
+      dependencies: [check_dep, test_lib_dep] + deps, include_directories: root_inc, build_by_default: false),
     protocol: 'tap', timeout: 300)
 endforeach
 
@@ -91,21 +93,21 @@ test('test_peers', executable('test_peers', 'test_peers.c', dependencies: [check
   protocol: 'tap', suite: 'threads', timeout: 300)
 
 # The client's machine, against a server that the test plays itself.
-test('test_client', executable('test_client', 'test_client.c', '../lib/client_peer.c',
-    dependencies: [check_dep, client_core_dep], include_directories: root_inc, build_by_default: false),
+test('test_client', executable('test_client', 'test_client.c',
+    dependencies: [check_dep, test_lib_dep, client_core_dep], include_directories: root_inc, build_by_default: false),
   protocol: 'tap', timeout: 300)
-test('test_client_numbers', executable('test_client_numbers', 'test_client_numbers.c', '../lib/client_peer.c',
-    dependencies: [check_dep, client_core_dep], include_directories: root_inc, build_by_default: false),
+test('test_client_numbers', executable('test_client_numbers', 'test_client_numbers.c',
+    dependencies: [check_dep, test_lib_dep, client_core_dep], include_directories: root_inc, build_by_default: false),
   protocol: 'tap', timeout: 300)
-test('test_client_large', executable('test_client_large', 'test_client_large.c', '../lib/client_peer.c',
-    dependencies: [check_dep, client_core_dep], include_directories: root_inc, build_by_default: false),
+test('test_client_large', executable('test_client_large', 'test_client_large.c',
+    dependencies: [check_dep, test_lib_dep, client_core_dep], include_directories: root_inc, build_by_default: false),
   protocol: 'tap', timeout: 300)
-test('test_client_older', executable('test_client_older', 'test_client_older.c', '../lib/client_peer.c',
-    dependencies: [check_dep, client_core_dep], include_directories: root_inc, build_by_default: false),
+test('test_client_older', executable('test_client_older', 'test_client_older.c',
+    dependencies: [check_dep, test_lib_dep, client_core_dep], include_directories: root_inc, build_by_default: false),
   protocol: 'tap', timeout: 300)
 
 # The client's machine and the whole server, in one thread.
-test('test_client_server', executable('test_client_server', 'test_client_server.c', inproc,
-    dependencies: [check_dep, client_core_dep, node_dep, server_dep], include_directories: root_inc,
+test('test_client_server', executable('test_client_server', 'test_client_server.c',
+    dependencies: [check_dep, test_lib_dep, client_core_dep, node_dep, server_dep], include_directories: root_inc,
     build_by_default: false),
   protocol: 'tap', timeout: 300)
