@@ -2,12 +2,3 @@ run_deps = [admin_dep, auth_dep, data_dep, offline_dep, transport_dep, threads_d
 run_lib = static_library('pando_run',
   'run_auth.c', 'run_core.c', 'run_disk.c', 'run_helper.c', 'run_io.c', 'run_peers.c', 'run_words.c',
   include_directories: root_inc, dependencies: run_deps)
-
-# The systemd unit and the sample configuration, with the paths of this installation in them.
-prefix = get_option('prefix')
-configure_file(input: 'pandod.service.in', output: 'pandod.service',
-  configuration: {
-    'sbindir': prefix / get_option('sbindir'),
-    'sysconfdir': prefix / get_option('sysconfdir'),
-  },
-  install: true, install_dir: prefix / 'lib' / 'systemd' / 'system')

@@ -1,6 +1,13 @@
 # What an installation needs besides programs, libraries and manual pages.
 conf_dir = get_option('prefix') / get_option('sysconfdir') / 'pando'
 
+configure_file(input: 'pandod.service.in', output: 'pandod.service',
+  configuration: {
+    'sbindir': get_option('prefix') / get_option('sbindir'),
+    'conf_dir': conf_dir,
+  },
+  install: true, install_dir: 'lib/systemd/system')
+
 # The current sample is always installed for reference. It becomes pando.conf only where there is none yet.
 sample_conf = files('../../daemon/conf/pando.conf.sample')
 install_data(sample_conf, install_dir: get_option('datadir') / 'doc/pando/examples')
