@@ -116,15 +116,10 @@
 #define LIMIT_APPLY_BYTES (256u << 10)
 #define LIMIT_APPLY_CHANGES 4096u
 
-/* What a thread does in the place of another that sleeps (some 20 us): bytes of proposals that it hands to raft,
- * entries that it applies, changes that it shows a shard, and connections that it writes to. */
+/* What a thread does in the place of a core that sleeps (some 20 us): bytes of proposals that it hands to raft, and
+ * entries that it applies. */
 #define LIMIT_STAND_IN_BYTES (16u << 10)
 #define LIMIT_STAND_IN_ENTRIES 4u
-#define LIMIT_STAND_IN_CHANGES 16u
-#define LIMIT_STAND_IN_CONNS 4u
-/* Events that these changes could make, if all connections with a watch were told of those that are watched: each
- * counts as its path and 1 KiB. */
-#define LIMIT_STAND_IN_EVENT_BYTES (256u << 10)
 
 /* Containers and nodes with a time to live whose end is proposed in one step of the core. */
 #define LIMIT_EXPIRE_STEP 256u

@@ -143,19 +143,6 @@ static bool feed_changes(struct srv *s, const struct feed_batch *batch, int64_t 
 	return true;
 }
 
-bool srv_feed_is_light(const struct srv *s, const struct feed_batch *batch)
-{
-	struct srv_happened h;
-	uint64_t bytes = 0;
-	if (batch->change_count > LIMIT_STAND_IN_CHANGES ||
-		batch->results[s->config.shard].count > LIMIT_STAND_IN_CONNS)
-		return false;
-	for (uint32_t i = 0; i < batch->change_count && s->watching > 0; i++)
-		if (srv_happened_of(batch, i, s->config.hash_seed, &h) && watch_may_concern(s, &h))
-			bytes += 2 * (EVENT_WORK_BYTES + h.path.len); /* of it, and of its parent */
-	return bytes * s->watching <= LIMIT_STAND_IN_EVENT_BYTES;
-}
-
 bool srv_feed(struct srv *s, const struct feed_batch *batch)
 {
 	const struct feed_results *results = &batch->results[s->config.shard];

@@ -358,8 +358,6 @@ void watch_drop_conn(struct srv *s, struct srv_conn *c);
  * other change, once that is sent; never with `only`. */
 bool watch_change(
 	struct srv *s, const struct srv_happened *h, const struct srv_conn *only, bool again);
-/* False when it is certain that nobody is told of it. */
-bool watch_may_concern(const struct srv *s, const struct srv_happened *h);
 /* Whether a lasting watch of the packets [first, end) tells the connection of such an event. */
 bool watch_covers(const struct srv *s, const struct srv_conn *c, const struct event *e,
 	uint32_t first, uint32_t end);

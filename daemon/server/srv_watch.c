@@ -266,12 +266,6 @@ bool watch_change(
 	return tell(s, &e, only);
 }
 
-bool watch_may_concern(const struct srv *s, const struct srv_happened *h)
-{
-	return s->recursive_count > 0 || path_find(s, h->path, h->path_hash) != NULL ||
-	       (h->parent.p != NULL && path_find(s, h->parent, h->parent_hash) != NULL);
-}
-
 bool watch_covers(const struct srv *s, const struct srv_conn *c, const struct event *e,
 	uint32_t first, uint32_t end)
 {

@@ -593,40 +593,6 @@ START_TEST(test_who_does_not_read_what_many_are_told_has_to_go)
 }
 END_TEST
 
-/* The core would make the events of a storm itself, with nobody to send them or to close who does not read. */
-START_TEST(test_a_change_is_light_unless_many_may_be_told_much)
-{
-	enum { CLIENTS = 8 };
-	static char path[LIMIT_STAND_IN_EVENT_BYTES / CLIENTS];
-	memset(path, 'x', sizeof path);
-	path[0] = '/';
-	struct zk_client *watching[CLIENTS];
-	struct feed_batch b;
-	feed_init(&b);
-	for (int i = 0; i < CLIENTS; i++) {
-		watching[i] = zk_session(p, 0);
-		add_watch(watching[i], "/", 0);
-	}
-	inproc_settle(p);
-	struct change c = { .kind = CHANGE_DATA, .node.path = rt_slice_of(path, sizeof path) };
-	*feed_change(&b) = c;
-	ck_assert(srv_feed_is_light(p->shards[0], &b)); /* nobody watches it */
-	c.kind = CHANGE_CREATED;
-	c.node.parent_id = 1;
-	b.changes[0] = c;
-	ck_assert(!srv_feed_is_light(p->shards[0], &b));
-	c.node.path.len = 2;
-	b.changes[0] = c;
-	ck_assert(srv_feed_is_light(p->shards[0], &b));
-	while (b.change_count < LIMIT_STAND_IN_CHANGES)
-		*feed_change(&b) = c;
-	ck_assert(!srv_feed_is_light(p->shards[0], &b)); /* short events, but many */
-	for (int i = 0; i < CLIENTS; i++)
-		zk_free(watching[i]);
-	feed_done(&b);
-}
-END_TEST
-
 static Suite *suite(void)
 {
 	Suite *s = suite_create("watches");
@@ -649,7 +615,6 @@ static Suite *suite(void)
 	tcase_add_test(t, test_start_fills_the_ring_from_the_log);
 	tcase_add_test(t, test_long_replay_holds_up_neither_others_nor_memory);
 	tcase_add_test(t, test_deepest_path_that_a_client_can_name_takes_no_time);
-	tcase_add_test(t, test_a_change_is_light_unless_many_may_be_told_much);
 	suite_add_tcase(s, t);
 	t = tcase_create("memory");
 	tcase_set_timeout(t, 120);
