@@ -581,7 +581,10 @@ static void step_at_home(void *arg)
 	q->result = PANDO_NO_MEMORY;
 	if (q->enter) {
 		char name[sizeof NAME_BEGINS - 1 + RC_UUID_TEXT] = NAME_BEGINS;
-		rc_uuid(name + strlen(NAME_BEGINS));
+		if (!rc_uuid(name + strlen(NAME_BEGINS))) {
+			q->result = PANDO_SYSTEM;
+			return;
+		}
 		free(b->node);
 		b->node = rc_join(b->path, name);
 		free(b->round);

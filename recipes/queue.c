@@ -163,13 +163,11 @@ void pando_item_free(struct pando_item *item)
 }
 
 /* At home. NULL: no memory. */
-static struct item *item_new(struct pando_queue *q, const char *name)
+static struct item *item_new(struct pando_queue *q, const char *name, const char *uuid)
 {
 	struct item *i = calloc(1, sizeof *i);
 	if (i == NULL)
 		return NULL;
-	char uuid[RC_UUID_TEXT];
-	rc_uuid(uuid);
 	q->users++;
 	i->queue = q;
 	i->name = strdup(name);
@@ -436,7 +434,12 @@ static void try_next(struct taking *t)
 		t->op.look(&t->op);
 		return;
 	}
-	t->item = item_new(t->queue, t->free[t->free_at++]);
+	char uuid[RC_UUID_TEXT];
+	if (!rc_uuid(uuid)) {
+		rc_op_finish(&t->op, PANDO_SYSTEM);
+		return;
+	}
+	t->item = item_new(t->queue, t->free[t->free_at++], uuid);
 	if (t->item == NULL) {
 		rc_op_finish(&t->op, PANDO_NO_MEMORY);
 		return;

@@ -1,6 +1,7 @@
 /* What all recipes stand on: counting answers, names, sweeping. */
 #include "recipes/rc_int.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,12 +25,15 @@ bool rc_answered(struct rc_calls *calls)
 
 void rc_forget(struct rc_calls *calls) { calls->skip = calls->waiting; }
 
-void rc_uuid(char ret_text[RC_UUID_TEXT])
+bool rc_uuid(char ret_text[RC_UUID_TEXT])
 {
 	unsigned char b[16];
-	/* Interrupted reads of so few bytes do not exist; a kernel without the call is older than Debian 12. */
-	if (getrandom(b, sizeof b, 0) != (ssize_t)sizeof b)
-		abort();
+	ssize_t n;
+	do /* it blocks, and can be interrupted, until the kernel's pool is initialised */
+		n = getrandom(b, sizeof b, 0);
+	while (n < 0 && errno == EINTR);
+	if (n != (ssize_t)sizeof b)
+		return false;
 	b[6] = (unsigned char)((b[6] & 0x0f) | 0x40); /* version 4: random */
 	b[8] = (unsigned char)((b[8] & 0x3f) | 0x80);
 	static const char digits[] = "0123456789abcdef";
@@ -41,6 +45,7 @@ void rc_uuid(char ret_text[RC_UUID_TEXT])
 		*at++ = digits[b[i] & 15];
 	}
 	*at = 0;
+	return true;
 }
 
 bool rc_path_ok(const char *path)

@@ -366,16 +366,19 @@ bool rc_claim_done(struct rc_claim *k)
 void rc_claim_ask(struct rc_claim *k)
 {
 	assert(k->phase == RC_IDLE);
+	bool named = true;
 	if (k->twin != NULL)
 		memcpy(k->uuid, k->twin->uuid, sizeof k->uuid);
 	else
-		rc_uuid(k->uuid);
+		named = rc_uuid(k->uuid);
 	k->fence = 0;
 	k->revoked = false;
 	k->own = pando_watch_new(k->client, own_event, k);
 	k->ahead = pando_watch_new(k->client, ahead_event, k);
 	if (k->own == NULL || k->ahead == NULL)
 		fail(k, PANDO_NO_MEMORY);
+	else if (!named)
+		fail(k, PANDO_SYSTEM);
 	else
 		make(k);
 }

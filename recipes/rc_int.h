@@ -24,8 +24,8 @@ bool rc_answered(struct rc_calls *calls);
 void rc_forget(struct rc_calls *calls);
 
 #define RC_UUID_TEXT 37u
-/* A random UUID as text. */
-void rc_uuid(char ret_text[RC_UUID_TEXT]);
+/* A random UUID as text. False if the system gives no random bytes. */
+__attribute__((warn_unused_result)) bool rc_uuid(char ret_text[RC_UUID_TEXT]);
 
 /* malloc'd dir/name; NULL when there is no memory. */
 char *rc_join(const char *dir, const char *name);

@@ -75,7 +75,8 @@ struct pando_member *pando_service_register(struct pando *c, const char *base,
 		s.port < 0 || s.port > 65535)
 		return NULL;
 	if (s.id == NULL) {
-		rc_uuid(id);
+		if (!rc_uuid(id))
+			return NULL;
 		s.id = id;
 	}
 	if (s.address == NULL) {

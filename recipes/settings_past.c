@@ -154,6 +154,7 @@ static bool take_layers(const char *text, struct layer **layers)
 /* --- one piece of work ------------------------------------------------------------------------ */
 
 #define NOW (-1)
+#define LATEST INT64_MAX /* as the history has it, which direct edits of a layer bypass */
 
 struct work {
 	struct rc_op op;
@@ -182,11 +183,15 @@ struct work {
 	size_t edits_count;
 	bool made; /* the nodes that all changes need have been asked for */
 	char *who, *why;
+	char *saved; /* a record of direct edits that goes before the change; NULL: none */
+	size_t saved_len;
 	int64_t number; /* of the change that was made */
 };
 
 static void work_forget(struct work *w)
 {
+	free(w->saved);
+	w->saved = NULL;
 	free(w->changes);
 	w->changes = NULL;
 	w->count = w->next = 0;
@@ -253,7 +258,9 @@ static int changes_listed(struct work *w, const struct pando_reply *reply)
 	}
 	qsort(w->changes, w->count, sizeof *w->changes, by_number);
 	w->phase = READ_CHANGES;
-	return has_change(w, w->after[0]) && has_change(w, w->after[1]) ? PANDO_OK : PANDO_NO_NODE;
+	return has_change(w, w->after[0]) && (w->writes || has_change(w, w->after[1]))
+		       ? PANDO_OK
+		       : PANDO_NO_NODE;
 }
 
 static int tell_past(const struct work *w, int64_t number, const struct pando_reply *reply)
@@ -359,7 +366,7 @@ static void work_written(struct pando *c, const struct pando_reply *reply, void 
 		return;
 	}
 	if (rc == PANDO_OK)
-		w->number = number_of(reply->parts[0].path);
+		w->number = number_of(reply->parts[w->saved != NULL].path);
 	rc_op_finish(&w->op, rc);
 }
 
@@ -371,6 +378,11 @@ static int work_write(struct work *w)
 	char *path = rc_join(w->root, "history/change-");
 	struct pando_multi *m = pando_multi_new(w->op.client);
 	bool good = record != NULL && m != NULL && path != NULL;
+	if (good && w->saved != NULL)
+		pando_multi_create(m, path,
+			&(struct pando_node){ .data = w->saved,
+				.data_len = w->saved_len,
+				.flags = PANDO_SEQUENTIAL });
 	if (good)
 		pando_multi_create(m, path,
 			&(struct pando_node){
@@ -578,11 +590,41 @@ int pando_settings_change(struct pando *c, const char *root,
 
 /* --- going back ------------------------------------------------------------------------------- */
 
-/* Gives the present layers what they had then; those that had nothing become empty. */
+static bool pairs_equal(const struct pairs *a, const struct pairs *b)
+{
+	bool equal = a->count == b->count;
+	for (size_t i = 0; equal && i < a->count; i++)
+		equal = strcmp(a->v[i].key, b->v[i].key) == 0 &&
+			strcmp(a->v[i].value, b->v[i].value) == 0;
+	return equal;
+}
+
+/* Makes a record of the layers that differ from their latest one, so that a rollback loses nothing. False: no
+ * memory. */
+static bool save_direct_edits(struct work *w)
+{
+	bool any = false;
+	for (struct layer *l = w->now; l != NULL; l = l->next) {
+		const struct layer *latest = layer_find(w->then[1], l->name, strlen(l->name));
+		l->touched = latest != NULL && !pairs_equal(&l->pairs, &latest->pairs);
+		any = any || l->touched;
+	}
+	if (any)
+		w->saved = record_write(
+			w->now, "(direct edit)", "saved before a rollback", &w->saved_len);
+	return !any || w->saved != NULL;
+}
+
+/* Gives the present layers what they had then; those that had nothing become empty. A layer that no change has ever
+ * touched stays: the history does not know what it had. */
 static int turn_back(struct work *w)
 {
 	struct layer *then = w->then[0];
+	if (!save_direct_edits(w))
+		return PANDO_NO_MEMORY;
 	for (struct layer *l = w->now; l != NULL; l = l->next) {
+		if (layer_find(w->then[1], l->name, strlen(l->name)) == NULL)
+			continue;
 		struct layer *old = layer_find(then, l->name, strlen(l->name));
 		struct pairs pairs = l->pairs;
 		l->pairs = old == NULL ? (struct pairs){ 0 } : old->pairs;
@@ -613,7 +655,8 @@ static int rollback_new(struct pando *c, const char *root, int64_t number, const
 	struct work *w = work_new(c, root);
 	if (w == NULL)
 		return PANDO_NO_MEMORY;
-	w->newest = w->after[0] = number;
+	w->after[0] = number;
+	w->newest = w->after[1] = LATEST;
 	w->needs_now = true;
 	w->ready = turn_back;
 	if (!set_notes(w, who, why)) {

@@ -136,9 +136,12 @@ bool pairs_read(struct pairs *p, const char *text, size_t len)
 {
 	const char *end = text + len;
 	bool good = true;
+	if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) /* a byte order mark */
+		text += 3;
 	while (good && text < end) {
-		const char *stop = memchr(text, '\n', (size_t)(end - text));
-		stop = stop == NULL ? end : stop;
+		const char *stop = text;
+		while (stop < end && *stop != '\n' && *stop != '\r')
+			stop++;
 		good = pairs_line(p, text, (size_t)(stop - text));
 		text = stop + 1;
 	}

@@ -487,7 +487,7 @@ int pando_who_am_i_async(struct pando *c, int timeout_ms, pando_done_fn *done, v
 
 /* The id that stands in an ACL for "user:password" of scheme digest:
  * user:base64(sha1(user:password)). PANDO_INVALID without a colon, or when size (with the zero) is
- * too small: 30 and the user's name are enough. */
+ * too small: 30 and the user's name are enough. PANDO_SYSTEM when OpenSSL has no SHA-1. */
 int pando_digest_id(const char *user_password, char *ret_id, size_t size);
 
 /* --- several operations that are one ---------------------------------------------------------- */

@@ -95,7 +95,9 @@ int pando_settings_change_async(struct pando *c, const char *root,
 	int timeout_ms, pando_settings_number_fn *done, void *arg);
 
 /* Brings back how all layers were after the change of that number, as a change of its own. 0:
- * before the first. PANDO_NO_NODE: there is no such change. */
+ * before the first. PANDO_NO_NODE: there is no such change. Edits made directly to a layer's node are
+ * first saved as a change by "(direct edit)", in the same transaction; a layer that no change has
+ * ever touched is left alone. */
 int pando_settings_rollback(struct pando *c, const char *root, int64_t number, const char *who,
 	const char *why, int timeout_ms, int64_t *ret_number);
 int pando_settings_rollback_async(struct pando *c, const char *root, int64_t number,
