@@ -12,7 +12,7 @@ pando_sources = files(
   'pando/job_signals.c',
   'pando/lines.c', 'pando/main.c', 'pando/node.c', 'pando/numbers.c', 'pando/out.c', 'pando/put.c', 'pando/run.c',
   'pando/shell.c', 'pando/text.c', 'pando/threaded.c', 'pando/top.c', 'pando/transfer.c', 'pando/tree.c',
-  'pando/walk.c', 'pando/watching.c')
+  'pando/walk.c', 'pando/watching.c', 'pando/builtin.c', 'pando/dump_check.c', 'pando/zkcli.c')
 pando_exe = executable('pando', pando_sources,
   include_directories: root_inc,
   dependencies: [rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep],

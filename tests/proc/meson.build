@@ -52,10 +52,15 @@ test('hold', debian_python, args: [files('test_hold.py')], env: tool_env, depend
   suite: ['fast', 'proc'], timeout: 600)
 test('shell', debian_python, args: [files('test_shell.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
-foreach name : ['lock_safety']
+foreach name : ['lock_safety', 'zkcli_habits']
   test(name.replace('_', '-'), debian_python, args: [files('test_@0@.py'.format(name))], env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
 endforeach
+no_random = executable('no_random', 'no_random.c', override_options: ['b_sanitize=none'])
+test('tool-input', debian_python, args: [files('test_tool_input.py')], depends: [pandod_exe, pando_exe, no_random],
+  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path(),
+    'PANDO_NO_RANDOM': no_random.full_path()},
+  suite: ['fast', 'proc'], timeout: 600)
 # An hour at full speed: the folder's size has a bound.
 test('state-long', debian_python, args: [files('test_state.py'), '--group', 'long', '--seconds', '3600'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['long', 'proc'], timeout: 7200)

@@ -488,7 +488,7 @@ def session_ends(t, server):
 
 def orphans(t, server):
     """What the command of a lock leaves behind is no burden when it has ended, however long the lock is held."""
-    holder = subprocess.Popen([TOOL, "--session", "1s", "lock", "/held", "--", "sh", "-c",
+    holder = subprocess.Popen([TOOL, "lock", "/held", "--", "sh", "-c",
                                "(true &); (true &); (true &); echo begun; read end"], stdin=subprocess.PIPE,
                               stdout=subprocess.PIPE, env=environment(server))
     holder.stdout.readline()

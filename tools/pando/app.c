@@ -112,7 +112,7 @@ __attribute__((format(printf, 3, 0))) static void report(
 	out_flush(&a->out);
 	struct out *e = &a->err;
 	if (a->progress)
-		out_str(e, "\r\033[K");
+		out_control(e, "\r\033[K");
 	a->progress = false;
 	if (a->out.json) {
 		js_open(e, '{');
@@ -178,7 +178,7 @@ static const struct meaning {
 	{ PANDO_THROTTLED_OP, REFUSED, "the server is overloaded; try again" },
 	{ PANDO_TOO_LARGE, REFUSED, "too large for one request; servers take about 1 MB" },
 	{ PANDO_SYSTEM_ERROR, REFUSED,
-		"the server cannot do that now; its log tells why (a full disk?)" },
+		"the server refused the request because it reached a limit; its log says which" },
 	{ PANDO_SESSION_EXPIRED, NO_SERVER, "not done: the session has expired; try again" },
 	{ PANDO_CONNECTION_LOST, NO_SERVER, "the connection breaks whenever this is asked" },
 	{ PANDO_TIMED_OUT, NO_SERVER, "no answer in time" },
@@ -221,6 +221,15 @@ int app_refused(struct app *a, int result, const char *path)
 	char text[1000];
 	text_of_result(a, result, path, text, sizeof text);
 	return app_fail(a, status_of(result), "%s", text);
+}
+
+int app_refused_listing(struct app *a, int result, const char *path)
+{
+	if (result != PANDO_SYSTEM_ERROR && result != PANDO_TOO_LARGE)
+		return app_refused(a, result, path);
+	return app_fail(a, REFUSED, "%s: the list of children is too large for one reply; %s", path,
+		result == PANDO_SYSTEM_ERROR ? "raise maxReplyBytes on the servers"
+					     : "it exceeds the client's limit");
 }
 
 int app_refused_place(struct app *a, int result, const char *path)

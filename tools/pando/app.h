@@ -44,7 +44,8 @@ struct app {
 	char *own_servers;    /* what servers points to after the shell's `connect` */
 	char *own_auth;       /* and auth after its `addauth` */
 	bool progress; /* a line on err shows how far it is: it goes before anything else is said there */
-	bool idle; /* nobody waits for the servers: they may be away as long as they like */
+	bool idle;         /* nobody waits for the servers: they may be away as long as they like */
+	bool mute_watches; /* printwatches off */
 	struct waiter *waiters; /* watches that the shell keeps */
 };
 
@@ -70,6 +71,8 @@ __attribute__((format(printf, 2, 3))) void app_warn(struct app *a, const char *f
 int app_refused(struct app *a, int result, const char *path);
 /* The same for a request to create or delete path: the ACL that forbids it is that of the node above. */
 int app_refused_place(struct app *a, int result, const char *path);
+/* The same for a listing without a watch, where the only limit is the size of the reply. */
+int app_refused_listing(struct app *a, int result, const char *path);
 /* The exit status that belongs to a result. */
 enum status status_of(int result);
 /* What a result means for a node, and the remedy, in words. */

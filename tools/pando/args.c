@@ -6,6 +6,7 @@
 #include "tools/pando/cmd.h"
 #include "tools/pando/out.h"
 #include "tools/pando/text.h"
+#include "tools/pando/zkcli.h"
 
 /* ---- The tables ---- */
 
@@ -195,6 +196,24 @@ static int letters(struct call *c, struct source *s, const char *word, bool glob
 	return 0;
 }
 
+/* zkCli's -server HOST:PORT, -timeout MS and -r. False if the word is none of them. */
+static bool zkcli_option(struct call *c, struct source *s, const char *word)
+{
+	static char session[32]; /* a process has one command line */
+	if (strcmp(word, "-r") == 0) {
+		c->global[CMD_GLOBAL_READ_ONLY] = "";
+	} else if (strcmp(word, "-server") == 0 && s->at < s->n) {
+		c->global[CMD_GLOBAL_SERVERS] = s->words[s->at++];
+		c->zkcli = true;
+	} else if (strcmp(word, "-timeout") == 0 && s->at < s->n) {
+		snprintf(session, sizeof session, "%.20sms", s->words[s->at++]);
+		c->global[CMD_GLOBAL_SESSION] = session;
+	} else {
+		return false;
+	}
+	return true;
+}
+
 /* A negative number is an argument: create /offset -5. */
 static bool is_option(const char *word)
 {
@@ -207,6 +226,8 @@ int call_globals(struct call *ret, char *const *words, int n)
 	memset(ret, 0, sizeof *ret);
 	while (s.at < n && is_option(words[s.at])) {
 		const char *word = words[s.at++];
+		if (zkcli_option(ret, &s, word))
+			continue;
 		int r = word[1] == '-' ? long_option(ret, &s, word, true)
 				       : letters(ret, &s, word, true);
 		if (r != 0)
@@ -252,8 +273,12 @@ static int no_command(struct call *c, char *const *words, int n)
 	char list[200];
 	if (n == 0)
 		return wrong(c, "no command; `%s` lists them", help_of(c));
+	const char *instead = zkcli_replacement(words, n);
 	if (begins_command(words[0], list, sizeof list))
-		return wrong(c, "%s needs another word: %s", words[0], list);
+		return wrong(c, "%s needs a subcommand: %s%s%s", words[0], list,
+			instead != NULL ? "; " : "", instead != NULL ? instead : "");
+	if (instead != NULL)
+		return wrong(c, "%s: %s", words[0], instead);
 	const char *near = nearest(words[0]);
 	if (near != NULL)
 		return wrong(c, "%.60s: no such command; did you mean `%s`?", words[0], near);
@@ -320,6 +345,8 @@ int call_parse(struct call *ret, char *const *words, int n)
 				ret->args[ret->n++] = s.words[s.at++];
 		} else if (!is_option(word)) {
 			ret->args[ret->n++] = word;
+		} else if (strcmp(ret->cmd->name, "shell") == 0 && zkcli_option(ret, &s, word)) {
+			continue;
 		} else if (word[1] == '-') {
 			r = long_option(ret, &s, word, false);
 		} else {
@@ -328,6 +355,7 @@ int call_parse(struct call *ret, char *const *words, int n)
 		if (r != 0)
 			return r;
 	}
+	zkcli_old_arguments(ret);
 	return ret->global[CMD_GLOBAL_HELP] != NULL ? 0 : check_arity(ret);
 }
 
@@ -339,14 +367,18 @@ void call_done(struct call *c)
 	*c = (struct call){ 0 };
 }
 
-const char *call_value(const struct call *c, int id)
+static size_t row_of(const struct call *c, int id)
 {
 	const struct opt *o = c->cmd->opts;
 	while (o->name != NULL && o->id != id)
 		o++;
 	ASSERT(o->name != NULL);
-	return c->value[o - c->cmd->opts];
+	return (size_t)(o - c->cmd->opts);
 }
+
+const char *call_value(const struct call *c, int id) { return c->value[row_of(c, id)]; }
+
+void call_set(struct call *c, int id, const char *value) { c->value[row_of(c, id)] = value; }
 
 bool call_has(const struct call *c, int id) { return call_value(c, id) != NULL; }
 

@@ -101,6 +101,7 @@ enum {
 struct call {
 	const struct cmd *cmd;
 	bool shell;  /* it was typed there */
+	bool zkcli;  /* the servers were named with zkCli's -server */
 	char **args; /* without options; ends with NULL */
 	int n;
 	char **rest; /* another program's command line, behind "--"; NULL: none; ends with NULL */
@@ -132,6 +133,8 @@ int call_globals(struct call *ret, char *const *words, int n);
 /* Whether the option was given; its value, or NULL. id as in the row, which exists (asserted). */
 bool call_has(const struct call *c, int id);
 const char *call_value(const struct call *c, int id);
+/* Sets it as if it had been given; value must live as long as the call. */
+void call_set(struct call *c, int id, const char *value);
 /* An argument, or otherwise. */
 const char *call_arg(const struct call *c, int i, const char *otherwise);
 

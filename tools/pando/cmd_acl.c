@@ -25,7 +25,7 @@ static int acl_get(struct app *a, const struct call *c)
 		js_end(o);
 	} else if (r == OK) {
 		for (const struct pando_acl *one = k->reply->acl; one->scheme != NULL; one++) {
-			acl_show(o, one);
+			acl_show(o, one, true);
 			out_char(o, '\n');
 		}
 		if (call_has(c, 's'))
@@ -92,8 +92,14 @@ static int acl_set(struct app *a, const struct call *c)
 static int acl_id(struct app *a, const struct call *c)
 {
 	char id[600];
-	if (pando_digest_id(c->args[0], id, sizeof id) != PANDO_OK)
-		return app_fail(a, USAGE, "write USER:PASSWORD");
+	int rc = pando_digest_id(c->args[0], id, sizeof id);
+	if (rc == PANDO_SYSTEM)
+		return app_fail(a, FAILED,
+			"OpenSSL cannot compute SHA-1, which digest ids need; "
+			"check OPENSSL_CONF and the system's crypto policy");
+	if (rc != PANDO_OK)
+		return app_fail(
+			a, USAGE, "expected USER:PASSWORD, with a user name of at most 500 bytes");
 	if (a->out.json) {
 		js_str(&a->out, id);
 		js_end(&a->out);
@@ -118,7 +124,10 @@ static int whoami(struct app *a, const struct call *c)
 			js_put_str(o, "id", one->id);
 			js_close(o, '}');
 		} else {
-			out_fmt(o, "%s:%s\n", one->scheme, one->id);
+			out_name(o, one->scheme);
+			out_char(o, ':');
+			out_name(o, one->id);
+			out_char(o, '\n');
 		}
 	}
 	if (r == OK && o->json) {

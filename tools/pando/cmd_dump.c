@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/builtin.h"
+#include "tools/pando/dump_check.h"
 #include "tools/pando/groups.h"
 #include "tools/pando/lines.h"
 #include "tools/pando/node.h"
@@ -77,6 +79,7 @@ struct source {
 	char *path;       /* its path under a new name */
 	struct pando_acl *acl;
 	uint64_t left_out; /* ephemerals */
+	json_t *ignored;   /* the unknown keys that have been reported */
 };
 
 static void forget_line(struct source *s)
@@ -152,6 +155,23 @@ static const char *take_path(struct source *s)
 	return *s->path != 0 ? s->path : "/";
 }
 
+static void warn_of_unknown_keys(struct app *a, struct source *s)
+{
+	enum { WARNINGS_MAX = 20 };
+	const char *key;
+	json_t *value;
+	json_object_foreach(s->json, key, value)
+	{
+		if (dump_key_known(key) || json_object_get(s->ignored, key) != NULL ||
+			json_object_size(s->ignored) == WARNINGS_MAX)
+			continue;
+		json_object_set_new(s->ignored, key, json_true());
+		app_warn(a,
+			"%s, line %llu: ignoring the unknown key \"%s\", here and on later lines",
+			s->lines.name, (unsigned long long)s->lines.number, key);
+	}
+}
+
 /* The next node; false at the end (*ret_status OK), or after a message. */
 static bool next_item(struct app *a, struct source *s, struct item *ret, int *ret_status)
 {
@@ -166,32 +186,42 @@ static bool next_item(struct app *a, struct source *s, struct item *ret, int *re
 		if (strspn(text, " \t\r") == len)
 			continue;
 		*ret = (struct item){ 0 };
-		s->json = json_loadb(text, len, JSON_ALLOW_NUL, &error);
-		if (s->json == NULL) {
-			*ret_status = bad_line(a, s, error.text);
+		s->json = json_loadb(text, len, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES, &error);
+		char why[sizeof error.text + 60];
+		if (s->json == NULL)
+			snprintf(why, sizeof why, "expected one JSON object per line (%s)",
+				error.text);
+		if (s->json == NULL || !dump_check(s->json, why, sizeof why)) {
+			*ret_status = bad_line(a, s, why);
 			return false;
 		}
+		warn_of_unknown_keys(a, s);
 		const json_t *stat = json_object_get(s->json, "stat");
 		const char *owner = json_string_value(json_object_get(stat, "ephemeralOwner"));
 		ret->path = take_path(s);
 		ret->container = json_is_true(json_object_get(s->json, "container"));
-		ret->ttl_ms = json_integer_value(json_object_get(s->json, "ttl"));
+		ret->ttl_ms = dump_ttl(s->json);
 		ret->children_created =
-			stat == NULL ? -1
-				     : numbers_created((int32_t)json_integer_value(
-							       json_object_get(stat, "cversion")),
-					       (int32_t)json_integer_value(
-						       json_object_get(stat, "numChildren")));
-		if (ret->path == NULL || !take_data(s, ret) || !take_acl(s, ret)) {
-			*ret_status = bad_line(a, s,
-				ret->path == NULL
-					? "no path, or not one below that of the first line"
-					: "its data or ACL make no sense");
+			!json_is_object(stat)
+				? -1
+				: numbers_created((int32_t)json_integer_value(
+							  json_object_get(stat, "cversion")),
+					  (int32_t)json_integer_value(
+						  json_object_get(stat, "numChildren")));
+		const char *problem = NULL;
+		if (ret->path == NULL)
+			problem = "with --as, every path must be below the first line's";
+		else if (!take_data(s, ret))
+			problem = "\"data64\" is not valid base64";
+		else if (!take_acl(s, ret))
+			problem = "\"acl\" must be an array of SCHEME:ID:PERMS strings";
+		if (problem != NULL) {
+			*ret_status = bad_line(a, s, problem);
 			return false;
 		}
 		if (owner != NULL && strtoull(owner, NULL, 16) != 0)
 			s->left_out++;
-		else if (!tree_is_there(ret->path))
+		else if (!tree_is_own(ret->path))
 			return true;
 	}
 }
@@ -201,16 +231,21 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 	struct transfer t;
 	struct item one;
 	int r = OK;
-	bool first = true;
+	bool first = true, differ;
+	struct builtins builtins = { 0 };
 	transfer_init(&t, a, &a->main, policy_of(c), "load");
 	while (r == OK && next_item(a, s, &one, &r)) {
 		if (first)
 			r = node_parents(a, &a->main, one.path);
 		first = false;
+		builtins_keep(&builtins, &one);
 		if (r == OK)
 			r = transfer_put(&t, &one);
 	}
 	r = transfer_end(&t, r);
+	if (r == OK)
+		r = builtins_apply(a, &builtins, policy_of(c) == REPLACE, &differ);
+	builtins_done(&builtins);
 	if (r == OK && s->left_out > 0 && !a->out.json)
 		out_fmt(&a->out, "%llu ephemeral nodes left out: they belong to sessions\n",
 			(unsigned long long)s->left_out);
@@ -223,10 +258,12 @@ static int load(struct app *a, const struct call *c)
 	struct source s = { .as = call_value(c, 'a') };
 	if (s.as != NULL && s.as[0] != '/')
 		return app_fail(a, USAGE, "--as %s: write a path", s.as);
+	s.ignored = json_object();
 	int r = lines_open(a, &s.lines, call_arg(c, 0, NULL));
 	if (r == OK)
 		r = load_all(a, c, &s);
 	lines_close(&s.lines);
+	json_decref(s.ignored);
 	free(s.top);
 	return r;
 }

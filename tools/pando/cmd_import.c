@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "schema/runtime/rt_hash.h"
+#include "tools/pando/builtin.h"
 #include "tools/pando/groups.h"
 #include "tools/pando/node.h"
 #include "tools/pando/transfer.h"
@@ -32,7 +33,8 @@ static bool is_copied(const struct walk_node *n)
 	return n->stat->ephemeral_owner == 0 && !tree_is_there(n->path);
 }
 
-static int copy(struct app *a, const struct call *c, const char *path, struct sum *ret)
+static int copy(struct app *a, const struct call *c, const char *path, struct builtins *builtins,
+	struct sum *ret)
 {
 	struct transfer t;
 	const struct walk_node *n;
@@ -46,7 +48,7 @@ static int copy(struct app *a, const struct call *c, const char *path, struct su
 	transfer_init(&t, a, &a->main, policy_of(c), "import");
 	t.progress.total = total;
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
-		if (!is_copied(n))
+		if (n->stat->ephemeral_owner != 0 || tree_is_own(n->path))
 			continue;
 		struct item one = { .path = n->path,
 			.data = n->data,
@@ -65,7 +67,10 @@ static int copy(struct app *a, const struct call *c, const char *path, struct su
 			r = transfer_put(&t, &one);
 		if (r != OK)
 			break;
-		sum_add(ret, n);
+		if (is_copied(n))
+			sum_add(ret, n);
+		else
+			builtins_keep(builtins, &one);
 	}
 	r = transfer_end(&t, r);
 	walk_free(w);
@@ -123,9 +128,6 @@ static int verify(struct app *a, const char *path, const struct sum *want)
 			"the trees differ: %llu nodes were read there, %llu are here; somebody writes to one of them. "
 			"Import again with --replace --delete once nobody does",
 			(unsigned long long)want->nodes, (unsigned long long)got.nodes);
-	if (!a->out.json)
-		out_fmt(&a->out, "%llu nodes read back: the same as there\n",
-			(unsigned long long)got.nodes);
 	return OK;
 }
 
@@ -133,13 +135,25 @@ static int import(struct app *a, const struct call *c)
 {
 	const char *path = call_arg(c, 1, "/");
 	struct sum sum = { 0 };
+	struct builtins builtins = { 0 };
+	bool differ = false;
 	int r = app_open(a, &a->other, c->args[0]);
 	if (r == OK)
-		r = copy(a, c, path, &sum);
+		r = copy(a, c, path, &builtins, &sum);
 	if (r == OK && call_has(c, 'd'))
 		r = delete_extra(a, path);
 	if (r == OK)
 		r = verify(a, path, &sum);
+	if (r == OK)
+		r = builtins_apply(a, &builtins, policy_of(c) == REPLACE, &differ);
+	if (r == OK && differ)
+		r = app_fail(a, FAILED,
+			"the trees differ in the nodes named above; "
+			"everything else was copied. Import again with --replace");
+	if (r == OK && !a->out.json)
+		out_fmt(&a->out, "%llu nodes read back: the same as there\n",
+			(unsigned long long)sum.nodes);
+	builtins_done(&builtins);
 	app_close(&a->other);
 	return r;
 }

@@ -7,6 +7,7 @@
 #include "tools/pando/groups.h"
 #include "tools/pando/lines.h"
 #include "tools/pando/node.h"
+#include "tools/pando/shell.h"
 
 /* One line that holds an operation. */
 struct step {
@@ -19,6 +20,7 @@ struct batch {
 	struct pando_multi *multi;
 	struct step *steps;
 	size_t n, cap;
+	bool from_stdin;
 };
 
 static void add_step(struct batch *b, int line, const char *verb, const char *path)
@@ -86,7 +88,10 @@ static int add_line(struct app *a, struct batch *b, const char *text, size_t len
 	struct words w;
 	struct call c = { 0 };
 	int r = OK;
-	words_split(&w, text, len);
+	if (b->from_stdin)
+		shell_split(a, &w, text, len);
+	else
+		words_split(&w, text, len);
 	if (w.open != 0)
 		r = app_fail(a, USAGE, "line %d: a quote (%c) is not closed", line, w.open);
 	else if (w.n > 0 && app_parse(&c, w.word, w.n) != 0)
@@ -104,6 +109,7 @@ static int read_lines(struct app *a, struct batch *b, const char *name)
 	char *text;
 	size_t len;
 	int r = lines_open(a, &lines, name);
+	b->from_stdin = lines.fd == STDIN_FILENO;
 	if (r == OK && a->err.terminal && isatty(lines.fd) == 1) {
 		out_in(&a->err, DIM, "write a change on each line; Ctrl-D ends them\n");
 		out_flush(&a->err);

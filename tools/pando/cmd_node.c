@@ -40,9 +40,14 @@ static void show_names(struct app *a, const struct pando_reply *r)
 static int ls_names(struct app *a, const struct call *c, const char *path)
 {
 	struct waiter *w = waiter_new(a, path, call_has(c, 'w'));
+	if (w != NULL)
+		w->children = true;
 	struct ask *k = ask_new();
+	k->quiet = w == NULL;
 	int r = ask_wait(a, k,
 		pando_children_async(a->main.client, path, waiter_watch(w), 0, ask_done, k), path);
+	if (k->quiet && k->result != PANDO_OK)
+		app_refused_listing(a, k->result, path);
 	if (r == OK) {
 		bool stat = call_has(c, 's');
 		if (stat && a->out.json) {
@@ -483,6 +488,7 @@ const struct opt node_create_opts[] = {
 	{ 0 },
 };
 const struct opt node_delete_opts[] = {
+	{ 'b', "batch", "N", "accepted for zkCli's deleteall; has no effect" },
 	{ 'f', "force", NULL, "a node that is not there is no error" },
 	{ 'n', "dry-run", NULL, "only print what would be deleted" },
 	{ 'r', "recursive", NULL, "with everything below it" },
@@ -512,6 +518,7 @@ static const struct cmd cmds[] = {
 static const struct alias aliases[] = {
 	{ "deleteall", "delete -r" },
 	{ "rmr", "delete -r" },
+	{ "ls2", "ls -s" },
 	{ "getAllChildrenNumber", "count" },
 	{ 0 },
 };

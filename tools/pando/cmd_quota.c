@@ -254,6 +254,9 @@ static int quota_set(struct app *a, const struct call *c)
 	ask_free(node);
 	if (r == OK)
 		r = whole_tree(a, c->args[0], &l, &path);
+	if (r == OK && *path == 0)
+		r = app_fail(a, USAGE,
+			"servers ignore a quota on /; set one on each top-level node instead");
 	if (r == OK) {
 		r = read_text(a, l, path, LIMITS, &old);
 		bool is_new = r == NO_NODE;

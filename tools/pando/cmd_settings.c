@@ -27,6 +27,32 @@ static const char *who_of(const struct call *c)
 	return own != NULL ? own->pw_name : "somebody";
 }
 
+/* Opens a client for reading. Without a configuration under the root, a mistyped --root is an error, unless the
+ * caller will wait for one; the default root only gets a warning. */
+static int reader_open(struct app *a, const struct call *c, bool waits, struct pando **ret)
+{
+	int r = threaded_open(a, ret);
+	if (r != OK)
+		return r;
+	size_t size = strlen(root_of(c)) + sizeof "/layers";
+	char *layers = rt_alloc(size);
+	struct pando_reply *reply = NULL;
+	snprintf(layers, size, "%s/layers", root_of(c));
+	bool missing = pando_exists(*ret, layers, NULL, (int)a->timeout_ms, &reply) ==
+		       PANDO_NO_NODE;
+	if (missing && call_has(c, OPT_ROOT) && !waits) {
+		r = app_fail(a, NO_NODE,
+			"%s holds no configuration: %s does not exist; check --root", root_of(c),
+			layers);
+		pando_close(*ret);
+	} else if (missing) {
+		app_warn(a, "%s holds no configuration yet", root_of(c));
+	}
+	pando_reply_free(reply);
+	rt_free(layers);
+	return r;
+}
+
 /* What a program with these -a, -p and -l sees. OK, and settings_close; or a status after a message. */
 struct view {
 	struct pando *client;
@@ -46,13 +72,14 @@ static int view_open(
 	size_t len = given == NULL ? 0 : strlen(given), count = 0;
 	char *text = rt_alloc(len + 1);
 	memcpy(text, given == NULL ? "" : given, len + 1);
-	for (char *at = strtok(text, ","); at != NULL && count < PROFILES_MAX;
-		at = strtok(NULL, ","))
+	char *at = strtok(text, ",");
+	for (; at != NULL && count < PROFILES_MAX; at = strtok(NULL, ","))
 		profiles[count++] = at;
 	const struct pando_settings_scope scope = {
 		.application = call_value(c, 'a'), .profiles = profiles, .label = call_value(c, 'l')
 	};
-	int r = threaded_open(a, &ret->client);
+	int r = at != NULL ? app_fail(a, USAGE, "-p takes at most %d profiles", (int)PROFILES_MAX)
+			   : reader_open(a, c, fn != NULL, &ret->client);
 	if (r == OK) {
 		ret->settings = pando_settings_new(ret->client, root_of(c), &scope, fn, arg);
 		int rc = ret->settings == NULL
@@ -120,7 +147,9 @@ static void show_setting(const struct pando_setting *s, void *arg)
 		return;
 	}
 	out_colour(o, s->used ? PLAIN : DIM);
-	out_fmt(o, "%s %s=", s->used ? "*" : " ", s->key);
+	out_str(o, s->used ? "* " : "  ");
+	out_name(o, s->key);
+	out_char(o, '=');
 	out_shown(o, s->value, strlen(s->value));
 	out_fmt(o, "  (%s)", s->layer);
 	out_colour(o, PLAIN);
@@ -163,14 +192,49 @@ static void gather_key(const struct pando_setting *s, void *arg)
 	memcpy(k->v[k->count++], s->key, len);
 }
 
-/* NAME='value', for `eval` or a file that a shell reads: names in capitals, what no name has as _. */
+/* The character that stands for key[i] in a variable's name: names in capitals, what no name has as _. */
+static char env_char(const char *key, size_t i)
+{
+	char c = key[i];
+	if (c >= 'a' && c <= 'z')
+		return (char)(c - 32);
+	return c == 0 || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9' && i > 0) ? c : '_';
+}
+
+static int by_env_name(const void *a, const void *b)
+{
+	const char *x = *(char *const *)a, *y = *(char *const *)b;
+	size_t i = 0;
+	while (x[i] != 0 && env_char(x, i) == env_char(y, i))
+		i++;
+	return env_char(x, i) - env_char(y, i);
+}
+
+/* OK, or FAILED after a message for each pair of keys that would share a variable. */
+static int check_env_names(struct app *a, const struct keys *keys)
+{
+	if (keys->count < 2)
+		return OK;
+	int r = OK;
+	size_t size = keys->count * sizeof *keys->v;
+	char **sorted = memcpy(rt_alloc(size), keys->v, size);
+	qsort(sorted, keys->count, sizeof *sorted, by_env_name);
+	for (size_t i = 1; i < keys->count; i++) {
+		if (by_env_name(&sorted[i - 1], &sorted[i]) == 0)
+			r = app_fail(a, FAILED,
+				"the keys %s and %s map to the same variable name; "
+				"rename one, or use -f json or -f properties",
+				sorted[i - 1], sorted[i]);
+	}
+	rt_free(sorted);
+	return r;
+}
+
+/* NAME='value', for `eval` or a file that a shell reads. */
 static void put_env(struct out *o, const char *key, const char *value)
 {
-	for (const char *at = key; *at != 0; at++) {
-		bool lower = *at >= 'a' && *at <= 'z', digit = *at >= '0' && *at <= '9';
-		bool upper = *at >= 'A' && *at <= 'Z';
-		out_char(o, lower ? (char)(*at - 32) : upper || (digit && at != key) ? *at : '_');
-	}
+	for (size_t i = 0; key[i] != 0; i++)
+		out_char(o, env_char(key, i));
 	out_str(o, "='");
 	for (const char *at = value; *at != 0; at++)
 		if (*at == '\'')
@@ -180,12 +244,12 @@ static void put_env(struct out *o, const char *key, const char *value)
 	out_str(o, "'\n");
 }
 
-/* A character that is not ASCII, as Java has it: in one or two UTF-16 units. How many bytes it was. */
+/* A character that is not printable ASCII, as Java has it: in one or two UTF-16 units. How many bytes it was. */
 static size_t put_unicode(struct out *o, const char *at)
 {
 	const uint8_t *p = (const uint8_t *)at;
 	size_t len = utf8_len(p, strlen(at));
-	unsigned point = len == 0 ? *p : *p & (0xffU >> (len + 1));
+	unsigned point = len <= 1 ? *p : *p & (0xffU >> (len + 1));
 	for (size_t i = 1; i < len; i++)
 		point = point << 6 | (p[i] & 0x3fU);
 	if (point > 0xffff)
@@ -203,7 +267,7 @@ static void put_property(struct out *o, const char *key, const char *value)
 		for (const char *at = parts[i]; *at != 0; at++)
 			if (*at == '\n' || *at == '\r' || *at == '\t')
 				out_str(o, *at == '\n' ? "\\n" : *at == '\r' ? "\\r" : "\\t");
-			else if ((unsigned char)*at >= 0x80)
+			else if ((unsigned char)*at >= 0x7f || (unsigned char)*at < 0x20)
 				at += put_unicode(o, at) - 1;
 			else if (*at == '\\' || (i == 0 && strchr(" :=#!", *at) != NULL) ||
 				 (at == parts[i] && *at == ' '))
@@ -228,10 +292,12 @@ static int config_render(struct app *a, const struct call *c)
 	if (r != OK)
 		return r;
 	pando_settings_explain(v.settings, NULL, gather_key, &keys);
+	if (env)
+		r = check_env_names(a, &keys);
 	if (json)
 		js_open(o, '{');
 	for (size_t i = 0; i < keys.count; i++) {
-		char *value = pando_settings_text(v.settings, keys.v[i]);
+		char *value = r == OK ? pando_settings_text(v.settings, keys.v[i]) : NULL;
 		if (value != NULL && json)
 			js_put_str(o, keys.v[i], value);
 		else if (value != NULL && env)
@@ -269,7 +335,8 @@ static void show_changes(struct pando_settings *s, const char *const *keys, size
 		if (o->json) {
 			put_value(o, keys[i], value);
 		} else {
-			out_fmt(o, "%s%s", keys[i], value == NULL ? " is gone" : "=");
+			out_name(o, keys[i]);
+			out_str(o, value == NULL ? " is gone" : "=");
 			if (value != NULL)
 				out_shown(o, value, strlen(value));
 			out_char(o, '\n');
@@ -360,15 +427,38 @@ static int no_change(struct app *a, const struct call *c)
 		a, NO_NODE, "%s: there is no such change; `config history` lists them", root_of(c));
 }
 
+/* *arg is the number of the change before a rollback; it is cleared unless that change saved direct edits. */
+static void find_saved_edits(const struct pando_settings_past *p, void *arg)
+{
+	int64_t *number = arg;
+	if (p->number == *number && strcmp(p->who, "(direct edit)") != 0)
+		*number = 0;
+}
+
+static void report_saved_edits(
+	struct app *a, const struct call *c, struct pando *t, int64_t rollback)
+{
+	int64_t saved = rollback - 1;
+	if (pando_settings_history(t, root_of(c), (int)a->timeout_ms, find_saved_edits, &saved) ==
+			PANDO_OK &&
+		saved > 0)
+		app_warn(a,
+			"layers had been edited directly; those edits were saved as change "
+			"%lld and then rolled back too. `config diff %lld` shows what was undone",
+			(long long)saved, (long long)saved);
+}
+
 static int config_rollback(struct app *a, const struct call *c)
 {
 	struct pando *t;
 	int64_t to = 0, number = 0;
-	int r = number_arg(a, c, 0, 0, &to) ? threaded_open(a, &t) : USAGE;
+	int r = number_arg(a, c, 0, 0, &to) ? reader_open(a, c, false, &t) : USAGE;
 	if (r != OK)
 		return r;
 	int rc = pando_settings_rollback(
 		t, root_of(c), to, who_of(c), call_value(c, 'm'), (int)a->timeout_ms, &number);
+	if (rc == PANDO_OK)
+		report_saved_edits(a, c, t, number);
 	if (rc != PANDO_NO_NODE)
 		return changed(a, c, t, rc, number);
 	pando_close(t);
@@ -400,7 +490,7 @@ static void show_past(const struct pando_settings_past *p, void *arg)
 static int config_history(struct app *a, const struct call *c)
 {
 	struct pando *t;
-	int r = threaded_open(a, &t);
+	int r = reader_open(a, c, false, &t);
 	if (r != OK)
 		return r;
 	int rc = pando_settings_history(t, root_of(c), (int)a->timeout_ms, show_past, &a->out);
@@ -414,7 +504,9 @@ static void put_side(struct out *o, enum colour colour, const struct pando_setti
 	if (value == NULL)
 		return;
 	out_colour(o, colour);
-	out_fmt(o, "%c %s: %s=", colour == RED ? '-' : '+', d->layer, d->key);
+	out_fmt(o, "%c %s: ", colour == RED ? '-' : '+', d->layer);
+	out_name(o, d->key);
+	out_char(o, '=');
 	out_shown(o, value, strlen(value));
 	out_colour(o, PLAIN);
 	out_char(o, '\n');
@@ -441,8 +533,9 @@ static int config_diff(struct app *a, const struct call *c)
 {
 	struct pando *t;
 	int64_t from = 0, to = -1;
-	int r = number_arg(a, c, 0, 0, &from) && number_arg(a, c, 1, 0, &to) ? threaded_open(a, &t)
-									     : USAGE;
+	int r = number_arg(a, c, 0, 0, &from) && number_arg(a, c, 1, 0, &to)
+			? reader_open(a, c, false, &t)
+			: USAGE;
 	if (r != OK)
 		return r;
 	int rc = pando_settings_diff(

@@ -326,8 +326,16 @@ static int service_register(struct app *a, const struct call *c)
 			.tls_port = (int)tls_port,
 			.payload = call_value(c, OPT_PAYLOAD) },
 		on_member, &reg);
+	if (m == NULL && (c->args[1][0] == 0 || strchr(c->args[1], '/') != NULL))
+		return app_fail(a, USAGE, "%s: a service name must be one word without a slash",
+			c->args[1]);
+	if (m == NULL && strcmp(c->args[0], "/") == 0)
+		return app_fail(a, USAGE,
+			"services cannot be registered directly under /; use a path such as /services");
 	if (m == NULL)
-		return app_fail(a, USAGE, "%s: write one word without a slash", c->args[1]);
+		return app_fail(a, FAILED, "cannot create the registration: %s",
+			call_has(c, OPT_ID) ? "invalid --id"
+					    : "no random bytes for its id; give one with --id");
 	int r = stay(a, c, &reg);
 	pando_member_free(m);
 	return r;
@@ -338,8 +346,9 @@ static void show_service(const struct pando_service *s, void *arg)
 	struct out *o = arg;
 	if (!o->json) {
 		out_shown(o, s->name, strlen(s->name));
-		out_fmt(o, " %s:%d ", s->address == NULL ? "" : s->address,
-			s->port > 0 ? s->port : s->tls_port);
+		out_char(o, ' ');
+		out_name(o, s->address == NULL ? "" : s->address);
+		out_fmt(o, ":%d ", s->port > 0 ? s->port : s->tls_port);
 		out_shown(o, s->id, strlen(s->id));
 		out_char(o, '\n');
 		return;
@@ -376,7 +385,7 @@ static int service_list(struct app *a, const struct call *c)
 		r = list_one(a, t, c->args[0], c->args[1]);
 	} else {
 		int rc = pando_children(t, c->args[0], NULL, (int)a->timeout_ms, &names);
-		r = rc == PANDO_OK ? OK : app_refused(a, rc, c->args[0]);
+		r = rc == PANDO_OK ? OK : app_refused_listing(a, rc, c->args[0]);
 	}
 	for (size_t i = 0; r == OK && names != NULL && i < names->names_count; i++)
 		r = list_one(a, t, c->args[0], names->names[i]);

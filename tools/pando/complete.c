@@ -101,9 +101,12 @@ static void nodes(struct app *a, const char *word, struct candidates *ret)
 	char *path = rt_alloc(strlen(word) + 2);
 	snprintf(path, dir + 2, "%.*s", (int)(dir > 0 ? dir : 1), word);
 	struct ask *k = look(a, path, true);
-	for (size_t i = 0; k != NULL && i < k->reply->names_count && ret->n < MOST; i++) {
-		if (strncmp(k->reply->names[i], slash + 1, len) == 0)
-			add(ret, word, dir + 1, k->reply->names[i]);
+	for (size_t i = 0; k != NULL && i < k->reply->names_count; i++) {
+		const char *name = k->reply->names[i];
+		/* whatever is offered is typed, so control characters are not */
+		if (strncmp(name, slash + 1, len) == 0 && text_printable(name, strlen(name)) &&
+			strpbrk(name, "\t\r\n") == NULL)
+			add(ret, word, dir + 1, name);
 	}
 	ask_free(k);
 	rt_free(path);
@@ -131,7 +134,7 @@ static bool connected(struct app *a)
 	int r = app_open(a, &a->main, a->servers);
 	a->err.fd = fd;
 	a->timeout_ms = patience;
-	rt_buf_clear(&a->err.buf);
+	out_discard(&a->err);
 	return r == OK;
 }
 
@@ -166,5 +169,11 @@ void complete(struct app *a, char *const *before, int n, const char *word, struc
 			nodes(a, word, ret);
 	}
 	words_done(&own);
-	qsort(ret->word, ret->n, sizeof *ret->word, by_text);
+	if (ret->n > 1)
+		qsort(ret->word, ret->n, sizeof *ret->word, by_text);
+	/* The last one stays: with the first, it determines the prefix that all have in common. */
+	for (; ret->n > MOST; ret->n--, ret->omitted++) {
+		rt_free(ret->word[ret->n - 2]);
+		ret->word[ret->n - 2] = ret->word[ret->n - 1];
+	}
 }

@@ -58,29 +58,56 @@ static int read_more(struct app *a, struct lines *l)
 	return OK;
 }
 
+/* Consumes the LF of a CR LF, as soon as it has been read. */
+static void skip_lf(struct lines *l)
+{
+	if (!l->after_cr || l->at == l->buf.len)
+		return;
+	l->at += l->buf.p[l->at] == '\n';
+	l->after_cr = false;
+}
+
+static int check_encoding(struct app *a, const struct lines *l, char **line, size_t *len)
+{
+	/* on any line, because files get concatenated */
+	if (strncmp(*line, "\xef\xbb\xbf", 3) == 0) {
+		*line += 3;
+		*len -= 3;
+	}
+	bool utf16 = strncmp(*line, "\xff\xfe", 2) == 0 || strncmp(*line, "\xfe\xff", 2) == 0;
+	if (!utf16 && strlen(*line) == *len)
+		return OK;
+	return app_fail(a, FAILED, "%s, line %llu: %s; convert the file to UTF-8 text", l->name,
+		(unsigned long long)l->number,
+		utf16 ? "the file is UTF-16" : "NUL byte, as in UTF-16 or binary data");
+}
+
 int lines_next(struct app *a, struct lines *l, char **ret, size_t *ret_len)
 {
-	size_t looked = 0; /* no end of a line before that */
+	size_t len = 0; /* no end of a line before that */
 	for (;;) {
+		skip_lf(l);
 		char *line = (char *)l->buf.p + l->at;
 		size_t have = l->buf.len - l->at;
-		char *end = have > looked ? memchr(line + looked, '\n', have - looked) : NULL;
-		if (end == NULL && l->end && have > 0) {
+		while (len < have && line[len] != '\n' && line[len] != '\r')
+			len++;
+		if (len == have && l->end && have > 0) {
 			rt_buf_char(&l->buf, '\n');
 			continue;
 		}
-		if (end != NULL) {
-			*end = 0;
+		if (len < have) {
+			l->after_cr = line[len] == '\r';
+			line[len] = 0;
 			*ret = line;
-			*ret_len = (size_t)(end - line);
-			l->at += *ret_len + 1;
+			*ret_len = len;
+			l->at += len + 1;
 			l->number++;
-			return OK;
+			skip_lf(l);
+			return check_encoding(a, l, ret, ret_len);
 		}
 		*ret = NULL;
 		if (l->end)
 			return OK;
-		looked = have;
 		int r = read_more(a, l);
 		if (r != OK)
 			return r;

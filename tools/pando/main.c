@@ -63,6 +63,11 @@ static int run(struct app *a, struct call *c, char **words, int n)
 	char *one[] = { version, NULL };
 	if (app_globals(a, c) != OK)
 		return USAGE;
+	if (c->zkcli && n == 0 &&
+		c->global[CMD_GLOBAL_VERSION] == NULL) { /* as zkCli.sh -server HOST:PORT does */
+		static char shell[] = "shell", zkcli[] = "--zkcli";
+		return app_run(a, c, (char *[]){ shell, zkcli }, 2);
+	}
 	if (c->global[CMD_GLOBAL_VERSION] == NULL && n == 0)
 		one[0] = help;
 	if (n == 0 || c->global[CMD_GLOBAL_VERSION] != NULL) {

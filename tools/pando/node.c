@@ -93,9 +93,13 @@ struct pando_acl *acl_read(const char *text)
 	return acl;
 }
 
-void acl_show(struct out *o, const struct pando_acl *one)
+void acl_show(struct out *o, const struct pando_acl *one, bool escaped)
 {
-	out_fmt(o, "%s:%s:", one->scheme, one->id);
+	void (*put)(struct out *, const char *) = escaped ? out_name : out_str;
+	put(o, one->scheme);
+	out_char(o, ':');
+	put(o, one->id);
+	out_char(o, ':');
 	for (int i = 0; i < PERMS; i++) {
 		if (one->perms & perms[i].perm)
 			out_char(o, perms[i].letter);
@@ -108,7 +112,7 @@ void acl_json(struct out *o, const struct pando_acl *acl)
 	for (; acl != NULL && acl->scheme != NULL; acl++) {
 		struct out one;
 		out_init(&one, -1);
-		acl_show(&one, acl);
+		acl_show(&one, acl, false);
 		js_text(o, (const char *)one.buf.p, one.buf.len);
 		out_done(&one);
 	}

@@ -11,8 +11,8 @@ void stat_json(struct out *o, const struct pando_stat *s);
 /* An ACL: SCHEME:ID:PERMS with commas between. A list for libpando in one block, for rt_free; NULL when the text is
  * none. PERMS are letters of cdrwa. */
 struct pando_acl *acl_read(const char *text);
-/* One entry, as acl_read takes it. */
-void acl_show(struct out *o, const struct pando_acl *one);
+/* One entry, as acl_read takes it; with `escaped`, control characters cannot break the line. */
+void acl_show(struct out *o, const struct pando_acl *one, bool escaped);
 /* A JSON array of such texts. */
 void acl_json(struct out *o, const struct pando_acl *acl);
 /* Whether it is what a node gets when nothing is said: everybody may do everything. */

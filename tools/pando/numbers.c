@@ -169,11 +169,11 @@ static int raise_one(struct app *a, struct link *l, const struct low *low)
 			r = missing(a, l, low, &lacks);
 	}
 	if (r == OK && lacks > 0)
-		out_fmt(&a->err,
-			"%s: the next sequential node there gets a number below %lld, as others have it: %s\n",
+		app_warn(a,
+			"%s: could not advance the sequence counter to %lld, "
+			"so new sequential nodes will sort before existing ones: %s",
 			low->path, (long long)low->next,
-			result == PANDO_TOO_LARGE ? "it would take too long to count up to that"
-						  : pando_text(result));
+			result == PANDO_TOO_LARGE ? "it would take too long" : pando_text(result));
 	return r;
 }
 

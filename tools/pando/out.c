@@ -28,8 +28,56 @@ void out_done(struct out *o)
 	rt_buf_done(&o->buf);
 }
 
+/* The length of the character at p if a terminal shows it as text, else 0. A lone CR would overwrite the line. */
+static size_t harmless_len(const uint8_t *p, size_t n)
+{
+	size_t len = utf8_len(p, n);
+	if (p[0] == '\r')
+		return n > 1 && p[1] == '\n';
+	return text_printable(p, len) ? len : 0;
+}
+
+/* Escapes the control characters among the bytes that were added since the last call. */
+static void escape_controls(struct out *o)
+{
+	size_t at = o->checked;
+	for (size_t len; o->terminal && at < o->buf.len; at += len) {
+		if ((len = harmless_len(o->buf.p + at, o->buf.len - at)) == 0)
+			break;
+	}
+	if (o->terminal && at < o->buf.len) {
+		size_t n = o->buf.len - at;
+		uint8_t *rest = memcpy(rt_alloc(n), o->buf.p + at, n);
+		o->buf.len = at;
+		for (size_t i = 0, len; i < n; i += len) {
+			if ((len = harmless_len(rest + i, n - i)) > 0) {
+				out_bytes(o, rest + i, len);
+			} else {
+				out_fmt(o, "\\x%02x", rest[i]);
+				len = 1;
+			}
+		}
+		rt_free(rest);
+	}
+	o->checked = o->buf.len;
+}
+
+void out_control(struct out *o, const char *sequence)
+{
+	escape_controls(o);
+	out_str(o, sequence);
+	o->checked = o->buf.len;
+}
+
+void out_discard(struct out *o)
+{
+	rt_buf_clear(&o->buf);
+	o->checked = 0;
+}
+
 int out_flush(struct out *o)
 {
+	escape_controls(o);
 	for (size_t at = 0; o->fd >= 0 && o->error == 0 && at < o->buf.len;) {
 		ssize_t n = write(o->fd, o->buf.p + at, o->buf.len - at);
 		if (n >= 0)
@@ -38,7 +86,7 @@ int out_flush(struct out *o)
 			o->error = errno;
 	}
 	if (o->fd >= 0)
-		rt_buf_clear(&o->buf);
+		out_discard(o);
 	return o->error != 0 ? -1 : 0;
 }
 
@@ -68,9 +116,10 @@ void out_fmt(struct out *o, const char *fmt, ...)
 
 void out_colour(struct out *o, enum colour c)
 {
-	static const char *const codes[] = { "0", "2", "1", "1;34", "32", "33", "31" };
+	static const char *const codes[] = { "\033[0m", "\033[2m", "\033[1m", "\033[1;34m",
+		"\033[32m", "\033[33m", "\033[31m" };
 	if (o->colours)
-		out_fmt(o, "\033[%sm", codes[c]);
+		out_control(o, codes[c]);
 }
 
 void out_in(struct out *o, enum colour c, const char *s)
@@ -80,7 +129,7 @@ void out_in(struct out *o, enum colour c, const char *s)
 	out_colour(o, PLAIN);
 }
 
-void out_wrap(struct out *o, bool wrap) { out_str(o, wrap ? "\033[?7h" : "\033[?7l"); }
+void out_wrap(struct out *o, bool wrap) { out_control(o, wrap ? "\033[?7h" : "\033[?7l"); }
 
 int out_columns(const struct out *o)
 {
@@ -140,6 +189,8 @@ void out_shown(struct out *o, const char *p, size_t n)
 		}
 	}
 }
+
+void out_name(struct out *o, const char *s) { out_shown(o, s, strlen(s)); }
 
 /* How many columns of the terminal a name takes. */
 static size_t width_of(const char *s)
@@ -219,7 +270,11 @@ static void quoted(struct out *o, const uint8_t *p, size_t n)
 	out_char(o, '"');
 	for (size_t i = 0, from = 0; i <= n;) {
 		size_t len = i < n ? utf8_len(p + i, n - i) : 0;
-		if (len > 1 || (len == 1 && p[i] >= 0x20 && p[i] != '"' && p[i] != '\\')) {
+		/* DEL and U+0080 to U+009F: valid in JSON, but a terminal acts on them */
+		bool control = o->terminal && len > 0 && p[i] >= 0x7f &&
+			       !text_printable(p + i, len);
+		if (!control &&
+			(len > 1 || (len == 1 && p[i] >= 0x20 && p[i] != '"' && p[i] != '\\'))) {
 			i += len;
 			continue;
 		}
@@ -228,6 +283,8 @@ static void quoted(struct out *o, const uint8_t *p, size_t n)
 			break;
 		if (len == 0)
 			out_str(o, "\xef\xbf\xbd");
+		else if (control)
+			out_fmt(o, "\\u%04x", p[i += len - 1]);
 		else if (p[i] == '\n')
 			out_str(o, "\\n");
 		else if (p[i] >= 0x20)
@@ -242,9 +299,8 @@ static void quoted(struct out *o, const uint8_t *p, size_t n)
 void js_key(struct out *o, const char *key)
 {
 	separate(o);
-	out_char(o, '"');
-	out_str(o, key);
-	out_str(o, "\":");
+	quoted(o, (const uint8_t *)key, strlen(key));
+	out_char(o, ':');
 	o->comma = false;
 }
 

@@ -1,7 +1,10 @@
 /* What the command prints: text for people, JSON for programs, both through one buffer.
  *
  * JSON is written as it comes, without a tree in memory: js_open, js_key and a value, js_close. Commas are put
- * where they belong. Bytes of a node are a string where they are UTF-8, and base64 otherwise. */
+ * where they belong. Bytes of a node are a string where they are UTF-8, and base64 otherwise.
+ *
+ * On a terminal, control characters other than tabs and line ends are escaped, whichever function printed them.
+ * Only out_control gets them through. */
 #ifndef PANDO_OUT_H
 #define PANDO_OUT_H
 
@@ -18,13 +21,16 @@ struct out {
 	bool json;     /* -o json */
 	bool terminal; /* somebody looks at it */
 	bool colours;
-	bool comma; /* the next JSON value needs one in front */
+	size_t checked; /* bytes at the start of buf that are fit for a terminal */
+	bool comma;     /* the next JSON value needs one in front */
 };
 
 /* fd: where to; asks the kernel whether it is a terminal. Colours unless NO_COLOR is set or TERM is dumb. */
 void out_init(struct out *o, int fd);
 void out_done(struct out *o);
 
+/* Drops what is buffered. */
+void out_discard(struct out *o);
 /* Writes what is buffered. 0, or -1 with o->error set (also by an earlier call). */
 int out_flush(struct out *o);
 /* Flushes when much is buffered; for those who print much. */
@@ -34,6 +40,8 @@ void out_str(struct out *o, const char *s);
 void out_bytes(struct out *o, const void *p, size_t n);
 void out_char(struct out *o, char c);
 __attribute__((format(printf, 2, 3))) void out_fmt(struct out *o, const char *fmt, ...);
+/* A terminal control sequence of our own; never text from the tree or from a server. */
+void out_control(struct out *o, const char *sequence);
 /* From here on in that colour, where colours are wanted. */
 void out_colour(struct out *o, enum colour c);
 /* Text in a colour, then plain again. */
@@ -50,6 +58,8 @@ int out_rows(const struct out *o);
 void out_data(struct out *o, const void *p, size_t n);
 /* Names and short values on one line: control characters and what is no UTF-8 as \xNN. */
 void out_shown(struct out *o, const char *p, size_t n);
+/* out_shown for a string. */
+void out_name(struct out *o, const char *s);
 /* Names in as many columns as fit, sorted downwards as ls does; each is shown in full. */
 void out_names(struct out *o, const char *const *names, size_t n);
 

@@ -1,6 +1,7 @@
 /* The shell: its lines, its prompt, and the commands that only make sense there. */
 #include "tools/pando/shell.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <histedit.h>
 #include <stdlib.h>
@@ -14,8 +15,9 @@
 #include "tools/pando/groups.h"
 #include "tools/pando/lines.h"
 #include "tools/pando/watching.h"
+#include "tools/pando/zkcli.h"
 
-enum { HISTORY_LINES = 1000 };
+enum { HISTORY_LINES = 1000, OPT_ZKCLI = OPT_LONG };
 
 struct shell {
 	struct app *app;
@@ -26,7 +28,9 @@ struct shell {
 	bool reading;   /* the prompt is there */
 	bool cancelled; /* Ctrl-C took the line away */
 	bool ends;
-	int status; /* of the last command */
+	bool zkcli;                 /* lines are split by zkCli's rules */
+	const struct lines *script; /* NULL at the prompt */
+	int status;                 /* of the last command */
 };
 
 /* ---- What comes while somebody types ---- */
@@ -34,7 +38,7 @@ struct shell {
 void shell_above(struct app *a)
 {
 	if (a->shell != NULL && a->shell->reading)
-		out_str(&a->out, "\r\033[J");
+		out_control(&a->out, "\r\033[J");
 }
 
 void shell_below(struct app *a)
@@ -133,22 +137,32 @@ static size_t common(const struct candidates *c)
 			k++;
 		len = k;
 	}
+	while (len > 0 && (c->word[0][len] & 0xc0) == 0x80) /* not within a character */
+		len--;
 	return len;
 }
 
-/* The rest of a word, as it has to be typed. */
-static void insert(EditLine *edit, const char *text, size_t len, char quote)
+/* Replaces the word that is being typed, typed_len bytes at `typed`, by len bytes of text, in quotes if it needs
+ * them. False if it cannot be written. */
+static bool replace_word(EditLine *edit, const char *typed, size_t typed_len, const char *text,
+	size_t len, bool finished)
 {
-	char *typed = rt_alloc(2 * len + 1), *to = typed;
-	for (size_t i = 0; i < len; i++) {
-		if (quote == 0 ? strchr(" \t'\"\\", text[i]) != NULL
-			       : quote == '"' && (text[i] == '"' || text[i] == '\\'))
-			*to++ = '\\';
-		*to++ = text[i];
+	char *word = rt_calloc(1, len + 1), *quoted = rt_alloc(len + 4);
+	memcpy(word, text, len);
+	int quote = zkcli_quote_for(word);
+	if (quote >= 0) {
+		const char mark[] = { (char)quote, 0 };
+		int characters = 0;
+		for (size_t i = 0; i < typed_len; i++)
+			characters += (typed[i] & 0xc0) != 0x80;
+		snprintf(quoted, len + 4, "%s%s%s%s", mark, word, finished ? mark : "",
+			finished ? " " : "");
+		el_deletestr(edit, characters);
+		el_insertstr(edit, quoted);
 	}
-	*to = 0;
-	el_insertstr(edit, typed);
-	rt_free(typed);
+	rt_free(word);
+	rt_free(quoted);
+	return quote >= 0;
 }
 
 static unsigned char on_tab(EditLine *edit, int key)
@@ -159,7 +173,8 @@ static unsigned char on_tab(EditLine *edit, int key)
 	struct words w;
 	struct candidates c;
 	unsigned char r = CC_REFRESH;
-	words_split(&w, line->buffer, (size_t)(line->cursor - line->buffer));
+	size_t typed = (size_t)(line->cursor - line->buffer);
+	zkcli_split(&w, line->buffer, typed);
 	int before = w.fresh ? w.n : w.n - 1;
 	const char *word = w.fresh ? "" : w.word[before];
 	size_t len = strlen(word);
@@ -168,12 +183,15 @@ static unsigned char on_tab(EditLine *edit, int key)
 	size_t same = c.n > 0 ? common(&c) : 0;
 	if (c.n == 0 || same < len) {
 		r = CC_ERROR;
-	} else if (c.n == 1) {
-		insert(edit, c.word[0] + len, same - len, w.open);
-		if (c.word[0][same - 1] != '/')
-			el_insertstr(edit, w.open == '"' ? "\" " : w.open == '\'' ? "' " : " ");
-	} else if (same > len) {
-		insert(edit, c.word[0] + len, same - len, w.open);
+	} else if (c.n == 1 || same > len) {
+		bool finished = c.n == 1 && c.word[0][same - 1] != '/';
+		if (!replace_word(
+			    edit, line->buffer + w.last, typed - w.last, c.word[0], same, finished))
+			r = CC_ERROR;
+	} else if (c.omitted > 0) {
+		out_fmt(&sh->app->out, "\n%zu matches; type more of the name\n", c.n + c.omitted);
+		out_flush(&sh->app->out);
+		r = CC_REDISPLAY;
 	} else {
 		/* the names alone: the path above them is there already */
 		const char *slash = strrchr(word, '/');
@@ -194,12 +212,42 @@ static unsigned char on_tab(EditLine *edit, int key)
 
 /* ---- History ---- */
 
-/* What holds a password is not kept. */
+/* What holds a password is not kept. That includes mistyped commands, and passwords where a hash belongs, so this
+ * looks for the schemes anywhere in the line. */
 static bool is_secret(const char *line)
 {
-	line += strspn(line, " \t");
-	return strncmp(line, "addauth", 7) == 0 || strncmp(line, "acl id", 6) == 0 ||
-	       strstr(line, "--auth") != NULL;
+	static const char *const marks[] = { "addauth", "aclid", "--auth", "pando_auth", "digest" };
+	char *bare = rt_alloc(strlen(line) + 1), *to = bare;
+	for (; *line != 0; line++) {
+		if (strchr(" \t'\"\\", *line) == NULL)
+			*to++ = (char)tolower((unsigned char)*line);
+	}
+	*to = 0;
+	bool secret = false;
+	for (size_t i = 0; i < sizeof marks / sizeof marks[0]; i++) {
+		const char *at = strstr(bare, marks[i]);
+		/* a node may well be called digest */
+		secret = secret || (at != NULL && (strcmp(marks[i], "digest") != 0 ||
+							  strchr(at, ':') != NULL));
+	}
+	for (const char *at = bare; (at = strstr(at, "auth:")) != NULL; at++)
+		secret = secret || at[5] != ':'; /* auth::PERMS names nobody */
+	rt_free(bare);
+	return secret;
+}
+
+/* Earlier versions kept some passwords; they go when the file is next saved. */
+static void history_load(struct shell *sh)
+{
+	HistEvent ev, entered;
+	History *saved = history_init();
+	history(saved, &ev, H_SETSIZE, HISTORY_LINES);
+	history(saved, &ev, H_LOAD, sh->history_file);
+	for (int r = history(saved, &ev, H_LAST); r >= 0; r = history(saved, &ev, H_PREV)) {
+		if (!is_secret(ev.str))
+			history(sh->history, &entered, H_ENTER, ev.str);
+	}
+	history_end(saved);
 }
 
 static void history_open(struct shell *sh)
@@ -214,7 +262,7 @@ static void history_open(struct shell *sh)
 	else if (home != NULL)
 		snprintf(sh->history_file, sizeof sh->history_file, "%s/.pando_history", home);
 	if (*sh->history_file != 0)
-		history(sh->history, &ev, H_LOAD, sh->history_file);
+		history_load(sh);
 }
 
 static void history_close(struct shell *sh)
@@ -241,14 +289,27 @@ static int show_history(struct app *a, const struct call *c)
 
 /* ---- Lines ---- */
 
+void shell_split(const struct app *a, struct words *ret, const char *line, size_t len)
+{
+	if (a->shell != NULL && a->shell->zkcli)
+		zkcli_split(ret, line, len);
+	else
+		words_split(ret, line, len);
+}
+
 static void run_line(struct shell *sh, const char *line, size_t len)
 {
 	struct app *a = sh->app;
 	struct words w;
-	words_split(&w, line, len);
+	shell_split(a, &w, line, len);
 	app_calm();
+	a->doing = NULL;
+	if (!sh->zkcli && zkcli_differs(&w, line, len))
+		app_warn(a,
+			"%s, line %llu: zkCli would read the quotes, backslashes or # in this line differently; "
+			"run a zkCli script with `shell --zkcli`",
+			sh->script->name, (unsigned long long)sh->script->number);
 	if (w.open != 0) {
-		a->doing = NULL;
 		sh->status = app_fail(a, USAGE, "a quote (%c) is not closed", w.open);
 	} else if (w.n > 0) {
 		struct call c = { .shell = true };
@@ -337,6 +398,7 @@ static int from_file(struct shell *sh, const char *name, bool echo)
 	char *line;
 	size_t len;
 	int r = lines_open(a, &lines, name);
+	sh->script = &lines;
 	a->script = lines.fd == STDIN_FILENO ? &lines : NULL;
 	while (r == OK && !sh->ends && sh->status != INTERRUPTED) {
 		a->idle = true;
@@ -350,20 +412,21 @@ static int from_file(struct shell *sh, const char *name, bool echo)
 		}
 		run_line(sh, line, len);
 	}
-	a->script = NULL;
+	sh->script = a->script = NULL;
 	lines_close(&lines);
 	return r != OK ? r : sh->status;
 }
 
 static int shell(struct app *a, const struct call *c)
 {
-	struct shell sh = { .app = a };
+	struct shell sh = { .app = a, .zkcli = call_has(c, OPT_ZKCLI) };
 	const char *name = call_arg(c, 0, NULL);
 	int r = OK;
 	a->shell = &sh;
 	if (name != NULL || !a->out.terminal || isatty(STDIN_FILENO) != 1) {
 		r = from_file(&sh, name, call_has(c, 'e'));
 	} else {
+		sh.zkcli = true;
 		app_catch(a);
 		a->doing = NULL;
 		if (app_open(a, &a->main, a->servers) == OK)
@@ -380,19 +443,10 @@ static int shell(struct app *a, const struct call *c)
 
 /* ---- The shell's own commands ---- */
 
-static void drop_watches(struct app *a, const char *path)
-{
-	for (struct waiter *w = a->waiters, *next; w != NULL; w = next) {
-		next = w->next;
-		if (path == NULL || strcmp(w->path, path) == 0)
-			waiter_free(w);
-	}
-}
-
 static int clear(struct app *a, const struct call *c)
 {
 	if (a->out.terminal)
-		out_str(&a->out, "\033[H\033[2J");
+		out_control(&a->out, "\033[H\033[2J");
 	return OK;
 }
 
@@ -404,7 +458,8 @@ static int quit(struct app *a, const struct call *c)
 
 static int close_(struct app *a, const struct call *c)
 {
-	drop_watches(a, NULL);
+	while (a->waiters != NULL)
+		waiter_free(a->waiters);
 	app_close(&a->main);
 	return OK;
 }
@@ -445,17 +500,40 @@ static int add_watch(struct app *a, const struct call *c)
 
 static int remove_watches(struct app *a, const struct call *c)
 {
-	struct waiter *w = a->waiters;
-	while (w != NULL && strcmp(w->path, c->args[0]) != 0)
-		w = w->next;
-	if (w == NULL)
-		return app_fail(a, NO_NODE, "%s: nothing watches it", c->args[0]);
-	drop_watches(a, c->args[0]);
+	bool children = call_has(c, 'c'), data = call_has(c, 'd'), found = false;
+	bool any = call_has(c, 'a') || (!children && !data);
+	for (struct waiter *w = a->waiters, *next; w != NULL; w = next) {
+		next = w->next;
+		if (strcmp(w->path, c->args[0]) == 0 &&
+			(any || (!w->lasting && (w->children ? children : data)))) {
+			waiter_free(w);
+			found = true;
+		}
+	}
+	return found ? OK : app_fail(a, NO_NODE, "%s: this shell has no such watch", c->args[0]);
+}
+
+static int print_watches(struct app *a, const struct call *c)
+{
+	if (c->n == 0)
+		out_fmt(&a->out, "printwatches is %s\n", a->mute_watches ? "off" : "on");
+	else if (strcmp(c->args[0], "on") == 0 || strcmp(c->args[0], "off") == 0)
+		a->mute_watches = strcmp(c->args[0], "off") == 0;
+	else
+		return app_fail(a, USAGE, "%s: expected on or off", c->args[0]);
 	return OK;
 }
 
+static const struct opt remove_watches_opts[] = {
+	{ 'a', "all", NULL, "all watches, persistent ones too (the default)" },
+	{ 'c', "children", NULL, "only those set by ls -w" },
+	{ 'd', "data", NULL, "only those set by get -w and stat -w" },
+	{ 'l', "local", NULL, "accepted for zkCli; removal never needs a connection" },
+	{ 0 },
+};
 static const struct opt shell_opts[] = {
 	{ 'e', "echo", NULL, "print each line of a file before it runs" },
+	{ OPT_ZKCLI, "zkcli", NULL, "split a script's lines as zkCli.sh does" },
 	{ 0 },
 };
 static const struct opt add_watch_opts[] = {
@@ -469,7 +547,10 @@ static const struct cmd cmds[] = {
 		CMD_OFFLINE | CMD_NO_SHELL },
 	{ "addwatch", "PATH", "tell all changes from now on", add_watch_opts, add_watch,
 		CMD_SHELL },
-	{ "removewatches", "PATH", "tell them no more", NULL, remove_watches, CMD_SHELL },
+	{ "removewatches", "PATH", "tell them no more", remove_watches_opts, remove_watches,
+		CMD_SHELL | CMD_OFFLINE },
+	{ "printwatches", "[on|off]", "turn the printing of watch events on or off", NULL,
+		print_watches, CMD_SHELL | CMD_OFFLINE },
 	{ "connect", "[SERVERS]", "open a new session, perhaps elsewhere", NULL, connect_,
 		CMD_SHELL | CMD_OFFLINE },
 	{ "close", "", "end the session; the next command opens another", NULL, close_,

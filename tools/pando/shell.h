@@ -9,6 +9,10 @@
 void shell_above(struct app *a);
 void shell_below(struct app *a);
 
+/* Splits a line that a command reads from standard input the way the shell splits its own; outside the shell, as
+ * words_split does. */
+void shell_split(const struct app *a, struct words *ret, const char *line, size_t len);
+
 /* The connection has changed. */
 void shell_state(struct app *a, enum pando_state state);
 

@@ -171,8 +171,8 @@ static void show_json(struct app *a, const struct look *old, const struct look *
 		health_of_mntr(now->mntr, now->n, f, &s);
 		js_open(o, '{');
 		js_put_str(o, "server", f->server);
-		js_put_bool(o, "serves",
-			f->answer.len > 0 && !four_not_serving(f) && !has_reason(f));
+		js_put_bool(
+			o, "serves", f->answer.len > 0 && !four_not_serving(f) && !has_reason(f));
 		if (f->answer.len > 0) {
 			js_put_str(o, "mode", s.mode);
 			if (s.lag >= 0)
@@ -227,7 +227,7 @@ static int looks(struct app *a, int64_t delay_ms, int64_t count, bool live)
 		if (r != OK)
 			break;
 		if (live)
-			out_str(&a->out, "\033[H\033[2J");
+			out_control(&a->out, "\033[H\033[2J");
 		if (a->out.json)
 			show_json(a, &old, &now);
 		else
@@ -258,14 +258,14 @@ int top(struct app *a, const struct call *c)
 		raw = old;
 		raw.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
 		tcsetattr(STDIN_FILENO, TCSANOW, &raw);
-		out_str(&a->out,
+		out_control(&a->out,
 			"\033[?1049h\033[?25l"); /* a screen of its own, without a cursor */
 		out_wrap(&a->out, false);
 	}
 	int r = looks(a, delay_ms, count, live);
 	if (live) {
 		out_wrap(&a->out, true);
-		out_str(&a->out, "\033[?25h\033[?1049l");
+		out_control(&a->out, "\033[?25h\033[?1049l");
 		out_flush(&a->out);
 		tcsetattr(STDIN_FILENO, TCSANOW, &old);
 	}

@@ -27,18 +27,20 @@ void progress_show(struct progress *p, uint64_t done)
 	text_count(nodes, done);
 	text_count(rate, (uint64_t)((double)done / seconds));
 	out_wrap(e, false); /* "\r" only comes back from the same line */
+	out_control(e, "\r");
 	if (p->total == 0) {
-		out_fmt(e, "\r%s %s nodes, %s/s\033[K", p->what, nodes, rate);
+		out_fmt(e, "%s %s nodes, %s/s", p->what, nodes, rate);
 	} else {
 		/* the source may have grown since it was counted */
 		uint64_t all = done > p->total ? done : p->total;
 		int bar = (int)(done * BAR / all);
 		text_count(total, all);
-		out_fmt(e, "\r%s %3d%% [%.*s%*s] %s of %s nodes, %s/s, %.0f s left\033[K", p->what,
+		out_fmt(e, "%s %3d%% [%.*s%*s] %s of %s nodes, %s/s, %.0f s left", p->what,
 			(int)(done * 100 / all), bar, "##############################", BAR - bar,
 			"", nodes, total, rate,
 			done > 0 ? (double)(all - done) * seconds / (double)done : 0);
 	}
+	out_control(e, "\033[K");
 	out_wrap(e, true);
 	out_flush(e);
 	p->app->progress = true;
@@ -48,7 +50,7 @@ void progress_end(struct progress *p)
 {
 	struct out *e = &p->app->err;
 	if (p->app->progress)
-		out_str(e, "\r\033[K");
+		out_control(e, "\r\033[K");
 	p->app->progress = false;
 	out_flush(e);
 }
@@ -64,7 +66,8 @@ struct sent {
 	bool maybe;   /* a create whose outcome is unknown: what is found may be ours */
 	bool changed; /* a request that replaces something was needed */
 	bool other_data, other_acl;
-	uint8_t bytes[];
+	bool forbidden; /* the parent refused the create, which says nothing about whether the node exists */
+	_Alignas(struct pando_acl) uint8_t bytes[];
 };
 
 static size_t acl_bytes(const struct pando_acl *acl, size_t *ret_count)
@@ -100,6 +103,8 @@ static struct sent *keep(const struct item *i)
 	}
 	return s;
 }
+
+struct item *item_copy(const struct item *item) { return &keep(item)->item; }
 
 static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 {
@@ -141,10 +146,10 @@ static bool same_data(const struct item *i, const struct pando_reply *r)
 	       (i->data_len == 0 || memcmp(i->data, r->data, i->data_len) == 0);
 }
 
-static bool same_acl(const struct pando_acl *a, const struct pando_acl *b)
+bool item_has_acl(const struct item *item, const struct pando_acl *acl)
 {
 	static const struct pando_acl open[] = { { PANDO_ALL, "world", "anyone" }, { 0 } };
-	a = a != NULL ? a : open;
+	const struct pando_acl *a = item->acl != NULL ? item->acl : open, *b = acl;
 	for (; a->scheme != NULL && b->scheme != NULL; a++, b++) {
 		if (a->perms != b->perms || strcmp(a->scheme, b->scheme) != 0 ||
 			strcmp(a->id, b->id) != 0)
@@ -210,8 +215,13 @@ static int judge(struct put_one *o, const struct pando_reply *r)
 			o->path);
 		return r->result;
 	}
-	if (s->stage == CREATE && r->result == PANDO_NO_AUTH)
-		o->put->status = app_refused_place(t->app, r->result, o->path);
+	if (s->stage == CREATE && r->result == PANDO_NO_AUTH && t->policy != KEEP_NOTHING) {
+		s->forbidden = true;
+		return next(o, s, COMPARE_DATA);
+	}
+	if ((s->stage == CREATE && r->result == PANDO_NO_AUTH) ||
+		(s->forbidden && r->result == PANDO_NO_NODE))
+		o->put->status = app_refused_place(t->app, PANDO_NO_AUTH, o->path);
 	if (r->result != PANDO_OK)
 		return r->result;
 	switch (s->stage) {
@@ -219,7 +229,7 @@ static int judge(struct put_one *o, const struct pando_reply *r)
 		s->other_data = !same_data(&s->item, r);
 		return next(o, s, COMPARE_ACL);
 	case COMPARE_ACL:
-		s->other_acl = !same_acl(s->item.acl, r->acl);
+		s->other_acl = !item_has_acl(&s->item, r->acl);
 		break;
 	case CREATE:
 	case SET_DATA:
@@ -249,6 +259,10 @@ void transfer_init(
 
 int transfer_put(struct transfer *t, const struct item *one)
 {
+	if (tree_is_there(one->path)) {
+		numbers_see(t->numbers, one->path, one->children_created);
+		return t->put->status;
+	}
 	struct put_one *o = put_begin(t->put, one->path, one->data_len);
 	if (o == NULL)
 		return t->put->status;

@@ -17,6 +17,11 @@ struct item {
 	int64_t children_created; /* ever, where it comes from; -1: nobody knows */
 };
 
+/* A deep copy, except for the path, in one block for rt_free. */
+struct item *item_copy(const struct item *item);
+/* Whether its ACL is this one. */
+bool item_has_acl(const struct item *item, const struct pando_acl *acl);
+
 enum policy {
 	KEEP_NOTHING, /* a node that exists is an error */
 	KEEP_SAME,    /* unless it is the same */
@@ -50,7 +55,8 @@ enum policy policy_of(const struct call *c);
 
 void transfer_init(
 	struct transfer *t, struct app *a, struct link *to, enum policy policy, const char *what);
-/* Waits for room, then sends. OK, or a status after a message. */
+/* Waits for room, then sends; of a built-in node (builtin.h) only the sequence counter is carried over. OK,
+ * or a status after a message. */
 int transfer_put(struct transfer *t, const struct item *one);
 /* Waits for all answers, unless status says that somebody has lost patience. Returns status, or that of a failure.
  * Tells the sum when there is none. */

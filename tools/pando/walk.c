@@ -561,7 +561,7 @@ int walk_next(struct walk *w, const struct walk_node **ret)
 		}
 		/* deleted meanwhile, or never there */
 		if (result != PANDO_NO_NODE || (w->node.depth == 0 && !w->may_miss))
-			return app_refused(w->app, result, w->path);
+			return app_refused_listing(w->app, result, w->path);
 	}
 }
 

@@ -53,7 +53,7 @@ static void on_event(struct pando *c, const struct pando_event *e, void *arg)
 	w->fired = true;
 	w->ended = e->type == PANDO_EVENT_ENDED;
 	/* that the shell closes its session is no news */
-	if (e->type != PANDO_EVENT_ENDED || !w->kept)
+	if (!w->kept || (e->type != PANDO_EVENT_ENDED && !w->app->mute_watches))
 		tell(w->app, e);
 	if (w->kept && (!w->lasting || e->type == PANDO_EVENT_ENDED))
 		waiter_free(w);

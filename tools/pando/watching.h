@@ -9,6 +9,7 @@ struct waiter {
 	struct pando_watch *watch;
 	struct waiter *next; /* in app->waiters: set in the shell, and not heard of yet */
 	bool lasting;        /* it stays after its first event */
+	bool children;       /* set by ls, not by get or stat */
 	bool kept;           /* it is in that list */
 	bool fired;
 	bool ended; /* by the end of the session: nothing is known of the node */
