@@ -13,7 +13,8 @@ INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser musl-tools gcc
 	libc6-dev-arm64-cross qemu-user)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
 TEST_PACKAGES=(g++ python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
-	libcurator-recipes-java golang-go golang-github-samuel-go-zookeeper-dev mandoc mount iproute2 sqlite3)
+	libcurator-recipes-java golang-go golang-github-samuel-go-zookeeper-dev mandoc mount iproute2 sqlite3
+	xz-utils btrfs-progs)
 
 say() { printf '%s\n' "$*"; }
 

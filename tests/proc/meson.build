@@ -86,3 +86,9 @@ foreach name, args : {'ensemble': [], 'ensemble-spaces': ['--spaces']}
     env: tool_env, depends: [pandod_exe, pando_exe, faulty_disk], suite: ['long', 'proc'], timeout: 10000,
     is_parallel: false)
 endforeach
+
+# Data directories that released versions wrote.
+foreach name, args : {'released-data': [], 'released-data-ensemble': ['--ensemble']}
+  test(name, debian_python, args: [files('test_released_data.py')] + args, env: proc_env, depends: pandod_exe,
+    suite: ['fast', 'proc'], timeout: 300)
+endforeach

@@ -1,0 +1,201 @@
+#!/usr/bin/env python3
+"""Data directories written by released versions must keep opening with their whole tree.
+
+Each archive in released/ holds the data directories of servers that were killed, and expected.json,
+the tree and the session as that version served them. Archives are never regenerated. To add one
+for a new release:
+
+    test_released_data.py --pandod RELEASED/pandod --tool RELEASED/pando --record NAME
+"""
+
+import base64
+import contextlib
+import glob
+import json
+import os
+import subprocess
+import sys
+import tarfile
+import tempfile
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
+
+import ensemble  # noqa: E402
+import pandotest  # noqa: E402
+import zkwire  # noqa: E402
+from behaviour.quotas import set_quota  # noqa: E402
+from test_state import USER, check, private_acl, same_tree, snapshot  # noqa: E402
+from zkwire import EPHEMERAL, NOAUTH, NONODE, QUOTAEXCEEDED, SEQUENTIAL  # noqa: E402
+
+ARCHIVES = os.path.join(HERE, "released")
+SESSION_MS = 600000
+LONGEST_TTL_MS = (1 << 40) - 1  # 34 years
+SETTINGS = {"logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "maxSessionTimeout": SESSION_MS}
+# The state file is written at a clean shutdown only.
+RECORDING = dict(SETTINGS, stateIntervalMs=3600000)
+# One subtree is in the state file, and the other only in the log.
+ROOTS = ("/flushed", "/logged")
+
+
+def tree_of(server):
+    """The tree in a form that JSON preserves. /zookeeper/config follows the configuration."""
+    return json.loads(json.dumps(
+        {path: node for path, node in snapshot(server).items() if path != "/zookeeper/config"},
+        default=lambda data: base64.b64encode(data).decode()))
+
+
+def populate(client, root):
+    client.must("auth", "digest", USER.encode())
+    client.must("create", root, bytes(range(256)))
+    client.must("create", root + "/null", None)
+    client.must("create", root + "/b\u00e4ume \u6797", b"")
+    client.must("create", root + "/private", b"secret", private_acl()[:1])
+    client.must("set_acl", root + "/null", private_acl())
+    client.must("create", root + "/ephemeral", b"e", flags=EPHEMERAL)
+    client.must("create_container", root + "/container", flags=zkwire.CONTAINER)
+    client.must("create", root + "/container/child")
+    client.must("create_ttl", root + "/ttl", b"t", ttl=LONGEST_TTL_MS)
+    client.must("create", root + "/seq")
+    client.must("create_ttl", root + "/seq/n-", flags=zkwire.TTL_SEQUENTIAL, ttl=LONGEST_TTL_MS)
+    client.must("create", root + "/seq/n-", flags=SEQUENTIAL | EPHEMERAL)
+    client.must("delete", client.must("create", root + "/seq/n-", flags=SEQUENTIAL))
+    client.must("create", root + "/limited")
+    set_quota(client, root + "/limited", b"count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit=2")
+    client.must("multi", [("create", root + "/limited/a", b"1"), ("set", root + "/limited/a", b"2")])
+    client.must("create", root + "/large")
+    for n in range(12):  # into another log segment
+        client.must("set", root + "/large", bytes([n]) * 90000)
+    client.must("set", root + "/large", b"small again")
+    assert client.err("create", root) == zkwire.NODEEXISTS  # failed writes are in the log too
+
+
+def record(name, servers, wait_ready, tool):
+    client = servers[0].client(timeout=SESSION_MS)
+    session = client.session
+    for root in ROOTS:
+        populate(client, root)
+        # The tool's writes are idempotent ones, whose results the server keeps.
+        subprocess.run([tool, "-s", servers[0].hosts, "create", root + "/tool", "x"], check=True)
+        if root == ROOTS[0]:
+            client.drop()
+            for server in servers:
+                assert server.terminate() == 0
+            for server in servers:
+                server.start()
+            wait_ready()
+            client = resume(servers[0], session.id, session.password)
+    expected = {"tree": tree_of(servers[0]), "session": session.id, "password": session.password.hex()}
+    for server in servers:
+        server.kill9()
+    with open(os.path.join(servers[0].folder, "expected.json"), "w", encoding="ascii") as out:
+        json.dump(expected, out)
+
+    def anonymous(info):
+        info.uid = info.gid = info.mtime = 0
+        info.uname = info.gname = ""
+        return info
+    with tarfile.open(os.path.join(ARCHIVES, name + ".tar.xz"), "x:xz", preset=9) as archive:
+        archive.add(out.name, "expected.json", filter=anonymous)
+        for number, server in enumerate(servers, 1):
+            archive.add(server.data, "%d/data" % number, filter=anonymous)
+
+
+def resume(server, session, password):
+    return server.client(timeout=SESSION_MS, session=session, password=password)
+
+
+@contextlib.contextmanager
+def unpacked(path):
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+        subprocess.run(["tar", "-xJf", path, "--no-same-owner", "-C", folder], check=True)
+        with open(os.path.join(folder, "expected.json"), encoding="ascii") as source:
+            yield folder, json.load(source)
+
+
+def use_every_kind_of_node(t, server, expected):
+    """Checks what a listing of the tree does not show."""
+    with server.client() as c:
+        for root in ROOTS:
+            t.eq(c.err("get", root + "/private"), NOAUTH, "the ACL is enforced")
+            t.eq(c.err("create", root + "/limited/b"), QUOTAEXCEEDED, "the quota is enforced")
+            t.eq(c.must("create", root + "/seq/n-", flags=SEQUENTIAL), root + "/seq/n-0000000003",
+                 "the sequence continues")
+            c.must("delete", root + "/container/child")
+            pandotest.wait_until(lambda: c.err("exists", root + "/container") == NONODE,
+                                 "the empty container to be deleted")
+        with resume(server, expected["session"], bytes.fromhex(expected["password"])) as old:
+            t.eq(old.session.id, expected["session"], "the session is resumed")
+            t.eq(len(old.must("ephemerals", "/")), 2 * len(ROOTS), "its ephemeral nodes")
+            old.close_session()
+        c.must("sync", "/")
+        for root in ROOTS:
+            t.eq(c.err("exists", root + "/ephemeral"), NONODE, "they end with the session")
+        c.close_session()
+
+
+def verify(t, servers, wait_ready, expected):
+    def start_and_compare(want, what):
+        for server in servers:
+            server.start()
+        wait_ready()
+        for server in servers:
+            same_tree(t, tree_of(server), want, what)
+
+    for server in servers:
+        check(t, server.data, 0, "as released")
+    start_and_compare(expected["tree"], "as released")
+    use_every_kind_of_node(t, servers[0], expected)
+    changed = tree_of(servers[0])
+    for stop in ("kill9", "terminate"):
+        for server in servers:
+            getattr(server, stop)()
+        for server in servers:
+            check(t, server.data, 0, "after " + stop)
+        start_and_compare(changed, "after " + stop)
+
+
+SERVING = dict(SETTINGS, **{"znode.container.checkIntervalMs": 50})
+
+
+def standalone(t, path):
+    with unpacked(path) as (folder, expected):
+        with t.server(SERVING, folder=os.path.join(folder, "1"), start=False) as server:
+            verify(t, [server], lambda: None, expected)
+
+
+def three_members(t, path):
+    with unpacked(path) as (folder, expected):
+        folders = {number: os.path.join(folder, str(number)) for number in (1, 2, 3)}
+        with ensemble.Ensemble(t.server_class, settings=SERVING, start=False, folders=folders) as e:
+            verify(t, list(e), e.wait_whole, expected)
+            t.eq(e.ended, [], "members that exited by themselves")
+
+
+def main():
+    def more(parser):
+        parser.add_argument("--ensemble", action="store_true", help="test the ensembles' archives")
+        parser.add_argument("--record", metavar="NAME", help="write new archives")
+        parser.add_argument("--tool", help="the pando command to record with")
+    options, server_class = pandotest.arguments(__doc__, more)
+    if options.ensemble or options.record:
+        # The data name the members' addresses, which only a private network can provide.
+        ensemble.enter()
+        if ensemble.uncuttable:
+            pandotest.skip(ensemble.uncuttable)
+    if options.record:
+        with server_class(RECORDING) as server:
+            record(options.record + "-standalone", [server], lambda: None, options.tool)
+        with ensemble.Ensemble(server_class, settings=RECORDING) as e:
+            record(options.record + "-ensemble", list(e), e.wait_whole, options.tool)
+        return
+    t = pandotest.Runner(options, server_class)
+    kind, test = ("ensemble", three_members) if options.ensemble else ("standalone", standalone)
+    for path in sorted(glob.glob(os.path.join(ARCHIVES, "*-%s.tar.xz" % kind))):
+        t.run(os.path.basename(path), test, path)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
