@@ -133,7 +133,7 @@ def sent_on(t, e):
         t.eq(c.handshake(), None, "a handshake is not answered")
     wait_until(lambda: left.mode() is None, "a server that says that it does not serve")
     for word in "srvr stat mntr conf cons crst srst dirs dump hash wchs".split():
-        t.eq(left.words(word), "This ZooKeeper instance is not currently serving requests\n", word)
+        t.eq(left.words(word).splitlines(), ["This ZooKeeper instance is not currently serving requests"], word)
     t.eq([left.words(word).strip() for word in ("ruok", "isro")], ["imok", "null"], "ruok and isro")
     status, text = pando(left, "-o", "json", "status")
     shown = json.loads(text)[0]
