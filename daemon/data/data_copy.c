@@ -110,15 +110,15 @@ static int begin_copy(struct run_copy *c, const struct raft_want *q, struct rt_e
 	store_db_status(r->db, &st);
 	if (st.written_index < q->index)
 		return rt_err_set(ret_err, PANDO_EAGAIN,
-			"entry 0x%llx is on its way to the state file",
+			"entry 0x%llx has not been flushed to the state file yet",
 			(unsigned long long)q->index);
 	if (!store_has_room(r, st.file_bytes)) /* every page may change meanwhile */
 		return rt_err_set(ret_err, PANDO_ENOSPC,
-			"there is no room for a copy of the state file (%llu bytes)",
+			"not enough free disk space for a snapshot (%llu bytes)",
 			(unsigned long long)st.file_bytes);
 	while (transfer == 0)
 		if (getrandom(&transfer, sizeof transfer, 0) != (ssize_t)sizeof transfer)
-			return rt_err_set(ret_err, PANDO_EIO, "the kernel gives no random bytes");
+			return rt_err_set(ret_err, PANDO_EIO, "cannot get random bytes from the kernel");
 	int rc = store_copy_new(r->db, r->fs, r->conf->data_dir, &c->copy, ret_err);
 	if (rc == 0)
 		c->transfer = transfer;
@@ -195,9 +195,9 @@ int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_
 	tell_no_piece(c, q->peer);
 	end_copy(c);
 	if (store_db_error(c->data->db)->code != 0)
-		return rt_err_set(ret_err, rc, "the state file cannot be read: %s", err.text);
+		return rt_err_set(ret_err, rc, "cannot read the state file: %s", err.text);
 	say_limited(&c->trouble, now_ms, RUN_CONF_WARN,
-		"server %u needs the whole state and cannot be sent it yet: %s", q->peer, err.text);
+		"cannot send a snapshot to server %u yet: %s", q->peer, err.text);
 	return 0;
 }
 
@@ -257,12 +257,12 @@ static void arrived(struct run_copy *c, const struct raft_piece *piece)
 	int rc = complete(c, i, &err);
 	if (rc == 0 &&
 		(i->meta.applied_index != piece->index || i->meta.applied_term != piece->term))
-		rc = rt_err_set(&err, PANDO_ECORRUPT, "it is another one than was said");
+		rc = rt_err_set(&err, PANDO_ECORRUPT, "its index or term is not the one announced");
 	store_take_free(c->take);
 	c->take = NULL;
 	if (rc != 0) {
 		say_limited(&c->refused, run_now_ms(), RUN_CONF_ERROR,
-			"the state that server %u has sent cannot be taken, it is asked for again: %s",
+			"snapshot from server %u rejected: %s; requesting it again",
 			piece->peer, err.text);
 		state_free(i->state);
 		i->state = NULL;
@@ -292,10 +292,10 @@ int copy_take(struct run_copy *c, const struct store_arrival *a, struct rt_err *
 	if (rc != 0) {
 		if (rc != PANDO_ENOSPC)
 			return rt_err_set(ret_err, rc,
-				"the state that server %u sends cannot be written: %s", p->peer,
+				"cannot write the snapshot from server %u: %s", p->peer,
 				err.text);
 		say_limited(&c->trouble, run_now_ms(), RUN_CONF_ERROR,
-			"the state that server %u sends has to wait: %s", p->peer, err.text);
+			"snapshot from server %u is waiting for free disk space: %s", p->peer, err.text);
 	}
 	c->ids = a->ids;
 	if (p->last && offset == p->offset + p->bytes.len)
@@ -319,8 +319,7 @@ int copy_reset(struct run_copy *c, struct rt_err *ret_err)
 		rc = start_open_state(r, &c->ids, &meta, &err);
 	if (rc != 0)
 		return rt_err_set(ret_err, rc,
-			"the state that another server has sent cannot be put in place; the next "
-			"start tries again: %s",
+			"cannot install the received snapshot (the next start will retry): %s",
 			err.text);
 	ASSERT(meta.found && meta.meta.applied_index == i->meta.applied_index);
 	c->installed = NULL;
@@ -329,7 +328,7 @@ int copy_reset(struct run_copy *c, struct rt_err *ret_err)
 	/* all segments before this one may go */
 	atomic_store(&r->gauges.state_index, i->meta.applied_index);
 	data_order(r, DATA_TO_LOG, LOG_RECYCLE);
-	say(RUN_CONF_INFO, "took the whole state from another server, up to 0x%llx",
+	say(RUN_CONF_INFO, "installed a snapshot from another server, up to zxid 0x%llx",
 		(unsigned long long)i->meta.applied_index);
 	tell_installed(c, i);
 	return 0;
@@ -407,7 +406,7 @@ int copy_settle(struct data *r, struct rt_err *ret_err)
 		return rc;
 	if (counts) {
 		say(RUN_CONF_INFO,
-			"the state that another server had sent takes its place now, up to 0x%llx",
+			"finishing the installation of a received snapshot, up to zxid 0x%llx",
 			(unsigned long long)next.meta.applied_index);
 		rc = store_take_install(r->fs, folder, ret_err);
 	}

@@ -302,6 +302,21 @@ static void watch_room(struct data_core *c, const struct node_status *st)
 	atomic_store(&r->gauges.pin_index, pin == UINT64_MAX ? 0 : pin);
 }
 
+static void log_stall(struct data_core *c, const struct flow_verdict *v,
+	const struct node_status *st, int64_t now_ms)
+{
+	if (v->for_entries)
+		say_limited(&c->hold, now_ms, RUN_CONF_WARN,
+			"write stall: %llu bytes of entries are waiting for %s (maxPendingBytes); "
+			"new writes are throttled",
+			(unsigned long long)st->bytes_in_flight, flow_entries_wait_for(st));
+	else
+		say_limited(&c->hold, now_ms, RUN_CONF_WARN,
+			"write stall: %llu changes from %llu bytes of log are waiting to be flushed to the state "
+			"file (maxPendingRows, maxPendingLogBytes); new writes are throttled",
+			(unsigned long long)v->changes, (unsigned long long)v->log_bytes);
+}
+
 bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 {
 	struct data *r = c->data;
@@ -316,11 +331,7 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 	atomic_store(&r->gauges.behind, v.behind);
 	if (v.news) {
 		atomic_fetch_add(&r->gauges.writes_held, 1);
-		say_limited(&c->hold, now_ms, RUN_CONF_WARN,
-			"the disk is behind: %llu bytes of entries, and %llu changes from %llu bytes of log, wait for "
-			"it; new writes wait with them",
-			(unsigned long long)st->bytes_in_flight, (unsigned long long)v.changes,
-			(unsigned long long)v.log_bytes);
+		log_stall(c, &v, st, now_ms);
 	}
 	return atomic_exchange(&r->gauges.hold_writes, v.hold) && !v.hold;
 }

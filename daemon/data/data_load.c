@@ -50,8 +50,8 @@ struct loading {
 static int row_refused(struct rt_err *ret_err, const char *table, int64_t id)
 {
 	return rt_err_set(ret_err, PANDO_ECORRUPT,
-		"state.db: row %lld of table %s contradicts the others, although its checksum is right; keep the "
-		"folder, and restore the whole of it from one backup",
+		"state.db: row %lld of table %s has a valid checksum but contradicts other rows; "
+		"keep the data directory, and restore all of it from a single backup",
 		(long long)id, table);
 }
 
@@ -117,7 +117,7 @@ static void build(struct loading *l, struct batch *b)
 	heap_look();
 	l->rows += b->count;
 	if (b->count != 0)
-		start_progress(&l->said_ms, "reading the state file, nodes", l->rows,
+		start_progress(&l->said_ms, "loading nodes from the state file", l->rows,
 			(uint64_t)b->rows[b->count - 1].id);
 	mail_put(&l->empty, &b->letter);
 }
@@ -222,8 +222,9 @@ int start_load(struct data *r, struct store_db *db, const struct disk_meta *meta
 	if (rc == 0 && !state_loaded(l.state, (int64_t)meta->applied_index, meta->next_node_id,
 			       meta->digest))
 		rc = rt_err_set(ret_err, PANDO_ECORRUPT,
-			"state.db: rows are missing or are too many: the digest of its %llu nodes, %llu sessions and "
-			"%llu lists is not the one that it says (index %llu); restore the whole folder from one backup",
+			"state.db: missing or extra rows: the digest of its %llu nodes, %llu "
+			"sessions and %llu ACLs does not match the stored digest (index %llu); "
+			"restore the whole data directory from a single backup",
 			(unsigned long long)l.counts.nodes, (unsigned long long)l.counts.sessions,
 			(unsigned long long)l.counts.lists,
 			(unsigned long long)meta->applied_index);

@@ -34,10 +34,10 @@ static void must(struct log_worker *t, int rc)
 		return;
 	if (rc == PANDO_ELIMIT)
 		rt_err_set(&t->failure, rc,
-			"an entry is larger than a log segment can hold (key logSegmentBytes): please report this");
+			"an entry is larger than a log segment (logSegmentBytes); this is a bug, please report it");
 	else
 		rt_err_set(&t->failure, rc,
-			"the log cannot be written, and what was not acknowledged may be lost: %s",
+			"cannot write the log (unacknowledged writes may be lost): %s",
 			store_log_error(t->data->log)->text);
 }
 
@@ -87,13 +87,14 @@ static void wait_for_room(struct log_worker *t)
 	struct data *r = t->data;
 	while (recycle(t, 0))
 		continue;
-	say_limited(&t->no_room, run_now_ms(), RUN_CONF_ERROR, "writes wait: %s",
+	say_limited(&t->no_room, run_now_ms(), RUN_CONF_ERROR,
+		"write stall, the log needs free disk space: %s",
 		store_log_error(r->log)->text);
 	if (!atomic_load(&r->gauges.stopping))
 		t->stop_by_ms = run_now_ms() + STOP_PATIENCE_MS;
 	else if (run_now_ms() > t->stop_by_ms)
 		rt_err_set(&t->failure, PANDO_ENOSPC,
-			"the disk is full, and the last writes, which were not acknowledged, are given up");
+			"the disk is full; discarding the last writes, which were never acknowledged");
 	t->retry_ms = run_now_ms() + ROOM_RETRY_MS;
 }
 
@@ -168,7 +169,7 @@ static void fetch_some(struct log_worker *t)
 	}
 	if (rc != 0 && rc != PANDO_ENOENT)
 		say_limited(&t->unreadable, run_now_ms(), RUN_CONF_ERROR,
-			"entries that another server needs cannot be read back, so it is sent the whole state: %s",
+			"cannot read log entries that another server needs; sending it a snapshot instead: %s",
 			err.text);
 	const uint8_t *p = f->payloads.p;
 	for (uint32_t i = 0; i < f->count; p += f->entries[i++].payload.len)
@@ -232,7 +233,8 @@ static void note_sync(struct log_worker *t, int64_t us)
 	if (r->conf->slow_fsync_ms > 0 && us / 1000 >= r->conf->slow_fsync_ms) {
 		atomic_fetch_add(&r->gauges.slow_fsyncs, 1);
 		say_limited(&t->slow_fsync, run_now_ms(), RUN_CONF_WARN,
-			"writing and syncing the log took %lld ms (folder %s): every write waits for this disk",
+			"slow fsync: writing and syncing the log took %lld ms (directory %s); "
+			"every write waits for this disk",
 			(long long)(us / 1000), r->log_dir);
 	}
 }

@@ -79,16 +79,16 @@ static void watch_room(struct store_worker *t)
 	if (full && now_ms >= t->say_due_ms) {
 		t->say_due_ms = now_ms + SAY_FULL_EVERY_MS;
 		say(RUN_CONF_ERROR,
-			"the disk is nearly full: %llu bytes are free where %llu are kept in reserve (key "
-			"diskReserveBytes); "
-			"requests that make the tree grow are refused, deletes are not; make room in %s",
+			"the disk is nearly full: %llu bytes are free and the reserve is %llu "
+			"(diskReserveBytes); writes that grow the tree are refused, deletes "
+			"still work; free up space in %s",
 			(unsigned long long)t->free_bytes, (unsigned long long)reserve,
 			r->conf->data_dir);
 	}
 	if (was && !full) {
 		t->say_due_ms = 0;
 		say(RUN_CONF_INFO,
-			"there is room on the disk again (%llu bytes): the tree may grow",
+			"the disk has enough free space again (%llu bytes); accepting writes that grow the tree",
 			(unsigned long long)t->free_bytes);
 	}
 }
@@ -102,7 +102,7 @@ static void make_spare(struct store_worker *t)
 		!atomic_load(&r->gauges.log_streams), &err);
 	if (rc == 0)
 		return;
-	say(RUN_CONF_WARN, "no spare log segment could be made, writes will be slower: %s",
+	say(RUN_CONF_WARN, "cannot preallocate a log segment, so writes will be slower: %s",
 		err.text);
 	if (rc == PANDO_ENOSPC)
 		t->spare_due_ms = run_now_ms() + SAY_FULL_EVERY_MS;
@@ -116,7 +116,8 @@ static bool try_again(struct store_worker *t, int rc, const char *what, struct r
 		return false;
 	if (rc == PANDO_ECORRUPT && start_has_others(t->data->conf) &&
 		start_set_aside(t->data, err) == 0)
-		rt_err_set(&t->failure, rc, "%s: the next start has it made again", what);
+		rt_err_set(&t->failure, rc,
+			"%s: it is corrupt and has been quarantined; this server resyncs at the next start", what);
 	else if (rc != PANDO_ENOSPC)
 		rt_err_set(&t->failure, rc, "%s: %s", what, err->text);
 	if (t->failure.code != 0)
@@ -150,7 +151,7 @@ static void checkpoint(struct store_worker *t, bool truncate)
 	struct rt_err err;
 	if (t->failure.code == 0)
 		(void)try_again(t, store_db_checkpoint(t->data->db, truncate, &err),
-			"the state file cannot be checkpointed", &err);
+			"cannot checkpoint the state file", &err);
 }
 
 static void shrink_wal(struct store_worker *t)
@@ -170,7 +171,7 @@ static bool write_cut(struct store_worker *t, struct store_write *w)
 	bool old = (uint64_t)store_cut_mark(w->cut)->zxid < st.written_index;
 	if (!old && !t->behind &&
 		try_again(t, store_db_write(r->db, w->cut, &err),
-			"the state file cannot be written", &err)) {
+			"cannot write the state file", &err)) {
 		/* what can be given back is given back */
 		checkpoint(t, true);
 		t->behind = atomic_load(&r->gauges.stopping); /* the log has it all */
@@ -228,7 +229,8 @@ static void mark_differs(struct data *r, uint64_t index)
 	struct rt_err err;
 	if (folder_mark_differs(r->fs, r->conf->data_dir, index, &err) != 0)
 		say(RUN_CONF_ERROR,
-			"that this server's state is wrong cannot be noted, and the next start would serve it: %s",
+			"cannot record that this server has diverged, so a restart would serve "
+			"the wrong data; run pandod --set-aside first: %s",
 			err.text);
 }
 

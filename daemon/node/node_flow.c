@@ -144,7 +144,8 @@ struct flow_verdict flow_judge(
 	};
 	uint64_t changes_max = flow_changes_max(&c->limits, d->stored_nodes);
 	v.behind = behind_of(c, d, &v, changes_max);
-	v.hold = brakes(c, &v, changes_max, now_ms) || bytes_in_flight > c->limits.pending_bytes;
+	v.for_entries = bytes_in_flight > c->limits.pending_bytes;
+	v.hold = brakes(c, &v, changes_max, now_ms) || v.for_entries;
 	bool much = v.changes >= changes_max / 2 || v.log_bytes >= c->limits.pending_log_bytes / 2;
 	if (!much)
 		c->slowed = false;
@@ -153,6 +154,16 @@ struct flow_verdict flow_judge(
 		c->slowed = much;
 	c->holds = v.hold;
 	return v;
+}
+
+const char *flow_entries_wait_for(const struct node_status *st)
+{
+	bool forwarded = st->role != NODE_LEADER && st->role != NODE_ALONE && st->unanswered > 0;
+	if (st->committed >= st->last_index && !forwarded)
+		return "this server to apply them";
+	if (st->role == NODE_ALONE)
+		return "the log to be synced to disk";
+	return st->role == NODE_LOOKING ? "a leader to be elected" : "a quorum to acknowledge them";
 }
 
 int64_t flow_wake_at_ms(const struct flow *c, int64_t now_ms)

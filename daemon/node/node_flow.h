@@ -76,6 +76,7 @@ void flow_write_ends(struct flow *c, bool checkpointed, uint64_t log_bytes, int6
 
 struct flow_verdict {
 	bool hold;                   /* shards propose no writes */
+	bool for_entries;            /* because of unapplied entries, not the state file */
 	bool news;                   /* and that is worth a line in the log, and a count */
 	uint32_t behind;             /* how far the state file is, up to BEHIND_FULL */
 	uint64_t changes, log_bytes; /* that it does not have */
@@ -83,6 +84,8 @@ struct flow_verdict {
 /* Every turn. bytes_in_flight: of entries that are not applied yet. */
 struct flow_verdict flow_judge(
 	struct flow *c, const struct flow_dirty *d, uint64_t bytes_in_flight, int64_t now_ms);
+/* What the unapplied entries of a server with this status are waiting for; static text. */
+const char *flow_entries_wait_for(const struct node_status *st);
 /* When to look again even if nothing happens; INT64_MAX for never. */
 int64_t flow_wake_at_ms(const struct flow *c, int64_t now_ms);
 

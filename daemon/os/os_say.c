@@ -78,7 +78,7 @@ static void put_line(enum run_conf_level level, const struct rt_buf *text, bool 
 	}
 	if (dropped > 0 && how == RUN_CONF_TEXT)
 		dprintf(STDERR_FILENO,
-			"%s.%03uZ warn %llu lines were dropped here: nobody was reading\n", when,
+			"%s.%03uZ warn dropped %llu log lines because standard error was not being read\n", when,
 			ms, (unsigned long long)dropped);
 	dropped = 0;
 	for (size_t at = 0; at < line.len;) {
@@ -98,7 +98,7 @@ __attribute__((format(printf, 3, 0))) static void vsay(
 	rt_buf_init(&text, 8u << 10);
 	rt_buf_vfmt(&text, fmt, ap);
 	if (left_out > 0)
-		rt_buf_fmt(&text, " (%llu more like it since the last such line)",
+		rt_buf_fmt(&text, " (%llu similar messages suppressed)",
 			(unsigned long long)left_out);
 	put_line(level, &text, false);
 	rt_buf_done(&text);
@@ -134,7 +134,7 @@ __attribute__((format(printf, 1, 0))) static void say_end(const char *fmt, va_li
 {
 	struct rt_buf text;
 	rt_buf_init(&text, 8u << 10);
-	rt_buf_str(&text, "pandod ends: ");
+	rt_buf_str(&text, "pandod exiting: ");
 	rt_buf_vfmt(&text, fmt, ap);
 	put_line(RUN_CONF_ERROR, &text, true);
 	rt_buf_done(&text);

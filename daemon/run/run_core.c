@@ -192,7 +192,7 @@ static void lock_for_apply(struct core *c)
 	if (r->conf->slow_lock_ms > 0 && ms >= r->conf->slow_lock_ms) {
 		atomic_fetch_add(&r->counters.slow_locks, 1);
 		say_limited(&c->slow_lock, run_now_ms(), RUN_CONF_WARN,
-			"apply waited %lld ms for the tree's lock", (long long)ms);
+			"apply waited %lld ms for the tree lock", (long long)ms);
 	}
 }
 
@@ -204,10 +204,10 @@ static void tell_quota(struct core *c, const struct feed_quota *q)
 	atomic_fetch_add(&r->counters.quotas_passed, q->passed);
 	atomic_fetch_add(&r->counters.quotas_refused, q->refused);
 	say_limited(&c->quota, run_now_ms(), RUN_CONF_WARN,
-		"quota of %.*s exceeded: a write would make it %lld %s where %lld are allowed%s",
+		"quota of %.*s exceeded: a write would bring it to %lld %s, and the limit is %lld%s",
 		q->path.len < 200 ? (int)q->path.len : 200, (const char *)q->path.p,
 		(long long)q->used, q->bytes ? "bytes" : "nodes", (long long)q->limit,
-		q->refused > 0 ? "; refused" : "");
+		q->refused > 0 ? "; write refused" : "");
 }
 
 /* Before any shard can see the batch that has made it so: whoever comes after the last one that may is refused. */
@@ -238,7 +238,7 @@ static void apply_some(struct core *c)
 	if (r->conf->slow_apply_ms > 0 && ms >= r->conf->slow_apply_ms) {
 		atomic_fetch_add(&r->counters.slow_applies, 1);
 		say_limited(&c->slow_apply, run_now_ms(), RUN_CONF_WARN,
-			"applying entries up to %lld took %lld ms (%u changes)",
+			"slow apply: entries up to %lld took %lld ms (%u changes)",
 			(long long)b->last_zxid, (long long)ms, b->change_count);
 	}
 	tell_quota(c, &b->quota);

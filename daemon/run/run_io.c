@@ -90,14 +90,14 @@ static void hook_late(void *arg, const char *address, bool handshake)
 		1);
 	say_limited(&io->refused, run_now_ms(), RUN_CONF_INFO, "%s: connection closed: %s", address,
 		handshake ? "no handshake within handshakeTimeoutMs"
-			  : "its last replies were not read within closeTimeoutMs");
+			  : "client did not read its last replies within closeTimeoutMs");
 }
 
 static void hook_trouble(void *arg, const char *what, int error)
 {
 	struct run_io *io = arg;
 	say_limited(&io->trouble, run_now_ms(), RUN_CONF_ERROR, "%s: %s%s", what, strerror(error),
-		error == EMFILE ? "; raise the limit of open files (ulimit -n, LimitNOFILE)" : "");
+		error == EMFILE ? "; raise the open file limit (ulimit -n, LimitNOFILE)" : "");
 }
 
 static void hook_share(void *arg, void (*fn)(void *, size_t), void *fn_arg, size_t count)
@@ -113,7 +113,7 @@ static void fill_random(struct run_io *io)
 	uint8_t bytes[256];
 	while (srv_random_wanted(io->srv) >= sizeof bytes) {
 		if (getrandom(bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes)
-			run_fatal("the kernel gives no random bytes: %s", strerror(errno));
+			run_fatal("cannot get random bytes from the kernel: %s", strerror(errno));
 		srv_give_random(io->srv, bytes, sizeof bytes);
 	}
 }
@@ -205,7 +205,7 @@ static void lock_for_reads(struct run_io *io)
 	if (r->conf->slow_lock_ms > 0 && ms >= r->conf->slow_lock_ms) {
 		atomic_fetch_add(&r->counters.slow_locks, 1);
 		say_limited(&io->slow_lock, run_now_ms(), RUN_CONF_WARN,
-			"reads waited %lld ms for the tree's lock", (long long)ms);
+			"reads waited %lld ms for the tree lock", (long long)ms);
 	}
 }
 
@@ -398,7 +398,7 @@ static void note_slow_turn(struct run_io *io)
 	if (r->conf->slow_turn_ms > 0 && ms >= r->conf->slow_turn_ms) {
 		atomic_fetch_add(&r->counters.slow_turns, 1);
 		say_limited(&io->slow_turn, run_now_ms(), RUN_CONF_WARN,
-			"a turn of I/O thread %u took %lld ms", io->number, (long long)ms);
+			"slow event loop: an iteration of I/O thread %u took %lld ms", io->number, (long long)ms);
 	}
 }
 

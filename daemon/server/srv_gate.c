@@ -58,12 +58,11 @@ const char *gate_enter(struct run_gate *g, int fd, const char *address)
 	const char *why = NULL;
 	struct run_gate_entry *e = find(g, address, hash);
 	if (g->max_cnxns > 0 && g->total >= g->max_cnxns)
-		why = "maxCnxns connections are open";
+		why = "too many connections (maxCnxns)";
 	else if (g->max_client_cnxns > 0 && e != NULL && e->count >= g->max_client_cnxns)
-		why = "maxClientCnxns connections are open from there";
+		why = "too many connections from this address (maxClientCnxns)";
 	else if (fd >= g->fd_end) /* the kernel gives the lowest number that is free */
-		why = "there are nearly as many open files as the system permits; raise the limit "
-		      "(ulimit -n, LimitNOFILE)";
+		why = "the open file limit is nearly reached; raise it (ulimit -n, LimitNOFILE)";
 	if (why == NULL) {
 		if (e == NULL) {
 			e = rt_calloc(1, sizeof *e);

@@ -329,7 +329,7 @@ static void on_accept(evutil_socket_t fd, short what, void *arg)
 			continue;
 		if (errno != EAGAIN) {
 			/* mostly out of descriptors: a level-triggered listener would spin */
-			l->hooks.trouble(l->hooks.arg, "a connection could not be accepted", errno);
+			l->hooks.trouble(l->hooks.arg, "cannot accept a client connection", errno);
 			struct timeval pause = { 0, ACCEPT_PAUSE_MS * 1000 };
 			event_del(&l->listen_event);
 			event_add(&l->accept_pause, &pause);
@@ -393,7 +393,7 @@ int tr_loop_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr
 	l->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	if (l->base == NULL || l->wake_fd < 0) {
 		int rc = rt_err_set(
-			ret_err, PANDO_EIO, "cannot make an event loop: %s", strerror(errno));
+			ret_err, PANDO_EIO, "cannot create an event loop: %s", strerror(errno));
 		if (l->base != NULL)
 			event_base_free(l->base);
 		if (l->wake_fd >= 0)

@@ -132,7 +132,7 @@ def no_files_left(t):
         s.start()
         with s.client(timeout=LONG) as c:
             crowd = [socket.create_connection(s.address, zkwire.PATIENCE) for _ in range(120)]
-            t.ok(s.output.wait_line(lambda line: "as many open files" in line, zkwire.PATIENCE), "it says why")
+            t.ok(s.output.wait_line(lambda line: "open file limit" in line, zkwire.PATIENCE), "it says why")
             c.must("create", "/segments")
             for _ in range(10):
                 c.must("set", "/segments", b"x" * 1000000)

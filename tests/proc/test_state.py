@@ -283,7 +283,7 @@ def refused(t, data, what, texts, settings=None, checked=1, **kwargs):
     t.eq(status, 1, "%s: status (it said %r)" % (what, err))
     t.eq(out, "", "%s: nothing on standard output" % what)
     t.ok("serving" not in err, "%s: it did not serve: %r" % (what, err))
-    t.ok("ssertion" not in err and "anitizer" not in err and "pandod ends" not in err,
+    t.ok("ssertion" not in err and "anitizer" not in err and "pandod exiting" not in err,
          "%s: an error, no crash: %r" % (what, err))
     for text in texts:
         t.ok(text.lower() in err.lower(), "%s: %r in the error %r" % (what, text, err))
@@ -666,7 +666,7 @@ def rot_on_the_way(t):
                         acked.append(made)
                 t.eq(s.wait(PATIENCE), 1, "status")
                 last = [line for line in s.output.lines if line][-1]
-                for text in ("pandod ends", "state.db", "nothing is lost", "VACUUM", "--set-aside"):
+                for text in ("pandod exiting", "state.db", "nothing is lost", "VACUUM", "--set-aside"):
                     t.ok(text in last, "%r in the last line: %r" % (text, last))
         with contextlib.closing(sqlite3.connect(path)) as db:
             db.execute("VACUUM")
@@ -1022,7 +1022,7 @@ def full_by_ballast(t, leave):
                 acked.add(path)
             return reply.err == SYSTEMERROR
         wait_until(full, "creates to be refused")
-        t.ok(s.output.wait_line(lambda line: "nearly full" in line and "make room in" in line,
+        t.ok(s.output.wait_line(lambda line: "nearly full" in line and "free up space in" in line,
                                 PATIENCE), "a line in the log: %r" % s.stderr())
         t.eq(metric(s, "zk_pando_disk_full"), 1, "zk_pando_disk_full")
         t.ok(metric(s, "zk_pando_growth_refused") > 0, "zk_pando_growth_refused")
@@ -1059,7 +1059,7 @@ def full_by_ballast(t, leave):
         os.unlink(ballast)
         wait_until(lambda: old.err("create", "/back") in (OK, zkwire.NODEEXISTS),
                    "service to return by itself")
-        t.ok(s.output.wait_line(lambda line: "room on the disk again" in line, PATIENCE),
+        t.ok(s.output.wait_line(lambda line: "enough free space again" in line, PATIENCE),
              "a line in the log")
         t.eq(metric(s, "zk_pando_disk_full"), 0, "zk_pando_disk_full")
         t.eq(old.err("set", "/app", b"again"), OK, "a set")
@@ -1214,7 +1214,7 @@ def disk_error(t, what, fault, text):
                         n += 1
             t.eq(s.wait(PATIENCE), 1, "status")
             last = [line for line in s.output.lines if line][-1]
-            t.ok("pandod ends" in last and text in last, "the last line: %r" % last)
+            t.ok("pandod exiting" in last and text in last, "the last line: %r" % last)
             t.ok("log-" in last or "state.db" in last, "names the file: %r" % last)
             s.output = None
             check(t, s.data, 0, what, ["all is well"])

@@ -85,7 +85,7 @@ def far_behind(t, e):
         load.moves_on()
         e.wait_whole()
         if not t.real:
-            t.ok("took the whole state" in follower.output.text(), "it was sent the state")
+            t.ok("installed a snapshot" in follower.output.text(), "it was sent the state")
         with follower.client() as client:
             for n in range(count - 10, count):
                 t.eq(client.must("get", "/far-behind/%d" % (n % 10))[0], b"%d " % n * 30000, "write %d" % n)
@@ -110,7 +110,7 @@ def log_is_kept(t):
         wait_until(lambda: (awake.metric("zk_pando_log_recycled") or 0) > before, "the follower's log is cut")
         away.start()
         e.wait_whole()
-        t.ok("took the whole state" not in away.output.text(), "it was sent entries, not the state")
+        t.ok("installed a snapshot" not in away.output.text(), "it was sent entries, not the state")
 
 
 @rule("ensemble: a member whose disk was lost is whole again by itself, and nothing is lost with it")
