@@ -14,3 +14,5 @@ if get_option('prefix') != '/usr'
 endif
 test('aarch64', find_program('test_aarch64.sh'), args: source_root, suite: 'install', timeout: 300)
 test('packages', find_program('test_packages.sh'), args: source_root, suite: 'install', timeout: 900)
+test('portable', python, args: [files('test_portable.py'), meson.project_build_root()], depends: installed,
+  suite: 'install', timeout: 600)
