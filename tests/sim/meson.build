@@ -5,7 +5,8 @@ sim_recipes_lib = static_library('sim_recipes',
   '../../recipes/grant.c', '../../recipes/grant_all.c', '../../recipes/grant_line.c',
   '../../recipes/grant_look.c', '../../recipes/grant_semaphore.c', '../../recipes/rc_base.c',
   '../../recipes/rc_claim.c', '../../recipes/rc_op.c', '../../recipes/rc_places.c',
-  include_directories: [root_inc, client_inc, recipes_inc], dependencies: [client_core_dep, threads_dep],
+  include_directories: [root_inc, client_inc, recipes_inc],
+  dependencies: [client_core_dep, crypto_dep, threads_dep],
   build_by_default: false)
 sim_commit_h = vcs_tag(input: 'sim_commit.h.in', output: 'sim_commit.h', replace_string: '@COMMIT@',
   command: ['git', 'describe', '--always', '--dirty', '--abbrev=12'], fallback: meson.project_version())
