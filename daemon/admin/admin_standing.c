@@ -1,5 +1,6 @@
 #include "daemon/admin/admin_standing.h"
 
+#include "daemon/base/member.h"
 #include "daemon/os/os_say.h"
 
 #define TELL_AFTER_MS 2000
@@ -147,15 +148,16 @@ void standing_put_metrics(
 static void tell_role(struct standing_teller *t, const struct node_status *st)
 {
 	bool same = (t->role == NODE_LEADER) == (st->role == NODE_LEADER);
-	if (same && t->leader == st->leader && t->term == st->term)
+	uint32_t leader = st->role == NODE_LOOKING ? MEMBER_ID_NONE : st->leader;
+	if (same && t->leader == leader && t->term == st->term)
 		return;
 	t->role = st->role;
-	t->leader = st->leader;
+	t->leader = leader;
 	t->term = st->term;
 	if (st->role == NODE_LEADER)
 		say(RUN_CONF_INFO, "this server is the leader, term %llu",
 			(unsigned long long)st->term);
-	else if (st->leader != 0 && st->role != NODE_ALONE)
+	else if (leader != MEMBER_ID_NONE && st->role != NODE_ALONE)
 		say(RUN_CONF_INFO, "server %u is the leader, term %llu", st->leader,
 			(unsigned long long)st->term);
 }
@@ -189,10 +191,12 @@ void standing_tell(struct standing_teller *t, const struct node_status *st, int6
 			"an old copy, or its disk loses synced writes; it will not vote until it has "
 			"resynced from the leader");
 	t->whole = !st->mends;
-	if (st->digest_other != t->other && st->digest_other != 0)
+	/* Offset by one, because the teller starts as zeros and 0 is a server id. */
+	uint32_t other = st->digest_has_other ? st->digest_other + 1 : 0;
+	if (other != t->other && other != 0)
 		say(RUN_CONF_ERROR,
 			"server %u has diverged from the majority (digest mismatch at entry %llu) and has stopped "
 			"serving clients; see its log",
 			st->digest_other, (unsigned long long)st->digest_index);
-	t->other = st->digest_other;
+	t->other = other;
 }

@@ -10,6 +10,7 @@
 #include "schema/runtime/rt_err.h"
 
 #define MEMBER_ID_MAX 255u
+#define MEMBER_ID_NONE UINT32_MAX /* 0 is an id like any other */
 /* The apply level from which a member may have id 0; older versions take 0 for "nobody". */
 #define MEMBER_ID_ZERO_LEVEL 3u
 

@@ -323,8 +323,8 @@ static int compare_with_zookeeper(const struct run_conf_key *row, const char *ke
 	return 0;
 }
 
-/* Paths are taken literally, so such a character would select another directory. */
-static void note_invisible(const struct run_conf_key *row, const char *value, const char *where,
+/* Paths are taken literally, so these slips would silently select another directory. */
+static void note_odd_path(const struct run_conf_key *row, const char *value, const char *where,
 	struct rt_buf *notices)
 {
 	if (row->type == RUN_CONF_T_PATH &&
@@ -333,6 +333,13 @@ static void note_invisible(const struct run_conf_key *row, const char *value, co
 		run_conf_warn(notices,
 			"%s: %s contains a no-break or zero-width space, which is part of the path; "
 			"retype the line if that is not intended",
+			where, row->name);
+	if (row->type == RUN_CONF_T_PATH &&
+		(*value == '"' || *value == '\'' || strstr(value, " #") != NULL ||
+			strstr(value, "\t#") != NULL))
+		run_conf_warn(notices,
+			"%s: %s has quotes or a trailing comment, which become part of the path; "
+			"remove them if that is not intended",
 			where, row->name);
 }
 
@@ -392,7 +399,7 @@ static int assign_text(struct run_conf *conf, const char *key, const char *value
 		r = run_conf_take_member(conf, key, value, where, notices, ret_err);
 		conf->members_incomplete = conf->members_incomplete || r < 0;
 	} else if (m.row->class == RUN_CONF_USED) {
-		note_invisible(m.row, value, where, notices);
+		note_odd_path(m.row, value, where, notices);
 		r = compare_with_zookeeper(m.row, key, value, where, notices, ret_err);
 		if (r == 0)
 			r = run_conf_set_used(conf, m.row, value, where, ret_err);

@@ -77,7 +77,7 @@ static const struct run_conf_key table[] = {
 		.class = RUN_CONF_USED,
 		.def = "",
 		.text = "a member of the ensemble; use the same lines on every member" },
-	USED("entryLevel", NULL, INT, entry_level, 1, 2, "2",
+	USED("entryLevel", NULL, INT, entry_level, 1, 3, "3",
 		"highest feature version that this member lets the ensemble use"),
 	USED("dynamicConfigFile", NULL, PATH, dynamic_file, 0, 0, "",
 		"separate file with the server.N lines; pandod never writes it"),

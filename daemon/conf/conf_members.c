@@ -54,10 +54,9 @@ int run_conf_take_member(struct run_conf *conf, const char *key, const char *val
 	const char *where, struct rt_buf *notices, struct rt_err *ret_err)
 {
 	uint32_t id;
-	if (!member_parse_id(rt_slice_str(strrchr(key, '.') + 1), &id) || id == 0 ||
-		id > MEMBER_ID_MAX)
+	if (!member_parse_id(rt_slice_str(strrchr(key, '.') + 1), &id) || id > MEMBER_ID_MAX)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: %.*s: the server id must be from 1 to 255", where, CUT(key));
+			"%s: %.*s: the server id must be from 0 to 255", where, CUT(key));
 	struct member m;
 	struct rt_err why;
 	int r = member_parse(rt_slice_str(value), &m, &why);
@@ -246,6 +245,12 @@ static void check_members(const struct run_conf *conf, struct run_conf_report *r
 				m->at, (unsigned)m->id, (unsigned)conf->members[j].id,
 				conf->members[j].at, CUT(m->address));
 	}
+	if (is_member(conf, 0, 0) && conf->entry_level < MEMBER_ID_ZERO_LEVEL)
+		run_conf_fail(report,
+			"%s: server.0 needs entryLevel=%u or higher, but it is %ld (%s); upgrade all "
+			"members first, or use another id",
+			conf->members[0].at, MEMBER_ID_ZERO_LEVEL, (long)conf->entry_level,
+			run_conf_given_at(conf, "entryLevel"));
 	if (conf->members_incomplete)
 		return;
 	if (conf->member_count > 0 && voters == 0)

@@ -14,7 +14,13 @@
 
 #define PROGRESS_MS 2000
 #define TICK_MIN_MS 20
-_Static_assert(DISK_LEVEL == 2, "the range and default of the key entryLevel");
+_Static_assert(DISK_LEVEL == 3, "the range and default of the key entryLevel");
+
+static uint32_t stored_id(const struct run_conf *conf)
+{
+	bool member_zero = conf->server_id == 0 && run_conf_self(conf) != NULL;
+	return member_zero ? STORE_MEMBER_ZERO : (uint32_t)conf->server_id;
+}
 _Static_assert(RUN_CONF_MEMBERS_MAX == NODE_MEMBERS_MAX, "all server lines may be members");
 
 void start_progress(int64_t *said_ms, const char *what, uint64_t n, uint64_t index)
@@ -153,7 +159,7 @@ static struct store_log_options log_options(const struct run_conf *conf)
 	return (struct store_log_options){
 		.segment_bytes = (uint64_t)conf->log_segment_bytes,
 		.unsafe_no_sync = conf->unsafe_no_fsync,
-		.ids.server_id = (uint32_t)conf->server_id,
+		.ids.server_id = stored_id(conf),
 		.begin_index = (uint64_t)conf->initial_zxid,
 		.mend = start_has_others(conf),
 	};
@@ -220,7 +226,7 @@ int start_open_state(struct data *r, const struct store_log_ids *ids, struct sto
 	struct store_db_options o = {
 		.create = ids != NULL,
 		.unsafe_no_sync = conf->unsafe_no_fsync,
-		.ids.server_id = (uint32_t)conf->server_id,
+		.ids.server_id = stored_id(conf),
 		.vfs = r->vfs,
 		.pace = store_pace,
 		.pace_arg = r,

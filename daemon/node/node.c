@@ -802,6 +802,7 @@ void node_status(const struct node *n, struct node_status *ret)
 		.level = n->level,
 		.digest_index = n->digests.compared,
 		.digest_other = n->digests.other,
+		.digest_has_other = n->digests.has_other,
 		.differs_index = n->digests.differs_index,
 		.mends = n->now.mending,
 		.term = raft.term,

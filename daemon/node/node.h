@@ -240,7 +240,7 @@ struct node_member {
 
 struct node_status {
 	enum node_role role;
-	uint32_t leader; /* 0 when there is none */
+	uint32_t leader; /* also 0 when there is none: the role is NODE_LOOKING then */
 	/* Why clients cannot write here now, as a person would say it; NULL when they can. Static text. */
 	const char *not_serving;
 	/* What stands here is sound, and only a leader is missing: who allows it may read, though it may be old. */
@@ -261,7 +261,9 @@ struct node_status {
 	uint32_t level;            /* of apply that new entries need: what all members know */
 	uint64_t
 		digest_index; /* newest entry after which a majority had one state; 0: not compared yet */
-	uint32_t digest_other; /* the last server that had another one; 0: none */
+	uint32_t
+		digest_other; /* the last server that had another one, if digest_has_other; else 0 */
+	bool digest_has_other;
 	/* Entry after which this server's state was not the majority's: it serves nobody until its folder is made anew,
 	 * and the driver has to remember that. 0: none. */
 	uint64_t differs_index;

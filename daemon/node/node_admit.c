@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "daemon/base/member.h"
 #include "schema/errors_gen.h"
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_buf.h"
@@ -85,7 +86,7 @@ static void note_meeting(struct admit *a, const struct peer_hello *h)
 static struct reached *reached_place(struct admit *a, uint32_t id)
 {
 	for (uint32_t i = 0; i < NODE_MEMBERS_MAX; i++)
-		if (a->reached[i].server_id == id || a->reached[i].server_id == 0)
+		if (a->reached[i].server_id == id || !a->reached[i].used)
 			return &a->reached[i];
 	return &a->reached[id % NODE_MEMBERS_MAX];
 }
@@ -97,12 +98,12 @@ static int is_second(struct admit *a, uint32_t dialled, const struct peer_hello 
 	struct rt_err *ret_err)
 {
 	struct reached *at = reached_place(a, h->from);
-	if (dialled != 0) {
-		*at = (struct reached){ .server_id = h->from, .life = h->life };
+	if (dialled != MEMBER_ID_NONE) {
+		*at = (struct reached){ .used = true, .server_id = h->from, .life = h->life };
 		return 0;
 	}
-	if (!a->config.hooks.connected(a->config.hooks.arg, h->from) || at->server_id != h->from ||
-		at->life == h->life)
+	if (!a->config.hooks.connected(a->config.hooks.arg, h->from) || !at->used ||
+		at->server_id != h->from || at->life == h->life)
 		return 0;
 	if (at->other_life != h->life) {
 		at->other_life = h->life;
@@ -117,7 +118,7 @@ static int is_second(struct admit *a, uint32_t dialled, const struct peer_hello 
 static struct caller *caller_place(struct admit *a, uint32_t id)
 {
 	for (uint32_t i = 0; i < NODE_MEMBERS_MAX; i++)
-		if (a->callers[i].server_id == id || a->callers[i].server_id == 0)
+		if (a->callers[i].server_id == id || a->callers[i].line_bytes == 0)
 			return &a->callers[i];
 	return &a->callers[id % NODE_MEMBERS_MAX];
 }
@@ -146,7 +147,7 @@ int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_
 		return rt_err_set(ret_err, PANDO_EPROTO,
 			"what listens there, or connects, is no pandod that this one can talk to; "
 			"look at the ports of the server.N lines");
-	if (dialled != 0 && dialled != h.from)
+	if (dialled != MEMBER_ID_NONE && dialled != h.from)
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"server %u answers where server %u is expected: compare its myid and the "
 			"server.N lines",
@@ -224,7 +225,7 @@ static void answer_stranger(struct admit *a, uint32_t to, int64_t now_ms)
 	if (is_among(a->dialled, a->dialled_count, to))
 		return;
 	const struct caller *c = caller_place(a, to);
-	if (c->server_id == to && !keep_guest(a, to, now_ms))
+	if (c->line_bytes > 0 && c->server_id == to && !keep_guest(a, to, now_ms))
 		dial(a, to, rt_slice_of(c->line, c->line_bytes));
 }
 

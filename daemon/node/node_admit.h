@@ -69,6 +69,7 @@ struct admit {
 	uint32_t dialled_count;
 	/* The process that answered at a server's address, by its number. */
 	struct reached {
+		bool used;
 		uint32_t server_id;
 		uint64_t life;
 		uint64_t
@@ -111,9 +112,9 @@ void admit_effects(struct admit *a, const struct node_effects *fx, int64_t now_m
 /* Now and then: ends the connections to those that are members no more. */
 void admit_tick(struct admit *a, int64_t now_ms);
 
-/* A hello came, from the server that was dialled or (dialled 0) on an accepted connection. 0: go on,
- * *ret_from is who it is. Otherwise the connection has to end, with the reason in *ret_err;
- * PANDO_EAGAIN is one that nobody needs to hear of. */
+/* A hello came, from the server that was dialled or (MEMBER_ID_NONE) on an accepted connection.
+ * 0: go on, *ret_from is who it is. Otherwise the connection has to end, with the reason in
+ * *ret_err; PANDO_EAGAIN is one that nobody needs to hear of. */
 int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_t now_ms,
 	uint32_t *ret_from, struct rt_err *ret_err);
 /* NODE_CONNECTED, NODE_LOST or NODE_RECEIVED: goes to the node, once there is one. */

@@ -66,8 +66,10 @@ static void judge(struct node *n, const struct digest_point *p)
 	if (p->index > d->compared)
 		d->compared = p->index;
 	for (uint32_t i = 0; i < p->count; i++)
-		if (p->others[i].digest != right)
+		if (p->others[i].digest != right) {
 			d->other = p->others[i].server_id;
+			d->has_other = true;
+		}
 	if (p->mine == right || d->differs_index != 0)
 		return;
 	d->differs_index = p->index; /* D2 */

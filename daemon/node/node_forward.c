@@ -8,6 +8,7 @@
  *     before it
  *
  * An entry is known again, when it is applied, by what makes it the only one of its kind: that number, or nonce. */
+#include "daemon/base/member.h"
 #include "daemon/node/node_int.h"
 
 #include "schema/runtime/rt_hash.h"
@@ -298,7 +299,7 @@ static void send_some(struct node *n)
 void forward_go_on(struct node *n)
 {
 	struct node_forward *f = &n->forward;
-	uint32_t leader = n->now.has_leader ? n->now.leader : UINT32_MAX;
+	uint32_t leader = n->now.has_leader ? n->now.leader : MEMBER_ID_NONE;
 	if (f->leader != leader || f->term != n->now.term) {
 		f->leader = leader;
 		f->term = n->now.term;

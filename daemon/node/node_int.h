@@ -33,7 +33,7 @@ struct node_forward {
 	uint64_t number; /* of the last message in it */
 	/* That the stream is for. */
 	uint64_t term;
-	uint32_t leader; /* UINT32_MAX: none */
+	uint32_t leader; /* or MEMBER_ID_NONE */
 	/* Streams that come here. */
 	struct forward_source {
 		uint32_t from;
@@ -159,7 +159,8 @@ struct node_digests {
 	uint64_t compared;       /* the newest index at which a majority had one value */
 	uint64_t differs_index;  /* where this server was found to be in the minority; 0: nowhere */
 	uint64_t split_index;    /* where no majority had one value */
-	uint32_t other;          /* who differed last from the majority; 0: nobody */
+	uint32_t other;          /* who differed last from the majority, if has_other */
+	bool has_other;
 };
 
 /* An entry that is divisible by DIGEST_EVERY was applied. */

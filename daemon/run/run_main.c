@@ -247,13 +247,27 @@ static int run_server(const struct run_conf *conf)
 
 static void print_notices(const struct rt_buf *notices)
 {
-	const uint8_t *p = notices->p, *end = notices->p + notices->len;
-	while (p < end) {
-		const uint8_t *nl = memchr(p, '\n', (size_t)(end - p));
-		size_t n = nl != NULL ? (size_t)(nl - p) : (size_t)(end - p);
-		say(RUN_CONF_INFO, "%.*s", (int)n, (const char *)p);
-		p += n + 1;
+	enum run_conf_level level;
+	struct rt_slice text;
+	for (size_t at = 0; run_conf_next_notice(notices, &at, &level, &text);)
+		say(level, "%.*s", (int)text.len, (const char *)text.p);
+}
+
+/* Every error and warning of a rejected configuration. Usage errors are only in `first`. */
+static void print_problems(const struct rt_buf *notices, const struct rt_err *first)
+{
+	enum run_conf_level level;
+	struct rt_slice text;
+	bool listed = false;
+	for (size_t at = 0; run_conf_next_notice(notices, &at, &level, &text);) {
+		if (level <= RUN_CONF_WARN)
+			fprintf(stderr, "pandod: %s%.*s\n",
+				level == RUN_CONF_WARN ? "warning: " : "", (int)text.len,
+				(const char *)text.p);
+		listed = listed || level == RUN_CONF_ERROR;
 	}
+	if (!listed)
+		fprintf(stderr, "pandod: %s\n", first->text);
 }
 
 static void print_check(const struct run_conf *conf)
@@ -276,7 +290,7 @@ int main(int argc, char **argv)
 	run_conf_defaults(&conf);
 	int status = 0;
 	if (run_conf_args(argc, argv, &conf, &notices, &todo, &err) != 0) {
-		fprintf(stderr, "pandod: %s\n", err.text);
+		print_problems(&notices, &err);
 		status = 1;
 	} else if (todo == RUN_CONF_VERSION) {
 		printf("pandod %s\n", PANDO_VERSION);
@@ -285,8 +299,7 @@ int main(int argc, char **argv)
 	} else {
 		say_init(
 			(enum run_conf_level)conf.log_level, (enum run_conf_format)conf.log_format);
-		if (notices.len > 0)
-			print_notices(&notices);
+		print_notices(&notices);
 		if (todo == RUN_CONF_CHECK)
 			print_check(&conf);
 		else if (todo == RUN_CONF_SET_ASIDE)

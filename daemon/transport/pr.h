@@ -29,6 +29,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "daemon/base/member.h"
 #include "schema/runtime/rt_codec.h"
 #include "schema/runtime/rt_err.h"
 
@@ -39,9 +40,9 @@ struct pr;
 struct pr_hooks {
 	void *arg;
 	/* A hello came: from the server that was dialled (its number in `dialled`), or on an accepted connection
-	 * (dialled 0). True: go on; *ret_from is who it is. False: the connection ends; the reason in *ret_err is
-	 * told to `trouble`, rarely enough, and to the other server; PANDO_EAGAIN, of an accepted one: to nobody, it
-	 * may be right when it comes again. */
+	 * (MEMBER_ID_NONE). True: go on; *ret_from is who it is. False: the connection ends; the reason in
+	 * *ret_err is told to `trouble`, rarely enough, and to the other server; PANDO_EAGAIN, of an accepted one:
+	 * to nobody, it may be right when it comes again. */
 	bool (*hello)(void *arg, uint32_t dialled, struct rt_slice hello, uint32_t *ret_from,
 		struct rt_err *ret_err);
 	/* The way to a server is open. */

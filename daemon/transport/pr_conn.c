@@ -26,7 +26,7 @@
 #define REFUSAL_BYTES 500u /* of the words in one */
 #define SILENCE_MS 2000    /* that what was sent may stay without an answer of the other kernel */
 #define CALM_EVERY_MS 20
-#define KEEP_ALIVE_S 1     /* that it may be silent until the other kernel is asked */
+#define KEEP_ALIVE_S 1 /* that it may be silent until the other kernel is asked */
 
 void frame_head(uint8_t *head, uint32_t word, const void *message)
 {
@@ -174,7 +174,7 @@ static void take_hello(struct conn *c, struct rt_slice hello)
 	struct pr *p = c->pr;
 	struct rt_err err = { 0 };
 	uint32_t from = 0;
-	bool good = p->config.hooks.hello(p->config.hooks.arg, 0, hello, &from, &err);
+	bool good = p->config.hooks.hello(p->config.hooks.arg, MEMBER_ID_NONE, hello, &from, &err);
 	if (c->state == CONN_ENDED)
 		return;
 	if (!good && err.code == PANDO_EAGAIN) {

@@ -14,6 +14,11 @@ test('members', debian_python, args: [files('test_members.py')], env: proc_env, 
   suite: ['fast', 'proc', 'threads'], timeout: 600)
 test('reconfig', debian_python, args: [files('test_reconfig.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc'], timeout: 600)
+test('member-zero', debian_python, args: [files('test_member_zero.py')],
+  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
+test('configuration', debian_python, args: [files('test_configuration.py')], env: proc_env, depends: pandod_exe,
+  suite: ['fast', 'proc'], timeout: 600)
 test('kill9', debian_python, args: [files('test_kill9.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc'], timeout: 900)
 test('kill9-long', debian_python, args: [files('test_kill9.py'), '--rounds', '200'], env: proc_env, depends: pandod_exe,

@@ -85,7 +85,7 @@ def order_of_checks(t, e):
     follower, stopped = e.others(leader)
     stopped.terminate()
     pandotest.wait_until(lambda: leader.metric("zk_followers") == 1, "the leader to miss a follower")
-    for server in (leader,):
+    for server in (leader, follower):
         with server.client() as c:
             before = config(c)
             t.eq(c.err("reconfig", "some thing", None, None, 1 << 40), BADVERSION, "the version comes first")

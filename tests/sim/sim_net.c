@@ -8,6 +8,7 @@
  * twice. The node's own, such as writes on their way to the leader, are lost and doubled by connections that break. */
 #include "tests/sim/sim.h"
 
+#include "daemon/base/member.h"
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
@@ -85,7 +86,7 @@ static bool greets(struct sim_server *from, struct sim_server *to, bool dialled)
 {
 	struct rt_err err;
 	uint32_t who = 0;
-	int rc = admit_hello(&to->admit, dialled ? from->id : 0,
+	int rc = admit_hello(&to->admit, dialled ? from->id : MEMBER_ID_NONE,
 		rt_slice_of(from->hello.p, from->hello.len), server_now(to)->now_ms, &who, &err);
 	if (rc != 0)
 		sim_say(to->sim, "%u refuses %u: %s", to->id, from->id, err.text);

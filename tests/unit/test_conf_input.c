@@ -107,6 +107,8 @@ static const struct row {
 	{ "zookeeper.DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=",
 		"ZooKeeper ignores it in a file" },
 	{ "dataDir=data\xc2\xa0", "dataDir contains a no-break or zero-width space" },
+	{ "dataDir=\"data\"", "quotes or a trailing comment" },
+	{ "dataLogDir=log # fast disk", "quotes or a trailing comment" },
 	{ "skipACL=yes", "ACL checks are off" },
 }, errors[] = {
 	{ "\n\n# x\nDATADIR=x", "zoo.cfg:4: unknown key DATADIR; did you mean dataDir? " },

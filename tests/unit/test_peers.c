@@ -81,7 +81,7 @@ static bool on_hello(void *arg, uint32_t dialled, struct rt_slice hello, uint32_
 	ck_assert_uint_ge(hello.len, 4);
 	n->hellos++;
 	*ret_from = rt_load32(hello.p);
-	if (dialled != 0 && *ret_from != dialled) {
+	if (dialled != MEMBER_ID_NONE && *ret_from != dialled) {
 		rt_err_set(ret_err, PANDO_EINVAL, "it is server %u", (unsigned)*ret_from);
 		return false;
 	}

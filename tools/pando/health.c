@@ -122,14 +122,15 @@ bool health_next_trouble(const struct health *h, int *at, char *ret, size_t size
 		return false;
 	if (number(leader, "zk_pando_term") < 0)
 		return (*at)++ == 0 && count_trouble(leader, ret, size);
-	while (++*at <= MEMBERS_MAX) {
+	while (*at <= MEMBERS_MAX) {
+		int id = (*at)++;
 		char key[64], state[24];
-		snprintf(key, sizeof key, "zk_pando_member_%d_state", *at);
+		snprintf(key, sizeof key, "zk_pando_member_%d_state", id);
 		four_field(leader, key, state, sizeof state);
 		if (*state == 0 || strcmp(state, "synced") == 0)
 			continue;
-		int64_t lag = of_member(leader, *at, "lag");
-		int n = snprintf(ret, size, "server %d is %s", *at,
+		int64_t lag = of_member(leader, id, "lag");
+		int n = snprintf(ret, size, "server %d is %s", id,
 			strcmp(state, "away") == 0 ? "away" : "not up to date");
 		if (lag >= 0)
 			snprintf(ret + n, size - (size_t)n, ": %lld entries to go", (long long)lag);

@@ -398,7 +398,7 @@ static int look_at_ids(const struct store_db *db, struct rt_err *ret_err)
 	return rt_err_set(ret_err, PANDO_EINVAL,
 		"%s: belongs to another %s (it is of server %u); do not mix files of different "
 		"folders: put back the one that was here",
-		db->path, whose, m->server_id);
+		db->path, whose, store_shown_id(m->server_id));
 }
 
 static int newer(const struct store_db *db, const char *what, int64_t is, int64_t known,

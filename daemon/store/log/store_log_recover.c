@@ -523,7 +523,8 @@ static int segment_check_ids(struct recovery *r)
 		return rt_err_set(r->err, PANDO_EINVAL,
 			"%s/%s: this file belongs to server %u, and this is server %u. Check the "
 			"server's number and the folder",
-			r->log->path, r->seg.name, h->server_id, ids->server_id);
+			r->log->path, r->seg.name, store_shown_id(h->server_id),
+			store_shown_id(ids->server_id));
 	return 0;
 }
 
