@@ -131,6 +131,9 @@
  * that at random: a few lost heartbeats are no reason for an election, and a client hardly notices one. */
 #define LIMIT_HEARTBEAT_MS 100
 #define LIMIT_ELECTION_MS 500
+/* Those are the defaults of heartbeatIntervalMs and electionTimeoutMs. On a slow network the election timeout lengthens
+ * by itself, up to this. */
+#define LIMIT_ELECTION_MAX_MS 30000
 
 /* Entries in one message to another server, and on their way to it; above that the rest waits. The window is what
  * a gigabit link with 30 ms of delay holds. */

@@ -19,6 +19,7 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_recove
 		.hs = recovered->hard_state,
 		.committed = recovered->applied_index,
 		.role = RAFT_FOLLOWER };
+	timing_init(r);
 	rt_rand_seed(&r->rand, config->seed);
 	while (r->life == 0)
 		r->life = rt_rand_u64(&r->rand);
@@ -129,6 +130,7 @@ void raft_tick(struct raft *r, int64_t now_ms, int64_t wall_ms)
 	bool stood_still = now_ms - r->asked_ms > r->config.heartbeat_ms;
 	r->now_ms = now_ms > r->now_ms ? now_ms : r->now_ms;
 	r->wall_ms = wall_ms;
+	timing_tick(r);
 	if (r->role == RAFT_LEADER) {
 		lead_tick(r);
 	} else if (r->now_ms >= r->election_ms && log_idle(&r->log)) { /* E4 */
@@ -207,7 +209,7 @@ static bool term_fits(struct raft *r, const struct peer_header *h)
 	do {                                                                                       \
 		struct peer_##kind m;                                                              \
 		if (peer_##kind##_decode(&rd, &m) != 0 || rt_left(&rd) != 0)                       \
-			strange(r, "a " #kind " that cannot be decoded");                          \
+			strange(r, "malformed " #kind " message");                                 \
 		else if (term_fits(r, &h))                                                         \
 			receive_##kind(r, &h, &m);                                                 \
 	} while (0)
@@ -220,14 +222,14 @@ static void receive_kind(struct raft *r, struct peer_header h, struct rt_reader 
 	case PEER_MESSAGE_VOTE:
 		if (peer_vote_decode(&rd, &vote) != 0 || rt_left(&rd) != 0 ||
 			vote.last_term > h.term)
-			strange(r, "a vote that cannot be");
+			strange(r, "invalid vote request");
 		else
 			receive_vote(r, &h,
 				&vote); /* the term counts only for who does not hear a leader */
 		return;
 	case PEER_MESSAGE_APPEND:
 		if (peer_append_decode(&rd, &append) != 0)
-			strange(r, "an append that cannot be decoded");
+			strange(r, "malformed append message");
 		else if (term_fits(r, &h))
 			receive_append(r, &h, &append, &rd);
 		return;
@@ -256,7 +258,7 @@ static void receive_kind(struct raft *r, struct peer_header h, struct rt_reader 
 		RECEIVE(state_taken);
 		return;
 	default:
-		strange(r, "an unknown kind of message");
+		strange(r, "unknown message type");
 	}
 }
 
@@ -266,13 +268,13 @@ void raft_receive(struct raft *r, struct rt_slice message)
 	struct rt_reader rd = rt_reader_of(message.p, message.len);
 	ASSERT(r->started);
 	if (peer_header_decode(&rd, &h) != 0)
-		strange(r, "a message without a header");
+		strange(r, "message has no header");
 	else if (memcmp(h.ensemble_id, r->config.ensemble_id, sizeof h.ensemble_id) != 0)
-		strange(r, "a message of another ensemble");
+		strange(r, "message is from another ensemble");
 	else if (h.to != r->config.server_id || h.from == h.to)
-		strange(r, "a message for another server");
+		strange(r, "message is for another server");
 	else if (h.term > TERM_MAX || h.term > r->hs.term + TERM_STEP_MAX)
-		strange(r, "a term that no election has led to");
+		strange(r, "term is implausibly far ahead");
 	else
 		receive_kind(r, h, rd);
 }
@@ -321,6 +323,7 @@ void raft_effects(struct raft *r, struct raft_effects *ret)
 	r->ticked = false;
 }
 
+uint64_t raft_last_index(const struct raft *r) { return r->log.last; }
 uint64_t raft_committed(const struct raft *r) { return r->committed; }
 
 const struct raft_entry *raft_entry_at(const struct raft *r, uint64_t index)
@@ -374,6 +377,7 @@ void raft_status(const struct raft *r, struct raft_status *ret)
 		.members_index = members_now(r)->index,
 		.bytes = r->log.bytes - r->log.applied_bytes,
 		.cached_bytes = r->log.applied_bytes,
+		.election_ms = r->timing.election_ms,
 		.strange = r->strange,
 		.strange_why = r->strange_why };
 }

@@ -128,6 +128,10 @@ void raft_start(struct raft *r, int64_t now_ms, int64_t wall_ms);
 /* Time passes: monotonic milliseconds, and those since 1970, which go into entries that raft makes itself. */
 void raft_tick(struct raft *r, int64_t now_ms, int64_t wall_ms);
 
+/* Reports the round-trip time to a majority and the leader, at most LIMIT_ELECTION_MAX_MS; 0 if it is unknown. The
+ * election timeout lengthens to fit it. */
+void raft_round_trip(struct raft *r, int64_t round_trip_ms);
+
 /* Whether this server takes proposals now: it leads, and is not handing over. */
 bool raft_accepts(const struct raft *r);
 /* Appends an entry; takes a reference on the chunk. Only while raft_accepts. Its index. */
@@ -257,6 +261,8 @@ struct raft_effects {
 
 void raft_effects(struct raft *r, struct raft_effects *ret);
 
+/* The index of the last entry in the log. */
+uint64_t raft_last_index(const struct raft *r);
 /* May be applied up to here. Some of it may not be durable on this server yet. */
 uint64_t raft_committed(const struct raft *r);
 /* Entries that are not applied, or not durable, are there. */
@@ -295,6 +301,7 @@ struct raft_status {
 	uint64_t members_index;  /* of the entry that says who they are */
 	uint64_t bytes;          /* of payload not applied yet */
 	uint64_t cached_bytes;   /* of payload that is */
+	int64_t election_ms;     /* the shortest election timeout in force */
 	uint64_t strange;        /* messages that cannot be right, or are not for this server */
 	const char *strange_why; /* the last of them; NULL for none */
 };

@@ -20,8 +20,15 @@
 
 void election_later(struct raft *r)
 {
-	r->election_ms = r->now_ms + r->config.election_ms +
-			 (int64_t)rt_rand_below(&r->rand, (uint64_t)r->config.election_ms);
+	r->election_ms = r->now_ms + r->timing.election_ms +
+			 (int64_t)rt_rand_below(&r->rand, (uint64_t)r->timing.election_ms);
+}
+
+/* A random delay of up to that much, and more on a slow network, where candidates take longer to hear of each other. */
+static int64_t jitter_ms(struct raft *r, uint64_t most_ms)
+{
+	return (int64_t)rt_rand_below(
+		&r->rand, most_ms + 2 * (uint64_t)r->timing.round_trip_ms + 1);
 }
 
 /* After an attempt. */
@@ -29,8 +36,8 @@ static void election_again(struct raft *r)
 {
 	election_later(r);
 	if (r->now_ms < r->hurry_ms)
-		r->election_ms = r->now_ms + HINT_NEXT_MS +
-				 (int64_t)rt_rand_below(&r->rand, 2 * HINT_NEXT_MS + 1);
+		r->election_ms = r->now_ms + HINT_NEXT_MS + 2 * r->timing.round_trip_ms +
+				 jitter_ms(r, 2 * HINT_NEXT_MS);
 }
 
 void become_follower(struct raft *r, uint64_t term)
@@ -38,6 +45,7 @@ void become_follower(struct raft *r, uint64_t term)
 	ASSERT(term >= r->hs.term);
 	if (term > r->hs.term) {
 		r->hs.term = term;
+		timing_new_term(r);
 		r->hs.vote = 0;
 		r->hs_dirty = true;
 		r->leader = 0;
@@ -111,13 +119,14 @@ static void ask_votes(struct raft *r, bool pre)
 static void campaign(struct raft *r, bool handed_over)
 {
 	if (r->hs.term >= TERM_MAX) {
-		strange(r, "no terms left");
+		strange(r, "term counter exhausted");
 		return;
 	}
 	r->role = RAFT_CANDIDATE;
 	r->asks = false;
 	r->handed_over = handed_over;
 	r->hs.term++;
+	timing_new_term(r);
 	r->hs.vote = r->config.server_id + 1;
 	r->hs_dirty = true;
 	r->leader = 0;
@@ -174,7 +183,7 @@ static bool hard_state_durable(const struct raft *r)
 static bool hears_leader(const struct raft *r)
 {
 	return r->role == RAFT_LEADER ||
-	       (r->has_leader && r->now_ms - r->heard_ms < r->config.election_ms);
+	       (r->has_leader && r->now_ms - r->heard_ms < r->timing.election_ms);
 }
 
 static void answer(struct raft *r, uint32_t to, bool pre, bool granted)
@@ -228,7 +237,7 @@ void elect_durable(struct raft *r)
 		}
 	} else if (r->now_ms >= r->election_ms && log_idle(&r->log)) {
 		/* the others may have waited for the same entries */
-		r->election_ms = r->now_ms + (int64_t)rt_rand_below(&r->rand, HINT_FIRST_MS + 1);
+		r->election_ms = r->now_ms + jitter_ms(r, HINT_FIRST_MS);
 	}
 }
 
@@ -265,8 +274,8 @@ void raft_disconnected(struct raft *r, uint32_t id)
 	r->hint_leader = id + 1;
 	r->hint_ms = r->now_ms;
 	r->has_leader = false;
-	r->hurry_ms = r->now_ms + r->config.election_ms;
-	r->election_ms = r->now_ms + (int64_t)rt_rand_below(&r->rand, HINT_FIRST_MS + 1);
+	r->hurry_ms = r->now_ms + r->timing.election_ms;
+	r->election_ms = r->now_ms + jitter_ms(r, HINT_FIRST_MS);
 }
 
 /* ---- handing over (3.10) ---- */
@@ -280,7 +289,7 @@ enum raft_answer raft_transfer(struct raft *r, uint32_t to)
 		const struct peer *p = r->peers[i];
 		bool able = (members_votes(members_now(r), p->id) & RAFT_VOTER) &&
 			    p->mending == 0 && p->progress == RAFT_STREAMING &&
-			    r->now_ms - p->heard_ms < r->config.election_ms;
+			    r->now_ms - p->heard_ms < r->timing.election_ms;
 		if (able && (to == 0 || to == p->id) && (best == NULL || p->match > best->match))
 			best = p;
 	}
@@ -289,7 +298,7 @@ enum raft_answer raft_transfer(struct raft *r, uint32_t to)
 	r->transferring = true;
 	r->transfer_told = false;
 	r->transfer_to = best->id;
-	r->transfer_ms = r->now_ms + r->config.election_ms;
+	r->transfer_ms = r->now_ms + r->timing.election_ms;
 	transfer_go_on(r);
 	return RAFT_DONE;
 }

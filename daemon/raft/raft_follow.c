@@ -39,20 +39,20 @@ static const char *look_at(const struct raft *r, const struct peer_header *h,
 		struct peer_entry e;
 		struct members members;
 		if (peer_entry_decode(&entries, &e) != 0 || e.payload.len < DISK_ENTRY_HEADER_BYTES)
-			return "an entry that cannot be decoded";
+			return "malformed entry";
 		if (e.term < term || e.term > h->term || ++index > TERM_MAX)
 			return "entries out of order";
 		term = e.term;
 		uint64_t had = log_term(&r->log, index);
 		if (index <= r->matched && had != NO_TERM && had != e.term)
 			return index <= r->committed
-				       ? "it contradicts what is committed"         /* F1 */
-				       : "it takes back what this leader has said"; /* F2 */
+				       ? "append conflicts with a committed entry" /* F1 */
+				       : "append conflicts with an entry from the same leader"; /* F2 */
 		if (e.payload.p[0] == DISK_ENTRY_KIND_MEMBERS) {
 			if (!members_decode(&members, index,
 				    rt_slice_of(e.payload.p + DISK_ENTRY_HEADER_BYTES,
 					    e.payload.len - DISK_ENTRY_HEADER_BYTES)))
-				return "members that cannot be";
+				return "invalid member list";
 			rt_blob_unref(members.encoded);
 		}
 		if (ret->count == 0 && (index <= r->committed || had == e.term))
@@ -133,7 +133,7 @@ void receive_append(struct raft *r, const struct peer_header *h, const struct pe
 	struct rt_reader *entries)
 {
 	if (m->prev_term > h->term) {
-		strange(r, "an entry of a later term");
+		strange(r, "entry is from a later term");
 		return;
 	}
 	if (!follow(r, h->from))
@@ -156,7 +156,7 @@ void receive_append(struct raft *r, const struct peer_header *h, const struct pe
 	struct news n;
 	const char *why = look_at(r, h, m, *entries, &n);
 	if (m->prev_index != 0 && had != NO_TERM && had != m->prev_term)
-		why = "it contradicts what is committed"; /* F1 */
+		why = "append conflicts with a committed entry"; /* F1 */
 	if (why != NULL) {
 		r->ack = false;
 		strange(r, why);

@@ -8,6 +8,7 @@
  *     raft_follow.c    the follower's; mending
  *     raft_read.c      reads that see everything
  *     raft_piece.c     the state, in pieces
+ *     raft_timing.c    the election timeout in force
  *     raft_send.c      messages on their way out */
 #ifndef PANDO_RAFT_INT_H
 #define PANDO_RAFT_INT_H
@@ -190,10 +191,28 @@ struct peer {
 	} asked, waiting;
 };
 
+/* ---- raft_timing.c ---- */
+
+struct raft_timing {
+	int64_t election_ms;   /* the shortest election timeout in force */
+	int64_t round_trip_ms; /* see raft_round_trip */
+	uint32_t failures;     /* consecutive terms without a working leader */
+	uint32_t doublings;    /* of the configured timeout, because of those */
+	bool term_worked;      /* the current term has had a working leader */
+	int64_t leaderless_ms; /* when there last was no leader */
+	int64_t stable_ms;     /* the same, or when a doubling was last undone */
+};
+
+void timing_init(struct raft *r);
+/* The term has just increased. */
+void timing_new_term(struct raft *r);
+void timing_tick(struct raft *r);
+
 /* ---- raft.c ---- */
 
 struct raft {
 	struct raft_config config;
+	struct raft_timing timing;
 	struct rt_rand rand;
 	uint64_t life; /* random, not 0 */
 	bool started;

@@ -147,8 +147,8 @@ static bool disk_holds_up(struct raft *r)
 		r->write_ms = r->now_ms;
 	if (r->committed <= r->log.durable)
 		r->even_ms = r->now_ms;
-	return r->now_ms - r->write_ms >= DISK_PATIENCE * r->config.election_ms &&
-	       r->now_ms - r->even_ms >= r->config.election_ms;
+	return r->now_ms - r->write_ms >= DISK_PATIENCE * r->timing.election_ms &&
+	       r->now_ms - r->even_ms >= r->timing.election_ms;
 }
 
 /* Hands over; false when that is not possible, or was not done in time. */
@@ -168,7 +168,7 @@ void lead_tick(struct raft *r)
 		become_follower(r, r->hs.term);
 		return;
 	}
-	int64_t patience_ms = 2 * r->config.election_ms;
+	int64_t patience_ms = 2 * r->timing.election_ms;
 	if (r->now_ms - (int64_t)members_reached(r, members_now(r), heard_at) >= patience_ms) {
 		become_follower(r, r->hs.term); /* 6.2: its clients should look for another one */
 		return;
@@ -408,7 +408,7 @@ void receive_appended(struct raft *r, const struct peer_header *h, const struct 
 		return;
 	if (m->round > r->round ||
 		(!m->refused && (m->index > m->prev_index || m->prev_index > r->log.last))) {
-		strange(r, "an answer to what was not sent");
+		strange(r, "reply to an append that was not sent");
 		return;
 	}
 	if (m->mending != p->mending && m->heard < p->proof_ms)

@@ -256,7 +256,7 @@ static uint64_t is_able(const struct raft *r, uint32_t id)
 	const struct peer *p = peer_of(r, id);
 	return p != NULL && p->mending == 0 && p->progress == RAFT_STREAMING &&
 	       p->match + LAG_MAX >= r->committed &&
-	       r->now_ms - p->heard_ms < r->config.election_ms;
+	       r->now_ms - p->heard_ms < r->timing.election_ms;
 }
 
 static int by_id(const struct raft_member *a, const struct raft_member *b)

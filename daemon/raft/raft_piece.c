@@ -29,9 +29,9 @@ uint64_t piece_floor(const struct raft *r, const struct peer *p)
 void piece_effects(struct raft *r, struct peer *p)
 {
 	/* Nothing moves: a message may be lost. If it was only slow, the same piece comes twice. */
-	bool there = r->now_ms - p->heard_ms < r->config.election_ms;
+	bool there = r->now_ms - p->heard_ms < r->timing.election_ms;
 	if (!there || p->wanted ||
-		(!p->want && r->now_ms - p->piece_ms < 2 * r->config.election_ms))
+		(!p->want && r->now_ms - p->piece_ms < 2 * r->timing.election_ms))
 		return;
 	r->wants[r->want_count++] = (struct raft_want){ .peer = p->id,
 		.index = piece_floor(r, p),
@@ -100,7 +100,7 @@ void receive_state(struct raft *r, const struct peer_header *h, const struct pee
 	struct members members;
 	if (m->transfer == 0 || m->entry_term > h->term || m->index > TERM_MAX ||
 		!members_decode(&members, m->index, m->members)) {
-		strange(r, "a state that cannot be");
+		strange(r, "invalid snapshot chunk");
 		return;
 	}
 	rt_blob_unref(members.encoded);

@@ -64,7 +64,7 @@ void read_effects(struct raft *r)
 		lead_questions(r);
 		return;
 	}
-	bool lost = r->read_sent > r->read_done && r->now_ms - r->read_ms >= r->config.election_ms;
+	bool lost = r->read_sent > r->read_done && r->now_ms - r->read_ms >= r->timing.election_ms;
 	if (!r->has_leader || (r->read_number == r->read_sent && !lost))
 		return;
 	r->read_sent = r->read_number;
