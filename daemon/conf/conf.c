@@ -259,9 +259,13 @@ static bool is_ascii(const char *text)
 
 /* ZooKeeper ignores unknown keys, so real files have them. That is only safe to copy where the key
  * that was meant protects nothing. */
-static int unknown_key(const struct run_conf *conf, const char *key, const char *where,
+static int unknown_key(struct run_conf *conf, const char *key, const char *where,
 	struct rt_buf *notices, struct rt_err *ret_err)
 {
+	if (++conf->unknown_keys > RUN_CONF_UNKNOWN_MAX)
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"%s: more than %d unknown keys; is this a configuration file?", where,
+			RUN_CONF_UNKNOWN_MAX);
 	const struct run_conf_key *guard = run_conf_guard_near(key, strlen(key));
 	struct rt_slice near = run_conf_nearest(key, strlen(key));
 	bool fatal = guard != NULL || conf->in_dynamic_file || !is_ascii(key);

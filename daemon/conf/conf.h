@@ -50,7 +50,8 @@ enum {
 	RUN_CONF_FILE_BYTES_MAX = 16 << 20, /* a larger file is not a configuration */
 	RUN_CONF_LINE_BYTES_MAX = 64 << 10, /* key and value after unescaping, each */
 	RUN_CONF_KEYS_MAX = 320,
-	RUN_CONF_ERRORS_MAX = 100, /* a file with more is not read any further */
+	RUN_CONF_UNKNOWN_MAX = 1000, /* further unknown keys are errors */
+	RUN_CONF_ERRORS_MAX = 100,   /* a file with more is not read any further */
 };
 
 /* One server of the ensemble, of a line server.N=... */
@@ -154,6 +155,7 @@ struct run_conf {
 	/* Private from here. Where each key was last given ("zoo.cfg:12", "--set"), by its place in
 	 * the table. */
 	char *set_at[RUN_CONF_KEYS_MAX];
+	unsigned unknown_keys;
 	bool in_dynamic_file;
 	bool members_incomplete; /* a server line was rejected */
 	bool finished;

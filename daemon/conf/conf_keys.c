@@ -533,7 +533,8 @@ static size_t misspelling(const char *name, size_t len, const char *word, size_t
 	size_t limit = wlen < 7 ? 1 : wlen < 15 ? 2 : wlen / 5;
 	if (len > NEAR_LEN_MAX || wlen > NEAR_LEN_MAX)
 		return SIZE_MAX;
-	size_t n = edits(name, len, word, wlen);
+	size_t apart = wlen > len ? wlen - len : len - wlen;
+	size_t n = apart > limit ? apart : edits(name, len, word, wlen);
 	if (n <= limit)
 		return n;
 	/* dataDirectory, skipACLChecks */

@@ -15,7 +15,7 @@ from ensemble import Ensemble  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 from zkwire import BADARGUMENTS  # noqa: E402
 
-TOOL = os.environ.get("PANDO_TOOL") or os.path.join(HERE, "..", "..", "build", "tools", "pando", "pando")
+TOOL = os.environ.get("PANDO_TOOL") or os.path.join(HERE, "..", "..", "build", "tools", "pando")
 SETTINGS = {"reconfigEnabled": "true", "skipACL": "yes"}
 
 

@@ -194,6 +194,16 @@ START_TEST(test_errors_are_limited)
 }
 END_TEST
 
+START_TEST(test_unknown_keys_are_limited)
+{
+	static char text[2 * (RUN_CONF_UNKNOWN_MAX + 1) + 1];
+	for (size_t i = 0; i + 1 < sizeof text; i++)
+		text[i] = "x\n"[i % 2];
+	ck_assert_int_eq(check(text), PANDO_EINVAL);
+	assert_contains(err.text, "zoo.cfg:1001: more than 1000 unknown keys");
+}
+END_TEST
+
 START_TEST(test_limits_without_effect_are_kept)
 {
 	ck_assert_int_eq(check("initLimit=30\nsyncLimit=soon"), 0);
@@ -319,6 +329,7 @@ int main(void)
 	tcase_add_test(t, test_all_problems_are_listed_in_order);
 	tcase_add_test(t, test_bad_server_line_causes_no_further_errors);
 	tcase_add_test(t, test_errors_are_limited);
+	tcase_add_test(t, test_unknown_keys_are_limited);
 	tcase_add_test(t, test_limits_without_effect_are_kept);
 	tcase_add_test(t, test_server_id_zero_without_its_line_is_unset);
 	tcase_add_loop_test(
