@@ -75,7 +75,7 @@ def statuses(t, server):
         t.eq(tool.run(*kind, "--", "sh", "-c", "kill -9 $$")[0], 128 + signal.SIGKILL, "%s: of a signal" % kind[0])
     t.eq(fences, sorted(set(fences)), "numbers grow")
     t.eq(tool.run("lock", "/s/lock", "--", "/no/such/program")[0], 127, "no such program")
-    tool.fails(2, "choose one", "lock", "-r", "-x", "/s/lock", "--", "true")
+    tool.fails(2, "cannot be combined", "lock", "-r", "-x", "/s/lock", "--", "true")
 
 
 def lose(server, path):
@@ -116,7 +116,7 @@ def told_to_end(t, server):
     """Whoever holds passes it on, and whoever waits stands in nobody's way."""
     holder = Command(server, "lock", "/told", "--", "sh", "-c", "sleep 10000 & echo $!; wait")
     sleeper = holder.line()
-    Tool(t, server).fails(10, "somebody else has it", "lock", "-w", "0", "/told", "--", "true")
+    Tool(t, server).fails(10, "held by another client", "lock", "-w", "0", "/told", "--", "true")
     for sig in (signal.SIGTERM, signal.SIGINT):
         waiting = Command(server, "lock", "/told", "--", "true")
         until("it stands in the line", lambda: len(children(server, "/told")) == 2)

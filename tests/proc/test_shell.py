@@ -84,7 +84,7 @@ def terminal(t, server):
         known.write("leak:wcsdup\n")
     env["LSAN_OPTIONS"] = "print_suppressions=0:suppressions=" + leaks
     term = Terminal([TOOL, "shell"], env)
-    term.expect("Ctrl-D ends")
+    term.expect("Ctrl-D to exit")
     term.prompt()
 
     # Tab completes the command, then the path of the only node that fits
@@ -116,7 +116,7 @@ def terminal(t, server):
     term.expect("no such node")
     term.prompt()
     term.type("watch /greeting\r")
-    term.expect("Ctrl-C ends it")
+    term.expect("Ctrl-C to stop")
     term.type("\x03")
     term.prompt()
     term.type("barrier set /closed\r")
@@ -133,9 +133,9 @@ def terminal(t, server):
     term.expect(r"\n/here\n")
     term.prompt()
     server.kill9()
-    term.expect("the connection is gone")
+    term.expect("connection lost")
     server.start()
-    term.expect("connected again, with the same session")
+    term.expect("reconnected with the same session")
     term.prompt()
     term.type("get /here\r")
     term.expect(r"\nx\n")
@@ -194,7 +194,7 @@ def connects(t, server):
     done = subprocess.run([TOOL, "shell"], input=text, env=env, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                           timeout=PATIENCE, check=False)
     t.eq((done.returncode, done.stdout), (0, b"/kept\nx"), "the session is there (%s)" % done.stderr.decode())
-    t.ok(b"write HOST:PORT" in done.stderr, "what is wrong: %r" % done.stderr)
+    t.ok(b"expected HOST:PORT" in done.stderr, "what is wrong: %r" % done.stderr)
 
 
 def one_line(t, server):
@@ -202,14 +202,14 @@ def one_line(t, server):
     env = dict(os.environ, PANDO_SERVERS="127.0.0.1:1", PANDO_HISTORY="")
     done = subprocess.run([TOOL, "--timeout", "1s", "shell"], input=b"version -o json --timeout 1ms\nls /\n", env=env,
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=PATIENCE, check=False)
-    t.ok(b"answered for 1 s" in done.stderr, "its patience: %r" % done.stderr)
+    t.ok(b"127.0.0.1:1 for 1 s" in done.stderr, "its patience: %r" % done.stderr)
 
 
 def nobody_answers(t, server):
     """Who waits at a terminal learns for what."""
     env = dict(os.environ, PANDO_SERVERS="127.0.0.1:1", PANDO_HISTORY="", TERM="xterm")
     term = Terminal([TOOL, "ls", "/"], env)
-    term.expect("no server answers yet: 127.0.0.1:1: Connection refused; Ctrl-C ends the wait")
+    term.expect("waiting for a server: 127.0.0.1:1: Connection refused; press Ctrl-C to give up")
     term.type("\x03")
     t.eq(term.wait(), 130, "status")
 
@@ -226,7 +226,7 @@ def lines(t, server):
     term.expect("aaaa  %s    %s\n%s    %s\n" % (names[2], names[4], names[1], names[3]))
     t.eq(term.wait(), 0, "ls")
     term = Terminal([TOOL, "top"], env)
-    pandotest.wait_until(lambda: "q ends" in term.read(), "top", PATIENCE)
+    pandotest.wait_until(lambda: "q quits" in term.read(), "top", PATIENCE)
     t.ok(0 < term.text.find("\x1b[?7l") < term.text.find("SERVER"), "lines are cut: %r" % term.text)
     os.kill(term.pid, signal.SIGTERM)
     term.expect("$")

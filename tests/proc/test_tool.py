@@ -80,21 +80,21 @@ def nodes(t, server):
     t.eq(base64.b64decode(tool.json("get", "/a")["data64"]), binary, "any bytes as JSON")
     tool.must("set", "/a", "-5")
     t.eq(tool.json("get", "/a")["data"], "-5", "a negative number is no option")
-    tool.fails(3, "/none: there is no such node", "get", "/none")
-    tool.fails(4, "exists already", "create", "/a")
-    tool.fails(3, "-p creates it", "create", "/x/y/z")
-    tool.fails(5, "another version", "set", "-v", "77", "/a", "x")
+    tool.fails(3, "/none: no such node", "get", "/none")
+    tool.fails(4, "already exists", "create", "/a")
+    tool.fails(3, "use -p to create it", "create", "/x/y/z")
+    tool.fails(5, "version mismatch", "set", "-v", "77", "/a", "x")
     tool.fails(5, "version 2", "check", "-v", "77", "/a")
     tool.must("check", "-v", "2", "/a")
     tool.fails(6, "delete -r", "delete", "/p")
-    tool.fails(2, "one version", "delete", "-r", "-v", "0", "/p")
+    tool.fails(2, "cannot be combined", "delete", "-r", "-v", "0", "/p")
     t.eq(tool.must("delete", "-r", "-n", "/p"), "/p\n/p/q\n/p/q/r\n", "a dry run")
     tool.must("delete", "-r", "/p", "/a")
     tool.fails(3, "no such node", "delete", "/p")
     tool.must("delete", "-f", "/p")
     t.eq(tool.must("ls", "/"), "zookeeper\n", "all gone")
     for args in ["ls", "/"], ["create", "/x"], ["create", "-p", "/x/y"]:
-        tool.fails(3, "/: the path behind the servers does not exist", "-s", server.hosts + "/root", *args)
+        tool.fails(3, "/: the chroot does not exist", "-s", server.hosts + "/root", *args)
     out = tool.run("-o", "json", "get", "/none")
     t.eq((out[0], json.loads(out[2])["status"]), (3, 3), "errors as JSON")
 
@@ -102,11 +102,11 @@ def nodes(t, server):
 def usage(t, server):
     tool = Tool(t, server)
     for says, args in [("did you mean `create`", ["creat", "/x"]), ("unknown option -y", ["ls", "-y"]),
-                       ("paths begin with /", ["ls", "x"]), ("acl get", ["acl"]), ("write: get PATH", ["get"]),
-                       ("quotes are missing", ["get", "/a", "b", "c"]), ("pando -s HOST:PORT", ["tree", "-s", "x:1"]),
+                       ("paths must begin with /", ["ls", "x"]), ("acl get", ["acl"]), ("usage: get PATH", ["get"]),
+                       ("quote a value", ["get", "/a", "b", "c"]), ("pando -s HOST:PORT", ["tree", "-s", "x:1"]),
                        ("text or json", ["-o", "xml", "ls"]), ("no data", ["set", "/a"]),
                        ("not both", ["set", "-f", "x", "/a", "b"]), ("not both", ["create", "-f", "x", "/a", "b", "c"]),
-                       ("write HOST:PORT", ["-s", "127.0.0.1:99999", "ls"]),
+                       ("expected HOST:PORT", ["-s", "127.0.0.1:99999", "ls"]),
                        ("SCHEME:ID:PERMS", ["create", "/a", "x", "world:anyone"]),
                        ("name the layer first", ["config", "set", "a=1", "b=2"])]:
         tool.fails(2, says, *args)
@@ -125,12 +125,12 @@ def permissions(t, server):
          "digest:%s:cdrwa\nworld:anyone:r\n" % ann, "acl get")
     tool.fails(7, "hides its ACL", "dump", "/mine")
     for args in ["ls", "/"], ["lock", "/line", "--", "true"]:
-        tool.fails(7, "--auth: the server refuses this identity", "--auth", "nonsense:ann", *args)
+        tool.fails(7, "--auth: authentication failed", "--auth", "nonsense:ann", *args)
     tool.must("--auth", "digest:ann:secret", "acl", "set", "-R", "/mine", "world:anyone:cdrwa")
     t.eq(tool.must("acl", "get", "/mine"), "world:anyone:cdrwa\n", "everybody's")
     tool.must("create", "/mine/own")
     tool.must("acl", "set", "-v", "0", "/mine/own", "world:anyone:cdrwa")
-    tool.fails(5, "another version", "setAcl", "-R", "-s", "-v", "0", "/mine", "world:anyone:cdra")
+    tool.fails(5, "version mismatch", "setAcl", "-R", "-s", "-v", "0", "/mine", "world:anyone:cdra")
     tool.must("setAcl", "-R", "-s", "-v", "1", "/mine", "world:anyone:cdra")
     t.eq(tool.must("getAcl", "/mine/own"), "world:anyone:cdra\n", "all that have the version")
 
@@ -142,7 +142,7 @@ def forbidden_places(t, server):
     tool.must("acl", "set", "/locked", "world:anyone:ra")
     t.eq(tool.must("create", "-p", "/locked/open/a/b"), "/locked/open/a/b\n", "the node above is there already")
     for args in ["create", "/locked/x"], ["create", "-p", "/locked/x/y"], ["delete", "-r", "/locked/open"]:
-        tool.fails(7, "/locked: its ACL does not allow that", *args)
+        tool.fails(7, "/locked: permission denied", *args)
     tool.must("acl", "set", "/locked", "world:anyone:cdrwa")
     tool.must("delete", "-r", "/locked")
 
@@ -153,13 +153,13 @@ def hidden_nodes(t, server):
     tool.must("create", "-p", "/half/hidden/child", "x")
     tool.must("create", "/half/leaf", "x", "world:anyone:a")
     tool.must("acl", "set", "/half/hidden", "world:anyone:a")
-    out = tool.fails(7, "/half/hidden: its ACL", "-o", "json", "ls", "-R", "/half")
+    out = tool.fails(7, "/half/hidden: permission denied", "-o", "json", "ls", "-R", "/half")
     nodes_seen = [json.loads(line) for line in out.splitlines()]
     t.eq([(n["path"], n["stat"]["numChildren"]) for n in nodes_seen],
          [("/half", 2), ("/half/hidden", 1), ("/half/leaf", 0)], "what can be known of them")
     for args in ["tree", "/half"], ["ephemerals", "/half"], ["acl", "set", "-R", "/half", "world:anyone:cdrwa"], \
             ["delete", "-r", "/half"]:
-        tool.fails(7, "/half/hidden: its ACL", *args)
+        tool.fails(7, "/half/hidden: permission denied", *args)
     tool.must("acl", "set", "/half/hidden", "world:anyone:cdrwa")
     t.eq(tool.must("get", "/half/hidden/child"), "x", "nothing was deleted")
     tool.must("acl", "set", "-R", "/half", "world:anyone:cdrwa")
@@ -178,7 +178,7 @@ def broken_output(t, server):
     t.eq((status, "standard input" in err), (1, True), "its place is not taken by a connection: %s" % err)
     tool.must("queue", "put", "/items", "a\x01b")
     status, err = shell('"$0" queue take /items >/dev/full')
-    t.eq((status, "given back" in err), (1, True), "an item that nobody got: %s" % err)
+    t.eq((status, "returned to the queue" in err), (1, True), "an item that nobody got: %s" % err)
     t.eq(tool.must("queue", "take", "-w", "%ds" % PATIENCE, "/items"), "a\x01b", "it is there, and as it was")
     process = subprocess.Popen([TOOL, "set", "-f", "-", "/items"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                stderr=subprocess.PIPE, env=environment(server))
@@ -196,7 +196,7 @@ def multi(t, server):
     tool.fails(3, "line 2: delete /none", "multi", data=b"set /m y\ndelete /none\nset /m z\n")
     t.eq(tool.must("get", "/m"), "x", "nothing was done")
     tool.fails(2, "line 1: ls", "multi", data=b"ls /\n")
-    tool.fails(2, "not closed", "multi", data=b"set /m 'x\n")
+    tool.fails(2, "unclosed quote", "multi", data=b"set /m 'x\n")
     tool.fails(2, "no data", "multi", data=b"set /m\n")
 
 
@@ -243,7 +243,7 @@ def dump_and_load(t, server):
     again = tool.json("load", "--resume", data=text, **ann)
     t.eq((again["created"], again["same"]), (0, len(lines)), "all there")
     tool.must("set", "/d/text", "other")
-    tool.fails(4, "/d/text: exists already, with other data", "load", "--resume", data=text, **ann)
+    tool.fails(4, "/d/text: already exists with different data", "load", "--resume", data=text, **ann)
     tool.must("delete", "-r", "/d/many-007")
     mended = tool.json("load", "--replace", data=text, **ann)
     t.eq((mended["created"], mended["replaced"]), (4, 1), "replaced")
@@ -313,7 +313,7 @@ def imports(t, server):
         old.must("create", "-e", "/old/gone", "--", "true")
         old.must("quota", "set", "-n", "100", "/old")
         out = here.must("import", server.hosts)
-        t.ok("the same as there" in out, "compared: %s" % out)
+        t.ok("identical to the source" in out, "compared: %s" % out)
         t.eq(here.must("dump", "-p"), old.must("dump", "-p"), "all of it, quotas too")
         for again in "--resume", "--replace":
             t.ok(here.must("import", again, server.hosts).startswith("0 nodes created"), "a quota counts anew")
@@ -424,7 +424,7 @@ def health_of_ensembles(t, server):
                                          [leader.host, "leader", "1", "4", "0"],
                                          [follower.host, "follower", "2", "4", "7"]], "a line for each")
         code, out = status(left, follower)
-        t.eq((code, "server 3 is away: 12 entries to go" in out), (DEGRADED, True),
+        t.eq((code, "server 3 is unreachable: 12 entries behind" in out), (DEGRADED, True),
              "a member that is not named: %s" % out)
         t.eq(status(leader, alone)[0], DEGRADED, "one of them does not serve")
         code, out = status(alone)
@@ -447,7 +447,7 @@ def silent_servers(t, server):
     tool = Tool(t, server)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         host = "127.0.0.1:%d" % listener.getsockname()[1]
-        for command, says in (["status"], b"no answer"), (["top", "-n", "1", "-d", "100ms"], b"no answer"):
+        for command, says in (["status"], b"no response"), (["top", "-n", "1", "-d", "100ms"], b"no response"):
             out = tool.run("--timeout", "300ms", "-s", host, *command)[1]
             t.ok(says in out, "%s: %r" % (command[0], out))
         listener.settimeout(0)
@@ -467,7 +467,7 @@ def session_ends(t, server):
         listens = subprocess.Popen([TOOL, "elect", "-l", "/led"], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                                    env=environment(other))
         said = pandotest.Output(listens.stdout)
-        t.eq(said.wait_line(bool, PATIENCE), "nobody leads", "before")
+        t.eq(said.wait_line(bool, PATIENCE), "no leader", "before")
         until(t, "the watches", lambda: "zk_watch_count\t2\n" in other.word("mntr"))
         other.kill9()
         shutil.rmtree(other.data)
@@ -507,9 +507,9 @@ def half_a_quota(t, server):
     limits = ["create", "-p", "/zookeeper/quota/few/zookeeper_limits", "count=5,bytes=-1"]
     tool.must("create", "/few")
     tool.must(*limits)
-    tool.fails(3, "set its quota again", "quota", "get", "/few")
+    tool.fails(3, "set it again", "quota", "get", "/few")
     tool.must("quota", "set", "-n", "7", "/few")
-    t.ok("warning above 7" in tool.must("quota", "get", "/few"), "set again")
+    t.ok("soft limit 7" in tool.must("quota", "get", "/few"), "set again")
     tool.must("quota", "delete", "/few")
     tool.must(*limits)
     tool.must("quota", "delete", "/few")
@@ -564,7 +564,7 @@ def bench_is_not_heard(t, server):
             over.wait()
     over, tool = threading.Event(), Tool(t, server)
     with Deaf(server.address) as deaf:
-        tool.fails(NO_SERVER, "no answer for 1000 ms", "-s", deaf.hosts, "bench", "--connections", "1",
+        tool.fails(NO_SERVER, "no response for 1000 ms", "-s", deaf.hosts, "bench", "--connections", "1",
                    "--root", "/deaf", "--size", "%d" % (16 << 20), "--session-timeout", "1000", "watch")
         over.set()
     tool.run("delete", "-r", "/deaf")
@@ -607,7 +607,7 @@ def server_dies(t, server):
     t.eq(loader.returncode, NO_SERVER, "load: status (%s)" % err.decode())
     t.ok(b"--resume" in err, "load says how to go on: %r" % err)
     for args in (["ls", "/"], ["import", server.hosts], ["status"]):
-        tool.fails(NO_SERVER, "" if args == ["status"] else "no server of", "--timeout", "1s", *args)
+        tool.fails(NO_SERVER, "" if args == ["status"] else "no response from", "--timeout", "1s", *args)
 
 
 def main():

@@ -67,7 +67,7 @@ def the_root_is_copied(t, _):
             old.must("acl", "set", path, "world:anyone:r")
         dump = old.must("dump", "-p")
         out = new.fails(1, "/: differs from the source in its data and ACL", "import", source.hosts)
-        t.ok(b"read back" not in out, "it is not called the same: %r" % out)
+        t.ok(b"identical" not in out, "it is not called the same: %r" % out)
         t.eq((new.must("get", "/app/x"), new.must("acl", "get", "/")), ("1", "world:anyone:cdrwa\n"), "the rest")
         new.must("create", "/extra")
         for _ in range(2):
@@ -144,6 +144,7 @@ def errors_name_the_cause(t, _):
         tool.must("load", data="".join('{"path":"/wide/%01000d"}\n' % i for i in range(1200)).encode())
         for command in ["ls"], ["tree"], ["dump"], ["delete", "-r"]:
             tool.fails(10, "raise maxReplyBytes", *command, "/wide")
+        tool.fails(1, "set reconfigEnabled=true", "members", "--remove", "3")
         tool.fails(2, "ignore a quota on /", "quota", "set", "-N", "5", "/")
         tool.must("-s", server.hosts + "/wide", "quota", "set", "-n", "5", "/")
 

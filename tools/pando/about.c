@@ -20,9 +20,8 @@ static int help(struct app *a, const struct call *c)
 		cmd_find(alias != NULL ? w.word : c->args, alias != NULL ? w.n : c->n, &used);
 	words_done(&w);
 	if (cmd == NULL)
-		return app_fail(a, USAGE, "%s%s%s: no such command; `%shelp` lists them",
-			c->args[0], c->n > 1 ? " " : "", c->n > 1 ? c->args[1] : "",
-			a->shell ? "" : "pando ");
+		return app_fail(a, USAGE, "%s%s%s: unknown command; see `%shelp`", c->args[0],
+			c->n > 1 ? " " : "", c->n > 1 ? c->args[1] : "", a->shell ? "" : "pando ");
 	cmd_help_one(&a->out, cmd);
 	return OK;
 }
@@ -73,8 +72,8 @@ static int complete_(struct app *a, const struct call *c)
 }
 
 static const struct cmd cmds[] = {
-	{ "help", "[COMMAND [WORD]]", "what there is, or what a command takes", NULL, help,
-		CMD_OFFLINE },
+	{ "help", "[COMMAND [WORD]]", "list the commands, or show one command's options", NULL,
+		help, CMD_OFFLINE },
 	{ "version", "", "print the version", NULL, version, CMD_OFFLINE },
 	{ "complete", "[-- WORD...]", NULL, NULL, complete_, CMD_OFFLINE },
 	{ "command-table", "", NULL, NULL, table, CMD_OFFLINE },

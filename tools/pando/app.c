@@ -22,17 +22,19 @@ int app_globals(struct app *a, const struct call *c)
 	const char *auth = c->global[CMD_GLOBAL_AUTH], *timeout = c->global[CMD_GLOBAL_TIMEOUT];
 	const char *session = c->global[CMD_GLOBAL_SESSION];
 	if (output != NULL && strcmp(output, "json") != 0 && strcmp(output, "text") != 0)
-		return app_fail(a, USAGE, "-o %s: write text or json", output);
+		return app_fail(a, USAGE, "-o %s: expected text or json", output);
 	if (timeout != NULL && (!text_duration(timeout, 1000, &a->timeout_ms) || a->timeout_ms < 1))
-		return app_fail(a, USAGE, "--timeout %s: write a time such as 10s or 2m", timeout);
+		return app_fail(
+			a, USAGE, "--timeout %s: expected a duration such as 10s or 2m", timeout);
 	if (session != NULL && (!text_duration(session, 1000, &a->session_ms) ||
 				       a->session_ms < 1 || a->session_ms > INT32_MAX))
-		return app_fail(a, USAGE, "--session %s: write a time such as 10s or 2m", session);
+		return app_fail(
+			a, USAGE, "--session %s: expected a duration such as 10s or 2m", session);
 	bool read_only = c->global[CMD_GLOBAL_READ_ONLY] != NULL;
 	if (a->shell != NULL && (servers != NULL || auth != NULL || session != NULL || read_only))
 		return app_fail(a, USAGE,
-			"in the shell, `connect` changes the servers and `addauth` says who you are; "
-			"--session and --read-only stand before `shell`");
+			"in the shell, use `connect` to change servers and `addauth` to authenticate; "
+			"--session and --read-only go before `shell`");
 	a->read_only = a->read_only || read_only;
 	a->check_session = a->check_session || session != NULL;
 	if (output != NULL)
@@ -56,9 +58,9 @@ int app_parse(struct call *c, char *const *words, int n)
 			continue;
 		if (*path != '/') {
 			snprintf(c->error, sizeof c->error,
-				"%.200s: paths begin with /; write /%.100s%s", path, path,
+				"%.200s: paths must begin with /; try /%.100s%s", path, path,
 				strchr(path, ':') != NULL
-					? ", or servers before the command: pando -s HOST:PORT ..."
+					? ", or put servers before the command: pando -s HOST:PORT ..."
 					: "");
 			r = -1;
 		}
@@ -157,33 +159,37 @@ static const struct meaning {
 	enum status status;
 	const char *text; /* behind "PATH: " */
 } meanings[] = {
-	{ PANDO_NO_NODE, NO_NODE, "there is no such node" },
-	{ PANDO_NODE_EXISTS, NODE_EXISTS, "exists already; `set` changes its data" },
+	{ PANDO_NO_NODE, NO_NODE, "no such node" },
+	{ PANDO_NODE_EXISTS, NODE_EXISTS, "node already exists; use `set` to change its data" },
 	{ PANDO_BAD_VERSION, BAD_VERSION,
-		"has another version: somebody changed it; look at it again before you write" },
-	{ PANDO_NOT_EMPTY, NOT_EMPTY, "has children; `delete -r` removes them too" },
+		"version mismatch: the node has changed; read it again before writing" },
+	{ PANDO_NOT_EMPTY, NOT_EMPTY, "node has children; use `delete -r` to delete them too" },
 	{ PANDO_NO_CHILDREN_FOR_EPHEMERALS, FAILED,
-		"its parent is ephemeral and can have no children" },
+		"the parent is ephemeral and cannot have children" },
 	{ PANDO_INVALID_ACL, FAILED,
-		"the ACL is not valid: write SCHEME:ID:PERMS, such as world:anyone:r" },
+		"invalid ACL: expected SCHEME:ID:PERMS, such as world:anyone:r; "
+		"the auth scheme needs an authenticated session" },
 	{ PANDO_BAD_ARGUMENTS, FAILED,
-		"the server does not take this: /zookeeper stays, no name is . or .. or has control characters" },
-	{ PANDO_INVALID, FAILED, "not a path: write /NAME/NAME, without a / at the end" },
-	{ PANDO_AUTH_FAILED, NOT_ALLOWED, "the server refuses this identity" },
+		"bad arguments: /zookeeper cannot be deleted, "
+		"and a name cannot be . or .. or contain control characters" },
+	{ PANDO_INVALID, FAILED, "invalid path: expected /NAME/NAME, with no trailing /" },
+	{ PANDO_AUTH_FAILED, NOT_ALLOWED, "authentication failed" },
 	{ PANDO_UNIMPLEMENTED, FAILED,
-		"this server does not know that operation; it is too old for it" },
-	{ PANDO_NOT_READ_ONLY, NO_SERVER,
-		"this server can only read at the moment: no majority is there" },
-	{ PANDO_QUOTA_EXCEEDED, REFUSED, "a quota is exceeded; `quota get` shows it" },
+		"the server does not support this operation, or has it disabled" },
+	{ PANDO_NOT_READ_ONLY, NO_SERVER, "the server is read-only because it has no quorum" },
+	{ PANDO_QUOTA_EXCEEDED, REFUSED, "hard quota exceeded; see `quota get`" },
 	{ PANDO_THROTTLED_OP, REFUSED, "the server is overloaded; try again" },
-	{ PANDO_TOO_LARGE, REFUSED, "too large for one request; servers take about 1 MB" },
+	{ PANDO_TOO_LARGE, REFUSED,
+		"request too large; the default limit (jute.maxbuffer) is about 1 MB" },
 	{ PANDO_SYSTEM_ERROR, REFUSED,
 		"the server refused the request because it reached a limit; its log says which" },
-	{ PANDO_SESSION_EXPIRED, NO_SERVER, "not done: the session has expired; try again" },
-	{ PANDO_CONNECTION_LOST, NO_SERVER, "the connection breaks whenever this is asked" },
-	{ PANDO_TIMED_OUT, NO_SERVER, "no answer in time" },
+	{ PANDO_SESSION_EXPIRED, NO_SERVER, "not applied: the session has expired; try again" },
+	{ PANDO_CONNECTION_LOST, NO_SERVER,
+		"the connection is lost every time this request is sent" },
+	{ PANDO_TIMED_OUT, NO_SERVER, "timed out waiting for the server" },
 	{ PANDO_UNKNOWN, UNKNOWN,
-		"the connection broke before the answer: it may be done or not; look before you do it again" },
+		"outcome unknown: the connection was lost before the reply; "
+		"check whether it was applied before retrying" },
 	{ 0 },
 };
 
@@ -209,10 +215,10 @@ void text_of_result(const struct app *a, int result, const char *path, char *ret
 	const char *text = m->text != NULL ? m->text : pando_text(result);
 	if (result == PANDO_NO_AUTH)
 		text = a->shell != NULL
-			       ? "its ACL does not allow that; `addauth digest USER:PASSWORD` says who you are"
-			       : "its ACL does not allow that; --auth digest:USER:PASSWORD says who you are";
+			       ? "permission denied by its ACL; authenticate with `addauth digest USER:PASSWORD`"
+			       : "permission denied by its ACL; authenticate with --auth digest:USER:PASSWORD";
 	if (result == PANDO_NO_NODE && path != NULL && strcmp(path, "/") == 0)
-		text = "the path behind the servers does not exist; create it first, with a -s that ends before it";
+		text = "the chroot does not exist; create it first, using -s without the chroot";
 	snprintf(ret, size, "%s%s%s", path != NULL ? path : "", path != NULL ? ": " : "", text);
 }
 
@@ -308,7 +314,8 @@ int app_identity(struct app *a, char ret_scheme[SCHEME_SIZE], const char **ret_i
 	if (a->auth == NULL)
 		return OK;
 	if (colon == NULL || colon == a->auth || colon - a->auth >= SCHEME_SIZE)
-		return app_fail(a, USAGE, "--auth: write SCHEME:ID, such as digest:USER:PASSWORD");
+		return app_fail(
+			a, USAGE, "--auth: expected SCHEME:ID, such as digest:USER:PASSWORD");
 	snprintf(ret_scheme, SCHEME_SIZE, "%.*s", (int)(colon - a->auth), a->auth);
 	*ret_id = colon + 1;
 	return OK;
@@ -321,7 +328,8 @@ int app_client(struct app *a, const char *servers, struct pando **ret)
 		return OK;
 	*ret = NULL;
 	return e == PANDO_INVALID
-		       ? app_fail(a, USAGE, "%s: write HOST:PORT[,HOST:PORT...][/chroot]", servers)
+		       ? app_fail(a, USAGE, "%s: expected HOST:PORT[,HOST:PORT...][/chroot]",
+				 servers)
 		       : app_refused(a, e, NULL);
 }
 
@@ -367,7 +375,7 @@ static int wait_up(struct app *a, struct link *l)
 			char why[300];
 			pando_trouble(l->client, why, sizeof why);
 			out_colour(&a->err, DIM);
-			out_fmt(&a->err, "no server answers yet%s%s; Ctrl-C ends the wait\n",
+			out_fmt(&a->err, "waiting for a server%s%s; press Ctrl-C to give up\n",
 				*why != 0 ? ": " : "", why);
 			out_colour(&a->err, PLAIN);
 			out_flush(&a->err);
@@ -533,7 +541,7 @@ int app_stopped(struct app *a, int status)
 {
 	if (status == INTERRUPTED)
 		return app_fail(a, status, "%s%s%s",
-			app_told_to_end() ? "told to end" : "interrupted",
+			app_told_to_end() ? "terminated" : "interrupted",
 			a->hint != NULL ? "; " : "", a->hint != NULL ? a->hint : "");
 	struct link *links[LINKS_MAX];
 	const struct link *l = &a->main;
@@ -543,7 +551,7 @@ int app_stopped(struct app *a, int status)
 	char why[300] = "";
 	if (l->client != NULL)
 		pando_trouble(l->client, why, sizeof why);
-	return app_fail(a, status, "no server of %s has answered for %lld s%s%s; %s", l->servers,
+	return app_fail(a, status, "no response from %s for %lld s%s%s; %s", l->servers,
 		(long long)(a->timeout_ms / 1000), *why != 0 ? ": " : "", why,
-		a->hint != NULL ? a->hint : "is it running, and is the address right?");
+		a->hint != NULL ? a->hint : "check the address and that the server is running");
 }

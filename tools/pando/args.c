@@ -106,8 +106,8 @@ static const char *help_of(const struct call *c) { return c->shell ? "help" : "p
 
 static int unknown_option(struct call *c, const char *option)
 {
-	return wrong(c, "unknown option %.60s; `%s%s%s` lists those that there are", option,
-		help_of(c), c->cmd != NULL ? " " : "", c->cmd != NULL ? c->cmd->name : "");
+	return wrong(c, "unknown option %.60s; see `%s%s%s`", option, help_of(c),
+		c->cmd != NULL ? " " : "", c->cmd != NULL ? c->cmd->name : "");
 }
 
 static const struct opt *find_opt(const struct opt *opts, const char *name, size_t len, int letter)
@@ -158,8 +158,7 @@ static int long_option(struct call *c, struct source *s, const char *word, bool 
 		return wrong(c, "--%s takes no value", o->name);
 	if (o->value != NULL && value == NULL) {
 		if (s->at == s->n)
-			return wrong(
-				c, "--%s has no value; write --%s %s", o->name, o->name, o->value);
+			return wrong(c, "--%s needs a value: --%s %s", o->name, o->name, o->value);
 		value = s->words[s->at++];
 	} else if (value != NULL) {
 		value++;
@@ -179,7 +178,7 @@ static int letters(struct call *c, struct source *s, const char *word, bool glob
 			o = find_global(NULL, 0, *p);
 		if (o == NULL && *p == 's' && !globals_only)
 			return wrong(c,
-				"%s has no option -s; servers stand before the command: pando -s HOST:PORT %s",
+				"%s has no option -s; put servers before the command: pando -s HOST:PORT %s",
 				c->cmd->name, c->cmd->name);
 		if (o == NULL)
 			return unknown_option(c, (char[]){ '-', *p, 0 });
@@ -189,7 +188,7 @@ static int letters(struct call *c, struct source *s, const char *word, bool glob
 		}
 		const char *value = p[1] != 0 ? p + 1 : s->at < s->n ? s->words[s->at++] : NULL;
 		if (value == NULL)
-			return wrong(c, "-%c has no value; write -%c %s", *p, *p, o->value);
+			return wrong(c, "-%c needs a value: -%c %s", *p, *p, o->value);
 		set_option(c, o, global, value);
 		return 0;
 	}
@@ -272,7 +271,7 @@ static int no_command(struct call *c, char *const *words, int n)
 {
 	char list[200];
 	if (n == 0)
-		return wrong(c, "no command; `%s` lists them", help_of(c));
+		return wrong(c, "no command given; see `%s`", help_of(c));
 	const char *instead = zkcli_replacement(words, n);
 	if (begins_command(words[0], list, sizeof list))
 		return wrong(c, "%s needs a subcommand: %s%s%s", words[0], list,
@@ -281,8 +280,8 @@ static int no_command(struct call *c, char *const *words, int n)
 		return wrong(c, "%s: %s", words[0], instead);
 	const char *near = nearest(words[0]);
 	if (near != NULL)
-		return wrong(c, "%.60s: no such command; did you mean `%s`?", words[0], near);
-	return wrong(c, "%.60s: no such command; `%s` lists them", words[0], help_of(c));
+		return wrong(c, "%.60s: unknown command; did you mean `%s`?", words[0], near);
+	return wrong(c, "%.60s: unknown command; see `%s`", words[0], help_of(c));
 }
 
 /* Words with the alias at their beginning replaced by what it means; the caller frees the array, and *ret_own,
@@ -306,14 +305,14 @@ static int check_arity(struct call *c)
 	int min, max;
 	cmd_arity(c->cmd, &min, &max);
 	if (c->n < min)
-		return wrong(c, "%s; write: %s %s",
-			c->n == 0 ? "nothing is named" : "something is missing", c->cmd->name,
+		return wrong(c, "%s; usage: %s %s",
+			c->n == 0 ? "missing argument" : "too few arguments", c->cmd->name,
 			c->cmd->args);
 	if (max >= 0 && c->n > max)
-		return wrong(c, "%.60s: one argument too many%s; write: %s %s", c->args[max],
+		return wrong(c, "%.60s: unexpected argument%s; usage: %s %s", c->args[max],
 			max > 0 && strchr(c->args[0], ':') != NULL
-				? " (servers stand before the command: pando -s HOST:PORT ...)"
-				: ", or quotes are missing",
+				? " (put servers before the command: pando -s HOST:PORT ...)"
+				: " (quote a value that contains blanks)",
 			c->cmd->name, c->cmd->args);
 	return 0;
 }
@@ -425,11 +424,11 @@ void cmd_help_all(struct out *o, bool shell)
 		}
 	}
 	if (!shell) {
-		out_in(o, BOLD, "Before any command\n");
+		out_in(o, BOLD, "Global options\n");
 		help_options(o, cmd_globals);
 	}
-	out_fmt(o, "%s COMMAND tells more of one%s.\n", shell ? "help" : "pando help",
-		shell ? "; Tab completes commands and paths" : ", and pando(1) of all");
+	out_fmt(o, "Use `%s COMMAND` for a command's options%s.\n", shell ? "help" : "pando help",
+		shell ? "; Tab completes commands and paths" : ", or see pando(1)");
 }
 
 void cmd_help_one(struct out *o, const struct cmd *cmd)
@@ -449,10 +448,10 @@ void cmd_help_one(struct out *o, const struct cmd *cmd)
 			size_t len = strlen(cmd->name);
 			if (strncmp(a->means, cmd->name, len) == 0 &&
 				(a->means[len] == 0 || a->means[len] == ' '))
-				out_fmt(o, "%s is `%s`.\n", a->name, a->means);
+				out_fmt(o, "%s is an alias for `%s`.\n", a->name, a->means);
 		}
 	}
-	out_fmt(o, "%s(1) has examples.\n", page);
+	out_fmt(o, "See %s(1) for examples.\n", page);
 }
 
 static void table_options(struct out *o, const struct opt *opts)

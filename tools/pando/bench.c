@@ -62,24 +62,23 @@ enum {
 };
 
 static const struct opt bench_opts[] = {
-	{ OPT_CONNECTIONS, "connections", "N", "sessions, each on its own connection (64)" },
+	{ OPT_CONNECTIONS, "connections", "N", "number of sessions, one connection each (64)" },
 	{ OPT_IN_FLIGHT, "in-flight", "N",
-		"requests on the way on each (32); sessions, idle: handshakes" },
-	{ OPT_SIZE, "size", "BYTES", "of data in a node (128; create 1024, fill 100)" },
-	{ OPT_SECONDS, "seconds", "S", "measure so long (5); idle: hold so long" },
-	{ OPT_COUNT, "count", "N",
-		"instead: so many operations (fill 1000000); watch: rounds (20)" },
-	{ OPT_RATE, "rate", "N", "at most so many a second in all (no bound)" },
-	{ OPT_WARMUP, "warmup", "S", "not measured before that (1)" },
-	{ OPT_NODES, "nodes", "N", "nodes that get, set and mixed go over at random (1000)" },
-	{ OPT_READ_SHARE, "read-share", "P", "percent of reads in mixed (70)" },
-	{ OPT_FAN_OUT, "fan-out", "N", "fill: children under one parent (1000)" },
-	{ OPT_ROOT, "root", "PATH", "everything happens below it (/bench)" },
-	{ OPT_SESSION, "session-timeout", "MS", "to ask for (30000)" },
-	{ OPT_THREADS, "threads", "N", "of the generator (1)" },
+		"requests in flight per connection (32); sessions, idle: handshakes" },
+	{ OPT_SIZE, "size", "BYTES", "data size per node (128; create 1024, fill 100)" },
+	{ OPT_SECONDS, "seconds", "S", "duration of the measurement (5); idle: time to hold" },
+	{ OPT_COUNT, "count", "N", "run N operations instead (fill 1000000); watch: rounds (20)" },
+	{ OPT_RATE, "rate", "N", "limit the total operations per second (unlimited)" },
+	{ OPT_WARMUP, "warmup", "S", "warm-up time, not measured (1)" },
+	{ OPT_NODES, "nodes", "N", "number of nodes for get, set and mixed (1000)" },
+	{ OPT_READ_SHARE, "read-share", "P", "percentage of reads in mixed (70)" },
+	{ OPT_FAN_OUT, "fan-out", "N", "fill: children per parent (1000)" },
+	{ OPT_ROOT, "root", "PATH", "parent of all benchmark nodes (/bench)" },
+	{ OPT_SESSION, "session-timeout", "MS", "session timeout to request (30000)" },
+	{ OPT_THREADS, "threads", "N", "load generator threads (1)" },
 	{ OPT_PID, "pid", "PID[,...]", "report CPU time and memory of these servers" },
-	{ OPT_KEEP, "keep", NULL, "leave the nodes there" },
-	{ OPT_KEPT, "kept", NULL, "get, set, mixed: they are there, from a run with --keep" },
+	{ OPT_KEEP, "keep", NULL, "do not delete the nodes afterwards" },
+	{ OPT_KEPT, "kept", NULL, "get, set, mixed: reuse the nodes of a run with --keep" },
 	{ 0 },
 };
 
@@ -205,7 +204,7 @@ static uint64_t each_node(const struct options *o, struct bench *b, enum req_typ
 	bench_run(b, &ph, NULL, 0, &res);
 	tmpl_done(&ph.t[0]);
 	if (res.errors != 0)
-		die("%s %s: %llu of %llu answers were wrong",
+		die("%s %s: %llu of %llu replies were wrong",
 			type == REQ_DELETE ? "removing" : "preparing", path.text,
 			(unsigned long long)res.errors, (unsigned long long)count);
 	return res.exists;
@@ -420,7 +419,7 @@ static uint64_t run_idle(const struct options *o, struct bench *b)
 	uint64_t end = o->seconds > 0 ? now_ns() + (uint64_t)(o->seconds * 1e9) : UINT64_MAX;
 	open_reported(o, b);
 	if (pthread_create(&hold, NULL, idle_until, b) != 0)
-		die("cannot make a thread");
+		die("cannot create a thread");
 	/* With a time given, standard input does not matter: it may be /dev/null. */
 	while (now_ns() < end) {
 		struct pollfd in = { .fd = o->seconds > 0 ? -1 : STDIN_FILENO, .events = POLLIN };
@@ -442,7 +441,7 @@ static uint64_t run_reconnect(const struct options *o, struct bench *b)
 	c->servers = 1;
 	open_all(o, b, 0);
 	if (o->conf.servers > 1) {
-		fprintf(stderr, "pando bench: all sessions are open; end the first server now\n");
+		fprintf(stderr, "pando bench: all sessions are open; stop the first server now\n");
 		bench_await_loss(b, c->timeout_ms / 3);
 		c->servers = o->conf.servers - 1;
 		memmove(c->server, c->server + 1, c->servers * sizeof c->server[0]);
@@ -504,8 +503,8 @@ static uint64_t run_watch(const struct options *o, struct bench *b)
 	res.errors = w->errors;
 	res.hist = told;
 	if (!o->json)
-		printf("%llu rounds; one event, from the write: p50 %.1f p99 %.1f max %.1f µs; "
-		       "until all %u are told:\n",
+		printf("%llu rounds; from write to one event: p50 %.1f "
+		       "p99 %.1f max %.1f µs; until all %u are notified:\n",
 			(unsigned long long)rounds, (double)hist_at(&w->hist, 0.5) / 1e3,
 			(double)hist_at(&w->hist, 0.99) / 1e3, (double)w->hist.max / 1e3,
 			o->conf.connections);
@@ -547,8 +546,7 @@ static void raise_files(uint32_t connections)
 		r.rlim_max = want; /* root may */
 	r.rlim_cur = r.rlim_max;
 	if (setrlimit(RLIMIT_NOFILE, &r) != 0)
-		die("%u connections need more open files than this user may have (ulimit -Hn)",
-			connections);
+		die("%u connections exceed the open file limit (ulimit -Hn)", connections);
 }
 
 /* With threads, the kernel takes 10 to 20 ms each time that it doubles its table of open files: that would be counted
@@ -569,7 +567,8 @@ static int bench(struct app *a, const struct call *c)
 		m++;
 	if (m->name == NULL)
 		return app_fail(a, USAGE,
-			"%s: no such load; get, set, mixed, create, fill, sessions, idle, reconnect or watch",
+			"%s: unknown workload; expected get, set, mixed, "
+			"create, fill, sessions, idle, reconnect or watch",
 			c->args[0]);
 	read_options(&o, a, c);
 	if (o.conf.size == UINT32_MAX)
@@ -586,9 +585,9 @@ static int bench(struct app *a, const struct call *c)
 
 static const struct cmd cmds[] = {
 	{ "bench", "LOAD",
-		"measure: get, set, mixed, create, fill, sessions, idle, reconnect, watch",
+		"benchmark: get, set, mixed, create, fill, sessions, idle, reconnect, watch",
 		bench_opts, bench, CMD_OFFLINE | CMD_NO_SHELL },
 	{ 0 },
 };
 
-const struct group group_bench = { "Measuring", "pando-bench", cmds, NULL };
+const struct group group_bench = { "Benchmarks", "pando-bench", cmds, NULL };

@@ -267,7 +267,7 @@ static inline bool phase_next(struct worker *w, const struct tmpl **ret_t, uint6
 		*ret_node = w->next;
 		w->next += w->conf->threads;
 		if (*ret_node >= NODES_MAX)
-			die("more than %d nodes: give a shorter time", NODES_MAX);
+			die("more than %d nodes; use a shorter --seconds", NODES_MAX);
 	}
 	return true;
 }
@@ -292,7 +292,7 @@ static void conn_top_up(struct worker *w, struct conn *c)
 void conn_send(struct worker *w, struct conn *c, const struct tmpl *t)
 {
 	if (c->blocked)
-		die("the server does not read");
+		die("the server has stopped reading");
 	w->now = w->due_ns = now_ns();
 	put_request(w, c, t, 0);
 	conn_flush(w, c);
@@ -329,8 +329,7 @@ static void handle_handshake(struct worker *w, struct conn *c, const uint8_t *p,
 	struct rt_slice password = rt_get_slice(&r);
 	if (r.bad || timeout_ms <= 0 || session == 0 || password.len != sizeof c->password ||
 		(c->session_id != 0 && session != c->session_id))
-		conn_lost(w, c,
-			c->session_id != 0 ? "its session is lost" : "the handshake was refused");
+		conn_lost(w, c, c->session_id != 0 ? "session lost" : "the handshake was refused");
 	c->session_id = session;
 	memcpy(c->password, password.p, sizeof c->password);
 	c->up = true;
@@ -345,7 +344,7 @@ static void handle_unasked(struct worker *w, struct conn *c, uint32_t xid)
 		w->events++;
 	} else if (xid != (uint32_t)XID_PING) {
 		conn_error(w, c, "reply out of order: xid", (int32_t)xid);
-		conn_lost(w, c, "the order of replies is lost");
+		conn_lost(w, c, "replies are out of order");
 	}
 }
 
@@ -390,7 +389,7 @@ static size_t conn_parse(struct worker *w, struct conn *c, const uint8_t *p, siz
 	while (end - at >= 4) {
 		uint32_t len = rt_load32(at);
 		if (len < REPLY_HEAD || len > w->in_cap - 4)
-			die("a frame of %u bytes cannot be a reply", len);
+			die("invalid reply length: %u bytes", len);
 		if ((size_t)(end - at) - 4 < len)
 			break;
 		if (c->up)
@@ -441,7 +440,8 @@ static void conn_readable(struct worker *w, struct conn *c)
 
 __attribute__((noreturn)) static void give_up(const struct worker *w)
 {
-	die_with(NO_SERVER, "no answer for %d ms, a session's timeout (%llu requests unanswered)",
+	die_with(NO_SERVER,
+		"no response for %d ms, the session timeout (%llu requests outstanding)",
 		w->conf->timeout_ms, (unsigned long long)w->outstanding);
 }
 
@@ -506,7 +506,7 @@ uint64_t worker_await_all(struct worker *w, const struct tmpl *t)
 	for (uint32_t left = w->conns_n; left > 0;) {
 		int n = epoll_wait(w->epfd, events, EVENTS_MAX, w->conf->timeout_ms);
 		if (n == 0)
-			die_with(NO_SERVER, "%u connections have heard nothing for %d ms", left,
+			die_with(NO_SERVER, "%u connections got no response for %d ms", left,
 				w->conf->timeout_ms);
 		ns = now_ns() - began;
 		for (int i = 0; i < n; i++, left--)

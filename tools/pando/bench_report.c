@@ -71,7 +71,7 @@ double pids_cpu_seconds(const int *pids, unsigned n)
 		if (p == NULL ||
 			sscanf(p + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu", &user,
 				&sys) != 2)
-			die("/proc/%d/stat has an unknown form", pids[i]);
+			die("cannot parse /proc/%d/stat", pids[i]);
 		sum += (double)(user + sys) / (double)sysconf(_SC_CLK_TCK);
 	}
 	return sum;

@@ -68,7 +68,7 @@ static int acl_set(struct app *a, const struct call *c)
 	struct pando_acl *acl = acl_read(c->args[1]);
 	if (acl == NULL)
 		return app_fail(a, USAGE,
-			"%s: write an ACL as SCHEME:ID:PERMS, such as world:anyone:r, with commas between several",
+			"%s: expected an ACL: comma-separated SCHEME:ID:PERMS entries, such as world:anyone:r",
 			c->args[1]);
 	if (call_has(c, 'R')) {
 		r = set_all(a, path, acl, version);
@@ -157,23 +157,23 @@ static int addauth(struct app *a, const struct call *c)
 }
 
 static const struct opt get_opts[] = {
-	{ 's', "stat", NULL, "the Stat as well" },
+	{ 's', "stat", NULL, "also print the Stat" },
 	{ 0 },
 };
 static const struct opt set_opts[] = {
-	{ 'R', "recursive", NULL, "of everything below it as well" },
+	{ 'R', "recursive", NULL, "apply to all descendants too" },
 	{ 's', "stat", NULL, "print the new Stat" },
 	{ 'v', "version", "N", "only if the ACL has this version (aclVersion)" },
 	{ 0 },
 };
 
 static const struct cmd cmds[] = {
-	{ "acl get", "PATH", "print who may do what with a node", get_opts, acl_get, 0 },
-	{ "acl set", "PATH ACL", "set who may do what with a node", set_opts, acl_set, 0 },
-	{ "acl id", "USER:PASSWORD", "print the id that stands in an ACL for a password", NULL,
+	{ "acl get", "PATH", "print a node's ACL", get_opts, acl_get, 0 },
+	{ "acl set", "PATH ACL", "set a node's ACL", set_opts, acl_set, 0 },
+	{ "acl id", "USER:PASSWORD", "print the digest id for a user name and password", NULL,
 		acl_id, CMD_OFFLINE },
-	{ "whoami", "", "print whom the server takes you for", NULL, whoami, 0 },
-	{ "addauth", "SCHEME [ID]", "say who you are, such as digest ann:secret", NULL, addauth,
+	{ "whoami", "", "print this session's authenticated identities", NULL, whoami, 0 },
+	{ "addauth", "SCHEME [ID]", "authenticate, as in addauth digest ann:secret", NULL, addauth,
 		CMD_SHELL },
 	{ 0 },
 };

@@ -50,7 +50,7 @@ static int dump(struct app *a, const struct call *c)
 	struct progress p;
 	uint64_t count = 0;
 	int r, hidden = OK;
-	a->hint = "the dump is not complete";
+	a->hint = "the dump is incomplete";
 	progress_begin(&p, a, "dump", 0);
 	while (hidden == OK && (r = walk_next(w, &n)) == OK && n != NULL &&
 		out_pace(&a->out) == 0) {
@@ -97,7 +97,7 @@ static void forget_line(struct source *s)
 static int bad_line(struct app *a, const struct source *s, const char *what)
 {
 	return app_fail(a, FAILED,
-		"%s, line %llu: %s; what is above it is loaded, and --resume goes on",
+		"%s, line %llu: %s; earlier lines were loaded, so fix it and run again with --resume",
 		s->lines.name, (unsigned long long)s->lines.number, what);
 }
 
@@ -247,8 +247,7 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 		r = builtins_apply(a, &builtins, policy_of(c) == REPLACE, &differ);
 	builtins_done(&builtins);
 	if (r == OK && s->left_out > 0 && !a->out.json)
-		out_fmt(&a->out, "%llu ephemeral nodes left out: they belong to sessions\n",
-			(unsigned long long)s->left_out);
+		out_fmt(&a->out, "%llu ephemeral nodes skipped\n", (unsigned long long)s->left_out);
 	forget_line(s);
 	return r;
 }
@@ -257,7 +256,7 @@ static int load(struct app *a, const struct call *c)
 {
 	struct source s = { .as = call_value(c, 'a') };
 	if (s.as != NULL && s.as[0] != '/')
-		return app_fail(a, USAGE, "--as %s: write a path", s.as);
+		return app_fail(a, USAGE, "--as %s: expected a path that begins with /", s.as);
 	s.ignored = json_object();
 	int r = lines_open(a, &s.lines, call_arg(c, 0, NULL));
 	if (r == OK)
@@ -271,20 +270,20 @@ static int load(struct app *a, const struct call *c)
 /* ---- The table ---- */
 
 static const struct opt dump_opts[] = {
-	{ 'e', "ephemerals", NULL, "ephemeral nodes as well; load leaves them out" },
-	{ 'p', "plain", NULL, "without Stat: equal trees give equal lines" },
+	{ 'e', "ephemerals", NULL, "include ephemeral nodes; load skips them" },
+	{ 'p', "plain", NULL, "omit the Stat, so that equal trees give identical output" },
 	{ 0 },
 };
 static const struct opt load_opts[] = {
-	{ 'a', "as", "PATH", "put the first node, and all below it, there" },
+	{ 'a', "as", "PATH", "load the first node and its descendants at this path" },
 	TRANSFER_POLICY_OPTS,
 	{ 0 },
 };
 
 static const struct cmd cmds[] = {
-	{ "dump", "[PATH]", "print a subtree as lines of JSON, for load", dump_opts, dump, 0 },
-	{ "load", "[FILE]", "create what dump has printed", load_opts, load, 0 },
+	{ "dump", "[PATH]", "print a subtree as JSON Lines, for load", dump_opts, dump, 0 },
+	{ "load", "[FILE]", "create the nodes in a dump", load_opts, load, 0 },
 	{ 0 },
 };
 
-const struct group group_dump = { "Whole trees", "pando-dump", cmds, NULL };
+const struct group group_dump = { "Export and import", "pando-dump", cmds, NULL };

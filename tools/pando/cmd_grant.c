@@ -93,15 +93,14 @@ static bool time_of(struct app *a, const struct call *c, int option, int64_t *re
 	const char *text = call_value(c, option);
 	if (text == NULL || text_duration(text, 1000, ret_ms))
 		return true;
-	app_fail(a, USAGE, "%s: write a time such as 10s or 2m", text);
+	app_fail(a, USAGE, "%s: expected a duration such as 10s or 2m", text);
 	return false;
 }
 
 static int not_now(struct app *a, const char *path)
 {
 	return app_fail(a, REFUSED,
-		"%s: somebody else has it; `holders %s` shows who, and -w how long to wait", path,
-		path);
+		"%s: held by another client; see `holders %s`, or wait longer with -w", path, path);
 }
 
 static int wait_until_taken(struct app *a, struct holding *h, int64_t patience_ms)
@@ -155,8 +154,7 @@ static int hold(struct app *a, const struct call *c,
 	struct holding h = { .app = a, .path = c->args[0], .guard.grace_ms = GRACE_MS };
 	int64_t patience_ms = -1;
 	if (c->rest_n == 0)
-		return app_fail(
-			a, USAGE, "what is to run while it is held? Write -- COMMAND behind it");
+		return app_fail(a, USAGE, "no command to run; add -- COMMAND");
 	if (!time_of(a, c, 'w', &patience_ms) || !time_of(a, c, OPT_GRACE, &h.guard.grace_ms))
 		return USAGE;
 	const struct pando_grant_options options = {
@@ -164,7 +162,9 @@ static int hold(struct app *a, const struct call *c,
 	};
 	h.grant = make(a, c, &options);
 	if (h.grant == NULL)
-		return app_fail(a, USAGE, "%s: not a path to stand below: write /NAME", h.path);
+		return app_fail(a, USAGE,
+			"%s: invalid lock path; use a path below the root, such as /locks/NAME",
+			h.path);
 	int r = patience_ms == 0 ? pando_grant_ask_now(h.grant) : pando_grant_ask(h.grant);
 	r = r == PANDO_OK ? wait_until_taken(a, &h, patience_ms) : app_refused(a, r, h.path);
 	if (r == OK)
@@ -184,8 +184,7 @@ static struct pando_grant *make_lock(
 static int lock(struct app *a, const struct call *c)
 {
 	if (call_has(c, 'r') && call_has(c, 'x'))
-		return app_fail(
-			a, USAGE, "-r is for those who read, -x for those who write: choose one");
+		return app_fail(a, USAGE, "-r (read lock) and -x (write lock) cannot be combined");
 	return hold(a, c, make_lock);
 }
 
@@ -202,7 +201,8 @@ static int semaphore(struct app *a, const struct call *c)
 {
 	int64_t leases;
 	if (!text_number(c->args[1], 1, INT32_MAX, &leases))
-		return app_fail(a, USAGE, "%s: write how many may have it at a time", c->args[1]);
+		return app_fail(
+			a, USAGE, "%s: expected the number of leases, at least 1", c->args[1]);
 	return hold(a, c, make_semaphore);
 }
 
@@ -228,7 +228,7 @@ static void show_leader(struct app *a, const struct pando_holders *who)
 		out_shown(o, id, strlen(id));
 		out_fmt(o, " leads (%lld)", (long long)fence);
 	} else {
-		out_str(o, "nobody leads");
+		out_str(o, "no leader");
 	}
 	js_end(o);
 	out_flush(o);
@@ -320,7 +320,7 @@ static void show_holder(struct out *o, const struct pando_holder *h, bool held)
 		js_end(o);
 		return;
 	}
-	out_in(o, held ? GREEN : DIM, held ? "has it " : "waits  ");
+	out_in(o, held ? GREEN : DIM, held ? "holds  " : "waits  ");
 	out_fmt(o, "%s  %lld  ", since, (long long)h->fence);
 	out_shown(o, h->id, strlen(h->id));
 	out_fmt(o, "  %s\n", h->node);
@@ -363,22 +363,22 @@ static int revoke(struct app *a, const struct call *c)
 }
 
 #define HOLD_OPTS                                                                                  \
-	{ 'w', "wait", "TIME", "give up when it is not there after so long; 0: at once" },         \
+	{ 'w', "wait", "TIME", "give up after this time; 0 means do not wait" },                   \
 		{ OPT_GRACE, "grace", "TIME",                                                      \
-			"how long the command may take to end when it is lost (10s)" },            \
+			"time from SIGTERM to SIGKILL when stopping the command (10s)" },          \
 	{                                                                                          \
-		OPT_ID, "id", "TEXT", "who this is, for `holders` (machine and process)"           \
+		OPT_ID, "id", "TEXT", "name shown by `holders` (host and process id)"              \
 	}
 
 static const struct opt lock_opts[] = {
-	{ 'r', "read", NULL, "with other readers, but no writer" },
-	{ 'x', "write", NULL, "alone, where others take it with -r" },
+	{ 'r', "read", NULL, "take the shared read lock" },
+	{ 'x', "write", NULL, "take the exclusive write lock" },
 	HOLD_OPTS,
 	{ 0 },
 };
 static const struct opt hold_opts[] = { HOLD_OPTS, { 0 } };
 static const struct opt elect_opts[] = {
-	{ 'l', "listen", NULL, "print who leads, and every change" },
+	{ 'l', "listen", NULL, "do not join; print the leader and every change of leader" },
 	HOLD_OPTS,
 	{ 0 },
 };
@@ -386,12 +386,13 @@ static const struct opt elect_opts[] = {
 static const struct cmd cmds[] = {
 	{ "lock", "PATH [-- COMMAND...]", "run a command while holding a lock", lock_opts, lock,
 		0 },
-	{ "elect", "PATH [-- COMMAND...]", "run a command while leading", elect_opts, elect, 0 },
-	{ "semaphore", "PATH N [-- COMMAND...]", "run a command with at most N at a time",
+	{ "elect", "PATH [-- COMMAND...]", "run a command as the elected leader", elect_opts, elect,
+		0 },
+	{ "semaphore", "PATH N [-- COMMAND...]", "run a command while holding one of N leases",
 		hold_opts, semaphore, 0 },
-	{ "holders", "PATH", "who has a lock, a lease or leads, and who waits", NULL, holders,
-		CMD_OFFLINE },
-	{ "revoke", "PATH", "ask those who have it to let go", NULL, revoke, CMD_OFFLINE },
+	{ "holders", "PATH", "list the holders and waiters of a lock, election or semaphore", NULL,
+		holders, CMD_OFFLINE },
+	{ "revoke", "PATH", "ask the holders to release it", NULL, revoke, CMD_OFFLINE },
 	{ 0 },
 };
 

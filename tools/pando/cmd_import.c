@@ -125,8 +125,8 @@ static int verify(struct app *a, const char *path, const struct sum *want)
 		return r;
 	if (got.nodes != want->nodes || got.hash != want->hash)
 		return app_fail(a, FAILED,
-			"the trees differ: %llu nodes were read there, %llu are here; somebody writes to one of them. "
-			"Import again with --replace --delete once nobody does",
+			"the trees differ (%llu nodes in the source, %llu in the destination): one was written to, "
+			"or the destination has extra nodes. Stop the writers and import again with --replace --delete",
 			(unsigned long long)want->nodes, (unsigned long long)got.nodes);
 	return OK;
 }
@@ -151,7 +151,7 @@ static int import(struct app *a, const struct call *c)
 			"the trees differ in the nodes named above; "
 			"everything else was copied. Import again with --replace");
 	if (r == OK && !a->out.json)
-		out_fmt(&a->out, "%llu nodes read back: the same as there\n",
+		out_fmt(&a->out, "%llu nodes verified: identical to the source\n",
 			(unsigned long long)sum.nodes);
 	builtins_done(&builtins);
 	app_close(&a->other);
@@ -159,15 +159,15 @@ static int import(struct app *a, const struct call *c)
 }
 
 static const struct opt import_opts[] = {
-	{ 'd', "delete", NULL, "delete what is here and not there" },
+	{ 'd', "delete", NULL, "delete nodes that the source does not have" },
 	TRANSFER_POLICY_OPTS,
 	{ 0 },
 };
 
 static const struct cmd cmds[] = {
-	{ "import", "FROM [PATH]", "copy a subtree from other servers, and compare", import_opts,
+	{ "import", "FROM [PATH]", "copy a subtree from other servers and verify it", import_opts,
 		import, 0 },
 	{ 0 },
 };
 
-const struct group group_import = { "Whole trees", "pando-dump", cmds, NULL };
+const struct group group_import = { "Export and import", "pando-dump", cmds, NULL };

@@ -40,7 +40,7 @@ static int add_create(struct app *a, struct batch *b, const struct call *c)
 	int r = made_read(a, c, &m);
 	if (r == OK && (call_has(c, 'p') || c->rest_n > 0))
 		r = app_fail(a, USAGE,
-			"-p and -- do not go in a multi; create the nodes above in lines before");
+			"-p and -- are not allowed in a multi; create the parents on earlier lines");
 	if (r == OK)
 		pando_multi_create(b->multi, m.path, &m.node);
 	made_done(&m);
@@ -57,7 +57,7 @@ static int add_call(struct app *a, struct batch *b, const struct call *c, int li
 	if (c->cmd->opts != node_create_opts && c->cmd->opts != node_set_opts &&
 		c->cmd->opts != node_delete_opts && c->cmd->opts != node_check_opts)
 		return app_fail(a, USAGE,
-			"line %d: %s: only create, set, delete and check can be in a multi", line,
+			"line %d: %s: a multi may contain only create, set, delete and check", line,
 			verb);
 	if (c->cmd->opts != node_create_opts)
 		r = version_read(a, c, &version);
@@ -73,8 +73,8 @@ static int add_call(struct app *a, struct batch *b, const struct call *c, int li
 	} else if (c->cmd->opts == node_check_opts) {
 		pando_multi_check(b->multi, path, version);
 	} else if (call_has(c, 'r') || call_has(c, 'f') || call_has(c, 'n') || c->n > 1) {
-		r = app_fail(a, USAGE, "line %d: in a multi, delete takes one PATH, and -v VERSION",
-			line);
+		r = app_fail(a, USAGE,
+			"line %d: in a multi, delete takes only one PATH and -v VERSION", line);
 	} else {
 		pando_multi_delete(b->multi, path, version);
 	}
@@ -93,7 +93,7 @@ static int add_line(struct app *a, struct batch *b, const char *text, size_t len
 	else
 		words_split(&w, text, len);
 	if (w.open != 0)
-		r = app_fail(a, USAGE, "line %d: a quote (%c) is not closed", line, w.open);
+		r = app_fail(a, USAGE, "line %d: unclosed quote (%c)", line, w.open);
 	else if (w.n > 0 && app_parse(&c, w.word, w.n) != 0)
 		r = app_fail(a, USAGE, "line %d: %s", line, c.error);
 	else if (w.n > 0)
@@ -111,7 +111,7 @@ static int read_lines(struct app *a, struct batch *b, const char *name)
 	int r = lines_open(a, &lines, name);
 	b->from_stdin = lines.fd == STDIN_FILENO;
 	if (r == OK && a->err.terminal && isatty(lines.fd) == 1) {
-		out_in(&a->err, DIM, "write a change on each line; Ctrl-D ends them\n");
+		out_in(&a->err, DIM, "Enter one operation per line, then Ctrl-D.\n");
 		out_flush(&a->err);
 	}
 	while (r == OK && (r = lines_next(a, &lines, &text, &len)) == OK && text != NULL)
@@ -153,7 +153,7 @@ static int tell_failure(struct app *a, const struct batch *b, const struct ask *
 			continue;
 		char why[600];
 		text_of_result(a, result, b->steps[i].path, why, sizeof why);
-		return app_fail(a, status_of(result), "line %d: %s %s; nothing was done",
+		return app_fail(a, status_of(result), "line %d: %s %s; nothing was applied",
 			b->steps[i].line, b->steps[i].verb, why);
 	}
 	return app_refused(a, k->result, NULL);
@@ -182,9 +182,9 @@ static int multi(struct app *a, const struct call *c)
 }
 
 static const struct cmd cmds[] = {
-	{ "multi", "[FILE]", "make all changes of a file or of standard input, or none", NULL,
+	{ "multi", "[FILE]", "apply the operations in a file or on standard input atomically", NULL,
 		multi, 0 },
 	{ 0 },
 };
 
-const struct group group_multi = { "Several at once", "pando-node", cmds, NULL };
+const struct group group_multi = { "Transactions", "pando-node", cmds, NULL };

@@ -161,7 +161,7 @@ static int tree(struct app *a, const struct call *c)
 	int64_t deepest = TREE_DEEPEST;
 	const char *depth = call_value(c, 'd');
 	if (depth != NULL && !text_number(depth, 0, TREE_DEEPEST, &deepest))
-		return app_fail(a, USAGE, "-d %s: write a number up to %d", depth, TREE_DEEPEST);
+		return app_fail(a, USAGE, "-d %s: expected a depth up to %d", depth, TREE_DEEPEST);
 	struct walk *w = walk_new(a, &a->main, call_arg(c, 0, "/"),
 		call_has(c, 'v') ? WALK_DATA : 0, (unsigned)deepest);
 	const struct walk_node *n;
@@ -267,7 +267,8 @@ static int check(struct app *a, const struct call *c)
 	struct ask *k = ask_new();
 	r = ask_wait(a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
 	if (r == OK && version != PANDO_ANY_VERSION && k->reply->stat->version != version)
-		r = app_fail(a, BAD_VERSION, "%s: has version %d", path, k->reply->stat->version);
+		r = app_fail(a, BAD_VERSION, "%s: version mismatch: the node is at version %d",
+			path, k->reply->stat->version);
 	ask_free(k);
 	return r;
 }
@@ -318,14 +319,14 @@ static int hold(struct app *a, const struct call *c, const char *path)
 	if (c->rest_n > 0)
 		return run_program(a, c->rest, NULL, 0, NULL);
 	if (a->err.terminal)
-		out_fmt(&a->err, "%s stays until Ctrl-C\n", path);
+		out_fmt(&a->err, "%s exists until you press Ctrl-C\n", path);
 	out_flush(&a->err);
 	int r = OK;
 	while (r == OK && pando_session_id(a->main.client) == session)
 		r = app_turn(a, -1, -1);
 	if (r == OK)
 		return app_fail(
-			a, NO_SERVER, "%s: the session has expired, and the node with it", path);
+			a, NO_SERVER, "%s: the session expired and the node was deleted", path);
 	return r == INTERRUPTED ? r : app_stopped(a, r);
 }
 
@@ -334,8 +335,8 @@ static int create(struct app *a, const struct call *c)
 	struct made m;
 	int r = made_read(a, c, &m);
 	if (r == OK && c->rest_n > 0 && !(m.node.flags & PANDO_EPHEMERAL))
-		r = app_fail(
-			a, USAGE, "a command behind -- is for -e: the node is there while it runs");
+		r = app_fail(a, USAGE,
+			"-- COMMAND needs -e, which keeps the node while the command runs");
 	if (r == OK && call_has(c, 'p'))
 		r = node_parents(a, &a->main, m.path);
 	if (r == OK) {
@@ -347,8 +348,8 @@ static int create(struct app *a, const struct call *c)
 		if (k->result == PANDO_NO_NODE && strrchr(m.path, '/') == m.path)
 			app_refused(a, k->result, "/");
 		else if (k->result == PANDO_NO_NODE)
-			app_fail(a, NO_NODE,
-				"%s: the node above it does not exist; -p creates it too", m.path);
+			app_fail(a, NO_NODE, "%s: the parent does not exist; use -p to create it",
+				m.path);
 		else if (k->result != PANDO_OK)
 			app_refused_place(a, k->result, m.path);
 		if (r == OK && a->out.json) {
@@ -436,10 +437,10 @@ static int delete_(struct app *a, const struct call *c)
 {
 	int version, r = version_read(a, c, &version);
 	if (r == OK && version != PANDO_ANY_VERSION && call_has(c, 'r'))
-		r = app_fail(a, USAGE, "-r and -v: one version cannot be that of all nodes");
+		r = app_fail(a, USAGE, "-r and -v cannot be combined");
 	for (int i = 0; r == OK && i < c->n; i++) {
 		if (strcmp(c->args[i], "/") == 0)
-			r = app_fail(a, USAGE, "/ itself cannot go; name what is to be deleted");
+			r = app_fail(a, USAGE, "cannot delete /; name the nodes below it");
 		else if (call_has(c, 'r'))
 			r = delete_all(a, c, c->args[i]);
 		else
@@ -451,67 +452,67 @@ static int delete_(struct app *a, const struct call *c)
 /* ---- The table ---- */
 
 static const struct opt ls_opts[] = {
-	{ 'l', "long", NULL,
-		"a line for each: version, children, size, last change, e for ephemeral" },
-	{ 'R', "recursive", NULL, "everything below it, as whole paths" },
-	{ 's', "stat", NULL, "the node's own Stat as well" },
-	{ 'w', "watch", NULL, "wait for the next change of the list" },
+	{ 'l', "long", NULL, "show version, child count, size, modification time and type" },
+	{ 'R', "recursive", NULL, "list all descendants, with full paths" },
+	{ 's', "stat", NULL, "also print the node's Stat" },
+	{ 'w', "watch", NULL, "wait until a child is created or deleted" },
 	{ 0 },
 };
 static const struct opt tree_opts[] = {
-	{ 'd', "depth", "N", "only so many levels" },
-	{ 'v', "values", NULL, "with the beginning of their data" },
+	{ 'd', "depth", "N", "limit the depth" },
+	{ 'v', "values", NULL, "show the start of each node's data" },
 	{ 0 },
 };
 static const struct opt get_opts[] = {
-	{ 's', "stat", NULL, "the Stat as well" },
+	{ 's', "stat", NULL, "also print the Stat" },
 	{ 'w', "watch", NULL, "wait for the next change" },
 	{ 0 },
 };
 static const struct opt stat_opts[] = {
-	{ 'w', "watch", NULL, "wait for the next change, or for a missing node to come" },
+	{ 'w', "watch", NULL, "wait for the next change, or for a missing node to be created" },
 	{ 0 },
 };
 const struct opt node_set_opts[] = {
-	{ 'f', "file", "FILE", "take the data from a file; - is standard input" },
+	{ 'f', "file", "FILE", "read the data from a file; - is standard input" },
 	{ 's', "stat", NULL, "print the new Stat" },
 	{ 'v', "version", "N", "only if the node has this version" },
 	{ 0 },
 };
 const struct opt node_create_opts[] = {
-	{ 'c', "container", NULL, "goes by itself after its last child went" },
-	{ 'e', "ephemeral", NULL, "goes with the session: at Ctrl-C, or when COMMAND ends" },
-	{ 'f', "file", "FILE", "take the data from a file; - is standard input" },
-	{ 'p', "parents", NULL, "create missing nodes above it" },
-	{ 's', "sequential", NULL, "add a number to the name" },
-	{ 't', "ttl", "TIME", "goes when it is empty and was not set for so long" },
+	{ 'c', "container", NULL, "container node: deleted after its last child is" },
+	{ 'e', "ephemeral", NULL, "ephemeral node: deleted at Ctrl-C, or when COMMAND exits" },
+	{ 'f', "file", "FILE", "read the data from a file; - is standard input" },
+	{ 'p', "parents", NULL, "create missing parents" },
+	{ 's', "sequential", NULL, "append a sequence number to the name" },
+	{ 't', "ttl", "TIME", "delete it once it has no children and is unmodified for this long" },
 	{ 0 },
 };
 const struct opt node_delete_opts[] = {
 	{ 'b', "batch", "N", "accepted for zkCli's deleteall; has no effect" },
-	{ 'f', "force", NULL, "a node that is not there is no error" },
+	{ 'f', "force", NULL, "ignore missing nodes" },
 	{ 'n', "dry-run", NULL, "only print what would be deleted" },
-	{ 'r', "recursive", NULL, "with everything below it" },
+	{ 'r', "recursive", NULL, "delete all descendants too" },
 	{ 'v', "version", "N", "only if the node has this version; not with -r" },
 	{ 0 },
 };
 const struct opt node_check_opts[] = {
-	{ 'v', "version", "N", "and that it has this version" },
+	{ 'v', "version", "N", "also require this version" },
 	{ 0 },
 };
 
 static const struct cmd cmds[] = {
 	{ "ls", "[PATH]", "list a node's children", ls_opts, ls, 0 },
-	{ "tree", "[PATH]", "draw what is below a node", tree_opts, tree, 0 },
+	{ "tree", "[PATH]", "print a subtree as a diagram", tree_opts, tree, 0 },
 	{ "get", "PATH", "print a node's data", get_opts, get, 0 },
-	{ "stat", "PATH", "print a node's versions, times and sizes", stat_opts, stat_, 0 },
-	{ "count", "[PATH]", "how many nodes are below a node", NULL, count, 0 },
+	{ "stat", "PATH", "print a node's Stat: versions, times and sizes", stat_opts, stat_, 0 },
+	{ "count", "[PATH]", "count a node's descendants", NULL, count, 0 },
 	{ "set", "PATH [DATA]", "set a node's data", node_set_opts, set, 0 },
-	{ "create", "PATH [DATA [ACL]] [-- COMMAND...]", "make a node", node_create_opts, create,
+	{ "create", "PATH [DATA [ACL]] [-- COMMAND...]", "create a node", node_create_opts, create,
 		CMD_SLASH },
 	{ "delete", "PATH...", "delete nodes", node_delete_opts, delete_, 0 },
-	{ "check", "PATH", "whether a node exists", node_check_opts, check, 0 },
-	{ "sync", "[PATH]", "see in what follows all that was written before", NULL, sync_, 0 },
+	{ "check", "PATH", "test whether a node exists", node_check_opts, check, 0 },
+	{ "sync", "[PATH]", "wait until the server has applied all earlier writes", NULL, sync_,
+		0 },
 	{ 0 },
 };
 

@@ -107,9 +107,9 @@ static void show(struct out *o, const char *path, const struct quota *q, const s
 	for (int i = COUNT; i <= BYTES; i++) {
 		out_fmt(o, "  %s %lld", names[i], (long long)now->limit[i]);
 		if (q->limit[i] >= 0)
-			out_fmt(o, ", warning above %lld", (long long)q->limit[i]);
+			out_fmt(o, ", soft limit %lld", (long long)q->limit[i]);
 		if (q->limit[i + 2] >= 0)
-			out_fmt(o, ", refused above %lld", (long long)q->limit[i + 2]);
+			out_fmt(o, ", hard limit %lld", (long long)q->limit[i + 2]);
 		out_char(o, '\n');
 	}
 }
@@ -121,7 +121,7 @@ static int get_one(struct app *a, struct link *l, const char *path)
 	if (r == NO_NODE)
 		app_fail(a, NO_NODE, "%s has no quota", *path != 0 ? path : "/");
 	if (r == OK && (r = read_text(a, l, path, STATS, &stats)) == NO_NODE)
-		app_fail(a, NO_NODE, "%s: nothing is counted there; set its quota again",
+		app_fail(a, NO_NODE, "%s: the quota has no usage counters; set it again",
 			*path != 0 ? path : "/");
 	if (r == OK) {
 		struct quota q = quota_of(limits->reply->data), now = quota_of(stats->reply->data);
@@ -234,7 +234,7 @@ static int read_limits(struct app *a, const struct call *c, struct quota *q, boo
 			continue;
 		if (bytes ? !text_size(text, &q->limit[i])
 			  : !text_number(text, 0, INT64_MAX, &q->limit[i]))
-			return app_fail(a, USAGE, "-%c %s: write a number%s", letters[i], text,
+			return app_fail(a, USAGE, "-%c %s: expected a number%s", letters[i], text,
 				bytes ? " of bytes, such as 500000 or 10M" : "");
 		*ret_any = true;
 	}
@@ -266,7 +266,7 @@ static int quota_set(struct app *a, const struct call *c)
 			r = read_limits(a, c, &q, &any);
 		if (r == OK && !any)
 			r = app_fail(a, USAGE,
-				"no limit; write -n N or -b BYTES, or -N and -B to refuse what is more");
+				"no limit given; use -n or -b for a soft limit, -N or -B for a hard limit");
 		if (r == OK)
 			r = write_limits(a, l, path, &q, is_new);
 	}
@@ -344,26 +344,25 @@ static int quota_delete(struct app *a, const struct call *c)
 }
 
 static const struct opt set_opts[] = {
-	{ 'n', "nodes", "N", "warn above so many nodes, itself counted" },
-	{ 'b', "bytes", "BYTES", "warn above so much data" },
-	{ 'N', "hard-nodes", "N", "refuse more nodes" },
-	{ 'B', "hard-bytes", "BYTES", "refuse more data" },
+	{ 'n', "nodes", "N", "soft limit on nodes, PATH included" },
+	{ 'b', "bytes", "BYTES", "soft limit on data size" },
+	{ 'N', "hard-nodes", "N", "hard limit on nodes" },
+	{ 'B', "hard-bytes", "BYTES", "hard limit on data size" },
 	{ 0 },
 };
 static const struct opt delete_opts[] = {
-	{ 'n', "nodes", NULL, "only this limit" },
-	{ 'b', "bytes", NULL, "only this limit" },
-	{ 'N', "hard-nodes", NULL, "only this limit" },
-	{ 'B', "hard-bytes", NULL, "only this limit" },
+	{ 'n', "nodes", NULL, "remove only this limit" },
+	{ 'b', "bytes", NULL, "remove only this limit" },
+	{ 'N', "hard-nodes", NULL, "remove only this limit" },
+	{ 'B', "hard-bytes", NULL, "remove only this limit" },
 	{ 0 },
 };
 
 static const struct cmd cmds[] = {
-	{ "quota get", "[PATH]",
-		"print what a subtree holds and may hold; without PATH, of all with a quota", NULL,
-		quota_get, 0 },
-	{ "quota set", "PATH", "limit what a subtree may hold", set_opts, quota_set, 0 },
-	{ "quota delete", "PATH", "take its limits away", delete_opts, quota_delete, 0 },
+	{ "quota get", "[PATH]", "print a subtree's usage and limits; without PATH, all quotas",
+		NULL, quota_get, 0 },
+	{ "quota set", "PATH", "set a subtree's quota", set_opts, quota_set, 0 },
+	{ "quota delete", "PATH", "remove a subtree's quota", delete_opts, quota_delete, 0 },
 	{ 0 },
 };
 

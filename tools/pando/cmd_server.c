@@ -265,15 +265,24 @@ static int members(struct app *a, const struct call *c)
 	if (version != NULL)
 		m.version = (int64_t)strtoull(version, &end, 16);
 	if (version != NULL && (*version == '\0' || *end != '\0'))
-		return app_fail(a, USAGE, "%s: write the version as `members` shows it", version);
+		return app_fail(a, USAGE, "%s: expected a version as shown by `members`", version);
 	bool change = m.joining != NULL || m.leaving != NULL || m.all != NULL;
 	if (m.all != NULL && (m.joining != NULL || m.leaving != NULL))
-		return app_fail(
-			a, USAGE, "--all names everybody: it does not go with --add and --remove");
+		return app_fail(a, USAGE, "--all cannot be combined with --add or --remove");
 	struct ask *k = ask_new();
 	int accepted = change ? pando_reconfig_async(a->main.client, &m, 0, ask_done, k)
 			      : pando_config_async(a->main.client, NULL, 0, ask_done, k);
+	k->quiet = true;
 	int r = ask_wait(a, k, accepted, "/zookeeper/config");
+	if (k->result == PANDO_BAD_ARGUMENTS)
+		app_fail(a, r,
+			"the server rejected this membership; expected "
+			"server.N=HOST:PORT[:PORT][:ROLE];CLIENTPORT, with unique ids and addresses");
+	else if (k->result == PANDO_RECONFIG_DISABLED)
+		app_fail(a, r,
+			"reconfiguration is disabled; set reconfigEnabled=true on the servers");
+	else if (k->result != PANDO_OK)
+		app_refused(a, k->result, "/zookeeper/config");
 	if (r == OK && a->out.json) {
 		js_open(&a->out, '{');
 		js_data(&a->out, "members", k->reply->data, k->reply->data_len);
@@ -282,35 +291,33 @@ static int members(struct app *a, const struct call *c)
 	} else if (r == OK && k->reply->data_len > 0) {
 		out_data(&a->out, k->reply->data, k->reply->data_len);
 	} else if (r == OK) {
-		out_fmt(&a->out, "one server, alone\n");
+		out_fmt(&a->out, "standalone server, no ensemble\n");
 	}
 	ask_free(k);
 	return r;
 }
 
 static const struct opt members_opts[] = {
-	{ 'a', "add", "server.N=LINE",
-		"these join, or have a new address; commas between several" },
-	{ 'r', "remove", "N", "these leave; commas between several" },
-	{ 'l', "all", "server.N=LINE,...", "these and nobody else" },
-	{ 'v', "version", "VERSION", "only if the members are those of this version" },
+	{ 'a', "add", "server.N=LINE", "add members or change their addresses (comma-separated)" },
+	{ 'r', "remove", "N", "remove members by server id (comma-separated)" },
+	{ 'l', "all", "server.N=LINE,...", "replace the whole membership" },
+	{ 'v', "version", "VERSION", "only if the membership has this version" },
 	{ 0 },
 };
 
 static const struct opt ephemerals_opts[] = {
-	{ 'o', "own", NULL, "only those of this session, whose path begins with PATH" },
+	{ 'o', "own", NULL, "only this session's, whose paths begin with PATH" },
 	{ 0 },
 };
 
 static const struct cmd cmds[] = {
-	{ "status", "", "whether the servers that -s names are well, each and together", NULL,
-		status, CMD_OFFLINE },
-	{ "top", "", "the same live, with rates and the busiest clients", top_opts, top,
+	{ "status", "", "check the health of each server and of the ensemble", NULL, status,
 		CMD_OFFLINE },
-	{ "sessions", "", "who is connected", NULL, sessions, CMD_OFFLINE },
-	{ "members", "", "who belongs to the ensemble; or change that while it serves",
-		members_opts, members, 0 },
-	{ "ephemerals", "[PATH]", "print the ephemeral nodes below a node, and whose they are",
+	{ "top", "", "live view of servers, request rates and the busiest clients", top_opts, top,
+		CMD_OFFLINE },
+	{ "sessions", "", "list connected sessions", NULL, sessions, CMD_OFFLINE },
+	{ "members", "", "show or change the ensemble's membership", members_opts, members, 0 },
+	{ "ephemerals", "[PATH]", "list ephemeral nodes and the sessions that own them",
 		ephemerals_opts, ephemerals, 0 },
 	{ 0 },
 };

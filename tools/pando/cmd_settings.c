@@ -87,7 +87,8 @@ static int view_open(
 				 : pando_settings_wait(ret->settings, (int)a->timeout_ms);
 		if (rc == PANDO_INVALID)
 			r = app_fail(a, USAGE,
-				"names of applications, profiles and labels have no / , or @, and --root is a path");
+				"application, profile and label names cannot contain / , "
+				"or @, and --root must be a path");
 		else if (rc != PANDO_OK)
 			r = app_refused(a, rc, root_of(c));
 		if (r != OK)
@@ -125,7 +126,7 @@ static int config_get(struct app *a, const struct call *c)
 			put_value(&a->out, c->args[i], value);
 		else
 			r = app_fail(a, NO_NODE,
-				"%s: no layer has it; `config explain` lists what there is",
+				"%s: not set in any layer; `config explain` lists the keys",
 				c->args[i]);
 		free(value);
 	}
@@ -284,7 +285,7 @@ static int config_render(struct app *a, const struct call *c)
 	form = form == NULL ? (a->out.json ? "json" : "properties") : form;
 	bool json = strcmp(form, "json") == 0, env = strcmp(form, "env") == 0;
 	if (!json && !env && strcmp(form, "properties") != 0)
-		return app_fail(a, USAGE, "-f %s: write env, json or properties", form);
+		return app_fail(a, USAGE, "-f %s: expected env, json or properties", form);
 	struct view v;
 	struct keys keys = { 0 };
 	struct out *o = &a->out;
@@ -336,7 +337,7 @@ static void show_changes(struct pando_settings *s, const char *const *keys, size
 			put_value(o, keys[i], value);
 		} else {
 			out_name(o, keys[i]);
-			out_str(o, value == NULL ? " is gone" : "=");
+			out_str(o, value == NULL ? " was removed" : "=");
 			if (value != NULL)
 				out_shown(o, value, strlen(value));
 			out_char(o, '\n');
@@ -366,8 +367,8 @@ static int changed(struct app *a, const struct call *c, struct pando *t, int rc,
 {
 	int r = OK;
 	if (rc == PANDO_INVALID)
-		r = app_fail(
-			a, USAGE, "a layer is one word without a slash, and a key has no $ { or }");
+		r = app_fail(a, USAGE,
+			"a layer name must be one word without a slash, and a key cannot contain $ { or }");
 	else if (rc != PANDO_OK)
 		r = app_refused(a, rc, root_of(c));
 	else if (a->out.json)
@@ -386,7 +387,7 @@ static int edit_layer(struct app *a, const struct call *c, bool set)
 	int count = c->n - 1;
 	if (strchr(c->args[0], '=') != NULL)
 		return app_fail(a, USAGE,
-			"%s: name the layer first, such as application, which all programs share",
+			"%s: name the layer first, such as application (shared by all programs)",
 			c->args[0]);
 	if (count > EDITS_MAX)
 		return app_fail(a, USAGE, "at most %d keys at a time", (int)EDITS_MAX);
@@ -394,7 +395,7 @@ static int edit_layer(struct app *a, const struct call *c, bool set)
 		char *key = c->args[i + 1], *equals = set ? strchr(key, '=') : NULL;
 		if (set && equals == NULL)
 			return app_fail(a, USAGE,
-				"%s: write KEY=VALUE; `config unset` takes keys away", key);
+				"%s: expected KEY=VALUE; use `config unset` to remove a key", key);
 		if (set)
 			*equals = 0;
 		edits[i] = (struct pando_settings_edit){ c->args[0], key, set ? equals + 1 : NULL };
@@ -416,15 +417,13 @@ static bool number_arg(struct app *a, const struct call *c, int i, int64_t low, 
 {
 	if (i >= c->n || text_number(c->args[i], low, INT64_MAX, ret))
 		return true;
-	app_fail(a, USAGE, "%s: write the number of a change; `config history` lists them",
-		c->args[i]);
+	app_fail(a, USAGE, "%s: expected a change number from `config history`", c->args[i]);
 	return false;
 }
 
 static int no_change(struct app *a, const struct call *c)
 {
-	return app_fail(
-		a, NO_NODE, "%s: there is no such change; `config history` lists them", root_of(c));
+	return app_fail(a, NO_NODE, "%s: no such change; see `config history`", root_of(c));
 }
 
 /* *arg is the number of the change before a rollback; it is cleared unless that change saved direct edits. */
@@ -548,19 +547,19 @@ static int config_diff(struct app *a, const struct call *c)
 
 #define ROOT_OPT                                                                                   \
 	{                                                                                          \
-		OPT_ROOT, "root", "PATH", "where the settings are (/config)"                       \
+		OPT_ROOT, "root", "PATH", "configuration root (/config)"                           \
 	}
 #define SCOPE_OPTS                                                                                 \
-	{ 'a', "application", "NAME", "whose settings (those that all share)" },                   \
-		{ 'p', "profiles", "NAME[,...]", "the last one is the nearest" },                  \
-		{ 'l', "label", "NAME", "a variant, nearer than what has none" }, ROOT_OPT
+	{ 'a', "application", "NAME", "application (none: shared layers only)" },                  \
+		{ 'p', "profiles", "NAME[,...]", "profiles; later ones take precedence" },         \
+		{ 'l', "label", "NAME", "label; labelled layers take precedence" }, ROOT_OPT
 #define CHANGE_OPTS                                                                                \
-	{ 'm', "message", "TEXT", "why, for the history" },                                        \
-		{ OPT_WHO, "who", "NAME", "who changes it (the name of the user)" }, ROOT_OPT
+	{ 'm', "message", "TEXT", "message for the history" },                                     \
+		{ OPT_WHO, "who", "NAME", "author (the user name)" }, ROOT_OPT
 
 static const struct opt scope_opts[] = { SCOPE_OPTS, { 0 } };
 static const struct opt render_opts[] = {
-	{ 'f', "form", "env|json|properties", "for a shell, for programs, for Java" },
+	{ 'f', "form", "env|json|properties", "output format (properties)" },
 	SCOPE_OPTS,
 	{ 0 },
 };
@@ -568,22 +567,22 @@ static const struct opt change_opts[] = { CHANGE_OPTS, { 0 } };
 static const struct opt root_opts[] = { ROOT_OPT, { 0 } };
 
 static const struct cmd cmds[] = {
-	{ "config get", "KEY...", "values as a program sees them", scope_opts, config_get,
+	{ "config get", "KEY...", "print effective values", scope_opts, config_get, CMD_OFFLINE },
+	{ "config explain", "[KEY]", "show each layer's value and which one is effective",
+		scope_opts, config_explain, CMD_OFFLINE },
+	{ "config render", "", "print all values as a file", render_opts, config_render,
 		CMD_OFFLINE },
-	{ "config explain", "[KEY]", "which layer says what, and which one counts", scope_opts,
-		config_explain, CMD_OFFLINE },
-	{ "config render", "", "all values, as a file", render_opts, config_render, CMD_OFFLINE },
 	{ "config watch", "[KEY]", "print values when they change", scope_opts, config_watch,
 		CMD_OFFLINE },
-	{ "config set", "LAYER KEY=VALUE...", "change a layer, all keys at once", change_opts,
+	{ "config set", "LAYER KEY=VALUE...", "set keys in a layer atomically", change_opts,
 		config_set, CMD_OFFLINE },
-	{ "config unset", "LAYER KEY...", "take keys away", change_opts, config_unset,
+	{ "config unset", "LAYER KEY...", "remove keys from a layer", change_opts, config_unset,
 		CMD_OFFLINE },
-	{ "config history", "", "every change: who, when and why", root_opts, config_history,
-		CMD_OFFLINE },
-	{ "config diff", "[FROM] [TO]", "what differs between two changes, or one and now",
+	{ "config history", "", "list changes with time, author and message", root_opts,
+		config_history, CMD_OFFLINE },
+	{ "config diff", "[FROM] [TO]", "compare two changes, or one with the current state",
 		root_opts, config_diff, CMD_OFFLINE },
-	{ "config rollback", "NUMBER", "bring back how it was after a change", change_opts,
+	{ "config rollback", "NUMBER", "restore the state after an earlier change", change_opts,
 		config_rollback, CMD_OFFLINE },
 	{ 0 },
 };

@@ -22,16 +22,16 @@ enum {
 
 /* As the simulator calls them, too. */
 static const struct opt sim_opts[] = {
-	{ OPT_SEED, "seed", "N", "the first run's; else one is made up, and printed" },
-	{ OPT_COUNT, "count", "N", "runs (1)" },
-	{ OPT_SECONDS, "seconds", "N", "as many runs as can be begun in that processor time" },
-	{ OPT_MINUTES, "minutes", "N", "how long a run is, at least" },
-	{ OPT_VERBOSE, "verbose", NULL, "tell what happens" },
-	{ OPT_TIMELINE, "timeline", "FILE.svg", "draw the last run, or the one that fails" },
-	{ OPT_SHRINK, "shrink", NULL, "make a run that fails smaller" },
-	{ OPT_CLIENTS, "clients", "N", "at most so many" },
-	{ OPT_FAULTS, "faults", "N", "mend everything behind so many" },
-	{ OPT_WITHOUT, "without", "LIST", "leave faults out, such as 3-5,8" },
+	{ OPT_SEED, "seed", "N", "seed of the first run (random, and printed)" },
+	{ OPT_COUNT, "count", "N", "number of runs (1)" },
+	{ OPT_SECONDS, "seconds", "N", "keep starting runs for this much CPU time" },
+	{ OPT_MINUTES, "minutes", "N", "minimum simulated duration of a run" },
+	{ OPT_VERBOSE, "verbose", NULL, "print each event" },
+	{ OPT_TIMELINE, "timeline", "FILE.svg", "draw the failing run, or the last one" },
+	{ OPT_SHRINK, "shrink", NULL, "minimise a failing run" },
+	{ OPT_CLIENTS, "clients", "N", "maximum number of clients" },
+	{ OPT_FAULTS, "faults", "N", "stop injecting and heal after N faults" },
+	{ OPT_WITHOUT, "without", "LIST", "skip these faults, such as 3-5,8" },
 	{ 0 },
 };
 
@@ -71,14 +71,14 @@ static int sim(struct app *a, const struct call *c)
 			argv[n++] = (char *)(uintptr_t)value;
 	}
 	start(argv);
-	return app_fail(a, FAILED, "the simulator cannot be started: %s: %s", PANDO_SIM,
-		errno == ENOENT ? "it is not installed" : strerror(errno));
+	return app_fail(a, FAILED, "cannot start the simulator: %s: %s", PANDO_SIM,
+		errno == ENOENT ? "not installed" : strerror(errno));
 }
 
 static const struct cmd cmds[] = {
-	{ "sim", "", "whole ensembles on bad days, from one seed: does pando hold?", sim_opts, sim,
+	{ "sim", "", "run the deterministic fault-injection simulator", sim_opts, sim,
 		CMD_OFFLINE | CMD_NO_SHELL },
 	{ 0 },
 };
 
-const struct group group_sim = { "Simulating", "pando-sim", cmds, NULL };
+const struct group group_sim = { "Simulation", "pando-sim", cmds, NULL };

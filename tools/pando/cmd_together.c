@@ -24,7 +24,7 @@ static bool time_of(struct app *a, const struct call *c, int option, int *ret_ms
 	if (text == NULL)
 		return true;
 	if (!text_duration(text, 1000, &ms) || ms < 1 || ms > INT32_MAX) {
-		app_fail(a, USAGE, "%s: write a time such as 10s or 2m", text);
+		app_fail(a, USAGE, "%s: expected a duration such as 10s or 2m", text);
 		return false;
 	}
 	*ret_ms = (int)ms;
@@ -66,9 +66,10 @@ static int outcome_wait(struct app *a, struct outcome *o, int started)
 
 static int barrier_said(struct app *a, int rc, const char *path)
 {
-	return rc == PANDO_OK          ? OK
-	       : rc == PANDO_TIMED_OUT ? app_fail(a, REFUSED, "%s: the time is over", path)
-				       : app_refused(a, rc, path);
+	return rc == PANDO_OK ? OK
+	       : rc == PANDO_TIMED_OUT
+		       ? app_fail(a, REFUSED, "%s: timed out waiting at the barrier", path)
+		       : app_refused(a, rc, path);
 }
 
 static int barrier_end(struct app *a, struct pando *t, int rc, const char *path)
@@ -118,7 +119,7 @@ static int barrier_join(struct app *a, const struct call *c)
 	int wait_ms = PANDO_FOREVER, own = OK;
 	int64_t count;
 	if (!text_number(c->args[1], 1, UINT32_MAX, &count))
-		return app_fail(a, USAGE, "%s: write how many take part", c->args[1]);
+		return app_fail(a, USAGE, "%s: expected the number of participants", c->args[1]);
 	if (!time_of(a, c, 'w', &wait_ms))
 		return USAGE;
 	struct pando_double_barrier *b = pando_double_barrier_new(
@@ -141,7 +142,7 @@ static int barrier_join(struct app *a, const struct call *c)
 
 /* --- queues ----------------------------------------------------------------------------------- */
 
-#define NO_QUEUE "%s: not a path for a queue: write /NAME"
+#define NO_QUEUE "%s: invalid queue path; use a path below the root, such as /NAME"
 
 static int queue_open(
 	struct app *a, const char *path, struct pando **ret, struct pando_queue **ret_q)
@@ -162,7 +163,7 @@ static int queue_put(struct app *a, const struct call *c)
 	int delay_ms = 0;
 	const char *text = call_value(c, OPT_PRIORITY);
 	if (text != NULL && !text_number(text, 0, 999, &priority))
-		return app_fail(a, USAGE, "--priority %s: write 0 (first) to 999", text);
+		return app_fail(a, USAGE, "--priority %s: expected 0 (first) to 999 (last)", text);
 	if (!time_of(a, c, OPT_DELAY, &delay_ms))
 		return USAGE;
 	struct pando *t;
@@ -187,7 +188,7 @@ static int run_on(struct app *a, const struct call *c, const struct pando_item *
 	int in = memfd_create("item", MFD_CLOEXEC), own = dup(STDIN_FILENO), r;
 	if (in < 0 || write(in, item->data, item->data_len) != (ssize_t)item->data_len ||
 		lseek(in, 0, SEEK_SET) != 0 || dup2(in, STDIN_FILENO) < 0) {
-		r = app_fail(a, FAILED, "cannot give the item to the command: %s", strerror(errno));
+		r = app_fail(a, FAILED, "cannot pass the item to the command: %s", strerror(errno));
 	} else {
 		size_t len = strlen(item->node) + 12;
 		char *node = rt_alloc(len);
@@ -233,7 +234,8 @@ static int work(struct app *a, const struct call *c, struct pando_item *item)
 		show_item(&a->out, item);
 	if (out_flush(&a->out) != 0) { /* nobody has got it */
 		pando_item_back(item);
-		return app_fail(a, FAILED, "cannot write the output: %s; the item is given back",
+		return app_fail(a, FAILED,
+			"cannot write the output: %s; the item was returned to the queue",
 			strerror(a->out.error));
 	}
 	struct ask *k = ask_new();
@@ -241,7 +243,7 @@ static int work(struct app *a, const struct call *c, struct pando_item *item)
 	r = ask_wait(a, k, pando_item_done_async(item, ask_done, k), c->args[0]);
 	if (k->result == PANDO_NO_NODE || k->result == PANDO_SESSION_EXPIRED)
 		r = app_fail(a, NO_SERVER,
-			"%s: the session ended in between: somebody else gets the item again",
+			"%s: the session expired before the item was completed, so it will be delivered again",
 			c->args[0]);
 	else if (k->result != PANDO_OK)
 		r = app_refused(a, k->result, c->args[0]);
@@ -255,10 +257,11 @@ static int take_one(
 {
 	*o = (struct outcome){ 0 };
 	int r = outcome_wait(a, o, pando_queue_take_async(q, wait_ms, on_item, o));
-	return r != OK                        ? r
-	       : o->result == PANDO_OK        ? work(a, c, o->item)
-	       : o->result == PANDO_TIMED_OUT ? app_fail(a, NO_NODE, "%s: nothing came", c->args[0])
-					      : app_refused(a, o->result, c->args[0]);
+	return r != OK                 ? r
+	       : o->result == PANDO_OK ? work(a, c, o->item)
+	       : o->result == PANDO_TIMED_OUT
+		       ? app_fail(a, NO_NODE, "%s: timed out waiting for an item", c->args[0])
+		       : app_refused(a, o->result, c->args[0]);
 }
 
 static int queue_take(struct app *a, const struct call *c)
@@ -267,7 +270,7 @@ static int queue_take(struct app *a, const struct call *c)
 	int64_t count = 1;
 	const char *text = call_value(c, 'n');
 	if (text != NULL && !text_number(text, 1, INT64_MAX, &count))
-		return app_fail(a, USAGE, "-n %s: write how many", text);
+		return app_fail(a, USAGE, "-n %s: expected a number of items", text);
 	if (!time_of(a, c, 'w', &wait_ms))
 		return USAGE;
 	struct pando_queue *q = pando_queue_new(a->main.client, c->args[0]);
@@ -317,7 +320,7 @@ static int service_register(struct app *a, const struct call *c)
 	struct registration reg = { 0 };
 	if (!text_number(c->args[2], 0, 65535, &port) ||
 		(tls != NULL && !text_number(tls, 1, 65535, &tls_port)))
-		return app_fail(a, USAGE, "write the port as a number up to 65535");
+		return app_fail(a, USAGE, "expected a port number up to 65535");
 	struct pando_member *m = pando_service_register(a->main.client, c->args[0],
 		&(struct pando_service){ .name = c->args[1],
 			.id = call_value(c, OPT_ID),
@@ -395,47 +398,52 @@ static int service_list(struct app *a, const struct call *c)
 }
 
 static const struct opt wait_opts[] = {
-	{ 'w', "wait", "TIME", "give up after so long" },
+	{ 'w', "wait", "TIME", "give up after this time" },
 	{ 0 },
 };
 static const struct opt join_opts[] = {
-	{ 'w', "wait", "TIME", "give up when the others have not come after so long" },
-	{ OPT_ID, "id", "TEXT", "who this is (machine and process)" },
+	{ 'w', "wait", "TIME", "give up if the others have not arrived within this time" },
+	{ OPT_ID, "id", "TEXT", "participant name (host and process id)" },
 	{ 0 },
 };
 static const struct opt put_opts[] = {
-	{ OPT_PRIORITY, "priority", "N", "0 comes first, 999 last (100)" },
-	{ OPT_DELAY, "delay", "TIME", "nobody gets it earlier" },
+	{ OPT_PRIORITY, "priority", "N", "0 is delivered first, 999 last (100)" },
+	{ OPT_DELAY, "delay", "TIME", "deliver it only after this time" },
 	{ 0 },
 };
 static const struct opt take_opts[] = {
-	{ 'n', "count", "N", "so many items (1)" },
-	{ 'w', "wait", "TIME", "give up when none came for so long" },
+	{ 'n', "count", "N", "number of items to take (1)" },
+	{ 'w', "wait", "TIME", "give up if no item arrives within this time" },
 	{ 0 },
 };
 static const struct opt register_opts[] = {
-	{ OPT_ADDRESS, "address", "TEXT", "where it is (this machine's name)" },
-	{ OPT_ID, "id", "TEXT", "which instance this is (a random one)" },
-	{ OPT_TLS_PORT, "tls-port", "PORT", "another port, for TLS" },
-	{ OPT_PAYLOAD, "payload", "TEXT", "what else there is to say" },
+	{ OPT_ADDRESS, "address", "TEXT", "address to advertise (this host's name)" },
+	{ OPT_ID, "id", "TEXT", "instance id (a random UUID)" },
+	{ OPT_TLS_PORT, "tls-port", "PORT", "TLS port to advertise" },
+	{ OPT_PAYLOAD, "payload", "TEXT", "arbitrary text to store with the instance" },
 	{ 0 },
 };
 
 static const struct cmd cmds[] = {
-	{ "barrier set", "PATH", "let nobody go on who comes here", NULL, barrier_set,
+	{ "barrier set", "PATH", "block clients that wait on PATH", NULL, barrier_set,
 		CMD_OFFLINE },
-	{ "barrier lift", "PATH", "let all go on", NULL, barrier_lift, CMD_OFFLINE },
-	{ "barrier wait", "PATH", "wait until it is lifted", wait_opts, barrier_wait, CMD_OFFLINE },
-	{ "barrier join", "PATH N [-- COMMAND...]", "begin when N are there, end when all have",
-		join_opts, barrier_join, 0 },
-	{ "queue put", "PATH TEXT...", "put items into a queue", put_opts, queue_put, CMD_OFFLINE },
+	{ "barrier lift", "PATH", "release the clients that wait on PATH", NULL, barrier_lift,
+		CMD_OFFLINE },
+	{ "barrier wait", "PATH", "wait until the barrier is lifted", wait_opts, barrier_wait,
+		CMD_OFFLINE },
+	{ "barrier join", "PATH N [-- COMMAND...]",
+		"double barrier: start when N have joined, exit when all are done", join_opts,
+		barrier_join, 0 },
+	{ "queue put", "PATH TEXT...", "add items to a queue", put_opts, queue_put, CMD_OFFLINE },
 	{ "queue take", "PATH [-- COMMAND...]", "take items, or run a command on each", take_opts,
 		queue_take, 0 },
 	{ "service register", "PATH NAME PORT [-- COMMAND...]",
-		"say where a service is, as long as this runs", register_opts, service_register,
-		0 },
-	{ "service list", "PATH [NAME]", "where services are", NULL, service_list, CMD_OFFLINE },
+		"register a service instance while this command runs", register_opts,
+		service_register, 0 },
+	{ "service list", "PATH [NAME]", "list service instances", NULL, service_list,
+		CMD_OFFLINE },
 	{ 0 },
 };
 
-const struct group group_together = { "Together", "pando-together", cmds, NULL };
+const struct group group_together = { "Barriers, queues and services", "pando-together", cmds,
+	NULL };

@@ -100,11 +100,11 @@ static int watch(struct app *a, const struct call *c)
 	int64_t count = INT64_MAX;
 	const char *text = call_value(c, 'n');
 	if (text != NULL && !text_number(text, 1, INT64_MAX, &count))
-		return app_fail(a, USAGE, "-n %s: write how many events to wait for", text);
+		return app_fail(a, USAGE, "-n %s: expected a number of events", text);
 	struct stream s = { .end = &s.first };
 	int r = set_watches(a, c, &s);
 	if (r == OK && a->err.terminal && !a->out.json) {
-		out_in(&a->err, DIM, "watching; Ctrl-C ends it\n");
+		out_in(&a->err, DIM, "watching; press Ctrl-C to stop\n");
 		out_flush(&a->err);
 	}
 	while (r == OK && count > 0) {
@@ -127,7 +127,7 @@ static int watch(struct app *a, const struct call *c)
 		r = c->rest_n > 0 ? run_for(a, c, n) : show(a, c, n);
 		if (r == OK && n->type == PANDO_EVENT_ENDED)
 			r = app_fail(a, NO_SERVER,
-				"%s: the session has ended, and the watch with it", n->path);
+				"%s: the session has ended, so the watch is gone", n->path);
 		rt_free(n);
 		count--;
 	}
@@ -142,9 +142,9 @@ static int watch(struct app *a, const struct call *c)
 }
 
 static const struct opt watch_opts[] = {
-	{ 'n', "count", "N", "end after so many events" },
-	{ 'r', "recursive", NULL, "the nodes below as well, at any depth" },
-	{ 'v', "values", NULL, "with the node's data" },
+	{ 'n', "count", "N", "exit after N events" },
+	{ 'r', "recursive", NULL, "watch all descendants too" },
+	{ 'v', "values", NULL, "also print the node's data" },
 	{ 0 },
 };
 
@@ -154,4 +154,4 @@ static const struct cmd cmds[] = {
 	{ 0 },
 };
 
-const struct group group_watch = { "Changes", "pando-watch", cmds, NULL };
+const struct group group_watch = { "Watches", "pando-watch", cmds, NULL };

@@ -77,7 +77,7 @@ static void go_on(struct four *f, const char *word, bool *sent)
 	}
 	uint8_t *to = rt_buf_grow(&f->answer, 16 << 10);
 	if (to == NULL) {
-		fail(f, "the answer has no end");
+		fail(f, "reply too long");
 		return;
 	}
 	ssize_t n = recv(f->fd, to, (16 << 10) - 1, 0);
@@ -86,10 +86,10 @@ static void go_on(struct four *f, const char *word, bool *sent)
 		return;
 	f->answer.p[f->answer.len] = 0;
 	if (f->answer.len == 0)
-		fail(f, n < 0 ? strerror(errno) : "closed without an answer");
+		fail(f, n < 0 ? strerror(errno) : "connection closed without a reply");
 	else if (strstr((char *)f->answer.p, "not in the whitelist") != NULL ||
 		 strstr((char *)f->answer.p, "is not executed because") != NULL)
-		fail(f, "it does not answer this word; set 4lw.commands.whitelist=* in its configuration");
+		fail(f, "four-letter command not allowed; add it to the server's 4lw.commands.whitelist");
 	else
 		fail(f, "");
 }
@@ -138,7 +138,7 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 	for (int i = 0; i < n; i++) {
 		fs[i].silent |= fs[i].fd >= 0;
 		if (fs[i].silent)
-			fail(&fs[i], "no answer");
+			fail(&fs[i], "no response");
 		if (*fs[i].trouble != 0)
 			rt_buf_clear(&fs[i].answer);
 		if (fs[i].all != NULL)

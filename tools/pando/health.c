@@ -77,8 +77,7 @@ static void look(const struct health *h, int i, struct health_server *ret)
 		four_field(srvr, "Reason", ret->trouble, sizeof ret->trouble);
 	if (!ret->serves && *ret->trouble == 0)
 		snprintf(ret->trouble, sizeof ret->trouble, "%s",
-			reads ? "it has no leader, and can only read"
-			      : "it serves nobody at the moment");
+			reads ? "no leader; serving reads only" : "not serving requests");
 }
 
 int health_ask(struct app *a, struct health *ret)
@@ -110,7 +109,7 @@ static bool count_trouble(const struct four *leader, char *ret, size_t size)
 		synced = number(leader, "zk_synced_followers");
 	if (voters < 0 || synced < 0 || synced >= voters - 1)
 		return false;
-	snprintf(ret, size, "%lld of %lld followers are with the leader", (long long)synced,
+	snprintf(ret, size, "%lld of %lld followers are in sync with the leader", (long long)synced,
 		(long long)voters - 1);
 	return true;
 }
@@ -131,9 +130,10 @@ bool health_next_trouble(const struct health *h, int *at, char *ret, size_t size
 			continue;
 		int64_t lag = of_member(leader, id, "lag");
 		int n = snprintf(ret, size, "server %d is %s", id,
-			strcmp(state, "away") == 0 ? "away" : "not up to date");
+			strcmp(state, "away") == 0 ? "unreachable" : "catching up");
 		if (lag >= 0)
-			snprintf(ret + n, size - (size_t)n, ": %lld entries to go", (long long)lag);
+			snprintf(
+				ret + n, size - (size_t)n, ": %lld entries behind", (long long)lag);
 		return true;
 	}
 	return false;

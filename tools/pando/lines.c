@@ -48,8 +48,8 @@ static int read_more(struct app *a, struct lines *l)
 		return OK;
 	uint8_t *to = rt_buf_grow(&l->buf, CHUNK);
 	if (to == NULL)
-		return app_fail(a, FAILED, "%s, line %llu: has no end", l->name,
-			(unsigned long long)l->number + 1);
+		return app_fail(a, FAILED, "%s, line %llu: line too long (the limit is 512 MB)",
+			l->name, (unsigned long long)l->number + 1);
 	ssize_t n = read(l->fd, to, CHUNK);
 	l->buf.len -= CHUNK - (n > 0 ? (size_t)n : 0);
 	l->end = n == 0;

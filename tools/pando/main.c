@@ -32,28 +32,27 @@ const struct group *const cmd_groups[] = {
 
 const struct opt cmd_globals[] = {
 	[CMD_GLOBAL_SERVERS] = { 's', "servers", "HOST:PORT[,...]",
-		"where to, with /chroot behind it if wanted (PANDO_SERVERS)" },
-	[CMD_GLOBAL_OUTPUT] = { 'o', "output", "text|json", "for people, or for programs" },
+		"servers, with an optional /chroot (PANDO_SERVERS)" },
+	[CMD_GLOBAL_OUTPUT] = { 'o', "output", "text|json", "output format (text)" },
 	[CMD_GLOBAL_AUTH] = { OPT_LONG, "auth", "SCHEME:ID",
-		"who you are, such as digest:USER:PASSWORD (PANDO_AUTH)" },
+		"credentials, such as digest:USER:PASSWORD (PANDO_AUTH)" },
 	[CMD_GLOBAL_TIMEOUT] = { OPT_LONG + 1, "timeout", "TIME",
-		"give up when no server has answered for so long (30s)" },
+		"give up when no server responds for this long (30s)" },
 	[CMD_GLOBAL_SESSION] = { OPT_LONG + 3, "session", "TIME",
-		"what this holds is free again so long after it died or was cut off (30s)" },
+		"session timeout: how long locks and ephemeral nodes outlive a crash (30s)" },
 	[CMD_GLOBAL_LINEARIZABLE] = { OPT_LONG + 2, "linearizable", NULL,
-		"reads show all that was acknowledged to anybody, whichever server is asked" },
+		"make reads see every acknowledged write" },
 	[CMD_GLOBAL_READ_ONLY] = { OPT_LONG + 4, "read-only", NULL,
-		"a server without a majority will do: what it shows may be old" },
-	[CMD_GLOBAL_HELP] = { 'h', "help", NULL, "what there is, or what a command takes" },
+		"accept a server without a quorum, whose data may be stale" },
+	[CMD_GLOBAL_HELP] = { 'h', "help", NULL, "show help" },
 	[CMD_GLOBAL_VERSION] = { 'V', "version", NULL, "print the version" },
 	{ 0 },
 };
 
 static void on_panic(const char *file, int line, const char *what)
 {
-	fprintf(stderr,
-		"pando ends: a thing that cannot be is so (%s:%d: %s); please report this\n", file,
-		line, what);
+	fprintf(stderr, "pando: assertion failed at %s:%d: %s (this is a bug, please report it)\n",
+		file, line, what);
 }
 
 /* --help and --version are commands too. */

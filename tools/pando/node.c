@@ -157,7 +157,7 @@ static int read_file(struct app *a, const char *name, struct rt_buf *ret)
 	if (fd > STDIN_FILENO)
 		close(fd);
 	if (ret->overflow)
-		return app_fail(a, REFUSED, "%s: more than any node can hold", name);
+		return app_fail(a, REFUSED, "%s: too large for a node", name);
 	if (n < 0)
 		return app_fail(a, FAILED, "%s: %s", name, strerror(error));
 	return OK;
@@ -181,10 +181,11 @@ int set_read(
 	struct app *a, const struct call *c, struct rt_buf *file, const void **ret, size_t *ret_len)
 {
 	if (c->n > 1 && call_has(c, 'f'))
-		return app_fail(a, USAGE, "%s: write DATA or -f FILE, not both", c->args[0]);
+		return app_fail(a, USAGE, "%s: give DATA or -f FILE, not both", c->args[0]);
 	if (c->n < 2 && !call_has(c, 'f'))
 		return app_fail(a, USAGE,
-			"no data; write set %s DATA, or -f FILE (- is standard input)", c->args[0]);
+			"no data given; use set %s DATA, or -f FILE (- is standard input)",
+			c->args[0]);
 	return data_read(a, c, 1, file, ret, ret_len);
 }
 
@@ -193,7 +194,8 @@ int version_read(struct app *a, const struct call *c, int *ret)
 	const char *text = call_value(c, 'v');
 	int64_t v = PANDO_ANY_VERSION;
 	if (text != NULL && !text_number(text, -1, INT32_MAX, &v))
-		return app_fail(a, USAGE, "-v %s: a version is a number, as `stat` shows it", text);
+		return app_fail(
+			a, USAGE, "-v %s: expected a version number, as shown by `stat`", text);
 	*ret = (int)v;
 	return OK;
 }
@@ -209,20 +211,22 @@ int made_read(struct app *a, const struct call *c, struct made *ret)
 		   (call_has(c, 's') ? PANDO_SEQUENTIAL : 0) |
 		   (call_has(c, 'c') ? PANDO_CONTAINER : 0);
 	if (c->n > 2 && call_has(c, 'f'))
-		return app_fail(a, USAGE, "%s: write DATA or -f FILE, not both", c->args[0]);
+		return app_fail(a, USAGE, "%s: give DATA or -f FILE, not both", c->args[0]);
 	if (ttl != NULL && (!text_duration(ttl, 1, &n->ttl_ms) || n->ttl_ms < 1))
 		return app_fail(a, USAGE,
-			"-t %s: write a time such as 90s or 24h; a plain number is milliseconds",
+			"-t %s: expected a duration such as 90s or 24h; a plain number means milliseconds",
 			ttl);
 	if ((n->flags & PANDO_CONTAINER && (n->flags != PANDO_CONTAINER || ttl != NULL)) ||
 		(n->flags & PANDO_EPHEMERAL && ttl != NULL))
-		return app_fail(a, USAGE, "-c goes alone, and -e and -t exclude each other");
+		return app_fail(
+			a, USAGE, "-c cannot be combined with -e, -s or -t, nor -e with -t");
 	if (acl != NULL) {
 		ret->acl = acl_read(acl);
 		n->acl = ret->acl;
 		if (ret->acl == NULL)
 			return app_fail(a, USAGE,
-				"%s: write an ACL as SCHEME:ID:PERMS, such as world:anyone:r", acl);
+				"%s: expected an ACL: comma-separated SCHEME:ID:PERMS entries, such as world:anyone:r",
+				acl);
 	}
 	return data_read(a, c, 1, &ret->file, &n->data, &n->data_len);
 }

@@ -50,10 +50,9 @@ void shell_below(struct app *a)
 void shell_state(struct app *a, enum pando_state state)
 {
 	static const char *const news[] = {
-		[PANDO_STATE_SUSPENDED] = "the connection is gone; trying to get it back",
-		[PANDO_STATE_RECONNECTED] = "connected again, with the same session",
-		[PANDO_STATE_EXPIRED] =
-			"the session has expired: its ephemeral nodes and its watches are gone",
+		[PANDO_STATE_SUSPENDED] = "connection lost; reconnecting",
+		[PANDO_STATE_RECONNECTED] = "reconnected with the same session",
+		[PANDO_STATE_EXPIRED] = "session expired; its ephemeral nodes and watches are gone",
 	};
 	if (a->shell == NULL || a->shell->edit == NULL ||
 		(size_t)state >= sizeof news / sizeof news[0] || news[state] == NULL)
@@ -270,8 +269,8 @@ static void history_close(struct shell *sh)
 	HistEvent ev;
 	mode_t mask = umask(0077);
 	if (*sh->history_file != 0 && history(sh->history, &ev, H_SAVE, sh->history_file) < 0)
-		app_fail(sh->app, FAILED, "%s: the history could not be written: %s",
-			sh->history_file, strerror(errno));
+		app_fail(sh->app, FAILED, "cannot write the history to %s: %s", sh->history_file,
+			strerror(errno));
 	umask(mask);
 	history_end(sh->history);
 }
@@ -310,7 +309,7 @@ static void run_line(struct shell *sh, const char *line, size_t len)
 			"run a zkCli script with `shell --zkcli`",
 			sh->script->name, (unsigned long long)sh->script->number);
 	if (w.open != 0) {
-		sh->status = app_fail(a, USAGE, "a quote (%c) is not closed", w.open);
+		sh->status = app_fail(a, USAGE, "unclosed quote (%c)", w.open);
 	} else if (w.n > 0) {
 		struct call c = { .shell = true };
 		bool json = a->out.json;
@@ -333,7 +332,7 @@ static int redo(struct app *a, const struct call *c)
 	HistEvent ev, at;
 	int64_t n;
 	if (!text_number(c->args[0], 0, INT32_MAX, &n) || sh->history == NULL)
-		return app_fail(a, USAGE, "%s: write a number that `history` shows", c->args[0]);
+		return app_fail(a, USAGE, "%s: expected a line number from `history`", c->args[0]);
 	for (int r = history(sh->history, &ev, H_LAST); r >= 0;
 		r = history(sh->history, &ev, H_PREV)) {
 		if (ev.num != n || strstr(ev.str, "redo") == ev.str)
@@ -431,7 +430,7 @@ static int shell(struct app *a, const struct call *c)
 		a->doing = NULL;
 		if (app_open(a, &a->main, a->servers) == OK)
 			out_in(&a->out, DIM,
-				"help lists the commands; Tab completes; Ctrl-D ends\n");
+				"Type help for commands, Tab to complete, Ctrl-D to exit.\n");
 		out_flush(&a->out);
 		from_terminal(&sh);
 	}
@@ -485,7 +484,8 @@ static int add_watch(struct app *a, const struct call *c)
 	const char *path = c->args[0], *mode = call_value(c, 'm');
 	bool one = mode != NULL && strcasecmp(mode, "PERSISTENT") == 0;
 	if (!one && mode != NULL && strcasecmp(mode, "PERSISTENT_RECURSIVE") != 0)
-		return app_fail(a, USAGE, "-m %s: write PERSISTENT or PERSISTENT_RECURSIVE", mode);
+		return app_fail(
+			a, USAGE, "-m %s: expected PERSISTENT or PERSISTENT_RECURSIVE", mode);
 	struct waiter *w = waiter_new(a, path, true);
 	struct ask *k = ask_new();
 	w->lasting = true;
@@ -532,33 +532,31 @@ static const struct opt remove_watches_opts[] = {
 	{ 0 },
 };
 static const struct opt shell_opts[] = {
-	{ 'e', "echo", NULL, "print each line of a file before it runs" },
+	{ 'e', "echo", NULL, "print each line of a script before running it" },
 	{ OPT_ZKCLI, "zkcli", NULL, "split a script's lines as zkCli.sh does" },
 	{ 0 },
 };
 static const struct opt add_watch_opts[] = {
-	{ 'm', "mode", "MODE",
-		"PERSISTENT, or PERSISTENT_RECURSIVE for the nodes below as well, which is usual" },
+	{ 'm', "mode", "MODE", "PERSISTENT, or PERSISTENT_RECURSIVE (the default)" },
 	{ 0 },
 };
 
 static const struct cmd cmds[] = {
-	{ "shell", "[FILE]", "type commands; they share one session", shell_opts, shell,
-		CMD_OFFLINE | CMD_NO_SHELL },
-	{ "addwatch", "PATH", "tell all changes from now on", add_watch_opts, add_watch,
-		CMD_SHELL },
-	{ "removewatches", "PATH", "tell them no more", remove_watches_opts, remove_watches,
-		CMD_SHELL | CMD_OFFLINE },
+	{ "shell", "[FILE]", "run commands in one session, interactively or from a script",
+		shell_opts, shell, CMD_OFFLINE | CMD_NO_SHELL },
+	{ "addwatch", "PATH", "set a persistent watch", add_watch_opts, add_watch, CMD_SHELL },
+	{ "removewatches", "PATH", "remove this shell's watches on a path", remove_watches_opts,
+		remove_watches, CMD_SHELL | CMD_OFFLINE },
 	{ "printwatches", "[on|off]", "turn the printing of watch events on or off", NULL,
 		print_watches, CMD_SHELL | CMD_OFFLINE },
-	{ "connect", "[SERVERS]", "open a new session, perhaps elsewhere", NULL, connect_,
+	{ "connect", "[SERVERS]", "open a new session, optionally with other servers", NULL,
+		connect_, CMD_SHELL | CMD_OFFLINE },
+	{ "close", "", "close the session; the next command opens a new one", NULL, close_,
 		CMD_SHELL | CMD_OFFLINE },
-	{ "close", "", "end the session; the next command opens another", NULL, close_,
-		CMD_SHELL | CMD_OFFLINE },
-	{ "clear", "", "clear the screen, as Ctrl-L does", NULL, clear, CMD_SHELL | CMD_OFFLINE },
-	{ "history", "", "print what was typed", NULL, show_history, CMD_SHELL | CMD_OFFLINE },
+	{ "clear", "", "clear the screen (Ctrl-L)", NULL, clear, CMD_SHELL | CMD_OFFLINE },
+	{ "history", "", "print the command history", NULL, show_history, CMD_SHELL | CMD_OFFLINE },
 	{ "redo", "N", "run a line of the history again", NULL, redo, CMD_SHELL | CMD_OFFLINE },
-	{ "quit", "", "end the shell, as Ctrl-D does", NULL, quit, CMD_SHELL | CMD_OFFLINE },
+	{ "quit", "", "exit the shell (Ctrl-D)", NULL, quit, CMD_SHELL | CMD_OFFLINE },
 	{ 0 },
 };
 

@@ -23,7 +23,7 @@ int threaded_open(struct app *a, struct pando **ret)
 		char why[300];
 		pando_trouble(c, why, sizeof why);
 		r = app_fail(a, NO_SERVER,
-			"no server of %s answers%s%s; is it running, and is the address right?",
+			"no response from %s%s%s; check the address and that the server is running",
 			a->servers, why[0] != 0 ? ": " : "", why);
 	} else if (rc != PANDO_OK) {
 		r = app_refused(a, rc, rc == PANDO_AUTH_FAILED ? "--auth" : NULL);

@@ -12,8 +12,8 @@
 #include "tools/pando/health.h"
 
 const struct opt top_opts[] = {
-	{ 'd', "delay", "TIME", "between two looks (2s)" },
-	{ 'n', "count", "N", "end after so many" },
+	{ 'd', "delay", "TIME", "refresh interval (2s)" },
+	{ 'n', "count", "N", "exit after N refreshes" },
 	{ 0 },
 };
 
@@ -233,7 +233,7 @@ static int looks(struct app *a, int64_t delay_ms, int64_t count, bool live)
 		else
 			show(a, &old, &now, live ? out_rows(&a->out) - now.n - 5 : 10);
 		if (live)
-			out_in(&a->out, DIM, "\nq ends; any other key looks at once");
+			out_in(&a->out, DIM, "\nq quits; any other key refreshes");
 		if (out_flush(&a->out) != 0)
 			count = 0;
 		look_done(&old);
@@ -249,9 +249,10 @@ int top(struct app *a, const struct call *c)
 	int64_t delay_ms = 2000, count = INT64_MAX;
 	const char *delay = call_value(c, 'd'), *times = call_value(c, 'n');
 	if (delay != NULL && (!text_duration(delay, 1000, &delay_ms) || delay_ms < 100))
-		return app_fail(a, USAGE, "-d %s: write a time from 100ms on, such as 5s", delay);
+		return app_fail(a, USAGE,
+			"-d %s: expected a duration of at least 100ms, such as 5s", delay);
 	if (times != NULL && !text_number(times, 1, INT64_MAX, &count))
-		return app_fail(a, USAGE, "-n %s: write how many times to look", times);
+		return app_fail(a, USAGE, "-n %s: expected a number of refreshes", times);
 	struct termios old, raw;
 	bool live = a->out.terminal && !a->out.json && tcgetattr(STDIN_FILENO, &old) == 0;
 	if (live) {

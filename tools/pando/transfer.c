@@ -172,8 +172,8 @@ static int compared(struct put_one *o, struct sent *s, struct transfer *t)
 	}
 	if (t->policy != REPLACE) {
 		o->put->status = app_fail(t->app, NODE_EXISTS,
-			"%s: exists already, with %s; --replace overwrites it", o->path,
-			s->other_data ? "other data" : "another ACL");
+			"%s: already exists with %s; use --replace to overwrite it", o->path,
+			s->other_data ? "different data" : "a different ACL");
 		return PANDO_NODE_EXISTS;
 	}
 	s->changed = true;
@@ -211,7 +211,7 @@ static int judge(struct put_one *o, const struct pando_reply *r)
 		return next(o, s, COMPARE_DATA);
 	if (s->stage == CREATE && r->result == PANDO_NODE_EXISTS) {
 		o->put->status = app_fail(t->app, NODE_EXISTS,
-			"%s: exists already; --resume keeps what is the same, --replace overwrites the rest too",
+			"%s: already exists; use --resume to accept matching nodes, or --replace to overwrite",
 			o->path);
 		return r->result;
 	}
@@ -254,7 +254,7 @@ void transfer_init(
 	t->put->judge = judge;
 	t->put->own = t;
 	progress_begin(&t->progress, a, what, 0);
-	a->hint = "what is there already stays; --resume goes on from there";
+	a->hint = "the nodes copied so far are kept; continue with --resume";
 }
 
 int transfer_put(struct transfer *t, const struct item *one)
@@ -292,7 +292,7 @@ static void tell_sum(const struct transfer *t)
 	text_count(created, t->created);
 	out_fmt(o, "%s nodes created", created);
 	if (t->same > 0)
-		out_fmt(o, ", %llu were there already", (unsigned long long)t->same);
+		out_fmt(o, ", %llu unchanged", (unsigned long long)t->same);
 	if (t->replaced > 0)
 		out_fmt(o, ", %llu replaced", (unsigned long long)t->replaced);
 	out_fmt(o, " in %.1f s\n", seconds);

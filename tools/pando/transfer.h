@@ -47,9 +47,9 @@ struct transfer {
 
 /* The options that choose a policy, as rows of a table, and their choice. */
 #define TRANSFER_POLICY_OPTS                                                                       \
-	{ 'r', "resume", NULL, "go on: a node that exists is fine if it is the same" },            \
+	{ 'r', "resume", NULL, "accept existing nodes whose data and ACL match" },                 \
 	{                                                                                          \
-		'R', "replace", NULL, "make nodes that exist the same"                             \
+		'R', "replace", NULL, "overwrite the data and ACL of existing nodes"               \
 	}
 enum policy policy_of(const struct call *c);
 

@@ -28,8 +28,8 @@ int tree_readable(struct app *a, const struct walk_node *n)
 								      : NULL;
 		if (hash != NULL && strcmp(hash, ":x") == 0)
 			return app_fail(a, NOT_ALLOWED,
-				"%s: the server hides its ACL from you; with --auth of somebody who may change it, it "
-				"can be copied",
+				"%s: the server hides its ACL from this session; to copy it, "
+				"use --auth with an identity that has admin permission",
 				n->path);
 	}
 	return OK;

@@ -99,7 +99,7 @@ int waiter_end(struct waiter *w, int r)
 	}
 	if (r == OK && w->ended)
 		r = app_fail(
-			a, NO_SERVER, "%s: the session has ended, and the watch with it", w->path);
+			a, NO_SERVER, "%s: the session has ended, so the watch is gone", w->path);
 	waiter_free(w);
 	return r;
 }
