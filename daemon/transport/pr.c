@@ -75,13 +75,13 @@ static int listen_at(struct pr *p, struct rt_err *ret_err)
 	if (r == 0)
 		return 0;
 	const char *what =
-		r == PANDO_EBUSY    ? "another program has that port"
-		: r == PANDO_EACCES ? "not permitted; ports below 1024 need a privilege"
+		r == PANDO_EBUSY    ? "the port is in use by another program"
+		: r == PANDO_EACCES ? "permission denied; ports below 1024 need CAP_NET_BIND_SERVICE"
 		: r == PANDO_EINVAL
-			? "this machine does not have that address; if others reach it by "
-			  "one that it does not have, set quorumListenOnAllIPs=yes"
+			? "not an address of this host; if the other servers reach it "
+				"through NAT or a proxy, set quorumListenOnAllIPs=yes"
 			: err.text;
-	return rt_err_set(ret_err, r, "cannot listen for other servers at %.*s:%u: %s", 200,
+	return rt_err_set(ret_err, r, "cannot listen for other servers on %.*s:%u: %s", 200,
 		host != NULL ? host : "*", (unsigned)p->config.port, what);
 }
 
@@ -111,7 +111,7 @@ int pr_new(const struct pr_config *config, struct pr **ret, struct rt_err *ret_e
 	p->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	p->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	int r = p->epoll_fd < 0 || p->wake_fd < 0
-			? rt_err_set(ret_err, PANDO_EIO, "cannot make an event loop: %s",
+			? rt_err_set(ret_err, PANDO_EIO, "cannot create an event loop: %s",
 				  strerror(errno))
 			: 0;
 	if (r == 0) {
@@ -266,7 +266,7 @@ static void accept_some(struct pr *p)
 			if (errno != EMFILE && errno != ENFILE && errno != ENOBUFS &&
 				errno != ENOMEM)
 				return;
-			pr_tell(p, 0, "cannot accept another server: %s", strerror(errno));
+			pr_tell(p, 0, "cannot accept a connection from another server: %s", strerror(errno));
 			epoll_ctl(p->epoll_fd, EPOLL_CTL_DEL, p->listen_fd, NULL);
 			p->accept_again_ms = p->now_ms + ACCEPT_PAUSE_MS;
 			pr_due(p, p->accept_again_ms);

@@ -22,7 +22,7 @@
 #define IN_HELLO_BYTES (4u << 10)
 #define IN_BYTES (64u << 10)
 #define IN_BULK_BYTES (512u << 10)
-#define NO_HELLO "what it says is no hello of a pando server"
+#define NO_HELLO "it did not send a pando peer handshake"
 #define REFUSAL_BYTES 500u /* of the words in one */
 #define SILENCE_MS 2000    /* that what was sent may stay without an answer of the other kernel */
 #define CALM_EVERY_MS 20
@@ -144,12 +144,12 @@ static void conn_failed(struct conn *c, int error, const char *reason)
 		rt_err_set(&c->peer->reason, PANDO_EIO, "%s",
 			reason != NULL ? reason
 			: error != 0   ? strerror(error)
-				       : "it closed the connection");
+				       : "connection closed by the other side");
 		peer_broke(c->peer, error);
 		return;
 	}
 	if (reason != NULL)
-		pr_tell(p, c->from, "a connection from %s is closed: %s", c->address, reason);
+		pr_tell(p, c->from, "closed the peer connection from %s: %s", c->address, reason);
 	conn_end(c);
 }
 
@@ -182,7 +182,7 @@ static void take_hello(struct conn *c, struct rt_slice hello)
 		return;
 	}
 	if (!good) {
-		pr_tell(p, from, "a connection from %s is refused: %s", c->address, err.text);
+		pr_tell(p, from, "rejected the peer connection from %s: %s", c->address, err.text);
 		refuse(c, err.text);
 		return;
 	}
@@ -221,9 +221,9 @@ static void take_refusal(struct conn *c, struct rt_slice words)
 		conn_end(c);
 		return;
 	}
-	pr_tell(c->pr, c->peer->id, "server %u at %s refuses this one: %s", (unsigned)c->peer->id,
+	pr_tell(c->pr, c->peer->id, "server %u at %s rejected this server: %s", (unsigned)c->peer->id,
 		c->address, text);
-	conn_failed(c, 0, "it refuses this server");
+	conn_failed(c, 0, "it rejected this server");
 }
 
 static void take_frame(struct conn *c, uint32_t word, struct rt_slice message)
@@ -234,7 +234,7 @@ static void take_frame(struct conn *c, uint32_t word, struct rt_slice message)
 	else if (c->peer != NULL && c->state == CONN_GREETS)
 		peer_greeted(c->peer, message);
 	else if (c->peer != NULL)
-		conn_wrong(c, "it sends messages where it should only read them");
+		conn_wrong(c, "it sent a message on a connection that it should only read");
 	else if (c->state == CONN_GREETS)
 		take_hello(c, message);
 	else
@@ -258,7 +258,7 @@ static size_t take_frames(struct conn *c)
 			if (c->state == CONN_GREETS)
 				conn_wrong(c, NO_HELLO);
 			else
-				conn_wrong(c, "a frame of %u bytes, where %u are possible", bytes,
+				conn_wrong(c, "invalid frame length %u (the maximum is %u bytes)", bytes,
 					most);
 			return 0;
 		}
@@ -269,7 +269,7 @@ static size_t take_frames(struct conn *c)
 			if (c->state == CONN_GREETS)
 				conn_wrong(c, NO_HELLO);
 			else
-				conn_wrong(c, "a frame of %u bytes with a wrong checksum", bytes);
+				conn_wrong(c, "checksum mismatch in a frame of %u bytes", bytes);
 			return 0;
 		}
 		c->in_begin += FRAME_HEADER_BYTES + (size_t)bytes;

@@ -117,7 +117,7 @@ static void attempt_over(struct peer *e)
 		e->failing_ms = p->now_ms;
 	if (p->now_ms - e->failing_ms >= UNREACHABLE_MS) {
 		e->told_away = true;
-		pr_tell(p, e->id, "server %u at %s cannot be reached: %s", (unsigned)e->id,
+		pr_tell(p, e->id, "server %u at %s is unreachable: %s", (unsigned)e->id,
 			e->where, e->reason.text);
 	}
 	if (!e->at_once && has_places(e)) {
@@ -198,7 +198,7 @@ void peer_named(struct peer *e)
 	if (found != NULL)
 		take_addresses(e, found);
 	else
-		rt_err_set(&e->reason, PANDO_EIO, "its name is not known: %s", why);
+		rt_err_set(&e->reason, PANDO_EIO, "cannot resolve its name: %s", why);
 	pr_name_free(e->name);
 	e->name = NULL;
 	if (e->state != PEER_NAMING)
@@ -232,7 +232,7 @@ static void dial(struct peer *e)
 		peer_named(e);
 		return;
 	}
-	rt_err_set(&e->reason, PANDO_EIO, "there is no thread to look up its name");
+	rt_err_set(&e->reason, PANDO_EIO, "cannot start a thread to resolve its name");
 	attempt_over(e);
 }
 
@@ -268,10 +268,10 @@ static void give_up(struct peer *e)
 	e->anew = false;
 	if (e->overflowed)
 		pr_tell(p, e->id,
-			"server %u at %s reads too slowly: the connection is given up, with %zu bytes waiting",
+			"server %u at %s is reading too slowly; dropping the connection with %zu bytes queued",
 			(unsigned)e->id, e->address, e->out_end - e->out_begin);
 	e->overflowed = false;
-	rt_err_set(&e->reason, PANDO_EIO, "the connection is made anew");
+	rt_err_set(&e->reason, PANDO_EIO, "reconnecting");
 	if (e->state == PEER_OPEN) {
 		peer_broke(e, 0);
 	} else if (e->state == PEER_DIALS) {
@@ -305,7 +305,7 @@ void peer_timers(struct peer *e)
 		dial(e);
 	} else if (e->state == PEER_NAMING && e->next_ms <= p->now_ms) {
 		e->next_ms = INT64_MAX;
-		rt_err_set(&e->reason, PANDO_EIO, "its name is not known yet");
+		rt_err_set(&e->reason, PANDO_EIO, "its name has not resolved yet");
 		dial_next(e);
 	} else if (e->state == PEER_DIALS && e->knock_ms <= p->now_ms) {
 		knock_again(e);
@@ -314,7 +314,7 @@ void peer_timers(struct peer *e)
 			e->address_first = (e->address_first + e->address_tried) % e->address_count;
 		e->address_tried = PEER_ADDRESSES;
 		e->answers = e->answers && e->conn->state == CONN_GREETS;
-		rt_err_set(&e->reason, PANDO_EIO, "no answer in time");
+		rt_err_set(&e->reason, PANDO_EIO, "connection attempt timed out");
 		peer_broke(e, ETIMEDOUT);
 	}
 	if (e->state == PEER_DIALS)
@@ -333,7 +333,7 @@ void peer_greeted(struct peer *e, struct rt_slice hello)
 	if (c->state == CONN_ENDED)
 		return;
 	if (!good) {
-		pr_tell(p, e->id, "server %u at %s is refused: %s", (unsigned)e->id, e->address,
+		pr_tell(p, e->id, "rejected server %u at %s: %s", (unsigned)e->id, e->address,
 			err.text);
 		e->reason = err;
 		peer_broke(e, 0);
@@ -351,7 +351,7 @@ void peer_greeted(struct peer *e, struct rt_slice hello)
 		if (p->told[i].peer == e->id)
 			p->told[i] = (struct told){ 0 }; /* from now on it would be news */
 	if (e->told_away)
-		pr_tell(p, e->id, "server %u at %s is there again", (unsigned)e->id, e->address);
+		pr_tell(p, e->id, "server %u at %s is reachable again", (unsigned)e->id, e->address);
 	e->told_away = false;
 	p->config.hooks.connected(p->config.hooks.arg, e->id);
 }

@@ -300,7 +300,7 @@ START_TEST(test_other_limits)
 	until(b->received_bytes == sizeof bytes);
 	pr_send(b->pr, 1, rt_slice_of(bytes, sizeof bytes));
 	until(has(&b->log, "lost 1"));
-	ck_assert(has(&a->log, "a frame of 5000 bytes, where 100 are possible"));
+	ck_assert(has(&a->log, "invalid frame length 5000 (the maximum is 100 bytes)"));
 	ck_assert_uint_eq(a->received_bytes, 0);
 	end_all();
 }
@@ -381,7 +381,7 @@ START_TEST(test_too_much)
 	ck_assert(!pr_connected(a->pr, 2));
 	ck_assert(!has(&a->log, "lost")); /* hooks are called by pr_wait */
 	until(count(&a->log, "connected 2") == 2);
-	ck_assert(has(&a->log, "reads too slowly"));
+	ck_assert(has(&a->log, "reading too slowly"));
 	ck_assert(has(&a->log, "lost 2"));
 	send_text(a, 2, "light again");
 	until(has(&b->received, "light again"));
@@ -397,8 +397,8 @@ START_TEST(test_refused_hello)
 	b->refuses = "it is of another ensemble";
 	knows(a, b, "127.0.0.1");
 	until(has(&a->log, "trouble 2: ") && has(&b->log, "trouble 1: "));
-	ck_assert(has(&a->log, "refuses this one: it is of another ensemble"));
-	ck_assert(has(&b->log, "from 127.0.0.1 is refused: it is of another ensemble"));
+	ck_assert(has(&a->log, "rejected this server: it is of another ensemble"));
+	ck_assert(has(&b->log, "rejected the peer connection from 127.0.0.1: it is of another ensemble"));
 	ck_assert(!has(&a->log, "connected"));
 	b->refuses = NULL;
 	until(pr_connected(a->pr, 2));
@@ -406,7 +406,7 @@ START_TEST(test_refused_hello)
 	struct node *c = begin(3, 0, 64 << 20);
 	knows(c, b, "127.0.0.1");
 	c->refuses = "its folder is a copy";
-	until(has(&c->log, "is refused: its folder is a copy"));
+	until(has(&c->log, ": its folder is a copy"));
 	ck_assert(!has(&c->log, "connected"));
 	end_all();
 }
@@ -531,13 +531,13 @@ START_TEST(test_unknown_name)
 	ck_assert(!pr_connected(a->pr, 3));
 	uint16_t port = pr_port(b->pr);
 	end(b);
-	until(has(&a->log, "trouble 3: server 3 at no-such-name.invalid:2888 cannot be reached"));
+	until(has(&a->log, "trouble 3: server 3 at no-such-name.invalid:2888 is unreachable"));
 	until(has(&a->log, "trouble 2: server 2 at localhost:") &&
 		has(&a->log, "Connection refused"));
-	ck_assert(!has(&a->log, "there again"));
+	ck_assert(!has(&a->log, "reachable again"));
 	b = begin(2, port, 64 << 20);
 	until(count(&a->log, "connected 2") == 2);
-	ck_assert(has(&a->log, "is there again"));
+	ck_assert(has(&a->log, "is reachable again"));
 	end_all();
 }
 END_TEST
@@ -648,7 +648,7 @@ START_TEST(test_strangers)
 		struct node *a = begin(1, 0, 64 << 20); /* anew, or it would not tell twice */
 		rt_buf_clear(&b);
 		rt_buf_put(&b, garbage[i].bytes, garbage[i].len);
-		is_closed_for(a, &b, "no hello of a pando server");
+		is_closed_for(a, &b, "did not send a pando peer handshake");
 		end(a);
 	}
 	rt_buf_done(&b);
@@ -662,10 +662,10 @@ START_TEST(test_wrong_frames)
 		uint32_t len, crc_error;
 		const char *why;
 	} wrong[] = {
-		{ 4, 1, "a frame of 4 bytes with a wrong checksum" },
+		{ 4, 1, "checksum mismatch in a frame of 4 bytes" },
 		{ 3, 0, "wrong checksum" },
-		{ FRAME_BYTES + 1, 0, "a frame of 8388609 bytes, where 8388608 are possible" },
-		{ 0, 0, "a frame of 0 bytes" },
+		{ FRAME_BYTES + 1, 0, "invalid frame length 8388609 (the maximum is 8388608 bytes)" },
+		{ 0, 0, "invalid frame length 0" },
 	};
 	struct rt_buf b;
 	rt_buf_init(&b, 1 << 20);
@@ -784,7 +784,7 @@ START_TEST(test_port_taken)
 	struct pr *p = NULL;
 	struct rt_err err = { 0 };
 	ck_assert_int_eq(pr_new(&config, &p, &err), PANDO_EBUSY);
-	ck_assert_ptr_nonnull(strstr(err.text, "another program has that port"));
+	ck_assert_ptr_nonnull(strstr(err.text, "in use by another program"));
 	config.host = "203.0.113.1";
 	ck_assert_int_eq(pr_new(&config, &p, &err), PANDO_EINVAL);
 	ck_assert_ptr_nonnull(strstr(err.text, "quorumListenOnAllIPs"));
