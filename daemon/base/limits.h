@@ -140,6 +140,14 @@
 #define LIMIT_APPEND_BYTES (256u << 10)
 #define LIMIT_APPEND_WINDOW_BYTES (4u << 20)
 
+/* An entry of this size is not copied on its way to other servers. */
+#define LIMIT_LARGE_ENTRY_BYTES (2u << 20)
+
+/* The largest message between servers, whatever their settings: a batch of entries that ends with one of the largest
+ * jute.maxbuffer there can be. */
+#define LIMIT_FRAME_BYTES_MAX (128u << 20)
+#define LIMIT_PEER_MESSAGE_BYTES (LIMIT_FRAME_BYTES_MAX + (4u << 20))
+
 /* Of the state file, in one message to a server that is sent the whole state: each waits for the answer to the one
  * before. A message is no longer than what the smallest log segment holds, which is a mebibyte. */
 #define LIMIT_STATE_PIECE_BYTES (768u << 10)

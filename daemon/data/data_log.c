@@ -1,6 +1,7 @@
 /* The log worker: everything that has arrived since the last sync is one write and one sync. */
 #include "daemon/data/data_int.h"
 
+#include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
 #define ROOM_RETRY_MS 200
@@ -122,8 +123,11 @@ static int append(struct log_worker *t, const struct log_persist *job)
 
 /* ---- entries for other servers ---- */
 
-void fetched_free(struct core_fetched *f)
+void fetched_free(struct core_fetched *f) { raft_chunk_unref(&f->chunk); }
+
+static void release_fetched(struct raft_chunk *chunk)
 {
+	struct core_fetched *f = rt_list_entry(chunk, struct core_fetched, chunk);
 	rt_free(f->entries);
 	rt_buf_done(&f->payloads);
 	rt_free(f);
@@ -146,6 +150,7 @@ static void gather(void *arg, const struct store_log_record *record)
 	f->entries[f->count++] = (struct raft_entry){ .term = record->term,
 		.index = record->index,
 		.payload.len = record->payload.len,
+		.chunk = &f->chunk,
 		.origin.shard = FEED_NO_SHARD };
 }
 
@@ -157,6 +162,7 @@ static void fetch_some(struct log_worker *t)
 	struct core_fetched *f = rt_calloc(1, sizeof *f);
 	struct rt_err err;
 	f->letter.kind = CORE_FETCHED;
+	f->chunk = (struct raft_chunk){ .refs = 1, .release = release_fetched };
 	f->peer = q->peer;
 	rt_buf_init(&f->payloads, UINT32_MAX / 2);
 	int rc = store_log_read(

@@ -74,7 +74,8 @@ struct core_fetched {
 	struct run_letter letter;
 	uint32_t peer;
 	uint32_t count;
-	struct raft_entry *entries; /* without chunks; their payloads stand in `payloads` */
+	struct raft_chunk chunk;    /* of all entries: a large one may outlive the message */
+	struct raft_entry *entries; /* their payloads stand in `payloads` */
 	struct rt_buf payloads;
 };
 void fetched_free(struct core_fetched *f);

@@ -263,6 +263,8 @@ static void begin_effects(struct node *n)
 	n->collected = false;
 	n->ask_count = n->letter_count = 0;
 	rt_buf_clear(&n->out);
+	if (n->out.cap > 2 * LIMIT_APPEND_WINDOW_BYTES)
+		rt_buf_done(&n->out); /* a large write was forwarded */
 }
 
 struct rt_writer letter_begin(struct node *n, uint32_t to, uint8_t kind, size_t body)
@@ -380,6 +382,7 @@ static void raft_begin(struct node *n, const struct node_event *ev)
 		.heartbeat_ms = LIMIT_HEARTBEAT_MS,
 		.election_ms = LIMIT_ELECTION_MS,
 		.append_bytes = LIMIT_APPEND_BYTES,
+		.large_bytes = LIMIT_LARGE_ENTRY_BYTES,
 		.window_bytes = LIMIT_APPEND_WINDOW_BYTES,
 		.cache_bytes = LIMIT_ENTRY_CACHE_BYTES };
 	memcpy(config.ensemble_id, n->ensemble_id, sizeof config.ensemble_id);
@@ -506,6 +509,9 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		break;
 	case NODE_RECEIVED:
 		step_received(n, ev);
+		break;
+	case NODE_RECEIVING:
+		raft_receiving(n->raft, ev->peer);
 		break;
 	case NODE_CONNECTED:
 		if (ev->peer == n->forward.leader)

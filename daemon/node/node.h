@@ -99,6 +99,7 @@ enum node_event_kind {
 	NODE_MET, /* `peer` said hello: the folder_id of its data, and in number its newest level */
 	NODE_RECONFIG,  /* a client of shard wants other members: message is a reconfig_request */
 	NODE_ROOM,      /* this server's disk is nearly full (number 1), or is not (0) */
+	NODE_RECEIVING, /* part of a message from `peer` has arrived */
 	NODE_HAND_OVER, /* this server is about to stop: somebody else should lead */
 };
 

@@ -51,6 +51,7 @@ void raft_free(struct raft *r)
 {
 	if (r == NULL)
 		return;
+	messages_clear(r);
 	log_done(&r->log);
 	for (uint32_t i = 0; i < r->config_count; i++)
 		rt_blob_unref(r->configs[i].encoded);
@@ -120,7 +121,8 @@ void strange(struct raft *r, const char *why)
 void raft_tick(struct raft *r, int64_t now_ms, int64_t wall_ms)
 {
 	if (!r->ticked) {
-		r->message_count = r->fetch_count = r->want_count = 0;
+		messages_clear(r);
+		r->fetch_count = r->want_count = 0;
 		r->take = false;
 		rt_buf_clear(&r->out);
 		if (r->out.cap > OUT_KEPT)
@@ -277,6 +279,20 @@ void raft_receive(struct raft *r, struct rt_slice message)
 		strange(r, "term is implausibly far ahead");
 	else
 		receive_kind(r, h, rd);
+}
+
+void raft_receiving(struct raft *r, uint32_t id)
+{
+	struct peer *p = peer_of(r, id);
+	if (r->role == RAFT_LEADER && p != NULL) {
+		p->heard_ms = r->now_ms;
+	} else if (r->role == RAFT_FOLLOWER && r->has_leader && r->leader == id + 1) {
+		r->heard_ms = r->now_ms;
+		r->spared = false;
+		election_later(r);
+		/* the leader steps down unless it hears from a majority */
+		r->ack = r->ack || r->now_ms - r->answered_ms >= r->config.heartbeat_ms;
+	}
 }
 
 /* ---- effects ---- */

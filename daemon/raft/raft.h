@@ -91,6 +91,8 @@ struct raft_config {
 	int64_t heartbeat_ms;
 	int64_t election_ms;   /* the shortest timeout; the longest is twice that */
 	uint32_t append_bytes; /* of entries in one message; one entry always goes */
+	/* An entry of this size is sent by reference (raft_message.tail), and never as a probe; 0: none is. */
+	uint32_t large_bytes;
 	uint32_t window_bytes; /* of entries on their way to one server */
 	uint64_t
 		cache_bytes; /* of applied entries that a leader keeps in memory for who lacks them */
@@ -140,6 +142,10 @@ uint64_t raft_propose(struct raft *r, struct rt_slice payload, struct raft_chunk
 
 /* A message of another server. */
 void raft_receive(struct raft *r, struct rt_slice message);
+
+/* Part of a message from that server has arrived. It counts as heard from: a large entry may take longer than an
+ * election timeout, and heartbeats and replies queue up behind it. */
+void raft_receiving(struct raft *r, uint32_t peer);
 
 /* Writes up to this number are synced. */
 void raft_durable(struct raft *r, uint64_t write);
@@ -215,6 +221,10 @@ struct rt_slice raft_members_at(const struct raft *r, uint64_t index);
 struct raft_message {
 	uint32_t to;
 	struct rt_slice bytes;
+	/* The message continues with `tail`, a large entry, unless that is empty. Whoever needs it for longer than the
+	 * effects takes a reference on the chunk. */
+	struct rt_slice tail;
+	struct raft_chunk *chunk;
 };
 
 /* A server needs entries that are no longer in memory: raft_fetched is the answer. */

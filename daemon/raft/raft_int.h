@@ -153,6 +153,7 @@ struct peer {
 	bool paused;      /* probing: one message is on its way */
 	uint64_t fetching;    /* the first entry that the driver is reading for it; 0 for none */
 	uint64_t unreadable;  /* the newest entry that it needed, and that the log did not give */
+	uint64_t large_index; /* an entry that is too large to be sent as a probe; 0 for none */
 	bool told;            /* something was sent to it in this turn */
 	uint64_t told_commit; /* the newest that it was sent */
 	uint64_t told_round;
@@ -395,6 +396,10 @@ void receive_state_taken(
 struct rt_writer message_begin(struct raft *r, uint32_t to, uint8_t kind, size_t body);
 /* More room in it. */
 struct rt_writer message_more(struct raft *r, size_t bytes);
+/* Makes the entry's payload the tail of the message, which must end next. */
+void message_share(struct raft *r, const struct raft_entry *e);
 void message_end(struct raft *r);
+/* Forgets all messages, and their references to entries. */
+void messages_clear(struct raft *r);
 
 #endif

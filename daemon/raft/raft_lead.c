@@ -208,6 +208,20 @@ static void note_pace(const struct raft *r, struct peer *p, uint32_t bytes)
 								 : p->paced_bytes);
 }
 
+static void put_entry(struct raft *r, const struct raft_entry *e, bool by_reference)
+{
+	struct peer_entry one = { .term = e->term, .payload = e->payload };
+	if (by_reference)
+		one.payload.len = 0;
+	struct rt_writer w = message_more(r, peer_entry_size(&one));
+	peer_entry_encode(&w, &one);
+	if (!by_reference)
+		return;
+	/* The encoding ends with the payload's length, and the payload follows as the message's tail. */
+	rt_store32(w.p - sizeof(uint32_t), e->payload.len);
+	message_share(r, e);
+}
+
 /* What stands behind next, as one message: count entries of the list, or with NULL out of memory as many as go
  * into one. */
 static void send_append(
@@ -227,11 +241,17 @@ static void send_append(
 	while (sent < count && (list != NULL || sent == 0 || bytes < r->config.append_bytes)) {
 		const struct raft_entry *e = list != NULL ? &list[sent]
 							  : log_at(&r->log, p->next + sent);
-		struct peer_entry one = { .term = e->term, .payload = e->payload };
-		w = message_more(r, peer_entry_size(&one));
-		peer_entry_encode(&w, &one);
+		bool large = r->config.large_bytes != 0 && e->payload.len >= r->config.large_bytes;
+		/* A probe is repeated with every heartbeat until it is answered. */
+		if (large && p->progress == RAFT_PROBING) {
+			p->large_index = e->index;
+			break;
+		}
+		put_entry(r, e, large && e->chunk != NULL);
 		bytes += e->payload.len;
 		sent++;
+		if (large)
+			break;
 	}
 	message_end(r);
 	p->told = true;
@@ -271,6 +291,8 @@ static void feed(struct raft *r, struct peer *p)
 		uint64_t left = r->log.last + 1 - p->next;
 		send_append(r, p, NULL, left < UINT32_MAX ? (uint32_t)left : UINT32_MAX);
 	}
+	if (may_send(r, p) && p->progress == RAFT_PROBING && p->next == p->large_index)
+		send_append(r, p, NULL, 0); /* without reading it from the log again */
 	if (may_send(r, p) && !gives_way(r, p) && p->fetching == 0) {
 		r->fetches[r->fetch_count++] = (struct raft_fetch){ .peer = p->id,
 			.first = p->next,

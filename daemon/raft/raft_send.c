@@ -30,6 +30,22 @@ struct rt_writer message_begin(struct raft *r, uint32_t to, uint8_t kind, size_t
 	return message_more(r, body);
 }
 
+void message_share(struct raft *r, const struct raft_entry *e)
+{
+	struct raft_message *m = &r->messages[r->message_count];
+	m->tail = e->payload;
+	m->chunk = e->chunk;
+	m->chunk->refs++;
+}
+
+void messages_clear(struct raft *r)
+{
+	for (uint32_t i = 0; i < r->message_count; i++)
+		if (r->messages[i].chunk != NULL)
+			raft_chunk_unref(r->messages[i].chunk);
+	r->message_count = 0;
+}
+
 void message_end(struct raft *r)
 {
 	struct raft_message *m = &r->messages[r->message_count];

@@ -45,11 +45,24 @@ static void ask_shards(struct run *r, const struct node_effects *fx)
 	}
 }
 
+static void release_chunk(void *chunk) { raft_chunk_unref(chunk); }
+
+static void send_message(struct run *r, const struct raft_message *m)
+{
+	if (m->tail.len == 0) {
+		pr_send(r->pr, m->to, m->bytes);
+		return;
+	}
+	m->chunk->refs++;
+	pr_send_shared(
+		r->pr, m->to, m->bytes, &(struct pr_shared){ m->tail, release_chunk, m->chunk });
+}
+
 static void do_peer_effects(struct run *r, const struct node_effects *fx)
 {
 	admit_effects(&r->admit, fx, run_now_ms());
 	for (size_t i = 0; i < fx->message_count; i++)
-		pr_send(r->pr, fx->messages[i].to, fx->messages[i].bytes);
+		send_message(r, &fx->messages[i]);
 	pr_flush(r->pr);
 }
 

@@ -246,7 +246,7 @@ bool pr_status(const struct pr *p, uint32_t id, struct pr_status *ret)
 	*ret = (struct pr_status){
 		.connected = pr_connected(p, id),
 		.answers = e->answers,
-		.queued_bytes = e->out_end - e->out_begin,
+		.queued_bytes = pr_queue_bytes(&e->out),
 		.sent_bytes = e->sent_bytes,
 		.received_bytes = e->received_bytes,
 		.connects = e->connects,

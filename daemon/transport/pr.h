@@ -57,6 +57,9 @@ struct pr_hooks {
 	 * one or is refused, a frame that cannot be right. The same again after ten minutes. peer: 0 when that
 	 * is not known. */
 	void (*trouble)(void *arg, uint32_t peer, const char *text);
+	/* Part of a message has arrived. Its sender is alive, although the heartbeats behind that message are
+	 * delayed. Called at most every 20 ms for each server; may be NULL. */
+	void (*receiving)(void *arg, uint32_t from);
 };
 
 struct pr_config {
@@ -64,8 +67,9 @@ struct pr_config {
 	const char *host;     /* to listen at; NULL: all addresses */
 	uint16_t port;        /* 0: the kernel chooses */
 	uint32_t frame_bytes; /* of a message that is taken; a longer one ends its connection */
-	uint32_t
-		queue_bytes; /* on their way to one server; above it that connection is given up and made anew */
+	/* Of small messages queued for one server; above it the connection is dropped and made again. Large messages
+	 * are counted separately, and may add two of frame_bytes. */
+	uint32_t queue_bytes;
 	int64_t connect_ms; /* patience of one attempt, the hello included; and with who connects and says none */
 	struct pr_hooks
 		hooks; /* only called within pr_wait or pr_work; they may call all of this but those and pr_free */
@@ -94,6 +98,15 @@ bool pr_connected(const struct pr *p, uint32_t id);
 /* A message, not empty, copied. It leaves with the next pr_flush, behind those that were given for the same server
  * earlier. */
 void pr_send(struct pr *p, uint32_t to, struct rt_slice message);
+/* Memory that is lent to the transport, which calls release(owner) when it no longer needs it. */
+struct pr_shared {
+	struct rt_slice bytes;
+	void (*release)(void *owner);
+	void *owner;
+};
+/* Like pr_send, for a message that consists of `head`, which is copied, and a non-empty body, which is not. The body is
+ * always released, possibly before this returns. */
+void pr_send_shared(struct pr *p, uint32_t to, struct rt_slice head, const struct pr_shared *body);
 void pr_flush(struct pr *p);
 
 /* Waits for something to happen, at most until then (CLOCK_MONOTONIC milliseconds; INT64_MAX: for ever), and handles

@@ -22,6 +22,8 @@
 #define IN_HELLO_BYTES (4u << 10)
 #define IN_BYTES (64u << 10)
 #define IN_BULK_BYTES (512u << 10)
+#define IN_KEPT_BYTES (4u << 20) /* a larger buffer is kept only for the frame that needs it */
+#define PROGRESS_EVERY_MS 20
 #define NO_HELLO "it did not send a pando peer handshake"
 #define REFUSAL_BYTES 500u /* of the words in one */
 #define SILENCE_MS 2000    /* that what was sent may stay without an answer of the other kernel */
@@ -284,22 +286,19 @@ static void make_room(struct conn *c, size_t need, bool full)
 {
 	size_t have = c->in_end - c->in_begin;
 	size_t cap = c->in_cap;
-	if (need > cap || (full && cap < IN_BULK_BYTES))
+	if (need > cap)
+		cap = need > IN_BULK_BYTES && need < 2 * cap ? need : have > cap / 2 ? 2 * cap : cap;
+	else if (full && cap < IN_BULK_BYTES)
 		cap *= 2;
-	else if (have == 0 && cap > IN_BULK_BYTES)
-		cap = IN_BYTES;
-	if (cap != c->in_cap) {
-		uint8_t *in = rt_alloc(cap);
-		if (have > 0)
-			memcpy(in, c->in + c->in_begin, have);
-		rt_free(c->in);
-		c->in = in;
-		c->in_cap = cap;
-	} else if (have > 0 && c->in_begin + need <= cap) {
+	else if (cap > IN_KEPT_BYTES ? need <= IN_BULK_BYTES : have == 0 && cap > IN_BULK_BYTES)
+		cap = have == 0 ? IN_BYTES : IN_BULK_BYTES;
+	if (cap == c->in_cap && have > 0 && c->in_begin + need <= cap)
 		return; /* its rest fits where it is */
-	} else if (have > 0) {
+	if (have > 0 && c->in_begin > 0)
 		memmove(c->in, c->in + c->in_begin, have);
-	}
+	if (cap != c->in_cap)
+		c->in = rt_realloc(c->in, cap); /* a large block grows without being copied */
+	c->in_cap = cap;
 	c->in_begin = 0;
 	c->in_end = have;
 }
@@ -313,6 +312,16 @@ static void calm_acks(struct conn *c)
 		return;
 	c->calm_ms = c->pr->now_ms;
 	setsockopt(c->fd, IPPROTO_TCP, TCP_QUICKACK, &off, sizeof off);
+}
+
+static void note_progress(struct conn *c)
+{
+	struct pr *p = c->pr;
+	if (c->peer != NULL || c->state != CONN_OPEN || p->config.hooks.receiving == NULL ||
+		p->now_ms - c->progress_ms < PROGRESS_EVERY_MS)
+		return;
+	c->progress_ms = p->now_ms;
+	p->config.hooks.receiving(p->config.hooks.arg, c->from);
 }
 
 void conn_read(struct conn *c)
@@ -339,4 +348,6 @@ void conn_read(struct conn *c)
 	size_t need = take_frames(c);
 	if (c->state != CONN_ENDED)
 		make_room(c, need, (size_t)n == room);
+	if (need > 0)
+		note_progress(c);
 }

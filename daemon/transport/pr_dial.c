@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
 
 /* Between the beginnings of two attempts, at first and at last. */
@@ -25,22 +26,12 @@
 #define STEADY_MS 1000
 /* Before anybody is told: servers may start one after the other. */
 #define UNREACHABLE_MS 5000
-/* Of an empty queue. */
-#define OUT_KEEP_BYTES (8u << 20)
-
-static void queue_is_empty(struct peer *e)
-{
-	if (e->out_cap > OUT_KEEP_BYTES) {
-		rt_free(e->out);
-		e->out = NULL;
-		e->out_cap = 0;
-	}
-	e->out_begin = e->out_end = 0;
-}
+/* A message of this size gets memory of its own, so that the queue's buffer does not grow to twice as much. */
+#define LARGE_BYTES (2u << 20)
 
 static void drop_queue(struct peer *e)
 {
-	queue_is_empty(e);
+	pr_queue_clear(&e->out);
 	e->blocked = false;
 }
 
@@ -85,7 +76,7 @@ void peer_free(struct peer *e)
 	forget_place(e);
 	rt_free(e->where);
 	rt_list_remove(&e->link);
-	rt_free(e->out);
+	pr_queue_clear(&e->out);
 	rt_free(e);
 }
 
@@ -269,7 +260,7 @@ static void give_up(struct peer *e)
 	if (e->overflowed)
 		pr_tell(p, e->id,
 			"server %u at %s is reading too slowly; dropping the connection with %zu bytes queued",
-			(unsigned)e->id, e->address, e->out_end - e->out_begin);
+			(unsigned)e->id, e->address, pr_queue_bytes(&e->out));
 	e->overflowed = false;
 	rt_err_set(&e->reason, PANDO_EIO, "reconnecting");
 	if (e->state == PEER_OPEN) {
@@ -386,69 +377,75 @@ void peer_event(struct peer *e, uint32_t events)
 		conn_read(c);
 }
 
-/* Where n more bytes go. */
-static uint8_t *out_room(struct peer *e, size_t n)
+/* The peer, if it is connected and its queue can take so many more bytes; otherwise NULL. */
+static struct peer *peer_for(struct pr *p, uint32_t to, size_t buffered, size_t spliced)
 {
-	size_t have = e->out_end - e->out_begin;
-	if (e->out_cap - e->out_end < n) {
-		/* moving costs less than it brings when half of the buffer is free at its front */
-		if (have + n > e->out_cap || e->out_begin < e->out_cap / 2) {
-			size_t cap = e->out_cap < 4096 ? 4096 : e->out_cap;
-			while (cap < 2 * (have + n))
-				cap *= 2;
-			uint8_t *out = rt_alloc(cap);
-			if (have > 0)
-				memcpy(out, e->out + e->out_begin, have);
-			rt_free(e->out);
-			e->out = out;
-			e->out_cap = cap;
-		} else if (have > 0) {
-			memmove(e->out, e->out + e->out_begin, have);
-		}
-		e->out_begin = 0;
-		e->out_end = have;
+	struct peer *e = pr_find(p, to);
+	if (e == NULL || e->state != PEER_OPEN || e->anew)
+		return NULL;
+	size_t most = p->config.queue_bytes;
+	if (pr_queue_bytes(&e->out) == 0 ||
+		(pr_queue_buffered(&e->out) + FRAME_HEADER_BYTES + buffered <= most &&
+			e->out.spliced_bytes + spliced <= most + 2 * (size_t)p->config.frame_bytes))
+		return e;
+	e->anew = e->overflowed = true;
+	pr_due(p, 0);
+	return NULL;
+}
+
+void pr_send_shared(struct pr *p, uint32_t to, struct rt_slice head, const struct pr_shared *body)
+{
+	ASSERT((uint64_t)head.len + body->bytes.len < FRAME_REFUSAL);
+	struct peer *e = peer_for(p, to, head.len, body->bytes.len);
+	if (e == NULL) {
+		body->release(body->owner);
+		return;
 	}
-	uint8_t *at = e->out + e->out_end;
-	e->out_end += n;
-	return at;
+	uint32_t length = head.len + body->bytes.len, crc = length; /* as in frame_head */
+	uint8_t *at = pr_queue_grow(&e->out, FRAME_HEADER_BYTES + (size_t)head.len);
+	if (head.len > 0) {
+		memcpy(at + FRAME_HEADER_BYTES, head.p, head.len);
+		crc = rt_crc32c(crc, head.p, head.len);
+	}
+	rt_store32(at, length);
+	rt_store32(at + 4, rt_crc32c(crc, body->bytes.p, body->bytes.len));
+	pr_queue_splice(&e->out, body);
 }
 
 void pr_send(struct pr *p, uint32_t to, struct rt_slice message)
 {
 	ASSERT(message.len > 0 && message.len < FRAME_REFUSAL);
-	struct peer *e = pr_find(p, to);
-	if (e == NULL || e->state != PEER_OPEN || e->anew)
-		return;
-	size_t queued = e->out_end - e->out_begin;
-	size_t bytes = FRAME_HEADER_BYTES + (size_t)message.len;
-	if (queued > 0 && queued + bytes > p->config.queue_bytes) {
-		e->anew = e->overflowed = true;
-		pr_due(p, 0);
+	if (message.len >= LARGE_BYTES && pr_connected(p, to)) {
+		uint8_t *own = rt_alloc(message.len);
+		memcpy(own, message.p, message.len);
+		pr_send_shared(p, to, (struct rt_slice){ 0 },
+			&(struct pr_shared){ rt_slice_of(own, message.len), rt_free, own });
 		return;
 	}
-	uint8_t *at = out_room(e, bytes);
+	struct peer *e = peer_for(p, to, message.len, 0);
+	if (e == NULL)
+		return;
+	uint8_t *at = pr_queue_grow(&e->out, FRAME_HEADER_BYTES + (size_t)message.len);
 	memcpy(at + FRAME_HEADER_BYTES, message.p, message.len);
 	frame_head(at, message.len, message.p);
 }
 
 void peer_flush(struct peer *e)
 {
-	if (e->state != PEER_OPEN || e->blocked || e->anew || e->out_begin == e->out_end)
-		return;
-	size_t n = e->out_end - e->out_begin;
-	ssize_t sent = send(e->conn->fd, e->out + e->out_begin, n, MSG_NOSIGNAL | MSG_DONTWAIT);
-	if (sent < 0 && errno != EAGAIN && errno != EINTR) {
-		e->anew = true; /* hooks are called in pr_work only */
-		pr_due(e->pr, 0);
-		return;
-	}
-	size_t gone = sent > 0 ? (size_t)sent : 0;
-	e->sent_bytes += gone;
-	e->out_begin += gone;
-	if (e->out_begin == e->out_end)
-		queue_is_empty(e);
-	if (gone < n) {
-		e->blocked = true;
-		conn_want(e->conn, EPOLLIN | EPOLLOUT);
+	while (e->state == PEER_OPEN && !e->blocked && !e->anew && pr_queue_bytes(&e->out) > 0) {
+		struct rt_slice next = pr_queue_peek(&e->out);
+		ssize_t sent = send(e->conn->fd, next.p, next.len, MSG_NOSIGNAL | MSG_DONTWAIT);
+		if (sent < 0 && errno != EAGAIN && errno != EINTR) {
+			e->anew = true; /* hooks are called in pr_work only */
+			pr_due(e->pr, 0);
+			return;
+		}
+		size_t gone = sent > 0 ? (size_t)sent : 0;
+		e->sent_bytes += gone;
+		pr_queue_consume(&e->out, gone);
+		if (gone < next.len) {
+			e->blocked = true;
+			conn_want(e->conn, EPOLLIN | EPOLLOUT);
+		}
 	}
 }

@@ -9,6 +9,7 @@
 
 #include "daemon/transport/pr.h"
 #include "daemon/transport/pr_name.h"
+#include "daemon/transport/pr_queue.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_rand.h"
@@ -34,6 +35,7 @@ struct conn {
 	int fd;
 	int64_t by_ms; /* to be open */
 	int64_t calm_ms; /* when the kernel was last told not to answer each message */
+	int64_t progress_ms; /* when the hook `receiving` was last called */
 	/* what was read and not handed out is [begin, end) */
 	uint8_t *in;
 	size_t in_cap, in_begin, in_end;
@@ -80,9 +82,7 @@ struct peer {
 	bool told_away;     /* that it cannot be reached */
 	struct rt_err reason;
 
-	/* what is on its way is [begin, end) */
-	uint8_t *out;
-	size_t out_cap, out_begin, out_end;
+	struct pr_queue out;
 	bool blocked; /* the kernel takes no more for now */
 
 	uint64_t sent_bytes, received_bytes, connects;

@@ -109,7 +109,7 @@ static void begin(struct side *s, uint32_t id)
 		.frame_bytes = 64 << 20,
 		.queue_bytes = 256 << 20,
 		.connect_ms = 5000,
-		.hooks = { s, on_hello, on_connected, on_lost, on_received, on_trouble } };
+		.hooks = { s, on_hello, on_connected, on_lost, on_received, on_trouble, NULL } };
 	struct rt_err err;
 	if (pr_new(&config, &s->pr, &err) != 0) {
 		fprintf(stderr, "%s\n", err.text);

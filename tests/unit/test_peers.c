@@ -31,6 +31,7 @@ struct node {
 	uint32_t id;
 	struct rt_buf log; /* "connected 2", "lost 2", "gone 2", "trouble 2: ...", one a line */
 	struct rt_buf received; /* sender, then the message; a line each */
+	uint32_t partial_from; /* who last sent part of a message */
 	uint64_t received_bytes;
 	uint32_t received_crc; /* of all of them */
 	const char *refuses;   /* every hello, for this reason */
@@ -112,6 +113,11 @@ static void on_received(void *arg, uint32_t from, struct rt_slice message)
 		n->on_received(n, from);
 }
 
+static void on_receiving(void *arg, uint32_t from)
+{
+	((struct node *)arg)->partial_from = from;
+}
+
 static void on_trouble(void *arg, uint32_t peer, const char *text)
 {
 	rt_buf_fmt(&((struct node *)arg)->log, "trouble %u: %s\n", (unsigned)peer, text);
@@ -137,7 +143,8 @@ static struct node *begin(uint32_t id, uint16_t port, uint32_t queue_bytes)
 		.frame_bytes = frame_bytes,
 		.queue_bytes = queue_bytes,
 		.connect_ms = 60000,
-		.hooks = { n, on_hello, on_connected, on_lost, on_received, on_trouble },
+		.hooks = { n, on_hello, on_connected, on_lost, on_received, on_trouble,
+			on_receiving },
 	};
 	struct rt_err err = { 0 };
 	int r = pr_new(&config, &n->pr, &err);
@@ -362,6 +369,42 @@ START_TEST(test_hello_again)
 END_TEST
 
 /* Who does not read is given up when too much waits; one message more than the bound is still taken alone. */
+static void count_release(void *count) { ++*(unsigned *)count; }
+
+/* It is larger than the queue, keeps its place in the order, and is noticed while it arrives. */
+START_TEST(test_shared_body)
+{
+	struct node *a, *b;
+	pair(&a, &b);
+	end(a);
+	a = begin(1, 0, 1 << 20);
+	knows(a, b, "127.0.0.1");
+	until(pr_connected(a->pr, 2));
+	unsigned released = 0;
+	uint8_t *bytes = rt_calloc(1, FRAME_BYTES);
+	struct pr_shared body = { rt_slice_of(bytes, FRAME_BYTES - 4), count_release, &released };
+	uint64_t before = b->received_bytes;
+	b->partial_from = 0;
+	send_text(a, 2, "first");
+	pr_send_shared(a->pr, 2, rt_slice_str("head"), &body);
+	send_text(a, 2, "last");
+	until(has(&b->received, "last"));
+	ck_assert_uint_eq(b->received_bytes, before + FRAME_BYTES + strlen("firstlast"));
+	ck_assert_uint_eq(b->partial_from, 1);
+	ck_assert_uint_eq(released, 1);
+	ck_assert(!has(&a->log, "lost"));
+
+	pr_send_shared(a->pr, 7, rt_slice_str("head"), &body); /* no such server */
+	ck_assert_uint_eq(released, 2);
+	for (int i = 0; i < 3; i++) /* the third is one too many */
+		pr_send_shared(a->pr, 2, rt_slice_str("head"), &body);
+	ck_assert(!pr_connected(a->pr, 2));
+	until(released == 5);
+	rt_free(bytes);
+	end_all();
+}
+END_TEST
+
 START_TEST(test_too_much)
 {
 	struct node *a, *b;
@@ -663,7 +706,7 @@ START_TEST(test_wrong_frames)
 		const char *why;
 	} wrong[] = {
 		{ 4, 1, "checksum mismatch in a frame of 4 bytes" },
-		{ 3, 0, "wrong checksum" },
+		{ 3, 0, "checksum mismatch" },
 		{ FRAME_BYTES + 1, 0, "invalid frame length 8388609 (the maximum is 8388608 bytes)" },
 		{ 0, 0, "invalid frame length 0" },
 	};
@@ -875,6 +918,7 @@ static Suite *suite(void)
 	tcase_add_test(t, test_gone_although_the_first_packet_is_lost);
 	tcase_add_test(t, test_no_pause_for_who_is_there);
 	tcase_add_test(t, test_hello_again);
+	tcase_add_test(t, test_shared_body);
 	tcase_add_test(t, test_too_much);
 	tcase_add_test(t, test_refused_hello);
 	tcase_add_test(t, test_wrong_server);
