@@ -44,10 +44,10 @@ static int put_aside(const char *dir, const char *name, int number, int *inout_c
 		if (rc == 0)
 			rc = rename(from, to);
 		if (rc != 0)
-			fprintf(stderr, "pandod: %s cannot be put aside as %s: %s\n", from, to,
+			fprintf(stderr, "pandod: cannot move %s to %s: %s\n", from, to,
 				strerror(errno));
 		else
-			printf("%s is now %s\n", from, to);
+			printf("moved %s to %s\n", from, to);
 		*inout_count += rc == 0;
 	}
 	free(to);
@@ -76,7 +76,7 @@ static bool take_folder(const struct run_conf *conf, int ret_lock_fds[2])
 {
 	struct rt_err err;
 	if (access(conf->data_dir, F_OK) != 0) {
-		fprintf(stderr, "pandod: %s: there is no such data folder\n", conf->data_dir);
+		fprintf(stderr, "pandod: %s: no such data directory\n", conf->data_dir);
 		return false;
 	}
 	if (folder_open(conf, ret_lock_fds, &err) != 0) {
@@ -102,8 +102,9 @@ static bool log_is_elsewhere(const struct run_conf *conf)
 	if (said || is_there(log_dir, "log") || !is_there(dir, "state.db"))
 		return false;
 	fprintf(stderr,
-		"pandod: %s: there is no log here, and it has to go aside with the state file: say where it "
-		"is, with --set dataLogDir=DIR; if there is none any more, with --set dataLogDir=%s\n",
+		"pandod: %s: no log found, and the log must be quarantined together with the state "
+		"file; give its location with --set dataLogDir=DIR, or, if the log is lost, use --set "
+		"dataLogDir=%s\n",
 		log_dir, dir);
 	return true;
 }
@@ -122,9 +123,10 @@ int set_data_aside(const struct run_conf *conf)
 		rc = put_aside(conf->data_dir, names[i], number, &count);
 	if (rc == 0)
 		printf(count == 0
-				? "%s: there is nothing to put aside\n"
-				: "%s: the next start gets the data anew from the other servers; remove what was put "
-				  "aside when nobody wants to look at it any more\n",
+				? "%s: nothing to quarantine\n"
+				: "%s: data quarantined; this server will resync from the other "
+				  "members at its next start. Delete the quarantined files when you no "
+				  "longer need them\n",
 			conf->data_dir);
 	return rc == 0 ? 0 : 1;
 }
@@ -237,7 +239,8 @@ static int read_old(struct anew *a)
 	a->index = node_applied_index(r->node);
 	if (rc == 0 && !needs_others(a))
 		rc = rt_err_set(a->err, PANDO_EINVAL,
-			"%s: this server decides alone as it is, and needs no new ensemble: start it",
+			"%s: this server is already a quorum by itself and does not need "
+			"--new-ensemble; start it normally",
 			r->conf->data_dir);
 	if (rc != 0)
 		return rc;
@@ -257,7 +260,7 @@ static int copy_file(struct anew *a, struct store_take *take)
 	int file = dir >= 0 ? r->fs->ops->open(r->fs->ctx, dir, STORE_DB_NAME, false) : -1;
 	uint8_t *bytes = rt_alloc(COPY_BYTES);
 	if (rc == 0 && file < 0)
-		rc = rt_err_set(a->err, PANDO_EIO, "%s/%s: cannot be read", r->conf->data_dir,
+		rc = rt_err_set(a->err, PANDO_EIO, "%s/%s: cannot open the file for reading", r->conf->data_dir,
 			STORE_DB_NAME);
 	for (uint64_t offset = 0; rc == 0;) {
 		int64_t n = r->fs->ops->pread(r->fs->ctx, file, bytes, COPY_BYTES, offset);
@@ -321,7 +324,7 @@ static int rename_file(struct data *r, const char *from, const char *to, struct 
 	if (dir >= 0)
 		r->fs->ops->close(r->fs->ctx, dir);
 	return rc == 0 ? 0
-		       : rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot become %s: %s",
+		       : rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot rename to %s: %s",
 				 r->conf->data_dir, from, to, store_file_text(rc));
 }
 
@@ -339,11 +342,13 @@ static int begin_log(struct data *r, const struct disk_meta *m, int number, stru
 	memcpy(o.ids.ensemble_id, m->ensemble_id, sizeof o.ids.ensemble_id);
 	memcpy(o.ids.folder_id, m->folder_id, sizeof o.ids.folder_id);
 	if (getrandom(&o.seed, sizeof o.seed, 0) != (ssize_t)sizeof o.seed)
-		return rt_err_set(ret_err, PANDO_EIO, "the kernel gives no random bytes");
+		return rt_err_set(ret_err, PANDO_EIO, "cannot get random bytes from the kernel");
 	int rc = store_log_open(r->fs, r->log_dir, &o, &log, &tail, ret_err);
 	if (rc == PANDO_EINVAL) {
 		if (put_aside(run_conf_log_dir(r->conf), "log", number, &count) != 0)
-			return rt_err_set(ret_err, PANDO_EIO, "the old log is in the way");
+			return rt_err_set(ret_err, PANDO_EIO,
+				"cannot quarantine the old log; fix the error above and run this "
+				"command again");
 		rc = store_log_open(r->fs, r->log_dir, &o, &log, &tail, ret_err);
 	}
 	if (rc != 0)
@@ -380,7 +385,8 @@ static int give_to_owner(const struct data *r, int lock_fd, struct rt_err *ret_e
 	int rc =
 		done ? 0
 		     : rt_err_set(ret_err, PANDO_EACCES,
-			       "%s and what is in %s cannot be given to the owner of the lock there: %s",
+			       "cannot change the owner of %s and the files in %s to the owner of the "
+			       "lock file: %s",
 			       file, r->log_dir, strerror(errno));
 	if (d != NULL)
 		closedir(d);
@@ -408,7 +414,9 @@ static int put_in_place(struct data *r, int lock_fd, struct rt_err *ret_err)
 		rc = give_to_owner(r, lock_fd, ret_err);
 	for (size_t i = 0; rc == 0 && i < sizeof names / sizeof names[0]; i++)
 		if (put_aside(r->conf->data_dir, names[i], number, &count) != 0)
-			rc = rt_err_set(ret_err, PANDO_EIO, "the old state file is in the way");
+			rc = rt_err_set(ret_err, PANDO_EIO,
+				"cannot quarantine the old state file; fix the error above and run "
+				"this command again");
 	return rc != 0 ? rc : rename_file(r, FOLDER_ANEW_NAME, STORE_DB_NAME, ret_err);
 }
 
@@ -419,10 +427,11 @@ static void say_what_is_there(const struct anew *a)
 	struct tm tm;
 	if (gmtime_r(&s, &tm) != NULL)
 		strftime(text, sizeof text, "%F %T", &tm);
-	printf("this server has entries up to 0x%llx, the last of %s UTC, and all of them count now\n"
-	       "LOST is what a majority without it had acknowledged since then%s\n",
+	printf("this server has entries up to 0x%llx, the last written at %s UTC; all of them are now "
+	       "committed\n"
+	       "LOST: any later writes that the other members acknowledged without this server%s\n",
 		(unsigned long long)a->index, text,
-		a->lacks ? "; and what it had lost itself, and not got back yet" : "");
+		a->lacks ? ", and entries that this server had lost and not yet resynced" : "");
 }
 
 static int make_new(struct data *r, struct rt_err *ret_err)
@@ -430,8 +439,8 @@ static int make_new(struct data *r, struct rt_err *ret_err)
 	struct anew a = { .data = r, .err = ret_err };
 	if (folder_differs(r->fs, r->conf->data_dir) != 0)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: this state was not what the majority of its ensemble had, so nothing begins from "
-			"it: take another server's",
+			"%s: this server diverged from the majority of its ensemble, so its data "
+			"cannot start a new one; use another member's data directory",
 			r->conf->data_dir);
 	int rc = copy_settle(r, ret_err);
 	if (rc != 0)
@@ -440,7 +449,7 @@ static int make_new(struct data *r, struct rt_err *ret_err)
 			(ssize_t)sizeof a.ids.ensemble_id ||
 		getrandom(&a.ids.folder_id, sizeof a.ids.folder_id, 0) !=
 			(ssize_t)sizeof a.ids.folder_id)
-		return rt_err_set(ret_err, PANDO_EIO, "the kernel gives no random bytes");
+		return rt_err_set(ret_err, PANDO_EIO, "cannot get random bytes from the kernel");
 	r->fold = store_fold_new();
 	feed_init(&a.batch);
 	rc = read_old(&a);
@@ -469,16 +478,17 @@ int begin_new_ensemble(const struct run_conf *conf)
 	if (rc == 0)
 		rc = put_in_place(&data, lock_fds[0], &err);
 	if (rc == 0)
-		printf("%s: a new ensemble begins with this server: start it first, then the others, with "
-		       "empty folders; who comes with data of the old ensemble is refused\n",
+		printf("%s: created a new ensemble with this server as its only member. Start it "
+		       "first, then the others with empty data directories; servers with data from the "
+		       "old ensemble are rejected\n",
 			conf->data_dir);
 	else
 		fprintf(stderr, "pandod: %s\n", err.text);
 	if (rc == PANDO_ECORRUPT)
 		fprintf(stderr,
-			"If there is no backup: %sstart and stop this server once, as a member of its ensemble, "
-			"which puts the damage aside; then run this again\n",
-			access(data.log_dir, F_OK) == 0 ? "" : "make that folder, empty; ");
+			"If there is no backup: %sstart and stop this server once as a member of its "
+			"ensemble, which quarantines the corrupt files, then run this command again\n",
+			access(data.log_dir, F_OK) == 0 ? "" : "create the log directory empty, ");
 	data_done(&data);
 	return rc == 0 ? 0 : 1;
 }

@@ -105,14 +105,14 @@ static int check_state(struct check *c)
 	const struct disk_meta *m = &c->meta.meta;
 	if (m->format > DISK_STATE_FORMAT || m->level > DISK_LEVEL)
 		return say_damage(c,
-			"state.db: written by a newer pandod, in a format or for a level that this one "
-			"does not know: look at it with that one");
+			"state.db: written by a newer version of pandod, with an unknown format or "
+			"feature version; check it with that version");
 	rc = store_db_verify(c->db, db_damage, c, &counts, &c->err);
 	if (rc != 0 && rc != PANDO_ECORRUPT) {
 		printf("%s\n", c->err.text);
 		return UNREADABLE;
 	}
-	printf("state file: index 0x%llx, %llu nodes, %llu sessions, %llu lists, digest %016llx\n",
+	printf("state file: index 0x%llx, %llu nodes, %llu sessions, %llu ACLs, digest %016llx\n",
 		(unsigned long long)m->applied_index, (unsigned long long)counts.nodes,
 		(unsigned long long)counts.sessions, (unsigned long long)counts.lists,
 		(unsigned long long)m->digest);
@@ -128,7 +128,7 @@ static int check_state(struct check *c)
 	state_free(c->state);
 	c->state = NULL;
 	return say_damage(c,
-		"state.db: its rows contradict each other or their digest: some are missing, or too many");
+		"state.db: rows are missing or unexpected: they contradict each other or the digest");
 }
 
 static void log_report(void *arg, const struct store_log_report *r)
@@ -142,8 +142,8 @@ static void log_report(void *arg, const struct store_log_report *r)
 	else if (r->kind == STORE_LOG_REPORT_SPARE)
 		printf("log: %s: spare, %llu bytes\n", r->file, (unsigned long long)r->file_bytes);
 	else if (r->kind == STORE_LOG_REPORT_TORN)
-		printf("log: %s: offset %llu: %llu bytes were written but not confirmed before the end; a start "
-		       "cuts them off\n",
+		printf("log: %s: offset %llu: torn tail of %llu bytes that were never acknowledged; "
+		       "the next start truncates it\n",
 			r->file, (unsigned long long)r->offset, (unsigned long long)r->torn_bytes);
 	else if (r->code == PANDO_EIO || r->code == PANDO_EACCES)
 		printf("%s\n",
@@ -202,7 +202,7 @@ static int check_log(struct check *c)
 	o.arg = c;
 	int rc = store_log_verify(&store_fs_posix, c->log_dir, &o, log_report, c, &tail, &c->err);
 	if (rc != 0 && !c->meta.found)
-		printf("there is no state.db in %s, or an empty one\n", c->conf->data_dir);
+		printf("state.db is missing or empty in %s\n", c->conf->data_dir);
 	if (rc == 0 || c->damaged)
 		return c->damaged ? DAMAGED : WELL;
 	printf("%s\n", c->err.text);
@@ -232,7 +232,7 @@ static int look(const struct run_conf *conf, FILE *out)
 {
 	struct rt_err err;
 	if (access(conf->data_dir, R_OK | X_OK) != 0) {
-		fprintf(out, "%s: no data folder that can be read\n", conf->data_dir);
+		fprintf(out, "%s: the data directory does not exist or is not readable\n", conf->data_dir);
 		return -1;
 	}
 	int fd = folder_look(conf, &err);
@@ -265,9 +265,10 @@ int check_data(const struct run_conf *conf)
 	status = log_status > status ? log_status : status;
 	uint64_t differs = folder_differs(&store_fs_posix, conf->data_dir);
 	if (differs != 0) {
-		printf("DAMAGED %s: after entry 0x%llx this state was not what the majority of its ensemble had\n"
-		       "no server serves this folder: put its data aside with --set-aside, and the others "
-		       "fill it anew\n",
+		printf("DAMAGED %s: this server diverged from the majority of its ensemble at entry "
+		       "0x%llx\n"
+		       "this data directory will not be served: quarantine it with --set-aside, and "
+		       "the server will resync from the other members\n",
 			FOLDER_DIFFERS_NAME, (unsigned long long)differs);
 		status = status == WELL ? DAMAGED : status;
 	} else if (status == WELL) {
@@ -279,13 +280,15 @@ int check_data(const struct run_conf *conf)
 			(unsigned long long)c.batch.mark.term, (unsigned long long)n.nodes,
 			(unsigned long long)c.batch.mark.digest);
 	} else if (c.pages && !c.damaged && log_status == WELL) {
-		printf("every row and the log are whole, and nothing is lost: keep a copy of this folder, and mend it "
-		       "with 'sqlite3 %s/state.db VACUUM', or, in an ensemble, with --set-aside\n",
+		printf("all rows and the log are intact, and nothing is lost: copy this directory, "
+		       "then repair it with 'sqlite3 %s/state.db VACUUM' or, in an ensemble, with "
+		       "--set-aside\n",
 			conf->data_dir);
 	} else {
 		printf(status == DAMAGED
-				? "this folder is damaged: keep it, and restore the whole of it from one backup\n"
-				: "this folder could not be read\n");
+				? "this data directory is corrupt: keep a copy, and restore the whole "
+				  "directory from one backup\n"
+				: "this data directory could not be read\n");
 	}
 	check_done(&c);
 	close(lock_fd);

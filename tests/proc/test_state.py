@@ -544,7 +544,7 @@ def torn_tail(t):
                 # It was the end of the session that took the snapshot: the tree is the same.
                 said = started_like(t, copy, before, what, LAZY)
                 t.ok(junk is not None or "cut off" in said, "%s: it says so: %r" % (what, said))
-                t.ok(junk is not None or "not confirmed" in out, "%s: check: %r" % (what, out))
+                t.ok(junk is not None or "torn tail" in out, "%s: check: %r" % (what, out))
     with_folder(t, LAZY, look, end="kill")
 
 
@@ -566,11 +566,11 @@ def rot_in_log(t):
                     what = "%s of %s" % (what, name)
                     if old and at >= 4096:
                         # The state file has all of it: a start does not need it, and a check finds it.
-                        check(t, copy, 1, what, [name, "restore the whole folder", "byte"])
+                        check(t, copy, 1, what, [name, "from one backup", "byte"])
                         started_like(t, copy, before, what)
                         continue
-                    err = refused(t, copy, what, [name, "restore the whole folder", "byte"])
-                    t.ok(re.search(r"byte \d+, where entry \d+|bytes 0 to", err),
+                    err = refused(t, copy, what, [name, "from one backup", "byte"])
+                    t.ok(re.search(r"byte \d+, at or just before entry \d+|bytes 0 to", err),
                          "%s: file, byte and entry: %r" % (what, err))
                     place = re.search(r"byte (\d+)", err)
                     t.ok(place is None or int(place.group(1)) <= at, "%s: byte %r is not behind %d"
@@ -580,7 +580,7 @@ def rot_in_log(t):
             refused(t, copy, "cut short", [os.path.basename(files[0]), "500000", "incomplete"])
         with copied(data) as copy:
             patch(os.path.join(copy, "log", os.path.basename(files[-1])), 4096, b"\0" * 8192)
-            refused(t, copy, "zeros", [os.path.basename(files[-1]), "restore the whole folder"])
+            refused(t, copy, "zeros", [os.path.basename(files[-1]), "from one backup"])
     with_folder(t, BUSY, look, recycle=3)
 
 
@@ -693,11 +693,11 @@ def missing_files(t):
             refused(t, copy, "a file from the middle", [names[1], "missing"])
         with copied(data) as copy:
             os.unlink(os.path.join(copy, "log", names[-1]))
-            refused(t, copy, "the last file", ["restore the whole folder"])
+            refused(t, copy, "the last file", ["from one backup"])
         with copied(data) as copy:
             for name in names:
                 os.unlink(os.path.join(copy, "log", name))
-            refused(t, copy, "all files", ["no log file", "restore the whole folder"])
+            refused(t, copy, "all files", ["no log segments", "from one backup"])
         with copied(data) as copy:
             shutil.rmtree(os.path.join(copy, "log"))
             refused(t, copy, "the log's folder", ["/log", "dataLogDir", "from one backup"])
@@ -790,7 +790,8 @@ def newer_formats(t):
                     seal_meta(db, **{column: 9})
                     if column == "format":
                         db.execute("PRAGMA user_version = 9")
-                refused(t, copy, "a newer " + column, ["state.db", "newer", column, "9"])
+                refused(t, copy, "a newer " + column,
+                        ["state.db", "newer", column.replace("level", "feature version"), "9"])
         with copied(data) as copy:
             with database(os.path.join(copy, "state.db")) as db:
                 seal_meta(db)

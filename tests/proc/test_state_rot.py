@@ -66,7 +66,7 @@ def rot_underneath(t):
         t.ok(inner > 1, "%d pages between the root and the rows" % inner)
         acked = written_until_it_ends(t, s, paths, 900, 100)
         last = [line for line in s.stderr().splitlines() if line][-1]
-        for text in ("pandod exiting", "state.db: at byte", "nothing was written since", "--check-data"):
+        for text in ("pandod exiting", "state.db: data at byte", "nothing has been written since", "--check-data"):
             t.ok(text in last, "%r in the last line: %r" % (text, last))
         check(t, s.data, 1, "damaged", ["out of order", "nothing is lost", "VACUUM"])
         with contextlib.closing(sqlite3.connect(path)) as db:
@@ -89,7 +89,7 @@ def rot_in_wal(t):
             patch(os.path.join(s.data, "state.db-wal"), 32 + 24 + 2000, os.urandom(8))
         acked = written_until_it_ends(t, s, paths, 20000, 5, rot)
         last = [line for line in s.stderr().splitlines() if line][-1]
-        for text in ("pandod exiting", "state.db-wal: at byte", "nothing is lost"):
+        for text in ("pandod exiting", "state.db-wal: data at byte", "nothing is lost"):
             t.ok(text in last, "%r in the last line: %r" % (text, last))
         s.start()
         nothing_lost(t, s, acked)

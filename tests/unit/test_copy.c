@@ -203,7 +203,7 @@ START_TEST(test_rot_is_not_copied)
 	sim_disk_flip(&a.disk, STORE_DB_NAME, st.bytes - 2000, 3);
 	uint8_t byte; /* another one of that page */
 	ck_assert_int_eq(store_copy_read(copy, st.bytes - 1, &byte, 1, &err), PANDO_ECORRUPT);
-	ck_assert_ptr_nonnull(strstr(err.text, STORE_DB_NAME ": at byte"));
+	ck_assert_ptr_nonnull(strstr(err.text, STORE_DB_NAME ": data at byte"));
 	ck_assert_int_eq(store_db_error(a.db)->code, PANDO_ECORRUPT);
 	struct store_cut *cut = db_model_step(&a.model, 5);
 	ck_assert_int_eq(store_db_write(a.db, cut, &err), PANDO_ECORRUPT);

@@ -538,8 +538,7 @@ END_TEST
 static bool of_a_sync(const struct rt_err *e)
 {
 	return e->code == PANDO_EIO &&
-	       (strstr(e->text, "cannot sync") != NULL || strstr(e->text, "durable") != NULL ||
-		       strstr(e->text, "cannot remove") != NULL);
+	       (strstr(e->text, "cannot sync") != NULL || strstr(e->text, "cannot remove") != NULL);
 }
 
 static void fail_each(int rc, bool all)

@@ -410,7 +410,7 @@ START_TEST(test_mark_confirms_the_last_batch)
 	store_log_close(log);
 	sim_disk_flip(&d, three_names[0], second + 50, 1);
 	must_refuse(&d, PANDO_ECORRUPT,
-		"log-0000000000000001: damaged at byte 4264, where entry 2 stood");
+		"log-0000000000000001: corrupt at byte 4264, at or just before entry 2");
 	sim_disk_done(&c);
 	sim_disk_done(&d);
 }
@@ -433,7 +433,7 @@ START_TEST(test_mark_at_a_seam)
 		OK(store_log_stop(log));
 		store_log_close(log);
 		sim_disk_flip(&d, three_names[0], DISK_SEGMENT_HEADER_BYTES + 5000, 0);
-		must_refuse(&d, PANDO_ECORRUPT, "log-0000000000000001: damaged at byte 4096");
+		must_refuse(&d, PANDO_ECORRUPT, "log-0000000000000001: corrupt at byte 4096");
 		sim_disk_done(&d);
 	}
 }
@@ -480,7 +480,7 @@ START_TEST(test_lost_end_after_an_orderly_end)
 		store_log_close(log);
 		sim_disk_poke(&d, name, sector, zeros, sizeof zeros);
 		if (sector + 2 * sizeof zeros < SEGMENT)
-			must_refuse(&d, PANDO_ECORRUPT, "damaged at byte");
+			must_refuse(&d, PANDO_ECORRUPT, "corrupt at byte");
 		sim_disk_done(&d);
 	}
 }
@@ -596,7 +596,7 @@ START_TEST(test_older_life_is_not_read)
 	ck_assert_int_eq(
 		store_log_open(&fs, PATH, &o, &log, &history_tail, &history_err), PANDO_ECORRUPT);
 	ck_assert_ptr_nonnull(
-		strstr(history_err.text, "log-0000000000000001: this log file is missing"));
+		strstr(history_err.text, "log-0000000000000001: log segment is missing"));
 	sim_disk_done(&d);
 }
 END_TEST
@@ -633,37 +633,37 @@ START_TEST(test_refusals)
 	case 1:
 		poke_header(&d, a, 52, other, sizeof other);
 		must_refuse(&d, PANDO_EINVAL,
-			"log-0000000000000001: this file belongs to another folder");
+			"log-0000000000000001: this file belongs to another data directory");
 		break;
 	case 2:
 		poke_header(&d, a, 68, four, 4);
-		must_refuse(&d, PANDO_EINVAL, "belongs to server 2, and this is server 3");
+		must_refuse(&d, PANDO_EINVAL, "belongs to server 2, but this is server 3");
 		break;
 	case 3:
 		poke_header(&d, c, 12, four, 4);
-		must_refuse(&d, PANDO_EFORMAT, "log-0000000000000003: format 2");
+		must_refuse(&d, PANDO_EFORMAT, "log-0000000000000003: log format 2");
 		break;
 	case 4:
 		sim_disk_remove(&d, b);
-		must_refuse(&d, PANDO_ECORRUPT, "log-0000000000000002: this log file is missing");
+		must_refuse(&d, PANDO_ECORRUPT, "log-0000000000000002: log segment is missing");
 		break;
 	case 5:
 		sim_disk_remove(&d, a);
-		must_refuse(&d, PANDO_ECORRUPT, "log-0000000000000001: this log file is missing");
+		must_refuse(&d, PANDO_ECORRUPT, "log-0000000000000001: log segment is missing");
 		break;
 	case 6:
 		sim_disk_rename(&d, c, "log-0000000000000004");
 		sim_disk_rename(&d, b, c);
 		sim_disk_rename(&d, "log-0000000000000004", b);
-		must_refuse(&d, PANDO_ECORRUPT, "by its header its name is log-0000000000000003");
+		must_refuse(&d, PANDO_ECORRUPT, "the header belongs to log-0000000000000003");
 		break;
 	case 7:
 		sim_disk_cut(&d, c, SEGMENT - 1);
-		must_refuse(&d, PANDO_ECORRUPT, "has 8191 bytes, and by its header 8192");
+		must_refuse(&d, PANDO_ECORRUPT, "has 8191 bytes but its header says 8192");
 		break;
 	case 8:
 		sim_disk_cut(&d, a, 100);
-		must_refuse(&d, PANDO_ECORRUPT, "cut short");
+		must_refuse(&d, PANDO_ECORRUPT, "truncated");
 		break;
 	}
 	verify_as_open(&d, true);
@@ -759,8 +759,8 @@ START_TEST(test_verification_of_several)
 	ck_assert_uint_eq(r.kinds[STORE_LOG_REPORT_SEGMENT], 4);
 	ck_assert_uint_eq(r.kinds[STORE_LOG_REPORT_TORN], 1);
 	ck_assert_uint_eq(r.kinds[STORE_LOG_REPORT_SPARE], 2);
-	ck_assert_ptr_nonnull(strstr(r.err.text, "log-000000000000000d: this log file is missing"));
-	ck_assert_ptr_nonnull(strstr(r.text, "log-000000000000000b: damaged at byte 4096"));
+	ck_assert_ptr_nonnull(strstr(r.err.text, "log-000000000000000d: log segment is missing"));
+	ck_assert_ptr_nonnull(strstr(r.text, "log-000000000000000b: corrupt at byte 4096"));
 	ck_assert_uint_eq(r.tail.last_index, st.last_index - 1);
 	sim_disk_done(&c);
 	sim_disk_done(&d);
@@ -826,15 +826,15 @@ START_TEST(test_gap_to_the_state_file)
 	switch (_i) {
 	case 0:
 		history.have = first - 2;
-		must_refuse(&d, PANDO_ECORRUPT, "log-000000000000000a: this log file is missing");
+		must_refuse(&d, PANDO_ECORRUPT, "log-000000000000000a: log segment is missing");
 		break;
 	case 1:
 		history.have = 0;
-		must_refuse(&d, PANDO_ECORRUPT, "all from entry 1 on is needed");
+		must_refuse(&d, PANDO_ECORRUPT, "needs the log from entry 1 on");
 		break;
 	case 2:
 		history.have++;
-		must_refuse(&d, PANDO_ECORRUPT, "the log ends with entry");
+		must_refuse(&d, PANDO_ECORRUPT, "the log ends at entry");
 		break;
 	case 3: /* an unconfirmed tail is confirmed by the state file */
 		log = must_open(&d);
@@ -849,11 +849,11 @@ START_TEST(test_gap_to_the_state_file)
 		history.have++;
 		sim_disk_flip(&d, "log-000000000000000d", log->written - 10, 0);
 		store_log_close(log);
-		must_refuse(&d, PANDO_ECORRUPT, "log-000000000000000d: the log ends with entry");
+		must_refuse(&d, PANDO_ECORRUPT, "log-000000000000000d: the log ends at entry");
 		break;
 	case 4:
 		history.have_term = 7;
-		must_refuse(&d, PANDO_ECORRUPT, "of term 2 in it, but of term 7 in the state file");
+		must_refuse(&d, PANDO_ECORRUPT, "term 2 in the log but term 7 in the state file");
 		break;
 	case 5: /* all of them */
 		for (uint64_t life = 1; life < 20; life++) {
@@ -861,11 +861,11 @@ START_TEST(test_gap_to_the_state_file)
 			store_log_name(life, name);
 			sim_disk_remove(&d, name);
 		}
-		must_refuse(&d, PANDO_ECORRUPT, "there is no log file, but the state file has");
+		must_refuse(&d, PANDO_ECORRUPT, "no log segments found, but the state file has");
 		break;
 	case 6: /* the newest */
 		sim_disk_remove(&d, "log-000000000000000d");
-		must_refuse(&d, PANDO_ECORRUPT, "log-000000000000000c: the log ends with entry");
+		must_refuse(&d, PANDO_ECORRUPT, "log-000000000000000c: the log ends at entry");
 		break;
 	case 7: /* what took entries back is lost, and what was taken back is still there */
 		log = must_open(&d);
@@ -876,7 +876,7 @@ START_TEST(test_gap_to_the_state_file)
 		history.have_term = 4;
 		sim_disk_flip(&d, "log-000000000000000d", log->written - 10, 0);
 		store_log_close(log);
-		must_refuse(&d, PANDO_ECORRUPT, "of term 2 in it, but of term 4 in the state file");
+		must_refuse(&d, PANDO_ECORRUPT, "term 2 in the log but term 4 in the state file");
 		break;
 	}
 	verify_as_open(&d, true);
@@ -981,7 +981,7 @@ START_TEST(test_full_disk)
 	ck_assert_uint_eq(sim_disk_pending_bytes(&d), 0); /* what was taken is synced */
 	ck_assert_int_eq(
 		store_log_prepare_spare(&fs, PATH, SEGMENT, true, &history_err), PANDO_ENOSPC);
-	ck_assert_ptr_nonnull(strstr(history_err.text, "spare.log: cannot prepare a log segment"));
+	ck_assert_ptr_nonnull(strstr(history_err.text, "spare.log: cannot preallocate a log segment"));
 	ck_assert_int_eq(add(log, 25), PANDO_ENOSPC);
 	ck_assert_int_eq(add_hard_state(log, 1, 1), PANDO_ENOSPC);
 	/* nor an entry that would take others back, though its index is there already */
@@ -1039,7 +1039,7 @@ START_TEST(test_empty_folders)
 	struct reports r;
 	ck_assert_int_eq(verify(&d, &r), PANDO_ENOENT);
 	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, true, &history_err));
-	must_refuse(&d, PANDO_ECORRUPT, "no log file");
+	must_refuse(&d, PANDO_ECORRUPT, "no log segments");
 	verify_as_open(&d, true);
 	sim_disk_done(&d);
 }
@@ -1055,7 +1055,7 @@ START_TEST(test_segment_out_of_place)
 	store_log_close(log);
 	uint8_t chain[4] = { 1, 2, 3, 4 };
 	poke_header(&d, three_names[1], 88, chain, sizeof chain);
-	must_refuse(&d, PANDO_ECORRUPT, "log-0000000000000001: damaged at byte");
+	must_refuse(&d, PANDO_ECORRUPT, "log-0000000000000001: corrupt at byte");
 	sim_disk_done(&d);
 }
 END_TEST

@@ -120,8 +120,8 @@ static bool mend(struct sim_disk *d, uint64_t seed, bool deep, uint64_t *ret_las
 	if (tail.damaged)
 		ck_assert_int_eq(history_err.code, PANDO_ECORRUPT);
 	/* nothing is lost that stood before the damage */
-	const char *where = tail.damaged ? strstr(history_err.text, "where entry ") : NULL;
-	uint64_t first_lost = where != NULL ? strtoull(where + strlen("where entry "), NULL, 10)
+	const char *where = tail.damaged ? strstr(history_err.text, "before entry ") : NULL;
+	uint64_t first_lost = where != NULL ? strtoull(where + strlen("before entry "), NULL, 10)
 					    : 0;
 	if (first_lost > history.have)
 		ck_assert_uint_eq(tail.last_index, first_lost - 1);

@@ -223,7 +223,7 @@ START_TEST(test_damage_is_not_read_back)
 		b.next = second + 1;
 		rc = store_log_read(log, second + 1, 40, 100000, take_entry, &b, &err);
 		ck_assert_int_eq(rc, PANDO_ECORRUPT);
-		ck_assert_ptr_nonnull(strstr(err.text, "log-0000000000000002: damaged at byte"));
+		ck_assert_ptr_nonnull(strstr(err.text, "log-0000000000000002: corrupt at byte"));
 		(void)read_back(log, 1, 40, 100000);
 		(void)read_back(log, third, 40, 100000);
 		OK(add_flush(log, 10));

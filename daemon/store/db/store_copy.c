@@ -69,7 +69,7 @@ int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *f
 	rc = copy_file(c, folder);
 	if (rc != 0) {
 		rt_free(c);
-		return rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot make it: %s", folder,
+		return rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot create: %s", folder,
 			STORE_COPY_NAME, store_file_text(rc));
 	}
 	c->places = rt_calloc(c->status.bytes / PAGE + 1, sizeof *c->places);
@@ -82,7 +82,7 @@ int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *f
 static void fail_aside(struct store_copy *c, int rc, const char *what)
 {
 	(void)rt_err_set(&c->err, store_file_code(rc),
-		"%s: cannot %s its copy for another server: %s", c->db->path, what,
+		"%s: cannot %s the snapshot for another member: %s", c->db->path, what,
 		store_file_text(rc));
 	copy_end(c);
 }
@@ -135,7 +135,7 @@ void store_copy_keep(struct store_copy *c, uint64_t offset, uint64_t end)
 
 void store_copy_give_up(struct store_copy *c)
 {
-	(void)rt_err_set(&c->err, PANDO_EAGAIN, "%s: was closed while it was copied", c->db->path);
+	(void)rt_err_set(&c->err, PANDO_EAGAIN, "%s: closed while a snapshot was being sent", c->db->path);
 	copy_end(c);
 }
 

@@ -15,9 +15,8 @@
 #define SCRATCH_BYTES (1u << 30)
 
 const char store_db_remedy[] =
-	"; do not write to this folder: keep a copy, see what --check-data says of it, and "
-	"restore a backup, or, if other servers of an ensemble have the data, use --set-aside; "
-	"--dump-data prints what can still be read";
+	"; do not write to this data directory: copy it, run --check-data, and restore a backup or, if "
+	"other members have the data, use --set-aside; --dump-data prints whatever is still readable";
 
 static int code_of(struct store_db *db, int rc)
 {
@@ -55,11 +54,11 @@ static const char *hint_of(int code)
 {
 	switch (code) {
 	case PANDO_ENOSPC:
-		return "; make room on its file system";
+		return "; free some space on its filesystem";
 	case PANDO_EBUSY:
-		return "; another process has it open: stop that one first";
+		return "; another process has it open: stop that process first";
 	case PANDO_EACCES:
-		return "; see to its owner and permissions";
+		return "; check its owner and permissions";
 	case PANDO_ECORRUPT:
 		return store_db_remedy;
 	default:
@@ -80,12 +79,12 @@ static int changed(const struct store_db *db, struct rt_err *ret_err)
 	const struct store_db_vfs *v = db->vfs;
 	bool wal = *v->changed_file != '\0';
 	return rt_err_set(ret_err, wal ? PANDO_EIO : PANDO_ECORRUPT,
-		"%s%s: at byte %llu is not what was written or read there before: the disk has lost or changed it, or "
-		"another program; %s; look for errors of the disk in the kernel's log",
+		"%s%s: data at byte %llu changed unexpectedly: the disk lost or corrupted it, or "
+		"another program wrote to the file; %s; check the kernel log for disk errors",
 		db->path, v->changed_file, (unsigned long long)v->changed_offset,
-		wal ? "nothing is lost: a start takes from the log what this file had"
-		    : "nothing was written since, and the log has what the file lacks: keep a copy of the folder, "
-		      "and see what --check-data says is to be done");
+		wal ? "nothing is lost: the next start replays these changes from the log"
+		    : "nothing has been written since, and the log has the newer entries: copy the "
+		      "data directory and run --check-data");
 }
 
 int store_db_fail(struct store_db *db, int rc, const char *what, struct rt_err *ret_err)
@@ -97,7 +96,7 @@ int store_db_fail(struct store_db *db, int rc, const char *what, struct rt_err *
 	if (v->changed_file != NULL) {
 		code = changed(db, &err);
 	} else if (code == PANDO_EAGAIN) {
-		(void)rt_err_set(&err, code, "%s: %s: stopped", db->path, what);
+		(void)rt_err_set(&err, code, "%s: %s: interrupted", db->path, what);
 	} else if (v->failed_what != NULL && (code == PANDO_EIO || code == PANDO_ENOSPC)) {
 		int sys = v->failed_errno;
 		(void)rt_err_set(&err, code, "%s%s: cannot %s at byte %lld: %s (%s; %s)%s",
@@ -225,7 +224,7 @@ static int drop_journal(struct store_db *db, struct rt_err *ret_err)
 	rt_free(name);
 	if (rc == SQLITE_OK || rc == SQLITE_IOERR_DELETE_NOENT)
 		return 0;
-	return store_db_fail(db, rc, "cannot remove the journal of its making", ret_err);
+	return store_db_fail(db, rc, "cannot remove the initial rollback journal", ret_err);
 }
 
 static int connect_once(struct store_db *db, int flags, struct rt_err *ret_err)
@@ -249,7 +248,7 @@ static int make_file(struct store_db *db, struct rt_err *ret_err)
 						     "PRAGMA auto_vacuum = NONE;"
 						     "PRAGMA encoding = 'UTF-8';"
 						     "PRAGMA journal_mode = WAL;",
-			"cannot make the file", ret_err);
+			"cannot create the file", ret_err);
 	store_db_disconnect(db);
 	return rc == 0 ? drop_journal(db, ret_err) : rc;
 }
@@ -312,7 +311,7 @@ static int look_at_header(
 	if (*ret_empty || app == STORE_DB_APPLICATION_ID)
 		return 0;
 	return rt_err_set(ret_err, PANDO_ECORRUPT,
-		"%s: not a state file of pando (application id %lld)%s", db->path, (long long)app,
+		"%s: not a pando state file (application id %lld)%s", db->path, (long long)app,
 		store_db_remedy);
 }
 
@@ -341,7 +340,7 @@ static int look_at_tables(struct store_db *db, int64_t version, struct rt_err *r
 	for (size_t i = 0; rc == 0 && i < STORE_DB_TABLES; i++)
 		if (!seen[i] && !db->lacks[i])
 			rc = store_db_damaged(db, store_db_tables[i].name, 0,
-				"missing, or not defined as it should be", ret_err);
+				"missing, or has an unexpected definition", ret_err);
 	(void)sqlite3_finalize(s);
 	return rc;
 }
@@ -356,11 +355,11 @@ static int take_meta(void *arg, sqlite3_value **columns, int count)
 {
 	struct meta_row *m = arg;
 	if (++m->rows > 1)
-		m->wrong = "one row too many";
+		m->wrong = "unexpected extra row";
 	else
 		m->wrong = store_db_read_meta(m->db, columns, &m->db->meta);
 	if (m->wrong == NULL && m->db->meta.id != 1)
-		m->wrong = "not the row that should be there";
+		m->wrong = "unexpected row id";
 	return m->wrong != NULL;
 }
 
@@ -392,12 +391,12 @@ static int look_at_ids(const struct store_db *db, struct rt_err *ret_err)
 	else if (ids->server_id != 0 && m->server_id != 0 && m->server_id != ids->server_id)
 		whose = "server";
 	else if (id_differs(m->folder_id, ids->folder_id))
-		whose = "data folder";
+		whose = "data directory";
 	if (whose == NULL)
 		return 0;
 	return rt_err_set(ret_err, PANDO_EINVAL,
-		"%s: belongs to another %s (it is of server %u); do not mix files of different "
-		"folders: put back the one that was here",
+		"%s: belongs to another %s (written by server %u); do not mix files from different "
+		"data directories: put the original file back",
 		db->path, whose, store_shown_id(m->server_id));
 }
 
@@ -405,8 +404,8 @@ static int newer(const struct store_db *db, const char *what, int64_t is, int64_
 	struct rt_err *ret_err)
 {
 	return rt_err_set(ret_err, PANDO_EFORMAT,
-		"%s: written by a newer program (%s %lld, known up to %lld); start that one, or "
-		"restore a backup",
+		"%s: written by a newer version of pandod (%s %lld, this one supports up to %lld); run "
+		"that version, or restore a backup",
 		db->path, what, (long long)is, (long long)known);
 }
 
@@ -436,7 +435,7 @@ static int look_at(struct store_db *db, bool *ret_empty, struct rt_err *ret_err)
 	if (db->meta.format > DISK_STATE_FORMAT)
 		return newer(db, "format", db->meta.format, DISK_STATE_FORMAT, ret_err);
 	if (db->meta.level > DISK_LEVEL)
-		return newer(db, "level", db->meta.level, DISK_LEVEL, ret_err);
+		return newer(db, "feature version", db->meta.level, DISK_LEVEL, ret_err);
 	return look_at_ids(db, ret_err);
 }
 
@@ -491,7 +490,7 @@ int store_db_open(const char *path, const struct store_db_options *options,
 {
 	struct store_db_vfs *v = store_db_vfs_new(options);
 	if (v == NULL)
-		return rt_err_set(ret_err, PANDO_EINVAL, "%s: no VFS of the name %s", path,
+		return rt_err_set(ret_err, PANDO_EINVAL, "%s: no SQLite VFS named %s", path,
 			options->vfs != NULL ? options->vfs : "(default)");
 	struct store_db *db = rt_calloc(1, sizeof *db);
 	size_t len = strlen(path) + 1;

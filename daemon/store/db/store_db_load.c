@@ -85,7 +85,7 @@ static int load_members(void *arg, sqlite3_value **columns, int count)
 	struct disk_members row;
 	const char *wrong = store_db_read_members(l->db, columns, &row);
 	if (wrong == NULL && row.id != 1)
-		wrong = "not the row that should be there";
+		wrong = "unexpected row id";
 	if (wrong != NULL)
 		return load_damaged(l, STORE_TABLE_MEMBERS, row.id, wrong);
 	return l->visitor->members != NULL ? l->visitor->members(l->arg, &row) : 0;
@@ -114,7 +114,7 @@ static int load_table(struct load *l, int table, store_db_row_fn *load_row)
 	if (rc == SQLITE_OK || stop != 0)
 		return stop;
 	char what[80];
-	(void)sqlite3_snprintf((int)sizeof what, what, "table %s, behind row %lld",
+	(void)sqlite3_snprintf((int)sizeof what, what, "table %s, after row %lld",
 		store_db_tables[table].name, (long long)l->last);
 	return store_db_fail(l->db, rc, what, l->err);
 }
@@ -196,7 +196,7 @@ static void verify_pages(struct verify *v)
 		rc = SQLITE_OK;
 		const char *text = (const char *)sqlite3_column_text(s, 0);
 		if (text == NULL || strcmp(text, "ok") != 0)
-			verify_lines(v, text != NULL ? text : "damaged");
+			verify_lines(v, text != NULL ? text : "corrupt");
 	}
 	if (rc != SQLITE_DONE)
 		verify_say(
@@ -256,7 +256,7 @@ static void verify_table(struct verify *v, int table)
 			return;
 		bool moved = v->any && (!had || v->last != before);
 		if (skip == 0 || moved) {
-			verify_say(v, name, 0, "%s: table %s: cannot be read behind row %lld: %s",
+			verify_say(v, name, 0, "%s: table %s: unreadable after row %lld: %s",
 				v->db->path, name, (long long)(v->any ? v->last : 0),
 				sqlite3_errmsg(v->db->sql));
 			skip = 1;
@@ -274,7 +274,7 @@ static void verify_meta(struct verify *v)
 	struct store_db *db = v->db;
 	int64_t rows = 0, version = 0;
 	if (store_db_number(db, "SELECT count(*) FROM meta", &rows) == SQLITE_OK && rows != 1)
-		verify_say(v, "meta", 0, "%s: table meta: %lld rows, and not one", db->path,
+		verify_say(v, "meta", 0, "%s: table meta: %lld rows, expected one", db->path,
 			(long long)rows);
 	if (store_db_number(db, "PRAGMA user_version", &version) == SQLITE_OK &&
 		version != DISK_STATE_FORMAT && version != db->meta.format)
@@ -298,5 +298,5 @@ int store_db_verify(struct store_db *db, store_db_report_fn *report, void *arg,
 		verify_table(&v, order[i]);
 	if (!v.damaged)
 		return 0;
-	return rt_err_set(ret_err, PANDO_ECORRUPT, "%s: damaged%s", db->path, store_db_remedy);
+	return rt_err_set(ret_err, PANDO_ECORRUPT, "%s: corrupt%s", db->path, store_db_remedy);
 }

@@ -40,7 +40,7 @@ static int32_t get_i32(struct columns *c)
 {
 	int64_t v = get_i64(c);
 	if (v != (int32_t)v)
-		c->wrong = "a number out of its range";
+		c->wrong = "number out of range";
 	return (int32_t)v;
 }
 
@@ -48,7 +48,7 @@ static uint32_t get_u32(struct columns *c)
 {
 	int64_t v = get_i64(c);
 	if (v != (int64_t)(uint32_t)v)
-		c->wrong = "a number out of its range";
+		c->wrong = "number out of range";
 	return (uint32_t)v;
 }
 
@@ -70,7 +70,7 @@ static void get_bytes(struct columns *c, uint8_t *ret, size_t n)
 {
 	struct rt_slice v = get_slice(c);
 	if (v.len != n)
-		c->wrong = "a binary value of the wrong length";
+		c->wrong = "binary value has the wrong length";
 	memset(ret, 0, n);
 	if (v.len != 0)
 		memcpy(ret, v.p, v.len < n ? v.len : n);

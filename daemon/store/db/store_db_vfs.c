@@ -171,14 +171,14 @@ static int sync_names(struct store_db_vfs *v, struct vfs_file *f, const char *wa
 		rc = v->below->xDelete(v->below, name, 1);
 	rt_free(other);
 	rt_free(name);
-	return note(f, rc, "make the name of the file durable", 0);
+	return note(f, rc, "sync the directory entry", 0);
 }
 
 /* Makes the WAL that was absent. */
 static int wal_make(struct vfs_file *f)
 {
 	struct store_db_vfs *v = f->v;
-	int rc = note(f, v->below->xOpen(v->below, f->name, below(f), f->flags, NULL), "make", 0);
+	int rc = note(f, v->below->xOpen(v->below, f->name, below(f), f->flags, NULL), "create", 0);
 	if (rc == SQLITE_OK)
 		rc = sync_names(v, f, f->name);
 	if (rc == SQLITE_OK) {
@@ -241,7 +241,7 @@ static int file_truncate(sqlite3_file *file, sqlite3_int64 size)
 	if (rc != SQLITE_OK)
 		return rc; /* what has yet to be written stays */
 	f->flow.len = 0;
-	return note(f, below(f)->pMethods->xTruncate(below(f), size), "cut", size);
+	return note(f, below(f)->pMethods->xTruncate(below(f), size), "truncate", size);
 }
 
 static int file_sync(sqlite3_file *file, int flags)
@@ -261,7 +261,7 @@ static int file_size(sqlite3_file *file, sqlite3_int64 *ret)
 	}
 	int rc = flush(f);
 	return rc != SQLITE_OK ? rc
-			       : note(f, below(f)->pMethods->xFileSize(below(f), ret), "size", 0);
+			       : note(f, below(f)->pMethods->xFileSize(below(f), ret), "get the file size", 0);
 }
 
 /* Read-only: the shared lock shows that no server has the file; the exclusive one, which SQLite

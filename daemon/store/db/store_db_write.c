@@ -231,9 +231,9 @@ static int check_pages(struct store_db *db, struct rt_err *ret_err)
 	else if (text != NULL) {
 		const char *line = strrchr(text, '\n');
 		(void)rt_err_set(e, PANDO_ECORRUPT,
-			"%s: its rows are whole, but not the pages that lead to them (%s); nothing was written "
-			"there, and nothing is lost: keep a copy of the folder, and mend it with 'sqlite3 %s "
-			"VACUUM', or, in an ensemble, with --set-aside",
+			"%s: the rows are intact, but B-tree pages are corrupt (%s); nothing was "
+			"written to the file and nothing is lost: copy the data directory, then repair "
+			"it with 'sqlite3 %s VACUUM' or, in an ensemble, with --set-aside",
 			db->path, line != NULL ? line + 1 : text, db->path);
 		if (ret_err != NULL)
 			*ret_err = *e;

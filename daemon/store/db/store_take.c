@@ -32,10 +32,10 @@ static int remove_files(const struct store_fs *fs, int dir, const char *folder,
 	for (size_t i = 0; i < count; i++) {
 		int rc = fs->ops->remove(fs->ctx, dir, names[i]);
 		if (rc != 0 && rc != -ENOENT)
-			return take_error(folder, rc, "remove it", names[i], ret_err);
+			return take_error(folder, rc, "remove", names[i], ret_err);
 	}
 	int rc = fs->ops->dir_sync(fs->ctx, dir);
-	return rc != 0 ? take_error(folder, rc, "sync the folder", ".", ret_err) : 0;
+	return rc != 0 ? take_error(folder, rc, "sync the directory", ".", ret_err) : 0;
 }
 
 static const char *const part_names[] = { STORE_TAKE_PART, STORE_TAKE_PART "-wal",
@@ -46,7 +46,7 @@ int store_take_new(const struct store_fs *fs, const char *folder, struct store_t
 {
 	int dir = fs->ops->dir_open(fs->ctx, folder, false);
 	if (dir < 0)
-		return take_error(folder, dir, "open this folder", ".", ret_err);
+		return take_error(folder, dir, "open the directory", ".", ret_err);
 	int rc = remove_files(fs, dir, folder, part_names, 3, ret_err);
 	if (rc != 0) {
 		fs->ops->close(fs->ctx, dir);
@@ -88,7 +88,7 @@ static int take_begin(struct store_take *t, uint64_t transfer, struct rt_err *re
 		return rc;
 	t->file = t->fs.ops->create(t->fs.ctx, t->dir, STORE_TAKE_PART);
 	if (t->file < 0)
-		return take_error(t->folder, t->file, "make it", STORE_TAKE_PART, ret_err);
+		return take_error(t->folder, t->file, "create", STORE_TAKE_PART, ret_err);
 	t->transfer = transfer;
 	t->offset = t->synced = 0;
 	return 0;
@@ -152,7 +152,7 @@ int store_take_open(struct store_take *t, const struct store_db_options *options
 	struct rt_err first = { 0 };
 	rc = store_db_open(path, options, &db, ret_meta, ret_err);
 	if (rc == 0 && !ret_meta->found)
-		rc = rt_err_set(ret_err, PANDO_ECORRUPT, "%s: there is no state in it", path);
+		rc = rt_err_set(ret_err, PANDO_ECORRUPT, "%s: the snapshot is empty", path);
 	if (rc == 0)
 		rc = store_db_verify(db, keep_first, &first, &counts, ret_err);
 	rt_free(path);
@@ -179,7 +179,7 @@ int store_take_adopt(struct store_take *t, struct store_db *db, const struct sto
 	if (rc == 0)
 		rc = t->fs.ops->dir_sync(t->fs.ctx, t->dir);
 	t->transfer = 0;
-	return rc != 0 ? take_error(t->folder, rc, "make it complete", STORE_TAKE_NEXT, ret_err)
+	return rc != 0 ? take_error(t->folder, rc, "finalise the snapshot", STORE_TAKE_NEXT, ret_err)
 		       : 0;
 }
 
@@ -188,13 +188,13 @@ int store_take_find(
 {
 	int dir = fs->ops->dir_open(fs->ctx, folder, false);
 	if (dir < 0)
-		return take_error(folder, dir, "open this folder", ".", ret_err);
+		return take_error(folder, dir, "open the directory", ".", ret_err);
 	int file = fs->ops->open(fs->ctx, dir, STORE_TAKE_NEXT, false);
 	fs->ops->close(fs->ctx, dir);
 	if (file >= 0)
 		fs->ops->close(fs->ctx, file);
 	else if (file != -ENOENT)
-		return take_error(folder, file, "open it", STORE_TAKE_NEXT, ret_err);
+		return take_error(folder, file, "open", STORE_TAKE_NEXT, ret_err);
 	*ret = file >= 0;
 	return 0;
 }
@@ -206,14 +206,14 @@ int store_take_install(const struct store_fs *fs, const char *folder, struct rt_
 	static const char *const old[] = { STORE_DB_NAME "-wal", STORE_DB_NAME "-journal" };
 	int dir = fs->ops->dir_open(fs->ctx, folder, false);
 	if (dir < 0)
-		return take_error(folder, dir, "open this folder", ".", ret_err);
+		return take_error(folder, dir, "open the directory", ".", ret_err);
 	int rc = remove_files(fs, dir, folder, old, 2, ret_err);
 	if (rc == 0) {
 		rc = fs->ops->rename(fs->ctx, dir, STORE_TAKE_NEXT, STORE_DB_NAME);
 		if (rc == 0)
 			rc = fs->ops->dir_sync(fs->ctx, dir);
 		if (rc != 0)
-			rc = take_error(folder, rc, "put it in the place of the state file",
+			rc = take_error(folder, rc, "install the snapshot as the state file",
 				STORE_TAKE_NEXT, ret_err);
 	}
 	fs->ops->close(fs->ctx, dir);
@@ -228,7 +228,7 @@ int store_take_aside(const struct store_fs *fs, const char *folder, struct rt_er
 		{ STORE_DB_NAME, STORE_DAMAGED_NAME } };
 	int dir = fs->ops->dir_open(fs->ctx, folder, false);
 	if (dir < 0)
-		return take_error(folder, dir, "open this folder", ".", ret_err);
+		return take_error(folder, dir, "open the directory", ".", ret_err);
 	int rc = 0;
 	for (size_t i = 0; rc == 0 && i < 3; i++) {
 		rc = fs->ops->rename(fs->ctx, dir, names[i][0], names[i][1]);
@@ -236,7 +236,7 @@ int store_take_aside(const struct store_fs *fs, const char *folder, struct rt_er
 			rc = fs->ops->dir_sync(fs->ctx, dir);
 	}
 	fs->ops->close(fs->ctx, dir);
-	return rc != 0 ? take_error(folder, rc, "put it aside", STORE_DB_NAME, ret_err) : 0;
+	return rc != 0 ? take_error(folder, rc, "quarantine the file", STORE_DB_NAME, ret_err) : 0;
 }
 
 int store_take_drop(const struct store_fs *fs, const char *folder, struct rt_err *ret_err)
@@ -245,7 +245,7 @@ int store_take_drop(const struct store_fs *fs, const char *folder, struct rt_err
 		STORE_TAKE_PART "-journal", STORE_TAKE_NEXT, STORE_COPY_NAME };
 	int dir = fs->ops->dir_open(fs->ctx, folder, false);
 	if (dir < 0)
-		return take_error(folder, dir, "open this folder", ".", ret_err);
+		return take_error(folder, dir, "open the directory", ".", ret_err);
 	int rc = remove_files(fs, dir, folder, all, 5, ret_err);
 	fs->ops->close(fs->ctx, dir);
 	return rc;

@@ -393,7 +393,7 @@ static int open_create(struct store_log *log, const struct store_log_options *op
 	struct store_log_tail *tail, struct rt_err *ret_err)
 {
 	if (!options->create)
-		return rt_err_set(ret_err, PANDO_ENOENT, "%s: there is no log here", log->path);
+		return rt_err_set(ret_err, PANDO_ENOENT, "%s: no log found", log->path);
 	ASSERT(!store_log_id_zero(options->ids.folder_id));
 	log->at = (struct store_log_position){ .last_index = options->begin_index };
 	log->durable_index = options->begin_index;
@@ -421,14 +421,14 @@ static int log_new(const struct store_fs *fs, const char *path,
 	int dir = fs->ops->dir_open(fs->ctx, path, create);
 	if (dir == -ENOENT && options->have_index != 0)
 		return rt_err_set(ret_err, PANDO_ECORRUPT,
-			"%s: there is no such folder, but the state file has entry %lu: bring the log's "
-			"folder back, say where it is (dataLogDir), or %s",
+			"%s: the log directory does not exist, but the state file has entry %lu: put "
+			"the directory back, set dataLogDir to its location, or %s",
 			path, (unsigned long)options->have_index,
 			options->mend
-				? "let the other servers fill this one anew: pandod --set-aside"
+				? "run pandod --set-aside to resync from the other members"
 				: "restore both from one backup");
 	if (dir < 0)
-		return rt_err_set(ret_err, store_file_code(dir), "%s: cannot open this folder: %s",
+		return rt_err_set(ret_err, store_file_code(dir), "%s: cannot open the directory: %s",
 			path, store_file_text(dir));
 	struct store_log *log = rt_calloc(1, sizeof *log);
 	log->fs = *fs;
@@ -469,8 +469,8 @@ int store_log_open(const struct store_fs *fs, const char *path,
 		rc = store_log_recover(log, options, NULL, &tail, ret_err);
 	else if (!options->mend)
 		rc = rt_err_set(ret_err, PANDO_ECORRUPT,
-			"%s: this log was damaged, and was being mended when the server ended. Start it as "
-			"the member of its ensemble that it was, or restore the whole folder from one backup",
+			"%s: the log was corrupt, and its repair was interrupted. Start the server as "
+			"a member of its ensemble, or restore the whole data directory from one backup",
 			log->path);
 	if (options->mend && (marked || (rc == PANDO_ECORRUPT && log->damage.found)))
 		rc = store_log_mend(log, options, &tail, ret_err);

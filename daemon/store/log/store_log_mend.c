@@ -50,7 +50,7 @@ static void add_life(void *arg, const char *name)
 
 static int mend_error(const struct mend *m, int rc, const char *what, const char *name)
 {
-	return rt_err_set(m->err, store_file_code(rc), "%s/%s: cannot %s, to mend the log: %s",
+	return rt_err_set(m->err, store_file_code(rc), "%s/%s: cannot %s while repairing the log: %s",
 		m->log->path, name, what, store_file_text(rc));
 }
 
@@ -59,7 +59,7 @@ static int list(struct mend *m)
 	struct store_log *log = m->log;
 	m->count = 0;
 	int rc = log->fs.ops->dir_list(log->fs.ctx, log->dir, add_life, m);
-	return rc != 0 ? mend_error(m, rc, "read this folder", ".") : 0;
+	return rc != 0 ? mend_error(m, rc, "read the directory", ".") : 0;
 }
 
 /* ---- the marker ---- */
@@ -81,7 +81,7 @@ static int mark(struct mend *m, bool on)
 		log->fs.ops->close(log->fs.ctx, rc);
 	if (rc >= 0 || rc == -EEXIST || rc == -ENOENT)
 		rc = log->fs.ops->dir_sync(log->fs.ctx, log->dir);
-	return rc < 0 ? mend_error(m, rc, on ? "make" : "remove", MARKER) : 0;
+	return rc < 0 ? mend_error(m, rc, on ? "create" : "remove", MARKER) : 0;
 }
 
 /* ---- aside ---- */
@@ -137,10 +137,10 @@ static int put_aside(struct mend *m, uint64_t from, uint64_t have_index)
 				 ? log->fs.ops->remove(log->fs.ctx, log->dir, name)
 				 : log->fs.ops->rename(log->fs.ctx, log->dir, name, aside);
 		if (rc != 0)
-			return mend_error(m, rc, "put aside", name);
+			return mend_error(m, rc, "quarantine the segment", name);
 	}
 	int rc = log->fs.ops->dir_sync(log->fs.ctx, log->dir);
-	return rc != 0 ? mend_error(m, rc, "sync the folder of", ".") : 0;
+	return rc != 0 ? mend_error(m, rc, "sync the directory", ".") : 0;
 }
 
 /* A copy of the segment, if there is room: to serve on is worth more. */
@@ -219,7 +219,7 @@ static int cut(struct mend *m, uint64_t life, uint64_t offset)
 		rc = -EIO; /* it could be read a moment ago */
 	}
 	log->fs.ops->close(log->fs.ctx, file);
-	return rc < 0 ? mend_error(m, (int)rc, "cut off the end of", name) : 0;
+	return rc < 0 ? mend_error(m, (int)rc, "truncate the segment", name) : 0;
 }
 
 /* Takes away what the last reading stumbled over. */

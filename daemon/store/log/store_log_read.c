@@ -66,8 +66,8 @@ static int reading_error(const struct reading *r, int rc, uint64_t offset)
 static int reading_damaged(const struct reading *r, uint64_t offset, uint64_t index)
 {
 	return rt_err_set(r->err, PANDO_ECORRUPT,
-		"%s/%s: damaged at byte %lu, behind entry %lu: this was on disk and has changed "
-		"since. The state file has what it did; check the disk",
+		"%s/%s: corrupt at byte %lu, after entry %lu: data that had been synced has changed on "
+		"disk. The state file already contains these entries; check the disk",
 		r->log->path, r->name, (unsigned long)offset, (unsigned long)index);
 }
 

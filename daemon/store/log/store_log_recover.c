@@ -44,9 +44,9 @@
 #define WINDOW_BYTES (1u << 20)
 
 static const char rot_advice[] =
-	"This was on disk and has changed since, so entries would be lost: refusing to start. Keep "
-	"the folder as it is, check the disk, and restore the whole folder from one backup; see "
-	"TORN AND ROTTEN in pando-disk(7).";
+	"Data that had been synced has changed on disk; refusing to start, because entries would be "
+	"lost. Keep a copy of the data directory, check the disk, and restore the whole directory from "
+	"one backup; see RECOVERY in pando-disk(7).";
 
 struct segment {
 	int file;
@@ -198,7 +198,7 @@ static int recover_temporary(struct recovery *r)
 	for (size_t i = 0; i < 2; i++) {
 		int rc = log->fs.ops->remove(log->fs.ctx, log->dir, temporary[i]);
 		if (rc != 0 && rc != -ENOENT)
-			return dir_error(r, rc, "remove this left-over file", temporary[i]);
+			return dir_error(r, rc, "remove this leftover file", temporary[i]);
 	}
 	return 0;
 }
@@ -209,16 +209,16 @@ static int recover_none(struct recovery *r)
 	point(r, ".", 0, r->have_index + 1);
 	if (r->have_index != 0)
 		return rt_err_set(r->err, PANDO_ECORRUPT,
-			"%s: there is no log file, but the state file has entry %lu: the log's files "
-			"were removed, and what was written last is in them. Restore the whole "
-			"folder from one backup",
+			"%s: no log segments found, but the state file has entry %lu: the segments, "
+			"which held the latest writes, were deleted. Restore the whole data directory "
+			"from one backup",
 			r->log->path, (unsigned long)r->have_index);
 	/* prepare_spare and recycling run when there is a log, so there was one */
 	if (r->has_spare || r->spare_count != 0)
 		return rt_err_set(r->err, PANDO_ECORRUPT,
-			"%s: there is a spare but no log file: they were removed, and the tree "
-			"was in them. Restore the whole folder from one backup; to begin an empty "
-			"tree, give an empty folder",
+			"%s: found a spare segment but no log segments: the segments, which held the "
+			"tree, were deleted. Restore the whole data directory from one backup, or use "
+			"an empty directory to start with an empty tree",
 			r->log->path);
 	return 0;
 }
@@ -232,7 +232,7 @@ static int recover_list(struct recovery *r)
 		rc = log->fs.ops->dir_sync(
 			log->fs.ctx, log->dir); /* names that a killed process had just made */
 	if (rc != 0)
-		return dir_error(r, rc, "read this folder", ".");
+		return dir_error(r, rc, "read the directory", ".");
 	if (r->spare_count != 0)
 		qsort(r->spares, r->spare_count, sizeof *r->spares, compare_lives);
 	if (r->life_count == 0)
@@ -245,8 +245,8 @@ static int recover_list(struct recovery *r)
 		store_log_name(r->lives[i - 1] + 1, name);
 		point(r, name, 0, 0);
 		rc = found(r, rt_err_set(r->err, PANDO_ECORRUPT,
-				      "%s/%s: this log file is missing, and later ones exist. "
-				      "Bring it back, or restore the whole folder from one backup",
+				      "%s/%s: log segment is missing, but later ones exist. Put it "
+				      "back, or restore the whole data directory from one backup",
 				      log->path, name));
 	}
 	return rc;
@@ -302,9 +302,9 @@ static int record_error(
 {
 	point(r, r->seg.name, offset, rec->index);
 	return rt_err_set(r->err, PANDO_ECORRUPT,
-		"%s/%s: byte %lu: a record of kind %u, index %lu, term %lu, %s (after index %lu, "
-		"term %lu): whole, but out of order. Files of different logs are mixed here, or a "
-		"program error wrote it; restore the whole folder from one backup",
+		"%s/%s: byte %lu: record has a valid checksum but is out of order: kind %u, index %lu, "
+		"term %lu, %s (after index %lu, term %lu). Files from different logs were mixed, or "
+		"this is a bug; restore the whole data directory from one backup",
 		r->log->path, r->seg.name, (unsigned long)offset, rec->kind,
 		(unsigned long)rec->index, (unsigned long)rec->term, what,
 		(unsigned long)r->at.last_index, (unsigned long)r->at.last_term);
@@ -316,7 +316,7 @@ static int take_entry(struct recovery *r, uint64_t offset, const struct disk_rec
 	if (!store_log_in_order(&r->at, rec->index, rec->term))
 		return record_error(r, offset, rec,
 			rec->index > r->at.last_index + 1 ? "with a gap before it"
-							  : "which cannot come there");
+							  : "with an invalid index or term");
 	if (rec->index < tail->first_index) {
 		/* It takes back entries of segments that are gone: they were recycled later, when
 		 * the state file had what came for them. A log that goes back to its beginning
@@ -342,11 +342,11 @@ static int take_hard_state(struct recovery *r, uint64_t offset,
 	const struct disk_record_header *rec, const uint8_t *payload)
 {
 	if (rec->bytes != DISK_HARD_STATE_BYTES)
-		return record_error(r, offset, rec, "of a wrong size");
+		return record_error(r, offset, rec, "with the wrong size");
 	struct disk_hard_state hs;
 	disk_hard_state_load(payload, &hs);
 	if (hs.term < r->at.hard_state.term || rec->index != r->at.last_index)
-		return record_error(r, offset, rec, "of the past");
+		return record_error(r, offset, rec, "with a stale term or index");
 	r->at.hard_state = hs;
 	return 0;
 }
@@ -356,7 +356,7 @@ static int take_reset(struct recovery *r, uint64_t offset, const struct disk_rec
 {
 	const struct store_log_options *o = r->options;
 	if (rec->bytes != 0)
-		return record_error(r, offset, rec, "of a wrong size");
+		return record_error(r, offset, rec, "with the wrong size");
 	if (rec->index > r->have_index && rec->index == o->next_index &&
 		rec->term == o->next_term) {
 		r->have_index = o->next_index;
@@ -374,9 +374,9 @@ static int take_reset(struct recovery *r, uint64_t offset, const struct disk_rec
 		return 0;
 	point(r, r->seg.name, offset, have + 1);
 	return rt_err_set(r->err, PANDO_ECORRUPT,
-		"%s/%s: byte %lu: the log goes on behind entry %lu, up to which another server had sent "
-		"its state, but the state file ends with entry %lu: it is older than the log. Restore "
-		"the whole folder from one backup",
+		"%s/%s: byte %lu: the log continues after a snapshot at entry %lu, but the state file "
+		"ends at entry %lu, so it is older than the log. Restore the whole data directory from "
+		"one backup",
 		r->log->path, r->seg.name, (unsigned long)offset, (unsigned long)rec->index,
 		(unsigned long)have);
 }
@@ -395,8 +395,8 @@ static int take_record(struct recovery *r, uint64_t offset, const struct disk_re
 	} else {
 		point(r, r->seg.name, offset, rec->index);
 		rc = rt_err_set(r->err, PANDO_EFORMAT,
-			"%s/%s: byte %lu: a record of kind %u, which this program does not know: a "
-			"newer one wrote it. Start that one",
+			"%s/%s: byte %lu: unknown record kind %u, written by a newer version of "
+			"pandod. Run that version",
 			r->log->path, r->seg.name, (unsigned long)offset, rec->kind);
 	}
 	if (rc != 0)
@@ -487,7 +487,7 @@ static int rot(struct recovery *r, const struct segment *s)
 {
 	point(r, s->name, s->end, r->at.last_index + 1);
 	return rt_err_set(r->err, PANDO_ECORRUPT,
-		"%s/%s: damaged at byte %lu, where entry %lu stood or the record before it. %s",
+		"%s/%s: corrupt at byte %lu, at or just before entry %lu. %s",
 		r->log->path, s->name, (unsigned long)s->end, (unsigned long)(r->at.last_index + 1),
 		rot_advice);
 }
@@ -495,8 +495,8 @@ static int rot(struct recovery *r, const struct segment *s)
 static int id_error(struct recovery *r, const char *what)
 {
 	return rt_err_set(r->err, PANDO_EINVAL,
-		"%s/%s: this file belongs to another %s. Check that the right folder is given, and "
-		"that files of different folders were not mixed",
+		"%s/%s: this file belongs to another %s. Check that the right directory is configured, "
+		"and that files from different directories were not mixed",
 		r->log->path, r->seg.name, what);
 }
 
@@ -517,12 +517,12 @@ static int segment_check_ids(struct recovery *r)
 	if (memcmp(ids->ensemble_id, h->ensemble_id, STORE_LOG_ID_BYTES) != 0)
 		return id_error(r, "ensemble");
 	if (memcmp(ids->folder_id, h->folder_id, STORE_LOG_ID_BYTES) != 0)
-		return id_error(r, "folder");
+		return id_error(r, "data directory");
 	/* who has run alone, without a number, may get one */
 	if (h->server_id != 0 && ids->server_id != h->server_id)
 		return rt_err_set(r->err, PANDO_EINVAL,
-			"%s/%s: this file belongs to server %u, and this is server %u. Check the "
-			"server's number and the folder",
+			"%s/%s: this file belongs to server %u, but this is server %u. Check the "
+			"server id and the data directory",
 			r->log->path, r->seg.name, store_shown_id(h->server_id),
 			store_shown_id(ids->server_id));
 	return 0;
@@ -535,7 +535,7 @@ static int segment_header(struct recovery *r)
 	struct segment *s = &r->seg;
 	if (s->bytes < DISK_SEGMENT_HEADER_BYTES)
 		return rt_err_set(r->err, PANDO_ECORRUPT,
-			"%s/%s: cut short: %lu bytes are less than its header. %s", log->path,
+			"%s/%s: truncated: %lu bytes is less than a segment header. %s", log->path,
 			s->name, (unsigned long)s->bytes, rot_advice);
 	const uint8_t *block;
 	int rc = fetch(r, 0, DISK_SEGMENT_HEADER_BYTES, &block);
@@ -544,23 +544,24 @@ static int segment_header(struct recovery *r)
 	rc = store_log_header_decode(block, &s->header);
 	if (rc == PANDO_EFORMAT)
 		return rt_err_set(r->err, rc,
-			"%s/%s: format %u of the log, and this program knows %u: a newer one wrote "
-			"it. Start that one",
+			"%s/%s: log format %u was written by a newer version of pandod (this one "
+			"supports up to %u). Run that version",
 			log->path, s->name, s->header.format, DISK_LOG_FORMAT);
 	if (rc != 0)
-		return rt_err_set(r->err, rc, "%s/%s: its header is damaged (bytes 0 to %u). %s",
+		return rt_err_set(r->err, rc, "%s/%s: corrupt segment header (bytes 0 to %u). %s",
 			log->path, s->name, DISK_SEGMENT_HEADER_BYTES - 1, rot_advice);
 	if (s->header.life != s->life) {
 		char name[STORE_LOG_NAME_BYTES];
 		store_log_name(s->header.life, name);
 		return rt_err_set(r->err, PANDO_ECORRUPT,
-			"%s/%s: by its header its name is %s: it was renamed, or copied over this "
-			"one. Restore the whole folder from one backup",
+			"%s/%s: the header belongs to %s: the segment was renamed or overwritten. "
+			"Restore the whole data directory from one backup",
 			log->path, s->name, name);
 	}
 	if (s->header.segment_bytes != s->bytes)
 		return rt_err_set(r->err, PANDO_ECORRUPT,
-			"%s/%s: has %lu bytes, and by its header %lu: an incomplete copy? %s",
+			"%s/%s: the file has %lu bytes but its header says %lu, so it may be an "
+			"incomplete copy. %s",
 			log->path, s->name, (unsigned long)s->bytes,
 			(unsigned long)s->header.segment_bytes, rot_advice);
 	return segment_check_ids(r);
@@ -599,7 +600,7 @@ static int segment_open(struct recovery *r, uint64_t life, bool writable)
 	s->file = file;
 	int64_t size = log->fs.ops->size(log->fs.ctx, file);
 	if (size < 0)
-		return dir_error(r, (int)size, "read the size of", s->name);
+		return dir_error(r, (int)size, "get the file size", s->name);
 	s->bytes = (uint64_t)size;
 	r->window.file = file;
 	r->window.file_bytes = s->bytes;
@@ -639,9 +640,9 @@ static int segment_first(struct recovery *r)
 	store_log_name(h->life - 1, name);
 	point(r, name, 0, r->have_index + 1);
 	return rt_err_set(r->err, PANDO_ECORRUPT,
-		"%s/%s: this log file is missing: the next one begins after entry %lu, and all from "
-		"entry %lu on is needed, since the state file ends before it. Bring it back, or "
-		"restore the whole folder from one backup",
+		"%s/%s: log segment is missing: the next one starts after entry %lu, but the state "
+		"file needs the log from entry %lu on. Put it back, or restore the whole data "
+		"directory from one backup",
 		r->log->path, name, (unsigned long)h->prev_index,
 		(unsigned long)(r->have_index + 1));
 }
@@ -733,7 +734,7 @@ static int tail_repair(struct recovery *r)
 	if (rc == 0)
 		rc = log->fs.ops->sync(log->fs.ctx, s->file);
 	if (rc != 0)
-		return dir_error(r, rc, "write again the end of", s->name);
+		return dir_error(r, rc, "repair the tail of the log", s->name);
 	return 0;
 }
 
@@ -745,11 +746,10 @@ static int tail_check_have(struct recovery *r)
 	r->whole = true;
 	if (r->at.last_index < r->have_index)
 		return rt_err_set(r->err, PANDO_ECORRUPT,
-			"%s/%s: the log ends with entry %lu, at byte %lu, but the state file has "
-			"entry %lu: what stood behind was on disk and is damaged or missing, or the "
-			"log is older than the state file. Refusing to start. Keep the folder as it "
-			"is, and restore the whole folder from one backup; see TORN AND ROTTEN in "
-			"pando-disk(7)",
+			"%s/%s: the log ends at entry %lu (byte %lu), but the state file has entry "
+			"%lu: the end of the log is corrupt or missing, or the log is older than the "
+			"state file. Refusing to start. Keep a copy of the data directory, and restore "
+			"the whole directory from one backup; see RECOVERY in pando-disk(7)",
 			r->log->path, s->name, (unsigned long)r->at.last_index,
 			(unsigned long)s->end, (unsigned long)r->have_index);
 	r->place.index = r->have_index;
@@ -757,10 +757,10 @@ static int tail_check_have(struct recovery *r)
 		return 0; /* the entry may be where an inspection could not read */
 	if (r->have_index != 0 && r->have_term != 0 && r->term_had != r->have_term)
 		return rt_err_set(r->err, PANDO_ECORRUPT,
-			"%s/%s: the log ends at byte %lu, and entry %lu is of term %lu in it, but of "
-			"term %lu in the state file: what stood behind is damaged or missing, or they "
-			"are not of the same folder and age. Refusing to start. Restore the whole "
-			"folder from one backup",
+			"%s/%s: the log ends at byte %lu, and entry %lu has term %lu in the log but "
+			"term %lu in the state file: the end of the log is corrupt or missing, or the "
+			"two come from different directories or backups. Refusing to start. Restore "
+			"the whole data directory from one backup",
 			r->log->path, s->name, (unsigned long)s->end, (unsigned long)r->have_index,
 			(unsigned long)r->term_had, (unsigned long)r->have_term);
 	return 0;
@@ -782,8 +782,8 @@ static int recover_tail(struct recovery *r)
 				  .offset = r->tail->torn_offset,
 				  .index = r->at.last_index + 1,
 				  .torn_bytes = r->tail->torn_bytes,
-				  .text = "written but not synced when the server last ended, so "
-					  "never acknowledged: the next start cuts it off",
+				  .text = "torn tail, not synced and never acknowledged: the next "
+					  "start truncates it",
 			  });
 	return 0;
 }
@@ -819,7 +819,7 @@ static int peek(struct recovery *r, size_t i, struct disk_segment_header *ret, b
 		log->fs.ops->close(log->fs.ctx, file);
 	}
 	if (got < 0)
-		return dir_error(r, (int)got, "read the header of", name);
+		return dir_error(r, (int)got, "read the segment header", name);
 	*ret_whole = got == (int64_t)sizeof block && store_log_header_decode(block, ret) == 0;
 	return 0;
 }
@@ -921,7 +921,7 @@ static int recover_segments(struct recovery *r)
 static int inspection_end(struct recovery *r, int rc, struct rt_err *ret_err)
 {
 	if (rc == 0 && r->first.code == 0 && r->life_count == 0)
-		return rt_err_set(ret_err, PANDO_ENOENT, "%s: there is no log here", r->log->path);
+		return rt_err_set(ret_err, PANDO_ENOENT, "%s: no log found", r->log->path);
 	if (rc == 0)
 		report_spares(r);
 	if (rc != 0 || r->first.code == 0)

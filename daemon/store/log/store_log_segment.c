@@ -117,13 +117,13 @@ static int create_next(struct store_log *log)
 		file = log->fs.ops->create(log->fs.ctx, log->dir, STORE_LOG_NEXT_TMP);
 	}
 	if (file < 0) {
-		store_log_fail_or_full(log, file, "create this file", STORE_LOG_NEXT_TMP);
+		store_log_fail_or_full(log, file, "create", STORE_LOG_NEXT_TMP);
 		return file;
 	}
 	int rc = log->fs.ops->allocate(log->fs.ctx, file, log->segment_bytes);
 	if (rc == 0)
 		return file;
-	store_log_fail_or_full(log, rc, "make room for a log segment", STORE_LOG_NEXT_TMP);
+	store_log_fail_or_full(log, rc, "preallocate a log segment", STORE_LOG_NEXT_TMP);
 	log->fs.ops->close(log->fs.ctx, file);
 	return rc;
 }
@@ -148,10 +148,10 @@ static int give_life(
 	rc = log->fs.ops->rename(log->fs.ctx, log->dir, from, name);
 	if (rc != 0)
 		return store_log_fail_or_full(
-			log, rc, "rename this file to a segment's name", from);
+			log, rc, "rename to a log segment", from);
 	rc = log->fs.ops->dir_sync(log->fs.ctx, log->dir);
 	if (rc != 0)
-		return store_log_fail(log, rc, "sync the folder of", name);
+		return store_log_fail(log, rc, "sync the directory", name);
 	return 0;
 }
 

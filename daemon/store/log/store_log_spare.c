@@ -136,10 +136,10 @@ int store_log_recycle(struct store_log *log, uint64_t upto_index, uint64_t retai
 	int rc = keep ? log->fs.ops->rename(log->fs.ctx, log->dir, name, spare)
 		      : log->fs.ops->remove(log->fs.ctx, log->dir, name);
 	if (rc != 0)
-		return store_log_fail_or_full(log, rc, keep ? "make a spare of" : "remove", name);
+		return store_log_fail_or_full(log, rc, keep ? "recycle the segment" : "remove", name);
 	rc = log->fs.ops->dir_sync(log->fs.ctx, log->dir);
 	if (rc != 0)
-		return store_log_fail(log, rc, "sync the folder of", keep ? spare : name);
+		return store_log_fail(log, rc, "sync the directory", keep ? spare : name);
 	rt_free(old.places);
 	log->file_count--;
 	memmove(log->files, log->files + 1, log->file_count * sizeof *log->files);
@@ -244,6 +244,6 @@ int store_log_prepare_spare(const struct store_fs *fs, const char *path, uint64_
 	}
 	if (rc >= 0)
 		return 0;
-	return rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot prepare a log segment: %s",
+	return rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot preallocate a log segment: %s",
 		path, STORE_LOG_SPARE, store_file_text(rc));
 }

@@ -184,7 +184,7 @@ def rot_of_the_last(t):
         wait_until(lambda: last.stderr().count("serving on") == 2, "it to put the damage aside")
         last.terminate()
         status, text = begin()
-        t.ok(status == 0 and "what it had lost itself" in text, text)
+        t.ok(status == 0 and "had lost and not yet resynced" in text, text)
         last.start()
         wait_until(last.mode, "it to serve")
         with last.client() as c:

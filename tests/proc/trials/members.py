@@ -288,7 +288,7 @@ def begin_anew(t):
             status, text = renewed(left, **(let_out(left, owner) if owner != os.geteuid() else {}))
             t.eq(status, 0, text)
         status, text = renewed(left)
-        t.ok(status != 0 and "decides alone" in text, "once is enough: %r" % text)
+        t.ok(status != 0 and "quorum by itself" in text, "once is enough: %r" % text)
         left.start()
         wait_until(lambda: left.mode() == "leader", "the one that is left to serve by itself")
         with left.client(session=session.id, password=session.password, last_zxid=lost) as c:
@@ -326,7 +326,7 @@ def begin_from_observer(t):
         voter.kill9()
         observer.kill9()
         status, text = renewed(voter)
-        t.ok(status != 0 and "decides alone" in text, "who has the vote needs nothing: %r" % text)
+        t.ok(status != 0 and "quorum by itself" in text, "who has the vote needs nothing: %r" % text)
         status, text = renewed(observer)
         t.eq(status, 0, text)
         observer.start()
