@@ -94,7 +94,7 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 			if (r == OK)
 				r = c->cmd->run(a, c);
 			close_lanes(&a->main); /* the shell goes on without them */
-			close_lanes(&a->other);
+			app_close(&a->other);
 		}
 	}
 	if (out_flush(&a->out) != 0 && r == OK)

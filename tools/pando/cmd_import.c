@@ -154,7 +154,6 @@ static int import(struct app *a, const struct call *c)
 		out_fmt(&a->out, "%llu nodes verified: identical to the source\n",
 			(unsigned long long)sum.nodes);
 	builtins_done(&builtins);
-	app_close(&a->other);
 	return r;
 }
 
