@@ -125,9 +125,10 @@ void metrics_print(const struct admin_report *r, struct rt_buf *out)
 {
 	const struct admin_counters *c = &r->counters;
 	const struct srv_stats *s = &r->shards;
-	struct state_counts n;
+	struct state_counts n = { 0 };
 	struct rlimit files = { 0 };
-	state_counts(r->state, &n);
+	if (r->state != NULL)
+		state_counts(r->state, &n);
 	getrlimit(RLIMIT_NOFILE, &files);
 	rt_buf_fmt(out, "zk_version\t%s\n", RUN_VERSION_TEXT);
 	put(out, "zk_pando_server_id", (uint64_t)r->conf->server_id);

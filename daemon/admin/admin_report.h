@@ -30,7 +30,7 @@ struct admin_report {
 
 	/* The rest is filled only for commands that gather from the shards (WORD_GATHER). Its maker
 	 * holds the tree's read lock for as long as the report is used. */
-	const struct state *state;
+	const struct state *state;  /* NULL while the server is starting, and does not serve */
 	struct srv_stats shards;    /* summed */
 	const struct rt_buf *lines; /* what each shard added with the command's `part` */
 	uint32_t shard_count;

@@ -129,6 +129,9 @@ void standing_put_metrics(
 		put(out, "zk_pando_leader_heard_ms",
 			now_ms > st->contact_ms ? (uint64_t)(now_ms - st->contact_ms) : 0);
 	}
+	/* 53 bits, which monitors that use floating point keep exactly */
+	put(out, "zk_pando_ensemble_id", rt_load64(st->ensemble_id) >> 11);
+	put(out, "zk_pando_foreign_claim", st->claimed || st->displaced);
 	put(out, "zk_pando_term", st->term);
 	put(out, "zk_pando_elections", st->elections);
 	put(out, "zk_pando_last_index", st->last_index);

@@ -107,13 +107,14 @@ static void put_server(const struct admin_report *r, struct rt_buf *out)
 	const struct node_status *st = &r->status;
 	const struct srv_stats *s = &r->shards;
 	const struct state *view = r->state;
-	struct state_counts n;
-	state_counts(view, &n);
+	struct state_counts n = { 0 };
+	if (view != NULL)
+		state_counts(view, &n);
 	put_latency(out, s);
 	rt_buf_fmt(out, "Received: %llu\nSent: %llu\nConnections: %llu\nOutstanding: %llu\n",
 		(unsigned long long)s->received, (unsigned long long)s->sent,
 		(unsigned long long)s->connections, (unsigned long long)s->outstanding);
-	rt_buf_fmt(out, "Zxid: 0x%llx\n", (unsigned long long)state_zxid(view));
+	rt_buf_fmt(out, "Zxid: 0x%llx\n", view != NULL ? (unsigned long long)state_zxid(view) : 0);
 	if (st->not_serving == NULL || st->may_read) /* scripts take it for a server that serves */
 		rt_buf_fmt(out, "Mode: %s\n", standing_mode(st));
 	rt_buf_fmt(out, "Node count: %llu\n", (unsigned long long)n.nodes);

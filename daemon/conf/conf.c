@@ -319,7 +319,8 @@ static int compare_with_zookeeper(const struct run_conf_key *row, const char *ke
 			"%s: %s takes effect here, but ZooKeeper ignores it in a file; remove the "
 			"prefix zookeeper. to confirm it",
 			where, key);
-	if (run_conf_is_word("datadir.autocreate|readonlymode.enabled", row->name, NULL) &&
+	if (run_conf_is_word(
+		    "datadir.autocreate|db.autocreate|readonlymode.enabled", row->name, NULL) &&
 		strcasecmp(value, "yes") == 0)
 		run_conf_warn(notices,
 			"%s: %s=%s means true here, but false to ZooKeeper; use true or false",

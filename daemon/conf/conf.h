@@ -78,6 +78,9 @@ struct run_conf {
 	int64_t initial_zxid;
 	int64_t entry_level;
 	bool data_dir_autocreate;
+	bool db_autocreate;
+	bool ignore_zookeeper_data;
+	int64_t bootstrap_wait_ms;
 
 	/* The ensemble: its servers by rising id, this one among them; none for a server alone. */
 	struct run_conf_member *members;

@@ -58,6 +58,12 @@ static const struct run_conf_key table[] = {
 		"directory of the log, if not dataDir"),
 	USED("datadir.autocreate", NULL, BOOL, data_dir_autocreate, 0, 0, "true",
 		"create dataDir and dataLogDir when they do not exist"),
+	USED("db.autocreate", NULL, BOOL, db_autocreate, 0, 0, "true",
+		"let an empty server start a new tree without a file named initialize in dataDir"),
+	USED("ignoreZooKeeperData", NULL, BOOL, ignore_zookeeper_data, 0, 0, "false",
+		"start an empty tree although dataDir or dataLogDir holds ZooKeeper's data"),
+	USED("bootstrapWaitMs", NULL, MS, bootstrap_wait_ms, 0, 3600000, "3000",
+		"how long an empty member waits to be called by an existing ensemble before it starts one"),
 	USED("clientPort", NULL, INT, client_port, 0, 65535, "2181",
 		"TCP port for clients; 0 lets the kernel choose one"),
 	USED("clientPortAddress", NULL, STRING, client_addr, 0, 0, "127.0.0.1",
@@ -233,9 +239,6 @@ static const struct run_conf_key table[] = {
 	NOT("forceSync", NULL, "yes|true",
 		"the log is always synced before a write is acknowledged; for tests that may "
 		"lose data, use unsafeNoFsync=yes"),
-	NOT("db.autocreate", NULL, "true",
-		"an empty data directory always starts a new tree; set datadir.autocreate=false "
-		"to refuse a missing directory"),
 	NOT("group.N", NULL, NULL,
 		"pando has majority quorums, not hierarchical ones; remove the group and weight "
 		"keys, and make non-voting members observers"),
@@ -509,7 +512,7 @@ static bool is_guard(const struct run_conf_key *row)
 {
 	return row->class == RUN_CONF_REFUSED ||
 	       run_conf_is_word(
-		       "dataDir|dataLogDir|datadir.autocreate|initialZxid|dynamicConfigFile|"
+		       "db.autocreate|dataDir|dataLogDir|datadir.autocreate|initialZxid|dynamicConfigFile|"
 		       "server.N|serverId|standaloneEnabled|entryLevel|unsafeNoFsync|"
 		       "clientPortAddress|quorumListenOnAllIPs|4lw.commands.whitelist|"
 		       "reconfigEnabled|existsNeedsRead|skipACL|DigestAuthenticationProvider.superDigest",

@@ -138,6 +138,8 @@ int start_recover(struct data *r, struct rt_err *ret_err);
  * before it votes. 0 or PANDO_E... with text. */
 int start_begin(struct data *r, const uint8_t ensemble_id[STORE_LOG_ID_BYTES], bool join,
 	struct rt_err *ret_err);
+/* Whether this server, while it needs an ensemble, may help to found one. Looks at the disk. */
+bool start_may_found(const struct data *r);
 /* NODE_START for what was found, without its time. It points into r. */
 struct node_event start_event(const struct data *r);
 /* Sets up peer admission for this server; r->conf has to outlive it. */

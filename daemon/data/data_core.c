@@ -279,12 +279,13 @@ static void cut_fold(struct data_core *c, bool now, int64_t now_ms)
 /* A restart is no remedy for a state that is wrong. */
 static void mark_differs(struct data_core *c, const struct node_status *st)
 {
-	if (st->differs_index == 0 || c->marked)
+	if ((st->differs_index == 0 && !st->displaced) || c->marked)
 		return;
 	c->marked = true;
 	struct store_differs *letter = rt_calloc(1, sizeof *letter);
 	letter->letter.kind = STORE_DIFFERS;
-	letter->index = st->differs_index;
+	letter->name = st->displaced ? FOLDER_CLAIMED_NAME : FOLDER_DIFFERS_NAME;
+	letter->number = st->displaced ? st->claimed_by : st->differs_index;
 	data_post(c->data, DATA_TO_STORE, &letter->letter);
 }
 

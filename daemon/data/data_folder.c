@@ -24,20 +24,21 @@ static int make_folder(const char *dir, bool create, struct rt_err *ret_err)
 	if (stat(dir, &st) == 0) {
 		if (!S_ISDIR(st.st_mode))
 			return rt_err_set(ret_err, PANDO_EINVAL,
-				"data folder %s: it is not a folder; name another with --data or dataLogDir",
+				"data directory %s: it is not a directory; name another with --data or dataLogDir",
 				dir);
 		if (access(dir, R_OK | W_OK | X_OK) != 0)
 			return rt_err_set(ret_err, PANDO_EACCES,
-				"data folder %s: %s; make it writable for user %u, or name another with "
+				"data directory %s: %s; make it writable for user %u, or name another with "
 				"--data or dataLogDir",
 				dir, strerror(errno), (unsigned)geteuid());
 		return 0;
 	}
 	if (errno != ENOENT)
-		return rt_err_set(ret_err, PANDO_EIO, "data folder %s: %s", dir, strerror(errno));
+		return rt_err_set(
+			ret_err, PANDO_EIO, "data directory %s: %s", dir, strerror(errno));
 	if (!create)
 		return rt_err_set(ret_err, PANDO_ENOENT,
-			"data folder %s does not exist and datadir.autocreate is off: create it, or name another "
+			"data directory %s does not exist and datadir.autocreate is off: create it, or name another "
 			"with --data or dataLogDir",
 			dir);
 	/* every missing part of the path, as mkdir -p */
@@ -48,8 +49,9 @@ static int make_folder(const char *dir, bool create, struct rt_err *ret_err)
 			continue;
 		*p = '\0';
 		if (mkdir(path, 0700) != 0 && errno != EEXIST)
-			rc = rt_err_set(ret_err, PANDO_EACCES, "data folder %s: cannot make %s: %s",
-				dir, path, strerror(errno));
+			rc = rt_err_set(ret_err, PANDO_EACCES,
+				"data directory %s: cannot create %s: %s", dir, path,
+				strerror(errno));
 		*p = '/';
 	}
 	free(path);
@@ -63,7 +65,7 @@ static int lock_held(const char *path, int fd, struct rt_err *ret_err)
 	if (n > 0)
 		pid[strcspn(pid, "\n")] = '\0';
 	return rt_err_set(ret_err, PANDO_EBUSY,
-		"%s: another pandod (pid %s) serves this data folder; stop it, or name another folder with "
+		"%s: another pandod (pid %s) is using this data directory; stop it, or name another with "
 		"--data or dataLogDir",
 		path, n > 0 ? pid : "unknown");
 }
@@ -113,7 +115,7 @@ int folder_look(const struct run_conf *conf, struct rt_err *ret_err)
 	if (fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
 		struct rt_err held;
 		lock_held(path, fd, &held);
-		rc = rt_err_set(ret_err, PANDO_EBUSY, "%s; look at a copy of it", held.text);
+		rc = rt_err_set(ret_err, PANDO_EBUSY, "%s; or inspect a copy of it", held.text);
 	}
 	free(path);
 	if (rc != 0) {
@@ -157,16 +159,16 @@ bool folder_is_anew(const char *dir)
 	return is;
 }
 
-int folder_mark_differs(
-	const struct store_fs *fs, const char *dir, uint64_t index, struct rt_err *ret_err)
+int folder_mark(const struct store_fs *fs, const char *dir, const char *name, uint64_t number,
+	struct rt_err *ret_err)
 {
 	struct rt_buf text;
 	rt_buf_init(&text, 64);
-	rt_buf_fmt(&text, "%llu\n", (unsigned long long)index);
+	rt_buf_fmt(&text, "%llu\n", (unsigned long long)number);
 	int d = fs->ops->dir_open(fs->ctx, dir, false), file = -1;
 	int rc = d < 0 ? d : 0;
 	if (rc == 0)
-		rc = file = fs->ops->create(fs->ctx, d, FOLDER_DIFFERS_NAME);
+		rc = file = fs->ops->create(fs->ctx, d, name);
 	if (file >= 0)
 		rc = fs->ops->pwrite(fs->ctx, file, text.p, text.len, 0);
 	if (rc == 0)
@@ -181,7 +183,59 @@ int folder_mark_differs(
 	return rc == 0 || rc == -EEXIST
 		       ? 0
 		       : rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot write: %s", dir,
-				 FOLDER_DIFFERS_NAME, store_file_text(rc));
+				 name, store_file_text(rc));
+}
+
+bool folder_has(const struct store_fs *fs, const char *dir, const char *name)
+{
+	int d = fs->ops->dir_open(fs->ctx, dir, false);
+	if (d < 0)
+		return false;
+	int file = fs->ops->open(fs->ctx, d, name, false);
+	if (file >= 0)
+		fs->ops->close(fs->ctx, file);
+	fs->ops->close(fs->ctx, d);
+	return file >= 0 || file == -EACCES; /* root may have made it */
+}
+
+int folder_unmark(
+	const struct store_fs *fs, const char *dir, const char *name, struct rt_err *ret_err)
+{
+	int d = fs->ops->dir_open(fs->ctx, dir, false);
+	int rc = d < 0 ? d : fs->ops->remove(fs->ctx, d, name);
+	if (rc == 0)
+		rc = fs->ops->dir_sync(fs->ctx, d);
+	if (d >= 0)
+		fs->ops->close(fs->ctx, d);
+	return rc == 0 || rc == -ENOENT
+		       ? 0
+		       : rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot remove: %s", dir,
+				 name, store_file_text(rc));
+}
+
+static void note_zookeeper_file(void *found, const char *name)
+{
+	if (strncmp(name, "snapshot.", 9) == 0 || strncmp(name, "log.", 4) == 0)
+		*(bool *)found = true;
+}
+
+char *folder_of_zookeeper(const struct run_conf *conf)
+{
+	const struct store_fs *fs = &store_fs_posix;
+	const char *dirs[2] = { conf->data_dir, run_conf_log_dir(conf) };
+	for (size_t i = 0; i < 2; i++) {
+		char *path = folder_join(dirs[i], "version-2");
+		int d = fs->ops->dir_open(fs->ctx, path, false);
+		bool found = d == -EACCES; /* it is still ZooKeeper's user's */
+		if (d >= 0) {
+			(void)fs->ops->dir_list(fs->ctx, d, note_zookeeper_file, &found);
+			fs->ops->close(fs->ctx, d);
+		}
+		if (found)
+			return path;
+		free(path);
+	}
+	return NULL;
 }
 
 int folder_open(const struct run_conf *conf, int ret_lock_fds[2], struct rt_err *ret_err)
@@ -194,15 +248,5 @@ int folder_open(const struct run_conf *conf, int ret_lock_fds[2], struct rt_err 
 	/* another server's data folder may have the same folder for its log */
 	if (rc == 0 && !same_folder(conf->data_dir, run_conf_log_dir(conf)))
 		rc = take_lock(run_conf_log_dir(conf), &ret_lock_fds[1], ret_err);
-	if (rc != 0)
-		return rc;
-	char *old = folder_join(conf->data_dir, "version-2");
-	if (access(old, F_OK) == 0)
-		say(RUN_CONF_WARN,
-			"%s: here are data of a ZooKeeper server; they are neither read nor touched, "
-			"and this tree does not "
-			"have them",
-			old);
-	free(old);
-	return 0;
+	return rc;
 }

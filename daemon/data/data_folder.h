@@ -14,8 +14,19 @@ int folder_look(const struct run_conf *conf, struct rt_err *ret_err);
  * mark, or no folder. A start on it serves nobody (node_config); --set-aside takes it away with the state. */
 #define FOLDER_DIFFERS_NAME "state.differs"
 uint64_t folder_differs(const struct store_fs *fs, const char *dir);
-int folder_mark_differs(
-	const struct store_fs *fs, const char *dir, uint64_t index, struct rt_err *ret_err);
+/* The mark of a data directory whose server another ensemble has claimed (node_claims.c); likewise. */
+#define FOLDER_CLAIMED_NAME "state.claimed"
+/* ZooKeeper's file by which an administrator lets a server with db.autocreate=false begin a tree. */
+#define FOLDER_INITIALIZE_NAME "initialize"
+/* Whether there is such a file. */
+bool folder_has(const struct store_fs *fs, const char *dir, const char *name);
+/* Creates one that holds the number, or removes one, durably; either may have been done already. */
+int folder_mark(const struct store_fs *fs, const char *dir, const char *name, uint64_t number,
+	struct rt_err *ret_err);
+int folder_unmark(
+	const struct store_fs *fs, const char *dir, const char *name, struct rt_err *ret_err);
+/* The version-2 directory of dataDir or dataLogDir, if ZooKeeper has data in one; else NULL. The caller frees it. */
+char *folder_of_zookeeper(const struct run_conf *conf);
 /* The state file of an ensemble that is begun anew, until it is in its place: see offline_aside.c. */
 #define FOLDER_ANEW_NAME "state.anew"
 bool folder_is_anew(const char *dir);

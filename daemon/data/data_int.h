@@ -49,6 +49,12 @@ void copy_arrival(struct data *r, const struct raft_piece *piece, const struct s
 
 /* ---- data_start.c ---- */
 
+/* Fills the memory from the kernel's random source. 0 or PANDO_EIO with text. */
+int start_random(void *p, size_t n, struct rt_err *ret_err);
+/* How this configuration opens its log. */
+struct store_log_options start_log_options(const struct run_conf *conf);
+/* data_bootstrap.c: the end of start_recover. Decides whether the directory has an ensemble. */
+int start_settle(struct data *r, bool has_state_file, struct rt_err *ret_err);
 /* Whether other servers have what this one's disk may have lost. */
 bool start_has_others(const struct run_conf *conf);
 /* Gives a state file another name that is damaged, as the error says: others have the state. */

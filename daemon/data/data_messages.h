@@ -134,10 +134,11 @@ struct store_write {
 	uint64_t checkpointed_index; /* on the way back */
 };
 
-/* The state is not the majority's: the folder has to say so from now on. */
+/* The state is not the majority's, or not the ensemble's at all: the folder has to say so from now on. */
 struct store_differs {
 	struct run_letter letter;
-	uint64_t index;
+	const char *name; /* of the mark; static */
+	uint64_t number;
 };
 
 /* Frees a list of messages for that queue which nobody will read, and all that they own. */

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "daemon/store/db/store_copy.h"
-#include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
 #define PROGRESS_MS 2000
@@ -120,7 +119,7 @@ static int recover_record(void *arg, const struct store_log_record *record)
 	if (rc == 0 && ++v->entries % LIMIT_APPLY_ENTRIES == 0) {
 		recovery_flush(v);
 		start_progress(
-			&v->said_ms, "reading the log back, entries", v->entries, record->index);
+			&v->said_ms, "replaying the log, entries", v->entries, record->index);
 	}
 	return rc;
 }
@@ -133,7 +132,7 @@ static int make_state_durable(void *arg, struct rt_err *ret_err)
 	return store_db_checkpoint(v->data->db, false, ret_err);
 }
 
-static int random_bytes(void *p, size_t n, struct rt_err *ret_err)
+int start_random(void *p, size_t n, struct rt_err *ret_err)
 {
 	if (getrandom(p, n, 0) == (ssize_t)n)
 		return 0;
@@ -154,7 +153,7 @@ static const char *finding(struct rt_err *err)
 
 bool start_has_others(const struct run_conf *conf) { return conf->member_count > 1; }
 
-static struct store_log_options log_options(const struct run_conf *conf)
+struct store_log_options start_log_options(const struct run_conf *conf)
 {
 	return (struct store_log_options){
 		.segment_bytes = (uint64_t)conf->log_segment_bytes,
@@ -169,7 +168,7 @@ static struct store_log_options log_options(const struct run_conf *conf)
 static int open_log(struct data *r, const struct store_db_meta *state, struct recovery *v,
 	struct rt_err *ret_err)
 {
-	struct store_log_options o = log_options(r->conf);
+	struct store_log_options o = start_log_options(r->conf);
 	o.visit = recover_record;
 	o.ahead = expect_records;
 	o.arg = v;
@@ -180,20 +179,20 @@ static int open_log(struct data *r, const struct store_db_meta *state, struct re
 		o.have_term = state->meta.applied_term;
 		o.before_mending = make_state_durable;
 	}
-	int rc = random_bytes(&o.seed, sizeof o.seed, ret_err);
+	int rc = start_random(&o.seed, sizeof o.seed, ret_err);
 	if (rc != 0)
 		return rc;
 	rc = store_log_open(r->fs, r->log_dir, &o, &r->log, &r->tail, ret_err);
 	if (rc == 0 && r->tail.damaged)
 		say(RUN_CONF_ERROR,
-			"the log is damaged, and ends with entry 0x%llx until the other servers have mended it; what "
-			"was damaged is kept as damaged-N in %s: %s",
+			"the log is corrupt; it is truncated after entry 0x%llx and will be repaired from the other "
+			"members; the corrupt part is kept as damaged-N in %s: %s",
 			(unsigned long long)r->tail.last_index, r->log_dir, finding(ret_err));
 	if (rc != PANDO_ENOENT || state->found)
 		return rc;
 	/* a new server: a folder that is like no other */
 	r->tail = (struct store_log_tail){ .ids = o.ids };
-	return random_bytes(r->tail.ids.folder_id, sizeof r->tail.ids.folder_id, ret_err);
+	return start_random(r->tail.ids.folder_id, sizeof r->tail.ids.folder_id, ret_err);
 }
 
 /* SQLite would say no more than "I/O error". */
@@ -271,7 +270,7 @@ static void first_members(const struct run_conf *conf, bool was_alone, struct rt
 int start_set_aside(struct data *r, struct rt_err *inout_err)
 {
 	say(RUN_CONF_ERROR,
-		"the state file is damaged, and is made again from the log or the other servers; it is kept as "
+		"the state file is corrupt and will be rebuilt from the log or the other members; it is kept as "
 		"%s: %s",
 		STORE_DAMAGED_NAME, finding(inout_err));
 	return store_take_aside(r->fs, r->conf->data_dir, inout_err);
@@ -296,52 +295,6 @@ static int read_state(struct data *r, struct store_db_meta *ret_meta, struct sta
 	return rc;
 }
 
-/* The state file that is to be made belongs to the log's ensemble. */
-static int adopt_state_file(struct data *r, struct rt_err *ret_err)
-{
-	struct store_db_meta meta;
-	store_db_close(r->db);
-	r->db = NULL;
-	return start_open_state(r, &r->tail.ids, &meta, ret_err);
-}
-
-int start_begin(struct data *r, const uint8_t ensemble_id[STORE_LOG_ID_BYTES], bool join,
-	struct rt_err *ret_err)
-{
-	int rc = 0;
-	r->needs_ensemble = false;
-	r->join = r->join || join;
-	if (r->log == NULL) {
-		struct store_log_options o = log_options(r->conf);
-		o.create = true;
-		o.ids = r->tail.ids;
-		memcpy(o.ids.ensemble_id, ensemble_id, sizeof o.ids.ensemble_id);
-		rc = random_bytes(&o.seed, sizeof o.seed, ret_err);
-		if (rc == 0)
-			rc = store_log_open(r->fs, r->log_dir, &o, &r->log, &r->tail, ret_err);
-	} else if (memcmp(ensemble_id, r->tail.ids.ensemble_id, STORE_LOG_ID_BYTES) != 0) {
-		rc = rt_err_set(ret_err, PANDO_EINVAL,
-			"%s was begun for an ensemble that never came to be, while the other servers formed "
-			"another one: remove this folder, which holds nothing, and start again",
-			r->log_dir);
-	}
-	return rc != 0 ? rc : adopt_state_file(r, ret_err);
-}
-
-/* There is no state file. An ensemble's log that has never held anything, not even a vote, is as if there were none,
- * but for its id; a new server that is alone begins an ensemble of its own. */
-static int begin_unless_others(struct data *r, struct rt_err *ret_err)
-{
-	uint8_t ensemble_id[STORE_LOG_ID_BYTES];
-	r->needs_ensemble = r->conf->peer_port != 0 && r->tail.hard_state.term == 0;
-	if (r->needs_ensemble)
-		return 0;
-	if (r->log != NULL)
-		return adopt_state_file(r, ret_err);
-	int rc = random_bytes(ensemble_id, sizeof ensemble_id, ret_err);
-	return rc != 0 ? rc : start_begin(r, ensemble_id, false, ret_err);
-}
-
 struct node_event start_event(const struct data *r)
 {
 	const struct store_log_tail *tail = &r->tail;
@@ -352,22 +305,6 @@ struct node_event start_event(const struct data *r)
 		.index = tail->last_index,
 		.hs = { tail->hard_state.term, tail->hard_state.vote, tail->hard_state.mend_index,
 			tail->hard_state.mend_term } };
-}
-
-void start_admit(const struct data *r, const struct admit_hooks *hooks, struct admit *ret)
-{
-	const struct run_conf *conf = r->conf;
-	struct admit_config config = { .server_id = (uint32_t)conf->server_id,
-		.life = rt_hash_u64(r->hash_seed, 2), /* the seed itself is nobody's business */
-		.level = (uint32_t)conf->entry_level,
-		.initial_zxid = (uint64_t)conf->initial_zxid,
-		.line_count = (uint32_t)conf->member_count,
-		.hooks = *hooks };
-	for (size_t i = 0; i < conf->member_count; i++) {
-		const struct run_conf_member *m = &conf->members[i];
-		config.lines[i] = (struct admit_line){ m->id, !m->observer, rt_slice_str(m->text) };
-	}
-	admit_init(ret, &config);
 }
 
 int start_recover(struct data *r, struct rt_err *ret_err)
@@ -385,10 +322,11 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 		.expire_per_minute = conf->container_max_per_minute,
 		.never_used_ms = conf->container_max_never_used_ms,
 		.differs_index = folder_differs(r->fs, conf->data_dir),
+		.displaced = folder_has(r->fs, conf->data_dir, FOLDER_CLAIMED_NAME),
 	};
 	struct store_db_meta meta;
 	struct state *state = NULL;
-	int rc = random_bytes(&r->hash_seed, sizeof r->hash_seed, ret_err);
+	int rc = start_random(&r->hash_seed, sizeof r->hash_seed, ret_err);
 	config.hash_seed = r->hash_seed;
 	if (rc == 0 && folder_is_anew(conf->data_dir))
 		rc = rt_err_set(ret_err, PANDO_EINVAL,
@@ -431,6 +369,5 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 	if (rc == 0)
 		recovery_flush(&v);
 	feed_done(&v.batch);
-	r->join = rc == 0 && r->tail.hard_state.mend_index != 0;
-	return rc != 0 || meta.found ? rc : begin_unless_others(r, ret_err);
+	return rc != 0 ? rc : start_settle(r, meta.found, ret_err);
 }

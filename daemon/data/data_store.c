@@ -224,10 +224,10 @@ uint32_t store_pace(void *arg, uint64_t bytes)
 	return rest.slices;
 }
 
-static void mark_differs(struct data *r, uint64_t index)
+static void mark_differs(struct data *r, const struct store_differs *mark)
 {
 	struct rt_err err;
-	if (folder_mark_differs(r->fs, r->conf->data_dir, index, &err) != 0)
+	if (folder_mark(r->fs, r->conf->data_dir, mark->name, mark->number, &err) != 0)
 		say(RUN_CONF_ERROR,
 			"cannot record that this server has diverged, so a restart would serve "
 			"the wrong data; run pandod --set-aside first: %s",
@@ -267,7 +267,7 @@ static void read_letter(struct store_worker *t)
 		(void)copy_reset(t->copy, &t->failure);
 		break;
 	case STORE_DIFFERS:
-		mark_differs(t->data, ((struct store_differs *)letter)->index);
+		mark_differs(t->data, (struct store_differs *)letter);
 		break;
 	case STORE_STOP:
 		t->stopping = true;

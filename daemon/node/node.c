@@ -409,6 +409,7 @@ static void raft_begin(struct node *n, const struct node_event *ev)
 		n->corrupt = !raft_recover(n->raft, t->index, t->term, t->payload, t->chunk);
 	}
 	tail_drop(n);
+	n->claims.stopped = n->config.displaced;
 	n->digests.differs_index = n->config.differs_index;
 	if (digest_is_wrong(n))
 		raft_abstain(n->raft);
@@ -494,6 +495,7 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		sessions_tick(n);
 		members_tick(n);
 		room_tick(n);
+		digest_tick(n);
 		break;
 	case NODE_PROPOSALS:
 		step_proposals(n, ev);
@@ -513,7 +515,11 @@ static void dispatch(struct node *n, const struct node_event *ev)
 	case NODE_RECEIVING:
 		raft_receiving(n->raft, ev->peer);
 		break;
+	case NODE_CLAIMED:
+		claims_note(n, ev->peer, ev->number != 0);
+		break;
 	case NODE_CONNECTED:
+		digest_soon(n);
 		if (ev->peer == n->forward.leader)
 			forward_again(n);
 		break;
@@ -674,7 +680,7 @@ int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_er
 		forward_note(n, e->index, e->payload);
 		rc = apply_one(n, e->index, e->payload, origin, fb, ret_err);
 		n->last_term = rc == 0 ? e->term : n->last_term;
-		if (rc == 0 && n->applied % PEER_DIGEST_EVERY == 0)
+		if (rc == 0)
 			digest_note(n);
 	}
 	if (fb->last_time_ms > n->wall_ms)
@@ -826,4 +832,6 @@ void node_status(const struct node *n, struct node_status *ret)
 	bool votes;
 	status_members(n, ret, &votes);
 	ret->role = role_of(n, votes);
+	ret->members_index = raft.members_index;
+	claims_status(n, ret);
 }

@@ -43,6 +43,7 @@ struct node_config {
 	uint64_t applied_term;  /* of the state's last entry; 0 with a new state */
 	uint64_t
 		differs_index; /* what node_status said of this state in an earlier life; 0: nothing */
+	bool displaced;        /* likewise */
 };
 
 /* Takes the state over. */
@@ -96,11 +97,12 @@ enum node_event_kind {
 	NODE_TAKEN,     /* the piece was kept: transfer, and offset in number */
 	NODE_NOT_TAKEN, /* the last piece did not make a state that is whole: see node_install */
 	NODE_FORGET,    /* the log lets go of everything up to index */
-	NODE_MET, /* `peer` said hello: the folder_id of its data, and in number its newest level */
+	NODE_MET, /* `peer` said hello: its folder_id, in number its newest level, in message its configured lines */
 	NODE_RECONFIG,  /* a client of shard wants other members: message is a reconfig_request */
 	NODE_ROOM,      /* this server's disk is nearly full (number 1), or is not (0) */
 	NODE_RECEIVING, /* part of a message from `peer` has arrived */
 	NODE_HAND_OVER, /* this server is about to stop: somebody else should lead */
+	NODE_CLAIMED, /* `peer` is of another ensemble, which has this server as a member; number 1: and a quorum */
 };
 
 struct node_event {
@@ -270,6 +272,11 @@ struct node_status {
 	uint64_t differs_index;
 	bool mends; /* its log lacks what it had acknowledged: the others give it back, and it has no vote until then */
 	uint64_t elections; /* terms that this server has seen begin since the start */
+	uint8_t ensemble_id[16];
+	bool claimed; /* lately, as a member of another ensemble, by this server: */
+	uint32_t claimed_by;
+	bool displaced;         /* and so it serves nobody; the driver has to remember that */
+	uint64_t members_index; /* of the newest entry that names the members; 0: none does */
 	uint32_t member_count;
 	struct node_member members[NODE_MEMBERS_MAX]; /* rising by number; this server too */
 };

@@ -3,18 +3,25 @@
 #include <string.h>
 
 #include "daemon/base/member.h"
+#include "daemon/node/node_hello.h"
 #include "schema/errors_gen.h"
-#include "schema/peer_gen.h"
-#include "schema/runtime/rt_buf.h"
-#include "schema/runtime/rt_mem.h"
 
 #define GUEST_MS 5000
 #define SECOND_MS 4000 /* by then a connection to a machine that has gone is known to be dead */
+#define HEARD_MS 3000  /* a server that is not connected counts so long after its hello */
+#define REFRESH_MS 250 /* between two looks at whether the hello is still true */
+#define ASK_AGAIN_MS 1000
+#define ABANDON_MS 10000 /* without a majority, a founding is given up */
 
 void admit_init(struct admit *a, const struct admit_config *config)
 {
 	ASSERT(config->line_count <= NODE_MEMBERS_MAX);
-	*a = (struct admit){ .config = *config };
+	*a = (struct admit){
+		.config = *config, .meeting_count = config->line_count, .answer = MEET_FEW
+	};
+	for (uint32_t i = 0; i < config->line_count; i++)
+		a->meeting[i] = (struct meet_server){ .server_id = config->lines[i].id,
+			.votes = config->lines[i].votes };
 }
 
 void admit_event(struct admit *a, const struct node_event *ev)
@@ -25,42 +32,19 @@ void admit_event(struct admit *a, const struct node_event *ev)
 
 /* ---- hello ---- */
 
-static struct rt_buf line_of(const struct admit_config *config)
-{
-	struct rt_buf b;
-	rt_buf_init(&b, ADMIT_LINES_BYTES);
-	for (size_t i = 0; i < config->line_count; i++) {
-		struct peer_server_line line = { config->lines[i].id, config->lines[i].text };
-		size_t n = peer_server_line_size(&line);
-		uint8_t *p = rt_buf_grow(&b, n);
-		if (p == NULL)
-			break; /* it is there for people who look for a mistake */
-		struct rt_writer w = rt_writer_of(p, n);
-		peer_server_line_encode(&w, &line);
-	}
-	return b;
-}
-
 /* What others are told first from now on; again: also those that know something else. */
 static void say_hello(struct admit *a, bool again)
 {
-	struct rt_buf members = line_of(&a->config);
-	struct peer_hello h = { .protocol = PEER_HELLO_PROTOCOL,
-		.from = a->config.server_id,
-		.life = a->config.life,
-		.level = a->config.level,
-		.formed = a->formed,
-		.mending = a->join,
-		.members = rt_slice_of(members.p, members.len) };
-	memcpy(h.ensemble_id, a->ensemble_id, sizeof h.ensemble_id);
-	memcpy(h.folder_id, a->folder_id, sizeof h.folder_id);
-	size_t n = peer_hello_size(&h);
-	uint8_t *p = rt_alloc(n);
-	struct rt_writer w = rt_writer_of(p, n);
-	peer_hello_encode(&w, &h);
-	a->config.hooks.hello(a->config.hooks.arg, rt_slice_of(p, n), again);
-	rt_free(p);
-	rt_buf_done(&members);
+	struct node_status st;
+	struct rt_buf hello;
+	if (a->node != NULL) {
+		node_status(a->node, &st);
+		a->quorum = st.role != NODE_LOOKING;
+	}
+	rt_buf_init(&hello, 2 * ADMIT_LINES_BYTES);
+	hello_write(a, a->node != NULL ? &st : NULL, &hello);
+	a->config.hooks.hello(a->config.hooks.arg, rt_slice_of(hello.p, hello.len), again);
+	rt_buf_done(&hello);
 }
 
 static bool is_none(const uint8_t id[16])
@@ -69,16 +53,44 @@ static bool is_none(const uint8_t id[16])
 	return memcmp(id, none, sizeof none) == 0;
 }
 
-static void note_meeting(struct admit *a, const struct peer_hello *h)
+static void note_meeting(struct admit *a, const struct hello *h, int64_t now_ms)
 {
-	for (uint32_t i = 0; i < a->config.line_count; i++) {
+	/* whose log mends has joined one that has a history, whatever it has of that itself */
+	bool formed = h->base.formed || h->base.mending;
+	uint32_t i = 0;
+	while (i < a->meeting_count && a->meeting[i].server_id != h->base.from)
+		i++;
+	if (i == a->meeting_count) {
+		if (!formed || !h->lists_me || i == ADMIT_MEETING_MAX)
+			return;
+		a->meeting[a->meeting_count++] = (struct meet_server){ .server_id = h->base.from };
+	}
+	struct meet_server *s = &a->meeting[i];
+	s->may_found = h->may_found;
+	s->formed = formed;
+	s->counts_me = h->counts_me;
+	s->claims_me = h->claims_me;
+	memcpy(s->ensemble_id, h->base.ensemble_id, sizeof s->ensemble_id);
+	a->heard[i] = (struct heard){ .life = h->base.life, .ms = now_ms };
+}
+
+/* Who of them is there now. */
+static void look_at_meeting(struct admit *a, int64_t now_ms)
+{
+	const struct admit_hooks *hooks = &a->config.hooks;
+	for (uint32_t i = 0; i < a->meeting_count; i++) {
 		struct meet_server *s = &a->meeting[i];
-		if (s->server_id != h->from)
+		if (s->server_id == a->config.server_id) {
+			s->heard = true;
+			s->may_found = a->may_found;
+			memcpy(s->ensemble_id, a->ensemble_id, sizeof s->ensemble_id);
 			continue;
-		s->heard = true;
-		/* whose log mends has joined one that has a history, whatever it has of that itself */
-		s->formed = h->formed || h->mending;
-		memcpy(s->ensemble_id, h->ensemble_id, sizeof s->ensemble_id);
+		}
+		s->heard = a->heard[i].ms != 0 &&
+			   (now_ms - a->heard[i].ms < HEARD_MS ||
+				   hooks->connected(hooks->arg, s->server_id));
+		/* something listens where it should be: it reads its data first */
+		s->silent = !s->heard && hooks->answers(hooks->arg, s->server_id);
 	}
 }
 
@@ -110,8 +122,8 @@ static int is_second(struct admit *a, uint32_t dialled, const struct peer_hello 
 		at->other_ms = now_ms;
 	}
 	return rt_err_set(ret_err, now_ms - at->other_ms < SECOND_MS ? PANDO_EAGAIN : PANDO_EINVAL,
-		"there is a second server %u, while the first one runs: stop the wrong one, and "
-		"give it a number of its own",
+		"there is a second server %u while the first one is running: stop the wrong one "
+		"and give it an id of its own",
 		h->from);
 }
 
@@ -123,70 +135,89 @@ static struct caller *caller_place(struct admit *a, uint32_t id)
 	return &a->callers[id % NODE_MEMBERS_MAX];
 }
 
-static void note_caller(struct admit *a, const struct peer_hello *h)
+static void note_caller(struct admit *a, const struct hello *h)
 {
-	struct rt_reader r = rt_reader_of(h->members.p, h->members.len);
-	struct peer_server_line line;
-	while (rt_left(&r) > 0 && peer_server_line_decode(&r, &line) == 0) {
-		if (line.server_id != h->from || line.address.len == 0 ||
-			line.address.len > ADMIT_LINE_BYTES)
-			continue;
-		struct caller *c = caller_place(a, h->from);
-		c->server_id = h->from;
-		c->line_bytes = line.address.len;
-		memcpy(c->line, line.address.p, line.address.len);
-	}
+	if (h->address.len == 0 || h->address.len > ADMIT_LINE_BYTES)
+		return;
+	struct caller *c = caller_place(a, h->base.from);
+	c->server_id = h->base.from;
+	c->line_bytes = h->address.len;
+	memcpy(c->line, h->address.p, h->address.len);
+}
+
+/* A server that was wiped has another directory, and the ensemble notes that in a list of members. Who was away
+ * meanwhile knows only the old one: so a caller with a newer list is believed. */
+static bool has_other_folder(const struct admit *a, const struct hello *h)
+{
+	uint8_t folder_id[MEET_ID_BYTES];
+	struct node_status st;
+	if (h->base.mending || !node_folder_of(a->node, h->base.from, folder_id) ||
+		memcmp(folder_id, h->base.folder_id, sizeof folder_id) == 0)
+		return false;
+	node_status(a->node, &st);
+	return h->members_index <= st.members_index;
+}
+
+static int admit_fellow(struct admit *a, const struct hello *h, struct rt_err *ret_err)
+{
+	if (has_other_folder(a, h))
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"server %u has a different data directory than the ensemble knows for it: two servers "
+			"share that id, or the directory came from elsewhere; stop the wrong server, run "
+			"pandod --set-aside on it, and start it again to resync it",
+			h->base.from);
+	note_caller(a, h);
+	admit_event(a, &(struct node_event){ .kind = NODE_MET,
+			       .peer = h->base.from,
+			       .folder_id = h->base.folder_id,
+			       .number = h->base.level,
+			       .message = h->base.members });
+	return 0;
+}
+
+/* Nothing passes between two histories, so neither can overwrite the other. */
+static int refuse_foreigner(struct admit *a, const struct hello *h, struct rt_err *ret_err)
+{
+	if (h->lists_me)
+		admit_event(a, &(struct node_event){ .kind = NODE_CLAIMED,
+				       .peer = h->base.from,
+				       .number = h->claims_me });
+	return rt_err_set(ret_err, PANDO_EINVAL,
+		"servers %u and %u belong to different ensembles, with different histories: stop the one "
+		"whose data are wrong, run pandod --set-aside on it, and start it again; if empty servers "
+		"bootstrapped while those with the data were down, the wrong data are theirs",
+		h->base.from, a->config.server_id);
 }
 
 int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_t now_ms,
 	uint32_t *ret_from, struct rt_err *ret_err)
 {
-	struct peer_hello h;
-	struct rt_reader rd = rt_reader_of(hello.p, hello.len);
-	if (peer_hello_decode(&rd, &h) != 0 || h.protocol != PEER_HELLO_PROTOCOL)
+	struct hello h;
+	if (!hello_read(a, hello, dialled == MEMBER_ID_NONE, &h))
 		return rt_err_set(ret_err, PANDO_EPROTO,
-			"what listens there, or connects, is no pandod that this one can talk to; "
-			"look at the ports of the server.N lines");
-	if (dialled != MEMBER_ID_NONE && dialled != h.from)
+			"the other end is not a pandod that this one can talk to; "
+			"check the ports in the server.N lines");
+	uint32_t from = h.base.from;
+	if (dialled != MEMBER_ID_NONE && dialled != from)
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"server %u answers where server %u is expected: compare its myid and the "
 			"server.N lines",
-			h.from, dialled);
-	if (h.from == a->config.server_id)
+			from, dialled);
+	if (from == a->config.server_id)
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"another server has this one's number, %u: give one of them another myid",
-			h.from);
-	*ret_from = h.from;
-	if (a->node == NULL) {
-		note_meeting(a, &h);
-		return 0;
-	}
-	int rc = is_second(a, dialled, &h, now_ms, ret_err);
+			"another server has this server's id, %u: give one of them another myid",
+			from);
+	*ret_from = from;
+	int rc = a->node != NULL ? is_second(a, dialled, &h.base, now_ms, ret_err) : 0;
 	if (rc != 0)
 		return rc;
-	uint8_t folder_id[16];
-	if (is_none(h.ensemble_id))
-		return 0; /* it has no log yet, and only wants to know who is there */
-	if (memcmp(h.ensemble_id, a->ensemble_id, sizeof h.ensemble_id) == 0) {
-		if (!h.mending && node_folder_of(a->node, h.from, folder_id) &&
-			memcmp(folder_id, h.folder_id, sizeof folder_id) != 0)
-			return rt_err_set(ret_err, PANDO_EINVAL,
-				"server %u has another data folder than the one that the ensemble knows of it: "
-				"two servers with one number, or a folder from elsewhere; stop the wrong one, "
-				"move its data folder away, and start it again: the others will fill a new one",
-				h.from);
-		note_caller(a, &h);
-		admit_event(a, &(struct node_event){ .kind = NODE_MET,
-				       .peer = h.from,
-				       .folder_id = h.folder_id,
-				       .number = h.level });
-		return 0;
-	}
-	return rt_err_set(ret_err, PANDO_EINVAL,
-		"the data of servers %u and %u were begun apart, as two ensembles: stop the one whose "
-		"data are wrong, put them aside with pandod --set-aside, and start it again; if empty "
-		"servers have begun while the one with the data was down, the wrong ones are theirs",
-		h.from, a->config.server_id);
+	note_meeting(a, &h, now_ms);
+	if (a->node == NULL || is_none(h.base.ensemble_id))
+		return 0; /* one of the two has no log yet, and only wants to know who is there */
+	if (memcmp(h.base.ensemble_id, a->ensemble_id, MEET_ID_BYTES) == 0)
+		return admit_fellow(a, &h, ret_err);
+	/* whose founding was never completed has no history, and has to hear of this one */
+	return h.base.formed || h.base.mending ? refuse_foreigner(a, &h, ret_err) : 0;
 }
 
 /* ---- whom to dial ---- */
@@ -248,8 +279,34 @@ static void update(struct admit *a, int64_t now_ms)
 	a->dialled_count = count;
 }
 
+static void watch_founding(struct admit *a, int64_t now_ms)
+{
+	if (a->formed || a->join)
+		return;
+	look_at_meeting(a, now_ms);
+	if (meet_has_majority(a->meeting, a->meeting_count, a->ensemble_id))
+		a->majority_ms = now_ms;
+	if (now_ms - a->majority_ms < ABANDON_MS)
+		return;
+	a->majority_ms = now_ms;
+	a->config.hooks.restart(a->config.hooks.arg);
+}
+
+static void refresh(struct admit *a, int64_t now_ms)
+{
+	struct node_status st;
+	if (now_ms < a->look_ms)
+		return;
+	a->look_ms = now_ms + REFRESH_MS;
+	node_status(a->node, &st);
+	if (a->quorum != (st.role != NODE_LOOKING))
+		say_hello(a, false);
+	watch_founding(a, now_ms);
+}
+
 void admit_tick(struct admit *a, int64_t now_ms)
 {
+	refresh(a, now_ms);
 	for (uint32_t i = a->guest_count; i-- > 0;) {
 		uint32_t id = a->guests[i].server_id;
 		if (now_ms < a->guests[i].until_ms)
@@ -266,55 +323,100 @@ void admit_effects(struct admit *a, const struct node_effects *fx, int64_t now_m
 		update(a, now_ms);
 	for (size_t i = 0; i < fx->message_count; i++)
 		answer_stranger(a, fx->messages[i].to, now_ms);
-	if (a->formed || node_applied_index(a->node) <= a->config.initial_zxid)
-		return;
-	a->formed = true;
-	say_hello(a, false);
+	bool forms = !a->formed && fx->hard_state_dirty && fx->hard_state.term > 0;
+	a->formed = a->formed || forms;
+	if (forms || fx->members_changed)
+		say_hello(a, false);
 }
 
 /* ---- the beginning ---- */
 
 void admit_meet_begin(struct admit *a, const uint8_t ensemble_id[MEET_ID_BYTES],
-	const uint8_t folder_id[MEET_ID_BYTES], int64_t now_ms)
+	const uint8_t folder_id[MEET_ID_BYTES], bool may_found, int64_t now_ms)
 {
 	memcpy(a->ensemble_id, ensemble_id, MEET_ID_BYTES);
 	memcpy(a->folder_id, folder_id, MEET_ID_BYTES);
+	a->may_found = may_found;
 	a->meeting_since_ms = now_ms;
+	a->look_ms = now_ms + ASK_AGAIN_MS;
 	say_hello(a, false);
 	for (uint32_t i = 0; i < a->config.line_count; i++) {
 		const struct admit_line *m = &a->config.lines[i];
-		struct meet_server *s = &a->meeting[i];
-		*s = (struct meet_server){ .server_id = m->id, .votes = m->votes };
-		s->heard = m->id == a->config.server_id;
-		if (s->heard)
-			memcpy(s->ensemble_id, ensemble_id, MEET_ID_BYTES);
 		dial(a, m->id, m->text);
 		a->dialled[a->dialled_count++] = m->id; /* until the members are known */
 	}
 }
 
-bool admit_meet(
-	struct admit *a, int64_t now_ms, uint8_t inout_ensemble_id[MEET_ID_BYTES], bool *ret_join)
+/* A hello is said once for each connection, and one who has begun does not call again when it has voted. */
+static bool may_have_news(const struct admit *a)
 {
-	/* Whether something listens where a server should be that was not heard: it reads its data first. */
-	for (uint32_t i = 0; i < a->config.line_count; i++) {
-		struct meet_server *s = &a->meeting[i];
-		s->silent = !s->heard && a->config.hooks.answers(a->config.hooks.arg, s->server_id);
-	}
-	a->answer = node_meet(a->meeting, a->config.line_count, a->config.server_id,
-		now_ms - a->meeting_since_ms, inout_ensemble_id);
+	for (uint32_t i = 0; i < a->meeting_count; i++)
+		if (a->meeting[i].server_id != a->config.server_id && a->meeting[i].heard &&
+			!is_none(a->meeting[i].ensemble_id))
+			return true;
+	return false;
+}
+
+bool admit_meet(struct admit *a, bool may_found, int64_t now_ms,
+	uint8_t inout_ensemble_id[MEET_ID_BYTES], bool *ret_join)
+{
+	bool changed = may_found != a->may_found;
+	a->may_found = may_found;
+	look_at_meeting(a, now_ms);
+	a->answer = node_meet(a->meeting, a->meeting_count, a->config.server_id,
+		now_ms - a->meeting_since_ms, a->config.wait_ms, inout_ensemble_id);
 	*ret_join = a->answer == MEET_JOIN;
-	return a->answer != MEET_WAIT && a->answer != MEET_SPLIT;
+	for (uint32_t i = 0; a->answer == MEET_FOUND && i < a->config.line_count; i++)
+		if (a->heard[i].ms != 0)
+			a->founders[a->founder_count++] = a->heard[i].life;
+	if (!meet_waits(a->answer))
+		return true;
+	if (changed || (now_ms >= a->look_ms && may_have_news(a))) {
+		a->look_ms = now_ms + ASK_AGAIN_MS;
+		say_hello(a, true);
+	}
+	return false;
+}
+
+const char *admit_waits_for(const struct admit *a)
+{
+	switch (a->answer) {
+	case MEET_SPLIT:
+		return "the data directory is empty, and the other servers belong to different ensembles: "
+		       "compare their server.N lines, and run pandod --set-aside on those with the wrong data";
+	case MEET_FORBIDDEN:
+		return "the data directory is empty and db.autocreate is false: waiting to join an existing "
+		       "ensemble; to bootstrap a new one, create a file named initialize in each server's dataDir";
+	case MEET_UNFINISHED:
+		return "an earlier bootstrap may have completed on a server that is away: waiting for every "
+		       "voting member; if one is gone for good, run pandod --set-aside on the others";
+	case MEET_PATIENT:
+		return "the data directory is empty: waiting a moment for servers that may have the data "
+		       "before bootstrapping a new ensemble";
+	case MEET_FOLLOW:
+		return "the data directory is empty: waiting for the server with the lowest id to bootstrap "
+		       "the ensemble";
+	case MEET_FOUND:
+	case MEET_BEGIN:
+	case MEET_JOIN:
+	case MEET_FEW:
+		break;
+	}
+	return "the data directory is empty: waiting for an ensemble to join, or for a majority of the "
+	       "servers to bootstrap one";
 }
 
 void admit_start(
 	struct admit *a, const struct node *node, const struct node_event *start, int64_t now_ms)
 {
+	struct node_status st;
+	node_status(node, &st);
 	a->node = node;
 	memcpy(a->ensemble_id, start->ensemble_id, MEET_ID_BYTES);
 	memcpy(a->folder_id, start->folder_id, MEET_ID_BYTES);
-	a->formed = start->index > a->config.initial_zxid;
+	a->formed = st.term > 0 || start->index > a->config.initial_zxid;
 	a->join = start->damaged;
+	a->majority_ms = now_ms;
 	say_hello(a, true);
 	update(a, now_ms);
 }

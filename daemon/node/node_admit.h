@@ -16,6 +16,7 @@
 
 #define ADMIT_LINES_BYTES (8u << 10) /* of server lines in a hello */
 #define ADMIT_LINE_BYTES 640u        /* of one: two host names of full length, and the rest */
+#define ADMIT_MEETING_MAX (2 * NODE_MEMBERS_MAX)
 
 /* A server.N line of the configuration. */
 struct admit_line {
@@ -36,6 +37,8 @@ struct admit_hooks {
 	bool (*connected)(void *arg, uint32_t id);
 	/* Whether something listens at its address, though it may not have said hello. */
 	bool (*answers)(void *arg, uint32_t id);
+	/* Ends this process and starts it again, soon: see admit_tick. */
+	void (*restart)(void *arg);
 	/* Steps the node, with the time filled in. */
 	void (*step)(void *arg, const struct node_event *ev);
 };
@@ -45,6 +48,7 @@ struct admit_config {
 	uint64_t life;         /* random: tells this process from others with the same id */
 	uint32_t level;        /* the newest of apply that this server admits to */
 	uint64_t initial_zxid; /* the log begins after it */
+	int64_t wait_ms;       /* before founding: the key bootstrapWaitMs */
 	struct admit_line lines[NODE_MEMBERS_MAX];
 	uint32_t line_count;
 	struct admit_hooks hooks;
@@ -60,10 +64,22 @@ struct admit {
 	bool formed;
 	bool join; /* this log is not whole: others have to mend it */
 
-	/* While this server has no ensemble yet: one for each line, and what was made of them last. */
-	struct meet_server meeting[NODE_MEMBERS_MAX];
+	bool may_found;
+	bool quorum;
+	uint64_t founders[NODE_MEMBERS_MAX]; /* lives that were heard when this process founded */
+	uint32_t founder_count;
+	int64_t look_ms; /* when the hello is next brought up to date */
+
+	/* What the others have said: one for each line, then callers that have this server as a member. */
+	struct meet_server meeting[ADMIT_MEETING_MAX];
+	struct heard {
+		uint64_t life;
+		int64_t ms; /* 0: never */
+	} heard[ADMIT_MEETING_MAX];
+	uint32_t meeting_count;
 	int64_t meeting_since_ms;
-	enum meet_answer answer;
+	enum meet_answer answer; /* the last one */
+	int64_t majority_ms; /* when a majority of the voters last had this server's ensemble id */
 
 	uint32_t dialled[NODE_MEMBERS_MAX];
 	uint32_t dialled_count;
@@ -93,23 +109,27 @@ struct admit {
 /* Calls no hook, and owns nothing that would have to be freed. */
 void admit_init(struct admit *a, const struct admit_config *config);
 
-/* This server has no log, or an empty one (then ensemble_id is not zeros): it says so, and dials
- * every server that the configuration names. */
+/* This server has no log, or one in which it has never voted (then ensemble_id is not zeros): it
+ * says so, and dials every server that the configuration names. */
 void admit_meet_begin(struct admit *a, const uint8_t ensemble_id[MEET_ID_BYTES],
-	const uint8_t folder_id[MEET_ID_BYTES], int64_t now_ms);
+	const uint8_t folder_id[MEET_ID_BYTES], bool may_found, int64_t now_ms);
 /* To be called every ADMIT_LOOK_MS. True when there is an ensemble to belong to. inout_ensemble_id
  * comes with random bytes, which stay if this server founds it. *ret_join: it has a history, which
  * this server has to learn before it votes. */
 #define ADMIT_LOOK_MS 100
-bool admit_meet(
-	struct admit *a, int64_t now_ms, uint8_t inout_ensemble_id[MEET_ID_BYTES], bool *ret_join);
+bool admit_meet(struct admit *a, bool may_found, int64_t now_ms,
+	uint8_t inout_ensemble_id[MEET_ID_BYTES], bool *ret_join);
+/* What admit_meet waits for, and the remedy, for people. Static. */
+const char *admit_waits_for(const struct admit *a);
 
 /* The node has been stepped with this NODE_START; it has to outlive the admit. */
 void admit_start(
 	struct admit *a, const struct node *node, const struct node_event *start, int64_t now_ms);
 /* Before the effects' messages are sent: follows changes of members, and the first applied entry. */
 void admit_effects(struct admit *a, const struct node_effects *fx, int64_t now_ms);
-/* Now and then: ends the connections to those that are members no more. */
+/* Now and then: ends the connections to those that are members no more, and brings the hello up to
+ * date. A server whose founding nobody completes restarts: it has promised nothing, and only
+ * bootstrap can give it another ensemble. */
 void admit_tick(struct admit *a, int64_t now_ms);
 
 /* A hello came, from the server that was dialled or (MEMBER_ID_NONE) on an accepted connection.

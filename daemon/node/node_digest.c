@@ -3,12 +3,20 @@
  *
  * D1  digests are compared at the same entry only, and judged only when a majority of the voters has one value, or all
  *     of them have told theirs
- * D2  a state that was found in the minority stays wrong, also after a start on the same folder: see node_config */
+ * D2  a state that was found in the minority stays wrong, also after a start on the same folder: see node_config
+ * D3  beside every DIGEST_EVERY entries, the leader asks for a comparison every few seconds and whenever a member
+ *     connects, by telling its own digest after its newest applied entry; a member answers when it has applied that */
 #include "daemon/node/node_int.h"
+
+#define PROBE_MS 3000
+
+static bool is_regular(uint64_t index) { return index % PEER_DIGEST_EVERY == 0; }
 
 static struct digest_point *point_of(struct node *n, uint64_t index)
 {
-	struct digest_point *p = &n->digests.points[index / PEER_DIGEST_EVERY % DIGEST_POINTS];
+	struct digest_point *p =
+		is_regular(index) ? &n->digests.points[index / PEER_DIGEST_EVERY % DIGEST_POINTS]
+				  : &n->digests.probe;
 	if (p->index > index)
 		return NULL; /* long ago */
 	if (p->index < index)
@@ -76,13 +84,22 @@ static void judge(struct node *n, const struct digest_point *p)
 	raft_abstain(n->raft);
 }
 
-void digest_note(struct node *n)
+/* False when that entry is not applied yet, or was long ago. */
+static bool own_digest(const struct node *n, uint64_t index, uint64_t *ret)
 {
-	struct digest_point *p = point_of(n, n->applied);
-	if (n->member_count == 0 || p == NULL)
+	const struct digest_recent *r = &n->digests.recent[index % DIGEST_RECENT];
+	*ret = index == n->applied ? state_digest(n->state) : r->digest;
+	return index == n->applied || r->index == index;
+}
+
+static void tell(struct node *n, uint64_t index)
+{
+	uint64_t mine;
+	struct digest_point *p = point_of(n, index);
+	if (n->member_count == 0 || p == NULL || !own_digest(n, index, &mine))
 		return;
 	p->known = true;
-	p->mine = state_digest(n->state);
+	p->mine = mine;
 	struct peer_digest m = { p->index, p->mine };
 	for (uint32_t i = 0; i < n->member_count; i++) {
 		struct rt_writer w =
@@ -92,10 +109,28 @@ void digest_note(struct node *n)
 	judge(n, p);
 }
 
+void digest_note(struct node *n)
+{
+	n->digests.recent[n->applied % DIGEST_RECENT] =
+		(struct digest_recent){ n->applied, state_digest(n->state) };
+	if (is_regular(n->applied) || n->applied == n->digests.probe.index)
+		tell(n, n->applied);
+}
+
+void digest_soon(struct node *n) { n->digests.probe_ms = 0; }
+
+void digest_tick(struct node *n)
+{
+	if (!n->leads || n->applied == 0 || n->now_ms < n->digests.probe_ms)
+		return;
+	n->digests.probe_ms = n->now_ms + PROBE_MS;
+	tell(n, n->applied); /* D3 */
+}
+
 void digest_receive(struct node *n, const struct peer_header *h, struct rt_reader *r)
 {
 	struct peer_digest m;
-	if (peer_digest_decode(r, &m) != 0 || m.index == 0 || m.index % PEER_DIGEST_EVERY != 0 ||
+	if (peer_digest_decode(r, &m) != 0 || m.index == 0 ||
 		m.index > n->now.last_index + DIGEST_POINTS * PEER_DIGEST_EVERY)
 		return;
 	struct digest_point *p = point_of(n, m.index);
@@ -108,5 +143,8 @@ void digest_receive(struct node *n, const struct peer_header *h, struct rt_reade
 		return;
 	p->others[i] = (struct digest_report){ h->from, m.digest };
 	p->count += i == p->count;
+	if (n->now.has_leader && h->from == n->now.leader &&
+		(!is_regular(m.index) || m.index == n->applied))
+		tell(n, m.index); /* D3 */
 	judge(n, p);
 }

@@ -4,6 +4,7 @@
  *     node_forward.c    what this server's clients wait for, on its way to the leader
  *     node_sessions.c   who is asked before a session ends, and what the leader proposes by itself
  *     node_clock.c      the deadlines
+ *     node_claims.c     whether another ensemble has this server as a member
  *     node_digest.c     whether the others' states are the same
  *     node_room.c       whether enough disks have room
  *     node_members.c    who belongs to the ensemble, and what clients want of that */
@@ -141,9 +142,23 @@ void members_ask(struct node *n, const struct node_event *ev);
 void members_receive_reconfig(struct node *n, const struct peer_header *h, struct rt_reader *r);
 void members_receive_reconfigured(struct node *n, const struct peer_header *h, struct rt_reader *r);
 
+/* ---- node_claims.c ---- */
+
+struct node_claims {
+	uint32_t server_id; /* of another ensemble, that has claimed this one last */
+	int64_t until_ms;   /* so long that is reported */
+	bool stopped;
+};
+
+/* That server belongs to another ensemble, which has this one as a member. */
+void claims_note(struct node *n, uint32_t server_id, bool with_quorum);
+/* Fills in what concerns other ensembles, and overrules the rest when this server has stopped. */
+void claims_status(const struct node *n, struct node_status *st);
+
 /* ---- node_digest.c ---- */
 
 #define DIGEST_POINTS 16u
+#define DIGEST_RECENT 4096u /* entries after which this server still knows its own digest */
 
 struct node_digests {
 	struct digest_point {
@@ -156,6 +171,11 @@ struct node_digests {
 			uint64_t digest;
 		} others[NODE_MEMBERS_MAX];
 	} points[DIGEST_POINTS]; /* by index / DIGEST_EVERY */
+	struct digest_point probe; /* the one that the leader has asked for last */
+	int64_t probe_ms;          /* when it asks next */
+	struct digest_recent {
+		uint64_t index, digest;
+	} recent[DIGEST_RECENT]; /* by index */
 	uint64_t compared;       /* the newest index at which a majority had one value */
 	uint64_t differs_index;  /* where this server was found to be in the minority; 0: nowhere */
 	uint64_t split_index;    /* where no majority had one value */
@@ -163,8 +183,11 @@ struct node_digests {
 	bool has_other;
 };
 
-/* An entry that is divisible by DIGEST_EVERY was applied. */
+/* An entry was applied. */
 void digest_note(struct node *n);
+/* The leader has the states compared when that is due; after digest_soon it is. */
+void digest_tick(struct node *n);
+void digest_soon(struct node *n);
 void digest_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
 
 /* ---- node_room.c ---- */
@@ -224,6 +247,7 @@ struct node {
 	struct node_forward forward;
 	struct node_changes changes;
 	struct node_digests digests;
+	struct node_claims claims;
 	struct node_room room;
 	struct node_clock clock;
 	uint64_t applied;

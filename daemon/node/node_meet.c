@@ -3,48 +3,117 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "schema/runtime/rt_assert.h"
+
+static bool is_of(const struct meet_server *s, const uint8_t ensemble_id[MEET_ID_BYTES])
+{
+	return memcmp(s->ensemble_id, ensemble_id, MEET_ID_BYTES) == 0;
+}
+
 static bool has_id(const struct meet_server *s)
 {
 	static const uint8_t none[MEET_ID_BYTES];
-	return memcmp(s->ensemble_id, none, sizeof none) != 0;
+	return !is_of(s, none);
+}
+
+bool meet_has_majority(
+	const struct meet_server *servers, uint32_t count, const uint8_t ensemble_id[MEET_ID_BYTES])
+{
+	uint32_t voters = 0, with = 0;
+	for (uint32_t i = 0; i < count; i++) {
+		voters += servers[i].votes;
+		with += servers[i].votes && servers[i].heard && is_of(&servers[i], ensemble_id);
+	}
+	return with * 2 > voters;
+}
+
+/* A server of the ensemble with a history, or NULL. One that claims this server goes before those
+ * that do not; *ret_split: there are several, and none goes before the others. */
+static const struct meet_server *find_formed(
+	const struct meet_server *servers, uint32_t count, bool *ret_split)
+{
+	const struct meet_server *found = NULL;
+	*ret_split = false;
+	for (const struct meet_server *s = servers; s < servers + count; s++) {
+		if (!s->formed || (found != NULL && found->claims_me && !s->claims_me))
+			continue;
+		if (found != NULL && found->claims_me == s->claims_me) {
+			*ret_split = *ret_split || !is_of(s, found->ensemble_id);
+			continue;
+		}
+		found = s;
+		*ret_split = false;
+	}
+	return found;
+}
+
+/* A server of an ensemble without a history that this one can go on with, or NULL. */
+static const struct meet_server *find_begun(const struct meet_server *servers, uint32_t count)
+{
+	const struct meet_server *found = NULL;
+	for (const struct meet_server *s = servers; s < servers + count; s++) {
+		if (has_id(s) && meet_has_majority(servers, count, s->ensemble_id))
+			return s;
+		if (has_id(s) && s->heard && s->counts_me && found == NULL)
+			found = s;
+	}
+	return found;
+}
+
+/* B2: it has that id in its log, from an earlier process, or was counted in this one. */
+static bool is_founder(const struct meet_server *servers, uint32_t count,
+	const struct meet_server *self, const uint8_t ensemble_id[MEET_ID_BYTES])
+{
+	for (const struct meet_server *s = servers; s < servers + count; s++)
+		if (is_of(s, ensemble_id) && (s == self || s->counts_me))
+			return true;
+	return false;
+}
+
+static enum meet_answer may_found(const struct meet_server *servers, uint32_t count,
+	uint32_t server_id, int64_t waited_ms, int64_t wait_ms)
+{
+	uint32_t voters = 0, heard = 0, allowed = 0, lowest = UINT32_MAX;
+	bool unfinished = false, silent = false;
+	for (const struct meet_server *s = servers; s < servers + count; s++) {
+		unfinished = unfinished || has_id(s);
+		silent = silent || s->silent;
+		voters += s->votes;
+		heard += s->votes && s->heard;
+		if (!s->votes || !s->heard || !s->may_found)
+			continue;
+		allowed++;
+		lowest = s->server_id < lowest ? s->server_id : lowest;
+	}
+	if (heard * 2 <= voters)
+		return MEET_FEW;
+	if (allowed * 2 <= voters)
+		return MEET_FORBIDDEN;
+	if (unfinished && heard < voters)
+		return MEET_UNFINISHED; /* B4 */
+	int64_t patience_ms = silent && heard < voters       ? MEET_SILENT_MS
+			      : unfinished || heard < voters ? MEET_PATIENCE_MS
+							     : 0;
+	if (waited_ms < patience_ms || waited_ms < wait_ms)
+		return MEET_PATIENT; /* B3 */
+	return lowest == server_id ? MEET_FOUND : MEET_FOLLOW;
 }
 
 enum meet_answer node_meet(const struct meet_server *servers, uint32_t count, uint32_t server_id,
-	int64_t waited_ms, uint8_t ret_ensemble_id[MEET_ID_BYTES])
+	int64_t waited_ms, int64_t wait_ms, uint8_t ret_ensemble_id[MEET_ID_BYTES])
 {
-	const struct meet_server *formed = NULL, *begun = NULL, *lowest = NULL;
-	uint32_t voters = 0, heard = 0;
-	int64_t patience_ms = MEET_PATIENCE_MS;
-	for (uint32_t i = 0; i < count; i++) {
-		const struct meet_server *s = &servers[i];
-		voters += s->votes;
-		if (s->silent)
-			patience_ms = MEET_SILENT_MS;
-		if (!s->heard)
-			continue;
-		if (s->formed && formed != NULL &&
-			memcmp(s->ensemble_id, formed->ensemble_id, MEET_ID_BYTES) != 0)
-			return MEET_SPLIT;
-		if (s->formed)
-			formed = s;
-		if (!s->votes)
-			continue;
-		heard++;
-		if (has_id(s) && (begun == NULL || s->server_id < begun->server_id))
-			begun = s;
-		if (lowest == NULL || s->server_id < lowest->server_id)
-			lowest = s;
-	}
-	if (formed != NULL) {
-		memcpy(ret_ensemble_id, formed->ensemble_id, MEET_ID_BYTES);
-		return MEET_JOIN;
-	}
-	if (heard * 2 <= voters)
-		return MEET_WAIT;
-	if (begun != NULL) {
-		memcpy(ret_ensemble_id, begun->ensemble_id, MEET_ID_BYTES);
-		return MEET_BEGIN;
-	}
-	bool patient = heard < voters && waited_ms < patience_ms;
-	return lowest->server_id != server_id || patient ? MEET_WAIT : MEET_FOUND;
+	const struct meet_server *self = servers;
+	bool split;
+	while (self < servers + count && self->server_id != server_id)
+		self++;
+	ASSERT(self < servers + count);
+	const struct meet_server *with = find_formed(servers, count, &split);
+	if (split)
+		return MEET_SPLIT;
+	if (with == NULL)
+		with = find_begun(servers, count);
+	if (with == NULL)
+		return may_found(servers, count, server_id, waited_ms, wait_ms);
+	memcpy(ret_ensemble_id, with->ensemble_id, MEET_ID_BYTES);
+	return is_founder(servers, count, self, with->ensemble_id) ? MEET_BEGIN : MEET_JOIN; /* B1 */
 }

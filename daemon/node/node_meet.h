@@ -1,8 +1,14 @@
-/* How servers without a data folder find each other: what each says in its hello is all that they need. Pure.
+/* Bootstrap: what an empty server does, given what the others say in their hellos. Pure.
  *
- * Somebody wiped must not vote as if it had never promised anything: so who hears of an ensemble joins that, and
- * is whole again before it votes. Only where a majority of the configured voters is empty, a new ensemble begins; the
- * lowest number among them makes up its id, and the others take it over. */
+ * B1  a server that hears of an ensemble with a history joins it, and has no vote until its log is
+ *     complete: it may have been wiped, and must not vote as if it had never promised anything
+ * B2  a founder makes up a new id, and only the processes that it had heard by then may take that
+ *     id and vote at once. None of them can have promised anything under it, so an id never gets
+ *     a second history
+ * B3  a wiped server cannot tell that from a first start, so nobody founds before there was time to
+ *     be called by an ensemble that has it as a member
+ * B4  an id in which nobody has voted, as far as can be heard, may still have a history at a server
+ *     that is away. It is given up only when every voter has been heard */
 #ifndef PANDO_NODE_MEET_H
 #define PANDO_NODE_MEET_H
 
@@ -17,23 +23,39 @@
 
 struct meet_server {
 	uint32_t server_id;
-	bool votes;                         /* by the configuration */
-	bool heard;                         /* its hello came; true of this server itself */
-	bool silent;                        /* not heard, but something listens there */
-	bool formed;                        /* its ensemble has committed something */
+	bool votes;     /* by the configuration; false for a caller that this does not name */
+	bool heard;     /* it is there, and has said hello; true of this server itself */
+	bool silent;    /* not heard, but something listens there */
+	bool may_found; /* db.autocreate, or its initialize file, lets it begin a new tree */
+	/* What it said last, even if it is gone now: */
+	bool formed;    /* its ensemble has a history: somebody has voted in it */
+	bool counts_me; /* it has founded its ensemble with this very process (B2) */
+	bool claims_me; /* its ensemble has a quorum, and this server as a member */
 	uint8_t ensemble_id[MEET_ID_BYTES]; /* zeros: it has none yet */
 };
 
 enum meet_answer {
-	MEET_WAIT = 1, /* for others */
-	MEET_FOUND,    /* make up an id, and begin */
-	MEET_BEGIN,    /* with the id of somebody who has just begun */
-	MEET_JOIN,     /* an ensemble that exists: without a vote until the log is whole */
-	MEET_SPLIT     /* others are in different ensembles: a person has to look */
+	MEET_FOUND = 1, /* make up an id, and begin */
+	MEET_BEGIN,     /* as a founder of that ensemble, with a vote */
+	MEET_JOIN,      /* an ensemble that exists: without a vote until the log is whole */
+	/* All others mean: wait. */
+	MEET_SPLIT,      /* others are in different ensembles: a person has to look */
+	MEET_FEW,        /* for a majority of the voters */
+	MEET_FORBIDDEN,  /* too few of them may found */
+	MEET_UNFINISHED, /* for all voters (B4) */
+	MEET_PATIENT,    /* for the time (B3), or for a server that is silent */
+	MEET_FOLLOW      /* for the one with the lowest id to found */
 };
 
-/* servers: all that the configuration names, this one (server_id) included. */
+static inline bool meet_waits(enum meet_answer answer) { return answer >= MEET_SPLIT; }
+
+/* servers: all that the configuration names, this one (server_id) included, and callers that have
+ * it as a member. wait_ms: the key bootstrapWaitMs. The id is set for MEET_BEGIN and MEET_JOIN. */
 enum meet_answer node_meet(const struct meet_server *servers, uint32_t count, uint32_t server_id,
-	int64_t waited_ms, uint8_t ret_ensemble_id[MEET_ID_BYTES]);
+	int64_t waited_ms, int64_t wait_ms, uint8_t ret_ensemble_id[MEET_ID_BYTES]);
+
+/* Whether a majority of the voters is heard, and has this id. */
+bool meet_has_majority(
+	const struct meet_server *servers, uint32_t count, const uint8_t ensemble_id[MEET_ID_BYTES]);
 
 #endif

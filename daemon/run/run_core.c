@@ -311,6 +311,14 @@ void run_standing(struct run *r, struct node_status *ret)
 	pthread_mutex_unlock(&r->standing.mutex);
 }
 
+void run_starting(struct run *r, const char *why)
+{
+	pthread_mutex_lock(&r->standing.mutex);
+	r->standing.status =
+		(struct node_status){ .role = NODE_LOOKING, .not_serving = why, .contact_ms = -1 };
+	pthread_mutex_unlock(&r->standing.mutex);
+}
+
 static void tell_standing(struct run *r, const struct node_status *st)
 {
 	atomic_store(&r->standing.contact_ms, st->contact_ms);

@@ -92,6 +92,7 @@ struct run_counters {
 
 struct run {
 	const struct run_conf *conf;
+	char **argv; /* of the process */
 	int64_t start_wall_ms;
 	struct data data;
 	struct os_rwlock tree;
@@ -145,6 +146,16 @@ int peers_open(struct run *r, struct rt_err *ret_err);
 int peers_begin(struct run *r, struct rt_err *ret_err);
 /* Says where the configuration and the ensemble, which counts, name different servers; at a start. */
 void peers_compare(struct run *r);
+
+/* run_early.c: answers four-letter words on the listening socket, which stays the caller's, until early_stop. */
+struct run_early;
+int early_start(struct run *r, int listen_fd, struct run_early **ret, struct rt_err *ret_err);
+void early_stop(struct run_early *e);
+/* Before core_start: why this server does not serve yet. Static text. */
+void run_starting(struct run *r, const char *why);
+/* Answers a word from that alone. */
+void words_answer_early(struct run *r, struct srv *shard, const struct srv_word *asked,
+	struct say_limiter *refused);
 
 /* run_words.c: called on the asker's thread, which holds the tree's lock for reading. */
 void words_begin(struct run_io *io, const struct srv_word *word);

@@ -22,7 +22,8 @@
 
 static void on_panic(const char *file, int line, const char *what)
 {
-	say_last("a thing that cannot be is so (%s:%d: %s); please report this", file, line, what);
+	say_last("assertion failed at %s:%d: %s (this is a bug, please report it)", file, line,
+		what);
 }
 
 /* One core is left for the core thread and the log: with an I/O thread on each, all of them wait for one another. */
@@ -99,30 +100,42 @@ static void run_done(struct run *r)
 	os_rwlock_done(&r->tree);
 }
 
-static int serve(struct run *r, struct rt_err *ret_err)
+/* Reads the data and finds the ensemble, while the client port answers probes. */
+static int recover(struct run *r, int listen_fd, struct rt_err *ret_err)
 {
-	const struct run_conf *conf = r->conf;
-	int64_t from_ms = run_now_ms();
-	int rc = peers_open(r, ret_err);
+	struct run_early *early;
+	run_starting(r, "the server is starting: it is loading its data");
+	int rc = early_start(r, listen_fd, &early, ret_err);
+	if (rc != 0)
+		return rc;
+	rc = peers_open(r, ret_err);
 	if (rc == 0)
 		rc = start_recover(&r->data, ret_err);
 	if (rc == 0)
 		rc = peers_begin(r, ret_err);
+	early_stop(early);
+	return rc;
+}
+
+static int serve(struct run *r, struct rt_err *ret_err)
+{
+	const struct run_conf *conf = r->conf;
+	int64_t from_ms = run_now_ms();
+	int fd = -1;
+	uint16_t port = 0;
+	int rc = tr_bind(conf->client_addr, (uint16_t)conf->client_port, (int)conf->listen_backlog,
+		&fd, &port, ret_err);
+	if (rc == 0)
+		rc = recover(r, fd, ret_err);
 	if (rc != 0)
 		return rc;
 	if (r->data.tail.torn_bytes > 0)
 		say(RUN_CONF_WARN,
-			"the log's last %llu bytes were never confirmed as synced and are cut off: "
-			"nothing that was acknowledged "
-			"is lost",
+			"truncated a torn write of %llu bytes at the end of the log; it was "
+			"never synced, so no acknowledged write is lost",
 			(unsigned long long)r->data.tail.torn_bytes);
 	for (uint32_t i = 0; rc == 0 && i < r->io_count; i++)
 		rc = io_init(r, i, ret_err);
-	int fd = -1;
-	uint16_t port = 0;
-	if (rc == 0)
-		rc = tr_bind(conf->client_addr, (uint16_t)conf->client_port,
-			(int)conf->listen_backlog, &fd, &port, ret_err);
 	if (rc != 0)
 		return rc;
 	struct state_counts n;
@@ -184,7 +197,8 @@ static void *signals_main(void *arg)
 	int sig = 0;
 	while (sigwait(&set, &sig) != 0)
 		continue;
-	say(RUN_CONF_INFO, "stopping on %s: no new requests, answering what was read",
+	say(RUN_CONF_INFO,
+		"received %s, shutting down: finishing pending requests and accepting no new ones",
 		sig == SIGTERM ? "SIGTERM" : "SIGINT");
 	hand_over(r);
 	atomic_store(&r->data.gauges.stopping, true);
@@ -209,7 +223,7 @@ static void stop(struct run *r)
 }
 
 /* The core has the process's first thread: only that one's heap, in which the tree stands, grows as one likes. */
-static int run_server(const struct run_conf *conf)
+static int run_server(const struct run_conf *conf, char **argv)
 {
 	static struct run run;
 	struct rt_err err;
@@ -223,12 +237,14 @@ static int run_server(const struct run_conf *conf)
 	heap_init();
 	if (conf->unsafe_no_fsync)
 		say(RUN_CONF_WARN,
-			"unsafeNoFsync is on: WRITES ARE LOST when this machine stops. For tests only.");
+			"unsafeNoFsync is on: ACKNOWLEDGED WRITES ARE LOST if this machine "
+			"crashes or loses power; use it only for tests");
 	if (folder_open(conf, lock_fds, &err) != 0) {
 		say(RUN_CONF_ERROR, "%s", err.text);
 		return 1;
 	}
 	run_init(&run, conf);
+	run.argv = argv;
 	if (serve(&run, &err) != 0) {
 		say(RUN_CONF_ERROR, "%s", err.text);
 		return 1;
@@ -311,7 +327,7 @@ int main(int argc, char **argv)
 		else if (todo == RUN_CONF_DUMP_DATA)
 			status = dump_data(&conf);
 		else
-			status = run_server(&conf);
+			status = run_server(&conf, argv);
 	}
 	rt_buf_done(&notices);
 	run_conf_done(&conf);

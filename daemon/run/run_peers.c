@@ -7,10 +7,12 @@
 #include <string.h>
 #include <sys/random.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "daemon/base/member.h"
 
 #define CONNECT_MS 3000
+#define FIRST_SAY_MS 4000 /* an ordinary bootstrap is over by then */
 #define SAY_MS 10000
 #define QUEUE_BYTES (64u << 20)
 _Static_assert(ADMIT_LINES_BYTES <= PR_HELLO_BYTES / 2, "a hello has room for the rest");
@@ -44,6 +46,12 @@ static void on_received(void *arg, uint32_t from, struct rt_slice message)
 		&(struct node_event){ .kind = NODE_RECEIVED, .peer = from, .message = message });
 }
 
+static void on_receiving(void *arg, uint32_t from)
+{
+	struct run *r = arg;
+	admit_event(&r->admit, &(struct node_event){ .kind = NODE_RECEIVING, .peer = from });
+}
+
 static void on_trouble(void *arg, uint32_t peer, const char *text)
 {
 	(void)arg;
@@ -67,7 +75,8 @@ int peers_open(struct run *r, struct rt_err *ret_err)
 			(uint32_t)store_log_payload_max_of((uint64_t)conf->log_segment_bytes),
 		.queue_bytes = QUEUE_BYTES,
 		.connect_ms = CONNECT_MS,
-		.hooks = { r, on_hello, on_connected, on_lost, on_received, on_trouble },
+		.hooks = { r, on_hello, on_connected, on_lost, on_received, on_trouble,
+			on_receiving },
 	};
 	int rc = pr_new(&config, &r->pr, ret_err);
 	if (rc != 0)
@@ -118,6 +127,17 @@ static bool answers(void *arg, uint32_t id)
 	return pr_status(((struct run *)arg)->pr, id, &st) && st.answers;
 }
 
+/* As after a kill: the server has neither voted nor served anybody. */
+static void restart(void *arg)
+{
+	struct run *r = arg;
+	say(RUN_CONF_WARN,
+		"the servers that this one bootstrapped with have not completed the ensemble; restarting to "
+		"bootstrap again");
+	execv("/proc/self/exe", r->argv);
+	run_fatal("cannot restart: %s; start pandod again", strerror(errno));
+}
+
 static bool has_line(const struct run_conf *conf, uint32_t id)
 {
 	for (size_t i = 0; i < conf->member_count; i++)
@@ -164,18 +184,11 @@ static void say_who_is_missing(const struct run *r)
 	rt_buf_init(&b, 4096);
 	for (uint32_t i = 0; i < r->admit.config.line_count; i++)
 		if (!r->admit.meeting[i].heard)
-			rt_buf_fmt(
-				&b, "%s%u", b.len > 0 ? ", " : "", r->admit.meeting[i].server_id);
+			rt_buf_fmt(&b, "%s%u", b.len > 0 ? ", " : "; not heard from: ",
+				r->admit.meeting[i].server_id);
 	rt_buf_char(&b, '\0');
-	if (r->admit.answer == MEET_SPLIT)
-		say(RUN_CONF_ERROR,
-			"not serving: this server's data folder is empty, and the others belong to different "
-			"ensembles: compare their server.N lines, and move away the data folders that are wrong");
-	else
-		say(RUN_CONF_INFO,
-			"not serving: this server's data folder is empty, and it waits for the others to begin "
-			"with, or to learn from; not heard of: %s",
-			b.len > 1 ? (const char *)b.p : "nobody (the lowest of them begins)");
+	say(r->admit.answer == MEET_SPLIT ? RUN_CONF_ERROR : RUN_CONF_INFO, "not serving: %s%s",
+		admit_waits_for(&r->admit), (const char *)b.p);
 	rt_buf_done(&b);
 }
 
@@ -188,18 +201,21 @@ static int meet(struct run *r, struct rt_err *ret_err)
 	if (getrandom(ensemble_id, sizeof ensemble_id, 0) != (ssize_t)sizeof ensemble_id)
 		return rt_err_set(ret_err, PANDO_EIO, "the kernel gives no random bytes: %s",
 			strerror(errno));
-	int64_t said_ms = run_now_ms();
-	admit_meet_begin(&r->admit, ids->ensemble_id, ids->folder_id, said_ms);
-	while (!admit_meet(&r->admit, run_now_ms(), ensemble_id, &join)) {
+	int64_t say_ms = run_now_ms() + FIRST_SAY_MS;
+	admit_meet_begin(&r->admit, ids->ensemble_id, ids->folder_id, start_may_found(&r->data),
+		run_now_ms());
+	while (!admit_meet(
+		&r->admit, start_may_found(&r->data), run_now_ms(), ensemble_id, &join)) {
+		run_starting(r, admit_waits_for(&r->admit));
 		pr_flush(r->pr);
 		pr_wait(r->pr, run_now_ms() + ADMIT_LOOK_MS);
-		if (run_now_ms() - said_ms >= SAY_MS) {
-			said_ms = run_now_ms();
+		if (run_now_ms() >= say_ms) {
+			say_ms = run_now_ms() + SAY_MS;
 			say_who_is_missing(r);
 		}
 		if (told_to_stop())
 			return rt_err_set(ret_err, PANDO_EAGAIN,
-				"stopped before the ensemble began: nothing was written");
+				"stopped during bootstrap; nothing was written");
 	}
 	return start_begin(&r->data, ensemble_id, join, ret_err);
 }
@@ -208,7 +224,8 @@ int peers_begin(struct run *r, struct rt_err *ret_err)
 {
 	if (r->pr == NULL)
 		return 0;
-	struct admit_hooks hooks = { r, hello, dial, hang_up, connected, answers, core_step };
+	struct admit_hooks hooks = { r, hello, dial, hang_up, connected, answers, restart,
+		core_step };
 	start_admit(&r->data, &hooks, &r->admit);
 	return r->data.needs_ensemble ? meet(r, ret_err) : 0;
 }

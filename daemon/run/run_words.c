@@ -63,19 +63,20 @@ static void add_gathered(struct run *r, const struct io_gather *g, struct admin_
 		srv_stats_add(&report->shards, &g->stats[i]);
 }
 
-static void answer(struct run_io *io, uint64_t conn, struct rt_buf *out)
+static void answer(struct srv *shard, uint64_t conn, struct rt_buf *out)
 {
 	if (out->overflow) {
 		rt_buf_clear(out);
 		rt_buf_str(out, "The reply is longer than maxReplyBytes.\n");
 	}
-	srv_word_answer(io->srv, conn, rt_slice_of(out->p, out->len));
+	srv_word_answer(shard, conn, rt_slice_of(out->p, out->len));
 	rt_buf_done(out);
 }
 
-void words_begin(struct run_io *io, const struct srv_word *asked)
+/* Answers the word unless it needs the shards, which only a server that has started has. False: it does. */
+static bool answer_at_once(struct run *r, struct srv *shard, const struct srv_word *asked,
+	struct say_limiter *refused, bool started)
 {
-	struct run *r = io->run;
 	const struct word *word = words_find(asked->word);
 	struct rt_buf out;
 	rt_buf_init(&out, (size_t)r->conf->max_reply_bytes);
@@ -83,19 +84,32 @@ void words_begin(struct run_io *io, const struct srv_word *asked)
 		if (word != NULL)
 			rt_buf_fmt(&out, "%s is not executed because it is not in the whitelist.\n",
 				asked->word);
-		say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN,
+		say_limited(refused, run_now_ms(), RUN_CONF_WARN,
 			"four-letter command %s refused: %s", asked->word,
 			word == NULL ? "unknown command" : "not in 4lw.commands.whitelist");
-		answer(io, asked->conn, &out);
-		return;
+		answer(shard, asked->conn, &out);
+		return true;
 	}
 	struct admin_report report;
 	fill_report(r, &report);
-	if (word->kind == WORD_PLAIN || !words_available(word, &report.status)) {
-		words_print(word, &report, &out);
-		answer(io, asked->conn, &out);
+	if (started && word->kind == WORD_GATHER && words_available(word, &report.status))
+		return false;
+	words_print(word, &report, &out);
+	answer(shard, asked->conn, &out);
+	return true;
+}
+
+void words_answer_early(
+	struct run *r, struct srv *shard, const struct srv_word *asked, struct say_limiter *refused)
+{
+	(void)answer_at_once(r, shard, asked, refused, false);
+}
+
+void words_begin(struct run_io *io, const struct srv_word *asked)
+{
+	struct run *r = io->run;
+	if (answer_at_once(r, io->srv, asked, &io->refused, true))
 		return;
-	}
 	struct io_gather *g = rt_calloc(1, sizeof *g);
 	g->word = *asked;
 	g->asker = io;
@@ -131,7 +145,7 @@ void words_finish(struct run_io *io, struct io_gather *g)
 	words_print(words_find(g->word.word), &report, &out);
 	for (uint32_t i = 0; i < io->run->io_count; i++)
 		out.overflow = out.overflow || g->lines[i].overflow;
-	answer(io, g->word.conn, &out);
+	answer(io->srv, g->word.conn, &out);
 	for (uint32_t i = 0; i < io->run->io_count; i++)
 		rt_buf_done(&g->lines[i]);
 	rt_free(g);

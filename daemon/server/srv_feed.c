@@ -1,8 +1,6 @@
 /* The feed: events to watchers and replies to writers, in the order in which things happened. */
 #include "daemon/server/srv_int.h"
 
-#define EVENT_WORK_BYTES 1024u /* to make an event takes as long as to copy so much */
-
 static void session_attached(struct srv *s, const struct change_session *x)
 {
 	struct srv_conn *c = conn_by_session(s, x->id);

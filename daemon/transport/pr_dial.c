@@ -234,6 +234,8 @@ void peer_broke(struct peer *e, int error)
 	conn_end(e->conn);
 	e->conn = NULL;
 	if (!open) {
+		/* a proxy with nothing behind it accepts and closes; a server that is starting stays silent */
+		e->answers = e->answers && error == ETIMEDOUT;
 		e->only_refused = e->only_refused && says_gone(error);
 		dial_next(e);
 		return;
@@ -304,7 +306,7 @@ void peer_timers(struct peer *e)
 		if (!e->at_once) /* the next attempt begins with another address */
 			e->address_first = (e->address_first + e->address_tried) % e->address_count;
 		e->address_tried = PEER_ADDRESSES;
-		e->answers = e->answers && e->conn->state == CONN_GREETS;
+		e->answers = e->conn->state == CONN_GREETS;
 		rt_err_set(&e->reason, PANDO_EIO, "connection attempt timed out");
 		peer_broke(e, ETIMEDOUT);
 	}
@@ -357,7 +359,7 @@ void peer_event(struct peer *e, uint32_t events)
 		socklen_t len = sizeof error;
 		getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &error, &len);
 		c->state = CONN_GREETS;
-		e->answers = error == 0;
+		e->answers = e->answers && error == 0;
 		if (error == 0 && !conn_greet(c))
 			error = errno;
 		if (error == 0) {

@@ -45,6 +45,7 @@ class Member(Server):
         self.host, self.ports = ensemble.place(number)
         self.paused = self.struck = False
         self.own = {}  # settings that only this one has
+        self.names = None  # the servers that its configuration lists; None: all
         super().__init__(folder=folder, port=self.ports[0], start=False)
 
     def line(self):
@@ -53,7 +54,7 @@ class Member(Server):
         return "%s:%d:%d;%s:%d" % (self.host, peer, election, self.host, client)
 
     def spawn(self, extra=()):
-        self.settings = {**self.ensemble.configuration(), **self.own}
+        self.settings = {**self.ensemble.configuration(self.names), **self.own}
         os.makedirs(self.data, exist_ok=True)
         with open(os.path.join(self.data, "myid"), "w", encoding="ascii") as out:
             out.write("%d\n" % self.number)
@@ -122,6 +123,11 @@ class Member(Server):
         found = re.search(r"^%s\t(\d+)" % name, text, re.M)
         return found and int(found[1])
 
+    def diag(self, name):
+        """A value of pandod's diag, which it also gives while it does not serve; None when there is none."""
+        found = re.search(r"^%s\t(.*)" % name, self.words("diag"), re.M)
+        return found and found[1]
+
     def mode(self):
         """leader, follower, observer, standalone; None while it does not serve."""
         found = re.search(r"^Mode: (\w+)", self.words("srvr"), re.M)
@@ -148,7 +154,7 @@ class Ensemble:
     def __init__(self, server_class, count=3, settings=None, start=True, folders=None, before=()):
         self.real = server_class.real
         self.before = list(before)  # words before each server's command
-        self.settings = {**FAST, **(settings or {})}
+        self.settings = {**FAST, **({} if self.real else {"bootstrapWaitMs": 0}), **(settings or {})}
         self.wires = wires.Wires() if uncuttable is None else None
         self.broken = set()
         self.ended = []  # who ended by itself, and its last words
@@ -201,9 +207,10 @@ class Ensemble:
     def prefix(self, number):
         return (self.wires.prefix(number) if self.wires else []) + self.before
 
-    def configuration(self):
+    def configuration(self, names=None):
         return {**self.settings,
-                **{"server.%d" % server.number: server.line() for server in self}}
+                **{"server.%d" % server.number: server.line() for server in self
+                   if names is None or server.number in names}}
 
     @property
     def addresses(self):

@@ -543,7 +543,7 @@ def torn_tail(t):
                 out = check(t, copy, 0, what, ["all is well"])
                 # It was the end of the session that took the snapshot: the tree is the same.
                 said = started_like(t, copy, before, what, LAZY)
-                t.ok(junk is not None or "cut off" in said, "%s: it says so: %r" % (what, said))
+                t.ok(junk is not None or "torn write" in said, "%s: it says so: %r" % (what, said))
                 t.ok(junk is not None or "torn tail" in out, "%s: check: %r" % (what, out))
     with_folder(t, LAZY, look, end="kill")
 

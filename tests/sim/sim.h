@@ -89,8 +89,8 @@ struct sim_server {
 	int64_t clock_ms; /* what its clock was at the world's beginning */
 	int64_t ppm;      /* that it is faster than the world's */
 	int64_t wall_ms;  /* likewise, of the time of day */
-	struct sim_event io[SIM_SHARDS], core, disk, log, store, store_due, meet, start, stop, stun,
-		relapse;
+	struct sim_event io[SIM_SHARDS], core, disk, log, store, store_due, meet, restart, start,
+		stop, stun, relapse;
 	struct sim_data *data;
 	bool broken;            /* an error of the disk ends the process */
 	int64_t stuck_until_us; /* the disk */
@@ -451,6 +451,7 @@ struct sim_plan {
 	uint32_t weight_all;
 	int64_t delay_us; /* between servers, at most, mostly */
 	int64_t disk_us;  /* of a sync, at most, mostly */
+	bool slow_store;  /* now and then the store worker takes seconds */
 	uint32_t hiccup;  /* one message in so many is much later; 0 for none */
 	uint32_t stray;   /* likewise, of raft's: it is lost, overtaken, or comes twice */
 };

@@ -322,6 +322,7 @@ static void configure(struct sim_data *d)
 	c->data_dir = strdup(FOLDER);
 	c->server_id = s->id;
 	c->peer_port = 2888;
+	c->bootstrap_wait_ms = 0;
 	c->tick_time_ms = 1000;
 	c->log_segment_bytes = SEGMENT_BYTES;
 	c->log_retain_bytes = sim_draw(r, 8) * SEGMENT_BYTES;
@@ -434,8 +435,8 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 	d->spoilt = d->orderly = false;
 	start_admit(r, hooks, &s->admit);
 	if (r->needs_ensemble)
-		admit_meet_begin(
-			&s->admit, r->tail.ids.ensemble_id, r->tail.ids.folder_id, s->p->now_ms);
+		admit_meet_begin(&s->admit, r->tail.ids.ensemble_id, r->tail.ids.folder_id,
+			start_may_found(r), s->p->now_ms);
 	return true;
 }
 
@@ -449,7 +450,7 @@ enum data_met data_meet(struct sim_server *s)
 		return DATA_MET;
 	for (size_t i = 0; i < sizeof ensemble_id; i++)
 		ensemble_id[i] = (uint8_t)sim_draw(&s->sim->disk, 256);
-	if (!admit_meet(&s->admit, s->p->now_ms, ensemble_id, &join))
+	if (!admit_meet(&s->admit, start_may_found(&d->data), s->p->now_ms, ensemble_id, &join))
 		return DATA_WAITS;
 	sim_say(s->sim, "server %u %s ensemble %02x%02x", s->id, join ? "joins" : "begins",
 		ensemble_id[0], ensemble_id[1]);

@@ -53,6 +53,7 @@ static void draw_faults(struct sim *sim)
 	p->disk_us = 100 + sim_draw(r, disks_us[sim_draw(r, 8)]);
 	p->hiccup = sim_draw(r, 2) ? 100 + (uint32_t)sim_draw(r, 10000) : 0;
 	p->stray = sim_draw(r, 4) == 0 ? 10 + (uint32_t)sim_draw(r, 200) : 0;
+	p->slow_store = sim_draw(r, 2);
 	p->weight_all = 0;
 	for (uint32_t i = 0; i < FAULTS; i++) {
 		p->weights[i] = sim_draw(r, 3) == 0 ? 0 : (uint32_t)sim_draw(r, most[i] + 1);
@@ -386,6 +387,7 @@ void plan_heal(struct sim *sim)
 	timeline_fault(sim, 0, "all mended");
 	sim->power_waits = false;
 	mend(sim);
+	sim->plan.slow_store = false;
 	sim->plan.hiccup = sim->plan.stray = 0;
 	sim->plan.delay_us = sim->plan.disk_us = MS;
 	for (uint32_t id = 1; id <= sim->plan.servers; id++) {

@@ -275,6 +275,13 @@ static bool hook_answers(void *arg, uint32_t id)
 	return sim->servers[id].runs && !l->blocked && !back(sim, l)->blocked;
 }
 
+static void hook_restart(void *arg)
+{
+	struct sim_server *s = arg;
+	sim_say(s->sim, "server %u gives up its founding", s->id);
+	sim_after(s->sim, &s->restart, 1);
+}
+
 static void hook_step(void *arg, const struct node_event *ev)
 {
 	struct node_event timed = *ev;
@@ -284,7 +291,7 @@ static void hook_step(void *arg, const struct node_event *ev)
 struct admit_hooks net_hooks(struct sim_server *s)
 {
 	return (struct admit_hooks){ s, hook_hello, hook_dial, hook_hang_up, hook_connected,
-		hook_answers, hook_step };
+		hook_answers, hook_restart, hook_step };
 }
 
 void net_server_down(struct sim_server *s)

@@ -111,7 +111,7 @@ static void plan_workers(struct sim_server *s, const struct data_due *due)
 		sim_after(sim, &s->disk, disk_us(s) + stuck_us);
 	}
 	if (due->store_letters && !sim_is_set(&s->store)) {
-		bool slow = sim->check.healed_us == 0 && sim_draw(&sim->disk, 20) == 0;
+		bool slow = sim->plan.slow_store && sim_draw(&sim->disk, 20) == 0;
 		sim_after(sim, &s->store, slow ? sim_draw(&sim->disk, SLOW_STORE_US) : disk_us(s));
 	}
 	/* a worker that is at work does not look at the time */
@@ -275,6 +275,13 @@ static void run_start(struct sim *sim, struct sim_event *event)
 	server_start(server_of(sim, event));
 }
 
+static void run_restart(struct sim *sim, struct sim_event *event)
+{
+	struct sim_server *s = server_of(sim, event);
+	server_crash(s, SIM_KILLED);
+	server_start(s);
+}
+
 static void run_stun(struct sim *sim, struct sim_event *event)
 {
 	struct sim_server *s = server_of(sim, event);
@@ -331,6 +338,7 @@ void server_init(struct sim *sim, uint32_t id)
 		.store.run = run_store,
 		.store_due.run = run_store,
 		.meet.run = run_meet,
+		.restart.run = run_restart,
 		.start.run = run_start,
 		.stop.run = run_stop,
 		.stun.run = run_stun,
@@ -423,7 +431,7 @@ void server_crash(struct sim_server *s, enum sim_end how)
 	s->paused_until_us = 0;
 	run_missed(sim, &s->awake);
 	struct sim_event *own[] = { &s->awake, &s->core, &s->disk, &s->log, &s->store,
-		&s->store_due, &s->meet };
+		&s->store_due, &s->meet, &s->restart };
 	for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
 		sim_cancel(sim, own[i]);
 	for (uint32_t i = 0; i < SIM_SHARDS; i++)

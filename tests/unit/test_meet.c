@@ -13,7 +13,7 @@ static void begin(uint32_t count)
 {
 	memset(id, 0, sizeof id);
 	for (uint32_t i = 0; i < count; i++)
-		servers[i] = (struct meet_server){ .server_id = i + 1, .votes = true };
+		servers[i] = (struct meet_server){ .server_id = i + 1, .votes = true, .may_found = true };
 }
 
 static void hear(uint32_t server, uint8_t ensemble, bool formed)
@@ -28,7 +28,7 @@ START_TEST(test_alone_it_waits)
 {
 	begin(3);
 	hear(1, 0, false);
-	ck_assert_int_eq(node_meet(servers, 3, 1, 1000000, id), MEET_WAIT);
+	ck_assert_int_eq(node_meet(servers, 3, 1, 1000000, 0, id), MEET_FEW);
 }
 END_TEST
 
@@ -37,9 +37,9 @@ START_TEST(test_the_lowest_of_a_majority_begins)
 	begin(3);
 	hear(2, 0, false);
 	hear(3, 0, false);
-	ck_assert_int_eq(node_meet(servers, 3, 2, MEET_PATIENCE_MS - 1, id), MEET_WAIT);
-	ck_assert_int_eq(node_meet(servers, 3, 2, MEET_PATIENCE_MS, id), MEET_FOUND);
-	ck_assert_int_eq(node_meet(servers, 3, 3, MEET_PATIENCE_MS, id), MEET_WAIT);
+	ck_assert_int_eq(node_meet(servers, 3, 2, MEET_PATIENCE_MS - 1, 0, id), MEET_PATIENT);
+	ck_assert_int_eq(node_meet(servers, 3, 2, MEET_PATIENCE_MS, 0, id), MEET_FOUND);
+	ck_assert_int_eq(node_meet(servers, 3, 3, MEET_PATIENCE_MS, 0, id), MEET_FOLLOW);
 }
 END_TEST
 
@@ -50,11 +50,11 @@ START_TEST(test_one_that_listens_and_says_nothing_is_waited_for)
 	servers[0].silent = true;
 	hear(2, 0, false);
 	hear(3, 0, false);
-	ck_assert_int_eq(node_meet(servers, 3, 2, MEET_SILENT_MS - 1, id), MEET_WAIT);
-	ck_assert_int_eq(node_meet(servers, 3, 2, MEET_SILENT_MS, id), MEET_FOUND);
+	ck_assert_int_eq(node_meet(servers, 3, 2, MEET_SILENT_MS - 1, 0, id), MEET_PATIENT);
+	ck_assert_int_eq(node_meet(servers, 3, 2, MEET_SILENT_MS, 0, id), MEET_FOUND);
 	servers[0].silent = false;
 	hear(1, 7, true);
-	ck_assert_int_eq(node_meet(servers, 3, 2, 0, id), MEET_JOIN);
+	ck_assert_int_eq(node_meet(servers, 3, 2, 0, 0, id), MEET_JOIN);
 }
 END_TEST
 
@@ -63,22 +63,74 @@ START_TEST(test_all_together_need_no_patience)
 	begin(3);
 	for (uint32_t i = 1; i <= 3; i++)
 		hear(i, 0, false);
-	ck_assert_int_eq(node_meet(servers, 3, 1, 0, id), MEET_FOUND);
-	ck_assert_int_eq(node_meet(servers, 3, 2, 0, id), MEET_WAIT);
+	ck_assert_int_eq(node_meet(servers, 3, 1, 0, 0, id), MEET_FOUND);
+	ck_assert_int_eq(node_meet(servers, 3, 2, 0, 0, id), MEET_FOLLOW);
 }
 END_TEST
 
-START_TEST(test_who_has_begun_is_followed)
+START_TEST(test_a_founder_is_followed_by_those_it_counted)
 {
 	begin(3);
 	hear(1, 7, false);
+	servers[0].counts_me = true;
 	hear(3, 0, false);
-	ck_assert_int_eq(node_meet(servers, 3, 3, 0, id), MEET_BEGIN);
+	ck_assert_int_eq(node_meet(servers, 3, 3, 0, 0, id), MEET_BEGIN);
 	ck_assert_uint_eq(id[0], 7);
-	/* two that could not hear each other: the lower one counts for everybody */
-	hear(2, 9, false);
-	ck_assert_int_eq(node_meet(servers, 3, 2, 0, id), MEET_BEGIN);
-	ck_assert_uint_eq(id[0], 7);
+	servers[0].formed = true; /* the others were quick to vote */
+	ck_assert_int_eq(node_meet(servers, 3, 3, 0, 0, id), MEET_BEGIN);
+}
+END_TEST
+
+/* Server 1 may have a history under that id, which server 2 shared before it was wiped. */
+START_TEST(test_an_id_is_not_taken_over_by_a_stranger)
+{
+	begin(3);
+	hear(2, 0, false);
+	hear(3, 7, false);
+	ck_assert_int_eq(node_meet(servers, 3, 2, 1000000, 0, id), MEET_UNFINISHED);
+	ck_assert_int_eq(node_meet(servers, 3, 3, 1000000, 0, id), MEET_UNFINISHED);
+	hear(1, 7, true);
+	ck_assert_int_eq(node_meet(servers, 3, 2, 0, 0, id), MEET_JOIN);
+	ck_assert_int_eq(node_meet(servers, 3, 3, 0, 0, id), MEET_BEGIN);
+}
+END_TEST
+
+START_TEST(test_an_unfinished_founding_is_resumed_or_made_again)
+{
+	begin(3);
+	hear(1, 0, false);
+	hear(2, 0, false);
+	hear(3, 7, false);
+	ck_assert_int_eq(node_meet(servers, 3, 1, MEET_PATIENCE_MS - 1, 0, id), MEET_PATIENT);
+	ck_assert_int_eq(node_meet(servers, 3, 1, MEET_PATIENCE_MS, 0, id), MEET_FOUND);
+	hear(2, 7, false);
+	ck_assert_int_eq(node_meet(servers, 3, 2, 0, 0, id), MEET_BEGIN);
+	ck_assert_int_eq(node_meet(servers, 3, 1, 0, 0, id), MEET_JOIN);
+}
+END_TEST
+
+START_TEST(test_a_lone_server_waits_to_be_claimed)
+{
+	begin(2);
+	hear(1, 0, false);
+	ck_assert_int_eq(node_meet(servers, 1, 1, 2999, 3000, id), MEET_PATIENT);
+	ck_assert_int_eq(node_meet(servers, 1, 1, 3000, 3000, id), MEET_FOUND);
+	hear(2, 8, true);
+	servers[1].votes = false;
+	ck_assert_int_eq(node_meet(servers, 2, 1, 0, 3000, id), MEET_JOIN);
+}
+END_TEST
+
+START_TEST(test_only_those_that_may_found_make_a_majority)
+{
+	begin(3);
+	for (uint32_t i = 1; i <= 3; i++)
+		hear(i, 0, false);
+	servers[0].may_found = false;
+	ck_assert_int_eq(node_meet(servers, 3, 1, 0, 0, id), MEET_FOLLOW);
+	ck_assert_int_eq(node_meet(servers, 3, 2, 0, 0, id), MEET_FOUND);
+	servers[2].may_found = false;
+	ck_assert_int_eq(node_meet(servers, 3, 2, 1000000, 0, id), MEET_FORBIDDEN);
 }
 END_TEST
 
@@ -87,13 +139,16 @@ START_TEST(test_a_formed_ensemble_is_joined_without_a_vote)
 	begin(5);
 	hear(5, 0, false);
 	hear(4, 8, true);
-	ck_assert_int_eq(node_meet(servers, 5, 5, 0, id), MEET_JOIN);
+	ck_assert_int_eq(node_meet(servers, 5, 5, 0, 0, id), MEET_JOIN);
 	ck_assert_uint_eq(id[0], 8);
 	hear(1, 0, false);
 	hear(2, 0, false);
-	ck_assert_int_eq(node_meet(servers, 5, 5, 0, id), MEET_JOIN);
+	ck_assert_int_eq(node_meet(servers, 5, 5, 0, 0, id), MEET_JOIN);
 	hear(3, 9, true);
-	ck_assert_int_eq(node_meet(servers, 5, 5, 0, id), MEET_SPLIT);
+	ck_assert_int_eq(node_meet(servers, 5, 5, 0, 0, id), MEET_SPLIT);
+	servers[2].claims_me = true;
+	ck_assert_int_eq(node_meet(servers, 5, 5, 0, 0, id), MEET_JOIN);
+	ck_assert_uint_eq(id[0], 9);
 }
 END_TEST
 
@@ -104,10 +159,10 @@ START_TEST(test_observers_make_no_majority)
 	hear(1, 0, false);
 	hear(4, 0, false);
 	hear(5, 0, false);
-	ck_assert_int_eq(node_meet(servers, 5, 1, 1000000, id), MEET_WAIT);
+	ck_assert_int_eq(node_meet(servers, 5, 1, 1000000, 0, id), MEET_FEW);
 	hear(2, 0, false);
-	ck_assert_int_eq(node_meet(servers, 5, 1, 1000000, id), MEET_FOUND);
-	ck_assert_int_eq(node_meet(servers, 5, 4, 1000000, id), MEET_WAIT);
+	ck_assert_int_eq(node_meet(servers, 5, 1, 1000000, 0, id), MEET_FOUND);
+	ck_assert_int_eq(node_meet(servers, 5, 4, 1000000, 0, id), MEET_FOLLOW);
 }
 END_TEST
 
@@ -119,7 +174,11 @@ int main(void)
 	tcase_add_test(t, test_the_lowest_of_a_majority_begins);
 	tcase_add_test(t, test_one_that_listens_and_says_nothing_is_waited_for);
 	tcase_add_test(t, test_all_together_need_no_patience);
-	tcase_add_test(t, test_who_has_begun_is_followed);
+	tcase_add_test(t, test_a_founder_is_followed_by_those_it_counted);
+	tcase_add_test(t, test_an_id_is_not_taken_over_by_a_stranger);
+	tcase_add_test(t, test_an_unfinished_founding_is_resumed_or_made_again);
+	tcase_add_test(t, test_a_lone_server_waits_to_be_claimed);
+	tcase_add_test(t, test_only_those_that_may_found_make_a_majority);
 	tcase_add_test(t, test_a_formed_ensemble_is_joined_without_a_vote);
 	tcase_add_test(t, test_observers_make_no_majority);
 	suite_add_tcase(s, t);

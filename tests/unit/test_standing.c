@@ -48,6 +48,8 @@ START_TEST(test_a_leader_tells_of_its_members)
 				 "zk_quorum_size\t4\n"
 				 "zk_pando_leader\t2\n"
 				 "zk_pando_leader_heard_ms\t40\n"
+				 "zk_pando_ensemble_id\t0\n"
+				 "zk_pando_foreign_claim\t0\n"
 				 "zk_pando_term\t7\n"
 				 "zk_pando_elections\t2\n"
 				 "zk_pando_last_index\t500\n"

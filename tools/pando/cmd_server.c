@@ -120,6 +120,8 @@ static void status_table(struct out *o, const struct health *h)
 			out_fmt(o, "%s: %s\n", h->servers[i].server, h->servers[i].trouble);
 	}
 	char text[200];
+	if (health_conflict(h, text, sizeof text))
+		out_fmt(o, "%s\n", text);
 	for (int at = 0; health_next_trouble(h, &at, text, sizeof text);)
 		out_fmt(o, "%s\n", text);
 }

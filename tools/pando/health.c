@@ -114,6 +114,31 @@ static bool count_trouble(const struct four *leader, char *ret, size_t size)
 	return true;
 }
 
+bool health_conflict(const struct health *h, char *ret, size_t size)
+{
+	const struct four *first = NULL;
+	for (int i = 0; i < h->mntr_n; i++) {
+		const struct four *f = &h->mntr[i];
+		/* separate standalone servers may be listed together */
+		if (number(f, "zk_pando_ensemble_id") <= 0 || number(f, "zk_quorum_size") < 0)
+			continue;
+		first = first != NULL ? first : f;
+		if (number(f, "zk_pando_ensemble_id") == number(first, "zk_pando_ensemble_id"))
+			continue;
+		snprintf(ret, size, "%s and %s belong to different ensembles, with different trees",
+			first->server, f->server);
+		return true;
+	}
+	for (int i = 0; i < h->mntr_n; i++) {
+		if (number(&h->mntr[i], "zk_pando_foreign_claim") <= 0)
+			continue;
+		snprintf(ret, size, "%s is claimed by two different ensembles; see its log",
+			h->mntr[i].server);
+		return true;
+	}
+	return false;
+}
+
 bool health_next_trouble(const struct health *h, int *at, char *ret, size_t size)
 {
 	const struct four *leader = leader_of(h->mntr, h->mntr_n);
@@ -147,5 +172,7 @@ enum status health_status(const struct health *h)
 		serve += h->servers[i].serves;
 	if (serve == 0)
 		return NO_SERVER;
+	if (health_conflict(h, text, sizeof text))
+		return DEGRADED;
 	return serve < h->n || health_next_trouble(h, &at, text, sizeof text) ? DEGRADED : OK;
 }

@@ -33,6 +33,9 @@ void health_done(struct health *h);
 void health_of_mntr(
 	const struct four *all, int n, const struct four *one, struct health_server *ret);
 
+/* Whether the servers are not all of one ensemble, or a foreign one claims one of them; in words. */
+bool health_conflict(const struct health *h, char *ret, size_t size);
+
 /* A member that the leader knows and that is not well, in words; *at is 0 at first. False when there is none. */
 bool health_next_trouble(const struct health *h, int *at, char *ret, size_t size);
 

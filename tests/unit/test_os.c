@@ -1,0 +1,118 @@
+/* What daemon/os finds out about the machine, and its reader-writer lock. */
+#include <limits.h>
+#include <sched.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "daemon/os/os_limits.h"
+#include "daemon/os/os_rwlock.h"
+#include "tests/unit/unit.h"
+
+#define FILES_MAX 4
+
+static const struct {
+	const char *files[FILES_MAX][2];
+	uint64_t cpus;
+} machines[] = {
+	/* v2, in a container's own namespace */
+	{ { { "proc/self/cgroup", "0::/\n" }, { "sys/fs/cgroup/cpu.max", "200000 100000\n" } }, 2 },
+	/* v2: a slice limits the service in it, and half a CPU counts as one */
+	{ { { "proc/self/cgroup", "0::/a.slice/b.service\n" },
+		  { "sys/fs/cgroup/a.slice/cpu.max", "250000 100000\n" },
+		  { "sys/fs/cgroup/a.slice/b.service/cpu.max", "max 100000\n" } },
+		3 },
+	/* v1, where a container sees its own cgroup as the top one */
+	{ { { "proc/self/cgroup", "5:cpuset:/x\n4:cpu,cpuacct:/docker/1\n" },
+		  { "sys/fs/cgroup/cpu,cpuacct/cpu.cfs_quota_us", "50000\n" },
+		  { "sys/fs/cgroup/cpu,cpuacct/cpu.cfs_period_us", "100000\n" } },
+		1 },
+	{ { { "proc/self/cgroup", "4:cpu:/\n" }, { "sys/fs/cgroup/cpu/cpu.cfs_quota_us", "-1\n" },
+		  { "sys/fs/cgroup/cpu/cpu.cfs_period_us", "100000\n" } },
+		UINT64_MAX },
+	{ { { "proc/self/cgroup", "nonsense\n::\n" } }, UINT64_MAX },
+};
+
+static void put_file(const char *root, const char *name, const char *text)
+{
+	char path[PATH_MAX];
+	snprintf(path, sizeof path, "%s/%s", root, name);
+	for (char *p = path + strlen(root) + 1; (p = strchr(p, '/')) != NULL; *p++ = '/') {
+		*p = '\0';
+		(void)mkdir(path, 0700);
+	}
+	FILE *file = fopen(path, "w");
+	ck_assert_ptr_nonnull(file);
+	fputs(text, file);
+	ck_assert_int_eq(fclose(file), 0);
+}
+
+START_TEST(test_the_cpu_quota_is_the_tightest_of_all_cgroups)
+{
+	char root[] = "test-os-XXXXXX", command[64];
+	ck_assert_ptr_nonnull(mkdtemp(root));
+	for (int i = 0; i < FILES_MAX && machines[_i].files[i][0] != NULL; i++)
+		put_file(root, machines[_i].files[i][0], machines[_i].files[i][1]);
+	uint64_t cpus = os_cgroup_cpus(root);
+	snprintf(command, sizeof command, "rm -r %s", root);
+	ck_assert_int_eq(system(command), 0);
+	ck_assert_uint_eq(cpus, machines[_i].cpus);
+}
+END_TEST
+
+START_TEST(test_the_cpu_count_follows_the_affinity_mask)
+{
+	cpu_set_t one;
+	CPU_ZERO(&one);
+	CPU_SET(sched_getcpu(), &one);
+	ck_assert_int_eq(sched_setaffinity(0, sizeof one, &one), 0);
+	ck_assert_uint_eq(os_cpu_count(), 1);
+}
+END_TEST
+
+struct contested {
+	struct os_rwlock lock;
+	bool written;
+};
+
+static void *write_once(void *arg)
+{
+	struct contested *c = arg;
+	os_rwlock_write(&c->lock);
+	c->written = true;
+	os_rwlock_unlock(&c->lock);
+	return NULL;
+}
+
+START_TEST(test_a_waiting_writer_goes_before_new_readers)
+{
+	struct contested c = { .written = false };
+	pthread_t writer;
+	os_rwlock_init(&c.lock);
+	os_rwlock_read(&c.lock);
+	ck_assert(!os_rwlock_try_write(&c.lock));
+	ck_assert_int_eq(pthread_create(&writer, NULL, write_once, &c), 0);
+	while (os_rwlock_try_read(&c.lock)) {
+		os_rwlock_unlock(&c.lock);
+		sched_yield();
+	}
+	os_rwlock_unlock(&c.lock);
+	os_rwlock_read(&c.lock);
+	ck_assert(c.written);
+	os_rwlock_unlock(&c.lock);
+	ck_assert_int_eq(pthread_join(writer, NULL), 0);
+	os_rwlock_done(&c.lock);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *s = suite_create("os");
+	TCase *t = tcase_create("os");
+	tcase_add_loop_test(t, test_the_cpu_quota_is_the_tightest_of_all_cgroups, 0,
+		sizeof machines / sizeof machines[0]);
+	tcase_add_test(t, test_the_cpu_count_follows_the_affinity_mask);
+	tcase_add_test(t, test_a_waiting_writer_goes_before_new_readers);
+	suite_add_tcase(s, t);
+	return unit_run(s);
+}
