@@ -45,6 +45,7 @@ enum change_kind {
 	CHANGE_ENDED, /* a session's results are kept beyond its end */
 	CHANGE_ENDED_DROPPED,
 	CHANGE_MEMBERS, /* who belongs to the ensemble */
+	CHANGE_CLOCK,   /* a new epoch of elapsed time */
 	CHANGE_REPLACED, /* the whole state, by another server's: nobody knows what changed. Alone in its batch */
 };
 
@@ -73,6 +74,7 @@ struct change_session {
 	uint64_t number;     /* of the last write applied in this generation */
 	int64_t last_number; /* in a result: of the client's own numbers the last one applied */
 	uint64_t nonce;      /* of the last attach */
+	uint32_t server_id;  /* of an open or attach: the server that took the handshake */
 	struct feed_origin origin; /* who attached it, when that was at this server */
 	uint8_t passwd[16];
 };
@@ -95,7 +97,7 @@ struct change_results {
 struct change_ended {
 	int64_t id; /* zxid of the end */
 	int64_t session_id;
-	int64_t keep_until_ms; /* by the leader's clock */
+	int64_t keep_until_ms; /* in elapsed time */
 	uint8_t passwd[16];
 };
 
@@ -124,6 +126,7 @@ struct change {
 		struct change_results results;
 		struct change_ended ended;
 		struct change_members members;
+		struct rt_slice epochs; /* as in the table clock */
 	};
 };
 

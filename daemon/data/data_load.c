@@ -29,6 +29,7 @@ struct batch {
 struct loading {
 	struct store_db *db;
 	struct state *state;
+	int64_t time_ms; /* of the meta row */
 	bool alone; /* there is no second thread */
 	struct run_mail full;
 	struct run_mail empty;
@@ -83,6 +84,13 @@ static int load_members(void *arg, const struct disk_members *row)
 {
 	struct loading *l = arg;
 	return state_load_members(l->state, row) ? 0 : row_refused(&l->err, "members", row->id);
+}
+
+static int load_clock(void *arg, const struct disk_clock *row)
+{
+	struct loading *l = arg;
+	return state_load_clock(l->state, row, l->time_ms) ? 0
+							   : row_refused(&l->err, "clock", row->id);
 }
 
 static struct batch *batch_to_fill(struct loading *l)
@@ -154,7 +162,7 @@ static int load_node(void *arg, const struct disk_nodes *row)
 static void read_all(struct loading *l)
 {
 	static const struct store_db_visitor visitor = { load_list, load_session, load_ended,
-		load_results, load_members, load_node };
+		load_results, load_members, load_node, load_clock };
 	l->rc = store_db_load(l->db, &visitor, l, &l->counts, &l->err);
 	give_away(l, true);
 }
@@ -206,6 +214,7 @@ int start_load(struct data *r, struct store_db *db, const struct disk_meta *meta
 	store_db_status(db, &status);
 	struct loading l = { .db = db,
 		.state = state_new_empty(r->hash_seed),
+		.time_ms = meta->time_ms,
 		.alone = status.file_bytes < SMALL_BYTES,
 		.said_ms = run_now_ms() };
 	uint32_t count = l.alone ? 1 : BATCHES;

@@ -72,6 +72,12 @@ static int load_members(void *arg, const struct disk_members *row)
 	return state_load_members(((struct check *)arg)->state, row) ? 0 : PANDO_ECORRUPT;
 }
 
+static int load_clock(void *arg, const struct disk_clock *row)
+{
+	struct check *c = arg;
+	return state_load_clock(c->state, row, c->meta.meta.time_ms) ? 0 : PANDO_ECORRUPT;
+}
+
 static int load_node(void *arg, const struct disk_nodes *row)
 {
 	return state_load_node(((struct check *)arg)->state, row) ? 0 : PANDO_ECORRUPT;
@@ -119,7 +125,7 @@ static int check_state(struct check *c)
 	if (c->damaged)
 		return DAMAGED;
 	struct store_db_visitor visitor = { load_list, load_session, load_ended, load_results,
-		load_members, load_node };
+		load_members, load_node, load_clock };
 	c->state = state_new_empty(0);
 	rc = store_db_load(c->db, &visitor, c, &counts, &c->err);
 	if (rc == 0 &&

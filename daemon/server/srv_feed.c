@@ -68,6 +68,7 @@ static bool feed_change_seen(struct srv *s, const struct feed_batch *batch, uint
 	case CHANGE_ENDED:
 	case CHANGE_ENDED_DROPPED:
 	case CHANGE_MEMBERS:
+	case CHANGE_CLOCK:
 		break;
 	case CHANGE_REPLACED:
 		state_replaced(s);

@@ -42,12 +42,17 @@ bool state_has_due(const struct state *s);
 int64_t state_next_due(
 	struct state *s, int64_t time_ms, int64_t never_used_ms, struct rt_buf *path);
 
+/* The elapsed time (state_clock.c) of an entry with that timestamp, if it were applied next and were no clock step. */
+int64_t state_elapsed_ms(const struct state *s, int64_t time_ms);
+/* The timestamp that a state file must keep for state_load_clock. False before the first clock step. */
+bool state_clock_time(const struct state *s, int64_t *ret_time_ms);
+
 /* Ends a batch: adds the changes that only the state file needs, and the mark (but for the term). */
 void state_seal(struct state *s, struct feed_batch *fb);
 
 /* The state as a state file has it: state_new_empty, then every list, session, ended session, row of results,
- * the members and every node, each kind in the order of ids (so parents come first), then state_loaded. False
- * for a row that contradicts the others: its table and id are known to the caller. */
+ * the members, the clock and every node, each kind in the order of ids (so parents come first), then state_loaded.
+ * False for a row that contradicts the others: its table and id are known to the caller. */
 struct state *state_new_empty(uint64_t hash_seed);
 struct disk_nodes;
 struct disk_acls;
@@ -55,11 +60,13 @@ struct disk_sessions;
 struct disk_ended;
 struct disk_results;
 struct disk_members;
+struct disk_clock;
 bool state_load_list(struct state *s, const struct disk_acls *row);
 bool state_load_session(struct state *s, const struct disk_sessions *row);
 bool state_load_ended(struct state *s, const struct disk_ended *row);
 bool state_load_results(struct state *s, const struct disk_results *row);
 bool state_load_members(struct state *s, const struct disk_members *row);
+bool state_load_clock(struct state *s, const struct disk_clock *row, int64_t time_ms);
 bool state_load_node(struct state *s, const struct disk_nodes *row);
 /* False when the digest of what was loaded is another than the file's, or something is missing. */
 bool state_loaded(struct state *s, int64_t zxid, int64_t next_node_id, uint64_t digest);
@@ -69,7 +76,7 @@ bool state_loaded(struct state *s, int64_t zxid, int64_t next_node_id, uint64_t 
 struct rt_slice state_members(const struct state *s, int64_t *ret_zxid);
 
 /* Nobody belongs to the ensemble any more, as of zxid: a server that is alone has this state. Only where a new ensemble
- * begins from what one server has; no entry does it. */
+ * begins from what one server has; no entry does it. Every session ends. */
 void state_leave_ensemble(struct state *s, int64_t zxid, int64_t time_ms, struct feed_batch *fb);
 
 /* Calls visit for each session, in order of id. */

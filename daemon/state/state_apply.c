@@ -5,7 +5,8 @@
 
 #include <stdlib.h>
 
-#define ENTRY_FLAGS (DISK_ENTRY_FLAG_TTL | DISK_ENTRY_FLAG_QUOTA) /* all that are known */
+/* all that are known */
+#define ENTRY_FLAGS (DISK_ENTRY_FLAG_TTL | DISK_ENTRY_FLAG_QUOTA | DISK_ENTRY_FLAG_CLOCK_STEP)
 #define SERVER_SHIFT 56
 #define INDEX_MASK ((INT64_C(1) << SERVER_SHIFT) - 1)
 
@@ -55,7 +56,7 @@ void state_free(struct state *s)
 }
 
 static void tell_session(const struct op_context *c, enum change_kind kind, const struct session *x,
-	struct feed_origin origin)
+	uint32_t server_id, struct feed_origin origin)
 {
 	struct change *ch = feed_change(c->fb);
 	ch->kind = kind;
@@ -65,6 +66,7 @@ static void tell_session(const struct op_context *c, enum change_kind kind, cons
 		.timeout_ms = x->timeout_ms,
 		.number = x->number,
 		.nonce = x->nonce,
+		.server_id = server_id,
 		.origin = origin };
 	memcpy(ch->session.passwd, x->passwd, PASSWD_BYTES);
 }
@@ -98,7 +100,7 @@ static void apply_open(const struct op_context *c, const struct disk_entry_sessi
 	struct session *x = session_add(c->s, id, q->timeout_ms, q->passwd);
 	x->nonce = q->nonce;
 	c->s->digest += digest_of_session(x);
-	tell_session(c, CHANGE_SESSION_OPENED, x, origin);
+	tell_session(c, CHANGE_SESSION_OPENED, x, q->server_id, origin);
 	if (q->has_numbered && q->numbered)
 		ledger_begin(c, x);
 	session_result(c, origin, x);
@@ -124,7 +126,7 @@ static void apply_attach(const struct op_context *c, const struct disk_entry_ses
 	x->number = 0;
 	x->timeout_ms = q->timeout_ms;
 	c->s->digest += digest_of_session(x);
-	tell_session(c, CHANGE_SESSION_ATTACHED, x, origin);
+	tell_session(c, CHANGE_SESSION_ATTACHED, x, q->server_id, origin);
 	if (q->has_numbered && q->numbered)
 		ledger_begin(c, x);
 	session_result(c, origin, x);
@@ -164,9 +166,23 @@ static void end_session(const struct op_context *c, struct session *x)
 	}
 	rt_free(all);
 	s->digest -= digest_of_session(x);
-	tell_session(c, CHANGE_SESSION_CLOSED, x, (struct feed_origin){ .shard = FEED_NO_SHARD });
+	tell_session(
+		c, CHANGE_SESSION_CLOSED, x, 0, (struct feed_origin){ .shard = FEED_NO_SHARD });
 	ledger_end(c, x, c->answered);
 	session_remove(s, x);
+}
+
+static void end_by_id(void *arg, int64_t id, uint32_t generation, int32_t timeout_ms)
+{
+	const struct op_context *c = arg;
+	end_session(c, session_find(c->s, id));
+}
+
+void sessions_end_all(const struct op_context *c)
+{
+	struct op_context without_results = *c;
+	without_results.answered = INT64_MAX;
+	state_each_session(c->s, end_by_id, &without_results);
 }
 
 /* One client's write, and what became of it. */
@@ -314,7 +330,7 @@ static void apply_node_expire(const struct op_context *c, const struct disk_entr
 	if (handle == 0)
 		return;
 	const struct znode *n = tree_at(c->s, handle);
-	if (n->id == q->node_id && ttl_over(n, c->time_ms, q->never_used_ms))
+	if (n->id == q->node_id && ttl_over(c->s, n, c->elapsed_ms, q->never_used_ms))
 		op_remove_node(c, handle, feed_copy(c->fb, q->path));
 }
 
@@ -384,6 +400,7 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		.time_ms = h.time_ms,
 		.level = h.level,
 		.flags = h.flags };
+	c.elapsed_ms = elapsed_advance(&c);
 	ledgers_expire(&c);
 	if (h.kind == DISK_ENTRY_KIND_SESSION_OPEN) {
 		apply_open(&c, &q.open, e->origin);

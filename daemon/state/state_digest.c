@@ -6,7 +6,16 @@
 #include "schema/runtime/rt_hash.h"
 
 /* Different kinds of terms must not be mistaken for each other. */
-enum { TERM_STAT = 1, TERM_DATA, TERM_SESSION, TERM_LIST, TERM_RESULTS, TERM_ENDED, TERM_MEMBERS };
+enum {
+	TERM_STAT = 1,
+	TERM_DATA,
+	TERM_SESSION,
+	TERM_LIST,
+	TERM_RESULTS,
+	TERM_ENDED,
+	TERM_MEMBERS,
+	TERM_CLOCK
+};
 
 static uint64_t add(uint64_t h, uint64_t v)
 {
@@ -79,4 +88,9 @@ uint64_t digest_of_ended(const struct ledger *l)
 uint64_t digest_of_members(int64_t zxid, struct rt_slice encoded)
 {
 	return add_bytes(add(TERM_MEMBERS, (uint64_t)zxid), encoded.p, encoded.len);
+}
+
+uint64_t digest_of_clock(struct rt_slice epochs)
+{
+	return add_bytes(TERM_CLOCK, epochs.p, epochs.len);
 }

@@ -166,6 +166,14 @@ struct touched {
 #define RETIRED_BLOCKS 2048u /* as a rule the feed is done with one after so many writes */
 #define RETIRED_BYTES 900u   /* larger ones the allocator does not keep at hand */
 
+/* See state_clock.c. */
+struct state_clock {
+	struct disk_clock_epoch epochs[DISK_CLOCK_EPOCHS]; /* oldest first */
+	uint32_t count;
+	int64_t time_ms; /* the latest timestamp of the last epoch */
+	uint64_t digest; /* its term in the state's digest */
+};
+
 struct state {
 	int64_t zxid;
 	uint64_t digest; /* see state_digest.c */
@@ -192,6 +200,7 @@ struct state {
 
 	struct rt_blob *members; /* see state_members */
 	int64_t members_zxid;
+	struct state_clock clock;
 
 	struct loading *loading; /* while it is read from a state file */
 
@@ -331,6 +340,18 @@ uint64_t digest_of_ended(const struct ledger *l);
 /* Of the entry that said who belongs to the ensemble. */
 uint64_t digest_of_members(int64_t zxid, struct rt_slice encoded);
 
+/* Of the encoded epochs of elapsed time. */
+uint64_t digest_of_clock(struct rt_slice epochs);
+
+/* state_clock.c */
+struct op_context;
+/* Takes note of an entry's timestamp, before the entry is applied. Returns the elapsed time. */
+int64_t elapsed_advance(const struct op_context *c);
+/* The elapsed time of the earlier entry with that zxid and timestamp. */
+int64_t elapsed_at(const struct state *s, int64_t zxid, int64_t time_ms);
+/* A deadline that the entry with that zxid set, corrected if it predates elapsed time and lies far in the future. */
+int64_t elapsed_deadline(const struct state *s, int64_t zxid, int64_t deadline_ms);
+
 /* state_path.c */
 /* Where the last '/' is, or -1. */
 int64_t path_last_slash(struct rt_slice path);
@@ -340,7 +361,6 @@ bool path_below(struct rt_slice path, const char *top);
 bool path_reserved(struct rt_slice path);
 
 /* state_acl.c */
-struct op_context;
 void acl_init(struct state *s);
 void acl_init_fixed(struct state *s);
 void acl_done(struct acl_table *t);
@@ -359,11 +379,14 @@ struct rt_blob *acl_readers(const struct acl_table *t, uint32_t number);
 /* state_ttl.c: containers and nodes with a time to live. ms as in struct ttl; 0 does nothing. */
 void ttl_set(struct state *s, uint32_t handle, int64_t ms);
 int64_t ttl_of(const struct znode *n); /* 0 for any other node */
-/* Its last child went, at that time of the leader's. */
-void ttl_emptied(struct state *s, const struct kids *k, int64_t time_ms);
+/* Its last child went, at that elapsed time. */
+void ttl_emptied(struct state *s, const struct kids *k, int64_t elapsed_ms);
+/* Has every node looked at again by that elapsed time. */
+void ttl_requeue(struct state *s, int64_t elapsed_ms);
 void ttl_free(struct state *s, struct ttl *t); /* NULL is fine */
 /* Whether an entry's finding still holds. */
-bool ttl_over(const struct znode *n, int64_t time_ms, int64_t never_used_ms);
+bool ttl_over(
+	const struct state *s, const struct znode *n, int64_t elapsed_ms, int64_t never_used_ms);
 
 /* state_quota.c. The tree says what happens to a node: it is in now, is about to go out, has other data. */
 void quota_init(struct state *s);
@@ -412,6 +435,7 @@ struct op_context {
 	struct feed_batch *fb;
 	int64_t zxid;
 	int64_t time_ms;
+	int64_t elapsed_ms; /* see state_clock.c */
 	uint8_t level;  /* of the entry */
 	uint16_t flags; /* likewise: bits of enum disk_entry_flag */
 	struct session *session;
@@ -468,6 +492,9 @@ bool ledgers_loaded(const struct state *s); /* false when results are missing */
 void ledgers_check(const struct state *s);
 void ledger_dump(const struct ledger *l, struct rt_buf *out);
 void ledgers_dump_ended(const struct state *s, struct rt_buf *out);
+
+/* state_apply.c: closes every session, and keeps none of their results. */
+void sessions_end_all(const struct op_context *c);
 
 /* state_members.c */
 void members_apply(const struct op_context *c, struct rt_slice encoded);

@@ -272,7 +272,7 @@ void ledger_end(const struct op_context *c, struct session *x, int64_t answered)
 		return;
 	}
 	l->ended_zxid = c->zxid;
-	l->keep_until_ms = c->time_ms + x->timeout_ms;
+	l->keep_until_ms = c->elapsed_ms + x->timeout_ms;
 	memcpy(l->passwd, x->passwd, PASSWD_BYTES);
 	ended_add(s, l);
 	tell_ended(c, CHANGE_ENDED, l);
@@ -287,7 +287,7 @@ void ledgers_expire(const struct op_context *c)
 	struct state *s = c->s;
 	for (int n = 0; n < FORGET_PER_ENTRY && !rt_list_empty(&s->ended_order); n++) {
 		struct ledger *l = rt_list_entry(s->ended_order.next, struct ledger, ended);
-		if (l->keep_until_ms >= c->time_ms)
+		if (elapsed_deadline(s, l->ended_zxid, l->keep_until_ms) >= c->elapsed_ms)
 			return;
 		ended_forget(c, l);
 	}

@@ -137,7 +137,7 @@ static void child_changed(const struct op_context *c, uint32_t parent, struct ki
 	s->digest += digest_of_stat(s, p);
 	touch_node(s, parent);
 	if (k->count == 0)
-		ttl_emptied(s, k, c->time_ms);
+		ttl_emptied(s, k, c->elapsed_ms);
 }
 
 /* The path with its number behind it, in the arena. */

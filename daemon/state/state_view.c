@@ -116,7 +116,8 @@ static struct session **sessions_sorted(const struct state *s)
 void state_each_session(const struct state *s, state_session_fn *visit, void *arg)
 {
 	struct session **all = sessions_sorted(s);
-	for (uint32_t i = 0; i < s->sessions.count; i++)
+	uint32_t count = s->sessions.count; /* visit may end the session that it is given */
+	for (uint32_t i = 0; i < count; i++)
 		visit(arg, all[i]->id, all[i]->generation, all[i]->timeout_ms);
 	rt_free(all);
 }

@@ -106,6 +106,7 @@ struct store_db_visitor {
 	int (*results)(void *arg, const struct disk_results *row);
 	int (*members)(void *arg, const struct disk_members *row);
 	int (*node)(void *arg, const struct disk_nodes *row);
+	int (*clock)(void *arg, const struct disk_clock *row); /* visited before the nodes */
 };
 
 struct store_db_counts {

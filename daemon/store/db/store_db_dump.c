@@ -113,7 +113,8 @@ int store_db_dump_rows(
 	struct store_db *db, store_db_line_fn *line, void *arg, struct rt_err *ret_err)
 {
 	static const int order[] = { STORE_DB_META, STORE_TABLE_LISTS, STORE_TABLE_SESSIONS,
-		STORE_TABLE_ENDED, STORE_TABLE_RESULTS, STORE_TABLE_MEMBERS, STORE_TABLE_NODES };
+		STORE_TABLE_ENDED, STORE_TABLE_RESULTS, STORE_TABLE_MEMBERS, STORE_TABLE_CLOCK,
+		STORE_TABLE_NODES };
 	struct dump d = { .db = db, .line = line, .arg = arg };
 	rt_buf_init(&d.out, LINE_BYTES);
 	int failed = 0;

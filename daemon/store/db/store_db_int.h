@@ -18,6 +18,10 @@
 #define STORE_DB_META STORE_TABLES
 #define STORE_DB_TABLES (STORE_TABLES + 1)
 
+/* As `since`: a table that a file of any format may lack, and that programs which do not know it ignore. It has rows
+ * only at an entry level that keeps those programs from opening the file. */
+#define STORE_DB_OPTIONAL INT64_MAX
+
 struct store_db_table {
 	const char *name;
 	const char *sql;
@@ -198,6 +202,7 @@ void store_db_bind_session(struct store_db *db, sqlite3_stmt *s, const struct di
 void store_db_bind_ended(struct store_db *db, sqlite3_stmt *s, const struct disk_ended *row);
 void store_db_bind_results(struct store_db *db, sqlite3_stmt *s, const struct disk_results *row);
 void store_db_bind_members(struct store_db *db, sqlite3_stmt *s, const struct disk_members *row);
+void store_db_bind_clock(struct store_db *db, sqlite3_stmt *s, const struct disk_clock *row);
 void store_db_bind_nodes(
 	struct store_db *db, sqlite3_stmt *s, const struct disk_nodes *rows, uint32_t count);
 const char *store_db_read_meta(struct store_db *db, sqlite3_value **v, struct disk_meta *ret);
@@ -207,6 +212,7 @@ const char *store_db_read_session(
 const char *store_db_read_ended(struct store_db *db, sqlite3_value **v, struct disk_ended *ret);
 const char *store_db_read_results(struct store_db *db, sqlite3_value **v, struct disk_results *ret);
 const char *store_db_read_members(struct store_db *db, sqlite3_value **v, struct disk_members *ret);
+const char *store_db_read_clock(struct store_db *db, sqlite3_value **v, struct disk_clock *ret);
 const char *store_db_read_node(struct store_db *db, sqlite3_value **v, struct disk_nodes *ret);
 /* Any table's row, only to know what is wrong with it. */
 const char *store_db_read_any(struct store_db *db, int table, sqlite3_value **v);

@@ -91,6 +91,18 @@ static int load_members(void *arg, sqlite3_value **columns, int count)
 	return l->visitor->members != NULL ? l->visitor->members(l->arg, &row) : 0;
 }
 
+static int load_clock(void *arg, sqlite3_value **columns, int count)
+{
+	struct load *l = arg;
+	struct disk_clock row;
+	const char *wrong = store_db_read_clock(l->db, columns, &row);
+	if (wrong == NULL && row.id != 1)
+		wrong = "not the row that should be there";
+	if (wrong != NULL)
+		return load_damaged(l, STORE_TABLE_CLOCK, row.id, wrong);
+	return l->visitor->clock != NULL ? l->visitor->clock(l->arg, &row) : 0;
+}
+
 static int load_node(void *arg, sqlite3_value **columns, int count)
 {
 	struct load *l = arg;
@@ -139,6 +151,8 @@ int store_db_load(struct store_db *db, const struct store_db_visitor *visitor, v
 			rc = load_table(&l, STORE_TABLE_RESULTS, load_results);
 		if (rc == 0)
 			rc = load_table(&l, STORE_TABLE_MEMBERS, load_members);
+		if (rc == 0)
+			rc = load_table(&l, STORE_TABLE_CLOCK, load_clock);
 		if (rc == 0)
 			rc = load_table(&l, STORE_TABLE_NODES, load_node);
 		if (rc != 0)
@@ -293,7 +307,8 @@ int store_db_verify(struct store_db *db, store_db_report_fn *report, void *arg,
 	verify_pages(&v);
 	verify_meta(&v);
 	static const int order[] = { STORE_DB_META, STORE_TABLE_LISTS, STORE_TABLE_SESSIONS,
-		STORE_TABLE_ENDED, STORE_TABLE_RESULTS, STORE_TABLE_MEMBERS, STORE_TABLE_NODES };
+		STORE_TABLE_ENDED, STORE_TABLE_RESULTS, STORE_TABLE_MEMBERS, STORE_TABLE_CLOCK,
+		STORE_TABLE_NODES };
 	for (size_t i = 0; i < STORE_DB_TABLES; i++)
 		verify_table(&v, order[i]);
 	if (!v.damaged)

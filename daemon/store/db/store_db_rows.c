@@ -21,6 +21,7 @@ const struct store_db_table store_db_tables[STORE_DB_TABLES] = {
 	[STORE_TABLE_ENDED] = TABLE("ended", ENDED, 2),
 	[STORE_TABLE_RESULTS] = TABLE("results", RESULTS, 2),
 	[STORE_TABLE_MEMBERS] = TABLE("members", MEMBERS, 3),
+	[STORE_TABLE_CLOCK] = TABLE("clock", CLOCK, STORE_DB_OPTIONAL),
 	[STORE_TABLE_NODES] = TABLE("nodes", NODES, 1),
 	[STORE_DB_META] = TABLE("meta", META, 1),
 };
@@ -155,6 +156,16 @@ static uint32_t crc_members(struct store_db *db, const struct disk_members *v)
 	disk_members_encode(&w, v);
 	ASSERT(!w.full && w.p == w.end);
 	return rt_crc32c(db->crc_of_name[STORE_TABLE_MEMBERS], b, n);
+}
+
+static uint32_t crc_clock(struct store_db *db, const struct disk_clock *v)
+{
+	size_t n = disk_clock_size(v);
+	uint8_t *b = scratch(db, n);
+	struct rt_writer w = rt_writer_of(b, n);
+	disk_clock_encode(&w, v);
+	ASSERT(!w.full && w.p == w.end);
+	return rt_crc32c(db->crc_of_name[STORE_TABLE_CLOCK], b, n);
 }
 
 static uint32_t crc_list(struct store_db *db, const struct disk_acls *v)
@@ -307,6 +318,22 @@ const char *store_db_read_members(struct store_db *db, sqlite3_value **v, struct
 	return get_crc(&c, crc_members(db, ret));
 }
 
+void store_db_bind_clock(struct store_db *db, sqlite3_stmt *s, const struct disk_clock *v)
+{
+	struct columns c = { .s = s };
+	put_i64(&c, v->id);
+	put_blob(&c, v->epochs);
+	put_crc(&c, crc_clock(db, v));
+}
+
+const char *store_db_read_clock(struct store_db *db, sqlite3_value **v, struct disk_clock *ret)
+{
+	struct columns c = { .v = v };
+	ret->id = get_i64(&c);
+	ret->epochs = get_slice(&c);
+	return get_crc(&c, crc_clock(db, ret));
+}
+
 static void put_node(struct store_db *db, struct columns *c, const struct disk_nodes *v)
 {
 	put_i64(c, v->id);
@@ -369,6 +396,7 @@ const char *store_db_read_any(struct store_db *db, int table, sqlite3_value **v)
 		struct disk_ended ended;
 		struct disk_results results;
 		struct disk_members members;
+		struct disk_clock clock;
 		struct disk_nodes node;
 	} row;
 	switch (table) {
@@ -382,6 +410,8 @@ const char *store_db_read_any(struct store_db *db, int table, sqlite3_value **v)
 		return store_db_read_results(db, v, &row.results);
 	case STORE_TABLE_MEMBERS:
 		return store_db_read_members(db, v, &row.members);
+	case STORE_TABLE_CLOCK:
+		return store_db_read_clock(db, v, &row.clock);
 	case STORE_TABLE_NODES:
 		return store_db_read_node(db, v, &row.node);
 	default:

@@ -82,6 +82,11 @@ static int put_row(struct store_db *db, sqlite3_stmt *s, const struct store_row 
 		store_db_bind_members(db, s, &row);
 		return step_once(s);
 	}
+	if (r->table == STORE_TABLE_CLOCK) {
+		struct disk_clock row = { .id = r->id, .epochs = rt_blob_slice(r->epochs) };
+		store_db_bind_clock(db, s, &row);
+		return step_once(s);
+	}
 	struct disk_nodes row = node_row(r);
 	store_db_bind_nodes(db, s, &row, 1);
 	return step_once(s);
@@ -145,6 +150,11 @@ static int put_meta(struct store_db *db, const struct disk_meta *m)
 	return step_once(s);
 }
 
+static bool lacks_tables(const struct store_db *db)
+{
+	return !db->found || db->meta.format < DISK_STATE_FORMAT || db->lacks[STORE_TABLE_CLOCK];
+}
+
 static int make_tables(struct store_db *db)
 {
 	int rc = SQLITE_OK;
@@ -196,7 +206,7 @@ static struct disk_meta meta_of(const struct store_db *db, const struct feed_mar
 static int transact(struct store_db *db, const struct disk_meta *m, const struct store_cut *cut)
 {
 	int rc = sqlite3_exec(db->sql, "BEGIN IMMEDIATE", NULL, NULL, NULL);
-	if (rc == SQLITE_OK && (!db->found || db->meta.format < DISK_STATE_FORMAT))
+	if (rc == SQLITE_OK && lacks_tables(db))
 		rc = make_tables(db);
 	if (rc == SQLITE_OK)
 		rc = make_statements(db);
@@ -277,7 +287,7 @@ int store_db_write(struct store_db *db, const struct store_cut *cut, struct rt_e
 		/* what did not fit is in the way of the checkpoint that makes room */
 		if (rc == PANDO_ENOSPC)
 			store_db_vfs_cut_wal(db->vfs, db->wal_end);
-		if (!db->found || db->meta.format < DISK_STATE_FORMAT)
+		if (lacks_tables(db))
 			store_db_drop_statements(db); /* their tables are gone again */
 		return rc;
 	}

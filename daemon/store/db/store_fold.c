@@ -80,6 +80,8 @@ static uint64_t row_bytes(const struct store_row *r)
 		return n + r->results.used;
 	if (r->table == STORE_TABLE_MEMBERS)
 		return n + r->members.encoded_len;
+	if (r->table == STORE_TABLE_CLOCK)
+		return n + r->epochs->len;
 	if (r->table != STORE_TABLE_NODES)
 		return n;
 	return n + r->node.name_len + (r->node.data != NULL ? r->node.data->len : 0);
@@ -96,6 +98,8 @@ static void row_drop(struct store_row *r)
 		rt_blob_unref(r->results.bytes);
 	} else if (r->table == STORE_TABLE_MEMBERS) {
 		rt_free(r->members.encoded);
+	} else if (r->table == STORE_TABLE_CLOCK) {
+		rt_blob_unref(r->epochs);
 	} else if (r->table == STORE_TABLE_NODES) {
 		rt_blob_unref(r->node.data);
 		if (r->own_name)
@@ -413,6 +417,15 @@ static void fold_members(struct store_fold *fold, int64_t zxid, const struct cha
 	fold->pool.bytes += row_bytes(r);
 }
 
+static void fold_clock(struct store_fold *fold, struct rt_slice epochs)
+{
+	struct store_row *r = fold_put(fold, STORE_TABLE_CLOCK, 1, false);
+	row_drop(r);
+	r->deleted = false;
+	r->epochs = rt_blob_new(epochs);
+	fold->pool.bytes += row_bytes(r);
+}
+
 static void fold_change(struct store_fold *fold, const struct change *c)
 {
 	switch (c->kind) {
@@ -458,6 +471,9 @@ static void fold_change(struct store_fold *fold, const struct change *c)
 			fold_delete(fold, STORE_TABLE_MEMBERS, 1);
 		else
 			fold_members(fold, c->zxid, &c->members);
+		return;
+	case CHANGE_CLOCK:
+		fold_clock(fold, c->epochs);
 		return;
 	case CHANGE_REPLACED:
 		break; /* the file is replaced with it, and a new fold begins */

@@ -22,6 +22,7 @@ enum store_table {
 	STORE_TABLE_ENDED,
 	STORE_TABLE_RESULTS,
 	STORE_TABLE_MEMBERS,
+	STORE_TABLE_CLOCK,
 	STORE_TABLE_NODES,
 	STORE_TABLES
 };
@@ -82,6 +83,7 @@ struct store_row {
 		struct store_row_ended ended;
 		struct store_row_results results;
 		struct store_row_members members;
+		struct rt_blob *epochs; /* of the clock; a reference of this row's */
 		struct store_row *next_free;
 	};
 };

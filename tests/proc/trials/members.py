@@ -258,6 +258,7 @@ def begin_anew(t):
         burnt = next(server for server in e if server not in (left, late))
         client = burnt.client(timeout=600000)
         client.must("create", "/kept", b"on all")
+        client.must("create", "/owned", flags=1)
         session = client.session
         with left.client() as c:
             c.must("sync", "/")
@@ -292,7 +293,9 @@ def begin_anew(t):
         left.start()
         wait_until(lambda: left.mode() == "leader", "the one that is left to serve by itself")
         with left.client(session=session.id, password=session.password, last_zxid=lost) as c:
-            t.eq(c.session.id, session.id, "who has seen what is lost keeps its session")
+            t.eq(c.session.timeout, 0, "a client that has seen lost writes is told that its session has expired")
+        with left.client(last_zxid=lost) as c:
+            t.ok(c.err("get", "/owned") != 0, "its ephemeral node is gone")
             t.eq(c.must("get", "/kept")[0], b"on all", "what this server had")
             late.start()
             wait_until(lambda: "were begun apart, as two ensembles" in left.stderr(), "the late one to be refused")
