@@ -35,7 +35,7 @@ static void must(struct log_worker *t, int rc)
 		return;
 	if (rc == PANDO_ELIMIT)
 		rt_err_set(&t->failure, rc,
-			"an entry is larger than a log segment (logSegmentBytes); this is a bug, please report it");
+			"an entry is larger than any log segment can be; this is a bug, please report it");
 	else
 		rt_err_set(&t->failure, rc,
 			"cannot write the log (unacknowledged writes may be lost): %s",

@@ -81,19 +81,24 @@ START_TEST(test_largest_record)
 	struct sim_disk d;
 	reset(&d);
 	struct store_log *log = must_open(&d);
-	uint32_t max = (uint32_t)store_log_payload_max(log);
-	ck_assert_uint_eq(max, store_log_payload_max_of(SEGMENT));
+	uint32_t max = (uint32_t)store_log_payload_max_of(SEGMENT);
 	for (uint32_t i = 0; i < 10; i++)
 		OK(add_flush(log, max - i));
 	OK(store_log_stop(log));
 	struct store_log_record two[2] = { { 1, 1, 11, rt_slice_of(payload, 1) },
-		{ 1, 1, 12, rt_slice_of(payload, max + 1) } };
+		{ 1, 1, 12, rt_slice_of(payload, STORE_LOG_SEGMENT_BYTES_MAX) } };
 	ck_assert_int_eq(store_log_append(log, two, 2), PANDO_ELIMIT);
 	ck_assert_int_eq(store_log_error(log)->code, 0);
 	OK(add_flush(log, 3)); /* nothing of the two was taken */
+	/* larger than a segment, up to either side of a page boundary */
+	const uint32_t extra[] = { 1, 4095, 4096, 4097, 50 * SEGMENT };
+	for (size_t i = 0; i < 5; i++) {
+		OK(add_flush(log, max + extra[i]));
+		OK(add_flush(log, 3));
+	}
 	store_log_close(log);
 	store_log_close(must_open(&d));
-	ck_assert_uint_eq(history.count, 11);
+	ck_assert_uint_eq(history.count, 21);
 	sim_disk_done(&d);
 }
 END_TEST

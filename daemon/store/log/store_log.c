@@ -121,6 +121,10 @@ static int end_batch(struct store_log *log)
 	log->batch_len = DISK_BATCH_HEADER_BYTES;
 	log->batch_count = 0;
 	log->batches++;
+	if (log->batch_cap > STORE_LOG_BUFFER_KEPT_BYTES) {
+		log->batch_cap = STORE_LOG_BATCH_BYTES + DISK_BATCH_ALIGN;
+		log->batch = rt_realloc(log->batch, log->batch_cap);
+	}
 	log_check(log);
 	return 0;
 }
@@ -173,9 +177,13 @@ uint64_t store_log_payload_max_of(uint64_t segment_bytes)
 	       log_room(DISK_BATCH_HEADER_BYTES, 0) - DISK_BATCH_ALIGN;
 }
 
-uint64_t store_log_payload_max(const struct store_log *log)
+/* A member with a larger jute.maxbuffer may have accepted an entry that no segment of the configured size holds. */
+static uint64_t segment_bytes_for(const struct store_log *log, uint64_t payload_bytes)
 {
-	return store_log_payload_max_of(log->segment_bytes);
+	uint64_t most = store_log_payload_max_of(log->segment_bytes);
+	if (payload_bytes <= most)
+		return log->segment_bytes;
+	return log->segment_bytes + (payload_bytes - most + 4095) / 4096 * 4096;
 }
 
 /* Makes the batch buffer ready for one more record: its batch ended when it is large enough,
@@ -191,7 +199,8 @@ static int log_make_room(struct store_log *log, uint64_t payload_bytes)
 	if (log->written + log_room(log->batch_len, payload_bytes) > log->file_bytes) {
 		int rc = store_log_flush(log); /* I4 */
 		if (rc == 0)
-			rc = store_log_segment_begin(log, log->life + 1);
+			rc = store_log_segment_begin_sized(
+				log, log->life + 1, segment_bytes_for(log, payload_bytes));
 		if (rc != 0)
 			return rc;
 		log_check(log);
@@ -251,7 +260,7 @@ int store_log_append(struct store_log *log, const struct store_log_record *recor
 {
 	if (log->err.code != 0)
 		return log->err.code;
-	uint64_t max = store_log_payload_max(log);
+	uint64_t max = store_log_payload_max_of(STORE_LOG_SEGMENT_BYTES_MAX);
 	for (size_t i = 0; i < n; i++) {
 		if (records[i].payload.len > max)
 			return PANDO_ELIMIT;

@@ -160,8 +160,8 @@ void store_log_close(struct store_log *log);
 
 /* Takes n records in order: payloads are copied, nothing is durable before store_log_flush
  * (though some may be written, and at a change of segment also synced). Asserts the order of
- * indexes and terms.
- *   PANDO_ELIMIT   a payload above store_log_payload_max: none of the n was taken
+ * indexes and terms. A record that is too large for a segment gets a larger one to itself.
+ *   PANDO_ELIMIT   a payload that STORE_LOG_SEGMENT_BYTES_MAX cannot hold: none of the n was taken
  *   PANDO_ENOSPC   and store_log_failed is false: the segment is full, there is no spare, and no
  *                  room for a new segment. What was taken until now, some of the n perhaps
  *                  (store_log_status: entries), is whole and synced; the record that did not
@@ -242,9 +242,8 @@ const struct rt_err *store_log_error(const struct store_log *log);
 /* True: only store_log_close is left. */
 bool store_log_failed(const struct store_log *log);
 
-/* The largest payload of a record in segments of this size, and in this log's. */
+/* The largest payload of a record in segments of this size. */
 uint64_t store_log_payload_max_of(uint64_t segment_bytes);
-uint64_t store_log_payload_max(const struct store_log *log);
 
 struct store_log_status {
 	uint64_t last_index;    /* appended */

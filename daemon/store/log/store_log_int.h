@@ -13,6 +13,8 @@
 /* A batch is ended when it has reached this, flush or not, so that the buffer stays in the
  * processor's cache. One record may be larger: then it is a batch of its own. */
 #define STORE_LOG_BATCH_BYTES (256u << 10)
+/* A buffer that grew beyond this for one large entry is given back afterwards. */
+#define STORE_LOG_BUFFER_KEPT_BYTES (4u << 20)
 
 /* Where the log stands between two records: what the next segment's header repeats. */
 struct store_log_position {
@@ -199,6 +201,9 @@ int store_log_header_decode(const uint8_t *block, struct disk_segment_header *re
  * why: the log has failed; or, PANDO_ENOSPC only, log->full: nothing has changed. */
 __attribute__((warn_unused_result)) int store_log_segment_begin(
 	struct store_log *log, uint64_t life);
+/* The same for a segment of `bytes`, a multiple of 4096. Only one of log->segment_bytes is made from a spare. */
+__attribute__((warn_unused_result)) int store_log_segment_begin_sized(
+	struct store_log *log, uint64_t life, uint64_t bytes);
 
 /* Fails the log for good; returns the code. rc is a negative errno. */
 int store_log_fail(struct store_log *log, int rc, const char *what, const char *name);

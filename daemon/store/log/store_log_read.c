@@ -258,5 +258,9 @@ int store_log_read(struct store_log *log, uint64_t first, uint64_t last, uint64_
 		rc = visit_file(&r, &g);
 	if (!written)
 		log->fs.ops->close(log->fs.ctx, file);
+	if (log->window.cap > STORE_LOG_BUFFER_KEPT_BYTES) {
+		rt_free(log->window.p);
+		log->window = (struct store_log_window){ 0 };
+	}
 	return g.any ? 0 : rc;
 }

@@ -85,13 +85,14 @@ int store_log_header_decode(const uint8_t *block, struct disk_segment_header *re
 	return ret->format == DISK_LOG_FORMAT ? 0 : PANDO_EFORMAT;
 }
 
-static void header_encode(const struct store_log *log, uint64_t life, uint32_t salt, uint8_t *block)
+static void header_encode(
+	const struct store_log *log, uint64_t life, uint64_t bytes, uint32_t salt, uint8_t *block)
 {
 	struct disk_segment_header h = {
 		.magic = DISK_LOG_MAGIC,
 		.format = DISK_LOG_FORMAT,
 		.life = life,
-		.segment_bytes = log->segment_bytes,
+		.segment_bytes = bytes,
 		.salt = salt,
 		.server_id = log->ids.server_id,
 		.prev_index = log->at.last_index,
@@ -109,7 +110,7 @@ static void header_encode(const struct store_log *log, uint64_t life, uint32_t s
 }
 
 /* A new file under its temporary name; why not: as store_log_fail_or_full. */
-static int create_next(struct store_log *log)
+static int create_next(struct store_log *log, uint64_t bytes)
 {
 	int file = log->fs.ops->create(log->fs.ctx, log->dir, STORE_LOG_NEXT_TMP);
 	if (file == -EEXIST) { /* of an attempt that failed */
@@ -120,7 +121,7 @@ static int create_next(struct store_log *log)
 		store_log_fail_or_full(log, file, "create", STORE_LOG_NEXT_TMP);
 		return file;
 	}
-	int rc = log->fs.ops->allocate(log->fs.ctx, file, log->segment_bytes);
+	int rc = log->fs.ops->allocate(log->fs.ctx, file, bytes);
 	if (rc == 0)
 		return file;
 	store_log_fail_or_full(log, rc, "preallocate a log segment", STORE_LOG_NEXT_TMP);
@@ -132,10 +133,10 @@ static int create_next(struct store_log *log)
  * it is one that means nothing, so a disk too full for a step before may be waited for; but not
  * after a sync that failed, since what then is on the disk only another file can tell. */
 static int give_life(
-	struct store_log *log, int file, const char *from, uint64_t life, uint32_t salt)
+	struct store_log *log, int file, const char *from, uint64_t life, uint64_t bytes, uint32_t salt)
 {
 	uint8_t *block = rt_alloc(DISK_SEGMENT_HEADER_BYTES);
-	header_encode(log, life, salt, block);
+	header_encode(log, life, bytes, salt, block);
 	int rc = log->fs.ops->pwrite(log->fs.ctx, file, block, DISK_SEGMENT_HEADER_BYTES, 0);
 	rt_free(block);
 	if (rc != 0)
@@ -156,22 +157,23 @@ static int give_life(
 }
 
 /* The spare, or a new file, as the segment `life`; its handle, or a PANDO_ code. */
-static int begin_file(struct store_log *log, uint64_t life, uint32_t salt, int *ret_file)
+static int begin_file(
+	struct store_log *log, uint64_t life, uint64_t bytes, uint32_t salt, int *ret_file)
 {
 	char from[STORE_LOG_NAME_BYTES];
-	int file = store_log_spare_open(log, from);
+	int file = bytes == log->segment_bytes ? store_log_spare_open(log, from) : -ENOENT;
 	bool spare = file != -ENOENT;
 	if (file < 0 && spare)
 		return store_log_fail(log, file, "open", from);
 	int rc = 0;
 	if (!spare) {
 		memcpy(from, STORE_LOG_NEXT_TMP, sizeof STORE_LOG_NEXT_TMP);
-		file = create_next(log);
+		file = create_next(log, bytes);
 		if (file < 0)
 			rc = store_log_error(log)->code;
 	}
 	if (rc == 0) {
-		rc = give_life(log, file, from, life, salt);
+		rc = give_life(log, file, from, life, bytes, salt);
 		if (rc != 0)
 			log->fs.ops->close(log->fs.ctx, file);
 	}
@@ -189,13 +191,18 @@ static int begin_file(struct store_log *log, uint64_t life, uint32_t salt, int *
 
 int store_log_segment_begin(struct store_log *log, uint64_t life)
 {
+	return store_log_segment_begin_sized(log, life, log->segment_bytes);
+}
+
+int store_log_segment_begin_sized(struct store_log *log, uint64_t life, uint64_t bytes)
+{
 	ASSERT(log->batch_count == 0); /* I4 */
 	ASSERT(log->no_sync || log->data_end <= log->durable_offset);
 	uint8_t life_bytes[8];
 	rt_store64(life_bytes, life);
 	uint32_t salt = rt_crc32c(log->seed, life_bytes, sizeof life_bytes);
 	int file = -1;
-	int rc = begin_file(log, life, salt, &file);
+	int rc = begin_file(log, life, bytes, salt, &file);
 	if (rc != 0)
 		return rc;
 	store_append_done(&log->append);
@@ -204,7 +211,7 @@ int store_log_segment_begin(struct store_log *log, uint64_t life)
 	log->file = file;
 	log->life = life;
 	log->salt = salt;
-	log->file_bytes = log->segment_bytes;
+	log->file_bytes = bytes;
 	log->written = DISK_SEGMENT_HEADER_BYTES;
 	log->data_end = DISK_SEGMENT_HEADER_BYTES;
 	log->durable_offset = DISK_SEGMENT_HEADER_BYTES;
@@ -216,7 +223,7 @@ int store_log_segment_begin(struct store_log *log, uint64_t life)
 					.reset_index = log->at.reset_index,
 					.chain = log->at.chain,
 					.salt = salt,
-					.bytes = log->segment_bytes,
+					.bytes = bytes,
 					.searched = UINT64_MAX,
 				});
 	return 0;
