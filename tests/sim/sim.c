@@ -175,7 +175,7 @@ static struct sim *sim_new(
 	for (uint32_t id = 1; id <= sim->plan.servers; id++)
 		server_init(sim, id);
 	for (uint32_t id = 1; id <= sim->plan.founders; id++)
-		sim_after(sim, &sim->servers[id].start, sim_draw(&sim->turns, 100 * MS));
+		sim_after(sim, &sim->servers[id].start, operator_start_us(sim));
 	for (uint32_t i = 0; i < sim->plan.clients; i++)
 		client_init(sim, i);
 	return sim;
@@ -255,6 +255,11 @@ static void demand_progress(struct sim *sim)
 			awake_us = sim_time_of(&s->disk);
 	}
 	run_until(sim, awake_us + 3 * SECOND);
+	while (sim->ops.careless && !operator_settles(sim)) {
+		if (sim->now_us > awake_us + PROGRESS_US)
+			sim_fail(sim, "the servers do not become one ensemble, though all is well");
+		run_until(sim, sim->now_us + SECOND);
+	}
 	uint32_t members = server_members(sim), id = 0;
 	if (members == 0)
 		sim_fail(sim, "nobody leads, though all is well");
@@ -295,7 +300,7 @@ static void demand_progress(struct sim *sim)
 
 struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts;
-	uint64_t stalls, joins, strays, fenced_off, refused, modelled, masks;
+	uint64_t stalls, joins, second_trees, strays, fenced_off, refused, modelled, masks;
 	uint64_t runs, steps, terms, entries, reads, writes, syncs, events, expired, faults;
 	int64_t us;
 	uint64_t hash;
@@ -323,6 +328,7 @@ static void add(struct totals *t, const struct sim *sim)
 	t->crashes += sim->check.crashes;
 	t->cuts += sim->check.cuts;
 	t->stalls += sim->check.stalls;
+	t->second_trees += sim->check.second_trees;
 	t->joins += sim->check.joins;
 	t->strays += sim->check.strays;
 	t->fenced_off += sim->check.fenced_off;
@@ -342,7 +348,8 @@ static void have_bad_time(struct sim *sim)
 		sim->plan.clients, (long long)(sim->plan.faults_us / SECOND));
 	int64_t end_us = sim->now_us + sim->plan.faults_us;
 	sim->check.healed_us = 0;
-	run_until(sim, sim->now_us + 2 * SECOND);
+	if (!sim->ops.careless) /* else things go wrong during bootstrap, too */
+		run_until(sim, sim->now_us + 2 * SECOND);
 	while (sim->now_us < end_us && goes_wrong(sim)) {
 		int64_t pause_us = plan_act(sim);
 		run_until(sim, sim->now_us + pause_us);
@@ -379,7 +386,7 @@ static uint64_t seconds_used(void)
 	return (uint64_t)used.tv_sec;
 }
 
-/* One line; record.py reads it. */
+/* One line. */
 static void tell(const struct totals *t)
 {
 	const struct {
@@ -406,6 +413,7 @@ static void tell(const struct totals *t)
 		{ t->broken, "that failed" },
 		{ t->installs, "states handed over" },
 		{ t->joins, "empty servers joined" },
+		{ t->second_trees, "second trees begun while cut off" },
 		{ t->changes, "changes of members" },
 		{ t->locks, "times a lock" },
 		{ t->fenced_off, "writes fenced off" },

@@ -2,6 +2,7 @@
  *
  *     sim.c          the queue of what happens when; a run: faults, then healing, then what must be true
  *     sim_faults.c   what goes wrong, and how much of it in this run
+ *     sim_operator.c what people do to servers, and that there is one tree all the same
  *     sim_server.c   servers (tests/lib/inproc.h): when each of their threads has its turn
  *     sim_data.c     their data folders
  *     sim_net.c      what lies between servers, and between them and the clients
@@ -81,6 +82,9 @@ struct sim_server {
 	struct inproc *p; /* NULL before its first start */
 	bool runs;        /* its process does, */
 	bool up;          /* and has an ensemble, a node and shards */
+	uint8_t ensemble_id[MEET_ID_BYTES]; /* of its data, as of its last start; zeros: none */
+	bool has_history;                   /* and they have held an entry */
+	int64_t calm_us;                    /* since when it has run without a pause */
 	struct admit admit;
 	struct rt_buf hello; /* that it says */
 	int64_t paused_until_us;
@@ -172,6 +176,7 @@ void data_mend(struct sim_server *s);
 struct sim_link {
 	uint32_t from, to;
 	bool blocked; /* nothing gets from here to there */
+	int64_t calm_us; /* since when that is so */
 	bool wanted;  /* by the server that sends */
 	bool open;
 	uint64_t epoch;        /* of the connection */
@@ -364,7 +369,7 @@ struct sim_check {
 	uint64_t locks, fenced_off, refused;
 	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;
 	uint64_t unharmed, broken; /* disks */
-	uint64_t stalls, joins;
+	uint64_t stalls, joins, second_trees;
 	uint64_t crashes, cuts, strays;
 	uint64_t masks; /* a bit for each way in which the six links of three servers were cut */
 };
@@ -434,6 +439,37 @@ void timeline_end(struct sim *sim, const char *what);
 /* False, with errno, when the file cannot be written. */
 bool timeline_write(struct sim *sim, const char *path);
 
+/* ---- sim_operator.c ---- */
+
+struct sim_operator {
+	bool careless;    /* starts servers late, and wiped ones with their old files */
+	bool autocreate;  /* the key db.autocreate */
+	int64_t wait_ms;  /* the key bootstrapWaitMs */
+	uint32_t dropout; /* a founder that stops as soon as it has begun; 0: none */
+	uint8_t ensemble_id[MEET_ID_BYTES]; /* the real one; zeros until it has had a leader */
+	int64_t led_us;                     /* since when it has one, after healing */
+	struct sim_event grow;
+};
+
+/* After plan_draw, which it may overrule. */
+void operator_begin(struct sim *sim);
+/* When a founder is first started. */
+int64_t operator_start_us(struct sim *sim);
+/* Empties the disk of a server that is down. */
+void operator_wipe(struct sim_server *s);
+/* Wipes one, and starts all that are down, perhaps while those that ran are away. */
+void operator_outage(struct sim *sim, struct sim_server *wiped);
+/* After the first, the second is called until it is true: there is a leader, every server has
+ * started, and second trees have been set aside. */
+void operator_heal(struct sim *sim);
+bool operator_settles(struct sim *sim);
+/* A server makes up an ensemble id; starts its node with one; leads. */
+void operator_sees_founding(struct sim_server *s);
+void operator_sees_start(struct sim_server *s, const uint8_t ensemble_id[MEET_ID_BYTES]);
+void operator_sees_leader(struct sim_server *s);
+/* Whether its data are of another ensemble than the real one. */
+bool server_is_foreign(const struct sim_server *s);
+
 /* ---- sim_faults.c ---- */
 
 struct sim_plan {
@@ -463,6 +499,9 @@ void plan_next(struct sim *sim);
 int64_t plan_act(struct sim *sim);
 /* As a configuration names a member; in line, which is returned. */
 struct rt_slice plan_member(char line[64], uint32_t id, bool observes);
+/* Asks that server for a change of members, as a client does, and starts the one that it concerns. */
+enum plan_role { PLAN_LEAVES, PLAN_OBSERVES, PLAN_VOTES };
+void plan_ask(struct sim *sim, struct sim_server *asked, uint32_t id, enum plan_role role);
 /* An entry has just been committed. */
 void plan_committed(struct sim *sim);
 /* Everything is mended. */
@@ -481,6 +520,7 @@ struct sim {
 	uint64_t steps;
 	struct rt_rand faults, net, disk, turns, load;
 	struct sim_plan plan;
+	struct sim_operator ops;
 	struct sim_server servers[SIM_SERVERS + 1];
 	struct sim_link links[SIM_SERVERS + 1][SIM_SERVERS + 1];
 	struct sim_client clients[SIM_CLIENTS];

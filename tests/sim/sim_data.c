@@ -106,10 +106,12 @@ static void durable(struct sim_data *d, uint64_t write)
 		for (size_t i = 0; i < p->writes->count; i++) {
 			const struct inproc_entry *e = &p->writes->entries[i];
 			bool follows = e->index == d->last + 1 && d->last_term != 0;
-			safety_logs(&d->s->sim->check.safety, d->s->id,
-				&(struct raft_entry){
-					.term = e->term, .index = e->index, .payload = e->payload },
-				follows ? d->last_term : SAFETY_UNKNOWN);
+			if (!server_is_foreign(d->s))
+				safety_logs(&d->s->sim->check.safety, d->s->id,
+					&(struct raft_entry){ .term = e->term,
+						.index = e->index,
+						.payload = e->payload },
+					follows ? d->last_term : SAFETY_UNKNOWN);
 			d->synced = d->last = e->index;
 			d->last_term = e->term;
 		}
@@ -322,7 +324,8 @@ static void configure(struct sim_data *d)
 	c->data_dir = strdup(FOLDER);
 	c->server_id = s->id;
 	c->peer_port = 2888;
-	c->bootstrap_wait_ms = 0;
+	c->bootstrap_wait_ms = s->sim->ops.wait_ms;
+	c->db_autocreate = s->sim->ops.autocreate;
 	c->tick_time_ms = 1000;
 	c->log_segment_bytes = SEGMENT_BYTES;
 	c->log_retain_bytes = sim_draw(r, 8) * SEGMENT_BYTES;
@@ -343,6 +346,9 @@ void data_new(struct sim_server *s)
 	d->orderly = true;
 	sim_disk_init(&d->disk);
 	configure(d);
+	struct store_fs fs = sim_disk_fs(&d->disk);
+	if (!d->conf.db_autocreate && s->id <= s->sim->plan.founders)
+		(void)folder_mark(&fs, FOLDER, FOLDER_INITIALIZE_NAME, 0, NULL);
 	/* SQLite has random numbers of its own */
 	sqlite3_test_control(SQLITE_TESTCTRL_PRNG_SEED, 1, NULL);
 }
@@ -432,6 +438,11 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 	s->sim->check.unharmed += d->spoilt && !damaged;
 	if (r->tail.damaged && d->of_log)
 		d->doubtful = false; /* that was it: nothing may be found a second time */
+	if (d->spoilt && r->needs_ensemble) { /* nothing is left of it: as good as wiped */
+		s->has_history = false;
+		s->p->damaged = true;
+		d->synced = 0;
+	}
 	d->spoilt = d->orderly = false;
 	start_admit(r, hooks, &s->admit);
 	if (r->needs_ensemble)
@@ -455,6 +466,8 @@ enum data_met data_meet(struct sim_server *s)
 	sim_say(s->sim, "server %u %s ensemble %02x%02x", s->id, join ? "joins" : "begins",
 		ensemble_id[0], ensemble_id[1]);
 	s->sim->check.joins += join;
+	if (s->admit.answer == MEET_FOUND)
+		operator_sees_founding(s);
 	return starts(d, start_begin(&d->data, ensemble_id, join, &err), &err) ? DATA_MET
 									       : DATA_FAILED;
 }
@@ -464,6 +477,7 @@ void data_start(struct sim_server *s)
 	struct sim_data *d = enter(s);
 	struct inproc *p = s->p;
 	struct data *r = &d->data;
+	operator_sees_start(s, r->tail.ids.ensemble_id);
 	p->node = r->node;
 	p->ring = r->ring;
 	p->start = start_event(r);

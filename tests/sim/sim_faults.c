@@ -57,6 +57,8 @@ static void draw_faults(struct sim *sim)
 	p->weight_all = 0;
 	for (uint32_t i = 0; i < FAULTS; i++) {
 		p->weights[i] = sim_draw(r, 3) == 0 ? 0 : (uint32_t)sim_draw(r, most[i] + 1);
+		if (i == FAULT_DAMAGE && sim->ops.careless)
+			p->weights[i] += most[i];
 		p->weight_all += p->weights[i];
 	}
 }
@@ -79,10 +81,11 @@ void plan_draw(struct sim *sim)
 		p->renew_steps = (uint32_t)sim_draw(r, 9);
 	}
 	p->throttles = sim_draw(r, 3) == 0;
-	draw_faults(sim);
 	sim->voters_min = p->founders = p->servers;
 	if (sim_draw(r, 3) == 0)
 		p->servers += (uint32_t)sim_draw(r, SIM_SERVERS + 1 - p->servers);
+	operator_begin(sim);
+	draw_faults(sim);
 }
 
 void plan_next(struct sim *sim)
@@ -144,25 +147,46 @@ static void mend(struct sim *sim)
 
 static bool mends(const struct sim_server *s)
 {
-	return s->p->damaged || s->p->hard_state.mend_index != 0 || data_is_spoilt(s);
+	return s->p->damaged || s->p->hard_state.mend_index != 0 || data_is_spoilt(s) ||
+	       server_is_foreign(s);
 }
 
 static bool anybody_mends(const struct sim *sim)
 {
 	for (uint32_t id = 1; id <= sim->plan.servers; id++)
-		if (sim->servers[id].p != NULL && mends(&sim->servers[id]))
+		if (sim->servers[id].p != NULL ? mends(&sim->servers[id])
+					       : id <= sim->plan.founders)
 			return true;
 	return false;
 }
 
-/* Asks some server for it, as a client does. The leader refuses what it knows to be without a majority; of the newest
- * damage it does not know. */
+void plan_ask(struct sim *sim, struct sim_server *asked, uint32_t id, enum plan_role role)
+{
+	static const char *const texts[] = { "to leave", "to observe", "to vote" };
+	struct rt_buf b;
+	char line[64], text[96];
+	if (role == PLAN_LEAVES)
+		snprintf(text, sizeof text, "%u", id);
+	else
+		snprintf(text, sizeof text, "server.%u=%s", id,
+			plan_member(line, id, role == PLAN_OBSERVES).p);
+	sim_say(sim, "server %u is asked for a change: %u is %s", asked->id, id, texts[role]);
+	struct wire_reconfig_request q = { .config_version = -1 };
+	*(role == PLAN_LEAVES ? &q.leaving_servers : &q.joining_servers) = rt_slice_str(text);
+	timeline_fault(sim, id, texts[role]);
+	rt_buf_init(&b, 4096);
+	MAKE(&b, wire_reconfig_request, q);
+	inproc_peer(server_now(asked), NODE_RECONFIG, ++sim->changes, make_slice(&b));
+	rt_buf_done(&b);
+	server_look(asked);
+	server_start(&sim->servers[id]);
+}
+
+/* The leader refuses what it knows to be without a majority; of the newest damage it does not know. */
 static void change(struct sim *sim, struct sim_server *asked)
 {
 	uint32_t id = 1 + (uint32_t)sim_draw(&sim->faults, sim->plan.servers);
 	uint32_t members = server_members(sim), count = (uint32_t)__builtin_popcount(members);
-	struct rt_buf b;
-	char line[64], text[96];
 	if (members == 0 || sim->voters_min < 2 || !asked->up ||
 		asked->paused_until_us > sim->now_us || anybody_mends(sim) ||
 		((members >> id & 1) && count == 1))
@@ -170,26 +194,9 @@ static void change(struct sim *sim, struct sim_server *asked)
 	/* a member may also be given another role */
 	bool member = members >> id & 1, leaves = member && sim_draw(&sim->faults, 3) != 0;
 	bool observes = sim_draw(&sim->faults, 4) == 0;
-	if (leaves)
-		snprintf(text, sizeof text, "%u", id);
-	else
-		snprintf(text, sizeof text, "server.%u=%s", id, plan_member(line, id, observes).p);
 	if (leaves || (member && observes)) /* others that were asked for may be on their way */
 		sim->voters_min = (count < sim->voters_min ? count : sim->voters_min) - 1;
-	sim_say(sim, "server %u is asked for a change: %s %u", asked->id,
-		leaves     ? "without"
-		: observes ? "observed by"
-			   : "with",
-		id);
-	struct wire_reconfig_request q = { .config_version = -1 };
-	*(leaves ? &q.leaving_servers : &q.joining_servers) = rt_slice_str(text);
-	timeline_fault(sim, id, leaves ? "to leave" : observes ? "to observe" : "to vote");
-	rt_buf_init(&b, 4096);
-	MAKE(&b, wire_reconfig_request, q);
-	inproc_peer(server_now(asked), NODE_RECONFIG, ++sim->changes, make_slice(&b));
-	rt_buf_done(&b);
-	server_look(asked);
-	server_start(&sim->servers[id]);
+	plan_ask(sim, asked, id, leaves ? PLAN_LEAVES : observes ? PLAN_OBSERVES : PLAN_VOTES);
 }
 
 /* What a start has mended may not be on the disk yet: so now and then the power fails right behind it. */
@@ -204,20 +211,21 @@ static void start_later(struct sim *sim, struct sim_server *s, int64_t after_us)
  * of two. */
 static void damage(struct sim *sim, struct sim_server *s)
 {
-	if (sim->voters_min < 3 || anybody_mends(sim) || s->p == NULL)
+	if (sim->voters_min < 3 || anybody_mends(sim) || sim->check.applied == 0)
 		return;
 	timeline_fault(sim, s->id, "damage");
-	server_crash(s, sim_draw(&sim->disk, 3) == 0 ? SIM_KILLED : SIM_STOPPED);
-	start_later(sim, s, sim_draw(&sim->disk, SECOND));
-	if (sim_draw(&sim->disk, 4) != 0) {
-		data_spoil(s);
+	if (sim->ops.careless && sim_draw(&sim->faults, 3) != 0) {
+		operator_outage(sim, s);
 		return;
 	}
-	sim->check.damages++;
-	s->p->damaged = true;
-	data_lose(s);
-	server_name_all(s);
-	sim_say(sim, "server %u has an empty disk", s->id);
+	server_crash(s, sim_draw(&sim->disk, 3) == 0 ? SIM_KILLED : SIM_STOPPED);
+	start_later(sim, s, sim_draw(&sim->disk, SECOND));
+	if (sim_draw(&sim->disk, 4) == 0) {
+		operator_wipe(s);
+		return;
+	}
+	data_spoil(s);
+	server_name_all(s); /* one whose file names no others refuses to start instead */
 }
 
 static void power_cut(struct sim *sim, struct sim_event *event)
@@ -314,6 +322,8 @@ static void act(struct sim *sim, enum fault fault)
 		s = l;
 	if (s->p == NULL)
 		s = &sim->servers[1]; /* that one has not come yet */
+	if (s->p == NULL)
+		return;
 	show(sim, s, fault);
 	switch (fault) {
 	case FAULT_CRASH:
@@ -386,6 +396,7 @@ void plan_heal(struct sim *sim)
 	sim_say(sim, "everything is mended");
 	timeline_fault(sim, 0, "all mended");
 	sim->power_waits = false;
+	operator_heal(sim);
 	mend(sim);
 	sim->plan.slow_store = false;
 	sim->plan.hiccup = sim->plan.stray = 0;
@@ -400,9 +411,9 @@ void plan_heal(struct sim *sim)
 		if (sim_is_set(&s->store) && !s->store.waits)
 			sim_at(sim, &s->store, sim->now_us);
 		s->stuck_until_us = 0;
-		if (s->p == NULL)
-			continue;
-		data_mend(s);
-		server_start(s);
+		if (s->p != NULL)
+			data_mend(s);
+		if (s->p != NULL || id <= sim->plan.founders)
+			server_start(s);
 	}
 }

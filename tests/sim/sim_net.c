@@ -321,6 +321,7 @@ void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1])
 			mask = a != b ? mask << 1 | l->blocked : mask;
 			if (was == l->blocked)
 				continue;
+			l->calm_us = sim->now_us;
 			timeline_mark(sim, timeline_link(a, b), l->blocked, 0);
 			sim->trouble_us = sim->now_us > sim->trouble_us ? sim->now_us
 									: sim->trouble_us;
@@ -467,7 +468,7 @@ struct sim_conn *net_connect(struct sim_client *client, uint32_t server)
 	struct sim *sim = client->sim;
 	struct sim_server *s = &sim->servers[server];
 	bool dead = !reachable(client, s);
-	if (!s->up && !dead)
+	if ((!s->up || server_is_foreign(s)) && !dead)
 		return NULL;
 	struct sim_conn *c = rt_alloc(sizeof *c);
 	*c = (struct sim_conn){ .server = s, .client = client, .dead = dead, .refs = 1 };

@@ -50,6 +50,10 @@ static struct node_status note_role(struct sim_server *s)
 	struct node_status st;
 	node_status(s->p->node, &st);
 	bool leads = st.role == NODE_LEADER || st.role == NODE_ALONE;
+	s->has_history = s->has_history || st.last_index > 0;
+	if (leads)
+		operator_sees_leader(s);
+	leads = leads && !server_is_foreign(s);
 	if (leads && s->leads != st.term) {
 		safety_leads(&s->sim->check.safety, s->id, st.term, st.last_index);
 		sim_say(s->sim, "server %u leads in term %llu, from entry %llu on", s->id,
@@ -317,11 +321,20 @@ static void hook_effects(void *arg, const struct node_effects *fx)
 		admit_effects(&s->admit, fx, s->p->now_ms);
 	data_effects(s, fx);
 }
-static void hook_logs(void *arg, const struct raft_entry *e) { check_logs(arg, e); }
-static void hook_applies(void *arg, const struct raft_entry *e) { check_applies(arg, e); }
+static void hook_logs(void *arg, const struct raft_entry *e)
+{
+	if (!server_is_foreign(arg))
+		check_logs(arg, e);
+}
+static void hook_applies(void *arg, const struct raft_entry *e)
+{
+	if (!server_is_foreign(arg))
+		check_applies(arg, e);
+}
 static void hook_applied(void *arg, const struct feed_batch *fb)
 {
-	check_applied(arg, fb);
+	if (!server_is_foreign(arg))
+		check_applied(arg, fb);
 	data_applied(arg, fb);
 }
 
@@ -445,6 +458,7 @@ void server_pause(struct sim_server *s, int64_t for_us)
 	/* never shorter than was said: what has been put off until then keeps its order */
 	if (s->paused_until_us < s->sim->now_us + for_us)
 		s->paused_until_us = s->sim->now_us + for_us;
+	s->calm_us = s->paused_until_us;
 	if (s->sim->trouble_us < s->paused_until_us)
 		s->sim->trouble_us = s->paused_until_us;
 }

@@ -94,8 +94,8 @@ def claimed_late(t):
         e[1].start()
         waits_for(e[1], "another ensemble")
         t.eq(e[1].terminate(), 0, "it stays stopped after a restart, with nobody to remind it")
-        t.ok("/second" in pandod(e[1], "--dump-data").stdout.replace('"second"', "/second"), "its data are kept")
-        t.eq(pandod(e[1], "--set-aside").returncode, 0, "--set-aside")
+        t.ok("second" in pandod(e[1], "--dump-data", e[1].data).stdout, "its data are kept")
+        t.eq(pandod(e[1], "--set-aside", e[1].data).returncode, 0, "--set-aside")
         e[1].own = {"bootstrapWaitMs": 600000}
         e.mend()
         t.eq(children(e[1]), ["real"], "afterwards it has the real tree")
