@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "daemon/store/log/store_log_discard.h"
 #include "schema/runtime/rt_hash.h"
 
 /* A server that joins must never vote before its log is complete. Its hard state says so, but is
@@ -41,33 +42,12 @@ static int adopt_state_file(struct data *r, struct rt_err *ret_err)
 	return rc != 0 ? rc : use_up_initialize(r, ret_err);
 }
 
-static void note_segment(void *inout_name, const char *name)
-{
-	struct rt_buf *b = inout_name;
-	if (strncmp(name, "log-", 4) == 0 && b->len == 0)
-		rt_buf_put(b, name, strlen(name) + 1);
-}
-
-/* Removes a log that holds neither a vote nor an entry, and therefore has one segment. */
 static int discard_log(struct data *r, struct rt_err *ret_err)
 {
-	const struct store_fs *fs = r->fs;
-	struct rt_buf name;
 	ASSERT(r->tail.hard_state.term == 0 && r->tail.last_term == 0);
 	store_log_close(r->log);
 	r->log = NULL;
-	rt_buf_init(&name, 1024);
-	int dir = fs->ops->dir_open(fs->ctx, r->log_dir, false);
-	int rc = dir < 0 ? dir : fs->ops->dir_list(fs->ctx, dir, note_segment, &name);
-	if (dir >= 0)
-		fs->ops->close(fs->ctx, dir);
-	if (rc != 0)
-		rc = rt_err_set(ret_err, store_file_code(rc), "%s: cannot list: %s", r->log_dir,
-			store_file_text(rc));
-	else if (name.len > 0)
-		rc = folder_unmark(fs, r->log_dir, (const char *)name.p, ret_err);
-	rt_buf_done(&name);
-	return rc;
+	return store_log_discard(r->fs, r->log_dir, ret_err);
 }
 
 static int create_log(struct data *r, const uint8_t ensemble_id[STORE_LOG_ID_BYTES], bool join,
