@@ -1,5 +1,5 @@
 """What the tidy test holds the sources against, as data: who may include what, which symbols pure code may
-use, and the exceptions, each with its reason. The table of layers is the one of the architecture page."""
+use, and the exceptions, each with its reason. The table of layers is the one of docs/architecture.md."""
 
 # What any code may use: it touches nothing outside of memory.
 PURE_HEADERS = {"limits.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "string.h"}
@@ -21,14 +21,14 @@ LAYERS = {
     "daemon/state/": (FLOOR + ["daemon/base/", WIRE, DISK], PURE_HEADERS_AND_STDLIB),
     "daemon/server/": (FLOOR + ["daemon/base/", "daemon/state/view.h", WIRE, DISK], PURE_HEADERS),
     "daemon/node/": (
-        FLOOR + ["daemon/base/", "daemon/raft/", "daemon/state/", "daemon/server/", WIRE, DISK, PEER],
+        FLOOR + ["daemon/base/", "daemon/raft/", "daemon/state/", "daemon/server/srv.h", WIRE, DISK, PEER],
         PURE_HEADERS,
     ),
     "daemon/os/": (FLOOR, ANY_SYSTEM),
-    "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h", DISK], ANY_SYSTEM),
+    "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h"], ANY_SYSTEM),
     "daemon/auth/": (FLOOR, ANY_SYSTEM),
     "daemon/store/": (FLOOR, ANY_SYSTEM),
-    "daemon/store/log/": (FLOOR + STORE + ["daemon/base/", DISK], ANY_SYSTEM),
+    "daemon/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
     "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
     "daemon/data/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/store/", "daemon/node/",
@@ -39,7 +39,7 @@ LAYERS = {
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/data/data.h", "daemon/os/", "daemon/store/", DISK],
         ANY_SYSTEM,
     ),
-    "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/server/srv.h", "daemon/node/node.h"], ANY_SYSTEM),
+    "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/server/srv.h"], ANY_SYSTEM),
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
                  "config.h"],
@@ -51,8 +51,7 @@ LAYERS = {
     "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/"], ANY_SYSTEM),
     "libclient/sync/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/loop/"], ANY_SYSTEM),
     "recipes/": (["pando/"], ANY_SYSTEM),
-    # the offline inspectors are the one exception to "on pando.h alone"
-    "tools/": (["pando/", "daemon/store/", "daemon/state/", "config.h"] + FLOOR + [DISK], ANY_SYSTEM),
+    "tools/": (["pando/", "config.h"] + FLOOR, ANY_SYSTEM),
 }
 
 PEERS = ["daemon/transport/pr_name.c", "daemon/transport/pr_int.h"]  # who looks up a name may not hold up a server
@@ -60,8 +59,8 @@ BENCH = ["tools/pando/bench.c", "tools/pando/bench.h", "tools/pando/bench_io.c"]
 
 # Libraries that only some of the folders with ANY_SYSTEM may know: header's beginning, folders.
 LIBRARIES = {
-    "sqlite3.h": ["daemon/store/db/", "tools/"],
-    "event2/": ["daemon/transport/", "daemon/run/", "libclient/include/"],
+    "sqlite3.h": ["daemon/store/db/"],
+    "event2/": ["daemon/transport/", "libclient/include/"],
     "openssl/": ["daemon/auth/", "daemon/transport/", "libclient/loop/", "libclient/sync/"],
     "jansson.h": ["daemon/os/", "daemon/admin/", "tools/"],
     "pthread.h": ["daemon/data/data_load.c", "daemon/os/",
