@@ -130,6 +130,7 @@ void start_admit(const struct data *r, const struct admit_hooks *hooks, struct a
 		.life = rt_hash_u64(r->hash_seed, 2), /* the seed itself is nobody's business */
 		.level = (uint32_t)conf->entry_level,
 		.initial_zxid = (uint64_t)conf->initial_zxid,
+		.joined = r->log != NULL && has_joined(&r->tail.ids),
 		.wait_ms = conf->bootstrap_wait_ms,
 		.line_count = (uint32_t)conf->member_count,
 		.hooks = *hooks };

@@ -49,6 +49,7 @@ struct admit_config {
 	uint32_t level;        /* the newest of apply that this server admits to */
 	uint64_t initial_zxid; /* the log begins after it */
 	int64_t wait_ms;       /* before founding: the key bootstrapWaitMs */
+	bool joined;           /* the data directory was empty when it came to its ensemble */
 	struct admit_line lines[NODE_MEMBERS_MAX];
 	uint32_t line_count;
 	struct admit_hooks hooks;

@@ -131,6 +131,18 @@ static void put_more(const struct admit *a, const struct node_status *st, struct
 	rt_buf_done(&founders);
 }
 
+/* A wiped server may have its log back, and be restarted, before the members note its new directory.
+ * Until they have for certain it has to say that it is a replacement, or they would refuse it. */
+static bool is_unlisted(const struct admit *a, const struct node_status *st)
+{
+	uint8_t listed[MEET_ID_BYTES];
+	if (st == NULL || !a->config.joined)
+		return false;
+	return st->members_index > st->applied ||
+	       !node_folder_of(a->node, a->config.server_id, listed) ||
+	       memcmp(listed, a->folder_id, sizeof listed) != 0;
+}
+
 void hello_write(const struct admit *a, const struct node_status *st, struct rt_buf *out)
 {
 	struct rt_buf lines;
@@ -141,7 +153,7 @@ void hello_write(const struct admit *a, const struct node_status *st, struct rt_
 		.life = a->config.life,
 		.level = a->config.level,
 		.formed = a->formed,
-		.mending = a->join,
+		.mending = a->join || is_unlisted(a, st),
 		.members = rt_slice_of(lines.p, lines.len) };
 	memcpy(h.ensemble_id, a->ensemble_id, sizeof h.ensemble_id);
 	memcpy(h.folder_id, a->folder_id, sizeof h.folder_id);

@@ -194,6 +194,8 @@ SERVER_DEFECTS = [
      "return r->conf->db_autocreate || r->log != NULL ||", "return true ||"),
     ("a member that was away refuses one that was wiped meanwhile", "daemon/node/node_admit.c",
      "return h->members_index <= st.members_index;", "return true;"),
+    ("a wiped server that restarts before it is listed is refused", "daemon/node/node_hello.c",
+     "if (st == NULL || !a->config.joined)", "if (true)"),
     ("the last mark shares its sector with what it confirms", "daemon/store/log/store_log.c",
      "rc = mark_apart(log);", "rc = store_log_mark(log);"),
 ]
