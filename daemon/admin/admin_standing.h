@@ -3,6 +3,7 @@
 #ifndef PANDO_RUN_STANDING_H
 #define PANDO_RUN_STANDING_H
 
+#include "daemon/admin/admin_timing.h"
 #include "daemon/node/node.h"
 #include "schema/runtime/rt_buf.h"
 
@@ -30,6 +31,7 @@ struct standing_teller {
 	uint32_t other;
 	int64_t behind_ms;
 	bool whole; /* its log was */
+	struct timing_logger timing;
 };
 void standing_tell(struct standing_teller *t, const struct node_status *st, int64_t now_ms);
 

@@ -77,6 +77,8 @@ struct run_conf {
 	int64_t server_id;
 	int64_t initial_zxid;
 	int64_t entry_level;
+	int64_t heartbeat_interval_ms;
+	int64_t election_timeout_ms;
 	bool data_dir_autocreate;
 	bool db_autocreate;
 	bool ignore_zookeeper_data;

@@ -315,6 +315,8 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 		.tick_ms = conf->tick_time_ms / 10 < TICK_MIN_MS
 				   ? TICK_MIN_MS
 				   : (uint32_t)(conf->tick_time_ms / 10),
+		.heartbeat_ms = conf->heartbeat_interval_ms,
+		.election_ms = conf->election_timeout_ms,
 		.level_max = (uint32_t)conf->entry_level,
 		.entry_flags = (uint16_t)((conf->ttl_nodes ? DISK_ENTRY_FLAG_TTL : 0) |
 					  (conf->enforce_quota ? DISK_ENTRY_FLAG_QUOTA : 0)),

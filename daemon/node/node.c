@@ -22,6 +22,7 @@ struct node *node_new(const struct node_config *config, struct state *state)
 		.last_term = config->applied_term,
 		.level = config->level > 0 ? config->level : 1,
 		.wall_ms = config->wall_ms,
+		.time.applied_ms = config->wall_ms,
 		.wake_at_ms = INT64_MAX,
 		.raft_wake_ms = INT64_MAX,
 		.members_index = UINT64_MAX,
@@ -30,6 +31,12 @@ struct node *node_new(const struct node_config *config, struct state *state)
 	};
 	if (n->config.level_max == 0)
 		n->config.level_max = DISK_LEVEL;
+	if (n->config.heartbeat_ms == 0)
+		n->config.heartbeat_ms = LIMIT_HEARTBEAT_MS;
+	if (n->config.election_ms == 0)
+		n->config.election_ms = LIMIT_ELECTION_MS;
+	if (n->config.election_ms <= n->config.heartbeat_ms)
+		n->config.election_ms = 3 * n->config.heartbeat_ms;
 	clock_init(&n->clock, config->hash_seed);
 	forward_init(n, rt_hash_u64(config->hash_seed, 1));
 	n->changes.asker = rt_hash_u64(config->hash_seed, 3) | 1;
@@ -81,16 +88,17 @@ static int apply_one(struct node *n, uint64_t index, struct rt_slice payload,
 	int rc = state_apply(n->state, &e, fb);
 	if (rc == PANDO_EFORMAT)
 		return rt_err_set(ret_err, rc,
-			"entry %llu needs a newer pandod than this one (kind %u, level %u): install the "
-			"version that wrote it, or a later one",
+			"entry %llu needs a newer pandod (kind %u, level %u); install the version that wrote it, "
+			"or a later one",
 			(unsigned long long)index, payload.len > 0 ? payload.p[0] : 0,
 			payload.len > 1 ? payload.p[1] : 0);
 	if (rc != 0)
 		return rt_err_set(ret_err, PANDO_ECORRUPT,
-			"entry %llu cannot be decoded although its checksum is right: keep the data folder "
-			"and report this",
+			"entry %llu has a valid checksum but cannot be decoded; keep the data directory and "
+			"report this as a bug",
 			(unsigned long long)index);
 	n->applied = index;
+	n->time.applied_ms = fb->last_time_ms;
 	n->level = payload.p[LEVEL_AT] > n->level ? payload.p[LEVEL_AT] : n->level;
 	return 0;
 }
@@ -118,8 +126,8 @@ static void recover_later(struct node *n, uint64_t index, uint64_t term, struct 
 static int gap(uint64_t before, uint64_t behind, struct rt_err *ret_err)
 {
 	return rt_err_set(ret_err, PANDO_ECORRUPT,
-		"entry %llu of the log follows entry %llu: what is between them is missing; restore the "
-		"whole data folder from one backup",
+		"log entry %llu follows entry %llu, and the entries between them are missing; restore the "
+		"whole data directory from one backup",
 		(unsigned long long)behind, (unsigned long long)before);
 }
 
@@ -199,7 +207,8 @@ void node_seal(struct node *n, struct feed_batch *fb)
 {
 	state_seal(n->state, fb);
 	fb->mark.term = n->last_term;
-	fb->mark.time_ms = n->wall_ms;
+	if (!state_clock_time(n->state, &fb->mark.time_ms))
+		fb->mark.time_ms = n->wall_ms;
 	fb->mark.level = n->level;
 }
 
@@ -224,9 +233,10 @@ void node_propose(struct node *n, uint8_t *payload, uint32_t bytes, struct raft_
 {
 	ASSERT(bytes >= DISK_ENTRY_HEADER_BYTES);
 	payload[LEVEL_AT] = (uint8_t)n->level;
-	payload[FLAGS_AT] = (uint8_t)(n->config.entry_flags >> 8);
-	payload[FLAGS_AT + 1] = (uint8_t)n->config.entry_flags;
-	rt_store64(payload + TIME_AT, (uint64_t)n->wall_ms);
+	uint16_t flags = n->config.entry_flags | time_propose(n, raft_last_index(n->raft) + 1);
+	payload[FLAGS_AT] = (uint8_t)(flags >> 8);
+	payload[FLAGS_AT + 1] = (uint8_t)flags;
+	rt_store64(payload + TIME_AT, (uint64_t)time_stamp_ms(n));
 	uint64_t index = raft_propose(n->raft, rt_slice_of(payload, bytes), chunk, origin);
 	forward_note(n, index, rt_slice_of(payload, bytes));
 }
@@ -306,6 +316,10 @@ static void step_received(struct node *n, const struct node_event *ev)
 		sessions_receive_ask(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_TOUCHED)
 		sessions_receive_touched(n, &h, &r);
+	else if (h.kind == PEER_MESSAGE_PROBE)
+		probe_receive(n, &h, &r);
+	else if (h.kind == PEER_MESSAGE_PROBED)
+		probe_receive_reply(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_ROOM)
 		room_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_DIGEST)
@@ -379,8 +393,8 @@ static void raft_begin(struct node *n, const struct node_event *ev)
 {
 	struct raft_config config = { .server_id = n->config.server_id,
 		.seed = n->config.hash_seed,
-		.heartbeat_ms = LIMIT_HEARTBEAT_MS,
-		.election_ms = LIMIT_ELECTION_MS,
+		.heartbeat_ms = n->config.heartbeat_ms,
+		.election_ms = n->config.election_ms,
 		.append_bytes = LIMIT_APPEND_BYTES,
 		.large_bytes = LIMIT_LARGE_ENTRY_BYTES,
 		.window_bytes = LIMIT_APPEND_WINDOW_BYTES,
@@ -413,7 +427,7 @@ static void raft_begin(struct node *n, const struct node_event *ev)
 	n->digests.differs_index = n->config.differs_index;
 	if (digest_is_wrong(n))
 		raft_abstain(n->raft);
-	raft_start(n->raft, ev->now_ms, n->wall_ms);
+	raft_start(n->raft, ev->now_ms, time_stamp_ms(n));
 }
 
 static void step_start(struct node *n, const struct node_event *ev)
@@ -485,6 +499,16 @@ static void step_piece(struct node *n, const struct raft_piece *piece)
 	raft_piece(n->raft, &full);
 }
 
+static void step_tick(struct node *n)
+{
+	time_tick(n);
+	probe_tick(n);
+	sessions_tick(n);
+	members_tick(n);
+	room_tick(n);
+	digest_tick(n);
+}
+
 static void dispatch(struct node *n, const struct node_event *ev)
 {
 	switch (ev->kind) {
@@ -492,10 +516,7 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		step_start(n, ev);
 		break;
 	case NODE_TICK:
-		sessions_tick(n);
-		members_tick(n);
-		room_tick(n);
-		digest_tick(n);
+		step_tick(n);
 		break;
 	case NODE_PROPOSALS:
 		step_proposals(n, ev);
@@ -519,6 +540,7 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		claims_note(n, ev->peer, ev->number != 0);
 		break;
 	case NODE_CONNECTED:
+		probe_connected(n, ev->peer);
 		digest_soon(n);
 		if (ev->peer == n->forward.leader)
 			forward_again(n);
@@ -562,10 +584,10 @@ void node_step(struct node *n, const struct node_event *ev)
 	begin_effects(n);
 	note_stall(n, ev->now_ms);
 	n->now_ms = ev->now_ms;
-	if (ev->wall_ms > n->wall_ms)
-		n->wall_ms = ev->wall_ms;
+	time_read(n, ev->wall_ms);
 	if (n->raft != NULL)
-		raft_tick(n->raft, ev->now_ms, n->wall_ms);
+		raft_tick(n->raft, ev->now_ms, time_stamp_ms(n));
+	time_settle(n);
 	dispatch(n, ev);
 	look(n);
 	plan_wake(n, ev->now_ms);
@@ -625,6 +647,8 @@ int64_t node_wake_at_ms(const struct node *n)
 	int64_t session_ms = clock_next_ms(&n->clock);
 	if (session_ms < due_ms)
 		due_ms = session_ms;
+	if (time_wake_at_ms(n) < due_ms)
+		due_ms = time_wake_at_ms(n);
 	if (n->config.expire_every_ms != 0 && state_has_due(n->state) && n->expire_at_ms < due_ms)
 		due_ms = n->expire_at_ms;
 	return due_ms;
@@ -664,8 +688,8 @@ int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_er
 	int rc = 0;
 	if (n->corrupt)
 		return rt_err_set(ret_err, PANDO_ECORRUPT,
-			"the log's entries cannot follow each other as they do, although their checksums are "
-			"right: keep the data folder and report this");
+			"log entries have valid checksums but are out of sequence; keep the data directory and "
+			"report this as a bug");
 	for (; rc == 0 && max > 0 && n->applied < committed; max--) {
 		const struct raft_entry *e = raft_entry_at(n->raft, n->applied + 1);
 		if (bytes > LIMIT_APPLY_BYTES || fb->change_count > LIMIT_APPLY_CHANGES)
@@ -694,11 +718,14 @@ void node_applied(struct node *n, const struct feed_batch *fb, int64_t now_ms)
 	note_stall(n, now_ms); /* a long apply is this server's own doing */
 	for (uint32_t i = 0; i < fb->change_count; i++) {
 		const struct change *ch = &fb->changes[i];
-		if (ch->kind == CHANGE_SESSION_OPENED || ch->kind == CHANGE_SESSION_ATTACHED)
-			clock_set(&n->clock, ch->session.id, ch->session.generation,
-				ch->session.timeout_ms, ch->session.origin.shard, now_ms);
-		else if (ch->kind == CHANGE_SESSION_CLOSED)
+		if (ch->kind == CHANGE_SESSION_OPENED || ch->kind == CHANGE_SESSION_ATTACHED) {
+			struct clock_session *s = clock_set(&n->clock, ch->session.id,
+				ch->session.generation, ch->session.timeout_ms,
+				ch->session.origin.shard, now_ms);
+			s->server_id = ch->session.server_id;
+		} else if (ch->kind == CHANGE_SESSION_CLOSED) {
 			clock_remove(&n->clock, ch->session.id);
+		}
 	}
 	raft_applied(n->raft, n->applied);
 	plan_wake(n, now_ms);
@@ -714,6 +741,7 @@ struct state *node_install(
 	n->last_term = mark->term;
 	n->level = mark->level > n->level ? mark->level : n->level;
 	n->wall_ms = mark->time_ms > n->wall_ms ? mark->time_ms : n->wall_ms;
+	n->time.applied_ms = mark->time_ms;
 	raft_installed(n->raft, true);
 	/* all clients are told to come again */
 	forward_clear(n);
@@ -744,24 +772,25 @@ static bool is_out(const struct node *n)
 static const char *why_not(const struct node *n)
 {
 	if (n->digests.differs_index != 0)
-		return "this server's state is not what the majority has: its disk or memory has failed, or there is a "
-		       "defect; stop it, put its data aside with pandod --set-aside, and the others will fill it anew";
+		return "digest mismatch: this server has diverged from the majority (faulty disk or memory, or a bug); "
+		       "stop it, run pandod --set-aside, and restart it to resync";
 	if (n->digests.split_index != 0)
-		return "the servers' states differ, and no majority agrees: keep all data folders and report this";
+		return "digest mismatch: the members have diverged and no majority agrees; keep all data directories "
+		       "and report this as a bug";
 	if (n->now.installing || (n->now.state_bytes > 0 && n->now.has_leader))
-		return "the state of the ensemble is being sent to this server";
+		return "this server is receiving a snapshot from the leader";
 	if (is_out(n))
-		return "this server has been taken out of the ensemble: stop it, or let reconfig add it again";
+		return "this server was removed from the ensemble; stop it, or add it again with reconfig";
 	if (!n->now.has_leader && n->now.mending)
-		return "this server's log is not whole, and no leader is there to mend it";
+		return "this server's log is incomplete, and there is no leader to resync it from";
 	if (!n->now.has_leader && n->now.members_index == 0 && n->applied > 0)
-		return "there is no leader, and nothing in this server's log names the others: if it has run alone, "
-		       "restart it with its own server line and standaloneEnabled=no, and add them by reconfig";
+		return "there is no leader, and this server's log has no member list; if it used to be standalone, "
+		       "restart it with only its own server line and standaloneEnabled=no, "
+		       "and add the others with reconfig";
 	if (!n->now.has_leader)
-		return "there is no leader: too few of the ensemble's servers can be reached, or an election is on "
-		       "its way";
+		return "there is no leader: a quorum is unreachable, or an election is in progress";
 	if (!n->arrived)
-		return "this server has just started, and is catching up with the leader's log";
+		return "this server has just started and is catching up with the leader";
 	return NULL;
 }
 
@@ -788,12 +817,13 @@ static void status_members(const struct node *n, struct node_status *ret, bool *
 			return;
 		struct node_member *to = &ret->members[ret->member_count++];
 		*to = (struct node_member){ .server_id = one.server_id, .votes = one.votes & 1 };
+		probe_status(n, to);
 		if (one.server_id == n->config.server_id) {
 			*ret_votes = to->votes;
 			to->there = true;
 			to->match = n->now.durable;
 		} else if (raft_peer_status(n->raft, one.server_id, &p)) {
-			to->there = n->now_ms - p.heard_ms < 2 * LIMIT_ELECTION_MS;
+			to->there = n->now_ms - p.heard_ms < 2 * n->now.election_ms;
 			to->behind = p.mending || p.progress != RAFT_STREAMING ||
 				     !members_settled(n);
 			to->match = p.match;
@@ -828,6 +858,13 @@ void node_status(const struct node *n, struct node_status *ret)
 		.refuse_growth = n->room.refuse,
 		.unanswered = n->forward.by_key.count,
 		.elections = n->elections,
+		.election_ms = raft.election_ms,
+		.round_trip_ms = n->probes.round_trip_ms,
+		.session_floor_ms = probe_session_floor_ms(n),
+		.clock_stepped_ms = n->time.stepped_ms,
+		.log_ahead_ms = n->time.applied_ms > n->time.wall_ms
+					? n->time.applied_ms - n->time.wall_ms
+					: 0,
 	};
 	bool votes;
 	status_members(n, ret, &votes);

@@ -25,6 +25,8 @@ struct node_config {
 	uint32_t server_id;
 	uint32_t
 		tick_ms; /* how often TICK comes while there are sessions; longer gaps are the server's own stall */
+	int64_t heartbeat_ms; /* see raft_config; 0 for the default */
+	int64_t election_ms;  /* likewise */
 	uint64_t hash_seed;
 	int64_t wall_ms;    /* newest stamp that the state has */
 	uint32_t level;     /* of apply that the state's entries needed; 0 with a new state */
@@ -239,6 +241,10 @@ struct node_member {
 	 * being changed, and without the leader its vote might not count yet. */
 	bool behind;
 	uint64_t match; /* durable there */
+	/* Known to every member, by probes: */
+	bool measured; /* it has answered a probe lately, so the next two are current */
+	int64_t round_trip_ms;
+	int64_t skew_ms; /* its wall clock is at least this far ahead of this server's; negative: behind */
 };
 
 struct node_status {
@@ -277,6 +283,12 @@ struct node_status {
 	uint32_t claimed_by;
 	bool displaced;         /* and so it serves nobody; the driver has to remember that */
 	uint64_t members_index; /* of the newest entry that names the members; 0: none does */
+	int64_t election_ms;    /* the shortest election timeout in force */
+	int64_t round_trip_ms;  /* to a majority and the leader; 0 if unknown */
+	/* Sessions with a shorter timeout would be disconnected again and again, as slow as the links are; or 0. */
+	int64_t session_floor_ms;
+	int64_t clock_stepped_ms; /* sum of the steps of this server's wall clock since the start */
+	int64_t log_ahead_ms; /* how far the last applied timestamp is ahead of that clock; or 0 */
 	uint32_t member_count;
 	struct node_member members[NODE_MEMBERS_MAX]; /* rising by number; this server too */
 };

@@ -38,8 +38,8 @@ struct clock_session *clock_find(const struct node_clock *c, int64_t id)
 	return s;
 }
 
-void clock_set(struct node_clock *c, int64_t id, uint32_t generation, int32_t timeout_ms,
-	uint32_t shard, int64_t now_ms)
+struct clock_session *clock_set(struct node_clock *c, int64_t id, uint32_t generation,
+	int32_t timeout_ms, uint32_t shard, int64_t now_ms)
 {
 	struct clock_session *s = clock_find(c, id);
 	if (s == NULL) {
@@ -49,11 +49,13 @@ void clock_set(struct node_clock *c, int64_t id, uint32_t generation, int32_t ti
 	}
 	s->generation = generation;
 	s->timeout_ms = timeout_ms;
+	s->server_id = CLOCK_ANY_SERVER;
 	s->shard = shard;
 	s->heard_ms = 0;
 	s->silent = 0;
 	s->asked = 0;
 	rt_heap_put(&c->queue, &s->due, now_ms - c->stalled_ms + timeout_ms);
+	return s;
 }
 
 void clock_begin(struct node_clock *c, int64_t now_ms)

@@ -11,6 +11,7 @@
 #include "schema/runtime/rt_set.h"
 
 #define CLOCK_STALLS 16u
+#define CLOCK_ANY_SERVER UINT32_MAX
 
 struct clock_session {
 	int64_t id;
@@ -19,6 +20,7 @@ struct clock_session {
 	struct rt_heap_item due;
 	uint32_t generation;
 	int32_t timeout_ms;
+	uint32_t server_id; /* that took the handshake, or CLOCK_ANY_SERVER */
 	uint32_t shard;   /* that has its connection, or FEED_NO_SHARD */
 	int64_t heard_ms; /* newest word of a shard of this server; 0 for none since the attach */
 	/* At the leader: members (by their place among them) that have no client of this attach, and so never
@@ -46,9 +48,9 @@ void clock_init(struct node_clock *c, uint64_t hash_seed);
 void clock_clear(struct node_clock *c);
 void clock_done(struct node_clock *c);
 
-/* A session opened or attached: its full timeout from now. */
-void clock_set(struct node_clock *c, int64_t id, uint32_t generation, int32_t timeout_ms,
-	uint32_t shard, int64_t now_ms);
+/* A session opened or attached: its full timeout from now. Its server is unknown until the caller sets it. */
+struct clock_session *clock_set(struct node_clock *c, int64_t id, uint32_t generation,
+	int32_t timeout_ms, uint32_t shard, int64_t now_ms);
 /* This server leads from now on: everybody gets the full timeout. */
 void clock_begin(struct node_clock *c, int64_t now_ms);
 void clock_remove(struct node_clock *c, int64_t id);

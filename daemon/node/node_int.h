@@ -4,6 +4,8 @@
  *     node_forward.c    what this server's clients wait for, on its way to the leader
  *     node_sessions.c   who is asked before a session ends, and what the leader proposes by itself
  *     node_clock.c      the deadlines
+ *     node_time.c       timestamps of entries, and steps of the wall clock
+ *     node_probe.c      round trips to the other members, and their clock skew
  *     node_claims.c     whether another ensemble has this server as a member
  *     node_digest.c     whether the others' states are the same
  *     node_room.c       whether enough disks have room
@@ -206,6 +208,63 @@ void room_tick(struct node *n);
 /* The body of a ROOM. */
 void room_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
 
+/* ---- node_time.c ---- */
+
+struct node_time {
+	int64_t wall_ms;       /* of the event */
+	int64_t offset_ms;     /* wall clock minus monotonic clock, as of the last step */
+	int64_t stepped_ms;    /* sum of the steps since START */
+	int64_t small_step_ms; /* when a small step may next be taken */
+	int64_t unrecorded_ms; /* a step between time_read and time_settle */
+	uint64_t
+		step_index; /* of this leader's last CLOCK_STEP entry; 0 if the next entry must be one */
+	uint64_t step_term;
+	int64_t recorded_ms; /* when this leader last stamped an entry */
+	int64_t applied_ms;  /* timestamp of the last entry applied */
+};
+
+/* At the start of every event: the wall clock at now_ms. time_settle follows once raft has the time. */
+void time_read(struct node *n, int64_t wall_ms);
+void time_settle(struct node *n);
+/* The timestamp for an entry proposed now. */
+int64_t time_stamp_ms(const struct node *n);
+/* That entry is being proposed. Returns the flags that its timestamp needs. */
+uint16_t time_propose(struct node *n, uint64_t index);
+/* The time for state_next_due: now, or the state's own as long as it has not applied this leader's last step. False if
+ * it has none yet. */
+bool time_for_expiry(const struct node *n, int64_t *ret_time_ms);
+/* While znodes wait to expire, a leader records the passing of time in empty entries. */
+void time_tick(struct node *n);
+int64_t time_wake_at_ms(const struct node *n);
+
+/* ---- node_probe.c ---- */
+
+#define PROBE_SAMPLES 3u
+
+struct node_probes {
+	struct probe_peer {
+		uint32_t server_id;
+		uint64_t samples; /* replies so far */
+		int64_t recent_ms[PROBE_SAMPLES];
+		int64_t round_trip_ms; /* the shortest of those */
+		int64_t skew_ms;       /* see node_member */
+		int64_t sent_ms, answered_ms, due_ms;
+	} peers[NODE_MEMBERS_MAX];
+	uint32_t count;
+	int64_t round_trip_ms; /* see node_status */
+};
+
+/* Sends the probes that are due, and tells raft the round-trip time. */
+void probe_tick(struct node *n);
+/* A probe sent before may have been lost. */
+void probe_connected(struct node *n, uint32_t server_id);
+void probe_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
+void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_reader *r);
+/* Fills in the measurements of the member that *ret names. */
+void probe_status(const struct node *n, struct node_member *ret);
+/* See session_floor_ms in node_status. */
+int64_t probe_session_floor_ms(const struct node *n);
+
 /* ---- node.c ---- */
 
 struct node_reading {
@@ -250,6 +309,8 @@ struct node {
 	struct node_claims claims;
 	struct node_room room;
 	struct node_clock clock;
+	struct node_time time;
+	struct node_probes probes;
 	uint64_t applied;
 	uint32_t level;     /* of apply that new entries need; never falls */
 	uint64_t last_term; /* of the last entry applied, or what the state file says */

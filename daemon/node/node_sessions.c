@@ -9,7 +9,9 @@
  * S3  what a server heard before it was started again, or was given another's state, it does not know: its clients may
  *     have spoken, and been answered, until then
  * S4  a server that has no contact with a leader lets a client go after a third of its timeout (server/srv_contact.c);
- *     what it answers until then is a promise */
+ *     what it answers until then is a promise
+ * S5  only the server that took a session's latest handshake can have its client. Where that server is known, S1 is
+ *     about it alone, so a failed leader does not prolong the sessions of others */
 #include "daemon/node/node_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -54,6 +56,11 @@ static void expire_nodes(struct node *n)
 	int64_t now_ms = n->now_ms;
 	if (n->config.expire_every_ms == 0 || now_ms < n->expire_at_ms || !state_has_due(n->state))
 		return;
+	int64_t time_ms;
+	if (!time_for_expiry(n, &time_ms)) {
+		n->expire_at_ms = now_ms + n->config.tick_ms;
+		return;
+	}
 	if (now_ms - n->expire_minute_ms >= MINUTE_MS) {
 		n->expire_minute_ms = now_ms;
 		n->expire_count = 0;
@@ -64,7 +71,7 @@ static void expire_nodes(struct node *n)
 	struct disk_entry_node_expire e = { .never_used_ms = n->config.never_used_ms };
 	while (left > 0 && n->expire_count < n->config.expire_per_minute &&
 		(e.node_id = state_next_due(
-			 n->state, n->wall_ms, n->config.never_used_ms, &path)) != 0) {
+			 n->state, time_ms, n->config.never_used_ms, &path)) != 0) {
 		struct rt_writer w;
 		e.path = rt_slice_of(path.p, path.len);
 		struct own_entry *x =
@@ -108,13 +115,22 @@ static int64_t promised_ms(
 	return lost_ms > heard_ms && lost_ms < until_ms ? lost_ms : until_ms;
 }
 
+/* Whether the session's client is known to be at this server or at a current member (S5). */
+static bool is_located(const struct node *n, const struct clock_session *s)
+{
+	return s->server_id == n->config.server_id ||
+	       members_place(n, s->server_id) < n->member_count;
+}
+
 /* Members whose word is missing, by their place among them (S1). */
 static uint64_t open_questions(const struct node *n, const struct clock_session *s)
 {
 	uint64_t open = 0;
 	struct raft_peer_status p;
+	bool located = is_located(n, s);
 	for (uint32_t i = 0; i < n->member_count; i++)
-		if (!(s->silent >> i & 1) && raft_peer_status(n->raft, n->members[i], &p) &&
+		if ((!located || n->members[i] == s->server_id) && !(s->silent >> i & 1) &&
+			raft_peer_status(n->raft, n->members[i], &p) &&
 			n->now_ms - promised_ms(n, i, p.heard_ms, s->timeout_ms) <= s->timeout_ms)
 			open |= UINT64_C(1) << i;
 	return open;
@@ -195,7 +211,7 @@ void sessions_tick(struct node *n)
 		int64_t left_ms = answers_until_ms(n->left_ms, s->timeout_ms) + s->timeout_ms;
 		if (s->shard != FEED_NO_SHARD)
 			ask_shard(n, s);
-		else if (open == 0 && n->now_ms <= left_ms)
+		else if (open == 0 && !is_located(n, s) && n->now_ms <= left_ms)
 			clock_ask_later(&n->clock, s, left_ms);
 		else if (open == 0)
 			propose_expiry(n, s); /* S1 */

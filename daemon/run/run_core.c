@@ -23,8 +23,11 @@ void core_step(void *arg, const struct node_event *ev)
 {
 	struct run *r = arg;
 	struct node_event timed = *ev;
-	timed.now_ms = run_now_ms();
-	timed.wall_ms = run_wall_ms();
+	/* Both clocks as of one moment: being descheduled between them would look like a step of the wall clock. */
+	do {
+		timed.now_ms = run_now_ms();
+		timed.wall_ms = run_wall_ms();
+	} while (run_now_ms() != timed.now_ms);
 	node_step(r->data.node, &timed);
 }
 
@@ -322,6 +325,13 @@ void run_starting(struct run *r, const char *why)
 static void tell_standing(struct run *r, const struct node_status *st)
 {
 	atomic_store(&r->standing.contact_ms, st->contact_ms);
+	if (atomic_load(&r->standing.session_floor_ms) != st->session_floor_ms)
+		atomic_store(&r->standing.session_floor_ms, st->session_floor_ms);
+	if (atomic_load(&r->standing.election_ms) != st->election_ms) {
+		atomic_store(&r->standing.election_ms, st->election_ms);
+		if (r->pr != NULL)
+			pr_patience(r->pr, PEER_PATIENCE_ELECTIONS * st->election_ms);
+	}
 	pthread_mutex_lock(&r->standing.mutex);
 	if (r->standing.status.role != st->role)
 		pthread_cond_broadcast(&r->standing.changed);

@@ -69,6 +69,7 @@ struct run_standing {
 	pthread_cond_t changed; /* its role */
 	struct node_status status;
 	atomic_llong contact_ms;   /* of it */
+	atomic_llong election_ms, session_floor_ms; /* likewise */
 	atomic_int serves;         /* likewise: enum srv_serving */
 	atomic_bool sessions_full; /* nobody is given a new one */
 };
@@ -89,6 +90,9 @@ struct run_counters {
 	atomic_ullong quotas_passed, quotas_refused, ephemerals_refused, lists_refused;
 	atomic_ullong slow_turns, slow_applies, slow_locks;
 };
+
+/* Election timeouts after which a silent connection to a peer is closed. */
+#define PEER_PATIENCE_ELECTIONS 4
 
 struct run {
 	const struct run_conf *conf;

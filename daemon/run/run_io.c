@@ -10,7 +10,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define STOP_PATIENCE_MS 10000
-#define STOP_ALONE_MS 2000 /* without a leader: nobody will answer */
+#define STOP_ALONE_ELECTIONS 4 /* election timeouts without a leader: nobody will answer */
 
 /* What this shard's clients may hold: their equal share of maxClientBytes, or what the others leave of it. */
 static void shed_clients(struct run_io *io)
@@ -28,6 +28,8 @@ static void begin_turn(struct run_io *io)
 {
 	io->turn_began_us = run_now_us();
 	srv_turn(io->srv, io->turn_began_us / 1000);
+	srv_link_timing(io->srv, atomic_load(&io->run->standing.election_ms),
+		atomic_load(&io->run->standing.session_floor_ms));
 	srv_contact(io->srv, atomic_load(&io->run->standing.contact_ms),
 		atomic_load(&io->run->standing.serves));
 	shed_clients(io);
@@ -441,7 +443,9 @@ static bool may_end(const struct run_io *io)
 {
 	int64_t now_ms = run_now_ms(), contact_ms = atomic_load(&io->run->standing.contact_ms);
 	return srv_idle(io->srv) || now_ms > io->stop_by_ms ||
-	       (contact_ms != INT64_MAX && now_ms - contact_ms > STOP_ALONE_MS);
+	       (contact_ms != INT64_MAX &&
+		       now_ms - contact_ms >
+			       STOP_ALONE_ELECTIONS * atomic_load(&io->run->standing.election_ms));
 }
 
 void *io_main(void *arg)

@@ -18,7 +18,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define FILES_READY 65536 /* half a mebibyte of the kernel's */
-#define HAND_OVER_MS 1000
+#define HAND_OVER_ELECTIONS 2 /* election timeouts */
 
 static void on_panic(const char *file, int line, const char *what)
 {
@@ -177,7 +177,8 @@ static void hand_over(struct run *r)
 {
 	if (r->pr == NULL)
 		return;
-	int64_t until_ms = run_now_ms() + HAND_OVER_MS;
+	int64_t until_ms =
+		run_now_ms() + HAND_OVER_ELECTIONS * atomic_load(&r->standing.election_ms);
 	struct timespec until = { .tv_sec = until_ms / 1000, .tv_nsec = until_ms % 1000 * 1000000 };
 	mail_put(&r->core_mail, letter_of(CORE_HAND_OVER));
 	pthread_mutex_lock(&r->standing.mutex);

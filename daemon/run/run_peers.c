@@ -66,6 +66,7 @@ int peers_open(struct run *r, struct rt_err *ret_err)
 	const struct run_conf *conf = r->conf;
 	if (conf->peer_port == 0)
 		return 0; /* a server alone */
+	int64_t connect_ms = PEER_PATIENCE_ELECTIONS * r->conf->election_timeout_ms;
 	struct pr_config config = {
 		.server_id = (uint32_t)conf->server_id,
 		.host = conf->peer_host,
@@ -74,7 +75,7 @@ int peers_open(struct run *r, struct rt_err *ret_err)
 		.frame_bytes =
 			(uint32_t)store_log_payload_max_of((uint64_t)conf->log_segment_bytes),
 		.queue_bytes = QUEUE_BYTES,
-		.connect_ms = CONNECT_MS,
+		.connect_ms = connect_ms > CONNECT_MS ? connect_ms : CONNECT_MS,
 		.hooks = { r, on_hello, on_connected, on_lost, on_received, on_trouble,
 			on_receiving },
 	};

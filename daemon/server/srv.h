@@ -82,6 +82,9 @@ enum srv_serving { SRV_NOBODY, SRV_READERS, SRV_ALL };
  * wait in vain, so that their clients look for another server in time. Readers are served what this server has,
  * until there is a leader again. */
 void srv_contact(struct srv *s, int64_t contact_ms, enum srv_serving serves);
+/* Adapts to slow links between the members: the election timeout in force, and the shortest session timeout to grant
+ * (0 for no such limit). See node_status. */
+void srv_link_timing(struct srv *s, int64_t election_ms, int64_t session_floor_ms);
 
 /* Buffers and watches of all connections. srv_shed closes those that hold most until it is at most `bytes`: once a
  * turn, before its input, and within srv_feed. */

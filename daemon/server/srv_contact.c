@@ -5,6 +5,20 @@
 
 #define HANDSHAKE_PATIENCE_MS 1000 /* an election takes less */
 
+static int64_t patience_ms(const struct srv *s)
+{
+	return 2 * s->election_ms > HANDSHAKE_PATIENCE_MS ? 2 * s->election_ms
+							  : HANDSHAKE_PATIENCE_MS;
+}
+
+void srv_link_timing(struct srv *s, int64_t election_ms, int64_t session_floor_ms)
+{
+	if (election_ms < s->election_ms)
+		s->contact_due_ms = 0;
+	s->election_ms = election_ms;
+	s->session_floor_ms = session_floor_ms;
+}
+
 /* The last moment at which the connection is kept, as far as is known now. */
 static int64_t keep_until_ms(const struct srv *s, const struct srv_conn *c)
 {
@@ -15,11 +29,11 @@ static int64_t keep_until_ms(const struct srv *s, const struct srv_conn *c)
 		if (c->waits_since_ms == 0)
 			break;
 		if (c->may_read_only && s->serves == SRV_READERS)
-			return s->contact_ms + HANDSHAKE_PATIENCE_MS;
+			return s->contact_ms + patience_ms(s);
 		__attribute__((fallthrough));
 	case CONN_ATTACHING:
 		return (c->waits_since_ms > s->contact_ms ? c->waits_since_ms : s->contact_ms) +
-		       HANDSHAKE_PATIENCE_MS;
+		       patience_ms(s);
 	case CONN_OPEN:
 	case CONN_AUTH:
 	case CONN_CLOSING:
@@ -38,7 +52,7 @@ bool contact_reads_only(const struct srv *s)
 {
 	/* a server that never had anything would show an empty tree */
 	return s->serves == SRV_READERS && s->zxid > 0 && s->contact_ms != INT64_MAX &&
-	       s->now_ms > s->contact_ms + HANDSHAKE_PATIENCE_MS;
+	       s->now_ms > s->contact_ms + patience_ms(s);
 }
 
 static void let_go(struct srv *s, struct srv_conn *c)

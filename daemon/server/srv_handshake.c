@@ -33,9 +33,10 @@ void srv_give_random(struct srv *s, const uint8_t *bytes, size_t n)
 /* ZooKeeper: the request is answered with a timeout within the server's bounds. */
 static int32_t timeout_of(const struct srv *s, int32_t asked_ms)
 {
-	if (asked_ms < s->config.timeout_min_ms)
+	int64_t ms = asked_ms > s->session_floor_ms ? asked_ms : s->session_floor_ms;
+	if (ms < s->config.timeout_min_ms)
 		return s->config.timeout_min_ms;
-	return asked_ms > s->config.timeout_max_ms ? s->config.timeout_max_ms : asked_ms;
+	return ms > s->config.timeout_max_ms ? s->config.timeout_max_ms : (int32_t)ms;
 }
 
 static bool connect_decode(struct rt_slice frame, struct wire_connect_request *ret)

@@ -163,6 +163,7 @@ struct srv {
 	int64_t contact_ms;
 	enum srv_serving serves;
 	int64_t contact_due_ms; /* no connection has to be let go before */
+	int64_t election_ms, session_floor_ms; /* see srv_link_timing */
 	int64_t zxid;           /* of the last batch fed */
 	struct rt_list ready;
 	struct rt_list want_view;

@@ -274,7 +274,7 @@ static void accept_some(struct pr *p)
 			return;
 		}
 		struct conn *c = conn_new(p, fd, NULL, &from);
-		c->by_ms = p->now_ms + p->config.connect_ms;
+		c->by_ms = p->now_ms + pr_connect_ms(p);
 		pr_due(p, c->by_ms);
 		rt_list_each (&p->accepted, link, next) {
 			struct conn *oldest = rt_list_entry(link, struct conn, link);

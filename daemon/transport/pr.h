@@ -92,6 +92,10 @@ void pr_hello(struct pr *p, struct rt_slice hello, bool again);
  * tells of it. The same address again changes nothing. */
 void pr_peer(struct pr *p, uint32_t id, const char *address);
 
+/* For slow networks: waits at least this long for a connection to open, and for what was sent to be acknowledged.
+ * Applies to open connections too. It never shortens connect_ms, or the times above. */
+void pr_patience(struct pr *p, int64_t ms);
+
 /* Whether the way to it is open. */
 bool pr_connected(const struct pr *p, uint32_t id);
 

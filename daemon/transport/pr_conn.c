@@ -61,16 +61,34 @@ void conn_address(const struct sockaddr_storage *a, bool with_port, char *ret, s
 	rt_buf_done(&b);
 }
 
-/* Both ways: small messages leave at once, and a machine that went away without a word is noticed. */
-static void tune(int fd)
+static void limit_silence(const struct pr *p, int fd)
 {
-	int one = 1, idle = KEEP_ALIVE_S, interval = KEEP_ALIVE_S, count = 3, silence = SILENCE_MS;
+	int silence = p->patience_ms > SILENCE_MS ? (int)p->patience_ms : SILENCE_MS;
+	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &silence, sizeof silence);
+}
+
+/* Both ways: small messages leave at once, and a machine that went away without a word is noticed. */
+static void tune(const struct pr *p, int fd)
+{
+	int one = 1, idle = KEEP_ALIVE_S, interval = KEEP_ALIVE_S, count = 3;
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
 	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof one);
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof idle);
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval, sizeof interval);
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof count);
-	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &silence, sizeof silence);
+	limit_silence(p, fd);
+}
+
+void pr_patience(struct pr *p, int64_t ms)
+{
+	p->patience_ms = ms;
+	rt_list_each (&p->accepted, link, next)
+		limit_silence(p, rt_list_entry(link, struct conn, link)->fd);
+	rt_list_each (&p->peers, link, next) {
+		const struct conn *c = rt_list_entry(link, struct peer, link)->conn;
+		if (c != NULL)
+			limit_silence(p, c->fd);
+	}
 }
 
 struct conn *conn_new(struct pr *p, int fd, struct peer *peer, const struct sockaddr_storage *to)
@@ -82,7 +100,7 @@ struct conn *conn_new(struct pr *p, int fd, struct peer *peer, const struct sock
 	c->serial = ++p->serial;
 	c->state = peer != NULL ? CONN_DIALS : CONN_GREETS;
 	conn_address(to, peer != NULL, c->address, sizeof c->address);
-	tune(fd);
+	tune(p, fd);
 	rt_list_init(&c->link);
 	if (peer == NULL) {
 		rt_list_append(&p->accepted, &c->link);

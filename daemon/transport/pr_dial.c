@@ -152,9 +152,9 @@ static void dial_next(struct peer *e)
 			}
 			e->state = PEER_DIALS;
 			e->conn = c;
-			c->by_ms = p->now_ms + (e->at_once && p->config.connect_ms > AT_ONCE_MS
+			c->by_ms = p->now_ms + (e->at_once && pr_connect_ms(p) > AT_ONCE_MS
 							       ? AT_ONCE_MS
-							       : p->config.connect_ms);
+							       : pr_connect_ms(p));
 			pr_due(p, c->by_ms);
 			return;
 		}
@@ -216,7 +216,7 @@ static void dial(struct peer *e)
 		e->name = pr_name_new(e->host, e->port, p->wake_fd);
 	e->state = PEER_NAMING;
 	e->next_ms = e->address_count > 0 ? p->now_ms + OLD_NAME_MS
-		     : has_places(e)      ? p->now_ms + p->config.connect_ms
+		     : has_places(e)      ? p->now_ms + pr_connect_ms(p)
 					  : INT64_MAX;
 	pr_due(p, e->next_ms);
 	if (e->name != NULL) {

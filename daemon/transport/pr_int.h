@@ -105,6 +105,7 @@ struct pr {
 	int64_t now_ms;   /* of this round */
 	int64_t timer_ms; /* not later than what is due first */
 	int64_t accept_again_ms;
+	int64_t patience_ms; /* see pr_patience */
 	uint64_t serial;
 	uint8_t *hello; /* the whole frame; NULL before the first */
 	size_t hello_bytes;
@@ -122,6 +123,12 @@ static inline void pr_due(struct pr *p, int64_t ms)
 {
 	if (ms < p->timer_ms)
 		p->timer_ms = ms;
+}
+
+/* How long a connection may take to open. */
+static inline int64_t pr_connect_ms(const struct pr *p)
+{
+	return p->patience_ms > p->config.connect_ms ? p->patience_ms : p->config.connect_ms;
 }
 
 /* NULL when there is none, or none any more. */

@@ -178,7 +178,7 @@ void rt_buf_vfmt(struct rt_buf *b, const char *fmt, va_list ap)
 		} else if (c.kind == '%') {
 			rt_buf_char(b, '%');
 		} else {
-			UNREACHABLE("conversion that rt_buf_fmt does not know");
+			UNREACHABLE("unsupported conversion in rt_buf_fmt");
 		}
 	}
 }

@@ -96,6 +96,8 @@ static void tell_standing(struct inproc *p)
 		return;
 	node_status(p->node, &st);
 	p->contact_ms = st.contact_ms;
+	p->election_ms = st.election_ms;
+	p->session_floor_ms = st.session_floor_ms;
 	enum srv_serving serving = flow_serving(&st, p->config.read_only_mode);
 	p->leaderless = serving != SRV_ALL;
 	p->may_read = serving == SRV_READERS;
@@ -531,6 +533,7 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 	bool did = false;
 	srv_turn(s, p->now_ms);
 	shed(p, shard);
+	srv_link_timing(s, p->election_ms, p->session_floor_ms);
 	srv_contact(s, p->contact_ms,
 		!p->leaderless ? SRV_ALL
 		: p->may_read  ? SRV_READERS

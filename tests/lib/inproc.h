@@ -99,6 +99,7 @@ struct inproc {
 	int64_t wall_ms;
 	int64_t ticked_ms;  /* when the node last had a NODE_TICK */
 	int64_t contact_ms; /* see srv_contact; of a server alone, what the test says; else INT64_MAX */
+	int64_t election_ms, session_floor_ms; /* see srv_link_timing */
 	bool leaderless; /* likewise */
 	bool may_read;   /* readers are served then; config.read_only_mode at first */
 	bool refuse_growth, hold_writes; /* with a data directory: what that says */

@@ -12,8 +12,12 @@ int64_t wall_ms;
 uint64_t last_write;
 struct raft_hard_state hs;
 
+static int64_t stepped_ms; /* now_ms of the last step */
+
 void step(struct node_event ev)
 {
+	wall_ms += now_ms - stepped_ms;
+	stepped_ms = now_ms;
 	ev.now_ms = now_ms;
 	ev.wall_ms = wall_ms;
 	node_step(n, &ev);
@@ -37,7 +41,7 @@ void start(uint64_t index)
 
 void begin(void)
 {
-	now_ms = 50000;
+	now_ms = stepped_ms = 50000;
 	wall_ms = 1600000000000;
 	last_write = 0;
 	hs = (struct raft_hard_state){ 0 };

@@ -12,7 +12,7 @@ extern struct node_effects fx; /* of the last step */
 extern struct feed_batch fb;   /* what was applied last */
 extern struct rt_err err;
 extern int64_t now_ms;
-extern int64_t wall_ms;
+extern int64_t wall_ms; /* catches up with now_ms at each step */
 extern uint64_t last_write;       /* given to the log */
 extern struct raft_hard_state hs; /* likewise */
 

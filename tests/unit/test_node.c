@@ -153,8 +153,17 @@ START_TEST(test_nothing_is_applied_before_it_is_durable_and_then_in_order)
 }
 END_TEST
 
+/* For later levels, see test_node_time.c. */
+static void at_level_2(void)
+{
+	node_free(n);
+	n = node_new(&(struct node_config){ .server_id = 2, .tick_ms = TICK, .level_max = 2 },
+		state_new(5));
+}
+
 START_TEST(test_entries_are_stamped_with_a_time_that_never_goes_back)
 {
+	at_level_2();
 	start(0);
 	commit();
 	open_session(0);
@@ -193,9 +202,8 @@ START_TEST(test_recovered_entries_are_applied_and_the_log_goes_on_behind_them)
 	start(50);
 	ck_assert_uint_eq(fx.hard_state.term, 5);
 	ck_assert_uint_eq(fx.persist_first, 51);
-	/* the newest stamp of the log counts, although this server's clock is behind it */
-	ck_assert_uint_eq(
-		rt_load64(node_entry(n, 51)->payload.p + TIME_AT), (uint64_t)wall_ms + 500);
+	/* this server's clock counts, although the log's timestamps are ahead of it */
+	ck_assert_uint_eq(rt_load64(node_entry(n, 51)->payload.p + TIME_AT), (uint64_t)wall_ms);
 	commit();
 	struct state_counts counts;
 	state_counts(node_state(n), &counts);

@@ -470,7 +470,7 @@ START_TEST(test_server_that_is_sent_the_state_says_so_from_the_first_piece_on)
 	ck_assert_uint_eq(st.state_bytes, 0);
 	say_state(false);
 	node_status(n, &st);
-	ck_assert_str_eq(st.not_serving, "the state of the ensemble is being sent to this server");
+	ck_assert_str_eq(st.not_serving, "this server is receiving a snapshot from the leader");
 	ck_assert_uint_eq(st.state_bytes, 3);
 	step((struct node_event){ .kind = NODE_TAKEN, .transfer = 9, .number = 3 });
 	node_status(n, &st);
@@ -523,7 +523,7 @@ START_TEST(test_server_that_joins_is_not_taken_out_by_members_of_long_ago)
 	say_entry(4, three(), 100); /* it need not win a race with a busy leader */
 	expect_reason("it serves", false);
 	say_entry(5, voters(1), 100);
-	expect_reason("taken out", true);
+	expect_reason("was removed", true);
 }
 END_TEST
 
@@ -937,10 +937,10 @@ START_TEST(test_server_that_has_run_alone_tells_how_to_get_company)
 		s);
 	step((struct node_event){ .kind = NODE_START, .ensemble_id = ensemble_id });
 	node_status(n, &st);
-	ck_assert_ptr_nonnull(strstr(st.not_serving, "if it has run alone"));
+	ck_assert_ptr_nonnull(strstr(st.not_serving, "if it used to be standalone"));
 	join_three();
 	node_status(n, &st);
-	ck_assert_ptr_null(strstr(st.not_serving, "if it has run alone"));
+	ck_assert_ptr_null(strstr(st.not_serving, "if it used to be standalone"));
 }
 END_TEST
 

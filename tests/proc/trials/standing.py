@@ -106,7 +106,7 @@ def differs(t):
                 c.send("set", "/kept", b"%d" % n)
             for n in range(4200):
                 c.recv()
-        wait_until(lambda: "not what the majority has" in wrong.words("diag"), "it to find out")
+        wait_until(lambda: "has diverged from the majority" in wrong.words("diag"), "it to find out")
         wait_until(lambda: "state.differs" in os.listdir(wrong.data), "the mark in its folder")
         for end in wrong.kill9, wrong.terminate:
             end()

@@ -1,0 +1,23 @@
+/* Reports clocks and round trips: metrics for mntr, and log lines when something is wrong. */
+#ifndef PANDO_ADMIN_TIMING_H
+#define PANDO_ADMIN_TIMING_H
+
+#include "daemon/node/node.h"
+#include "schema/runtime/rt_buf.h"
+
+/* Appends the lines for mntr. */
+void timing_put_metrics(const struct node_status *st, struct rt_buf *out);
+
+/* What has been logged already. One for the core thread; starts as zeros. */
+struct timing_logger {
+	int64_t next_ms;
+	int64_t stepped_ms;
+	int64_t election_ms;
+	int64_t skew_logged_ms; /* 0 while the clocks agree */
+	bool log_ahead;
+};
+
+/* Call after every event-loop iteration; now_ms is monotonic. */
+void timing_log(struct timing_logger *t, const struct node_status *st, int64_t now_ms);
+
+#endif
