@@ -2,10 +2,12 @@
 """The job of pando lock, elect or semaphore never runs beside the next holder: not after a signal, and not when
 its machine is cut off."""
 
+import fcntl
 import os
 import signal
 import subprocess
 import sys
+import termios
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
@@ -36,6 +38,10 @@ def start(server, *args, prefix=()):
         default_signals()
     return subprocess.Popen([*prefix, TOOL, "--session", "20m", *args], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                             stderr=subprocess.PIPE, env=environment(server), preexec_fn=prepare)
+
+
+def unread_bytes(pipe):
+    return int.from_bytes(fcntl.ioctl(pipe, termios.FIONREAD, bytes(4)), sys.byteorder)
 
 
 def fatal_signals_stop_the_job(t, server):
@@ -121,6 +127,21 @@ def cut_off(t, server):
         t.ok(b"about to expire" in err, "the reason: %r" % err)
 
 
+def cut_off_with_unread_errors(t, server):
+    """Standard error is a full pipe, as in an ssh session whose network is gone."""
+    with Proxy(server.address) as proxy:
+        holder = start(server, "-s", proxy.hosts, "lock", "--session", "4s", "/unread", "--", "sh", "-c",
+                       "yes >&2 & echo $$; exec sleep 10000")
+        job = int(holder.stdout.readline())
+        capacity = fcntl.fcntl(holder.stderr, fcntl.F_GETPIPE_SZ)
+        until("a full pipe", lambda: unread_bytes(holder.stderr) == capacity)
+        proxy.shut()
+        status, out, _ = Tool(t, server).run("lock", "/unread", "--", "sh", "-c", "kill -0 %d || echo dead" % job)
+        t.eq((status, out), (0, b"dead\n"), "what the next holder sees")
+        proxy.open.set()
+        holder.communicate(timeout=PATIENCE)
+
+
 def servers_reach_the_job(t, server):
     tool = Tool(t, server)
     for command in ["lock", "/env"], ["barrier", "join", "/env-barrier", "1"]:
@@ -143,7 +164,7 @@ def main():
     with runner.server(SETTINGS) as server:
         for test in (fatal_signals_stop_the_job, other_signals_keep_the_lock, ctrl_c_stops_background_processes,
                      hangup_in_the_shell, hangup_while_waiting, lost_lock_is_no_success, cut_off,
-                     servers_reach_the_job, session_timeout_is_reported):
+                     cut_off_with_unread_errors, servers_reach_the_job, session_timeout_is_reported):
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()
 

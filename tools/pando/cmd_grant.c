@@ -1,4 +1,5 @@
 /* lock, elect, semaphore: a program that runs only while something is had. holders, revoke: who has it. */
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,9 +26,12 @@ struct holding {
 	struct run_guard guard;
 };
 
+/* Drops the warning if nobody reads standard error: a blocked write would keep us from stopping the job. */
 static void say(struct app *a, const char *path, const char *what)
 {
-	app_warn(a, "%s: %s", path, what);
+	struct pollfd err = { .fd = a->err.fd, .events = POLLOUT };
+	if (poll(&err, 1, 0) != 0)
+		app_warn(a, "%s: %s", path, what);
 }
 
 static void on_event(struct pando_grant *g, enum pando_grant_event event, void *arg)
