@@ -314,7 +314,11 @@ static int compare_with_zookeeper(const struct run_conf_key *row, const char *ke
 			"%s: zookeeper.skipACL=yes is ambiguous: in a file, ZooKeeper ignores it and "
 			"checks ACLs; use skipACL=yes to turn them off, or remove the line",
 			where);
-	if (row->secret && prefixed)
+	bool opens_access =
+		row->secret ||
+		run_conf_is_word("reconfigEnabled|quorumListenOnAllIPs|4lw.commands.whitelist",
+			row->name, NULL);
+	if (opens_access && prefixed)
 		run_conf_warn(notices,
 			"%s: %s takes effect here, but ZooKeeper ignores it in a file; remove the "
 			"prefix zookeeper. to confirm it",
