@@ -587,6 +587,7 @@ static void test_counter(void)
 	CHECK_IS(pando_counter_add(a, "/count", PANDO_COUNTER_TEXT, -1, 0, &sum), PANDO_OK);
 	CHECK(sum == 99);
 	CHECK_IS(pando_counter_add(a, "/count", PANDO_COUNTER_LONG, 1, 0, NULL), PANDO_BAD_ANSWER);
+	CHECK(strstr(pando_text(PANDO_BAD_ANSWER), "node data") != NULL);
 	CHECK_IS(pando_counter_add(a, "/int", PANDO_COUNTER_INT, INT32_MAX, 0, &sum), PANDO_OK);
 	CHECK_IS(pando_counter_add(a, "/int", PANDO_COUNTER_INT, 1, 0, NULL), PANDO_INVALID);
 	CHECK_IS(pando_counter_add(a, "/int", PANDO_COUNTER_INT, -INT32_MAX - 1LL, 0, &sum),

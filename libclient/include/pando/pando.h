@@ -129,7 +129,7 @@ enum pando_result {
 	PANDO_NO_THREAD = -2010,   /* blocking calls need pando_start_thread */
 	PANDO_FORKED = -2011,      /* the client belongs to the parent process */
 	PANDO_WRONG_TIME = -2012,  /* a setting after the start, or a request before it */
-	PANDO_BAD_ANSWER = -2013,  /* the server answered with bytes that mean nothing */
+	PANDO_BAD_ANSWER = -2013,  /* a malformed reply, or node data in the wrong format */
 	PANDO_SYSTEM = -2014       /* the operating system refused a thread or a descriptor */
 };
 
