@@ -79,6 +79,26 @@ def the_root_is_copied(t, _):
         t.eq(Tool(t, restored).must("dump", "-p"), dump, "load --replace")
 
 
+def nodes_above_the_copy(t, server):
+    tool = Tool(t, server)
+    with t.server() as target:
+        new = Tool(t, target)
+        tool.must("create", "-p", "/open/shut/leaf", "data")
+        tool.must("acl", "set", "/open/shut", "world:anyone:r")
+        status, _, err = new.run("import", server.hosts, "/open/shut/leaf")
+        t.eq((status, err.count(b"warning")), (0, 1), "one parent differs: %r" % err)
+        t.ok(b"/open/shut: " in err and b"ACL" in err, "the parent that is open here: %r" % err)
+        new.must("acl", "set", "/open/shut", "world:anyone:r")
+        t.eq(new.run("import", "--resume", server.hosts, "/open/shut/leaf")[::2], (0, b""), "once it is the same")
+
+        chroot = ["-s", target.hosts + "/chroot"]
+        out = new.fails(3, "/: does not exist", *chroot, "import", "--replace", server.hosts + "/open/shut/leaf")
+        t.ok(b"identical" not in out, "a missing chroot is not called the same: %r" % out)
+        new.must("create", "/chroot")
+        new.fails(3, "/zookeeper: does not exist", *chroot, "load", data=b'{"path":"/zookeeper","data":"mine"}')
+        new.must(*chroot, "load", data=b'{"path":"/"}\n{"path":"/zookeeper"}\n{"path":"/zookeeper/quota"}\n')
+
+
 def config_names_and_roots(t, server):
     tool = Tool(t, server)
     tool.must("config", "set", "--root", "/env", "application", "a.b=1", "a.c=2", "a_b=3", 'q"x=4')
@@ -86,6 +106,10 @@ def config_names_and_roots(t, server):
     t.eq(tool.json("config", "render", "--root", "/env")['q"x'], "4", "keys are quoted in JSON")
     for command in ["render"], ["history"], ["diff"], ["explain"], ["get", "a.b"], ["rollback", "0"]:
         tool.fails(3, "check --root", "config", *command, "--root", "/evn")
+    tool.fails(0, "/evn holds no configuration", "config", "unset", "--root", "/evn", "application", "a.b")
+    for root in "/", "/env/", "env":
+        for command in ["render"], ["rollback", "0"], ["set", "application", "a=1"]:
+            tool.fails(2, "--root", "config", *command, "--root", root)
     tool.fails(2, "at most 16", "config", "render", "-p", ",".join("abcdefghijklmnopq"))
 
 
@@ -145,7 +169,10 @@ def errors_name_the_cause(t, _):
         for command in ["ls"], ["tree"], ["dump"], ["delete", "-r"]:
             tool.fails(10, "raise maxReplyBytes", *command, "/wide")
         tool.fails(1, "set reconfigEnabled=true", "members", "--remove", "3")
-        tool.fails(2, "ignore a quota on /", "quota", "set", "-N", "5", "/")
+        for path in "/", "/zookeeper", "/zookeeper/quota":
+            tool.fails(2, "ignore a quota on /", "quota", "set", "-N", "5", path)
+        tool.must("create", "/zookeepers")
+        tool.must("quota", "set", "-N", "5", "/zookeepers")
         tool.must("-s", server.hosts + "/wide", "quota", "set", "-n", "5", "/")
 
 
@@ -173,8 +200,9 @@ def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
     with runner.server() as server:
-        for test in (line_ends_and_encodings, load_drops_nothing, the_root_is_copied, config_names_and_roots,
-                     rollback_keeps_direct_edits, text_stays_text, errors_name_the_cause, no_sha1, no_random_bytes):
+        for test in (line_ends_and_encodings, load_drops_nothing, the_root_is_copied, nodes_above_the_copy,
+                     config_names_and_roots, rollback_keeps_direct_edits, text_stays_text, errors_name_the_cause,
+                     no_sha1, no_random_bytes):
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()
 

@@ -24,7 +24,19 @@ void builtins_done(struct builtins *b)
 		rt_free(b->items[i]);
 }
 
-/* Sets *ret_data and *ret_acl to whether they differ. Under a chroot the node may not exist; nothing differs then. */
+/* Under a chroot the node may not exist. That loses nothing if the source's is empty and open to all. */
+static int missing(struct app *a, const struct item *item)
+{
+	static const struct pando_acl open[] = { { PANDO_ALL, "world", "anyone" }, { 0 } };
+	if (item->data_len == 0 && item_has_acl(item, open))
+		return OK;
+	return app_fail(a, NO_NODE,
+		"%s: does not exist under the destination's chroot, so its data and ACL were not "
+		"copied; create it, and repeat the command with --replace",
+		item->path);
+}
+
+/* Sets *ret_data and *ret_acl to whether they differ. */
 static int compare(struct app *a, const struct item *item, bool *ret_data, bool *ret_acl)
 {
 	struct pando *client = a->main.client;
@@ -43,7 +55,7 @@ static int compare(struct app *a, const struct item *item, bool *ret_data, bool 
 		*ret_acl = r == OK && !item_has_acl(item, acl->reply->acl);
 		ask_free(acl);
 	} else if (data->result == PANDO_NO_NODE) {
-		r = OK;
+		r = missing(a, item);
 	} else if (data->result == PANDO_NO_AUTH) {
 		*ret_data = *ret_acl = true; /* what cannot be read cannot be called the same */
 		r = OK;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "schema/runtime/rt_hash.h"
+#include "schema/runtime/rt_mem.h"
 #include "tools/pando/builtin.h"
 #include "tools/pando/groups.h"
 #include "tools/pando/node.h"
@@ -131,6 +132,42 @@ static int verify(struct app *a, const char *path, const struct sum *want)
 	return OK;
 }
 
+/* Sets *ret to the reply with a node's ACL, for ask_free. Its result says whether the ACL could be read. */
+static int read_acl(struct app *a, struct link *l, const char *path, struct ask **ret)
+{
+	struct ask *k = *ret = ask_new();
+	k->quiet = true;
+	int r = ask_wait(a, k, pando_get_acl_async(l->client, path, 0, ask_done, k), path);
+	return k->result == PANDO_OK ? r : OK;
+}
+
+/* The subtree's parents are created open to all, and a parent's ACL decides who may delete its children. */
+static int warn_of_open_parents(struct app *a, const char *path)
+{
+	static const struct item open = { 0 };
+	char *parent = strcpy(rt_alloc(strlen(path) + 1), path);
+	int r = OK;
+	for (path_up(parent); r == OK && strlen(parent) > 1; path_up(parent)) {
+		struct ask *source, *copy = NULL;
+		r = read_acl(a, &a->other, parent, &source);
+		bool closed = source->result == PANDO_NO_AUTH ||
+			      (r == OK && source->result == PANDO_OK &&
+				      !item_has_acl(&open, source->reply->acl));
+		if (closed)
+			r = read_acl(a, &a->main, parent, &copy);
+		if (closed && r == OK && copy->result == PANDO_OK &&
+			item_has_acl(&open, copy->reply->acl))
+			app_warn(a,
+				"%s: open to all here, but not in the source; "
+				"the ACLs above %s are not copied, so use `acl set`",
+				parent, path);
+		ask_free(source);
+		ask_free(copy);
+	}
+	rt_free(parent);
+	return r;
+}
+
 static int import(struct app *a, const struct call *c)
 {
 	const char *path = call_arg(c, 1, "/");
@@ -144,6 +181,8 @@ static int import(struct app *a, const struct call *c)
 		r = delete_extra(a, path);
 	if (r == OK)
 		r = verify(a, path, &sum);
+	if (r == OK)
+		r = warn_of_open_parents(a, path);
 	if (r == OK)
 		r = builtins_apply(a, &builtins, policy_of(c) == REPLACE, &differ);
 	if (r == OK && differ)

@@ -257,6 +257,9 @@ static int quota_set(struct app *a, const struct call *c)
 	if (r == OK && *path == 0)
 		r = app_fail(a, USAGE,
 			"servers ignore a quota on /; set one on each top-level node instead");
+	if (r == OK && (strcmp(path, "/zookeeper") == 0 || strstr(path, "/zookeeper/") == path))
+		r = app_fail(
+			a, USAGE, "%s: servers ignore a quota on /zookeeper or below it", path);
 	if (r == OK) {
 		r = read_text(a, l, path, LIMITS, &old);
 		bool is_new = r == NO_NODE;

@@ -27,12 +27,18 @@ static const char *who_of(const struct call *c)
 	return own != NULL ? own->pw_name : "somebody";
 }
 
-/* Opens a client for reading. Without a configuration under the root, a mistyped --root is an error, unless the
- * caller will wait for one; the default root only gets a warning. */
-static int reader_open(struct app *a, const struct call *c, bool waits, struct pando **ret)
+static bool root_is_valid(const struct call *c)
+{
+	const char *root = root_of(c);
+	return root[0] == '/' && root[strlen(root) - 1] != '/';
+}
+
+/* Opens a client for a configuration that should exist. If it does not, a mistyped --root is an error, unless the
+ * caller can do without one; that, and the default root, only get a warning. */
+static int reader_open(struct app *a, const struct call *c, bool optional, struct pando **ret)
 {
 	int r = threaded_open(a, ret);
-	if (r != OK)
+	if (r != OK || !root_is_valid(c)) /* the caller's request will be refused */
 		return r;
 	size_t size = strlen(root_of(c)) + sizeof "/layers";
 	char *layers = rt_alloc(size);
@@ -40,7 +46,7 @@ static int reader_open(struct app *a, const struct call *c, bool waits, struct p
 	snprintf(layers, size, "%s/layers", root_of(c));
 	bool missing = pando_exists(*ret, layers, NULL, (int)a->timeout_ms, &reply) ==
 		       PANDO_NO_NODE;
-	if (missing && call_has(c, OPT_ROOT) && !waits) {
+	if (missing && call_has(c, OPT_ROOT) && !optional) {
 		r = app_fail(a, NO_NODE,
 			"%s holds no configuration: %s does not exist; check --root", root_of(c),
 			layers);
@@ -366,7 +372,11 @@ static int config_watch(struct app *a, const struct call *c)
 static int changed(struct app *a, const struct call *c, struct pando *t, int rc, int64_t number)
 {
 	int r = OK;
-	if (rc == PANDO_INVALID)
+	if (rc == PANDO_INVALID && !root_is_valid(c))
+		r = app_fail(a, USAGE,
+			"--root %s: expected a path such as /config, with no trailing /",
+			root_of(c));
+	else if (rc == PANDO_INVALID)
 		r = app_fail(a, USAGE,
 			"a layer name must be one word without a slash, and a key cannot contain $ { or }");
 	else if (rc != PANDO_OK)
@@ -402,7 +412,7 @@ static int edit_layer(struct app *a, const struct call *c, bool set)
 	}
 	struct pando *t;
 	int64_t number = 0;
-	int r = threaded_open(a, &t);
+	int r = set ? threaded_open(a, &t) : reader_open(a, c, true, &t);
 	if (r != OK)
 		return r;
 	int rc = pando_settings_change(t, root_of(c), edits, (size_t)count, who_of(c),
