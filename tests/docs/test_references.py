@@ -14,6 +14,9 @@ import pages  # noqa: E402
 import pandotest  # noqa: E402
 
 ROOT = pages.ROOT
+PLACEHOLDER = r"\b(?:N|T|ADDR|ADDRESS|DIR|KEY|PEER|PORT|WORD)\b|\.\.\."
+# From libc and SQLite.
+FOREIGN_TEXT = {"Too many open files", "database disk image is malformed", "file is not a database"}
 STRING = r'"(?:[^"\\\n]|\\.)*"'
 
 
@@ -83,6 +86,28 @@ def metrics(t):
             t.ok(re.search(rf"\b{name}\b", strings), f"{pages.name(page)}: pandod has no metric {name}")
 
 
+def quoted_messages():
+    """Each log message that a guide or a manual page quotes, with the name of the page."""
+    for page in pages.all_pages():
+        for block in pages.blocks(page):
+            if block.language == "log":
+                yield from ((pages.name(page), line) for line in block.text.splitlines())
+    for name in ("man/pandod.8", "man/pando-disk.7"):
+        section = pages.read(ROOT / name).partition("\n.Sh DIAGNOSTICS\n")[2]
+        yield from ((name, line.replace("\\(dq", '\\"')) for line in re.findall(r"^\.It (.*)", section, re.M))
+
+
+def messages(t):
+    """Messages are assembled from parts, so the text between placeholders and colons is looked up piece by piece."""
+    strings = daemon_strings()
+    quoted = list(quoted_messages())
+    t.eq(len({name for name, _ in quoted}), 3, "pages that quote messages")
+    for name, message in quoted:
+        pieces = [piece.strip(" /") for piece in re.split(rf"{PLACEHOLDER}|[:;] ", message)]
+        missing = [piece for piece in pieces if piece not in strings and piece not in FOREIGN_TEXT]
+        t.ok(not missing, f"{name}: pandod does not log {missing} of {message!r}")
+
+
 def headline_figures(t):
     def figures(text):
         return set(re.findall(r"\| ([\d,.]+(?:/s| [a-zA-Zµ]+))(?= )", text))
@@ -107,6 +132,7 @@ def main():
     runner.run("shell snippets parse", shell_syntax)
     runner.run("pandod accepts the configurations", configurations)
     runner.run("metrics exist", metrics)
+    runner.run("quoted messages exist", messages)
     runner.run("the README's figures are those of the benchmarks", headline_figures)
     runner.run("the scheduler listing is the example program", scheduler)
     runner.finish()
