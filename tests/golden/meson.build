@@ -24,3 +24,10 @@ foreach name : [
 ]
   test('golden raft ' + name, golden_raft_exe, args: files('raft' / name + '.txt'), timeout: 60)
 endforeach
+
+# Four-letter commands and metrics, likewise.
+golden_admin_exe = executable('golden_admin', 'golden_admin.c', 'golden.c',
+  dependencies: [check_dep, test_lib_dep, admin_dep], include_directories: root_inc, build_by_default: false)
+foreach name : ['commands', 'metrics', 'unavailable']
+  test('golden admin ' + name, golden_admin_exe, args: files('admin' / name + '.txt'), timeout: 60)
+endforeach
