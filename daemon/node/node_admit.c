@@ -281,7 +281,7 @@ static void update(struct admit *a, int64_t now_ms)
 
 static void watch_founding(struct admit *a, int64_t now_ms)
 {
-	if (a->formed || a->join)
+	if (a->formed || a->join || a->stopping)
 		return;
 	look_at_meeting(a, now_ms);
 	if (meet_has_majority(a->meeting, a->meeting_count, a->ensemble_id))
@@ -291,6 +291,8 @@ static void watch_founding(struct admit *a, int64_t now_ms)
 	a->majority_ms = now_ms;
 	a->config.hooks.restart(a->config.hooks.arg);
 }
+
+void admit_stop(struct admit *a) { a->stopping = true; }
 
 static void refresh(struct admit *a, int64_t now_ms)
 {

@@ -67,6 +67,7 @@ struct admit {
 
 	bool may_found;
 	bool quorum;
+	bool stopping;
 	uint64_t founders[NODE_MEMBERS_MAX]; /* lives that were heard when this process founded */
 	uint32_t founder_count;
 	int64_t look_ms; /* when the hello is next brought up to date */
@@ -126,12 +127,14 @@ const char *admit_waits_for(const struct admit *a);
 /* The node has been stepped with this NODE_START; it has to outlive the admit. */
 void admit_start(
 	struct admit *a, const struct node *node, const struct node_event *start, int64_t now_ms);
-/* Before the effects' messages are sent: follows changes of members, and the first applied entry. */
+/* Before the effects' messages are sent: follows changes of members, and the first vote. */
 void admit_effects(struct admit *a, const struct node_effects *fx, int64_t now_ms);
 /* Now and then: ends the connections to those that are members no more, and brings the hello up to
  * date. A server whose founding nobody completes restarts: it has promised nothing, and only
  * bootstrap can give it another ensemble. */
 void admit_tick(struct admit *a, int64_t now_ms);
+/* The process is shutting down. From now on it is not restarted: the new one would not know that. */
+void admit_stop(struct admit *a);
 
 /* A hello came, from the server that was dialled or (MEMBER_ID_NONE) on an accepted connection.
  * 0: go on, *ret_from is who it is. Otherwise the connection has to end, with the reason in

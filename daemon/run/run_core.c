@@ -122,6 +122,8 @@ static void read_proposals(struct core *c, struct run_proposals *p)
 static void read_letter(struct core *c, struct run_letter *letter)
 {
 	struct node_event ev = event_of(letter);
+	if (letter->kind == CORE_HAND_OVER) /* the first step of a shutdown */
+		admit_stop(&c->run->admit);
 	if (ev.kind != 0) {
 		core_step(c->run, &ev);
 	} else if (letter->kind == CORE_PROPOSALS) {

@@ -1,0 +1,91 @@
+/* When a server whose bootstrap nobody completed restarts itself. */
+#include "tests/unit/unit.h"
+
+#include "daemon/node/node_admit.h"
+
+#define START_MS 1000
+
+static struct node *node;
+static struct admit admit;
+static int restarts;
+
+static void hello(void *arg, struct rt_slice bytes, bool again) {}
+static void dial(void *arg, uint32_t id, struct rt_slice line) {}
+static bool never(void *arg, uint32_t id) { return false; }
+static void restart(void *arg) { restarts++; }
+
+/* Server 1 of three has taken a new ensemble id. It has not voted, and hears nobody. */
+static void begin(void)
+{
+	static const uint8_t id[MEET_ID_BYTES] = { 1 };
+	struct admit_config config = { .server_id = 1,
+		.line_count = 3,
+		.hooks = { .hello = hello,
+			.dial = dial,
+			.connected = never,
+			.answers = never,
+			.restart = restart } };
+	struct node_event start = {
+		.kind = NODE_START, .now_ms = START_MS, .ensemble_id = id, .folder_id = id
+	};
+	struct raft_member voters[3];
+	struct rt_buf members;
+	for (uint32_t i = 0; i < 3; i++) {
+		config.lines[i] =
+			(struct admit_line){ i + 1, true, rt_slice_str("host:2888:3888") };
+		voters[i] = (struct raft_member){ .id = i + 1, .votes = RAFT_VOTER };
+	}
+	rt_buf_init(&members, 4096);
+	raft_members_encode(&members, voters, 3, false);
+	struct node_config node_config = {
+		.server_id = 1, .tick_ms = 100, .members = rt_slice_of(members.p, members.len)
+	};
+	node = node_new(&node_config, state_new(1));
+	rt_buf_done(&members);
+	node_step(node, &start);
+	restarts = 0;
+	admit_init(&admit, &config);
+	admit_start(&admit, node, &start, START_MS);
+}
+
+static void end(void) { node_free(node); }
+
+START_TEST(test_it_restarts_after_ten_seconds_without_a_majority)
+{
+	admit_tick(&admit, START_MS + 9000);
+	ck_assert_int_eq(restarts, 0);
+	admit_tick(&admit, START_MS + 10000);
+	ck_assert_int_eq(restarts, 1);
+}
+END_TEST
+
+START_TEST(test_it_does_not_restart_once_it_has_voted)
+{
+	admit_effects(&admit,
+		&(struct node_effects){ .hard_state_dirty = true, .hard_state.term = 1 }, START_MS);
+	admit_tick(&admit, START_MS + 60000);
+	ck_assert_int_eq(restarts, 0);
+}
+END_TEST
+
+/* The old process has consumed the signal, so the new one would run on. */
+START_TEST(test_it_does_not_restart_during_a_shutdown)
+{
+	admit_tick(&admit, START_MS + 9500);
+	admit_stop(&admit);
+	admit_tick(&admit, START_MS + 10000);
+	ck_assert_int_eq(restarts, 0);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("admit restart");
+	TCase *tc = tcase_create("admit restart");
+	tcase_add_checked_fixture(tc, begin, end);
+	tcase_add_test(tc, test_it_restarts_after_ten_seconds_without_a_majority);
+	tcase_add_test(tc, test_it_does_not_restart_once_it_has_voted);
+	tcase_add_test(tc, test_it_does_not_restart_during_a_shutdown);
+	suite_add_tcase(suite, tc);
+	return unit_run(suite);
+}
