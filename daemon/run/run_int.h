@@ -97,7 +97,7 @@ struct run_counters {
 struct run {
 	const struct run_conf *conf;
 	char **argv; /* of the process */
-	int64_t start_wall_ms;
+	int64_t start_ms; /* monotonic */
 	struct data data;
 	struct os_rwlock tree;
 	struct run_feed feed;

@@ -63,7 +63,7 @@ static void run_init(struct run *r, const struct run_conf *conf)
 	memset(r, 0, sizeof *r);
 	r->conf = conf;
 	r->io_count = io_threads(conf);
-	r->start_wall_ms = run_wall_ms();
+	r->start_ms = run_now_ms();
 	for (size_t i = 0; i < LIMIT_FEED_BATCHES; i++)
 		feed_init(&r->feed.batches[i]);
 	os_rwlock_init(&r->tree);

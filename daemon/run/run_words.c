@@ -46,7 +46,7 @@ static void fill_report(struct run *r, struct admin_report *ret)
 {
 	*ret = (struct admin_report){ .conf = r->conf,
 		.now_ms = run_now_ms(),
-		.uptime_ms = (uint64_t)(run_wall_ms() - r->start_wall_ms) };
+		.uptime_ms = (uint64_t)(run_now_ms() - r->start_ms) };
 	run_standing(r, &ret->status);
 	fill_counters(r, &ret->counters);
 }
