@@ -1,4 +1,4 @@
-/* What the files of run_conf share with each other and with nobody else. */
+/* What the files of daemon/conf share with each other and with nobody else. */
 #ifndef PANDO_RUN_CONF_INT_H
 #define PANDO_RUN_CONF_INT_H
 

@@ -1,4 +1,4 @@
-/* Inside of daemon/run: the threads and what they share. The only place in pandod with locks.
+/* Inside of daemon/run: the threads and what they share. No other module takes the tree's lock.
  *
  * Threads: I/O 1..N (run_io.c), core (run_core.c, on the process's first thread), log and store (run_disk.c), and one
  * that waits for signals; I/O threads have a helper (run_helper.h). The first four have mailboxes. What travels between
@@ -161,7 +161,8 @@ void run_starting(struct run *r, const char *why);
 void words_answer_early(struct run *r, struct srv *shard, const struct srv_word *asked,
 	struct say_limiter *refused);
 
-/* run_words.c: called on the asker's thread, which holds the tree's lock for reading. */
+/* run_words.c: words_part is called on every I/O thread, the others on the asker's; words_finish under the tree's lock
+ * for reading. */
 void words_begin(struct run_io *io, const struct srv_word *word);
 void words_part(struct run_io *io, struct io_gather *g);
 void words_finish(struct run_io *io, struct io_gather *g);

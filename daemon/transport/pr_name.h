@@ -1,5 +1,5 @@
 /* The addresses of a name, looked up by a thread that lives as long as that takes: getaddrinfo has no bound of its own,
- * and nobody may wait for it. The only place beside daemon/run with a thread; it shares nothing but the struct here. */
+ * and nobody may wait for it. The thread shares nothing but the struct here. */
 #ifndef PANDO_PR_NAME_H
 #define PANDO_PR_NAME_H
 
