@@ -319,6 +319,7 @@ int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct
 		backlog_add(&t->letters, letters);
 	}
 	t->data->store_rested_us = run_now_us();
+	watch_room(t); /* a server that starts on a full disk must know before any long job */
 	while (t->failure.code == 0 && t->letters.first != NULL && run_now_ms() >= t->retry_ms)
 		read_letter(t);
 	if (t->failure.code == 0 && t->stopping) {
