@@ -162,6 +162,7 @@ void data_core_read(struct data_core *c, struct run_letter *letter)
 	struct data *r = c->data;
 	switch ((enum core_data_kind)letter->kind) {
 	case CORE_DURABLE:
+		flow_logged(&c->flow, ((struct core_durable *)letter)->padding_bytes);
 		step(r, &(struct node_event){ .kind = NODE_DURABLE,
 				.write = ((struct core_durable *)letter)->write });
 		break;

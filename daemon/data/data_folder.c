@@ -58,6 +58,19 @@ static int make_folder(const char *dir, bool create, struct rt_err *ret_err)
 	return rc;
 }
 
+/* A directory without a lock file is new, whoever made it, and a power loss could still take it away. */
+static int sync_if_new(const char *dir, struct rt_err *ret_err)
+{
+	char *lock = folder_join(dir, "lock");
+	int rc = access(lock, F_OK) == 0 ? 0 : store_file_sync_parents(dir);
+	free(lock);
+	if (rc == 0)
+		return 0;
+	return rt_err_set(ret_err, store_file_code(rc),
+		"data directory %s: cannot sync its parent directories: %s; check the disk", dir,
+		store_file_text(rc));
+}
+
 static int lock_held(const char *path, int fd, struct rt_err *ret_err)
 {
 	char pid[32] = { 0 };
@@ -243,6 +256,10 @@ int folder_open(const struct run_conf *conf, int ret_lock_fds[2], struct rt_err 
 	int rc = make_folder(conf->data_dir, conf->data_dir_autocreate, ret_err);
 	if (rc == 0)
 		rc = make_folder(run_conf_log_dir(conf), conf->data_dir_autocreate, ret_err);
+	if (rc == 0)
+		rc = sync_if_new(conf->data_dir, ret_err);
+	if (rc == 0)
+		rc = sync_if_new(run_conf_log_dir(conf), ret_err);
 	if (rc == 0)
 		rc = take_lock(conf->data_dir, &ret_lock_fds[0], ret_err);
 	/* another server's data folder may have the same folder for its log */

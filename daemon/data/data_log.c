@@ -21,6 +21,9 @@ struct log_worker {
 	bool voted;                  /* the log has the oldest one's hard state, */
 	size_t taken;                /* and so many of its entries */
 	int64_t retry_ms;            /* it has to wait for room until then */
+	bool flush_refused;          /* for lack of space; it is retried then too */
+	uint64_t unsynced;           /* the last write that was appended and not reported; 0: none */
+	uint64_t padding_bytes;      /* of the log, as far as reported */
 	struct data_backlog fetches; /* struct log_fetch, the first of them is worked on */
 	bool recycling;     /* there may be segments to let go of, one between two flushes */
 	int64_t stop_by_ms; /* while there is no room */
@@ -245,21 +248,40 @@ static void note_sync(struct log_worker *t, int64_t us)
 	}
 }
 
+/* Whether all that was appended is durable. A copy-on-write filesystem may be too full for that. */
+static bool flush(struct log_worker *t)
+{
+	int rc = store_log_flush(t->data->log);
+	t->flush_refused = rc == PANDO_ENOSPC && !store_log_failed(t->data->log);
+	if (t->flush_refused)
+		wait_for_room(t);
+	else
+		must(t, rc);
+	return rc == 0;
+}
+
 /* All that has come, and its sync. */
 static void persist(struct log_worker *t)
 {
 	struct data *r = t->data;
 	int64_t from_us = run_now_us();
+	if (t->flush_refused && !flush(t))
+		return; /* more entries would only be copied into memory */
 	uint64_t write = append_all(t);
-	if (t->failure.code == 0)
-		must(t, store_log_flush(r->log));
-	if (write == 0 || t->failure.code != 0)
+	if (write != 0)
+		t->unsynced = write;
+	if (t->failure.code != 0 || !flush(t) || t->unsynced == 0)
 		return;
+	struct store_log_status st;
+	store_log_status(r->log, &st);
 	note_sync(t, run_now_us() - from_us);
 	t->marked = false;
 	struct core_durable *done = rt_calloc(1, sizeof *done);
 	done->letter.kind = CORE_DURABLE;
-	done->write = write;
+	done->write = t->unsynced;
+	done->padding_bytes = st.padding_bytes - t->padding_bytes;
+	t->unsynced = 0;
+	t->padding_bytes = st.padding_bytes;
 	data_post(r, DATA_TO_CORE, &done->letter);
 }
 
@@ -275,6 +297,8 @@ static void sort_letters(struct log_worker *t, struct run_letter *letter)
 		}
 	}
 }
+
+static bool has_writes(const struct log_worker *t) { return t->writes.first != NULL || t->flush_refused; }
 
 static bool is_busy(const struct log_worker *t) { return t->recycling || t->fetches.first != NULL; }
 
@@ -302,7 +326,7 @@ int log_worker_turn(struct log_worker *t, struct run_letter *letters, struct rt_
 	ASSERT(t->failure.code == 0 && !t->stopping);
 	sort_letters(t, letters);
 	int64_t now_ms = run_now_ms();
-	if (t->writes.first != NULL && now_ms >= t->retry_ms) {
+	if (has_writes(t) && now_ms >= t->retry_ms) {
 		persist(t);
 		t->mark_due_ms = run_now_ms() + MARK_AFTER_MS;
 	} else if (!t->marked && !is_busy(t) && now_ms >= t->mark_due_ms) {
@@ -327,7 +351,7 @@ int log_worker_turn(struct log_worker *t, struct run_letter *letters, struct rt_
 
 int64_t log_worker_wake_at_ms(const struct log_worker *t)
 {
-	int64_t write_ms = t->writes.first != NULL ? t->retry_ms : INT64_MAX;
+	int64_t write_ms = has_writes(t) ? t->retry_ms : INT64_MAX;
 	int64_t mark_ms = t->marked ? INT64_MAX : t->mark_due_ms;
 	return is_busy(t) ? 0 : write_ms < mark_ms ? write_ms : mark_ms;
 }

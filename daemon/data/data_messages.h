@@ -49,6 +49,7 @@ enum store_letter_kind {
 struct core_durable {
 	struct run_letter letter;
 	uint64_t write;
+	uint64_t padding_bytes; /* log space used beyond the entries, since the last of these */
 };
 
 struct log_persist {

@@ -164,6 +164,7 @@ static int read_log(struct anew *a)
 	struct store_log *log;
 	struct store_log_tail tail;
 	struct store_log_options o = { .segment_bytes = (uint64_t)r->conf->log_segment_bytes,
+		.format = store_log_format_for(r->conf->entry_level),
 		.begin_index = (uint64_t)r->conf->initial_zxid,
 		.visit = read_entry,
 		.arg = a };
@@ -336,6 +337,7 @@ static int begin_log(struct data *r, const struct disk_meta *m, int number, stru
 	struct store_log_tail tail;
 	int count = 0;
 	struct store_log_options o = { .segment_bytes = (uint64_t)r->conf->log_segment_bytes,
+		.format = store_log_format_for(r->conf->entry_level),
 		.create = true,
 		.begin_index = m->applied_index,
 		.next_index = m->applied_index,

@@ -18,8 +18,8 @@
 typedef void store_file_name_fn(void *arg, const char *name);
 
 struct store_fs_ops {
-	/* A handle of a directory, made (with its own entry durable) when it is missing and
-	 * create is set. */
+	/* A handle of a directory. With create it is made when it is missing, and the path to it is
+	 * durable. */
 	int (*dir_open)(void *ctx, const char *path, bool create);
 	/* Every name in it but . and .., in no order. fn may not change the directory. */
 	int (*dir_list)(void *ctx, int dir, store_file_name_fn *fn, void *arg);
@@ -37,7 +37,7 @@ struct store_fs_ops {
 	int (*remove)(void *ctx, int dir, const char *name);
 	int64_t (*size)(void *ctx, int file);
 	/* Gives the file this size, with room on the disk for all of it; what was not written
-	 * reads as zeros. */
+	 * reads as zeros. A copy-on-write filesystem may still refuse a write with -ENOSPC. */
 	int (*allocate)(void *ctx, int file, uint64_t bytes);
 	/* All of it, or an error with any part of it written. */
 	int (*pwrite)(void *ctx, int file, const void *bytes, size_t len, uint64_t offset);
@@ -45,7 +45,11 @@ struct store_fs_ops {
 	int64_t (*pread)(void *ctx, int file, void *ret, size_t len, uint64_t offset);
 	/* What was written is durable after this (fdatasync: size included, times not). */
 	int (*sync)(void *ctx, int file);
-	/* What this user may still write to the filesystem that holds the directory. */
+	/* After a sync: later reads come from the disk. A sync that failed in an earlier process may
+	 * have left pages in the cache that are marked clean and were never written. */
+	int (*drop_cache)(void *ctx, int file);
+	/* What this user may still write to the filesystem that holds the directory; -ENOTSUP if
+	 * that reports no size. */
 	int64_t (*free_bytes)(void *ctx, const char *path);
 	/* Of a file or directory; nothing to report, all that matters was synced. */
 	void (*close)(void *ctx, int handle);
@@ -58,6 +62,10 @@ struct store_fs {
 
 /* The operating system's files. Static, for any thread, nothing to free. */
 extern const struct store_fs store_fs_posix;
+
+/* Syncs every directory above `path` on the same filesystem, so that a power loss cannot take the
+ * directory `path` away. Skips those that this user may not read. 0 or a negative errno. */
+int store_file_sync_parents(const char *path);
 
 /* The PANDO_E... for a negative errno of an operation above. */
 int store_file_code(int rc);

@@ -7,47 +7,68 @@
 #include <fcntl.h>
 #include <stdio.h> /* renameat */
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_assert.h"
-#include "schema/runtime/rt_mem.h"
 
-/* The entry of a new directory is durable when its parent was synced. */
-static int sync_parent(const char *path)
+/* From <linux/fs.h>, which a musl toolchain may lack. */
+#define GET_INODE_FLAGS _IOR('f', 1, long)
+#define SET_INODE_FLAGS _IOW('f', 2, long)
+#define INODE_FLAG_NOCOW 0x00800000
+
+/* `dir` is an O_PATH descriptor. Some filesystems cannot sync a directory, or are read-only. */
+static int sync_if_possible(int dir)
 {
-	size_t n = strlen(path);
-	while (n > 1 && path[n - 1] == '/')
-		n--;
-	while (n > 0 && path[n - 1] != '/')
-		n--;
-	char *parent = rt_alloc(n + 2);
-	memcpy(parent, n == 0 ? "." : path, n == 0 ? 1 : n);
-	parent[n == 0 ? 1 : n] = '\0';
-	int fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	rt_free(parent);
+	int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)
-		return -errno;
-	int rc = fsync(fd) != 0 ? -errno : 0;
+		return errno == EACCES ? 0 : -errno;
+	int rc = fsync(fd) == 0 || errno == EINVAL || errno == EROFS ? 0 : -errno;
 	close(fd);
+	return rc;
+}
+
+/* Walks up through "..", which is right for relative paths and symbolic links too. */
+int store_file_sync_parents(const char *path)
+{
+	struct stat child, parent;
+	int dir = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	if (dir < 0)
+		return -errno;
+	int rc = fstat(dir, &child) != 0 ? -errno : 0;
+	while (rc == 0) {
+		int up = openat(dir, "..", O_PATH | O_DIRECTORY | O_CLOEXEC);
+		if (up < 0) {
+			rc = errno == EACCES ? 0 : -errno;
+			break;
+		}
+		close(dir);
+		dir = up;
+		rc = fstat(dir, &parent) != 0 ? -errno : 0;
+		if (rc != 0 || parent.st_dev != child.st_dev || parent.st_ino == child.st_ino)
+			break;
+		rc = sync_if_possible(dir);
+		child = parent;
+	}
+	close(dir);
 	return rc;
 }
 
 static int posix_dir_open(void *ctx, const char *path, bool create)
 {
+	if (create) {
+		if (mkdir(path, 0750) != 0 && errno != EEXIST)
+			return -errno;
+		/* also if it exists: its creator may have been killed before the sync */
+		int rc = store_file_sync_parents(path);
+		if (rc != 0)
+			return rc;
+	}
 	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (fd >= 0)
-		return fd;
-	if (errno != ENOENT || !create)
-		return -errno;
-	if (mkdir(path, 0750) != 0 && errno != EEXIST)
-		return -errno;
-	int rc = sync_parent(path);
-	if (rc != 0)
-		return rc;
-	fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	return fd >= 0 ? fd : -errno;
 }
 
@@ -115,8 +136,20 @@ static int64_t posix_size(void *ctx, int file)
 	return fstat(file, &st) != 0 ? -errno : (int64_t)st.st_size;
 }
 
+/* On btrfs, only a file without copy-on-write can be overwritten on a full disk. The flag has to be
+ * set while the file is empty. Other filesystems refuse it, which is fine. */
+static void disable_copy_on_write(int file)
+{
+	int flags = 0;
+	if (syscall(SYS_ioctl, file, GET_INODE_FLAGS, &flags) != 0)
+		return;
+	flags |= INODE_FLAG_NOCOW;
+	(void)syscall(SYS_ioctl, file, SET_INODE_FLAGS, &flags);
+}
+
 static int posix_allocate(void *ctx, int file, uint64_t bytes)
 {
+	disable_copy_on_write(file);
 	for (;;) {
 		if (fallocate(file, 0, 0, (off_t)bytes) == 0)
 			return 0;
@@ -166,11 +199,18 @@ static int64_t posix_pread(void *ctx, int file, void *ret, size_t len, uint64_t 
  * not be repeated. */
 static int posix_sync(void *ctx, int file) { return fdatasync(file) != 0 ? -errno : 0; }
 
+static int posix_drop_cache(void *ctx, int file)
+{
+	return -posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED);
+}
+
 static int64_t posix_free_bytes(void *ctx, const char *path)
 {
 	struct statvfs v;
 	if (statvfs(path, &v) != 0)
 		return -errno;
+	if (v.f_blocks == 0) /* ramfs, a tmpfs without a limit, many FUSE filesystems */
+		return -ENOTSUP;
 	uint64_t bytes = (uint64_t)v.f_bavail * v.f_frsize;
 	return bytes < INT64_MAX ? (int64_t)bytes : INT64_MAX;
 }
@@ -191,6 +231,7 @@ static const struct store_fs_ops posix_ops = {
 	.pwrite = posix_pwrite,
 	.pread = posix_pread,
 	.sync = posix_sync,
+	.drop_cache = posix_drop_cache,
 	.free_bytes = posix_free_bytes,
 	.close = posix_close_file,
 };

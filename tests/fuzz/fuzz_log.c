@@ -12,7 +12,7 @@
 #include "tests/lib/sim_disk.h"
 
 #define PATH "log"
-#define SEGMENT 8192u
+#define SEGMENT 20480u
 #define ENTRIES 40u
 
 enum change {
@@ -37,7 +37,7 @@ static struct store_log_options options_of(void)
 
 static void must(int rc) { ASSERT(rc == 0); }
 
-/* Several segments, a hard state, an entry taken back, and a spare. */
+/* Several segments of both formats, a hard state, an entry taken back, and a spare. */
 static void make_log(struct sim_disk *d)
 {
 	static const uint8_t payload[1000];
@@ -46,6 +46,8 @@ static void make_log(struct sim_disk *d)
 	struct store_log_options o = options_of();
 	struct store_log_tail tail;
 	struct store_log *log;
+	o.format = 1;
+	o.segment_bytes = STORE_LOG_SEGMENT_BYTES_MIN;
 	must(store_log_open(&fs, PATH, &o, &log, &tail, NULL));
 	must(store_log_hard_state(log, &(struct disk_hard_state){ .term = 1, .vote = 4 }));
 	for (uint64_t i = 1; i <= ENTRIES; i++) {
@@ -60,6 +62,11 @@ static void make_log(struct sim_disk *d)
 		}
 		if (i % 3 == 0)
 			must(store_log_flush(log));
+		if (i == 27) { /* an upgrade */
+			store_log_close(log);
+			o = options_of();
+			must(store_log_open(&fs, PATH, &o, &log, &tail, NULL));
+		}
 		if (i % 9 == 0)
 			must(store_log_mark(log));
 	}

@@ -86,11 +86,12 @@ static int added(struct store_log *log, uint64_t life_before, int rc)
 	ck_assert(life < LIVES_MAX);
 	if (life != life_before) /* for this item: it is the first in it */
 		history.start[life] = history.count - 1;
-	if (rc == PANDO_ENOSPC && !store_log_failed(log)) {
+	if (rc == PANDO_ENOSPC && !store_log_failed(log) && !log->reset_unsynced) {
 		ck_assert_uint_eq(life, life_before);
 		ck_assert_int_eq(store_log_error(log)->code, rc);
 		history.count--;
-		history.acked = history.count;
+		if (log->batch_count == 0 && log->data_end <= log->durable_offset)
+			history.acked = history.count;
 	}
 	return rc;
 }
@@ -138,7 +139,7 @@ int add_reset(struct store_log *log, uint64_t term, uint64_t index)
 		history.have = index;
 		history.have_term = term;
 	}
-	if (rc == 0 || !store_log_failed(log))
+	if (rc == 0 || !(store_log_failed(log) || log->reset_unsynced))
 		history.coming = 0;
 	return rc;
 }
@@ -193,6 +194,7 @@ struct store_log_options options_of(struct walk *w)
 {
 	struct store_log_options o = {
 		.segment_bytes = SEGMENT,
+		.format = history.format,
 		.create = true,
 		.read_all = true,
 		.seed = 12345,

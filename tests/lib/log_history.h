@@ -8,7 +8,7 @@
 #include "daemon/store/log/store_log.h"
 #include "tests/lib/sim_disk.h"
 
-#define SEGMENT 8192u
+#define SEGMENT 20480u /* three batches and a mark */
 #define PATH "log"
 #define RECORDS_MAX 20000u
 #define PAYLOAD_MAX (600u << 10)
@@ -28,6 +28,7 @@ struct history {
 	size_t acked;     /* of them, flushed */
 	uint64_t content; /* for the next */
 	struct disk_hard_state hs;
+	uint32_t format; /* that the log is opened with; 0: the newest */
 	uint64_t have; /* what the state file would have: the last index given to recycle */
 	uint64_t have_term;
 	/* What it has once a reset that is being written is there: a state file from elsewhere, which
@@ -57,8 +58,7 @@ void reset(struct sim_disk *d);
 /* What add_hard_state writes. */
 struct disk_hard_state hard_state_of(uint64_t term, uint32_t vote);
 /* Append and remember: in the history before the call, since one that fails may have left it on
- * disk; but not when the disk is full and the log goes on, which is when all that was taken must
- * be durable. */
+ * disk; but not when the disk is full and the log goes on. */
 int add_at(struct store_log *log, uint32_t len, uint64_t term, uint64_t index);
 int add(struct store_log *log, uint32_t len);
 int add_hard_state(struct store_log *log, uint64_t term, uint32_t vote);

@@ -266,7 +266,7 @@ static int sim_pwrite(void *ctx, int file, const void *bytes, size_t len, uint64
 	size_t n = rc != 0 ? len / 2 : len;
 	struct sim_inode *f = &d->inodes[file & ~DIRECT];
 	ASSERT(!(file & DIRECT) || ((uintptr_t)bytes | len | offset) % STORE_FILE_BLOCK_BYTES == 0);
-	if (d->full && offset + len > f->now_len)
+	if (d->full && (d->copy_on_write || offset + len > f->now_len))
 		return -ENOSPC;
 	if (n != 0) {
 		content_write(&f->now, &f->now_len, bytes, n, offset);
@@ -309,6 +309,19 @@ static int sim_sync(void *ctx, int file)
 	return rc;
 }
 
+static int sim_drop_cache(void *ctx, int file)
+{
+	struct sim_disk *d = ctx;
+	int rc = op(d);
+	struct sim_inode *f = &d->inodes[file];
+	ASSERT(f->pending_count == 0);
+	if (rc == 0) {
+		f->now_len = 0;
+		content_write(&f->now, &f->now_len, f->synced, f->synced_len, 0);
+	}
+	return rc;
+}
+
 static void sim_close(void *ctx, int handle)
 {
 	struct sim_disk *d = ctx;
@@ -336,6 +349,7 @@ static const struct store_fs_ops sim_ops = {
 	.pwrite = sim_pwrite,
 	.pread = sim_pread,
 	.sync = sim_sync,
+	.drop_cache = sim_drop_cache,
 	.free_bytes = sim_free_bytes,
 	.close = sim_close,
 };
@@ -427,6 +441,7 @@ static size_t piece_keep(
 	case SIM_KEEP_NONE:
 		return 0;
 	case SIM_KEEP_ALL:
+	case SIM_KEEP_GARBLED:
 		return len;
 	case SIM_KEEP_BYTES:
 		if (bytes_before >= how->bytes)
@@ -441,8 +456,23 @@ static size_t piece_keep(
 	return draw == 0 ? (size_t)rt_rand_below(how->rand, len + 1) : draw < 8 ? 0 : len;
 }
 
-static void inode_crash(
-	struct sim_inode *f, const struct sim_crash *how, size_t *piece, uint64_t *bytes)
+/* Fills the blocks that unsynced writes touch with garbage: all of them, or with `rand` some. */
+static void garble(struct sim_inode *f, struct rt_rand *rand)
+{
+	const size_t block = STORE_FILE_BLOCK_BYTES;
+	for (size_t i = 0; i < f->pending_count; i++) {
+		const struct sim_write *w = &f->pending[i];
+		size_t end = w->offset + w->len < f->synced_len ? w->offset + w->len : f->synced_len;
+		for (size_t at = w->offset / block * block; w->len != 0 && at < end; at += block) {
+			if (rand == NULL || rt_rand_below(rand, 2) == 0)
+				memset(f->synced + at, 0xa5,
+					f->synced_len - at < block ? f->synced_len - at : block);
+		}
+	}
+}
+
+static void inode_crash(struct sim_inode *f, const struct sim_crash *how, bool garbles,
+	size_t *piece, uint64_t *bytes)
 {
 	for (size_t i = 0; i < f->pending_count; i++) {
 		const struct sim_write *w = &f->pending[i];
@@ -461,6 +491,8 @@ static void inode_crash(
 			at = end;
 		}
 	}
+	if (garbles)
+		garble(f, how->rand);
 	pending_clear(f);
 	rt_free(f->now);
 	f->now = copy_bytes(f->synced, f->synced_len);
@@ -471,8 +503,11 @@ void sim_disk_crash(struct sim_disk *d, const struct sim_crash *how)
 {
 	size_t piece = 0;
 	uint64_t bytes = 0;
+	bool garbles = how->keep == SIM_KEEP_GARBLED ||
+		       (how->keep == SIM_KEEP_RANDOM && !d->powersafe &&
+			       rt_rand_below(how->rand, 3) == 0);
 	for (size_t i = 0; i < SIM_FILES_MAX; i++) {
-		inode_crash(&d->inodes[i], how, &piece, &bytes);
+		inode_crash(&d->inodes[i], how, garbles, &piece, &bytes);
 		d->inodes[i].held = false;
 	}
 	size_t names = d->change_count;

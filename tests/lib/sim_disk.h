@@ -6,8 +6,10 @@
  *
  * What a crash keeps: everything synced; of the writes since, what `how` says, in sectors of 512
  * bytes or cut at any byte; of the changes of names since the directory's last sync, the first
- * few (a journal keeps their order), or any, when at random. A sync that fails loses the writes that it was for, though
- * they can still be read until the crash, and no later sync brings them back: as Linux does it. */
+ * few (a journal keeps their order), or any, when at random. It may also garble a whole 4 KiB block
+ * that was being written, synced bytes included. A sync that fails loses the writes that it was for,
+ * though they can still be read until the crash or drop_cache, and no later sync brings them back:
+ * as Linux does it. */
 #ifndef PANDO_TESTS_SIM_DISK_H
 #define PANDO_TESTS_SIM_DISK_H
 
@@ -66,6 +68,8 @@ struct sim_disk {
 	bool halts; /* that is the process's end, not the disk's: a sync that fails loses nothing */
 	bool direct; /* it has writes past the page cache; what they leave after a crash is as of all others */
 	bool full;  /* new files, and files that grow, are refused with -ENOSPC */
+	bool copy_on_write; /* while it is full, every write is refused */
+	bool powersafe;     /* KEEP_RANDOM garbles no blocks: all that log format 1 can survive */
 	bool low;   /* it says that nothing is free, and still takes everything */
 	/* Called before each operation: a crash point. Not copied by sim_disk_copy. */
 	void (*before_op)(void *arg);
@@ -85,13 +89,14 @@ struct sim_crash {
 		SIM_KEEP_ALL,
 		SIM_KEEP_BYTES,
 		SIM_KEEP_SECTORS,
-		SIM_KEEP_RANDOM
+		SIM_KEEP_RANDOM,
+		SIM_KEEP_GARBLED /* every block with an unsynced write is garbage (with rand: some); all names */
 	} keep;
 	/* KEEP_BYTES: the first so many of all unsynced bytes, file by file; all names. */
 	uint64_t bytes;
 	/* KEEP_SECTORS: bit i for piece i of file data, all beyond the 64th; all names. */
 	uint64_t mask;
-	struct rt_rand *rand; /* KEEP_RANDOM: anything, torn at bytes now and then */
+	struct rt_rand *rand; /* KEEP_RANDOM: anything, torn at bytes or garbled now and then */
 };
 
 void sim_disk_init(struct sim_disk *d);

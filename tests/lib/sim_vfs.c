@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "daemon/store/db/store_db.h"
 #include "schema/runtime/rt_assert.h"
 
 struct sim_file {
@@ -98,7 +99,15 @@ static int sim_reserved(sqlite3_file *file, int *ret)
 	return SQLITE_OK;
 }
 
-static int sim_control(sqlite3_file *file, int op, void *arg) { return SQLITE_NOTFOUND; }
+static int sim_control(sqlite3_file *file, int op, void *arg)
+{
+	struct sim_file *f = file_of(file);
+	struct store_fs fs = sim_disk_fs(f->v->disk);
+	if (op != STORE_DB_FCNTL_DROP_CACHE)
+		return SQLITE_NOTFOUND;
+	return code(f->v, fs.ops->drop_cache(fs.ctx, f->handle), SQLITE_IOERR_FSYNC);
+}
+
 static int sim_sector(sqlite3_file *file) { return 4096; }
 static int sim_device(sqlite3_file *file) { return 0; }
 

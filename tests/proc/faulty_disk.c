@@ -2,6 +2,7 @@
  * file that PANDO_FAULTS names, in one line, read anew at each call:
  *     write|sync|read PART ERRNO
  *     write|sync|read PART +MILLISECONDS
+ *     garble PART 0        the power fails in a pwrite: its 4 KiB blocks become garbage, and the process is killed
  * PART is a part of the path; with $ behind it, its end. Without the file nothing happens. */
 /* both names of each function are defined here, so neither may be made into the other */
 #undef _FILE_OFFSET_BITS
@@ -9,6 +10,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -91,15 +93,29 @@ OURS write_fn write;
 OURS read_fn read;
 OURS sync_fn fsync, fdatasync;
 
+static void lose_power_if_told(pwrite_fn *next, int fd, size_t n, off_t at)
+{
+	enum { BLOCK = 4096 };
+	static _Alignas(BLOCK) char garbage[BLOCK];
+	if (!fails("garble", fd))
+		return;
+	memset(garbage, 0xa5, sizeof garbage);
+	for (off_t block = at / BLOCK * BLOCK; block < at + (off_t)n; block += BLOCK)
+		(void)next(fd, garbage, BLOCK, block);
+	(void)raise(SIGKILL);
+}
+
 ssize_t pwrite(int fd, const void *p, size_t n, off_t at)
 {
 	NEXT("pwrite", pwrite_fn *)
+	lose_power_if_told(next, fd, n, at);
 	return fails("write", fd) ? -1 : next(fd, p, n, at);
 }
 
 ssize_t pwrite64(int fd, const void *p, size_t n, off_t at)
 {
 	NEXT("pwrite64", pwrite_fn *)
+	lose_power_if_told(next, fd, n, at);
 	return fails("write", fd) ? -1 : next(fd, p, n, at);
 }
 

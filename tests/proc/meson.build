@@ -97,3 +97,9 @@ foreach name, args : {'released-data': [], 'released-data-ensemble': ['--ensembl
   test(name, debian_python, args: [files('test_released_data.py')] + args, env: proc_env, depends: pandod_exe,
     suite: ['fast', 'proc'], timeout: 300)
 endforeach
+
+# Garbled blocks, copy-on-write filesystems, and new directories.
+foreach name, args : {'disks': ['--module', faulty_disk.full_path()], 'disks-mounts': ['--mounts']}
+  test(name, debian_python, args: [files('test_disks.py')] + args, env: proc_env, depends: [pandod_exe, faulty_disk],
+    suite: ['fast', 'proc'], timeout: 600)
+endforeach

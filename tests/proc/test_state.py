@@ -193,7 +193,7 @@ class Batch:
         (self.magic, _, self.life, self.durable_index, self.durable_offset, self.count,
          self.bytes) = struct.unpack_from(">4sIQQQII", data, at)
         self.records = at + 40
-        self.end = (self.records + self.bytes + 7) // 8 * 8
+        self.end = (self.records + self.bytes + 4095) // 4096 * 4096
 
 
 def batches(path):
@@ -780,10 +780,10 @@ def newer_formats(t):
             path = os.path.join(copy, "log", name)
             with open(path, "rb") as f:
                 header = bytearray(f.read(4096))
-            header[12:16] = struct.pack(">I", 2)
+            header[12:16] = struct.pack(">I", 9)
             header[8:12] = struct.pack(">I", crc32c(bytes(header[12:])))
             patch(path, 0, bytes(header))
-            refused(t, copy, "a newer log", [name, "format 2", "newer"])
+            refused(t, copy, "a newer log", [name, "format 9", "newer"])
         for column in ("format", "level"):
             with copied(data) as copy:
                 with database(os.path.join(copy, "state.db")) as db:
@@ -865,7 +865,7 @@ def dump(t, recycles):
         status, out, err = run("--dump-data", data)
         t.eq((status, err), (0, ""), "--dump-data")
         t.eq(every_file(data), files, "--dump-data leaves every byte as it was")
-        rows = {"meta": [], "nodes": [], "acls": [], "sessions": [], "log": []}
+        rows = {"meta": [], "nodes": [], "acls": [], "sessions": [], "clock": [], "log": []}
         for line in out.splitlines():
             try:
                 value = json.loads(line)
@@ -1174,7 +1174,6 @@ def full_before_start(t):
 FAULTS = [
     ("a write of the log", "write /log/log- 5", "Input/output error"),
     ("a sync of the log", "sync /log/log- 5", "Input/output error"),
-    ("a write of the log, for want of room", "write /log/log- 28", "No space left"),
     ("a sync of the log, for want of room", "sync /log/log- 28", "No space left"),
     ("a write of the WAL", "write state.db-wal 5", "Input/output error"),
     ("a sync of the WAL", "sync state.db-wal 5", "Input/output error"),

@@ -18,7 +18,7 @@
 #include "tests/lib/sim_vfs.h"
 
 #define FOLDER "/none/data"
-#define SEGMENT_BYTES 16384u
+#define SEGMENT_BYTES 65536u
 #define SECTOR 512u
 #define STOP_ROUNDS 20 /* of turns, in which a server that is told to stop has to be done */
 
@@ -426,8 +426,12 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 	data_init(r, &d->conf, &d->fs,
 		&(struct data_hooks){ .arg = d, .post = hook_post, .step = hook_step });
 	r->vfs = d->vfs.name;
+	/* Format 1 does not survive garbled blocks; nor is what it left safe before a start has synced it. */
+	bool old_format = store_log_format_for(d->conf.entry_level) == 1;
+	d->disk.powersafe = d->disk.powersafe || old_format;
 	if (!starts(d, start_recover(r, &err), &err))
 		return false;
+	d->disk.powersafe = old_format;
 	bool damaged = r->tail.damaged || sim_disk_has(&d->disk, STORE_DAMAGED_NAME);
 	if (damaged && !d->spoilt && !d->doubtful)
 		sim_fail(s->sim, "server %u finds damage on a disk that is well: %s", s->id,
@@ -579,6 +583,7 @@ void data_fill(struct sim_server *s, enum sim_room room)
 	sim_say(s->sim, "server %u's %s", s->id, texts[room]);
 	timeline_fault(s->sim, s->id, texts[room]);
 	disk->full = room == SIM_FULL;
+	disk->copy_on_write = disk->full && sim_draw(&s->sim->disk, 2);
 	disk->low = room == SIM_LOW;
 	s->data->troubled = s->data->troubled || disk->full;
 }

@@ -30,7 +30,7 @@ test('test_brake', executable('test_brake', 'test_brake.c',
 rot_env = {'PANDO_BITS': '1', 'CK_RUN_CASE': 'rot'}
 
 # The log, on a simulated disk.
-foreach name : ['test_append', 'test_log', 'test_log_crash', 'test_log_mend', 'test_log_read']
+foreach name : ['test_append', 'test_log', 'test_log_blocks', 'test_log_crash', 'test_log_mend', 'test_log_read']
   exe = executable(name, name + '.c',
     dependencies: [check_dep, test_lib_dep, threads_dep, store_dep], include_directories: root_inc,
     build_by_default: false)
@@ -41,7 +41,7 @@ foreach name : ['test_append', 'test_log', 'test_log_crash', 'test_log_mend', 't
 endforeach
 
 # The state file, on the same.
-foreach name, seconds : { 'test_db': 900, 'test_db_rot': 900, 'test_copy': 300 }
+foreach name, seconds : { 'test_db': 900, 'test_db_rot': 900, 'test_db_power': 300, 'test_copy': 300 }
   test(name, executable(name, name + '.c',
       dependencies: [check_dep, test_lib_dep, schema_random_dep, store_dep], include_directories: root_inc,
       build_by_default: false),

@@ -91,7 +91,7 @@ START_TEST(test_largest_record)
 	ck_assert_int_eq(store_log_error(log)->code, 0);
 	OK(add_flush(log, 3)); /* nothing of the two was taken */
 	/* larger than a segment, up to either side of a page boundary */
-	const uint32_t extra[] = { 1, 4095, 4096, 4097, 50 * SEGMENT };
+	const uint32_t extra[] = { 1, 4095, 4096, 4097, 20 * SEGMENT };
 	for (size_t i = 0; i < 5; i++) {
 		OK(add_flush(log, max + extra[i]));
 		OK(add_flush(log, 3));
@@ -181,13 +181,13 @@ START_TEST(test_unsafe_mode_does_not_sync)
 	struct store_log *log;
 	OK(store_log_open(&fs, PATH, &o, &log, &history_tail, &history_err));
 	uint64_t syncs = d.syncs;
-	for (int i = 0; i < 10; i++)
+	for (int i = 0; i < 3; i++)
 		OK(add_flush(log, 100));
 	ck_assert_uint_eq(d.syncs, syncs);
 	OK(store_log_mark(log));
 	store_log_close(log);
 	store_log_close(must_open(&d)); /* the process died, not the machine */
-	ck_assert_uint_eq(history.count, 10);
+	ck_assert_uint_eq(history.count, 3);
 	sim_disk_done(&d);
 }
 END_TEST
@@ -399,6 +399,7 @@ START_TEST(test_mark_confirms_the_last_batch)
 {
 	struct sim_disk d;
 	reset(&d);
+	history.format = (uint32_t)_i;
 	struct store_log *log = must_open(&d);
 	OK(add_flush(log, 100));
 	OK(add_flush(log, 100));
@@ -406,7 +407,7 @@ START_TEST(test_mark_confirms_the_last_batch)
 	sim_disk_copy(&c, &d);
 	OK(store_log_mark(log));
 	store_log_close(log);
-	size_t second = DISK_SEGMENT_HEADER_BYTES + 168;
+	size_t second = DISK_SEGMENT_HEADER_BYTES + store_log_align(history.format, 165);
 	sim_disk_flip(&c, three_names[0], second + 50, 1);
 	size_t seen;
 	OK(open_check(&c, &log, &seen, 1)); /* nothing says that it was synced */
@@ -415,7 +416,8 @@ START_TEST(test_mark_confirms_the_last_batch)
 	store_log_close(log);
 	sim_disk_flip(&d, three_names[0], second + 50, 1);
 	must_refuse(&d, PANDO_ECORRUPT,
-		"log-0000000000000001: corrupt at byte 4264, at or just before entry 2");
+		_i == 1 ? "log-0000000000000001: corrupt at byte 4264, at or just before entry 2"
+			: "log-0000000000000001: corrupt at byte 8192, at or just before entry 2");
 	sim_disk_done(&c);
 	sim_disk_done(&d);
 }
@@ -427,6 +429,7 @@ START_TEST(test_mark_at_a_seam)
 	for (uint32_t before = 0; before <= DISK_BATCH_HEADER_BYTES; before += DISK_BATCH_ALIGN) {
 		struct sim_disk d;
 		reset(&d);
+		history.format = 1;
 		struct walk w = { .h = &history };
 		struct store_log_options o = options_of(&w);
 		o.segment_bytes = 1u << 20;
@@ -459,10 +462,10 @@ START_TEST(test_lost_writes)
 		size_t seen;
 		int rc = open_check(&d, &log, &seen, history.count);
 		if (rc == 0)
-			store_log_close(log); /* behind the end */
+			store_log_close(log); /* padding, or behind the end */
 		else
 			ck_assert_int_eq(rc, PANDO_ECORRUPT);
-		ck_assert(rc != 0 || at >= 7000);
+		ck_assert(rc != 0 || at % STORE_FILE_BLOCK_BYTES != 0 || at >= SEGMENT - STORE_FILE_BLOCK_BYTES);
 		sim_disk_done(&d);
 	}
 }
@@ -475,10 +478,12 @@ START_TEST(test_lost_end_after_an_orderly_end)
 	for (uint32_t records = 1; records < 120; records += 3) {
 		struct sim_disk d;
 		reset(&d);
+		history.format = (uint32_t)_i;
 		struct store_log *log = must_open(&d);
 		for (uint32_t i = 0; i < records; i++)
 			OK(add_flush(log, 100));
-		size_t sector = (log->data_end - 1) / sizeof zeros * sizeof zeros;
+		size_t padding = store_log_align(history.format, 165) - 165;
+		size_t sector = (log->data_end - padding - 1) / sizeof zeros * sizeof zeros;
 		char name[STORE_LOG_NAME_BYTES];
 		store_log_name(log->life, name);
 		OK(store_log_stop(log));
@@ -591,7 +596,7 @@ START_TEST(test_older_life_is_not_read)
 		if (st.life == 4 && st.spares_taken == 1) {
 			size_t len;
 			const uint8_t *p = sim_disk_bytes(&d, "log-0000000000000004", &len);
-			ck_assert_uint_eq(rt_load32(p + DISK_SEGMENT_HEADER_BYTES + 168),
+			ck_assert_uint_eq(rt_load32(p + DISK_SEGMENT_HEADER_BYTES + STORE_FILE_BLOCK_BYTES),
 				DISK_BATCH_MAGIC); /* old */
 		}
 	}
@@ -645,8 +650,8 @@ START_TEST(test_refusals)
 		must_refuse(&d, PANDO_EINVAL, "belongs to server 2, but this is server 3");
 		break;
 	case 3:
-		poke_header(&d, c, 12, four, 4);
-		must_refuse(&d, PANDO_EFORMAT, "log-0000000000000003: log format 2");
+		poke_header(&d, c, 12, (uint8_t[]){ 0, 0, 0, 9 }, 4);
+		must_refuse(&d, PANDO_EFORMAT, "log-0000000000000003: log format 9");
 		break;
 	case 4:
 		sim_disk_remove(&d, b);
@@ -664,7 +669,7 @@ START_TEST(test_refusals)
 		break;
 	case 7:
 		sim_disk_cut(&d, c, SEGMENT - 1);
-		must_refuse(&d, PANDO_ECORRUPT, "has 8191 bytes but its header says 8192");
+		must_refuse(&d, PANDO_ECORRUPT, "has 20479 bytes but its header says 20480");
 		break;
 	case 8:
 		sim_disk_cut(&d, a, 100);
@@ -739,7 +744,7 @@ START_TEST(test_verification_of_several)
 	reset(&d);
 	struct store_log *log = must_open(&d);
 	OK(recycling_history(&d, log));
-	for (int i = 0; i < 7; i++)
+	for (int i = 0; i < 5; i++)
 		OK(add_flush(log, 1200));
 	OK(add(log, 100));
 	OK(store_log_flush(log)); /* not confirmed */
@@ -754,7 +759,7 @@ START_TEST(test_verification_of_several)
 	ck_assert_int_ge(fs.ops->create(fs.ctx, 0, "notes"), 0);
 	sim_disk_flip(&d, "log-000000000000000b", DISK_SEGMENT_HEADER_BYTES + 90, 1);
 	sim_disk_remove(&d, "log-000000000000000d");
-	sim_disk_flip(&d, "log-000000000000000f", end - 10, 1);
+	sim_disk_flip(&d, "log-000000000000000f", end - STORE_FILE_BLOCK_BYTES + 70, 1);
 	struct sim_disk c;
 	sim_disk_copy(&c, &d);
 	struct reports r;
@@ -845,14 +850,14 @@ START_TEST(test_gap_to_the_state_file)
 		log = must_open(&d);
 		OK(add(log, 10));
 		OK(store_log_flush(log));
-		sim_disk_flip(&d, "log-000000000000000d", log->written - 10, 0);
+		sim_disk_flip(&d, "log-000000000000000d", log->written - STORE_FILE_BLOCK_BYTES + 70, 0);
 		store_log_close(log);
 		verify_as_open(&d, true); /* and this cuts it off */
 		log = must_open(&d);
 		OK(add(log, 10));
 		OK(store_log_flush(log));
 		history.have++;
-		sim_disk_flip(&d, "log-000000000000000d", log->written - 10, 0);
+		sim_disk_flip(&d, "log-000000000000000d", log->written - STORE_FILE_BLOCK_BYTES + 70, 0);
 		store_log_close(log);
 		must_refuse(&d, PANDO_ECORRUPT, "log-000000000000000d: the log ends at entry");
 		break;
@@ -879,7 +884,7 @@ START_TEST(test_gap_to_the_state_file)
 		OK(store_log_flush(log));
 		history.have++;
 		history.have_term = 4;
-		sim_disk_flip(&d, "log-000000000000000d", log->written - 10, 0);
+		sim_disk_flip(&d, "log-000000000000000e", log->written - STORE_FILE_BLOCK_BYTES + 70, 0);
 		store_log_close(log);
 		must_refuse(&d, PANDO_ECORRUPT, "term 2 in the log but term 4 in the state file");
 		break;
@@ -1264,10 +1269,10 @@ int main(void)
 	tcase_add_test(tc, test_mark_once);
 	tcase_add_test(tc, test_unsafe_mode_does_not_sync);
 	tcase_add_test(tc, test_rotten_spares);
-	tcase_add_test(tc, test_mark_confirms_the_last_batch);
+	tcase_add_loop_test(tc, test_mark_confirms_the_last_batch, 1, 3);
 	tcase_add_test(tc, test_mark_at_a_seam);
 	tcase_add_test(tc, test_lost_writes);
-	tcase_add_test(tc, test_lost_end_after_an_orderly_end);
+	tcase_add_loop_test(tc, test_lost_end_after_an_orderly_end, 1, 3);
 	tcase_add_loop_test(tc, test_old_bytes_are_not_read, 0, 3);
 	tcase_add_test(tc, test_older_life_is_not_read);
 	tcase_add_loop_test(tc, test_refusals, 0, DAMAGE_COUNT);

@@ -82,7 +82,7 @@ static void crash_and_look(struct crash_points *cp, const struct sim_disk *from,
 	rt_free(d);
 }
 
-/* At each operation of the history: lose all, keep all, cut at every byte, every subset of
+/* At each operation of the history: lose all, keep all, garble all, cut at bytes, every subset of
  * sectors, and some at random. */
 static void before_op(void *arg)
 {
@@ -92,16 +92,19 @@ static void before_op(void *arg)
 	crash_and_look(cp, d, &(struct sim_crash){ .keep = SIM_KEEP_NONE }, cp->deep);
 	crash_and_look(cp, d, &(struct sim_crash){ .keep = SIM_KEEP_ALL }, cp->deep);
 	uint64_t bytes = sim_disk_pending_bytes(d);
-	if (bytes <= 2500) {
-		for (uint64_t n = 1; n < bytes; n += STEP)
+	crash_and_look(cp, d, &(struct sim_crash){ .keep = SIM_KEEP_GARBLED }, cp->deep);
+	if (bytes <= 2 * STORE_FILE_BLOCK_BYTES) {
+		/* every byte of the headers at the start of a block, and some of the rest */
+		for (uint64_t n = 1; n < bytes; n += n % STORE_FILE_BLOCK_BYTES < 128 ? STEP : 61 * STEP)
 			crash_and_look(cp, d,
 				&(struct sim_crash){ .keep = SIM_KEEP_BYTES, .bytes = n }, false);
 	}
 	size_t pieces = sim_disk_pieces(d);
 	if (pieces > 1 && pieces <= 8) {
-		for (uint64_t mask = 0; mask < 1u << pieces; mask++)
+		/* of the first four: in most blocks the others are padding */
+		for (uint64_t mask = 0; mask < 1u << (pieces < 4 ? pieces : 4); mask++)
 			crash_and_look(cp, d,
-				&(struct sim_crash){ .keep = SIM_KEEP_SECTORS, .mask = mask },
+				&(struct sim_crash){ .keep = SIM_KEEP_SECTORS, .mask = mask | ~UINT64_C(15) },
 				cp->deep);
 	}
 	for (int i = 0; bytes != 0 && i < 8; i++)
@@ -183,7 +186,7 @@ START_TEST(test_whole_batches_behind_a_torn_one)
 	sim_disk_crash(&d, &(struct sim_crash){ .keep = SIM_KEEP_ALL });
 	p = sim_disk_bytes(&d, "log-0000000000000001", &len);
 	uint64_t second = DISK_SEGMENT_HEADER_BYTES +
-			  store_log_align(DISK_BATCH_HEADER_BYTES + DISK_RECORD_HEADER_BYTES + 10);
+			  store_log_align(2, DISK_BATCH_HEADER_BYTES + DISK_RECORD_HEADER_BYTES + 10);
 	ck_assert_uint_eq(rt_load32(p + second), DISK_BATCH_MAGIC);
 	sim_disk_flip(&d, "log-0000000000000001", second + 1000, 3);
 
@@ -215,7 +218,7 @@ START_TEST(test_forged_header_in_a_torn_batch)
 		.magic = DISK_BATCH_MAGIC,
 		.life = 1,
 		.durable_index = 2,
-		.durable_offset = DISK_SEGMENT_HEADER_BYTES + 160,
+		.durable_offset = DISK_SEGMENT_HEADER_BYTES + STORE_FILE_BLOCK_BYTES + 160,
 	};
 	static uint8_t forged[1024];
 	for (size_t i = 0; i < sizeof forged - DISK_BATCH_HEADER_BYTES; i += 1) {
@@ -227,7 +230,7 @@ START_TEST(test_forged_header_in_a_torn_batch)
 	OK(store_log_append(log, &r, 1));
 	OK(store_log_flush(log));
 	store_log_close(log);
-	sim_disk_flip(&d, "log-0000000000000001", DISK_SEGMENT_HEADER_BYTES + 80 + 6,
+	sim_disk_flip(&d, "log-0000000000000001", DISK_SEGMENT_HEADER_BYTES + STORE_FILE_BLOCK_BYTES + 6,
 		0); /* its batch header */
 	log = must_open(&d);
 	ck_assert_uint_eq(history.count, 1);
@@ -263,6 +266,12 @@ static void must_go_on(const struct sim_disk *d, struct store_log *log, bool all
 	if (all)
 		return;
 	ck_assert(!sim_disk_has(d, STORE_LOG_NEXT_TMP)); /* its room is given back */
+	if (log->reset_unsynced) {
+		OK(store_log_reset(log, history.coming, history.coming_term));
+		history.have = history.coming;
+		history.have_term = history.coming_term;
+		history.coming = 0;
+	}
 	for (uint32_t i = 0; i < 8; i++)
 		OK(add_flush(log, 1000));
 	uint64_t term;
@@ -433,6 +442,8 @@ static void random_history(uint64_t seed)
 	rt_rand_seed(&rnd, seed);
 	for (int life = 0; life < 12; life++) {
 		d.direct = rt_rand_below(&rnd, 2);
+		history.format = rt_rand_below(&rnd, 4) == 0 ? 1 : 2; /* upgrades and downgrades */
+		d.powersafe = history.format == 1;
 		struct store_log *log = must_open(&d);
 		history_hard_state();
 		ck_assert(store_log_hard_state_eq(&history_tail.hard_state, &history.hs));

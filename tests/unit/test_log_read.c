@@ -171,7 +171,7 @@ START_TEST(test_entries_are_read_back)
 	struct store_log_options o = options_of(NULL);
 	o.visit = NULL;
 	o.read_all = false;
-	o.segment_bytes = _i % 2 != 0 ? 1u << 20 : SEGMENT; /* with several places, or one */
+	o.segment_bytes = _i % 2 != 0 ? 1u << 20 : 64u << 10; /* with several places, or one */
 	uint64_t recycled = 0;
 	for (int start = 0; start < 5; start++) {
 		struct store_log *log;
@@ -181,6 +181,7 @@ START_TEST(test_entries_are_read_back)
 		ck_assert_uint_eq(read_back(log, log->at.last_index + 1, UINT64_MAX, 10), 0);
 		if (_i % 3 == 0)
 			read_all_back(log, 5000);
+		o.format = 1 + (uint32_t)rt_rand_below(&rnd, 2); /* of the next start */
 		for (int i = 0; i < 500; i++) {
 			random_entries(log, &rnd, _i % 2 != 0 ? 3900 : 400);
 			uint64_t term, last = last_entry(&term);
@@ -211,7 +212,7 @@ START_TEST(test_damage_is_not_read_back)
 	struct store_log *log = must_open(&d);
 	for (int i = 0; i < 40; i++)
 		OK(add_flush(log, 1000));
-	sim_disk_flip(&d, "log-0000000000000002", DISK_SEGMENT_HEADER_BYTES + 1200, 1);
+	sim_disk_flip(&d, "log-0000000000000002", DISK_SEGMENT_HEADER_BYTES + STORE_FILE_BLOCK_BYTES + 100, 1);
 	uint64_t second = log->files[1].prev_index + 1, third = log->files[2].prev_index + 1;
 	for (int start = 0; start < 2; start++) {
 		struct read_back b = { .next = second };

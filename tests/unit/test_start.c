@@ -21,7 +21,7 @@
 #include "tests/unit/unit.h"
 
 #define FOLDER "/none/data"
-#define SEGMENT 8192
+#define SEGMENT 32768
 #define ENTRIES_MAX 1000
 #define NODES 12
 
@@ -757,7 +757,7 @@ START_TEST(test_crash_before_an_old_file_that_needs_a_rotten_log)
 	down(&to);
 	sim_disk_remove(&b, STORE_DB_NAME "-wal");
 	sim_disk_poke(&b, STORE_DB_NAME, 0, old->bytes, old->len);
-	sim_disk_flip(&b, "log-0000000000000002", SEGMENT - 1000, 0);
+	sim_disk_flip(&b, "log-0000000000000002", DISK_SEGMENT_HEADER_BYTES + 50, 0);
 	must_survive_failures(&b, new_index);
 	ck_assert_int_eq(look(&b, &index), 0);
 	ck_assert_uint_eq(index, new_index);

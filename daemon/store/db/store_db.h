@@ -14,8 +14,7 @@
  * What is on the disk: a write that returned 0 is there after any crash, and what is there is
  * always the state at one write's mark, never a mixture. What the log may forget is less: the
  * checkpointed index (store_db_status), which does not hang on the WAL, whose damage SQLite takes
- * for its end. After an open it is 0 until the first store_db_checkpoint, which also makes durable
- * whatever a killed process had left in the WAL: do that soon.
+ * for its end. After an open it is 0 until the first store_db_checkpoint: do that soon.
  *
  * Every row carries the CRC-32C of its table's name and of its encoding (schema/disk_gen.h), key
  * included, so that no row can stand in for another. Rows that are missing altogether the digest in
@@ -37,6 +36,9 @@
 #include "daemon/store/store_ids.h"
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_err.h"
+
+/* A file control that a VFS of the options should implement as drop_cache of store_file.h. */
+#define STORE_DB_FCNTL_DROP_CACHE 0x70616e64
 
 #define STORE_DB_NAME "state.db"
 

@@ -116,9 +116,6 @@ sqlite3_file *store_db_vfs_main(const struct store_db_vfs *v);
 uint64_t store_db_vfs_wal_bytes(const struct store_db_vfs *v);
 /* The end of a slice; false: give up. */
 bool store_db_vfs_pace(struct store_db_vfs *v, uint64_t bytes);
-/* Writes all of the open WAL again, and syncs it: a sync that failed in an earlier process has left bytes that can be
- * read, but are not on the disk, and that no sync would bring there. Returns SQLite's code. */
-int store_db_vfs_renew_wal(struct store_db_vfs *v);
 /* Reads the WAL up to there, and so compares it with what was written. Returns SQLite's code. */
 int store_db_vfs_compare_wal(struct store_db_vfs *v, uint64_t bytes);
 /* Makes the open WAL no longer than that. Only room is lost when that fails. */

@@ -334,6 +334,23 @@ static const char *name_end(int flags)
 	return flags & SQLITE_OPEN_MAIN_JOURNAL ? "-journal" : NULL;
 }
 
+/* A sync that failed in an earlier process has left bytes that can be read, but that no sync would bring to the disk.
+ * Writing them again could garble commits that were checkpointed, and the earlier ones would then hide newer pages of
+ * the file. So SQLite gets to read what the disk has. */
+static int wal_reload(struct vfs_file *f)
+{
+	int rc = sync_now(f, SQLITE_SYNC_NORMAL);
+	if (rc != SQLITE_OK || f->v->no_sync)
+		return rc;
+	if (!f->v->real_files) {
+		rc = below(f)->pMethods->xFileControl(below(f), STORE_DB_FCNTL_DROP_CACHE, NULL);
+		return note(f, rc == SQLITE_NOTFOUND ? SQLITE_OK : rc, "sync", 0);
+	}
+	f->hint_fd = open(f->name, O_RDONLY | O_CLOEXEC);
+	bool dropped = f->hint_fd >= 0 && store_fs_posix.ops->drop_cache(NULL, f->hint_fd) == 0;
+	return note(f, dropped ? SQLITE_OK : SQLITE_IOERR_FSYNC, "sync", 0);
+}
+
 static int vfs_open(
 	sqlite3_vfs *vfs, sqlite3_filename name, sqlite3_file *file, int flags, int *ret_flags)
 {
@@ -367,6 +384,8 @@ static int vfs_open(
 		f->file.pMethods = &file_methods;
 	if (rc == SQLITE_OK && f->wal)
 		v->wal = below(f);
+	if (rc == SQLITE_OK && f->wal && !v->read_only)
+		rc = wal_reload(f);
 	if (rc == SQLITE_OK && (flags & SQLITE_OPEN_MAIN_DB) != 0)
 		v->main = below(f);
 	return rc;
@@ -498,39 +517,25 @@ sqlite3_file *store_db_vfs_main(const struct store_db_vfs *v)
 	return &above(v->main)->file;
 }
 
-/* Reads it, frame by frame as SQLite does, and may write it again. */
-static int wal_pass(struct store_db_vfs *v, uint64_t size, bool renew)
+/* Frame by frame, as SQLite does. */
+int store_db_vfs_compare_wal(struct store_db_vfs *v, uint64_t bytes)
 {
+	uint64_t size = store_db_vfs_wal_bytes(v);
+	size = bytes < size ? bytes : size;
+	if (size == 0)
+		return SQLITE_OK;
 	sqlite3_file *file = &above(v->wal)->file;
 	uint8_t *piece = rt_alloc(PASS_BYTES);
 	int rc = SQLITE_OK;
 	for (uint64_t at = 0, end; rc == SQLITE_OK && at < size; at = end) {
 		end = at == 0 ? STORE_DB_WAL_HEADER_BYTES : at + PASS_BYTES;
 		end = end < size ? end : size;
-		int n = (int)(end - at);
-		rc = file->pMethods->xRead(file, piece, n, (sqlite3_int64)at);
-		if (rc == SQLITE_OK && renew)
-			rc = file->pMethods->xWrite(file, piece, n, (sqlite3_int64)at);
-		else if (rc == SQLITE_OK && !store_db_vfs_pace(v, 0))
+		rc = file->pMethods->xRead(file, piece, (int)(end - at), (sqlite3_int64)at);
+		if (rc == SQLITE_OK && !store_db_vfs_pace(v, 0))
 			rc = SQLITE_INTERRUPT;
 	}
 	rt_free(piece);
 	return rc;
-}
-
-int store_db_vfs_renew_wal(struct store_db_vfs *v)
-{
-	uint64_t size = store_db_vfs_wal_bytes(v);
-	if (size == 0)
-		return SQLITE_OK;
-	int rc = wal_pass(v, size, true);
-	return rc == SQLITE_OK ? file_sync(&above(v->wal)->file, SQLITE_SYNC_NORMAL) : rc;
-}
-
-int store_db_vfs_compare_wal(struct store_db_vfs *v, uint64_t bytes)
-{
-	uint64_t size = store_db_vfs_wal_bytes(v);
-	return size == 0 ? SQLITE_OK : wal_pass(v, bytes < size ? bytes : size, false);
 }
 
 void store_db_vfs_cut_wal(struct store_db_vfs *v, uint64_t bytes)

@@ -325,12 +325,9 @@ int store_db_checkpoint(struct store_db *db, bool truncate, struct rt_err *ret_e
 	int mode = truncate ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_PASSIVE;
 	int in_wal = 0, copied = 0;
 	db->vfs->failed_what = NULL;
-	/* Renewed: an older commit that is left there would hide what the file gets now. And all is
-	 * looked at before any of it goes to the file: a start takes a damaged WAL for one that ends
-	 * there, and a file that has more of it than that would be a mixture. */
-	int rc = db->status.checkpointed_index == 0
-			 ? store_db_vfs_renew_wal(db->vfs)
-			 : store_db_vfs_compare_wal(db->vfs, db->wal_end);
+	/* All is looked at before any of it goes to the file: a start takes a damaged WAL for one that
+	 * ends there, and a file that has more of it than that would be a mixture. */
+	int rc = store_db_vfs_compare_wal(db->vfs, db->wal_end);
 	if (rc == SQLITE_OK)
 		rc = sqlite3_wal_checkpoint_v2(db->sql, "main", mode, &in_wal, &copied);
 	if (rc == SQLITE_OK && in_wal != copied)

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "schema/errors_gen.h"
+#include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
 
 #define BLOCK STORE_FILE_BLOCK_BYTES
@@ -15,10 +17,11 @@ int store_append_begin(struct store_append *a, const struct store_fs *fs, int di
 	*a = (struct store_append){ .fs = fs, .file = file, .direct = -1, .at = offset };
 	if (name != NULL && file_bytes % BLOCK == 0)
 		a->direct = fs->ops->open_direct(fs->ctx, dir, name);
+	a->cap = file_bytes < WRITE_BYTES ? ((size_t)file_bytes + BLOCK - 1) / BLOCK * BLOCK
+					  : WRITE_BYTES;
+	a->blocks = rt_alloc_aligned(BLOCK, a->cap);
 	if (a->direct < 0)
 		return 0; /* whatever the reason: the cache does it too */
-	a->cap = file_bytes < WRITE_BYTES ? (size_t)file_bytes : WRITE_BYTES;
-	a->blocks = rt_alloc_aligned(BLOCK, a->cap);
 	a->len = offset % BLOCK;
 	a->at = offset - a->len;
 	int64_t n = fs->ops->pread(fs->ctx, file, a->blocks, a->len, a->at);
@@ -37,35 +40,53 @@ int store_append_write(struct store_append *a)
 {
 	if (!a->waits)
 		return 0;
-	size_t part = a->len % BLOCK, whole = a->len - part,
+	size_t part = a->direct >= 0 ? a->len % BLOCK : 0, whole = a->len - part,
 	       end = part != 0 ? whole + BLOCK : whole;
 	memset(a->blocks + a->len, 0, end - a->len);
-	int rc = a->fs->ops->pwrite(a->fs->ctx, a->direct, a->blocks, end, a->at);
+	int rc = a->direct >= 0 ? a->fs->ops->pwrite(a->fs->ctx, a->direct, a->blocks, end, a->at)
+				: -EINVAL;
 	/* some filesystems say only now that they want other blocks, or none */
 	if (rc == -EINVAL)
 		rc = a->fs->ops->pwrite(a->fs->ctx, a->file, a->blocks, end, a->at);
+	if (rc != 0)
+		return rc;
 	if (whole != 0)
 		memcpy(a->blocks, a->blocks + whole, part);
 	a->at += whole;
 	a->len = part;
 	a->waits = false;
-	return rc;
+	return 0;
+}
+
+static void grow(struct store_append *a)
+{
+	uint8_t *blocks = rt_alloc_aligned(BLOCK, 2 * a->cap);
+	memcpy(blocks, a->blocks, a->len);
+	rt_free(a->blocks);
+	a->blocks = blocks;
+	a->cap *= 2;
 }
 
 int store_append_put(struct store_append *a, const uint8_t *bytes, size_t len)
 {
-	if (a->direct < 0) {
-		a->at += len;
-		return a->fs->ops->pwrite(a->fs->ctx, a->file, bytes, len, a->at - len);
-	}
-	int rc = 0;
-	for (size_t n; rc == 0 && len > 0; bytes += n, len -= n) {
+	for (size_t n; len > 0; bytes += n, len -= n) {
+		if (a->len == a->cap) /* the disk was full */
+			grow(a);
 		n = len < a->cap - a->len ? len : a->cap - a->len;
 		memcpy(a->blocks + a->len, bytes, n);
 		a->len += n;
 		a->waits = true;
-		if (a->len == a->cap)
-			rc = store_append_write(a);
+		int rc = a->len == a->cap || a->direct < 0 ? store_append_write(a) : 0;
+		if (rc != 0 && store_file_code(rc) != PANDO_ENOSPC)
+			return rc;
 	}
-	return rc;
+	return 0;
+}
+
+void store_append_seek(struct store_append *a, uint64_t offset)
+{
+	ASSERT(offset % BLOCK == 0);
+	a->at = offset;
+	a->len = 0;
+	a->waits = false;
 }

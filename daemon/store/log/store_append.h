@@ -3,9 +3,11 @@
  * a search for what is dirty, and other programs a gigabyte of theirs.
  *
  * Such writes are whole blocks. So the one in which the last write ended is kept here, and written again with what
- * follows; behind the end it has zeros. To the disk that is what the cache would do, but for those zeros.
+ * follows; behind the end it has zeros. To the disk that is what the cache would do, but for those zeros. A caller
+ * that must not have a block written twice puts whole blocks.
  *
- * Functions return 0 or a negative errno; after an error only store_append_done may be called. One thread. */
+ * Functions return 0 or a negative errno. When the disk is full (PANDO_ENOSPC by store_file_code) nothing is lost,
+ * and store_append_write can be retried. After any other error only store_append_done may be called. One thread. */
 #ifndef PANDO_STORE_APPEND_H
 #define PANDO_STORE_APPEND_H
 
@@ -17,7 +19,7 @@ struct store_append {
 	int direct;                /* the same file; negative: writes go through the cache */
 	uint8_t *blocks;
 	size_t cap;
-	uint64_t at; /* in the file, of the first of them; through the cache, of the next byte */
+	uint64_t at; /* in the file, of the first of them */
 	size_t len;
 	bool waits; /* some of that is not written */
 };
@@ -30,10 +32,13 @@ __attribute__((warn_unused_result)) int store_append_begin(struct store_append *
 /* What was not written is forgotten. It can be begun again; one that was not begun is fine. */
 void store_append_done(struct store_append *a);
 
-/* Copies the bytes, which have to fit into the file; they may wait for store_append_write. */
+/* Copies the bytes, which have to fit into the file; they may wait for store_append_write, which is also
+ * the one to report a full disk. */
 __attribute__((warn_unused_result)) int store_append_put(
 	struct store_append *a, const uint8_t *bytes, size_t len);
 /* All that was put can be read from the file afterwards, and is durable with its next sync. */
 __attribute__((warn_unused_result)) int store_append_write(struct store_append *a);
+/* Discards what was not written, and continues at this offset, a multiple of the block size. */
+void store_append_seek(struct store_append *a, uint64_t offset);
 
 #endif

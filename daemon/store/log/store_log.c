@@ -1,7 +1,7 @@
 /* Appending to the log: records into the batch buffer, batches into the segment, syncs.
  *
  * Invariants:
- *  I1  written, data_end, durable_offset and confirmed_offset are multiples of 8, and
+ *  I1  written, data_end, durable_offset and confirmed_offset are where a batch may begin, and
  *      SEGMENT_HEADER_BYTES <= confirmed_offset <= durable_offset <= written <= file_bytes.
  *  I2  A batch header states only what was synced before the batch was written: it takes
  *      durable_offset and durable_index as they stand, and these move in log_sync alone (and back,
@@ -11,7 +11,8 @@
  *      it ended.
  *  I5  An entry that takes others back begins a batch, and a reset is a batch of its own.
  *  I6  Once err.code is set nothing is written any more. full.code forbids nothing: when it is set
- *      everything taken is synced, and the segment is as it was. */
+ *      everything taken is synced or still waits in memory.
+ *  I7  In format 2, no write touches a block before durable_offset. */
 #include "daemon/store/log/store_log.h"
 
 #include <errno.h>
@@ -58,6 +59,11 @@ static int log_fail_here(struct store_log *log, int rc, const char *what)
 	return store_log_fail(log, rc, what, name);
 }
 
+static uint64_t log_align(const struct store_log *log, uint64_t n)
+{
+	return store_log_align(store_log_current_format(log), n);
+}
+
 static void log_check(const struct store_log *log)
 {
 	ASSERT(log->confirmed_offset >= DISK_SEGMENT_HEADER_BYTES); /* I1 */
@@ -65,7 +71,7 @@ static void log_check(const struct store_log *log)
 	ASSERT(log->durable_offset <= log->written);
 	ASSERT(log->data_end <= log->written);
 	ASSERT(log->written <= log->file_bytes);
-	ASSERT(log->written % DISK_BATCH_ALIGN == 0);
+	ASSERT(log->written == log_align(log, log->written)); /* and so I7 */
 	ASSERT(log->durable_index <= log->at.last_index);
 }
 
@@ -81,7 +87,8 @@ static int log_put_bytes(struct store_log *log, const uint8_t *p, size_t len)
 	return rc != 0 ? rc : store_append_put(&log->append, p, len);
 }
 
-/* Appends `len` bytes that begin with room for a batch header, which it fills in. */
+/* Appends `len` bytes that begin with room for a batch header, which it fills in; p has room for the
+ * padding too. */
 static int log_write(struct store_log *log, uint8_t *p, size_t len, uint32_t count)
 {
 	struct disk_batch_header h = {
@@ -93,7 +100,8 @@ static int log_write(struct store_log *log, uint8_t *p, size_t len, uint32_t cou
 		.bytes = (uint32_t)(len - DISK_BATCH_HEADER_BYTES),
 	};
 	store_log_batch_store(log->salt, &h, p);
-	size_t padded = store_log_align(len);
+	size_t padded = log_align(log, len);
+	ASSERT(!log->closed);
 	ASSERT(padded <= log->file_bytes - log->written);
 	memset(p + len, 0, padded - len);
 	int rc = log_put_bytes(log, p, padded);
@@ -117,6 +125,7 @@ static int end_batch(struct store_log *log)
 		store_log_places_note(
 			&log->files[log->file_count - 1], &log->batch_place, log->batch_before);
 	log->batch_place.index = 0;
+	log->padding_bytes += log->written - log->batch_place.offset - log->batch_len;
 	log->data_end = log->written;
 	log->batch_len = DISK_BATCH_HEADER_BYTES;
 	log->batch_count = 0;
@@ -135,7 +144,11 @@ int store_log_write_out(struct store_log *log)
 	if (rc != 0)
 		return rc;
 	rc = store_append_write(&log->append);
-	return rc != 0 ? log_fail_here(log, rc, "write") : 0;
+	if (rc == 0)
+		return 0;
+	char name[STORE_LOG_NAME_BYTES];
+	store_log_name(log->life, name);
+	return store_log_fail_or_full(log, rc, "write", name);
 }
 
 static int log_sync(struct store_log *log)
@@ -149,6 +162,7 @@ static int log_sync(struct store_log *log)
 		log->durable_offset = log->written;
 	}
 	ASSERT(log->batch_count == 0);
+	log->mark_unsynced = false;
 	log->durable_index = log->at.last_index;
 	return 0;
 }
@@ -165,25 +179,24 @@ int store_log_flush(struct store_log *log)
 
 /* Room that a record of this payload needs in a segment beside what stands there and in the
  * batch: itself, the gap behind it, and a mark (I3). */
-static uint64_t log_room(uint64_t batch_len, uint64_t payload_bytes)
+static uint64_t log_room(uint32_t format, uint64_t batch_len, uint64_t payload_bytes)
 {
-	return store_log_align(batch_len + DISK_RECORD_HEADER_BYTES + payload_bytes) +
-	       DISK_BATCH_HEADER_BYTES;
+	return store_log_align(format, batch_len + DISK_RECORD_HEADER_BYTES + payload_bytes) +
+	       store_log_align(format, DISK_BATCH_HEADER_BYTES);
 }
 
 uint64_t store_log_payload_max_of(uint64_t segment_bytes)
 {
 	return store_log_segment_size(segment_bytes) - DISK_SEGMENT_HEADER_BYTES -
-	       log_room(DISK_BATCH_HEADER_BYTES, 0) - DISK_BATCH_ALIGN;
+	       DISK_BATCH_HEADER_BYTES - DISK_RECORD_HEADER_BYTES - STORE_FILE_BLOCK_BYTES;
 }
 
 /* A member with a larger jute.maxbuffer may have accepted an entry that no segment of the configured size holds. */
 static uint64_t segment_bytes_for(const struct store_log *log, uint64_t payload_bytes)
 {
-	uint64_t most = store_log_payload_max_of(log->segment_bytes);
-	if (payload_bytes <= most)
-		return log->segment_bytes;
-	return log->segment_bytes + (payload_bytes - most + 4095) / 4096 * 4096;
+	uint64_t need = DISK_SEGMENT_HEADER_BYTES +
+			log_room(log->format, DISK_BATCH_HEADER_BYTES, payload_bytes);
+	return need <= log->segment_bytes ? log->segment_bytes : (need + 4095) / 4096 * 4096;
 }
 
 /* Makes the batch buffer ready for one more record: its batch ended when it is large enough,
@@ -196,7 +209,8 @@ static int log_make_room(struct store_log *log, uint64_t payload_bytes)
 		if (rc != 0)
 			return rc;
 	}
-	if (log->written + log_room(log->batch_len, payload_bytes) > log->file_bytes) {
+	uint64_t room = log_room(store_log_current_format(log), log->batch_len, payload_bytes);
+	if (log->closed || log->written + room > log->file_bytes) {
 		int rc = store_log_flush(log); /* I4 */
 		if (rc == 0)
 			rc = store_log_segment_begin_sized(
@@ -205,7 +219,7 @@ static int log_make_room(struct store_log *log, uint64_t payload_bytes)
 			return rc;
 		log_check(log);
 	}
-	uint64_t need = log->batch_len + bytes + DISK_BATCH_ALIGN;
+	uint64_t need = log_align(log, log->batch_len + bytes);
 	if (need > log->batch_cap) {
 		log->batch = rt_realloc(log->batch, need);
 		log->batch_cap = need;
@@ -294,10 +308,8 @@ int store_log_hard_state(struct store_log *log, const struct disk_hard_state *hs
 	return 0;
 }
 
-int store_log_reset(struct store_log *log, uint64_t index, uint64_t term)
+static int put_reset(struct store_log *log, uint64_t index, uint64_t term)
 {
-	if (log->err.code != 0)
-		return log->err.code;
 	int rc = end_batch(log); /* I5 */
 	if (rc == 0)
 		rc = log_make_room(log, 0);
@@ -313,17 +325,31 @@ int store_log_reset(struct store_log *log, uint64_t index, uint64_t term)
 	if (log->durable_index > index)
 		log->durable_index = index;
 	store_log_places_reset(&log->files[log->file_count - 1]);
-	return store_log_flush(log);
+	return 0;
+}
+
+int store_log_reset(struct store_log *log, uint64_t index, uint64_t term)
+{
+	if (log->err.code != 0)
+		return log->err.code;
+	int rc = log->reset_unsynced ? 0 : put_reset(log, index, term);
+	if (rc != 0)
+		return rc;
+	ASSERT(log->at.last_index == index && log->at.last_term == term);
+	rc = store_log_flush(log);
+	log->reset_unsynced = rc != 0;
+	return rc;
 }
 
 /* Not synced. When the next batch is synced, so is the mark; until then durable_offset stands before it, so that its
  * loss can never look like rot. */
 static int write_mark(struct store_log *log)
 {
-	uint8_t mark[DISK_BATCH_HEADER_BYTES];
-	int rc = log_write(log, mark, sizeof mark, 0);
+	uint8_t mark[STORE_FILE_BLOCK_BYTES];
+	int rc = log_write(log, mark, DISK_BATCH_HEADER_BYTES, 0);
 	if (rc == 0)
 		log_check(log);
+	log->mark_unsynced = true;
 	return rc;
 }
 
@@ -331,11 +357,21 @@ int store_log_mark(struct store_log *log)
 {
 	if (log->err.code != 0)
 		return log->err.code;
-	if (log->batch_count != 0 || log->data_end > log->durable_offset ||
+	if (log->closed || log->batch_count != 0 || log->data_end > log->durable_offset ||
 		log->data_end <= log->confirmed_offset)
 		return 0;
 	int rc = write_mark(log);
-	return rc != 0 ? rc : store_log_write_out(log);
+	if (rc == 0)
+		rc = store_log_write_out(log);
+	if (store_log_in_blocks(store_log_current_format(log))) {
+		/* The next batch confirms as much, and takes its block: a lone write costs one block
+		 * instead of two. */
+		log->written = log->data_end;
+		store_append_seek(&log->append, log->written);
+		if (rc != 0) /* so that a stop tries again */
+			log->confirmed_offset = DISK_SEGMENT_HEADER_BYTES;
+	}
+	return store_log_failed(log) ? rc : 0;
 }
 
 /* Marks up to one that shares no sector with the last records, if the segment has room: a sector that is lost with both
@@ -354,11 +390,15 @@ static int mark_apart(struct store_log *log)
 int store_log_stop(struct store_log *log)
 {
 	int rc = store_log_flush(log);
-	if (rc == 0)
+	if (rc != 0 || log->closed)
+		return rc;
+	if (store_log_in_blocks(store_log_current_format(log)))
+		rc = store_log_mark(log);
+	else
 		rc = mark_apart(log);
-	if (rc == 0 && log->written > log->durable_offset)
+	if (rc == 0 && log->mark_unsynced)
 		rc = log_sync(log);
-	return rc;
+	return store_log_failed(log) ? rc : 0; /* the records are durable without a mark too */
 }
 
 const struct rt_err *store_log_error(const struct store_log *log)
@@ -393,6 +433,7 @@ void store_log_status(const struct store_log *log, struct store_log_status *ret)
 		.batches = log->batches,
 		.syncs = log->syncs,
 		.written_bytes = log->written_bytes,
+		.padding_bytes = log->padding_bytes,
 		.spares_taken = log->spares_taken,
 	};
 }
@@ -446,6 +487,7 @@ static int log_new(const struct store_fs *fs, const char *path,
 	log->path = rt_alloc(strlen(path) + 1);
 	memcpy(log->path, path, strlen(path) + 1);
 	log->segment_bytes = store_log_segment_size(options->segment_bytes);
+	log->format = options->format != 0 ? options->format : DISK_LOG_FORMAT;
 	log->no_sync = options->unsafe_no_sync;
 	log->seed = options->seed;
 	log->ids = options->ids;

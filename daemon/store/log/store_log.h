@@ -20,7 +20,10 @@
  * A failed write or sync is final: the log keeps the error, every later call returns it and
  * writes nothing (after a failed sync nobody knows what the disk has). The process should end; a
  * new open reads what is there. One failure is not: PANDO_ENOSPC with store_log_failed false, see
- * store_log_append.
+ * store_log_append and store_log_flush.
+ *
+ * A power loss may garble a whole block that is being written. In format 2 every batch therefore
+ * starts a new block, and no write touches a block that holds synced records.
  *
  * The folder's size: after a store_log_recycle that told of no more to do, the segments are less
  * than two beyond retain_bytes, or beyond what is not yet checkpointed or is pinned when that is
@@ -41,13 +44,17 @@
 
 /* Key logSegmentBytes. */
 #define STORE_LOG_SEGMENT_BYTES (64u << 20)
-/* The smallest segment that holds one record of a kilobyte; for tests. */
+/* The smallest segment that holds one record of a kilobyte, in format 1; for tests. Format 2 needs
+ * one more block. */
 #define STORE_LOG_SEGMENT_BYTES_MIN 8192u
 #define STORE_LOG_SEGMENT_BYTES_MAX (1u << 30)
 /* Key logRetainBytes. */
 #define STORE_LOG_RETAIN_BYTES (1u << 30)
 /* Recycling keeps so many files for the changes of segment to come; the rest is removed. */
 #define STORE_LOG_SPARES_MAX 4u
+
+/* The newest format that every release with this feature version (key entryLevel) can read. */
+static inline uint32_t store_log_format_for(int64_t level) { return level <= 2 ? 1 : 2; }
 
 struct store_log;
 
@@ -77,6 +84,8 @@ typedef void store_log_ahead_fn(void *arg, const struct rt_slice *payloads, uint
 struct store_log_options {
 	/* Of segments made from now on, rounded down to 4096; 0: STORE_LOG_SEGMENT_BYTES. */
 	uint64_t segment_bytes;
+	/* Likewise; 0: DISK_LOG_FORMAT. Nothing is added to a segment of an older format. */
+	uint32_t format;
 	bool create; /* begin a new log when there is none; otherwise that is PANDO_ENOENT */
 	bool unsafe_no_sync; /* tests only: a crash of the machine loses what was acknowledged */
 	uint32_t seed;       /* random, from the system; see salt in disk.def */
@@ -138,8 +147,8 @@ struct store_log_tail {
 };
 
 /* Opens the directory (made when options->create is set and have_index is 0), reads the log back
- * and leaves it ready to append. What it found is durable when it returns: the part that nothing
- * in the log confirms was written again and synced, in place. Only the beginning of a new log
+ * and leaves it ready to append. What it found is durable when it returns: the last segment is
+ * synced first, and then read from the disk instead of the cache. Only the beginning of a new log
  * needs room on the disk.
  *   PANDO_ENOENT   no log here, and options->create is not set; never with a have_index
  *   PANDO_ECORRUPT damaged, missing or contradictory files, or a gap to the state file: file,
@@ -163,8 +172,8 @@ void store_log_close(struct store_log *log);
  * indexes and terms. A record that is too large for a segment gets a larger one to itself.
  *   PANDO_ELIMIT   a payload that STORE_LOG_SEGMENT_BYTES_MAX cannot hold: none of the n was taken
  *   PANDO_ENOSPC   and store_log_failed is false: the segment is full, there is no spare, and no
- *                  room for a new segment. What was taken until now, some of the n perhaps
- *                  (store_log_status: entries), is whole and synced; the record that did not
+ *                  room for a new segment; or the flush before that was refused. Some of the n
+ *                  may have been taken (store_log_status: entries); the record that did not
  *                  fit, and those behind it, were not taken. The log goes on working: recycle
  *                  with a smaller retain_bytes, or make room, and append the rest again. Growth
  *                  should have been refused before, see store_log_room.
@@ -184,21 +193,25 @@ __attribute__((warn_unused_result)) int store_log_hard_state(
  *   2. store_log_reset
  *   3. the file takes the old one's place, synced; only then is anything else appended
  * A start that finds a file of 1. gives its index as next_index, and learns whether 2. was done.
- * PANDO_ENOSPC as with store_log_append. */
+ * After PANDO_ENOSPC (as with store_log_append) it may have been taken, and the same call has to be
+ * repeated before anything else is appended. */
 __attribute__((warn_unused_result)) int store_log_reset(
 	struct store_log *log, uint64_t index, uint64_t term);
 
-/* Writes what was appended and syncs it. No work when there is nothing new. */
+/* Writes what was appended and syncs it. No work when there is nothing new.
+ *   PANDO_ENOSPC   and store_log_failed is false: the filesystem needs free space even to overwrite
+ *                  (copy-on-write). The records are kept, and are not durable; call again later.
+ *   else           the log has failed */
 __attribute__((warn_unused_result)) int store_log_flush(struct store_log *log);
 
 /* Writes a bare batch header that says that the last batch is durable, so that later damage to
  * it is known to be rot. Not synced: a mark that is lost only leaves that batch unconfirmed, as
  * it was. Nothing to do, and nothing done, when the last batch is confirmed already or newer
- * records wait for their flush. */
+ * records wait for their flush. A full disk is no error. */
 __attribute__((warn_unused_result)) int store_log_mark(struct store_log *log);
 
 /* Flush, marks, and a sync of them: for the orderly end. From then on a sector that is lost is known to be rot, but at
- * the end of a segment. */
+ * the end of a segment of format 1. */
 __attribute__((warn_unused_result)) int store_log_stop(struct store_log *log);
 
 /* An entry that was read back; the payload is valid during the call. */
@@ -211,6 +224,7 @@ typedef void store_log_entry_fn(void *arg, const struct store_log_record *record
  *   PANDO_EAGAIN   nothing was visited: a segment that was there before the open has to be looked through, of which
  *                  this was a part. Call again
  *   PANDO_ECORRUPT, PANDO_EIO, PANDO_EACCES  nothing was visited: it cannot be read. The log goes on working
+ *   PANDO_ENOSPC   likewise: `first` has yet to be written, see store_log_flush
  *   else           the log has failed */
 __attribute__((warn_unused_result)) int store_log_read(struct store_log *log, uint64_t first,
 	uint64_t last, uint64_t max_bytes, store_log_entry_fn *visit, void *arg,
@@ -242,7 +256,7 @@ const struct rt_err *store_log_error(const struct store_log *log);
 /* True: only store_log_close is left. */
 bool store_log_failed(const struct store_log *log);
 
-/* The largest payload of a record in segments of this size. */
+/* The largest payload of a record in segments of this size, in any format. */
 uint64_t store_log_payload_max_of(uint64_t segment_bytes);
 
 struct store_log_status {
@@ -257,6 +271,7 @@ struct store_log_status {
 	uint64_t batches;     /* written since the open, marks not counted */
 	uint64_t syncs;
 	uint64_t written_bytes;
+	uint64_t padding_bytes; /* of these, what fills up the last block of each batch */
 	uint64_t spares_taken; /* changes of segment that found one ready */
 };
 void store_log_status(const struct store_log *log, struct store_log_status *ret);

@@ -40,6 +40,7 @@ struct store_log_file {
 	uint32_t chain;
 	uint32_t salt;
 	uint64_t bytes;
+	uint32_t format;
 
 	/* For reading back, see store_log_read.c. */
 	uint64_t back_index; /* lowest that was taken back in it; 0 for none */
@@ -76,6 +77,7 @@ struct store_log {
 	int dir;
 	char *path;             /* for messages */
 	uint64_t segment_bytes; /* of new segments */
+	uint32_t format;        /* likewise */
 	bool no_sync;
 	uint32_t seed;
 	struct store_log_ids ids;
@@ -98,7 +100,9 @@ struct store_log {
 	uint64_t life;
 	uint32_t salt;
 	uint64_t file_bytes;
-	uint64_t written;          /* end of the last batch or mark written; multiple of 8 */
+	bool closed;               /* nothing may be written to it: the next record begins another */
+	bool mark_unsynced;
+	uint64_t written;          /* where the next batch begins */
 	uint64_t data_end;         /* end of the last batch with records */
 	uint64_t durable_offset;   /* everything before it is synced */
 	uint64_t confirmed_offset; /* greatest durable_offset that a header here states */
@@ -113,6 +117,7 @@ struct store_log {
 	uint32_t batch_count;
 	struct store_log_place batch_place; /* index 0: no entry is in it */
 	uint64_t batch_before;              /* last index before that entry */
+	bool reset_unsynced;                /* store_log_reset has taken its record, and is to be repeated */
 
 	struct store_log_window window; /* of reading back */
 
@@ -124,13 +129,26 @@ struct store_log {
 	uint64_t batches;
 	uint64_t syncs;
 	uint64_t written_bytes;
+	uint64_t padding_bytes;
 	uint64_t spares_taken;
 	uint64_t recycled;
 };
 
-static inline uint64_t store_log_align(uint64_t n)
+/* Whether batches start on block boundaries. A mark is then the end of the segment, and the next
+ * batch overwrites it. */
+static inline bool store_log_in_blocks(uint32_t format) { return format >= 2; }
+
+/* Rounds up to where a batch may begin. */
+static inline uint64_t store_log_align(uint32_t format, uint64_t n)
 {
-	return (n + DISK_BATCH_ALIGN - 1) & ~(uint64_t)(DISK_BATCH_ALIGN - 1);
+	uint64_t unit = store_log_in_blocks(format) ? STORE_FILE_BLOCK_BYTES : DISK_BATCH_ALIGN;
+	return (n + unit - 1) & ~(unit - 1);
+}
+
+/* Of the segment that is written to. */
+static inline uint32_t store_log_current_format(const struct store_log *log)
+{
+	return log->files[log->file_count - 1].format;
 }
 
 /* Of options: the default for 0, and whole blocks. */
@@ -211,7 +229,7 @@ int store_log_fail(struct store_log *log, int rc, const char *what, const char *
  * that may be tried again and have changed nothing. */
 int store_log_fail_or_full(struct store_log *log, int rc, const char *what, const char *name);
 
-/* Writes all records that were taken, without a sync. */
+/* Writes all records that were taken, without a sync. PANDO_ENOSPC as with store_log_flush. */
 int store_log_write_out(struct store_log *log);
 
 /* The log has all entries from this one on. */

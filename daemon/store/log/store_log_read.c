@@ -103,7 +103,10 @@ static int search(const struct reading *r)
 		int rc = batch_at(r, f->searched, &h, &p);
 		if (rc != 0)
 			return rc;
-		if (p == NULL) {
+		uint32_t chain = f->searched_chain;
+		/* a segment that was closed at a start may end in a torn batch */
+		if (p == NULL || (h.count == 0 && store_log_in_blocks(f->format)) ||
+			!store_log_records_valid(&h, p, &chain)) {
 			/* the next segment says how this one ended */
 			if (f->searched_index != f[1].prev_index || f->searched_chain != f[1].chain)
 				return reading_damaged(r, f->searched, f->searched_index);
@@ -113,8 +116,7 @@ static int search(const struct reading *r)
 		struct store_log_place place = { .offset = (uint32_t)f->searched,
 			.chain = f->searched_chain };
 		uint64_t before = f->searched_index;
-		if (!store_log_records_valid(&h, p, &f->searched_chain))
-			return reading_damaged(r, f->searched, f->searched_index);
+		f->searched_chain = chain;
 		for (uint32_t i = 0; i < h.count; i++) {
 			struct disk_record_header rec;
 			disk_record_header_load(p, &rec);
@@ -129,7 +131,8 @@ static int search(const struct reading *r)
 		}
 		if (place.index != 0)
 			store_log_places_note(f, &place, before);
-		f->searched = store_log_align(f->searched + DISK_BATCH_HEADER_BYTES + h.bytes);
+		f->searched =
+			store_log_align(f->format, f->searched + DISK_BATCH_HEADER_BYTES + h.bytes);
 	}
 	return PANDO_EAGAIN;
 }
@@ -219,7 +222,7 @@ static int visit_file(const struct reading *r, struct range *g)
 			if (p == NULL || !store_log_records_valid(&h, p, &chain) ||
 				!visit_batch(g, &h, p, limit))
 				return reading_damaged(r, offset, g->next - 1);
-			offset = store_log_align(offset + DISK_BATCH_HEADER_BYTES + h.bytes);
+			offset = store_log_align(f->format, offset + DISK_BATCH_HEADER_BYTES + h.bytes);
 		}
 	}
 	return 0;
@@ -230,9 +233,13 @@ int store_log_read(struct store_log *log, uint64_t first, uint64_t last, uint64_
 {
 	ASSERT(first <= last);
 	int rc = log->err.code != 0 ? log->err.code : store_log_write_out(log);
+	if (rc == PANDO_ENOSPC && !store_log_failed(log) && first <= log->durable_index) {
+		last = last < log->durable_index ? last : log->durable_index;
+		rc = 0;
+	}
 	if (rc != 0) {
 		if (ret_err != NULL)
-			*ret_err = log->err;
+			*ret_err = *store_log_error(log);
 		return rc;
 	}
 	if (first < store_log_first_index(log) || first > log->at.last_index)

@@ -20,13 +20,15 @@
  * Therefore all headers of this life found at or behind X are overwritten with zeros, and that
  * is synced, before anything is appended. Nothing else can be read: batches are reached through
  * headers only; a header's CRC begins from the segment's secret salt, so data that a client
- * wrote cannot look like one; and part of a header is not one.
+ * wrote cannot look like one; and part of a header is not one. A segment of an older format, in
+ * which those zeros could share a block with acknowledged records, is closed instead: it is never
+ * written to again. So is one on a disk that is too full for them.
  *
  * What stands before X but is not confirmed by any header may be in the page cache only (the
  * process was killed before its sync, or the sync failed and the cache was marked clean all the
- * same). It is written once more and synced, the same bytes to the same place, before anybody is
- * told of it. So is a mark at the end: later headers will state that everything before them is
- * durable, and a mark that then vanished would look like rot.
+ * same). It may as well have been acknowledged, so it must not be written again: a power loss could
+ * garble it. Instead the last segment is synced and dropped from the cache before it is read, and
+ * what is read is then durable.
  *
  * Segments that the state file has all of are not read, but for their headers: a start takes as long
  * as what is new is long, and not as what is kept for others. An inspection reads everything.
@@ -79,6 +81,7 @@ struct recovery {
 	bool whole;          /* the last error is not of one place */
 	struct rt_err first; /* damage that an inspection found */
 	bool visit_ended;
+	bool closed; /* the last segment, see above */
 
 	uint64_t *lives;
 	size_t life_count;
@@ -455,6 +458,10 @@ static int segment_read(struct recovery *r)
 		uint32_t chain = r->at.chain;
 		if (!store_log_records_valid(&h, p, &chain))
 			return 0;
+		if (h.durable_offset > s->confirmed)
+			s->confirmed = h.durable_offset;
+		if (h.count == 0 && store_log_in_blocks(f->format))
+			return 0;
 		r->batch = (struct store_log_place){ .offset = (uint32_t)s->end,
 			.chain = r->at.chain };
 		uint64_t at = s->end + DISK_BATCH_HEADER_BYTES;
@@ -471,10 +478,8 @@ static int segment_read(struct recovery *r)
 		}
 		if (r->batch.index != 0)
 			store_log_places_note(f, &r->batch, r->batch_before);
-		if (h.durable_offset > s->confirmed)
-			s->confirmed = h.durable_offset;
-		r->tail->bytes += store_log_align(at) - s->end;
-		s->end = store_log_align(at);
+		r->tail->bytes += store_log_align(f->format, at) - s->end;
+		s->end = store_log_align(f->format, at);
 		if (h.count != 0)
 			s->data_end = s->end;
 	}
@@ -580,6 +585,7 @@ static void segment_add(struct recovery *r)
 					.chain = h->chain,
 					.salt = h->salt,
 					.bytes = r->seg.bytes,
+					.format = h->format,
 					.searched = DISK_SEGMENT_HEADER_BYTES,
 					.searched_index = h->prev_index,
 					.searched_chain = h->chain,
@@ -598,6 +604,11 @@ static int segment_open(struct recovery *r, uint64_t life, bool writable)
 	if (file < 0)
 		return dir_error(r, file, "open", s->name);
 	s->file = file;
+	int rc = writable ? log->fs.ops->sync(log->fs.ctx, file) : 0;
+	if (writable && rc == 0)
+		rc = log->fs.ops->drop_cache(log->fs.ctx, file);
+	if (rc != 0)
+		return dir_error(r, rc, "sync", s->name);
 	int64_t size = log->fs.ops->size(log->fs.ctx, file);
 	if (size < 0)
 		return dir_error(r, (int)size, "get the file size", s->name);
@@ -606,7 +617,7 @@ static int segment_open(struct recovery *r, uint64_t life, bool writable)
 	r->window.file_bytes = s->bytes;
 	r->window.ahead = WINDOW_BYTES;
 	point(r, s->name, 0, next_index(r));
-	int rc = segment_header(r);
+	rc = segment_header(r);
 	if (rc == 0)
 		segment_add(r);
 	return rc;
@@ -674,6 +685,8 @@ static int tail_header(struct recovery *r, uint64_t offset, const uint8_t *p, ui
 	}
 	if (h.durable_offset > s->end)
 		return rot(r, s);
+	if (offset == s->end && h.count == 0)
+		return 0; /* the mark that ends a segment of format 2 */
 	push(&r->stale, &r->stale_count, &r->stale_cap, offset);
 	if (offset + DISK_BATCH_HEADER_BYTES + h.bytes > *torn_end)
 		*torn_end = offset + DISK_BATCH_HEADER_BYTES + h.bytes;
@@ -711,26 +724,21 @@ static int tail_scan(struct recovery *r)
 	return 0;
 }
 
-/* Erases what was cut off, writes again what nothing confirms, and syncs both; see the top. */
+/* Erases what was cut off, or closes the segment; see the top. */
 static int tail_repair(struct recovery *r)
 {
 	struct store_log *log = r->log;
 	struct segment *s = &r->seg;
-	if (r->stale_count == 0 && s->end == s->confirmed)
+	r->closed = s->header.format < log->format;
+	if (r->stale_count == 0 || r->closed)
 		return 0;
 	static const uint8_t zeros[DISK_BATCH_HEADER_BYTES];
 	int rc = 0;
 	for (size_t i = 0; i < r->stale_count && rc == 0; i++)
 		rc = log->fs.ops->pwrite(log->fs.ctx, s->file, zeros, sizeof zeros, r->stale[i]);
-	for (uint64_t at = s->confirmed; rc == 0 && at < s->end;) {
-		size_t n = s->end - at < WINDOW_BYTES ? (size_t)(s->end - at) : WINDOW_BYTES;
-		const uint8_t *p;
-		rc = fetch(r, at, n, &p);
-		if (rc != 0)
-			return rc;
-		rc = log->fs.ops->pwrite(log->fs.ctx, s->file, p, n, at);
-		at += n;
-	}
+	r->closed = rc != 0 && store_file_code(rc) == PANDO_ENOSPC;
+	if (r->closed)
+		return 0;
 	if (rc == 0)
 		rc = log->fs.ops->sync(log->fs.ctx, s->file);
 	if (rc != 0)
@@ -892,6 +900,7 @@ static void recovery_finish(struct recovery *r)
 	log->life = s->life;
 	log->salt = s->header.salt;
 	log->file_bytes = s->bytes;
+	log->closed = r->closed;
 	log->written = s->end;
 	log->data_end = s->data_end;
 	log->durable_offset = s->end;

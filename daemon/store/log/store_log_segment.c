@@ -82,7 +82,7 @@ int store_log_header_decode(const uint8_t *block, struct disk_segment_header *re
 	disk_segment_header_load(block, ret);
 	if (ret->magic != DISK_LOG_MAGIC || ret->crc != header_crc(block))
 		return PANDO_ECORRUPT;
-	return ret->format == DISK_LOG_FORMAT ? 0 : PANDO_EFORMAT;
+	return ret->format >= 1 && ret->format <= DISK_LOG_FORMAT ? 0 : PANDO_EFORMAT;
 }
 
 static void header_encode(
@@ -90,7 +90,7 @@ static void header_encode(
 {
 	struct disk_segment_header h = {
 		.magic = DISK_LOG_MAGIC,
-		.format = DISK_LOG_FORMAT,
+		.format = log->format,
 		.life = life,
 		.segment_bytes = bytes,
 		.salt = salt,
@@ -212,6 +212,8 @@ int store_log_segment_begin_sized(struct store_log *log, uint64_t life, uint64_t
 	log->life = life;
 	log->salt = salt;
 	log->file_bytes = bytes;
+	log->closed = false;
+	log->mark_unsynced = false;
 	log->written = DISK_SEGMENT_HEADER_BYTES;
 	log->data_end = DISK_SEGMENT_HEADER_BYTES;
 	log->durable_offset = DISK_SEGMENT_HEADER_BYTES;
@@ -224,6 +226,7 @@ int store_log_segment_begin_sized(struct store_log *log, uint64_t life, uint64_t
 					.chain = log->at.chain,
 					.salt = salt,
 					.bytes = bytes,
+					.format = log->format,
 					.searched = UINT64_MAX,
 				});
 	return 0;

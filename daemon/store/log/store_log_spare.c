@@ -94,10 +94,12 @@ uint64_t store_log_room(struct store_log *log, uint32_t *ret_spares)
 	if (ret_spares != NULL)
 		*ret_spares = spares;
 	/* each segment needs a batch header, a mark (I3) and a gap beside the records */
-	uint64_t used = log->written + store_log_align(log->batch_len) + DISK_BATCH_HEADER_BYTES;
-	uint64_t rest = used < log->file_bytes ? log->file_bytes - used : 0;
+	uint64_t used = log->written + log->batch_len +
+			store_log_align(store_log_current_format(log), DISK_BATCH_HEADER_BYTES);
+	uint64_t rest = used < log->file_bytes && !log->closed ? log->file_bytes - used : 0;
 	return rest + spares * (log->segment_bytes - DISK_SEGMENT_HEADER_BYTES -
-				       2 * DISK_BATCH_HEADER_BYTES);
+				       DISK_BATCH_HEADER_BYTES -
+				       store_log_align(log->format, DISK_BATCH_HEADER_BYTES));
 }
 
 /* ---- recycling ---- */
