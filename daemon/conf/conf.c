@@ -570,6 +570,21 @@ static int finish_sessions(struct run_conf *conf, struct rt_err *ret_err)
 		(long)conf->max_session_timeout_ms, max_at != NULL ? max_at : "20 ticks");
 }
 
+static int finish_elections(const struct run_conf *conf, struct rt_err *ret_err)
+{
+	enum { HEARTBEATS_MIN = 3 }; /* or one late heartbeat would start an election */
+	if (conf->election_timeout_ms >= HEARTBEATS_MIN * conf->heartbeat_interval_ms)
+		return 0;
+	const char *election_at = run_conf_given_at(conf, "electionTimeoutMs");
+	const char *heartbeat_at = run_conf_given_at(conf, "heartbeatIntervalMs");
+	return rt_err_set(ret_err, PANDO_EINVAL,
+		"electionTimeoutMs=%ld (%s) must be at least %d times heartbeatIntervalMs=%ld (%s); "
+		"raise the first or lower the second",
+		(long)conf->election_timeout_ms, election_at != NULL ? election_at : "default",
+		HEARTBEATS_MIN, (long)conf->heartbeat_interval_ms,
+		heartbeat_at != NULL ? heartbeat_at : "default");
+}
+
 /* A size that has to be at least `least` because of another key's: raised to that, or an error when it was given. */
 static int size_for(const struct run_conf *conf, const char *name, int64_t *bytes, int64_t least,
 	const char *cause, int64_t cause_bytes, struct rt_buf *notices, struct rt_err *ret_err)
@@ -643,6 +658,7 @@ void run_conf_complete(struct run_conf *conf, struct run_conf_report *report)
 	struct rt_buf *notices = report->notices;
 	run_conf_finish_members(conf, report);
 	run_conf_passed(report, finish_sessions(conf, &report->why));
+	run_conf_passed(report, finish_elections(conf, &report->why));
 	finish_sizes(conf, report);
 	if (conf->listen_backlog <= 0)
 		conf->listen_backlog = 1024;

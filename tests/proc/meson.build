@@ -47,6 +47,20 @@ test('state-errors', debian_python,
   args: [files('test_state.py'), '--group', 'errors', '--module', faulty_disk.full_path()],
   env: proc_env, depends: [pandod_exe, faulty_disk], suite: ['fast', 'proc'], timeout: 600)
 
+# Wall clocks that jump, and slow links between members.
+timing_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()}
+timing_depends = [pandod_exe, pando_exe]
+foreach name : ['shifted_clock', 'detour']
+  module = shared_module(name, name + '.c', name_prefix: '', override_options: ['b_sanitize=none'],
+    dependencies: meson.get_compiler('c').find_library('dl', required: false), build_by_default: false)
+  timing_env += {'PANDO_' + name.to_upper(): module.full_path()}
+  timing_depends += module
+endforeach
+foreach name : ['clocks', 'timeouts']
+  test(name, debian_python, args: [files('test_' + name + '.py')], env: timing_env, depends: timing_depends,
+    suite: ['fast', 'proc'], timeout: 600)
+endforeach
+
 # The pando command.
 tool_env = environment({'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()})
 test('manual', debian_python, args: [files('test_manual.py')], env: tool_env, depends: [pandod_exe, pando_exe],

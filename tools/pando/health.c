@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_mem.h"
 
 enum { MEMBERS_MAX = 255 }; /* numbers of servers */
+enum { SKEW_WARN_MS = 1000 };
 
 static int64_t number(const struct four *f, const char *key)
 {
@@ -139,7 +140,7 @@ bool health_conflict(const struct health *h, char *ret, size_t size)
 	return false;
 }
 
-bool health_next_trouble(const struct health *h, int *at, char *ret, size_t size)
+static bool next_unwell(const struct health *h, int *at, char *ret, size_t size)
 {
 	const struct four *leader = leader_of(h->mntr, h->mntr_n);
 	if (leader == NULL)
@@ -164,6 +165,31 @@ bool health_next_trouble(const struct health *h, int *at, char *ret, size_t size
 	return false;
 }
 
+static bool next_skewed(const struct health *h, int *at, char *ret, size_t size)
+{
+	const struct four *leader = leader_of(h->mntr, h->mntr_n);
+	while (leader != NULL && *at <= 2 * MEMBERS_MAX + 1) {
+		int id = (*at)++ - (MEMBERS_MAX + 1);
+		int64_t ms =
+			of_member(leader, id, "skew_ms"); /* -1, which is no skew, if unknown */
+		if (ms > -SKEW_WARN_MS && ms < SKEW_WARN_MS)
+			continue;
+		snprintf(ret, size, "clock skew: server %d is %.0f s %s the leader", id,
+			(ms > 0 ? (double)ms : -(double)ms) / 1000, ms > 0 ? "ahead of" : "behind");
+		return true;
+	}
+	return false;
+}
+
+/* *at passes over the server ids twice. */
+bool health_next_trouble(const struct health *h, int *at, char *ret, size_t size)
+{
+	if (*at <= MEMBERS_MAX && next_unwell(h, at, ret, size))
+		return true;
+	*at = *at > MEMBERS_MAX ? *at : MEMBERS_MAX + 1;
+	return next_skewed(h, at, ret, size);
+}
+
 enum status health_status(const struct health *h)
 {
 	int serve = 0, at = 0;
@@ -174,5 +200,5 @@ enum status health_status(const struct health *h)
 		return NO_SERVER;
 	if (health_conflict(h, text, sizeof text))
 		return DEGRADED;
-	return serve < h->n || health_next_trouble(h, &at, text, sizeof text) ? DEGRADED : OK;
+	return serve < h->n || next_unwell(h, &at, text, sizeof text) ? DEGRADED : OK;
 }

@@ -36,7 +36,8 @@ void health_of_mntr(
 /* Whether the servers are not all of one ensemble, or a foreign one claims one of them; in words. */
 bool health_conflict(const struct health *h, char *ret, size_t size);
 
-/* A member that the leader knows and that is not well, in words; *at is 0 at first. False when there is none. */
+/* A member that the leader knows and that is not well, in words; *at is 0 at first. False when there is none. Clock
+ * skew is among these, but does not affect health_status. */
 bool health_next_trouble(const struct health *h, int *at, char *ret, size_t size);
 
 /* OK when every server serves and the leader has all members with it; DEGRADED when some server still serves, else
