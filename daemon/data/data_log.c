@@ -26,7 +26,7 @@ struct log_worker {
 	uint64_t padding_bytes;      /* of the log, as far as reported */
 	struct data_backlog fetches; /* struct log_fetch, the first of them is worked on */
 	bool recycling;     /* there may be segments to let go of, one between two flushes */
-	int64_t stop_by_ms; /* while there is no room */
+	int64_t stop_by_ms; /* from the first stall of a stop; 0 until then */
 	struct say_limiter slow_fsync, no_room, unreadable;
 	struct rt_err failure; /* code 0: none */
 };
@@ -94,9 +94,9 @@ static void wait_for_room(struct log_worker *t)
 	say_limited(&t->no_room, run_now_ms(), RUN_CONF_ERROR,
 		"write stall, the log needs free disk space: %s",
 		store_log_error(r->log)->text);
-	if (!atomic_load(&r->gauges.stopping))
+	if (t->stop_by_ms == 0 && atomic_load(&r->gauges.stopping))
 		t->stop_by_ms = run_now_ms() + STOP_PATIENCE_MS;
-	else if (run_now_ms() > t->stop_by_ms)
+	if (t->stop_by_ms != 0 && run_now_ms() > t->stop_by_ms)
 		rt_err_set(&t->failure, PANDO_ENOSPC,
 			"the disk is full; discarding the last writes, which were never acknowledged");
 	t->retry_ms = run_now_ms() + ROOM_RETRY_MS;
@@ -201,6 +201,8 @@ static int write_one(struct log_worker *t, uint64_t *inout_write)
 		rc = store_log_reset(r->log, reset->index, reset->term);
 	} else if (letter->kind == LOG_PERSIST) {
 		rc = append(t, (struct log_persist *)letter);
+	} else {
+		rc = store_log_flush(r->log); /* a stop waits for space like any write */
 	}
 	if (rc != 0)
 		return rc;

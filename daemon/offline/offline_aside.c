@@ -32,6 +32,20 @@ static char *aside_folder(const char *dir, int number)
 	return (char *)b.p;
 }
 
+/* So that a power loss keeps the order of the moves. 0, or -1 with errno set. */
+static int sync_move(const char *to_folder)
+{
+	const struct store_fs *fs = &store_fs_posix;
+	int dir = fs->ops->dir_open(fs->ctx, to_folder, false);
+	int rc = dir < 0 ? dir : fs->ops->dir_sync(fs->ctx, dir);
+	if (dir >= 0)
+		fs->ops->close(fs->ctx, dir);
+	if (rc == 0)
+		rc = store_file_sync_parents(to_folder);
+	errno = -rc;
+	return rc == 0 ? 0 : -1;
+}
+
 /* Into dir/aside-N, if it is there. */
 static int put_aside(const char *dir, const char *name, int number, int *inout_count)
 {
@@ -43,6 +57,8 @@ static int put_aside(const char *dir, const char *name, int number, int *inout_c
 			rc = -1;
 		if (rc == 0)
 			rc = rename(from, to);
+		if (rc == 0)
+			rc = sync_move(to_folder);
 		if (rc != 0)
 			fprintf(stderr, "pandod: cannot move %s to %s: %s\n", from, to,
 				strerror(errno));

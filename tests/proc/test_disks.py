@@ -128,6 +128,16 @@ def parents_are_synced(t):
                          "%r, %s: %r %r" % (parent, attempt, status, err))
 
 
+def quarantine_is_synced(t):
+    for directory in ("", "/aside-1"):
+        with t.server(BUSY) as s:
+            s.terminate()
+            faults = Faults(t, s.folder)
+            faults.set("sync /data%s$ %d" % (directory, errno.EIO))
+            status, _, err = run("--set-aside", s.data, env=faults.env)
+            t.ok(status == 1 and "Input/output error" in err, "%r: %r %r" % (directory, status, err))
+
+
 def no_size_is_not_full(t):
     with small_disk(0) as disk, t.server(BUSY, folder=disk) as s, s.client() as c:
         t.eq(os.statvfs(disk).f_blocks, 0, "the filesystem reports no size")
@@ -192,7 +202,7 @@ def main():
         tests = [no_size_is_not_full, full_btrfs]
     else:
         tests = [power_loss_garbles_a_block, entry_level_keeps_the_old_format, lone_writes_are_recycled,
-                 overwriting_needs_space, parents_are_synced]
+                 overwriting_needs_space, parents_are_synced, quarantine_is_synced]
     for test in tests:
         t.run(test.__name__.replace("_", " "), test)
     t.finish()
