@@ -168,7 +168,7 @@ def apart(t):
         e.wait_whole(e.others(late))
         late.start()
         for server in e:
-            wait_until(lambda server=server: "were begun apart, as two ensembles" in server.stderr(), "it to say so")
+            wait_until(lambda server=server: "belong to different ensembles" in server.stderr(), "it to say so")
         late.terminate()
         subprocess.run([late.path, "--set-aside", late.data], stdout=subprocess.PIPE, check=True)
         late.start()
@@ -298,7 +298,7 @@ def begin_anew(t):
             t.ok(c.err("get", "/owned") != 0, "its ephemeral node is gone")
             t.eq(c.must("get", "/kept")[0], b"on all", "what this server had")
             late.start()
-            wait_until(lambda: "were begun apart, as two ensembles" in left.stderr(), "the late one to be refused")
+            wait_until(lambda: "belong to different ensembles" in left.stderr(), "the late one to be refused")
             late.terminate()
             late.wipe()
             for server in burnt, late:
