@@ -30,6 +30,8 @@ static void look(struct node *n, bool now)
 		bool refuse = too_few(n);
 		now = now || refuse != m->refuse;
 		m->refuse = refuse;
+	} else {
+		m->others = 0; /* stale by the time this server leads again */
 	}
 	if (!now && n->now_ms < m->tell_ms)
 		return;
