@@ -1,5 +1,6 @@
 #include "daemon/admin/admin_standing.h"
 
+#include "daemon/admin/admin_members.h"
 #include "daemon/base/member.h"
 #include "daemon/os/os_say.h"
 
@@ -145,6 +146,7 @@ void standing_put_metrics(
 	put(out, "zk_pando_stalled_ms", (uint64_t)st->stalled_ms);
 	put(out, "zk_stale_sessions_expired", st->expired_sessions);
 	timing_put_metrics(st, out);
+	admin_members_metrics(st, out);
 	if (st->role == NODE_LEADER)
 		put_members(st, syncs, out);
 }
@@ -169,6 +171,7 @@ static void tell_role(struct standing_teller *t, const struct node_status *st)
 void standing_tell(struct standing_teller *t, const struct node_status *st, int64_t now_ms)
 {
 	tell_role(t, st);
+	admin_members_log(&t->members, st, now_ms);
 	timing_log(&t->timing, st, now_ms);
 	/* an election is over before anybody could read of it */
 	if (st->not_serving != t->why) {

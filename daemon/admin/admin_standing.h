@@ -4,6 +4,7 @@
 #define PANDO_RUN_STANDING_H
 
 #include "daemon/admin/admin_timing.h"
+#include "daemon/admin/admin_members.h"
 #include "daemon/node/node.h"
 #include "schema/runtime/rt_buf.h"
 
@@ -30,6 +31,7 @@ struct standing_teller {
 	int64_t why_ms;
 	uint32_t other;
 	int64_t behind_ms;
+	struct admin_members_logger members;
 	bool whole; /* its log was */
 	struct timing_logger timing;
 };

@@ -4,7 +4,7 @@ if build_date.returncode() != 0
 endif
 
 admin_deps = [conf_dep, node_dep, os_dep, server_dep]
-admin_lib = static_library('pando_admin', 'admin_metrics.c', 'admin_standing.c',
+admin_lib = static_library('pando_admin', 'admin_metrics.c', 'admin_members.c', 'admin_standing.c',
   'admin_timing.c', 'admin_words.c',
   c_args: '-DPANDO_BUILD_DATE="@0@"'.format(build_date.stdout().strip()),
   include_directories: root_inc, dependencies: admin_deps)

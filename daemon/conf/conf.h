@@ -95,6 +95,7 @@ struct run_conf {
 	bool standalone;       /* one server line is a server alone, which listens for no others */
 	bool read_only_mode;   /* readonlymode.enabled */
 	char *dynamic_file;
+	int64_t leader_priority;
 	int64_t init_limit; /* these two have no effect; the conf command echoes them */
 	int64_t sync_limit;
 
@@ -258,6 +259,16 @@ const struct run_conf_member *run_conf_self(const struct run_conf *conf);
  * whoever wrote it wanted to listen there, does not count. False when there is none. */
 bool run_conf_reach(
 	const struct run_conf *conf, uint32_t id, const struct member *m, struct rt_buf *out);
+
+/* Appends a member's line for dynamicConfigFile. This server's own line keeps a wildcard host, and
+ * its client address if the new one would conflict with clientPort. */
+void run_conf_print_dynamic_line(
+	const struct run_conf *conf, uint32_t id, struct rt_slice line, struct rt_buf *out);
+
+/* Atomically and durably replaces the contents of dynamicConfigFile, which must be set. Follows a
+ * symbolic link and keeps the mode. 0, PANDO_EACCES if it is not writable, or PANDO_EIO. */
+__attribute__((warn_unused_result)) int run_conf_save_dynamic(
+	const struct run_conf *conf, struct rt_slice text, struct rt_err *ret_err);
 
 /* The folder of the log: dataLogDir if given, else dataDir. */
 const char *run_conf_log_dir(const struct run_conf *conf);

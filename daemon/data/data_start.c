@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "daemon/data/data_members.h"
 #include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -38,6 +39,7 @@ struct recovery {
 	int64_t said_ms;
 	uint64_t entries;
 	struct feed_batch batch;
+	struct data_history history;
 };
 
 uint64_t start_count_nodes(const struct state *state)
@@ -103,13 +105,15 @@ _Static_assert(STORE_LOG_AHEAD <= STATE_EXPECT_MAX, "the node looks for all of t
 
 static void expect_records(void *arg, const struct rt_slice *payloads, uint32_t count)
 {
-	const struct recovery *v = arg;
+	struct recovery *v = arg;
+	data_history_next_batch(&v->history);
 	node_expect(v->data->node, payloads, count);
 }
 
 static int recover_record(void *arg, const struct store_log_record *record)
 {
 	struct recovery *v = arg;
+	data_history_add(&v->history, v->data->conf, record);
 	if (record->kind == DISK_RECORD_KIND_RESET)
 		node_recover_reset(v->data->node);
 	if (record->kind != DISK_RECORD_KIND_ENTRY)
@@ -242,32 +246,6 @@ int start_open_state(struct data *r, const struct store_log_ids *ids, struct sto
 	return rc;
 }
 
-/* Those that the configuration names, as the ensemble's first members. Has this server run alone, only its vote counts,
- * and the others get theirs when they have the tree. */
-static void first_members(const struct run_conf *conf, bool was_alone, struct rt_buf *out)
-{
-	struct raft_member members[NODE_MEMBERS_MAX];
-	struct rt_buf extras;
-	size_t at[NODE_MEMBERS_MAX + 1] = { 0 };
-	rt_buf_init(&extras, 1u << 20);
-	for (size_t i = 0; i < conf->member_count; i++) {
-		const struct run_conf_member *m = &conf->members[i];
-		struct disk_member_extra x = { .address = rt_slice_of(m->text, strlen(m->text)) };
-		size_t n = disk_member_extra_size(&x);
-		uint8_t *p = rt_buf_grow(&extras, n);
-		ASSERT(p != NULL); /* lines of a configuration are short */
-		struct rt_writer w = rt_writer_of(p, n);
-		disk_member_extra_encode(&w, &x);
-		at[i + 1] = extras.len;
-		bool votes = was_alone ? m->id == (uint32_t)conf->server_id : !m->observer;
-		members[i] = (struct raft_member){ .id = m->id, .votes = votes ? RAFT_VOTER : 0 };
-	}
-	for (size_t i = 0; i < conf->member_count; i++)
-		members[i].extra = rt_slice_of(extras.p + at[i], at[i + 1] - at[i]);
-	raft_members_encode(out, members, (uint32_t)conf->member_count, false);
-	rt_buf_done(&extras);
-}
-
 int start_set_aside(struct data *r, struct rt_err *inout_err)
 {
 	say(RUN_CONF_ERROR,
@@ -308,6 +286,45 @@ struct node_event start_event(const struct data *r)
 			tail->hard_state.mend_term } };
 }
 
+static void create_node(struct data *r, struct node_config *config,
+	const struct store_db_meta *meta, struct state *state)
+{
+	const struct run_conf *conf = r->conf;
+	struct rt_buf members, lines;
+	rt_buf_init(&members, 1u << 20);
+	rt_buf_init(&lines, 1u << 20);
+	int64_t members_zxid;
+	config->members = state_members(state, &members_zxid);
+	config->members_index = (uint64_t)members_zxid;
+	if (config->members.p == NULL && conf->member_count > 0) {
+		/* nobody in an ensemble is without a number */
+		data_first_members(conf, meta->found && meta->meta.server_id == 0, &members);
+		config->members = rt_slice_of(members.p, members.len);
+	}
+	data_server_lines(conf, &lines);
+	config->lines = rt_slice_of(lines.p, lines.len);
+	config->reconfig_enabled = conf->reconfig_enabled;
+	config->leader_priority = (uint32_t)conf->leader_priority;
+	r->node = node_new(config, state);
+	rt_buf_done(&members);
+	rt_buf_done(&lines);
+}
+
+/* Only its log tells that a server with an id has been standalone. */
+static void grow_if_standalone(struct data *r, const struct data_history *history)
+{
+	if (!start_has_others(r->conf) || state_members(node_state(r->node), NULL).p != NULL ||
+		!data_history_is_standalone(history, r->conf, &r->tail))
+		return;
+	struct rt_buf members;
+	rt_buf_init(&members, 1u << 20);
+	data_first_members(r->conf, true, &members);
+	node_recover_members(r->node, rt_slice_of(members.p, members.len));
+	rt_buf_done(&members);
+	say(RUN_CONF_INFO, "this server has been standalone; it is the only voter until the other "
+			   "members have caught up");
+}
+
 int start_recover(struct data *r, struct rt_err *ret_err)
 {
 	const struct run_conf *conf = r->conf;
@@ -345,19 +362,7 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 	config.level = meta.found ? meta.meta.level : 0;
 	config.wall_ms = meta.found ? meta.meta.time_ms : 0;
 	config.applied_term = meta.found ? meta.meta.applied_term : 0;
-	struct rt_buf members;
-	rt_buf_init(&members, 1u << 20);
-	int64_t members_zxid;
-	config.members = state_members(state, &members_zxid);
-	config.members_index = (uint64_t)members_zxid;
-	if (config.members.p == NULL && conf->member_count > 0) {
-		/* nobody in an ensemble is without a number */
-		bool was_alone = meta.found && meta.meta.server_id == 0;
-		first_members(conf, was_alone, &members);
-		config.members = rt_slice_of(members.p, members.len);
-	}
-	r->node = node_new(&config, state);
-	rt_buf_done(&members);
+	create_node(r, &config, &meta, state);
 	r->fold = store_fold_new();
 	r->ring = srv_ring_new((uint64_t)conf->watch_history_bytes, r->hash_seed,
 		(int64_t)node_applied_index(r->node));
@@ -369,8 +374,10 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 		rt_err_set(ret_err, rc, "%s (there is no state.db in %s, or an empty one)",
 			log_err.text, conf->data_dir);
 	}
-	if (rc == 0)
+	if (rc == 0) {
 		recovery_flush(&v);
+		grow_if_standalone(r, &v.history);
+	}
 	feed_done(&v.batch);
 	return rc != 0 ? rc : start_settle(r, meta.found, ret_err);
 }

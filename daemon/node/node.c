@@ -41,6 +41,7 @@ struct node *node_new(const struct node_config *config, struct state *state)
 	forward_init(n, rt_hash_u64(config->hash_seed, 1));
 	n->changes.asker = rt_hash_u64(config->hash_seed, 3) | 1;
 	rt_buf_init(&n->out, UINT32_MAX / 2);
+	files_note(n, config->server_id, config->lines);
 	return n;
 }
 
@@ -67,6 +68,7 @@ void node_free(struct node *n)
 	tail_drop(n);
 	forward_done(n);
 	members_done(n);
+	files_done(n);
 	raft_free(n->raft);
 	clock_done(&n->clock);
 	state_free(n->state);
@@ -171,6 +173,13 @@ int node_recover(struct node *n, uint64_t index, uint64_t term, struct rt_slice 
 }
 
 void node_recover_reset(struct node *n) { tail_drop(n); }
+
+void node_recover_members(struct node *n, struct rt_slice members)
+{
+	ASSERT(n->raft == NULL && n->first_members != NULL && n->config.members_index == 0);
+	rt_blob_unref(n->first_members);
+	n->first_members = rt_blob_new(members);
+}
 
 int node_recover_rest(
 	struct node *n, uint32_t max, bool *ret_more, struct feed_batch *fb, struct rt_err *ret_err)
@@ -301,6 +310,8 @@ static void step_received(struct node *n, const struct node_event *ev)
 	if (peer_header_decode(&r, &h) != 0 || h.from != ev->peer)
 		return;
 	if (h.kind < PEER_MESSAGE_FORWARD) {
+		if (n->leads && h.term == n->now.term && members_defer_resync(n, &h, r))
+			return;
 		/* it may depose this leader, and take entries back at once */
 		if (n->leads && h.term > n->now.term)
 			forward_capture(n);
@@ -326,6 +337,8 @@ static void step_received(struct node *n, const struct node_event *ev)
 		digest_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_RECONFIG || h.kind == PEER_MESSAGE_RECONFIG_CHECK)
 		members_receive_reconfig(n, &h, &r);
+	else if (h.kind == PEER_MESSAGE_PRIORITY)
+		priority_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_RECONFIGURED)
 		members_receive_reconfigured(n, &h, &r);
 }
@@ -505,6 +518,7 @@ static void step_tick(struct node *n)
 	probe_tick(n);
 	sessions_tick(n);
 	members_tick(n);
+	priority_tick(n);
 	room_tick(n);
 	digest_tick(n);
 }
@@ -566,6 +580,7 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		break;
 	case NODE_MET:
 		members_met(n, ev->peer, ev->folder_id, (uint32_t)ev->number);
+		files_note(n, ev->peer, ev->message);
 		break;
 	case NODE_RECONFIG:
 		members_ask(n, ev);
@@ -574,7 +589,7 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		room_note(n, ev->number != 0);
 		break;
 	case NODE_HAND_OVER:
-		raft_transfer(n->raft, 0);
+		priority_hand_over(n);
 		break;
 	}
 }
@@ -634,8 +649,10 @@ void node_effects(struct node *n, struct node_effects *ret)
 		.wants = raft.wants,
 		.want_count = raft.want_count,
 		.take = raft.take,
-		.members_changed = n->members_changed };
+		.members_changed = n->members_changed,
+		.save_members = n->files.save && members_settled(n) && !n->leaves };
 	n->members_changed = false;
+	n->files.save = n->files.save && !ret->save_members;
 	n->collected = true;
 }
 
@@ -780,13 +797,15 @@ static const char *why_not(const struct node *n)
 	if (n->now.installing || (n->now.state_bytes > 0 && n->now.has_leader))
 		return "this server is receiving a snapshot from the leader";
 	if (is_out(n))
-		return "this server was removed from the ensemble; stop it, or add it again with reconfig";
+		return "this server was removed from the ensemble; stop it, or add it again";
+	if (!n->now.has_leader && n->now.mending && n->now.members_index == 0)
+		return "this server has found its ensemble, but no leader has contacted it; if it is not a member "
+		       "yet, add it by reconfig, or restart all members with its server line";
 	if (!n->now.has_leader && n->now.mending)
 		return "this server's log is incomplete, and there is no leader to resync it from";
 	if (!n->now.has_leader && n->now.members_index == 0 && n->applied > 0)
 		return "there is no leader, and this server's log has no member list; if it used to be standalone, "
-		       "restart it with only its own server line and standaloneEnabled=no, "
-		       "and add the others with reconfig";
+		       "start it once more without server lines, and then with them";
 	if (!n->now.has_leader)
 		return "there is no leader: a quorum is unreachable, or an election is in progress";
 	if (!n->arrived)
@@ -869,6 +888,7 @@ void node_status(const struct node *n, struct node_status *ret)
 	bool votes;
 	status_members(n, ret, &votes);
 	ret->role = role_of(n, votes);
+	files_status(n, ret);
 	ret->members_index = raft.members_index;
 	claims_status(n, ret);
 }

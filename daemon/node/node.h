@@ -42,6 +42,9 @@ struct node_config {
 	 * them, those of the configuration. Copied. Null: this server is alone. */
 	struct rt_slice members;
 	uint64_t members_index; /* of the entry that named them; 0: none did */
+	struct rt_slice lines;  /* of the configuration, as server_line records; copied */
+	bool reconfig_enabled;  /* if not, the members follow the lines: see node_lines.h */
+	uint32_t leader_priority;
 	uint64_t applied_term;  /* of the state's last entry; 0 with a new state */
 	uint64_t
 		differs_index; /* what node_status said of this state in an earlier life; 0: nothing */
@@ -61,6 +64,8 @@ int node_recover(struct node *n, uint64_t index, uint64_t term, struct rt_slice 
 void node_expect(const struct node *n, const struct rt_slice *payloads, uint32_t count);
 /* The log was begun anew behind a state that came from another server: entries recovered until now count no more. */
 void node_recover_reset(struct node *n);
+/* Before START: replaces node_config.members, which came from the configuration. Copied. */
+void node_recover_members(struct node *n, struct rt_slice members);
 /* In place of START, where no leader will ever say what is committed: a log is looked at, or a new ensemble begins
  * from it. Applies up to max of the entries that wait for that word into fb, as if it had been given; *ret_more: some
  * are left. */
@@ -165,6 +170,7 @@ struct node_effects {
 	 * node_install or NODE_NOT_TAKEN. */
 	const struct raft_piece *take;
 	bool members_changed; /* see node_member_at */
+	bool save_members;    /* they are committed, and dynamicConfigFile should name them */
 };
 
 void node_step(struct node *n, const struct node_event *ev);
@@ -245,6 +251,24 @@ struct node_member {
 	bool measured; /* it has answered a probe lately, so the next two are current */
 	int64_t round_trip_ms;
 	int64_t skew_ms; /* its wall clock is at least this far ahead of this server's; negative: behind */
+	bool lines_differ; /* as in node_status; known to the leader only */
+};
+
+/* Why the members have not followed edited server lines yet. */
+enum node_lines_wait {
+	NODE_LINES_NO_WAIT,
+	NODE_LINES_DISAGREE,    /* that server's lines differ from another member's */
+	NODE_LINES_NO_MAJORITY, /* of the voters has been heard */
+	NODE_LINES_OUTDATED,    /* the lines are older than the last reconfig */
+	NODE_LINES_ID_ZERO,     /* needs a newer level */
+	NODE_LINES_CATCH_UP,    /* a majority of the new voters, such as that server, has to */
+	NODE_LINES_AGREED,      /* only for a few seconds to pass */
+	NODE_LINES_OLD_LEADER,  /* that server leads, and may be too old to follow edits */
+};
+
+struct node_lines_status {
+	enum node_lines_wait wait;
+	uint32_t server_id;
 };
 
 struct node_status {
@@ -289,6 +313,8 @@ struct node_status {
 	int64_t session_floor_ms;
 	int64_t clock_stepped_ms; /* sum of the steps of this server's wall clock since the start */
 	int64_t log_ahead_ms; /* how far the last applied timestamp is ahead of that clock; or 0 */
+	bool lines_differ; /* this server's configured lines do not match the member list */
+	struct node_lines_status lines;
 	uint32_t member_count;
 	struct node_member members[NODE_MEMBERS_MAX]; /* rising by number; this server too */
 };

@@ -9,6 +9,8 @@
  *     node_claims.c     whether another ensemble has this server as a member
  *     node_digest.c     whether the others' states are the same
  *     node_room.c       whether enough disks have room
+ *     node_files.c      how the members follow their configuration files
+ *     node_priority.c   which member should lead
  *     node_members.c    who belongs to the ensemble, and what clients want of that */
 #ifndef PANDO_NODE_INT_H
 #define PANDO_NODE_INT_H
@@ -103,6 +105,8 @@ struct node_change {
 	bool denied;             /* the client lacks permission: validate, but never propose */
 	bool told;               /* the leader knows of it, or works on it */
 	int64_t told_ms;         /* when that was; at first, when it was asked for */
+	uint32_t leader;         /* the request only asks for this leader; or MEMBER_ID_NONE */
+	bool transferring;       /* to that one, since this term */
 	bool answered;
 	bool sent; /* the answer, to another server, which asks again when it was lost */
 	int32_t err;
@@ -127,7 +131,13 @@ struct node_changes {
 	uint32_t met_count;
 };
 
+#define MEMBERS_LAG_MAX 1024u /* entries by which a member that has caught up may lag */
+
 void members_done(struct node *n);
+/* At the leader: whether that other member is responsive and has nearly the whole log. */
+bool members_has_caught_up(const struct node *n, uint32_t server_id);
+/* The newest level that a server's hello has named; 0 without a hello. */
+uint32_t members_level_of(const struct node *n, uint32_t server_id);
 /* Where it stands among the other members; member_count when it is none. */
 uint32_t members_place(const struct node *n, uint32_t server_id);
 /* A new entry names them. */
@@ -140,6 +150,8 @@ bool members_settled(const struct node *n);
  * first, so that no session sees /zookeeper/config empty. */
 bool members_accept_clients(const struct node *n);
 void members_met(struct node *n, uint32_t server_id, const uint8_t folder_id[16], uint32_t level);
+/* Whether a raft message has to be dropped for now. */
+bool members_defer_resync(const struct node *n, const struct peer_header *h, struct rt_reader body);
 void members_ask(struct node *n, const struct node_event *ev);
 void members_receive_reconfig(struct node *n, const struct peer_header *h, struct rt_reader *r);
 void members_receive_reconfigured(struct node *n, const struct peer_header *h, struct rt_reader *r);
@@ -156,6 +168,70 @@ struct node_claims {
 void claims_note(struct node *n, uint32_t server_id, bool with_quorum);
 /* Fills in what concerns other ensembles, and overrules the rest when this server has stopped. */
 void claims_status(const struct node *n, struct node_status *st);
+
+/* ---- node_files.c ---- */
+
+struct list;
+
+struct node_files {
+	struct node_file {
+		uint32_t server_id;
+		struct rt_blob *lines; /* server_line records; NULL for none */
+		bool differs;          /* from the member list */
+	} v[NODE_MEMBERS_MAX];
+	uint32_t count;
+	/* At the leader of that term: */
+	uint64_t term;
+	struct node_lines_status status;
+	int64_t plan_ms; /* when to compare the files again */
+	bool steady;     /* the files have called for a change, without a break, since: */
+	int64_t steady_since_ms;
+	/* The list that dynamicConfigFile was last checked against. */
+	uint64_t saved_index, saved_digest;
+	bool save; /* for the next effects */
+};
+
+/* That server, which may be this one, was started with these server lines. They are copied. */
+void files_note(struct node *n, uint32_t server_id, struct rt_slice lines);
+void files_done(struct node *n);
+/* There is a new member list. */
+void files_learn(struct node *n, const struct list *members);
+/* Records in `after` which files a reconfig makes outdated. */
+void files_note_reconfig(const struct node *n, const struct list *before, struct list *after);
+/* At a leader that could change the members now. True if it has proposed a change, or is preparing
+ * one: nobody else should be given a vote meanwhile. */
+bool files_follow(struct node *n, const struct list *members);
+void files_tick(struct node *n);
+/* Fills in what concerns the files; st->members must be there. */
+void files_status(const struct node *n, struct node_status *st);
+
+/* ---- node_priority.c ---- */
+
+struct node_priority {
+	uint64_t term;
+	/* As a follower: */
+	int64_t fit_since_ms;
+	int64_t send_ms;
+	uint32_t doublings; /* of the delay */
+	bool applied;       /* it has told a leader its priority, */
+	bool took_over;     /* and has campaigned since */
+	int64_t took_over_ms;
+	/* As the leader: */
+	struct node_applicant {
+		uint32_t server_id;
+		uint32_t priority;
+		int64_t heard_ms;
+	} applicants[NODE_MEMBERS_MAX]; /* by place among the members */
+	uint32_t transfers;             /* tried in this term */
+	int64_t transfer_ms;            /* no other before then */
+};
+
+/* A follower applies for leadership, and a leader transfers it, when that is due. */
+void priority_tick(struct node *n);
+/* The body of a PRIORITY. */
+void priority_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
+/* A leader that is about to stop transfers leadership, to the highest priority if it can. */
+void priority_hand_over(struct node *n);
 
 /* ---- node_digest.c ---- */
 
@@ -305,6 +381,8 @@ struct node {
 	uint64_t elections;
 	struct node_forward forward;
 	struct node_changes changes;
+	struct node_files files;
+	struct node_priority priority;
 	struct node_digests digests;
 	struct node_claims claims;
 	struct node_room room;

@@ -14,6 +14,7 @@
 #include "daemon/base/member.h"
 #include "daemon/base/properties.h"
 #include "daemon/node/node_int.h"
+#include "daemon/node/node_list.h"
 #include "daemon/server/srv.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
@@ -23,174 +24,16 @@
 #define TELL_MS 1000         /* so often it is told what it has not answered: both can be lost */
 #define GIVE_UP_MS 3000      /* without a leader: whoever asked should ask somebody else */
 #define ANSWERS_KEPT 16u     /* of changes, for servers that ask again in the same term */
-#define LAG_MAX 1024u        /* entries that a server may be behind when it gets its vote */
 #define CHECK_LEVEL 3u       /* from which a leader understands RECONFIG_CHECK */
-#define LINE_BYTES_MAX 1024u /* a server line with two host names of full length fits */
 
-/* ---- lists of members ---- */
-
-/* One that can be changed: extras stand in a buffer of its own. */
-struct list {
-	struct raft_member v[NODE_MEMBERS_MAX];
-	struct disk_member_extra extra[NODE_MEMBERS_MAX];
-	uint32_t count;
-	bool joint;
-	uint64_t
-		leaves; /* by place: voters that are no members any more when the change is through */
-	struct disk_change_made made[DISK_CHANGES_MADE_KEPT]; /* the newest last */
-	uint32_t made_count;
-};
-
-/* What stands behind the first member's extra. */
-static void read_made(struct list *l, struct rt_reader *r)
+static bool list_read(const struct node *n, struct list *ret)
 {
-	l->made_count = 0;
-	while (l->made_count < DISK_CHANGES_MADE_KEPT && rt_left(r) > 0 &&
-		disk_change_made_decode(r, &l->made[l->made_count]) == 0)
-		l->made_count++;
+	return list_decode(raft_members(n->raft), ret);
 }
 
 static bool same_wish(const struct disk_change_made *a, const struct disk_change_made *b)
 {
 	return a->asker == b->asker && a->number == b->number;
-}
-
-static bool was_made(const struct list *l, const struct disk_change_made *name)
-{
-	for (uint32_t i = 0; i < l->made_count; i++)
-		if (same_wish(&l->made[i], name))
-			return true;
-	return false;
-}
-
-static void note_made(struct list *l, const struct disk_change_made *name)
-{
-	if (l->made_count == DISK_CHANGES_MADE_KEPT)
-		memmove(&l->made[0], &l->made[1], --l->made_count * sizeof l->made[0]);
-	l->made[l->made_count++] = *name;
-}
-
-static bool list_read(const struct node *n, struct list *ret)
-{
-	struct disk_entry_members m;
-	struct rt_slice encoded = raft_members(n->raft);
-	struct rt_reader r = rt_reader_of(encoded.p, encoded.len);
-	if (disk_entry_members_decode(&r, &m) != 0 || m.members.count > (int32_t)NODE_MEMBERS_MAX)
-		return false;
-	struct rt_reader each = rt_reader_of_vec(m.members);
-	ret->joint = m.joint;
-	ret->count = ret->made_count = 0;
-	ret->leaves = 0;
-	for (int32_t i = 0; i < m.members.count; i++) {
-		struct disk_member one;
-		struct disk_member_extra *x = &ret->extra[ret->count];
-		if (disk_member_decode(&each, &one) != 0)
-			return false;
-		r = rt_reader_of(one.extra.p, one.extra.len);
-		if (disk_member_extra_decode(&r, x) != 0)
-			*x = (struct disk_member_extra){ 0 };
-		else if (i == 0)
-			read_made(ret, &r);
-		if (one.votes == RAFT_VOTER_OLD)
-			ret->leaves |= UINT64_C(1) << i;
-		ret->v[ret->count++] = (struct raft_member){ .id = one.server_id,
-			.votes = one.votes & RAFT_VOTER };
-	}
-	return true;
-}
-
-static uint32_t list_place(const struct list *l, uint32_t id)
-{
-	uint32_t i = 0;
-	while (i < l->count && l->v[i].id < id)
-		i++;
-	return i;
-}
-
-static bool list_has(const struct list *l, uint32_t id)
-{
-	uint32_t i = list_place(l, id);
-	return i < l->count && l->v[i].id == id;
-}
-
-static void list_remove(struct list *l, uint32_t id)
-{
-	uint32_t i = list_place(l, id);
-	if (!list_has(l, id))
-		return;
-	l->count--;
-	memmove(&l->v[i], &l->v[i + 1], (l->count - i) * sizeof l->v[0]);
-	memmove(&l->extra[i], &l->extra[i + 1], (l->count - i) * sizeof l->extra[0]);
-}
-
-/* False when there are too many. */
-static bool list_put(struct list *l, uint32_t id, uint8_t votes, struct rt_slice address)
-{
-	uint32_t i = list_place(l, id);
-	if (!list_has(l, id)) {
-		if (l->count == NODE_MEMBERS_MAX)
-			return false;
-		memmove(&l->v[i + 1], &l->v[i], (l->count - i) * sizeof l->v[0]);
-		memmove(&l->extra[i + 1], &l->extra[i], (l->count - i) * sizeof l->extra[0]);
-		l->count++;
-		l->extra[i] = (struct disk_member_extra){ 0 };
-	}
-	l->v[i] = (struct raft_member){ .id = id, .votes = votes };
-	l->extra[i].address = address;
-	return true;
-}
-
-/* Whether ZooKeeper's clients could not parse this line. If so, *ret is the corrected member. */
-static bool needs_completion(struct rt_slice line, struct member *ret)
-{
-	return member_parse(line, ret, NULL) == 0 && member_complete(ret);
-}
-
-/* Earlier versions logged such lines. They are corrected by a new entry rather than in apply, so
- * that members of different versions keep identical trees. */
-static bool list_needs_completion(const struct list *l)
-{
-	struct member m;
-	for (uint32_t i = 0; i < l->count; i++)
-		if (needs_completion(l->extra[i].address, &m))
-			return true;
-	return false;
-}
-
-static enum raft_answer list_propose(struct node *n, struct list *l)
-{
-	struct rt_buf b, line;
-	rt_buf_init(&b, UINT32_MAX / 4);
-	rt_buf_init(&line, LINE_BYTES_MAX);
-	size_t at[NODE_MEMBERS_MAX];
-	for (uint32_t i = 0; i < l->count; i++) {
-		struct disk_member_extra extra = l->extra[i];
-		struct member m;
-		if (needs_completion(extra.address, &m)) {
-			rt_buf_clear(&line);
-			member_print(&m, &line);
-			extra.address = rt_slice_of(line.p, line.len);
-		}
-		size_t bytes = disk_member_extra_size(&extra);
-		at[i] = b.len;
-		uint8_t *p = rt_buf_grow(&b, bytes);
-		ASSERT(p != NULL);
-		struct rt_writer w = rt_writer_of(p, bytes);
-		disk_member_extra_encode(&w, &extra);
-		for (uint32_t k = 0; i == 0 && k < l->made_count; k++) {
-			p = rt_buf_grow(&b, DISK_CHANGE_MADE_BYTES);
-			ASSERT(p != NULL);
-			w = rt_writer_of(p, DISK_CHANGE_MADE_BYTES);
-			disk_change_made_encode(&w, &l->made[k]);
-		}
-	}
-	for (uint32_t i = 0; i < l->count; i++)
-		l->v[i].extra =
-			rt_slice_of(b.p + at[i], (i + 1 < l->count ? at[i + 1] : b.len) - at[i]);
-	enum raft_answer a = raft_change(n->raft, l->v, l->count);
-	rt_buf_done(&b);
-	rt_buf_done(&line);
-	return a;
 }
 
 static bool is_observer(struct rt_slice address)
@@ -244,6 +87,7 @@ void members_learn(struct node *n)
 		return;
 	for (uint32_t i = 0; i < n->changes.met_count; i++)
 		compare_folder(n, &l, &n->changes.met[i]);
+	files_learn(n, &l);
 	n->voters = 0;
 	n->votes = false;
 	n->leaves = n->members_index != 0 && !list_has(&l, n->config.server_id);
@@ -304,6 +148,26 @@ void members_met(struct node *n, uint32_t server_id, const uint8_t folder_id[16]
 		compare_folder(n, &l, &c->met[i]);
 }
 
+/* C2: raft must not learn that a wiped member resyncs before the entry with its new directory has
+ * been appended. The resync could be committed without that entry, and after a crash everybody would
+ * refuse the member. It sends the message again. */
+bool members_defer_resync(const struct node *n, const struct peer_header *h, struct rt_reader body)
+{
+	if (h->kind != PEER_MESSAGE_APPENDED)
+		return false;
+	for (uint32_t i = 0; i < n->changes.met_count; i++) {
+		const struct node_folder *f = &n->changes.met[i];
+		if (f->server_id != h->from || f->listed_index != 0)
+			continue;
+		struct peer_appended m;
+		uint8_t listed[sizeof f->folder_id];
+		return peer_appended_decode(&body, &m) == 0 && m.mending != 0 &&
+		       is_known(f->folder_id) && node_folder_of(n, h->from, listed) &&
+		       memcmp(listed, f->folder_id, sizeof listed) != 0;
+	}
+	return false;
+}
+
 /* C2. True when the list has changed. */
 static bool put_folders(const struct node *n, struct list *l)
 {
@@ -342,15 +206,20 @@ static void raise_level(struct node *n)
 		n->level = MEMBER_ID_ZERO_LEVEL;
 }
 
+bool members_has_caught_up(const struct node *n, uint32_t server_id)
+{
+	struct raft_peer_status p;
+	return raft_peer_status(n->raft, server_id, &p) && !p.mending &&
+	       p.progress == RAFT_STREAMING && p.match + MEMBERS_LAG_MAX >= n->now.committed &&
+	       n->now_ms - p.heard_ms < n->now.election_ms;
+}
+
 /* C1. True when somebody is given a vote: one at a time, so that a majority is never made of newcomers. */
 static bool give_vote(const struct node *n, struct list *l)
 {
-	struct raft_peer_status p;
 	for (uint32_t i = 0; i < l->count; i++) {
 		if (l->v[i].votes || is_observer(l->extra[i].address) ||
-			!raft_peer_status(n->raft, l->v[i].id, &p) || p.mending ||
-			p.progress != RAFT_STREAMING || p.match + LAG_MAX < n->now.committed ||
-			n->now_ms - p.heard_ms >= LIMIT_ELECTION_MS)
+			!members_has_caught_up(n, l->v[i].id))
 			continue;
 		l->v[i].votes = RAFT_VOTER;
 		return true;
@@ -367,6 +236,20 @@ void members_done(struct node *n)
 	rt_free(n->changes.v);
 }
 
+/* "leader=ID", alone in the joining servers, asks for a leadership transfer. To ZooKeeper and to
+ * version 0.1.0 it is a malformed line. */
+static uint32_t requested_leader(const struct peer_reconfig *q)
+{
+	static const char prefix[] = "leader=";
+	const size_t skip = sizeof prefix - 1;
+	struct rt_slice text = q->joining_servers;
+	uint32_t id;
+	bool valid = q->leaving_servers.len == 0 && q->new_members.len == 0 && text.len > skip &&
+		     memcmp(text.p, prefix, skip) == 0 &&
+		     member_parse_id(rt_slice_of(text.p + skip, text.len - skip), &id);
+	return valid ? id : MEMBER_ID_NONE;
+}
+
 static struct node_change *change_add(struct node *n, const struct peer_reconfig *q)
 {
 	struct node_changes *c = &n->changes;
@@ -380,6 +263,7 @@ static struct node_change *change_add(struct node *n, const struct peer_reconfig
 	peer_reconfig_encode(&w, q);
 	struct node_change *x = &c->v[c->count++];
 	*x = (struct node_change){ .name = { q->asker, q->number },
+		.leader = requested_leader(q),
 		.request = rt_blob_new(rt_slice_of(p, bytes)) };
 	rt_free(p);
 	return x;
@@ -475,7 +359,7 @@ static bool join_all(struct list *l, const struct list *before, struct rt_slice 
 		copy[i] = text.p[i] == ',' ? '\n' : text.p[i];
 	struct properties reader;
 	struct property p;
-	properties_init(&reader, rt_slice_of(copy, text.len), LINE_BYTES_MAX);
+	properties_init(&reader, rt_slice_of(copy, text.len), LIST_LINE_BYTES);
 	bool good = rt_buf_reserve(lines, text.len); /* unescaping only shortens */
 	while (good && properties_next(&reader, &p))
 		good = p.error == PROPERTY_OK &&
@@ -574,8 +458,35 @@ static void propose_change(
 	} else if (!ids_are_usable(n, after, before)) {
 		answer(x, ZK_BAD_ARGUMENTS, 0);
 	} else {
-		note_made(after, &x->name);
-		x->told = list_propose(n, after) == RAFT_DONE;
+		list_add_record(after, &x->name);
+		files_note_reconfig(n, before, after);
+		x->told = list_propose(n->raft, after) == RAFT_DONE;
+	}
+}
+
+/* Success is noticed by answer_transfers, at the server that the client has asked. */
+static void begin_transfer(struct node *n, struct node_change *x, const struct list *members)
+{
+	if (!list_has(members, x->leader) || !members->v[list_place(members, x->leader)].votes)
+		answer(x, ZK_BAD_ARGUMENTS, 0);
+	else if (x->transferring || !members_has_caught_up(n, x->leader) ||
+		 raft_transfer(n->raft, x->leader) != RAFT_DONE)
+		answer(x, ZK_NEW_CONFIG_NO_QUORUM, 0); /* or raft has given up on it */
+	else
+		x->transferring = true;
+}
+
+/* Without asking the new leader, which may be too old to understand the request. */
+static void answer_transfers(struct node *n)
+{
+	for (size_t i = 0; i < n->changes.count; i++) {
+		struct node_change *x = &n->changes.v[i];
+		if (x->answered || x->leader == MEMBER_ID_NONE)
+			continue;
+		if (x->denied)
+			answer(x, ZK_NO_AUTH, 0);
+		else if (n->now.has_leader && n->now.leader == x->leader)
+			answer(x, ZK_OK, 0);
 	}
 }
 
@@ -587,7 +498,7 @@ static void begin_change(struct node *n, struct node_change *x, const struct lis
 	struct rt_reader r = rt_reader_of(x->request->bytes, x->request->len);
 	int rc = peer_reconfig_decode(&r, &q);
 	ASSERT(rc == 0); /* looked at when it came */
-	if (!x->denied && was_made(before, &x->name)) {
+	if (!x->denied && list_has_record(before, &x->name)) {
 		answer(x, ZK_OK, n->now.members_index); /* C3 */
 		return;
 	}
@@ -596,6 +507,10 @@ static void begin_change(struct node *n, struct node_change *x, const struct lis
 	(void)state_members(n->state, &version);
 	if (q.config_version != -1 && q.config_version != version) {
 		answer(x, ZK_BAD_VERSION, 0);
+		return;
+	}
+	if (x->leader != MEMBER_ID_NONE) {
+		begin_transfer(n, x, before);
 		return;
 	}
 	struct rt_buf lines;
@@ -615,12 +530,12 @@ static void send_answer(struct node *n, const struct node_change *x)
 	peer_reconfigured_encode(&w, &m);
 }
 
-static bool leader_can_check(const struct node *n)
+uint32_t members_level_of(const struct node *n, uint32_t server_id)
 {
 	for (uint32_t i = 0; i < n->changes.met_count; i++)
-		if (n->changes.met[i].server_id == n->now.leader)
-			return n->changes.met[i].level >= CHECK_LEVEL;
-	return false;
+		if (n->changes.met[i].server_id == server_id)
+			return n->changes.met[i].level;
+	return 0;
 }
 
 /* At a server that does not lead. */
@@ -637,7 +552,7 @@ static void tell_leader(struct node *n)
 				answer(x, ZK_CONNECTION_LOSS, 0);
 			continue;
 		}
-		if (x->denied && !leader_can_check(n)) {
+		if (x->denied && members_level_of(n, n->now.leader) < CHECK_LEVEL) {
 			answer(x, ZK_NO_AUTH, 0);
 			continue;
 		}
@@ -669,7 +584,7 @@ static void look_at_term(struct node *n)
 	c->term = n->now.term;
 	for (size_t i = c->count; i-- > 0;)
 		if (is_own(n, &c->v[i]))
-			c->v[i].told = false;
+			c->v[i].told = c->v[i].transferring = false;
 		else
 			change_remove(n, i);
 }
@@ -697,6 +612,8 @@ void members_tick(struct node *n)
 	struct list now;
 	struct node_changes *c = &n->changes;
 	look_at_term(n);
+	answer_transfers(n);
+	files_tick(n);
 	if (!n->leads) {
 		tell_leader(n);
 		return;
@@ -730,8 +647,9 @@ void members_tick(struct node *n)
 	if (now.count == 0 || now.extra[0].address.p == NULL)
 		return; /* a server alone, which no configuration names: its log is its own, and needs no list */
 	bool first = n->now.members_index == 0;
-	if (put_folders(n, &now) || first || list_needs_completion(&now) || give_vote(n, &now))
-		(void)list_propose(n, &now); /* whatever hinders it, the next tick tries again */
+	if (put_folders(n, &now) || first || list_needs_completion(&now) ||
+		(!files_follow(n, &now) && give_vote(n, &now)))
+		(void)list_propose(n->raft, &now); /* whatever hinders it, the next tick tries again */
 }
 
 void members_receive_reconfig(struct node *n, const struct peer_header *h, struct rt_reader *r)

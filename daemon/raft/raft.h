@@ -173,8 +173,9 @@ enum raft_answer raft_change(struct raft *r, const struct raft_member *members, 
 enum raft_answer raft_check_change(
 	const struct raft *r, const struct raft_member *members, uint32_t count);
 
-/* Hands leadership over to that voter, 0 for the one that has most. Proposals wait meanwhile; given up after an
- * election timeout. */
+/* Hands leadership over to that voter, or with RAFT_ANY_VOTER to the one that has most. Proposals wait meanwhile; given
+ * up after an election timeout. */
+#define RAFT_ANY_VOTER UINT32_MAX
 enum raft_answer raft_transfer(struct raft *r, uint32_t to);
 
 /* This server must not lead any more, whatever its log has: its state is not what the log makes of it. A leader hands

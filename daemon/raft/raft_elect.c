@@ -290,7 +290,7 @@ enum raft_answer raft_transfer(struct raft *r, uint32_t to)
 		bool able = (members_votes(members_now(r), p->id) & RAFT_VOTER) &&
 			    p->mending == 0 && p->progress == RAFT_STREAMING &&
 			    r->now_ms - p->heard_ms < r->timing.election_ms;
-		if (able && (to == 0 || to == p->id) && (best == NULL || p->match > best->match))
+		if (able && (to == RAFT_ANY_VOTER || to == p->id) && (best == NULL || p->match > best->match))
 			best = p;
 	}
 	if (best == NULL)

@@ -156,7 +156,7 @@ static bool leaves(struct raft *r)
 {
 	if (r->transferring)
 		return r->now_ms < r->transfer_ms;
-	return raft_transfer(r, 0) == RAFT_DONE;
+	return raft_transfer(r, RAFT_ANY_VOTER) == RAFT_DONE;
 }
 
 void lead_tick(struct raft *r)

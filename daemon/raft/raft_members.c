@@ -243,8 +243,8 @@ void members_committed(struct raft *r)
 		}
 		change_members(r, list, count, false);
 	} else if (!(members_votes(m, r->config.server_id) > 0) && !r->transferring) {
-		raft_transfer(
-			r, 0); /* 4.2.2: a leader that is no voter leads until that is committed */
+		/* 4.2.2: a leader that is no voter leads until that is committed */
+		raft_transfer(r, RAFT_ANY_VOTER);
 	}
 }
 

@@ -67,6 +67,8 @@ static void do_peer_effects(struct run *r, const struct node_effects *fx)
 	for (size_t i = 0; i < fx->message_count; i++)
 		send_message(r, &fx->messages[i]);
 	pr_flush(r->pr);
+	if (fx->save_members)
+		dynamic_save(r);
 }
 
 /* What follows from a turn's events. The messages first: a write waits for another server's disk, which gets it later
@@ -510,5 +512,6 @@ void *core_main(void *arg)
 	c.applying = false;
 	while (!data_core_finish(c.run->data_core))
 		read_letters(&c, wait_for_work(&c));
+	dynamic_stop(c.run);
 	return NULL;
 }

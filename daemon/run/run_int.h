@@ -109,6 +109,7 @@ struct run {
 	struct data_core *data_core;
 	struct pr *pr; /* the other servers; NULL for one whose configuration names none */
 	struct admit admit;
+	struct run_dynamic *dynamic; /* NULL until dynamicConfigFile is first rewritten */
 
 	struct run_mail core_mail;
 	struct run_mail log_mail;
@@ -169,6 +170,11 @@ void words_finish(struct run_io *io, struct io_gather *g);
 
 /* How this server stood when the core last looked. */
 void run_standing(struct run *r, struct node_status *ret);
+
+/* run_dynamic.c, for the core. Has a thread of its own write the current members to
+ * dynamicConfigFile, if there is one; dynamic_stop waits for that thread. */
+void dynamic_save(struct run *r);
+void dynamic_stop(struct run *r);
 
 /* run_auth.c */
 void auth_answer(struct run_io *io, const struct srv_auth *auth);

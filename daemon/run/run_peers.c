@@ -156,9 +156,10 @@ void peers_compare(struct run *r)
 			belongs = belongs || r->admit.dialled[k] == m->id;
 		if (!belongs)
 			say(RUN_CONF_WARN,
-				"%s: server.%u does not belong to the ensemble, which was begun without it; add it "
-				"with reconfig, or remove the line",
-				m->at, m->id);
+				"%s: server.%u does not belong to the ensemble yet; %s, or remove the line",
+				m->at, m->id,
+				r->conf->reconfig_enabled ? "add it with reconfig"
+							  : "restart all members with it");
 	}
 	for (uint32_t k = 0; k < r->admit.dialled_count; k++)
 		if (!has_line(r->conf, r->admit.dialled[k]))

@@ -76,7 +76,7 @@ static void take_step(struct world *w, enum step step, uint8_t how)
 		world_save(w, id, much % 4);
 		break;
 	case HAND_OVER:
-		raft_transfer(world_begin(w, id), much % (SERVERS + 1));
+		raft_transfer(world_begin(w, id), much % (SERVERS + 1) ?: RAFT_ANY_VOTER);
 		world_end(w, id);
 		break;
 	case STEPS:

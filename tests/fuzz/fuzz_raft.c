@@ -150,7 +150,7 @@ static void step(struct world *w, struct rt_reader *rd)
 		raft_disconnected(w->r, rt_get_u8(rd) % 7);
 		break;
 	case 6:
-		raft_transfer(w->r, rt_get_u8(rd) % 7);
+		raft_transfer(w->r, (uint32_t)(rt_get_u8(rd) % 7) ?: RAFT_ANY_VOTER);
 		break;
 	case 7:
 		state_taken(w, rt_get_u8(rd));

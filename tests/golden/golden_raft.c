@@ -348,7 +348,7 @@ static void change(struct scenario *s, const struct golden_line *l)
 	}
 	struct raft *r = world_begin(&s->w, id);
 	enum raft_answer a = rt_slice_is(golden_word(l, 0), "transfer")
-				     ? raft_transfer(r, n > 0 ? list[0].id : 0)
+				     ? raft_transfer(r, n > 0 ? list[0].id : RAFT_ANY_VOTER)
 				     : raft_change(r, list, n);
 	world_end(&s->w, id);
 	if (a != RAFT_DONE)

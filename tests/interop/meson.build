@@ -49,3 +49,6 @@ test('million', debian_python, args: [files('test_million.py')], env: tool_env, 
 # The pando command, with ZooKeeper as its server.
 test('tool-zookeeper', debian_python, args: [files('../proc/test_tool.py'), '--zookeeper'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 600)
+
+test('curator-moving', debian_python, args: [files('test_moving.py')], env: interop_env, depends: pandod_exe,
+  suite: ['fast', 'interop'], timeout: 600)

@@ -323,7 +323,7 @@ static void do_act(struct sim *s, enum act act)
 		if (act == ACT_HINT)
 			raft_disconnected(r, any(s, below(&s->acts, 2)));
 		else
-			raft_transfer(r, below(&s->acts, 2) ? any(s, true) : 0);
+			raft_transfer(r, below(&s->acts, 2) ? any(s, true) : RAFT_ANY_VOTER);
 		world_end(w, up);
 	}
 }

@@ -6,6 +6,7 @@
 #include "tools/pando/four.h"
 #include "tools/pando/groups.h"
 #include "tools/pando/health.h"
+#include "tools/pando/mismatch.h"
 #include "tools/pando/node.h"
 #include "tools/pando/top.h"
 #include "tools/pando/tree.h"
@@ -126,6 +127,17 @@ static void status_table(struct out *o, const struct health *h)
 		out_fmt(o, "%s\n", text);
 }
 
+static int warn_of_mismatch(struct app *a, const struct call *c, const struct health *h, int status)
+{
+	struct rt_buf text;
+	rt_buf_init(&text, 4096);
+	bool mismatch = mismatch_describe(h, &text);
+	if (mismatch)
+		app_warn(a, "%.*s", (int)text.len, (const char *)text.p);
+	rt_buf_done(&text);
+	return mismatch && status == OK && call_has(c, 'S') ? DEGRADED : status;
+}
+
 static int status(struct app *a, const struct call *c)
 {
 	struct health h;
@@ -141,7 +153,7 @@ static int status(struct app *a, const struct call *c)
 		status_table(o, &h);
 	}
 	if (r == OK)
-		r = health_status(&h);
+		r = warn_of_mismatch(a, c, &h, health_status(&h));
 	health_done(&h);
 	return r;
 }
@@ -255,6 +267,20 @@ static int ephemerals(struct app *a, const struct call *c)
 	return r != OK ? r : hidden;
 }
 
+static void explain_transfer(struct app *a, int status, int result, const char *id)
+{
+	if (result == PANDO_BAD_ARGUMENTS)
+		app_fail(a, status,
+			"server %s is not a voter (see `pando members`), or the leader is ZooKeeper "
+			"or pando 0.1.0, which cannot transfer leadership on request",
+			id);
+	else
+		app_fail(a, status,
+			"server %s did not take over: it is down or has not caught up; see `pando "
+			"status`",
+			id);
+}
+
 /* Who belongs to the ensemble; with options: who shall. */
 static int members(struct app *a, const struct call *c)
 {
@@ -271,12 +297,27 @@ static int members(struct app *a, const struct call *c)
 	bool change = m.joining != NULL || m.leaving != NULL || m.all != NULL;
 	if (m.all != NULL && (m.joining != NULL || m.leaving != NULL))
 		return app_fail(a, USAGE, "--all cannot be combined with --add or --remove");
+	const char *leader = call_value(c, 'L');
+	char transfer[16];
+	if (leader != NULL && change)
+		return app_fail(a, USAGE, "--leader cannot be combined with a membership change");
+	if (leader != NULL) {
+		size_t digits = strspn(leader, "0123456789");
+		if (digits == 0 || digits > 3 || leader[digits] != '\0')
+			return app_fail(a, USAGE, "--leader %s: expected a server id", leader);
+		snprintf(transfer, sizeof transfer, "leader=%.3s", leader);
+		m.joining = transfer;
+		change = true;
+	}
 	struct ask *k = ask_new();
 	int accepted = change ? pando_reconfig_async(a->main.client, &m, 0, ask_done, k)
 			      : pando_config_async(a->main.client, NULL, 0, ask_done, k);
 	k->quiet = true;
 	int r = ask_wait(a, k, accepted, "/zookeeper/config");
-	if (k->result == PANDO_BAD_ARGUMENTS)
+	if (leader != NULL &&
+		(k->result == PANDO_BAD_ARGUMENTS || k->result == PANDO_NEW_CONFIG_NO_QUORUM))
+		explain_transfer(a, r, k->result, leader);
+	else if (k->result == PANDO_BAD_ARGUMENTS)
 		app_fail(a, r,
 			"the server rejected this membership; expected "
 			"server.N=HOST:PORT[:PORT][:ROLE];CLIENTPORT, with unique ids and addresses");
@@ -304,6 +345,12 @@ static const struct opt members_opts[] = {
 	{ 'r', "remove", "N", "remove members by server id (comma-separated)" },
 	{ 'l', "all", "server.N=LINE,...", "replace the whole membership" },
 	{ 'v', "version", "VERSION", "only if the membership has this version" },
+	{ 'L', "leader", "ID", "transfer leadership to this voter" },
+	{ 0 },
+};
+
+static const struct opt status_opts[] = {
+	{ 'S', "strict", NULL, "also fail if a member's server lines differ from the member list" },
 	{ 0 },
 };
 
@@ -313,7 +360,7 @@ static const struct opt ephemerals_opts[] = {
 };
 
 static const struct cmd cmds[] = {
-	{ "status", "", "check the health of each server and of the ensemble", NULL, status,
+	{ "status", "", "check the health of each server and of the ensemble", status_opts, status,
 		CMD_OFFLINE },
 	{ "top", "", "live view of servers, request rates and the busiest clients", top_opts, top,
 		CMD_OFFLINE },

@@ -1,0 +1,104 @@
+#include "daemon/admin/admin_members.h"
+
+#include "daemon/os/os_say.h"
+#include "schema/runtime/rt_hash.h"
+
+#define LOG_AFTER_MS 2000
+#define LOG_EVERY_MS 60000
+#define TEXT_BYTES 4096
+
+static void put_wait(const struct node_lines_status *s, struct rt_buf *out)
+{
+	switch (s->wait) {
+	case NODE_LINES_NO_WAIT:
+		break;
+	case NODE_LINES_DISAGREE:
+		rt_buf_fmt(out,
+			"server %u runs with different server lines than another member; restart it "
+			"with the same lines, or stop it if it is being removed",
+			s->server_id);
+		break;
+	case NODE_LINES_NO_MAJORITY:
+		rt_buf_str(
+			out, "fewer than a majority of the voters run with the new server lines");
+		break;
+	case NODE_LINES_OUTDATED:
+		rt_buf_str(out,
+			"the server lines have not been edited since the last reconfig; copy the lines "
+			"from `pando members` and restart each member");
+		break;
+	case NODE_LINES_ID_ZERO:
+		rt_buf_str(out, "server.0 needs feature version 3; upgrade all members first");
+		break;
+	case NODE_LINES_CATCH_UP:
+		rt_buf_fmt(out,
+			"a majority of the new voters has to catch up first; server %u has not; start "
+			"it with the same server lines",
+			s->server_id);
+		break;
+	case NODE_LINES_AGREED:
+		rt_buf_str(out,
+			"the members agree on the new server lines; the change follows in a "
+			"few seconds");
+		break;
+	case NODE_LINES_OLD_LEADER:
+		rt_buf_fmt(out,
+			"the leader, server %u, may run version 0.1.0, which ignores edited server "
+			"lines; upgrade it",
+			s->server_id);
+		break;
+	}
+}
+
+void admin_members_metrics(const struct node_status *st, struct rt_buf *out)
+{
+	rt_buf_fmt(out, "zk_pando_lines_differ\t%d\n", st->lines_differ);
+	for (uint32_t i = 0; st->role == NODE_LEADER && i < st->member_count; i++)
+		if (st->members[i].server_id != st->leader)
+			rt_buf_fmt(out, "zk_pando_member_%u_lines_differ\t%d\n",
+				st->members[i].server_id, st->members[i].lines_differ);
+	if (st->lines.wait == NODE_LINES_NO_WAIT)
+		return;
+	rt_buf_str(out, "zk_pando_lines_wait\t");
+	put_wait(&st->lines, out);
+	rt_buf_char(out, '\n');
+}
+
+static void log_roster(struct admin_members_logger *logger, const struct node_status *st)
+{
+	uint64_t roster = 1;
+	for (uint32_t i = 0; i < st->member_count; i++)
+		roster = rt_hash_u64(
+			(uint64_t)st->members[i].server_id << 1 | st->members[i].votes, roster);
+	bool changed = logger->roster != 0 && logger->roster != roster;
+	logger->roster = roster;
+	if (!changed)
+		return;
+	struct rt_buf text;
+	rt_buf_init(&text, TEXT_BYTES);
+	for (uint32_t i = 0; i < st->member_count; i++)
+		rt_buf_fmt(&text, "%s%u%s", i > 0 ? ", " : "", st->members[i].server_id,
+			st->members[i].votes ? "" : " (no vote)");
+	say(RUN_CONF_INFO, "the members are changing to %.*s", (int)text.len, (const char *)text.p);
+	rt_buf_done(&text);
+}
+
+void admin_members_log(
+	struct admin_members_logger *logger, const struct node_status *st, int64_t now_ms)
+{
+	log_roster(logger, st);
+	if (st->lines.wait != logger->lines.wait ||
+		st->lines.server_id != logger->lines.server_id) {
+		logger->lines = st->lines;
+		logger->lines_ms = now_ms + LOG_AFTER_MS;
+	}
+	if (st->lines.wait == NODE_LINES_NO_WAIT || st->lines.wait == NODE_LINES_AGREED ||
+		now_ms < logger->lines_ms)
+		return;
+	logger->lines_ms = now_ms + LOG_EVERY_MS;
+	struct rt_buf text;
+	rt_buf_init(&text, TEXT_BYTES);
+	put_wait(&st->lines, &text);
+	say(RUN_CONF_WARN, "membership change pending: %.*s", (int)text.len, (const char *)text.p);
+	rt_buf_done(&text);
+}
