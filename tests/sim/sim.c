@@ -139,7 +139,7 @@ static void panicked(const char *file, int line, const char *what)
 
 static void crashed(int signal) { panicked(__FILE__, __LINE__, "memory that is not there"); }
 
-static void run_until(struct sim *sim, int64_t end_us)
+void sim_run_until(struct sim *sim, int64_t end_us)
 {
 	while (sim->queue.count > 0 && sim->queue.v[0]->key >> SIM_ORDER_BITS <= end_us) {
 		struct rt_heap_item *first = sim->queue.v[0];
@@ -170,6 +170,7 @@ static struct sim *sim_new(
 	if (timeline != NULL)
 		timeline_begin(sim);
 	plan_draw(sim);
+	edits_init(sim);
 	check_init(sim);
 	net_init(sim);
 	for (uint32_t id = 1; id <= sim->plan.servers; id++)
@@ -254,11 +255,12 @@ static void demand_progress(struct sim *sim)
 		if (sim_is_set(&s->disk) && sim_time_of(&s->disk) > awake_us)
 			awake_us = sim_time_of(&s->disk);
 	}
-	run_until(sim, awake_us + 3 * SECOND);
+	sim_run_until(sim, awake_us + 3 * SECOND);
+	edits_finish(sim);
 	while (sim->ops.careless && !operator_settles(sim)) {
 		if (sim->now_us > awake_us + PROGRESS_US)
 			sim_fail(sim, "the servers do not become one ensemble, though all is well");
-		run_until(sim, sim->now_us + SECOND);
+		sim_run_until(sim, sim->now_us + SECOND);
 	}
 	uint32_t members = server_members(sim), id = 0;
 	if (members == 0)
@@ -277,21 +279,21 @@ static void demand_progress(struct sim *sim)
 		answered[i] = c->answered;
 	}
 	int64_t healed_us = sim->check.healed_us = sim->now_us;
-	run_until(sim, healed_us + CALM_US);
+	sim_run_until(sim, healed_us + CALM_US);
 	while (owes(sim, answered, healed_us, what)) {
 		if (sim->now_us >= healed_us + PROGRESS_US)
 			sim_fail(sim, "%s", what);
-		run_until(sim, sim->now_us + SECOND);
+		sim_run_until(sim, sim->now_us + SECOND);
 	}
 	for (uint32_t i = 0; i < sim->plan.clients; i++)
 		client_die(&sim->clients[i]);
-	run_until(sim, sim->now_us + SECOND);
+	sim_run_until(sim, sim->now_us + SECOND);
 	if (server_leader(sim) == NULL)
 		sim_fail(sim, "nobody leads any more, though all is well");
 	/* an entry may just be on its way */
 	int64_t end_us = sim->now_us + SECOND;
 	while ((id = who_is_behind(sim)) != 0 && sim->now_us < end_us)
-		run_until(sim, sim->now_us + 10 * MS);
+		sim_run_until(sim, sim->now_us + 10 * MS);
 	if (id != 0)
 		sim_fail(sim, "server %u has applied %llu entries of %llu, though all is well", id,
 			(unsigned long long)node_applied_index(sim->servers[id].p->node),
@@ -300,7 +302,7 @@ static void demand_progress(struct sim *sim)
 
 struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts;
-	uint64_t stalls, joins, second_trees, strays, fenced_off, refused, modelled, masks;
+	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
 	uint64_t runs, steps, terms, entries, reads, writes, syncs, events, expired, faults;
 	int64_t us;
 	uint64_t hash;
@@ -330,6 +332,7 @@ static void add(struct totals *t, const struct sim *sim)
 	t->stalls += sim->check.stalls;
 	t->second_trees += sim->check.second_trees;
 	t->joins += sim->check.joins;
+	t->rollouts += sim->check.rollouts;
 	t->strays += sim->check.strays;
 	t->fenced_off += sim->check.fenced_off;
 	t->refused += sim->check.refused;
@@ -349,10 +352,10 @@ static void have_bad_time(struct sim *sim)
 	int64_t end_us = sim->now_us + sim->plan.faults_us;
 	sim->check.healed_us = 0;
 	if (!sim->ops.careless) /* else things go wrong during bootstrap, too */
-		run_until(sim, sim->now_us + 2 * SECOND);
+		sim_run_until(sim, sim->now_us + 2 * SECOND);
 	while (sim->now_us < end_us && goes_wrong(sim)) {
 		int64_t pause_us = plan_act(sim);
-		run_until(sim, sim->now_us + pause_us);
+		sim_run_until(sim, sim->now_us + pause_us);
 	}
 	demand_progress(sim);
 }
@@ -403,6 +406,7 @@ static void tell(const struct totals *t)
 		{ t->writes, "writes" },
 		{ t->refused, "refused on full disks" },
 		{ t->stalls, "write stalls" },
+		{ t->rollouts, "rollouts of edited server lines" },
 		{ t->reads, "reads" },
 		{ t->syncs, "syncs" },
 		{ t->modelled, "replies checked by the model" },

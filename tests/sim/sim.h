@@ -3,6 +3,7 @@
  *     sim.c          the queue of what happens when; a run: faults, then healing, then what must be true
  *     sim_faults.c   what goes wrong, and how much of it in this run
  *     sim_operator.c what people do to servers, and that there is one tree all the same
+ *     sim_edits.c    an operator who edits server lines
  *     sim_server.c   servers (tests/lib/inproc.h): when each of their threads has its turn
  *     sim_data.c     their data folders
  *     sim_net.c      what lies between servers, and between them and the clients
@@ -53,6 +54,8 @@ struct sim_event {
 /* Events of the same moment happen in the order in which they were set; one that is set again moves. */
 void sim_at(struct sim *sim, struct sim_event *event, int64_t at_us);
 void sim_after(struct sim *sim, struct sim_event *event, int64_t delay_us);
+/* Runs all events up to that time. Not from within an event. */
+void sim_run_until(struct sim *sim, int64_t end_us);
 void sim_cancel(struct sim *sim, struct sim_event *event);
 static inline bool sim_is_set(const struct sim_event *event)
 {
@@ -132,8 +135,8 @@ bool server_in_contact(const struct sim_server *s);
 
 void data_new(struct sim_server *s);
 void data_free(struct sim_server *s);
-/* The server lines of its configuration, as a mask; while its process does not run. */
-void data_configure(struct sim_server *s, uint32_t servers);
+/* The server lines of its configuration, as masks; while its process does not run. */
+void data_configure(struct sim_server *s, uint32_t servers, uint32_t observers);
 
 /* A process's life. data_open reads log and state file back and sets s->admit up; false: not now. data_meet until it
  * has an ensemble; data_start hands the node to s->p, for inproc_start. data_end is the last that a server does which
@@ -369,7 +372,7 @@ struct sim_check {
 	uint64_t locks, fenced_off, refused;
 	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;
 	uint64_t unharmed, broken; /* disks */
-	uint64_t stalls, joins, second_trees;
+	uint64_t stalls, joins, rollouts, second_trees;
 	uint64_t crashes, cuts, strays;
 	uint64_t masks; /* a bit for each way in which the six links of three servers were cut */
 };
@@ -507,6 +510,35 @@ void plan_committed(struct sim *sim);
 /* Everything is mended. */
 void plan_heal(struct sim *sim);
 
+/* ---- sim_edits.c ---- */
+
+struct sim_roster {
+	uint32_t members, observers; /* masks; observers are members too */
+};
+
+struct sim_edits {
+	struct rt_rand rand;
+	bool enabled;    /* in this run, instead of reconfig */
+	bool priorities; /* servers have a leaderPriority */
+	bool bootstrapped, rolling, abandons;
+	struct sim_roster now, next;
+	uint32_t edited; /* servers whose file says `next`, or that have been stopped for it */
+	struct sim_event step;
+};
+
+/* After plan_draw. */
+void edits_init(struct sim *sim);
+/* Gives a server that does not run the lines that the operator has written for it. */
+void edits_configure(struct sim_server *s);
+/* Whether the operator keeps it stopped. */
+bool edits_is_retired(const struct sim_server *s);
+/* Begins a rollout, unless one is under way. */
+void edits_begin(struct sim *sim);
+/* For each committed entry_members. */
+void edits_check(struct sim *sim, struct rt_slice members);
+/* When all is mended: completes or reverts the rollout, and waits until the members match. */
+void edits_finish(struct sim *sim);
+
 struct sim {
 	uint64_t seed;
 	const struct sim_part *part;
@@ -520,6 +552,7 @@ struct sim {
 	uint64_t steps;
 	struct rt_rand faults, net, disk, turns, load;
 	struct sim_plan plan;
+	struct sim_edits edits;
 	struct sim_operator ops;
 	struct sim_server servers[SIM_SERVERS + 1];
 	struct sim_link links[SIM_SERVERS + 1][SIM_SERVERS + 1];

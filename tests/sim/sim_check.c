@@ -94,6 +94,9 @@ void check_applies(struct sim_server *s, const struct raft_entry *e)
 		return;
 	note_request(entry_at(k, e->index), e->payload);
 	model_apply(&k->model, (int64_t)e->index, e->payload);
+	if (e->payload.p[0] == DISK_ENTRY_KIND_MEMBERS)
+		edits_check(s->sim, rt_slice_of(e->payload.p + DISK_ENTRY_HEADER_BYTES,
+					    e->payload.len - DISK_ENTRY_HEADER_BYTES));
 }
 
 /* ---- what entries do ---- */

@@ -298,7 +298,7 @@ void data_store_turn(struct sim_server *s)
 
 /* ---- life ---- */
 
-void data_configure(struct sim_server *s, uint32_t servers)
+void data_configure(struct sim_server *s, uint32_t servers, uint32_t observers)
 {
 	struct run_conf *c = &s->data->conf;
 	for (size_t i = 0; i < c->member_count; i++)
@@ -308,9 +308,11 @@ void data_configure(struct sim_server *s, uint32_t servers)
 	c->members = calloc(SIM_SERVERS, sizeof *c->members);
 	for (uint32_t id = 1; id <= SIM_SERVERS; id++) {
 		char line[64];
+		bool observer = observers >> id & 1;
 		if (servers >> id & 1)
 			c->members[c->member_count++] = (struct run_conf_member){ .id = id,
-				.text = strdup((const char *)plan_member(line, id, false).p) };
+				.observer = observer,
+				.text = strdup((const char *)plan_member(line, id, observer).p) };
 	}
 }
 
@@ -325,7 +327,11 @@ static void configure(struct sim_data *d)
 	c->server_id = s->id;
 	c->peer_port = 2888;
 	c->bootstrap_wait_ms = s->sim->ops.wait_ms;
-	c->db_autocreate = s->sim->ops.autocreate;
+	/* a rollout's newcomers may be a majority of their lines, and cut off from all members */
+	bool newcomer = s->sim->edits.enabled && s->id > s->sim->plan.founders;
+	c->db_autocreate = s->sim->ops.autocreate && !newcomer;
+	c->reconfig_enabled = !s->sim->edits.enabled;
+	c->leader_priority = s->sim->edits.priorities ? s->id / 2 : 0;
 	c->tick_time_ms = 1000;
 	c->log_segment_bytes = SEGMENT_BYTES;
 	c->log_retain_bytes = sim_draw(r, 8) * SEGMENT_BYTES;

@@ -154,8 +154,9 @@ static bool mends(const struct sim_server *s)
 static bool anybody_mends(const struct sim *sim)
 {
 	for (uint32_t id = 1; id <= sim->plan.servers; id++)
-		if (sim->servers[id].p != NULL ? mends(&sim->servers[id])
-					       : id <= sim->plan.founders)
+		if (!edits_is_retired(&sim->servers[id]) &&
+			(sim->servers[id].p != NULL ? mends(&sim->servers[id])
+						    : id <= sim->plan.founders))
 			return true;
 	return false;
 }
@@ -343,7 +344,10 @@ static void act(struct sim *sim, enum fault fault)
 		sim_after(sim, &s->start, some_us / 5);
 		break;
 	case FAULT_CHANGE:
-		change(sim, s);
+		if (!sim->edits.enabled)
+			change(sim, s);
+		else if (!anybody_mends(sim))
+			edits_begin(sim);
 		break;
 	case FAULT_DAMAGE:
 		damage(sim, s);

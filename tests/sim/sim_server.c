@@ -369,16 +369,20 @@ void server_init(struct sim *sim, uint32_t id)
 void server_name_all(struct sim_server *s)
 {
 	uint32_t servers = 0;
+	if (s->sim->edits.enabled) {
+		edits_configure(s);
+		return;
+	}
 	for (uint32_t id = 1; id <= s->sim->plan.servers; id++)
 		if (id <= s->sim->plan.founders || s->sim->servers[id].p != NULL)
 			servers |= 1u << id;
-	data_configure(s, servers);
+	data_configure(s, servers, 0);
 }
 
 void server_start(struct sim_server *s)
 {
 	struct sim *sim = s->sim;
-	if (s->runs)
+	if (s->runs || edits_is_retired(s))
 		return;
 	sim_cancel(sim, &s->start);
 	sim_say(sim, "server %u starts", s->id);
