@@ -265,7 +265,8 @@ struct data_due data_due(struct sim_server *s)
 static void ends(struct sim_data *d, const struct rt_err *err)
 {
 	bool rotten = err->code == PANDO_ECORRUPT && d->doubtful;
-	if (!rotten && (err->code != PANDO_EIO || d->disk.fail_at == 0))
+	bool gives_up = err->code == PANDO_ENOSPC && atomic_load(&d->data.gauges.stopping);
+	if (!rotten && !gives_up && (err->code != PANDO_EIO || d->disk.fail_at == 0))
 		sim_fail(d->s->sim, "server %u ends by itself: %d, %s", d->s->id, err->code,
 			err->text);
 	sim_say(d->s->sim, "server %u: %s", d->s->id, err->text);

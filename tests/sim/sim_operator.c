@@ -58,6 +58,8 @@ static void run_grow(struct sim *sim, struct sim_event *event)
 	if (ready == sim->plan.servers) {
 		sim->voters_min = ready;
 		sim_cancel(sim, event);
+		if (sim_draw(&sim->turns, 2))
+			operator_outage(sim, &sim->servers[1]);
 	} else if (ready == st.member_count) {
 		plan_ask(sim, l, st.member_count + 1, PLAN_VOTES);
 	}
@@ -104,6 +106,8 @@ void operator_outage(struct sim *sim, struct sim_server *wiped)
 {
 	struct rt_rand *r = &sim->faults;
 	bool others_stop = sim_draw(r, 3) != 0;
+	if (sim->plan.founders == 1 && sim_draw(r, 4) != 0)
+		wiped = &sim->servers[1]; /* whose file names only itself */
 	server_crash(wiped, SIM_KILLED);
 	operator_wipe(wiped);
 	for (uint32_t id = 1; id <= sim->plan.servers; id++) {

@@ -1,58 +1,5 @@
 /* A node among others: what it says to them, and does on what they say. */
-#include "tests/unit/unit.h"
-
-#include "daemon/node/node.h"
-#include "schema/peer_gen.h"
-#include "tests/lib/make.h"
-#include "tests/lib/one_node.h"
-
-static const uint8_t ensemble_id[16] = { 9 };
-
-/* What that server says to this one; the body stands behind it already. */
-static uint32_t speaker = 1;
-
-static void say(uint8_t kind, uint64_t term, uint8_t *bytes, const struct rt_writer *body)
-{
-	struct peer_header h = { .kind = kind, .from = speaker, .to = 2, .term = term };
-	memcpy(h.ensemble_id, ensemble_id, sizeof h.ensemble_id);
-	struct rt_writer w = rt_writer_of(bytes, PEER_HEADER_BYTES);
-	peer_header_encode(&w, &h);
-	step((struct node_event){ .kind = NODE_RECEIVED,
-		.peer = speaker,
-		.message = { bytes, (uint32_t)(body->p - bytes) } });
-}
-
-static void say_voted(bool pre, uint64_t term)
-{
-	uint8_t bytes[200];
-	struct rt_writer w =
-		rt_writer_of(bytes + PEER_HEADER_BYTES, sizeof bytes - PEER_HEADER_BYTES);
-	peer_voted_encode(&w, &(struct peer_voted){ .pre = pre, .granted = true });
-	say(PEER_MESSAGE_VOTED, term, bytes, &w);
-}
-
-static void say_digest(uint32_t server, uint64_t index, uint64_t digest)
-{
-	uint8_t bytes[200];
-	struct rt_writer w =
-		rt_writer_of(bytes + PEER_HEADER_BYTES, sizeof bytes - PEER_HEADER_BYTES);
-	peer_digest_encode(&w, &(struct peer_digest){ index, digest });
-	speaker = server;
-	say(PEER_MESSAGE_DIGEST, 1, bytes, &w);
-	speaker = 1;
-}
-
-/* Server 1 has all up to there. */
-static void say_has(uint64_t term, uint64_t index)
-{
-	uint8_t bytes[200];
-	struct rt_writer w =
-		rt_writer_of(bytes + PEER_HEADER_BYTES, sizeof bytes - PEER_HEADER_BYTES);
-	peer_appended_encode(&w, &(struct peer_appended){ .prev_index = index, .index = index });
-	say(PEER_MESSAGE_APPENDED, term, bytes, &w);
-}
-
-static void say_appended(uint64_t term) { say_has(term, 0); }
+#include "tests/unit/node_ensemble.h"
 
 static struct node_member first_member(void)
 {
@@ -61,31 +8,6 @@ static struct node_member first_member(void)
 	ck_assert_int_eq(st.role, NODE_LEADER);
 	ck_assert_uint_eq(st.members[0].server_id, 1);
 	return st.members[0];
-}
-
-/* So many servers from 1 on, who vote: an encoded entry_members. */
-static struct rt_slice voters(uint8_t count)
-{
-	static uint8_t entry[300];
-	uint8_t bytes[200];
-	struct rt_writer w = rt_writer_of(bytes, sizeof bytes);
-	for (uint32_t id = 1; id <= count; id++)
-		disk_member_encode(&w, &(struct disk_member){ .server_id = id, .votes = 1 });
-	struct disk_entry_members m = { .members = { bytes, (uint32_t)(w.p - bytes), count } };
-	w = rt_writer_of(entry, sizeof entry);
-	disk_entry_members_encode(&w, &m);
-	return rt_slice_of(entry, (size_t)(w.p - entry));
-}
-
-static struct rt_slice three(void) { return voters(3); }
-
-/* This server, 2, is one of them. */
-static void join_three(void)
-{
-	node_free(n);
-	n = node_new(&(struct node_config){ .server_id = 2, .tick_ms = TICK, .members = three() },
-		state_new(5));
-	step((struct node_event){ .kind = NODE_START, .ensemble_id = ensemble_id });
 }
 
 /* The checksums were right: whatever this is, nobody may be served from it. */
@@ -128,24 +50,6 @@ START_TEST(test_log_whose_entries_cannot_follow_each_other_is_damage)
 }
 END_TEST
 
-/* Elected by server 1, in the term behind the present one. */
-static void lead(void)
-{
-	struct node_status st;
-	step((struct node_event){ .kind = NODE_DURABLE, .write = last_write });
-	for (int i = 0; i < 50; i++) {
-		now_ms += 50;
-		step((struct node_event){ .kind = NODE_TICK });
-	}
-	node_status(n, &st);
-	say_voted(true, st.term);
-	step((struct node_event){ .kind = NODE_DURABLE, .write = last_write });
-	say_voted(false, st.term + 1);
-	step((struct node_event){ .kind = NODE_DURABLE, .write = last_write });
-	node_status(n, &st);
-	ck_assert_int_eq(st.role, NODE_LEADER);
-}
-
 /* Who restarts one server after the other goes by that. */
 START_TEST(test_leader_calls_a_member_synced_only_when_it_has_heard_so)
 {
@@ -158,81 +62,6 @@ START_TEST(test_leader_calls_a_member_synced_only_when_it_has_heard_so)
 	ck_assert(first_member().behind); /* it may have lost its disk */
 	say_appended(1);
 	ck_assert(!first_member().behind);
-}
-END_TEST
-
-static void say_status(struct node_status *st)
-{
-	node_status(n, st);
-	ck_assert_uint_eq(st->applied, PEER_DIGEST_EVERY);
-}
-
-/* Its own entries up to the first one after which states are compared. */
-static uint64_t lead_to_comparison(void)
-{
-	struct rt_buf b;
-	rt_buf_init(&b, 1000);
-	make_open(
-		&b, 0, &(struct disk_entry_session_open){ .server_id = 2, .timeout_ms = TIMEOUT });
-	join_three();
-	lead();
-	say_appended(1);
-	while (fx.persist_first + fx.persist_count <= PEER_DIGEST_EVERY)
-		propose(0, &b);
-	rt_buf_done(&b);
-	step((struct node_event){ .kind = NODE_DURABLE, .write = last_write });
-	say_has(1, PEER_DIGEST_EVERY);
-	while (node_ready(n)) {
-		feed_clear(&fb);
-		ck_assert_int_eq(node_apply(n, &fb, 1000, &err), 0);
-		node_applied(n, &fb, now_ms);
-	}
-	return state_digest(node_state(n));
-}
-
-START_TEST(test_server_with_another_state_than_the_majority_serves_nobody)
-{
-	struct node_status st;
-	uint64_t mine = lead_to_comparison();
-	say_status(&st);
-	ck_assert_ptr_null(st.not_serving);
-	say_digest(1, PEER_DIGEST_EVERY, mine + 1);
-	say_status(&st);
-	ck_assert_ptr_null(st.not_serving); /* one against one: nobody knows yet */
-	say_digest(3, PEER_DIGEST_EVERY, mine + 1);
-	say_status(&st);
-	ck_assert_ptr_nonnull(st.not_serving);
-	ck_assert_int_eq(st.contact_ms, -1);
-	for (int i = 0; i < 100; i++) {
-		now_ms += 50;
-		step((struct node_event){ .kind = NODE_TICK });
-	}
-	node_status(n, &st);
-	ck_assert_int_ne(st.role, NODE_LEADER);
-}
-END_TEST
-
-START_TEST(test_majority_with_one_state_serves_on_and_names_the_other)
-{
-	struct node_status st;
-	uint64_t mine = lead_to_comparison();
-	say_digest(1, PEER_DIGEST_EVERY, mine);
-	say_digest(3, PEER_DIGEST_EVERY, mine + 1);
-	say_status(&st);
-	ck_assert_ptr_null(st.not_serving);
-	ck_assert_uint_eq(st.digest_index, PEER_DIGEST_EVERY);
-	ck_assert_uint_eq(st.digest_other, 3);
-}
-END_TEST
-
-START_TEST(test_without_a_majority_for_one_state_nobody_serves)
-{
-	struct node_status st;
-	uint64_t mine = lead_to_comparison();
-	say_digest(1, PEER_DIGEST_EVERY, mine + 1);
-	say_digest(3, PEER_DIGEST_EVERY, mine + 2);
-	say_status(&st);
-	ck_assert_ptr_nonnull(st.not_serving);
 }
 END_TEST
 
@@ -967,9 +796,6 @@ int main(void)
 	tcase_add_checked_fixture(t, begin, end);
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, test_log_whose_entries_cannot_follow_each_other_is_damage);
-	tcase_add_test(t, test_server_with_another_state_than_the_majority_serves_nobody);
-	tcase_add_test(t, test_majority_with_one_state_serves_on_and_names_the_other);
-	tcase_add_test(t, test_without_a_majority_for_one_state_nobody_serves);
 	tcase_add_test(t, test_leader_calls_a_member_synced_only_when_it_has_heard_so);
 	tcase_add_test(t, test_deposed_leader_sends_on_what_its_own_clients_wait_for_and_no_more);
 	tcase_add_test(t, test_leader_that_could_not_hand_over_takes_what_has_waited);

@@ -102,10 +102,7 @@ def differs(t):
             with wrong.client() as other:
                 other.must("sync", "/")
             t.ok(flip(wrong, secret) > 0, "it is in its memory")
-            for n in range(4200):  # states are compared after each 4096 entries
-                c.send("set", "/kept", b"%d" % n)
-            for n in range(4200):
-                c.recv()
+            c.must("set", "/kept", b"last")  # one write is enough: a quiet ensemble compares too
         wait_until(lambda: "has diverged from the majority" in wrong.words("diag"), "it to find out")
         wait_until(lambda: "state.differs" in os.listdir(wrong.data), "the mark in its folder")
         for end in wrong.kill9, wrong.terminate:
@@ -113,14 +110,14 @@ def differs(t):
             checked = subprocess.run([wrong.path, "--check-data", wrong.data], stdout=subprocess.PIPE, check=False)
             t.ok(b"DAMAGED state.differs" in checked.stdout, "--check-data: %r" % checked.stdout)
             wrong.start()
-            wait_until(lambda: "Reason: this server's state is not" in wrong.words("diag"), "its reason")
-            wait_until(lambda: "not serving: this server's state" in wrong.stderr(), "the same in its log")
+            wait_until(lambda: "Reason: digest mismatch" in wrong.words("diag"), "its reason")
+            wait_until(lambda: "not serving: digest mismatch" in wrong.stderr(), "the same in its log")
         wrong.terminate()
         subprocess.run([wrong.path, "--set-aside", wrong.data], stdout=subprocess.PIPE, check=True)
         wrong.start()
         e.wait_whole()
         with wrong.client() as c:
-            t.eq(c.must("get", "/kept")[0], b"4199", "the others have filled it anew")
+            t.eq(c.must("get", "/kept")[0], b"last", "the others have filled it anew")
 
 
 @rule("standing: a server without a leader says so and why, and sends clients on; their sessions live")
