@@ -53,6 +53,10 @@ test_start = executable('test_start', 'test_start.c',
 test('test_start', test_start, protocol: 'tap', suite: 'store', timeout: 900)
 test('test_start-long', test_start, env: rot_env, protocol: 'tap', suite: 'long', timeout: 7200)
 
+test('test_workers', executable('test_workers', 'test_workers.c',
+    dependencies: [check_dep, test_lib_dep, data_dep], include_directories: root_inc, build_by_default: false),
+  protocol: 'tap', suite: 'store', timeout: 120)
+
 test('test_standing', executable('test_standing', 'test_standing.c',
     dependencies: [check_dep, admin_dep], include_directories: root_inc, build_by_default: false),
   protocol: 'tap')
@@ -65,7 +69,10 @@ test('test_threads', executable('test_threads', 'test_threads.c',
 
 # The pure modules: what each of these is driven with stands in ../lib. The time is for sanitizers.
 foreach name, deps : {
+  'test_admit_restart': [node_dep],
   'test_feed': [base_dep],
+  'test_flow': [node_dep],
+  'test_gate': [server_dep],
   'test_member': [base_dep],
   'test_conf_input': [conf_dep],
   'test_raft': [raft_dep],

@@ -1,0 +1,291 @@
+/* Flow control: when to flush, when to throttle writes, and when a disk counts as full. */
+#include "tests/unit/unit.h"
+
+#include "daemon/base/limits.h"
+#include "daemon/node/node_flow.h"
+
+#define MIB (UINT64_C(1) << 20)
+
+static const struct flow_limits limits = { .pending_bytes = 8 * MIB,
+	.pending_rows = 1000,
+	.pending_log_bytes = 64 * MIB,
+	.segment_bytes = 4 * MIB,
+	.interval_ms = 1000 };
+static const struct flow_dirty clean = { 0 };
+static const struct flow_dirty one_row = { .any = true, .rows = 1, .bytes = 100, .changes = 1 };
+
+static struct flow flow;
+static bool checkpoint; /* as of the last flush */
+
+static void begin(void) { flow_init(&flow, &limits); }
+
+static bool flushes(const struct flow_dirty *dirty, int64_t now_ms)
+{
+	flow_look(&flow, dirty, now_ms);
+	return flow_cut(&flow, dirty, false, now_ms, &checkpoint);
+}
+
+static struct flow_verdict with_changes(uint64_t changes, int64_t now_ms)
+{
+	struct flow_dirty dirty = one_row;
+	dirty.changes = changes;
+	return flow_judge(&flow, &dirty, 0, now_ms);
+}
+
+START_TEST(test_the_interval_starts_with_the_first_change)
+{
+	ck_assert(!flushes(&clean, 100));
+	ck_assert_int_eq(flow_wake_at_ms(&flow, 100), INT64_MAX);
+	ck_assert(!flushes(&one_row, 5000));
+	ck_assert(!flushes(&one_row, 5999));
+	ck_assert_int_eq(flow_wake_at_ms(&flow, 5999), 6000);
+	ck_assert(flushes(&one_row, 6000));
+	ck_assert(!checkpoint);
+	ck_assert(!flushes(&one_row, 6001));
+	ck_assert_int_eq(flow_wake_at_ms(&flow, 6001), 7001);
+}
+END_TEST
+
+START_TEST(test_a_shutdown_or_a_waiting_member_flushes_at_once)
+{
+	ck_assert(!flow_cut(&flow, &clean, true, 1, &checkpoint));
+	ck_assert(flow_cut(&flow, &one_row, true, 1, &checkpoint));
+	flow_wanted(&flow);
+	ck_assert(flushes(&one_row, 2));
+
+	/* With nothing to flush, a deadline in the past would make the core spin. */
+	flow_wanted(&flow);
+	ck_assert(!flushes(&clean, 3));
+	ck_assert_int_eq(flow_wake_at_ms(&flow, 3), INT64_MAX);
+}
+END_TEST
+
+START_TEST(test_no_timer_runs_while_a_flush_is_in_flight)
+{
+	flow_write_begins(&flow, 1, 0);
+	flow_look(&flow, &one_row, 10);
+	ck_assert_int_eq(flow_wake_at_ms(&flow, 5000), INT64_MAX);
+	flow_write_ends(&flow, false, 0, 5000);
+	ck_assert_int_eq(flow_wake_at_ms(&flow, 5000), 1010);
+}
+END_TEST
+
+START_TEST(test_many_rows_or_changes_flush_early)
+{
+	ck_assert(!flushes(&(struct flow_dirty){ .any = true, .rows = 249, .changes = 499 }, 0));
+	ck_assert(flushes(&(struct flow_dirty){ .any = true, .rows = 250, .changes = 250 }, 0));
+	ck_assert(flushes(&(struct flow_dirty){ .any = true, .rows = 1, .changes = 500 }, 0));
+
+	/* A large state file raises the limit on changes. */
+	struct flow_dirty dirty = {
+		.any = true, .rows = 1, .changes = 4999, .stored_nodes = 10000
+	};
+	ck_assert(!flushes(&dirty, 0));
+	dirty.changes++;
+	ck_assert(flushes(&dirty, 0));
+}
+END_TEST
+
+START_TEST(test_small_new_znodes_flush_sooner_than_other_rows)
+{
+	uint64_t rows = LIMIT_FOLD_ROWS / 4;
+	struct flow_dirty dirty = { .any = true, .rows = rows, .bytes = rows * 100 };
+	flow.limits.pending_rows = LIMIT_PENDING_ROWS;
+	ck_assert(!flushes(&dirty, 0));
+	dirty.new_nodes = rows;
+	ck_assert(flushes(&dirty, 0));
+	dirty.bytes = rows * 1024;
+	ck_assert(!flushes(&dirty, 0));
+}
+END_TEST
+
+START_TEST(test_one_hot_row_cannot_grow_the_log)
+{
+	flow_logged(&flow, 8 * MIB - 1);
+	ck_assert(!flushes(&one_row, 0));
+	flow_logged(&flow, 1);
+	ck_assert(flushes(&one_row, 0));
+	ck_assert(checkpoint);
+	ck_assert(!flushes(&one_row, 0));
+
+	/* With a low limit, a checkpoint is due long before writes are throttled. */
+	flow.limits.pending_log_bytes = 4 * MIB;
+	flow_logged(&flow, MIB);
+	ck_assert(flushes(&one_row, 0));
+	ck_assert(checkpoint);
+}
+END_TEST
+
+START_TEST(test_small_flushes_add_up_to_a_checkpoint)
+{
+	for (int i = 1; i <= 16; i++) {
+		flow_logged(&flow, MIB);
+		ck_assert(flow_cut(&flow, &one_row, true, 0, &checkpoint));
+		ck_assert_int_eq(checkpoint, i % 8 == 0);
+	}
+}
+END_TEST
+
+START_TEST(test_unapplied_entries_stall_writes)
+{
+	ck_assert(!flow_judge(&flow, &clean, 8 * MIB, 0).hold);
+	struct flow_verdict v = flow_judge(&flow, &clean, 8 * MIB + 1, 0);
+	ck_assert(v.hold && v.for_entries && v.news);
+	ck_assert(!flow_judge(&flow, &clean, 9 * MIB, 1).news);
+	ck_assert_int_eq(flow_wake_at_ms(&flow, 1), 1 + BRAKE_STEP_MS);
+	ck_assert(!flow_judge(&flow, &clean, 0, 2).hold);
+	ck_assert_int_eq(flow_wake_at_ms(&flow, 2), INT64_MAX);
+	ck_assert(flow_judge(&flow, &clean, 9 * MIB, 3).news);
+}
+END_TEST
+
+START_TEST(test_every_change_that_a_restart_would_replay_counts)
+{
+	struct flow_dirty dirty = { .any = true, .changes = 300, .recovered_changes = 300 };
+	flow_write_begins(&flow, 400, 0);
+	struct flow_verdict v = flow_judge(&flow, &dirty, 0, 0);
+	ck_assert(v.hold && !v.for_entries);
+	ck_assert_uint_eq(v.changes, 1000);
+	flow_write_ends(&flow, false, 0, 10);
+	v = flow_judge(&flow, &dirty, 0, 10);
+	ck_assert(!v.hold);
+	ck_assert_uint_eq(v.changes, 600);
+}
+END_TEST
+
+START_TEST(test_only_a_checkpoint_frees_log)
+{
+	flow_logged(&flow, 64 * MIB);
+	flow_write_begins(&flow, 1, 0);
+	flow_write_ends(&flow, false, 60 * MIB, 0);
+	ck_assert(with_changes(1, 0).hold);
+
+	/* With nothing to flush no checkpoint would come, and the stall would never end. */
+	ck_assert(!flow_judge(&flow, &clean, 0, 0).hold);
+
+	flow_write_begins(&flow, 1, 0);
+	flow_write_ends(&flow, true, 60 * MIB, 0);
+	struct flow_verdict v = with_changes(1, 0);
+	ck_assert(!v.hold);
+	ck_assert_uint_eq(v.log_bytes, 4 * MIB);
+}
+END_TEST
+
+START_TEST(test_throttling_is_gradual_and_reported_once)
+{
+	flow_write_begins(&flow, 1, 0);
+	flow_write_ends(&flow, false, 0, 1000);
+	ck_assert(!with_changes(750, 1000).hold);
+
+	/* A fifth of the remaining capacity costs a fifth of the last transaction's time. */
+	ck_assert(with_changes(800, 1000).news);
+	ck_assert(with_changes(800, 1190).hold);
+	ck_assert(!with_changes(800, 1200).hold);
+	struct flow_verdict v = with_changes(900, 1200);
+	ck_assert(v.hold && !v.news);
+
+	ck_assert(!with_changes(499, 1300).hold);
+	ck_assert(with_changes(1000, 1300).news);
+}
+END_TEST
+
+START_TEST(test_the_store_speeds_up_with_the_backlog)
+{
+	flow_write_begins(&flow, 250, 0);
+	ck_assert_uint_eq(with_changes(0, 0).behind, 0);
+	ck_assert_uint_eq(with_changes(250, 0).behind, BEHIND_FULL / 2);
+	ck_assert_uint_eq(with_changes(500, 0).behind, BEHIND_FULL);
+
+	ck_assert_uint_eq(flow_rest(2000, 0).rest_us, 3000);
+	ck_assert_uint_eq(flow_rest(2000, 0).slices, 1);
+	ck_assert_uint_eq(flow_rest(2000, BEHIND_FULL / 2).rest_us, 1500);
+	ck_assert_uint_eq(flow_rest(2000, BEHIND_FULL).rest_us, 0);
+	ck_assert_uint_eq(flow_rest(2000, BEHIND_FULL).slices, HURRIED_SLICES);
+	ck_assert_uint_eq(flow_rest(60000000, 0).rest_us, 10000);
+	ck_assert(flow_rest(2000, 0).due && !flow_rest(100, 0).due);
+}
+END_TEST
+
+START_TEST(test_the_reserve_covers_accepted_writes)
+{
+	struct flow_limits configured = limits;
+	configured.reserve_bytes = 100 * MIB;
+	ck_assert_uint_eq(flow_least_free(&limits, 0, 0), 9 * MIB);
+	/* Dirty rows are written twice: to the WAL, and from there to the file. */
+	ck_assert_uint_eq(flow_least_free(&configured, 10 * MIB, 3 * MIB), 123 * MIB);
+}
+END_TEST
+
+START_TEST(test_a_full_disk_does_not_flap)
+{
+	ck_assert(flow_room_short(799, 0, 800, false));
+	ck_assert(!flow_room_short(800, 0, 800, false));
+	ck_assert(flow_room_short(899, 0, 800, true));
+	ck_assert(!flow_room_short(900, 0, 800, true));
+
+	/* Free pages of the state file count for up to half of the reserve. */
+	ck_assert(!flow_room_short(400, 400, 800, false));
+	ck_assert(flow_room_short(400, 399, 800, false));
+	ck_assert(flow_room_short(399, 100000, 800, false));
+
+	/* UINT64_MAX stands for a filesystem that does not say. */
+	ck_assert(!flow_room_short(UINT64_MAX, 1, 800, true));
+}
+END_TEST
+
+START_TEST(test_free_space_is_checked_after_each_mebibyte)
+{
+	flow_logged(&flow, MIB);
+	ck_assert(!flow_room_due(&flow));
+	flow_logged(&flow, 1);
+	ck_assert(flow_room_due(&flow));
+	ck_assert(!flow_room_due(&flow));
+}
+END_TEST
+
+START_TEST(test_read_only_service_needs_sound_data_and_the_setting)
+{
+	struct node_status st = { 0 };
+	ck_assert_int_eq(flow_serving(&st, false), SRV_ALL);
+	st.not_serving = "no leader";
+	ck_assert_int_eq(flow_serving(&st, true), SRV_NOBODY);
+	st.may_read = true;
+	ck_assert_int_eq(flow_serving(&st, true), SRV_READERS);
+	ck_assert_int_eq(flow_serving(&st, false), SRV_NOBODY);
+}
+END_TEST
+
+START_TEST(test_a_shard_gets_its_share_or_what_the_others_leave)
+{
+	ck_assert_uint_eq(flow_client_share(1000, 1, 0), 1000);
+	ck_assert_uint_eq(flow_client_share(1000, 4, 100), 900);
+	ck_assert_uint_eq(flow_client_share(1000, 4, 800), 250);
+	ck_assert_uint_eq(flow_client_share(1000, 4, 5000), 250);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("flow");
+	TCase *tc = tcase_create("flow");
+	tcase_add_checked_fixture(tc, begin, NULL);
+	tcase_add_test(tc, test_the_interval_starts_with_the_first_change);
+	tcase_add_test(tc, test_a_shutdown_or_a_waiting_member_flushes_at_once);
+	tcase_add_test(tc, test_no_timer_runs_while_a_flush_is_in_flight);
+	tcase_add_test(tc, test_many_rows_or_changes_flush_early);
+	tcase_add_test(tc, test_small_new_znodes_flush_sooner_than_other_rows);
+	tcase_add_test(tc, test_one_hot_row_cannot_grow_the_log);
+	tcase_add_test(tc, test_small_flushes_add_up_to_a_checkpoint);
+	tcase_add_test(tc, test_unapplied_entries_stall_writes);
+	tcase_add_test(tc, test_every_change_that_a_restart_would_replay_counts);
+	tcase_add_test(tc, test_only_a_checkpoint_frees_log);
+	tcase_add_test(tc, test_throttling_is_gradual_and_reported_once);
+	tcase_add_test(tc, test_the_store_speeds_up_with_the_backlog);
+	tcase_add_test(tc, test_the_reserve_covers_accepted_writes);
+	tcase_add_test(tc, test_a_full_disk_does_not_flap);
+	tcase_add_test(tc, test_free_space_is_checked_after_each_mebibyte);
+	tcase_add_test(tc, test_read_only_service_needs_sound_data_and_the_setting);
+	tcase_add_test(tc, test_a_shard_gets_its_share_or_what_the_others_leave);
+	suite_add_tcase(suite, tc);
+	return unit_run(suite);
+}
