@@ -150,6 +150,7 @@ void metrics_print(const struct admin_report *r, struct rt_buf *out)
 	put(out, "zk_max_file_descriptor_count", files.rlim_cur);
 	put(out, "zk_connection_rejected", c->connections_refused);
 	put(out, "zk_pando_client_bytes", c->client_bytes);
+	put(out, "zk_pando_memory_budget_bytes", (uint64_t)r->conf->memory_budget_bytes);
 	put(out, "zk_pando_disk_full", c->disk_full);
 	put(out, "zk_pando_watch_history_bytes", r->history_bytes);
 	put(out, "zk_pando_watch_history_from", (uint64_t)r->history_floor);

@@ -141,6 +141,10 @@ void standing_put_metrics(
 	put(out, "zk_pando_unanswered_writes", st->unanswered);
 	put(out, "zk_pando_entry_level", st->level);
 	put(out, "zk_pando_refuse_growth", st->refuse_growth);
+	put(out, "zk_pando_memory_tree_bytes", st->memory.tree_bytes);
+	put(out, "zk_pando_memory_tree_limit_bytes", st->memory.limit_bytes);
+	put(out, "zk_pando_memory_limit_server", st->memory.limit_server);
+	put(out, "zk_pando_memory_full", st->memory.verdict.full);
 	put(out, "zk_pando_digest_index", st->digest_index);
 	put(out, "zk_pando_digest_other_server", st->digest_other);
 	put(out, "zk_pando_stalled_ms", (uint64_t)st->stalled_ms);

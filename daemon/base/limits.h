@@ -58,6 +58,9 @@
  * is closed. Else ten thousand clients could each do what one may. */
 #define LIMIT_CLIENT_BYTES (1u << 30)
 
+/* Key memoryBudgetBytes, at least: node/node_budget.h divides it, and caps several of the other limits. */
+#define LIMIT_BUDGET_MIN_BYTES (16 << 20)
+
 /* Key maxSessions: with more, nobody is given a new one; those that are there go on. A session outlives its connection,
  * so that the limit of these does not bound them. */
 #define LIMIT_SESSIONS 1000000u

@@ -12,6 +12,7 @@
 
 #include <strings.h>
 
+#include "daemon/base/limits.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -609,6 +610,12 @@ static void finish_sizes(struct run_conf *conf, struct run_conf_report *report)
 {
 	enum { ROOM = 1 << 20 }; /* far above what an entry or a reply adds */
 	int64_t request = conf->jute_maxbuffer_bytes;
+	if (conf->memory_budget_bytes != 0 && conf->memory_budget_bytes < LIMIT_BUDGET_MIN_BYTES)
+		run_conf_passed(report,
+			rt_err_set(&report->why, PANDO_EINVAL,
+				"%s: memoryBudgetBytes=%ld is too small; it must be at least %ld, or 0 for the default",
+				run_conf_given_at(conf, "memoryBudgetBytes"),
+				(long)conf->memory_budget_bytes, (long)LIMIT_BUDGET_MIN_BYTES));
 	run_conf_passed(
 		report, size_for(conf, "logSegmentBytes", &conf->log_segment_bytes, request + ROOM,
 				"jute.maxbuffer", request, report->notices, &report->why));

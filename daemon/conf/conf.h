@@ -113,6 +113,7 @@ struct run_conf {
 	int64_t jute_maxbuffer_bytes;
 	int64_t max_reply_bytes;
 	int64_t max_sessions;
+	int64_t memory_budget_bytes; /* 0: pandod derives it when it starts to serve; others have none */
 	int64_t max_client_bytes; /* all connections' buffers and watches */
 	int64_t max_unread_bytes; /* this and the next three: one connection's */
 	int64_t max_outstanding_bytes;

@@ -137,6 +137,8 @@ static const struct run_conf_key table[] = {
 		"memory for one connection's watches; further watches are refused"),
 	USED("maxIdentityBytesPerConnection", NULL, BYTES, max_identity_bytes, 256, 8192, "8192",
 		"total size of the identities that one connection adds with addauth"),
+	USED("memoryBudgetBytes", NULL, BYTES, memory_budget_bytes, 0, INT64_C(1) << 50, "0",
+		"memory for the whole server; 0: derived from RAM, the cgroup and rlimits"),
 	USED("maxPendingBytes", NULL, BYTES, max_pending_bytes, 1 << 20, INT64_C(1) << 40,
 		"268435456", "bytes of unapplied writes in memory before writes stall"),
 	USED("maxPendingRows", NULL, INT, max_pending_rows, 1000, INT_MAX64, "1000000",

@@ -8,12 +8,24 @@
 void data_init(struct data *r, const struct run_conf *conf, const struct store_fs *fs,
 	const struct data_hooks *hooks)
 {
+	struct budget budget = budget_divide(&(struct budget){
+		.total_bytes = (uint64_t)conf->memory_budget_bytes,
+		.pending_bytes = (uint64_t)conf->max_pending_bytes,
+		.pending_log_bytes = (uint64_t)conf->max_pending_log_bytes,
+		.pending_rows = (uint64_t)conf->max_pending_rows,
+		.client_bytes = (uint64_t)conf->max_client_bytes,
+		.history_bytes = (uint64_t)conf->watch_history_bytes,
+		.sessions = (uint64_t)conf->max_sessions,
+	});
 	*r = (struct data){ .conf = conf,
+		.budget = budget,
+		.gauges = { .request_bytes_max = UINT64_MAX, .in_flight_bytes_max = UINT64_MAX },
 		.fs = fs,
 		.log_dir = folder_join(run_conf_log_dir(conf), "log"),
-		.limits = { .pending_bytes = (uint64_t)conf->max_pending_bytes,
-			.pending_rows = (uint64_t)conf->max_pending_rows,
-			.pending_log_bytes = (uint64_t)conf->max_pending_log_bytes,
+		.limits = { .budget = budget,
+			.pending_bytes = budget.pending_bytes,
+			.pending_rows = budget.pending_rows,
+			.pending_log_bytes = budget.pending_log_bytes,
 			.segment_bytes = (uint64_t)conf->log_segment_bytes,
 			.reserve_bytes = (uint64_t)conf->disk_reserve_bytes,
 			.interval_ms = conf->state_interval_ms } };

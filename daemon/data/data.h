@@ -60,6 +60,8 @@ struct data_gauges {
 	/* Written by the core. */
 	atomic_bool hold_writes;
 	atomic_bool refuse_growth; /* in an ensemble: what the leader says of all disks */
+	atomic_bool memory_full;   /* these three: see data_shard_memory */
+	atomic_ullong request_bytes_max, in_flight_bytes_max;
 	atomic_ullong cut_bytes;   /* of the cut that is being written */
 	/* The lowest index that somebody will want from the log, of the core's telling (raft_pin); 0 for none.
 	 * It holds recycling up, but not for more than twice logRetainBytes, nor on a full disk. */
@@ -94,6 +96,7 @@ struct data {
 	const char *vfs; /* SQLite's, for the state file; NULL: the system's */
 	char *log_dir;
 	struct data_hooks hooks;
+	struct budget budget;
 	struct flow_limits limits;
 	uint64_t hash_seed; /* random, of all tables in memory */
 
@@ -128,6 +131,10 @@ void data_done(struct data *r);
 void data_order(struct data *r, enum data_queue to, int kind);
 /* Whether shards have to refuse writes that make the tree grow; from any thread. */
 bool data_refuses_growth(struct data *r);
+/* What the memory budget allows each of so many shards now; from any thread. */
+struct srv_memory data_shard_memory(struct data *r, uint32_t shards);
+/* Logs how the budget is divided; after the start, before the first turn. */
+void data_log_budget(const struct data *r);
 
 /* ---- the start ---- */
 

@@ -4,6 +4,7 @@
 
 #include "schema/runtime/rt_mem.h"
 
+#define BACKLOG_DELAY_MS 250 /* of a follower's acknowledgements: see delay_durable */
 #define RELEASE_ROWS 1000u /* of a cut that is done with, freed in one turn */
 
 struct data_core {
@@ -17,6 +18,11 @@ struct data_core {
 	uint64_t log_first;          /* as the node knows it */
 	bool marked;                 /* the folder, as one whose state is wrong */
 	struct say_limiter hold;
+	struct budget_verdict memory; /* as last published */
+	bool backlogged;              /* as the node knows it */
+	bool delays;                  /* CORE_DURABLE */
+	uint64_t delayed_write;       /* that the node has not been told of; 0 for none */
+	int64_t delayed_until_ms;
 };
 
 struct data_core *data_core_new(struct data *r)
@@ -111,9 +117,31 @@ void data_core_effects(struct data_core *c, const struct node_effects *fx)
 	flow_logged(&c->flow, core_persist(r, fx));
 }
 
+/* A follower cannot stall the writes that it is sent. While its state file is so far behind that a restart would not
+ * fit the memory budget, it acknowledges them late, and the leader sends only one window for each delay. */
+static void delay_durable(struct data_core *c, uint64_t write)
+{
+	if (c->delayed_write == 0)
+		c->delayed_until_ms = run_now_ms() + BACKLOG_DELAY_MS;
+	c->delayed_write = write;
+}
+
+static void tell_durable(struct data_core *c, uint64_t write)
+{
+	c->delayed_write = 0;
+	step(c->data, &(struct node_event){ .kind = NODE_DURABLE, .write = write });
+}
+
+static int64_t durable_due_ms(const struct data_core *c)
+{
+	return c->delayed_write == 0 ? INT64_MAX : c->delays ? c->delayed_until_ms : 0;
+}
+
 /* The log has let go of its oldest entries. */
 void data_core_begin_turn(struct data_core *c)
 {
+	if (c->delayed_write != 0 && run_now_ms() >= durable_due_ms(c))
+		tell_durable(c, c->delayed_write);
 	uint64_t first = atomic_load(&c->data->gauges.log_first);
 	if (first <= c->log_first || first - 1 > node_applied_index(c->data->node))
 		return; /* the log may have begun anew behind a state that is not installed yet */
@@ -163,8 +191,10 @@ void data_core_read(struct data_core *c, struct run_letter *letter)
 	switch ((enum core_data_kind)letter->kind) {
 	case CORE_DURABLE:
 		flow_logged(&c->flow, ((struct core_durable *)letter)->padding_bytes);
-		step(r, &(struct node_event){ .kind = NODE_DURABLE,
-				.write = ((struct core_durable *)letter)->write });
+		if (c->delays)
+			delay_durable(c, ((struct core_durable *)letter)->write);
+		else
+			tell_durable(c, ((struct core_durable *)letter)->write);
 		break;
 	case CORE_STORED:
 		stored(c, (struct store_write *)letter);
@@ -307,7 +337,11 @@ static void watch_room(struct data_core *c, const struct node_status *st)
 static void log_stall(struct data_core *c, const struct flow_verdict *v,
 	const struct node_status *st, int64_t now_ms)
 {
-	if (v->for_entries)
+	if (st->memory.leader_backlogged)
+		say_limited(&c->hold, now_ms, RUN_CONF_WARN,
+			"write stall: the leader is waiting for its state file to be flushed; "
+			"new writes are throttled");
+	else if (v->for_entries)
 		say_limited(&c->hold, now_ms, RUN_CONF_WARN,
 			"write stall: %llu bytes of entries are waiting for %s (maxPendingBytes); "
 			"new writes are throttled",
@@ -317,6 +351,16 @@ static void log_stall(struct data_core *c, const struct flow_verdict *v,
 			"write stall: %llu changes from %llu bytes of log are waiting to be flushed to the state "
 			"file (maxPendingRows, maxPendingLogBytes); new writes are throttled",
 			(unsigned long long)v->changes, (unsigned long long)v->log_bytes);
+}
+
+static void watch_backlog(
+	struct data_core *c, const struct flow_verdict *v, const struct node_status *st)
+{
+	bool follows = st->role == NODE_FOLLOWER || st->role == NODE_OBSERVER;
+	c->delays = v->backlogged && follows && c->held == NULL;
+	if (v->backlogged != c->backlogged)
+		step(c->data, &(struct node_event){ .kind = NODE_BACKLOG, .number = v->backlogged });
+	c->backlogged = v->backlogged;
 }
 
 bool data_core_end_turn(struct data_core *c, const struct node_status *st)
@@ -329,7 +373,9 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 	atomic_store(&r->gauges.fold_rows, dirty.rows + r->recovered.rows);
 	atomic_store(&r->gauges.fold_bytes, dirty.bytes + r->recovered.bytes);
 	watch_room(c, st);
-	struct flow_verdict v = flow_judge(&c->flow, &dirty, st->bytes_in_flight, now_ms);
+	struct flow_verdict v = flow_judge(&c->flow, &dirty, st, now_ms);
+	watch_backlog(c, &v, st);
+	memory_publish(r, &st->memory, &c->memory);
 	atomic_store(&r->gauges.behind, v.behind);
 	if (v.news) {
 		atomic_fetch_add(&r->gauges.writes_held, 1);
@@ -340,11 +386,15 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 
 int64_t data_core_wake_at_ms(const struct data_core *c)
 {
-	return c->releasing != NULL ? 0 : flow_wake_at_ms(&c->flow, run_now_ms());
+	int64_t flow_ms = c->releasing != NULL ? 0 : flow_wake_at_ms(&c->flow, run_now_ms());
+	return flow_ms < durable_due_ms(c) ? flow_ms : durable_due_ms(c);
 }
 
 bool data_core_finish(struct data_core *c)
 {
+	c->delays = false;
+	if (c->delayed_write != 0)
+		tell_durable(c, c->delayed_write);
 	cut_fold(c, true, run_now_ms());
 	return !c->flow.writing && c->releasing == NULL;
 }

@@ -47,6 +47,11 @@ void copy_tick(struct run_copy *c);                         /* time has passed *
 void copy_ask(struct data *r, const struct raft_want *want);
 void copy_arrival(struct data *r, const struct raft_piece *piece, const struct store_log_ids *ids);
 
+/* ---- data_memory.c ---- */
+
+/* Sets the gauges, and logs what has changed since *inout, which becomes the new verdict. */
+void memory_publish(struct data *r, const struct memory_status *now, struct budget_verdict *inout);
+
 /* ---- data_start.c ---- */
 
 /* Fills the memory from the kernel's random source. 0 or PANDO_EIO with text. */

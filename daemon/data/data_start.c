@@ -335,6 +335,7 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 				   : (uint32_t)(conf->tick_time_ms / 10),
 		.heartbeat_ms = conf->heartbeat_interval_ms,
 		.election_ms = conf->election_timeout_ms,
+		.budget = r->budget,
 		.level_max = (uint32_t)conf->entry_level,
 		.entry_flags = (uint16_t)((conf->ttl_nodes ? DISK_ENTRY_FLAG_TTL : 0) |
 					  (conf->enforce_quota ? DISK_ENTRY_FLAG_QUOTA : 0)),
@@ -364,7 +365,7 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 	config.applied_term = meta.found ? meta.meta.applied_term : 0;
 	create_node(r, &config, &meta, state);
 	r->fold = store_fold_new();
-	r->ring = srv_ring_new((uint64_t)conf->watch_history_bytes, r->hash_seed,
+	r->ring = srv_ring_new(r->budget.history_bytes, r->hash_seed,
 		(int64_t)node_applied_index(r->node));
 	struct recovery v = { .data = r, .ret_err = ret_err, .said_ms = run_now_ms() };
 	feed_init(&v.batch);

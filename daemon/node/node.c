@@ -29,6 +29,8 @@ struct node *node_new(const struct node_config *config, struct state *state)
 		.left_ms = INT64_MIN / 2,
 		.first_members = config->members.p != NULL ? rt_blob_new(config->members) : NULL,
 	};
+	if (n->config.budget.window_bytes == 0)
+		n->config.budget = budget_divide(&config->budget);
 	if (n->config.level_max == 0)
 		n->config.level_max = DISK_LEVEL;
 	if (n->config.heartbeat_ms == 0)
@@ -111,6 +113,10 @@ static void recover_later(struct node *n, uint64_t index, uint64_t term, struct 
 	/* it takes back what stands there, and all behind it */
 	while (n->tail_count > 0 && n->tail[n->tail_count - 1].index >= index)
 		tail_pop(n);
+	/* Entries that the state has are kept only so that others can be sent them; a snapshot will do instead. */
+	if (index <= n->applied && n->config.budget.total_bytes != 0 &&
+		n->tail_count * sizeof *n->tail > n->config.budget.tree_bytes / 2)
+		n->tail_count = 0;
 	if (n->tail_count == n->tail_cap) {
 		n->tail_cap = n->tail_cap ? n->tail_cap * 2 : 1024;
 		n->tail = rt_realloc(n->tail, n->tail_cap * sizeof *n->tail);
@@ -331,6 +337,8 @@ static void step_received(struct node *n, const struct node_event *ev)
 		probe_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_PROBED)
 		probe_receive_reply(n, &h, &r);
+	else if (h.kind == PEER_MESSAGE_LIMITS)
+		memory_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_ROOM)
 		room_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_DIGEST)
@@ -410,8 +418,8 @@ static void raft_begin(struct node *n, const struct node_event *ev)
 		.election_ms = n->config.election_ms,
 		.append_bytes = LIMIT_APPEND_BYTES,
 		.large_bytes = LIMIT_LARGE_ENTRY_BYTES,
-		.window_bytes = LIMIT_APPEND_WINDOW_BYTES,
-		.cache_bytes = LIMIT_ENTRY_CACHE_BYTES };
+		.window_bytes = (uint32_t)n->config.budget.window_bytes,
+		.cache_bytes = n->config.budget.cache_bytes };
 	memcpy(config.ensemble_id, n->ensemble_id, sizeof config.ensemble_id);
 	struct raft_recovered recovered = { .hard_state = ev->hs,
 		.damaged = ev->damaged,
@@ -458,6 +466,7 @@ static void step_start(struct node *n, const struct node_event *ev)
 		members_met(n, n->config.server_id, ev->folder_id, n->config.level_max);
 	state_each_session(n->state, adopt_session, n);
 	raft_begin(n, ev);
+	memory_judge(n);
 	/* who is alone need not wait for anybody */
 	if (n->first_members == NULL && n->config.level_max > n->level)
 		n->level = n->config.level_max;
@@ -519,8 +528,18 @@ static void step_tick(struct node *n)
 	sessions_tick(n);
 	members_tick(n);
 	priority_tick(n);
+	memory_tick(n);
 	room_tick(n);
 	digest_tick(n);
+}
+
+static void step_connected(struct node *n, uint32_t peer)
+{
+	memory_tell(n, peer);
+	probe_connected(n, peer);
+	digest_soon(n);
+	if (peer == n->forward.leader)
+		forward_again(n);
 }
 
 static void dispatch(struct node *n, const struct node_event *ev)
@@ -553,11 +572,11 @@ static void dispatch(struct node *n, const struct node_event *ev)
 	case NODE_CLAIMED:
 		claims_note(n, ev->peer, ev->number != 0);
 		break;
+	case NODE_BACKLOG:
+		memory_note_backlog(n, ev->number != 0);
+		break;
 	case NODE_CONNECTED:
-		probe_connected(n, ev->peer);
-		digest_soon(n);
-		if (ev->peer == n->forward.leader)
-			forward_again(n);
+		step_connected(n, ev->peer);
 		break;
 	case NODE_LOST:
 		sessions_lost(n, ev->peer);
@@ -745,6 +764,7 @@ void node_applied(struct node *n, const struct feed_batch *fb, int64_t now_ms)
 		}
 	}
 	raft_applied(n->raft, n->applied);
+	memory_judge(n);
 	plan_wake(n, now_ms);
 }
 
@@ -766,6 +786,7 @@ struct state *node_install(
 	n->knows_ms = n->now_ms;
 	clock_clear(&n->clock);
 	state_each_session(state, adopt_session, n);
+	memory_judge(n);
 	struct change *ch = feed_change(fb);
 	ch->kind = CHANGE_REPLACED;
 	ch->zxid = mark->zxid;
@@ -875,6 +896,7 @@ void node_status(const struct node *n, struct node_status *ret)
 		.expired_sessions = n->expired_sessions,
 		.stalled_ms = n->clock.stalled_ms,
 		.refuse_growth = n->room.refuse,
+		.memory = n->memory.status,
 		.unanswered = n->forward.by_key.count,
 		.elections = n->elections,
 		.election_ms = raft.election_ms,

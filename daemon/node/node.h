@@ -15,6 +15,7 @@
 #define PANDO_NODE_H
 
 #include "daemon/base/feed.h"
+#include "daemon/node/node_budget.h"
 #include "daemon/raft/raft.h"
 #include "daemon/state/state.h"
 #include "schema/runtime/rt_err.h"
@@ -28,6 +29,7 @@ struct node_config {
 	int64_t heartbeat_ms; /* see raft_config; 0 for the default */
 	int64_t election_ms;  /* likewise */
 	uint64_t hash_seed;
+	struct budget budget; /* zeroed: none */
 	int64_t wall_ms;    /* newest stamp that the state has */
 	uint32_t level;     /* of apply that the state's entries needed; 0 with a new state */
 	uint32_t level_max; /* the newest that this server admits to; 0: all that it knows */
@@ -108,6 +110,7 @@ enum node_event_kind {
 	NODE_RECONFIG,  /* a client of shard wants other members: message is a reconfig_request */
 	NODE_ROOM,      /* this server's disk is nearly full (number 1), or is not (0) */
 	NODE_RECEIVING, /* part of a message from `peer` has arrived */
+	NODE_BACKLOG, /* its state file is too far behind for its memory budget (number 1), or is not (0) */
 	NODE_HAND_OVER, /* this server is about to stop: somebody else should lead */
 	NODE_CLAIMED, /* `peer` is of another ensemble, which has this server as a member; number 1: and a quorum */
 };
@@ -271,7 +274,16 @@ struct node_lines_status {
 	uint32_t server_id;
 };
 
+struct memory_status {
+	uint64_t tree_bytes;   /* see budget_tree_bytes */
+	uint64_t limit_bytes;  /* that the smallest member can hold; 0: there is no limit */
+	uint32_t limit_server; /* that member */
+	bool leader_backlogged;
+	struct budget_verdict verdict;
+};
+
 struct node_status {
+	struct memory_status memory;
 	enum node_role role;
 	uint32_t leader; /* also 0 when there is none: the role is NODE_LOOKING then */
 	/* Why clients cannot write here now, as a person would say it; NULL when they can. Static text. */

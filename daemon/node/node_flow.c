@@ -134,7 +134,7 @@ static uint32_t behind_of(const struct flow *c, const struct flow_dirty *d,
 
 /* Holds the shards' writes back while more waits in memory than there should be. */
 struct flow_verdict flow_judge(
-	struct flow *c, const struct flow_dirty *d, uint64_t bytes_in_flight, int64_t now_ms)
+	struct flow *c, const struct flow_dirty *d, const struct node_status *st, int64_t now_ms)
 {
 	struct flow_verdict v = {
 		/* writes that wait for the state file must not be what it waits for */
@@ -144,8 +144,12 @@ struct flow_verdict flow_judge(
 	};
 	uint64_t changes_max = flow_changes_max(&c->limits, d->stored_nodes);
 	v.behind = behind_of(c, d, &v, changes_max);
-	v.for_entries = bytes_in_flight > c->limits.pending_bytes;
-	v.hold = brakes(c, &v, changes_max, now_ms) || v.for_entries;
+	v.for_entries = st->bytes_in_flight > c->limits.pending_bytes;
+	/* only while a flush is under way, which will end it */
+	v.backlogged =
+		c->writing && budget_backlog_too_large(&c->limits.budget, v.log_bytes, v.changes);
+	v.hold = brakes(c, &v, changes_max, now_ms) || v.for_entries || v.backlogged ||
+		 st->memory.leader_backlogged;
 	bool much = v.changes >= changes_max / 2 || v.log_bytes >= c->limits.pending_log_bytes / 2;
 	if (!much)
 		c->slowed = false;

@@ -18,6 +18,7 @@ struct flow_limits {
 	uint64_t segment_bytes;
 	uint64_t reserve_bytes; /* 0: follows from segment_bytes */
 	int64_t interval_ms;
+	struct budget budget; /* that has capped the first three */
 };
 
 /* What was applied and has not been handed to the state file yet. */
@@ -77,13 +78,14 @@ void flow_write_ends(struct flow *c, bool checkpointed, uint64_t log_bytes, int6
 struct flow_verdict {
 	bool hold;                   /* shards propose no writes */
 	bool for_entries;            /* because of unapplied entries, not the state file */
+	bool backlogged;             /* the state file is too far behind for the memory budget */
 	bool news;                   /* and that is worth a line in the log, and a count */
 	uint32_t behind;             /* how far the state file is, up to BEHIND_FULL */
 	uint64_t changes, log_bytes; /* that it does not have */
 };
-/* Every turn. bytes_in_flight: of entries that are not applied yet. */
+/* Every turn. */
 struct flow_verdict flow_judge(
-	struct flow *c, const struct flow_dirty *d, uint64_t bytes_in_flight, int64_t now_ms);
+	struct flow *c, const struct flow_dirty *d, const struct node_status *st, int64_t now_ms);
 /* What the unapplied entries of a server with this status are waiting for; static text. */
 const char *flow_entries_wait_for(const struct node_status *st);
 /* When to look again even if nothing happens; INT64_MAX for never. */

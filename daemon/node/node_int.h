@@ -8,6 +8,7 @@
  *     node_probe.c      round trips to the other members, and their clock skew
  *     node_claims.c     whether another ensemble has this server as a member
  *     node_digest.c     whether the others' states are the same
+ *     node_memory.c     whether the tree fits every member's memory
  *     node_room.c       whether enough disks have room
  *     node_files.c      how the members follow their configuration files
  *     node_priority.c   which member should lead
@@ -268,12 +269,38 @@ void digest_tick(struct node *n);
 void digest_soon(struct node *n);
 void digest_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
 
+/* ---- node_memory.c ---- */
+
+struct node_memory {
+	struct memory_peer {
+		uint32_t server_id;
+		uint64_t tree_bytes;
+		bool backlogged;
+	} peers[NODE_MEMBERS_MAX]; /* as each last said */
+	uint32_t peer_count;
+	bool backlogged;
+	int64_t tell_ms; /* when to tell the others again */
+	struct memory_status status;
+};
+
+/* Brings the status up to date with the tree and the members. */
+void memory_judge(struct node *n);
+/* The same, and tells the others this server's limits when that is due. */
+void memory_tick(struct node *n);
+void memory_tell(struct node *n, uint32_t to);
+void memory_note_backlog(struct node *n, bool backlogged);
+/* The body of a LIMITS. */
+void memory_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
+/* Whether that member has sent LIMITS, and so enforces the budget itself. */
+bool memory_is_understood_by(const struct node *n, uint32_t server_id);
+
 /* ---- node_room.c ---- */
 
 struct node_room {
 	bool mine;       /* this server's disk is nearly full */
 	uint64_t others; /* likewise, by place among the members; at the leader */
 	bool refuse;
+	bool memory;     /* the budget is used up, as the others were last told */
 	int64_t tell_ms; /* when to say it again */
 };
 
@@ -385,6 +412,7 @@ struct node {
 	struct node_priority priority;
 	struct node_digests digests;
 	struct node_claims claims;
+	struct node_memory memory;
 	struct node_room room;
 	struct node_clock clock;
 	struct node_time time;

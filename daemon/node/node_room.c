@@ -7,7 +7,9 @@
 
 static void tell(struct node *n, uint32_t to)
 {
-	struct peer_room m = { .full = n->room.mine, .refuse = n->room.refuse };
+	/* A member of release 0.1.0 knows no memory budget, but refuses growth for full disks. */
+	bool memory = n->room.memory && !memory_is_understood_by(n, to);
+	struct peer_room m = { .full = n->room.mine || memory, .refuse = n->room.refuse || memory };
 	struct rt_writer w = letter_begin(n, to, PEER_MESSAGE_ROOM, peer_room_size(&m));
 	peer_room_encode(&w, &m);
 }
@@ -26,6 +28,8 @@ static bool too_few(const struct node *n)
 static void look(struct node *n, bool now)
 {
 	struct node_room *m = &n->room;
+	now = now || m->memory != n->memory.status.verdict.full;
+	m->memory = n->memory.status.verdict.full;
 	if (n->leads) {
 		bool refuse = too_few(n);
 		now = now || refuse != m->refuse;

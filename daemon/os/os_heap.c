@@ -3,6 +3,7 @@
 #include "daemon/os/os_heap.h"
 
 #include <malloc.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/mman.h>
@@ -20,7 +21,11 @@
  * take it for dead. */
 #define REST_BYTES (512u << 20)
 
+#define SMALL_STEP_BYTES (1 << 20)
+#define SMALL_STACK_BYTES (2u << 20) /* what glibc gives a thread when there is no stack limit */
+
 static _Thread_local bool first_thread;
+static bool economical;
 static char *begin, *end;
 
 static uintptr_t page_of(const char *p)
@@ -35,8 +40,20 @@ void heap_init(void)
 	/* buffers of a turn come and go: keep their memory instead of asking the kernel each time; what is larger goes
 	 * back to it when it is freed */
 	mallopt(M_MMAP_THRESHOLD, 128 << 10);
-	mallopt(M_TRIM_THRESHOLD, 64 << 20);
-	mallopt(M_TOP_PAD, STEP_BYTES);
+	mallopt(M_TRIM_THRESHOLD, 4 * (economical ? SMALL_STEP_BYTES : STEP_BYTES));
+	mallopt(M_TOP_PAD, economical ? SMALL_STEP_BYTES : STEP_BYTES);
+}
+
+void heap_economise(void)
+{
+	economical = true;
+	/* Memory freed in one arena is of no use to another, and stays mapped. */
+	mallopt(M_ARENA_MAX, 1);
+	pthread_attr_t attr;
+	pthread_attr_init(&attr);
+	pthread_attr_setstacksize(&attr, SMALL_STACK_BYTES);
+	pthread_setattr_default_np(&attr);
+	pthread_attr_destroy(&attr);
 }
 
 void heap_look(void)
@@ -60,8 +77,12 @@ static void advise_all(int advice)
 
 void heap_rest(void)
 {
-	if (os_resident_bytes() > REST_BYTES)
-		return;
+	if (os_resident_bytes() <= REST_BYTES)
+		heap_release();
+}
+
+void heap_release(void)
+{
 	/* in large pages the kernel would soon fill up again what is given back here */
 	advise_all(MADV_NOHUGEPAGE);
 	(void)malloc_trim(0);
@@ -75,5 +96,7 @@ void heap_init(void) {}
 void heap_look(void) {}
 void heap_rest(void) {}
 void heap_work(void) {}
+void heap_release(void) {}
+void heap_economise(void) {}
 
 #endif

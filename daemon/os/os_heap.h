@@ -8,5 +8,9 @@ void heap_look(void);
 /* From any thread: gives back to the kernel what is free of all heaps, and ends that when there is work again. */
 void heap_rest(void);
 void heap_work(void);
+/* Like heap_rest, however long that takes: after a whole tree has been freed. */
+void heap_release(void);
+/* Trades some speed for memory: one heap for all threads, small steps, small stacks. Before heap_init. */
+void heap_economise(void);
 
 #endif

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "schema/runtime/rt_buf.h"
@@ -114,6 +115,41 @@ uint32_t os_cpu_count(void)
 		return 1;
 	return (uint32_t)(quota < (uint64_t)count ? quota : (uint64_t)count);
 }
+
+static uint64_t least_of(uint64_t a, uint64_t b) { return a < b ? a : b; }
+
+static uint64_t read_limit(const char *dir, const char *name)
+{
+	uint64_t bytes = read_number(dir, name, 0);
+	return bytes != 0 ? bytes : UINT64_MAX;
+}
+
+/* Above memory.high the kernel throttles a process so hard that it might as well be dead. */
+static uint64_t memory_limit_of(const char *dir, bool v2)
+{
+	return v2 ? least_of(read_limit(dir, "memory.max"), read_limit(dir, "memory.high"))
+		  : read_limit(dir, "memory.limit_in_bytes");
+}
+
+uint64_t os_cgroup_memory(const char *root)
+{
+	return cgroup_limit(root, "memory", memory_limit_of);
+}
+
+uint64_t os_memory_bytes(void)
+{
+	long pages = sysconf(_SC_PHYS_PAGES);
+	uint64_t ram = pages > 0 ? (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) : UINT64_MAX;
+	return least_of(ram, os_cgroup_memory(""));
+}
+
+static uint64_t rlimit_of(int resource)
+{
+	struct rlimit l;
+	return getrlimit(resource, &l) == 0 && l.rlim_cur != RLIM_INFINITY ? l.rlim_cur : UINT64_MAX;
+}
+
+uint64_t os_mappable_bytes(void) { return least_of(rlimit_of(RLIMIT_DATA), rlimit_of(RLIMIT_AS)); }
 
 uint64_t os_resident_bytes(void)
 {

@@ -11,6 +11,15 @@ uint32_t os_cpu_count(void);
  * UINT64_MAX for none. root is put before /proc and /sys: "" except in tests. */
 uint64_t os_cgroup_cpus(const char *root);
 
+/* The tightest memory limit of its cgroup and that one's ancestors; UINT64_MAX for none. root: as above. */
+uint64_t os_cgroup_memory(const char *root);
+
+/* The resident memory that it may have: the machine's RAM, capped by its cgroups. */
+uint64_t os_memory_bytes(void);
+
+/* The memory that it may map, touched or not (RLIMIT_DATA, RLIMIT_AS); UINT64_MAX for no limit. */
+uint64_t os_mappable_bytes(void);
+
 /* Its resident memory; UINT64_MAX when that is not known. */
 uint64_t os_resident_bytes(void);
 

@@ -236,7 +236,7 @@ static void tell_sessions(struct run *r)
 	struct state_counts counts;
 	state_counts(node_state(r->data.node), &counts);
 	atomic_store(
-		&r->standing.sessions_full, counts.sessions >= (uint64_t)r->conf->max_sessions);
+		&r->standing.sessions_full, counts.sessions >= r->data.budget.sessions);
 }
 
 static void apply_some(struct core *c)
@@ -284,6 +284,7 @@ static void install(struct core *c)
 	state_free(old);
 	data_core_applied(r->data_core, b);
 	feed_announce(r, b, tail + 1);
+	heap_release();
 }
 
 /* No more than the feed has room for at once: after a start there may be hundreds of thousands of entries, and the
@@ -487,6 +488,7 @@ void core_start(struct run *r)
 {
 	struct node_event start = start_event(&r->data);
 	struct node_status st;
+	data_log_budget(&r->data);
 	r->data_core = data_core_new(&r->data);
 	core_step(r, &start);
 	if (r->pr != NULL) {

@@ -96,6 +96,7 @@ struct run_counters {
 
 struct run {
 	const struct run_conf *conf;
+	bool stopped_early; /* by a signal, before it served */
 	char **argv; /* of the process */
 	int64_t start_ms; /* monotonic */
 	struct data data;
@@ -178,5 +179,21 @@ void dynamic_stop(struct run *r);
 
 /* run_auth.c */
 void auth_answer(struct run_io *io, const struct srv_auth *auth);
+
+/* ---- run_names.c ---- */
+
+/* Waits until a member's own name, *inout_host, resolves to an address of this host; *inout_host then points to that,
+ * in `address`. NULL, an address in digits and a standalone server's name are left as they are. purpose: whom it will
+ * listen for. 0, or PANDO_E... with text, also when the server is told to stop. */
+int names_await(struct run *r, const char *purpose, const char **inout_host,
+	char address[TR_ADDRESS_BYTES], struct rt_err *ret_err);
+
+/* During the start: whether SIGTERM or SIGINT has come. Sets r->stopped_early. */
+bool run_told_to_stop(struct run *r);
+
+/* ---- run_memory.c ---- */
+
+/* Fills in the default of memoryBudgetBytes and tunes the allocator for it; before heap_init. */
+void memory_settle(struct run_conf *conf);
 
 #endif

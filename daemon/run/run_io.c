@@ -16,7 +16,7 @@
 static void shed_clients(struct run_io *io)
 {
 	const struct run *r = io->run;
-	uint64_t all = (uint64_t)r->conf->max_client_bytes, others = 0;
+	uint64_t all = r->data.budget.client_bytes, others = 0;
 	for (uint32_t i = 0; i < r->io_count; i++)
 		if (i != io->number)
 			others +=
@@ -35,6 +35,7 @@ static void begin_turn(struct run_io *io)
 	shed_clients(io);
 	srv_hold_writes(io->srv, atomic_load(&io->run->data.gauges.hold_writes));
 	srv_refuse_growth(io->srv, data_refuses_growth(&io->run->data));
+	srv_limit_memory(io->srv, data_shard_memory(&io->run->data, io->run->io_count));
 	srv_refuse_sessions(io->srv, atomic_load(&io->run->standing.sessions_full));
 }
 
@@ -338,7 +339,8 @@ static void send_proposals(struct run_io *io)
 		.chunk = { .refs = 1, .release = release_proposals },
 		.shard = io->number };
 	rt_buf_init(&p->buf, UINT32_MAX / 2);
-	(void)rt_buf_reserve(&p->buf, io->proposed_bytes);
+	if (io->proposed_bytes < 2 * LIMIT_TURN_PROPOSAL_BYTES)
+		(void)rt_buf_reserve(&p->buf, io->proposed_bytes);
 	srv_take_proposals(io->srv, &p->buf);
 	io->proposed_bytes = p->buf.cap = p->buf.len;
 	p->buf.p = rt_realloc(p->buf.p, p->buf.cap);

@@ -22,6 +22,11 @@
 
 static void on_panic(const char *file, int line, const char *what)
 {
+	if (strstr(what, "out of memory") != NULL) {
+		say_last("out of memory at %s:%d; raise this process's memory limit, or lower memoryBudgetBytes",
+			file, line);
+		return;
+	}
 	say_last("assertion failed at %s:%d: %s (this is a bug, please report it)", file, line,
 		what);
 }
@@ -103,12 +108,14 @@ static void run_done(struct run *r)
 /* Reads the data and finds the ensemble, while the client port answers probes. */
 static int recover(struct run *r, int listen_fd, struct rt_err *ret_err)
 {
+	static const char loading[] = "the server is starting: it is loading its data";
 	struct run_early *early;
-	run_starting(r, "the server is starting: it is loading its data");
+	run_starting(r, loading);
 	int rc = early_start(r, listen_fd, &early, ret_err);
 	if (rc != 0)
 		return rc;
 	rc = peers_open(r, ret_err);
+	run_starting(r, loading); /* it may have waited for its name */
 	if (rc == 0)
 		rc = start_recover(&r->data, ret_err);
 	if (rc == 0)
@@ -123,8 +130,12 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	int64_t from_ms = run_now_ms();
 	int fd = -1;
 	uint16_t port = 0;
-	int rc = tr_bind(conf->client_addr, (uint16_t)conf->client_port, (int)conf->listen_backlog,
-		&fd, &port, ret_err);
+	char address[TR_ADDRESS_BYTES];
+	const char *host = conf->client_addr;
+	int rc = names_await(r, "clients", &host, address, ret_err);
+	if (rc == 0)
+		rc = tr_bind(host, (uint16_t)conf->client_port, (int)conf->listen_backlog, &fd, &port,
+			ret_err);
 	if (rc == 0)
 		rc = recover(r, fd, ret_err);
 	if (rc != 0)
@@ -224,7 +235,7 @@ static void stop(struct run *r)
 }
 
 /* The core has the process's first thread: only that one's heap, in which the tree stands, grows as one likes. */
-static int run_server(const struct run_conf *conf, char **argv)
+static int run_server(struct run_conf *conf, char **argv)
 {
 	static struct run run;
 	struct rt_err err;
@@ -235,6 +246,7 @@ static int run_server(const struct run_conf *conf, char **argv)
 	signal(SIGPIPE, SIG_IGN);
 	raise_files();
 	umask(0077); /* passwords of sessions are in these files */
+	memory_settle(conf);
 	heap_init();
 	if (conf->unsafe_no_fsync)
 		say(RUN_CONF_WARN,
@@ -247,8 +259,8 @@ static int run_server(const struct run_conf *conf, char **argv)
 	run_init(&run, conf);
 	run.argv = argv;
 	if (serve(&run, &err) != 0) {
-		say(RUN_CONF_ERROR, "%s", err.text);
-		return 1;
+		say(run.stopped_early ? RUN_CONF_INFO : RUN_CONF_ERROR, "%s", err.text);
+		return run.stopped_early ? 0 : 1;
 	}
 	start_thread(&run.signals_thread, signals_main, &run, "signals");
 	core_main(&run);

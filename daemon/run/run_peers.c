@@ -3,7 +3,6 @@
 #include "daemon/run/run_int.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <string.h>
 #include <sys/random.h>
 #include <time.h>
@@ -14,7 +13,6 @@
 #define CONNECT_MS 3000
 #define FIRST_SAY_MS 4000 /* an ordinary bootstrap is over by then */
 #define SAY_MS 10000
-#define QUEUE_BYTES (64u << 20)
 _Static_assert(ADMIT_LINES_BYTES <= PR_HELLO_BYTES / 2, "a hello has room for the rest");
 
 /* ---- what the connections tell ---- */
@@ -67,19 +65,23 @@ int peers_open(struct run *r, struct rt_err *ret_err)
 	if (conf->peer_port == 0)
 		return 0; /* a server alone */
 	int64_t connect_ms = PEER_PATIENCE_ELECTIONS * r->conf->election_timeout_ms;
+	char address[TR_ADDRESS_BYTES];
+	const char *host = conf->peer_host;
+	int rc = names_await(r, "other servers", &host, address, ret_err);
+	if (rc != 0)
+		return rc;
 	struct pr_config config = {
 		.server_id = (uint32_t)conf->server_id,
-		.host = conf->peer_host,
+		.host = host,
 		.port = conf->peer_port,
-		/* whatever the log can take: the others may let clients send more than this one does */
-		.frame_bytes =
-			(uint32_t)store_log_payload_max_of((uint64_t)conf->log_segment_bytes),
-		.queue_bytes = QUEUE_BYTES,
+		/* the others may let clients send more than this one does */
+		.frame_bytes = LIMIT_PEER_MESSAGE_BYTES,
+		.queue_bytes = (uint32_t)r->data.budget.queue_bytes,
 		.connect_ms = connect_ms > CONNECT_MS ? connect_ms : CONNECT_MS,
 		.hooks = { r, on_hello, on_connected, on_lost, on_received, on_trouble,
 			on_receiving },
 	};
-	int rc = pr_new(&config, &r->pr, ret_err);
+	rc = pr_new(&config, &r->pr, ret_err);
 	if (rc != 0)
 		return rc;
 	/* the core waits for other servers and for letters in one place */
@@ -171,15 +173,6 @@ void peers_compare(struct run *r)
 
 /* ---- the beginning ---- */
 
-static bool told_to_stop(void)
-{
-	sigset_t set;
-	sigemptyset(&set);
-	sigaddset(&set, SIGTERM);
-	sigaddset(&set, SIGINT);
-	return sigtimedwait(&set, NULL, &(struct timespec){ 0 }) > 0;
-}
-
 static void say_who_is_missing(const struct run *r)
 {
 	struct rt_buf b;
@@ -215,7 +208,7 @@ static int meet(struct run *r, struct rt_err *ret_err)
 			say_ms = run_now_ms() + SAY_MS;
 			say_who_is_missing(r);
 		}
-		if (told_to_stop())
+		if (run_told_to_stop(r))
 			return rt_err_set(ret_err, PANDO_EAGAIN,
 				"stopped during bootstrap; nothing was written");
 	}

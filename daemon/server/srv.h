@@ -135,6 +135,13 @@ void srv_hold_writes(struct srv *s, bool hold);
 /* While set, requests that make the tree grow are answered with SYSTEM_ERROR, in their order, and do not reach
  * the log: the disk has no room but for its reserve. */
 void srv_refuse_growth(struct srv *s, bool refuse);
+/* What the memory budget allows. Requests that it refuses are treated as with srv_refuse_growth. */
+struct srv_memory {
+	bool full;                /* nothing may make the tree grow */
+	uint64_t request_bytes;   /* nor may a larger request */
+	uint64_t in_flight_bytes; /* of all connections' writes; above it further ones wait */
+};
+void srv_limit_memory(struct srv *s, struct srv_memory memory);
 /* While set, handshakes for a new session are closed without an answer: there are too many. */
 void srv_refuse_sessions(struct srv *s, bool refuse);
 

@@ -31,6 +31,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_set_init(&s->by_session);
 	rt_set_init(&s->watch_paths);
 	rt_set_init(&s->watches);
+	s->memory = (struct srv_memory){ .request_bytes = UINT64_MAX, .in_flight_bytes = UINT64_MAX };
 	rt_buf_init(&s->proposals, PROPOSALS_MAX);
 	rt_buf_init(&s->auth_bytes, PROPOSALS_MAX);
 	return s;
@@ -44,6 +45,7 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 	renew_done(c);
 	listing_drop(s, c);
 	s->in_flight -= c->writes_count;
+	s->in_flight_bytes -= c->writes_bytes;
 	s->client_bytes -= c->bytes;
 	rt_buf_done(&c->in);
 	rt_buf_done(&c->out);

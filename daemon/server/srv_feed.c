@@ -103,6 +103,7 @@ static void request_result(struct srv *s, struct srv_conn *c, const struct resul
 	c->writes_count--;
 	c->writes_bytes -= one.bytes;
 	s->in_flight--;
+	s->in_flight_bytes -= one.bytes;
 	if (c->phase == CONN_FINISHED)
 		return;
 	ASSERT(one.op == r->op);

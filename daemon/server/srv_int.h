@@ -196,6 +196,8 @@ struct srv {
 	uint64_t in_flight;
 	bool hold_writes;
 	bool refuse_growth;
+	struct srv_memory memory;
+	uint64_t in_flight_bytes; /* the sum of the connections' writes_bytes */
 	bool refuse_sessions;
 
 	struct rt_set watch_paths;

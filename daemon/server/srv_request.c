@@ -45,6 +45,7 @@ static void inflight_push(
 		(struct inflight){ .xid = xid, .op = op, .since_ms = s->now_ms, .bytes = bytes };
 	c->writes_bytes += bytes;
 	s->in_flight++;
+	s->in_flight_bytes += bytes;
 }
 
 /* number is NULL for a client that does not number its writes; op is that of the entry. */
@@ -75,6 +76,7 @@ static void propose_write(struct srv *s, struct srv_conn *c, const struct wire_r
 bool writes_have_room(const struct srv *s)
 {
 	return !s->hold_writes && s->in_flight < s->config.writes_in_flight_all &&
+	       s->in_flight_bytes <= s->memory.in_flight_bytes &&
 	       s->proposals.len < LIMIT_TURN_PROPOSAL_BYTES;
 }
 
@@ -100,6 +102,19 @@ void srv_refuse_growth(struct srv *s, bool refuse)
 	if (refuse && !s->refuse_growth)
 		rt_list_move(&s->ready, &s->want_room); /* a refusal needs none */
 	s->refuse_growth = refuse;
+}
+
+void srv_limit_memory(struct srv *s, struct srv_memory memory)
+{
+	if (memory.full && !s->memory.full)
+		rt_list_move(&s->ready, &s->want_room); /* a refusal need not wait */
+	s->memory = memory;
+}
+
+static bool growth_is_refused(const struct srv *s, int32_t op, struct rt_slice body)
+{
+	return (s->refuse_growth || s->memory.full || body.len > s->memory.request_bytes) &&
+	       state_grows(op, body);
 }
 
 bool srv_has_proposals(const struct srv *s) { return s->proposals.len > 0; }
@@ -176,7 +191,12 @@ void srv_auth_answer(struct srv *s, uint64_t conn, bool accepted)
 static void note_growth_refused(struct srv *s, const struct srv_conn *c, int32_t op)
 {
 	s->stats.growth_refused++;
-	conn_notice(s, c, "request refused: the disk is nearly full; opcode", op, NOTICE_WARN);
+	conn_notice(s, c,
+		s->memory.full     ? "request refused: the memory budget is used up; opcode"
+		: s->refuse_growth ? "request refused: the disk is nearly full; opcode"
+				   : "request refused: too large for what is left of the memory budget "
+				     "(memoryBudgetBytes); opcode",
+		op, NOTICE_WARN);
 }
 
 void request_note_undecodable(struct srv *s, const struct srv_conn *c, int32_t op)
@@ -232,7 +252,7 @@ static enum served serve_numbered(
 	} else if (!state_decodes(h->op, body)) {
 		request_note_undecodable(s, c, h->op);
 		refusal.err = ZK_MARSHALLING_ERROR;
-	} else if (s->refuse_growth && state_grows(h->op, body)) {
+	} else if (growth_is_refused(s, h->op, body)) {
 		note_growth_refused(s, c, h->op);
 		refusal.err = ZK_SYSTEM_ERROR;
 	}
@@ -256,7 +276,7 @@ static enum served serve_write(struct srv *s, struct srv_conn *c,
 		undecodable(s, c, h);
 		return SERVED;
 	}
-	if (s->refuse_growth && state_grows(h->op, body)) {
+	if (growth_is_refused(s, h->op, body)) {
 		if (c->writes_count > 0)
 			return WAIT_WRITES;
 		note_growth_refused(s, c, h->op);

@@ -48,6 +48,9 @@ static uint32_t perms_of_world(struct rt_vec entries)
 	return perms;
 }
 
+/* With its slots in the two tables, and the allocator's overhead. */
+static uint64_t list_memory(const struct acl_list *l) { return 2 * sizeof *l + l->entries.bytes; }
+
 static struct acl_list *list_new(struct state *s, uint32_t number, struct rt_vec entries)
 {
 	struct acl_table *t = &s->acls;
@@ -58,6 +61,7 @@ static struct acl_list *list_new(struct state *s, uint32_t number, struct rt_vec
 	l->entries = (struct rt_vec){ l->bytes->bytes, entries.bytes, entries.count };
 	l->world_perms = perms_of_world(l->entries);
 	t->lists[number] = l;
+	s->counts.acl_bytes += list_memory(l);
 	rt_set_add(&t->by_bytes, l->hash, l);
 	s->digest += digest_of_list(number, l->entries);
 	return l;
@@ -159,6 +163,7 @@ void acl_unref(struct state *s, uint32_t number)
 	touch_list(s, number);
 	rt_set_remove(&t->by_bytes, l->hash, l);
 	t->lists[number] = NULL;
+	s->counts.acl_bytes -= list_memory(l);
 	if (number < t->free_hint)
 		t->free_hint = number; /* A2 */
 	list_free(l);

@@ -99,6 +99,7 @@ struct state_counts {
 	uint64_t ephemerals;
 	uint64_t sessions;
 	uint64_t data_bytes;   /* of all data and paths: ZooKeeper's approximate data size */
+	uint64_t acl_bytes;    /* memory of the distinct ACLs */
 	uint64_t result_bytes; /* of numbered writes, remembered */
 	uint64_t ended;        /* sessions that are gone, with results that are not */
 };

@@ -11,6 +11,7 @@
 #ifndef PANDO_TR_H
 #define PANDO_TR_H
 
+#include <netdb.h>
 #include <netinet/in.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -55,6 +56,13 @@ void tr_listen(struct tr_loop *l, int fd);
  * PANDO_EBUSY when the port is taken, PANDO_EACCES, PANDO_EINVAL for a name that is none, PANDO_EIO. */
 int tr_bind(const char *host, uint16_t port, int backlog, int *ret_fd, uint16_t *ret_port,
 	struct rt_err *ret_err);
+
+/* Whether a host is an address in digits rather than a name. */
+bool tr_is_numeric(const char *host);
+#define TR_ADDRESS_BYTES 64 /* of one in digits, with an IPv6 zone */
+/* The one of a name's addresses (with port 0)
+ * that tr_bind would choose, in digits; false when none belongs to this host. */
+bool tr_local_address(const struct addrinfo *all, char ret[TR_ADDRESS_BYTES]);
 
 /* A connection for this loop's shard; takes the descriptor. */
 void tr_adopt(struct tr_loop *l, int fd, const struct srv_peer *peer);

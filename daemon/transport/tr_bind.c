@@ -85,6 +85,29 @@ static bool is_wildcard(const struct addrinfo *a)
 	       IN6_IS_ADDR_UNSPECIFIED(&((const struct sockaddr_in6 *)address)->sin6_addr);
 }
 
+bool tr_is_numeric(const char *host)
+{
+	struct addrinfo hints = { .ai_flags = AI_NUMERICHOST }, *all = NULL;
+	if (getaddrinfo(host, NULL, &hints, &all) != 0)
+		return false;
+	freeaddrinfo(all);
+	return true;
+}
+
+bool tr_local_address(const struct addrinfo *all, char ret[TR_ADDRESS_BYTES])
+{
+	struct sockaddr_storage a = { 0 };
+	socklen_t len = sizeof a;
+	int fd = bind_name(all, 0);
+	if (fd < 0)
+		return false;
+	bool known = getsockname(fd, (struct sockaddr *)&a, &len) == 0 &&
+		     getnameinfo((struct sockaddr *)&a, len, ret, TR_ADDRESS_BYTES, NULL, 0,
+			     NI_NUMERICHOST) == 0;
+	close(fd);
+	return known;
+}
+
 static uint16_t port_of(int fd)
 {
 	struct sockaddr_storage a = { 0 };

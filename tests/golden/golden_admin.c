@@ -101,6 +101,7 @@ static void *begin(void)
 	struct world *w = rt_calloc(1, sizeof *w);
 	run_conf_defaults(&w->conf);
 	w->conf.server_id = 2;
+	w->conf.memory_budget_bytes = 401;
 	w->server = inproc_new(&(struct inproc_config){ .seed = 1, .shards = SHARDS });
 	for (uint32_t i = 0; i < SHARDS; i++)
 		w->clients[i] = zk_session(w->server, i);
@@ -183,6 +184,9 @@ static void render(struct world *w, const struct word *word, struct rt_buf *out)
 		.uptime_ms = 60000,
 		.status = w->status,
 		.counters = counters };
+	report.status.memory = (struct memory_status){
+		.tree_bytes = 402, .limit_bytes = 403, .limit_server = 3, .verdict.full = true
+	};
 	bool gathers = w->started && word->kind == WORD_GATHER;
 	for (uint32_t i = 0; i < SHARDS; i++) {
 		rt_buf_init(&lines[i], TEXT_MAX);

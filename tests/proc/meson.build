@@ -117,3 +117,14 @@ foreach name, args : {'disks': ['--module', faulty_disk.full_path()], 'disks-mou
   test(name, debian_python, args: [files('test_disks.py')] + args, env: proc_env, depends: [pandod_exe, faulty_disk],
     suite: ['fast', 'proc'], timeout: 600)
 endforeach
+
+# Limits that hold: the memory budget, and writes as large as the configuration allows.
+test('memory', debian_python, args: [files('test_memory.py')], env: tool_env, depends: [pandod_exe, pando_exe],
+  suite: ['fast', 'proc', 'big'], timeout: 600)
+foreach name, args : {'large-writes': [], 'large-writes-slow-link': ['--slow-link']}
+  test(name, debian_python, args: [files('test_large_writes.py')] + args, env: proc_env, depends: pandod_exe,
+    suite: ['proc', 'big'], timeout: 600, is_parallel: false)
+endforeach
+
+test('own-name', debian_python, args: [files('test_own_name.py')], env: proc_env, depends: pandod_exe,
+  suite: ['fast', 'proc'], timeout: 300)
