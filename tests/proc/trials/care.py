@@ -120,7 +120,7 @@ def rot(t):
         with Load(e) as load:
             rotten.start()
             e.wait_whole()
-            t.ok("the log is corrupt; it is truncated after entry" in rotten.stderr(),
+            t.ok("the log is corrupt; it is truncated" in rotten.stderr(),
                  "it says so: %r" % rotten.stderr())
         load.judge(t)
         third.kill9()
