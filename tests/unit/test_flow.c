@@ -25,11 +25,18 @@ static bool flushes(const struct flow_dirty *dirty, int64_t now_ms)
 	return flow_cut(&flow, dirty, false, now_ms, &checkpoint);
 }
 
+static struct flow_verdict judge(
+	const struct flow_dirty *dirty, uint64_t bytes_in_flight, int64_t now_ms)
+{
+	return flow_judge(
+		&flow, dirty, &(struct node_status){ .bytes_in_flight = bytes_in_flight }, now_ms);
+}
+
 static struct flow_verdict with_changes(uint64_t changes, int64_t now_ms)
 {
 	struct flow_dirty dirty = one_row;
 	dirty.changes = changes;
-	return flow_judge(&flow, &dirty, 0, now_ms);
+	return judge(&dirty, 0, now_ms);
 }
 
 START_TEST(test_the_interval_starts_with_the_first_change)
@@ -128,14 +135,14 @@ END_TEST
 
 START_TEST(test_unapplied_entries_stall_writes)
 {
-	ck_assert(!flow_judge(&flow, &clean, 8 * MIB, 0).hold);
-	struct flow_verdict v = flow_judge(&flow, &clean, 8 * MIB + 1, 0);
+	ck_assert(!judge(&clean, 8 * MIB, 0).hold);
+	struct flow_verdict v = judge(&clean, 8 * MIB + 1, 0);
 	ck_assert(v.hold && v.for_entries && v.news);
-	ck_assert(!flow_judge(&flow, &clean, 9 * MIB, 1).news);
+	ck_assert(!judge(&clean, 9 * MIB, 1).news);
 	ck_assert_int_eq(flow_wake_at_ms(&flow, 1), 1 + BRAKE_STEP_MS);
-	ck_assert(!flow_judge(&flow, &clean, 0, 2).hold);
+	ck_assert(!judge(&clean, 0, 2).hold);
 	ck_assert_int_eq(flow_wake_at_ms(&flow, 2), INT64_MAX);
-	ck_assert(flow_judge(&flow, &clean, 9 * MIB, 3).news);
+	ck_assert(judge(&clean, 9 * MIB, 3).news);
 }
 END_TEST
 
@@ -143,13 +150,44 @@ START_TEST(test_every_change_that_a_restart_would_replay_counts)
 {
 	struct flow_dirty dirty = { .any = true, .changes = 300, .recovered_changes = 300 };
 	flow_write_begins(&flow, 400, 0);
-	struct flow_verdict v = flow_judge(&flow, &dirty, 0, 0);
+	struct flow_verdict v = judge(&dirty, 0, 0);
 	ck_assert(v.hold && !v.for_entries);
 	ck_assert_uint_eq(v.changes, 1000);
 	flow_write_ends(&flow, false, 0, 10);
-	v = flow_judge(&flow, &dirty, 0, 10);
+	v = judge(&dirty, 0, 10);
 	ck_assert(!v.hold);
 	ck_assert_uint_eq(v.changes, 600);
+}
+END_TEST
+
+START_TEST(test_a_backlog_beyond_the_memory_budget_stalls_writes)
+{
+	flow.limits.budget.tree_bytes = 2 * MIB;
+	flow_logged(&flow, 3 * MIB);
+	ck_assert(!judge(&one_row, 0, 0).hold); /* no flush is under way that would end it */
+	flow_write_begins(&flow, 1, 0);
+	struct flow_verdict v = judge(&one_row, 0, 0);
+	ck_assert(v.hold && v.backlogged);
+	flow_write_ends(&flow, true, 3 * MIB, 1);
+	ck_assert(!judge(&one_row, 0, 1).hold);
+
+	struct node_status follower = { .memory.leader_backlogged = true };
+	v = flow_judge(&flow, &clean, &follower, 2);
+	ck_assert(v.hold && !v.backlogged);
+}
+END_TEST
+
+START_TEST(test_a_stall_names_what_entries_wait_for)
+{
+	struct node_status st = { .role = NODE_ALONE, .last_index = 9, .committed = 5 };
+	ck_assert_str_eq(flow_entries_wait_for(&st), "the log to be synced to disk");
+	st.role = NODE_LEADER;
+	ck_assert_str_eq(flow_entries_wait_for(&st), "a quorum to acknowledge them");
+	st.committed = 9;
+	ck_assert_str_eq(flow_entries_wait_for(&st), "this server to apply them");
+	st.role = NODE_LOOKING;
+	st.unanswered = 1;
+	ck_assert_str_eq(flow_entries_wait_for(&st), "a leader to be elected");
 }
 END_TEST
 
@@ -161,7 +199,7 @@ START_TEST(test_only_a_checkpoint_frees_log)
 	ck_assert(with_changes(1, 0).hold);
 
 	/* With nothing to flush no checkpoint would come, and the stall would never end. */
-	ck_assert(!flow_judge(&flow, &clean, 0, 0).hold);
+	ck_assert(!judge(&clean, 0, 0).hold);
 
 	flow_write_begins(&flow, 1, 0);
 	flow_write_ends(&flow, true, 60 * MIB, 0);
@@ -278,6 +316,8 @@ int main(void)
 	tcase_add_test(tc, test_small_flushes_add_up_to_a_checkpoint);
 	tcase_add_test(tc, test_unapplied_entries_stall_writes);
 	tcase_add_test(tc, test_every_change_that_a_restart_would_replay_counts);
+	tcase_add_test(tc, test_a_backlog_beyond_the_memory_budget_stalls_writes);
+	tcase_add_test(tc, test_a_stall_names_what_entries_wait_for);
 	tcase_add_test(tc, test_only_a_checkpoint_frees_log);
 	tcase_add_test(tc, test_throttling_is_gradual_and_reported_once);
 	tcase_add_test(tc, test_the_store_speeds_up_with_the_backlog);

@@ -60,6 +60,24 @@ START_TEST(test_the_cpu_quota_is_the_tightest_of_all_cgroups)
 }
 END_TEST
 
+START_TEST(test_the_memory_limit_is_the_tightest_of_all_cgroups)
+{
+	char root[] = "test-os-XXXXXX", command[64];
+	ck_assert_ptr_nonnull(mkdtemp(root));
+	put_file(root, "proc/self/cgroup", "0::/a/b\n4:memory:/c\n");
+	put_file(root, "sys/fs/cgroup/a/b/memory.max", "max\n");
+	ck_assert_uint_eq(os_cgroup_memory(root), UINT64_MAX);
+	put_file(root, "sys/fs/cgroup/a/memory.max", "3000\n");
+	ck_assert_uint_eq(os_cgroup_memory(root), 3000);
+	put_file(root, "sys/fs/cgroup/a/b/memory.high", "2000\n");
+	ck_assert_uint_eq(os_cgroup_memory(root), 2000);
+	put_file(root, "sys/fs/cgroup/memory/c/memory.limit_in_bytes", "1000\n");
+	ck_assert_uint_eq(os_cgroup_memory(root), 1000);
+	snprintf(command, sizeof command, "rm -r %s", root);
+	ck_assert_int_eq(system(command), 0);
+}
+END_TEST
+
 START_TEST(test_the_cpu_count_follows_the_affinity_mask)
 {
 	cpu_set_t one;
@@ -111,6 +129,7 @@ int main(void)
 	TCase *t = tcase_create("os");
 	tcase_add_loop_test(t, test_the_cpu_quota_is_the_tightest_of_all_cgroups, 0,
 		sizeof machines / sizeof machines[0]);
+	tcase_add_test(t, test_the_memory_limit_is_the_tightest_of_all_cgroups);
 	tcase_add_test(t, test_the_cpu_count_follows_the_affinity_mask);
 	tcase_add_test(t, test_a_waiting_writer_goes_before_new_readers);
 	suite_add_tcase(s, t);

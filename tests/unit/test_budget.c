@@ -1,0 +1,97 @@
+/* How the memory budget is derived and divided, and what it admits. */
+#include "daemon/base/limits.h"
+#include "daemon/node/node_budget.h"
+#include "tests/unit/unit.h"
+
+#define MIB (UINT64_C(1) << 20)
+
+static struct budget divide(uint64_t total_bytes)
+{
+	return budget_divide(&(struct budget){ .total_bytes = total_bytes,
+		.pending_bytes = LIMIT_PENDING_BYTES,
+		.pending_log_bytes = LIMIT_PENDING_LOG_BYTES,
+		.pending_rows = LIMIT_PENDING_ROWS,
+		.client_bytes = LIMIT_CLIENT_BYTES,
+		.history_bytes = LIMIT_HISTORY_BYTES,
+		.sessions = LIMIT_SESSIONS });
+}
+
+START_TEST(test_the_default_follows_the_tightest_limit)
+{
+	ck_assert_uint_eq(budget_default(800 * MIB, UINT64_MAX), 700 * MIB);
+	ck_assert_uint_eq(budget_default(8000 * MIB, 848 * MIB), 700 * MIB);
+	ck_assert_uint_eq(budget_default(8000 * MIB, MIB), LIMIT_BUDGET_MIN_BYTES);
+}
+END_TEST
+
+START_TEST(test_two_trees_and_all_buffers_fit)
+{
+	uint64_t smaller_tree = 0;
+	for (uint64_t total = LIMIT_BUDGET_MIN_BYTES; total <= UINT64_C(1) << 50;
+		total += total / 3) {
+		struct budget b = divide(total);
+		uint64_t used = 2 * b.tree_bytes + 2 * b.pending_bytes + b.client_bytes +
+				b.history_bytes + b.cache_bytes + 4 * b.window_bytes;
+		ck_assert_uint_lt(used, total);
+		ck_assert_uint_gt(b.tree_bytes, total / 100 * 19);
+		ck_assert_uint_gt(b.tree_bytes, smaller_tree);
+		/* the default request is always possible, and never overflows a peer's queue */
+		struct budget_verdict v =
+			budget_judge(0, b.tree_bytes, &(struct budget_verdict){ 0 });
+		ck_assert_uint_ge(v.request_bytes, LIMIT_FRAME_BYTES);
+		ck_assert_uint_ge(b.client_bytes, 2 * LIMIT_FRAME_BYTES);
+		ck_assert_uint_gt(b.queue_bytes, b.window_bytes + LIMIT_LARGE_ENTRY_BYTES + MIB);
+		smaller_tree = b.tree_bytes;
+	}
+}
+END_TEST
+
+START_TEST(test_ample_memory_changes_no_other_limit)
+{
+	struct budget ample = divide(16384 * MIB), none = divide(0);
+	ck_assert_uint_eq(none.tree_bytes, 0);
+	ample.total_bytes = ample.tree_bytes = 0;
+	ck_assert_mem_eq(&ample, &none, sizeof ample);
+}
+END_TEST
+
+START_TEST(test_the_verdict_does_not_flap)
+{
+	static const struct {
+		uint64_t tree_bytes;
+		bool low, full;
+	} steps[] = { { 5119, false, false }, { 5120, true, false }, { 6399, true, false },
+		{ 6400, true, true }, { 9000, true, true }, { 6300, true, true },
+		{ 6299, true, false }, { 5020, true, false }, { 5019, false, false } };
+	struct budget_verdict v = { 0 };
+	for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+		v = budget_judge(steps[i].tree_bytes, 6400, &v);
+		ck_assert_msg(v.low == steps[i].low && v.full == steps[i].full, "step %zu", i);
+		if (!v.full)
+			ck_assert_uint_le(steps[i].tree_bytes + v.request_bytes, 6500);
+	}
+}
+END_TEST
+
+START_TEST(test_a_backlog_must_fit_beside_the_tree)
+{
+	struct budget b = divide(256 * MIB), none = divide(0);
+	ck_assert(!budget_backlog_too_large(&b, b.pending_log_bytes, b.pending_rows));
+	ck_assert(budget_backlog_too_large(&b, b.tree_bytes + 1, 0));
+	ck_assert(budget_backlog_too_large(&b, 0, LIMIT_PENDING_ROWS));
+	ck_assert(!budget_backlog_too_large(&none, UINT32_MAX, UINT32_MAX));
+}
+END_TEST
+
+int main(void)
+{
+	Suite *s = suite_create("budget");
+	TCase *t = tcase_create("budget");
+	tcase_add_test(t, test_the_default_follows_the_tightest_limit);
+	tcase_add_test(t, test_two_trees_and_all_buffers_fit);
+	tcase_add_test(t, test_ample_memory_changes_no_other_limit);
+	tcase_add_test(t, test_the_verdict_does_not_flap);
+	tcase_add_test(t, test_a_backlog_must_fit_beside_the_tree);
+	suite_add_tcase(s, t);
+	return unit_run(s);
+}
