@@ -1,8 +1,8 @@
 /* Measures the round-trip time to every other member, and how far its wall clock is from this one.
  *
- * A member that is paused or busy answers late once, which must not slow down elections. So only one probe is
- * outstanding at a time, and the round trip is the shortest of the last few. Members of the first release ignore
- * probes, and stay unmeasured. */
+ * A pause or a partition delays replies too, but must not slow down elections. So only the reply to the latest probe
+ * counts, which makes any stall one sample, and the round trip is the shortest of the last few, two at least. Members
+ * of the first release ignore probes, and stay unmeasured. */
 #include "daemon/node/node_int.h"
 
 #define PROBE_EVERY_MS 1000
@@ -25,7 +25,7 @@ static struct probe_peer *find(struct node_probes *p, uint32_t server_id)
 
 static bool is_fresh(const struct node *n, const struct probe_peer *p)
 {
-	return p->samples > 0 && n->now_ms - p->answered_ms <= STALE_MS + 2 * p->round_trip_ms;
+	return p->samples > 1 && n->now_ms - p->answered_ms <= STALE_MS + 2 * p->round_trip_ms;
 }
 
 /* Keeps one record for each other member, at its place among them. */
@@ -55,7 +55,7 @@ static int64_t quorum_round_trip_ms(const struct node *n)
 		const struct probe_peer *p = &n->probes.peers[i];
 		bool votes = n->voters >> i & 1;
 		voters += votes;
-		if (n->now.has_leader && p->server_id == n->now.leader)
+		if (n->now.has_leader && p->server_id == n->now.leader && p->samples > 1)
 			leader_ms = p->round_trip_ms;
 		if (!votes || !is_fresh(n, p))
 			continue;
@@ -80,7 +80,8 @@ static void send_probe(struct node *n, struct probe_peer *p)
 	struct rt_writer w = letter_begin(n, p->server_id, PEER_MESSAGE_PROBE, PEER_PROBE_BYTES);
 	peer_probe_encode(&w, &(struct peer_probe){ .clock = n->now_ms });
 	p->sent_ms = n->now_ms;
-	p->due_ms = n->now_ms + (p->samples > 0 ? PROBE_LOST_MS : PROBE_EVERY_MS);
+	p->due_ms =
+		n->now_ms + (p->samples > 0 ? PROBE_LOST_MS + p->round_trip_ms : PROBE_EVERY_MS);
 }
 
 void probe_tick(struct node *n)
@@ -117,6 +118,8 @@ void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_
 		m.clock < n->now_ms - LIMIT_ELECTION_MAX_MS || m.wall_ms < 0 ||
 		m.wall_ms > WALL_LIMIT_MS)
 		return;
+	if (p->samples > 0 && m.clock != p->sent_ms)
+		return;
 	int64_t sample_ms = n->now_ms - m.clock;
 	p->recent_ms[p->samples++ % PROBE_SAMPLES] = p->round_trip_ms = sample_ms;
 	for (uint32_t i = 0; i < PROBE_SAMPLES && i < p->samples; i++)
@@ -126,7 +129,7 @@ void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_
 	int64_t least_ms = m.wall_ms - n->time.wall_ms, most_ms = least_ms + sample_ms;
 	p->skew_ms = least_ms > 0 ? least_ms : most_ms < 0 ? most_ms : 0;
 	p->answered_ms = n->now_ms;
-	p->due_ms = p->sent_ms + PROBE_EVERY_MS;
+	p->due_ms = p->samples > 1 ? p->sent_ms + PROBE_EVERY_MS : n->now_ms;
 	update_raft(n);
 }
 

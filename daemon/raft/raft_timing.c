@@ -8,6 +8,7 @@
 
 #define ROUND_TRIPS 4    /* per timeout: a pre-vote, a vote and the first heartbeat take three */
 #define FREE_FAILURES 2u /* split votes happen on any network */
+#define HINT_ROOM_MS 150 /* the delay after a broken connection, which may exceed a short timeout */
 #define DOUBLINGS_MAX 4u
 #define STABLE_TIMEOUTS 2 /* with a working leader, before a doubling is undone */
 
@@ -20,6 +21,9 @@ static void update(struct raft *r)
 	if (ms > LIMIT_ELECTION_MAX_MS)
 		ms = LIMIT_ELECTION_MAX_MS;
 	t->election_ms = ms > r->config.election_ms ? ms : r->config.election_ms;
+	/* The timer may have been set under a much longer timeout. */
+	if (r->election_ms > r->now_ms + 2 * t->election_ms + HINT_ROOM_MS)
+		election_later(r);
 }
 
 void timing_init(struct raft *r)

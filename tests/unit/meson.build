@@ -85,6 +85,8 @@ foreach name, deps : {
   'test_node': [node_dep],
   'test_node_digest': [node_dep],
   'test_node_ensemble': [node_dep],
+  'test_node_time': [node_dep],
+  'test_node_timing': [node_dep],
   'test_forward': [node_dep, server_dep],
   'test_listing': [node_dep, server_dep],
   'test_once': [node_dep, server_dep],
