@@ -235,8 +235,18 @@ static bool owes(
 			return true;
 		}
 	}
+	if (time_nodes_overdue(sim, since_us)) {
+		snprintf(ret_what, 100, "a container or a TTL node does not expire");
+		return true;
+	}
 	snprintf(ret_what, 100, "sessions live on without a client");
 	return !check_sessions_over(sim);
+}
+
+/* How long a healthy ensemble may take for something: that much, and some round trips if its links are slow. */
+static int64_t allow_us(const struct sim *sim, int64_t us, int64_t round_trips)
+{
+	return us + round_trips * 2 * sim->plan.latency_us;
 }
 
 /* Every server answers somebody who writes there and reads it back; every session without a client ends; all servers
@@ -255,8 +265,9 @@ static void demand_progress(struct sim *sim)
 		if (sim_is_set(&s->disk) && sim_time_of(&s->disk) > awake_us)
 			awake_us = sim_time_of(&s->disk);
 	}
-	sim_run_until(sim, awake_us + 3 * SECOND);
+	sim_run_until(sim, awake_us + allow_us(sim, 3 * SECOND, 40));
 	edits_finish(sim);
+	sim_run_until(sim, sim->now_us + allow_us(sim, 0, 20)); /* the leader may just have left */
 	while (sim->ops.careless && !operator_settles(sim)) {
 		if (sim->now_us > awake_us + PROGRESS_US)
 			sim_fail(sim, "the servers do not become one ensemble, though all is well");
@@ -281,7 +292,7 @@ static void demand_progress(struct sim *sim)
 	int64_t healed_us = sim->check.healed_us = sim->now_us;
 	sim_run_until(sim, healed_us + CALM_US);
 	while (owes(sim, answered, healed_us, what)) {
-		if (sim->now_us >= healed_us + PROGRESS_US)
+		if (sim->now_us >= healed_us + allow_us(sim, PROGRESS_US, 40))
 			sim_fail(sim, "%s", what);
 		sim_run_until(sim, sim->now_us + SECOND);
 	}
@@ -291,7 +302,7 @@ static void demand_progress(struct sim *sim)
 	if (server_leader(sim) == NULL)
 		sim_fail(sim, "nobody leads any more, though all is well");
 	/* an entry may just be on its way */
-	int64_t end_us = sim->now_us + SECOND;
+	int64_t end_us = sim->now_us + allow_us(sim, SECOND, 20);
 	while ((id = who_is_behind(sim)) != 0 && sim->now_us < end_us)
 		sim_run_until(sim, sim->now_us + 10 * MS);
 	if (id != 0)
@@ -302,6 +313,7 @@ static void demand_progress(struct sim *sim)
 
 struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts;
+	uint64_t nodes_expired;
 	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
 	uint64_t runs, steps, terms, entries, reads, writes, syncs, events, expired, faults;
 	int64_t us;
@@ -319,6 +331,7 @@ static void add(struct totals *t, const struct sim *sim)
 	t->syncs += sim->check.syncs;
 	t->events += sim->check.told_events;
 	t->expired += sim->check.expired;
+	t->nodes_expired += sim->check.nodes_expired;
 	t->faults += sim->faults_done;
 	t->us += sim->now_us;
 	t->installs += sim->check.installs;
@@ -407,6 +420,7 @@ static void tell(const struct totals *t)
 		{ t->refused, "refused on full disks" },
 		{ t->stalls, "write stalls" },
 		{ t->rollouts, "rollouts of edited server lines" },
+		{ t->nodes_expired, "nodes expired" },
 		{ t->reads, "reads" },
 		{ t->syncs, "syncs" },
 		{ t->modelled, "replies checked by the model" },

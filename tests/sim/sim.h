@@ -12,6 +12,7 @@
  *     sim_holder.c   programs that share a lock, by libpando and its recipes; sim_loop.c is under them
  *     sim_shrink.c   makes a run that fails smaller
  *     sim_check.c    what all of them say, held against each other
+ *     sim_time.c     wall clocks that jump, and expiry in spite of them
  *     sim_load.c     the requests that clients draw
  *     sim_model.c    what the committed log must do, by ZooKeeper's rules; sim_tree.c is its tree
  *     sim_tap.c      every reply to a client, held against the model
@@ -35,6 +36,8 @@
 #define SIM_PATHS 8u /* registers that clients share: /k0 ... */
 #define SIM_FENCED "/fenced" /* only the lock's holder writes there: its fencing number */
 #define SIM_SHARDS 2u
+#define SIM_WALL_MS INT64_C(1700000000000) /* the true time of day when the world begins */
+#define SIM_NEVER_USED_MS 4000             /* age at which an unused container expires */
 #define MS INT64_C(1000)
 #define SECOND (1000 * MS)
 
@@ -321,7 +324,7 @@ struct check_entry {
 	uint32_t generation;
 	uint64_t number;
 	/* When the leader of that term made it. */
-	uint64_t made_term;
+	uint64_t made_term, made_hash;
 	int64_t made_us;
 	uint32_t made_by;
 	int64_t applied_us; /* by the first */
@@ -372,6 +375,7 @@ struct sim_check {
 	uint64_t locks, fenced_off, refused;
 	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;
 	uint64_t unharmed, broken; /* disks */
+	uint64_t nodes_expired;
 	uint64_t stalls, joins, rollouts, second_trees;
 	uint64_t crashes, cuts, strays;
 	uint64_t masks; /* a bit for each way in which the six links of three servers were cut */
@@ -402,6 +406,17 @@ const struct check_event *check_event(const struct sim *sim, size_t i);
 size_t check_first_event(const struct sim *sim, int64_t zxid);
 /* All sessions whose clients are gone have ended. */
 bool check_sessions_over(struct sim *sim);
+
+/* ---- sim_time.c ---- */
+
+/* Sets the server's wall clock up to a year wrong, or right again. */
+void time_jump(struct sim_server *s);
+/* A node is deleted: fails if it expires early. */
+void time_check_expiry(struct sim *sim, const struct change *ch);
+/* Whether a node that is bound to expire has been left unchanged since before that time. */
+bool time_nodes_overdue(struct sim *sim, int64_t since_us);
+/* Whether servers may have dropped the results of that ended session. */
+bool time_results_expired(const struct sim *sim, const struct check_session *x);
 
 /* ---- sim_shrink.c ---- */
 
@@ -483,6 +498,9 @@ struct sim_plan {
 	/* Limits of the servers, as in inproc_config; low enough to be met, or 0. */
 	uint32_t writes_in_flight, writes_in_flight_all, history_bytes, renew_steps;
 	bool throttles; /* and so are those at which writes wait for the disk */
+	/* For the whole run, links to and from the servers in the mask `far` take this much longer each way. */
+	int64_t latency_us;
+	uint32_t far;
 	/* Of the bad time that is: */
 	int64_t faults_us; /* how long things go wrong */
 	int64_t pause_us;  /* between two faults, at most */

@@ -60,6 +60,10 @@ void check_logs(struct sim_server *s, const struct raft_entry *e)
 	/* who is alone, and could not write its term down, may lead again in it, and make others */
 	if (e->term < x->made_term || (e->term == x->made_term && s->id != x->made_by))
 		return;
+	uint64_t hash = check_value(e->payload);
+	if (e->term == x->made_term && hash == x->made_hash)
+		return; /* its maker has lost it, and gets it back */
+	x->made_hash = hash;
 	x->made_term = e->term;
 	x->made_by = s->id;
 	x->made_us = s->sim->now_us;
@@ -294,6 +298,8 @@ static void node_change(struct sim *sim, const struct change *ch)
 		compare_with_model(sim, ch);
 	if (ch->kind != CHANGE_DELETED)
 		value_written(sim, ch);
+	else
+		time_check_expiry(sim, ch);
 	if (ch->kind == CHANGE_DATA && rt_slice_is(n->path, SIM_FENCED))
 		fence_written(sim, ch);
 	event_add(k, ch);

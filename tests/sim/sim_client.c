@@ -53,7 +53,13 @@ static void encode_op(struct rt_buf *b, const struct load_op *o, bool watch)
 	struct rt_slice path = rt_slice_str(o->path), data = rt_slice_str(o->data);
 	int32_t flags = (o->ephemeral ? WIRE_CREATE_MODE_EPHEMERAL : 0) |
 			(o->sequential ? WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL : 0);
-	if (o->op == WIRE_OP_CREATE)
+	if (o->container)
+		flags = WIRE_CREATE_MODE_CONTAINER;
+	if (o->ttl_ms > 0)
+		MAKE(b, wire_create_ttl_request,
+			{ path, data, make_open_acl(), WIRE_CREATE_MODE_PERSISTENT_WITH_TTL,
+				o->ttl_ms });
+	else if (o->op == WIRE_OP_CREATE)
 		MAKE(b, wire_create_request, { path, data, make_open_acl(), flags });
 	else if (o->op == WIRE_OP_SET_DATA)
 		MAKE(b, wire_set_data_request, { path, data, o->version });
@@ -72,7 +78,9 @@ static void send_some_request(struct sim_client *c)
 	load_draw(c, &q);
 	rt_buf_init(&b, 1 << 20);
 	struct client_op o = { .path = q.key, .number = q.number, .is_read = q.is_read };
-	o.op = draw_opcode(c, q.op);
+	o.op = q.ops[0].ttl_ms > 0  ? WIRE_OP_CREATE_TTL
+	       : q.ops[0].container ? WIRE_OP_CREATE_CONTAINER
+				    : draw_opcode(c, q.op);
 	o.watch = q.op == WIRE_OP_GET_DATA && sim_draw(&c->sim->load, 2);
 	if (q.fresh && c->op_count + 1 < CLIENT_OPS) {
 		MAKE(&b, wire_sync_request, { rt_slice_str(q.ops[0].path) });

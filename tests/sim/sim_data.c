@@ -334,6 +334,8 @@ static void configure(struct sim_data *d)
 	c->reconfig_enabled = !s->sim->edits.enabled;
 	c->leader_priority = s->sim->edits.priorities ? s->id / 2 : 0;
 	c->tick_time_ms = 1000;
+	c->container_check_interval_ms = 500;
+	c->container_max_never_used_ms = SIM_NEVER_USED_MS;
 	c->log_segment_bytes = SEGMENT_BYTES;
 	c->log_retain_bytes = sim_draw(r, 8) * SEGMENT_BYTES;
 	c->state_interval_ms = 10 + sim_draw(r, sim_draw(r, 2) ? 200 : 4000);

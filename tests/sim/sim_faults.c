@@ -80,6 +80,12 @@ void plan_draw(struct sim *sim)
 		p->history_bytes = (uint32_t)sim_draw(r, 4) * 8192;
 		p->renew_steps = (uint32_t)sim_draw(r, 9);
 	}
+	if (sim_draw(r, 8) == 0) {
+		p->latency_us = 50 * MS + sim_draw(r, 400 * MS);
+		p->far = sim_draw(r, 2) ? UINT32_MAX
+					: (uint32_t)sim_draw(r, 1 << (SIM_SERVERS + 1));
+		p->timeout_ms += 10000; /* clients give up a handshake after a part of it */
+	}
 	p->throttles = sim_draw(r, 3) == 0;
 	sim->voters_min = p->founders = p->servers;
 	if (sim_draw(r, 3) == 0)
@@ -369,7 +375,7 @@ static void act(struct sim *sim, enum fault fault)
 		client_fault(sim, c, fault, some_us);
 		break;
 	case FAULT_CLOCK:
-		s->wall_ms += sim_draw(r, 20000) - 10000;
+		time_jump(s);
 		break;
 	case FAULT_STUCK:
 	case FAULT_BROKEN:

@@ -79,6 +79,16 @@ static void add_write(struct sim_client *c, uint32_t key, struct load_request *q
 	}
 }
 
+/* Makes some creations of a register expire. */
+static void draw_expiry(struct sim_client *c, struct load_op *o)
+{
+	if (o->op != WIRE_OP_CREATE || o->ephemeral || strrchr(o->path, '/') != o->path)
+		return;
+	uint32_t what = draw(c, 4);
+	o->container = what == 0;
+	o->ttl_ms = what == 1 ? 1 + draw(c, 4000) : 0;
+}
+
 static void add_check(struct sim_client *c, uint32_t key, struct load_request *q)
 {
 	struct load_op *o = &q->ops[q->count++];
@@ -125,5 +135,7 @@ void load_draw(struct sim_client *c, struct load_request *ret)
 		draw_multi(c, ret);
 	else
 		draw_read(c, ret);
+	if (what < 5)
+		draw_expiry(c, &ret->ops[0]);
 	ret->op = ret->count > 1 ? WIRE_OP_MULTI : ret->ops[0].op;
 }

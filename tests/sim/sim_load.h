@@ -1,6 +1,6 @@
 /* The workload of the clients that share registers: which request comes next, independent of how it is sent.
  *
- *     /k0 ... /k3    registers that are created, set and deleted, sometimes as ephemeral nodes
+ *     /k0 ... /k3    registers that are created, set and deleted, sometimes as ephemeral, container or TTL nodes
  *     /k4, /k5       the same, with a child "c" that comes and goes
  *     /k6, /k7       the same, with sequential children, persistent and ephemeral
  *     /eNAME.N       ephemeral nodes that stay as long as their session
@@ -22,6 +22,8 @@ struct load_op {
 	char data[32];
 	int32_t version;
 	bool ephemeral, sequential;
+	bool container; /* this and a TTL only outside a multi */
+	int64_t ttl_ms;
 };
 
 struct load_request {

@@ -114,16 +114,44 @@ static void expire_session(struct model *m, const struct mtree_txn *txn, struct 
 		end_session(m, txn, s);
 }
 
-/* A container goes once it has had children and has none, unless it was replaced after the leader looked. */
-static void expire_container(struct model *m, const struct mtree_txn *txn, struct rt_reader *r)
+/* ---- time ---- */
+
+/* Time elapses with the timestamps, but not across a step, and not with raft's own entries. */
+static void advance_time(struct model *m, const struct disk_entry_header *h)
+{
+	bool step = h->flags & DISK_ENTRY_FLAG_CLOCK_STEP;
+	if (m->first_step == 0) {
+		m->time_ms = m->elapsed_ms = h->time_ms;
+		m->first_step = step ? m->zxid : 0;
+	} else if (step) {
+		m->time_ms = h->time_ms;
+	} else if (h->level >= DISK_CLOCK_LEVEL && h->time_ms > m->time_ms) {
+		m->elapsed_ms += h->time_ms - m->time_ms;
+		m->time_ms = h->time_ms;
+	}
+}
+
+/* Since that entry. One from before the first step is at least as old as that step, whatever its timestamp says. */
+static int64_t age_ms(const struct model *m, int64_t zxid)
+{
+	int64_t then_ms = model_entry(m, zxid)->elapsed_ms;
+	if (zxid < m->first_step && then_ms > model_entry(m, m->first_step)->elapsed_ms)
+		then_ms = model_entry(m, m->first_step)->elapsed_ms;
+	return m->elapsed_ms - then_ms;
+}
+
+/* A container goes once it has had children, and a TTL node once it has not been set for that long; unless the node has
+ * children, or was replaced after the leader looked. */
+static void expire_node(struct model *m, const struct mtree_txn *txn, struct rt_reader *r)
 {
 	DECODE(r, disk_entry_node_expire, q);
 	const struct mtree_state *n = mtree_get(&m->tree, q.path, MTREE_NOW);
-	if (n == NULL || !n->container || n->serial != q.node_id)
+	if (n == NULL || n->serial != q.node_id)
 		return;
-	bool too_old = q.never_used_ms > 0 && txn->time_ms - n->stat.ctime >= q.never_used_ms;
-	if (n->next_sequence > 0 || too_old)
-		(void)mtree_delete(&m->tree, txn, q.path, -1); /* stays if it has children again */
+	bool too_old = q.never_used_ms > 0 && age_ms(m, n->stat.czxid) >= q.never_used_ms;
+	if (n->container ? n->next_sequence > 0 || too_old
+			 : n->ttl_ms > 0 && age_ms(m, n->stat.mzxid) >= n->ttl_ms)
+		(void)mtree_delete(&m->tree, txn, q.path, -1);
 }
 
 /* ---- writes ---- */
@@ -145,10 +173,11 @@ static void reply_with_stat(struct write *w, struct rt_slice path)
 static int32_t run_create(struct write *w, int32_t op)
 {
 	DECODE(&w->request, wire_create_request, q);
+	int64_t ttl_ms = op == WIRE_OP_CREATE_TTL ? rt_get_i64(&w->request) : 0;
 	struct rt_slice path;
-	if (q.flags == WIRE_CREATE_MODE_CONTAINER && w->level < 2)
-		return ZK_BAD_ARGUMENTS; /* some member does not know containers yet */
-	int32_t err = mtree_create(w->tree, w->txn, &q, &path);
+	if (q.flags >= WIRE_CREATE_MODE_CONTAINER && w->level < 2)
+		return ZK_BAD_ARGUMENTS; /* some member does not know containers and TTLs yet */
+	int32_t err = mtree_create(w->tree, w->txn, &q, ttl_ms, &path);
 	if (err != ZK_OK)
 		return err;
 	MAKE(w->reply, wire_create_response, { path });
@@ -160,7 +189,8 @@ static int32_t run_create(struct write *w, int32_t op)
 /* Reads one operation from the request and, if it succeeds, appends its part of the reply. */
 static int32_t run_operation(struct write *w, int32_t op)
 {
-	if (op == WIRE_OP_CREATE || op == WIRE_OP_CREATE2 || op == WIRE_OP_CREATE_CONTAINER)
+	if (op == WIRE_OP_CREATE || op == WIRE_OP_CREATE2 || op == WIRE_OP_CREATE_CONTAINER ||
+		op == WIRE_OP_CREATE_TTL)
 		return run_create(w, op);
 	if (op == WIRE_OP_DELETE) {
 		DECODE(&w->request, wire_delete_request, q);
@@ -283,6 +313,8 @@ void model_apply(struct model *m, int64_t zxid, struct rt_slice payload)
 	struct rt_reader r = rt_reader_of(e->payload, payload.len);
 	DECODE(&r, disk_entry_header, h);
 	struct mtree_txn txn = { .zxid = zxid, .time_ms = h.time_ms };
+	advance_time(m, &h);
+	e->elapsed_ms = m->elapsed_ms;
 	switch (h.kind) {
 	case DISK_ENTRY_KIND_SESSION_OPEN:
 		open_session(m, &r);
@@ -294,7 +326,7 @@ void model_apply(struct model *m, int64_t zxid, struct rt_slice payload)
 		expire_session(m, &txn, &r);
 		break;
 	case DISK_ENTRY_KIND_NODE_EXPIRE:
-		expire_container(m, &txn, &r);
+		expire_node(m, &txn, &r);
 		break;
 	case DISK_ENTRY_KIND_REQUEST:
 	case DISK_ENTRY_KIND_NUMBERED_REQUEST:

@@ -11,6 +11,7 @@
 struct model_entry {
 	uint8_t *payload; /* a copy, which `request` and the tree's data point into */
 	bool has_reply;   /* false for duplicates, and for entries that hold no write */
+	int64_t elapsed_ms; /* when it was applied */
 	int64_t session_id;
 	int64_t number; /* that the client gave the write; 0 if it does not number them */
 	int32_t op;     /* WIRE_OP_ERROR for a numbered write that its server refused */
@@ -37,6 +38,8 @@ struct model {
 	struct rt_set sessions;
 	struct model_entry *entries; /* the first has zxid 1 */
 	int64_t zxid;                /* of the last one */
+	int64_t first_step;          /* zxid of the first clock step; 0 before it */
+	int64_t time_ms, elapsed_ms; /* as of the last entry */
 };
 
 void model_init(struct model *m);

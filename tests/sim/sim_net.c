@@ -210,8 +210,10 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 		fate = (unsigned)sim_draw(&sim->net, IN_ORDER);
 		sim->check.strays++;
 	}
+	bool far = (sim->plan.far >> from->id | sim->plan.far >> to) & 1;
 	if (fate == IN_ORDER || fate == TWICE)
-		send_at(sim, l, message, arrival(sim, &l->last_us));
+		send_at(sim, l, message,
+			arrival(sim, &l->last_us) + (far ? sim->plan.latency_us : 0));
 	if (fate == OVERTAKEN || fate == TWICE)
 		send_at(sim, l, message, sim->now_us + 1 + sim_draw(&sim->net, STRAY_US));
 }

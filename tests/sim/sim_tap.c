@@ -150,6 +150,8 @@ static void check_read(struct exchange *x)
 		struct wire_stat stat = node->stat;
 		if (node->container && x->client->tap.extended)
 			stat.ephemeral_owner = (int64_t)WIRE_OWNER_CONTAINER;
+		if (node->ttl_ms > 0 && x->client->tap.extended)
+			stat.ephemeral_owner = (int64_t)(WIRE_OWNER_TTL + (uint64_t)node->ttl_ms);
 		if (x->asked.op == WIRE_OP_GET_DATA) {
 			MAKE(&due, wire_get_data_response, { node->data, stat });
 		} else if (x->asked.op == WIRE_OP_EXISTS) {
@@ -179,6 +181,7 @@ static void check_exchange(struct exchange *x)
 	case WIRE_OP_CREATE:
 	case WIRE_OP_CREATE2:
 	case WIRE_OP_CREATE_CONTAINER:
+	case WIRE_OP_CREATE_TTL:
 	case WIRE_OP_DELETE:
 	case WIRE_OP_SET_DATA:
 	case WIRE_OP_MULTI:

@@ -168,9 +168,9 @@ static void update_parent(struct mtree *t, int64_t zxid, struct rt_slice child, 
 }
 
 int32_t mtree_create(struct mtree *t, const struct mtree_txn *txn,
-	const struct wire_create_request *q, struct rt_slice *ret_path)
+	const struct wire_create_request *q, int64_t ttl_ms, struct rt_slice *ret_path)
 {
-	ASSERT(q->flags >= 0 && q->flags <= WIRE_CREATE_MODE_CONTAINER);
+	ASSERT(q->flags >= 0 && q->flags <= WIRE_CREATE_MODE_PERSISTENT_WITH_TTL);
 	bool sequential = q->flags == WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL ||
 			  q->flags == WIRE_CREATE_MODE_EPHEMERAL_SEQUENTIAL;
 	bool ephemeral = q->flags == WIRE_CREATE_MODE_EPHEMERAL ||
@@ -192,6 +192,7 @@ int32_t mtree_create(struct mtree *t, const struct mtree_txn *txn,
 		return ZK_NO_CHILDREN_FOR_EPHEMERALS;
 	struct mtree_state node = { .exists = true,
 		.container = q->flags == WIRE_CREATE_MODE_CONTAINER,
+		.ttl_ms = ttl_ms,
 		.serial = ++t->serial,
 		.data = q->data,
 		.stat = { .czxid = txn->zxid,

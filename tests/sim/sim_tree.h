@@ -1,7 +1,7 @@
 /* The model's znode tree: ZooKeeper's rules for create, delete, setData and check, written for clarity and sharing no
  * code with daemon/state. It keeps every past state of every path, so it can be read as of any zxid.
  *
- * It covers what simulated clients use: well-formed paths, the open ACL, no TTLs and no quotas. The tree copies paths
+ * It covers what simulated clients use: well-formed paths, the open ACL, and no quotas. The tree copies paths
  * but not data, which must outlive it. */
 #ifndef PANDO_SIM_TREE_H
 #define PANDO_SIM_TREE_H
@@ -18,6 +18,7 @@ struct mtree_state {
 	enum wire_event event; /* the change that led to it */
 	bool exists;
 	bool container;
+	int64_t ttl_ms;        /* 0 for none */
 	int64_t serial;        /* 1 for the first node ever created, and so on */
 	int32_t next_sequence; /* children ever created */
 	struct rt_slice data;
@@ -67,7 +68,7 @@ bool mtree_has_children(
 
 /* Operations return a ZooKeeper result code, and change nothing unless it is ZK_OK. *ret_path belongs to the tree. */
 int32_t mtree_create(struct mtree *t, const struct mtree_txn *txn,
-	const struct wire_create_request *q, struct rt_slice *ret_path);
+	const struct wire_create_request *q, int64_t ttl_ms, struct rt_slice *ret_path);
 int32_t mtree_delete(
 	struct mtree *t, const struct mtree_txn *txn, struct rt_slice path, int32_t version);
 int32_t mtree_set(

@@ -154,8 +154,7 @@ int64_t user_waits_since_us(const struct sim_client *c)
 static bool results_forgotten(struct sim *sim, const struct user *u)
 {
 	const struct check_session *x = check_session(sim, u->session_id);
-	return x != NULL && x->closed != 0 &&
-	       sim->check.time_ms > sim->check.entries[x->closed].time_ms + x->timeout_ms;
+	return x != NULL && x->closed != 0 && time_results_expired(sim, x);
 }
 
 /* Whether the result is a verdict on the tree, as opposed to a request that never got that far. */
@@ -310,7 +309,9 @@ static struct pando_node node_of(const struct load_op *o)
 {
 	return (struct pando_node){ .data = o->data,
 		.data_len = strlen(o->data),
-		.flags = (o->ephemeral ? PANDO_EPHEMERAL : 0) |
+		.ttl_ms = o->ttl_ms,
+		.flags = (o->container ? PANDO_CONTAINER : 0) |
+			 (o->ephemeral ? PANDO_EPHEMERAL : 0) |
 			 (o->sequential ? PANDO_SEQUENTIAL : 0) };
 }
 
