@@ -338,12 +338,12 @@ def reasons(t):
                                (9999, zkwire.UNIMPLEMENTED, "UNIMPLEMENTED")):
         with t.server(SETTINGS) as s, s.client() as c:
             t.eq(c.call_raw(op, b"").err, answer, "operation %d without a body" % op)
-            t.ok(s.output.wait_line(lambda line: reason in line and "operation %d" % op in line, zkwire.PATIENCE),
+            t.ok(s.output.wait_line(lambda line: reason in line and "opcode %d" % op in line, zkwire.PATIENCE),
                  "%r in the log" % reason)
     with t.server(SETTINGS) as s, s.client(shake=False) as c:
         c.send_frame(b"GET / HTTP/1.1")
         t.ok(c.silent_end(), "no handshake: closed")
-        t.ok(s.output.wait_line(lambda line: "no handshake" in line, zkwire.PATIENCE), "and said so")
+        t.ok(s.output.wait_line(lambda line: "not a handshake" in line, zkwire.PATIENCE), "and said so")
 
 
 TESTS = (silent_crowd, all_at_once, no_files_left, half_frames, never_reads, million_requests, lists_a_huge_node,

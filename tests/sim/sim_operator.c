@@ -140,7 +140,9 @@ bool operator_settles(struct sim *sim)
 	for (uint32_t id = 1; id <= sim->plan.servers; id++) {
 		struct sim_server *s = &sim->servers[id];
 		struct node_status st;
-		settled = settled && (s->p == NULL || (s->up && !server_is_foreign(s)));
+		if (s->p == NULL)
+			continue;
+		settled = settled && s->up && !server_is_foreign(s);
 		if (!s->up || !server_is_foreign(s) || !s->has_history ||
 			sim->now_us - o->led_us < CLAIM_US || sim->now_us - s->calm_us < CLAIM_US)
 			continue;
