@@ -37,8 +37,6 @@ struct node *node_new(const struct node_config *config, struct state *state)
 		n->config.heartbeat_ms = LIMIT_HEARTBEAT_MS;
 	if (n->config.election_ms == 0)
 		n->config.election_ms = LIMIT_ELECTION_MS;
-	if (n->config.election_ms <= n->config.heartbeat_ms)
-		n->config.election_ms = 3 * n->config.heartbeat_ms;
 	clock_init(&n->clock, config->hash_seed);
 	forward_init(n, rt_hash_u64(config->hash_seed, 1));
 	n->changes.asker = rt_hash_u64(config->hash_seed, 3) | 1;
