@@ -5,7 +5,6 @@ import socket
 import subprocess
 import threading
 
-import zkwire
 from pandotest import free_port, wait_until
 from trials import rule
 from trials.care import TOOL
@@ -54,6 +53,20 @@ def grow_from_one(e):
         with e[1].client() as client:
             client.must("reconfig", "server.%d=%s" % (number, e[number].line()), None, None, -1)
     e.wait_whole()
+
+
+def found_without_voting(e, keep=()):
+    """Gives every server the ensemble's id and a log without a vote, and kills all but `keep`. Returns the id."""
+    for server in e:
+        server.own = {"electionTimeoutMs": 60000}
+        server.start()
+    wait_until(lambda: all(server.metric("zk_pando_ensemble_id") for server in e), "all to have an id")
+    found = ensemble_id(e[1])
+    for server in e:
+        server.own = {}
+        if server.number not in keep:
+            server.kill9()
+    return found
 
 
 GROWN = {**ALONE, "reconfigEnabled": "true", "skipACL": "yes"}
@@ -128,14 +141,7 @@ def mutual_claims(t):
 def one_history(t):
     with t.ensemble(start=False) as e:
         # Server 3 takes part in the founding, and is gone before anybody has voted.
-        for server in e:
-            server.own = {"electionTimeoutMs": 600000}
-            server.start()
-        for server in e:
-            server.output.wait_line(lambda line: " serving on " in line, zkwire.PATIENCE)
-        for server in e:
-            server.kill9()
-            server.own = {}
+        found_without_voting(e)
         e[1].start()
         e[2].start()
         write(e.wait_leader([e[1], e[2]]), "/old")
