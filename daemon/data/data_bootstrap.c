@@ -63,10 +63,39 @@ static int create_log(struct data *r, const uint8_t ensemble_id[STORE_LOG_ID_BYT
 	return rc != 0 ? rc : store_log_open(r->fs, r->log_dir, &o, &r->log, &r->tail, ret_err);
 }
 
+/* Whoever swaps the program and keeps the configuration must not find an empty tree in service. */
+static int refuse_beside_zookeeper(const struct data *r, struct rt_err *ret_err)
+{
+	if (r->conf->ignore_zookeeper_data || r->log != NULL)
+		return 0;
+	char *path = folder_of_zookeeper(r->conf);
+	if (path == NULL)
+		return 0;
+	int rc = rt_err_set(ret_err, PANDO_EINVAL,
+		"%s holds ZooKeeper's data, which pandod does not read, and it will not start an "
+		"empty tree in their place: use another dataDir and copy the tree with pando import, "
+		"or set ignoreZooKeeperData=true",
+		path);
+	free(path);
+	return rc;
+}
+
+static void warn_of_zookeeper(const struct data *r)
+{
+	char *path = r->conf->ignore_zookeeper_data ? NULL : folder_of_zookeeper(r->conf);
+	if (path != NULL)
+		say(RUN_CONF_WARN,
+			"%s holds ZooKeeper's data; pandod neither reads nor changes them", path);
+	free(path);
+}
+
 int start_begin(struct data *r, const uint8_t ensemble_id[STORE_LOG_ID_BYTES], bool join,
 	struct rt_err *ret_err)
 {
-	int rc = 0;
+	/* the initialize file may have appeared since the start */
+	int rc = join ? 0 : refuse_beside_zookeeper(r, ret_err);
+	if (rc != 0)
+		return rc;
 	r->needs_ensemble = false;
 	r->join = join;
 	if (r->log != NULL && memcmp(ensemble_id, r->tail.ids.ensemble_id, STORE_LOG_ID_BYTES) != 0)
@@ -74,24 +103,6 @@ int start_begin(struct data *r, const uint8_t ensemble_id[STORE_LOG_ID_BYTES], b
 	if (rc == 0 && r->log == NULL)
 		rc = create_log(r, ensemble_id, join, ret_err);
 	return rc != 0 ? rc : adopt_state_file(r, ret_err);
-}
-
-/* Whoever swaps the program and keeps the configuration must not find an empty tree in service. */
-static int check_zookeeper(const struct data *r, struct rt_err *ret_err)
-{
-	char *path = r->conf->ignore_zookeeper_data ? NULL : folder_of_zookeeper(r->conf);
-	int rc = 0;
-	if (path != NULL && r->log == NULL && start_may_found(r))
-		rc = rt_err_set(ret_err, PANDO_EINVAL,
-			"%s holds ZooKeeper's data, which pandod does not read, and it will not start an "
-			"empty tree in their place: use another dataDir and copy the tree with pando import, "
-			"or set ignoreZooKeeperData=true",
-			path);
-	else if (path != NULL)
-		say(RUN_CONF_WARN,
-			"%s holds ZooKeeper's data; pandod neither reads nor changes them", path);
-	free(path);
-	return rc;
 }
 
 static int begin_standalone(struct data *r, struct rt_err *ret_err)
@@ -110,15 +121,17 @@ int start_settle(struct data *r, bool has_state_file, struct rt_err *ret_err)
 {
 	const struct store_log_tail *tail = &r->tail;
 	bool blank = !has_state_file && tail->hard_state.term == 0 && tail->last_term == 0;
-	int rc = check_zookeeper(r, ret_err);
+	int rc = start_may_found(r) ? refuse_beside_zookeeper(r, ret_err) : 0;
 	if (rc != 0)
 		return rc;
+	warn_of_zookeeper(r);
 	r->join = tail->hard_state.mend_index != 0 ||
 		  (blank && r->log != NULL && has_joined(&tail->ids));
 	r->needs_ensemble = r->conf->peer_port != 0 && blank && !r->join;
 	if (r->needs_ensemble)
 		return 0;
-	if (r->log == NULL)
+	/* the id of an unused log may be that of an ensemble, which has its own history elsewhere */
+	if (r->log == NULL || (blank && !r->join))
 		return begin_standalone(r, ret_err);
 	return has_state_file ? use_up_initialize(r, ret_err) : adopt_state_file(r, ret_err);
 }

@@ -53,6 +53,16 @@ static bool is_none(const uint8_t id[16])
 	return memcmp(id, none, sizeof none) == 0;
 }
 
+/* Two quorums meet for certain if both are drawn from this server's voters, and are majorities of them. */
+static bool has_other_quorum(
+	const struct admit *a, const struct meet_server *s, const struct hello *h)
+{
+	uint32_t voters = 0;
+	for (uint32_t i = 0; i < a->config.line_count; i++)
+		voters += a->config.lines[i].votes;
+	return h->voters / 2 < voters / 2 || (h->votes && !s->votes);
+}
+
 static void note_meeting(struct admit *a, const struct hello *h, int64_t now_ms)
 {
 	/* whose log mends has joined one that has a history, whatever it has of that itself */
@@ -68,6 +78,8 @@ static void note_meeting(struct admit *a, const struct hello *h, int64_t now_ms)
 	struct meet_server *s = &a->meeting[i];
 	s->may_found = h->may_found;
 	s->formed = formed;
+	s->only_joined = !h->base.formed;
+	s->other_quorum = has_other_quorum(a, s, h);
 	s->counts_me = h->counts_me;
 	s->claims_me = h->claims_me;
 	memcpy(s->ensemble_id, h->base.ensemble_id, sizeof s->ensemble_id);
@@ -369,7 +381,7 @@ bool admit_meet(struct admit *a, bool may_found, int64_t now_ms,
 		now_ms - a->meeting_since_ms, a->config.wait_ms, inout_ensemble_id);
 	*ret_join = a->answer == MEET_JOIN;
 	for (uint32_t i = 0; a->answer == MEET_FOUND && i < a->config.line_count; i++)
-		if (a->heard[i].ms != 0)
+		if (a->heard[i].ms != 0 && !a->meeting[i].other_quorum)
 			a->founders[a->founder_count++] = a->heard[i].life;
 	if (!meet_waits(a->answer))
 		return true;
@@ -392,9 +404,12 @@ const char *admit_waits_for(const struct admit *a)
 	case MEET_UNFINISHED:
 		return "an earlier bootstrap may have completed on a server that is away: waiting for every "
 		       "voting member; if one is gone for good, run pandod --set-aside on the others";
+	case MEET_MISMATCH:
+		return "the data directory is empty, and the other servers have different server.N lines: "
+		       "give them all the same ones to bootstrap an ensemble";
 	case MEET_PATIENT:
 		return "the data directory is empty: waiting a moment for servers that may have the data "
-		       "before bootstrapping a new ensemble";
+		       "before joining or bootstrapping an ensemble";
 	case MEET_FOLLOW:
 		return "the data directory is empty: waiting for the server with the lowest id to bootstrap "
 		       "the ensemble";

@@ -2,18 +2,25 @@
 
 #include <string.h>
 
+#include "daemon/base/member.h"
 #include "schema/runtime/rt_buf.h"
 
 /* ---- reading ---- */
 
-static struct rt_slice configured_address(const struct peer_hello *h)
+static void read_lines(struct hello *h)
 {
-	struct rt_reader r = rt_reader_of(h->members.p, h->members.len);
+	struct rt_reader r = rt_reader_of(h->base.members.p, h->base.members.len);
 	struct peer_server_line line;
-	while (rt_left(&r) > 0 && peer_server_line_decode(&r, &line) == 0)
-		if (line.server_id == h->from)
-			return line.address;
-	return (struct rt_slice){ 0 };
+	while (rt_left(&r) > 0 && peer_server_line_decode(&r, &line) == 0) {
+		struct member m;
+		struct rt_err err;
+		bool votes = member_parse(line.address, &m, &err) != 0 || !m.observer;
+		h->voters += votes;
+		if (line.server_id != h->base.from)
+			continue;
+		h->address = line.address;
+		h->votes = votes;
+	}
 }
 
 static void read_more(const struct admit *a, const struct peer_hello_more *more, struct hello *h)
@@ -41,9 +48,10 @@ bool hello_read(const struct admit *a, struct rt_slice bytes, bool called, struc
 	struct rt_reader r = rt_reader_of(bytes.p, bytes.len);
 	struct peer_hello_more more;
 	struct hello h = { .members_index = 0 };
-	if (peer_hello_decode(&r, &h.base) != 0 || h.base.protocol != PEER_HELLO_PROTOCOL)
+	if (peer_hello_decode(&r, &h.base) != 0 || h.base.protocol != PEER_HELLO_PROTOCOL ||
+		h.base.from > MEMBER_ID_MAX)
 		return false;
-	h.address = configured_address(&h.base);
+	read_lines(&h);
 	if (rt_left(&r) == 0) {
 		/* Release 0.1.0 calls only its members, and expects everybody to follow its founding. */
 		h.may_found = true;

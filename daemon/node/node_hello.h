@@ -11,6 +11,8 @@ struct hello {
 	struct peer_hello base;
 	struct rt_slice address; /* where the sender says that it is; may be empty */
 	uint64_t members_index;  /* 0 when it does not say */
+	uint32_t voters;         /* that its configuration names */
+	bool votes;              /* it is one of them */
 	bool may_found;
 	bool lists_me;  /* its ensemble has the recipient as a member */
 	bool claims_me; /* as an established one, and it has a quorum */

@@ -73,13 +73,14 @@ static bool is_founder(const struct meet_server *servers, uint32_t count,
 static enum meet_answer may_found(const struct meet_server *servers, uint32_t count,
 	uint32_t server_id, int64_t waited_ms, int64_t wait_ms)
 {
-	uint32_t voters = 0, heard = 0, allowed = 0, lowest = UINT32_MAX;
+	uint32_t voters = 0, heard = 0, allowed = 0, counted = 0, lowest = UINT32_MAX;
 	bool unfinished = false, silent = false;
 	for (const struct meet_server *s = servers; s < servers + count; s++) {
 		unfinished = unfinished || has_id(s);
 		silent = silent || s->silent;
 		voters += s->votes;
 		heard += s->votes && s->heard;
+		counted += s->votes && s->heard && !s->other_quorum;
 		if (!s->votes || !s->heard || !s->may_found)
 			continue;
 		allowed++;
@@ -96,7 +97,26 @@ static enum meet_answer may_found(const struct meet_server *servers, uint32_t co
 							     : 0;
 	if (waited_ms < patience_ms || waited_ms < wait_ms)
 		return MEET_PATIENT; /* B3 */
-	return lowest == server_id ? MEET_FOUND : MEET_FOLLOW;
+	if (lowest != server_id)
+		return MEET_FOLLOW;
+	return counted * 2 > voters ? MEET_FOUND : MEET_MISMATCH; /* B5 */
+}
+
+static bool is_sole_voter(
+	const struct meet_server *servers, uint32_t count, const struct meet_server *self)
+{
+	for (const struct meet_server *s = servers; s < servers + count; s++)
+		if (s->votes != (s == self))
+			return false;
+	return true;
+}
+
+static bool all_heard(const struct meet_server *servers, uint32_t count)
+{
+	for (const struct meet_server *s = servers; s < servers + count; s++)
+		if (!s->heard)
+			return false;
+	return true;
 }
 
 enum meet_answer node_meet(const struct meet_server *servers, uint32_t count, uint32_t server_id,
@@ -110,10 +130,16 @@ enum meet_answer node_meet(const struct meet_server *servers, uint32_t count, ui
 	const struct meet_server *with = find_formed(servers, count, &split);
 	if (split)
 		return MEET_SPLIT;
-	if (with == NULL)
+	bool alone = is_sole_voter(servers, count, self);
+	if (with == NULL && !alone) /* B5 */
 		with = find_begun(servers, count);
 	if (with == NULL)
 		return may_found(servers, count, server_id, waited_ms, wait_ms);
+	bool founder = is_founder(servers, count, self, with->ensemble_id) &&
+		       (!alone || with->only_joined); /* B5 */
+	if (!founder && !with->claims_me && !all_heard(servers, count) && waited_ms < wait_ms &&
+		waited_ms < MEET_PATIENCE_MS)
+		return MEET_PATIENT; /* B6 */
 	memcpy(ret_ensemble_id, with->ensemble_id, MEET_ID_BYTES);
-	return is_founder(servers, count, self, with->ensemble_id) ? MEET_BEGIN : MEET_JOIN; /* B1 */
+	return founder ? MEET_BEGIN : MEET_JOIN; /* B1 */
 }

@@ -8,7 +8,11 @@
  * B3  a wiped server cannot tell that from a first start, so nobody founds before there was time to
  *     be called by an ensemble that has it as a member
  * B4  an id in which nobody has voted, as far as can be heard, may still have a history at a server
- *     that is away. It is given up only when every voter has been heard */
+ *     that is away. It is given up only when every voter has been heard
+ * B5  until the log names the members, each founder counts votes by its own configuration. So a
+ *     founder leaves out servers that would settle for fewer votes than it needs, and a sole voter
+ *     never votes under an id that others may have a history for
+ * B6  an ensemble that does not claim this server is joined only when the others had time to answer */
 #ifndef PANDO_NODE_MEET_H
 #define PANDO_NODE_MEET_H
 
@@ -28,9 +32,11 @@ struct meet_server {
 	bool silent;    /* not heard, but something listens there */
 	bool may_found; /* db.autocreate, or its initialize file, lets it begin a new tree */
 	/* What it said last, even if it is gone now: */
-	bool formed;    /* its ensemble has a history: somebody has voted in it */
-	bool counts_me; /* it has founded its ensemble with this very process (B2) */
-	bool claims_me; /* its ensemble has a quorum, and this server as a member */
+	bool formed;       /* its ensemble has a history: somebody has voted in it */
+	bool only_joined;  /* but it knows that only from having joined */
+	bool other_quorum; /* its configuration allows a quorum that may miss this server's (B5) */
+	bool counts_me;    /* it has founded its ensemble with this very process (B2) */
+	bool claims_me;    /* its ensemble has a quorum, and this server as a member */
 	uint8_t ensemble_id[MEET_ID_BYTES]; /* zeros: it has none yet */
 };
 
@@ -43,6 +49,7 @@ enum meet_answer {
 	MEET_FEW,        /* for a majority of the voters */
 	MEET_FORBIDDEN,  /* too few of them may found */
 	MEET_UNFINISHED, /* for all voters (B4) */
+	MEET_MISMATCH,   /* for a majority that it can count (B5) */
 	MEET_PATIENT,    /* for the time (B3), or for a server that is silent */
 	MEET_FOLLOW      /* for the one with the lowest id to found */
 };
@@ -55,7 +62,7 @@ enum meet_answer node_meet(const struct meet_server *servers, uint32_t count, ui
 	int64_t waited_ms, int64_t wait_ms, uint8_t ret_ensemble_id[MEET_ID_BYTES]);
 
 /* Whether a majority of the voters is heard, and has this id. */
-bool meet_has_majority(
-	const struct meet_server *servers, uint32_t count, const uint8_t ensemble_id[MEET_ID_BYTES]);
+bool meet_has_majority(const struct meet_server *servers, uint32_t count,
+	const uint8_t ensemble_id[MEET_ID_BYTES]);
 
 #endif

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -244,6 +245,8 @@ static int run_server(struct run_conf *conf, char **argv)
 	stop_signals(&set);
 	pthread_sigmask(SIG_BLOCK, &set, NULL); /* threads inherit it; one of them waits */
 	signal(SIGPIPE, SIG_IGN);
+	/* after a restart through /proc/self/exe, ps and pgrep would know it as "exe" */
+	(void)prctl(PR_SET_NAME, program_invocation_short_name);
 	raise_files();
 	umask(0077); /* passwords of sessions are in these files */
 	memory_settle(conf);

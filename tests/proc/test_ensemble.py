@@ -27,6 +27,7 @@ import trials.disks  # noqa: E402,F401
 import trials.members  # noqa: E402,F401
 import trials.one_tree  # noqa: E402,F401
 import trials.edits  # noqa: E402,F401
+import trials.bootstrap  # noqa: E402,F401
 import trials.care  # noqa: E402,F401
 
 # Logs that are short, so that whoever was away needs the state; and that is written all the time.

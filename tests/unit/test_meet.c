@@ -166,6 +166,34 @@ START_TEST(test_observers_make_no_majority)
 }
 END_TEST
 
+/* Server 1 has a tree of its own, and only happens to answer first. */
+START_TEST(test_an_ensemble_that_does_not_claim_it_is_not_joined_in_haste)
+{
+	begin(5);
+	hear(2, 0, false);
+	hear(1, 8, true);
+	ck_assert_int_eq(node_meet(servers, 5, 2, MEET_PATIENCE_MS - 1, 3000, id), MEET_PATIENT);
+	ck_assert_int_eq(node_meet(servers, 5, 2, MEET_PATIENCE_MS, 3000, id), MEET_JOIN);
+	hear(3, 9, true);
+	servers[2].claims_me = true;
+	ck_assert_int_eq(node_meet(servers, 5, 2, 0, 3000, id), MEET_JOIN);
+	ck_assert_uint_eq(id[0], 9);
+}
+END_TEST
+
+START_TEST(test_a_sole_voter_does_not_vote_under_an_id_that_others_may_use)
+{
+	begin(2);
+	hear(1, 7, false);
+	ck_assert_int_eq(node_meet(servers, 1, 1, MEET_PATIENCE_MS, 0, id), MEET_FOUND);
+	hear(2, 7, true);
+	servers[1].votes = false;
+	ck_assert_int_eq(node_meet(servers, 2, 1, 0, 0, id), MEET_JOIN);
+	servers[1].only_joined = true; /* an observer, which waits for this very server to lead */
+	ck_assert_int_eq(node_meet(servers, 2, 1, 0, 0, id), MEET_BEGIN);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("meet");
@@ -181,6 +209,8 @@ int main(void)
 	tcase_add_test(t, test_only_those_that_may_found_make_a_majority);
 	tcase_add_test(t, test_a_formed_ensemble_is_joined_without_a_vote);
 	tcase_add_test(t, test_observers_make_no_majority);
+	tcase_add_test(t, test_an_ensemble_that_does_not_claim_it_is_not_joined_in_haste);
+	tcase_add_test(t, test_a_sole_voter_does_not_vote_under_an_id_that_others_may_use);
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }
