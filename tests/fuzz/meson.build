@@ -12,6 +12,7 @@ fuzz_targets = {
   'raft': [[], [raft_dep]],
   'ensemble': [[], [raft_dep]],
   'node': [[], [node_dep]],
+  'hello': [[], [node_dep]],
 }
 
 # Programs that only start up with libFuzzer's hooks in them need what those hooks call.

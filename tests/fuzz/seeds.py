@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Writes a first corpus for the fuzz targets requests, connection and text: seeds.py FOLDER, mostly corpus. What
-clients really send, so that a fuzzer begins behind the first checks. The same files each time."""
+"""Writes a first corpus for the fuzz targets requests, connection, text and hello: seeds.py FOLDER, mostly corpus. What
+clients and peers send, so that a fuzzer begins behind the first checks. The same files each time."""
 
 import os
 import sys
@@ -64,6 +64,25 @@ def text_seeds():
         yield "quota-%d" % number, b"\x03" + quota.encode()
 
 
+def hello_seeds():
+    """Steps of fuzz_hello.c: hellos to server 2 from server 1, which calls, and from 3, which was dialled."""
+    lines = b"".join(zkwire.i32(n) + zkwire.buf(b"host%d:2888:3888" % n) for n in (1, 2, 3))
+    members = zkwire.i32(3) + b"".join(zkwire.i32(n) + b"\1" for n in (1, 2, 3))
+    more = bytes(8) + b"\1\1" + zkwire.buf(b"host:1:2") + members + zkwire.i32(1) + bytes(7) + b"\2"
+
+    def hello(sender, ensemble, formed, tail):
+        body = (zkwire.i32(1) + zkwire.i32(sender) + zkwire.i32(2) + bytes([ensemble]) + bytes(15)
+                + bytes([sender]) * 24 + zkwire.i32(3) + bytes([formed, 0]) + zkwire.buf(lines) + tail)
+        return bytes([0, 0 if sender == 1 else sender]) + len(body).to_bytes(2, "big") + body
+
+    wait = bytes([1, 40])
+    for name, tail in (("released", b""), ("current", more)):
+        for what, ensemble, formed in (("empty", 0, 0), ("begun", 9, 0), ("formed", 9, 1)):
+            both = hello(1, ensemble, formed, tail) + hello(3, ensemble, formed, tail)
+            yield "%s-%s" % (name, what), b"\3" + both + wait + both + wait + hello(3, 8, 1, tail) + wait
+        yield name + "-alone", b"\1" + wait + hello(1, 8, 1, tail) + wait
+
+
 def main():
     if len(sys.argv) != 2:
         sys.exit("usage: seeds.py FOLDER")
@@ -72,6 +91,7 @@ def main():
         "requests": [(name, bytes([zkwire.OPS[name] & 255]) + body) for name, body in bodies.items()],
         "connection": connection_seeds(bodies),
         "text": text_seeds(),
+        "hello": hello_seeds(),
     }
     for target, seeds in corpora.items():
         os.makedirs(os.path.join(sys.argv[1], target), exist_ok=True)
