@@ -540,6 +540,7 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 			       : SRV_NOBODY);
 	if (p->config.effects != NULL) {
 		srv_refuse_growth(s, p->refuse_growth);
+		srv_limit_memory(s, p->memory);
 		srv_hold_writes(s, p->hold_writes);
 	}
 	for (struct inproc_client *c = p->clients; c != NULL; c = c->next) {

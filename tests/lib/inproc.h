@@ -102,6 +102,7 @@ struct inproc {
 	int64_t election_ms, session_floor_ms; /* see srv_link_timing */
 	bool leaderless; /* likewise */
 	bool may_read;   /* readers are served then; config.read_only_mode at first */
+	struct srv_memory memory;
 	bool refuse_growth, hold_writes; /* with a data directory: what that says */
 	struct node *node;
 	struct srv *shards[INPROC_SHARDS];

@@ -13,7 +13,7 @@ sim_commit_h = vcs_tag(input: 'sim_commit.h.in', output: 'sim_commit.h', replace
 sim_exe = executable('sim', sim_commit_h,
   'sim.c', 'sim_check.c', 'sim_client.c', 'sim_data.c', 'sim_faults.c', 'sim_holder.c', 'sim_loop.c', 'sim_net.c',
   'sim_server.c', 'sim_shrink.c', 'sim_timeline.c', 'sim_user.c',
-  'sim_edits.c', 'sim_load.c', 'sim_model.c', 'sim_operator.c', 'sim_tap.c', 'sim_time.c', 'sim_tree.c',
+  'sim_edits.c', 'sim_load.c', 'sim_memory.c', 'sim_model.c', 'sim_operator.c', 'sim_tap.c', 'sim_time.c', 'sim_tree.c',
   '../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../lib/safety.c', '../lib/sim_disk.c',
   '../lib/sim_vfs.c',
   link_with: sim_recipes_lib, dependencies: [client_core_dep, data_dep],

@@ -417,7 +417,7 @@ static void tell(const struct totals *t)
 		{ t->terms, "terms with a leader" },
 		{ t->entries, "entries" },
 		{ t->writes, "writes" },
-		{ t->refused, "refused on full disks" },
+		{ t->refused, "refused for disk space or memory" },
 		{ t->stalls, "write stalls" },
 		{ t->rollouts, "rollouts of edited server lines" },
 		{ t->nodes_expired, "nodes expired" },

@@ -4,6 +4,7 @@
  *     sim_faults.c   what goes wrong, and how much of it in this run
  *     sim_operator.c what people do to servers, and that there is one tree all the same
  *     sim_edits.c    an operator who edits server lines
+ *     sim_memory.c   memory budgets
  *     sim_server.c   servers (tests/lib/inproc.h): when each of their threads has its turn
  *     sim_data.c     their data folders
  *     sim_net.c      what lies between servers, and between them and the clients
@@ -102,6 +103,12 @@ struct sim_server {
 	struct sim_event io[SIM_SHARDS], core, disk, log, store, store_due, meet, restart, start,
 		stop, stun, relapse;
 	struct sim_data *data;
+	struct {
+		bool tight;
+		uint64_t limit_bytes; /* of its tree, by its own budget; 0 for none */
+		uint32_t peers;       /* that it takes for members: a mask */
+		int64_t unheeded_us;  /* since when it ignores another's limit; 0: it does not */
+	} memory;
 	bool broken;            /* an error of the disk ends the process */
 	int64_t stuck_until_us; /* the disk */
 	bool serves;            /* as its shards were told last */
@@ -175,6 +182,15 @@ void data_fail(struct sim_server *s);
 enum sim_room { SIM_ROOMY, SIM_LOW, SIM_FULL };
 void data_fill(struct sim_server *s, enum sim_room room);
 void data_mend(struct sim_server *s);
+
+/* ---- sim_memory.c ---- */
+
+/* The key memoryBudgetBytes for this start. */
+int64_t memory_draw_budget(struct sim_server *s);
+/* Stops the server if it has too little, and gives it enough from its next start on. */
+void memory_heal(struct sim_server *s);
+/* After each turn of the core. limit_bytes: of its tree, by its own budget. */
+void memory_check(struct sim_server *s, const struct node_status *st, uint64_t limit_bytes);
 
 /* ---- sim_net.c ---- */
 
@@ -502,6 +518,7 @@ struct sim_plan {
 	int64_t latency_us;
 	uint32_t far;
 	/* Of the bad time that is: */
+	bool ample_memory; /* it is over */
 	int64_t faults_us; /* how long things go wrong */
 	int64_t pause_us;  /* between two faults, at most */
 	uint32_t weights[24];

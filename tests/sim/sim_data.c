@@ -244,6 +244,8 @@ bool data_end_turn(struct sim_server *s, const struct node_status *st)
 	bool released = data_core_end_turn(d->core, st);
 	s->p->hold_writes = atomic_load(&d->data.gauges.hold_writes);
 	s->p->refuse_growth = data_refuses_growth(&d->data);
+	s->p->memory = data_shard_memory(&d->data, SIM_SHARDS);
+	memory_check(s, st, d->data.budget.tree_bytes);
 	return released;
 }
 
@@ -432,6 +434,7 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 	d->troubled = d->disk.fail_at != 0 || d->disk.full;
 	sim_vfs_init(&d->vfs, &d->disk);
 	d->conf.entry_level = s->p->config.level_max;
+	d->conf.memory_budget_bytes = memory_draw_budget(s);
 	data_init(r, &d->conf, &d->fs,
 		&(struct data_hooks){ .arg = d, .post = hook_post, .step = hook_step });
 	r->vfs = d->vfs.name;
@@ -497,6 +500,7 @@ void data_start(struct sim_server *s)
 	p->hard_state = p->start.hs;
 	p->damaged = p->start.damaged;
 	p->hold_writes = p->refuse_growth = false;
+	p->memory = data_shard_memory(&s->data->data, SIM_SHARDS);
 	if (!p->damaged && r->tail.last_index < d->synced)
 		sim_fail(s->sim, "server %u had synced %llu entries, finds %llu, and misses none",
 			s->id, (unsigned long long)d->synced,

@@ -54,6 +54,7 @@ static void draw_faults(struct sim *sim)
 	p->hiccup = sim_draw(r, 2) ? 100 + (uint32_t)sim_draw(r, 10000) : 0;
 	p->stray = sim_draw(r, 4) == 0 ? 10 + (uint32_t)sim_draw(r, 200) : 0;
 	p->slow_store = sim_draw(r, 2);
+	p->ample_memory = false;
 	p->weight_all = 0;
 	for (uint32_t i = 0; i < FAULTS; i++) {
 		p->weights[i] = sim_draw(r, 3) == 0 ? 0 : (uint32_t)sim_draw(r, most[i] + 1);
@@ -421,6 +422,7 @@ void plan_heal(struct sim *sim)
 		if (sim_is_set(&s->store) && !s->store.waits)
 			sim_at(sim, &s->store, sim->now_us);
 		s->stuck_until_us = 0;
+		memory_heal(s);
 		if (s->p != NULL)
 			data_mend(s);
 		if (s->p != NULL || id <= sim->plan.founders)
