@@ -86,7 +86,8 @@ static void log_election_timeout(struct timing_logger *t, const struct node_stat
 		return;
 	if (t->election_ms != 0)
 		say(RUN_CONF_INFO,
-			"election timeout is now %lld ms (round trip to a quorum: %lld ms)",
+			"election timeout is now %lld ms (round trip to a quorum: %lld ms; "
+			"large writes and failed elections lengthen it too)",
 			(long long)st->election_ms, (long long)st->round_trip_ms);
 	t->election_ms = st->election_ms;
 }

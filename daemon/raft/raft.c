@@ -183,6 +183,7 @@ uint64_t raft_propose(struct raft *r, struct rt_slice payload, struct raft_chunk
 {
 	ASSERT(raft_accepts(r));
 	log_append(&r->log, r->hs.term, payload, chunk, origin);
+	timing_note_entry(r, payload.len);
 	return r->log.last;
 }
 

@@ -95,6 +95,7 @@ static void take(struct raft *r, struct news *n)
 			(struct feed_origin){ .shard = FEED_NO_SHARD });
 		bool valid = members_take(r, r->log.last, payload);
 		ASSERT(valid);
+		timing_note_entry(r, payload.len);
 		to += e.payload.len;
 	}
 	raft_chunk_unref(&c->chunk);

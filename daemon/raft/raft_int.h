@@ -202,12 +202,18 @@ struct raft_timing {
 	bool term_worked;      /* the current term has had a working leader */
 	int64_t leaderless_ms; /* when there last was no leader */
 	int64_t stable_ms;     /* the same, or when a doubling was last undone */
+	/* Added for large entries: see timing_note_entry. */
+	int64_t allowance_ms;
+	uint64_t large_index;      /* of the last of them */
+	int64_t large_unapplied_ms; /* when that was last seen unapplied */
 };
 
 void timing_init(struct raft *r);
 /* The term has just increased. */
 void timing_new_term(struct raft *r);
 void timing_tick(struct raft *r);
+/* An entry of this size has just been appended. */
+void timing_note_entry(struct raft *r, uint32_t bytes);
 
 /* ---- raft.c ---- */
 

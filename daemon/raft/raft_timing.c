@@ -9,6 +9,7 @@
 #define ROUND_TRIPS 4    /* per timeout: a pre-vote, a vote and the first heartbeat take three */
 #define FREE_FAILURES 2u /* split votes happen on any network */
 #define HINT_ROOM_MS 150 /* the delay after a broken connection, which may exceed a short timeout */
+#define LARGE_BYTES_PER_MS (32u << 10) /* that even a busy member copies, hashes and writes */
 #define DOUBLINGS_MAX 4u
 #define STABLE_TIMEOUTS 2 /* with a working leader, before a doubling is undone */
 
@@ -18,6 +19,7 @@ static void update(struct raft *r)
 	int64_t ms = r->config.election_ms << t->doublings;
 	if (ms < ROUND_TRIPS * t->round_trip_ms)
 		ms = ROUND_TRIPS * t->round_trip_ms;
+	ms += t->allowance_ms;
 	if (ms > LIMIT_ELECTION_MAX_MS)
 		ms = LIMIT_ELECTION_MAX_MS;
 	t->election_ms = ms > r->config.election_ms ? ms : r->config.election_ms;
@@ -49,9 +51,39 @@ void timing_new_term(struct raft *r)
 	update(r);
 }
 
+/* The leader sends no heartbeats while it applies a large entry, and its log is busy for long. Every member that has
+ * the entry allows for that, until some time after it has applied the entry itself. */
+void timing_note_entry(struct raft *r, uint32_t bytes)
+{
+	struct raft_timing *t = &r->timing;
+	if (r->config.large_bytes == 0 || bytes < r->config.large_bytes || r->peer_count == 0)
+		return;
+	if (t->allowance_ms < bytes / LARGE_BYTES_PER_MS)
+		t->allowance_ms = bytes / LARGE_BYTES_PER_MS;
+	t->large_index = r->log.last;
+	t->large_unapplied_ms = r->now_ms;
+	update(r);
+	if (r->role == RAFT_FOLLOWER)
+		election_later(r);
+}
+
+static void expire_allowance(struct raft *r)
+{
+	struct raft_timing *t = &r->timing;
+	if (t->allowance_ms == 0)
+		return;
+	if (r->log.applied < t->large_index && t->large_index <= r->log.last) {
+		t->large_unapplied_ms = r->now_ms;
+	} else if (r->now_ms - t->large_unapplied_ms >= 2 * t->election_ms) {
+		t->allowance_ms = 0;
+		update(r);
+	}
+}
+
 void timing_tick(struct raft *r)
 {
 	struct raft_timing *t = &r->timing;
+	expire_allowance(r);
 	/* A leader works once a majority has answered it, which a follower learns from its quorum contact. */
 	if (!r->has_leader) {
 		t->leaderless_ms = t->stable_ms = r->now_ms;

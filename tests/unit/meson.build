@@ -77,6 +77,7 @@ foreach name, deps : {
   'test_conf_input': [conf_dep],
   'test_raft': [raft_dep],
   'test_state': [state_dep],
+  'test_raft_large': [raft_dep],
   'test_budget': [node_dep],
   'test_meet': [node_dep],
   'test_lines': [node_dep],

@@ -1,0 +1,165 @@
+/* Large entries between two raft members: sent once, by reference, and without an election however long they take. */
+#include "daemon/raft/raft.h"
+#include "schema/runtime/rt_mem.h"
+#include "tests/unit/unit.h"
+
+#define LARGE_BYTES (64u << 20)
+#define ELECTION_MS 500
+#define STEP_MS 10
+
+static struct raft *rafts[2];
+static uint32_t leader, follower; /* places in `rafts`, and server ids */
+static int64_t now_ms;
+static uint8_t *payload;
+static struct raft_chunk chunk;
+static uint32_t large_sent;
+
+static enum { OPEN, ARRIVING, LOST } link_state; /* from the leader to the follower */
+
+static void keep(struct raft_chunk *c) {}
+
+static struct raft_status status(uint32_t id)
+{
+	struct raft_status st;
+	raft_status(rafts[id], &st);
+	return st;
+}
+
+static void deliver(uint32_t from, const struct raft_message *m)
+{
+	struct rt_buf whole;
+	large_sent += m->tail.len > 0;
+	ck_assert_uint_lt(m->bytes.len, 1000);
+	if (from == leader && link_state != OPEN)
+		return;
+	rt_buf_init(&whole, UINT32_MAX);
+	rt_buf_slice(&whole, m->bytes);
+	rt_buf_slice(&whole, m->tail);
+	raft_tick(rafts[m->to], now_ms, 0);
+	raft_receive(rafts[m->to], rt_slice_of(whole.p, whole.len));
+	rt_buf_done(&whole);
+}
+
+static void turn(uint32_t id)
+{
+	struct raft_effects fx;
+	raft_tick(rafts[id], now_ms, 0);
+	if (id == follower && link_state == ARRIVING)
+		raft_receiving(rafts[id], leader);
+	raft_effects(rafts[id], &fx);
+	for (uint32_t i = 0; i < fx.message_count; i++)
+		deliver(id, &fx.messages[i]);
+	raft_tick(rafts[id], now_ms, 0);
+	if (fx.write != 0)
+		raft_durable(rafts[id], fx.write);
+}
+
+static void run(int64_t for_ms)
+{
+	for (int64_t end_ms = now_ms + for_ms; now_ms < end_ms; now_ms += STEP_MS) {
+		turn(0);
+		turn(1);
+	}
+}
+
+static void begin(void)
+{
+	const struct raft_member both[] = { { .id = 0, .votes = RAFT_VOTER },
+		{ .id = 1, .votes = RAFT_VOTER } };
+	struct rt_buf members;
+	rt_buf_init(&members, 4096);
+	raft_members_encode(&members, both, 2, false);
+	now_ms = 1000;
+	link_state = OPEN;
+	large_sent = 0;
+	for (uint32_t id = 0; id < 2; id++) {
+		struct raft_config config = { .server_id = id,
+			.seed = id + 1,
+			.heartbeat_ms = 100,
+			.election_ms = ELECTION_MS,
+			.append_bytes = 256 << 10,
+			.large_bytes = 2 << 20,
+			.window_bytes = 4 << 20 };
+		rafts[id] = raft_new(&config,
+			&(struct raft_recovered){ .members = rt_slice_of(members.p, members.len) });
+		raft_start(rafts[id], now_ms, 0);
+	}
+	rt_buf_done(&members);
+	run(3000);
+	leader = status(1).role == RAFT_LEADER;
+	follower = 1 - leader;
+	ck_assert(raft_accepts(rafts[leader]));
+	payload = rt_calloc(1, LARGE_BYTES);
+	chunk = (struct raft_chunk){ .refs = 1, .release = keep };
+}
+
+static void end(void)
+{
+	raft_free(rafts[0]);
+	raft_free(rafts[1]);
+	ck_assert_uint_eq(chunk.refs, 1);
+	rt_free(payload);
+}
+
+static uint64_t propose(void)
+{
+	return raft_propose(rafts[leader], rt_slice_of(payload, LARGE_BYTES), &chunk,
+		(struct feed_origin){ .shard = FEED_NO_SHARD });
+}
+
+START_TEST(test_probes_leave_it_out)
+{
+	link_state = LOST;
+	raft_disconnected(rafts[leader], follower);
+	uint64_t index = propose();
+	run(400);
+	ck_assert_uint_eq(large_sent, 0);
+	link_state = OPEN;
+	run(400);
+	ck_assert_uint_eq(large_sent, 1);
+	ck_assert_uint_eq(raft_committed(rafts[follower]), index);
+	ck_assert_uint_eq(raft_entry_at(rafts[follower], index)->payload.len, LARGE_BYTES);
+}
+END_TEST
+
+START_TEST(test_a_message_that_is_arriving_counts_as_contact)
+{
+	link_state = ARRIVING;
+	run(10000);
+	ck_assert_int_eq(status(leader).role, RAFT_LEADER);
+	ck_assert(status(follower).has_leader);
+	link_state = LOST;
+	run(2000);
+	ck_assert_int_ne(status(leader).role, RAFT_LEADER);
+	ck_assert(!status(follower).has_leader);
+}
+END_TEST
+
+START_TEST(test_the_leader_has_time_to_apply_it)
+{
+	uint64_t index = propose();
+	run(100);
+	raft_applied(rafts[follower], index);
+	for (int64_t end_ms = now_ms + 2000; now_ms < end_ms; now_ms += STEP_MS)
+		turn(follower);
+	ck_assert(status(follower).has_leader);
+	raft_applied(rafts[leader], index);
+	run(10000);
+	ck_assert_int_eq(status(leader).role, RAFT_LEADER);
+	ck_assert_int_eq(status(leader).election_ms, ELECTION_MS);
+	ck_assert_int_eq(status(follower).election_ms, ELECTION_MS);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *s = suite_create("raft large");
+	TCase *t = tcase_create("large entries");
+	tcase_set_timeout(t, 120);
+	tcase_add_checked_fixture(t, begin, end);
+	tcase_add_test(t, test_probes_leave_it_out);
+	tcase_add_test(t, test_a_message_that_is_arriving_counts_as_contact);
+	tcase_add_test(t, test_the_leader_has_time_to_apply_it);
+	suite_add_tcase(s, t);
+	return unit_run(s);
+}
