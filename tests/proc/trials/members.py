@@ -149,7 +149,7 @@ def patience(t):
             for server in e.others(e[1]):
                 server.start()
             for server in e.others(e[1]):
-                wait_until(lambda server=server: "not heard of: 1" in server.stderr(), "it to say whom it waits for")
+                wait_until(lambda server=server: "not heard from: 1" in server.stderr(), "it to say whom it waits for")
                 t.ok("serving on" not in server.stderr(), "it waits")
         e.wait_leader(e.others(e[1]))
 
