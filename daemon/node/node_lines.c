@@ -357,11 +357,14 @@ static void plan_addresses(struct planner *p)
 static bool agree_on_roster(struct planner *p, struct roster *ret)
 {
 	uint32_t other = MEMBER_ID_NONE, unedited = MEMBER_ID_NONE;
+	bool edited = false; /* lines that are merely unknown are not worth a report */
 	*ret = p->files[0];
 	for (uint32_t i = 0; i < p->view->count; i++) {
 		if (!is_member(p, i))
 			continue;
-		if (unedited == MEMBER_ID_NONE && rosters_match(&p->files[i], &p->now))
+		if (!rosters_match(&p->files[i], &p->now))
+			edited = edited || p->files[i].count > 0;
+		else if (unedited == MEMBER_ID_NONE)
 			unedited = p->view->servers[i].id;
 		if (!rosters_match(ret, &p->files[i])) {
 			other = other == MEMBER_ID_NONE ? p->view->servers[i].id : other;
@@ -372,7 +375,7 @@ static bool agree_on_roster(struct planner *p, struct roster *ret)
 	}
 	for (uint32_t k = 0; k < ret->count; k++)
 		resolve_wildcard(&ret->line[k], roster_find(&p->now, ret->id[k]));
-	if (other != MEMBER_ID_NONE)
+	if (other != MEMBER_ID_NONE && edited)
 		wait_for(p, NODE_LINES_DISAGREE, unedited != MEMBER_ID_NONE ? unedited : other);
 	return other == MEMBER_ID_NONE;
 }

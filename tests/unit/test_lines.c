@@ -196,6 +196,9 @@ START_TEST(test_member_with_unknown_or_malformed_lines_blocks)
 	expect_wait(NODE_LINES_DISAGREE, 3);
 	runs(3, "");
 	expect_wait(NODE_LINES_DISAGREE, 3);
+	all_run("12", "1 2 3");
+	runs(3, "");
+	expect_wait(NODE_LINES_NO_WAIT, 0);
 }
 END_TEST
 
