@@ -789,6 +789,52 @@ START_TEST(test_what_waits_for_a_leader_counts_as_memory)
 }
 END_TEST
 
+/* Otherwise its resync could be committed without that entry, and a crash would lock it out. */
+START_TEST(test_wiped_member_resyncs_only_after_its_new_directory_is_logged)
+{
+	const uint8_t old_id[16] = { 1 }, new_id[16] = { 2 };
+	struct disk_member_extra extra = { .address = rt_slice_str("a:1:2") };
+	memcpy(extra.folder_id, old_id, sizeof old_id);
+	uint8_t encoded[100];
+	struct rt_writer writer = rt_writer_of(encoded, sizeof encoded);
+	disk_member_extra_encode(&writer, &extra);
+	struct rt_buf members;
+	rt_buf_init(&members, 1000);
+	struct raft_member list[3];
+	for (uint32_t i = 0; i < 3; i++)
+		list[i] = (struct raft_member){ i + 1, RAFT_VOTER,
+			rt_slice_of(encoded, (size_t)(writer.p - encoded)) };
+	raft_members_encode(&members, list, 3, false);
+	node_free(n);
+	n = node_new(&(struct node_config){ .server_id = 2,
+			     .tick_ms = TICK,
+			     .members = make_slice(&members) },
+		state_new(5));
+	rt_buf_done(&members);
+	step((struct node_event){ .kind = NODE_START, .ensemble_id = ensemble_id });
+	lead();
+	step((struct node_event){ .kind = NODE_MET, .peer = 3, .folder_id = new_id });
+
+	struct node_status st;
+	for (int logged = 0; logged < 2; logged++) {
+		node_status(n, &st);
+		uint64_t last_index = st.last_index;
+		uint8_t bytes[200];
+		struct rt_writer w =
+			rt_writer_of(bytes + PEER_HEADER_BYTES, sizeof bytes - PEER_HEADER_BYTES);
+		peer_appended_encode(&w, &(struct peer_appended){ .mending = 7 });
+		speaker = 3;
+		say(PEER_MESSAGE_APPENDED, 1, bytes, &w);
+		speaker = 1;
+		node_status(n, &st);
+		ck_assert_uint_eq(st.last_index - last_index, logged); /* the entry that ends it */
+		say_has(1, 1);
+		commit();
+		step((struct node_event){ .kind = NODE_TICK });
+	}
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("node_ensemble");
@@ -798,6 +844,7 @@ int main(void)
 	tcase_add_test(t, test_log_whose_entries_cannot_follow_each_other_is_damage);
 	tcase_add_test(t, test_leader_calls_a_member_synced_only_when_it_has_heard_so);
 	tcase_add_test(t, test_deposed_leader_sends_on_what_its_own_clients_wait_for_and_no_more);
+	tcase_add_test(t, test_wiped_member_resyncs_only_after_its_new_directory_is_logged);
 	tcase_add_test(t, test_leader_that_could_not_hand_over_takes_what_has_waited);
 	tcase_add_loop_test(t, test_handshake_that_comes_again_enters_the_log_once, 0, 2);
 	tcase_add_test(t, test_leader_takes_writes_of_more_servers_than_there_can_be_at_once);

@@ -11,6 +11,8 @@ from trials import rule
 from trials.members import SETTINGS, reconfig
 from trials.standing import TOOL
 
+RELEASED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "released", "0.1.0-myid.tar.xz")
+
 
 def pando(server, *args):
     """The exit status, and everything printed."""
@@ -112,6 +114,18 @@ def replace(t):
         t.eq(e[4].mode(), "observer", "the new role")
 
 
+def grow(t, e):
+    e[1].start()
+    wait_until(e[1].mode, "the first to serve by itself")
+    e[2].start()
+    e[3].start()
+    wait_members(e, (1, 2, 3))
+    e[1].kill9()
+    e.wait_leader([e[2], e[3]])
+    with e[3].client() as client:
+        t.eq(client.must("get", "/kept")[0], b"x", "the tree, without the first")
+
+
 @rule("edits: a standalone server with a myid file, or a server line, becomes three", own=True)
 def standalone(t):
     if t.real:
@@ -126,15 +140,17 @@ def standalone(t):
                 client.must("create", "/kept", b"x")
             e[1].kill9()
             e[1].names = None
-            e[1].start()
-            wait_until(e[1].mode, "the first to serve by itself")
-            e[2].start()
-            e[3].start()
-            wait_members(e, (1, 2, 3))
-            e[1].kill9()
-            e.wait_leader([e[2], e[3]])
-            with e[3].client() as client:
-                t.eq(client.must("get", "/kept")[0], b"x", "the tree, without the first")
+            grow(t, e)
+
+
+@rule("edits: a standalone server with a myid file and the data of version 0.1.0 becomes three", own=True)
+def released_standalone(t):
+    if t.real:
+        return
+    with t.ensemble(start=False) as e:
+        # 0.1.0 with myid 1 and no server lines, stopped after creating /kept
+        subprocess.run(["tar", "-C", e[1].folder, "-xf", RELEASED], check=True)
+        grow(t, e)
 
 
 @rule("edits: old files do not undo a reconfig, and edited ones count", own=True)
