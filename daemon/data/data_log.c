@@ -8,7 +8,7 @@
 #define STOP_PATIENCE_MS 5000
 #define PINNED_RETAIN 2u /* times logRetainBytes: who is farther behind needs the state */
 #define STREAM_BYTES (32u << 10) /* a sync: see data_gauges.log_streams */
-#define MARK_AFTER_MS 10 /* of idleness: then the last batch is confirmed (architecture, 4) */
+#define MARK_AFTER_MS 10 /* of idleness: then the last batch is confirmed (docs/architecture.md) */
 
 struct log_worker {
 	struct data *data;

@@ -1,8 +1,8 @@
 /* Inside of daemon/run: the threads and what they share. No other module takes the tree's lock.
  *
  * Threads: I/O 1..N (run_io.c), core (run_core.c, on the process's first thread), log and store (run_disk.c), and one
- * that waits for signals; I/O threads have a helper (run_helper.h). The first four have mailboxes. What travels between
- * core, log and store is in data/data_messages.h; the rest:
+ * that waits for signals; I/O threads have a helper (run_helper.h), and run_dynamic.c may have a thread. The first four
+ * have mailboxes. What travels between core, log and store is in data/data_messages.h; the rest:
  *
  *   I/O  -> core   proposals, touches          bounded by the writes in flight and the connections
  *   I/O  -> core   a barrier for syncs              one a turn; and back when it is passed
