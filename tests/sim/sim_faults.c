@@ -86,6 +86,8 @@ void plan_draw(struct sim *sim)
 		p->far = sim_draw(r, 2) ? UINT32_MAX
 					: (uint32_t)sim_draw(r, 1 << (SIM_SERVERS + 1));
 		p->timeout_ms += 10000; /* clients give up a handshake after a part of it */
+		/* one write per round trip would be too few to answer every client in time */
+		p->writes_in_flight = p->writes_in_flight_all = 0;
 	}
 	p->throttles = sim_draw(r, 3) == 0;
 	sim->voters_min = p->founders = p->servers;
