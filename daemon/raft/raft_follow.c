@@ -101,6 +101,13 @@ static void take(struct raft *r, struct news *n)
 	raft_chunk_unref(&c->chunk);
 }
 
+/* The leader must not count on this server while a restart would find it resyncing again: it might make it a voter that
+ * no majority can do without, and that only a leader could repair. */
+static uint64_t mending_to_report(const struct raft *r)
+{
+	return r->hs.mend_index != 0 || r->log.synced < r->mended_write ? r->life : 0;
+}
+
 /* The answer to an APPEND whose entries cannot be connected. */
 static void refuse(struct raft *r, uint32_t to, const struct peer_append *m)
 {
@@ -114,7 +121,7 @@ static void refuse(struct raft *r, uint32_t to, const struct peer_append *m)
 		.round = m->round,
 		.clock = r->now_ms,
 		.heard = m->clock,
-		.mending = r->hs.mend_index != 0 ? r->life : 0 };
+		.mending = mending_to_report(r) };
 	struct rt_writer w = message_begin(r, to, PEER_MESSAGE_APPENDED, PEER_APPENDED_BYTES);
 	peer_appended_encode(&w, &a);
 	message_end(r);
@@ -184,7 +191,7 @@ void follow_effects(struct raft *r)
 		.round = r->heard_round,
 		.clock = r->now_ms,
 		.heard = r->leader_clock,
-		.mending = r->hs.mend_index != 0 ? r->life : 0 };
+		.mending = mending_to_report(r) };
 	struct rt_writer w =
 		message_begin(r, r->leader - 1, PEER_MESSAGE_APPENDED, PEER_APPENDED_BYTES);
 	peer_appended_encode(&w, &a);
@@ -218,6 +225,7 @@ void mend_check(struct raft *r)
 		r->log.durable < r->hs.mend_index)
 		return;
 	r->hs.mend_index = 0;
+	r->mended_write = r->log.issued + 1;
 	r->hs.mend_term = 0;
 	r->hs_dirty = true;
 	r->mend_known = false;

@@ -271,6 +271,7 @@ struct raft {
 	bool mend_known;     /* the leader has said when this log is whole */
 
 	/* follower */
+	uint64_t mended_write; /* the write that records the end of the last resync */
 	uint64_t matched; /* this far the log is the leader's */
 	bool ack;         /* the leader should be answered */
 	int64_t answered_ms;

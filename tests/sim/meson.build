@@ -38,6 +38,7 @@ foreach name, args : {
   'cut off still answers': ['--seed', '277'],
   'heard nobody': ['--seed', '227'],
   'damage under a write': ['--seed', '259'],
+  'a voter whose resync is not durable': ['--seed', '5331'],
   'an open file without a name': ['--seed', '7200117', '--minutes', '10'],
   'room for one write': ['--seed', '6010396', '--minutes', '10'],
 }

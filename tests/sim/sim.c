@@ -269,7 +269,7 @@ static void demand_progress(struct sim *sim)
 	edits_finish(sim);
 	sim_run_until(sim, sim->now_us + allow_us(sim, 0, 20)); /* the leader may just have left */
 	while (sim->ops.careless && !operator_settles(sim)) {
-		if (sim->now_us > awake_us + PROGRESS_US)
+		if (sim->now_us > awake_us + allow_us(sim, PROGRESS_US, 100))
 			sim_fail(sim, "the servers do not become one ensemble, though all is well");
 		sim_run_until(sim, sim->now_us + SECOND);
 	}
