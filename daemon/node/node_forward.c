@@ -291,6 +291,7 @@ static void send_some(struct node *n)
 		struct waiting *x = rt_list_entry(f->next, struct waiting, link);
 		w = letter_more(n, rt_slice_size(x->payload));
 		rt_put_slice(&w, x->payload);
+		raft_forwarding(n->raft, x->payload.len);
 		bytes += x->payload.len;
 		step_next(n, x);
 	}

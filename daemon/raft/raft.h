@@ -147,6 +147,9 @@ void raft_receive(struct raft *r, struct rt_slice message);
  * election timeout, and heartbeats and replies queue up behind it. */
 void raft_receiving(struct raft *r, uint32_t peer);
 
+/* This server is sending an entry of this size to the leader, which will be busy with it if it is large. */
+void raft_forwarding(struct raft *r, uint32_t bytes);
+
 /* Writes up to this number are synced. */
 void raft_durable(struct raft *r, uint64_t write);
 

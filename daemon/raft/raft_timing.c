@@ -67,6 +67,8 @@ void timing_note_entry(struct raft *r, uint32_t bytes)
 		election_later(r);
 }
 
+void raft_forwarding(struct raft *r, uint32_t bytes) { timing_note_entry(r, bytes); }
+
 static void expire_allowance(struct raft *r)
 {
 	struct raft_timing *t = &r->timing;
