@@ -6,13 +6,14 @@ runs the simulator until it fails: it has to.
                [--source DIR] [--build DIR] [--cc COMMAND]
 
 The defects of daemon/raft are for sim_raft; with --servers those of whole servers are for sim. Some of them the
-simulator has found when nobody had put them there; pando-simulator(7) tells of these.
+simulator has found when nobody had put them there.
 
 The libraries are those of the build, which has to have made sim. --only takes the defects with these words in their
 names, --seed the first run's; --minutes is for sim.
 
 A defect is a piece of the source and what stands there instead. When the source changes so that the piece is gone,
 this test says so: give the defect its new form. --quick leaves out those in RARE, which take thousands of runs.
+With --servers it runs only those in QUICK_SERVER_DEFECTS, and checks that the others can still be planted.
 """
 import argparse
 import os
@@ -204,8 +205,6 @@ SERVER_DEFECTS = [
      "return r->conf->db_autocreate || r->log != NULL ||", "return true ||"),
     ("a member that was away refuses one that was wiped meanwhile", "daemon/node/node_admit.c",
      "return h->members_index <= st.members_index;", "return true;"),
-    ("a wiped server that restarts before it is listed is refused", "daemon/node/node_hello.c",
-     "if (st == NULL || !a->config.joined)", "if (true)"),
     ("a batch rewrites the block of the one before", "daemon/store/log/store_log.c",
      "options->format != 0 ? options->format : DISK_LOG_FORMAT", "1"),
     ("an orderly stop leaves the last batch unconfirmed", "daemon/store/log/store_log.c",
@@ -213,6 +212,14 @@ SERVER_DEFECTS = [
     ("the last mark shares its sector with what it confirms", "daemon/store/log/store_log.c",
      "rc = mark_apart(log);", "rc = store_log_mark(log);"),
 ]
+# Each shows that one part of the simulator works: the real data directory, the model, and the operator's checks.
+QUICK_SERVER_DEFECTS = {
+    "the state file runs ahead of the durable log",
+    "setData accepts a stale version",
+    "a wiped server founds a tree without waiting to be called",
+    "an ensemble id is taken over for a second history",
+}
+assert QUICK_SERVER_DEFECTS <= {defect[0] for defect in SERVER_DEFECTS}
 
 
 def run(command, **more):
@@ -267,6 +274,8 @@ def main():
             if text.count(old) != 1:
                 print("not ok - %s: %s has %d times: %s" % (name, file, text.count(old), old))
                 missed += 1
+                continue
+            if args.quick and args.servers and name not in QUICK_SERVER_DEFECTS:
                 continue
             path = os.path.join(folder, os.path.basename(file))
             with open(path, "w") as f:

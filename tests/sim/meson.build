@@ -45,7 +45,7 @@ foreach name, args : {
   test('sim ' + name, sim_exe, args: args, timeout: 300)
 endforeach
 
-# Runs that nobody has seen yet: tools/test has two minutes of short ones beside its other tests, these are long ones.
+# Runs that nobody has seen yet: tools/test has 1,500 short ones beside its other tests, these are long ones.
 # And would they find a mistake? Builds the core anew with one after the other. Sanitizers and coverage add nothing.
 if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_option('b_coverage')
   test('sim fresh seeds', sim_exe, args: ['--minutes', '10', '--seconds', '600'], suite: ['long'], timeout: 3600)
@@ -54,6 +54,8 @@ if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_opt
   defects_libs = [raft_lib, base_lib, rt_lib, errors_lib]
   test('sim raft defects', python, args: files('defects.py') + defects_args + ['--quick'], depends: defects_libs,
     timeout: 1800)
+  test('sim quick defects', python, args: files('defects.py') + defects_args + ['--servers', '--quick'],
+    depends: sim_exe, suite: ['slow'], timeout: 1800)
   test('sim defects', python, args: files('defects.py') + defects_args + ['--servers'],
     depends: sim_exe, suite: ['long'], timeout: 36000)
   test('sim raft all defects', python, args: files('defects.py') + defects_args + ['--count', '200000'],

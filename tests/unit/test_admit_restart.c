@@ -1,7 +1,7 @@
-/* When a server whose bootstrap nobody completed restarts itself. */
+/* When a server whose bootstrap nobody completed restarts itself, and what one says after a restart. */
 #include "tests/unit/unit.h"
 
-#include "daemon/node/node_admit.h"
+#include "daemon/node/node_hello.h"
 
 #define START_MS 1000
 
@@ -78,6 +78,29 @@ START_TEST(test_it_does_not_restart_during_a_shutdown)
 }
 END_TEST
 
+static bool says_it_is_a_replacement(void)
+{
+	struct node_status status;
+	struct rt_buf bytes;
+	struct hello said;
+	node_status(node, &status);
+	rt_buf_init(&bytes, 4096);
+	hello_write(&admit, &status, &bytes);
+	ck_assert(hello_read(&admit, rt_slice_of(bytes.p, bytes.len), true, &said));
+	rt_buf_done(&bytes);
+	return said.base.mending;
+}
+
+/* A 0.1.0 leader resyncs a wiped server before it lists the new directory, and refuses an unknown
+ * directory unless its server says that it is a replacement. */
+START_TEST(test_a_joiner_is_a_replacement_until_its_directory_is_listed)
+{
+	ck_assert(!says_it_is_a_replacement());
+	admit.config.joined = true;
+	ck_assert(says_it_is_a_replacement());
+}
+END_TEST
+
 int main(void)
 {
 	Suite *suite = suite_create("admit restart");
@@ -86,6 +109,7 @@ int main(void)
 	tcase_add_test(tc, test_it_restarts_after_ten_seconds_without_a_majority);
 	tcase_add_test(tc, test_it_does_not_restart_once_it_has_voted);
 	tcase_add_test(tc, test_it_does_not_restart_during_a_shutdown);
+	tcase_add_test(tc, test_a_joiner_is_a_replacement_until_its_directory_is_listed);
 	suite_add_tcase(suite, tc);
 	return unit_run(suite);
 }
