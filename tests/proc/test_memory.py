@@ -18,7 +18,7 @@ from zkwire import NONODE, OK  # noqa: E402
 SYSTEMERROR = -1
 VALUE = b"x" * 100000
 SESSION_MS = 120000
-SHORT_LOG = {"logSegmentBytes": "4m", "logRetainBytes": 0, "stateIntervalMs": 100}
+SMALL_SEGMENTS = {"logSegmentBytes": "4m", "stateIntervalMs": 100}
 TREE, LIMIT, FULL = "zk_pando_memory_tree_bytes", "zk_pando_memory_tree_limit_bytes", "zk_pando_memory_full"
 
 
@@ -59,7 +59,7 @@ def overwrite(server, paths):
 
 
 def under_rlimit(t):
-    with Ensemble(t.server_class, settings=SHORT_LOG, before=["prlimit", "--data=300000000"]) as e:
+    with Ensemble(t.server_class, settings=SMALL_SEGMENTS, before=["prlimit", "--data=300000000"]) as e:
         leader = e.wait_whole()
         with leader.client() as client:
             client.must("create", "/big")
@@ -73,6 +73,8 @@ def under_rlimit(t):
             with server.client() as client:
                 t.eq(client.must("get", paths[0])[0], VALUE, "a new session reads")
 
+        # Not sooner: a follower that fell behind would be sent a snapshot, and disconnect the clients above.
+        e.settings["logRetainBytes"] = 0
         for server in e:
             server.kill9()
         for server in e:
