@@ -231,7 +231,7 @@ int start_load(struct data *r, struct store_db *db, const struct disk_meta *meta
 	if (rc == 0 && !state_loaded(l.state, (int64_t)meta->applied_index, meta->next_node_id,
 			       meta->digest))
 		rc = rt_err_set(ret_err, PANDO_ECORRUPT,
-			"state.db: missing or extra rows: the digest of its %llu nodes, %llu "
+			"state.db: rows are missing or unexpected: the digest of its %llu nodes, %llu "
 			"sessions and %llu ACLs does not match the stored digest (index %llu); "
 			"restore the whole data directory from a single backup",
 			(unsigned long long)l.counts.nodes, (unsigned long long)l.counts.sessions,
