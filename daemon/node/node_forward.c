@@ -311,7 +311,7 @@ void forward_go_on(struct node *n)
 	if (members_accept_clients(n))
 		propose_all(n);
 	else if (n->now.has_leader && leader != n->config.server_id)
-		while (forward_has_unsent(n) && f->flight_bytes < LIMIT_APPEND_WINDOW_BYTES)
+		while (forward_has_unsent(n) && f->flight_bytes < n->config.budget.window_bytes)
 			send_some(n);
 }
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The memory budget with real processes: growth is refused before memory runs out, and everything else goes on."""
 
+import contextlib
 import os
 import pathlib
 import subprocess
@@ -134,6 +135,27 @@ def smallest_member(t):
         logs(e[1], "the tree fits the memory budget again")
 
 
+def forwarding_after_failover(t):
+    """The follower resends more writes to the new leader than its queue for one peer holds."""
+    with Ensemble(t.server_class, count=5, settings={"memoryBudgetBytes": "256m"}) as e:
+        leader = e.wait_whole()
+        follower, *others = e.others(leader)
+        with contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(follower.client(timeout=SESSION_MS)) for _ in range(8)]
+            received = follower.metric("zk_packets_received")
+            leader.pause()
+            for k, client in enumerate(clients):
+                for i in range(8):
+                    client.send("create", f"/n{k}-{i}", VALUE)
+            wait_until(lambda: follower.metric("zk_packets_received") >= received + 64, "the follower has the writes")
+            follower.pause()  # so that another member is elected
+            leader.kill9()
+            e.wait_leader(others)
+            follower.resume()
+            t.eq({client.recv().err for client in clients for _ in range(8)}, {OK}, "the replies")
+        t.ok("too slowly" not in follower.stderr(), "no connection was dropped")
+
+
 def already_too_large(t):
     with t.server({"memoryBudgetBytes": "64m"}) as server:
         paths = fill(server, "/n")
@@ -168,6 +190,7 @@ def main():
     if not pandotest.sanitized(server_class.path):  # their shadow memory is above any rlimit
         runner.run("under an rlimit: filling, restarting, catching up and deleting", under_rlimit)
     runner.run("the smallest member's budget is in force", smallest_member)
+    runner.run("forwarded writes fit a small peer queue", forwarding_after_failover)
     runner.run("a server whose data exceed its budget starts", already_too_large)
     runner.run("ACLs count", acls_count)
     runner.run("a write whose copies exceed the budget is refused", too_large_for_budget)
