@@ -21,7 +21,15 @@ static void shed_clients(struct run_io *io)
 		if (i != io->number)
 			others +=
 				atomic_load_explicit(&r->ios[i].client_bytes, memory_order_relaxed);
-	srv_shed(io->srv, flow_client_share(all, r->io_count, others));
+	uint64_t share = flow_client_share(all, r->io_count, others);
+	if (srv_client_bytes(io->srv) <= share)
+		return;
+	/* Where the memory budget has lowered the limit, the largest connection may borrow the tree's reserve.
+	 * Otherwise the children that filled the tree could be neither listed nor deleted. */
+	uint64_t lent = all + r->data.budget.tree_bytes, key = (uint64_t)r->conf->max_client_bytes;
+	uint64_t ceiling = flow_client_share(lent < key ? lent : key, r->io_count, others);
+	share += srv_heaviest_bytes(io->srv);
+	srv_shed(io->srv, share < ceiling ? share : ceiling);
 }
 
 static void begin_turn(struct run_io *io)

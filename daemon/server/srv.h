@@ -89,6 +89,7 @@ void srv_link_timing(struct srv *s, int64_t election_ms, int64_t session_floor_m
 /* Buffers and watches of all connections. srv_shed closes those that hold most until it is at most `bytes`: once a
  * turn, before its input, and within srv_feed. */
 uint64_t srv_client_bytes(const struct srv *s);
+uint64_t srv_heaviest_bytes(const struct srv *s); /* of the connection that holds most */
 void srv_shed(struct srv *s, uint64_t bytes);
 
 /* A new connection. user is the driver's. */

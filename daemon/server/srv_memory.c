@@ -23,6 +23,12 @@ static struct srv_conn *heaviest(const struct srv *s)
 	return found;
 }
 
+uint64_t srv_heaviest_bytes(const struct srv *s)
+{
+	const struct srv_conn *c = heaviest(s);
+	return c != NULL ? c->bytes : 0;
+}
+
 void srv_shed(struct srv *s, uint64_t bytes)
 {
 	while (s->client_bytes > bytes) {

@@ -137,7 +137,7 @@ def smallest_member(t):
 
 def forwarding_after_failover(t):
     """The follower resends more writes to the new leader than its queue for one peer holds."""
-    with Ensemble(t.server_class, count=5, settings={"memoryBudgetBytes": "256m"}) as e:
+    with Ensemble(t.server_class, count=5, settings={"memoryBudgetBytes": "256m", "ioThreads": 1}) as e:
         leader = e.wait_whole()
         follower, *others = e.others(leader)
         with contextlib.ExitStack() as stack:
@@ -171,6 +171,13 @@ def already_too_large(t):
             wait_until(lambda: client.err("create", "/more") == OK, "the tree grows again")
 
 
+def full_of_children(t):
+    with t.server({"memoryBudgetBytes": "128m"}) as server, server.client(timeout=SESSION_MS) as client:
+        client.must("create", "/queue")
+        paths = fill(server, "/queue/" + "n" * 200, b"", depth=500)
+        t.eq(len(client.must("children", "/queue")), len(paths), "they can be listed, and so deleted")
+
+
 def acls_count(t):
     with t.server({"memoryBudgetBytes": "16m"}) as server, server.client() as client:
         errors = [client.err("create", f"/n{n}", b"", [(31, "digest", f"{n}{'u' * 100000}:hash")]) for n in range(100)]
@@ -192,6 +199,7 @@ def main():
     runner.run("the smallest member's budget is in force", smallest_member)
     runner.run("forwarded writes fit a small peer queue", forwarding_after_failover)
     runner.run("a server whose data exceed its budget starts", already_too_large)
+    runner.run("children that fill the tree exceed the clients' share", full_of_children)
     runner.run("ACLs count", acls_count)
     runner.run("a write whose copies exceed the budget is refused", too_large_for_budget)
     runner.finish()
