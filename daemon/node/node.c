@@ -753,10 +753,7 @@ void node_applied(struct node *n, const struct feed_batch *fb, int64_t now_ms)
 	for (uint32_t i = 0; i < fb->change_count; i++) {
 		const struct change *ch = &fb->changes[i];
 		if (ch->kind == CHANGE_SESSION_OPENED || ch->kind == CHANGE_SESSION_ATTACHED) {
-			struct clock_session *s = clock_set(&n->clock, ch->session.id,
-				ch->session.generation, ch->session.timeout_ms,
-				ch->session.origin.shard, now_ms);
-			s->server_id = ch->session.server_id;
+			sessions_handshake(n, &ch->session, now_ms);
 		} else if (ch->kind == CHANGE_SESSION_CLOSED) {
 			clock_remove(&n->clock, ch->session.id);
 		}

@@ -22,6 +22,7 @@ struct clock_session {
 	int32_t timeout_ms;
 	uint32_t server_id; /* that took the handshake, or CLOCK_ANY_SERVER */
 	uint32_t shard;   /* that has its connection, or FEED_NO_SHARD */
+	int64_t moved_until_ms; /* until then, an earlier server's promise to the client may hold */
 	int64_t heard_ms; /* newest word of a shard of this server; 0 for none since the attach */
 	/* At the leader: members (by their place among them) that have no client of this attach, and so never
 	 * will; and how often the others were asked since it was last heard of. */

@@ -86,6 +86,8 @@ void forward_receive(struct node *n, const struct peer_header *h, struct rt_read
 
 /* This server leads from now on. */
 void sessions_lead(struct node *n);
+/* A session was opened or attached. */
+void sessions_handshake(struct node *n, const struct change_session *x, int64_t now_ms);
 /* Time has passed: what is due, when this server leads. */
 void sessions_tick(struct node *n);
 /* That member's process is gone, or was for a moment. */

@@ -11,7 +11,8 @@
  * S4  a server that has no contact with a leader lets a client go after a third of its timeout (server/srv_contact.c);
  *     what it answers until then is a promise
  * S5  only the server that took a session's latest handshake can have its client. Where that server is known, S1 is
- *     about it alone, so a failed leader does not prolong the sessions of others */
+ *     about it alone, so a failed leader does not prolong the sessions of others. Not so right after a move: the
+ *     handshake may be one that the client gave up long ago, while a server that is cut off still answers it */
 #include "daemon/node/node_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -115,9 +116,22 @@ static int64_t promised_ms(
 	return lost_ms > heard_ms && lost_ms < until_ms ? lost_ms : until_ms;
 }
 
+void sessions_handshake(struct node *n, const struct change_session *x, int64_t now_ms)
+{
+	const struct clock_session *before = clock_find(&n->clock, x->id);
+	bool moved = before != NULL && before->server_id != x->server_id;
+	struct clock_session *s =
+		clock_set(&n->clock, x->id, x->generation, x->timeout_ms, x->origin.shard, now_ms);
+	s->server_id = x->server_id;
+	if (moved)
+		s->moved_until_ms = answers_until_ms(now_ms, x->timeout_ms) + x->timeout_ms;
+}
+
 /* Whether the session's client is known to be at this server or at a current member (S5). */
 static bool is_located(const struct node *n, const struct clock_session *s)
 {
+	if (s->moved_until_ms != 0 && n->now_ms <= s->moved_until_ms)
+		return false;
 	return s->server_id == n->config.server_id ||
 	       members_place(n, s->server_id) < n->member_count;
 }

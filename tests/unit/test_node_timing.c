@@ -153,8 +153,8 @@ static void replicate(void)
 	commit();
 }
 
-/* How long a silent session lasts that was opened at that server right after an election. */
-static int64_t session_lifetime_ms(uint32_t server_id)
+/* Wins an election, and opens a session at that server. Returns its id. */
+static int64_t open_after_election(uint32_t server_id)
 {
 	for (int i = 0; i < 25; i++) {
 		now_ms += 50;
@@ -171,6 +171,28 @@ static int64_t session_lifetime_ms(uint32_t server_id)
 	propose(FEED_NO_SHARD, &b);
 	rt_buf_done(&b);
 	replicate();
+	return (int64_t)server_id << 56 | (int64_t)status().applied;
+}
+
+static void attach(int64_t session_id, uint32_t server_id)
+{
+	static const uint8_t passwd[16];
+	struct rt_buf b;
+	rt_buf_init(&b, 4096);
+	make_attach(&b, 0,
+		&(struct disk_entry_session_attach){ .session_id = session_id,
+			.passwd = { passwd, sizeof passwd },
+			.timeout_ms = TIMEOUT,
+			.server_id = server_id,
+			.nonce = 1 });
+	propose(FEED_NO_SHARD, &b);
+	rt_buf_done(&b);
+	replicate();
+}
+
+/* How long the session lasts from now on, if its client is silent. */
+static int64_t session_lifetime_ms(void)
+{
 	int64_t opened_ms = now_ms;
 	while (status().expired_sessions == 0 && now_ms < opened_ms + 2 * (int64_t)TIMEOUT) {
 		now_ms += 10;
@@ -182,13 +204,19 @@ static int64_t session_lifetime_ms(uint32_t server_id)
 
 START_TEST(test_silent_member_does_not_prolong_sessions_of_others)
 {
-	ck_assert_int_eq(session_lifetime_ms(SELF), TIMEOUT + 10);
+	int64_t session_id = open_after_election(SELF);
+	if (_i == 1)
+		attach(session_id, SELF);
+	ck_assert_int_eq(session_lifetime_ms(), TIMEOUT + 10);
 }
 END_TEST
 
 START_TEST(test_silent_member_may_still_be_serving_its_own_sessions)
 {
-	int64_t lifetime_ms = session_lifetime_ms(3);
+	int64_t session_id = open_after_election(3);
+	if (_i == 1) /* a handshake that the client gave up before it went to member 3 */
+		attach(session_id, SELF);
+	int64_t lifetime_ms = session_lifetime_ms();
 	ck_assert_int_gt(lifetime_ms, TIMEOUT * 4 / 3);
 	ck_assert_int_lt(lifetime_ms, TIMEOUT * 3 / 2);
 }
@@ -204,8 +232,8 @@ int main(void)
 	tcase_add_test(t, test_a_partition_is_not_a_slow_link);
 	tcase_add_test(t, test_only_certain_skew_is_reported);
 	tcase_add_test(t, test_failed_elections_lengthen_the_timeout_until_a_leader_lasts);
-	tcase_add_test(t, test_silent_member_does_not_prolong_sessions_of_others);
-	tcase_add_test(t, test_silent_member_may_still_be_serving_its_own_sessions);
+	tcase_add_loop_test(t, test_silent_member_does_not_prolong_sessions_of_others, 0, 2);
+	tcase_add_loop_test(t, test_silent_member_may_still_be_serving_its_own_sessions, 0, 2);
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }
