@@ -57,10 +57,12 @@ void cl_opened(struct cl *cl, int64_t now_ms)
 	cl->spoke_ms = cl->heard_ms = now_ms;
 	/* a session that only a read-only server has seen means nothing to others */
 	bool attach = cl->session_id != 0 && cl->writable_once;
+	/* until_ms rests on the timeout that was granted. The reply may be lost, so this must not shorten it. */
+	bool raised = attach && cl->timeout_ms > cl->config.session_timeout_ms;
 	struct wire_connect_request b = {
 		.protocol_version = WIRE_PANDO_PROTOCOL,
 		.last_zxid_seen = cl->last_zxid,
-		.timeout_ms = cl->config.session_timeout_ms,
+		.timeout_ms = raised ? cl->timeout_ms : cl->config.session_timeout_ms,
 		.session_id = attach ? cl->session_id : 0,
 		.passwd = rt_slice_of(cl->passwd, CL_PASSWD_BYTES),
 		.has_read_only = true,

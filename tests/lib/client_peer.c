@@ -141,7 +141,7 @@ void peer_accept(struct peer *p, int64_t session_id, int64_t last_number)
 	p->extended = last_number >= 0;
 	struct wire_connect_response b = {
 		.protocol_version = p->extended ? WIRE_PANDO_PROTOCOL : 0,
-		.timeout_ms = session_id != 0 ? peer_handshake(p).timeout_ms : 0,
+		.timeout_ms = session_id != 0 ? peer_handshake(p).timeout_ms + p->extra_ms : 0,
 		.session_id = session_id,
 		.passwd = rt_slice_of(passwd, 16),
 		.has_read_only = true,

@@ -21,6 +21,7 @@ struct peer {
 	bool open; /* the machine has a connection here */
 	bool extended;
 	bool read_only; /* what the next handshake's answer says */
+	int32_t extra_ms; /* granted on top of the session timeout that the client asks for */
 	size_t piece;   /* bytes are delivered in pieces of this size; 0: at once */
 	struct rt_buf got;
 	size_t got_at;

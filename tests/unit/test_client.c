@@ -161,6 +161,17 @@ START_TEST(test_lost_connection_with_zookeeper)
 }
 END_TEST
 
+START_TEST(test_reconnect_does_not_shorten_the_session)
+{
+	struct peer *p = peer_new(NULL);
+	p->extra_ms = _i == 0 ? 5000 : -5000;
+	peer_accept(p, 7, 0);
+	peer_drop(p);
+	ck_assert_int_eq(peer_handshake(p).timeout_ms, _i == 0 ? 14000 : 9000);
+	peer_free(p);
+}
+END_TEST
+
 START_TEST(test_writes_are_numbered_and_sent_again)
 {
 	struct peer *p = peer_new(NULL);
@@ -1099,6 +1110,7 @@ static Suite *suite(void)
 	tcase_set_timeout(t, 120);
 	tcase_add_loop_test(t, test_answers_in_order_however_cut, 0, 4);
 	tcase_add_test(t, test_lost_connection_with_zookeeper);
+	tcase_add_loop_test(t, test_reconnect_does_not_shorten_the_session, 0, 2);
 	tcase_add_test(t, test_linearizable_reads_have_a_sync_in_front);
 	tcase_add_test(t, test_a_read_whose_sync_is_refused_is_not_answered);
 	tcase_add_test(t, test_writes_are_numbered_and_sent_again);
