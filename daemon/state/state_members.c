@@ -78,7 +78,9 @@ void state_leave_ensemble(struct state *s, int64_t zxid, int64_t time_ms, struct
 	ASSERT(zxid > s->zxid);
 	s->zxid = fb->last_zxid = zxid;
 	fb->last_time_ms = time_ms;
-	struct op_context c = { .s = s, .fb = fb, .zxid = zxid, .time_ms = time_ms };
+	struct op_context c = {
+		.s = s, .fb = fb, .zxid = zxid, .time_ms = time_ms, .level = DISK_LEVEL
+	};
 	/* Clients may have seen writes that are lost. Expiry is the one signal that makes every client distrust its
 	 * caches and its locks. */
 	sessions_end_all(&c);

@@ -302,6 +302,49 @@ START_TEST(test_new_ensemble_ends_every_session)
 }
 END_TEST
 
+static void apply_create_plain(const char *path, const char *data, int32_t mode)
+{
+	struct rt_buf body, b;
+	rt_buf_init(&body, 4096);
+	rt_buf_init(&b, 4096);
+	MAKE(&body, wire_create_request,
+		{ rt_slice_str(path), rt_slice_str(data), make_open_acl(), mode });
+	make_request(&b, 0,
+		&(struct disk_entry_request){ .session_id = session_id,
+			.generation = 1,
+			.number = ++number,
+			.op = WIRE_OP_CREATE },
+		make_slice(&body));
+	rt_buf_done(&body);
+	apply(&b, 3, false, YEAR_MS);
+}
+
+static bool batch_has_data(const char *data)
+{
+	for (uint32_t i = 0; i < fb.change_count; i++)
+		if (fb.changes[i].kind == CHANGE_STAT &&
+			rt_slice_eq(rt_blob_slice(fb.changes[i].node.data), rt_slice_str(data)))
+			return true;
+	return false;
+}
+
+START_TEST(test_new_ensemble_updates_quota_statistics)
+{
+	apply_open(3, YEAR_MS);
+	apply_create_plain("/q", "", WIRE_CREATE_MODE_PERSISTENT);
+	apply_create_plain("/zookeeper/quota/q", "", WIRE_CREATE_MODE_PERSISTENT);
+	apply_create_plain("/zookeeper/quota/q/zookeeper_limits", "count=9,bytes=-1",
+		WIRE_CREATE_MODE_PERSISTENT);
+	apply_create_plain("/zookeeper/quota/q/zookeeper_stats", "", WIRE_CREATE_MODE_PERSISTENT);
+	apply_create_plain("/q/lock", "", WIRE_CREATE_MODE_EPHEMERAL);
+	ck_assert(batch_has_data("count=2,bytes=0"));
+	feed_clear(&fb);
+	state_leave_ensemble(state, INT64_C(1) << 32, YEAR_MS, &fb);
+	state_seal(state, &fb);
+	ck_assert(batch_has_data("count=1,bytes=0"));
+}
+END_TEST
+
 int main(void)
 {
 	const int jumps = sizeof jumps_ms / sizeof jumps_ms[0];
@@ -320,6 +363,7 @@ int main(void)
 	tcase_add_loop_test(t, test_results_are_kept_for_a_timeout_of_elapsed_time, 0, jumps);
 	tcase_add_loop_test(t, test_merged_epochs_never_expire_a_node_early, 0, 2);
 	tcase_add_test(t, test_new_ensemble_ends_every_session);
+	tcase_add_test(t, test_new_ensemble_updates_quota_statistics);
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }
