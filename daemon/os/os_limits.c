@@ -146,7 +146,8 @@ uint64_t os_memory_bytes(void)
 static uint64_t rlimit_of(int resource)
 {
 	struct rlimit l;
-	return getrlimit(resource, &l) == 0 && l.rlim_cur != RLIM_INFINITY ? l.rlim_cur : UINT64_MAX;
+	return getrlimit(resource, &l) == 0 && l.rlim_cur != RLIM_INFINITY ? l.rlim_cur
+									   : UINT64_MAX;
 }
 
 uint64_t os_mappable_bytes(void) { return least_of(rlimit_of(RLIMIT_DATA), rlimit_of(RLIMIT_AS)); }
