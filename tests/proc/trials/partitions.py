@@ -97,4 +97,4 @@ def hearsay(t):
         e[3].start()
         for server in e[1], e[2]:
             server.start()
-            wait_until(lambda server=server: "this server's log is incomplete" in server.words("diag"), "its reason")
+            wait_until(lambda server=server: "no leader has contacted it" in server.words("diag"), "its reason")
