@@ -815,8 +815,8 @@ static const char *why_not(const struct node *n)
 	if (is_out(n))
 		return "this server was removed from the ensemble; stop it, or add it again";
 	if (!n->now.has_leader && n->now.mending && n->now.members_index == 0)
-		return "this server has found its ensemble, but no leader has contacted it; if it is not a member "
-		       "yet, add it by reconfig, or restart all members with its server line";
+		return "this server has found its ensemble, but no leader has contacted it: there is no quorum, or it "
+		       "is not a member yet; to add it, use reconfig, or restart all members with its server line";
 	if (!n->now.has_leader && n->now.mending)
 		return "this server's log is incomplete, and there is no leader to resync it from";
 	if (!n->now.has_leader && n->now.members_index == 0 && n->applied > 0)
