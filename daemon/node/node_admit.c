@@ -8,7 +8,7 @@
 
 #define GUEST_MS 5000
 #define SECOND_MS 4000 /* by then a connection to a machine that has gone is known to be dead */
-#define HEARD_MS 3000  /* a server that is not connected counts so long after its hello */
+#define HEARD_MS 3000  /* a server that is not connected counts so long after it last was */
 #define REFRESH_MS 250 /* between two looks at whether the hello is still true */
 #define ASK_AGAIN_MS 1000
 #define ABANDON_MS 10000 /* without a majority, a founding is given up */
@@ -98,9 +98,10 @@ static void look_at_meeting(struct admit *a, int64_t now_ms)
 			memcpy(s->ensemble_id, a->ensemble_id, sizeof s->ensemble_id);
 			continue;
 		}
-		s->heard = a->heard[i].ms != 0 &&
-			   (now_ms - a->heard[i].ms < HEARD_MS ||
-				   hooks->connected(hooks->arg, s->server_id));
+		/* A founder reconnects to announce its id, and must not seem to have gone meanwhile. */
+		if (a->heard[i].ms != 0 && hooks->connected(hooks->arg, s->server_id))
+			a->heard[i].ms = now_ms;
+		s->heard = a->heard[i].ms != 0 && now_ms - a->heard[i].ms < HEARD_MS;
 		/* something listens where it should be: it reads its data first */
 		s->silent = !s->heard && hooks->answers(hooks->arg, s->server_id);
 	}

@@ -76,7 +76,7 @@ struct admit {
 	struct meet_server meeting[ADMIT_MEETING_MAX];
 	struct heard {
 		uint64_t life;
-		int64_t ms; /* 0: never */
+		int64_t ms; /* of its hello, or when it was last connected; 0: never */
 	} heard[ADMIT_MEETING_MAX];
 	uint32_t meeting_count;
 	int64_t meeting_since_ms;

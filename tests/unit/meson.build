@@ -69,6 +69,7 @@ test('test_threads', executable('test_threads', 'test_threads.c',
 
 # The pure modules: what each of these is driven with stands in ../lib. The time is for sanitizers.
 foreach name, deps : {
+  'test_admit_meet': [node_dep],
   'test_admit_restart': [node_dep],
   'test_feed': [base_dep],
   'test_flow': [node_dep],

@@ -1,0 +1,89 @@
+/* Whom an empty server counts as present while it waits to bootstrap. */
+#include "tests/unit/unit.h"
+
+#include "daemon/node/node_hello.h"
+
+#define START_MS 1000
+#define WAIT_MS 3000
+
+static struct admit second;
+static bool first_is_connected;
+
+static void hello(void *arg, struct rt_slice bytes, bool again) {}
+static void dial(void *arg, uint32_t id, struct rt_slice line) {}
+static bool connected(void *arg, uint32_t id) { return id != 1 || first_is_connected; }
+static bool never(void *arg, uint32_t id) { return false; }
+
+static void start_empty(struct admit *a, uint32_t id)
+{
+	static const uint8_t none[MEET_ID_BYTES];
+	struct admit_config config = { .server_id = id,
+		.life = id,
+		.wait_ms = WAIT_MS,
+		.line_count = 3,
+		.hooks = {
+			.hello = hello, .dial = dial, .connected = connected, .answers = never } };
+	for (uint32_t i = 0; i < 3; i++)
+		config.lines[i] =
+			(struct admit_line){ i + 1, true, rt_slice_str("host:2888:3888") };
+	admit_init(a, &config);
+	admit_meet_begin(a, none, none, true, START_MS);
+}
+
+static void hear(uint32_t id)
+{
+	static struct admit other;
+	struct rt_buf bytes;
+	struct rt_err err;
+	uint32_t from;
+	start_empty(&other, id);
+	rt_buf_init(&bytes, 4096);
+	hello_write(&other, NULL, &bytes);
+	ck_assert_int_eq(
+		admit_hello(&second, id, rt_slice_of(bytes.p, bytes.len), START_MS, &from, &err),
+		0);
+	rt_buf_done(&bytes);
+}
+
+static enum meet_answer answer_after(int64_t ms)
+{
+	uint8_t id[MEET_ID_BYTES] = { 0 };
+	bool join;
+	(void)admit_meet(&second, true, START_MS + ms, id, &join);
+	return second.answer;
+}
+
+/* Three servers start together. Server 1 stays connected until just before the wait ends. */
+static void begin(void)
+{
+	start_empty(&second, 2);
+	hear(1);
+	hear(3);
+	first_is_connected = true;
+	ck_assert_int_eq(answer_after(WAIT_MS - 10), MEET_PATIENT);
+	first_is_connected = false;
+}
+
+/* A founder drops its connections to say hello again, with the new ensemble's id. */
+START_TEST(test_a_founder_that_is_reconnecting_is_still_followed)
+{
+	ck_assert_int_eq(answer_after(WAIT_MS + 10), MEET_FOLLOW);
+}
+END_TEST
+
+START_TEST(test_a_server_that_stays_away_is_not_waited_for)
+{
+	ck_assert_int_eq(answer_after(WAIT_MS + 3000), MEET_FOUND);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("admit meet");
+	TCase *tc = tcase_create("admit meet");
+	tcase_add_checked_fixture(tc, begin, NULL);
+	tcase_add_test(tc, test_a_founder_that_is_reconnecting_is_still_followed);
+	tcase_add_test(tc, test_a_server_that_stays_away_is_not_waited_for);
+	suite_add_tcase(suite, tc);
+	return unit_run(suite);
+}
