@@ -166,8 +166,7 @@ void peers_compare(struct run *r)
 	for (uint32_t k = 0; k < r->admit.dialled_count; k++)
 		if (!has_line(r->conf, r->admit.dialled[k]))
 			say(RUN_CONF_INFO,
-				"server %u belongs to the ensemble as well, though no line of the configuration names "
-				"it",
+				"server %u is a member, but the configuration has no line for it",
 				r->admit.dialled[k]);
 }
 

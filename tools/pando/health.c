@@ -157,9 +157,9 @@ static bool next_unwell(const struct health *h, int *at, char *ret, size_t size)
 		int64_t lag = of_member(leader, id, "lag");
 		int n = snprintf(ret, size, "server %d is %s", id,
 			strcmp(state, "away") == 0 ? "unreachable" : "catching up");
-		if (lag >= 0)
-			snprintf(
-				ret + n, size - (size_t)n, ": %lld entries behind", (long long)lag);
+		if (lag > 0)
+			snprintf(ret + n, size - (size_t)n, ": %lld %s behind", (long long)lag,
+				lag == 1 ? "entry" : "entries");
 		return true;
 	}
 	return false;
