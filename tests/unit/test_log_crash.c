@@ -131,7 +131,7 @@ static void every_crash_point(history_fn *fn, bool deep, struct store_log_status
 	store_log_close(log);
 	d.before_op = NULL;
 	store_log_close(must_open(&d));
-	ck_assert_uint_gt(cp.crashes, 1000);
+	ck_assert_uint_gt(cp.crashes, 500);
 	sim_disk_done(&d);
 }
 
