@@ -55,7 +55,7 @@ static bool fill(int fd, const struct stat *like, struct rt_slice text)
 			return false;
 		at += written > 0 ? (size_t)written : 0;
 	}
-	return fchmod(fd, like->st_mode & ACCESSPERMS) == 0 && fsync(fd) == 0;
+	return fchmod(fd, like->st_mode & 0777) == 0 && fsync(fd) == 0;
 }
 
 static bool sync_directory(const char *path)
