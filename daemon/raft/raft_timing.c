@@ -22,7 +22,9 @@ static void update(struct raft *r)
 	ms += t->allowance_ms;
 	if (ms > LIMIT_ELECTION_MAX_MS)
 		ms = LIMIT_ELECTION_MAX_MS;
-	t->election_ms = ms > r->config.election_ms ? ms : r->config.election_ms;
+	if (ms < r->config.election_ms || r->config.fixed_timeout)
+		ms = r->config.election_ms;
+	t->election_ms = ms;
 	/* The timer may have been set under a much longer timeout. */
 	if (r->election_ms > r->now_ms + 2 * t->election_ms + HINT_ROOM_MS)
 		election_later(r);

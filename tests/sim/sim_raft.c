@@ -460,6 +460,8 @@ static void draw(struct sim *s)
 	s->voters_min = sizes[below(&r, 8)];
 	/* a disk may be slow for good: up to eight elections for one sync */
 	s->mended_disk_ms = below(&r, 2) ? 5 : below(&r, 600);
+	/* A timeout that lengthens would hide elections that fail on such a disk. */
+	s->w.config.fixed_timeout = below(&r, 2) == 0;
 	world_found(&s->w, s->voters_min);
 }
 
