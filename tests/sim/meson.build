@@ -30,13 +30,9 @@ test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
 test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
 
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], timeout: 900)
-# Days that the first hundred do not have. The first four show the mistakes of defects.py that have these words in
-# their names; when the simulator draws differently, that program finds them their new seeds.
+# Seeds on which a bug was found. One reproduces its bug only until the simulator draws differently, so defects.py
+# keeps the bugs themselves.
 foreach name, args : {
-  'begins anew': ['--seed', '370'],
-  'deadlines': ['--seed', '134'],
-  'cut off still answers': ['--seed', '277'],
-  'heard nobody': ['--seed', '227'],
   'damage under a write': ['--seed', '259'],
   'a voter whose resync is not durable': ['--seed', '5331'],
   'an open file without a name': ['--seed', '7200117', '--minutes', '10'],
