@@ -79,7 +79,7 @@ def other_lines(t):
         servers[0].start()
         said = servers[0].output.text()
         t.ok("server.4 does not belong to the ensemble" in said, "of the line too many: %r" % said)
-        t.ok("server 3 belongs to the ensemble" in said, "of the missing line: %r" % said)
+        t.ok("server 3 is a member, but" in said, "of the missing line: %r" % said)
         with servers[0].client() as c:
             t.eq(listed(c), old, "the list is as before")
 
