@@ -21,10 +21,10 @@ struct budget {
 	/* These are named after their keys. */
 	uint64_t pending_bytes, pending_log_bytes, pending_rows;
 	uint64_t client_bytes, history_bytes, sessions;
-	uint64_t cache_bytes;  /* of applied entries, kept for slow followers */
+	uint64_t cache_bytes; /* of applied entries, kept for slow followers */
 	uint64_t
 		window_bytes; /* of entries in flight to one follower, or forwarded to the leader */
-	uint64_t queue_bytes;  /* of messages queued for one peer */
+	uint64_t queue_bytes; /* of messages queued for one peer */
 };
 
 /* Divides wanted->total_bytes. Of `wanted`, the fields that have a key are upper bounds and the others are ignored. */
