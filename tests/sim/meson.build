@@ -34,6 +34,7 @@ test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], timeout: 900)
 # keeps the bugs themselves.
 foreach name, args : {
   'damage under a write': ['--seed', '259'],
+  'a sole voter whose first write fails': ['--seed', '163488456'],
   'a voter whose resync is not durable': ['--seed', '5331'],
   'an open file without a name': ['--seed', '7200117', '--minutes', '10'],
   'room for one write': ['--seed', '6010396', '--minutes', '10'],

@@ -50,8 +50,10 @@ static struct node_status note_role(struct sim_server *s)
 	struct node_status st;
 	node_status(s->p->node, &st);
 	bool leads = st.role == NODE_LEADER || st.role == NODE_ALONE;
-	s->has_history = s->has_history || st.last_index > 0;
-	if (leads)
+	/* A sole voter leads before anything is durable, and starts afresh if its first write fails. */
+	bool tentative = leads && st.member_count <= 1 && st.committed == 0;
+	s->has_history = s->has_history || (st.last_index > 0 && !tentative);
+	if (leads && !tentative)
 		operator_sees_leader(s);
 	leads = leads && !server_is_foreign(s);
 	if (leads && s->leads != st.term) {
