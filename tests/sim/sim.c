@@ -249,6 +249,14 @@ static int64_t allow_us(const struct sim *sim, int64_t us, int64_t round_trips)
 	return us + round_trips * 2 * sim->plan.latency_us;
 }
 
+/* With priorities, a healthy leader may be handing over at any moment. */
+static void await_handover(struct sim *sim)
+{
+	int64_t end_us = sim->now_us + allow_us(sim, SECOND, 10);
+	while (sim->edits.priorities && server_leader(sim) == NULL && sim->now_us < end_us)
+		sim_run_until(sim, sim->now_us + 10 * MS);
+}
+
 /* Every server answers somebody who writes there and reads it back; every session without a client ends; all servers
  * have the same. */
 static void demand_progress(struct sim *sim)
@@ -273,6 +281,7 @@ static void demand_progress(struct sim *sim)
 			sim_fail(sim, "the servers do not become one ensemble, though all is well");
 		sim_run_until(sim, sim->now_us + SECOND);
 	}
+	await_handover(sim);
 	uint32_t members = server_members(sim), id = 0;
 	if (members == 0)
 		sim_fail(sim, "nobody leads, though all is well");
@@ -299,6 +308,7 @@ static void demand_progress(struct sim *sim)
 	for (uint32_t i = 0; i < sim->plan.clients; i++)
 		client_die(&sim->clients[i]);
 	sim_run_until(sim, sim->now_us + SECOND);
+	await_handover(sim);
 	if (server_leader(sim) == NULL)
 		sim_fail(sim, "nobody leads any more, though all is well");
 	/* an entry may just be on its way */
