@@ -47,12 +47,6 @@ static void say_hello(struct admit *a, bool again)
 	rt_buf_done(&hello);
 }
 
-static bool is_none(const uint8_t id[16])
-{
-	static const uint8_t none[16];
-	return memcmp(id, none, sizeof none) == 0;
-}
-
 /* Two quorums meet for certain if both are drawn from this server's voters, and are majorities of them. */
 static bool has_other_quorum(
 	const struct admit *a, const struct meet_server *s, const struct hello *h)
@@ -225,7 +219,7 @@ int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_
 	if (rc != 0)
 		return rc;
 	note_meeting(a, &h, now_ms);
-	if (a->node == NULL || is_none(h.base.ensemble_id))
+	if (a->node == NULL || meet_id_is_none(h.base.ensemble_id))
 		return 0; /* one of the two has no log yet, and only wants to know who is there */
 	if (memcmp(h.base.ensemble_id, a->ensemble_id, MEET_ID_BYTES) == 0)
 		return admit_fellow(a, &h, ret_err);
@@ -367,7 +361,7 @@ static bool may_have_news(const struct admit *a)
 {
 	for (uint32_t i = 0; i < a->meeting_count; i++)
 		if (a->meeting[i].server_id != a->config.server_id && a->meeting[i].heard &&
-			!is_none(a->meeting[i].ensemble_id))
+			!meet_id_is_none(a->meeting[i].ensemble_id))
 			return true;
 	return false;
 }

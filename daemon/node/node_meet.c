@@ -10,11 +10,13 @@ static bool is_of(const struct meet_server *s, const uint8_t ensemble_id[MEET_ID
 	return memcmp(s->ensemble_id, ensemble_id, MEET_ID_BYTES) == 0;
 }
 
-static bool has_id(const struct meet_server *s)
+bool meet_id_is_none(const uint8_t id[MEET_ID_BYTES])
 {
 	static const uint8_t none[MEET_ID_BYTES];
-	return !is_of(s, none);
+	return memcmp(id, none, sizeof none) == 0;
 }
+
+static bool has_id(const struct meet_server *s) { return !meet_id_is_none(s->ensemble_id); }
 
 bool meet_has_majority(
 	const struct meet_server *servers, uint32_t count, const uint8_t ensemble_id[MEET_ID_BYTES])

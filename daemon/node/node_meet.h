@@ -54,6 +54,9 @@ enum meet_answer {
 	MEET_FOLLOW      /* for the one with the lowest id to found */
 };
 
+/* Whether the id is all zeros, which stands for none. */
+bool meet_id_is_none(const uint8_t id[MEET_ID_BYTES]);
+
 static inline bool meet_waits(enum meet_answer answer) { return answer >= MEET_SPLIT; }
 
 /* servers: all that the configuration names, this one (server_id) included, and callers that have

@@ -18,16 +18,10 @@
 #define CLAIM_US (5 * SECOND) /* after which a healed ensemble has claimed all its members */
 #define GROW_US (300 * MS)
 
-static bool is_none(const uint8_t id[MEET_ID_BYTES])
-{
-	static const uint8_t none[MEET_ID_BYTES];
-	return memcmp(id, none, sizeof none) == 0;
-}
-
 bool server_is_foreign(const struct sim_server *s)
 {
 	const uint8_t *real = s->sim->ops.ensemble_id;
-	return !is_none(real) && !is_none(s->ensemble_id) &&
+	return !meet_id_is_none(real) && !meet_id_is_none(s->ensemble_id) &&
 	       memcmp(real, s->ensemble_id, MEET_ID_BYTES) != 0;
 }
 
@@ -174,7 +168,7 @@ static bool could_call(const struct sim_server *holder, const struct sim_server 
 void operator_sees_founding(struct sim_server *s)
 {
 	struct sim *sim = s->sim;
-	if (is_none(sim->ops.ensemble_id))
+	if (meet_id_is_none(sim->ops.ensemble_id))
 		return;
 	sim->check.second_trees++;
 	if (!sim->ops.autocreate)
@@ -204,6 +198,6 @@ void operator_sees_start(struct sim_server *s, const uint8_t ensemble_id[MEET_ID
 
 void operator_sees_leader(struct sim_server *s)
 {
-	if (is_none(s->sim->ops.ensemble_id))
+	if (meet_id_is_none(s->sim->ops.ensemble_id))
 		memcpy(s->sim->ops.ensemble_id, s->ensemble_id, MEET_ID_BYTES); /* O1 */
 }
