@@ -13,6 +13,7 @@
 #include <strings.h>
 
 #include "daemon/base/limits.h"
+#include "daemon/os/os_secret.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -189,6 +190,8 @@ static int set_text(struct run_conf *conf, const struct run_conf_key *row, const
 	const char *where, struct rt_err *ret_err)
 {
 	char **field = field_of(conf, row);
+	if (row->secret)
+		secret_forbid_core_dumps();
 	if (field == &conf->client_addr) {
 		size_t len = strlen(value);
 		if (strcmp(value, "*") == 0) {
@@ -395,7 +398,10 @@ static void keep_for_echo(struct run_conf *conf, const struct run_conf_key *row,
 static int assign_text(struct run_conf *conf, const char *key, const char *value, const char *where,
 	struct rt_buf *notices, struct rt_err *ret_err)
 {
-	struct run_conf_match m = run_conf_lookup(key, strlen(key));
+	struct run_conf_match m = run_conf_lookup_secret_path(key);
+	bool from_file = m.row != NULL;
+	if (!from_file)
+		m = run_conf_lookup(key, strlen(key));
 	if (m.row == NULL)
 		return unknown_key(conf, key, where, notices, ret_err);
 	note_twice(conf, m, where, notices);
@@ -411,7 +417,9 @@ static int assign_text(struct run_conf *conf, const char *key, const char *value
 	} else if (m.row->class == RUN_CONF_USED) {
 		note_odd_path(m.row, value, where, notices);
 		r = compare_with_zookeeper(m.row, key, value, where, notices, ret_err);
-		if (r == 0)
+		if (r == 0 && from_file)
+			r = run_conf_set_from_file(conf, m.row, value, where, notices, ret_err);
+		else if (r == 0)
 			r = run_conf_set_used(conf, m.row, value, where, ret_err);
 	} else if (m.row->class == RUN_CONF_REFUSED) {
 		if (!run_conf_is_word(m.row->words, value, NULL))

@@ -63,6 +63,14 @@ __attribute__((warn_unused_result)) int run_conf_set_used(struct run_conf *conf,
 	const struct run_conf_key *row, const char *value, const char *where,
 	struct rt_err *ret_err);
 
+/* The row of the secret key K if `key` is K followed by "Path". */
+struct run_conf_match run_conf_lookup_secret_path(const char *key);
+
+/* Sets a secret key to the one line in the file at `path`. 0 or an error of secret_read. */
+__attribute__((warn_unused_result)) int run_conf_set_from_file(struct run_conf *conf,
+	const struct run_conf_key *row, const char *path, const char *where, struct rt_buf *notices,
+	struct rt_err *ret_err);
+
 /* Where the row of this name was given last, or NULL. */
 const char *run_conf_given_at(const struct run_conf *conf, const char *name);
 

@@ -9,6 +9,7 @@ PURE_HEADERS_AND_STDLIB = PURE_HEADERS | {"stdlib.h"}
 FLOOR = ["schema/runtime/", "schema/errors_gen.h"]
 WIRE, DISK, PEER = "schema/wire_gen.h", "schema/disk_gen.h", "schema/peer_gen.h"
 STORE = ["daemon/store/store_file.h", "daemon/store/store_ids.h"]
+SECRET = "daemon/os/os_secret.h"
 ANY_SYSTEM = None
 
 # Folder: what it may include of the project (a folder ends in /) beside itself, and of the system. The most
@@ -25,8 +26,8 @@ LAYERS = {
         PURE_HEADERS,
     ),
     "daemon/os/": (FLOOR, ANY_SYSTEM),
-    "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h"], ANY_SYSTEM),
-    "daemon/auth/": (FLOOR, ANY_SYSTEM),
+    "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h", SECRET], ANY_SYSTEM),
+    "daemon/auth/": ([SECRET] + FLOOR, ANY_SYSTEM),
     "daemon/store/": (FLOOR, ANY_SYSTEM),
     "daemon/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
     "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
@@ -51,7 +52,7 @@ LAYERS = {
     "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/"], ANY_SYSTEM),
     "libclient/sync/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/loop/"], ANY_SYSTEM),
     "recipes/": (["pando/"], ANY_SYSTEM),
-    "tools/": (["pando/", "config.h"] + FLOOR, ANY_SYSTEM),
+    "tools/": (["pando/", "config.h", SECRET] + FLOOR, ANY_SYSTEM),
 }
 
 PEERS = ["daemon/transport/pr_name.c", "daemon/transport/pr_int.h"]  # who looks up a name may not hold up a server
