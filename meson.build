@@ -4,7 +4,7 @@ project('pando', 'c',
   meson_version: '>=1.0.0',
   default_options: [
     'c_std=gnu11', 'warning_level=2', 'buildtype=debugoptimized',
-    'b_ndebug=false', 'prefix=/usr/local',
+    'b_ndebug=false', 'b_pie=true', 'prefix=/usr/local',
   ])
 
 cc = meson.get_compiler('c')
@@ -18,6 +18,7 @@ add_project_arguments(cc.get_supported_arguments([
   '-fno-omit-frame-pointer', '-fvisibility=hidden', '-fno-common',
 ]), language: 'c')
 add_project_arguments('-D_GNU_SOURCE', language: 'c')
+subdir('tools/hardening')
 
 if get_option('checks') or get_option('buildtype') == 'debug'
   # Walk whole structures after every step; slow, and what debug builds are for.

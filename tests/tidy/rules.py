@@ -85,7 +85,10 @@ def includes(path, text):
 def symbols(archive, undefined, defined, faces):
     """What a pure archive leaves undefined is pure too. defined: names by archive; faces: text by archive."""
     for symbol in sorted(undefined):
-        if symbol in layers.PURE_SYMBOLS or symbol.startswith(layers.PURE_SYMBOL_PREFIXES):
+        unfortified = re.sub(r"^__(\w+)_chk$", r"\1", symbol)
+        if unfortified in layers.PURE_SYMBOLS or symbol == "__stack_chk_guard":
+            continue
+        if symbol.startswith(layers.PURE_SYMBOL_PREFIXES):
             continue
         if symbol in defined.get(archive, ()):
             continue
