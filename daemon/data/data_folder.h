@@ -27,7 +27,7 @@ int folder_unmark(
 	const struct store_fs *fs, const char *dir, const char *name, struct rt_err *ret_err);
 /* The version-2 directory of dataDir or dataLogDir, if ZooKeeper has data in one; else NULL. The caller frees it. */
 char *folder_of_zookeeper(const struct run_conf *conf);
-/* The state file of an ensemble that is begun anew, until it is in its place: see offline_aside.c. */
+/* The state file of an ensemble that is begun anew, until it is in its place: see offline_found.h. */
 #define FOLDER_ANEW_NAME "state.anew"
 bool folder_is_anew(const char *dir);
 /* dir/name; the caller frees it. */

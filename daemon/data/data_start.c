@@ -351,7 +351,8 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 	config.hash_seed = r->hash_seed;
 	if (rc == 0 && folder_is_anew(conf->data_dir))
 		rc = rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: pandod --new-ensemble was interrupted here: run it again",
+			"%s: pandod --new-ensemble, --restore or --import-zookeeper was interrupted "
+			"here: run it again",
 			conf->data_dir);
 	if (rc == 0)
 		rc = copy_settle(r, ret_err);

@@ -1,3 +1,3 @@
-offline_lib = static_library('pando_offline', 'offline_aside.c', 'offline_check.c',
+offline_lib = static_library('pando_offline', 'offline_aside.c', 'offline_check.c', 'offline_found.c',
   include_directories: root_inc, dependencies: data_dep)
 offline_dep = declare_dependency(link_with: offline_lib, dependencies: data_dep)

@@ -1,23 +1,19 @@
 /* What is done to the data of a server that is stopped: --set-aside, which only renames, and --new-ensemble.
  *
- * A new ensemble begins from a copy of the state file, to which all is applied that the log has. When that is complete,
- * as FOLDER_ANEW_NAME, the old log and the old state file are put aside, and it takes their place, with an empty log
- * behind it. Up to that name nothing has happened; from then on the same command ends what was interrupted, and a start
- * refuses the folder. */
+ * A new ensemble begins from a copy of the state file, to which all is applied that the log has. offline_found.h puts it
+ * in the place of the old data. */
 #include "daemon/offline/offline.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "daemon/data/data.h"
+#include "daemon/offline/offline_found.h"
+#include "daemon/offline/offline_int.h"
 #include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -46,8 +42,7 @@ static int sync_move(const char *to_folder)
 	return rc == 0 ? 0 : -1;
 }
 
-/* Into dir/aside-N, if it is there. */
-static int put_aside(const char *dir, const char *name, int number, int *inout_count)
+int put_aside(const char *dir, const char *name, int number, int *inout_count)
 {
 	char *to_folder = aside_folder(dir, number), *from = folder_join(dir, name);
 	char *to = folder_join(to_folder, name);
@@ -72,8 +67,7 @@ static int put_aside(const char *dir, const char *name, int number, int *inout_c
 	return rc;
 }
 
-/* The first number that no folder has, in either place. */
-static int aside_number(const struct run_conf *conf)
+int aside_number(const struct run_conf *conf)
 {
 	const char *dirs[2] = { conf->data_dir, run_conf_log_dir(conf) };
 	int number = 1;
@@ -87,14 +81,20 @@ static int aside_number(const struct run_conf *conf)
 	return number;
 }
 
+static bool folder_exists(const struct run_conf *conf)
+{
+	if (access(conf->data_dir, F_OK) == 0)
+		return true;
+	fprintf(stderr, "pandod: %s: no such data directory\n", conf->data_dir);
+	return false;
+}
+
 /* Locks a folder that is there; false, and a word, when it cannot be. */
 static bool take_folder(const struct run_conf *conf, int ret_lock_fds[2])
 {
 	struct rt_err err;
-	if (access(conf->data_dir, F_OK) != 0) {
-		fprintf(stderr, "pandod: %s: no such data directory\n", conf->data_dir);
+	if (!folder_exists(conf))
 		return false;
-	}
 	if (folder_open(conf, ret_lock_fds, &err) != 0) {
 		fprintf(stderr, "pandod: %s\n", err.text);
 		return false;
@@ -102,7 +102,7 @@ static bool take_folder(const struct run_conf *conf, int ret_lock_fds[2])
 	return true;
 }
 
-static bool is_there(const char *dir, const char *name)
+bool is_there(const char *dir, const char *name)
 {
 	char *path = folder_join(dir, name);
 	bool there = access(path, F_OK) == 0;
@@ -156,7 +156,6 @@ struct anew {
 	struct store_db_meta old;
 	struct feed_batch batch;
 	struct rt_err *err;
-	struct store_log_ids ids; /* of the new one */
 	uint64_t index;           /* of the last entry that there is */
 	int64_t time_ms;          /* its stamp */
 	struct store_log_ids had; /* those that it had */
@@ -270,7 +269,7 @@ static int read_old(struct anew *a)
 }
 
 /* The old state file as it is, everything in its WAL included. */
-static int copy_file(struct anew *a, struct store_take *take)
+static int copy_file(struct anew *a, struct founding *f)
 {
 	struct data *r = a->data;
 	int rc = store_db_checkpoint(r->db, true, a->err);
@@ -288,9 +287,8 @@ static int copy_file(struct anew *a, struct store_take *take)
 			rc = rt_err_set(a->err, store_file_code((int)n), "%s/%s: cannot read: %s",
 				r->conf->data_dir, STORE_DB_NAME, store_file_text((int)n));
 		else
-			rc = store_take_piece(take,
-				&(struct store_piece){ 1, offset, rt_slice_of(bytes, (size_t)n) },
-				&offset, a->err);
+			rc = founding_append(f, rt_slice_of(bytes, (size_t)n), a->err);
+		offset += (uint64_t)n;
 	}
 	rt_free(bytes);
 	if (file >= 0)
@@ -300,143 +298,18 @@ static int copy_file(struct anew *a, struct store_take *take)
 	return rc;
 }
 
-/* The new state file, complete and durable under a name of its own. */
-static int write_new(struct anew *a)
+static int write_new(struct anew *a, struct founding *f)
 {
-	struct data *r = a->data;
-	struct store_take *take = NULL;
-	struct store_db *db = NULL;
-	struct store_db_meta meta;
-	struct store_db_options o = { .create = true, .ids = a->ids };
-	char *path = folder_join(r->conf->data_dir, STORE_TAKE_PART);
-	int rc = store_take_new(r->fs, r->conf->data_dir, &take, a->err);
-	if (rc == 0 && a->old.found) {
-		rc = copy_file(a, take);
-		if (rc == 0)
-			rc = store_take_open(
-				take, &(struct store_db_options){ 0 }, &db, &meta, a->err);
-	} else if (rc == 0) {
-		rc = store_db_open(path, &o, &db, &meta, a->err);
-	}
-	free(path);
-	struct store_cut *cut = store_fold_cut(r->fold);
-	if (rc == 0) {
-		rc = store_db_write(db, cut, a->err);
-		if (rc == 0)
-			rc = store_take_adopt(take, db, &a->ids, a->err);
-		else
-			store_db_close(db);
-	}
-	store_cut_free(cut);
-	store_take_free(take);
-	return rc;
-}
-
-/* Gives a file of the data folder another name, durably. */
-static int rename_file(struct data *r, const char *from, const char *to, struct rt_err *ret_err)
-{
-	int dir = r->fs->ops->dir_open(r->fs->ctx, r->conf->data_dir, false);
-	int rc = dir < 0 ? dir : r->fs->ops->rename(r->fs->ctx, dir, from, to);
-	if (rc == 0)
-		rc = r->fs->ops->dir_sync(r->fs->ctx, dir);
-	if (dir >= 0)
-		r->fs->ops->close(r->fs->ctx, dir);
-	return rc == 0 ? 0
-		       : rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot rename to %s: %s",
-				 r->conf->data_dir, from, to, store_file_text(rc));
-}
-
-/* An empty log behind the new state; the old ensemble's, if it is still there, goes aside. */
-static int begin_log(struct data *r, const struct disk_meta *m, int number, struct rt_err *ret_err)
-{
-	struct store_log *log;
-	struct store_log_tail tail;
-	int count = 0;
-	struct store_log_options o = { .segment_bytes = (uint64_t)r->conf->log_segment_bytes,
-		.format = store_log_format_for(r->conf->entry_level),
-		.create = true,
-		.begin_index = m->applied_index,
-		.next_index = m->applied_index,
-		.next_term = m->applied_term };
-	memcpy(o.ids.ensemble_id, m->ensemble_id, sizeof o.ids.ensemble_id);
-	memcpy(o.ids.folder_id, m->folder_id, sizeof o.ids.folder_id);
-	if (getrandom(&o.seed, sizeof o.seed, 0) != (ssize_t)sizeof o.seed)
-		return rt_err_set(ret_err, PANDO_EIO, "cannot get random bytes from the kernel");
-	int rc = store_log_open(r->fs, r->log_dir, &o, &log, &tail, ret_err);
-	if (rc == PANDO_EINVAL) {
-		if (put_aside(run_conf_log_dir(r->conf), "log", number, &count) != 0)
-			return rt_err_set(ret_err, PANDO_EIO,
-				"cannot quarantine the old log; fix the error above and run this "
-				"command again");
-		rc = store_log_open(r->fs, r->log_dir, &o, &log, &tail, ret_err);
-	}
-	if (rc != 0)
-		return rc;
-	if (!tail.next_counts) {
-		rc = store_log_hard_state(
-			log, &(struct disk_hard_state){ .term = m->applied_term });
-		if (rc == 0)
-			rc = store_log_reset(log, m->applied_index, m->applied_term);
-	}
-	if (rc == 0)
-		rc = store_log_stop(log);
-	if (rc != 0)
-		*ret_err = *store_log_error(log);
-	store_log_close(log);
-	return rc;
-}
-
-/* Root may be doing this: what it makes must belong to who runs the server, as the lock does. */
-static int give_to_owner(const struct data *r, int lock_fd, struct rt_err *ret_err)
-{
-	struct stat st;
-	if (geteuid() != 0)
-		return 0;
-	char *file = folder_join(r->conf->data_dir, FOLDER_ANEW_NAME);
-	DIR *d = opendir(r->log_dir);
-	bool done = d != NULL && fstat(lock_fd, &st) == 0 &&
-		    lchown(file, st.st_uid, st.st_gid) == 0;
-	/* the folder itself is among its names */
-	for (struct dirent *e; done && (e = readdir(d)) != NULL;)
-		if (strcmp(e->d_name, "..") != 0)
-			done = fchownat(dirfd(d), e->d_name, st.st_uid, st.st_gid,
-				       AT_SYMLINK_NOFOLLOW) == 0;
-	int rc =
-		done ? 0
-		     : rt_err_set(ret_err, PANDO_EACCES,
-			       "cannot change the owner of %s and the files in %s to the owner of the "
-			       "lock file: %s",
-			       file, r->log_dir, strerror(errno));
-	if (d != NULL)
-		closedir(d);
-	free(file);
-	return rc;
-}
-
-/* From the moment that there is a complete new state file: again after a crash at any point. */
-static int put_in_place(struct data *r, int lock_fd, struct rt_err *ret_err)
-{
-	/* the file last: what belongs to it must not meet the new one */
-	static const char *const names[] = { "state.db-wal", "state.db-journal", "state.db" };
 	struct store_db *db;
 	struct store_db_meta meta;
-	struct store_db_options o = { .read_only = true };
-	int number = aside_number(r->conf), count = 0;
-	char *path = folder_join(r->conf->data_dir, FOLDER_ANEW_NAME);
-	int rc = store_db_open(path, &o, &db, &meta, ret_err);
-	free(path);
-	if (rc != 0)
-		return rc;
-	store_db_close(db);
-	rc = begin_log(r, &meta.meta, number, ret_err);
+	struct store_cut *cut = store_fold_cut(a->data->fold);
+	int rc = a->old.found ? copy_file(a, f) : 0;
 	if (rc == 0)
-		rc = give_to_owner(r, lock_fd, ret_err);
-	for (size_t i = 0; rc == 0 && i < sizeof names / sizeof names[0]; i++)
-		if (put_aside(r->conf->data_dir, names[i], number, &count) != 0)
-			rc = rt_err_set(ret_err, PANDO_EIO,
-				"cannot quarantine the old state file; fix the error above and run "
-				"this command again");
-	return rc != 0 ? rc : rename_file(r, FOLDER_ANEW_NAME, STORE_DB_NAME, ret_err);
+		rc = founding_db(f, &db, &meta, a->err);
+	if (rc == 0)
+		rc = store_db_write(db, cut, a->err);
+	store_cut_free(cut);
+	return rc;
 }
 
 static void say_what_is_there(const struct anew *a)
@@ -453,8 +326,9 @@ static void say_what_is_there(const struct anew *a)
 		a->lacks ? ", and entries that this server had lost and not yet resynced" : "");
 }
 
-static int make_new(struct data *r, struct rt_err *ret_err)
+static int make_new(struct founding *f, struct rt_err *ret_err)
 {
+	struct data *r = founding_data(f);
 	struct anew a = { .data = r, .err = ret_err };
 	if (folder_differs(r->fs, r->conf->data_dir) != 0)
 		return rt_err_set(ret_err, PANDO_EINVAL,
@@ -464,38 +338,28 @@ static int make_new(struct data *r, struct rt_err *ret_err)
 	int rc = copy_settle(r, ret_err);
 	if (rc != 0)
 		return rc;
-	if (getrandom(&a.ids.ensemble_id, sizeof a.ids.ensemble_id, 0) !=
-			(ssize_t)sizeof a.ids.ensemble_id ||
-		getrandom(&a.ids.folder_id, sizeof a.ids.folder_id, 0) !=
-			(ssize_t)sizeof a.ids.folder_id)
-		return rt_err_set(ret_err, PANDO_EIO, "cannot get random bytes from the kernel");
 	r->fold = store_fold_new();
 	feed_init(&a.batch);
 	rc = read_old(&a);
 	if (rc == 0)
-		rc = write_new(&a);
-	if (rc == 0)
-		rc = rename_file(r, STORE_TAKE_NEXT, FOLDER_ANEW_NAME, ret_err);
+		rc = write_new(&a, f);
 	if (rc == 0)
 		say_what_is_there(&a);
 	feed_done(&a.batch);
-	store_db_close(r->db); /* it is about to be renamed */
-	r->db = NULL;
 	return rc;
 }
 
 int begin_new_ensemble(const struct run_conf *conf)
 {
-	struct data data;
+	struct founding *f = NULL;
 	struct rt_err err;
-	int lock_fds[2] = { -1, -1 };
-	umask(0077); /* as a server's */
-	if (!take_folder(conf, lock_fds))
+	if (!folder_exists(conf))
 		return 1;
-	data_init(&data, conf, &store_fs_posix, NULL);
-	int rc = folder_is_anew(conf->data_dir) ? 0 : make_new(&data, &err);
+	int rc = founding_open(conf, FOUNDING_REPLACE, &f, &err);
+	if (rc == 0 && !founding_is_staged(f))
+		rc = make_new(f, &err);
 	if (rc == 0)
-		rc = put_in_place(&data, lock_fds[0], &err);
+		rc = founding_commit(f, &err);
 	if (rc == 0)
 		printf("%s: created a new ensemble with this server as its only member. Start it "
 		       "first, then the others with empty data directories; servers with data from the "
@@ -507,7 +371,9 @@ int begin_new_ensemble(const struct run_conf *conf)
 		fprintf(stderr,
 			"If there is no backup: %sstart and stop this server once as a member of its "
 			"ensemble, which quarantines the corrupt files, then run this command again\n",
-			access(data.log_dir, F_OK) == 0 ? "" : "create the log directory empty, ");
-	data_done(&data);
+			is_there(run_conf_log_dir(conf), "log")
+				? ""
+				: "create the log directory empty, ");
+	founding_close(f);
 	return rc == 0 ? 0 : 1;
 }

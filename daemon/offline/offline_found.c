@@ -1,0 +1,268 @@
+/* See offline_found.h. The staged file goes the way of a snapshot from another member (store_copy.h) until it is
+ * complete. Then the old log and the old state file are quarantined, and it takes their place. */
+#include "daemon/offline/offline_found.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "daemon/offline/offline_int.h"
+#include "daemon/store/db/store_copy.h"
+#include "schema/runtime/rt_mem.h"
+
+struct founding {
+	struct data data;
+	int lock_fds[2];
+	struct store_log_ids ids;
+	struct store_take *take; /* NULL until something is staged */
+	uint64_t appended;       /* bytes */
+	struct store_db *db;     /* the staged file, or NULL */
+};
+
+/* Gives a file of the data folder another name, durably. */
+static int rename_file(struct data *r, const char *from, const char *to, struct rt_err *ret_err)
+{
+	int dir = r->fs->ops->dir_open(r->fs->ctx, r->conf->data_dir, false);
+	int rc = dir < 0 ? dir : r->fs->ops->rename(r->fs->ctx, dir, from, to);
+	if (rc == 0)
+		rc = r->fs->ops->dir_sync(r->fs->ctx, dir);
+	if (dir >= 0)
+		r->fs->ops->close(r->fs->ctx, dir);
+	return rc == 0 ? 0
+		       : rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot rename to %s: %s",
+				 r->conf->data_dir, from, to, store_file_text(rc));
+}
+
+/* An empty log behind the new state; the old ensemble's, if it is still there, goes aside. */
+static int begin_log(struct data *r, const struct disk_meta *m, int number, struct rt_err *ret_err)
+{
+	struct store_log *log;
+	struct store_log_tail tail;
+	int count = 0;
+	struct store_log_options o = { .segment_bytes = (uint64_t)r->conf->log_segment_bytes,
+		.format = store_log_format_for(r->conf->entry_level),
+		.create = true,
+		.begin_index = m->applied_index,
+		.next_index = m->applied_index,
+		.next_term = m->applied_term };
+	memcpy(o.ids.ensemble_id, m->ensemble_id, sizeof o.ids.ensemble_id);
+	memcpy(o.ids.folder_id, m->folder_id, sizeof o.ids.folder_id);
+	if (getrandom(&o.seed, sizeof o.seed, 0) != (ssize_t)sizeof o.seed)
+		return rt_err_set(ret_err, PANDO_EIO, "cannot get random bytes from the kernel");
+	int rc = store_log_open(r->fs, r->log_dir, &o, &log, &tail, ret_err);
+	if (rc == PANDO_EINVAL) {
+		if (put_aside(run_conf_log_dir(r->conf), "log", number, &count) != 0)
+			return rt_err_set(ret_err, PANDO_EIO,
+				"cannot quarantine the old log; fix the error above and run this "
+				"command again");
+		rc = store_log_open(r->fs, r->log_dir, &o, &log, &tail, ret_err);
+	}
+	if (rc != 0)
+		return rc;
+	if (!tail.next_counts) {
+		rc = store_log_hard_state(
+			log, &(struct disk_hard_state){ .term = m->applied_term });
+		if (rc == 0)
+			rc = store_log_reset(log, m->applied_index, m->applied_term);
+	}
+	if (rc == 0)
+		rc = store_log_stop(log);
+	if (rc != 0)
+		*ret_err = *store_log_error(log);
+	store_log_close(log);
+	return rc;
+}
+
+/* Root may be doing this: what it makes must belong to who runs the server, as the lock does. */
+static int give_to_owner(const struct data *r, int lock_fd, struct rt_err *ret_err)
+{
+	struct stat st;
+	if (geteuid() != 0)
+		return 0;
+	char *file = folder_join(r->conf->data_dir, FOLDER_ANEW_NAME);
+	DIR *d = opendir(r->log_dir);
+	bool done = d != NULL && fstat(lock_fd, &st) == 0 &&
+		    lchown(file, st.st_uid, st.st_gid) == 0;
+	/* the folder itself is among its names */
+	for (struct dirent *e; done && (e = readdir(d)) != NULL;)
+		if (strcmp(e->d_name, "..") != 0)
+			done = fchownat(dirfd(d), e->d_name, st.st_uid, st.st_gid,
+				       AT_SYMLINK_NOFOLLOW) == 0;
+	int rc =
+		done ? 0
+		     : rt_err_set(ret_err, PANDO_EACCES,
+			       "cannot change the owner of %s and the files in %s to the owner of the "
+			       "lock file: %s",
+			       file, r->log_dir, strerror(errno));
+	if (d != NULL)
+		closedir(d);
+	free(file);
+	return rc;
+}
+
+/* From the moment that there is a complete new state file: again after a crash at any point. */
+static int put_in_place(struct data *r, int lock_fd, struct rt_err *ret_err)
+{
+	/* the file last: what belongs to it must not meet the new one */
+	static const char *const names[] = { "state.db-wal", "state.db-journal", "state.db" };
+	struct store_db *db;
+	struct store_db_meta meta;
+	struct store_db_options o = { .read_only = true };
+	int number = aside_number(r->conf), count = 0;
+	char *path = folder_join(r->conf->data_dir, FOLDER_ANEW_NAME);
+	int rc = store_db_open(path, &o, &db, &meta, ret_err);
+	free(path);
+	if (rc != 0)
+		return rc;
+	store_db_close(db);
+	rc = begin_log(r, &meta.meta, number, ret_err);
+	if (rc == 0)
+		rc = give_to_owner(r, lock_fd, ret_err);
+	for (size_t i = 0; rc == 0 && i < sizeof names / sizeof names[0]; i++)
+		if (put_aside(r->conf->data_dir, names[i], number, &count) != 0)
+			rc = rt_err_set(ret_err, PANDO_EIO,
+				"cannot quarantine the old state file; fix the error above and run "
+				"this command again");
+	return rc != 0 ? rc : rename_file(r, FOLDER_ANEW_NAME, STORE_DB_NAME, ret_err);
+}
+
+static void note_name(void *found, const char *name) { *(bool *)found = true; }
+
+static bool has_log(const struct data *r)
+{
+	int dir = r->fs->ops->dir_open(r->fs->ctx, r->log_dir, false);
+	if (dir < 0)
+		return dir != -ENOENT;
+	bool found = false;
+	int rc = r->fs->ops->dir_list(r->fs->ctx, dir, note_name, &found);
+	r->fs->ops->close(r->fs->ctx, dir);
+	return found || rc != 0;
+}
+
+static int refuse_data(const struct data *r, const char *dir, struct rt_err *ret_err)
+{
+	return rt_err_set(ret_err, PANDO_EINVAL,
+		"%s already holds pando data, which this command never overwrites; use an empty "
+		"directory, or quarantine the data first with pandod --set-aside %s",
+		dir, r->conf->data_dir);
+}
+
+static int require_empty(struct data *r, struct rt_err *ret_err)
+{
+	static const char *const names[] = { STORE_DB_NAME, STORE_DB_NAME "-wal",
+		FOLDER_DIFFERS_NAME, FOLDER_CLAIMED_NAME };
+	const char *dir = r->conf->data_dir, *log_dir = run_conf_log_dir(r->conf);
+	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+		if (is_there(dir, names[i]))
+			return refuse_data(r, dir, ret_err);
+	if (folder_is_anew(dir)) {
+		/* The staged file goes last: it keeps a server from starting on the log alone. */
+		int number = aside_number(r->conf), count = 0;
+		if (put_aside(log_dir, "log", number, &count) != 0 ||
+			put_aside(dir, FOLDER_ANEW_NAME, number, &count) != 0)
+			return rt_err_set(ret_err, PANDO_EIO,
+				"cannot quarantine what an interrupted attempt left; fix the error "
+				"above and run this command again");
+	}
+	return has_log(r) ? refuse_data(r, log_dir, ret_err) : store_take_drop(r->fs, dir, ret_err);
+}
+
+static int draw_id(uint8_t ret[STORE_LOG_ID_BYTES], struct rt_err *ret_err)
+{
+	if (getrandom(ret, STORE_LOG_ID_BYTES, 0) == (ssize_t)STORE_LOG_ID_BYTES)
+		return 0;
+	return rt_err_set(ret_err, PANDO_EIO, "cannot get random bytes from the kernel");
+}
+
+int founding_open(const struct run_conf *conf, enum founding_mode mode, struct founding **ret,
+	struct rt_err *ret_err)
+{
+	struct founding *f = rt_calloc(1, sizeof *f);
+	f->lock_fds[0] = f->lock_fds[1] = -1;
+	umask(0077);
+	data_init(&f->data, conf, &store_fs_posix, NULL);
+	int rc = folder_open(conf, f->lock_fds, ret_err);
+	if (rc == 0 && mode == FOUNDING_EMPTY)
+		rc = require_empty(&f->data, ret_err);
+	if (rc == 0)
+		rc = draw_id(f->ids.ensemble_id, ret_err);
+	if (rc == 0)
+		rc = draw_id(f->ids.folder_id, ret_err);
+	if (rc != 0)
+		founding_close(f);
+	else
+		*ret = f;
+	return rc;
+}
+
+void founding_close(struct founding *f)
+{
+	if (f == NULL)
+		return;
+	store_db_close(f->db);
+	store_take_free(f->take);
+	data_done(&f->data);
+	for (size_t i = 0; i < 2; i++)
+		if (f->lock_fds[i] >= 0)
+			close(f->lock_fds[i]);
+	rt_free(f);
+}
+
+struct data *founding_data(struct founding *f) { return &f->data; }
+
+bool founding_is_staged(const struct founding *f) { return folder_is_anew(f->data.conf->data_dir); }
+
+static int begin_staging(struct founding *f, struct rt_err *ret_err)
+{
+	if (f->take != NULL)
+		return 0;
+	return store_take_new(f->data.fs, f->data.conf->data_dir, &f->take, ret_err);
+}
+
+int founding_append(struct founding *f, struct rt_slice bytes, struct rt_err *ret_err)
+{
+	ASSERT(f->db == NULL);
+	struct store_piece piece = { .transfer = 1, .offset = f->appended, .bytes = bytes };
+	int rc = begin_staging(f, ret_err);
+	return rc != 0 ? rc : store_take_piece(f->take, &piece, &f->appended, ret_err);
+}
+
+int founding_db(struct founding *f, struct store_db **ret_db, struct store_db_meta *ret_meta,
+	struct rt_err *ret_err)
+{
+	ASSERT(f->db == NULL);
+	int rc = begin_staging(f, ret_err);
+	if (rc == 0 && f->appended > 0) {
+		rc = store_take_open(
+			f->take, &(struct store_db_options){ 0 }, &f->db, ret_meta, ret_err);
+	} else if (rc == 0) {
+		struct store_db_options o = { .create = true, .ids = f->ids };
+		char *path = folder_join(f->data.conf->data_dir, STORE_TAKE_PART);
+		rc = store_db_open(path, &o, &f->db, ret_meta, ret_err);
+		free(path);
+	}
+	*ret_db = f->db;
+	return rc;
+}
+
+int founding_commit(struct founding *f, struct rt_err *ret_err)
+{
+	struct data *r = &f->data;
+	store_db_close(r->db);
+	r->db = NULL;
+	if (f->db != NULL) {
+		int rc = store_take_adopt(f->take, f->db, &f->ids, ret_err);
+		f->db = NULL;
+		if (rc == 0)
+			rc = rename_file(r, STORE_TAKE_NEXT, FOLDER_ANEW_NAME, ret_err);
+		if (rc != 0)
+			return rc;
+	}
+	ASSERT(founding_is_staged(f));
+	return put_in_place(r, f->lock_fds[0], ret_err);
+}

@@ -1,0 +1,15 @@
+/* Inside of daemon/offline. */
+#ifndef PANDO_OFFLINE_INT_H
+#define PANDO_OFFLINE_INT_H
+
+#include "daemon/conf/conf.h"
+
+/* The first N for which neither the data directory nor the log directory has an aside-N. */
+int aside_number(const struct run_conf *conf);
+/* Moves dir/name, if it exists, into dir/aside-N, durably, and counts it. Prints what it did, or why it could not.
+ * 0 or -1. */
+int put_aside(const char *dir, const char *name, int number, int *inout_count);
+/* Whether dir/name exists. */
+bool is_there(const char *dir, const char *name);
+
+#endif
