@@ -199,7 +199,7 @@ static void apply_operation(
 	}
 	struct write w = { .op = op };
 	struct rt_reader reader = rt_reader_of(body.p, body.len);
-	if (op == WIRE_OP_CHECK || !write_decode(&reader, &w)) {
+	if (write_needs_multi(op) || !write_decode(&reader, &w)) {
 		r->err = ZK_MARSHALLING_ERROR;
 		return;
 	}

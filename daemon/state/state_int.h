@@ -145,7 +145,7 @@ struct acl_table {
 	struct rt_set by_bytes;
 };
 
-enum undo_kind { UNDO_CREATE, UNDO_DELETE, UNDO_SET };
+enum undo_kind { UNDO_CREATE, UNDO_DELETE, UNDO_SET, UNDO_SEQUENCE };
 
 struct undo {
 	enum undo_kind kind;
@@ -450,13 +450,14 @@ bool op_permitted(const struct op_context *c, const struct znode *n, uint32_t pe
 
 /* One write of a client, and what became of it. */
 struct write {
-	int32_t op; /* enum wire_op: a create of any kind, delete, setData, setACL or check */
+	int32_t op; /* enum wire_op: a create of any kind, delete, setData, setACL, check or raise */
 	union {
 		struct wire_create_request create;
 		struct wire_delete_request delete;
 		struct wire_set_data_request set;
 		struct wire_set_acl_request set_acl;
 		struct wire_check_version_request check;
+		struct wire_raise_request raise;
 	} q;
 	int64_t ttl_ms;        /* of a createTTL */
 	int err;               /* codes zk; the rest is set when it is OK */
@@ -468,6 +469,8 @@ struct write {
  * path. */
 bool write_decode(struct rt_reader *r, struct write *w);
 void write_run(const struct op_context *c, struct write *w);
+/* Whether the operation is valid only as a part of a multi. */
+bool write_needs_multi(int32_t op);
 
 /* state_ledger.c: results of numbered writes. */
 void ledgers_init(struct state *s);
@@ -507,6 +510,9 @@ int op_set(const struct op_context *c, const struct wire_set_data_request *q,
 int op_set_acl(const struct op_context *c, const struct wire_set_acl_request *q,
 	struct base_stat *ret_stat);
 int op_check(const struct op_context *c, const struct wire_check_version_request *q);
+/* Only inside a multi. Lowers nothing, fires no watch, and leaves zxids and timestamps alone. */
+int op_raise(
+	const struct op_context *c, const struct wire_raise_request *q, struct base_stat *ret_stat);
 /* Takes a node away, whoever asks; the checks are the caller's. */
 void op_remove_node(const struct op_context *c, uint32_t handle, struct rt_slice path);
 /* Gives a node that data and version, whoever asks. What it had is the caller's. */

@@ -4,11 +4,11 @@
 #include "daemon/state/state_int.h"
 #include "schema/runtime/rt_mem.h"
 
-/* ZooKeeper takes these, and refuses the whole of a multi that holds another. */
+/* ZooKeeper takes these but for a raise, and refuses the whole of a multi that holds another. */
 static bool op_allowed(int32_t op)
 {
 	return state_creates(op) || op == WIRE_OP_DELETE || op == WIRE_OP_SET_DATA ||
-	       op == WIRE_OP_CHECK;
+	       write_needs_multi(op);
 }
 
 /* The next operation; false at the end, or (and r->bad) where something is wrong. */
@@ -67,14 +67,18 @@ static struct rt_slice answer_encode(
 	return rt_slice_of(begin, (size_t)(w.p - begin));
 }
 
-/* All operations of the body, or NULL when it is not one that ZooKeeper takes. */
-static struct write *ops_decode(struct rt_slice body, uint32_t *ret_count)
+/* All operations of the body, or NULL when it is not one that this level takes. */
+static struct write *ops_decode(struct rt_slice body, unsigned level, uint32_t *ret_count)
 {
-	uint32_t count = 0;
+	uint32_t count = 0, raises = 0;
 	struct write op;
 	struct rt_reader r = rt_reader_of(body.p, body.len);
-	while (op_next(&r, &op))
+	while (op_next(&r, &op)) {
+		/* A raise copies its node's data, so many of them would turn a small request into gigabytes. */
+		if (op.op == WIRE_OP_PANDO_RAISE && (level < DISK_RAISE_LEVEL || ++raises > 1))
+			return NULL;
 		count++;
+	}
 	if (r.bad)
 		return NULL;
 	struct write *ops = rt_alloc(((size_t)count + 1) * sizeof *ops);
@@ -110,7 +114,7 @@ int op_multi(const struct op_context *outer, struct rt_slice body, struct rt_sli
 	struct state *s = c.s;
 	struct perm_cache perms = { 0 };
 	uint32_t count = 0;
-	struct write *ops = ops_decode(body, &count);
+	struct write *ops = ops_decode(body, c.level, &count);
 	if (ops == NULL)
 		return ZK_MARSHALLING_ERROR;
 	uint32_t changes = c.fb->change_count;

@@ -24,12 +24,17 @@ static void undo_keep_parent(struct undo *u, const struct kids *k)
 	u->parent_created = k->created;
 }
 
-static void undo_parent(struct state *s, const struct undo *u)
+static void undo_counters(struct state *s, uint32_t parent, const struct undo *u)
 {
-	struct kids *k = tree_kids(s, tree_at(s, u->node)->parent);
+	struct kids *k = tree_kids(s, parent);
 	k->cversion = u->parent_cversion;
 	k->pzxid = u->parent_pzxid;
 	k->created = u->parent_created;
+}
+
+static void undo_parent(struct state *s, const struct undo *u)
+{
+	undo_counters(s, tree_at(s, u->node)->parent, u);
 }
 
 void undo_all(struct state *s)
@@ -49,6 +54,9 @@ void undo_all(struct state *s)
 			break;
 		case UNDO_SET:
 			rt_blob_unref(tree_set_block(s, u->node, u->block));
+			break;
+		case UNDO_SEQUENCE:
+			undo_counters(s, u->node, u);
 			break;
 		}
 	}
@@ -396,4 +404,52 @@ int op_check(const struct op_context *c, const struct wire_check_version_request
 	if (!op_permitted(c, n, WIRE_PERM_READ))
 		return ZK_NO_AUTH;
 	return version_fits(q->version, znode_written(n).version) ? ZK_OK : ZK_BAD_VERSION;
+}
+
+/* As if so many more children had been created and deleted. */
+static void raise_sequence(const struct op_context *c, uint32_t handle, int32_t sequence)
+{
+	struct kids *k = tree_kids(c->s, handle);
+	undo_keep_parent(undo_push(c->s, UNDO_SEQUENCE, handle), k);
+	k->cversion = (int32_t)((uint32_t)k->cversion + 2 * (uint32_t)(sequence - k->created));
+	k->created = sequence;
+	touch_node(c->s, handle);
+	if (k->count == 0)
+		ttl_emptied(c->s, k, c->elapsed_ms);
+}
+
+int op_raise(
+	const struct op_context *c, const struct wire_raise_request *q, struct base_stat *ret_stat)
+{
+	struct state *s = c->s;
+	ASSERT(c->undo && c->level >= DISK_RAISE_LEVEL);
+	uint32_t handle = tree_find(s, q->path);
+	if (handle == 0)
+		return absent(q->path);
+	const struct znode *n = tree_at(s, handle);
+	/* A member list changes this node without a write. */
+	if (rt_slice_is(q->path, "/zookeeper/config"))
+		return ZK_BAD_ARGUMENTS;
+	if (!op_permitted(c, n, WIRE_PERM_ADMIN))
+		return ZK_NO_AUTH;
+	const struct kids *k = znode_kids(n);
+	struct written w = znode_written(n);
+	bool sequence = q->sequence > (k != NULL ? k->created : 0),
+	     version = q->version > 0 && q->version > w.version,
+	     aversion = q->aversion > 0 && q->aversion > w.aversion;
+	if (sequence && znode_is_ephemeral(n))
+		return ZK_NO_CHILDREN_FOR_EPHEMERALS;
+	s->digest -= digest_of_stat(s, n);
+	if (sequence)
+		raise_sequence(c, handle, q->sequence);
+	if (version || aversion) {
+		w.version = version ? q->version : w.version;
+		w.aversion = aversion ? q->aversion : w.aversion;
+		undo_push(s, UNDO_SET, handle)->block = tree_write(s, handle, znode_data(n), &w);
+		/* Like a new ACL, this rewrites the node's row and fires no watch. */
+		tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path));
+	}
+	s->digest += digest_of_stat(s, n);
+	state_stat_of(s, n, ret_stat);
+	return ZK_OK;
 }

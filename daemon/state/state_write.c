@@ -33,6 +33,8 @@ bool write_decode(struct rt_reader *r, struct write *w)
 	case WIRE_OP_CHECK:
 		return wire_check_version_request_decode(r, &w->q.check) == 0 &&
 		       w->q.check.path.p != NULL;
+	case WIRE_OP_PANDO_RAISE:
+		return wire_raise_request_decode(r, &w->q.raise) == 0 && w->q.raise.path.p != NULL;
 	default:
 		return false;
 	}
@@ -53,6 +55,9 @@ void write_run(const struct op_context *c, struct write *w)
 	case WIRE_OP_CHECK:
 		w->err = op_check(c, &w->q.check);
 		break;
+	case WIRE_OP_PANDO_RAISE:
+		w->err = op_raise(c, &w->q.raise, &w->stat);
+		break;
 	default:
 		w->err = op_create(c, w);
 		break;
@@ -68,8 +73,10 @@ bool state_creates(int32_t op)
 bool state_answers_stat(int32_t op)
 {
 	return (state_creates(op) && op != WIRE_OP_CREATE) || op == WIRE_OP_SET_DATA ||
-	       op == WIRE_OP_SET_ACL;
+	       op == WIRE_OP_SET_ACL || op == WIRE_OP_PANDO_RAISE;
 }
+
+bool write_needs_multi(int32_t op) { return op == WIRE_OP_CHECK || op == WIRE_OP_PANDO_RAISE; }
 
 bool state_decodes(int32_t op, struct rt_slice body)
 {
@@ -78,12 +85,13 @@ bool state_decodes(int32_t op, struct rt_slice body)
 		return true;
 	if (op == WIRE_OP_MULTI)
 		return multi_decodes(body);
-	return op != WIRE_OP_CHECK && write_decode(&r, &(struct write){ .op = op });
+	return !write_needs_multi(op) && write_decode(&r, &(struct write){ .op = op });
 }
 
 bool state_grows(int32_t op, struct rt_slice body)
 {
 	if (op == WIRE_OP_MULTI)
 		return multi_grows(body);
-	return state_creates(op) || op == WIRE_OP_SET_DATA || op == WIRE_OP_SET_ACL;
+	return state_creates(op) || op == WIRE_OP_SET_DATA || op == WIRE_OP_SET_ACL ||
+	       op == WIRE_OP_PANDO_RAISE;
 }

@@ -139,6 +139,26 @@ int pando_multi_check(struct pando_multi *m, const char *path, int version)
 	return fail(m, err);
 }
 
+int pando_multi_raise(
+	struct pando_multi *m, const char *path, int version, int aversion, int sequence)
+{
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	struct temp t;
+	struct rt_writer w;
+	struct wire_raise_request b = {
+		.version = version, .aversion = aversion, .sequence = sequence
+	};
+	int err = path_get(&t, m->config, path, &b.path);
+	if (err == 0)
+		err = op_add(m, WIRE_OP_PANDO_RAISE, wire_raise_request_size(&b), &w);
+	if (err == 0)
+		wire_raise_request_encode(&w, &b);
+	temp_done(&t);
+	m->writes = true;
+	return fail(m, err);
+}
+
 static int read_add(struct pando_multi *m, int32_t op, const char *path)
 {
 	if (m == NULL)

@@ -169,6 +169,7 @@ static bool get_answer(
 	case WIRE_OP_EXISTS:
 	case WIRE_OP_SET_DATA:
 	case WIRE_OP_SET_ACL:
+	case WIRE_OP_PANDO_RAISE:
 		if (wire_stat_decode(&b->r, &s) != 0)
 			return false;
 		break;

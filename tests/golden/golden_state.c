@@ -14,7 +14,8 @@
  *   delete A PATH [VERSION]
  *   set A PATH DATA [VERSION]
  *   setacl A PATH LIST [VERSION]
- *   multi A, and below it, indented: create, delete, set, check, get, setacl, without the session
+ *   multi A, and below it, indented: create, delete, set, check, get, setacl, without the session;
+ *                                     raise PATH VERSION AVERSION SEQUENCE
  *   bytes A OP [HEX]                  any operation with any body
  *   again                             the last request once more, under the same number
  *   number A N                        A's next number
@@ -150,9 +151,9 @@ static bool print_part(struct rt_buf *out, struct rt_reader *r)
 		rt_buf_quoted(out, path.path);
 		if (h.type == WIRE_OP_CREATE2)
 			good = good && wire_stat_decode(r, &st) == 0;
-	} else if (h.type == WIRE_OP_SET_DATA) {
+	} else if (h.type == WIRE_OP_SET_DATA || h.type == WIRE_OP_PANDO_RAISE) {
 		good = wire_stat_decode(r, &st) == 0;
-		rt_buf_str(out, "set");
+		rt_buf_str(out, h.type == WIRE_OP_SET_DATA ? "set" : "raise");
 	} else {
 		rt_buf_str(out, h.type == WIRE_OP_DELETE  ? "delete"
 				: h.type == WIRE_OP_CHECK ? "check"
@@ -160,7 +161,8 @@ static bool print_part(struct rt_buf *out, struct rt_reader *r)
 	}
 	ASSERT(good);
 	struct base_stat base = stat_of(&st);
-	if (h.type == WIRE_OP_SET_DATA || h.type == WIRE_OP_CREATE2)
+	if (h.type == WIRE_OP_SET_DATA || h.type == WIRE_OP_CREATE2 ||
+		h.type == WIRE_OP_PANDO_RAISE)
 		print_stat(out, &base);
 	rt_buf_char(out, '\n');
 	return true;
@@ -419,6 +421,11 @@ static int32_t put_op(const struct golden_line *l, size_t at, struct rt_buf *bod
 	} else if (rt_slice_is(what, "check")) {
 		op = WIRE_OP_CHECK;
 		MAKE(body, wire_check_version_request, { path, version_of(l, at + 1) });
+	} else if (rt_slice_is(what, "raise")) {
+		op = WIRE_OP_PANDO_RAISE;
+		MAKE(body, wire_raise_request,
+			{ path, version_of(l, at + 1), version_of(l, at + 2),
+				version_of(l, at + 3) });
 	} else if (rt_slice_is(what, "setacl")) {
 		op = WIRE_OP_SET_ACL;
 		MAKE(body, wire_set_acl_request,

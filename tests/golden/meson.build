@@ -5,8 +5,8 @@ test('golden schema', python, args: files('schema/test_gen.py'), timeout: 60)
 golden_state_exe = executable('golden_state', 'golden_state.c', 'golden.c',
   dependencies: [test_lib_dep, state_dep], include_directories: root_inc, build_by_default: false)
 foreach name : [
-  'acl', 'create', 'delete', 'entries', 'feed', 'members', 'multi', 'once', 'quota', 'sequence', 'session', 'set',
-  'stat', 'ttl',
+  'acl', 'create', 'delete', 'entries', 'feed', 'members', 'multi', 'once', 'quota', 'raise', 'sequence', 'session',
+  'set', 'stat', 'ttl',
 ]
   test('golden state ' + name, golden_state_exe, args: files('state' / name + '.txt'), timeout: 60)
 endforeach

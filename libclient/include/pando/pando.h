@@ -506,6 +506,12 @@ int pando_multi_set(
 /* Goes on only if the node is there, and has this version unless it is PANDO_ANY_VERSION. */
 int pando_multi_check(struct pando_multi *m, const char *path, int version);
 
+/* For programs that copy trees: raises a node's version, its ACL's version and the number of its next
+ * sequential child to at least these; 0 leaves one alone. Needs PANDO_ADMIN. Reply: stat. One per multi.
+ * Only pandod has it, from feature version 4; to others the whole multi is a PANDO_MARSHALLING_ERROR. */
+int pando_multi_raise(
+	struct pando_multi *m, const char *path, int version, int aversion, int sequence);
+
 /* A multi of these two (never mixed with the others) is many reads in one: each has an outcome of
  * its own. ZooKeeper since 3.6. */
 int pando_multi_get(struct pando_multi *m, const char *path);
