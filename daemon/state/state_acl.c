@@ -187,30 +187,71 @@ static bool ip_id_valid(struct rt_slice id)
 	return ip_parse(id, &range);
 }
 
-/* What an entry may name. Certificates (x509) are to have a row here when connections can show them; matching
- * compares scheme and id, whatever they are. */
+/* Any name without an @, or else a Kerberos principal: NAME[/HOST]@REALM. */
+static bool sasl_id_valid(struct rt_slice id)
+{
+	uint32_t slashes = 0, ats = 0;
+	bool slash_in_realm = false;
+	for (uint32_t i = 0; i < id.len; i++) {
+		slash_in_realm |= id.p[i] == '/' && ats > 0;
+		slashes += id.p[i] == '/';
+		ats += id.p[i] == '@';
+	}
+	return ats == 0 || (ats == 1 && slashes <= 1 && !slash_in_realm);
+}
+
+/* A distinguished name. It is compared as text, so this only catches a bare user name. */
+static bool x509_id_valid(struct rt_slice id)
+{
+	return id.len > 1 && memchr(id.p + 1, '=', id.len - 1) != NULL;
+}
+
+/* What an entry may name; matching compares scheme and id, whatever they are. */
 static const struct scheme {
 	const char *name;
 	bool proved; /* an identity that the client has shown, which `auth` stands for; an address is none */
 	bool (*id_valid)(struct rt_slice id);
+	uint32_t level; /* of apply, from which on it is known */
 } schemes[] = {
-	{ "world", false, world_id_valid },
-	{ "ip", false, ip_id_valid },
-	{ "digest", true, digest_id_valid },
+	{ "world", false, world_id_valid, 0 },
+	{ "ip", false, ip_id_valid, 0 },
+	{ "digest", true, digest_id_valid, 0 },
+	{ "sasl", true, sasl_id_valid, DISK_SCHEMES_LEVEL },
+	{ "x509", true, x509_id_valid, DISK_SCHEMES_LEVEL },
 };
 
-static const struct scheme *scheme_find(struct rt_slice name)
+static const struct scheme *scheme_find(const struct op_context *c, struct rt_slice name)
 {
 	for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++)
-		if (rt_slice_is(name, schemes[i].name))
+		if (rt_slice_is(name, schemes[i].name) && c->level >= schemes[i].level)
 			return &schemes[i];
 	return NULL;
 }
 
+static bool is_one_of(const struct wire_id *id, struct rt_vec identities)
+{
+	struct disk_identity who;
+	struct rt_reader r = rt_reader_of_vec(identities);
+	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0)
+		if (rt_slice_eq(who.scheme, id->scheme) && rt_slice_eq(who.id, id->id))
+			return true;
+	return false;
+}
+
+/* Apply cannot depend on a member's configuration, so one that has the scheme turned off says so
+ * with a marker among the request's identities, as it does for skipACL. */
+static bool digest_is_disabled(const struct op_context *c)
+{
+	struct wire_id marker = { rt_slice_str("nodigest"), rt_slice_str("") };
+	return c->level >= DISK_SCHEMES_LEVEL && is_one_of(&marker, c->identities);
+}
+
 static bool entry_valid(const struct op_context *c, const struct wire_acl *a)
 {
-	const struct scheme *scheme = scheme_find(a->id.scheme);
+	const struct scheme *scheme = scheme_find(c, a->id.scheme);
 	if (scheme == NULL || a->id.id.p == NULL || !scheme->id_valid(a->id.id))
+		return false;
+	if (scheme->id_valid == digest_id_valid && digest_is_disabled(c))
 		return false;
 	/* level 1 knew IPv4 only */
 	return c->level >= 2 || scheme->id_valid != ip_id_valid ||
@@ -248,16 +289,16 @@ static bool draft_add(struct list_draft *d, const struct wire_acl *a)
 }
 
 /* ZooKeeper: `auth` stands for every identity that the connection has proved; its address is none. */
-static bool draft_add_auth(struct list_draft *d, int32_t perms, struct rt_vec identities)
+static bool draft_add_auth(const struct op_context *c, struct list_draft *d, int32_t perms)
 {
 	for (int32_t i = 0; i < d->auth_count; i++)
 		if (d->auths[i] == perms)
 			return true; /* hundreds of identities are not looked for once more */
-	struct rt_reader r = rt_reader_of_vec(identities);
+	struct rt_reader r = rt_reader_of_vec(c->identities);
 	struct disk_identity who;
 	bool any = false;
 	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
-		const struct scheme *scheme = scheme_find(who.scheme);
+		const struct scheme *scheme = scheme_find(c, who.scheme);
 		if (scheme == NULL || !scheme->proved)
 			continue;
 		any = true;
@@ -288,7 +329,7 @@ uint32_t acl_intern_request(const struct op_context *c, struct rt_vec acl)
 	while (valid && rt_left(&r) > 0) {
 		valid = wire_acl_decode(&r, &a) == 0;
 		if (valid && rt_slice_is(a.id.scheme, "auth"))
-			valid = draft_add_auth(&d, a.perms, c->identities);
+			valid = draft_add_auth(c, &d, a.perms);
 		else if (valid)
 			valid = entry_valid(c, &a) && draft_add(&d, &a);
 	}
@@ -317,16 +358,6 @@ static bool list_permits_address(struct rt_slice entries, uint32_t perms, struct
 	return false;
 }
 
-static bool is_one_of(const struct wire_id *id, struct rt_vec identities)
-{
-	struct disk_identity who;
-	struct rt_reader r = rt_reader_of_vec(identities);
-	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0)
-		if (rt_slice_eq(who.scheme, id->scheme) && rt_slice_eq(who.id, id->id))
-			return true;
-	return false;
-}
-
 /* Both lists may have hundreds of elements, and one request may ask tens of thousands of times. So each is walked once:
  * an entry is compared with the identities only if one of them has the same hash. */
 bool state_list_permits(
@@ -334,6 +365,8 @@ bool state_list_permits(
 {
 	enum { HASHES = 8192 };
 	uint64_t hashes[HASHES / 64] = { 0 };
+	bool any_sasl =
+		false; /* in ZooKeeper, the SASL user named super matches every sasl entry */
 	struct rt_reader ids = rt_reader_of_vec(identities);
 	struct disk_identity who;
 	while (rt_left(&ids) > 0 && disk_identity_decode(&ids, &who) == 0) {
@@ -344,6 +377,7 @@ bool state_list_permits(
 				return true;
 			continue;
 		}
+		any_sasl |= rt_slice_is(who.scheme, "sasl") && rt_slice_is(who.id, "super");
 		uint64_t h = rt_hash(who.id.p, who.id.len, hash_seed) % HASHES;
 		hashes[h / 64] |= UINT64_C(1) << h % 64;
 	}
@@ -352,6 +386,8 @@ bool state_list_permits(
 	while (rt_left(&r) > 0 && wire_acl_decode(&r, &a) == 0) {
 		if (((uint32_t)a.perms & perms) == 0 || rt_slice_is(a.id.scheme, "ip"))
 			continue;
+		if (any_sasl && rt_slice_is(a.id.scheme, "sasl"))
+			return true;
 		uint64_t h = rt_hash(a.id.id.p, a.id.id.len, hash_seed) % HASHES;
 		if ((hashes[h / 64] >> h % 64 & 1) != 0 && is_one_of(&a.id, identities))
 			return true;
