@@ -271,6 +271,9 @@ void run_conf_print_dynamic_line(
 __attribute__((warn_unused_result)) int run_conf_save_dynamic(
 	const struct run_conf *conf, struct rt_slice text, struct rt_err *ret_err);
 
+/* Whether some login makes a client the super user. */
+bool run_conf_has_super_user(const struct run_conf *conf);
+
 /* The folder of the log: dataLogDir if given, else dataDir. */
 const char *run_conf_log_dir(const struct run_conf *conf);
 

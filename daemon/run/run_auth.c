@@ -22,5 +22,9 @@ void auth_answer(struct run_io *io, const struct srv_auth *auth)
 		io->run->conf->super_digest, add_identity, &who, &err);
 	if (outcome == AUTH_BROKEN)
 		say_limited(&io->trouble, run_now_ms(), RUN_CONF_ERROR, "%s", err.text);
+	if (outcome != AUTH_ACCEPTED)
+		say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN,
+			"%s: connection closed: authentication failed", auth->peer->name);
+	srv_auth_count(io->srv, outcome != AUTH_ACCEPTED, false);
 	srv_auth_answer(io->srv, auth->conn, outcome == AUTH_ACCEPTED);
 }

@@ -36,6 +36,18 @@
 struct srv;
 struct srv_conn;
 
+/* How clients log in. All zero: addauth works, and nobody has to use it. Lists are separated by commas and outlive
+ * the shard. */
+struct srv_auth_policy {
+	const char *required_schemes; /* a client needs an identity of one of them; NULL: of none */
+	const char *
+		ensemble_names; /* that the scheme `ensemble` accepts; "": any; NULL: no such scheme */
+	bool sasl;              /* else SASL requests are UNIMPLEMENTED */
+	bool keep_failed_sasl; /* a client whose SASL login failed goes on without that identity */
+	bool no_digest;        /* ACLs that name the scheme are refused */
+	void (*release)(void *state); /* see srv_auth_set_state */
+};
+
 struct srv_config {
 	uint32_t shard;
 	uint32_t server_id;
@@ -53,6 +65,7 @@ struct srv_config {
 	uint32_t renew_steps;          /* of one slice of a client's return, see srv_renew.c */
 	int64_t zxid;                  /* of the state when the shard begins */
 	const struct srv_ring *ring;   /* shared by all shards, made with the same hash_seed */
+	struct srv_auth_policy auth;
 	bool skip_acl;
 	bool exists_needs_read; /* and so do the events of one-shot watches */
 	bool hide_event_zxid;   /* from all but extended connections */
@@ -176,17 +189,31 @@ struct srv_conn *srv_session_conn(const struct srv *s, int64_t session_id);
 /* There is input that was not read yet. Does not count for a client that does not read its replies. */
 void srv_heard(struct srv *s, struct srv_conn *c);
 
-/* addauth: the driver makes an identity of a credential (that takes cryptography) and answers. */
+/* Whether any of its logins has made the connection the super user. */
+bool srv_conn_is_super(const struct srv_conn *c);
+
+/* An addauth or a step of SASL. The driver makes identities of it (that takes cryptography) and answers, in this turn
+ * or a later one; the connection waits meanwhile. The slices and peer are valid until the next call. */
 struct srv_auth {
 	uint64_t conn;
 	struct rt_slice scheme;
-	struct rt_slice credential;
+	struct rt_slice credential; /* of SASL: the token */
+	bool sasl;
+	const struct srv_peer *peer;
+	void *state; /* of srv_auth_set_state */
 };
 bool srv_next_auth(struct srv *s, struct srv_auth *ret);
+/* Keeps the driver's state of a login with a connection that has not been released. If it is not NULL when the
+ * connection is freed, it goes to the policy's release. */
+void srv_auth_set_state(struct srv *s, uint64_t conn, void *state);
 /* An identity that the credential proves; any number of times before the answer. False when the connection has too
  * many: refuse. */
 bool srv_auth_add(struct srv *s, uint64_t conn, struct rt_slice scheme, struct rt_slice id);
 void srv_auth_answer(struct srv *s, uint64_t conn, bool accepted);
+/* The answer to a step of SASL, with the server's token, which may be null. */
+void srv_sasl_answer(struct srv *s, uint64_t conn, bool accepted, struct rt_slice token);
+/* Counts a checked attempt, whether or not its client is still there. */
+void srv_auth_count(struct srv *s, bool failed, bool delayed);
 
 /* A client wants other members: the body of its request, valid until the next call. The driver answers when
  * what came of it is in the feed, or with the code of the protocol that says why nothing did. ZK_CONNECTION_LOSS:
@@ -248,6 +275,9 @@ struct srv_stats {
 	uint64_t frames_refused;   /* connections ended for a frame that cannot be framed */
 	uint64_t undecodable;      /* requests answered with MARSHALLING_ERROR */
 	uint64_t auth_failed;
+	uint64_t auth_delayed;    /* login attempts that waited because of earlier failures */
+	uint64_t auth_missing;    /* connections ended for a request before the required login */
+	uint64_t wrong_ensemble;  /* and for naming another ensemble */
 	uint64_t replies_refused; /* requests answered with SYSTEM_ERROR because of maxReplyBytes */
 	uint64_t growth_refused;  /* requests answered with SYSTEM_ERROR because the disk is full */
 	uint64_t events;          /* watch events sent */

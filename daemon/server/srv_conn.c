@@ -25,6 +25,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->want_random);
 	rt_list_init(&s->want_leader);
 	rt_list_init(&s->want_room);
+	rt_list_init(&s->want_login);
 	rt_list_init(&s->want_barrier);
 	rt_list_init(&s->listings);
 	rt_list_init(&s->dirty);
@@ -33,7 +34,6 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_set_init(&s->watches);
 	s->memory = (struct srv_memory){ .request_bytes = UINT64_MAX, .in_flight_bytes = UINT64_MAX };
 	rt_buf_init(&s->proposals, PROPOSALS_MAX);
-	rt_buf_init(&s->auth_bytes, PROPOSALS_MAX);
 	return s;
 }
 
@@ -41,6 +41,8 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 {
 	rt_list_remove(&c->ready);
 	rt_list_remove(&c->dirty);
+	if (c->auth_state != NULL)
+		s->config.auth.release(c->auth_state);
 	watch_drop_conn(s, c);
 	renew_done(c);
 	listing_drop(s, c);
@@ -70,13 +72,11 @@ void srv_free(struct srv *s)
 	reconfig_done(s);
 	rt_set_done(&s->by_session);
 	rt_buf_done(&s->proposals);
-	rt_buf_done(&s->auth_bytes);
 	for (uint32_t i = 0; i < s->pool_count; i++)
 		rt_free(s->pool[i]);
 	rt_free(s->conns);
 	rt_free(s->lives);
 	rt_free(s->touches);
-	rt_free(s->auths);
 	rt_free(s->words);
 	rt_free(s);
 }
@@ -138,6 +138,8 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 	conn_add_identity(c, rt_slice_str("ip"), rt_slice_str(c->peer.address));
 	if (s->config.skip_acl)
 		conn_add_identity(c, rt_slice_str("skipacl"), rt_slice_str(""));
+	if (s->config.auth.no_digest)
+		conn_add_identity(c, rt_slice_str("nodigest"), rt_slice_str(""));
 	s->conns[c->slot] = c;
 	s->conn_count++;
 	return c;
@@ -598,7 +600,7 @@ bool srv_idle(const struct srv *s)
 	for (uint32_t i = 0; i < s->conn_cap; i++) {
 		const struct srv_conn *c = s->conns[i];
 		if (c != NULL && (conn_output_bytes(c) > 0 || c->phase == CONN_ATTACHING ||
-					 c->phase == CONN_WORD))
+					 c->phase == CONN_AUTH || c->phase == CONN_WORD))
 			return false;
 	}
 	return true;
@@ -688,6 +690,9 @@ void srv_stats_add(struct srv_stats *sum, const struct srv_stats *one)
 	sum->frames_refused += one->frames_refused;
 	sum->undecodable += one->undecodable;
 	sum->auth_failed += one->auth_failed;
+	sum->auth_delayed += one->auth_delayed;
+	sum->auth_missing += one->auth_missing;
+	sum->wrong_ensemble += one->wrong_ensemble;
 	sum->growth_refused += one->growth_refused;
 	sum->replies_refused += one->replies_refused;
 	sum->frames_too_long += one->frames_too_long;
@@ -729,6 +734,7 @@ static const char *op_short_name(int32_t op)
 		{ WIRE_OP_CHECK, "CHEC" },
 		{ WIRE_OP_MULTI, "MULT" },
 		{ WIRE_OP_AUTH, "AUTH" },
+		{ WIRE_OP_SASL, "SASL" },
 		{ WIRE_OP_SET_WATCHES, "SETW" },
 		{ WIRE_OP_PANDO_RESULTS, "RESU" },
 		{ WIRE_OP_CREATE_SESSION, "SESS" },

@@ -70,7 +70,9 @@ struct srv_conn {
 
 	struct rt_buf ids; /* encoded disk_identity */
 	int32_t id_count;
-	int32_t auth_xid; /* in CONN_AUTH: most clients send -4, those in Go an ordinary xid */
+	struct wire_request_header auth_header; /* of the request that waits in CONN_AUTH */
+	void *auth_state;                       /* the driver's */
+	bool logged_in;                         /* with one of the required schemes */
 
 	struct rt_list watches; /* of struct watch */
 	uint64_t watch_count;
@@ -145,13 +147,6 @@ struct event {
 	struct rt_slice readers; /* as in srv_happened */
 };
 
-struct auth_ask {
-	uint64_t conn;
-	size_t at; /* in auth_bytes: scheme, then credential */
-	uint32_t scheme_bytes;
-	uint32_t credential_bytes;
-};
-
 #define POOL_BUFFER_BYTES (16u << 10)
 #define POOL_BUFFERS 256u
 #define RANDOM_BYTES 1024u
@@ -171,6 +166,7 @@ struct srv {
 	struct rt_list want_random;  /* handshakes that wait for a password */
 	struct rt_list want_leader;  /* likewise, for one */
 	struct rt_list want_room;    /* among the writes of all; who has waited longest first */
+	struct rt_list want_login;   /* in CONN_AUTH, and not given to the driver yet */
 	struct rt_list want_barrier; /* syncs; by number of their barriers */
 	uint64_t barrier;            /* the newest that the driver was given */
 	struct rt_list dirty;
@@ -216,11 +212,6 @@ struct srv {
 	struct srv_touch *touches;
 	size_t touch_count;
 	size_t touch_cap;
-	struct auth_ask *auths;
-	size_t auth_count;
-	size_t auth_cap;
-	struct rt_buf
-		auth_bytes; /* what they hold: input buffers are reused before the driver looks */
 	struct srv_reconfig *reconfigs;
 	size_t reconfig_count;
 	size_t reconfig_cap;
@@ -296,6 +287,15 @@ enum served request_serve(
 
 /* Counts a request that was answered, and keeps it for `cons`. */
 void request_count(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+
+/* srv_auth.c */
+bool auth_op(const struct srv *s, int32_t op);
+/* An addauth or a step of SASL. WAIT_ANSWER when the driver has to check it. */
+enum served auth_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body);
+/* Whether the request needs a login that the connection lacks; and what becomes of it then. */
+bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op);
+void auth_refuse_request(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
 
 /* srv_list.c */
 enum listed { LISTED_PART, LISTED_ALL, LISTED_TOO_LONG };

@@ -130,64 +130,6 @@ bool srv_take_proposals(struct srv *s, struct rt_buf *inout)
 	return true;
 }
 
-static void ask_auth(
-	struct srv *s, struct srv_conn *c, int32_t xid, const struct wire_auth_packet *q)
-{
-	if (s->auth_count == s->auth_cap) {
-		s->auth_cap = s->auth_cap ? s->auth_cap * 2 : 4;
-		s->auths = rt_realloc(s->auths, s->auth_cap * sizeof *s->auths);
-	}
-	s->auths[s->auth_count++] = (struct auth_ask){ .conn = conn_token(c),
-		.at = s->auth_bytes.len,
-		.scheme_bytes = q->scheme.len,
-		.credential_bytes = q->credential.len };
-	rt_buf_reserve(&s->auth_bytes, 1); /* two empty ones have a place as well */
-	rt_buf_slice(&s->auth_bytes, q->scheme);
-	rt_buf_slice(&s->auth_bytes, q->credential);
-	c->auth_xid = xid;
-	c->phase = CONN_AUTH;
-}
-
-bool srv_next_auth(struct srv *s, struct srv_auth *ret)
-{
-	if (s->auth_count == 0) {
-		rt_buf_done(&s->auth_bytes);
-		return false;
-	}
-	const struct auth_ask *a = &s->auths[--s->auth_count];
-	const uint8_t *p = s->auth_bytes.p + a->at;
-	*ret = (struct srv_auth){ a->conn, rt_slice_of(p, a->scheme_bytes),
-		rt_slice_of(p + a->scheme_bytes, a->credential_bytes) };
-	return true;
-}
-
-bool srv_auth_add(struct srv *s, uint64_t conn, struct rt_slice scheme, struct rt_slice id)
-{
-	struct srv_conn *c = conn_by_token(s, conn);
-	if (c == NULL || c->phase != CONN_AUTH || conn_add_identity(c, scheme, id))
-		return true;
-	s->stats.identities_refused++;
-	return false;
-}
-
-void srv_auth_answer(struct srv *s, uint64_t conn, bool accepted)
-{
-	struct srv_conn *c = conn_by_token(s, conn);
-	if (c == NULL || c->phase != CONN_AUTH)
-		return;
-	c->phase = CONN_OPEN;
-	/* ZooKeeper answers auth packets with zxid 0, and ends the connection, not the session, of a refused one. */
-	reply_begin(s, c, c->auth_xid, 0, accepted ? ZK_OK : ZK_AUTH_FAILED, 0);
-	if (accepted) {
-		renew_identified(c);
-		conn_mark_ready(s, c);
-		return;
-	}
-	s->stats.auth_failed++;
-	conn_notice(s, c, "connection closed: authentication failed", 0, NOTICE_WARN_BARE);
-	conn_finish(s, c);
-}
-
 static void note_growth_refused(struct srv *s, const struct srv_conn *c, int32_t op)
 {
 	s->stats.growth_refused++;
@@ -297,14 +239,8 @@ static enum served serve_write(struct srv *s, struct srv_conn *c,
 static void serve_local(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body)
 {
-	struct wire_auth_packet auth;
 	if (h->op == WIRE_OP_PING) {
 		reply_begin(s, c, h->xid, s->zxid, ZK_OK, 0);
-	} else if (h->op == WIRE_OP_AUTH) {
-		if (wire_auth_packet_decode(body, &auth) == 0 && auth.scheme.p != NULL)
-			ask_auth(s, c, h->xid, &auth);
-		else
-			undecodable(s, c, h);
 	} else if (watch_op(h->op)) {
 		watch_serve(s, c, h, body);
 	} else if (h->op == WIRE_OP_RECONFIG) {
@@ -354,11 +290,13 @@ enum served request_serve(
 		return SERVED;
 	}
 	enum served served = SERVED;
-	if (!renew_op(h.op) && h.op != WIRE_OP_AUTH && h.op != WIRE_OP_PING) {
+	if (!renew_op(h.op) && !auth_op(s, h.op) && h.op != WIRE_OP_PING) {
 		c->asked = true;
 		renew_done(c);
 	}
-	if (c->read_only && needs_leader(h.op)) {
+	if (auth_is_missing(s, c, h.op)) {
+		auth_refuse_request(s, c, &h);
+	} else if (c->read_only && needs_leader(h.op)) {
 		refuse_read_only(s, c, &h);
 	} else if (h.op == WIRE_OP_RECONFIG && s->config.reconfig_enabled &&
 		   s->config.members_change) {
@@ -381,6 +319,8 @@ enum served request_serve(
 			return listing_is_complete(c) ? WAIT_ANSWER : WAIT_VIEW;
 		s->turn_reads++;
 		conn_note_latency(s, c, sync ? c->waits_since_ms : s->now_ms);
+	} else if (auth_op(s, h.op)) {
+		served = auth_serve(s, c, &h, &r);
 	} else if (renew_op(h.op)) {
 		served = renew_serve(s, c, &h, &r, view);
 	} else {
