@@ -24,6 +24,14 @@ const struct word *words_find(const char *name);
 /* Whether 4lw.commands.whitelist lets the command run. */
 bool words_allowed(const struct word *word, const struct run_conf *conf);
 
+/* What a command shows of paths and sessions, which access by prefix reserves for callers with the monitor right. */
+enum word_reveals {
+	WORD_REVEALS_NOTHING,
+	WORD_REVEALS_CLIENTS, /* in the report's lines; others get its reply without them */
+	WORD_REVEALS_ALL,     /* others are refused */
+};
+enum word_reveals words_reveal(const struct word *word);
+
 /* Whether the command runs on a server with this status. If not, words_print needs nothing from the
  * shards, and `part` must not be called. */
 bool words_available(const struct word *word, const struct node_status *status);

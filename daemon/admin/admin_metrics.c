@@ -42,6 +42,8 @@ static const struct metric metrics[] = {
 	{ "zk_pando_frames_refused", SHARDS(frames_refused) },
 	{ "zk_pando_requests_undecodable", SHARDS(undecodable) },
 	{ "zk_pando_auth_failed", SHARDS(auth_failed) },
+	{ "zk_pando_access_refused", SHARDS(access_refused) },
+	{ "zk_pando_access_would_refuse", SHARDS(access_would_refuse) },
 	{ "zk_pando_watch_events", SHARDS(events) },
 	{ "zk_pando_watch_replays", SHARDS(renewals_past) },
 	{ "zk_pando_watch_replays_short", SHARDS(renewals_short) },
@@ -151,6 +153,8 @@ void metrics_print(const struct admin_report *r, struct rt_buf *out)
 	put(out, "zk_connection_rejected", c->connections_refused);
 	put(out, "zk_pando_client_bytes", c->client_bytes);
 	put(out, "zk_pando_memory_budget_bytes", (uint64_t)r->conf->memory_budget_bytes);
+	put(out, "zk_pando_access_mode",
+		policy_mode(r->state != NULL ? state_policy(r->state) : NULL));
 	put(out, "zk_pando_disk_full", c->disk_full);
 	put(out, "zk_pando_watch_history_bytes", r->history_bytes);
 	put(out, "zk_pando_watch_history_from", (uint64_t)r->history_floor);

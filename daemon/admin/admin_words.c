@@ -379,6 +379,13 @@ bool words_allowed(const struct word *word, const struct run_conf *conf)
 	return run_conf_allows_word(conf, word->name);
 }
 
+enum word_reveals words_reveal(const struct word *word)
+{
+	if (word->part == part_cons || word->part == part_watches || word->print == print_dump)
+		return WORD_REVEALS_ALL;
+	return word->part == part_stat ? WORD_REVEALS_CLIENTS : WORD_REVEALS_NOTHING;
+}
+
 bool words_available(const struct word *word, const struct node_status *status)
 {
 	return word->always || status->not_serving == NULL || status->may_read;

@@ -142,6 +142,14 @@ enum result_kind {
 	RESULT_SESSION,     /* an open or attach; err SESSION_EXPIRED when refused */
 };
 
+/* What access by prefix had to say of a request. */
+struct feed_access {
+	uint32_t right; /* that no role granted (daemon/state/policy.h); 0 for none */
+	bool refused;   /* false in a dry run */
+	bool changed;   /* the request changed the policy */
+	struct rt_slice path;
+};
+
 struct result {
 	enum result_kind kind;
 	int32_t op;  /* enum wire_op of a request */
@@ -153,6 +161,7 @@ struct result {
 	uint64_t conn;        /* of feed_origin */
 	uint64_t number;      /* of the request */
 	struct rt_slice body; /* create: the path made; multi: the whole encoded answer */
+	struct feed_access access;
 	union {
 		struct base_stat stat;
 		struct change_session session;

@@ -395,6 +395,8 @@ static void pass_on(struct run_io *io)
 		send_reconfig(io, &reconfig);
 	while (srv_next_word(io->srv, &word))
 		words_begin(io, &word);
+	for (struct rt_slice line; srv_next_access_line(io->srv, &line);)
+		say(RUN_CONF_WARN, "%.*s", (int)line.len, (const char *)line.p);
 	while (srv_next_notice(io->srv, &notice))
 		say_limited(&io->refused, run_now_ms(), notice.warn ? RUN_CONF_WARN : RUN_CONF_INFO,
 			notice.bare  ? "%s: %s"

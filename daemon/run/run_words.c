@@ -142,8 +142,19 @@ void words_finish(struct run_io *io, struct io_gather *g)
 	fill_report(io->run, &report);
 	add_gathered(io->run, g, &report);
 	rt_buf_init(&out, (size_t)io->run->conf->max_reply_bytes);
-	words_print(words_find(g->word.word), &report, &out);
-	for (uint32_t i = 0; i < io->run->io_count; i++)
+	const struct word *word = words_find(g->word.word);
+	enum word_reveals reveals = words_reveal(word);
+	bool hidden = reveals != WORD_REVEALS_NOTHING &&
+		      !srv_word_may_monitor(io->srv, report.state, &g->word);
+	if (hidden)
+		report.shard_count = 0;
+	if (hidden && reveals == WORD_REVEALS_ALL)
+		rt_buf_fmt(&out,
+			"%s is not executed because no role of this caller has the monitor right.\n",
+			word->name);
+	else
+		words_print(word, &report, &out);
+	for (uint32_t i = 0; i < report.shard_count; i++)
 		out.overflow = out.overflow || g->lines[i].overflow;
 	answer(io->srv, g->word.conn, &out);
 	for (uint32_t i = 0; i < io->run->io_count; i++)

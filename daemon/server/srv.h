@@ -238,6 +238,15 @@ struct srv_word {
 bool srv_next_word(struct srv *s, struct srv_word *ret);
 void srv_word_answer(struct srv *s, uint64_t conn, struct rt_slice text);
 
+/* Whether access by prefix lets a caller run a command that shows paths or sessions. A refusal, also that of a dry run,
+ * is counted and logged. peer and command are for the log. The view may be of any zxid. */
+bool srv_may_monitor(struct srv *s, const struct state *view, const char *peer,
+	struct rt_vec identities, const char *command);
+/* The same for the connection that waits for the word. */
+bool srv_word_may_monitor(struct srv *s, const struct state *view, const struct srv_word *word);
+/* A line for the log about a refusal or a new policy, valid until the next call. Their rate is limited already. */
+bool srv_next_access_line(struct srv *s, struct rt_slice *ret);
+
 /* True when everything that was read has been answered and sent: nothing is lost by closing. */
 bool srv_idle(const struct srv *s);
 
@@ -274,6 +283,8 @@ struct srv_stats {
 	uint64_t closed_ahead;     /* handshakes that had seen more than this server */
 	uint64_t frames_refused;   /* connections ended for a frame that cannot be framed */
 	uint64_t undecodable;      /* requests answered with MARSHALLING_ERROR */
+	uint64_t access_refused;   /* requests, commands and watch events that no role allowed */
+	uint64_t access_would_refuse; /* the same in a dry run */
 	uint64_t auth_failed;
 	uint64_t auth_delayed;    /* login attempts that waited because of earlier failures */
 	uint64_t auth_missing;    /* connections ended for a request before the required login */

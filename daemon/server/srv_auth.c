@@ -29,7 +29,7 @@ static bool has_scheme_among(const struct srv_conn *c, const char *schemes)
 	return false;
 }
 
-bool srv_conn_is_super(const struct srv_conn *c) { return has_scheme_among(c, "super"); }
+bool srv_conn_is_super(const struct srv_conn *c) { return policy_is_super(conn_identities(c)); }
 
 bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)
 {

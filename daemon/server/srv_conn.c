@@ -52,6 +52,7 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 	rt_buf_done(&c->in);
 	rt_buf_done(&c->out);
 	rt_buf_done(&c->ids);
+	rt_free(c->roles);
 	rt_free(c->writes);
 	s->conns[c->slot] = NULL;
 	s->lives[c->slot]++;
@@ -70,6 +71,7 @@ void srv_free(struct srv *s)
 			conn_free(s, s->conns[i]);
 	watch_done(s);
 	reconfig_done(s);
+	access_done(s);
 	rt_set_done(&s->by_session);
 	rt_buf_done(&s->proposals);
 	for (uint32_t i = 0; i < s->pool_count; i++)
@@ -578,6 +580,8 @@ void srv_work(struct srv *s, const struct state *view)
 	ASSERT(view == NULL || state_zxid(view) == s->zxid);
 	struct rt_list *from = view != NULL ? &s->want_view : &s->ready;
 	bool slice = view != NULL && !rt_list_empty(&s->want_slice);
+	if (view != NULL && !s->policy_known)
+		access_load(s, view);
 	listings_answer(s);
 	while (room_has_come(s)) /* before anybody else can take it */
 		run_first(s, &s->want_room, NULL);
@@ -689,6 +693,8 @@ void srv_stats_add(struct srv_stats *sum, const struct srv_stats *one)
 	sum->closed_ahead += one->closed_ahead;
 	sum->frames_refused += one->frames_refused;
 	sum->undecodable += one->undecodable;
+	sum->access_refused += one->access_refused;
+	sum->access_would_refuse += one->access_would_refuse;
 	sum->auth_failed += one->auth_failed;
 	sum->auth_delayed += one->auth_delayed;
 	sum->auth_missing += one->auth_missing;

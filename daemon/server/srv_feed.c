@@ -29,6 +29,7 @@ static void session_closed(struct srv *s, const struct change_session *x)
  * broken connection. */
 static void state_replaced(struct srv *s)
 {
+	s->policy_known = false;
 	for (uint32_t i = 0; i < s->conn_cap; i++) {
 		struct srv_conn *c = s->conns[i];
 		if (c == NULL || c->phase == CONN_NEW || c->phase == CONN_WORD ||
@@ -53,8 +54,10 @@ static bool feed_change_seen(struct srv *s, const struct feed_batch *batch, uint
 	case CHANGE_DELETED:
 	case CHANGE_DATA:
 	case CHANGE_ACL:
-		if (!s->fed_part)
+		if (!s->fed_part) {
+			access_change(s, ch);
 			listing_change(s, ch);
+		}
 		if (s->watch_count > 0 && srv_happened_of(batch, number, s->config.hash_seed, &h))
 			return watch_change(s, &h, NULL, s->fed_part);
 		break;
@@ -120,6 +123,8 @@ static void request_result(struct srv *s, struct srv_conn *c, const struct resul
 static void feed_result_seen(struct srv *s, const struct result *r)
 {
 	struct srv_conn *c = conn_by_token(s, r->conn);
+	if (r->access.right != 0 || r->access.changed)
+		access_result(s, c, r);
 	if (r->kind == RESULT_SESSION)
 		handshake_result(s, c, r);
 	else if (c != NULL)

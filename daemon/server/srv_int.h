@@ -70,6 +70,7 @@ struct srv_conn {
 
 	struct rt_buf ids; /* encoded disk_identity */
 	int32_t id_count;
+	struct conn_roles *roles; /* see srv_access.c; NULL until a policy has judged it */
 	struct wire_request_header auth_header; /* of the request that waits in CONN_AUTH */
 	void *auth_state;                       /* the driver's */
 	bool logged_in;                         /* with one of the required schemes */
@@ -222,6 +223,11 @@ struct srv {
 	struct srv_notice notices[NOTICES];
 	uint32_t notice_count;
 
+	struct policy *policy;  /* as of zxid; NULL for none */
+	bool policy_known;      /* false from the start, and from a snapshot, until the next view */
+	uint64_t policy_number; /* grows with each change */
+	struct access_log *access_log;
+
 	uint32_t turn_reads;
 	size_t turn_bytes;
 	struct srv_stats stats;
@@ -287,6 +293,25 @@ enum served request_serve(
 
 /* Counts a request that was answered, and keeps it for `cons`. */
 void request_count(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+
+/* srv_access.c. rights: as for policy_judge. */
+enum policy_verdict access_verdict(
+	const struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path);
+/* Whether to go on. A refusal, also that of a dry run, is counted and logged. */
+bool access_check(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path);
+/* The same, without a call where there is no policy. */
+static inline bool access_allows(
+	struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
+{
+	return s->policy == NULL || access_check(s, c, rights, path);
+}
+/* Whether a write is the super user's change of the policy. */
+bool access_writes_policy(const struct srv_conn *c, int32_t op, struct rt_slice body);
+void access_load(struct srv *s, const struct state *view);
+void access_change(struct srv *s, const struct change *ch); /* of a node */
+/* Reports what apply has said of a write. c is NULL when the connection is gone. */
+void access_result(struct srv *s, const struct srv_conn *c, const struct result *r);
+void access_done(struct srv *s);
 
 /* srv_auth.c */
 bool auth_op(const struct srv *s, int32_t op);

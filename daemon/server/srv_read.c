@@ -73,6 +73,22 @@ static bool permitted(const struct reading *q, const struct znode *n, uint32_t p
 	return state_permits(q->view, n, perms, conn_identities(q->c));
 }
 
+/* Roles come before any look at the tree, so that a refusal is the same whether the node exists or not. True when that
+ * was answered. */
+static bool refused_by_roles(const struct reading *q, uint32_t rights, struct rt_slice path)
+{
+	if (access_allows(q->s, q->c, rights, path))
+		return false;
+	refuse(q, ZK_NO_AUTH);
+	return true;
+}
+
+/* Whether roles keep a detail of an answer from the client; that is no refusal. */
+static bool hidden_by_roles(const struct reading *q, uint32_t rights, struct rt_slice path)
+{
+	return access_verdict(q->s, q->c, rights, path) == POLICY_REFUSED;
+}
+
 /* A path and a watch flag; the node, or NULL when that was answered. */
 static const struct znode *readable_node(
 	const struct reading *q, struct wire_path_watch_request *ret)
@@ -81,6 +97,8 @@ static const struct znode *readable_node(
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return NULL;
 	}
+	if (refused_by_roles(q, WIRE_PERM_READ, ret->path))
+		return NULL;
 	const struct znode *n = read_find(q->view, ret->path);
 	if (n == NULL)
 		refuse(q, ZK_NO_NODE);
@@ -100,6 +118,8 @@ static void read_exists(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
+	if (refused_by_roles(q, r.watch ? WIRE_PERM_READ : POLICY_LOOKUP, r.path))
+		return;
 	const struct znode *n = read_find(q->view, r.path);
 	if (n == NULL && memchr(r.path.p, '\0', r.path.len) != NULL) {
 		refuse(q, ZK_BAD_ARGUMENTS); /* ZooKeeper checks this here, and in no other read */
@@ -118,7 +138,9 @@ static void read_exists(const struct reading *q)
 		return;
 	}
 	struct rt_writer w = answer(q, WIRE_STAT_BYTES);
-	struct wire_stat st = stat_of(q, n);
+	/* The Stat of an ancestor would show what others do below it. */
+	struct wire_stat st = hidden_by_roles(q, WIRE_PERM_READ, r.path) ? (struct wire_stat){ 0 }
+									 : stat_of(q, n);
 	wire_stat_encode(&w, &st);
 }
 
@@ -220,6 +242,8 @@ static void read_acl(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
+	if (refused_by_roles(q, WIRE_PERM_READ | WIRE_PERM_ADMIN, r.path))
+		return;
 	const struct znode *n = read_find(q->view, r.path);
 	if (n == NULL) {
 		refuse(q, ZK_NO_NODE);
@@ -232,7 +256,7 @@ static void read_acl(const struct reading *q)
 	struct wire_get_acl_response a = { .acl = state_node_acl(q->view, n),
 		.stat = stat_of(q, n) };
 	uint8_t *copy = NULL;
-	if (!permitted(q, n, WIRE_PERM_ADMIN)) {
+	if (!permitted(q, n, WIRE_PERM_ADMIN) || hidden_by_roles(q, WIRE_PERM_ADMIN, r.path)) {
 		/* ":x" is never longer than ":" and a hash, so the list's own size is enough */
 		copy = rt_alloc(a.acl.bytes + (size_t)a.acl.count * 2);
 		struct rt_writer w = rt_writer_of(copy, a.acl.bytes + (size_t)a.acl.count * 2);
@@ -264,6 +288,8 @@ static void read_sync(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
+	if (refused_by_roles(q, POLICY_LOOKUP, r.path))
+		return;
 	struct wire_sync_response a = { .path = r.path };
 	struct rt_writer w = answer(q, wire_sync_response_size(&a));
 	wire_sync_response_encode(&w, &a);
@@ -276,6 +302,8 @@ static void read_check(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
+	if (refused_by_roles(q, WIRE_PERM_READ, r.path))
+		return;
 	const struct znode *n = read_find(q->view, r.path);
 	if (!state_path_valid(r.path))
 		refuse(q, ZK_BAD_ARGUMENTS);
@@ -293,9 +321,13 @@ static void read_check(const struct reading *q)
 static void put_part(const struct reading *q, int32_t op, struct rt_slice path, struct rt_buf *out)
 {
 	const struct znode *n = read_find(q->view, path);
-	struct wire_error_response e = { .err = n == NULL                          ? ZK_NO_NODE
-						: !permitted(q, n, WIRE_PERM_READ) ? ZK_NO_AUTH
-										   : ZK_OK };
+	struct wire_error_response e = { ZK_OK };
+	if (!access_allows(q->s, q->c, WIRE_PERM_READ, path))
+		e.err = ZK_NO_AUTH;
+	else if (n == NULL)
+		e.err = ZK_NO_NODE;
+	else if (!permitted(q, n, WIRE_PERM_READ))
+		e.err = ZK_NO_AUTH;
 	struct wire_get_data_response data = { 0 };
 	size_t room = WIRE_MULTI_HEADER_BYTES;
 	if (e.err != ZK_OK) {
@@ -366,6 +398,7 @@ static void read_multi(const struct reading *q)
 
 /* A session's own ephemeral nodes, as far as they begin with the text. */
 struct own_list {
+	const struct reading *q;
 	struct rt_slice prefix;
 	struct rt_buf paths;
 	int32_t count;
@@ -376,6 +409,8 @@ static void put_own(void *arg, struct rt_slice path)
 	struct own_list *l = arg;
 	if (path.len < l->prefix.len ||
 		(l->prefix.len != 0 && memcmp(path.p, l->prefix.p, l->prefix.len) != 0))
+		return;
+	if (!access_allows(l->q->s, l->q->c, POLICY_LOOKUP, path))
 		return;
 	uint8_t *p = rt_buf_grow(&l->paths, rt_slice_size(path));
 	if (p == NULL)
@@ -392,7 +427,7 @@ static void read_ephemerals(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
-	struct own_list l = { .prefix = r.prefix_path };
+	struct own_list l = { .q = q, .prefix = r.prefix_path };
 	rt_buf_init(&l.paths, q->s->config.reply_bytes - 4);
 	state_each_own(q->view, q->c->session_id, put_own, &l);
 	if (l.paths.overflow) {
@@ -412,6 +447,8 @@ static void read_descendants(const struct reading *q)
 		refuse(q, ZK_MARSHALLING_ERROR);
 		return;
 	}
+	if (refused_by_roles(q, WIRE_PERM_READ, r.path))
+		return;
 	const struct znode *n = read_find(q->view, r.path);
 	if (n == NULL) {
 		refuse(q, ZK_NO_NODE);

@@ -104,7 +104,11 @@ enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_
 	struct rt_slice request = rt_slice_of(r->p, rt_left(r));
 	if (c->reconfig == NOT_ASKED) {
 		const struct znode *n = state_find(view, rt_slice_str(CONFIG_NODE));
-		if (wire_reconfig_request_decode(r, &q) == 0) {
+		if (wire_reconfig_request_decode(r, &q) != 0) {
+			c->reconfig_err = ZK_MARSHALLING_ERROR;
+		} else if (!access_allows(s, c, WIRE_PERM_WRITE, rt_slice_str(CONFIG_NODE))) {
+			c->reconfig_err = ZK_NO_AUTH;
+		} else {
 			/* ZooKeeper reports a missing permission only if nothing else is wrong. */
 			bool denied = !s->config.skip_acl && n != NULL &&
 				      !state_permits(view, n, WIRE_PERM_WRITE, conn_identities(c));
@@ -112,7 +116,6 @@ enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_
 			ask(s, c, request, denied ? SRV_RECONFIG_DENIED : write_number);
 			return WAIT_ANSWER;
 		}
-		c->reconfig_err = ZK_MARSHALLING_ERROR;
 	}
 	answer(s, c, h, numbered ? &number : NULL, view);
 	return SERVED;

@@ -231,6 +231,8 @@ static void judge(const struct slice *q, enum list list, struct rt_slice path)
 	r->missed |= now.missed;
 	bool shown = now.node == NULL || (one_shot && !q->s->config.exists_needs_read) ||
 		     state_permits(q->view, now.node, WIRE_PERM_READ, conn_identities(q->c));
+	/* Without a role the watch is armed and silent, whether its node exists or not. */
+	shown = access_allows(q->s, q->c, WIRE_PERM_READ, path) && shown;
 	if (one_shot && shown && now.event != 0 && (now.never || !r->exact)) {
 		tell(q, now.event, path);
 		if (w != NULL)

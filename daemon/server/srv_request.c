@@ -111,10 +111,12 @@ void srv_limit_memory(struct srv *s, struct srv_memory memory)
 	s->memory = memory;
 }
 
-static bool growth_is_refused(const struct srv *s, int32_t op, struct rt_slice body)
+/* The policy is exempt: its size is bounded, and whoever fills the tree must not prevent their own revocation. */
+static bool growth_is_refused(
+	const struct srv *s, const struct srv_conn *c, int32_t op, struct rt_slice body)
 {
 	return (s->refuse_growth || s->memory.full || body.len > s->memory.request_bytes) &&
-	       state_grows(op, body);
+	       state_grows(op, body) && !access_writes_policy(c, op, body);
 }
 
 bool srv_has_proposals(const struct srv *s) { return s->proposals.len > 0; }
@@ -194,7 +196,7 @@ static enum served serve_numbered(
 	} else if (!state_decodes(h->op, body)) {
 		request_note_undecodable(s, c, h->op);
 		refusal.err = ZK_MARSHALLING_ERROR;
-	} else if (growth_is_refused(s, h->op, body)) {
+	} else if (growth_is_refused(s, c, h->op, body)) {
 		note_growth_refused(s, c, h->op);
 		refusal.err = ZK_SYSTEM_ERROR;
 	}
@@ -218,7 +220,7 @@ static enum served serve_write(struct srv *s, struct srv_conn *c,
 		undecodable(s, c, h);
 		return SERVED;
 	}
-	if (growth_is_refused(s, h->op, body)) {
+	if (growth_is_refused(s, c, h->op, body)) {
 		if (c->writes_count > 0)
 			return WAIT_WRITES;
 		note_growth_refused(s, c, h->op);
@@ -321,6 +323,8 @@ enum served request_serve(
 		conn_note_latency(s, c, sync ? c->waits_since_ms : s->now_ms);
 	} else if (auth_op(s, h.op)) {
 		served = auth_serve(s, c, &h, &r);
+	} else if (h.op == WIRE_OP_ADD_WATCH && !s->policy_known) {
+		return WAIT_VIEW;
 	} else if (renew_op(h.op)) {
 		served = renew_serve(s, c, &h, &r, view);
 	} else {

@@ -173,6 +173,8 @@ static bool fire(struct srv *s, struct watch *w, const struct event *e, bool pas
 	struct srv_conn *c = w->conn;
 	if ((lasting(w) || s->config.exists_needs_read) && !may_read(s, c, e))
 		return true;
+	if (!access_allows(s, c, WIRE_PERM_READ, e->path))
+		return true;
 	bool told = c->told_event >= s->event_number || (past && renew_told(s, c, e));
 	if (!lasting(w)) {
 		unlink_watch(s, w);
@@ -302,6 +304,8 @@ static int32_t serve_add(struct srv *s, struct srv_conn *c, struct rt_reader *bo
 		(q.mode != WIRE_WATCH_MODE_PERSISTENT &&
 			q.mode != WIRE_WATCH_MODE_PERSISTENT_RECURSIVE))
 		return ZK_MARSHALLING_ERROR;
+	if (!access_allows(s, c, WIRE_PERM_READ, q.path))
+		return ZK_NO_AUTH;
 	enum watch_kind kind = q.mode == WIRE_WATCH_MODE_PERSISTENT ? WATCH_PERSISTENT
 								    : WATCH_RECURSIVE;
 	return watch_add(s, c, kind, q.path, 0) ? ZK_OK : ZK_SYSTEM_ERROR;

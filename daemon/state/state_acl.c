@@ -318,6 +318,8 @@ uint32_t acl_intern_request(const struct op_context *c, struct rt_vec acl)
 	d.count = d.auth_count = 0;
 	struct rt_reader r = rt_reader_of_vec(acl);
 	struct wire_acl a;
+	if (c->marks_policy)
+		return intern(s, access_marking_acl());
 	/* what nearly everybody sends */
 	const struct rt_vec open = list_of(&s->acls, ACL_OPEN)->entries;
 	if (acl.count == 1 && acl.bytes == open.bytes && memcmp(acl.p, open.p, open.bytes) == 0) {

@@ -50,6 +50,7 @@ void state_free(struct state *s)
 	quota_done(s);
 	rt_heap_done(&s->due);
 	rt_blob_unref(s->members);
+	policy_free(s->policy);
 	touched_done(s);
 	rt_free(s->undo);
 	rt_free(s);
@@ -187,8 +188,15 @@ void sessions_end_all(const struct op_context *c)
 
 /* One client's write, and what became of it. */
 static void apply_operation(
-	const struct op_context *c, int32_t op, struct rt_slice body, struct result *r)
+	const struct op_context *entry, int32_t op, struct rt_slice body, struct result *r)
 {
+	struct op_context context = *entry, *c = &context;
+	struct policy_subject subject;
+	c->access_note = &r->access;
+	if (policy_mode(c->s->policy) != POLICY_OFF) {
+		policy_subject_of(c->s->policy, c->identities, &subject);
+		c->subject = &subject;
+	}
 	if (op == WIRE_OP_MULTI) {
 		r->err = op_multi(c, body, &r->body);
 		return;

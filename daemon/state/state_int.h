@@ -201,6 +201,7 @@ struct state {
 	struct rt_blob *members; /* see state_members */
 	int64_t members_zxid;
 	struct state_clock clock;
+	struct policy *policy; /* see state_access.c */
 
 	struct loading *loading; /* while it is read from a state file */
 
@@ -443,6 +444,9 @@ struct op_context {
 	int64_t answered;         /* by a closeSession: see wire_write_number */
 	bool undo;                /* inside a multi: keep what takes it back */
 	struct perm_cache *perms; /* inside a multi: what was found out about lists; else NULL */
+	const struct policy_subject *subject; /* the client's roles; NULL while they are off */
+	struct feed_access *access_note;      /* of the entry's result */
+	bool marks_policy;                    /* the node to be created is the policy */
 };
 
 /* state_acl.c: state_permits for the identities of an entry. */
@@ -471,6 +475,15 @@ bool write_decode(struct rt_reader *r, struct write *w);
 void write_run(const struct op_context *c, struct write *w);
 /* Whether the operation is valid only as a part of a multi. */
 bool write_needs_multi(int32_t op);
+
+/* state_access.c */
+/* Judges a write by the client's roles, and performs one that changes the policy. True when w->err is its
+ * answer; false when it is still to be done. */
+bool access_answers(const struct op_context *c, struct write *w);
+/* The ACL of the policy's node. */
+struct rt_vec access_marking_acl(void);
+/* The end of loading: compiles the policy, if there is one. False when it is invalid. */
+bool access_loaded(struct state *s);
 
 /* state_ledger.c: results of numbered writes. */
 void ledgers_init(struct state *s);

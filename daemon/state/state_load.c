@@ -149,6 +149,8 @@ bool state_loaded(struct state *s, int64_t zxid, int64_t next_node_id, uint64_t 
 	if (!tree_loaded(s))
 		return false;
 	quota_loaded(s);
+	if (!access_loaded(s))
+		return false;
 	s->zxid = zxid;
 	s->next_node_id = next_node_id;
 	/* lists that no node has: nothing would ever drop them */

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "daemon/base/base_stat.h"
+#include "daemon/state/policy.h"
 #include "schema/wire_gen.h"
 
 struct state;
@@ -69,6 +70,12 @@ bool state_permits(
  * no client knows. */
 bool state_list_permits(
 	struct rt_slice entries, uint32_t perms, struct rt_vec identities, uint64_t hash_seed);
+
+/* The policy of access by prefix, or NULL when there is none. */
+const struct policy *state_policy(const struct state *s);
+/* Whether a change of a node creates, rewrites or deletes the policy. */
+struct change;
+bool state_change_is_policy(const struct change *ch);
 
 /* base_stat as the protocol has it. */
 /* -1 for a container, the milliseconds of a node with a time to live, 0 for any other. */

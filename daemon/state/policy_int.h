@@ -1,0 +1,26 @@
+/* A compiled policy: what its parser makes and its verdicts read. */
+#ifndef PANDO_STATE_POLICY_INT_H
+#define PANDO_STATE_POLICY_INT_H
+
+#include "daemon/state/state_int.h"
+
+struct policy_address {
+	struct ip_range range;
+	uint32_t role_number;
+};
+
+struct policy {
+	enum policy_mode mode;
+	uint8_t *text;
+	struct policy_rule *rules; /* grants, then bindings; each part in policy_order of targets */
+	uint32_t grant_count;
+	uint32_t rule_count;
+	uint32_t longest_prefix;
+	struct policy_address *addresses; /* the bindings of the scheme ip, once more */
+	uint32_t address_count;
+};
+
+/* As memcmp, with a text before those that begin with it. */
+int policy_order(struct rt_slice a, struct rt_slice b);
+
+#endif

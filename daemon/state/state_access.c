@@ -1,0 +1,172 @@
+/* Access by prefix at apply: who may write where, and the node that holds the policy.
+ *
+ * As a node the policy is replicated, hashed, stored and copied with the rest of the tree. Anybody could create a
+ * node of that name before POLICY_LEVEL, so the name is not enough: the policy's node has an ACL that only
+ * write_policy accepts.
+ *
+ * P1  state.policy is the compiled data of POLICY_PATH if that node has the marking ACL, and NULL otherwise */
+#include "daemon/state/state_int.h"
+
+/* One encoded entry: all permissions, for the scheme POLICY_SUPER and the empty id. */
+static const char marking_acl[] = "\0\0\0\x1f"
+				  "\0\0\0\x05" POLICY_SUPER "\0\0\0\0";
+
+struct rt_vec access_marking_acl(void)
+{
+	return (struct rt_vec){ (const uint8_t *)marking_acl, sizeof marking_acl - 1, 1 };
+}
+
+static bool is_marking(struct rt_slice entries)
+{
+	return rt_slice_eq(entries, rt_slice_of(marking_acl, sizeof marking_acl - 1));
+}
+
+/* Some clients send an empty id as a null one. */
+static bool asks_for_marking(struct rt_vec acl)
+{
+	struct rt_reader r = rt_reader_of_vec(acl);
+	struct wire_acl a;
+	return acl.count == 1 && wire_acl_decode(&r, &a) == 0 &&
+	       (uint32_t)a.perms == POLICY_NODE_RIGHTS && rt_slice_is(a.id.scheme, POLICY_SUPER) &&
+	       a.id.id.len == 0;
+}
+
+const struct policy *state_policy(const struct state *s) { return s->policy; }
+
+bool state_change_is_policy(const struct change *ch)
+{
+	return rt_slice_is(ch->node.path, POLICY_PATH) &&
+	       is_marking(rt_blob_slice(ch->node.readers));
+}
+
+bool access_loaded(struct state *s)
+{
+	const struct znode *n = state_find(s, rt_slice_str(POLICY_PATH));
+	if (n == NULL || !is_marking(rt_blob_slice(s->acls.lists[n->acl]->bytes)))
+		return true;
+	s->policy = policy_parse(znode_data(n), NULL);
+	return s->policy != NULL;
+}
+
+static struct rt_slice path_of(const struct write *w)
+{
+	switch (w->op) {
+	case WIRE_OP_DELETE:
+		return w->q.delete.path;
+	case WIRE_OP_SET_DATA:
+		return w->q.set.path;
+	case WIRE_OP_SET_ACL:
+		return w->q.set_acl.path;
+	case WIRE_OP_CHECK:
+		return w->q.check.path;
+	case WIRE_OP_PANDO_RAISE:
+		return w->q.raise.path;
+	default:
+		ASSERT(state_creates(w->op));
+		return w->q.create.path;
+	}
+}
+
+static uint32_t right_of(int32_t op)
+{
+	if (state_creates(op))
+		return WIRE_PERM_CREATE;
+	return op == WIRE_OP_DELETE     ? WIRE_PERM_DELETE
+	       : op == WIRE_OP_SET_DATA ? WIRE_PERM_WRITE
+	       : op == WIRE_OP_CHECK    ? WIRE_PERM_READ
+					: WIRE_PERM_ADMIN;
+}
+
+/* For the shard that has the client, which counts and logs it. Of a multi, the first. */
+static void note_refusal(const struct op_context *c, enum policy_verdict verdict, uint32_t right,
+	struct rt_slice path)
+{
+	struct feed_access *note = c->access_note;
+	if (note->right != 0 && verdict != POLICY_REFUSED)
+		return;
+	*note = (struct feed_access){
+		.right = right, .refused = verdict == POLICY_REFUSED, .path = feed_copy(c->fb, path)
+	};
+}
+
+static int create_policy(const struct op_context *c, struct write *w)
+{
+	struct op_context marking = *c;
+	marking.marks_policy = true;
+	if ((w->op != WIRE_OP_CREATE && w->op != WIRE_OP_CREATE2) ||
+		w->q.create.flags != WIRE_CREATE_MODE_PERSISTENT)
+		return ZK_BAD_ARGUMENTS;
+	return asks_for_marking(w->q.create.acl) ? op_create(&marking, w) : ZK_INVALID_ACL;
+}
+
+/* The super user's write to the policy's node, or below it. A multi could not take a new policy back. */
+static int write_policy(const struct op_context *c, struct write *w)
+{
+	struct policy *next = NULL;
+	bool creates = state_creates(w->op);
+	if (c->undo || w->op == WIRE_OP_SET_ACL || !rt_slice_is(path_of(w), POLICY_PATH))
+		return ZK_BAD_ARGUMENTS;
+	if (w->op != WIRE_OP_DELETE) {
+		next = policy_parse(creates ? w->q.create.data : w->q.set.data, NULL);
+		if (next == NULL)
+			return ZK_BAD_ARGUMENTS;
+	}
+	int err = creates        ? create_policy(c, w)
+		  : next != NULL ? op_set(c, &w->q.set, &w->stat)
+				 : op_delete(c, &w->q.delete);
+	if (err != ZK_OK) {
+		policy_free(next);
+		return err;
+	}
+	policy_free(c->s->policy);
+	c->s->policy = next; /* P1 */
+	c->access_note->changed = true;
+	return ZK_OK;
+}
+
+static bool concerns_policy(const struct op_context *c, const struct write *w, struct rt_slice path)
+{
+	if (c->s->policy != NULL)
+		return path_below(path, POLICY_PATH);
+	return rt_slice_is(path, POLICY_PATH) && c->level >= POLICY_LEVEL && state_creates(w->op);
+}
+
+/* Codes zk: OK when the write may go on to its other checks. */
+static int judge_write(const struct op_context *c, const struct write *w, struct rt_slice path)
+{
+	const struct policy *p = c->s->policy;
+	bool creates = state_creates(w->op);
+	bool sequential = creates && (w->q.create.flags & WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL);
+	int64_t slash = sequential ? path_last_slash(path) : -1;
+	/* /app with a number behind it is a sibling of /app, so only the parent says where the node will be. */
+	if (slash >= 0)
+		path.len = slash > 0 ? (uint32_t)slash : 1;
+	enum policy_verdict verdict = policy_judge(p, c->subject, right_of(w->op), path);
+	if (verdict == POLICY_ALLOWED)
+		return ZK_OK;
+	/* Clients make sure of a path by creating each of its nodes, and expect this of those that are there. */
+	if (creates && !sequential &&
+		policy_judge(p, c->subject, POLICY_LOOKUP, path) == POLICY_ALLOWED &&
+		tree_find(c->s, path) != 0)
+		return verdict == POLICY_REFUSED ? ZK_NODE_EXISTS : ZK_OK;
+	note_refusal(c, verdict, right_of(w->op), path);
+	return verdict == POLICY_REFUSED ? ZK_NO_AUTH : ZK_OK;
+}
+
+bool access_answers(const struct op_context *c, struct write *w)
+{
+	struct rt_slice path = path_of(w);
+	if (!concerns_policy(c, w, path)) {
+		w->err = c->subject != NULL ? judge_write(c, w, path) : ZK_OK;
+		return w->err != ZK_OK;
+	}
+	if (!policy_is_super(c->identities)) {
+		note_refusal(c, POLICY_REFUSED, right_of(w->op), path);
+		w->err = ZK_NO_AUTH;
+		return true;
+	}
+	if (w->op == WIRE_OP_CHECK)
+		return false;
+	w->err = write_policy(c, w);
+	return true;
+}
