@@ -10,6 +10,7 @@ pando_sources = files(
   'pando/cmd_multi.c', 'pando/cmd_node.c', 'pando/cmd_quota.c', 'pando/cmd_server.c', 'pando/cmd_settings.c',
   'pando/cmd_sim.c', 'pando/cmd_together.c', 'pando/cmd_watch.c', 'pando/complete.c', 'pando/four.c', 'pando/health.c',
   'pando/mismatch.c',
+  'pando/follow.c', 'pando/losses.c', 'pando/mirror.c', 'pando/path_set.c',
   'pando/job_signals.c',
   'pando/lines.c', 'pando/main.c', 'pando/node.c', 'pando/numbers.c', 'pando/out.c', 'pando/put.c', 'pando/run.c',
   'pando/shell.c', 'pando/text.c', 'pando/threaded.c', 'pando/top.c', 'pando/transfer.c', 'pando/tree.c',

@@ -50,5 +50,8 @@ test('million', debian_python, args: [files('test_million.py')], env: tool_env, 
 test('tool-zookeeper', debian_python, args: [files('../proc/test_tool.py'), '--zookeeper'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 600)
 
+test('copy-zookeeper', debian_python, args: [files('../proc/test_copy.py'), '--zookeeper'],
+  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop'], timeout: 600)
+
 test('curator-moving', debian_python, args: [files('test_moving.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop'], timeout: 600)

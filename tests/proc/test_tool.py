@@ -26,6 +26,7 @@ from proxy import Proxy  # noqa: E402
 PATIENCE = 300
 TOOL = os.environ.get("PANDO_TOOL", os.path.join(pandotest.ROOT, "build", "tools", "pando"))
 INTERRUPTED, NO_SERVER, DEGRADED = 130, 8, 11
+AHEAD = {"initialZxid": 1 << 40}  # for a destination, so that a copy into it lowers no fencing token
 
 
 def environment(server, **more):
@@ -295,25 +296,25 @@ def numbers_go_on(t, server):
         c.must("create", "/queue/n-0000001498/inner", b"x")
     whole, plain = tool.must("dump", "/queue").encode(), tool.must("dump", "-p", "/queue").encode()
     tool.must("load", "--as", "/whole", data=whole)
-    t.eq(tool.must("create", "-s", "/whole/n-"), "/whole/n-0000001499\n", "with the Stat")
+    t.eq(tool.must("create", "-s", "/whole/n-"), "/whole/n-0000001501\n", "with the Stat")
     tool.must("load", "--as", "/plain", data=plain)
     t.eq(tool.must("create", "-s", "/plain/n-"), "/plain/n-0000001499\n", "without")
-    with pandotest.Pandod() as new:
+    with pandotest.Pandod(AHEAD) as new:
         there = Tool(t, new)
         there.must("import", server.hosts, "/queue")
-        t.eq(there.must("create", "-s", "/queue/n-"), "/queue/n-0000001499\n", "import")
+        t.eq(there.must("create", "-s", "/queue/n-"), "/queue/n-0000001501\n", "import")
 
 
 def imports(t, server):
     """A tree is taken over from servers that go on, caught up with, and compared."""
-    with pandotest.Pandod() as new:
+    with pandotest.Pandod(AHEAD) as new:
         old, here = Tool(t, server), Tool(t, new)
         for path, data in (("/old", "1"), ("/old/a", "2"), ("/old/b", "3"), ("/old/b/c", "4")):
             old.must("create", path, data)
         old.must("create", "-e", "/old/gone", "--", "true")
         old.must("quota", "set", "-n", "100", "/old")
         out = here.must("import", server.hosts)
-        t.ok("identical to the source" in out, "compared: %s" % out)
+        t.ok("match the source" in out, "compared: %s" % out)
         t.eq(here.must("dump", "-p"), old.must("dump", "-p"), "all of it, quotas too")
         for again in "--resume", "--replace":
             t.ok(here.must("import", again, server.hosts).startswith("0 nodes created"), "a quota counts anew")

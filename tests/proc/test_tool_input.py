@@ -13,7 +13,7 @@ sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib"), HERE]
 
 import pandotest  # noqa: E402
 from test_shell import Terminal  # noqa: E402
-from test_tool import PATIENCE, TOOL, Tool, Words, environment  # noqa: E402
+from test_tool import AHEAD, PATIENCE, TOOL, Tool, Words, environment  # noqa: E402
 
 NO_RANDOM = os.environ.get("PANDO_NO_RANDOM", os.path.join(pandotest.ROOT, "build", "tests", "proc", "no_random"))
 BOM = "\ufeff"
@@ -59,7 +59,7 @@ def load_drops_nothing(t, server):
 
 
 def the_root_is_copied(t, _):
-    with t.server() as source, t.server() as target, t.server() as restored:
+    with t.server() as source, t.server(AHEAD) as target, t.server(AHEAD) as restored:
         old, new = Tool(t, source), Tool(t, target)
         old.must("create", "-p", "/app/x", "1")
         old.must("set", "/", "root data")
@@ -67,7 +67,7 @@ def the_root_is_copied(t, _):
             old.must("acl", "set", path, "world:anyone:r")
         dump = old.must("dump", "-p")
         out = new.fails(1, "/: differs from the source in its data and ACL", "import", source.hosts)
-        t.ok(b"identical" not in out, "it is not called the same: %r" % out)
+        t.ok(b"verified" not in out, "it is not called the same: %r" % out)
         t.eq((new.must("get", "/app/x"), new.must("acl", "get", "/")), ("1", "world:anyone:cdrwa\n"), "the rest")
         new.must("create", "/extra")
         for _ in range(2):
@@ -81,7 +81,7 @@ def the_root_is_copied(t, _):
 
 def nodes_above_the_copy(t, server):
     tool = Tool(t, server)
-    with t.server() as target:
+    with t.server(AHEAD) as target:
         new = Tool(t, target)
         tool.must("create", "-p", "/open/shut/leaf", "data")
         tool.must("acl", "set", "/open/shut", "world:anyone:r")
@@ -93,7 +93,7 @@ def nodes_above_the_copy(t, server):
 
         chroot = ["-s", target.hosts + "/chroot"]
         out = new.fails(3, "/: does not exist", *chroot, "import", "--replace", server.hosts + "/open/shut/leaf")
-        t.ok(b"identical" not in out, "a missing chroot is not called the same: %r" % out)
+        t.ok(b"verified" not in out, "a missing chroot is not called the same: %r" % out)
         new.must("create", "/chroot")
         new.fails(3, "/zookeeper: does not exist", *chroot, "load", data=b'{"path":"/zookeeper","data":"mine"}')
         new.must(*chroot, "load", data=b'{"path":"/"}\n{"path":"/zookeeper"}\n{"path":"/zookeeper/quota"}\n')

@@ -70,7 +70,6 @@ int app_parse(struct call *c, char *const *words, int n)
 	return r;
 }
 
-static void close_lanes(struct link *l);
 
 int app_run(struct app *a, struct call *c, char *const *words, int n)
 {
@@ -93,7 +92,7 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 						c->global[CMD_GLOBAL_LINEARIZABLE] != NULL);
 			if (r == OK)
 				r = c->cmd->run(a, c);
-			close_lanes(&a->main); /* the shell goes on without them */
+			app_close_lanes(&a->main); /* the shell goes on without them */
 			app_close(&a->other);
 		}
 	}
@@ -448,7 +447,7 @@ struct pando *app_lane(struct link *l)
 	}
 }
 
-static void close_lanes(struct link *l)
+void app_close_lanes(struct link *l)
 {
 	for (int i = 0; l->lanes != NULL && i < LINK_LANES; i++)
 		pando_close(l->lanes[i].client);
@@ -458,7 +457,7 @@ static void close_lanes(struct link *l)
 
 void app_close(struct link *l)
 {
-	close_lanes(l);
+	app_close_lanes(l);
 	pando_close(l->client);
 	rt_free(l->servers);
 	*l = (struct link){ 0 };

@@ -86,6 +86,8 @@ int app_open(struct app *a, struct link *l, const char *servers);
  * which takes one request at a time from a connection, one of several. None of them shows an older tree than the
  * link's own did when they were made. They are there until the command ends. */
 struct pando *app_lane(struct link *l);
+/* Ends them sooner; app_lane then makes new ones. */
+void app_close_lanes(struct link *l);
 /* Ends the session in order. Fine without one. */
 void app_close(struct link *l);
 /* A client for these servers, not started yet; NULL when there is none. OK, or a status after a message. */

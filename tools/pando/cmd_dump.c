@@ -78,7 +78,8 @@ struct source {
 	uint8_t *decoded; /* its base64 */
 	char *path;       /* its path under a new name */
 	struct pando_acl *acl;
-	uint64_t left_out; /* ephemerals */
+	struct losses losses;
+	bool modes_seen;   /* a container or a TTL: the dump is not from ZooKeeper */
 	json_t *ignored;   /* the unknown keys that have been reported */
 };
 
@@ -155,6 +156,30 @@ static const char *take_path(struct source *s)
 	return *s->path != 0 ? s->path : "/";
 }
 
+static int64_t stat_field(const struct source *s, const char *key)
+{
+	return json_integer_value(json_object_get(json_object_get(s->json, "stat"), key));
+}
+
+static void take_counters(struct source *s, struct item *ret)
+{
+	struct pando_stat stat = { .mzxid = stat_field(s, "mzxid"),
+		.pzxid = stat_field(s, "pzxid"),
+		.version = (int32_t)stat_field(s, "version"),
+		.cversion = (int32_t)stat_field(s, "cversion"),
+		.aversion = (int32_t)stat_field(s, "aversion"),
+		.num_children = (int32_t)stat_field(s, "numChildren"),
+		.container = json_is_true(json_object_get(s->json, "container")),
+		.ttl_ms = dump_ttl(s->json) };
+	item_set_stat(ret, &stat);
+	if (json_is_object(json_object_get(s->json, "stat")))
+		losses_see_stat(&s->losses, &stat);
+	else
+		ret->children_created = -1;
+	s->modes_seen = s->modes_seen || stat.container || stat.ttl_ms > 0;
+	s->losses.modes_hidden = s->losses.had_stats && !s->modes_seen;
+}
+
 static void warn_of_unknown_keys(struct app *a, struct source *s)
 {
 	enum { WARNINGS_MAX = 20 };
@@ -199,15 +224,7 @@ static bool next_item(struct app *a, struct source *s, struct item *ret, int *re
 		const json_t *stat = json_object_get(s->json, "stat");
 		const char *owner = json_string_value(json_object_get(stat, "ephemeralOwner"));
 		ret->path = take_path(s);
-		ret->container = json_is_true(json_object_get(s->json, "container"));
-		ret->ttl_ms = dump_ttl(s->json);
-		ret->children_created =
-			!json_is_object(stat)
-				? -1
-				: numbers_created((int32_t)json_integer_value(
-							  json_object_get(stat, "cversion")),
-					  (int32_t)json_integer_value(
-						  json_object_get(stat, "numChildren")));
+		take_counters(s, ret);
 		const char *problem = NULL;
 		if (ret->path == NULL)
 			problem = "with --as, every path must be below the first line's";
@@ -220,7 +237,9 @@ static bool next_item(struct app *a, struct source *s, struct item *ret, int *re
 			return false;
 		}
 		if (owner != NULL && strtoull(owner, NULL, 16) != 0)
-			s->left_out++;
+			losses_add(&s->losses, LOSS_EPHEMERAL, ret->path);
+		else if (strcmp(ret->path, TREE_ROLES) == 0)
+			losses_add(&s->losses, LOSS_ROLES, ret->path);
 		else if (!tree_is_own(ret->path))
 			return true;
 	}
@@ -233,7 +252,7 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 	int r = OK;
 	bool first = true, differ;
 	struct builtins builtins = { 0 };
-	transfer_init(&t, a, &a->main, policy_of(c), "load");
+	transfer_init(&t, a, &a->main, policy_of(c), "load", &s->losses);
 	while (r == OK && next_item(a, s, &one, &r)) {
 		if (first)
 			r = node_parents(a, &a->main, one.path);
@@ -246,8 +265,7 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 	if (r == OK)
 		r = builtins_apply(a, &builtins, policy_of(c) == REPLACE, &differ);
 	builtins_done(&builtins);
-	if (r == OK && s->left_out > 0 && !a->out.json)
-		out_fmt(&a->out, "%llu ephemeral nodes skipped\n", (unsigned long long)s->left_out);
+	losses_done(&s->losses);
 	forget_line(s);
 	return r;
 }

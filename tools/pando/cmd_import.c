@@ -5,16 +5,29 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/builtin.h"
+#include "tools/pando/follow.h"
 #include "tools/pando/groups.h"
 #include "tools/pando/node.h"
 #include "tools/pando/transfer.h"
 #include "tools/pando/tree.h"
 #include "tools/pando/walk.h"
 
+enum { OPT_RESCAN = OPT_LONG };
+
 /* What two trees are compared by: every node's path, data and ACL, in any order. */
 struct sum {
 	uint64_t nodes, hash;
+	uint64_t
+		stamps; /* of the source alone: a hash of what changes with every write to those nodes */
 };
+
+static uint64_t stamp_of(const struct walk_node *n)
+{
+	if (tree_is_stats(n->path))
+		return 0;
+	int64_t fields[] = { n->stat->czxid, n->stat->mzxid, n->stat->aversion };
+	return rt_hash(fields, sizeof fields, rt_hash(n->path, n->path_len, 1));
+}
 
 static void sum_add(struct sum *s, const struct walk_node *n)
 {
@@ -27,6 +40,7 @@ static void sum_add(struct sum *s, const struct walk_node *n)
 	}
 	s->nodes++;
 	s->hash += h;
+	s->stamps += stamp_of(n);
 }
 
 static bool is_copied(const struct walk_node *n)
@@ -40,29 +54,26 @@ static int copy(struct app *a, const struct call *c, const char *path, struct bu
 	struct transfer t;
 	const struct walk_node *n;
 	uint64_t total;
-	int r = tree_count(a, &a->other, path, &total);
+	struct losses losses = { .modes_hidden = !link_is_pandod(&a->other) };
+	int r = tree_zxid(a, &a->other, &losses.source_zxid);
+	if (r == OK)
+		r = tree_count(a, &a->other, path, &total);
 	if (r == OK)
 		r = node_parents(a, &a->main, path);
 	if (r != OK)
 		return r;
 	struct walk *w = walk_new(a, &a->other, path, WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
-	transfer_init(&t, a, &a->main, policy_of(c), "import");
+	transfer_init(&t, a, &a->main, policy_of(c), "import", &losses);
 	t.progress.total = total;
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
+		if (n->stat->ephemeral_owner != 0)
+			losses_add(&losses, LOSS_EPHEMERAL, n->path);
+		else if (strcmp(n->path, TREE_ROLES) == 0)
+			losses_add(&losses, LOSS_ROLES, n->path);
 		if (n->stat->ephemeral_owner != 0 || tree_is_own(n->path))
 			continue;
-		struct item one = { .path = n->path,
-			.data = n->data,
-			.data_len = n->data_len,
-			.acl = n->acl,
-			.container = n->stat->container,
-			.ttl_ms = n->stat->ttl_ms,
-			.children_created =
-				numbers_created(n->stat->cversion, n->stat->num_children) };
-		if (tree_is_stats(n->path)) {
-			one.data = TREE_NO_STATS;
-			one.data_len = strlen(TREE_NO_STATS);
-		}
+		struct item one = item_of_node(n);
+		losses_see_stat(&losses, n->stat);
 		r = tree_readable(a, n);
 		if (r == OK)
 			r = transfer_put(&t, &one);
@@ -74,6 +85,7 @@ static int copy(struct app *a, const struct call *c, const char *path, struct bu
 			builtins_keep(builtins, &one);
 	}
 	r = transfer_end(&t, r);
+	losses_done(&losses);
 	walk_free(w);
 	return r;
 }
@@ -132,6 +144,27 @@ static int verify(struct app *a, const char *path, const struct sum *want)
 	return OK;
 }
 
+/* A copy that matches what was read is still not the source, if that has been written to since. */
+static int verify_source(struct app *a, const char *path, const struct sum *read)
+{
+	const struct walk_node *n;
+	uint64_t stamps = 0;
+	int64_t zxid;
+	int r = tree_zxid(a, &a->other, &zxid);
+	if (r != OK)
+		return r;
+	struct walk *w = walk_new(a, &a->other, path, 0, WALK_ALL_DEPTHS);
+	walk_may_miss(w);
+	while ((r = walk_next(w, &n)) == OK && n != NULL)
+		stamps += is_copied(n) ? stamp_of(n) : 0;
+	walk_free(w);
+	if (r == OK && stamps != read->stamps)
+		return app_fail(a, FAILED,
+			"the trees differ: the source was written to during the copy. Stop the writers and "
+			"import again with --replace --delete, or keep up with them with --follow");
+	return r;
+}
+
 /* Sets *ret to the reply with a node's ACL, for ask_free. Its result says whether the ACL could be read. */
 static int read_acl(struct app *a, struct link *l, const char *path, struct ask **ret)
 {
@@ -174,13 +207,19 @@ static int import(struct app *a, const struct call *c)
 	struct sum sum = { 0 };
 	struct builtins builtins = { 0 };
 	bool differ = false;
+	if (!call_has(c, 'f') && (call_has(c, 'i') || call_has(c, OPT_RESCAN)))
+		return app_fail(a, USAGE, "--interval and --rescan need --follow");
 	int r = app_open(a, &a->other, c->args[0]);
+	if (r == OK && call_has(c, 'f'))
+		return follow(a, path, call_value(c, 'i'), call_value(c, OPT_RESCAN));
 	if (r == OK)
 		r = copy(a, c, path, &builtins, &sum);
 	if (r == OK && call_has(c, 'd'))
 		r = delete_extra(a, path);
 	if (r == OK)
 		r = verify(a, path, &sum);
+	if (r == OK)
+		r = verify_source(a, path, &sum);
 	if (r == OK)
 		r = warn_of_open_parents(a, path);
 	if (r == OK)
@@ -190,7 +229,7 @@ static int import(struct app *a, const struct call *c)
 			"the trees differ in the nodes named above; "
 			"everything else was copied. Import again with --replace");
 	if (r == OK && !a->out.json)
-		out_fmt(&a->out, "%llu nodes verified: identical to the source\n",
+		out_fmt(&a->out, "%llu nodes verified: paths, data and ACLs match the source\n",
 			(unsigned long long)sum.nodes);
 	builtins_done(&builtins);
 	return r;
@@ -199,6 +238,9 @@ static int import(struct app *a, const struct call *c)
 static const struct opt import_opts[] = {
 	{ 'd', "delete", NULL, "delete nodes that the source does not have" },
 	TRANSFER_POLICY_OPTS,
+	{ 'f', "follow", NULL, "keep copying changes until stopped; implies --replace --delete" },
+	{ 'i', "interval", "TIME", "with --follow: report the lag this often (5s)" },
+	{ OPT_RESCAN, "rescan", "TIME", "with --follow: compare both trees this often" },
 	{ 0 },
 };
 

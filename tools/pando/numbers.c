@@ -6,6 +6,8 @@
 
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/put.h"
+#include "tools/pando/tree.h"
 
 enum {
 	DIGITS = 10,
@@ -27,6 +29,8 @@ struct frame {
 struct low {
 	char *path;
 	int64_t next;
+	int64_t after_highest; /* the least that keeps its present children in order */
+	bool unraised;         /* the server could not do it in one request */
 };
 
 struct numbers {
@@ -58,7 +62,15 @@ void numbers_free(struct numbers *n)
 
 int64_t numbers_created(int32_t cversion, int32_t num_children)
 {
-	return ((int64_t)cversion + num_children) / 2; /* cversion counts those deleted, too */
+	/* cversion counts those deleted, too, and wraps after 2^30 of them */
+	return ((uint32_t)cversion + (uint32_t)num_children) / 2;
+}
+
+bool numbers_lag(const struct pando_stat *copy, int64_t next)
+{
+	/* A container that has had children and has none is deleted, with its counter. */
+	return numbers_created(copy->cversion, copy->num_children) < next &&
+	       !(copy->container && copy->num_children == 0);
 }
 
 /* The number at the end of a name, or -1. */
@@ -75,7 +87,8 @@ static int64_t number_of(const char *name)
 static void leave(struct numbers *n)
 {
 	const struct frame *f = &n->frames[--n->depth];
-	if (f->highest < f->count)
+	int64_t next = f->created >= 0 ? f->created : f->highest + 1;
+	if (next <= f->count)
 		return;
 	if (n->low_count == n->low_room) {
 		n->low_room = n->low_room * 2 + 16;
@@ -85,7 +98,7 @@ static void leave(struct numbers *n)
 	char *path = rt_alloc(len + 1);
 	memcpy(path, n->last.p, len);
 	path[len] = 0;
-	n->low[n->low_count++] = (struct low){ path, f->highest + 1 };
+	n->low[n->low_count++] = (struct low){ path, next, f->highest + 1, false };
 }
 
 static bool is_above(const struct numbers *n, const struct frame *f, const char *path, size_t len)
@@ -98,7 +111,7 @@ void numbers_see(struct numbers *n, const char *path, int64_t created)
 	size_t len = strcmp(path, "/") == 0 ? 0 : strlen(path);
 	while (n->depth > 0 && !is_above(n, &n->frames[n->depth - 1], path, len))
 		leave(n);
-	if (n->depth > 0) {
+	if (n->depth > 0 && !tree_is_there(path)) {
 		struct frame *up = &n->frames[n->depth - 1];
 		int64_t number = number_of(path + up->len + 1);
 		up->count++;
@@ -141,48 +154,97 @@ static int make_and_delete(
 }
 
 /* How many children must still be created under it. OK, or a status after a message. */
-static int missing(struct app *a, struct link *l, const struct low *low, int64_t *ret)
+static int missing(struct app *a, struct link *l, const char *path, int64_t next, int64_t *ret)
 {
 	struct ask *k = ask_new();
-	int r = ask_wait(
-		a, k, pando_exists_async(l->client, low->path, NULL, 0, ask_done, k), low->path);
+	int r = ask_wait(a, k, pando_exists_async(l->client, path, NULL, 0, ask_done, k), path);
 	if (r == OK)
-		*ret = low->next -
+		*ret = next -
 		       numbers_created(k->reply->stat->cversion, k->reply->stat->num_children);
 	ask_free(k);
 	return r;
 }
 
-static int raise_one(struct app *a, struct link *l, const struct low *low)
+/* Raises a counter with ordinary requests; sets *ret_reached. OK, or a status after a message. */
+static int raise_by_children(
+	struct app *a, struct link *l, const char *path, int64_t next, bool *ret_reached)
 {
 	enum { TRIES = 5 }; /* the connection may break at each */
-	int64_t lacks, at_once = PAIRS_BYTES / (2 * ((int64_t)strlen(low->path) + 100)) + 1;
+	int64_t lacks = 0, at_once = PAIRS_BYTES / (2 * ((int64_t)strlen(path) + 100)) + 1;
 	at_once = at_once < PAIRS ? at_once : PAIRS;
-	int result = PANDO_OK, r = missing(a, l, low, &lacks);
-	for (int i = 0; i < TRIES && r == OK && lacks > 0; i++) {
-		result = lacks > RAISE_MAX ? PANDO_TOO_LARGE : PANDO_OK;
+	int r = missing(a, l, path, next, &lacks);
+	for (int i = 0; i < TRIES && r == OK && lacks > 0 && lacks <= RAISE_MAX; i++) {
+		int result = PANDO_OK;
 		for (int64_t n; r == OK && result == PANDO_OK && lacks > 0; lacks -= n) {
 			n = lacks < at_once ? lacks : at_once;
-			r = make_and_delete(a, l, low->path, n, &result);
+			r = make_and_delete(a, l, path, n, &result);
 		}
 		if (r == OK)
-			r = missing(a, l, low, &lacks);
+			r = missing(a, l, path, next, &lacks);
 	}
-	if (r == OK && lacks > 0)
-		app_warn(a,
-			"%s: could not advance the sequence counter to %lld, "
-			"so new sequential nodes will sort before existing ones: %s",
-			low->path, (long long)low->next,
-			result == PANDO_TOO_LARGE ? "it would take too long" : pando_text(result));
+	*ret_reached = lacks <= 0;
 	return r;
 }
 
-int numbers_raise(struct numbers *n, struct app *a, struct link *l)
+static int raise_slowly(struct app *a, struct link *l, const struct low *low, struct losses *losses)
 {
-	int r = OK;
+	bool reached;
+	int r = raise_by_children(a, l, low->path, low->next, &reached);
+	if (r != OK || reached)
+		return r;
+	losses_add(losses, LOSS_SEQUENCE, low->path);
+	r = raise_by_children(a, l, low->path, low->after_highest, &reached);
+	if (r == OK && !reached)
+		app_warn(a,
+			"%s: could not advance the sequence counter to %lld, so new sequential nodes "
+			"will sort before existing ones; its ACL forbids it, or it would take too long",
+			low->path, (long long)low->after_highest);
+	return r;
+}
+
+/* A parent's requests: first its Stat, then a raise if it needs one. */
+struct raising {
+	size_t index;
+	bool sent;
+};
+
+static int judge_raise(struct put_one *o, const struct pando_reply *reply)
+{
+	struct raising *raising = o->own;
+	struct low *low = &((struct numbers *)o->put->own)->low[raising->index];
+	if (reply->result == PANDO_NO_NODE) /* a container or TTL node that has ended */
+		return PANDO_OK;
+	if (reply->result != PANDO_OK || raising->sent) {
+		low->unraised = reply->result != PANDO_OK;
+		return PANDO_OK;
+	}
+	if (!numbers_lag(reply->stat, low->next))
+		return PANDO_OK;
+	raising->sent = true;
+	if (link_is_pandod(o->put->link) && low->next <= INT32_MAX &&
+		put_raise(o, 0, 0, (int)low->next) == PANDO_OK)
+		return PUT_AGAIN;
+	low->unraised = true;
+	return PANDO_OK;
+}
+
+int numbers_raise(struct numbers *n, struct app *a, struct link *l, struct losses *losses)
+{
 	while (n->depth > 0)
 		leave(n);
+	struct put *p = put_new(a, l);
+	struct put_one *o;
+	p->judge = judge_raise;
+	p->own = n;
+	for (size_t i = 0; i < n->low_count && (o = put_begin(p, n->low[i].path, 0)) != NULL; i++) {
+		struct raising *raising = o->own = rt_calloc(1, sizeof *raising);
+		raising->index = i;
+		put_sent(o, pando_exists_async(l->client, o->path, NULL, 0, put_done, o));
+	}
+	int r = put_end(p);
+	put_free(p);
 	for (size_t i = 0; i < n->low_count && r == OK; i++)
-		r = raise_one(a, l, &n->low[i]);
+		if (n->low[i].unraised)
+			r = raise_slowly(a, l, &n->low[i], losses);
 	return r;
 }

@@ -74,6 +74,16 @@ void put_done(struct pando *c, const struct pando_reply *reply, void *arg)
 	one_free(o);
 }
 
+int put_raise(struct put_one *o, int version, int aversion, int sequence)
+{
+	struct pando *client = o->put->link->client;
+	struct pando_multi *m = pando_multi_new(client);
+	pando_multi_raise(m, o->path, version, aversion, sequence);
+	int accepted = pando_multi_run_async(client, m, 0, put_done, o);
+	pando_multi_free(m);
+	return accepted;
+}
+
 int put_end(struct put *p) { return wait_until(p, 0, 0); }
 
 void put_free(struct put *p)

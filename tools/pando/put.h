@@ -43,6 +43,8 @@ struct put *put_new(struct app *a, struct link *l);
 struct put_one *put_begin(struct put *p, const char *path, size_t bytes);
 void put_sent(struct put_one *o, int accepted);
 void put_done(struct pando *c, const struct pando_reply *reply, void *o);
+/* Sends pando_multi_raise for its path, with put_done. Returns whether that was accepted, as libpando does. */
+int put_raise(struct put_one *o, int version, int aversion, int sequence);
 /* Waits for all answers. OK, or a status after a message. */
 int put_end(struct put *p);
 /* Also while answers are missing. */

@@ -57,7 +57,7 @@ void progress_end(struct progress *p)
 
 /* ---- One node ---- */
 
-enum stage { CREATE, COMPARE_DATA, COMPARE_ACL, SET_DATA, SET_ACL };
+enum stage { CREATE, COMPARE_DATA, COMPARE_ACL, SET_DATA, SET_ACL, RAISE };
 
 /* What must outlive the call: an item, and where its requests are. In one block. */
 struct sent {
@@ -106,6 +106,35 @@ static struct sent *keep(const struct item *i)
 
 struct item *item_copy(const struct item *item) { return &keep(item)->item; }
 
+void item_set_stat(struct item *item, const struct pando_stat *stat)
+{
+	item->container = stat->container;
+	item->ttl_ms = stat->ttl_ms;
+	item->children_created = numbers_created(stat->cversion, stat->num_children);
+	item->version = stat->version;
+	item->aversion = stat->aversion;
+}
+
+struct item item_of_node(const struct walk_node *n)
+{
+	struct item item = {
+		.path = n->path, .data = n->data, .data_len = n->data_len, .acl = n->acl
+	};
+	item_set_stat(&item, n->stat);
+	if (tree_is_stats(n->path)) {
+		item.data = TREE_NO_STATS;
+		item.data_len = strlen(TREE_NO_STATS);
+	}
+	return item;
+}
+
+bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool both_reveal)
+{
+	return stat->ephemeral_owner == 0 &&
+	       (!both_reveal ||
+		       (item->container == stat->container && item->ttl_ms == stat->ttl_ms));
+}
+
 static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 {
 	struct pando *c = o->put->link->client;
@@ -129,6 +158,8 @@ static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 			c, o->path, i->data, i->data_len, PANDO_ANY_VERSION, 0, put_done, o);
 	case SET_ACL:
 		return pando_set_acl_async(c, o->path, i->acl, PANDO_ANY_VERSION, 0, put_done, o);
+	case RAISE:
+		return put_raise(o, i->version, i->aversion, 0);
 	}
 	UNREACHABLE("stage");
 }
@@ -140,10 +171,10 @@ static int next(struct put_one *o, struct sent *s, enum stage stage)
 	return accepted == PANDO_OK ? PUT_AGAIN : accepted;
 }
 
-static bool same_data(const struct item *i, const struct pando_reply *r)
+bool item_has_data(const struct item *item, const void *data, size_t len)
 {
-	return (i->data == NULL) == (r->data == NULL) && i->data_len == r->data_len &&
-	       (i->data_len == 0 || memcmp(i->data, r->data, i->data_len) == 0);
+	return (item->data == NULL) == (data == NULL) && item->data_len == len &&
+	       (len == 0 || memcmp(item->data, data, len) == 0);
 }
 
 bool item_has_acl(const struct item *item, const struct pando_acl *acl)
@@ -158,8 +189,37 @@ bool item_has_acl(const struct item *item, const struct pando_acl *acl)
 	return a->scheme == b->scheme; /* both at their ends */
 }
 
+/* The copy has the item's data and ACL, and this Stat. Its versions come last, since the writes before raise them. */
+static int keep_versions(
+	struct put_one *o, struct sent *s, struct transfer *t, const struct pando_stat *stat)
+{
+	const struct item *i = &s->item;
+	if (i->children_created < 0 || tree_is_stats(o->path) ||
+		(stat->version == i->version && stat->aversion == i->aversion))
+		return PANDO_OK;
+	if (s->stage != RAISE && t->can_raise &&
+		(stat->version < i->version || stat->aversion < i->aversion))
+		return next(o, s, RAISE);
+	losses_add(t->losses, LOSS_VERSION, o->path);
+	return PANDO_OK;
+}
+
+static int raised(
+	struct put_one *o, struct sent *s, struct transfer *t, const struct pando_reply *r)
+{
+	if (r->result == PANDO_OK)
+		return keep_versions(o, s, t, r->parts[0].stat);
+	if (r->result == PANDO_MARSHALLING_ERROR)
+		t->can_raise = false;
+	else if (r->result != PANDO_NO_AUTH && r->result != PANDO_NO_NODE)
+		return r->result;
+	losses_add(t->losses, LOSS_VERSION, o->path);
+	return PANDO_OK;
+}
+
 /* Both were looked at: is there anything to do about it? */
-static int compared(struct put_one *o, struct sent *s, struct transfer *t)
+static int compared(
+	struct put_one *o, struct sent *s, struct transfer *t, const struct pando_stat *stat)
 {
 	if (!s->other_data && !s->other_acl) {
 		if (s->maybe)
@@ -168,7 +228,7 @@ static int compared(struct put_one *o, struct sent *s, struct transfer *t)
 			t->replaced++;
 		else
 			t->same++;
-		return PANDO_OK;
+		return keep_versions(o, s, t, stat);
 	}
 	if (t->policy != REPLACE) {
 		o->put->status = app_fail(t->app, NODE_EXISTS,
@@ -185,6 +245,22 @@ static int compared(struct put_one *o, struct sent *s, struct transfer *t)
 	return next(o, s, stage);
 }
 
+/* A reply to one of the requests for a node that exists. */
+static int examined(
+	struct put_one *o, struct sent *s, struct transfer *t, const struct pando_reply *r)
+{
+	if (s->stage == COMPARE_DATA) {
+		bool both_reveal = link_is_pandod(o->put->link) && !t->losses->modes_hidden;
+		if (!item_has_mode(&s->item, r->stat, both_reveal))
+			losses_add(t->losses, LOSS_MODE, o->path);
+		s->other_data = !item_has_data(&s->item, r->data, r->data_len);
+		return next(o, s, COMPARE_ACL);
+	}
+	if (s->stage == COMPARE_ACL)
+		s->other_acl = !item_has_acl(&s->item, r->acl);
+	return compared(o, s, t, r->stat);
+}
+
 static int judge(struct put_one *o, const struct pando_reply *r)
 {
 	struct sent *s = o->own;
@@ -197,8 +273,14 @@ static int judge(struct put_one *o, const struct pando_reply *r)
 		s->maybe = s->maybe || s->stage == CREATE;
 		return next(o, s, s->stage);
 	}
+	if (s->stage == RAISE)
+		return raised(o, s, t, r);
 	if (s->stage == CREATE && r->result == PANDO_OK) {
 		t->created++;
+		return keep_versions(o, s, t, &(struct pando_stat){ 0 });
+	}
+	if (r->result == PANDO_NO_NODE && t->conflict != NULL && !s->forbidden) {
+		t->conflict(t->conflict_arg, o->path);
 		return PANDO_OK;
 	}
 	if (s->stage == CREATE && r->result == PANDO_NODE_EXISTS && t->policy != KEEP_NOTHING &&
@@ -222,21 +304,7 @@ static int judge(struct put_one *o, const struct pando_reply *r)
 	if ((s->stage == CREATE && r->result == PANDO_NO_AUTH) ||
 		(s->forbidden && r->result == PANDO_NO_NODE))
 		o->put->status = app_refused_place(t->app, PANDO_NO_AUTH, o->path);
-	if (r->result != PANDO_OK)
-		return r->result;
-	switch (s->stage) {
-	case COMPARE_DATA:
-		s->other_data = !same_data(&s->item, r);
-		return next(o, s, COMPARE_ACL);
-	case COMPARE_ACL:
-		s->other_acl = !item_has_acl(&s->item, r->acl);
-		break;
-	case CREATE:
-	case SET_DATA:
-	case SET_ACL:
-		break;
-	}
-	return compared(o, s, t);
+	return r->result != PANDO_OK ? r->result : examined(o, s, t, r);
 }
 
 /* ---- All of them ---- */
@@ -246,10 +314,14 @@ enum policy policy_of(const struct call *c)
 	return call_has(c, 'R') ? REPLACE : call_has(c, 'r') ? KEEP_SAME : KEEP_NOTHING;
 }
 
-void transfer_init(
-	struct transfer *t, struct app *a, struct link *to, enum policy policy, const char *what)
+void transfer_init(struct transfer *t, struct app *a, struct link *to, enum policy policy,
+	const char *what, struct losses *losses)
 {
-	*t = (struct transfer){ .app = a, .policy = policy, .put = put_new(a, to) };
+	*t = (struct transfer){ .app = a,
+		.policy = policy,
+		.put = put_new(a, to),
+		.losses = losses,
+		.can_raise = link_is_pandod(to) };
 	t->numbers = numbers_new();
 	t->put->judge = judge;
 	t->put->own = t;
@@ -268,8 +340,9 @@ int transfer_put(struct transfer *t, const struct item *one)
 		return t->put->status;
 	numbers_see(t->numbers, one->path, one->children_created);
 	struct sent *s = o->own = keep(one);
-	put_sent(o, send_stage(o, s, CREATE));
-	progress_show(&t->progress, t->put->done);
+	put_sent(o, send_stage(o, s, one->exists ? COMPARE_DATA : CREATE));
+	if (t->conflict == NULL)
+		progress_show(&t->progress, t->put->done);
 	return t->put->status;
 }
 
@@ -285,6 +358,7 @@ static void tell_sum(const struct transfer *t)
 		js_put_i64(o, "replaced", (int64_t)t->replaced);
 		js_key(o, "seconds");
 		js_real(o, seconds, 3);
+		losses_report(t->losses, o);
 		js_close(o, '}');
 		js_end(o);
 		return;
@@ -296,6 +370,7 @@ static void tell_sum(const struct transfer *t)
 	if (t->replaced > 0)
 		out_fmt(o, ", %llu replaced", (unsigned long long)t->replaced);
 	out_fmt(o, " in %.1f s\n", seconds);
+	losses_report(t->losses, o);
 }
 
 int transfer_end(struct transfer *t, int status)
@@ -306,10 +381,12 @@ int transfer_end(struct transfer *t, int status)
 	r = status != OK ? status : r;
 	progress_end(&t->progress);
 	if (r == OK)
-		r = numbers_raise(t->numbers, t->app, t->put->link);
+		r = numbers_raise(t->numbers, t->app, t->put->link, t->losses);
 	t->app->hint = NULL;
-	if (r == OK)
+	if (r == OK && t->conflict == NULL) {
 		tell_sum(t);
+		r = losses_check_fencing(t->losses, t->app);
+	}
 	numbers_free(t->numbers);
 	put_free(t->put);
 	return r;

@@ -5,6 +5,7 @@
 
 #include "tools/pando/numbers.h"
 #include "tools/pando/put.h"
+#include "tools/pando/walk.h"
 
 /* A node to be put. The pointers are the caller's, for the call only. */
 struct item {
@@ -15,7 +16,18 @@ struct item {
 	bool container;
 	int64_t ttl_ms;
 	int64_t children_created; /* ever, where it comes from; -1: nobody knows */
+	int32_t version, aversion; /* likewise, unless children_created is -1 */
+	bool exists;               /* probably, in the destination: compare before creating */
 };
+
+/* Sets what a Stat says of an item: its kind and its counters. */
+void item_set_stat(struct item *item, const struct pando_stat *stat);
+/* The item for a node that was read with its data and ACL; it points into the node. */
+struct item item_of_node(const struct walk_node *n);
+/* Whether its data are these. */
+bool item_has_data(const struct item *item, const void *data, size_t len);
+/* Whether a node with this Stat is of the item's kind. both_reveal: both sides show containers and TTLs. */
+bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool both_reveal);
 
 /* A deep copy, except for the path, in one block for rt_free. */
 struct item *item_copy(const struct item *item);
@@ -43,6 +55,12 @@ struct transfer {
 	enum policy policy;
 	uint64_t created, same, replaced;
 	struct progress progress;
+	struct losses *losses; /* the caller's */
+	bool can_raise;        /* until the destination says otherwise */
+	/* Set for a mirror, which prints no progress or totals, and whose destination may change under it. Called for a
+	 * node that was skipped because it or its parent has just gone. */
+	void (*conflict)(void *arg, const char *path);
+	void *conflict_arg;
 };
 
 /* The options that choose a policy, as rows of a table, and their choice. */
@@ -53,13 +71,13 @@ struct transfer {
 	}
 enum policy policy_of(const struct call *c);
 
-void transfer_init(
-	struct transfer *t, struct app *a, struct link *to, enum policy policy, const char *what);
+void transfer_init(struct transfer *t, struct app *a, struct link *to, enum policy policy,
+	const char *what, struct losses *losses);
 /* Waits for room, then sends; of a built-in node (builtin.h) only the sequence counter is carried over. OK,
  * or a status after a message. */
 int transfer_put(struct transfer *t, const struct item *one);
 /* Waits for all answers, unless status says that somebody has lost patience. Returns status, or that of a failure.
- * Tells the sum when there is none. */
+ * Tells the sum and the losses when there is none. */
 int transfer_end(struct transfer *t, int status);
 
 void progress_begin(struct progress *p, struct app *a, const char *what, uint64_t total);

@@ -3,7 +3,18 @@
 
 #include <string.h>
 
-bool tree_is_own(const char *path) { return strcmp(path, "/zookeeper/config") == 0; }
+#include "schema/runtime/rt_mem.h"
+
+bool tree_is_own(const char *path)
+{
+	return strcmp(path, "/zookeeper/config") == 0 || strcmp(path, TREE_ROLES) == 0;
+}
+
+char *tree_path_copy(const char *path)
+{
+	size_t size = strlen(path) + 1;
+	return memcpy(rt_alloc(size), path, size);
+}
 
 bool tree_is_there(const char *path)
 {
@@ -40,6 +51,20 @@ int tree_whole(struct app *a, const struct walk_node *n)
 	return n->result == PANDO_OK || n->stat->num_children == 0
 		       ? OK
 		       : app_refused(a, n->result, n->path);
+}
+
+bool link_is_pandod(struct link *l)
+{
+	return (pando_features(l->client) & PANDO_EXACTLY_ONCE) != 0;
+}
+
+int tree_zxid(struct app *a, struct link *l, int64_t *ret)
+{
+	struct ask *k = ask_new();
+	int r = ask_wait(a, k, pando_sync_async(l->client, "/", 0, ask_done, k), "/");
+	*ret = k->reply->zxid;
+	ask_free(k);
+	return r;
 }
 
 int tree_count(struct app *a, struct link *l, const char *path, uint64_t *ret)

@@ -6,11 +6,22 @@
 
 /* The servers' own: not copied. */
 bool tree_is_own(const char *path);
+#define TREE_ROLES "/zookeeper/access" /* one of them */
 /* There in every tree, and not to be created. */
 bool tree_is_there(const char *path);
 /* What a quota counts; it is copied as TREE_NO_STATS, and the server counts anew. */
 bool tree_is_stats(const char *path);
 #define TREE_NO_STATS "count=0,bytes=0"
+
+/* A copy of a path, for rt_free. */
+char *tree_path_copy(const char *path);
+
+/* Whether the server is pandod, which reveals containers and TTLs and may be able to raise counters. */
+bool link_is_pandod(struct link *l);
+
+/* Waits until the server has every write that was acknowledged to anybody, and sets *ret to its zxid. OK, or a status
+ * after a message. */
+int tree_zxid(struct app *a, struct link *l, int64_t *ret);
 
 /* How many nodes are below path. Servers too old to count are walked through. OK, or a status after a message. */
 int tree_count(struct app *a, struct link *l, const char *path, uint64_t *ret);
