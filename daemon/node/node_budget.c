@@ -81,7 +81,8 @@ struct budget_verdict budget_judge(
 		.full = left <= (before->full ? margin : 0),
 		.low = tree_bytes >= (before->low ? warning - margin : warning),
 		.request_bytes = least(left + margin, (limit_bytes + left) / WRITE_COPIES),
-		/* Several members admit writes at once, and a small node takes more than its request. */
-		.in_flight_bytes = left / 8 + margin / 8,
+		/* Several members admit writes at once, and a small node takes more than its request. What a slow
+		 * member admitted may arrive when the others have filled the tree, so that is at most the margin. */
+		.in_flight_bytes = least(left / 8 + margin / 8, margin),
 	};
 }

@@ -66,7 +66,9 @@ def under_rlimit(t):
             client.must("create", "/big")
         paths = sum(together([lambda s=s, k=k: fill(s, f"/big/{s.number}-{k}-") for s in e for k in range(8)]), [])
         limit = leader.metric(LIMIT)
-        t.ok(limit * 0.95 < leader.metric(TREE) < limit * 1.05, f"the tree stops at {limit} bytes")
+        tree = leader.metric(TREE)
+        # Each member may have 1/64 of the limit in flight when the tree fills, and one more write per I/O thread.
+        t.ok(limit * 0.95 < tree < limit * 1.1, f"the tree stops near {limit} bytes: {tree}")
         t.ok(len(paths) * len(VALUE) > 50e6, "a useful part of the memory holds data")
         for server in e:
             logs(server, "the memory budget is nearly used up")

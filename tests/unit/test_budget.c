@@ -73,6 +73,14 @@ START_TEST(test_the_verdict_does_not_flap)
 }
 END_TEST
 
+START_TEST(test_a_slow_member_overshoots_by_little)
+{
+	/* It admitted these writes while the tree was empty, and they arrive when it is full. */
+	struct budget_verdict stale = budget_judge(0, 64 * MIB, &(struct budget_verdict){ 0 });
+	ck_assert_uint_eq(stale.in_flight_bytes, MIB);
+}
+END_TEST
+
 START_TEST(test_a_backlog_must_fit_beside_the_tree)
 {
 	struct budget b = divide(256 * MIB), none = divide(0);
@@ -91,6 +99,7 @@ int main(void)
 	tcase_add_test(t, test_two_trees_and_all_buffers_fit);
 	tcase_add_test(t, test_ample_memory_changes_no_other_limit);
 	tcase_add_test(t, test_the_verdict_does_not_flap);
+	tcase_add_test(t, test_a_slow_member_overshoots_by_little);
 	tcase_add_test(t, test_a_backlog_must_fit_beside_the_tree);
 	suite_add_tcase(s, t);
 	return unit_run(s);
