@@ -11,6 +11,7 @@ subdir('transport')
 subdir('data')
 subdir('offline')
 subdir('admin')
+subdir('http')
 subdir('run')
 
 pandod_exe = executable('pandod', 'run/run_main.c',

@@ -687,6 +687,7 @@ void run_conf_complete(struct run_conf *conf, struct run_conf_report *report)
 			"%s: clientPort without clientPortAddress: listening on all addresses",
 			port_at);
 	}
+	run_conf_finish_http(conf, report);
 	note_words(conf, notices);
 	note_dangers(conf, notices);
 	conf->finished = report->result == 0;

@@ -29,6 +29,7 @@
 #include <stdint.h>
 
 #include "daemon/base/member.h"
+#include "daemon/conf/conf_http.h"
 #include "daemon/os/os_say.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_err.h"
@@ -133,6 +134,8 @@ struct run_conf {
 	bool reconfig_enabled;
 	bool enforce_quota;
 	bool exists_needs_read;
+
+	struct conf_http http;
 
 	/* containers and TTL nodes */
 	bool ttl_nodes;

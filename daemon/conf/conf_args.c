@@ -7,6 +7,7 @@ enum option_kind {
 	OPT_FILE,
 	OPT_DATA,
 	OPT_LISTEN,
+	OPT_HTTP,
 	OPT_ID,
 	OPT_SET,
 	OPT_CHECK,
@@ -27,6 +28,7 @@ static const struct option_row {
 	{ "--config", "-c", "FILE", OPT_FILE },
 	{ "--data", NULL, "DIR", OPT_DATA },
 	{ "--listen", NULL, "ADDR:PORT", OPT_LISTEN },
+	{ "--http", NULL, "ADDR:PORT", OPT_HTTP },
 	{ "--id", NULL, "N", OPT_ID },
 	{ "--set", NULL, "KEY=VALUE", OPT_SET },
 	{ "--check", NULL, NULL, OPT_CHECK },
@@ -40,7 +42,7 @@ static const struct option_row {
 
 static const char help[] =
 	"usage: pandod [-c FILE] [--data DIR] [--listen ADDR:PORT] [--id N] [--set KEY=VALUE]...\n"
-	"              [--check]\n"
+	"              [--http ADDR:PORT] [--check]\n"
 	"       pandod --check-data DIR | --dump-data DIR | --set-aside DIR |\n"
 	"              --new-ensemble DIR\n"
 	"\n"
@@ -51,6 +53,7 @@ static const char help[] =
 	"      --listen ADDR:PORT\n"
 	"                       client address (clientPortAddress, clientPort); default\n"
 	"                       127.0.0.1:2181; *:PORT for all addresses, [ADDR]:PORT for IPv6\n"
+	"      --http ADDR:PORT serve metrics, health checks and the JSON API there (httpAddress)\n"
 	"      --id N           server id (serverId); default: the number in DIR/myid\n"
 	"      --set KEY=VALUE  set any configuration key\n"
 	"      --check          validate the configuration, list all problems and exit\n"
@@ -156,6 +159,9 @@ static int apply_option(struct run_conf *conf, const struct given *g, struct rt_
 			g->row->name, notices, ret_err);
 	case OPT_LISTEN:
 		return run_conf_listen(conf, g->value, ret_err);
+	case OPT_HTTP:
+		return run_conf_assign(conf, rt_slice_str("httpAddress"), rt_slice_str(g->value),
+			g->row->name, notices, ret_err);
 	case OPT_ID:
 		return run_conf_assign(conf, rt_slice_str("serverId"), rt_slice_str(g->value),
 			g->row->name, notices, ret_err);

@@ -94,6 +94,9 @@ __attribute__((warn_unused_result)) int run_conf_take_member(struct run_conf *co
 void run_conf_finish_members(struct run_conf *conf, struct run_conf_report *report);
 void run_conf_members_done(struct run_conf *conf);
 
+/* conf_http.c: checks the keys of the HTTP server; after the client address is settled. */
+void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report);
+
 /* Whether the text is one of the words of "a|b|c", in any case; its place in *ret_at (may be NULL).
  */
 bool run_conf_is_word(const char *words, const char *text, int *ret_at);

@@ -48,7 +48,6 @@
 	"this version has no SASL, so it would not be enforced; remove the key only if "           \
 	"unauthenticated connections are acceptable"
 #define JAVA "it tunes internals of ZooKeeper's Java server"
-#define NO_ADMIN "this version has no HTTP admin server; use the four-letter commands"
 
 static const struct run_conf_key table[] = {
 	/* Where things are. */
@@ -171,6 +170,44 @@ static const struct run_conf_key table[] = {
 		.def = "",
 		.secret = true,
 		.text = "super:DIGEST of the superuser, who bypasses all ACLs" },
+
+	/* HTTP. */
+	USED("httpAddress", NULL, STRING, http.address, 0, 0, "",
+		"ADDR:PORT for HTTP: monitoring, the data API and the web page"),
+	USED("httpsAddress", NULL, STRING, http.tls_address, 0, 0, "",
+		"ADDR:PORT for the same over TLS, with the certificate of the secure client port"),
+	WORD("httpsClientAuth", http.client_auth, "inherit", "inherit|none|want|need",
+		"whether HTTPS asks for a client certificate; inherit follows ssl.clientAuth"),
+	USED("httpAllowedHosts", NULL, LIST, http.allowed_hosts, 0, 0, "",
+		"further host names by which HTTP clients may call this server"),
+	USED("httpAllowedOrigins", NULL, LIST, http.allowed_origins, 0, 0, "",
+		"origins of web pages that may call this server (CORS)"),
+	USED("httpMaxConnections", NULL, INT, http.max_connections, 1, INT_MAX64, "4096",
+		"maximum connections to each HTTP port"),
+	USED("httpMaxConnectionsPerAddress", NULL, INT, http.max_connections_per_address, 0,
+		INT_MAX64, "0", "the same from one IP address; 0 is no limit"),
+	USED("httpMaxHeaderBytes", NULL, BYTES, http.max_header_bytes, 1024, 1 << 20, "16384",
+		"maximum size of an HTTP request's URL and headers"),
+	USED("httpMaxBodyBytes", NULL, BYTES, http.max_body_bytes, 1024, 256 << 20, "4194304",
+		"maximum size of an HTTP request's body"),
+	USED("httpMaxBufferBytes", NULL, BYTES, http.max_buffer_bytes, 1 << 20, 1 << 30, "67108864",
+		"memory for all HTTP requests and unsent replies; above it, the largest is closed"),
+	USED("httpTimeoutMs", NULL, MS, http.timeout_ms, 1, HOUR_MS, "10000",
+		"time an HTTP client has to send a request, and to read any part of a reply"),
+	USED("httpIdleTimeoutMs", NULL, MS, http.idle_timeout_ms, 1, HOUR_MS, "120000",
+		"time an HTTP connection stays open between requests"),
+	USED("admin.enableServer", NULL, BOOL, http.admin_enabled, 0, 0, "true",
+		"false turns admin.serverPort off"),
+	USED("admin.serverPort", NULL, INT, http.admin_port, 0, 65535, "-1",
+		"HTTP port for monitoring only; -1 is none"),
+	USED("admin.serverAddress", NULL, STRING, http.admin_host, 0, 0, "",
+		"address of admin.serverPort; by default that of the client port"),
+	USED("admin.forceHttps", NULL, BOOL, http.admin_tls, 0, 0, "false",
+		"admin.serverPort uses TLS, as httpsAddress does"),
+	USED("metricsProvider.httpPort", NULL, INT, http.metrics_port, 0, 65535, "-1",
+		"another HTTP port for monitoring only; -1 is none"),
+	USED("metricsProvider.httpHost", NULL, STRING, http.metrics_host, 0, 0, "",
+		"address of metricsProvider.httpPort; by default that of the client port"),
 
 	/* Containers and TTL nodes. */
 	USED("extendedTypesEnabled", NULL, BOOL, ttl_nodes, 0, 0, "yes",
@@ -336,10 +373,10 @@ static const struct run_conf_key table[] = {
 	IDLE("audit.impl.class", NULL, NULL, "this version has no audit log"),
 
 	/* Accepted: watching the server. */
-	IDLE("admin.enableServer", NULL, "false", NO_ADMIN),
-	IDLE("admin.*", NULL, NULL, NO_ADMIN),
+	IDLE("admin.*", NULL, NULL,
+		"the commands are read-only and always at /commands; the http keys set the limits"),
 	IDLE("metricsProvider.*", NULL, NULL,
-		"metrics providers are Java classes; use mntr for metrics"),
+		"Prometheus metrics are built in; metricsProvider.httpPort or httpAddress serves them"),
 	IDLE("pathStats.*", NULL, NULL, "pando keeps no per-path statistics"),
 	IDLE("jvm.pause.*", NULL, NULL, "there is no JVM; slowTurnMs reports stalls"),
 

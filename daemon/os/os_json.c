@@ -19,6 +19,12 @@ json_t *os_json_latin1(struct rt_slice bytes)
 	return string;
 }
 
+json_t *os_json_text(struct rt_slice text)
+{
+	json_t *string = json_stringn(text.len > 0 ? (const char *)text.p : "", text.len);
+	return string != NULL ? string : os_json_latin1(text);
+}
+
 void os_json_set(json_t *object, const char *key, json_t *value)
 {
 	if (json_object_set_new(object, key, value) != 0)

@@ -13,6 +13,9 @@
  * and a reader gets them back by encoding the string as Latin-1. */
 json_t *os_json_latin1(struct rt_slice bytes);
 
+/* The text as a string if it is UTF-8, and else as os_json_latin1 has it. */
+json_t *os_json_text(struct rt_slice text);
+
 /* Adds a member after those that the object has. */
 void os_json_set(json_t *object, const char *key, json_t *value);
 

@@ -28,6 +28,7 @@
 #include "daemon/os/os_rwlock.h"
 #include "daemon/os/os_say.h"
 #include "daemon/run/run_helper.h"
+#include "daemon/run/run_http.h"
 #include "daemon/run/run_messages.h"
 #include "daemon/server/srv_gate.h"
 #include "daemon/transport/pr.h"
@@ -121,6 +122,7 @@ struct run {
 	struct run_io ios[LIMIT_IO_THREADS];
 	uint32_t io_count;
 	struct run_clients clients;
+	struct run_http *http; /* NULL without an HTTP port */
 };
 
 /* A letter for the core; if that sleeps, the calling thread does the core's turn itself. It must not hold the tree's

@@ -115,7 +115,9 @@ static int recover(struct run *r, int listen_fd, struct rt_err *ret_err)
 	int rc = early_start(r, listen_fd, &early, ret_err);
 	if (rc != 0)
 		return rc;
-	rc = peers_open(r, ret_err);
+	rc = http_thread_start(r, ret_err);
+	if (rc == 0)
+		rc = peers_open(r, ret_err);
 	run_starting(r, loading); /* it may have waited for its name */
 	if (rc == 0)
 		rc = start_recover(&r->data, ret_err);
@@ -160,6 +162,7 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	tr_listen(r->ios[0].loop, fd);
 	for (uint32_t i = 0; i < r->io_count; i++)
 		start_thread(&r->ios[i].thread, io_main, &r->ios[i], "io");
+	http_thread_started(r);
 	bool v6 = conf->client_addr != NULL && strchr(conf->client_addr, ':') != NULL;
 	say(RUN_CONF_INFO,
 		"serving on %s%s%s:%u, data in %s, last zxid 0x%llx, %llu nodes, started in %lld ms",
@@ -214,6 +217,7 @@ static void *signals_main(void *arg)
 		"received %s, shutting down: finishing pending requests and accepting no new ones",
 		sig == SIGTERM ? "SIGTERM" : "SIGINT");
 	hand_over(r);
+	http_thread_stop(r);
 	atomic_store(&r->data.gauges.stopping, true);
 	for (uint32_t i = 0; i < r->io_count; i++)
 		mail_put(&r->ios[i].mail, letter_of(IO_STOP));
@@ -262,6 +266,7 @@ static int run_server(struct run_conf *conf, char **argv)
 	run_init(&run, conf);
 	run.argv = argv;
 	if (serve(&run, &err) != 0) {
+		http_thread_stop(&run);
 		say(run.stopped_early ? RUN_CONF_INFO : RUN_CONF_ERROR, "%s", err.text);
 		return run.stopped_early ? 0 : 1;
 	}

@@ -382,12 +382,12 @@ static const struct notice_row {
 	{ "snapCount=1",
 		"zoo.cfg:1: snapCount has no effect: pando updates its state file incrementally "
 		"and writes no periodic snapshots\n" },
-	{ "metricsProvider.httpPort=7000",
-		"zoo.cfg:1: metricsProvider.httpPort has no effect: metrics providers are Java "
-		"classes; use mntr for metrics\n" },
-	{ "admin.serverPort=8080",
-		"zoo.cfg:1: admin.serverPort has no effect: this version has no HTTP admin server; "
-		"use the four-letter commands\n" },
+	{ "metricsProvider.exportJvmInfo=true",
+		"zoo.cfg:1: metricsProvider.exportJvmInfo has no effect: Prometheus metrics are built "
+		"in; metricsProvider.httpPort or httpAddress serves them\n" },
+	{ "admin.enableServer=true",
+		"zoo.cfg:1: admin.enableServer has no effect without admin.serverPort, which has no "
+		"default here\n" },
 	{ "tickTime=1\n\ntickTime=2",
 		"zoo.cfg:3: duplicate key tickTime; this line overrides zoo.cfg:1\n" },
 	{ "slowFsyncMs=1\nfsync.warningthresholdms=2",
@@ -509,8 +509,7 @@ START_TEST(test_sample_is_good_and_complete)
 		rt_buf_init(&b, 1 << 16);
 		run_conf_print(&own, true, &a);
 		run_conf_print(&fresh, true, &b);
-		if (strcmp(rows[i].name, "dataLogDir") != 0 &&
-			strcmp(rows[i].name, "dynamicConfigFile") != 0)
+		if (rows[i].def[0] != '\0') /* else the line is an example */
 			ck_assert_msg(a.len == b.len && memcmp(a.p, b.p, a.len) == 0,
 				"%s is not the default", line);
 		rt_buf_done(&a);

@@ -1,0 +1,153 @@
+#include "daemon/conf/conf_int.h"
+
+#include <stdlib.h>
+
+static bool take_host(const char *text, size_t len, struct conf_http_port *ret)
+{
+	bool bracketed = len > 2 && text[0] == '[' && text[len - 1] == ']';
+	if (bracketed) {
+		text++;
+		len -= 2;
+	}
+	if (len == 1 && text[0] == '*')
+		len = 0;
+	if (len >= sizeof ret->host)
+		return false;
+	memcpy(ret->host, text, len);
+	ret->host[len] = '\0';
+	return strpbrk(ret->host, " \t[]/") == NULL;
+}
+
+static bool take_address(const char *text, struct conf_http_port *ret)
+{
+	const char *colon = strrchr(text, ':');
+	if (colon == NULL)
+		return false;
+	size_t digits = strspn(colon + 1, "0123456789"), len = (size_t)(colon - text);
+	long port = strtol(colon + 1, NULL, 10);
+	ret->port = (uint16_t)port;
+	return digits > 0 && colon[1 + digits] == '\0' && port <= UINT16_MAX &&
+	       (text[0] == '[' || memchr(text, ':', len) == NULL) && take_host(text, len, ret);
+}
+
+struct ports {
+	struct conf_http_port *all;
+	size_t count;
+	const struct run_conf *conf;
+	struct run_conf_report *report; /* NULL once the configuration is known to be good */
+};
+
+static void add_address(struct ports *ports, const char *key, const char *text, bool tls)
+{
+	struct conf_http_port port = { .key = key, .tls = tls };
+	if (text == NULL)
+		return;
+	if (take_address(text, &port))
+		ports->all[ports->count++] = port;
+	else if (ports->report != NULL)
+		run_conf_fail(ports->report,
+			"%s: %s=%.*s is not an address with a port; expected ADDR:PORT, [V6ADDR]:PORT "
+			"or *:PORT, such as 127.0.0.1:8181",
+			run_conf_given_at(ports->conf, key), key, CUT(text));
+}
+
+/* Without a host of their own these would be open to machines that the client port keeps out. */
+static void add_monitoring(
+	struct ports *ports, struct conf_http_port port, const char *host_key, const char *host)
+{
+	const char *text = host != NULL ? host : ports->conf->client_addr;
+	port.monitoring = true;
+	if (text == NULL || take_host(text, strlen(text), &port))
+		ports->all[ports->count++] = port;
+	else if (ports->report != NULL && host != NULL)
+		run_conf_fail(ports->report,
+			"%s: %s=%.*s is not an IP address or host name; use * for all addresses",
+			run_conf_given_at(ports->conf, host_key), host_key, CUT(host));
+}
+
+static void list_ports(struct ports *ports)
+{
+	const struct conf_http *http = &ports->conf->http;
+	add_address(ports, "httpAddress", http->address, false);
+	add_address(ports, "httpsAddress", http->tls_address, true);
+	if (http->admin_enabled && http->admin_port >= 0)
+		add_monitoring(ports,
+			(struct conf_http_port){ .key = "admin.serverPort",
+				.port = (uint16_t)http->admin_port,
+				.tls = http->admin_tls },
+			"admin.serverAddress", http->admin_host);
+	if (http->metrics_port >= 0)
+		add_monitoring(ports,
+			(struct conf_http_port){ .key = "metricsProvider.httpPort",
+				.port = (uint16_t)http->metrics_port },
+			"metricsProvider.httpHost", http->metrics_host);
+}
+
+size_t run_conf_http_ports(
+	const struct run_conf *conf, struct conf_http_port ret[CONF_HTTP_PORTS_MAX])
+{
+	struct ports ports = { .all = ret, .conf = conf };
+	list_ports(&ports);
+	return ports.count;
+}
+
+static void put_host(struct rt_buf *out, const char *host)
+{
+	if (host != NULL)
+		rt_buf_fmt(out, ",%s", host);
+}
+
+void run_conf_http_hosts(const struct run_conf *conf, struct rt_buf *out)
+{
+	struct conf_http_port ports[CONF_HTTP_PORTS_MAX];
+	put_host(out, conf->http.allowed_hosts);
+	put_host(out, conf->client_addr);
+	for (size_t i = run_conf_http_ports(conf, ports); i-- > 0;)
+		put_host(out, ports[i].host);
+	for (size_t i = 0; i < conf->member_count; i++)
+		if (conf->members[i].host[0] != '*')
+			put_host(out, conf->members[i].host);
+}
+
+/* An item that could never match would look like a server that ignores the key. */
+static void check_list(const struct run_conf *conf, const char *key, const char *list, bool origins,
+	struct run_conf_report *report)
+{
+	for (const char *at = list; at != NULL && *at != '\0';) {
+		size_t len = strcspn(at, ", \t");
+		size_t scheme = strncmp(at, "https://", 8) == 0  ? 8
+				: strncmp(at, "http://", 7) == 0 ? 7
+								 : 0;
+		size_t star = at[0] == '*' && (len == 1 || at[1] == '.');
+		bool good = origins ? scheme > 0 && len > scheme &&
+					      scheme + strcspn(at + scheme, "/*") >= len
+				    : star + strcspn(at + star, ":/*") >= len;
+		if (len > 0 && !good)
+			run_conf_fail(report, "%s: %s: %.*s is not %s",
+				run_conf_given_at(conf, key), key, (int)(len < 200 ? len : 200), at,
+				origins ? "an origin; expected http://HOST[:PORT] or https://HOST[:PORT], "
+					  "without a path or a wildcard"
+					: "a host name; expected NAME, *.DOMAIN or *, without a port");
+		at += len + (at[len] != '\0');
+	}
+}
+
+void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report)
+{
+	const struct conf_http *http = &conf->http;
+	struct conf_http_port all[CONF_HTTP_PORTS_MAX];
+	list_ports(&(struct ports){ .all = all, .conf = conf, .report = report });
+	check_list(conf, "httpAllowedHosts", http->allowed_hosts, false, report);
+	check_list(conf, "httpAllowedOrigins", http->allowed_origins, true, report);
+	if (http->max_buffer_bytes < 2 * http->max_body_bytes)
+		run_conf_fail(report,
+			"httpMaxBufferBytes=%ld is too small for httpMaxBodyBytes=%ld; it must be at "
+			"least twice that",
+			(long)http->max_buffer_bytes, (long)http->max_body_bytes);
+	const char *enabled_at = run_conf_given_at(conf, "admin.enableServer");
+	if (enabled_at != NULL && http->admin_enabled && http->admin_port < 0)
+		run_conf_notice(report->notices,
+			"%s: admin.enableServer has no effect without admin.serverPort, which has no "
+			"default here",
+			enabled_at);
+}

@@ -1,0 +1,51 @@
+/* The keys of the HTTP server; part of struct run_conf. */
+#ifndef PANDO_CONF_HTTP_H
+#define PANDO_CONF_HTTP_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "schema/runtime/rt_buf.h"
+
+enum conf_https_client_auth {
+	CONF_HTTPS_AUTH_INHERIT, /* as on the secure client port */
+	CONF_HTTPS_AUTH_NONE,
+	CONF_HTTPS_AUTH_WANT,
+	CONF_HTTPS_AUTH_NEED,
+};
+
+struct conf_http {
+	char *address, *tls_address;           /* ADDR:PORT, or NULL */
+	int client_auth;                       /* enum conf_https_client_auth */
+	char *allowed_hosts, *allowed_origins; /* lists; may be NULL */
+	int64_t max_connections, max_connections_per_address;
+	int64_t max_header_bytes, max_body_bytes, max_buffer_bytes;
+	int64_t timeout_ms, idle_timeout_ms;
+
+	/* ZooKeeper's; a port of -1 is off, and without a host that of the client port is used */
+	bool admin_enabled, admin_tls;
+	char *admin_host, *metrics_host;
+	int64_t admin_port, metrics_port;
+};
+
+#define CONF_HTTP_PORTS_MAX 4u
+
+struct conf_http_port {
+	const char *key; /* that asks for it; static */
+	char host[256];  /* without brackets; "" for all addresses */
+	uint16_t port;
+	bool tls;
+	bool monitoring; /* one of ZooKeeper's: serves nothing else, and may fail to open */
+};
+
+struct run_conf;
+
+/* The ports that a finished configuration asks for; returns how many. */
+size_t run_conf_http_ports(
+	const struct run_conf *conf, struct conf_http_port ret[CONF_HTTP_PORTS_MAX]);
+
+/* Appends httpAllowedHosts and every host that the configuration names, each after a comma. */
+void run_conf_http_hosts(const struct run_conf *conf, struct rt_buf *out);
+
+#endif

@@ -1,0 +1,133 @@
+/* The HTTP server: libevent's evhttp with routing, limits, origin checks and JSON errors. It has no
+ * thread or lock. daemon/run/run_http.c runs its event loop, and every function here must be called
+ * on that thread.
+ *
+ * A handler owns its request until it finishes it, with exactly one of http_reply, http_reply_json,
+ * http_reply_error, http_stream_end and http_abort. It may do so at once or from any later
+ * callback. Until then the request and everything read from it stay valid, even if the client has
+ * gone; a reply to such a request is dropped. */
+#ifndef PANDO_HTTP_H
+#define PANDO_HTTP_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "schema/runtime/rt_buf.h"
+
+struct event_base;
+struct http_server;
+struct http_request;
+
+/* ---- Routes ---- */
+
+enum http_method {
+	HTTP_GET = 1, /* also HEAD, for which the server drops the body */
+	HTTP_POST = 2,
+	HTTP_PUT = 4,
+	HTTP_DELETE = 8,
+};
+
+typedef void http_handler_fn(struct http_request *req, void *arg);
+
+struct http_route {
+	/* Static text. Matches that path and all below it: "/a" takes "/a", "/a/" and "/a/b", but not
+	 * "/ab". The longest prefix wins. "/" matches only itself. */
+	const char *prefix;
+	unsigned methods; /* any other gets 405 */
+	http_handler_fn *handler;
+	void *arg;
+	bool exact;      /* nothing below the prefix */
+	bool monitoring; /* also served on the ports that are for monitoring only */
+	bool any_host;   /* reveals nothing, so probes may call it by any host name */
+};
+
+/* Adds a copy of the route. */
+void http_add_route(struct http_server *server, const struct http_route *route);
+
+/* The server's event loop, for a handler's own timers and sockets. */
+struct event_base *http_event_base(const struct http_server *server);
+
+/* ---- Reading a request ---- */
+
+struct http_identity {
+	struct rt_slice scheme, id;
+};
+
+struct http_caller {
+	char address[48]; /* in digits; an IPv4-mapped address as IPv4 */
+	char name[64];    /* with the port, for logs */
+	bool secure;      /* over TLS */
+	/* Its Basic credentials as "user:password", which nobody has checked yet; null if none. */
+	struct rt_slice basic;
+	/* What its certificate proves; `ip` is not among them. */
+	const struct http_identity *identities;
+	size_t identity_count;
+};
+
+/* Who sent the request. */
+const struct http_caller *http_caller(const struct http_request *req);
+/* The method; HTTP_GET for HEAD. */
+enum http_method http_method(const struct http_request *req);
+/* The path, percent-decoded. Paths with a NUL, a bad escape or invalid UTF-8 reach no handler. */
+const char *http_path(const struct http_request *req);
+/* What follows the route's prefix in http_path: "" or "/...". */
+const char *http_subpath(const struct http_request *req);
+/* The first header of that name, in any case, or NULL. */
+const char *http_header(const struct http_request *req, const char *name);
+/* A query parameter, decoded and valid UTF-8; "" for one without a value; NULL if it is absent.
+ * A request that repeats a parameter reaches no handler. */
+const char *http_query(const struct http_request *req, const char *name);
+/* The name of a query parameter that is not in `known`, which ends with NULL; else NULL. */
+const char *http_unknown_query(const struct http_request *req, const char *const *known);
+/* The whole body. */
+struct rt_slice http_body(struct http_request *req);
+
+/* ---- Replying ---- */
+
+/* Sets a header of the reply. The defaults, which this replaces, are Cache-Control: no-store and a
+ * Content-Security-Policy that allows nothing. False, and no change, if the value has a control
+ * character. */
+bool http_set_header(struct http_request *req, const char *name, const char *value);
+
+/* Finishes the request with a copy of the body. content_type may be NULL if that is empty. */
+void http_reply(
+	struct http_request *req, int status, const char *content_type, struct rt_slice body);
+/* Finishes the request with the value, which it releases. */
+void http_reply_json(struct http_request *req, int status, json_t *value);
+
+struct http_error {
+	int status;
+	const char *code;    /* stable, in snake_case, for programs */
+	const char *message; /* what is wrong */
+	const char *remedy;  /* what to do about it */
+	const char *path;    /* the znode; NULL for the request's path */
+	json_t *extra;       /* more members of the error, released by the call; or NULL */
+};
+
+/* Finishes the request with {"error": {"code", "message", "path", "remedy", ...}}. Status 401 gets
+ * WWW-Authenticate, and 429 and 503 get Retry-After. */
+void http_reply_error(struct http_request *req, const struct http_error *error);
+
+/* Has fn called once, from the event loop, if the connection ends before the request is finished:
+ * the client went away, stalled, or the server is stopping. fn, or a later callback, must still
+ * finish the request. Replaces an earlier fn; NULL for none. */
+void http_on_close(struct http_request *req, http_handler_fn *fn, void *arg);
+/* Whether the connection has ended. */
+bool http_closed(const struct http_request *req);
+
+/* Sends the headers of a reply whose body follows in pieces. */
+void http_stream_begin(struct http_request *req, int status, const char *content_type);
+/* Sends a piece. False if the connection has ended, or is being ended because the client has left
+ * too much unread. */
+bool http_stream_write(struct http_request *req, struct rt_slice bytes);
+/* Bytes of the stream that the kernel has not taken yet. */
+size_t http_stream_backlog(const struct http_request *req);
+/* Has fn called whenever the backlog has gone out; NULL for none. */
+void http_on_drain(struct http_request *req, http_handler_fn *fn, void *arg);
+/* Finishes the request with the end of the stream. */
+void http_stream_end(struct http_request *req);
+/* Finishes the request by closing its connection, so that the client sees an incomplete reply. */
+void http_abort(struct http_request *req);
+
+#endif

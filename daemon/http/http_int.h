@@ -1,0 +1,136 @@
+/* Inside of daemon/http.
+ *
+ * http_server.c    ports and routes
+ * http_conn.c      connections: admission, deadlines, memory, closing
+ * http_dispatch.c  what a request must pass before its handler sees it
+ * http_request.c   the calls of handlers
+ *
+ * evhttp frees a connection in the middle of its own calls. So everything that follows from the end
+ * of a connection, and every close that we decide, runs later, from the connection's own event. */
+#ifndef PANDO_HTTP_INT_H
+#define PANDO_HTTP_INT_H
+
+#include <event2/buffer.h>
+#include <event2/bufferevent.h>
+#include <event2/event.h>
+#include <event2/http.h>
+
+#include "daemon/http/http_parse.h"
+#include "daemon/http/http_server.h"
+#include "daemon/os/os_say.h"
+#include "daemon/server/srv_gate.h"
+#include "schema/runtime/rt_list.h"
+
+struct http_server {
+	struct event_base *base;
+	struct http_options options;
+	struct http_hooks hooks;
+	struct http_route *routes;
+	size_t route_count;
+	bool started;
+	struct rt_list ports, conns;
+	struct http_conn *
+		*by_fd; /* valid for open connections; evhttp has no place for our pointer */
+	size_t by_fd_count;
+	size_t requests;  /* unfinished */
+	size_t lingering; /* connections */
+	struct http_stats stats;
+	struct say_limiter refused, trouble;
+};
+
+struct http_port {
+	struct rt_list link;
+	struct http_server *server;
+	unsigned flags; /* enum http_port_flags */
+	struct evhttp *evhttp;
+	struct evconnlistener *listener;
+	struct event *resume; /* enables the listener again */
+	unsigned accepted;    /* since then */
+	struct run_gate gate;
+};
+
+enum http_conn_state {
+	CONN_ACCEPTED,  /* evhttp has not told us of its side yet */
+	CONN_IDLE,      /* between requests */
+	CONN_READING,   /* a request, or the TLS handshake */
+	CONN_REJECTED,  /* evhttp has queued an error page of its own */
+	CONN_SERVING,   /* from the handler's call until the reply is out */
+	CONN_CLOSED,    /* evhttp has dropped it */
+	CONN_LINGERING, /* discarding input, so that no reset destroys the last reply */
+};
+
+struct http_conn {
+	struct rt_list link;
+	struct http_port *port;
+	enum http_conn_state state;
+	struct bufferevent *bev;         /* our reference, which keeps the socket open */
+	struct evhttp_connection *evcon; /* NULL before CONN_IDLE and from CONN_CLOSED on */
+	struct event *work, *deadline, *discard;
+	struct http_caller caller;      /* without identities */
+	struct http_request *request;   /* unfinished, or NULL */
+	struct evhttp_request *sending; /* finished but not yet sent; ours to free if it never is */
+	uint64_t received, unsent;      /* what it counts towards max_buffer_bytes */
+	bool admitted;                  /* by the port's gate */
+	bool doomed;                    /* to be closed by `work` */
+	bool close_when_sent;
+	bool linger;
+};
+
+struct http_request {
+	struct http_server *server;
+	struct http_conn *conn;    /* NULL once that is gone */
+	struct evhttp_request *ev; /* ours until it is finished */
+	struct http_target target;
+	size_t prefix_len;
+	struct http_caller caller;
+	struct rt_buf identities; /* of struct http_identity; each scheme owns its id's bytes too */
+	uint64_t identity_bytes;
+	struct rt_buf basic;
+	bool streaming;
+	http_handler_fn *on_close, *on_drain;
+	void *on_close_arg, *on_drain_arg;
+};
+
+/* ---- http_server.c ---- */
+
+/* The route for a path on that port, or NULL. */
+const struct http_route *http_find_route(const struct http_port *port, const char *path);
+
+/* ---- http_conn.c ---- */
+
+/* evhttp's bevcb, for each accepted socket; arg is the port. */
+struct bufferevent *http_conn_accept(struct event_base *base, void *arg);
+/* The connection of a request that evhttp has just read, now in CONN_SERVING. */
+struct http_conn *http_conn_serve(struct http_port *port, struct evhttp_request *ev);
+/* Keeps reading while a request is unfinished, so that the client's close is noticed. */
+void http_conn_watch(struct http_conn *conn);
+/* The request is about to be finished with a reply; the connection takes over its evhttp side. */
+void http_conn_send(struct http_conn *conn, struct evhttp_request *ev);
+/* Closes the connection from the event loop. */
+void http_conn_doom(struct http_conn *conn);
+/* Closes and frees it now; not from within evhttp. */
+void http_conn_destroy(struct http_conn *conn);
+
+/* ---- http_dispatch.c ---- */
+
+/* evhttp's gencb; arg is the port. */
+void http_dispatch(struct evhttp_request *ev, void *arg);
+
+/* ---- http_request.c ---- */
+
+/* A request of the connection, without a target yet. */
+struct http_request *http_request_new(struct http_conn *conn, struct evhttp_request *ev);
+/* An http_identity_fn whose sink is the request. */
+bool http_request_add_identity(void *sink, struct rt_slice scheme, struct rt_slice id);
+/* Appends a whole reply that ends the connection, for errors before there is a request. */
+void http_raw_error(struct http_server *server, const struct http_error *error, struct rt_buf *out);
+
+/* Ends the program if libevent could not allocate: the daemon's policy for memory. */
+#define MUST(condition) ((condition) ? (void)0 : rt_panic(__FILE__, __LINE__, "out of memory"))
+
+static inline struct timeval http_timeval(int64_t ms)
+{
+	return (struct timeval){ .tv_sec = ms / 1000, .tv_usec = ms % 1000 * 1000 };
+}
+
+#endif

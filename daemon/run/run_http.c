@@ -1,0 +1,221 @@
+#include "daemon/run/run_int.h"
+
+#include <errno.h>
+#include <event2/event.h>
+#include <sys/eventfd.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "daemon/http/http_server.h"
+#include "schema/runtime/rt_mem.h"
+
+#define HOSTS_BYTES (1u << 20)
+
+enum http_letter_kind { HTTP_LETTER_STARTED = 1, HTTP_LETTER_STOP };
+
+struct run_http {
+	struct run *run;
+	pthread_t thread;
+	struct run_mail mail;
+	struct run_letter started, stop;
+	int wake_fd;
+	struct event_base *base;
+	struct event *wake;
+	struct rt_buf hosts;
+	struct http_server *server;
+	int fds[CONF_HTTP_PORTS_MAX]; /* until the thread takes them over; -1 for none */
+	unsigned flags[CONF_HTTP_PORTS_MAX];
+	bool stopping;
+};
+
+/* The node and the I/O threads run: modules that need them add their routes here. */
+static void on_started(struct run_http *h) { http_server_started(h->server); }
+
+/* The connections are closed first; the modules then finish the requests that they still have. */
+static void on_stop(struct run_http *h)
+{
+	http_server_close(h->server);
+	h->stopping = true;
+}
+
+static void read_letters(struct run_http *h)
+{
+	for (struct run_letter *letter = mail_take(&h->mail), *next; letter != NULL;
+		letter = next) {
+		next = letter->next;
+		switch ((enum http_letter_kind)letter->kind) {
+		case HTTP_LETTER_STARTED:
+			on_started(h);
+			break;
+		case HTTP_LETTER_STOP:
+			on_stop(h);
+			break;
+		}
+	}
+}
+
+static void *http_main(void *arg)
+{
+	struct run_http *h = arg;
+	for (size_t i = 0; i < CONF_HTTP_PORTS_MAX; i++)
+		if (h->fds[i] >= 0)
+			http_server_listen(h->server, h->fds[i], h->flags[i]);
+	while (!h->stopping) {
+		int flags = EVLOOP_ONCE | (mail_sleep(&h->mail) ? 0 : EVLOOP_NONBLOCK);
+		if (event_base_loop(h->base, flags) < 0)
+			run_fatal("the HTTP event loop failed: %s", strerror(errno));
+		mail_awake(&h->mail);
+		read_letters(h);
+	}
+	return NULL;
+}
+
+static void wake(void *arg) { (void)eventfd_write(((struct run_http *)arg)->wake_fd, 1); }
+
+static void on_wake(evutil_socket_t fd, short what, void *arg)
+{
+	eventfd_t count;
+	(void)eventfd_read(fd, &count);
+}
+
+static const char *bind_problem(int code, const struct rt_err *err)
+{
+	return code == PANDO_EBUSY ? "the port is in use by another program"
+	       : code == PANDO_EACCES
+		       ? "permission denied; ports below 1024 need CAP_NET_BIND_SERVICE"
+	       : code == PANDO_EINVAL ? "that is not an address of this host"
+				      : err->text;
+}
+
+/* A port of ZooKeeper's that cannot be opened is no error: 8080 is often taken. */
+static int open_port(
+	struct run_http *h, const struct conf_http_port *port, size_t i, struct rt_err *ret_err)
+{
+	const char *host = port->host[0] != '\0' ? port->host : NULL;
+	bool v6 = strchr(port->host, ':') != NULL;
+	uint16_t bound = port->port;
+	struct rt_err err;
+	int rc = port->tls ? rt_err_set(&err, PANDO_EIO, "HTTPS needs a server certificate")
+			   : tr_bind(host, port->port, (int)h->run->conf->listen_backlog,
+				     &h->fds[i], &bound, &err);
+	struct rt_buf where;
+	rt_buf_init(&where, 2 * sizeof port->host);
+	rt_buf_fmt(&where, v6 ? "[%s]:%u" : "%s:%u", host != NULL ? host : "*", bound);
+	rt_buf_char(&where, '\0');
+	if (rc == 0)
+		say(RUN_CONF_INFO, "listening for %s on %s%s", port->tls ? "HTTPS" : "HTTP",
+			where.p, port->monitoring ? ", for monitoring only" : "");
+	else if (port->monitoring)
+		say(RUN_CONF_WARN, "%s: cannot listen on %s: %s; continuing without it", port->key,
+			where.p, bind_problem(rc, &err));
+	else
+		rt_err_set(ret_err, rc, "cannot listen on %s: %s; correct %s", where.p,
+			bind_problem(rc, &err), port->key);
+	rt_buf_done(&where);
+	h->flags[i] = (port->tls ? HTTP_PORT_TLS : 0) |
+		      (port->monitoring ? HTTP_PORT_MONITORING : 0);
+	return port->monitoring ? 0 : rc;
+}
+
+static struct http_server *new_server(struct run_http *h)
+{
+	const struct run_conf *conf = h->run->conf;
+	char name[256] = "";
+	struct rlimit files = { .rlim_cur = RLIM_INFINITY };
+	(void)gethostname(name, sizeof name - 1);
+	(void)getrlimit(RLIMIT_NOFILE, &files);
+	rt_buf_str(&h->hosts, name);
+	run_conf_http_hosts(conf, &h->hosts);
+	rt_buf_char(&h->hosts, '\0');
+	ASSERT(!h->hosts.overflow);
+	struct http_options options = {
+		.max_connections = (uint64_t)conf->http.max_connections,
+		.max_connections_per_address = (uint64_t)conf->http.max_connections_per_address,
+		.max_files = files.rlim_cur,
+		.max_header_bytes = (uint64_t)conf->http.max_header_bytes,
+		.max_body_bytes = (uint64_t)conf->http.max_body_bytes,
+		.max_buffer_bytes = (uint64_t)conf->http.max_buffer_bytes,
+		.max_identity_bytes = (uint64_t)conf->max_identity_bytes,
+		.timeout_ms = conf->http.timeout_ms,
+		.idle_timeout_ms = conf->http.idle_timeout_ms,
+		.hosts = (const char *)h->hosts.p,
+		.origins = conf->http.allowed_origins != NULL ? conf->http.allowed_origins : "",
+	};
+	return http_server_new(h->base, &options, &(struct http_hooks){ .arg = h });
+}
+
+static int open_loop(struct run_http *h, struct rt_err *ret_err)
+{
+	h->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+	h->base = h->wake_fd >= 0 ? event_base_new() : NULL;
+	if (h->base != NULL)
+		h->wake = event_new(h->base, h->wake_fd, EV_READ | EV_PERSIST, on_wake, h);
+	if (h->wake == NULL || event_add(h->wake, NULL) != 0)
+		return rt_err_set(ret_err, PANDO_EIO, "cannot create the HTTP event loop: %s",
+			strerror(errno));
+	h->server = new_server(h);
+	return 0;
+}
+
+static void http_free(struct run_http *h)
+{
+	if (h->server != NULL)
+		http_server_free(h->server);
+	if (h->wake != NULL)
+		event_free(h->wake);
+	if (h->base != NULL)
+		event_base_free(h->base);
+	if (h->wake_fd >= 0)
+		close(h->wake_fd);
+	rt_buf_done(&h->hosts);
+	mail_done(&h->mail);
+	rt_free(h);
+}
+
+int http_thread_start(struct run *r, struct rt_err *ret_err)
+{
+	struct conf_http_port ports[CONF_HTTP_PORTS_MAX];
+	size_t count = run_conf_http_ports(r->conf, ports);
+	if (count == 0)
+		return 0;
+	struct run_http *h = rt_alloc(sizeof *h);
+	*h = (struct run_http){ .run = r,
+		.started.kind = HTTP_LETTER_STARTED,
+		.stop.kind = HTTP_LETTER_STOP,
+		.fds = { -1, -1, -1, -1 } };
+	mail_init(&h->mail, wake, h);
+	rt_buf_init(&h->hosts, HOSTS_BYTES);
+	int rc = open_loop(h, ret_err);
+	for (size_t i = 0; rc == 0 && i < count; i++)
+		rc = open_port(h, &ports[i], i, ret_err);
+	int error = rc == 0 ? pthread_create(&h->thread, NULL, http_main, h) : 0;
+	if (error != 0)
+		rc = rt_err_set(
+			ret_err, PANDO_ELIMIT, "cannot start a thread: %s", strerror(error));
+	if (rc == 0) {
+		pthread_setname_np(h->thread, "http");
+		r->http = h;
+		return 0;
+	}
+	for (size_t i = 0; i < count; i++)
+		if (h->fds[i] >= 0)
+			close(h->fds[i]);
+	http_free(h);
+	return rc;
+}
+
+void http_thread_started(struct run *r)
+{
+	if (r->http != NULL)
+		mail_put(&r->http->mail, &r->http->started);
+}
+
+void http_thread_stop(struct run *r)
+{
+	if (r->http == NULL)
+		return;
+	mail_put(&r->http->mail, &r->http->stop);
+	pthread_join(r->http->thread, NULL);
+	http_free(r->http);
+	r->http = NULL;
+}
