@@ -225,6 +225,41 @@ static struct rt_buf bytes_of(struct store_copy *copy)
 }
 
 /* It writes nothing while the file stays as it is; and a second server that asks, much later, gets the same bytes. */
+START_TEST(test_copies_are_independent)
+{
+	enum { COPIES = 3 };
+	struct server a;
+	struct store_copy *copies[COPIES];
+	struct store_copy_status st[COPIES];
+	uint8_t *was[COPIES], byte;
+	up(&a, 1);
+	for (int i = 0; i < COPIES; i++) {
+		for (int k = 0; k < 10; k++)
+			write_some(&a, 60);
+		OK(store_copy_new(a.db, &a.fs, FOLDER, &copies[i], &err));
+		store_copy_status(copies[i], &st[i]);
+		was[i] = rt_alloc(st[i].bytes);
+		OK(store_copy_read(copies[i], 0, was[i], st[i].bytes, &err));
+	}
+	store_copy_free(copies[1]);
+	write_some(&a, 600);
+	OK(store_db_checkpoint(a.db, false, &err));
+	for (int i = 0; i < COPIES; i += 2) {
+		uint8_t *is = rt_alloc(st[i].bytes);
+		OK(store_copy_read(copies[i], 0, is, st[i].bytes, &err));
+		ck_assert_mem_eq(is, was[i], st[i].bytes);
+		rt_free(is);
+	}
+	down(&a);
+	for (int i = 0; i < COPIES; i += 2) {
+		ck_assert_int_eq(store_copy_read(copies[i], 0, &byte, 1, &err), PANDO_EAGAIN);
+		store_copy_free(copies[i]);
+	}
+	for (int i = 0; i < COPIES; i++)
+		rt_free(was[i]);
+}
+END_TEST
+
 START_TEST(test_only_what_changes_is_put_aside)
 {
 	struct server a;
@@ -286,6 +321,7 @@ int main(void)
 	tcase_add_loop_test(t, test_a_state_arrives, 0, 8);
 	tcase_add_test(t, test_damage_on_the_way);
 	tcase_add_test(t, test_rot_is_not_copied);
+	tcase_add_test(t, test_copies_are_independent);
 	tcase_add_test(t, test_only_what_changes_is_put_aside);
 	tcase_add_test(t, test_no_room_for_a_copy);
 	suite_add_tcase(suite, t);

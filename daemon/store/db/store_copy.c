@@ -14,6 +14,7 @@
 
 struct store_copy {
 	struct store_db *db; /* NULL: the copy has failed */
+	struct store_copy *next; /* of that db */
 	struct store_fs fs;
 	int file;         /* with the pages that were put aside, in that order */
 	uint32_t aside;   /* how many */
@@ -24,7 +25,10 @@ struct store_copy {
 
 static void copy_end(struct store_copy *c)
 {
-	c->db->vfs->copy = NULL;
+	struct store_copy **link = &c->db->vfs->copies;
+	while (*link != c)
+		link = &(*link)->next;
+	*link = c->next;
 	c->db = NULL;
 	c->fs.ops->close(c->fs.ctx, c->file);
 	rt_free(c->places);
@@ -48,7 +52,6 @@ static int copy_file(struct store_copy *c, const char *folder)
 int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *folder,
 	struct store_copy **ret, struct rt_err *ret_err)
 {
-	ASSERT(db->vfs->copy == NULL);
 	int rc = store_db_checkpoint(db, false, ret_err);
 	if (rc != 0)
 		return rc;
@@ -74,16 +77,16 @@ int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *f
 	}
 	c->places = rt_calloc(c->status.bytes / PAGE + 1, sizeof *c->places);
 	c->db = db;
-	db->vfs->copy = c;
+	c->next = db->vfs->copies;
+	db->vfs->copies = c;
 	*ret = c;
 	return 0;
 }
 
 static void fail_aside(struct store_copy *c, int rc, const char *what)
 {
-	(void)rt_err_set(&c->err, store_file_code(rc),
-		"%s: cannot %s the snapshot for another member: %s", c->db->path, what,
-		store_file_text(rc));
+	(void)rt_err_set(&c->err, store_file_code(rc), "%s: cannot %s a snapshot: %s", c->db->path,
+		what, store_file_text(rc));
 	copy_end(c);
 }
 
@@ -125,12 +128,15 @@ static void put_aside(struct store_copy *c, uint64_t page)
 		fail_aside(c, rc, "write");
 }
 
-void store_copy_keep(struct store_copy *c, uint64_t offset, uint64_t end)
+void store_copy_keep(struct store_copy *copies, uint64_t offset, uint64_t end)
 {
-	end = end < c->status.bytes ? end : c->status.bytes;
-	for (uint64_t page = offset / PAGE; c->db != NULL && page * PAGE < end; page++)
-		if (c->places[page] == 0)
-			put_aside(c, page);
+	/* one that fails leaves the list, but keeps its link */
+	for (struct store_copy *c = copies; c != NULL; c = c->next) {
+		uint64_t stop = end < c->status.bytes ? end : c->status.bytes;
+		for (uint64_t page = offset / PAGE; c->db != NULL && page * PAGE < stop; page++)
+			if (c->places[page] == 0)
+				put_aside(c, page);
+	}
 }
 
 void store_copy_give_up(struct store_copy *c)

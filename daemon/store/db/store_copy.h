@@ -33,7 +33,7 @@
 
 struct store_copy;
 
-/* Checkpoints the db, which may have one copy at a time. It takes room only for what later checkpoints write over. The
+/* Checkpoints the db, which may have several copies. Each takes room only for what later checkpoints write over. The
  * db may be closed, and the copy has then failed. fs must outlive it. PANDO_ENOENT: there is no state file yet;
  * PANDO_ENOSPC and PANDO_EAGAIN: later; what makes the db fail: see store_db_error. */
 __attribute__((warn_unused_result)) int store_copy_new(struct store_db *db,

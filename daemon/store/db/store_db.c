@@ -521,8 +521,8 @@ void store_db_close(struct store_db *db)
 {
 	if (db == NULL)
 		return;
-	if (db->vfs->copy != NULL)
-		store_copy_give_up(db->vfs->copy);
+	while (db->vfs->copies != NULL)
+		store_copy_give_up(db->vfs->copies);
 	store_db_disconnect(db);
 	store_db_vfs_free(db->vfs);
 	rt_buf_done(&db->scratch);

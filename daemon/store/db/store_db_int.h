@@ -86,7 +86,7 @@ struct store_db_vfs {
 	uint64_t since;  /* written since the last slice's end */
 	store_db_pace_fn *pace;
 	void *pace_arg;
-	struct store_copy *copy; /* of the file, which is told before that changes; or NULL */
+	struct store_copy *copies; /* a list; they are told before the file changes */
 
 	uint64_t wal_written_bytes;
 	uint64_t file_written_bytes;
@@ -164,7 +164,7 @@ extern const char store_db_remedy[];
 int store_db_adopt(struct store_db *db, const struct store_log_ids *ids, struct rt_err *ret_err);
 
 /* store_copy.c: before these bytes of the file change, and before the db is closed. */
-void store_copy_keep(struct store_copy *copy, uint64_t offset, uint64_t end);
+void store_copy_keep(struct store_copy *copies, uint64_t offset, uint64_t end);
 void store_copy_give_up(struct store_copy *copy);
 
 /* A connection with its settings; checks nothing but that it is a database. create: makes the file,

@@ -192,8 +192,8 @@ static int wal_make(struct vfs_file *f)
 
 static void before_change(struct vfs_file *f, uint64_t offset, uint64_t end)
 {
-	if (f->v->copy != NULL && f->v->main == below(f))
-		store_copy_keep(f->v->copy, offset, end);
+	if (f->v->copies != NULL && f->v->main == below(f))
+		store_copy_keep(f->v->copies, offset, end);
 }
 
 static int file_write(sqlite3_file *file, const void *bytes, int n, sqlite3_int64 offset)
