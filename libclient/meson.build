@@ -1,4 +1,4 @@
-# libpando, the client library: core (pure), loop (sockets, timers, names) and sync (threads, blocking calls).
+# libpando, the client library: core (pure), loop (sockets, timers, names), tls, sync (threads, blocking calls).
 client_inc = include_directories('include')
 install_headers('include/pando/pando.h', 'include/pando/libevent.h', subdir: 'pando')
 
@@ -10,12 +10,19 @@ client_core_lib = static_library('pando_client_core',
 client_core_dep = declare_dependency(link_with: client_core_lib, include_directories: [root_inc, client_inc],
   dependencies: [rt_dep, wire_dep])
 
+# Also linked into the pando command, which opens some sockets itself.
+client_tls_deps = [dependency('libssl', version: '>=3.0'), dependency('libcrypto'), threads_dep]
+client_tls_lib = static_library('pando_client_tls', 'tls/tls_config.c', 'tls/tls_files.c', 'tls/tls_stream.c',
+  include_directories: [root_inc, client_inc], dependencies: client_tls_deps)
+client_tls_dep = declare_dependency(link_with: client_tls_lib, include_directories: [root_inc, client_inc],
+  dependencies: client_tls_deps)
+
 client_map = files('libpando.map')
 client_lib = shared_library('pando',
   'loop/lp.c', 'loop/lp_job.c', 'loop/lp_servers.c',
-  'sync/sy.c', 'sync/sy_calls.c', 'sync/sy_listen.c', 'sync/sy_post.c', 'sync/sy_text.c',
+  'sync/sy.c', 'sync/sy_calls.c', 'sync/sy_listen.c', 'sync/sy_post.c', 'sync/sy_text.c', 'sync/sy_tls.c',
   include_directories: [root_inc, client_inc],
-  dependencies: [client_core_dep, threads_dep, dependency('libcrypto')],
+  dependencies: [client_core_dep, client_tls_dep],
   link_whole: client_core_lib,
   # its threads may outlive a dlclose by the time of a name's look-up
   link_args: ['-Wl,--version-script=' + meson.current_source_dir() / 'libpando.map', '-Wl,-z,nodelete'],

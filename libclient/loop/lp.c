@@ -90,6 +90,8 @@ void lp_done(struct lp *lp)
 	lp_close_fds(lp);
 	lp_job_free(lp->lookup);
 	lp_job_free(lp->probe);
+	tls_stream_free(lp->tls);
+	tls_config_unref(lp->tls_config);
 	cl_release(lp->names);
 	cl_release(lp->servers);
 	pthread_mutex_destroy(&lp->text_lock);
@@ -98,33 +100,39 @@ void lp_done(struct lp *lp)
 
 void lp_wake(const struct lp *lp) { (void)eventfd_write(lp->wake_fd, 1); }
 
-/* --- the stream: the only two places where bytes pass. A filter for TLS goes between them and the machine.
- * */
-
-static ssize_t stream_receive(const struct lp *lp, uint8_t *to, size_t room)
-{
-	return recv(lp->sock, to, room, 0);
-}
-
-static ssize_t stream_send(const struct lp *lp, const uint8_t *from, size_t len)
-{
-	return send(lp->sock, from, len, MSG_NOSIGNAL);
-}
-
 /* --- connecting */
 
 static void link_close(struct lp *lp)
 {
+	tls_stream_shutdown(lp->sock, lp->tls);
+	tls_stream_free(lp->tls);
+	lp->tls = NULL;
 	close_fd(&lp->sock); /* which takes it out of poll_fd */
 	lp_job_free(lp->lookup);
 	lp->lookup = NULL;
-	lp->connecting = lp->open = lp->readable = lp->blocked = false;
+	lp->connecting = lp->open = lp->readable = lp->blocked = lp->wants_room = false;
 }
 
 static void say_failed(struct lp *lp, const char *why)
 {
-	const struct lp_server *s = &lp->servers[lp->server];
-	lp_say(lp, lp->trouble, s->host, ":", s->port, ": ", why, NULL);
+	struct lp_server *s = &lp->servers[lp->server];
+	bool rejected = tls_rejected(lp->tls);
+	uint32_t rejections = lp->rejections - s->rejected + rejected;
+	s->rejected = rejected;
+	/* A refused certificate says more than another server's being down. */
+	if (rejected || rejections == 0)
+		lp_say(lp, lp->trouble, s->host, ":", s->port, ": ", tls_failure(lp->tls, why),
+			NULL);
+	__atomic_store_n(&lp->rejections, rejections, __ATOMIC_RELEASE);
+}
+
+static void forget_rejections(struct lp *lp)
+{
+	if (lp->rejections == 0)
+		return;
+	for (uint32_t i = 0; i < lp->servers_count; i++)
+		lp->servers[i].rejected = false;
+	__atomic_store_n(&lp->rejections, 0, __ATOMIC_RELEASE);
 }
 
 /* Tries the addresses one after the other. False when there is none left. */
@@ -171,7 +179,8 @@ static void link_follow(struct lp *lp, struct cl *cl)
 	if (link.id == lp->link_id)
 		return;
 	if (link.why != NULL && (lp->sock >= 0 || lp->lookup != NULL))
-		say_failed(lp, link.why);
+		say_failed(
+			lp, tls_in_handshake(lp->tls) ? "the TLS handshake timed out" : link.why);
 	link_close(lp);
 	lp->link_id = link.id;
 	if (!link.wanted)
@@ -221,6 +230,13 @@ static void connect_follow(struct lp *lp, struct cl *cl)
 			cl_lost(cl, lp_now_ms());
 		return;
 	}
+	struct tls_error error;
+	if (!tls_stream_open(
+		    lp->tls_config, lp->sock, lp->servers[lp->server].host, &lp->tls, &error)) {
+		say_failed(lp, error.text);
+		cl_lost(cl, lp_now_ms());
+		return;
+	}
 	lp->open = lp->readable = true;
 	(void)watch_fd(lp, EPOLL_CTL_MOD, lp->sock, EPOLLIN, POLL_SOCKET);
 	say_connected(lp);
@@ -254,9 +270,10 @@ static void receive(struct lp *lp, struct cl *cl)
 	for (int i = 0; i < TURN_RECEIVES && lp->open && lp->readable && same_link(lp, cl); i++) {
 		size_t room;
 		uint8_t *to = cl_room(cl, &room);
-		ssize_t n = stream_receive(lp, to, room);
+		ssize_t n = tls_recv(lp->sock, lp->tls, to, room);
 		if (n > 0) {
-			lp->readable = (size_t)n == room;
+			lp->readable = (size_t)n == room || tls_has_input(lp->tls);
+			forget_rejections(lp);
 			cl_received(cl, (size_t)n, lp_now_ms());
 		} else if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
 			lp->readable = errno == EINTR;
@@ -273,18 +290,21 @@ static void send_all(struct lp *lp, struct cl *cl)
 {
 	const uint8_t *from;
 	size_t len;
+	bool full = false;
 	while (lp->open && !lp->blocked && (len = cl_output(cl, &from, lp_now_ms())) > 0) {
-		ssize_t n = stream_send(lp, from, len);
+		ssize_t n = tls_send(lp->sock, lp->tls, from, len);
 		if (n >= 0) {
 			cl_sent(cl, (size_t)n);
 		} else if (errno == EAGAIN) {
-			lp->blocked = true;
-			(void)watch_fd(
-				lp, EPOLL_CTL_MOD, lp->sock, EPOLLIN | EPOLLOUT, POLL_SOCKET);
+			lp->blocked = full = true;
 		} else if (errno != EINTR) {
 			/* broken: receiving tells so, when all that came before has been read */
 			lp->blocked = lp->readable = true;
 		}
+	}
+	if (lp->open && !lp->wants_room && (full || tls_has_backlog(lp->tls))) {
+		lp->wants_room = true;
+		(void)watch_fd(lp, EPOLL_CTL_MOD, lp->sock, EPOLLIN | EPOLLOUT, POLL_SOCKET);
 	}
 }
 
@@ -333,9 +353,10 @@ void lp_wait(struct lp *lp, int timeout_ms)
 			(void)!read(lp->timer_fd, &ignored, sizeof ignored);
 			lp->timer_ms = INT64_MAX;
 		} else {
-			lp->readable = lp->open && e[i].events & (EPOLLIN | EPOLLHUP | EPOLLERR);
-			if (lp->blocked && e[i].events & EPOLLOUT) {
-				lp->blocked = false;
+			lp->readable |= lp->open && e[i].events & (EPOLLIN | EPOLLHUP | EPOLLERR);
+			if (lp->wants_room && e[i].events & EPOLLOUT) {
+				lp->blocked = lp->wants_room = false;
+				tls_flush(lp->sock, lp->tls);
 				(void)watch_fd(lp, EPOLL_CTL_MOD, lp->sock, EPOLLIN, POLL_SOCKET);
 			}
 		}
@@ -368,20 +389,20 @@ void lp_last_words(struct lp *lp, struct cl *cl, int patience_ms)
 		if (!said) {
 			const uint8_t *from;
 			size_t len = cl_output(cl, &from, lp_now_ms());
-			ssize_t n = len > 0 ? stream_send(lp, from, len) : 0;
+			ssize_t n = len > 0 ? tls_send(lp->sock, lp->tls, from, len) : 0;
 			if (n < 0 && errno != EAGAIN && errno != EINTR)
 				return;
 			cl_sent(cl, n > 0 ? (size_t)n : 0);
 		}
 		/* read on: closing a socket that has unread bytes would take back what was sent */
 		ssize_t got;
-		while ((got = stream_receive(lp, ignored, sizeof ignored)) > 0)
+		while ((got = tls_recv(lp->sock, lp->tls, ignored, sizeof ignored)) > 0)
 			;
 		int left = (int)(until - lp_now_ms());
 		if (got == 0 || left <= 0 || (got < 0 && errno != EAGAIN && errno != EINTR))
 			return;
-		struct pollfd p = { lp->sock, (short)(POLLIN | (cl_last_words(cl) ? POLLOUT : 0)),
-			0 };
+		bool unsent = cl_last_words(cl) || tls_has_backlog(lp->tls);
+		struct pollfd p = { lp->sock, (short)(POLLIN | (unsent ? POLLOUT : 0)), 0 };
 		(void)poll(&p, 1, left);
 	}
 }

@@ -15,12 +15,14 @@
 #include <sys/socket.h>
 
 #include "libclient/core/cl.h"
+#include "libclient/tls/tls_stream.h"
 
-enum { LP_ADDRESSES_MAX = 16, LP_TEXT_BYTES = 300 };
+enum { LP_ADDRESSES_MAX = 16, LP_TEXT_BYTES = 600 };
 
 struct lp_server {
 	const char *host;
 	const char *port;
+	bool rejected; /* the latest attempt ended in tls_rejected */
 };
 
 struct lp_address {
@@ -34,11 +36,15 @@ struct lp {
 	char *names; /* what they point into */
 
 	int poll_fd, wake_fd, timer_fd, sock;
+	struct tls_config *tls_config; /* owned; NULL for plain connections */
+	struct tls_stream *tls;        /* of sock */
+	uint32_t rejections;           /* servers that are `rejected`; other threads read it */
 	bool own_timer;   /* timer_fd is in use */
 	int64_t timer_ms; /* for when it is set; INT64_MAX: not */
 	uint32_t link_id; /* the connection that the machine last asked for */
 	bool connecting, open;
 	bool readable;   /* there may be bytes to receive */
+	bool wants_room; /* poll_fd is watching the socket for EPOLLOUT */
 	bool blocked;    /* the socket takes no more: waiting for room */
 	uint32_t server; /* that it is about */
 	struct lp_job *lookup, *probe;
@@ -86,6 +92,7 @@ struct lp_job {
 	int wake_fd; /* a copy, since the client may be gone */
 	bool probe;  /* ask whether the server can write, beside looking up its name */
 	bool can_write;
+	struct tls_config *tls_config; /* a reference, for the probe */
 	int err; /* of getaddrinfo */
 	struct lp_address address[LP_ADDRESSES_MAX];
 	uint32_t addresses;

@@ -1,6 +1,7 @@
 /* What would block an event loop: looking up names, and asking a server whether it can write. Each has a
  * thread for as long as it takes. The client may be closed meanwhile; then the thread ends when it is done,
  * and frees what it has. */
+#include <errno.h>
 #include <netdb.h>
 #include <poll.h>
 #include <pthread.h>
@@ -44,17 +45,33 @@ static bool wait_for(int fd, short events)
 }
 
 /* The four-letter word isro: a server answers rw or ro. */
-static bool answers_rw(const struct lp_address *a)
+static bool ask_isro(int fd, struct tls_stream *tls)
+{
+	char answer[2] = "";
+	int64_t until_ms = lp_now_ms() + PROBE_MS;
+	if (tls_send(fd, tls, "isro", 4) != 4)
+		return false;
+	while (tls_recv(fd, tls, answer, sizeof answer) < 0 && errno == EAGAIN &&
+		lp_now_ms() < until_ms &&
+		wait_for(fd, tls_has_backlog(tls) ? POLLIN | POLLOUT : POLLIN))
+		;
+	return memcmp(answer, "rw", 2) == 0;
+}
+
+static bool answers_rw(const struct lp_job *job, const struct lp_address *a)
 {
 	int fd = socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	char answer[2] = "";
+	struct tls_stream *tls = NULL;
+	struct tls_error ignored;
 	if (fd < 0)
 		return false;
 	(void)connect(fd, (const struct sockaddr *)&a->to, a->len);
-	if (wait_for(fd, POLLOUT) && send(fd, "isro", 4, MSG_NOSIGNAL) == 4 && wait_for(fd, POLLIN))
-		(void)!recv(fd, answer, sizeof answer, 0);
+	bool rw = wait_for(fd, POLLOUT) &&
+		  tls_stream_open(job->tls_config, fd, job->host, &tls, &ignored) &&
+		  ask_isro(fd, tls);
+	tls_stream_free(tls);
 	close(fd);
-	return memcmp(answer, "rw", 2) == 0;
+	return rw;
 }
 
 static void *job_main(void *arg)
@@ -63,7 +80,7 @@ static void *job_main(void *arg)
 	job->err = lp_look_up(job->host, job->port, false, job->address, &job->addresses);
 	for (uint32_t i = 0; job->probe && job->err == 0 && i < job->addresses && !job->can_write;
 		i++)
-		job->can_write = answers_rw(&job->address[i]);
+		job->can_write = answers_rw(job, &job->address[i]);
 	__atomic_store_n(&job->done, true, __ATOMIC_RELEASE);
 	(void)eventfd_write(job->wake_fd, 1);
 	lp_job_free(job);
@@ -82,6 +99,7 @@ struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server, b
 	memcpy(job->port, server->port, port);
 	job->refs = 2;
 	job->probe = probe;
+	job->tls_config = probe ? tls_config_ref(lp->tls_config) : NULL;
 	job->wake_fd = dup(lp->wake_fd);
 	sigset_t all, before;
 	sigfillset(&all);
@@ -106,5 +124,6 @@ void lp_job_free(struct lp_job *job)
 		return;
 	if (job->wake_fd >= 0)
 		close(job->wake_fd);
+	tls_config_unref(job->tls_config);
 	cl_release(job);
 }

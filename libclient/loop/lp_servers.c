@@ -8,7 +8,7 @@
 static int server_parse(char *text, struct lp_server *ret)
 {
 	char *colon;
-	*ret = (struct lp_server){ text, "2181" };
+	*ret = (struct lp_server){ .host = text, .port = "2181" };
 	if (text[0] == '[') {
 		char *end = strchr(text, ']');
 		if (end == NULL || (end[1] != '\0' && end[1] != ':'))

@@ -294,6 +294,8 @@ static int thread_start(struct pando *c)
 static int start(struct pando *c, bool threaded)
 {
 	int err = setting(c, true);
+	if (err == 0)
+		err = tls_prepare(c);
 	if (err != 0)
 		return err;
 	c->config.enter = threaded ? gate_enter : NULL;
@@ -329,6 +331,8 @@ int pando_connect(const char *servers, int session_timeout_ms, struct pando **re
 		err = pando_start_thread(c);
 	if (err == 0)
 		err = pando_wait(c, session_timeout_ms);
+	if (err == PANDO_TIMED_OUT && pando_tls_rejected(c))
+		err = PANDO_TLS_FAILED;
 	if (err == 0)
 		*ret_client = c;
 	else

@@ -23,10 +23,14 @@ struct posts {
 
 enum closing { CLOSING_NOT, CLOSING_END, CLOSING_LEAVE };
 
+/* TLS_UNUSABLE keeps a program that ignores a failed pando_set_tls from connecting in the clear. */
+enum tls_choice { TLS_UNCHOSEN, TLS_CHOSEN, TLS_UNUSABLE };
+
 struct pando {
 	unsigned process; /* which: see handle_check */
 	struct cl_config config;
 	struct lp lp;
+	enum tls_choice tls_choice;
 	struct cl *cl; /* NULL before the start */
 	bool threaded;
 	bool gone;  /* closed in a callback: freed when that returns */
@@ -61,6 +65,9 @@ struct pando {
 int handle_check(const struct pando *c);
 /* Whether the caller may touch the machine: it is on the client's thread, or the client has none. */
 bool owns(const struct pando *c);
+
+/* Before the start: follows the environment unless pando_set_tls was called. 0 or PANDO_TLS_FAILED. */
+int tls_prepare(struct pando *c);
 
 /* Takes r over, and sets what cl_request_set does. As pando_..._async return. */
 int call_start(

@@ -6,6 +6,7 @@
 #include <sys/random.h>
 
 #include "libclient/loop/lp.h"
+#include "libclient/sync/sy_int.h"
 #include "schema/runtime/rt_mem.h"
 
 /* Whose code runs: what the library asks of the machine it asks of that client's. */
@@ -179,3 +180,7 @@ void lp_last_words(struct lp *lp, struct cl *cl, int patience_ms)
 	if (cl_link(cl).id == lp->link_id)
 		send_all(lp, cl);
 }
+
+/* The simulated network has no TLS, and a run must not depend on the environment. */
+int tls_prepare(struct pando *c) { return 0; }
+bool pando_tls_rejected(struct pando *c) { return false; }

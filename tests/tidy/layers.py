@@ -49,10 +49,11 @@ LAYERS = {
     "daemon/run/": (FLOOR + ["daemon/", WIRE, DISK, PEER, "config.h"], ANY_SYSTEM),
     "libclient/include/": (["pando/"], PURE_HEADERS_AND_STDLIB | {"event2/event.h"}),
     "libclient/core/": (FLOOR + ["pando/pando.h", WIRE], PURE_HEADERS_AND_STDLIB),
-    "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/"], ANY_SYSTEM),
+    "libclient/tls/": (["pando/pando.h"], ANY_SYSTEM),
+    "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/tls/"], ANY_SYSTEM),
     "libclient/sync/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/loop/"], ANY_SYSTEM),
     "recipes/": (["pando/"], ANY_SYSTEM),
-    "tools/": (["pando/", "config.h", SECRET] + FLOOR, ANY_SYSTEM),
+    "tools/": (["pando/", "libclient/tls/", "config.h", SECRET] + FLOOR, ANY_SYSTEM),
 }
 
 PEERS = ["daemon/transport/pr_name.c", "daemon/transport/pr_int.h"]  # who looks up a name may not hold up a server
@@ -62,7 +63,9 @@ BENCH = ["tools/pando/bench.c", "tools/pando/bench.h", "tools/pando/bench_io.c"]
 LIBRARIES = {
     "sqlite3.h": ["daemon/store/db/"],
     "event2/": ["daemon/transport/", "libclient/include/"],
-    "openssl/": ["daemon/auth/", "daemon/transport/", "libclient/loop/", "libclient/sync/"],
+    "openssl/": ["libclient/tls/", "tools/pando/cert.c", "tools/pando/cert.h", "tools/pando/cert_check.c",
+                 "tools/pando/cert_issue.c",
+                 "daemon/auth/", "daemon/transport/", "libclient/loop/", "libclient/sync/"],
     "jansson.h": ["daemon/os/", "daemon/admin/", "tools/"],
     "pthread.h": ["daemon/data/data_load.c", "daemon/os/",
                   "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH,
@@ -122,6 +125,7 @@ BANNED_CALLS = {
 LIBC_ALONE = {names for names in BANNED_CALLS if "strdup" in names or "snprintf" in names}
 # (file, name): why it may. What stands here without need is reported.
 ALLOWED_CALLS = {
+    ("libclient/tls/tls_files.c", "vsnprintf"): "rt_buf aborts without memory, which a library may not",
     ("daemon/run/run_main.c", "printf"): "--version, --check and the start's one line are standard output",
     ("daemon/run/run_main.c", "fprintf"): "errors before there is a log",
     ("daemon/run/run_main.c", "fputs"): "--help",

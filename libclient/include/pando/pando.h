@@ -130,7 +130,8 @@ enum pando_result {
 	PANDO_FORKED = -2011,      /* the client belongs to the parent process */
 	PANDO_WRONG_TIME = -2012,  /* a setting after the start, or a request before it */
 	PANDO_BAD_ANSWER = -2013,  /* a malformed reply, or node data in the wrong format */
-	PANDO_SYSTEM = -2014       /* the operating system refused a thread or a descriptor */
+	PANDO_SYSTEM = -2014,      /* the operating system refused a thread or a descriptor */
+	PANDO_TLS_FAILED = -2015   /* see pando_set_tls; pando_trouble says why */
 };
 
 /* What a result means, in a few words; its name without PANDO_. Never NULL; static. */
@@ -212,7 +213,7 @@ typedef void pando_done_fn(struct pando *c, const struct pando_reply *reply, voi
  * pando_new; session_timeout_ms as for pando_set_session_timeout, and also how long this call waits.
  * PANDO_OK: *ret_client is for pando_close. PANDO_TIMED_OUT: no server took it; to learn why, take
  * pando_new, pando_start_thread, pando_wait and pando_trouble instead. PANDO_INVALID,
- * PANDO_NO_MEMORY, PANDO_SYSTEM. */
+ * PANDO_NO_MEMORY, PANDO_SYSTEM, PANDO_TLS_FAILED. */
 int pando_connect(const char *servers, int session_timeout_ms, struct pando **ret_client);
 
 /* A client that does nothing yet. servers is HOST:PORT[,HOST:PORT...][/CHROOT]: without a port it
@@ -260,6 +261,26 @@ int pando_set_session(struct pando *c, int64_t id, const void *passwd);
 int pando_set_queue_limit(struct pando *c, size_t bytes);
 int pando_set_request_limit(struct pando *c, size_t bytes);
 int pando_set_reply_limit(struct pando *c, size_t bytes);
+
+/* How to connect with TLS. Every field may be zero. Files are PEM, DER or PKCS12. */
+struct pando_tls {
+	const char *ca_file;     /* the CAs to trust; NULL: the system's */
+	const char *cert_file;   /* the client's certificate and intermediate CAs; NULL: none */
+	const char *key_file;    /* its private key; NULL: in cert_file */
+	const char *password;    /* of an encrypted key, and of PKCS12 files */
+	const char *server_name; /* expected in certificates; NULL: each server's own host */
+	bool any_name;           /* do not check that name */
+};
+
+/* Connects with TLS; with NULL, without it. A client that never calls this follows the environment:
+ * PANDO_TLS, PANDO_CA, PANDO_CERT, PANDO_KEY and others, see pando_set_tls(3). The files are read now,
+ * and again for a new connection if they have changed. PANDO_TLS_FAILED: they are unusable, pando_trouble
+ * says why, and the client will not start. */
+int pando_set_tls(struct pando *c, const struct pando_tls *tls);
+
+/* Whether the latest attempt at every server ended with one side refusing the other's certificate or
+ * protocol. The client keeps trying all the same. Any thread, at any time. */
+bool pando_tls_rejected(struct pando *c);
 
 enum pando_state {
 	PANDO_STATE_CONNECTING = 1,  /* no session yet; never told to a callback */

@@ -1,0 +1,243 @@
+#include "libclient/tls/tls_config.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+
+enum { CA, CERT, KEY, FILES, HOST_BYTES = 256 };
+
+/* Tells one version of a file from the next. No padding, so that memcmp compares it. */
+struct version {
+	int64_t inode, size, changed_s, changed_ns;
+};
+
+struct tls_config {
+	unsigned refs;
+	char *path[FILES];
+	char *password, *server_name;
+	bool any_name;
+
+	pthread_mutex_t lock; /* guards the rest */
+	SSL_CTX *context;
+	struct version tried[FILES];
+	struct tls_error reload_error; /* empty if `context` was built from `tried` */
+};
+
+static bool use_identity(SSL_CTX *context, const struct tls_config *config, struct tls_error *error)
+{
+	const char *cert_file = config->path[CERT];
+	const char *key_file = config->path[KEY] != NULL ? config->path[KEY] : cert_file;
+	STACK_OF(X509) *chain = tls_read_certs(cert_file, config->password, error);
+	EVP_PKEY *key = chain != NULL ? tls_read_key(key_file, config->password, error) : NULL;
+	X509 *cert = sk_X509_shift(chain);
+	bool ok = key != NULL;
+	if (ok && X509_check_private_key(cert, key) != 1)
+		ok = tls_fail(error, "the key in %s does not belong to the certificate in %s",
+			key_file, cert_file);
+	if (ok && SSL_CTX_use_cert_and_key(context, cert, key, chain, 1) != 1)
+		ok = tls_fail(error, "%s: %s", cert_file, tls_reason());
+	X509_free(cert);
+	EVP_PKEY_free(key);
+	tls_certs_free(chain);
+	return ok;
+}
+
+static SSL_CTX *context_new(const struct tls_config *config, struct tls_error *error)
+{
+	SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+	bool ok = context != NULL;
+	/* The system's policy may demand more than 1.2. */
+	if (ok && SSL_CTX_get_min_proto_version(context) < TLS1_2_VERSION)
+		ok = SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) == 1;
+	if (!ok)
+		tls_fail(error, "cannot set up TLS: %s", tls_reason());
+	if (!ok ||
+		!tls_trust(SSL_CTX_get_cert_store(context), config->path[CA], config->password,
+			error) ||
+		(config->path[CERT] != NULL && !use_identity(context, config, error))) {
+		SSL_CTX_free(context);
+		return NULL;
+	}
+	SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+	/* Servers close without close_notify, and the protocol's frames carry their own length. */
+	SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
+	SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
+	SSL_CTX_set_read_ahead(context, 1);
+	return context;
+}
+
+static void reload_if_changed(struct tls_config *config)
+{
+	struct version now[FILES] = { 0 };
+	for (int i = 0; i < FILES; i++) {
+		struct stat st;
+		if (config->path[i] != NULL && stat(config->path[i], &st) == 0)
+			now[i] = (struct version){ (int64_t)st.st_ino, st.st_size,
+				st.st_ctim.tv_sec, st.st_ctim.tv_nsec };
+	}
+	bool current = config->context != NULL && config->reload_error.text[0] == '\0';
+	if (current && memcmp(now, config->tried, sizeof now) == 0)
+		return;
+	memcpy(config->tried, now, sizeof now);
+	SSL_CTX *context = context_new(config, &config->reload_error);
+	if (context == NULL)
+		return;
+	SSL_CTX_free(config->context);
+	config->context = context;
+	config->reload_error.text[0] = '\0';
+}
+
+static bool copy(char **ret, const char *text)
+{
+	*ret = text != NULL ? OPENSSL_strdup(text) : NULL;
+	return text == NULL || *ret != NULL;
+}
+
+struct tls_config *tls_config_new(const struct pando_tls *settings, struct tls_error *ret_error)
+{
+	if (settings->key_file != NULL && settings->cert_file == NULL) {
+		tls_fail(ret_error, "%s: a key was given without its certificate",
+			settings->key_file);
+		return NULL;
+	}
+	/* OpenSSL must not tear itself down at exit under a client's thread. */
+	struct tls_config *config = OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL) == 1
+					    ? calloc(1, sizeof *config)
+					    : NULL;
+	if (config == NULL) {
+		tls_fail(ret_error, "cannot set up TLS: %s", tls_reason());
+		return NULL;
+	}
+	config->refs = 1;
+	config->any_name = settings->any_name;
+	pthread_mutex_init(&config->lock, NULL);
+	if (copy(&config->path[CA], settings->ca_file) &&
+		copy(&config->path[CERT], settings->cert_file) &&
+		copy(&config->path[KEY], settings->key_file) &&
+		copy(&config->password, settings->password) &&
+		copy(&config->server_name, settings->server_name))
+		reload_if_changed(config);
+	else
+		tls_fail(&config->reload_error, "out of memory");
+	if (config->context != NULL)
+		return config;
+	*ret_error = config->reload_error;
+	tls_config_unref(config);
+	return NULL;
+}
+
+struct tls_config *tls_config_ref(struct tls_config *config)
+{
+	if (config != NULL)
+		__atomic_fetch_add(&config->refs, 1, __ATOMIC_RELAXED);
+	return config;
+}
+
+void tls_config_unref(struct tls_config *config)
+{
+	if (config == NULL || __atomic_sub_fetch(&config->refs, 1, __ATOMIC_ACQ_REL) > 0)
+		return;
+	for (int i = 0; i < FILES; i++)
+		OPENSSL_free(config->path[i]);
+	if (config->password != NULL)
+		OPENSSL_clear_free(config->password, strlen(config->password));
+	OPENSSL_free(config->server_name);
+	SSL_CTX_free(config->context);
+	pthread_mutex_destroy(&config->lock);
+	free(config);
+}
+
+/* --- the environment */
+
+static const char *variable(const char *name)
+{
+	const char *value = secure_getenv(name);
+	return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+/* Leaves *ret alone if the variable is not set. */
+static bool read_switch(const char *name, bool *ret, struct tls_error *error)
+{
+	static const char *const words[] = { "0", "1", "false", "true", "no", "yes", "off", "on" };
+	const char *value = variable(name);
+	if (value == NULL)
+		return true;
+	for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+		if (strcasecmp(value, words[i]) == 0) {
+			*ret = i % 2 == 1;
+			return true;
+		}
+	}
+	return tls_fail(error, "%s=%s: expected 1 or 0", name, value);
+}
+
+bool tls_config_from_environment(struct tls_config **ret, struct tls_error *ret_error)
+{
+	struct pando_tls settings = {
+		.ca_file = variable("PANDO_CA"),
+		.cert_file = variable("PANDO_CERT"),
+		.key_file = variable("PANDO_KEY"),
+		.server_name = variable("PANDO_TLS_NAME"),
+	};
+	const char *password_file = variable("PANDO_KEY_PASSWORD_FILE");
+	*ret = NULL;
+	if (!read_switch("PANDO_TLS_ANY_NAME", &settings.any_name, ret_error))
+		return false;
+	bool wanted = settings.ca_file != NULL || settings.cert_file != NULL ||
+		      settings.key_file != NULL || settings.server_name != NULL ||
+		      settings.any_name || password_file != NULL;
+	if (!read_switch("PANDO_TLS", &wanted, ret_error))
+		return false;
+	if (!wanted)
+		return true;
+	char password[TLS_PASSWORD_BYTES];
+	settings.password = password_file != NULL ? password : NULL;
+	if (password_file == NULL || tls_read_password(password_file, password, ret_error))
+		*ret = tls_config_new(&settings, ret_error);
+	OPENSSL_cleanse(password, sizeof password);
+	return *ret != NULL;
+}
+
+/* --- connections */
+
+static bool name_server(SSL *ssl, const struct tls_config *config, const char *host)
+{
+	/* Certificates have neither an IPv6 zone nor the dot that ends an absolute name. */
+	char name[HOST_BYTES];
+	size_t len = strchr(host, ':') != NULL ? strcspn(host, "%") : strlen(host);
+	len -= len > 0 && host[len - 1] == '.';
+	if (len >= sizeof name)
+		return false;
+	memcpy(name, host, len);
+	name[len] = '\0';
+	if (!tls_is_address(name) && SSL_set_tlsext_host_name(ssl, name) != 1)
+		return false;
+	return config->any_name || tls_expect_host(SSL_get0_param(ssl), name);
+}
+
+SSL *tls_config_connection(struct tls_config *config, const char *host, struct tls_error *ret_error)
+{
+	pthread_mutex_lock(&config->lock);
+	reload_if_changed(config);
+	*ret_error = config->reload_error;
+	SSL *ssl = SSL_new(config->context);
+	pthread_mutex_unlock(&config->lock);
+	if (ssl == NULL) {
+		tls_fail(ret_error, "cannot start TLS: %s", tls_reason());
+		return NULL;
+	}
+	const char *name = config->server_name != NULL ? config->server_name : host;
+	if (!name_server(ssl, config, name)) {
+		tls_fail(ret_error, "cannot verify a certificate against the host name \"%s\"",
+			name);
+		SSL_free(ssl);
+		return NULL;
+	}
+	SSL_set_connect_state(ssl);
+	return ssl;
+}
