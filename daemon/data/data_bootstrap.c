@@ -24,6 +24,29 @@ bool start_may_found(const struct data *r)
 	       folder_has(r->fs, r->conf->data_dir, FOLDER_INITIALIZE_NAME);
 }
 
+static bool is_majority_alone(const struct run_conf *conf)
+{
+	for (size_t i = 0; i < conf->member_count; i++)
+		if (!conf->members[i].observer && conf->members[i].id != conf->server_id)
+			return false;
+	return true;
+}
+
+bool start_is_unconfirmed(const struct data *r)
+{
+	return !is_majority_alone(r->conf) &&
+	       folder_has(r->fs, r->conf->data_dir, FOLDER_UNCONFIRMED_NAME);
+}
+
+/* A tree that has been served must stay in service when members are added. */
+static int confirm_if_alone(const struct data *r, struct rt_err *ret_err)
+{
+	if (!is_majority_alone(r->conf) ||
+		!folder_has(r->fs, r->conf->data_dir, FOLDER_UNCONFIRMED_NAME))
+		return 0;
+	return folder_unmark(r->fs, r->conf->data_dir, FOLDER_UNCONFIRMED_NAME, ret_err);
+}
+
 /* Left there, the file would let the next wipe begin a second tree. */
 static int use_up_initialize(const struct data *r, struct rt_err *ret_err)
 {
@@ -72,9 +95,9 @@ static int refuse_beside_zookeeper(const struct data *r, struct rt_err *ret_err)
 	if (path == NULL)
 		return 0;
 	int rc = rt_err_set(ret_err, PANDO_EINVAL,
-		"%s holds ZooKeeper's data, which pandod does not read, and it will not start an "
-		"empty tree in their place: use another dataDir and copy the tree with pando import, "
-		"or set ignoreZooKeeperData=true",
+		"%s holds ZooKeeper's data, which pandod does not read by itself, and it will not "
+		"start an empty tree in their place: import them with pandod --import-zookeeper, or "
+		"set ignoreZooKeeperData=true",
 		path);
 	free(path);
 	return rc;
@@ -122,6 +145,8 @@ int start_settle(struct data *r, bool has_state_file, struct rt_err *ret_err)
 	const struct store_log_tail *tail = &r->tail;
 	bool blank = !has_state_file && tail->hard_state.term == 0 && tail->last_term == 0;
 	int rc = start_may_found(r) ? refuse_beside_zookeeper(r, ret_err) : 0;
+	if (rc == 0)
+		rc = confirm_if_alone(r, ret_err);
 	if (rc != 0)
 		return rc;
 	warn_of_zookeeper(r);
@@ -144,6 +169,7 @@ void start_admit(const struct data *r, const struct admit_hooks *hooks, struct a
 		.level = (uint32_t)conf->entry_level,
 		.initial_zxid = (uint64_t)conf->initial_zxid,
 		.joined = r->log != NULL && has_joined(&r->tail.ids),
+		.unconfirmed = start_is_unconfirmed(r),
 		.wait_ms = conf->bootstrap_wait_ms,
 		.line_count = (uint32_t)conf->member_count,
 		.hooks = *hooks };

@@ -17,6 +17,7 @@ struct data_core {
 	struct store_cut *releasing; /* one that is back, dropped a piece a turn */
 	uint64_t log_first;          /* as the node knows it */
 	bool marked;                 /* the folder, as one whose state is wrong */
+	bool unconfirmed;            /* as the node last said */
 	struct say_limiter hold;
 	struct budget_verdict memory; /* as last published */
 	bool backlogged;              /* as the node knows it */
@@ -29,6 +30,7 @@ struct data_core *data_core_new(struct data *r)
 {
 	struct data_core *c = rt_calloc(1, sizeof *c);
 	c->data = r;
+	c->unconfirmed = start_is_unconfirmed(r);
 	flow_init(&c->flow, &r->limits);
 	return c;
 }
@@ -320,6 +322,16 @@ static void mark_differs(struct data_core *c, const struct node_status *st)
 	data_post(c->data, DATA_TO_STORE, &letter->letter);
 }
 
+static void note_confirmation(struct data_core *c, const struct node_status *st)
+{
+	if (c->unconfirmed && !st->unconfirmed) {
+		struct run_letter *letter = rt_calloc(1, sizeof *letter);
+		letter->kind = STORE_CONFIRMED;
+		data_post(c->data, DATA_TO_STORE, letter);
+	}
+	c->unconfirmed = st->unconfirmed;
+}
+
 static void watch_room(struct data_core *c, const struct node_status *st)
 {
 	struct data *r = c->data;
@@ -369,6 +381,7 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 	int64_t now_ms = run_now_ms();
 	cut_fold(c, false, now_ms);
 	mark_differs(c, st);
+	note_confirmation(c, st);
 	struct flow_dirty dirty = dirty_of(r);
 	atomic_store(&r->gauges.fold_rows, dirty.rows + r->recovered.rows);
 	atomic_store(&r->gauges.fold_bytes, dirty.bytes + r->recovered.bytes);

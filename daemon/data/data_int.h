@@ -73,4 +73,7 @@ struct store_write *start_next_cut(struct data *r);
 /* A line now and then while something long is read. */
 void start_progress(int64_t *said_ms, const char *what, uint64_t n, uint64_t index);
 
+/* Whether the directory holds an imported tree that must wait for other members. */
+bool start_is_unconfirmed(const struct data *r);
+
 #endif

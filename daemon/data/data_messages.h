@@ -43,6 +43,7 @@ enum store_letter_kind {
 	STORE_TAKE,
 	STORE_RESET,
 	STORE_DIFFERS,
+	STORE_CONFIRMED, /* a bare letter: FOLDER_UNCONFIRMED_NAME is to go */
 	STORE_STOP
 };
 

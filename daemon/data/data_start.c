@@ -344,6 +344,7 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 		.never_used_ms = conf->container_max_never_used_ms,
 		.differs_index = folder_differs(r->fs, conf->data_dir),
 		.displaced = folder_has(r->fs, conf->data_dir, FOLDER_CLAIMED_NAME),
+		.unconfirmed = start_is_unconfirmed(r),
 	};
 	struct store_db_meta meta;
 	struct state *state = NULL;

@@ -234,6 +234,14 @@ static void mark_differs(struct data *r, const struct store_differs *mark)
 			err.text);
 }
 
+static void unmark_unconfirmed(const struct data *r)
+{
+	struct rt_err err;
+	if (folder_unmark(r->fs, r->conf->data_dir, FOLDER_UNCONFIRMED_NAME, &err) != 0)
+		say(RUN_CONF_WARN, "%s; delete that file, or every start will wait for a majority",
+			err.text);
+}
+
 static void take_piece(struct store_worker *t, const struct store_arrival *a)
 {
 	if (copy_take(t->copy, a, &t->failure) == PANDO_ENOSPC &&
@@ -268,6 +276,9 @@ static void read_letter(struct store_worker *t)
 		break;
 	case STORE_DIFFERS:
 		mark_differs(t->data, (struct store_differs *)letter);
+		break;
+	case STORE_CONFIRMED:
+		unmark_unconfirmed(t->data);
 		break;
 	case STORE_STOP:
 		t->stopping = true;

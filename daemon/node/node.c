@@ -443,6 +443,7 @@ static void raft_begin(struct node *n, const struct node_event *ev)
 	}
 	tail_drop(n);
 	n->claims.stopped = n->config.displaced;
+	n->claims.unconfirmed = n->config.unconfirmed;
 	n->digests.differs_index = n->config.differs_index;
 	if (digest_is_wrong(n))
 		raft_abstain(n->raft);
@@ -596,6 +597,7 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		raft_forget(n->raft, ev->index);
 		break;
 	case NODE_MET:
+		claims_confirm(n);
 		members_met(n, ev->peer, ev->folder_id, (uint32_t)ev->number);
 		files_note(n, ev->peer, ev->message);
 		break;

@@ -51,6 +51,7 @@ struct node_config {
 	uint64_t
 		differs_index; /* what node_status said of this state in an earlier life; 0: nothing */
 	bool displaced;        /* likewise */
+	bool unconfirmed;      /* see K4 in node_claims.c */
 };
 
 /* Takes the state over. */
@@ -318,6 +319,7 @@ struct node_status {
 	bool claimed; /* lately, as a member of another ensemble, by this server: */
 	uint32_t claimed_by;
 	bool displaced;         /* and so it serves nobody; the driver has to remember that */
+	bool unconfirmed; /* still as node_config said; the driver has to remember the end of it */
 	uint64_t members_index; /* of the newest entry that names the members; 0: none does */
 	int64_t election_ms;    /* the shortest election timeout in force */
 	int64_t round_trip_ms;  /* to a majority and the leader; 0 if unknown */

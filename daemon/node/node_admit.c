@@ -182,6 +182,32 @@ static int admit_fellow(struct admit *a, const struct hello *h, struct rt_err *r
 	return 0;
 }
 
+/* Whether a majority of the configured voters has taken this ensemble's id. A server does that once only. */
+static bool majority_has_joined(const struct admit *a)
+{
+	uint32_t voters = 0, joined = 0;
+	for (uint32_t i = 0; i < a->config.line_count; i++) {
+		const struct meet_server *s = &a->meeting[i];
+		voters += s->votes;
+		joined += s->votes &&
+			  (s->server_id == a->config.server_id ||
+				  memcmp(s->ensemble_id, a->ensemble_id, MEET_ID_BYTES) == 0);
+	}
+	return joined * 2 > voters;
+}
+
+/* K4. Nothing is read from a caller before then, so it cannot catch up and serve in this server's place. */
+static int admit_if_confirmed(
+	struct admit *a, uint32_t dialled, const struct hello *h, struct rt_err *ret_err)
+{
+	if (a->config.unconfirmed && !majority_has_joined(a))
+		return dialled != MEMBER_ID_NONE
+			       ? 0
+			       : rt_err_set(ret_err, PANDO_EAGAIN, "too few members have joined");
+	a->config.unconfirmed = false;
+	return admit_fellow(a, h, ret_err);
+}
+
 /* Nothing passes between two histories, so neither can overwrite the other. */
 static int refuse_foreigner(struct admit *a, const struct hello *h, struct rt_err *ret_err)
 {
@@ -222,7 +248,7 @@ int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_
 	if (a->node == NULL || meet_id_is_none(h.base.ensemble_id))
 		return 0; /* one of the two has no log yet, and only wants to know who is there */
 	if (memcmp(h.base.ensemble_id, a->ensemble_id, MEET_ID_BYTES) == 0)
-		return admit_fellow(a, &h, ret_err);
+		return admit_if_confirmed(a, dialled, &h, ret_err);
 	/* whose founding was never completed has no history, and has to hear of this one */
 	return h.base.formed || h.base.mending ? refuse_foreigner(a, &h, ret_err) : 0;
 }

@@ -50,6 +50,7 @@ struct admit_config {
 	uint64_t initial_zxid; /* the log begins after it */
 	int64_t wait_ms;       /* before founding: the key bootstrapWaitMs */
 	bool joined;           /* the data directory was empty when it came to its ensemble */
+	bool unconfirmed;      /* see K4 in node_claims.c */
 	struct admit_line lines[NODE_MEMBERS_MAX];
 	uint32_t line_count;
 	struct admit_hooks hooks;

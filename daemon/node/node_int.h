@@ -165,8 +165,11 @@ struct node_claims {
 	uint32_t server_id; /* of another ensemble, that has claimed this one last */
 	int64_t until_ms;   /* so long that is reported */
 	bool stopped;
+	bool unconfirmed;
 };
 
+/* A member of this ensemble has been admitted. */
+void claims_confirm(struct node *n);
 /* That server belongs to another ensemble, which has this one as a member. */
 void claims_note(struct node *n, uint32_t server_id, bool with_quorum);
 /* Fills in what concerns other ensembles, and overrules the rest when this server has stopped. */

@@ -216,6 +216,12 @@ void sessions_tick(struct node *n)
 {
 	if (!n->leads || !raft_accepts(n->raft))
 		return;
+	if (n->claims.unconfirmed) {
+		/* no client can be heard, so every deadline is put off */
+		if (clock_next_ms(&n->clock) <= n->now_ms || n->expire_at_ms <= n->now_ms)
+			sessions_lead(n);
+		return;
+	}
 	expire_nodes(n);
 	struct questions *q = NULL;
 	struct clock_session *s;

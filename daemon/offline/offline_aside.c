@@ -130,7 +130,7 @@ int set_data_aside(const struct run_conf *conf)
 	/* the mark last: until then the folder must not serve */
 	static const char *const names[] = { "state.db", "state.db-wal", "state.db-journal",
 		"state.part", "state.next", FOLDER_ANEW_NAME, FOLDER_CLAIMED_NAME,
-		FOLDER_DIFFERS_NAME };
+		FOLDER_UNCONFIRMED_NAME, FOLDER_DIFFERS_NAME };
 	int lock_fds[2] = { -1, -1 }, count = 0;
 	if (log_is_elsewhere(conf) || !take_folder(conf, lock_fds))
 		return 1;
