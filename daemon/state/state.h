@@ -19,6 +19,9 @@ struct state *state_new(uint64_t hash_seed);
 /* NULL is fine. */
 void state_free(struct state *s);
 
+/* These bits of a session's id are those of the index of the entry that opened it. */
+#define STATE_SESSION_INDEX_MASK ((INT64_C(1) << 56) - 1)
+
 struct state_entry {
 	int64_t index; /* one above the last applied */
 	struct rt_slice

@@ -43,7 +43,7 @@ static uint32_t perms_of_world(struct rt_vec entries)
 	struct rt_reader r = rt_reader_of_vec(entries);
 	struct wire_acl a;
 	while (rt_left(&r) > 0 && wire_acl_decode(&r, &a) == 0)
-		if (rt_slice_is(a.id.scheme, "world"))
+		if (rt_slice_is(a.id.scheme, "world") && rt_slice_is(a.id.id, "anyone"))
 			perms |= (uint32_t)a.perms;
 	return perms;
 }
@@ -67,8 +67,7 @@ static struct acl_list *list_new(struct state *s, uint32_t number, struct rt_vec
 	return l;
 }
 
-/* The number of a list in its final form, with one more reference. */
-static uint32_t intern(struct state *s, struct rt_vec entries)
+uint32_t acl_intern(struct state *s, struct rt_vec entries)
 {
 	struct acl_table *t = &s->acls;
 	uint32_t hash = (uint32_t)rt_hash(entries.p, entries.bytes, s->hash_seed);
@@ -94,7 +93,7 @@ static uint32_t intern_world(struct state *s, int32_t perms)
 	struct wire_acl a = { .perms = perms,
 		.id = { rt_slice_str("world"), rt_slice_str("anyone") } };
 	wire_acl_encode(&w, &a);
-	return intern(s, (struct rt_vec){ bytes, (uint32_t)(w.p - bytes), 1 });
+	return acl_intern(s, (struct rt_vec){ bytes, (uint32_t)(w.p - bytes), 1 });
 }
 
 /* The two fixed lists are held by one reference of the table's own: they are there from the start. */
@@ -319,7 +318,7 @@ uint32_t acl_intern_request(const struct op_context *c, struct rt_vec acl)
 	struct rt_reader r = rt_reader_of_vec(acl);
 	struct wire_acl a;
 	if (c->marks_policy)
-		return intern(s, access_marking_acl());
+		return acl_intern(s, access_marking_acl());
 	/* what nearly everybody sends */
 	const struct rt_vec open = list_of(&s->acls, ACL_OPEN)->entries;
 	if (acl.count == 1 && acl.bytes == open.bytes && memcmp(acl.p, open.p, open.bytes) == 0) {
@@ -338,7 +337,8 @@ uint32_t acl_intern_request(const struct op_context *c, struct rt_vec acl)
 	c->fb->lists_refused += too_long(acl.count) || too_long(d.count);
 	uint32_t number = 0;
 	if (valid)
-		number = intern(s, (struct rt_vec){ d.bytes.p, (uint32_t)d.bytes.len, d.count });
+		number =
+			acl_intern(s, (struct rt_vec){ d.bytes.p, (uint32_t)d.bytes.len, d.count });
 	rt_buf_done(&d.bytes);
 	return number;
 }

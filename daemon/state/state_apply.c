@@ -8,7 +8,7 @@
 /* all that are known */
 #define ENTRY_FLAGS (DISK_ENTRY_FLAG_TTL | DISK_ENTRY_FLAG_QUOTA | DISK_ENTRY_FLAG_CLOCK_STEP)
 #define SERVER_SHIFT 56
-#define INDEX_MASK ((INT64_C(1) << SERVER_SHIFT) - 1)
+_Static_assert(STATE_SESSION_INDEX_MASK == (INT64_C(1) << SERVER_SHIFT) - 1, "the bits below it");
 
 struct state *state_new_empty(uint64_t hash_seed)
 {
@@ -97,7 +97,7 @@ static void apply_open(const struct op_context *c, const struct disk_entry_sessi
 {
 	/* Unique over the ensemble, since an index is used once; the server in the top byte is for people. */
 	int64_t id = (int64_t)((uint64_t)(q->server_id & 0x7f) << SERVER_SHIFT) |
-		     (c->zxid & INDEX_MASK);
+		     (c->zxid & STATE_SESSION_INDEX_MASK);
 	struct session *x = session_add(c->s, id, q->timeout_ms, q->passwd);
 	x->nonce = q->nonce;
 	c->s->digest += digest_of_session(x);

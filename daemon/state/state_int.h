@@ -367,6 +367,8 @@ void acl_init_fixed(struct state *s);
 void acl_done(struct acl_table *t);
 /* A list as the state file has it, without references; false when its number is taken or it is none. */
 bool acl_load(struct state *s, uint32_t number, struct rt_slice entries);
+/* The number of a list in its final form, with one more reference. */
+uint32_t acl_intern(struct state *s, struct rt_vec entries);
 /* Checks a client's list and makes it what is kept: exact duplicates dropped, `auth` replaced by the
  * connection's identities. A number with one reference for the caller, or 0: INVALIDACL. */
 uint32_t acl_intern_request(const struct op_context *c, struct rt_vec acl);
