@@ -22,6 +22,7 @@ foreach name, def : {
   'wire': files('wire.def'),
   'disk': files('disk.def'),
   'peer': files('peer.def'),
+  'zookeeper': files('zookeeper.def'),
   'sample': files('../tests/golden/schema/sample.def'),
 }
   gen = custom_target(name + '_gen',
@@ -46,4 +47,4 @@ peer_dep = schema_deps['peer']
 schema_random_dep = declare_dependency(
   sources: schema_random_headers,
   link_with: schema_random_libs,
-  dependencies: [wire_dep, disk_dep, peer_dep, schema_deps['sample']])
+  dependencies: [wire_dep, disk_dep, peer_dep, schema_deps['zookeeper'], schema_deps['sample']])

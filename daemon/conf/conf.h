@@ -38,13 +38,16 @@
 
 enum run_conf_todo {
 	RUN_CONF_SERVE,
-	RUN_CONF_CHECK,        /* --check: the configuration is good, say so and end */
-	RUN_CONF_CHECK_DATA,   /* --check-data: verify data_dir and end */
-	RUN_CONF_DUMP_DATA,    /* --dump-data: print data_dir and end */
-	RUN_CONF_SET_ASIDE,    /* --set-aside: put what is in data_dir aside and end */
-	RUN_CONF_NEW_ENSEMBLE, /* --new-ensemble: begin one from what is in data_dir and end */
-	RUN_CONF_VERSION,      /* --version */
-	RUN_CONF_HELP,         /* --help: print run_conf_help() */
+	RUN_CONF_CHECK,            /* --check: the configuration is good, say so and end */
+	RUN_CONF_CHECK_DATA,       /* --check-data: verify data_dir and end */
+	RUN_CONF_DUMP_DATA,        /* --dump-data: print data_dir and end */
+	RUN_CONF_SET_ASIDE,        /* --set-aside: put what is in data_dir aside and end */
+	RUN_CONF_NEW_ENSEMBLE,     /* --new-ensemble: begin one from what is in data_dir and end */
+	RUN_CONF_IMPORT_ZOOKEEPER, /* --import-zookeeper: fill data_dir from zookeeper[0] and end */
+	RUN_CONF_CHECK_ZOOKEEPER, /* --check-zookeeper: verify and rank all of zookeeper[] and end */
+	RUN_CONF_EXPORT_ZOOKEEPER, /* --export-zookeeper: write data_dir's tree to zookeeper[0] and end */
+	RUN_CONF_VERSION,          /* --version */
+	RUN_CONF_HELP,             /* --help: print run_conf_help() */
 };
 
 enum {
@@ -66,8 +69,20 @@ struct run_conf_member {
 	char *at;      /* where it was given */
 };
 
+/* A ZooKeeper server's directories, as given on the command line; borrowed from argv. */
+#define RUN_CONF_ZOOKEEPERS_MAX 32
+struct run_conf_zookeeper {
+	const char *dir;
+	const char *log_dir; /* NULL: not given */
+};
+
 /* Numbers are int64_t throughout; the table's range is what bounds them. */
 struct run_conf {
+	/* options that are no keys */
+	struct run_conf_zookeeper zookeeper[RUN_CONF_ZOOKEEPERS_MAX];
+	size_t zookeeper_count;
+	bool zookeeper_ignore_digest;
+
 	/* where */
 	char *data_dir;
 	char *data_log_dir;  /* NULL: the log lives in data_dir; use run_conf_log_dir() */

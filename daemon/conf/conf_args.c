@@ -15,6 +15,11 @@ enum option_kind {
 	OPT_DUMP_DATA,
 	OPT_SET_ASIDE,
 	OPT_NEW_ENSEMBLE,
+	OPT_IMPORT_ZOOKEEPER,
+	OPT_CHECK_ZOOKEEPER,
+	OPT_EXPORT_ZOOKEEPER,
+	OPT_ZOOKEEPER_LOG_DIR,
+	OPT_IGNORE_DIGEST,
 	OPT_VERSION,
 	OPT_HELP
 };
@@ -36,6 +41,11 @@ static const struct option_row {
 	{ "--dump-data", NULL, "DIR", OPT_DUMP_DATA },
 	{ "--set-aside", NULL, "DIR", OPT_SET_ASIDE },
 	{ "--new-ensemble", NULL, "DIR", OPT_NEW_ENSEMBLE },
+	{ "--import-zookeeper", NULL, "DIR", OPT_IMPORT_ZOOKEEPER },
+	{ "--check-zookeeper", NULL, "DIR", OPT_CHECK_ZOOKEEPER },
+	{ "--export-zookeeper", NULL, "DIR", OPT_EXPORT_ZOOKEEPER },
+	{ "--zookeeper-log-dir", NULL, "DIR", OPT_ZOOKEEPER_LOG_DIR },
+	{ "--ignore-digest", NULL, NULL, OPT_IGNORE_DIGEST },
 	{ "--version", "-V", NULL, OPT_VERSION },
 	{ "--help", "-h", NULL, OPT_HELP },
 };
@@ -45,6 +55,8 @@ static const char help[] =
 	"              [--http ADDR:PORT] [--check]\n"
 	"       pandod --check-data DIR | --dump-data DIR | --set-aside DIR |\n"
 	"              --new-ensemble DIR\n"
+	"       pandod [-c FILE] --import-zookeeper DIR | --export-zookeeper DIR\n"
+	"       pandod --check-zookeeper DIR [--check-zookeeper DIR]...\n"
 	"\n"
 	"A ZooKeeper-compatible coordination server.\n"
 	"\n"
@@ -65,6 +77,17 @@ static const char help[] =
 	"      --new-ensemble DIR\n"
 	"                       after permanent loss of quorum, force a new ensemble from this\n"
 	"                       stopped member's data and exit; writes that it lacks are lost\n"
+	"      --import-zookeeper DIR\n"
+	"                       fill the empty data directory from a stopped ZooKeeper's dataDir,\n"
+	"                       sessions included, and exit\n"
+	"      --check-zookeeper DIR\n"
+	"                       verify a ZooKeeper's dataDir, read-only, and exit; given several\n"
+	"                       times, also say which is the newest\n"
+	"      --zookeeper-log-dir DIR\n"
+	"                       after either of these two: that ZooKeeper's dataLogDir\n"
+	"      --ignore-digest  with either of them: do not verify ZooKeeper's digest\n"
+	"      --export-zookeeper DIR\n"
+	"                       write this stopped server's tree as a ZooKeeper dataDir and exit\n"
 	"  -V, --version        print the version and exit\n"
 	"  -h, --help           print this help and exit\n"
 	"\n"
@@ -114,6 +137,44 @@ static int take_option(int argc, char **argv, int *at, struct given *ret, struct
 		ret_err, PANDO_EINVAL, "%.*s: unknown option; see pandod --help", CUT(arg));
 }
 
+/* RUN_CONF_SERVE for an option that does not name a ZooKeeper's dataDir. */
+static enum run_conf_todo zookeeper_todo(enum option_kind kind)
+{
+	return kind == OPT_IMPORT_ZOOKEEPER   ? RUN_CONF_IMPORT_ZOOKEEPER
+	       : kind == OPT_CHECK_ZOOKEEPER  ? RUN_CONF_CHECK_ZOOKEEPER
+	       : kind == OPT_EXPORT_ZOOKEEPER ? RUN_CONF_EXPORT_ZOOKEEPER
+					      : RUN_CONF_SERVE;
+}
+
+static int apply_zookeeper_option(struct run_conf *conf, const struct given *g,
+	enum run_conf_todo todo, struct rt_err *ret_err)
+{
+	const char *name = g->row->name;
+	size_t count = conf->zookeeper_count;
+	bool reads = todo == RUN_CONF_IMPORT_ZOOKEEPER || todo == RUN_CONF_CHECK_ZOOKEEPER;
+	if (g->value != NULL && g->value[0] == '\0')
+		return rt_err_set(ret_err, PANDO_EINVAL, "%s needs a value: %s DIR", name, name);
+	if (g->row->kind == OPT_IGNORE_DIGEST || g->row->kind == OPT_ZOOKEEPER_LOG_DIR) {
+		if (!reads)
+			return rt_err_set(ret_err, PANDO_EINVAL,
+				"%s needs --import-zookeeper or --check-zookeeper", name);
+		if (g->row->kind == OPT_IGNORE_DIGEST)
+			conf->zookeeper_ignore_digest = true;
+		else
+			conf->zookeeper[count > 0 ? count - 1 : 0].log_dir = g->value;
+		return 0;
+	}
+	size_t most = todo == RUN_CONF_CHECK_ZOOKEEPER ? RUN_CONF_ZOOKEEPERS_MAX : 1;
+	if (zookeeper_todo(g->row->kind) != todo)
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"%s cannot be combined with another operation", name);
+	if (count == most)
+		return rt_err_set(ret_err, PANDO_EINVAL, "%s is given too often; the limit is %zu",
+			name, most);
+	conf->zookeeper[conf->zookeeper_count++].dir = g->value;
+	return 0;
+}
+
 /* First pass: every option is well-formed; the file is known; whether anything is to be served. */
 static int look_over(int argc, char **argv, const char **ret_file, enum run_conf_todo *ret_todo,
 	struct rt_err *ret_err)
@@ -138,6 +199,9 @@ static int look_over(int argc, char **argv, const char **ret_file, enum run_conf
 			*ret_todo = RUN_CONF_SET_ASIDE;
 		} else if (g.row->kind == OPT_NEW_ENSEMBLE) {
 			*ret_todo = RUN_CONF_NEW_ENSEMBLE;
+		} else if (zookeeper_todo(g.row->kind) != RUN_CONF_SERVE) {
+			if (*ret_todo == RUN_CONF_SERVE)
+				*ret_todo = zookeeper_todo(g.row->kind);
 		} else if (g.row->kind == OPT_VERSION || g.row->kind == OPT_HELP) {
 			*ret_todo = g.row->kind == OPT_HELP ? RUN_CONF_HELP : RUN_CONF_VERSION;
 			return 0;
@@ -146,8 +210,8 @@ static int look_over(int argc, char **argv, const char **ret_file, enum run_conf
 	return 0;
 }
 
-static int apply_option(struct run_conf *conf, const struct given *g, struct rt_buf *notices,
-	struct rt_err *ret_err)
+static int apply_option(struct run_conf *conf, const struct given *g, enum run_conf_todo todo,
+	struct rt_buf *notices, struct rt_err *ret_err)
 {
 	switch (g->row->kind) {
 	case OPT_DATA:
@@ -167,6 +231,12 @@ static int apply_option(struct run_conf *conf, const struct given *g, struct rt_
 			g->row->name, notices, ret_err);
 	case OPT_SET:
 		return run_conf_set(conf, g->value, notices, ret_err);
+	case OPT_IMPORT_ZOOKEEPER:
+	case OPT_CHECK_ZOOKEEPER:
+	case OPT_EXPORT_ZOOKEEPER:
+	case OPT_ZOOKEEPER_LOG_DIR:
+	case OPT_IGNORE_DIGEST:
+		return apply_zookeeper_option(conf, g, todo, ret_err);
 	case OPT_FILE:
 	case OPT_CHECK:
 	case OPT_VERSION:
@@ -195,7 +265,7 @@ int run_conf_args(int argc, char **argv, struct run_conf *conf, struct rt_buf *n
 		struct given g;
 		r = take_option(argc, argv, &at, &g, NULL);
 		ASSERT(r == 0); /* look_over has seen them all */
-		run_conf_passed(&report, apply_option(conf, &g, notices, &report.why));
+		run_conf_passed(&report, apply_option(conf, &g, todo, notices, &report.why));
 	}
 	run_conf_complete(conf, &report);
 	if (report.result == 0)

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "daemon/data/data.h"
+#include "daemon/offline/offline_int.h"
 #include "daemon/os/os_json.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -247,7 +248,9 @@ static int look(const struct run_conf *conf, FILE *out)
 	return fd;
 }
 
-int check_data(const struct run_conf *conf)
+int check_data(const struct run_conf *conf) { return with_checked_state(conf, NULL, NULL); }
+
+int with_checked_state(const struct run_conf *conf, checked_state_fn *use, void *arg)
 {
 	struct check c;
 	int lock_fd = look(conf, stdout);
@@ -285,6 +288,7 @@ int check_data(const struct run_conf *conf)
 			(unsigned long long)node_applied_index(c.node),
 			(unsigned long long)c.batch.mark.term, (unsigned long long)n.nodes,
 			(unsigned long long)c.batch.mark.digest);
+		status = use != NULL ? use(arg, node_state(c.node)) : status;
 	} else if (c.pages && !c.damaged && log_status == WELL) {
 		printf("all rows and the log are intact, and nothing is lost: copy this directory, "
 		       "then repair it with 'sqlite3 %s/state.db VACUUM' or, in an ensemble, with "

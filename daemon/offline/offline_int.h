@@ -12,4 +12,10 @@ int put_aside(const char *dir, const char *name, int number, int *inout_count);
 /* Whether dir/name exists. */
 bool is_there(const char *dir, const char *name);
 
+struct state;
+typedef int checked_state_fn(void *arg, const struct state *s);
+/* check_data, which prints its findings. If all is well, the exit status is what `use` makes of the state after the
+ * log's last entry. */
+int with_checked_state(const struct run_conf *conf, checked_state_fn *use, void *arg);
+
 #endif

@@ -343,6 +343,12 @@ int main(int argc, char **argv)
 			status = set_data_aside(&conf);
 		else if (todo == RUN_CONF_NEW_ENSEMBLE)
 			status = begin_new_ensemble(&conf);
+		else if (todo == RUN_CONF_IMPORT_ZOOKEEPER)
+			status = import_zookeeper(&conf);
+		else if (todo == RUN_CONF_CHECK_ZOOKEEPER)
+			status = check_zookeeper(&conf);
+		else if (todo == RUN_CONF_EXPORT_ZOOKEEPER)
+			status = export_zookeeper(&conf);
 		else if (todo == RUN_CONF_CHECK_DATA)
 			status = check_data(&conf);
 		else if (todo == RUN_CONF_DUMP_DATA)
