@@ -192,7 +192,7 @@ static int set_text(struct run_conf *conf, const struct run_conf_key *row, const
 	char **field = field_of(conf, row);
 	if (row->secret)
 		secret_forbid_core_dumps();
-	if (field == &conf->client_addr) {
+	if (field == &conf->secure_addr || field == &conf->client_addr) {
 		size_t len = strlen(value);
 		if (strcmp(value, "*") == 0) {
 			run_conf_replace(field, NULL);
@@ -219,6 +219,12 @@ static int set_text(struct run_conf *conf, const struct run_conf_key *row, const
 int run_conf_set_used(struct run_conf *conf, const struct run_conf_key *row, const char *value,
 	const char *where, struct rt_err *ret_err)
 {
+	/* ZooKeeper reads an empty value of these as none; PEM stores often come with an empty password. */
+	if (*value == '\0' && strncmp(row->name, "ssl.", 4) == 0 &&
+		strstr(row->name, "Store.") != NULL) {
+		run_conf_replace(field_of(conf, row), NULL);
+		return 0;
+	}
 	if (*value == '\0' && row->type != RUN_CONF_T_LIST)
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"%s: %s has no value; expected %s=VALUE%s%s%s", where, row->name, row->name,
@@ -430,8 +436,10 @@ static int assign_text(struct run_conf *conf, const char *key, const char *value
 		run_conf_notice(
 			notices, "%s: %.*s has no effect: %s", where, CUT(key), m.row->text);
 	}
-	if (r == 0)
+	if (r == 0) {
 		run_conf_replace(&conf->set_at[m.at], where);
+		run_conf_replace(&conf->read_from[m.at], from_file ? value : NULL);
+	}
 	return r;
 }
 
@@ -551,6 +559,7 @@ void run_conf_done(struct run_conf *conf)
 		if (is_string(&rows[i]))
 			rt_free(*(char **)field_of(conf, &rows[i]));
 		rt_free(conf->set_at[i]);
+		rt_free(conf->read_from[i]);
 	}
 	rt_free(conf->file);
 	run_conf_members_done(conf);
@@ -675,13 +684,15 @@ void run_conf_complete(struct run_conf *conf, struct run_conf_report *report)
 	run_conf_passed(report, finish_sessions(conf, &report->why));
 	run_conf_passed(report, finish_elections(conf, &report->why));
 	finish_sizes(conf, report);
+	run_conf_finish_tls(conf, report);
 	if (conf->listen_backlog <= 0)
 		conf->listen_backlog = 1024;
 	/* ZooKeeper: a clientPort alone is bound on every address. Nothing at all is our own
 	 * default, and that is the loopback address, since nobody asked to be reached from
 	 * elsewhere. */
 	const char *port_at = run_conf_given_at(conf, "clientPort");
-	if (port_at != NULL && run_conf_given_at(conf, "clientPortAddress") == NULL) {
+	if (port_at != NULL && run_conf_given_at(conf, "clientPortAddress") == NULL &&
+		run_conf_has_plain_port(conf)) {
 		run_conf_replace(&conf->client_addr, NULL);
 		run_conf_notice(notices,
 			"%s: clientPort without clientPortAddress: listening on all addresses",
@@ -781,6 +792,8 @@ void run_conf_print(const struct run_conf *conf, bool with_secrets, struct rt_bu
 			continue;
 		if (strcmp(rows[i].name, "dynamicConfigFile") == 0)
 			continue; /* what stands in it follows */
+		if (strcmp(rows[i].name, "clientPort") == 0 && !run_conf_has_plain_port(conf))
+			continue;
 		rt_buf_clear(&value);
 		print_value(conf, &rows[i], true, &value);
 		if (value.len > 0 || rows[i].type == RUN_CONF_T_LIST)

@@ -29,6 +29,7 @@
 #include <stdint.h>
 
 #include "daemon/base/member.h"
+#include "daemon/base/tls_settings.h"
 #include "daemon/conf/conf_http.h"
 #include "daemon/os/os_say.h"
 #include "schema/runtime/rt_buf.h"
@@ -152,6 +153,16 @@ struct run_conf {
 
 	struct conf_http http;
 
+	/* TLS */
+	int64_t secure_port; /* 0: none */
+	char *secure_addr;   /* like client_addr */
+	bool client_port_unification;
+	char *x509_super_user; /* a subject, or NULL */
+	struct tls_settings client_tls;
+	bool ssl_quorum; /* peers are dialled with TLS, and must use it unless the next is set */
+	bool peer_port_unification;
+	struct tls_settings peer_tls;
+
 	/* containers and TTL nodes */
 	bool ttl_nodes;
 	int64_t container_check_interval_ms; /* 0: they are never removed */
@@ -180,6 +191,7 @@ struct run_conf {
 	/* Private from here. Where each key was last given ("zoo.cfg:12", "--set"), by its place in
 	 * the table. */
 	char *set_at[RUN_CONF_KEYS_MAX];
+	char *read_from[RUN_CONF_KEYS_MAX]; /* the file that a secret key's value came from */
 	unsigned unknown_keys;
 	bool in_dynamic_file;
 	bool members_incomplete; /* a server line was rejected */
@@ -291,6 +303,9 @@ __attribute__((warn_unused_result)) int run_conf_save_dynamic(
 
 /* Whether some login makes a client the super user. */
 bool run_conf_has_super_user(const struct run_conf *conf);
+
+/* Whether client_port is served. It is not if only secureClientPort was given. */
+bool run_conf_has_plain_port(const struct run_conf *conf);
 
 /* The folder of the log: dataLogDir if given, else dataDir. */
 const char *run_conf_log_dir(const struct run_conf *conf);

@@ -97,6 +97,9 @@ void run_conf_members_done(struct run_conf *conf);
 /* conf_http.c: checks the keys of the HTTP server; after the client address is settled. */
 void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report);
 
+/* conf_tls.c: derives and checks the TLS settings; after run_conf_finish_members. */
+void run_conf_finish_tls(struct run_conf *conf, struct run_conf_report *report);
+
 /* Whether the text is one of the words of "a|b|c", in any case; its place in *ret_at (may be NULL).
  */
 bool run_conf_is_word(const char *words, const char *text, int *ret_at);

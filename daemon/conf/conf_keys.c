@@ -26,6 +26,9 @@
 		.name = n, .type = RUN_CONF_T_WORD, .class = RUN_CONF_USED, .field = F(fld),       \
 		.def = d, .words = w, .text = tx                                                   \
 	}
+#define PASSWORD(fld)                                                                              \
+	.type = RUN_CONF_T_STRING, .class = RUN_CONF_USED, .field = F(fld), .def = "",             \
+	.secret = true, .text = "password of that store"
 /* w: the values that ask for nothing, and so need no notice and no refusal; NULL when there are
  * none. */
 #define IDLE(n, al, w, tx)                                                                         \
@@ -41,8 +44,6 @@
 
 #define OWN_WAY "pando's peer protocol has no such setting"
 #define NO_SNAPSHOTS "pando updates its state file incrementally and writes no periodic snapshots"
-#define NO_TLS                                                                                     \
-	"this version has no TLS, so traffic would be unencrypted; remove the key, or use a TLS proxy"
 #define NO_SASL "this version has no SASL"
 #define NO_SASL_REFUSED                                                                            \
 	"this version has no SASL, so it would not be enforced; remove the key only if "           \
@@ -209,6 +210,87 @@ static const struct run_conf_key table[] = {
 	USED("metricsProvider.httpHost", NULL, STRING, http.metrics_host, 0, 0, "",
 		"address of metricsProvider.httpPort; by default that of the client port"),
 
+	/* TLS for clients. */
+	USED("secureClientPort", NULL, INT, secure_port, 0, 65535, "0",
+		"TCP port for clients that use TLS; 0 is none"),
+	USED("secureClientPortAddress", NULL, STRING, secure_addr, 0, 0, "",
+		"address or host name of secureClientPort; all addresses by default"),
+	USED("client.portUnification", NULL, BOOL, client_port_unification, 0, 0, "false",
+		"clientPort accepts TLS as well as plain connections"),
+	WORD("ssl.clientAuth", client_tls.client_auth, "need", "none|want|need",
+		"whether clients must present a certificate"),
+	USED("X509AuthenticationProvider.superUser", NULL, STRING, x509_super_user, 0, 0, "",
+		"subject of the certificate of a superuser, who bypasses all ACLs"),
+	USED("ssl.keyStore.location", "ssl.certFile", PATH, client_tls.key_store.path, 0, 0, "",
+		"certificate and chain shown to clients, with the key unless keyFile has it"),
+	USED("ssl.keyFile", NULL, PATH, client_tls.key_file, 0, 0, "",
+		"private key, if it is in a file of its own"),
+	{ .name = "ssl.keyStore.password", PASSWORD(client_tls.key_store.password) },
+	USED("ssl.trustStore.location", "ssl.caFile", PATH, client_tls.trust_store.path, 0, 0, "",
+		"CAs that issue the certificates of clients"),
+	{ .name = "ssl.trustStore.password", PASSWORD(client_tls.trust_store.password) },
+	USED("ssl.crlFile", NULL, PATH, client_tls.crl_file, 0, 0, "",
+		"revocation lists of those CAs"),
+	USED("ssl.protocol", NULL, STRING, client_tls.protocol, 0, 0, "",
+		"lowest TLS version, unless enabledProtocols is set"),
+	USED("ssl.enabledProtocols", NULL, STRING, client_tls.enabled_protocols, 0, 0, "",
+		"TLS versions, separated by commas: TLSv1.2, TLSv1.3"),
+	USED("ssl.ciphersuites", NULL, STRING, client_tls.cipher_suites, 0, 0, "",
+		"cipher suites by their standard names, separated by commas"),
+
+	/* TLS between members. */
+	USED("sslQuorum", NULL, BOOL, ssl_quorum, 0, 0, "false",
+		"connect to other members with TLS, and require it of them"),
+	USED("portUnification", NULL, BOOL, peer_port_unification, 0, 0, "false",
+		"the peer port accepts both TLS and plain connections, for a rolling move"),
+	USED("ssl.quorum.secretFile", NULL, PATH, peer_tls.secret_file, 0, 0, "",
+		"shared secrets that authenticate members instead of certificates"),
+	USED("ssl.quorum.hostnameVerification", NULL, BOOL, peer_tls.verify_names, 0, 0, "true",
+		"a member's certificate must name the host in its server.N line"),
+	USED("ssl.quorum.keyStore.location", "ssl.quorum.certFile", PATH, peer_tls.key_store.path,
+		0, 0, "",
+		"certificate and chain shown to members, with the key unless keyFile has it"),
+	USED("ssl.quorum.keyFile", NULL, PATH, peer_tls.key_file, 0, 0, "",
+		"private key, if it is in a file of its own"),
+	{ .name = "ssl.quorum.keyStore.password", PASSWORD(peer_tls.key_store.password) },
+	USED("ssl.quorum.trustStore.location", "ssl.quorum.caFile", PATH, peer_tls.trust_store.path,
+		0, 0, "", "CAs that issue the certificates of members"),
+	{ .name = "ssl.quorum.trustStore.password", PASSWORD(peer_tls.trust_store.password) },
+	USED("ssl.quorum.crlFile", NULL, PATH, peer_tls.crl_file, 0, 0, "",
+		"revocation lists of those CAs"),
+	USED("ssl.quorum.protocol", NULL, STRING, peer_tls.protocol, 0, 0, "",
+		"lowest TLS version, unless enabledProtocols is set"),
+	USED("ssl.quorum.enabledProtocols", NULL, STRING, peer_tls.enabled_protocols, 0, 0, "",
+		"TLS versions, separated by commas: TLSv1.2, TLSv1.3"),
+	USED("ssl.quorum.ciphersuites", NULL, STRING, peer_tls.cipher_suites, 0, 0, "",
+		"cipher suites by their standard names, separated by commas"),
+
+	/* TLS keys that have no effect, and those that ask for what pando does not do. */
+	IDLE("ssl.keyStore.type",
+		"ssl.trustStore.type ssl.quorum.keyStore.type ssl.quorum.trustStore.type",
+		"PEM|PKCS12|JKS", "the format of a store is told from its contents"),
+	IDLE("ssl.hostnameVerification", NULL, "true|false",
+		"as in ZooKeeper, the server does not check the host names of clients"),
+	IDLE("ssl.quorum.clientAuth", "ssl.quorum.clientHostnameVerification", "need|true",
+		"members always authenticate each other in both directions"),
+	IDLE("ssl.allowReverseDnsLookup", "ssl.quorum.allowReverseDnsLookup", "false",
+		"certificates are compared with the server.N lines, never with reverse DNS"),
+	IDLE("ssl.handshakeDetectionTimeoutMillis",
+		"ssl.quorum.handshakeDetectionTimeoutMillis ssl.sslProvider ssl.quorum.sslProvider",
+		NULL, JAVA),
+	IDLE("sslQuorumReloadCertFiles", "client.certReload", "true",
+		"certificates are always reloaded when their files change"),
+	NOT("ssl.crl", "ssl.quorum.crl ssl.ocsp ssl.quorum.ocsp", "false",
+		"pandod does not fetch revocation data from the network; remove the key, and keep "
+		"the CRLs in ssl.crlFile or ssl.quorum.crlFile"),
+	NOT("ssl.authProvider", NULL, "x509",
+		"certificates always give an x509 identity; remove the key"),
+	NOT("ssl.clientHostnameVerification", NULL, "false",
+		"the host names of clients are not checked; remove the key"),
+	NOT("ssl.*", NULL, NULL,
+		"ignoring an unknown TLS key could weaken security; check its spelling in "
+		"pando.conf(5), or remove it"),
+
 	/* Containers and TTL nodes. */
 	USED("extendedTypesEnabled", NULL, BOOL, ttl_nodes, 0, 0, "yes",
 		"allow clients to create TTL nodes"),
@@ -251,12 +333,6 @@ static const struct run_conf_key table[] = {
 		"warn about a longer wait for the tree lock; 0 disables the warning"),
 
 	/* Refused: who the client is, and who may listen in. */
-	NOT("secureClientPort", NULL, NULL, NO_TLS),
-	NOT("secureClientPortAddress", NULL, NULL, NO_TLS),
-	NOT("client.portUnification", "portUnification", "false", NO_TLS),
-	NOT("sslQuorum", NULL, "false", NO_TLS),
-	NOT("ssl.*", NULL, NULL, NO_TLS),
-	NOT("X509AuthenticationProvider.superUser", NULL, NULL, NO_TLS),
 	NOT("authProvider.*", NULL, NULL,
 		"authentication providers are Java classes, so this one would not run; remove "
 		"the key only if its checks are not needed"),
@@ -328,9 +404,6 @@ static const struct run_conf_key table[] = {
 	IDLE("localSessionsUpgradingEnabled", NULL, NULL, "all sessions are global and durable"),
 	IDLE("ipReachableTimeout", NULL, NULL, "each member has one peer address"),
 	IDLE("quorum.auth.*", NULL, NULL, NO_SASL),
-	IDLE("sslQuorumReloadCertFiles", NULL, "false",
-		"without TLS there are no certificates to reload"),
-	IDLE("client.certReload", NULL, "false", "without TLS there are no certificates to reload"),
 
 	/* Accepted: the disk. */
 	IDLE("snapCount", NULL, NULL, NO_SNAPSHOTS),
@@ -559,6 +632,8 @@ static bool is_guard(const struct run_conf_key *row)
 	       run_conf_is_word(
 		       "db.autocreate|dataDir|dataLogDir|datadir.autocreate|initialZxid|dynamicConfigFile|"
 		       "server.N|serverId|standaloneEnabled|entryLevel|unsafeNoFsync|"
+		       "secureClientPort|secureClientPortAddress|client.portUnification|sslQuorum|"
+		       "portUnification|X509AuthenticationProvider.superUser|"
 		       "clientPortAddress|quorumListenOnAllIPs|4lw.commands.whitelist|"
 		       "reconfigEnabled|existsNeedsRead|skipACL|DigestAuthenticationProvider.superDigest",
 		       row->name, NULL);

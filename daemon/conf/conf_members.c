@@ -274,7 +274,8 @@ static int finish_client(struct run_conf *conf, struct rt_buf *notices, struct r
 	int r = member_parse(rt_slice_str(self->text), &m, ret_err);
 	ASSERT(r == 0);
 	if (m.client_port < 0) {
-		if (run_conf_given_at(conf, "clientPort") == NULL && conf->peer_port != 0)
+		if (run_conf_given_at(conf, "clientPort") == NULL && conf->peer_port != 0 &&
+			conf->secure_port == 0)
 			run_conf_notice(notices,
 				"%s: no client port configured: listening on 127.0.0.1:%ld "
 				"only; set clientPort=%ld to listen on all addresses",

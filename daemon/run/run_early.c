@@ -6,7 +6,6 @@
  * by the real shards instead of being turned away. */
 #include "daemon/run/run_int.h"
 
-#include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -21,7 +20,6 @@ struct run_early {
 	pthread_t thread;
 	struct run_mail mail; /* is only poked */
 	atomic_bool stopping;
-	int listen_fd; /* the caller's */
 	struct srv *srv;
 	struct tr_loop *loop;
 	uint32_t connections;
@@ -56,10 +54,9 @@ static void *early_main(void *arg)
 	struct srv_word word;
 	struct srv_notice notice;
 	(void)mail_wait(&e->mail, run_now_ms() + SLOW_START_MS);
-	int fd = atomic_load(&e->stopping) ? -1 : fcntl(e->listen_fd, F_DUPFD_CLOEXEC, 0);
-	if (fd < 0)
+	if (atomic_load(&e->stopping))
 		return NULL;
-	tr_listen(e->loop, fd);
+	ports_listen(e->run, e->loop, true);
 	while (!atomic_load(&e->stopping)) {
 		tr_wait(e->loop, !srv_has_work(e->srv));
 		srv_work(e->srv, NULL);
@@ -80,11 +77,10 @@ static void early_free(struct run_early *e)
 	rt_free(e);
 }
 
-int early_start(struct run *r, int listen_fd, struct run_early **ret, struct rt_err *ret_err)
+int early_start(struct run *r, struct run_early **ret, struct rt_err *ret_err)
 {
 	struct run_early *e = rt_calloc(1, sizeof *e);
 	e->run = r;
-	e->listen_fd = listen_fd;
 	e->srv = srv_new(&(struct srv_config){ .frame_bytes = FRAME_BYTES,
 		.reply_bytes = (uint32_t)r->conf->max_reply_bytes,
 		.unread_bytes = (uint32_t)r->conf->max_unread_bytes,
@@ -92,9 +88,8 @@ int early_start(struct run *r, int listen_fd, struct run_early **ret, struct rt_
 	mail_init(&e->mail, NULL, NULL);
 	/* no `share`: there are never enough connections for it */
 	struct tr_hooks hooks = { e, hook_begin, hook_accepted, hook_gone, hook_late, hook_trouble,
-		NULL };
-	struct tr_options options = { .handshake_timeout_ms = r->conf->handshake_timeout_ms,
-		.close_timeout_ms = r->conf->close_timeout_ms };
+		NULL, NULL };
+	struct tr_options options = ports_options(r);
 	int rc = tr_loop_new(e->srv, &hooks, &options, &e->loop, ret_err);
 	int error = rc == 0 ? pthread_create(&e->thread, NULL, early_main, e) : 0;
 	if (error != 0)

@@ -92,6 +92,23 @@ struct run_counters {
 	atomic_ullong slow_turns, slow_applies, slow_locks;
 };
 
+/* A listening socket for clients. */
+struct run_port {
+	int fd;           /* -1: there is no such port */
+	const char *host; /* as configured; NULL for all addresses */
+	uint16_t number;
+};
+
+struct run_tls {
+	struct tls_context
+		*clients; /* NULL without a certificate; there may be one without a TLS port */
+	struct tls_context *peers; /* NULL unless the peer port takes TLS */
+	bool watching;             /* the rest is in use */
+	pthread_t thread;
+	struct run_mail mail; /* is only poked */
+	atomic_bool reload_wanted, stopping;
+};
+
 /* Election timeouts after which a silent connection to a peer is closed. */
 #define PEER_PATIENCE_ELECTIONS 4
 
@@ -105,6 +122,8 @@ struct run {
 	struct run_feed feed;
 	struct run_standing standing;
 	struct run_counters counters;
+	struct run_port plain_port, secure_port;
+	struct run_tls tls;
 
 	/* The core's. */
 	struct core *core; /* for who stands in for it; NULL when nobody may */
@@ -155,9 +174,9 @@ int peers_begin(struct run *r, struct rt_err *ret_err);
 /* Says where the configuration and the ensemble, which counts, name different servers; at a start. */
 void peers_compare(struct run *r);
 
-/* run_early.c: answers four-letter words on the listening socket, which stays the caller's, until early_stop. */
+/* run_early.c: answers four-letter words on the client ports until early_stop. */
 struct run_early;
-int early_start(struct run *r, int listen_fd, struct run_early **ret, struct rt_err *ret_err);
+int early_start(struct run *r, struct run_early **ret, struct rt_err *ret_err);
 void early_stop(struct run_early *e);
 /* Before core_start: why this server does not serve yet. Static text. */
 void run_starting(struct run *r, const char *why);
@@ -181,6 +200,28 @@ void dynamic_stop(struct run *r);
 
 /* run_auth.c */
 void auth_answer(struct run_io *io, const struct srv_auth *auth);
+
+/* ---- run_ports.c ---- */
+
+/* Binds r->plain_port and r->secure_port. 0 or PANDO_E... with text. */
+int ports_bind(struct run *r, struct rt_err *ret_err);
+/* Gives a loop the sockets, or duplicates of them. */
+void ports_listen(const struct run *r, struct tr_loop *loop, bool duplicate);
+/* For a loop that serves them. */
+struct tr_options ports_options(const struct run *r);
+/* Appends their addresses, for the log. */
+void ports_describe(const struct run *r, struct rt_buf *out);
+
+/* ---- run_tls.c ---- */
+
+/* Reads the TLS files that conf names. 0 or PANDO_E... with text; run_tls_close is owed either way. */
+int run_tls_open(const struct run_conf *conf, struct run_tls *tls, struct rt_err *ret_err);
+/* From now on the files are reloaded when they change. */
+void run_tls_watch(struct run_tls *tls);
+/* Has them reloaded soon, changed or not. */
+void run_tls_reload(struct run_tls *tls);
+/* After everything that uses the contexts. */
+void run_tls_close(struct run_tls *tls);
 
 /* ---- run_names.c ---- */
 

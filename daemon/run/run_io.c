@@ -104,6 +104,13 @@ static void hook_late(void *arg, const char *address, bool handshake)
 			  : "client did not read its last replies within closeTimeoutMs");
 }
 
+static void hook_tls_refused(void *arg, const char *name, const char *why)
+{
+	struct run_io *io = arg;
+	say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN, "%s: TLS handshake failed: %s", name,
+		why);
+}
+
 static void hook_trouble(void *arg, const char *what, int error)
 {
 	struct run_io *io = arg;
@@ -162,10 +169,8 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 	io->srv = srv_new(&config);
 	fill_random(io);
 	struct tr_hooks hooks = { io, hook_begin, hook_accepted, hook_gone, hook_late, hook_trouble,
-		hook_share };
-	struct tr_options options = { .keep_alive = conf->client_tcp_keep_alive,
-		.handshake_timeout_ms = conf->handshake_timeout_ms,
-		.close_timeout_ms = conf->close_timeout_ms };
+		hook_share, hook_tls_refused };
+	struct tr_options options = ports_options(r);
 	int rc = tr_loop_new(io->srv, &hooks, &options, &io->loop, ret_err);
 	mail_init(&io->mail, wake_loop, io);
 	return rc;

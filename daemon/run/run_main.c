@@ -98,6 +98,7 @@ static void run_done(struct run *r)
 	data_core_free(r->data_core);
 	disk_done(r);
 	pr_free(r->pr);
+	run_tls_close(&r->tls);
 	helper_done(&r->clients.helper);
 	gate_done(&r->clients.gate);
 	pthread_mutex_destroy(&r->clients.gate_mutex);
@@ -107,12 +108,12 @@ static void run_done(struct run *r)
 }
 
 /* Reads the data and finds the ensemble, while the client port answers probes. */
-static int recover(struct run *r, int listen_fd, struct rt_err *ret_err)
+static int recover(struct run *r, struct rt_err *ret_err)
 {
 	static const char loading[] = "the server is starting: it is loading its data";
 	struct run_early *early;
 	run_starting(r, loading);
-	int rc = early_start(r, listen_fd, &early, ret_err);
+	int rc = early_start(r, &early, ret_err);
 	if (rc != 0)
 		return rc;
 	rc = http_thread_start(r, ret_err);
@@ -131,16 +132,13 @@ static int serve(struct run *r, struct rt_err *ret_err)
 {
 	const struct run_conf *conf = r->conf;
 	int64_t from_ms = run_now_ms();
-	int fd = -1;
-	uint16_t port = 0;
-	char address[TR_ADDRESS_BYTES];
-	const char *host = conf->client_addr;
-	int rc = names_await(r, "clients", &host, address, ret_err);
+	int rc = run_tls_open(conf, &r->tls, ret_err);
+	if (rc == 0) {
+		run_tls_watch(&r->tls);
+		rc = ports_bind(r, ret_err);
+	}
 	if (rc == 0)
-		rc = tr_bind(host, (uint16_t)conf->client_port, (int)conf->listen_backlog, &fd, &port,
-			ret_err);
-	if (rc == 0)
-		rc = recover(r, fd, ret_err);
+		rc = recover(r, ret_err);
 	if (rc != 0)
 		return rc;
 	if (r->data.tail.torn_bytes > 0)
@@ -159,16 +157,18 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	start_thread(&r->log_thread, log_main, r, "log");
 	start_thread(&r->store_thread, store_main, r, "store");
 	start_thread(&r->clients.helper_thread, helper_main, &r->clients.helper, "helper");
-	tr_listen(r->ios[0].loop, fd);
+	ports_listen(r, r->ios[0].loop, false);
 	for (uint32_t i = 0; i < r->io_count; i++)
 		start_thread(&r->ios[i].thread, io_main, &r->ios[i], "io");
 	http_thread_started(r);
-	bool v6 = conf->client_addr != NULL && strchr(conf->client_addr, ':') != NULL;
+	struct rt_buf ports;
+	rt_buf_init(&ports, 1024);
+	ports_describe(r, &ports);
 	say(RUN_CONF_INFO,
-		"serving on %s%s%s:%u, data in %s, last zxid 0x%llx, %llu nodes, started in %lld ms",
-		v6 ? "[" : "", conf->client_addr != NULL ? conf->client_addr : "*", v6 ? "]" : "",
-		port, conf->data_dir, (unsigned long long)zxid, (unsigned long long)n.nodes,
-		(long long)(run_now_ms() - from_ms));
+		"serving on %.*s, data in %s, last zxid 0x%llx, %llu nodes, started in %lld ms",
+		(int)ports.len, (const char *)ports.p, conf->data_dir, (unsigned long long)zxid,
+		(unsigned long long)n.nodes, (long long)(run_now_ms() - from_ms));
+	rt_buf_done(&ports);
 	data_order(&r->data, DATA_TO_STORE, STORE_SPARE);
 	return 0;
 }
@@ -180,11 +180,12 @@ static struct run_letter *letter_of(int kind)
 	return letter;
 }
 
-static void stop_signals(sigset_t *ret)
+static void awaited_signals(sigset_t *ret)
 {
 	sigemptyset(ret);
 	sigaddset(ret, SIGTERM);
 	sigaddset(ret, SIGINT);
+	sigaddset(ret, SIGHUP);
 }
 
 /* A leader gives its place to another server first, so that nobody has to notice that it is gone. */
@@ -209,10 +210,10 @@ static void *signals_main(void *arg)
 {
 	struct run *r = arg;
 	sigset_t set;
-	stop_signals(&set);
+	awaited_signals(&set);
 	int sig = 0;
-	while (sigwait(&set, &sig) != 0)
-		continue;
+	while (sigwait(&set, &sig) != 0 || sig == SIGHUP)
+		run_tls_reload(&r->tls);
 	say(RUN_CONF_INFO,
 		"received %s, shutting down: finishing pending requests and accepting no new ones",
 		sig == SIGTERM ? "SIGTERM" : "SIGINT");
@@ -246,7 +247,7 @@ static int run_server(struct run_conf *conf, char **argv)
 	struct rt_err err;
 	int lock_fds[2] = { -1, -1 };
 	sigset_t set;
-	stop_signals(&set);
+	awaited_signals(&set);
 	pthread_sigmask(SIG_BLOCK, &set, NULL); /* threads inherit it; one of them waits */
 	signal(SIGPIPE, SIG_IGN);
 	/* after a restart through /proc/self/exe, ps and pgrep would know it as "exe" */
@@ -307,12 +308,22 @@ static void print_problems(const struct rt_buf *notices, const struct rt_err *fi
 		fprintf(stderr, "pandod: %s\n", first->text);
 }
 
-static void print_check(const struct run_conf *conf)
+/* The exit status of --check. */
+static int print_check(const struct run_conf *conf)
 {
+	struct run_tls tls;
+	struct rt_err err;
+	int rc = run_tls_open(conf, &tls, &err);
+	run_tls_close(&tls);
+	if (rc != 0) {
+		fprintf(stderr, "pandod: %s\n", err.text);
+		return 1;
+	}
 	printf("the configuration is good\n");
 	for (size_t i = 0; i < conf->member_count; i++)
 		printf("server.%u=%s%s\n", (unsigned)conf->members[i].id, conf->members[i].text,
 			&conf->members[i] == run_conf_self(conf) ? " (this one)" : "");
+	return 0;
 }
 
 int main(int argc, char **argv)
@@ -338,7 +349,7 @@ int main(int argc, char **argv)
 			(enum run_conf_level)conf.log_level, (enum run_conf_format)conf.log_format);
 		print_notices(&notices);
 		if (todo == RUN_CONF_CHECK)
-			print_check(&conf);
+			status = print_check(&conf);
 		else if (todo == RUN_CONF_SET_ASIDE)
 			status = set_data_aside(&conf);
 		else if (todo == RUN_CONF_NEW_ENSEMBLE)

@@ -2,6 +2,7 @@
  * in the core's turns, or before there are any. */
 #include "daemon/run/run_int.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/random.h>
@@ -9,6 +10,7 @@
 #include <unistd.h>
 
 #include "daemon/base/member.h"
+#include "schema/peer_gen.h"
 
 #define CONNECT_MS 3000
 #define FIRST_SAY_MS 4000 /* an ordinary bootstrap is over by then */
@@ -57,6 +59,48 @@ static void on_trouble(void *arg, uint32_t peer, const char *text)
 	say(RUN_CONF_WARN, "%s", text);
 }
 
+static bool sender_of(struct rt_slice hello, uint32_t *ret_id)
+{
+	struct rt_reader reader = rt_reader_of(hello.p, hello.len);
+	struct peer_hello decoded;
+	if (peer_hello_decode(&reader, &decoded) != 0)
+		return false;
+	*ret_id = decoded.from;
+	return true;
+}
+
+static const char *configured_address(void *arg, uint32_t id)
+{
+	const struct run_conf *conf = ((struct run *)arg)->conf;
+	for (size_t i = 0; i < conf->member_count; i++)
+		if (conf->members[i].id == id)
+			return conf->members[i].address;
+	return NULL;
+}
+
+static bool is_loopback(const char *address)
+{
+	struct in_addr v4;
+	struct in6_addr v6;
+	if (inet_pton(AF_INET, address, &v4) == 1)
+		return ntohl(v4.s_addr) >> 24 == IN_LOOPBACKNET;
+	return inet_pton(AF_INET6, address, &v6) == 1 && IN6_IS_ADDR_LOOPBACK(&v6);
+}
+
+/* address: in digits, or NULL for all. */
+static void warn_if_unauthenticated(const struct run_conf *conf, const char *address)
+{
+	if ((conf->ssl_quorum && !conf->peer_port_unification) ||
+		(address != NULL && is_loopback(address)))
+		return;
+	say(RUN_CONF_WARN,
+		"peers are not authenticated: whoever can reach port %u on %s can pass for a member; %s",
+		(unsigned)conf->peer_port, address != NULL ? address : "any address",
+		conf->peer_port_unification
+			? "remove portUnification once all members have sslQuorum=true"
+			: "set sslQuorum=true, with certificates or ssl.quorum.secretFile");
+}
+
 static void wake_core(void *arg) { pr_wake(arg); }
 
 int peers_open(struct run *r, struct rt_err *ret_err)
@@ -70,6 +114,7 @@ int peers_open(struct run *r, struct rt_err *ret_err)
 	int rc = names_await(r, "other servers", &host, address, ret_err);
 	if (rc != 0)
 		return rc;
+	warn_if_unauthenticated(conf, host);
 	struct pr_config config = {
 		.server_id = (uint32_t)conf->server_id,
 		.host = host,
@@ -78,6 +123,11 @@ int peers_open(struct run *r, struct rt_err *ret_err)
 		.frame_bytes = LIMIT_PEER_MESSAGE_BYTES,
 		.queue_bytes = (uint32_t)r->data.budget.queue_bytes,
 		.connect_ms = connect_ms > CONNECT_MS ? connect_ms : CONNECT_MS,
+		.tls = { .context = r->tls.peers,
+			.dial = conf->ssl_quorum,
+			.accept_plain = conf->peer_port_unification,
+			.sender = sender_of,
+			.configured = configured_address },
 		.hooks = { r, on_hello, on_connected, on_lost, on_received, on_trouble,
 			on_receiving },
 	};
@@ -141,14 +191,6 @@ static void restart(void *arg)
 	run_fatal("cannot restart: %s; start pandod again", strerror(errno));
 }
 
-static bool has_line(const struct run_conf *conf, uint32_t id)
-{
-	for (size_t i = 0; i < conf->member_count; i++)
-		if (conf->members[i].id == id)
-			return true;
-	return false;
-}
-
 void peers_compare(struct run *r)
 {
 	for (size_t i = 0; i < r->conf->member_count; i++) {
@@ -164,7 +206,7 @@ void peers_compare(struct run *r)
 							  : "restart all members with it");
 	}
 	for (uint32_t k = 0; k < r->admit.dialled_count; k++)
-		if (!has_line(r->conf, r->admit.dialled[k]))
+		if (configured_address(r, r->admit.dialled[k]) == NULL)
 			say(RUN_CONF_INFO,
 				"server %u is a member, but the configuration has no line for it",
 				r->admit.dialled[k]);

@@ -77,6 +77,7 @@ struct srv_config {
 struct srv_peer {
 	char address[48];
 	char name[64];
+	bool secure; /* it came to the port that requires TLS */
 };
 
 struct srv *srv_new(const struct srv_config *config);
@@ -107,6 +108,8 @@ void srv_shed(struct srv *s, uint64_t bytes);
 
 /* A new connection. user is the driver's. */
 struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *user);
+/* An identity that the transport has verified; before any input. False if it does not fit. */
+bool srv_conn_add_identity(struct srv_conn *c, struct rt_slice scheme, struct rt_slice id);
 void *srv_conn_user(const struct srv_conn *c);
 const char *srv_conn_name(const struct srv_conn *c);
 /* Whether its handshake is over, or waits for the log. */

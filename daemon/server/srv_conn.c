@@ -168,6 +168,12 @@ bool conn_add_identity(struct srv_conn *c, struct rt_slice scheme, struct rt_sli
 	return true;
 }
 
+bool srv_conn_add_identity(struct srv_conn *c, struct rt_slice scheme, struct rt_slice id)
+{
+	ASSERT(c->phase == CONN_NEW);
+	return conn_add_identity(c, scheme, id);
+}
+
 struct rt_vec conn_identities(const struct srv_conn *c)
 {
 	return (struct rt_vec){ c->ids.p, (uint32_t)c->ids.len, c->id_count };

@@ -119,6 +119,8 @@ int pr_new(const struct pr_config *config, struct pr **ret, struct rt_err *ret_e
 		r = listen_at(p, ret_err);
 		p->config.host = NULL;
 	}
+	if (r == 0)
+		r = pr_tls_start(p, ret_err);
 	if (r < 0) {
 		pr_free(p);
 		return r;
@@ -150,6 +152,7 @@ void pr_free(struct pr *p)
 		peer_free(rt_list_entry(link, struct peer, link));
 	rt_list_each (&p->accepted, link2, next2)
 		conn_end(rt_list_entry(link2, struct conn, link));
+	pr_tls_stop(p);
 	sweep(p);
 	if (p->listen_fd >= 0)
 		close(p->listen_fd);
@@ -256,6 +259,27 @@ bool pr_status(const struct pr *p, uint32_t id, struct pr_status *ret)
 	return true;
 }
 
+/* Ends the oldest connection without a hello. One from the newcomer's address goes first, so that a
+ * flood from one machine cannot cut short the handshakes of members. */
+static void make_way_for(const struct conn *newcomer)
+{
+	struct conn *oldest = NULL;
+	rt_list_each (&newcomer->pr->accepted, link, next) {
+		struct conn *c = rt_list_entry(link, struct conn, link);
+		if (c->state != CONN_GREETS || c == newcomer)
+			continue;
+		bool neighbour = strcmp(c->address, newcomer->address) == 0;
+		if (oldest == NULL || neighbour)
+			oldest = c;
+		if (neighbour)
+			break;
+	}
+	ASSERT(oldest != NULL);
+	if (oldest->handshake != NULL)
+		tls_context_count_failure(newcomer->pr->config.tls.context, TLS_FAIL_OVERLOAD);
+	conn_end(oldest);
+}
+
 static void accept_some(struct pr *p)
 {
 	for (int i = 0; i < ACCEPTS_A_ROUND; i++) {
@@ -276,11 +300,10 @@ static void accept_some(struct pr *p)
 		struct conn *c = conn_new(p, fd, NULL, &from);
 		c->by_ms = p->now_ms + pr_connect_ms(p);
 		pr_due(p, c->by_ms);
-		rt_list_each (&p->accepted, link, next) {
-			struct conn *oldest = rt_list_entry(link, struct conn, link);
-			if (p->greeting > GREETING_MAX && oldest->state == CONN_GREETS)
-				conn_end(oldest);
-		}
+		if (c->state != CONN_ENDED)
+			(void)conn_begin_tls(c);
+		if (p->greeting > GREETING_MAX)
+			make_way_for(c);
 	}
 }
 
@@ -356,6 +379,7 @@ void pr_work(struct pr *p)
 	for (int i = 0; i < p->event_count; i++)
 		handle(p, &p->events[i]);
 	p->event_count = 0;
+	pr_tls_work(p);
 	if (p->timer_ms <= p->now_ms)
 		run_timers(p);
 	if (!rt_list_empty(&p->ended))

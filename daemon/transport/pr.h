@@ -21,6 +21,9 @@
  * one. A machine that went away without a word is noticed after 2 s when there was something to send, else after 3;
  * once it is back, within 1 s.
  *
+ * With TLS the frames are the same, inside it. Handshakes run on two other threads, one for each direction, so that
+ * callers cannot delay this server's own attempts. No hook hears a hello before its sender is authenticated.
+ *
  * One thread at a time, but for pr_wake and pr_sleep. What a peer sends is input: what cannot be right ends its
  * connection, with a reason. */
 #ifndef PANDO_PR_H
@@ -30,6 +33,7 @@
 #include <stdint.h>
 
 #include "daemon/base/member.h"
+#include "daemon/tls/tls_context.h"
 #include "schema/runtime/rt_codec.h"
 #include "schema/runtime/rt_err.h"
 
@@ -62,6 +66,17 @@ struct pr_hooks {
 	void (*receiving)(void *arg, uint32_t from);
 };
 
+/* Zeroed: no TLS. */
+struct pr_tls {
+	struct tls_context *context; /* outlives the transport */
+	bool dial;                   /* this server's own connections use it */
+	bool accept_plain;           /* others need not */
+	/* Which server a hello claims to be from, without believing it; false if it is no hello. */
+	bool (*sender)(struct rt_slice hello, uint32_t *ret_id);
+	/* That server's "host:port" in the configuration, or NULL; arg is that of the hooks. */
+	const char *(*configured)(void *arg, uint32_t id);
+};
+
 struct pr_config {
 	uint32_t server_id;
 	const char *host;     /* to listen at; NULL: all addresses */
@@ -71,11 +86,12 @@ struct pr_config {
 	 * are counted separately, and may add two of frame_bytes. */
 	uint32_t queue_bytes;
 	int64_t connect_ms; /* patience of one attempt, the hello included; and with who connects and says none */
+	struct pr_tls tls;
 	struct pr_hooks
 		hooks; /* only called within pr_wait or pr_work; they may call all of this but those and pr_free */
 };
 
-/* 0; PANDO_EBUSY (port taken), PANDO_EACCES, PANDO_EINVAL (no such name), PANDO_EIO. */
+/* 0; PANDO_EBUSY (port taken), PANDO_EACCES, PANDO_EINVAL (no such name), PANDO_EIO, PANDO_ELIMIT. */
 __attribute__((warn_unused_result)) int pr_new(
 	const struct pr_config *config, struct pr **ret, struct rt_err *ret_err);
 /* Closes what is open. NULL is fine. */

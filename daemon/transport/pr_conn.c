@@ -25,6 +25,7 @@
 #define IN_KEPT_BYTES (4u << 20) /* a larger buffer is kept only for the frame that needs it */
 #define PROGRESS_EVERY_MS 20
 #define NO_HELLO "it did not send a pando peer handshake"
+#define TLS_RECORD_START 0x1603u /* a handshake record, and the major version */
 #define REFUSAL_BYTES 500u /* of the words in one */
 #define SILENCE_MS 2000    /* that what was sent may stay without an answer of the other kernel */
 #define CALM_EVERY_MS 20
@@ -128,7 +129,15 @@ void conn_end(struct conn *c)
 	if (c->peer == NULL && c->state == CONN_GREETS)
 		c->pr->greeting--;
 	c->state = CONN_ENDED;
-	close(c->fd);
+	if (c->handshake != NULL) { /* pr_tls_work closes the socket when it comes back */
+		c->handshake->owner = NULL;
+		tls_handshake_cancel(c->handshake);
+	} else {
+		close(c->fd);
+	}
+	tls_stream_free(c->tls);
+	c->handshake = NULL;
+	c->tls = NULL;
 	c->fd = -1;
 	rt_list_remove(&c->link);
 	rt_list_append(&c->pr->ended, &c->link);
@@ -136,7 +145,7 @@ void conn_end(struct conn *c)
 
 static bool send_whole(struct conn *c, const void *bytes, size_t n)
 {
-	ssize_t sent = send(c->fd, bytes, n, MSG_NOSIGNAL | MSG_DONTWAIT);
+	ssize_t sent = tls_send(c->tls, c->fd, bytes, n);
 	if (sent >= 0 && (size_t)sent != n)
 		errno = ENOBUFS; /* a fresh connection takes a hello, so this is none to keep */
 	return sent >= 0 && (size_t)sent == n;
@@ -144,8 +153,7 @@ static bool send_whole(struct conn *c, const void *bytes, size_t n)
 
 bool conn_greet(struct conn *c) { return send_whole(c, c->pr->hello, c->pr->hello_bytes); }
 
-/* Words for whoever looks after the other server, and the end. */
-static void refuse(struct conn *c, const char *why)
+void conn_refuse(struct conn *c, const char *why)
 {
 	uint8_t frame[FRAME_HEADER_BYTES + REFUSAL_BYTES];
 	size_t n = strnlen(why, REFUSAL_BYTES);
@@ -156,8 +164,7 @@ static void refuse(struct conn *c, const char *why)
 	conn_end(c);
 }
 
-/* It said what cannot be right, or broke; reason NULL: nothing that anybody has to know. */
-static void conn_failed(struct conn *c, int error, const char *reason)
+void conn_failed(struct conn *c, int error, const char *reason)
 {
 	struct pr *p = c->pr;
 	if (c->peer != NULL) {
@@ -194,7 +201,8 @@ static void take_hello(struct conn *c, struct rt_slice hello)
 	struct pr *p = c->pr;
 	struct rt_err err = { 0 };
 	uint32_t from = 0;
-	bool good = p->config.hooks.hello(p->config.hooks.arg, MEMBER_ID_NONE, hello, &from, &err);
+	bool good = conn_is_authentic(c, hello, &err) &&
+		    p->config.hooks.hello(p->config.hooks.arg, MEMBER_ID_NONE, hello, &from, &err);
 	if (c->state == CONN_ENDED)
 		return;
 	if (!good && err.code == PANDO_EAGAIN) {
@@ -203,7 +211,7 @@ static void take_hello(struct conn *c, struct rt_slice hello)
 	}
 	if (!good) {
 		pr_tell(p, from, "rejected the peer connection from %s: %s", c->address, err.text);
-		refuse(c, err.text);
+		conn_refuse(c, err.text);
 		return;
 	}
 	rt_list_each (&p->accepted, link, next) {
@@ -275,7 +283,10 @@ static size_t take_frames(struct conn *c)
 				: c->state == CONN_GREETS   ? PR_HELLO_BYTES
 							    : c->pr->config.frame_bytes;
 		if (bytes == 0 || bytes > most) {
-			if (c->state == CONN_GREETS)
+			if (c->state == CONN_GREETS && word >> 16 == TLS_RECORD_START)
+				conn_wrong(c,
+					"it uses TLS, but this server has neither sslQuorum nor portUnification");
+			else if (c->state == CONN_GREETS)
 				conn_wrong(c, NO_HELLO);
 			else
 				conn_wrong(c, "invalid frame length %u (the maximum is %u bytes)", bytes,
@@ -342,7 +353,7 @@ static void note_progress(struct conn *c)
 	p->config.hooks.receiving(p->config.hooks.arg, c->from);
 }
 
-void conn_read(struct conn *c)
+static void read_once(struct conn *c)
 {
 	if (c->in == NULL) {
 		c->in_cap = c->peer != NULL ? IN_HELLO_BYTES : IN_BYTES;
@@ -350,11 +361,12 @@ void conn_read(struct conn *c)
 	}
 	calm_acks(c);
 	size_t room = c->in_cap - c->in_end;
-	ssize_t n = recv(c->fd, c->in + c->in_end, room, MSG_DONTWAIT);
+	ssize_t n = tls_recv(c->tls, c->fd, c->in + c->in_end, room);
 	if (n < 0 && (errno == EAGAIN || errno == EINTR))
 		return;
 	if (n <= 0) {
-		conn_failed(c, n < 0 ? errno : 0, NULL);
+		int error = n < 0 ? errno : 0;
+		conn_failed(c, error, error == EPROTO ? tls_stream_strerror(c->tls, error) : NULL);
 		return;
 	}
 	c->in_end += (size_t)n;
@@ -368,4 +380,11 @@ void conn_read(struct conn *c)
 		make_room(c, need, (size_t)n == room);
 	if (need > 0)
 		note_progress(c);
+}
+
+void conn_read(struct conn *c)
+{
+	do
+		read_once(c);
+	while (tls_stream_buffered(c->tls)); /* which raises no event */
 }

@@ -53,18 +53,26 @@ static void forget_place(struct peer *e)
 	e->address_count = e->address_first = 0;
 }
 
+struct rt_slice peer_host_of(const char *place)
+{
+	size_t len = strcspn(place, ",");
+	const char *colon = memrchr(place, ':', len);
+	size_t host = colon != NULL ? (size_t)(colon - place) : len;
+	bool brackets = host > 2 && place[0] == '[' && place[host - 1] == ']';
+	return rt_slice_of(place + brackets, host - 2 * (size_t)brackets);
+}
+
 /* Up to the next comma. */
 static void take_place(struct peer *e, const char *place)
 {
 	forget_place(e);
 	e->place = place;
-	size_t len = strcspn(place, ","), n = len;
-	while (n > 0 && place[n - 1] != ':')
-		n--;
-	size_t host = n > 0 ? n - 1 : len;
-	bool brackets = host > 2 && place[0] == '[' && place[host - 1] == ']';
-	e->host = copy(place + brackets, host - 2 * (size_t)brackets);
-	e->port = copy(place + (n > 0 ? n : len), n > 0 ? len - n : 0);
+	struct rt_slice host = peer_host_of(place);
+	const char *end = place + strcspn(place, ",");
+	const char *colon = memrchr(place, ':', (size_t)(end - place));
+	const char *port = colon != NULL ? colon + 1 : end;
+	e->host = copy((const char *)host.p, host.len);
+	e->port = copy(port, (size_t)(end - port));
 }
 
 static bool has_places(const struct peer *e) { return strchr(e->where, ',') != NULL; }
@@ -360,6 +368,8 @@ void peer_event(struct peer *e, uint32_t events)
 		getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &error, &len);
 		c->state = CONN_GREETS;
 		e->answers = e->answers && error == 0;
+		if (error == 0 && conn_begin_tls(c))
+			return;
 		if (error == 0 && !conn_greet(c))
 			error = errno;
 		if (error == 0) {
@@ -436,7 +446,7 @@ void peer_flush(struct peer *e)
 {
 	while (e->state == PEER_OPEN && !e->blocked && !e->anew && pr_queue_bytes(&e->out) > 0) {
 		struct rt_slice next = pr_queue_peek(&e->out);
-		ssize_t sent = send(e->conn->fd, next.p, next.len, MSG_NOSIGNAL | MSG_DONTWAIT);
+		ssize_t sent = tls_send(e->conn->tls, e->conn->fd, next.p, next.len);
 		if (sent < 0 && errno != EAGAIN && errno != EINTR) {
 			e->anew = true; /* hooks are called in pr_work only */
 			pr_due(e->pr, 0);

@@ -1,5 +1,5 @@
 /* Inside of the connections between servers: pr.c has the loop, pr_conn.c one connection and its frames, pr_dial.c the
- * ways to the others, and what is sent on them. */
+ * ways to the others, and what is sent on them, pr_tls.c handshakes and names in certificates. */
 #ifndef PANDO_PR_INT_H
 #define PANDO_PR_INT_H
 
@@ -7,6 +7,7 @@
 #include <sys/epoll.h>
 #include <sys/socket.h>
 
+#include "daemon/tls/tls_handshaker.h"
 #include "daemon/transport/pr.h"
 #include "daemon/transport/pr_name.h"
 #include "daemon/transport/pr_queue.h"
@@ -33,6 +34,8 @@ struct conn {
 	uint64_t serial;   /* grows with each */
 	enum conn_state state;
 	int fd;
+	struct tls_handshake *handshake; /* while another thread has the socket; in CONN_GREETS */
+	struct tls_stream *tls;          /* NULL for a plain one */
 	int64_t by_ms; /* to be open */
 	int64_t calm_ms; /* when the kernel was last told not to answer each message */
 	int64_t progress_ms; /* when the hook `receiving` was last called */
@@ -113,6 +116,7 @@ struct pr {
 	struct rt_list peers;
 	struct rt_list accepted;
 	struct rt_list ended;
+	struct tls_handshaker *accepts, *dials; /* NULL if that direction has no TLS */
 	unsigned greeting; /* accepted, and not open yet */
 	struct rt_rand rand;
 	struct told told[PR_TOLD]; /* the newest */
@@ -149,11 +153,28 @@ void conn_end(struct conn *c);
 void conn_want(struct conn *c, uint32_t events);
 /* Sends this server's hello; false (and errno) when that is not possible. */
 bool conn_greet(struct conn *c);
+/* Tells the other server why, in words, and ends the connection. */
+void conn_refuse(struct conn *c, const char *why);
+/* It broke, or said what cannot be right. reason NULL: nothing that anybody has to know. */
+void conn_failed(struct conn *c, int error, const char *reason);
 /* Reads once, and hands out what is whole. */
 void conn_read(struct conn *c);
 /* "1.2.3.4" or, with_port, "1.2.3.4:5"; IPv6 in brackets then. */
 void conn_address(const struct sockaddr_storage *a, bool with_port, char *ret, size_t room);
 
+/* Starts the handshake threads that the configuration needs: 0 or an error of tls_handshaker_new. */
+int pr_tls_start(struct pr *p, struct rt_err *ret_err);
+/* Ends them, after all connections have ended. */
+void pr_tls_stop(struct pr *p);
+/* Goes on with the connections whose handshakes are over. */
+void pr_tls_work(struct pr *p);
+/* Hands the socket over for a handshake, if its direction has TLS; c->by_ms must be set. */
+bool conn_begin_tls(struct conn *c);
+/* Whether an accepted connection may be from the server that its hello names. Counts a refusal. */
+bool conn_is_authentic(struct conn *c, struct rt_slice hello, struct rt_err *ret_err);
+
+/* The host of the first "host:port" in a list with commas, without brackets. */
+struct rt_slice peer_host_of(const char *place);
 void peer_free(struct peer *e);
 /* A new address: splits it and lets go of what is known about the old one. */
 void peer_move(struct peer *e, const char *where);

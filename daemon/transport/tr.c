@@ -7,7 +7,9 @@
  * X3  those in the list of the readable are registered for reading and not lingering. The kernel is asked again only
  *     when that list is empty, so nobody is read twice while another waits
  * X4  a shard's bytes come from a socket in conn_read and go to one in transmit, and nowhere else. Both run on the
- *     loop's thread, or for a fan-out on the helper while that thread waits for it: never two for one connection */
+ *     loop's thread, or for a fan-out on the helper while that thread waits for it: never two for one connection
+ * X5  what the TLS filter has buffered raises no event. A connection with such input that is registered for reading is
+ *     in the list of the readable, or in that of the buffered, which joins it in the next round */
 #include "daemon/transport/tr.h"
 
 #include <arpa/inet.h>
@@ -22,6 +24,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "daemon/tls/tls_handshaker.h"
+#include "daemon/tls/tls_identity.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
@@ -38,6 +42,7 @@ struct tr_conn {
 	struct rt_list readable;
 	struct tr_loop *loop;
 	struct srv_conn *srv; /* NULL while lingering */
+	struct tls_stream *tls; /* NULL for a plain one, and while lingering */
 	int fd;
 	bool reading;
 	bool writing;
@@ -46,6 +51,20 @@ struct tr_conn {
 	struct event read_event;
 	struct event write_event;
 	char address[48];
+};
+
+/* A connection during its TLS handshake. */
+struct tr_handshake {
+	struct tls_handshake job;
+	struct srv_peer peer;
+};
+
+struct listener {
+	struct tr_loop *loop;
+	int fd; /* -1: not listening */
+	bool secure;
+	struct event event;
+	struct event pause;
 };
 
 /* One write to a connection. */
@@ -63,14 +82,13 @@ struct tr_loop {
 	struct rt_list conns;
 	struct rt_list lingering;
 	struct rt_list readable; /* X3 */
+	struct rt_list buffered; /* X5 */
+	struct tls_handshaker *handshaker; /* NULL without TLS */
+	struct listener listeners[2];      /* plain, secure */
 	int wake_fd;
-	int listen_fd;
 	bool begun;
 	bool quiesced;
-	bool accepting;
 	struct event wake_event;
-	struct event listen_event;
-	struct event accept_pause;
 	struct event sweep;
 	struct sending sendings[FLUSH_CONNS];
 };
@@ -100,6 +118,7 @@ static void conn_close(struct tr_conn *c)
 		event_del(&c->write_event);
 	rt_list_remove(&c->link);
 	rt_list_remove(&c->readable);
+	tls_stream_free(c->tls);
 	close(c->fd);
 	l->hooks.gone(l->hooks.arg, c->address);
 	rt_free(c);
@@ -114,6 +133,8 @@ static void want_read(struct tr_conn *c, bool want)
 		event_del(&c->read_event);
 	if (!want)
 		rt_list_remove(&c->readable);
+	else if (tls_stream_buffered(c->tls) && rt_list_empty(&c->readable))
+		rt_list_append(&c->loop->buffered, &c->readable); /* X5 */
 	c->reading = want;
 }
 
@@ -154,7 +175,9 @@ static void conn_read(struct tr_conn *c)
 		want_read(c, false); /* X1; the flush after its work looks again */
 		return;
 	}
-	ssize_t n = recv(c->fd, p, room, 0);
+	ssize_t n = tls_recv(c->tls, c->fd, p, room);
+	if (tls_stream_buffered(c->tls))
+		rt_list_append(&c->loop->buffered, &c->readable); /* X5 */
 	if (n > 0)
 		srv_input(c->loop->shard, c->srv, (size_t)n);
 	else if (n == 0 || (errno != EAGAIN && errno != EINTR))
@@ -167,6 +190,9 @@ static void linger(struct tr_conn *c)
 	struct tr_loop *l = c->loop;
 	srv_closed(l->shard, c->srv);
 	c->srv = NULL;
+	tls_stream_shutdown(c->tls);
+	tls_stream_free(c->tls);
+	c->tls = NULL;
 	if (shutdown(c->fd, SHUT_WR) != 0) {
 		conn_close(c);
 		return;
@@ -188,7 +214,7 @@ static void transmit(void *sendings, size_t i)
 	struct sending *w = (struct sending *)sendings + i;
 	ssize_t n = 0;
 	while (w->out.len > 0 &&
-		(n = send(w->conn->fd, w->out.p, w->out.len, MSG_NOSIGNAL | MSG_DONTWAIT)) < 0 &&
+		(n = tls_send(w->conn->tls, w->conn->fd, w->out.p, w->out.len)) < 0 &&
 		errno == EINTR)
 		continue;
 	w->sent = n < 0 && errno == EAGAIN ? 0 : n;
@@ -283,37 +309,93 @@ static void peer_of(const struct sockaddr_storage *from, struct srv_peer *ret)
 	rt_buf_done(&b);
 }
 
-void tr_adopt(struct tr_loop *l, int fd, const struct srv_peer *peer)
+static bool add_identity(void *conn, struct rt_slice scheme, struct rt_slice id)
 {
-	begin(l);
+	return srv_conn_add_identity(conn, scheme, id);
+}
+
+static void tell_refusal(struct tr_loop *l, const struct srv_peer *peer, const char *why)
+{
+	if (l->hooks.tls_refused != NULL)
+		l->hooks.tls_refused(l->hooks.arg, peer->name, why);
+}
+
+/* Gives the shard a connection; takes the descriptor and the stream. */
+static void conn_open(struct tr_loop *l, int fd, struct tls_stream *tls,
+	const struct srv_peer *peer, int64_t deadline_ms)
+{
 	int one = 1;
 	if (l->options.keep_alive)
 		setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof one);
 	struct tr_conn *c = rt_calloc(1, sizeof *c);
 	c->loop = l;
 	c->fd = fd;
-	c->deadline_ms = l->options.handshake_timeout_ms > 0
-				 ? now_ms() + l->options.handshake_timeout_ms
-				 : INT64_MAX;
+	c->tls = tls;
+	c->deadline_ms = deadline_ms;
 	memcpy(c->address, peer->address, sizeof c->address);
 	rt_list_append(&l->conns, &c->link);
 	rt_list_init(&c->readable);
 	event_assign(&c->read_event, l->base, fd, EV_READ | EV_PERSIST, on_readable, c);
 	event_assign(&c->write_event, l->base, fd, EV_WRITE | EV_PERSIST, on_writable, c);
 	c->srv = srv_accept(l->shard, peer, c);
-	want_read(c, true);
+	if (tls == NULL || tls_peer_identities(tls_stream_ssl(tls), l->options.x509_super_user,
+				   add_identity, c->srv)) {
+		want_read(c, true);
+		return;
+	}
+	tls_context_count_failure(l->options.tls, TLS_FAIL_NAME);
+	tell_refusal(l, peer,
+		"its certificate's subject is malformed or exceeds maxIdentityBytesPerConnection");
+	conn_close(c);
+}
+
+void tr_adopt(struct tr_loop *l, int fd, const struct srv_peer *peer)
+{
+	begin(l);
+	int64_t deadline_ms = l->options.handshake_timeout_ms > 0
+				      ? now_ms() + l->options.handshake_timeout_ms
+				      : INT64_MAX;
+	if (!peer->secure && !l->options.port_unification) {
+		conn_open(l, fd, NULL, peer, deadline_ms);
+		return;
+	}
+	struct tr_handshake *h = rt_calloc(1, sizeof *h);
+	h->peer = *peer;
+	h->job.fd = fd;
+	h->job.role = peer->secure ? TLS_ACCEPT : TLS_ACCEPT_OR_PLAIN;
+	h->job.deadline_ms = deadline_ms;
+	h->job.owner = h;
+	tls_handshaker_submit(l->handshaker, &h->job);
+}
+
+static void take_handshakes(struct tr_loop *l)
+{
+	for (struct tls_handshake *job; (job = tls_handshaker_next(l->handshaker)) != NULL;) {
+		struct tr_handshake *h = job->owner;
+		if (job->outcome == TLS_REFUSED)
+			tell_refusal(l, &h->peer, job->refusal.text);
+		if (!l->quiesced &&
+			(job->outcome == TLS_ESTABLISHED || job->outcome == TLS_PLAIN)) {
+			conn_open(l, job->fd, job->stream, &h->peer, job->deadline_ms);
+		} else {
+			tls_stream_free(job->stream);
+			close(job->fd);
+			l->hooks.gone(l->hooks.arg, h->peer.address);
+		}
+		rt_free(h);
+	}
 }
 
 static void accept_pause_over(evutil_socket_t fd, short what, void *arg)
 {
-	struct tr_loop *l = arg;
-	if (l->accepting)
-		event_add(&l->listen_event, NULL);
+	struct listener *listener = arg;
+	event_add(&listener->event, NULL);
 }
 
 static void on_accept(evutil_socket_t fd, short what, void *arg)
 {
-	struct tr_loop *l = arg;
+	struct listener *listener = arg;
+	struct tr_loop *l = listener->loop;
 	begin(l);
 	for (int i = 0; i < ACCEPTS_A_ROUND; i++) {
 		struct sockaddr_storage from = { 0 };
@@ -322,6 +404,7 @@ static void on_accept(evutil_socket_t fd, short what, void *arg)
 		if (got >= 0) {
 			struct srv_peer peer;
 			peer_of(&from, &peer);
+			peer.secure = listener->secure;
 			l->hooks.accepted(l->hooks.arg, got, &peer);
 			continue;
 		}
@@ -331,8 +414,8 @@ static void on_accept(evutil_socket_t fd, short what, void *arg)
 			/* mostly out of descriptors: a level-triggered listener would spin */
 			l->hooks.trouble(l->hooks.arg, "cannot accept a client connection", errno);
 			struct timeval pause = { 0, ACCEPT_PAUSE_MS * 1000 };
-			event_del(&l->listen_event);
-			event_add(&l->accept_pause, &pause);
+			event_del(&listener->event);
+			event_add(&listener->pause, &pause);
 		}
 		return;
 	}
@@ -378,6 +461,8 @@ static struct event_base *base_new(void)
 	return base;
 }
 
+static void wake_for_handshake(void *loop) { tr_wake(loop); }
+
 int tr_loop_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr_options *options,
 	struct tr_loop **ret, struct rt_err *ret_err)
 {
@@ -385,15 +470,21 @@ int tr_loop_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr
 	l->shard = shard;
 	l->hooks = *hooks;
 	l->options = *options;
-	l->listen_fd = -1;
+	l->listeners[0].fd = l->listeners[1].fd = -1;
+	rt_list_init(&l->buffered);
 	rt_list_init(&l->conns);
 	rt_list_init(&l->lingering);
 	rt_list_init(&l->readable);
 	l->base = base_new();
 	l->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-	if (l->base == NULL || l->wake_fd < 0) {
-		int rc = rt_err_set(
+	int rc = 0;
+	if (l->base == NULL || l->wake_fd < 0)
+		rc = rt_err_set(
 			ret_err, PANDO_EIO, "cannot create an event loop: %s", strerror(errno));
+	else if (options->tls != NULL)
+		rc = tls_handshaker_new(
+			options->tls, true, wake_for_handshake, l, &l->handshaker, ret_err);
+	if (rc != 0) {
 		if (l->base != NULL)
 			event_base_free(l->base);
 		if (l->wake_fd >= 0)
@@ -415,6 +506,7 @@ int tr_loop_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr
 static void conn_end(struct tr_conn *c)
 {
 	char waste[4096];
+	tls_stream_shutdown(c->tls);
 	shutdown(c->fd, SHUT_WR);
 	for (int i = 0; i < 256 && recv(c->fd, waste, sizeof waste, MSG_DONTWAIT) > 0; i++)
 		continue;
@@ -425,22 +517,33 @@ bool tr_has_input(const struct srv_conn *sc)
 {
 	const struct tr_conn *c = srv_conn_user(sc);
 	int bytes = 0;
-	return ioctl(c->fd, FIONREAD, &bytes) == 0 && bytes > 0;
+	return tls_stream_buffered(c->tls) || (ioctl(c->fd, FIONREAD, &bytes) == 0 && bytes > 0);
+}
+
+static void stop_listening(struct listener *listener)
+{
+	if (listener->fd < 0)
+		return;
+	event_del(&listener->event);
+	event_del(&listener->pause);
+	close(listener->fd);
+	listener->fd = -1;
 }
 
 void tr_loop_free(struct tr_loop *l)
 {
 	if (l == NULL)
 		return;
+	tr_quiesce(l);
+	if (l->handshaker != NULL) {
+		tls_handshaker_stop(l->handshaker);
+		take_handshakes(l);
+		tls_handshaker_free(l->handshaker);
+	}
 	rt_list_each (&l->conns, link, next)
 		conn_end(rt_list_entry(link, struct tr_conn, link));
 	rt_list_each (&l->lingering, link2, next2)
 		conn_close(rt_list_entry(link2, struct tr_conn, link));
-	if (l->listen_fd >= 0) {
-		event_del(&l->listen_event);
-		event_del(&l->accept_pause);
-		close(l->listen_fd);
-	}
 	event_del(&l->wake_event);
 	event_del(&l->sweep);
 	close(l->wake_fd);
@@ -448,28 +551,24 @@ void tr_loop_free(struct tr_loop *l)
 	rt_free(l);
 }
 
-void tr_listen(struct tr_loop *l, int fd)
+void tr_listen(struct tr_loop *l, int fd, bool secure)
 {
 	/* Connections inherit it: the answer to a handshake is its acknowledgement, as with all later requests. */
 	int zero = 0;
 	setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &zero, sizeof zero);
-	l->listen_fd = fd;
-	l->accepting = true;
-	event_assign(&l->listen_event, l->base, fd, EV_READ | EV_PERSIST, on_accept, l);
-	event_assign(&l->accept_pause, l->base, -1, 0, accept_pause_over, l);
-	event_add(&l->listen_event, NULL);
+	struct listener *listener = &l->listeners[secure];
+	ASSERT(listener->fd < 0 && (!secure || l->handshaker != NULL));
+	*listener = (struct listener){ .loop = l, .fd = fd, .secure = secure };
+	event_assign(&listener->event, l->base, fd, EV_READ | EV_PERSIST, on_accept, listener);
+	event_assign(&listener->pause, l->base, -1, 0, accept_pause_over, listener);
+	event_add(&listener->event, NULL);
 }
 
 void tr_quiesce(struct tr_loop *l)
 {
 	l->quiesced = true;
-	l->accepting = false;
-	if (l->listen_fd >= 0) {
-		event_del(&l->listen_event);
-		event_del(&l->accept_pause);
-		close(l->listen_fd);
-		l->listen_fd = -1;
-	}
+	stop_listening(&l->listeners[0]);
+	stop_listening(&l->listeners[1]);
 	rt_list_each (&l->conns, link, next)
 		want_read(rt_list_entry(link, struct tr_conn, link), false);
 }
@@ -477,8 +576,13 @@ void tr_quiesce(struct tr_loop *l)
 void tr_wait(struct tr_loop *l, bool block)
 {
 	if (rt_list_empty(&l->readable))
-		event_base_loop(l->base, block ? EVLOOP_ONCE : EVLOOP_ONCE | EVLOOP_NONBLOCK);
+		event_base_loop(l->base, block && rt_list_empty(&l->buffered)
+						 ? EVLOOP_ONCE
+						 : EVLOOP_ONCE | EVLOOP_NONBLOCK);
 	begin(l);
+	if (l->handshaker != NULL)
+		take_handshakes(l);
+	rt_list_move(&l->readable, &l->buffered);
 	for (uint32_t n = 0; n < LIMIT_TURN_CONNS && !rt_list_empty(&l->readable); n++)
 		conn_read(rt_list_entry(l->readable.next, struct tr_conn, readable));
 }

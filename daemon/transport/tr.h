@@ -1,6 +1,7 @@
 /* The sockets of one I/O thread: a libevent loop around one shard of the server. Plain events, no
  * bufferevents: bytes go straight from the socket into the shard's buffers and from there back. No locks:
- * everything here belongs to the loop's thread but tr_wake.
+ * everything here belongs to the loop's thread but tr_wake. With TLS, a connection reaches the shard only after its
+ * handshake, which another thread does (tls_handshaker.h).
  *
  *     loop = tr_loop_new(...)
  *     for (;;) {
@@ -18,6 +19,7 @@
 #include <sys/socket.h>
 
 #include "daemon/server/srv.h"
+#include "daemon/tls/tls_context.h"
 #include "schema/runtime/rt_err.h"
 
 struct tr_loop;
@@ -36,22 +38,29 @@ struct tr_hooks {
 	void (*trouble)(void *arg, const char *what, int error);
 	/* Calls fn with each number below count before it returns, in any order, on any threads. */
 	void (*share)(void *arg, void (*fn)(void *fn_arg, size_t i), void *fn_arg, size_t count);
+	/* A connection is refused during its TLS handshake; `gone` follows. May be NULL. */
+	void (*tls_refused)(void *arg, const char *name, const char *why);
 };
 
 struct tr_options {
 	bool keep_alive;
 	int64_t handshake_timeout_ms; /* a connection that has no session by then is closed; 0 for never */
 	int64_t close_timeout_ms; /* one that is to be closed has so long to read its last replies */
+	struct tls_context
+		*tls;          /* NULL if no port has TLS; outlives the loop, as does the string */
+	bool port_unification; /* the plain port takes TLS too */
+	const char *x509_super_user; /* may be NULL */
 };
 
-/* 0 or PANDO_EIO. */
+/* 0, PANDO_EIO or PANDO_ELIMIT. */
 int tr_loop_new(struct srv *shard, const struct tr_hooks *hooks, const struct tr_options *options,
 	struct tr_loop **ret, struct rt_err *ret_err);
 /* Closes what is open. NULL is fine. */
 void tr_loop_free(struct tr_loop *l);
 
-/* Listens on a socket from tr_bind (owned from now on); its connections go to the hook. */
-void tr_listen(struct tr_loop *l, int fd);
+/* Listens on a socket from tr_bind (owned from now on); its connections go to the hook. Once for
+ * the plain port and once for the secure one, at most. */
+void tr_listen(struct tr_loop *l, int fd, bool secure);
 /* A bound, listening, non-blocking socket. host NULL: all addresses, IPv4 and IPv6. ret_port: the real one.
  * PANDO_EBUSY when the port is taken, PANDO_EACCES, PANDO_EINVAL for a name that is none, PANDO_EIO. */
 int tr_bind(const char *host, uint16_t port, int backlog, int *ret_fd, uint16_t *ret_port,

@@ -334,13 +334,30 @@ def frame(body):
     return i32(len(body)) + body
 
 
+class TlsAddress(tuple):
+    """A (host, port) that is reached over TLS with this ssl.SSLContext."""
+
+    def __new__(cls, address, context):
+        self = super().__new__(cls, address)
+        self.context = context
+        return self
+
+
+def connect(address, patience=PATIENCE):
+    """A connected socket; for a TlsAddress, after the handshake."""
+    sock = socket.create_connection(address, patience)
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    if isinstance(address, TlsAddress):
+        return address.context.wrap_socket(sock, server_hostname=address[0])
+    return sock
+
+
 class Client:
     """A connection. Nothing is sent but what is asked for: no pings, no reconnects."""
 
     def __init__(self, address, shake=True, patience=PATIENCE, **kwargs):
         self.patience = patience
-        self.sock = socket.create_connection(address, patience)
-        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.sock = connect(address, patience)
         self.input = bytearray()
         self.pending = collections.deque()
         self.xid = 0
@@ -537,7 +554,7 @@ def four_letters(address, word, tail=b"\n", patience=PATIENCE):
     """The answer to a four-letter word, as text."""
     if isinstance(word, str):
         word = word.encode()
-    with socket.create_connection(address, patience) as sock:
+    with connect(address, patience) as sock:
         sock.sendall(word + tail)
         out = b""
         while True:

@@ -28,6 +28,7 @@ LAYERS = {
     "daemon/os/": (FLOOR, ANY_SYSTEM),
     "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h", SECRET], ANY_SYSTEM),
     "daemon/auth/": ([SECRET] + FLOOR, ANY_SYSTEM),
+    "daemon/tls/": (FLOOR + ["daemon/base/", "daemon/os/"], ANY_SYSTEM),
     "daemon/store/": (FLOOR, ANY_SYSTEM),
     "daemon/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
     "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
@@ -40,7 +41,7 @@ LAYERS = {
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/data/data.h", "daemon/os/", "daemon/store/", DISK],
         ANY_SYSTEM,
     ),
-    "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/server/srv.h"], ANY_SYSTEM),
+    "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/tls/", "daemon/server/srv.h"], ANY_SYSTEM),
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
                  "config.h"],
@@ -65,11 +66,11 @@ LIBRARIES = {
     "event2/": ["daemon/transport/", "libclient/include/"],
     "openssl/": ["libclient/tls/", "tools/pando/cert.c", "tools/pando/cert.h", "tools/pando/cert_check.c",
                  "tools/pando/cert_issue.c",
-                 "daemon/auth/", "daemon/transport/", "libclient/loop/", "libclient/sync/"],
+                 "daemon/auth/", "daemon/tls/", "libclient/loop/", "libclient/sync/"],
     "jansson.h": ["daemon/os/", "daemon/admin/", "tools/"],
-    "pthread.h": ["daemon/data/data_load.c", "daemon/os/",
+    "pthread.h": ["daemon/data/data_load.c", "daemon/os/", "daemon/tls/",
                   "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH,
-    "stdatomic.h": ["daemon/data/", "daemon/os/", "daemon/run/",
+    "stdatomic.h": ["daemon/data/", "daemon/os/", "daemon/run/", "daemon/tls/",
                     "libclient/loop/", "libclient/sync/"] + PEERS + BENCH,
 }
 

@@ -277,14 +277,9 @@ static const struct bad {
 	{ "dataDir=a\\nb", "zoo.cfg:1: the value contains a control character (byte 10); ..." },
 	{ "tick\\u0000Time=1", "zoo.cfg:1: the key contains a control character (byte 0); ..." },
 	/* refused */
-	{ "secureClientPort=2281",
-		"zoo.cfg:1: secureClientPort is not supported: this version has no TLS, "
-		"..." },
-	{ "zookeeper.ssl.keyStore.location=/k",
-		"zoo.cfg:1: zookeeper.ssl.keyStore.location is not supported: this version has no TLS..." },
-	{ "client.portUnification=true",
-		"zoo.cfg:1: client.portUnification is not supported: this version has no TLS..." },
-	{ "sslQuorum=true", "zoo.cfg:1: sslQuorum is not supported: this version has no TLS..." },
+	{ "zookeeper.ssl.keystore.location=/k",
+		"zoo.cfg:1: zookeeper.ssl.keystore.location is not supported: ignoring an unknown TLS key..." },
+	{ "ssl.ocsp=true", "zoo.cfg:1: ssl.ocsp is not supported: pandod does not fetch..." },
 	{ "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
 		"zoo.cfg:1: authProvider.1 is not supported: authentication providers are Java classes, "
 		"..." },

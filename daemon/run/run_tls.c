@@ -1,0 +1,67 @@
+/* The TLS credentials of the server, and the thread that keeps them up to date. It is a thread of
+ * its own because it reads files, and has to run while the server waits for its ensemble. */
+#include "daemon/run/run_int.h"
+
+int run_tls_open(const struct run_conf *conf, struct run_tls *tls, struct rt_err *ret_err)
+{
+	int result = 0;
+	*tls = (struct run_tls){ 0 };
+	if (conf->client_tls.key_store.path != NULL)
+		result = tls_context_new(
+			&conf->client_tls, TLS_CLIENTS, NULL, &tls->clients, ret_err);
+	if (result == 0 && conf->peer_port != 0 &&
+		(conf->ssl_quorum || conf->peer_port_unification)) {
+		const char *host = run_conf_self(conf)->host;
+		bool wildcard = member_is_anywhere(&(struct member){ .host = rt_slice_str(host) });
+		result = tls_context_new(
+			&conf->peer_tls, TLS_PEERS, wildcard ? NULL : host, &tls->peers, ret_err);
+	}
+	return result;
+}
+
+static void *reload_main(void *arg)
+{
+	struct run_tls *tls = arg;
+	for (;;) {
+		(void)mail_wait(&tls->mail, run_now_ms() + TLS_REFRESH_MS);
+		if (atomic_load(&tls->stopping))
+			return NULL;
+		bool force = atomic_exchange(&tls->reload_wanted, false);
+		if (tls->clients != NULL)
+			tls_context_refresh(tls->clients, force);
+		if (tls->peers != NULL)
+			tls_context_refresh(tls->peers, force);
+	}
+}
+
+void run_tls_watch(struct run_tls *tls)
+{
+	if (tls->clients == NULL && tls->peers == NULL)
+		return;
+	mail_init(&tls->mail, NULL, NULL);
+	int error = pthread_create(&tls->thread, NULL, reload_main, tls);
+	if (error != 0)
+		run_fatal("cannot start a thread: %s", strerror(error));
+	pthread_setname_np(tls->thread, "tls-reload");
+	tls->watching = true;
+}
+
+void run_tls_reload(struct run_tls *tls)
+{
+	if (!tls->watching)
+		return;
+	atomic_store(&tls->reload_wanted, true);
+	mail_poke(&tls->mail);
+}
+
+void run_tls_close(struct run_tls *tls)
+{
+	if (tls->watching) {
+		atomic_store(&tls->stopping, true);
+		mail_poke(&tls->mail);
+		pthread_join(tls->thread, NULL);
+		mail_done(&tls->mail);
+	}
+	tls_context_free(tls->clients);
+	tls_context_free(tls->peers);
+}

@@ -1,0 +1,252 @@
+/* Changes are found with stat, not inotify: that follows any chain of symbolic links, as Kubernetes
+ * swaps them, and works on network file systems. */
+#include "daemon/tls/tls_int.h"
+
+#include <pthread.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "daemon/os/os_clock.h"
+#include "daemon/os/os_say.h"
+#include "schema/runtime/rt_hash.h"
+#include "schema/runtime/rt_mem.h"
+
+#define RETRY_MS 10000 /* a failed reload may be cured by time alone */
+#define WARN_AGAIN_MS (INT64_C(6) * 3600 * 1000)
+#define HOUR_S 3600u
+
+struct tls_context {
+	const struct tls_settings *settings;
+	enum tls_port port;
+	const char *own_host;
+
+	pthread_mutex_t mutex; /* of the next two */
+	struct tls_credentials current;
+	struct tls_stats stats;
+
+	/* The refreshing thread's. */
+	uint64_t tried_stamp, seen_stamp; /* of the files at the last load, and at the last call */
+	int64_t retry_ms;                 /* INT64_MAX unless the last load failed */
+	int64_t warn_certificate_ms, warn_crl_ms;
+};
+
+static const char *audience(const struct tls_context *context)
+{
+	return context->port == TLS_PEERS ? "peers" : "clients";
+}
+
+/* A number that changes when any of the files does. */
+static uint64_t stamp_of(const struct tls_settings *settings)
+{
+	const char *paths[] = { settings->key_store.path, settings->key_store.password_path,
+		settings->trust_store.path, settings->trust_store.password_path, settings->key_file,
+		settings->crl_file, settings->secret_file };
+	uint64_t stamp = 0;
+	for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+		struct stat st;
+		if (paths[i] == NULL || stat(paths[i], &st) != 0 || !S_ISREG(st.st_mode))
+			continue;
+		uint64_t facts[] = { i, st.st_dev, st.st_ino, st.st_size, st.st_mtim.tv_sec,
+			st.st_mtim.tv_nsec, st.st_ctim.tv_sec, st.st_ctim.tv_nsec };
+		stamp = rt_hash(facts, sizeof facts, stamp);
+	}
+	return stamp;
+}
+
+/* Members trust the same CAs, so one can tell what the others will think of its certificate. */
+static int verify_own(SSL_CTX *ctx, int purpose)
+{
+	STACK_OF(X509) *chain = NULL;
+	X509_STORE_CTX *check = X509_STORE_CTX_new();
+	int error = X509_V_ERR_UNSPECIFIED;
+	if (check != NULL && SSL_CTX_get0_chain_certs(ctx, &chain) == 1 &&
+		X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx),
+			SSL_CTX_get0_certificate(ctx), chain) == 1 &&
+		X509_STORE_CTX_set_purpose(check, purpose) == 1) {
+		X509_STORE_CTX_set_flags(check, X509_V_FLAG_PARTIAL_CHAIN);
+		error = X509_verify_cert(check) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(check);
+	}
+	X509_STORE_CTX_free(check);
+	ERR_clear_error();
+	return error;
+}
+
+/* Why the other side would refuse the server's certificate; NULL if nothing is known against it. */
+static const char *certificate_flaw(const struct tls_context *context, SSL_CTX *ctx)
+{
+	X509 *own = SSL_CTX_get0_certificate(ctx);
+	if (own == NULL)
+		return NULL;
+	if (X509_cmp_current_time(X509_get0_notAfter(own)) < 0)
+		return "has expired";
+	if (X509_cmp_current_time(X509_get0_notBefore(own)) > 0)
+		return "is not valid yet";
+	if (X509_check_purpose(own, X509_PURPOSE_SSL_SERVER, 0) != 1)
+		return "is not a server's (it needs the extended key usage serverAuth)";
+	if (context->port == TLS_CLIENTS)
+		return NULL;
+	int error = verify_own(ctx, X509_PURPOSE_SSL_CLIENT);
+	if (error == X509_V_ERR_INVALID_PURPOSE)
+		return "is not a member's (it needs the extended key usages serverAuth and clientAuth)";
+	if (error != X509_V_OK)
+		return "has no valid chain to a CA in the trust store";
+	if (context->own_host != NULL && tls_context_verifies_names(context) &&
+		!tls_certificate_has_name(own, rt_slice_str(context->own_host)))
+		return "does not name the host in this member's server line";
+	return NULL;
+}
+
+static bool has_passed(uint64_t seconds) { return seconds != 0 && seconds <= (uint64_t)time(NULL); }
+
+static void warn_of_expiry(struct tls_context *context)
+{
+	const struct tls_credentials *current = &context->current;
+	int64_t now_ms = run_now_ms();
+	if (has_passed(current->certificate_warning_s) && now_ms >= context->warn_certificate_ms) {
+		context->warn_certificate_ms = now_ms + WARN_AGAIN_MS;
+		uint64_t now_s = (uint64_t)time(NULL), until_s = current->certificate_expiry_s;
+		if (now_s < until_s)
+			say(RUN_CONF_WARN,
+				"TLS for %s: a certificate in %s expires within %llu h; renew it",
+				audience(context), context->settings->key_store.path,
+				(unsigned long long)((until_s - now_s) / HOUR_S + 1));
+		else
+			say(RUN_CONF_WARN, "TLS for %s: a certificate in %s has expired; renew it",
+				audience(context), context->settings->key_store.path);
+	}
+	if (has_passed(current->crl_expiry_s) && now_ms >= context->warn_crl_ms) {
+		context->warn_crl_ms = now_ms + WARN_AGAIN_MS;
+		say(RUN_CONF_ERROR,
+			"TLS for %s: a CRL in %s has expired, so all certificates of its CA are refused; renew it",
+			audience(context), context->settings->crl_file);
+	}
+}
+
+int tls_context_new(const struct tls_settings *settings, enum tls_port port, const char *own_host,
+	struct tls_context **ret, struct rt_err *ret_err)
+{
+	uint64_t stamp = stamp_of(settings);
+	struct tls_credentials loaded;
+	int result = tls_load(settings, port, true, &loaded, ret_err);
+	if (result != 0)
+		return result;
+	struct tls_context *context = rt_alloc(sizeof *context);
+	*context = (struct tls_context){ .settings = settings,
+		.port = port,
+		.own_host = own_host,
+		.current = loaded,
+		.tried_stamp = stamp,
+		.seen_stamp = stamp,
+		.retry_ms = INT64_MAX };
+	pthread_mutex_init(&context->mutex, NULL);
+	/* Only a warning: the member may still be of use on its other ports, and a reload can cure it. */
+	const char *flaw = certificate_flaw(context, loaded.ctx);
+	if (flaw != NULL)
+		say(RUN_CONF_WARN,
+			"TLS for %s: the certificate in %s %s; %s may refuse this server",
+			audience(context), settings->key_store.path, flaw, audience(context));
+	else
+		warn_of_expiry(context);
+	*ret = context;
+	return 0;
+}
+
+void tls_context_free(struct tls_context *context)
+{
+	if (context == NULL)
+		return;
+	SSL_CTX_free(context->current.ctx);
+	pthread_mutex_destroy(&context->mutex);
+	rt_free(context);
+}
+
+SSL_CTX *tls_context_acquire(struct tls_context *context)
+{
+	pthread_mutex_lock(&context->mutex);
+	SSL_CTX *ctx = context->current.ctx;
+	bool counted = SSL_CTX_up_ref(ctx) == 1;
+	pthread_mutex_unlock(&context->mutex);
+	ASSERT(counted);
+	return ctx;
+}
+
+/* Files that are well-formed but would lock others out must not replace ones that work. */
+static int check_not_worse(const struct tls_context *context, const struct tls_credentials *next,
+	struct rt_err *ret_err)
+{
+	const char *flaw = certificate_flaw(context, next->ctx);
+	if (flaw != NULL && certificate_flaw(context, context->current.ctx) == NULL)
+		return rt_err_set(ret_err, PANDO_EINVAL, "the certificate in %s %s",
+			context->settings->key_store.path, flaw);
+	if (has_passed(next->crl_expiry_s) && !has_passed(context->current.crl_expiry_s))
+		return rt_err_set(ret_err, PANDO_EINVAL, "a CRL in %s has expired",
+			context->settings->crl_file);
+	return 0;
+}
+
+static void reload(struct tls_context *context, bool report_failure)
+{
+	struct tls_credentials next = { 0 };
+	struct rt_err err;
+	bool good = tls_load(context->settings, context->port, false, &next, &err) == 0 &&
+		    check_not_worse(context, &next, &err) == 0;
+	SSL_CTX *unused = good ? context->current.ctx : next.ctx;
+	pthread_mutex_lock(&context->mutex);
+	if (good)
+		context->current = next;
+	context->stats.reloads += good;
+	context->stats.reload_failures += !good && report_failure;
+	pthread_mutex_unlock(&context->mutex);
+	SSL_CTX_free(unused);
+	context->retry_ms = good ? INT64_MAX : run_now_ms() + RETRY_MS;
+	if (good) {
+		context->warn_certificate_ms = context->warn_crl_ms = 0;
+		say(RUN_CONF_INFO, "TLS for %s: reloaded the files", audience(context));
+	} else if (report_failure) {
+		say(RUN_CONF_ERROR, "TLS for %s: reload failed, the previous files stay in use: %s",
+			audience(context), err.text);
+	}
+}
+
+void tls_context_refresh(struct tls_context *context, bool force)
+{
+	uint64_t stamp = stamp_of(context->settings);
+	bool settled = stamp == context->seen_stamp, changed = stamp != context->tried_stamp;
+	context->seen_stamp = stamp;
+	if (force || (settled && (changed || run_now_ms() >= context->retry_ms))) {
+		context->tried_stamp = stamp;
+		reload(context, force || changed);
+	}
+	warn_of_expiry(context);
+}
+
+bool tls_context_verifies_names(const struct tls_context *context)
+{
+	return context->settings->verify_names && context->settings->secret_file == NULL;
+}
+
+void tls_context_count_handshake(struct tls_context *context)
+{
+	pthread_mutex_lock(&context->mutex);
+	context->stats.handshakes++;
+	pthread_mutex_unlock(&context->mutex);
+}
+
+void tls_context_count_failure(struct tls_context *context, enum tls_failure failure)
+{
+	pthread_mutex_lock(&context->mutex);
+	context->stats.failures[failure]++;
+	pthread_mutex_unlock(&context->mutex);
+}
+
+void tls_context_stats(struct tls_context *context, struct tls_stats *ret)
+{
+	*ret = (struct tls_stats){ 0 };
+	if (context == NULL)
+		return;
+	pthread_mutex_lock(&context->mutex);
+	*ret = context->stats;
+	ret->certificate_expiry_s = context->current.certificate_expiry_s;
+	ret->crl_expiry_s = context->current.crl_expiry_s;
+	pthread_mutex_unlock(&context->mutex);
+}
