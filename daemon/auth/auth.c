@@ -3,32 +3,58 @@
 #include <openssl/crypto.h>
 
 #include "daemon/auth/auth_digest.h"
+#include "schema/errors_gen.h"
 
-/* In constant time, so that the time of a reply does not help to guess the hash. */
-static bool is_super(struct rt_slice id, const char *super_digest)
+void auth_explain(struct rt_err *ret_why, const char *what, struct rt_slice untrusted)
 {
-	return super_digest != NULL && id.len == strlen(super_digest) &&
-	       CRYPTO_memcmp(id.p, super_digest, id.len) == 0;
+	enum { SHOWN_BYTES = 200 };
+	struct rt_buf quoted;
+	rt_buf_init(&quoted, 4 * SHOWN_BYTES + 16);
+	if (untrusted.len > SHOWN_BYTES)
+		untrusted.len = SHOWN_BYTES;
+	rt_buf_quoted(&quoted, untrusted);
+	rt_err_set(ret_why, PANDO_EACCES, "%s %.*s", what, (int)quoted.len, (const char *)quoted.p);
+	rt_buf_done(&quoted);
 }
 
-enum auth_outcome auth_check(struct rt_slice scheme, struct rt_slice credential,
-	const char *super_digest, auth_identity_fn *add, void *arg, struct rt_err *ret_err)
+/* In constant time, so that the time of a reply does not help to guess the hash. */
+static bool is_super(const struct rt_buf *id, const char *super_digest)
+{
+	return id->len == strlen(super_digest) && CRYPTO_memcmp(id->p, super_digest, id->len) == 0;
+}
+
+static bool has_name_of_super(const struct rt_buf *id, const char *super_digest)
+{
+	size_t with_colon = strcspn(super_digest, ":") + 1;
+	return id->len >= with_colon && memcmp(id->p, super_digest, with_colon) == 0;
+}
+
+static enum auth_outcome check_digest(const struct auth_config *config, struct rt_slice credential,
+	struct auth_identity *ret, struct rt_err *ret_why)
+{
+	if (digest_identity(config->digest_algorithm, credential, &ret->id, ret_why) != 0)
+		return AUTH_BROKEN;
+	ret->scheme = "digest";
+	if (ret->id.overflow || config->super_digest == NULL)
+		return AUTH_ACCEPTED;
+	ret->is_super = is_super(&ret->id, config->super_digest);
+	if (ret->is_super || !has_name_of_super(&ret->id, config->super_digest))
+		return AUTH_ACCEPTED;
+	rt_err_set(ret_why, PANDO_EACCES, "wrong password for the super user");
+	return AUTH_ACCEPTED_WRONG;
+}
+
+enum auth_outcome auth_check(const struct auth_config *config, struct rt_slice scheme,
+	struct rt_slice credential, struct auth_identity *ret, struct rt_err *ret_why)
 {
 	if (rt_slice_is(scheme, "ip"))
 		return AUTH_ACCEPTED; /* a connection has its address as an identity from the start */
-	if (!rt_slice_is(scheme, "digest"))
-		return AUTH_REFUSED;
-
-	struct rt_buf text;
-	rt_buf_init(&text, UINT32_MAX / 2);
-	enum auth_outcome outcome = AUTH_BROKEN;
-	if (digest_identity(credential, &text, ret_err) == 0) {
-		struct rt_slice id = rt_slice_of(text.p, text.len);
-		bool good = !text.overflow;
-		if (good && is_super(id, super_digest))
-			good = add(arg, rt_slice_str("super"), rt_slice_str(""));
-		outcome = good && add(arg, scheme, id) ? AUTH_ACCEPTED : AUTH_REFUSED;
-	}
-	rt_buf_done(&text);
-	return outcome;
+	if (rt_slice_is(scheme, "digest") && config->digest_algorithm != NULL)
+		return check_digest(config, credential, ret, ret_why);
+	/* An unknown scheme is not quoted: a client that swaps two arguments sends its password there. */
+	rt_err_set(ret_why, PANDO_EACCES, "%s",
+		rt_slice_is(scheme, "digest") ? "DigestAuthenticationProvider.enabled is false"
+		: rt_slice_is(scheme, "x509") ? "the client has shown no certificate"
+					      : "addauth with an unknown scheme");
+	return AUTH_REFUSED;
 }

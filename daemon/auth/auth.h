@@ -1,5 +1,5 @@
-/* Authentication: a credential in, the identities that it proves out. Knows no connection, thread
- * or log, and may be called from any thread. */
+/* Authentication: a credential in, the identity that it proves out. Knows no connection, thread or
+ * log. This header has addauth, which any thread may check; auth_sasl.h has SASL. */
 #ifndef PANDO_AUTH_H
 #define PANDO_AUTH_H
 
@@ -8,17 +8,32 @@
 
 enum auth_outcome {
 	AUTH_ACCEPTED,
-	AUTH_REFUSED, /* an unknown scheme, or an identity that could not be added */
+	AUTH_CONTINUE, /* SASL: the exchange needs another step */
+	/* A wrong password of the super user. The digest scheme makes just another identity of it, but
+	 * it counts as a failed login. */
+	AUTH_ACCEPTED_WRONG,
+	AUTH_REFUSED,
 	AUTH_BROKEN, /* the server cannot check credentials of this scheme: its operator must know */
 };
 
-/* Takes one identity, whose slices live for the call. False refuses the credential. */
-typedef bool auth_identity_fn(void *arg, struct rt_slice scheme, struct rt_slice id);
+/* What an accepted credential proves. */
+struct auth_identity {
+	const char *scheme; /* static; NULL if it proves nothing new */
+	struct rt_buf id;   /* the caller initialises and frees it */
+	bool is_super;
+};
 
-/* Checks the credential of an auth request, and calls add for each identity that it proves, which
- * may be none. super_digest is the digest id of the super user, or NULL. With AUTH_BROKEN, add was
- * not called and *ret_err has the cause and the remedy. */
-enum auth_outcome auth_check(struct rt_slice scheme, struct rt_slice credential,
-	const char *super_digest, auth_identity_fn *add, void *arg, struct rt_err *ret_err);
+struct auth_config {
+	const char *digest_algorithm; /* by Java's name; NULL turns the scheme off */
+	const char *super_digest;     /* the digest id of the super user, or NULL */
+};
+
+/* Checks the credential of an addauth. Unless it returns AUTH_ACCEPTED, *ret_why has the reason,
+ * with the client's text escaped. */
+enum auth_outcome auth_check(const struct auth_config *config, struct rt_slice scheme,
+	struct rt_slice credential, struct auth_identity *ret, struct rt_err *ret_why);
+
+/* Sets *ret_why to `what`, a blank and untrusted text, which is shortened and quoted. */
+void auth_explain(struct rt_err *ret_why, const char *what, struct rt_slice untrusted);
 
 #endif

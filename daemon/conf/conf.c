@@ -176,16 +176,6 @@ static int set_number(struct run_conf *conf, const struct run_conf_key *row, con
 	return 0;
 }
 
-/* ZooKeeper compares the digest as a whole, so a password in its place would just never match. */
-static bool is_super_digest(const char *value)
-{
-	const char *colon = strchr(value, ':');
-	if (colon == NULL || colon == value || strlen(colon + 1) != 28 || colon[28] != '=')
-		return false;
-	return strspn(colon + 1,
-		       "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/") == 27;
-}
-
 static int set_text(struct run_conf *conf, const struct run_conf_key *row, const char *value,
 	const char *where, struct rt_err *ret_err)
 {
@@ -208,7 +198,8 @@ static int set_text(struct run_conf *conf, const struct run_conf_key *row, const
 			return bad_value(row, where, value, ret_err,
 				"is not an IP address or host name; use * for all addresses");
 	}
-	if (field == &conf->super_digest && !is_super_digest(value))
+	/* ZooKeeper compares the digest as a whole, so a password in its place would just never match. */
+	if (field == &conf->super_digest && run_conf_digest_bytes(value) == 0)
 		return bad_value(row, where, value, ret_err,
 			"is not a digest; expected super: followed by the base64-encoded SHA-1 "
 			"of super:PASSWORD");
@@ -254,7 +245,8 @@ int run_conf_set_used(struct run_conf *conf, const struct run_conf_key *row, con
 	case RUN_CONF_T_PATH:
 	case RUN_CONF_T_LIST:
 		return set_text(conf, row, value, where, ret_err);
-	case RUN_CONF_T_SERVER: /* which has no value of its own */
+	case RUN_CONF_T_ENTRY:
+	case RUN_CONF_T_SERVER: /* which have no value of their own */
 		break;
 	}
 	UNREACHABLE("type of key");
@@ -326,7 +318,10 @@ static int compare_with_zookeeper(const struct run_conf_key *row, const char *ke
 			where);
 	bool opens_access =
 		row->secret ||
-		run_conf_is_word("reconfigEnabled|quorumListenOnAllIPs|4lw.commands.whitelist",
+		run_conf_is_word(
+			"reconfigEnabled|quorumListenOnAllIPs|4lw.commands.whitelist|"
+			"superUser|superUser.*|allowSaslFailedClients|kerberos.removeHostFromPrincipal|"
+			"kerberos.removeRealmFromPrincipal|security.auth_to_local",
 			row->name, NULL);
 	if (opens_access && prefixed)
 		run_conf_warn(notices,
@@ -334,7 +329,10 @@ static int compare_with_zookeeper(const struct run_conf_key *row, const char *ke
 			"prefix zookeeper. to confirm it",
 			where, key);
 	if (run_conf_is_word(
-		    "datadir.autocreate|db.autocreate|readonlymode.enabled", row->name, NULL) &&
+		    "datadir.autocreate|db.autocreate|readonlymode.enabled|allowSaslFailedClients|"
+		    "kerberos.removeHostFromPrincipal|kerberos.removeRealmFromPrincipal|"
+		    "DigestAuthenticationProvider.enabled",
+		    row->name, NULL) &&
 		strcasecmp(value, "yes") == 0)
 		run_conf_warn(notices,
 			"%s: %s=%s means true here, but false to ZooKeeper; use true or false",
@@ -425,6 +423,8 @@ static int assign_text(struct run_conf *conf, const char *key, const char *value
 		r = compare_with_zookeeper(m.row, key, value, where, notices, ret_err);
 		if (r == 0 && from_file)
 			r = run_conf_set_from_file(conf, m.row, value, where, notices, ret_err);
+		else if (r == 0 && m.row->type == RUN_CONF_T_ENTRY)
+			r = run_conf_take_entry(conf, key, value, where, ret_err);
 		else if (r == 0)
 			r = run_conf_set_used(conf, m.row, value, where, ret_err);
 	} else if (m.row->class == RUN_CONF_REFUSED) {
@@ -563,6 +563,7 @@ void run_conf_done(struct run_conf *conf)
 	}
 	rt_free(conf->file);
 	run_conf_members_done(conf);
+	run_conf_entries_done(conf);
 	memset(conf, 0, sizeof *conf);
 }
 
@@ -684,6 +685,7 @@ void run_conf_complete(struct run_conf *conf, struct run_conf_report *report)
 	run_conf_passed(report, finish_sessions(conf, &report->why));
 	run_conf_passed(report, finish_elections(conf, &report->why));
 	finish_sizes(conf, report);
+	run_conf_finish_auth(conf, report);
 	run_conf_finish_tls(conf, report);
 	if (conf->listen_backlog <= 0)
 		conf->listen_backlog = 1024;
@@ -757,6 +759,7 @@ static void print_value(const struct run_conf *conf, const struct run_conf_key *
 			rt_buf_str(out, row->secret && !secrets ? "***" : s);
 		return;
 	}
+	case RUN_CONF_T_ENTRY:
 	case RUN_CONF_T_SERVER:
 		return;
 	}
@@ -799,6 +802,9 @@ void run_conf_print(const struct run_conf *conf, bool with_secrets, struct rt_bu
 		if (value.len > 0 || rows[i].type == RUN_CONF_T_LIST)
 			print_line(rows[i].name, value.p, value.len, out);
 	}
+	for (size_t i = 0; i < conf->entry_count; i++)
+		print_line(conf->entries[i].key, conf->entries[i].value,
+			strlen(conf->entries[i].value), out);
 	for (size_t i = 0; i < conf->member_count; i++) {
 		const struct run_conf_member *m = &conf->members[i];
 		rt_buf_clear(&value);

@@ -77,6 +77,31 @@ struct run_conf_zookeeper {
 	const char *log_dir; /* NULL: not given */
 };
 
+/* A key of a row that stands for many, such as authProvider.1. */
+struct run_conf_entry {
+	char *key; /* without the prefix zookeeper. */
+	char *value;
+};
+
+/* How clients log in. Ask the functions below where there is one. */
+struct run_conf_auth {
+	char *jaas_path; /* NULL: no SASL */
+	char *jaas_section;
+	char *krb5_conf;
+	char *super_password;
+	char *auth_to_local;
+	bool remove_host, remove_realm;
+	bool allow_failed_sasl;
+	bool require_sasl;
+	bool enforce;
+	char *enforced_schemes;
+	char *ensemble_names;
+	bool digest_enabled;
+	int digest_algorithm;
+	int64_t failure_delay_ms;
+	bool quorum_sasl, quorum_learner_sasl, quorum_server_sasl;
+};
+
 /* Numbers are int64_t throughout; the table's range is what bounds them. */
 struct run_conf {
 	/* options that are no keys */
@@ -146,6 +171,9 @@ struct run_conf {
 	/* access */
 	char *four_letter_words; /* as written; ask run_conf_allows_word() */
 	char *super_digest;      /* NULL: no super user */
+	struct run_conf_auth auth;
+	struct run_conf_entry *entries;
+	size_t entry_count;
 	bool skip_acl;
 	bool reconfig_enabled;
 	bool enforce_quota;
@@ -207,6 +235,7 @@ enum run_conf_type {
 	RUN_CONF_T_STRING,
 	RUN_CONF_T_PATH,
 	RUN_CONF_T_LIST,   /* separated by commas */
+	RUN_CONF_T_ENTRY,  /* a string for each key that the row stands for; see `entries` */
 	RUN_CONF_T_SERVER, /* a server of the ensemble; base/member.h */
 };
 
@@ -303,6 +332,18 @@ __attribute__((warn_unused_result)) int run_conf_save_dynamic(
 
 /* Whether some login makes a client the super user. */
 bool run_conf_has_super_user(const struct run_conf *conf);
+/* Whether a superUser key names this id of the sasl scheme. */
+bool run_conf_is_sasl_super_user(const struct run_conf *conf, struct rt_slice id);
+/* The digest scheme's hash, such as "SHA-1"; NULL if the scheme is off. Static. */
+const char *run_conf_digest_algorithm(const struct run_conf *conf);
+/* The schemes of which a client must use one, separated by commas; NULL if it need not log in. */
+const char *run_conf_required_schemes(const struct run_conf *conf);
+/* The names that the scheme `ensemble` accepts, likewise; "" for any, NULL if it is off. */
+const char *run_conf_ensemble_names(const struct run_conf *conf);
+
+/* Overwrites the values of secret keys on a command line that run_conf_args has accepted, so that
+ * process lists do not show them. Returns a copy of the original, one block for rt_free. */
+char **run_conf_hide_secrets(int argc, char **argv);
 
 /* Whether client_port is served. It is not if only secureClientPort was given. */
 bool run_conf_has_plain_port(const struct run_conf *conf);

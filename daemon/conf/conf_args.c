@@ -2,6 +2,7 @@
 #include "daemon/conf/conf_int.h"
 
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_mem.h"
 
 enum option_kind {
 	OPT_FILE,
@@ -35,7 +36,7 @@ static const struct option_row {
 	{ "--listen", NULL, "ADDR:PORT", OPT_LISTEN },
 	{ "--http", NULL, "ADDR:PORT", OPT_HTTP },
 	{ "--id", NULL, "N", OPT_ID },
-	{ "--set", NULL, "KEY=VALUE", OPT_SET },
+	{ "--set", "-D", "KEY=VALUE", OPT_SET },
 	{ "--check", NULL, NULL, OPT_CHECK },
 	{ "--check-data", NULL, "DIR", OPT_CHECK_DATA },
 	{ "--dump-data", NULL, "DIR", OPT_DUMP_DATA },
@@ -67,7 +68,7 @@ static const char help[] =
 	"                       127.0.0.1:2181; *:PORT for all addresses, [ADDR]:PORT for IPv6\n"
 	"      --http ADDR:PORT serve metrics, health checks and the JSON API there (httpAddress)\n"
 	"      --id N           server id (serverId); default: the number in DIR/myid\n"
-	"      --set KEY=VALUE  set any configuration key\n"
+	"  -D, --set KEY=VALUE  set any configuration key\n"
 	"      --check          validate the configuration, list all problems and exit\n"
 	"      --check-data DIR verify a data directory or a copy of one, read-only, and exit:\n"
 	"                       status 0 if intact, 1 if corrupt, 2 if unreadable\n"
@@ -271,4 +272,34 @@ int run_conf_args(int argc, char **argv, struct run_conf *conf, struct rt_buf *n
 	if (report.result == 0)
 		*ret_todo = todo;
 	return report.result;
+}
+
+static char **copy_arguments(int argc, char **argv)
+{
+	size_t bytes = ((size_t)argc + 1) * sizeof *argv;
+	for (int i = 0; i < argc; i++)
+		bytes += strlen(argv[i]) + 1;
+	char **copy = rt_calloc(1, bytes);
+	char *text = (char *)(copy + argc + 1);
+	for (int i = 0; i < argc; i++) {
+		copy[i] = memcpy(text, argv[i], strlen(argv[i]));
+		text += strlen(argv[i]) + 1;
+	}
+	return copy;
+}
+
+char **run_conf_hide_secrets(int argc, char **argv)
+{
+	char **copy = copy_arguments(argc, argv);
+	struct given g;
+	for (int at = 1; at < argc && take_option(argc, argv, &at, &g, NULL) == 0;) {
+		if (g.row->kind != OPT_SET)
+			continue;
+		const char *key = g.value + strspn(g.value, " \t");
+		const struct run_conf_key *row = run_conf_lookup(key, strcspn(key, "= \t")).row;
+		char *equals = strchr(argv[at - 1] + (key - argv[at - 1]), '=');
+		if (row != NULL && row->secret && equals != NULL)
+			memset(equals + 1, '*', strlen(equals + 1));
+	}
+	return copy;
 }

@@ -100,6 +100,16 @@ void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report)
 /* conf_tls.c: derives and checks the TLS settings; after run_conf_finish_members. */
 void run_conf_finish_tls(struct run_conf *conf, struct run_conf_report *report);
 
+/* conf_auth.c: a key of type RUN_CONF_T_ENTRY; and the checks of all keys about logins. */
+__attribute__((warn_unused_result)) int run_conf_take_entry(struct run_conf *conf, const char *key,
+	const char *value, const char *where, struct rt_err *ret_err);
+void run_conf_entries_done(struct run_conf *conf);
+void run_conf_finish_auth(struct run_conf *conf, struct run_conf_report *report);
+/* The size of the hash in USER:BASE64; 0 if it is not one of a supported algorithm. */
+size_t run_conf_digest_bytes(const char *digest_id);
+#define RUN_CONF_DIGEST_ALGORITHMS                                                                 \
+	"SHA1|SHA-1|SHA|SHA-224|SHA-256|SHA256|SHA-384|SHA-512|SHA512|SHA3-224|SHA3-256|SHA3-384|SHA3-512"
+
 /* Whether the text is one of the words of "a|b|c", in any case; its place in *ret_at (may be NULL).
  */
 bool run_conf_is_word(const char *words, const char *text, int *ret_at);

@@ -29,6 +29,10 @@
 #define PASSWORD(fld)                                                                              \
 	.type = RUN_CONF_T_STRING, .class = RUN_CONF_USED, .field = F(fld), .def = "",             \
 	.secret = true, .text = "password of that store"
+#define ENTRY(n, tx)                                                                               \
+	{                                                                                          \
+		.name = n, .type = RUN_CONF_T_ENTRY, .class = RUN_CONF_USED, .def = "", .text = tx \
+	}
 /* w: the values that ask for nothing, and so need no notice and no refusal; NULL when there are
  * none. */
 #define IDLE(n, al, w, tx)                                                                         \
@@ -44,10 +48,7 @@
 
 #define OWN_WAY "pando's peer protocol has no such setting"
 #define NO_SNAPSHOTS "pando updates its state file incrementally and writes no periodic snapshots"
-#define NO_SASL "this version has no SASL"
-#define NO_SASL_REFUSED                                                                            \
-	"this version has no SASL, so it would not be enforced; remove the key only if "           \
-	"unauthenticated connections are acceptable"
+#define NO_TICKET "pandod needs only its keytab, and has no ticket to renew"
 #define JAVA "it tunes internals of ZooKeeper's Java server"
 
 static const struct run_conf_key table[] = {
@@ -291,6 +292,52 @@ static const struct run_conf_key table[] = {
 		"ignoring an unknown TLS key could weaken security; check its spelling in "
 		"pando.conf(5), or remove it"),
 
+	/* Logins. */
+	USED("java.security.auth.login.config", NULL, PATH, auth.jaas_path, 0, 0, "",
+		"JAAS file with the SASL users or the Kerberos keytab; turns SASL on"),
+	USED("sasl.serverconfig", NULL, STRING, auth.jaas_section, 0, 0, "Server",
+		"section of the JAAS file"),
+	USED("java.security.krb5.conf", NULL, PATH, auth.krb5_conf, 0, 0, "",
+		"Kerberos configuration file, if not the system's"),
+	USED("kerberos.removeHostFromPrincipal", NULL, BOOL, auth.remove_host, 0, 0, "false",
+		"leave the host out of a principal's sasl id"),
+	USED("kerberos.removeRealmFromPrincipal", NULL, BOOL, auth.remove_realm, 0, 0, "false",
+		"leave the realm out of a principal's sasl id"),
+	USED("security.auth_to_local", NULL, STRING, auth.auth_to_local, 0, 0, "DEFAULT",
+		"rules that map principals to short names"),
+	ENTRY("authProvider.*", "class name of one of ZooKeeper's own authentication providers"),
+	ENTRY("superUser", "sasl id of a superuser"),
+	ENTRY("superUser.*", "sasl id of a further superuser"),
+	{ .name = "SASLAuthenticationProvider.superPassword",
+		.type = RUN_CONF_T_STRING,
+		.class = RUN_CONF_USED,
+		.field = F(auth.super_password),
+		.def = "",
+		.secret = true,
+		.text = "replaces the password of the JAAS file's user super" },
+	USED("allowSaslFailedClients", NULL, BOOL, auth.allow_failed_sasl, 0, 0, "false",
+		"keep the connection of a client whose SASL login failed"),
+	USED("sessionRequireClientSASLAuth", NULL, BOOL, auth.require_sasl, 0, 0, "false",
+		"serve only clients that have logged in with SASL"),
+	USED("enforce.auth.enabled", NULL, BOOL, auth.enforce, 0, 0, "false",
+		"serve only clients that have logged in with one of enforce.auth.schemes"),
+	USED("enforce.auth.schemes", NULL, STRING, auth.enforced_schemes, 0, 0, "",
+		"schemes for enforce.auth.enabled, separated by commas"),
+	USED("ensembleAuthName", NULL, STRING, auth.ensemble_names, 0, 0, "",
+		"names of this ensemble; a client that expects another is disconnected"),
+	USED("DigestAuthenticationProvider.enabled", NULL, BOOL, auth.digest_enabled, 0, 0, "true",
+		"allow the digest scheme"),
+	WORD("DigestAuthenticationProvider.digestAlg", auth.digest_algorithm, "SHA1",
+		RUN_CONF_DIGEST_ALGORITHMS, "hash of the digest scheme"),
+	USED("loginFailureDelayMs", NULL, MS, auth.failure_delay_ms, 0, 60000, "1000",
+		"longest pause in checking logins from an address with repeated failures"),
+	USED("quorum.auth.enableSasl", NULL, BOOL, auth.quorum_sasl, 0, 0, "false",
+		"insist that members authenticate each other, which they do with TLS"),
+	USED("quorum.auth.learnerRequireSasl", NULL, BOOL, auth.quorum_learner_sasl, 0, 0, "false",
+		"the same as quorum.auth.enableSasl"),
+	USED("quorum.auth.serverRequireSasl", NULL, BOOL, auth.quorum_server_sasl, 0, 0, "false",
+		"the same as quorum.auth.enableSasl"),
+
 	/* Containers and TTL nodes. */
 	USED("extendedTypesEnabled", NULL, BOOL, ttl_nodes, 0, 0, "yes",
 		"allow clients to create TTL nodes"),
@@ -333,27 +380,9 @@ static const struct run_conf_key table[] = {
 		"warn about a longer wait for the tree lock; 0 disables the warning"),
 
 	/* Refused: who the client is, and who may listen in. */
-	NOT("authProvider.*", NULL, NULL,
-		"authentication providers are Java classes, so this one would not run; remove "
-		"the key only if its checks are not needed"),
-	NOT("sessionRequireClientSASLAuth", NULL, "false", NO_SASL_REFUSED),
-	NOT("superUser", NULL, NULL, NO_SASL_REFUSED),
-	NOT("SASLAuthenticationProvider.superPassword", NULL, NULL, NO_SASL_REFUSED),
-	NOT("letAnySaslUserDoX", NULL, NULL, NO_SASL_REFUSED),
-	NOT("enforce.auth.enabled", NULL, "false",
-		"this version cannot require authentication; remove the key only if "
-		"unauthenticated clients are acceptable"),
-	NOT("ensembleAuthName", NULL, NULL,
-		"this version does not check the ensemble name that clients send; remove the "
-		"key if that check is not needed"),
-	NOT("DigestAuthenticationProvider.enabled", NULL, "true",
-		"the digest scheme cannot be turned off; remove the key"),
-	NOT("DigestAuthenticationProvider.digestAlg", NULL, "SHA1|SHA-1",
-		"only SHA1 is implemented, so ACLs made with another algorithm would never "
-		"match; set it to SHA1"),
-	NOT("quorum.auth.enableSasl", NULL, "false", NO_SASL_REFUSED),
-	NOT("quorum.auth.learnerRequireSasl", NULL, "false", NO_SASL_REFUSED),
-	NOT("quorum.auth.serverRequireSasl", NULL, "false", NO_SASL_REFUSED),
+	NOT("letAnySaslUserDoX", NULL, NULL,
+		"no sasl entry matches every user; name the users in the ACL, or use world:anyone "
+		"with sessionRequireClientSASLAuth=true"),
 	NOT("audit.enable", NULL, "false", "this version has no audit log; set it to false"),
 
 	/* Refused: durability, and majorities that would not be those that were asked for. */
@@ -403,7 +432,8 @@ static const struct run_conf_key table[] = {
 	IDLE("localSessionsEnabled", NULL, "false", "all sessions are global and durable"),
 	IDLE("localSessionsUpgradingEnabled", NULL, NULL, "all sessions are global and durable"),
 	IDLE("ipReachableTimeout", NULL, NULL, "each member has one peer address"),
-	IDLE("quorum.auth.*", NULL, NULL, NO_SASL),
+	IDLE("quorum.auth.*", NULL, NULL,
+		"members authenticate each other with TLS; see sslQuorum"),
 
 	/* Accepted: the disk. */
 	IDLE("snapCount", NULL, NULL, NO_SNAPSHOTS),
@@ -434,15 +464,13 @@ static const struct run_conf_key table[] = {
 	IDLE("enableEagerACLCheck", NULL, NULL, "ACLs are checked once, when the write is applied"),
 
 	/* Accepted: who the client is, as far as it asks for nothing more. */
-	IDLE("enforce.auth.schemes", NULL, NULL,
-		"it needs enforce.auth.enabled, which is not supported"),
-	IDLE("allowSaslFailedClients", NULL, NULL, NO_SASL),
-	IDLE("jaasLoginRenew", NULL, NULL, NO_SASL),
-	IDLE("requireKerberosConfig", NULL, NULL, NO_SASL),
-	IDLE("kerberos.*", NULL, NULL, NO_SASL),
-	IDLE("kinit", NULL, NULL, NO_SASL),
-	IDLE("security.auth_to_local", NULL, NULL, NO_SASL),
-	IDLE("sasl.*", NULL, NULL, NO_SASL),
+	IDLE("requireClientAuthScheme", NULL, NULL,
+		"ZooKeeper ignores it too; to require a login, set sessionRequireClientSASLAuth=true"),
+	IDLE("jaasLoginRenew", NULL, NULL, NO_TICKET),
+	IDLE("requireKerberosConfig", NULL, "true", "Kerberos logins always need a default realm"),
+	IDLE("kerberos.*", NULL, NULL, NO_TICKET),
+	IDLE("kinit", NULL, NULL, NO_TICKET),
+	IDLE("sasl.*", NULL, NULL, "it is a setting of Java clients"),
 	IDLE("audit.impl.class", NULL, NULL, "this version has no audit log"),
 
 	/* Accepted: watching the server. */
@@ -635,6 +663,11 @@ static bool is_guard(const struct run_conf_key *row)
 		       "secureClientPort|secureClientPortAddress|client.portUnification|sslQuorum|"
 		       "portUnification|X509AuthenticationProvider.superUser|"
 		       "clientPortAddress|quorumListenOnAllIPs|4lw.commands.whitelist|"
+		       "java.security.auth.login.config|authProvider.*|superUser|ensembleAuthName|"
+		       "sessionRequireClientSASLAuth|enforce.auth.enabled|"
+		       "SASLAuthenticationProvider.superPassword|DigestAuthenticationProvider.enabled|"
+		       "DigestAuthenticationProvider.digestAlg|quorum.auth.enableSasl|"
+		       "quorum.auth.learnerRequireSasl|quorum.auth.serverRequireSasl|"
 		       "reconfigEnabled|existsNeedsRead|skipACL|DigestAuthenticationProvider.superDigest",
 		       row->name, NULL);
 }

@@ -1,30 +1,336 @@
-/* addauth: what a credential proves. */
+/* A login belongs to the login thread from LOGIN_CHECK until it comes back as IO_LOGIN, and to its I/O
+ * thread otherwise. If the connection closes meanwhile, LOGIN_CANCEL gets it back early. Only the login
+ * thread frees one, on LOGIN_FREE: that keeps Cyrus SASL on one thread, and comes after any cancellation. */
+#include "daemon/run/run_auth.h"
+
+#include <string.h>
+
+#include "daemon/auth/auth_sasl.h"
+#include "daemon/os/os_secret.h"
 #include "daemon/run/run_int.h"
+#include "daemon/server/srv_throttle.h"
+#include "schema/runtime/rt_mem.h"
 
-#include "daemon/auth/auth.h"
+enum { LOGIN_CHECK = 1, LOGIN_CANCEL, LOGIN_FREE, LOGIN_STOP };
 
-struct applicant {
-	struct srv *srv;
-	uint64_t conn;
+struct run_logins {
+	const struct run_conf *conf;
+	struct auth_sasl *sasl; /* NULL if it is not configured */
+	struct run_mail mail;
+	bool stopped;
+	struct rt_list of_shard[LIMIT_IO_THREADS]; /* each I/O thread's logins, for the end */
+
+	/* The login thread's. */
+	struct throttle throttle;
+	struct say_limiter failures, trouble;
+	bool has_seen_credential;
 };
 
-static bool add_identity(void *arg, struct rt_slice scheme, struct rt_slice id)
+/* One addauth, or all steps of a SASL exchange. */
+struct login {
+	struct run_letter letter;
+	struct run_io *io;
+	uint64_t conn;
+	struct srv_peer peer;
+
+	/* Always the I/O thread's. */
+	struct run_letter cancel;
+	struct rt_list in_shard;
+	bool in_flight;
+	bool conn_closed;
+
+	struct throttle_attempt attempt;
+	bool sasl;
+	struct secret request; /* the scheme, then the credential */
+	uint32_t scheme_len;
+	struct auth_exchange *exchange;
+
+	bool checked; /* false if it was cancelled; else the rest is set */
+	enum auth_outcome outcome;
+	struct auth_identity identity;
+	struct rt_buf reply;
+};
+
+static void login_free(struct login *login)
 {
-	const struct applicant *who = arg;
-	return srv_auth_add(who->srv, who->conn, scheme, id);
+	auth_exchange_free(login->exchange);
+	secret_done(&login->request);
+	rt_buf_done(&login->identity.id);
+	rt_buf_done(&login->reply);
+	rt_free(login);
 }
 
-void auth_answer(struct run_io *io, const struct srv_auth *auth)
+/* --- the login thread */
+
+static void log_accounts(const struct run_logins *all)
 {
-	struct applicant who = { io->srv, auth->conn };
-	struct rt_err err;
-	enum auth_outcome outcome = auth_check(auth->scheme, auth->credential,
-		io->run->conf->super_digest, add_identity, &who, &err);
-	if (outcome == AUTH_BROKEN)
-		say_limited(&io->trouble, run_now_ms(), RUN_CONF_ERROR, "%s", err.text);
-	if (outcome != AUTH_ACCEPTED)
-		say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN,
-			"%s: connection closed: authentication failed", auth->peer->name);
-	srv_auth_count(io->srv, outcome != AUTH_ACCEPTED, false);
-	srv_auth_answer(io->srv, auth->conn, outcome == AUTH_ACCEPTED);
+	const char *path = all->conf->auth.jaas_path;
+	struct rt_buf text;
+	rt_buf_init(&text, 4096);
+	if (auth_sasl_describe(all->sasl, &text))
+		say(RUN_CONF_WARN,
+			"every user can read the passwords in %s; restrict it with chmod o-r",
+			path);
+	say(RUN_CONF_INFO, "SASL logins from %s: %.*s", path, (int)text.len, (const char *)text.p);
+	rt_buf_done(&text);
+}
+
+static enum auth_outcome check_sasl(
+	struct run_logins *all, struct login *login, struct rt_slice token, struct rt_err *ret_why)
+{
+	int reloaded = login->exchange == NULL ? auth_sasl_reload(all->sasl, ret_why) : 0;
+	if (reloaded > 0)
+		log_accounts(all);
+	else if (reloaded < 0)
+		say(RUN_CONF_ERROR, "keeping the previous SASL logins: %s", ret_why->text);
+	struct auth_identity *who = &login->identity;
+	enum auth_outcome outcome =
+		auth_sasl_step(all->sasl, &login->exchange, token, &login->reply, who, ret_why);
+	who->is_super = outcome == AUTH_ACCEPTED &&
+			run_conf_is_sasl_super_user(all->conf, rt_slice_of(who->id.p, who->id.len));
+	return outcome;
+}
+
+static bool is_failure(enum auth_outcome outcome)
+{
+	return outcome != AUTH_ACCEPTED && outcome != AUTH_CONTINUE;
+}
+
+static void check(struct run_logins *all, struct login *login)
+{
+	const struct run_conf *conf = all->conf;
+	const struct auth_config config = { .digest_algorithm = run_conf_digest_algorithm(conf),
+		.super_digest = conf->super_digest };
+	struct rt_slice scheme = rt_slice_of(login->request.p, login->scheme_len);
+	struct rt_slice credential = rt_slice_of(
+		login->request.p + login->scheme_len, login->request.len - login->scheme_len);
+	struct rt_err why;
+	login->outcome = login->sasl
+				 ? check_sasl(all, login, credential, &why)
+				 : auth_check(&config, scheme, credential, &login->identity, &why);
+	login->checked = true;
+	if (!is_failure(login->outcome))
+		return;
+	int64_t now_ms = run_now_ms();
+	throttle_failed(&all->throttle, login->peer.address, now_ms);
+	if (login->outcome == AUTH_BROKEN)
+		say_limited(&all->trouble, now_ms, RUN_CONF_ERROR, "%s", why.text);
+	else
+		say_limited(&all->failures, now_ms, RUN_CONF_WARN, "%s: authentication failed: %s",
+			login->peer.name, why.text);
+}
+
+static void send_back(struct login *login)
+{
+	secret_done(&login->request);
+	login->letter.kind = IO_LOGIN;
+	mail_put(&login->io->mail, &login->letter);
+}
+
+/* False for LOGIN_STOP. */
+static bool read_letter(struct run_logins *all, struct run_letter *letter)
+{
+	if (letter->kind == LOGIN_STOP)
+		return false;
+	struct login *login = letter->kind == LOGIN_CANCEL
+				      ? rt_list_entry(letter, struct login, cancel)
+				      : rt_list_entry(letter, struct login, letter);
+	if (letter->kind == LOGIN_CHECK) {
+		if (!all->has_seen_credential)
+			secret_forbid_core_dumps();
+		all->has_seen_credential = true;
+		throttle_submit(&all->throttle, &login->attempt, login->peer.address, run_now_ms());
+	} else if (letter->kind == LOGIN_FREE) {
+		login_free(login);
+	} else if (throttle_cancel(&all->throttle, &login->attempt)) {
+		send_back(login);
+	}
+	return true;
+}
+
+void *logins_main(void *arg)
+{
+	const struct run *run = arg;
+	struct run_logins *all = run->logins;
+	throttle_init(&all->throttle, all->conf->auth.failure_delay_ms, run->data.hash_seed);
+	for (;;) {
+		struct run_letter *letter = mail_wait(&all->mail, throttle_due_ms(&all->throttle));
+		for (struct run_letter *next; letter != NULL; letter = next) {
+			next = letter->next;
+			if (!read_letter(all, letter))
+				return NULL;
+		}
+		for (struct throttle_attempt *attempt;
+			(attempt = throttle_next(&all->throttle, run_now_ms())) != NULL;) {
+			struct login *login = rt_list_entry(attempt, struct login, attempt);
+			check(all, login);
+			send_back(login);
+		}
+	}
+}
+
+/* --- an I/O thread */
+
+static void post(struct login *login, struct run_letter *letter, int kind)
+{
+	letter->kind = kind;
+	mail_put(&login->io->run->logins->mail, letter);
+}
+
+static void retire(struct login *login)
+{
+	rt_list_remove(&login->in_shard);
+	post(login, &login->letter, LOGIN_FREE);
+}
+
+static void on_conn_closed(void *state)
+{
+	struct login *login = state;
+	if (login->io->run->logins->stopped)
+		return;
+	login->conn_closed = true;
+	if (login->in_flight)
+		post(login, &login->cancel, LOGIN_CANCEL);
+	else
+		retire(login);
+}
+
+static struct login *login_new(struct run_io *io, const struct srv_auth *request)
+{
+	struct login *login = rt_calloc(1, sizeof *login);
+	login->io = io;
+	login->conn = request->conn;
+	login->peer = *request->peer;
+	rt_buf_init(&login->identity.id, LIMIT_IDENTITY_BYTES);
+	rt_buf_init(&login->reply, LIMIT_FRAME_BYTES);
+	rt_list_append(&io->run->logins->of_shard[io->number], &login->in_shard);
+	srv_auth_set_state(io->srv, request->conn, login);
+	return login;
+}
+
+void login_ask(struct run_io *io, const struct srv_auth *request)
+{
+	struct login *login = request->state != NULL ? request->state : login_new(io, request);
+	struct rt_slice scheme = request->scheme, credential = request->credential;
+	size_t len = (size_t)scheme.len + credential.len;
+	ASSERT(!login->in_flight);
+	login->request = (struct secret){ .p = rt_calloc(1, len + 1), .len = len };
+	memcpy(login->request.p, scheme.p, scheme.len);
+	if (credential.len > 0)
+		memcpy(login->request.p + scheme.len, credential.p, credential.len);
+	login->scheme_len = scheme.len;
+	login->sasl = request->sasl;
+	login->identity = (struct auth_identity){ .id = login->identity.id };
+	rt_buf_clear(&login->identity.id);
+	rt_buf_clear(&login->reply);
+	login->checked = false;
+	login->in_flight = true;
+	post(login, &login->letter, LOGIN_CHECK);
+}
+
+/* False if the connection has no room for it. */
+static bool add_identity(const struct login *login)
+{
+	const struct auth_identity *who = &login->identity;
+	struct run_io *io = login->io;
+	if (who->scheme == NULL)
+		return true;
+	if (!who->id.overflow &&
+		srv_auth_add(io->srv, login->conn, rt_slice_str(who->scheme),
+			rt_slice_of(who->id.p, who->id.len)) &&
+		(!who->is_super || srv_auth_add(io->srv, login->conn, rt_slice_str("super"),
+					   rt_slice_str(""))))
+		return true;
+	say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN,
+		"%s: authentication failed: its identities exceed maxIdentityBytesPerConnection",
+		login->peer.name);
+	return false;
+}
+
+static void reply(const struct login *login)
+{
+	struct srv *srv = login->io->srv;
+	bool accepted = login->outcome != AUTH_REFUSED && login->outcome != AUTH_BROKEN &&
+			add_identity(login);
+	srv_auth_count(srv, !accepted || is_failure(login->outcome), login->attempt.delayed);
+	if (!login->sasl) {
+		srv_auth_answer(srv, login->conn, accepted);
+		return;
+	}
+	/* Java's client takes a null token, and only that, for the end of a GSSAPI exchange. */
+	struct rt_slice token = rt_slice_of(login->reply.p, login->reply.len);
+	if (token.len == 0)
+		token = login->outcome == AUTH_CONTINUE ? rt_slice_str("") : (struct rt_slice){ 0 };
+	srv_sasl_answer(srv, login->conn, accepted, token);
+}
+
+void login_answer(struct run_letter *letter)
+{
+	struct login *login = rt_list_entry(letter, struct login, letter);
+	login->in_flight = false;
+	if (login->checked)
+		reply(login);
+	if (!login->conn_closed && login->exchange != NULL)
+		return; /* it stays with the connection for the next step */
+	if (!login->conn_closed)
+		srv_auth_set_state(login->io->srv, login->conn, NULL);
+	retire(login);
+}
+
+/* --- start and end */
+
+struct srv_auth_policy logins_policy(const struct run_conf *conf)
+{
+	return (struct srv_auth_policy){ .required_schemes = run_conf_required_schemes(conf),
+		.ensemble_names = run_conf_ensemble_names(conf),
+		.sasl = conf->auth.jaas_path != NULL,
+		.keep_failed_sasl = conf->auth.allow_failed_sasl,
+		.no_digest = !conf->auth.digest_enabled,
+		.release = on_conn_closed };
+}
+
+int logins_open(const struct run_conf *conf, struct run_logins **ret, struct rt_err *ret_err)
+{
+	const struct run_conf_auth *auth = &conf->auth;
+	const struct auth_sasl_config config = { .jaas_path = auth->jaas_path,
+		.jaas_section = auth->jaas_section,
+		.krb5_conf = auth->krb5_conf,
+		.super_password = auth->super_password,
+		.auth_to_local = auth->auth_to_local,
+		.remove_host = auth->remove_host,
+		.remove_realm = auth->remove_realm };
+	struct auth_sasl *sasl = NULL;
+	int result = auth->jaas_path != NULL ? auth_sasl_open(&config, &sasl, ret_err) : 0;
+	if (result != 0)
+		return result;
+	struct run_logins *all = *ret = rt_calloc(1, sizeof *all);
+	all->conf = conf;
+	all->sasl = sasl;
+	mail_init(&all->mail, NULL, NULL);
+	for (size_t i = 0; i < LIMIT_IO_THREADS; i++)
+		rt_list_init(&all->of_shard[i]);
+	if (sasl != NULL)
+		log_accounts(all);
+	return 0;
+}
+
+void logins_stop(struct run_logins *logins, pthread_t thread)
+{
+	struct run_letter stop = { .kind = LOGIN_STOP };
+	mail_put(&logins->mail, &stop);
+	pthread_join(thread, NULL);
+	throttle_done(&logins->throttle);
+	logins->stopped = true;
+}
+
+void logins_free(struct run_logins *logins)
+{
+	if (logins == NULL)
+		return;
+	for (size_t i = 0; i < LIMIT_IO_THREADS; i++)
+		rt_list_each (&logins->of_shard[i], link, next)
+			login_free(rt_list_entry(link, struct login, in_shard));
+	auth_sasl_free(logins->sasl);
+	mail_done(&logins->mail);
+	rt_free(logins);
 }

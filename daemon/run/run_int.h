@@ -8,6 +8,7 @@
  *   I/O  -> core   a barrier for syncs              one a turn; and back when it is passed
  *   I/O  -> core   wishes for other members         one a connection; and what came of them
  *   core -> I/O    the feed (a ring, not letters), questions about sessions, whether to hold writes
+ *   I/O  -> login  credentials (run_auth.h)         one a connection; and what they prove
  *   I/O  -> I/O    accepted sockets, parts of four-letter answers
  *
  * While there is little to do, an I/O thread or the log thread stands in for a core that sleeps (core_hand): see
@@ -27,6 +28,7 @@
 #include "daemon/os/os_heap.h"
 #include "daemon/os/os_rwlock.h"
 #include "daemon/os/os_say.h"
+#include "daemon/run/run_auth.h"
 #include "daemon/run/run_helper.h"
 #include "daemon/run/run_http.h"
 #include "daemon/run/run_messages.h"
@@ -136,11 +138,13 @@ struct run {
 	struct run_mail log_mail;
 	struct run_mail store_mail;
 	pthread_t signals_thread;
+	pthread_t login_thread;
 	pthread_t log_thread;
 	pthread_t store_thread;
 	struct run_io ios[LIMIT_IO_THREADS];
 	uint32_t io_count;
 	struct run_clients clients;
+	struct run_logins *logins;
 	struct run_http *http; /* NULL without an HTTP port */
 };
 
@@ -197,9 +201,6 @@ void run_standing(struct run *r, struct node_status *ret);
  * dynamicConfigFile, if there is one; dynamic_stop waits for that thread. */
 void dynamic_save(struct run *r);
 void dynamic_stop(struct run *r);
-
-/* run_auth.c */
-void auth_answer(struct run_io *io, const struct srv_auth *auth);
 
 /* ---- run_ports.c ---- */
 

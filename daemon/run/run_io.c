@@ -160,6 +160,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 		.writes_in_flight_all = all > 0 ? (uint32_t)all : 1,
 		.renew_steps = LIMIT_RENEW_STEPS,
 		.zxid = state_zxid(node_state(r->data.node)),
+		.auth = logins_policy(conf),
 		.skip_acl = conf->skip_acl,
 		.exists_needs_read = conf->exists_needs_read,
 		.hide_event_zxid = !conf->watch_event_zxid,
@@ -308,6 +309,9 @@ static void read_letters(struct run_io *io)
 			srv_barrier_passed(io->srv, ((struct core_barrier *)letter)->number);
 			rt_free(letter);
 			break;
+		case IO_LOGIN:
+			login_answer(letter);
+			break;
 		case IO_STOP:
 			io->stopping = true;
 			io->stop_by_ms = run_now_ms() + STOP_PATIENCE_MS;
@@ -395,7 +399,7 @@ static void pass_on(struct run_io *io)
 	struct srv_word word;
 	struct srv_notice notice;
 	while (srv_next_auth(io->srv, &auth))
-		auth_answer(io, &auth);
+		login_ask(io, &auth);
 	while (srv_next_reconfig(io->srv, &reconfig))
 		send_reconfig(io, &reconfig);
 	while (srv_next_word(io->srv, &word))

@@ -91,6 +91,7 @@ static void run_done(struct run *r)
 {
 	for (uint32_t i = 0; i < r->io_count; i++)
 		io_done(&r->ios[i]);
+	logins_free(r->logins);
 	for (size_t i = 0; i < LIMIT_FEED_BATCHES; i++)
 		feed_done(&r->feed.batches[i]);
 	while (r->feed.spare_count > 0)
@@ -155,6 +156,7 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	int64_t zxid = state_zxid(node_state(r->data.node));
 	core_start(r);
 	start_thread(&r->log_thread, log_main, r, "log");
+	start_thread(&r->login_thread, logins_main, r, "login");
 	start_thread(&r->store_thread, store_main, r, "store");
 	start_thread(&r->clients.helper_thread, helper_main, &r->clients.helper, "helper");
 	ports_listen(r, r->ios[0].loop, false);
@@ -232,6 +234,7 @@ static void *signals_main(void *arg)
 static void stop(struct run *r)
 {
 	pthread_join(r->signals_thread, NULL);
+	logins_stop(r->logins, r->login_thread);
 	helper_stop(&r->clients.helper);
 	pthread_join(r->clients.helper_thread, NULL);
 	data_order(&r->data, DATA_TO_LOG, LOG_STOP);
@@ -260,12 +263,15 @@ static int run_server(struct run_conf *conf, char **argv)
 		say(RUN_CONF_WARN,
 			"unsafeNoFsync is on: ACKNOWLEDGED WRITES ARE LOST if this machine "
 			"crashes or loses power; use it only for tests");
-	if (folder_open(conf, lock_fds, &err) != 0) {
+	struct run_logins *logins = NULL;
+	if (logins_open(conf, &logins, &err) != 0 || folder_open(conf, lock_fds, &err) != 0) {
+		logins_free(logins);
 		say(RUN_CONF_ERROR, "%s", err.text);
 		return 1;
 	}
 	run_init(&run, conf);
 	run.argv = argv;
+	run.logins = logins;
 	if (serve(&run, &err) != 0) {
 		http_thread_stop(&run);
 		say(run.stopped_early ? RUN_CONF_INFO : RUN_CONF_ERROR, "%s", err.text);
@@ -315,6 +321,10 @@ static int print_check(const struct run_conf *conf)
 	struct rt_err err;
 	int rc = run_tls_open(conf, &tls, &err);
 	run_tls_close(&tls);
+	struct run_logins *logins = NULL;
+	if (rc == 0)
+		rc = logins_open(conf, &logins, &err);
+	logins_free(logins);
 	if (rc != 0) {
 		fprintf(stderr, "pandod: %s\n", err.text);
 		return 1;
@@ -345,6 +355,7 @@ int main(int argc, char **argv)
 	} else if (todo == RUN_CONF_HELP) {
 		fputs(run_conf_help(), stdout);
 	} else {
+		char **arguments = run_conf_hide_secrets(argc, argv);
 		say_init(
 			(enum run_conf_level)conf.log_level, (enum run_conf_format)conf.log_format);
 		print_notices(&notices);
@@ -365,7 +376,8 @@ int main(int argc, char **argv)
 		else if (todo == RUN_CONF_DUMP_DATA)
 			status = dump_data(&conf);
 		else
-			status = run_server(&conf, argv);
+			status = run_server(&conf, arguments);
+		rt_free(arguments);
 	}
 	rt_buf_done(&notices);
 	run_conf_done(&conf);

@@ -22,6 +22,7 @@ enum io_letter_kind {
 	IO_GATHER,
 	IO_GATHERED,
 	IO_PASSED,
+	IO_LOGIN, /* see run_auth.h */
 	IO_RECONFIGURED,
 	IO_STOP
 };

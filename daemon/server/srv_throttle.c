@@ -86,7 +86,7 @@ void throttle_submit(
 	ASSERT(attempt->from == NULL);
 	struct throttle_address *a = look_up(t, address, now_ms);
 	attempt->from = a;
-	attempt->delayed = false;
+	attempt->delayed = a->paused_until_ms > now_ms;
 	rt_list_append(&a->attempts, &attempt->link);
 	refile(t, a);
 }

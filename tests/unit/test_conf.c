@@ -280,19 +280,12 @@ static const struct bad {
 	{ "zookeeper.ssl.keystore.location=/k",
 		"zoo.cfg:1: zookeeper.ssl.keystore.location is not supported: ignoring an unknown TLS key..." },
 	{ "ssl.ocsp=true", "zoo.cfg:1: ssl.ocsp is not supported: pandod does not fetch..." },
-	{ "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
-		"zoo.cfg:1: authProvider.1 is not supported: authentication providers are Java classes, "
-		"..." },
-	{ "sessionRequireClientSASLAuth=true",
-		"zoo.cfg:1: sessionRequireClientSASLAuth is not supported: this version has no SASL..." },
-	{ "enforce.auth.enabled=true",
-		"zoo.cfg:1: enforce.auth.enabled is not supported: this version cannot require ..." },
-	{ "quorum.auth.enableSasl=true",
-		"zoo.cfg:1: quorum.auth.enableSasl is not supported: this version has no SASL..." },
+	{ "authProvider.1=com.example.Provider",
+		"zoo.cfg:1: authProvider.1 is not supported: pandod cannot run the Java class ..." },
 	{ "audit.enable=true",
 		"zoo.cfg:1: audit.enable is not supported: this version has no audit log; set it to false" },
-	{ "DigestAuthenticationProvider.digestAlg=SHA-256",
-		"zoo.cfg:1: DigestAuthenticationProvider.digestAlg is ..." },
+	{ "DigestAuthenticationProvider.digestAlg=MD2",
+		"zoo.cfg:1: DigestAuthenticationProvider.digestAlg=MD2 is not valid; ..." },
 	{ "forceSync=no",
 		"zoo.cfg:1: forceSync is not supported: the log is always synced before a write is "
 		"acknowledged; for tests that may lose data, use unsafeNoFsync=yes" },
@@ -481,7 +474,8 @@ START_TEST(test_sample_is_good_and_complete)
 	size_t rows_n;
 	const struct run_conf_key *rows = run_conf_keys(&rows_n);
 	for (size_t i = 0; i < rows_n; i++) {
-		if (rows[i].class != RUN_CONF_USED || rows[i].type == RUN_CONF_T_SERVER)
+		if (rows[i].class != RUN_CONF_USED || rows[i].type == RUN_CONF_T_SERVER ||
+			rows[i].type == RUN_CONF_T_ENTRY)
 			continue;
 		char start[100];
 		snprintf(start, sizeof start, "\n#%s=", rows[i].name);

@@ -1,0 +1,31 @@
+/* The login thread. It checks every addauth and SASL token, so that neither Kerberos's files nor the
+ * pause after failed logins holds up an I/O thread. A connection has at most one letter there. */
+#ifndef PANDO_RUN_AUTH_H
+#define PANDO_RUN_AUTH_H
+
+#include "daemon/conf/conf.h"
+#include "daemon/os/os_mail.h"
+#include "daemon/server/srv.h"
+
+struct run_io;
+struct run_logins;
+
+/* Loads and logs the SASL settings, if there are any. Before other threads start. 0 or PANDO_E... */
+__attribute__((warn_unused_result)) int logins_open(
+	const struct run_conf *conf, struct run_logins **ret, struct rt_err *ret_err);
+/* After the shards have been freed. NULL is fine. */
+void logins_free(struct run_logins *logins);
+
+/* The thread; arg is the run. */
+void *logins_main(void *arg);
+/* Ends and joins it, once the I/O threads have ended. */
+void logins_stop(struct run_logins *logins, pthread_t thread);
+
+/* What a shard has to know of the configuration. */
+struct srv_auth_policy logins_policy(const struct run_conf *conf);
+
+/* On an I/O thread: sends a client's request to be checked, and takes the IO_LOGIN letter that comes back. */
+void login_ask(struct run_io *io, const struct srv_auth *request);
+void login_answer(struct run_letter *letter);
+
+#endif
