@@ -9,16 +9,19 @@
 #include "daemon/tls/tls_identity.h"
 #include "schema/runtime/rt_mem.h"
 
+#define SEND_FLAGS (MSG_NOSIGNAL | MSG_DONTWAIT)
 #define HANDSHAKE_STEP_BYTES (32u << 10)
 
 struct tls_stream {
 	SSL *ssl;
 	int fd;
-	size_t budget;     /* recv is called only while this is not 0 */
-	bool buffered;     /* see tls_stream_buffered */
-	bool socket_ended; /* recv returned 0 */
-	bool ended;        /* in order: there is nothing more to read */
-	int error;         /* once set, the result of every call */
+	size_t budget;       /* recv is called only while this is not 0 */
+	bool buffered;       /* see tls_stream_buffered */
+	bool socket_ended;   /* recv returned 0 */
+	bool ended;          /* in order: there is nothing more to read */
+	int error;           /* once set, the result of every call */
+	size_t unsent_bytes; /* of the write that OpenSSL expects to be repeated */
+	bool more_follows;   /* another record comes at once, and can share the packet */
 	unsigned long tls_error;
 	X509 *refused; /* during the handshake: the certificate that failed verification */
 };
@@ -47,7 +50,8 @@ static int bio_read(BIO *bio, char *out, int room)
 static int bio_write(BIO *bio, const char *bytes, int len)
 {
 	const struct tls_stream *stream = BIO_get_data(bio);
-	return socket_result(bio, tls_send(NULL, stream->fd, bytes, (size_t)len), BIO_FLAGS_WRITE);
+	int flags = SEND_FLAGS | (stream->more_follows ? MSG_MORE : 0);
+	return socket_result(bio, send(stream->fd, bytes, (size_t)len, flags), BIO_FLAGS_WRITE);
 }
 
 static long bio_control(BIO *bio, int command, long number, void *pointer)
@@ -161,18 +165,42 @@ ssize_t tls_recv(struct tls_stream *stream, int fd, void *out, size_t room)
 	return got > 0 || stream->ended ? (ssize_t)got : nothing_moved(stream);
 }
 
-ssize_t tls_send(struct tls_stream *stream, int fd, const void *bytes, size_t len)
+/* The last `tail` bytes get a record of their own. */
+static ssize_t send_records(
+	struct tls_stream *stream, const uint8_t *bytes, size_t len, size_t tail)
 {
-	if (stream == NULL)
-		return send(fd, bytes, len, MSG_NOSIGNAL | MSG_DONTWAIT);
-	size_t sent = 0, n = 0;
+	size_t sent = 0;
 	ERR_clear_error();
-	for (; sent < len && stream->error == 0; sent += n)
-		if (SSL_write_ex(stream->ssl, (const uint8_t *)bytes + sent, len - sent, &n) != 1) {
+	while (sent < len && stream->error == 0) {
+		size_t left = len - sent, size = left > tail ? left - tail : left, taken = 0;
+		if (size > SSL3_RT_MAX_PLAIN_LENGTH)
+			size = SSL3_RT_MAX_PLAIN_LENGTH;
+		if (stream->unsent_bytes > 0 && stream->unsent_bytes <= left)
+			size = stream->unsent_bytes;
+		stream->more_follows = size < left;
+		bool written = SSL_write_ex(stream->ssl, bytes + sent, size, &taken) == 1;
+		stream->more_follows = false;
+		stream->unsent_bytes = written ? 0 : size;
+		if (!written) {
 			note_stop(stream, 0, SSL_ERROR_WANT_WRITE);
 			break;
 		}
+		sent += taken;
+	}
 	return sent > 0 && stream->error == 0 ? (ssize_t)sent : nothing_moved(stream);
+}
+
+ssize_t tls_send(struct tls_stream *stream, int fd, const void *bytes, size_t len)
+{
+	return stream != NULL ? send_records(stream, bytes, len, 0)
+			      : send(fd, bytes, len, SEND_FLAGS);
+}
+
+ssize_t tls_send_frames(struct tls_stream *stream, int fd, const void *bytes, size_t len)
+{
+	if (stream == NULL || len < 4 || rt_load32(bytes) == len - 4)
+		return tls_send(stream, fd, bytes, len);
+	return send_records(stream, bytes, len, 1);
 }
 
 bool tls_stream_buffered(const struct tls_stream *stream)

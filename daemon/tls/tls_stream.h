@@ -23,6 +23,11 @@ struct tls_refusal {
 ssize_t tls_recv(struct tls_stream *stream, int fd, void *out, size_t room);
 ssize_t tls_send(struct tls_stream *stream, int fd, const void *bytes, size_t len);
 
+/* tls_send for frames with a 32-bit length. kazoo reads one frame each time its socket is readable,
+ * and overlooks others in the same record until its next ping. So unless the bytes are a single
+ * frame, the last one goes in a record of its own, which keeps the socket readable until then. */
+ssize_t tls_send_frames(struct tls_stream *stream, int fd, const void *bytes, size_t len);
+
 /* Whether tls_recv may have something although the socket is not readable. It then does not touch
  * the socket, so a loop on this ends within a few records. False for NULL. */
 bool tls_stream_buffered(const struct tls_stream *stream);

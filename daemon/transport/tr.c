@@ -214,7 +214,7 @@ static void transmit(void *sendings, size_t i)
 	struct sending *w = (struct sending *)sendings + i;
 	ssize_t n = 0;
 	while (w->out.len > 0 &&
-		(n = tls_send(w->conn->tls, w->conn->fd, w->out.p, w->out.len)) < 0 &&
+		(n = tls_send_frames(w->conn->tls, w->conn->fd, w->out.p, w->out.len)) < 0 &&
 		errno == EINTR)
 		continue;
 	w->sent = n < 0 && errno == EAGAIN ? 0 : n;
