@@ -209,10 +209,12 @@ int node_recover_rest(
 	return rc;
 }
 
-void node_leave_ensemble(struct node *n, uint64_t index, struct feed_batch *fb)
+void node_leave_ensemble(struct node *n, uint64_t index, int32_t wait_ms, struct feed_batch *fb)
 {
 	ASSERT(n->raft == NULL);
 	state_leave_ensemble(n->state, (int64_t)index, n->wall_ms, fb);
+	if (wait_ms > 0)
+		state_begin_restore_wait(n->state, wait_ms);
 	n->applied = index;
 }
 
@@ -868,6 +870,18 @@ static void status_members(const struct node *n, struct node_status *ret, bool *
 	}
 }
 
+static void status_restore_wait(const struct node *n, struct node_status *st)
+{
+	if (!state_in_restore_wait(n->state))
+		return;
+	st->may_read = false;
+	st->contact_ms = -1;
+	if (st->not_serving == NULL)
+		st->not_serving =
+			"this ensemble was restored from a backup, and waits maxSessionTimeout "
+			"so that the old sessions' locks lapse";
+}
+
 void node_status(const struct node *n, struct node_status *ret)
 {
 	struct raft_status raft;
@@ -909,5 +923,6 @@ void node_status(const struct node *n, struct node_status *ret)
 	ret->role = role_of(n, votes);
 	files_status(n, ret);
 	ret->members_index = raft.members_index;
+	status_restore_wait(n, ret);
 	claims_status(n, ret);
 }

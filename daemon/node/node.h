@@ -74,8 +74,9 @@ void node_recover_members(struct node *n, struct rt_slice members);
  * are left. */
 int node_recover_rest(struct node *n, uint32_t max, bool *ret_more, struct feed_batch *fb,
 	struct rt_err *ret_err);
-/* After that: the state becomes that of a server alone, as of an entry `index` that nobody ever wrote. */
-void node_leave_ensemble(struct node *n, uint64_t index, struct feed_batch *fb);
+/* After that: the state becomes that of a server alone, as of an entry `index` that nobody ever wrote. With
+ * wait_ms above 0, the new ensemble serves nobody until it has had a leader for so long. */
+void node_leave_ensemble(struct node *n, uint64_t index, int32_t wait_ms, struct feed_batch *fb);
 /* Completes a batch that was filled by these: see state_seal. */
 void node_seal(struct node *n, struct feed_batch *fb);
 /* The newest entry applied. */

@@ -12,8 +12,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "daemon/base/zxid.h"
 #include "daemon/offline/offline_found.h"
 #include "daemon/offline/offline_int.h"
+#include "daemon/os/os_clock.h"
 #include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -263,7 +265,8 @@ static int read_old(struct anew *a)
 		return rc;
 	/* Clients have seen what is lost here: no number of it may come again, so that they come back, and whoever
 	 * compares such numbers goes on being right. ZooKeeper's begin a new epoch likewise. */
-	node_leave_ensemble(r->node, ((a->index >> 32) + 1) << 32, &a->batch);
+	node_leave_ensemble(
+		r->node, zxid_after_new_ensemble(a->index, run_wall_ms()), 0, &a->batch);
 	fold_batch(a);
 	return 0;
 }

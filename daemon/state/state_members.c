@@ -99,6 +99,20 @@ void state_leave_ensemble(struct state *s, int64_t zxid, int64_t time_ms, struct
 	quota_settle(&c);
 }
 
+void state_begin_restore_wait(struct state *s, int32_t wait_ms)
+{
+	/* No server takes a handshake while the session exists, so it needs no secret. */
+	static const uint8_t passwd[PASSWD_BYTES];
+	struct session *x = session_add(s, (int64_t)DISK_RESTORE_SESSION, wait_ms, passwd);
+	s->digest += digest_of_session(x);
+	touch_session(s, x);
+}
+
+bool state_in_restore_wait(const struct state *s)
+{
+	return session_find(s, (int64_t)DISK_RESTORE_SESSION) != NULL;
+}
+
 bool state_load_members(struct state *s, const struct disk_members *row)
 {
 	struct disk_entry_members e;

@@ -5,6 +5,7 @@ unit_tests = {
   'test_runtime': [rt_dep, errors_dep],
   'test_schema': [schema_random_dep],
   'test_state_file': [state_dep],
+  'test_zxid': [rt_dep],
 }
 foreach name, deps : unit_tests
   test(name, executable(name, name + '.c', dependencies: [check_dep] + deps, build_by_default: false),
