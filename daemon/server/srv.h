@@ -48,6 +48,13 @@ struct srv_auth_policy {
 	void (*release)(void *state); /* see srv_auth_set_state */
 };
 
+/* Who may take a backup. */
+enum srv_backup_access {
+	SRV_BACKUP_UNIMPLEMENTED, /* the driver cannot make one */
+	SRV_BACKUP_SUPER,
+	SRV_BACKUP_LOOPBACK, /* loopback connections too */
+};
+
 struct srv_config {
 	uint32_t shard;
 	uint32_t server_id;
@@ -70,6 +77,7 @@ struct srv_config {
 	bool exists_needs_read; /* and so do the events of one-shot watches */
 	bool hide_event_zxid;   /* from all but extended connections */
 	bool reconfig_enabled;
+	enum srv_backup_access backup_access;
 	bool members_change; /* there is a core that can do it: else reconfig is UNIMPLEMENTED */
 };
 
@@ -77,6 +85,7 @@ struct srv_config {
 struct srv_peer {
 	char address[48];
 	char name[64];
+	bool loopback; /* a socket of the client port, from this machine; never an HTTP caller */
 	bool secure; /* it came to the port that requires TLS */
 };
 
@@ -232,6 +241,17 @@ struct srv_reconfig {
 };
 bool srv_next_reconfig(struct srv *s, struct srv_reconfig *ret);
 void srv_reconfigured(struct srv *s, uint64_t conn, int32_t err);
+
+/* A client that may have a backup wants a part of one. The driver answers each request once, with a code of the
+ * protocol. SRV_BACKUP_CLOSED needs no answer: the connection is gone. Look after closing connections too. */
+#define SRV_BACKUP_CLOSED (-1)
+struct srv_backup {
+	uint64_t conn;
+	int64_t part;
+	char peer[64];
+};
+bool srv_next_backup(struct srv *s, struct srv_backup *ret);
+void srv_backup_answer(struct srv *s, uint64_t conn, int32_t err, struct rt_slice part);
 
 /* Four-letter words: the driver gathers what it takes and answers with the whole text. */
 struct srv_word {

@@ -34,6 +34,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_set_init(&s->watches);
 	s->memory = (struct srv_memory){ .request_bytes = UINT64_MAX, .in_flight_bytes = UINT64_MAX };
 	rt_buf_init(&s->proposals, PROPOSALS_MAX);
+	rt_buf_init(&s->backups, SIZE_MAX);
 	return s;
 }
 
@@ -74,6 +75,7 @@ void srv_free(struct srv *s)
 	access_done(s);
 	rt_set_done(&s->by_session);
 	rt_buf_done(&s->proposals);
+	rt_buf_done(&s->backups);
 	for (uint32_t i = 0; i < s->pool_count; i++)
 		rt_free(s->pool[i]);
 	rt_free(s->conns);
@@ -222,6 +224,7 @@ void srv_closed(struct srv *s, struct srv_conn *c)
 		touch(s, (struct srv_touch){ .session_id = c->session_id,
 				 .generation = c->generation,
 				 .heard_ms = c->heard_ms });
+	backup_conn_closed(s, c);
 	conn_forget_session(s, c);
 	conn_free(s, c);
 }

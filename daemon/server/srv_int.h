@@ -34,6 +34,12 @@ struct inflight {
 	uint32_t bytes; /* of its frame */
 };
 
+struct conn_backup {
+	bool used;  /* the driver has to hear of the connection's end */
+	bool waits; /* the request with this xid, for its answer */
+	int32_t xid;
+};
+
 struct srv_conn {
 	struct rt_list
 		ready; /* in srv.ready, or one of its lists that begin with want_, or in none */
@@ -86,6 +92,7 @@ struct srv_conn {
 
 	uint8_t reconfig; /* of its request: see srv_reconfig.c */
 	int32_t reconfig_err;
+	struct conn_backup backup;
 	struct listing *listing; /* of its request, when that is a long one; or NULL */
 
 	uint64_t barrier;       /* the newest that a sync of its asked for */
@@ -217,6 +224,7 @@ struct srv {
 	size_t reconfig_count;
 	size_t reconfig_cap;
 	void *reconfig_given; /* the request of the last one that the driver took */
+	struct rt_buf backups; /* of struct srv_backup, oldest first */
 	struct srv_word *words;
 	size_t word_count;
 	size_t word_cap;
@@ -347,6 +355,11 @@ bool contact_reads_only(const struct srv *s);
 enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *r, const struct state *view);
 void reconfig_done(struct srv *s);
+
+/* srv_backup.c. frame_bytes: as for sync_passed. */
+enum served backup_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body, size_t frame_bytes);
+void backup_conn_closed(struct srv *s, const struct srv_conn *c);
 
 /* srv_sync.c */
 /* Whether the sync at the head of the input, a frame of so many bytes with its length, may be answered; if not, the

@@ -257,7 +257,7 @@ static void serve_local(struct srv *s, struct srv_conn *c, const struct wire_req
 static bool needs_leader(int32_t op)
 {
 	return write_op(op) || op == WIRE_OP_RECONFIG || op == WIRE_OP_SYNC ||
-	       op == WIRE_OP_PANDO_RESULTS;
+	       op == WIRE_OP_PANDO_RESULTS || op == WIRE_OP_PANDO_BACKUP;
 }
 
 static void refuse_read_only(struct srv *s, struct srv_conn *c, const struct wire_request_header *h)
@@ -325,6 +325,9 @@ enum served request_serve(
 		served = auth_serve(s, c, &h, &r);
 	} else if (h.op == WIRE_OP_ADD_WATCH && !s->policy_known) {
 		return WAIT_VIEW;
+	} else if (h.op == WIRE_OP_PANDO_BACKUP &&
+		   s->config.backup_access != SRV_BACKUP_UNIMPLEMENTED) {
+		served = backup_serve(s, c, &h, &r, 4 + (size_t)frame.len);
 	} else if (renew_op(h.op)) {
 		served = renew_serve(s, c, &h, &r, view);
 	} else {

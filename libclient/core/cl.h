@@ -171,6 +171,7 @@ int cl_make_path(const struct cl_config *config, enum cl_path_op what, const cha
 int cl_make_auth(const struct cl_config *config, const char *scheme, const void *credential,
 	size_t len, struct cl_request **ret);
 int cl_make_who_am_i(const struct cl_config *config, struct cl_request **ret);
+int cl_make_backup(const struct cl_config *config, int64_t part, struct cl_request **ret);
 int cl_make_reconfig(const struct cl_config *config, const struct pando_members *members,
 	struct cl_request **ret);
 int cl_make_end(const struct cl_config *config, struct cl_request **ret);

@@ -203,6 +203,7 @@ static bool get_single(
 	struct wire_get_ephemerals_response names;
 	struct wire_get_all_children_number_response number;
 	struct wire_who_am_i_response who;
+	struct wire_backup_response backup;
 	switch (op) {
 	case WIRE_OP_GET_EPHEMERALS:
 		return wire_get_ephemerals_response_decode(&b->r, &names) == 0 &&
@@ -216,6 +217,12 @@ static bool get_single(
 		if (wire_who_am_i_response_decode(&b->r, &who) != 0)
 			return false;
 		get_identities(b, who.client_info, reply);
+		return true;
+	case WIRE_OP_PANDO_BACKUP:
+		if (wire_backup_response_decode(&b->r, &backup) != 0)
+			return false;
+		reply->data_len = backup.part.len;
+		reply->data = end_text(b, backup.part);
 		return true;
 	default:
 		return get_answer(b, op, stat, reply);

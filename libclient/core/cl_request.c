@@ -446,6 +446,17 @@ int cl_make_who_am_i(const struct cl_config *config, struct cl_request **ret)
 	return request_new(config, WIRE_OP_WHO_AM_I, 0, ret, &w);
 }
 
+int cl_make_backup(const struct cl_config *config, int64_t part, struct cl_request **ret)
+{
+	struct rt_writer w;
+	if (part < 0)
+		return PANDO_INVALID;
+	int err = request_new(config, WIRE_OP_PANDO_BACKUP, WIRE_BACKUP_REQUEST_BYTES, ret, &w);
+	if (err == 0)
+		wire_backup_request_encode(&w, &(struct wire_backup_request){ part });
+	return err;
+}
+
 int cl_make_auth(const struct cl_config *config, const char *scheme, const void *credential,
 	size_t len, struct cl_request **ret)
 {

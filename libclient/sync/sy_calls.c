@@ -191,6 +191,21 @@ int pando_set_acl_async(struct pando *c, const char *path, const struct pando_ac
 	return err ?: call_start(c, r, timeout_ms, done, arg);
 }
 
+int pando_backup_part(struct pando *c, int64_t part, int timeout_ms, struct pando_reply **ret_reply)
+{
+	struct cl_request *r;
+	int err = may_wait(c, ret_reply) ?: cl_make_backup(&c->config, part, &r);
+	return err ?: call_wait(c, r, timeout_ms, ret_reply);
+}
+
+int pando_backup_part_async(
+	struct pando *c, int64_t part, int timeout_ms, pando_done_fn *done, void *arg)
+{
+	struct cl_request *r;
+	int err = started(c) ?: cl_make_backup(&c->config, part, &r);
+	return err ?: call_start(c, r, timeout_ms, done, arg);
+}
+
 int pando_who_am_i(struct pando *c, int timeout_ms, struct pando_reply **ret_reply)
 {
 	struct cl_request *r;

@@ -511,6 +511,16 @@ int pando_who_am_i_async(struct pando *c, int timeout_ms, pando_done_fn *done, v
  * too small: 30 and the user's name are enough. PANDO_SYSTEM when OpenSSL has no SHA-1. */
 int pando_digest_id(const char *user_password, char *ret_id, size_t size);
 
+/* --- backups ---------------------------------------------------------------------------------- */
+
+/* Part 0, 1, 2 ... of a consistent backup; 0 begins one. Reply: data, which is empty after the last
+ * part. For the super user, and pandod only. PANDO_BAD_ARGUMENTS: it has ended, with its connection
+ * for instance; start over. */
+int pando_backup_part(
+	struct pando *c, int64_t part, int timeout_ms, struct pando_reply **ret_reply);
+int pando_backup_part_async(
+	struct pando *c, int64_t part, int timeout_ms, pando_done_fn *done, void *arg);
+
 /* --- several operations that are one ---------------------------------------------------------- */
 
 /* All of them are applied, or none. The functions copy what they are given; one that fails
