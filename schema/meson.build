@@ -22,6 +22,7 @@ foreach name, def : {
   'wire': files('wire.def'),
   'disk': files('disk.def'),
   'peer': files('peer.def'),
+  'backup': files('backup.def'),
   'zookeeper': files('zookeeper.def'),
   'sample': files('../tests/golden/schema/sample.def'),
 }

@@ -44,6 +44,7 @@ enum run_conf_todo {
 	RUN_CONF_DUMP_DATA,        /* --dump-data: print data_dir and end */
 	RUN_CONF_SET_ASIDE,        /* --set-aside: put what is in data_dir aside and end */
 	RUN_CONF_NEW_ENSEMBLE,     /* --new-ensemble: begin one from what is in data_dir and end */
+	RUN_CONF_RESTORE,          /* --restore: fill data_dir from a backup and end */
 	RUN_CONF_IMPORT_ZOOKEEPER, /* --import-zookeeper: fill data_dir from zookeeper[0] and end */
 	RUN_CONF_CHECK_ZOOKEEPER, /* --check-zookeeper: verify and rank all of zookeeper[] and end */
 	RUN_CONF_EXPORT_ZOOKEEPER, /* --export-zookeeper: write data_dir's tree to zookeeper[0] and end */
@@ -68,6 +69,15 @@ struct run_conf_member {
 	char *address; /* host:port, where the other servers reach it */
 	char *text;    /* the line's value with all its parts, as member_print makes it */
 	char *at;      /* where it was given */
+};
+
+/* --restore and its options; the strings are borrowed from argv. */
+struct run_restore {
+	const char *file;
+	const char *key_file; /* NULL: not given */
+	bool no_wait;
+	bool has_after_zxid;
+	int64_t after_zxid;
 };
 
 /* A ZooKeeper server's directories, as given on the command line; borrowed from argv. */
@@ -108,6 +118,7 @@ struct run_conf {
 	struct run_conf_zookeeper zookeeper[RUN_CONF_ZOOKEEPERS_MAX];
 	size_t zookeeper_count;
 	bool zookeeper_ignore_digest;
+	struct run_restore restore;
 
 	/* where */
 	char *data_dir;
@@ -190,6 +201,14 @@ struct run_conf {
 	bool ssl_quorum; /* peers are dialled with TLS, and must use it unless the next is set */
 	bool peer_port_unification;
 	struct tls_settings peer_tls;
+
+	/* backups */
+	bool backup_from_loopback;
+	int64_t backup_idle_timeout_ms;
+	char *backup_dir;      /* NULL: no periodic backups */
+	char *backup_key_file; /* NULL: they are not encrypted */
+	int64_t backup_interval_ms;
+	int64_t backup_retain_count;
 
 	/* containers and TTL nodes */
 	bool ttl_nodes;

@@ -1,6 +1,8 @@
 /* pandod's command line. */
 #include "daemon/conf/conf_int.h"
 
+#include <stdlib.h>
+
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -16,6 +18,10 @@ enum option_kind {
 	OPT_DUMP_DATA,
 	OPT_SET_ASIDE,
 	OPT_NEW_ENSEMBLE,
+	OPT_RESTORE,
+	OPT_KEY_FILE,
+	OPT_AFTER_ZXID,
+	OPT_NO_WAIT,
 	OPT_IMPORT_ZOOKEEPER,
 	OPT_CHECK_ZOOKEEPER,
 	OPT_EXPORT_ZOOKEEPER,
@@ -42,6 +48,10 @@ static const struct option_row {
 	{ "--dump-data", NULL, "DIR", OPT_DUMP_DATA },
 	{ "--set-aside", NULL, "DIR", OPT_SET_ASIDE },
 	{ "--new-ensemble", NULL, "DIR", OPT_NEW_ENSEMBLE },
+	{ "--restore", NULL, "FILE", OPT_RESTORE },
+	{ "--key-file", NULL, "FILE", OPT_KEY_FILE },
+	{ "--after-zxid", NULL, "ZXID", OPT_AFTER_ZXID },
+	{ "--no-wait", NULL, NULL, OPT_NO_WAIT },
 	{ "--import-zookeeper", NULL, "DIR", OPT_IMPORT_ZOOKEEPER },
 	{ "--check-zookeeper", NULL, "DIR", OPT_CHECK_ZOOKEEPER },
 	{ "--export-zookeeper", NULL, "DIR", OPT_EXPORT_ZOOKEEPER },
@@ -56,6 +66,7 @@ static const char help[] =
 	"              [--http ADDR:PORT] [--check]\n"
 	"       pandod --check-data DIR | --dump-data DIR | --set-aside DIR |\n"
 	"              --new-ensemble DIR\n"
+	"       pandod [-c FILE] --restore FILE [--key-file FILE] [--after-zxid ZXID] [--no-wait]\n"
 	"       pandod [-c FILE] --import-zookeeper DIR | --export-zookeeper DIR\n"
 	"       pandod --check-zookeeper DIR [--check-zookeeper DIR]...\n"
 	"\n"
@@ -78,6 +89,12 @@ static const char help[] =
 	"      --new-ensemble DIR\n"
 	"                       after permanent loss of quorum, force a new ensemble from this\n"
 	"                       stopped member's data and exit; writes that it lacks are lost\n"
+	"      --restore FILE   begin a new ensemble in the empty data directory from a backup\n"
+	"                       (- for standard input) and exit; all sessions end\n"
+	"      --key-file FILE  with --restore: the key of an encrypted backup\n"
+	"      --after-zxid ZXID\n"
+	"                       with --restore: start zxids above this one too\n"
+	"      --no-wait        with --restore: serve without waiting for old sessions to lapse\n"
 	"      --import-zookeeper DIR\n"
 	"                       fill the empty data directory from a stopped ZooKeeper's dataDir,\n"
 	"                       sessions included, and exit\n"
@@ -176,6 +193,42 @@ static int apply_zookeeper_option(struct run_conf *conf, const struct given *g,
 	return 0;
 }
 
+static int take_after_zxid(const char *text, struct run_restore *restore, struct rt_err *ret_err)
+{
+	const uint64_t most = UINT64_C(0x3fffffffffffffff); /* as initialZxid */
+	bool hex = text[0] == '0' && (text[1] == 'x' || text[1] == 'X');
+	const char *digits = hex ? text + 2 : text;
+	size_t count = strspn(digits, hex ? "0123456789abcdefABCDEF" : "0123456789");
+	uint64_t zxid = strtoull(digits, NULL, hex ? 16 : 10);
+	if (count == 0 || digits[count] != '\0' || zxid > most)
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"--after-zxid %.*s: expected a decimal number, or a hexadecimal one after 0x, "
+			"up to 0x%llx",
+			CUT(text), (unsigned long long)most);
+	restore->has_after_zxid = true;
+	restore->after_zxid = (int64_t)zxid;
+	return 0;
+}
+
+static int apply_restore_option(struct run_restore *restore, const struct given *g,
+	enum run_conf_todo todo, struct rt_err *ret_err)
+{
+	enum option_kind kind = g->row->kind;
+	if (todo != RUN_CONF_RESTORE || (kind == OPT_RESTORE && restore->file != NULL))
+		return rt_err_set(ret_err, PANDO_EINVAL, "%s %s", g->row->name,
+			kind == OPT_RESTORE ? "cannot be combined with another operation"
+					    : "needs --restore");
+	if (kind == OPT_AFTER_ZXID)
+		return take_after_zxid(g->value, restore, ret_err);
+	if (kind == OPT_RESTORE)
+		restore->file = g->value;
+	else if (kind == OPT_KEY_FILE)
+		restore->key_file = g->value;
+	else
+		restore->no_wait = true;
+	return 0;
+}
+
 /* First pass: every option is well-formed; the file is known; whether anything is to be served. */
 static int look_over(int argc, char **argv, const char **ret_file, enum run_conf_todo *ret_todo,
 	struct rt_err *ret_err)
@@ -191,8 +244,11 @@ static int look_over(int argc, char **argv, const char **ret_file, enum run_conf
 					"-c %.*s and -c %.*s: only one configuration file can be given",
 					CUT(*ret_file), CUT(g.value));
 			*ret_file = g.value;
-		} else if (g.row->kind == OPT_CHECK && *ret_todo == RUN_CONF_SERVE) {
-			*ret_todo = RUN_CONF_CHECK;
+		} else if (g.row->kind == OPT_CHECK &&
+			   (*ret_todo == RUN_CONF_SERVE || *ret_todo == RUN_CONF_RESTORE)) {
+			*ret_todo = RUN_CONF_CHECK; /* a restore must not pass for a dry run */
+		} else if (g.row->kind == OPT_RESTORE && *ret_todo == RUN_CONF_SERVE) {
+			*ret_todo = RUN_CONF_RESTORE;
 		} else if (g.row->kind == OPT_CHECK_DATA || g.row->kind == OPT_DUMP_DATA) {
 			*ret_todo = g.row->kind == OPT_CHECK_DATA ? RUN_CONF_CHECK_DATA
 								  : RUN_CONF_DUMP_DATA;
@@ -232,6 +288,11 @@ static int apply_option(struct run_conf *conf, const struct given *g, enum run_c
 			g->row->name, notices, ret_err);
 	case OPT_SET:
 		return run_conf_set(conf, g->value, notices, ret_err);
+	case OPT_RESTORE:
+	case OPT_KEY_FILE:
+	case OPT_AFTER_ZXID:
+	case OPT_NO_WAIT:
+		return apply_restore_option(&conf->restore, g, todo, ret_err);
 	case OPT_IMPORT_ZOOKEEPER:
 	case OPT_CHECK_ZOOKEEPER:
 	case OPT_EXPORT_ZOOKEEPER:

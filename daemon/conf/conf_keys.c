@@ -338,6 +338,20 @@ static const struct run_conf_key table[] = {
 	USED("quorum.auth.serverRequireSasl", NULL, BOOL, auth.quorum_server_sasl, 0, 0, "false",
 		"the same as quorum.auth.enableSasl"),
 
+	/* Backups. */
+	USED("backupFromLoopback", NULL, BOOL, backup_from_loopback, 0, 0, "false",
+		"without a super user, let every loopback connection take backups"),
+	USED("backupIdleTimeoutMs", NULL, MS, backup_idle_timeout_ms, 100, HOUR_MS, "30000",
+		"time after which a backup whose client has stalled is given up"),
+	USED("backupDir", NULL, PATH, backup_dir, 0, 0, "",
+		"directory for periodic backups; without it there are none"),
+	USED("backupRetainCount", NULL, INT, backup_retain_count, 1, 100000, "24",
+		"how many of this server's periodic backups are kept"),
+	USED("backupIntervalMs", NULL, MS, backup_interval_ms, 1000, 744 * HOUR_MS, "3600000",
+		"time between periodic backups"),
+	USED("backupKeyFile", NULL, PATH, backup_key_file, 0, 0, "",
+		"file with the key that encrypts periodic backups"),
+
 	/* Containers and TTL nodes. */
 	USED("extendedTypesEnabled", NULL, BOOL, ttl_nodes, 0, 0, "yes",
 		"allow clients to create TTL nodes"),
@@ -660,6 +674,7 @@ static bool is_guard(const struct run_conf_key *row)
 	       run_conf_is_word(
 		       "db.autocreate|dataDir|dataLogDir|datadir.autocreate|initialZxid|dynamicConfigFile|"
 		       "server.N|serverId|standaloneEnabled|entryLevel|unsafeNoFsync|"
+		       "backupDir|backupKeyFile|backupRetainCount|"
 		       "secureClientPort|secureClientPortAddress|client.portUnification|sslQuorum|"
 		       "portUnification|X509AuthenticationProvider.superUser|"
 		       "clientPortAddress|quorumListenOnAllIPs|4lw.commands.whitelist|"

@@ -16,7 +16,7 @@ int folder_look(const struct run_conf *conf, struct rt_err *ret_err);
 uint64_t folder_differs(const struct store_fs *fs, const char *dir);
 /* The mark of a data directory whose server another ensemble has claimed (node_claims.c); likewise. */
 #define FOLDER_CLAIMED_NAME "state.claimed"
-/* The marker of an imported tree that no majority has joined yet (node_claims.c). */
+/* The marker of a restored or imported tree that no majority has joined yet (node_claims.c). */
 #define FOLDER_UNCONFIRMED_NAME "state.unconfirmed"
 /* ZooKeeper's file by which an administrator lets a server with db.autocreate=false begin a tree. */
 #define FOLDER_INITIALIZE_NAME "initialize"

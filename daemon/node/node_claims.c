@@ -6,8 +6,8 @@
  * K2  an ensemble of several voters never stops for a claim, nor does a server that claims the
  *     other in turn: whoever can connect must not be able to stop it. It reports the claim
  * K3  a stop lasts, also over a start on the same directory, until an administrator ends it
- * K4  an imported tree is unconfirmed, and not served, until a majority of the configured voters has
- *     joined its ensemble: the operator may have imported on other members too. node_admit.c admits
+ * K4  a restored or imported tree is unconfirmed, and not served, until a majority of the configured voters
+ *     has joined its ensemble: the operator may have done the same on other members. node_admit.c admits
  *     nobody before that, so the first member that is admitted confirms it */
 #include "daemon/node/node_int.h"
 
@@ -47,8 +47,9 @@ void claims_status(const struct node *n, struct node_status *st)
 	st->contact_ms = -1;
 	if (!st->displaced) {
 		st->not_serving =
-			"the imported tree is served once a majority of the members has joined it: start the others "
-			"without pando data; if you imported on several, run pandod --set-aside on all but one";
+			"the restored or imported tree is served once a majority of the members has joined it: start "
+			"the others without pando data; if you restored or imported on several, "
+			"run pandod --set-aside on all but one";
 		return;
 	}
 	st->not_serving =

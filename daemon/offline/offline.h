@@ -11,6 +11,8 @@ int dump_data(const struct run_conf *conf);
  * --new-ensemble makes a server alone of a member. Exit status. */
 int set_data_aside(const struct run_conf *conf);
 int begin_new_ensemble(const struct run_conf *conf);
+/* offline_restore.c: --restore. Exit status. */
+int restore_backup(const struct run_conf *conf);
 /* offline_import.c: --import-zookeeper and --check-zookeeper. offline_export.c: --export-zookeeper. Exit status. */
 int import_zookeeper(const struct run_conf *conf);
 int check_zookeeper(const struct run_conf *conf);

@@ -365,6 +365,8 @@ int main(int argc, char **argv)
 			status = set_data_aside(&conf);
 		else if (todo == RUN_CONF_NEW_ENSEMBLE)
 			status = begin_new_ensemble(&conf);
+		else if (todo == RUN_CONF_RESTORE)
+			status = restore_backup(&conf);
 		else if (todo == RUN_CONF_IMPORT_ZOOKEEPER)
 			status = import_zookeeper(&conf);
 		else if (todo == RUN_CONF_CHECK_ZOOKEEPER)

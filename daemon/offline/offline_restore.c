@@ -1,0 +1,191 @@
+/* --restore: a new ensemble from a backup file. */
+#include <errno.h>
+#include <stdio.h>
+
+#include "daemon/backup/backup.h"
+#include "daemon/base/zxid.h"
+#include "daemon/offline/offline.h"
+#include "daemon/offline/offline_found.h"
+#include "daemon/os/os_clock.h"
+
+/* A clock that is further behind the backup than this is wrong, and would give a zxid floor that is too low. */
+#define CLOCK_SKEW_MAX_MS 60000
+
+struct restore {
+	const struct run_restore *options;
+	const char *name; /* of the backup, for messages */
+	struct founding *founding;
+	struct backup_origin origin;
+	struct state_counts before;
+	uint64_t nodes;
+	uint64_t zxid; /* after which the new ensemble starts */
+	int32_t wait_ms;
+};
+
+static int check_clock(const struct restore *v, struct rt_err *ret_err)
+{
+	int64_t behind_ms = v->origin.time_ms - run_wall_ms();
+	if (behind_ms <= CLOCK_SKEW_MAX_MS || v->options->has_after_zxid)
+		return 0;
+	return rt_err_set(ret_err, PANDO_EINVAL,
+		"%s: by this machine's clock the backup was taken %lld s in the future, and the "
+		"clock decides where zxids start; set the clock, or give --after-zxid",
+		v->name, (long long)(behind_ms / 1000));
+}
+
+/* Verifies the backup, and stages the state file in it. */
+static int stage(struct restore *v, FILE *in, const struct secret *key, struct rt_err *ret_err)
+{
+	struct backup_reader *reader = NULL;
+	int rc = backup_reader_open(in, v->name, key, &reader, ret_err);
+	if (rc != 0)
+		return rc;
+	v->origin = backup_reader_header(reader)->origin;
+	rc = check_clock(v, ret_err);
+	for (struct rt_slice bytes; rc == 0;) {
+		rc = backup_reader_next(reader, &bytes, ret_err);
+		if (rc != 0 || bytes.len == 0)
+			break;
+		rc = founding_append(v->founding, bytes, ret_err);
+	}
+	backup_reader_free(reader);
+	return rc;
+}
+
+static int read_backup(struct restore *v, struct rt_err *ret_err)
+{
+	const struct run_restore *o = v->options;
+	struct secret key = { 0 };
+	int rc = o->key_file != NULL ? backup_key_read(o->key_file, "--key-file", &key, ret_err)
+				     : 0;
+	if (rc != 0)
+		return rc;
+	FILE *in = strcmp(o->file, "-") == 0 ? stdin : fopen(o->file, "rbe");
+	if (in == NULL)
+		rc = rt_err_set(
+			ret_err, PANDO_EIO, "%s: cannot open: %s", o->file, strerror(errno));
+	else
+		rc = stage(v, in, o->key_file != NULL ? &key : NULL, ret_err);
+	if (in != NULL && in != stdin)
+		(void)fclose(in);
+	secret_done(&key);
+	return rc;
+}
+
+static void note_timeout(void *arg, int64_t id, uint32_t generation, int32_t timeout_ms)
+{
+	int32_t *longest_ms = arg;
+	*longest_ms = timeout_ms > *longest_ms ? timeout_ms : *longest_ms;
+}
+
+/* For so long a client of the lost ensemble may still believe that it holds a lock. */
+static int32_t wait_ms(
+	const struct restore *v, const struct run_conf *conf, const struct state *state)
+{
+	int32_t ms = (int32_t)conf->max_session_timeout_ms;
+	note_timeout(&ms, 0, 0, v->origin.max_session_timeout_ms);
+	state_each_session(state, note_timeout, &ms);
+	return ms;
+}
+
+/* Ends the sessions and the membership, and moves the staged file to the new first zxid. */
+static int leave_ensemble(struct restore *v, struct store_db *db, struct rt_err *ret_err)
+{
+	struct data *r = founding_data(v->founding);
+	struct state_counts after;
+	struct feed_batch batch;
+	state_counts(node_state(r->node), &v->before);
+	v->wait_ms = v->options->no_wait ? 0 : wait_ms(v, r->conf, node_state(r->node));
+	feed_init(&batch);
+	node_leave_ensemble(r->node, v->zxid, v->wait_ms, &batch);
+	node_seal(r->node, &batch);
+	state_counts(node_state(r->node), &after);
+	v->nodes = after.nodes;
+	r->fold = store_fold_new();
+	store_fold_add(r->fold, &batch);
+	feed_done(&batch);
+	struct store_cut *cut = store_fold_cut(r->fold);
+	int rc = store_db_write(db, cut, ret_err);
+	store_cut_free(cut);
+	return rc;
+}
+
+static int rewrite_state(struct restore *v, struct rt_err *ret_err)
+{
+	struct data *r = founding_data(v->founding);
+	struct store_db *db = NULL;
+	struct store_db_meta meta = { 0 };
+	struct state *state = NULL;
+	struct rt_err why;
+	const struct disk_meta *m = &meta.meta;
+	int rc = founding_db(v->founding, &db, &meta, &why);
+	if (rc == 0 && (m->applied_index != v->origin.zxid || m->applied_term == 0))
+		rc = rt_err_set(&why, PANDO_ECORRUPT, "it does not match the header");
+	if (rc == 0)
+		rc = start_load(r, db, m, &state, &why);
+	if (rc != 0)
+		return rt_err_set(
+			ret_err, rc, "%s: cannot use the state file in it: %s", v->name, why.text);
+	r->node = node_new(&(struct node_config){ .tick_ms = 1000,
+				   .applied_term = m->applied_term,
+				   .wall_ms = m->time_ms,
+				   .level = m->level },
+		state);
+	if (state_policy(state) != NULL && r->conf->entry_level < m->level)
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"%s: holds an access policy, which needs entryLevel=%u; raise that key",
+			v->name, m->level);
+	v->zxid = zxid_after_restore(
+		v->origin.zxid, v->origin.time_ms, run_wall_ms(), (uint64_t)v->options->after_zxid);
+	if (v->zxid > INT64_MAX - UINT32_MAX)
+		return rt_err_set(
+			ret_err, PANDO_ELIMIT, "%s: there are no zxids left after it", v->name);
+	return leave_ensemble(v, db, ret_err);
+}
+
+static void report(const struct restore *v, const struct run_conf *conf)
+{
+	struct rt_buf out;
+	rt_buf_init(&out, SIZE_MAX);
+	rt_buf_fmt(&out, "restored %llu nodes into %s from ", (unsigned long long)v->nodes,
+		conf->data_dir);
+	backup_origin_print(&v->origin, &out);
+	rt_buf_fmt(&out, "\nsessions ended: %llu; ephemeral nodes deleted: %llu\n",
+		(unsigned long long)v->before.sessions, (unsigned long long)v->before.ephemerals);
+	rt_buf_fmt(&out,
+		"zxids start above 0x%llx; versions and sequence numbers are those of the backup\n",
+		(unsigned long long)v->zxid);
+	if (v->wait_ms > 0)
+		rt_buf_fmt(&out,
+			"once started, it waits %lld s before it serves, so that the old sessions' "
+			"locks lapse\n",
+			((long long)v->wait_ms + 999) / 1000);
+	if (conf->member_count > 1)
+		rt_buf_str(&out,
+			"start this server first, then the others with empty data directories\n");
+	(void)fwrite(out.p, 1, out.len, stdout);
+	rt_buf_done(&out);
+}
+
+int restore_backup(const struct run_conf *conf)
+{
+	struct restore v = { .options = &conf->restore, .name = conf->restore.file };
+	struct rt_err err;
+	if (strcmp(v.name, "-") == 0)
+		v.name = "standard input";
+	int rc = founding_open(conf, FOUNDING_EMPTY, &v.founding, &err);
+	if (rc == 0)
+		rc = read_backup(&v, &err);
+	if (rc == 0)
+		rc = rewrite_state(&v, &err);
+	if (rc == 0) /* the operator may have restored on other members too */
+		rc = folder_mark(&store_fs_posix, conf->data_dir, FOLDER_UNCONFIRMED_NAME, 0, &err);
+	if (rc == 0)
+		rc = founding_commit(v.founding, &err);
+	if (rc == 0)
+		report(&v, conf);
+	else
+		fprintf(stderr, "pandod: %s\n", err.text);
+	founding_close(v.founding);
+	return rc == 0 ? 0 : 1;
+}
