@@ -486,8 +486,9 @@ static bool serve(struct cl *cl)
 		if (have - 4 >= len) {
 			uint8_t *frame = in->p + in->at + 4;
 			in->at += 4 + (size_t)len;
-			if (!(cl->phase == CL_SHAKING ? session_shaken(cl, frame, len)
-						      : reply_take(cl, frame, len)))
+			if (!(cl->phase == CL_SHAKING       ? session_shaken(cl, frame, len)
+				    : cl->phase == CL_LOGIN ? login_take(cl, frame, len)
+							    : reply_take(cl, frame, len)))
 				return false;
 			continue;
 		}
@@ -551,6 +552,7 @@ int64_t cl_due_ms(const struct cl *cl)
 		return sooner(due, cl->pause_until_ms);
 	case CL_OPENING:
 	case CL_SHAKING:
+	case CL_LOGIN:
 		return sooner(due, cl->phase_until_ms);
 	case CL_LIVE:
 		break;
@@ -623,6 +625,8 @@ void cl_tick(struct cl *cl, int64_t now_ms)
 		session_lost(cl, "connection timed out");
 	else if (cl->phase == CL_SHAKING && now_ms >= cl->phase_until_ms)
 		session_lost(cl, "handshake timed out");
+	else if (cl->phase == CL_LOGIN && now_ms >= cl->phase_until_ms)
+		login_lost(cl, "the SASL login timed out");
 	else if (cl->phase == CL_LIVE)
 		keep_alive(cl);
 	if (cl->phase == CL_LIVE && !cl->over)
@@ -659,7 +663,7 @@ void cl_close(struct cl *cl, bool end_session)
 		close_list(cl, lists[i]);
 	complete_run(cl);
 	watch_end_all(cl);
-	if (cl->stopped != PANDO_CLOSED)
+	if (cl->stopped != PANDO_CLOSED && cl->state != PANDO_STATE_CLOSED)
 		session_tell(cl, PANDO_STATE_CLOSED);
 	cl->farewell_due = end_session && cl->phase == CL_LIVE;
 }

@@ -59,6 +59,11 @@ struct cl_config {
 	uint32_t chroot_len;
 	pando_state_fn *state_fn;
 	void *state_arg;
+	/* With it, every connection begins with a SASL login. It is called with PANDO_OK and no challenge
+	 * to begin one, and then with each of the server's challenges; the driver answers each such call
+	 * later with cl_login_step or cl_login_failed. Any other result is the server's refusal. */
+	void (*login_fn)(void *arg, int result, const struct rt_slice *challenge);
+	void *login_arg;
 	/* Asked before the callback of a watch or a timer runs, with its post: false forbids it. leave is
 	 * told when it has returned. NULL where no other thread can cancel. */
 	bool (*enter)(void *gate, struct cl_post *post);
@@ -100,6 +105,11 @@ struct cl_link cl_link(const struct cl *cl);
 void cl_opened(struct cl *cl, int64_t now_ms);
 void cl_lost(struct cl *cl, int64_t now_ms);
 void cl_probed(struct cl *cl, bool can_write, int64_t now_ms);
+
+/* The next token of the login, which is copied; complete: the mechanism has no more after it. */
+void cl_login_step(struct cl *cl, struct rt_slice token, bool complete, int64_t now_ms);
+/* The mechanism cannot go on. */
+void cl_login_failed(struct cl *cl, int64_t now_ms);
 
 /* Where to put what is received: one byte at least. */
 uint8_t *cl_room(struct cl *cl, size_t *ret_room);

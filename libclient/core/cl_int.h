@@ -241,6 +241,7 @@ enum phase {
 	CL_PAUSE,   /* until pause_until_ms, then the next server */
 	CL_OPENING, /* the driver connects */
 	CL_SHAKING, /* connected, handshake sent */
+	CL_LOGIN,   /* there is a session, and SASL comes before all else */
 	CL_LIVE,
 };
 
@@ -265,6 +266,13 @@ struct cl_settle {
 	int64_t session_id;
 	uint8_t passwd[CL_PASSWD_BYTES];
 	int64_t from; /* the next result wanted */
+};
+
+struct cl_login {
+	bool awaits_reply;
+	bool sent_last; /* the reply only says whether the server agrees */
+	bool succeeded_once;
+	int64_t give_up_ms; /* the session, unless a login succeeds before; 0 while none has failed */
 };
 
 struct cl {
@@ -317,6 +325,7 @@ struct cl {
 	uint32_t ops_known, ops_unknown;
 	bool trying;    /* one that is neither is on its way */
 	bool sent_away; /* it closes the connection, because of one that it does not know */
+	struct cl_login login;
 	struct cl_in in;
 	struct cl_out out;
 
@@ -352,6 +361,13 @@ bool reply_lost(struct cl *cl, const struct wire_reply_header *h, int why);
 void reply_tell(struct cl *cl, struct cl_request *r, const struct wire_reply_header *h,
 	uint8_t *body, size_t len);
 
+/* cl_login.c: enters CL_LOGIN. */
+void login_begin(struct cl *cl);
+/* A frame in that phase. False as for reply_take. */
+bool login_take(struct cl *cl, uint8_t *frame, size_t len);
+/* session_lost, for a login that has failed or taken too long. */
+void login_lost(struct cl *cl, const char *why);
+
 /* cl_session.c: the driver's connection is to be dropped, for that reason, or is gone (NULL). Goes on with
  * the next server. */
 void session_lost(struct cl *cl, const char *why);
@@ -360,6 +376,8 @@ void session_connect(struct cl *cl);
 void session_sent_away(struct cl *cl, int32_t op);
 /* The answer to the handshake. False as for reply_take. */
 bool session_shaken(struct cl *cl, uint8_t *frame, size_t len);
+/* After the handshake and the login: the results of an earlier session, then session_begin. */
+void session_resume(struct cl *cl);
 /* What PANDO_RESULTS answered. */
 void session_results(struct cl *cl, const struct wire_reply_header *h, uint8_t *body, size_t len);
 /* Nothing numbered is on its way, and the server has applied the session's writes up to this one. Those behind it get
@@ -369,8 +387,8 @@ void session_renumber(struct cl *cl, int64_t applied);
 void session_begin(struct cl *cl);
 /* No more sessions: whatever is left fails with `why`. */
 void session_stop(struct cl *cl, int why);
-/* The same, for closeSession was answered. */
-void session_closed(struct cl *cl);
+/* The same, and watches and the state callback are told: closeSession was answered, or the login refused. */
+void session_closed(struct cl *cl, int why);
 void session_ended(struct cl *cl);
 void session_tell(struct cl *cl, enum pando_state state);
 /* A packet of watches is set again, or refused. */

@@ -403,7 +403,9 @@ static struct cl_request *answered(struct cl *cl, const struct wire_reply_header
 	}
 	if (r->number != 0 && h->err != ZK_LATER) {
 		cl->numbered--;
-		cl->answered_number = r->number;
+		/* this refusal comes before the log, so the number is not used up */
+		if (h->err != PANDO_SESSION_CLOSED_REQUIRE_SASL_AUTH)
+			cl->answered_number = r->number;
 	}
 	return r;
 }
@@ -451,7 +453,7 @@ bool reply_take(struct cl *cl, uint8_t *frame, size_t len)
 	} else {
 		reply_tell(cl, r, &h, body, body_len);
 		if (op == WIRE_OP_CLOSE_SESSION && !cl->over)
-			session_closed(cl);
+			session_closed(cl, PANDO_CLOSED);
 	}
 	if (away && !cl->over)
 		session_sent_away(cl, op);

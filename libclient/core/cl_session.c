@@ -183,7 +183,7 @@ static void settle_rest(struct cl *cl, int64_t last_number, bool known)
 	}
 	complete_run(cl);
 	if (!cl->over && cl->ending)
-		session_closed(cl);
+		session_closed(cl, PANDO_CLOSED);
 	else if (!cl->over && !cl->config.renew)
 		session_stop(cl, PANDO_SESSION_EXPIRED);
 }
@@ -202,9 +202,9 @@ void session_stop(struct cl *cl, int why)
 	complete_run(cl);
 }
 
-void session_closed(struct cl *cl)
+void session_closed(struct cl *cl, int why)
 {
-	session_stop(cl, PANDO_CLOSED);
+	session_stop(cl, why);
 	if (!cl->over)
 		watch_end_all(cl);
 	if (!cl->over)
@@ -398,15 +398,25 @@ bool session_shaken(struct cl *cl, uint8_t *frame, size_t len)
 		(a.read_only && !cl->config.read_only))
 		return false;
 	take_session(cl, &a, &e);
+	if (cl->config.login_fn != NULL)
+		login_begin(cl);
+	else
+		session_resume(cl);
+	return true;
+}
+
+void session_resume(struct cl *cl)
+{
 	if (!rt_list_empty(&cl->settle.requests)) {
 		if (cl->extended) {
+			/* a server that requires a login answers nothing before it */
+			rt_list_move(&cl->first, &cl->identities);
 			ask_results(cl);
-			return true;
+			return;
 		}
 		settle_rest(cl, 0, false);
 		if (cl->over || cl->phase != CL_LIVE)
-			return true;
+			return;
 	}
 	session_begin(cl);
-	return true;
 }

@@ -13,6 +13,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "libclient/loop/lp_sasl.h"
+
 enum {
 	TURN_RECEIVES = 16, /* so many buffers full, then whoever else uses the loop has a turn */
 	POLL_SOCKET = 1,    /* what an event is about */
@@ -90,6 +92,8 @@ void lp_done(struct lp *lp)
 	lp_close_fds(lp);
 	lp_job_free(lp->lookup);
 	lp_job_free(lp->probe);
+	lp_login_cancel(lp);
+	lp_credentials_free(lp->credentials);
 	tls_stream_free(lp->tls);
 	tls_config_unref(lp->tls_config);
 	cl_release(lp->names);
@@ -110,6 +114,7 @@ static void link_close(struct lp *lp)
 	close_fd(&lp->sock); /* which takes it out of poll_fd */
 	lp_job_free(lp->lookup);
 	lp->lookup = NULL;
+	lp_login_cancel(lp);
 	lp->connecting = lp->open = lp->readable = lp->blocked = lp->wants_room = false;
 }
 
@@ -317,6 +322,8 @@ void lp_turn(struct lp *lp, struct cl *cl)
 		lookup_follow(lp, cl);
 		connect_follow(lp, cl);
 		receive(lp, cl);
+		if (same_link(lp, cl))
+			lp_login_follow(lp, cl);
 		if (!cl_over(cl))
 			cl_tick(cl, lp_now_ms());
 		if (!cl_over(cl))

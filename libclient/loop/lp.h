@@ -48,6 +48,9 @@ struct lp {
 	bool blocked;    /* the socket takes no more: waiting for room */
 	uint32_t server; /* that it is about */
 	struct lp_job *lookup, *probe;
+	struct lp_credentials *credentials; /* owned; NULL without SASL */
+	struct lp_exchange *exchange;       /* of this connection's login */
+	bool login_starved;                 /* of memory or a thread */
 	struct lp_address address[LP_ADDRESSES_MAX];
 	uint32_t addresses, address_at;
 
@@ -84,7 +87,18 @@ void lp_say(struct lp *lp, char *text, ...) __attribute__((sentinel));
 /* The part of lp_init that reads the text (lp_servers.c); lp_done also frees what a failed one has left. */
 int lp_servers_parse(struct lp *lp, const char *text, const char **ret_chroot);
 
+/* --- SASL (lp_login.c) */
+
+/* A cl_config's login_fn; arg is the lp. */
+void lp_login_event(void *arg, int result, const struct rt_slice *challenge);
+/* Tells the machine of a step that is done. Only while it still wants this connection. */
+void lp_login_follow(struct lp *lp, struct cl *cl);
+void lp_login_cancel(struct lp *lp);
+
 /* --- what blocks, in a thread of its own (lp_job.c) */
+
+/* Starts a detached thread that takes no signals. */
+bool lp_thread_start(void *(*fn)(void *), void *arg);
 
 struct lp_job {
 	int refs; /* the client's and the thread's: whoever is last frees it */

@@ -87,6 +87,19 @@ static void *job_main(void *arg)
 	return NULL;
 }
 
+bool lp_thread_start(void *(*fn)(void *), void *arg)
+{
+	sigset_t all, before;
+	sigfillset(&all);
+	pthread_sigmask(SIG_SETMASK, &all, &before);
+	pthread_t thread;
+	int err = pthread_create(&thread, NULL, fn, arg);
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	if (err == 0)
+		pthread_detach(thread);
+	return err == 0;
+}
+
 struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server, bool probe)
 {
 	size_t host = strlen(server->host) + 1;
@@ -101,18 +114,11 @@ struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server, b
 	job->probe = probe;
 	job->tls_config = probe ? tls_config_ref(lp->tls_config) : NULL;
 	job->wake_fd = dup(lp->wake_fd);
-	sigset_t all, before;
-	sigfillset(&all);
-	pthread_sigmask(SIG_SETMASK, &all, &before);
-	pthread_t thread;
-	int err = job->wake_fd < 0 ? -1 : pthread_create(&thread, NULL, job_main, job);
-	pthread_sigmask(SIG_SETMASK, &before, NULL);
-	if (err != 0) {
+	if (job->wake_fd < 0 || !lp_thread_start(job_main, job)) {
 		job->refs = 1;
 		lp_job_free(job);
 		return NULL;
 	}
-	pthread_detach(thread);
 	return job;
 }
 

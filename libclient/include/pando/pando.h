@@ -282,6 +282,13 @@ int pando_set_tls(struct pando *c, const struct pando_tls *tls);
  * protocol. The client keeps trying all the same. Any thread, at any time. */
 bool pando_tls_rejected(struct pando *c);
 
+/* Logs in with SASL on every connection, before any request or watch: with DIGEST-MD5, or with the
+ * process's Kerberos credentials to the principal SERVICE/HOST (NULL: "zookeeper", and each server's own
+ * host). The strings are copied, and the last call counts. If the first login fails, the client stops
+ * with PANDO_AUTH_FAILED, and pando_trouble says why. PANDO_UNIMPLEMENTED: built without SASL. */
+int pando_set_sasl_password(struct pando *c, const char *user, const char *password);
+int pando_set_sasl_kerberos(struct pando *c, const char *service, const char *host);
+
 enum pando_state {
 	PANDO_STATE_CONNECTING = 1,  /* no session yet; never told to a callback */
 	PANDO_STATE_CONNECTED = 2,   /* a new session, the first or after an expiry */

@@ -1,0 +1,55 @@
+/* Connects the machine's SASL login (core/cl_login.c) with an exchange (lp_sasl.h). */
+#include "libclient/loop/lp.h"
+#include "libclient/loop/lp_sasl.h"
+
+static void say_login_failed(struct lp *lp, const char *why)
+{
+	const struct lp_server *s = &lp->servers[lp->server];
+	lp_say(lp, lp->trouble, s->host, ":", s->port, ": SASL login failed: ", why, NULL);
+}
+
+void lp_login_cancel(struct lp *lp)
+{
+	lp_exchange_free(lp->exchange);
+	lp->exchange = NULL;
+	lp->login_starved = false;
+}
+
+void lp_login_event(void *arg, int result, const struct rt_slice *challenge)
+{
+	struct lp *lp = arg;
+	if (result == PANDO_UNIMPLEMENTED) {
+		say_login_failed(lp, "the server is not set up for SASL");
+	} else if (result != PANDO_OK) {
+		say_login_failed(
+			lp, lp->credentials->password != NULL
+				    ? "the server refused the user name or password"
+				    : "the server refused the Kerberos ticket; its log says why");
+	} else if (challenge != NULL) {
+		lp->login_starved = !lp_exchange_continue(lp->exchange, *challenge);
+	} else {
+		lp_login_cancel(lp);
+		lp->exchange =
+			lp_exchange_new(lp->credentials, lp->servers[lp->server].host, lp->wake_fd);
+		lp->login_starved = lp->exchange == NULL;
+	}
+}
+
+void lp_login_follow(struct lp *lp, struct cl *cl)
+{
+	struct lp_outcome step;
+	if (lp->login_starved) {
+		say_login_failed(lp, "out of memory or threads");
+		lp_login_cancel(lp);
+		cl_lost(cl, lp_now_ms());
+	} else if (lp->exchange == NULL || !lp_exchange_take(lp->exchange, &step)) {
+		return;
+	} else if (step.error != NULL) {
+		say_login_failed(lp, step.error);
+		cl_login_failed(cl, lp_now_ms());
+	} else {
+		cl_login_step(cl, step.token, step.complete, lp_now_ms());
+		if (step.complete)
+			lp_login_cancel(lp);
+	}
+}
