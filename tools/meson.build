@@ -9,6 +9,7 @@ pando_sources = files(
   'pando/bench_report.c', 'pando/cmd_acl.c', 'pando/cmd_dump.c', 'pando/cmd_grant.c', 'pando/cmd_import.c',
   'pando/cmd_multi.c', 'pando/cmd_node.c', 'pando/cmd_quota.c', 'pando/cmd_server.c', 'pando/cmd_settings.c',
   'pando/cmd_sim.c', 'pando/cmd_together.c', 'pando/cmd_watch.c', 'pando/complete.c', 'pando/four.c', 'pando/health.c',
+  'pando/cmd_access.c', 'pando/cmd_access_test.c', 'pando/roles.c',
   'pando/mismatch.c',
   'pando/follow.c', 'pando/losses.c', 'pando/mirror.c', 'pando/path_set.c',
   'pando/job_signals.c',
@@ -17,7 +18,7 @@ pando_sources = files(
   'pando/walk.c', 'pando/watching.c', 'pando/builtin.c', 'pando/dump_check.c', 'pando/zkcli.c')
 pando_exe = executable('pando', pando_sources,
   include_directories: root_inc,
-  dependencies: [rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep],
+  dependencies: [rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, state_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
   install: true, install_rpath: bin_rpath)
 install_data('pando/pando.bash', rename: 'pando',

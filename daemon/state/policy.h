@@ -95,6 +95,8 @@ bool policy_covers(struct rt_slice prefix, struct rt_slice path);
 
 /* All grants by prefix, then all bindings by identity. */
 const struct policy_rule *policy_rules(const struct policy *p, uint32_t *ret_count);
+/* As memcmp, with a text before those that begin with it. */
+int policy_order(struct rt_slice a, struct rt_slice b);
 
 /* Whether one of the identities is meant by the scheme and id of a binding, or of an ACL entry. */
 bool policy_id_matches(struct rt_slice scheme, struct rt_slice id, struct rt_vec identities);

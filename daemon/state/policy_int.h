@@ -20,7 +20,4 @@ struct policy {
 	uint32_t address_count;
 };
 
-/* As memcmp, with a text before those that begin with it. */
-int policy_order(struct rt_slice a, struct rt_slice b);
-
 #endif

@@ -80,7 +80,8 @@ def as_pattern(output):
 
 
 def run_examples(t, name):
-    with t.server() as server, tempfile.TemporaryDirectory(prefix="pando-manual-") as folder:
+    settings = dict(re.findall(r"^\.Ql (DigestAuthenticationProvider\.superDigest)=(\S+)$", read_page(name), re.M))
+    with t.server(settings) as server, tempfile.TemporaryDirectory(prefix="pando-manual-") as folder:
         env = dict(os.environ, PANDO_SERVERS=server.hosts, TZ="UTC", TERM="dumb",
                    PATH=os.path.dirname(TOOL) + ":" + os.environ["PATH"])
         count = 0

@@ -214,8 +214,8 @@ void text_of_result(const struct app *a, int result, const char *path, char *ret
 	const char *text = m->text != NULL ? m->text : pando_text(result);
 	if (result == PANDO_NO_AUTH)
 		text = a->shell != NULL
-			       ? "permission denied by its ACL; authenticate with `addauth digest USER:PASSWORD`"
-			       : "permission denied by its ACL; authenticate with --auth digest:USER:PASSWORD";
+			       ? "permission denied by its ACL or by roles; authenticate with `addauth digest USER:PASSWORD`"
+			       : "permission denied by its ACL or by roles; authenticate with --auth digest:USER:PASSWORD";
 	if (result == PANDO_NO_NODE && path != NULL && strcmp(path, "/") == 0)
 		text = "the chroot does not exist; create it first, using -s without the chroot";
 	snprintf(ret, size, "%s%s%s", path != NULL ? path : "", path != NULL ? ": " : "", text);

@@ -87,6 +87,8 @@ static void go_on(struct four *f, const char *word, bool *sent)
 	f->answer.p[f->answer.len] = 0;
 	if (f->answer.len == 0)
 		fail(f, n < 0 ? strerror(errno) : "connection closed without a reply");
+	else if (strstr((char *)f->answer.p, "is not executed because no role") != NULL)
+		fail(f, "no role of this address or certificate has the right m; see pando-access(1)");
 	else if (strstr((char *)f->answer.p, "not in the whitelist") != NULL ||
 		 strstr((char *)f->answer.p, "is not executed because") != NULL)
 		fail(f, "four-letter command not allowed; add it to the server's 4lw.commands.whitelist");

@@ -5,6 +5,7 @@
 #include "tools/pando/cmd.h"
 
 extern const struct group group_about;
+extern const struct group group_access;
 extern const struct group group_acl;
 extern const struct group group_bench;
 extern const struct group group_dump;

@@ -16,6 +16,7 @@ const struct group *const cmd_groups[] = {
 	&group_multi,
 	&group_watch,
 	&group_acl,
+	&group_access,
 	&group_quota,
 	&group_grant,
 	&group_together,

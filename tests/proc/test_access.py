@@ -1,0 +1,204 @@
+#!/usr/bin/env python3
+"""Access by prefix with real processes: the pando command, four-letter commands, kazoo, and an ensemble."""
+
+import importlib.util
+import json
+import os
+import subprocess
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
+
+import pandotest  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+from pandotest import wait_until  # noqa: E402
+from zkwire import NOAUTH  # noqa: E402
+
+TOOL = os.environ.get("PANDO_TOOL") or os.path.join(HERE, "..", "..", "build", "tools", "pando")
+ROOT, ANN = "digest:root:secret", "digest:ann:secret"
+ANN_HASH = "7RJfAeIvrl4zdj6sS2fXrQHDvHM="
+SETTINGS = {"DigestAuthenticationProvider.superDigest": "root:J1scEM42CKaLPP5+ElgpgGsuONg=",
+            "4lw.commands.whitelist": "*", "reconfigEnabled": "true"}
+
+
+def environment(hosts, auth):
+    env = dict(os.environ, PANDO_SERVERS=hosts, PANDO_AUTH=auth or "")
+    if not auth:
+        del env["PANDO_AUTH"]
+    return env
+
+
+def pando(t, hosts, line, status=0, auth=ROOT):
+    """What the command prints on both streams."""
+    done = subprocess.run([TOOL, "--timeout", "120s"] + line.split(), env=environment(hosts, auth), text=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    t.eq(done.returncode, status, "the status of pando %s, which said %r" % (line, done.stdout))
+    return done.stdout
+
+
+def confine_ann(t, hosts):
+    for line in ("create /t", "create /other", "access grant app all /t/app", "access bind app digest:ann:" + ANN_HASH,
+                 "access mode enforce"):
+        pando(t, hosts, line)
+
+
+def commands(t, server):
+    hosts = server.hosts
+    t.eq(pando(t, hosts, "access list"), "mode off\n", "off by default")
+    t.ok("only the super user" in pando(t, hosts, "access mode enforce", 7, ANN), "switching on needs the super user")
+    confine_ann(t, hosts)
+    pando(t, hosts, "access list", 7, ANN)
+    t.ok("hunter2" not in pando(t, hosts, "access bind app digest:ann:hunter2", 2), "a password is not taken or shown")
+    for line in ("grant app x /a", "grant app m /a", "grant a/b r /a", "grant app r /zookeeper/access", "mode on",
+                 "bind app nobody", "test sasl:a /t --from host", "test ip:10.0.0.0/8 /t"):
+        pando(t, hosts, "access " + line, 2)
+    pando(t, hosts + "/t", "access grant app r /", 2)
+    for line in ("revoke app r /t", "unbind app digest:an", "delete nobody", "list nobody"):
+        pando(t, hosts, "access " + line, 1)
+    t.ok("/no does not exist" in pando(t, hosts, "access grant gone c /no/app"), "a missing parent is pointed out")
+    pando(t, hosts, "access delete gone")
+    pando(t, hosts, "access grant app r /t/app/sub")
+    t.ok("still has rwcda on /t/app" in pando(t, hosts, "access revoke app all /t/app/sub"), "and so is a wider grant")
+    t.eq(json.loads(pando(t, hosts, "access list -o json")),
+         {"mode": "enforce", "roles": [{"name": "app", "grants": [{"rights": "rwcda", "prefix": "/t/app"}],
+                                        "identities": ["digest:ann:x"]}]}, "the list")
+    t.ok(ANN_HASH not in pando(t, hosts, "dump /"), "a dump leaves the policy out")
+
+
+def explanations(t, server):
+    hosts = server.hosts
+    pando(t, hosts, "create -p /t/app/locked x world:anyone:r", auth=ANN)
+    said = json.loads(pando(t, hosts, "access test digest:ann /t/app/locked -o json"))
+    t.eq((said["roles"], said["read"], said["write"]),
+         (["app"], {"allowed": True, "role": "app", "prefix": "/t/app"},
+          {"allowed": False, "role": "app", "prefix": "/t/app", "refusedByAclOf": "/t/app/locked"}), "both causes")
+    for right, line, status in (("r", "get %s", 0), ("w", "set %s y", 7), ("d", "delete %s", 0)):
+        for path, due in (("/other", 7), ("/t/app/locked", status)):
+            pando(t, hosts, "access test digest:ann %s -r %s" % (path, right), due)
+            pando(t, hosts, line % path, due, ANN)
+    pando(t, hosts, "--linearizable get /t/app", 0, ANN)
+    pando(t, hosts, "--linearizable get /t/app", 7, None)
+    pando(t, hosts + "/t/app", "lock /locks/a -- true", 0, ANN)
+    wait_until(lambda: '"digest:ann:x": access refused: no role grants write on "/other"' in server.stderr()
+               or pando(t, hosts, "set /other y", 7, ANN) is None, "the refusal to be logged")
+    t.ok(ANN_HASH not in server.stderr(), "no hash in the log")
+
+
+def concurrent_changes(t, server):
+    writers = [subprocess.Popen([TOOL, "access", "bind", "many", "sasl:u%d" % i], env=environment(server.hosts, ROOT))
+               for i in range(8)]
+    t.eq([writer.wait() for writer in writers], [0] * 8, "all succeed")
+    t.eq(pando(t, server.hosts, "access list many").count("bound to"), 8, "none is lost")
+
+
+def four_letters(t, server):
+    with server.client() as c:
+        c.must("auth", "digest", b"ann:secret")
+        c.must("create", "/t/app/mine", flags=1)
+        c.must("get", "/t/app/mine", True)
+        shown = {"cons": "sid=0x", "dump": "/t/app/mine", "wchc": "/t/app/mine", "wchp": "/t/app/mine",
+                 "stat": "queued="}
+
+        def revealing():
+            return [word for word, text in shown.items() if text in server.word(word)]
+
+        t.eq(revealing(), [], "nothing without the right")
+        t.ok("Mode: standalone" in server.word("stat"), "stat still serves health checks")
+        t.ok("zk_pando_access_mode\t2" in server.word("mntr"), "and so does mntr")
+        t.ok("right m" in pando(t, server.hosts, "sessions", 8), "the command says why")
+        pando(t, server.hosts, "access grant mon m /")
+        pando(t, server.hosts, "access bind mon ip:10.0.0.0/8")
+        t.eq(revealing(), [], "nor from another address")
+        pando(t, server.hosts, "access mode dry-run")
+        t.eq(revealing(), list(shown), "all in a dry run")
+        t.ok("zk_pando_access_would_refuse\t5\n" in server.word("mntr"), "which counts them")
+        pando(t, server.hosts, "access mode enforce")
+        pando(t, server.hosts, "access bind mon ip:127.0.0.0/8")
+        t.eq(revealing(), list(shown), "all with the right")
+
+
+def kazoo_in_a_chroot(t, server):
+    from kazoo.client import KazooClient  # pylint: disable=import-outside-toplevel
+    pando(t, server.hosts, "access grant app all /t/fresh")
+    client = KazooClient(server.hosts + "/t/fresh", timeout=40, auth_data=[("digest", "ann:secret")])
+    client.start(timeout=120)
+    try:
+        client.create("/a/b", b"data", makepath=True)
+        with client.Lock("/locks/x"):
+            t.eq(client.get("/a/b")[0], b"data", "it creates its chroot and parents, and takes a lock")
+    finally:
+        client.stop()
+        client.close()
+
+
+def is_confined(t, server, what):
+    with server.client() as c:
+        c.must("auth", "digest", b"ann:secret")
+        t.eq([c.err("add_watch", "/other", 1), c.err("get", "/other"), c.err("set", "/other"), c.err("set", "/t/app"),
+              c.err("reconfig", None, "nonsense")], [NOAUTH, NOAUTH, NOAUTH, 0, NOAUTH],
+             "server %d %s" % (server.number, what))
+
+
+def ensemble(t):
+    small_log = {"stateIntervalMs": 20, "logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "logRetainBytes": 0}
+    with Ensemble(t.server_class, settings={**SETTINGS, **small_log}, start=False) as e:
+        e[3].own = {"entryLevel": 3}
+        for server in e:
+            server.start()
+        e.wait_whole()
+        t.ok("feature version 4" in pando(t, e.hosts, "access mode enforce", 1), "not with a member at level 3")
+        e[3].terminate()
+        e[3].own = {}
+        e[3].start()
+        wait_until(lambda: e.wait_whole().metric("zk_pando_entry_level") >= 4, "the new level")
+        late = e.others(e.wait_whole())[0]
+        late.terminate()
+        leader = e.wait_whole()
+        confine_ann(t, leader.hosts)
+        with leader.client() as c:
+            c.must("auth", "digest", b"ann:secret")
+            c.must("create", "/t/app")
+            recycled = leader.metric("zk_pando_log_recycled")
+            wait_until(lambda: c.must("set", "/t/app", b"x" * 90000)
+                       and leader.metric("zk_pando_log_recycled") >= recycled + 2, "the policy to leave the log")
+        for server in e.running():
+            server.terminate()
+        # The follower's log may reach back farther, so only the old leader may have what the late member lacks.
+        leader.start()
+        late.start()
+        e.wait_whole()
+        wait_until(lambda: "installed a snapshot" in late.stderr(), "a snapshot")
+        is_confined(t, late, "after a snapshot")
+        is_confined(t, leader, "after a restart")
+        t.eq(late.metric("zk_pando_access_refused"), 4, "refusals are counted where the client is")
+        late.terminate()
+        for option, text in (("--check-data", ""), ("--dump-data", "grant app rwcda /t/app")):
+            done = subprocess.run([late.path, option, late.data], stdout=subprocess.PIPE, text=True, check=False)
+            t.ok(done.returncode == 0 and text in done.stdout, option)
+        t.eq(e.ended, [], "no member exited by itself")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    if server_class.real:
+        pandotest.skip("roles are pando's own")
+    runner = pandotest.Runner(options, server_class)
+
+    def standalone(t):
+        with t.server(SETTINGS) as server:
+            for part in (commands, explanations, concurrent_changes, four_letters):
+                part(t, server)
+            if importlib.util.find_spec("kazoo"):
+                kazoo_in_a_chroot(t, server)
+            else:
+                print("# kazoo is not installed")
+
+    runner.run("the pando command, four-letter commands and kazoo", standalone)
+    runner.run("roles need all members, and survive restarts and snapshots", ensemble)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
