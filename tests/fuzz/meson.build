@@ -7,6 +7,7 @@ fuzz_targets = {
   'records': [[], [schema_random_dep]],
   'connection': [[], [node_dep, server_dep]],
   'text': [fuzz_tree, [conf_dep, state_dep]],
+  'policy': [[], [state_dep]],
   'client': [[], [client_core_dep]],
   'log': [[], [store_dep]],
   'raft': [[], [raft_dep]],

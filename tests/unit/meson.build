@@ -97,6 +97,7 @@ foreach name, deps : {
   'test_server_bounds': [node_dep, server_dep],
   'test_server_ensemble': [node_dep, server_dep],
   'test_server_random': [node_dep, server_dep],
+  'test_access': [node_dep, server_dep],
   'test_watch': [node_dep, server_dep],
   'test_watch_random': [node_dep, server_dep],
 }

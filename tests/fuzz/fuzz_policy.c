@@ -1,0 +1,61 @@
+/* The text of an access policy. What parses is also judged: each binding's identity must have its role, and
+ * the lookups in the sorted rules must find what a walk over all of them finds. */
+#include "tests/fuzz/fuzz.h"
+
+#include "daemon/state/policy.h"
+#include "tests/lib/make.h"
+
+#define RULES_TRIED 16u
+
+static void compare_lookups(
+	const struct policy *p, const struct policy_subject *who, struct rt_slice path)
+{
+	uint32_t count;
+	const struct policy_rule *rules = policy_rules(p, &count);
+	bool writes = false, looks = false;
+	for (const struct policy_rule *r = rules; r < rules + count; r++) {
+		if ((r->rights & POLICY_NODE_RIGHTS) == 0 || !policy_has_role(who, r))
+			continue;
+		writes |= (r->rights & WIRE_PERM_WRITE) != 0 && policy_covers(r->target, path);
+		looks |= policy_covers(r->target, path) || policy_covers(path, r->target) ||
+			 rt_slice_is(path, "/zookeeper/config");
+	}
+	ASSERT(writes == (policy_find_grant(p, who, WIRE_PERM_WRITE, path) != NULL));
+	ASSERT(looks == (policy_find_grant(p, who, POLICY_LOOKUP, path) != NULL));
+}
+
+static void try_binding(const struct policy *p, const struct policy_rule *binding)
+{
+	struct rt_slice scheme, id;
+	struct make_list identities;
+	struct policy_subject who;
+	uint32_t count;
+	const struct policy_rule *rules = policy_rules(p, &count);
+	bool split = policy_split_identity(binding->target, &scheme, &id);
+	ASSERT(split);
+	make_list_init(&identities);
+	make_identity(&identities, scheme, id);
+	policy_subject_of(p, make_vec(&identities), &who);
+	ASSERT(!who.super);
+	ASSERT(policy_has_role(&who, binding) ==
+			policy_id_matches(scheme, id, make_vec(&identities)) ||
+		rt_slice_is(scheme, "ip"));
+	for (uint32_t i = 0; i < count && i < RULES_TRIED && rules[i].rights != 0; i++)
+		compare_lookups(p, &who, rules[i].target);
+	rt_buf_done(&identities.bytes);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
+{
+	struct policy_error error = { 0 };
+	struct policy *p = policy_parse(rt_slice_of(data, len), &error);
+	ASSERT((p == NULL) == (error.what != NULL));
+	if (p == NULL)
+		return 0;
+	uint32_t count;
+	const struct policy_rule *rules = policy_rules(p, &count);
+	for (uint32_t i = count; i > 0 && count - i < RULES_TRIED && rules[i - 1].rights == 0; i--)
+		try_binding(p, &rules[i - 1]);
+	policy_free(p);
+	return 0;
+}
