@@ -211,6 +211,8 @@ SERVER_DEFECTS = [
      "	if (rc != 0 || log->closed)\n		return rc;\n", "	return rc;\n"),
     ("the last mark shares its sector with what it confirms", "daemon/store/log/store_log.c",
      "rc = mark_apart(log);", "rc = store_log_mark(log);"),
+    ("a restart or snapshot forgets the roles", "daemon/state/state_access.c",
+     "	s->policy = policy_parse(znode_data(n), NULL);\n	return s->policy != NULL;", "	return true;"),
 ]
 # Each shows that one part of the simulator works: the real data directory, the model, and the operator's checks.
 QUICK_SERVER_DEFECTS = {

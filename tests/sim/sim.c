@@ -325,6 +325,7 @@ struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts;
 	uint64_t nodes_expired;
 	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
+	uint64_t policies, forbidden;
 	uint64_t runs, steps, terms, entries, reads, writes, syncs, events, expired, faults;
 	int64_t us;
 	uint64_t hash;
@@ -359,6 +360,8 @@ static void add(struct totals *t, const struct sim *sim)
 	t->strays += sim->check.strays;
 	t->fenced_off += sim->check.fenced_off;
 	t->refused += sim->check.refused;
+	t->policies += sim->check.policies;
+	t->forbidden += sim->check.forbidden;
 	t->modelled += sim->check.modelled;
 	t->masks |= sim->check.masks;
 }
@@ -428,6 +431,8 @@ static void tell(const struct totals *t)
 		{ t->entries, "entries" },
 		{ t->writes, "writes" },
 		{ t->refused, "refused for disk space or memory" },
+		{ t->policies, "changes of roles" },
+		{ t->forbidden, "refused by roles" },
 		{ t->stalls, "write stalls" },
 		{ t->rollouts, "rollouts of edited server lines" },
 		{ t->nodes_expired, "nodes expired" },

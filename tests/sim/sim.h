@@ -389,6 +389,7 @@ struct sim_check {
 	int64_t fence;               /* of the lock's newest holder */
 	int64_t healed_us;           /* since when all is well; 0 in a bad time */
 	uint64_t locks, fenced_off, refused;
+	uint64_t policies, forbidden; /* changes of roles, and writes that they refused */
 	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;
 	uint64_t unharmed, broken; /* disks */
 	uint64_t nodes_expired;

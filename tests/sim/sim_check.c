@@ -6,6 +6,7 @@
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/sim/sim_roles.h"
 
 /* Clocks differ by 2 in 1000 at most (server_init), several of them are involved, and milliseconds are cut. */
 int64_t check_clocks_ms(int32_t timeout_ms) { return timeout_ms * 4 / 1000 + 3; }
@@ -98,6 +99,7 @@ void check_applies(struct sim_server *s, const struct raft_entry *e)
 		return;
 	note_request(entry_at(k, e->index), e->payload);
 	model_apply(&k->model, (int64_t)e->index, e->payload);
+	k->forbidden += model_entry(&k->model, (int64_t)e->index)->result == ZK_NO_AUTH;
 	if (e->payload.p[0] == DISK_ENTRY_KIND_MEMBERS)
 		edits_check(s->sim, rt_slice_of(e->payload.p + DISK_ENTRY_HEADER_BYTES,
 					    e->payload.len - DISK_ENTRY_HEADER_BYTES));
@@ -302,7 +304,10 @@ static void node_change(struct sim *sim, const struct change *ch)
 		time_check_expiry(sim, ch);
 	if (ch->kind == CHANGE_DATA && rt_slice_is(n->path, SIM_FENCED))
 		fence_written(sim, ch);
-	event_add(k, ch);
+	if (rt_slice_is(n->path, ROLES_PATH))
+		k->policies++; /* no watcher may see it */
+	else
+		event_add(k, ch);
 }
 
 /* A session's writes come in its order, none left out. */

@@ -10,6 +10,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
 #include "tests/sim/sim_load.h"
+#include "tests/sim/sim_roles.h"
 
 static struct rt_slice path_of(char *buf, size_t room, uint32_t path)
 {
@@ -71,10 +72,31 @@ static void encode_op(struct rt_buf *b, const struct load_op *o, bool watch)
 		MAKE(b, wire_path_watch_request, { path, watch });
 }
 
+static void send_policy(struct sim_client *c)
+{
+	struct rt_buf b;
+	rt_buf_init(&b, 1 << 20);
+	request(c, (struct client_op){ .op = roles_draw_write(c, &b) }, &b);
+	rt_buf_done(&b);
+}
+
+static void log_in_as_super(struct sim_client *c)
+{
+	struct rt_buf b;
+	rt_buf_init(&b, 4096);
+	MAKE(&b, wire_auth_packet, { 0, rt_slice_str("digest"), rt_slice_str("super:x") });
+	send_frame(c, WIRE_XID_AUTH, WIRE_OP_AUTH, make_slice(&b));
+	rt_buf_done(&b);
+}
+
 static void send_some_request(struct sim_client *c)
 {
 	struct load_request q;
 	struct rt_buf b;
+	if (roles_is_admin(c) && sim_draw(&c->sim->load, 4) == 0) {
+		send_policy(c);
+		return;
+	}
 	load_draw(c, &q);
 	rt_buf_init(&b, 1 << 20);
 	struct client_op o = { .path = q.key, .number = q.number, .is_read = q.is_read };
@@ -183,6 +205,8 @@ static void opened(struct sim_client *c, struct rt_slice frame)
 	c->session_id = a.session_id;
 	memcpy(c->passwd, a.passwd.p, 16);
 	c->phase = CLIENT_OPEN;
+	if (roles_is_admin(c))
+		log_in_as_super(c);
 	sim_say(sim, "client %u has session %llx at server %u", c->id,
 		(unsigned long long)c->session_id, c->conn->server->id);
 }
@@ -257,6 +281,8 @@ static void reply(struct sim_client *c, const struct wire_reply_header *h, struc
 		event(c, r);
 		return;
 	}
+	if (h->xid == WIRE_XID_AUTH)
+		return;
 	if (h->zxid < c->zxid)
 		sim_fail(sim, "client %u is told of %lld after %lld", c->id, (long long)h->zxid,
 			(long long)c->zxid);
@@ -384,7 +410,7 @@ void client_init(struct sim *sim, uint32_t id)
 	struct sim_client *c = &sim->clients[id];
 	struct rt_rand *r = &sim->load;
 	*c = (struct sim_client){ .sim = sim, .id = id, .phase = CLIENT_AWAY, .act.run = run_act };
-	c->kind = (enum client_kind)sim_draw(r, 3);
+	c->kind = roles_is_admin(c) ? CLIENT_STOCK : (enum client_kind)sim_draw(r, 3);
 	c->only = sim_draw(r, 4) == 0 ? 1 + (uint32_t)sim_draw(r, sim->plan.founders) : 0;
 	c->clock_ms = 1 + sim_draw(r, 1000000);
 	c->ppm = sim_draw(r, 2001) - 1000;

@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
+#include "tests/sim/sim_roles.h"
 
 #define REPLY_BYTES (1u << 20)
 
@@ -163,6 +164,7 @@ struct write {
 	uint8_t level;
 	struct rt_reader request;
 	struct rt_buf *reply;
+	struct rt_vec identities;
 };
 
 static void reply_with_stat(struct write *w, struct rt_slice path)
@@ -177,6 +179,8 @@ static int32_t run_create(struct write *w, int32_t op)
 	struct rt_slice path;
 	if (q.flags >= WIRE_CREATE_MODE_CONTAINER && w->level < 2)
 		return ZK_BAD_ARGUMENTS; /* some member does not know containers and TTLs yet */
+	if (rt_slice_is(q.path, ROLES_PATH) && w->level < 4)
+		return ZK_INVALID_ACL; /* nor roles */
 	int32_t err = mtree_create(w->tree, w->txn, &q, ttl_ms, &path);
 	if (err != ZK_OK)
 		return err;
@@ -203,6 +207,8 @@ static int32_t run_operation(struct write *w, int32_t op)
 	if (op != WIRE_OP_SET_DATA)
 		UNREACHABLE("the model does not cover this write");
 	DECODE(&w->request, wire_set_data_request, q);
+	if (roles_refuse_set(w->tree, w->identities, q.path))
+		return ZK_NO_AUTH;
 	int32_t err = mtree_set(w->tree, w->txn, &q);
 	if (err == ZK_OK)
 		reply_with_stat(w, q.path);
@@ -243,10 +249,10 @@ static int32_t run_multi(struct write *w)
 }
 
 static void run_write(struct model *m, const struct mtree_txn *txn, uint8_t level,
-	struct model_session *s, struct model_entry *e)
+	struct rt_vec identities, struct model_session *s, struct model_entry *e)
 {
 	struct write w = { &m->tree, txn, level, rt_reader_of(e->request.p, e->request.len),
-		&e->reply };
+		&e->reply, identities };
 	if (e->op == WIRE_OP_CLOSE_SESSION) {
 		end_session(m, txn, s);
 	} else if (e->op == WIRE_OP_MULTI) {
@@ -299,7 +305,7 @@ static void apply_request(struct model *m, const struct disk_entry_header *h, st
 	e->request = rt_slice_of(r->p, rt_left(r));
 	struct mtree_txn txn = { m->zxid, h->time_ms, q.session_id };
 	if (admit(m, &q, e))
-		run_write(m, &txn, h->level, model_session(m, q.session_id), e);
+		run_write(m, &txn, h->level, q.identities, model_session(m, q.session_id), e);
 }
 
 void model_apply(struct model *m, int64_t zxid, struct rt_slice payload)

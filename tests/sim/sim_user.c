@@ -162,7 +162,7 @@ static bool was_judged(int result)
 {
 	return result == PANDO_OK || result == PANDO_NO_NODE || result == PANDO_NODE_EXISTS ||
 	       result == PANDO_BAD_VERSION || result == PANDO_NOT_EMPTY ||
-	       result == PANDO_NO_CHILDREN_FOR_EPHEMERALS;
+	       result == PANDO_NO_CHILDREN_FOR_EPHEMERALS || result == PANDO_NO_AUTH;
 }
 
 static void check_write(const struct user_op *o, const struct pando_reply *reply)
