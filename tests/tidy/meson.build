@@ -17,3 +17,7 @@ test('tidy', python, args: [files('tidy.py')] + tidy_args, depends: tidy_libs + 
   suite: ['fast', 'tidy'], timeout: 120)
 
 test('lint-selftest', python, args: files('test_lint.py'), suite: ['fast', 'tidy'], timeout: 300)
+
+# The flags of tools/hardening, as they come out in what is installed.
+test('hardening', python, suite: ['fast', 'tidy'],
+  args: [files('test_hardening.py'), fortify ? ['--fortified'] : [], pandod_exe, pando_exe, client_lib, recipes_lib])
