@@ -10,6 +10,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/shell.h"
+#include "tools/pando/tls_options.h"
 
 /* For so long nobody wonders whether it hangs. */
 enum { QUIET_MS = 1000 };
@@ -35,6 +36,8 @@ int app_globals(struct app *a, const struct call *c)
 		return app_fail(a, USAGE,
 			"in the shell, use `connect` to change servers and `addauth` to authenticate; "
 			"--session and --read-only go before `shell`");
+	if (tls_options_export(a, c) != OK)
+		return USAGE;
 	a->read_only = a->read_only || read_only;
 	a->check_session = a->check_session || session != NULL;
 	if (output != NULL)
@@ -94,6 +97,7 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 				r = c->cmd->run(a, c);
 			app_close_lanes(&a->main); /* the shell goes on without them */
 			app_close(&a->other);
+			a->plain_servers = NULL;
 		}
 	}
 	if (out_flush(&a->out) != 0 && r == OK)
@@ -322,9 +326,17 @@ int app_identity(struct app *a, char ret_scheme[SCHEME_SIZE], const char **ret_i
 
 int app_client(struct app *a, const char *servers, struct pando **ret)
 {
+	struct tls_config
+		*tls; /* libpando loads its own; this reports bad files before anything else */
+	*ret = NULL;
+	if (tls_options_load(a, &tls) != OK)
+		return USAGE;
 	int e = pando_new(servers, ret);
+	if (e == PANDO_OK && a->plain_servers != NULL && strcmp(servers, a->plain_servers) == 0)
+		e = pando_set_tls(*ret, NULL);
 	if (e == PANDO_OK)
 		return OK;
+	pando_close(*ret);
 	*ret = NULL;
 	return e == PANDO_INVALID
 		       ? app_fail(a, USAGE, "%s: expected HOST:PORT[,HOST:PORT...][/chroot]",
@@ -369,9 +381,11 @@ static int wait_up(struct app *a, struct link *l)
 	bool tell = a->err.terminal && !a->out.json;
 	int r = OK;
 	while (r == OK && !l->up) {
+		if (pando_tls_rejected(l->client))
+			return tls_options_rejected(a, l->client);
 		int64_t quiet = l->down_since_ms + QUIET_MS - app_now();
 		if (tell && quiet <= 0) {
-			char why[300];
+			char why[600];
 			pando_trouble(l->client, why, sizeof why);
 			out_colour(&a->err, DIM);
 			out_fmt(&a->err, "waiting for a server%s%s; press Ctrl-C to give up\n",
@@ -547,10 +561,10 @@ int app_stopped(struct app *a, int status)
 	for (int i = links_of(a, links) - 1; i >= 0; i--)
 		if (patience(a, links[i]) == 0)
 			l = links[i];
-	char why[300] = "";
+	char why[600] = "";
 	if (l->client != NULL)
 		pando_trouble(l->client, why, sizeof why);
 	return app_fail(a, status, "no response from %s for %lld s%s%s; %s", l->servers,
 		(long long)(a->timeout_ms / 1000), *why != 0 ? ": " : "", why,
-		a->hint != NULL ? a->hint : "check the address and that the server is running");
+		a->hint != NULL ? a->hint : tls_options_advice(why));
 }

@@ -46,6 +46,8 @@ struct app {
 	bool progress; /* a line on err shows how far it is: it goes before anything else is said there */
 	bool idle;         /* nobody waits for the servers: they may be away as long as they like */
 	bool mute_watches; /* printwatches off */
+	const char *
+		plain_servers; /* these are reached without TLS whatever the options say; or NULL */
 	struct waiter *waiters; /* watches that the shell keeps */
 };
 

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "tools/pando/app.h"
+#include "tools/pando/tls_options.h"
 
 #define OWN_ROOT "/bench"
 #define FILES_BESIDE 64 /* the connections */
@@ -112,7 +113,9 @@ static void add_server(struct conf *c, const char *text, size_t len)
 		die_with(NO_SERVER, "server %s: %s", host, gai_strerror(e));
 	if (c->servers == SERVERS_MAX)
 		die("more than %d servers", SERVERS_MAX);
-	memcpy(&c->server[c->servers++], found->ai_addr, sizeof c->server[0]);
+	struct server *server = &c->server[c->servers++];
+	memcpy(&server->address, found->ai_addr, sizeof server->address);
+	snprintf(server->host, sizeof server->host, "%s", host);
 	freeaddrinfo(found);
 }
 
@@ -571,6 +574,8 @@ static int bench(struct app *a, const struct call *c)
 			"create, fill, sessions, idle, reconnect or watch",
 			c->args[0]);
 	read_options(&o, a, c);
+	if (tls_options_load(a, &o.conf.tls) != OK)
+		return USAGE;
 	if (o.conf.size == UINT32_MAX)
 		o.conf.size = m->size;
 	if (o.conf.threads > o.conf.connections)

@@ -18,6 +18,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "libclient/tls/tls_stream.h"
 #include "schema/runtime/rt_codec.h"
 #include "tools/pando/cmd.h"
 
@@ -77,8 +78,14 @@ struct phase {
 	int32_t also_ok;  /* an error code that is as good as 0 */
 };
 
+struct server {
+	struct sockaddr_in address;
+	char host[256]; /* as given, for TLS */
+};
+
 struct conf {
-	struct sockaddr_in server[SERVERS_MAX]; /* connection i goes to i % servers */
+	struct tls_config *tls;            /* NULL: plain connections */
+	struct server server[SERVERS_MAX]; /* connection i goes to i % servers */
 	unsigned servers;
 	unsigned threads;
 	uint32_t connections;
@@ -96,9 +103,10 @@ struct slot {
 
 struct conn {
 	int fd;
+	struct tls_stream *tls; /* of fd, or NULL */
 	bool up; /* the handshake is answered */
 	bool closing;
-	bool blocked; /* the kernel takes no more: `keep_out` waits for EPOLLOUT */
+	bool blocked; /* the kernel takes no more: `keep_out` or TLS's backlog waits for EPOLLOUT */
 	uint32_t xid_sent;
 	uint32_t xid_got;
 	uint32_t xid_nudged; /* xid_sent when a ping was sent after it */

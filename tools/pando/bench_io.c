@@ -139,7 +139,7 @@ static uint32_t number_of(const struct worker *w, const struct conn *c)
 	return (uint32_t)(c - w->conns) * w->conf->threads + w->index;
 }
 
-static const struct sockaddr_in *server_of(const struct worker *w, const struct conn *c)
+static const struct server *server_of(const struct worker *w, const struct conn *c)
 {
 	return &w->conf->server[number_of(w, c) % w->conf->servers];
 }
@@ -147,11 +147,12 @@ static const struct sockaddr_in *server_of(const struct worker *w, const struct 
 __attribute__((noreturn)) static void conn_lost(
 	const struct worker *w, const struct conn *c, const char *what)
 {
-	const struct sockaddr_in *to = server_of(w, c);
+	const struct sockaddr_in *to = &server_of(w, c)->address;
 	char address[INET_ADDRSTRLEN];
 	inet_ntop(AF_INET, &to->sin_addr, address, sizeof address);
-	die_with(NO_SERVER, "%s:%d: %s (connection %u of thread %u, %u requests unanswered)",
-		address, ntohs(to->sin_port), what, (unsigned)(c - w->conns), w->index,
+	die_with(tls_rejected(c->tls) ? NOT_ALLOWED : NO_SERVER,
+		"%s:%d: %s (connection %u of thread %u, %u requests unanswered)", address,
+		ntohs(to->sin_port), tls_failure(c->tls, what), (unsigned)(c - w->conns), w->index,
 		c->xid_sent - c->xid_got);
 }
 
@@ -169,16 +170,32 @@ static void keep(uint8_t **p, uint32_t *len, uint32_t *cap, const uint8_t *src, 
 /* Writes; returns how much the kernel took (0 when it takes none now). */
 static size_t conn_write(const struct worker *w, struct conn *c, const uint8_t *p, size_t n)
 {
-	for (;;) {
-		ssize_t got = send(c->fd, p, n, MSG_NOSIGNAL);
+	size_t took = 0;
+	do { /* TLS takes a few records at a time */
+		ssize_t got = tls_send(c->fd, c->tls, p + took, n - took);
 		if (got >= 0)
-			return (size_t)got;
-		if (errno == EINTR)
-			continue;
-		if (errno == EAGAIN || errno == ENOTCONN)
-			return 0;
-		conn_lost(w, c, strerror(errno));
-	}
+			took += (size_t)got;
+		else if (errno == EAGAIN || errno == ENOTCONN)
+			break;
+		else if (errno != EINTR)
+			conn_lost(w, c, strerror(errno));
+	} while (took < n && c->tls != NULL);
+	return took;
+}
+
+static void conn_block(struct worker *w, struct conn *c)
+{
+	c->blocked = true;
+	conn_epoll(w, c, EPOLL_CTL_MOD, EPOLLIN | EPOLLOUT);
+}
+
+static void conn_close(struct conn *c)
+{
+	tls_stream_free(c->tls);
+	c->tls = NULL;
+	if (c->fd >= 0)
+		close(c->fd);
+	c->fd = -1;
 }
 
 /* Sends w->out; what remains is kept by the connection (I2, I3). */
@@ -190,19 +207,21 @@ static void conn_flush(struct worker *w, struct conn *c)
 		return;
 	ASSERT(!c->blocked); /* I2 */
 	size_t took = conn_write(w, c, w->out, n);
-	if (took == n)
-		return;
-	keep(&c->keep_out, &c->keep_out_len, &c->keep_out_cap, w->out + took, n - took);
-	c->blocked = true;
-	conn_epoll(w, c, EPOLL_CTL_MOD, EPOLLIN | EPOLLOUT);
+	if (took < n)
+		keep(&c->keep_out, &c->keep_out_len, &c->keep_out_cap, w->out + took, n - took);
+	if (took < n || tls_has_backlog(c->tls))
+		conn_block(w, c);
 }
 
 static void conn_unblock(struct worker *w, struct conn *c)
 {
-	size_t took = conn_write(w, c, c->keep_out, c->keep_out_len);
-	c->keep_out_len -= (uint32_t)took;
-	memmove(c->keep_out, c->keep_out + took, c->keep_out_len);
-	if (c->keep_out_len != 0)
+	tls_flush(c->fd, c->tls);
+	if (c->keep_out_len != 0) {
+		size_t took = conn_write(w, c, c->keep_out, c->keep_out_len);
+		c->keep_out_len -= (uint32_t)took;
+		memmove(c->keep_out, c->keep_out + took, c->keep_out_len);
+	}
+	if (c->keep_out_len != 0 || tls_has_backlog(c->tls))
 		return;
 	c->blocked = false;
 	conn_epoll(w, c, EPOLL_CTL_MOD, EPOLLIN);
@@ -407,16 +426,15 @@ static void conn_end(struct worker *w, struct conn *c)
 		conn_lost(w, c, "closed by the server");
 	w->outstanding -= c->xid_sent - c->xid_got;
 	c->xid_got = c->xid_sent;
-	close(c->fd);
-	c->fd = -1;
+	conn_close(c);
 }
 
-static void conn_readable(struct worker *w, struct conn *c)
+static void conn_read(struct worker *w, struct conn *c)
 {
 	size_t had = c->keep_in_len;
 	if (had != 0)
 		memcpy(w->in, c->keep_in, had);
-	ssize_t got = recv(c->fd, w->in + had, w->in_cap - had, 0);
+	ssize_t got = tls_recv(c->fd, c->tls, w->in + had, w->in_cap - had);
 	if (got < 0) {
 		if (errno == EAGAIN || errno == EINTR)
 			return;
@@ -436,6 +454,15 @@ static void conn_readable(struct worker *w, struct conn *c)
 	if (used < n)
 		keep(&c->keep_in, &c->keep_in_len, &c->keep_in_cap, w->in + used, n - used);
 	conn_top_up(w, c);
+}
+
+static void conn_readable(struct worker *w, struct conn *c)
+{
+	do
+		conn_read(w, c);
+	while (tls_has_input(c->tls));
+	if (!c->blocked && tls_has_backlog(c->tls)) /* of the handshake */
+		conn_block(w, c);
 }
 
 __attribute__((noreturn)) static void give_up(const struct worker *w)
@@ -540,7 +567,7 @@ static void conn_prepare(struct worker *w, uint32_t i)
 {
 	struct conn *c = &w->conns[i];
 	uint32_t number = number_of(w, c);
-	struct sockaddr_in to = *server_of(w, c);
+	struct sockaddr_in to = server_of(w, c)->address;
 	int one = 1;
 	c->slot = i * (w->slot_mask + 1);
 	c->fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -561,11 +588,14 @@ static void conn_prepare(struct worker *w, uint32_t i)
 
 static void conn_start(struct worker *w, struct conn *c)
 {
-	struct sockaddr_in to = *server_of(w, c);
+	struct sockaddr_in to = server_of(w, c)->address;
 	w->now = now_ns();
 	c->opened_ns = w->now;
 	if (connect(c->fd, (struct sockaddr *)&to, sizeof to) != 0 && errno != EINPROGRESS)
 		conn_lost(w, c, strerror(errno));
+	struct tls_error error;
+	if (!tls_stream_open(w->conf->tls, c->fd, server_of(w, c)->host, &c->tls, &error))
+		conn_lost(w, c, error.text);
 	conn_epoll(w, c, EPOLL_CTL_ADD, EPOLLIN);
 	put_handshake(w, c);
 	conn_flush(w, c);
@@ -685,7 +715,7 @@ void bench_move(struct bench *b, uint32_t window, struct result *ret)
 {
 	for (struct worker *w = b->workers; w < b->workers + b->conf.threads; w++) {
 		for (struct conn *c = w->conns; c < w->conns + w->conns_n; c++) {
-			close(c->fd);
+			conn_close(c);
 			c->up = false;
 		}
 		w->ups = 0;
@@ -720,8 +750,7 @@ void bench_close(struct bench *b)
 	for (unsigned i = 0; i < b->conf.threads; i++) {
 		struct worker *w = &b->workers[i];
 		for (uint32_t k = 0; k < w->conns_n; k++) {
-			if (w->conns[k].fd >= 0)
-				close(w->conns[k].fd);
+			conn_close(&w->conns[k]);
 			rt_free(w->conns[k].keep_in);
 			rt_free(w->conns[k].keep_out);
 		}

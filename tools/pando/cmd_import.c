@@ -12,7 +12,7 @@
 #include "tools/pando/tree.h"
 #include "tools/pando/walk.h"
 
-enum { OPT_RESCAN = OPT_LONG };
+enum { OPT_RESCAN = OPT_LONG, OPT_PLAIN_SOURCE };
 
 /* What two trees are compared by: every node's path, data and ACL, in any order. */
 struct sum {
@@ -209,6 +209,8 @@ static int import(struct app *a, const struct call *c)
 	bool differ = false;
 	if (!call_has(c, 'f') && (call_has(c, 'i') || call_has(c, OPT_RESCAN)))
 		return app_fail(a, USAGE, "--interval and --rescan need --follow");
+	if (call_has(c, OPT_PLAIN_SOURCE))
+		a->plain_servers = c->args[0];
 	int r = app_open(a, &a->other, c->args[0]);
 	if (r == OK && call_has(c, 'f'))
 		return follow(a, path, call_value(c, 'i'), call_value(c, OPT_RESCAN));
@@ -241,6 +243,7 @@ static const struct opt import_opts[] = {
 	{ 'f', "follow", NULL, "keep copying changes until stopped; implies --replace --delete" },
 	{ 'i', "interval", "TIME", "with --follow: report the lag this often (5s)" },
 	{ OPT_RESCAN, "rescan", "TIME", "with --follow: compare both trees this often" },
+	{ OPT_PLAIN_SOURCE, "plain-source", NULL, "use TLS for the destination only" },
 	{ 0 },
 };
 

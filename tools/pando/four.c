@@ -9,10 +9,13 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "libclient/tls/tls_stream.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/tls_options.h"
 
 enum { PATIENCE_MS = 5000, ANSWER_MAX = 64 << 20 };
 
+#define TLS_ALERT "\x15\x03" /* how such a record begins */
 #define NOT_SERVING "This ZooKeeper instance is not currently serving requests\n"
 
 /* HOST:PORT, HOST or [ADDRESS]:PORT in two parts. */
@@ -32,6 +35,9 @@ static void split_server(const char *server, char *host, size_t size, const char
 static void fail(struct four *f, const char *what)
 {
 	snprintf(f->trouble, sizeof f->trouble, "%s", what);
+	tls_stream_shutdown(f->fd, f->tls);
+	tls_stream_free(f->tls);
+	f->tls = NULL;
 	if (f->fd >= 0)
 		close(f->fd);
 	f->fd = -1;
@@ -66,27 +72,44 @@ static void begin(struct four *f)
 	call_next(f, e != 0 ? gai_strerror(e) : "");
 }
 
-/* Sends the word once the connection is there (sent: did that), then reads until the server closes. */
-static void go_on(struct four *f, const char *word, bool *sent)
+/* Once connect has finished. False if the word could not be sent on this connection. */
+static bool send_word(struct four *f, struct tls_config *tls, const char *word)
 {
-	if (!*sent) {
-		*sent = send(f->fd, word, 4, MSG_NOSIGNAL) == 4;
-		if (!*sent)
-			call_next(f, strerror(errno));
-		return;
+	int e = 0;
+	socklen_t len = sizeof e;
+	if (getsockopt(f->fd, SOL_SOCKET, SO_ERROR, &e, &len) != 0 || e != 0) {
+		call_next(f, strerror(e != 0 ? e : errno));
+		return false;
 	}
+	char host[300];
+	const char *port;
+	struct tls_error error;
+	split_server(f->server, host, sizeof host, &port);
+	if (!tls_stream_open(tls, f->fd, host, &f->tls, &error))
+		fail(f, error.text);
+	else if (tls_send(f->fd, f->tls, word, 4) != 4)
+		fail(f, tls_failure(f->tls, strerror(errno)));
+	return f->fd >= 0;
+}
+
+/* Reads once; ends the connection when the server has closed it. */
+static void receive(struct four *f)
+{
 	uint8_t *to = rt_buf_grow(&f->answer, 16 << 10);
 	if (to == NULL) {
 		fail(f, "reply too long");
 		return;
 	}
-	ssize_t n = recv(f->fd, to, (16 << 10) - 1, 0);
+	ssize_t n = tls_recv(f->fd, f->tls, to, (16 << 10) - 1);
 	f->answer.len -= (16 << 10) - (n > 0 ? (size_t)n : 0);
 	if (n > 0 || (n < 0 && (errno == EAGAIN || errno == EINTR)))
 		return;
 	f->answer.p[f->answer.len] = 0;
-	if (f->answer.len == 0)
-		fail(f, n < 0 ? strerror(errno) : "connection closed without a reply");
+	if (f->answer.len == 0 || (n < 0 && errno == EPROTO))
+		fail(f, tls_failure(f->tls,
+				n < 0 ? strerror(errno) : "connection closed without a reply"));
+	else if (strncmp((char *)f->answer.p, TLS_ALERT, 2) == 0)
+		fail(f, "this is a secure port; use --tls");
 	else if (strstr((char *)f->answer.p, "is not executed because no role") != NULL)
 		fail(f, "no role of this address or certificate has the right m; see pando-access(1)");
 	else if (strstr((char *)f->answer.p, "not in the whitelist") != NULL ||
@@ -94,6 +117,22 @@ static void go_on(struct four *f, const char *word, bool *sent)
 		fail(f, "four-letter command not allowed; add it to the server's 4lw.commands.whitelist");
 	else
 		fail(f, "");
+}
+
+static void go_on(struct four *f, struct tls_config *tls, const char *word, bool *sent)
+{
+	if (!*sent) {
+		*sent = send_word(f, tls, word);
+		return;
+	}
+	do
+		receive(f);
+	while (tls_has_input(f->tls));
+}
+
+static short events_of(const struct four *f, bool sent)
+{
+	return (short)(!sent ? POLLOUT : tls_has_backlog(f->tls) ? POLLIN | POLLOUT : POLLIN);
 }
 
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
@@ -107,6 +146,8 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 	bool *sent = rt_calloc((size_t)n, sizeof *sent);
 	struct pollfd *fds = rt_calloc((size_t)n, sizeof *fds);
 	*ret_n = n;
+	struct tls_config *tls = NULL;
+	int r = tls_options_load(a, &tls);
 	app_catch(a);
 	for (int i = 0, at = 0; i < n; i++) {
 		int len = (int)strcspn(a->servers + at, ",/");
@@ -115,7 +156,7 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 		fs[i].fd = -1;
 		rt_buf_init(&fs[i].answer, ANSWER_MAX);
 		fs[i].silent = before != NULL && before[i].silent;
-		if (!fs[i].silent)
+		if (!fs[i].silent && r == OK)
 			begin(&fs[i]);
 	}
 	int64_t wait = a->timeout_ms < PATIENCE_MS ? a->timeout_ms : PATIENCE_MS;
@@ -124,7 +165,7 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 		open = 0;
 		for (int i = 0; i < n; i++) {
 			fds[i] = (struct pollfd){ .fd = fs[i].fd,
-				.events = sent[i] ? POLLIN : POLLOUT };
+				.events = events_of(&fs[i], sent[i]) };
 			open += fs[i].fd >= 0;
 		}
 		int64_t left = end - app_now();
@@ -133,7 +174,7 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 		if (poll(fds, (nfds_t)n, (int)left) > 0) {
 			for (int i = 0; i < n; i++) {
 				if (fs[i].fd >= 0 && fds[i].revents != 0)
-					go_on(&fs[i], word, &sent[i]);
+					go_on(&fs[i], tls, word, &sent[i]);
 			}
 		}
 	} while (open > 0);
@@ -148,7 +189,7 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 	}
 	rt_free(sent);
 	rt_free(fds);
-	return app_interrupted() ? app_stopped(a, INTERRUPTED) : OK;
+	return app_interrupted() ? app_stopped(a, INTERRUPTED) : r;
 }
 
 bool four_not_serving(const struct four *f)

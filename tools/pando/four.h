@@ -11,12 +11,13 @@ struct four {
 	char trouble[200];
 	bool silent; /* it was waited for in vain */
 	int fd;
+	struct tls_stream *tls; /* of fd, or NULL */
 	struct addrinfo *all,
 		*next; /* its addresses, while it is asked: those from next on are not tried yet */
 };
 
 /* Asks each of a->servers. before: the answers to another word, or NULL; who was silent then is not waited for again.
- * OK, or INTERRUPTED after a message; *ret_servers is for four_done either way. */
+ * OK, or a status after a message; *ret_servers is for four_done either way. */
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
 	int *ret_n);
 /* The same for srvr or mntr. A server that replies only that it is not serving is then asked diag,

@@ -8,6 +8,7 @@ extern const struct group group_about;
 extern const struct group group_access;
 extern const struct group group_acl;
 extern const struct group group_bench;
+extern const struct group group_cert;
 extern const struct group group_dump;
 extern const struct group group_grant;
 extern const struct group group_import;

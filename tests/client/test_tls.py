@@ -1,0 +1,226 @@
+#!/usr/bin/env python3
+"""test_tls.py [--zookeeper] PROGRAM: TLS in libpando (PROGRAM is tls.c) and in the pando command."""
+
+import contextlib
+import os
+import socket
+import ssl
+import struct
+import subprocess
+import sys
+import tempfile
+import threading
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
+
+import pandotest  # noqa: E402
+import pki  # noqa: E402
+from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
+
+
+class Site:
+    """A server with a plain port and a secure one that requires client certificates."""
+
+    def __init__(self, runner, stack):
+        self.folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-tls-"))
+        self.ca, self.other_ca = pki.CA(self.folder), pki.CA(self.folder, "other")
+        self.member, self.alice = self.ca.member("zk", ["127.0.0.1", "zk.example.net"]), self.ca.client("alice")
+        self.stranger = self.other_ca.client("stranger")
+        port = pandotest.free_port()
+        settings = {"secureClientPort": port, "secureClientPortAddress": "127.0.0.1",
+                    "ssl.keyStore.location": self.member.pem(), "ssl.trustStore.location": self.ca.cert,
+                    "ssl.trustStore.type": "PEM"}
+        if runner.real:
+            settings.update({"serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
+                             "ssl.hostnameVerification": "false"})
+        self.server = stack.enter_context(runner.server(settings))
+        self.port, self.hosts = port, "127.0.0.1:%d" % port
+        self.trusting = ("-s", self.hosts, "--ca", self.ca.cert)
+        self.options = (*self.trusting, "--cert", self.alice.cert, "--key", self.alice.key)
+
+
+class Mock:
+    """A TLS server that grants read-only sessions and answers isro. `received` has the start of each request."""
+
+    def __init__(self, identity):
+        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self.context.load_cert_chain(identity.cert, identity.key)
+        self.context.sni_callback = lambda _, name, __: self.names.append(name)
+        self.names, self.received = [], []
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.hosts = "127.0.0.1:%d" % self.listener.getsockname()[1]
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+    def accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self.serve, args=(self.listener.accept()[0],), daemon=True).start()
+
+    def serve(self, plain):
+        with contextlib.suppress(OSError), plain, self.context.wrap_socket(plain, server_side=True) as conn:
+            self.received.append(conn.recv(4096)[:4])
+            if b"isro" in self.received:
+                conn.sendall(b"ro")
+                return
+            conn.sendall(struct.pack(">iiiqi16s?", 37, 0, 600000, 1, 16, bytes(16), True))
+            while conn.recv(4096):
+                pass
+
+
+def library(t, site, program):
+    stranger = pki.write(os.path.join(site.folder, "renewed.pem"), pki.read(site.stranger.pem()))
+    pki.write(stranger + ".next", pki.read(site.alice.pem()))
+    done = subprocess.run([program, site.hosts, site.ca.cert, site.alice.cert, site.alice.key, stranger],
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment(), timeout=PATIENCE,
+                          check=False)
+    expect(t, (done.returncode, done.stdout.decode()), 0, ", 0 failed")
+
+
+def commands(t, site):
+    expect(t, pando(*site.options, "create", "/secret", "swordfish"), 0)
+    expect(t, pando("-s", site.server.hosts, "get", "/secret"), 0, "swordfish")
+    expect(t, pando(*site.options, "whoami"), 0, "x509", "CN=alice")
+    expect(t, pando(*site.options, "status"), 0, "standalone")
+    expect(t, pando(*site.options, "-o", "json", "top", "--count", "1"), 0, '"serves":true')
+    expect(t, pando(*site.options, "lock", "/lock", "--", TOOL, "get", "/secret"), 0, "swordfish")
+    for load in (("mixed", "--size", "200000", "--nodes", "2", "--count", "40"), ("watch", "--count", "2"),
+                 ("sessions",)):
+        expect(t, pando(*site.options, "-o", "json", "bench", *load, "--connections", "2"), 0, '"errors": 0')
+
+
+def plain_source(t, site):
+    expect(t, pando(*site.options, "create", "-p", "/old/a", "moved"), 0)
+    expect(t, pando(*site.options, "create", "/new"), 0)
+    expect(t, pando(*site.options, "-s", site.hosts + "/new", "import", "--plain-source", site.server.hosts + "/old"),
+           0)
+    expect(t, pando(*site.options, "get", "/new/a"), 0, "moved")
+
+
+def variables(t, site):
+    env = {"PANDO_SERVERS": site.hosts, "PANDO_CA": site.ca.cert, "PANDO_CERT": site.alice.pem()}
+    expect(t, pando("whoami", **env), 0, "CN=alice")
+    expect(t, pando("whoami", "--cert", site.member.pem(), **env, PANDO_TLS="0"), 0, "CN=zk")
+    expect(t, pando("-s", site.server.hosts, "ls", "/", **env, PANDO_TLS="0"), 0, "zookeeper")
+    expect(t, pando("ls", "/", **env, PANDO_TLS="maybe"), 2, "PANDO_TLS=maybe: expected 1 or 0")
+    del env["PANDO_CA"]
+    expect(t, pando("ls", "/", **env), 7, "unknown CA")
+    expect(t, pando("--tls", "ls", "/", **env, SSL_CERT_FILE=site.ca.cert), 0, "zookeeper")
+
+
+def formats(t, site):
+    def file(name, data):
+        return pki.write(os.path.join(site.folder, name), data)
+
+    def whoami(*options):
+        return pando(*site.trusting, *options, "whoami")
+
+    alice = site.alice
+    password, wrong = (("--key-password-file", file(name, name.encode() + b"\r\n")) for name in ("sesame", "barley"))
+    encrypted = file("locked.key", pki.openssl("pkey", "-in", alice.key, "-aes128", "-passout", "pass:sesame"))
+    der = [file(kind + ".der", pki.openssl(kind, "-in", path, "-outform", "DER"))
+           for kind, path in (("x509", alice.cert), ("pkey", alice.key))]
+    pasted = file("pasted", b"".join(b"\xef\xbb\xbf  " + pki.read(path).replace(b"\n", b"\r\n  ")
+                                     for path in (alice.key, alice.cert)))
+    below = pki.CA(site.folder, "intermediate", site.ca).client("alice")
+    for options in (("--cert", alice.pkcs12("sesame"), *password), ("--cert", der[0], "--key", der[1]),
+                    ("--cert", alice.cert, "--key", encrypted, *password), ("--cert", pasted), ("--cert", below.pem())):
+        expect(t, whoami(*options), 0, "CN=alice")
+    damaged = file("damaged", pki.read(site.ca.cert) + pki.read(site.other_ca.cert)[:200])
+    for options, text in ((("--cert", alice.pkcs12("sesame"), *wrong), "wrong password"),
+                          (("--cert", alice.cert, "--key", encrypted, *wrong), "wrong password"),
+                          (("--cert", alice.cert, "--key", encrypted), "no password was given"),
+                          (("--cert", alice.cert, "--key", site.member.key), "does not belong"),
+                          (("--cert", alice.cert), "no private key"), (("--key", alice.key), "without its certificate"),
+                          (("--ca", alice.key), "no certificate"), (("--ca", damaged), "certificate 2 is damaged"),
+                          (("--ca", file("jks", b"\xfe\xed\xfe\xed\0\0\0\2")), "keytool -importkeystore"),
+                          (("--ca", file("huge", bytes((4 << 20) + 1))), "larger than 4 MiB"),
+                          (("--ca", site.folder), "not a regular file"), (("--ca", ""), "needs a value")):
+        expect(t, whoami(*options), 2, text)
+
+
+def names(t, site):
+    by_name = (*site.options, "-s", "localhost:%d" % site.port)
+    expect(t, pando(*by_name, "ls", "/"), 7, "not valid for localhost, only for 127.0.0.1, zk.example.net")
+    expect(t, pando(*by_name, "--tls-name", "zk.example.net.", "ls", "/"), 0, "zookeeper")
+    expect(t, pando(*by_name, "--tls-any-name", "ls", "/"), 0, "zookeeper")
+    expect(t, pando(*by_name, "--tls-any-name", "--ca", site.other_ca.cert, "ls", "/"), 7, "unknown CA")
+
+
+def refused_clients(t, site):
+    for words, status in ((("ls", "/"), 7), (("lock", "/lock", "--", "true"), 7), (("status",), 8),
+                          (("bench", "get", "--connections", "1"), 7)):
+        expect(t, pando(*site.trusting, *words), status, "requires a client certificate")
+    expect(t, pando(*site.trusting, "--cert", site.stranger.pem(), "ls", "/"), 7, "client certificate")
+    expired = site.ca.client("late", dates=pki.EXPIRED)
+    expect(t, pando(*site.trusting, "--cert", expired.pem(), "ls", "/"), 7, "client certificate")
+
+
+def wrong_ports(t, site):
+    """Such a server may be starting, so the command keeps trying; a slow machine needs longer for one attempt."""
+    for words, text in (((*site.options, "-s", site.server.hosts), "is this a plain port?"),
+                        (("-s", site.hosts), "a secure port needs --tls")):
+        for timeout in ("300ms", "3s", "30s"):
+            result = pando(*words, "--timeout", timeout, "ls", "/")
+            if text in result[1]:
+                break
+        expect(t, result, 8, text)
+
+
+def refused_servers(t, site):
+    for identity, text in ((site.other_ca.member("foreign"), "unknown CA"),
+                           (site.ca.member("expired", dates=pki.EXPIRED), "has expired"),
+                           (site.ca.member("early", dates=pki.NOT_YET_VALID), "not valid yet"),
+                           (site.ca.member("elsewhere", ["localhost"]), "not valid for this address"),
+                           (site.ca.client("poser", hosts=pki.LOOPBACK), "not meant for servers")):
+        with contextlib.closing(Mock(identity)) as mock:
+            options = (*site.options, "-s", mock.hosts)
+            expect(t, pando(*options, "ls", "/"), 7, text)
+            expect(t, pando(*options, "status"), 8, text)
+            expect(t, pando(*options, "bench", "get", "--connections", "1"), 7, text)
+            t.eq(mock.received, [], "what a server with a bad certificate is told")
+
+
+def one_bad_server(t, site):
+    with contextlib.closing(Mock(site.other_ca.member("rogue"))) as mock:
+        expect(t, pando(*site.options, "-s", ",".join([mock.hosts] * 5 + [site.hosts]), "ls", "/"), 0, "zookeeper")
+
+
+def read_only_probe(t, site):
+    with contextlib.closing(Mock(site.member)) as mock:
+        words = [TOOL, *site.options, "-s", mock.hosts + "," + mock.hosts, "--tls-name", "zk.example.net",
+                 "--read-only", "get", "/"]
+        with subprocess.Popen(words, env=environment(), stderr=subprocess.DEVNULL) as process:
+            try:
+                pandotest.wait_until(lambda: b"isro" in mock.received, "isro over TLS")
+            finally:
+                process.kill()
+        t.eq(set(mock.names), {"zk.example.net"}, "server name indication")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("program"))
+    runner = pandotest.Runner(options, server_class)
+    with contextlib.ExitStack() as stack:
+        site = Site(runner, stack)
+        runner.run("libpando in each way of running", library, site, options.program)
+        runner.run("every kind of connection that the command opens", commands, site)
+        runner.run("a refused client is told why", refused_clients, site)
+        runner.run("TLS on a plain port, and the reverse", wrong_ports, site)
+        if not runner.real:
+            runner.run("import from a plain source", plain_source, site)
+            runner.run("the environment", variables, site)
+            runner.run("formats of files", formats, site)
+            runner.run("host names", names, site)
+            runner.run("a server with a bad certificate is told nothing", refused_servers, site)
+            runner.run("one bad server among good ones", one_bad_server, site)
+            runner.run("the search for a writable server", read_only_probe, site)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
