@@ -44,3 +44,17 @@ test('client-exports', python, suite: ['fast', 'client'],
 pages_env = environment({'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_LIBRARY': client_lib.full_path()})
 test('client-pages', debian_python, args: [files('test_pages.py')], env: pages_env, depends: [pandod_exe, client_lib],
   suite: ['fast', 'client', 'man'], timeout: 600)
+
+# TLS, in the library and in the command.
+client_tls_exe = executable('client_tls', 'tls.c', dependencies: [pando_dep, event_dep, threads_dep],
+  include_directories: root_inc, build_by_default: false)
+tls_env = environment({'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()})
+client_tls = [files('test_tls.py'), client_tls_exe]
+test('client-tls', debian_python, args: client_tls, env: tls_env, depends: [pandod_exe, pando_exe],
+  suite: ['fast', 'client'], timeout: 600)
+test('client-tls-zookeeper', debian_python, args: client_tls + '--zookeeper', env: tls_env, depends: pando_exe,
+  suite: ['fast', 'client', 'interop'], timeout: 600)
+foreach name : ['cert', 'quickstart']
+  test('client-' + name, debian_python, args: files('test_' + name + '.py'), env: tls_env,
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'client'], timeout: 600)
+endforeach

@@ -22,7 +22,7 @@ import pandotest  # noqa: E402
 
 PATIENCE = 120
 BUILD = pathlib.Path(os.environ.get("PANDO_BUILD", pages.ROOT / "build"))
-PORT = re.compile(r"(?<=127\.0\.0\.1[:/])\d+")
+PORT = re.compile(r"(?:(?<=127\.0\.0\.1[:/])|(?<=secureClientPort=))\d+")
 PROMPT = "\x1eready"
 
 

@@ -1,0 +1,52 @@
+#!/usr/bin/env python3
+"""tools/quickstart --secure plays its tour, failover included."""
+
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
+
+import pandotest  # noqa: E402
+import pki  # noqa: E402
+from command import PATIENCE, TOOL, environment, expect, pando  # noqa: E402
+
+# It needs six ports at fixed distances, so it gets a loopback address of its own, and ports that no test binds.
+HOST = "127.%d.%d.%d" % (128 + (os.getpid() >> 16), os.getpid() >> 8 & 255, os.getpid() & 255)
+PORT = 21810
+
+
+def tour(t):
+    with tempfile.TemporaryDirectory(prefix="pando quickstart ") as data:
+        folder = os.path.join(data, "pki")
+        # As an earlier run on another address leaves them.
+        for words in (("init", folder), ("issue", folder, "admin"), ("issue", folder, "member1", "--member", "::1")):
+            expect(t, pando("cert", *words), 0)
+        admin = pki.read(os.path.join(folder, "admin.key"))
+        words = [os.path.join(pandotest.ROOT, "tools", "quickstart"), "--secure", "--data", data,
+                 "--listen", "%s:%d" % (HOST, PORT), "--build", os.path.dirname(os.path.dirname(TOOL))]
+        with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              env=environment(), text=True) as process:
+            try:
+                output = process.communicate(timeout=PATIENCE)[0]
+            finally:
+                process.send_signal(signal.SIGTERM)
+        expect(t, (process.returncode, output), 0, "CN=admin", "super", "requires a client certificate",
+               "written after failover", "has restarted and caught up")
+        t.eq(pki.read(os.path.join(folder, "admin.key")), admin, "a key that is still good")
+        for n in (1, 2, 3):
+            log = pki.read(os.path.join(data, "%d.log" % n)).decode()
+            t.ok("serving on %s:%d (TLS)," % (HOST, PORT + n - 1) in log, "only a secure port:\n" + log)
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    runner.run("the secure tour", tour)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
