@@ -10,6 +10,7 @@
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "daemon/offline/offline_found.h"
 #include "daemon/offline/offline_zookeeper.h"
@@ -71,7 +72,9 @@ static int find_logs(const struct run_conf *conf, const struct run_conf_zookeepe
 			       : use_configured      ? run_conf_log_dir(conf)
 						     : from->dir);
 	bool stated = from->log_dir != NULL && same_directory(im->log_dir, im->snapshot_dir);
-	if (stated || zk_has_logs(fs, im->log_dir) || !zk_has_snapshots(fs, im->snapshot_dir))
+	bool unreadable = access(im->log_dir, R_OK | X_OK) != 0; /* zk_load says why */
+	if (stated || unreadable || zk_has_logs(fs, im->log_dir) ||
+		!zk_has_snapshots(fs, im->snapshot_dir))
 		return 0;
 	return rt_err_set(ret_err, PANDO_ENOENT,
 		"%s: found no transaction logs, which hold the newest writes; name ZooKeeper's "

@@ -81,6 +81,7 @@ struct load {
 	const struct file *snapshot;   /* the one that was read, or NULL */
 	const struct file *unfinished; /* a newer one, until the logs have reached its zxid */
 	struct rt_err unfinished_err;
+	int64_t logged_zxid; /* the highest in the logs that were read */
 };
 
 static void begin_state(struct zk_loader *l)
@@ -153,6 +154,8 @@ static int take_txn(void *arg, const struct zk_stream *z, struct rt_slice txn)
 	int64_t last = l->history->last_zxid;
 	if (zookeeper_txn_header_decode(&r, &h) != 0 || h.zxid <= 0 || h.zxid > ZK_ZXID_MAX)
 		return zk_stream_damage(z, "the transaction has an invalid zxid");
+	if (h.zxid > load->logged_zxid)
+		load->logged_zxid = h.zxid;
 	/* Followers of some releases log a transaction again when they resync. */
 	if (h.zxid <= l->history->snapshot_zxid ||
 		(h.zxid <= last && zk_epoch(h.zxid) == zk_epoch(last)))
@@ -210,6 +213,12 @@ static int check_complete(const struct load *load)
 		return rt_err_set(l->err, PANDO_ENOENT,
 			"%s holds no snapshot or transaction of ZooKeeper; name the dataDir of its zoo.cfg",
 			l->source->snapshot_dir);
+	/* normal for a member that was just sent a snapshot, but it is also what old logs look like */
+	if (load->logged_zxid != 0 && load->logged_zxid < l->history->snapshot_zxid)
+		rt_buf_fmt(l->notes,
+			"the logs end at 0x%llx, before the snapshot; make sure that ZooKeeper has no "
+			"other dataLogDir\n",
+			(unsigned long long)load->logged_zxid);
 	if (load->snapshot == NULL)
 		rt_buf_str(l->notes,
 			"there is no snapshot; replayed the logs onto an empty tree, as "
@@ -232,7 +241,7 @@ static int check_acl(void *arg, struct rt_slice path, const struct znode *n)
 		return 0;
 	struct rt_reader r = rt_reader_of_vec(state_node_acl(l->state, n));
 	while (rt_left(&r) > 0 && zookeeper_acl_decode(&r, &a) == 0)
-		if (rt_slice_is(a.scheme, "super"))
+		if (rt_slice_is(a.scheme, POLICY_SUPER))
 			return rt_err_set(l->err, PANDO_EINVAL,
 				"%s: the ACL of %s names the scheme super, which would make it pando's "
 				"role policy; delete that node in ZooKeeper, or change its ACL",

@@ -166,7 +166,11 @@ static bool find(const struct replay *p, struct rt_slice path, struct state_node
 	return n != NULL;
 }
 
-static bool skips_ahead(int32_t next, int32_t current) { return next > (int64_t)current + 1; }
+/* Nothing can be said of a number that has wrapped around: ZooKeeper may skip -1. */
+static bool skips_ahead(int32_t next, int32_t current)
+{
+	return current >= 0 && next > (int64_t)current + 1;
+}
 
 static int apply_create(const struct replay *p, const struct operation *op)
 {
