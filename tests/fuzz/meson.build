@@ -14,6 +14,7 @@ fuzz_targets = {
   'ensemble': [[], [raft_dep]],
   'node': [[], [node_dep]],
   'hello': [[], [node_dep]],
+  'zookeeper': [[], [zookeeper_data_dep]],
 }
 
 # Programs that only start up with libFuzzer's hooks in them need what those hooks call.

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Writes a first corpus for the fuzz targets requests, connection, text and hello: seeds.py FOLDER, mostly corpus. What
-clients and peers send, so that a fuzzer begins behind the first checks. The same files each time."""
+"""Writes a first corpus for the fuzz targets requests, connection, text, hello and zookeeper: seeds.py FOLDER, mostly
+corpus. What clients and peers send, so that a fuzzer begins behind the first checks. The same files each time."""
 
+import gzip
 import os
 import sys
 
@@ -9,6 +10,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
 
+import zkfiles  # noqa: E402
 import zkwire  # noqa: E402
 
 
@@ -83,6 +85,37 @@ def hello_seeds():
         yield name + "-alone", b"\1" + wait + hello(1, 8, 1, tail) + wait
 
 
+def zookeeper_seeds():
+    def part(content):
+        return len(content).to_bytes(2, "big") + content
+
+    def file(kind, zxid, content):
+        return bytes([kind, zxid >> 32, zxid & 255]) + part(content)
+
+    h = zkfiles.History()
+    h.open(7)
+    h.commit(h.create("/a", b"x", ACL), h.create("/a/e", None, owner=7), session=7)
+    h.commit(h.create("/box", owner=zkfiles.CONTAINER), h.create("/t\u00e9", owner=zkfiles.TTL + 5))
+    h.commit(h.create("/zookeeper/quota/a"), h.create("/zookeeper/quota/a/zookeeper_limits", b"count=1"),
+             h.create("/zookeeper/quota/a/zookeeper_stats"))
+    at, (_, snapshot) = h.zxid, h.snapshot()
+    unsealed = zkfiles.snapshot(h.nodes.items(), h.sessions)[:-13]
+    h.commit(h.set("/a", b"y"))
+    h.new_epoch()
+    h.commit(h.set_acl("/box", ACL[:1]))
+    h.commit(h.delete("/box"))
+    h.commit((-1, zkwire.i32(-101)))
+    h.close(7)
+    first, log = min(h.records), h.log()[1]
+    txns = file(3, first, b"".join(part(record[12:-1]) for record in h.records.values()))
+    yield "plain", b"\0" + file(0, at, snapshot) + file(2, first, log) + file(4, 0, b"2")
+    yield "gzip", b"\0" + file(0, at, gzip.compress(snapshot, mtime=0)) + txns
+    yield "snappy", b"\0" + file(0, at, zkfiles.snappy(snapshot, 300)) + txns
+    yield "unsealed", b"\1" + file(1, at, unsealed) + txns
+    yield "unfinished", b"\1" + file(0, at, snapshot[:100]) + txns
+    yield "torn", b"\0" + file(2, first, log[:-310])
+
+
 def main():
     if len(sys.argv) != 2:
         sys.exit("usage: seeds.py FOLDER")
@@ -92,6 +125,7 @@ def main():
         "connection": connection_seeds(bodies),
         "text": text_seeds(),
         "hello": hello_seeds(),
+        "zookeeper": zookeeper_seeds(),
     }
     for target, seeds in corpora.items():
         os.makedirs(os.path.join(sys.argv[1], target), exist_ok=True)

@@ -55,3 +55,7 @@ test('copy-zookeeper', debian_python, args: [files('../proc/test_copy.py'), '--z
 
 test('curator-moving', debian_python, args: [files('test_moving.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop'], timeout: 600)
+
+# The steps of docs/migrating.md, with real ZooKeepers and clients.
+test('migrating', debian_python, args: [files('test_migrating.py')], env: interop_env, depends: pandod_exe,
+  suite: ['fast', 'interop'], timeout: 900)

@@ -131,3 +131,9 @@ endforeach
 
 test('own-name', debian_python, args: [files('test_own_name.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc'], timeout: 300)
+
+# ZooKeeper's data directories: some that real servers wrote, and damaged and unlikely ones.
+foreach name : ['recorded', 'files']
+  test('zookeeper-' + name, debian_python, args: [files('test_zookeeper_' + name + '.py')], env: proc_env,
+    depends: pandod_exe, suite: ['fast', 'proc'], timeout: 600)
+endforeach
