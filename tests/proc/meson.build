@@ -134,6 +134,6 @@ test('own-name', debian_python, args: [files('test_own_name.py')], env: proc_env
 
 # ZooKeeper's data directories: some that real servers wrote, and damaged and unlikely ones.
 foreach name : ['recorded', 'files']
-  test('zookeeper-' + name, debian_python, args: [files('test_zookeeper_' + name + '.py')], env: proc_env,
-    depends: pandod_exe, suite: ['fast', 'proc'], timeout: 600)
+  test('zookeeper-' + name, debian_python, args: [files('test_zookeeper_' + name + '.py')], env: tool_env,
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
 endforeach

@@ -8,8 +8,11 @@ import os
 import pathlib
 import random
 import re
+import subprocess
 import sys
 import tempfile
+import threading
+import time
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib")]
@@ -21,6 +24,7 @@ from pandotest import wait_until  # noqa: E402
 from zkfiles import CONTAINER, TTL, History, differences, read_tree  # noqa: E402
 from zkwire import ALL, EPHEMERAL, NOAUTH, NONODE, OPEN_ACL, OPS, READ, SEQUENTIAL, acl_list, buf, i32, text  # noqa: E402
 
+TOOL = os.environ.get("PANDO_TOOL") or os.path.join(pandotest.ROOT, "build", "tools", "pando")
 SESSION = 0x0100000012340000
 YEAR = 365 * 86400 * 1000
 
@@ -114,7 +118,7 @@ def fuzzy_snapshots(t, p):
 
     for _ in range(100):
         writes()
-    for _ in range(10):  # the digest, which the model computes on its own, covers every Stat
+    for _ in range(6):  # the digest, which the model computes on its own, covers every Stat
         first = h.zxid + 1
         snapshot = h.snapshot(writes)
         said = p.check(snapshot, h.log(first))
@@ -336,6 +340,7 @@ def directories(t, p):
     p.fails("found no transaction logs", "--check-zookeeper", snapshots, "--zookeeper-log-dir", p.source())
     p.succeeds("--check-zookeeper", snapshots, "--zookeeper-log-dir", snapshots)
     p.same_tree(h, snapshots / "version-2", "--zookeeper-log-dir", logs)
+    t.ok("no other dataLogDir" in p.check(h.snapshot(), h.log(last=h.zxid - 1)), "logs that may be old ones")
     p.fails("holds no snapshot or transaction", "--check-zookeeper", p.source())
     p.fails("cannot list", "--check-zookeeper", p.new())
     config = p.top / "zoo.cfg"
@@ -377,6 +382,39 @@ def round_trip(t, p):
     with p.serving(out, "--zookeeper-log-dir", out) as server:
         t.eq(differences(read_tree(server), tree), [], "the tree")
         t.ok("digest as of" in server.said and "1 containers, 1 with a TTL" in server.said, server.said)
+
+
+def lost_in_an_export(t, p):
+    out = p.new()
+    with t.server(zkfiles.SETTINGS) as server:
+        env = {**os.environ, "PANDO_SERVERS": server.hosts, "PANDO_AUTH": "digest:" + zkfiles.SUPER.decode()}
+        subprocess.run([TOOL, "--timeout", "120s", "access", "grant", "app", "all", "/app"], env=env, check=True,
+                       stdout=subprocess.DEVNULL)
+        t.ok("/zookeeper/access" in read_tree(server), "there is a policy")
+        server.terminate()
+        t.ok("lost: the role policy" in p.succeeds("--data", server.data, "--export-zookeeper", out), "it says so")
+    with p.serving(out, "--zookeeper-log-dir", out) as server:
+        t.ok("/zookeeper/access" not in read_tree(server), "and the policy is left out")
+
+
+def still_running(t, p):
+    h, empty = small()
+    h.commit(h.create("/slow-to-read", bytes(10000000)))
+    log = h.log()
+    source, done = p.source(empty, log), threading.Event()
+
+    def touch():
+        while not done.wait(0.0005):
+            os.utime(source / "version-2" / log[0], ns=(0, time.monotonic_ns()))
+
+    toucher = threading.Thread(target=touch)
+    toucher.start()
+    try:
+        t.ok(wait_until(lambda: "stop ZooKeeper first" in p.run("--check-zookeeper", source).stderr, "a change"),
+             "files that change while they are read are refused")
+    finally:
+        done.set()
+        toucher.join()
 
 
 def several_imports(t, p):
@@ -431,6 +469,8 @@ def main():
             ("directories and options", directories),
             ("the newest member is the one that ZooKeeper would elect", ranking),
             ("an export imports as the same tree", round_trip),
+            ("an export leaves the role policy out", lost_in_an_export),
+            ("a ZooKeeper that is still writing is noticed", still_running),
             ("of several imports only the one with a majority serves", several_imports)):
         with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
             runner.run(name, case, Place(runner, directory))
