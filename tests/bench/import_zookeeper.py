@@ -69,7 +69,8 @@ def main():
             os._exit(0)
         if os.wait()[1] != 0:
             sys.exit("cannot write the source")
-        seconds, peak, serving = map(statistics.median, zip(*(one_round(server, source) for _ in range(options.rounds))))
+        rounds = [one_round(server, source) for _ in range(options.rounds)]
+    seconds, peak, serving = map(statistics.median, zip(*rounds))
     print("%d nodes of %d bytes, median of %d: import %.2f s, peak %.0f MB; serving %.0f MB; ratio %.2f"
           % (options.nodes, options.size, options.rounds, seconds, peak, serving, peak / serving))
 

@@ -150,7 +150,7 @@ def newest(hosts, outputs, pattern):
 
 
 def as_zookeeper_reads_it(t, source):
-    """The tree of a ZooKeeper that starts on a copy of the directory. An import that no client touches must equal it."""
+    """The tree of a ZooKeeper that starts on a copy of the directory. An untouched import must equal it."""
     with pandotest.ZooKeeper(SETTINGS, start=False) as reference, t.server(zkfiles.SETTINGS, start=False) as still:
         shutil.copytree(source, reference.data)
         tree = read_tree(reference.start())

@@ -22,7 +22,8 @@ import pandotest  # noqa: E402
 import zkfiles  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 from zkfiles import CONTAINER, TTL, History, differences, read_tree  # noqa: E402
-from zkwire import ALL, EPHEMERAL, NOAUTH, NONODE, OPEN_ACL, OPS, READ, SEQUENTIAL, acl_list, buf, i32, text  # noqa: E402
+from zkwire import (ALL, EPHEMERAL, NOAUTH, NONODE, OPEN_ACL, OPS, READ, SEQUENTIAL, acl_list, buf, i32,  # noqa: E402
+                    text)
 
 TOOL = os.environ.get("PANDO_TOOL") or os.path.join(pandotest.ROOT, "build", "tools", "pando")
 SESSION = 0x0100000012340000
@@ -323,7 +324,8 @@ def gaps(t, p):
         p.same_tree(h, p.source(empty, h.log(last=end), h.log(end - 1, end), next_epoch))
         p.refuses(r"log\.100000004: offset 16: transactions are missing: transaction 0x100000004 follows 0x100000002",
                   empty, h.log(last=end - 2), h.log(end))
-        p.refuses(r"log\.300000001: offset 16: earlier transactions are missing", empty, h.log(last=end - 1), next_epoch)
+        p.refuses(r"log\.300000001: offset 16: earlier transactions are missing",
+                  empty, h.log(last=end - 1), next_epoch)
         p.refuses("0x300000002 follows 0x100000004", empty, h.log(last=end), h.log(h.zxid))
     t.ok("there is no snapshot" in p.check(h.log()), "ZooKeeper 3.4 before its first snapshot")
     p.refuses("no complete snapshot", h.log(end))

@@ -157,8 +157,8 @@ def check_sessions(t, server, expected):
     with server.client() as c:
         c.must("auth", "digest", zkfiles.SUPER)
         stat = Stat(*expected["tree"]["/d"][2])
-        t.eq(c.must("create", "/d/next-", flags=SEQUENTIAL), "/d/next-%010d" % ((stat.cversion + stat.num_children) // 2),
-             "the sequence goes on")
+        created = (stat.cversion + stat.num_children) // 2
+        t.eq(c.must("create", "/d/next-", flags=SEQUENTIAL), "/d/next-%010d" % created, "the sequence goes on")
 
 
 def imports(t, archive):
