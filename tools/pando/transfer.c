@@ -23,21 +23,23 @@ void progress_show(struct progress *p, uint64_t done)
 	if (!e->terminal || p->app->out.json || now < p->shown_ms + EVERY_MS)
 		return;
 	p->shown_ms = now;
-	double seconds = (double)(now - p->began_ms) / 1000;
-	text_count(nodes, done);
-	text_count(rate, (uint64_t)((double)done / seconds));
+	double seconds = (double)(now - p->began_ms + 1) / 1000;
+	void (*format)(char *, uint64_t) = p->in_bytes ? text_bytes : text_count;
+	const char *unit = p->in_bytes ? "" : " nodes";
+	format(nodes, done);
+	format(rate, (uint64_t)((double)done / seconds));
 	out_wrap(e, false); /* "\r" only comes back from the same line */
 	out_control(e, "\r");
 	if (p->total == 0) {
-		out_fmt(e, "%s %s nodes, %s/s", p->what, nodes, rate);
+		out_fmt(e, "%s %s%s, %s/s", p->what, nodes, unit, rate);
 	} else {
 		/* the source may have grown since it was counted */
 		uint64_t all = done > p->total ? done : p->total;
 		int bar = (int)(done * BAR / all);
-		text_count(total, all);
-		out_fmt(e, "%s %3d%% [%.*s%*s] %s of %s nodes, %s/s, %.0f s left", p->what,
+		format(total, all);
+		out_fmt(e, "%s %3d%% [%.*s%*s] %s of %s%s, %s/s, %.0f s left", p->what,
 			(int)(done * 100 / all), bar, "##############################", BAR - bar,
-			"", nodes, total, rate,
+			"", nodes, total, unit, rate,
 			done > 0 ? (double)(all - done) * seconds / (double)done : 0);
 	}
 	out_control(e, "\033[K");

@@ -46,6 +46,7 @@ struct progress {
 	const char *what;
 	uint64_t total; /* 0: unknown */
 	int64_t began_ms, shown_ms;
+	bool in_bytes; /* else it counts nodes */
 };
 
 struct transfer {
