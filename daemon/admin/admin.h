@@ -2,10 +2,14 @@
 #ifndef PANDO_ADMIN_H
 #define PANDO_ADMIN_H
 
+#include <jansson.h>
+
 #include "daemon/admin/admin_report.h"
 
 /* Clients and agents compare versions with ZooKeeper's; what follows the dash says who really answers. */
 #define RUN_VERSION_TEXT "3.8.0-pando-" PANDO_VERSION ", built on " PANDO_BUILD_DATE
+
+#define WORDS_NOT_SERVING "This ZooKeeper instance is not currently serving requests"
 
 enum word_kind { WORD_PLAIN, WORD_GATHER };
 
@@ -39,7 +43,22 @@ bool words_available(const struct word *word, const struct node_status *status);
 /* Appends the reply to the command, or ZooKeeper's one sentence if the command is not available. */
 void words_print(const struct word *word, const struct admin_report *r, struct rt_buf *out);
 
+/* The `part` of the commands that list watches. */
+void words_part_watches(struct srv *shard, struct rt_buf *lines);
+struct watch_line {
+	int64_t session_id;
+	struct rt_slice path; /* points into the report */
+};
+/* What that has listed, sorted by path or by session and without duplicates; the caller frees the array. */
+size_t words_watches(const struct admin_report *r, bool sort_by_path, struct watch_line **ret);
+
 /* Appends what mntr prints. The report is one for a WORD_GATHER command. */
 void metrics_print(const struct admin_report *r, struct rt_buf *out);
+/* Sets the same as members of a JSON object, without zk_, as ZooKeeper's /commands/monitor has them. */
+void metrics_add_monitor(const struct admin_report *r, json_t *object);
+/* Appends the metrics in Prometheus's text format, version 0.0.4. */
+void metrics_print_prometheus(const struct admin_report *r, struct rt_buf *out);
+/* The same samples as JSON; a new reference. */
+json_t *metrics_json(const struct admin_report *r);
 
 #endif

@@ -7,7 +7,7 @@
 #define LOG_EVERY_MS 60000
 #define TEXT_BYTES 4096
 
-static void put_wait(const struct node_lines_status *s, struct rt_buf *out)
+void admin_members_put_wait(const struct node_lines_status *s, struct rt_buf *out)
 {
 	switch (s->wait) {
 	case NODE_LINES_NO_WAIT:
@@ -50,20 +50,6 @@ static void put_wait(const struct node_lines_status *s, struct rt_buf *out)
 	}
 }
 
-void admin_members_metrics(const struct node_status *st, struct rt_buf *out)
-{
-	rt_buf_fmt(out, "zk_pando_lines_differ\t%d\n", st->lines_differ);
-	for (uint32_t i = 0; st->role == NODE_LEADER && i < st->member_count; i++)
-		if (st->members[i].server_id != st->leader)
-			rt_buf_fmt(out, "zk_pando_member_%u_lines_differ\t%d\n",
-				st->members[i].server_id, st->members[i].lines_differ);
-	if (st->lines.wait == NODE_LINES_NO_WAIT)
-		return;
-	rt_buf_str(out, "zk_pando_lines_wait\t");
-	put_wait(&st->lines, out);
-	rt_buf_char(out, '\n');
-}
-
 static void log_roster(struct admin_members_logger *logger, const struct node_status *st)
 {
 	uint64_t roster = 1;
@@ -98,7 +84,7 @@ void admin_members_log(
 	logger->lines_ms = now_ms + LOG_EVERY_MS;
 	struct rt_buf text;
 	rt_buf_init(&text, TEXT_BYTES);
-	put_wait(&st->lines, &text);
+	admin_members_put_wait(&st->lines, &text);
 	say(RUN_CONF_WARN, "membership change pending: %.*s", (int)text.len, (const char *)text.p);
 	rt_buf_done(&text);
 }

@@ -5,8 +5,8 @@
 #include "daemon/node/node.h"
 #include "schema/runtime/rt_buf.h"
 
-/* Appends the lines for mntr. */
-void admin_members_metrics(const struct node_status *st, struct rt_buf *out);
+/* Appends what keeps the members from following edited lines, if anything does. */
+void admin_members_put_wait(const struct node_lines_status *s, struct rt_buf *out);
 
 /* What has been logged so far; starts as zeros. */
 struct admin_members_logger {

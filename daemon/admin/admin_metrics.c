@@ -1,161 +1,420 @@
-/* mntr: metrics under the names that ZooKeeper's have, which monitoring agents read; those that ZooKeeper does not
- * have begin with zk_pando_, since agents stumble over a line that does not begin with zk_. */
-#include "daemon/admin/admin.h"
+/* Every metric, with its names in mntr and for Prometheus.
+ *
+ * mntr uses ZooKeeper's names, which monitoring agents read. Those that ZooKeeper does not have
+ * begin with zk_pando_, since agents stumble over a line that does not begin with zk_. Released
+ * names keep their meaning. pando-metrics(7) describes them all. */
+#include "daemon/admin/admin_metrics.h"
 
-#include <dirent.h>
 #include <sys/resource.h>
 
 #include "config.h"
+#include "daemon/admin/admin.h"
 #include "daemon/admin/admin_standing.h"
+#include "daemon/os/os_limits.h"
+#include "daemon/os/os_process.h"
 
-enum source { OF_SHARDS, OF_STATE, OF_RUN };
-
-/* A metric that is a field as it stands. The compiler refuses a field of another type. */
-struct metric {
-	const char *name;
-	enum source source;
-	size_t offset;
-};
-
-#define FIELD(type, field, wanted) _Generic(&((type *)0)->field, wanted * : offsetof(type, field))
-#define SHARDS(field) OF_SHARDS, FIELD(struct srv_stats, field, uint64_t)
-#define STATE(field) OF_STATE, FIELD(struct state_counts, field, uint64_t)
-#define RUN(field) OF_RUN, FIELD(struct admin_counters, field, uint64_t)
-
-static const struct metric metrics[] = {
-	{ "zk_max_latency", SHARDS(latency_max_ms) },
-	{ "zk_min_latency", SHARDS(latency_min_ms) },
-	{ "zk_packets_received", SHARDS(received) },
-	{ "zk_packets_sent", SHARDS(sent) },
-	{ "zk_num_alive_connections", SHARDS(connections) },
-	{ "zk_outstanding_requests", SHARDS(outstanding) },
-	{ "zk_watch_count", SHARDS(watches) },
-	{ "zk_znode_count", STATE(nodes) },
-	{ "zk_ephemerals_count", STATE(ephemerals) },
-	{ "zk_approximate_data_size", STATE(data_bytes) },
-	{ "zk_global_sessions", STATE(sessions) },
-	{ "zk_pando_ended_sessions", STATE(ended) },
-	{ "zk_pando_result_bytes", STATE(result_bytes) },
-	{ "zk_pando_handshakes_expired", SHARDS(sessions_refused) },
-	{ "zk_pando_handshakes_ahead", SHARDS(closed_ahead) },
-	{ "zk_pando_connections_let_go", SHARDS(let_go) },
-	{ "zk_pando_frames_refused", SHARDS(frames_refused) },
-	{ "zk_pando_requests_undecodable", SHARDS(undecodable) },
-	{ "zk_pando_auth_failed", SHARDS(auth_failed) },
-	{ "zk_pando_access_refused", SHARDS(access_refused) },
-	{ "zk_pando_access_would_refuse", SHARDS(access_would_refuse) },
-	{ "zk_pando_watch_events", SHARDS(events) },
-	{ "zk_pando_watch_replays", SHARDS(renewals_past) },
-	{ "zk_pando_watch_replays_short", SHARDS(renewals_short) },
-	{ "zk_pando_writes_repeated", SHARDS(repeated) },
-	{ "zk_pando_writes_put_off", SHARDS(put_off) },
-	/* how often each limit bit */
-	{ "zk_large_requests_rejected", SHARDS(frames_too_long) },
-	{ "zk_sessionless_connections_expired", RUN(late_handshakes) },
-	{ "zk_pando_clients_shed", SHARDS(shed) },
-	{ "zk_pando_growth_refused", SHARDS(growth_refused) },
-	{ "zk_pando_replies_refused", SHARDS(replies_refused) },
-	{ "zk_pando_replies_late", RUN(late_replies) },
-	{ "zk_pando_unread_waits", SHARDS(unread_waits) },
-	{ "zk_pando_unread_closed", SHARDS(unread_closed) },
-	{ "zk_pando_outstanding_waits", SHARDS(writes_waited) },
-	{ "zk_pando_outstanding_waits_all", SHARDS(writes_waited_all) },
-	{ "zk_pando_writes_held", RUN(writes_held) },
-	{ "zk_pando_sessions_refused", SHARDS(sessions_over) },
-	{ "zk_pando_watches_refused", SHARDS(watches_refused) },
-	{ "zk_pando_identities_refused", SHARDS(identities_refused) },
-	{ "zk_pando_ephemerals_refused", RUN(ephemerals_refused) },
-	{ "zk_pando_acls_refused", RUN(lists_refused) },
-	{ "zk_pando_quotas_passed", RUN(quotas_passed) },
-	{ "zk_pando_quotas_refused", RUN(quotas_refused) },
-	/* the disk */
-	{ "zk_fsynctime_cnt", RUN(fsyncs) },
-	{ "zk_pando_log_bytes", RUN(log_bytes) },
-	{ "zk_pando_log_spares", RUN(log_spares) },
-	{ "zk_pando_log_recycled", RUN(log_recycled) },
-	{ "zk_pando_state_index", RUN(state_index) },
-	{ "zk_pando_state_bytes", RUN(state_bytes) },
-	{ "zk_pando_state_wal_bytes", RUN(wal_bytes) },
-	{ "zk_pando_state_rows_waiting", RUN(fold_rows) },
-	{ "zk_pando_slow_fsyncs", RUN(slow_fsyncs) },
-	{ "zk_pando_slow_turns", RUN(slow_turns) },
-	{ "zk_pando_slow_applies", RUN(slow_applies) },
-	{ "zk_pando_slow_locks", RUN(slow_locks) },
-};
-
-static uint64_t value_of(const struct metric *m, const struct admin_counters *c,
-	const struct srv_stats *s, const struct state_counts *n)
-{
-	switch (m->source) {
-	case OF_SHARDS:
-		return *(const uint64_t *)(const void *)((const char *)s + m->offset);
-	case OF_STATE:
-		return *(const uint64_t *)(const void *)((const char *)n + m->offset);
-	case OF_RUN:
-		break;
+/* A value that is an expression of `in`, present if the condition holds. */
+#define VALUE_IF(name, condition, expression)                                                      \
+	static void name(const struct metric_input *in, struct metric_value *ret)                  \
+	{                                                                                          \
+		ret->absent = !(condition);                                                        \
+		if (!ret->absent)                                                                  \
+			ret->number = (int64_t)(expression);                                       \
 	}
-	return *(const uint64_t *)(const void *)((const char *)c + m->offset);
+#define VALUE(name, expression) VALUE_IF(name, true, expression)
+#define TEXT(name, expression)                                                                     \
+	static void name(const struct metric_input *in, struct metric_value *ret)                  \
+	{                                                                                          \
+		rt_buf_str(ret->text, expression);                                                 \
+	}
+
+/* How many members there are that vote or do not, and are in at least that state. */
+enum presence { LISTED, CONNECTED, SYNCED };
+static uint64_t count_members(const struct node_status *st, bool votes, enum presence presence)
+{
+	uint64_t count = 0;
+	for (const struct node_member *m = st->members; m < st->members + st->member_count; m++)
+		count += m->votes == votes &&
+			 (presence == LISTED || (m->server_id != st->leader && m->there &&
+							(presence == CONNECTED || !m->behind)));
+	return count;
 }
 
-static void put(struct rt_buf *out, const char *name, uint64_t v)
+static uint64_t max_files(void)
 {
-	rt_buf_fmt(out, "%s\t%llu\n", name, (unsigned long long)v);
-}
-
-/* sum / count, with four digits behind the point; sum is in units of 1 / of. */
-static void put_average(
-	struct rt_buf *out, const char *name, uint64_t sum, uint64_t count, uint64_t of)
-{
-	rt_buf_fmt(out, "%s\t", name);
-	rt_buf_fixed(out, count > 0 ? sum * (10000 / of) / count : 0, 4);
-	rt_buf_char(out, '\n');
-}
-
-static uint64_t open_descriptors(void)
-{
-	uint64_t n = 0;
-	DIR *d = opendir("/proc/self/fd");
-	if (d == NULL)
-		return 0;
-	while (readdir(d) != NULL)
-		n++;
-	closedir(d);
-	return n > 3 ? n - 3 : 0; /* ., .. and the folder itself */
-}
-
-void metrics_print(const struct admin_report *r, struct rt_buf *out)
-{
-	const struct admin_counters *c = &r->counters;
-	const struct srv_stats *s = &r->shards;
-	struct state_counts n = { 0 };
 	struct rlimit files = { 0 };
-	if (r->state != NULL)
-		state_counts(r->state, &n);
-	getrlimit(RLIMIT_NOFILE, &files);
-	rt_buf_fmt(out, "zk_version\t%s\n", RUN_VERSION_TEXT);
-	put(out, "zk_pando_server_id", (uint64_t)r->conf->server_id);
-	standing_put_metrics(&r->status, r->now_ms, s->syncs, out);
-	if (r->status.role == NODE_LEADER) {
-		put(out, "zk_last_proposal_size", c->entry_bytes);
-		put(out, "zk_min_proposal_size", c->entry_bytes_min);
-		put(out, "zk_max_proposal_size", c->entry_bytes_max);
-	}
-	put(out, "zk_uptime", r->uptime_ms);
-	put_average(out, "zk_avg_latency", s->latency_sum_ms, s->latency_count, 1);
-	for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++)
-		put(out, metrics[i].name, value_of(&metrics[i], c, s, &n));
-	put(out, "zk_cnt_fsynctime", c->fsyncs);
-	put(out, "zk_sum_fsynctime", c->fsync_us / 1000);
-	put(out, "zk_max_fsynctime", c->fsync_us_max / 1000);
-	put_average(out, "zk_avg_fsynctime", c->fsync_us, c->fsyncs, 1000);
-	put(out, "zk_open_file_descriptor_count", open_descriptors());
-	put(out, "zk_max_file_descriptor_count", files.rlim_cur);
-	put(out, "zk_connection_rejected", c->connections_refused);
-	put(out, "zk_pando_client_bytes", c->client_bytes);
-	put(out, "zk_pando_memory_budget_bytes", (uint64_t)r->conf->memory_budget_bytes);
-	put(out, "zk_pando_access_mode",
-		policy_mode(r->state != NULL ? state_policy(r->state) : NULL));
-	put(out, "zk_pando_disk_full", c->disk_full);
-	put(out, "zk_pando_watch_history_bytes", r->history_bytes);
-	put(out, "zk_pando_watch_history_from", (uint64_t)r->history_floor);
+	(void)getrlimit(RLIMIT_NOFILE, &files);
+	return files.rlim_cur < INT64_MAX ? files.rlim_cur : INT64_MAX;
+}
+
+TEXT(zookeeper_version, RUN_VERSION_TEXT)
+TEXT(pando_version, PANDO_VERSION)
+TEXT(server_state, standing_mode(in->status))
+TEXT(peer_state, standing_peer_state(in->status))
+TEXT(member_state, standing_member_state(in->member))
+VALUE(server_id, in->report->conf->server_id)
+VALUE(server_state_code, standing_mode_code(in->status))
+VALUE(peer_state_code, standing_role_code(in->status))
+VALUE(serving, in->status->not_serving == NULL)
+VALUE(is_leader, in->status->role == NODE_LEADER || in->status->role == NODE_ALONE)
+VALUE(voters, count_members(in->status, true, LISTED))
+VALUE(leader, in->status->leader)
+VALUE(leader_heard_ms, in->report->now_ms > in->status->contact_ms
+			       ? in->report->now_ms - in->status->contact_ms
+			       : 0)
+/* 53 bits, which monitors that use floating point keep exactly */
+VALUE(ensemble_id, rt_load64(in->status->ensemble_id) >> 11)
+VALUE(foreign_claim, in->status->claimed || in->status->displaced)
+VALUE(entry_level, in->status->level)
+VALUE(refuse_growth, in->status->refuse_growth)
+VALUE(memory_limit_server, in->status->memory.limit_server)
+VALUE(memory_full, in->status->memory.verdict.full)
+VALUE(memory_budget, in->report->conf->memory_budget_bytes)
+VALUE(digest_other, in->status->digest_other)
+VALUE(diverged, in->status->differs_index != 0)
+VALUE(clock_skew_ms, timing_skew_ms(in->status))
+VALUE(lines_differ, in->status->lines_differ)
+VALUE_IF(member_skew_ms, in->member->measured, in->member->skew_ms)
+VALUE_IF(member_round_trip_ms, in->member->measured, in->member->round_trip_ms)
+VALUE(member_lines_differ, in->member->lines_differ)
+VALUE(member_state_code, standing_member_code(in->member))
+VALUE_IF(member_lag, in->member->match > 0, standing_member_lag(in->status, in->member))
+VALUE(learners,
+	count_members(in->status, true, CONNECTED) + count_members(in->status, false, CONNECTED))
+VALUE(followers, count_members(in->status, true, CONNECTED))
+VALUE(synced_followers, count_members(in->status, true, SYNCED))
+VALUE(synced_observers, count_members(in->status, false, SYNCED))
+VALUE(fsync_sum_ms, in->report->counters.fsync_us / 1000)
+VALUE(fsync_max_ms, in->report->counters.fsync_us_max / 1000)
+VALUE(open_files, os_open_files())
+VALUE(file_limit, max_files())
+VALUE(resident_bytes, os_resident_bytes())
+VALUE(cpu_ms, os_cpu_ms())
+
+static void reason(const struct metric_input *in, struct metric_value *ret)
+{
+	ret->absent = in->status->not_serving == NULL;
+	if (!ret->absent)
+		standing_put_reason(in->status, ret->text);
+}
+
+static void lines_wait(const struct metric_input *in, struct metric_value *ret)
+{
+	ret->absent = in->status->lines.wait == NODE_LINES_NO_WAIT;
+	admin_members_put_wait(&in->status->lines, ret->text);
+}
+
+/* In milliseconds with four decimals; sum is in units of 1 / per_ms. */
+static void average(uint64_t sum, uint64_t per_ms, uint64_t count, struct metric_value *ret)
+{
+	ret->number = count > 0 ? (int64_t)(sum * (10000 / per_ms) / count) : 0;
+	ret->decimals = 4;
+}
+
+static void latency_avg_ms(const struct metric_input *in, struct metric_value *ret)
+{
+	average(in->report->shards.latency_sum_ms, 1, in->report->shards.latency_count, ret);
+}
+
+static void fsync_avg_ms(const struct metric_input *in, struct metric_value *ret)
+{
+	average(in->report->counters.fsync_us, 1000, in->report->counters.fsyncs, ret);
+}
+
+static void fsync_p99_ms(const struct metric_input *in, struct metric_value *ret)
+{
+	ret->number = (int64_t)histogram_percentile_us(&in->report->stages[STAGE_LOG_SYNC], 99);
+	ret->decimals = 3;
+}
+
+static void request_durations(const struct metric_input *in, struct metric_value *ret)
+{
+	ret->absent = in->index == SRV_OP_KINDS;
+	if (ret->absent)
+		return;
+	rt_buf_str(ret->text, srv_op_kind_name(in->index));
+	ret->histogram = &in->report->shards.durations[in->index];
+}
+
+static void stage_durations(const struct metric_input *in, struct metric_value *ret)
+{
+	static const char *const names[STAGES] = { [STAGE_QUEUE] = "queue",
+		[STAGE_LOG_SYNC] = "log_sync",
+		[STAGE_QUORUM] = "quorum",
+		[STAGE_APPLY] = "apply" };
+	ret->absent = in->index == STAGES;
+	if (ret->absent)
+		return;
+	rt_buf_str(ret->text, names[in->index]);
+	ret->histogram = &in->report->stages[in->index];
+}
+
+/* A row's source: a 64-bit field as it stands (the compiler refuses any other), or a function. */
+#define FIELD(type, field)                                                                         \
+	_Generic(((type *)0)->field, uint64_t                                                      \
+		 : offsetof(type, field), int64_t                                                  \
+		 : offsetof(type, field))
+#define REPORT(field) METRIC_OF_REPORT, FIELD(struct admin_report, field), NULL
+#define SHARDS(field) REPORT(shards.field)
+#define STATUS(field) REPORT(status.field)
+#define RUN(field) REPORT(counters.field)
+#define TREE(field) METRIC_OF_TREE, FIELD(struct admin_tree, field), NULL
+#define FN(function) METRIC_COMPUTED, 0, function
+
+#define MS METRIC_MS
+#define ENSEMBLE METRIC_ENSEMBLE
+#define LEADER METRIC_LEADER
+#define EACH METRIC_EACH_MEMBER
+#define MNTR_ONLY NULL, NULL
+#define LIMIT(which) "pando_limit_hits_total{limit=" which "}"
+
+/* clang-format off */
+static const struct metric metrics[] = {
+	/* The server and its place in the ensemble. */
+	{ "zk_version", MNTR_ONLY, METRIC_TEXT, FN(zookeeper_version) },
+	{ NULL, "pando_build_info{version}", "The version of pandod.", METRIC_TEXT, FN(pando_version) },
+	{ "zk_pando_server_id", "pando_server_id", "The server id.", 0, FN(server_id) },
+	{ "zk_server_state", "pando_server_state_info{state}",
+		"The role: looking, follower, observer, leader, standalone or read-only.",
+		METRIC_TEXT, FN(server_state) },
+	{ "zk_pando_server_state_code", MNTR_ONLY, 0, FN(server_state_code) },
+	{ "zk_pando_serving", "pando_serving", "1 while all clients are served.", 0, FN(serving) },
+	{ "zk_pando_reason", MNTR_ONLY, METRIC_TEXT, FN(reason) },
+	{ NULL, "pando_is_leader", "1 on the leader and on a standalone server.", 0, FN(is_leader) },
+	{ "zk_peer_state", MNTR_ONLY, ENSEMBLE | METRIC_TEXT, FN(peer_state) },
+	{ "zk_pando_peer_state_code", MNTR_ONLY, ENSEMBLE, FN(peer_state_code) },
+	{ "zk_quorum_size", "pando_voters", "Voting members.", ENSEMBLE, FN(voters) },
+	{ "zk_pando_leader", "pando_leader_id", "The leader's server id, or 0 without one.",
+		ENSEMBLE, FN(leader) },
+	{ "zk_pando_leader_heard_ms", "pando_quorum_contact_age_seconds",
+		"Time since this server knew of a leader with a majority.", ENSEMBLE | MS, FN(leader_heard_ms) },
+	{ "zk_pando_ensemble_id", "pando_ensemble_id", "Identifies the ensemble's history.",
+		0, FN(ensemble_id) },
+	{ "zk_pando_foreign_claim", "pando_foreign_claim",
+		"1 if another ensemble claims this server as its member.", 0, FN(foreign_claim) },
+	{ "zk_pando_term", "pando_term", "The Raft term.", 0, STATUS(term) },
+	{ "zk_pando_elections", "pando_elections_total", "Terms that have begun.", 0, STATUS(elections) },
+	{ "zk_pando_last_index", "pando_last_index", "The last entry in the log.", 0, STATUS(last_index) },
+	{ "zk_pando_committed_index", "pando_committed_index", "The last entry known to be committed.",
+		0, STATUS(committed) },
+	{ "zk_pando_applied_index", "pando_applied_index", "The last entry that clients can see.",
+		0, STATUS(applied) },
+	{ "zk_pando_unanswered_writes", "pando_forwarded_writes",
+		"Writes passed to the leader, or waiting for one.", 0, STATUS(unanswered) },
+	{ "zk_pando_entry_level", "pando_feature_version", "The version of the rules for new log entries.",
+		0, FN(entry_level) },
+	{ "zk_pando_refuse_growth", "pando_quorum_disks_full",
+		"1 while so many disks are nearly full that the tree may not grow.", 0, FN(refuse_growth) },
+	{ "zk_pando_memory_tree_bytes", "pando_memory_tree_bytes", "Estimated memory of the tree.",
+		0, STATUS(memory.tree_bytes) },
+	{ "zk_pando_memory_tree_limit_bytes", "pando_memory_tree_limit_bytes",
+		"The largest tree that every member's memory budget allows.", 0, STATUS(memory.limit_bytes) },
+	{ "zk_pando_memory_limit_server", "pando_memory_limit_server_id",
+		"The member with the smallest memory budget.", 0, FN(memory_limit_server) },
+	{ "zk_pando_memory_full", "pando_memory_full", "1 while the tree is at its limit and may not grow.",
+		0, FN(memory_full) },
+	{ "zk_pando_digest_index", "pando_digest_index", "The last entry at which a majority had one digest.",
+		0, STATUS(digest_index) },
+	{ "zk_pando_digest_other_server", MNTR_ONLY, 0, FN(digest_other) },
+	{ NULL, "pando_diverged", "1 if this server's state differs from the majority's.", 0, FN(diverged) },
+	{ "zk_pando_stalled_ms", "pando_stalled_seconds_total", "Time during which the process did not run.",
+		MS, STATUS(stalled_ms) },
+	{ "zk_stale_sessions_expired", "pando_sessions_expired_total", "Sessions that timed out.",
+		0, STATUS(expired_sessions) },
+
+	/* Clocks and links. */
+	{ "zk_pando_clock_stepped_ms", "pando_clock_stepped_seconds", "Sum of the jumps of the wall clock.",
+		MS, STATUS(clock_stepped_ms) },
+	{ "zk_pando_clock_skew_ms", "pando_clock_skew_seconds",
+		"Largest difference to the wall clock of a reachable member.", ENSEMBLE | MS, FN(clock_skew_ms) },
+	{ "zk_pando_round_trip_ms", "pando_quorum_round_trip_seconds",
+		"Round-trip time to a majority and the leader.", ENSEMBLE | MS, STATUS(round_trip_ms) },
+	{ "zk_pando_election_timeout_ms", "pando_election_timeout_seconds", "The election timeout in force.",
+		ENSEMBLE | MS, STATUS(election_ms) },
+
+	/* The other members. */
+	{ "zk_pando_member_N_skew_ms", "pando_member_clock_skew_seconds",
+		"How far a member's wall clock is ahead of the leader's.", EACH | MS, FN(member_skew_ms) },
+	{ "zk_pando_member_N_round_trip_ms", "pando_member_round_trip_seconds",
+		"Round-trip time from the leader to a member.", EACH | MS, FN(member_round_trip_ms) },
+	{ "zk_pando_lines_differ", "pando_server_lines_differ",
+		"1 if the configured server lines differ from the member list.", 0, FN(lines_differ) },
+	{ "zk_pando_member_N_lines_differ", MNTR_ONLY, EACH, FN(member_lines_differ) },
+	{ "zk_pando_lines_wait", MNTR_ONLY, METRIC_TEXT, FN(lines_wait) },
+	{ "zk_pando_member_N_state", MNTR_ONLY, EACH | METRIC_TEXT, FN(member_state) },
+	{ "zk_pando_member_N_state_code", "pando_member_state",
+		"A member is in sync (0), behind (1) or away (2).", EACH, FN(member_state_code) },
+	{ "zk_pando_member_N_lag", "pando_member_lag_entries", "Entries that are not yet durable on a member.",
+		EACH, FN(member_lag) },
+	{ "zk_learners", MNTR_ONLY, LEADER, FN(learners) },
+	{ "zk_followers", "pando_followers", "Other voters that are connected.", LEADER, FN(followers) },
+	{ "zk_synced_followers", "pando_synced_followers", "Other voters that are in sync.",
+		LEADER, FN(synced_followers) },
+	{ "zk_synced_observers", "pando_synced_observers", "Non-voting members that are in sync.",
+		LEADER, FN(synced_observers) },
+	{ "zk_pending_syncs", "pando_pending_syncs", "Clients waiting for a sync.", LEADER, SHARDS(syncs) },
+	{ "zk_last_proposal_size", MNTR_ONLY, LEADER, RUN(entry_bytes) },
+	{ "zk_min_proposal_size", MNTR_ONLY, LEADER, RUN(entry_bytes_min) },
+	{ "zk_max_proposal_size", "pando_largest_entry_bytes", "The largest log entry since the start.",
+		LEADER, RUN(entry_bytes_max) },
+
+	/* Requests, sessions and data. */
+	{ "zk_uptime", "pando_uptime_seconds", "Time since the server started.", MS, REPORT(uptime_ms) },
+	{ "zk_avg_latency", MNTR_ONLY, 0, FN(latency_avg_ms) },
+	{ "zk_max_latency", MNTR_ONLY, 0, SHARDS(latency_max_ms) },
+	{ "zk_min_latency", MNTR_ONLY, 0, SHARDS(latency_min_ms) },
+	{ NULL, "pando_request_duration_seconds{op}", "Time from reading a request to sending its reply.",
+		METRIC_HISTOGRAMS, FN(request_durations) },
+	{ NULL, "pando_write_stage_duration_seconds{stage}", "Time that a batch of writes spends in a stage.",
+		METRIC_HISTOGRAMS, FN(stage_durations) },
+	{ "zk_packets_received", "pando_packets_received_total", "Requests and handshakes processed.",
+		0, SHARDS(received) },
+	{ "zk_packets_sent", "pando_packets_sent_total", "Replies and watch events sent.", 0, SHARDS(sent) },
+	{ "zk_num_alive_connections", "pando_connections", "Open client connections.", 0, SHARDS(connections) },
+	{ "zk_outstanding_requests", "pando_outstanding_writes", "Writes in flight.", 0, SHARDS(outstanding) },
+	{ "zk_watch_count", "pando_watches", "Watches of all connections.", 0, SHARDS(watches) },
+	{ "zk_znode_count", "pando_znodes", "Nodes in the tree.", 0, TREE(counts.nodes) },
+	{ "zk_ephemerals_count", "pando_ephemeral_znodes", "Ephemeral nodes.", 0, TREE(counts.ephemerals) },
+	{ "zk_approximate_data_size", "pando_data_bytes", "Size of all data and paths.",
+		0, TREE(counts.data_bytes) },
+	{ "zk_global_sessions", "pando_sessions", "Live sessions in the ensemble.", 0, TREE(counts.sessions) },
+	{ "zk_pando_ended_sessions", "pando_reply_cache_ended_sessions",
+		"Ended sessions whose replies are still cached.", 0, TREE(counts.ended) },
+	{ "zk_pando_result_bytes", "pando_reply_cache_bytes", "Size of the reply cache for idempotent writes.",
+		0, TREE(counts.result_bytes) },
+	{ "zk_pando_handshakes_expired", "pando_handshakes_expired_total",
+		"Handshakes answered with: session expired.", 0, SHARDS(sessions_refused) },
+	{ "zk_pando_handshakes_ahead", "pando_handshakes_ahead_total",
+		"Handshakes of clients that had seen a later zxid.", 0, SHARDS(closed_ahead) },
+	{ "zk_pando_connections_let_go", "pando_leaderless_disconnects_total",
+		"Clients disconnected because there was no leader.", 0, SHARDS(let_go) },
+	{ "zk_pando_frames_refused", "pando_invalid_frames_total",
+		"Connections closed for an invalid frame or handshake.", 0, SHARDS(frames_refused) },
+	{ "zk_pando_requests_undecodable", "pando_undecodable_requests_total",
+		"Requests that failed with MARSHALLING_ERROR.", 0, SHARDS(undecodable) },
+	{ "zk_pando_auth_failed", "pando_auth_failures_total", "Failed logins.", 0, SHARDS(auth_failed) },
+	{ "zk_pando_auth_delayed", "pando_auth_delayed_total",
+		"Logins that waited because of earlier failures from their address.", 0, SHARDS(auth_delayed) },
+	{ "zk_pando_auth_missing", "pando_auth_missing_total",
+		"Connections closed for a request before the required login.", 0, SHARDS(auth_missing) },
+	{ "zk_ensemble_auth_fail", "pando_wrong_ensemble_total",
+		"Connections closed for naming another ensemble.", 0, SHARDS(wrong_ensemble) },
+	{ "zk_pando_access_refused", "pando_access_refused_total", "Requests that no role allowed.",
+		0, SHARDS(access_refused) },
+	{ "zk_pando_access_would_refuse", "pando_access_would_refuse_total",
+		"Requests that no role allowed, but that a dry run served.", 0, SHARDS(access_would_refuse) },
+	{ "zk_pando_watch_events", "pando_watch_events_total", "Watch events sent.", 0, SHARDS(events) },
+	{ "zk_pando_watch_replays", "pando_watch_replays_total",
+		"Reconnects whose missed events were replayed.", 0, SHARDS(renewals_past) },
+	{ "zk_pando_watch_replays_short", "pando_watch_replays_incomplete_total",
+		"Reconnects from before the start of the watch history.", 0, SHARDS(renewals_short) },
+	{ "zk_pando_writes_repeated", "pando_writes_deduplicated_total",
+		"Resent writes that were answered from the reply cache.", 0, SHARDS(repeated) },
+	{ "zk_pando_writes_put_off", "pando_writes_deferred_total", "Writes answered with LATER.",
+		0, SHARDS(put_off) },
+
+	/* How often each limit was hit. */
+	{ "zk_large_requests_rejected", LIMIT("request_size"), "Times that a limit refused or delayed a client.",
+		0, SHARDS(frames_too_long) },
+	{ "zk_sessionless_connections_expired", LIMIT("handshake_timeout"), NULL, 0, RUN(late_handshakes) },
+	{ "zk_pando_clients_shed", LIMIT("client_memory"), NULL, 0, SHARDS(shed) },
+	{ "zk_pando_growth_refused", LIMIT("growth"), NULL, 0, SHARDS(growth_refused) },
+	{ "zk_pando_replies_refused", LIMIT("reply_size"), NULL, 0, SHARDS(replies_refused) },
+	{ "zk_pando_replies_late", LIMIT("close_timeout"), NULL, 0, RUN(late_replies) },
+	{ "zk_pando_unread_waits", LIMIT("unread_wait"), NULL, 0, SHARDS(unread_waits) },
+	{ "zk_pando_unread_closed", LIMIT("unread_close"), NULL, 0, SHARDS(unread_closed) },
+	{ "zk_pando_outstanding_waits", LIMIT("connection_writes_wait"), NULL, 0, SHARDS(writes_waited) },
+	{ "zk_pando_outstanding_waits_all", LIMIT("all_writes_wait"), NULL, 0, SHARDS(writes_waited_all) },
+	{ "zk_pando_writes_held", LIMIT("storage_wait"), NULL, 0, RUN(writes_held) },
+	{ "zk_pando_sessions_refused", LIMIT("sessions"), NULL, 0, SHARDS(sessions_over) },
+	{ "zk_pando_watches_refused", LIMIT("watches"), NULL, 0, SHARDS(watches_refused) },
+	{ "zk_pando_identities_refused", LIMIT("identities"), NULL, 0, SHARDS(identities_refused) },
+	{ "zk_pando_ephemerals_refused", LIMIT("ephemerals"), NULL, 0, RUN(ephemerals_refused) },
+	{ "zk_pando_acls_refused", LIMIT("acl_size"), NULL, 0, RUN(lists_refused) },
+	{ "zk_pando_quotas_passed", "pando_soft_quota_exceeded_total",
+		"Writes that exceeded a quota which is not enforced.", 0, RUN(quotas_passed) },
+	{ "zk_pando_quotas_refused", LIMIT("quota"), NULL, 0, RUN(quotas_refused) },
+
+	/* The disk. */
+	{ "zk_fsynctime_cnt", MNTR_ONLY, 0, RUN(fsyncs) },
+	{ "zk_pando_log_bytes", "pando_log_bytes", "Size of the log's segments.", 0, RUN(log_bytes) },
+	{ "zk_pando_log_spares", "pando_log_spare_segments", "Preallocated segments.", 0, RUN(log_spares) },
+	{ "zk_pando_log_recycled", "pando_log_recycled_segments_total", "Segments removed by compaction.",
+		0, RUN(log_recycled) },
+	{ "zk_pando_state_index", "pando_state_file_index", "The last entry that is durable in the state file.",
+		0, RUN(state_index) },
+	{ "zk_pando_state_bytes", "pando_state_file_bytes", "Size of the state file.", 0, RUN(state_bytes) },
+	{ "zk_pando_state_wal_bytes", "pando_state_wal_bytes", "Size of the state file's write-ahead log.",
+		0, RUN(wal_bytes) },
+	{ "zk_pando_state_rows_waiting", "pando_state_pending_rows", "Changes not yet in the state file.",
+		0, RUN(fold_rows) },
+	{ "zk_pando_slow_fsyncs", "pando_slow_operations_total{kind=fsync}",
+		"Operations that took longer than their warning threshold.", 0, RUN(slow_fsyncs) },
+	{ "zk_pando_slow_turns", "pando_slow_operations_total{kind=event_loop}", NULL, 0, RUN(slow_turns) },
+	{ "zk_pando_slow_applies", "pando_slow_operations_total{kind=apply}", NULL, 0, RUN(slow_applies) },
+	{ "zk_pando_slow_locks", "pando_slow_operations_total{kind=lock}", NULL, 0, RUN(slow_locks) },
+	{ "zk_cnt_fsynctime", MNTR_ONLY, 0, RUN(fsyncs) },
+	{ "zk_sum_fsynctime", MNTR_ONLY, 0, FN(fsync_sum_ms) },
+	{ "zk_max_fsynctime", MNTR_ONLY, 0, FN(fsync_max_ms) },
+	{ "zk_avg_fsynctime", MNTR_ONLY, 0, FN(fsync_avg_ms) },
+	{ "zk_pando_fsync_p99_ms", MNTR_ONLY, 0, FN(fsync_p99_ms) },
+
+	/* Resources, and their budgets. */
+	{ "zk_open_file_descriptor_count", "process_open_fds", "Open file descriptors.", 0, FN(open_files) },
+	{ "zk_max_file_descriptor_count", "process_max_fds", "The limit on file descriptors.",
+		0, FN(file_limit) },
+	{ NULL, "process_resident_memory_bytes", "Resident memory.", 0, FN(resident_bytes) },
+	{ NULL, "process_cpu_seconds_total", "User and system CPU time.", MS, FN(cpu_ms) },
+	{ "zk_connection_rejected", LIMIT("connections"), NULL, 0, RUN(connections_refused) },
+	{ "zk_pando_client_bytes", "pando_memory_client_bytes", "Buffers and watches of all connections.",
+		0, RUN(client_bytes) },
+	{ "zk_pando_client_limit_bytes", "pando_memory_client_limit_bytes",
+		"The limit on buffers and watches.", 0, RUN(client_limit_bytes) },
+	{ "zk_pando_session_limit", "pando_session_limit", "The limit on sessions.", 0, RUN(session_limit) },
+	{ "zk_pando_memory_budget_bytes", "pando_memory_budget_bytes", "The memory budget of this server.",
+		0, FN(memory_budget) },
+	{ "zk_pando_access_mode", "pando_access_mode", "Roles are off (0), in a dry run (1) or enforced (2).",
+		0, TREE(access_mode) },
+	{ "zk_pando_disk_full", "pando_disk_full", "1 while the disk has no free space beyond its reserve.",
+		0, RUN(disk_full) },
+	{ "zk_pando_disk_free_bytes", "pando_disk_free_bytes", "Free space for the log and the state file.",
+		0, RUN(disk_free_bytes) },
+	{ "zk_pando_disk_reserve_bytes", "pando_disk_reserve_bytes",
+		"Free space below which the tree may not grow.", 0, RUN(disk_reserve_bytes) },
+	{ "zk_pando_watch_history_bytes", "pando_watch_history_bytes", "Size of the history of recent changes.",
+		0, REPORT(history_bytes) },
+	{ "zk_pando_watch_history_from", "pando_watch_history_start_index",
+		"The entry after which the watch history is complete.", 0, REPORT(history_floor) },
+
+	/* HTTP. Only its own thread knows these. */
+	{ NULL, "pando_http_connections", "Open HTTP connections.", 0, REPORT(http.connections) },
+	{ NULL, "pando_http_buffer_bytes", "HTTP requests and unsent replies in memory.",
+		0, REPORT(http.buffer_bytes) },
+	{ NULL, "pando_http_responses_total{class=2xx}", "HTTP responses.", 0, REPORT(http.replies[1]) },
+	{ NULL, "pando_http_responses_total{class=3xx}", NULL, 0, REPORT(http.replies[2]) },
+	{ NULL, "pando_http_responses_total{class=4xx}", NULL, 0, REPORT(http.replies[3]) },
+	{ NULL, "pando_http_responses_total{class=5xx}", NULL, 0, REPORT(http.replies[4]) },
+	{ NULL, "pando_http_foreign_requests_total", "HTTP requests refused for their Host or Origin.",
+		0, REPORT(http.foreign_refused) },
+	{ NULL, LIMIT("http_connections"), NULL, 0, REPORT(http.connections_refused) },
+	{ NULL, LIMIT("http_timeout"), NULL, 0, REPORT(http.timeouts) },
+	{ NULL, LIMIT("http_memory"), NULL, 0, REPORT(http.shed) },
+};
+/* clang-format on */
+
+const struct metric *metrics_table(size_t *ret_count)
+{
+	*ret_count = sizeof metrics / sizeof metrics[0];
+	return metrics;
+}
+
+struct admin_tree admin_tree_of(const struct admin_report *r)
+{
+	if (r->state == NULL)
+		return r->tree;
+	struct admin_tree tree = { .zxid = state_zxid(r->state),
+		.digest = state_digest(r->state),
+		.access_mode = policy_mode(state_policy(r->state)) };
+	state_counts(r->state, &tree.counts);
+	return tree;
 }

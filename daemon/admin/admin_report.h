@@ -4,6 +4,7 @@
 #define PANDO_ADMIN_REPORT_H
 
 #include "daemon/conf/conf.h"
+#include "daemon/http/http_stats.h"
 #include "daemon/node/node.h"
 #include "daemon/server/srv.h"
 
@@ -12,13 +13,23 @@ struct admin_counters {
 	uint64_t fsyncs, fsync_us, fsync_us_max;
 	uint64_t log_bytes, log_spares, log_recycled;
 	uint64_t state_index, state_bytes, wal_bytes, fold_rows;
-	uint64_t disk_full;
+	uint64_t disk_full, disk_free_bytes, disk_reserve_bytes;
 	uint64_t writes_held;
 	uint64_t entry_bytes, entry_bytes_min, entry_bytes_max;
 	uint64_t quotas_passed, quotas_refused, ephemerals_refused, lists_refused;
 	uint64_t late_handshakes, late_replies, connections_refused;
-	uint64_t client_bytes;
+	uint64_t client_bytes, client_limit_bytes, session_limit;
 	uint64_t slow_fsyncs, slow_turns, slow_applies, slow_locks;
+};
+
+enum admin_stage { STAGE_QUEUE, STAGE_LOG_SYNC, STAGE_QUORUM, STAGE_APPLY, STAGES };
+
+/* The figures of the replicated state. */
+struct admin_tree {
+	struct state_counts counts;
+	int64_t zxid;
+	uint64_t digest;
+	uint64_t access_mode; /* enum policy_mode */
 };
 
 struct admin_report {
@@ -27,6 +38,8 @@ struct admin_report {
 	uint64_t uptime_ms;
 	struct node_status status;
 	struct admin_counters counters;
+	struct histogram stages[STAGES];
+	struct http_stats http; /* only in reports that the HTTP thread makes */
 
 	/* The rest is filled only for commands that gather from the shards (WORD_GATHER). Its maker
 	 * holds the tree's read lock for as long as the report is used. */
@@ -36,6 +49,10 @@ struct admin_report {
 	uint32_t shard_count;
 	uint64_t history_bytes; /* the watch history's size, and the zxid that it starts after */
 	int64_t history_floor;
+	struct admin_tree tree; /* for a report that outlives the lock, and so has no `state` */
 };
+
+/* The figures of the report's state, or its copy of them. */
+struct admin_tree admin_tree_of(const struct admin_report *r);
 
 #endif

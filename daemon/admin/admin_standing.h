@@ -17,9 +17,18 @@ void standing_put_trouble(const struct node_status *st, struct rt_buf *out);
 /* Likewise: leader, term and newest entry of an ensemble, and the leader's lines on the other members. */
 void standing_put_place(const struct node_status *st, struct rt_buf *out);
 
-/* For mntr. now_ms: monotonic, as contact_ms is; syncs: clients whose sync waits. */
-void standing_put_metrics(
-	const struct node_status *st, int64_t now_ms, uint64_t syncs, struct rt_buf *out);
+/* The numbers of standing_mode, and of the role alone. */
+unsigned standing_mode_code(const struct node_status *st);
+unsigned standing_role_code(const struct node_status *st);
+/* ZooKeeper's peer state; NULL for a standalone server. */
+const char *standing_peer_state(const struct node_status *st);
+/* Appends why a server does not serve, and how far it is. */
+void standing_put_reason(const struct node_status *st, struct rt_buf *out);
+
+/* What the leader knows of another member: synced (0), behind (1) or away (2), and the entries that it lacks. */
+const char *standing_member_state(const struct node_member *m);
+unsigned standing_member_code(const struct node_member *m);
+uint64_t standing_member_lag(const struct node_status *st, const struct node_member *m);
 
 /* What the log says of it: who leads, whenever that changes; why this server does not serve, at once and then
  * every ten seconds; whose state is not that of the others. One for the core's thread; begins as zeros. */

@@ -21,24 +21,10 @@ static const struct node_member *most_skewed(const struct node_status *st)
 	return most;
 }
 
-void timing_put_metrics(const struct node_status *st, struct rt_buf *out)
+int64_t timing_skew_ms(const struct node_status *st)
 {
-	rt_buf_fmt(out, "zk_pando_clock_stepped_ms\t%lld\n", (long long)st->clock_stepped_ms);
-	if (st->role == NODE_ALONE)
-		return;
 	const struct node_member *most = most_skewed(st);
-	rt_buf_fmt(out, "zk_pando_clock_skew_ms\t%lld\n", most != NULL ? llabs(most->skew_ms) : 0);
-	rt_buf_fmt(out, "zk_pando_round_trip_ms\t%lld\n", (long long)st->round_trip_ms);
-	rt_buf_fmt(out, "zk_pando_election_timeout_ms\t%lld\n", (long long)st->election_ms);
-	for (uint32_t i = 0; st->role == NODE_LEADER && i < st->member_count; i++) {
-		const struct node_member *m = &st->members[i];
-		if (!m->measured)
-			continue;
-		rt_buf_fmt(out, "zk_pando_member_%u_skew_ms\t%lld\n", m->server_id,
-			(long long)m->skew_ms);
-		rt_buf_fmt(out, "zk_pando_member_%u_round_trip_ms\t%lld\n", m->server_id,
-			(long long)m->round_trip_ms);
-	}
+	return most != NULL ? llabs(most->skew_ms) : 0;
 }
 
 static long long seconds(int64_t ms) { return (llabs(ms) + 500) / 1000; }

@@ -5,8 +5,8 @@
 #include "daemon/node/node.h"
 #include "schema/runtime/rt_buf.h"
 
-/* Appends the lines for mntr. */
-void timing_put_metrics(const struct node_status *st, struct rt_buf *out);
+/* The largest difference between this server's wall clock and that of a reachable member. */
+int64_t timing_skew_ms(const struct node_status *st);
 
 /* What has been logged already. One for the core thread; starts as zeros. */
 struct timing_logger {

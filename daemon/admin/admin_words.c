@@ -175,11 +175,6 @@ static void put_watch(void *arg, int64_t session_id, struct rt_slice path)
 	rt_buf_slice(lines, path);
 }
 
-struct watch_line {
-	int64_t session_id;
-	struct rt_slice path;
-};
-
 static int compare_paths(const struct watch_line *a, const struct watch_line *b)
 {
 	uint32_t n = a->path.len < b->path.len ? a->path.len : b->path.len;
@@ -204,10 +199,9 @@ static int by_path(const void *a, const void *b)
 	return order != 0 ? order : compare_sessions(a, b);
 }
 
-/* All shards' watches, each pair of session and path once; the caller frees the array. */
-static size_t watch_lines(const struct admin_report *r, int (*order)(const void *, const void *),
-	struct watch_line **ret)
+size_t words_watches(const struct admin_report *r, bool sort_by_path, struct watch_line **ret)
 {
+	int (*order)(const void *, const void *) = sort_by_path ? by_path : by_session;
 	size_t count = 0, kept = 0, cap = 0;
 	struct watch_line *v = NULL;
 	for (uint32_t i = 0; i < r->shard_count; i++) {
@@ -249,7 +243,7 @@ static void put_path(struct rt_buf *out, const char *before, const struct watch_
 static void print_wchc(const struct admin_report *r, struct rt_buf *out)
 {
 	struct watch_line *v;
-	size_t n = watch_lines(r, by_session, &v);
+	size_t n = words_watches(r, false, &v);
 	for (size_t i = 0; i < n; i++) {
 		if (i == 0 || compare_sessions(&v[i], &v[i - 1]) != 0)
 			rt_buf_fmt(out, "0x%llx\n", (unsigned long long)v[i].session_id);
@@ -262,7 +256,7 @@ static void print_wchc(const struct admin_report *r, struct rt_buf *out)
 static void print_wchp(const struct admin_report *r, struct rt_buf *out)
 {
 	struct watch_line *v;
-	size_t n = watch_lines(r, by_path, &v);
+	size_t n = words_watches(r, true, &v);
 	for (size_t i = 0; i < n; i++) {
 		if (i == 0 || compare_paths(&v[i], &v[i - 1]) != 0)
 			put_path(out, "", &v[i]);
@@ -333,7 +327,7 @@ static void part_cons(struct srv *shard, struct rt_buf *lines)
 {
 	srv_list_conns(shard, false, run_wall_ms(), lines);
 }
-static void part_watches(struct srv *shard, struct rt_buf *lines)
+void words_part_watches(struct srv *shard, struct rt_buf *lines)
 {
 	srv_each_watch(shard, put_watch, lines);
 }
@@ -352,8 +346,8 @@ static const struct word words[] = {
 	{ "stat", WORD_GATHER, false, part_stat, print_stat },
 	{ "cons", WORD_GATHER, false, part_cons, print_cons },
 	{ "wchs", WORD_GATHER, false, NULL, print_wchs },
-	{ "wchc", WORD_GATHER, false, part_watches, print_wchc },
-	{ "wchp", WORD_GATHER, false, part_watches, print_wchp },
+	{ "wchc", WORD_GATHER, false, words_part_watches, print_wchc },
+	{ "wchp", WORD_GATHER, false, words_part_watches, print_wchp },
 	{ "dump", WORD_GATHER, false, NULL, print_dump },
 	{ "hash", WORD_GATHER, false, NULL, print_hash },
 	{ "mntr", WORD_GATHER, false, NULL, print_mntr },
@@ -381,7 +375,8 @@ bool words_allowed(const struct word *word, const struct run_conf *conf)
 
 enum word_reveals words_reveal(const struct word *word)
 {
-	if (word->part == part_cons || word->part == part_watches || word->print == print_dump)
+	if (word->part == part_cons || word->part == words_part_watches ||
+		word->print == print_dump)
 		return WORD_REVEALS_ALL;
 	return word->part == part_stat ? WORD_REVEALS_CLIENTS : WORD_REVEALS_NOTHING;
 }
@@ -396,5 +391,5 @@ void words_print(const struct word *word, const struct admin_report *r, struct r
 	if (words_available(word, &r->status))
 		word->print(r, out);
 	else
-		rt_buf_str(out, "This ZooKeeper instance is not currently serving requests\n");
+		rt_buf_str(out, WORDS_NOT_SERVING "\n");
 }

@@ -24,6 +24,7 @@
 
 #include <stdatomic.h>
 
+#include "daemon/base/histogram.h"
 #include "daemon/conf/conf.h"
 #include "daemon/data/data_folder.h"
 #include "daemon/data/data_messages.h"
@@ -80,6 +81,7 @@ struct data_gauges {
 	atomic_bool log_streams;
 	atomic_ullong log_bytes, log_spares, log_recycled;
 	atomic_ullong fsyncs, fsync_us, fsync_us_max, slow_fsyncs;
+	struct histogram fsync_durations;
 
 	/* Written by the store worker; the first two by the core as well. */
 	atomic_bool disk_full; /* this server's; when it is alone the tree may not grow then */
@@ -87,6 +89,7 @@ struct data_gauges {
 	atomic_ullong wal_pending; /* written to the state file's WAL, not yet to the file */
 	atomic_ullong free_pages;  /* bytes in the state file for new rows */
 	atomic_ullong state_bytes, wal_bytes;
+	atomic_ullong disk_free_bytes, disk_reserve_bytes;
 };
 
 struct data {

@@ -238,6 +238,7 @@ static void note_sync(struct log_worker *t, int64_t us)
 {
 	struct data *r = t->data;
 	atomic_fetch_add(&r->gauges.fsyncs, 1);
+	histogram_observe(&r->gauges.fsync_durations, (uint64_t)us, 1);
 	atomic_fetch_add(&r->gauges.fsync_us, (uint64_t)us);
 	if ((uint64_t)us > atomic_load(&r->gauges.fsync_us_max))
 		atomic_store(&r->gauges.fsync_us_max, (uint64_t)us);

@@ -71,6 +71,8 @@ static void watch_room(struct store_worker *t)
 	atomic_store(&r->gauges.wal_pending, st.wal_pending_bytes);
 	atomic_store(&r->gauges.free_pages, st.free_bytes);
 	uint64_t reserve = least_free(r);
+	atomic_store(&r->gauges.disk_free_bytes, t->free_bytes);
+	atomic_store(&r->gauges.disk_reserve_bytes, reserve);
 	bool was = atomic_load(&r->gauges.disk_full);
 	bool full = flow_room_short(t->free_bytes, st.free_bytes, reserve, was);
 	/* without a spare segment deletes and sessions would have nowhere to go */

@@ -344,12 +344,26 @@ static void on_deadline(evutil_socket_t fd, short what, void *arg)
 	http_conn_destroy(conn);
 }
 
+/* The context resumes no sessions, so none can carry this port's laxer check to the client port. */
+static SSL *new_ssl(const struct http_options *options)
+{
+	static const int modes[] = { [TLS_AUTH_NONE] = SSL_VERIFY_NONE,
+		[TLS_AUTH_WANT] = SSL_VERIFY_PEER,
+		[TLS_AUTH_NEED] = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT };
+	SSL_CTX *ctx = tls_context_acquire(options->tls);
+	SSL *ssl = SSL_new(ctx);
+	SSL_CTX_free(ctx);
+	if (ssl != NULL)
+		SSL_set_verify(ssl, modes[options->client_auth], SSL_get_verify_callback(ssl));
+	return ssl;
+}
+
 static struct bufferevent *new_bufferevent(struct http_conn *conn)
 {
 	struct http_server *server = conn->port->server;
 	SSL *ssl = NULL;
 	if (conn->port->flags & HTTP_PORT_TLS) {
-		ssl = server->hooks.new_tls(server->hooks.arg);
+		ssl = new_ssl(&server->options);
 		conn->doomed = ssl == NULL; /* evhttp cannot be told to drop the socket */
 	}
 	if (ssl == NULL)

@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "daemon/os/os_clock.h"
+#include "daemon/tls/tls_identity.h"
 
 static bool fail(struct http_request *req, int status, const char *code, const char *message,
 	const char *remedy)
@@ -173,10 +174,9 @@ static bool check_route(struct http_request *req, const struct http_route *route
 
 static bool check_credentials(struct http_request *req)
 {
-	const struct http_hooks *hooks = &req->server->hooks;
 	if (req->caller.secure &&
-		!hooks->check_certificate(hooks->arg, bufferevent_openssl_get_ssl(req->conn->bev),
-			http_request_add_identity, req))
+		!tls_peer_identities(bufferevent_openssl_get_ssl(req->conn->bev),
+			req->server->options.x509_super_user, http_request_add_identity, req))
 		return fail(req, 403, "bad_certificate",
 			"the client certificate gives no usable identity",
 			"use a certificate with a shorter subject, or raise maxIdentityBytesPerConnection");

@@ -24,7 +24,6 @@
 struct http_server {
 	struct event_base *base;
 	struct http_options options;
-	struct http_hooks hooks;
 	struct http_route *routes;
 	size_t route_count;
 	bool started;
@@ -120,7 +119,7 @@ void http_dispatch(struct evhttp_request *ev, void *arg);
 
 /* A request of the connection, without a target yet. */
 struct http_request *http_request_new(struct http_conn *conn, struct evhttp_request *ev);
-/* An http_identity_fn whose sink is the request. */
+/* A tls_identity_fn whose sink is the request. */
 bool http_request_add_identity(void *sink, struct rt_slice scheme, struct rt_slice id);
 /* Appends a whole reply that ends the connection, for errors before there is a request. */
 void http_raw_error(struct http_server *server, const struct http_error *error, struct rt_buf *out);

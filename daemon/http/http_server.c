@@ -9,13 +9,11 @@
 
 #define ACCEPT_PAUSE_MS 100
 
-struct http_server *http_server_new(
-	struct event_base *base, const struct http_options *options, const struct http_hooks *hooks)
+struct http_server *http_server_new(struct event_base *base, const struct http_options *options)
 {
 	struct http_server *server = rt_calloc(1, sizeof *server);
 	server->base = base;
 	server->options = *options;
-	server->hooks = *hooks;
 	rt_list_init(&server->ports);
 	rt_list_init(&server->conns);
 	return server;

@@ -3,22 +3,10 @@
 #define PANDO_HTTP_SERVER_H
 
 #include "daemon/http/http.h"
+#include "daemon/http/http_stats.h"
+#include "daemon/tls/tls_context.h"
 
-struct ssl_st;
-
-/* Takes one identity, whose slices live for the call. False if the caller has too many. */
-typedef bool http_identity_fn(void *sink, struct rt_slice scheme, struct rt_slice id);
-
-/* Needed only with a TLS port. */
-struct http_hooks {
-	void *arg;
-	/* A server-side SSL object, or NULL. */
-	struct ssl_st *(*new_tls)(void *arg);
-	/* Calls add for each identity that the client's certificate proves. False refuses it. */
-	bool (*check_certificate)(void *arg, struct ssl_st *ssl, http_identity_fn *add, void *sink);
-};
-
-/* The strings must outlive the server. */
+/* What it points to must outlive the server. */
 struct http_options {
 	uint64_t max_connections;             /* of each port */
 	uint64_t max_connections_per_address; /* likewise; 0 for no limit */
@@ -31,17 +19,14 @@ struct http_options {
 	int64_t idle_timeout_ms;
 	const char *hosts;   /* see http_host_allowed */
 	const char *origins; /* see http_origin_listed */
-};
-
-struct http_stats {
-	uint64_t connections, buffer_bytes; /* now */
-	uint64_t replies[5];                /* by the status's first digit, from 1 */
-	uint64_t connections_refused, timeouts, shed, foreign_refused;
+	/* For the ports with TLS. */
+	struct tls_context *tls;
+	enum tls_client_auth client_auth;
+	const char *x509_super_user; /* or NULL */
 };
 
 /* The server borrows the event loop. It has no port and no route yet. */
-struct http_server *http_server_new(struct event_base *base, const struct http_options *options,
-	const struct http_hooks *hooks);
+struct http_server *http_server_new(struct event_base *base, const struct http_options *options);
 
 enum http_port_flags {
 	HTTP_PORT_TLS = 1,

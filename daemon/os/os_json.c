@@ -31,6 +31,12 @@ void os_json_set(json_t *object, const char *key, json_t *value)
 		rt_panic(__FILE__, __LINE__, "out of memory while building JSON");
 }
 
+void os_json_append(json_t *array, json_t *value)
+{
+	if (json_array_append_new(array, value) != 0)
+		rt_panic(__FILE__, __LINE__, "out of memory while building JSON");
+}
+
 static int append(const char *text, size_t len, void *out)
 {
 	rt_buf_put(out, text, len);
@@ -39,7 +45,7 @@ static int append(const char *text, size_t len, void *out)
 
 void os_json_write(json_t *value, enum os_json_charset charset, struct rt_buf *out)
 {
-	size_t flags = JSON_COMPACT | JSON_ENCODE_ANY;
+	size_t flags = JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15);
 	if (charset == OS_JSON_ASCII)
 		flags |= JSON_ENSURE_ASCII;
 	if (json_dump_callback(value, append, out, flags) != 0)

@@ -19,6 +19,9 @@ json_t *os_json_text(struct rt_slice text);
 /* Adds a member after those that the object has. */
 void os_json_set(json_t *object, const char *key, json_t *value);
 
+/* Adds an element at the end of the array. */
+void os_json_append(json_t *array, json_t *value);
+
 enum os_json_charset {
 	OS_JSON_UTF8,
 	OS_JSON_ASCII, /* other characters as \u escapes */

@@ -113,6 +113,7 @@ static struct node_event event_of(struct run_letter *letter)
 
 static void read_proposals(struct core *c, struct run_proposals *p)
 {
+	histogram_observe(&c->run->stages.queue, (uint64_t)(run_now_us() - p->read_us), 1);
 	core_step(c->run, &(struct node_event){ .kind = NODE_PROPOSALS,
 				  .shard = p->shard,
 				  .proposals = p->buf.p,
@@ -252,7 +253,8 @@ static void apply_some(struct core *c)
 	tell_sessions(r);
 	atomic_store(&r->feed.tail, tail + 1);
 	os_rwlock_unlock(&r->tree);
-	int64_t ms = (run_now_us() - from_us) / 1000;
+	int64_t us = run_now_us() - from_us, ms = us / 1000;
+	histogram_observe(&r->stages.apply, (uint64_t)us, 1);
 	if (rc != 0)
 		run_fatal("%s", err.text);
 	if (r->conf->slow_apply_ms > 0 && ms >= r->conf->slow_apply_ms) {
@@ -356,6 +358,7 @@ static void end_turn(struct core *c)
 	struct node_status st;
 	node_status(r->data.node, &st);
 	tell_standing(r, &st);
+	stages_end_turn(&r->stages, &st);
 	standing_tell(&c->teller, &st, run_now_ms());
 	if (data_core_end_turn(r->data_core, &st))
 		poke_shards(r);
@@ -453,6 +456,7 @@ static bool stand_in_may_apply(const struct core *c)
 static void turn(struct core *c, bool stand_in)
 {
 	struct run *r = c->run;
+	stages_begin_turn(&r->stages, run_now_us());
 	data_core_begin_turn(r->data_core);
 	core_step(r, &(struct node_event){ .kind = NODE_TICK });
 	do_effects(r);

@@ -7,11 +7,12 @@
 #include <unistd.h>
 
 #include "daemon/http/http_server.h"
+#include "daemon/run/run_monitor.h"
 #include "schema/runtime/rt_mem.h"
 
 #define HOSTS_BYTES (1u << 20)
 
-enum http_letter_kind { HTTP_LETTER_STARTED = 1, HTTP_LETTER_STOP };
+enum http_letter_kind { HTTP_LETTER_STARTED = 1, HTTP_LETTER_GATHERED, HTTP_LETTER_STOP };
 
 struct run_http {
 	struct run *run;
@@ -23,18 +24,24 @@ struct run_http {
 	struct event *wake;
 	struct rt_buf hosts;
 	struct http_server *server;
+	struct run_monitor *monitor;
 	int fds[CONF_HTTP_PORTS_MAX]; /* until the thread takes them over; -1 for none */
 	unsigned flags[CONF_HTTP_PORTS_MAX];
 	bool stopping;
 };
 
 /* The node and the I/O threads run: modules that need them add their routes here. */
-static void on_started(struct run_http *h) { http_server_started(h->server); }
+static void on_started(struct run_http *h)
+{
+	monitor_started(h->monitor);
+	http_server_started(h->server);
+}
 
 /* The connections are closed first; the modules then finish the requests that they still have. */
 static void on_stop(struct run_http *h)
 {
 	http_server_close(h->server);
+	monitor_stop(h->monitor);
 	h->stopping = true;
 }
 
@@ -46,6 +53,9 @@ static void read_letters(struct run_http *h)
 		switch ((enum http_letter_kind)letter->kind) {
 		case HTTP_LETTER_STARTED:
 			on_started(h);
+			break;
+		case HTTP_LETTER_GATHERED:
+			monitor_gathered(h->monitor);
 			break;
 		case HTTP_LETTER_STOP:
 			on_stop(h);
@@ -60,7 +70,7 @@ static void *http_main(void *arg)
 	for (size_t i = 0; i < CONF_HTTP_PORTS_MAX; i++)
 		if (h->fds[i] >= 0)
 			http_server_listen(h->server, h->fds[i], h->flags[i]);
-	while (!h->stopping) {
+	while (!h->stopping || monitor_busy(h->monitor)) {
 		int flags = EVLOOP_ONCE | (mail_sleep(&h->mail) ? 0 : EVLOOP_NONBLOCK);
 		if (event_base_loop(h->base, flags) < 0)
 			run_fatal("the HTTP event loop failed: %s", strerror(errno));
@@ -95,9 +105,10 @@ static int open_port(
 	bool v6 = strchr(port->host, ':') != NULL;
 	uint16_t bound = port->port;
 	struct rt_err err;
-	int rc = port->tls ? rt_err_set(&err, PANDO_EIO, "HTTPS needs a server certificate")
-			   : tr_bind(host, port->port, (int)h->run->conf->listen_backlog,
-				     &h->fds[i], &bound, &err);
+	int rc = port->tls && h->run->tls.clients == NULL
+			 ? rt_err_set(&err, PANDO_EIO, "HTTPS needs ssl.keyStore.location")
+			 : tr_bind(host, port->port, (int)h->run->conf->listen_backlog, &h->fds[i],
+				   &bound, &err);
 	struct rt_buf where;
 	rt_buf_init(&where, 2 * sizeof port->host);
 	rt_buf_fmt(&where, v6 ? "[%s]:%u" : "%s:%u", host != NULL ? host : "*", bound);
@@ -115,6 +126,15 @@ static int open_port(
 	h->flags[i] = (port->tls ? HTTP_PORT_TLS : 0) |
 		      (port->monitoring ? HTTP_PORT_MONITORING : 0);
 	return port->monitoring ? 0 : rc;
+}
+
+static enum tls_client_auth client_auth(const struct run_conf *conf)
+{
+	int own = conf->http.client_auth;
+	return own == CONF_HTTPS_AUTH_INHERIT ? (enum tls_client_auth)conf->client_tls.client_auth
+	       : own == CONF_HTTPS_AUTH_NONE  ? TLS_AUTH_NONE
+	       : own == CONF_HTTPS_AUTH_WANT  ? TLS_AUTH_WANT
+					      : TLS_AUTH_NEED;
 }
 
 static struct http_server *new_server(struct run_http *h)
@@ -139,9 +159,12 @@ static struct http_server *new_server(struct run_http *h)
 		.timeout_ms = conf->http.timeout_ms,
 		.idle_timeout_ms = conf->http.idle_timeout_ms,
 		.hosts = (const char *)h->hosts.p,
+		.tls = h->run->tls.clients,
+		.client_auth = client_auth(conf),
+		.x509_super_user = conf->x509_super_user,
 		.origins = conf->http.allowed_origins != NULL ? conf->http.allowed_origins : "",
 	};
-	return http_server_new(h->base, &options, &(struct http_hooks){ .arg = h });
+	return http_server_new(h->base, &options);
 }
 
 static int open_loop(struct run_http *h, struct rt_err *ret_err)
@@ -154,11 +177,13 @@ static int open_loop(struct run_http *h, struct rt_err *ret_err)
 		return rt_err_set(ret_err, PANDO_EIO, "cannot create the HTTP event loop: %s",
 			strerror(errno));
 	h->server = new_server(h);
+	h->monitor = monitor_new(h->run, h->server, &h->mail, HTTP_LETTER_GATHERED);
 	return 0;
 }
 
 static void http_free(struct run_http *h)
 {
+	monitor_free(h->monitor);
 	if (h->server != NULL)
 		http_server_free(h->server);
 	if (h->wake != NULL)

@@ -32,6 +32,7 @@
 #include "daemon/run/run_helper.h"
 #include "daemon/run/run_http.h"
 #include "daemon/run/run_messages.h"
+#include "daemon/run/run_stages.h"
 #include "daemon/server/srv_gate.h"
 #include "daemon/transport/pr.h"
 #include "daemon/transport/tr.h"
@@ -92,6 +93,8 @@ struct run_counters {
 	atomic_ullong late_handshakes, late_replies; /* connections closed for it */
 	atomic_ullong quotas_passed, quotas_refused, ephemerals_refused, lists_refused;
 	atomic_ullong slow_turns, slow_applies, slow_locks;
+	atomic_ullong http_access_refused,
+		http_access_would_refuse; /* the shards count the others */
 };
 
 /* A listening socket for clients. */
@@ -124,6 +127,7 @@ struct run {
 	struct run_feed feed;
 	struct run_standing standing;
 	struct run_counters counters;
+	struct run_stages stages;
 	struct run_port plain_port, secure_port;
 	struct run_tls tls;
 
@@ -193,6 +197,12 @@ void words_answer_early(struct run *r, struct srv *shard, const struct srv_word 
 void words_begin(struct run_io *io, const struct srv_word *word);
 void words_part(struct run_io *io, struct io_gather *g);
 void words_finish(struct run_io *io, struct io_gather *g);
+/* Sends g, whose part and way back are set, to every shard; each may add line_bytes. It is freed when it is back. */
+void gather_begin(struct run *r, struct io_gather *g, size_t line_bytes);
+void gather_free(const struct run *r, struct io_gather *g);
+/* A report with what g has gathered, under the tree's read lock; or, at any time, without g. */
+struct admin_report;
+void run_report(struct run *r, const struct io_gather *g, struct admin_report *ret);
 
 /* How this server stood when the core last looked. */
 void run_standing(struct run *r, struct node_status *ret);

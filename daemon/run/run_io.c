@@ -36,6 +36,7 @@ static void begin_turn(struct run_io *io)
 {
 	io->turn_began_us = run_now_us();
 	srv_turn(io->srv, io->turn_began_us / 1000);
+	srv_clock_us(io->srv, io->turn_began_us);
 	srv_link_timing(io->srv, atomic_load(&io->run->standing.election_ms),
 		atomic_load(&io->run->standing.session_floor_ms));
 	srv_contact(io->srv, atomic_load(&io->run->standing.contact_ms),
@@ -354,7 +355,8 @@ static void send_proposals(struct run_io *io)
 	struct run_proposals *p = rt_alloc(sizeof *p);
 	*p = (struct run_proposals){ .letter.kind = CORE_PROPOSALS,
 		.chunk = { .refs = 1, .release = release_proposals },
-		.shard = io->number };
+		.shard = io->number,
+		.read_us = io->turn_began_us };
 	rt_buf_init(&p->buf, UINT32_MAX / 2);
 	if (io->proposed_bytes < 2 * LIMIT_TURN_PROPOSAL_BYTES)
 		(void)rt_buf_reserve(&p->buf, io->proposed_bytes);
@@ -414,10 +416,10 @@ static void pass_on(struct run_io *io)
 			notice.peer, notice.what, (long long)notice.value);
 }
 
-static void note_slow_turn(struct run_io *io)
+static void note_slow_turn(struct run_io *io, int64_t now_us)
 {
 	struct run *r = io->run;
-	int64_t ms = (run_now_us() - io->turn_began_us) / 1000;
+	int64_t ms = (now_us - io->turn_began_us) / 1000;
 	if (r->conf->slow_turn_ms > 0 && ms >= r->conf->slow_turn_ms) {
 		atomic_fetch_add(&r->counters.slow_turns, 1);
 		say_limited(&io->slow_turn, run_now_ms(), RUN_CONF_WARN,
@@ -442,7 +444,9 @@ static void turn(struct run_io *io)
 	atomic_store_explicit(&io->client_bytes, srv_client_bytes(io->srv), memory_order_relaxed);
 	/* before work_left: a batch published until now may not have been announced to this shard */
 	atomic_store(&io->watching, srv_has_watches(io->srv));
-	note_slow_turn(io);
+	int64_t now_us = run_now_us();
+	srv_clock_us(io->srv, now_us);
+	note_slow_turn(io, now_us);
 }
 
 static bool work_left(const struct run_io *io)

@@ -32,6 +32,7 @@ struct run_proposals {
 	struct run_letter letter;
 	struct raft_chunk chunk;
 	uint32_t shard;
+	int64_t read_us; /* when that turn began */
 	struct rt_buf buf;
 };
 
@@ -75,12 +76,14 @@ struct io_ask {
 	bool waited; /* one round of reading has passed since it came */
 };
 
-/* A four-letter word that all shards have to say something about. */
+/* A four-letter word, or a request over HTTP, that all shards have to say something about. */
 struct io_gather {
 	struct run_letter
 		letters[LIMIT_IO_THREADS]; /* one for each shard, then the first for the way back */
 	struct srv_word word;
-	struct run_io *asker;
+	void (*part)(struct srv *shard, struct rt_buf *lines); /* or NULL */
+	struct run_mail *reply_to;
+	int reply_kind;
 	atomic_uint left;
 	struct srv_stats stats[LIMIT_IO_THREADS];
 	struct rt_buf lines[LIMIT_IO_THREADS];

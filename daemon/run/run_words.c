@@ -19,6 +19,8 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 		.wal_bytes = atomic_load(&r->data.gauges.wal_bytes),
 		.fold_rows = atomic_load(&r->data.gauges.fold_rows),
 		.disk_full = atomic_load(&r->data.gauges.disk_full),
+		.disk_free_bytes = atomic_load(&r->data.gauges.disk_free_bytes),
+		.disk_reserve_bytes = atomic_load(&r->data.gauges.disk_reserve_bytes),
 		.writes_held = atomic_load(&r->data.gauges.writes_held),
 		.entry_bytes = atomic_load(&r->data.gauges.entry_bytes),
 		.entry_bytes_min = atomic_load(&r->data.gauges.entry_bytes_min),
@@ -49,6 +51,10 @@ static void fill_report(struct run *r, struct admin_report *ret)
 		.uptime_ms = (uint64_t)(run_now_ms() - r->start_ms) };
 	run_standing(r, &ret->status);
 	fill_counters(r, &ret->counters);
+	histogram_add(&ret->stages[STAGE_QUEUE], &r->stages.queue);
+	histogram_add(&ret->stages[STAGE_LOG_SYNC], &r->data.gauges.fsync_durations);
+	histogram_add(&ret->stages[STAGE_QUORUM], &r->stages.quorum);
+	histogram_add(&ret->stages[STAGE_APPLY], &r->stages.apply);
 }
 
 /* The rest, under the tree's read lock. */
@@ -57,10 +63,21 @@ static void add_gathered(struct run *r, const struct io_gather *g, struct admin_
 	report->state = node_state(r->data.node);
 	report->lines = g->lines;
 	report->shard_count = r->io_count;
+	report->counters.client_limit_bytes = r->data.budget.client_bytes;
+	report->counters.session_limit = r->data.budget.sessions;
 	report->history_bytes = srv_ring_bytes(r->data.ring);
 	report->history_floor = srv_ring_floor(r->data.ring);
 	for (uint32_t i = 0; i < r->io_count; i++)
 		srv_stats_add(&report->shards, &g->stats[i]);
+	report->shards.access_refused += atomic_load(&r->counters.http_access_refused);
+	report->shards.access_would_refuse += atomic_load(&r->counters.http_access_would_refuse);
+}
+
+void run_report(struct run *r, const struct io_gather *g, struct admin_report *ret)
+{
+	fill_report(r, ret);
+	if (g != NULL)
+		add_gathered(r, g, ret);
 }
 
 static void answer(struct srv *shard, uint64_t conn, struct rt_buf *out)
@@ -112,10 +129,24 @@ void words_begin(struct run_io *io, const struct srv_word *asked)
 		return;
 	struct io_gather *g = rt_calloc(1, sizeof *g);
 	g->word = *asked;
-	g->asker = io;
+	g->part = words_find(asked->word)->part;
+	g->reply_to = &io->mail;
+	g->reply_kind = IO_GATHERED;
+	gather_begin(r, g, (size_t)r->conf->max_reply_bytes);
+}
+
+void gather_free(const struct run *r, struct io_gather *g)
+{
+	for (uint32_t i = 0; i < r->io_count; i++)
+		rt_buf_done(&g->lines[i]);
+	rt_free(g);
+}
+
+void gather_begin(struct run *r, struct io_gather *g, size_t line_bytes)
+{
 	atomic_init(&g->left, r->io_count);
 	for (uint32_t i = 0; i < r->io_count; i++) {
-		rt_buf_init(&g->lines[i], (size_t)r->conf->max_reply_bytes);
+		rt_buf_init(&g->lines[i], line_bytes);
 		g->letters[i].kind = IO_GATHER;
 	}
 	for (uint32_t i = 0; i < r->io_count; i++)
@@ -125,22 +156,20 @@ void words_begin(struct run_io *io, const struct srv_word *asked)
 void words_part(struct run_io *io, struct io_gather *g)
 {
 	uint32_t n = io->number;
-	const struct word *word = words_find(g->word.word);
 	srv_stats(io->srv, &g->stats[n]);
-	if (word->part != NULL)
-		word->part(io->srv, &g->lines[n]);
+	if (g->part != NULL)
+		g->part(io->srv, &g->lines[n]);
 	if (atomic_fetch_sub(&g->left, 1) > 1)
 		return;
-	g->letters[0].kind = IO_GATHERED;
-	mail_put(&g->asker->mail, &g->letters[0]);
+	g->letters[0].kind = g->reply_kind;
+	mail_put(g->reply_to, &g->letters[0]);
 }
 
 void words_finish(struct run_io *io, struct io_gather *g)
 {
 	struct rt_buf out;
 	struct admin_report report;
-	fill_report(io->run, &report);
-	add_gathered(io->run, g, &report);
+	run_report(io->run, g, &report);
 	rt_buf_init(&out, (size_t)io->run->conf->max_reply_bytes);
 	const struct word *word = words_find(g->word.word);
 	enum word_reveals reveals = words_reveal(word);
@@ -157,7 +186,5 @@ void words_finish(struct run_io *io, struct io_gather *g)
 	for (uint32_t i = 0; i < report.shard_count; i++)
 		out.overflow = out.overflow || g->lines[i].overflow;
 	answer(io->srv, g->word.conn, &out);
-	for (uint32_t i = 0; i < io->run->io_count; i++)
-		rt_buf_done(&g->lines[i]);
-	rt_free(g);
+	gather_free(io->run, g);
 }

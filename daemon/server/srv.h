@@ -30,6 +30,7 @@
 #include <stdint.h>
 
 #include "daemon/base/feed.h"
+#include "daemon/server/srv_latency.h"
 #include "daemon/state/view.h"
 #include "schema/runtime/rt_buf.h"
 
@@ -94,6 +95,8 @@ void srv_free(struct srv *s); /* NULL is fine; connections too */
 
 /* Begins a turn: the time for everything until the next. */
 void srv_turn(struct srv *s, int64_t now_ms);
+/* A finer clock, for the latency histograms alone: at the start of a turn, and when its replies are sent. */
+void srv_clock_us(struct srv *s, int64_t now_us);
 
 /* Whom this server serves: without a leader nobody, or, in read-only mode, new clients that allow it and only
  * read. */
@@ -331,6 +334,7 @@ struct srv_stats {
 	uint64_t
 		renewals_past; /* setWatches that were owed something of the past, and got it from the ring */
 	uint64_t renewals_short; /* those for which the ring did not reach back far enough */
+	struct histogram durations[SRV_OP_KINDS]; /* of requests; srst leaves them */
 };
 void srv_stats(const struct srv *s, struct srv_stats *ret);
 void srv_stats_add(struct srv_stats *sum, const struct srv_stats *one);
@@ -345,6 +349,22 @@ void srv_reset_stats(struct srv *s);
 /* Calls visit for each watch: the session of its connection, its path, which lives for the call. */
 typedef void srv_watch_fn(void *arg, int64_t session_id, struct rt_slice path);
 void srv_each_watch(const struct srv *s, srv_watch_fn *visit, void *arg);
+
+/* A connection, as `cons` shows it. */
+struct srv_conn_info {
+	struct srv_peer peer;
+	uint32_t outstanding;
+	uint64_t received, sent;
+	int64_t session_id; /* 0: none, and the rest means nothing */
+	int32_t timeout_ms;
+	const char *last_op; /* static */
+	int32_t last_xid;    /* negative: none */
+	int64_t last_zxid, established_wall_ms, last_response_ms;
+	uint64_t latency_last_ms, latency_min_ms, latency_avg_ms, latency_max_ms;
+};
+/* Calls visit for each connection. wall_ms: milliseconds since 1970 now. */
+typedef void srv_conn_fn(void *arg, const struct srv_conn_info *info);
+void srv_each_conn(const struct srv *s, int64_t wall_ms, srv_conn_fn *visit, void *arg);
 
 /* Lines of the words that list connections: cons, and stat's shorter ones. wall_ms: milliseconds since 1970 now. */
 void srv_list_conns(const struct srv *s, bool brief, int64_t wall_ms, struct rt_buf *out);

@@ -408,6 +408,7 @@ void srv_input(struct srv *s, struct srv_conn *c, size_t bytes)
 {
 	ASSERT(bytes <= c->in.cap - c->in.len);
 	c->in.len += bytes;
+	c->input_us = s->latency.now_us;
 	c->heard_ms = s->now_ms;
 	conn_weigh(s, c);
 	if (c->phase != CONN_FINISHED)
@@ -654,6 +655,7 @@ bool srv_has_watches(const struct srv *s) { return s->watch_count > 0; }
 void srv_stats(const struct srv *s, struct srv_stats *ret)
 {
 	*ret = s->stats;
+	memcpy(ret->durations, s->latency.durations, sizeof ret->durations);
 	ret->connections = s->conn_count;
 	ret->outstanding = s->in_flight;
 	rt_list_each (&s->want_barrier, link, next)
@@ -725,6 +727,8 @@ void srv_stats_add(struct srv_stats *sum, const struct srv_stats *one)
 	sum->put_off += one->put_off;
 	sum->renewals_past += one->renewals_past;
 	sum->renewals_short += one->renewals_short;
+	for (unsigned i = 0; i < SRV_OP_KINDS; i++)
+		histogram_add(&sum->durations[i], &one->durations[i]);
 }
 
 /* As ZooKeeper abbreviates them in `cons`. */
@@ -761,32 +765,63 @@ static const char *op_short_name(int32_t op)
 	return "NA";
 }
 
-static void list_details(
-	const struct srv *s, const struct srv_conn *c, int64_t wall_ms, struct rt_buf *out)
-{
-	rt_buf_fmt(out, ",sid=0x%llx,lop=%s,est=%lld,to=%d", (unsigned long long)c->session_id,
-		op_short_name(c->last_op), (long long)(wall_ms - (s->now_ms - c->since_ms)),
-		c->timeout_ms);
-	if (c->last_xid >= 0)
-		rt_buf_fmt(out, ",lcxid=0x%x", (unsigned)c->last_xid);
-	uint64_t avg = c->latency_count > 0 ? c->latency_sum_ms / c->latency_count : 0;
-	rt_buf_fmt(out, ",lzxid=0x%llx,lresp=%lld,llat=%llu,minlat=%llu,avglat=%llu,maxlat=%llu",
-		(unsigned long long)c->last_zxid, (long long)c->last_response_ms,
-		(unsigned long long)c->latency_last_ms, (unsigned long long)c->latency_min_ms,
-		(unsigned long long)avg, (unsigned long long)c->latency_max_ms);
-}
-
-void srv_list_conns(const struct srv *s, bool brief, int64_t wall_ms, struct rt_buf *out)
+void srv_each_conn(const struct srv *s, int64_t wall_ms, srv_conn_fn *visit, void *arg)
 {
 	for (uint32_t i = 0; i < s->conn_cap; i++) {
 		const struct srv_conn *c = s->conns[i];
 		if (c == NULL)
 			continue;
-		rt_buf_fmt(out, " /%s[%d](queued=%u,recved=%llu,sent=%llu", c->peer.name,
-			c->session_id != 0 ? 1 : 0, c->writes_count,
-			(unsigned long long)c->received, (unsigned long long)c->sent);
-		if (!brief && c->session_id != 0)
-			list_details(s, c, wall_ms, out);
-		rt_buf_str(out, ")\n");
+		struct srv_conn_info info = {
+			.peer = c->peer,
+			.outstanding = c->writes_count,
+			.received = c->received,
+			.sent = c->sent,
+			.session_id = c->session_id,
+			.timeout_ms = c->timeout_ms,
+			.last_op = op_short_name(c->last_op),
+			.last_xid = c->last_xid,
+			.last_zxid = c->last_zxid,
+			.established_wall_ms = wall_ms - (s->now_ms - c->since_ms),
+			.last_response_ms = c->last_response_ms,
+			.latency_last_ms = c->latency_last_ms,
+			.latency_min_ms = c->latency_min_ms,
+			.latency_avg_ms =
+				c->latency_count > 0 ? c->latency_sum_ms / c->latency_count : 0,
+			.latency_max_ms = c->latency_max_ms,
+		};
+		visit(arg, &info);
 	}
+}
+
+static void list_details(const struct srv_conn_info *c, struct rt_buf *out)
+{
+	rt_buf_fmt(out, ",sid=0x%llx,lop=%s,est=%lld,to=%d", (unsigned long long)c->session_id,
+		c->last_op, (long long)c->established_wall_ms, c->timeout_ms);
+	if (c->last_xid >= 0)
+		rt_buf_fmt(out, ",lcxid=0x%x", (unsigned)c->last_xid);
+	rt_buf_fmt(out, ",lzxid=0x%llx,lresp=%lld,llat=%llu,minlat=%llu,avglat=%llu,maxlat=%llu",
+		(unsigned long long)c->last_zxid, (long long)c->last_response_ms,
+		(unsigned long long)c->latency_last_ms, (unsigned long long)c->latency_min_ms,
+		(unsigned long long)c->latency_avg_ms, (unsigned long long)c->latency_max_ms);
+}
+
+struct conn_lines {
+	bool brief;
+	struct rt_buf *out;
+};
+
+static void list_conn(void *arg, const struct srv_conn_info *c)
+{
+	const struct conn_lines *lines = arg;
+	rt_buf_fmt(lines->out, " /%s[%d](queued=%u,recved=%llu,sent=%llu", c->peer.name,
+		c->session_id != 0 ? 1 : 0, c->outstanding, (unsigned long long)c->received,
+		(unsigned long long)c->sent);
+	if (!lines->brief && c->session_id != 0)
+		list_details(c, lines->out);
+	rt_buf_str(lines->out, ")\n");
+}
+
+void srv_list_conns(const struct srv *s, bool brief, int64_t wall_ms, struct rt_buf *out)
+{
+	srv_each_conn(s, wall_ms, list_conn, &(struct conn_lines){ brief, out });
 }

@@ -111,6 +111,7 @@ static void request_result(struct srv *s, struct srv_conn *c, const struct resul
 		return;
 	ASSERT(one.op == r->op);
 	conn_note_latency(s, c, one.since_ms);
+	latency_note(&s->latency, one.op, one.input_us);
 	s->stats.repeated += r->reply_zxid != r->zxid;
 	s->stats.put_off += r->err == ZK_LATER;
 	reply_write(s, c, r, one.xid);

@@ -32,6 +32,7 @@ struct inflight {
 	int32_t op;
 	int64_t since_ms;
 	uint32_t bytes; /* of its frame */
+	uint32_t input_us; /* its connection's, when it was proposed */
 };
 
 struct conn_backup {
@@ -67,6 +68,7 @@ struct srv_conn {
 	int64_t last_zxid_seen; /* of the handshake */
 	uint64_t number;        /* of the last write proposed */
 	int64_t heard_ms;
+	uint32_t input_us; /* when it was last read from; see srv_latency.h */
 
 	struct inflight *writes; /* a ring */
 	uint32_t writes_cap;
@@ -239,6 +241,7 @@ struct srv {
 	uint32_t turn_reads;
 	size_t turn_bytes;
 	struct srv_stats stats;
+	struct latency latency;
 };
 
 /* srv_conn.c */

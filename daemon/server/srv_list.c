@@ -254,6 +254,7 @@ void listings_answer(struct srv *s)
 		listing_detach(s, l);
 		listing_answer(s, c, l);
 		conn_note_latency(s, c, l->since_ms);
+		latency_note(&s->latency, l->request.op, c->input_us);
 		if (c->phase != CONN_FINISHED)
 			conn_served(s, c, &l->request);
 		listing_free(l);

@@ -41,8 +41,9 @@ static void inflight_push(
 		c->writes_cap = cap;
 		c->writes_first = 0;
 	}
-	c->writes[(c->writes_first + c->writes_count++) & (c->writes_cap - 1)] =
-		(struct inflight){ .xid = xid, .op = op, .since_ms = s->now_ms, .bytes = bytes };
+	c->writes[(c->writes_first + c->writes_count++) & (c->writes_cap - 1)] = (struct inflight){
+		.xid = xid, .op = op, .since_ms = s->now_ms, .bytes = bytes, .input_us = c->input_us
+	};
 	c->writes_bytes += bytes;
 	s->in_flight++;
 	s->in_flight_bytes += bytes;
@@ -321,6 +322,7 @@ enum served request_serve(
 			return listing_is_complete(c) ? WAIT_ANSWER : WAIT_VIEW;
 		s->turn_reads++;
 		conn_note_latency(s, c, sync ? c->waits_since_ms : s->now_ms);
+		latency_note(&s->latency, h.op, c->input_us);
 	} else if (auth_op(s, h.op)) {
 		served = auth_serve(s, c, &h, &r);
 	} else if (h.op == WIRE_OP_ADD_WATCH && !s->policy_known) {
@@ -333,6 +335,7 @@ enum served request_serve(
 	} else {
 		serve_local(s, c, &h, &r);
 		conn_note_latency(s, c, s->now_ms);
+		latency_note(&s->latency, h.op, c->input_us);
 	}
 	if (served == SERVED)
 		request_count(s, c, &h);

@@ -122,6 +122,19 @@ void state_each_session(const struct state *s, state_session_fn *visit, void *ar
 	rt_free(all);
 }
 
+void state_list_sessions(
+	const struct state *s, int64_t from, state_session_info_fn *visit, void *arg)
+{
+	struct session **all = sessions_sorted(s);
+	for (uint32_t i = 0; i < s->sessions.count; i++) {
+		struct state_session_info info = { all[i]->id, all[i]->timeout_ms,
+			all[i]->ephemeral_count };
+		if (info.id >= from && !visit(arg, &info))
+			break;
+	}
+	rt_free(all);
+}
+
 static void each_own(
 	const struct state *s, const struct session *x, state_path_fn *visit, void *arg)
 {

@@ -120,6 +120,16 @@ bool state_has_session(const struct state *s, int64_t id, struct rt_slice passwd
 typedef void state_path_fn(void *arg, struct rt_slice path);
 void state_each_own(const struct state *s, int64_t session_id, state_path_fn *visit, void *arg);
 
+struct state_session_info {
+	int64_t id;
+	int32_t timeout_ms;
+	uint32_t ephemerals;
+};
+/* Calls visit for each session with an id of at least `from`, in order of id, until it returns false. */
+typedef bool state_session_info_fn(void *arg, const struct state_session_info *info);
+void state_list_sessions(
+	const struct state *s, int64_t from, state_session_info_fn *visit, void *arg);
+
 /* What a session's numbered writes came to (schema/wire.def, results_response), also for some time after its end.
  * False for a session that is not known, or a wrong password. */
 struct state_results {

@@ -46,6 +46,10 @@ static const struct admin_counters counters = {
 	.slow_turns = 125,
 	.slow_applies = 126,
 	.slow_locks = 127,
+	.disk_free_bytes = 150,
+	.disk_reserve_bytes = 151,
+	.client_limit_bytes = 152,
+	.session_limit = 153,
 };
 static const struct srv_stats stats = {
 	.received = 201,

@@ -228,11 +228,11 @@ def table_keys(source):
     string = r'"((?:[^"\\]|\\.)*)"'
     rows = []
     for row in re.split(r"\n\t(?=\w+\(|\{)", body):
-        m = re.match(r"(USED|WORD|IDLE|NOT)\(\s*%s\s*,(.*)" % string, row, re.S)
+        m = re.match(r"(USED|WORD|IDLE|NOT|ENTRY)\(\s*%s\s*,(.*)" % string, row, re.S)
         if m is None:
             continue
         alias = re.match(r"\s*((?:%s\s*)+)," % string, m[3])
-        aliases = "".join(re.findall(string, alias[1])).split() if alias and m[1] != "WORD" else []
+        aliases = "".join(re.findall(string, alias[1])).split() if alias and m[1] not in ("WORD", "ENTRY") else []
         used = re.match(r"\s*(?:NULL|%s)\s*,\s*\w+,\s*\w+,\s*[^,]+,\s*[^,]+,\s*%s" % (string, string), m[3], re.S)
         rows.append((m[2], aliases, used[2] if used and m[1] == "USED" else None))
     rows += [(n, [], None) for n in re.findall(r"\.name = %s" % string, body)]
@@ -277,7 +277,7 @@ def words_and_metrics(source, path, page):
     """Four-letter words and the names of metrics, from the code that prints them."""
     code = strip_c(source, keep_strings=True)
     words = re.findall(r'\{ "([a-z]{4})", WORD_', code)
-    metrics = set(re.findall(r'"((?:zk|pando)_[a-z0-9_]+)', code))
+    metrics = set(re.findall(r'"(zk_[a-z0-9_]+)(?!\w)', code))  # Prometheus's names carry their own help
     metrics |= set(re.findall(r'\\n((?:zk|pando)_[a-z0-9_]+)', code))
     if not words or not metrics:
         yield path, 1, "manual", "no words or no metrics found in daemon/admin: mend this test"

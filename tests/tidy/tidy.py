@@ -149,7 +149,7 @@ def check_manual(root, pandod):
         help_text = subprocess.run([pandod, "--help"], capture_output=True, text=True, check=True).stdout
         yield from rules.options(help_text, "man/pandod.8", server)
     if server is not None and metrics is not None:  # the first has the counters of its limits
-        words = "".join(read(root, "daemon/admin/admin_%s.c" % name) for name in ("words", "metrics", "standing"))
+        words = "".join(read(root, "daemon/admin/admin_%s.c" % name) for name in ("words", "metrics"))
         yield from rules.words_and_metrics(words, "man/pando-metrics.7", metrics + server)
 
 

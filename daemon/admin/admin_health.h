@@ -1,0 +1,27 @@
+/* /livez and /readyz. A server is live unless only a restart can help it, and ready while it serves
+ * reads and writes. A full disk or memory budget fails neither, since reads and deletes go on. */
+#ifndef PANDO_ADMIN_HEALTH_H
+#define PANDO_ADMIN_HEALTH_H
+
+#include <jansson.h>
+
+#include "daemon/node/node.h"
+
+#define HEALTH_STUCK_MS 60000
+#define HEALTH_COMMIT_MS 10000
+
+/* Each time is how long something has been going on; 0 if it is not. */
+struct health {
+	const struct node_status *status;
+	bool started;
+	int64_t core_turn_ms;   /* an iteration of the core's loop */
+	int64_t io_wait_ms;     /* a question to the I/O threads */
+	int64_t uncommitted_ms; /* the oldest entry's wait for its commit */
+};
+
+/* {"status", "checks"} as a new reference; *ret_ok is whether all checks passed. */
+json_t *health_live(const struct health *health, bool *ret_ok);
+/* The same with the further checks of readiness. */
+json_t *health_ready(const struct health *health, bool *ret_ok);
+
+#endif

@@ -1,0 +1,51 @@
+/* The table of metrics (admin_metrics.c), as the formats in admin_formats.c read it. */
+#ifndef PANDO_ADMIN_METRICS_H
+#define PANDO_ADMIN_METRICS_H
+
+#include "daemon/admin/admin_report.h"
+
+/* What a metric is computed from. */
+struct metric_input {
+	const struct admin_report *report;
+	const struct node_status *status; /* the report's */
+	struct admin_tree tree;
+	const struct node_member *member; /* for METRIC_EACH_MEMBER */
+	unsigned index;                   /* for a histogram with a label: which one */
+};
+
+struct metric_value {
+	bool absent;
+	int64_t number;
+	unsigned decimals;   /* the value is number / 10^decimals */
+	struct rt_buf *text; /* for METRIC_TEXT: where to append; for a histogram: its label */
+	const struct histogram *histogram;
+};
+
+enum metric_flags {
+	METRIC_MS = 1,          /* milliseconds, which Prometheus gets as seconds */
+	METRIC_ENSEMBLE = 2,    /* not on a standalone server */
+	METRIC_LEADER = 4,      /* only on the leader */
+	METRIC_EACH_MEMBER = 8, /* on the leader, for each other member; N in `mntr` is its id */
+	METRIC_TEXT = 16, /* Prometheus gets 1, with the text in the label that `name` ends with */
+	METRIC_HISTOGRAMS =
+		32, /* one for each index until it is absent; `name` ends with the label */
+};
+
+enum metric_source { METRIC_OF_REPORT, METRIC_OF_TREE, METRIC_COMPUTED };
+
+struct metric {
+	const char *mntr; /* its name in mntr, or NULL */
+	/* Its name for Prometheus, or NULL: "family", or "family{label=value}" for one of several
+	 * rows. A family that ends in _total is a counter. */
+	const char *name;
+	const char *help; /* NULL in all but a family's first row */
+	unsigned flags;   /* enum metric_flags */
+	enum metric_source source;
+	size_t offset; /* of a 64-bit field in the report or the tree */
+	void (*compute)(const struct metric_input *in, struct metric_value *ret);
+};
+
+/* All rows, in the order of mntr. Static. */
+const struct metric *metrics_table(size_t *ret_count);
+
+#endif

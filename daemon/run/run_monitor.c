@@ -1,0 +1,429 @@
+#include "daemon/run/run_monitor.h"
+
+#include <errno.h>
+#include <event2/event.h>
+#include <stdlib.h>
+
+#include "daemon/admin/admin_commands.h"
+#include "daemon/admin/admin_health.h"
+#include "daemon/os/os_json.h"
+#include "daemon/run/run_int.h"
+#include "schema/disk_gen.h"
+#include "schema/runtime/rt_list.h"
+#include "schema/runtime/rt_mem.h"
+
+#define PAUSE_FACTOR 3
+#define PAUSE_MAX_US 2000000
+#define LIST_SHARE 8 /* of httpMaxBufferBytes for a copied list, which grows as JSON */
+#define TEXT_BYTES 65536
+
+enum query_kind { QUERY_PING, QUERY_PROMETHEUS, QUERY_METRICS_JSON, QUERY_COMMAND };
+
+struct query {
+	enum query_kind kind;
+	const struct command *command;
+	struct command_page page;
+	bool without_clients;
+};
+
+struct waiter {
+	struct rt_list link;
+	struct http_request *req;
+	struct query query;
+};
+
+struct run_monitor {
+	struct run *run;
+	struct http_server *server;
+	struct run_mail *mail;
+	int letter_kind;
+	bool started;
+	struct rt_list waiting; /* for a later gathering */
+	struct rt_list served;  /* by the one under way */
+	struct io_gather *gather;
+	struct query query; /* of that */
+	int64_t began_us;
+	struct event *pause, *patience;
+	struct say_limiter refused;
+};
+
+static bool same_query(const struct query *a, const struct query *b)
+{
+	return a->kind == b->kind && a->command == b->command && a->page.from == b->page.from &&
+	       a->page.limit == b->page.limit && a->without_clients == b->without_clients;
+}
+
+static size_t buffer_bytes(const struct run_monitor *m)
+{
+	return (size_t)m->run->conf->http.max_buffer_bytes;
+}
+
+static void set_timer(struct event *timer, int64_t us)
+{
+	evtimer_add(timer, &((struct timeval){ .tv_sec = us / 1000000, .tv_usec = us % 1000000 }));
+}
+
+/* ---- Replies ---- */
+
+struct reply {
+	int status;
+	const char *type;
+	struct rt_buf body;
+};
+
+static void put_json(struct reply *reply, json_t *value)
+{
+	os_json_write(value, OS_JSON_UTF8, &reply->body);
+	rt_buf_char(&reply->body, '\n');
+}
+
+/* The caller frees the body. `complete` is false if a list did not fit its buffer. */
+static struct reply render(const struct run_monitor *m, const struct query *query,
+	struct admin_report *report, struct rt_slice captured, bool complete)
+{
+	struct reply reply = { .status = 200, .type = "application/json" };
+	rt_buf_init(&reply.body, buffer_bytes(m) / 2);
+	report->http = *http_server_stats(m->server);
+	if (query->kind == QUERY_PROMETHEUS) {
+		reply.type = "text/plain; version=0.0.4; charset=utf-8";
+		metrics_print_prometheus(report, &reply.body);
+	} else if (query->kind == QUERY_METRICS_JSON) {
+		put_json(&reply, metrics_json(report));
+	} else if (complete) {
+		put_json(&reply, command_run(query->command,
+					 &(struct command_input){ report, captured, query->page }));
+	}
+	if (query->kind == QUERY_COMMAND && (!complete || reply.body.overflow)) {
+		reply.status = 500;
+		rt_buf_clear(&reply.body);
+		put_json(&reply, command_error(query->command->name,
+					 "The reply is too long; raise httpMaxBufferBytes."));
+	}
+	return reply;
+}
+
+static void send_reply(struct http_request *req, const struct reply *reply)
+{
+	http_reply(req, reply->status, reply->type, rt_slice_of(reply->body.p, reply->body.len));
+}
+
+/* Removes the first waiter and returns its request; NULL if there is none. */
+static struct http_request *take_request(struct rt_list *waiters)
+{
+	if (rt_list_empty(waiters))
+		return NULL;
+	struct waiter *waiter = rt_list_entry(waiters->next, struct waiter, link);
+	struct http_request *req = waiter->req;
+	rt_list_remove(&waiter->link);
+	rt_free(waiter);
+	return req;
+}
+
+static void fail_all(struct run_monitor *m)
+{
+	rt_list_move(&m->served, &m->waiting);
+	for (struct http_request *req; (req = take_request(&m->served)) != NULL;)
+		http_reply_error(req,
+			&(struct http_error){ .status = 503,
+				.code = "stalled",
+				.message = "an I/O thread has not answered within httpTimeoutMs",
+				.remedy = "try again, and see /livez and the server's log" });
+}
+
+/* ---- Gathering ---- */
+
+static void gather(struct run_monitor *m, const struct query *query)
+{
+	m->query = *query;
+	m->began_us = run_now_us();
+	rt_list_each (&m->waiting, link, next) {
+		if (same_query(&rt_list_entry(link, struct waiter, link)->query, &m->query)) {
+			rt_list_remove(link);
+			rt_list_append(&m->served, link);
+		}
+	}
+	m->gather = rt_calloc(1, sizeof *m->gather);
+	if (m->query.command != NULL && !m->query.without_clients)
+		m->gather->part = m->query.command->part;
+	m->gather->reply_to = m->mail;
+	m->gather->reply_kind = m->letter_kind;
+	set_timer(m->patience, m->run->conf->http.timeout_ms * 1000);
+	gather_begin(m->run, m->gather, buffer_bytes(m) / LIST_SHARE);
+}
+
+static bool idle(const struct run_monitor *m)
+{
+	return m->started && m->gather == NULL && !evtimer_pending(m->pause, NULL);
+}
+
+static void gather_next(struct run_monitor *m)
+{
+	if (idle(m) && !rt_list_empty(&m->waiting))
+		gather(m, &rt_list_entry(m->waiting.next, struct waiter, link)->query);
+}
+
+static void on_pause_over(evutil_socket_t fd, short what, void *m) { gather_next(m); }
+static void on_patience_over(evutil_socket_t fd, short what, void *m) { fail_all(m); }
+
+static void answer_served(struct run_monitor *m)
+{
+	struct run *r = m->run;
+	const struct command *command = m->query.command;
+	struct admin_report report;
+	struct rt_buf captured;
+	rt_buf_init(&captured, buffer_bytes(m) / LIST_SHARE);
+	os_rwlock_read(&r->tree);
+	run_report(r, m->gather, &report);
+	if (command != NULL && command->capture != NULL)
+		command->capture(report.state, m->query.page, &captured);
+	report.tree = admin_tree_of(&report);
+	report.state = NULL;
+	os_rwlock_unlock(&r->tree);
+	bool complete = !captured.overflow;
+	for (uint32_t i = 0; i < report.shard_count; i++)
+		complete = complete && !report.lines[i].overflow;
+	struct reply reply =
+		render(m, &m->query, &report, rt_slice_of(captured.p, captured.len), complete);
+	for (struct http_request *req; (req = take_request(&m->served)) != NULL;)
+		send_reply(req, &reply);
+	rt_buf_done(&reply.body);
+	rt_buf_done(&captured);
+}
+
+void monitor_gathered(struct run_monitor *m)
+{
+	if (!rt_list_empty(&m->served))
+		answer_served(m);
+	gather_free(m->run, m->gather);
+	m->gather = NULL;
+	evtimer_del(m->patience);
+	int64_t pause_us = PAUSE_FACTOR * (run_now_us() - m->began_us);
+	set_timer(m->pause, pause_us < PAUSE_MAX_US ? pause_us : PAUSE_MAX_US);
+}
+
+static void submit(struct run_monitor *m, struct http_request *req, struct query query)
+{
+	if (!m->started) {
+		struct admin_report report;
+		run_report(m->run, NULL, &report);
+		if (report.status.not_serving ==
+			NULL) /* but its figures are not ours to read yet */
+			report.status.not_serving = "the server is starting";
+		report.status.may_read = false;
+		struct reply reply = render(m, &query, &report, (struct rt_slice){ 0 }, true);
+		send_reply(req, &reply);
+		rt_buf_done(&reply.body);
+		return;
+	}
+	struct waiter *waiter = rt_alloc(sizeof *waiter);
+	*waiter = (struct waiter){ .req = req, .query = query };
+	rt_list_append(&m->waiting, &waiter->link);
+	if (m->gather != NULL && !evtimer_pending(m->patience, NULL))
+		fail_all(m);
+	gather_next(m);
+}
+
+/* ---- Who may see paths and sessions ---- */
+
+static void put_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_slice id)
+{
+	struct disk_identity identity = { scheme, id };
+	size_t bytes = disk_identity_size(&identity);
+	uint8_t *room = rt_buf_grow(out, bytes);
+	ASSERT(room != NULL);
+	struct rt_writer writer = rt_writer_of(room, bytes);
+	disk_identity_encode(&writer, &identity);
+}
+
+/* By address and certificate, like a four-letter command. A password does not count, because it
+ * would be checked here without the client port's throttle. */
+static bool has_monitor_right(struct run_monitor *m, const struct http_caller *caller)
+{
+	struct run *r = m->run;
+	struct rt_buf encoded;
+	rt_buf_init(&encoded, TEXT_BYTES);
+	put_identity(&encoded, rt_slice_str("ip"), rt_slice_str(caller->address));
+	for (size_t i = 0; i < caller->identity_count; i++)
+		put_identity(&encoded, caller->identities[i].scheme, caller->identities[i].id);
+	os_rwlock_read(&r->tree);
+	enum policy_verdict verdict = policy_judge_monitor(state_policy(node_state(r->data.node)),
+		(struct rt_vec){ .p = encoded.p,
+			.bytes = (uint32_t)encoded.len,
+			.count = (int32_t)caller->identity_count + 1 });
+	os_rwlock_unlock(&r->tree);
+	rt_buf_done(&encoded);
+	if (verdict == POLICY_ALLOWED)
+		return true;
+	bool refused = verdict == POLICY_REFUSED;
+	atomic_fetch_add(
+		refused ? &r->counters.http_access_refused : &r->counters.http_access_would_refuse,
+		1);
+	say_limited(&m->refused, run_now_ms(), RUN_CONF_WARN,
+		"%s: access %s: an HTTP command that shows paths or sessions needs the monitor right",
+		caller->name, refused ? "refused" : "would be refused");
+	return !refused;
+}
+
+/* Why the caller could not run that four-letter command; NULL if it could. */
+static const char *refusal(
+	struct run_monitor *m, const struct http_caller *caller, const struct word *word)
+{
+	const struct run_conf *conf = m->run->conf;
+	if (!words_allowed(word, conf))
+		return "Its four-letter command is not in 4lw.commands.whitelist.";
+	if (!run_conf_has_plain_port(conf) && conf->client_tls.client_auth == TLS_AUTH_NEED &&
+		caller->identity_count == 0)
+		return "It needs a client certificate, as the client port does; use httpsAddress.";
+	/* before the start there is no policy, and no path or session to show */
+	if (m->started && words_reveal(word) != WORD_REVEALS_NOTHING &&
+		!has_monitor_right(m, caller))
+		return "No role of this caller's address or certificate has the monitor right.";
+	return NULL;
+}
+
+/* ---- Routes ---- */
+
+static void bad_query(struct http_request *req, const char *remedy)
+{
+	http_reply_error(
+		req, &(struct http_error){ .status = 400,
+			     .code = "bad_parameter",
+			     .message = "a query parameter has a value that it cannot have",
+			     .remedy = remedy });
+}
+
+static void serve_metrics(struct http_request *req, void *m)
+{
+	const char *format = http_query(req, "format");
+	if (format == NULL || strcmp(format, "prometheus") == 0)
+		submit(m, req, (struct query){ .kind = QUERY_PROMETHEUS });
+	else if (strcmp(format, "json") == 0)
+		submit(m, req, (struct query){ .kind = QUERY_METRICS_JSON });
+	else
+		bad_query(req, "use format=json or format=prometheus");
+}
+
+/* Leaves *inout as it is if the parameter is absent. */
+static bool query_number(
+	const struct http_request *req, const char *name, int base, uint64_t *inout)
+{
+	const char *text = http_query(req, name);
+	char *end;
+	if (text == NULL)
+		return true;
+	errno = 0;
+	*inout = strtoull(text, &end, base);
+	return errno == 0 && end != text && *end == '\0' && strpbrk(text, "+- \t") == NULL;
+}
+
+static bool parse_page(const struct http_request *req, struct command_page *ret)
+{
+	uint64_t from = (uint64_t)INT64_MIN, limit = COMMAND_PAGE_DEFAULT;
+	bool good = query_number(req, "from", 16, &from) && query_number(req, "limit", 10, &limit);
+	*ret = (struct command_page){ (int64_t)from, (uint32_t)limit };
+	return good && limit >= 1 && limit <= COMMAND_PAGE_MAX;
+}
+
+static void serve_index(struct http_request *req)
+{
+	struct reply reply = { .status = 200, .type = "text/html; charset=utf-8" };
+	rt_buf_init(&reply.body, TEXT_BYTES);
+	commands_print_index(&reply.body);
+	send_reply(req, &reply);
+	rt_buf_done(&reply.body);
+}
+
+static void serve_command(struct http_request *req, void *m)
+{
+	const char *name = http_subpath(req) + (http_subpath(req)[0] == '/');
+	struct query query = { .kind = QUERY_COMMAND, .command = commands_find(name) };
+	if (*name == '\0') {
+		serve_index(req);
+		return;
+	}
+	if (query.command == NULL) { /* with 200, as in ZooKeeper */
+		http_reply_json(req, 200, command_unknown(name));
+		return;
+	}
+	if (!parse_page(req, &query.page)) {
+		bad_query(
+			req, "give from as a session id in hexadecimal, and limit from 1 to 10000");
+		return;
+	}
+	const struct word *word = query.command->guard != NULL ? words_find(query.command->guard)
+							       : NULL;
+	const char *why = word != NULL ? refusal(m, http_caller(req), word) : NULL;
+	query.without_clients = why != NULL;
+	if (why != NULL && words_reveal(word) != WORD_REVEALS_CLIENTS)
+		http_reply_json(req, 403, command_error(query.command->name, why));
+	else
+		submit(m, req, query);
+}
+
+static int64_t ms_since(int64_t since_us)
+{
+	return since_us != 0 ? (run_now_us() - since_us) / 1000 : 0;
+}
+
+/* Never waits for another thread. The I/O threads are asked now and judged by a later probe. */
+static void serve_health(struct run_monitor *m, struct http_request *req,
+	json_t *(*judge)(const struct health *health, bool *ret_ok))
+{
+	struct node_status status;
+	run_standing(m->run, &status);
+	if (idle(m) && rt_list_empty(&m->waiting))
+		gather(m, &(struct query){ .kind = QUERY_PING });
+	struct health health = { .status = &status,
+		.started = m->started,
+		.core_turn_ms = ms_since(atomic_load(&m->run->stages.turn_began_us)),
+		.io_wait_ms = ms_since(m->gather != NULL ? m->began_us : 0),
+		.uncommitted_ms = ms_since(atomic_load(&m->run->stages.uncommitted_us)) };
+	bool ok;
+	json_t *verdict = judge(&health, &ok);
+	http_reply_json(req, ok ? 200 : 503, verdict);
+}
+
+static void serve_livez(struct http_request *req, void *m) { serve_health(m, req, health_live); }
+static void serve_readyz(struct http_request *req, void *m) { serve_health(m, req, health_ready); }
+
+struct run_monitor *monitor_new(
+	struct run *r, struct http_server *server, struct run_mail *mail, int letter_kind)
+{
+	static const struct http_route routes[] = {
+		{ .prefix = "/metrics", .handler = serve_metrics, .exact = true },
+		{ .prefix = "/livez", .handler = serve_livez, .exact = true, .any_host = true },
+		{ .prefix = "/readyz", .handler = serve_readyz, .exact = true, .any_host = true },
+		{ .prefix = "/commands", .handler = serve_command },
+	};
+	struct run_monitor *m = rt_alloc(sizeof *m);
+	*m = (struct run_monitor){
+		.run = r, .server = server, .mail = mail, .letter_kind = letter_kind
+	};
+	rt_list_init(&m->waiting);
+	rt_list_init(&m->served);
+	m->pause = evtimer_new(http_event_base(server), on_pause_over, m);
+	m->patience = evtimer_new(http_event_base(server), on_patience_over, m);
+	if (m->pause == NULL || m->patience == NULL)
+		rt_panic(__FILE__, __LINE__, "out of memory");
+	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+		struct http_route route = routes[i];
+		route.methods = HTTP_GET;
+		route.monitoring = true;
+		route.arg = m;
+		http_add_route(server, &route);
+	}
+	return m;
+}
+
+void monitor_started(struct run_monitor *m) { m->started = true; }
+bool monitor_busy(const struct run_monitor *m) { return m->gather != NULL; }
+void monitor_stop(struct run_monitor *m) { fail_all(m); }
+
+void monitor_free(struct run_monitor *m)
+{
+	if (m == NULL)
+		return;
+	event_free(m->pause);
+	event_free(m->patience);
+	rt_free(m);
+}
