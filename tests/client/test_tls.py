@@ -75,7 +75,8 @@ class Mock:
 def library(t, site, program):
     stranger = pki.write(os.path.join(site.folder, "renewed.pem"), pki.read(site.stranger.pem()))
     pki.write(stranger + ".next", pki.read(site.alice.pem()))
-    done = subprocess.run([program, site.hosts, site.ca.cert, site.alice.cert, site.alice.key, stranger],
+    rounds = "1" if t.real else "8"  # eight overflow the socket's buffer; a cold JVM encrypts too slowly for that
+    done = subprocess.run([program, site.hosts, site.ca.cert, site.alice.cert, site.alice.key, stranger, rounds],
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment(), timeout=PATIENCE,
                           check=False)
     expect(t, (done.returncode, done.stdout.decode()), 0, ", 0 failed")
@@ -88,8 +89,8 @@ def commands(t, site):
     expect(t, pando(*site.options, "status"), 0, "standalone")
     expect(t, pando(*site.options, "-o", "json", "top", "--count", "1"), 0, '"serves":true')
     expect(t, pando(*site.options, "lock", "/lock", "--", TOOL, "get", "/secret"), 0, "swordfish")
-    for load in (("mixed", "--size", "200000", "--nodes", "2", "--count", "40"), ("watch", "--count", "2"),
-                 ("sessions",)):
+    for load in (("mixed", "--size", "1000" if t.real else "400000", "--nodes", "2", "--count", "100"),
+                 ("watch", "--count", "2"), ("sessions",)):
         expect(t, pando(*site.options, "-o", "json", "bench", *load, "--connections", "2"), 0, '"errors": 0')
 
 
@@ -204,6 +205,8 @@ def read_only_probe(t, site):
 
 def main():
     options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("program"))
+    # ZooKeeper needs these for TLS, and the manifest of Debian's jar leaves them out.
+    pandotest.ZooKeeper.jars += [os.path.join(pandotest.JARS, "netty-%s.jar" % name) for name in ("codec", "resolver")]
     runner = pandotest.Runner(options, server_class)
     with contextlib.ExitStack() as stack:
         site = Site(runner, stack)

@@ -1,4 +1,4 @@
-/* tls HOST:PORT CA CERT KEY STRANGER: pando_set_tls against a server that requires client certificates. STRANGER is
+/* tls HOST:PORT CA CERT KEY STRANGER ROUNDS: pando_set_tls against a server that requires client certificates. STRANGER is
  * a PEM file with a key and a certificate from another CA; it is replaced by the file STRANGER.next. */
 #include <poll.h>
 #include <stdio.h>
@@ -9,9 +9,9 @@
 
 #include "tests/lib/client_check.h"
 
-/* Together far more than the socket buffers hold, so that sending blocks. */
-enum { VALUE_BYTES = 900000, ROUNDS = 8 };
+enum { VALUE_BYTES = 900000 };
 
+static int rounds; /* of writing and reading such a value, all in flight at once */
 static struct pando_tls good;
 static char value[VALUE_BYTES];
 
@@ -34,8 +34,8 @@ static void on_value(struct pando *c, const struct pando_reply *reply, void *arg
 
 static void send_load(struct pando *c, int *left)
 {
-	*left = ROUNDS;
-	for (int i = 0; i < ROUNDS; i++) {
+	*left = rounds;
+	for (int i = 0; i < rounds; i++) {
 		CHECK(pando_set_async(c, "/tls", value, sizeof value, -1, 0, NULL, NULL) ==
 			PANDO_OK);
 		CHECK(pando_get_async(c, "/tls", NULL, 0, on_value, left) == PANDO_OK);
@@ -128,9 +128,10 @@ static void test_a_renewed_certificate(const char *stranger)
 
 int main(int argc, char **argv)
 {
-	if (argc != 6)
+	if (argc != 7)
 		return 2;
 	servers = argv[1];
+	rounds = (int)strtol(argv[6], NULL, 10);
 	good = (struct pando_tls){ .ca_file = argv[2], .cert_file = argv[3], .key_file = argv[4] };
 	for (size_t i = 0; i < sizeof value; i++)
 		value[i] = (char)(i % 251);
