@@ -88,6 +88,12 @@ static bool has_control(struct rt_slice text)
 	return false;
 }
 
+/* Nobody would see it at the end of a line. */
+static bool ends_in_space(struct rt_slice text)
+{
+	return text.len > 0 && text.p[text.len - 1] == ' ';
+}
+
 const char *policy_check_role(struct rt_slice name)
 {
 	if (name.len == 0 || name.len > POLICY_NAME_MAX || !is_alphanumeric_or(name, "._-"))
@@ -102,6 +108,8 @@ const char *policy_check_prefix(struct rt_slice prefix)
 		return "a prefix has at most " NUMBER(POLICY_TARGET_MAX) " bytes";
 	if (!state_path_valid(prefix))
 		return "a prefix is a valid absolute path without a slash at its end, such as /app";
+	if (ends_in_space(prefix))
+		return "a prefix does not end in a space";
 	if (path_below(prefix, POLICY_PATH))
 		return "only the super user has rights on " POLICY_PATH;
 	return NULL;
@@ -132,6 +140,8 @@ const char *policy_check_identity(struct rt_slice identity)
 		return "an identity has at most " NUMBER(POLICY_TARGET_MAX) " bytes";
 	if (!policy_split_identity(identity, &scheme, &id) || id.len == 0 || has_control(id))
 		return "an identity is SCHEME:ID, without control characters";
+	if (ends_in_space(id))
+		return "an identity does not end in a space";
 	if (rt_slice_is(scheme, "digest"))
 		return digest_has_hash(id)
 			       ? NULL

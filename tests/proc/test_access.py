@@ -67,6 +67,25 @@ def commands(t, server):
     t.ok(ANN_HASH not in pando(t, hosts, "dump /"), "a dump leaves the policy out")
 
 
+def files(t, server):
+    before = pando(t, server.hosts, "get /zookeeper/access")
+    name = os.path.join(server.folder, "roles")
+
+    def load(text, status):
+        with open(name, "wb") as out:
+            out.write(text.encode())
+        return pando(t, server.hosts, "access load " + name, status)
+
+    load("\ufeff# roles\r\n mode\tdry-run \r\n  \r\ngrant  a\tr  /x  y \r\nbind a   x509:CN=a b", 0)
+    typed = "mode dry-run\ngrant a r /x  y\nbind a x509:CN=a b\n"
+    t.eq(pando(t, server.hosts, "get /zookeeper/access"), typed, "a file as people type it")
+    t.ok("line 3: a prefix" in load("mode off\n\ngrant a r x\n", 2), "an error names its line")
+    t.ok("line 2: a comment" in load("mode off\ngrant a r /x # why\n", 2), "a comment does not join a prefix")
+    t.ok("needs a mode" in load("", 2), "an empty file turns nothing off")
+    t.eq(pando(t, server.hosts, "get /zookeeper/access"), typed, "and nothing is changed")
+    load(before, 0)
+
+
 def explanations(t, server):
     hosts = server.hosts
     pando(t, hosts, "create -p /t/app/locked x world:anyone:r", auth=ANN)
@@ -188,7 +207,7 @@ def main():
 
     def standalone(t):
         with t.server(SETTINGS) as server:
-            for part in (commands, explanations, concurrent_changes, four_letters):
+            for part in (commands, files, explanations, concurrent_changes, four_letters):
                 part(t, server)
             if importlib.util.find_spec("kazoo"):
                 kazoo_in_a_chroot(t, server)

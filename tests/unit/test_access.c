@@ -112,7 +112,7 @@ static void add_part(int32_t op, const char *path)
 /* The first error among the parts, which must all be errors or else begin with a success. */
 static int32_t call_multi(struct zk_client *c, int32_t op)
 {
-	struct wire_multi_header h;
+	struct wire_multi_header h = { .err = ZK_MARSHALLING_ERROR };
 	MAKE(&body, wire_multi_header, { .type = -1, .done = true, .err = -1 });
 	ck_assert_int_eq(call(c, op), ZK_OK);
 	struct rt_reader r = rt_reader_of(last.body.p, last.body.len);
@@ -205,6 +205,8 @@ static const struct {
 	{ "mode off\ngrant a r", "absolute path", 2 },
 	{ "mode off\ngrant a r /a/", "absolute path", 2 },
 	{ "mode off\ngrant a r /a/../b", "absolute path", 2 },
+	{ "mode off\ngrant a r /a ", "end in a space", 2 },
+	{ "mode off\nbind a sasl:a ", "end in a space", 2 },
 	{ "mode off\ngrant a m /a", "only on /", 2 },
 	{ "mode off\ngrant a r /zookeeper/access", "only the super user", 2 },
 	{ "mode off\nbind a ann", "SCHEME:ID", 2 },

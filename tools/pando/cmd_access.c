@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "tools/pando/groups.h"
+#include "tools/pando/lines.h"
 #include "tools/pando/roles.h"
 
 /* ---- list ---- */
@@ -276,6 +277,69 @@ static int access_mode(struct app *a, const struct call *c)
 	return r;
 }
 
+/* ---- load ---- */
+
+#define BLANKS " \t"
+
+/* Servers take single spaces between fields, and none around a line. People indent and align. */
+static int put_line(struct app *a, const struct lines *from, char *line, struct rt_buf *text)
+{
+	for (size_t len = strlen(line); len > 0 && strchr(BLANKS, line[len - 1]) != NULL; len--)
+		line[len - 1] = '\0';
+	line += strspn(line, BLANKS);
+	if (*line == '#')
+		*line = '\0';
+	if (strstr(line, " #") != NULL)
+		return app_fail(a, USAGE, "%s, line %llu: a comment needs a line of its own",
+			from->name, (unsigned long long)from->number);
+	int fields = strncmp(line, "grant", 5) == 0 ? 3 : strncmp(line, "bind", 4) == 0 ? 2 : 1;
+	for (size_t n; fields > 0 && line[n = strcspn(line, BLANKS)] != '\0'; fields--) {
+		rt_buf_fmt(text, "%.*s ", (int)n, line);
+		line += n + strspn(line + n, BLANKS);
+	}
+	rt_buf_fmt(text, "%s\n", line);
+	return OK;
+}
+
+/* *ret is NULL, after a message, unless this returns OK. */
+static int read_policy(struct app *a, const char *name, struct policy **ret)
+{
+	struct lines lines;
+	struct rt_buf text;
+	struct policy_error error;
+	char *line;
+	size_t len;
+	rt_buf_init(&text, SIZE_MAX);
+	int r = lines_open(a, &lines, name);
+	while (r == OK && text.len <= POLICY_BYTES_MAX &&
+		(r = lines_next(a, &lines, &line, &len)) == OK && line != NULL)
+		r = put_line(a, &lines, line, &text);
+	*ret = r == OK ? policy_parse(rt_slice_of(text.p, text.len), &error) : NULL;
+	if (r == OK && *ret == NULL)
+		r = error.line > 0 ? app_fail(a, USAGE, "%s, line %u: %s", lines.name, error.line,
+					     error.what)
+				   : app_fail(a, USAGE, "%s: %s", lines.name, error.what);
+	lines_close(&lines);
+	rt_buf_done(&text);
+	return r;
+}
+
+static int replace_all(struct app *a, struct roles *roles, const void *arg)
+{
+	roles_replace(roles, arg);
+	return OK;
+}
+
+static int access_load(struct app *a, const struct call *c)
+{
+	struct policy *policy;
+	int r = read_policy(a, c->args[0], &policy);
+	if (r == OK)
+		r = roles_change(a, replace_all, policy);
+	policy_free(policy);
+	return r;
+}
+
 static const struct opt test_opts[] = {
 	{ 'f', "from", "ADDRESS", "the client's address, for roles and ACLs that name one" },
 	{ 'r', "rights", "RIGHTS", "test only these, and exit with 7 unless all are allowed" },
@@ -294,6 +358,8 @@ static const struct cmd cmds[] = {
 		access_remove, 0 },
 	{ "access mode", "[MODE]", "print the mode, or set it: off, dry-run or enforce", NULL,
 		access_mode, 0 },
+	{ "access load", "FILE", "replace the mode and all roles with those of a file", NULL,
+		access_load, 0 },
 	{ "access test", "ID PATH", "explain what an identity may do with a node", test_opts,
 		access_test, 0 },
 	{ 0 },

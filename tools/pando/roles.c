@@ -50,6 +50,16 @@ static int by_role(const void *a, const void *b)
 	return order != 0 ? order : policy_order(x->target, y->target);
 }
 
+void roles_replace(struct roles *r, const struct policy *from)
+{
+	const struct policy_rule *rules = policy_rules(from, &r->count);
+	r->mode = policy_mode(from);
+	r->rules = rt_realloc(r->rules, (r->count + 1) * sizeof *rules);
+	for (uint32_t i = 0; i < r->count; i++)
+		r->rules[i] = rules[i];
+	qsort(r->rules, r->count, sizeof *rules, by_role);
+}
+
 static int compile(struct app *a, struct rt_slice text, struct roles *ret)
 {
 	struct policy_error error;
@@ -58,12 +68,7 @@ static int compile(struct app *a, struct rt_slice text, struct roles *ret)
 		return app_fail(a, FAILED,
 			"%s, line %u: %s; upgrade this pando command to the servers' version",
 			POLICY_PATH, error.line, error.what);
-	const struct policy_rule *rules = policy_rules(ret->policy, &ret->count);
-	ret->mode = policy_mode(ret->policy);
-	ret->rules = rt_calloc(ret->count + 1, sizeof *rules);
-	for (uint32_t i = 0; i < ret->count; i++)
-		ret->rules[i] = rules[i];
-	qsort(ret->rules, ret->count, sizeof *rules, by_role);
+	roles_replace(ret, ret->policy);
 	return OK;
 }
 

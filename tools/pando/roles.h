@@ -25,6 +25,8 @@ typedef int roles_edit_fn(struct app *a, struct roles *r, const void *arg);
 /* Reads, edits and writes the policy, again if somebody else has changed it meanwhile. */
 int roles_change(struct app *a, roles_edit_fn *edit, const void *arg);
 void roles_remove(struct roles *r, uint32_t index);
+/* Takes the mode and rules of another policy, which must live as long as they are used. */
+void roles_replace(struct roles *r, const struct policy *from);
 
 /* Checks an identity that is looked for among the bindings, where digest:USER and digest:USER:x stand for that user
  * with any hash. OK, or USAGE after a message, which never repeats the argument: it may be a password. */
