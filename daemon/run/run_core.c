@@ -13,6 +13,7 @@ struct core {
 	struct run *run;
 	bool stopping;
 	bool applying; /* there is more to apply, in the next turn */
+	bool warned_of_roles;
 	int64_t sleeps_until_ms;
 	int64_t contact_poke_ms;
 	struct standing_teller teller;
@@ -231,6 +232,18 @@ static void tell_quota(struct core *c, const struct feed_quota *q)
 		q->refused > 0 ? "; write refused" : "");
 }
 
+static void warn_of_roles(struct core *c)
+{
+	const struct run *r = c->run;
+	if (c->warned_of_roles || policy_mode(state_policy(node_state(r->data.node))) == POLICY_OFF)
+		return;
+	c->warned_of_roles = true;
+	if (!run_conf_has_super_user(r->conf))
+		say(RUN_CONF_WARN,
+			"roles are on, but this server has no super user, so they cannot be "
+			"changed through it; configure one (see pando-access(1))");
+}
+
 /* Before any shard can see the batch that has made it so: whoever comes after the last one that may is refused. */
 static void tell_sessions(struct run *r)
 {
@@ -264,6 +277,7 @@ static void apply_some(struct core *c)
 			(long long)b->last_zxid, (long long)ms, b->change_count);
 	}
 	tell_quota(c, &b->quota);
+	warn_of_roles(c);
 	atomic_fetch_add(&r->counters.ephemerals_refused, b->ephemerals_refused);
 	atomic_fetch_add(&r->counters.lists_refused, b->lists_refused);
 	feed_announce(r, b, tail + 1);

@@ -186,12 +186,14 @@ def ensemble(t):
             server.terminate()
         # The follower's log may reach back farther, so only the old leader may have what the late member lacks.
         leader.start()
+        del e.settings["DigestAuthenticationProvider.superDigest"]
         late.start()
         e.wait_whole()
         wait_until(lambda: "installed a snapshot" in late.stderr(), "a snapshot")
         is_confined(t, late, "after a snapshot")
         is_confined(t, leader, "after a restart")
         t.eq(late.metric("zk_pando_access_refused"), 4, "refusals are counted where the client is")
+        wait_until(lambda: "no super user" in late.stderr(), "a warning of the missing super user")
         late.terminate()
         for option, text in (("--check-data", ""), ("--dump-data", "grant app rwcda /t/app")):
             done = subprocess.run([late.path, option, late.data], stdout=subprocess.PIPE, text=True, check=False)

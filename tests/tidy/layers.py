@@ -55,7 +55,7 @@ LAYERS = {
     "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/tls/"], ANY_SYSTEM),
     "libclient/sync/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/loop/"], ANY_SYSTEM),
     "recipes/": (["pando/"], ANY_SYSTEM),
-    "tools/": (["pando/", "libclient/tls/", "config.h", SECRET] + FLOOR, ANY_SYSTEM),
+    "tools/": (["pando/", "daemon/state/policy.h", "libclient/tls/", "config.h", SECRET] + FLOOR, ANY_SYSTEM),
 }
 
 PEERS = ["daemon/transport/pr_name.c", "daemon/transport/pr_int.h"]  # who looks up a name may not hold up a server
@@ -95,8 +95,8 @@ PURE_ARCHIVES = {
     "node": ["rt", "base", "wire", "disk", "peer", "errors", "raft", "state", "server"],
     "client_core": ["rt", "wire", "errors"],
 }
-# Of that archive's symbols only those that this header declares.
-FACES = {("server", "state"): "daemon/state/view.h"}
+# Of that archive's symbols only those that these headers declare.
+FACES = {("server", "state"): ["daemon/state/view.h", "daemon/state/policy.h"]}
 
 PURE_SYMBOLS = set(
     """memcpy memmove memset memcmp memchr memrchr memmem strlen strnlen strcmp strncmp strchr strcspn strspn

@@ -123,7 +123,7 @@ def nm(archive):
 def check_symbols(root, archives):
     tables = {name: nm(path) for name, path in archives.items()}
     defined = {name: table[1] for name, table in tables.items()}
-    faces = {key: read(root, path) for key, path in layers.FACES.items()}
+    faces = {key: "".join(read(root, path) for path in paths) for key, paths in layers.FACES.items()}
     for name in layers.PURE_ARCHIVES:
         if name not in tables:
             yield "libpando_%s.a" % name, 0, "purity", "not given to the test: tests/tidy/meson.build lists them"
