@@ -88,9 +88,12 @@ static int start(struct lp_mechanism *m, const struct lp_credentials *credential
 			m->callbacks, 0, &m->conn);
 	if (status == SASL_OK)
 		status = sasl_setprop(m->conn, SASL_SEC_PROPS, &no_layer);
-	if (status == SASL_OK)
-		status = sasl_client_start(m->conn, m->password != NULL ? "DIGEST-MD5" : "GSSAPI",
-			NULL, ret_token, ret_len, NULL);
+	/* DIGEST-MD5 is given no room for a first token. It would fill that with a shortcut from an
+	 * earlier login in this process, which a server takes for the start of GSSAPI. */
+	if (status == SASL_OK && m->password != NULL)
+		status = sasl_client_start(m->conn, "DIGEST-MD5", NULL, NULL, NULL, NULL);
+	else if (status == SASL_OK)
+		status = sasl_client_start(m->conn, "GSSAPI", NULL, ret_token, ret_len, NULL);
 	return status;
 }
 
