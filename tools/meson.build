@@ -13,7 +13,7 @@ pando_sources = files(
   'pando/mismatch.c',
   'pando/follow.c', 'pando/losses.c', 'pando/mirror.c', 'pando/path_set.c',
   'pando/cert.c', 'pando/cert_check.c', 'pando/cert_issue.c', 'pando/tls_options.c',
-  'pando/job_signals.c',
+  'pando/job_signals.c', 'pando/login_options.c',
   'pando/lines.c', 'pando/main.c', 'pando/node.c', 'pando/numbers.c', 'pando/out.c', 'pando/put.c', 'pando/run.c',
   'pando/shell.c', 'pando/text.c', 'pando/threaded.c', 'pando/top.c', 'pando/transfer.c', 'pando/tree.c',
   'pando/walk.c', 'pando/watching.c', 'pando/builtin.c', 'pando/dump_check.c', 'pando/zkcli.c')

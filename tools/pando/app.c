@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/login_options.h"
 #include "tools/pando/shell.h"
 #include "tools/pando/tls_options.h"
 
@@ -36,7 +37,7 @@ int app_globals(struct app *a, const struct call *c)
 		return app_fail(a, USAGE,
 			"in the shell, use `connect` to change servers and `addauth` to authenticate; "
 			"--session and --read-only go before `shell`");
-	if (tls_options_export(a, c) != OK)
+	if (tls_options_export(a, c) != OK || login_options_take(a, c) != OK)
 		return USAGE;
 	a->read_only = a->read_only || read_only;
 	a->check_session = a->check_session || session != NULL;
@@ -177,6 +178,8 @@ static const struct meaning {
 		"and a name cannot be . or .. or contain control characters" },
 	{ PANDO_INVALID, FAILED, "invalid path: expected /NAME/NAME, with no trailing /" },
 	{ PANDO_AUTH_FAILED, NOT_ALLOWED, "authentication failed" },
+	{ PANDO_SESSION_CLOSED_REQUIRE_SASL_AUTH, NOT_ALLOWED,
+		"the server requires a login; use --sasl-user, --kerberos, --cert or --auth" },
 	{ PANDO_UNIMPLEMENTED, FAILED,
 		"the server does not support this operation, or has it disabled" },
 	{ PANDO_NOT_READ_ONLY, NO_SERVER, "the server is read-only because it has no quorum" },
@@ -334,10 +337,13 @@ int app_client(struct app *a, const char *servers, struct pando **ret)
 	int e = pando_new(servers, ret);
 	if (e == PANDO_OK && a->plain_servers != NULL && strcmp(servers, a->plain_servers) == 0)
 		e = pando_set_tls(*ret, NULL);
-	if (e == PANDO_OK)
+	int login = e == PANDO_OK ? login_options_apply(a, *ret) : OK;
+	if (e == PANDO_OK && login == OK)
 		return OK;
 	pando_close(*ret);
 	*ret = NULL;
+	if (login != OK)
+		return login;
 	return e == PANDO_INVALID
 		       ? app_fail(a, USAGE, "%s: expected HOST:PORT[,HOST:PORT...][/chroot]",
 				 servers)
@@ -383,6 +389,8 @@ static int wait_up(struct app *a, struct link *l)
 	while (r == OK && !l->up) {
 		if (pando_tls_rejected(l->client))
 			return tls_options_rejected(a, l->client);
+		if (login_options_failed(l->client))
+			return login_options_explain(a, l->client);
 		int64_t quiet = l->down_since_ms + QUIET_MS - app_now();
 		if (tell && quiet <= 0) {
 			char why[600];

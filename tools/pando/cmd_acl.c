@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "daemon/os/os_secret.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/groups.h"
 #include "tools/pando/node.h"
@@ -141,6 +142,7 @@ static int whoami(struct app *a, const struct call *c)
 static int addauth(struct app *a, const struct call *c)
 {
 	const char *scheme = c->args[0], *id = call_arg(c, 1, "");
+	secret_forbid_core_dumps();
 	struct ask *k = ask_new();
 	int r = ask_wait(a, k,
 		pando_add_auth_async(a->main.client, scheme, id, strlen(id), 0, ask_done, k),

@@ -10,6 +10,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/app.h"
 #include "tools/pando/groups.h"
+#include "tools/pando/login_options.h"
 
 const struct group *const cmd_groups[] = {
 	&group_node,
@@ -38,6 +39,16 @@ const struct opt cmd_globals[] = {
 	[CMD_GLOBAL_OUTPUT] = { 'o', "output", "text|json", "output format (text)" },
 	[CMD_GLOBAL_AUTH] = { OPT_LONG, "auth", "SCHEME:ID",
 		"credentials, such as digest:USER:PASSWORD (PANDO_AUTH)" },
+	[CMD_GLOBAL_AUTH_FILE] = { OPT_LONG + 30, "auth-file", "FILE",
+		"the same from a file (PANDO_AUTH_FILE)" },
+	[CMD_GLOBAL_SASL_USER] = { OPT_LONG + 31, "sasl-user", "NAME",
+		"log in with SASL's DIGEST-MD5 (PANDO_SASL_USER)" },
+	[CMD_GLOBAL_SASL_PASSWORD_FILE] = { OPT_LONG + 32, "sasl-password-file", "FILE",
+		"that user's password" },
+	[CMD_GLOBAL_KERBEROS] = { OPT_LONG + 33, "kerberos", NULL,
+		"log in with your Kerberos ticket (PANDO_KERBEROS=1)" },
+	[CMD_GLOBAL_KERBEROS_SERVICE] = { OPT_LONG + 34, "kerberos-service", "NAME",
+		"the servers' principal, as SERVICE[/HOST] (zookeeper)" },
 	[CMD_GLOBAL_TIMEOUT] = { OPT_LONG + 1, "timeout", "TIME",
 		"give up when no server responds for this long (30s)" },
 	[CMD_GLOBAL_SESSION] = { OPT_LONG + 3, "session", "TIME",
@@ -109,6 +120,7 @@ int main(int argc, char **argv)
 	struct app a = { .timeout_ms = 30000, .session_ms = 30000 };
 	struct call c;
 	rt_set_panic_hook(on_panic);
+	argv = login_options_hide_passwords(argc, argv);
 	fill_gaps();
 	if (setlocale(LC_CTYPE, "") == NULL || MB_CUR_MAX == 1) /* for how wide names are */
 		setlocale(LC_CTYPE, "C.UTF-8");
@@ -126,5 +138,6 @@ int main(int argc, char **argv)
 	rt_free(a.own_auth);
 	out_done(&a.out);
 	out_done(&a.err);
+	login_options_done();
 	return r == INTERRUPTED && app_told_to_end() ? 128 + app_stop_signal() : r;
 }
