@@ -14,6 +14,8 @@ fuzz_targets = {
   'ensemble': [[], [raft_dep]],
   'node': [[], [node_dep]],
   'hello': [[], [node_dep]],
+  'jaas': [[], [auth_dep]],
+  'principal': [[], [auth_dep]],
   'zookeeper': [[], [zookeeper_data_dep]],
 }
 

@@ -59,3 +59,8 @@ test('curator-moving', debian_python, args: [files('test_moving.py')], env: inte
 # The steps of docs/migrating.md, with real ZooKeepers and clients.
 test('migrating', debian_python, args: [files('test_migrating.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop'], timeout: 900)
+
+if with_sasl
+  test('sasl', debian_python, args: [files('test_sasl.py')], env: tool_env, depends: [pandod_exe, pando_exe],
+    suite: ['fast', 'interop'], timeout: 600)
+endif

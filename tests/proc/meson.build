@@ -137,3 +137,8 @@ foreach name : ['recorded', 'files']
   test('zookeeper-' + name, debian_python, args: [files('test_zookeeper_' + name + '.py')], env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
 endforeach
+
+if with_sasl
+  test('logins', debian_python, args: [files('test_logins.py')], env: tool_env, depends: [pandod_exe, pando_exe],
+    suite: ['fast', 'proc'], timeout: 600)
+endif

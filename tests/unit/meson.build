@@ -77,6 +77,8 @@ foreach name, deps : {
   'test_gate': [server_dep],
   'test_member': [base_dep],
   'test_conf_input': [conf_dep],
+  'test_logins': [auth_dep, conf_dep, server_dep],
+  'test_client_login': [client_core_dep],
   'test_raft': [raft_dep],
   'test_state': [state_dep],
   'test_raft_large': [raft_dep],

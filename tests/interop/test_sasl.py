@@ -1,0 +1,170 @@
+#!/usr/bin/env python3
+"""Both SASL mechanisms with a real KDC: kazoo, Java's client and the pando command against pandod, and the pando
+command, which is libpando, against ZooKeeper."""
+
+import logging
+import os
+import subprocess
+import sys
+import tempfile
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
+
+import command  # noqa: E402
+import kdc  # noqa: E402
+import pandotest  # noqa: E402
+import zkwire  # noqa: E402
+
+try:
+    import kazoo.client
+    import kazoo.exceptions
+    import kazoo.security
+    import kerberos  # noqa: F401
+    import puresasl  # noqa: F401
+except ImportError as error:
+    pandotest.skip("Python lacks %s" % error.name)
+
+SERVICE, OTHER_SERVICE = "zookeeper/127.0.0.1", "coord/other.test"
+USER, BROKER = "ann", "kafka/broker1"
+DIGEST = "org.apache.zookeeper.server.auth.DigestLoginModule required "
+USERS = DIGEST + 'user_bob="bob\'s secret";'
+JAAS = "java.security.auth.login.config"
+PROVIDER = {"authProvider.1": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"}
+
+
+def write(realm, name, text):
+    path = os.path.join(realm.folder, name)
+    with open(path, "w", encoding="utf-8") as out:
+        out.write(text)
+    return path
+
+
+def pando(server, *args, **environment):
+    return command.pando("-s", server.hosts, *args, **environment)
+
+
+def sasl_id(server, *args, **environment):
+    """Whom the server takes the command for; all that it said if it fails."""
+    status, text = pando(server, *args, "whoami", **environment)
+    return [line for line in text.splitlines() if line.startswith(("sasl:", "super:"))] if status == 0 else text
+
+
+def password_options(realm, password="bob's secret"):
+    return "--sasl-user", "bob", "--sasl-password-file", write(realm, "password", password + "\n")
+
+
+def kazoo_id(server, **options):
+    client = kazoo.client.KazooClient(server.hosts, timeout=40, sasl_options=options)
+    try:
+        client.start(zkwire.PATIENCE)
+        path = client.create("/kazoo-", acl=[kazoo.security.make_acl("auth", "", all=True)], ephemeral=True,
+                             sequence=True)
+        return tuple(client.get_acls(path)[0][0].id)
+    finally:
+        client.stop()
+        client.close()
+
+
+def with_kazoo(t, realm, server):
+    t.eq(kazoo_id(server, mechanism="DIGEST-MD5", username="bob", password="bob's secret"), ("sasl", "bob"), "password")
+    before = os.environ["KRB5CCNAME"]
+    os.environ["KRB5CCNAME"] = realm.kinit(USER)
+    try:
+        t.eq(kazoo_id(server, mechanism="GSSAPI"), ("sasl", "ann@" + kdc.REALM), "Kerberos")
+    finally:
+        os.environ["KRB5CCNAME"] = before
+
+
+def with_java(t, realm, server):
+    jaas = write(realm, "client.conf", "Kerberos { %s };\nPassword { %s };\nWrong { %s };\n" % (
+        realm.login_module(BROKER), DIGEST + 'username="bob" password="bob\'s secret";',
+        DIGEST + 'username="bob" password="guess";'))
+    zookeeper = pandotest.ZooKeeper
+    done = subprocess.run(
+        ["java", *zookeeper.java, "-cp", ":".join(zookeeper.jars + zookeeper.logging), "-D%s=%s" % (JAAS, jaas),
+         "-Djava.security.krb5.conf=" + realm.configuration, "-Dzookeeper.server.principal=" + SERVICE,
+         os.path.join(HERE, "SaslLogin.java"), server.hosts, "Kerberos", "Password", "Wrong"],
+        capture_output=True, text=True, timeout=300, check=False)
+    t.eq(done.stdout.splitlines(), ["Kerberos sasl:%s@%s" % (BROKER, kdc.REALM), "Password sasl:bob", "Wrong refused"],
+         "logins (%s)" % done.stderr[-2000:])
+
+
+def with_pando(t, realm, server):
+    tickets = realm.kinit(USER)
+    t.eq(sasl_id(server, *password_options(realm)), ["sasl:bob"], "password")
+    t.eq(sasl_id(server, "--kerberos", KRB5CCNAME=tickets), ["sasl:ann@" + kdc.REALM], "a ticket cache")
+    t.eq(sasl_id(server, PANDO_KERBEROS="1", KRB5CCNAME="MEMORY:", KRB5_CLIENT_KTNAME=realm.keytab(BROKER)),
+         ["sasl:%s@%s" % (BROKER, kdc.REALM)], "a keytab")
+    status, text = pando(server, "--kerberos", "whoami")
+    t.ok(status == 7 and "No Kerberos credentials" in text, "no ticket: %d %s" % (status, text))
+    status, text = pando(server, "--kerberos-service", OTHER_SERVICE, "whoami", KRB5CCNAME=tickets)
+    t.ok(status == 7 and "refused the Kerberos ticket" in text, "another service's ticket: %d %s" % (status, text))
+    t.ok(server.output.wait_line(lambda line: "authentication failed: GSSAPI" in line, zkwire.PATIENCE), "the log")
+
+
+def short_names(t, realm):
+    """The settings of a typical HBase or Kafka site, here with a service name of its own."""
+    jaas = write(realm, "other.conf", "Server { %s };" % realm.login_module(OTHER_SERVICE))
+    settings = {JAAS: jaas, "kerberos.removeHostFromPrincipal": "true", "kerberos.removeRealmFromPrincipal": "true",
+                "security.auth_to_local": "RULE:[1:$1@$0](ann@.*)s/.*/admin/ DEFAULT", "superUser": "admin"}
+    with t.server(settings) as server:
+        for principal, wanted in ((BROKER, ["sasl:kafka"]), (USER, ["sasl:admin", "super:"])):
+            t.eq(sasl_id(server, "--kerberos-service", OTHER_SERVICE, KRB5CCNAME=realm.kinit(principal)), wanted,
+                 principal)
+        t.eq(pando(server, *password_options(realm), "whoami")[0], 7, "a password where there is only Kerberos")
+        t.eq(server.terminate(), 0, "exit status")
+
+
+def bad_keytabs(t, realm):
+    module = realm.login_module(SERVICE)
+    for what, wrong in (("missing", module.replace(".keytab", ".gone")),
+                        ("of another principal", module.replace(realm.keytab(SERVICE), realm.keytab(USER)))):
+        jaas = write(realm, "bad.conf", "Server { %s };" % wrong)
+        done = subprocess.run([pandotest.Pandod.path, "--check", "-D%s=%s" % (JAAS, jaas)], capture_output=True,
+                              text=True, check=False)
+        t.ok(done.returncode == 1 and "cannot use principal " + SERVICE in done.stderr,
+             "a keytab that is %s: %s" % (what, done.stderr))
+
+
+def zookeeper_with(realm, module):
+    server = pandotest.ZooKeeper(PROVIDER, start=False)
+    server.java = server.java + ["-D%s=%s" % (JAAS, write(realm, "zookeeper.conf", "Server { %s };" % module)),
+                                 "-Djava.security.krb5.conf=" + realm.configuration]
+    return server.start()
+
+
+def against_zookeeper(t, realm):
+    with zookeeper_with(realm, USERS) as server:
+        t.eq(sasl_id(server, *password_options(realm)), ["sasl:bob"], "password")
+        status, text = pando(server, *password_options(realm, "guess"), "whoami")
+        t.ok(status == 7 and "refused the user name or password" in text, "wrong password: %d %s" % (status, text))
+    with zookeeper_with(realm, realm.login_module(SERVICE)) as server:
+        t.eq(sasl_id(server, "--kerberos", KRB5CCNAME=realm.kinit(BROKER)), ["sasl:%s@%s" % (BROKER, kdc.REALM)],
+             "Kerberos")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    lacking = kdc.missing() or pandotest.ZooKeeper.missing()
+    if lacking:
+        pandotest.skip("needs " + lacking)
+    logging.getLogger("kazoo").setLevel(logging.CRITICAL)
+    os.umask(0o077)
+    runner = pandotest.Runner(options, server_class)
+    with tempfile.TemporaryDirectory(prefix="pando-sasl-") as folder, \
+            kdc.Kdc(folder, [SERVICE, OTHER_SERVICE, USER, BROKER]) as realm:
+        jaas = write(realm, "server.conf", "Server {\n%s\n%s\n};\n" % (realm.login_module(SERVICE), USERS))
+        with runner.server({JAAS: jaas, "sessionRequireClientSASLAuth": "true", **PROVIDER}) as server:
+            runner.run("the pando command", with_pando, realm, server)
+            runner.run("kazoo", with_kazoo, realm, server)
+            runner.run("Java", with_java, realm, server)
+        runner.run("short names and a superuser", short_names, realm)
+        runner.run("an unusable keytab stops the start", bad_keytabs, realm)
+        runner.run("libpando against ZooKeeper", against_zookeeper, realm)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
