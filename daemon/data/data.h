@@ -5,7 +5,7 @@
  *     data_core      beside the node: what goes to the log, when the state file is written, when
  *                    writes are throttled (node/node_flow.h has the arithmetic)
  *     log_worker     appends, syncs, recycles segments, reads entries back for other members
- *     store_worker   writes the state file, watches free space, sends and receives snapshots
+ *     store_worker   writes the state file, watches free space, sends and receives snapshots, serves backups
  *
  * None of them waits or starts a thread: each has a turn, and a time at which it wants the next.
  * pandod gives each a thread (daemon/run); the simulator makes them events on a simulated disk, and
@@ -42,6 +42,8 @@ struct data_hooks {
 	void (*step)(void *arg, const struct node_event *ev);
 	/* Sleeps between two slices of the store worker's work; NULL: it never does. */
 	void (*rest)(void *arg, int64_t us);
+	/* Takes the answer to a CORE_BACKUP, from the store worker; NULL where there are none. */
+	void (*backup_reply)(void *arg, struct backup_message *m);
 };
 
 /* What a start has read back from the log, as cuts that follow each other: each that is written is so much less to read
@@ -89,6 +91,8 @@ struct data_gauges {
 	atomic_ullong wal_pending; /* written to the state file's WAL, not yet to the file */
 	atomic_ullong free_pages;  /* bytes in the state file for new rows */
 	atomic_ullong state_bytes, wal_bytes;
+	atomic_ullong backups, backup_failures;
+	atomic_llong backup_wall_ms; /* when the last completed backup began; 0: none is known */
 	atomic_ullong disk_free_bytes, disk_reserve_bytes;
 };
 
@@ -134,6 +138,8 @@ void data_done(struct data *r);
 void data_order(struct data *r, enum data_queue to, int kind);
 /* Whether shards have to refuse writes that make the tree grow; from any thread. */
 bool data_refuses_growth(struct data *r);
+/* Whether so many bytes can be written under dir without touching the reserve; from any thread. */
+bool data_has_room(struct data *r, const char *dir, uint64_t bytes);
 /* What the memory budget allows each of so many shards now; from any thread. */
 struct srv_memory data_shard_memory(struct data *r, uint32_t shards);
 /* Logs how the budget is divided; after the start, before the first turn. */

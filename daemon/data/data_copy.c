@@ -23,6 +23,7 @@
 
 struct run_copy {
 	struct data *data;
+	struct data_backups *backups; /* which give way to it */
 
 	struct store_copy *copy; /* or NULL */
 	uint64_t transfer;       /* its number */
@@ -37,10 +38,11 @@ struct run_copy {
 	struct say_limiter trouble, refused;
 };
 
-struct run_copy *copy_new(struct data *r)
+struct run_copy *copy_new(struct data *r, struct data_backups *backups)
 {
 	struct run_copy *c = rt_calloc(1, sizeof *c);
 	c->data = r;
+	c->backups = backups;
 	return c;
 }
 
@@ -112,6 +114,8 @@ static int begin_copy(struct run_copy *c, const struct raft_want *q, struct rt_e
 		return rt_err_set(ret_err, PANDO_EAGAIN,
 			"entry 0x%llx has not been flushed to the state file yet",
 			(unsigned long long)q->index);
+	if (!store_has_room(r, st.file_bytes))
+		backups_release_disk(c->backups);
 	if (!store_has_room(r, st.file_bytes)) /* every page may change meanwhile */
 		return rt_err_set(ret_err, PANDO_ENOSPC,
 			"not enough free disk space for a snapshot (%llu bytes)",

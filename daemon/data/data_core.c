@@ -16,6 +16,8 @@ struct data_core {
 	struct store_write *held;    /* waits until the log has all of it */
 	struct store_cut *releasing; /* one that is back, dropped a piece a turn */
 	uint64_t log_first;          /* as the node knows it */
+	uint64_t cut_index;          /* of the last cut */
+	uint64_t backup_index;       /* a backup waits until this entry is flushed */
 	bool marked;                 /* the folder, as one whose state is wrong */
 	bool unconfirmed;            /* as the node last said */
 	struct say_limiter hold;
@@ -187,6 +189,15 @@ static void installed(struct data_core *c, struct core_installed *i)
 	installed_free(i);
 }
 
+static void forward_backup(struct data_core *c, struct backup_message *m)
+{
+	uint64_t applied = node_applied_index(c->data->node);
+	if (m->part == 0) /* there is no state file before the first entry */
+		m->index = c->backup_index = applied > 0 ? applied : 1;
+	m->letter.kind = STORE_BACKUP;
+	data_post(c->data, DATA_TO_STORE, &m->letter);
+}
+
 void data_core_read(struct data_core *c, struct run_letter *letter)
 {
 	struct data *r = c->data;
@@ -215,6 +226,9 @@ void data_core_read(struct data_core *c, struct run_letter *letter)
 		break;
 	case CORE_INSTALLED:
 		installed(c, (struct core_installed *)letter);
+		return;
+	case CORE_BACKUP:
+		forward_backup(c, (struct backup_message *)letter);
 		return;
 	case CORE_DATA_END:
 		UNREACHABLE("a message of the driver's");
@@ -303,6 +317,7 @@ static void cut_fold(struct data_core *c, bool now, int64_t now_ms)
 	if (w == NULL)
 		return;
 	w->letter.kind = STORE_WRITE;
+	c->cut_index = (uint64_t)store_cut_mark(w->cut)->zxid;
 	atomic_store(&r->gauges.cut_bytes, store_cut_bytes(w->cut));
 	flow_write_begins(&c->flow, store_cut_changes(w->cut), now_ms);
 	c->held = w;
@@ -379,7 +394,7 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 {
 	struct data *r = c->data;
 	int64_t now_ms = run_now_ms();
-	cut_fold(c, false, now_ms);
+	cut_fold(c, c->cut_index < c->backup_index, now_ms);
 	mark_differs(c, st);
 	note_confirmation(c, st);
 	struct flow_dirty dirty = dirty_of(r);

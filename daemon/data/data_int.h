@@ -32,10 +32,23 @@ uint32_t store_pace(void *arg, uint64_t bytes);
 /* Whether a file of so many bytes may be made beside the state file; for the store thread. */
 bool store_has_room(struct data *r, uint64_t bytes);
 
+/* ---- data_backup.c, on the store thread ---- */
+
+struct data_backups;
+struct data_backups *backups_new(struct data *r);
+void backups_free(struct data_backups *b);
+/* Takes the message over. It is answered here or in a later backups_tick. */
+void backups_request(struct data_backups *b, struct backup_message *m);
+/* Serves what is due; returns as a worker's turn. Call it after every flush, and at backups_wake_at_ms. */
+int backups_tick(struct data_backups *b, struct rt_err *ret_err);
+int64_t backups_wake_at_ms(const struct data_backups *b);
+/* Fails all that take disk space, or are about to. */
+void backups_release_disk(struct data_backups *b);
+
 /* ---- data_copy.c, on the store thread. Those that return an int: as a worker's turn. ---- */
 
 struct run_copy;
-struct run_copy *copy_new(struct data *r);
+struct run_copy *copy_new(struct data *r, struct data_backups *backups);
 void copy_free(struct run_copy *c);
 /* Answers with CORE_PIECE. */
 int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err);

@@ -13,6 +13,7 @@
  *   store -> core  it is kept; or, after the last one, all of it: a new state in memory, and in the state file
  *   store -> log   begin anew behind that      one for each such state; comes back when it is done
  *   core -> store  that the state is wrong          once
+ *   core -> store  a part of a backup wanted   one at a time for each client; answered through data_hooks
  *   log  -> store  a spare segment is wanted   one for each change of segment
  *
  * A message is heap memory, and belongs to whoever it is posted to. */
@@ -33,6 +34,7 @@ enum core_data_kind {
 	CORE_PIECE,
 	CORE_TAKEN,
 	CORE_INSTALLED,
+	CORE_BACKUP,
 	CORE_DATA_END /* the driver's own kinds begin here */
 };
 enum log_letter_kind { LOG_PERSIST = 1, LOG_RECYCLE, LOG_FETCH, LOG_RESET, LOG_STOP };
@@ -43,6 +45,7 @@ enum store_letter_kind {
 	STORE_TAKE,
 	STORE_RESET,
 	STORE_DIFFERS,
+	STORE_BACKUP,
 	STORE_CONFIRMED, /* a bare letter: FOLDER_UNCONFIRMED_NAME is to go */
 	STORE_STOP
 };
@@ -142,6 +145,29 @@ struct store_differs {
 	const char *name; /* of the mark; static */
 	uint64_t number;
 };
+
+#define BACKUP_PERIODIC UINT32_MAX /* as a shard: the thread of periodic backups */
+#define BACKUP_ABANDON (-1)        /* as a part: the client is gone; nothing is answered */
+#define BACKUP_CLIENTS_MAX 2u      /* that take one at a time, beside the periodic one */
+
+struct backup_client {
+	uint32_t shard;
+	uint64_t conn;
+	char name[64]; /* for the log */
+};
+
+/* A request for a part of a backup: to the core as CORE_BACKUP, on to the store thread, and back to the driver. */
+struct backup_message {
+	struct run_letter letter;
+	struct backup_client client;
+	int64_t part;
+	uint64_t index; /* of part 0, from the core: the backup has to reach this entry */
+	int32_t err;    /* of the answer: a code of the protocol */
+	uint32_t len;
+	uint8_t bytes[];
+};
+/* A CORE_BACKUP, for rt_free. */
+struct backup_message *backup_message_new(const struct backup_client *client, int64_t part);
 
 /* Frees a list of messages for that queue which nobody will read, and all that they own. */
 void data_letters_free(enum data_queue to, struct run_letter *letters);

@@ -26,6 +26,7 @@ struct store_worker {
 	int64_t rest_due_ms;  /* when memory is to be given back; INT64_MAX for none */
 	uint64_t free_bytes;
 	struct run_copy *copy; /* of the state, for other servers or from one */
+	struct data_backups *backups;
 	struct rt_err failure; /* code 0: none */
 };
 
@@ -49,9 +50,14 @@ bool store_room_short(struct data *r)
 		least_free(r), false);
 }
 
+bool data_has_room(struct data *r, const char *dir, uint64_t bytes)
+{
+	return !flow_room_short(free_of(r, dir), 0, least_free(r) + bytes, true);
+}
+
 bool store_has_room(struct data *r, uint64_t bytes)
 {
-	return !flow_room_short(free_of(r, r->conf->data_dir), 0, least_free(r) + bytes, true);
+	return data_has_room(r, r->conf->data_dir, bytes);
 }
 
 /* Below the reserve the tree may not grow; above it, and some more so that it does not flap, it may again. */
@@ -282,6 +288,9 @@ static void read_letter(struct store_worker *t)
 	case STORE_CONFIRMED:
 		unmark_unconfirmed(t->data);
 		break;
+	case STORE_BACKUP:
+		backups_request(t->backups, (struct backup_message *)backlog_take(&t->letters));
+		return;
 	case STORE_STOP:
 		t->stopping = true;
 		break;
@@ -303,14 +312,17 @@ static void do_what_is_due(struct store_worker *t)
 		t->rest_due_ms = INT64_MAX;
 	}
 	copy_tick(t->copy);
+	(void)backups_tick(t->backups, &t->failure);
 }
 
 struct store_worker *store_worker_new(struct data *r)
 {
 	struct store_worker *t = rt_alloc(sizeof *t);
-	*t = (struct store_worker){
-		.data = r, .spare_due_ms = INT64_MAX, .rest_due_ms = INT64_MAX, .copy = copy_new(r)
-	};
+	*t = (struct store_worker){ .data = r,
+		.spare_due_ms = INT64_MAX,
+		.rest_due_ms = INT64_MAX,
+		.backups = backups_new(r) };
+	t->copy = copy_new(r, t->backups);
 	return t;
 }
 
@@ -320,6 +332,7 @@ void store_worker_free(struct store_worker *t)
 		return;
 	if (t->copy != NULL)
 		copy_free(t->copy);
+	backups_free(t->backups);
 	data_letters_free(DATA_TO_STORE, t->letters.first);
 	rt_free(t);
 }
@@ -349,8 +362,9 @@ int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct
 
 int64_t store_worker_wake_at_ms(const struct store_worker *t)
 {
-	return t->letters.first != NULL && t->retry_ms < t->room_due_ms ? t->retry_ms
-									: t->room_due_ms;
+	int64_t ms = backups_wake_at_ms(t->backups);
+	ms = t->room_due_ms < ms ? t->room_due_ms : ms;
+	return t->letters.first != NULL && t->retry_ms < ms ? t->retry_ms : ms;
 }
 
 bool store_worker_stopped(const struct store_worker *t) { return t->stopping; }

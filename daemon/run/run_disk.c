@@ -23,7 +23,11 @@ static void rest(void *arg, int64_t us) { usleep((useconds_t)us); }
 void disk_init(struct run *r)
 {
 	data_init(&r->data, r->conf, &store_fs_posix,
-		&(struct data_hooks){ .arg = r, .post = post, .step = core_step, .rest = rest });
+		&(struct data_hooks){ .arg = r,
+			.post = post,
+			.step = core_step,
+			.rest = rest,
+			.backup_reply = backup_reply });
 	mail_init(&r->core_mail, NULL, NULL);
 	mail_init(&r->log_mail, NULL, NULL);
 	mail_init(&r->store_mail, NULL, NULL);

@@ -7,6 +7,7 @@
  *   I/O  -> core   proposals, touches          bounded by the writes in flight and the connections
  *   I/O  -> core   a barrier for syncs              one a turn; and back when it is passed
  *   I/O  -> core   wishes for other members         one a connection; and what came of them
+ *   I/O  -> core   requests for parts of backups    one a connection; the store thread answers
  *   core -> I/O    the feed (a ring, not letters), questions about sessions, whether to hold writes
  *   I/O  -> login  credentials (run_auth.h)         one a connection; and what they prove
  *   I/O  -> I/O    accepted sockets, parts of four-letter answers
@@ -138,6 +139,8 @@ struct run {
 	struct admit admit;
 	struct run_dynamic *dynamic; /* NULL until dynamicConfigFile is first rewritten */
 
+	struct run_periodic *periodic; /* backups; NULL without backupDir */
+
 	struct run_mail core_mail;
 	struct run_mail log_mail;
 	struct run_mail store_mail;
@@ -145,6 +148,7 @@ struct run {
 	pthread_t login_thread;
 	pthread_t log_thread;
 	pthread_t store_thread;
+	pthread_t backup_thread;
 	struct run_io ios[LIMIT_IO_THREADS];
 	uint32_t io_count;
 	struct run_clients clients;
@@ -233,6 +237,27 @@ void run_tls_watch(struct run_tls *tls);
 void run_tls_reload(struct run_tls *tls);
 /* After everything that uses the contexts. */
 void run_tls_close(struct run_tls *tls);
+
+/* ---- run_backup.c ---- */
+
+/* Who may take backups under this configuration. */
+enum srv_backup_access backup_access(const struct run_conf *conf);
+/* For an I/O thread: sends its shard's requests to the core; gives the shard an answer, and frees that. */
+void backup_pass_on(struct run_io *io);
+void backup_answer(struct run_io *io, struct backup_message *m);
+/* The backup_reply of data_hooks; arg is the run. */
+void backup_reply(void *arg, struct backup_message *m);
+/* Empties a mailbox whose thread has ended, and frees the answers among its letters. */
+void backup_drop_replies(struct run_mail *mail);
+/* Reads backupKeyFile into *ret, which stays zeroed without that key. 0 or PANDO_E... with text. */
+struct secret;
+int backup_read_key(const struct run_conf *conf, struct secret *ret, struct rt_err *ret_err);
+/* Periodic backups, if there are any: prepare before the start (0 or PANDO_E... with text), run backup_main on
+ * r->backup_thread, stop it before the core, and be done after the store thread. */
+int backup_prepare(struct run *r, struct rt_err *ret_err);
+void *backup_main(void *arg);
+void backup_stop(struct run *r);
+void backup_done(struct run *r);
 
 /* ---- run_names.c ---- */
 

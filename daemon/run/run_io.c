@@ -66,10 +66,13 @@ static bool may_connect(struct run_clients *all, int fd, const char *address)
 	return why == NULL;
 }
 
-static void hook_accepted(void *arg, int fd, const struct srv_peer *peer)
+static void hook_accepted(void *arg, int fd, const struct srv_peer *from)
 {
 	struct run_io *io = arg;
 	struct run *r = io->run;
+	struct srv_peer marked = *from, *peer = &marked;
+	peer->loopback = strncmp(peer->address, "127.", 4) == 0 ||
+			 strcmp(peer->address, "::1") == 0;
 	if (!may_connect(&r->clients, fd, peer->address)) {
 		close(fd);
 		return;
@@ -166,6 +169,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 		.exists_needs_read = conf->exists_needs_read,
 		.hide_event_zxid = !conf->watch_event_zxid,
 		.reconfig_enabled = conf->reconfig_enabled,
+		.backup_access = backup_access(conf),
 		.members_change = r->pr != NULL,
 	};
 	io->srv = srv_new(&config);
@@ -180,6 +184,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 
 void io_done(struct run_io *io)
 {
+	backup_drop_replies(&io->mail);
 	mail_done(&io->mail);
 	tr_loop_free(io->loop);
 	srv_free(io->srv);
@@ -305,6 +310,9 @@ static void read_letters(struct run_io *io)
 			srv_reconfigured(io->srv, ((struct core_reconfig *)letter)->number,
 				((struct core_reconfig *)letter)->err);
 			rt_free(letter);
+			break;
+		case IO_BACKUP:
+			backup_answer(io, (struct backup_message *)letter);
 			break;
 		case IO_PASSED:
 			srv_barrier_passed(io->srv, ((struct core_barrier *)letter)->number);
@@ -440,6 +448,7 @@ static void turn(struct run_io *io)
 	send_barrier(io);
 	tr_flush(io->loop);
 	send_touches(io);
+	backup_pass_on(io);
 	fill_random(io);
 	atomic_store_explicit(&io->client_bytes, srv_client_bytes(io->srv), memory_order_relaxed);
 	/* before work_left: a batch published until now may not have been announced to this shard */

@@ -16,6 +16,7 @@
 #include "config.h"
 #include "daemon/offline/offline.h"
 #include "daemon/os/os_limits.h"
+#include "daemon/os/os_secret.h"
 #include "schema/runtime/rt_mem.h"
 
 #define FILES_READY 65536 /* half a mebibyte of the kernel's */
@@ -96,6 +97,7 @@ static void run_done(struct run *r)
 		feed_done(&r->feed.batches[i]);
 	while (r->feed.spare_count > 0)
 		feed_done(&r->feed.spares[--r->feed.spare_count]);
+	backup_done(r);
 	data_core_free(r->data_core);
 	disk_done(r);
 	pr_free(r->pr);
@@ -134,6 +136,8 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	const struct run_conf *conf = r->conf;
 	int64_t from_ms = run_now_ms();
 	int rc = run_tls_open(conf, &r->tls, ret_err);
+	if (rc == 0)
+		rc = backup_prepare(r, ret_err);
 	if (rc == 0) {
 		run_tls_watch(&r->tls);
 		rc = ports_bind(r, ret_err);
@@ -162,6 +166,8 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	ports_listen(r, r->ios[0].loop, false);
 	for (uint32_t i = 0; i < r->io_count; i++)
 		start_thread(&r->ios[i].thread, io_main, &r->ios[i], "io");
+	if (r->periodic != NULL)
+		start_thread(&r->backup_thread, backup_main, r->periodic, "backup");
 	http_thread_started(r);
 	struct rt_buf ports;
 	rt_buf_init(&ports, 1024);
@@ -226,6 +232,7 @@ static void *signals_main(void *arg)
 		mail_put(&r->ios[i].mail, letter_of(IO_STOP));
 	for (uint32_t i = 0; i < r->io_count; i++)
 		pthread_join(r->ios[i].thread, NULL);
+	backup_stop(r);
 	mail_put(&r->core_mail, letter_of(CORE_STOP));
 	return NULL;
 }
@@ -325,6 +332,10 @@ static int print_check(const struct run_conf *conf)
 	if (rc == 0)
 		rc = logins_open(conf, &logins, &err);
 	logins_free(logins);
+	struct secret key = { 0 };
+	if (rc == 0)
+		rc = backup_read_key(conf, &key, &err);
+	secret_done(&key);
 	if (rc != 0) {
 		fprintf(stderr, "pandod: %s\n", err.text);
 		return 1;

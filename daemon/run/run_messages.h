@@ -24,6 +24,7 @@ enum io_letter_kind {
 	IO_PASSED,
 	IO_LOGIN, /* see run_auth.h */
 	IO_RECONFIGURED,
+	IO_BACKUP, /* a backup_message that is answered */
 	IO_STOP
 };
 
