@@ -73,10 +73,12 @@ static bool file_read(const char *path, struct file *ret, struct tls_error *erro
 {
 	*ret = (struct file){ .path = path };
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-	if (fd < 0)
-		return tls_fail(error, "%s: %s", path, strerror(errno));
-	bool ok = read_open_file(fd, ret, error);
-	close(fd);
+	bool ok = fd >= 0 ? read_open_file(fd, ret, error)
+			  : tls_fail(error, "%s: %s", path, strerror(errno));
+	if (fd >= 0)
+		close(fd);
+	if (ret->bytes == NULL)
+		return false;
 	if (ok && (strncmp(ret->bytes, "\xff\xfe", 2) == 0 ||
 			  strncmp(ret->bytes, "\xfe\xff", 2) == 0))
 		return tls_fail(error, "%s: the file is UTF-16; save it as UTF-8", path);

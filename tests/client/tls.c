@@ -67,7 +67,8 @@ static void test_callers_loop(void)
 	int left;
 	struct pando *c = client_with(&good);
 	CHECK(pando_start(c) == PANDO_OK);
-	for (send_load(c, &left); left > 0;)
+	send_load(c, &left);
+	while (left > 0)
 		turn(c);
 	pando_close(c);
 }
@@ -81,7 +82,8 @@ static void test_libevent(void)
 	struct pando_libevent *in_loop = pando_libevent_attach(c, base);
 	if (in_loop == NULL)
 		abort();
-	for (send_load(c, &left); left > 0;)
+	send_load(c, &left);
+	while (left > 0)
 		(void)event_base_loop(base, EVLOOP_ONCE);
 	pando_libevent_close(in_loop);
 	event_base_free(base);

@@ -12,6 +12,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import pages  # noqa: E402
 import pandotest  # noqa: E402
+import pki  # noqa: E402
 
 ROOT = pages.ROOT
 PLACEHOLDER = r"\b(?:N|T|ADDR|ADDRESS|DIR|KEY|PEER|PORT|WORD)\b|\.\.\."
@@ -58,13 +59,25 @@ def shell_syntax(t):
                 t.eq(done.returncode, 0, f"{pages.name(page)}: {done.stderr}")
 
 
+def with_tls_files(text, directory):
+    """The configuration with real files in place of those that it names."""
+    key = re.compile(r"^(ssl\.(?:quorum\.)?(certFile|keyFile|caFile|secretFile)=).*", re.M)
+    if not key.search(text):
+        return text
+    ca = pki.CA(directory)
+    member = ca.member("member")
+    files = {"certFile": member.cert, "keyFile": member.key, "caFile": ca.cert,
+             "secretFile": pki.write(directory + "/secret", pki.openssl("rand", "-hex", "32"))}
+    return key.sub(lambda m: m[1] + files[m[2]], text)
+
+
 def configurations(t):
     for page in pages.all_pages():
         for block in pages.blocks(page):
             if block.language != "ini":
                 continue
             with tempfile.TemporaryDirectory(prefix="pando-docs-") as directory:
-                text = re.sub(r"zoo(\d)\.example\.net", r"127.0.0.\1", block.text)
+                text = re.sub(r"zoo(\d)\.example\.net", r"127.0.0.\1", with_tls_files(block.text, directory))
                 pathlib.Path(directory, "pando.conf").write_text(text, encoding="utf-8")
                 command = [t.server_class.path, "-c", "pando.conf", "--data", directory, "--check"]
                 done = subprocess.run(command + ["--id", "1"] * ("server.1=" in text), cwd=directory,

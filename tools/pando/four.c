@@ -105,9 +105,11 @@ static void receive(struct four *f)
 	if (n > 0 || (n < 0 && (errno == EAGAIN || errno == EINTR)))
 		return;
 	f->answer.p[f->answer.len] = 0;
+	const char *closed =
+		f->tls != NULL ? "connection closed without a reply"
+			       : "connection closed without a reply; a secure port needs --tls";
 	if (f->answer.len == 0 || (n < 0 && errno == EPROTO))
-		fail(f, tls_failure(f->tls,
-				n < 0 ? strerror(errno) : "connection closed without a reply"));
+		fail(f, tls_failure(f->tls, n < 0 ? strerror(errno) : closed));
 	else if (strncmp((char *)f->answer.p, TLS_ALERT, 2) == 0)
 		fail(f, "this is a secure port; use --tls");
 	else if (strstr((char *)f->answer.p, "is not executed because no role") != NULL)
