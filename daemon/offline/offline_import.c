@@ -181,8 +181,9 @@ static void print_error(const struct rt_err *err)
 	fprintf(stderr, "pandod: %s\n", err->text);
 	if (err->code == PANDO_ECORRUPT)
 		fprintf(stderr,
-			"Nothing was imported. Use the directory of another member that is as "
-			"new, or repair this one by letting it resync with its ensemble.\n");
+			"Nothing was imported. Use another member that is as new, or let this one "
+			"resync with its ensemble. If only the newest snapshot is damaged, an older one "
+			"and the logs may do: import a copy of the directory without it.\n");
 }
 
 static int write_cut(struct store_db *db, struct store_fold *fold, struct rt_err *ret_err)

@@ -104,7 +104,7 @@ static int decode_digest(struct rt_reader *r, void *ret)
 
 static int read_header(struct snapshot *s)
 {
-	struct zookeeper_file_header h;
+	struct zookeeper_file_header h = { 0 };
 	size_t bytes = 0;
 	int rc = peek_record(s, "the header", decode_header, &h, &bytes);
 	if (rc != 0)
@@ -117,7 +117,7 @@ static int read_header(struct snapshot *s)
 
 static int read_session(struct snapshot *s)
 {
-	struct zookeeper_session x;
+	struct zookeeper_session x = { 0 };
 	size_t bytes = 0;
 	int rc = peek_record(s, "a session", decode_session, &x, &bytes);
 	if (rc == 0)
@@ -129,7 +129,7 @@ static int read_session(struct snapshot *s)
 
 static int read_acl(struct snapshot *s)
 {
-	struct zookeeper_cached_acl acl;
+	struct zookeeper_cached_acl acl = { 0 };
 	size_t bytes = 0;
 	int64_t number = 0;
 	int rc = peek_record(s, "an ACL", decode_acl, &acl, &bytes);
@@ -223,7 +223,7 @@ static int add_node(struct snapshot *s, struct rt_slice path, const struct zooke
 static int read_tree(struct snapshot *s)
 {
 	for (;; s->nodes++) {
-		struct named_node n;
+		struct named_node n = { 0 };
 		size_t bytes = 0;
 		int rc = peek_record(s, "a node", decode_node, &n, &bytes);
 		if (rc != 0)
@@ -244,7 +244,7 @@ static int read_tree(struct snapshot *s)
 
 static int read_seal(struct snapshot *s)
 {
-	struct zookeeper_seal seal;
+	struct zookeeper_seal seal = { 0 };
 	size_t bytes = 0;
 	int rc = peek_record(s, "a checksum", decode_seal, &seal, &bytes);
 	if (rc != 0)
@@ -259,7 +259,7 @@ static int read_seal(struct snapshot *s)
 static int read_digest(struct snapshot *s)
 {
 	struct zk_loader *l = s->loader;
-	struct zookeeper_snapshot_digest d;
+	struct zookeeper_snapshot_digest d = { 0 };
 	size_t bytes = 0;
 	int rc = peek_record(s, "the digest", decode_digest, &d, &bytes);
 	if (rc != 0)
