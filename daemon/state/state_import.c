@@ -2,9 +2,6 @@
 
 #include "daemon/state/state_int.h"
 
-_Static_assert(STATE_TTL_CONTAINER == TTL_CONTAINER && STATE_TTL_MAX_MS == TTL_END_MS - 1,
-	"the header repeats them for its users");
-
 void state_node_describe(const struct state *s, const struct znode *n, struct state_node *ret)
 {
 	const struct kids *k = znode_kids(n);

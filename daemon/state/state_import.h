@@ -8,6 +8,7 @@
 
 #include "daemon/state/state.h"
 
+/* As in the column ttl_ms of the state file. */
 #define STATE_TTL_CONTAINER (-1)
 #define STATE_TTL_MAX_MS ((INT64_C(1) << 40) - 1)
 

@@ -26,6 +26,7 @@ int zk_walk(const struct state *s, zk_visit_fn *visit, void *arg)
 		} else {
 			rt_buf_char(&path, '/');
 			rt_buf_slice(&path, state_node_name(n));
+			ASSERT(path.p != NULL);
 			rc = visit(arg, rt_slice_of(path.p, path.len), n);
 			if (depth == capacity) {
 				capacity = 2 * capacity + 16;
