@@ -47,6 +47,22 @@ static uint64_t max_files(void)
 	return files.rlim_cur < INT64_MAX ? files.rlim_cur : INT64_MAX;
 }
 
+static uint64_t sum_failures(const struct tls_stats *stats)
+{
+	uint64_t sum = 0;
+	for (size_t i = 0; i < TLS_FAILURE_KINDS; i++)
+		sum += stats->failures[i];
+	return sum;
+}
+
+#define EXPIRY(name, field)                                                                        \
+	VALUE_IF(name, in->report->counters.field != 0, in->report->counters.field)
+EXPIRY(client_certificate_expiry, client_tls.certificate_expiry_s)
+EXPIRY(peer_certificate_expiry, peer_tls.certificate_expiry_s)
+EXPIRY(client_crl_expiry, client_tls.crl_expiry_s)
+EXPIRY(peer_crl_expiry, peer_tls.crl_expiry_s)
+VALUE(client_tls_failures, sum_failures(&in->report->counters.client_tls))
+
 TEXT(zookeeper_version, RUN_VERSION_TEXT)
 TEXT(pando_version, PANDO_VERSION)
 TEXT(server_state, standing_mode(in->status))
@@ -165,6 +181,16 @@ static void stage_durations(const struct metric_input *in, struct metric_value *
 #define ENSEMBLE METRIC_ENSEMBLE
 #define LEADER METRIC_LEADER
 #define EACH METRIC_EACH_MEMBER
+#define CLIENT_TLS METRIC_CLIENT_TLS
+#define PEER_TLS METRIC_PEER_TLS
+#define TLS_REFUSED(reason, failure, client_help, peer_help)                                       \
+	{ "zk_pando_tls_client_refused_" reason, "pando_tls_failures_total{reason=" reason "}",    \
+		client_help, CLIENT_TLS, RUN(client_tls.failures[failure]) },                      \
+	{                                                                                          \
+		"zk_pando_tls_peer_refused_" reason,                                               \
+			"pando_tls_peer_failures_total{reason=" reason "}", peer_help, PEER_TLS,   \
+			RUN(peer_tls.failures[failure])                                            \
+	}
 #define MNTR_ONLY NULL, NULL
 #define LIMIT(which) "pando_limit_hits_total{limit=" which "}"
 
@@ -385,6 +411,42 @@ static const struct metric metrics[] = {
 		0, REPORT(history_bytes) },
 	{ "zk_pando_watch_history_from", "pando_watch_history_start_index",
 		"The entry after which the watch history is complete.", 0, REPORT(history_floor) },
+
+	/* TLS. */
+	{ "zk_pando_tls_client_handshakes", "pando_tls_handshakes_total{port=client}",
+		"Completed TLS handshakes.", CLIENT_TLS, RUN(client_tls.handshakes) },
+	{ "zk_pando_tls_peer_handshakes", "pando_tls_handshakes_total{port=peer}",
+		NULL, PEER_TLS, RUN(peer_tls.handshakes) },
+	{ "zk_unsuccessful_handshake", MNTR_ONLY, CLIENT_TLS, FN(client_tls_failures) },
+	TLS_REFUSED("plaintext", TLS_FAIL_PLAINTEXT, "Clients refused by TLS.", "Peer connections refused by TLS."),
+	TLS_REFUSED("protocol", TLS_FAIL_PROTOCOL, NULL, NULL),
+	TLS_REFUSED("no_certificate", TLS_FAIL_NO_CERTIFICATE, NULL, NULL),
+	TLS_REFUSED("untrusted", TLS_FAIL_UNTRUSTED, NULL, NULL),
+	TLS_REFUSED("expired", TLS_FAIL_EXPIRED, NULL, NULL),
+	TLS_REFUSED("revoked", TLS_FAIL_REVOKED, NULL, NULL),
+	TLS_REFUSED("crl", TLS_FAIL_CRL, NULL, NULL),
+	TLS_REFUSED("purpose", TLS_FAIL_PURPOSE, NULL, NULL),
+	TLS_REFUSED("name", TLS_FAIL_NAME, NULL, NULL),
+	TLS_REFUSED("secret", TLS_FAIL_SECRET, NULL, NULL),
+	TLS_REFUSED("timeout", TLS_FAIL_TIMEOUT, NULL, NULL),
+	TLS_REFUSED("overload", TLS_FAIL_OVERLOAD, NULL, NULL),
+	TLS_REFUSED("aborted", TLS_FAIL_ABORTED, NULL, NULL),
+	{ "zk_pando_tls_client_reloads", "pando_tls_reloads_total{port=client}",
+		"Reloads of the TLS files.", CLIENT_TLS, RUN(client_tls.reloads) },
+	{ "zk_pando_tls_peer_reloads", "pando_tls_reloads_total{port=peer}",
+		NULL, PEER_TLS, RUN(peer_tls.reloads) },
+	{ "zk_pando_tls_client_reload_failures", "pando_tls_reload_failures_total{port=client}",
+		"Reloads that kept the old TLS files.", CLIENT_TLS, RUN(client_tls.reload_failures) },
+	{ "zk_pando_tls_peer_reload_failures", "pando_tls_reload_failures_total{port=peer}",
+		NULL, PEER_TLS, RUN(peer_tls.reload_failures) },
+	{ "zk_pando_tls_client_certificate_expiry", "pando_tls_certificate_expiry_timestamp_seconds{port=client}",
+		"When this server's certificate chain expires.", CLIENT_TLS, FN(client_certificate_expiry) },
+	{ "zk_pando_tls_peer_certificate_expiry", "pando_tls_certificate_expiry_timestamp_seconds{port=peer}",
+		NULL, PEER_TLS, FN(peer_certificate_expiry) },
+	{ "zk_pando_tls_client_crl_expiry", "pando_tls_crl_expiry_timestamp_seconds{port=client}",
+		"When the first CRL expires.", CLIENT_TLS, FN(client_crl_expiry) },
+	{ "zk_pando_tls_peer_crl_expiry", "pando_tls_crl_expiry_timestamp_seconds{port=peer}",
+		NULL, PEER_TLS, FN(peer_crl_expiry) },
 
 	/* HTTP. Only its own thread knows these. */
 	{ NULL, "pando_http_connections", "Open HTTP connections.", 0, REPORT(http.connections) },

@@ -29,6 +29,8 @@ enum metric_flags {
 	METRIC_TEXT = 16, /* Prometheus gets 1, with the text in the label that `name` ends with */
 	METRIC_HISTOGRAMS =
 		32, /* one for each index until it is absent; `name` ends with the label */
+	METRIC_CLIENT_TLS = 64, /* only with a certificate for clients */
+	METRIC_PEER_TLS = 128,  /* only if the peer port takes TLS */
 };
 
 enum metric_source { METRIC_OF_REPORT, METRIC_OF_TREE, METRIC_COMPUTED };

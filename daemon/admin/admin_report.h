@@ -7,6 +7,7 @@
 #include "daemon/http/http_stats.h"
 #include "daemon/node/node.h"
 #include "daemon/server/srv.h"
+#include "daemon/tls/tls_stats.h"
 
 /* Counters since the start, and gauges. admin_metrics.c has the metric's name of each. */
 struct admin_counters {
@@ -20,6 +21,7 @@ struct admin_counters {
 	uint64_t late_handshakes, late_replies, connections_refused;
 	uint64_t client_bytes, client_limit_bytes, session_limit;
 	uint64_t slow_fsyncs, slow_turns, slow_applies, slow_locks;
+	struct tls_stats client_tls, peer_tls;
 };
 
 enum admin_stage { STAGE_QUEUE, STAGE_LOG_SYNC, STAGE_QUORUM, STAGE_APPLY, STAGES };

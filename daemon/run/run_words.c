@@ -36,6 +36,8 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 		.slow_applies = atomic_load(&r->counters.slow_applies),
 		.slow_locks = atomic_load(&r->counters.slow_locks),
 	};
+	tls_context_stats(r->tls.clients, &ret->client_tls);
+	tls_context_stats(r->tls.peers, &ret->peer_tls);
 	for (uint32_t i = 0; i < r->io_count; i++)
 		ret->client_bytes += atomic_load(&r->ios[i].client_bytes);
 	pthread_mutex_lock(&r->clients.gate_mutex);

@@ -246,6 +246,7 @@ void tls_context_stats(struct tls_context *context, struct tls_stats *ret)
 		return;
 	pthread_mutex_lock(&context->mutex);
 	*ret = context->stats;
+	ret->configured = true;
 	ret->certificate_expiry_s = context->current.certificate_expiry_s;
 	ret->crl_expiry_s = context->current.crl_expiry_s;
 	pthread_mutex_unlock(&context->mutex);

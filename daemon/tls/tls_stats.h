@@ -2,9 +2,10 @@
 #ifndef PANDO_TLS_STATS_H
 #define PANDO_TLS_STATS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
-/* Why a connection was refused. pandod(8) describes each. */
+/* Why a connection was refused. pando-metrics(7) describes each. */
 enum tls_failure {
 	TLS_FAIL_PLAINTEXT,
 	TLS_FAIL_PROTOCOL,
@@ -23,6 +24,7 @@ enum tls_failure {
 };
 
 struct tls_stats {
+	bool configured;
 	uint64_t handshakes; /* completed */
 	uint64_t failures[TLS_FAILURE_KINDS];
 	uint64_t reloads, reload_failures;

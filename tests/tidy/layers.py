@@ -44,7 +44,7 @@ LAYERS = {
     "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/tls/", "daemon/server/srv.h"], ANY_SYSTEM),
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
-                 "daemon/http/http_stats.h", "config.h"],
+                 "daemon/http/http_stats.h", "daemon/tls/tls_stats.h", "config.h"],
         ANY_SYSTEM,
     ),
     "daemon/http/": (FLOOR + ["daemon/os/", "daemon/server/srv_gate.h", "daemon/tls/"], ANY_SYSTEM),
