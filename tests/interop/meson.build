@@ -8,6 +8,8 @@ interop_env.set('PANDO_PANDOD', pandod_exe.full_path())
 
 test('kazoo', debian_python, args: [files('test_kazoo.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop'], timeout: 600)
+test('tls-clients', debian_python, args: [files('test_tls_clients.py')], env: interop_env, depends: pandod_exe,
+  suite: ['fast', 'interop'], timeout: 600)
 test('zkcli', debian_python, args: [files('test_zkcli.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop'], timeout: 600)
 test('reconfig-file', debian_python, args: [files('test_reconfig_file.py')], env: interop_env, depends: pandod_exe,

@@ -1,0 +1,83 @@
+#!/usr/bin/env python3
+"""kazoo and ZooKeeper's Java client over TLS, against a server whose trust store keytool made.
+
+Debian builds ZooKeeper's C client without TLS, so it is not here."""
+
+import os
+import queue
+import subprocess
+import sys
+import tempfile
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
+
+import pandotest  # noqa: E402
+import pki  # noqa: E402
+
+try:
+    from kazoo.client import KazooClient
+    from kazoo.security import CREATOR_ALL_ACL
+except ImportError as missing:
+    pandotest.skip("kazoo is missing (package python3-kazoo): %s" % missing)
+
+PATIENCE = 240
+JAVA = ["-Xmx128m", *pandotest.ZooKeeper.java]
+JARS = [os.path.join(pandotest.JARS, name + ".jar") for name in ("zookeeper", "netty-codec", "netty-resolver",
+                                                                 "netty-transport-native-unix-common", "slf4j-simple")]
+SUBJECTS = ["/DC=com/DC=example/C=DE/ST=Hessen/L=Köln/street=Main St/O=Example, Inc./OU=a/OU=b/CN=alice",
+            "/O=x/CN=zed+UID=7+OU=a/emailAddress=zed@example.com/serialNumber=12/title=Dr/SN=Müller",
+            r'/O=#1 <a>;"b"=c\\d\+e/CN= 日本 ']
+
+
+def kazoo(t, ca, hosts):
+    who = ca.client("kazoo")
+    client = KazooClient(hosts=hosts, timeout=40, use_ssl=True, ca=ca.cert, certfile=who.cert, keyfile=who.key)
+    client.start(timeout=PATIENCE)
+    try:
+        events, data = queue.Queue(), os.urandom(100_000)
+        client.create("/kazoo", acl=CREATOR_ALL_ACL)
+        t.eq(client.get_acls("/kazoo")[0][0].id, ("x509", "CN=kazoo"), "the creator's identity")
+        client.get("/kazoo", watch=events.put)
+        client.set("/kazoo", data)
+        t.eq(events.get(timeout=PATIENCE).path, "/kazoo", "the watch")
+        t.eq(client.get("/kazoo")[0], data, "data of several records")
+    finally:
+        client.stop()
+        client.close()
+
+
+def java(t, ca, hosts):
+    clients = [ca.client("java%d" % number, subject=subject) for number, subject in enumerate(SUBJECTS)]
+    for who in clients:
+        who.pem()
+    done = subprocess.run(["java", *JAVA, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", ":".join(JARS),
+                           os.path.join(HERE, "Secure.java"), hosts, ca.cert, *(who.stem for who in clients)],
+                          stdout=subprocess.PIPE, encoding="utf-8", timeout=PATIENCE, check=False)
+    lines = done.stdout.splitlines()
+    t.eq((done.returncode, len(lines)), (0, 2 * len(SUBJECTS)), "status and lines")
+    t.eq(lines[1::2], lines[0::2], "the identities are Java's names of the subjects")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    if pandotest.ZooKeeper.missing():
+        pandotest.skip("the Java client needs %s" % pandotest.ZooKeeper.missing())
+    runner = pandotest.Runner(options, server_class)
+    with tempfile.TemporaryDirectory(prefix="pando-tls-") as folder:
+        ca, trust, port = pki.CA(folder), os.path.join(folder, "truststore.p12"), pandotest.free_port()
+        subprocess.run(["keytool", *("-J" + option for option in JAVA), "-importcert", "-noprompt", "-file", ca.cert,
+                        "-keystore", trust, "-storepass", "changeit"], capture_output=True, check=True)
+        with runner.server({"secureClientPort": port, "secureClientPortAddress": "127.0.0.1",
+                            "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
+                            "ssl.keyStore.location": ca.member("server", key="rsa:2048").pkcs12("changeit"),
+                            "ssl.keyStore.password": "changeit",
+                            "ssl.trustStore.location": trust, "ssl.trustStore.password": "changeit"}):
+            runner.run("kazoo", kazoo, ca, "127.0.0.1:%d" % port)
+            runner.run("Java with Netty", java, ca, "127.0.0.1:%d" % port)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
