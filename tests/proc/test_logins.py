@@ -50,7 +50,8 @@ def sasl_server(t, **settings):
 
 
 def digest_id(credential, algorithm="sha1"):
-    return credential.split(":")[0] + ":" + base64.b64encode(hashlib.new(algorithm, credential.encode()).digest()).decode()
+    digest = hashlib.new(algorithm, credential.encode()).digest()
+    return credential.split(":")[0] + ":" + base64.b64encode(digest).decode()
 
 
 def sasl_step(client, token):
@@ -220,8 +221,9 @@ def secrets(t):
              "the process list, conf, envi and the log: " + seen)
         t.ok(not dumps_core(server.process), "no core dump")
     for text, wanted in (("hush\nhush\n", "more than one line"), ("\n", "is empty"), ("super:hush\n", "not a digest")):
-        done = subprocess.run([pandotest.Pandod.path, "--check", "--set", SUPER_DIGEST + "Path=" + write("super", text)],
-                              capture_output=True, text=True, check=False)
+        setting = SUPER_DIGEST + "Path=" + write("super", text)
+        done = subprocess.run([pandotest.Pandod.path, "--check", "--set", setting], capture_output=True, text=True,
+                              check=False)
         t.ok(done.returncode == 1 and wanted in done.stderr and "hush" not in done.stderr, done.stderr)
 
 
@@ -254,8 +256,8 @@ def reconnecting(t):
     login = ("--sasl-user", "ann", "--sasl-password-file", write("password", "hush-ann\n"))
     with sasl_server(t, sessionRequireClientSASLAuth="true") as server:
         t.eq(pando(server, *login, "create", "/watched")[0], 0, "create")
-        with subprocess.Popen([command.TOOL, "-s", server.hosts, *login, "--auth", "digest:bob:hush", "watch", "/watched"],
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as watcher:
+        words = [command.TOOL, "-s", server.hosts, *login, "--auth", "digest:bob:hush", "watch", "/watched"]
+        with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as watcher:
             try:
                 output = pandotest.Output(watcher.stdout)
                 pandotest.wait_until(lambda: metric(server, "zk_watch_count") > 0, "the watch")
