@@ -21,6 +21,9 @@ struct keyring {
 	size_t count;
 };
 
+/* OpenSSL treats a pre-shared key as a session, and with verification on it needs one of these. */
+static const uint8_t id_context[] = "pando";
+
 static CRYPTO_ONCE index_once = CRYPTO_ONCE_STATIC_INIT;
 static int index_of_keyring = -1;
 
@@ -57,6 +60,7 @@ static SSL_SESSION *session_of(SSL *ssl, const struct psk *psk)
 	SSL_SESSION *session = SSL_SESSION_new();
 	if (suite != NULL && session != NULL &&
 		SSL_SESSION_set1_master_key(session, psk->key, sizeof psk->key) == 1 &&
+		SSL_SESSION_set1_id_context(session, id_context, sizeof id_context) == 1 &&
 		SSL_SESSION_set_cipher(session, suite) == 1 &&
 		SSL_SESSION_set_protocol_version(session, TLS1_3_VERSION) == 1)
 		return session;
@@ -152,6 +156,8 @@ int tls_psk_install(SSL_CTX *ctx, struct rt_slice text, const char *what, struct
 	ASSERT(attached);
 	/* Nothing is trusted, so a server that answers with a certificate instead is refused. */
 	SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
+	attached = SSL_CTX_set_session_id_context(ctx, id_context, sizeof id_context) == 1;
+	ASSERT(attached);
 	SSL_CTX_clear_options(ctx, SSL_OP_ALLOW_NO_DHE_KEX);
 	SSL_CTX_set_psk_use_session_callback(ctx, offer_key);
 	SSL_CTX_set_psk_find_session_callback(ctx, find_key);
