@@ -100,6 +100,7 @@ VALUE(learners,
 VALUE(followers, count_members(in->status, true, CONNECTED))
 VALUE(synced_followers, count_members(in->status, true, SYNCED))
 VALUE(synced_observers, count_members(in->status, false, SYNCED))
+VALUE_IF(backup_age_ms, in->report->counters.has_backup, in->report->counters.backup_age_ms)
 VALUE(fsync_sum_ms, in->report->counters.fsync_us / 1000)
 VALUE(fsync_max_ms, in->report->counters.fsync_us_max / 1000)
 VALUE(open_files, os_open_files())
@@ -401,6 +402,11 @@ static const struct metric metrics[] = {
 		0, FN(memory_budget) },
 	{ "zk_pando_access_mode", "pando_access_mode", "Roles are off (0), in a dry run (1) or enforced (2).",
 		0, TREE(access_mode) },
+	{ "zk_pando_backups", "pando_backups_total", "Backups that were completed.", 0, RUN(backups) },
+	{ "zk_pando_backup_failures", "pando_backup_failures_total",
+		"Backups that were begun and not completed.", 0, RUN(backup_failures) },
+	{ "zk_pando_backup_age_ms", "pando_backup_age_seconds",
+		"Age of the last backup that this server completed.", MS, FN(backup_age_ms) },
 	{ "zk_pando_disk_full", "pando_disk_full", "1 while the disk has no free space beyond its reserve.",
 		0, RUN(disk_full) },
 	{ "zk_pando_disk_free_bytes", "pando_disk_free_bytes", "Free space for the log and the state file.",

@@ -35,9 +35,14 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 		.slow_turns = atomic_load(&r->counters.slow_turns),
 		.slow_applies = atomic_load(&r->counters.slow_applies),
 		.slow_locks = atomic_load(&r->counters.slow_locks),
+		.backups = atomic_load(&r->data.gauges.backups),
+		.backup_failures = atomic_load(&r->data.gauges.backup_failures),
 	};
 	tls_context_stats(r->tls.clients, &ret->client_tls);
 	tls_context_stats(r->tls.peers, &ret->peer_tls);
+	int64_t backup_ms = atomic_load(&r->data.gauges.backup_wall_ms), now_ms = run_wall_ms();
+	ret->has_backup = backup_ms != 0;
+	ret->backup_age_ms = now_ms > backup_ms ? (uint64_t)(now_ms - backup_ms) : 0;
 	for (uint32_t i = 0; i < r->io_count; i++)
 		ret->client_bytes += atomic_load(&r->ios[i].client_bytes);
 	pthread_mutex_lock(&r->clients.gate_mutex);

@@ -14,6 +14,7 @@ fuzz_targets = {
   'ensemble': [[], [raft_dep]],
   'node': [[], [node_dep]],
   'hello': [[], [node_dep]],
+  'backup': [[], [backup_dep]],
   'tls': [[], [tls_dep]],
   'jaas': [[], [auth_dep]],
   'principal': [[], [auth_dep]],

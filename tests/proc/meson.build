@@ -20,6 +20,9 @@ test('access', debian_python, args: [files('test_access.py')],
 test('member-zero', debian_python, args: [files('test_member_zero.py')],
   env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
   depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
+test('backup', debian_python, args: [files('test_backup.py')],
+  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'proc', 'threads'], timeout: 600)
 test('configuration', debian_python, args: [files('test_configuration.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc'], timeout: 600)
 test('kill9', debian_python, args: [files('test_kill9.py')], env: proc_env, depends: pandod_exe,

@@ -81,6 +81,7 @@ def as_pattern(output):
 
 def run_examples(t, name):
     settings = dict(re.findall(r"^\.Ql (DigestAuthenticationProvider\.superDigest)=(\S+)$", read_page(name), re.M))
+    settings["backupFromLoopback"] = "true"
     with t.server(settings) as server, tempfile.TemporaryDirectory(prefix="pando-manual-") as folder:
         env = dict(os.environ, PANDO_SERVERS=server.hosts, TZ="UTC", TERM="dumb",
                    PATH=os.path.dirname(TOOL) + ":" + os.environ["PATH"])
