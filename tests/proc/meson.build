@@ -90,7 +90,7 @@ test('tool-input', debian_python, args: [files('test_tool_input.py')], depends: 
 test('state-long', debian_python, args: [files('test_state.py'), '--group', 'long', '--seconds', '3600'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['long', 'proc'], timeout: 7200)
 
-foreach name : ['tls']
+foreach name : ['tls', 'tls_peers']
   test(name.replace('_', '-'), debian_python, args: [files('test_@0@.py'.format(name))], env: proc_env,
     depends: pandod_exe, suite: ['fast', 'proc', 'threads'], timeout: 600)
 endforeach
