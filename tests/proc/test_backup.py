@@ -333,7 +333,7 @@ def members(t):
         expect(t, restore(leader.data, "b", "--no-wait"), 0)
         e.wait_whole([leader.start(), wiped.start()])
         behind.start()
-        wait_until(lambda: "another ensemble" in behind.stderr(), "the old member to be refused")
+        wait_until(lambda: "belong to different ensembles" in leader.stderr(), "the old member to be refused")
         t.eq(behind.mode(), None, "the old member's mode")
         behind.kill9()
         behind.wipe()
