@@ -57,7 +57,7 @@ class Place:
 
     def fails(self, pattern, *args):
         said = self.run(*args)
-        self.t.ok(said.returncode == 1 and re.search(pattern, said.stderr),
+        self.t.ok(said.returncode == 1 and re.search(pattern, said.stderr) and "Sanitizer" not in said.stderr,
                   "expected %r, got status %d and %r" % (pattern, said.returncode, said.stdout + said.stderr))
 
     def refuses(self, pattern, *files):
