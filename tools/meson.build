@@ -19,7 +19,8 @@ pando_sources = files(
   'pando/walk.c', 'pando/watching.c', 'pando/builtin.c', 'pando/dump_check.c', 'pando/zkcli.c')
 pando_exe = executable('pando', pando_sources,
   include_directories: root_inc,
-  dependencies: [backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, client_tls_dep, secret_dep, state_dep],
+  dependencies: [backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, client_tls_dep,
+    secret_dep, state_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
   install: true, install_rpath: bin_rpath)
 install_data('pando/pando.bash', rename: 'pando',

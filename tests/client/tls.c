@@ -1,5 +1,6 @@
-/* tls HOST:PORT CA CERT KEY STRANGER ROUNDS: pando_set_tls against a server that requires client certificates. STRANGER is
- * a PEM file with a key and a certificate from another CA; it is replaced by the file STRANGER.next. */
+/* tls HOST:PORT CA CERT KEY STRANGER ROUNDS: pando_set_tls against a server that requires client
+ * certificates. STRANGER is a PEM file with a key and a certificate from another CA; it is replaced by
+ * the file STRANGER.next. */
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>

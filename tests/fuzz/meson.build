@@ -9,6 +9,7 @@ fuzz_targets = {
   'text': [fuzz_tree, [conf_dep, state_dep]],
   'policy': [[], [state_dep]],
   'client': [[], [client_core_dep]],
+  'tls_files': [[], [client_tls_dep]],
   'log': [[], [store_dep]],
   'raft': [[], [raft_dep]],
   'ensemble': [[], [raft_dep]],
