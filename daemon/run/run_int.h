@@ -24,6 +24,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "daemon/channel/channel.h"
 #include "daemon/data/data.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_heap.h"
@@ -45,6 +46,7 @@ struct run_io {
 	struct run_mail mail;
 	struct srv *srv;
 	struct tr_loop *loop;
+	struct channel *channel; /* of the HTTP API; only the last shard may have one */
 	atomic_ullong fed;    /* batches of the feed that this shard has seen */
 	atomic_bool watching; /* it has watches: every batch concerns it */
 	struct run_letter

@@ -130,6 +130,8 @@ static void hook_share(void *arg, void (*fn)(void *, size_t), void *fn_arg, size
 
 static void wake_loop(void *arg) { tr_wake(((struct run_io *)arg)->loop); }
 
+static void poke(void *arg) { mail_poke(&((struct run_io *)arg)->mail); }
+
 static void fill_random(struct run_io *io)
 {
 	uint8_t bytes[256];
@@ -179,6 +181,8 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 	struct tr_options options = ports_options(r);
 	int rc = tr_loop_new(io->srv, &hooks, &options, &io->loop, ret_err);
 	mail_init(&io->mail, wake_loop, io);
+	if (rc == 0 && r->http != NULL && number == r->io_count - 1)
+		rc = channel_new(io->srv, poke, io, &io->channel, ret_err);
 	return rc;
 }
 
@@ -187,18 +191,25 @@ void io_done(struct run_io *io)
 	backup_drop_replies(&io->mail);
 	mail_done(&io->mail);
 	tr_loop_free(io->loop);
+	channel_free(io->channel);
 	srv_free(io->srv);
+}
+
+static void flush(struct run_io *io)
+{
+	channel_flush(io->channel);
+	tr_flush(io->loop);
 }
 
 /* Thousands may be told of one change: what they can take is sent in the middle of it. */
 static void feed(struct run_io *io, const struct feed_batch *batch)
 {
 	while (!srv_feed(io->srv, batch)) {
-		tr_flush(io->loop);
+		flush(io);
 		atomic_store_explicit(
 			&io->client_bytes, srv_client_bytes(io->srv), memory_order_relaxed);
 		shed_clients(io);
-		tr_flush(io->loop); /* closes those, and frees what they held */
+		flush(io); /* closes those, and frees what they held */
 	}
 }
 
@@ -263,7 +274,7 @@ static void answer_asks(struct run_io *io)
 			io->asks = &ask->letter;
 		} else {
 			struct srv_conn *c = srv_session_conn(io->srv, ask->session_id);
-			if (c != NULL && tr_has_input(c))
+			if (c != NULL && !srv_is_internal(c) && tr_has_input(c))
 				srv_heard(io->srv, c);
 			struct srv_touch t = srv_asked(io->srv, ask->session_id, ask->generation);
 			struct core_touches *letter =
@@ -438,6 +449,7 @@ static void note_slow_turn(struct run_io *io, int64_t now_us)
 static void turn(struct run_io *io)
 {
 	read_letters(io);
+	channel_receive(io->channel);
 	drain(io); /* before the questions: an attach that was applied before one was asked must be known */
 	answer_asks(io);
 	srv_work(io->srv, NULL);
@@ -446,7 +458,7 @@ static void turn(struct run_io *io)
 	pass_on(io);
 	send_proposals(io);
 	send_barrier(io);
-	tr_flush(io->loop);
+	flush(io);
 	send_touches(io);
 	backup_pass_on(io);
 	fill_random(io);
@@ -460,7 +472,7 @@ static void turn(struct run_io *io)
 
 static bool work_left(const struct run_io *io)
 {
-	return srv_has_work(io->srv) || io->asks != NULL ||
+	return srv_has_work(io->srv) || channel_has_work(io->channel) || io->asks != NULL ||
 	       atomic_load(&io->fed) != atomic_load(&io->run->feed.tail);
 }
 

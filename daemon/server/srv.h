@@ -122,6 +122,16 @@ void srv_shed(struct srv *s, uint64_t bytes);
 struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *user);
 /* An identity that the transport has verified; before any input. False if it does not fit. */
 bool srv_conn_add_identity(struct srv_conn *c, struct rt_slice scheme, struct rt_slice id);
+/* Internal connections, for code in this process (srv_internal.c). A caller's has no session, and
+ * these identities beside its address: encoded disk_identity records, which are taken on trust. A
+ * carrier's begins with a handshake, and lends its session to the callers' writes. */
+struct srv_conn *srv_accept_caller(
+	struct srv *s, const struct srv_peer *peer, struct rt_slice identities, void *user);
+struct srv_conn *srv_accept_carrier(struct srv *s, void *user);
+/* Whether it is one of those two. */
+bool srv_is_internal(const struct srv_conn *c);
+/* As srv_next_dirty, which never returns an internal connection. */
+struct srv_conn *srv_next_dirty_internal(struct srv *s);
 void *srv_conn_user(const struct srv_conn *c);
 const char *srv_conn_name(const struct srv_conn *c);
 /* Whether its handshake is over, or waits for the log. */

@@ -29,6 +29,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->want_barrier);
 	rt_list_init(&s->listings);
 	rt_list_init(&s->dirty);
+	rt_list_init(&s->dirty_internal);
 	rt_set_init(&s->by_session);
 	rt_set_init(&s->watch_paths);
 	rt_set_init(&s->watches);
@@ -293,7 +294,7 @@ struct srv_touch srv_asked(struct srv *s, int64_t session_id, uint32_t generatio
 void conn_mark_dirty(struct srv *s, struct srv_conn *c)
 {
 	if (rt_list_empty(&c->dirty))
-		rt_list_append(&s->dirty, &c->dirty);
+		rt_list_append(c->internal ? &s->dirty_internal : &s->dirty, &c->dirty);
 }
 
 void conn_mark_ready(struct srv *s, struct srv_conn *c)

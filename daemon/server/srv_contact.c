@@ -55,6 +55,11 @@ bool contact_reads_only(const struct srv *s)
 	       s->now_ms > s->contact_ms + patience_ms(s);
 }
 
+bool contact_is_lost(const struct srv *s, const struct srv_conn *c)
+{
+	return s->contact_ms != INT64_MAX && keep_until_ms(s, c) < s->now_ms;
+}
+
 static void let_go(struct srv *s, struct srv_conn *c)
 {
 	if (c->may_read_only && contact_reads_only(s)) {

@@ -152,6 +152,7 @@ static bool feed_changes(struct srv *s, const struct feed_batch *batch, int64_t 
 bool srv_feed(struct srv *s, const struct feed_batch *batch)
 {
 	const struct feed_results *results = &batch->results[s->config.shard];
+	s->level = batch->mark.level;
 	listings_answer(s);
 	for (; s->fed_results < results->count; s->fed_results++) {
 		const struct result *r = &results->v[s->fed_results];

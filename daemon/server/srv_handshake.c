@@ -291,4 +291,8 @@ void handshake_result(struct srv *s, struct srv_conn *c, const struct result *r)
 	c->last_zxid = r->zxid;
 	respond(s, c, &r->session);
 	conn_mark_ready(s, c);
+	if (c->for_caller) { /* nothing here may keep its session alive */
+		conn_forget_session(s, c);
+		conn_finish(s, c);
+	}
 }

@@ -52,8 +52,13 @@ struct srv_conn {
 	bool may_read_only;  /* and allows a session that can only read */
 	bool read_only;      /* it has one, or its own without a leader that knows of it */
 	bool extended;       /* client and server have agreed on PANDO_PROTOCOL */
+	bool internal;       /* see srv_internal.c */
+	bool for_caller;     /* internal, and no carrier */
 	struct srv_peer peer;
 	void *user;
+	/* While a caller's write is being served: whose session it borrows, and what the entry has before its body. */
+	struct srv_conn *carrier;
+	struct rt_slice delegation;
 
 	struct rt_buf in;
 	size_t in_at; /* consumed */
@@ -180,6 +185,8 @@ struct srv {
 	struct rt_list want_barrier; /* syncs; by number of their barriers */
 	uint64_t barrier;            /* the newest that the driver was given */
 	struct rt_list dirty;
+	struct rt_list dirty_internal;
+	uint32_t level;          /* of apply, as of the last batch fed */
 	struct srv_conn **conns; /* by slot */
 	uint32_t *lives;
 	uint32_t conn_cap;
@@ -333,6 +340,16 @@ enum served auth_serve(struct srv *s, struct srv_conn *c, const struct wire_requ
 bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op);
 void auth_refuse_request(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
 
+/* srv_internal.c, for callers' connections */
+/* Takes the delegation off a request that has one. False when the request is not to be served now, and why. */
+bool internal_unwrap(struct srv *s, struct srv_conn *c, struct wire_request_header *h,
+	struct rt_reader *r, const struct state *view, enum served *ret_served);
+/* Proposes a write in its carrier's session. The op becomes that of the entry. */
+void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, struct rt_slice body);
+/* Serves PANDO_HANDSHAKE. */
+void internal_allow_handshake(
+	struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+
 /* srv_list.c */
 enum listed { LISTED_PART, LISTED_ALL, LISTED_TOO_LONG };
 /* The next part of a listing of node for the request at the head of the input. Once all of it is there, the
@@ -353,6 +370,8 @@ void listings_answer(struct srv *s);
 void contact_matters(struct srv *s, const struct srv_conn *c);
 /* Whether clients that allow it are served without a leader now. */
 bool contact_reads_only(const struct srv *s);
+/* Whether this server has been without a leader for too long to serve the connection. */
+bool contact_is_lost(const struct srv *s, const struct srv_conn *c);
 
 /* srv_reconfig.c */
 enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,

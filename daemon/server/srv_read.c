@@ -51,7 +51,7 @@ struct wire_stat read_stat(
 	struct base_stat st;
 	state_node_stat(view, n, &st);
 	struct wire_stat stat = state_wire_stat(&st);
-	int64_t ttl_ms = c->extended ? state_node_ttl_ms(n) : 0;
+	int64_t ttl_ms = c->extended || c->internal ? state_node_ttl_ms(n) : 0;
 	if (ttl_ms != 0)
 		stat.ephemeral_owner = (int64_t)(ttl_ms < 0 ? WIRE_OWNER_CONTAINER
 							    : WIRE_OWNER_TTL + (uint64_t)ttl_ms);

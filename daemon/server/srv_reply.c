@@ -73,7 +73,7 @@ void reply_too_long(
  * readOnly byte, which came with the release that stopped this. */
 static bool gets_event_zxid(const struct srv *s, const struct srv_conn *c)
 {
-	return c->extended || (c->with_read_only && !s->config.hide_event_zxid);
+	return c->extended || c->internal || (c->with_read_only && !s->config.hide_event_zxid);
 }
 
 void reply_event(struct srv *s, struct srv_conn *c, const struct event *e)

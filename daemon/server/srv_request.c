@@ -231,6 +231,12 @@ static enum served serve_write(struct srv *s, struct srv_conn *c,
 	enum served wait = write_waits(s, c);
 	if (wait != SERVED)
 		return wait;
+	if (c->for_caller) {
+		int32_t op = h->op;
+		internal_propose(s, c, &op, body);
+		inflight_push(s, c, h->xid, op, body.len);
+		return SERVED;
+	}
 	struct rt_reader r = rt_reader_of(body.p, body.len);
 	struct wire_write_number number;
 	bool numbered = c->extended && wire_write_number_decode(&r, &number) == 0;
@@ -244,6 +250,8 @@ static void serve_local(struct srv *s, struct srv_conn *c, const struct wire_req
 {
 	if (h->op == WIRE_OP_PING) {
 		reply_begin(s, c, h->xid, s->zxid, ZK_OK, 0);
+	} else if (h->op == WIRE_OP_PANDO_HANDSHAKE && c->for_caller) {
+		internal_allow_handshake(s, c, h);
 	} else if (watch_op(h->op)) {
 		watch_serve(s, c, h, body);
 	} else if (h->op == WIRE_OP_RECONFIG) {
@@ -263,7 +271,7 @@ static bool needs_leader(int32_t op)
 
 static void refuse_read_only(struct srv *s, struct srv_conn *c, const struct wire_request_header *h)
 {
-	if (h->op != WIRE_OP_CLOSE_SESSION) {
+	if (h->op != WIRE_OP_CLOSE_SESSION || c->for_caller) {
 		reply_error(s, c, h->xid, h->op, ZK_NOT_READ_ONLY);
 		return;
 	}
@@ -293,6 +301,8 @@ enum served request_serve(
 		return SERVED;
 	}
 	enum served served = SERVED;
+	if (c->for_caller && !internal_unwrap(s, c, &h, &r, view, &served))
+		return served;
 	if (!renew_op(h.op) && !auth_op(s, h.op) && h.op != WIRE_OP_PING) {
 		c->asked = true;
 		renew_done(c);

@@ -186,8 +186,7 @@ void sessions_end_all(const struct op_context *c)
 	state_each_session(c->s, end_by_id, &without_results);
 }
 
-/* One client's write, and what became of it. */
-static void apply_operation(
+void apply_operation(
 	const struct op_context *entry, int32_t op, struct rt_slice body, struct result *r)
 {
 	struct op_context context = *entry, *c = &context;
@@ -199,6 +198,11 @@ static void apply_operation(
 	}
 	if (op == WIRE_OP_MULTI) {
 		r->err = op_multi(c, body, &r->body);
+		return;
+	}
+	if (op == WIRE_OP_PANDO_DELEGATED && c->level >= DISK_DELEGATION_LEVEL &&
+		c->session->ledger == NULL) {
+		apply_delegated(c, body, r);
 		return;
 	}
 	if (op == WIRE_OP_CLOSE_SESSION) {

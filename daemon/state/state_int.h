@@ -61,11 +61,18 @@ struct ledger {
 	struct rt_list rows; /* of struct results_row, oldest first */
 
 	/* When the session is gone; passwd and keep_until_ms mean nothing before. */
-	struct rt_list ended; /* in state.ended_order */
+	struct rt_list ended; /* in a struct ended_queue */
 	int64_t ended_zxid;
 	int64_t keep_until_ms;
 	uint8_t passwd[PASSWD_BYTES];
 };
+
+/* Ledgers without a session that share a bound. */
+struct ended_queue {
+	struct rt_list order; /* oldest first */
+	uint64_t cost;
+};
+enum { ENDED_SESSIONS, ENDED_KEYS, ENDED_QUEUES };
 
 /* What only an ephemeral node needs; such a node never has children. */
 struct ephemeral {
@@ -190,8 +197,8 @@ struct state {
 	struct acl_table acls;
 	struct rt_set sessions;
 	struct rt_set ended;        /* ledgers of sessions that are gone, by session */
-	struct rt_list ended_order; /* the same, oldest end first */
-	uint64_t ended_cost;        /* see DISK_ENDED_RESULTS_BYTES */
+	struct rt_set keyed;        /* those of them that stand for an idempotency key, by key */
+	struct ended_queue ended_queues[ENDED_QUEUES];
 	struct state_counts counts;
 	struct rt_heap due; /* containers and nodes with a time to live: see state_ttl.c */
 	struct rt_set quotas;          /* by path */
@@ -443,6 +450,7 @@ struct op_context {
 	uint16_t flags; /* likewise: bits of enum disk_entry_flag */
 	struct session *session;
 	struct rt_vec identities;
+	const int64_t *if_mzxid;  /* of a delegated write, see wire_delegation; or NULL */
 	int64_t answered;         /* by a closeSession: see wire_write_number */
 	bool undo;                /* inside a multi: keep what takes it back */
 	struct perm_cache *perms; /* inside a multi: what was found out about lists; else NULL */
@@ -503,7 +511,11 @@ bool ledger_find(const struct op_context *c, const struct ledger *l, int64_t num
 void ledger_add(const struct op_context *c, struct ledger *l, const struct wire_write_result *v);
 /* The session ends: keeps its results for another timeout, unless all are answered. */
 void ledger_end(const struct op_context *c, struct session *x, int64_t answered);
-/* Forgets those of sessions that ended too long ago. */
+/* The result that is kept for an idempotency key of PASSWD_BYTES; as ledger_find. */
+bool keyed_find(const struct op_context *c, const uint8_t *key, struct wire_write_result *ret);
+/* Keeps this entry's answer for a key that is not known yet. */
+void keyed_add(const struct op_context *c, const uint8_t *key, struct rt_slice answer);
+/* Forgets those of sessions that ended too long ago, and old keys. */
 void ledgers_expire(const struct op_context *c);
 void ledgers_seal(struct state *s, struct feed_batch *fb);
 bool ledgers_loaded(const struct state *s); /* false when results are missing */
@@ -513,6 +525,15 @@ void ledgers_dump_ended(const struct state *s, struct rt_buf *out);
 
 /* state_apply.c: closes every session, and keeps none of their results. */
 void sessions_end_all(const struct op_context *c);
+
+/* state_apply.c: one write of c->session, and what became of it. */
+void apply_operation(
+	const struct op_context *c, int32_t op, struct rt_slice body, struct result *r);
+
+/* state_delegated.c: the same for a PANDO_DELEGATED. */
+void apply_delegated(const struct op_context *carrier, struct rt_slice body, struct result *r);
+/* Turns WIRE_VERSION_BY_MZXID into a version that matches exactly if the node has *c->if_mzxid. */
+void resolve_if_mzxid(const struct op_context *c, struct write *w);
 
 /* state_members.c */
 void members_apply(const struct op_context *c, struct rt_slice encoded);

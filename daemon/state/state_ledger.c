@@ -5,6 +5,9 @@
  * Results stand encoded in rows, as the state file has them, and a row is forgotten as a whole: a write costs the
  * copying of its answer, and no memory of its own.
  *
+ * An idempotency key is kept in the same way: as the password of an ended session that never was, whose one result is
+ * the write's. Keys have a queue and a bound of their own, so neither kind can push the other out.
+ *
  * L1  numbers are consecutive, from the first result of the first row to the last one of the last, which is `last`
  * L2  a ledger has a row at any time; it is empty while no numbered write was applied, and only then
  * L3  bytes is the sum of what its rows use */
@@ -103,14 +106,19 @@ static struct ledger *ledger_empty(int64_t session_id)
 	return l;
 }
 
-void ledger_begin(const struct op_context *c, struct session *x)
+static struct ledger *ledger_started(const struct op_context *c, int64_t session_id)
 {
-	if (x->ledger != NULL)
-		return;
-	x->ledger = ledger_empty(x->id);
-	struct results_row *row = row_add(x->ledger, c->zxid); /* L2 */
+	struct ledger *l = ledger_empty(session_id);
+	struct results_row *row = row_add(l, c->zxid); /* L2 */
 	c->s->digest += row_digest(row);
 	row_touch(c->s, row);
+	return l;
+}
+
+void ledger_begin(const struct op_context *c, struct session *x)
+{
+	if (x->ledger == NULL)
+		x->ledger = ledger_started(c, x->id);
 }
 
 void ledger_free(struct ledger *l)
@@ -222,11 +230,33 @@ static struct ledger *ended_find(const struct state *s, int64_t session_id)
 /* What it counts for in the bound of all ended ones: its overhead too. */
 static uint64_t ended_cost(const struct ledger *l) { return l->bytes + DISK_RESULTS_ROW_BYTES; }
 
+static bool is_keyed(const struct ledger *l)
+{
+	return (uint64_t)l->session_id == DISK_KEYED_SESSION + (uint64_t)l->ended_zxid;
+}
+
+static struct ended_queue *queue_of(struct state *s, const struct ledger *l)
+{
+	return &s->ended_queues[is_keyed(l) ? ENDED_KEYS : ENDED_SESSIONS];
+}
+
+static struct ledger *oldest_of(const struct ended_queue *q)
+{
+	return rt_list_empty(&q->order) ? NULL : rt_list_entry(q->order.next, struct ledger, ended);
+}
+
+static uint32_t key_hash(const struct state *s, const uint8_t *key)
+{
+	return (uint32_t)rt_hash(key, PASSWD_BYTES, s->hash_seed);
+}
+
 static void ended_add(struct state *s, struct ledger *l)
 {
+	if (is_keyed(l))
+		rt_set_add(&s->keyed, key_hash(s, l->passwd), l);
 	rt_set_add(&s->ended, session_hash(s, l->session_id), l);
-	rt_list_append(&s->ended_order, &l->ended);
-	s->ended_cost += ended_cost(l);
+	rt_list_append(&queue_of(s, l)->order, &l->ended);
+	queue_of(s, l)->cost += ended_cost(l);
 	s->counts.ended++;
 	s->digest += digest_of_ended(l);
 }
@@ -234,8 +264,10 @@ static void ended_add(struct state *s, struct ledger *l)
 static void ended_remove(struct state *s, struct ledger *l)
 {
 	rt_set_remove(&s->ended, session_hash(s, l->session_id), l);
+	if (is_keyed(l))
+		rt_set_remove(&s->keyed, key_hash(s, l->passwd), l);
 	rt_list_remove(&l->ended);
-	s->ended_cost -= ended_cost(l);
+	queue_of(s, l)->cost -= ended_cost(l);
 	s->counts.ended--;
 	s->digest -= digest_of_ended(l);
 }
@@ -260,9 +292,20 @@ static void ended_forget(const struct op_context *c, struct ledger *l)
 	ledger_drop(c, l);
 }
 
+static void keep_ended(const struct op_context *c, struct ledger *l, const uint8_t *passwd,
+	int64_t keep_ms, uint64_t most_cost)
+{
+	l->ended_zxid = c->zxid;
+	l->keep_until_ms = c->elapsed_ms + keep_ms;
+	memcpy(l->passwd, passwd, PASSWD_BYTES);
+	ended_add(c->s, l);
+	tell_ended(c, CHANGE_ENDED, l);
+	for (struct ended_queue *q = queue_of(c->s, l); q->cost > most_cost;)
+		ended_forget(c, oldest_of(q));
+}
+
 void ledger_end(const struct op_context *c, struct session *x, int64_t answered)
 {
-	struct state *s = c->s;
 	struct ledger *l = x->ledger;
 	x->ledger = NULL;
 	if (l == NULL)
@@ -271,40 +314,57 @@ void ledger_end(const struct op_context *c, struct session *x, int64_t answered)
 		ledger_drop(c, l);
 		return;
 	}
-	l->ended_zxid = c->zxid;
-	l->keep_until_ms = c->elapsed_ms + x->timeout_ms;
-	memcpy(l->passwd, x->passwd, PASSWD_BYTES);
-	ended_add(s, l);
-	tell_ended(c, CHANGE_ENDED, l);
-	while (s->ended_cost > DISK_ENDED_RESULTS_BYTES)
-		ended_forget(c, rt_list_entry(s->ended_order.next, struct ledger, ended));
+	keep_ended(c, l, x->passwd, x->timeout_ms, DISK_ENDED_RESULTS_BYTES);
+}
+
+bool keyed_find(const struct op_context *c, const uint8_t *key, struct wire_write_result *ret)
+{
+	uint32_t hash = key_hash(c->s, key), at;
+	const struct ledger *l = rt_set_first(&c->s->keyed, hash, &at);
+	while (l != NULL && memcmp(l->passwd, key, PASSWD_BYTES) != 0)
+		l = rt_set_next(&c->s->keyed, hash, &at);
+	return l != NULL && ledger_find(c, l, 1, ret);
+}
+
+void keyed_add(const struct op_context *c, const uint8_t *key, struct rt_slice answer)
+{
+	struct ledger *l = ledger_started(c, (int64_t)(DISK_KEYED_SESSION + (uint64_t)c->zxid));
+	ledger_add(c, l,
+		&(struct wire_write_result){ .number = 1, .zxid = c->zxid, .answer = answer });
+	keep_ended(c, l, key, DISK_KEYED_RESULTS_MS, DISK_KEYED_RESULTS_BYTES);
 }
 
 /* In the order of their ends, and a few with each entry, so that none is long: what stays for longer than it was
  * promised to does no harm. */
 void ledgers_expire(const struct op_context *c)
 {
-	struct state *s = c->s;
-	for (int n = 0; n < FORGET_PER_ENTRY && !rt_list_empty(&s->ended_order); n++) {
-		struct ledger *l = rt_list_entry(s->ended_order.next, struct ledger, ended);
-		if (elapsed_deadline(s, l->ended_zxid, l->keep_until_ms) >= c->elapsed_ms)
-			return;
-		ended_forget(c, l);
+	for (int i = 0; i < ENDED_QUEUES; i++) {
+		for (int n = 0; n < FORGET_PER_ENTRY; n++) {
+			struct ledger *l = oldest_of(&c->s->ended_queues[i]);
+			if (l == NULL || elapsed_deadline(c->s, l->ended_zxid, l->keep_until_ms) >=
+						 c->elapsed_ms)
+				break;
+			ended_forget(c, l);
+		}
 	}
 }
 
 void ledgers_init(struct state *s)
 {
 	rt_set_init(&s->ended);
-	rt_list_init(&s->ended_order);
+	rt_set_init(&s->keyed);
+	for (int i = 0; i < ENDED_QUEUES; i++)
+		rt_list_init(&s->ended_queues[i].order);
 	rt_list_init(&s->touched_rows);
 }
 
 void ledgers_done(struct state *s)
 {
-	rt_list_each (&s->ended_order, link, next)
-		ledger_free(rt_list_entry(link, struct ledger, ended));
+	for (int i = 0; i < ENDED_QUEUES; i++)
+		rt_list_each (&s->ended_queues[i].order, link, next)
+			ledger_free(rt_list_entry(link, struct ledger, ended));
 	rt_set_done(&s->ended);
+	rt_set_done(&s->keyed);
 }
 
 void ledgers_seal(struct state *s, struct feed_batch *fb)
@@ -365,7 +425,8 @@ bool state_load_results(struct state *s, const struct disk_results *row)
 	if (row->results.len > 0)
 		memcpy(row_grow(new, row->results.len), row->results.p, row->results.len);
 	l->bytes += new->used;
-	s->ended_cost += x == NULL ? new->used : 0;
+	if (x == NULL)
+		queue_of(s, l)->cost += new->used;
 	s->counts.result_bytes += new->used;
 	s->digest += row_digest(new);
 	return true;
@@ -373,9 +434,10 @@ bool state_load_results(struct state *s, const struct disk_results *row)
 
 bool ledgers_loaded(const struct state *s)
 {
-	rt_list_each (&s->ended_order, link, next)
-		if (rt_list_empty(&rt_list_entry(link, struct ledger, ended)->rows))
-			return false;
+	for (int i = 0; i < ENDED_QUEUES; i++)
+		rt_list_each (&s->ended_queues[i].order, link, next)
+			if (rt_list_empty(&rt_list_entry(link, struct ledger, ended)->rows))
+				return false;
 	return true;
 }
 
@@ -385,7 +447,8 @@ bool state_results(const struct state *s, const struct wire_results_request *q, 
 	const struct session *x = session_find(s, q->session_id);
 	const struct ledger *l = x != NULL ? x->ledger : ended_find(s, q->session_id);
 	const uint8_t *passwd = x != NULL ? x->passwd : l != NULL ? l->passwd : NULL;
-	if (l == NULL || !rt_slice_eq(q->passwd, (struct rt_slice){ passwd, PASSWD_BYTES }))
+	if (l == NULL || (x == NULL && is_keyed(l)) ||
+		!rt_slice_eq(q->passwd, (struct rt_slice){ passwd, PASSWD_BYTES }))
 		return false;
 	*ret = (struct state_results){
 		.ended = x == NULL, .last_number = l->last, .from = q->from, .ledger = l
@@ -430,21 +493,24 @@ static uint64_t ledger_check(const struct ledger *l)
 
 void ledgers_check(const struct state *s)
 {
-	uint64_t bytes = 0, ended = 0, cost = 0;
+	uint64_t bytes = 0, ended = 0;
 	uint32_t at = 0;
 	for (const struct session *x = rt_set_each(&s->sessions, &at); x != NULL;
 		x = rt_set_each(&s->sessions, &at))
 		bytes += x->ledger != NULL ? ledger_check(x->ledger) : 0;
-	rt_list_each (&s->ended_order, link, next) {
-		const struct ledger *l = rt_list_entry(link, struct ledger, ended);
-		ASSERT(ended_find(s, l->session_id) == l);
-		bytes += ledger_check(l);
-		cost += ended_cost(l);
-		ended++;
+	for (int i = 0; i < ENDED_QUEUES; i++) {
+		uint64_t cost = 0;
+		rt_list_each (&s->ended_queues[i].order, link, next) {
+			const struct ledger *l = rt_list_entry(link, struct ledger, ended);
+			ASSERT(ended_find(s, l->session_id) == l);
+			bytes += ledger_check(l);
+			cost += ended_cost(l);
+			ended++;
+		}
+		ASSERT(cost == s->ended_queues[i].cost);
 	}
 	ASSERT(bytes == s->counts.result_bytes);
 	ASSERT(ended == s->counts.ended);
-	ASSERT(cost == s->ended_cost);
 }
 
 void ledger_dump(const struct ledger *l, struct rt_buf *out)
@@ -463,11 +529,13 @@ void ledger_dump(const struct ledger *l, struct rt_buf *out)
 
 void ledgers_dump_ended(const struct state *s, struct rt_buf *out)
 {
-	rt_list_each (&s->ended_order, link, next) {
-		const struct ledger *l = rt_list_entry(link, struct ledger, ended);
-		rt_buf_fmt(out, "ended %llx at=%lld until=%lld\n",
-			(unsigned long long)l->session_id, (long long)l->ended_zxid,
-			(long long)l->keep_until_ms);
-		ledger_dump(l, out);
+	for (int i = 0; i < ENDED_QUEUES; i++) {
+		rt_list_each (&s->ended_queues[i].order, link, next) {
+			const struct ledger *l = rt_list_entry(link, struct ledger, ended);
+			rt_buf_fmt(out, "ended %llx at=%lld until=%lld\n",
+				(unsigned long long)l->session_id, (long long)l->ended_zxid,
+				(long long)l->keep_until_ms);
+			ledger_dump(l, out);
+		}
 	}
 }

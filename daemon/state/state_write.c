@@ -42,6 +42,8 @@ bool write_decode(struct rt_reader *r, struct write *w)
 
 void write_run(const struct op_context *c, struct write *w)
 {
+	if (c->if_mzxid != NULL)
+		resolve_if_mzxid(c, w);
 	if (access_answers(c, w))
 		return;
 	switch (w->op) {
