@@ -16,6 +16,7 @@ subdir('zookeeper')
 subdir('offline')
 subdir('admin')
 subdir('http')
+subdir('api')
 subdir('run')
 
 pandod_exe = executable('pandod', 'run/run_main.c',

@@ -11,6 +11,8 @@
 #include <pando/pando.h>
 #include <pthread.h>
 
+#include "recipes/rc_places.h"
+
 /* Requests of one object whose answers will come. */
 struct rc_calls {
 	unsigned waiting;
@@ -125,17 +127,6 @@ int rc_delete_async(
 	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg);
 
 /* --- places in a line ------------------------------------------------------------------------- */
-
-/* What a node under a recipe's path stands for. Curator's and kazoo's names are known. */
-enum rc_mark { RC_OTHER, RC_EXCLUSIVE, RC_SHARED, RC_LEASE };
-struct rc_place {
-	const char *name;
-	enum rc_mark mark;
-	long long number;
-};
-/* The names that are places of any mark but RC_OTHER, by number; malloc'd, NULL for none or no
- * memory (ret_count tells). */
-struct rc_place *rc_places(const char *const *names, size_t count, size_t *ret_count);
 
 enum rc_news {
 	RC_TAKEN = 1,

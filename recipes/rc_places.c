@@ -1,5 +1,5 @@
 /* Nodes that stand in a line, by their names: Curator's and kazoo's, which ours are too. */
-#include "recipes/rc_int.h"
+#include "recipes/rc_places.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -12,12 +12,22 @@
 #include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/time.h>
 
 #include "schema/runtime/rt_buf.h"
 
 struct event_base;
 struct http_server;
 struct http_request;
+
+/* Ends the program if libevent could not allocate: the daemon's policy for memory. */
+#define MUST(condition) ((condition) ? (void)0 : rt_panic(__FILE__, __LINE__, "out of memory"))
+
+/* A time for libevent. */
+static inline struct timeval http_timeval(int64_t ms)
+{
+	return (struct timeval){ .tv_sec = ms / 1000, .tv_usec = ms % 1000 * 1000 };
+}
 
 /* ---- Routes ---- */
 

@@ -124,12 +124,4 @@ bool http_request_add_identity(void *sink, struct rt_slice scheme, struct rt_sli
 /* Appends a whole reply that ends the connection, for errors before there is a request. */
 void http_raw_error(struct http_server *server, const struct http_error *error, struct rt_buf *out);
 
-/* Ends the program if libevent could not allocate: the daemon's policy for memory. */
-#define MUST(condition) ((condition) ? (void)0 : rt_panic(__FILE__, __LINE__, "out of memory"))
-
-static inline struct timeval http_timeval(int64_t ms)
-{
-	return (struct timeval){ .tv_sec = ms / 1000, .tv_usec = ms % 1000 * 1000 };
-}
-
 #endif

@@ -6,6 +6,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "daemon/api/api.h"
 #include "daemon/http/http_server.h"
 #include "daemon/run/run_monitor.h"
 #include "schema/runtime/rt_mem.h"
@@ -24,6 +25,7 @@ struct run_http {
 	struct event *wake;
 	struct rt_buf hosts;
 	struct http_server *server;
+	struct api *api; /* NULL until the server has started */
 	struct run_monitor *monitor;
 	int fds[CONF_HTTP_PORTS_MAX]; /* until the thread takes them over; -1 for none */
 	unsigned flags[CONF_HTTP_PORTS_MAX];
@@ -33,6 +35,9 @@ struct run_http {
 /* The node and the I/O threads run: modules that need them add their routes here. */
 static void on_started(struct run_http *h)
 {
+	const struct run *r = h->run;
+	h->api = api_start(h->server, r->ios[r->io_count - 1].channel,
+		(uint32_t)r->conf->jute_maxbuffer_bytes);
 	monitor_started(h->monitor);
 	http_server_started(h->server);
 }
@@ -41,6 +46,7 @@ static void on_started(struct run_http *h)
 static void on_stop(struct run_http *h)
 {
 	http_server_close(h->server);
+	api_stop(h->api);
 	monitor_stop(h->monitor);
 	h->stopping = true;
 }

@@ -1,0 +1,18 @@
+/* The data API under /v1, which openapi.yaml describes. It is a client of this server: each request
+ * gets a connection on the in-process channel, with its caller's address and identities, and speaks
+ * the client protocol there. So ACLs, roles, logins, limits and watches are those of the client
+ * port. Everything here runs on the HTTP thread. */
+#ifndef PANDO_API_H
+#define PANDO_API_H
+
+#include "daemon/channel/channel.h"
+#include "daemon/http/http.h"
+
+struct api;
+
+/* Adds the routes. frame_bytes is jute.maxbuffer. The server and the channel must outlive it. */
+struct api *api_start(struct http_server *server, struct channel *channel, uint32_t frame_bytes);
+/* Aborts the requests that are left, and frees it. The server must take no more. NULL is fine. */
+void api_stop(struct api *api);
+
+#endif

@@ -1,0 +1,434 @@
+/* A call's life, and its connection: requests out, replies and events in. */
+#include "daemon/api/api_int.h"
+
+#include "schema/runtime/rt_hash.h"
+
+#define SLOW_MS 1000
+#define CARRIERS_A_WRITE 3
+#define ENVELOPE_BYTES 128 /* around a write's body, at most */
+
+enum { XID_REQUEST = 1, XID_SYNC, XID_CATCH_UP };
+
+static uint32_t conn_hash(uint64_t conn) { return (uint32_t)rt_hash_u64(conn, 0); }
+
+static struct call *call_by_conn(const struct api *api, uint64_t conn)
+{
+	uint32_t hash = conn_hash(conn), at;
+	struct call *call = rt_set_first(&api->by_conn, hash, &at);
+	while (call != NULL && call->conn != conn)
+		call = rt_set_next(&api->by_conn, hash, &at);
+	return call;
+}
+
+void api_submit_soon(struct api *api) { event_active(&api->submit, 0, 0); }
+
+/* The server has ended the connection, or has not answered in time. */
+static void call_lost(struct call *call)
+{
+	call->api->caught_up = false;
+	if (call->carrier_id == 0)
+		call_fail_with(call, ZK_CONNECTION_LOSS);
+	else
+		call_fail(call,
+			(struct http_error){ .status = 504,
+				.code = "outcome_unknown",
+				.message =
+					"the write was sent but not confirmed; it may still be applied",
+				.remedy =
+					"repeat it at any member with the same Idempotency-Key, or "
+					"read the node first" });
+}
+
+static void set_deadline(struct call *call, bool slow)
+{
+	struct timeval patience = http_timeval(slow ? API_PATIENCE_MS - SLOW_MS : SLOW_MS);
+	call->slow = slow;
+	MUST(evtimer_add(&call->deadline, &patience) == 0);
+}
+
+/* Quick requests are spared the cost of watching their sockets. Slow ones must not outlive their
+ * clients, or the limit on connections would not bound them. */
+static void on_deadline(evutil_socket_t fd, short what, void *arg)
+{
+	struct call *call = arg;
+	if (call->slow) {
+		call_lost(call);
+	} else if (call->on_close == NULL && http_closed(call->req)) {
+		call_abort(call);
+	} else {
+		if (call->on_close == NULL)
+			call_on_close(call, call_abort);
+		set_deadline(call, true);
+	}
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *arg)
+{
+	struct call *call = arg;
+	call->on_timer(call);
+}
+
+void *call_new(struct api *api, struct http_request *req, size_t size, const char *const *known)
+{
+	ASSERT(size >= sizeof(struct call));
+	struct call *call = rt_calloc(1, size);
+	call->api = api;
+	call->req = req;
+	call->if_mzxid = -1;
+	rt_list_append(&api->calls, &call->link);
+	rt_list_init(&call->waiting);
+	rt_buf_init(&call->body, SIZE_MAX);
+	MUST(evtimer_assign(&call->timer, api->base, on_timer, call) == 0);
+	MUST(evtimer_assign(&call->deadline, api->base, on_deadline, call) == 0);
+	const char *unknown = http_unknown_query(req, known);
+	if (unknown == NULL)
+		return call;
+	call_refuse(call, "unknown query parameter \"%s\"", unknown);
+	return NULL;
+}
+
+static void write_ended(struct call *call)
+{
+	call->api->carrier.writes -= call->carrier_id != 0;
+	call->carrier_id = 0;
+}
+
+void call_free(struct call *call)
+{
+	struct api *api = call->api;
+	if (call->clean != NULL)
+		call->clean(call);
+	if (call->conn != 0) {
+		rt_set_remove(&api->by_conn, conn_hash(call->conn), call);
+		channel_close(api->channel, call->conn);
+		api_submit_soon(api);
+	}
+	write_ended(call);
+	evtimer_del(&call->timer);
+	evtimer_del(&call->deadline);
+	rt_list_remove(&call->link);
+	rt_list_remove(&call->waiting);
+	walk_free(call->walk);
+	rt_buf_done(&call->body);
+	rt_free(call->path);
+	rt_free(call);
+}
+
+void call_abort(struct call *call)
+{
+	http_abort(call->req);
+	call_free(call);
+}
+
+static void on_closed(struct http_request *req, void *arg)
+{
+	struct call *call = arg;
+	call->on_close(call);
+}
+
+void call_on_close(struct call *call, call_step_fn *fn)
+{
+	call->on_close = fn;
+	http_on_close(call->req, on_closed, call);
+}
+
+void call_set_timer(struct call *call, int64_t ms, call_step_fn *fn)
+{
+	struct timeval after = http_timeval(ms);
+	call->on_timer = fn;
+	MUST((fn != NULL ? evtimer_add(&call->timer, &after) : evtimer_del(&call->timer)) == 0);
+}
+
+/* ---- Requests ---- */
+
+static void send_frame(struct call *call, int32_t xid, int32_t op, const struct rt_buf *body)
+{
+	uint8_t head[WIRE_REQUEST_HEADER_BYTES];
+	wire_request_header_store(head, &(struct wire_request_header){ xid, op });
+	channel_send(call->api->channel, call->conn, rt_slice_of(head, sizeof head),
+		rt_slice_of(body->p, body->len));
+}
+
+/* A password takes the client port's way, with its checks and its delay after failures. */
+static void connect_caller(struct call *call)
+{
+	const struct http_caller *caller = http_caller(call->req);
+	struct srv_peer peer = { 0 };
+	_Static_assert(sizeof peer.address == sizeof caller->address, "copied whole");
+	_Static_assert(sizeof peer.name == sizeof caller->name, "likewise");
+	memcpy(peer.address, caller->address, sizeof peer.address);
+	memcpy(peer.name, caller->name, sizeof peer.name);
+	struct rt_buf bytes;
+	rt_buf_init(&bytes, SIZE_MAX);
+	for (size_t i = 0; i < caller->identity_count; i++)
+		API_PUT(&bytes, id, caller->identities[i].scheme, caller->identities[i].id);
+	call->conn =
+		channel_open_caller(call->api->channel, &peer, rt_slice_of(bytes.p, bytes.len));
+	rt_set_add(&call->api->by_conn, conn_hash(call->conn), call);
+	if (caller->basic.p != NULL) {
+		rt_buf_clear(&bytes);
+		API_PUT(&bytes, auth_packet, 0, rt_slice_str("digest"), caller->basic);
+		send_frame(call, WIRE_XID_AUTH, WIRE_OP_AUTH, &bytes);
+		explicit_bzero(bytes.p, bytes.len);
+	}
+	rt_buf_done(&bytes);
+}
+
+/* A client's handshake goes through the log, so it never sees a member that is still catching up.
+ * A call has no handshake, and gets the same from one sync for all. */
+static void send_sync(struct call *call)
+{
+	if (!call->sync && call->api->caught_up)
+		return;
+	struct rt_buf body;
+	rt_buf_init(&body, SIZE_MAX);
+	API_PUT(&body, sync_request, rt_slice_str(call->path != NULL ? call->path : "/"));
+	send_frame(call, call->sync ? XID_SYNC : XID_CATCH_UP, WIRE_OP_SYNC, &body);
+	rt_buf_done(&body);
+	call->sync = false;
+}
+
+static void begin_request(struct call *call, int32_t op, unsigned flags, call_reply_fn *next)
+{
+	ASSERT(!call_is_busy(call));
+	set_deadline(call, false);
+	call->op = op;
+	call->flags = flags;
+	call->next = next;
+	if (call->conn == 0)
+		connect_caller(call);
+	api_submit_soon(call->api);
+}
+
+static struct wire_delegation delegation_of(const struct call *call)
+{
+	struct wire_delegation d = { .op = call->op, .if_mzxid = -1 };
+	if (call->flags & CALL_SESSION) {
+		d.session_id = call->token.session_id;
+		d.passwd = rt_slice_of(call->token.passwd, sizeof call->token.passwd);
+	}
+	if (call->flags & CALL_FINAL)
+		d.if_mzxid = call->if_mzxid;
+	if ((call->flags & CALL_FINAL) && call->has_key) {
+		d.key = rt_slice_of(call->key, sizeof call->key);
+		d.fingerprint = rt_slice_of(call->fingerprint, sizeof call->fingerprint);
+	}
+	return d;
+}
+
+static void send_delegated(struct call *call)
+{
+	uint8_t head[ENVELOPE_BYTES];
+	struct rt_writer w = rt_writer_of(head, sizeof head);
+	struct wire_delegation d = delegation_of(call);
+	wire_request_header_encode(
+		&w, &(struct wire_request_header){ XID_REQUEST, WIRE_OP_PANDO_DELEGATED });
+	rt_put_i64(&w, call->carrier_id);
+	wire_delegation_encode(&w, &d);
+	ASSERT(!w.full);
+	channel_send(call->api->channel, call->conn, rt_slice_of(head, (size_t)(w.p - head)),
+		rt_slice_of(call->body.p, call->body.len));
+}
+
+struct rt_buf *call_body(struct call *call)
+{
+	ASSERT(!call_is_busy(call));
+	rt_buf_clear(&call->body);
+	return &call->body;
+}
+
+static bool check_size(struct call *call)
+{
+	if (call->body.len + ENVELOPE_BYTES <= call->api->frame_bytes)
+		return true;
+	call_fail(call,
+		(struct http_error){ .status = 413,
+			.code = "too_large",
+			.message = "the request is larger than jute.maxbuffer allows",
+			.remedy = "send less at a time, or raise jute.maxbuffer on all members" });
+	return false;
+}
+
+void call_read(struct call *call, int32_t op, unsigned flags, call_reply_fn *next)
+{
+	if (!check_size(call))
+		return;
+	begin_request(call, op, flags, next);
+	send_sync(call);
+	if (flags & CALL_SESSION)
+		send_delegated(call);
+	else
+		send_frame(call, XID_REQUEST, op, &call->body);
+}
+
+void call_read_node(
+	struct call *call, int32_t op, struct rt_slice path, bool watch, call_reply_fn *next)
+{
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, path_watch_request, path, watch);
+	call_read(call, op, 0, next);
+}
+
+void call_watch(struct call *call, bool recursive, int64_t since, call_reply_fn *next)
+{
+	struct rt_buf path, *body = call_body(call);
+	rt_buf_init(&path, SIZE_MAX);
+	api_put_slice(&path, rt_slice_str(call->path));
+	struct rt_vec one = { path.p, (uint32_t)path.len, 1 }, none = { 0 };
+	API_PUT(body, set_watches2, .relative_zxid = since,
+		.persistent_watches = recursive ? none : one,
+		.persistent_recursive_watches = recursive ? one : none);
+	rt_buf_done(&path);
+	call_read(call, WIRE_OP_SET_WATCHES2, 0, next);
+}
+
+void call_write(struct call *call, int32_t op, unsigned flags, call_reply_fn *next)
+{
+	if (!check_size(call))
+		return;
+	begin_request(call, op, flags, next);
+	call->carriers_tried = 0;
+	carrier_await(call);
+}
+
+void call_send_write(struct call *call)
+{
+	call->carrier_id = call->api->carrier.session_id;
+	call->api->carrier.writes++;
+	call->carriers_tried++;
+	send_delegated(call);
+	api_submit_soon(call->api);
+}
+
+/* ---- Handshakes ---- */
+
+static void send_connect_request(struct call *call)
+{
+	struct rt_buf frame;
+	rt_buf_init(&frame, SIZE_MAX);
+	API_PUT(&frame, connect_request, .timeout_ms = call->token.ttl_ms,
+		.session_id = call->token.session_id,
+		.passwd = rt_slice_of(call->token.passwd, sizeof call->token.passwd));
+	channel_send(call->api->channel, call->conn, rt_slice_of(frame.p, frame.len),
+		(struct rt_slice){ 0 });
+	rt_buf_done(&frame);
+	call->unframed = true;
+	api_submit_soon(call->api);
+}
+
+void call_handshake(struct call *call, call_reply_fn *next)
+{
+	struct rt_buf *nothing = call_body(call);
+	begin_request(call, WIRE_OP_PANDO_HANDSHAKE, 0, next);
+	send_frame(call, XID_REQUEST, WIRE_OP_PANDO_HANDSHAKE, nothing);
+}
+
+/* ---- Replies ---- */
+
+static void hand_over(struct call *call, struct reply *reply)
+{
+	call_reply_fn *next = call->next;
+	ASSERT(next != NULL);
+	call->next = NULL;
+	evtimer_del(&call->deadline);
+	next(call, reply);
+}
+
+/* False when it has answered the caller. */
+static bool take_outcome(struct call *call, struct reply *reply)
+{
+	struct wire_delegated_response response;
+	API_DECODE(reply, delegated_response, &response);
+	reply->op = response.op;
+	if (response.outcome == WIRE_OUTCOME_NO_SESSION) {
+		call_fail_with(call, ZK_SESSION_EXPIRED);
+		return false;
+	}
+	if (response.outcome == WIRE_OUTCOME_KEY_REUSED) {
+		call_fail(call,
+			(struct http_error){ .status = 422,
+				.code = "key_reused",
+				.message = "this Idempotency-Key was used for a different request",
+				.remedy = "give each request a key of its own" });
+		return false;
+	}
+	if (response.outcome == WIRE_OUTCOME_REPLAYED)
+		http_set_header(call->req, "Idempotency-Replayed", "true");
+	return true;
+}
+
+static void take_write_reply(struct call *call, struct reply *reply)
+{
+	int64_t carrier_id = call->carrier_id;
+	write_ended(call);
+	if (reply->err == ZK_SESSION_EXPIRED || reply->err == ZK_SESSION_MOVED) {
+		carrier_drop(call->api, carrier_id); /* so the write was not applied */
+		if (call->carriers_tried < CARRIERS_A_WRITE)
+			carrier_await(call);
+		else
+			call_fail_with(call, ZK_CONNECTION_LOSS);
+		return;
+	}
+	/* A follower learns of a higher level only from an entry, such as that of a new carrier. */
+	call->api->carrier.used |= reply->err != ZK_MARSHALLING_ERROR;
+	struct wire_delegation d = delegation_of(call);
+	bool has_outcome = d.session_id != 0 || d.if_mzxid >= 0 || d.key.len > 0;
+	if (reply->err != ZK_OK || !has_outcome || take_outcome(call, reply))
+		hand_over(call, reply);
+}
+
+static void take_event(struct call *call, struct reply *reply)
+{
+	struct wire_watcher_event event;
+	API_DECODE(reply, watcher_event, &event);
+	if (call->on_event != NULL)
+		call->on_event(call, event.type, event.path, reply->zxid);
+}
+
+static void take_reply(struct call *call, int32_t xid, struct reply *reply)
+{
+	struct api *api = call->api;
+	api->zxid = reply->zxid > api->zxid ? reply->zxid : api->zxid;
+	bool refused = reply->err == ZK_AUTH_FAILED ||
+		       reply->err == ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH;
+	if (refused || (reply->err != ZK_OK && xid != XID_REQUEST && xid != XID_CATCH_UP))
+		call_fail_with(call, reply->err);
+	else if (xid == WIRE_XID_NOTIFICATION)
+		take_event(call, reply);
+	else if (xid == XID_SYNC || xid == XID_CATCH_UP)
+		api->caught_up = reply->err == ZK_OK; /* a read-only server serves what it has */
+	else if (xid != XID_REQUEST)
+		return; /* the login is accepted */
+	else if (call->carrier_id != 0)
+		take_write_reply(call, reply);
+	else if (call->op != WIRE_OP_PANDO_HANDSHAKE)
+		hand_over(call, reply);
+	else if (call_expect_ok(call, reply))
+		send_connect_request(call);
+}
+
+void api_take_frame(void *arg, uint64_t conn, struct rt_slice frame)
+{
+	struct api *api = arg;
+	if (conn == api->carrier.conn) {
+		carrier_take_frame(api, frame);
+		return;
+	}
+	struct call *call = call_by_conn(api, conn);
+	if (call == NULL)
+		return;
+	if (frame.p == NULL) {
+		call_lost(call);
+		return;
+	}
+	struct reply reply = { .op = call->op, .body = rt_reader_of(frame.p, frame.len) };
+	if (call->unframed) {
+		hand_over(call, &reply);
+		return;
+	}
+	struct wire_reply_header header;
+	API_DECODE(&reply, reply_header, &header);
+	reply.err = header.err;
+	reply.zxid = header.zxid;
+	take_reply(call, header.xid, &reply);
+}

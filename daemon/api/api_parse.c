@@ -1,0 +1,109 @@
+/* Values in query parameters and headers. */
+#include "daemon/api/api_parse.h"
+
+#include <openssl/crypto.h>
+
+#include "daemon/state/view.h"
+
+#define TOKEN_BYTES (8 + 4 + API_PASSWD_BYTES)
+
+struct rt_writer api_room(struct rt_buf *out, size_t bytes)
+{
+	uint8_t *p = rt_buf_grow(out, bytes);
+	ASSERT(p != NULL);
+	return rt_writer_of(p, bytes);
+}
+
+void api_put_slice(struct rt_buf *out, struct rt_slice bytes)
+{
+	struct rt_writer w = api_room(out, rt_slice_size(bytes));
+	rt_put_slice(&w, bytes);
+}
+
+/* Reads at least one digit, and returns what follows; NULL if there is none or max is passed. */
+static const char *take_number(const char *text, int64_t max, int64_t *ret)
+{
+	const char *p = text;
+	for (*ret = 0; *p >= '0' && *p <= '9'; p++) {
+		int digit = *p - '0';
+		if (*ret > max / 10 || *ret * 10 > max - digit)
+			return NULL;
+		*ret = *ret * 10 + digit;
+	}
+	return p > text ? p : NULL;
+}
+
+bool api_parse_number(const char *text, int64_t max, int64_t *ret)
+{
+	const char *end = take_number(text, max, ret);
+	return end != NULL && *end == '\0';
+}
+
+bool api_parse_duration(const char *text, int64_t *ret_ms)
+{
+	static const struct {
+		const char *name;
+		int64_t ms;
+	} units[] = { { "ms", 1 }, { "s", 1000 }, { "m", 60000 }, { "h", 3600000 },
+		{ "d", 86400000 } };
+	const char *unit = take_number(text, INT32_MAX, ret_ms);
+	if (unit == NULL)
+		return false;
+	for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
+		if (strcmp(unit, units[i].name) == 0) {
+			*ret_ms *= units[i].ms;
+			return true;
+		}
+	}
+	return *unit == '\0' && *ret_ms == 0;
+}
+
+bool api_parse_etag(const char *text, int64_t *ret)
+{
+	const char *end = *text == '"' ? take_number(text + 1, INT64_MAX, ret) : NULL;
+	return end != NULL && strcmp(end, "\"") == 0;
+}
+
+bool api_parse_token(const char *text, struct api_token *ret)
+{
+	uint8_t bytes[TOKEN_BYTES];
+	size_t len = 0;
+	if (strlen(text) != 2 * sizeof bytes ||
+		OPENSSL_hexstr2buf_ex(bytes, sizeof bytes, &len, text, '\0') != 1)
+		return false;
+	struct rt_reader r = rt_reader_of(bytes, len);
+	ret->session_id = rt_get_i64(&r);
+	ret->ttl_ms = rt_get_i32(&r);
+	rt_get_bytes(&r, ret->passwd, sizeof ret->passwd);
+	return !r.bad && ret->session_id != 0 && ret->ttl_ms > 0;
+}
+
+void api_format_token(struct rt_buf *out, const struct api_token *token)
+{
+	rt_buf_fmt(
+		out, "%016llx%08x", (unsigned long long)token->session_id, (unsigned)token->ttl_ms);
+	for (size_t i = 0; i < sizeof token->passwd; i++)
+		rt_buf_fmt(out, "%02x", token->passwd[i]);
+}
+
+bool api_parse_event_id(const char *text, struct api_event_id *ret)
+{
+	ret->count = 0;
+	const char *end = take_number(text, INT64_MAX, &ret->zxid);
+	if (end == NULL || *end != '-')
+		return end != NULL && *end == '\0';
+	return api_parse_number(end + 1, INT64_MAX, &ret->count) && ret->count > 0 && ret->zxid > 0;
+}
+
+bool api_path_is_valid(struct rt_slice path, bool sequential)
+{
+	if (!sequential)
+		return state_path_valid(path);
+	struct rt_buf numbered;
+	rt_buf_init(&numbered, SIZE_MAX);
+	rt_buf_slice(&numbered, path);
+	rt_buf_char(&numbered, '0');
+	bool valid = state_path_valid(rt_slice_of(numbered.p, numbered.len));
+	rt_buf_done(&numbered);
+	return valid;
+}

@@ -1,0 +1,106 @@
+/* POST /v1/txn: several writes that are applied together or not at all, or several reads as of one
+ * zxid. */
+#include "daemon/api/api_int.h"
+
+struct txn_call {
+	struct call call;
+	struct api_txn txn;
+};
+
+static struct api_txn *txn_of(struct call *call) { return &((struct txn_call *)call)->txn; }
+
+static void clean_txn(struct call *call) { api_txn_done(txn_of(call)); }
+
+static const char *next_path(const char *path) { return path + strlen(path) + 1; }
+
+static void fail_operation(struct call *call, int32_t err, size_t index)
+{
+	struct http_error error = call_error_of(call, err);
+	error.path = (const char *)txn_of(call)->paths.p;
+	for (size_t i = 0; i < index; i++)
+		error.path = next_path(error.path);
+	if (err == ZK_NO_NODE)
+		error.message = "the node, or the parent of a new one, does not exist";
+	if (err == ZK_NOT_EMPTY)
+		error.remedy = "delete them in earlier operations";
+	error.extra = json_object();
+	os_json_set(error.extra, "operation", json_integer((json_int_t)index));
+	call_fail(call, error);
+}
+
+static json_t *take_result(struct call *call, struct reply *reply, const char *path)
+{
+	struct wire_multi_header header;
+	struct wire_create2_response node = { .path = rt_slice_str(path) };
+	struct wire_error_response error;
+	API_DECODE(reply, multi_header, &header);
+	if (header.type == WIRE_OP_CREATE2)
+		API_DECODE(reply, create2_response, &node);
+	json_t *object = api_json_at(node.path);
+	if (header.type == WIRE_OP_ERROR) {
+		API_DECODE(reply, error_response, &error);
+		os_json_set(object, "error", json_string(call_error_of(call, error.err).code));
+		return object;
+	}
+	if (header.type == WIRE_OP_DELETE || header.type == WIRE_OP_CHECK)
+		return object;
+	if (header.type == WIRE_OP_GET_DATA)
+		api_json_set_data(object, rt_get_slice(&reply->body));
+	if (header.type != WIRE_OP_CREATE2)
+		API_DECODE(reply, stat, &node.stat);
+	os_json_set(object, "stat", api_json_stat(&node.stat));
+	return object;
+}
+
+static void on_done(struct call *call, struct reply *reply)
+{
+	const struct api_txn *txn = txn_of(call);
+	if (!call_expect_ok(call, reply))
+		return;
+	size_t index = 0;
+	int32_t err = txn->op == WIRE_OP_MULTI ? api_multi_error(reply->body, &index) : ZK_OK;
+	if (err != ZK_OK) {
+		fail_operation(call, err, index);
+		return;
+	}
+	if (txn->op == WIRE_OP_MULTI_READ && rt_left(&reply->body) > API_PAGE_BYTES &&
+		txn->count > 1) {
+		call_fail(call, (struct http_error){ .status = 413,
+					.code = "too_large",
+					.message = "these nodes hold more than 4 MiB together",
+					.remedy = "get fewer of them at a time" });
+		return;
+	}
+	json_t *object = json_object(), *results = json_array();
+	const char *path = (const char *)txn->paths.p;
+	for (size_t i = 0; i < txn->count; i++, path = next_path(path))
+		api_json_append(results, take_result(call, reply, path));
+	os_json_set(object, "zxid", json_integer(reply->zxid));
+	os_json_set(object, "results", results);
+	call_set_index(call, reply->zxid);
+	call_answer(call, 200, object);
+}
+
+void api_post_txn(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "consistency", NULL };
+	struct call *call = call_new(arg, req, sizeof(struct txn_call), known);
+	if (call == NULL)
+		return;
+	struct api_txn *txn = txn_of(call);
+	struct rt_err err;
+	call->clean = clean_txn;
+	if (!api_parse_txn(http_body(req), txn, &err)) {
+		call_refuse(call, "%s", err.text);
+		return;
+	}
+	if (!call_take_consistency(call) || (txn->has_ephemeral && !call_take_session(call)) ||
+		!call_take_key(call, known))
+		return;
+	rt_buf_put(call_body(call), txn->body.p, txn->body.len);
+	if (txn->op == WIRE_OP_MULTI_READ)
+		call_read(call, txn->op, 0, on_done);
+	else
+		call_write(call, txn->op, CALL_FINAL | (txn->has_ephemeral ? CALL_SESSION : 0),
+			on_done);
+}

@@ -1,0 +1,663 @@
+openapi: 3.1.0
+info:
+  title: pando data API
+  version: "1"
+  license: {name: Apache-2.0, identifier: Apache-2.0}
+  description: |
+    The tree of a pando ensemble over HTTP. Any member serves any request.
+
+    A `path` parameter is the node's path without its first slash. It may contain slashes, and is empty for the root.
+    A flag may be given without a value. Unknown query parameters and JSON members are refused.
+    Later releases may add members to replies, and error codes.
+servers:
+  - url: /
+security: [{}, {basic: []}, {certificate: []}]
+
+paths:
+  /v1/nodes/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    get:
+      operationId: getNode
+      summary: Read a node, its children or its subtree
+      description: At most one of raw, stat, acl, children and tree may be given. Without any, the reply is a Node.
+      parameters:
+        - {name: raw, in: query, schema: {type: boolean}, description: The data alone, as bytes.}
+        - {name: stat, in: query, schema: {type: boolean}, description: The Stat alone.}
+        - {name: acl, in: query, schema: {type: boolean}, description: The ACL. It cannot be waited for.}
+        - {name: children, in: query, schema: {type: boolean}, description: A page of the children's names.}
+        - name: tree
+          in: query
+          schema: {type: boolean}
+          description: A page of the subtree, parents first. Each node is read on its own, so this is no snapshot.
+        - {name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}
+        - name: limit
+          in: query
+          schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}
+          description: Names to return, or nodes to visit. A page also ends after 4 MiB.
+        - {name: prefix, in: query, schema: {type: string}, description: Only children whose name starts with this.}
+        - {name: contains, in: query, schema: {type: string}, description: Only nodes whose name contains this.}
+        - {name: depth, in: query, schema: {type: integer, minimum: 0}, description: Levels of the subtree.}
+        - name: data
+          in: query
+          schema: {type: boolean, default: true}
+          description: Whether the nodes of a subtree come with their data.
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/index"
+        - $ref: "#/components/parameters/wait"
+        - {name: If-None-Match, in: header, schema: {type: string}, description: One ETag; only with raw.}
+      responses:
+        "200":
+          description: What was asked for.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+            Pando-Index: {$ref: "#/components/headers/Pando-Index"}
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/Node"
+                  - $ref: "#/components/schemas/NodeAcl"
+                  - $ref: "#/components/schemas/Children"
+                  - $ref: "#/components/schemas/Tree"
+            application/octet-stream: {}
+        "304":
+          description: The data still have that ETag.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+            Pando-Index: {$ref: "#/components/headers/Pando-Index"}
+        "404": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: putNode
+      summary: Set or create a node, or set its ACL
+      description: |
+        Sets the node, or creates it if it is missing. With If-Match or version it only sets. With create,
+        If-None-Match, sequential, ephemeral, container, ttl or an ACL in the body it only creates.
+      parameters:
+        - name: json
+          in: query
+          schema: {type: boolean}
+          description: The body is a NodeInput. Otherwise it is the data, whatever its Content-Type.
+        - {name: acl, in: query, schema: {type: boolean}, description: "The body is an AclInput, and replaces the ACL."}
+        - {name: create, in: query, schema: {type: boolean}, description: Fail if the node exists.}
+        - {name: parents, in: query, schema: {type: boolean}, description: "Create missing parents, open to all."}
+        - {name: sequential, in: query, schema: {type: boolean}, description: Append a sequence number to the name.}
+        - name: ephemeral
+          in: query
+          schema: {type: boolean}
+          description: The node ends with the session in Pando-Session.
+        - {name: container, in: query, schema: {type: boolean}, description: The node goes after its last child.}
+        - name: ttl
+          in: query
+          schema: {$ref: "#/components/schemas/Duration"}
+          description: The node goes when it has no child and was not set for so long.
+        - $ref: "#/components/parameters/version"
+        - $ref: "#/components/parameters/If-Match"
+        - {name: If-None-Match, in: header, schema: {const: "*"}, description: "As create, but fails with 412."}
+        - $ref: "#/components/parameters/Idempotency-Key"
+        - $ref: "#/components/parameters/optionalSession"
+      requestBody:
+        content:
+          application/octet-stream: {}
+          application/json:
+            schema:
+              anyOf: [{$ref: "#/components/schemas/NodeInput"}, {$ref: "#/components/schemas/AclInput"}]
+      responses:
+        "200": {$ref: "#/components/responses/Written"}
+        "201": {$ref: "#/components/responses/Written"}
+        "404": {$ref: "#/components/responses/Error"}
+        "409": {$ref: "#/components/responses/Error"}
+        "410": {$ref: "#/components/responses/Error"}
+        "412": {$ref: "#/components/responses/Error"}
+        "422": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteNode
+      summary: Delete a node or a subtree
+      parameters:
+        - name: recursive
+          in: query
+          schema: {type: boolean}
+          description: With everything below it, in one transaction of at most 10,000 nodes.
+        - $ref: "#/components/parameters/version"
+        - $ref: "#/components/parameters/If-Match"
+        - $ref: "#/components/parameters/Idempotency-Key"
+      responses:
+        "204":
+          description: Deleted.
+          headers:
+            Pando-Index: {$ref: "#/components/headers/Pando-Index"}
+            Idempotency-Replayed: {$ref: "#/components/headers/Idempotency-Replayed"}
+        "404": {$ref: "#/components/responses/Error"}
+        "409": {$ref: "#/components/responses/Error"}
+        "412": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/txn:
+    post:
+      operationId: transact
+      summary: Apply several writes together, or read several nodes as of one zxid
+      description: If a write fails, none is applied, and the error is that write's, with its place in `operation`.
+      parameters:
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/Idempotency-Key"
+        - $ref: "#/components/parameters/optionalSession"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Transaction"}
+      responses:
+        "200":
+          description: One result for each operation.
+          headers:
+            Pando-Index: {$ref: "#/components/headers/Pando-Index"}
+            Idempotency-Replayed: {$ref: "#/components/headers/Idempotency-Replayed"}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [zxid, results]
+                properties:
+                  zxid: {type: integer}
+                  results: {type: array, items: {$ref: "#/components/schemas/Entry"}}
+        "404": {$ref: "#/components/responses/Error"}
+        "409": {$ref: "#/components/responses/Error"}
+        "412": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/events/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    get:
+      operationId: streamEvents
+      summary: Follow a node or a subtree as server-sent events
+      description: |
+        The node need not exist. Each event's name is the `type` of the Event in its data. `ready` comes once, after
+        any events of the past. `reset` says that changes were lost, so whatever was read must be read again.
+      parameters:
+        - name: recursive
+          in: query
+          schema: {type: boolean}
+          description: Everything below the node too, without `children` events.
+        - {name: index, in: query, schema: {type: string}, description: Start after this zxid or event id.}
+        - {name: Last-Event-ID, in: header, schema: {type: string}, description: The same; it overrides index.}
+      responses:
+        "200":
+          description: The stream.
+          content:
+            text/event-stream:
+              schema: {type: string}
+              x-event-data: {$ref: "#/components/schemas/Event"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/session:
+    post:
+      operationId: openSession
+      summary: Open a session
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                ttl:
+                  $ref: "#/components/schemas/Duration"
+                  default: 10s
+                  description: The server keeps it between minSessionTimeout and maxSessionTimeout.
+      responses:
+        "201":
+          description: The session.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [id, ttlMs, token]
+                properties:
+                  id: {$ref: "#/components/schemas/SessionId"}
+                  ttlMs: {type: integer}
+                  token: {type: string, description: The secret for the header Pando-Session.}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: renewSession
+      summary: Renew a session
+      description: No other request keeps it alive.
+      parameters: [{$ref: "#/components/parameters/session"}]
+      responses:
+        "200":
+          description: It lives for at least ttlMs from when this request was sent.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [id, ttlMs]
+                properties:
+                  id: {$ref: "#/components/schemas/SessionId"}
+                  ttlMs: {type: integer}
+        "410": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    get:
+      operationId: getSession
+      summary: Look at a session without renewing it
+      parameters: [{$ref: "#/components/parameters/session"}]
+      responses:
+        "200":
+          description: It is alive.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [id, ttlMs, numEphemerals, ephemerals]
+                properties:
+                  id: {$ref: "#/components/schemas/SessionId"}
+                  ttlMs: {type: integer}
+                  numEphemerals: {type: integer}
+                  ephemerals: {type: array, items: {type: string}, description: "The first 10,000 paths."}
+        "410": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: closeSession
+      summary: End a session, with its ephemeral nodes and locks
+      parameters: [{$ref: "#/components/parameters/session"}]
+      responses:
+        "204": {description: Ended.}
+        "410": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/locks/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    put:
+      operationId: acquireLock
+      summary: Take a lock
+      description: A session has one place in a lock's line, so the request can be repeated at any member.
+      parameters:
+        - $ref: "#/components/parameters/session"
+        - $ref: "#/components/parameters/patience"
+        - $ref: "#/components/parameters/stay"
+        - name: mode
+          in: query
+          schema: {enum: [read, write]}
+          description: One side of a read-write lock. Without it, the lock is a mutex.
+      requestBody: {$ref: "#/components/requestBodies/Contender"}
+      responses:
+        "200": {$ref: "#/components/responses/Held"}
+        "409": {$ref: "#/components/responses/Error"}
+        "410": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    get:
+      operationId: getLock
+      summary: See who holds a lock and who waits, or check a fencing token
+      parameters:
+        - $ref: "#/components/parameters/fence"
+        - $ref: "#/components/parameters/waiters"
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/index"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200": {$ref: "#/components/responses/Line"}
+        "409": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: releaseLock
+      summary: Release a lock, or leave its line
+      parameters: [{$ref: "#/components/parameters/session"}]
+      responses:
+        "204": {description: The session has left the line.}
+        "404": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/elections/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    put:
+      operationId: campaign
+      summary: Stand for leader
+      description: As a lock, with the nodes of Curator's LeaderLatch.
+      parameters:
+        - $ref: "#/components/parameters/session"
+        - $ref: "#/components/parameters/patience"
+        - $ref: "#/components/parameters/stay"
+      requestBody: {$ref: "#/components/requestBodies/Contender"}
+      responses:
+        "200": {$ref: "#/components/responses/Held"}
+        "409": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    get:
+      operationId: getElection
+      summary: See the leader and the other candidates, or check a fencing token
+      parameters:
+        - $ref: "#/components/parameters/fence"
+        - $ref: "#/components/parameters/waiters"
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/index"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200": {$ref: "#/components/responses/Line"}
+        "409": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: resign
+      summary: Resign, or withdraw from an election
+      parameters: [{$ref: "#/components/parameters/session"}]
+      responses:
+        "204": {description: The session has left the line.}
+        "404": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/whoami:
+    get:
+      operationId: whoAmI
+      summary: See the identities by which ACLs and roles judge the caller
+      responses:
+        "200":
+          description: The identities, without password hashes.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [identities]
+                properties:
+                  identities:
+                    type: array
+                    items:
+                      type: object
+                      required: [scheme, id]
+                      properties: {scheme: {type: string}, id: {type: string}}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/openapi.yaml:
+    get:
+      operationId: getDescription
+      summary: Get this file
+      responses:
+        "200":
+          description: This file.
+          content:
+            application/yaml: {}
+
+components:
+  securitySchemes:
+    basic: {type: http, scheme: basic, description: Gives the digest identity of that user and password.}
+    certificate: {type: mutualTLS, description: Gives the x509 identity of the certificate's subject.}
+
+  parameters:
+    path: {name: path, in: path, required: true, schema: {type: string}, description: The node's path.}
+    consistency:
+      name: consistency
+      in: query
+      schema: {enum: [local, linearizable], default: local}
+      description: A local read may lag behind writes at other members. A linearizable one asks the leader first.
+    index:
+      name: index
+      in: query
+      schema: {type: integer, minimum: 0}
+      description: The Pando-Index of an earlier reply. Delays this one until something has changed since.
+    wait:
+      name: wait
+      in: query
+      schema: {$ref: "#/components/schemas/Duration", default: 60s}
+      description: How long index may delay the reply; at most 10m.
+    version:
+      name: version
+      in: query
+      schema: {type: integer, minimum: 0}
+      description: Only if the node has this version; for an ACL, this aversion.
+    If-Match:
+      name: If-Match
+      in: header
+      schema: {type: string}
+      description: Only if the node has this ETag; with `*`, if it exists.
+    Idempotency-Key:
+      name: Idempotency-Key
+      in: header
+      schema: {type: string, minLength: 1, maxLength: 255}
+      description: If this caller's write with this key has succeeded before, its reply is repeated instead.
+    session:
+      {name: Pando-Session, in: header, required: true, schema: {type: string}, description: A session's token.}
+    optionalSession:
+      name: Pando-Session
+      in: header
+      schema: {type: string}
+      description: The token of the session that owns new ephemeral nodes.
+    patience:
+      name: wait
+      in: query
+      schema: {$ref: "#/components/schemas/Duration", default: "0"}
+      description: How long to wait in line; at most 10m. Waiting does not renew the session.
+    stay:
+      name: stay
+      in: query
+      schema: {type: boolean}
+      description: Keep the place in line when the wait ends, for the next request.
+    fence:
+      name: fence
+      in: query
+      schema: {type: integer, minimum: 0}
+      description: Fail with stale_fence unless a holder has this fencing token. The read is linearizable.
+    waiters:
+      name: limit
+      in: query
+      schema: {type: integer, minimum: 0, maximum: 10000, default: 1000}
+      description: Waiters to list.
+
+  headers:
+    ETag:
+      schema: {type: string, pattern: '^"[0-9]+"$'}
+      description: For If-Match. It changes whenever the node is set or created anew. An ACL has its own.
+    Pando-Index:
+      schema: {type: integer}
+      description: The zxid from which to wait for the next change.
+    Idempotency-Replayed:
+      schema: {const: "true"}
+      description: The write was applied earlier, and this is the reply to that.
+
+  requestBodies:
+    Contender:
+      description: Names the contender for people, in at most 1,024 bytes. The default is the caller's address.
+      content:
+        text/plain: {}
+
+  responses:
+    Written:
+      description: The node was set (200) or created (201).
+      headers:
+        ETag: {$ref: "#/components/headers/ETag"}
+        Pando-Index: {$ref: "#/components/headers/Pando-Index"}
+        Idempotency-Replayed: {$ref: "#/components/headers/Idempotency-Replayed"}
+      content:
+        application/json:
+          schema: {$ref: "#/components/schemas/Node"}
+    Held:
+      description: The session holds it.
+      content:
+        application/json:
+          schema: {$ref: "#/components/schemas/Contender"}
+    Line:
+      description: The contenders, in order.
+      headers:
+        Pando-Index: {$ref: "#/components/headers/Pando-Index"}
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [path, holders, waiters, numWaiters]
+            properties:
+              path: {type: string}
+              holders: {type: array, items: {$ref: "#/components/schemas/Contender"}}
+              waiters: {type: array, items: {$ref: "#/components/schemas/Contender"}}
+              numWaiters: {type: integer}
+    Error:
+      description: The request has failed.
+      headers:
+        Pando-Index: {$ref: "#/components/headers/Pando-Index"}
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [error]
+            properties:
+              error: {$ref: "#/components/schemas/Error"}
+
+  schemas:
+    Duration: {type: string, pattern: "^(0|[0-9]+(ms|s|m|h|d))$"}
+    SessionId: {type: string, pattern: "^0x[0-9a-f]+$"}
+    Data: {type: [string, "null"], description: "The data, if they are UTF-8 or null."}
+    Data64: {type: string, contentEncoding: base64, description: "Any other data, in place of `data`."}
+    Acl:
+      type: array
+      minItems: 1
+      items: {type: string, pattern: "^[^:]+:.*:[cdrwa]*$", examples: ["world:anyone:r"]}
+    Stat:
+      type: object
+      required:
+        [czxid, mzxid, pzxid, ctime, mtime, version, cversion, aversion, ephemeralOwner, dataLength, numChildren]
+      properties:
+        czxid: {type: integer, description: The zxid that created the node.}
+        mzxid: {type: integer, description: The zxid of the last set.}
+        pzxid: {type: integer, description: The zxid at which a child last came or went.}
+        ctime: {type: integer, description: Milliseconds since 1970.}
+        mtime: {type: integer}
+        version: {type: integer, description: Counts sets.}
+        cversion: {type: integer, description: Counts children that came or went.}
+        aversion: {type: integer, description: Counts changes of the ACL.}
+        ephemeralOwner: {$ref: "#/components/schemas/SessionId", description: 0x0 for none.}
+        dataLength: {type: integer}
+        numChildren: {type: integer}
+        container: {const: true, description: Only in replies to reads.}
+        ttlMs: {type: integer, description: Only in replies to reads.}
+    Node:
+      type: object
+      required: [path, stat]
+      properties:
+        path: {type: string}
+        data: {$ref: "#/components/schemas/Data"}
+        data64: {$ref: "#/components/schemas/Data64"}
+        stat: {$ref: "#/components/schemas/Stat"}
+    Entry:
+      type: object
+      description: A node among several.
+      required: [path]
+      properties:
+        path: {type: string}
+        data: {$ref: "#/components/schemas/Data"}
+        data64: {$ref: "#/components/schemas/Data64"}
+        stat: {$ref: "#/components/schemas/Stat"}
+        error: {enum: [forbidden, no_node], description: Why it could not be read.}
+    NodeAcl:
+      type: object
+      required: [path, stat, acl]
+      properties:
+        path: {type: string}
+        stat: {$ref: "#/components/schemas/Stat"}
+        acl: {$ref: "#/components/schemas/Acl"}
+    Children:
+      type: object
+      required: [path, stat, children]
+      properties:
+        path: {type: string}
+        stat: {$ref: "#/components/schemas/Stat"}
+        children: {type: array, items: {type: string}, description: In the order of their bytes.}
+        next: {type: string, description: "For `after`; absent on the last page."}
+    Tree:
+      type: object
+      required: [path, nodes]
+      properties:
+        path: {type: string}
+        nodes: {type: array, items: {$ref: "#/components/schemas/Entry"}}
+        next: {type: string, description: "For `after`; absent on the last page. A page may be empty."}
+    NodeInput:
+      type: object
+      additionalProperties: false
+      properties:
+        data: {$ref: "#/components/schemas/Data"}
+        data64: {$ref: "#/components/schemas/Data64"}
+        acl: {$ref: "#/components/schemas/Acl"}
+    AclInput:
+      type: object
+      additionalProperties: false
+      required: [acl]
+      properties:
+        acl: {$ref: "#/components/schemas/Acl"}
+    Transaction:
+      type: object
+      additionalProperties: false
+      required: [ops]
+      properties:
+        ops: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Operation"}}
+    Operation:
+      type: object
+      description: |
+        A create takes data, acl and the kinds of node; a set takes data and version; a delete or check takes version.
+        A get cannot be mixed with other operations.
+      additionalProperties: false
+      required: [op, path]
+      properties:
+        op: {enum: [create, set, delete, check, get]}
+        path: {type: string}
+        data: {$ref: "#/components/schemas/Data"}
+        data64: {$ref: "#/components/schemas/Data64"}
+        acl: {$ref: "#/components/schemas/Acl"}
+        sequential: {type: boolean}
+        ephemeral: {type: boolean}
+        container: {type: boolean}
+        ttl: {$ref: "#/components/schemas/Duration"}
+        version: {type: integer, minimum: -1, default: -1}
+    Event:
+      type: object
+      required: [type, path]
+      properties:
+        type: {enum: [created, changed, deleted, children, ready, reset]}
+        path: {type: string}
+        zxid: {type: integer, description: Absent from a reset.}
+    Contender:
+      type: object
+      required: [id, fence, shared, session, since, node]
+      properties:
+        id: {type: string}
+        fence: {type: integer, description: The fencing token. It is larger for each later holder.}
+        shared: {type: boolean, description: Whether it is a reader or has a semaphore's lease.}
+        session: {$ref: "#/components/schemas/SessionId"}
+        since: {type: integer, description: "When it joined the line, in milliseconds since 1970."}
+        node: {type: string, description: Its node. A transaction that checks it is fenced.}
+    Error:
+      type: object
+      required: [code, message, path, remedy]
+      properties:
+        code:
+          type: string
+          description: For programs. The HTTP server has further codes for malformed requests and its limits.
+          x-statuses:
+            bad_request: [400]
+            bad_path: [400]
+            bad_acl: [400]
+            session_required: [400]
+            login_failed: [401]
+            login_required: [401]
+            forbidden: [401, 403]
+            no_node: [404, 412]
+            not_in_line: [404]
+            node_exists: [409, 412]
+            not_empty: [409]
+            ephemeral_parent: [409]
+            contended: [409]
+            busy: [409]
+            superseded: [409]
+            place_taken: [409]
+            stale_fence: [409]
+            session_expired: [410]
+            changed: [412]
+            too_large: [413]
+            key_reused: [422]
+            internal: [500]
+            ttl_disabled: [501]
+            upgrade_needed: [501]
+            read_only: [503]
+            unavailable: [503]
+            outcome_unknown: [504]
+            quota_exceeded: [507]
+            limit_reached: [507]
+        message: {type: string}
+        path: {type: string, description: "The node, or the request's path if there is none."}
+        remedy: {type: string}
+        operation: {type: integer, description: "Of a transaction: the operation that failed, from 0."}
+        ahead: {type: integer, description: "With busy: the contenders before this one."}
+        inLine: {type: boolean, description: "With busy: whether the session has kept its place."}

@@ -1,0 +1,18 @@
+/* Nodes that stand in a line, by their names. The server's HTTP API reads them with the same code. */
+#ifndef PANDO_RC_PLACES_H
+#define PANDO_RC_PLACES_H
+
+#include <stddef.h>
+
+/* What a node under a recipe's path stands for. Curator's and kazoo's names are known. */
+enum rc_mark { RC_OTHER, RC_EXCLUSIVE, RC_SHARED, RC_LEASE };
+struct rc_place {
+	const char *name;
+	enum rc_mark mark;
+	long long number;
+};
+/* The names that are places of any mark but RC_OTHER, by number; malloc'd, NULL for none or no
+ * memory (ret_count tells). */
+struct rc_place *rc_places(const char *const *names, size_t count, size_t *ret_count);
+
+#endif

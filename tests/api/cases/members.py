@@ -1,0 +1,97 @@
+"""An ensemble: any member serves any request. It begins at feature version 3."""
+
+import contextlib
+
+import httpapi
+import pandotest
+from cases.locks import line
+from cases.retries import key, replayed
+from cases.sessions import renew_past_the_ttl
+from ensemble import Ensemble
+from pandotest import wait_until
+
+
+@contextlib.contextmanager
+def fixture(t):
+    with Ensemble(t.server_class, settings={"extendedTypesEnabled": "false"}, start=False) as ensemble:
+        for member in ensemble:
+            member.api = httpapi.Api(pandotest.free_port())
+            member.own = {"httpAddress": "127.0.0.1:%d" % member.api.port}
+        ensemble[1].own["entryLevel"] = 3
+        for member in ensemble:
+            member.start()
+        settle(ensemble)
+        yield ensemble
+        assert not ensemble.ended, ensemble.ended
+
+
+def settle(ensemble):
+    ensemble.wait_whole()
+    for member in ensemble.running():
+        member.api.wait_ready()
+
+
+def persist(request):
+    """The reply to a request that may be repeated, once no election is in its way."""
+    return wait_until(lambda: (reply := request()).status not in (503, 504) and reply, "an answer")
+
+
+def test_an_older_feature_version_takes_plain_writes_only(t, ensemble):
+    for member in ensemble:
+        made = persist(lambda api=member.api: api.put("/nodes/old", b""))
+        t.ok(made.status < 300, "a plain write")
+        for headers in {"If-Match": made.etag}, key("k"):
+            t.eq(persist(lambda api=member.api, h=headers: api.put("/nodes/old", b"new", h)).outcome,
+                 (501, "upgrade_needed"), repr(headers))
+    t.eq(persist(lambda: ensemble[1].api.put("/nodes/old/t?ttl=1s")).outcome, (501, "ttl_disabled"), "a TTL")
+    ensemble[1].terminate()
+    del ensemble[1].own["entryLevel"]
+    ensemble[1].start()
+    settle(ensemble)
+    for member in ensemble:
+        wait_until(lambda api=member.api: api.put("/nodes/old", b"") and api.put("/nodes/old", b"", key("k")).status == 200,
+                   "version 4")
+
+
+def test_callers_may_change_members_at_every_step(t, ensemble):
+    one, two, three = (member.api for member in ensemble)
+    index = persist(lambda: one.put("/nodes/roam", b"1")).index
+    t.eq(persist(lambda: two.get("/nodes/roam?raw&consistency=linearizable")).body, b"1", "a linearizable read")
+    persist(lambda: one.put("/nodes/roam", b"2", key("roam")))
+    t.eq(persist(lambda: three.get("/nodes/roam?raw&wait=10m&index=%d" % index)).body, b"2", "another member's index")
+    with two.events("/roam", str(index)) as stream:
+        t.ok(("changed", "/roam") in stream.take(2), "and its event ids")
+    renew_past_the_ttl(t, [one, two, three])
+
+
+def test_keys_sessions_and_locks_outlive_the_leader(t, ensemble):
+    leader = ensemble.wait_whole()
+    one, two = (member.api for member in ensemble.others(leader))
+    a, b = ({"Pando-Session": persist(lambda: leader.api.post("/session", {"ttl": "10m"}))["token"]} for _ in "ab")
+    made = persist(lambda: leader.api.put("/nodes/job-?sequential", b"", key("job")))
+    held = persist(lambda: leader.api.put("/locks/lock", b"a", a))
+    persist(lambda: leader.api.put("/locks/lock?stay", b"b", b))
+    leader.kill9()
+    again = persist(lambda: one.put("/nodes/job-?sequential", b"", key("job")))
+    t.eq((again.json, replayed(again)), (made.json, True), "the write's reply")
+    t.eq(persist(lambda: two.put("/session", None, a)).status, 200, "a renewal")
+    t.eq(persist(lambda: two.put("/locks/lock", b"a", a)).json, held.json, "the lock")
+    persist(lambda: one.delete("/locks/lock", a))
+    t.ok(persist(lambda: two.put("/locks/lock", b"b", b))["fence"] > held["fence"], "the next holder")
+    t.eq(line(two, "/locks/lock"), [["b"], []], "the line")
+
+
+def test_a_member_without_a_leader_stops_answering(t, ensemble):
+    last = ensemble.wait_leader()
+    (other,) = (member for member in ensemble.running() if member is not last)
+    persist(lambda: last.api.put("/nodes/alone", b""))
+    with last.api.events("/alone") as stream:
+        stream.next()
+        other.kill9()
+        write = last.api.begin("PUT", "/nodes/alone", b"maybe", key("alone"))
+        t.eq(stream.next(), None, "its streams end")
+    t.among(write.reply().outcome, [(504, "outcome_unknown"), (503, "unavailable")], "a write without a majority")
+    t.eq(last.api.get("/nodes/alone").outcome, (503, "unavailable"), "a read")
+    other.start()
+    t.eq(persist(lambda: last.api.put("/nodes/alone", b"maybe", key("alone"))).status, 200, "the write, repeated")
+    t.eq(persist(lambda: last.api.get("/nodes/alone"))["stat"]["version"], 1, "is applied once")

@@ -1,0 +1,68 @@
+"""Idempotency-Key."""
+
+import httpapi
+from cases.nodes import create
+
+
+def key(text):
+    return {"Idempotency-Key": text}
+
+
+def replayed(reply):
+    return "Idempotency-Replayed" in reply.headers
+
+
+def test_a_repeated_write_is_applied_once(t, server):
+    api = server.api
+    for i, request in enumerate((
+            lambda k: api.put("/nodes/once/n-?sequential&parents", b"x", k), lambda k: api.put("/nodes/once/new", b"x", k),
+            lambda k: api.put("/nodes/once/new?version=0", b"y", k),
+            lambda k: api.put("/nodes/once?acl&version=0", {"acl": ["world:anyone:cdrwa"]}, k),
+            lambda k: api.txn(create("/once/t-", sequential=True), headers=k), lambda k: api.delete("/nodes/once/new", k),
+            lambda k: api.delete("/nodes/once?recursive", k))):
+        first = request(key("once-%d" % i))
+        tree = api.get("/nodes/once?tree").body
+        again = request(key("once-%d" % i))
+        t.eq((first.status < 300, replayed(first), replayed(again)), (True, False, True), "request %d" % i)
+        t.eq((again.status, again.body, again.etag, again.index), (first.status, first.body, first.etag, first.index),
+             "the same reply")
+        t.eq(api.get("/nodes/once?tree").body, tree, "the same tree")
+    replies = httpapi.together(*[lambda: api.put("/nodes/race/?sequential&parents", b"", key("race"))] * 4)
+    t.eq({reply["path"] for reply in replies}, {"/race/0000000000"}, "at the same time")
+
+
+def test_a_key_stands_for_one_request_of_one_caller(t, server):
+    api, target = server.api, "/nodes/scope/?sequential&parents"
+    callers = [api, api.as_caller(source="127.0.0.2"), api.as_caller("alice:a"), api.as_caller("alice:b")]
+    t.eq(len({caller.put(target, b"", key("k"))["path"] for caller in callers}), 4, "each has keys of its own")
+    t.ok(replayed(api.as_caller("alice:a", "127.0.0.2").put(target, b"", key("k"))), "a login counts from anywhere")
+    for other in (api.put(target, b"other", key("k")), api.put("/nodes/scope/?sequential", b"", key("k")),
+                  api.delete("/nodes/scope?recursive", key("k"))):
+        t.eq(other.outcome, (422, "key_reused"), "another request")
+
+
+def test_a_refused_write_is_judged_again(t, server):
+    api = server.api
+
+    def both():
+        return [api.put("/nodes/late/a", b"", key("late-a")).status, api.txn(create("/late/b"), headers=key("late-b")).status]
+    t.eq(both(), [404, 404], "without a parent")
+    api.put("/nodes/late")
+    t.eq(both(), [201, 200], "with one")
+
+
+def test_the_table_is_bounded_and_survives_a_restart(t, server):
+    api, path = server.api, "/bulky/" + "p" * 1000000
+    api.put("/nodes/bulky")
+
+    def bulky(n):
+        return replayed(api.txn(create(path, sequential=True), headers=key("bulky-%d" % n)))
+    for n in range(18):
+        bulky(n)
+    t.eq(server.terminate(), 0, "exit status: " + server.stderr()[-3000:])
+    server.start()
+    api.wait_ready()
+    t.eq([bulky(17), bulky(2), bulky(1)], [True, True, False], "from the state file; the oldest are gone")
+    server.restart()
+    api.wait_ready()
+    t.eq([bulky(1), bulky(3), bulky(2)], [True, True, False], "from the log")

@@ -1,0 +1,92 @@
+"""Logins, certificates and roles, on a server that requires a login."""
+
+import base64
+import contextlib
+import hashlib
+import tempfile
+
+import httpapi
+import pandotest
+import pki
+from cases.nodes import create
+from pandotest import wait_until
+
+
+def digest(login):
+    return login.split(":")[0] + ":" + base64.b64encode(hashlib.sha1(login.encode()).digest()).decode()
+
+
+@contextlib.contextmanager
+def fixture(t):
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+        ca, port = pki.CA(folder), pandotest.free_port()
+        settings = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest,x509", "minSessionTimeout": 200,
+                    "DigestAuthenticationProvider.superDigest": digest("super:right"), "maxIdentityBytesPerConnection": 512,
+                    "httpsAddress": "127.0.0.1:%d" % port, "httpsClientAuth": "want", **ca.settings(ca.member("server"))}
+        with httpapi.serve(t, settings) as server:
+            server.root = server.api.as_caller("super:right")
+            server.carol = httpapi.Api(port, context=ca.context(ca.client("carol")))
+            yield server
+
+
+def identities(api):
+    return [(one["scheme"], one["id"]) for one in api.get("/whoami")["identities"]]
+
+
+def test_a_login_is_required_everywhere(t, server):
+    api, session = server.api, server.root.session()
+    replies = [api.get(target) for target in ("/nodes", "/nodes?tree", "/nodes?index=1", "/events", "/locks/l", "/whoami")]
+    replies += [api.put("/nodes/n"), api.delete("/nodes/n"), api.txn(create("/n")), api.post("/session"),
+                api.put("/session", None, session), api.get("/session", session), api.delete("/session", session),
+                api.put("/locks/l", None, session), api.delete("/locks/l", session)]
+    t.eq({reply.outcome for reply in replies}, {(401, "login_required")}, "anonymous requests")
+    t.eq(server.root.get("/nodes?children")["children"], ["zookeeper"], "have changed nothing")
+    t.eq(api.as_caller("u" * 600 + ":x").get("/nodes").outcome, (401, "login_failed"), "maxIdentityBytesPerConnection")
+
+
+def test_identities_are_those_of_the_client_port(t, server):
+    with server.client() as c:
+        c.must("auth", "digest", b"super:right")
+        t.eq(identities(server.root), c.must("who_am_i"), "Basic")
+    t.eq(identities(server.carol), [("ip", "127.0.0.1"), ("x509", "CN=carol")], "a certificate")
+    t.eq(server.carol.put("/nodes/carol?json", {"acl": ["x509:CN=carol:r"]}).status, 201, "her node")
+    t.eq([api.get("/nodes/carol").status for api in (server.carol, server.root, server.api.as_caller("bob:b"))],
+         [200, 200, 403], "who reads it")
+
+
+def test_concurrent_writes_keep_their_own_identities(t, server):
+    logins = ["user%d:x" % i for i in range(8)]
+    httpapi.together(*[lambda login=login: server.api.as_caller(login).put("/nodes/%s?json" % login, {"acl": ["auth::r"]})
+                       for login in logins])
+    for login in logins:
+        t.eq(server.root.get("/nodes/%s?acl" % login)["acl"], ["digest:%s:r" % digest(login)], login)
+
+
+def test_wrong_passwords_are_counted_and_slowed(t, server):
+    guesser = server.api.as_caller("super:wrong", "127.0.0.3")
+    before = httpapi.metric(server, "zk_pando_auth_failed")
+    t.eq(guesser.get("/nodes/carol").status, 403, "no super user")
+    t.eq(httpapi.metric(server, "zk_pando_auth_failed"), before + 1, "failures")
+    wait_until(lambda: httpapi.together(*[lambda: guesser.get("/whoami")] * 2)
+               and httpapi.metric(server, "zk_pando_auth_delayed") > 0, "a delayed login")
+    t.ok("127.0.0.3" in server.stderr() and "super:wrong" not in server.stderr(), "the log has the address, no password")
+
+
+def test_roles_apply(t, server):
+    root, alice = server.root, server.api.as_caller("alice:a")
+    root.txn(create("/app"), create("/app/readable"), create("/other"))
+    policy = "mode enforce\ngrant dev rwcd /app\nbind dev digest:%s\n" % digest("alice:a")
+    t.eq(root.put("/nodes/zookeeper/access?json", {"data": policy, "acl": ["super::cdrwa"]}).status, 201, "the policy")
+    session = alice.session()
+    t.eq([alice.get("/nodes/app").status, alice.put("/nodes/app/a/b?parents", b"", {"Idempotency-Key": "k"}).status,
+          alice.put("/locks/app/lock", None, session).status, alice.delete("/nodes/app/a?recursive").status],
+         [200, 201, 200, 204], "within her prefix")
+    replies = [alice.get(target) for target in ("/nodes/other", "/nodes/other?stat", "/nodes/other?children",
+                                                "/nodes/other?tree", "/nodes/gone", "/events/other", "/locks/other")]
+    replies += [alice.put("/nodes/other", b"", {"If-Match": '"1"'}), alice.put("/nodes/other/e?ephemeral", b"", session),
+                alice.delete("/nodes/other"), alice.txn(create("/app/x"), create("/other/x")),
+                alice.put("/locks/other", None, session), alice.delete("/nodes/zookeeper/access"),
+                server.carol.get("/nodes/app")]
+    t.eq([reply.outcome for reply in replies], [(403, "forbidden")] * len(replies), "outside it")
+    t.eq(root.delete("/nodes/zookeeper/access").status, 204, "the policy is removed")
+    t.eq(server.terminate(), 0, "exit status: " + server.stderr()[-3000:])
