@@ -270,6 +270,7 @@ def who_may(t):
 
 def bad_files(t):
     plain, sealed, key = sample("compressed"), sample("encrypted"), ["--key-file", write_key("key")]
+    any_clock = ["--after-zxid", "0"]  # this machine's may be behind the samples
     future = plain[:44] + struct.pack(">q", 1 << 47) + plain[52:]
     cases = [(b"", [], "the file is empty"), (b'{"path":"/"}\n', [], "pando load"), (plain[:50], [], "truncated"),
              (plain[:HEADER.size], [], "ends too early, at byte %d" % HEADER.size), (plain[:-1], [], "ends too early"),
@@ -285,19 +286,20 @@ def bad_files(t):
     for data, options, text in cases:
         pathlib.Path("b").write_bytes(data)
         expect(t, check("b", *options), 1, text)
-        expect(t, restore("data", "b", *options), 1, text)
-    for data, text in (with_checksums(flip(plain, 43)), "does not match"), (with_checksums(future), "set the clock"):
-        pathlib.Path("b").write_bytes(data)
-        expect(t, restore("data", "b"), 1, text)
+        expect(t, restore("data", "b", *options, *any_clock), 1, text)
+    pathlib.Path("b").write_bytes(with_checksums(flip(plain, 43)))
+    expect(t, restore("data", "b", *any_clock), 1, "does not match")
+    pathlib.Path("b").write_bytes(with_checksums(future))
+    expect(t, restore("data", "b"), 1, "set the clock")
     t.eq(os.listdir("data"), ["lock"], "what the failures left")
 
     pathlib.Path("b").write_bytes(sealed)
     for text in KEY + "\n", "\ufeff" + KEY + "\r\n", " " + KEY + " \n\n":
         expect(t, check("b", "--key-file", write_key("key", text.encode())), 0, "intact")
-    for options, text in (["--after-zxid", "-1"], "--after-zxid"), (["--new-ensemble", "data"], "combined"):
+    for options, text in (["--after-zxid", "-1"], "--after-zxid"), (["--check"], "combined"):
         expect(t, restore("data", "b", *options), 1, text)
     expect(t, run(pandotest.Pandod.path, "--no-wait"), 1, "needs --restore")
-    key += ["--after-zxid", "0"]  # whatever this machine's clock says of the sample's date
+    key += any_clock
     expect(t, restore("data", "b", *key), 0)
     expect(t, restore("data", "b", *key), 1, "already holds pando data")
     os.rename("data/state.db", "data/state.anew")  # as a crash before the last step leaves it
@@ -311,6 +313,12 @@ def silent_client(t):
         t.eq((metric(server, "backup_age_ms"), part(client, 0)[0]), (None, 0), "no age yet; the first part")
         wait_until(lambda: metric(server, "backup_failures") == 1 and open_copies(server) == 0, "its end")
         t.eq(part(client, 1)[0], zkwire.BADARGUMENTS, "the next part")
+
+
+def full_disk(t):
+    with t.server({**SETTINGS, "diskReserveBytes": "1024g"}) as server:
+        if metric(server, "disk_free_bytes") < 1 << 39:  # else no setting makes this disk look full
+            expect(t, backup(server, "b"), 10, "lack of disk space")
 
 
 def members(t):
@@ -342,7 +350,8 @@ def members(t):
         expect(t, backup(leader, "c"), 10, "busy with other backups")
         behind.start()
         e.wait_whole()
-        t.ok("installed a snapshot" in behind.stderr(), "a member gets its snapshot beside stalled backups")
+        wait_until(lambda: "installed a snapshot" in behind.stderr(), "a snapshot beside stalled backups")
+        t.ok(min(open_copies(leader), open_copies(wiped)) >= 2, "they still have their copies")
         with connect(behind) as client:
             t.eq(client.must("get", BIG[-1])[0] == values[BIG[-1]], True, "what it got")
         for client in stalled:
@@ -432,6 +441,7 @@ def main():
     t.run("who may take a backup", who_may)
     t.run("bad files, keys and options", bad_files)
     t.run("a silent client is given up", silent_client)
+    t.run("a backup does not take a server's last disk space", full_disk)
     t.run("members: from a follower, old ones refused, stalled clients", members)
     t.run("the wait holds on all members and across a restart", the_wait)
     t.run("periodic backups, their retention, and the end of the wait", periodic)

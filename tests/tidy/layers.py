@@ -32,13 +32,15 @@ LAYERS = {
     "daemon/store/": (FLOOR, ANY_SYSTEM),
     "daemon/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
     "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
+    "daemon/backup/": (FLOOR + ["schema/backup_gen.h", SECRET], ANY_SYSTEM),
     "daemon/data/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/store/", "daemon/node/",
-                 "daemon/server/srv_ring.h", DISK],
+                 "daemon/server/srv_ring.h", "daemon/backup/backup_frame.h", DISK],
         ANY_SYSTEM,
     ),
     "daemon/offline/": (
-        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/data/data.h", "daemon/os/", "daemon/store/", DISK],
+        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/data/data.h", "daemon/os/", "daemon/store/", DISK,
+                 "daemon/backup/"],
         ANY_SYSTEM,
     ),
     "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/tls/", "daemon/server/srv.h"], ANY_SYSTEM),
@@ -55,7 +57,10 @@ LAYERS = {
     "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/tls/"], ANY_SYSTEM),
     "libclient/sync/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/loop/"], ANY_SYSTEM),
     "recipes/": (["pando/"], ANY_SYSTEM),
-    "tools/": (["pando/", "daemon/state/policy.h", "libclient/tls/", "config.h", SECRET] + FLOOR, ANY_SYSTEM),
+    "tools/": (
+        ["pando/", "daemon/backup/", "daemon/state/policy.h", "libclient/tls/", "config.h", SECRET] + FLOOR,
+        ANY_SYSTEM,
+    ),
 }
 
 PEERS = ["daemon/transport/pr_name.c", "daemon/transport/pr_int.h"]  # who looks up a name may not hold up a server
@@ -66,7 +71,8 @@ LIBRARIES = {
     "sqlite3.h": ["daemon/store/db/"],
     "event2/": ["daemon/http/", "daemon/run/run_http.c", "daemon/run/run_monitor.c",
                 "daemon/transport/", "libclient/include/"],
-    "openssl/": ["daemon/http/",
+    "zstd.h": ["daemon/backup/"],
+    "openssl/": ["daemon/backup/", "daemon/http/",
                  "libclient/tls/", "tools/pando/cert.c", "tools/pando/cert.h", "tools/pando/cert_check.c",
                  "tools/pando/cert_issue.c",
                  "daemon/auth/", "daemon/tls/", "libclient/loop/", "libclient/sync/"],
@@ -139,6 +145,7 @@ ALLOWED_CALLS = {
     ("daemon/offline/offline_check.c", "fprintf"): "what goes wrong with a dump must not stand in it",
     ("daemon/offline/offline_aside.c", "printf"): "what --set-aside and --new-ensemble did is standard output",
     ("daemon/offline/offline_aside.c", "fprintf"): "and what went wrong is not",
+    ("daemon/offline/offline_restore.c", "fprintf"): "why --restore failed is standard error",
     ("daemon/os/os_say.c", "dprintf"): "one line on the log's own behalf, when it could not be written",
     ("daemon/run/run_disk.c", "usleep"): "the pace between two slices of a checkpoint",
     ("daemon/run/run_io.c", "usleep"): "the very end: a shard that is done waits for the last of the others, which "
