@@ -23,7 +23,7 @@ client_lib = shared_library('pando',
   'loop/lp_login.c', 'loop/lp_sasl.c', with_sasl ? 'loop/lp_cyrus.c' : 'loop/lp_cyrus_none.c', 'sync/sy_sasl.c',
   'sync/sy.c', 'sync/sy_calls.c', 'sync/sy_listen.c', 'sync/sy_post.c', 'sync/sy_text.c', 'sync/sy_tls.c',
   include_directories: [root_inc, client_inc],
-  dependencies: [client_core_dep, client_tls_dep, with_sasl ? cyrus_dep : []],
+  dependencies: [client_core_dep, client_tls_dep, with_sasl ? [cyrus_dep, kerberos_deps[0]] : []],
   link_whole: client_core_lib,
   # its threads may outlive a dlclose by the time of a name's look-up
   link_args: ['-Wl,--version-script=' + meson.current_source_dir() / 'libpando.map', '-Wl,-z,nodelete'],

@@ -1,6 +1,6 @@
 crypto_dep = dependency('libcrypto')
 
-# Cyrus SASL is optional, for the server and for libpando. The server also calls Kerberos itself, for its keytab.
+# Cyrus SASL is optional, for the server and for libpando. Both get Kerberos credentials for it.
 cyrus_dep = dependency('libsasl2', version: '>=2.1.26', required: get_option('sasl'))
 kerberos_deps = [dependency('krb5-gssapi', required: get_option('sasl')),
   dependency('krb5', required: get_option('sasl'))]

@@ -1,5 +1,7 @@
 /* DIGEST-MD5 and GSSAPI from Cyrus SASL. The library is not thread-safe unless the application
  * installs mutexes, which is not a library's to do; so one lock covers all of libpando's calls. */
+#include <gssapi/gssapi.h>
+#include <gssapi/gssapi_krb5.h>
 #include <pthread.h>
 #include <sasl/sasl.h>
 #include <string.h>
@@ -12,6 +14,7 @@ struct lp_mechanism {
 	sasl_conn_t *conn;
 	const char *user;
 	sasl_secret_t *password; /* NULL with Kerberos */
+	gss_cred_id_t tickets;   /* GSS_C_NO_CREDENTIAL with a password */
 	sasl_callback_t callbacks[CALLBACKS];
 };
 
@@ -67,12 +70,26 @@ void lp_mechanism_free(struct lp_mechanism *mechanism)
 		return;
 	pthread_mutex_lock(&library_lock);
 	sasl_dispose(&mechanism->conn);
+	OM_uint32 ignored;
+	if (mechanism->tickets != GSS_C_NO_CREDENTIAL)
+		gss_release_cred(&ignored, &mechanism->tickets);
 	pthread_mutex_unlock(&library_lock);
 	if (mechanism->password != NULL)
 		explicit_bzero(mechanism->password,
 			sizeof *mechanism->password + mechanism->password->len);
 	cl_release(mechanism->password);
 	cl_release(mechanism);
+}
+
+/* Left to find the default credentials itself, Cyrus SASL 2.1.28 leaks 17 KB at every login. If there
+ * are none, it is left to fail, for the sake of its message. */
+static int lend_tickets(struct lp_mechanism *m)
+{
+	OM_uint32 minor;
+	if (gss_acquire_cred(&minor, GSS_C_NO_NAME, GSS_C_INDEFINITE, gss_mech_set_krb5,
+		    GSS_C_INITIATE, &m->tickets, NULL, NULL) != GSS_S_COMPLETE)
+		return SASL_OK;
+	return sasl_setprop(m->conn, SASL_GSS_CREDS, m->tickets);
 }
 
 static int start(struct lp_mechanism *m, const struct lp_credentials *credentials,
@@ -88,6 +105,8 @@ static int start(struct lp_mechanism *m, const struct lp_credentials *credential
 			m->callbacks, 0, &m->conn);
 	if (status == SASL_OK)
 		status = sasl_setprop(m->conn, SASL_SEC_PROPS, &no_layer);
+	if (status == SASL_OK && m->password == NULL)
+		status = lend_tickets(m);
 	/* DIGEST-MD5 is given no room for a first token. It would fill that with a shortcut from an
 	 * earlier login in this process, which a server takes for the start of GSSAPI. */
 	if (status == SASL_OK && m->password != NULL)

@@ -118,12 +118,13 @@ def short_names(t, realm):
 
 
 def bad_keytabs(t, realm):
+    """MIT Kerberos leaks a principal on these paths, so a sanitizer must not look for leaks."""
     module = realm.login_module(SERVICE)
     for what, wrong in (("missing", module.replace(".keytab", ".gone")),
                         ("of another principal", module.replace(realm.keytab(SERVICE), realm.keytab(USER)))):
         jaas = write(realm, "bad.conf", "Server { %s };" % wrong)
         done = subprocess.run([pandotest.Pandod.path, "--check", "-D%s=%s" % (JAAS, jaas)], capture_output=True,
-                              text=True, check=False)
+                              text=True, check=False, env=dict(os.environ, LSAN_OPTIONS="detect_leaks=0"))
         t.ok(done.returncode == 1 and "cannot use principal " + SERVICE in done.stderr,
              "a keytab that is %s: %s" % (what, done.stderr))
 
