@@ -80,8 +80,10 @@ static int fetch(
 	request(p, part);
 	while (*inout == NULL && !atomic_load(&p->stopping))
 		*inout = (struct backup_message *)mail_wait(&p->mail, INT64_MAX);
-	if (*inout == NULL)
-		return rt_err_set(ret_err, PANDO_EAGAIN, "the server is stopping");
+	if (*inout == NULL) {
+		(void)rt_err_set(ret_err, PANDO_EAGAIN, "the server is stopping");
+		return PANDO_EAGAIN;
+	}
 	if ((*inout)->err != ZK_OK)
 		return rt_err_set(ret_err, PANDO_EIO, "it was ended for the reason logged above");
 	return 0;

@@ -61,7 +61,8 @@ def main():
         for name, words in forms.items():
             seconds, output = timed(words)
             print("%s, idle server: %.1f MB in %.2f s" % (name, json.loads(output)["bytes"] / 1e6, seconds))
-        print("restore: %.2f s" % timed([server.path, "--data", file + ".data", "--restore", file, "--key-file", key])[0])
+        seconds, _ = timed([server.path, "--data", file + ".data", "--restore", file, "--key-file", key])
+        print("restore: %.2f s" % seconds)
         ratios = {name: [] for name in forms}
         for _ in range(options.rounds):
             alone = write_rate(server, options, None)[0]
