@@ -77,7 +77,11 @@ static void let_go(struct srv *s, struct srv_conn *c)
 		}
 	}
 	s->stats.let_go++;
-	if (c->phase == CONN_ATTACHING || c->phase == CONN_NEW)
+	if (c->phase == CONN_NEW && s->contact_ms < 0)
+		conn_notice(s, c,
+			"handshake refused: this server is not serving; pando status says why", 0,
+			NOTICE_WARN_BARE);
+	else if (c->phase == CONN_ATTACHING || c->phase == CONN_NEW)
 		conn_notice(s, c,
 			"handshake refused: this server has no leader; milliseconds waited",
 			s->now_ms - c->waits_since_ms, NOTICE_WARN);

@@ -34,7 +34,7 @@ def timed(words):
 def write_rate(server, options, backup):
     """Writes a second, and the seconds of each backup that ended meanwhile."""
     seconds = []
-    load = command(server, "bench", "--time", "%gs" % options.seconds, *options.load.split())
+    load = command(server, "bench", "--root", "/load", "--seconds", "%g" % options.seconds, *options.load.split())
     with subprocess.Popen(load, stdout=subprocess.PIPE) as writers:
         while backup and writers.poll() is None:
             seconds.append(timed(backup)[0])
