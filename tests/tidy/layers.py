@@ -38,7 +38,9 @@ LAYERS = {
                  "daemon/server/srv_ring.h", "daemon/backup/backup_frame.h", DISK],
         ANY_SYSTEM,
     ),
+    "daemon/zookeeper/": (FLOOR + STORE + ["daemon/base/", "daemon/state/", "schema/zookeeper_gen.h"], ANY_SYSTEM),
     "daemon/offline/": (
+        ["daemon/zookeeper/zk_data.h"] +
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/data/data.h", "daemon/os/", "daemon/store/", DISK,
                  "daemon/backup/"],
         ANY_SYSTEM,
@@ -68,6 +70,7 @@ BENCH = ["tools/pando/bench.c", "tools/pando/bench.h", "tools/pando/bench_io.c"]
 
 # Libraries that only some of the folders with ANY_SYSTEM may know: header's beginning, folders.
 LIBRARIES = {
+    "snappy-c.h": ["daemon/zookeeper/"],
     "sqlite3.h": ["daemon/store/db/"],
     "event2/": ["daemon/http/", "daemon/run/run_http.c", "daemon/run/run_monitor.c",
                 "daemon/transport/", "libclient/include/"],
@@ -147,6 +150,11 @@ ALLOWED_CALLS = {
     ("daemon/offline/offline_aside.c", "printf"): "what --set-aside and --new-ensemble did is standard output",
     ("daemon/offline/offline_aside.c", "fprintf"): "and what went wrong is not",
     ("daemon/offline/offline_restore.c", "fprintf"): "why --restore failed is standard error",
+    ("daemon/offline/offline_import.c", "printf"): "what --import-zookeeper took is standard output",
+    ("daemon/offline/offline_import.c", "fprintf"): "and what went wrong is not",
+    ("daemon/offline/offline_export.c", "printf"): "likewise for --export-zookeeper",
+    ("daemon/offline/offline_export.c", "fprintf"): "likewise",
+    ("daemon/offline/offline_zookeeper.c", "printf"): "the lines that both print",
     ("daemon/os/os_say.c", "dprintf"): "one line on the log's own behalf, when it could not be written",
     ("daemon/run/run_disk.c", "usleep"): "the pace between two slices of a checkpoint",
     ("daemon/run/run_io.c", "usleep"): "the very end: a shard that is done waits for the last of the others, which "
