@@ -71,6 +71,15 @@ def with_tls_files(text, directory):
     return key.sub(lambda m: m[1] + files[m[2]], text)
 
 
+def with_jaas_file(text, page, directory):
+    """The configuration with the page's first JAAS file in place of the one that it names."""
+    key = re.compile(r"^(java\.security\.auth\.login\.config=).*", re.M)
+    if not key.search(text):
+        return text
+    jaas = next(block.text for block in pages.blocks(page) if block.text.startswith("Server {"))
+    return key.sub(lambda m: m[1] + pki.write(directory + "/jaas.conf", jaas.encode()), text)
+
+
 def configurations(t):
     for page in pages.all_pages():
         for block in pages.blocks(page):
@@ -78,6 +87,7 @@ def configurations(t):
                 continue
             with tempfile.TemporaryDirectory(prefix="pando-docs-") as directory:
                 text = re.sub(r"zoo(\d)\.example\.net", r"127.0.0.\1", with_tls_files(block.text, directory))
+                text = with_jaas_file(text, page, directory)
                 pathlib.Path(directory, "pando.conf").write_text(text, encoding="utf-8")
                 command = [t.server_class.path, "-c", "pando.conf", "--data", directory, "--check"]
                 done = subprocess.run(command + ["--id", "1"] * ("server.1=" in text), cwd=directory,
