@@ -427,11 +427,17 @@ static void on_sent(struct evhttp_request *ev, void *arg)
 	}
 }
 
-void http_conn_send(struct http_conn *conn, struct evhttp_request *ev)
+void http_conn_send(
+	struct http_conn *conn, struct evhttp_request *ev, int status, const char *reason)
 {
 	conn->request = NULL;
 	conn->sending = ev;
 	evhttp_request_set_on_complete_cb(ev, on_sent, conn);
-	if (bufferevent_get_enabled(conn->bev) & EV_READ)
+	if (status != 0)
+		evhttp_send_reply(ev, status, reason, NULL);
+	else
+		evhttp_send_reply_end(ev);
+	/* Otherwise a client that has only closed its own direction would lose the reply. */
+	if (conn->sending != NULL && conn->evcon != NULL)
 		bufferevent_disable(conn->bev, EV_READ);
 }

@@ -103,8 +103,9 @@ struct bufferevent *http_conn_accept(struct event_base *base, void *arg);
 struct http_conn *http_conn_serve(struct http_port *port, struct evhttp_request *ev);
 /* Keeps reading while a request is unfinished, so that the client's close is noticed. */
 void http_conn_watch(struct http_conn *conn);
-/* The request is about to be finished with a reply; the connection takes over its evhttp side. */
-void http_conn_send(struct http_conn *conn, struct evhttp_request *ev);
+/* Takes over evhttp's side of a request and sends its reply; with status 0, the end of its stream. */
+void http_conn_send(
+	struct http_conn *conn, struct evhttp_request *ev, int status, const char *reason);
 /* Closes the connection from the event loop. */
 void http_conn_doom(struct http_conn *conn);
 /* Closes and frees it now; not from within evhttp. */

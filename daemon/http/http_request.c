@@ -194,8 +194,7 @@ void http_reply(
 		MUST(evbuffer_add(evhttp_request_get_output_buffer(req->ev), body.p, body.len) ==
 			0);
 	}
-	http_conn_send(req->conn, req->ev);
-	evhttp_send_reply(req->ev, status, reason_of(status), NULL);
+	http_conn_send(req->conn, req->ev, status, reason_of(status));
 	release(req);
 }
 
@@ -314,7 +313,6 @@ void http_stream_end(struct http_request *req)
 		http_abort(req);
 		return;
 	}
-	http_conn_send(req->conn, req->ev);
-	evhttp_send_reply_end(req->ev);
+	http_conn_send(req->conn, req->ev, 0, NULL);
 	release(req);
 }
