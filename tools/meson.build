@@ -10,6 +10,7 @@ pando_sources = files(
   'pando/cmd_multi.c', 'pando/cmd_node.c', 'pando/cmd_quota.c', 'pando/cmd_server.c', 'pando/cmd_settings.c',
   'pando/cmd_sim.c', 'pando/cmd_together.c', 'pando/cmd_watch.c', 'pando/complete.c', 'pando/four.c', 'pando/health.c',
   'pando/cmd_access.c', 'pando/cmd_access_test.c', 'pando/roles.c',
+  'pando/doctor.c', 'pando/doctor_config.c', 'pando/doctor_health.c',
   'pando/mismatch.c',
   'pando/follow.c', 'pando/losses.c', 'pando/mirror.c', 'pando/path_set.c',
   'pando/cert.c', 'pando/cert_check.c', 'pando/cert_issue.c', 'pando/tls_options.c',

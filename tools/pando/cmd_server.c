@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/doctor.h"
 #include "tools/pando/four.h"
 #include "tools/pando/groups.h"
 #include "tools/pando/health.h"
@@ -362,6 +363,8 @@ static const struct opt ephemerals_opts[] = {
 static const struct cmd cmds[] = {
 	{ "status", "", "check the health of each server and of the ensemble", status_opts, status,
 		CMD_OFFLINE },
+	{ "doctor", "", "look for slow disks, skewed clocks, unsafe settings and more", doctor_opts,
+		doctor, CMD_OFFLINE },
 	{ "top", "", "live view of servers, request rates and the busiest clients", top_opts, top,
 		CMD_OFFLINE },
 	{ "sessions", "", "list connected sessions", NULL, sessions, CMD_OFFLINE },

@@ -140,7 +140,7 @@ bool health_conflict(const struct health *h, char *ret, size_t size)
 	return false;
 }
 
-static bool next_unwell(const struct health *h, int *at, char *ret, size_t size)
+bool health_next_unwell(const struct health *h, int *at, char *ret, size_t size)
 {
 	const struct four *leader = leader_of(h->mntr, h->mntr_n);
 	if (leader == NULL)
@@ -184,7 +184,7 @@ static bool next_skewed(const struct health *h, int *at, char *ret, size_t size)
 /* *at passes over the server ids twice. */
 bool health_next_trouble(const struct health *h, int *at, char *ret, size_t size)
 {
-	if (*at <= MEMBERS_MAX && next_unwell(h, at, ret, size))
+	if (*at <= MEMBERS_MAX && health_next_unwell(h, at, ret, size))
 		return true;
 	*at = *at > MEMBERS_MAX ? *at : MEMBERS_MAX + 1;
 	return next_skewed(h, at, ret, size);
@@ -200,5 +200,5 @@ enum status health_status(const struct health *h)
 		return NO_SERVER;
 	if (health_conflict(h, text, sizeof text))
 		return DEGRADED;
-	return serve < h->n || next_unwell(h, &at, text, sizeof text) ? DEGRADED : OK;
+	return serve < h->n || health_next_unwell(h, &at, text, sizeof text) ? DEGRADED : OK;
 }

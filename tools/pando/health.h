@@ -40,6 +40,9 @@ bool health_conflict(const struct health *h, char *ret, size_t size);
  * skew is among these, but does not affect health_status. */
 bool health_next_trouble(const struct health *h, int *at, char *ret, size_t size);
 
+/* The same without clock skew. */
+bool health_next_unwell(const struct health *h, int *at, char *ret, size_t size);
+
 /* OK when every server serves and the leader has all members with it; DEGRADED when some server still serves, else
  * NO_SERVER. */
 enum status health_status(const struct health *h);
