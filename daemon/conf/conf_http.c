@@ -55,7 +55,10 @@ static void add_address(struct ports *ports, const char *key, const char *text, 
 static void add_monitoring(
 	struct ports *ports, struct conf_http_port port, const char *host_key, const char *host)
 {
-	const char *text = host != NULL ? host : ports->conf->client_addr;
+	const struct run_conf *conf = ports->conf;
+	const char *text = host != NULL                    ? host
+			   : run_conf_has_plain_port(conf) ? conf->client_addr
+							   : conf->secure_addr;
 	port.monitoring = true;
 	if (text == NULL || take_host(text, strlen(text), &port))
 		ports->all[ports->count++] = port;
@@ -89,6 +92,15 @@ size_t run_conf_http_ports(
 	struct ports ports = { .all = ret, .conf = conf };
 	list_ports(&ports);
 	return ports.count;
+}
+
+enum tls_client_auth run_conf_https_client_auth(const struct run_conf *conf)
+{
+	int own = conf->http.client_auth;
+	return own == CONF_HTTPS_AUTH_INHERIT ? (enum tls_client_auth)conf->client_tls.client_auth
+	       : own == CONF_HTTPS_AUTH_NONE  ? TLS_AUTH_NONE
+	       : own == CONF_HTTPS_AUTH_WANT  ? TLS_AUTH_WANT
+					      : TLS_AUTH_NEED;
 }
 
 static void put_host(struct rt_buf *out, const char *host)
@@ -132,11 +144,33 @@ static void check_list(const struct run_conf *conf, const char *key, const char 
 	}
 }
 
+static void check_tls(const struct run_conf *conf, struct run_conf_report *report)
+{
+	const struct conf_http *http = &conf->http;
+	if (http->tls_address != NULL && conf->client_tls.key_store.path == NULL)
+		run_conf_fail(report,
+			"%s: httpsAddress needs a certificate; set ssl.certFile and ssl.keyFile, or "
+			"ssl.keyStore.location",
+			run_conf_given_at(conf, "httpsAddress"));
+	else if (http->tls_address != NULL && run_conf_https_client_auth(conf) != TLS_AUTH_NONE &&
+		 conf->client_tls.trust_store.path == NULL)
+		run_conf_fail(report,
+			"%s: httpsAddress would ask for client certificates that nothing can verify; set "
+			"ssl.caFile, or httpsClientAuth=none",
+			run_conf_given_at(conf, "httpsAddress"));
+	if (http->address != NULL && !run_conf_has_plain_port(conf))
+		run_conf_warn(report->notices,
+			"%s: httpAddress serves the tree without TLS or a client certificate, although "
+			"the client port needs TLS; use httpsAddress, or admin.serverPort for monitoring",
+			run_conf_given_at(conf, "httpAddress"));
+}
+
 void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report)
 {
 	const struct conf_http *http = &conf->http;
 	struct conf_http_port all[CONF_HTTP_PORTS_MAX];
 	list_ports(&(struct ports){ .all = all, .conf = conf, .report = report });
+	check_tls(conf, report);
 	check_list(conf, "httpAllowedHosts", http->allowed_hosts, false, report);
 	check_list(conf, "httpAllowedOrigins", http->allowed_origins, true, report);
 	if (http->max_buffer_bytes < 2 * http->max_body_bytes)

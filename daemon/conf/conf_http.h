@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "daemon/base/tls_settings.h"
 #include "schema/runtime/rt_buf.h"
 
 enum conf_https_client_auth {
@@ -44,6 +45,9 @@ struct run_conf;
 /* The ports that a finished configuration asks for; returns how many. */
 size_t run_conf_http_ports(
 	const struct run_conf *conf, struct conf_http_port ret[CONF_HTTP_PORTS_MAX]);
+
+/* Whether the ports with TLS ask for a client certificate. */
+enum tls_client_auth run_conf_https_client_auth(const struct run_conf *conf);
 
 /* Appends httpAllowedHosts and every host that the configuration names, each after a comma. */
 void run_conf_http_hosts(const struct run_conf *conf, struct rt_buf *out);

@@ -134,15 +134,6 @@ static int open_port(
 	return port->monitoring ? 0 : rc;
 }
 
-static enum tls_client_auth client_auth(const struct run_conf *conf)
-{
-	int own = conf->http.client_auth;
-	return own == CONF_HTTPS_AUTH_INHERIT ? (enum tls_client_auth)conf->client_tls.client_auth
-	       : own == CONF_HTTPS_AUTH_NONE  ? TLS_AUTH_NONE
-	       : own == CONF_HTTPS_AUTH_WANT  ? TLS_AUTH_WANT
-					      : TLS_AUTH_NEED;
-}
-
 static struct http_server *new_server(struct run_http *h)
 {
 	const struct run_conf *conf = h->run->conf;
@@ -166,7 +157,7 @@ static struct http_server *new_server(struct run_http *h)
 		.idle_timeout_ms = conf->http.idle_timeout_ms,
 		.hosts = (const char *)h->hosts.p,
 		.tls = h->run->tls.clients,
-		.client_auth = client_auth(conf),
+		.client_auth = run_conf_https_client_auth(conf),
 		.x509_super_user = conf->x509_super_user,
 		.origins = conf->http.allowed_origins != NULL ? conf->http.allowed_origins : "",
 	};

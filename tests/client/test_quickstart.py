@@ -40,6 +40,7 @@ def tour(t):
         for n in (1, 2, 3):
             log = pki.read(os.path.join(data, "%d.log" % n)).decode()
             t.ok("serving on %s:%d (TLS)," % (HOST, PORT + n - 1) in log, "only a secure port:\n" + log)
+            t.ok("listening for HTTPS on %s:%d" % (HOST, PORT + 6000 + n - 1) in log, "HTTPS:\n" + log)
 
 
 def main():

@@ -480,8 +480,12 @@ START_TEST(test_sample_is_good_and_complete)
 		char start[100];
 		snprintf(start, sizeof start, "\n#%s=", rows[i].name);
 		const char *at = strstr(text, start);
+		if (strcmp(rows[i].name, "httpAddress") == 0) {
+			ck_assert_str_eq(conf.http.address, "127.0.0.1:8181");
+			continue;
+		}
 		if (strcmp(rows[i].name, "existsNeedsRead") == 0) {
-			ck_assert(conf.exists_needs_read); /* the one key that the sample sets */
+			ck_assert(conf.exists_needs_read); /* the sample sets these two */
 			continue;
 		}
 		ck_assert_msg(at != NULL, "%s is not in the sample", rows[i].name);
