@@ -2,7 +2,7 @@
 fs = import('fs')
 subdir('lib')
 foreach folder : ['unit', 'golden', 'fuzz', 'bench', 'proc', 'api', 'client', 'recipes', 'interop', 'tidy', 'sim',
-  'docs', 'install']
+  'http', 'docs', 'install']
   if fs.is_file(folder / 'meson.build')
     subdir(folder)
   endif

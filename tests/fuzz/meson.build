@@ -14,6 +14,7 @@ fuzz_targets = {
   'raft': [[], [raft_dep]],
   'ensemble': [[], [raft_dep]],
   'node': [[], [node_dep]],
+  'http': [[], [http_dep]],
   'hello': [[], [node_dep]],
   'backup': [[], [backup_dep]],
   'tls': [[], [tls_dep]],

@@ -10,5 +10,6 @@ configure_file(input: 'pandod.service.in', output: 'pandod.service',
 
 # The current sample is always installed for reference. It becomes pando.conf only where there is none yet.
 sample_conf = files('../../daemon/conf/pando.conf.sample')
-install_data(sample_conf, install_dir: get_option('datadir') / 'doc/pando/examples')
+install_data(sample_conf, '../monitoring/alerts.yml', '../monitoring/grafana-dashboard.json',
+  install_dir: get_option('datadir') / 'doc/pando/examples')
 meson.add_install_script('install_conf.sh', sample_conf, conf_dir / 'pando.conf')

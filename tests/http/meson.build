@@ -1,0 +1,16 @@
+# The HTTP server and monitoring.
+http_programs = {
+  'handlers': [[], [http_dep, transport_dep]],
+  'timing': [files('../../daemon/run/run_stages.c'), [admin_dep]],
+}
+foreach name, of : http_programs
+  test('http-' + name, executable('test_' + name, 'test_' + name + '.c', of[0], dependencies: [check_dep] + of[1],
+      include_directories: root_inc, build_by_default: false),
+    protocol: 'tap', timeout: 300)
+endforeach
+
+foreach name, suites : {'server': ['threads'], 'monitoring': ['threads'], 'doctor': [], 'interop': ['interop']}
+  test('http-' + name, debian_python, args: files('test_' + name + '.py'),
+    env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'] + suites, timeout: 600)
+endforeach

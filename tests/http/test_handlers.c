@@ -1,0 +1,281 @@
+/* What daemon/http promises its handlers: deferred replies, streams, and notice of a closed
+ * connection. The client is a socket in the same thread. */
+#include <arpa/inet.h>
+#include <event2/event.h>
+#include <signal.h>
+#include <unistd.h>
+
+#include "daemon/http/http_server.h"
+#include "daemon/os/os_say.h"
+#include "daemon/transport/tr.h"
+#include "tests/unit/unit.h"
+
+#define BUFFER_BYTES (1u << 20)
+#define NEVER_MS 3600000
+#define RUN_UNTIL(condition)                                                                       \
+	while (!(condition))                                                                       \
+	step()
+
+static struct event_base *base;
+static struct http_server *server;
+static uint16_t port;
+static int client;
+static bool client_reads, client_ended;
+static char received[1 << 16];
+static size_t received_len;
+static struct http_request *held;
+static unsigned closes, drains;
+static char block[1 << 16];
+
+static void on_close(struct http_request *req, void *arg) { closes++; }
+static void on_drain(struct http_request *req, void *arg) { drains++; }
+
+static void hold(struct http_request *req, void *arg)
+{
+	held = req;
+	http_on_close(req, on_close, NULL);
+}
+
+static void start(int64_t timeout_ms)
+{
+	int fd;
+	ck_assert(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+	say_init(RUN_CONF_ERROR, RUN_CONF_TEXT);
+	base = event_base_new();
+	server = http_server_new(base, &(struct http_options){ .max_connections = 10,
+					       .max_files = 1024,
+					       .max_header_bytes = 4096,
+					       .max_body_bytes = 4096,
+					       .max_buffer_bytes = BUFFER_BYTES,
+					       .timeout_ms = timeout_ms,
+					       .idle_timeout_ms = NEVER_MS,
+					       .hosts = "",
+					       .origins = "" });
+	http_add_route(
+		server, &(struct http_route){
+				.prefix = "/a", .methods = HTTP_GET | HTTP_PUT, .handler = hold });
+	ck_assert_int_eq(tr_bind("127.0.0.1", 0, 8, &fd, &port, NULL), 0);
+	http_server_listen(server, fd, 0);
+	client = -1;
+	closes = drains = 0;
+}
+
+static void finish(void)
+{
+	http_server_close(server);
+	http_server_free(server);
+	event_base_free(base);
+	if (client >= 0)
+		close(client);
+}
+
+static void step(void)
+{
+	if (event_base_loop(base, EVLOOP_ONCE | EVLOOP_NONBLOCK) < 0)
+		ck_abort_msg("the event loop failed");
+	if (client < 0 || !client_reads)
+		return;
+	ssize_t n = recv(
+		client, received + received_len, sizeof received - 1 - received_len, MSG_DONTWAIT);
+	received_len += n > 0 ? (size_t)n : 0;
+	received[received_len] = '\0';
+	client_ended = client_ended || n == 0;
+}
+
+static void send_request(const char *text)
+{
+	held = NULL;
+	ck_assert_int_eq(send(client, text, strlen(text), 0), (ssize_t)strlen(text));
+}
+
+static void connect_and_send(const char *text)
+{
+	struct sockaddr_in to = { .sin_family = AF_INET,
+		.sin_port = htons(port),
+		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	client = socket(AF_INET, SOCK_STREAM, 0);
+	ck_assert_int_eq(connect(client, (struct sockaddr *)&to, sizeof to), 0);
+	client_reads = true;
+	client_ended = false;
+	received[received_len = 0] = '\0';
+	send_request(text);
+}
+
+static void begin(const char *request)
+{
+	start(NEVER_MS);
+	connect_and_send(request);
+	RUN_UNTIL(held != NULL);
+}
+
+static void hang_up(void)
+{
+	close(client);
+	client = -1;
+}
+
+START_TEST(test_deferred_reply)
+{
+	begin("PUT /a/b%20c+?x=1+%32&flag HTTP/1.1\r\nAuthorization: Basic YW5uOnA6dw==\r\n"
+	      "Content-Length: 2\r\n\r\nhiGET /a HTTP/1.1\r\n\r\n");
+	ck_assert_int_eq(http_method(held), HTTP_PUT);
+	ck_assert_str_eq(http_subpath(held), "/b c+");
+	ck_assert_str_eq(http_query(held, "x"), "1 2");
+	ck_assert_str_eq(http_query(held, "flag"), "");
+	ck_assert_str_eq(http_unknown_query(held, (const char *[]){ "x", NULL }), "flag");
+	ck_assert(rt_slice_is(http_body(held), "hi"));
+	ck_assert(rt_slice_is(http_caller(held)->basic, "ann:p:w"));
+	ck_assert_str_eq(http_caller(held)->address, "127.0.0.1");
+	ck_assert(!http_set_header(held, "X", "a\r\n b"));
+	http_reply(held, 201, "text/plain", rt_slice_str("first"));
+	held = NULL;
+	RUN_UNTIL(held != NULL);
+	ck_assert_ptr_null(http_caller(held)->basic.p);
+	http_reply(held, 200, "text/plain", rt_slice_str("second"));
+	RUN_UNTIL(strstr(received, "second") != NULL);
+	ck_assert_ptr_nonnull(strstr(received, "\r\n\r\nfirstHTTP/1.1 200 OK"));
+	finish();
+	ck_assert_uint_eq(closes, 0);
+}
+END_TEST
+
+START_TEST(test_request_outlives_its_client)
+{
+	begin("GET /a HTTP/1.1\r\nX-Name: value\r\n\r\n");
+	hang_up();
+	RUN_UNTIL(closes > 0);
+	ck_assert(http_closed(held));
+	ck_assert_str_eq(http_header(held, "x-name"), "value");
+	http_reply(held, 200, "text/plain", rt_slice_str("for nobody"));
+	ck_assert_uint_eq(http_server_stats(server)->connections, 0);
+	finish();
+	ck_assert_uint_eq(closes, 1);
+}
+END_TEST
+
+START_TEST(test_stop_tells_the_handler)
+{
+	begin("GET /a HTTP/1.1\r\n\r\n");
+	http_server_close(server);
+	ck_assert_uint_eq(closes, 1);
+	http_stream_begin(held, 200, "text/plain");
+	ck_assert(!http_stream_write(held, rt_slice_str("late")));
+	http_stream_end(held);
+	finish();
+}
+END_TEST
+
+START_TEST(test_stream)
+{
+	begin("GET /a HTTP/1.1\r\n\r\n");
+	http_on_drain(held, on_drain, NULL);
+	http_stream_begin(held, 200, "text/event-stream");
+	ck_assert(http_stream_write(held, rt_slice_str("one")));
+	ck_assert_uint_gt(http_stream_backlog(held), 3);
+	RUN_UNTIL(drains > 0 && strstr(received, "\r\n\r\n3\r\none\r\n") != NULL);
+	ck_assert_uint_eq(http_stream_backlog(held), 0);
+	http_stream_end(held);
+	RUN_UNTIL(strstr(received, "one\r\n0\r\n\r\n") != NULL);
+	send_request("GET /a HTTP/1.1\r\n\r\n");
+	RUN_UNTIL(held != NULL);
+	http_abort(held);
+	RUN_UNTIL(client_ended);
+	finish();
+	ck_assert_uint_eq(closes, 0);
+}
+END_TEST
+
+START_TEST(test_stream_without_chunks)
+{
+	begin("GET /a HTTP/1.0\r\nConnection: keep-alive\r\n\r\n");
+	http_stream_begin(held, 200, "text/plain");
+	ck_assert(http_stream_write(held, rt_slice_str("one")));
+	http_stream_end(held);
+	RUN_UNTIL(client_ended);
+	ck_assert_ptr_null(strstr(received, "Content-Length"));
+	ck_assert_str_eq(strstr(received, "\r\n\r\n"), "\r\n\r\none");
+	finish();
+}
+END_TEST
+
+START_TEST(test_head_ends_a_stream)
+{
+	begin("HEAD /a HTTP/1.1\r\n\r\n");
+	http_stream_begin(held, 200, "text/plain");
+	http_stream_write(held, rt_slice_str("one"));
+	RUN_UNTIL(client_ended && closes > 0);
+	ck_assert_str_eq(strstr(received, "\r\n\r\n"), "\r\n\r\n");
+	http_stream_end(held);
+	finish();
+}
+END_TEST
+
+START_TEST(test_stalled_reader_is_shed)
+{
+	begin("GET /a HTTP/1.1\r\n\r\n");
+	client_reads = false;
+	http_stream_begin(held, 200, "text/plain");
+	while (http_stream_write(held, rt_slice_of(block, sizeof block))) {
+		ck_assert_uint_le(http_stream_backlog(held), BUFFER_BYTES);
+		step();
+	}
+	RUN_UNTIL(closes > 0);
+	ck_assert_uint_eq(http_server_stats(server)->shed, 1);
+	ck_assert_uint_eq(http_server_stats(server)->buffer_bytes, 0);
+	http_stream_end(held);
+	finish();
+}
+END_TEST
+
+START_TEST(test_stalled_reader_times_out)
+{
+	start(50);
+	do { /* on a slow machine the request may time out too */
+		if (client >= 0)
+			hang_up();
+		connect_and_send("GET /a HTTP/1.1\r\n\r\n");
+		RUN_UNTIL(held != NULL || client_ended);
+	} while (held == NULL);
+	client_reads = false;
+	http_stream_begin(held, 200, "text/plain");
+	while (closes == 0) {
+		if (http_stream_backlog(held) == 0)
+			http_stream_write(held, rt_slice_of(block, sizeof block));
+		step();
+	}
+	ck_assert_uint_eq(http_server_stats(server)->shed, 0);
+	http_stream_end(held);
+	finish();
+}
+END_TEST
+
+START_TEST(test_client_leaves_during_a_reply)
+{
+	begin("GET /a HTTP/1.1\r\n\r\n");
+	hang_up();
+	static char body[BUFFER_BYTES / 2];
+	http_reply(held, 200, "text/plain", rt_slice_of(body, sizeof body));
+	RUN_UNTIL(http_server_stats(server)->connections == 0);
+	ck_assert_uint_eq(http_server_stats(server)->buffer_bytes, 0);
+	finish();
+	ck_assert_uint_eq(closes, 0);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("http");
+	TCase *cases = tcase_create("handlers");
+	tcase_set_timeout(cases, 120);
+	tcase_add_test(cases, test_deferred_reply);
+	tcase_add_test(cases, test_request_outlives_its_client);
+	tcase_add_test(cases, test_stop_tells_the_handler);
+	tcase_add_test(cases, test_stream);
+	tcase_add_test(cases, test_stream_without_chunks);
+	tcase_add_test(cases, test_head_ends_a_stream);
+	tcase_add_test(cases, test_stalled_reader_is_shed);
+	tcase_add_test(cases, test_stalled_reader_times_out);
+	tcase_add_test(cases, test_client_leaves_during_a_reply);
+	suite_add_tcase(suite, cases);
+	return unit_run(suite);
+}

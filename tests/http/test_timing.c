@@ -1,0 +1,132 @@
+/* Histograms, stages and health checks, with times that the test makes up. */
+#include "daemon/admin/admin_health.h"
+#include "daemon/run/run_stages.h"
+#include "daemon/server/srv.h"
+#include "tests/unit/unit.h"
+
+START_TEST(test_buckets)
+{
+	struct histogram h = { 0 };
+	ck_assert_uint_eq(histogram_percentile_us(&h, 99), 0);
+	histogram_observe(&h, 25, 98);
+	histogram_observe(&h, 26, 1);
+	histogram_observe(&h, 10000001, 1);
+	ck_assert_uint_eq(h.buckets[0], 98);
+	ck_assert_uint_eq(h.buckets[1], 1);
+	ck_assert_uint_eq(h.buckets[HISTOGRAM_BOUNDS], 1);
+	ck_assert_uint_eq(h.sum_us, 98 * 25 + 26 + 10000001);
+	ck_assert_uint_eq(histogram_percentile_us(&h, 98), 25);
+	ck_assert_uint_eq(histogram_percentile_us(&h, 99), 50);
+	ck_assert_uint_eq(histogram_percentile_us(&h, 100), 10000000);
+}
+END_TEST
+
+static const struct histogram *durations_of(const struct latency *l, const char *op)
+{
+	unsigned kind = 0;
+	while (strcmp(srv_op_kind_name(kind), op) != 0)
+		kind++;
+	return &l->durations[kind];
+}
+
+START_TEST(test_requests_across_the_clocks_wrap)
+{
+	static struct latency l = { .now_us = 10 };
+	latency_note(&l, WIRE_OP_GET_DATA, 10);
+	latency_note(&l, WIRE_OP_CREATE2, UINT32_MAX - 99);
+	latency_note(&l, WIRE_OP_PING, 10);
+	latency_note(&l, WIRE_OP_GET_DATA, 10);
+	latency_note(&l, WIRE_OP_CREATE, 0);
+	latency_flush(&l, 40);
+	latency_flush(&l, 1000);
+	ck_assert_uint_eq(histogram_count(durations_of(&l, "get_data")), 2);
+	ck_assert_uint_eq(durations_of(&l, "get_data")->sum_us, 2 * 30);
+	ck_assert_uint_eq(durations_of(&l, "create")->sum_us, 140 + 40);
+	ck_assert_uint_eq(histogram_count(durations_of(&l, "other")), 0);
+}
+END_TEST
+
+START_TEST(test_no_request_is_lost_in_a_long_turn)
+{
+	static struct latency l = { .now_us = 1000 };
+	for (uint32_t since_us = 0; since_us < 1000; since_us++)
+		latency_note(&l, WIRE_OP_DELETE, since_us);
+	latency_flush(&l, 1000);
+	ck_assert_uint_eq(histogram_count(durations_of(&l, "delete")), 1000);
+	ck_assert_uint_eq(durations_of(&l, "delete")->sum_us, 1000 * 1001 / 2);
+}
+END_TEST
+
+static void turn(struct run_stages *stages, int64_t now_us, uint64_t last, uint64_t committed)
+{
+	stages_begin_turn(stages, now_us);
+	stages_end_turn(
+		stages, &(struct node_status){ .last_index = last, .committed = committed });
+}
+
+START_TEST(test_quorum_stage)
+{
+	static struct run_stages stages;
+	turn(&stages, 100, 5, 0);
+	turn(&stages, 200, 9, 0);
+	turn(&stages, 300, 12, 4);
+	ck_assert_int_eq(stages.uncommitted_us, 100);
+	turn(&stages, 1100, 10, 5); /* the third batch is truncated */
+	ck_assert_int_eq(stages.uncommitted_us, 200);
+	turn(&stages, 1200, 10, 10);
+	ck_assert_uint_eq(histogram_count(&stages.quorum), 3);
+	ck_assert_uint_eq(stages.quorum.sum_us, 1000 + 1000 + 100);
+	ck_assert_int_eq(stages.uncommitted_us, 0);
+	ck_assert_int_eq(stages.turn_began_us, 0);
+}
+END_TEST
+
+static const struct {
+	struct health health;
+	bool live;
+	const char *failed; /* the check of readiness, or NULL */
+} health_cases[] = {
+	{ { NULL, true, HEALTH_STUCK_MS - 1, HEALTH_STUCK_MS - 1, HEALTH_COMMIT_MS - 1 }, true,
+		NULL },
+	{ { NULL, false, 0, 0, 0 }, true, "serving" },
+	{ { NULL, true, HEALTH_STUCK_MS, 0, 0 }, false, "core_thread" },
+	{ { NULL, true, 0, HEALTH_STUCK_MS, 0 }, false, "io_threads" },
+	{ { NULL, true, 0, 0, HEALTH_COMMIT_MS }, true, "commit" },
+};
+
+START_TEST(test_health)
+{
+	static const struct node_status serving = { .role = NODE_ALONE };
+	struct health health = health_cases[_i].health;
+	const char *failed = health_cases[_i].failed;
+	bool ok;
+	health.status = &serving;
+	json_decref(health_live(&health, &ok));
+	ck_assert(ok == health_cases[_i].live);
+	json_t *ready = health_ready(&health, &ok), *check;
+	ck_assert(ok == (failed == NULL));
+	size_t i;
+	json_array_foreach(json_object_get(ready, "checks"), i, check)
+	{
+		const char *name = json_string_value(json_object_get(check, "name"));
+		bool fails = failed != NULL && strcmp(name, failed) == 0;
+		ck_assert(json_is_false(json_object_get(check, "ok")) == fails);
+		ck_assert(json_is_string(json_object_get(check, "reason")) == fails);
+	}
+	json_decref(ready);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("monitoring");
+	TCase *cases = tcase_create("timing");
+	tcase_set_timeout(cases, 120);
+	tcase_add_test(cases, test_buckets);
+	tcase_add_test(cases, test_requests_across_the_clocks_wrap);
+	tcase_add_test(cases, test_no_request_is_lost_in_a_long_turn);
+	tcase_add_test(cases, test_quorum_stage);
+	tcase_add_loop_test(cases, test_health, 0, sizeof health_cases / sizeof health_cases[0]);
+	suite_add_tcase(suite, cases);
+	return unit_run(suite);
+}

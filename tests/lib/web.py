@@ -1,0 +1,88 @@
+"""Talks to pandod's HTTP ports."""
+
+import http.client
+import json
+import re
+import socket
+
+import pandotest
+import zkwire
+
+HOST = "127.0.0.1"
+
+
+class Reply:
+    def __init__(self, response):
+        self.status, self.headers, self.body = response.status, response.headers, response.read()
+
+    def json(self):
+        return json.loads(self.body)
+
+    def error(self):
+        """(status, code) of an error, which must be complete."""
+        error = self.json()["error"]
+        assert error["message"] and error["remedy"] and "path" in error, error
+        return self.status, error["code"]
+
+
+class Port:
+    """A free port for one of the server's HTTP keys. With an ssl.SSLContext it speaks HTTPS."""
+
+    def __init__(self, number=None, context=None):
+        self.number, self.context = number or pandotest.free_port(), context
+        self.address = "%s:%d" % (HOST, self.number)
+
+    def connection(self):
+        if self.context:
+            return http.client.HTTPSConnection(HOST, self.number, timeout=zkwire.PATIENCE, context=self.context)
+        return http.client.HTTPConnection(HOST, self.number, timeout=zkwire.PATIENCE)
+
+    def request(self, method, path, headers=None, body=None):
+        connection = self.connection()
+        try:
+            connection.request(method, path, body, headers or {})
+            return Reply(connection.getresponse())
+        finally:
+            connection.close()
+
+    def get(self, path, headers=None):
+        return self.request("GET", path, headers)
+
+    def command(self, name):
+        return self.get("/commands/" + name).json()
+
+    def metrics(self):
+        """The samples of /metrics, by name with labels."""
+        return {name: float(value) for name, value in
+                re.findall(r"^([a-z].*) (\S+)$", self.get("/metrics").body.decode(), re.M)}
+
+    def socket(self, receive_buffer=None):
+        sock = socket.socket()
+        if receive_buffer:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
+        sock.settimeout(zkwire.PATIENCE)
+        sock.connect((HOST, self.number))
+        return self.context.wrap_socket(sock, server_hostname=HOST) if self.context else sock
+
+    def raw(self, request):
+        """The first reply to these bytes."""
+        with self.socket() as sock:
+            sock.sendall(request)
+            return read_reply(sock)
+
+
+def read_reply(sock):
+    response = http.client.HTTPResponse(sock)
+    response.begin()
+    return Reply(response)
+
+
+def read_all(sock):
+    """What comes until the server closes or resets the connection."""
+    parts = []
+    try:
+        while part := sock.recv(1 << 16):
+            parts.append(part)
+    except ConnectionResetError:
+        pass
+    return b"".join(parts)
