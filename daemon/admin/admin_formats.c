@@ -202,7 +202,7 @@ static void each_family_sample(const struct admin_report *r, sample_fn *visit, v
 	size_t count;
 	const struct metric *rows = metrics_table(&count);
 	for (const struct metric *first = rows; first < rows + count; first++) {
-		if (first->help == NULL)
+		if (first->name == NULL || first->help == NULL)
 			continue;
 		struct families families = { first, out };
 		size_t len = (size_t)family_len(first);

@@ -93,7 +93,7 @@ static struct reply render(const struct run_monitor *m, const struct query *quer
 		put_json(&reply, command_run(query->command,
 					 &(struct command_input){ report, captured, query->page }));
 	}
-	if (query->kind == QUERY_COMMAND && (!complete || reply.body.overflow)) {
+	if (query->command != NULL && (!complete || reply.body.overflow)) {
 		reply.status = 500;
 		rt_buf_clear(&reply.body);
 		put_json(&reply, command_error(query->command->name,

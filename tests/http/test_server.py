@@ -205,8 +205,10 @@ def https(t):
 
         with t.server(settings) as server:
             wait_until(lambda: plain.get("/readyz").status == 200, "ready")
-            for who in (None, revoked, other.client("root")):
-                t.ok(refused(who), "a certificate of the CA is needed, as on the client port")
+            t.ok(refused(None), "a certificate is needed, as on the client port")
+            t.ok(server.output.wait_line(lambda line: "HTTPS handshake failed: peer did not return a cert" in line,
+                                         command.PATIENCE), "the log says why")
+            t.ok(refused(revoked) and refused(other.client("root")), "and it must be good")
             t.eq(port(app).get("/metrics", {"Host": "any.test"}).status, 200, "TLS makes any name safe")
             t.eq(port(app).get("/livez", {"Origin": "http://" + port(app).address}).status, 403, "another scheme")
             t.eq(port(app).raw(b"PUT /x HTTP/1.1\r\nContent-Length: 99999999\r\n\r\n").error(),
