@@ -119,6 +119,7 @@ void policy_show_rights(uint32_t rights, char ret[POLICY_RIGHTS + 1]);
 /* The name of the lowest of these bits: "read", ..., "monitor", "lookup". */
 const char *policy_right_name(uint32_t rights);
 
+/* "off", "dry-run" and "enforce" (static), and back; false for any other name. */
 const char *policy_mode_name(enum policy_mode mode);
 bool policy_parse_mode(struct rt_slice name, enum policy_mode *ret);
 

@@ -50,6 +50,8 @@ def commands(t, server):
     t.ok("only the super user" in pando(t, hosts, "access mode enforce", 7, ANN), "switching on needs the super user")
     confine_ann(t, hosts)
     pando(t, hosts, "access list", 7, ANN)
+    pando(t, hosts, "access test sasl:a /t", 7, ANN)
+    t.ok("no role grants it" in pando(t, hosts, "access test world:anyone /"), "a verdict on the root")
     t.ok("hunter2" not in pando(t, hosts, "access bind app digest:ann:hunter2", 2), "a password is not taken or shown")
     for line in ("grant app x /a", "grant app m /a", "grant a/b r /a", "grant app r /zookeeper/access", "mode on",
                  "bind app nobody", "test sasl:a /t --from host", "test ip:10.0.0.0/8 /t"):

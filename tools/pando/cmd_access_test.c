@@ -48,8 +48,9 @@ static void assume_identities(struct trial *t, const char *pattern, const char *
 }
 
 /* A node that is missing has no ACL to refuse anything. */
-static int read_acl(struct app *a, const char *path, struct ask *k)
+static int read_acl(struct app *a, const char *path, struct ask **ret)
 {
+	struct ask *k = *ret = ask_new();
 	k->quiet = true;
 	int r = ask_wait(a, k, pando_get_acl_async(a->main.client, path, 0, ask_done, k), path);
 	if (k->result == PANDO_NO_NODE)
@@ -217,17 +218,13 @@ int access_test(struct app *a, const struct call *c)
 	if (r != OK)
 		return r;
 	struct roles roles;
-	struct trial t = { .roles = &roles,
-		.path = c->args[1],
-		.parent = parent_of(c->args[1]),
-		.acl = ask_new(),
-		.parent_acl = ask_new() };
+	struct trial t = { .roles = &roles, .path = c->args[1], .parent = parent_of(c->args[1]) };
 	rt_buf_init(&t.identities, UINT32_MAX);
 	r = roles_read(a, &roles);
 	if (r == OK)
-		r = read_acl(a, t.path, t.acl);
+		r = read_acl(a, t.path, &t.acl);
 	if (r == OK && t.parent != NULL)
-		r = read_acl(a, t.parent, t.parent_acl);
+		r = read_acl(a, t.parent, &t.parent_acl);
 	if (r == OK) {
 		assume_identities(&t, c->args[0], call_value(c, 'f'));
 		if (!show_verdicts(&a->out, &t, rights) && call_has(c, 'r'))

@@ -81,12 +81,16 @@ int roles_read(struct app *a, struct roles *ret)
 		return app_fail(a, USAGE,
 			"roles belong to the whole tree; give the servers without the chroot %s",
 			chroot);
-	struct ask *sync = quiet_ask(), *acl = quiet_ask(), *data = quiet_ask();
+	struct ask *sync = quiet_ask(), *acl = NULL, *data = NULL;
 	int r = wait_for(a, sync, pando_sync_async(c, "/", 0, ask_done, sync));
-	if (r == OK)
+	if (r == OK) {
+		data = quiet_ask();
 		r = wait_for(a, data, pando_get_async(c, POLICY_PATH, NULL, 0, ask_done, data));
-	if (r == OK)
+	}
+	if (r == OK) {
+		acl = quiet_ask();
 		r = wait_for(a, acl, pando_get_acl_async(c, POLICY_PATH, 0, ask_done, acl));
+	}
 	ret->exists = r == OK && data->result == PANDO_OK && acl->result == PANDO_OK;
 	if (ret->exists && strcmp(acl->reply->acl[0].scheme, POLICY_SUPER) != 0)
 		r = app_fail(a, FAILED,
