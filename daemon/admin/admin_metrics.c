@@ -307,6 +307,8 @@ static const struct metric metrics[] = {
 	{ "zk_global_sessions", "pando_sessions", "Live sessions in the ensemble.", 0, TREE(counts.sessions) },
 	{ "zk_pando_ended_sessions", "pando_reply_cache_ended_sessions",
 		"Ended sessions whose replies are still cached.", 0, TREE(counts.ended) },
+	{ "zk_pando_idempotency_keys", "pando_idempotency_keys",
+		"Idempotency keys of the HTTP API whose replies are cached.", 0, TREE(counts.keys) },
 	{ "zk_pando_result_bytes", "pando_reply_cache_bytes", "Size of the reply cache for idempotent writes.",
 		0, TREE(counts.result_bytes) },
 	{ "zk_pando_handshakes_expired", "pando_handshakes_expired_total",

@@ -61,7 +61,7 @@ uint64_t budget_tree_bytes(const struct state_counts *counts)
 {
 	return counts->data_bytes + counts->acl_bytes + counts->result_bytes +
 	       counts->nodes * NODE_BYTES + counts->ephemerals * EPHEMERAL_BYTES +
-	       (counts->sessions + counts->ended) * SESSION_BYTES;
+	       (counts->sessions + counts->ended + counts->keys) * SESSION_BYTES;
 }
 
 bool budget_backlog_too_large(const struct budget *b, uint64_t log_bytes, uint64_t changes)

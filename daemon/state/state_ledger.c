@@ -64,11 +64,18 @@ static uint64_t row_digest(const struct results_row *row)
 	return digest_of_results(row->id, row->ledger->session_id, row->hash);
 }
 
-/* Room for n more bytes of one result. */
+static bool is_keyed(const struct ledger *l)
+{
+	return (uint64_t)l->session_id == DISK_KEYED_SESSION + (uint64_t)l->ended_zxid;
+}
+
+/* Room for n more bytes of one result. A key never gets a second. */
 static uint8_t *row_grow(struct results_row *row, uint32_t n)
 {
 	if (row->bytes == NULL)
-		row->bytes = rt_blob_room(n > DISK_RESULTS_ROW_BYTES ? n : DISK_RESULTS_ROW_BYTES);
+		row->bytes = rt_blob_room(n > DISK_RESULTS_ROW_BYTES || is_keyed(row->ledger)
+						  ? n
+						  : DISK_RESULTS_ROW_BYTES);
 	ASSERT(n <= row->bytes->len - row->used);
 	uint8_t *p = row->bytes->bytes + row->used;
 	row->used += n;
@@ -230,14 +237,14 @@ static struct ledger *ended_find(const struct state *s, int64_t session_id)
 /* What it counts for in the bound of all ended ones: its overhead too. */
 static uint64_t ended_cost(const struct ledger *l) { return l->bytes + DISK_RESULTS_ROW_BYTES; }
 
-static bool is_keyed(const struct ledger *l)
-{
-	return (uint64_t)l->session_id == DISK_KEYED_SESSION + (uint64_t)l->ended_zxid;
-}
-
 static struct ended_queue *queue_of(struct state *s, const struct ledger *l)
 {
 	return &s->ended_queues[is_keyed(l) ? ENDED_KEYS : ENDED_SESSIONS];
+}
+
+static uint64_t *count_of(struct state *s, const struct ledger *l)
+{
+	return is_keyed(l) ? &s->counts.keys : &s->counts.ended;
 }
 
 static struct ledger *oldest_of(const struct ended_queue *q)
@@ -257,7 +264,7 @@ static void ended_add(struct state *s, struct ledger *l)
 	rt_set_add(&s->ended, session_hash(s, l->session_id), l);
 	rt_list_append(&queue_of(s, l)->order, &l->ended);
 	queue_of(s, l)->cost += ended_cost(l);
-	s->counts.ended++;
+	++*count_of(s, l);
 	s->digest += digest_of_ended(l);
 }
 
@@ -268,7 +275,7 @@ static void ended_remove(struct state *s, struct ledger *l)
 		rt_set_remove(&s->keyed, key_hash(s, l->passwd), l);
 	rt_list_remove(&l->ended);
 	queue_of(s, l)->cost -= ended_cost(l);
-	s->counts.ended--;
+	--*count_of(s, l);
 	s->digest -= digest_of_ended(l);
 }
 
@@ -329,6 +336,7 @@ bool keyed_find(const struct op_context *c, const uint8_t *key, struct wire_writ
 void keyed_add(const struct op_context *c, const uint8_t *key, struct rt_slice answer)
 {
 	struct ledger *l = ledger_started(c, (int64_t)(DISK_KEYED_SESSION + (uint64_t)c->zxid));
+	l->ended_zxid = c->zxid;
 	ledger_add(c, l,
 		&(struct wire_write_result){ .number = 1, .zxid = c->zxid, .answer = answer });
 	keep_ended(c, l, key, DISK_KEYED_RESULTS_MS, DISK_KEYED_RESULTS_BYTES);
@@ -510,7 +518,7 @@ void ledgers_check(const struct state *s)
 		ASSERT(cost == s->ended_queues[i].cost);
 	}
 	ASSERT(bytes == s->counts.result_bytes);
-	ASSERT(ended == s->counts.ended);
+	ASSERT(ended == s->counts.ended + s->counts.keys);
 }
 
 void ledger_dump(const struct ledger *l, struct rt_buf *out)

@@ -109,6 +109,7 @@ struct state_counts {
 	uint64_t acl_bytes;    /* memory of the distinct ACLs */
 	uint64_t result_bytes; /* of numbered writes, remembered */
 	uint64_t ended;        /* sessions that are gone, with results that are not */
+	uint64_t keys;         /* idempotency keys, whose results count in result_bytes */
 };
 void state_counts(const struct state *s, struct state_counts *ret);
 

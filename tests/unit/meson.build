@@ -94,6 +94,7 @@ foreach name, deps : {
   'test_node_timing': [node_dep],
   'test_forward': [node_dep, server_dep],
   'test_listing': [node_dep, server_dep],
+  'test_delegated': [state_dep],
   'test_once': [node_dep, server_dep],
   'test_server': [node_dep, server_dep],
   'test_server_bounds': [node_dep, server_dep],
