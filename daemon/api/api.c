@@ -26,7 +26,7 @@ static void on_identities(struct call *call, struct reply *reply)
 		json_t *identity = json_object();
 		os_json_set(identity, "scheme", os_json_text(one.auth_scheme));
 		os_json_set(identity, "id", os_json_text(one.user));
-		api_json_append(list, identity);
+		os_json_append(list, identity);
 	}
 	os_json_set(object, "identities", list);
 	call_answer(call, 200, object);

@@ -192,8 +192,3 @@ void api_json_set_data(json_t *object, struct rt_slice data)
 	os_json_set(object, "data64", json_stringn_nocheck((const char *)coded, (size_t)len));
 	rt_free(coded);
 }
-
-void api_json_append(json_t *array, json_t *value)
-{
-	MUST(json_array_append_new(array, value) == 0);
-}

@@ -207,8 +207,6 @@ json_t *api_json_stat(const struct wire_stat *stat);
 json_t *api_json_session(int64_t id);
 /* Adds "data" for text and null, or "data64" for other bytes. */
 void api_json_set_data(json_t *object, struct rt_slice data);
-/* Adds a value at the end of an array. */
-void api_json_append(json_t *array, json_t *value);
 
 /* Decodes the body of a reply with ZK_OK, which this same program has encoded. */
 #define API_DECODE(reply, record, ret)                                                             \

@@ -126,7 +126,7 @@ static void on_contender(struct call *call, struct reply *reply)
 		bool holds = show->at < show->held;
 		show->fence_found |= holds && node.stat.czxid == show->fence;
 		if (show->bytes < API_PAGE_BYTES)
-			api_json_append(holds ? show->holders : show->waiters,
+			os_json_append(holds ? show->holders : show->waiters,
 				line_contender_json(rt_slice_of(show->path.p, show->path.len),
 					show->line.places[show->at].mark, &node));
 		show->bytes += show->path.len + node.data.len;

@@ -79,7 +79,7 @@ static void on_acl(struct call *call, struct reply *reply)
 	while (rt_left(&entries) > 0 && wire_acl_decode(&entries, &entry) == 0) {
 		rt_buf_clear(&text);
 		api_format_acl(&text, &entry);
-		api_json_append(list, os_json_text(rt_slice_of(text.p, text.len)));
+		os_json_append(list, os_json_text(rt_slice_of(text.p, text.len)));
 	}
 	rt_buf_done(&text);
 	os_json_set(object, "acl", list);
@@ -107,7 +107,7 @@ static void on_children(struct call *call, struct reply *reply)
 	json_t *object = node_json(call, &listing.stat), *names = json_array();
 	size_t count = 0;
 	for (size_t bytes = 0; count < page.count && bytes < API_PAGE_BYTES; count++) {
-		api_json_append(names, os_json_text(page.names[count]));
+		os_json_append(names, os_json_text(page.names[count]));
 		bytes += page.names[count].len;
 	}
 	os_json_set(object, "children", names);
@@ -141,7 +141,7 @@ static bool visit_node(
 		api_json_set_data(object, node->data);
 	if (node != NULL)
 		os_json_set(object, "stat", api_json_stat(&node->stat));
-	api_json_append(read->nodes, object);
+	os_json_append(read->nodes, object);
 	read->bytes += path.len + (node != NULL ? node->data.len : 0);
 	return read->bytes < API_PAGE_BYTES;
 }

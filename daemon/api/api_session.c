@@ -58,7 +58,7 @@ static void on_ephemerals(struct call *call, struct reply *reply)
 		names_select(own.ephemerals, &(struct name_filter){ 0 }, API_PAGE_MAX);
 	json_t *object = session_json(&call->token), *paths = json_array();
 	for (size_t i = 0; i < page.count; i++)
-		api_json_append(paths, os_json_text(page.names[i]));
+		os_json_append(paths, os_json_text(page.names[i]));
 	rt_free(page.names);
 	os_json_set(object, "numEphemerals", json_integer(own.ephemerals.count));
 	os_json_set(object, "ephemerals", paths);

@@ -74,7 +74,7 @@ static void on_done(struct call *call, struct reply *reply)
 	json_t *object = json_object(), *results = json_array();
 	const char *path = (const char *)txn->paths.p;
 	for (size_t i = 0; i < txn->count; i++, path = next_path(path))
-		api_json_append(results, take_result(call, reply, path));
+		os_json_append(results, take_result(call, reply, path));
 	os_json_set(object, "zxid", json_integer(reply->zxid));
 	os_json_set(object, "results", results);
 	call_set_index(call, reply->zxid);

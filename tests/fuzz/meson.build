@@ -8,6 +8,7 @@ fuzz_targets = {
   'connection': [[], [node_dep, server_dep]],
   'text': [fuzz_tree, [conf_dep, state_dep]],
   'policy': [[], [state_dep]],
+  'api': [fuzz_tree, [api_dep, state_dep]],
   'client': [[], [client_core_dep]],
   'tls_files': [[], [client_tls_dep]],
   'log': [[], [store_dep]],

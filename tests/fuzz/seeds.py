@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Writes a first corpus for the fuzz targets requests, connection, text, hello and zookeeper: seeds.py FOLDER, mostly
-corpus. What clients and peers send, so that a fuzzer begins behind the first checks. The same files each time."""
+"""Writes a first corpus for the fuzz targets requests, connection, text, api, hello and zookeeper: seeds.py FOLDER,
+mostly corpus. What clients and peers send, so that a fuzzer begins behind the first checks. The same files each
+time."""
 
 import gzip
 import os
@@ -116,6 +117,24 @@ def zookeeper_seeds():
     yield "torn", b"\0" + file(2, first, log[:-310])
 
 
+def api_seeds():
+    """The first byte is a kind of fuzz_api.c."""
+    for name, text in (("duration", "30s"), ("etag", '"12"'), ("event", "12-3"), ("token", "01" * 28),
+                       ("session", '{"ttl": "5m"}')):
+        yield name, b"\0" + text.encode()
+    yield "node", b'\1{"data64": "/w==", "acl": ["digest:al:x:cdrwa", "auth::r"]}'
+    yield "writes", (b'\2{"ops": [{"op": "create", "path": "/a/", "sequential": true, "ttl": "1h", "data": null}, '
+                     b'{"op": "set", "path": "/a", "data": "x", "version": 0}, {"op": "check", "path": "/"}, '
+                     b'{"op": "delete", "path": "/a"}]}')
+    yield "reads", b'\2{"ops": [{"op": "get", "path": "/a"}]}'
+    for name, arguments in (("create2", ("/a/s", b"", ACL, 3)), ("set", ("/a", b"y", 0x7fffffff)),
+                            ("multi", REQUESTS["multi"]), ("close", ())):
+        key = b"" if name == "close" else b"k" * 16
+        yield "delegated-" + name, (b"\3" + zkwire.i64(1) + zkwire.buf(bytes(16)) + zkwire.i64(2) + zkwire.buf(key)
+                                    + zkwire.buf(b"f") + zkwire.i32(zkwire.OPS[name]) + zkwire.BODIES[name](*arguments))
+    yield "listing", b"\4the quick brown fox jumps over the lazy dog"
+
+
 def main():
     if len(sys.argv) != 2:
         sys.exit("usage: seeds.py FOLDER")
@@ -124,6 +143,7 @@ def main():
         "requests": [(name, bytes([zkwire.OPS[name] & 255]) + body) for name, body in bodies.items()],
         "connection": connection_seeds(bodies),
         "text": text_seeds(),
+        "api": api_seeds(),
         "hello": hello_seeds(),
         "zookeeper": zookeeper_seeds(),
     }

@@ -126,7 +126,8 @@ class Pending:
         options = {"timeout": zkwire.PATIENCE, "source_address": (api.source, 0)}
         self.connection = (http.client.HTTPSConnection("127.0.0.1", api.port, context=api.context, **options)
                            if api.context else http.client.HTTPConnection("127.0.0.1", api.port, **options))
-        self.connection.request(method, "/v1" + urllib.parse.quote(path) + ("?" + query if query else ""), body, headers)
+        url = "/v1" + urllib.parse.quote(path) + ("?" + query if query else "")
+        self.connection.request(method, url, body, headers)
         self.response = None
 
     def reply(self):
@@ -148,8 +149,10 @@ class Stream:
     """Server-sent events. Usable in `with`."""
 
     def __init__(self, api, target, last_id=None):
-        self.pending = Pending(api, "GET", "/events" + target, None, {"Last-Event-ID": last_id} if last_id else {})
-        self.reply = self.pending.reply()
+        def connect():
+            self.pending = api.begin("GET", "/events" + target, None, {"Last-Event-ID": last_id} if last_id else {})
+            return self.pending.reply()
+        self.reply = persist(connect)
         assert self.reply.status == 200, self.reply.body
         self.last_id = last_id
 
@@ -212,7 +215,7 @@ class Api:
 
     def session(self, ttl="10m"):
         """The header that names a new session."""
-        return {"Pando-Session": self.post("/session", {"ttl": ttl})["token"]}
+        return {"Pando-Session": persist(lambda: self.post("/session", {"ttl": ttl}))["token"]}
 
     def wait_ready(self):
         """Until the API answers, which is a moment after the client port does."""
@@ -229,11 +232,16 @@ class Api:
         return self
 
 
+def persist(request):
+    """The reply to a request that may be repeated, once no election is in its way."""
+    return pandotest.wait_until(lambda: (reply := request()).status not in (503, 504) and reply, "an answer")
+
+
 def serve(t, settings=None):
     """A pandod whose attribute `api` is an anonymous caller."""
     port = pandotest.free_port()
     server = t.server({"httpAddress": "127.0.0.1:%d" % port, "maxSessionTimeout": 600000,
-                       "4lw.commands.whitelist": "*", **(settings or {})})
+                       "httpTimeoutMs": 600000, "4lw.commands.whitelist": "*", **(settings or {})})
     server.api = Api(port).wait_ready()
     return server
 

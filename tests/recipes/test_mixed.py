@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """test_mixed.py MEMBER: programs in C, Java (Curator.java) and Python (kazoo) at the same lock, election, barrier,
-counters and queue. Whoever has a lock writes two nodes, one after the other: nobody else's may stand between them."""
+counters and queue, and an HTTP caller at the lock and the election. Whoever has a lock writes two nodes, one after the
+other: nobody else's may stand between them."""
 
 import ctypes
 import os
@@ -76,6 +77,28 @@ def kazoo_leads(server):
     client.stop()
 
 
+def serve_http(t):
+    import httpapi  # pylint: disable=import-outside-toplevel
+    return httpapi.serve(t)
+
+
+def http_contends(api, target, log, rival):
+    """It starts once Curator has, which takes longest."""
+    def must(reply):
+        assert reply.status < 300, reply.body
+        return reply
+
+    def writers():
+        return {node["data"] for node in api.get("/nodes%s?tree" % log)["nodes"]}
+    pandotest.wait_until(lambda: "curator" in writers() or rival.poll() is not None, "Curator", PATIENCE)
+    session = api.session()
+    for _ in range(ROUNDS):
+        pandotest.wait_until(lambda: api.put(target + "?wait=10s&stay", None, session).status == 200, target, PATIENCE)
+        for _ in range(2):
+            must(api.put("/nodes%s/n-?sequential" % log, b"http"))
+        must(api.delete(target, session))
+
+
 def prepare(server):
     with server.client() as c:
         for path in ["/log", "/log/lock", "/log/leader", "/log/queue", "/recipe"]:
@@ -110,7 +133,7 @@ def finish(t, java):
 
 
 def lock(t, _program):
-    with t.server() as server:
+    with serve_http(t) as server:
         prepare(server)
         java = curator(server, "lock")
         two = "for i in 1 2; do \"$0\" -s %s create -s /log/lock/n- pando || exit 1; done >/dev/null" % server.hosts
@@ -118,12 +141,13 @@ def lock(t, _program):
         def ours():
             for _ in range(ROUNDS):
                 pando(server, "lock", "/recipe/lock", "--", "sh", "-c", two, TOOL)
-        side_by_side(t, ours, lambda: kazoo_locks(server), lambda: finish(t, java))
-        pairs(t, server, "/log/lock", ["pando", "curator", "kazoo"])
+        side_by_side(t, ours, lambda: kazoo_locks(server), lambda: finish(t, java),
+                     lambda: http_contends(server.api, "/locks/recipe/lock", "/log/lock", java))
+        pairs(t, server, "/log/lock", ["pando", "curator", "kazoo", "http"])
 
 
 def leader(t, _program):
-    with t.server() as server:
+    with serve_http(t) as server:
         prepare(server)
         java = curator(server, "latch")
         two = "for i in 1 2; do \"$0\" -s %s create -s /log/leader/n- pando || exit 1; done >/dev/null" % server.hosts
@@ -131,8 +155,9 @@ def leader(t, _program):
         def ours():
             for _ in range(ROUNDS):
                 pando(server, "elect", "/recipe/leader", "--", "sh", "-c", two, TOOL)
-        side_by_side(t, ours, lambda: kazoo_leads(server), lambda: finish(t, java))
-        pairs(t, server, "/log/leader", ["pando", "curator", "kazoo"])
+        side_by_side(t, ours, lambda: kazoo_leads(server), lambda: finish(t, java),
+                     lambda: http_contends(server.api, "/elections/recipe/leader", "/log/leader", java))
+        pairs(t, server, "/log/leader", ["pando", "curator", "kazoo", "http"])
 
 
 def join(server, other_failed):
@@ -271,9 +296,10 @@ def main():
     if shutil.which("javac") is None or not os.path.exists(os.path.join(pandotest.JARS, "curator-recipes.jar")):
         pandotest.skip("a Java compiler and Apache Curator: openjdk-17-jdk-headless, libcurator-recipes-java")
     try:
+        import httpapi  # noqa: F401 pylint: disable=import-outside-toplevel,unused-import
         import kazoo  # noqa: F401 pylint: disable=import-outside-toplevel,unused-import
     except ImportError:
-        pandotest.skip("python3-kazoo")
+        pandotest.skip("python3-kazoo, python3-jsonschema and python3-yaml")
     runner = pandotest.Runner(options, server_class)
     for test in lock, leader, write_lock_to_read, barrier, barrier_with_kazoo, counters, queue:
         runner.run(test.__name__, test, options.program)

@@ -11,7 +11,7 @@ BUSY = (409, "busy")
 
 
 def line(api, target):
-    got = api.get(target)
+    got = httpapi.persist(lambda: api.get(target))
     return [[one["id"] for one in got[kind]] for kind in ("holders", "waiters")]
 
 

@@ -8,6 +8,7 @@ from cases.locks import line
 from cases.retries import key, replayed
 from cases.sessions import renew_past_the_ttl
 from ensemble import Ensemble
+from httpapi import persist
 from pandotest import wait_until
 
 
@@ -31,11 +32,6 @@ def settle(ensemble):
         member.api.wait_ready()
 
 
-def persist(request):
-    """The reply to a request that may be repeated, once no election is in its way."""
-    return wait_until(lambda: (reply := request()).status not in (503, 504) and reply, "an answer")
-
-
 def test_an_older_feature_version_takes_plain_writes_only(t, ensemble):
     for member in ensemble:
         made = persist(lambda api=member.api: api.put("/nodes/old", b""))
@@ -49,7 +45,7 @@ def test_an_older_feature_version_takes_plain_writes_only(t, ensemble):
     ensemble[1].start()
     settle(ensemble)
     for member in ensemble:
-        wait_until(lambda api=member.api: api.put("/nodes/old", b"") and api.put("/nodes/old", b"", key("k")).status == 200,
+        wait_until(lambda api=member.api: api.put("/nodes/old") and api.put("/nodes/old", b"", key("k")).status == 200,
                    "version 4")
 
 
@@ -67,7 +63,7 @@ def test_callers_may_change_members_at_every_step(t, ensemble):
 def test_keys_sessions_and_locks_outlive_the_leader(t, ensemble):
     leader = ensemble.wait_whole()
     one, two = (member.api for member in ensemble.others(leader))
-    a, b = ({"Pando-Session": persist(lambda: leader.api.post("/session", {"ttl": "10m"}))["token"]} for _ in "ab")
+    a, b = leader.api.session(), leader.api.session()
     made = persist(lambda: leader.api.put("/nodes/job-?sequential", b"", key("job")))
     held = persist(lambda: leader.api.put("/locks/lock", b"a", a))
     persist(lambda: leader.api.put("/locks/lock?stay", b"b", b))
@@ -84,7 +80,7 @@ def test_keys_sessions_and_locks_outlive_the_leader(t, ensemble):
 def test_a_member_without_a_leader_stops_answering(t, ensemble):
     last = ensemble.wait_leader()
     (other,) = (member for member in ensemble.running() if member is not last)
-    persist(lambda: last.api.put("/nodes/alone", b""))
+    persist(lambda: last.api.put("/nodes/alone?create"))
     with last.api.events("/alone") as stream:
         stream.next()
         other.kill9()

@@ -192,8 +192,9 @@ def test_subtrees(t, server):
 
 def test_transactions(t, server):
     api = server.api
-    done = api.txn(create("/x", data="1"), create("/x/n-", sequential=True, data64="/w=="), create("/x/c", container=True),
-                   create("/x/t", ttl="1h", acl=["world:anyone:r"]), {"op": "set", "path": "/x", "data": "2", "version": 0},
+    done = api.txn(create("/x", data="1"), create("/x/n-", sequential=True, data64="/w=="),
+                   create("/x/c", container=True), create("/x/t", ttl="1h", acl=["world:anyone:r"]),
+                   {"op": "set", "path": "/x", "data": "2", "version": 0},
                    {"op": "check", "path": "/x", "version": 1}, {"op": "delete", "path": "/x/c"})
     t.eq([result["path"] for result in done["results"]], ["/x", "/x/n-0000000000", "/x/c", "/x/t", "/x", "/x", "/x/c"],
          "results")
@@ -211,22 +212,22 @@ def test_bad_requests_change_nothing(t, server):
     api = server.api
     for target in "/nodes//a", "/nodes/a//b", "/nodes/a/./b", "/nodes/a/..", "/nodes/\x01", "/nodes/\U0001f600":
         t.eq(api.put(target + "?parents").outcome, (400, "bad_path"), repr(target))
-    for query in ("rwa", "raw&stat", "raw=yes", "limit=5", "children&limit=0", "children&limit=10001", "children&depth=1",
-                  "tree&after=/zookeeperx", "acl&index=1", "index=-1", "index=99999999999999999999", "index=1&wait=30",
-                  "index=1&wait=11m", "consistency=strong"):
+    for query in ("rwa", "raw&stat", "raw=yes", "limit=5", "children&limit=0", "children&limit=10001",
+                  "children&depth=1", "tree&after=/zookeeperx", "acl&index=1", "index=-1", "index=99999999999999999999",
+                  "index=1&wait=30", "index=1&wait=11m", "consistency=strong"):
         t.eq(api.get("/nodes/zookeeper?" + query).outcome, BAD, query)
     for query, headers in (("versoin=1", {}), ("create&version=1", {}), ("container&sequential", {}), ("ttl=0", {}),
                            ("ttl=20000d", {}), ("", {"If-Match": "5"}), ("", {"If-Match": 'W/"5"'}),
-                           ("", {"If-None-Match": '"5"'}), ("version=1", {"If-Match": "*"}), ("", {"Idempotency-Key": ""}),
-                           ("", {"Idempotency-Key": "k" * 256})):
+                           ("", {"If-None-Match": '"5"'}), ("version=1", {"If-Match": "*"}),
+                           ("", {"Idempotency-Key": ""}), ("", {"Idempotency-Key": "k" * 256})):
         t.eq(api.put("/nodes/bad?" + query, b"", headers).outcome, BAD, "%s %s" % (query, headers))
-    for body in (b"", b"[]", b"{", b'"\xff"', b'{"data":"a","data":"b"}', b"[" * 5000, {"date": "x"}, {"data": 5}, {"": 1},
-                 {"data": "", "data64": ""}, {"data64": "abc"}, {"data64": "a=bc"}, {"acl": []}, {"acl": ["world:r"]},
-                 {"acl": ["world:anyone:x"]}, {"acl": [5]}):
+    for body in (b"", b"[]", b"{", b'"\xff"', b'{"data":"a","data":"b"}', b"[" * 5000, {"date": "x"}, {"": 1},
+                 {"data": 5}, {"data": "", "data64": ""}, {"data64": "abc"}, {"data64": "a=bc"}, {"acl": []},
+                 {"acl": ["world:r"]}, {"acl": ["world:anyone:x"]}, {"acl": [5]}):
         t.eq(api.put("/nodes/bad?json", body).outcome, BAD, repr(body)[:40])
     for op in (5, {}, {"op": "make", "path": "/y"}, create("y"), create("/y\0"), create("/y", version=1),
-               create("/y", sequential=1), {"op": "get", "path": "/"}, {"op": "delete", "path": "/y", "version": 1 << 32},
-               {"op": "delete", "path": "/y", "version": "1"}):
+               create("/y", sequential=1), {"op": "get", "path": "/"},
+               {"op": "delete", "path": "/y", "version": 1 << 32}, {"op": "delete", "path": "/y", "version": "1"}):
         refused = api.txn(create("/bad"), op)
         t.eq((refused.outcome, refused["error"]["message"][:7]), (BAD, "ops[1]:"), repr(op))
     t.eq([api.txn(*[create("/bad")] * n).outcome for n in (0, 1001)], [BAD, BAD], "too few or too many")

@@ -15,10 +15,12 @@ def replayed(reply):
 def test_a_repeated_write_is_applied_once(t, server):
     api = server.api
     for i, request in enumerate((
-            lambda k: api.put("/nodes/once/n-?sequential&parents", b"x", k), lambda k: api.put("/nodes/once/new", b"x", k),
+            lambda k: api.put("/nodes/once/n-?sequential&parents", b"x", k),
+            lambda k: api.put("/nodes/once/new", b"x", k),
             lambda k: api.put("/nodes/once/new?version=0", b"y", k),
             lambda k: api.put("/nodes/once?acl&version=0", {"acl": ["world:anyone:cdrwa"]}, k),
-            lambda k: api.txn(create("/once/t-", sequential=True), headers=k), lambda k: api.delete("/nodes/once/new", k),
+            lambda k: api.txn(create("/once/t-", sequential=True), headers=k),
+            lambda k: api.delete("/nodes/once/new", k),
             lambda k: api.delete("/nodes/once?recursive", k))):
         first = request(key("once-%d" % i))
         tree = api.get("/nodes/once?tree").body
@@ -45,7 +47,8 @@ def test_a_refused_write_is_judged_again(t, server):
     api = server.api
 
     def both():
-        return [api.put("/nodes/late/a", b"", key("late-a")).status, api.txn(create("/late/b"), headers=key("late-b")).status]
+        return [api.put("/nodes/late/a", b"", key("late-a")).status,
+                api.txn(create("/late/b"), headers=key("late-b")).status]
     t.eq(both(), [404, 404], "without a parent")
     api.put("/nodes/late")
     t.eq(both(), [201, 200], "with one")
@@ -63,6 +66,7 @@ def test_the_table_is_bounded_and_survives_a_restart(t, server):
     server.start()
     api.wait_ready()
     t.eq([bulky(17), bulky(2), bulky(1)], [True, True, False], "from the state file; the oldest are gone")
+    t.eq(httpapi.metric(server, "zk_pando_idempotency_keys"), 16, "as many as fit into 16 MiB")
     server.restart()
     api.wait_ready()
     t.eq([bulky(1), bulky(3), bulky(2)], [True, True, False], "from the log")

@@ -21,8 +21,9 @@ def fixture(t):
     with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
         ca, port = pki.CA(folder), pandotest.free_port()
         settings = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest,x509", "minSessionTimeout": 200,
-                    "DigestAuthenticationProvider.superDigest": digest("super:right"), "maxIdentityBytesPerConnection": 512,
-                    "httpsAddress": "127.0.0.1:%d" % port, "httpsClientAuth": "want", **ca.settings(ca.member("server"))}
+                    "DigestAuthenticationProvider.superDigest": digest("super:right"),
+                    "maxIdentityBytesPerConnection": 512, "httpsAddress": "127.0.0.1:%d" % port,
+                    "httpsClientAuth": "want", **ca.settings(ca.member("server"))}
         with httpapi.serve(t, settings) as server:
             server.root = server.api.as_caller("super:right")
             server.carol = httpapi.Api(port, context=ca.context(ca.client("carol")))
@@ -35,7 +36,8 @@ def identities(api):
 
 def test_a_login_is_required_everywhere(t, server):
     api, session = server.api, server.root.session()
-    replies = [api.get(target) for target in ("/nodes", "/nodes?tree", "/nodes?index=1", "/events", "/locks/l", "/whoami")]
+    replies = [api.get(target)
+               for target in ("/nodes", "/nodes?tree", "/nodes?index=1", "/events", "/locks/l", "/whoami")]
     replies += [api.put("/nodes/n"), api.delete("/nodes/n"), api.txn(create("/n")), api.post("/session"),
                 api.put("/session", None, session), api.get("/session", session), api.delete("/session", session),
                 api.put("/locks/l", None, session), api.delete("/locks/l", session)]
@@ -56,8 +58,8 @@ def test_identities_are_those_of_the_client_port(t, server):
 
 def test_concurrent_writes_keep_their_own_identities(t, server):
     logins = ["user%d:x" % i for i in range(8)]
-    httpapi.together(*[lambda login=login: server.api.as_caller(login).put("/nodes/%s?json" % login, {"acl": ["auth::r"]})
-                       for login in logins])
+    body = {"acl": ["auth::r"]}
+    httpapi.together(*[lambda who=who: server.api.as_caller(who).put("/nodes/%s?json" % who, body) for who in logins])
     for login in logins:
         t.eq(server.root.get("/nodes/%s?acl" % login)["acl"], ["digest:%s:r" % digest(login)], login)
 
@@ -69,7 +71,7 @@ def test_wrong_passwords_are_counted_and_slowed(t, server):
     t.eq(httpapi.metric(server, "zk_pando_auth_failed"), before + 1, "failures")
     wait_until(lambda: httpapi.together(*[lambda: guesser.get("/whoami")] * 2)
                and httpapi.metric(server, "zk_pando_auth_delayed") > 0, "a delayed login")
-    t.ok("127.0.0.3" in server.stderr() and "super:wrong" not in server.stderr(), "the log has the address, no password")
+    t.ok("127.0.0.3" in server.stderr() and "super:wrong" not in server.stderr(), "the address, and no password")
 
 
 def test_roles_apply(t, server):
@@ -78,11 +80,12 @@ def test_roles_apply(t, server):
     policy = "mode enforce\ngrant dev rwcd /app\nbind dev digest:%s\n" % digest("alice:a")
     t.eq(root.put("/nodes/zookeeper/access?json", {"data": policy, "acl": ["super::cdrwa"]}).status, 201, "the policy")
     session = alice.session()
-    t.eq([alice.get("/nodes/app").status, alice.put("/nodes/app/a/b?parents", b"", {"Idempotency-Key": "k"}).status,
+    t.eq([alice.get("/nodes/app").status,
+          alice.put("/nodes/app/a/b?parents", b"", {"Idempotency-Key": "k"}).status,
           alice.put("/locks/app/lock", None, session).status, alice.delete("/nodes/app/a?recursive").status],
          [200, 201, 200, 204], "within her prefix")
-    replies = [alice.get(target) for target in ("/nodes/other", "/nodes/other?stat", "/nodes/other?children",
-                                                "/nodes/other?tree", "/nodes/gone", "/events/other", "/locks/other")]
+    replies = [alice.get("/nodes/other" + view) for view in ("", "?stat", "?children", "?tree")]
+    replies += [alice.get(target) for target in ("/nodes/gone", "/events/other", "/locks/other")]
     replies += [alice.put("/nodes/other", b"", {"If-Match": '"1"'}), alice.put("/nodes/other/e?ephemeral", b"", session),
                 alice.delete("/nodes/other"), alice.txn(create("/app/x"), create("/other/x")),
                 alice.put("/locks/other", None, session), alice.delete("/nodes/zookeeper/access"),

@@ -36,7 +36,8 @@ def test_only_the_token_names_a_session(t, server):
          [EXPIRED] * 4, "a wrong password")
     t.eq(api.get("/session", session).status, 200, "has not harmed it")
     for headers in {}, {"Pando-Session": token[1:]}, {"Pando-Session": "z" * len(token)}:
-        for reply in api.put("/nodes/no?ephemeral", b"", headers), api.txn(create("/no", ephemeral=True), headers=headers):
+        for reply in (api.put("/nodes/no?ephemeral", b"", headers),
+                      api.txn(create("/no", ephemeral=True), headers=headers)):
             t.eq(reply.outcome, (400, "session_required"), repr(headers))
     t.eq([api.post("/session", body).outcome for body in ({"ttl": 10}, {"ttl": "0"}, {"tll": "1s"})], [BAD] * 3, "TTLs")
     t.eq(api.post("/session")["ttlMs"], 10000, "the default")
@@ -64,8 +65,7 @@ def renew_past_the_ttl(t, apis, ttl=0.6):
         nonlocal promised
         sent = time.monotonic()
         turn.append(apis[len(turn) % len(apis)].put("/session", None, session).outcome)
-        if turn[-1] == EXPIRED:
-            t.ok(time.monotonic() - promised >= ttl, "the session has ended within its TTL of a renewal")
+        t.ok(turn[-1] != EXPIRED or time.monotonic() - promised >= ttl, "it lives for its TTL after a renewal")
         promised = sent if turn[-1] == 200 else promised
         return turn[-1] == EXPIRED or promised - begun > 2 * ttl
     wait_until(renew, "twice the TTL", pause=0.05)

@@ -42,7 +42,7 @@ def test_each_view_waits_for_its_own_changes(t, server):
 def test_no_change_is_missed_between_queries(t, server):
     api = server.api
     api.put("/nodes/gap/old?parents", b"")
-    targets = ["/nodes/gap?stat", "/nodes/gap?children", "/nodes/gap?tree", "/nodes/gap/old?stat", "/nodes/gap/brief?stat"]
+    targets = ["/nodes/gap" + view for view in ("?stat", "?children", "?tree", "/old?stat", "/brief?stat")]
     before = [api.get(target).index for target in targets]
     api.txn({"op": "set", "path": "/gap"}, create("/gap/brief"), {"op": "delete", "path": "/gap/brief"},
             {"op": "delete", "path": "/gap/old"})

@@ -1,0 +1,96 @@
+/* What the data API decodes, the kind by the first byte: a header or parameter, a node, a transaction, a
+ * delegated write as apply gets it, and a listing to take a page from.
+ *
+ * Whatever the API accepts must become a request that the server can decode. */
+#include "tests/fuzz/fuzz.h"
+
+#include "daemon/api/api_int.h"
+#include "tests/fuzz/small_tree.h"
+
+enum kind { VALUE, NODE, TXN, DELEGATED, LISTING, KINDS };
+
+static void value(struct rt_slice input)
+{
+	char *text = rt_calloc((size_t)input.len + 1, 1);
+	memcpy(text, input.p, input.len);
+	int64_t n;
+	struct api_event_id id;
+	struct api_token token;
+	ASSERT(!api_parse_number(text, 1000, &n) || (n >= 0 && n <= 1000));
+	ASSERT(!api_parse_duration(text, &n) || n >= 0);
+	ASSERT(!api_parse_etag(text, &n) || n >= 0);
+	ASSERT(!api_parse_event_id(text, &id) || id.zxid - (id.count > 0) >= 0);
+	n = 1;
+	ASSERT(!api_parse_session(input, &n, NULL) || n > 0);
+	if (api_parse_token(text, &token)) {
+		struct rt_buf again;
+		rt_buf_init(&again, SIZE_MAX);
+		api_format_token(&again, &token);
+		rt_buf_char(&again, '\0');
+		ASSERT(strcasecmp(text, (const char *)again.p) == 0);
+		rt_buf_done(&again);
+	}
+	rt_free(text);
+}
+
+static void node(struct rt_slice input)
+{
+	struct api_node node;
+	struct rt_buf body;
+	struct rt_err err;
+	api_node_init(&node);
+	rt_buf_init(&body, SIZE_MAX);
+	if (api_parse_node(input, false, &node, &err)) {
+		int32_t op = api_node_encode(&body, rt_slice_str("/n"), &node);
+		ASSERT(state_decodes(op, rt_slice_of(body.p, body.len)));
+	}
+	rt_buf_done(&body);
+	api_node_done(&node);
+}
+
+static void txn(struct rt_slice input)
+{
+	struct api_txn txn;
+	struct rt_err err;
+	if (api_parse_txn(input, &txn, &err) && txn.op == WIRE_OP_MULTI)
+		ASSERT(state_decodes(txn.op, rt_slice_of(txn.body.p, txn.body.len)));
+	api_txn_done(&txn);
+}
+
+/* Twice, so that a key is found again. */
+static void delegated(struct rt_slice input)
+{
+	struct small_tree tree;
+	small_tree_init(&tree);
+	small_tree_request(&tree, WIRE_OP_PANDO_DELEGATED, input);
+	small_tree_request(&tree, WIRE_OP_PANDO_DELEGATED, input);
+	small_tree_done(&tree);
+}
+
+/* Each pair of bytes is a name. The page must begin as the whole sorted listing does. */
+static void listing(struct rt_slice input)
+{
+	struct rt_buf names;
+	rt_buf_init(&names, SIZE_MAX);
+	for (uint32_t i = 0; i + 1 < input.len; i += 2)
+		api_put_slice(&names, rt_slice_of(input.p + i, 1 + input.p[i + 1] % 2));
+	struct rt_vec all = { names.p, (uint32_t)names.len, (int32_t)(input.len / 2) };
+	struct name_page page = names_select(all, &(struct name_filter){ 0 }, 3);
+	struct name_page whole = names_select(all, &(struct name_filter){ 0 }, input.len + 1);
+	ASSERT(whole.count == input.len / 2 && page.more == (whole.count > 3));
+	ASSERT(page.count == (page.more ? 3 : whole.count));
+	for (size_t i = 0; i < page.count; i++)
+		ASSERT(rt_slice_eq(page.names[i], whole.names[i]));
+	rt_free(page.names);
+	rt_free(whole.names);
+	rt_buf_done(&names);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	static void (*const kinds[KINDS])(
+		struct rt_slice) = { value, node, txn, delegated, listing };
+	if (size > 0)
+		kinds[data[0] % KINDS](rt_slice_of(data + 1, size - 1));
+	return 0;
+}
