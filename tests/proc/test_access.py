@@ -6,12 +6,15 @@ import json
 import os
 import subprocess
 import sys
+import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
 
 import pandotest  # noqa: E402
+import pki  # noqa: E402
+import zkwire  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 from zkwire import NOAUTH  # noqa: E402
@@ -20,7 +23,7 @@ TOOL = os.environ.get("PANDO_TOOL") or os.path.join(HERE, "..", "..", "build", "
 ROOT, ANN = "digest:root:secret", "digest:ann:secret"
 ANN_HASH = "7RJfAeIvrl4zdj6sS2fXrQHDvHM="
 SETTINGS = {"DigestAuthenticationProvider.superDigest": "root:J1scEM42CKaLPP5+ElgpgGsuONg=",
-            "4lw.commands.whitelist": "*", "reconfigEnabled": "true"}
+            "4lw.commands.whitelist": "*", "reconfigEnabled": "true", "maxSessionTimeout": 600000}
 
 
 def environment(hosts, auth):
@@ -115,7 +118,7 @@ def concurrent_changes(t, server):
 
 
 def four_letters(t, server):
-    with server.client() as c:
+    with server.client(timeout=600000) as c:
         c.must("auth", "digest", b"ann:secret")
         c.must("create", "/t/app/mine", flags=1)
         c.must("get", "/t/app/mine", True)
@@ -140,6 +143,20 @@ def four_letters(t, server):
         t.eq(revealing(), list(shown), "all with the right")
 
 
+def certificates(t):
+    with tempfile.TemporaryDirectory() as folder:
+        ca, port = pki.CA(folder), pandotest.free_port()
+        secure = {"secureClientPort": port, "secureClientPortAddress": "127.0.0.1", **ca.settings(ca.member("server"))}
+        with t.server({**SETTINGS, **secure}) as server:
+            for line in ("grant ops rm /", "bind ops x509:CN=olga", "mode enforce"):
+                pando(t, server.hosts, "access " + line)
+            for name, allowed in (("olga", True), ("eve", False)):
+                address = zkwire.TlsAddress(("127.0.0.1", port), ca.context(ca.client(name)))
+                t.eq("queued=" in zkwire.four_letters(address, "cons"), allowed, "cons for " + name)
+                with zkwire.Client(address) as c:
+                    t.eq(c.err("get", "/"), 0 if allowed else NOAUTH, "a read by " + name)
+
+
 def kazoo_in_a_chroot(t, server):
     from kazoo.client import KazooClient  # pylint: disable=import-outside-toplevel
     pando(t, server.hosts, "access grant app all /t/fresh")
@@ -154,8 +171,13 @@ def kazoo_in_a_chroot(t, server):
         client.close()
 
 
+def metric(server, name):
+    """Asks again while a busy member is too slow to answer."""
+    return wait_until(lambda: [value for value in [server.metric(name)] if value is not None], name)[0]
+
+
 def is_confined(t, server, what):
-    with server.client() as c:
+    with server.client(timeout=600000) as c:
         c.must("auth", "digest", b"ann:secret")
         t.eq([c.err("add_watch", "/other", 1), c.err("get", "/other"), c.err("set", "/other"), c.err("set", "/t/app"),
               c.err("reconfig", None, "nonsense")], [NOAUTH, NOAUTH, NOAUTH, 0, NOAUTH],
@@ -173,17 +195,17 @@ def ensemble(t):
         e[3].terminate()
         e[3].own = {}
         e[3].start()
-        wait_until(lambda: e.wait_whole().metric("zk_pando_entry_level") >= 4, "the new level")
+        wait_until(lambda: metric(e.wait_whole(), "zk_pando_entry_level") >= 4, "the new level")
         late = e.others(e.wait_whole())[0]
         late.terminate()
         leader = e.wait_whole()
         confine_ann(t, leader.hosts)
-        with leader.client() as c:
+        with leader.client(timeout=600000) as c:
             c.must("auth", "digest", b"ann:secret")
             c.must("create", "/t/app")
-            recycled = leader.metric("zk_pando_log_recycled")
+            recycled = metric(leader, "zk_pando_log_recycled")
             wait_until(lambda: c.must("set", "/t/app", b"x" * 90000)
-                       and leader.metric("zk_pando_log_recycled") >= recycled + 2, "the policy to leave the log")
+                       and metric(leader, "zk_pando_log_recycled") >= recycled + 2, "the policy to leave the log")
         for server in e.running():
             server.terminate()
         # The follower's log may reach back farther, so only the old leader may have what the late member lacks.
@@ -194,7 +216,7 @@ def ensemble(t):
         wait_until(lambda: "installed a snapshot" in late.stderr(), "a snapshot")
         is_confined(t, late, "after a snapshot")
         is_confined(t, leader, "after a restart")
-        t.eq(late.metric("zk_pando_access_refused"), 4, "refusals are counted where the client is")
+        t.eq(metric(late, "zk_pando_access_refused"), 4, "refusals are counted where the client is")
         wait_until(lambda: "no super user" in late.stderr(), "a warning of the missing super user")
         late.terminate()
         for option, text in (("--check-data", ""), ("--dump-data", "grant app rwcda /t/app")):
@@ -219,6 +241,7 @@ def main():
                 print("# kazoo is not installed")
 
     runner.run("the pando command, four-letter commands and kazoo", standalone)
+    runner.run("roles of certificates", certificates)
     runner.run("roles need all members, and survive restarts and snapshots", ensemble)
     runner.finish()
 
