@@ -190,6 +190,11 @@ static void reload(struct tls_context *context, bool report_failure)
 	struct rt_err err;
 	bool good = tls_load(context->settings, context->port, false, &next, &err) == 0 &&
 		    check_not_worse(context, &next, &err) == 0;
+	/* Files that changed meanwhile may have given a mix of old and new. The next calls see that. */
+	if (stamp_of(context->settings) != context->tried_stamp) {
+		SSL_CTX_free(next.ctx);
+		return;
+	}
 	SSL_CTX *unused = good ? context->current.ctx : next.ctx;
 	pthread_mutex_lock(&context->mutex);
 	if (good)

@@ -1,9 +1,14 @@
 /* A job passes through the lists in the order of their declaration. It costs no more than its
  * struct until it is started, and started jobs go first, so a storm of connections is completed
- * one after the other instead of all being half done. */
+ * one after the other instead of all being half done.
+ *
+ * Waiting jobs are hashed by source address into queues that take turns (stochastic fair queueing),
+ * so a flood from a few machines holds up only itself. */
 #include "daemon/tls/tls_handshaker.h"
 
 #include <errno.h>
+#include <netinet/in.h>
+#include <poll.h>
 #include <pthread.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
@@ -12,9 +17,11 @@
 
 #include "daemon/os/os_clock.h"
 #include "daemon/tls/tls_int.h"
+#include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
 #define EVENTS_A_ROUND 256
+#define QUEUES 1024u
 #define STARTS_A_ROUND 4
 #define STARTED_MAX 1024 /* about 50 KiB each; beyond it the oldest makes way */
 #define SWEEP_MS 250
@@ -30,13 +37,15 @@ struct tls_handshaker {
 	atomic_bool stopping;
 	atomic_bool has_finished;
 
-	pthread_mutex_t mutex;    /* of `submitted` and `finished` */
-	struct rt_list submitted; /* not seen by the thread yet */
-	struct rt_list silent;    /* waiting for their first byte */
-	struct rt_list queued;    /* waiting for the CPU */
-	struct rt_list started;   /* these have a stream */
+	pthread_mutex_t mutex;         /* of `submitted` and `finished` */
+	struct rt_list submitted;      /* not seen by the thread yet */
+	struct rt_list silent;         /* waiting for their first byte */
+	struct rt_list queued[QUEUES]; /* waiting for the CPU */
+	struct rt_list started;        /* these have a stream */
 	struct rt_list finished;
 	unsigned started_count;
+	unsigned turn; /* the queue that was served last */
+	bool backlog;  /* false: all queues are empty */
 };
 
 static struct tls_handshake *job_of(struct rt_list *link)
@@ -116,6 +125,30 @@ static void advance(struct tls_handshaker *h, struct tls_handshake *job)
 		await(h, job, step == TLS_STEP_READ ? EPOLLIN : EPOLLOUT);
 }
 
+/* An IPv6 machine has a whole /64 to choose addresses from. */
+static unsigned queue_of(int fd)
+{
+	union {
+		struct sockaddr any;
+		struct sockaddr_in v4;
+		struct sockaddr_in6 v6;
+	} from = { .v6 = { 0 } };
+	socklen_t len = sizeof from;
+	if (getpeername(fd, &from.any, &len) != 0)
+		return 0;
+	if (from.any.sa_family == AF_INET)
+		return (unsigned)(rt_hash(&from.v4.sin_addr, 4, 0) % QUEUES);
+	size_t bytes = IN6_IS_ADDR_V4MAPPED(&from.v6.sin6_addr) ? 16 : 8;
+	return (unsigned)(rt_hash(&from.v6.sin6_addr, bytes, 0) % QUEUES);
+}
+
+static void enqueue(struct tls_handshaker *h, struct tls_handshake *job)
+{
+	job->queue = queue_of(job->fd);
+	move_to(&h->queued[job->queue], job);
+	h->backlog = true;
+}
+
 /* No plain connection starts with TLS's handshake byte: it would announce a frame of 352 MiB. */
 static void inspect_first_byte(struct tls_handshaker *h, struct tls_handshake *job)
 {
@@ -126,7 +159,7 @@ static void inspect_first_byte(struct tls_handshaker *h, struct tls_handshake *j
 	else if (n <= 0)
 		finish(h, job, TLS_ABANDONED);
 	else if (first == SSL3_RT_HANDSHAKE)
-		move_to(&h->queued, job);
+		enqueue(h, job);
 	else if (job->role == TLS_ACCEPT_OR_PLAIN)
 		finish(h, job, TLS_PLAIN);
 	else
@@ -143,22 +176,54 @@ static void take_submitted(struct tls_handshaker *h)
 	pthread_mutex_unlock(&h->mutex);
 	while (!rt_list_empty(&jobs)) {
 		struct tls_handshake *job = job_of(jobs.next);
-		move_to(job->role == TLS_CONNECT ? &h->queued : &h->silent, job);
-		if (job->role != TLS_CONNECT)
+		move_to(&h->silent, job);
+		if (job->role == TLS_CONNECT)
+			enqueue(h, job);
+		else
 			inspect_first_byte(h, job);
 	}
 }
 
+/* The job whose turn it is, or NULL. */
+static struct tls_handshake *next_queued(struct tls_handshaker *h)
+{
+	for (unsigned i = 0; i < QUEUES; i++) {
+		h->turn = (h->turn + 1) % QUEUES;
+		if (!rt_list_empty(&h->queued[h->turn]))
+			return job_of(h->queued[h->turn].next);
+	}
+	h->backlog = false;
+	return NULL;
+}
+
+/* Ends the oldest started job from the newcomer's queue, or else the oldest of all. */
+static void make_way_for(struct tls_handshaker *h, const struct tls_handshake *newcomer)
+{
+	struct rt_list *link = h->started.next;
+	while (link != &h->started && job_of(link)->queue != newcomer->queue)
+		link = link->next;
+	refuse(h, job_of(link != &h->started ? link : h->started.next), TLS_FAIL_OVERLOAD,
+		"it was the oldest of too many unfinished handshakes");
+}
+
+static bool has_hung_up(int fd)
+{
+	return poll(&(struct pollfd){ .fd = fd, .events = POLLRDHUP }, 1, 0) > 0;
+}
+
 static void start_some(struct tls_handshaker *h, int64_t now_ms)
 {
-	for (int count = 0; count < STARTS_A_ROUND && !rt_list_empty(&h->queued);) {
-		struct tls_handshake *job = job_of(h->queued.next);
+	struct tls_handshake *job;
+	for (int count = 0; count < STARTS_A_ROUND && (job = next_queued(h)) != NULL;) {
 		if (give_up(h, job, now_ms))
 			continue;
+		if (job->role != TLS_CONNECT && has_hung_up(job->fd)) {
+			refuse(h, job, TLS_FAIL_ABORTED, "the other side closed the connection");
+			continue;
+		}
 		count++;
 		if (h->started_count == STARTED_MAX)
-			refuse(h, job_of(h->started.next), TLS_FAIL_OVERLOAD,
-				"it was the oldest of too many unfinished handshakes");
+			make_way_for(h, job);
 		job->stream = tls_stream_new(h->context, job->fd, job->role == TLS_CONNECT);
 		if (job->stream == NULL) {
 			refuse(h, job, TLS_FAIL_OVERLOAD, "OpenSSL is out of memory");
@@ -174,8 +239,7 @@ static void handle_events(struct tls_handshaker *h)
 {
 	struct epoll_event events[EVENTS_A_ROUND];
 	int timeout_ms = rt_list_empty(&h->silent) && rt_list_empty(&h->started) ? -1 : SWEEP_MS;
-	int count = epoll_wait(
-		h->epoll_fd, events, EVENTS_A_ROUND, rt_list_empty(&h->queued) ? timeout_ms : 0);
+	int count = epoll_wait(h->epoll_fd, events, EVENTS_A_ROUND, h->backlog ? 0 : timeout_ms);
 	int64_t now_ms = run_now_ms();
 	for (int i = 0; i < count; i++) {
 		struct tls_handshake *job = events[i].data.ptr;
@@ -229,7 +293,8 @@ int tls_handshaker_new(struct tls_context *context, bool background, void (*wake
 	pthread_mutex_init(&h->mutex, NULL);
 	rt_list_init(&h->submitted);
 	rt_list_init(&h->silent);
-	rt_list_init(&h->queued);
+	for (unsigned i = 0; i < QUEUES; i++)
+		rt_list_init(&h->queued[i]);
 	rt_list_init(&h->started);
 	rt_list_init(&h->finished);
 	struct epoll_event event = { .events = EPOLLIN | EPOLLET };
@@ -251,7 +316,9 @@ void tls_handshaker_stop(struct tls_handshaker *h)
 	atomic_store(&h->stopping, true);
 	(void)eventfd_write(h->wake_fd, 1);
 	pthread_join(h->thread, NULL);
-	struct rt_list *lists[] = { &h->submitted, &h->silent, &h->queued, &h->started };
+	struct rt_list *lists[] = { &h->submitted, &h->silent, &h->started };
+	for (struct tls_handshake *job; (job = next_queued(h)) != NULL;)
+		finish(h, job, TLS_ABANDONED);
 	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
 		while (!rt_list_empty(lists[i]))
 			finish(h, job_of(lists[i]->next), TLS_ABANDONED);

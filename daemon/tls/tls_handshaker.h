@@ -44,6 +44,7 @@ struct tls_handshake {
 	struct rt_list link;
 	atomic_bool cancelled;
 	bool watched;
+	unsigned queue;
 };
 
 struct tls_handshaker;

@@ -151,7 +151,10 @@ static int fill_keyring(
 
 int tls_psk_install(SSL_CTX *ctx, struct rt_slice text, const char *what, struct rt_err *ret_err)
 {
-	struct keyring *ring = rt_calloc(1, sizeof *ring);
+	struct keyring *ring = SSL_CTX_get_ex_data(ctx, keyring_index());
+	if (ring == NULL)
+		ring = rt_alloc(sizeof *ring);
+	*ring = (struct keyring){ .count = 0 };
 	bool attached = SSL_CTX_set_ex_data(ctx, keyring_index(), ring) == 1;
 	ASSERT(attached);
 	/* Nothing is trusted, so a server that answers with a certificate instead is refused. */

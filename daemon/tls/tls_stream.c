@@ -12,6 +12,9 @@
 #define SEND_FLAGS (MSG_NOSIGNAL | MSG_DONTWAIT)
 #define HANDSHAKE_STEP_BYTES (32u << 10)
 
+/* How the other side puts its frames into records; see tls_send_frames. */
+enum packing { PACKS_ONE_SO_FAR, PACKS_SEVERAL, PACKING_UNKNOWN };
+
 struct tls_stream {
 	SSL *ssl;
 	int fd;
@@ -22,6 +25,8 @@ struct tls_stream {
 	int error;           /* once set, the result of every call */
 	size_t unsent_bytes; /* of the write that OpenSSL expects to be repeated */
 	bool more_follows;   /* another record comes at once, and can share the packet */
+	enum packing packing;
+	size_t frame_left; /* of the incoming frame, while PACKS_ONE_SO_FAR */
 	unsigned long tls_error;
 	X509 *refused; /* during the handshake: the certificate that failed verification */
 };
@@ -143,18 +148,42 @@ static ssize_t nothing_moved(const struct tls_stream *stream)
 	return -1;
 }
 
+/* The bytes are from one record. */
+static void note_packing(struct tls_stream *stream, const uint8_t *bytes, size_t len)
+{
+	if (stream->frame_left == 0 && len < 4) {
+		stream->packing = PACKING_UNKNOWN;
+		return;
+	}
+	if (stream->frame_left == 0)
+		stream->frame_left = 4 + (size_t)rt_load32(bytes);
+	if (len > stream->frame_left)
+		stream->packing = PACKS_SEVERAL;
+	else
+		stream->frame_left -= len;
+}
+
+/* SSL_get_error needs an empty queue, and looking is cheaper than clearing. */
+static void forget_errors(void)
+{
+	if (ERR_peek_error() != 0)
+		ERR_clear_error();
+}
+
 ssize_t tls_recv(struct tls_stream *stream, int fd, void *out, size_t room)
 {
 	if (stream == NULL)
 		return recv(fd, out, room, MSG_DONTWAIT);
 	size_t got = 0, n = 0;
 	stream->budget = stream->buffered ? 0 : room;
-	ERR_clear_error();
+	forget_errors();
 	while (got < room && stream->error == 0 && !stream->ended) {
 		if (SSL_read_ex(stream->ssl, (uint8_t *)out + got, room - got, &n) != 1) {
 			note_stop(stream, 0, SSL_ERROR_WANT_READ);
 			break;
 		}
+		if (stream->packing == PACKS_ONE_SO_FAR)
+			note_packing(stream, (const uint8_t *)out + got, n);
 		got += n;
 		if (stream->budget == 0 && !SSL_has_pending(stream->ssl))
 			break;
@@ -170,7 +199,7 @@ static ssize_t send_records(
 	struct tls_stream *stream, const uint8_t *bytes, size_t len, size_t tail)
 {
 	size_t sent = 0;
-	ERR_clear_error();
+	forget_errors();
 	while (sent < len && stream->error == 0) {
 		size_t left = len - sent, size = left > tail ? left - tail : left, taken = 0;
 		if (size > SSL3_RT_MAX_PLAIN_LENGTH)
@@ -198,7 +227,8 @@ ssize_t tls_send(struct tls_stream *stream, int fd, const void *bytes, size_t le
 
 ssize_t tls_send_frames(struct tls_stream *stream, int fd, const void *bytes, size_t len)
 {
-	if (stream == NULL || len < 4 || rt_load32(bytes) == len - 4)
+	if (stream == NULL || stream->packing == PACKS_SEVERAL || len < 4 ||
+		rt_load32(bytes) == len - 4)
 		return tls_send(stream, fd, bytes, len);
 	return send_records(stream, bytes, len, 1);
 }

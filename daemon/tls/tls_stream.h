@@ -25,7 +25,8 @@ ssize_t tls_send(struct tls_stream *stream, int fd, const void *bytes, size_t le
 
 /* tls_send for frames with a 32-bit length. kazoo reads one frame each time its socket is readable,
  * and overlooks others in the same record until its next ping. So unless the bytes are a single
- * frame, the last one goes in a record of its own, which keeps the socket readable until then. */
+ * frame, the last one goes in a record of its own, which keeps the socket readable until then.
+ * A client that has itself put several frames in one record is not kazoo, and is spared that. */
 ssize_t tls_send_frames(struct tls_stream *stream, int fd, const void *bytes, size_t len);
 
 /* Whether tls_recv may have something although the socket is not readable. It then does not touch

@@ -41,12 +41,13 @@ static void as_store(struct rt_slice bytes)
 static void as_secrets(struct rt_slice bytes)
 {
 	struct rt_err err;
-	SSL_CTX *ctx = SSL_CTX_new(TLS_method());
+	static SSL_CTX *ctx; /* making one takes longer than all the rest */
+	if (ctx == NULL)
+		ctx = SSL_CTX_new(TLS_method());
 	ASSERT(ctx != NULL);
 	int result = tls_psk_install(ctx, bytes, WHAT, &err);
 	check_result(result, &err);
 	ASSERT(result != 0 || bytes.len >= 32);
-	SSL_CTX_free(ctx);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)

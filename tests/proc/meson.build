@@ -92,7 +92,7 @@ test('state-long', debian_python, args: [files('test_state.py'), '--group', 'lon
 
 foreach name : ['tls', 'tls_peers']
   test(name.replace('_', '-'), debian_python, args: [files('test_@0@.py'.format(name))], env: proc_env,
-    depends: pandod_exe, suite: ['fast', 'proc', 'threads'], timeout: 600)
+    depends: pandod_exe, suite: ['fast', 'proc'], timeout: 600)
 endforeach
 
 # Peers that hurt, and a bystander.

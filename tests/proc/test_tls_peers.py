@@ -47,7 +47,7 @@ class Site:
         return server
 
     def ensemble(self, t, settings=None):
-        e = Ensemble(t.server_class, 0, settings, start=False)
+        e = Ensemble(t.server_class, 0, {"logSegmentBytes": "4m", **(settings or {})}, start=False)
         for number in (1, 2, 3):
             self.add(e, number)
         return e
@@ -92,9 +92,11 @@ def stalled_callers(server):
     """More unfinished handshakes than the peer port keeps."""
     with contextlib.ExitStack() as stack:
         def overfull():
-            stack.enter_context(zkwire.connect((server.host, server.ports[1]))).sendall(b"\x16")
+            for _ in range(80):
+                with contextlib.suppress(ConnectionError):
+                    stack.enter_context(zkwire.connect((server.host, server.ports[1]))).sendall(b"\x16")
             return count(server, "peer_refused_overload") > 0
-        wait_until(overfull, "a caller to make way", pause=0)
+        wait_until(overfull, "a caller to make way", pause=0.5)
         yield
 
 
@@ -156,7 +158,7 @@ def roll(e, load, **own):
 
 
 def reload_all(e, *ports):
-    """SIGHUP alone could be counted before a change is seen; but a reload that starts now reads the new files."""
+    """Waits for two reloads, because the first may have begun before the files changed."""
     for server in e:
         for port in ports:
             for _ in range(2):
