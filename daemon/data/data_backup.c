@@ -12,7 +12,7 @@
 #include "schema/runtime/rt_mem.h"
 
 /* Before each part while the log is being written, so that writers keep the processors and the disk. */
-#define YIELD_MS 20
+#define YIELD_MS 40
 
 struct transfer {
 	struct rt_list link;
@@ -231,7 +231,7 @@ static void serve(struct data *r, struct transfer *t)
 		fail(r, t, ZK_SYSTEM_ERROR, err.text);
 }
 
-int backups_tick(struct data_backups *b, struct rt_err *ret_err)
+int backups_tick(struct data_backups *b, int64_t polled_ms, struct rt_err *ret_err)
 {
 	struct data *r = b->data;
 	if (rt_list_empty(&b->transfers))
@@ -241,7 +241,9 @@ int backups_tick(struct data_backups *b, struct rt_err *ret_err)
 		backups_release_disk(b);
 	rt_list_each (&b->transfers, link, next) {
 		struct transfer *t = transfer_of(link);
-		if (run_now_ms() >= t->due_ms && !awaits_flush(r, t))
+		/* A request may have arrived during a long flush: its client is not the one that stalled. */
+		int64_t now_ms = t->request != NULL ? run_now_ms() : polled_ms;
+		if (now_ms >= t->due_ms && !awaits_flush(r, t))
 			serve(r, t);
 	}
 	const struct rt_err *fatal = store_db_error(r->db);

@@ -39,8 +39,9 @@ struct data_backups *backups_new(struct data *r);
 void backups_free(struct data_backups *b);
 /* Takes the message over. It is answered here or in a later backups_tick. */
 void backups_request(struct data_backups *b, struct backup_message *m);
-/* Serves what is due; returns as a worker's turn. Call it after every flush, and at backups_wake_at_ms. */
-int backups_tick(struct data_backups *b, struct rt_err *ret_err);
+/* Serves what is due; returns as a worker's turn. Call it after every flush, and at backups_wake_at_ms.
+ * polled_ms: when the thread last took its messages. */
+int backups_tick(struct data_backups *b, int64_t polled_ms, struct rt_err *ret_err);
 int64_t backups_wake_at_ms(const struct data_backups *b);
 /* Fails all that take disk space, or are about to. */
 void backups_release_disk(struct data_backups *b);

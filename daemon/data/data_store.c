@@ -20,6 +20,7 @@ struct store_worker {
 	struct data_backlog letters;
 	int64_t retry_ms; /* the disk is full: no letter is read until then */
 	bool behind; /* a cut could not be written before the end: no later one may be, it would not fit */
+	int64_t turn_began_ms;
 	int64_t room_due_ms;
 	int64_t say_due_ms;
 	int64_t spare_due_ms; /* a spare is wanted and could not be made; INT64_MAX for none */
@@ -312,7 +313,7 @@ static void do_what_is_due(struct store_worker *t)
 		t->rest_due_ms = INT64_MAX;
 	}
 	copy_tick(t->copy);
-	(void)backups_tick(t->backups, &t->failure);
+	(void)backups_tick(t->backups, t->turn_began_ms, &t->failure);
 }
 
 struct store_worker *store_worker_new(struct data *r)
@@ -344,6 +345,7 @@ int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct
 		next = letters->next;
 		backlog_add(&t->letters, letters);
 	}
+	t->turn_began_ms = run_now_ms();
 	t->data->store_rested_us = run_now_us();
 	watch_room(t); /* a server that starts on a full disk must know before any long job */
 	while (t->failure.code == 0 && t->letters.first != NULL && run_now_ms() >= t->retry_ms)
