@@ -17,6 +17,7 @@ subdir('offline')
 subdir('admin')
 subdir('http')
 subdir('api')
+subdir('page')
 subdir('run')
 
 pandod_exe = executable('pandod', 'run/run_main.c',

@@ -116,7 +116,7 @@ struct http_error {
 };
 
 /* Finishes the request with {"error": {"code", "message", "path", "remedy", ...}}. Status 401 gets
- * WWW-Authenticate, and 429 and 503 get Retry-After. */
+ * WWW-Authenticate unless the request has X-Requested-With, and 429 and 503 get Retry-After. */
 void http_reply_error(struct http_request *req, const struct http_error *error);
 
 /* Has fn called once, from the event loop, if the connection ends before the request is finished:

@@ -232,7 +232,8 @@ static json_t *error_json(const struct http_error *error, const char *request_pa
 
 void http_reply_error(struct http_request *req, const struct http_error *error)
 {
-	if (error->status == 401)
+	/* A challenge would make the browser open its own dialog over a page that has one. */
+	if (error->status == 401 && http_header(req, "X-Requested-With") == NULL)
 		http_set_header(
 			req, "WWW-Authenticate", "Basic realm=\"pando\", charset=\"UTF-8\"");
 	if (error->status == 429 || error->status == 503)

@@ -1,4 +1,4 @@
-run_deps = [http_dep, admin_dep, api_dep, auth_dep, data_dep, offline_dep, transport_dep, threads_dep]
+run_deps = [http_dep, admin_dep, api_dep, page_dep, auth_dep, data_dep, offline_dep, transport_dep, threads_dep]
 run_lib = static_library('pando_run',
   'run_backup.c',
   'run_auth.c', 'run_core.c', 'run_disk.c', 'run_dynamic.c', 'run_early.c',

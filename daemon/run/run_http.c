@@ -8,6 +8,7 @@
 
 #include "daemon/api/api.h"
 #include "daemon/http/http_server.h"
+#include "daemon/page/page.h"
 #include "daemon/run/run_monitor.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -175,6 +176,7 @@ static int open_loop(struct run_http *h, struct rt_err *ret_err)
 			strerror(errno));
 	h->server = new_server(h);
 	h->monitor = monitor_new(h->run, h->server, &h->mail, HTTP_LETTER_GATHERED);
+	page_add_routes(h->server);
 	return 0;
 }
 

@@ -58,6 +58,7 @@ LAYERS = {
                  "recipes/rc_places.h", WIRE],
         ANY_SYSTEM,
     ),
+    "daemon/page/": (FLOOR + ["daemon/http/http.h", "daemon/page/page_files.h"], PURE_HEADERS),
     "daemon/run/": (FLOOR + ["daemon/", WIRE, DISK, PEER, "config.h"], ANY_SYSTEM),
     "libclient/include/": (["pando/"], PURE_HEADERS_AND_STDLIB | {"event2/event.h"}),
     "libclient/core/": (FLOOR + ["pando/pando.h", WIRE], PURE_HEADERS_AND_STDLIB),

@@ -1,0 +1,99 @@
+// Requests to the server that served the page. URLs are relative, so a proxy may put everything under a prefix.
+import { encodePath, fitsUrl } from './paths.js';
+
+const TIMEOUT_MS = 40000; // the server gives up after 30 s
+
+/** The string, number and other tokens of valid JSON. */
+export const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[-+.\w]+|\S/g;
+
+/** An error of the API, with its status, code, message and remedy. */
+export class Failure extends Error {
+  constructor(fields) {
+    super(fields.message);
+    Object.assign(this, fields);
+  }
+
+  /** Whether it says nothing about the thing that was asked for. */
+  get isOutage() {
+    return this.code === 'unreachable' || this.status === 503;
+  }
+}
+
+const unreachable = () => new Failure({ code: 'unreachable', message: 'the server does not answer' });
+
+// Only here, and never in the browser's storage: a reload logs out.
+let authorization = null;
+
+/** Sets the Basic credentials for later requests; without arguments, forgets them. */
+export function setLogin(user, password) {
+  const bytes = new TextEncoder().encode(`${user}:${password}`);
+  authorization = user === undefined ? null : `Basic ${btoa(String.fromCharCode(...bytes))}`;
+}
+
+/** As JSON.parse, but integers that a number would round, such as zxids and session ids, become strings. */
+function parse(text) {
+  if (!/\d{16}/.test(text)) return JSON.parse(text);
+  const isLarge = token => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
+  return JSON.parse(text.replace(JSON_TOKEN, token => isLarge(token) ? `"${token}"` : token));
+}
+
+/** The Response, whatever its status. Query parameters that are undefined are left out. */
+export function send(url, { query = {}, headers, ...options } = {}) {
+  const pairs = Object.entries(query).filter(([, value]) => value !== undefined)
+    .map(([name, value]) => `${name}=${encodeURIComponent(String(value).toWellFormed())}`);
+  return fetch(pairs.length ? `${url}?${pairs.join('&')}` : url, {
+    ...options,
+    headers: {
+      'X-Requested-With': 'pando', // a 401 then opens no dialog of the browser's
+      ...(authorization && url.startsWith('v1/') && { Authorization: authorization }),
+      ...headers,
+    },
+  });
+}
+
+/** {body, etag} of a reply in JSON. Throws a Failure for an error, unless its status is `tolerate`. */
+export async function request(url, { signal, timeoutMs = TIMEOUT_MS, tolerate, ...options } = {}) {
+  const signals = [AbortSignal.timeout(timeoutMs), signal].filter(Boolean);
+  let response, body;
+  try {
+    response = await send(url, { ...options, signal: AbortSignal.any(signals) });
+    body = response.status === 204 ? {} : parse(await response.text());
+  } catch {
+    throw unreachable(); // what is not JSON comes from a proxy
+  }
+  const { status } = response;
+  if (typeof body.error === 'string') {
+    throw new Failure({ status, code: status === 403 ? 'not_monitor' : 'command_failed', message: body.error });
+  }
+  if (!response.ok && status !== tolerate) throw body.error ? new Failure({ status, ...body.error }) : unreachable();
+  return { body, etag: response.headers.get('ETag') };
+}
+
+export const get = async (url, query, signal) => (await request(url, { query, signal })).body;
+
+/** The URL of a node under a route of /v1. */
+export function urlOf(route, path) {
+  if (fitsUrl(path)) return `v1/${route}${encodePath(path)}`;
+  throw new Failure({
+    code: 'bad_path', message: 'no node can have this path', remedy: 'use names that are not empty, . or ..',
+  });
+}
+
+export const getNode = async (path, query, signal) => get(urlOf('nodes', path), query, signal);
+
+/** Sets or deletes a node only if it is still the one that was read as {path, etag, stat}. */
+export async function writeIfUnchanged(node, options) {
+  const url = urlOf('nodes', node.path);
+  try {
+    return await request(url, { ...options, headers: { 'If-Match': node.etag } });
+  } catch (failure) {
+    if (failure.code !== 'upgrade_needed') throw failure;
+    return request(url, { ...options, query: { ...options.query, version: node.stat.version } });
+  }
+}
+
+/** The value of a promise as {value}, or its Failure as {failure}. Other errors are bugs, and pass. */
+export const attempt = promise => promise.then(value => ({ value }), failure => {
+  if (failure instanceof Failure) return { failure };
+  throw failure;
+});

@@ -1,0 +1,93 @@
+// A node's data: as JSON, text or a hex dump, and as the text of an editor.
+import { Failure, JSON_TOKEN } from './api.js';
+import { h, note } from './dom.js';
+import { size, unmasked } from './format.js';
+
+const JSON_MAX_BYTES = 256 << 10;
+const DUMP_MAX_BYTES = 64 << 10;
+const INDENT_MAX = 24;
+
+const utf8 = text => new TextEncoder().encode(text);
+const hexByte = byte => byte.toString(16).padStart(2, '0');
+
+export const sameBytes = (a, b) => a.length === b.length && a.every((byte, i) => byte === b[i]);
+
+export function isJson(text) {
+  try {
+    return JSON.parse(text) instanceof Object;
+  } catch {
+    return false;
+  }
+}
+
+/** {bytes, text, formats} of a node in a reply. `text` is null for binary data; the first format suits it best. */
+export function contentOf({ data, data64 }) {
+  const bytes = data64 ? Uint8Array.from(atob(data64), character => character.charCodeAt(0)) : utf8(data ?? '');
+  const text = data64 || /[\0-\x08\x0b\x0c\x0e-\x1f\x7f]/.test(data ?? '') ? null : data ?? '';
+  const formats = text === null ? ['Hex']
+    : bytes.length <= JSON_MAX_BYTES && isJson(text) ? ['JSON', 'Text', 'Hex'] : ['Text', 'Hex'];
+  return { bytes, text, formats, isNull: data === null };
+}
+
+// Works on tokens, because parsing would round large numbers, reorder keys and drop repeated ones.
+function indented(text) {
+  const tokens = text.match(JSON_TOKEN), out = [];
+  const opens = token => token === '{' || token === '[', closes = token => token === '}' || token === ']';
+  let depth = 0, plain = '';
+  const newLine = () => `\n${'  '.repeat(Math.min(depth, INDENT_MAX))}`;
+  tokens.forEach((token, i) => {
+    if (opens(token)) {
+      depth++;
+      plain += closes(tokens[i + 1]) ? token : token + newLine();
+    } else if (closes(token)) {
+      depth--;
+      plain += opens(tokens[i - 1]) ? token : newLine() + token;
+    } else if (token === ',' || token === ':') {
+      plain += token + (token === ',' ? newLine() : ' ');
+    } else {
+      const kind = tokens[i + 1] === ':' ? 'key' : token[0] === '"' ? 'string' : 'literal';
+      out.push(plain, h(`span.${kind}`, unmasked(token)));
+      plain = '';
+    }
+  });
+  return [out, plain];
+}
+
+function rowsOf(bytes) {
+  return Array.from({ length: Math.ceil(bytes.length / 16) }, (_, i) => [...bytes.subarray(16 * i, 16 * i + 16)]);
+}
+
+function dump(bytes) {
+  const printable = byte => byte >= 32 && byte < 127 ? String.fromCharCode(byte) : '.';
+  return rowsOf(bytes).map((row, i) => [(16 * i).toString(16).padStart(8, '0'), row.map(hexByte).join(' ').padEnd(47),
+    row.map(printable).join('')].join('  ')).join('\n');
+}
+
+export function dataView({ bytes, text, formats, isNull }, format = formats[0]) {
+  if (bytes.length === 0) return note(isNull ? 'No data (null).' : 'Empty.');
+  const pre = (kind, content) => h(`pre.data.${kind}`, { tabindex: 0 }, content);
+  if (format !== 'Hex') return pre('wrap', format === 'JSON' ? indented(text) : unmasked(text));
+  return [pre('dump', dump(bytes.subarray(0, DUMP_MAX_BYTES))),
+    bytes.length > DUMP_MAX_BYTES && note(`The first ${size(DUMP_MAX_BYTES)}. The download has everything.`)];
+}
+
+function fromHex(text) {
+  const digits = text.replace(/\s/g, '');
+  if (digits.length % 2 === 0 && !/[^\da-f]/i.test(digits)) {
+    return Uint8Array.from(digits.match(/../g) ?? [], pair => parseInt(pair, 16));
+  }
+  throw new Failure({ message: 'this is not hexadecimal', remedy: 'write each byte as two digits from 0 to f' });
+}
+
+/**
+ * {text, label, encode} for a text area; encode turns its text back into bytes. A text area makes every line break
+ * an LF, so data with mixed line breaks are edited in hexadecimal, like binary data.
+ */
+export function editable({ bytes, text }) {
+  if (text !== null && !text.includes('\r')) return { text, label: 'UTF-8', encode: utf8 };
+  if (text !== null && !/[\r\n]/.test(text.replaceAll('\r\n', ''))) {
+    const encode = edited => utf8(edited.replaceAll('\n', '\r\n'));
+    return { text: text.replaceAll('\r\n', '\n'), label: 'UTF-8, CRLF', encode };
+  }
+  return { text: rowsOf(bytes).map(row => row.map(hexByte).join(' ')).join('\n'), label: 'hex', encode: fromHex };
+}

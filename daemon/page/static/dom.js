@@ -1,0 +1,114 @@
+// Building the page. Strings only ever become text nodes and attribute values, never markup.
+import { attempt } from './api.js';
+import { unmasked } from './format.js';
+import { treeHref } from './paths.js';
+
+const SVG_TAGS = new Set(['svg', 'path', 'line']);
+
+/** Nodes for nested arrays of nodes, strings and numbers. Null, undefined and false are left out. */
+const nodesOf = children => children.flat(Infinity).filter(child => (child ?? false) !== false)
+  .map(child => child instanceof Node ? child : document.createTextNode(child));
+
+/** An element: h('a.class.other', {href, onclick}, ...children). The attributes may be left out. */
+export function h(selector, ...children) {
+  const [tag, ...classes] = selector.split('.');
+  const element = SVG_TAGS.has(tag) ? document.createElementNS('http://www.w3.org/2000/svg', tag)
+    : document.createElement(tag);
+  if (classes.length) element.classList.add(...classes);
+  const attributes = children[0]?.constructor === Object ? children.shift() : {};
+  for (const [name, value] of Object.entries(attributes)) {
+    if (name.startsWith('on')) element[name] = value;
+    else if ((value ?? false) !== false) element.setAttribute(name, value === true ? '' : value);
+  }
+  for (const child of nodesOf(children)) element.append(child);
+  return element;
+}
+
+function morph(old, fresh) {
+  if (old.nodeName !== fresh.nodeName) return old.replaceWith(fresh);
+  if (old.nodeType === Node.TEXT_NODE) {
+    if (old.data !== fresh.data) old.data = fresh.data;
+    return;
+  }
+  for (const name of old.getAttributeNames()) if (!fresh.hasAttribute(name)) old.removeAttribute(name);
+  for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  old.onclick = fresh.onclick;
+  patch(old, [...fresh.childNodes]);
+}
+
+/**
+ * Gives an element these children by changing only what differs, so that focus, selection and scrolling survive a
+ * refresh. The children may have no handler but onclick, and no state of their own.
+ */
+export function patch(parent, ...children) {
+  const old = [...parent.childNodes], fresh = nodesOf(children);
+  fresh.forEach((node, i) => i < old.length ? morph(old[i], node) : parent.append(node));
+  for (const node of old.slice(fresh.length)) node.remove();
+}
+
+/** A button that main.js also presses for `key`. */
+export const button = (label, onclick, { key, kind, ...attributes } = {}) => h(kind ? `button.${kind}` : 'button',
+  { type: 'button', onclick, 'data-key': key, title: key && `Shortcut: ${key}`, ...attributes }, label);
+
+export const badge = (text, tone = 'plain') => h(`span.badge.${tone}`, text);
+export const note = (...children) => h('p.note', children);
+export const pathLink = path => h('a.name', { href: treeHref(path) }, unmasked(path));
+export const sessionLink = id => h('a.mono', { href: `#/sessions/${id}` }, id);
+export const card = (title, ...body) => h('section.card', h('header', title), body);
+
+/** A table; a heading that ends with ">" stands over numbers. */
+export function table(headings, rows) {
+  const cell = (tag, i, content) => h(headings[i].endsWith('>') ? `${tag}.number` : tag, content);
+  return h('div.scroll', h('table',
+    h('thead', h('tr', headings.map((heading, i) => cell('th', i, heading.replace(/>$/, ''))))),
+    h('tbody', rows.map(row => h('tr', row.map((content, i) => cell('td', i, content)))))));
+}
+
+/** A list of [term, description]; entries that are false are left out. */
+export const facts = pairs => h('dl', pairs.filter(Boolean).map(([term, value]) => [h('dt', term), h('dd', value)]));
+
+export const sentence = text => text ? `${text[0].toUpperCase()}${text.slice(1).replace(/\.?$/, '.')}` : '';
+
+// The API's remedies are for people with curl.
+const EXPLANATIONS = {
+  forbidden: ['No permission', 'An ACL or your roles do not allow this. A mistyped password has the same effect.'],
+  login_required: ['Login required', 'This server serves only callers who have logged in.'],
+  not_monitor: ['No permission'],
+  no_node: ['No such node', 'It appears here as soon as it is created.'],
+  node_exists: ['The node exists already', 'Choose another name.'],
+  not_empty: ['The node has children now', 'Nothing was deleted.'],
+  changed: ['The node has changed', 'Nothing was written. Look at it again first.'],
+  unavailable: ['Not available', 'This member has no leader, is catching up or has reached a limit.'],
+  unreachable: ['No connection', 'The server does not answer.'],
+  outcome_unknown: ['Not confirmed', 'The write was sent, and may still be applied.'],
+};
+
+export const titleOf = failure => EXPLANATIONS[failure.code]?.[0] ?? 'The request failed';
+
+/** What went wrong, with a way to log in where that may help. */
+export function problem(failure) {
+  const text = EXPLANATIONS[failure.code]?.[1] ?? `${sentence(failure.message)} ${sentence(failure.remedy)}`;
+  const mayLogIn = failure.status === 401 || failure.code === 'forbidden';
+  return h('div.problem', { role: 'status', 'data-code': failure.code }, h('strong', titleOf(failure)), h('span', text),
+    mayLogIn && button('Log in', () => document.dispatchEvent(new Event('login'))));
+}
+
+export const field = (label, input) => h('label.field', h('span', label), input);
+
+/** A modal form. It closes when `submit` succeeds, and shows the Failure otherwise. */
+export function dialog(title, body, { action, kind = 'primary', submit } = {}) {
+  const message = h('div');
+  const confirm = action && h(`button.${kind}`, action);
+  const onsubmit = async event => {
+    event.preventDefault();
+    confirm.disabled = true;
+    const { failure } = await attempt(submit());
+    confirm.disabled = false;
+    if (failure) patch(message, problem(failure));
+    else element.close();
+  };
+  const element = h('dialog', { 'aria-label': title, onclose: () => element.remove() }, h('form', { onsubmit },
+    h('h2', title), body, message, h('footer', button(action ? 'Cancel' : 'Close', () => element.close()), confirm)));
+  document.body.append(element);
+  element.showModal();
+}

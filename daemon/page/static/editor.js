@@ -1,0 +1,130 @@
+// Editing a node's data. A save never replaces a version that the user has not seen, and only the user ends a draft.
+import { attempt, request, urlOf, writeIfUnchanged } from './api.js';
+import { dataView, editable, isJson, sameBytes } from './data.js';
+import { badge, button, dialog, h, patch, problem } from './dom.js';
+
+// By path. They outlast the view, so that one can look something up, or log in, in the middle of an edit.
+const drafts = new Map();
+
+const isDirty = draft => draft.text !== draft.form.text;
+
+window.addEventListener('beforeunload', event => {
+  if ([...drafts.values()].some(isDirty)) event.preventDefault();
+});
+
+export const hasDraft = path => drafts.has(path);
+
+export function beginDraft(node) {
+  const form = editable(node.content);
+  drafts.set(node.path, { base: node, form, text: form.text });
+}
+
+/** The editor of the draft for a path. */
+export class Editor {
+  #path; #draft; #hooks; #failure; #saving = false;
+  #current; // the node as last read; null if it is gone
+  #head = h('header');
+  #messages = h('div');
+  #conflict = h('div.conflict');
+  #input;
+
+  /** hooks.reload() reads the node again. hooks.done(replaced) gets the other writer's node that a save replaced. */
+  constructor(path, hooks) {
+    this.#path = path;
+    this.#draft = drafts.get(path);
+    this.#hooks = hooks;
+    this.#current = this.#draft.base;
+    this.#input = h('textarea.data', {
+      'aria-label': 'Data', spellcheck: 'false', onkeydown: event => this.#onKey(event),
+      oninput: () => {
+        this.#draft.text = this.#input.value;
+        drafts.set(path, this.#draft); // a save begun in an earlier editor may have ended it
+        this.#render();
+      },
+    });
+    this.#input.value = this.#draft.text;
+    this.element = h('section.card.editor', this.#head, this.#messages, h('div.sides', this.#input, this.#conflict));
+    this.#render();
+  }
+
+  focus() {
+    this.#input.focus();
+  }
+
+  update(node) {
+    this.#current = node;
+    this.#render();
+  }
+
+  get #inConflict() {
+    return this.#current?.etag !== this.#draft.base.etag;
+  }
+
+  #onKey(event) {
+    const saves = (event.ctrlKey || event.metaKey) && (event.key === 'Enter' || event.key === 's');
+    if (!saves && event.key !== 'Escape') return;
+    event.preventDefault();
+    if (!saves) this.#cancel();
+    else if (!this.#inConflict) this.#save(this.#draft.base);
+  }
+
+  #close(replaced) {
+    drafts.delete(this.#path);
+    this.#hooks.done(replaced);
+  }
+
+  #cancel() {
+    if (this.#saving) return;
+    if (!isDirty(this.#draft)) return this.#close();
+    dialog('Discard your changes?', h('p', 'They have not been saved.'),
+      { action: 'Discard', kind: 'danger', submit: async () => this.#close() });
+  }
+
+  // `over` is the node to replace; null creates it.
+  async #write(over) {
+    const options = { method: 'PUT', body: this.#draft.form.encode(this.#draft.text) };
+    const { failure } = await attempt(over ? writeIfUnchanged(over, options)
+      : request(urlOf('nodes', this.#path), { ...options, query: { create: true } }));
+    await this.#hooks.reload();
+    if (!failure) return;
+    // A write whose reply was lost may have been applied.
+    if (!this.#current || !this.#inConflict || !sameBytes(this.#current.content.bytes, options.body)) throw failure;
+  }
+
+  async #save(over) {
+    if (this.#saving) return;
+    this.#saving = this.#input.readOnly = true;
+    this.#render();
+    const { text } = this.#draft, { failure } = await attempt(this.#write(over));
+    this.#saving = this.#input.readOnly = false;
+    if (this.#draft.text !== text) return; // the user has left, come back and typed on
+    if (!failure) return this.#close(over === this.#draft.base ? null : over);
+    const explained = this.#inConflict && ['changed', 'node_exists'].includes(failure.code);
+    this.#failure = explained ? null : failure;
+    this.#render();
+  }
+
+  #conflictView() {
+    const theirs = this.#current, options = { kind: 'danger' };
+    if (!theirs) {
+      return h('div.warning', h('span', 'The node was deleted while you were editing.'),
+        button('Create it, open to all', () => this.#save(null), options));
+    }
+    return [h('div.warning', h('span', `Someone else saved this as version ${theirs.stat.version}.`),
+      button('Replace it with mine', () => this.#save(theirs), options)),
+    dataView(theirs.content, theirs.content.text === null ? 'Hex' : 'Text')];
+  }
+
+  #render() {
+    const { base, form, text } = this.#draft;
+    const brokenJson = base.content.formats.includes('JSON') && form.label !== 'hex' && !isJson(text);
+    patch(this.#head, h('h2', `Editing version ${base.stat.version}`), h('span.dim', form.label),
+      h('span.grow', brokenJson && badge('not valid JSON', 'warn')),
+      button('Cancel', () => this.#cancel(), { disabled: this.#saving }),
+      button('Save', () => this.#save(base),
+        { kind: 'primary', title: 'Shortcut: Ctrl+Enter', disabled: this.#saving || this.#inConflict }));
+    patch(this.#messages, this.#failure && problem(this.#failure));
+    // The event of one's own write may arrive before its reply.
+    if (!this.#saving) patch(this.#conflict, this.#inConflict && this.#conflictView());
+  }
+}

@@ -1,0 +1,165 @@
+// The frame: routes, the member's health, logging in, the theme and the keys.
+//
+// An address is #/VIEW/PATH. A view is a function (root, signal) that fills root and works until the signal. It may
+// return a function, which is called with PATH at first and whenever that changes.
+import { attempt, get, request, setLogin } from './api.js';
+import { dialog, facts, field, h, note, patch, sentence } from './dom.js';
+import { unmasked } from './format.js';
+import { repeat } from './live.js';
+import { locksView } from './locks.js';
+import { membersView } from './members.js';
+import { metricsView, startSampling } from './metrics.js';
+import { sessionsView } from './sessions.js';
+import { treeView } from './tree.js';
+
+const HEALTH_PERIOD_MS = 2000;
+const HEALTH_TIMEOUT_MS = 8000;
+
+const VIEWS = [
+  { name: 'tree', label: 'Tree', mount: treeView },
+  { name: 'locks', label: 'Locks', mount: locksView },
+  { name: 'sessions', label: 'Sessions', mount: sessionsView },
+  { name: 'members', label: 'Members', mount: membersView },
+  { name: 'metrics', label: 'Metrics', mount: metricsView },
+];
+
+const KEYS = [
+  [['1', '2', '3', '4', '5'], 'Switch views'], [['/'], 'Search, or go to a path'],
+  [['↑', '↓', 'k', 'j'], 'Move in the tree'], [['←', '→', 'h', 'l'], 'Close and open a node'],
+  [['e'], 'Edit the data'], [['Ctrl+Enter'], 'Save'], [['Esc'], 'Cancel'], [['n'], 'Create a child'],
+  [['Delete'], 'Delete the node'], [['t'], 'Switch between dark and light'], [['?'], 'Show these keys'],
+];
+
+const byId = id => document.getElementById(id);
+
+// ---- Routes ----
+
+let current; // {view, stop, show}
+let treeHash = '#/tree'; // where the tab leads back to
+
+function decode(text) {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text; // typed with a bare %
+  }
+}
+
+function route({ remount = false } = {}) {
+  const [, name, rest = ''] = location.hash.match(/^#\/(\w+)(\/.*)?$/s) ?? [];
+  const view = VIEWS.find(each => each.name === name) ?? VIEWS[0], path = decode(rest) || '/';
+  if (view.name === name && name === 'tree') treeHash = location.hash;
+  if (remount || view !== current?.view) {
+    current?.stop.abort();
+    byId('view').replaceChildren();
+    const stop = new AbortController();
+    current = { view, stop, show: view.mount(byId('view'), stop.signal) };
+  }
+  current.show?.(path);
+  document.title = `${path === '/' ? view.label : unmasked(path)} · pando`;
+  patch(byId('tabs'), VIEWS.map((each, i) => h('a', {
+    href: each.name === 'tree' ? treeHash : `#/${each.name}`, 'data-key': i + 1,
+    'aria-current': each === view && 'page',
+  }, each.label)));
+}
+
+// ---- Health ----
+
+async function readHealth() {
+  const options = { timeoutMs: HEALTH_TIMEOUT_MS };
+  const { body: ready } = await request('readyz', { ...options, tolerate: 503 });
+  const { value } = await attempt(request('commands/members', options));
+  const { members = [], server_id: id } = value?.body ?? {};
+  const role = members.find(member => member.id === id)?.role;
+  const label = role === undefined ? 'connected' : role === 'standalone' ? role : `member ${id} · ${role}`;
+  const reasons = ready.checks?.filter(check => !check.ok).map(check => sentence(check.reason)) ?? [];
+  if (reasons.length === 0) return { tone: 'good', label };
+  return { tone: 'warn', label, title: 'Not ready.', text: reasons.join(' ') };
+}
+
+async function showHealth() {
+  const { tone, label, title, text } = (await attempt(readHealth())).value ?? {
+    tone: 'bad', label: 'offline', title: 'Connection lost.', text: 'What you see may be out of date. Retrying…',
+  };
+  patch(byId('standing'), h(`span.dot.${tone}`, label));
+  patch(byId('banner'), title && h(`div.${tone}`, h('strong', title), ' ', text));
+}
+
+// ---- Logging in ----
+
+let user = null;
+
+function setUser(name) {
+  user = name;
+  patch(byId('login'), user === null ? 'Log in' : `Log out ${user}`);
+  route({ remount: true });
+}
+
+function askToLogIn() {
+  const name = h('input', { name: 'user', required: true, pattern: '[^:]+', autocomplete: 'username' });
+  const password = h('input', { name: 'password', type: 'password', autocomplete: 'current-password' });
+  const submit = async () => {
+    setLogin(name.value, password.value);
+    const { failure } = await attempt(get('v1/whoami'));
+    if (failure) setLogin();
+    setUser(failure ? null : name.value);
+    if (failure) throw failure;
+  };
+  dialog('Log in', [field('User', name), field('Password', password),
+    note('The login lasts until you reload the page. A wrong password shows only as missing permissions.'),
+    !window.isSecureContext && h('p.warning', 'This connection is not encrypted. Others may read the password.')],
+  { action: 'Log in', submit });
+}
+
+function logOut() {
+  setLogin();
+  setUser(null);
+}
+
+// ---- Theme and keys ----
+
+// A browser that blocks storage throws. The choice then lasts until a reload.
+function storedTheme(theme) {
+  try {
+    return theme ? localStorage.setItem('pando-theme', theme) : localStorage.getItem('pando-theme');
+  } catch {
+    return null;
+  }
+}
+
+function switchTheme() {
+  const { dataset } = document.documentElement;
+  const isDark = dataset.theme ? dataset.theme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
+  dataset.theme = isDark ? 'light' : 'dark';
+  storedTheme(dataset.theme);
+}
+
+/** A key presses or focuses the element that has it as its data-key. */
+function onKey(event) {
+  if (event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey) return;
+  if (document.querySelector('dialog[open]')) return;
+  if (event.target.matches('input, textarea')) {
+    if (event.key === 'Escape') event.target.blur();
+    return;
+  }
+  const target = [...document.querySelectorAll('[data-key]')].find(element => element.dataset.key === event.key);
+  if (!target) return;
+  event.preventDefault();
+  if (target.matches('input')) target.focus();
+  else target.click();
+}
+
+const showKeys = () => dialog('Keys', facts(KEYS.map(([keys, effect]) => [keys.map(key => h('kbd', key)), effect])));
+
+document.documentElement.dataset.theme = storedTheme() ?? '';
+byId('theme').onclick = switchTheme;
+byId('help').onclick = showKeys;
+byId('login').onclick = () => user === null ? askToLogIn() : logOut();
+document.addEventListener('login', askToLogIn);
+document.addEventListener('keydown', onKey);
+window.addEventListener('hashchange', () => route());
+
+const forever = new AbortController().signal;
+route();
+repeat(forever, HEALTH_PERIOD_MS, showHealth);
+startSampling(forever);

@@ -1,0 +1,191 @@
+// The pane of the selected node: data, lock, Stat and ACL, kept current by the node's event stream.
+import { attempt, get, getNode, request, urlOf, writeIfUnchanged } from './api.js';
+import { contentOf, dataView } from './data.js';
+import { badge, button, card, dialog, facts, field, h, note, patch, problem, sessionLink, table } from './dom.js';
+import { Editor, beginDraft, hasDraft } from './editor.js';
+import { count, dateTime, duration, hex, plural, size, unmasked } from './format.js';
+import { follow, repeat } from './live.js';
+import { WAITERS_SHOWN, lineTable } from './locks.js';
+import { childOf, lineage, nameOf, parentOf, treeHref } from './paths.js';
+
+const PERIOD_MS = 10000; // a change of the ACL causes no event
+const LOCK_MAX_CHILDREN = 10000; // a larger directory is not listed just to see whether it is a lock
+const PERMISSIONS = { r: 'read', w: 'write', c: 'create', d: 'delete', a: 'admin' };
+
+export const isEphemeral = stat => stat.ephemeralOwner !== '0x0';
+
+function breadcrumbs(path) {
+  const link = each => h('a', { href: treeHref(each) }, each === '/' ? '/' : unmasked(nameOf(each)));
+  return h('h1.name', lineage(path).map((each, i) => [i > 1 && h('span.dim', '/'), link(each)]));
+}
+
+function statCard(stat) {
+  const zxid = value => h('span.mono', { title: String(value) }, hex(value));
+  const when = (ms, value) => [ms > 0 && `${dateTime(ms)} `, h('span.dim', 'zxid ', zxid(value))];
+  return card(h('h2', 'Stat'), facts([
+    ['Version', [stat.version, h('span.dim', ` cversion ${stat.cversion}, aversion ${stat.aversion}`)]],
+    ['Modified', when(stat.mtime, stat.mzxid)],
+    ['Created', when(stat.ctime, stat.czxid)],
+    ['Children', [count(stat.numChildren), h('span.dim', ' last change at zxid ', zxid(stat.pzxid))]],
+    isEphemeral(stat) && ['Session', sessionLink(stat.ephemeralOwner)],
+  ]));
+}
+
+function aclCard({ value, failure }) {
+  const row = entry => {
+    const at = entry.lastIndexOf(':');
+    const granted = Object.keys(PERMISSIONS).filter(letter => entry.includes(letter, at));
+    return [h('span.name', unmasked(entry.slice(0, at))), granted.map(each => PERMISSIONS[each]).join(', ') || 'none'];
+  };
+  return card(h('h2', 'ACL'), failure ? problem(failure) : table(['Who', 'May'], value.acl.map(row)));
+}
+
+function download({ path, content }) {
+  const href = URL.createObjectURL(new Blob([content.bytes], { type: 'application/octet-stream' }));
+  h('a', { href, download: nameOf(path) || 'root' }).click();
+  URL.revokeObjectURL(href);
+}
+
+function askToCreate(parent) {
+  const name = h('input.mono', { name: 'name', required: true, autocomplete: 'off', spellcheck: 'false' });
+  const data = h('textarea.data', { name: 'data', spellcheck: 'false' });
+  const sequential = h('input', { type: 'checkbox', name: 'sequential' });
+  const submit = async () => {
+    const query = { create: true, parents: true, sequential: sequential.checked };
+    const url = urlOf('nodes', childOf(parent, name.value));
+    location.hash = treeHref((await request(url, { method: 'PUT', query, body: data.value })).body.path);
+  };
+  dialog(`New node under ${unmasked(parent)}`, [field('Name', name), field('Data', data),
+    h('label', sequential, ' Append a sequence number'), note('Its ACL is open to all.')],
+  { action: 'Create', submit });
+}
+
+function askToDelete(node) {
+  const recursive = node.stat.numChildren > 0;
+  const submit = async () => {
+    await writeIfUnchanged(node, { method: 'DELETE', query: { recursive } });
+    location.hash = treeHref(parentOf(node.path));
+  };
+  dialog(`Delete ${unmasked(node.path)}?`, [
+    recursive && [h('p', `This also deletes its ${plural(node.stat.numChildren, 'child', 'children')} and all below.`),
+      h('label', h('input', { type: 'checkbox', required: true }), ' Delete the whole subtree')],
+    note('This cannot be undone.')], { action: 'Delete', kind: 'danger', submit });
+}
+
+export class NodePane {
+  #path; #signal; #hooks; #editor; #format; #shownData;
+  #node; #failure; #acl; #line; #replaced;
+  #live = false;
+  #loading = Promise.resolve();
+  #head = h('div.heading');
+  #problem = h('div');
+  #data = h('div');
+  #details = h('div.stack');
+
+  /** hooks.seen(stat) gets each Stat that is read, or null; hooks.leave() takes the focus from a closed editor. */
+  constructor(path, signal, hooks) {
+    this.#path = path;
+    this.#signal = signal;
+    this.#hooks = hooks;
+    this.element = h('div.stack', this.#head, this.#problem, this.#data, this.#details);
+    if (hasDraft(path)) this.#openEditor();
+    this.#render();
+    const refresh = repeat(signal, PERIOD_MS, () => this.#load());
+    follow(path, signal, type => {
+      const wasLive = this.#live;
+      this.#live = type !== 'lost';
+      if (this.#live || wasLive) refresh();
+    });
+  }
+
+  async #read() {
+    const { body, etag } = await request(urlOf('nodes', this.#path), { signal: this.#signal });
+    const content = etag === this.#node?.etag ? this.#node.content : contentOf(body);
+    return { path: this.#path, etag, stat: body.stat, content };
+  }
+
+  // One at a time, so that an older reply never replaces a newer one.
+  #load() {
+    return this.#loading = this.#loading.then(() => this.#loadNow()).catch(reportError);
+  }
+
+  async #loadNow() {
+    const [{ value: node, failure }, acl] =
+      await Promise.all([attempt(this.#read()), attempt(getNode(this.#path, { acl: true }, this.#signal))]);
+    const children = node?.stat.numChildren ?? 0;
+    const line = children > 0 && children <= LOCK_MAX_CHILDREN
+      && await attempt(get(urlOf('locks', this.#path), { limit: WAITERS_SHOWN }, this.#signal));
+    if (this.#signal.aborted) return;
+    this.#failure = failure;
+    // Through an outage, what was read last stays on the screen.
+    if (!failure?.isOutage) [this.#node, this.#acl, this.#line] = [node, acl, line.value];
+    if (node || failure.code === 'no_node') {
+      this.#editor?.update(node ?? null);
+      this.#hooks.seen(node?.stat ?? null);
+    }
+    this.#render();
+  }
+
+  #openEditor() {
+    const done = replaced => {
+      this.#replaced = replaced;
+      this.#editor = this.#shownData = null;
+      this.#data.replaceChildren();
+      this.#render();
+      if (!this.#signal.aborted) this.#hooks.leave();
+    };
+    this.#editor = new Editor(this.#path, { reload: () => this.#load(), done });
+    this.#data.replaceChildren(this.#editor.element);
+  }
+
+  #edit() {
+    beginDraft(this.#node);
+    this.#openEditor();
+    this.#editor.focus();
+    this.#render();
+  }
+
+  #heading() {
+    const node = this.#node, stat = node?.stat, disabled = !node;
+    return [breadcrumbs(this.#path),
+      h('span.grow', stat && [isEphemeral(stat) && badge('ephemeral', 'info'), stat.container && badge('container'),
+        stat.ttlMs && badge(`TTL ${duration(stat.ttlMs)}`)]),
+      h('span.live', this.#live && h('span.dot.good', { title: 'Changes appear as they happen' }, 'live')),
+      button('Edit', () => this.#edit(), { key: 'e', disabled: disabled || Boolean(this.#editor) }),
+      button('New child', () => askToCreate(this.#path), { key: 'n', disabled: stat && isEphemeral(stat) }),
+      button('Delete', () => askToDelete(node), { key: 'Delete', disabled: disabled || this.#path === '/' })];
+  }
+
+  #renderData() {
+    const node = this.#node, formats = node?.content.formats ?? [];
+    const format = formats.includes(this.#format) ? this.#format : formats[0];
+    const shown = `${node?.etag} ${format}`;
+    if (this.#editor || shown === this.#shownData) return;
+    this.#shownData = shown;
+    const choice = each => button(each, () => {
+      this.#format = each;
+      this.#renderData();
+    }, { 'aria-pressed': String(each === format) });
+    patch(this.#data, node && card([h('h2', 'Data'), h('span.dim.grow', size(node.stat.dataLength)),
+      node.stat.dataLength > 0 && [h('span.choices', formats.map(choice)),
+        button('Download', () => download(node), { kind: 'quiet' })]], dataView(node.content, format)));
+  }
+
+  #replacedCard() {
+    const dismiss = () => {
+      this.#replaced = null;
+      this.#render();
+    };
+    return card([h('h2.grow', `Version ${this.#replaced.stat.version}, which you replaced`),
+      button('Dismiss', dismiss, { kind: 'quiet' })], dataView(this.#replaced.content));
+  }
+
+  #render() {
+    patch(this.#head, this.#heading());
+    patch(this.#problem, this.#failure && problem(this.#failure));
+    this.#renderData();
+    patch(this.#details, this.#replaced && this.#replacedCard(),
+      this.#line?.holders.length > 0 && card(h('h2', 'Lock'), lineTable(this.#line)),
+      this.#node && h('div.columns', statCard(this.#node.stat), aclCard(this.#acl)));
+  }
+}

@@ -1,0 +1,19 @@
+// Paths of nodes, and their form in URLs.
+
+export const namesOf = path => path === '/' ? [] : path.slice(1).split('/');
+export const nameOf = path => path.slice(path.lastIndexOf('/') + 1);
+export const parentOf = path => path.slice(0, path.lastIndexOf('/')) || '/';
+export const childOf = (path, name) => `${path === '/' ? '' : path}/${name}`;
+
+/** The root, the nodes on the way, and the path itself. */
+export function lineage(path) {
+  const paths = ['/'];
+  for (const name of namesOf(path)) paths.push(childOf(paths.at(-1), name));
+  return paths;
+}
+
+/** Whether a URL can carry the path. A browser resolves "." and "..", and the request would reach another node. */
+export const fitsUrl = path => path.isWellFormed() && namesOf(path).every(name => !/^\.{0,2}$/.test(name));
+
+export const encodePath = path => namesOf(path).map(name => `/${encodeURIComponent(name)}`).join('');
+export const treeHref = path => `#/tree${encodePath(path.toWellFormed())}`;
