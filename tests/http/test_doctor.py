@@ -21,7 +21,8 @@ DAY = 86400
 # What a well-run ensemble says, in place of whatever this machine measures. None removes a line.
 WELL = {"zk_avg_fsynctime": 1, "zk_pando_fsync_p99_ms": 5, "zk_cnt_fsynctime": 9, "zk_pando_round_trip_ms": 1,
         "zk_pando_clock_skew_ms": 0, "zk_pando_disk_free_bytes": 1 << 40, "zk_pando_access_mode": 2,
-        "zk_pando_backup_age_ms": 1000, "clientPort": None, "sslQuorum": "yes", "maxSessions": 7}
+        "zk_pando_backup_age_ms": 1000, "clientPort": None, "sslQuorum": "yes", "maxSessions": 7,
+        "zk_pando_entry_level": 99, "zk_pando_disk_full": 0, "zk_pando_lines_differ": 0}
 WELL_LEADER = {"zk_pando_member_8_round_trip_ms": 1, "zk_pando_member_8_skew_ms": 0}
 # The change at the leader; and the one finding that is not ok, with a part of its message.
 CASES = [

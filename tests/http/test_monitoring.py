@@ -100,6 +100,7 @@ def standalone(t):
         wait_until(lambda: port.get("/readyz").status == 200, "ready")
         for case in (histograms, formats, listings):
             t.run(case.__name__, case, server, port)
+        t.run("a clean stop", lambda t: t.eq(server.terminate(), 0, server.stderr()))
 
 
 def failed_checks(port):
@@ -175,7 +176,7 @@ def no_quorum(t, e, ports):
     for member in e.others(last):
         member.kill9()
     port = ports[last.number]
-    t.ok("leader" in wait_until(lambda: failed_checks(port), "not ready")["serving"], "the reason")
+    wait_until(lambda: "leader" in failed_checks(port).get("serving", ""), "not ready, with the reason")
     t.eq(port.get("/livez").status, 200, "a restart would not help")
     t.eq(port.metrics()["pando_serving"], 0, "metrics are still served")
     t.eq(port.command("monitor")["error"], NOT_SERVING, "commands are not")
