@@ -201,7 +201,8 @@ def rolling_secret(t, site):
             pki.write(path, text)
             e[1].signal(signal.SIGHUP)
             t.ok(says(e[1], wanted), wanted)
-        t.ok(not any(secret.decode() in server.stderr() for server in e for secret in (old, new)), "no secret is logged")
+        t.ok(not any(secret.decode() in server.stderr() for server in e for secret in (old, new)),
+             "no secret is logged")
 
 
 def rolling_certificates(t, site):
