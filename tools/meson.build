@@ -12,7 +12,7 @@ pando_sources = files(
   'pando/cmd_access.c', 'pando/cmd_access_test.c', 'pando/roles.c',
   'pando/doctor.c', 'pando/doctor_config.c', 'pando/doctor_health.c',
   'pando/mismatch.c',
-  'pando/follow.c', 'pando/losses.c', 'pando/mirror.c', 'pando/path_set.c',
+  'pando/follow.c', 'pando/losses.c', 'pando/mirror.c', 'pando/path_set.c', 'pando/source_options.c',
   'pando/cert.c', 'pando/cert_check.c', 'pando/cert_issue.c', 'pando/tls_options.c',
   'pando/cmd_backup.c', 'pando/job_signals.c', 'pando/login_options.c',
   'pando/lines.c', 'pando/main.c', 'pando/node.c', 'pando/numbers.c', 'pando/out.c', 'pando/put.c', 'pando/run.c',

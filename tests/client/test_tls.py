@@ -102,6 +102,19 @@ def plain_source(t, site):
     expect(t, pando(*site.options, "get", "/new/a"), 0, "moved")
 
 
+def secure_source(t, site):
+    member = (*site.trusting, "--cert", site.member.pem())
+    for path, owner, options in ("/alice", "alice", site.options), ("/copy", "zk", member):
+        expect(t, pando(*options, "create", path, "", "x509:CN=%s:cdrwa" % owner), 0)
+    expect(t, pando(*site.options, "create", "/alice/a", "", "x509:CN=alice:cdrwa"), 0)
+    copy = (*member, "-s", site.hosts + "/copy", "import", site.hosts + "/alice", "/a", "--source-ca", site.ca.cert)
+    expect(t, pando(*copy, "--source-cert", site.member.pem()), 7, "/a", "--source-*")
+    expect(t, pando(*copy, "--source-cert", "missing.pem"), 2, "the source: ", "missing.pem")
+    expect(t, pando(*copy, "--plain-source"), 2, "--plain-source and --source-ca exclude each other")
+    expect(t, pando(*site.options, "acl", "set", "/alice/a", "x509:CN=alice:cdrwa,x509:CN=zk:r"), 0)
+    expect(t, pando(*copy, "--source-cert", site.alice.cert, "--source-key", site.alice.key), 0, "1 nodes verified")
+
+
 def variables(t, site):
     env = {"PANDO_SERVERS": site.hosts, "PANDO_CA": site.ca.cert, "PANDO_CERT": site.alice.pem()}
     expect(t, pando("whoami", **env), 0, "CN=alice")
@@ -216,6 +229,7 @@ def main():
         runner.run("TLS on a plain port, and the reverse", wrong_ports, site)
         if not runner.real:
             runner.run("import from a plain source", plain_source, site)
+            runner.run("import with the source's own certificate", secure_source, site)
             runner.run("the environment", variables, site)
             runner.run("formats of files", formats, site)
             runner.run("host names", names, site)

@@ -273,6 +273,27 @@ def reconnecting(t):
                 watcher.kill()
 
 
+def import_with_two_logins(t):
+    admin = ("--sasl-user", "admin", "--sasl-password-file", write("admin.password", "hush-admin"))
+    as_ann = ("--source-sasl-user", "ann", "--source-sasl-password-file", write("ann.password", "hush-ann"))
+    owner = "digest:owner:hush"
+    with t.server() as plain, sasl_server(t, sessionRequireClientSASLAuth="true", superUser="admin") as closed:
+        def check(server, words, status, *texts, **variables):
+            command.expect(t, command.pando("-s", server.hosts, *words, **variables), status, *texts)
+
+        check(plain, ("create", "/open"), 0)
+        check(plain, ("--auth", owner, "create", "/owned", "", "auth::cdrwa"), 0)
+        check(closed, (*admin, "import", plain.hosts, "/open"), 7, "use --plain-source if it is open")
+        check(closed, ("import", "--plain-source", plain.hosts, "/open"), 0, "verified", PANDO_SASL_USER="admin",
+              PANDO_SASL_PASSWORD_FILE=admin[-1])
+        check(closed, (*admin, "--auth", owner, "import", "--plain-source", plain.hosts, "/owned"), 7, "--source-*")
+        for option in ("--source-auth", owner), ("--source-auth-file", write("owner.auth", owner)):
+            check(closed, (*admin, "import", "--resume", *option, plain.hosts, "/owned"), 0, "verified")
+        check(plain, ("import", "--resume", *as_ann, closed.hosts, "/open"), 0, "verified")
+        check(plain, ("import", *as_ann[:-1], admin[-1], closed.hosts, "/open"), 7, "--source-*")
+        check(plain, ("import", *as_ann[:2], closed.hosts), 2, "--source-sasl-user and --source-sasl-password-file go")
+
+
 def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
@@ -286,6 +307,7 @@ def main():
         runner.run("digestAlg, enforce.auth and ensembleAuthName", digest_settings)
         runner.run("the digest scheme turned off", digest_off)
         if not runner.real:
+            runner.run("import with a login for each side", import_with_two_logins)
             runner.run("failed logins are counted, logged and slowed down", failures)
             runner.run("the JAAS file is read again", reloading)
             runner.run("secrets stay hidden", secrets)

@@ -11,6 +11,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/login_options.h"
 #include "tools/pando/shell.h"
+#include "tools/pando/source_options.h"
 #include "tools/pando/tls_options.h"
 
 /* For so long nobody wonders whether it hangs. */
@@ -98,7 +99,6 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 				r = c->cmd->run(a, c);
 			app_close_lanes(&a->main); /* the shell goes on without them */
 			app_close(&a->other);
-			a->plain_servers = NULL;
 		}
 	}
 	if (out_flush(&a->out) != 0 && r == OK)
@@ -115,6 +115,9 @@ __attribute__((format(printf, 3, 0))) static void report(
 {
 	char text[1200];
 	vsnprintf(text, sizeof text, fmt, ap);
+	if (status == NOT_ALLOWED && a->source != NULL)
+		snprintf(text + strlen(text), sizeof text - strlen(text),
+			" (for the source, use the --source-* options)");
 	out_flush(&a->out);
 	struct out *e = &a->err;
 	if (a->progress)
@@ -313,21 +316,33 @@ static void on_state(struct pando *c, enum pando_state state, void *arg)
 		shell_state(l->app, state);
 }
 
-int app_identity(struct app *a, char ret_scheme[SCHEME_SIZE], const char **ret_id)
+static const char *auth_option(const struct source *source)
 {
-	const char *colon = a->auth != NULL ? strchr(a->auth, ':') : NULL;
+	return source != NULL ? "--source-auth" : "--auth";
+}
+
+static int split_identity(struct app *a, const struct source *source, char ret_scheme[SCHEME_SIZE],
+	const char **ret_id)
+{
+	const char *auth = source != NULL ? source->auth : a->auth;
 	*ret_id = NULL;
-	if (a->auth == NULL)
+	if (auth == NULL)
 		return OK;
-	if (colon == NULL || colon == a->auth || colon - a->auth >= SCHEME_SIZE)
-		return app_fail(
-			a, USAGE, "--auth: expected SCHEME:ID, such as digest:USER:PASSWORD");
-	snprintf(ret_scheme, SCHEME_SIZE, "%.*s", (int)(colon - a->auth), a->auth);
+	const char *colon = strchr(auth, ':');
+	if (colon == NULL || colon == auth || colon - auth >= SCHEME_SIZE)
+		return app_fail(a, USAGE, "%s: expected SCHEME:ID, such as digest:USER:PASSWORD",
+			auth_option(source));
+	snprintf(ret_scheme, SCHEME_SIZE, "%.*s", (int)(colon - auth), auth);
 	*ret_id = colon + 1;
 	return OK;
 }
 
-int app_client(struct app *a, const char *servers, struct pando **ret)
+int app_identity(struct app *a, char ret_scheme[SCHEME_SIZE], const char **ret_id)
+{
+	return split_identity(a, NULL, ret_scheme, ret_id);
+}
+
+static int new_client(struct app *a, const char *servers, struct source *source, struct pando **ret)
 {
 	struct tls_config
 		*tls; /* libpando loads its own; this reports bad files before anything else */
@@ -335,19 +350,23 @@ int app_client(struct app *a, const char *servers, struct pando **ret)
 	if (tls_options_load(a, &tls) != OK)
 		return USAGE;
 	int e = pando_new(servers, ret);
-	if (e == PANDO_OK && a->plain_servers != NULL && strcmp(servers, a->plain_servers) == 0)
-		e = pando_set_tls(*ret, NULL);
-	int login = e == PANDO_OK ? login_options_apply(a, *ret) : OK;
-	if (e == PANDO_OK && login == OK)
-		return OK;
-	pando_close(*ret);
-	*ret = NULL;
-	if (login != OK)
-		return login;
-	return e == PANDO_INVALID
-		       ? app_fail(a, USAGE, "%s: expected HOST:PORT[,HOST:PORT...][/chroot]",
-				 servers)
-		       : app_refused(a, e, NULL);
+	if (e == PANDO_INVALID)
+		return app_fail(
+			a, USAGE, "%s: expected HOST:PORT[,HOST:PORT...][/chroot]", servers);
+	if (e != PANDO_OK)
+		return app_refused(a, e, NULL);
+	int r = source != NULL ? source_apply(a, source, *ret)
+			       : login_apply(a, login_options(), &a->auth, *ret);
+	if (r != OK) {
+		pando_close(*ret);
+		*ret = NULL;
+	}
+	return r;
+}
+
+int app_client(struct app *a, const char *servers, struct pando **ret)
+{
+	return new_client(a, servers, NULL, ret);
 }
 
 /* identity: hears whether the server takes it. */
@@ -356,7 +375,7 @@ static int start(struct app *a, struct link *l, struct ask *identity)
 	char scheme[SCHEME_SIZE];
 	const char *id;
 	identity->answered = true; /* unless there is a question */
-	int r = app_client(a, l->servers, &l->client);
+	int r = new_client(a, l->servers, l->source, &l->client);
 	if (r != OK)
 		return r;
 	int e = pando_set_session_timeout(l->client, (int)a->session_ms);
@@ -368,7 +387,7 @@ static int start(struct app *a, struct link *l, struct ask *identity)
 		e = pando_set_state_callback(l->client, on_state, l);
 	if (e != PANDO_OK)
 		return app_refused(a, e, NULL);
-	r = app_identity(a, scheme, &id);
+	r = split_identity(a, l->source, scheme, &id);
 	if (r != OK)
 		return r;
 	if (id != NULL) {
@@ -389,7 +408,8 @@ static int wait_up(struct app *a, struct link *l)
 	while (r == OK && !l->up) {
 		if (pando_tls_rejected(l->client))
 			return tls_options_rejected(a, l->client);
-		if (login_options_failed(l->client))
+		if (login_failed(
+			    l->source != NULL ? &l->source->login : login_options(), l->client))
 			return login_options_explain(a, l->client);
 		int64_t quiet = l->down_since_ms + QUIET_MS - app_now();
 		if (tell && quiet <= 0) {
@@ -426,12 +446,13 @@ int app_open(struct app *a, struct link *l, const char *servers)
 	size_t len = strlen(servers) + 1;
 	*l = (struct link){ .app = a, .servers = rt_alloc(len), .down_since_ms = app_now() };
 	memcpy(l->servers, servers, len);
+	l->source = l == &a->other ? a->source : NULL;
 	struct ask *identity = ask_new();
 	int r = start(a, l, identity);
 	if (r == OK)
 		r = wait_up(a, l);
 	if (r == OK)
-		r = ask_wait(a, identity, PANDO_OK, "--auth");
+		r = ask_wait(a, identity, PANDO_OK, auth_option(l->source));
 	ask_free(identity);
 	if (r == OK)
 		app_check_session(a, l->client);
@@ -448,9 +469,10 @@ struct pando *app_lane(struct link *l)
 		l->lanes = rt_calloc(LINK_LANES, sizeof *l->lanes);
 		for (int i = 0; i < LINK_LANES; i++) {
 			struct link *lane = &l->lanes[i];
-			*lane = (struct link){
-				.app = l->app, .servers = l->servers, .spare = true
-			};
+			*lane = (struct link){ .app = l->app,
+				.servers = l->servers,
+				.source = l->source,
+				.spare = true };
 			struct ask *identity = ask_new();
 			if (start(l->app, lane, identity) != OK) {
 				pando_close(lane->client);

@@ -18,6 +18,7 @@ struct link {
 	bool up;               /* a server answers */
 	int64_t down_since_ms; /* on app_now's clock, while not up */
 	struct app *app;
+	struct source *source; /* its own credentials; NULL: those of the global options */
 	struct link *
 		lanes; /* LINK_LANES more to the same servers, once app_lane has made them, or NULL */
 	unsigned turn; /* whose is next */
@@ -46,8 +47,7 @@ struct app {
 	bool progress; /* a line on err shows how far it is: it goes before anything else is said there */
 	bool idle;         /* nobody waits for the servers: they may be away as long as they like */
 	bool mute_watches; /* printwatches off */
-	const char *
-		plain_servers; /* these are reached without TLS whatever the options say; or NULL */
+	struct source *source;  /* the credentials of `other`, if it has its own; else NULL */
 	struct waiter *waiters; /* watches that the shell keeps */
 };
 

@@ -8,11 +8,12 @@
 #include "tools/pando/follow.h"
 #include "tools/pando/groups.h"
 #include "tools/pando/node.h"
+#include "tools/pando/source_options.h"
 #include "tools/pando/transfer.h"
 #include "tools/pando/tree.h"
 #include "tools/pando/walk.h"
 
-enum { OPT_RESCAN = OPT_LONG, OPT_PLAIN_SOURCE };
+enum { OPT_RESCAN = OPT_LONG };
 
 /* What two trees are compared by: every node's path, data and ACL, in any order. */
 struct sum {
@@ -201,21 +202,12 @@ static int warn_of_open_parents(struct app *a, const char *path)
 	return r;
 }
 
-static int import(struct app *a, const struct call *c)
+static int import_once(struct app *a, const struct call *c, const char *path)
 {
-	const char *path = call_arg(c, 1, "/");
 	struct sum sum = { 0 };
 	struct builtins builtins = { 0 };
 	bool differ = false;
-	if (!call_has(c, 'f') && (call_has(c, 'i') || call_has(c, OPT_RESCAN)))
-		return app_fail(a, USAGE, "--interval and --rescan need --follow");
-	if (call_has(c, OPT_PLAIN_SOURCE))
-		a->plain_servers = c->args[0];
-	int r = app_open(a, &a->other, c->args[0]);
-	if (r == OK && call_has(c, 'f'))
-		return follow(a, path, call_value(c, 'i'), call_value(c, OPT_RESCAN));
-	if (r == OK)
-		r = copy(a, c, path, &builtins, &sum);
+	int r = copy(a, c, path, &builtins, &sum);
 	if (r == OK && call_has(c, 'd'))
 		r = delete_extra(a, path);
 	if (r == OK)
@@ -237,13 +229,45 @@ static int import(struct app *a, const struct call *c)
 	return r;
 }
 
+static int import(struct app *a, const struct call *c)
+{
+	const char *path = call_arg(c, 1, "/");
+	struct source source;
+	if (!call_has(c, 'f') && (call_has(c, 'i') || call_has(c, OPT_RESCAN)))
+		return app_fail(a, USAGE, "--interval and --rescan need --follow");
+	int r = source_open(a, c, c->args[0], &source);
+	if (r == OK)
+		r = call_has(c, 'f')
+			    ? follow(a, path, call_value(c, 'i'), call_value(c, OPT_RESCAN))
+			    : import_once(a, c, path);
+	source_close(a, &source);
+	return r;
+}
+
 static const struct opt import_opts[] = {
 	{ 'd', "delete", NULL, "delete nodes that the source does not have" },
 	TRANSFER_POLICY_OPTS,
 	{ 'f', "follow", NULL, "keep copying changes until stopped; implies --replace --delete" },
 	{ 'i', "interval", "TIME", "with --follow: report the lag this often (5s)" },
 	{ OPT_RESCAN, "rescan", "TIME", "with --follow: compare both trees this often" },
-	{ OPT_PLAIN_SOURCE, "plain-source", NULL, "use TLS for the destination only" },
+	{ OPT_PLAIN_SOURCE, "plain-source", NULL, "connect to FROM without TLS or credentials" },
+	{ OPT_SOURCE + CMD_GLOBAL_AUTH, "source-auth", "SCHEME:ID", "--auth for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_AUTH_FILE, "source-auth-file", "FILE", "--auth-file for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_SASL_USER, "source-sasl-user", "NAME", "--sasl-user for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_SASL_PASSWORD_FILE, "source-sasl-password-file", "FILE",
+		"--sasl-password-file for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_KERBEROS, "source-kerberos", NULL, "--kerberos for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_KERBEROS_SERVICE, "source-kerberos-service", "NAME",
+		"--kerberos-service for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_TLS, "source-tls", NULL, "--tls for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_CA, "source-ca", "FILE", "--ca for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_CERT, "source-cert", "FILE", "--cert for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_KEY, "source-key", "FILE", "--key for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_KEY_PASSWORD_FILE, "source-key-password-file", "FILE",
+		"--key-password-file for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_TLS_NAME, "source-tls-name", "NAME", "--tls-name for FROM" },
+	{ OPT_SOURCE + CMD_GLOBAL_TLS_ANY_NAME, "source-tls-any-name", NULL,
+		"--tls-any-name for FROM" },
 	{ 0 },
 };
 

@@ -3,47 +3,39 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "daemon/os/os_secret.h"
 #include "schema/runtime/rt_mem.h"
 
-enum { AUTH_FILE, SASL_USER, SASL_PASSWORD_FILE, KERBEROS, KERBEROS_SERVICE, SETTINGS };
-
-static const struct {
-	int row;
-	const char *variable;
-} settings[SETTINGS] = {
-	[AUTH_FILE] = { CMD_GLOBAL_AUTH_FILE, "PANDO_AUTH_FILE" },
-	[SASL_USER] = { CMD_GLOBAL_SASL_USER, "PANDO_SASL_USER" },
-	[SASL_PASSWORD_FILE] = { CMD_GLOBAL_SASL_PASSWORD_FILE, "PANDO_SASL_PASSWORD_FILE" },
-	[KERBEROS] = { CMD_GLOBAL_KERBEROS, "PANDO_KERBEROS" },
-	[KERBEROS_SERVICE] = { CMD_GLOBAL_KERBEROS_SERVICE, "PANDO_KERBEROS_SERVICE" },
+/* By the row of the option. */
+static const char *const variables[OPTS_MAX] = {
+	[CMD_GLOBAL_AUTH_FILE] = "PANDO_AUTH_FILE",
+	[CMD_GLOBAL_SASL_USER] = "PANDO_SASL_USER",
+	[CMD_GLOBAL_SASL_PASSWORD_FILE] = "PANDO_SASL_PASSWORD_FILE",
+	[CMD_GLOBAL_KERBEROS] = "PANDO_KERBEROS",
+	[CMD_GLOBAL_KERBEROS_SERVICE] = "PANDO_KERBEROS_SERVICE",
 };
 
-static struct {
-	char **arguments;
-	const char *given[SETTINGS]; /* as options; they point into arguments */
-	bool auth_given;             /* --auth */
-	struct secret auth, password;
-	bool uses_sasl;
-} login;
+static char **arguments;
+static struct login global; /* its options point into arguments */
 
 /* The part of argv[at] that may hold a password, or NULL. */
 static char *password_in(char **argv, int at)
 {
 	const char *before = argv[at - 1], *two_before = at > 1 ? argv[at - 2] : "";
-	if (strncmp(argv[at], "--auth=", strlen("--auth=")) == 0)
-		return argv[at] + strlen("--auth=");
-	bool secret = strcmp(before, "--auth") == 0 || strcmp(two_before, "addauth") == 0 ||
+	if (strncmp(argv[at], "--auth=", strlen("--auth=")) == 0 ||
+		strncmp(argv[at], "--source-auth=", strlen("--source-auth=")) == 0)
+		return strchr(argv[at], '=') + 1;
+	bool secret = strcmp(before, "--auth") == 0 || strcmp(before, "--source-auth") == 0 ||
+		      strcmp(two_before, "addauth") == 0 ||
 		      (strcmp(two_before, "acl") == 0 && strcmp(before, "id") == 0);
 	return secret ? argv[at] : NULL;
 }
 
 char **login_options_hide_passwords(int argc, char **argv)
 {
-	login.arguments = rt_calloc((size_t)argc + 1, sizeof *argv);
+	arguments = rt_calloc((size_t)argc + 1, sizeof *argv);
 	for (int i = 0; i < argc; i++) {
 		size_t size = strlen(argv[i]) + 1;
-		login.arguments[i] = memcpy(rt_alloc(size), argv[i], size);
+		arguments[i] = memcpy(rt_alloc(size), argv[i], size);
 	}
 	if (getenv("PANDO_AUTH") != NULL)
 		secret_forbid_core_dumps();
@@ -54,53 +46,69 @@ char **login_options_hide_passwords(int argc, char **argv)
 			memset(password, '*', strlen(password));
 		}
 	}
-	return login.arguments;
+	return arguments;
+}
+
+void login_done(struct login *login)
+{
+	secret_done(&login->auth);
+	secret_done(&login->password);
 }
 
 void login_options_done(void)
 {
-	secret_done(&login.auth);
-	secret_done(&login.password);
-	for (char **argument = login.arguments; *argument != NULL; argument++)
+	login_done(&global);
+	for (char **argument = arguments; *argument != NULL; argument++)
 		rt_free(*argument);
-	rt_free(login.arguments);
+	rt_free(arguments);
 }
+
+struct login *login_options(void) { return &global; }
 
 int login_options_take(struct app *a, const struct call *c)
 {
-	for (size_t i = 0; i < SETTINGS; i++) {
-		const struct opt *option = &cmd_globals[settings[i].row];
-		const char *value = c->global[settings[i].row];
-		if (value == NULL)
+	for (int row = 0; row < OPTS_MAX; row++) {
+		const char *value = c->global[row];
+		if (value == NULL || variables[row] == NULL)
 			continue;
+		const struct opt *option = &cmd_globals[row];
 		if (a->shell != NULL)
 			return app_fail(a, USAGE, "--%s goes before `shell`", option->name);
 		if (option->value != NULL && *value == '\0')
 			return app_fail(a, USAGE, "--%s needs a value: --%s %s", option->name,
 				option->name, option->value);
-		login.given[i] = option->value != NULL ? value : "1";
+		global.given[row] = option->value != NULL ? value : "1";
 	}
-	login.auth_given = login.auth_given || c->global[CMD_GLOBAL_AUTH] != NULL;
-	if (login.auth_given && login.given[AUTH_FILE] != NULL)
+	if (c->global[CMD_GLOBAL_AUTH] != NULL)
+		global.given[CMD_GLOBAL_AUTH] = c->global[CMD_GLOBAL_AUTH];
+	if (global.given[CMD_GLOBAL_AUTH] != NULL && global.given[CMD_GLOBAL_AUTH_FILE] != NULL)
 		return app_fail(a, USAGE, "--auth and --auth-file exclude each other");
 	return OK;
 }
 
-/* The option, or else its variable; NULL if neither is set. */
-static const char *setting(size_t which)
+/* What the names of its options begin with. */
+static const char *prefix(const struct login *login)
 {
-	const char *value = login.given[which] != NULL ? login.given[which]
-						       : getenv(settings[which].variable);
+	return login->of_source ? "--source-" : "--";
+}
+
+/* The option, or else its variable; NULL if neither is set. */
+static const char *setting(const struct login *login, int row)
+{
+	const char *value = login->given[row] != NULL || login->of_source ? login->given[row]
+									  : getenv(variables[row]);
 	return value != NULL && *value != '\0' ? value : NULL;
 }
 
-static int read_once(struct app *a, size_t which, const char *option, struct secret *secret)
+int login_read(struct app *a, const struct login *login, int row, struct secret *secret)
 {
 	struct rt_err err;
-	const char *path = setting(which);
-	const char *what = login.given[which] != NULL ? option : settings[which].variable;
+	char option[64];
 	if (secret->p != NULL)
 		return OK;
+	snprintf(option, sizeof option, "%s%s", prefix(login), cmd_globals[row].name);
+	const char *path = setting(login, row);
+	const char *what = login->given[row] != NULL ? option : variables[row];
 	if (secret_read(path, what, SECRET_LINE, secret, &err) != 0)
 		return app_fail(a, USAGE, "%s", err.text);
 	if (secret->world_readable)
@@ -109,24 +117,25 @@ static int read_once(struct app *a, size_t which, const char *option, struct sec
 }
 
 /* An option wins over a variable, and PANDO_AUTH over PANDO_AUTH_FILE. */
-static int load_auth(struct app *a)
+static int load_auth(struct app *a, struct login *login, const char **auth)
 {
-	if (login.auth.p != NULL || setting(AUTH_FILE) == NULL ||
-		(a->auth != NULL && login.given[AUTH_FILE] == NULL))
+	if (login->auth.p != NULL || setting(login, CMD_GLOBAL_AUTH_FILE) == NULL ||
+		(*auth != NULL && login->given[CMD_GLOBAL_AUTH_FILE] == NULL))
 		return OK;
-	int status = read_once(a, AUTH_FILE, "--auth-file", &login.auth);
+	int status = login_read(a, login, CMD_GLOBAL_AUTH_FILE, &login->auth);
 	if (status == OK)
-		a->auth = login.auth.p;
+		*auth = login->auth.p;
 	return status;
 }
 
-static int set_kerberos(struct pando *client)
+/* name: SERVICE[/HOST], or NULL. */
+static int set_kerberos(struct pando *client, const char *name)
 {
 	char service[600];
-	if (setting(KERBEROS_SERVICE) == NULL)
+	secret_forbid_core_dumps();
+	if (name == NULL)
 		return pando_set_sasl_kerberos(client, NULL, NULL);
-	if (snprintf(service, sizeof service, "%s", setting(KERBEROS_SERVICE)) >=
-		(int)sizeof service)
+	if (snprintf(service, sizeof service, "%s", name) >= (int)sizeof service)
 		return PANDO_INVALID;
 	char *host = strchr(service, '/');
 	if (host != NULL)
@@ -134,50 +143,55 @@ static int set_kerberos(struct pando *client)
 	return pando_set_sasl_kerberos(client, service, host);
 }
 
-int login_options_apply(struct app *a, struct pando *client)
+int login_apply(struct app *a, struct login *login, const char **auth, struct pando *client)
 {
-	int status = load_auth(a);
+	int status = load_auth(a, login, auth);
 	if (status != OK)
 		return status;
-	const char *flag = setting(KERBEROS);
-	bool kerberos = flag != NULL ? strcmp(flag, "0") != 0 : setting(KERBEROS_SERVICE) != NULL;
-	bool password = setting(SASL_USER) != NULL || setting(SASL_PASSWORD_FILE) != NULL;
-	bool kerberos_given = login.given[KERBEROS] != NULL ||
-			      login.given[KERBEROS_SERVICE] != NULL;
-	bool password_given = login.given[SASL_USER] != NULL ||
-			      login.given[SASL_PASSWORD_FILE] != NULL;
+	const char *const *given = login->given;
+	const char *dashes = prefix(login), *flag = setting(login, CMD_GLOBAL_KERBEROS);
+	const char *service = setting(login, CMD_GLOBAL_KERBEROS_SERVICE);
+	const char *user = setting(login, CMD_GLOBAL_SASL_USER);
+	const char *file = setting(login, CMD_GLOBAL_SASL_PASSWORD_FILE);
+	bool kerberos = flag != NULL ? strcmp(flag, "0") != 0 : service != NULL;
+	bool password = user != NULL || file != NULL;
+	bool kerberos_given = given[CMD_GLOBAL_KERBEROS] != NULL ||
+			      given[CMD_GLOBAL_KERBEROS_SERVICE] != NULL;
+	bool password_given = given[CMD_GLOBAL_SASL_USER] != NULL ||
+			      given[CMD_GLOBAL_SASL_PASSWORD_FILE] != NULL;
 	if (kerberos_given || password_given) {
 		kerberos = kerberos_given;
 		password = password_given;
 	}
 	if (kerberos && password)
-		return app_fail(a, USAGE, "use either --kerberos or --sasl-user, not both");
-	if (password && (setting(SASL_USER) == NULL || setting(SASL_PASSWORD_FILE) == NULL))
-		return app_fail(a, USAGE, "--sasl-user and --sasl-password-file go together");
+		return app_fail(
+			a, USAGE, "use either %skerberos or %ssasl-user, not both", dashes, dashes);
+	if (password && (user == NULL || file == NULL))
+		return app_fail(a, USAGE, "%ssasl-user and %ssasl-password-file go together",
+			dashes, dashes);
 	if (password)
-		status = read_once(a, SASL_PASSWORD_FILE, "--sasl-password-file", &login.password);
-	login.uses_sasl = kerberos || password;
-	if (status != OK || !login.uses_sasl)
+		status = login_read(a, login, CMD_GLOBAL_SASL_PASSWORD_FILE, &login->password);
+	login->uses_sasl = kerberos || password;
+	if (status != OK || !login->uses_sasl)
 		return status;
-	if (kerberos)
-		secret_forbid_core_dumps();
-	int result =
-		kerberos ? set_kerberos(client)
-			 : pando_set_sasl_password(client, setting(SASL_USER), login.password.p);
+	int result = kerberos ? set_kerberos(client, service)
+			      : pando_set_sasl_password(client, user, login->password.p);
 	if (result == PANDO_UNIMPLEMENTED)
 		return app_fail(a, USAGE,
 			"this libpando was built without SASL; rebuild it with -Dsasl=enabled");
+	if (result == PANDO_INVALID && kerberos)
+		return app_fail(a, USAGE,
+			"%skerberos-service: expected SERVICE or SERVICE/HOST, without a realm",
+			dashes);
 	if (result == PANDO_INVALID)
-		return app_fail(a, USAGE, "%s",
-			kerberos
-				? "--kerberos-service: expected SERVICE or SERVICE/HOST, without a realm"
-				: "a SASL user name has at most 255 bytes, and a password 4096");
+		return app_fail(
+			a, USAGE, "a SASL user name has at most 255 bytes, and a password 4096");
 	return result == PANDO_OK ? OK : app_refused(a, result, NULL);
 }
 
-bool login_options_failed(struct pando *client)
+bool login_failed(const struct login *login, struct pando *client)
 {
-	return login.uses_sasl && client != NULL && pando_state(client) == PANDO_STATE_CLOSED;
+	return login->uses_sasl && client != NULL && pando_state(client) == PANDO_STATE_CLOSED;
 }
 
 int login_options_explain(struct app *a, struct pando *client)

@@ -42,7 +42,7 @@ int threaded_open(struct app *a, struct pando **ret)
 			why[0] != 0 ? ": " : "", why, tls_options_advice(why));
 	} else if (rc == PANDO_TLS_FAILED) {
 		r = tls_options_rejected(a, c);
-	} else if (login_options_failed(c)) {
+	} else if (login_failed(login_options(), c)) {
 		r = login_options_explain(a, c);
 	} else if (rc != PANDO_OK) {
 		r = app_refused(a, rc, rc == PANDO_AUTH_FAILED ? "--auth" : NULL);
