@@ -26,6 +26,7 @@ struct zk_map {
 struct zk_digest {
 	int64_t zxid; /* 0 for none */
 	uint64_t value;
+	bool logged; /* the leader's, from a log; else this member's, from its snapshot */
 	struct rt_buf place;
 };
 
@@ -38,14 +39,19 @@ struct zk_loader {
 	struct rt_err *err;
 
 	uint32_t open_acl;
-	uint32_t missing_acl;     /* stands in until the log says what a node's ACL is */
-	struct zk_map old_owners; /* by node id: the ephemeral_owner of TTL nodes from 3.5.3 */
+	uint32_t missing_acl;       /* stands in until the log says what a node's ACL is */
+	struct zk_map missing_acls; /* by node id: the snapshot's offset of such nodes */
+	struct zk_map old_owners;   /* by node id: the ephemeral_owner of TTL nodes from 3.5.3 */
 	int64_t session_floor; /* the highest index from which pando would derive a known session id */
 
 	int64_t fuzzy_zxid; /* the snapshot shows effects of transactions up to this one at least */
-	bool new_epoch;     /* the replay has crossed into another epoch */
+	uint64_t fuzzy_offset; /* where it shows that */
+	bool compressed;       /* the snapshot is */
+	bool new_epoch;        /* the replay has crossed into another epoch */
 	struct zk_digest snapshot_digest;
 	struct zk_digest digest; /* of the tree as it is now, and not verified yet */
+	uint64_t root_writes;    /* in this epoch */
+	int64_t before_root_write; /* a zxid with a verified digest and a write to the root after it; or 0 */
 };
 
 /* zk_convert.c: between ZooKeeper's terms and pando's. */

@@ -94,6 +94,7 @@ static void begin_state(struct zk_loader *l)
 		zk_acl(l->state, (struct rt_vec){ grants_nothing, sizeof grants_nothing, 1 });
 	l->session_floor = l->fuzzy_zxid = l->snapshot_digest.zxid = 0;
 	zk_map_init(&l->old_owners, l->source->hash_seed);
+	zk_map_init(&l->missing_acls, l->source->hash_seed);
 	rt_buf_clear(&l->snapshot_digest.place);
 }
 
@@ -101,6 +102,7 @@ static void drop_state(struct zk_loader *l)
 {
 	state_free(l->state);
 	zk_map_done(&l->old_owners);
+	zk_map_done(&l->missing_acls);
 }
 
 static int read_snapshot(struct zk_loader *l, const struct file *f)
@@ -205,9 +207,10 @@ static int check_complete(const struct load *load)
 			last);
 	if (load->snapshot != NULL && l->fuzzy_zxid > l->history->last_zxid)
 		return rt_err_set(l->err, PANDO_ECORRUPT,
-			"%s/%s: transactions are missing: the snapshot was written while 0x%llx was "
-			"applied, but the logs in %s end at 0x%llx",
+			"%s/%s: offset %llu%s: transactions are missing: the snapshot was written while "
+			"0x%llx was applied, but the logs in %s end at 0x%llx",
 			l->source->snapshot_dir, load->snapshot->name,
+			(unsigned long long)l->fuzzy_offset, l->compressed ? ZK_DECOMPRESSED : "",
 			(unsigned long long)l->fuzzy_zxid, l->source->log_dir, last);
 	if (load->snapshot == NULL && l->history->transactions == 0)
 		return rt_err_set(l->err, PANDO_ENOENT,
@@ -232,11 +235,14 @@ static int check_acl(void *arg, struct rt_slice path, const struct znode *n)
 	const struct zk_loader *l = &load->l;
 	struct state_node node;
 	struct zookeeper_acl a;
+	int64_t offset = 0;
 	state_node_describe(l->state, n, &node);
-	if (node.acl == l->missing_acl)
+	if (node.acl == l->missing_acl && zk_map_get(&l->missing_acls, state_node_id(n), &offset))
 		return rt_err_set(l->err, PANDO_ECORRUPT,
-			"%s: node %s refers to an ACL that neither the snapshot nor the logs contain",
-			l->source->snapshot_dir, zk_quote(path).text);
+			"%s/%s: offset %lld%s: node %s refers to an ACL that neither the snapshot nor the "
+			"logs contain",
+			l->source->snapshot_dir, load->snapshot->name, (long long)offset,
+			l->compressed ? ZK_DECOMPRESSED : "", zk_quote(path).text);
 	if (!rt_slice_is(path, POLICY_PATH))
 		return 0;
 	struct rt_reader r = rt_reader_of_vec(state_node_acl(l->state, n));

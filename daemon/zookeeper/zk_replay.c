@@ -11,7 +11,12 @@
  * Within an epoch a missing transaction shows in the zxids. At the end of an epoch it does not, so from there on a
  * transaction that does not fit the tree is taken for a gap. ZooKeeper's digest, where there is one, settles it.
  *
- * Only the newest digest is verified. It covers every node, and each verification walks the whole tree. */
+ * Only the newest digest is verified. It covers every node, and each verification walks the whole tree.
+ *
+ * A leader logs the digest that it predicts from its pending changes. It files those of the root under "/" if they
+ * write its data or ACL, and under "" if they concern a child, so when the two kinds overlap each misses the other, and
+ * all predictions are wrong until nothing is pending. A tree that matched before such a write is therefore trusted for
+ * the rest of that epoch, in which no gap can hide. */
 #include "daemon/zookeeper/zk_int.h"
 
 struct replay {
@@ -284,6 +289,54 @@ static int apply(const struct replay *p, const struct operation *op)
 	return 0;
 }
 
+static bool tree_has_digest(const struct zk_loader *l, uint64_t value)
+{
+	for (enum zk_charset charset = ZK_UTF8; charset < ZK_CHARSETS; charset++)
+		if (zk_tree_digest(l->state, &l->old_owners, charset) == value)
+			return true;
+	return false;
+}
+
+static bool sets_root(const struct operation *op)
+{
+	return (op->kind == SET_DATA || op->kind == SET_ACL) && op->path.len == 1;
+}
+
+static bool writes_root(const struct operation *op)
+{
+	if (op->kind != MULTI)
+		return sets_root(op);
+	struct zookeeper_multi_op one;
+	struct rt_reader each = rt_reader_of_vec(op->list);
+	while (rt_left(&each) > 0 && zookeeper_multi_op_decode(&each, &one) == 0) {
+		struct operation part;
+		struct rt_reader r = rt_reader_of(one.record.p, one.record.len);
+		if (decode_write(one.type, &r, &part) && sets_root(&part))
+			return true;
+	}
+	return false;
+}
+
+static bool same_epoch(int64_t earlier, int64_t zxid)
+{
+	return earlier != 0 && zk_epoch(earlier) == zk_epoch(zxid);
+}
+
+/* The digest before a write to the root may be wrong too, because of an earlier one. Trying again at the 2nd, 4th, 8th
+ * write and so on bounds the walks. */
+static void verify_before_root_write(struct zk_loader *l, int64_t zxid, const struct operation *op)
+{
+	const struct zk_digest *d = &l->digest;
+	if (!same_epoch(l->history->last_zxid, zxid))
+		l->root_writes = 0;
+	if (l->source->ignore_digest || !d->logged || !same_epoch(d->zxid, zxid) ||
+		same_epoch(l->before_root_write, zxid) || !writes_root(op))
+		return;
+	l->root_writes++;
+	if ((l->root_writes & (l->root_writes - 1)) == 0 && tree_has_digest(l, d->value))
+		l->before_root_write = d->zxid;
+}
+
 int zk_verify_digest(struct zk_loader *l)
 {
 	struct zk_digest *d = &l->digest;
@@ -291,11 +344,17 @@ int zk_verify_digest(struct zk_loader *l)
 	d->zxid = 0;
 	if (zxid == 0 || l->source->ignore_digest)
 		return 0;
-	for (enum zk_charset charset = ZK_UTF8; charset < ZK_CHARSETS; charset++) {
-		if (zk_tree_digest(l->state, &l->old_owners, charset) == d->value) {
-			l->history->digest_zxid = zxid;
-			return 0;
-		}
+	if (tree_has_digest(l, d->value)) {
+		l->history->digest_zxid = zxid;
+		return 0;
+	}
+	if (same_epoch(l->before_root_write, zxid)) {
+		l->history->digest_zxid = l->before_root_write;
+		rt_buf_fmt(l->notes,
+			"ZooKeeper's digest at zxid 0x%llx is wrong, as happens after a write to /; an "
+			"earlier one matches, and no transaction is missing since\n",
+			(unsigned long long)zxid);
+		return 0;
 	}
 	return rt_err_set(l->err, PANDO_ECORRUPT,
 		"%.*s: the tree does not match ZooKeeper's digest at zxid 0x%llx: transactions are "
@@ -310,6 +369,7 @@ void zk_adopt_snapshot_digest(struct zk_loader *l)
 		return;
 	l->digest.zxid = d->zxid;
 	l->digest.value = d->value;
+	l->digest.logged = false;
 	rt_buf_clear(&l->digest.place);
 	rt_buf_put(&l->digest.place, d->place.p, d->place.len);
 }
@@ -329,6 +389,7 @@ int zk_replay(struct zk_loader *l, const struct zk_stream *z, const struct zooke
 		return zk_stream_damage(z, "cannot decode transaction 0x%llx of type %d",
 			(unsigned long long)h->zxid, h->type);
 	bool has_digest = digest.version == ZOOKEEPER_DIGEST_VERSION && h->zxid >= l->fuzzy_zxid;
+	verify_before_root_write(l, h->zxid, &op);
 	/* the last moment at which the tree has the newest digest */
 	int rc = !has_digest && changes_digest(&op) ? zk_verify_digest(l) : 0;
 	struct replay p = { l, z, h,
@@ -344,6 +405,7 @@ int zk_replay(struct zk_loader *l, const struct zk_stream *z, const struct zooke
 	if (has_digest) {
 		l->digest.zxid = h->zxid;
 		l->digest.value = digest.digest;
+		l->digest.logged = true;
 		rt_buf_clear(&l->digest.place);
 		zk_stream_place(z, &l->digest.place);
 	}

@@ -180,11 +180,14 @@ static bool decode_owner(const struct state *state, int64_t owner, struct state_
 	return false;
 }
 
-static void note_zxid(struct zk_loader *l, int64_t zxid)
+static void note_zxid(const struct snapshot *s, int64_t zxid)
 {
+	struct zk_loader *l = s->loader;
 	/* the start of an epoch is no transaction */
-	if (zxid > l->fuzzy_zxid && zk_counter(zxid) != 0)
-		l->fuzzy_zxid = zxid;
+	if (zxid <= l->fuzzy_zxid || zk_counter(zxid) == 0)
+		return;
+	l->fuzzy_zxid = zxid;
+	l->fuzzy_offset = zk_stream_offset(s->z);
 }
 
 static int add_node(struct snapshot *s, struct rt_slice path, const struct zookeeper_node *stored)
@@ -208,14 +211,17 @@ static int add_node(struct snapshot *s, struct rt_slice path, const struct zooke
 	if (!state_import_create(l->state, path, &node))
 		return zk_stream_damage(
 			s->z, "node %s has no parent, or an impossible Stat", zk_quote(path).text);
+	if (node.acl == l->missing_acl)
+		zk_map_put(&l->missing_acls, state_node_id(state_find(l->state, path)),
+			(int64_t)zk_stream_offset(s->z));
 	if (old_ttl)
 		zk_map_put(&l->old_owners, state_node_id(state_find(l->state, path)),
 			st->ephemeral_owner);
 	/* that node's mzxid is the version of the configuration */
 	if (!rt_slice_is(path, ZK_CONFIG_PATH)) {
-		note_zxid(l, st->czxid);
-		note_zxid(l, st->mzxid);
-		note_zxid(l, st->pzxid);
+		note_zxid(s, st->czxid);
+		note_zxid(s, st->mzxid);
+		note_zxid(s, st->pzxid);
 	}
 	return 0;
 }
@@ -264,7 +270,7 @@ static int read_digest(struct snapshot *s)
 	int rc = peek_record(s, "the digest", decode_digest, &d, &bytes);
 	if (rc != 0)
 		return rc;
-	note_zxid(l, d.zxid);
+	note_zxid(s, d.zxid);
 	if (d.version == ZOOKEEPER_DIGEST_VERSION && d.zxid > 0) {
 		l->snapshot_digest.zxid = d.zxid;
 		l->snapshot_digest.value = d.digest;
@@ -281,7 +287,7 @@ static int read_last_zxid(struct snapshot *s)
 	int rc = peek_record(s, "the last zxid", decode_zxid, &zxid, &bytes);
 	if (rc != 0)
 		return rc;
-	note_zxid(s->loader, zxid);
+	note_zxid(s, zxid);
 	zk_stream_skip(s->z, bytes);
 	return read_seal(s);
 }
@@ -308,6 +314,7 @@ static int read_trailer(struct snapshot *s)
 int zk_read_snapshot(struct zk_loader *l, struct zk_stream *z)
 {
 	struct snapshot s = { .loader = l, .z = z };
+	l->compressed = zk_stream_is_compressed(z);
 	zk_map_init(&s.acls, l->source->hash_seed);
 	int rc = read_header(&s);
 	if (rc == 0)

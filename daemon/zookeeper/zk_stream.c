@@ -218,11 +218,13 @@ void zk_stream_skip(struct zk_stream *z, size_t bytes)
 
 uint64_t zk_stream_offset(const struct zk_stream *z) { return z->window_offset + z->at; }
 
+bool zk_stream_is_compressed(const struct zk_stream *z) { return z->compression != PLAIN; }
+
 void zk_stream_place(const struct zk_stream *z, struct rt_buf *out)
 {
 	rt_buf_fmt(out, "%s: offset %llu%s", (const char *)z->path.p,
 		(unsigned long long)zk_stream_offset(z),
-		z->compression != PLAIN ? " after decompression" : "");
+		z->compression != PLAIN ? ZK_DECOMPRESSED : "");
 }
 
 int zk_stream_damage(const struct zk_stream *z, const char *fmt, ...)

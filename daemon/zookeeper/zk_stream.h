@@ -26,6 +26,9 @@ int zk_stream_peek(struct zk_stream *z, size_t bytes, struct rt_reader *ret);
 void zk_stream_skip(struct zk_stream *z, size_t bytes);
 /* The position, in uncompressed bytes. */
 uint64_t zk_stream_offset(const struct zk_stream *z);
+/* If so, messages put ZK_DECOMPRESSED after an offset. */
+bool zk_stream_is_compressed(const struct zk_stream *z);
+#define ZK_DECOMPRESSED " after decompression"
 /* Adler-32 of everything before the position. */
 uint32_t zk_stream_checksum(struct zk_stream *z);
 

@@ -13,6 +13,7 @@ import sys
 import tempfile
 import threading
 import time
+from unittest import mock
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib")]
@@ -172,6 +173,36 @@ def digests(t, p):
         t.ok("digest as of" in p.check(empty, h.log()), "a JVM whose charset is " + charset)
 
 
+def digests_after_a_write_to_the_root(t, p):
+    """ZooKeeper then logs digests that its own tree does not have."""
+    def mispredict(h, *ops):
+        with mock.patch.object(h, "digest", return_value=1):
+            h.commit(*ops)
+
+    for write in (lambda h: [h.set_acl("/", [(ALL, "ip", "127.0.0.1")])], lambda h: [h.create("/b"), h.set("/", b"x")]):
+        h, empty = small()
+        verified = h.zxid
+        mispredict(h, *write(h))
+        mispredict(h, h.create("/c"))
+        said = p.same_tree(h, p.source(empty, h.log()))
+        t.ok("digest as of zxid %#x" % verified in said and "after a write to /" in said, said)
+    h.new_epoch()
+    mispredict(h, h.set("/", b"the end of the last epoch may be missing"))
+    p.refuses("digest at zxid 0x200000001", empty, h.log())
+
+    h, empty = small()
+    h.change("/a", data=b"what the leader has")
+    h.commit(h.create("/b"))
+    h.commit(h.set("/", b"excuses no earlier difference"))
+    p.refuses("digest at zxid %#x" % h.zxid, empty, h.log())
+
+    h, _ = small()
+    own = h.snapshot()
+    h.change("/a", data=b"what the leader has")
+    h.commit(h.set("/", b"a member's own digest does not vouch for it"))
+    p.refuses("digest at zxid %#x" % h.zxid, own, h.log())
+
+
 def transactions(t, p):
     h, empty = small()
     refused = (OPS["create"], text("/never") + buf(b"") + acl_list(OPEN_ACL) + b"\0" + i32(9))
@@ -251,8 +282,11 @@ def acls(t, p):
         for number, who in enumerate(closed):
             t.eq((c.err("get", "/n%d" % number), c.err("set_acl", "/n%d" % number)), (NOAUTH, NOAUTH), str(who))
         t.ok('"sasl"' in server.said and '"custom\\x1b"' in server.said, server.said)
-    incomplete = zkfiles.snapshot(list(h.nodes.items()), h.sessions, [tuple(OPEN_ACL)])
-    p.refuses("refers to an ACL that neither", ("snapshot.%x" % h.zxid, incomplete), h.log())
+    incomplete = zkfiles.snapshot(list(h.nodes.items()), h.sessions,
+                                  {tuple(n.acl) for path, n in h.nodes.items() if path != "/long"})
+    name = "snapshot.%x" % h.zxid
+    p.refuses('%s: offset %d: node "/long" refers to an ACL' % (name, incomplete.index(text("/long"))),
+              (name, incomplete), h.log())
     h.commit(h.create("/zookeeper/access", b"mode enforce", [(ALL, "super", "")]))
     p.refuses("role policy", empty, h.log())
 
@@ -332,7 +366,8 @@ def gaps(t, p):
     p.refuses("earlier transactions are missing", next_epoch)
     before = h.zxid
     fuzzy = h.snapshot(lambda: h.commit(h.set("/a", b"meanwhile")))
-    p.refuses(r"%s: transactions are missing: .* end at %#x" % (fuzzy[0], before), fuzzy, h.log(last=before))
+    p.refuses(r"%s: offset \d+: transactions are missing: .* end at %#x" % (fuzzy[0], before),
+              fuzzy, h.log(last=before))
 
 
 def directories(t, p):
@@ -459,6 +494,7 @@ def main():
             ("gzip and Snappy", compression),
             ("every release's end of a snapshot", trailers),
             ("the newest digest decides", digests),
+            ("a write to the root excuses later digests only", digests_after_a_write_to_the_root),
             ("every kind of transaction", transactions),
             ("containers, TTLs and sessions share one field", owners),
             ("sessions go on, and no number comes twice", sessions),
