@@ -40,6 +40,8 @@ JARS = [os.path.join(pandotest.JARS, name + ".jar") for name in
 TIMEOUT = 600000
 SETTINGS = {**zkfiles.SETTINGS, "tickTime": 2000, "snapCount": 100, "preAllocSize": 64}
 WRITES = 150  # by each writer: enough for several snapshots
+# A member applies what the other two have logged, and may be killed before it has logged that itself.
+SNAPSHOT_AHEAD_OF_LOG = "the snapshot was written while|the older files do not contain its transaction"
 
 
 class Guide:
@@ -54,8 +56,9 @@ class Guide:
         assert word in block, "the guide's next step is not about %s: %s" % (word, block)
         return block
 
-    def run(self, word, hosts):
-        """Runs the next block on each (ZooKeeper, pando) pair, and returns the outputs."""
+    def run(self, word, hosts, excuse=None):
+        """Runs the next block on each (ZooKeeper, pando) pair, and returns the outputs. An error that matches the
+        excuse gives None."""
         block, outputs = self.take(word), []
         for old, new in hosts:
             places = {"/etc/zookeeper/conf": old.folder, "/var/lib/zookeeper": old.data, "/etc/pando": new.folder,
@@ -65,8 +68,9 @@ class Guide:
             path = os.path.dirname(pandotest.Pandod.path) + ":" + os.environ["PATH"]
             done = subprocess.run(["bash", "-e"], input=script, env={**os.environ, "PATH": path}, text=True,
                                   capture_output=True, check=False)
-            assert done.returncode == 0, script + done.stdout + done.stderr
-            outputs.append(done.stdout)
+            excused = done.returncode == 1 and excuse is not None and re.search(excuse, done.stderr)
+            assert done.returncode == 0 or excused, script + done.stdout + done.stderr
+            outputs.append(None if excused else done.stdout)
         return outputs
 
 
@@ -146,7 +150,9 @@ def newest(hosts, outputs, pattern):
     def rank(pair):
         found = re.search(pattern, pair[1])
         return int(found["major"]), int(found["minor"], 16)
-    return max(zip(hosts, outputs), key=rank)[0]
+    readable = [pair for pair in zip(hosts, outputs) if pair[1] is not None]
+    assert 2 * len(readable) > len(hosts), outputs
+    return max(readable, key=rank)[0]
 
 
 def as_zookeeper_reads_it(t, source):
@@ -215,7 +221,8 @@ def move_in(t, guide, old, new, clients):
     guide.take("disable --now zookeeper")
     strike(old)
     clients.stop_writing()
-    host = newest(hosts, guide.run("--check-zookeeper", hosts), r"position: epoch (?P<major>\d+), zxid (?P<minor>\w+)")
+    positions = guide.run("--check-zookeeper", hosts, excuse=SNAPSHOT_AHEAD_OF_LOG)
+    host = newest(hosts, positions, r"position: epoch (?P<major>\d+), zxid (?P<minor>\w+)")
     said = guide.run("--import-zookeeper", [host])[0]
     t.ok("ZooKeeper's digest as of" in said, said)
     guide.take("enable --now pandod")
