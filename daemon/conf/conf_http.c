@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
+
 static bool take_host(const char *text, size_t len, struct conf_http_port *ret)
 {
 	bool bracketed = len > 2 && text[0] == '[' && text[len - 1] == ']';
@@ -133,7 +135,7 @@ static void check_list(const struct run_conf *conf, const char *key, const char 
 		size_t star = at[0] == '*' && (len == 1 || at[1] == '.');
 		bool good = origins ? scheme > 0 && len > scheme &&
 					      scheme + strcspn(at + scheme, "/*") >= len
-				    : star + strcspn(at + star, ":/*") >= len;
+				    : star + strspn(at + star, NAME_CHARACTERS) >= len;
 		if (len > 0 && !good)
 			run_conf_fail(report, "%s: %s: %.*s is not %s",
 				run_conf_given_at(conf, key), key, (int)(len < 200 ? len : 200), at,

@@ -27,7 +27,7 @@ WELL_LEADER = {"zk_pando_member_8_round_trip_ms": 1, "zk_pando_member_8_skew_ms"
 # The change at the leader; and the one finding that is not ok, with a part of its message.
 CASES = [
     ({"zk_avg_fsynctime": 25}, "log-sync", "warning", "25.00 ms on average"),
-    ({"zk_pando_fsync_p99_ms": 500}, "log-sync", "warning", "99% within 500 ms"),
+    ({"zk_pando_fsync_p99_ms": 500, "zk_max_fsynctime": 900}, "log-sync", "warning", "99% within 500 ms"),
     ({"zk_avg_fsynctime": 300}, "log-sync", "failed", "300.00 ms"),
     ({"zk_cnt_fsynctime": 0}, "log-sync", "unknown", "no sync"),
     ({"zk_pando_member_8_round_trip_ms": 80}, "round-trips", "warning", "server 8: 80 ms"),

@@ -140,6 +140,7 @@ def configuration(t):
                             (["--set", "httpAllowedOrigins=*"], "is not an origin"),
                             (["--set", "httpAllowedOrigins=https://a.test/"], "is not an origin"),
                             (["--set", "httpAllowedHosts=a.test:80"], "is not a host name"),
+                            (["--set", "httpAllowedHosts=a.test # old"], "# is not a host name"),
                             (["--set", "httpMaxBodyBytes=64m"], "at least twice")):
             done = subprocess.run([t.server_class.path, "--data", folder, "--listen", "127.0.0.1:0", *words],
                                   capture_output=True, text=True, timeout=command.PATIENCE, check=False)

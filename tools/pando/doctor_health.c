@@ -87,14 +87,17 @@ void check_log_sync(struct doctor *d)
 		doctor_metric(d, i, "zk_max_fsynctime", &most);
 		enum verdict verdict = judge(average, SYNC_WARN_MS, SYNC_FAIL_MS);
 		char tail[60] = "";
-		if (doctor_metric(d, i, "zk_pando_fsync_p99_ms", &p99))
+		bool has_p99 = doctor_metric(d, i, "zk_pando_fsync_p99_ms", &p99);
+		most += 1;                     /* it was rounded down */
+		p99 = p99 < most ? p99 : most; /* and this up, to the bound of a bucket */
+		if (has_p99)
 			(void)snprintf(tail, sizeof tail, ", 99%% within %g ms", p99);
 		if (verdict == VERDICT_OK && p99 > SYNC_P99_WARN_MS)
 			verdict = VERDICT_WARNING;
 		doctor_note(d, verdict, i,
 			unless_ok(verdict, "put dataLogDir on an SSD that nothing else writes to"),
 			"%.2f ms on average%s, at most %.0f ms (%.0f since the start)", average,
-			tail, most > average ? most : average, count);
+			tail, most, count);
 	}
 }
 
