@@ -27,6 +27,7 @@ bool line_take(struct line *line, struct call *call, struct reply *reply)
 	struct rt_reader children = rt_reader_of_vec(listing.children);
 	for (size_t i = 0; i < count; i++) {
 		struct rt_slice name = rt_get_slice(&children);
+		ASSERT(name.p != NULL);
 		names[i] = memcpy(to, name.p, name.len);
 		to += name.len + 1;
 	}
@@ -137,7 +138,7 @@ static void on_contender(struct call *call, struct reply *reply)
 
 static void read_next(struct show_call *show)
 {
-	if (show->at == show->line.count || show->at == show->held + (size_t)show->limit) {
+	if (show->at >= show->line.count || show->at == show->held + (size_t)show->limit) {
 		answer_line(show);
 		return;
 	}

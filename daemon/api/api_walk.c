@@ -151,7 +151,7 @@ static void step(struct call *call)
 /* Rebuilds the levels as they were after that path had been visited. */
 static void resume(struct walk *walk, size_t root_len)
 {
-	struct rt_slice path = slice_of(&walk->path);
+	struct rt_slice path = walk->options.after;
 	for (size_t len = root_len;;) {
 		push_level(walk, len);
 		if (len == path.len)

@@ -1,6 +1,7 @@
 """Nodes and transactions, compared with what a client of the ZooKeeper protocol sees."""
 
 import base64
+import http.client
 import random
 
 import httpapi
@@ -57,6 +58,17 @@ def test_bodies(t, server):
         t.eq(api.put("/nodes/body/é %+#", b"")["path"], "/body/é %+#", "an escaped name")
         t.eq(c.must("children", "/body"), ["é %+#"], "as others see it")
     t.eq(api.put("/nodes/body", b"x" * (1 << 20)).outcome, (413, "too_large"), "above jute.maxbuffer")
+
+
+def test_head_has_the_headers_of_get(t, server):
+    etag = server.api.put("/nodes/head", b"12345").etag
+    connection = http.client.HTTPConnection("127.0.0.1", server.api.port, timeout=zkwire.PATIENCE)
+    for target, wanted in ("/nodes/head?raw", [etag, "5"]), ("/events/head", [None, None]):
+        connection.request("HEAD", "/v1" + target)
+        response = connection.getresponse()
+        t.eq([response.status, response.read(), response.headers["ETag"], response.headers["Content-Length"]],
+             [200, b""] + wanted, target)
+    connection.close()
 
 
 def test_conditions(t, server):

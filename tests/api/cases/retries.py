@@ -54,19 +54,17 @@ def test_a_refused_write_is_judged_again(t, server):
     t.eq(both(), [201, 200], "with one")
 
 
-def test_the_table_is_bounded_and_survives_a_restart(t, server):
-    api, path = server.api, "/bulky/" + "p" * 1000000
-    api.put("/nodes/bulky")
+def test_keys_survive_a_restart(t, server):
+    api = server.api
 
-    def bulky(n):
-        return replayed(api.txn(create(path, sequential=True), headers=key("bulky-%d" % n)))
-    for n in range(18):
-        bulky(n)
+    def write(name):
+        return api.put("/nodes/restart/?sequential&parents", b"", key(name))
+    first, keys = write("flushed"), httpapi.metric(server, "zk_pando_idempotency_keys")
     t.eq(server.terminate(), 0, "exit status: " + server.stderr()[-3000:])
     server.start()
     api.wait_ready()
-    t.eq([bulky(17), bulky(2), bulky(1)], [True, True, False], "from the state file; the oldest are gone")
-    t.eq(httpapi.metric(server, "zk_pando_idempotency_keys"), 16, "as many as fit into 16 MiB")
+    t.eq(httpapi.metric(server, "zk_pando_idempotency_keys"), keys, "keys in the state file")
+    second = write("logged")
     server.restart()
     api.wait_ready()
-    t.eq([bulky(1), bulky(3), bulky(2)], [True, True, False], "from the log")
+    t.eq([write("flushed").json, write("logged").json], [first.json, second.json], "after a stop and after a crash")

@@ -86,7 +86,8 @@ def test_roles_apply(t, server):
          [200, 201, 200, 204], "within her prefix")
     replies = [alice.get("/nodes/other" + view) for view in ("", "?stat", "?children", "?tree")]
     replies += [alice.get(target) for target in ("/nodes/gone", "/events/other", "/locks/other")]
-    replies += [alice.put("/nodes/other", b"", {"If-Match": '"1"'}), alice.put("/nodes/other/e?ephemeral", b"", session),
+    replies += [alice.put("/nodes/other", b"", {"If-Match": '"1"'}),
+                alice.put("/nodes/other/e?ephemeral", b"", session),
                 alice.delete("/nodes/other"), alice.txn(create("/app/x"), create("/other/x")),
                 alice.put("/locks/other", None, session), alice.delete("/nodes/zookeeper/access"),
                 server.carol.get("/nodes/app")]
