@@ -186,9 +186,22 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 	return rc;
 }
 
+/* What the core still had to say when the thread ended, such as the barrier of a sync whose client
+ * had gone. The other kinds of letter have owners elsewhere. */
+static void drop_letters(struct run_letter *letter)
+{
+	for (struct run_letter *next; letter != NULL; letter = next) {
+		next = letter->next;
+		if (letter->kind == IO_ASK || letter->kind == IO_PASSED ||
+			letter->kind == IO_RECONFIGURED || letter->kind == IO_BACKUP)
+			rt_free(letter);
+	}
+}
+
 void io_done(struct run_io *io)
 {
-	backup_drop_replies(&io->mail);
+	drop_letters(io->asks);
+	drop_letters(mail_take(&io->mail));
 	mail_done(&io->mail);
 	tr_loop_free(io->loop);
 	channel_free(io->channel);
