@@ -115,9 +115,9 @@ unset CC LD_LIBRARY_PATH MALLOC_PERTURB_
 # A check.pc that cannot be satisfied stands in for a system without the library.
 mkdir "$work/pkgconfig"
 printf 'Name: check\nDescription: none\nVersion: 0\n' >"$work/pkgconfig/check.pc"
-# Debug information would double the time, and nothing here looks at it.
-PKG_CONFIG_PATH=$work/pkgconfig DEB_CFLAGS_STRIP=-g DEB_BUILD_OPTIONS=noautodbgsym DPKG_DEB_COMPRESSOR_LEVEL=1 \
-	DEBFULLNAME="pando test" DEBEMAIL=test@example.org BUILD=$work "$1/tools/package"
+# Optimisation and debug information would take most of the time, and nothing here looks at them.
+PKG_CONFIG_PATH=$work/pkgconfig DEB_CFLAGS_STRIP=-g DEB_BUILD_OPTIONS="noautodbgsym noopt" \
+	DPKG_DEB_COMPRESSOR_LEVEL=1 DEBFULLNAME="pando test" DEBEMAIL=test@example.org BUILD=$work "$1/tools/package"
 lintian --fail-on error "$work"/*.changes || fail "lintian reports errors"
 
 if ((EUID != 0)); then

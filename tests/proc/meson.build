@@ -111,7 +111,7 @@ test('linear', debian_python, args: [files('test_linear.py')], env: proc_env, de
 foreach name, args : {'ensemble': [], 'ensemble-spaces': ['--spaces']}
   ensemble_args = [files('test_ensemble.py'), '--module', faulty_disk.full_path()] + args
   test(name, debian_python, args: ensemble_args, env: tool_env, depends: [pandod_exe, pando_exe, faulty_disk],
-    suite: ['proc'], timeout: 900, is_parallel: false)
+    suite: ['proc', 'big'], timeout: 900, is_parallel: false)
   test(name + '-long', debian_python, args: ensemble_args + ['--rounds', '5', '--seconds', '3600'],
     env: tool_env, depends: [pandod_exe, pando_exe, faulty_disk], suite: ['long', 'proc'], timeout: 10000,
     is_parallel: false)

@@ -30,7 +30,8 @@ sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/raft_world.c', '../l
 test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
 test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
 
-test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], timeout: 900)
+# Under ASan, tools/test runs the first 50 of these and compares them with the plain build's.
+test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: 'big', timeout: 900)
 # Seeds on which a bug was found. One reproduces its bug only until the simulator draws differently, so defects.py
 # keeps the bugs themselves.
 foreach name, args : {
@@ -40,7 +41,7 @@ foreach name, args : {
   'an open file without a name': ['--seed', '7200117', '--minutes', '10'],
   'room for one write': ['--seed', '6010396', '--minutes', '10'],
 }
-  test('sim ' + name, sim_exe, args: args, timeout: 300)
+  test('sim ' + name, sim_exe, args: args, suite: '--minutes' in args ? 'big' : [], timeout: 300)
 endforeach
 
 # Runs that nobody has seen yet: tools/test has 1,500 short ones beside its other tests, these are long ones.
