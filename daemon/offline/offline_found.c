@@ -152,6 +152,18 @@ static int refuse_data(const struct data *r, const char *dir, struct rt_err *ret
 		dir, r->conf->data_dir);
 }
 
+/* Whoever founds an ensemble votes in it, and would go on voting against its configuration. */
+static int require_voter(const struct run_conf *conf, struct rt_err *ret_err)
+{
+	for (size_t i = 0; i < conf->member_count; i++)
+		if (conf->members[i].observer && conf->members[i].id == conf->server_id)
+			return rt_err_set(ret_err, PANDO_EINVAL,
+				"server %lld is an observer, which cannot begin an ensemble; copy the "
+				"files to a voting member, and run this command there",
+				(long long)conf->server_id);
+	return 0;
+}
+
 static int require_empty(struct data *r, struct rt_err *ret_err)
 {
 	static const char *const names[] = { STORE_DB_NAME, STORE_DB_NAME "-wal",
@@ -186,7 +198,9 @@ int founding_open(const struct run_conf *conf, enum founding_mode mode, struct f
 	f->lock_fds[0] = f->lock_fds[1] = -1;
 	umask(0077);
 	data_init(&f->data, conf, &store_fs_posix, NULL);
-	int rc = folder_open(conf, f->lock_fds, ret_err);
+	int rc = mode == FOUNDING_EMPTY ? require_voter(conf, ret_err) : 0;
+	if (rc == 0)
+		rc = folder_open(conf, f->lock_fds, ret_err);
 	if (rc == 0 && mode == FOUNDING_EMPTY)
 		rc = require_empty(&f->data, ret_err);
 	if (rc == 0)

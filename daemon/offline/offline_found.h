@@ -29,7 +29,7 @@ enum founding_mode {
 struct founding;
 
 /* Reads no data, so call it first. Sets the umask to a server's. conf must outlive *ret. PANDO_EBUSY: a server is
- * running there; PANDO_EINVAL: FOUNDING_EMPTY, and there are data. */
+ * running there; PANDO_EINVAL: FOUNDING_EMPTY, and there are data or the server is an observer. */
 int founding_open(const struct run_conf *conf, enum founding_mode mode, struct founding **ret,
 	struct rt_err *ret_err);
 /* Discards whatever was staged and not committed, and unlocks the directory. NULL is fine. */

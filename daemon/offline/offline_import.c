@@ -172,6 +172,10 @@ static void print_contents(const struct run_conf *conf, const struct import *im)
 	if (census.ttl_nodes > 0 && !conf->ttl_nodes)
 		printf("note: TTL nodes will expire, but with extendedTypesEnabled=false no new "
 		       "ones can be created\n");
+	if (census.largest_data > conf->jute_maxbuffer_bytes)
+		printf("note: a node has %u bytes; set jute.maxbuffer above that, or clients cannot "
+		       "write such data again\n",
+			census.largest_data);
 	print_schemes(&census, "such entries let nobody in until pandod authenticates that scheme");
 }
 

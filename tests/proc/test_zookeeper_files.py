@@ -132,6 +132,8 @@ def compression(t, p):
     h, _ = small()
     h.commit(h.create("/large", random.Random(1).randbytes(300000)))
     name, content = h.snapshot()
+    said = p.succeeds("--set", "jute.maxbuffer=299999", "--check-zookeeper", p.source((name, content), h.log()))
+    t.ok("a node has 300000 bytes; set jute.maxbuffer" in said, said)
     for suffix, packed in ((".gz", gzip.compress(content)), (".snappy", zkfiles.snappy(content))):
         t.ok("digest as of zxid %#x" % h.zxid in p.check((name + suffix, packed), h.log()), suffix)
         damaged = packed[:150000] + bytes([packed[150000] ^ 1]) + packed[150001:]
@@ -385,6 +387,9 @@ def directories(t, p):
     t.ok("4 later transactions" in p.succeeds("-c", config, "--import-zookeeper", snapshots), "with ZooKeeper's file")
     p.succeeds("-c", config, "--check-data", snapshots)
     p.fails("already holds pando data", "-c", config, "--import-zookeeper", snapshots)
+    config.write_text("dataDir=%s\nserverId=2\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4:observer\n" % p.new(),
+                      encoding="utf-8")
+    p.fails("server 2 is an observer", "-c", config, "--import-zookeeper", snapshots, "--zookeeper-log-dir", logs)
     p.fails("needs --import-zookeeper", "--ignore-digest")
     p.fails("too often", "--import-zookeeper", logs, "--import-zookeeper", logs)
     p.fails("cannot be combined", "--check-data", logs, "--export-zookeeper", logs)
