@@ -1,7 +1,8 @@
 # Each folder that has something to run; none needs the others.
 fs = import('fs')
 subdir('lib')
-foreach folder : ['unit', 'golden', 'fuzz', 'bench', 'proc', 'api', 'client', 'recipes', 'interop', 'tidy', 'sim',
+foreach folder : ['unit', 'golden', 'fuzz', 'bench', 'proc', 'api', 'container', 'client', 'recipes', 'interop', 'tidy',
+    'sim',
   'http', 'docs', 'install']
   if fs.is_file(folder / 'meson.build')
     subdir(folder)

@@ -13,6 +13,7 @@ enum option_kind {
 	OPT_HTTP,
 	OPT_ID,
 	OPT_SET,
+	OPT_ENV,
 	OPT_CHECK,
 	OPT_CHECK_DATA,
 	OPT_DUMP_DATA,
@@ -43,6 +44,7 @@ static const struct option_row {
 	{ "--http", NULL, "ADDR:PORT", OPT_HTTP },
 	{ "--id", NULL, "N", OPT_ID },
 	{ "--set", "-D", "KEY=VALUE", OPT_SET },
+	{ "--env", NULL, NULL, OPT_ENV },
 	{ "--check", NULL, NULL, OPT_CHECK },
 	{ "--check-data", NULL, "DIR", OPT_CHECK_DATA },
 	{ "--dump-data", NULL, "DIR", OPT_DUMP_DATA },
@@ -63,7 +65,7 @@ static const struct option_row {
 
 static const char help[] =
 	"usage: pandod [-c FILE] [--data DIR] [--listen ADDR:PORT] [--id N] [--set KEY=VALUE]...\n"
-	"              [--http ADDR:PORT] [--check]\n"
+	"              [--http ADDR:PORT] [--env] [--check]\n"
 	"       pandod --check-data DIR | --dump-data DIR | --set-aside DIR |\n"
 	"              --new-ensemble DIR\n"
 	"       pandod [-c FILE] --restore FILE [--key-file FILE] [--after-zxid ZXID] [--no-wait]\n"
@@ -80,6 +82,7 @@ static const char help[] =
 	"      --http ADDR:PORT serve metrics, health checks and the JSON API there (httpAddress)\n"
 	"      --id N           server id (serverId); default: the number in DIR/myid\n"
 	"  -D, --set KEY=VALUE  set any configuration key\n"
+	"      --env            read ZOO_* and PANDO_CFG_* variables, with a container's defaults\n"
 	"      --check          validate the configuration, list all problems and exit\n"
 	"      --check-data DIR verify a data directory or a copy of one, read-only, and exit:\n"
 	"                       status 0 if intact, 1 if corrupt, 2 if unreadable\n"
@@ -230,8 +233,8 @@ static int apply_restore_option(struct run_restore *restore, const struct given 
 }
 
 /* First pass: every option is well-formed; the file is known; whether anything is to be served. */
-static int look_over(int argc, char **argv, const char **ret_file, enum run_conf_todo *ret_todo,
-	struct rt_err *ret_err)
+static int look_over(int argc, char **argv, const char **ret_file, bool *ret_env,
+	enum run_conf_todo *ret_todo, struct rt_err *ret_err)
 {
 	for (int at = 1; at < argc;) {
 		struct given g;
@@ -244,6 +247,8 @@ static int look_over(int argc, char **argv, const char **ret_file, enum run_conf
 					"-c %.*s and -c %.*s: only one configuration file can be given",
 					CUT(*ret_file), CUT(g.value));
 			*ret_file = g.value;
+		} else if (g.row->kind == OPT_ENV) {
+			*ret_env = true;
 		} else if (g.row->kind == OPT_CHECK &&
 			   (*ret_todo == RUN_CONF_SERVE || *ret_todo == RUN_CONF_RESTORE)) {
 			*ret_todo = RUN_CONF_CHECK; /* a restore must not pass for a dry run */
@@ -300,6 +305,7 @@ static int apply_option(struct run_conf *conf, const struct given *g, enum run_c
 	case OPT_IGNORE_DIGEST:
 		return apply_zookeeper_option(conf, g, todo, ret_err);
 	case OPT_FILE:
+	case OPT_ENV:
 	case OPT_CHECK:
 	case OPT_VERSION:
 	case OPT_HELP:
@@ -312,8 +318,9 @@ int run_conf_args(int argc, char **argv, struct run_conf *conf, struct rt_buf *n
 	enum run_conf_todo *ret_todo, struct rt_err *ret_err)
 {
 	const char *file = NULL;
+	bool env = false;
 	enum run_conf_todo todo = RUN_CONF_SERVE;
-	int r = look_over(argc, argv, &file, &todo, ret_err);
+	int r = look_over(argc, argv, &file, &env, &todo, ret_err);
 	if (r < 0)
 		return r;
 	if (todo == RUN_CONF_VERSION || todo == RUN_CONF_HELP) {
@@ -321,14 +328,20 @@ int run_conf_args(int argc, char **argv, struct run_conf *conf, struct rt_buf *n
 		return 0;
 	}
 	struct run_conf_report report = { .notices = notices, .first = ret_err };
+	if (env)
+		run_conf_env_begin(conf, file != NULL, &report);
 	if (file != NULL && !run_conf_take_file(conf, file, &report))
 		return report.result;
+	if (env)
+		run_conf_env_take(conf, &report);
 	for (int at = 1; at < argc;) {
 		struct given g;
 		r = take_option(argc, argv, &at, &g, NULL);
 		ASSERT(r == 0); /* look_over has seen them all */
 		run_conf_passed(&report, apply_option(conf, &g, todo, notices, &report.why));
 	}
+	if (env)
+		run_conf_env_end(conf, &report);
 	run_conf_complete(conf, &report);
 	if (report.result == 0)
 		*ret_todo = todo;

@@ -94,6 +94,13 @@ __attribute__((warn_unused_result)) int run_conf_take_member(struct run_conf *co
 void run_conf_finish_members(struct run_conf *conf, struct run_conf_report *report);
 void run_conf_members_done(struct run_conf *conf);
 
+/* conf_env.c, for --env. Before the file: the defaults, and Java's -D options. */
+void run_conf_env_begin(struct run_conf *conf, bool has_file, struct run_conf_report *report);
+/* After the file: the other variables. */
+void run_conf_env_take(struct run_conf *conf, struct run_conf_report *report);
+/* After the options: a client port on all addresses, if nothing has named one. */
+void run_conf_env_end(struct run_conf *conf, struct run_conf_report *report);
+
 /* conf_http.c: checks the keys of the HTTP server; after the client address is settled. */
 void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report);
 

@@ -1,0 +1,162 @@
+#!/usr/bin/env python3
+"""The image's entry point, and pandod --env."""
+
+import os
+import pathlib
+import re
+import shutil
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
+import image  # noqa: E402
+import pandotest  # noqa: E402
+import zkwire  # noqa: E402
+from command import expect  # noqa: E402
+
+DIGEST = "super:lK75jTNcA+U9vtVEw5vB51mj/w4="  # of super:secret
+SERVERS = "server.1=zoo1:2888:3888;2181 server.2=0.0.0.0:2888:3888;2181\n server.3=zoo3:2888:3888;2181\n"
+
+# What the official image sets by itself, without its paths.
+OFFICIAL = {"ZOO_LOG_DIR": "/logs", "ZOO_TICK_TIME": "2000", "ZOO_INIT_LIMIT": "5", "ZOO_SYNC_LIMIT": "2",
+            "ZOO_AUTOPURGE_PURGEINTERVAL": "0", "ZOO_AUTOPURGE_SNAPRETAINCOUNT": "3", "ZOO_MAX_CLIENT_CNXNS": "60",
+            "ZOO_STANDALONE_ENABLED": "true", "ZOO_ADMINSERVER_ENABLED": "true"}
+
+# (variables, exit status of --check, what it says)
+CHECKS = [
+    (OFFICIAL | {"ZOO_MY_ID": "2", "ZOO_SERVERS": SERVERS}, 0,
+     "server.2=0.0.0.0:2888:3888:participant;0.0.0.0:2181 (this one)", "server.3=zoo3", "ZOO_LOG_DIR has no effect",
+     "ZOO_INIT_LIMIT: initLimit has no effect"),
+    ({"ZOO_SERVERS": SERVERS, "ZOO_MY_ID": ""}, 1, "has no server id"),
+    ({"ZOO_SERVERS": SERVERS, "ZOO_MY_ID": "4"}, 1, "(ZOO_MY_ID), but there is no server.4 line"),
+    ({"ZOO_SERVERS": "zoo1:2888:3888,zoo2:2888:3888"}, 1, "ZOO_SERVERS:1: expected KEY=VALUE"),
+    ({"ZOO_CFG_EXTRA": '"maxCnxns=1 tickTime=3"'}, 1, "ZOO_CFG_EXTRA:1: expected KEY=VALUE"),
+    ({"ZOO_CFG_EXTRA": "maxCnxns=1 forceSync=no"}, 1, "ZOO_CFG_EXTRA:2: forceSync is not supported"),
+    ({"ZOO_CFG_EXTRA": "colour=blue"}, 0, "unknown key colour"),
+    ({"ZOO_TICK_TIME": "soon"}, 1, "ZOO_TICK_TIME: tickTime=soon"),
+    ({"ZOO_TICK_TIME": "1\nskipACL=yes"}, 1, "control character"),
+    ({"ZOO_DATA_DIR": "x" * 100000}, 1, "ZOO_DATA_DIR: a value is longer"),
+    ({"ZOO_ENABLE_AUTH": "yes"}, 1, "ZOO_ENABLE_AUTH: unknown variable"),
+    ({"ZOO_PORT": "tcp://192.0.2.1:2181", "ZOO_1_SERVICE_HOST": "192.0.2.1", "ZOO_PORT_2181_TCP_PROTO": "tcp",
+      "PANDO_SERVERS": "a", "PANDO_VERSION": "1"}, 0, "is good"),
+    ({"PANDO_CFG_MAX_CLIENT_CNXN": "1"}, 1, "did you mean the key maxClientCnxns?"),
+    ({"PANDO_CFG_DATA_DIR_FILE": "/x"}, 1, "no key has this name"),
+    ({"PANDO_CFG_SSL_KEY_STORE_PASSWORD_FILE": "/no/such"}, 1, "PANDO_CFG_SSL_KEY_STORE_PASSWORD_FILE:", "/no/such"),
+    ({"PANDO_CFG_SKIP_ACL": "true"}, 1, "is ambiguous"),
+    ({"PANDO_CFG_MAX_CNXNS": ""}, 1, "has no value"),
+    ({"PANDO_CFG_MAX_CNXNS": "1", "PANDO_CFG_MAXCNXNS": "2"}, 1, "both set maxCnxns"),
+    ({"PANDO_CFG_DIGEST_AUTHENTICATION_PROVIDER_SUPER_DIGEST": DIGEST}, 0, "SUPER_DIGEST_FILE instead"),
+    ({"PANDO_SSL_QUORUM": "true"}, 1, "did you mean PANDO_CFG_SSL_QUORUM?"),
+    ({"JVMFLAGS": "-Xmx1g -Dzookeeper.forceSync=no"}, 1, "JVMFLAGS: forceSync is not supported"),
+    ({"SERVER_JVMFLAGS": "-Xmx1g -Dzookeeper.log.dir=/logs"}, 0, "-Xmx1g has no effect", "log.dir has no effect"),
+    ({"JVMFLAGS": '"-Dzookeeper.sslQuorum=true"'}, 1, "without quotes"),
+]
+
+
+def volumes(folder):
+    (folder / "conf").mkdir()
+    return {"ZOO_CONF_DIR": str(folder / "conf"), "ZOO_DATA_DIR": str(folder / "data"),
+            "ZOO_DATA_LOG_DIR": str(folder / "datalog")}
+
+
+def on_loopback():
+    address = ("127.0.0.1", pandotest.free_port())
+    return address, {"PANDO_CFG_CLIENT_PORT_ADDRESS": address[0], "PANDO_CFG_CLIENT_PORT": str(address[1]),
+                     "PANDO_CFG_ADMIN_ENABLE_SERVER": "false"}
+
+
+def settings(address):
+    return dict(line.partition("=")[::2] for line in zkwire.four_letters(address, "conf").splitlines())
+
+
+def checks(t, folder):
+    base = volumes(folder)
+    for variables, status, *texts in CHECKS:
+        expect(t, image.run(base | variables, "--check"), status, *texts)
+    expect(t, image.run(base | {"ZOO_ENABLE_AUTH": "yes"}, "pandod", "--check"), 1, "unknown variable")
+    expect(t, image.run(base | {"ZOO_ENABLE_AUTH": "yes"}, pandotest.Pandod.path, "--check"), 0, "is good")
+    expect(t, image.run(base, "pando", "acl", "id", "super:secret"), 0, DIGEST)
+    expect(t, image.run(base, "zkCli.sh"), 2, "use pando")
+    expect(t, image.run(base | {"ZOO_CONF_DIR": str(folder / "missing")}, "--check"), 1, "cannot enter")
+    (folder / "data").mkdir()
+    (folder / "data" / "myid").write_text("3\n")
+    expect(t, image.run(base | {"ZOO_SERVERS": SERVERS}, "--check"), 0, "zoo3:2888:3888:participant;0.0.0.0:2181 (this")
+    expect(t, image.run(base | {"ZOO_SERVERS": SERVERS, "ZOO_MY_ID": "1"}, "--check"), 1, "myid says 3")
+
+
+def serving(t, folder):
+    address, loopback = on_loopback()
+    (folder / "digest").write_text(DIGEST + "\n")
+    variables = OFFICIAL | volumes(folder) | loopback | {
+        "ZOO_TICK_TIME": "1500", "ZOO_4LW_COMMANDS_WHITELIST": "conf, srvr", "ZOO_CFG_EXTRA": "maxClientCnxns=7",
+        "JVMFLAGS": "-Dzookeeper.minSessionTimeout=1234 -Dzookeeper.tickTime=1",
+        "PANDO_CFG_DIGEST_AUTHENTICATION_PROVIDER_SUPER_DIGEST_FILE": str(folder / "digest")}
+    with image.Container(variables, "zkServer.sh", "start-foreground") as container:
+        container.logs("serving")
+        shown = settings(address)
+        t.eq([shown[key] for key in ("tickTime", "maxClientCnxns", "minSessionTimeout")], ["1500", "7", "1234"], "conf")
+        t.ok("whitelist" in zkwire.four_letters(address, "ruok"), "ZOO_4LW_COMMANDS_WHITELIST")
+        pando = ("pando", "-s", "%s:%d" % address)
+        expect(t, image.run({}, *pando, "create", "/closed", "kept", "ip:192.0.2.1:r"), 0)
+        expect(t, image.run({}, *pando, "get", "/closed"), 7)
+        expect(t, image.run({"PANDO_AUTH": "digest:super:secret"}, *pando, "get", "/closed"), 0, "kept")
+        container.stop()
+        t.ok(DIGEST not in container.output.text(), "the secret is not logged")
+    shutil.rmtree(folder / "datalog")
+    expect(t, image.run(variables), 1, "datalog")
+
+
+def mounted_file(t, folder):
+    address, loopback = on_loopback()
+    variables = volumes(folder) | loopback | {"ZOO_TICK_TIME": "1500", "PANDO_CFG_MAX_CLIENT_CNXNS": "9"}
+    (folder / "conf" / "zoo.cfg").write_text(f"dataDir={folder}/own\ntickTime=1000\nmaxClientCnxns=8\n")
+    with image.Container(variables) as container:
+        container.logs("ZOO_TICK_TIME has no effect beside")
+        container.logs("serving")
+        t.eq([settings(address)[key] for key in ("tickTime", "maxClientCnxns")], ["1000", "9"], "conf")
+        container.stop()
+    t.eq(sorted(os.listdir(folder)), ["conf", "own"], "the file's dataDir holds the log too")
+    (folder / "conf" / "pando.conf").write_text("tickTime=soon\n")
+    expect(t, image.run(variables, "--check"), 1, "has both")
+    expect(t, image.run(variables, "-c", str(folder / "conf" / "pando.conf"), "--check"), 1, "tickTime=soon")
+
+
+def zookeepers_volumes(t, folder):
+    address, loopback = on_loopback()
+    variables = volumes(folder) | loopback
+    image.zookeeper_volume(folder / "archive").rename(folder / "data")
+    (folder / "data" / "myid").write_text("1\n")
+    (folder / "datalog" / "version-2").mkdir(parents=True)
+    for log in (folder / "data" / "version-2").glob("log.*"):
+        log.rename(folder / "datalog" / "version-2" / log.name)
+    expect(t, image.run(variables), 1, "holds ZooKeeper's data")
+    expect(t, image.run(variables, "--import-zookeeper", variables["ZOO_DATA_DIR"], "--zookeeper-log-dir",
+                        variables["ZOO_DATA_LOG_DIR"]), 0)
+    with image.Container(variables) as container:
+        container.logs("serving")
+        t.ok(len(image.run({}, "pando", "-s", "%s:%d" % address, "ls", "/")[1].split()) > 1, "the imported tree")
+        container.stop()
+
+
+def containerfile(t, _):
+    for copy in image.instructions("COPY"):
+        if not copy.startswith("--from"):
+            t.eq([s for s in copy.split()[:-1] if not os.path.exists(os.path.join(pandotest.ROOT, s))], [], "missing")
+    copied = {copy.split()[0] for copy in image.instructions("COPY")}
+    needed = re.findall(r"^subdir\('(\w+)", pathlib.Path(pandotest.ROOT, "meson.build").read_text(), re.M)
+    t.eq(set(needed) - copied, set(), "folders that the build lacks")
+    t.ok(re.fullmatch(r"[1-9]\d*:[1-9]\d*", image.instructions("USER")[-1]), "a numeric user other than root")
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    for case in (checks, serving, mounted_file, zookeepers_volumes, containerfile):
+        with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+            t.run(case.__name__, case, pathlib.Path(folder))
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
