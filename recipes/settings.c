@@ -1,12 +1,12 @@
 /* Settings, live. Whatever woke it, all layers are read again, in one request: so what a program
  * sees is always one state of them all, never half a change. */
-#include "recipes/settings_int.h"
-
+#include <pando/settings.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-#define SHARED "application" /* the layers of all applications */
+#include "recipes/rc_int.h"
+#include "recipes/settings_layers.h"
 
 struct pando_settings {
 	struct pando *client;
@@ -32,11 +32,9 @@ static void settings_let(struct pando_settings *s)
 {
 	if (!s->freed || s->telling || s->calls.waiting > 0)
 		return;
-	for (size_t i = 0; i < s->count; i++) {
-		free(s->names[i]);
+	for (size_t i = 0; i < s->count; i++)
 		free(s->paths[i]);
-	}
-	free(s->names);
+	layer_names_free(s->names);
 	free(s->paths);
 	free(s->watches);
 	pando_multi_free(s->all);
@@ -187,54 +185,14 @@ static void layer_event(struct pando *c, const struct pando_event *event, void *
 
 /* --- making ----------------------------------------------------------------------------------- */
 
-static bool part_ok(const char *part)
+static bool add_layer(struct pando_settings *s, const char *root, const char *name)
 {
-	return part == NULL || (layer_name_ok(part) && strpbrk(part, ",@") == NULL);
-}
-
-static bool add_layer(struct pando_settings *s, const char *root, const char *application,
-	const char *profile, const char *label)
-{
-	char *name, *path;
-	if (asprintf(&name, "%s%s%s%s%s", application, profile == NULL ? "" : ",",
-		    profile == NULL ? "" : profile, label == NULL ? "" : "@",
-		    label == NULL ? "" : label) < 0)
+	char *path;
+	if (asprintf(&path, "%s/layers/%s", root, name) < 0)
 		return false;
-	s->names[s->count] = name;
-	if (asprintf(&path, "%s/layers/%s", root, name) < 0) {
-		free(name);
-		return false;
-	}
 	s->paths[s->count] = path;
 	s->watches[s->count++] = pando_watch_new(s->client, layer_event, s);
 	return s->watches[s->count - 1] != NULL && pando_multi_get(s->all, path) == PANDO_OK;
-}
-
-/* The last profile first, then none; each with the label before it without. */
-static bool add_layers(struct pando_settings *s, const char *root, const char *application,
-	const struct pando_settings_scope *scope)
-{
-	size_t profiles = 0;
-	while (scope->profiles != NULL && scope->profiles[profiles] != NULL)
-		profiles++;
-	bool good = true;
-	for (size_t i = profiles + 1; i > 0 && good; i--) {
-		const char *profile = i == 1 ? NULL : scope->profiles[i - 2];
-		if (scope->label != NULL)
-			good = add_layer(s, root, application, profile, scope->label);
-		good = good && add_layer(s, root, application, profile, NULL);
-	}
-	return good;
-}
-
-static bool scope_ok(const struct pando_settings_scope *scope, size_t *ret_layers)
-{
-	bool good = part_ok(scope->application) && part_ok(scope->label);
-	size_t profiles = 0;
-	for (; scope->profiles != NULL && scope->profiles[profiles] != NULL; profiles++)
-		good = good && part_ok(scope->profiles[profiles]);
-	*ret_layers = (profiles + 1) * 4;
-	return good;
 }
 
 static void free_at_home(void *arg)
@@ -259,25 +217,26 @@ struct pando_settings *pando_settings_new(struct pando *c, const char *root,
 	const struct pando_settings_scope *scope, pando_settings_fn *fn, void *arg)
 {
 	static const struct pando_settings_scope shared = { 0 };
-	size_t layers;
 	scope = scope == NULL ? &shared : scope;
-	bool good = c != NULL && rc_path_ok(root) && scope_ok(scope, &layers);
+	bool good = c != NULL && rc_path_ok(root);
 	struct pando_settings *s = good ? calloc(1, sizeof *s) : NULL;
 	if (s == NULL)
 		return NULL;
 	s->client = pando_ref(c);
 	s->fn = fn;
 	s->arg = arg;
-	s->names = calloc(layers, sizeof *s->names);
+	s->names = layer_names(scope->application, scope->profiles, scope->label);
+	size_t layers = 1; /* a scope has at least the shared one */
+	while (s->names != NULL && s->names[layers] != NULL)
+		layers++;
 	s->paths = calloc(layers, sizeof *s->paths);
 	s->watches = calloc(layers, sizeof *s->watches);
 	s->all = pando_multi_new(c);
 	pthread_mutex_init(&s->mutex, NULL);
 	rc_cond_init(&s->changed);
 	good = s->names != NULL && s->paths != NULL && s->watches != NULL && s->all != NULL;
-	if (good && scope->application != NULL && strcmp(scope->application, SHARED) != 0)
-		good = add_layers(s, root, scope->application, scope);
-	good = good && add_layers(s, root, SHARED, scope);
+	for (size_t i = 0; good && i < layers; i++)
+		good = add_layer(s, root, s->names[i]);
 	if (good && pando_run(c, look_at_home, s) == PANDO_OK)
 		return s;
 	pando_settings_free(s);

@@ -7,10 +7,12 @@
  *
  * All that is done here goes through the same phases, of which each kind of work needs some: the past is
  * read, then the present, and then something comes of it. */
-#include "recipes/settings_int.h"
-
+#include <pando/settings.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "recipes/rc_int.h"
+#include "recipes/settings_layers.h"
 
 /* Layers by name, any number of them. */
 struct layer {

@@ -1,9 +1,12 @@
-/* Layers as text and in memory: see settings_int.h. */
-#include "recipes/settings_int.h"
+/* Layers as text and in memory: see settings_layers.h. */
+#include "recipes/settings_layers.h"
 
+#include <errno.h>
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
+#define SHARED "application" /* the layers of all applications */
 #define USES_MAX 16u /* values within values */
 
 void pairs_done(struct pairs *p)
@@ -183,6 +186,60 @@ bool key_ok(const char *key) { return key != NULL && key[0] != 0 && strpbrk(key,
 
 /* --- layers on layers ------------------------------------------------------------------------- */
 
+static bool part_ok(const char *part)
+{
+	return part == NULL || (layer_name_ok(part) && strpbrk(part, ",@") == NULL);
+}
+
+static bool add_name(char ***next, const char *application, const char *profile, const char *label)
+{
+	char *name;
+	if (asprintf(&name, "%s%s%s%s%s", application, profile == NULL ? "" : ",",
+		    profile == NULL ? "" : profile, label == NULL ? "" : "@",
+		    label == NULL ? "" : label) < 0)
+		return false;
+	*(*next)++ = name;
+	return true;
+}
+
+/* The last profile first, then none; each with the label before it without. */
+static bool add_names(char ***next, const char *application, const char *const *profiles,
+	size_t count, const char *label)
+{
+	bool good = true;
+	for (size_t i = count + 1; i > 0 && good; i--) {
+		const char *profile = i == 1 ? NULL : profiles[i - 2];
+		if (label != NULL)
+			good = add_name(next, application, profile, label);
+		good = good && add_name(next, application, profile, NULL);
+	}
+	return good;
+}
+
+char **layer_names(const char *application, const char *const *profiles, const char *label)
+{
+	bool good = part_ok(application) && part_ok(label);
+	size_t count = 0;
+	for (; profiles != NULL && profiles[count] != NULL; count++)
+		good = good && part_ok(profiles[count]);
+	char **names = good ? calloc((count + 1) * 4 + 1, sizeof *names) : NULL, **next = names;
+	if (names == NULL)
+		return NULL;
+	if (application != NULL && strcmp(application, SHARED) != 0)
+		good = add_names(&next, application, profiles, count, label);
+	if (good && add_names(&next, SHARED, profiles, count, label))
+		return names;
+	layer_names_free(names);
+	return NULL;
+}
+
+void layer_names_free(char **names)
+{
+	for (size_t i = 0; names != NULL && names[i] != NULL; i++)
+		free(names[i]);
+	free(names);
+}
+
 void table_done(struct table *t)
 {
 	for (size_t i = 0; i < t->count; i++)
@@ -204,11 +261,15 @@ const char *table_get(const struct table *t, const char *key, size_t *ret_layer)
 	return NULL;
 }
 
+static void spend(size_t *budget, size_t bytes) { *budget -= bytes < *budget ? bytes : *budget; }
+
 /* The end of the ${...} that begins at `at`, on its closing brace; NULL: it has none. */
-static const char *use_end(const char *at)
+static const char *use_end(const char *at, size_t *budget)
 {
 	int depth = 0;
+	spend(budget, 16); /* for the lookup that follows */
 	for (at++; *at != 0; at++) {
+		spend(budget, 1);
 		depth += (*at == '{') - (*at == '}');
 		if (depth == 0)
 			return at;
@@ -217,10 +278,12 @@ static const char *use_end(const char *at)
 }
 
 /* Bounded by USES_MAX: a value that uses itself ends there, as it stands. */
-static void put_value(const struct table *t, const char *text, unsigned depth, FILE *out)
+static void put_value(
+	const struct table *t, const char *text, unsigned depth, size_t *budget, FILE *out)
 {
-	for (const char *at = text; *at != 0; at++) {
-		const char *end = at[0] == '$' && at[1] == '{' ? use_end(at) : NULL;
+	for (const char *at = text; *at != 0 && *budget > 0; at++) {
+		spend(budget, 1);
+		const char *end = at[0] == '$' && at[1] == '{' ? use_end(at, budget) : NULL;
 		if (end == NULL || depth == USES_MAX) {
 			fputc(*at, out);
 			continue;
@@ -233,7 +296,7 @@ static void put_value(const struct table *t, const char *text, unsigned depth, F
 		if (value == NULL)
 			value = otherwise;
 		if (value != NULL)
-			put_value(t, value, depth + 1, out);
+			put_value(t, value, depth + 1, budget, out);
 		else
 			fwrite(at, 1, (size_t)(end - at) + 1, out);
 		free(key);
@@ -241,7 +304,7 @@ static void put_value(const struct table *t, const char *text, unsigned depth, F
 	}
 }
 
-char *table_text(const struct table *t, const char *key)
+static char *expand(const struct table *t, const char *key, size_t *budget)
 {
 	const char *value = table_get(t, key, NULL);
 	char *text = NULL;
@@ -249,9 +312,31 @@ char *table_text(const struct table *t, const char *key)
 	FILE *out = value == NULL ? NULL : open_memstream(&text, &len);
 	if (out == NULL)
 		return NULL;
-	put_value(t, value, 0, out);
+	put_value(t, value, 0, budget, out);
 	if (fclose(out) == 0)
 		return text;
 	free(text);
 	return NULL;
+}
+
+char *table_text(const struct table *t, const char *key)
+{
+	size_t budget = SIZE_MAX;
+	return expand(t, key, &budget);
+}
+
+int table_resolve(const struct table *t, size_t max_bytes, struct pairs *ret)
+{
+	for (size_t i = 0; i < t->count; i++)
+		for (size_t k = 0; k < t->layers[i].count; k++) {
+			const char *key = t->layers[i].v[k].key;
+			if (pairs_get(ret, key) != NULL)
+				continue;
+			char *text = expand(t, key, &max_bytes);
+			bool good = text != NULL && pairs_set(ret, key, text);
+			free(text);
+			if (!good || max_bytes == 0)
+				return good ? -E2BIG : -ENOMEM;
+		}
+	return 0;
 }

@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # What Debian 12 calls what a build needs, and what the whole test suite needs beside it.
 PRODUCT_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev libsqlite3-dev libssl-dev
-	libjansson-dev libedit-dev libsasl2-dev libkrb5-dev libsnappy-dev libzstd-dev zlib1g-dev)
+	libjansson-dev libyaml-dev libedit-dev libsasl2-dev libkrb5-dev libsnappy-dev libzstd-dev zlib1g-dev)
 BUILD_PACKAGES=("${PRODUCT_PACKAGES[@]}" check libsasl2-modules)
 PACKAGING_PACKAGES=(build-essential debhelper)
 CLANG_PACKAGES=(clang libclang-rt-14-dev llvm)

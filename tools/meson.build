@@ -4,6 +4,7 @@
 run_command('sh', '-c', 'test ! -d "$0" || rm -r "$0"', meson.current_build_dir() / 'pando', check: true)
 jansson_dep = dependency('jansson', version: '>=2.10')
 edit_dep = dependency('libedit')
+subdir('config_file')
 pando_sources = files(
   'pando/about.c', 'pando/app.c', 'pando/args.c', 'pando/ask.c', 'pando/bench.c', 'pando/bench_io.c',
   'pando/bench_report.c', 'pando/cmd_acl.c', 'pando/cmd_dump.c', 'pando/cmd_grant.c', 'pando/cmd_import.c',
@@ -11,7 +12,7 @@ pando_sources = files(
   'pando/cmd_sim.c', 'pando/cmd_together.c', 'pando/cmd_watch.c', 'pando/complete.c', 'pando/four.c', 'pando/health.c',
   'pando/cmd_access.c', 'pando/cmd_access_test.c', 'pando/roles.c',
   'pando/doctor.c', 'pando/doctor_config.c', 'pando/doctor_health.c',
-  'pando/mismatch.c',
+  'pando/config_import.c', 'pando/mismatch.c',
   'pando/follow.c', 'pando/losses.c', 'pando/mirror.c', 'pando/path_set.c', 'pando/source_options.c',
   'pando/cert.c', 'pando/cert_check.c', 'pando/cert_issue.c', 'pando/tls_options.c',
   'pando/cmd_backup.c', 'pando/job_signals.c', 'pando/login_options.c',
@@ -20,7 +21,8 @@ pando_sources = files(
   'pando/walk.c', 'pando/watching.c', 'pando/builtin.c', 'pando/dump_check.c', 'pando/zkcli.c')
 pando_exe = executable('pando', pando_sources,
   include_directories: root_inc,
-  dependencies: [backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, client_tls_dep,
+  dependencies: [config_file_dep,
+    backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, client_tls_dep,
     secret_dep, state_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
   install: true, install_rpath: bin_rpath)

@@ -61,6 +61,7 @@ static const struct http_route routes[] = {
 	{ .prefix = "/v1/elections",
 		.methods = HTTP_GET | HTTP_PUT | HTTP_DELETE,
 		.handler = api_election },
+	{ .prefix = "/v1/config", .methods = HTTP_GET, .handler = api_get_config },
 	{ .prefix = "/v1/whoami", .methods = HTTP_GET, .handler = serve_whoami, .exact = true },
 	{ .prefix = "/v1/openapi.yaml",
 		.methods = HTTP_GET,

@@ -266,6 +266,6 @@ int32_t api_multi_error(struct rt_reader body, size_t *ret_index);
 /* ---- Handlers; arg is the api ---- */
 
 http_handler_fn api_get_node, api_put_node, api_delete_node;
-http_handler_fn api_post_txn, api_get_events, api_session, api_lock, api_election;
+http_handler_fn api_post_txn, api_get_events, api_session, api_lock, api_election, api_get_config;
 
 #endif

@@ -343,6 +343,43 @@ paths:
         "404": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
 
+  /v1/config/{application}/{profiles}:
+    parameters: [{$ref: "#/components/parameters/application"}, {$ref: "#/components/parameters/profiles"}]
+    get:
+      operationId: getConfig
+      summary: Read an application's configuration layers, as of one zxid
+      parameters:
+        - $ref: "#/components/parameters/format"
+        - $ref: "#/components/parameters/root"
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/index"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200": {$ref: "#/components/responses/Config"}
+        "404": {$ref: "#/components/responses/Error"}
+        "422": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/config/{application}/{profiles}/{label}:
+    parameters:
+      - $ref: "#/components/parameters/application"
+      - $ref: "#/components/parameters/profiles"
+      - {name: label, in: path, required: true, schema: {type: string}, description: Its layers come first.}
+    get:
+      operationId: getLabelledConfig
+      summary: The same with a label
+      parameters:
+        - $ref: "#/components/parameters/format"
+        - $ref: "#/components/parameters/root"
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/index"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200": {$ref: "#/components/responses/Config"}
+        "404": {$ref: "#/components/responses/Error"}
+        "422": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+
   /v1/whoami:
     get:
       operationId: whoAmI
@@ -381,6 +418,19 @@ components:
 
   parameters:
     path: {name: path, in: path, required: true, schema: {type: string}, description: The node's path.}
+    application: {name: application, in: path, required: true, schema: {type: string}, description: One name.}
+    profiles:
+      name: profiles
+      in: path
+      required: true
+      schema: {type: string}
+      description: Up to 16 names, separated by commas. Later ones take precedence.
+    format:
+      name: format
+      in: query
+      schema: {enum: [spring, json, properties, yaml, env], default: spring}
+      description: All but spring merge the layers and expand references.
+    root: {name: root, in: query, schema: {type: string, default: /config}, description: The configuration's root.}
     consistency:
       name: consistency
       in: query
@@ -466,6 +516,16 @@ components:
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Node"}
+    Config:
+      description: The configuration, in the format that was asked for.
+      headers:
+        Pando-Index: {$ref: "#/components/headers/Pando-Index"}
+      content:
+        application/json:
+          schema:
+            anyOf: [{$ref: "#/components/schemas/Environment"}, {$ref: "#/components/schemas/Values"}]
+        application/yaml: {}
+        text/plain; charset=utf-8: {}
     Held:
       description: The session holds it.
       content:
@@ -608,6 +668,26 @@ components:
         type: {enum: [created, changed, deleted, children, ready, reset]}
         path: {type: string}
         zxid: {type: integer, description: Absent from a reset.}
+    Values: {type: object, additionalProperties: {type: string}}
+    Environment:
+      type: object
+      description: What Spring Cloud Config clients read.
+      required: [name, profiles, label, version, state, propertySources]
+      properties:
+        name: {type: string}
+        profiles: {type: array, items: {type: string}}
+        label: {type: [string, "null"]}
+        version: {type: string, description: "A zxid. It rises when these layers change, or any layer comes or goes."}
+        state: {type: "null"}
+        propertySources:
+          type: array
+          description: The layers that have keys, the most specific first. References are not expanded.
+          items:
+            type: object
+            required: [name, source]
+            properties:
+              name: {type: string, description: "The layer's name, with a slash for its comma."}
+              source: {$ref: "#/components/schemas/Values"}
     Contender:
       type: object
       required: [id, fence, shared, session, since, node]
@@ -647,6 +727,7 @@ components:
             changed: [412]
             too_large: [413]
             key_reused: [422]
+            bad_config: [422]
             internal: [500]
             ttl_disabled: [501]
             upgrade_needed: [501]

@@ -164,5 +164,6 @@ bool properties_next(struct properties *r, struct property *ret)
 	read_part(r, &r->value, ret);
 	ret->key = rt_slice_of(r->key.p, r->key.len);
 	ret->value = trimmed(&r->value);
+	ret->untrimmed = rt_slice_of(r->value.p, r->value.len);
 	return true;
 }

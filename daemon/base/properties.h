@@ -29,6 +29,7 @@ enum property_error {
 struct property {
 	struct rt_slice key;
 	struct rt_slice value;
+	struct rt_slice untrimmed; /* the value as Java reads it */
 	enum property_error error;
 	unsigned line; /* where it starts; for a bad escape, where that is */
 };

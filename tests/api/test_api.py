@@ -18,7 +18,7 @@ try:
 except ImportError:
     pandotest.skip("python3-jsonschema and python3-yaml")
 
-from cases import locks, members, nodes, retries, security, sessions, waiting  # noqa: E402
+from cases import config, locks, members, nodes, retries, security, sessions, waiting  # noqa: E402
 
 SETTINGS = {"minSessionTimeout": 200, "watchHistoryBytes": 1 << 20}
 
@@ -62,7 +62,7 @@ def everything_was_tried(t):
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     with httpapi.serve(t, SETTINGS) as server:
-        for module in nodes, waiting, sessions, locks, retries:
+        for module in nodes, waiting, sessions, locks, retries, config:
             for name, case in cases_of(t, module):
                 t.run(name, case, server)
         t.run("description", description, server)

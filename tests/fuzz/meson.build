@@ -19,6 +19,7 @@ fuzz_targets = {
   'hello': [[], [node_dep]],
   'backup': [[], [backup_dep]],
   'tls': [[], [tls_dep]],
+  'config_file': [files('../../tools/pando/text.c'), [config_file_dep]],
   'jaas': [[], [auth_dep]],
   'principal': [[], [auth_dep]],
   'zookeeper': [[], [zookeeper_data_dep]],

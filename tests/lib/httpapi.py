@@ -8,6 +8,7 @@ import base64
 import http.client
 import json
 import os
+import re
 import threading
 import urllib.parse
 
@@ -46,8 +47,7 @@ OPERATIONS = {(method.upper(), route): resolve(item[method])
 
 def operation_of(method, path):
     for (known, route), operation in OPERATIONS.items():
-        prefix = route.removesuffix("/{path}")
-        if known == method and (path == prefix or (prefix != route and path.startswith(prefix + "/"))):
+        if known == method and re.fullmatch(re.sub(r"\{\w+\}", "[^/]*", route.replace("/{path}", "(/.*)?")), path, re.S):
             return operation
     raise AssertionError("%s %s is not in the OpenAPI file" % (method, path))
 

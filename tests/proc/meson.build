@@ -77,7 +77,7 @@ test('hold', debian_python, args: [files('test_hold.py')], env: tool_env, depend
   suite: ['fast', 'proc'], timeout: 600)
 test('shell', debian_python, args: [files('test_shell.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
-foreach name : ['copy', 'lock_safety', 'zkcli_habits']
+foreach name : ['config_import', 'copy', 'lock_safety', 'zkcli_habits']
   test(name.replace('_', '-'), debian_python, args: [files('test_@0@.py'.format(name))], env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
 endforeach

@@ -55,7 +55,7 @@ LAYERS = {
     "daemon/channel/": (FLOOR + ["daemon/server/srv.h"], ANY_SYSTEM),
     "daemon/api/": (
         FLOOR + ["daemon/channel/", "daemon/http/http.h", "daemon/os/os_json.h", "daemon/state/view.h",
-                 "recipes/rc_places.h", WIRE],
+                 "recipes/rc_places.h", "recipes/settings_render.h", WIRE],
         ANY_SYSTEM,
     ),
     "daemon/page/": (FLOOR + ["daemon/http/http.h", "daemon/page/page_files.h"], PURE_HEADERS),
@@ -66,7 +66,10 @@ LAYERS = {
     "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/tls/"], ANY_SYSTEM),
     "libclient/sync/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/loop/"], ANY_SYSTEM),
     "recipes/": (["pando/"], ANY_SYSTEM),
+    "tools/config_file/": (
+        FLOOR + ["daemon/base/properties.h", "recipes/settings_layers.h", "tools/pando/text.h"], ANY_SYSTEM),
     "tools/": (
+        ["recipes/settings_render.h"] +
         ["pando/", "daemon/backup/", "daemon/state/policy.h", "libclient/tls/", "config.h", SECRET] + FLOOR,
         ANY_SYSTEM,
     ),
@@ -78,6 +81,7 @@ BENCH = ["tools/pando/bench.c", "tools/pando/bench.h", "tools/pando/bench_io.c"]
 # Libraries that only some of the folders with ANY_SYSTEM may know: header's beginning, folders.
 LIBRARIES = {
     "snappy-c.h": ["daemon/zookeeper/"],
+    "yaml.h": ["tools/config_file/"],
     "sqlite3.h": ["daemon/store/db/"],
     "event2/": ["daemon/api/",
                 "daemon/http/", "daemon/run/run_http.c", "daemon/run/run_monitor.c",

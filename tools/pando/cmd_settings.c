@@ -1,4 +1,5 @@
 /* config: settings in layers. */
+#include <errno.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
@@ -6,11 +7,13 @@
 
 #include <pando/settings.h>
 
+#include "recipes/settings_render.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/config_import.h"
 #include "tools/pando/groups.h"
 #include "tools/pando/threaded.h"
 
-enum { OPT_ROOT = OPT_LONG, OPT_WHO, PROFILES_MAX = 16, EDITS_MAX = 1000 };
+enum { OPT_ROOT = OPT_LONG, OPT_WHO, OPT_LAYER, OPT_REPLACE, PROFILES_MAX = 16, EDITS_MAX = 1000 };
 
 static const char *root_of(const struct call *c)
 {
@@ -180,146 +183,59 @@ static int config_explain(struct app *a, const struct call *c)
 
 /* --- rendering -------------------------------------------------------------------------------- */
 
-struct keys {
-	char **v;
-	size_t count, cap;
-};
-
 static void gather_key(const struct pando_setting *s, void *arg)
 {
-	struct keys *k = arg;
-	if (!s->used)
-		return;
-	if (k->count == k->cap) {
-		k->cap = k->cap == 0 ? 32 : k->cap * 2;
-		k->v = rt_realloc(k->v, k->cap * sizeof *k->v);
-	}
-	size_t len = strlen(s->key) + 1;
-	k->v[k->count] = rt_alloc(len);
-	memcpy(k->v[k->count++], s->key, len);
+	if (s->used)
+		MUST(pairs_set(arg, s->key, s->value));
 }
 
-/* The character that stands for key[i] in a variable's name: names in capitals, what no name has as _. */
-static char env_char(const char *key, size_t i)
+static void report_clash(const char *key, const char *other, void *arg)
 {
-	char c = key[i];
-	if (c >= 'a' && c <= 'z')
-		return (char)(c - 32);
-	return c == 0 || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9' && i > 0) ? c : '_';
+	app_fail(arg, FAILED,
+		"the keys %s and %s map to the same variable name; "
+		"rename one, or use -f json or -f properties",
+		key, other);
 }
 
-static int by_env_name(const void *a, const void *b)
+static int put_file(struct app *a, const struct pairs *values, enum settings_form form)
 {
-	const char *x = *(char *const *)a, *y = *(char *const *)b;
-	size_t i = 0;
-	while (x[i] != 0 && env_char(x, i) == env_char(y, i))
-		i++;
-	return env_char(x, i) - env_char(y, i);
-}
-
-/* OK, or FAILED after a message for each pair of keys that would share a variable. */
-static int check_env_names(struct app *a, const struct keys *keys)
-{
-	if (keys->count < 2)
-		return OK;
-	int r = OK;
-	size_t size = keys->count * sizeof *keys->v;
-	char **sorted = memcpy(rt_alloc(size), keys->v, size);
-	qsort(sorted, keys->count, sizeof *sorted, by_env_name);
-	for (size_t i = 1; i < keys->count; i++) {
-		if (by_env_name(&sorted[i - 1], &sorted[i]) == 0)
-			r = app_fail(a, FAILED,
-				"the keys %s and %s map to the same variable name; "
-				"rename one, or use -f json or -f properties",
-				sorted[i - 1], sorted[i]);
-	}
-	rt_free(sorted);
-	return r;
-}
-
-/* NAME='value', for `eval` or a file that a shell reads. */
-static void put_env(struct out *o, const char *key, const char *value)
-{
-	for (size_t i = 0; key[i] != 0; i++)
-		out_char(o, env_char(key, i));
-	out_str(o, "='");
-	for (const char *at = value; *at != 0; at++)
-		if (*at == '\'')
-			out_str(o, "'\\''");
-		else
-			out_char(o, *at);
-	out_str(o, "'\n");
-}
-
-/* A character that is not printable ASCII, as Java has it: in one or two UTF-16 units. How many bytes it was. */
-static size_t put_unicode(struct out *o, const char *at)
-{
-	const uint8_t *p = (const uint8_t *)at;
-	size_t len = utf8_len(p, strlen(at));
-	unsigned point = len <= 1 ? *p : *p & (0xffU >> (len + 1));
-	for (size_t i = 1; i < len; i++)
-		point = point << 6 | (p[i] & 0x3fU);
-	if (point > 0xffff)
-		out_fmt(o, "\\u%04X\\u%04X", 0xd7c0 + (point >> 10), 0xdc00 + (point & 0x3ff));
-	else
-		out_fmt(o, "\\u%04X", point);
-	return len == 0 ? 1 : len;
-}
-
-/* As java.util.Properties reads them, whose files are Latin-1. */
-static void put_property(struct out *o, const char *key, const char *value)
-{
-	const char *const parts[] = { key, value };
-	for (int i = 0; i < 2; i++) {
-		for (const char *at = parts[i]; *at != 0; at++)
-			if (*at == '\n' || *at == '\r' || *at == '\t')
-				out_str(o, *at == '\n' ? "\\n" : *at == '\r' ? "\\r" : "\\t");
-			else if ((unsigned char)*at >= 0x7f || (unsigned char)*at < 0x20)
-				at += put_unicode(o, at) - 1;
-			else if (*at == '\\' || (i == 0 && strchr(" :=#!", *at) != NULL) ||
-				 (at == parts[i] && *at == ' '))
-				out_fmt(o, "\\%c", *at);
-			else
-				out_char(o, *at);
-		out_char(o, i == 0 ? '=' : '\n');
-	}
+	char *text;
+	int rc = settings_render(values, form, report_clash, a, &text);
+	MUST(rc != -ENOMEM);
+	if (rc != 0)
+		return FAILED;
+	out_str(&a->out, text);
+	free(text);
+	return OK;
 }
 
 static int config_render(struct app *a, const struct call *c)
 {
-	const char *form = call_value(c, 'f');
-	form = form == NULL ? (a->out.json ? "json" : "properties") : form;
-	bool json = strcmp(form, "json") == 0, env = strcmp(form, "env") == 0;
-	if (!json && !env && strcmp(form, "properties") != 0)
-		return app_fail(a, USAGE, "-f %s: expected env, json or properties", form);
+	const char *name = call_value(c, 'f');
+	name = name == NULL ? (a->out.json ? "json" : "properties") : name;
+	enum settings_form form = SETTINGS_PROPERTIES;
+	bool json = strcmp(name, "json") == 0;
+	if (!json && !settings_form_of(name, &form))
+		return app_fail(a, USAGE, "-f %s: expected env, json, properties or yaml", name);
 	struct view v;
-	struct keys keys = { 0 };
-	struct out *o = &a->out;
+	struct pairs stored = { 0 }, values = { 0 };
 	int r = view_open(a, c, NULL, NULL, &v);
 	if (r != OK)
 		return r;
-	pando_settings_explain(v.settings, NULL, gather_key, &keys);
-	if (env)
-		r = check_env_names(a, &keys);
-	if (json)
-		js_open(o, '{');
-	for (size_t i = 0; i < keys.count; i++) {
-		char *value = r == OK ? pando_settings_text(v.settings, keys.v[i]) : NULL;
-		if (value != NULL && json)
-			js_put_str(o, keys.v[i], value);
-		else if (value != NULL && env)
-			put_env(o, keys.v[i], value);
-		else if (value != NULL)
-			put_property(o, keys.v[i], value);
-		free(value);
-		rt_free(keys.v[i]);
-	}
-	if (json) {
-		js_close(o, '}');
-		js_end(o);
-	}
-	rt_free(keys.v);
+	pando_settings_explain(v.settings, NULL, gather_key, &stored);
 	view_close(&v);
+	MUST(table_resolve(&(struct table){ &stored, 1 }, SIZE_MAX, &values) == 0);
+	if (json) {
+		js_open(&a->out, '{');
+		for (size_t i = 0; i < values.count; i++)
+			js_put_str(&a->out, values.v[i].key, values.v[i].value);
+		js_close(&a->out, '}');
+		js_end(&a->out);
+	} else {
+		r = put_file(a, &values, form);
+	}
+	pairs_done(&stored);
+	pairs_done(&values);
 	return r;
 }
 
@@ -422,6 +338,44 @@ static int edit_layer(struct app *a, const struct call *c, bool set)
 
 static int config_set(struct app *a, const struct call *c) { return edit_layer(a, c, true); }
 static int config_unset(struct app *a, const struct call *c) { return edit_layer(a, c, false); }
+
+static int store_import(struct app *a, const struct call *c, struct config_import *import)
+{
+	struct pando *t;
+	int r = threaded_open(a, &t);
+	if (r != OK)
+		return r;
+	const char *why = call_value(c, 'm');
+	int64_t number = 0;
+	int rc = root_is_valid(c)
+			 ? config_import_plan(a, t, root_of(c), call_has(c, OPT_REPLACE), import)
+			 : PANDO_INVALID;
+	if (rc == PANDO_OK)
+		rc = pando_settings_change(t, root_of(c), import->edits, import->edit_count,
+			who_of(c), why != NULL ? why : (const char *)import->message.p,
+			(int)a->timeout_ms, &number);
+	if (rc == PANDO_OK && !a->out.json)
+		config_import_summarize(&a->out, import);
+	return changed(a, c, t, rc, number);
+}
+
+static int config_import(struct app *a, const struct call *c)
+{
+	struct config_import import;
+	int r = config_import_read(
+		a, c->args[0], call_value(c, 'f'), call_value(c, OPT_LAYER), &import);
+	if (r == OK && !call_has(c, 'n'))
+		r = store_import(a, c, &import);
+	for (size_t i = 0; r == OK && call_has(c, 'n') && i < import.file.layer_count; i++) {
+		const struct config_layer *l = &import.file.layers[i];
+		for (size_t k = 0; k < l->values.count; k++)
+			show_setting(&(struct pando_setting){ l->name, l->values.v[k].key,
+					     l->values.v[k].value, true },
+				&a->out);
+	}
+	config_import_done(&import);
+	return r;
+}
 
 static bool number_arg(struct app *a, const struct call *c, int i, int64_t low, int64_t *ret)
 {
@@ -569,11 +523,19 @@ static int config_diff(struct app *a, const struct call *c)
 
 static const struct opt scope_opts[] = { SCOPE_OPTS, { 0 } };
 static const struct opt render_opts[] = {
-	{ 'f', "form", "env|json|properties", "output format (properties)" },
+	{ 'f', "form", "env|json|properties|yaml", "output format (properties)" },
 	SCOPE_OPTS,
 	{ 0 },
 };
 static const struct opt change_opts[] = { CHANGE_OPTS, { 0 } };
+static const struct opt import_opts[] = {
+	{ OPT_LAYER, "layer", "LAYER", "layer to change (by the file's name)" },
+	{ 'f', "form", "env|json|properties|yaml", "the file's format (by its name)" },
+	{ OPT_REPLACE, "replace", NULL, "remove the keys that the file does not have" },
+	{ 'n', "dry-run", NULL, "print the file's keys and change nothing" },
+	CHANGE_OPTS,
+	{ 0 },
+};
 static const struct opt root_opts[] = { ROOT_OPT, { 0 } };
 
 static const struct cmd cmds[] = {
@@ -588,6 +550,8 @@ static const struct cmd cmds[] = {
 		config_set, CMD_OFFLINE },
 	{ "config unset", "LAYER KEY...", "remove keys from a layer", change_opts, config_unset,
 		CMD_OFFLINE },
+	{ "config import", "FILE", "set keys from a properties, JSON, YAML or env file",
+		import_opts, config_import, CMD_OFFLINE },
 	{ "config history", "", "list changes with time, author and message", root_opts,
 		config_history, CMD_OFFLINE },
 	{ "config diff", "[FROM] [TO]", "compare two changes, or one with the current state",

@@ -128,7 +128,7 @@ bool acl_is_open(const struct pando_acl *acl)
 
 /* ---- What a node is to be ---- */
 
-static int read_file(struct app *a, const char *name, struct rt_buf *ret)
+int read_file(struct app *a, const char *name, struct rt_buf *ret)
 {
 	enum { CHUNK = 64 << 10, MOST = 64 << 20 };
 	int fd = strcmp(name, "-") == 0 ? STDIN_FILENO : open(name, O_RDONLY | O_CLOEXEC);

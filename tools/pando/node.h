@@ -30,6 +30,9 @@ struct made {
 int made_read(struct app *a, const struct call *c, struct made *ret);
 void made_done(struct made *m);
 
+/* Reads a whole file, or standard input for "-". OK, or a status after a message; *ret needs
+ * rt_buf_done in any case. */
+int read_file(struct app *a, const char *name, struct rt_buf *ret);
 /* The data that `set` and `create` were given: -f, or argument i, or null. */
 int data_read(struct app *a, const struct call *c, int i, struct rt_buf *file, const void **ret,
 	size_t *ret_len);

@@ -1,13 +1,11 @@
 /* Layers as text and in memory. A layer is lines of KEY=VALUE, sorted; blank lines and those that
  * begin with # are for people. A backslash keeps the next character from meaning anything; \n is a
- * new line. */
-#ifndef PANDO_SETTINGS_INT_H
-#define PANDO_SETTINGS_INT_H
+ * new line. Needs no client, so the server's HTTP API and the pando command use the same code. */
+#ifndef PANDO_SETTINGS_LAYERS_H
+#define PANDO_SETTINGS_LAYERS_H
 
-#include <pando/settings.h>
+#include <stdbool.h>
 #include <stdio.h>
-
-#include "recipes/rc_int.h"
 
 struct pair {
 	char *key;
@@ -33,6 +31,12 @@ void pairs_write(const struct pairs *p, FILE *out);
 bool layer_name_ok(const char *name);
 bool key_ok(const char *key);
 
+/* The names of the layers that a program sees, the nearest first and then NULL. Any argument may be
+ * NULL; profiles ends with NULL. NULL: no memory, or a name that cannot be part of a layer's. */
+char **layer_names(const char *application, const char *const *profiles, const char *label);
+/* NULL is fine. */
+void layer_names_free(char **names);
+
 /* The layers that a program sees, the nearest first. */
 struct table {
 	struct pairs *layers;
@@ -43,5 +47,8 @@ void table_done(struct table *t);
 const char *table_get(const struct table *t, const char *key, size_t *ret_layer);
 /* The same with what it uses put in, for free. NULL: no layer has it, or no memory. */
 char *table_text(const struct table *t, const char *key);
+/* Adds every key with its table_text to *ret. References can multiply a text without bound, so this
+ * stops once it has looked at max_bytes. 0, -E2BIG for that, or -ENOMEM. */
+int table_resolve(const struct table *t, size_t max_bytes, struct pairs *ret);
 
 #endif

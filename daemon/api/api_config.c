@@ -1,0 +1,291 @@
+/* GET /v1/config/APP/PROFILES[/LABEL]: the layers of <pando/settings.h>, read in one request as the
+ * caller, for Spring Cloud Config clients or resolved into a file. */
+#include "daemon/api/api_int.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "recipes/settings_render.h"
+
+/* These bound the time for which one request can hold the HTTP thread. */
+enum { PROFILES_MAX = 16, LINES_MAX = 20000, EXPANSION_BYTES = 2 * API_PAGE_BYTES };
+
+struct config_call {
+	struct call call;
+	enum { AS_SPRING, AS_JSON, AS_FILE } as;
+	enum settings_form form;
+	char *scope; /* the URL's end, cut into the following */
+	const char *application, *label, *profiles[PROFILES_MAX + 1];
+	char **names;
+	struct table table;
+	int64_t version;
+	struct rt_buf text; /* a layer's path, or a message */
+};
+
+static struct config_call *config_of(struct call *call) { return (struct config_call *)call; }
+
+static void clean_config(struct call *call)
+{
+	struct config_call *config = config_of(call);
+	rt_free(config->scope);
+	layer_names_free(config->names);
+	table_done(&config->table);
+	rt_buf_done(&config->text);
+}
+
+static struct rt_slice layer_path(struct config_call *config, size_t i)
+{
+	rt_buf_clear(&config->text);
+	rt_buf_fmt(&config->text, "%s/%s", config->call.path, config->names[i]);
+	rt_buf_char(&config->text, '\0');
+	return rt_slice_of(config->text.p, config->text.len - 1);
+}
+
+static json_t *text_json(const char *text) { return os_json_text(rt_slice_str(text)); }
+
+static json_t *pairs_json(const struct pairs *pairs)
+{
+	json_t *object = json_object();
+	for (size_t i = 0; i < pairs->count; i++) {
+		json_t *key = text_json(pairs->v[i].key);
+		MUST(key != NULL);
+		os_json_set(object, json_string_value(key), text_json(pairs->v[i].value));
+		json_decref(key);
+	}
+	return object;
+}
+
+/* Spring moves a source ahead of the others if its name has a comma or dash before a profile. With
+ * a slash there, it keeps the order in which every other reader sees the layers. */
+static json_t *source_json(struct config_call *config, size_t i)
+{
+	char *comma = strchr(config->names[i], ',');
+	if (comma != NULL)
+		*comma = '/';
+	json_t *source = json_object();
+	os_json_set(source, "name", text_json(config->names[i]));
+	os_json_set(source, "source", pairs_json(&config->table.layers[i]));
+	return source;
+}
+
+/* References stay as they are: the client resolves them, also from its own environment. */
+static void answer_spring(struct config_call *config)
+{
+	json_t *object = json_object(), *profiles = json_array(), *sources = json_array();
+	for (size_t i = 0; config->profiles[i] != NULL; i++)
+		os_json_append(profiles, text_json(config->profiles[i]));
+	for (size_t i = 0; i < config->table.count; i++)
+		if (config->table.layers[i].count > 0)
+			os_json_append(sources, source_json(config, i));
+	rt_buf_clear(&config->text);
+	rt_buf_i64(&config->text, config->version);
+	os_json_set(object, "name", text_json(config->application));
+	os_json_set(object, "profiles", profiles);
+	os_json_set(
+		object, "label", config->label != NULL ? text_json(config->label) : json_null());
+	os_json_set(object, "version", os_json_text(rt_slice_of(config->text.p, config->text.len)));
+	os_json_set(object, "state", json_null());
+	os_json_set(object, "propertySources", sources);
+	call_answer(&config->call, 200, object);
+}
+
+static void fail_unrenderable(struct call *call, const char *message, const char *remedy)
+{
+	call_fail(call, (struct http_error){ .status = 422,
+				.code = "bad_config",
+				.message = message,
+				.remedy = remedy });
+}
+
+static void note_clash(const char *key, const char *other, void *arg)
+{
+	rt_buf_clear(arg);
+	rt_buf_fmt(
+		arg, "the keys %.*s and %.*s map to the same variable name", 200, key, 200, other);
+	rt_buf_char(arg, '\0');
+}
+
+static void answer_file(struct config_call *config, const struct pairs *values)
+{
+	char *text;
+	int rc = settings_render(values, config->form, note_clash, &config->text, &text);
+	MUST(rc != -ENOMEM);
+	if (rc != 0) {
+		fail_unrenderable(&config->call, (const char *)config->text.p,
+			"rename one of them, or ask for another format");
+		return;
+	}
+	http_reply(config->call.req, 200,
+		config->form == SETTINGS_YAML ? "application/yaml" : "text/plain; charset=utf-8",
+		rt_slice_str(text));
+	free(text);
+	call_free(&config->call);
+}
+
+static void answer_resolved(struct config_call *config)
+{
+	struct pairs values = { 0 };
+	int rc = table_resolve(&config->table, EXPANSION_BYTES, &values);
+	MUST(rc != -ENOMEM);
+	if (rc != 0)
+		fail_unrenderable(&config->call,
+			"the values exceed 8 MiB once their ${references} are expanded",
+			"look for values that refer to themselves or to each other");
+	else if (config->as == AS_JSON)
+		call_answer(&config->call, 200, pairs_json(&values));
+	else
+		answer_file(config, &values);
+	pairs_done(&values);
+}
+
+static int32_t take_node(struct reply *reply, struct wire_get_data_response *ret)
+{
+	struct wire_multi_header header;
+	struct wire_error_response error = { ZK_OK };
+	*ret = (struct wire_get_data_response){ 0 };
+	API_DECODE(reply, multi_header, &header);
+	if (header.type == WIRE_OP_ERROR)
+		API_DECODE(reply, error_response, &error);
+	else
+		API_DECODE(reply, get_data_response, ret);
+	return error.err;
+}
+
+static size_t count_lines(struct rt_slice text)
+{
+	size_t lines = 0;
+	for (size_t i = 0; i < text.len; i++)
+		lines += text.p[i] == '\n' ||
+			 (text.p[i] == '\r' && (i + 1 == text.len || text.p[i + 1] != '\n'));
+	return lines;
+}
+
+/* False when it has answered. An unreadable layer is an error, or farther ones would show through. */
+static bool take_layers(struct config_call *config, struct reply *reply)
+{
+	bool too_large = rt_left(&reply->body) > API_PAGE_BYTES;
+	for (size_t i = 0, lines = 0; i < config->table.count; i++) {
+		struct wire_get_data_response node;
+		int32_t err = take_node(reply, &node);
+		if (err != ZK_OK && err != ZK_NO_NODE) {
+			struct http_error error = call_error_of(&config->call, err);
+			error.path = (const char *)layer_path(config, i).p;
+			call_fail(&config->call, error);
+			return false;
+		}
+		lines += count_lines(node.data);
+		if (too_large || lines > LINES_MAX) {
+			fail_unrenderable(&config->call,
+				"these layers have more than 4 MiB or 20,000 lines together",
+				"make them smaller, or use pando config render");
+			return false;
+		}
+		if (node.data.len > 0)
+			MUST(pairs_read(&config->table.layers[i], (const char *)node.data.p,
+				node.data.len));
+		if (node.stat.mzxid > config->version)
+			config->version = node.stat.mzxid;
+	}
+	return true;
+}
+
+static void on_layers(struct call *call, struct reply *reply)
+{
+	struct config_call *config = config_of(call);
+	if (!call_expect_ok(call, reply))
+		return;
+	call_set_index(call, reply->zxid);
+	struct wire_get_data_response parent;
+	if (take_node(reply, &parent) == ZK_NO_NODE && http_query(call->req, "root") != NULL) {
+		struct http_error error = call_error_of(call, ZK_NO_NODE);
+		error.message = "this root holds no configuration";
+		error.remedy = "check ?root";
+		call_fail(call, error);
+		return;
+	}
+	config->version = parent.stat.pzxid; /* so that it also rises when a layer is deleted */
+	if (!take_layers(config, reply))
+		return;
+	if (config->as == AS_SPRING)
+		answer_spring(config);
+	else
+		answer_resolved(config);
+}
+
+static void read_layers(struct call *call)
+{
+	struct config_call *config = config_of(call);
+	struct rt_buf *body = call_body(call);
+	for (size_t i = 0; i <= config->table.count; i++) {
+		struct rt_slice path = i == 0 ? rt_slice_str(call->path)
+					      : layer_path(config, i - 1);
+		api_put_multi_op(body, WIRE_OP_GET_DATA);
+		API_PUT(body, path_watch_request, path, false);
+	}
+	api_put_multi_end(body);
+	call_read(call, WIRE_OP_MULTI_READ, 0, on_layers);
+}
+
+static char *joined(const char *a, const char *b)
+{
+	size_t len = strlen(a), size = strlen(b) + 1;
+	char *text = rt_alloc(len + size);
+	memcpy(mempcpy(text, a, len), b, size);
+	return text;
+}
+
+static bool take_scope(struct config_call *config)
+{
+	struct call *call = &config->call;
+	const char *root = http_query(call->req, "root");
+	call->path = joined(root != NULL ? root : "/config", "/layers");
+	if (!api_path_is_valid(rt_slice_str(call->path), false))
+		return call_refuse(
+			call, "?root must be a path such as /config, with no trailing /");
+	char *rest = config->scope = joined(http_subpath(call->req), "");
+	strsep(&rest, "/");
+	config->application = strsep(&rest, "/");
+	char *profiles = strsep(&rest, "/");
+	config->label = rest != NULL && *rest != '\0' ? rest : NULL;
+	if (profiles == NULL || *profiles == '\0')
+		return call_refuse(call,
+			"expected /v1/config/APP/PROFILE[/LABEL]; for no profile, write default");
+	for (size_t i = 0; i < PROFILES_MAX && profiles != NULL; i++)
+		config->profiles[i] = strsep(&profiles, ",");
+	if (profiles != NULL)
+		return call_refuse(call, "there may be at most %d profiles", (int)PROFILES_MAX);
+	config->names = layer_names(config->application, config->profiles, config->label);
+	size_t count = 0;
+	while (config->names != NULL && config->names[count] != NULL &&
+		api_path_is_valid(layer_path(config, count), false))
+		count++;
+	if (count == 0 || config->names[count] != NULL)
+		return call_refuse(call,
+			"application, profile and label names cannot be empty, or contain / , @ [ ] or what no node's name may");
+	config->table = (struct table){ calloc(count, sizeof(struct pairs)), count };
+	MUST(config->table.layers != NULL);
+	return true;
+}
+
+static bool take_format(struct config_call *config)
+{
+	const char *format = http_query(config->call.req, "format");
+	config->as = format == NULL || strcmp(format, "spring") == 0 ? AS_SPRING
+		     : strcmp(format, "json") == 0                   ? AS_JSON
+								     : AS_FILE;
+	return config->as != AS_FILE || settings_form_of(format, &config->form) ||
+	       call_refuse(&config->call, "?format must be spring, json, properties, yaml or env");
+}
+
+void api_get_config(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "format", "root", "consistency", "index", "wait",
+		NULL };
+	struct config_call *config = call_new(arg, req, sizeof *config, known);
+	if (config == NULL)
+		return;
+	rt_buf_init(&config->text, SIZE_MAX);
+	config->call.clean = clean_config;
+	if (take_format(config) && take_scope(config) && call_take_consistency(&config->call))
+		call_wait_for_change(&config->call, WAIT_TREE, read_layers);
+}
