@@ -214,6 +214,7 @@ static bool awaits_flush(const struct data *r, const struct transfer *t)
 	struct store_db_status st;
 	if (t->next_part > 0)
 		return false;
+	ASSERT(t->request != NULL); /* a transfer begins with one */
 	store_db_status(r->db, &st);
 	return st.written_index < t->request->index; /* B1 */
 }

@@ -1,7 +1,7 @@
 /* What is done to the data of a server that is stopped: --set-aside, which only renames, and --new-ensemble.
  *
- * A new ensemble begins from a copy of the state file, to which all is applied that the log has. offline_found.h puts it
- * in the place of the old data. */
+ * A new ensemble begins from a copy of the state file, to which all is applied that the log has. offline_found.h puts
+ * it in the place of the old data. */
 #include "daemon/offline/offline.h"
 
 #include <errno.h>

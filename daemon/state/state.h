@@ -82,8 +82,8 @@ struct rt_slice state_members(const struct state *s, int64_t *ret_zxid);
  * begins from what one server has; no entry does it. Every session ends. */
 void state_leave_ensemble(struct state *s, int64_t zxid, int64_t time_ms, struct feed_batch *fb);
 
-/* After that, for a restore: adds the session DISK_RESTORE_SESSION. It is replicated, stored and expired like any other,
- * so the wait for its end holds on every member and across restarts, and depends on no wall clock. */
+/* After that, for a restore: adds the session DISK_RESTORE_SESSION. It is replicated, stored and expired like any
+ * other, so the wait for its end holds on every member and across restarts, and depends on no wall clock. */
 void state_begin_restore_wait(struct state *s, int32_t wait_ms);
 /* Whether that session is still there. */
 bool state_in_restore_wait(const struct state *s);
