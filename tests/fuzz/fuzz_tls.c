@@ -41,7 +41,7 @@ static void as_store(struct rt_slice bytes)
 static void as_secrets(struct rt_slice bytes)
 {
 	struct rt_err err;
-	static SSL_CTX *ctx; /* making one takes longer than all the rest */
+	static SSL_CTX *ctx; /* reused, because making one is slow */
 	if (ctx == NULL)
 		ctx = SSL_CTX_new(TLS_method());
 	ASSERT(ctx != NULL);
