@@ -261,7 +261,8 @@ static bool take_scope(struct config_call *config)
 		count++;
 	if (count == 0 || config->names[count] != NULL)
 		return call_refuse(call,
-			"application, profile and label names cannot be empty, or contain / , @ [ ] or what no node's name may");
+			"application, profile and label names cannot be empty, or contain "
+			"/ , @ [ ] or a character that paths cannot have");
 	config->table = (struct table){ calloc(count, sizeof(struct pairs)), count };
 	MUST(config->table.layers != NULL);
 	return true;

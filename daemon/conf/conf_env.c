@@ -143,7 +143,8 @@ static void take_entries(const struct reading *r, const char *name, const char *
 			rt_buf_str(&text, word);
 		else
 			run_conf_fail(r->report,
-				"%s:%u: expected KEY=VALUE words without quotes, separated by blanks, such as server.1=zoo1:2888:3888;2181",
+				"%s:%u: expected KEY=VALUE words without quotes, separated by blanks, "
+				"such as server.1=zoo1:2888:3888;2181",
 				name, number);
 		rt_buf_char(&text, '\n');
 	}
@@ -183,7 +184,7 @@ static void check_zoo_name(const struct reading *r, const char *name)
 			return;
 	run_conf_fail(r->report,
 		"%.*s: unknown variable; correct or remove it, or set the key that it stands for with " PREFIX
-		"KEY; see ENVIRONMENT in pandod(8)",
+		"KEY; see pando-environment(5)",
 		CUT(name));
 }
 

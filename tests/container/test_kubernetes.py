@@ -165,7 +165,7 @@ def importing(t, cluster):
     cluster.scale(SET["replicas"])
     cluster.scale(0)
     (job,) = JOB["containers"]
-    claims = {volume["name"]: cluster.folder / volume["persistentVolumeClaim"]["claimName"] for volume in JOB["volumes"]}
+    claims = {v["name"]: cluster.folder / v["persistentVolumeClaim"]["claimName"] for v in JOB["volumes"]}
     image.zookeeper_volume(cluster.folder / "archive").rename(claims["zookeeper"])
     mounts = {mount["mountPath"]: str(claims[mount["name"]]) for mount in job["volumeMounts"]}
     expect(t, image.run(cluster.variables(job, None, mounts), *(mounts.get(word, word) for word in job["args"])), 0)

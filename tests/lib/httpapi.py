@@ -47,7 +47,8 @@ OPERATIONS = {(method.upper(), route): resolve(item[method])
 
 def operation_of(method, path):
     for (known, route), operation in OPERATIONS.items():
-        if known == method and re.fullmatch(re.sub(r"\{\w+\}", "[^/]*", route.replace("/{path}", "(/.*)?")), path, re.S):
+        pattern = re.sub(r"\{\w+\}", "[^/]*", route.replace("/{path}", "(/.*)?"))
+        if known == method and re.fullmatch(pattern, path, re.S):
             return operation
     raise AssertionError("%s %s is not in the OpenAPI file" % (method, path))
 

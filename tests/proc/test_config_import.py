@@ -40,7 +40,8 @@ READ = [
     ("a.yaml", "a: ~\nb: {}\nc: 'null'\n---\n", {"a": "", "c": "null"}, ["a.yaml:1: a: null", "a.yaml:2: b: an empty"]),
     ("a.json", '{"n": [1.10, 12345678901234567890123, true],\n\t"s": {"\\u00fc": "\\ud83d\\ude00\\"", "z": null}}',
      {"n[0]": "1.10", "n[1]": "12345678901234567890123", "n[2]": "true", "s.ü": '😀"', "s.z": ""}, ["a.json:2: s.z"]),
-    ("a.properties", "# c\na = 1\\\n  2\nb:\\ x \nc\na=12\n", {"a": "12", "b": " x ", "c": ""}, [":4: b: the value ends"]),
+    ("a.properties", "# c\na = 1\\\n  2\nb:\\ x \nc\na=12\nd='x'", {"a": "12", "b": " x ", "c": "", "d": "'x'"},
+     [":4: b: the value ends", ":7: d: the quotes"]),
     ("a.properties", "a=grüß\r\n".encode("latin-1"), {"a": "grüß"}, ["ISO 8859-1"]),
     ("a.env", "\ufeffA=ü\r\nB='x'\r\n".encode("utf-16-le"), {"A": "ü", "B": "x"}, []),
     ("a.env", "\ufeff# c\nexport A = 'it'\\''s' # c\nB=\"x\\n\\\"y\nz\"\nC=a#b c # d\nD=\nE=$HOME\nF=${A:-x}\nG=${A}",
@@ -52,6 +53,8 @@ BOMB = "a0: &a0 [x, x]\n" + "".join(f"a{i}: &a{i} [*a{i - 1}, *a{i - 1}]\n" for 
 
 REFUSED = [
     ("a.yml", "a: 1\nb: [\n", "a.yml:3: invalid YAML"),
+    ("a.yml", "a:\n\tb: 1\n", "a.yml:2: invalid YAML: a tab"),
+    ("a.yml", "a:\n  b:\u00a01\n  c: 2\n", "a.yml:2: invalid YAML: a no-break space"),
     ("a.yml", "a: 1\nb: \x01\n", "a.yml:2: invalid YAML"),
     ("a.yml", "a: {x: 1}\na: {y: 2}\n", "a.yml:2: a appears twice"),
     ("a.yml", "a.b: 1\na:\n  b: 2\n", "a.yml:3: a.b was given another value"),

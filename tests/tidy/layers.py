@@ -69,7 +69,7 @@ LAYERS = {
     "tools/config_file/": (
         FLOOR + ["daemon/base/properties.h", "recipes/settings_layers.h", "tools/pando/text.h"], ANY_SYSTEM),
     "tools/": (
-        ["recipes/settings_render.h"] +
+        ["recipes/settings_render.h", "tools/config_file/config_file.h"] +
         ["pando/", "daemon/backup/", "daemon/state/policy.h", "libclient/tls/", "config.h", SECRET] + FLOOR,
         ANY_SYSTEM,
     ),

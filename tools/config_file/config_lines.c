@@ -11,6 +11,16 @@ static bool enter_key(struct config_reader *r, unsigned line, struct rt_slice ke
 	return config_enter(r, line, key);
 }
 
+/* What other formats would drop from the ends of a value, Java keeps. */
+static void warn_of_edges(struct config_reader *r, unsigned line, struct rt_slice value)
+{
+	uint8_t last = value.p[value.len - 1];
+	if (last == ' ')
+		config_warn(r, line, "the value ends with a space, which is kept");
+	else if (value.len > 1 && last == value.p[0] && (last == '"' || last == '\''))
+		config_warn(r, line, "the quotes are part of the value, as in Java");
+}
+
 static bool read_document(struct config_reader *r, struct rt_slice text, unsigned lines_before)
 {
 	struct properties reader;
@@ -24,8 +34,8 @@ static bool read_document(struct config_reader *r, struct rt_slice text, unsigne
 				r, line, "invalid \\u escape; write a literal backslash as \\\\");
 		else
 			good = enter_key(r, line, p.key) && config_put(r, line, p.untrimmed);
-		if (good && p.untrimmed.len > 0 && p.untrimmed.p[p.untrimmed.len - 1] == ' ')
-			config_warn(r, line, "the value ends with a space, which is kept");
+		if (good && p.untrimmed.len > 0)
+			warn_of_edges(r, line, p.untrimmed);
 	}
 	properties_done(&reader);
 	return good && config_end_document(r);

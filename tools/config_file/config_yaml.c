@@ -166,12 +166,27 @@ static bool read_node(struct walk *w, int id, unsigned depth)
 	return count > 0 || config_put_empty(w->r, line, true);
 }
 
+/* libyaml's messages do not name these invisible causes. NULL if the line has neither. */
+static const char *blank_problem(const char *text, unsigned line)
+{
+	for (; line > 1 && *text != '\0'; text++)
+		line -= *text == '\n';
+	if (text[strspn(text, " ")] == '\t')
+		return "a tab indents this line; use spaces";
+	return memmem(text, strcspn(text, "\n"), ":\xc2\xa0", 3) != NULL
+		       ? "a no-break space follows the colon; retype it"
+		       : NULL;
+}
+
 static bool fail_syntax(struct config_reader *r, const yaml_parser_t *parser, const char *text)
 {
 	MUST(parser->error != YAML_MEMORY_ERROR);
 	unsigned line = (unsigned)parser->problem_mark.line + 1;
 	for (size_t i = 0; parser->error == YAML_READER_ERROR && i < parser->problem_offset; i++)
-		line += text[i] == '\n'; /* the reader has no marks */
+		line += text[i] == '\n';                         /* the reader has no marks */
+	for (unsigned at = line; at > 0 && at + 1 >= line; at--) /* it may notice a line late */
+		if (blank_problem(text, at) != NULL)
+			return config_fail(r, at, "invalid YAML: %s", blank_problem(text, at));
 	if (parser->context == NULL)
 		return config_fail(r, line, "invalid YAML: %s", parser->problem);
 	return config_fail(r, line, "invalid YAML: %s (%s, line %u)", parser->problem,

@@ -35,8 +35,8 @@ def test_springs_shape(t, server):
     t.eq(sources(api.get("/config/mail/prod,eu/blue"))[:3], ["mail/eu", "mail/prod@blue", "mail/prod"], "with a label")
     t.eq(sources(api.get("/config/application/default")), ["application"], "the shared layer once")
     versions = [int(reply["version"])]
-    for change in (lambda: api.put("/nodes/config/layers/mail", b"a=1"), lambda: api.delete("/nodes/config/layers/mail")):
-        change()
+    for change in (api.put, api.delete):
+        change("/nodes/config/layers/mail")
         versions.append(int(api.get("/config/mail/prod")["version"]))
     t.ok(versions[0] < versions[1] < versions[2], f"the version rises: {versions}")
 
@@ -45,7 +45,8 @@ def test_formats(t, server):
     api = server.api
     store(api, "/formats", LAYERS | {"mail@odd": "a.b[0]=it's\\nü\na.b[1].c=no\na.d=1.10\n"})
     t.eq(api.get("/config/mail/prod?root=/formats&format=json&consistency=linearizable").json,
-         {"domain": "example.org", "home": "${HOME}", "host": "mail.example.org", "level": "warn", "port": "25"}, "json")
+         {"domain": "example.org", "home": "${HOME}", "host": "mail.example.org", "level": "warn", "port": "25"},
+         "json")
 
     def text(form):
         return api.get(f"/config/mail/prod/odd?root=/formats&consistency=linearizable&format={form}").body.decode()
