@@ -23,10 +23,13 @@ static bool is_super(const struct rt_buf *id, const char *super_digest)
 	return id->len == strlen(super_digest) && CRYPTO_memcmp(id->p, super_digest, id->len) == 0;
 }
 
-static bool has_name_of_super(const struct rt_buf *id, const char *super_digest)
+bool auth_names_super_user(const struct auth_config *config, struct rt_slice credential)
 {
-	size_t with_colon = strcspn(super_digest, ":") + 1;
-	return id->len >= with_colon && memcmp(id->p, super_digest, with_colon) == 0;
+	if (config->super_digest == NULL)
+		return false;
+	size_t len = strcspn(config->super_digest, ":");
+	return credential.len >= len && memcmp(credential.p, config->super_digest, len) == 0 &&
+	       (credential.len == len || credential.p[len] == ':');
 }
 
 static enum auth_outcome check_digest(const struct auth_config *config, struct rt_slice credential,
@@ -35,10 +38,10 @@ static enum auth_outcome check_digest(const struct auth_config *config, struct r
 	if (digest_identity(config->digest_algorithm, credential, &ret->id, ret_why) != 0)
 		return AUTH_BROKEN;
 	ret->scheme = "digest";
-	if (ret->id.overflow || config->super_digest == NULL)
+	if (ret->id.overflow || !auth_names_super_user(config, credential))
 		return AUTH_ACCEPTED;
 	ret->is_super = is_super(&ret->id, config->super_digest);
-	if (ret->is_super || !has_name_of_super(&ret->id, config->super_digest))
+	if (ret->is_super)
 		return AUTH_ACCEPTED;
 	rt_err_set(ret_why, PANDO_EACCES, "wrong password for the super user");
 	return AUTH_ACCEPTED_WRONG;

@@ -33,6 +33,9 @@ struct auth_config {
 enum auth_outcome auth_check(const struct auth_config *config, struct rt_slice scheme,
 	struct rt_slice credential, struct auth_identity *ret, struct rt_err *ret_why);
 
+/* Whether a digest credential has the super user's name. No other one can be a wrong password. */
+bool auth_names_super_user(const struct auth_config *config, struct rt_slice credential);
+
 /* Sets *ret_why to `what`, a blank and untrusted text, which is shortened and quoted. */
 void auth_explain(struct rt_err *ret_why, const char *what, struct rt_slice untrusted);
 

@@ -18,12 +18,12 @@ struct run_logins {
 	struct auth_sasl *sasl; /* NULL if it is not configured */
 	struct run_mail mail;
 	bool stopped;
+	atomic_bool has_seen_credential;
 	struct rt_list of_shard[LIMIT_IO_THREADS]; /* each I/O thread's logins, for the end */
 
 	/* The login thread's. */
 	struct throttle throttle;
 	struct say_limiter failures, trouble;
-	bool has_seen_credential;
 };
 
 /* One addauth, or all steps of a SASL exchange. */
@@ -58,6 +58,12 @@ static void login_free(struct login *login)
 	rt_buf_done(&login->identity.id);
 	rt_buf_done(&login->reply);
 	rt_free(login);
+}
+
+static struct auth_config addauth_config(const struct run_conf *conf)
+{
+	return (struct auth_config){ .digest_algorithm = run_conf_digest_algorithm(conf),
+		.super_digest = conf->super_digest };
 }
 
 /* --- the login thread */
@@ -98,9 +104,7 @@ static bool is_failure(enum auth_outcome outcome)
 
 static void check(struct run_logins *all, struct login *login)
 {
-	const struct run_conf *conf = all->conf;
-	const struct auth_config config = { .digest_algorithm = run_conf_digest_algorithm(conf),
-		.super_digest = conf->super_digest };
+	const struct auth_config config = addauth_config(all->conf);
 	struct rt_slice scheme = rt_slice_of(login->request.p, login->scheme_len);
 	struct rt_slice credential = rt_slice_of(
 		login->request.p + login->scheme_len, login->request.len - login->scheme_len);
@@ -136,9 +140,6 @@ static bool read_letter(struct run_logins *all, struct run_letter *letter)
 				      ? rt_list_entry(letter, struct login, cancel)
 				      : rt_list_entry(letter, struct login, letter);
 	if (letter->kind == LOGIN_CHECK) {
-		if (!all->has_seen_credential)
-			secret_forbid_core_dumps();
-		all->has_seen_credential = true;
 		throttle_submit(&all->throttle, &login->attempt, login->peer.address, run_now_ms());
 	} else if (letter->kind == LOGIN_FREE) {
 		login_free(login);
@@ -208,7 +209,7 @@ static struct login *login_new(struct run_io *io, const struct srv_auth *request
 	return login;
 }
 
-void login_ask(struct run_io *io, const struct srv_auth *request)
+static void send_for_check(struct run_io *io, const struct srv_auth *request)
 {
 	struct login *login = request->state != NULL ? request->state : login_new(io, request);
 	struct rt_slice scheme = request->scheme, credential = request->credential;
@@ -262,6 +263,33 @@ static void reply(const struct login *login)
 	if (token.len == 0)
 		token = login->outcome == AUTH_CONTINUE ? rt_slice_str("") : (struct rt_slice){ 0 };
 	srv_sasl_answer(srv, login->conn, accepted, token);
+}
+
+/* An ordinary digest login is accepted with any password. It is no guess, so it does not queue behind
+ * the failures of others at its address. False if the request is for the login thread. */
+static bool accept_at_once(struct run_io *io, const struct srv_auth *request)
+{
+	const struct auth_config config = addauth_config(io->run->conf);
+	if (request->sasl || auth_names_super_user(&config, request->credential))
+		return false;
+	struct login login = { .io = io, .conn = request->conn, .peer = *request->peer };
+	struct rt_err why;
+	rt_buf_init(&login.identity.id, LIMIT_IDENTITY_BYTES);
+	login.outcome =
+		auth_check(&config, request->scheme, request->credential, &login.identity, &why);
+	if (login.outcome == AUTH_ACCEPTED)
+		reply(&login);
+	rt_buf_done(&login.identity.id);
+	return login.outcome == AUTH_ACCEPTED;
+}
+
+void login_ask(struct run_io *io, const struct srv_auth *request)
+{
+	if (!rt_slice_is(request->scheme, "ip") &&
+		!atomic_exchange(&io->run->logins->has_seen_credential, true))
+		secret_forbid_core_dumps();
+	if (!accept_at_once(io, request))
+		send_for_check(io, request);
 }
 
 void login_answer(struct run_letter *letter)

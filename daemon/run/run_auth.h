@@ -1,5 +1,5 @@
-/* The login thread. It checks every addauth and SASL token, so that neither Kerberos's files nor the
- * pause after failed logins holds up an I/O thread. A connection has at most one letter there. */
+/* The login thread. It checks every credential that can be wrong, so that neither Kerberos's files nor
+ * the pause after failed logins holds up an I/O thread. A connection has at most one letter there. */
 #ifndef PANDO_RUN_AUTH_H
 #define PANDO_RUN_AUTH_H
 
@@ -24,7 +24,8 @@ void logins_stop(struct run_logins *logins, pthread_t thread);
 /* What a shard has to know of the configuration. */
 struct srv_auth_policy logins_policy(const struct run_conf *conf);
 
-/* On an I/O thread: sends a client's request to be checked, and takes the IO_LOGIN letter that comes back. */
+/* On an I/O thread: answers a client's request or sends it to be checked, and takes the IO_LOGIN
+ * letter that comes back. */
 void login_ask(struct run_io *io, const struct srv_auth *request);
 void login_answer(struct run_letter *letter);
 

@@ -185,6 +185,16 @@ def failures(t):
         t.ok("hush" not in server.stderr(), "no password in the log")
 
 
+def digest_logins_do_not_queue(t):
+    with t.server({"loginFailureDelayMs": "60000", SUPER_DIGEST: digest_id("super:hush")}) as server, \
+            server.client() as guesser, server.client() as ann:
+        for guess in (b"super:a", b"super:b", b"super:c", b"super:", b"super"):  # the fifth starts a pause
+            guesser.must("auth", "digest", guess)
+        for user in (b"ann", b"sup", b"superb"):
+            ann.must("auth", "digest", user + b":hush")
+        t.eq([metric(server, "zk_pando_auth_" + name) for name in ("failed", "delayed")], [5, 0], "failed and delayed")
+
+
 def reloading(t):
     with sasl_server(t) as server, server.client() as ann:
         log_in(ann, "ann", "hush-ann")
@@ -309,6 +319,7 @@ def main():
         if not runner.real:
             runner.run("import with a login for each side", import_with_two_logins)
             runner.run("failed logins are counted, logged and slowed down", failures)
+            runner.run("ordinary digest logins do not wait for those", digest_logins_do_not_queue)
             runner.run("the JAAS file is read again", reloading)
             runner.run("secrets stay hidden", secrets)
             runner.run("the pando command logs in", with_command)
