@@ -218,14 +218,23 @@ enum status status_of(int result)
 	return result == PANDO_OK ? OK : m->text != NULL ? m->status : FAILED;
 }
 
+static const char *denial_text(const struct app *a)
+{
+#define DENIED "permission denied by its ACL or by roles; "
+	const char *cert = getenv("PANDO_CERT");
+	if (login_options()->uses_sasl || (cert != NULL && *cert != '\0'))
+		return DENIED "the super user can see which with `pando access test`";
+	return a->shell != NULL ? DENIED "authenticate with `addauth digest USER:PASSWORD`"
+				: DENIED "authenticate with --auth digest:USER:PASSWORD";
+#undef DENIED
+}
+
 void text_of_result(const struct app *a, int result, const char *path, char *ret, size_t size)
 {
 	const struct meaning *m = meaning_of(result);
 	const char *text = m->text != NULL ? m->text : pando_text(result);
 	if (result == PANDO_NO_AUTH)
-		text = a->shell != NULL
-			       ? "permission denied by its ACL or by roles; authenticate with `addauth digest USER:PASSWORD`"
-			       : "permission denied by its ACL or by roles; authenticate with --auth digest:USER:PASSWORD";
+		text = denial_text(a);
 	if (result == PANDO_NO_NODE && path != NULL && strcmp(path, "/") == 0)
 		text = "the chroot does not exist; create it first, using -s without the chroot";
 	snprintf(ret, size, "%s%s%s", path != NULL ? path : "", path != NULL ? ": " : "", text);

@@ -561,6 +561,20 @@ static void make_room_for_files(uint32_t connections)
 		close(fd);
 }
 
+/* The load generator has no logins. --auth has always been accepted, so it only gets a warning. */
+static int check_logins(struct app *a, const struct call *c)
+{
+	static const int sasl[] = { CMD_GLOBAL_SASL_USER, CMD_GLOBAL_SASL_PASSWORD_FILE,
+		CMD_GLOBAL_KERBEROS, CMD_GLOBAL_KERBEROS_SERVICE };
+	for (size_t i = 0; i < sizeof sasl / sizeof sasl[0]; i++)
+		if (c->global[sasl[i]] != NULL)
+			return app_fail(a, USAGE, "--%s is not supported: " BENCH_NO_LOGIN,
+				cmd_globals[sasl[i]].name);
+	if (c->global[CMD_GLOBAL_AUTH] != NULL || c->global[CMD_GLOBAL_AUTH_FILE] != NULL)
+		app_warn(a, "the password is ignored: " BENCH_NO_LOGIN);
+	return OK;
+}
+
 static int bench(struct app *a, const struct call *c)
 {
 	struct options o;
@@ -574,7 +588,7 @@ static int bench(struct app *a, const struct call *c)
 			"create, fill, sessions, idle, reconnect or watch",
 			c->args[0]);
 	read_options(&o, a, c);
-	if (tls_options_load(a, &o.conf.tls) != OK)
+	if (check_logins(a, c) != OK || tls_options_load(a, &o.conf.tls) != OK)
 		return USAGE;
 	if (o.conf.size == UINT32_MAX)
 		o.conf.size = m->size;

@@ -22,6 +22,8 @@
 #include "schema/runtime/rt_codec.h"
 #include "tools/pando/cmd.h"
 
+#define BENCH_NO_LOGIN "benchmarks can log in only with a certificate (--cert)"
+
 enum {
 	SERVERS_MAX = 16,
 	PIDS_MAX = 16,
@@ -41,8 +43,10 @@ enum req_type {
 };
 
 enum {
+	ERR_NO_AUTH = -102,
 	ERR_NODE_EXISTS = -110,
 	ERR_NOT_EMPTY = -111,
+	ERR_LOGIN_REQUIRED = -124,
 	XID_EVENT = -1,
 	XID_PING = -2,
 	OP_PING = 11,

@@ -367,6 +367,14 @@ static void handle_unasked(struct worker *w, struct conn *c, uint32_t xid)
 	}
 }
 
+static void handle_error(struct worker *w, const struct conn *c, int32_t err)
+{
+	if (err == ERR_LOGIN_REQUIRED)
+		die_with(NOT_ALLOWED, "the server requires a login, and " BENCH_NO_LOGIN);
+	conn_error(
+		w, c, err == ERR_NO_AUTH ? "refused by an ACL or by roles: error" : "error", err);
+}
+
 static inline void handle_reply(struct worker *w, struct conn *c, const uint8_t *p, uint32_t len)
 {
 	uint32_t xid = rt_load32(p);
@@ -385,7 +393,7 @@ static inline void handle_reply(struct worker *w, struct conn *c, const uint8_t 
 		if (ph != NULL && err == ph->also_ok)
 			w->exists++;
 		else
-			conn_error(w, c, "error", err);
+			handle_error(w, c, err);
 	} else if (s->reply_len != 0 && len != s->reply_len) {
 		conn_error(w, c, "a reply has the wrong length:", len);
 	}
