@@ -65,4 +65,6 @@ test('migrating', debian_python, args: [files('test_migrating.py')], env: intero
 if with_sasl
   test('sasl', debian_python, args: [files('test_sasl.py')], env: tool_env, depends: [pandod_exe, pando_exe],
     suite: ['fast', 'interop'], timeout: 600)
+  test('confined', debian_python, args: [files('test_confined.py')], env: tool_env, depends: [pandod_exe, pando_exe],
+    suite: ['fast', 'interop'], timeout: 900)
 endif

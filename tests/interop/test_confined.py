@@ -1,0 +1,87 @@
+#!/usr/bin/env python3
+"""All protections at once: three members, TLS, a required SASL login and enforced roles, with Curator as the client."""
+
+import os
+import subprocess
+import sys
+import tempfile
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
+
+import command  # noqa: E402
+import pandotest  # noqa: E402
+import pki  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+
+JAAS = "java.security.auth.login.config"
+LOGINS = """
+Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_admin="hush" user_shop="hush"; };
+Client { org.apache.zookeeper.server.auth.DigestLoginModule required username="shop" password="hush"; };
+"""
+JARS = [os.path.join(pandotest.JARS, name + ".jar") for name in (
+    "curator-recipes", "curator-framework", "curator-client", "zookeeper", "guava", "slf4j-simple", "slf4j-api",
+    "netty-codec", "netty-resolver", "netty-transport-native-unix-common")]
+OUTCOMES = ["parents /teams/shop/a/b", "lock held", "namespace held", "chroot held", "election leads", "members true",
+            "sibling NOAUTH", "listing NOAUTH", "transaction NOAUTH", "half null"]
+
+
+def start_curator(folder, ca, hosts):
+    properties = {JAAS: os.path.join(folder, "jaas.conf"), "org.slf4j.simpleLogger.defaultLogLevel": "error",
+                  "zookeeper.client.secure": "true", "zookeeper.ssl.trustStore.location": ca.cert,
+                  "zookeeper.ssl.trustStore.type": "PEM",
+                  "zookeeper.clientCnxnSocket": "org.apache.zookeeper.ClientCnxnSocketNetty"}
+    return subprocess.Popen(["java", "-Xmx128m", *pandotest.ZooKeeper.java, "-cp", ":".join(JARS),
+                             *("-D%s=%s" % pair for pair in properties.items()), os.path.join(HERE, "Confined.java"),
+                             hosts], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
+
+
+def confined(t, folder):
+    ca = pki.CA(folder)
+    jaas, password = os.path.join(folder, "jaas.conf"), os.path.join(folder, "password")
+    pki.write(jaas, LOGINS.encode())
+    pki.write(password, b"hush\n")
+    settings = {JAAS: jaas, "sessionRequireClientSASLAuth": "true", "superUser": "admin", "maxSessionTimeout": 600000,
+                "client.portUnification": "true", "ssl.clientAuth": "none", **ca.settings(ca.member("server"))}
+    with Ensemble(t.server_class, settings=settings) as e:
+        def pando(user, line):
+            return command.pando("-s", e.hosts, "--timeout", "120s", "--ca", ca.cert, "--sasl-user", user,
+                                 "--sasl-password-file", password, *line.split())
+
+        pandotest.wait_until(lambda: (e.wait_whole().metric("zk_pando_entry_level") or 0) >= 4, "the level of roles")
+        for line in ("create /teams", "access grant shop all /teams/shop", "access bind shop sasl:shop",
+                     "access mode enforce"):
+            command.expect(t, pando("admin", line), 0)
+        command.expect(t, pando("shop", "access mode off"), 7, "only the super user")
+        with start_curator(folder, ca, e.hosts) as curator:
+            try:
+                output = pandotest.Output(curator.stdout)
+                t.ok(output.wait_line(lambda line: line.startswith("watching"), command.PATIENCE), "it gets through")
+                t.eq(output.text().splitlines()[:-1], OUTCOMES, "what Curator may do")
+                for server in e:
+                    server.terminate()
+                    server.start()
+                    e.wait_whole()
+                command.expect(t, pando("shop", "create /teams/shop/later"), 0)
+                t.ok(output.wait_line(lambda line: "reconnect NodeCreated" in line, command.PATIENCE),
+                     "its watch fires after a rolling restart")
+            finally:
+                curator.kill()
+        t.eq(e.ended, [], "no member exited by itself")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    lacking = pandotest.ZooKeeper.missing() or next((jar for jar in JARS if not os.path.exists(jar)), None)
+    if lacking:
+        pandotest.skip("needs " + lacking)
+    os.umask(0o077)
+    runner = pandotest.Runner(options, server_class)
+    with tempfile.TemporaryDirectory(prefix="pando-confined-") as folder:
+        runner.run("Curator stays within the role of its SASL login", confined, folder)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
