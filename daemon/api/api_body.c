@@ -185,6 +185,14 @@ static bool take_data(const json_t *object, struct api_node *node, struct rt_err
 	       REFUSE(ret_err, "\"data\" must be a string or null");
 }
 
+/* A set that forgets its data must not empty the node. */
+static bool has_data(const json_t *object, struct rt_err *ret_err)
+{
+	return json_object_get(object, "data") != NULL ||
+	       json_object_get(object, "data64") != NULL ||
+	       REFUSE(ret_err, "\"data\" or \"data64\" is missing");
+}
+
 static bool take_acl_entry(const char *text, struct api_node *node)
 {
 	const char *id = text != NULL ? strchr(text, ':') : NULL;
@@ -226,7 +234,8 @@ bool api_parse_node(
 	bool good = object != NULL &&
 		    has_only(object, acl_only ? " acl " : " data data64 acl ", ret_err) &&
 		    take_data(object, node, ret_err) && take_acl(object, node, ret_err) &&
-		    (!acl_only || node->acl_count > 0 || REFUSE(ret_err, "\"acl\" is missing"));
+		    (node->acl_count > 0 || (acl_only ? REFUSE(ret_err, "\"acl\" is missing")
+						      : has_data(object, ret_err)));
 	json_decref(object);
 	return good;
 }
@@ -306,7 +315,8 @@ static bool take_operation(
 		return REFUSE(ret_err, "\"op\" must be create, set, delete, check or get");
 	if (!has_only(object, kind->members, ret_err) || !take_data(object, node, ret_err) ||
 		!take_acl(object, node, ret_err) || !take_kind(object, node, ret_err) ||
-		!take_version(object, &version, ret_err))
+		!take_version(object, &version, ret_err) ||
+		(kind->op == WIRE_OP_SET_DATA && !has_data(object, ret_err)))
 		return false;
 	if (path == NULL || !api_path_is_valid(rt_slice_str(path), node->sequential))
 		return REFUSE(ret_err, "\"path\" must be the absolute path of a node");

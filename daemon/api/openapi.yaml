@@ -626,6 +626,7 @@ components:
         next: {type: string, description: "For `after`; absent on the last page. A page may be empty."}
     NodeInput:
       type: object
+      minProperties: 1
       additionalProperties: false
       properties:
         data: {$ref: "#/components/schemas/Data"}
@@ -646,8 +647,8 @@ components:
     Operation:
       type: object
       description: |
-        A create takes data, acl and the kinds of node; a set takes data and version; a delete or check takes version.
-        A get cannot be mixed with other operations.
+        A create takes data, acl and the kinds of node; a set needs data and takes version; a delete or check takes
+        version. A get cannot be mixed with other operations.
       additionalProperties: false
       required: [op, path]
       properties:

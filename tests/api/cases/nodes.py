@@ -235,10 +235,10 @@ def test_bad_requests_change_nothing(t, server):
         t.eq(api.put("/nodes/bad?" + query, b"", headers).outcome, BAD, "%s %s" % (query, headers))
     for body in (b"", b"[]", b"{", b'"\xff"', b'{"data":"a","data":"b"}', b"[" * 5000, {"date": "x"}, {"": 1},
                  {"data": 5}, {"data": "", "data64": ""}, {"data64": "abc"}, {"data64": "a=bc"}, {"acl": []},
-                 {"acl": ["world:r"]}, {"acl": ["world:anyone:x"]}, {"acl": [5]}):
+                 {}, {"acl": ["world:r"]}, {"acl": ["world:anyone:x"]}, {"acl": [5]}):
         t.eq(api.put("/nodes/bad?json", body).outcome, BAD, repr(body)[:40])
     for op in (5, {}, {"op": "make", "path": "/y"}, create("y"), create("/y\0"), create("/y", version=1),
-               create("/y", sequential=1), {"op": "get", "path": "/"},
+               create("/y", sequential=1), {"op": "get", "path": "/"}, {"op": "set", "path": "/"},
                {"op": "delete", "path": "/y", "version": 1 << 32}, {"op": "delete", "path": "/y", "version": "1"}):
         refused = api.txn(create("/bad"), op)
         t.eq((refused.outcome, refused["error"]["message"][:7]), (BAD, "ops[1]:"), repr(op))

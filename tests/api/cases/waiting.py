@@ -44,7 +44,7 @@ def test_no_change_is_missed_between_queries(t, server):
     api.put("/nodes/gap/old?parents", b"")
     targets = ["/nodes/gap" + view for view in ("?stat", "?children", "?tree", "/old?stat", "/brief?stat")]
     before = [api.get(target).index for target in targets]
-    api.txn({"op": "set", "path": "/gap"}, create("/gap/brief"), {"op": "delete", "path": "/gap/brief"},
+    api.txn({"op": "set", "path": "/gap", "data": ""}, create("/gap/brief"), {"op": "delete", "path": "/gap/brief"},
             {"op": "delete", "path": "/gap/old"})
     for target, index in zip(targets, before):
         t.ok(api.get("%s&wait=10m&index=%d" % (target, index)).index > index, target)
@@ -89,7 +89,8 @@ def test_events(t, server):
 def test_a_stream_resumes_from_any_event(t, server):
     api = server.api
     start = api.put("/nodes/r", b"").index
-    api.txn(create("/r/a"), {"op": "set", "path": "/r/a"}, {"op": "set", "path": "/r/a"}, create("/r/b"))
+    change = {"op": "set", "path": "/r/a", "data": ""}
+    api.txn(create("/r/a"), change, change, create("/r/b"))
     api.delete("/nodes/r/a")
     wanted = [("created", "/r/a"), ("changed", "/r/a"), ("changed", "/r/a"), ("created", "/r/b"), ("deleted", "/r/a"),
               ("ready", "/r")]
