@@ -145,8 +145,8 @@ static void log_refusal(struct srv *s, const char *peer, struct rt_vec identitie
 	struct rt_buf *line = begin_line(log, peer, identities);
 	if (line == NULL)
 		return;
-	rt_buf_fmt(line, ": access %s: no role grants %s on ",
-		what->refused ? "refused" : "would be refused (dry run)",
+	rt_buf_fmt(line, ": %s: no role grants %s on ",
+		what->refused ? "access refused" : "access would be refused (dry run)",
 		policy_right_name(what->right));
 	put_clipped(line, what->path);
 	if (command != NULL)
