@@ -50,9 +50,9 @@ class Outline {
     return this.#entries.get(path);
   }
 
-  /** The selected node, or its parent if it is known to have no children. */
+  /** The selected node if it is known to have children; otherwise its parent. */
   get directory() {
-    return this.#entry(this.#selected).stat?.numChildren === 0 ? parentOf(this.#selected) : this.#selected;
+    return this.#entry(this.#selected).stat?.numChildren > 0 ? this.#selected : parentOf(this.#selected);
   }
 
   select(path) {
