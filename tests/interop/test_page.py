@@ -1,0 +1,478 @@
+#!/usr/bin/env python3
+"""The web page in Chromium. All cases share one browser, and most one server, whose tree is imported from ZooKeeper's
+files so that its zxids are above 2^53. No case may leave an error, such as a violation of the page's policy, in the
+console."""
+
+import base64
+import hashlib
+import http.client
+import os
+import sys
+import urllib.parse
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
+
+import browser  # noqa: E402
+import httpapi  # noqa: E402
+import pandotest  # noqa: E402
+import zkfiles  # noqa: E402
+import zkwire  # noqa: E402
+from browser import CONTROL, DELETE, DOWN, END, ENTER, ESCAPE, LEFT, RIGHT  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+from pandotest import wait_until  # noqa: E402
+
+STATIC = os.path.join(pandotest.ROOT, "daemon", "page", "static")
+OLD_SESSION = -0x0123456789abcdef
+SCRIPT = "<script>window.hacked=1</script><img src=x onerror=window.hacked=1>"
+
+
+class Page(browser.Browser):
+    base = None
+
+    def load(self, port, view="tree"):
+        self.base = "http://127.0.0.1:%d/" % port
+        self.open("about:blank")
+        self.go(view)
+
+    def go(self, view):
+        self.open(self.base + "#/" + view)
+
+    def selected(self, path):
+        self.until("the pane of " + path, "return document.querySelector('.pane h1')?.textContent === arguments[0]", path)
+
+    def node(self, path):
+        self.go("tree" + urllib.parse.quote(path))
+        self.selected(path)
+
+    def row(self, path):
+        self.until("the row of " + path, "return [...document.querySelectorAll('.row')]"
+                   ".some(row => row.dataset.path === arguments[0])", path)
+
+    def edit(self, text):
+        self.click("button", "Edit")
+        self.type(".editor textarea", text)
+
+    def save(self):
+        self.click("button", "Save")
+        self.gone(".editor")
+
+    def draft(self):
+        return self.run("return arguments[0].value", self.find(".editor textarea"))
+
+    def log_in(self, user, password):
+        self.click(".problem button", "Log in")
+        self.type("[name=user]", user)
+        self.type("[name=password]", password + ENTER)
+        self.gone("dialog")
+
+
+def digest(login):
+    return "digest:%s:%s" % (login.split(":")[0], base64.b64encode(hashlib.sha1(login.encode()).digest()).decode())
+
+
+def fetch(port, path, headers=None):
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=zkwire.PATIENCE)
+    try:
+        connection.request("GET", path, headers=headers or {})
+        response = connection.getresponse()
+        return response.status, response.headers, response.read()
+    finally:
+        connection.close()
+
+
+def put(server, path, data=b""):
+    with server.client() as client:
+        if client.err("create", path, data) != 0:
+            client.must("set", path, data)
+        client.close_session()
+
+
+def data_of(server, path):
+    return server.api.get("/nodes%s?raw" % path).body
+
+
+def files(t, page, server):
+    for name in os.listdir(STATIC):
+        with open(os.path.join(STATIC, name), "rb") as source:
+            t.eq(fetch(server.api.port, "/page/" + name)[::2], (200, source.read()), name)
+    t.eq([fetch(server.api.port, path)[0] for path in ("/page", "/page/none.js", "/page/../page.c")], [404] * 3, "others")
+    t.eq([fetch(server.admin_port, path)[0] for path in ("/livez", "/", "/page/main.js")], [200, 404, 404],
+         "admin.serverPort")
+    page.row("/zookeeper")
+    loaded = page.run("return performance.getEntriesByType('resource').map(entry => entry.name)")
+    t.ok(loaded and all(url.startswith(page.base) for url in loaded), "requests: %r" % loaded)
+
+
+def markup_stays_text(t, page, server):
+    name = "<script>window.hacked=1<img src=x onerror=window.hacked=1>"
+    path, session = "/" + name, server.api.session()
+    put(server, path, SCRIPT.encode())
+    server.api.put("/locks" + path, SCRIPT.encode(), session)
+    page.node(path)
+    page.find(".row", name)
+    t.eq(page.text("pre.data"), SCRIPT, "data")
+    put(server, path, ('{"%s":"%s"}' % (SCRIPT, SCRIPT)).encode())
+    page.find("pre.data .key", SCRIPT)
+    page.find(".line", SCRIPT)
+    injected = "return [window.hacked, document.querySelectorAll('main script, main img').length]"
+    t.eq(page.run(injected), [None, 0], "in the tree")
+    for view, text in ("locks", SCRIPT), ("sessions", name), ("sessions/" + urllib.parse.quote(name), "session " + name):
+        page.go(view)
+        page.find(".page", text)
+        t.eq(page.run(injected), [None, 0], "in " + view)
+    server.api.delete("/session", session)
+
+
+def policy_is_enforced(t, page, server):
+    violated = page.run("""
+        const seen = new Set();
+        return new Promise(resolve => {
+            document.addEventListener('securitypolicyviolation', event => {
+                if (seen.add(event.effectiveDirective).size === 3) resolve([...seen].sort());
+            });
+            try { document.createElement('p').innerHTML = '<b>'; } catch {}
+            document.head.append(Object.assign(document.createElement('style'), { textContent: 'p {}' }));
+            fetch(arguments[0]).catch(() => {});
+        })""", "http://127.0.0.1:%d/livez" % server.admin_port)
+    t.eq(violated, ["connect-src", "require-trusted-types-for", "style-src-elem"], "what the browser refuses")
+    put(server, "/code.js", b"window.hacked = 1")
+    t.eq(page.run("return import('/v1/nodes/code.js?raw').then(() => 'run', () => 'refused')"), "refused", "a node as code")
+    page.load(server.api.port)
+    page.errors()
+
+
+def odd_names(t, page, server):
+    names = ["100%", "%2e%2e", "a?b=c&d", "a#b", " a  b ", "a+b", "a\\b", "größe 木", "__proto__", "x\u202etxt"]
+    put(server, "/odd")
+    for name in names:
+        put(server, "/odd/" + name, b"of " + name.encode().hex().encode())
+    page.node("/odd")
+    for name in names:
+        page.click(".row[aria-level='3']", name.replace("\u202e", "\\u202e"))
+        page.find("pre.data", "of " + name.encode().hex())
+    page.press("/a+")
+    page.find(".results", "1 match under /odd")
+    page.press(ESCAPE)
+    with server.client() as client:
+        t.eq(client.err("create", b"/odd/\xff"), -8, "no node's name is anything but UTF-8")
+    page.go("tree/odd/%ff")
+    page.find("[data-code=no_node]")
+    page.go("tree/odd/../zookeeper")
+    page.find("[data-code=bad_path]")
+
+
+def formats(t, page, server):
+    put(server, "/json", b'{"b":12345678901234567890,"2":[],"b":[1.0,"\\"}"]}')
+    page.node("/json")
+    t.eq(page.text("pre.data"), '{\n  "b": 12345678901234567890,\n  "2": [],\n  "b": [\n    1.0,\n    "\\"}"\n  ]\n}',
+         "JSON is indented and nothing else")
+    put(server, "/binary", b"\xff\x00AB")
+    page.node("/binary")
+    t.eq(page.text("pre.data").split(), ["00000000", "ff", "00", "41", "42", "..AB"], "a dump")
+    page.edit("fe 0")
+    page.click("button", "Save")
+    page.find(".editor .problem", "not hexadecimal")
+    page.type(".editor textarea", "fe 00")
+    page.save()
+    t.eq(data_of(server, "/binary"), b"\xfe\x00", "edited in hexadecimal")
+    for i, data in enumerate([b"\xef\xbb\xbfa\r\nb\r\n", b"a\r\nb\nc\r", "\n\u00e9\U0001f332 ".encode()]):
+        put(server, "/text%d" % i, data)
+        page.node("/text%d" % i)
+        page.click("button", "Edit")
+        page.save()
+        t.eq((data_of(server, "/text%d" % i), server.api.get("/nodes/text%d" % i)["stat"]["version"]), (data, 1),
+             "saved untouched")
+
+
+def large_numbers(t, page, server):
+    stat = server.api.get("/nodes/old")["stat"]
+    t.ok(int(float(stat["czxid"])) != stat["czxid"], "a double cannot hold this zxid")
+    page.node("/old")
+    page.find("dl", "zxid 0x%x" % stat["czxid"])
+    page.click("dl a", "0x%x" % (OLD_SESSION % 2**64))
+    page.find(".card", "1 ephemeral node")
+    page.click(".card a", "/old")
+    page.selected("/old")
+
+
+def live(t, page, server):
+    page.node("/live")
+    page.find("[data-code=no_node]")
+    page.find(".live .dot")
+    put(server, "/live", b"first")
+    page.find("pre.data", "first")
+    put(server, "/live", b"second")
+    page.find("pre.data", "second")
+    put(server, "/live/child")
+    page.row("/live/child")
+    put(server, "/elsewhere")
+    page.row("/elsewhere")
+    t.eq(server.api.delete("/nodes/live?recursive").status, 204, "deleted")
+    page.gone("[data-path^='/live']")
+    page.gone("pre.data")
+
+
+def conflict(t, page, server):
+    put(server, "/shared", b"base")
+    page.node("/shared")
+    page.edit("mine")
+    page.node("/")
+    put(server, "/shared", b"theirs")
+    page.node("/shared")
+    page.find(".conflict pre", "theirs")
+    page.type(".editor textarea", page.draft() + " too" + CONTROL + ENTER)
+    t.eq((page.draft(), data_of(server, "/shared")), ("mine too", b"theirs"), "both texts, and no save")
+    page.click("button", "Replace it with mine")
+    t.ok("theirs" in page.text(".card", "which you replaced"), "their text stays on the screen")
+    t.eq(data_of(server, "/shared"), b"mine too", "replaced on request")
+
+    # The other write comes when the page can no longer hear of it, and leaves the version number the same.
+    put(server, "/raced", b"base")
+    page.node("/raced")
+    page.edit("mine")
+    page.run("""
+        for (const [method, body] of [['DELETE'], ['PUT', 'quicker']]) {
+            const request = new XMLHttpRequest();
+            request.open(method, 'v1/nodes/raced', false);
+            request.send(body);
+        }
+        document.querySelector('.editor .primary').click()""")
+    page.find(".conflict pre", "quicker")
+    t.eq((page.draft(), data_of(server, "/raced")), ("mine", b"quicker"), "the server has refused the save")
+    server.api.delete("/nodes/raced")
+    page.click("button", "Create it")
+    page.gone(".editor")
+    t.eq(data_of(server, "/raced"), b"mine", "after a deletion")
+
+
+def keyboard(t, page, server):
+    for path in "/keys", "/keys/a", "/keys/a/deep", "/keys/b":
+        put(server, path)
+    page.go("members")
+    page.find("h1", "Members")
+    page.press("1")
+    page.find(".outline")
+    page.press("//keys" + ENTER)
+    page.selected("/keys")
+    page.find("[data-path='/keys/a'][aria-expanded]")
+    page.press(DOWN + RIGHT)
+    page.row("/keys/a/deep")
+    page.press("j")
+    page.selected("/keys/a/deep")
+    page.press(LEFT + LEFT + DOWN)
+    page.selected("/keys/b")
+    page.find("button", "Edit")
+    page.press("etyped")
+    page.press(ENTER, held=CONTROL)
+    page.gone(".editor")
+    t.eq(data_of(server, "/keys/b"), b"typed", "edited")
+    page.press("n.." + ENTER)
+    page.find("dialog [data-code=bad_path]")
+    page.type("[name=name]", "new #1" + ENTER)
+    page.selected("/keys/b/new #1")
+    page.find("button", "Edit")
+    page.press(DELETE)
+    page.click("dialog button", "Delete")
+    page.selected("/keys/b")
+    t.eq(server.api.get("/nodes/keys/b?children")["children"], [], "created and deleted")
+    page.node("/keys")
+    page.find("button", "Edit")
+    page.press("/dee")
+    page.find(".results", "1 match under /keys")
+    page.press(DOWN + ENTER)
+    page.selected("/keys/a/deep")
+
+
+def themes(t, page, server):
+    def brightness():
+        return page.run("return Number(getComputedStyle(document.body).backgroundColor.match(/\\d+/)[0])")
+    for scheme in "light", "dark":
+        page.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
+        t.eq(brightness() < 128, scheme == "dark", "follows the system to " + scheme)
+    page.press("t")
+    page.load(server.api.port)
+    t.ok(brightness() > 128, "a choice outlasts a reload")
+
+
+def many_children(t, page, server):
+    total = t.options.children
+    names = ["/many/%07d" % i for i in range(total)]
+    with server.client() as client:
+        client.must("create", "/many")
+        for at in range(0, total, 5000):
+            client.must("multi", [("create", name) for name in names[at:at + 5000]])
+    page.node("/many")
+    page.find("[data-path='/many']", format(total, ","))
+    page.click(".row", "Next 200")
+    page.selected(names[200])
+    t.eq(page.texts("[data-path^='/many/'] .name"), [name[6:] for name in names[200:400]], "the second page")
+    page.press("/" + names[-1][6:])
+    page.click(".match", names[-1])
+    page.selected(names[-1])
+    page.row(names[-1])
+    page.click(".row", "Previous 200")
+    page.selected(names[199])
+    page.click("[data-path='/many'] .twisty")
+    page.press(END)
+    page.selected("/zookeeper")
+    with server.client() as client:
+        for at in range(0, total, 5000):
+            client.must("multi", [("delete", name) for name in names[at:at + 5000]])
+
+
+def locks_and_sessions(t, page, server):
+    api = server.api
+    ann, bob = api.session(), api.session()
+    fence = api.put("/locks/jobs/nightly", b"ann", ann)["fence"]
+    api.put("/locks/jobs/nightly?stay", b"bob", bob)
+    page.go("locks")
+    page.find(".card", "1 waiting")
+    rows = [row.split("\t") for row in page.texts(".line tbody tr")]
+    t.eq([row[:2] for row in rows], [["holds", "ann"], ["waits #1", "bob"]], "the line")
+    t.eq(rows[0][2:4], [api.get("/session", ann)["id"], str(fence)], "the holder's session and token")
+    api.delete("/session", ann)
+    page.find(".line tbody tr", "holdsbob")
+    with server.client(timeout=600000) as client:
+        client.must("create", "/worker", flags=1)
+        page.go("sessions")
+        row = page.text("tbody tr", "/worker")
+        owner = api.get("/nodes/worker")["stat"]["ephemeralOwner"]
+        t.ok(row.startswith("%s127.0.0.1:%d" % (owner, client.sock.getsockname()[1])), "its id and client: " + row)
+        client.close_session()
+    page.gone("a[href$='/worker']")
+
+
+def charts(t, page, server):
+    page.go("metrics")
+
+    def plotted():
+        put(server, "/load")
+        legends = page.texts(".legend")
+        return len(legends) > 2 and not legends[0].endswith(("writes 0", "–")) and "–" not in legends[2]
+    wait_until(plotted, "a rate and a latency of writes", pause=0.2)
+    page.until("a line", "return document.querySelector('.chart .s1').getAttribute('d').includes('L')")
+    t.eq(page.run("""
+        const histogram = (a, b, count) => ({ count, buckets: [{ le: 1, count: a }, { le: 3, count: b }] });
+        return import('/page/metrics.js').then(({ quantile }) =>
+            [0.125, 0.5, 0.99].map(share => quantile(histogram(5, 5, 5), histogram(7, 11, 13), share)))"""),
+         [0.5, 2, 3], "quantiles of what was added")
+
+
+def lost_connection(t, page, server):
+    put(server, "/steady", b"before")
+    page.node("/steady")
+    page.edit("typed meanwhile")
+    server.kill9()
+    page.find("#banner", "Connection lost")
+    page.click("button", "Save")
+    page.find(".editor [data-code=unreachable]")
+    page.row("/steady")
+    server.start()
+    server.api.wait_ready()
+    page.gone("#banner div")
+    page.find(".live .dot")
+    page.save()
+    t.eq(data_of(server, "/steady"), b"typed meanwhile", "saved after the restart")
+
+
+def logins(t, page, server):
+    root, alice = server.api.as_caller("super:right"), "alice:p\u00e4ss:word"
+    root.put("/nodes/private?json", {"data": "secret", "acl": [digest(alice) + ":rw"]})
+    status, headers, _ = fetch(server.api.port, "/v1/nodes/private", {"X-Requested-With": "pando"})
+    t.eq((status, headers["WWW-Authenticate"]), (401, None), "no challenge for the browser")
+    page.node("/private")
+    page.log_in("alice", "wrong")
+    page.find(".pane [data-code=forbidden]")
+    page.log_in(*alice.split(":", 1))
+    page.find("pre.data", "secret")
+    page.find(".live .dot")
+    stored = page.run("return JSON.stringify([localStorage, sessionStorage, document.cookie, location.href])")
+    t.ok("alice" not in stored and base64.b64encode(b"ali").decode() not in stored, "kept nowhere: " + stored)
+    page.click("#login", "Log out alice")
+    page.find(".pane [data-code=forbidden]")
+    t.eq(page.texts("pre.data"), [], "after logging out")
+
+    policy = "mode enforce\ngrant dev r /jobs\nbind dev %s\n" % digest(alice)
+    root.put("/locks/jobs/guarded", b"carol", root.session())
+    t.eq(root.put("/nodes/zookeeper/access?json", {"data": policy, "acl": ["super::cdrwa"]}).status, 201, "roles")
+    page.node("/jobs")
+    page.log_in(*alice.split(":", 1))
+    page.row("/jobs/guarded")
+    page.go("sessions")
+    page.find("[data-code=not_monitor]", "monitor right")
+    page.go("locks")
+    page.type("main input", "/jobs/")
+    page.find(".line", "carol")
+
+
+def members(t, page):
+    with Ensemble(t.server_class, settings={"entryLevel": 3}, start=False) as ensemble:
+        for member in ensemble:
+            member.api = httpapi.Api(pandotest.free_port())
+            member.own = {"httpAddress": "127.0.0.1:%d" % member.api.port}
+            member.start()
+        ensemble.wait_whole()
+        page.load(ensemble[1].api.port, "tree/")
+
+        def shown_by_leader():
+            leader = ensemble.wait_leader()
+            if str(leader.api.port) not in page.base or not page.texts("h1")[0].startswith("Members"):
+                page.load(leader.api.port, "members")
+            rows = [row.split("\t")[1:4] for row in page.texts("tbody tr")]
+            return sorted(rows) == [["follower", "synced", "0 entries"]] * 2 + [["leader", "up", "0 entries"]] and leader
+
+        def saved():
+            page.run("document.querySelector('.editor .primary')?.click()")
+            return data_of(ensemble[1], "/") == b"old level"
+        page.edit("old level")
+        wait_until(saved, "a save below feature version 4", pause=0.1)
+        leader = wait_until(shown_by_leader, "roles and lag", pause=0.1)
+        for other in ensemble.others(leader):
+            other.kill9()
+        page.find("#banner", "no leader")
+        wait_until(lambda: page.texts(".dot.bad") == ["unreachable"] * 2, "the others", pause=0.1)
+        page.go("tree")
+        t.ok("no leader" in page.text(".pane [data-code=unavailable]"), "the tree says why it is empty")
+
+
+def checked(t, case, page, *args):
+    case(t, page, *args)
+    t.eq(page.errors(), [], "errors in the console")
+
+
+def imported_server(t):
+    history = zkfiles.History(epoch=1 << 22)
+    empty = history.snapshot()
+    history.open(OLD_SESSION)
+    history.commit(history.create("/old", owner=OLD_SESSION), session=OLD_SESSION)
+    ports = pandotest.free_port(), pandotest.free_port()
+    server = t.server({"httpAddress": "127.0.0.1:%d" % ports[0], "admin.serverAddress": "127.0.0.1",
+                       "admin.serverPort": ports[1], "maxSessionTimeout": 3600000,
+                       "DigestAuthenticationProvider.superDigest": digest("super:right").partition(":")[2]}, start=False)
+    source = zkfiles.write(os.path.join(server.folder, "zookeeper"), empty, history.log())
+    said = zkfiles.pandod(server.path, "--data", server.data, "--import-zookeeper", source)
+    assert said.returncode == 0, said.stderr
+    server.api, server.admin_port = httpapi.Api(ports[0]), ports[1]
+    return server
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(
+        "--children", type=int, default=450, help="size of the large directory")))
+    if browser.missing():
+        pandotest.skip("chromium and chromium-driver")
+    with Page() as page:
+        with imported_server(t) as server:
+            server.start()
+            page.load(server.api.wait_ready().port)
+            for case in (files, markup_stays_text, policy_is_enforced, odd_names, formats, large_numbers, live, conflict,
+                         keyboard, themes, many_children, locks_and_sessions, charts, lost_connection, logins):
+                t.run(case.__name__, checked, case, page, server)
+        t.run("members", checked, members, page)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
