@@ -12,7 +12,7 @@ CLANG_PACKAGES=(clang libclang-rt-14-dev llvm)
 INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser musl-tools gcc-aarch64-linux-gnu
 	libc6-dev-arm64-cross qemu-user)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
-TEST_PACKAGES=(curl prometheus libjetty9-java libjackson2-databind-java
+TEST_PACKAGES=(chromium chromium-driver curl prometheus libjetty9-java libjackson2-databind-java
 	g++ python3-jsonschema python3-yaml jq
 	libsasl2-modules-gssapi-mit krb5-kdc krb5-admin-server krb5-user
 	python3-pure-sasl python3-kerberos python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
