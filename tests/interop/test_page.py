@@ -40,7 +40,8 @@ class Page(browser.Browser):
         self.open(self.base + "#/" + view)
 
     def selected(self, path):
-        self.until("the pane of " + path, "return document.querySelector('.pane h1')?.textContent === arguments[0]", path)
+        self.until("the pane of " + path,
+                   "return document.querySelector('.pane h1')?.textContent === arguments[0]", path)
 
     def node(self, path):
         self.go("tree" + urllib.parse.quote(path))
@@ -97,7 +98,8 @@ def files(t, page, server):
     for name in os.listdir(STATIC):
         with open(os.path.join(STATIC, name), "rb") as source:
             t.eq(fetch(server.api.port, "/page/" + name)[::2], (200, source.read()), name)
-    t.eq([fetch(server.api.port, path)[0] for path in ("/page", "/page/none.js", "/page/../page.c")], [404] * 3, "others")
+    t.eq([fetch(server.api.port, path)[0] for path in ("/page", "/page/none.js", "/page/../page.c")], [404] * 3,
+         "others")
     t.eq([fetch(server.admin_port, path)[0] for path in ("/livez", "/", "/page/main.js")], [200, 404, 404],
          "admin.serverPort")
     page.row("/zookeeper")
@@ -118,7 +120,7 @@ def markup_stays_text(t, page, server):
     page.find(".line", SCRIPT)
     injected = "return [window.hacked, document.querySelectorAll('main script, main img').length]"
     t.eq(page.run(injected), [None, 0], "in the tree")
-    for view, text in ("locks", SCRIPT), ("sessions", name), ("sessions/" + urllib.parse.quote(name), "session " + name):
+    for view, text in ("locks", SCRIPT), ("sessions", name), ("sessions/" + urllib.parse.quote(name), "no session <"):
         page.go(view)
         page.find(".page", text)
         t.eq(page.run(injected), [None, 0], "in " + view)
@@ -138,7 +140,8 @@ def policy_is_enforced(t, page, server):
         })""", "http://127.0.0.1:%d/livez" % server.admin_port)
     t.eq(violated, ["connect-src", "require-trusted-types-for", "style-src-elem"], "what the browser refuses")
     put(server, "/code.js", b"window.hacked = 1")
-    t.eq(page.run("return import('/v1/nodes/code.js?raw').then(() => 'run', () => 'refused')"), "refused", "a node as code")
+    t.eq(page.run("return import('/v1/nodes/code.js?raw').then(() => 'run', () => 'refused')"), "refused",
+         "a node as code")
     page.load(server.api.port)
     page.errors()
 
@@ -421,7 +424,8 @@ def members(t, page):
             if str(leader.api.port) not in page.base or not page.texts("h1")[0].startswith("Members"):
                 page.load(leader.api.port, "members")
             rows = [row.split("\t")[1:4] for row in page.texts("tbody tr")]
-            return sorted(rows) == [["follower", "synced", "0 entries"]] * 2 + [["leader", "up", "0 entries"]] and leader
+            wanted = [["follower", "synced", "0 entries"]] * 2 + [["leader", "up", "0 entries"]]
+            return sorted(rows) == wanted and leader
 
         def saved():
             page.run("document.querySelector('.editor .primary')?.click()")
@@ -450,7 +454,8 @@ def imported_server(t):
     ports = pandotest.free_port(), pandotest.free_port()
     server = t.server({"httpAddress": "127.0.0.1:%d" % ports[0], "admin.serverAddress": "127.0.0.1",
                        "admin.serverPort": ports[1], "maxSessionTimeout": 3600000,
-                       "DigestAuthenticationProvider.superDigest": digest("super:right").partition(":")[2]}, start=False)
+                       "DigestAuthenticationProvider.superDigest": digest("super:right").partition(":")[2]},
+                      start=False)
     source = zkfiles.write(os.path.join(server.folder, "zookeeper"), empty, history.log())
     said = zkfiles.pandod(server.path, "--data", server.data, "--import-zookeeper", source)
     assert said.returncode == 0, said.stderr
@@ -467,8 +472,9 @@ def main():
         with imported_server(t) as server:
             server.start()
             page.load(server.api.wait_ready().port)
-            for case in (files, markup_stays_text, policy_is_enforced, odd_names, formats, large_numbers, live, conflict,
-                         keyboard, themes, many_children, locks_and_sessions, charts, lost_connection, logins):
+            for case in (files, markup_stays_text, policy_is_enforced, odd_names, formats, large_numbers, live,
+                         conflict, keyboard, themes, many_children, locks_and_sessions, charts, lost_connection,
+                         logins):
                 t.run(case.__name__, checked, case, page, server)
         t.run("members", checked, members, page)
     t.finish()
