@@ -254,12 +254,13 @@ static bool take_scope(struct config_call *config)
 		config->profiles[i] = strsep(&profiles, ",");
 	if (profiles != NULL)
 		return call_refuse(call, "there may be at most %d profiles", (int)PROFILES_MAX);
-	config->names = layer_names(config->application, config->profiles, config->label);
+	char **names = config->names =
+		layer_names(config->application, config->profiles, config->label);
 	size_t count = 0;
-	while (config->names != NULL && config->names[count] != NULL &&
+	while (names != NULL && names[count] != NULL &&
 		api_path_is_valid(layer_path(config, count), false))
 		count++;
-	if (count == 0 || config->names[count] != NULL)
+	if (count == 0 || names[count] != NULL)
 		return call_refuse(call,
 			"application, profile and label names cannot be empty, or contain "
 			"/ , @ [ ] or a character that paths cannot have");

@@ -103,7 +103,7 @@ static char *next_word(const char **list)
 static const char *key_of_java_option(const char *option)
 {
 	const char *name = skip_prefix(option, "-D");
-	if (name == NULL || strchr(name, '=') == NULL || skip_prefix(name, "zookeeper.log") ||
+	if (name == NULL || strchr(name, '=') == NULL || skip_prefix(name, "zookeeper.log.") ||
 		skip_prefix(name, "zookeeper.root.logger") || skip_prefix(name, "zookeeper.jmx."))
 		return NULL;
 	if (skip_prefix(name, "jute.") || skip_prefix(name, "readonlymode.") ||
