@@ -5,7 +5,6 @@ import http.client
 import json
 import os
 import shutil
-import signal
 import subprocess
 import tempfile
 
@@ -38,7 +37,7 @@ class Browser:
         self.port, self.session = pandotest.free_port(), ""
         places = {name: self.folder for name in ("HOME", "TMPDIR", "XDG_CONFIG_HOME", "XDG_CACHE_HOME")}
         self.driver = subprocess.Popen(["chromedriver", "--port=%d" % self.port], env={**os.environ, **places},
-                                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
+                                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         output = pandotest.Output(self.driver.stdout)
         try:
             if output.wait_line(lambda line: "started successfully" in line, PATIENCE) is None:
@@ -62,7 +61,7 @@ class Browser:
             if self.session:
                 self.call("", method="DELETE")
         finally:
-            os.killpg(self.driver.pid, signal.SIGKILL)
+            self.driver.kill()
             self.driver.wait()
             shutil.rmtree(self.folder, ignore_errors=True)
 
