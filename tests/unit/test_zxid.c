@@ -28,9 +28,25 @@ START_TEST(test_no_restore_repeats_a_zxid)
 }
 END_TEST
 
+START_TEST(test_a_rollback_repeats_no_zxid)
+{
+	/* A restore, perhaps a forced ensemble, and then a fresh backup of the original data is restored. */
+	int64_t now_ms = NOON_MS + 60 * MINUTE_MS;
+	uint64_t restored = zxid_after_restore(starts[_i], NOON_MS, now_ms, 0);
+	uint64_t forced = zxid_after_new_ensemble(restored + 10, now_ms + MINUTE_MS);
+	ck_assert_uint_ge(forced, restored + WRITES_A_MINUTE);
+	now_ms += 2 * MINUTE_MS;
+	ck_assert_uint_ge(
+		zxid_after_restore(starts[_i] + 1000, now_ms, now_ms, 0), forced + WRITES_A_MINUTE);
+}
+END_TEST
+
 START_TEST(test_bounds_of_a_restore)
 {
 	uint64_t high = UINT64_C(1) << 60, by_clock = (uint64_t)NOON_MS * 1000;
+	uint64_t skewed = by_clock + 1000 * MINUTE_MS, last = INT64_MAX - (UINT64_C(1) << 40);
+	ck_assert_uint_eq(zxid_after_restore(skewed, NOON_MS, NOON_MS, 0), skewed + 1);
+	ck_assert_uint_eq(zxid_after_restore(last, NOON_MS, NOON_MS, 0), last + 1);
 	ck_assert_uint_eq(zxid_after_restore(5, NOON_MS, NOON_MS, high), high);
 	ck_assert_uint_eq(zxid_after_restore(5, NOON_MS, NOON_MS, 6), by_clock);
 	ck_assert_uint_eq(zxid_after_restore(5, NOON_MS, 0, 0), by_clock);
@@ -58,6 +74,8 @@ int main(void)
 	Suite *s = suite_create("zxid");
 	TCase *t = tcase_create("zxid");
 	tcase_add_loop_test(t, test_no_restore_repeats_a_zxid, 0, sizeof starts / sizeof starts[0]);
+	tcase_add_loop_test(
+		t, test_a_rollback_repeats_no_zxid, 0, sizeof starts / sizeof starts[0]);
 	tcase_add_test(t, test_bounds_of_a_restore);
 	tcase_add_test(t, test_a_forced_ensemble_stays_behind_the_clock);
 	suite_add_tcase(s, t);
