@@ -128,8 +128,6 @@ static int open_file(struct run_periodic *p, const struct backup_origin *origin,
 		.key = p->key.p != NULL ? &p->key : NULL };
 	struct rt_buf path;
 	int rc = make_directory(dir, ret_err);
-	if (rc == 0) /* what a crash left may be what fills the disk */
-		rc = backup_series_prune(dir, origin, SIZE_MAX, ret_err);
 	rt_buf_init(&path, SIZE_MAX);
 	rt_buf_fmt(&path, "%s/", dir);
 	backup_series_name(origin, &path);
@@ -139,13 +137,33 @@ static int open_file(struct run_periodic *p, const struct backup_origin *origin,
 	return rc;
 }
 
+/* An origin that names this server's series, and no backup in it. */
+static struct backup_origin own_series(const struct run *r)
+{
+	struct backup_origin series = { .server_id = (uint32_t)r->conf->server_id };
+	memcpy(series.ensemble_id, r->data.tail.ids.ensemble_id, sizeof series.ensemble_id);
+	return series;
+}
+
+/* A file that cannot be removed is no reason to go without new backups. */
+static void prune(const struct run_conf *conf, const struct backup_origin *origin, size_t retain)
+{
+	struct rt_err err;
+	if (backup_series_prune(conf->backup_dir, origin, retain, &err) != 0)
+		say(RUN_CONF_WARN, "old backups are piling up: %s", err.text);
+}
+
 static int take_backup(struct run_periodic *p, struct rt_err *ret_err)
 {
 	const struct run_conf *conf = p->run->conf;
 	struct backup_message *m = NULL;
 	struct backup_writer *w = NULL;
-	struct backup_origin origin = { 0 };
+	struct backup_origin origin = own_series(p->run);
+	size_t retain = (size_t)conf->backup_retain_count;
 	int64_t part = 0;
+	/* What a crash or a higher backupRetainCount left may be what fills the disk. The backup to come counts as one. */
+	if (access(conf->backup_dir, R_OK | X_OK) == 0)
+		prune(conf, &origin, retain + 1);
 	int rc = fetch(p, part++, &m, ret_err);
 	if (rc == 0)
 		rc = backup_origin_of(rt_slice_of(m->bytes, m->len), &origin, ret_err);
@@ -162,12 +180,10 @@ static int take_backup(struct run_periodic *p, struct rt_err *ret_err)
 	if (rc == 0)
 		rc = backup_writer_commit(w, ret_err);
 	backup_writer_free(w);
-	struct rt_err err;
-	if (rc == 0 && backup_series_prune(conf->backup_dir, &origin,
-			       (size_t)conf->backup_retain_count, &err) != 0)
-		say(RUN_CONF_WARN, "old backups are piling up: %s", err.text);
-	if (rc == 0)
+	if (rc == 0) {
+		prune(conf, &origin, retain);
 		rc = fetch(p, part, &m, ret_err); /* confirms it */
+	}
 	rt_free(m);
 	return rc;
 }
@@ -177,8 +193,7 @@ static int take_backup(struct run_periodic *p, struct rt_err *ret_err)
 /* A restart neither takes an extra backup, which would rotate a useful one away, nor postpones the next. */
 static int64_t first_due_ms(struct run *r)
 {
-	struct backup_origin series = { .server_id = (uint32_t)r->conf->server_id };
-	memcpy(series.ensemble_id, r->data.tail.ids.ensemble_id, sizeof series.ensemble_id);
+	struct backup_origin series = own_series(r);
 	int64_t newest_ms = backup_series_newest_ms(r->conf->backup_dir, &series);
 	int64_t age_ms = run_wall_ms() - newest_ms;
 	if (newest_ms == 0 || age_ms < 0)

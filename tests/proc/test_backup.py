@@ -169,6 +169,12 @@ def round_trip(t, server):
             with zkwire.Client(client.sock.getpeername(), session=session.id, password=session.password,
                                last_zxid=lost) as old:
                 t.eq(old.session.timeout, 0, "an old session has expired")
+    sealed = pathlib.Path("both").read_bytes()
+    at = last = HEADER.size
+    while at < len(sealed):
+        last, at = at, at + 8 + struct.unpack_from(">I", sealed, at + 4)[0]
+    pathlib.Path("moved").write_bytes(with_checksums(sealed[:HEADER.size] + sealed[last:]))
+    expect(t, check("moved", "--key-file", key), 1, "fails authentication")  # the last chunk in the first one's place
     with open("piped", "wb") as out:
         expect(t, backup(server, "-", stdout=out), 0, "-: saved")
     with open("piped", "rb") as piped, restored(t, "-", "--after-zxid", "0x1000000000000000", stdin=piped) as client:
@@ -241,7 +247,8 @@ def failures(t, server):
 
 def progress_bar(t, server):
     ours, theirs = pty.openpty()
-    with subprocess.Popen([TOOL, "-s", server.hosts, "backup", "b"], stdout=theirs, stderr=theirs) as process:
+    words = [TOOL, "-s", server.hosts, "--timeout", "5m", "backup", "b"]
+    with subprocess.Popen(words, stdout=theirs, stderr=theirs, env=environment()) as process:
         os.close(theirs)
         shown = b""
         with open(ours, "rb", buffering=0) as terminal, contextlib.suppress(OSError):
@@ -261,7 +268,8 @@ def who_may(t):
             client.must("auth", "digest", b"super:secret")
             client.must("create", "/private")
             t.eq((part(client, 0)[0], part(other, 1)), (0, (zkwire.NOAUTH, b"")), "a part of somebody else's backup")
-        expect(t, run(TOOL, "-s", server.hosts, "--auth", "digest:super:secret", "access", "mode", "enforce"), 0)
+        expect(t, run(TOOL, "-s", server.hosts, "--timeout", "5m", "--auth", "digest:super:secret", "access", "mode",
+                      "enforce"), 0)
         expect(t, backup(server, "b", "--auth", "digest:super:secret"), 0)
     with restored(t, "b", settings=SUPER) as client:
         t.eq(client.err("get", "/private"), zkwire.NOAUTH, "the access policy is restored")
@@ -412,8 +420,16 @@ def periodic(t):
         server.start()
         wait_until(lambda: metric(server, "backup_age_ms") is not None, "the age to survive a restart")
         t.eq((metric(server, "backups"), series()), (0, kept), "a restart takes no extra backup")
+        server.terminate()
+        newest = max(kept, key=lambda path: path.split("-")[-1])
+        pathlib.Path(newest + ".partial-abcdef").touch()
+        server.settings.update(backupIntervalMs=1000, backupRetainCount=1, diskReserveBytes="1024g")
+        server.start()
+        wait_until(lambda: metric(server, "backup_failures") or metric(server, "backups"), "an attempt")
+        if not metric(server, "backups"):  # else no setting makes this disk look full
+            t.eq(set(glob.glob("backups/*")), {newest} | strangers, "a full disk is relieved of all but the retained")
     with t.ensemble({"maxSessionTimeout": 400, "logSegmentBytes": 2 << 20}, start=False) as e:
-        expect(t, restore(e[1].data, max(kept), "--key-file", key, "--set", "maxSessionTimeout=400", "--set",
+        expect(t, restore(e[1].data, max(series()), "--key-file", key, "--set", "maxSessionTimeout=400", "--set",
                           "minSessionTimeout=400"), 0, "waits 1 s")
         for server in e:
             server.start()
