@@ -177,7 +177,7 @@ def refused_clients(t, site):
 def wrong_ports(t, site):
     """Such a server may be starting, so the command keeps trying; a slow machine needs longer for one attempt."""
     for words, text in (((*site.options, "-s", site.server.hosts), "is this a plain port?"),
-                        (("-s", site.hosts), "a secure port needs --tls")):
+                        (("-s", site.hosts), "says why a server is not serving; a secure port needs --tls")):
         for timeout in ("300ms", "3s", "30s"):
             result = pando(*words, "--timeout", timeout, "ls", "/")
             if text in result[1]:

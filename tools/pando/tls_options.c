@@ -61,11 +61,12 @@ int tls_options_rejected(struct app *a, struct pando *client)
 
 const char *tls_options_advice(const char *trouble)
 {
-	/* A secure port hangs up on plain text, or answers with an alert that is no valid reply. */
+	/* A server that is not serving hangs up, as after a restore. So does a secure port on plain text, or it answers
+	 * with an alert that is no valid reply. */
 	bool reached = strstr(trouble, "closed") != NULL ||
 		       strstr(trouble, strerror(ECONNRESET)) != NULL ||
 		       strstr(trouble, "malformed") != NULL;
 	return reached && loaded == NULL
-		       ? "check the address and that the server is running; a secure port needs --tls"
+		       ? "`pando status` says why a server is not serving; a secure port needs --tls"
 		       : "check the address and that the server is running";
 }
