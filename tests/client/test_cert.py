@@ -70,6 +70,8 @@ def checking(t):
     t.eq(findings(ca.client("client", hosts=["localhost"]), "--member", "localhost"), "use", "a client as a member")
     server = ca.issue("server", ["localhost"], usage="serverAuth")
     t.eq((findings(server, "--host", "localhost"), findings(server, "--member", "localhost")), ("", "use"), "a server")
+    t.eq(findings(ca.member("zoo1", ["10.0.0.1"]), "--member", "zoo1"), "name", "a common name beside an address")
+    t.eq(findings(ca.member("zoo2", []), "--member", "zoo2"), "", "a common name alone")
     t.eq(findings(ca.member("weak", key="rsa:1024")), "chain", "a weak key")
     t.eq(findings(below), "", "with its intermediate CA")
     pki.write(below.cert, below.der())

@@ -136,11 +136,15 @@ static void check_use(struct check *k)
 					 : "a client");
 }
 
-static bool is_valid_for(X509 *cert, const char *host)
+/* Members ignore the common name beside alternative names of any type. To libpando only DNS names hide it. */
+static bool is_valid_for(const struct check *k, const char *host)
 {
 	if (tls_is_address(host))
-		return X509_check_ip_asc(cert, host, 0) == 1;
-	return X509_check_host(cert, host, 0, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, NULL) == 1;
+		return X509_check_ip_asc(k->cert, host, 0) == 1;
+	unsigned flags = X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
+	if (k->member && X509_get_ext_by_NID(k->cert, NID_subject_alt_name, -1) >= 0)
+		flags |= X509_CHECK_FLAG_NEVER_CHECK_SUBJECT;
+	return X509_check_host(k->cert, host, 0, flags, NULL) == 1;
 }
 
 static void check_names(struct check *k)
@@ -148,7 +152,7 @@ static void check_names(struct check *k)
 	if (k->hosts.n == 0)
 		report(k, "name", SKIPPED, "no --host or --member given");
 	for (int i = 0; i < k->hosts.n; i++) {
-		bool valid = is_valid_for(k->cert, k->hosts.host[i]);
+		bool valid = is_valid_for(k, k->hosts.host[i]);
 		report(k, "name", valid ? PASSED : BROKEN, "%s for %s",
 			valid ? "valid" : "not valid", k->hosts.host[i]);
 	}
