@@ -168,11 +168,11 @@ def reload_all(e, *ports):
                            "a reload")
 
 
-def move_to_tls(t, e, load):
+def move_to_tls(e, load):
     roll(e, load, portUnification="true")
     roll(e, load, sslQuorum="true")
     roll(e, load, portUnification="false")
-    t.ok(all(count(server, "peer_handshakes") >= 4 for server in e), "all connections use TLS")
+    wait_until(lambda: all(count(server, "peer_handshakes") >= 4 for server in e), "all connections to use TLS")
 
 
 def rolling_secret(t, site):
@@ -183,7 +183,7 @@ def rolling_secret(t, site):
         with Load(e, clients=2, pause=0.02) as load:
             for server in e:
                 server.own[QUORUM + "secretFile"] = path
-            move_to_tls(t, e, load)
+            move_to_tls(e, load)
             pki.write(path, b"\xef\xbb\xbf" + old + b" \r\n\r\n" + new)
             reload_all(e, "peer")
             restart(e[3], **{QUORUM + "secretFile": site.file("ahead", new + b"\n" + old)})
@@ -219,7 +219,7 @@ def rolling_certificates(t, site):
         start(e)
         secure = [zkwire.TlsAddress((server.host, server.own["secureClientPort"]), context) for server in e]
         with Load(e, clients=2, pause=0.02, addresses=secure) as load:
-            move_to_tls(t, e, load)
+            move_to_tls(e, load)
             pki.write(trust, pki.read(site.ca.cert) + pki.read(site.next_ca.cert))
             reload_all(e, "peer")
             renewed = {n: site.next_ca.member("member%d" % n, [site.host(n)]) for n in stores}
