@@ -67,10 +67,22 @@ static bool read_public_blocks(BIO *in, struct tls_source *source, struct tls_bu
 	return at_end_of_pem() && BIO_reset(in) == 1;
 }
 
+/* OpenSSL silently skips a block that is indented, as one pasted from YAML is; ZooKeeper reads it.
+ * Returns the new length. */
+static size_t copy_unindented(struct rt_slice bytes, uint8_t *out)
+{
+	size_t len = 0;
+	for (uint32_t i = 0; i < bytes.len; i++)
+		if ((len > 0 && out[len - 1] != '\n') || (bytes.p[i] != ' ' && bytes.p[i] != '\t'))
+			out[len++] = bytes.p[i];
+	return len;
+}
+
 static int decode_pem(struct rt_slice bytes, struct tls_source source, struct tls_bundle *bundle,
 	struct rt_err *ret_err)
 {
-	BIO *in = BIO_new_mem_buf(bytes.p, (int)bytes.len);
+	uint8_t *text = OPENSSL_malloc(bytes.len);
+	BIO *in = text != NULL ? BIO_new_mem_buf(text, (int)copy_unindented(bytes, text)) : NULL;
 	bool good = in != NULL && read_public_blocks(in, &source, bundle);
 	bool locked = false;
 	if (good && source.with_key && contains(bytes, "PRIVATE KEY-----")) {
@@ -79,6 +91,7 @@ static int decode_pem(struct rt_slice bytes, struct tls_source source, struct tl
 		locked = !good && contains(bytes, "ENCRYPTED");
 	}
 	BIO_free(in);
+	OPENSSL_clear_free(text, bytes.len);
 	if (locked)
 		return wrong_password(&source, ret_err);
 	return good ? 0

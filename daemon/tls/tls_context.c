@@ -71,6 +71,20 @@ static int verify_own(SSL_CTX *ctx, int purpose)
 	return error;
 }
 
+/* A suite of TLS 1.2 is for one type of key; those of 1.3 take any. */
+static bool has_suite_for_key(SSL_CTX *ctx)
+{
+	const EVP_PKEY *key = SSL_CTX_get0_privatekey(ctx);
+	int wanted = EVP_PKEY_is_a(key, "RSA") || EVP_PKEY_is_a(key, "RSA-PSS") ? NID_auth_rsa
+		     : EVP_PKEY_is_a(key, "DSA")                                ? NID_auth_dss
+										: NID_auth_ecdsa;
+	const STACK_OF(SSL_CIPHER) *suites = SSL_CTX_get_ciphers(ctx);
+	for (int i = 0; i < sk_SSL_CIPHER_num(suites); i++)
+		if (SSL_CIPHER_get_auth_nid(sk_SSL_CIPHER_value(suites, i)) == wanted)
+			return true;
+	return SSL_CTX_get_max_proto_version(ctx) == TLS1_3_VERSION;
+}
+
 /* Why the other side would refuse the server's certificate; NULL if nothing is known against it. */
 static const char *certificate_flaw(const struct tls_context *context, SSL_CTX *ctx)
 {
@@ -83,6 +97,8 @@ static const char *certificate_flaw(const struct tls_context *context, SSL_CTX *
 		return "is not valid yet";
 	if (X509_check_purpose(own, X509_PURPOSE_SSL_SERVER, 0) != 1)
 		return "is not a server's (it needs the extended key usage serverAuth)";
+	if (!has_suite_for_key(ctx))
+		return "has a type of key (RSA or EC) that none of the configured ciphersuites can use";
 	if (context->port == TLS_CLIENTS)
 		return NULL;
 	int error = verify_own(ctx, X509_PURPOSE_SSL_CLIENT);

@@ -202,6 +202,10 @@ static int load_trust(struct loader *l)
 	int count = sk_X509_num(file.certificates);
 	if (result == 0 && count == 0)
 		result = fail(l, "has no certificate");
+	if (sk_X509_CRL_num(file.crls) > 0 && l->settings->crl_file == NULL)
+		say(RUN_CONF_WARN,
+			"%s: has a CRL, which revokes nothing there; name the file in %scrlFile too",
+			l->what.text, tls_key_prefix(l->port));
 	bool announce = l->port == TLS_CLIENTS && count <= ANNOUNCED_CAS_MAX;
 	for (int i = 0; result == 0 && i < count; i++) {
 		X509 *ca = sk_X509_value(file.certificates, i);

@@ -234,8 +234,9 @@ class FromFile(pandotest.Pandod):
 def zookeeper_stores(t, site):
     trust = site.file("trust.p12", pki.openssl("pkcs12", "-export", "-nokeys", "-in", site.ca.cert,
                                                "-passout", "pass:trustword"))
+    indented = site.file("indented.pem", pki.read(site.other_ca.cert) + re.sub(b"(?m)^", b"  ", pki.read(site.ca.cert)))
     pem = {"ssl.keyStore.location": site.server.pem(), "ssl.keyStore.type": "PEM", "ssl.keyStore.password": "",
-           "ssl.trustStore.location": site.ca.cert, "clientPort": 0}
+           "ssl.trustStore.location": indented, "clientPort": 0}
     pkcs12 = {"ssl.keyStore.location": site.server.pkcs12("keyword", "-legacy"), "ssl.keyStore.password": "keyword",
               "ssl.trustStore.location": trust, "ssl.trustStore.passwordPath": site.file("password", b"trustword\n")}
     for stores in (pem, pkcs12):
@@ -256,6 +257,11 @@ def bad_settings(t, site):
     der = site.file("crl.der", pki.openssl("crl", "-in", site.crl, "-outform", "DER"))
     t.eq(check(site.settings(keyFile=locked, crlFile=der, **{"keyStore.password": "word"}))[0], 0,
          "an encrypted key and a DER CRL")
+    status, said = check(site.settings(caFile=site.file("both.pem", pki.read(site.ca.cert) + pki.read(site.crl))))
+    t.ok(status == 0 and "revokes nothing" in said, "a CRL among the CAs gives %d, %r" % (status, said))
+    for kind, warned in (("RSA", True), ("ECDSA", False)):
+        status, said = check(site.settings(ciphersuites="TLS_ECDHE_%s_WITH_AES_128_GCM_SHA256" % kind))
+        t.eq((status, "type of key" in said), (0, warned), "an EC key with a suite for " + kind)
     twin = pki.CA(os.path.join(site.folder, "twin"))
     for more, wanted in (
             ({"certFile": site.file("old.jks", b"\xfe\xed\xfe\xed\0\0\0\2")}, "keytool -importkeystore -srckeystore"),
