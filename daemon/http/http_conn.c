@@ -12,6 +12,7 @@
 #include <sys/socket.h>
 
 #include "daemon/os/os_clock.h"
+#include "daemon/tls/tls_stream.h"
 #include "schema/runtime/rt_mem.h"
 
 #define ACCEPTS_A_ROUND 32u
@@ -153,17 +154,21 @@ static void replace_error_page(struct http_conn *conn)
 	rt_buf_done(&reply);
 }
 
-static void log_failed_handshake(struct http_conn *conn, const SSL *ssl)
+static void note_failed_handshake(struct http_conn *conn, const SSL *ssl)
 {
+	struct http_server *server = conn->port->server;
+	unsigned long error = 0;
 	long verified = SSL_get_verify_result(ssl);
 	const char *why = verified != X509_V_OK ? X509_verify_cert_error_string(verified) : NULL;
-	for (unsigned long error;
-		why == NULL && (error = bufferevent_get_openssl_error(conn->bev)) != 0;)
+	while (why == NULL && (error = bufferevent_get_openssl_error(conn->bev)) != 0)
 		if (ERR_GET_LIB(error) == ERR_LIB_SSL)
 			why = ERR_reason_error_string(error);
-	if (why != NULL)
-		say_limited(&conn->port->server->refused, run_now_ms(), RUN_CONF_INFO,
-			"%s: HTTPS handshake failed: %s", conn->caller.name, why);
+	if (why == NULL)
+		return;
+	tls_context_count_failure(
+		server->options.tls, tls_failure_of(verified, ERR_GET_REASON(error)));
+	say_limited(&server->refused, run_now_ms(), RUN_CONF_INFO, "%s: HTTPS handshake failed: %s",
+		conn->caller.name, why);
 }
 
 /* evhttp is about to free its side. */
@@ -175,7 +180,7 @@ static void on_closed(struct evhttp_connection *evcon, void *arg)
 	if (ssl != NULL && conn->state == CONN_IDLE && SSL_is_init_finished(ssl))
 		(void)SSL_shutdown(ssl);
 	if (ssl != NULL && !SSL_is_init_finished(ssl))
-		log_failed_handshake(conn, ssl);
+		note_failed_handshake(conn, ssl);
 	if (ssl != NULL)
 		ERR_clear_error();
 	bufferevent_disable(conn->bev, EV_READ | EV_WRITE);

@@ -278,6 +278,17 @@ static enum tls_failure failure_of_verification(long error)
 	}
 }
 
+enum tls_failure tls_failure_of(long verified, int reason)
+{
+	if (verified != X509_V_OK)
+		return failure_of_verification(verified);
+	if (reason == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE)
+		return TLS_FAIL_NO_CERTIFICATE;
+	if (reason == SSL_R_HTTP_REQUEST)
+		return TLS_FAIL_PLAINTEXT;
+	return reason >= SSL_AD_REASON_OFFSET ? TLS_FAIL_ABORTED : TLS_FAIL_PROTOCOL;
+}
+
 static enum tls_failure describe_certificate(const struct tls_stream *stream, struct rt_buf *text)
 {
 	long error = SSL_get_verify_result(stream->ssl);
@@ -309,21 +320,19 @@ static enum tls_failure describe_failure(const struct tls_stream *stream, struct
 			rt_buf_str(text, "; does it have sslQuorum or portUnification?");
 		return TLS_FAIL_ABORTED;
 	}
-	if (reason == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE) {
-		rt_buf_str(text, "it presented no certificate, and one is required");
-		return TLS_FAIL_NO_CERTIFICATE;
-	}
 	if (tls_psk_in_use(stream->ssl) && reason != SSL_R_UNSUPPORTED_PROTOCOL) {
 		rt_buf_fmt(text, "no shared secret in common (%s); compare ssl.quorum.secretFile",
 			detail);
 		return TLS_FAIL_SECRET;
 	}
-	if (reason >= SSL_AD_REASON_OFFSET) {
+	enum tls_failure failure = tls_failure_of(X509_V_OK, reason);
+	if (failure == TLS_FAIL_NO_CERTIFICATE)
+		rt_buf_str(text, "it presented no certificate, and one is required");
+	else if (failure == TLS_FAIL_ABORTED)
 		rt_buf_fmt(text, "the other side refused this server (%s)", detail);
-		return TLS_FAIL_ABORTED;
-	}
-	rt_buf_str(text, detail);
-	return TLS_FAIL_PROTOCOL;
+	else
+		rt_buf_str(text, detail);
+	return failure;
 }
 
 enum tls_step tls_stream_handshake(struct tls_stream *stream, struct tls_refusal *ret_refusal)

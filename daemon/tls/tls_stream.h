@@ -36,6 +36,9 @@ bool tls_stream_buffered(const struct tls_stream *stream);
 /* Describes the errno of a failed call, with OpenSSL's reason for EPROTO. stream may be NULL. */
 const char *tls_stream_strerror(const struct tls_stream *stream, int error);
 
+/* Classifies a failed handshake by SSL_get_verify_result and the reason code of OpenSSL's error. */
+enum tls_failure tls_failure_of(long verified, int reason);
+
 /* For tls_identity.h. */
 const SSL *tls_stream_ssl(const struct tls_stream *stream);
 

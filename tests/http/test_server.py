@@ -210,6 +210,11 @@ def https(t):
             t.ok(server.output.wait_line(lambda line: "HTTPS handshake failed: peer did not return a cert" in line,
                                          command.PATIENCE), "the log says why")
             t.ok(refused(revoked) and refused(other.client("root")), "and it must be good")
+            with socket.create_connection(("127.0.0.1", number)) as sock:
+                sock.sendall(b"GET /livez HTTP/1.1\r\n\r\n")
+                counts = ["zk_pando_tls_client_refused_%s\t1\n" % reason
+                          for reason in ("no_certificate", "revoked", "untrusted", "plaintext")]
+                wait_until(lambda: all(line in server.word("mntr") for line in counts), "each refusal to be counted")
             t.eq(port(app).get("/metrics", {"Host": "any.test"}).status, 200, "TLS makes any name safe")
             t.eq(port(app).get("/livez", {"Origin": "http://" + port(app).address}).status, 403, "another scheme")
             t.eq(port(app).raw(b"PUT /x HTTP/1.1\r\nContent-Length: 99999999\r\n\r\n").error(),
