@@ -8,6 +8,9 @@
 #define QUEUE_BYTES (64 * MIB)
 #define QUEUE_MIN_BYTES (4 * MIB)
 #define SESSIONS_MIN 1000u
+#define CLIENT_FRACTION 6u
+#define TLS_FRACTION 8u                  /* three quarters of the clients' share */
+#define TLS_CONNECTION_BYTES (32u << 10) /* OpenSSL's state, with the client's certificate */
 
 /* Memory beside the path and data, with the allocator's overhead. */
 #define NODE_BYTES 128u
@@ -40,7 +43,7 @@ struct budget budget_divide(const struct budget *wanted)
 	if (total == 0)
 		return b;
 	b.pending_bytes = least(b.pending_bytes, total / 32);
-	b.client_bytes = least(b.client_bytes, total / 6);
+	b.client_bytes = least(b.client_bytes, total / CLIENT_FRACTION);
 	b.history_bytes = least(b.history_bytes, total / 32);
 	b.cache_bytes = least(b.cache_bytes, total / 32);
 	b.queue_bytes = least(b.queue_bytes, total / 64);
@@ -55,6 +58,20 @@ struct budget budget_divide(const struct budget *wanted)
 	b.pending_rows = least(b.pending_rows, most(b.tree_bytes / 2 / ENTRY_BYTES, 1000));
 	b.sessions = least(b.sessions, most(b.tree_bytes / 4 / SESSION_BYTES, SESSIONS_MIN));
 	return b;
+}
+
+uint64_t budget_tls_connections(const struct budget *b)
+{
+	return b->total_bytes != 0 ? b->total_bytes / TLS_FRACTION / TLS_CONNECTION_BYTES
+				   : UINT64_MAX;
+}
+
+uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections)
+{
+	if (b->total_bytes == 0)
+		return b->client_bytes;
+	uint64_t taken = least(tls_connections, budget_tls_connections(b)) * TLS_CONNECTION_BYTES;
+	return least(b->client_bytes, b->total_bytes / CLIENT_FRACTION - taken);
 }
 
 uint64_t budget_tree_bytes(const struct state_counts *counts)

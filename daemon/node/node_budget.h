@@ -30,6 +30,11 @@ struct budget {
 /* Divides wanted->total_bytes. Of `wanted`, the fields that have a key are upper bounds and the others are ignored. */
 struct budget budget_divide(const struct budget *wanted);
 
+/* How many TLS connections clients may have. Their state comes out of the clients' share. */
+uint64_t budget_tls_connections(const struct budget *b);
+/* What that share leaves for buffers and watches beside so many of them. */
+uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections);
+
 /* The memory that a tree takes, with its sessions, ACLs and remembered results: an estimate that errs on the high
  * side, and is the same on every member. */
 uint64_t budget_tree_bytes(const struct state_counts *counts);

@@ -16,7 +16,8 @@
 static void shed_clients(struct run_io *io)
 {
 	const struct run *r = io->run;
-	uint64_t all = r->data.budget.client_bytes, others = 0;
+	uint64_t all = budget_client_bytes(&r->data.budget, tls_context_streams(r->tls.clients));
+	uint64_t others = 0;
 	for (uint32_t i = 0; i < r->io_count; i++)
 		if (i != io->number)
 			others +=

@@ -151,6 +151,8 @@ static int serve(struct run *r, struct rt_err *ret_err)
 			"truncated a torn write of %llu bytes at the end of the log; it was "
 			"never synced, so no acknowledged write is lost",
 			(unsigned long long)r->data.tail.torn_bytes);
+	if (r->tls.clients != NULL)
+		tls_context_limit_streams(r->tls.clients, budget_tls_connections(&r->data.budget));
 	for (uint32_t i = 0; rc == 0 && i < r->io_count; i++)
 		rc = io_init(r, i, ret_err);
 	if (rc != 0)

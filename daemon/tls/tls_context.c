@@ -3,6 +3,7 @@
 #include "daemon/tls/tls_int.h"
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <sys/stat.h>
 #include <time.h>
 
@@ -19,6 +20,7 @@ struct tls_context {
 	const struct tls_settings *settings;
 	enum tls_port port;
 	const char *own_host;
+	_Atomic uint64_t streams, streams_max;
 
 	pthread_mutex_t mutex; /* of the next two */
 	struct tls_credentials current;
@@ -150,6 +152,7 @@ int tls_context_new(const struct tls_settings *settings, enum tls_port port, con
 	*context = (struct tls_context){ .settings = settings,
 		.port = port,
 		.own_host = own_host,
+		.streams_max = UINT64_MAX,
 		.current = loaded,
 		.tried_stamp = stamp,
 		.seen_stamp = stamp,
@@ -244,6 +247,26 @@ void tls_context_refresh(struct tls_context *context, bool force)
 bool tls_context_verifies_names(const struct tls_context *context)
 {
 	return context->settings->verify_names && context->settings->secret_file == NULL;
+}
+
+uint64_t tls_context_streams(const struct tls_context *context)
+{
+	return context != NULL ? atomic_load(&context->streams) : 0;
+}
+
+void tls_context_limit_streams(struct tls_context *context, uint64_t most)
+{
+	atomic_store(&context->streams_max, most);
+}
+
+void tls_context_count_stream(struct tls_context *context, int change)
+{
+	atomic_fetch_add(&context->streams, (uint64_t)change);
+}
+
+bool tls_context_is_full(const struct tls_context *context)
+{
+	return tls_context_streams(context) >= atomic_load(&context->streams_max);
 }
 
 void tls_context_count_handshake(struct tls_context *context)

@@ -35,6 +35,11 @@ void tls_context_refresh(struct tls_context *context, bool force);
 /* Whether certificates on this port must name a member's host: false with a shared secret. */
 bool tls_context_verifies_names(const struct tls_context *context);
 
+/* The streams that exist, with or without a finished handshake; 0 for a NULL context. */
+uint64_t tls_context_streams(const struct tls_context *context);
+/* No handshake begins while there are so many. At first there is no limit. */
+void tls_context_limit_streams(struct tls_context *context, uint64_t most);
+
 /* Count a completed handshake, and a refused connection. */
 void tls_context_count_handshake(struct tls_context *context);
 void tls_context_count_failure(struct tls_context *context, enum tls_failure failure);

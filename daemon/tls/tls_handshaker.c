@@ -222,7 +222,14 @@ static void start_some(struct tls_handshaker *h, int64_t now_ms)
 			continue;
 		}
 		count++;
-		if (h->started_count == STARTED_MAX)
+		bool full = tls_context_is_full(h->context);
+		if (full && h->started_count == 0) {
+			refuse(h, job, TLS_FAIL_OVERLOAD,
+				"the memory budget has no room for another TLS connection; "
+				"raise memoryBudgetBytes");
+			continue;
+		}
+		if (full || h->started_count == STARTED_MAX)
 			make_way_for(h, job);
 		job->stream = tls_stream_new(h->context, job->fd, job->role == TLS_CONNECT);
 		if (job->stream == NULL) {

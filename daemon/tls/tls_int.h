@@ -24,6 +24,13 @@ static inline const char *tls_key_prefix(enum tls_port port)
 	return port == TLS_PEERS ? "ssl.quorum." : "ssl.";
 }
 
+/* ---- tls_context.c ---- */
+
+/* change: 1 for a new stream, -1 for one that is freed. */
+void tls_context_count_stream(struct tls_context *context, int change);
+/* Whether the limit on streams is reached. */
+bool tls_context_is_full(const struct tls_context *context);
+
 /* ---- tls_load.c ---- */
 
 struct tls_credentials {
@@ -53,7 +60,8 @@ bool tls_certificate_has_name(X509 *certificate, struct rt_slice host);
 
 /* ---- tls_stream.c ---- */
 
-/* A stream before its handshake, on a socket that stays the caller's. NULL if OpenSSL fails. */
+/* A stream before its handshake, on a socket that stays the caller's. The context must outlive it.
+ * NULL if OpenSSL fails. */
 struct tls_stream *tls_stream_new(struct tls_context *context, int fd, bool as_client);
 
 enum tls_step { TLS_STEP_DONE, TLS_STEP_READ, TLS_STEP_WRITE, TLS_STEP_FAILED };

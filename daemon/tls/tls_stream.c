@@ -16,6 +16,7 @@
 enum packing { PACKS_ONE_SO_FAR, PACKS_SEVERAL, PACKING_UNKNOWN };
 
 struct tls_stream {
+	struct tls_context *context;
 	SSL *ssl;
 	int fd;
 	size_t budget;       /* recv is called only while this is not 0 */
@@ -103,7 +104,8 @@ struct tls_stream *tls_stream_new(struct tls_context *context, int fd, bool as_c
 		return NULL;
 	}
 	struct tls_stream *stream = rt_alloc(sizeof *stream);
-	*stream = (struct tls_stream){ .ssl = ssl, .fd = fd };
+	*stream = (struct tls_stream){ .context = context, .ssl = ssl, .fd = fd };
+	tls_context_count_stream(context, 1);
 	BIO_set_data(bio, stream);
 	BIO_set_init(bio, 1);
 	SSL_set_bio(ssl, bio, bio);
@@ -123,6 +125,7 @@ void tls_stream_free(struct tls_stream *stream)
 		return;
 	SSL_free(stream->ssl);
 	X509_free(stream->refused);
+	tls_context_count_stream(stream->context, -1);
 	rt_free(stream);
 }
 

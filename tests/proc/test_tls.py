@@ -178,19 +178,25 @@ def stalled_handshakes(t, site, server):
         t.eq(refusals(server), before, "nobody is refused for that")
 
 
-def flood(t, site):
-    """More abandoned handshakes than the server keeps, from another address, while a client is in the middle of its
-    own."""
+def half_a_handshake(t, site, server):
+    """A socket whose ClientHello the server has answered."""
     context, hello = site.ca.context(site.alice), ssl.MemoryBIO()
     with contextlib.suppress(ssl.SSLWantReadError):
         context.wrap_bio(ssl.MemoryBIO(), hello, server_hostname="localhost").do_handshake()
-    hello = hello.read()
+    sock = zkwire.connect(secure_port(server))
+    sock.sendall(hello.read())
+    t.eq(sock.recv(1), b"\x16", "the server has begun")
+    return sock
+
+
+def flood(t, site):
+    """More abandoned handshakes than the server keeps, from another address, while a client is in the middle of its
+    own."""
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with contextlib.ExitStack() as stack:
-        server = stack.enter_context(t.server({**site.settings(), "ioThreads": 1, "handshakeTimeoutMs": "10m"}))
-        slow = stack.enter_context(zkwire.connect(secure_port(server)))
-        slow.sendall(hello)
-        t.eq(slow.recv(1), b"\x16", "the server has begun")
+        server = stack.enter_context(t.server({**site.settings(), "ioThreads": 1, "handshakeTimeoutMs": "10m",
+                                               "memoryBudgetBytes": "1g"}))
+        slow = stack.enter_context(half_a_handshake(t, site, server))
         for _ in range(1100):
             stack.enter_context(socket.create_connection(secure_port(server), None, ("127.0.0.2", 0))).send(b"\x16")
         wait_until(lambda: refusals(server)["overload"] == 1101 - 1024, "the surplus to make way", pause=0.1)
@@ -198,6 +204,22 @@ def flood(t, site):
         hang_ups.register(slow, select.POLLRDHUP)
         t.eq(hang_ups.poll(0), [], "the oldest handshake survives")
         t.ok(gets_in(site.address(server, site.alice)), "a client gets in")
+
+
+def memory_budget(t, site):
+    """The smallest budget has room for 64 TLS connections."""
+    with contextlib.ExitStack() as stack:
+        server = stack.enter_context(t.server({**site.settings(), "memoryBudgetBytes": "16m", "ioThreads": 1,
+                                               "handshakeTimeoutMs": "10m", "maxSessionTimeout": "10m"}))
+        alice = site.address(server, site.alice)
+        clients = [stack.enter_context(zkwire.Client(alice, timeout=600000)) for _ in range(63)]
+        stack.enter_context(half_a_handshake(t, site, server))
+        clients.append(stack.enter_context(zkwire.Client(alice, timeout=600000)))
+        t.eq(refusals(server)["overload"], 1, "an unfinished handshake makes way")
+        is_refused(t, server, alice, "overload", "one more")
+        t.ok(all(client.err("exists", "/") == 0 for client in clients), "the others are served")
+        clients[0].close_session()
+        wait_until(lambda: gets_in(alice), "the place to be free again")
 
 
 def late_handshake(t, site):
@@ -347,6 +369,7 @@ def main():
             runner.run("a client that polls for each reply gets them all", one_frame_for_each_poll, site, server)
             runner.run("stalled handshakes hold up nobody", stalled_handshakes, site, server)
         runner.run("a flood displaces only its own handshakes", flood, site)
+        runner.run("the memory budget bounds the connections", memory_budget, site)
         runner.run("a handshake has a deadline", late_handshake, site)
         runner.run("clientAuth, port unification, versions and suites", client_auth, site)
         runner.run("ZooKeeper's stores work unchanged", zookeeper_stores, site)

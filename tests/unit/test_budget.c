@@ -91,12 +91,26 @@ START_TEST(test_a_backlog_must_fit_beside_the_tree)
 }
 END_TEST
 
+START_TEST(test_tls_connections_come_out_of_the_clients_share)
+{
+	struct budget b = divide(768 * MIB), ample = divide(16384 * MIB), none = divide(0);
+	ck_assert_uint_eq(budget_tls_connections(&b), 3072);
+	ck_assert_uint_eq(budget_client_bytes(&b, 0), 128 * MIB);
+	ck_assert_uint_eq(budget_client_bytes(&b, 1024), 96 * MIB);
+	ck_assert_uint_eq(budget_client_bytes(&b, 9999), 32 * MIB);
+	ck_assert_uint_eq(budget_client_bytes(&ample, 9999), LIMIT_CLIENT_BYTES);
+	ck_assert_uint_eq(budget_tls_connections(&none), UINT64_MAX);
+	ck_assert_uint_eq(budget_client_bytes(&none, UINT32_MAX), LIMIT_CLIENT_BYTES);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("budget");
 	TCase *t = tcase_create("budget");
 	tcase_add_test(t, test_the_default_follows_the_tightest_limit);
 	tcase_add_test(t, test_two_trees_and_all_buffers_fit);
+	tcase_add_test(t, test_tls_connections_come_out_of_the_clients_share);
 	tcase_add_test(t, test_ample_memory_changes_no_other_limit);
 	tcase_add_test(t, test_the_verdict_does_not_flap);
 	tcase_add_test(t, test_a_slow_member_overshoots_by_little);
