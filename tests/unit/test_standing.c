@@ -1,6 +1,7 @@
 /* How a server stands in its ensemble, as the four-letter words tell it. */
 #include "tests/unit/unit.h"
 
+#include "daemon/admin/admin.h"
 #include "daemon/admin/admin_standing.h"
 
 static struct rt_buf out;
@@ -12,6 +13,19 @@ static const char *text(void)
 {
 	rt_buf_char(&out, '\0');
 	return (const char *)out.p;
+}
+
+/* The first lines of mntr, which come from the status. */
+static void put_metrics(const struct node_status *st, int64_t now_ms, uint64_t syncs)
+{
+	static const struct run_conf conf;
+	struct admin_report report = { .conf = &conf, .now_ms = now_ms, .status = *st };
+	report.shards.syncs = syncs;
+	metrics_print(&report, &out);
+	const char *rest = strstr(text(), "zk_last_proposal_size");
+	rest = rest != NULL ? rest : strstr(text(), "zk_uptime");
+	ck_assert_ptr_nonnull(rest);
+	out.len = (size_t)(rest - (const char *)out.p);
 }
 
 /* Of 1 to 5, where 5 has no vote: 2 leads, 1 has all, 3 is sent the state, 4 is away. */
@@ -61,7 +75,7 @@ static struct node_status five(enum node_role role)
 START_TEST(test_a_leader_tells_of_its_members)
 {
 	struct node_status st = five(NODE_LEADER);
-	standing_put_metrics(&st, 1040, 6, &out);
+	put_metrics(&st, 1040, 6);
 	ck_assert_str_eq(text(), "zk_server_state\tleader\n"
 				 "zk_pando_server_state_code\t3\n"
 				 "zk_pando_serving\t1\n"
@@ -144,7 +158,7 @@ START_TEST(test_modes_are_zookeepers)
 		[NODE_ALONE] = "standalone" };
 	struct node_status st = five((enum node_role)_i);
 	ck_assert_str_eq(standing_mode(&st), modes[_i]);
-	standing_put_metrics(&st, 1040, 6, &out);
+	put_metrics(&st, 1040, 6);
 	/* what only a leader knows, agents take for a sign of one */
 	ck_assert_int_eq(strstr(text(), "zk_synced_followers") != NULL, _i == NODE_LEADER);
 	ck_assert_int_eq(strstr(text(), "zk_quorum_size") != NULL, _i != NODE_ALONE);
@@ -163,7 +177,7 @@ START_TEST(test_read_only_mode)
 	standing_put_trouble(&st, &out);
 	ck_assert_str_eq(text(), "Reason: no leader\n");
 	rt_buf_clear(&out);
-	standing_put_metrics(&st, 1040, 0, &out);
+	put_metrics(&st, 1040, 0);
 	ck_assert_ptr_nonnull(strstr(text(), "zk_pando_server_state_code\t5\n"));
 }
 END_TEST
@@ -178,7 +192,7 @@ START_TEST(test_a_server_that_does_not_serve_says_why)
 	standing_put_trouble(&st, &out);
 	ck_assert_str_eq(text(), "Reason: no leader\n");
 	rt_buf_clear(&out);
-	standing_put_metrics(&st, 1040, 0, &out);
+	put_metrics(&st, 1040, 0);
 	ck_assert_ptr_nonnull(strstr(text(), "zk_server_state\tlooking\nzk_pando_server_state_code\t0\n"
 					     "zk_pando_serving\t0\nzk_pando_reason\tno leader\n"));
 	rt_buf_clear(&out);
