@@ -80,6 +80,8 @@ void call_fail(struct call *call, struct http_error error)
 	}
 	if (error.path == NULL)
 		error.path = call->path;
+	if (call->outage_remedy != NULL && (error.status == 503 || error.status == 504))
+		error.remedy = call->outage_remedy;
 	http_reply_error(call->req, &error);
 	call_free(call);
 }

@@ -7,7 +7,10 @@
  *
  * L1  a request creates the node or raises its version, and only then looks at the line
  * L2  it reports the lock as held only if the node still has that version after the look
- * L3  it gives up only after a look that found it blocked, and deletes only that version */
+ * L3  it gives up only after a look that found it blocked, or if no request has been told of the
+ *     node, and deletes only that version
+ * L4  once its node is gone it does not join again: its client may have sent DELETE in the belief
+ *     that the request was lost, and would never release what it then acquired */
 #include "daemon/api/api_line.h"
 
 #define ID_MAX_BYTES 1024
@@ -79,8 +82,21 @@ static void fail_conflict(
 static void fail_superseded(struct call *call)
 {
 	fail_conflict(call, "superseded",
-		"a later request of this session has taken over its place in line",
-		"wait for that request, or repeat this one");
+		"another request has taken over or removed this session's place in line",
+		"repeat the request if you still want the lock");
+}
+
+/* The reply says whether the session has ended, which also takes its places away. */
+static void check_session(struct call *call, call_reply_fn *next)
+{
+	call_body(call);
+	call_read(call, WIRE_OP_WHO_AM_I, CALL_SESSION, next);
+}
+
+static void on_place_lost(struct call *call, struct reply *reply)
+{
+	if (call_expect_ok(call, reply))
+		fail_superseded(call); /* L4 */
 }
 
 /* ---- Waiting ---- */
@@ -121,7 +137,7 @@ static void on_left(struct call *call, struct reply *reply)
 static bool take_own(struct call *call, struct reply *reply, struct wire_get_data_response *ret)
 {
 	if (reply->err == ZK_NO_NODE) {
-		join(call); /* which finds out whether the session has ended */
+		check_session(call, on_place_lost);
 		return false;
 	}
 	if (!call_expect_ok(call, reply))
@@ -137,7 +153,11 @@ static void on_confirmed(struct call *call, struct reply *reply)
 {
 	struct lock_call *lock = lock_of(call);
 	struct wire_get_data_response own;
-	if (take_own(call, reply, &own)) /* L2 */
+	if (!take_own(call, reply, &own)) /* L2 */
+		return;
+	if (lock->version == 0 && !lock->stays && http_closed(call->req))
+		delete_own(lock, lock->version, on_left); /* L3 */
+	else
 		call_answer(call, 200, line_contender_json(node_of(lock), lock->mark, &own));
 }
 
@@ -159,7 +179,9 @@ static void on_blocker_watched(struct call *call, struct reply *reply)
 
 static void on_duplicate_deleted(struct call *call, struct reply *reply)
 {
-	if (reply->err == ZK_NO_NODE || reply->err == ZK_BAD_VERSION || call_expect_ok(call, reply))
+	if (reply->err == ZK_NO_NODE || reply->err == ZK_BAD_VERSION)
+		check_session(call, on_place_lost);
+	else if (call_expect_ok(call, reply))
 		join(call);
 }
 
@@ -170,7 +192,7 @@ static void on_look(struct call *call, struct reply *reply)
 		return;
 	lock->ahead = first_own(lock);
 	if (lock->ahead == lock->line.count) {
-		join(call);
+		check_session(call, on_place_lost);
 		return;
 	}
 	if (!rt_slice_eq(line_path(call, lock->line.places[lock->ahead].name, &lock->scratch),
@@ -180,11 +202,14 @@ static void on_look(struct call *call, struct reply *reply)
 		return;
 	}
 	const struct rc_place *blocker = line_blocker(&lock->line, lock->ahead);
-	if (blocker == NULL)
+	struct rt_slice blocker_path = { 0 };
+	if (blocker != NULL)
+		blocker_path = line_path(call, blocker->name, &lock->scratch);
+	line_done(&lock->line); /* or n waiters would keep n copies of a line of n */
+	if (blocker_path.p == NULL)
 		call_read_node(call, WIRE_OP_GET_DATA, node_of(lock), false, on_confirmed);
 	else if (!lock->giving_up)
-		call_read_node(call, WIRE_OP_EXISTS, line_path(call, blocker->name, &lock->scratch),
-			true, on_blocker_watched);
+		call_read_node(call, WIRE_OP_EXISTS, blocker_path, true, on_blocker_watched);
 	else if (lock->stays)
 		fail_busy(lock);
 	else
@@ -343,6 +368,16 @@ static void on_released(struct call *call, struct reply *reply)
 	release_next(lock_of(call));
 }
 
+static void on_not_in_line(struct call *call, struct reply *reply)
+{
+	if (call_expect_ok(call, reply))
+		call_fail(call,
+			(struct http_error){ .status = 404,
+				.code = "not_in_line",
+				.message = "this session neither holds it nor waits for it",
+				.remedy = "check the path; there is nothing to release here" });
+}
+
 /* Works from one listing: a place that is taken after it belongs to a later request. */
 static void release_next(struct lock_call *lock)
 {
@@ -355,12 +390,7 @@ static void release_next(struct lock_call *lock)
 	} else if (lock->released) {
 		call_answer(call, 204, NULL);
 	} else {
-		call_fail(call,
-			(struct http_error){ .status = 404,
-				.code = "not_in_line",
-				.message = "this session neither holds it nor waits for it",
-				.remedy =
-					"check with GET /v1/session whether the session has ended" });
+		check_session(call, on_not_in_line);
 	}
 }
 
@@ -410,6 +440,8 @@ static void contend(
 	lock->infix = infix;
 	lock->mark = RC_EXCLUSIVE;
 	call->clean = clean_lock;
+	call->outage_remedy = "repeat the request at any member, or send DELETE: the session may "
+			      "still be in line, or hold the lock";
 	call->sync = true; /* its place may have been taken at another member */
 	if (!call_take_path(call, false) || !call_take_session(call) || !derive_prefix(lock))
 		return;

@@ -1,5 +1,7 @@
 """Locks and elections. tests/recipes/test_mixed.py has them contend with libpando, Curator and kazoo."""
 
+import socket
+
 import httpapi
 import zkwire
 from cases.nodes import BAD
@@ -61,6 +63,29 @@ def test_a_waiter_that_goes_leaves_the_line(t, server):
     api.delete(target, a)
     t.eq(last.reply()["id"], "d", "the next holder")
     wait_watches(server, 0)
+
+
+def test_delete_ends_a_request_that_waits(t, server):
+    api, target = server.api, "/locks/withdrawn"
+    a, b = api.session(), api.session()
+    api.put(target, b"a", a)
+    forgotten = queue_up(api, target, "b", b)
+    t.eq(api.delete(target, b).status, 204, "b leaves the line")
+    api.delete(target, a)
+    t.eq(forgotten.reply().outcome, (409, "superseded"), "its earlier request")
+    t.eq(line(api, target), [[], []], "has not taken the lock")
+    api.delete("/session", b)
+    t.eq(api.delete(target, b).outcome, EXPIRED, "a release after the session's end")
+
+
+def test_a_client_that_has_gone_does_not_get_a_free_lock(t, server):
+    api, session = server.api, server.api.session()
+    api.put("/nodes/unheard")
+    with socket.create_connection(("127.0.0.1", api.port)) as sock:  # the close goes out with the request
+        sock.sendall(b"PUT /v1/locks/unheard HTTP/1.1\r\nPando-Session: %s\r\n\r\n"
+                     % session["Pando-Session"].encode(), socket.MSG_MORE)
+    wait_until(lambda: api.get("/nodes/unheard")["stat"]["cversion"] == 2, "a contender that came and went")
+    t.eq(line(api, "/locks/unheard"), [[], []], "the line")
 
 
 def test_a_place_survives_from_request_to_request(t, server):

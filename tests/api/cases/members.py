@@ -81,6 +81,7 @@ def test_a_member_without_a_leader_stops_answering(t, ensemble):
     last = ensemble.wait_leader()
     (other,) = (member for member in ensemble.running() if member is not last)
     persist(lambda: last.api.put("/nodes/alone?create"))
+    session = last.api.session()
     with last.api.events("/alone") as stream:
         stream.next()
         other.kill9()
@@ -88,6 +89,7 @@ def test_a_member_without_a_leader_stops_answering(t, ensemble):
         t.eq(stream.next(), None, "its streams end")
     t.among(write.reply().outcome, [(504, "outcome_unknown"), (503, "unavailable")], "a write without a majority")
     t.eq(last.api.get("/nodes/alone").outcome, (503, "unavailable"), "a read")
+    t.ok("send DELETE" in last.api.put("/locks/alone", None, session)["error"]["remedy"], "what a contender is told")
     other.start()
     t.eq(persist(lambda: last.api.put("/nodes/alone", b"maybe", key("alone"))).status, 200, "the write, repeated")
     t.eq(persist(lambda: last.api.get("/nodes/alone"))["stat"]["version"], 1, "is applied once")
