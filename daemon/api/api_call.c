@@ -249,9 +249,22 @@ static bool check_size(struct call *call)
 	return false;
 }
 
+static bool check_memory(struct call *call)
+{
+	if (http_reserve(call->req, call->collected))
+		return true;
+	call_fail(call,
+		(struct http_error){ .status = 503,
+			.code = "overloaded",
+			.message = "the replies in progress take more than httpMaxBufferBytes",
+			.remedy =
+				"try again, ask for less with ?limit, or raise httpMaxBufferBytes" });
+	return false;
+}
+
 void call_read(struct call *call, int32_t op, unsigned flags, call_reply_fn *next)
 {
-	if (!check_size(call))
+	if (!check_size(call) || !check_memory(call))
 		return;
 	begin_request(call, op, flags, next);
 	send_sync(call);

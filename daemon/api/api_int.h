@@ -72,6 +72,8 @@ struct call {
 	uint64_t conn; /* 0 before the first request */
 	char *path;    /* of the node; NULL for a route without one */
 	bool sync;     /* before the next request */
+	/* Bytes that its steps have piled up so far. The next read fails if there is no room. */
+	size_t collected;
 
 	call_event_fn *on_event; /* takes watch events; may be NULL */
 	call_step_fn *on_timer, *on_close;

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#define CONTENDER_JSON_BYTES 1024 /* about what jansson takes for one, without its texts */
+
 void line_done(struct line *line)
 {
 	free(line->places);
@@ -33,6 +35,7 @@ bool line_take(struct line *line, struct call *call, struct reply *reply)
 	}
 	line->places = rc_places(names, count, &line->count);
 	MUST(line->places != NULL);
+	line->bytes = listing.children.bytes + count * sizeof *line->places;
 	rt_free((void *)names);
 	return true;
 }
@@ -126,10 +129,12 @@ static void on_contender(struct call *call, struct reply *reply)
 		API_DECODE(reply, get_data_response, &node);
 		bool holds = show->at < show->held;
 		show->fence_found |= holds && node.stat.czxid == show->fence;
-		if (show->bytes < API_PAGE_BYTES)
+		if (show->bytes < API_PAGE_BYTES) {
 			os_json_append(holds ? show->holders : show->waiters,
 				line_contender_json(rt_slice_of(show->path.p, show->path.len),
 					show->line.places[show->at].mark, &node));
+			call->collected += CONTENDER_JSON_BYTES + show->path.len + node.data.len;
+		}
 		show->bytes += show->path.len + node.data.len;
 	}
 	show->at++;
@@ -152,6 +157,7 @@ static void on_line(struct call *call, struct reply *reply)
 	struct show_call *show = show_of(call);
 	if (!line_take(&show->line, call, reply))
 		return;
+	call->collected = show->line.bytes;
 	/* The first holds it, and so do readers or leases that follow their like. */
 	const struct rc_place *places = show->line.places;
 	while (show->held < show->line.count &&

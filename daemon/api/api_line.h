@@ -8,7 +8,8 @@
 struct line {
 	struct rc_place *places; /* in their order */
 	size_t count;
-	char *names; /* what they point into */
+	char *names;  /* what they point into */
+	size_t bytes; /* that it takes */
 	int64_t index;
 };
 

@@ -9,8 +9,10 @@ struct read_call {
 	int64_t limit, depth;
 	bool with_data;
 	struct name_filter filter;
-	json_t *nodes; /* of a subtree, so far */
-	size_t bytes;  /* of those */
+	struct rt_buf
+		page; /* of a subtree, so far: as text it takes a fraction of jansson's memory */
+	size_t count; /* of its nodes */
+	size_t bytes; /* of their paths and data */
 };
 
 static struct read_call *read_of(struct call *call) { return (struct read_call *)call; }
@@ -141,27 +143,37 @@ static bool visit_node(
 		api_json_set_data(object, node->data);
 	if (node != NULL)
 		os_json_set(object, "stat", api_json_stat(&node->stat));
-	os_json_append(read->nodes, object);
+	size_t before = read->page.len;
+	rt_buf_str(&read->page, read->count++ > 0 ? "," : "");
+	os_json_write(object, OS_JSON_UTF8, &read->page);
+	call->collected += read->page.len - before;
 	read->bytes += path.len + (node != NULL ? node->data.len : 0);
 	return read->bytes < API_PAGE_BYTES;
 }
 
 static void on_walked(struct call *call, int64_t zxid, struct rt_slice last)
 {
-	json_t *object = api_json_at(rt_slice_str(call->path));
-	os_json_set(object, "nodes", json_incref(read_of(call)->nodes));
-	if (last.p != NULL)
-		os_json_set(object, "next", os_json_text(last));
+	struct rt_buf *page = &read_of(call)->page;
+	rt_buf_char(page, ']');
+	if (last.p != NULL) {
+		rt_buf_str(page, ",\"next\":");
+		os_json_write(os_json_text(last), OS_JSON_UTF8, page);
+	}
+	rt_buf_str(page, "}\n");
 	call_set_index(call, zxid);
-	call_answer(call, 200, object);
+	http_reply(call->req, 200, "application/json", rt_slice_of(page->p, page->len));
+	call_free(call);
 }
 
-static void clean_tree(struct call *call) { json_decref(read_of(call)->nodes); }
+static void clean_tree(struct call *call) { rt_buf_done(&read_of(call)->page); }
 
 static void read_tree(struct call *call)
 {
 	struct read_call *read = read_of(call);
-	read->nodes = json_array();
+	rt_buf_init(&read->page, SIZE_MAX);
+	rt_buf_str(&read->page, "{\"path\":");
+	os_json_write(os_json_text(rt_slice_str(call->path)), OS_JSON_UTF8, &read->page);
+	rt_buf_str(&read->page, ",\"nodes\":[");
 	call->clean = clean_tree;
 	call_on_close(call, call_abort);
 	call_walk(call, &(struct walk_options){ .after = read->filter.after,

@@ -77,6 +77,7 @@ static void on_listed(struct call *call, struct reply *reply)
 		for (size_t i = 0; i < page.count; i++)
 			api_put_slice(&level->names, page.names[i]);
 		level->more = page.more;
+		call->collected += level->names.len;
 		rt_free(page.names);
 	}
 	step(call);
@@ -183,6 +184,7 @@ void call_walk(struct call *call, const struct walk_options *options)
 {
 	ASSERT(options->limit > 0);
 	walk_free(call->walk);
+	call->collected = 0;
 	struct walk *walk = call->walk = rt_alloc(sizeof *walk);
 	*walk = (struct walk){ .options = *options, .left = options->limit };
 	rt_buf_init(&walk->path, SIZE_MAX);

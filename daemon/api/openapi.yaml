@@ -734,6 +734,7 @@ components:
             upgrade_needed: [501]
             read_only: [503]
             unavailable: [503]
+            overloaded: [503]
             outcome_unknown: [504]
             quota_exceeded: [507]
             limit_reached: [507]

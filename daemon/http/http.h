@@ -95,6 +95,10 @@ struct rt_slice http_body(struct http_request *req);
 
 /* ---- Replying ---- */
 
+/* Says how much the handler now holds for a reply that it collects in steps. False, and no change,
+ * if all unfinished requests together would then hold more than max_buffer_bytes. */
+bool http_reserve(struct http_request *req, size_t bytes);
+
 /* Sets a header of the reply. The defaults, which this replaces, are Cache-Control: no-store and a
  * Content-Security-Policy that allows nothing. False, and no change, if the value has a control
  * character. */

@@ -32,6 +32,7 @@ struct http_server {
 		*by_fd; /* valid for open connections; evhttp has no place for our pointer */
 	size_t by_fd_count;
 	size_t requests;  /* unfinished */
+	size_t reserved;  /* bytes, by those */
 	size_t lingering; /* connections */
 	struct http_stats stats;
 	struct say_limiter refused, trouble;
@@ -85,6 +86,7 @@ struct http_request {
 	struct rt_buf identities; /* of struct http_identity; each scheme owns its id's bytes too */
 	uint64_t identity_bytes;
 	struct rt_buf basic;
+	size_t reserved;
 	bool streaming;
 	http_handler_fn *on_close, *on_drain;
 	void *on_close_arg, *on_drain_arg;

@@ -30,6 +30,7 @@ static void release(struct http_request *req)
 		explicit_bzero(req->basic.p, req->basic.len);
 	rt_buf_done(&req->basic);
 	http_target_done(&req->target);
+	req->server->reserved -= req->reserved;
 	req->server->requests--;
 	rt_free(req);
 }
@@ -108,6 +109,17 @@ struct rt_slice http_body(struct http_request *req)
 bool http_closed(const struct http_request *req)
 {
 	return req->conn == NULL || req->conn->evcon == NULL || req->conn->doomed;
+}
+
+bool http_reserve(struct http_request *req, size_t bytes)
+{
+	struct http_server *server = req->server;
+	size_t others = server->reserved - req->reserved;
+	if (bytes > server->options.max_buffer_bytes - others)
+		return false;
+	server->reserved = others + bytes;
+	req->reserved = bytes;
+	return true;
 }
 
 bool http_set_header(struct http_request *req, const char *name, const char *value)

@@ -202,6 +202,16 @@ def test_subtrees(t, server):
     t.eq(api.delete("/nodes/wide?recursive").outcome, (413, "too_large"), "more than a transaction holds")
 
 
+def test_pages_in_progress_share_a_budget(t, _):
+    with httpapi.serve(t, {"httpMaxBufferBytes": "1m", "httpMaxBodyBytes": "256k"}) as small:
+        api = small.api
+        for i in range(8):
+            api.put("/nodes/big/lock-%010d?parents" % i, b"x" * 200000)
+        for too_much, less in ("/nodes/big?tree", "&limit=3"), ("/locks/big", "?limit=1"):
+            t.eq(api.get(too_much).outcome, (503, "overloaded"), too_much)
+            t.eq([api.get(too_much + less).status for _ in range(8)], [200] * 8, "each gives its share back")
+
+
 def test_transactions(t, server):
     api = server.api
     done = api.txn(create("/x", data="1"), create("/x/n-", sequential=True, data64="/w=="),
