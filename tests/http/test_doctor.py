@@ -43,7 +43,6 @@ CASES = [
     ({"zk_pando_disk_free_bytes": 3000, "zk_pando_disk_reserve_bytes": 1000}, "budgets", "warning", "stops growing"),
     ({"zk_pando_disk_full": 1}, "budgets", "failed", "disk is full"),
     ({"zk_pando_access_mode": 1}, "security", "warning", "dry run"),
-    ({"httpAddress": "*:8181"}, "security", "warning", "without TLS"),
     ({"zk_pando_tls_peer_certificate_expiry": int(time.time()) + 10 * DAY}, "security", "warning", "in 10 days"),
     ({"zk_pando_tls_client_certificate_expiry": int(time.time()) - 2 * DAY}, "security", "failed", "2 days ago"),
 ]
@@ -55,6 +54,8 @@ CASES_OF_ALL = [
     ({"skipACL": "yes"}, "security", "failed", "not checked"),
     ({"portUnification": "yes"}, "security", "warning", "peer port"),
     ({"ssl.clientAuth": "want"}, "security", "warning", "need not log in"),
+    ({"httpAddress": "*:8181", "enforce.auth.enabled": "yes"}, "security", "warning", "without TLS"),
+    ({"httpsAddress": "*:8443", "httpsClientAuth": "none"}, "security", "warning", "need not log in"),
 ]
 
 

@@ -215,14 +215,22 @@ static void check_encryption(struct doctor *d, int i)
 			"the data API is served without TLS");
 }
 
+/* Whether every port that serves the tree admits only clients with a certificate. */
+static bool needs_certificates(const struct doctor *d, int i)
+{
+	bool lax_https =
+		value_of(d, i, "httpsAddress").set &&
+		(is(d, i, "httpsClientAuth", "none") || is(d, i, "httpsClientAuth", "want"));
+	return !value_of(d, i, "clientPort").set && is(d, i, "ssl.clientAuth", "need") &&
+	       !value_of(d, i, "httpAddress").set && !lax_https;
+}
+
 static void check_access(struct doctor *d, int i)
 {
 	double mode;
-	bool by_certificate = !value_of(d, i, "clientPort").set &&
-			      is(d, i, "ssl.clientAuth", "need");
 	if (is(d, i, "skipACL", "yes"))
 		doctor_note(d, VERDICT_FAILED, i, "remove skipACL", "ACLs are not checked");
-	if (!by_certificate && !is(d, i, "enforce.auth.enabled", "yes") &&
+	if (!needs_certificates(d, i) && !is(d, i, "enforce.auth.enabled", "yes") &&
 		!is(d, i, "sessionRequireClientSASLAuth", "yes"))
 		doctor_note(d, VERDICT_WARNING, i, "set enforce.auth.enabled" SEE_SECURITY,
 			"clients need not log in");
