@@ -50,6 +50,7 @@ struct http_route {
 	bool exact;      /* nothing below the prefix */
 	bool monitoring; /* also served on the ports that are for monitoring only */
 	bool any_host;   /* reveals nothing, so probes may call it by any host name */
+	bool scraped; /* reveals only figures: any host name will do on the ports for monitoring */
 };
 
 /* Adds a copy of the route. */

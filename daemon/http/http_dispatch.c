@@ -83,10 +83,12 @@ static bool refuse_foreign(struct http_request *req, const char *code, const cha
 
 /* A page whose own name was pointed at this server is same-origin to the browser, and only Host
  * gives it away. Over TLS the certificate has ruled that out. Browsers always send Host. */
-static bool check_host(struct http_request *req)
+static bool check_host(struct http_request *req, const struct http_route *route)
 {
 	const char *host = http_header(req, "Host");
-	if (host == NULL || req->caller.secure ||
+	bool monitoring = req->conn->port->flags & HTTP_PORT_MONITORING;
+	bool exempt = route != NULL && (route->any_host || (route->scraped && monitoring));
+	if (exempt || host == NULL || req->caller.secure ||
 		http_host_allowed(host, req->server->options.hosts))
 		return true;
 	return refuse_foreign(req, "unknown_host", "the Host header is not a name of this server",
@@ -198,8 +200,8 @@ void http_dispatch(struct evhttp_request *ev, void *arg)
 	if (!check_syntax(req))
 		return;
 	const struct http_route *route = http_find_route(port, req->target.path);
-	if (((route == NULL || !route->any_host) && !check_host(req)) || !check_origin(req) ||
-		!check_route(req, route) || !check_credentials(req))
+	if (!check_host(req, route) || !check_origin(req) || !check_route(req, route) ||
+		!check_credentials(req))
 		return;
 	req->prefix_len = strlen(route->prefix);
 	route->handler(req, route->arg);

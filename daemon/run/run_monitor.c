@@ -390,7 +390,7 @@ struct run_monitor *monitor_new(
 	struct run *r, struct http_server *server, struct run_mail *mail, int letter_kind)
 {
 	static const struct http_route routes[] = {
-		{ .prefix = "/metrics", .handler = serve_metrics, .exact = true },
+		{ .prefix = "/metrics", .handler = serve_metrics, .exact = true, .scraped = true },
 		{ .prefix = "/livez", .handler = serve_livez, .exact = true, .any_host = true },
 		{ .prefix = "/readyz", .handler = serve_readyz, .exact = true, .any_host = true },
 		{ .prefix = "/commands", .handler = serve_command },

@@ -101,6 +101,8 @@ def monitoring_ports(t, ports):
     for port in ports:
         for path in ("/metrics", "/livez", "/readyz", "/commands/stat", "/commands"):
             t.eq(port.get(path).status, 200, path)
+        t.eq([port.get(path, {"Host": "zk.test"}).status for path in ("/metrics", "/commands/stat")], [200, 403],
+             "an unknown name may only be scraped")
         for method, path in (("GET", "/v1/nodes/"), ("PUT", "/v1/nodes/a"), ("GET", "/")):
             t.eq(port.request(method, path).error(), (404, "no_route"), path)
 
