@@ -161,7 +161,7 @@ static int take_backup(struct run_periodic *p, struct rt_err *ret_err)
 	struct backup_origin origin = own_series(p->run);
 	size_t retain = (size_t)conf->backup_retain_count;
 	int64_t part = 0;
-	/* What a crash or a higher backupRetainCount left may be what fills the disk. The backup to come counts as one. */
+	/* Files left by a crash or a higher backupRetainCount may fill the disk. The next backup counts as one. */
 	if (access(conf->backup_dir, R_OK | X_OK) == 0)
 		prune(conf, &origin, retain + 1);
 	int rc = fetch(p, part++, &m, ret_err);

@@ -35,10 +35,15 @@ _held = []  # sockets that keep the ports given out
 def free_port():
     """A port for a server to listen on. It stays bound here, so that the kernel gives it to nobody else
     meanwhile, neither to another test nor to a client's outgoing connection; a server that sets
-    SO_REUSEADDR can listen on it all the same, again and again."""
-    sock = socket.socket()
+    SO_REUSEADDR can listen on it all the same, again and again. It is held on all addresses, since a
+    server may want another than 127.0.0.1; the socket does not listen, so nothing can reach it."""
+    if socket.has_dualstack_ipv6():
+        sock = socket.socket(socket.AF_INET6)
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+    else:
+        sock = socket.socket()
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    sock.bind(("127.0.0.1", 0))
+    sock.bind(("", 0))
     _held.append(sock)
     return sock.getsockname()[1]
 
