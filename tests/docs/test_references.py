@@ -15,7 +15,7 @@ import pandotest  # noqa: E402
 import pki  # noqa: E402
 
 ROOT = pages.ROOT
-PLACEHOLDER = r"\b(?:N|T|ADDR|ADDRESS|DIR|KEY|PEER|PORT|WORD)\b|\.\.\."
+PLACEHOLDER = r"\b(?:N|T|ADDR|ADDRESS|DIR|KEY|IDENTITIES|PATH|PEER|PORT|RIGHT|WORD)\b|\.\.\."
 # From libc and SQLite.
 FOREIGN_TEXT = {"Too many open files", "database disk image is malformed", "file is not a database"}
 STRING = r'"(?:[^"\\\n]|\\.)*"'
