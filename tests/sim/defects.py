@@ -254,7 +254,8 @@ def main():
         names += ["tests/sim/libsim_recipes.a", "daemon/node/libpando_node.a", "daemon/server/libpando_server.a",
                   "daemon/state/libpando_state.a", "libclient/libpando_client_core.a", "schema/libpando_wire.a",
                   "daemon/conf/libpando_conf.a", "daemon/data/libpando_data.a", "daemon/os/libpando_os.a",
-                  "daemon/store/libpando_store.a"]
+                  "daemon/store/libpando_store.a", "daemon/os/libpando_secret.a",
+                  "daemon/backup/libpando_backup_frame.a", "schema/libpando_backup.a"]
         libraries = ["-lsqlite3", "-ljansson", "-lpthread"]
         sources = ["tests/sim/" + f for f in sorted(os.listdir(source + "/tests/sim"))
                    if f.endswith(".c") and f != "sim_raft.c"]
