@@ -1,5 +1,6 @@
 /* DIGEST-MD5 and GSSAPI from Cyrus SASL. The library is not thread-safe unless the application
  * installs mutexes, which is not a library's to do; so one lock covers all of libpando's calls. */
+#include <dlfcn.h>
 #include <gssapi/gssapi.h>
 #include <gssapi/gssapi_krb5.h>
 #include <pthread.h>
@@ -155,6 +156,10 @@ bool lp_mechanism_step(struct lp_mechanism **inout, const struct lp_credentials 
 	if (!good)
 		explain(*inout, status, error);
 	pthread_mutex_unlock(&library_lock);
+	/* Looking for plugins leaves a loader error on this thread. glibc frees it late in the thread's
+	 * exit, so a leak checker reports it if the program ends just then. */
+	while (dlerror() != NULL)
+		continue;
 	*ret = (struct lp_outcome){ .token = rt_slice_of(token, len),
 		.complete = status == SASL_OK };
 	return good;
