@@ -79,7 +79,8 @@ build_in() {
 set_up_sanitized() {
 	local sanitizers=$1 checks=false
 	[[ $1 == address ]] && sanitizers=address,undefined checks=${2:-true}
-	CC=clang set_up "build-$1" --werror "-Db_sanitize=$sanitizers" -Db_lundef=false "-Dchecks=$checks"
+	CC=clang set_up "build-$1" --werror "-Db_sanitize=$sanitizers" -Db_lundef=false "-Dchecks=$checks" \
+		-Doptimization=1 -Dc_args=-gline-tables-only
 }
 build_sanitized() { set_up_sanitized "$@" && build_in "build-$1"; }
 
@@ -99,17 +100,20 @@ THREAD_TESTS=(--suite tsan --suite threads)
 # All that run the programs; not what reads sources and pages, nor what takes hours in any build.
 ALL_TESTS=(--no-suite long --no-suite tidy --no-suite man)
 
-# targets_of_suites DIRECTORY SUITE...: the ninja targets that the tests of these suites depend on.
-targets_of_suites() {
+# targets_of_tests DIRECTORY OPTION...: the ninja targets that the tests depend on which these options of
+# `meson test` select. Each is --suite NAME or --no-suite NAME.
+targets_of_tests() {
 	ninja -C "$1" build.ninja >&2
 	python3 - "$@" <<'PY'
 import json
 import os
 import sys
 
-build, suites = sys.argv[1], {"pando:" + name for name in sys.argv[2:]}
+build, options = sys.argv[1], list(zip(sys.argv[2::2], sys.argv[3::2]))
+wanted, unwanted = ({"pando:" + name for key, name in options if key == kind} for kind in ("--suite", "--no-suite"))
 tests, targets = (json.load(open("%s/meson-info/intro-%s.json" % (build, name))) for name in ("tests", "targets"))
-needed = {target for test in tests if suites & set(test["suite"]) for target in test["depends"]}
+tests = [test for test in tests if unwanted.isdisjoint(test["suite"]) and (not wanted or wanted & set(test["suite"]))]
+needed = {target for test in tests for target in test["depends"]}
 for target in targets:
     if target["id"] in needed:
         print(os.path.relpath(target["filename"][0], os.path.realpath(build)))

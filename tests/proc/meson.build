@@ -9,7 +9,7 @@ proc_env.set('PANDO_PANDOD', pandod_exe.full_path())
 test('behaviour', debian_python, args: [files('test_behaviour.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc', 'threads'], timeout: 600)
 test('daemon', debian_python, args: [files('test_daemon.py')], env: proc_env, depends: pandod_exe,
-  suite: ['fast', 'proc', 'threads'], timeout: 600)
+  suite: ['fast', 'proc'], timeout: 600)
 test('members', debian_python, args: [files('test_members.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc', 'threads'], timeout: 600)
 test('reconfig', debian_python, args: [files('test_reconfig.py')], env: proc_env, depends: pandod_exe,
@@ -34,13 +34,13 @@ test('kill9-long', debian_python, args: [files('test_kill9.py'), '--rounds', '20
 kill9_state = ['--set', 'stateIntervalMs=20', '--set', 'logSegmentBytes=1200000', '--set', 'jute.maxbuffer=100000',
   '--set', 'logRetainBytes=0']
 test('kill9-state', debian_python, args: [files('test_kill9.py')] + kill9_state, env: proc_env, depends: pandod_exe,
-  suite: ['fast', 'proc'], timeout: 900)
+  suite: ['fast', 'proc', 'big'], timeout: 900)
 test('kill9-state-long', debian_python, args: [files('test_kill9.py'), '--rounds', '200'] + kill9_state, env: proc_env,
   depends: pandod_exe, suite: ['long', 'proc'], timeout: 7200)
 
 # The state file, the log's size, damage, and what looks at them.
 test('state', debian_python, args: [files('test_state.py')], env: proc_env, depends: pandod_exe,
-  suite: ['fast', 'proc'], timeout: 900)
+  suite: ['fast', 'proc', 'big'], timeout: 900)
 # Tens of thousands of nodes: not for builds that walk the whole tree at every step.
 test('state-rot', debian_python, args: [files('test_state_rot.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc', 'big'], timeout: 600)
@@ -64,28 +64,28 @@ foreach name : ['shifted_clock', 'detour']
 endforeach
 foreach name : ['clocks', 'timeouts']
   test(name, debian_python, args: [files('test_' + name + '.py')], env: timing_env, depends: timing_depends,
-    suite: ['fast', 'proc'], timeout: 600)
+    suite: ['fast', 'proc', 'big'], timeout: 600)
 endforeach
 
 # The pando command.
 tool_env = environment({'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()})
 test('manual', debian_python, args: [files('test_manual.py')], env: tool_env, depends: [pandod_exe, pando_exe],
-  suite: ['fast', 'proc'], timeout: 600)
+  suite: ['fast', 'proc', 'big'], timeout: 600)
 test('tool', debian_python, args: [files('test_tool.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
 test('hold', debian_python, args: [files('test_hold.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
 test('shell', debian_python, args: [files('test_shell.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
-foreach name : ['config_import', 'copy', 'lock_safety', 'zkcli_habits']
+foreach name, suites : {'config_import': [], 'copy': [], 'lock_safety': ['big'], 'zkcli_habits': ['big']}
   test(name.replace('_', '-'), debian_python, args: [files('test_@0@.py'.format(name))], env: tool_env,
-    depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'] + suites, timeout: 600)
 endforeach
 no_random = executable('no_random', 'no_random.c', override_options: ['b_sanitize=none'])
 test('tool-input', debian_python, args: [files('test_tool_input.py')], depends: [pandod_exe, pando_exe, no_random],
   env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path(),
     'PANDO_NO_RANDOM': no_random.full_path()},
-  suite: ['fast', 'proc'], timeout: 600)
+  suite: ['fast', 'proc', 'big'], timeout: 600)
 # An hour at full speed: the folder's size has a bound.
 test('state-long', debian_python, args: [files('test_state.py'), '--group', 'long', '--seconds', '3600'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['long', 'proc'], timeout: 7200)
@@ -97,7 +97,7 @@ endforeach
 
 # Peers that hurt, and a bystander.
 test('peers', debian_python, args: [files('test_peers.py')], env: proc_env, depends: pandod_exe,
-  suite: ['fast', 'proc', 'threads'], timeout: 900, is_parallel: false)
+  suite: ['fast', 'proc', 'big'], timeout: 900, is_parallel: false)
 test('peers-long', debian_python, args: [files('test_peers.py'), '--children', '1000000'], env: proc_env,
   depends: pandod_exe, suite: ['long', 'proc'], timeout: 7200)
 
@@ -138,7 +138,7 @@ foreach name, args : {'large-writes': [], 'large-writes-slow-link': ['--slow-lin
 endforeach
 
 test('own-name', debian_python, args: [files('test_own_name.py')], env: proc_env, depends: pandod_exe,
-  suite: ['fast', 'proc'], timeout: 300)
+  suite: ['fast', 'proc', 'big'], timeout: 300)
 
 # ZooKeeper's data directories: some that real servers wrote, and damaged and unlikely ones.
 foreach name : ['recorded', 'files']

@@ -1353,7 +1353,7 @@ MAIN = [
 FULL = [
     ("full: a ballast, up to the reserve", full_by_ballast, MIB),
     ("full: a ballast takes all there is", full_by_ballast, 0),
-    ("full: the tree fills the disk, deletes make room", full_by_writes, 1000, 1),
+    ("full: the tree fills the disk, deletes make room", full_by_writes, 4000, 1),
     ("full: the tree fills the disk at full speed", full_by_writes, 8000, 32),
     ("full: full and not full, while clients write", full_by_sets),
     ("full: before the start", full_before_start),

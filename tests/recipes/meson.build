@@ -27,13 +27,13 @@ test('recipes-memory', debian_python, args: [files('../client/test_calls.py'), r
 
 # The example programs, as a user would try them.
 test('recipes-examples', debian_python, args: [files('test_examples.py')] + recipes_examples, env: recipes_env,
-  depends: pandod_exe, suite: ['fast', 'recipes'], timeout: 600)
+  depends: pandod_exe, suite: ['fast', 'recipes', 'big'], timeout: 600)
 
 recipes_member_exe = executable('recipes_member', 'member.c', dependencies: recipes_dep, build_by_default: false)
 
 # What recipes ask the server: a release wakes one, and a cache reads nothing twice.
 test('recipes-requests', debian_python, args: [files('test_requests.py'), hand_over_exe, recipes_member_exe],
-  env: recipes_env, depends: pandod_exe, suite: ['fast', 'recipes'], timeout: 600)
+  env: recipes_env, depends: pandod_exe, suite: ['fast', 'recipes', 'big'], timeout: 600)
 
 # Twenty processes, of which some are killed and stopped.
 recipes_crowd = [files('test_crowd.py'), recipes_member_exe]

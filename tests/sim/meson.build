@@ -44,7 +44,7 @@ foreach name, args : {
   test('sim ' + name, sim_exe, args: args, suite: '--minutes' in args ? 'big' : [], timeout: 300)
 endforeach
 
-# Runs that nobody has seen yet: tools/test has 1,500 short ones beside its other tests, these are long ones.
+# Runs that nobody has seen yet: tools/test has 500 short ones beside its other tests, these are long ones.
 # And would they find a mistake? Builds the core anew with one after the other. Sanitizers and coverage add nothing.
 if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_option('b_coverage')
   test('sim fresh seeds', sim_exe, args: ['--minutes', '10', '--seconds', '600'], suite: ['long'], timeout: 3600)
