@@ -49,14 +49,21 @@ static const struct meet_server *find_formed(
 	return found;
 }
 
+/* Whether s has founded with this process, and this one may take part (B2, B7). */
+static bool can_follow(const struct meet_server *s, const struct meet_server *self)
+{
+	return s->counts_me && self->may_found;
+}
+
 /* A server of an ensemble without a history that this one can go on with, or NULL. */
-static const struct meet_server *find_begun(const struct meet_server *servers, uint32_t count)
+static const struct meet_server *find_begun(
+	const struct meet_server *servers, uint32_t count, const struct meet_server *self)
 {
 	const struct meet_server *found = NULL;
 	for (const struct meet_server *s = servers; s < servers + count; s++) {
 		if (has_id(s) && meet_has_majority(servers, count, s->ensemble_id))
 			return s;
-		if (has_id(s) && s->heard && s->counts_me && found == NULL)
+		if (has_id(s) && s->heard && can_follow(s, self) && found == NULL)
 			found = s;
 	}
 	return found;
@@ -67,7 +74,7 @@ static bool is_founder(const struct meet_server *servers, uint32_t count,
 	const struct meet_server *self, const uint8_t ensemble_id[MEET_ID_BYTES])
 {
 	for (const struct meet_server *s = servers; s < servers + count; s++)
-		if (is_of(s, ensemble_id) && (s == self || s->counts_me))
+		if (is_of(s, ensemble_id) && (s == self || can_follow(s, self)))
 			return true;
 	return false;
 }
@@ -82,10 +89,10 @@ static enum meet_answer may_found(const struct meet_server *servers, uint32_t co
 		silent = silent || s->silent;
 		voters += s->votes;
 		heard += s->votes && s->heard;
-		counted += s->votes && s->heard && !s->other_quorum;
 		if (!s->votes || !s->heard || !s->may_found)
 			continue;
 		allowed++;
+		counted += !s->other_quorum;
 		lowest = s->server_id < lowest ? s->server_id : lowest;
 	}
 	if (heard * 2 <= voters)
@@ -134,7 +141,7 @@ enum meet_answer node_meet(const struct meet_server *servers, uint32_t count, ui
 		return MEET_SPLIT;
 	bool alone = is_sole_voter(servers, count, self);
 	if (with == NULL && !alone) /* B5 */
-		with = find_begun(servers, count);
+		with = find_begun(servers, count, self);
 	if (with == NULL)
 		return may_found(servers, count, server_id, waited_ms, wait_ms);
 	bool founder = is_founder(servers, count, self, with->ensemble_id) &&

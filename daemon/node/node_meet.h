@@ -12,7 +12,10 @@
  * B5  until the log names the members, each founder counts votes by its own configuration. So a
  *     founder leaves out servers that would settle for fewer votes than it needs, and a sole voter
  *     never votes under an id that others may have a history for
- * B6  an ensemble that does not claim this server is joined only when the others had time to answer */
+ * B6  an ensemble that does not claim this server is joined only when the others had time to answer
+ * B7  only a server that may found votes at once. A founder goes by hellos that can be outdated, so it
+ *     may make up an id after the others have begun without it. That id stays without a history, even
+ *     if they are wiped: a majority has used up its initialize files */
 #ifndef PANDO_NODE_MEET_H
 #define PANDO_NODE_MEET_H
 

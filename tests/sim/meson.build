@@ -38,6 +38,7 @@ foreach name, args : {
   'damage under a write': ['--seed', '259'],
   'a sole voter whose first write fails': ['--seed', '163488456'],
   'a voter whose resync is not durable': ['--seed', '5331'],
+  'a founder that was cut off': ['--seed', '110934802'],
   'an open file without a name': ['--seed', '7200117', '--minutes', '10'],
   'room for one write': ['--seed', '6010396', '--minutes', '10'],
 }

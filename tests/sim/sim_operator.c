@@ -4,7 +4,8 @@
  * O1  one history for each ensemble id. The first ensemble to elect a leader is the real one, and
  *     everything that carries its id is held against one log (sim_check.c)
  * O2  nobody founds a second ensemble who could reach a server of the first, and with
- *     db.autocreate=false nobody does at all
+ *     db.autocreate=false no second one ever has a leader. A second id alone is no tree, and cannot be
+ *     prevented: a founder that was cut off does not know that the others have begun without it
  * O3  a server never gives up a history for another one, unless it is wiped
  * O4  a second ensemble stops serving once the first can reach it
  *
@@ -171,9 +172,6 @@ void operator_sees_founding(struct sim_server *s)
 	if (meet_id_is_none(sim->ops.ensemble_id))
 		return;
 	sim->check.second_trees++;
-	if (!sim->ops.autocreate)
-		sim_fail(
-			sim, "server %u founds a second ensemble, with db.autocreate=false", s->id);
 	for (uint32_t id = 1; id <= sim->plan.servers; id++)
 		if (id != s->id && could_call(&sim->servers[id], s))
 			sim_fail(sim,
@@ -200,4 +198,7 @@ void operator_sees_leader(struct sim_server *s)
 {
 	if (meet_id_is_none(s->sim->ops.ensemble_id))
 		memcpy(s->sim->ops.ensemble_id, s->ensemble_id, MEET_ID_BYTES); /* O1 */
+	if (!s->sim->ops.autocreate && server_is_foreign(s))
+		sim_fail(s->sim, "server %u leads a second ensemble, with db.autocreate=false",
+			s->id); /* O2 */
 }

@@ -134,6 +134,34 @@ START_TEST(test_only_those_that_may_found_make_a_majority)
 }
 END_TEST
 
+/* Servers 1 and 3 began a tree, and 1 was wiped. Server 2 was cut off, and founded on 3's outdated hello. */
+START_TEST(test_one_that_may_not_found_gives_no_founder_a_majority)
+{
+	begin(3);
+	hear(1, 0, false);
+	servers[0].may_found = false;
+	hear(2, 7, false);
+	servers[1].counts_me = true;
+	ck_assert_int_eq(node_meet(servers, 3, 1, 1000000, 0, id), MEET_FORBIDDEN);
+	hear(3, 7, false); /* had 3 followed instead, there would be an ensemble to join */
+	ck_assert_int_eq(node_meet(servers, 3, 1, 0, 0, id), MEET_JOIN);
+	servers[1].formed = true;
+	ck_assert_int_eq(node_meet(servers, 3, 1, 0, 0, id), MEET_JOIN);
+}
+END_TEST
+
+START_TEST(test_a_founder_counts_only_those_that_can_follow)
+{
+	begin(3);
+	for (uint32_t i = 1; i <= 3; i++)
+		hear(i, 0, false);
+	servers[1].other_quorum = true;
+	ck_assert_int_eq(node_meet(servers, 3, 1, 0, 0, id), MEET_FOUND);
+	servers[2].may_found = false;
+	ck_assert_int_eq(node_meet(servers, 3, 1, 0, 0, id), MEET_MISMATCH);
+}
+END_TEST
+
 START_TEST(test_a_formed_ensemble_is_joined_without_a_vote)
 {
 	begin(5);
@@ -207,6 +235,8 @@ int main(void)
 	tcase_add_test(t, test_an_unfinished_founding_is_resumed_or_made_again);
 	tcase_add_test(t, test_a_lone_server_waits_to_be_claimed);
 	tcase_add_test(t, test_only_those_that_may_found_make_a_majority);
+	tcase_add_test(t, test_one_that_may_not_found_gives_no_founder_a_majority);
+	tcase_add_test(t, test_a_founder_counts_only_those_that_can_follow);
 	tcase_add_test(t, test_a_formed_ensemble_is_joined_without_a_vote);
 	tcase_add_test(t, test_observers_make_no_majority);
 	tcase_add_test(t, test_an_ensemble_that_does_not_claim_it_is_not_joined_in_haste);
