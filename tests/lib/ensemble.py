@@ -271,7 +271,8 @@ class Ensemble:
         """What each member says of itself, for a message."""
         return ", ".join("%d: %s" % (server.number,
                                      "ended" if server.process is None
-                                     else "ended by itself; " + server.last_words(5) if server.process.poll() is not None
+                                     else "ended by itself; " + server.last_words(5)
+                                     if server.process.poll() is not None
                                      else "stopped" if server.paused
                                      else server.mode() or "does not serve")
                          for server in self)

@@ -26,7 +26,7 @@ test('backup', debian_python, args: [files('test_backup.py')],
 test('configuration', debian_python, args: [files('test_configuration.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc'], timeout: 600)
 test('kill9', debian_python, args: [files('test_kill9.py')], env: proc_env, depends: pandod_exe,
-  suite: ['fast', 'proc'], timeout: 900)
+  suite: ['fast', 'proc', 'big'], timeout: 900)
 test('kill9-long', debian_python, args: [files('test_kill9.py'), '--rounds', '200'], env: proc_env, depends: pandod_exe,
   suite: ['long', 'proc'], timeout: 7200)
 

@@ -47,7 +47,8 @@ foreach name, seconds : { 'test_db': 900, 'test_db_rot': 900, 'test_db_power': 3
   test(name, executable(name, name + '.c',
       dependencies: [check_dep, test_lib_dep, schema_random_dep, store_dep], include_directories: root_inc,
       build_by_default: false),
-    protocol: 'tap', suite: name == 'test_db_rot' ? ['store', 'slow', 'big'] : 'store', timeout: seconds)
+    protocol: 'tap', suite: ['store'] + {'test_db': ['big'], 'test_db_rot': ['slow', 'big']}.get(name, []),
+    timeout: seconds)
 endforeach
 # A start with both of them, and damage to either.
 test_start = executable('test_start', 'test_start.c',
