@@ -470,9 +470,14 @@ int app_open(struct app *a, struct link *l, const char *servers)
 	return r;
 }
 
+bool link_is_pandod(struct link *l)
+{
+	return (pando_features(l->client) & PANDO_EXACTLY_ONCE) != 0;
+}
+
 struct pando *app_lane(struct link *l)
 {
-	if (pando_features(l->client) & PANDO_EXACTLY_ONCE) /* pandod */
+	if (link_is_pandod(l))
 		return l->client;
 	if (l->lanes == NULL) {
 		l->lanes = rt_calloc(LINK_LANES, sizeof *l->lanes);

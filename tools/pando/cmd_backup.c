@@ -174,7 +174,7 @@ static int attempt(struct job *j, bool may_start_over)
 		return file_error(a, &err);
 	int64_t part = 0;
 	int r = app_open(a, &a->main, a->servers);
-	if (r == OK && (pando_features(a->main.client) & PANDO_EXACTLY_ONCE) == 0)
+	if (r == OK && !link_is_pandod(&a->main))
 		r = refused(a, PANDO_UNIMPLEMENTED);
 	progress_begin(&j->progress, a, "backup", 0);
 	while (r == OK && !backup_writer_is_complete(w)) {

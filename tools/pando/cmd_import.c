@@ -179,7 +179,7 @@ static int read_acl(struct app *a, struct link *l, const char *path, struct ask 
 static int warn_of_open_parents(struct app *a, const char *path)
 {
 	static const struct item open = { 0 };
-	char *parent = strcpy(rt_alloc(strlen(path) + 1), path);
+	char *parent = tree_path_copy(path);
 	int r = OK;
 	for (path_up(parent); r == OK && strlen(parent) > 1; path_up(parent)) {
 		struct ask *source, *copy = NULL;

@@ -53,11 +53,6 @@ int tree_whole(struct app *a, const struct walk_node *n)
 		       : app_refused(a, n->result, n->path);
 }
 
-bool link_is_pandod(struct link *l)
-{
-	return (pando_features(l->client) & PANDO_EXACTLY_ONCE) != 0;
-}
-
 int tree_zxid(struct app *a, struct link *l, int64_t *ret)
 {
 	struct ask *k = ask_new();

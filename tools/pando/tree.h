@@ -16,9 +16,6 @@ bool tree_is_stats(const char *path);
 /* A copy of a path, for rt_free. */
 char *tree_path_copy(const char *path);
 
-/* Whether the server is pandod, which reveals containers and TTLs and may be able to raise counters. */
-bool link_is_pandod(struct link *l);
-
 /* Waits until the server has every write that was acknowledged to anybody, and sets *ret to its zxid. OK, or a status
  * after a message. */
 int tree_zxid(struct app *a, struct link *l, int64_t *ret);

@@ -440,7 +440,7 @@ static bool may_ask(const struct walk *w, size_t answers)
 static void ask_more(struct walk *w)
 {
 	struct pando *own = w->link->client;
-	bool zookeeper = (pando_features(own) & PANDO_EXACTLY_ONCE) == 0;
+	bool zookeeper = !link_is_pandod(w->link);
 	while (may_ask(w, 1) && !(zookeeper && w->asked >= LONG_WALK))
 		ask_next(w, own, NULL);
 	/* answers come one by one: this waits until there is room for a whole batch again */
