@@ -45,6 +45,14 @@ static bool connect_decode(struct rt_slice frame, struct wire_connect_request *r
 	return wire_connect_request_decode(&r, ret) == 0;
 }
 
+/* The bits of enum wire_feature that this server offers. */
+static uint32_t offered_features(const struct srv *s)
+{
+	(void)s;
+	uint32_t features = 0;
+	return features;
+}
+
 /* x is NULL for a session that is gone: timeout and session are then both 0, since clients look at either. */
 static void respond(struct srv *s, struct srv_conn *c, const struct change_session *x)
 {
@@ -59,7 +67,9 @@ static void respond(struct srv *s, struct srv_conn *c, const struct change_sessi
 		.read_only = c->read_only,
 	};
 	struct wire_connect_extension more = { .last_number = x->last_number,
-		.frame_bytes = (int32_t)s->config.frame_bytes };
+		.frame_bytes = (int32_t)s->config.frame_bytes,
+		.has_features = true,
+		.features = offered_features(s) };
 	size_t n = wire_connect_response_size(&a) +
 		   (c->extended ? wire_connect_extension_size(&more) : 0);
 	out_reserve_buffer(s, &c->out);

@@ -389,6 +389,13 @@ static bool too_long(const struct cl *cl, const struct cl_request *r)
 	return cl->frame_bytes != 0 && r->body_len + FRAME_ROOM - 4 > cl->frame_bytes;
 }
 
+/* A request that this server is known not to understand. */
+static bool is_unsupported(const struct cl *cl, const struct cl_request *r)
+{
+	return (r->needs & ~cl->features) != 0 ||
+	       (!cl->extended && (newer_op(r->op) & cl->ops_unknown) != 0);
+}
+
 size_t cl_output(struct cl *cl, const uint8_t **ret_bytes, int64_t now_ms)
 {
 	struct cl_out *o = &cl->out;
@@ -411,7 +418,7 @@ size_t cl_output(struct cl *cl, const uint8_t **ret_bytes, int64_t now_ms)
 			request_fail(cl, r, PANDO_TOO_LARGE);
 			continue;
 		}
-		if (!cl->extended && newer_op(r->op) & cl->ops_unknown) {
+		if (is_unsupported(cl, r)) {
 			request_fail(cl, r, PANDO_UNIMPLEMENTED);
 			continue;
 		}

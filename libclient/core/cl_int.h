@@ -72,6 +72,7 @@ struct cl_request {
 	pando_done_fn *done;
 	void *arg;
 	int64_t number;  /* of a write on an extended connection; 0: not given yet */
+	unsigned needs;  /* bits of enum pando_feature; never sent to a server without them */
 	int64_t sent_ms; /* when it was sent last */
 	uint64_t end_at; /* its last byte among all of the connection */
 	uint64_t serial; /* in the order in which requests were submitted */

@@ -351,6 +351,16 @@ void session_renumber(struct cl *cl, int64_t applied)
 	cl->last_number = applied;
 }
 
+/* The server's announcement as bits of enum pando_feature. Bits from later releases are ignored. */
+static unsigned announced_features(const struct wire_connect_extension *e)
+{
+	uint32_t bits = e->has_features ? e->features : 0;
+	return (bits & WIRE_FEATURE_PAGES ? PANDO_PAGES : 0u) |
+	       (bits & WIRE_FEATURE_TRANSACTIONS ? PANDO_TRANSACTIONS : 0u) |
+	       (bits & WIRE_FEATURE_GRACE ? PANDO_GRACE : 0u) |
+	       (bits & WIRE_FEATURE_HISTORY ? PANDO_HISTORY : 0u);
+}
+
 static void take_session(struct cl *cl, const struct wire_connect_response *a,
 	const struct wire_connect_extension *e)
 {
@@ -365,7 +375,7 @@ static void take_session(struct cl *cl, const struct wire_connect_response *a,
 	cl->frame_bytes = e->frame_bytes > 0 ? (uint32_t)e->frame_bytes : 0;
 	cl->writable_once = cl->writable_once || !a->read_only;
 	unsigned features = (cl->extended ? PANDO_EXACTLY_ONCE | PANDO_ALL_EVENTS : 0) |
-			    (a->read_only ? PANDO_READ_ONLY_SERVER : 0);
+			    (a->read_only ? PANDO_READ_ONLY_SERVER : 0) | announced_features(e);
 	__atomic_store_n(&cl->features, features, __ATOMIC_RELAXED);
 	cl->probe_pause_ms = 1000;
 	cl->probe_due_ms = cl->now_ms + cl->probe_pause_ms;

@@ -147,7 +147,10 @@ void peer_accept(struct peer *p, int64_t session_id, int64_t last_number)
 		.has_read_only = true,
 		.read_only = p->read_only,
 	};
-	struct wire_connect_extension e = { last_number, 1048575 };
+	struct wire_connect_extension e = { .last_number = last_number,
+		.frame_bytes = 1048575,
+		.has_features = p->features != 0,
+		.features = p->features };
 	uint8_t frame[100];
 	struct rt_writer w = rt_writer_of(frame, sizeof frame);
 	wire_connect_response_encode(&w, &b);

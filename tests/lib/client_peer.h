@@ -20,6 +20,7 @@ struct peer {
 	uint32_t link_id;
 	bool open; /* the machine has a connection here */
 	bool extended;
+	uint32_t features; /* bits of enum wire_feature that an extended handshake announces */
 	bool read_only; /* what the next handshake's answer says */
 	int32_t extra_ms; /* granted on top of the session timeout that the client asks for */
 	size_t piece;   /* bytes are delivered in pieces of this size; 0: at once */

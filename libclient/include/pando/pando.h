@@ -388,7 +388,12 @@ enum pando_feature {
 	PANDO_EXACTLY_ONCE = 1,
 	/* pandod: watches that stay miss nothing while the connection is away; nothing comes twice */
 	PANDO_ALL_EVENTS = 2,
-	PANDO_READ_ONLY_SERVER = 4 /* this server can only read at the moment */
+	PANDO_READ_ONLY_SERVER = 4, /* this server can only read at the moment */
+	/* Announced by each pandod for itself: members of one ensemble may differ during an upgrade. */
+	PANDO_PAGES = 8,         /* children in order and in pages */
+	PANDO_TRANSACTIONS = 16, /* recursive creates and deletes, conditional transactions */
+	PANDO_GRACE = 32,        /* a short grace period after a closed connection */
+	PANDO_HISTORY = 64       /* queries about past changes */
 };
 /* Bits of enum pando_feature for the server that the client is connected to, or was last. */
 unsigned pando_features(struct pando *c);

@@ -22,6 +22,7 @@ class Once(zkwire.Client):
         session = zkwire.Session(protocol=r.i32(), timeout=r.i32(), id=r.i64(), password=r.buf(), read_only=r.flag(),
                                  size=0)
         self.last_number, self.longest = r.i64(), r.i32()
+        self.features = r.i32() if r.left() else 0
         if r.left():
             raise zkwire.Malformed("%d bytes behind the handshake's answer" % r.left())
         return session
