@@ -1,9 +1,7 @@
 /* Changing settings, and their history.
  *
  * A change is one multi: the layers that it touches, each only if it is still what was read, and a
- * new node ROOT/history/change-NNNNNNNNNN that says who and why, and holds those layers as they are
- * from then on. So the state after any change is, for each layer, in the newest change up to it
- * that touched the layer.
+ * new record (settings_record.h).
  *
  * All that is done here goes through the same phases, of which each kind of work needs some: the past is
  * read, then the present, and then something comes of it. */
@@ -12,49 +10,7 @@
 #include <string.h>
 
 #include "recipes/rc_int.h"
-#include "recipes/settings_layers.h"
-
-/* Layers by name, any number of them. */
-struct layer {
-	struct layer *next;
-	char *name;
-	struct pairs pairs;
-	int32_t version; /* of its node; -1: there is none */
-	bool touched;
-};
-
-static void layers_free(struct layer *first)
-{
-	while (first != NULL) {
-		struct layer *l = first;
-		first = l->next;
-		pairs_done(&l->pairs);
-		free(l->name);
-		free(l);
-	}
-}
-
-static struct layer *layer_find(struct layer *first, const char *name, size_t len)
-{
-	while (first != NULL && (strncmp(first->name, name, len) != 0 || first->name[len] != 0))
-		first = first->next;
-	return first;
-}
-
-static struct layer *layer_add(struct layer **first, const char *name, size_t len)
-{
-	struct layer *l = calloc(1, sizeof *l);
-	if (l == NULL || (l->name = strndup(name, len)) == NULL) {
-		free(l);
-		return NULL;
-	}
-	l->version = -1;
-	while (*first != NULL && strcmp((*first)->name, l->name) < 0)
-		first = &(*first)->next;
-	l->next = *first;
-	*first = l;
-	return l;
-}
+#include "recipes/settings_record.h"
 
 static char *layer_path(const char *root, const char *name)
 {
@@ -63,35 +19,6 @@ static char *layer_path(const char *root, const char *name)
 }
 
 /* --- writing a change ------------------------------------------------------------------------- */
-
-static void put_note(const char *name, const char *text, FILE *out)
-{
-	fprintf(out, "# %s: ", name);
-	for (; text != NULL && *text != 0; text++)
-		fputc(*text == '\n' || *text == '\r' ? ' ' : *text, out);
-	fputc('\n', out);
-}
-
-static char *record_write(
-	const struct layer *layers, const char *who, const char *why, size_t *ret_len)
-{
-	char *text = NULL;
-	FILE *out = open_memstream(&text, ret_len);
-	if (out == NULL)
-		return NULL;
-	put_note("who", who, out);
-	put_note("why", why, out);
-	for (; layers != NULL; layers = layers->next) {
-		if (!layers->touched)
-			continue;
-		fprintf(out, "[%s]\n", layers->name);
-		pairs_write(&layers->pairs, out);
-	}
-	if (fclose(out) == 0)
-		return text;
-	free(text);
-	return NULL;
-}
 
 /* False: no memory. */
 static bool add_write(struct pando_multi *m, const char *root, const struct layer *l)
@@ -111,46 +38,16 @@ static bool add_write(struct pando_multi *m, const char *root, const struct laye
 	return good;
 }
 
-static int64_t number_of(const char *path)
+static bool add_check(struct pando_multi *m, const char *root, const struct layer *l)
 {
-	const char *dash = strrchr(path, '-');
-	return dash == NULL ? 0 : strtoll(dash + 1, NULL, 10) + 1; /* 0 is before the first */
-}
-
-static const char *line_end(const char *line)
-{
-	const char *end = strchr(line, '\n');
-	return end == NULL ? line + strlen(line) : end;
-}
-
-static char *note_of(const char *text, const char *name)
-{
-	size_t len = strlen(name);
-	for (const char *end; *text == '#'; text = *end == 0 ? end : end + 1) {
-		end = line_end(text);
-		if (strncmp(text + 2, name, len) == 0 && text[2 + len] == ':')
-			return strndup(text + len + 4, (size_t)(end - text) - len - 4);
-	}
-	return strdup("");
-}
-
-/* Puts the layers of one change in place of what they were before it. False: no memory. */
-static bool take_layers(const char *text, struct layer **layers)
-{
-	struct layer *l = NULL;
-	for (const char *end; *text != 0; text = *end == 0 ? end : end + 1) {
-		end = line_end(text);
-		if (*text == '[' && end > text + 1 && end[-1] == ']') {
-			size_t len = (size_t)(end - text) - 2;
-			l = layer_find(*layers, text + 1, len);
-			if (l == NULL && (l = layer_add(layers, text + 1, len)) == NULL)
-				return false;
-			pairs_done(&l->pairs);
-		} else if (l != NULL && !pairs_line(&l->pairs, text, (size_t)(end - text))) {
-			return false;
-		}
-	}
-	return true;
+	if (l->version < 0)
+		return true;
+	char *path = layer_path(root, l->name);
+	bool good = path != NULL;
+	if (good)
+		pando_multi_check(m, path, l->version);
+	free(path);
+	return good;
 }
 
 /* --- one piece of work ------------------------------------------------------------------------ */
@@ -236,29 +133,19 @@ static int work_begin(struct work *w)
 
 /* --- what the answers bring ------------------------------------------------------------------- */
 
-static int by_number(const void *a, const void *b)
-{
-	const int64_t *x = a, *y = b;
-	return (*x > *y) - (*x < *y);
-}
-
 static bool has_change(const struct work *w, int64_t number)
 {
-	return number <= 0 || (w->count > 0 && bsearch(&number, w->changes, w->count,
-						       sizeof *w->changes, by_number) != NULL);
+	for (size_t i = 0; i < w->count; i++)
+		if (w->changes[i] == number)
+			return true;
+	return number <= 0;
 }
 
 static int changes_listed(struct work *w, const struct pando_reply *reply)
 {
-	w->changes = malloc((reply->names_count + 1) * sizeof *w->changes);
+	w->changes = record_numbers(reply, w->newest, &w->count);
 	if (w->changes == NULL)
 		return PANDO_NO_MEMORY;
-	for (size_t i = 0; i < reply->names_count; i++) {
-		int64_t number = number_of(reply->names[i]);
-		if (strncmp(reply->names[i], "change-", 7) == 0 && number <= w->newest)
-			w->changes[w->count++] = number;
-	}
-	qsort(w->changes, w->count, sizeof *w->changes, by_number);
 	w->phase = READ_CHANGES;
 	return has_change(w, w->after[0]) && (w->writes || has_change(w, w->after[1]))
 		       ? PANDO_OK
@@ -285,11 +172,24 @@ static int change_read(struct work *w, const struct pando_reply *reply)
 	if (reply->data == NULL)
 		return PANDO_BAD_ANSWER;
 	int64_t number = w->changes[w->next++];
+	bool base = record_is_base(reply->data);
 	if (w->past != NULL)
-		return tell_past(w, number, reply);
+		return base ? PANDO_OK : tell_past(w, number, reply);
+	if (base && (number == w->after[0] || number == w->after[1]))
+		return PANDO_NO_NODE;
 	for (int i = 0; i < 2; i++)
-		if (number <= w->after[i] && !take_layers(reply->data, &w->then[i]))
+		if (number <= w->after[i] && !take_layers(reply->data, number, &w->then[i]))
 			return PANDO_NO_MEMORY;
+	return PANDO_OK;
+}
+
+/* A record was pruned after the listing. Its layers that still count are now in a later one, which may be beyond those
+ * that were listed, so only a listing of the changes can simply go on. */
+static int change_pruned(struct work *w)
+{
+	if (w->past == NULL)
+		return work_begin(w);
+	w->next++;
 	return PANDO_OK;
 }
 
@@ -325,9 +225,11 @@ static void work_read(struct pando *c, const struct pando_reply *reply, void *ar
 	struct work *w = (struct work *)rc_op_answered(arg, reply);
 	if (w == NULL)
 		return;
-	bool missing = reply->result == PANDO_NO_NODE && w->phase != READ_CHANGES;
+	bool missing = reply->result == PANDO_NO_NODE;
 	if (reply->result != PANDO_OK && !missing)
 		work_step(w, reply->result);
+	else if (missing && w->phase == READ_CHANGES)
+		work_step(w, change_pruned(w));
 	else if (w->phase == LIST_CHANGES)
 		work_step(w, changes_listed(w, reply));
 	else if (w->phase == READ_CHANGES)
@@ -350,6 +252,12 @@ static int make_root(struct pando *c, const char *root)
 	return rc;
 }
 
+/* The change has been made, whatever became of the pruning; the next change tries that again. */
+static void work_pruned(struct pando *c, int result, int64_t count, void *arg)
+{
+	rc_op_finish(arg, PANDO_OK);
+}
+
 static void work_written(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct work *w = (struct work *)rc_op_answered(arg, reply);
@@ -369,10 +277,12 @@ static void work_written(struct pando *c, const struct pando_reply *reply, void 
 	}
 	if (rc == PANDO_OK)
 		w->number = number_of(reply->parts[w->saved != NULL].path);
-	rc_op_finish(&w->op, rc);
+	if (rc != PANDO_OK || settings_prune_by_stored_limits(
+				      c, w->root, rc_op_left(&w->op), work_pruned, w) != PANDO_OK)
+		rc_op_finish(&w->op, rc);
 }
 
-/* Writes the touched layers. */
+/* Writes the touched layers, provided that the others that were read are unchanged too. */
 static int work_write(struct work *w)
 {
 	size_t len;
@@ -390,7 +300,7 @@ static int work_write(struct work *w)
 			&(struct pando_node){
 				.data = record, .data_len = len, .flags = PANDO_SEQUENTIAL });
 	for (const struct layer *l = w->now; good && l != NULL; l = l->next)
-		good = !l->touched || add_write(m, w->root, l);
+		good = l->touched ? add_write(m, w->root, l) : add_check(m, w->root, l);
 	int rc = good ? pando_multi_run_async(w->op.client, m, rc_op_left(&w->op), work_written, w)
 		      : PANDO_NO_MEMORY;
 	free(path);
@@ -402,15 +312,11 @@ static int work_write(struct work *w)
 /* For free; NULL: no memory. */
 static char *path_to_read(const struct work *w)
 {
-	char *path;
 	if (w->phase == READ_LAYERS)
 		return layer_path(w->root, w->reading->name);
 	if (w->phase != READ_CHANGES)
 		return rc_join(w->root, w->phase == LIST_CHANGES ? "history" : "layers");
-	return asprintf(&path, "%s/history/change-%010lld", w->root,
-		       (long long)w->changes[w->next] - 1) < 0
-		       ? NULL
-		       : path;
+	return record_path(w->root, w->changes[w->next]);
 }
 
 /* Asks for what the phase wants, also again after the connection broke. */
@@ -630,7 +536,7 @@ static int turn_back(struct work *w)
 		struct layer *old = layer_find(then, l->name, strlen(l->name));
 		struct pairs pairs = l->pairs;
 		l->pairs = old == NULL ? (struct pairs){ 0 } : old->pairs;
-		l->touched = true;
+		l->touched = !pairs_equal(&l->pairs, &pairs);
 		if (old != NULL)
 			old->pairs = pairs;
 		else

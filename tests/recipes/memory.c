@@ -125,6 +125,10 @@ static int ask_diff(struct pando *c, struct count *k)
 {
 	return pando_settings_diff_async(c, "/memory/set", 0, -1, 0, difference_told, told, k);
 }
+static int ask_prune(struct pando *c, struct count *k)
+{
+	return pando_settings_prune_async(c, "/memory/set", 1, 0, 0, 0, told_number, k);
+}
 
 /* Until no allocation was left to fail. */
 static void test_each_allocation(struct pando *c, int (*ask)(struct pando *c, struct count *k))
@@ -154,7 +158,7 @@ int main(int argc, char **argv)
 {
 	static int (*const each[])(struct pando *, struct count *) = { ask_set, ask_wait, ask_lift,
 		ask_add, ask_swap, ask_resize, ask_revoke, ask_holders, ask_change, ask_rollback,
-		ask_history, ask_diff };
+		ask_history, ask_diff, ask_prune };
 	if (argc != 2) {
 		fprintf(stderr, "usage: recipes_memory HOST:PORT\n");
 		return 2;

@@ -1,4 +1,5 @@
 /* config: settings in layers. */
+#include <ctype.h>
 #include <errno.h>
 #include <pwd.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 #include "tools/pando/threaded.h"
 
 enum { OPT_ROOT = OPT_LONG, OPT_WHO, OPT_LAYER, OPT_REPLACE, PROFILES_MAX = 16, EDITS_MAX = 1000 };
+enum { OPT_KEEP = OPT_REPLACE + 1, OPT_MAX_AGE, OPT_ALWAYS, OPT_NEVER };
 
 static const char *root_of(const struct call *c)
 {
@@ -509,6 +511,50 @@ static int config_diff(struct app *a, const struct call *c)
 				     : app_refused(a, rc, root_of(c));
 }
 
+static int prune_limits(struct app *a, const struct call *c, int64_t *ret_keep, int64_t *ret_age_ms)
+{
+	const char *keep = call_value(c, OPT_KEEP), *age = call_value(c, OPT_MAX_AGE);
+	if (call_has(c, OPT_NEVER) == (keep != NULL || age != NULL))
+		return app_fail(a, USAGE,
+			"give --keep, --max-age or both; or --never alone, to end automatic pruning");
+	if (keep != NULL && !text_number(keep, 1, INT64_MAX, ret_keep))
+		return app_fail(
+			a, USAGE, "--keep %s: expected a number of changes, at least 1", keep);
+	/* No default unit: 30 meant as days and read as seconds would wipe the history. */
+	if (age != NULL && (!text_duration(age, 1000, ret_age_ms) || *ret_age_ms <= 0 ||
+				   !isalpha((unsigned char)age[strlen(age) - 1])))
+		return app_fail(a, USAGE,
+			"--max-age %s: expected a duration with a unit, such as 90d", age);
+	return OK;
+}
+
+static int config_prune(struct app *a, const struct call *c)
+{
+	struct pando *t;
+	int64_t keep = 0, age_ms = 0, count = 0;
+	bool dry = call_has(c, 'n'), never = call_has(c, OPT_NEVER);
+	int r = prune_limits(a, c, &keep, &age_ms);
+	if (r != OK || (r = reader_open(a, c, false, &t)) != OK)
+		return r;
+	unsigned flags = (dry ? PANDO_PRUNE_DRY_RUN : 0u) |
+			 (never || call_has(c, OPT_ALWAYS) ? PANDO_PRUNE_ALWAYS : 0u);
+	int rc = pando_settings_prune(
+		t, root_of(c), keep, age_ms, flags, (int)a->timeout_ms, &count);
+	if (rc != PANDO_OK)
+		return changed(a, c, t, rc, 0);
+	pando_close(t);
+	if (a->out.json) {
+		js_open(&a->out, '{');
+		js_put_i64(&a->out, "pruned", count);
+		js_close(&a->out, '}');
+		js_end(&a->out);
+	} else if (!never) {
+		out_fmt(&a->out, "%s %lld change%s\n", dry ? "would prune" : "pruned",
+			(long long)count, count == 1 ? "" : "s");
+	}
+	return OK;
+}
+
 #define ROOT_OPT                                                                                   \
 	{                                                                                          \
 		OPT_ROOT, "root", "PATH", "configuration root (/config)"                           \
@@ -536,6 +582,15 @@ static const struct opt import_opts[] = {
 	CHANGE_OPTS,
 	{ 0 },
 };
+static const struct opt prune_opts[] = {
+	{ OPT_KEEP, "keep", "COUNT", "keep at most so many changes" },
+	{ OPT_MAX_AGE, "max-age", "DURATION", "remove changes that were superseded longer ago" },
+	{ OPT_ALWAYS, "always", NULL, "also apply these limits after every later change" },
+	{ OPT_NEVER, "never", NULL, "undo --always" },
+	{ 'n', "dry-run", NULL, "count the changes and remove nothing" },
+	ROOT_OPT,
+	{ 0 },
+};
 static const struct opt root_opts[] = { ROOT_OPT, { 0 } };
 
 static const struct cmd cmds[] = {
@@ -558,6 +613,8 @@ static const struct cmd cmds[] = {
 		root_opts, config_diff, CMD_OFFLINE },
 	{ "config rollback", "NUMBER", "restore the state after an earlier change", change_opts,
 		config_rollback, CMD_OFFLINE },
+	{ "config prune", "", "remove old changes from the history", prune_opts, config_prune,
+		CMD_OFFLINE },
 	{ 0 },
 };
 

@@ -131,6 +131,19 @@ int pando_settings_diff(struct pando *c, const char *root, int64_t from, int64_t
 	pando_settings_difference_fn *fn, void *arg);
 int pando_settings_diff_async(struct pando *c, const char *root, int64_t from, int64_t to,
 	int timeout_ms, pando_settings_difference_fn *fn, pando_result_fn *done, void *arg);
+
+enum {
+	PANDO_PRUNE_DRY_RUN = 1, /* only count; nothing is removed or stored */
+	PANDO_PRUNE_ALWAYS = 2,  /* also store the limits: every later change then prunes by them */
+};
+/* Removes from the history the changes that are not among the newest `keep`, and those that were
+ * superseded more than max_age_ms ago. 0 means no such limit. The other changes keep their numbers
+ * and states. *ret_count, or done's number: how many were removed; ret_count may be NULL. After a
+ * failure some may be gone, and the call can be repeated. */
+int pando_settings_prune(struct pando *c, const char *root, int64_t keep, int64_t max_age_ms,
+	unsigned flags, int timeout_ms, int64_t *ret_count);
+int pando_settings_prune_async(struct pando *c, const char *root, int64_t keep, int64_t max_age_ms,
+	unsigned flags, int timeout_ms, pando_settings_number_fn *done, void *arg);
 #ifdef __GNUC__
 #pragma GCC visibility pop
 #endif
