@@ -29,7 +29,7 @@ WIDTH = 100
 # What random values may be made of; the bound of their scratch follows from these (see Module.check).
 RANDOM_SLICE = 200
 RANDOM_COUNT = 4
-RANDOM_SCRATCH = 65536
+RANDOM_SCRATCH = 131072
 
 C_WORDS = frozenset('''auto break case char const continue default do double else enum extern float for goto if
 inline int long register restrict return short signed sizeof static struct switch typedef union unsigned void
