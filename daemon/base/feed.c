@@ -34,6 +34,8 @@ void feed_clear(struct feed_batch *b)
 	while (b->held_count > 0)
 		rt_blob_unref(b->held[--b->held_count]);
 	b->change_count = 0;
+	b->provenance = false;
+	b->entry_count = 0;
 	b->last_zxid = 0;
 	b->last_time_ms = 0;
 	b->mark = (struct feed_mark){ 0 };
@@ -73,6 +75,7 @@ void feed_done(struct feed_batch *b)
 	feed_clear(b);
 	rt_free(b->chunks);
 	rt_free(b->changes);
+	rt_free(b->entries);
 	rt_free(b->held);
 	for (size_t i = 0; i < LIMIT_IO_THREADS; i++)
 		rt_free(b->results[i].v);
@@ -111,6 +114,28 @@ struct result *feed_result(
 	r->reply_zxid = zxid;
 	r->conn = to.conn;
 	return r;
+}
+
+struct feed_entry *feed_entry(struct feed_batch *b, int64_t zxid, int64_t time_ms)
+{
+	if (b->entry_count == b->entry_cap) {
+		b->entry_cap = b->entry_cap ? b->entry_cap * 2 : 16;
+		b->entries = rt_realloc(b->entries, b->entry_cap * sizeof *b->entries);
+	}
+	struct feed_entry *e = &b->entries[b->entry_count++];
+	*e = (struct feed_entry){ .zxid = zxid,
+		.time_ms = time_ms,
+		.first_change = b->change_count,
+		.member = -1,
+		.silence_ms = -1 };
+	return e;
+}
+
+struct change_past *feed_past(struct feed_batch *b)
+{
+	const size_t align = _Alignof(struct change_past);
+	uint8_t *p = feed_alloc(b, sizeof(struct change_past) + align - 1);
+	return memset(p + -(uintptr_t)p % align, 0, sizeof(struct change_past));
 }
 
 uint8_t *feed_alloc(struct feed_batch *b, size_t n)

@@ -49,6 +49,21 @@ enum change_kind {
 	CHANGE_REPLACED, /* the whole state, by another server's: nobody knows what changed. Alone in its batch */
 };
 
+/* What a change of a node replaced. ACLs are vectors of wire_acl. */
+struct change_past {
+	/* The node before the change; all zero if it was created. */
+	struct rt_slice data;
+	struct base_stat stat;
+	struct rt_vec acl;
+
+	struct rt_vec new_acl; /* the node's afterwards; the same as acl if it was deleted */
+
+	/* Of a creation or deletion: these parts of the parent's Stat before it. */
+	int64_t parent_pzxid;
+	int32_t parent_cversion;
+	uint32_t parent_children;
+};
+
 /* The whole node after the change, or as it was, of a deleted one. */
 struct change_node {
 	struct rt_slice path; /* null in a CHANGE_STAT, which nobody watches */
@@ -65,6 +80,7 @@ struct change_node {
 	 * where everybody may. References held by the batch. */
 	struct rt_blob *readers;
 	struct rt_blob *parent_readers;
+	const struct change_past *past; /* NULL without provenance, and in a CHANGE_STAT */
 };
 
 struct change_session {
@@ -168,6 +184,35 @@ struct result {
 	};
 };
 
+/* In an entry of the log, an HTTP request has this as its first identity. It has no id and grants nothing. */
+#define FEED_HTTP_SCHEME "http"
+
+/* Who asked for an entry, and what came of it. With provenance every entry has one of these. */
+struct feed_entry {
+	int64_t zxid;
+	int64_t time_ms;
+	uint32_t first_change; /* its changes in the batch, without those that come at the end */
+	uint32_t change_count;
+	uint8_t cause; /* enum wire_cause; NONE for a no-op or a write that was not run, such as a duplicate */
+	bool http;
+	int32_t op; /* enum wire_op, without PANDO_DELEGATED around it; a handshake is CREATE_SESSION */
+	int64_t session_id;       /* that asked, or ended; 0 for none */
+	struct rt_slice address;  /* of the client; null if unknown */
+	struct rt_vec identities; /* of a request, as disk_identity: with digest hashes, and markers */
+
+	/* Of a request. */
+	int32_t err;       /* codes zk; of a multi, that of the operation that failed */
+	int32_t failed_op; /* these two: if an operation on a node failed */
+	struct rt_slice failed_path;
+	struct feed_access access;
+
+	/* Of a session that opened, attached or ended. */
+	int32_t timeout_ms;
+	int32_t member;         /* that took the handshake, or last heard from it; -1 if unknown */
+	int64_t silence_ms;     /* before it expired; -1 if unknown */
+	struct rt_vec root_acl; /* which decides who may learn its address */
+};
+
 struct feed_results {
 	struct result *v;
 	uint32_t count;
@@ -196,6 +241,11 @@ struct feed_batch {
 	struct change *changes;
 	uint32_t change_count;
 	uint32_t change_cap;
+	/* Set before the first entry is applied: fill entries, and change_node.past. feed_clear resets it. */
+	bool provenance;
+	struct feed_entry *entries;
+	uint32_t entry_count;
+	uint32_t entry_cap;
 	struct feed_results results[LIMIT_IO_THREADS];
 	struct feed_chunk *chunks;
 	struct rt_blob **held;
@@ -215,6 +265,10 @@ void feed_truncate(struct feed_batch *b, uint32_t count);
 /* A new result for a shard; kind, zxid and conn set, the rest zero. Valid until the next feed_result. */
 struct result *feed_result(
 	struct feed_batch *b, struct feed_origin to, enum result_kind kind, int64_t zxid);
+/* A new entry at the end, whose changes are those that follow. Valid until the next feed_entry. */
+struct feed_entry *feed_entry(struct feed_batch *b, int64_t zxid, int64_t time_ms);
+/* A zeroed change_past that lives as long as the batch's contents. */
+struct change_past *feed_past(struct feed_batch *b);
 /* Bytes that live as long as the batch's contents. */
 uint8_t *feed_alloc(struct feed_batch *b, size_t n);
 struct rt_slice feed_copy(struct feed_batch *b, struct rt_slice s);

@@ -28,6 +28,7 @@
 #include "daemon/conf/conf.h"
 #include "daemon/data/data_folder.h"
 #include "daemon/data/data_messages.h"
+#include "daemon/data/data_tap.h"
 #include "daemon/node/node_admit.h"
 #include "daemon/node/node_flow.h"
 #include "daemon/server/srv_ring.h"
@@ -103,6 +104,8 @@ struct data {
 	const char *vfs; /* SQLite's, for the state file; NULL: the system's */
 	char *log_dir;
 	struct data_hooks hooks;
+	struct data_tap taps[DATA_TAPS_MAX];
+	uint32_t tap_count;
 	struct budget budget;
 	struct flow_limits limits;
 	uint64_t hash_seed; /* random, of all tables in memory */

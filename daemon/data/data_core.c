@@ -18,6 +18,9 @@ struct data_core {
 	uint64_t log_first;          /* as the node knows it */
 	uint64_t cut_index;          /* of the last cut */
 	uint64_t backup_index;       /* a backup waits until this entry is flushed */
+	uint64_t awaited_index;      /* the same, or another member does */
+	uint64_t posted_index;       /* of the last cut that went to the store thread */
+	int64_t taps_due_ms;         /* when to ask the taps again about `held`; 0 for never */
 	bool marked;                 /* the folder, as one whose state is wrong */
 	bool unconfirmed;            /* as the node last said */
 	struct say_limiter hold;
@@ -113,8 +116,10 @@ void data_core_effects(struct data_core *c, const struct node_effects *fx)
 	for (size_t i = 0; i < fx->want_count; i++) {
 		const struct raft_want *want = &fx->wants[i];
 		copy_ask(r, want);
-		if (want->index > atomic_load(&r->gauges.state_index) && want->transfer == 0)
+		if (want->index > atomic_load(&r->gauges.state_index) && want->transfer == 0) {
 			flow_wanted(&c->flow);
+			c->awaited_index = node_applied_index(r->node);
+		}
 	}
 	if (fx->take != NULL)
 		copy_arrival(r, fx->take, &r->tail.ids);
@@ -193,7 +198,7 @@ static void forward_backup(struct data_core *c, struct backup_message *m)
 {
 	uint64_t applied = node_applied_index(c->data->node);
 	if (m->part == 0) /* there is no state file before the first entry */
-		m->index = c->backup_index = applied > 0 ? applied : 1;
+		m->index = c->backup_index = c->awaited_index = applied > 0 ? applied : 1;
 	m->letter.kind = STORE_BACKUP;
 	data_post(c->data, DATA_TO_STORE, &m->letter);
 }
@@ -260,6 +265,7 @@ struct state *data_core_install(struct data_core *c, struct feed_batch *fb)
 void data_core_applied(struct data_core *c, const struct feed_batch *fb)
 {
 	struct data *r = c->data;
+	taps_consume(r, fb);
 	if (fb->change_count == 0 || fb->changes[0].kind != CHANGE_REPLACED) {
 		store_fold_add(r->fold, fb);
 		return;
@@ -284,6 +290,17 @@ static struct flow_dirty dirty_of(const struct data *r)
 		.stored_nodes = r->stored_nodes };
 }
 
+static bool taps_hold_cut(struct data_core *c)
+{
+	struct data *r = c->data;
+	bool urgent = c->awaited_index > c->posted_index || c->disk_full ||
+		      atomic_load(&r->gauges.hold_writes) ||
+		      atomic_load(&r->gauges.behind) > BEHIND_FULL / 2;
+	bool holds = !taps_allow_flush(r, store_cut_mark(c->held->cut)->zxid, urgent);
+	c->taps_due_ms = holds ? run_now_ms() + DATA_TAP_POLL_MS : 0;
+	return holds;
+}
+
 /* The state file may not have what the log does not hold for certain: a crash would leave a gap. */
 static void write_cut(struct data_core *c)
 {
@@ -291,6 +308,9 @@ static void write_cut(struct data_core *c)
 	if (c->held == NULL ||
 		(uint64_t)store_cut_mark(c->held->cut)->zxid > node_durable_index(r->node))
 		return;
+	if (taps_hold_cut(c))
+		return;
+	c->posted_index = c->cut_index;
 	data_post(r, DATA_TO_STORE, &c->held->letter);
 	c->held = NULL;
 }
@@ -302,6 +322,7 @@ static void cut_fold(struct data_core *c, bool now, int64_t now_ms)
 	struct data *r = c->data;
 	struct flow_dirty dirty = dirty_of(r);
 	bool checkpoint;
+	c->taps_due_ms = 0;
 	write_cut(c);
 	if (c->releasing != NULL && store_cut_release(c->releasing, RELEASE_ROWS))
 		c->releasing = NULL;
@@ -415,6 +436,8 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 int64_t data_core_wake_at_ms(const struct data_core *c)
 {
 	int64_t flow_ms = c->releasing != NULL ? 0 : flow_wake_at_ms(&c->flow, run_now_ms());
+	if (c->taps_due_ms != 0 && c->taps_due_ms < flow_ms)
+		flow_ms = c->taps_due_ms;
 	return flow_ms < durable_due_ms(c) ? flow_ms : durable_due_ms(c);
 }
 

@@ -61,6 +61,12 @@ void copy_tick(struct run_copy *c);                         /* time has passed *
 void copy_ask(struct data *r, const struct raft_want *want);
 void copy_arrival(struct data *r, const struct raft_piece *piece, const struct store_log_ids *ids);
 
+/* ---- data_tap.c: each calls all taps (data_tap.h) ---- */
+
+void taps_begin(struct data *r, int64_t time_ms);
+void taps_consume(struct data *r, const struct feed_batch *fb);
+bool taps_allow_flush(struct data *r, int64_t zxid, bool urgent);
+
 /* ---- data_memory.c ---- */
 
 /* Sets the gauges, and logs what has changed since *inout, which becomes the new verdict. */

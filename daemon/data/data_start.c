@@ -96,7 +96,9 @@ static void recovery_flush(struct recovery *v)
 	node_seal(r->node, &v->batch);
 	srv_ring_add(r->ring, &v->batch);
 	store_fold_add(r->fold, &v->batch);
+	taps_consume(r, &v->batch);
 	feed_clear(&v->batch);
+	data_taps_prepare(r, &v->batch);
 	if (store_fold_rows(r->fold) >= flow_cut_rows(&r->limits))
 		keep_cut(r);
 }
@@ -371,6 +373,8 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 		(int64_t)node_applied_index(r->node));
 	struct recovery v = { .data = r, .ret_err = ret_err, .said_ms = run_now_ms() };
 	feed_init(&v.batch);
+	taps_begin(r, config.wall_ms);
+	data_taps_prepare(r, &v.batch);
 	rc = open_log(r, &meta, &v, ret_err);
 	if (rc == PANDO_ECORRUPT && !meta.found) {
 		struct rt_err log_err = *ret_err;

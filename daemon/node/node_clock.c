@@ -52,6 +52,7 @@ struct clock_session *clock_set(struct node_clock *c, int64_t id, uint32_t gener
 	s->server_id = CLOCK_ANY_SERVER;
 	s->shard = shard;
 	s->heard_ms = 0;
+	s->alive_ms = now_ms;
 	s->silent = 0;
 	s->asked = 0;
 	rt_heap_put(&c->queue, &s->due, now_ms - c->stalled_ms + timeout_ms);
@@ -63,6 +64,7 @@ void clock_begin(struct node_clock *c, int64_t now_ms)
 	uint32_t at = 0;
 	for (struct clock_session *s = rt_set_each(&c->sessions, &at); s != NULL;
 		s = rt_set_each(&c->sessions, &at)) {
+		s->alive_ms = now_ms;
 		s->silent = 0;
 		s->asked = 0;
 		rt_heap_put(&c->queue, &s->due, now_ms - c->stalled_ms + s->timeout_ms);
@@ -111,6 +113,7 @@ struct clock_session *clock_pop_due(struct node_clock *c, int64_t now_ms)
 
 bool clock_heard(struct node_clock *c, struct clock_session *s, int64_t heard_ms, int64_t now_ms)
 {
+	s->alive_ms = heard_ms > s->alive_ms ? heard_ms : s->alive_ms;
 	/* What the server slept through after that moment does not count against the session. */
 	int64_t slept_ms = 0;
 	for (uint32_t i = 0; i < CLOCK_STALLS; i++)

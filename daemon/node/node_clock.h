@@ -24,6 +24,7 @@ struct clock_session {
 	uint32_t shard;   /* that has its connection, or FEED_NO_SHARD */
 	int64_t moved_until_ms; /* until then, an earlier server's promise to the client may hold */
 	int64_t heard_ms; /* newest word of a shard of this server; 0 for none since the attach */
+	int64_t alive_ms; /* the newest word of any member, or when this server began to lead */
 	/* At the leader: members (by their place among them) that have no client of this attach, and so never
 	 * will; and how often the others were asked since it was last heard of. */
 	uint64_t silent;

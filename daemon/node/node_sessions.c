@@ -39,13 +39,25 @@ static void own_propose(struct node *n, struct own_entry *x, const struct rt_wri
 	raft_chunk_unref(&x->chunk);
 }
 
+/* For the history. If the session's member did not answer, only the timeout is certain. */
+static struct disk_entry_silence silence_of(const struct node *n, const struct clock_session *s)
+{
+	bool known = s->server_id == n->config.server_id || s->silent != 0;
+	return (struct disk_entry_silence){
+		.member = s->server_id != CLOCK_ANY_SERVER ? (int32_t)s->server_id : -1,
+		.silence_ms = known ? n->now_ms - s->alive_ms : s->timeout_ms,
+	};
+}
+
 static void propose_expiry(struct node *n, const struct clock_session *s)
 {
 	struct rt_writer w;
-	struct own_entry *x =
-		own_begin(DISK_ENTRY_KIND_SESSION_EXPIRE, DISK_ENTRY_SESSION_EXPIRE_BYTES, &w);
+	struct disk_entry_silence silence = silence_of(n, s);
+	struct own_entry *x = own_begin(DISK_ENTRY_KIND_SESSION_EXPIRE,
+		DISK_ENTRY_SESSION_EXPIRE_BYTES + DISK_ENTRY_SILENCE_BYTES, &w);
 	disk_entry_session_expire_encode(
 		&w, &(struct disk_entry_session_expire){ s->id, s->generation });
+	disk_entry_silence_encode(&w, &silence);
 	own_propose(n, x, &w);
 	n->expired_sessions++;
 }

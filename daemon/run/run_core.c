@@ -259,6 +259,7 @@ static void apply_some(struct core *c)
 	uint64_t tail = atomic_load(&r->feed.tail);
 	struct feed_batch *b = feed_next(r, tail);
 	struct rt_err err;
+	data_taps_prepare(&r->data, b);
 	lock_for_apply(c);
 	int64_t from_us = run_now_us();
 	int rc = node_apply(r->data.node, b, LIMIT_APPLY_ENTRIES, &err);

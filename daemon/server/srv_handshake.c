@@ -118,13 +118,15 @@ static void propose_open(struct srv *s, struct srv_conn *c)
 {
 	struct disk_entry_session_open e = { .server_id = s->config.server_id,
 		.timeout_ms = c->timeout_ms,
-		.has_numbered = c->extended,
+		.has_numbered = true,
 		.numbered = c->extended };
 	take_random(s, e.passwd, sizeof e.passwd);
 	take_random(s, &e.nonce, sizeof e.nonce);
-	struct rt_writer w = propose_begin(
-		s, conn_token(c), DISK_ENTRY_KIND_SESSION_OPEN, disk_entry_session_open_size(&e));
+	struct disk_entry_client client = { rt_slice_str(c->peer.address) };
+	struct rt_writer w = propose_begin(s, conn_token(c), DISK_ENTRY_KIND_SESSION_OPEN,
+		disk_entry_session_open_size(&e) + disk_entry_client_size(&client));
 	disk_entry_session_open_encode(&w, &e);
+	disk_entry_client_encode(&w, &client);
 }
 
 static void propose_attach(struct srv *s, struct srv_conn *c, struct rt_slice passwd)
@@ -133,12 +135,14 @@ static void propose_attach(struct srv *s, struct srv_conn *c, struct rt_slice pa
 		.passwd = passwd,
 		.timeout_ms = c->timeout_ms,
 		.server_id = s->config.server_id,
-		.has_numbered = c->extended,
+		.has_numbered = true,
 		.numbered = c->extended };
 	take_random(s, &e.nonce, sizeof e.nonce);
+	struct disk_entry_client client = { rt_slice_str(c->peer.address) };
 	struct rt_writer w = propose_begin(s, conn_token(c), DISK_ENTRY_KIND_SESSION_ATTACH,
-		disk_entry_session_attach_size(&e));
+		disk_entry_session_attach_size(&e) + disk_entry_client_size(&client));
 	disk_entry_session_attach_encode(&w, &e);
+	disk_entry_client_encode(&w, &client);
 }
 
 static void begin_reading(struct srv *s, struct srv_conn *c, const struct change_session *x)

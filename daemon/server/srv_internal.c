@@ -8,6 +8,8 @@
  * and no identity that counts. */
 #include "daemon/server/srv_int.h"
 
+#include "schema/runtime/rt_mem.h"
+
 /* Without a leader, callers are served for a third of this: see srv_contact.c. */
 #define CALLER_TIMEOUT_MS 12000
 
@@ -136,11 +138,18 @@ void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, stru
 	if (c->delegation.len > 0)
 		*inout_op = WIRE_OP_PANDO_DELEGATED;
 	c->number = ++carrier->number;
+	struct rt_vec own = conn_identities(c);
+	struct disk_identity marker = { rt_slice_str(FEED_HTTP_SCHEME), rt_slice_str("") };
+	size_t bytes = disk_identity_size(&marker) + own.bytes;
+	uint8_t *identities = rt_alloc(bytes);
+	struct rt_writer marked = rt_writer_of(identities, bytes);
+	disk_identity_encode(&marked, &marker);
+	rt_put_bytes(&marked, own.p, own.bytes);
 	struct disk_entry_request e = {
 		.session_id = carrier->session_id,
 		.generation = carrier->generation,
 		.number = carrier->number,
-		.identities = conn_identities(c),
+		.identities = { identities, (uint32_t)bytes, own.count + 1 },
 		.op = *inout_op,
 	};
 	struct rt_writer w = propose_begin(s, conn_token(c), DISK_ENTRY_KIND_REQUEST,
@@ -149,6 +158,7 @@ void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, stru
 	rt_put_bytes(&w, c->delegation.p, c->delegation.len);
 	rt_put_bytes(&w, body.p, body.len);
 	ASSERT(!w.full);
+	rt_free(identities);
 }
 
 void internal_allow_handshake(

@@ -48,7 +48,7 @@ bool access_loaded(struct state *s)
 	return s->policy != NULL;
 }
 
-static struct rt_slice path_of(const struct write *w)
+struct rt_slice write_path(const struct write *w)
 {
 	switch (w->op) {
 	case WIRE_OP_DELETE:
@@ -104,7 +104,7 @@ static int write_policy(const struct op_context *c, struct write *w)
 {
 	struct policy *next = NULL;
 	bool creates = state_creates(w->op);
-	if (c->undo || w->op == WIRE_OP_SET_ACL || !rt_slice_is(path_of(w), POLICY_PATH))
+	if (c->undo || w->op == WIRE_OP_SET_ACL || !rt_slice_is(write_path(w), POLICY_PATH))
 		return ZK_BAD_ARGUMENTS;
 	if (w->op != WIRE_OP_DELETE) {
 		next = policy_parse(creates ? w->q.create.data : w->q.set.data, NULL);
@@ -155,7 +155,7 @@ static int judge_write(const struct op_context *c, const struct write *w, struct
 
 bool access_answers(const struct op_context *c, struct write *w)
 {
-	struct rt_slice path = path_of(w);
+	struct rt_slice path = write_path(w);
 	if (!concerns_policy(c, w, path)) {
 		w->err = c->subject != NULL ? judge_write(c, w, path) : ZK_OK;
 		return w->err != ZK_OK;

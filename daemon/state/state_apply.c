@@ -70,6 +70,7 @@ static void tell_session(const struct op_context *c, enum change_kind kind, cons
 		.server_id = server_id,
 		.origin = origin };
 	memcpy(ch->session.passwd, x->passwd, PASSWD_BYTES);
+	provenance_session(c, x);
 }
 
 /* The answer to a handshake; x is NULL when the session is gone or the password wrong. */
@@ -93,7 +94,7 @@ static void session_result(
 }
 
 static void apply_open(const struct op_context *c, const struct disk_entry_session_open *q,
-	struct feed_origin origin)
+	struct rt_reader *rest, struct feed_origin origin)
 {
 	/* Unique over the ensemble, since an index is used once; the server in the top byte is for people. */
 	int64_t id = (int64_t)((uint64_t)(q->server_id & 0x7f) << SERVER_SHIFT) |
@@ -101,6 +102,7 @@ static void apply_open(const struct op_context *c, const struct disk_entry_sessi
 	struct session *x = session_add(c->s, id, q->timeout_ms, q->passwd);
 	x->nonce = q->nonce;
 	c->s->digest += digest_of_session(x);
+	provenance_handshake(c, q->server_id, rest);
 	tell_session(c, CHANGE_SESSION_OPENED, x, q->server_id, origin);
 	if (q->has_numbered && q->numbered)
 		ledger_begin(c, x);
@@ -108,7 +110,7 @@ static void apply_open(const struct op_context *c, const struct disk_entry_sessi
 }
 
 static void apply_attach(const struct op_context *c, const struct disk_entry_session_attach *q,
-	struct feed_origin origin)
+	struct rt_reader *rest, struct feed_origin origin)
 {
 	struct session *x = session_find(c->s, q->session_id);
 	/* A wrong password must not end the session, nor take it from who has it. */
@@ -127,6 +129,7 @@ static void apply_attach(const struct op_context *c, const struct disk_entry_ses
 	x->number = 0;
 	x->timeout_ms = q->timeout_ms;
 	c->s->digest += digest_of_session(x);
+	provenance_handshake(c, q->server_id, rest);
 	tell_session(c, CHANGE_SESSION_ATTACHED, x, q->server_id, origin);
 	if (q->has_numbered && q->numbered)
 		ledger_begin(c, x);
@@ -186,7 +189,7 @@ void sessions_end_all(const struct op_context *c)
 	state_each_session(c->s, end_by_id, &without_results);
 }
 
-void apply_operation(
+static void run_operation(
 	const struct op_context *entry, int32_t op, struct rt_slice body, struct result *r)
 {
 	struct op_context context = *entry, *c = &context;
@@ -220,6 +223,13 @@ void apply_operation(
 	r->has_stat = w.err == ZK_OK && state_answers_stat(op);
 	r->body = w.path;
 	r->stat = w.stat;
+}
+
+void apply_operation(
+	const struct op_context *c, int32_t op, struct rt_slice body, struct result *r)
+{
+	run_operation(c, op, body, r);
+	provenance_result(c, op, r);
 }
 
 size_t state_answer_size(const struct result *r)
@@ -326,6 +336,7 @@ static void apply_request(struct op_context *c, const struct disk_entry_request 
 	touch_session(c->s, x);
 	c->session = x;
 	c->identities = q->identities;
+	provenance_request(c);
 	if (number != NULL && q->op != WIRE_OP_CLOSE_SESSION) {
 		ledger_begin(c, x);
 		apply_numbered(c, q->op, number, body, r);
@@ -335,6 +346,16 @@ static void apply_request(struct op_context *c, const struct disk_entry_request 
 	apply_operation(c, q->op, body, r);
 }
 
+static void apply_expire(const struct op_context *c, const struct disk_entry_session_expire *q,
+	struct rt_reader *rest)
+{
+	struct session *x = session_find(c->s, q->session_id);
+	if (x == NULL || x->generation != q->generation)
+		return;
+	provenance_expiry(c, rest);
+	end_session(c, x);
+}
+
 /* The node may have got a child, or been set, or made anew, since the leader looked. */
 static void apply_node_expire(const struct op_context *c, const struct disk_entry_node_expire *q)
 {
@@ -342,8 +363,10 @@ static void apply_node_expire(const struct op_context *c, const struct disk_entr
 	if (handle == 0)
 		return;
 	const struct znode *n = tree_at(c->s, handle);
-	if (n->id == q->node_id && ttl_over(c->s, n, c->elapsed_ms, q->never_used_ms))
-		op_remove_node(c, handle, feed_copy(c->fb, q->path));
+	if (n->id != q->node_id || !ttl_over(c->s, n, c->elapsed_ms, q->never_used_ms))
+		return;
+	provenance_cause(c, ttl_of(n) == TTL_CONTAINER ? WIRE_CAUSE_CONTAINER : WIRE_CAUSE_TTL);
+	op_remove_node(c, handle, feed_copy(c->fb, q->path));
 }
 
 struct rt_slice state_entry_path(struct rt_slice payload)
@@ -403,8 +426,7 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		rc = wire_write_number_decode(&r, &number);
 	if (rc != 0)
 		return rc;
-	s->zxid = e->index;
-	fb->last_zxid = e->index;
+	s->zxid = fb->last_zxid = e->index;
 	fb->last_time_ms = h.time_ms;
 	struct op_context c = { .s = s,
 		.fb = fb,
@@ -412,19 +434,19 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		.time_ms = h.time_ms,
 		.level = h.level,
 		.flags = h.flags };
+	provenance_begin(&c);
 	c.elapsed_ms = elapsed_advance(&c);
 	ledgers_expire(&c);
 	if (h.kind == DISK_ENTRY_KIND_SESSION_OPEN) {
-		apply_open(&c, &q.open, e->origin);
+		apply_open(&c, &q.open, &r, e->origin);
 	} else if (h.kind == DISK_ENTRY_KIND_SESSION_ATTACH) {
-		apply_attach(&c, &q.attach, e->origin);
+		apply_attach(&c, &q.attach, &r, e->origin);
 	} else if (h.kind == DISK_ENTRY_KIND_SESSION_EXPIRE) {
-		struct session *x = session_find(s, q.expire.session_id);
-		if (x != NULL && x->generation == q.expire.generation)
-			end_session(&c, x);
+		apply_expire(&c, &q.expire, &r);
 	} else if (h.kind == DISK_ENTRY_KIND_NODE_EXPIRE) {
 		apply_node_expire(&c, &q.node_expire);
 	} else if (h.kind == DISK_ENTRY_KIND_MEMBERS) {
+		provenance_cause(&c, WIRE_CAUSE_MEMBERSHIP);
 		members_apply(&c, body);
 	} else if (h.kind != DISK_ENTRY_KIND_NOOP) {
 		apply_request(&c, &q.request,
@@ -432,6 +454,7 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 			rt_slice_of(r.p, rt_left(&r)), e->origin);
 	}
 	quota_settle(&c);
+	provenance_end(&c);
 	ASSERT(s->undo_count == 0);
 	check_now_and_then(s);
 	return 0;

@@ -79,6 +79,8 @@ void apply_delegated(const struct op_context *carrier, struct rt_slice body, str
 			return;
 		}
 		c.session = session_find(c.s, d.session_id);
+		if (c.entry != NULL)
+			c.entry->session_id = d.session_id;
 	}
 
 	struct result inner = { .op = d.op };

@@ -457,6 +457,7 @@ struct op_context {
 	const struct policy_subject *subject; /* the client's roles; NULL while they are off */
 	struct feed_access *access_note;      /* of the entry's result */
 	bool marks_policy;                    /* the node to be created is the policy */
+	struct feed_entry *entry;             /* NULL unless the batch wants provenance */
 };
 
 /* state_acl.c: state_permits for the identities of an entry. */
@@ -486,7 +487,30 @@ void write_run(const struct op_context *c, struct write *w);
 /* Whether the operation is valid only as a part of a multi. */
 bool write_needs_multi(int32_t op);
 
+/* state_provenance.c. All do nothing, and return NULL, unless the batch wants provenance. */
+void provenance_begin(struct op_context *c);
+void provenance_end(const struct op_context *c);
+void provenance_cause(const struct op_context *c, enum wire_cause cause);
+/* The session opens, attaches or ends. */
+void provenance_session(const struct op_context *c, const struct session *x);
+/* rest: what follows the entry's own record. */
+void provenance_handshake(
+	const struct op_context *c, uint32_t server_id, struct rt_reader *rest);
+void provenance_expiry(const struct op_context *c, struct rt_reader *rest);
+/* A request of c->session and c->identities is about to run; one of its operations has failed; it has run. */
+void provenance_request(const struct op_context *c);
+void provenance_failure(const struct op_context *c, int32_t op, struct rt_slice path, int32_t err);
+void provenance_result(const struct op_context *c, int32_t op, const struct result *r);
+/* The node as it is, before it changes. */
+struct change_past *provenance_past(const struct op_context *c, uint32_t handle);
+/* Adds the parent's counters, before a child comes or goes. Without a past, makes an empty one. */
+struct change_past *provenance_parent(
+	const struct op_context *c, uint32_t parent, struct change_past *past);
+void provenance_new_acl(const struct op_context *c, struct change_past *past, uint32_t number);
+
 /* state_access.c */
+/* The path that a write names. */
+struct rt_slice write_path(const struct write *w);
 /* Judges a write by the client's roles, and performs one that changes the policy. True when w->err is its
  * answer; false when it is still to be done. */
 bool access_answers(const struct op_context *c, struct write *w);

@@ -119,8 +119,8 @@ struct wire_stat state_wire_stat(const struct base_stat *st)
 }
 
 /* Tells the feed about a node; path lives in the arena already. */
-static void tell(
-	const struct op_context *c, enum change_kind kind, uint32_t handle, struct rt_slice path)
+static void tell(const struct op_context *c, enum change_kind kind, uint32_t handle,
+	struct rt_slice path, const struct change_past *past)
 {
 	struct change *ch = feed_change(c->fb);
 	const struct znode *n = tree_at(c->s, handle);
@@ -128,6 +128,7 @@ static void tell(
 	ch->zxid = c->zxid;
 	change_fill(c->s, c->fb, n, &ch->node);
 	ch->node.path = path;
+	ch->node.past = past;
 	ch->node.readers = acl_readers(&c->s->acls, n->acl);
 	if (n->parent != 0)
 		ch->node.parent_readers = acl_readers(&c->s->acls, tree_at(c->s, n->parent)->acl);
@@ -250,6 +251,8 @@ int op_create(const struct op_context *c, struct write *w)
 		return err;
 	}
 	struct kids *k = tree_kids(s, parent);
+	struct change_past *past = provenance_parent(c, parent, NULL);
+	provenance_new_acl(c, past, acl);
 	struct undo before;
 	undo_keep_parent(&before, k);
 	uint32_t handle =
@@ -268,7 +271,7 @@ int op_create(const struct op_context *c, struct write *w)
 	ttl_set(s, handle, mode.ttl_ms);
 	s->digest += digest_of_stat(s, n) + digest_of_data(n);
 	child_changed(c, parent, k, true);
-	tell(c, CHANGE_CREATED, handle, path);
+	tell(c, CHANGE_CREATED, handle, path, past);
 	w->path = path;
 	state_stat_of(s, n, &w->stat);
 	return ZK_OK;
@@ -280,12 +283,13 @@ void op_remove_node(const struct op_context *c, uint32_t handle, struct rt_slice
 	const struct znode *n = tree_at(s, handle);
 	uint32_t parent = n->parent;
 	struct kids *k = tree_kids(s, parent);
+	struct change_past *past = provenance_parent(c, parent, provenance_past(c, handle));
 	if (c->undo)
 		undo_keep_parent(undo_push(s, UNDO_DELETE, handle), k);
 	s->digest -= digest_of_stat(s, n) + digest_of_data(n);
 	tree_unlink(s, handle);
 	child_changed(c, parent, k, false);
-	tell(c, CHANGE_DELETED, handle, path);
+	tell(c, CHANGE_DELETED, handle, path, past);
 	if (!c->undo)
 		tree_free(s, handle);
 }
@@ -320,11 +324,12 @@ struct rt_blob *op_set_node(const struct op_context *c, uint32_t handle, struct 
 {
 	struct state *s = c->s;
 	const struct znode *n = tree_at(s, handle);
+	struct change_past *past = provenance_past(c, handle);
 	s->digest -= digest_of_stat(s, n) + digest_of_data(n);
 	struct written w = { c->zxid, c->time_ms, version, znode_written(n).aversion };
 	struct rt_blob *before = tree_write(s, handle, data, &w);
 	s->digest += digest_of_stat(s, n) + digest_of_data(n);
-	tell(c, CHANGE_DATA, handle, path);
+	tell(c, CHANGE_DATA, handle, path, past);
 	return before;
 }
 
@@ -380,6 +385,8 @@ int op_set_acl(const struct op_context *c, const struct wire_set_acl_request *q,
 		acl_unref(s, acl);
 		return err;
 	}
+	struct change_past *past = provenance_past(c, handle);
+	provenance_new_acl(c, past, acl);
 	s->digest -= digest_of_stat(s, n);
 	acl_unref(s, n->acl);
 	znode_set_acl(n, acl);
@@ -389,7 +396,7 @@ int op_set_acl(const struct op_context *c, const struct wire_set_acl_request *q,
 	znode_set_block(n, block_new(znode_name(n), znode_data(n), &w));
 	rt_blob_unref(before);
 	s->digest += digest_of_stat(s, n);
-	tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path));
+	tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path), past);
 	state_stat_of(s, n, ret_stat);
 	return ZK_OK;
 }
@@ -439,6 +446,7 @@ int op_raise(
 	     aversion = q->aversion > 0 && q->aversion > w.aversion;
 	if (sequence && znode_is_ephemeral(n))
 		return ZK_NO_CHILDREN_FOR_EPHEMERALS;
+	struct change_past *past = provenance_past(c, handle);
 	s->digest -= digest_of_stat(s, n);
 	if (sequence)
 		raise_sequence(c, handle, q->sequence);
@@ -447,7 +455,7 @@ int op_raise(
 		w.aversion = aversion ? q->aversion : w.aversion;
 		undo_push(s, UNDO_SET, handle)->block = tree_write(s, handle, znode_data(n), &w);
 		/* Like a new ACL, this rewrites the node's row and fires no watch. */
-		tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path));
+		tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path), past);
 	}
 	s->digest += digest_of_stat(s, n);
 	state_stat_of(s, n, ret_stat);

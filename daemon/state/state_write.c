@@ -40,7 +40,7 @@ bool write_decode(struct rt_reader *r, struct write *w)
 	}
 }
 
-void write_run(const struct op_context *c, struct write *w)
+static void write_perform(const struct op_context *c, struct write *w)
 {
 	if (c->if_mzxid != NULL)
 		resolve_if_mzxid(c, w);
@@ -66,6 +66,13 @@ void write_run(const struct op_context *c, struct write *w)
 		w->err = op_create(c, w);
 		break;
 	}
+}
+
+void write_run(const struct op_context *c, struct write *w)
+{
+	write_perform(c, w);
+	if (w->err != ZK_OK)
+		provenance_failure(c, w->op, write_path(w), w->err);
 }
 
 bool state_creates(int32_t op)
