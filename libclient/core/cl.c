@@ -373,11 +373,16 @@ static void send_one(struct cl *cl, struct cl_request *r)
 static void send_ping(struct cl *cl)
 {
 	struct wire_request_header h = { WIRE_XID_PING, WIRE_OP_PING };
-	struct rt_writer w = rt_writer_of(cl->out.p + cl->out.len, 4 + WIRE_REQUEST_HEADER_BYTES);
-	rt_put_u32(&w, WIRE_REQUEST_HEADER_BYTES);
+	struct wire_ping_request b;
+	bool has_body = lease_ping_body(cl, &b);
+	uint32_t len = WIRE_REQUEST_HEADER_BYTES + (has_body ? WIRE_PING_REQUEST_BYTES : 0);
+	struct rt_writer w = rt_writer_of(cl->out.p + cl->out.len, 4 + len);
+	rt_put_u32(&w, len);
 	wire_request_header_encode(&w, &h);
-	cl->out.len += 4 + WIRE_REQUEST_HEADER_BYTES;
-	cl->out.put += 4 + WIRE_REQUEST_HEADER_BYTES;
+	if (has_body)
+		wire_ping_request_encode(&w, &b);
+	cl->out.len += 4 + len;
+	cl->out.put += 4 + len;
 	cl->spoke_ms = cl->now_ms;
 	cl->ping_at = cl->out.put;
 	cl->want_ping = false;
@@ -551,7 +556,6 @@ int64_t cl_due_ms(const struct cl *cl)
 	if (!rt_list_empty(&cl->completed))
 		return 0;
 	int64_t due = cl->due != NULL ? cl->due->at_ms : INT64_MAX;
-	int64_t third = cl->timeout_ms / 3;
 	switch (cl->phase) {
 	case CL_IDLE:
 		return due;
@@ -566,22 +570,19 @@ int64_t cl_due_ms(const struct cl *cl)
 	}
 	if (cl->features & PANDO_READ_ONLY_SERVER && !cl->link.probe)
 		due = sooner(due, cl->probe_due_ms);
-	if (cl->ping_ms != 0)
-		return sooner(
-			due, (cl->heard_ms > cl->ping_ms ? cl->heard_ms : cl->ping_ms) + third);
-	return sooner(due, sooner(cl->heard_ms, cl->spoke_ms) + third);
+	return sooner(due, cl->ping_ms != 0 ? lease_give_up_ms(cl) : lease_ping_due_ms(cl));
 }
 
-/* A server is silent for a third of the timeout: a ping. Nothing for one more: another server, while there is
+/* A server is silent for a third of the lease: a ping. Nothing for one more: another server, while there is
  * time. */
 static void keep_alive(struct cl *cl)
 {
-	int64_t third = cl->timeout_ms / 3;
 	if (cl->ping_ms != 0) {
-		int64_t since = cl->heard_ms > cl->ping_ms ? cl->heard_ms : cl->ping_ms;
-		if (cl->now_ms - since >= third)
+		if (cl->now_ms >= lease_give_up_ms(cl)) {
+			lease_gave_up(cl);
 			session_lost(cl, "the server stopped responding");
-	} else if (cl->now_ms - sooner(cl->heard_ms, cl->spoke_ms) >= third) {
+		}
+	} else if (cl->now_ms >= lease_ping_due_ms(cl)) {
 		cl->want_ping = true;
 		cl->ping_ms =
 			cl->now_ms; /* the wait begins, also when there is no room to send it */
@@ -673,10 +674,13 @@ void cl_close(struct cl *cl, bool end_session)
 	if (cl->stopped != PANDO_CLOSED && cl->state != PANDO_STATE_CLOSED)
 		session_tell(cl, PANDO_STATE_CLOSED);
 	cl->farewell_due = end_session && cl->phase == CL_LIVE;
+	if (!end_session)
+		lease_leave(cl);
 }
 
 bool cl_last_words(const struct cl *cl)
 {
 	return cl->phase == CL_LIVE &&
-	       (cl->farewell_due || cl->out.writing != NULL || cl->out.at < cl->out.len);
+	       (cl->farewell_due || (cl->lease.leaving && cl->want_ping) ||
+		       cl->out.writing != NULL || cl->out.at < cl->out.len);
 }

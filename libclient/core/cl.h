@@ -28,6 +28,7 @@ struct cl_request;
 
 enum {
 	CL_PASSWD_BYTES = 16,
+	CL_GRACE_MS_MIN = 100,
 	CL_REPLY_BYTES_MAX = (64 << 20) + (1 << 16), /* a server's largest answer, and its header */
 };
 
@@ -46,6 +47,7 @@ struct cl_config {
 	uint32_t servers;     /* how many there are; the driver knows their names */
 	uint64_t seed;        /* of the order of servers and of pauses */
 	int32_t session_timeout_ms;
+	int32_t grace_ms;           /* 0 for none */
 	int32_t request_timeout_ms; /* or PANDO_FOREVER */
 	bool read_only;
 	bool renew;
@@ -138,6 +140,8 @@ bool cl_last_words(const struct cl *cl);
 enum pando_state cl_state(const struct cl *cl);
 int64_t cl_session_id(const struct cl *cl);
 int32_t cl_session_timeout_ms(const struct cl *cl);
+/* As pando_session_grace. */
+int32_t cl_session_grace_ms(const struct cl *cl);
 /* When the session may be over, on the clock of now_ms. */
 int64_t cl_session_until_ms(const struct cl *cl);
 unsigned cl_features(const struct cl *cl);

@@ -276,6 +276,13 @@ struct cl_login {
 	int64_t give_up_ms; /* the session, unless a login succeeds before; 0 while none has failed */
 };
 
+struct cl_lease {
+	int32_t grace_ms;  /* in force with this server, or the last one; 0 for none */
+	bool announced;    /* a ping on this connection has carried it */
+	bool leaving;      /* the last ping takes it back */
+	uint8_t doublings; /* of the patience with a silent server */
+};
+
 struct cl {
 	struct cl_config config;
 	int64_t now_ms;
@@ -295,6 +302,7 @@ struct cl {
 	int64_t last_zxid;  /* newest that was seen, of replies and events: for the handshake */
 	int64_t reply_zxid; /* of the last reply */
 	int64_t until_ms;
+	struct cl_lease lease;
 	enum pando_state state;
 	unsigned features;
 	bool extended;
@@ -361,6 +369,22 @@ bool reply_lost(struct cl *cl, const struct wire_reply_header *h, int why);
 /* The answer of r from a body; also what PANDO_RESULTS remembered. Calls back and frees it. */
 void reply_tell(struct cl *cl, struct cl_request *r, const struct wire_reply_header *h,
 	uint8_t *body, size_t len);
+
+/* cl_lease.c: a handshake has been answered, and timeout and features are set. */
+void lease_begin(struct cl *cl, bool same_session);
+/* The grace period if one is in force, else the session timeout. */
+int32_t lease_length_ms(const struct cl *cl);
+/* A request that was sent at that time has been answered; or the ping that is out. */
+void lease_extend(struct cl *cl, int64_t sent_ms);
+void lease_ping_answered(struct cl *cl);
+/* When to ping; and, while a ping is out, when to try another server. lease_gave_up reports that. */
+int64_t lease_ping_due_ms(const struct cl *cl);
+int64_t lease_give_up_ms(const struct cl *cl);
+void lease_gave_up(struct cl *cl);
+/* A ping is being sent. False if it has no body. */
+bool lease_ping_body(struct cl *cl, struct wire_ping_request *ret);
+/* The client closes, and the session is to stay: a last ping cancels the grace period. */
+void lease_leave(struct cl *cl);
 
 /* cl_login.c: enters CL_LOGIN. */
 void login_begin(struct cl *cl);

@@ -338,8 +338,8 @@ static bool take_pong(struct cl *cl)
 	if (cl->extended && !rt_list_empty(&cl->sent) && cl->ping_ms != 0 &&
 		rt_list_entry(cl->sent.next, struct cl_request, in)->end_at <= cl->ping_at)
 		return false;
-	if (cl->ping_ms != 0 && cl->ping_ms + cl->timeout_ms > cl->until_ms)
-		atomic_set64(&cl->until_ms, cl->ping_ms + cl->timeout_ms);
+	if (cl->ping_ms != 0)
+		lease_ping_answered(cl);
 	cl->ping_ms = 0;
 	cl->failures = 0;
 	return true;
@@ -366,8 +366,7 @@ static void note_answer(
 		cl->last_zxid = h->zxid;
 	if (h->zxid > cl->reply_zxid)
 		cl->reply_zxid = h->zxid;
-	if (r->sent_ms + cl->timeout_ms > cl->until_ms)
-		atomic_set64(&cl->until_ms, r->sent_ms + cl->timeout_ms);
+	lease_extend(cl, r->sent_ms);
 	cl->failures = 0;
 }
 

@@ -42,7 +42,7 @@ void session_connect(struct cl *cl)
 	cl->order_at = (cl->order_at + 1) % cl->config.servers;
 	cl->phase = CL_OPENING;
 	/* a third of the session, so that there is time for others; longer when nobody was that quick */
-	int64_t patience = cl->timeout_ms / 3;
+	int64_t patience = lease_length_ms(cl) / 3;
 	patience = patience < 1000 ? 1000 : patience;
 	patience *= 1 + cl->failures / cl->config.servers;
 	cl->phase_until_ms = cl->now_ms + (patience > 30000 ? 30000 : patience);
@@ -364,10 +364,10 @@ static unsigned announced_features(const struct wire_connect_extension *e)
 static void take_session(struct cl *cl, const struct wire_connect_response *a,
 	const struct wire_connect_extension *e)
 {
+	bool same_session = a->session_id == cl->session_id;
 	memcpy(cl->passwd, a->passwd.p, CL_PASSWD_BYTES);
 	atomic_set64(&cl->session_id, a->session_id);
 	__atomic_store_n(&cl->timeout_ms, a->timeout_ms, __ATOMIC_RELAXED);
-	atomic_set64(&cl->until_ms, cl->spoke_ms + a->timeout_ms);
 	if (a->session_id != cl->told_session)
 		cl->answered_number = e->last_number; /* somebody else's, so far */
 	if (cl->extended)
@@ -377,6 +377,7 @@ static void take_session(struct cl *cl, const struct wire_connect_response *a,
 	unsigned features = (cl->extended ? PANDO_EXACTLY_ONCE | PANDO_ALL_EVENTS : 0) |
 			    (a->read_only ? PANDO_READ_ONLY_SERVER : 0) | announced_features(e);
 	__atomic_store_n(&cl->features, features, __ATOMIC_RELAXED);
+	lease_begin(cl, same_session);
 	cl->probe_pause_ms = 1000;
 	cl->probe_due_ms = cl->now_ms + cl->probe_pause_ms;
 	cl->phase = CL_LIVE;

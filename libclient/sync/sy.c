@@ -114,6 +114,14 @@ int pando_set_session_timeout(struct pando *c, int timeout_ms)
 	return err;
 }
 
+int pando_set_session_grace(struct pando *c, int grace_ms)
+{
+	int err = setting(c, grace_ms == 0 || grace_ms >= CL_GRACE_MS_MIN);
+	if (err == 0)
+		c->config.grace_ms = grace_ms;
+	return err;
+}
+
 int pando_set_request_timeout(struct pando *c, int timeout_ms)
 {
 	int err = setting(c, timeout_ms > 0 || timeout_ms == PANDO_FOREVER);
@@ -456,6 +464,11 @@ void pando_session_passwd(struct pando *c, void *ret_passwd)
 int pando_session_timeout(struct pando *c)
 {
 	return handle_check(c) == 0 && c->cl != NULL ? cl_session_timeout_ms(c->cl) : 0;
+}
+
+int pando_session_grace(struct pando *c)
+{
+	return handle_check(c) == 0 && c->cl != NULL ? cl_session_grace_ms(c->cl) : 0;
 }
 
 int64_t pando_session_left(struct pando *c)

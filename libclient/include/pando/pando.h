@@ -229,6 +229,12 @@ int pando_new(const char *servers, struct pando **ret_client);
  * limits (pando_session_timeout). 10000 at first; from 1. */
 int pando_set_session_timeout(struct pando *c, int timeout_ms);
 
+/* Fast takeover: once the connection is closed from this side, as it is when the process dies, the session
+ * expires after grace_ms (at least 100; default 0: never) unless the client is back by then. In return
+ * pando_session_left is at most grace_ms, so locks are lost in any longer outage. It has no effect with a
+ * server that lacks PANDO_GRACE, or unless it is shorter than the session timeout. */
+int pando_set_session_grace(struct pando *c, int grace_ms);
+
 /* What a timeout_ms of 0 means. PANDO_FOREVER at first. */
 int pando_set_request_timeout(struct pando *c, int timeout_ms);
 
@@ -374,6 +380,9 @@ enum pando_state pando_state(struct pando *c);
 int64_t pando_session_id(struct pando *c);
 void pando_session_passwd(struct pando *c, void *ret_passwd);
 int pando_session_timeout(struct pando *c);
+
+/* The grace period in force with the server that the client is connected to, or was last; 0 for none. */
+int pando_session_grace(struct pando *c);
 
 /* Milliseconds for which the session is sure to live, though no server were heard of from now on:
  * counted from when the last request that was answered had been sent, on a clock that goes on while

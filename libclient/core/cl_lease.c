@@ -1,0 +1,96 @@
+/* The lease: until when the session is sure to live (until_ms), and the pings that renew it.
+ *
+ * An answer extends the lease from the moment when its request was sent: by the session timeout, or by the grace period
+ * if the client has one and the server knows of grace periods. Such a server ends the session early once the connection
+ * is closed, and a proxy can close it without this side ever noticing. daemon/node/node_grace.c has the server's half
+ * of the argument.
+ *
+ * L1  the server is told of the grace period only when the lease ends within it. A longer lease, which a server without
+ *     grace periods has given before a move, has to run down first: the program may be relying on it */
+#include "libclient/core/cl_int.h"
+
+enum { DOUBLINGS_MAX = 16 };
+_Static_assert(CL_GRACE_MS_MIN == WIRE_GRACE_MS_MIN, "the client asks for what servers accept");
+
+int32_t cl_session_grace_ms(const struct cl *cl)
+{
+	return __atomic_load_n(&cl->lease.grace_ms, __ATOMIC_RELAXED);
+}
+
+int32_t lease_length_ms(const struct cl *cl)
+{
+	return cl->lease.grace_ms != 0 ? cl->lease.grace_ms : cl->timeout_ms;
+}
+
+void lease_extend(struct cl *cl, int64_t sent_ms)
+{
+	if (sent_ms + lease_length_ms(cl) > cl->until_ms)
+		atomic_set64(&cl->until_ms, sent_ms + lease_length_ms(cl));
+}
+
+void lease_begin(struct cl *cl, bool same_session)
+{
+	bool usable = (cl->features & PANDO_GRACE) != 0 && cl->config.grace_ms < cl->timeout_ms;
+	__atomic_store_n(&cl->lease.grace_ms, usable ? cl->config.grace_ms : 0, __ATOMIC_RELAXED);
+	cl->lease.announced = false;
+	/* What is left of the lease stays, unless this server has granted a shorter timeout than the last. */
+	int64_t most_ms = cl->spoke_ms + (same_session ? cl->timeout_ms : lease_length_ms(cl));
+	if (cl->until_ms > most_ms)
+		atomic_set64(&cl->until_ms, most_ms);
+	lease_extend(cl, cl->spoke_ms);
+}
+
+int64_t lease_ping_due_ms(const struct cl *cl)
+{
+	int64_t active_ms = cl->heard_ms < cl->spoke_ms ? cl->heard_ms : cl->spoke_ms;
+	int64_t idle_ms = active_ms + cl->timeout_ms / 3;
+	int32_t grace_ms = cl->lease.grace_ms;
+	if (grace_ms == 0)
+		return idle_ms;
+	int64_t renewed_ms = cl->until_ms - grace_ms;
+	int64_t due_ms = cl->lease.announced ? renewed_ms + grace_ms / 3 : renewed_ms;
+	return due_ms < idle_ms ? due_ms : idle_ms;
+}
+
+/* With a grace period, a third of it, so that another member can renew the lease in time. But a slow link or a slow
+ * request must get through in the end, so the patience doubles with every connection that was given up. */
+static int64_t patience_ms(const struct cl *cl)
+{
+	int64_t ms = (int64_t)(lease_length_ms(cl) / 3) << cl->lease.doublings;
+	return ms < cl->timeout_ms / 3 ? ms : cl->timeout_ms / 3;
+}
+
+int64_t lease_give_up_ms(const struct cl *cl)
+{
+	ASSERT(cl->ping_ms != 0);
+	return (cl->heard_ms > cl->ping_ms ? cl->heard_ms : cl->ping_ms) + patience_ms(cl);
+}
+
+void lease_gave_up(struct cl *cl)
+{
+	if (cl->lease.doublings < DOUBLINGS_MAX)
+		cl->lease.doublings++;
+}
+
+void lease_ping_answered(struct cl *cl)
+{
+	lease_extend(cl, cl->ping_ms);
+	if (rt_list_empty(&cl->sent) && cl->now_ms - cl->ping_ms < lease_length_ms(cl) / 3)
+		cl->lease.doublings = 0;
+}
+
+bool lease_ping_body(struct cl *cl, struct wire_ping_request *ret)
+{
+	int32_t grace_ms = cl->lease.grace_ms;
+	if (grace_ms == 0 || cl->until_ms > cl->now_ms + grace_ms) /* L1 */
+		return false;
+	cl->lease.announced = !cl->lease.leaving;
+	*ret = (struct wire_ping_request){ .grace_ms = cl->lease.leaving ? 0 : grace_ms };
+	return true;
+}
+
+void lease_leave(struct cl *cl)
+{
+	if (cl->phase == CL_LIVE && cl->lease.announced)
+		cl->lease.leaving = cl->want_ping = true;
+}
