@@ -248,6 +248,9 @@ static const struct metric metrics[] = {
 		MS, STATUS(stalled_ms) },
 	{ "zk_stale_sessions_expired", "pando_sessions_expired_total", "Sessions that timed out.",
 		0, STATUS(expired_sessions) },
+	{ "zk_pando_grace_sessions_expired", "pando_sessions_grace_expired_total",
+		"Sessions that expired early because their client had closed its connection.",
+		0, STATUS(grace_expired_sessions) },
 
 	/* Clocks and links. */
 	{ "zk_pando_clock_stepped_ms", "pando_clock_stepped_seconds", "Sum of the jumps of the wall clock.",

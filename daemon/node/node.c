@@ -333,6 +333,8 @@ static void step_received(struct node *n, const struct node_event *ev)
 		sessions_receive_ask(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_TOUCHED)
 		sessions_receive_touched(n, &h, &r);
+	else if (h.kind == PEER_MESSAGE_CLOSED)
+		grace_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_PROBE)
 		probe_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_PROBED)
@@ -504,6 +506,8 @@ static void look(struct node *n)
 	if (n->now.members_index != n->members_index)
 		members_learn(n);
 	note_arrival(n);
+	if (led != n->leads)
+		grace_role_changed(n);
 	if (led && !n->leads)
 		forward_deposed(n);
 	if (n->leads && !led) {
@@ -527,6 +531,7 @@ static void step_tick(struct node *n)
 	time_tick(n);
 	probe_tick(n);
 	sessions_tick(n);
+	grace_tick(n);
 	members_tick(n);
 	priority_tick(n);
 	memory_tick(n);
@@ -680,6 +685,8 @@ void node_effects(struct node *n, struct node_effects *ret)
 int64_t node_wake_at_ms(const struct node *n)
 {
 	int64_t due_ms = n->wake_at_ms < n->raft_wake_ms ? n->wake_at_ms : n->raft_wake_ms;
+	if (grace_wake_at_ms(n) < due_ms)
+		due_ms = grace_wake_at_ms(n);
 	if (!n->leads || !raft_accepts(n->raft))
 		return due_ms;
 	int64_t session_ms = clock_next_ms(&n->clock);
@@ -905,6 +912,7 @@ void node_status(const struct node *n, struct node_status *ret)
 		.applied = n->applied,
 		.bytes_in_flight = raft.bytes + n->forward.bytes,
 		.expired_sessions = n->expired_sessions,
+		.grace_expired_sessions = n->grace_expired_sessions,
 		.stalled_ms = n->clock.stalled_ms,
 		.refuse_growth = n->room.refuse,
 		.memory = n->memory.status,

@@ -90,6 +90,7 @@ struct node_touch {
 	bool here;          /* false: no connection of that session at this shard */
 	bool silent; /* here, asked, and not heard for its timeout: the shard has let it go */
 	int64_t heard_ms; /* monotonic time of its last byte, when here or at the connection's end; else 0 */
+	int32_t grace_ms; /* not 0: the client has closed the connection, and had this grace period */
 };
 
 enum node_event_kind {
@@ -302,6 +303,7 @@ struct node_status {
 	uint64_t applied;
 	uint64_t bytes_in_flight;
 	uint64_t expired_sessions; /* since the start */
+	uint64_t grace_expired_sessions; /* of those, at the end of a grace period */
 	int64_t stalled_ms;        /* of this server, since the start */
 	bool refuse_growth;        /* too few of the voters' disks have room */
 	uint64_t unanswered;       /* writes of its clients that wait for a leader, or its answer */

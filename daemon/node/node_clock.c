@@ -20,6 +20,7 @@ void clock_clear(struct node_clock *c)
 		rt_free(s);
 	rt_set_done(&c->sessions);
 	rt_heap_done(&c->queue);
+	rt_heap_done(&c->grace_queue);
 }
 
 void clock_done(struct node_clock *c) { clock_clear(c); }
@@ -52,6 +53,8 @@ struct clock_session *clock_set(struct node_clock *c, int64_t id, uint32_t gener
 	s->server_id = CLOCK_ANY_SERVER;
 	s->shard = shard;
 	s->heard_ms = 0;
+	s->grace_ms = 0;
+	rt_heap_remove(&c->grace_queue, &s->grace_due);
 	s->alive_ms = now_ms;
 	s->silent = 0;
 	s->asked = 0;
@@ -77,6 +80,7 @@ void clock_remove(struct node_clock *c, int64_t id)
 	if (s == NULL)
 		return;
 	rt_heap_remove(&c->queue, &s->due);
+	rt_heap_remove(&c->grace_queue, &s->grace_due);
 	rt_set_remove(&c->sessions, hash_of(c, id), s);
 	rt_free(s);
 }
@@ -135,4 +139,23 @@ int64_t clock_next_ms(const struct node_clock *c)
 {
 	const struct clock_session *s = earliest(c);
 	return s != NULL ? s->due.key + c->stalled_ms + 1 : INT64_MAX;
+}
+
+void clock_grace_at(struct node_clock *c, struct clock_session *s, int64_t at_ms)
+{
+	rt_heap_put(&c->grace_queue, &s->grace_due, at_ms - c->stalled_ms);
+}
+
+int64_t clock_next_grace_ms(const struct node_clock *c)
+{
+	return c->grace_queue.count > 0 ? c->grace_queue.v[0]->key + c->stalled_ms + 1 : INT64_MAX;
+}
+
+struct clock_session *clock_pop_grace(struct node_clock *c, int64_t now_ms)
+{
+	if (clock_next_grace_ms(c) > now_ms)
+		return NULL;
+	struct rt_heap_item *first = c->grace_queue.v[0];
+	rt_heap_remove(&c->grace_queue, first);
+	return rt_list_entry(first, struct clock_session, grace_due);
 }

@@ -29,6 +29,9 @@ struct clock_session {
 	 * will; and how often the others were asked since it was last heard of. */
 	uint64_t silent;
 	uint32_t asked;
+	/* Not 0: the client has closed the connection of this attach, and had this grace period (node_grace.c). */
+	int32_t grace_ms;
+	struct rt_heap_item grace_due; /* on the same clock as `due` */
 };
 
 struct clock_stall {
@@ -39,6 +42,7 @@ struct clock_stall {
 struct node_clock {
 	struct rt_set sessions;
 	struct rt_heap queue;
+	struct rt_heap grace_queue;
 	uint64_t hash_seed;
 	int64_t stalled_ms; /* in all */
 	struct clock_stall stalls[CLOCK_STALLS];
@@ -71,5 +75,11 @@ bool clock_heard(struct node_clock *c, struct clock_session *s, int64_t heard_ms
 void clock_ask_later(struct node_clock *c, struct clock_session *s, int64_t at_ms);
 /* When the next deadline is; INT64_MAX for never. */
 int64_t clock_next_ms(const struct node_clock *c);
+
+/* A second queue, for sessions in their grace period. An attach takes a session out of it. */
+void clock_grace_at(struct node_clock *c, struct clock_session *s, int64_t at_ms);
+/* Like clock_next_ms and clock_pop_due. */
+int64_t clock_next_grace_ms(const struct node_clock *c);
+struct clock_session *clock_pop_grace(struct node_clock *c, int64_t now_ms);
 
 #endif

@@ -3,6 +3,7 @@
  *     node.c            life, events, effects, apply
  *     node_forward.c    what this server's clients wait for, on its way to the leader
  *     node_sessions.c   who is asked before a session ends, and what the leader proposes by itself
+ *     node_grace.c      sessions that end early because their client has closed its connection
  *     node_clock.c      the deadlines
  *     node_time.c       timestamps of entries, and steps of the wall clock
  *     node_probe.c      round trips to the other members, and their clock skew
@@ -92,9 +93,23 @@ void sessions_handshake(struct node *n, const struct change_session *x, int64_t 
 void sessions_tick(struct node *n);
 /* That member's process is gone, or was for a moment. */
 void sessions_lost(struct node *n, uint32_t member);
+/* Proposes the expiry of the session's present generation. Only while raft_accepts. */
+void sessions_expire(struct node *n, const struct clock_session *s);
 void sessions_touched(struct node *n, const struct node_touch *touches, size_t count);
 void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt_reader *r);
 void sessions_receive_touched(struct node *n, const struct peer_header *h, struct rt_reader *r);
+
+/* ---- node_grace.c ---- */
+
+/* The client has closed its connection of that generation. grace_ms: that it had set; 0 for none. */
+void grace_begin(struct node *n, int64_t session_id, uint32_t generation, int32_t grace_ms);
+/* This server has begun or ceased to lead: grace periods begin anew, or are reported. */
+void grace_role_changed(struct node *n);
+/* A leader expires the sessions that are due, and any other member reports them. */
+void grace_tick(struct node *n);
+int64_t grace_wake_at_ms(const struct node *n);
+/* The body of a CLOSED. */
+void grace_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
 
 /* ---- node_members.c ---- */
 
@@ -456,6 +471,7 @@ struct node {
 	bool collected; /* the effects were given out: the next event begins new ones */
 
 	uint64_t expired_sessions;
+	uint64_t grace_expired_sessions; /* of those */
 	int64_t expire_at_ms;     /* when to look for nodes that are due */
 	int64_t expire_minute_ms; /* when the minute began that expire_count is about */
 	int64_t expire_count;

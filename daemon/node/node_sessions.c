@@ -42,14 +42,15 @@ static void own_propose(struct node *n, struct own_entry *x, const struct rt_wri
 /* For the history. If the session's member did not answer, only the timeout is certain. */
 static struct disk_entry_silence silence_of(const struct node *n, const struct clock_session *s)
 {
-	bool known = s->server_id == n->config.server_id || s->silent != 0;
+	bool known = s->server_id == n->config.server_id || s->silent != 0 || s->grace_ms != 0;
 	return (struct disk_entry_silence){
+		.disconnected = s->grace_ms != 0,
 		.member = s->server_id != CLOCK_ANY_SERVER ? (int32_t)s->server_id : -1,
 		.silence_ms = known ? n->now_ms - s->alive_ms : s->timeout_ms,
 	};
 }
 
-static void propose_expiry(struct node *n, const struct clock_session *s)
+void sessions_expire(struct node *n, const struct clock_session *s)
 {
 	struct rt_writer w;
 	struct disk_entry_silence silence = silence_of(n, s);
@@ -246,7 +247,7 @@ void sessions_tick(struct node *n)
 		else if (open == 0 && !is_located(n, s) && n->now_ms <= left_ms)
 			clock_ask_later(&n->clock, s, left_ms);
 		else if (open == 0)
-			propose_expiry(n, s); /* S1 */
+			sessions_expire(n, s); /* S1 */
 		else
 			ask_members(n, &q, s, open);
 	}
@@ -278,6 +279,7 @@ void sessions_touched(struct node *n, const struct node_touch *touches, size_t c
 	int32_t told_count = 0;
 	for (size_t i = 0; i < count; i++) {
 		const struct node_touch *t = &touches[i];
+		grace_begin(n, t->session_id, t->generation, t->grace_ms);
 		struct clock_session *s = clock_find(&n->clock, t->session_id);
 		if (s == NULL || s->generation != t->generation)
 			continue;

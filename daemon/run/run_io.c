@@ -271,7 +271,8 @@ static struct node_touch node_touch_of(const struct srv_touch *t)
 		.generation = t->generation,
 		.here = t->here,
 		.silent = t->silent,
-		.heard_ms = t->heard_ms };
+		.heard_ms = t->heard_ms,
+		.grace_ms = t->grace_ms };
 }
 
 /* Questions wait for one round of reading: what a client has sent, but nobody has read, counts. */

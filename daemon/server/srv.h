@@ -136,6 +136,8 @@ void *srv_conn_user(const struct srv_conn *c);
 const char *srv_conn_name(const struct srv_conn *c);
 /* Whether its handshake is over, or waits for the log. */
 bool srv_has_session(const struct srv_conn *c);
+/* Before srv_closed, if it was the client that closed or reset the connection: its grace period begins. */
+void srv_peer_closed(struct srv *s, struct srv_conn *c);
 /* The socket is closed: forgets its watches, tells when its session was last heard of, frees it. */
 void srv_closed(struct srv *s, struct srv_conn *c);
 
@@ -202,6 +204,7 @@ struct srv_touch {
 	bool here;
 	bool silent;
 	int64_t heard_ms;
+	int32_t grace_ms; /* see node_touch */
 };
 const struct srv_touch *srv_take_touches(struct srv *s, size_t *ret_count);
 /* The clock asks. A connection that was not heard for its session's timeout is closed with that: it is answered

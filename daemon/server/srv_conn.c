@@ -224,7 +224,8 @@ void srv_closed(struct srv *s, struct srv_conn *c)
 	if (c->session_id != 0 && conn_by_session(s, c->session_id) == c)
 		touch(s, (struct srv_touch){ .session_id = c->session_id,
 				 .generation = c->generation,
-				 .heard_ms = c->heard_ms });
+				 .heard_ms = c->heard_ms,
+				 .grace_ms = c->peer_closed ? c->grace_ms : 0 });
 	backup_conn_closed(s, c);
 	conn_forget_session(s, c);
 	conn_free(s, c);

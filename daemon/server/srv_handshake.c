@@ -49,7 +49,7 @@ static bool connect_decode(struct rt_slice frame, struct wire_connect_request *r
 static uint32_t offered_features(const struct srv *s)
 {
 	(void)s;
-	uint32_t features = 0;
+	uint32_t features = WIRE_FEATURE_GRACE;
 	return features;
 }
 

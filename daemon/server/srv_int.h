@@ -70,6 +70,8 @@ struct srv_conn {
 	int64_t session_id;
 	uint32_t generation;
 	int32_t timeout_ms;
+	int32_t grace_ms;       /* that the client has set on this connection; 0 for none */
+	bool peer_closed;       /* and it has closed it, so that the grace period begins */
 	int64_t last_zxid_seen; /* of the handshake */
 	uint64_t number;        /* of the last write proposed */
 	int64_t heard_ms;
@@ -372,6 +374,14 @@ void contact_matters(struct srv *s, const struct srv_conn *c);
 bool contact_reads_only(const struct srv *s);
 /* Whether this server has been without a leader for too long to serve the connection. */
 bool contact_is_lost(const struct srv *s, const struct srv_conn *c);
+
+/* srv_grace.c */
+void ping_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body);
+/* A client with a grace period pings at once, perhaps before its program has logged in. Where a login is required,
+ * such pings are allowed until an ordinary client would send its first. */
+bool ping_may_precede_login(const struct srv *s, const struct srv_conn *c,
+	const struct wire_request_header *h, const struct rt_reader *body);
 
 /* srv_reconfig.c */
 enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,

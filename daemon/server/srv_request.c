@@ -249,7 +249,7 @@ static void serve_local(struct srv *s, struct srv_conn *c, const struct wire_req
 	struct rt_reader *body)
 {
 	if (h->op == WIRE_OP_PING) {
-		reply_begin(s, c, h->xid, s->zxid, ZK_OK, 0);
+		ping_serve(s, c, h, body);
 	} else if (h->op == WIRE_OP_PANDO_HANDSHAKE && c->for_caller) {
 		internal_allow_handshake(s, c, h);
 	} else if (watch_op(h->op)) {
@@ -307,7 +307,7 @@ enum served request_serve(
 		c->asked = true;
 		renew_done(c);
 	}
-	if (auth_is_missing(s, c, h.op)) {
+	if (auth_is_missing(s, c, h.op) && !ping_may_precede_login(s, c, &h, &r)) {
 		auth_refuse_request(s, c, &h);
 	} else if (c->read_only && needs_leader(h.op)) {
 		refuse_read_only(s, c, &h);

@@ -71,7 +71,7 @@ struct listener {
 struct sending {
 	struct tr_conn *conn;
 	struct rt_slice out;
-	ssize_t sent; /* afterwards: what the kernel has taken of it, 0 when it has no room, or -1 */
+	ssize_t sent; /* afterwards: what the kernel has taken of it, 0 when it has no room, or -errno */
 };
 
 struct tr_loop {
@@ -122,6 +122,14 @@ static void conn_close(struct tr_conn *c)
 	close(c->fd);
 	l->hooks.gone(l->hooks.arg, c->address);
 	rt_free(c);
+}
+
+/* After the end of the input (error 0) or a failed call. A timeout or a TLS error is not the client's doing. */
+static void conn_broken(struct tr_conn *c, int error)
+{
+	if (error == 0 || error == ECONNRESET || error == EPIPE)
+		srv_peer_closed(c->loop->shard, c->srv);
+	conn_close(c);
 }
 
 static void want_read(struct tr_conn *c, bool want)
@@ -181,7 +189,7 @@ static void conn_read(struct tr_conn *c)
 	if (n > 0)
 		srv_input(c->loop->shard, c->srv, (size_t)n);
 	else if (n == 0 || (errno != EAGAIN && errno != EINTR))
-		conn_close(c);
+		conn_broken(c, n == 0 ? 0 : errno);
 }
 
 /* Into lingering: the shard knows it no more. */
@@ -217,7 +225,7 @@ static void transmit(void *sendings, size_t i)
 		(n = tls_send_frames(w->conn->tls, w->conn->fd, w->out.p, w->out.len)) < 0 &&
 		errno == EINTR)
 		continue;
-	w->sent = n < 0 && errno == EAGAIN ? 0 : n;
+	w->sent = n >= 0 ? n : errno == EAGAIN ? 0 : -errno;
 }
 
 /* What follows from a write: the connection ends, or waits for what it needs next. */
@@ -225,7 +233,7 @@ static void conn_sent(const struct sending *w)
 {
 	struct tr_conn *c = w->conn;
 	if (w->sent < 0) {
-		conn_close(c);
+		conn_broken(c, (int)-w->sent);
 		return;
 	}
 	if (w->sent > 0)

@@ -292,6 +292,7 @@ void inproc_hang_up(struct inproc_client *c)
 	if (c->conn == NULL)
 		return;
 	srv_turn(c->p->shards[c->shard], c->p->now_ms);
+	srv_peer_closed(c->p->shards[c->shard], c->conn);
 	srv_closed(c->p->shards[c->shard], c->conn);
 	c->conn = NULL;
 }
@@ -446,7 +447,8 @@ static struct node_touch node_touch_of(const struct srv_touch *t)
 		.generation = t->generation,
 		.here = t->here,
 		.silent = t->silent,
-		.heard_ms = t->heard_ms };
+		.heard_ms = t->heard_ms,
+		.grace_ms = t->grace_ms };
 }
 
 static bool send_touches(struct inproc *p, uint32_t shard)
