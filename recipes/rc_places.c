@@ -26,7 +26,7 @@ static const char *number_of(const char *name)
 	return strlen(at) >= 10 ? at : NULL;
 }
 
-static struct rc_place place_of(const char *name)
+struct rc_place rc_place_of(const char *name)
 {
 	struct rc_place place = { .name = name };
 	const char *number = number_of(name);
@@ -57,7 +57,7 @@ struct rc_place *rc_places(const char *const *names, size_t count, size_t *ret_c
 		return NULL;
 	size_t found = 0;
 	for (size_t i = 0; i < count; i++) {
-		places[found] = place_of(names[i]);
+		places[found] = rc_place_of(names[i]);
 		found += places[found].mark != RC_OTHER;
 	}
 	qsort(places, found, sizeof *places, by_number);

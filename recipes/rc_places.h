@@ -11,6 +11,8 @@ struct rc_place {
 	enum rc_mark mark;
 	long long number;
 };
+/* What one name stands for; the mark is RC_OTHER if it is not a contender. */
+struct rc_place rc_place_of(const char *name);
 /* The names that are places of any mark but RC_OTHER, by number; malloc'd, NULL for none or no
  * memory (ret_count tells). */
 struct rc_place *rc_places(const char *const *names, size_t count, size_t *ret_count);

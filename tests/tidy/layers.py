@@ -55,13 +55,14 @@ LAYERS = {
     "daemon/channel/": (FLOOR + ["daemon/server/srv.h"], ANY_SYSTEM),
     "daemon/api/": (
         FLOOR + ["daemon/channel/", "daemon/http/http.h", "daemon/os/os_json.h", "daemon/state/view.h",
-                 "recipes/rc_places.h", "recipes/settings_render.h", WIRE],
+                 "recipes/rc_places.h", "recipes/settings_render.h", "libclient/past/", WIRE],
         ANY_SYSTEM,
     ),
     "daemon/page/": (FLOOR + ["daemon/http/http.h", "daemon/page/page_files.h"], PURE_HEADERS),
     "daemon/run/": (FLOOR + ["daemon/", WIRE, DISK, PEER, "config.h"], ANY_SYSTEM),
     "libclient/include/": (["pando/"], PURE_HEADERS_AND_STDLIB | {"event2/event.h"}),
-    "libclient/core/": (FLOOR + ["pando/pando.h", WIRE], PURE_HEADERS_AND_STDLIB),
+    "libclient/past/": (FLOOR + ["pando/history.h", "recipes/rc_places.h", WIRE], PURE_HEADERS_AND_STDLIB),
+    "libclient/core/": (FLOOR + ["pando/pando.h", "libclient/past/past_decode.h", WIRE], PURE_HEADERS_AND_STDLIB),
     "libclient/tls/": (["pando/pando.h"], ANY_SYSTEM),
     "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/tls/"], ANY_SYSTEM),
     "libclient/sync/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/loop/"], ANY_SYSTEM),
@@ -69,7 +70,7 @@ LAYERS = {
     "tools/config_file/": (
         FLOOR + ["daemon/base/properties.h", "recipes/settings_layers.h", "tools/pando/text.h"], ANY_SYSTEM),
     "tools/": (
-        ["recipes/settings_render.h", "tools/config_file/config_file.h"] +
+        ["recipes/settings_render.h", "tools/config_file/config_file.h", "libclient/past/"] +
         ["pando/", "daemon/backup/", "daemon/state/policy.h", "libclient/tls/", "config.h", SECRET] + FLOOR,
         ANY_SYSTEM,
     ),

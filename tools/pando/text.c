@@ -271,22 +271,6 @@ unsigned text_distance(const char *a, const char *b)
 	return row[la % 3][lb];
 }
 
-int path_order(const char *a, const char *b)
-{
-	while (*a == *b && *a != 0) {
-		a++;
-		b++;
-	}
-	/* the end of a path comes before what is below it, and both before a longer name */
-	int x = *a == 0     ? -1
-		: *a == '/' ? 0
-			    : (uint8_t)*a,
-	    y = *b == 0     ? -1
-		: *b == '/' ? 0
-			    : (uint8_t)*b;
-	return x - y;
-}
-
 void path_up(char *path)
 {
 	char *slash = strrchr(path, '/');

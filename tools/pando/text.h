@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "libclient/past/past_path.h"
+
 /* A line of the shell in words, as a POSIX shell takes them: blanks between, '...' as it stands, "..." with \"
  * and \\, a backslash before anything else that is to be taken as it is, # at a word's start begins a comment. */
 struct words {
@@ -47,10 +49,6 @@ void text_time(char *ret, int64_t unix_ms, bool iso);
 /* "12.3 MB" and the like, and "1,234,567". ret: 32 characters. */
 void text_bytes(char *ret, uint64_t bytes);
 void text_count(char *ret, uint64_t n);
-
-/* Which of two paths comes first in the order of a walk: each before what is below it, siblings by their bytes. Below
- * 0, 0 (they are the same), above 0. */
-int path_order(const char *a, const char *b);
 
 /* Cuts a path to the node above; / stays. */
 void path_up(char *path);

@@ -1,0 +1,193 @@
+/* The history that pandod keeps of its tree and its sessions: who changed what and why, and what the tree held at an
+ * earlier zxid. See pando_history_changes(3).
+ *
+ * Each member keeps a history of its own, bounded by size and age, and no answer spans a gap in it. Besides the results
+ * of every call, these return PANDO_UNIMPLEMENTED (ZooKeeper, or a pandod without PANDO_HISTORY among its features),
+ * PANDO_HISTORY_OFF, _HISTORY_PRUNED, _HISTORY_GAP, _HISTORY_AHEAD and PANDO_THROTTLED_OP (try again).
+ *
+ * Later versions may add fields at the end of every struct here but pando_position, and values to every enum. */
+#ifndef PANDO_HISTORY_H
+#define PANDO_HISTORY_H
+
+#include <pando/pando.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+#ifdef __GNUC__
+#pragma GCC visibility push(default)
+#endif
+
+/* --- answers ---------------------------------------------------------------------------------- */
+
+/* A node as it was. */
+struct pando_past_node {
+	const char *path;
+	const struct pando_stat *stat;
+	const void *data; /* followed by a zero byte; NULL if null or not asked for */
+	size_t data_len;
+	const struct pando_acl *acl; /* ends with a NULL scheme; NULL if not asked for */
+	bool redacted;   /* the caller lacks ADMIN, so the ACL's digest hashes are "x" */
+	bool unreadable; /* the caller lacks READ: the rest is zero, and descendants are left out */
+};
+
+enum pando_change_kind {
+	PANDO_CHANGE_CREATED = 1,
+	PANDO_CHANGE_DELETED = 2,
+	PANDO_CHANGE_DATA = 3,
+	PANDO_CHANGE_ACL = 4,
+	PANDO_CHANGE_SESSION_OPENED = 5,
+	PANDO_CHANGE_SESSION_ATTACHED = 6, /* its client reconnected */
+	PANDO_CHANGE_SESSION_ENDED = 7
+};
+
+enum pando_cause {
+	PANDO_CAUSE_REQUEST = 1,
+	PANDO_CAUSE_SESSION_CLOSED = 2,  /* by its client */
+	PANDO_CAUSE_SESSION_EXPIRED = 3, /* its client was silent for the session timeout */
+	PANDO_CAUSE_GRACE_EXPIRED = 4, /* its connection was closed, and the grace period ran out */
+	PANDO_CAUSE_TTL = 5,
+	PANDO_CAUSE_CONTAINER = 6, /* it had no children left */
+	PANDO_CAUSE_MEMBERSHIP = 7 /* the ensemble's members changed */
+};
+
+/* One change of a node or of a session. */
+struct pando_change {
+	int64_t zxid;
+	int index;       /* among the changes of that zxid */
+	int64_t time_ms; /* since 1970, by the leader's clock */
+	enum pando_change_kind kind;
+	enum pando_cause cause;
+	const char *path;                     /* NULL for a session's change */
+	const struct pando_past_node *before; /* NULL if the node did not exist */
+	const struct pando_past_node *after;  /* likewise */
+	int64_t session_id;                   /* that made the request, or ended; 0 for none */
+	const char *address;                /* of the client; NULL if there is none, or redacted */
+	const struct pando_acl *identities; /* as from pando_who_am_i; never NULL */
+	bool redacted;                      /* the caller lacks ADMIN: no address or identities */
+	bool http;                          /* requested through the HTTP API */
+	bool multi;                         /* as part of a transaction */
+	bool recursive;                     /* by a recursive delete outside a transaction */
+	int member;     /* that took the handshake, or last heard from an expired session; or -1 */
+	int timeout_ms; /* of a session that opened, attached or ended */
+	int64_t silence_ms; /* before a session expired; or -1 */
+};
+
+/* The place just before one change; {Z + 1, 0} is just after everything of zxid Z. */
+struct pando_position {
+	int64_t zxid; /* 0: an open end of a range */
+	int index;
+};
+
+enum pando_gap_reason {
+	PANDO_GAP_OVERLOAD = 1,
+	PANDO_GAP_SNAPSHOT = 2,
+	PANDO_GAP_DISK_FULL = 3,
+	PANDO_GAP_OFF = 4,
+	PANDO_GAP_CRASH = 5,
+	PANDO_GAP_REPLACED = 6,
+	PANDO_GAP_CORRUPT = 7
+};
+
+/* The changes above after_zxid, up to and including last_zxid, which a member does not know. */
+struct pando_gap {
+	int64_t after_zxid, last_zxid;
+	int64_t after_time_ms, last_time_ms; /* 0 if unknown */
+	enum pando_gap_reason reason;
+};
+
+/* Why a page ends. */
+enum pando_history_stop {
+	PANDO_STOP_MORE = 0,   /* ask again with `previous`, even if this page is empty */
+	PANDO_STOP_END = 1,    /* the answer is complete */
+	PANDO_STOP_OLDEST = 2, /* going backwards, nothing older is kept */
+	PANDO_STOP_GAP = 3     /* gaps[0] comes next */
+};
+
+/* One answer. Fields that belong to other calls are zero. */
+struct pando_history {
+	enum pando_history_stop stop;
+	const struct pando_gap *const *gaps; /* oldest first */
+	size_t gap_count;
+
+	/* pando_history_changes */
+	const struct pando_change *const *changes;
+	size_t change_count;
+	size_t hidden_count; /* left out because the caller may not read them, or by its chroot */
+	struct pando_position next; /* where the page ends */
+
+	/* pando_history_nodes */
+	const struct pando_past_node *const *nodes;
+	size_t node_count;
+	const void *cursor; /* opaque */
+	size_t cursor_len;
+
+	/* pando_history_status */
+	int member;      /* the server's id */
+	int64_t now_ms;  /* its clock */
+	int64_t zxid_at; /* the tree as of this zxid is the tree at the time asked for; or -1 */
+	int64_t oldest_zxid, oldest_time_ms; /* changes above it are kept, but for the gaps */
+	int64_t newest_zxid, newest_time_ms;
+	int64_t bytes, max_bytes, max_age_ms;
+};
+
+/* Frees an answer and all that it points to. NULL is fine. */
+void pando_history_free(struct pando_history *history);
+
+/* --- queries ---------------------------------------------------------------------------------- */
+
+enum pando_history_scope {
+	PANDO_SCOPE_NODE = 0,
+	PANDO_SCOPE_CHILDREN = 1, /* the node and its children */
+	PANDO_SCOPE_SUBTREE = 2,
+	PANDO_SCOPE_SESSION = 3,    /* a session's opening, reconnections and end */
+	PANDO_SCOPE_SESSION_ALL = 4 /* those, its writes, and all changes of its ephemeral nodes */
+};
+
+enum pando_history_flag { PANDO_WITH_DATA = 1, PANDO_WITH_ACL = 2, PANDO_NEWEST_FIRST = 4 };
+
+/* Set `size` to sizeof the struct, and whatever is not needed to zero. */
+struct pando_history_query {
+	size_t size;
+	enum pando_history_scope scope;
+	unsigned flags; /* bits of enum pando_history_flag */
+	const char *path;
+	int64_t session_id;                   /* instead of a path, in the scopes of a session */
+	struct pando_position from, to;       /* of changes */
+	int64_t zxid;                         /* of nodes */
+	const struct pando_history *previous; /* the page before; it is read during the call only */
+	int limit;                            /* of one page; 0 for the server's */
+	int wait_ms; /* for a first change, oldest first and with `to` open; later requests wait too */
+};
+
+/* With PANDO_OK, `history` is the callback's to free; otherwise it is NULL. */
+typedef void pando_history_fn(
+	struct pando *c, int result, struct pando_history *history, void *arg);
+
+/* Each call sets *ret_history in any case: to an answer for pando_history_free, or to NULL. */
+
+/* What the connected member's history covers. Unless time_ms is -1, also finds the zxid of that time. */
+int pando_history_status(
+	struct pando *c, int64_t time_ms, int timeout_ms, struct pando_history **ret_history);
+int pando_history_status_async(
+	struct pando *c, int64_t time_ms, int timeout_ms, pando_history_fn *done, void *arg);
+
+/* A page of the changes between two positions. The node need not exist. */
+int pando_history_changes(struct pando *c, const struct pando_history_query *query, int timeout_ms,
+	struct pando_history **ret_history);
+int pando_history_changes_async(struct pando *c, const struct pando_history_query *query,
+	int timeout_ms, pando_history_fn *done, void *arg);
+
+/* A page of the nodes as they were after a zxid, each before its descendants. PANDO_NO_NODE */
+int pando_history_nodes(struct pando *c, const struct pando_history_query *query, int timeout_ms,
+	struct pando_history **ret_history);
+int pando_history_nodes_async(struct pando *c, const struct pando_history_query *query,
+	int timeout_ms, pando_history_fn *done, void *arg);
+
+#ifdef __GNUC__
+#pragma GCC visibility pop
+#endif
+#ifdef __cplusplus
+}
+#endif
+#endif
