@@ -41,6 +41,7 @@ void feed_clear(struct feed_batch *b)
 	b->mark = (struct feed_mark){ 0 };
 	b->quota = (struct feed_quota){ 0 };
 	b->ephemerals_refused = b->lists_refused = 0;
+	b->expanded_bytes = 0;
 	for (size_t i = 0; i < LIMIT_IO_THREADS; i++) {
 		b->results[i].count = 0;
 		if (b->results[i].cap > KEEP_RECORDS) {

@@ -238,6 +238,7 @@ struct feed_batch {
 	struct feed_quota quota;
 	uint32_t ephemerals_refused; /* for DISK_EPHEMERAL_BYTES */
 	uint32_t lists_refused;      /* of access control, for DISK_ACL_ENTRIES */
+	uint64_t expanded_bytes; /* work of transactions beyond what the sizes of their entries show */
 	struct change *changes;
 	uint32_t change_count;
 	uint32_t change_cap;

@@ -119,6 +119,11 @@
 #define LIMIT_APPLY_BYTES (256u << 10)
 #define LIMIT_APPLY_CHANGES 4096u
 
+/* A transaction can do more than its size shows, up to the bounds in schema/wire.def. In the limits on bytes, each node
+ * that it touches unnamed counts as much as an operation that names one, and its reads together as the second. */
+#define LIMIT_TXN_NODE_WEIGHT 64u
+#define LIMIT_TXN_READS_WEIGHT (16u << 10)
+
 /* What a thread does in the place of a core that sleeps (some 20 us): bytes of proposals that it hands to raft, and
  * entries that it applies. */
 #define LIMIT_STAND_IN_BYTES (16u << 10)

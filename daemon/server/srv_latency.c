@@ -46,6 +46,8 @@ static enum kind kind_of(int32_t op)
 	};
 	if ((uint32_t)op < sizeof kinds)
 		return kinds[op];
+	if (state_is_txn_op(op))
+		return KIND_MULTI;
 	return op == WIRE_OP_CLOSE_SESSION ? KIND_CLOSE_SESSION : KIND_OTHER;
 }
 

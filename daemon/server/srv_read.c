@@ -48,14 +48,11 @@ static void refuse(const struct reading *q, int32_t err)
 struct wire_stat read_stat(
 	const struct srv_conn *c, const struct state *view, const struct znode *n)
 {
+	if (c->extended || c->internal)
+		return state_marked_stat(view, n);
 	struct base_stat st;
 	state_node_stat(view, n, &st);
-	struct wire_stat stat = state_wire_stat(&st);
-	int64_t ttl_ms = c->extended || c->internal ? state_node_ttl_ms(n) : 0;
-	if (ttl_ms != 0)
-		stat.ephemeral_owner = (int64_t)(ttl_ms < 0 ? WIRE_OWNER_CONTAINER
-							    : WIRE_OWNER_TTL + (uint64_t)ttl_ms);
-	return stat;
+	return state_wire_stat(&st);
 }
 
 const struct znode *read_find(const struct state *view, struct rt_slice path)

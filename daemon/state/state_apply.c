@@ -214,11 +214,16 @@ static void run_operation(
 	}
 	struct write w = { .op = op };
 	struct rt_reader reader = rt_reader_of(body.p, body.len);
-	if (write_needs_multi(op) || !write_decode(&reader, &w)) {
+	bool txn = state_is_txn_op(op);
+	if (write_needs_multi(op) || (txn && c->level < DISK_TXN_LEVEL) ||
+		!write_decode(&reader, &w)) {
 		r->err = ZK_MARSHALLING_ERROR;
 		return;
 	}
-	write_run(c, &w);
+	if (txn)
+		multi_run_one(c, &w);
+	else
+		write_run(c, &w);
 	r->err = w.err;
 	r->has_stat = w.err == ZK_OK && state_answers_stat(op);
 	r->body = w.path;

@@ -44,15 +44,6 @@ static void remember(
 	keyed_add(c, d->key.p, encoded);
 }
 
-/* A multi that was rolled back still has ZK_OK in its reply's header. */
-static bool is_refused_multi(int32_t op, struct rt_slice answer)
-{
-	struct rt_reader r = rt_reader_of(answer.p, answer.len);
-	struct wire_multi_header first;
-	return op == WIRE_OP_MULTI && wire_multi_header_decode(&r, &first) == 0 && !first.done &&
-	       first.type == WIRE_OP_ERROR;
-}
-
 static bool is_valid(const struct wire_delegation *d)
 {
 	if (d->op ==
@@ -94,7 +85,7 @@ void apply_delegated(const struct op_context *carrier, struct rt_slice body, str
 	struct rt_slice answer = rt_slice_of(w.p, bytes);
 	state_answer_encode(&w, &inner);
 	/* What was refused changed nothing, so its retry is simply judged again. */
-	if (d.key.len > 0 && !is_refused_multi(d.op, answer))
+	if (d.key.len > 0 && !(d.op == WIRE_OP_MULTI && multi_was_refused(answer)))
 		remember(&c, &d, answer);
 	respond(&c, r, WIRE_OUTCOME_APPLIED, d.op, answer);
 }

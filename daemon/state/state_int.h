@@ -152,12 +152,13 @@ struct acl_table {
 	struct rt_set by_bytes;
 };
 
-enum undo_kind { UNDO_CREATE, UNDO_DELETE, UNDO_SET, UNDO_SEQUENCE };
+enum undo_kind { UNDO_CREATE, UNDO_DELETE, UNDO_SET, UNDO_SEQUENCE, UNDO_ACL };
 
 struct undo {
 	enum undo_kind kind;
 	uint32_t node;
 	int32_t parent_cversion;
+	uint32_t acl;          /* UNDO_ACL: before, its reference held here */
 	struct rt_blob *block; /* UNDO_SET: before, its reference held here */
 	int64_t parent_pzxid;
 	int64_t parent_created;
@@ -465,7 +466,7 @@ bool op_permitted(const struct op_context *c, const struct znode *n, uint32_t pe
 
 /* One write of a client, and what became of it. */
 struct write {
-	int32_t op; /* enum wire_op: a create of any kind, delete, setData, setACL, check or raise */
+	int32_t op; /* enum wire_op: a create of any kind, delete, setData, setACL, check, raise; state_txn.h */
 	union {
 		struct wire_create_request create;
 		struct wire_delete_request delete;
@@ -473,11 +474,16 @@ struct write {
 		struct wire_set_acl_request set_acl;
 		struct wire_check_version_request check;
 		struct wire_raise_request raise;
+		struct wire_remove_recursive_request remove;
+		struct wire_create_parents_request parents;
+		struct wire_if_request branch;
+		struct wire_path_watch_request read;
 	} q;
 	int64_t ttl_ms;        /* of a createTTL */
 	int err;               /* codes zk; the rest is set when it is OK */
 	struct rt_slice path;  /* that a create made */
 	struct base_stat stat; /* of a create, setData or setACL */
+	struct rt_slice answer; /* of a read, encoded */
 };
 
 /* state_write.c: decodes the body of w->op; false when it is no such operation, cannot be decoded, or names no
@@ -584,7 +590,12 @@ void undo_forget(struct state *s);
 /* state_multi.c: the whole answer is encoded into the batch's arena. codes zk of the reply's header. */
 bool multi_decodes(struct rt_slice body);
 bool multi_grows(struct rt_slice body);
+uint64_t multi_weight(struct rt_slice body);
 int op_multi(const struct op_context *c, struct rt_slice body, struct rt_slice *ret_answer);
+/* Whether that answer is of a multi that was rolled back. */
+bool multi_was_refused(struct rt_slice answer);
+/* As write_run, for an operation of state_is_txn_op outside a multi. */
+void multi_run_one(const struct op_context *c, struct write *w);
 
 void state_stat_of(const struct state *s, const struct znode *n, struct base_stat *ret);
 

@@ -1,40 +1,52 @@
 /* multi: all of its operations or none, at one zxid. Operations are done one after the other on the tree
  * itself, each seeing those before it; when one is refused, what the earlier ones did is taken back, from
- * the tree and from the feed. */
-#include "daemon/state/state_int.h"
+ * the tree and from the feed.
+ *
+ * A conditional multi begins with a PANDO_IF, which chooses the operations that run. */
+#include "daemon/state/state_txn.h"
 #include "schema/runtime/rt_mem.h"
 
-/* ZooKeeper takes these but for a raise, and refuses the whole of a multi that holds another. */
-static bool op_allowed(int32_t op)
+struct op_reader {
+	struct rt_reader r;
+	uint32_t count; /* of operations so far */
+	bool conditional;
+	uint32_t then_count;
+};
+
+static struct op_reader op_reader_of(struct rt_slice body)
 {
-	return state_creates(op) || op == WIRE_OP_DELETE || op == WIRE_OP_SET_DATA ||
-	       write_needs_multi(op);
+	return (struct op_reader){ .r = rt_reader_of(body.p, body.len) };
 }
 
-/* The next operation; false at the end, or (and r->bad) where something is wrong. */
-static bool op_next(struct rt_reader *r, struct write *op)
+/* Reads and setACL need a PANDO_IF, because ZooKeeper's clients expect a multi with them to be refused. */
+static bool op_decode(struct op_reader *in, struct write *w)
+{
+	if (w->op == WIRE_OP_PANDO_IF)
+		return in->count == 0 && txn_decode(&in->r, w);
+	if (txn_is_read(w->op))
+		return in->conditional && txn_decode(&in->r, w);
+	return (w->op != WIRE_OP_SET_ACL || in->conditional) && write_decode(&in->r, w);
+}
+
+/* The next operation; false at the end, or (and r.bad) where something is wrong. */
+static bool op_next(struct op_reader *in, struct write *op)
 {
 	struct wire_multi_header h;
-	if (wire_multi_header_decode(r, &h) != 0 || h.done)
+	if (wire_multi_header_decode(&in->r, &h) != 0 || h.done) {
+		in->r.bad |= in->conditional && in->then_count >= in->count;
 		return false;
-	*op = (struct write){ .op = h.type };
-	if (!op_allowed(h.type) || !write_decode(r, op))
-		r->bad = true;
-	return !r->bad;
-}
-
-/* Containers and TTL nodes are answered as create2 is: with its type, path and Stat. */
-static void answer_put(struct rt_writer *w, const struct write *op)
-{
-	bool path = state_creates(op->op), stat = state_answers_stat(op->op);
-	wire_multi_header_encode(
-		w, &(struct wire_multi_header){ .type = path && stat ? WIRE_OP_CREATE2 : op->op });
-	if (path)
-		rt_put_slice(w, op->path);
-	if (stat) {
-		struct wire_stat st = state_wire_stat(&op->stat);
-		wire_stat_encode(w, &st);
 	}
+	*op = (struct write){ .op = h.type };
+	if (!op_decode(in, op)) {
+		in->r.bad = true;
+		return false;
+	}
+	if (op->op == WIRE_OP_PANDO_IF) {
+		in->conditional = true;
+		in->then_count = op->q.branch.then_count;
+	}
+	in->count++;
+	return true;
 }
 
 /* ZooKeeper: 0 for the operations before the refused one, its error, RUNTIME_INCONSISTENCY behind it. */
@@ -45,14 +57,40 @@ static void refusal_put(struct rt_writer *w, int err)
 	wire_error_response_encode(w, &(struct wire_error_response){ err });
 }
 
-static struct rt_slice answer_encode(
-	const struct op_context *c, const struct write *ops, uint32_t count, uint32_t refused)
+/* Containers and TTL nodes are answered as create2 is: with its type, path and Stat. */
+static void answer_put(struct rt_writer *w, const struct write *op)
 {
-	size_t room = (size_t)(count + 1) * WIRE_MULTI_HEADER_BYTES;
+	bool path = state_creates(op->op), stat = state_answers_stat(op->op);
+	if (op->err != ZK_OK) { /* a read of a missing node */
+		refusal_put(w, op->err);
+		return;
+	}
+	wire_multi_header_encode(
+		w, &(struct wire_multi_header){ .type = path && stat ? WIRE_OP_CREATE2 : op->op });
+	if (path)
+		rt_put_slice(w, op->path);
+	if (stat) {
+		struct wire_stat st = state_wire_stat(&op->stat);
+		wire_stat_encode(w, &st);
+	}
+	if (op->answer.len > 0)
+		rt_put_bytes(w, op->answer.p, op->answer.len);
+}
+
+/* choice is NULL unless the multi is conditional. */
+static struct rt_slice answer_encode(const struct op_context *c,
+	const struct wire_if_response *choice, const struct write *ops, uint32_t count,
+	uint32_t refused)
+{
+	size_t room = (size_t)(count + 2) * WIRE_MULTI_HEADER_BYTES + WIRE_IF_RESPONSE_BYTES;
 	for (uint32_t i = 0; i < count; i++)
-		room += WIRE_STAT_BYTES + rt_slice_size(ops[i].path);
+		room += WIRE_STAT_BYTES + rt_slice_size(ops[i].path) + ops[i].answer.len;
 	struct rt_writer w = rt_writer_of(feed_alloc(c->fb, room), room);
 	const uint8_t *begin = w.p;
+	if (choice != NULL) {
+		wire_multi_header_encode(&w, &(struct wire_multi_header){ .type = WIRE_OP_PANDO_IF });
+		wire_if_response_encode(&w, choice);
+	}
 	for (uint32_t i = 0; i < count; i++) {
 		if (refused == count)
 			answer_put(&w, &ops[i]);
@@ -67,24 +105,38 @@ static struct rt_slice answer_encode(
 	return rt_slice_of(begin, (size_t)(w.p - begin));
 }
 
+bool multi_was_refused(struct rt_slice answer)
+{
+	struct rt_reader r = rt_reader_of(answer.p, answer.len);
+	struct wire_multi_header first;
+	struct wire_if_response choice;
+	if (wire_multi_header_decode(&r, &first) != 0 || first.done)
+		return false;
+	if (first.type == WIRE_OP_PANDO_IF)
+		return wire_if_response_decode(&r, &choice) == 0 && choice.err != ZK_OK;
+	return first.type == WIRE_OP_ERROR;
+}
+
 /* All operations of the body, or NULL when it is not one that this level takes. */
 static struct write *ops_decode(struct rt_slice body, unsigned level, uint32_t *ret_count)
 {
-	uint32_t count = 0, raises = 0;
+	uint32_t raises = 0;
 	struct write op;
-	struct rt_reader r = rt_reader_of(body.p, body.len);
-	while (op_next(&r, &op)) {
+	struct op_reader in = op_reader_of(body);
+	while (op_next(&in, &op)) {
 		/* A raise copies its node's data, so many of them would turn a small request into gigabytes. */
 		if (op.op == WIRE_OP_PANDO_RAISE && (level < DISK_RAISE_LEVEL || ++raises > 1))
 			return NULL;
-		count++;
+		if (level < DISK_TXN_LEVEL && (in.conditional || state_is_txn_op(op.op)))
+			return NULL;
 	}
-	if (r.bad)
+	if (in.r.bad)
 		return NULL;
+	uint32_t count = in.count;
 	struct write *ops = rt_alloc(((size_t)count + 1) * sizeof *ops);
-	r = rt_reader_of(body.p, body.len);
+	in = op_reader_of(body);
 	for (uint32_t i = 0; i < count; i++)
-		op_next(&r, &ops[i]);
+		op_next(&in, &ops[i]);
 	*ret_count = count;
 	return ops;
 }
@@ -92,39 +144,53 @@ static struct write *ops_decode(struct rt_slice body, unsigned level, uint32_t *
 bool multi_decodes(struct rt_slice body)
 {
 	struct write op;
-	struct rt_reader r = rt_reader_of(body.p, body.len);
-	while (op_next(&r, &op))
+	struct op_reader in = op_reader_of(body);
+	while (op_next(&in, &op))
 		continue;
-	return !r.bad;
+	return !in.r.bad;
 }
+
+/* The answer is remembered with a numbered write, so a read of data or names takes room as well. */
+static bool is_large_read(int32_t op) { return txn_is_read(op) && op != WIRE_OP_EXISTS; }
 
 bool multi_grows(struct rt_slice body)
 {
 	struct write op;
-	struct rt_reader r = rt_reader_of(body.p, body.len);
-	while (op_next(&r, &op))
-		if (state_grows(op.op, (struct rt_slice){ NULL, 0 }))
+	struct op_reader in = op_reader_of(body);
+	while (op_next(&in, &op))
+		if (is_large_read(op.op) || state_grows(op.op, (struct rt_slice){ NULL, 0 }))
 			return true;
 	return false;
 }
 
-int op_multi(const struct op_context *outer, struct rt_slice body, struct rt_slice *ret_answer)
+uint64_t multi_weight(struct rt_slice body)
+{
+	struct write op;
+	struct op_reader in = op_reader_of(body);
+	uint64_t parents = 0;
+	bool reads = false;
+	while (op_next(&in, &op)) {
+		reads |= is_large_read(op.op);
+		if (op.op == WIRE_OP_PANDO_CREATE_PARENTS)
+			parents += txn_parents_weight(&op.q.parents);
+	}
+	return (parents < WIRE_TXN_BYTES_MAX ? parents : WIRE_TXN_BYTES_MAX) +
+	       (reads ? LIMIT_TXN_READS_WEIGHT : 0);
+}
+
+/* Returns the index of the operation that was refused, or count. */
+static uint32_t run_atomically(const struct op_context *outer, struct write *ops, uint32_t count)
 {
 	struct op_context c = *outer;
 	struct state *s = c.s;
-	struct perm_cache perms = { 0 };
-	uint32_t count = 0;
-	struct write *ops = ops_decode(body, c.level, &count);
-	if (ops == NULL)
-		return ZK_MARSHALLING_ERROR;
+	struct txn_budget budget = { 0 };
 	uint32_t changes = c.fb->change_count;
 	uint64_t digest = s->digest;
 	uint32_t refused = 0;
 	c.undo = true;
-	c.perms = &perms;
 	for (; refused < count; refused++) {
-		write_run(&c, &ops[refused]);
-		if (ops[refused].err != ZK_OK)
+		txn_run(&c, &budget, &ops[refused]);
+		if (txn_failed(&ops[refused]))
 			break;
 	}
 	if (refused < count) {
@@ -135,7 +201,46 @@ int op_multi(const struct op_context *outer, struct rt_slice body, struct rt_sli
 	} else {
 		undo_forget(s);
 	}
-	*ret_answer = answer_encode(&c, ops, count, refused);
+	return refused;
+}
+
+/* ops[0] is the PANDO_IF. */
+static struct rt_slice run_conditional(const struct op_context *c, struct write *ops, uint32_t count)
+{
+	const struct wire_if_request *q = &ops[0].q.branch;
+	struct wire_if_response choice = compares_run(c, q->compares);
+	if (choice.err != ZK_OK)
+		return answer_encode(c, &choice, ops, 0, 0);
+	bool then = choice.first_false < 0;
+	struct write *branch = ops + 1 + (then ? 0 : q->then_count);
+	uint32_t length = then ? q->then_count : count - 1 - q->then_count;
+	uint32_t refused = run_atomically(c, branch, length);
+	if (refused < length)
+		choice.err = branch[refused].err;
+	return answer_encode(c, &choice, branch, length, refused);
+}
+
+int op_multi(const struct op_context *outer, struct rt_slice body, struct rt_slice *ret_answer)
+{
+	struct op_context c = *outer;
+	struct perm_cache perms = { 0 };
+	uint32_t count = 0;
+	struct write *ops = ops_decode(body, c.level, &count);
+	if (ops == NULL)
+		return ZK_MARSHALLING_ERROR;
+	c.perms = &perms;
+	if (count > 0 && ops[0].op == WIRE_OP_PANDO_IF)
+		*ret_answer = run_conditional(&c, ops, count);
+	else
+		*ret_answer = answer_encode(&c, NULL, ops, count, run_atomically(&c, ops, count));
 	rt_free(ops);
 	return ZK_OK;
+}
+
+void multi_run_one(const struct op_context *outer, struct write *w)
+{
+	struct op_context c = *outer;
+	struct perm_cache perms = { 0 };
+	c.perms = &perms;
+	run_atomically(&c, w, 1);
 }

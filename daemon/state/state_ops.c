@@ -55,6 +55,10 @@ void undo_all(struct state *s)
 		case UNDO_SET:
 			rt_blob_unref(tree_set_block(s, u->node, u->block));
 			break;
+		case UNDO_ACL:
+			acl_unref(s, tree_at(s, u->node)->acl);
+			znode_set_acl(tree_at(s, u->node), u->acl);
+			break;
 		case UNDO_SEQUENCE:
 			undo_counters(s, u->node, u);
 			break;
@@ -70,6 +74,8 @@ void undo_forget(struct state *s)
 			tree_free(s, u->node);
 		else if (u->kind == UNDO_SET)
 			rt_blob_unref(u->block);
+		else if (u->kind == UNDO_ACL)
+			acl_unref(s, u->acl);
 	}
 	s->undo_count = 0;
 }
@@ -369,7 +375,6 @@ int op_set_acl(const struct op_context *c, const struct wire_set_acl_request *q,
 	struct base_stat *ret_stat)
 {
 	struct state *s = c->s;
-	ASSERT(!c->undo); /* not allowed in a multi */
 	if (!state_path_valid(q->path))
 		return ZK_BAD_ARGUMENTS;
 	uint32_t acl = acl_intern_request(c, q->acl);
@@ -388,13 +393,19 @@ int op_set_acl(const struct op_context *c, const struct wire_set_acl_request *q,
 	struct change_past *past = provenance_past(c, handle);
 	provenance_new_acl(c, past, acl);
 	s->digest -= digest_of_stat(s, n);
-	acl_unref(s, n->acl);
+	if (c->undo)
+		undo_push(s, UNDO_ACL, handle)->acl = n->acl;
+	else
+		acl_unref(s, n->acl);
 	znode_set_acl(n, acl);
 	struct written w = znode_written(n);
 	w.aversion = plus_one(w.aversion);
 	struct rt_blob *before = znode_block(n);
 	znode_set_block(n, block_new(znode_name(n), znode_data(n), &w));
-	rt_blob_unref(before);
+	if (c->undo)
+		undo_push(s, UNDO_SET, handle)->block = before;
+	else
+		rt_blob_unref(before);
 	s->digest += digest_of_stat(s, n);
 	tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path), past);
 	state_stat_of(s, n, ret_stat);

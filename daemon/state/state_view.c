@@ -44,6 +44,18 @@ void state_node_stat(const struct state *s, const struct znode *n, struct base_s
 	state_stat_of(s, n, ret);
 }
 
+struct wire_stat state_marked_stat(const struct state *s, const struct znode *n)
+{
+	struct base_stat st;
+	state_stat_of(s, n, &st);
+	struct wire_stat stat = state_wire_stat(&st);
+	int64_t ttl_ms = ttl_of(n);
+	if (ttl_ms != 0)
+		stat.ephemeral_owner = (int64_t)(ttl_ms < 0 ? WIRE_OWNER_CONTAINER
+							    : WIRE_OWNER_TTL + (uint64_t)ttl_ms);
+	return stat;
+}
+
 struct rt_slice state_node_data(const struct znode *n) { return znode_data(n); }
 
 struct rt_slice state_node_name(const struct znode *n) { return znode_name(n); }

@@ -1,5 +1,5 @@
 /* The writes that a client may send alone or, but for setACL, inside a multi: one decoder and one way to do them. */
-#include "daemon/state/state_int.h"
+#include "daemon/state/state_txn.h"
 
 /* createTTL's body is create's with the time behind it. */
 static bool create_ttl_decode(struct rt_reader *r, struct write *w)
@@ -36,7 +36,7 @@ bool write_decode(struct rt_reader *r, struct write *w)
 	case WIRE_OP_PANDO_RAISE:
 		return wire_raise_request_decode(r, &w->q.raise) == 0 && w->q.raise.path.p != NULL;
 	default:
-		return false;
+		return state_is_txn_op(w->op) && txn_decode(r, w);
 	}
 }
 
@@ -78,7 +78,7 @@ void write_run(const struct op_context *c, struct write *w)
 bool state_creates(int32_t op)
 {
 	return op == WIRE_OP_CREATE || op == WIRE_OP_CREATE2 || op == WIRE_OP_CREATE_CONTAINER ||
-	       op == WIRE_OP_CREATE_TTL;
+	       op == WIRE_OP_CREATE_TTL || op == WIRE_OP_PANDO_CREATE_PARENTS;
 }
 
 bool state_answers_stat(int32_t op)
@@ -105,4 +105,15 @@ bool state_grows(int32_t op, struct rt_slice body)
 		return multi_grows(body);
 	return state_creates(op) || op == WIRE_OP_SET_DATA || op == WIRE_OP_SET_ACL ||
 	       op == WIRE_OP_PANDO_RAISE;
+}
+
+uint64_t state_write_weight(int32_t op, struct rt_slice body)
+{
+	if (op == WIRE_OP_MULTI)
+		return body.len + multi_weight(body);
+	if (op != WIRE_OP_PANDO_CREATE_PARENTS)
+		return body.len;
+	struct rt_reader r = rt_reader_of(body.p, body.len);
+	struct write w = { .op = op };
+	return body.len + (write_decode(&r, &w) ? txn_parents_weight(&w.q.parents) : 0);
 }

@@ -81,6 +81,8 @@ bool state_change_is_policy(const struct change *ch);
 /* -1 for a container, the milliseconds of a node with a time to live, 0 for any other. */
 int64_t state_node_ttl_ms(const struct znode *n);
 struct wire_stat state_wire_stat(const struct base_stat *st);
+/* A node's Stat for clients that know WIRE_OWNER_CONTAINER and WIRE_OWNER_TTL. */
+struct wire_stat state_marked_stat(const struct state *s, const struct znode *n);
 
 /* The body of the reply to a write that succeeded. */
 struct result;
@@ -100,6 +102,13 @@ bool state_answers_stat(int32_t op);
 
 /* Whether a write can make the tree or its lists larger: what a server with a full disk refuses. */
 bool state_grows(int32_t op, struct rt_slice body);
+
+/* What a write counts for in the limits on memory, in bytes: its size, and an estimate of the
+ * parents that it may create and of the reads whose answers are remembered. */
+uint64_t state_write_weight(int32_t op, struct rt_slice body);
+
+/* Whether it is checkNotExists, removeRecursive or createParents, which need DISK_TXN_LEVEL. */
+bool state_is_txn_op(int32_t op);
 
 struct state_counts {
 	uint64_t nodes;

@@ -1,0 +1,51 @@
+/* The operations that DISK_TXN_LEVEL adds to a multi: a check for absence, a recursive delete, a
+ * create with parents, comparisons, reads and setACL.
+ *
+ * Each is a sequence of ordinary creates, deletes and checks that go through write_run. So ACLs,
+ * roles, quotas, the feed and the undo log treat every node as if the client had named it. */
+#ifndef PANDO_STATE_TXN_H
+#define PANDO_STATE_TXN_H
+
+#include "daemon/state/state_int.h"
+
+/* How much of WIRE_TXN_NODES_MAX and WIRE_TXN_BYTES_MAX one entry has used. */
+struct txn_budget {
+	uint32_t nodes;
+	uint32_t bytes;
+};
+
+/* Whether it is one of the reads that a conditional multi may hold. */
+bool txn_is_read(int32_t op);
+
+/* As write_decode, for those reads, PANDO_IF and the operations of state_is_txn_op. */
+bool txn_decode(struct rt_reader *r, struct write *w);
+
+/* As write_run, for any operation of a multi but PANDO_IF. Needs c->undo: after an error the
+ * caller must roll back. */
+void txn_run(const struct op_context *c, struct txn_budget *budget, struct write *w);
+
+/* Whether its result rolls the multi back: any error, except that a read found no node. */
+bool txn_failed(const struct write *w);
+
+/* The last write_run that failed was only a probe: the entry's provenance is not to show it. */
+void txn_forget_failure(const struct op_context *c);
+
+/* The most that the ancestors could weigh: see state_write_weight. */
+uint64_t txn_parents_weight(const struct wire_create_parents_request *q);
+
+/* As memcmp, with a prefix before what it is a prefix of. */
+int txn_bytes_order(struct rt_slice a, struct rt_slice b);
+
+/* state_compare.c */
+
+/* Whether every comparison has a path, and a known target and relation. */
+bool compares_valid(struct rt_vec compares);
+
+/* Evaluates all of them. If one is not permitted, `err` says why and `first_false` which. */
+struct wire_if_response compares_run(const struct op_context *c, struct rt_vec compares);
+
+/* Finds a node for a client that wants to learn something about it. Returns codes zk: OK,
+ * NO_NODE, or why the client may not know. */
+int txn_find_readable(const struct op_context *c, struct rt_slice path, const struct znode **ret);
+
+#endif
