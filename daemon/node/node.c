@@ -737,7 +737,8 @@ int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_er
 			"report this as a bug");
 	for (; rc == 0 && max > 0 && n->applied < committed; max--) {
 		const struct raft_entry *e = raft_entry_at(n->raft, n->applied + 1);
-		if (bytes > LIMIT_APPLY_BYTES || fb->change_count > LIMIT_APPLY_CHANGES)
+		if (bytes + fb->expanded_bytes > LIMIT_APPLY_BYTES ||
+			fb->change_count > LIMIT_APPLY_CHANGES)
 			break;
 		if (known == 0)
 			known = look_ahead(n, committed);

@@ -28,9 +28,17 @@ static bool numbered_op(int32_t op)
 	return (write_op(op) && op != WIRE_OP_CLOSE_SESSION) || op == WIRE_OP_RECONFIG;
 }
 
-static void inflight_push(
-	struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, uint32_t bytes)
+/* A connection that numbers its writes must put these inside a multi. Its session may move to an
+ * older member, which would not know the opcode for a write and would leave a gap in the numbers. */
+static bool txn_op_served(const struct srv *s, const struct srv_conn *c, int32_t op)
 {
+	return state_is_txn_op(op) && !c->extended && s->level >= DISK_TXN_LEVEL;
+}
+
+static void inflight_push(
+	struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, uint64_t weight)
+{
+	uint32_t bytes = weight < LIMIT_FRAME_BYTES_MAX ? (uint32_t)weight : LIMIT_FRAME_BYTES_MAX;
 	if (c->writes_count == c->writes_cap) {
 		uint32_t cap = c->writes_cap ? c->writes_cap * 2 : 4;
 		struct inflight *ring = rt_alloc(cap * sizeof *ring);
@@ -69,7 +77,7 @@ static void propose_write(struct srv *s, struct srv_conn *c, const struct wire_r
 		wire_write_number_encode(&w, number);
 	rt_put_bytes(&w, body.p, body.len);
 	ASSERT(!w.full);
-	inflight_push(s, c, h->xid, op, body.len);
+	inflight_push(s, c, h->xid, op, state_write_weight(op, body));
 	if (h->op == WIRE_OP_CLOSE_SESSION)
 		c->phase = CONN_CLOSING;
 }
@@ -116,7 +124,8 @@ void srv_limit_memory(struct srv *s, struct srv_memory memory)
 static bool growth_is_refused(
 	const struct srv *s, const struct srv_conn *c, int32_t op, struct rt_slice body)
 {
-	return (s->refuse_growth || s->memory.full || body.len > s->memory.request_bytes) &&
+	return (s->refuse_growth || s->memory.full ||
+		       state_write_weight(op, body) > s->memory.request_bytes) &&
 	       state_grows(op, body) && !access_writes_policy(c, op, body);
 }
 
@@ -234,7 +243,7 @@ static enum served serve_write(struct srv *s, struct srv_conn *c,
 	if (c->for_caller) {
 		int32_t op = h->op;
 		internal_propose(s, c, &op, body);
-		inflight_push(s, c, h->xid, op, body.len);
+		inflight_push(s, c, h->xid, op, state_write_weight(h->op, body));
 		return SERVED;
 	}
 	struct rt_reader r = rt_reader_of(body.p, body.len);
@@ -265,8 +274,8 @@ static void serve_local(struct srv *s, struct srv_conn *c, const struct wire_req
 /* What a connection that can only read may not ask, for it takes the log, or its newest entry. */
 static bool needs_leader(int32_t op)
 {
-	return write_op(op) || op == WIRE_OP_RECONFIG || op == WIRE_OP_SYNC ||
-	       op == WIRE_OP_PANDO_RESULTS || op == WIRE_OP_PANDO_BACKUP;
+	return write_op(op) || state_is_txn_op(op) || op == WIRE_OP_RECONFIG ||
+	       op == WIRE_OP_SYNC || op == WIRE_OP_PANDO_RESULTS || op == WIRE_OP_PANDO_BACKUP;
 }
 
 static void refuse_read_only(struct srv *s, struct srv_conn *c, const struct wire_request_header *h)
@@ -316,7 +325,7 @@ enum served request_serve(
 		served = reconfig_serve(s, c, &h, &r, view);
 	} else if (c->extended && numbered_op(h.op)) {
 		served = serve_numbered(s, c, &h, &r);
-	} else if (write_op(h.op)) {
+	} else if (write_op(h.op) || txn_op_served(s, c, h.op)) {
 		served = serve_write(s, c, &h, rt_slice_of(r.p, rt_left(&r)));
 	} else if (c->writes_count > 0) {
 		/* Everything else waits for the writes before it: a read must see them and nothing behind it. */

@@ -193,6 +193,10 @@ int cl_make_end(const struct cl_config *config, struct cl_request **ret);
 int cl_make_wait(const struct cl_config *config, struct cl_request **ret);
 int cl_make_add_watch(const struct cl_config *config, const char *path, bool recursive,
 	struct pando_watch *watch, struct cl_request **ret);
+int cl_make_create_with_parents(const struct cl_config *config, const char *path,
+	const struct pando_node *node, const struct pando_node *parents, struct cl_request **ret);
+int cl_make_delete_recursive(
+	const struct cl_config *config, const char *path, unsigned limit, struct cl_request **ret);
 int cl_make_multi(
 	const struct cl_config *config, const struct pando_multi *multi, struct cl_request **ret);
 

@@ -46,6 +46,11 @@ void due_remove(struct cl_due **root, struct cl_due *due);
 struct cl_parts {
 	uint32_t count;
 	bool reads;
+	bool lists;       /* a write whose answer may have names of children */
+	bool txn;         /* only a server with PANDO_TRANSACTIONS can decode it */
+	bool single;      /* the caller made a single call, and gets the one part as the reply */
+	bool conditional; /* the answer has the first then_count parts, or the others */
+	uint32_t then_count;
 	struct cl_part {
 		int32_t op;
 		bool has_stat; /* its answer has one */
@@ -132,6 +137,7 @@ void temp_done(struct temp *t);
 int path_get(
 	struct temp *t, const struct cl_config *config, const char *path, struct rt_slice *ret);
 int data_get(const struct cl_config *config, const void *data, size_t len, struct rt_slice *ret);
+int acl_get(struct temp *t, const struct pando_acl *acl, struct rt_vec *ret);
 
 /* What a node that is to be made is in a request. */
 struct create_body {

@@ -1,16 +1,28 @@
-/* Several operations that are one: building the request, and the places for what comes of it. */
+/* Several operations that are one: building the request, and the places for what comes of it.
+ *
+ * The operations of PANDO_TRANSACTIONS always travel inside a multi, also when they are called alone.
+ * Every server knows a multi for a write, so one that cannot decode it still uses up its number, even
+ * if the session has moved there with the request in flight. */
 #include <string.h>
 
 #include "libclient/core/cl_int.h"
+
+struct bytes {
+	uint8_t *p;
+	size_t len, cap;
+};
 
 struct pando_multi {
 	const struct cl_config *config;
 	int err; /* the first that was met */
 	bool reads, writes;
-	uint8_t *bytes;
-	size_t len, cap;
+	struct bytes bytes;
 	int32_t *ops;
 	uint32_t count, ops_cap;
+	struct bytes compares;
+	int32_t compare_count;
+	bool has_else;
+	uint32_t then_count; /* with has_else */
 };
 
 struct pando_multi *cl_multi_new(const struct cl_config *config)
@@ -25,7 +37,8 @@ void pando_multi_free(struct pando_multi *m)
 {
 	if (m == NULL)
 		return;
-	cl_release(m->bytes);
+	cl_release(m->bytes.p);
+	cl_release(m->compares.p);
 	cl_release(m->ops);
 	cl_release(m);
 }
@@ -39,20 +52,31 @@ static int fail(struct pando_multi *m, int err)
 	return err;
 }
 
+/* Makes b longer by `len` bytes, which *ret_w then writes. */
+static int bytes_grow(
+	const struct cl_config *config, struct bytes *b, size_t len, struct rt_writer *ret_w)
+{
+	size_t need = b->len + len;
+	if (need > config->request_bytes)
+		return PANDO_TOO_LARGE;
+	if (need > b->cap) {
+		uint8_t *p = cl_resize(b->p, need * 2);
+		if (p == NULL)
+			return PANDO_NO_MEMORY;
+		b->p = p;
+		b->cap = need * 2;
+	}
+	*ret_w = rt_writer_of(b->p + b->len, len);
+	b->len = need;
+	return 0;
+}
+
 /* Room for an operation with a record of `len` bytes, and its header before it. */
 static int op_add(struct pando_multi *m, int32_t op, size_t len, struct rt_writer *ret_w)
 {
-	size_t need = m->len + WIRE_MULTI_HEADER_BYTES + len;
-	if (need > m->config->request_bytes)
-		return PANDO_TOO_LARGE;
-	if (need > m->cap) {
-		size_t cap = need * 2;
-		uint8_t *p = cl_resize(m->bytes, cap);
-		if (p == NULL)
-			return PANDO_NO_MEMORY;
-		m->bytes = p;
-		m->cap = cap;
-	}
+	int err = bytes_grow(m->config, &m->bytes, WIRE_MULTI_HEADER_BYTES + len, ret_w);
+	if (err != 0)
+		return err;
 	if (m->count == m->ops_cap) {
 		uint32_t cap = m->ops_cap != 0 ? m->ops_cap * 2 : 8;
 		int32_t *p = cl_resize(m->ops, cap * sizeof *p);
@@ -62,8 +86,6 @@ static int op_add(struct pando_multi *m, int32_t op, size_t len, struct rt_write
 		m->ops_cap = cap;
 	}
 	m->ops[m->count++] = op;
-	*ret_w = rt_writer_of(m->bytes + m->len, need - m->len);
-	m->len = need;
 	wire_multi_header_encode(ret_w, &(struct wire_multi_header){ .type = op, .err = -1 });
 	return 0;
 }
@@ -122,7 +144,7 @@ int pando_multi_set(
 	return fail(m, err);
 }
 
-int pando_multi_check(struct pando_multi *m, const char *path, int version)
+static int check_add(struct pando_multi *m, int32_t op, const char *path, int version)
 {
 	if (m == NULL)
 		return PANDO_NO_MEMORY;
@@ -131,10 +153,96 @@ int pando_multi_check(struct pando_multi *m, const char *path, int version)
 	struct wire_check_version_request b = { .version = version };
 	int err = path_get(&t, m->config, path, &b.path);
 	if (err == 0)
-		err = op_add(m, WIRE_OP_CHECK, wire_check_version_request_size(&b), &w);
+		err = op_add(m, op, wire_check_version_request_size(&b), &w);
 	if (err == 0)
 		wire_check_version_request_encode(&w, &b);
 	temp_done(&t);
+	m->writes = true;
+	return fail(m, err);
+}
+
+int pando_multi_check(struct pando_multi *m, const char *path, int version)
+{
+	return check_add(m, WIRE_OP_CHECK, path, version);
+}
+
+int pando_multi_check_absent(struct pando_multi *m, const char *path)
+{
+	return check_add(m, WIRE_OP_CHECK_NOT_EXISTS, path, PANDO_ANY_VERSION);
+}
+
+static int parents_add(
+	struct pando_multi *m, const struct create_body *node, const struct create_body *parents)
+{
+	struct rt_writer w;
+	struct wire_create_parents_request b = { .node = node->with_ttl,
+		.parent_data = parents->plain.data,
+		.parent_acl = parents->plain.acl,
+		.parent_flags = parents->plain.flags,
+		.base_bytes = m->config->chroot_len };
+	if (b.parent_flags != WIRE_CREATE_MODE_PERSISTENT &&
+		b.parent_flags != WIRE_CREATE_MODE_CONTAINER)
+		return PANDO_INVALID;
+	int err = op_add(m, WIRE_OP_PANDO_CREATE_PARENTS, wire_create_parents_request_size(&b), &w);
+	if (err == 0)
+		wire_create_parents_request_encode(&w, &b);
+	return err;
+}
+
+int pando_multi_create_with_parents(struct pando_multi *m, const char *path,
+	const struct pando_node *node, const struct pando_node *parents)
+{
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	struct create_body of_node, of_parents;
+	int err = create_get(&of_node, m->config, path, node);
+	if (err != 0)
+		return fail(m, err);
+	err = create_get(&of_parents, m->config, "/", parents);
+	if (err == 0) {
+		err = parents_add(m, &of_node, &of_parents);
+		create_done(&of_parents);
+	}
+	create_done(&of_node);
+	m->writes = true;
+	return fail(m, err);
+}
+
+int pando_multi_delete_recursive(struct pando_multi *m, const char *path, unsigned limit)
+{
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	struct temp t;
+	struct rt_writer w;
+	struct wire_remove_recursive_request b = { .limit = limit != 0 ? limit : UINT32_MAX };
+	int err = path_get(&t, m->config, path, &b.path);
+	if (err == 0)
+		err = op_add(
+			m, WIRE_OP_REMOVE_RECURSIVE, wire_remove_recursive_request_size(&b), &w);
+	if (err == 0)
+		wire_remove_recursive_request_encode(&w, &b);
+	temp_done(&t);
+	m->writes = true;
+	return fail(m, err);
+}
+
+int pando_multi_set_acl(
+	struct pando_multi *m, const char *path, const struct pando_acl *acl, int version)
+{
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	struct temp t, list = { .p = NULL };
+	struct rt_writer w;
+	struct wire_set_acl_request b = { .version = version };
+	int err = path_get(&t, m->config, path, &b.path);
+	if (err == 0)
+		err = acl_get(&list, acl, &b.acl);
+	if (err == 0)
+		err = op_add(m, WIRE_OP_SET_ACL, wire_set_acl_request_size(&b), &w);
+	if (err == 0)
+		wire_set_acl_request_encode(&w, &b);
+	temp_done(&t);
+	temp_done(&list);
 	m->writes = true;
 	return fail(m, err);
 }
@@ -186,13 +294,106 @@ int pando_multi_children(struct pando_multi *m, const char *path)
 	return read_add(m, WIRE_OP_GET_CHILDREN, path);
 }
 
-static int parts_new(const struct pando_multi *m, struct cl_parts **ret)
+int pando_multi_exists(struct pando_multi *m, const char *path)
 {
-	struct cl_parts *p = cl_alloc0(sizeof *p);
+	return read_add(m, WIRE_OP_EXISTS, path);
+}
+
+/* --- conditions */
+
+_Static_assert((int)PANDO_FIELD_VERSION == WIRE_COMPARE_TARGET_VERSION &&
+		       (int)PANDO_FIELD_CHILDREN == WIRE_COMPARE_TARGET_CHILDREN &&
+		       (int)PANDO_GREATER_EQUAL == WIRE_COMPARE_RELATION_GREATER_EQUAL,
+	"they are sent as they are");
+
+static int compare_add(struct pando_multi *m, const char *path, enum pando_relation relation,
+	struct wire_compare *b)
+{
+	if (relation < PANDO_LESS || relation > PANDO_GREATER_EQUAL)
+		return PANDO_INVALID;
+	struct temp t;
+	struct rt_writer w;
+	b->relation = (uint8_t)relation;
+	int err = path_get(&t, m->config, path, &b->path);
+	if (err == 0)
+		err = bytes_grow(m->config, &m->compares, wire_compare_size(b), &w);
+	if (err == 0) {
+		wire_compare_encode(&w, b);
+		m->compare_count++;
+	}
+	temp_done(&t);
+	return err;
+}
+
+int pando_multi_if(struct pando_multi *m, const char *path, enum pando_field field,
+	enum pando_relation relation, int64_t value)
+{
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	if ((unsigned)field > PANDO_FIELD_CHILDREN || (unsigned)field == WIRE_COMPARE_TARGET_DATA)
+		return fail(m, PANDO_INVALID);
+	struct wire_compare b = { .target = (uint8_t)field, .number = value };
+	return fail(m, compare_add(m, path, relation, &b));
+}
+
+int pando_multi_if_data(struct pando_multi *m, const char *path, enum pando_relation relation,
+	const void *data, size_t data_len)
+{
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	struct wire_compare b = { .target = WIRE_COMPARE_TARGET_DATA };
+	int err = data_get(m->config, data, data_len, &b.data);
+	return fail(m, err != 0 ? err : compare_add(m, path, relation, &b));
+}
+
+int pando_multi_else(struct pando_multi *m)
+{
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	if (m->has_else)
+		return fail(m, PANDO_INVALID);
+	m->has_else = true;
+	m->then_count = m->count;
+	return 0;
+}
+
+/* --- the request */
+
+static bool has_op(const struct pando_multi *m, int32_t op)
+{
+	for (uint32_t i = 0; i < m->count; i++)
+		if (m->ops[i] == op)
+			return true;
+	return false;
+}
+
+/* What the answer will look like, but for the places. PANDO_INVALID: the operations do not go together. */
+static int parts_describe(const struct pando_multi *m, struct cl_parts *ret)
+{
+	bool branches = m->compare_count > 0 || m->has_else;
+	if (!branches && ((m->reads && m->writes) || has_op(m, WIRE_OP_EXISTS)))
+		return PANDO_INVALID;
+	/* A server takes setACL only behind a PANDO_IF, which need not compare anything. */
+	bool conditional = branches || has_op(m, WIRE_OP_SET_ACL);
+	*ret = (struct cl_parts){
+		.reads = m->reads && !conditional,
+		.lists = has_op(m, WIRE_OP_GET_CHILDREN),
+		.txn = conditional || has_op(m, WIRE_OP_CHECK_NOT_EXISTS) ||
+		       has_op(m, WIRE_OP_REMOVE_RECURSIVE) ||
+		       has_op(m, WIRE_OP_PANDO_CREATE_PARENTS),
+		.conditional = conditional,
+		.then_count = m->has_else ? m->then_count : m->count,
+	};
+	return 0;
+}
+
+static int parts_new(const struct pando_multi *m, const struct cl_parts *like, struct cl_parts **ret)
+{
+	struct cl_parts *p = cl_alloc(sizeof *p);
 	if (p == NULL)
 		return PANDO_NO_MEMORY;
 	*ret = p; /* the request's from now on, however far this gets */
-	p->reads = m->reads;
+	*p = *like;
 	p->part = cl_alloc0((m->count + 1) * sizeof *p->part);
 	p->reply = cl_alloc0((m->count + 1) * sizeof *p->reply);
 	if (p->part == NULL || p->reply == NULL)
@@ -208,25 +409,62 @@ int cl_make_multi(
 {
 	if (m == NULL)
 		return PANDO_NO_MEMORY;
-	if (m->err != 0)
-		return m->err;
-	if (m->reads && m->writes)
-		return PANDO_INVALID;
-	struct rt_writer w;
-	struct cl_request *r;
-	int err = request_new(config, m->reads ? WIRE_OP_MULTI_READ : WIRE_OP_MULTI,
-		m->len + WIRE_MULTI_HEADER_BYTES, &r, &w);
+	struct cl_parts parts;
+	int err = m->err != 0 ? m->err : parts_describe(m, &parts);
 	if (err != 0)
 		return err;
-	rt_put_bytes(&w, m->bytes, m->len);
+	struct wire_if_request branch = {
+		{ m->compares.p, (uint32_t)m->compares.len, m->compare_count }, parts.then_count
+	};
+	size_t len = m->bytes.len + WIRE_MULTI_HEADER_BYTES;
+	if (parts.conditional)
+		len += WIRE_MULTI_HEADER_BYTES + wire_if_request_size(&branch);
+	struct rt_writer w;
+	struct cl_request *r;
+	err = request_new(config, parts.reads ? WIRE_OP_MULTI_READ : WIRE_OP_MULTI, len, &r, &w);
+	if (err != 0)
+		return err;
+	if (parts.conditional) {
+		wire_multi_header_encode(
+			&w, &(struct wire_multi_header){ .type = WIRE_OP_PANDO_IF, .err = -1 });
+		wire_if_request_encode(&w, &branch);
+	}
+	rt_put_bytes(&w, m->bytes.p, m->bytes.len);
 	wire_multi_header_encode(
 		&w, &(struct wire_multi_header){ .type = -1, .done = true, .err = -1 });
-	if (!m->reads)
+	if (!parts.reads)
 		r->flags |= REQUEST_WRITE;
-	err = parts_new(m, &r->parts);
+	err = parts_new(m, &parts, &r->parts);
 	if (err != 0)
 		cl_request_free(r);
 	else
 		*ret = r;
 	return err;
+}
+
+/* Makes the request of a multi with one operation, and frees the multi. */
+static int make_single(
+	const struct cl_config *config, struct pando_multi *m, struct cl_request **ret)
+{
+	int err = cl_make_multi(config, m, ret);
+	if (err == 0)
+		(*ret)->parts->single = true;
+	pando_multi_free(m);
+	return err;
+}
+
+int cl_make_create_with_parents(const struct cl_config *config, const char *path,
+	const struct pando_node *node, const struct pando_node *parents, struct cl_request **ret)
+{
+	struct pando_multi *m = cl_multi_new(config);
+	pando_multi_create_with_parents(m, path, node, parents);
+	return make_single(config, m, ret);
+}
+
+int cl_make_delete_recursive(
+	const struct cl_config *config, const char *path, unsigned limit, struct cl_request **ret)
+{
+	struct pando_multi *m = cl_multi_new(config);
+	pando_multi_delete_recursive(m, path, limit);
+	return make_single(config, m, ret);
 }

@@ -243,6 +243,7 @@ static bool get_part(struct body *b, struct cl_part *part, struct pando_reply *r
 	case WIRE_OP_CREATE:
 	case WIRE_OP_CREATE_CONTAINER:
 	case WIRE_OP_CREATE_TTL:
+	case WIRE_OP_PANDO_CREATE_PARENTS:
 		/* servers differ in which of the creates they call it */
 		if (h.type != WIRE_OP_CREATE && h.type != WIRE_OP_CREATE2 && h.type != part->op)
 			return false;
@@ -257,21 +258,48 @@ static bool get_part(struct body *b, struct cl_part *part, struct pando_reply *r
 	}
 }
 
+/* The start of a conditional multi's answer: which of the parts follow. */
+static bool get_branch(struct body *b, const struct cl_parts *parts, struct pando_reply *reply,
+	uint32_t *ret_first, uint32_t *ret_count)
+{
+	struct wire_multi_header h;
+	struct wire_if_response choice;
+	if (wire_multi_header_decode(&b->r, &h) != 0 || h.done || h.type != WIRE_OP_PANDO_IF ||
+		wire_if_response_decode(&b->r, &choice) != 0 || choice.first_false < -1)
+		return false;
+	reply->result = choice.err;
+	reply->number = (int64_t)choice.first_false + 1;
+	*ret_first = reply->number == 0 ? 0 : parts->then_count;
+	*ret_count = reply->number == 0 ? parts->then_count : parts->count - parts->then_count;
+	/* After a comparison that was refused, neither branch ran. */
+	struct rt_reader ahead = b->r;
+	if (choice.err != 0 && wire_multi_header_decode(&ahead, &h) == 0 && h.done)
+		*ret_count = 0;
+	return true;
+}
+
 static bool get_parts(struct body *b, struct cl_parts *parts, struct pando_reply *reply)
 {
-	for (uint32_t i = 0; i < parts->count; i++) {
+	uint32_t first = 0, count = parts->count;
+	if (parts->conditional && !get_branch(b, parts, reply, &first, &count))
+		return false;
+	for (uint32_t i = 0; i < count; i++) {
 		struct pando_reply *one = &parts->reply[i];
 		*one = (struct pando_reply){ .zxid = reply->zxid };
-		if (!get_part(b, &parts->part[i], one))
+		if (!get_part(b, &parts->part[first + i], one))
 			return false;
-		if (reply->result == 0 && !parts->reads)
+		if (reply->result == 0 && !parts->reads && !parts->conditional)
 			reply->result = one->result;
 	}
 	struct wire_multi_header h;
 	if (wire_multi_header_decode(&b->r, &h) != 0 || !h.done)
 		return false;
+	if (parts->single) {
+		*reply = parts->reply[0];
+		return true;
+	}
 	reply->parts = parts->reply;
-	reply->parts_count = parts->count;
+	reply->parts_count = count;
 	return true;
 }
 
@@ -293,8 +321,10 @@ void reply_tell(struct cl *cl, struct cl_request *r, const struct wire_reply_hea
 	int bad = 0;
 	uint8_t behind = bytes[len];
 	if (h->err != 0) {
-		/* no body */
-	} else if (has_lists(r->op) &&
+		/* No body. A server cannot decode a multi with operations that it does not know. */
+		if (h->err == PANDO_MARSHALLING_ERROR && r->parts != NULL && r->parts->txn)
+			reply.result = PANDO_UNIMPLEMENTED;
+	} else if ((has_lists(r->op) || (r->parts != NULL && r->parts->lists)) &&
 		   !scratch_room(cl, len, r->parts != NULL ? r->parts->count : 1)) {
 		bad = PANDO_NO_MEMORY;
 	} else {

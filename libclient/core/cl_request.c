@@ -59,7 +59,7 @@ static struct wire_acl acl_entry(const struct pando_acl *a)
 		{ rt_slice_str(a->scheme), rt_slice_str(a->id != NULL ? a->id : "") } };
 }
 
-static int acl_get(struct temp *t, const struct pando_acl *acl, struct rt_vec *ret)
+int acl_get(struct temp *t, const struct pando_acl *acl, struct rt_vec *ret)
 {
 	if (acl == NULL)
 		acl = open_acl;

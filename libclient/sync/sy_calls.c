@@ -49,6 +49,39 @@ int pando_delete_async(struct pando *c, const char *path, int version, int timeo
 	return err ?: call_start(c, r, timeout_ms, done, arg);
 }
 
+int pando_create_with_parents(struct pando *c, const char *path, const struct pando_node *node,
+	const struct pando_node *parents, int timeout_ms, struct pando_reply **ret_reply)
+{
+	struct cl_request *r;
+	int err = may_wait(c, ret_reply)
+			  ?: cl_make_create_with_parents(&c->config, path, node, parents, &r);
+	return err ?: call_wait(c, r, timeout_ms, ret_reply);
+}
+
+int pando_create_with_parents_async(struct pando *c, const char *path,
+	const struct pando_node *node, const struct pando_node *parents, int timeout_ms,
+	pando_done_fn *done, void *arg)
+{
+	struct cl_request *r;
+	int err = started(c) ?: cl_make_create_with_parents(&c->config, path, node, parents, &r);
+	return err ?: call_start(c, r, timeout_ms, done, arg);
+}
+
+int pando_delete_recursive(struct pando *c, const char *path, unsigned limit, int timeout_ms)
+{
+	struct cl_request *r;
+	int err = may_wait(c, NULL) ?: cl_make_delete_recursive(&c->config, path, limit, &r);
+	return err ?: call_wait(c, r, timeout_ms, NULL);
+}
+
+int pando_delete_recursive_async(struct pando *c, const char *path, unsigned limit, int timeout_ms,
+	pando_done_fn *done, void *arg)
+{
+	struct cl_request *r;
+	int err = started(c) ?: cl_make_delete_recursive(&c->config, path, limit, &r);
+	return err ?: call_start(c, r, timeout_ms, done, arg);
+}
+
 int pando_exists(struct pando *c, const char *path, struct pando_watch *watch, int timeout_ms,
 	struct pando_reply **ret_reply)
 {

@@ -205,8 +205,9 @@ static void wait_done(struct pando *c, const struct pando_reply *reply, void *ar
 	w->result = reply->result;
 	if (w->wanted) {
 		w->reply = cl_reply_copy(reply, w->reply, w->block_bytes);
+		/* Only a write has room set aside, and PANDO_NO_MEMORY would say that it was not applied. */
 		if (w->reply == NULL && reply->result == PANDO_OK)
-			w->result = PANDO_NO_MEMORY;
+			w->result = w->block_bytes > 0 ? PANDO_UNKNOWN : PANDO_NO_MEMORY;
 	}
 	w->done = true;
 	pthread_cond_signal(&w->answered);

@@ -115,6 +115,7 @@ enum pando_result {
 	PANDO_SESSION_CLOSED_REQUIRE_SASL_AUTH = -124,
 	PANDO_QUOTA_EXCEEDED = -125,
 	PANDO_THROTTLED_OP = -127,
+	PANDO_OVER_LIMIT = -1003, /* the transaction would create or read too much */
 
 	/* of the library */
 	PANDO_UNKNOWN = -2001,   /* a write: sent, and its answer cannot be known; see `cause` */
@@ -455,6 +456,24 @@ int pando_delete(struct pando *c, const char *path, int version, int timeout_ms)
 int pando_delete_async(struct pando *c, const char *path, int version, int timeout_ms,
 	pando_done_fn *done, void *arg);
 
+/* The next two calls need PANDO_TRANSACTIONS. Any other server answers PANDO_UNIMPLEMENTED, and changes
+ * nothing. */
+
+/* Creates a node and its missing ancestors, atomically. parents describes each ancestor: its data, its
+ * ACL, and no flag but PANDO_CONTAINER. The chroot is never created. Reply: path, stat. Results as for
+ * pando_create, and PANDO_OVER_LIMIT. */
+int pando_create_with_parents(struct pando *c, const char *path, const struct pando_node *node,
+	const struct pando_node *parents, int timeout_ms, struct pando_reply **ret_reply);
+int pando_create_with_parents_async(struct pando *c, const char *path,
+	const struct pando_node *node, const struct pando_node *parents, int timeout_ms,
+	pando_done_fn *done, void *arg);
+
+/* Deletes a node and everything below it, atomically. PANDO_NOT_EMPTY: that is more than `limit` nodes
+ * (0: no limit of the caller's), 10,000 nodes or 4 MiB of paths. PANDO_NO_NODE */
+int pando_delete_recursive(struct pando *c, const char *path, unsigned limit, int timeout_ms);
+int pando_delete_recursive_async(struct pando *c, const char *path, unsigned limit, int timeout_ms,
+	pando_done_fn *done, void *arg);
+
 /* Whether a node is there. Reply: stat. A watch is set in any case, also for a node that is
  * missing. PANDO_NO_NODE */
 int pando_exists(struct pando *c, const char *path, struct pando_watch *watch, int timeout_ms,
@@ -564,10 +583,65 @@ int pando_multi_check(struct pando_multi *m, const char *path, int version);
 int pando_multi_raise(
 	struct pando_multi *m, const char *path, int version, int aversion, int sequence);
 
-/* A multi of these two (never mixed with the others) is many reads in one: each has an outcome of
- * its own. ZooKeeper since 3.6. */
+/* A multi of only these two is many reads in one: each has an outcome of its own. ZooKeeper since 3.6.
+ * They can be mixed with the others in a conditional multi only. */
 int pando_multi_get(struct pando_multi *m, const char *path);
 int pando_multi_children(struct pando_multi *m, const char *path);
+
+/* The functions from here to pando_multi_exists need PANDO_TRANSACTIONS. Any other server answers the
+ * whole multi with PANDO_UNIMPLEMENTED. */
+
+/* Goes on only if the node does not exist. PANDO_NODE_EXISTS */
+int pando_multi_check_absent(struct pando_multi *m, const char *path);
+
+/* As the single calls. Their limits hold for the whole multi. */
+int pando_multi_create_with_parents(struct pando_multi *m, const char *path,
+	const struct pando_node *node, const struct pando_node *parents);
+int pando_multi_delete_recursive(struct pando_multi *m, const char *path, unsigned limit);
+
+/* Sets a node's ACL. Reply: stat. */
+int pando_multi_set_acl(
+	struct pando_multi *m, const char *path, const struct pando_acl *acl, int version);
+
+/* What pando_multi_if compares. Most are as in struct pando_stat. */
+enum pando_field {
+	PANDO_FIELD_EXISTS = 0, /* 1 or 0 */
+	PANDO_FIELD_VERSION = 2,
+	PANDO_FIELD_CVERSION = 3,
+	PANDO_FIELD_AVERSION = 4,
+	PANDO_FIELD_CZXID = 5,
+	PANDO_FIELD_MZXID = 6,
+	PANDO_FIELD_PZXID = 7,
+	PANDO_FIELD_OWNER = 8,   /* ephemeral_owner */
+	PANDO_FIELD_CHILDREN = 9 /* num_children */
+};
+
+/* The node's value is on the left. */
+enum pando_relation {
+	PANDO_LESS = 1,
+	PANDO_EQUAL = 2,
+	PANDO_LESS_EQUAL = 3,
+	PANDO_GREATER = 4,
+	PANDO_NOT_EQUAL = 5,
+	PANDO_GREATER_EQUAL = 6
+};
+
+/* These three make a multi conditional. If all its comparisons hold, the operations added before
+ * pando_multi_else run; otherwise those added after it, if any. Comparisons see the tree before either
+ * branch, and need PANDO_READ. On a missing node, only one of PANDO_FIELD_EXISTS can hold. Data compare
+ * as memcmp does, and null as empty.
+ *
+ * Reply: number is 0 if all comparisons held, else the position of the first that did not, from 1; parts
+ * are those of the branch that ran. The result is PANDO_OK for either branch, unless it was rolled back.
+ * A read of a missing node has PANDO_NO_NODE in its part, and rolls nothing back. */
+int pando_multi_if(struct pando_multi *m, const char *path, enum pando_field field,
+	enum pando_relation relation, int64_t value);
+int pando_multi_if_data(struct pando_multi *m, const char *path, enum pando_relation relation,
+	const void *data, size_t data_len);
+int pando_multi_else(struct pando_multi *m);
+
+/* Reads a node's Stat, in a conditional multi only. Reply: stat. */
+int pando_multi_exists(struct pando_multi *m, const char *path);
 
 /* Runs it. Reply: parts, as the single operations would have been answered. When it fails the
  * result is that of the operation which failed; before it parts have PANDO_OK (but nothing was
