@@ -95,6 +95,15 @@
 /* What may be created and deleted below a node while it is listed in slices; above it the rest is read at once. */
 #define LIMIT_LISTING_CHANGES_BYTES (1u << 20)
 
+/* A page of children: how many it has, how many are examined for it, and the bytes of its names and details. */
+#define LIMIT_PAGE_CHILDREN 2048u
+#define LIMIT_PAGE_SCAN_CHILDREN 4096u
+#define LIMIT_PAGE_BYTES (1u << 20)
+/* Children that are added to a new index under one hold of the tree's lock. */
+#define LIMIT_INDEX_SLICE_CHILDREN 256u
+/* Indexes of one znode that have only the children with certain marks. Other marks are found by a scan. */
+#define LIMIT_FILTERED_INDEXES 3u
+
 /* Connections that are read in one turn of a loop; the others in the next. Each takes a buffer until it is served, and
  * its socket is still in the processor's cache when the answer leaves. */
 #define LIMIT_TURN_CONNS 256u

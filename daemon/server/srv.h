@@ -328,6 +328,7 @@ struct srv_stats {
 	uint64_t auth_delayed;    /* login attempts that waited because of earlier failures */
 	uint64_t auth_missing;    /* connections ended for a request before the required login */
 	uint64_t wrong_ensemble;  /* and for naming another ensemble */
+	uint64_t children_examined; /* for listings, pages and their indexes */
 	uint64_t replies_refused; /* requests answered with SYSTEM_ERROR because of maxReplyBytes */
 	uint64_t growth_refused;  /* requests answered with SYSTEM_ERROR because the disk is full */
 	uint64_t events;          /* watch events sent */

@@ -556,8 +556,8 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 		if (!shaking)
 			served = request_serve(s, c, frame, view);
 		if (served == WAIT_VIEW) {
-			rt_list_append(
-				c->listing != NULL ? &s->want_slice : &s->want_view, &c->ready);
+			bool sliced = c->listing != NULL || c->awaits_index;
+			rt_list_append(sliced ? &s->want_slice : &s->want_view, &c->ready);
 			return;
 		}
 		if (served == WAIT_ROOM)
@@ -713,6 +713,7 @@ void srv_stats_add(struct srv_stats *sum, const struct srv_stats *one)
 	sum->auth_missing += one->auth_missing;
 	sum->wrong_ensemble += one->wrong_ensemble;
 	sum->growth_refused += one->growth_refused;
+	sum->children_examined += one->children_examined;
 	sum->replies_refused += one->replies_refused;
 	sum->frames_too_long += one->frames_too_long;
 	sum->unread_waits += one->unread_waits;
@@ -750,6 +751,7 @@ static const char *op_short_name(int32_t op)
 		{ WIRE_OP_SET_ACL, "SETA" },
 		{ WIRE_OP_GET_CHILDREN, "GETC" },
 		{ WIRE_OP_GET_CHILDREN2, "GETC" },
+		{ WIRE_OP_PANDO_CHILDREN_PAGE, "GETC" },
 		{ WIRE_OP_SYNC, "SYNC" },
 		{ WIRE_OP_PING, "PING" },
 		{ WIRE_OP_CHECK, "CHEC" },

@@ -103,6 +103,7 @@ struct srv_conn {
 	int32_t reconfig_err;
 	struct conn_backup backup;
 	struct listing *listing; /* of its request, when that is a long one; or NULL */
+	bool awaits_index;       /* its request is for a page, and the index is still being built */
 
 	uint64_t barrier;       /* the newest that a sync of its asked for */
 	size_t barrier_bytes;   /* of its input, from in_at: what had come by then */
@@ -366,6 +367,10 @@ void listing_drop(struct srv *s, struct srv_conn *c); /* none is fine */
 void listing_change(struct srv *s, const struct change *ch);
 /* Answers those that are complete, without the tree: before the next change. */
 void listings_answer(struct srv *s);
+
+/* srv_page.c: answers a request for a page of children, or sets awaits_index: it is to be served again. */
+void page_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body, const struct state *view);
 
 /* srv_contact.c */
 /* The connection has begun to depend on a leader: its phase or its timeout has changed. */

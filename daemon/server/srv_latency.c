@@ -48,6 +48,8 @@ static enum kind kind_of(int32_t op)
 		return kinds[op];
 	if (state_is_txn_op(op))
 		return KIND_MULTI;
+	if (op == WIRE_OP_PANDO_CHILDREN_PAGE)
+		return KIND_GET_CHILDREN;
 	return op == WIRE_OP_CLOSE_SESSION ? KIND_CLOSE_SESSION : KIND_OTHER;
 }
 

@@ -165,6 +165,7 @@ enum listed listing_slice(struct srv *s, struct srv_conn *c, const struct wire_r
 	if (l->next.handle != 0)
 		return LISTED_PART;
 	l->stat = read_stat(c, view, node);
+	s->stats.children_examined += (uint32_t)l->stat.num_children;
 	l->complete = true;
 	s->listings_complete++;
 	return LISTED_ALL;

@@ -18,6 +18,7 @@ bool read_op(int32_t op)
 	case WIRE_OP_GET_ALL_CHILDREN_NUMBER:
 	case WIRE_OP_WHO_AM_I:
 	case WIRE_OP_PANDO_RESULTS:
+	case WIRE_OP_PANDO_CHILDREN_PAGE:
 		return true;
 	default:
 		return false;
@@ -169,7 +170,9 @@ static size_t names_bytes(const struct reading *q, const struct znode *n)
 
 static void put_names(const struct reading *q, const struct znode *n, struct rt_writer *w)
 {
-	rt_put_i32(w, stat_of(q, n).num_children);
+	int32_t count = stat_of(q, n).num_children;
+	q->s->stats.children_examined += (uint32_t)count;
+	rt_put_i32(w, count);
 	for (const struct znode *child = state_first_child(q->view, n); child != NULL;
 		child = state_next_sibling(q->view, child))
 		rt_put_slice(w, state_node_name(child));
@@ -518,6 +521,9 @@ void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_hea
 	case WIRE_OP_GET_CHILDREN:
 	case WIRE_OP_GET_CHILDREN2:
 		read_children(&q);
+		break;
+	case WIRE_OP_PANDO_CHILDREN_PAGE:
+		page_serve(s, c, h, body, view);
 		break;
 	case WIRE_OP_GET_ACL:
 		read_acl(&q);

@@ -336,7 +336,10 @@ enum served request_serve(
 			return WAIT_BARRIER;
 		if (view == NULL)
 			return WAIT_VIEW;
+		c->awaits_index = false;
 		read_serve(s, c, &h, &r, view);
+		if (c->awaits_index)
+			return WAIT_VIEW;
 		if (c->listing != NULL)
 			return listing_is_complete(c) ? WAIT_ANSWER : WAIT_VIEW;
 		s->turn_reads++;

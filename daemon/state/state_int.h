@@ -37,6 +37,7 @@ struct kids {
 	uint32_t below;       /* nodes under it, at any depth */
 	uint64_t below_bytes; /* of their data */
 	struct ttl *ttl;      /* or NULL */
+	struct child_index *indexes; /* see state_index.c; mostly NULL */
 };
 
 struct session {
@@ -201,6 +202,7 @@ struct state {
 	struct rt_set keyed;        /* those of them that stand for an idempotency key, by key */
 	struct ended_queue ended_queues[ENDED_QUEUES];
 	struct state_counts counts;
+	uint64_t *index_bytes; /* atomic, and allocated apart: readers change it too */
 	struct rt_heap due; /* containers and nodes with a time to live: see state_ttl.c */
 	struct rt_set quotas;          /* by path */
 	struct rt_set quota_targets;   /* those whose path has a node, by its handle */
@@ -321,6 +323,12 @@ struct kids *tree_kids(struct state *s, uint32_t handle); /* makes them if there
 /* The whole path, built from the end of buf backwards; asks for its length first. */
 size_t tree_path_len(const struct state *s, const struct znode *n);
 void tree_path(const struct state *s, const struct znode *n, uint8_t *buf, size_t len);
+
+/* state_index.c: keeps a parent's indexes current, after a child has been linked or unlinked. */
+void indexes_add(struct state *s, struct kids *k, uint32_t child);
+void indexes_remove(struct state *s, struct kids *k, uint32_t child);
+void indexes_drop(struct state *s, struct kids *k);
+void indexes_check(const struct state *s);
 
 /* state_seal.c: what a batch owes the state file. */
 void touch_node(struct state *s, uint32_t handle);

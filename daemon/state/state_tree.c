@@ -257,6 +257,8 @@ static void sibling_link(struct state *s, uint32_t handle)
 	if (n->next != 0)
 		tree_at(s, n->next)->prev = handle;
 	k->count++;
+	if (k->indexes != NULL)
+		indexes_add(s, k, handle);
 }
 
 static void sibling_unlink(struct state *s, uint32_t handle)
@@ -271,6 +273,8 @@ static void sibling_unlink(struct state *s, uint32_t handle)
 	if (n->next != 0)
 		tree_at(s, n->next)->prev = n->prev;
 	k->count--;
+	if (k->indexes != NULL)
+		indexes_remove(s, k, handle);
 }
 
 /* Nodes and bytes of data came (or, negative, went) under this one: everything above it counts them. */
@@ -466,6 +470,7 @@ void tree_free(struct state *s, uint32_t handle)
 		rt_free(n->u.owned);
 	} else if (n->shape == ZNODE_KIDS) {
 		ttl_free(s, n->u.kids->ttl);
+		indexes_drop(s, n->u.kids);
 		rt_free(n->u.kids);
 	}
 	*n = (struct znode){ .next = s->free_handle };
@@ -517,6 +522,7 @@ void tree_init(struct state *s)
 	s->slabs = rt_alloc(sizeof *s->slabs);
 	s->slabs[0] = slab_new();
 	s->slab_count = 1;
+	s->index_bytes = rt_calloc(1, sizeof *s->index_bytes);
 	rt_buf_init(&s->path, SIZE_MAX);
 }
 
@@ -552,6 +558,7 @@ void tree_done(struct state *s)
 	for (uint32_t i = 0; i < s->slab_count; i++)
 		rt_free(s->slabs[i]);
 	rt_free(s->slabs);
+	rt_free(s->index_bytes);
 	for (uint32_t i = 0; i < RETIRED_BLOCKS; i++)
 		rt_blob_unref(s->retired[i]);
 	rt_buf_done(&s->path);

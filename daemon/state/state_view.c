@@ -104,7 +104,11 @@ int64_t state_node_id(const struct znode *n) { return n->id; }
 
 int64_t state_node_ttl_ms(const struct znode *n) { return ttl_of(n); }
 
-void state_counts(const struct state *s, struct state_counts *ret) { *ret = s->counts; }
+void state_counts(const struct state *s, struct state_counts *ret)
+{
+	*ret = s->counts;
+	ret->index_bytes = __atomic_load_n(s->index_bytes, __ATOMIC_RELAXED);
+}
 
 static int by_id(const void *a, const void *b)
 {
@@ -241,6 +245,7 @@ void state_check(const struct state *s)
 		check_node(s, handle, &data_bytes);
 	}
 	quota_check(s);
+	indexes_check(s);
 	ASSERT(nodes == s->counts.nodes);
 	ASSERT(nodes == s->paths.count);
 	ASSERT(ephemerals == s->counts.ephemerals);

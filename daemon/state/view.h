@@ -11,6 +11,7 @@
 
 #include "daemon/base/base_stat.h"
 #include "daemon/state/policy.h"
+#include "schema/runtime/rt_names.h"
 #include "schema/wire_gen.h"
 
 struct state;
@@ -60,6 +61,24 @@ struct state_place state_next_place(const struct state *s, const struct znode *c
 const struct znode *state_child_at(const struct state *s, struct state_place place);
 /* A number that no other node ever has. */
 int64_t state_node_id(const struct znode *n);
+
+/* An iterator over children in order (state_index.c), valid for one hold of the lock. */
+#define STATE_SCAN_CHILDREN 16u /* so few need no index */
+struct state_children {
+	uint32_t examined; /* children looked at so far, not counting the binary search */
+	int64_t count;     /* of children in the whole range; -1 if only a scan would tell */
+	const struct state *state;
+	const struct rt_name_range *range;
+	const struct child_index *index;
+	uint32_t chunk, slot;
+	uint32_t few[STATE_SCAN_CHILDREN];
+};
+/* Positions the iterator at the start of the range, which must outlive it. False while the index is being built: each
+ * call adds a slice to it, so call again under a later hold. Safe beside other readers. */
+bool state_children_open(const struct state *s, const struct znode *parent,
+	const struct rt_name_range *range, struct state_children *it);
+/* The next child that may be in the range: the caller still applies rt_name_is_selected. NULL at the end. */
+const struct znode *state_children_next(struct state_children *it);
 
 /* Whether somebody with these identities (encoded vector of disk_identity) has any of the permissions
  * `perms` (bits of enum wire_perm) on the node. */
@@ -116,6 +135,7 @@ struct state_counts {
 	uint64_t sessions;
 	uint64_t data_bytes;   /* of all data and paths: ZooKeeper's approximate data size */
 	uint64_t acl_bytes;    /* memory of the distinct ACLs */
+	uint64_t index_bytes;  /* memory of the indexes of children; differs between members */
 	uint64_t result_bytes; /* of numbered writes, remembered */
 	uint64_t ended;        /* sessions that are gone, with results that are not */
 	uint64_t keys;         /* idempotency keys, whose results count in result_bytes */

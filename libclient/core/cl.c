@@ -316,7 +316,8 @@ static size_t frame_begin(struct cl *cl, struct cl_request *r)
 		wire_write_number_encode(&w, &n);
 		cl->numbered += r->number != 0;
 	}
-	if (r->watch != NULL && r->watch_kind < WATCH_STAY) /* its last byte is `watch` */
+	/* its last byte is `watch` */
+	if (r->watch != NULL && r->watch_kind < WATCH_STAY && r->page_len == 0)
 		r->frame[FRAME_ROOM + r->body_len - 1] = !watch_is_covered(r);
 	return at;
 }
@@ -419,6 +420,8 @@ size_t cl_output(struct cl *cl, const uint8_t **ret_bytes, int64_t now_ms)
 		struct cl_request *r = next_to_send(cl);
 		if (r == NULL)
 			break;
+		if (r->page_len != 0)
+			page_prepare(cl, r);
 		if (too_long(cl, r)) {
 			request_fail(cl, r, PANDO_TOO_LARGE);
 			continue;

@@ -179,6 +179,8 @@ int cl_make_set_acl(const struct cl_config *config, const char *path, const stru
 enum cl_read { CL_EXISTS, CL_GET, CL_CHILDREN, CL_GET_CONFIG };
 int cl_make_read(const struct cl_config *config, enum cl_read what, const char *path,
 	struct pando_watch *watch, struct cl_request **ret);
+int cl_make_page(const struct cl_config *config, const char *path, const struct pando_page *page,
+	struct pando_watch *watch, struct cl_request **ret);
 enum cl_path_op { CL_SYNC, CL_COUNT, CL_EPHEMERALS, CL_GET_ACL };
 int cl_make_path(const struct cl_config *config, enum cl_path_op what, const char *path,
 	struct cl_request **ret);

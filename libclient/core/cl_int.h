@@ -94,6 +94,7 @@ struct cl_request {
 	uint16_t tries;
 	uint8_t watch_kind; /* enum watch_kind */
 	uint32_t body_len;
+	uint32_t page_len; /* of the whole body if it asks for a page (cl_page.c); otherwise 0 */
 	uint32_t bytes;  /* counted against queue_bytes */
 	uint8_t frame[]; /* FRAME_ROOM, then the body */
 };
@@ -205,6 +206,10 @@ struct cl_watches {
 struct cl_spot *spot_new(struct rt_slice path, bool absolute);
 void watch_ref(struct pando_watch *w);
 void watch_unref(struct pando_watch *w);
+
+/* Makes a new request set the watch, which may be NULL. 0 or PANDO_NO_MEMORY. */
+int request_add_watch(
+	struct cl_request *r, struct pando_watch *watch, enum watch_kind kind, struct rt_slice path);
 
 /* A request that would set a watch is accepted: its spot becomes the one of that path. False without memory.
  * */
@@ -391,6 +396,14 @@ void lease_gave_up(struct cl *cl);
 bool lease_ping_body(struct cl *cl, struct wire_ping_request *ret);
 /* The client closes, and the session is to stay: a last ping cancels the grace period. */
 void lease_leave(struct cl *cl);
+
+/* A Stat as the caller gets it. */
+void reply_stat(const struct cl *cl, const struct wire_stat *s, struct pando_stat *ret);
+
+/* cl_page.c: chooses the form in which a page is requested from this server. */
+void page_prepare(const struct cl *cl, struct cl_request *r);
+/* As reply_tell, for a page that the server has not refused. */
+void page_reply(struct cl *cl, struct cl_request *r, int64_t zxid, uint8_t *body, size_t len);
 
 /* cl_login.c: enters CL_LOGIN. */
 void login_begin(struct cl *cl);

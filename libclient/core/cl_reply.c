@@ -57,13 +57,13 @@ static bool scratch_room(struct cl *cl, size_t body_len, size_t lists)
 	return true;
 }
 
-static void get_stat(const struct body *b, const struct wire_stat *s, struct pando_stat *ret)
+void reply_stat(const struct cl *cl, const struct wire_stat *s, struct pando_stat *ret)
 {
 	*ret = (struct pando_stat){ s->czxid, s->mzxid, s->ctime, s->mtime, s->version, s->cversion,
 		s->aversion, s->ephemeral_owner, s->data_length, s->num_children, s->pzxid, false,
 		0 };
 	uint64_t owner = (uint64_t)s->ephemeral_owner;
-	if (!b->cl->extended || owner < WIRE_OWNER_CONTAINER)
+	if (!cl->extended || owner < WIRE_OWNER_CONTAINER)
 		return;
 	ret->ephemeral_owner = 0;
 	ret->container = owner == WIRE_OWNER_CONTAINER;
@@ -130,7 +130,7 @@ static bool get_created(
 	if (with_stat) {
 		if (wire_create2_response_decode(&b->r, &a) != 0)
 			return false;
-		get_stat(b, &a.stat, stat);
+		reply_stat(b->cl, &a.stat, stat);
 		reply->stat = stat;
 	} else {
 		a.path = rt_get_slice(&b->r);
@@ -144,7 +144,7 @@ static bool get_data(struct body *b, struct pando_stat *stat, struct pando_reply
 	struct wire_get_data_response a = { 0 };
 	if (wire_get_data_response_decode(&b->r, &a) != 0)
 		return false;
-	get_stat(b, &a.stat, stat);
+	reply_stat(b->cl, &a.stat, stat);
 	reply->stat = stat;
 	reply->data_len = a.data.len;
 	reply->data = a.data.p != NULL ? end_text(b, a.data) : NULL;
@@ -191,7 +191,7 @@ static bool get_answer(
 	default: /* delete, check, auth, closeSession, addWatch and what has an answer of its own */
 		return true;
 	}
-	get_stat(b, &s, stat);
+	reply_stat(b->cl, &s, stat);
 	reply->stat = stat;
 	return true;
 }
@@ -479,6 +479,8 @@ bool reply_take(struct cl *cl, uint8_t *frame, size_t len)
 	} else if (h.xid == WIRE_XID_SET_WATCHES) {
 		request_drop(cl, r);
 		session_watches(cl, h.err);
+	} else if (r->page_len != 0 && h.err == 0) {
+		page_reply(cl, r, h.zxid, body, body_len);
 	} else {
 		reply_tell(cl, r, &h, body, body_len);
 		if (op == WIRE_OP_CLOSE_SESSION && !cl->over)

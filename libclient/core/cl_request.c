@@ -339,7 +339,7 @@ int cl_make_end(const struct cl_config *config, struct cl_request **ret)
 
 /* --- reads */
 
-static int add_watch(
+int request_add_watch(
 	struct cl_request *r, struct pando_watch *watch, enum watch_kind kind, struct rt_slice path)
 {
 	if (watch == NULL)
@@ -380,7 +380,7 @@ int cl_make_read(const struct cl_config *config, enum cl_read what, const char *
 		wire_path_watch_request_encode(&w, &b);
 		if (what == CL_GET_CONFIG)
 			r->flags |= REQUEST_ABSOLUTE;
-		err = add_watch(r, watch, of[what].watch, b.path);
+		err = request_add_watch(r, watch, of[what].watch, b.path);
 	}
 	temp_done(&t);
 	if (err == 0)
@@ -403,7 +403,7 @@ int cl_make_add_watch(const struct cl_config *config, const char *path, bool rec
 			config, WIRE_OP_ADD_WATCH, wire_add_watch_request_size(&b), &r, &w);
 	if (err == 0) {
 		wire_add_watch_request_encode(&w, &b);
-		err = add_watch(r, watch, recursive ? WATCH_DEEP : WATCH_STAY, b.path);
+		err = request_add_watch(r, watch, recursive ? WATCH_DEEP : WATCH_STAY, b.path);
 	}
 	temp_done(&t);
 	if (err == 0)

@@ -147,6 +147,22 @@ int pando_children_async(struct pando *c, const char *path, struct pando_watch *
 	return err ?: call_start(c, r, timeout_ms, done, arg);
 }
 
+int pando_children_page(struct pando *c, const char *path, const struct pando_page *page,
+	struct pando_watch *watch, int timeout_ms, struct pando_reply **ret_reply)
+{
+	struct cl_request *r;
+	int err = may_wait(c, ret_reply) ?: cl_make_page(&c->config, path, page, watch, &r);
+	return err ?: call_wait(c, r, timeout_ms, ret_reply);
+}
+
+int pando_children_page_async(struct pando *c, const char *path, const struct pando_page *page,
+	struct pando_watch *watch, int timeout_ms, pando_done_fn *done, void *arg)
+{
+	struct cl_request *r;
+	int err = started(c) ?: cl_make_page(&c->config, path, page, watch, &r);
+	return err ?: call_start(c, r, timeout_ms, done, arg);
+}
+
 int pando_sync(struct pando *c, const char *path, int timeout_ms)
 {
 	struct cl_request *r;

@@ -500,6 +500,41 @@ int pando_children(struct pando *c, const char *path, struct pando_watch *watch,
 int pando_children_async(struct pando *c, const char *path, struct pando_watch *watch,
 	int timeout_ms, pando_done_fn *done, void *arg);
 
+enum pando_page_flag {
+	/* Order by the number of 10 to 19 digits that ends a name, then by name; names without one come
+	 * last. Without this flag the order is that of the names' bytes. */
+	PANDO_PAGE_BY_SEQUENCE = 1,
+	PANDO_PAGE_REVERSE = 2,
+	PANDO_PAGE_STAT = 4, /* parts have each child's stat */
+	PANDO_PAGE_DATA = 8, /* parts have each child's data and stat */
+	/* Parts have each child's stat, and the watch is set on the first child as by pando_get, if its
+	 * part's result is PANDO_OK. */
+	PANDO_PAGE_WATCH_FIRST = 16
+};
+
+/* Which children a page has. All zeros, or NULL, is the first page by name. */
+struct pando_page {
+	const char *after;        /* begin after this name, which need not exist */
+	const char *prefix;       /* only names that begin with it */
+	const char *contains;     /* only names that contain it */
+	const char *const *marks; /* NULL-terminated: only names whose number directly follows one */
+	int limit;                /* at most so many; 0: as many as the server gives */
+	size_t max_bytes;         /* about so many at most, but at least one child; 0: likewise */
+	unsigned flags;           /* bits of enum pando_page_flag */
+};
+
+/* One page of a node's children, in order. Reply: names; stat, of the node; path, which is `after`
+ * for the next page, or NULL on the last; number, of the children on later pages, or -1 if counting
+ * them would take a scan; and with some flags parts, one for each name. A page that is not the last may
+ * be short, or even empty. A part is PANDO_NO_AUTH for a child that may not be read.
+ * The watch is set as by pando_children, unless PANDO_PAGE_WATCH_FIRST is given.
+ * A server without PANDO_PAGES is asked for all names, and the library makes the page. Every part is
+ * then PANDO_UNIMPLEMENTED: use pando_get. PANDO_NO_NODE */
+int pando_children_page(struct pando *c, const char *path, const struct pando_page *page,
+	struct pando_watch *watch, int timeout_ms, struct pando_reply **ret_reply);
+int pando_children_page_async(struct pando *c, const char *path, const struct pando_page *page,
+	struct pando_watch *watch, int timeout_ms, pando_done_fn *done, void *arg);
+
 /* A read behind this one sees all that was acknowledged to anybody before: for single reads;
  * pando_set_linearizable is for all. Reply: path. */
 int pando_sync(struct pando *c, const char *path, int timeout_ms);
