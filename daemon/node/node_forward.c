@@ -390,4 +390,5 @@ void forward_receive(struct node *n, const struct peer_header *h, struct rt_read
 				(struct feed_origin){ .shard = FEED_NO_SHARD });
 	}
 	raft_chunk_unref(&x->chunk);
+	raft_forwarded(n->raft, h->from);
 }

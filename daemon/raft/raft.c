@@ -168,10 +168,12 @@ void raft_durable(struct raft *r, uint64_t write)
 	log_synced(&r->log, write);
 	r->write_ms = r->now_ms;
 	r->ack = r->ack || r->log.durable > before;
-	if (r->role == RAFT_LEADER)
+	if (r->role == RAFT_LEADER) {
 		commit_advance(r);
-	else
+	} else {
+		fast_commit(r);
 		elect_durable(r);
+	}
 	mend_check(r);
 	release(r);
 }
@@ -250,6 +252,12 @@ static void receive_kind(struct raft *r, struct peer_header h, struct rt_reader 
 		return;
 	case PEER_MESSAGE_READ_INDEX:
 		RECEIVE(read_index);
+		return;
+	case PEER_MESSAGE_DURABLE:
+		RECEIVE(durable);
+		return;
+	case PEER_MESSAGE_FAST_READ:
+		RECEIVE(fast_read);
 		return;
 	case PEER_MESSAGE_MEND:
 		RECEIVE(mend);
@@ -430,6 +438,7 @@ void raft_check(const struct raft *r)
 		return;
 	}
 	ASSERT(r->hs.vote == r->config.server_id + 1);
+	ASSERT(r->announced <= l->last);
 	ASSERT(log_term(l, r->term_first) == r->hs.term || r->term_first <= l->runs[0].first);
 	for (uint32_t i = 0; i < r->peer_count; i++) {
 		const struct peer *p = r->peers[i];

@@ -151,6 +151,10 @@ void raft_receiving(struct raft *r, uint32_t peer);
 /* This server is sending an entry of this size to the leader, which will be busy with it if it is large. */
 void raft_forwarding(struct raft *r, uint32_t bytes);
 
+/* The entries just proposed came from that server, whose clients wait for them. If it can commit them by itself, the
+ * leader notifies it as soon as they are durable here. */
+void raft_forwarded(struct raft *r, uint32_t peer);
+
 /* Writes up to this number are synced. */
 void raft_durable(struct raft *r, uint64_t write);
 
@@ -267,7 +271,7 @@ struct raft_effects {
 	 * index is committed, takes its place or makes it useless. */
 	const struct raft_piece *take;
 
-	/* Reads up to this number (0: none new) may be answered when read_index is applied. */
+	/* Reads up to this number (0: none new) may be answered when read_index, which is committed, is applied. */
 	uint64_t read_number;
 	uint64_t read_index;
 
@@ -278,7 +282,8 @@ void raft_effects(struct raft *r, struct raft_effects *ret);
 
 /* The index of the last entry in the log. */
 uint64_t raft_last_index(const struct raft *r);
-/* May be applied up to here. Some of it may not be durable on this server yet. */
+/* May be applied up to here. Some of it may not be durable on this server yet. A follower's can be ahead of its
+ * leader's. */
 uint64_t raft_committed(const struct raft *r);
 /* Entries that are not applied, or not durable, are there. */
 const struct raft_entry *raft_entry_at(const struct raft *r, uint64_t index);

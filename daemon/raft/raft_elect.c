@@ -62,6 +62,7 @@ void become_follower(struct raft *r, uint64_t term)
 	r->answered_ms = r->now_ms - r->config.heartbeat_ms;
 	r->heard_round = 0;
 	r->leader_clock = 0;
+	r->leader_durable = 0;
 	read_again(r);
 }
 

@@ -105,7 +105,7 @@ static void take(struct raft *r, struct news *n)
  * no majority can do without, and that only a leader could repair. */
 static uint64_t mending_to_report(const struct raft *r)
 {
-	return r->hs.mend_index != 0 || r->log.synced < r->mended_write ? r->life : 0;
+	return under_repair(r) ? r->life : 0;
 }
 
 /* The answer to an APPEND whose entries cannot be connected. */
@@ -177,6 +177,7 @@ void receive_append(struct raft *r, const struct peer_header *h, const struct pe
 	if (n.last > r->matched)
 		r->matched = n.last;
 	commit(r, m->committed);
+	fast_commit(r);
 }
 
 void follow_effects(struct raft *r)

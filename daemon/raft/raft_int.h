@@ -7,6 +7,7 @@
  *     raft_lead.c      the leader's side of replication
  *     raft_follow.c    the follower's; mending
  *     raft_read.c      reads that see everything
+ *     raft_fast.c      commits and reads at a follower in one round trip
  *     raft_piece.c     the state, in pieces
  *     raft_timing.c    the election timeout in force
  *     raft_send.c      messages on their way out */
@@ -157,6 +158,8 @@ struct peer {
 	bool told;            /* something was sent to it in this turn */
 	uint64_t told_commit; /* the newest that it was sent */
 	uint64_t told_round;
+	uint64_t announced; /* the leader's durable index, as last sent to it */
+	uint64_t awaited;   /* its clients wait for entries up to here */
 	struct flight flights[FLIGHTS_MAX]; /* messages with entries that were not answered */
 	uint32_t flight_first;
 	uint32_t flight_count;
@@ -190,6 +193,7 @@ struct peer {
 		uint64_t round;
 		uint64_t index;
 	} asked, waiting;
+	struct question answered; /* on the fast path; the READ that follows needs no round */
 };
 
 /* ---- raft_timing.c ---- */
@@ -262,6 +266,7 @@ struct raft {
 	int64_t committed_ms; /* when a leader last committed something */
 	bool beat; /* a heartbeat is due */
 	uint64_t round;
+	uint64_t announced; /* the highest durable index sent to any follower in this term */
 	int64_t write_ms; /* when the disk last got on, or had nothing to do */
 	int64_t even_ms;  /* when the disk last had all that is committed */
 	bool transferring;
@@ -277,6 +282,7 @@ struct raft {
 	int64_t answered_ms;
 	uint64_t heard_round;
 	uint64_t leader_committed;
+	uint64_t leader_durable; /* as announced in this term */
 	int64_t leader_clock; /* in its newest append */
 
 	/* reads */
@@ -286,6 +292,8 @@ struct raft {
 	uint64_t read_done;
 	int64_t read_ms; /* when it was sent */
 	struct question read_asked;
+	/* The leader's answers whose index is not committed here yet: the oldest, and the newest after it. */
+	struct question read_oldest, read_newest;
 	uint64_t read_ready;
 	uint64_t read_index;
 
@@ -320,6 +328,11 @@ static inline const struct members *members_now(const struct raft *r)
 static inline bool alone(const struct raft *r)
 {
 	return members_now(r)->count == 1 && members_now(r)->id[0] == r->config.server_id;
+}
+/* Whether the log is being repaired, or would be again after a restart. */
+static inline bool under_repair(const struct raft *r)
+{
+	return r->hs.mend_index != 0 || r->log.synced < r->mended_write;
 }
 /* NULL for this server, and for who is no member. */
 struct peer *peer_of(const struct raft *r, uint32_t id);
@@ -377,13 +390,26 @@ void mend_check(struct raft *r);
 
 /* Puts the questions that wait on their way. */
 void read_effects(struct raft *r);
-/* A majority has answered a later round: which questions are answered by that? */
-void read_answered(struct raft *r);
+/* Sends the answer to a follower's question. */
+void read_reply(struct raft *r, uint32_t to, const struct question *q);
 /* Who was asked leads no more: all over again. */
 void read_again(struct raft *r);
 void receive_read(struct raft *r, const struct peer_header *h, const struct peer_read *m);
 void receive_read_index(
 	struct raft *r, const struct peer_header *h, const struct peer_read_index *m);
+
+/* ---- raft_fast.c ---- */
+
+/* Sends the leader's durable index to that follower, if it can use it. */
+void fast_announce(struct raft *r, struct peer *p);
+/* The leader's bound on what anybody has committed, in this term or earlier, once an entry of its own is committed. */
+uint64_t fast_read_index(const struct raft *r);
+/* Asks the leader to answer the READ that is sent next without a round. */
+void fast_request_read(struct raft *r);
+/* At a server that does not lead: commits what is durable both here and on the leader. */
+void fast_commit(struct raft *r);
+void receive_durable(struct raft *r, const struct peer_header *h, const struct peer_durable *m);
+void receive_fast_read(struct raft *r, const struct peer_header *h, const struct peer_fast_read *m);
 
 /* ---- raft_piece.c ---- */
 

@@ -63,6 +63,7 @@ void lead(struct raft *r)
 	for (uint32_t i = 0; i < r->peer_count; i++)
 		peer_reset(r, r->peers[i]);
 	r->term_first = r->log.last + 1;
+	r->announced = 0;
 	r->heartbeat_ms = r->now_ms + r->config.heartbeat_ms; /* what is sent now is one */
 	r->write_ms = r->even_ms = r->now_ms;
 	propose_own(r, DISK_ENTRY_KIND_NOOP, (struct rt_slice){ 0 });
@@ -311,6 +312,7 @@ void lead_effects(struct raft *r)
 	r->wants = rt_realloc(r->wants, (r->peer_count + 1) * sizeof *r->wants);
 	for (uint32_t i = 0; i < r->peer_count; i++) {
 		feed(r, r->peers[i]);
+		fast_announce(r, r->peers[i]);
 		r->peers[i]->told = false;
 	}
 	r->beat = false;
@@ -444,7 +446,6 @@ void receive_appended(struct raft *r, const struct peer_header *h, const struct 
 		step_back(r, p, m);
 	else
 		go_on(r, p, m->index, m->prev_index);
-	read_answered(r);
 	commit_advance(r);
 	transfer_go_on(r);
 }

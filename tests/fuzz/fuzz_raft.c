@@ -142,6 +142,7 @@ static void step(struct world *w, struct rt_reader *rd)
 		break;
 	case 3:
 		propose(w);
+		raft_forwarded(w->r, what / 12);
 		break;
 	case 4:
 		raft_read(w->r);

@@ -23,7 +23,9 @@
  *   cut ID... / heal            nothing passes between these and the others from now on
  *   mute A>B                    what A sends from now on does not reach B
  *   contact                     for how long each server has not been sure of a leader that hears it
- *   propose ID VALUE [bytes=N]  a client's write, made so long
+ *   propose ID VALUE [bytes=N] [from=ID]    a client's write, made so long; forwarded by that server
+ *   old ID...                   they run a release without the fast path
+ *   far ID...                   they measure a round trip of 10 ms
  *   read ID...                  a read that sees everything
  *   change ID MEMBER...         new members: 1 2 3, 4l learns
  *   transfer ID [TO]            save ID [keep=N]      saves the state and shortens the log
@@ -144,6 +146,8 @@ static void show_message(struct rt_buf *out, const struct world_message *w)
 		SHOW(campaign);
 	else if (h.kind == PEER_MESSAGE_STATE_TAKEN)
 		SHOW(state_taken);
+	else if (h.kind == PEER_MESSAGE_DURABLE)
+		SHOW(durable);
 	else
 		rt_buf_str(out, peer_message_name(h.kind));
 	rt_buf_char(out, '\n');
@@ -403,6 +407,8 @@ static void say(struct scenario *s, const struct golden_line *l)
 	link_of(golden_word(l, 1), &from, &to);
 	while (kind < 11 && !rt_slice_is(golden_word(l, 2), kinds[kind]))
 		kind++;
+	if (kind == 11)
+		kind = PEER_MESSAGE_FORWARD - 1; /* raft's, and unknown */
 	struct world_message *m = rt_alloc(sizeof *m + 4096);
 	*m = (struct world_message){ .from = from, .to = to };
 	rt_list_init(&m->link);
@@ -434,8 +440,9 @@ static bool to_each(struct scenario *s, const struct golden_line *l, struct rt_s
 	bool job = rt_slice_is(verb, "job"), read = rt_slice_is(verb, "read");
 	bool cut = rt_slice_is(verb, "cut"), wait = rt_slice_is(verb, "wait");
 	bool stuck = rt_slice_is(verb, "stuck"), spoil = rt_slice_is(verb, "spoil");
-	bool rot = rt_slice_is(verb, "rot");
-	bool any = start || sync || job || read || cut || wait || stuck || spoil || rot;
+	bool rot = rt_slice_is(verb, "rot"), old = rt_slice_is(verb, "old");
+	bool far = rt_slice_is(verb, "far");
+	bool any = start || sync || job || read || cut || wait || stuck || spoil || rot || old || far;
 	for (size_t i = 1; i < l->count && any; i++) {
 		uint32_t id = server(l->words[i]);
 		if (start)
@@ -452,6 +459,10 @@ static bool to_each(struct scenario *s, const struct golden_line *l, struct rt_s
 			s->w.servers[id].spoils_state = true;
 		else if (rot)
 			s->w.servers[id].rotten = s->w.servers[id].status.durable;
+		else if (old)
+			s->w.servers[id].old = true;
+		else if (far)
+			raft_round_trip(s->w.servers[id].raft, 10);
 		else if (wait)
 			wait_longer(s, id);
 		while (sync && world_sync(&s->w, id))
@@ -484,7 +495,8 @@ static void to_one(struct scenario *s, const struct golden_line *l, struct rt_sl
 		uint64_t bytes = option(l, "bytes", golden_word(l, 2).len);
 		memset(value, '.', sizeof value);
 		memcpy(value, golden_word(l, 2).p, golden_word(l, 2).len);
-		if (world_propose(&s->w, id, rt_slice_of(value, bytes % sizeof value)) == 0)
+		uint32_t from = (uint32_t)option(l, "from", id);
+		if (world_forward(&s->w, id, from, rt_slice_of(value, bytes % sizeof value)) == 0)
 			rt_buf_fmt(s->out, "%u: takes no proposals\n", id);
 	} else if (rt_slice_is(verb, "hint")) {
 		raft_disconnected(world_begin(&s->w, id), server(golden_word(l, 2)));

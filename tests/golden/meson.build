@@ -17,6 +17,7 @@ golden_raft_exe = executable('golden_raft', 'golden_raft.c', 'golden.c',
 foreach name : [
   'alone_in_its_configuration', 'back_tracking', 'broken_connection', 'check_quorum', 'contact',
   'crash_of_the_leader', 'elections', 'follower_logs', 'handing_over', 'last_term', 'members', 'mending', 'old_copy',
+  'fast_commit', 'fast_commit_refused', 'fast_path_under_repair', 'fast_reads',
   'giving_way', 'old_term', 'old_term_committed',
   'outside_of_its_configuration', 'partitioned_server', 'reads', 'reads_of_an_earlier_life', 'slow_disks',
   'rotten_log', 'slow_follower', 'spoilt_state',

@@ -1,7 +1,9 @@
 #include "tests/lib/raft_world.h"
 
 #include "schema/disk_gen.h"
+#include "schema/peer_gen.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/lib/old_release.h"
 
 struct blob_chunk {
 	struct raft_chunk chunk;
@@ -230,6 +232,7 @@ void world_join(struct world *w, uint32_t id)
 static void check_reads(struct world_server *s, const struct raft_effects *fx)
 {
 	uint32_t kept = 0;
+	ASSERT(fx->read_index <= raft_committed(s->raft)); /* or the read may never end */
 	for (uint32_t i = 0; i < s->read_count; i++) {
 		if (s->reads[i].number > fx->read_number) {
 			s->reads[kept++] = s->reads[i];
@@ -241,7 +244,43 @@ static void check_reads(struct world_server *s, const struct raft_effects *fx)
 	s->read_count = kept;
 }
 
+/* An old release waits for whatever read index it is given, even if no later leader ever reaches it. */
+static void check_read_index(const struct world *w, struct rt_slice message)
+{
+	struct peer_header h;
+	struct peer_read_index m;
+	struct rt_reader rd = rt_reader_of(message.p, message.len);
+	if (peer_header_decode(&rd, &h) == 0 && h.kind == PEER_MESSAGE_READ_INDEX &&
+		peer_read_index_decode(&rd, &m) == 0 && m.life == w->servers[h.to].old_life)
+		ASSERT(m.index <= raft_committed(w->servers[h.from].raft));
+}
+
+/* A leader applies in the turn in which it commits, so a follower that is first has taken the fast path. */
+static void check_commit(struct world *w, const struct world_server *s)
+{
+	uint64_t index = raft_committed(s->raft);
+	if (index <= w->safety.applied)
+		return;
+	const struct raft_entry *e = raft_entry_at(s->raft, index);
+	safety_commits(s->id, s->status.term, e);
+	if (s->status.role == RAFT_LEADER)
+		return; /* it counts by its newest configuration, which may be later than the entry's */
+	w->follower_commits++;
+	safety_has_quorum(&w->safety, s->id, e, raft_members_at(s->raft, index));
+}
+
 /* ---- turns ---- */
+
+/* Notes the life by which an old release asks for reads. */
+static void note_old_life(struct world_server *s, struct rt_slice message)
+{
+	struct peer_header h;
+	struct peer_read m;
+	struct rt_reader rd = rt_reader_of(message.p, message.len);
+	if (peer_header_decode(&rd, &h) == 0 && h.kind == PEER_MESSAGE_READ &&
+		peer_read_decode(&rd, &m) == 0)
+		s->old_life = m.life;
+}
 
 static void send(struct world *w, struct world_message *m)
 {
@@ -257,6 +296,11 @@ static void take_messages(struct world *w, struct world_server *s, const struct 
 {
 	for (uint32_t i = 0; i < fx->message_count; i++) {
 		const struct raft_message *from = &fx->messages[i];
+		if (s->old && is_fast_path_message(from->bytes.p))
+			continue;
+		if (s->old)
+			note_old_life(s, from->bytes);
+		check_read_index(w, from->bytes);
 		struct world_message *m = rt_alloc(sizeof *m + from->bytes.len);
 		*m = (struct world_message){
 			.from = s->id, .to = from->to, .len = from->bytes.len
@@ -341,6 +385,7 @@ void world_end(struct world *w, uint32_t id)
 		safety_leads(&w->safety, id, s->status.term, s->status.last_index);
 	if (fx.read_number != 0)
 		check_reads(s, &fx);
+	check_commit(w, s);
 	apply(w, s);
 	raft_check(s->raft);
 }
@@ -506,7 +551,8 @@ struct world_message *world_copy(const struct world_message *m)
 void world_deliver(struct world *w, struct world_message *m)
 {
 	rt_list_remove(&m->link);
-	if (m->to < WORLD_SERVERS && w->servers[m->to].raft != NULL) {
+	if (m->to < WORLD_SERVERS && w->servers[m->to].raft != NULL &&
+		!(w->servers[m->to].old && is_fast_path_message(m->bytes))) {
 		raft_receive(world_begin(w, m->to), rt_slice_of(m->bytes, m->len));
 		world_end(w, m->to);
 	}
@@ -514,6 +560,11 @@ void world_deliver(struct world *w, struct world_message *m)
 }
 
 uint64_t world_propose(struct world *w, uint32_t id, struct rt_slice value)
+{
+	return world_forward(w, id, id, value);
+}
+
+uint64_t world_forward(struct world *w, uint32_t id, uint32_t from, struct rt_slice value)
 {
 	struct raft *r = world_begin(w, id);
 	uint64_t index = 0;
@@ -532,6 +583,7 @@ uint64_t world_propose(struct world *w, uint32_t id, struct rt_slice value)
 			(struct feed_origin){ .shard = 0, .conn = 1 });
 		raft_chunk_unref(&c->chunk);
 		rt_buf_done(&b);
+		raft_forwarded(r, from);
 	}
 	world_end(w, id);
 	return index;

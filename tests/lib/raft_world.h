@@ -68,6 +68,8 @@ struct world_server {
 	uint32_t id;
 	struct raft *raft; /* NULL: down */
 	bool exists;
+	bool old; /* runs a release without the fast path */
+	uint64_t old_life; /* in the last READ that it sent as such */
 
 	/* the disk */
 	bool damaged; /* until the hard state says so */
@@ -108,6 +110,7 @@ struct world {
 	uint32_t piece_bytes;
 	struct safety safety;
 	uint64_t installs; /* of states */
+	uint64_t follower_commits; /* times that a follower committed before anybody else */
 	void *arg;
 	/* Called for every message that leaves its server; it belongs to whoever takes it. NULL: into net. */
 	void (*sent)(struct world *w, struct world_message *m);
@@ -146,6 +149,8 @@ void world_drop(struct world_message *m);
 struct world_message *world_copy(const struct world_message *m);
 /* A client's write of that value; its index, or 0. */
 uint64_t world_propose(struct world *w, uint32_t id, struct rt_slice value);
+/* The same, of a client of the server `from`. */
+uint64_t world_forward(struct world *w, uint32_t id, uint32_t from, struct rt_slice value);
 void world_read(struct world *w, uint32_t id);
 /* Saves the state as it is, and lets the log go up to keep entries before that. */
 void world_save(struct world *w, uint32_t id, uint32_t keep);

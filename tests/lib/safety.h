@@ -12,6 +12,7 @@
 struct safety_leader {
 	uint64_t term;
 	uint32_t server;
+	uint64_t last_index; /* of its log, when it was first seen to lead */
 };
 
 /* Zeroed at first. */
@@ -22,6 +23,7 @@ struct safety {
 	uint64_t leader_cap;
 	uint64_t applied;      /* the newest entry, by anybody */
 	uint64_t leader_count; /* terms that had one */
+	uint64_t newest_term;  /* of those */
 };
 
 void safety_done(struct safety *k);
@@ -35,5 +37,11 @@ void safety_leads(struct safety *k, uint32_t server, uint64_t term, uint64_t las
 void safety_logs(struct safety *k, uint32_t server, const struct raft_entry *e, uint64_t prev_term);
 /* It applies the entry, while it is in that term. State machine safety. True when it is the first to. */
 bool safety_applies(struct safety *k, uint32_t server, uint64_t term, const struct raft_entry *e);
+/* It is the first to commit up to this entry, while in that term. The entry must be of that term (3.6.2). */
+void safety_commits(uint32_t server, uint64_t term, const struct raft_entry *e);
+/* A quorum of these entry_members must have logged the entry that the server commits. For callers that report only
+ * durable entries to safety_logs. */
+void safety_has_quorum(
+	struct safety *k, uint32_t server, const struct raft_entry *e, struct rt_slice members);
 
 #endif

@@ -59,8 +59,7 @@ DEFECTS = [
     ("memory is let go while the log writes from it", "raft_log.c",
      "			drop(l, e->chunk);", "			raft_chunk_unref(e->chunk);"),
     ("a read does not ask whether the leader still is one", "raft_read.c",
-     "uint64_t round = members_reached(r, members_now(r), round_of);",
-     "uint64_t round = r->round;\n	(void)round_of;"),
+     "q->round <= members_reached(r, members_now(r), round_of);", "q->round <= r->round;"),
     ("a new leader answers reads before it knows what is committed", "raft_read.c",
      "	if (r->committed < r->term_first)\n		return; /* Q2 */\n", ""),
     ("an earlier life's read is answered", "raft_read.c", "m->life != r->life || ", ""),
@@ -68,6 +67,37 @@ DEFECTS = [
      "index <= r->committed || index < r->term_first)", "index <= r->committed)"),
     ("entries are sent beyond the window", "raft_lead.c", " && p->flight_bytes < r->config.window_bytes", ""),
     ("a server that mends its log votes", "raft_elect.c", "!behind && r->hs.mend_index == 0 &&", "!behind &&"),
+    ("fast path: the leader announces entries that are not on its disk", "raft_fast.c",
+     "uint64_t index = r->log.durable;", "uint64_t index = r->log.last;"),
+    ("fast path: a follower commits entries that are not on its disk", "raft_fast.c",
+     "min_index(r->matched, r->log.durable)", "r->matched"),
+    ("fast path: a follower commits an entry of an older term", "raft_fast.c",
+     " && log_term(&r->log, index) == r->hs.term)", ")"),
+    ("fast path: an announcement outlives its term", "raft_elect.c", "	r->leader_durable = 0;\n", ""),
+    ("fast path: an announcement of an older term is accepted", "raft.c", "		RECEIVE(durable);\n",
+     "if (h.term < r->hs.term && r->has_leader) { h.term = r->hs.term; h.from = r->leader - 1; } RECEIVE(durable);"),
+    ("fast path: two of four voters are a quorum", "raft_fast.c", "#define VOTERS_MAX 3u", "#define VOTERS_MAX 4u"),
+    ("fast path: a change of members does not suspend it", "raft_fast.c",
+     "if (m->joint || m->index > r->committed)", "if (false)"),
+    ("fast path: a learner counts", "raft_fast.c", " && follower_votes", ""),
+    ("fast path: a leader without a vote counts", "raft_fast.c", " && leader_votes", ""),
+    ("fast path: a follower under repair commits", "raft_fast.c",
+     "if (under_repair(r) || r->installing)", "if (r->installing)"),
+    ("fast path: a follower under repair confirms the leader", "raft_fast.c",
+     "	if (under_repair(r))\n		return; /* A4 */\n", ""),
+    ("fast path: a round's read index omits announced entries", "raft_read.c",
+     "q->index = fast_read_index(r);", "q->index = r->committed;"),
+    ("fast path: a follower's read index omits announced entries", "raft_fast.c",
+     "p->answered.index = fast_read_index(r);", "p->answered.index = r->committed;"),
+    ("fast path: a follower's read index covers only its own announcements", "raft_fast.c",
+     "p->answered.index = fast_read_index(r);", "p->answered.index = max_index(r->committed, p->announced);"),
+    ("fast path: a new leader answers before it knows what is committed", "raft_fast.c",
+     "if (r->committed < r->term_first)", "if (false)"),
+    ("fast path: any follower confirms the leader", "raft_fast.c", "p == NULL || !is_quorum_with(r, p))", "p == NULL)"),
+    ("fast path: the leader gives out a read index that is not committed", "raft_read.c",
+     " || q->index > r->committed)", ")"),
+    ("fast path: a follower waits for an index that may never be committed", "raft_read.c",
+     " && r->read_oldest.index <= r->committed)", ")"),
 ]
 
 
@@ -76,9 +106,11 @@ RARE = {
     "members stay when their entry is taken back",
     "a vote that a crash takes back",
     "a joint configuration asks the new voters only",
-    "a read does not ask whether the leader still is one",
     "a server that mends its log votes",
-    "an entry of an older term is committed by counting",
+    "fast path: an announcement outlives its term",
+    "fast path: an announcement of an older term is accepted",
+    "fast path: a follower under repair commits",
+    "fast path: a follower under repair confirms the leader",
 }
 
 
@@ -97,6 +129,8 @@ SERVER_DEFECTS = [
      "	r->contact_ms = r->now_ms;"),
     ("entries are acknowledged before they are durable", "daemon/raft/raft_follow.c",
      "r->matched < r->log.durable ? r->matched : r->log.durable, /* F3 */", "r->matched,"),
+    ("fast path: a read index omits announced entries", "daemon/raft/raft_fast.c",
+     "return max_index(r->committed, r->announced);", "return r->committed;"),
     ("a write that comes twice, or too early, is applied", "daemon/state/state_apply.c",
      "if (err == ZK_OK && q->number != x->number + 1)", "if (false)"),
     ("the results of numbered writes are not looked at", "daemon/state/state_apply.c",
@@ -258,7 +292,7 @@ def main():
                   "daemon/backup/libpando_backup_frame.a", "schema/libpando_backup.a"]
         libraries = ["-lsqlite3", "-ljansson", "-lpthread"]
         sources = ["tests/sim/" + f for f in sorted(os.listdir(source + "/tests/sim"))
-                   if f.endswith(".c") and f != "sim_raft.c"]
+                   if f.endswith(".c") and f not in ("sim_raft.c", "delays.c")]
         sources += ["tests/lib/%s.c" % part
                     for part in ("inproc", "inproc_disk", "make", "safety", "sim_disk", "sim_vfs")]
         defects = SERVER_DEFECTS

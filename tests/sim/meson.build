@@ -30,6 +30,11 @@ sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/raft_world.c', '../l
 test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
 test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
 
+# The message delays of a write and of a sync.
+test('sim delays', executable('sim_delays', 'delays.c', dependencies: [check_dep, test_lib_dep, node_dep, server_dep],
+    include_directories: root_inc, build_by_default: false),
+  protocol: 'tap', timeout: 300)
+
 # Under ASan, tools/test runs the first 50 of these and compares them with the plain build's.
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: 'big', timeout: 900)
 # Seeds on which a bug was found. One reproduces its bug only until the simulator draws differently, so defects.py

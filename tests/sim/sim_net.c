@@ -9,10 +9,12 @@
 #include "tests/sim/sim.h"
 
 #include "daemon/base/member.h"
+#include "schema/disk_gen.h"
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/inproc_int.h"
+#include "tests/lib/old_release.h"
 
 #define SILENCE_US (2 * SECOND) /* after which a connection is given up */
 #define STRAY_US SECOND         /* so late at most comes a message that is out of its order */
@@ -198,12 +200,20 @@ static void send_at(struct sim *sim, struct sim_link *l, struct rt_slice message
 	sim_at(sim, &m->event, at_us);
 }
 
+static bool runs_old_release(const struct sim_server *s)
+{
+	return s->p != NULL && s->p->config.level_max < DISK_LEVEL;
+}
+
 void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 {
 	struct sim *sim = from->sim;
 	struct sim_link *l = &sim->links[from->id][to];
 	enum { LOST, OVERTAKEN, TWICE, IN_ORDER } fate = IN_ORDER;
 	if (to == 0 || to > SIM_SERVERS || !l->open)
+		return;
+	if (is_fast_path_message(message.p) &&
+		(runs_old_release(from) || runs_old_release(&sim->servers[to])))
 		return;
 	if (sim->plan.stray != 0 && message.p[0] < PEER_MESSAGE_FORWARD &&
 		sim_draw(&sim->net, sim->plan.stray) == 0) {

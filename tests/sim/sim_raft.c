@@ -4,6 +4,7 @@
  *
  * Three to five servers, later others, on slow and lossy networks and disks, with clocks of their own; they crash,
  * lose what was not synced, find damage, are cut off, are told to hand over, to change members, to drop their log.
+ * In some runs old releases are among them, and a restart upgrades or downgrades a server.
  * What must hold is asserted by raft_world.h. Then everything is mended, and the ensemble must go on: a new entry is
  * committed and on every member, and every read answered.
  *
@@ -34,10 +35,11 @@ enum act {
 	ACT_SAVE,
 	ACT_HINT,
 	ACT_STALL,
+	ACT_DEPOSE,
 	ACTS
 };
 static const char *const act_names[ACTS] = { "propose", "read", "crash", "bounce", "start",
-	"damage", "cut", "heal", "change", "transfer", "save", "hint", "stall" };
+	"damage", "cut", "heal", "change", "transfer", "save", "hint", "stall", "depose" };
 
 struct sim {
 	struct world w;
@@ -60,14 +62,17 @@ struct sim {
 	/* The sync under way: until when, and up to which write. What comes meanwhile waits for the next one. */
 	int64_t synced_ms[WORLD_SERVERS];
 	uint64_t syncing[WORLD_SERVERS];
+	uint32_t old_percent; /* of starts, which are of an old release */
+	bool far;             /* leaders announce their durable index to every follower */
 	uint32_t voters_min; /* of any configuration that there was */
+	int64_t faults_end_ms;
 	uint64_t steps;
 };
 
 static uint64_t seed;
 static bool verbose;
 static uint64_t steps_most, total_chosen, total_reads, total_terms, total_changes, total_damages,
-	total_installs;
+	total_installs, total_follower_commits;
 
 static const struct sim *running;
 
@@ -201,29 +206,45 @@ static void crash(struct sim *s, uint32_t id)
 	}
 }
 
+static void start(struct sim *s, uint32_t id)
+{
+	s->w.servers[id].old = below(&s->acts, 100) < s->old_percent;
+	world_start(&s->w, id);
+}
+
 static bool mends(const struct world_server *x)
 {
 	return x->damaged || x->hard_state.mend_index != 0 || x->status.mending;
 }
 
 /* Only what an ensemble can survive: one server at a time, never one of two. */
-static void damage(struct sim *s, uint32_t id)
+static bool survives_damage(const struct sim *s)
 {
-	struct world_server *x = &s->w.servers[id];
 	for (uint32_t i = 1; i < WORLD_SERVERS; i++) {
 		const struct world_server *o = &s->w.servers[i];
 		if (o->exists && (mends(o) || o->status.joint))
-			return;
+			return false;
 	}
-	if (s->voters_min < 3)
-		return;
+	return s->voters_min >= 3;
+}
+
+static void lose_log(struct sim *s, uint32_t id, uint64_t from, uint64_t term)
+{
 	total_damages++;
-	uint64_t last = x->log_index + x->log_count;
-	uint64_t from = last + 1 - below(&s->disk, x->log_count + 1);
-	world_damage(&s->w, id, from, rt_rand_below(&s->disk, x->hard_state.term + 1));
-	world_start(&s->w, id);
+	world_damage(&s->w, id, from, term);
+	start(s, id);
 	if (verbose)
 		printf("  server %u lost its log from %llu on\n", id, (unsigned long long)from);
+}
+
+static void damage(struct sim *s, uint32_t id)
+{
+	const struct world_server *x = &s->w.servers[id];
+	if (!survives_damage(s))
+		return;
+	uint64_t last = x->log_index + x->log_count;
+	uint64_t from = last + 1 - below(&s->disk, x->log_count + 1);
+	lose_log(s, id, from, rt_rand_below(&s->disk, x->hard_state.term + 1));
 }
 
 static void cut(struct sim *s)
@@ -283,6 +304,48 @@ static void change(struct sim *s)
 	printf(": answer %d\n", a);
 }
 
+static void run_until(struct sim *s, int64_t end_ms);
+
+/* Cuts the servers in the mask off from all others, and heals every other link. */
+static void isolate(struct sim *s, uint32_t side)
+{
+	for (uint32_t a = 0; a < WORLD_SERVERS; a++)
+		for (uint32_t b = 0; b < WORLD_SERVERS; b++)
+			s->cut[a][b] = (side >> a & 1) != (side >> b & 1);
+}
+
+/* Replaces the leader before it notices, and gives it a companion that reads and writes: one that was cut off with it,
+ * or one that has lost its memory of the new term. Independent faults almost never line up like that. */
+static void depose(struct sim *s, uint32_t companion)
+{
+	struct world *w = &s->w;
+	uint32_t old = leader(s);
+	bool forgets = below(&s->acts, 2);
+	if (old == 0 || old == companion)
+		return;
+	const struct raft_status was = w->servers[old].status;
+	isolate(s, 1u << old | (forgets ? 0 : 1u << companion));
+	for (uint32_t id = 1; id < WORLD_SERVERS; id++) {
+		if (w->servers[id].raft == NULL || !s->cut[id][old])
+			continue;
+		raft_disconnected(world_begin(w, id), old);
+		world_end(w, id);
+	}
+	while (w->servers[old].status.role == RAFT_LEADER && w->safety.applied <= was.last_index &&
+		w->now_ms < s->faults_end_ms)
+		run_until(s, w->now_ms + 5);
+	const struct world_server *x = &w->servers[companion];
+	if (forgets && survives_damage(s) && x->saved.index <= was.last_index) {
+		world_crash(w, companion, 0, 0);
+		s->syncing[companion] = 0;
+		lose_log(s, companion, was.last_index + 1, was.term);
+		isolate(s, 1u << old | 1u << companion);
+		s->cut[companion][old] = below(&s->acts, 2);
+	}
+	world_read(w, companion);
+	world_forward(w, old, companion, rt_slice_str("stale"));
+}
+
 static void do_act(struct sim *s, enum act act)
 {
 	struct world *w = &s->w;
@@ -298,15 +361,17 @@ static void do_act(struct sim *s, enum act act)
 	else if (act == ACT_CHANGE)
 		change(s);
 	else if (act == ACT_START && down != 0)
-		world_start(w, down);
+		start(s, down);
 	else if (act == ACT_DAMAGE && down != 0)
 		damage(s, down);
 	if (up == 0 || act == ACT_HEAL || act == ACT_CUT || act == ACT_CHANGE)
 		return;
 	if (act == ACT_PROPOSE)
 		for (uint32_t i = 1; i < WORLD_SERVERS; i++) {
-			if (w->servers[i].raft != NULL && w->servers[i].status.role == RAFT_LEADER)
-				world_propose(w, i, rt_slice_of(&value, 1 + value % 8));
+			if (w->servers[i].raft == NULL || w->servers[i].status.role != RAFT_LEADER)
+				continue;
+			raft_round_trip(w->servers[i].raft, s->far);
+			world_forward(w, i, up, rt_slice_of(&value, 1 + value % 8));
 		}
 	else if (act == ACT_READ)
 		world_read(w, up);
@@ -314,10 +379,12 @@ static void do_act(struct sim *s, enum act act)
 		crash(s, up);
 	else if (act == ACT_SAVE)
 		world_save(w, up, below(&s->acts, 20));
+	else if (act == ACT_DEPOSE)
+		depose(s, up);
 	else if (act == ACT_STALL)
 		s->stalled_ms[up] = w->now_ms + below(&s->acts, 1500);
 	if (act == ACT_BOUNCE) /* back before anybody noticed */
-		world_start(w, up);
+		start(s, up);
 	else if (act == ACT_HINT || act == ACT_TRANSFER) {
 		struct raft *r = world_begin(w, up);
 		if (act == ACT_HINT)
@@ -423,7 +490,7 @@ static void run_until(struct sim *s, int64_t end_ms)
 
 static void draw(struct sim *s)
 {
-	static const uint32_t most[ACTS] = { 60, 20, 5, 15, 15, 5, 4, 12, 8, 3, 10, 10, 3 };
+	static const uint32_t most[ACTS] = { 60, 20, 5, 15, 15, 5, 4, 12, 8, 3, 10, 10, 3, 8 };
 	struct rt_rand r;
 	rt_rand_seed(&r, seed);
 	world_init(&s->w, seed * 1000003);
@@ -432,6 +499,8 @@ static void draw(struct sim *s)
 	rt_rand_seed(&s->disk, rt_rand_u64(&r));
 	for (int i = 0; i < ACTS; i++) {
 		s->weights[i] = below(&r, 3) == 0 && i > ACT_READ ? 0 : 1 + below(&r, most[i]);
+		if (i == ACT_DEPOSE && below(&r, 3) != 0)
+			s->weights[i] = 0; /* it leaves little time for the others */
 		s->weight_all += s->weights[i];
 	}
 	s->delay_ms =
@@ -462,6 +531,10 @@ static void draw(struct sim *s)
 	s->mended_disk_ms = below(&r, 2) ? 5 : below(&r, 600);
 	/* A timeout that lengthens would hide elections that fail on such a disk. */
 	s->w.config.fixed_timeout = below(&r, 2) == 0;
+	s->far = below(&r, 2) == 0;
+	s->old_percent = below(&r, 3) == 0 ? 40 : 0;
+	for (uint32_t id = 1; id < WORLD_SERVERS; id++)
+		s->w.servers[id].old = below(&r, 100) < s->old_percent;
 	world_found(&s->w, s->voters_min);
 }
 
@@ -510,8 +583,8 @@ static void run(void)
 	struct sim *s = rt_calloc(1, sizeof *s);
 	running = s;
 	draw(s);
-	int64_t end_ms = s->w.now_ms + FAULTS_MS;
-	while (s->w.now_ms < end_ms) {
+	s->faults_end_ms = s->w.now_ms + FAULTS_MS;
+	while (s->w.now_ms < s->faults_end_ms) {
 		run_until(s, s->w.now_ms + 1 + below(&s->acts, s->pause_ms));
 		uint32_t at = below(&s->acts, s->weight_all), act = 0;
 		for (; at >= s->weights[act]; act++)
@@ -522,6 +595,7 @@ static void run(void)
 	total_chosen += s->w.safety.applied;
 	total_terms += s->w.safety.leader_count;
 	total_installs += s->w.installs;
+	total_follower_commits += s->w.follower_commits;
 	steps_most = s->steps > steps_most ? s->steps : steps_most;
 	for (uint32_t id = 1; id < WORLD_SERVERS; id++)
 		total_reads += s->w.servers[id].reads_answered;
@@ -548,10 +622,11 @@ int main(int argc, char **argv)
 	for (seed = from; seed < from + count; seed++)
 		run();
 	printf("%llu runs: %llu leaders, %llu entries committed, %llu reads answered, %llu changes of members, "
-	       "%llu states handed over, %llu logs damaged; at most %llu steps\n",
+	       "%llu states handed over, %llu logs damaged, %llu commits by followers; at most %llu steps\n",
 		(unsigned long long)count, (unsigned long long)total_terms,
 		(unsigned long long)total_chosen, (unsigned long long)total_reads,
 		(unsigned long long)total_changes, (unsigned long long)total_installs,
-		(unsigned long long)total_damages, (unsigned long long)steps_most);
+		(unsigned long long)total_damages, (unsigned long long)total_follower_commits,
+		(unsigned long long)steps_most);
 	return 0;
 }
