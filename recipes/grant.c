@@ -72,6 +72,15 @@ void grant_moved(struct pando_grant *g, int64_t fence, const char *node)
 	pthread_mutex_unlock(&g->mutex);
 }
 
+/* With a grace period the session's time can run out on a connection that seems well, so the timer always runs. */
+static void watch_lease(struct pando_grant *g)
+{
+	if (g->phase == GRANT_HELD && pando_session_grace(g->client) > 0)
+		pando_timer_start(g->timer, pando_session_left(g->client));
+	else
+		pando_timer_stop(g->timer);
+}
+
 /* --- news from the kinds ---------------------------------------------------------------------- */
 
 void grant_taken(struct pando_grant *g, int64_t fence, const char *node, bool revoked)
@@ -84,6 +93,7 @@ void grant_taken(struct pando_grant *g, int64_t fence, const char *node, bool re
 	}
 	g->phase = GRANT_HELD;
 	g->times = 1;
+	watch_lease(g);
 	grant_moved(g, fence, node);
 	publish(g, true, PANDO_OK);
 	g->refs++; /* G2 */
@@ -167,8 +177,10 @@ static void state_changed(struct pando *c, enum pando_state state, void *arg)
 		in_doubt(c, g);
 		break;
 	case PANDO_STATE_RECONNECTED:
-		pando_timer_stop(g->timer);
-		if (g->phase == GRANT_HELD)
+		watch_lease(g);
+		if (g->phase == GRANT_HELD && pando_session_left(c) == 0)
+			time_over(c, g); /* G1: the handshake took longer than what it promises */
+		else if (g->phase == GRANT_HELD)
 			tell(g, PANDO_GRANT_SURE);
 		break;
 	case PANDO_STATE_EXPIRED:

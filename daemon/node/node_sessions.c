@@ -42,11 +42,12 @@ static void own_propose(struct node *n, struct own_entry *x, const struct rt_wri
 /* For the history. If the session's member did not answer, only the timeout is certain. */
 static struct disk_entry_silence silence_of(const struct node *n, const struct clock_session *s)
 {
-	bool known = s->server_id == n->config.server_id || s->silent != 0 || s->grace_ms != 0;
+	bool known = s->server_id == n->config.server_id || s->silent != 0;
+	int64_t silence_ms = known ? n->now_ms - s->alive_ms : s->timeout_ms;
 	return (struct disk_entry_silence){
 		.disconnected = s->grace_ms != 0,
 		.member = s->server_id != CLOCK_ANY_SERVER ? (int32_t)s->server_id : -1,
-		.silence_ms = known ? n->now_ms - s->alive_ms : s->timeout_ms,
+		.silence_ms = s->grace_ms != 0 ? s->grace_ms : silence_ms,
 	};
 }
 

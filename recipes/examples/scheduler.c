@@ -16,6 +16,7 @@
 #include <time.h>
 
 #define SESSION_MS 6000
+#define GRACE_MS 1000
 #define LAST_RUN "/scheduler/last-run"
 
 static volatile sig_atomic_t stopping;
@@ -66,6 +67,18 @@ static int lead(struct pando *c, struct pando_grant *leadership, const char *nam
 	return PANDO_OK;
 }
 
+/* If this process dies, its session ends after the grace period instead of the timeout. */
+static int start_client(const char *servers, struct pando **ret_client)
+{
+	int result = pando_new(servers, ret_client);
+	if (result != PANDO_OK)
+		return result;
+	pando_set_session_timeout(*ret_client, SESSION_MS);
+	pando_set_session_grace(*ret_client, GRACE_MS);
+	result = pando_start_thread(*ret_client);
+	return result == PANDO_OK ? pando_wait(*ret_client, SESSION_MS) : result;
+}
+
 int main(int argc, char **argv)
 {
 	struct pando *c = NULL;
@@ -76,9 +89,10 @@ int main(int argc, char **argv)
 	setvbuf(stdout, NULL, _IOLBF, 0);
 	signal(SIGTERM, stop);
 	signal(SIGINT, stop);
-	int result = pando_connect(argv[1], SESSION_MS, &c);
+	int result = start_client(argv[1], &c);
 	if (result != PANDO_OK) {
 		fprintf(stderr, "%s: %s\n", argv[1], pando_text(result));
+		pando_close(c);
 		return 1;
 	}
 	struct pando_grant *leadership = pando_leader_new(

@@ -29,6 +29,10 @@ test('recipes-memory', debian_python, args: [files('../client/test_calls.py'), r
 test('recipes-examples', debian_python, args: [files('test_examples.py')] + recipes_examples, env: recipes_env,
   depends: pandod_exe, suite: ['fast', 'recipes', 'big'], timeout: 600)
 
+# A grace period, with the scheduler example.
+test('recipes-takeover', debian_python, args: [files('test_takeover.py'), recipes_examples[1]], env: recipes_env,
+  depends: pandod_exe, suite: ['fast', 'recipes'], timeout: 600)
+
 recipes_member_exe = executable('recipes_member', 'member.c', dependencies: recipes_dep, build_by_default: false)
 
 # What recipes ask the server: a release wakes one, and a cache reads nothing twice.

@@ -1,0 +1,115 @@
+#!/usr/bin/env python3
+"""test_takeover.py SCHEDULER: sessions with a grace period, on real sockets. Every session has a timeout of an hour, so
+whatever ends while the test waits has ended by its grace period."""
+
+import os
+import signal
+import socket
+import struct
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, "..", "lib"), os.path.join(HERE, "..", "proc")]
+
+from behaviour.once import Once  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+import pandotest  # noqa: E402
+from pandotest import Runner, Server, wait_until  # noqa: E402
+import pki  # noqa: E402
+from test_examples import PATIENCE, Program, runs  # noqa: E402
+import zkwire  # noqa: E402
+
+HOUR = {"minSessionTimeout": 3600000, "maxSessionTimeout": 3600000}
+PING, PING_XID = 11, -2
+LINE = "/scheduler/leader"
+
+
+def wait_for_runs(program: Program) -> None:
+    seen = len(runs(program))
+    wait_until(lambda: len(runs(program)) > seen + 1, "more runs", PATIENCE)
+
+
+def kill_and_take_over(t: Runner, victim: Program, standby: Program) -> None:
+    victim.process.kill()
+    victim.end()
+    wait_for_runs(standby)
+    numbers = runs(victim, standby)
+    t.eq(len(set(numbers)), len(numbers), "no run twice")
+
+
+def set_grace(client: Once, grace_ms: int) -> int:
+    return client.call_raw(PING, zkwire.i32(grace_ms), xid=PING_XID).err
+
+
+def reset_and_wait_for_expiry(server: Server, grace_ms: int) -> None:
+    with Once(server.address) as client, server.client() as observer:
+        client.must("create", "/reset", flags=zkwire.EPHEMERAL)
+        set_grace(client, grace_ms)
+        client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        client.sock.close()
+        wait_until(lambda: observer.err("exists", "/reset") == zkwire.NONODE, "the expiry", PATIENCE)
+
+
+def killed_at_a_follower(t: Runner, scheduler: str) -> None:
+    with Ensemble(t.server_class, settings=HOUR) as ensemble:
+        follower = ensemble.others(ensemble.wait_leader())[0]
+        with Program(scheduler, follower.hosts, "ann") as ann:
+            wait_for_runs(ann)
+            with Program(scheduler, ensemble.hosts, "bob") as bob:
+                kill_and_take_over(t, ann, bob)
+        t.ok(sum(member.metric("zk_pando_grace_sessions_expired") for member in ensemble) >= 1, "it is counted")
+        wait_until(lambda: "must reconnect within its grace period" in follower.stderr(), "a line in the log")
+
+
+def killed_with_tls(t: Runner, scheduler: str) -> None:
+    with tempfile.TemporaryDirectory(prefix="pando-takeover-") as directory:
+        ca, port = pki.CA(directory), pandotest.free_port()
+        member = ca.member("zk")
+        settings = {**HOUR, **ca.settings(member), "secureClientPort": port, "secureClientPortAddress": "127.0.0.1"}
+        tls = ["env", "PANDO_CA=" + ca.cert, "PANDO_CERT=" + member.cert, "PANDO_KEY=" + member.key]
+        with t.server(settings) as server, Program(*tls, scheduler, "127.0.0.1:%d" % port, "ann") as ann:
+            wait_for_runs(ann)
+            with Program(scheduler, server.hosts, "bob") as bob:
+                kill_and_take_over(t, ann, bob)
+
+
+def paused(t: Runner, scheduler: str) -> None:
+    with t.server(HOUR) as server, Program(scheduler, server.hosts, "ann") as ann, server.client() as observer:
+        wait_for_runs(ann)
+        ann.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, ann.process.pid, os.WSTOPPED)
+        nodes = observer.must("children", LINE)
+        with Program(scheduler, server.hosts, "bob") as bob:
+            reset_and_wait_for_expiry(server, 1500)  # longer than the scheduler's grace period
+            t.ok(set(nodes) <= set(observer.must("children", LINE)), "silence does not end the session")
+            ann.process.send_signal(signal.SIGCONT)
+            wait_for_runs(bob)  # so ann has given up and deleted her node
+            bob.process.terminate()
+            wait_for_runs(ann)
+
+
+def before_a_required_login(t: Runner) -> None:
+    settings = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest", "minSessionTimeout": 600,
+                "maxSessionTimeout": HOUR["maxSessionTimeout"]}
+    with t.server(settings) as server:
+        with Once(server.address, timeout=HOUR["maxSessionTimeout"]) as client:
+            t.eq(set_grace(client, 1000), zkwire.OK, "a ping with a grace period is answered")
+            t.ok(client.err("exists", "/") != zkwire.OK, "nothing else is")
+        with Once(server.address, timeout=3000) as client:
+            wait_until(lambda: set_grace(client, 1000) != zkwire.OK, "such pings to be refused too", pause=0.1)
+
+
+def main() -> None:
+    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("scheduler"))
+    runner = Runner(options, server_class)
+    runner.run("a leader that is killed at a follower is replaced", killed_at_a_follower, options.scheduler)
+    runner.run("so is one that uses TLS", killed_with_tls, options.scheduler)
+    runner.run("one that is paused keeps its session, and steps down when it resumes", paused, options.scheduler)
+    runner.run("pings may precede a required login for a while", before_a_required_login)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
