@@ -223,22 +223,6 @@ enum wait_kind { WAIT_DATA, WAIT_CHILDREN, WAIT_TREE };
  * without ?index. */
 void call_wait_for_change(struct call *call, enum wait_kind kind, call_step_fn *then);
 
-/* ---- api_names.c ---- */
-
-struct name_filter {
-	struct rt_slice after;    /* only names that sort after it; null for all */
-	struct rt_slice prefix;   /* empty for all */
-	struct rt_slice contains; /* likewise */
-};
-struct name_page {
-	struct rt_slice *names; /* in byte order, pointing into the listing; for rt_free */
-	size_t count;
-	bool more;
-};
-/* The first `limit` names of a listing that pass the filter. */
-struct name_page names_select(
-	struct rt_vec listing, const struct name_filter *filter, size_t limit);
-
 /* ---- api_walk.c ---- */
 
 struct walk_options {

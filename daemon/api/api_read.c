@@ -1,6 +1,8 @@
 /* GET /v1/nodes: a node's data, Stat, ACL, children or subtree. */
 #include "daemon/api/api_int.h"
 
+#define NAME_JSON_BYTES 80 /* about what jansson takes for a string, without its text */
+
 enum view { VIEW_JSON, VIEW_RAW, VIEW_STAT, VIEW_ACL, VIEW_CHILDREN, VIEW_TREE, VIEWS };
 
 struct read_call {
@@ -8,10 +10,11 @@ struct read_call {
 	enum view view;
 	int64_t limit, depth;
 	bool with_data;
-	struct name_filter filter;
+	struct rt_slice after, prefix, contains; /* null for none */
+	json_t *listing;                         /* of children, so far */
 	struct rt_buf
 		page; /* of a subtree, so far: as text it takes a fraction of jansson's memory */
-	size_t count; /* of its nodes */
+	size_t count; /* of its nodes, or of the children */
 	size_t bytes; /* of their paths and data */
 };
 
@@ -98,31 +101,54 @@ static void read_acl(struct call *call)
 
 /* ---- Children ---- */
 
+static call_reply_fn on_children;
+
+static void read_page(struct read_call *read, struct rt_slice after)
+{
+	struct rt_buf *body = call_body(&read->call);
+	API_PUT(body, children_page_request, .path = rt_slice_str(read->call.path),
+		.limit = (int32_t)((size_t)read->limit - read->count), .after = after,
+		.prefix = read->prefix, .contains = read->contains);
+	call_read(&read->call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, on_children);
+}
+
+/* The server's pages can be shorter than ours. The Stat and the index are those of the first, so a caller who waits
+ * with that index hears of any change during the others. */
 static void on_children(struct call *call, struct reply *reply)
 {
 	struct read_call *read = read_of(call);
 	if (!call_expect_ok(call, reply))
 		return;
-	struct wire_get_children2_response listing;
-	API_DECODE(reply, get_children2_response, &listing);
-	struct name_page page = names_select(listing.children, &read->filter, (size_t)read->limit);
-	json_t *object = node_json(call, &listing.stat), *names = json_array();
-	size_t count = 0;
-	for (size_t bytes = 0; count < page.count && bytes < API_PAGE_BYTES; count++) {
-		os_json_append(names, os_json_text(page.names[count]));
-		bytes += page.names[count].len;
+	struct wire_children_page_response page;
+	API_DECODE(reply, children_page_response, &page);
+	if (read->listing == NULL) {
+		read->listing = node_json(call, &page.stat);
+		os_json_set(read->listing, "children", json_array());
+		call_set_index(call, page.stat.pzxid);
 	}
-	os_json_set(object, "children", names);
-	if (page.more || count < page.count)
-		os_json_set(object, "next", os_json_text(page.names[count - 1]));
-	rt_free(page.names);
-	call_set_index(call, listing.stat.pzxid);
-	call_answer(call, 200, object);
+	json_t *children = json_object_get(read->listing, "children");
+	struct rt_reader names = rt_reader_of_vec(page.children);
+	for (; rt_left(&names) > 0; read->count++)
+		os_json_append(children, os_json_text(rt_get_slice(&names)));
+	read->bytes += page.children.bytes;
+	call->collected = read->bytes + read->count * NAME_JSON_BYTES;
+	if (page.next.p != NULL && read->count < (size_t)read->limit &&
+		read->bytes < API_PAGE_BYTES) {
+		read_page(read, page.next);
+		return;
+	}
+	if (page.next.p != NULL)
+		os_json_set(read->listing, "next", os_json_text(page.next));
+	call_answer(call, 200, json_incref(read->listing));
 }
+
+static void clean_children(struct call *call) { json_decref(read_of(call)->listing); }
 
 static void read_children(struct call *call)
 {
-	call_read_node(call, WIRE_OP_GET_CHILDREN2, rt_slice_str(call->path), false, on_children);
+	call->clean = clean_children;
+	call_on_close(call, call_abort);
+	read_page(read_of(call), read_of(call)->after);
 }
 
 /* ---- Subtrees ---- */
@@ -131,7 +157,7 @@ static bool visit_node(
 	struct call *call, struct rt_slice path, const struct wire_get_data_response *node)
 {
 	struct read_call *read = read_of(call);
-	struct rt_slice wanted = read->filter.contains;
+	struct rt_slice wanted = read->contains;
 	const uint8_t *name = (const uint8_t *)memrchr(path.p, '/', path.len) + 1;
 	if (wanted.len > 0 &&
 		memmem(name, (size_t)(path.p + path.len - name), wanted.p, wanted.len) == NULL)
@@ -176,7 +202,7 @@ static void read_tree(struct call *call)
 	rt_buf_str(&read->page, ",\"nodes\":[");
 	call->clean = clean_tree;
 	call_on_close(call, call_abort);
-	call_walk(call, &(struct walk_options){ .after = read->filter.after,
+	call_walk(call, &(struct walk_options){ .after = read->after,
 				.depth = read->depth,
 				.limit = (size_t)read->limit,
 				.with_data = read->with_data,
@@ -244,15 +270,16 @@ void api_get_node(struct http_request *req, void *arg)
 	read->limit = API_PAGE_DEFAULT;
 	read->depth = INT32_MAX;
 	read->with_data = true;
-	read->filter = (struct name_filter){ text_parameter(call, "after"),
-		text_parameter(call, "prefix"), text_parameter(call, "contains") };
+	read->after = text_parameter(call, "after");
+	read->prefix = text_parameter(call, "prefix");
+	read->contains = text_parameter(call, "contains");
 	if (!call_take_path(call, false) || !take_view(read) || !call_take_consistency(call) ||
 		!call_number(call, "limit", 1, API_PAGE_MAX, &read->limit) ||
 		!call_number(call, "depth", 0, INT32_MAX, &read->depth) ||
 		!call_flag(call, "data", &read->with_data))
 		return;
-	if (read->view == VIEW_TREE && read->filter.after.p != NULL &&
-		!is_within(read->filter.after, call->path))
+	if (read->view == VIEW_TREE && read->after.p != NULL &&
+		!is_within(read->after, call->path))
 		call_refuse(call, "?after must be a path in this subtree, as \"next\" is");
 	else
 		call_wait_for_change(call, views[read->view].wait, views[read->view].read);

@@ -3,6 +3,10 @@
  * member keeps anything about it, so the caller may use any of them. */
 #include "daemon/api/api_int.h"
 
+#include <stdlib.h>
+
+#include "schema/runtime/rt_names.h"
+
 #define TTL_DEFAULT_MS 10000
 
 static json_t *session_json(const struct api_token *token)
@@ -48,18 +52,24 @@ static void open_session(struct call *call)
 	call_handshake(call, on_handshake);
 }
 
+static int compare_paths(const void *a, const void *b) { return rt_name_key_compare(a, b); }
+
 static void on_ephemerals(struct call *call, struct reply *reply)
 {
 	if (!call_expect_ok(call, reply))
 		return;
 	struct wire_get_ephemerals_response own;
 	API_DECODE(reply, get_ephemerals_response, &own);
-	struct name_page page =
-		names_select(own.ephemerals, &(struct name_filter){ 0 }, API_PAGE_MAX);
+	size_t count = (size_t)own.ephemerals.count;
+	struct rt_name_key *sorted = rt_calloc(count + 1, sizeof *sorted);
+	struct rt_reader listing = rt_reader_of_vec(own.ephemerals);
+	for (size_t i = 0; i < count; i++)
+		sorted[i] = rt_name_key_of(rt_get_slice(&listing), false);
+	qsort(sorted, count, sizeof *sorted, compare_paths);
 	json_t *object = session_json(&call->token), *paths = json_array();
-	for (size_t i = 0; i < page.count; i++)
-		os_json_append(paths, os_json_text(page.names[i]));
-	rt_free(page.names);
+	for (size_t i = 0; i < count && i < API_PAGE_MAX; i++)
+		os_json_append(paths, os_json_text(sorted[i].name));
+	rt_free(sorted);
 	os_json_set(object, "numEphemerals", json_integer(own.ephemerals.count));
 	os_json_set(object, "ephemerals", paths);
 	call_answer(call, 200, object);

@@ -70,15 +70,11 @@ static void on_listed(struct call *call, struct reply *reply)
 	level->at = 0;
 	level->more = false;
 	if (reply->err == ZK_OK) {
-		struct wire_get_children2_response listing;
-		API_DECODE(reply, get_children2_response, &listing);
-		struct name_filter filter = { .after = slice_of(&level->last) };
-		struct name_page page = names_select(listing.children, &filter, walk->left + 1);
-		for (size_t i = 0; i < page.count; i++)
-			api_put_slice(&level->names, page.names[i]);
-		level->more = page.more;
+		struct wire_children_page_response page;
+		API_DECODE(reply, children_page_response, &page);
+		rt_buf_put(&level->names, page.children.p, page.children.bytes);
+		level->more = page.next.p != NULL;
 		call->collected += level->names.len;
-		rt_free(page.names);
 	}
 	step(call);
 }
@@ -133,8 +129,10 @@ static void step(struct call *call)
 	}
 	walk->path.len = level->path_len;
 	if (level->at == level->names.len) {
-		call_read_node(
-			call, WIRE_OP_GET_CHILDREN2, slice_of(&walk->path), false, on_listed);
+		struct rt_buf *body = call_body(call);
+		API_PUT(body, children_page_request, .path = slice_of(&walk->path),
+			.limit = (int32_t)walk->left, .after = slice_of(&level->last));
+		call_read(call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, on_listed);
 		return;
 	}
 	struct rt_reader names =

@@ -4,7 +4,7 @@ openapi_text = custom_target('openapi_text', input: openapi_file, output: 'opena
 api_deps = [channel_dep, http_dep, os_dep, dependency('libcrypto')]
 api_lib = static_library('pando_api',
   'api.c', 'api_answer.c', 'api_body.c', 'api_call.c', 'api_carrier.c', 'api_events.c', 'api_line.c', 'api_lock.c',
-  'api_names.c', 'api_params.c', 'api_parse.c', 'api_read.c', 'api_session.c', 'api_txn.c', 'api_wait.c',
+  'api_params.c', 'api_parse.c', 'api_read.c', 'api_session.c', 'api_txn.c', 'api_wait.c',
   'api_walk.c', 'api_write.c', 'api_config.c',
   '../../recipes/rc_places.c', '../../recipes/settings_render.c', '../../recipes/settings_text.c', openapi_text,
   include_directories: root_inc, dependencies: api_deps)

@@ -1,5 +1,5 @@
-/* What the data API decodes, the kind by the first byte: a header or parameter, a node, a transaction, a
- * delegated write as apply gets it, and a listing to take a page from.
+/* What the data API decodes, the kind by the first byte: a header or parameter, a node, a transaction, and a
+ * delegated write as apply gets it.
  *
  * Whatever the API accepts must become a request that the server can decode. */
 #include "tests/fuzz/fuzz.h"
@@ -7,7 +7,7 @@
 #include "daemon/api/api_int.h"
 #include "tests/fuzz/small_tree.h"
 
-enum kind { VALUE, NODE, TXN, DELEGATED, LISTING, KINDS };
+enum kind { VALUE, NODE, TXN, DELEGATED, KINDS };
 
 static void value(struct rt_slice input)
 {
@@ -67,29 +67,9 @@ static void delegated(struct rt_slice input)
 	small_tree_done(&tree);
 }
 
-/* Each pair of bytes is a name. The page must begin as the whole sorted listing does. */
-static void listing(struct rt_slice input)
-{
-	struct rt_buf names;
-	rt_buf_init(&names, SIZE_MAX);
-	for (uint32_t i = 0; i + 1 < input.len; i += 2)
-		api_put_slice(&names, rt_slice_of(input.p + i, 1 + input.p[i + 1] % 2));
-	struct rt_vec all = { names.p, (uint32_t)names.len, (int32_t)(input.len / 2) };
-	struct name_page page = names_select(all, &(struct name_filter){ 0 }, 3);
-	struct name_page whole = names_select(all, &(struct name_filter){ 0 }, input.len + 1);
-	ASSERT(whole.count == input.len / 2 && page.more == (whole.count > 3));
-	ASSERT(page.count == (page.more ? 3 : whole.count));
-	for (size_t i = 0; i < page.count; i++)
-		ASSERT(rt_slice_eq(page.names[i], whole.names[i]));
-	rt_free(page.names);
-	rt_free(whole.names);
-	rt_buf_done(&names);
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static void (*const kinds[KINDS])(
-		struct rt_slice) = { value, node, txn, delegated, listing };
+	static void (*const kinds[KINDS])(struct rt_slice) = { value, node, txn, delegated };
 	if (size > 0)
 		kinds[data[0] % KINDS](rt_slice_of(data + 1, size - 1));
 	return 0;

@@ -132,7 +132,6 @@ def api_seeds():
         key = b"" if name == "close" else b"k" * 16
         yield "delegated-" + name, (b"\3" + zkwire.i64(1) + zkwire.buf(bytes(16)) + zkwire.i64(2) + zkwire.buf(key)
                                     + zkwire.buf(b"f") + zkwire.i32(zkwire.OPS[name]) + zkwire.BODIES[name](*arguments))
-    yield "listing", b"\4the quick brown fox jumps over the lazy dog"
 
 
 def main():

@@ -99,6 +99,8 @@ foreach name, deps : {
   'test_node_timing': [node_dep],
   'test_forward': [node_dep, server_dep],
   'test_listing': [node_dep, server_dep],
+  'test_pages': [node_dep, server_dep, client_core_dep],
+  'test_client_pages': [client_core_dep],
   'test_delegated': [state_dep],
   'test_once': [node_dep, server_dep],
   'test_server': [node_dep, server_dep],
