@@ -18,6 +18,7 @@ import time
 
 import failover
 import pandotest
+from compare_round_trips import RoundTrips
 
 MB = 1e6
 
@@ -285,6 +286,7 @@ def latency(name, servers, measure):
 
 ONE_EACH = ("--in-flight", 1)
 KIB = ("--size", 1024)
+round_trips = RoundTrips()
 
 ROWS = [
     speed("getData 128 B, 64 x 32", 1, "get"),
@@ -304,6 +306,8 @@ ROWS = [
     speed("setData 128 B, 64 x 1", 3, "set", *ONE_EACH),
     latency("setData 128 B, 1 x 1 at the leader, p50", 3, one_client("set", at_leader=True)),
     latency("setData 128 B, 1 x 1 at a follower, p50", 3, one_client("set", at_leader=False)),
+    Row("write at a follower, in round trips between members", 3, round_trips, median("write"), ""),
+    Row("sync at a follower, in round trips between members", 3, round_trips, median("sync"), ""),
     Row("failover after kill -9 of the leader, median", 3, killed, gap(0.5), "ms"),
     Row("failover after kill -9 of the leader, worst", 3, killed, gap(1), "ms"),
     Row("failover after SIGSTOP of the leader, worst", 3, stopped, gap(1), "ms"),

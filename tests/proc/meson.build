@@ -58,7 +58,8 @@ timing_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.fu
 timing_depends = [pandod_exe, pando_exe]
 foreach name : ['shifted_clock', 'detour']
   module = shared_module(name, name + '.c', name_prefix: '', override_options: ['b_sanitize=none'],
-    dependencies: meson.get_compiler('c').find_library('dl', required: false), build_by_default: false)
+    dependencies: meson.get_compiler('c').find_library('dl', required: false),
+    build_by_default: name == 'detour') # for tests/bench/compare
   timing_env += {'PANDO_' + name.to_upper(): module.full_path()}
   timing_depends += module
 endforeach

@@ -1,0 +1,51 @@
+"""For `compare`: the latency of a write and of a sync at a follower, in round trips between the members.
+
+The members reach each other through delaying proxies; the client reaches the follower directly.
+"""
+
+import statistics
+import time
+from typing import Any
+
+import pandotest
+import zkwire
+from slow_links import Delayer, SlowEnsemble
+
+ROUND_TRIP_S = 0.02
+SETTINGS = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5, "maxSessionTimeout": 40000}
+REQUESTS_PER_SECOND_OF_SCALE = 20
+
+
+class RoundTrips:
+    """A measurement, as compare_rows has them. `module` is the path of tests/proc/detour.c, built."""
+
+    module = ""
+
+    def __call__(self, group: Any) -> dict[str, float]:
+        kind = pandotest.ZooKeeper if group.kind == "zookeeper" else pandotest.Pandod
+        count = round(REQUESTS_PER_SECOND_OF_SCALE * group.scale.seconds)
+        with SlowEnsemble(kind, self.module, 0, SETTINGS) as e:
+            if kind.real:
+                # The module diverts every IPv4 connection, so the election ports need proxies too.
+                e.before.append("JAVA_TOOL_OPTIONS=-Djava.net.preferIPv4Stack=true")
+                e.delayers += [Delayer(e, server.ports[2]) for server in e]
+            for server in e:
+                server.start()
+            with e.others(e.wait_whole())[0].client() as client:
+                client.must("create", "/round-trips")
+                write, sync = ("set", "/round-trips", b"x" * 128), ("sync", "/round-trips")
+                for request in (write, sync):  # warms up a JVM
+                    median_s(client, request, 5 * count)
+                e.delay = ROUND_TRIP_S / 2
+                return {"write": median_s(client, write, count) / ROUND_TRIP_S,
+                        "sync": median_s(client, sync, count) / ROUND_TRIP_S}
+
+
+def median_s(client: zkwire.Client, request: tuple[Any, ...], count: int) -> float:
+    """The median latency of that request, sent one at a time."""
+    took = []
+    for _ in range(count):
+        begun = time.monotonic()
+        client.must(*request)
+        took.append(time.monotonic() - begun)
+    return statistics.median(took)
