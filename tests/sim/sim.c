@@ -322,7 +322,7 @@ static void demand_progress(struct sim *sim)
 }
 
 struct totals {
-	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts;
+	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts, grace_expired;
 	uint64_t nodes_expired;
 	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
 	uint64_t policies, forbidden;
@@ -351,6 +351,7 @@ static void add(struct totals *t, const struct sim *sim)
 	t->broken += sim->check.broken;
 	t->changes += sim->check.changes;
 	t->locks += sim->check.locks;
+	t->grace_expired += sim->check.grace_expired;
 	t->crashes += sim->check.crashes;
 	t->cuts += sim->check.cuts;
 	t->stalls += sim->check.stalls;
@@ -449,6 +450,7 @@ static void tell(const struct totals *t)
 		{ t->second_trees, "second trees begun while cut off" },
 		{ t->changes, "changes of members" },
 		{ t->locks, "times a lock" },
+		{ t->grace_expired, "sessions ended by a grace period" },
 		{ t->fenced_off, "writes fenced off" },
 		{ t->steps, "steps" },
 	};

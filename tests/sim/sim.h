@@ -11,6 +11,7 @@
  *     sim_client.c   clients, as ZooKeeper's are
  *     sim_user.c     clients that use libpando's machine
  *     sim_holder.c   programs that share a lock, by libpando and its recipes; sim_loop.c is under them
+ *     sim_grace.c    sessions with a grace period
  *     sim_shrink.c   makes a run that fails smaller
  *     sim_check.c    what all of them say, held against each other
  *     sim_time.c     wall clocks that jump, and expiry in spite of them
@@ -216,6 +217,10 @@ struct sim_conn {
 	struct sim_client *client;   /* NULL when it has closed its end */
 	struct inproc_client *there; /* NULL when the server has, or is down */
 	bool dead;                   /* a partition swallows everything; nobody is told */
+	bool one_sided;              /* the server is told of an end, and the client of nothing */
+	size_t delivered;            /* bytes that a holder has received */
+	int64_t session_id;          /* of a holder, once its handshake is answered, */
+	int32_t grace_ms;            /* and the grace period that it uses here */
 	size_t read;                 /* bytes that the server has taken */
 	int64_t up_us, down_us;      /* when the newest bytes arrive */
 	uint32_t refs;               /* both ends, and what is on its way */
@@ -235,6 +240,8 @@ void net_break(struct sim *sim, uint32_t from, uint32_t to);
 struct sim_conn *net_connect(struct sim_client *c, uint32_t server);
 void net_client_send(struct sim_conn *conn, struct rt_slice bytes);
 void net_client_close(struct sim_conn *conn);
+/* As a proxy may do: the server sees the end, and the client only what was on its way. */
+void net_close_server_side(struct sim_conn *conn);
 /* Nothing gets through any more. */
 void net_silence(struct sim_conn *conn);
 /* Takes what a server's clients are sent. */
@@ -328,6 +335,9 @@ void holder_act(struct sim_client *c);
 void holder_received(struct sim_client *c, struct rt_slice bytes);
 void holder_lost(struct sim_client *c);
 int64_t holder_session(const struct sim_client *c);
+/* Of any kind of client: whether it was told that it has the lock, and how long it is sure of that session. */
+bool holder_has_lock(const struct sim_client *c);
+int64_t holder_session_left_ms(struct sim_client *c, int64_t session_id);
 
 /* ---- sim_check.c ---- */
 
@@ -352,6 +362,7 @@ struct check_session {
 	int32_t timeout_ms;
 	uint64_t number;    /* of its last write in this generation */
 	int64_t touched_us; /* last time that a server in contact heard the client */
+	int64_t grace_over_us; /* the earliest end of a grace period since its last attach; or 0 */
 	int64_t closed;     /* zxid */
 };
 
@@ -392,7 +403,7 @@ struct sim_check {
 	uint64_t policies, forbidden; /* changes of roles, and writes that they refused */
 	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;
 	uint64_t unharmed, broken; /* disks */
-	uint64_t nodes_expired;
+	uint64_t nodes_expired, grace_expired;
 	uint64_t stalls, joins, rollouts, second_trees;
 	uint64_t crashes, cuts, strays;
 	uint64_t masks; /* a bit for each way in which the six links of three servers were cut */
@@ -423,6 +434,19 @@ const struct check_event *check_event(const struct sim *sim, size_t i);
 size_t check_first_event(const struct sim *sim, int64_t zxid);
 /* All sessions whose clients are gone have ended. */
 bool check_sessions_over(struct sim *sim);
+
+/* ---- sim_grace.c ---- */
+
+/* The grace period of a new holder; 0 for none. */
+int32_t grace_draw_ms(struct sim_client *c);
+/* For all that a holder receives: a server that plays an older version offers no grace period. */
+void grace_hide_feature(struct sim_conn *conn, uint8_t *bytes, size_t len);
+/* Kills the lock's holder, or closes its connection on one side; without a holder, that client's. */
+void grace_fault(struct sim *sim, struct sim_client *c);
+/* A server that still has the connection is told that the other side has closed it. */
+void grace_sees_close(struct sim *sim, const struct sim_conn *conn);
+/* Whether the session's grace period was over when its expiry was proposed. */
+bool grace_allows_expiry(struct sim *sim, const struct check_session *x, int64_t proposed_us);
 
 /* ---- sim_time.c ---- */
 

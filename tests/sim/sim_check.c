@@ -128,7 +128,8 @@ static void session_ends(struct sim *sim, struct check_session *x, int64_t zxid)
 	const struct check_entry *e = &sim->check.entries[zxid];
 	x->closed = zxid;
 	for (uint32_t i = 0; i < sim->plan.clients; i++) {
-		if (user_believes(&sim->clients[i], x->id))
+		if (user_believes(&sim->clients[i], x->id) ||
+			holder_session_left_ms(&sim->clients[i], x->id) > check_clocks_ms(x->timeout_ms))
 			sim_fail(sim, "session %llx ends, and client %u still believes in it",
 				(unsigned long long)x->id, i);
 	}
@@ -139,7 +140,7 @@ static void session_ends(struct sim *sim, struct check_session *x, int64_t zxid)
 	int64_t timeout_us = (x->timeout_ms - check_clocks_ms(x->timeout_ms)) * MS;
 	sim_say(sim, "session %llx has expired, %lld ms after its last word",
 		(unsigned long long)x->id, (long long)(silent_us / MS));
-	if (silent_us < timeout_us)
+	if (silent_us < timeout_us && !grace_allows_expiry(sim, x, e->made_us))
 		sim_fail(sim,
 			"session %llx expires (entry %lld) although it was heard %lld ms before; its "
 			"timeout is %d ms",
@@ -164,6 +165,7 @@ static void session_change(struct sim *sim, const struct change *ch)
 	x->generation = ch->session.generation;
 	x->timeout_ms = ch->session.timeout_ms;
 	x->number = 0;
+	x->grace_over_us = 0;
 	x->touched_us = sim->check.entries[ch->zxid].made_us;
 }
 

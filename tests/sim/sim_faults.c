@@ -28,6 +28,7 @@ enum fault {
 	FAULT_STUCK, /* a disk */
 	FAULT_BROKEN,
 	FAULT_FULL,
+	FAULT_HOLDER, /* of the lock: it is killed, or its connection is closed on one side */
 	FAULTS
 };
 
@@ -41,7 +42,7 @@ struct rt_slice plan_member(char line[64], uint32_t id, bool observes)
 static void draw_faults(struct sim *sim)
 {
 	static const uint32_t most[FAULTS] = { 8, 6, 3, 6, 4, 6, 6, 8, 4, 4, 3, 10, 10, 4, 4, 4, 2,
-		3, 3, 3 };
+		3, 3, 3, 8 };
 	struct rt_rand *r = &sim->faults;
 	struct sim_plan *p = &sim->plan;
 	p->faults_us = 10 * SECOND + sim_draw(r, 50 * SECOND);
@@ -384,6 +385,9 @@ static void act(struct sim *sim, enum fault fault)
 	case FAULT_BROKEN:
 	case FAULT_FULL:
 		disk_fault(sim, s, fault, some_us);
+		break;
+	case FAULT_HOLDER:
+		grace_fault(sim, c);
 		break;
 	case FAULTS:
 		break;

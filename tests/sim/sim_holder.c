@@ -2,6 +2,7 @@
  *
  *   - who is told that it has the lock, is alone with it: everybody else who had it has dropped it, or knows, by
  *     its own clock, that its session may be over
+ *   - one with a grace period is told of the loss when that has run out, even if its connection seems well
  *   - each holder's fencing number is above all earlier ones
  *   - a write that was made for a grant is refused once another has the lock, however late it is sent */
 #include "tests/sim/sim.h"
@@ -103,6 +104,13 @@ static void process(struct sim_client *c)
 	loop_enter(c);
 	int rc = pando_process(c->holder->client);
 	ASSERT(rc == PANDO_OK);
+	struct pando *client = c->holder->client;
+	if (c->holder->has && pando_session_grace(client) > 0 && pando_session_left(client) == 0)
+		sim_fail(c->sim, "client %u is not told that its grace period has run out", c->id);
+	if (c->conn != NULL && c->tap.open) {
+		c->conn->session_id = c->tap.session_id;
+		c->conn->grace_ms = pando_session_grace(client);
+	}
 }
 
 static void run_due(struct sim *sim, struct sim_event *event)
@@ -113,6 +121,7 @@ static void run_due(struct sim *sim, struct sim_event *event)
 void holder_received(struct sim_client *c, struct rt_slice bytes)
 {
 	rt_buf_slice(&c->in, bytes);
+	grace_hide_feature(c->conn, c->in.p + c->in.len - bytes.len, bytes.len);
 	process(c);
 }
 
@@ -141,6 +150,16 @@ void holder_act(struct sim_client *c)
 
 int64_t holder_session(const struct sim_client *c) { return pando_session_id(c->holder->client); }
 
+bool holder_has_lock(const struct sim_client *c) { return c->holder != NULL && c->holder->has; }
+
+int64_t holder_session_left_ms(struct sim_client *c, int64_t session_id)
+{
+	if (c->holder == NULL || holder_session(c) != session_id)
+		return 0;
+	loop_enter(c);
+	return pando_session_left(c->holder->client);
+}
+
 void holder_begin(struct sim_client *c)
 {
 	struct holder *h = c->holder = rt_calloc(1, sizeof *h);
@@ -155,6 +174,8 @@ void holder_begin(struct sim_client *c)
 	int rc = pando_new(servers, &h->client);
 	ASSERT(rc == PANDO_OK);
 	rc = pando_set_session_timeout(h->client, c->timeout_ms);
+	ASSERT(rc == PANDO_OK);
+	rc = pando_set_session_grace(h->client, grace_draw_ms(c));
 	ASSERT(rc == PANDO_OK);
 	rc = pando_start(h->client);
 	ASSERT(rc == PANDO_OK);

@@ -392,7 +392,7 @@ static bool reachable(const struct sim_client *c, const struct sim_server *s)
 static void post(struct sim_conn *c, int64_t *inout_last_us, struct rt_slice bytes,
 	void (*run)(struct sim *, struct sim_event *))
 {
-	if (c->dead)
+	if (c->dead || c->one_sided)
 		return;
 	struct piece *x = rt_alloc(sizeof *x + bytes.len);
 	*x = (struct piece){
@@ -415,6 +415,8 @@ static void run_up(struct sim *sim, struct sim_event *event)
 	sim_trace(sim, 30, x->len);
 	if (c->there != NULL && !c->dead) {
 		server_now(c->server);
+		if (x->len == 0 && c->there->conn != NULL)
+			grace_sees_close(sim, c);
 		if (x->len > 0)
 			inproc_send(c->there, rt_slice_of(x->bytes, x->len));
 		else
@@ -498,6 +500,12 @@ struct sim_conn *net_connect(struct sim_client *client, uint32_t server)
 void net_client_send(struct sim_conn *c, struct rt_slice bytes)
 {
 	post(c, &c->up_us, bytes, run_up);
+}
+
+void net_close_server_side(struct sim_conn *c)
+{
+	post(c, &c->up_us, (struct rt_slice){ 0 }, run_up);
+	c->one_sided = true;
 }
 
 void net_client_close(struct sim_conn *c)

@@ -1,0 +1,66 @@
+/* Sessions with a grace period: the faults that aim at them, and when they may expire before their timeout. */
+#include "tests/sim/sim.h"
+
+#include "schema/disk_gen.h"
+#include "schema/wire_gen.h"
+
+/* In the answer to a handshake, with its length: the low byte of connect_extension.features. */
+#define FEATURES_AT (4 + 37 + 15)
+
+int32_t grace_draw_ms(struct sim_client *c)
+{
+	struct sim *sim = c->sim;
+	if (sim_draw(&sim->load, 3) == 0)
+		return 0;
+	/* long enough to get the lock over slow links, once all is well */
+	return 200 + (int32_t)(sim_draw(&sim->load, 1500) + 10 * sim->plan.latency_us / MS);
+}
+
+void grace_hide_feature(struct sim_conn *conn, uint8_t *bytes, size_t len)
+{
+	size_t at = conn->delivered;
+	conn->delivered += len;
+	if (conn->server->p->config.level_max < DISK_LEVEL && at <= FEATURES_AT &&
+		FEATURES_AT < at + len)
+		bytes[FEATURES_AT - at] &= (uint8_t)~WIRE_FEATURE_GRACE;
+}
+
+void grace_fault(struct sim *sim, struct sim_client *c)
+{
+	for (uint32_t i = 0; i < sim->plan.clients; i++)
+		if (holder_has_lock(&sim->clients[i]))
+			c = &sim->clients[i];
+	int64_t kind = sim_draw(&sim->faults, 3);
+	if (kind == 0) {
+		timeline_fault(sim, 0, "client dies");
+		client_die(c);
+		client_begin(c);
+	} else if (c->conn != NULL) {
+		timeline_fault(sim, 0, "one-sided close");
+		sim_say(sim, "a proxy closes client %u's connection at the server's side", c->id);
+		net_close_server_side(c->conn);
+		if (kind == 1)
+			c->unreachable = UINT32_MAX;
+	}
+}
+
+void grace_sees_close(struct sim *sim, const struct sim_conn *conn)
+{
+	struct check_session *x = check_session(sim, conn->session_id);
+	if (conn->grace_ms == 0 || x == NULL || x->grace_over_us != 0)
+		return;
+	x->grace_over_us = sim->now_us + conn->grace_ms * MS;
+}
+
+bool grace_allows_expiry(struct sim *sim, const struct check_session *x, int64_t proposed_us)
+{
+	if (x->grace_over_us == 0 || proposed_us < x->grace_over_us)
+		return false;
+	/* no allowance for clock rates: the leader has made one */
+	for (uint32_t i = 0; i < sim->plan.clients; i++)
+		if (holder_session_left_ms(&sim->clients[i], x->id) > 0)
+			sim_fail(sim, "session %llx ends early, and client %u still believes in it",
+				(unsigned long long)x->id, i);
+	sim->check.grace_expired++;
+	return true;
+}
