@@ -526,10 +526,13 @@ struct pando_double_barrier *pando_double_barrier_new(
 	struct pando *c, const char *path, unsigned count, const char *id)
 {
 	char self[96];
-	struct pando_double_barrier *b =
-		c == NULL || !rc_path_ok(path) || count == 0 ? NULL : calloc(1, sizeof *b);
-	if (b == NULL)
+	if (!rc_new_arguments_ok(c, path))
 		return NULL;
+	if (count == 0)
+		return rc_new_error(PANDO_INVALID, "the count must be at least 1");
+	struct pando_double_barrier *b = calloc(1, sizeof *b);
+	if (b == NULL)
+		return rc_new_failed(c);
 	rc_identity(self, sizeof self);
 	b->client = pando_ref(c);
 	b->count = count;
@@ -540,7 +543,7 @@ struct pando_double_barrier *pando_double_barrier_new(
 		return b;
 	b->freed = true;
 	barrier_release(b);
-	return NULL;
+	return rc_new_failed(c);
 }
 
 static void free_at_home(void *arg)

@@ -369,10 +369,12 @@ static void watch_at_home(void *arg)
 struct pando_cache *pando_cache_new(
 	struct pando *c, const char *path, pando_cache_fn *fn, void *arg)
 {
-	bool good = c != NULL && path != NULL && (strcmp(path, "/") == 0 || rc_path_ok(path));
-	struct pando_cache *k = good ? calloc(1, sizeof *k) : NULL;
-	if (k == NULL)
+	bool whole_tree = c != NULL && path != NULL && strcmp(path, "/") == 0;
+	if (!whole_tree && !rc_new_arguments_ok(c, path))
 		return NULL;
+	struct pando_cache *k = calloc(1, sizeof *k);
+	if (k == NULL)
+		return rc_new_failed(c);
 	k->client = pando_ref(c);
 	k->fn = fn;
 	k->arg = arg;
@@ -380,11 +382,11 @@ struct pando_cache *pando_cache_new(
 	k->watch = pando_watch_new(c, cache_event, k);
 	pthread_mutex_init(&k->mutex, NULL);
 	rc_cond_init(&k->changed);
-	good = k->path != NULL && k->watch != NULL && cached_init(&k->set);
+	bool good = k->path != NULL && k->watch != NULL && cached_init(&k->set);
 	if (good && pando_run(c, watch_at_home, k) == PANDO_OK)
 		return k;
 	pando_cache_free(k);
-	return NULL;
+	return rc_new_failed(c);
 }
 
 int pando_cache_wait(struct pando_cache *k, int timeout_ms)

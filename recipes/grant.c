@@ -232,7 +232,11 @@ bool grant_init(struct pando_grant *g, const struct grant_kind *kind, struct pan
 	const char *path, const struct pando_grant_options *options)
 {
 	char self[96];
-	bool bad = c == NULL || !rc_path_ok(path);
+	if (!rc_new_arguments_ok(c, path)) {
+		free(g);
+		return false;
+	}
+	bool bad = false;
 	g->kind = kind;
 	g->client = pando_ref(c);
 	g->refs = 1;
@@ -243,18 +247,17 @@ bool grant_init(struct pando_grant *g, const struct grant_kind *kind, struct pan
 		g->options.id = self;
 	}
 	pthread_mutex_init(&g->mutex, NULL);
-	if (!bad) {
-		g->path = strdup(path);
-		g->id = strdup(g->options.id);
-		g->acl = copy_acl(g->options.acl, &bad);
-		g->timer = pando_timer_new(c, time_over, g);
-		g->listener = pando_listener_new(c, state_changed, g);
-	}
+	g->path = strdup(path);
+	g->id = strdup(g->options.id);
+	g->acl = copy_acl(g->options.acl, &bad);
+	g->timer = pando_timer_new(c, time_over, g);
+	g->listener = pando_listener_new(c, state_changed, g);
 	if (!bad && g->path != NULL && g->id != NULL && g->timer != NULL && g->listener != NULL)
 		return true;
 	pando_timer_free(g->timer);
 	pando_listener_free(g->listener);
 	unref(g);
+	rc_new_failed(c);
 	return false;
 }
 
@@ -377,8 +380,11 @@ static int take(struct pando_grant *g, int timeout_ms, bool only_now)
 	if (rc == PANDO_OK)
 		rc = a.result;
 	if (rc == PANDO_OK) {
-		rc_wait_until(&w.mutex, &w.changed, &w.done, timeout_ms);
-		pando_run(g->client, give_up_at_home, &a);
+		/* With a callback the errand also waits for the event's delivery. Without one it would
+		 * only add two thread switches to every hand-off. */
+		bool has_callback = g->options.fn != NULL;
+		if (!rc_wait_until(&w.mutex, &w.changed, &w.done, timeout_ms) || has_callback)
+			pando_run(g->client, give_up_at_home, &a);
 		rc = w.done ? w.result : PANDO_TIMED_OUT;
 	}
 	pthread_cond_destroy(&w.changed);

@@ -107,9 +107,11 @@ static int by_path(const void *a, const void *b)
 struct pando_grant *pando_all_new(
 	struct pando_grant *const *grants, size_t count, const struct pando_grant_options *options)
 {
-	struct pando_grant **parts = count == 0 ? NULL : malloc(count * sizeof *parts);
+	if (count == 0)
+		return rc_new_error(PANDO_INVALID, "at least one grant is needed");
+	struct pando_grant **parts = malloc(count * sizeof *parts);
 	if (parts == NULL)
-		return NULL;
+		return rc_new_error(PANDO_NO_MEMORY, NULL);
 	memcpy(parts, grants, count * sizeof *parts);
 	qsort(parts, count, sizeof *parts, by_path);
 	bool good = true;
@@ -117,8 +119,13 @@ struct pando_grant *pando_all_new(
 		good = good && parts[i]->client == parts[0]->client &&
 		       (i == 0 || strcmp(parts[i]->path, parts[i - 1]->path) != 0);
 	struct all *a = good ? calloc(1, sizeof *a) : NULL;
-	if (a == NULL ||
-		!grant_init(&a->grant, &all_kind, parts[0]->client, parts[0]->path, options)) {
+	if (a == NULL) {
+		free(parts);
+		return good ? rc_new_error(PANDO_NO_MEMORY, NULL)
+			    : rc_new_error(PANDO_INVALID,
+				      "the grants must have one client and different paths");
+	}
+	if (!grant_init(&a->grant, &all_kind, parts[0]->client, parts[0]->path, options)) {
 		free(parts);
 		return NULL;
 	}

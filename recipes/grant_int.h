@@ -48,8 +48,8 @@ struct pando_grant {
 	const char *node;
 };
 
-/* Sets the common part up; g is zeroed memory of the kind's size. False: no memory or no path, and
- * g is freed. */
+/* Sets the common part up; g is zeroed memory of the kind's size. False: g is freed, and the
+ * last error is set. */
 bool grant_init(struct pando_grant *g, const struct grant_kind *kind, struct pando *c,
 	const char *path, const struct pando_grant_options *options);
 

@@ -116,13 +116,15 @@ static struct pando_grant *line_new(struct pando *c, const char *path, const cha
 	const struct pando_grant_options *options)
 {
 	struct line *l = calloc(1, sizeof *l);
-	if (l == NULL || !grant_init(&l->grant, &line_kind, c, path, options))
+	if (l == NULL)
+		return rc_new_failed(c);
+	if (!grant_init(&l->grant, &line_kind, c, path, options))
 		return NULL;
 	if (grant_claim_init(&l->grant, &l->claim, path, infix, claim_news) &&
 		grant_claim_init(&l->grant, &l->turned, path, "__READ__", turned_news))
 		return &l->grant;
 	pando_grant_free(&l->grant);
-	return NULL;
+	return rc_new_failed(c);
 }
 
 struct pando_grant *pando_lock_new(

@@ -187,8 +187,12 @@ static const struct grant_kind semaphore_kind = {
 struct pando_grant *pando_semaphore_new(
 	struct pando *c, const char *path, int leases, const struct pando_grant_options *options)
 {
-	struct semaphore *s = leases < 0 ? NULL : calloc(1, sizeof *s);
-	if (s == NULL || !grant_init(&s->grant, &semaphore_kind, c, path, options))
+	if (leases < 0)
+		return rc_new_error(PANDO_INVALID, "the number of leases must not be negative");
+	struct semaphore *s = calloc(1, sizeof *s);
+	if (s == NULL)
+		return rc_new_failed(c);
+	if (!grant_init(&s->grant, &semaphore_kind, c, path, options))
 		return NULL;
 	s->fixed = leases;
 	s->count_path = rc_join(path, "count");
@@ -204,7 +208,7 @@ struct pando_grant *pando_semaphore_new(
 	if (good)
 		return &s->grant;
 	pando_grant_free(&s->grant);
-	return NULL;
+	return rc_new_failed(c);
 }
 
 int pando_semaphore_resize_async(struct pando *c, const char *path, int leases, int timeout_ms,

@@ -194,9 +194,11 @@ static void look_at_home(void *arg) { look(arg); }
 struct pando_member *pando_member_new(struct pando *c, const char *path, const void *data,
 	size_t data_len, pando_member_fn *fn, void *arg)
 {
-	struct pando_member *m = c == NULL || !rc_path_ok(path) ? NULL : calloc(1, sizeof *m);
-	if (m == NULL)
+	if (!rc_new_arguments_ok(c, path))
 		return NULL;
+	struct pando_member *m = calloc(1, sizeof *m);
+	if (m == NULL)
+		return rc_new_failed(c);
 	m->client = pando_ref(c);
 	m->fn = fn;
 	m->arg = arg;
@@ -214,7 +216,7 @@ struct pando_member *pando_member_new(struct pando *c, const char *path, const v
 	if (good && pando_run(c, look_at_home, m) == PANDO_OK)
 		return m;
 	pando_member_free(m);
-	return NULL;
+	return rc_new_failed(c);
 }
 
 struct setting {

@@ -1,7 +1,7 @@
 # libpando-recipes: locks, elections and the rest, on <pando/pando.h> alone.
 recipes_inc = include_directories('include')
 recipes_headers = []
-foreach name : ['barrier', 'cache', 'counter', 'grant', 'member', 'queue', 'recipe', 'service', 'settings']
+foreach name : ['barrier', 'cache', 'counter', 'grant', 'member', 'mutex', 'queue', 'recipe', 'service', 'settings']
   recipes_headers += 'include/pando' / name + '.h'
 endforeach
 recipes_headers_files = files(recipes_headers)
@@ -11,7 +11,7 @@ recipes_map = files('libpando-recipes.map')
 recipes_sources = files(
   'barrier.c', 'cache.c', 'cache_set.c', 'counter.c',
   'grant.c', 'grant_all.c', 'grant_line.c', 'grant_look.c', 'grant_semaphore.c',
-  'member.c', 'queue.c', 'rc_base.c', 'rc_claim.c', 'rc_op.c', 'rc_places.c', 'rc_write.c',
+  'member.c', 'mutex.c', 'queue.c', 'rc_base.c', 'rc_claim.c', 'rc_op.c', 'rc_places.c', 'rc_write.c',
   'service.c', 'settings.c', 'settings_past.c', 'settings_prune.c', 'settings_record.c', 'settings_text.c')
 recipes_lib = shared_library('pando-recipes', recipes_sources,
   include_directories: [root_inc, recipes_inc], dependencies: [pando_dep, threads_dep],

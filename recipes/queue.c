@@ -51,9 +51,11 @@ static void queue_let(struct pando_queue *q)
 struct pando_queue *pando_queue_new(struct pando *c, const char *path)
 {
 	char self[96];
-	struct pando_queue *q = c == NULL || !rc_path_ok(path) ? NULL : calloc(1, sizeof *q);
-	if (q == NULL)
+	if (!rc_new_arguments_ok(c, path))
 		return NULL;
+	struct pando_queue *q = calloc(1, sizeof *q);
+	if (q == NULL)
+		return rc_new_failed(c);
 	rc_identity(self, sizeof self);
 	*q = (struct pando_queue){ .client = pando_ref(c),
 		.entries = rc_join(path, "entries"),
@@ -62,17 +64,17 @@ struct pando_queue *pando_queue_new(struct pando *c, const char *path)
 		.later = rc_join(path, "later"),
 		.id = strdup(self),
 		.users = 1 };
-	/* They stay: an empty queue is one too. */
 	bool good = q->entries != NULL && q->taken != NULL && q->takers != NULL &&
-		    q->later != NULL && q->id != NULL &&
-		    rc_make_path(c, q->entries, NULL, true) == PANDO_OK &&
-		    pando_create_async(c, q->taken, NULL, PANDO_FOREVER, NULL, NULL) == PANDO_OK &&
-		    pando_create_async(c, q->takers, NULL, PANDO_FOREVER, NULL, NULL) == PANDO_OK &&
-		    pando_create_async(c, q->later, NULL, PANDO_FOREVER, NULL, NULL) == PANDO_OK;
-	if (good)
+		    q->later != NULL && q->id != NULL;
+	/* They stay: an empty queue is one too. */
+	int rc = good ? rc_make_path(c, q->entries, NULL, true) : PANDO_NO_MEMORY;
+	const char *const others[] = { q->taken, q->takers, q->later };
+	for (size_t i = 0; rc == PANDO_OK && i < sizeof others / sizeof *others; i++)
+		rc = pando_create_async(c, others[i], NULL, PANDO_FOREVER, NULL, NULL);
+	if (rc == PANDO_OK)
 		return q;
 	queue_let(q);
-	return NULL;
+	return rc_new_error(rc, rc == PANDO_WRONG_TIME ? "the client has not been started" : NULL);
 }
 
 static int64_t wall_ms(void)

@@ -54,6 +54,28 @@ bool rc_path_ok(const char *path)
 	return len > 1 && path[0] == '/' && path[len - 1] != '/';
 }
 
+void *rc_new_error(int result, const char *text)
+{
+	pando_set_last_error(result, text);
+	return NULL;
+}
+
+void *rc_new_failed(struct pando *c)
+{
+	int result = pando_may_wait(c);
+	bool unusable = result == PANDO_CLOSED || result == PANDO_FORKED;
+	return rc_new_error(unusable ? result : PANDO_NO_MEMORY, NULL);
+}
+
+bool rc_new_arguments_ok(struct pando *c, const char *path)
+{
+	if (c != NULL && rc_path_ok(path))
+		return true;
+	pando_set_last_error(PANDO_INVALID,
+		c == NULL ? "the client is NULL" : "the path must begin with / and not end with /");
+	return false;
+}
+
 char *rc_join(const char *dir, const char *name)
 {
 	char *path;

@@ -34,6 +34,12 @@ char *rc_join(const char *dir, const char *name);
 /* False for what no server would take as the path of a recipe: it begins with / and does not end
  * so. */
 bool rc_path_ok(const char *path);
+/* For constructors: each sets the thread's last error when it returns NULL or false. */
+void *rc_new_error(int result, const char *text);
+/* Something that the constructor needed could not be made: the client is unusable, or else memory ran out. */
+void *rc_new_failed(struct pando *c);
+bool rc_new_arguments_ok(struct pando *c, const char *path);
+
 /* The machine's name. */
 void rc_host(char *ret_text, size_t size);
 /* Host's name and process's number: who this is when nobody says so. */

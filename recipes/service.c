@@ -65,18 +65,28 @@ static char *service_write(const struct pando_service *s, size_t *ret_len)
 	return NULL;
 }
 
+/* As rc_new_arguments_ok. */
+static bool service_arguments_ok(struct pando *c, const char *base, const char *name)
+{
+	if (name != NULL && name[0] != 0 && strchr(name, '/') == NULL)
+		return rc_new_arguments_ok(c, base);
+	pando_set_last_error(PANDO_INVALID, "the service needs a name, without a /");
+	return false;
+}
+
 struct pando_member *pando_service_register(struct pando *c, const char *base,
 	const struct pando_service *service, pando_member_fn *fn, void *arg)
 {
 	struct pando_service s = *service;
 	char id[RC_UUID_TEXT], host[65] = "";
 	struct timespec now;
-	if (!rc_path_ok(base) || s.name == NULL || s.name[0] == 0 || strchr(s.name, '/') != NULL ||
-		s.port < 0 || s.port > 65535)
+	if (!service_arguments_ok(c, base, s.name))
 		return NULL;
+	if (s.port < 0 || s.port > 65535)
+		return rc_new_error(PANDO_INVALID, "the port must be from 0 to 65535");
 	if (s.id == NULL) {
 		if (!rc_uuid(id))
-			return NULL;
+			return rc_new_error(PANDO_SYSTEM, "the system provides no random bytes");
 		s.id = id;
 	}
 	if (s.address == NULL) {
@@ -91,6 +101,8 @@ struct pando_member *pando_service_register(struct pando *c, const char *base,
 	if (text != NULL && asprintf(&path, "%s/%s/%s", base, s.name, s.id) >= 0) {
 		m = pando_member_new(c, path, text, len, fn, arg);
 		free(path);
+	} else {
+		rc_new_failed(c);
 	}
 	free(text);
 	return m;
@@ -255,10 +267,11 @@ static void services_changed(
 struct pando_services *pando_services_new(
 	struct pando *c, const char *base, const char *name, pando_services_fn *fn, void *arg)
 {
-	bool good = rc_path_ok(base) && name != NULL && name[0] != 0 && strchr(name, '/') == NULL;
-	struct pando_services *s = good ? calloc(1, sizeof *s) : NULL;
-	if (s == NULL)
+	if (!service_arguments_ok(c, base, name))
 		return NULL;
+	struct pando_services *s = calloc(1, sizeof *s);
+	if (s == NULL)
+		return rc_new_failed(c);
 	s->fn = fn;
 	s->arg = arg;
 	pthread_mutex_init(&s->mutex, NULL);
@@ -268,7 +281,7 @@ struct pando_services *pando_services_new(
 	if (s->cache != NULL)
 		return s;
 	pando_services_free(s);
-	return NULL;
+	return rc_new_failed(c);
 }
 
 void pando_services_free(struct pando_services *s)

@@ -218,10 +218,14 @@ struct pando_settings *pando_settings_new(struct pando *c, const char *root,
 {
 	static const struct pando_settings_scope shared = { 0 };
 	scope = scope == NULL ? &shared : scope;
-	bool good = c != NULL && rc_path_ok(root);
-	struct pando_settings *s = good ? calloc(1, sizeof *s) : NULL;
-	if (s == NULL)
+	if (!rc_new_arguments_ok(c, root))
 		return NULL;
+	if (!layer_scope_ok(scope->application, scope->profiles, scope->label))
+		return rc_new_error(PANDO_INVALID,
+			"the scope's application, profiles and label must be layer names without , or @");
+	struct pando_settings *s = calloc(1, sizeof *s);
+	if (s == NULL)
+		return rc_new_failed(c);
 	s->client = pando_ref(c);
 	s->fn = fn;
 	s->arg = arg;
@@ -234,13 +238,13 @@ struct pando_settings *pando_settings_new(struct pando *c, const char *root,
 	s->all = pando_multi_new(c);
 	pthread_mutex_init(&s->mutex, NULL);
 	rc_cond_init(&s->changed);
-	good = s->names != NULL && s->paths != NULL && s->watches != NULL && s->all != NULL;
+	bool good = s->names != NULL && s->paths != NULL && s->watches != NULL && s->all != NULL;
 	for (size_t i = 0; good && i < layers; i++)
 		good = add_layer(s, root, s->names[i]);
 	if (good && pando_run(c, look_at_home, s) == PANDO_OK)
 		return s;
 	pando_settings_free(s);
-	return NULL;
+	return rc_new_failed(c);
 }
 
 int pando_settings_wait(struct pando_settings *s, int timeout_ms)

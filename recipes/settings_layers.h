@@ -31,6 +31,9 @@ void pairs_write(const struct pairs *p, FILE *out);
 bool layer_name_ok(const char *name);
 bool key_ok(const char *key);
 
+/* Whether these can be parts of layers' names; as for layer_names. */
+bool layer_scope_ok(const char *application, const char *const *profiles, const char *label);
+
 /* The names of the layers that a program sees, the nearest first and then NULL. Any argument may be
  * NULL; profiles ends with NULL. NULL: no memory, or a name that cannot be part of a layer's. */
 char **layer_names(const char *application, const char *const *profiles, const char *label);

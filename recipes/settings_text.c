@@ -216,12 +216,20 @@ static bool add_names(char ***next, const char *application, const char *const *
 	return good;
 }
 
-char **layer_names(const char *application, const char *const *profiles, const char *label)
+bool layer_scope_ok(const char *application, const char *const *profiles, const char *label)
 {
 	bool good = part_ok(application) && part_ok(label);
+	for (size_t i = 0; profiles != NULL && profiles[i] != NULL; i++)
+		good = good && part_ok(profiles[i]);
+	return good;
+}
+
+char **layer_names(const char *application, const char *const *profiles, const char *label)
+{
+	bool good = layer_scope_ok(application, profiles, label);
 	size_t count = 0;
-	for (; profiles != NULL && profiles[count] != NULL; count++)
-		good = good && part_ok(profiles[count]);
+	while (profiles != NULL && profiles[count] != NULL)
+		count++;
 	char **names = good ? calloc((count + 1) * 4 + 1, sizeof *names) : NULL, **next = names;
 	if (names == NULL)
 		return NULL;

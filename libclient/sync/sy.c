@@ -61,19 +61,26 @@ static void state_changed(struct pando *c, enum pando_state state, void *arg)
 
 /* --- making one */
 
+static int new_failed(int err, const char *text)
+{
+	pando_set_last_error(err, text);
+	return err;
+}
+
 int pando_new(const char *servers, struct pando **ret_client)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	if (ret_client == NULL)
-		return PANDO_INVALID;
+		return new_failed(PANDO_INVALID, "ret_client is NULL");
 	pthread_once(&once, process_watch);
 	struct pando *c = cl_alloc0(sizeof *c);
 	if (c == NULL)
-		return PANDO_NO_MEMORY;
+		return new_failed(PANDO_NO_MEMORY, NULL);
 	int err = lp_init(&c->lp, servers, &c->config.chroot);
 	if (err != 0) {
+		static const char form[] = "servers must be HOST:PORT[,HOST:PORT...][/CHROOT]";
 		cl_release(c);
-		return err;
+		return new_failed(err, err == PANDO_INVALID ? form : NULL);
 	}
 	c->process = process;
 	c->config.handle = c;
@@ -89,6 +96,8 @@ int pando_new(const char *servers, struct pando **ret_client)
 	if (getrandom(&c->config.seed, sizeof c->config.seed, GRND_NONBLOCK) < 0)
 		c->config.seed = (uint64_t)lp_now_ms() ^ (uint64_t)getpid() << 32;
 	c->refs = 1;
+	rt_list_init(&c->listeners.live);
+	rt_list_init(&c->listeners.dead);
 	pthread_mutex_init(&c->lock, NULL);
 	pthread_cond_init(&c->idle, NULL);
 	pthread_mutexattr_t recursive;
@@ -341,11 +350,14 @@ int pando_connect(const char *servers, int session_timeout_ms, struct pando **re
 		err = pando_wait(c, session_timeout_ms);
 	if (err == PANDO_TIMED_OUT && pando_tls_rejected(c))
 		err = PANDO_TLS_FAILED;
-	if (err == 0)
+	if (err == 0) {
 		*ret_client = c;
-	else
-		pando_close(c);
-	return err;
+		return 0;
+	}
+	char trouble[LAST_ERROR_BYTES];
+	pando_trouble(c, trouble, sizeof trouble);
+	pando_close(c);
+	return new_failed(err, session_timeout_ms > 0 ? trouble : "the session timeout must be positive");
 }
 
 /* One that was never started. */

@@ -359,7 +359,8 @@ int pando_add_auth_async(struct pando *c, const char *scheme, const void *creden
 
 struct pando_multi *pando_multi_new(struct pando *c)
 {
-	return handle_check(c) == 0 ? cl_multi_new(&c->config) : NULL;
+	struct pando_multi *m = handle_check(c) == 0 ? cl_multi_new(&c->config) : NULL;
+	return m != NULL ? m : constructor_failed(c);
 }
 
 /* --- watches and timers: the owner's at once, other threads' through the post */
@@ -368,7 +369,7 @@ struct pando_watch *pando_watch_new(struct pando *c, pando_watch_fn *fn, void *a
 {
 	struct pando_watch *w = handle_check(c) == 0 ? cl_watch_new(c, fn, arg) : NULL;
 	if (w == NULL)
-		return NULL;
+		return constructor_failed(c);
 	if (owns(c)) {
 		cl_watch_join(c->cl, w);
 		return w;
@@ -424,7 +425,9 @@ void pando_watch_free(struct pando_watch *watch)
 struct pando_timer *pando_timer_new(struct pando *c, pando_timer_fn *fn, void *arg)
 {
 	struct pando_timer *t = handle_check(c) == 0 ? cl_timer_new(c, fn, arg) : NULL;
-	if (t != NULL && cancel(c, cl_timer_post(t), POST_TIMER, false, -1))
+	if (t == NULL)
+		return constructor_failed(c);
+	if (cancel(c, cl_timer_post(t), POST_TIMER, false, -1))
 		cl_timer_join(c->cl, t);
 	return t;
 }

@@ -13,6 +13,7 @@
 
 #include "libclient/core/cl.h"
 #include "libclient/loop/lp.h"
+#include "schema/runtime/rt_list.h"
 
 enum post_kind { POST_REQUEST, POST_ERRAND, POST_WATCH, POST_TIMER };
 
@@ -53,7 +54,8 @@ struct pando {
 	pando_state_fn *state_fn;
 	void *state_arg;
 	struct listeners {
-		struct pando_listener *first;
+		struct rt_list live;
+		struct rt_list dead; /* freed during a walk of `live`, and still in it */
 		struct pando_listener *running;
 		uint64_t changes; /* of state, so far */
 		int telling;      /* a callback may close the client, which is another change */
@@ -63,6 +65,9 @@ struct pando {
 
 /* 0, or why this handle cannot be used: PANDO_INVALID (NULL), PANDO_FORKED, PANDO_CLOSED. */
 int handle_check(const struct pando *c);
+enum { LAST_ERROR_BYTES = 512 };
+/* Sets the last error to what handle_check says, or else to PANDO_NO_MEMORY. Returns NULL. */
+void *constructor_failed(const struct pando *c);
 /* Whether the caller may touch the machine: it is on the client's thread, or the client has none. */
 bool owns(const struct pando *c);
 

@@ -6,7 +6,8 @@
 #include "libclient/sync/sy_int.h"
 
 struct pando_listener {
-	struct pando_listener *next;
+	struct rt_list link;
+	struct rt_list dead_link;
 	struct pando *client;
 	pando_state_fn *fn;
 	void *arg;
@@ -16,16 +17,17 @@ struct pando_listener {
 
 struct pando_listener *pando_listener_new(struct pando *c, pando_state_fn *fn, void *arg)
 {
-	struct pando_listener *l = handle_check(c) == 0 && fn != NULL ? cl_alloc0(sizeof *l) : NULL;
-	if (l == NULL)
+	if (fn == NULL) {
+		pando_set_last_error(PANDO_INVALID, "a listener needs a callback");
 		return NULL;
+	}
+	struct pando_listener *l = handle_check(c) == 0 ? cl_alloc0(sizeof *l) : NULL;
+	if (l == NULL)
+		return constructor_failed(c);
 	*l = (struct pando_listener){ .client = c, .fn = fn, .arg = arg };
 	pthread_mutex_lock(&c->lock);
 	l->since = c->listeners.changes;
-	struct pando_listener **end = &c->listeners.first;
-	while (*end != NULL)
-		end = &(*end)->next;
-	*end = l;
+	rt_list_append(&c->listeners.live, &l->link);
 	pthread_mutex_unlock(&c->lock);
 	return l;
 }
@@ -35,15 +37,12 @@ static void bury(struct listeners *all)
 {
 	if (all->telling > 0) /* L1 */
 		return;
-	for (struct pando_listener **at = &all->first; *at != NULL;) {
-		struct pando_listener *l = *at;
-		if (!l->dead) {
-			at = &l->next;
-			continue;
-		}
-		*at = l->next;
+	rt_list_each (&all->dead, at, next) {
+		struct pando_listener *l = rt_list_entry(at, struct pando_listener, dead_link);
+		rt_list_remove(&l->link);
 		cl_release(l);
 	}
+	rt_list_init(&all->dead);
 }
 
 void pando_listener_free(struct pando_listener *l)
@@ -55,6 +54,7 @@ void pando_listener_free(struct pando_listener *l)
 	l->dead = true;
 	while (c->listeners.running == l && !owns(c))
 		pthread_cond_wait(&c->idle, &c->lock);
+	rt_list_append(&c->listeners.dead, &l->dead_link);
 	bury(&c->listeners);
 	pthread_mutex_unlock(&c->lock);
 }
@@ -66,7 +66,8 @@ void listeners_tell(struct pando *c, enum pando_state state)
 	uint64_t change = ++all->changes;
 	all->telling++;
 	struct pando_listener *before = all->running;
-	for (struct pando_listener *l = all->first; l != NULL && !all->closed; l = l->next) {
+	for (struct rt_list *at = all->live.next; at != &all->live && !all->closed; at = at->next) {
+		struct pando_listener *l = rt_list_entry(at, struct pando_listener, link);
 		if (l->dead || l->since >= change)
 			continue;
 		all->running = l;
@@ -84,9 +85,6 @@ void listeners_tell(struct pando *c, enum pando_state state)
 
 void listeners_done(struct pando *c)
 {
-	while (c->listeners.first != NULL) {
-		struct pando_listener *l = c->listeners.first;
-		c->listeners.first = l->next;
-		cl_release(l);
-	}
+	rt_list_each (&c->listeners.live, at, next)
+		cl_release(rt_list_entry(at, struct pando_listener, link));
 }

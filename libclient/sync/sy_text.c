@@ -3,7 +3,7 @@
 
 #include <openssl/evp.h>
 
-#include "libclient/core/cl.h"
+#include "libclient/sync/sy_int.h"
 #include "schema/errors_gen.h"
 
 /* The names and texts of all results stand in schema/errors.def. */
@@ -14,6 +14,34 @@ const char *pando_text(int result)
 const char *pando_name(int result)
 {
 	return result <= PANDO_UNKNOWN ? client_err_name(result) : zk_err_name(result);
+}
+
+static _Thread_local struct {
+	int result;
+	char text[LAST_ERROR_BYTES];
+} last_error;
+
+int pando_last_error(void) { return last_error.result; }
+
+const char *pando_last_error_text(void)
+{
+	return last_error.text[0] != '\0' ? last_error.text : pando_text(last_error.result);
+}
+
+void pando_set_last_error(int result, const char *text)
+{
+	size_t len = text != NULL ? strnlen(text, sizeof last_error.text - 1) : 0;
+	if (len > 0)
+		memmove(last_error.text, text, len); /* it may be pando_last_error_text's */
+	last_error.text[len] = '\0';
+	last_error.result = result;
+}
+
+void *constructor_failed(const struct pando *c)
+{
+	int err = handle_check(c);
+	pando_set_last_error(err != 0 ? err : PANDO_NO_MEMORY, c == NULL ? "the client is NULL" : NULL);
+	return NULL;
 }
 
 #define TEXT(x) #x

@@ -139,6 +139,15 @@ enum pando_result {
 const char *pando_text(int result);
 const char *pando_name(int result);
 
+/* Why the calling thread's last constructor failed: a result, and a sentence for people that is valid
+ * until the thread's next call of either library. The constructors are pando_connect,
+ * pando_service_register and all pando_..._new of libpando and libpando-recipes. As with errno, the
+ * values mean something only directly after a failure. */
+int pando_last_error(void);
+const char *pando_last_error_text(void);
+/* Sets both, for libraries built on this one. text is copied; NULL is pando_text(result). */
+void pando_set_last_error(int result, const char *text);
+
 /* --- what replies hold ------------------------------------------------------------------------ */
 
 /* What a node has beside its data and its ACL. */
@@ -212,15 +221,14 @@ typedef void pando_done_fn(struct pando *c, const struct pando_reply *reply, voi
 
 /* Connects with a thread of its own, and waits until the session is there. servers is as for
  * pando_new; session_timeout_ms as for pando_set_session_timeout, and also how long this call waits.
- * PANDO_OK: *ret_client is for pando_close. PANDO_TIMED_OUT: no server took it; to learn why, take
- * pando_new, pando_start_thread, pando_wait and pando_trouble instead. PANDO_INVALID,
- * PANDO_NO_MEMORY, PANDO_SYSTEM, PANDO_TLS_FAILED. */
+ * PANDO_OK: *ret_client is for pando_close. PANDO_TIMED_OUT: no server took it, and
+ * pando_last_error_text says why. PANDO_INVALID, PANDO_NO_MEMORY, PANDO_SYSTEM, PANDO_TLS_FAILED. */
 int pando_connect(const char *servers, int session_timeout_ms, struct pando **ret_client);
 
 /* A client that does nothing yet. servers is HOST:PORT[,HOST:PORT...][/CHROOT]: without a port it
  * is 2181, an IPv6 address with a port stands in brackets. They are tried in random order, and
  * names are looked up at every attempt. With a chroot all paths, of requests and in answers, are
- * below that node. PANDO_INVALID (pando_trouble has nobody to ask: the text is not of that form),
+ * below that node. PANDO_INVALID (the text is not of that form),
  * PANDO_NO_MEMORY, PANDO_SYSTEM */
 int pando_new(const char *servers, struct pando **ret_client);
 

@@ -65,7 +65,8 @@ struct pando_grant_options {
 	/* Who this is, for people and for pando_grant_holders; NULL: the machine's name and the process's number. */
 	const char *id;
 	const struct pando_acl *acl; /* of the nodes made; NULL: everybody */
-	/* Once it is had, taking it again only counts, and it has to be dropped as often. */
+	/* Once it is had, taking it again only counts, and it has to be dropped as often; whichever
+	 * thread does so. <pando/mutex.h> has a lock that is re-entrant per thread. */
 	bool reentrant;
 	/* When it is lost it is asked for again by itself. */
 	bool again;

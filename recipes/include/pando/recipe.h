@@ -3,6 +3,8 @@
  * Objects (locks, queues, caches ...) are made for a started client. That may be closed at any time, also while
  * threads are in their functions: these return PANDO_CLOSED from then on. Each object has still to be freed.
  *
+ * When a constructor returns NULL, pando_last_error and pando_last_error_text say why.
+ *
  * A timeout_ms is how long the whole may take: 0 and PANDO_FOREVER set no limit. */
 #ifndef PANDO_RECIPE_H
 #define PANDO_RECIPE_H

@@ -1,0 +1,163 @@
+/* The per-thread re-entrant lock: one ordinary lock for each thread that wants it, and a depth. */
+#include "recipes/grant_int.h"
+
+#include <pando/mutex.h>
+#include <stdlib.h>
+
+/* A thread between its first lock and its last unlock. Only that thread touches depth. */
+struct owner {
+	struct owner *next;
+	uint64_t thread;
+	uint64_t depth;
+	struct pando_grant *grant;
+};
+
+struct pando_mutex {
+	/* Never acquired. It keeps the client, and the path and options of the threads' grants. */
+	struct pando_grant *model;
+	pthread_mutex_t guard; /* of owners */
+	/* The holder, and threads that have lost the lock and not yet unlocked it. No waiters. */
+	struct owner *owners;
+};
+
+/* Unlike a pthread_t this is never reused, so no thread inherits the lock of one that has exited. */
+static uint64_t thread_id(void)
+{
+	static uint64_t last;
+	static _Thread_local uint64_t id;
+	if (id == 0)
+		id = __atomic_add_fetch(&last, 1, __ATOMIC_RELAXED);
+	return id;
+}
+
+/* The link to the calling thread's entry, or the NULL at the end of the list. Needs the guard. */
+static struct owner **own_link(struct pando_mutex *mutex)
+{
+	uint64_t thread = thread_id();
+	struct owner **link = &mutex->owners;
+	while (*link != NULL && (*link)->thread != thread)
+		link = &(*link)->next;
+	return link;
+}
+
+static struct owner *own_entry(struct pando_mutex *mutex)
+{
+	pthread_mutex_lock(&mutex->guard);
+	struct owner *owner = *own_link(mutex);
+	pthread_mutex_unlock(&mutex->guard);
+	return owner;
+}
+
+static void owner_free(struct owner *owner)
+{
+	pando_grant_free(owner->grant);
+	free(owner);
+}
+
+/* PANDO_OK while the grant is held, else why it is not. */
+static int hold_status(struct pando_grant *grant)
+{
+	if (pando_grant_held(grant))
+		return PANDO_OK;
+	int result = pando_grant_result(grant);
+	if (result != PANDO_OK)
+		return result;
+	/* The client's thread has yet to report the loss. */
+	result = pando_may_wait(grant->client);
+	return result == PANDO_CLOSED || result == PANDO_FORKED ? result : PANDO_SESSION_EXPIRED;
+}
+
+static int acquire(struct pando_mutex *mutex, int timeout_ms, bool only_now)
+{
+	struct owner *owner = own_entry(mutex);
+	if (owner != NULL) {
+		int result = hold_status(owner->grant);
+		owner->depth += result == PANDO_OK;
+		return result;
+	}
+	owner = calloc(1, sizeof *owner);
+	if (owner == NULL)
+		return PANDO_NO_MEMORY;
+	const struct pando_grant *model = mutex->model;
+	const struct pando_grant_options options = { .fn = model->options.fn,
+		.arg = model->options.arg,
+		.id = model->id,
+		.acl = model->acl };
+	owner->grant = pando_lock_new(model->client, model->path, &options);
+	int result = owner->grant == NULL ? pando_last_error()
+		     : only_now           ? pando_grant_try(owner->grant)
+					  : pando_grant_take(owner->grant, timeout_ms);
+	if (result != PANDO_OK) {
+		owner_free(owner);
+		return result;
+	}
+	owner->thread = thread_id();
+	owner->depth = 1;
+	pthread_mutex_lock(&mutex->guard);
+	*own_link(mutex) = owner;
+	pthread_mutex_unlock(&mutex->guard);
+	return PANDO_OK;
+}
+
+int pando_mutex_lock(struct pando_mutex *mutex, int timeout_ms)
+{
+	return acquire(mutex, timeout_ms, false);
+}
+
+int pando_mutex_try(struct pando_mutex *mutex) { return acquire(mutex, PANDO_FOREVER, true); }
+
+int pando_mutex_unlock(struct pando_mutex *mutex)
+{
+	struct owner *owner = own_entry(mutex);
+	if (owner == NULL)
+		return PANDO_WRONG_TIME;
+	int result = hold_status(owner->grant);
+	if (--owner->depth > 0)
+		return result;
+	pthread_mutex_lock(&mutex->guard);
+	*own_link(mutex) = owner->next;
+	pthread_mutex_unlock(&mutex->guard);
+	owner_free(owner);
+	return result;
+}
+
+struct pando_grant *pando_mutex_grant(struct pando_mutex *mutex)
+{
+	struct owner *owner = own_entry(mutex);
+	return owner != NULL ? owner->grant : NULL;
+}
+
+bool pando_mutex_held(struct pando_mutex *mutex)
+{
+	struct pando_grant *grant = pando_mutex_grant(mutex);
+	return grant != NULL && pando_grant_held(grant);
+}
+
+struct pando_mutex *pando_mutex_new(
+	struct pando *c, const char *path, const struct pando_grant_options *options)
+{
+	struct pando_mutex *mutex = calloc(1, sizeof *mutex);
+	if (mutex == NULL)
+		return rc_new_failed(c);
+	mutex->model = pando_lock_new(c, path, options);
+	if (mutex->model == NULL) {
+		free(mutex);
+		return NULL;
+	}
+	pthread_mutex_init(&mutex->guard, NULL);
+	return mutex;
+}
+
+void pando_mutex_free(struct pando_mutex *mutex)
+{
+	if (mutex == NULL)
+		return;
+	while (mutex->owners != NULL) {
+		struct owner *owner = mutex->owners;
+		mutex->owners = owner->next;
+		owner_free(owner);
+	}
+	pando_grant_free(mutex->model);
+	pthread_mutex_destroy(&mutex->guard);
+	free(mutex);
+}
