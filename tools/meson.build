@@ -8,6 +8,7 @@ subdir('config_file')
 pando_sources = files(
   'pando/about.c', 'pando/app.c', 'pando/args.c', 'pando/ask.c', 'pando/bench.c', 'pando/bench_io.c',
   'pando/bench_report.c', 'pando/cmd_acl.c', 'pando/cmd_dump.c', 'pando/cmd_grant.c', 'pando/cmd_import.c',
+  'pando/condition.c',
   'pando/cmd_multi.c', 'pando/cmd_node.c', 'pando/cmd_quota.c', 'pando/cmd_server.c', 'pando/cmd_settings.c',
   'pando/cmd_sim.c', 'pando/cmd_together.c', 'pando/cmd_watch.c', 'pando/complete.c', 'pando/four.c', 'pando/health.c',
   'pando/cmd_access.c', 'pando/cmd_access_test.c', 'pando/roles.c',

@@ -187,6 +187,8 @@ static const struct meaning {
 		"the server does not support this operation, or has it disabled" },
 	{ PANDO_NOT_READ_ONLY, NO_SERVER, "the server is read-only because it has no quorum" },
 	{ PANDO_QUOTA_EXCEEDED, REFUSED, "hard quota exceeded; see `quota get`" },
+	{ PANDO_OVER_LIMIT, REFUSED,
+		"the transaction would touch more than 10,000 nodes or 4 MiB; split it" },
 	{ PANDO_THROTTLED_OP, REFUSED, "the server is overloaded; try again" },
 	{ PANDO_TOO_LARGE, REFUSED,
 		"request too large; the default limit (jute.maxbuffer) is about 1 MB" },

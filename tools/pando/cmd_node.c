@@ -257,6 +257,24 @@ static int count(struct app *a, const struct call *c)
 	return r;
 }
 
+static int check_absent(struct app *a, const struct call *c)
+{
+	const char *path = c->args[0];
+	if (call_has(c, 'v'))
+		return app_fail(a, USAGE, "--absent and -v cannot be combined");
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = ask_wait(a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
+	if (r == OK)
+		r = app_fail(a, NODE_EXISTS, "%s: the node exists", path);
+	else if (k->result == PANDO_NO_NODE)
+		r = OK;
+	else if (k->result != PANDO_OK)
+		app_refused(a, k->result, path);
+	ask_free(k);
+	return r;
+}
+
 static int check(struct app *a, const struct call *c)
 {
 	const char *path = c->args[0];
@@ -264,6 +282,8 @@ static int check(struct app *a, const struct call *c)
 	int r = version_read(a, c, &version);
 	if (r != OK)
 		return r;
+	if (call_has(c, 'a'))
+		return check_absent(a, c);
 	struct ask *k = ask_new();
 	r = ask_wait(a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
 	if (r == OK && version != PANDO_ANY_VERSION && k->reply->stat->version != version)
@@ -330,6 +350,47 @@ static int hold(struct app *a, const struct call *c, const char *path)
 	return r == INTERRUPTED ? r : app_stopped(a, r);
 }
 
+/* Sets *ret, for ask_free, in any case. */
+static int create_once(struct app *a, const struct made *m, bool parents, struct ask **ret)
+{
+	struct pando *c = a->main.client;
+	struct ask *k = *ret = ask_new();
+	k->quiet = true;
+	return ask_wait(a, k,
+		parents ? pando_create_with_parents_async(c, m->path, &m->node, NULL, 0, ask_done, k)
+			: pando_create_async(c, m->path, &m->node, 0, ask_done, k),
+		m->path);
+}
+
+/* Reports a refusal. *ret begins as NULL, and is for ask_free. */
+static int create_node(struct app *a, const struct made *m, bool parents, struct ask **ret)
+{
+	bool at_once = parents && link_has_transactions(&a->main);
+	int r = OK;
+	if (at_once) {
+		r = create_once(a, m, true, ret);
+		/* Going node by node shows whose ACL is in the way, and has no limit. */
+		int result = (*ret)->result;
+		at_once = result != PANDO_NO_AUTH && result != PANDO_OVER_LIMIT &&
+			  result != PANDO_UNIMPLEMENTED;
+	}
+	if (!at_once) {
+		r = parents ? node_parents(a, &a->main, m->path) : OK;
+		if (r != OK)
+			return r;
+		ask_free(*ret);
+		r = create_once(a, m, false, ret);
+	}
+	int result = (*ret)->result;
+	if (result == PANDO_NO_NODE && (at_once || strrchr(m->path, '/') == m->path))
+		app_refused(a, result, "/");
+	else if (result == PANDO_NO_NODE)
+		app_fail(a, NO_NODE, "%s: the parent does not exist; use -p to create it", m->path);
+	else if (result != PANDO_OK)
+		app_refused_place(a, result, m->path);
+	return r;
+}
+
 static int create(struct app *a, const struct call *c)
 {
 	struct made m;
@@ -337,21 +398,9 @@ static int create(struct app *a, const struct call *c)
 	if (r == OK && c->rest_n > 0 && !(m.node.flags & PANDO_EPHEMERAL))
 		r = app_fail(a, USAGE,
 			"-- COMMAND needs -e, which keeps the node while the command runs");
-	if (r == OK && call_has(c, 'p'))
-		r = node_parents(a, &a->main, m.path);
 	if (r == OK) {
-		struct ask *k = ask_new();
-		k->quiet = true;
-		r = ask_wait(a, k,
-			pando_create_async(a->main.client, m.path, &m.node, 0, ask_done, k),
-			m.path);
-		if (k->result == PANDO_NO_NODE && strrchr(m.path, '/') == m.path)
-			app_refused(a, k->result, "/");
-		else if (k->result == PANDO_NO_NODE)
-			app_fail(a, NO_NODE, "%s: the parent does not exist; use -p to create it",
-				m.path);
-		else if (k->result != PANDO_OK)
-			app_refused_place(a, k->result, m.path);
+		struct ask *k = NULL;
+		r = create_node(a, &m, call_has(c, 'p'), &k);
 		if (r == OK && a->out.json) {
 			js_open(&a->out, '{');
 			js_put_str(&a->out, "path", k->reply->path);
@@ -409,6 +458,37 @@ static int delete_all(struct app *a, const struct call *c, const char *path)
 	return r;
 }
 
+static int refuse_subtree(struct app *a, const struct call *c, const char *path, int result)
+{
+	if (result == PANDO_NO_NODE && call_has(c, 'f'))
+		return OK;
+	if (result == PANDO_NOT_EMPTY)
+		return app_fail(a, NOT_EMPTY, "%s: " SUBTREE_TOO_LARGE "; nothing was deleted", path);
+	if (result == PANDO_UNIMPLEMENTED)
+		return app_fail(a, FAILED, "%s: an atomic delete " NEEDS_TRANSACTIONS, path);
+	return app_refused(a, result, path);
+}
+
+/* In one request if that can be done; else, unless that was asked for, node by node. */
+static int delete_subtree(struct app *a, const struct call *c, const char *path, unsigned limit)
+{
+	bool atomic = call_has(c, 'a') || limit != 0;
+	if (call_has(c, 'n') || (!atomic && !link_has_transactions(&a->main)))
+		return delete_all(a, c, path);
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = ask_wait(a, k,
+		pando_delete_recursive_async(a->main.client, path, limit, 0, ask_done, k), path);
+	int result = k->result;
+	ask_free(k);
+	if (result == PANDO_OK)
+		return r;
+	if (!atomic && (result == PANDO_NOT_EMPTY || result == PANDO_NO_AUTH ||
+			       result == PANDO_BAD_ARGUMENTS || result == PANDO_UNIMPLEMENTED))
+		return delete_all(a, c, path);
+	return refuse_subtree(a, c, path, result);
+}
+
 static int delete_one(struct app *a, const struct call *c, const char *path, int version)
 {
 	struct ask *k = ask_new();
@@ -435,14 +515,17 @@ static int delete_one(struct app *a, const struct call *c, const char *path, int
 
 static int delete_(struct app *a, const struct call *c)
 {
+	unsigned limit = 0;
 	int version, r = version_read(a, c, &version);
+	if (r == OK)
+		r = limit_read(a, c, &limit);
 	if (r == OK && version != PANDO_ANY_VERSION && call_has(c, 'r'))
 		r = app_fail(a, USAGE, "-r and -v cannot be combined");
 	for (int i = 0; r == OK && i < c->n; i++) {
 		if (strcmp(c->args[i], "/") == 0)
 			r = app_fail(a, USAGE, "cannot delete /; name the nodes below it");
 		else if (call_has(c, 'r'))
-			r = delete_all(a, c, c->args[i]);
+			r = delete_subtree(a, c, c->args[i], limit);
 		else
 			r = delete_one(a, c, c->args[i], version);
 	}
@@ -488,14 +571,17 @@ const struct opt node_create_opts[] = {
 	{ 0 },
 };
 const struct opt node_delete_opts[] = {
+	{ 'a', "atomic", NULL, "with -r: delete in one transaction, or not at all" },
 	{ 'b', "batch", "N", "accepted for zkCli's deleteall; has no effect" },
 	{ 'f', "force", NULL, "ignore missing nodes" },
+	{ 'l', "limit", "N", "as --atomic, and only if that is at most N nodes" },
 	{ 'n', "dry-run", NULL, "only print what would be deleted" },
 	{ 'r', "recursive", NULL, "delete all descendants too" },
 	{ 'v', "version", "N", "only if the node has this version; not with -r" },
 	{ 0 },
 };
 const struct opt node_check_opts[] = {
+	{ 'a', "absent", NULL, "require that the node does not exist" },
 	{ 'v', "version", "N", "also require this version" },
 	{ 0 },
 };

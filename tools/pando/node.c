@@ -200,6 +200,18 @@ int version_read(struct app *a, const struct call *c, int *ret)
 	return OK;
 }
 
+int limit_read(struct app *a, const struct call *c, unsigned *ret)
+{
+	const char *text = call_value(c, 'l');
+	int64_t v = 0;
+	if (text != NULL && !text_number(text, 1, INT32_MAX, &v))
+		return app_fail(a, USAGE, "--limit %s: expected a number of nodes, from 1", text);
+	if ((text != NULL || call_has(c, 'a')) && !call_has(c, 'r'))
+		return app_fail(a, USAGE, "--atomic and --limit need -r");
+	*ret = (unsigned)v;
+	return OK;
+}
+
 int made_read(struct app *a, const struct call *c, struct made *ret)
 {
 	*ret = (struct made){ .path = c->args[0] };
@@ -246,14 +258,39 @@ static bool is_there(struct app *a, struct link *l, const char *path)
 	return r == OK;
 }
 
+bool link_has_transactions(struct link *l)
+{
+	return (pando_features(l->client) & PANDO_TRANSACTIONS) != 0;
+}
+
+/* Tries it in one request; cuts the last part off `path` for that time. */
+static int parents_at_once(struct app *a, struct link *l, char *path, bool *ret_done)
+{
+	char *slash = strrchr(path, '/');
+	if (slash == NULL || slash == path || !link_has_transactions(l))
+		return OK;
+	*slash = 0;
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = ask_wait(a, k,
+		pando_create_with_parents_async(l->client, path, NULL, NULL, 0, ask_done, k), path);
+	*ret_done = r == OK || k->result == PANDO_NODE_EXISTS;
+	if (k->result != PANDO_OK)
+		r = OK; /* going node by node will show which one is in the way */
+	ask_free(k);
+	*slash = '/';
+	return r;
+}
+
 /* Who may not create a node is told so before it is looked at whether there is one. */
 int node_parents(struct app *a, struct link *l, const char *path)
 {
 	size_t len = strlen(path);
 	char *above = rt_alloc(len + 1);
-	int r = OK;
+	bool done = false;
 	memcpy(above, path, len + 1);
-	for (char *p = above + 1; r == OK && (p = strchr(p, '/')) != NULL; p++) {
+	int r = parents_at_once(a, l, above, &done);
+	for (char *p = above + 1; r == OK && !done && (p = strchr(p, '/')) != NULL; p++) {
 		*p = 0;
 		struct ask *k = ask_new();
 		k->quiet = true;

@@ -43,6 +43,17 @@ int set_read(struct app *a, const struct call *c, struct rt_buf *file, const voi
 /* Creates the nodes above path that are missing, from the top. OK, or a status after a message. */
 int node_parents(struct app *a, struct link *l, const char *path);
 
+/* Whether the server creates parents and deletes subtrees in one request, and takes conditions. */
+bool link_has_transactions(struct link *l);
+
+/* What to say when a server has answered one of those with PANDO_UNIMPLEMENTED. */
+#define NEEDS_TRANSACTIONS "needs pandod with feature version 5 on all members"
+/* The same for a recursive delete and PANDO_NOT_EMPTY. */
+#define SUBTREE_TOO_LARGE "the subtree is above --limit, or above 10,000 nodes or 4 MiB of paths"
+
+/* delete's --limit; 0 without it. OK, or USAGE after a message. */
+int limit_read(struct app *a, const struct call *c, unsigned *ret);
+
 /* -v as a version; PANDO_ANY_VERSION without it. OK, or USAGE after a message. */
 int version_read(struct app *a, const struct call *c, int *ret);
 
