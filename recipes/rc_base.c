@@ -106,8 +106,16 @@ static int make_one(struct pando *c, const char *path, const struct pando_acl *a
 	return rc != PANDO_OK ? rc : pando_create_async(c, path, &plain, PANDO_FOREVER, NULL, NULL);
 }
 
+/* Nobody looks at the answer, so the path must be far from the server's bound on parents. */
+#define ONE_REQUEST_PATH_BYTES 512
+
 int rc_make_path(struct pando *c, const char *path, const struct pando_acl *acl, bool stays)
 {
+	if (pando_features(c) & PANDO_TRANSACTIONS && strlen(path) <= ONE_REQUEST_PATH_BYTES) {
+		const struct pando_node node = { .acl = acl, .flags = stays ? 0 : PANDO_CONTAINER };
+		return pando_create_with_parents_async(
+			c, path, &node, &node, PANDO_FOREVER, NULL, NULL);
+	}
 	char *part = strdup(path);
 	if (part == NULL)
 		return PANDO_NO_MEMORY;

@@ -55,20 +55,36 @@ bool api_node_is_valid(const struct api_node *node, struct rt_err *ret_err)
 	return node->ttl_ms <= TTL_MAX_MS || REFUSE(ret_err, "ttl is longer than 34 years");
 }
 
+static int32_t flags_of(const struct api_node *node)
+{
+	if (node->ttl_ms > 0)
+		return node->sequential ? WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL_WITH_TTL
+					: WIRE_CREATE_MODE_PERSISTENT_WITH_TTL;
+	return (node->ephemeral ? WIRE_CREATE_MODE_EPHEMERAL : 0) |
+	       (node->sequential ? WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL : 0) |
+	       (node->container ? WIRE_CREATE_MODE_CONTAINER : 0);
+}
+
 int32_t api_node_encode(struct rt_buf *out, struct rt_slice path, const struct api_node *node)
 {
 	if (node->ttl_ms > 0) {
 		API_PUT(out, create_ttl_request, path, api_node_data(node), api_node_acl(node),
-			node->sequential ? WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL_WITH_TTL
-					 : WIRE_CREATE_MODE_PERSISTENT_WITH_TTL,
-			node->ttl_ms);
+			flags_of(node), node->ttl_ms);
 		return WIRE_OP_CREATE_TTL;
 	}
-	int32_t flags = (node->ephemeral ? WIRE_CREATE_MODE_EPHEMERAL : 0) |
-			(node->sequential ? WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL : 0) |
-			(node->container ? WIRE_CREATE_MODE_CONTAINER : 0);
-	API_PUT(out, create_request, path, api_node_data(node), api_node_acl(node), flags);
+	API_PUT(out, create_request, path, api_node_data(node), api_node_acl(node), flags_of(node));
 	return node->container ? WIRE_OP_CREATE_CONTAINER : WIRE_OP_CREATE2;
+}
+
+int32_t api_node_encode_with_parents(
+	struct rt_buf *out, struct rt_slice path, const struct api_node *node)
+{
+	static const struct api_node parent;
+	API_PUT(out, create_parents_request,
+		.node = { path, api_node_data(node), api_node_acl(node), flags_of(node),
+			node->ttl_ms },
+		.parent_data = api_node_data(&parent), .parent_acl = api_node_acl(&parent));
+	return WIRE_OP_PANDO_CREATE_PARENTS;
 }
 
 void api_format_acl(struct rt_buf *out, const struct wire_acl *entry)
@@ -270,14 +286,18 @@ static void put_operation(struct rt_buf *out, int32_t op, struct rt_slice path,
 {
 	size_t header_at = out->len;
 	api_put_multi_op(out, op);
-	if (op == WIRE_OP_CREATE2) {
+	if (op == WIRE_OP_PANDO_CREATE_PARENTS) {
+		api_node_encode_with_parents(out, path, node);
+	} else if (op == WIRE_OP_REMOVE_RECURSIVE) {
+		API_PUT(out, remove_recursive_request, path, WIRE_TXN_NODES_MAX);
+	} else if (op == WIRE_OP_CREATE2) {
 		op = api_node_encode(out, path, node);
 		rt_store32(out->p + header_at, (uint32_t)op);
 	} else if (op == WIRE_OP_SET_DATA) {
 		API_PUT(out, set_data_request, path, api_node_data(node), version);
 	} else if (op == WIRE_OP_DELETE) {
 		API_PUT(out, delete_request, path, version);
-	} else if (op == WIRE_OP_CHECK) {
+	} else if (op == WIRE_OP_CHECK || op == WIRE_OP_CHECK_NOT_EXISTS) {
 		API_PUT(out, check_version_request, path, version);
 	} else {
 		API_PUT(out, path_watch_request, path, false);
@@ -288,13 +308,17 @@ static const struct operation {
 	const char *name;
 	int32_t op;
 	const char *members;
+	const char *variant; /* the flag that makes it variant_op; NULL for none */
+	int32_t variant_op;
 } operations[] = {
 	{ "create", WIRE_OP_CREATE2,
-		" op path data data64 acl ephemeral sequential container ttl " },
-	{ "set", WIRE_OP_SET_DATA, " op path data data64 version " },
-	{ "delete", WIRE_OP_DELETE, " op path version " },
-	{ "check", WIRE_OP_CHECK, " op path version " },
-	{ "get", WIRE_OP_GET_DATA, " op path " },
+		" op path data data64 acl ephemeral sequential container ttl parents ", "parents",
+		WIRE_OP_PANDO_CREATE_PARENTS },
+	{ "set", WIRE_OP_SET_DATA, " op path data data64 version ", NULL, 0 },
+	{ "delete", WIRE_OP_DELETE, " op path version recursive ", "recursive",
+		WIRE_OP_REMOVE_RECURSIVE },
+	{ "check", WIRE_OP_CHECK, " op path version absent ", "absent", WIRE_OP_CHECK_NOT_EXISTS },
+	{ "get", WIRE_OP_GET_DATA, " op path ", NULL, 0 },
 };
 
 static const struct operation *operation_named(const char *name)
@@ -320,21 +344,32 @@ static bool take_operation(
 		return false;
 	if (path == NULL || !api_path_is_valid(rt_slice_str(path), node->sequential))
 		return REFUSE(ret_err, "\"path\" must be the absolute path of a node");
-	int32_t multi = kind->op == WIRE_OP_GET_DATA ? WIRE_OP_MULTI_READ : WIRE_OP_MULTI;
+	bool variant = false;
+	if (kind->variant != NULL && !take_flag(object, kind->variant, &variant, ret_err))
+		return false;
+	if (variant && version != -1)
+		return REFUSE(ret_err, "\"version\" does not go with \"%s\"", kind->variant);
+	bool only_reads = kind->op == WIRE_OP_GET_DATA && txn->conditions == 0;
+	int32_t multi = only_reads ? WIRE_OP_MULTI_READ : WIRE_OP_MULTI;
 	if (txn->count++ > 0 && multi != txn->op)
-		return REFUSE(ret_err, "get cannot be mixed with other operations");
+		return REFUSE(ret_err, "get cannot be mixed with other operations without \"if\"");
 	txn->op = multi;
 	txn->has_ephemeral |= node->ephemeral;
+	txn->needs_level |= variant;
 	rt_buf_put(&txn->paths, path, strlen(path) + 1);
-	put_operation(&txn->body, kind->op, rt_slice_str(path), node, version);
+	put_operation(&txn->body, variant ? kind->variant_op : kind->op, rt_slice_str(path), node,
+		version);
 	return true;
 }
 
-static bool take_operations(const json_t *list, struct api_txn *txn, struct rt_err *ret_err)
+static bool take_operations(const json_t *object, const char *key, size_t min, struct api_txn *txn,
+	struct rt_err *ret_err)
 {
-	if (json_array_size(list) == 0 || json_array_size(list) > API_TXN_OPS)
-		return REFUSE(
-			ret_err, "\"ops\" must be an array of 1 to %d operations", API_TXN_OPS);
+	const json_t *list = json_object_get(object, key);
+	if ((list != NULL && !json_is_array(list)) || json_array_size(list) < min ||
+		json_array_size(list) > API_TXN_OPS)
+		return REFUSE(ret_err, "\"%s\" must be an array of %zu to %d operations", key, min,
+			API_TXN_OPS);
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		struct api_node node;
 		struct rt_err err;
@@ -342,10 +377,102 @@ static bool take_operations(const json_t *list, struct api_txn *txn, struct rt_e
 		bool good = take_operation(json_array_get(list, i), txn, &node, &err);
 		api_node_done(&node);
 		if (!good)
-			return REFUSE(ret_err, "ops[%zu]: %s", i, err.text);
+			return REFUSE(ret_err, "%s[%zu]: %s", key, i, err.text);
 	}
-	api_put_multi_end(&txn->body);
 	return true;
+}
+
+/* By enum wire_compare_target; the names are those of a Stat. */
+static const char *const targets[] = { "exists", "data", "version", "cversion", "aversion", "czxid",
+	"mzxid", "pzxid", NULL, "numChildren" };
+/* By enum wire_compare_relation. */
+static const char *const relations[] = { NULL, "<", "=", "<=", ">", "!=", ">=" };
+
+static bool take_relation(const json_t *object, uint8_t *ret, struct rt_err *ret_err)
+{
+	const json_t *value = json_object_get(object, "is");
+	const char *text = value != NULL ? text_of(value) : "=";
+	for (size_t i = 1; text != NULL && i < sizeof relations / sizeof relations[0]; i++)
+		if (strcmp(text, relations[i]) == 0) {
+			*ret = (uint8_t)i;
+			return true;
+		}
+	return REFUSE(ret_err, "\"is\" must be =, !=, <, <=, > or >=");
+}
+
+/* q->data points into node. */
+static bool take_operand(
+	const json_t *object, struct api_node *node, struct wire_compare *q, struct rt_err *ret_err)
+{
+	size_t found = json_object_get(object, "data64") != NULL;
+	q->target = WIRE_COMPARE_TARGET_DATA;
+	for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++)
+		if (targets[i] != NULL && json_object_get(object, targets[i]) != NULL) {
+			q->target = (uint8_t)i;
+			found++;
+		}
+	if (found != 1)
+		return REFUSE(ret_err, "a condition compares one thing, such as \"version\"");
+	const json_t *value = json_object_get(object, targets[q->target]);
+	bool good, exists = false;
+	if (q->target == WIRE_COMPARE_TARGET_DATA)
+		good = take_data(object, node, ret_err);
+	else if (q->target == WIRE_COMPARE_TARGET_EXISTS)
+		good = take_flag(object, "exists", &exists, ret_err);
+	else
+		good = json_is_integer(value) ||
+		       REFUSE(ret_err, "\"%s\" must be an integer", targets[q->target]);
+	q->number = exists ? 1 : json_integer_value(value);
+	q->data = api_node_data(node);
+	return good;
+}
+
+static bool take_condition(
+	json_t *object, struct api_txn *txn, struct rt_buf *compares, struct rt_err *ret_err)
+{
+	const char *path = text_of(json_object_get(object, "path"));
+	if (path == NULL || !api_path_is_valid(rt_slice_str(path), false))
+		return REFUSE(ret_err, "\"path\" must be the absolute path of a node");
+	struct wire_compare q = { .path = rt_slice_str(path) };
+	struct api_node node;
+	api_node_init(&node);
+	bool good = has_only(object,
+			    " path is exists data data64 version cversion aversion czxid mzxid pzxid "
+			    "numChildren ",
+			    ret_err) &&
+		    take_relation(object, &q.relation, ret_err) &&
+		    take_operand(object, &node, &q, ret_err);
+	if (good) {
+		API_PUT(compares, compare, q.path, q.target, q.relation, q.number, q.data);
+		rt_buf_put(&txn->paths, path, strlen(path) + 1);
+		txn->conditions++;
+	}
+	api_node_done(&node);
+	return good;
+}
+
+static bool take_conditions(const json_t *object, struct api_txn *txn, struct rt_err *ret_err)
+{
+	const json_t *list = json_object_get(object, "if");
+	if (list == NULL)
+		return json_object_get(object, "else") == NULL ||
+		       REFUSE(ret_err, "\"else\" needs \"if\"");
+	if (json_array_size(list) == 0 || json_array_size(list) > API_TXN_OPS)
+		return REFUSE(ret_err, "\"if\" must be an array of 1 to %d conditions", API_TXN_OPS);
+	struct rt_buf compares;
+	struct rt_err err;
+	rt_buf_init(&compares, SIZE_MAX);
+	bool good = true;
+	while (good && txn->conditions < json_array_size(list))
+		good = take_condition(json_array_get(list, txn->conditions), txn, &compares, &err);
+	txn->op = WIRE_OP_MULTI;
+	txn->needs_level = true;
+	api_put_multi_op(&txn->body, WIRE_OP_PANDO_IF);
+	API_PUT(&txn->body, if_request,
+		{ compares.p, (uint32_t)compares.len, (int32_t)txn->conditions },
+		(uint32_t)txn->then_count);
+	rt_buf_done(&compares);
+	return good || REFUSE(ret_err, "if[%zu]: %s", txn->conditions, err.text);
 }
 
 bool api_parse_txn(struct rt_slice body, struct api_txn *ret, struct rt_err *ret_err)
@@ -354,8 +481,12 @@ bool api_parse_txn(struct rt_slice body, struct api_txn *ret, struct rt_err *ret
 	rt_buf_init(&ret->body, SIZE_MAX);
 	rt_buf_init(&ret->paths, SIZE_MAX);
 	json_t *object = load_object(body, ret_err);
-	bool good = object != NULL && has_only(object, " ops ", ret_err) &&
-		    take_operations(json_object_get(object, "ops"), ret, ret_err);
+	ret->then_count = json_array_size(json_object_get(object, "ops"));
+	bool good = object != NULL && has_only(object, " if ops else ", ret_err) &&
+		    take_conditions(object, ret, ret_err) &&
+		    take_operations(object, "ops", ret->conditions > 0 ? 0 : 1, ret, ret_err) &&
+		    take_operations(object, "else", 0, ret, ret_err);
+	api_put_multi_end(&ret->body);
 	json_decref(object);
 	return good;
 }

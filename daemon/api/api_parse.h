@@ -71,6 +71,9 @@ struct rt_vec api_node_acl(const struct api_node *node);
 bool api_node_is_valid(const struct api_node *node, struct rt_err *ret_err);
 /* Appends the request that creates it, and returns that request's opcode. */
 int32_t api_node_encode(struct rt_buf *out, struct rt_slice path, const struct api_node *node);
+/* The same with its missing parents, which are empty and open to all. */
+int32_t api_node_encode_with_parents(
+	struct rt_buf *out, struct rt_slice path, const struct api_node *node);
 /* Reads {"data" or "data64", "acl"}; with acl_only, exactly {"acl"}. */
 bool api_parse_node(
 	struct rt_slice body, bool acl_only, struct api_node *node, struct rt_err *ret_err);
@@ -85,11 +88,14 @@ bool api_parse_session(struct rt_slice body, int64_t *inout_ttl_ms, struct rt_er
 struct api_txn {
 	int32_t op;          /* multi or multiRead */
 	struct rt_buf body;  /* of that request */
-	struct rt_buf paths; /* of the operations, each with a NUL */
-	size_t count;
+	struct rt_buf paths; /* of the conditions and then the operations, each with a NUL */
+	size_t conditions;
+	size_t count;      /* of operations */
+	size_t then_count; /* the others are the else branch */
+	bool needs_level;  /* it uses what came with DISK_TXN_LEVEL */
 	bool has_ephemeral;
 };
-/* Reads {"ops": [...]}. The result is for api_txn_done in any case. */
+/* Reads {"if": [...], "ops": [...], "else": [...]}. The result is for api_txn_done in any case. */
 bool api_parse_txn(struct rt_slice body, struct api_txn *ret, struct rt_err *ret_err);
 void api_txn_done(struct api_txn *txn);
 /* Appends the header of a multi's next operation. */

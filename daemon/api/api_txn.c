@@ -1,5 +1,5 @@
 /* POST /v1/txn: several writes that are applied together or not at all, or several reads as of one
- * zxid. */
+ * zxid; or conditions that choose between two lists of both. */
 #include "daemon/api/api_int.h"
 
 struct txn_call {
@@ -13,18 +13,66 @@ static void clean_txn(struct call *call) { api_txn_done(txn_of(call)); }
 
 static const char *next_path(const char *path) { return path + strlen(path) + 1; }
 
-static void fail_operation(struct call *call, int32_t err, size_t index)
+static const char *path_at(const struct api_txn *txn, size_t index)
+{
+	const char *path = (const char *)txn->paths.p;
+	for (size_t i = 0; i < index; i++)
+		path = next_path(path);
+	return path;
+}
+
+/* The operations that ran. */
+struct branch {
+	const char *name; /* NULL without conditions */
+	size_t first;     /* among the paths */
+	size_t count;
+	bool rolled_back;
+};
+
+static void fail_operation(struct call *call, int32_t err, const struct branch *b, size_t index)
 {
 	struct http_error error = call_error_of(call, err);
-	error.path = (const char *)txn_of(call)->paths.p;
-	for (size_t i = 0; i < index; i++)
-		error.path = next_path(error.path);
+	error.path = path_at(txn_of(call), b->first + index);
 	if (err == ZK_NO_NODE)
 		error.message = "the node, or the parent of a new one, does not exist";
 	if (err == ZK_NOT_EMPTY)
-		error.remedy = "delete them in earlier operations";
+		error.remedy = "delete them in earlier operations; \"recursive\" takes up to 10,000";
 	error.extra = json_object();
 	os_json_set(error.extra, "operation", json_integer((json_int_t)index));
+	if (b->name != NULL)
+		os_json_set(error.extra, "branch", json_string(b->name));
+	call_fail(call, error);
+}
+
+/* Reads which branch ran. False, and answered, if a condition could not be evaluated. */
+static bool take_branch(struct call *call, struct reply *reply, struct branch *ret)
+{
+	const struct api_txn *txn = txn_of(call);
+	struct wire_multi_header header;
+	struct wire_if_response choice;
+	size_t index;
+	API_DECODE(reply, multi_header, &header);
+	API_DECODE(reply, if_response, &choice);
+	bool rolled_back = choice.err != ZK_OK;
+	if (rolled_back && api_multi_error(reply->body, &index) == ZK_OK) {
+		struct http_error error = call_error_of(call, choice.err);
+		error.path = path_at(txn, (size_t)choice.first_false);
+		call_fail(call, error);
+		return false;
+	}
+	if (choice.first_false < 0)
+		*ret = (struct branch){ "then", txn->conditions, txn->then_count, rolled_back };
+	else
+		*ret = (struct branch){ "else", txn->conditions + txn->then_count,
+			txn->count - txn->then_count, rolled_back };
+	return true;
+}
+
+static void fail_for_level(struct call *call)
+{
+	struct http_error error = call_error_of(call, ZK_MARSHALLING_ERROR);
+	error.message = "\"if\", \"parents\", \"recursive\" and \"absent\" need feature version 5";
+	error.remedy = "upgrade all members and remove entryLevel";
 	call_fail(call, error);
 }
 
@@ -42,7 +90,8 @@ static json_t *take_result(struct call *call, struct reply *reply, const char *p
 		os_json_set(object, "error", json_string(call_error_of(call, error.err).code));
 		return object;
 	}
-	if (header.type == WIRE_OP_DELETE || header.type == WIRE_OP_CHECK)
+	if (header.type == WIRE_OP_DELETE || header.type == WIRE_OP_CHECK ||
+		header.type == WIRE_OP_REMOVE_RECURSIVE || header.type == WIRE_OP_CHECK_NOT_EXISTS)
 		return object;
 	if (header.type == WIRE_OP_GET_DATA)
 		api_json_set_data(object, rt_get_slice(&reply->body));
@@ -55,12 +104,19 @@ static json_t *take_result(struct call *call, struct reply *reply, const char *p
 static void on_done(struct call *call, struct reply *reply)
 {
 	const struct api_txn *txn = txn_of(call);
-	if (!call_expect_ok(call, reply))
+	struct branch branch = { .count = txn->count };
+	if (reply->err == ZK_MARSHALLING_ERROR && txn->needs_level) {
+		fail_for_level(call);
 		return;
+	}
+	if (!call_expect_ok(call, reply) || (txn->conditions > 0 && !take_branch(call, reply, &branch)))
+		return;
+	/* Where get is allowed, an error may be only that of a missing node. */
+	bool may_have_failed = txn->conditions > 0 ? branch.rolled_back : txn->op == WIRE_OP_MULTI;
 	size_t index = 0;
-	int32_t err = txn->op == WIRE_OP_MULTI ? api_multi_error(reply->body, &index) : ZK_OK;
+	int32_t err = may_have_failed ? api_multi_error(reply->body, &index) : ZK_OK;
 	if (err != ZK_OK) {
-		fail_operation(call, err, index);
+		fail_operation(call, err, &branch, index);
 		return;
 	}
 	if (txn->op == WIRE_OP_MULTI_READ && rt_left(&reply->body) > API_PAGE_BYTES &&
@@ -72,10 +128,12 @@ static void on_done(struct call *call, struct reply *reply)
 		return;
 	}
 	json_t *object = json_object(), *results = json_array();
-	const char *path = (const char *)txn->paths.p;
-	for (size_t i = 0; i < txn->count; i++, path = next_path(path))
+	const char *path = path_at(txn, branch.first);
+	for (size_t i = 0; i < branch.count; i++, path = next_path(path))
 		os_json_append(results, take_result(call, reply, path));
 	os_json_set(object, "zxid", json_integer(reply->zxid));
+	if (branch.name != NULL)
+		os_json_set(object, "branch", json_string(branch.name));
 	os_json_set(object, "results", results);
 	call_set_index(call, reply->zxid);
 	call_answer(call, 200, object);

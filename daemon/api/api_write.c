@@ -7,6 +7,7 @@ struct write_call {
 	struct api_node node;
 	int32_t version;
 	bool may_set, may_create, parents, recursive;
+	bool stepwise; /* the server could not create the parents, or delete the subtree, at once */
 	bool by_header; /* its condition is one of HTTP's, which fail with 412 */
 	unsigned attempts;
 	struct rt_buf doomed; /* of a recursive delete: each path, then its length; parents first */
@@ -150,6 +151,7 @@ static void answer_written(struct call *call, struct reply *reply)
 
 static void set_node(struct call *call);
 static void create_node(struct call *call);
+static void create_with_parents(struct call *call);
 
 static void on_created(struct call *call, struct reply *reply)
 {
@@ -159,6 +161,8 @@ static void on_created(struct call *call, struct reply *reply)
 	} else if (reply->err == ZK_NODE_EXISTS && write->may_set) {
 		if (try_again(write))
 			set_node(call);
+	} else if (reply->err == ZK_NO_NODE && write->parents && !write->stepwise) {
+		create_with_parents(call);
 	} else if (reply->err == ZK_NO_NODE && write->parents) {
 		if (try_again(write))
 			call_make_path(call, parent_len(call->path, strlen(call->path)), false,
@@ -173,6 +177,30 @@ static void create_node(struct call *call)
 	const struct api_node *node = &write_of(call)->node;
 	call_write(call, api_node_encode(call_body(call), rt_slice_str(call->path), node),
 		CALL_FINAL | (node->ephemeral ? CALL_SESSION : 0), on_created);
+}
+
+/* The ensemble is below DISK_TXN_LEVEL: as the server says it, and as apply does. */
+static bool is_unsupported(int32_t err)
+{
+	return err == ZK_UNIMPLEMENTED || err == ZK_MARSHALLING_ERROR;
+}
+
+static void on_created_with_parents(struct call *call, struct reply *reply)
+{
+	if (is_unsupported(reply->err) || reply->err == ZK_OVER_LIMIT || reply->err == ZK_NO_NODE) {
+		write_of(call)->stepwise = true;
+		create_node(call);
+	} else {
+		on_created(call, reply);
+	}
+}
+
+static void create_with_parents(struct call *call)
+{
+	const struct api_node *node = &write_of(call)->node;
+	call_write(call,
+		api_node_encode_with_parents(call_body(call), rt_slice_str(call->path), node),
+		CALL_FINAL | (node->ephemeral ? CALL_SESSION : 0), on_created_with_parents);
 }
 
 static void on_set(struct call *call, struct reply *reply)
@@ -335,12 +363,31 @@ static void delete_subtree(struct call *call, int64_t zxid, struct rt_slice last
 	call_write(call, WIRE_OP_MULTI, CALL_FINAL, on_subtree_deleted);
 }
 
+static void on_deleted(struct call *call, struct reply *reply);
+
+/* The server's own recursive delete, which other writers cannot get in the way of. Where there is
+ * none, or the subtree is too large for it, the walk has the last word. */
+static void on_removed(struct call *call, struct reply *reply)
+{
+	if (is_unsupported(reply->err) || reply->err == ZK_NOT_EMPTY) {
+		write_of(call)->stepwise = true;
+		delete_node(call);
+	} else {
+		on_deleted(call, reply);
+	}
+}
+
 static void on_deleted(struct call *call, struct reply *reply)
 {
 	struct write_call *write = write_of(call);
 	if (reply->err == ZK_OK) {
 		call_set_index(call, reply->zxid);
 		call_answer(call, 204, NULL);
+	} else if (reply->err == ZK_NOT_EMPTY && write->recursive && write->version == -1 &&
+		   !write->stepwise) {
+		API_PUT(call_body(call), remove_recursive_request, rt_slice_str(call->path),
+			WIRE_TXN_NODES_MAX);
+		call_write(call, WIRE_OP_REMOVE_RECURSIVE, CALL_FINAL, on_removed);
 	} else if (reply->err == ZK_NOT_EMPTY && write->recursive) {
 		rt_buf_clear(&write->doomed);
 		call_walk(call, &(struct walk_options){ .depth = INT64_MAX,

@@ -137,7 +137,9 @@ paths:
     post:
       operationId: transact
       summary: Apply several writes together, or read several nodes as of one zxid
-      description: If a write fails, none is applied, and the error is that write's, with its place in `operation`.
+      description: |
+        If a write fails, none is applied, and the error is that write's, with its place in `operation`. With `if`,
+        `ops` run if all conditions hold and `else` otherwise, and `branch` says which.
       parameters:
         - $ref: "#/components/parameters/consistency"
         - $ref: "#/components/parameters/Idempotency-Key"
@@ -160,6 +162,7 @@ paths:
                 required: [zxid, results]
                 properties:
                   zxid: {type: integer}
+                  branch: {enum: [then, else]}
                   results: {type: array, items: {$ref: "#/components/schemas/Entry"}}
         "404": {$ref: "#/components/responses/Error"}
         "409": {$ref: "#/components/responses/Error"}
@@ -641,14 +644,16 @@ components:
     Transaction:
       type: object
       additionalProperties: false
-      required: [ops]
+      description: Without `if`, `ops` needs at least one operation, and there is no `else`.
       properties:
-        ops: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Operation"}}
+        if: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Condition"}}
+        ops: {type: array, maxItems: 1000, items: {$ref: "#/components/schemas/Operation"}}
+        else: {type: array, maxItems: 1000, items: {$ref: "#/components/schemas/Operation"}}
     Operation:
       type: object
       description: |
         A create takes data, acl and the kinds of node; a set needs data and takes version; a delete or check takes
-        version. A get cannot be mixed with other operations.
+        version. A get can be mixed with other operations only in a transaction with conditions.
       additionalProperties: false
       required: [op, path]
       properties:
@@ -662,6 +667,27 @@ components:
         container: {type: boolean}
         ttl: {$ref: "#/components/schemas/Duration"}
         version: {type: integer, minimum: -1, default: -1}
+        parents: {type: boolean, description: "Of a create: create missing parents too, open to all."}
+        recursive: {type: boolean, description: "Of a delete: delete the subtree, of up to 10,000 nodes."}
+        absent: {type: boolean, description: "Of a check: the node must not exist."}
+    Condition:
+      type: object
+      description: Compares one property of a node with a value. On a missing node, only `exists` can hold.
+      additionalProperties: false
+      required: [path]
+      properties:
+        path: {type: string}
+        is: {enum: ["=", "!=", "<", "<=", ">", ">="], default: "=", description: The node's value is on the left.}
+        exists: {type: boolean}
+        data: {$ref: "#/components/schemas/Data"}
+        data64: {$ref: "#/components/schemas/Data64"}
+        version: {type: integer}
+        cversion: {type: integer}
+        aversion: {type: integer}
+        czxid: {type: integer}
+        mzxid: {type: integer}
+        pzxid: {type: integer}
+        numChildren: {type: integer}
     Event:
       type: object
       required: [type, path]
@@ -742,5 +768,6 @@ components:
         path: {type: string, description: "The node, or the request's path if there is none."}
         remedy: {type: string}
         operation: {type: integer, description: "Of a transaction: the operation that failed, from 0."}
+        branch: {enum: [then, else], description: "Of a transaction with conditions: where that operation is."}
         ahead: {type: integer, description: "With busy: the contenders before this one."}
         inLine: {type: boolean, description: "With busy: whether the session has kept its place."}

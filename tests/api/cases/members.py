@@ -40,6 +40,12 @@ def test_an_older_feature_version_takes_plain_writes_only(t, ensemble):
             t.eq(persist(lambda api=member.api, h=headers: api.put("/nodes/old", b"new", h)).outcome,
                  (501, "upgrade_needed"), repr(headers))
     t.eq(persist(lambda: ensemble[1].api.put("/nodes/old/t?ttl=1s")).outcome, (501, "ttl_disabled"), "a TTL")
+    api = ensemble[2].api
+    t.eq(persist(lambda: api.txn({"op": "check", "path": "/none", "absent": True})).outcome, (501, "upgrade_needed"),
+         "a check for absence")
+    t.ok(persist(lambda: api.put("/nodes/old/a/b/c?parents")).status < 300, "parents, one by one")
+    persist(lambda: api.delete("/nodes/old/a?recursive"))
+    t.eq(persist(lambda: api.get("/nodes/old/a?consistency=linearizable")).status, 404, "a subtree, by listing it")
     ensemble[1].terminate()
     del ensemble[1].own["entryLevel"]
     ensemble[1].start()

@@ -197,9 +197,11 @@ def test_subtrees(t, server):
     t.eq(api.delete("/nodes/t?recursive", {"If-Match": api.get("/nodes/t").etag}).status, 204, "the whole subtree")
     t.eq(api.get("/nodes/t?tree").outcome, (404, "no_node"), "gone")
     fill(server, ["/wide"])
-    for name in "abc":
+    for name in "abcdefghijk":
         api.txn(create("/wide/" + name * 400000))
     t.eq(api.delete("/nodes/wide?recursive").outcome, (413, "too_large"), "more than a transaction holds")
+    api.txn({"op": "delete", "path": "/wide/" + "a" * 400000})
+    t.eq(api.delete("/nodes/wide?recursive").status, 204, "more than a request could name")
 
 
 def test_pages_in_progress_share_a_budget(t, _):
@@ -228,6 +230,38 @@ def test_transactions(t, server):
     got = api.post("/txn?consistency=linearizable",
                    {"ops": [{"op": "get", "path": path} for path in ("/x", "/x/never", "/x/n-0000000000")]})["results"]
     t.eq([got[0]["data"], got[1]["error"], got[2]["data64"]], ["2", "no_node", "/w=="], "reads")
+
+
+def test_conditional_transactions(t, server):
+    api = server.api
+    made = api.txn({"op": "check", "path": "/if", "absent": True}, create("/if/a/b", data="1", parents=True))
+    t.eq(api.get("/nodes/if")["stat"]["czxid"], made["zxid"], "parents in the same write")
+    put = api.put("/nodes/if/c/d/e?parents")
+    t.eq(api.get("/nodes/if/c")["stat"]["czxid"], put["stat"]["czxid"], "also those of a PUT")
+
+    def run(*conditions, ops=(), otherwise=()):
+        return api.post("/txn", {"if": list(conditions), "ops": list(ops), "else": list(otherwise)})
+    node = {"path": "/if/a/b"}
+    for more, branch in (({"exists": True}, "then"), ({"exists": False}, "else"), ({"data": "1"}, "then"),
+                         ({"data64": "Mg==", "is": "<"}, "then"), ({"version": 0, "is": "!="}, "else"),
+                         ({"mzxid": made["zxid"]}, "then"), ({"numChildren": 0, "is": ">"}, "else")):
+        t.eq(run({**node, **more})["branch"], branch, repr(more))
+    got = run({**node, "version": 7}, ops=[create("/if/never")],
+              otherwise=[{"op": "get", "path": "/if/never"}, {"op": "get", **node}])["results"]
+    t.eq([got[0]["error"], got[1]["data"]], ["no_node", "1"], "the else branch reads")
+    failed = run({**node, "version": 7}, ops=[create("/if/never")],
+                 otherwise=[{"op": "get", "path": "/if/never"}, create("/if/a")])
+    t.eq((failed.outcome, *map(failed["error"].get, ("branch", "operation", "path"))),
+         ((409, "node_exists"), "else", 1, "/if/a"), "a branch that fails")
+    api.txn(create("/if/secret", acl=["world:anyone:a"]))
+    failed = run({**node, "version": 0}, {"path": "/if/secret", "data": ""})
+    t.eq((failed.outcome, failed["error"]["path"]), ((401, "forbidden"), "/if/secret"), "a condition needs read")
+    for bad in node, {**node, "version": 0, "mzxid": 1}, {**node, "version": "0"}, {**node, "data": "", "is": "~"}:
+        t.eq(run(bad).outcome, BAD, repr(bad))
+    t.eq(api.post("/txn", {"ops": [create("/if/x")], "else": []}).outcome, BAD, "else without if")
+    t.eq(api.txn(create("/if" + "/p" * 3000, parents=True)).outcome, (413, "too_large"), "too many parents")
+    t.eq(api.txn({"op": "delete", "path": "/if", "recursive": True}).status, 200, "a recursive delete")
+    t.eq(api.get("/nodes/if").status, 404, "gone")
 
 
 def test_bad_requests_change_nothing(t, server):
