@@ -415,14 +415,15 @@ static void run_up(struct sim *sim, struct sim_event *event)
 	sim_trace(sim, 30, x->len);
 	if (c->there != NULL && !c->dead) {
 		server_now(c->server);
+		struct sim_event *io = &c->server->io[c->there->shard];
 		if (x->len == 0 && c->there->conn != NULL)
 			grace_sees_close(sim, c);
 		if (x->len > 0)
 			inproc_send(c->there, rt_slice_of(x->bytes, x->len));
 		else
 			server_end(c);
-		struct sim_event *io = &c->server->io[c->there != NULL ? c->there->shard : 0];
-		if (!sim_is_set(io))
+		/* input wakes a shard that sleeps until its next sweep */
+		if (!sim_is_set(io) || (!io->waits && sim_time_of(io) > sim->now_us + 60))
 			sim_after(sim, io, 1 + sim_draw(&sim->turns, 60));
 		server_look(c->server);
 	}
