@@ -6,7 +6,7 @@ foreach page : [
   'pando-shell.1',
   'pando-cert.1', 'pando-backup.1', 'pando-sim.1',
   'pando-watch.1', 'pando-config.1', 'pando-lock.1', 'pando-together.1',
-  'libpando.3', 'pando_add_auth.3', 'pando_backup_part.3',
+  'libpando.3', 'pando_add_auth.3', 'pando_backup_part.3', 'pando_children_page.3',
   'pando_connect.3', 'pando_get.3', 'pando_multi_new.3', 'pando_process.3',
   'pando_set_sasl_password.3', 'pando_set_tls.3', 'pando_text.3', 'pando_timer_new.3', 'pando_watch_new.3',
   'libpando-recipes.3', 'pando_barrier.3', 'pando_cache.3', 'pando_counter.3', 'pando_grant.3', 'pando_member.3',

@@ -44,7 +44,7 @@ OPS = {
     "reconfig": 16, "create_container": 19, "create_ttl": 21, "multi_read": 22, "auth": 100,
     "set_watches": 101, "ephemerals": 103, "all_children_number": 104, "who_am_i": 107,
     "close": -11, "check_watches": 17, "remove_watches": 18,
-    "set_watches2": 105, "add_watch": 106,
+    "set_watches2": 105, "add_watch": 106, "children_page": 1050,
 }
 
 # How long to wait for an answer before a test is called hung. Never the measure of anything.
@@ -54,6 +54,8 @@ Stat = collections.namedtuple(
     "Stat",
     "czxid mzxid ctime mtime version cversion aversion owner data_length num_children pzxid")
 Session = collections.namedtuple("Session", "timeout id password read_only size protocol")
+Page = collections.namedtuple("Page", "names stat details next remaining")
+PAGE_BY_SEQUENCE, PAGE_REVERSE, PAGE_STAT, PAGE_DATA, PAGE_WATCH_FIRST = 1, 2, 4, 8, 16
 Event = collections.namedtuple("Event", "type path state zxid")
 
 
@@ -168,6 +170,12 @@ def body_watch(path, watch=False):
     return text(path) + flag(watch)
 
 
+def body_children_page(path, watch=False, flags=0, limit=0, max_bytes=0, after=None, prefix=None, contains=None,
+                       marks=()):
+    return (body_watch(path, watch) + i32(flags) + i32(limit) + i32(max_bytes) + text(after) + text(prefix)
+            + text(contains) + vec(marks, text))
+
+
 def body_set(path, data=b"", version=-1):
     return text(path) + buf(data) + i32(version)
 
@@ -211,7 +219,7 @@ BODIES = {
     "remove_watches": body_path_number,
     "create_container": body_create,
     "create_ttl": body_create_ttl, "reconfig": body_reconfig, "ephemerals": body_path,
-    "all_children_number": body_path, "who_am_i": body_nothing,
+    "all_children_number": body_path, "who_am_i": body_nothing, "children_page": body_children_page,
 }
 
 
@@ -293,6 +301,8 @@ ANSWERS = {
     "set_acl": lambda r: r.stat(),
     "children": lambda r: r.vec(r.text),
     "children2": lambda r: (r.vec(r.text), r.stat()),
+    "children_page": lambda r: Page(r.vec(r.text), r.stat(), r.vec(lambda: (r.i32(), r.buf(), r.stat())), r.text(),
+                                    r.i32()),
     "sync": lambda r: r.text(),
     "multi": answer_multi,
     "add_watch": lambda r: r.i32(),

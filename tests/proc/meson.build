@@ -74,6 +74,8 @@ test('manual', debian_python, args: [files('test_manual.py')], env: tool_env, de
   suite: ['fast', 'proc', 'big'], timeout: 600)
 test('tool', debian_python, args: [files('test_tool.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
+test('children-pages', debian_python, args: [files('test_children_pages.py')], env: tool_env,
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'proc', 'threads'], timeout: 600)
 test('hold', debian_python, args: [files('test_hold.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
 test('shell', debian_python, args: [files('test_shell.py')], env: tool_env, depends: [pandod_exe, pando_exe],
