@@ -36,6 +36,9 @@ enum word_reveals {
 };
 enum word_reveals words_reveal(const struct word *word);
 
+/* Whether the command changes something: it resets statistics. */
+bool words_reset(const struct word *word);
+
 /* Whether the command runs on a server with this status. If not, words_print needs nothing from the
  * shards, and `part` must not be called. */
 bool words_available(const struct word *word, const struct node_status *status);

@@ -47,6 +47,7 @@ static void visit_rows(const struct metric *rows, size_t count, struct metric_in
 	const struct admin_counters *counters = &in.report->counters;
 	if (((rows->flags & METRIC_ENSEMBLE) && st->role == NODE_ALONE) ||
 		((rows->flags & METRIC_CLIENT_TLS) && !counters->client_tls.configured) ||
+		((rows->flags & METRIC_AUDIT) && !counters->audit.enabled) ||
 		((rows->flags & METRIC_PEER_TLS) && !counters->peer_tls.configured) ||
 		((rows->flags & (METRIC_LEADER | METRIC_EACH_MEMBER)) && st->role != NODE_LEADER))
 		return;

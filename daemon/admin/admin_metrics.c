@@ -68,6 +68,7 @@ TEXT(pando_version, PANDO_VERSION)
 TEXT(server_state, standing_mode(in->status))
 TEXT(peer_state, standing_peer_state(in->status))
 TEXT(member_state, standing_member_state(in->member))
+TEXT(audit_head, in->report->counters.audit.head)
 VALUE(server_id, in->report->conf->server_id)
 VALUE(server_state_code, standing_mode_code(in->status))
 VALUE(peer_state_code, standing_role_code(in->status))
@@ -416,6 +417,23 @@ static const struct metric metrics[] = {
 		"Backups that were begun and not completed.", 0, RUN(backup_failures) },
 	{ "zk_pando_backup_age_ms", "pando_backup_age_seconds",
 		"Age of the last backup that this server completed.", MS, FN(backup_age_ms) },
+	{ "zk_pando_audit_head", MNTR_ONLY, METRIC_AUDIT | METRIC_TEXT, FN(audit_head) },
+	{ "zk_pando_audit_seq", "pando_audit_seq", "Number of the audit log's last durable line.",
+		METRIC_AUDIT, RUN(audit.lines) },
+	{ "zk_pando_audit_zxid", "pando_audit_zxid", "The zxid up to which the audit log is durable.",
+		METRIC_AUDIT, RUN(audit.zxid) },
+	{ "zk_pando_audit_queued_bytes", "pando_audit_queued_bytes",
+		"Memory of lines that the audit log has not written yet.", METRIC_AUDIT, RUN(audit.queued_bytes) },
+	{ "zk_pando_audit_blocked", "pando_audit_blocked",
+		"1 while writes that grow the tree wait for the audit log.", METRIC_AUDIT, RUN(audit.blocked) },
+	{ "zk_pando_audit_aggregated", "pando_audit_aggregated_total",
+		"Events that the audit log counted instead of giving each a line.",
+		METRIC_AUDIT, RUN(audit.aggregated) },
+	{ "zk_pando_audit_gaps", "pando_audit_gaps_total", "Gaps in the audit log.", METRIC_AUDIT, RUN(audit.gaps) },
+	{ "zk_pando_audit_dropped", "pando_audit_dropped_total",
+		"Writes and events that the audit log had no memory for.", METRIC_AUDIT, RUN(audit.dropped) },
+	{ "zk_pando_audit_errors", "pando_audit_errors_total", "Failed attempts to write the audit log.",
+		METRIC_AUDIT, RUN(audit.errors) },
 	{ "zk_pando_disk_full", "pando_disk_full", "1 while the disk has no free space beyond its reserve.",
 		0, RUN(disk_full) },
 	{ "zk_pando_disk_free_bytes", "pando_disk_free_bytes", "Free space for the log and the state file.",

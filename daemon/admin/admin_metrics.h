@@ -31,6 +31,7 @@ enum metric_flags {
 		32, /* one for each index until it is absent; `name` ends with the label */
 	METRIC_CLIENT_TLS = 64, /* only with a certificate for clients */
 	METRIC_PEER_TLS = 128,  /* only if the peer port takes TLS */
+	METRIC_AUDIT = 1024,    /* only with an audit log */
 };
 
 enum metric_source { METRIC_OF_REPORT, METRIC_OF_TREE, METRIC_COMPUTED };

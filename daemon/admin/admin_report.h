@@ -3,6 +3,7 @@
 #ifndef PANDO_ADMIN_REPORT_H
 #define PANDO_ADMIN_REPORT_H
 
+#include "daemon/audit/audit_stats.h"
 #include "daemon/conf/conf.h"
 #include "daemon/http/http_stats.h"
 #include "daemon/node/node.h"
@@ -24,6 +25,7 @@ struct admin_counters {
 	uint64_t backups, backup_failures, backup_age_ms;
 	bool has_backup; /* else there is no age */
 	struct tls_stats client_tls, peer_tls;
+	struct audit_stats audit;
 };
 
 enum admin_stage { STAGE_QUEUE, STAGE_LOG_SYNC, STAGE_QUORUM, STAGE_APPLY, STAGES };

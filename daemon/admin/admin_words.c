@@ -381,6 +381,11 @@ enum word_reveals words_reveal(const struct word *word)
 	return word->part == part_stat ? WORD_REVEALS_CLIENTS : WORD_REVEALS_NOTHING;
 }
 
+bool words_reset(const struct word *word)
+{
+	return word->part == part_crst || word->part == part_srst;
+}
+
 bool words_available(const struct word *word, const struct node_status *status)
 {
 	return word->always || status->not_serving == NULL || status->may_read;

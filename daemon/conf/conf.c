@@ -701,6 +701,11 @@ void run_conf_complete(struct run_conf *conf, struct run_conf_report *report)
 			port_at);
 	}
 	run_conf_finish_http(conf, report);
+	if (conf->audit.enabled && conf->audit.key_file == NULL)
+		run_conf_fail(report,
+			"%s: audit.enable needs a key; write one with `openssl rand -hex 32`, and name "
+			"its file in audit.keyFile",
+			run_conf_given_at(conf, "audit.enable"));
 	note_words(conf, notices);
 	note_dangers(conf, notices);
 	conf->finished = report->result == 0;

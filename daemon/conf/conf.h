@@ -112,6 +112,17 @@ struct run_conf_auth {
 	bool quorum_sasl, quorum_learner_sasl, quorum_server_sasl;
 };
 
+enum run_conf_audit_output { RUN_CONF_AUDIT_FILE, RUN_CONF_AUDIT_STDERR };
+
+/* The keys audit.*. */
+struct run_conf_audit {
+	bool enabled;
+	int output; /* enum run_conf_audit_output */
+	char *key_file;
+	char *dir; /* NULL: audit in data_dir */
+	int64_t file_bytes, retain_count, buffer_bytes, aggregate_ms;
+};
+
 /* Numbers are int64_t throughout; the table's range is what bounds them. */
 struct run_conf {
 	/* options that are no keys */
@@ -209,6 +220,8 @@ struct run_conf {
 	char *backup_key_file; /* NULL: they are not encrypted */
 	int64_t backup_interval_ms;
 	int64_t backup_retain_count;
+
+	struct run_conf_audit audit;
 
 	/* containers and TTL nodes */
 	bool ttl_nodes;

@@ -352,6 +352,23 @@ static const struct run_conf_key table[] = {
 	USED("backupKeyFile", NULL, PATH, backup_key_file, 0, 0, "",
 		"file with the key that encrypts periodic backups"),
 
+	/* The audit log. */
+	USED("audit.enable", NULL, BOOL, audit.enabled, 0, 0, "false",
+		"record writes, refusals, logins and administrative acts"),
+	USED("audit.keyFile", NULL, PATH, audit.key_file, 0, 0, "",
+		"file with the key that authenticates the audit log's lines"),
+	WORD("audit.output", audit.output, "file", "file|stderr", "where the audit log goes"),
+	USED("audit.dir", NULL, PATH, audit.dir, 0, 0, "",
+		"directory of the audit log and its checkpoint, if not audit in dataDir"),
+	USED("audit.fileBytes", NULL, BYTES, audit.file_bytes, 4096, INT64_C(1) << 40, "104857600",
+		"size at which the audit log is rotated"),
+	USED("audit.retainCount", NULL, INT, audit.retain_count, 1, 100000, "10",
+		"how many rotated files of the audit log are kept"),
+	USED("audit.bufferBytes", NULL, BYTES, audit.buffer_bytes, 65536, INT64_C(1) << 30,
+		"67108864", "memory for lines that the audit log has not written yet"),
+	USED("audit.aggregateMs", NULL, MS, audit.aggregate_ms, 100, HOUR_MS, "60000",
+		"time over which repeated refusals and logins are counted in one line"),
+
 	/* Containers and TTL nodes. */
 	USED("extendedTypesEnabled", NULL, BOOL, ttl_nodes, 0, 0, "yes",
 		"allow clients to create TTL nodes"),
@@ -397,7 +414,6 @@ static const struct run_conf_key table[] = {
 	NOT("letAnySaslUserDoX", NULL, NULL,
 		"no sasl entry matches every user; name the users in the ACL, or use world:anyone "
 		"with sessionRequireClientSASLAuth=true"),
-	NOT("audit.enable", NULL, "false", "this version has no audit log; set it to false"),
 
 	/* Refused: durability, and majorities that would not be those that were asked for. */
 	NOT("forceSync", NULL, "yes|true",
@@ -485,7 +501,7 @@ static const struct run_conf_key table[] = {
 	IDLE("kerberos.*", NULL, NULL, NO_TICKET),
 	IDLE("kinit", NULL, NULL, NO_TICKET),
 	IDLE("sasl.*", NULL, NULL, "it is a setting of Java clients"),
-	IDLE("audit.impl.class", NULL, NULL, "this version has no audit log"),
+	IDLE("audit.impl.class", NULL, NULL, "the audit log is always JSON; see audit.output"),
 
 	/* Accepted: watching the server. */
 	IDLE("admin.*", NULL, NULL,
@@ -674,6 +690,7 @@ static bool is_guard(const struct run_conf_key *row)
 	       run_conf_is_word(
 		       "db.autocreate|dataDir|dataLogDir|datadir.autocreate|initialZxid|dynamicConfigFile|"
 		       "server.N|serverId|standaloneEnabled|entryLevel|unsafeNoFsync|"
+		       "audit.enable|audit.dir|audit.retainCount|"
 		       "backupDir|backupKeyFile|backupRetainCount|"
 		       "secureClientPort|secureClientPortAddress|client.portUnification|sslQuorum|"
 		       "portUnification|X509AuthenticationProvider.superUser|"

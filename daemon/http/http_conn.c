@@ -167,6 +167,12 @@ static void note_failed_handshake(struct http_conn *conn, const SSL *ssl)
 		return;
 	tls_context_count_failure(
 		server->options.tls, tls_failure_of(verified, ERR_GET_REASON(error)));
+	audit_record(&server->options.audit, &(struct audit_event){ .kind = AUDIT_LOGIN_FAILED,
+						     .operation = "login",
+						     .scheme = "x509",
+						     .reason = why,
+						     .address = rt_slice_str(conn->caller.address),
+						     .http = true });
 	say_limited(&server->refused, run_now_ms(), RUN_CONF_INFO, "%s: HTTPS handshake failed: %s",
 		conn->caller.name, why);
 }

@@ -2,6 +2,7 @@
 #ifndef PANDO_HTTP_SERVER_H
 #define PANDO_HTTP_SERVER_H
 
+#include "daemon/base/audit_event.h"
 #include "daemon/http/http.h"
 #include "daemon/http/http_stats.h"
 #include "daemon/tls/tls_context.h"
@@ -19,6 +20,7 @@ struct http_options {
 	int64_t idle_timeout_ms;
 	const char *hosts;   /* see http_host_allowed */
 	const char *origins; /* see http_origin_listed */
+	struct audit_recorder audit;
 	/* For the ports with TLS. */
 	struct tls_context *tls;
 	enum tls_client_auth client_auth;

@@ -1,5 +1,7 @@
 #include "daemon/os/os_say.h"
 
+#include <errno.h>
+#include <limits.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -14,6 +16,8 @@ static enum run_conf_format how = RUN_CONF_TEXT;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static bool
 	over; /* what ended the program is the last line, whatever other threads still have to say */
+
+static bool mid_line; /* say_try_write has written part of one */
 
 static const char *const names[] = { "error", "warn", "info", "debug" };
 
@@ -70,7 +74,7 @@ static void put_line(enum run_conf_level level, const struct rt_buf *text, bool 
 	/* a reader of the log that has stopped reading must not stop the server: lines are dropped and counted */
 	static uint64_t dropped;
 	struct pollfd ready = { .fd = STDERR_FILENO, .events = POLLOUT };
-	if (poll(&ready, 1, 0) == 0) {
+	if (poll(&ready, 1, 0) == 0 || (mid_line && !last)) {
 		dropped++;
 		pthread_mutex_unlock(&lock);
 		rt_buf_done(&line);
@@ -89,6 +93,26 @@ static void put_line(enum run_conf_level level, const struct rt_buf *text, bool 
 	}
 	pthread_mutex_unlock(&lock);
 	rt_buf_done(&line);
+}
+
+ssize_t say_try_write(const void *lines, size_t len)
+{
+	const char *text = lines;
+	if (len > PIPE_BUF) { /* what a pipe that is ready takes without blocking */
+		const char *newline = memrchr(text, '\n', PIPE_BUF);
+		len = newline != NULL ? (size_t)(newline - text) + 1 : PIPE_BUF;
+	}
+	struct pollfd ready = { .fd = STDERR_FILENO, .events = POLLOUT };
+	ssize_t count = -EAGAIN;
+	pthread_mutex_lock(&lock);
+	if (!over && poll(&ready, 1, 0) > 0) {
+		count = write(STDERR_FILENO, text, len);
+		count = count > 0 ? count : count < 0 ? -errno : -EIO;
+	}
+	if (count > 0)
+		mid_line = text[count - 1] != '\n';
+	pthread_mutex_unlock(&lock);
+	return count;
 }
 
 __attribute__((format(printf, 3, 0))) static void vsay(

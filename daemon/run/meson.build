@@ -1,5 +1,7 @@
-run_deps = [http_dep, admin_dep, api_dep, page_dep, auth_dep, data_dep, offline_dep, transport_dep, threads_dep]
+run_deps = [audit_dep,
+  http_dep, admin_dep, api_dep, page_dep, auth_dep, data_dep, offline_dep, transport_dep, threads_dep]
 run_lib = static_library('pando_run',
+  'run_audit.c',
   'run_backup.c',
   'run_auth.c', 'run_core.c', 'run_disk.c', 'run_dynamic.c', 'run_early.c',
   'run_helper.c', 'run_io.c', 'run_memory.c',

@@ -85,6 +85,10 @@ static enum auth_outcome check_sasl(
 	struct run_logins *all, struct login *login, struct rt_slice token, struct rt_err *ret_why)
 {
 	int reloaded = login->exchange == NULL ? auth_sasl_reload(all->sasl, ret_why) : 0;
+	if (reloaded != 0)
+		audit_record(&login->io->run->recorder, &(struct audit_event){ .kind = AUDIT_ADMIN,
+								.operation = "reloadJaas",
+								.result = reloaded < 0 ? "failure" : NULL });
 	if (reloaded > 0)
 		log_accounts(all);
 	else if (reloaded < 0)
@@ -248,12 +252,35 @@ static bool add_identity(const struct login *login)
 	return false;
 }
 
+/* Nothing of a credential that failed is recorded, not even its name: that may be a password. */
+static void audit_login(const struct login *login, bool accepted)
+{
+	const struct auth_identity *who = &login->identity;
+	bool failed = !accepted || is_failure(login->outcome);
+	if (!failed && (login->outcome == AUTH_CONTINUE || who->scheme == NULL))
+		return;
+	srv_audit(login->io->srv, login->conn,
+		&(struct audit_event){
+			.kind = failed          ? AUDIT_LOGIN_FAILED
+				: who->is_super ? AUDIT_ADMIN
+						: AUDIT_LOGIN,
+			.operation = "login",
+			.scheme = login->sasl ? "sasl" : who->scheme,
+			.reason = !failed                                 ? NULL
+				  : login->outcome == AUTH_ACCEPTED_WRONG ? "wrong_super_password"
+				  : login->outcome == AUTH_REFUSED        ? "refused"
+				  : login->outcome == AUTH_BROKEN         ? "server_error"
+									  : "too_many_identities",
+			.address = rt_slice_str(login->peer.address) });
+}
+
 static void reply(const struct login *login)
 {
 	struct srv *srv = login->io->srv;
 	bool accepted = login->outcome != AUTH_REFUSED && login->outcome != AUTH_BROKEN &&
 			add_identity(login);
 	srv_auth_count(srv, !accepted || is_failure(login->outcome), login->attempt.delayed);
+	audit_login(login, accepted);
 	if (!login->sasl) {
 		srv_auth_answer(srv, login->conn, accepted);
 		return;

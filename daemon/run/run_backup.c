@@ -211,6 +211,9 @@ static int64_t run_once(struct run_periodic *p)
 	if (atomic_load(&p->run->standing.serves) != SRV_ALL)
 		return began_ms + SERVING_POLL_MS;
 	int rc = take_backup(p, &err);
+	audit_record(&p->run->recorder, &(struct audit_event){ .kind = AUDIT_ADMIN,
+						.operation = "periodicBackup",
+						.result = rc != 0 ? "failure" : NULL });
 	if (rc == 0)
 		return began_ms + interval_ms;
 	if (rc != PANDO_EAGAIN)

@@ -375,7 +375,8 @@ static void end_turn(struct core *c)
 	tell_standing(r, &st);
 	stages_end_turn(&r->stages, &st);
 	standing_tell(&c->teller, &st, run_now_ms());
-	if (data_core_end_turn(r->data_core, &st))
+	bool released = data_core_end_turn(r->data_core, &st);
+	if (run_audit_end_turn(r->audit) || released)
 		poke_shards(r);
 }
 
@@ -531,7 +532,7 @@ void *core_main(void *arg)
 	c.run->core = NULL;
 	/* The end: all that was applied goes into the state file, so that the next start reads little back. */
 	c.applying = false;
-	while (!data_core_finish(c.run->data_core))
+	while (!data_core_finish(c.run->data_core) && !run_audit_blocks_stop(c.run->audit))
 		read_letters(&c, wait_for_work(&c));
 	dynamic_stop(c.run);
 	return NULL;

@@ -82,6 +82,7 @@ int early_start(struct run *r, struct run_early **ret, struct rt_err *ret_err)
 	struct run_early *e = rt_calloc(1, sizeof *e);
 	e->run = r;
 	e->srv = srv_new(&(struct srv_config){ .frame_bytes = FRAME_BYTES,
+		.audit = r->recorder,
 		.reply_bytes = (uint32_t)r->conf->max_reply_bytes,
 		.unread_bytes = (uint32_t)r->conf->max_unread_bytes,
 		.identity_bytes = (uint32_t)r->conf->max_identity_bytes });

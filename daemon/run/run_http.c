@@ -160,6 +160,7 @@ static struct http_server *new_server(struct run_http *h)
 		.tls = h->run->tls.clients,
 		.client_auth = run_conf_https_client_auth(conf),
 		.x509_super_user = conf->x509_super_user,
+		.audit = h->run->recorder,
 		.origins = conf->http.allowed_origins != NULL ? conf->http.allowed_origins : "",
 	};
 	return http_server_new(h->base, &options);

@@ -30,6 +30,7 @@
 #include "daemon/os/os_heap.h"
 #include "daemon/os/os_rwlock.h"
 #include "daemon/os/os_say.h"
+#include "daemon/run/run_audit.h"
 #include "daemon/run/run_auth.h"
 #include "daemon/run/run_helper.h"
 #include "daemon/run/run_http.h"
@@ -115,6 +116,7 @@ struct run_tls {
 	pthread_t thread;
 	struct run_mail mail; /* is only poked */
 	atomic_bool reload_wanted, stopping;
+	struct audit_recorder audit;
 };
 
 /* Election timeouts after which a silent connection to a peer is closed. */
@@ -133,6 +135,8 @@ struct run {
 	struct run_stages stages;
 	struct run_port plain_port, secure_port;
 	struct run_tls tls;
+	struct run_audit *audit; /* NULL without audit.enable */
+	struct audit_recorder recorder; /* its way in, from any thread */
 
 	/* The core's. */
 	struct core *core; /* for who stands in for it; NULL when nobody may */
@@ -234,7 +238,7 @@ void ports_describe(const struct run *r, struct rt_buf *out);
 /* Reads the TLS files that conf names. 0 or PANDO_E... with text; run_tls_close is owed either way. */
 int run_tls_open(const struct run_conf *conf, struct run_tls *tls, struct rt_err *ret_err);
 /* From now on the files are reloaded when they change. */
-void run_tls_watch(struct run_tls *tls);
+void run_tls_watch(struct run_tls *tls, struct audit_recorder audit);
 /* Has them reloaded soon, changed or not. */
 void run_tls_reload(struct run_tls *tls);
 /* After everything that uses the contexts. */

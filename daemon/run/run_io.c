@@ -44,6 +44,7 @@ static void begin_turn(struct run_io *io)
 		atomic_load(&io->run->standing.serves));
 	shed_clients(io);
 	srv_hold_writes(io->srv, atomic_load(&io->run->data.gauges.hold_writes));
+	srv_hold_growth(io->srv, run_audit_holds_growth(io->run->audit));
 	srv_refuse_growth(io->srv, data_refuses_growth(&io->run->data));
 	srv_limit_memory(io->srv, data_shard_memory(&io->run->data, io->run->io_count));
 	srv_refuse_sessions(io->srv, atomic_load(&io->run->standing.sessions_full));
@@ -109,11 +110,16 @@ static void hook_late(void *arg, const char *address, bool handshake)
 			  : "client did not read its last replies within closeTimeoutMs");
 }
 
-static void hook_tls_refused(void *arg, const char *name, const char *why)
+static void hook_tls_refused(void *arg, const struct srv_peer *peer, const char *why)
 {
 	struct run_io *io = arg;
-	say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN, "%s: TLS handshake failed: %s", name,
-		why);
+	say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN, "%s: TLS handshake failed: %s",
+		peer->name, why);
+	audit_record(&io->run->recorder, &(struct audit_event){ .kind = AUDIT_LOGIN_FAILED,
+						 .operation = "login",
+						 .scheme = "x509",
+						 .reason = why,
+						 .address = rt_slice_str(peer->address) });
 }
 
 static void hook_trouble(void *arg, const char *what, int error)
@@ -149,7 +155,10 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 	struct run_io *io = &r->ios[number];
 	io->run = r;
 	io->number = number;
-	uint64_t all = (uint64_t)conf->global_outstanding_limit / r->io_count;
+	uint64_t all = run_audit_writes_in_flight(r->audit);
+	if (all > (uint64_t)conf->global_outstanding_limit)
+		all = (uint64_t)conf->global_outstanding_limit;
+	all /= r->io_count;
 	struct srv_config config = {
 		.hash_seed = r->data.hash_seed,
 		.ring = r->data.ring,
@@ -173,6 +182,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 		.hide_event_zxid = !conf->watch_event_zxid,
 		.reconfig_enabled = conf->reconfig_enabled,
 		.backup_access = backup_access(conf),
+		.audit = r->recorder,
 		.members_change = r->pr != NULL,
 	};
 	io->srv = srv_new(&config);

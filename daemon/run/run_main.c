@@ -102,6 +102,7 @@ static void run_done(struct run *r)
 	disk_done(r);
 	pr_free(r->pr);
 	run_tls_close(&r->tls);
+	run_audit_free(r->audit);
 	helper_done(&r->clients.helper);
 	gate_done(&r->clients.gate);
 	pthread_mutex_destroy(&r->clients.gate_mutex);
@@ -138,14 +139,17 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	int rc = run_tls_open(conf, &r->tls, ret_err);
 	if (rc == 0)
 		rc = backup_prepare(r, ret_err);
+	if (rc == 0)
+		rc = run_audit_open(r, ret_err);
 	if (rc == 0) {
-		run_tls_watch(&r->tls);
+		run_tls_watch(&r->tls, r->recorder);
 		rc = ports_bind(r, ret_err);
 	}
 	if (rc == 0)
 		rc = recover(r, ret_err);
 	if (rc != 0)
 		return rc;
+	run_audit_identify(r->audit);
 	if (r->data.tail.torn_bytes > 0)
 		say(RUN_CONF_WARN,
 			"truncated a torn write of %llu bytes at the end of the log; it was "
@@ -250,6 +254,7 @@ static void stop(struct run *r)
 	pthread_join(r->log_thread, NULL);
 	data_order(&r->data, DATA_TO_STORE, STORE_STOP);
 	pthread_join(r->store_thread, NULL);
+	run_audit_stop(r->audit);
 }
 
 /* The core has the process's first thread: only that one's heap, in which the tree stands, grows as one likes. */
@@ -283,6 +288,7 @@ static int run_server(struct run_conf *conf, char **argv)
 	run.logins = logins;
 	if (serve(&run, &err) != 0) {
 		http_thread_stop(&run);
+		run_audit_stop(run.audit);
 		say(run.stopped_early ? RUN_CONF_INFO : RUN_CONF_ERROR, "%s", err.text);
 		return run.stopped_early ? 0 : 1;
 	}
@@ -338,6 +344,8 @@ static int print_check(const struct run_conf *conf)
 	if (rc == 0)
 		rc = backup_read_key(conf, &key, &err);
 	secret_done(&key);
+	if (rc == 0)
+		rc = run_audit_check(conf, &err);
 	if (rc != 0) {
 		fprintf(stderr, "pandod: %s\n", err.text);
 		return 1;

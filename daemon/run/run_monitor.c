@@ -235,26 +235,47 @@ static void put_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_s
 	disk_identity_encode(&writer, &identity);
 }
 
-/* By address and certificate, like a four-letter command. A password does not count, because it
- * would be checked here without the client port's throttle. */
-static bool has_monitor_right(struct run_monitor *m, const struct http_caller *caller)
+/* Its address and certificate, like a four-letter command's. A password does not count, because it
+ * would be checked here without the client port's throttle. Initialises *ret_encoded. */
+static struct rt_vec identities_of(const struct http_caller *caller, struct rt_buf *ret_encoded)
+{
+	rt_buf_init(ret_encoded, TEXT_BYTES);
+	put_identity(ret_encoded, rt_slice_str("ip"), rt_slice_str(caller->address));
+	for (size_t i = 0; i < caller->identity_count; i++)
+		put_identity(ret_encoded, caller->identities[i].scheme, caller->identities[i].id);
+	return (struct rt_vec){ .p = ret_encoded->p,
+		.bytes = (uint32_t)ret_encoded->len,
+		.count = (int32_t)caller->identity_count + 1 };
+}
+
+static void audit_refusal(const struct run_monitor *m, const struct http_caller *caller,
+	const struct word *word, const char *reason, bool dry_run)
+{
+	struct rt_buf encoded;
+	audit_record(&m->run->recorder, &(struct audit_event){ .kind = AUDIT_DENIED,
+						.operation = word->name,
+						.result = dry_run ? "dry_run" : NULL,
+						.reason = reason,
+						.identities = identities_of(caller, &encoded),
+						.http = true });
+	rt_buf_done(&encoded);
+}
+
+static bool has_monitor_right(
+	struct run_monitor *m, const struct http_caller *caller, const struct word *word)
 {
 	struct run *r = m->run;
 	struct rt_buf encoded;
-	rt_buf_init(&encoded, TEXT_BYTES);
-	put_identity(&encoded, rt_slice_str("ip"), rt_slice_str(caller->address));
-	for (size_t i = 0; i < caller->identity_count; i++)
-		put_identity(&encoded, caller->identities[i].scheme, caller->identities[i].id);
+	struct rt_vec identities = identities_of(caller, &encoded);
 	os_rwlock_read(&r->tree);
-	enum policy_verdict verdict = policy_judge_monitor(state_policy(node_state(r->data.node)),
-		(struct rt_vec){ .p = encoded.p,
-			.bytes = (uint32_t)encoded.len,
-			.count = (int32_t)caller->identity_count + 1 });
+	enum policy_verdict verdict =
+		policy_judge_monitor(state_policy(node_state(r->data.node)), identities);
 	os_rwlock_unlock(&r->tree);
 	rt_buf_done(&encoded);
 	if (verdict == POLICY_ALLOWED)
 		return true;
 	bool refused = verdict == POLICY_REFUSED;
+	audit_refusal(m, caller, word, "role", !refused);
 	atomic_fetch_add(
 		refused ? &r->counters.http_access_refused : &r->counters.http_access_would_refuse,
 		1);
@@ -269,14 +290,18 @@ static const char *refusal(
 	struct run_monitor *m, const struct http_caller *caller, const struct word *word)
 {
 	const struct run_conf *conf = m->run->conf;
-	if (!words_allowed(word, conf))
+	if (!words_allowed(word, conf)) {
+		audit_refusal(m, caller, word, "whitelist", false);
 		return "Its four-letter command is not in 4lw.commands.whitelist.";
+	}
 	if (!run_conf_has_plain_port(conf) && conf->client_tls.client_auth == TLS_AUTH_NEED &&
-		caller->identity_count == 0)
+		caller->identity_count == 0) {
+		audit_refusal(m, caller, word, "login_required", false);
 		return "It needs a client certificate, as the client port does; use httpsAddress.";
+	}
 	/* before the start there is no policy, and no path or session to show */
 	if (m->started && words_reveal(word) != WORD_REVEALS_NOTHING &&
-		!has_monitor_right(m, caller))
+		!has_monitor_right(m, caller, word))
 		return "No role of this caller's address or certificate has the monitor right.";
 	return NULL;
 }

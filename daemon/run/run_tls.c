@@ -19,6 +19,20 @@ int run_tls_open(const struct run_conf *conf, struct run_tls *tls, struct rt_err
 	return result;
 }
 
+static void refresh(struct run_tls *tls, struct tls_context *context, const char *name, bool force)
+{
+	struct tls_stats before, after;
+	tls_context_stats(context, &before);
+	tls_context_refresh(context, force);
+	tls_context_stats(context, &after);
+	bool failed = after.reload_failures != before.reload_failures;
+	if (failed || after.reloads != before.reloads)
+		audit_record(&tls->audit, &(struct audit_event){ .kind = AUDIT_ADMIN,
+						  .operation = "reloadTls",
+						  .result = failed ? "failure" : NULL,
+						  .detail = rt_slice_str(name) });
+}
+
 static void *reload_main(void *arg)
 {
 	struct run_tls *tls = arg;
@@ -28,14 +42,15 @@ static void *reload_main(void *arg)
 			return NULL;
 		bool force = atomic_exchange(&tls->reload_wanted, false);
 		if (tls->clients != NULL)
-			tls_context_refresh(tls->clients, force);
+			refresh(tls, tls->clients, "clients", force);
 		if (tls->peers != NULL)
-			tls_context_refresh(tls->peers, force);
+			refresh(tls, tls->peers, "peers", force);
 	}
 }
 
-void run_tls_watch(struct run_tls *tls)
+void run_tls_watch(struct run_tls *tls, struct audit_recorder audit)
 {
+	tls->audit = audit;
 	if (tls->clients == NULL && tls->peers == NULL)
 		return;
 	mail_init(&tls->mail, NULL, NULL);

@@ -38,6 +38,7 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 		.backups = atomic_load(&r->data.gauges.backups),
 		.backup_failures = atomic_load(&r->data.gauges.backup_failures),
 	};
+	run_audit_stats(r->audit, &ret->audit);
 	tls_context_stats(r->tls.clients, &ret->client_tls);
 	tls_context_stats(r->tls.peers, &ret->peer_tls);
 	int64_t backup_ms = atomic_load(&r->data.gauges.backup_wall_ms), now_ms = run_wall_ms();
@@ -111,6 +112,11 @@ static bool answer_at_once(struct run *r, struct srv *shard, const struct srv_wo
 		say_limited(refused, run_now_ms(), RUN_CONF_WARN,
 			"four-letter command %s refused: %s", asked->word,
 			word == NULL ? "unknown command" : "not in 4lw.commands.whitelist");
+		if (word != NULL)
+			srv_audit(shard, asked->conn,
+				&(struct audit_event){ .kind = AUDIT_DENIED,
+					.operation = word->name,
+					.reason = "whitelist" });
 		answer(shard, asked->conn, &out);
 		return true;
 	}
@@ -134,6 +140,9 @@ void words_begin(struct run_io *io, const struct srv_word *asked)
 	struct run *r = io->run;
 	if (answer_at_once(r, io->srv, asked, &io->refused, true))
 		return;
+	if (words_reset(words_find(asked->word)))
+		srv_audit(io->srv, asked->conn,
+			&(struct audit_event){ .kind = AUDIT_ADMIN, .operation = asked->word });
 	struct io_gather *g = rt_calloc(1, sizeof *g);
 	g->word = *asked;
 	g->part = words_find(asked->word)->part;

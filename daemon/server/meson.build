@@ -1,7 +1,8 @@
 server_lib = static_library('pando_server',
   'srv_conn.c', 'srv_contact.c', 'srv_feed.c', 'srv_handshake.c', 'srv_list.c', 'srv_memory.c', 'srv_read.c',
   'srv_reconfig.c', 'srv_renew.c', 'srv_reply.c', 'srv_request.c', 'srv_ring.c', 'srv_sync.c',
-  'srv_access.c', 'srv_auth.c', 'srv_backup.c', 'srv_gate.c', 'srv_throttle.c', 'srv_watch.c',
+  'srv_access.c', 'srv_audit.c',
+  'srv_auth.c', 'srv_backup.c', 'srv_gate.c', 'srv_throttle.c', 'srv_watch.c',
   'srv_grace.c', 'srv_latency.c', 'srv_page.c',
   'srv_internal.c',
   include_directories: root_inc, dependencies: [base_dep, wire_dep, disk_dep, errors_dep])

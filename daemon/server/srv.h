@@ -29,6 +29,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "daemon/base/audit_event.h"
 #include "daemon/base/feed.h"
 #include "daemon/server/srv_latency.h"
 #include "daemon/state/view.h"
@@ -79,6 +80,7 @@ struct srv_config {
 	bool hide_event_zxid;   /* from all but extended connections */
 	bool reconfig_enabled;
 	enum srv_backup_access backup_access;
+	struct audit_recorder audit;
 	bool members_change; /* there is a core that can do it: else reconfig is UNIMPLEMENTED */
 };
 
@@ -176,6 +178,8 @@ void srv_hold_writes(struct srv *s, bool hold);
 /* While set, requests that make the tree grow are answered with SYSTEM_ERROR, in their order, and do not reach
  * the log: the disk has no room but for its reserve. */
 void srv_refuse_growth(struct srv *s, bool refuse);
+/* While set, requests that make the tree grow wait: the audit log is behind. */
+void srv_hold_growth(struct srv *s, bool hold);
 /* What the memory budget allows. Requests that it refuses are treated as with srv_refuse_growth. */
 struct srv_memory {
 	bool full;                /* nothing may make the tree grow */
@@ -285,6 +289,11 @@ bool srv_may_monitor(struct srv *s, const struct state *view, const char *peer,
 bool srv_word_may_monitor(struct srv *s, const struct state *view, const struct srv_word *word);
 /* A line for the log about a refusal or a new policy, valid until the next call. Their rate is limited already. */
 bool srv_next_access_line(struct srv *s, struct rt_slice *ret);
+
+/* Gives the audit log an event, with the session and identities of that connection if it is still there. */
+void srv_audit(struct srv *s, uint64_t conn, const struct audit_event *event);
+/* Gives it the login of a new connection, if srv_conn_add_identity has added a certificate's subject. */
+void srv_audit_certificate(const struct srv *s, const struct srv_conn *c);
 
 /* True when everything that was read has been answered and sent: nothing is lost by closing. */
 bool srv_idle(const struct srv *s);

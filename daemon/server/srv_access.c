@@ -212,6 +212,7 @@ bool access_check(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_
 	};
 	count_refusal(s, &what);
 	log_refusal(s, c->peer.name, conn_identities(c), &what, NULL);
+	conn_audit_denied(s, c, "role", path, !what.refused);
 	return !what.refused;
 }
 
@@ -233,6 +234,11 @@ bool srv_may_monitor(struct srv *s, const struct state *view, const char *peer,
 		.path = rt_slice_str("/") };
 	count_refusal(s, &what);
 	log_refusal(s, peer, identities, &what, command);
+	audit_record(&s->config.audit, &(struct audit_event){ .kind = AUDIT_DENIED,
+					       .operation = command,
+					       .result = what.refused ? NULL : "dry_run",
+					       .reason = "role",
+					       .identities = identities });
 	return !what.refused;
 }
 

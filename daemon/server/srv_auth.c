@@ -19,7 +19,7 @@ static bool list_contains(const char *list, struct rt_slice word)
 	return false;
 }
 
-static bool has_scheme_among(const struct srv_conn *c, const char *schemes)
+bool conn_has_scheme_among(const struct srv_conn *c, const char *schemes)
 {
 	struct rt_reader r = rt_reader_of_vec(conn_identities(c));
 	struct disk_identity who;
@@ -36,7 +36,7 @@ bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)
 	const char *required = s->config.auth.required_schemes;
 	if (required == NULL || c->logged_in || op == WIRE_OP_AUTH || op == WIRE_OP_SASL)
 		return false;
-	c->logged_in = has_scheme_among(c, required);
+	c->logged_in = conn_has_scheme_among(c, required);
 	return !c->logged_in;
 }
 
@@ -44,6 +44,7 @@ bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)
 void auth_refuse_request(struct srv *s, struct srv_conn *c, const struct wire_request_header *h)
 {
 	s->stats.auth_missing++;
+	conn_audit_denied(s, c, "login_required", (struct rt_slice){ 0 }, false);
 	conn_notice(s, c, "connection closed: request before the required login; opcode", h->op,
 		NOTICE_WARN);
 	reply_begin(s, c, h->xid, 0, ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH, 0);
@@ -99,7 +100,7 @@ enum served auth_serve(struct srv *s, struct srv_conn *c, const struct wire_requ
 		reply_error(s, c, h->xid, h->op, ZK_MARSHALLING_ERROR);
 	} else if (rt_slice_is(login.scheme, "ensemble") && s->config.auth.ensemble_names != NULL) {
 		check_ensemble_name(s, c, h->xid, login.credential);
-	} else if (rt_slice_is(login.scheme, "x509") && has_scheme_among(c, "x509")) {
+	} else if (rt_slice_is(login.scheme, "x509") && conn_has_scheme_among(c, "x509")) {
 		reply_begin(s, c, h->xid, 0, ZK_OK, 0); /* the TLS handshake has proved it */
 	} else {
 		c->auth_header = *h;

@@ -28,6 +28,7 @@ enum served backup_serve(struct srv *s, struct srv_conn *c, const struct wire_re
 			"backup refused: it takes the super user or, if none is configured, a "
 			"loopback connection and backupFromLoopback=true",
 			0, NOTICE_WARN_BARE);
+		conn_audit_denied(s, c, "super_user_only", (struct rt_slice){ 0 }, false);
 		err = ZK_NO_AUTH;
 	} else if (wire_backup_request_decode(body, &q) != 0) {
 		request_note_undecodable(s, c, h->op);
@@ -39,6 +40,10 @@ enum served backup_serve(struct srv *s, struct srv_conn *c, const struct wire_re
 		return WAIT_BARRIER;
 	} else {
 		c->backup = (struct conn_backup){ .used = true, .waits = true, .xid = h->xid };
+		if (q.part == 0)
+			conn_audit(s, c,
+				(struct audit_event){
+					.kind = AUDIT_ADMIN, .op = h->op, .result = "invoked" });
 		ask(s, c, q.part);
 		return WAIT_ANSWER;
 	}

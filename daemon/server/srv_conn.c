@@ -25,6 +25,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->want_random);
 	rt_list_init(&s->want_leader);
 	rt_list_init(&s->want_room);
+	rt_list_init(&s->want_growth);
 	rt_list_init(&s->want_login);
 	rt_list_init(&s->want_barrier);
 	rt_list_init(&s->listings);
@@ -562,6 +563,8 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 		}
 		if (served == WAIT_ROOM)
 			rt_list_append(&s->want_room, &c->ready);
+		if (served == WAIT_GROWTH)
+			rt_list_append(&s->want_growth, &c->ready);
 		if (served == WAIT_BARRIER)
 			rt_list_append(&s->want_barrier, &c->ready);
 		if (served != SERVED)

@@ -86,6 +86,7 @@ struct srv_conn {
 	struct rt_buf ids; /* encoded disk_identity */
 	int32_t id_count;
 	struct conn_roles *roles; /* see srv_access.c; NULL until a policy has judged it */
+	uint64_t audited; /* the request, counted as in `received`, whose refusal the audit log has */
 	struct wire_request_header auth_header; /* of the request that waits in CONN_AUTH */
 	void *auth_state;                       /* the driver's */
 	bool logged_in;                         /* with one of the required schemes */
@@ -184,6 +185,7 @@ struct srv {
 	struct rt_list want_random;  /* handshakes that wait for a password */
 	struct rt_list want_leader;  /* likewise, for one */
 	struct rt_list want_room;    /* among the writes of all; who has waited longest first */
+	struct rt_list want_growth;  /* see srv_hold_growth */
 	struct rt_list want_login;   /* in CONN_AUTH, and not given to the driver yet */
 	struct rt_list want_barrier; /* syncs; by number of their barriers */
 	uint64_t barrier;            /* the newest that the driver was given */
@@ -211,6 +213,7 @@ struct srv {
 	struct rt_buf proposals;
 	uint64_t in_flight;
 	bool hold_writes;
+	bool hold_growth;
 	bool refuse_growth;
 	struct srv_memory memory;
 	uint64_t in_flight_bytes; /* the sum of the connections' writes_bytes */
@@ -300,7 +303,7 @@ void out_reserve_buffer(struct srv *s, struct rt_buf *b);
 void out_release_buffer(struct srv *s, struct rt_buf *b);
 
 /* srv_request.c */
-enum served { SERVED, WAIT_WRITES, WAIT_ROOM, WAIT_VIEW, WAIT_ANSWER, WAIT_BARRIER };
+enum served { SERVED, WAIT_WRITES, WAIT_ROOM, WAIT_GROWTH, WAIT_VIEW, WAIT_ANSWER, WAIT_BARRIER };
 /* Whether the bounds of all connections together allow another write. */
 bool writes_have_room(const struct srv *s);
 /* What became of a numbered write that this server answers itself: an error_response, and for ZK_OK the
@@ -334,7 +337,18 @@ void access_change(struct srv *s, const struct change *ch); /* of a node */
 void access_result(struct srv *s, const struct srv_conn *c, const struct result *r);
 void access_done(struct srv *s);
 
+/* srv_audit.c; without an audit log they do nothing. */
+/* Records the event as this connection's. */
+void conn_audit(const struct srv *s, const struct srv_conn *c, struct audit_event event);
+/* Records that the request being served is refused, or in a dry run would be. path may be null. */
+void conn_audit_denied(
+	const struct srv *s, struct srv_conn *c, const char *reason, struct rt_slice path, bool dry_run);
+/* For a NO_AUTH reply: unless conn_audit_denied has given another reason, an ACL has refused the request. */
+void conn_audit_no_auth(const struct srv *s, struct srv_conn *c, int32_t op);
+
 /* srv_auth.c */
+/* Whether it has an identity of one of these schemes, which are separated by commas. */
+bool conn_has_scheme_among(const struct srv_conn *c, const char *schemes);
 bool auth_op(const struct srv *s, int32_t op);
 /* An addauth or a step of SASL. WAIT_ANSWER when the driver has to check it. */
 enum served auth_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,

@@ -54,6 +54,7 @@ struct srv_conn *srv_accept_caller(
 	} else if (contact_is_lost(s, c)) {
 		conn_cut(s, c);
 	} else {
+		srv_audit_certificate(s, c);
 		contact_matters(s, c);
 	}
 	return c;

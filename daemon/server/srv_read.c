@@ -326,8 +326,10 @@ static void put_part(const struct reading *q, int32_t op, struct rt_slice path, 
 		e.err = ZK_NO_AUTH;
 	else if (n == NULL)
 		e.err = ZK_NO_NODE;
-	else if (!permitted(q, n, WIRE_PERM_READ))
+	else if (!permitted(q, n, WIRE_PERM_READ)) {
+		conn_audit_denied(q->s, q->c, "acl", path, false);
 		e.err = ZK_NO_AUTH;
+	}
 	struct wire_get_data_response data = { 0 };
 	size_t room = WIRE_MULTI_HEADER_BYTES;
 	if (e.err != ZK_OK) {

@@ -89,6 +89,32 @@ static void answer(struct srv *s, struct srv_conn *c, const struct wire_request_
 	rt_free(outcome);
 }
 
+/* Whether it succeeds shows in the feed, on every member, but not who asked. */
+static void audit_request(
+	const struct srv *s, struct srv_conn *c, const struct wire_reconfig_request *q, bool denied)
+{
+	if (denied) {
+		conn_audit_denied(s, c, "acl", rt_slice_str(CONFIG_NODE), false);
+		return;
+	}
+	const struct rt_slice parts[] = { q->joining_servers, q->leaving_servers, q->new_members };
+	static const char *const names[] = { "add ", "remove ", "members " };
+	struct rt_buf detail;
+	rt_buf_init(&detail, SIZE_MAX);
+	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+		if (parts[i].len > 0) {
+			rt_buf_fmt(&detail, "%s%s", detail.len > 0 ? " " : "", names[i]);
+			rt_buf_slice(&detail, parts[i]);
+		}
+	}
+	conn_audit(s, c,
+		(struct audit_event){ .kind = AUDIT_ADMIN,
+			.op = WIRE_OP_RECONFIG,
+			.result = "invoked",
+			.detail = rt_slice_of(detail.p, detail.len) });
+	rt_buf_done(&detail);
+}
+
 enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *r, const struct state *view)
 {
@@ -113,6 +139,7 @@ enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_
 			bool denied = !s->config.skip_acl && n != NULL &&
 				      !state_permits(view, n, WIRE_PERM_WRITE, conn_identities(c));
 			int64_t write_number = numbered ? number.number : 0;
+			audit_request(s, c, &q, denied);
 			ask(s, c, request, denied ? SRV_RECONFIG_DENIED : write_number);
 			return WAIT_ANSWER;
 		}

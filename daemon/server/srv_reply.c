@@ -54,6 +54,8 @@ struct rt_writer reply_begin(
 
 void reply_error(struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, int32_t err)
 {
+	if (err == ZK_NO_AUTH)
+		conn_audit_no_auth(s, c, op);
 	reply_begin(s, c, xid, s->zxid, err, 0);
 	c->last_xid = xid;
 	c->last_op = op;

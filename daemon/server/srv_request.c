@@ -106,6 +106,20 @@ static enum served write_waits(struct srv *s, struct srv_conn *c)
 
 void srv_hold_writes(struct srv *s, bool hold) { s->hold_writes = hold; }
 
+void srv_hold_growth(struct srv *s, bool hold)
+{
+	if (s->hold_growth && !hold)
+		rt_list_move(&s->ready, &s->want_growth);
+	s->hold_growth = hold;
+}
+
+/* The policy is exempt, as from a refusal. */
+static bool growth_waits(
+	const struct srv *s, const struct srv_conn *c, int32_t op, struct rt_slice body)
+{
+	return s->hold_growth && state_grows(op, body) && !access_writes_policy(c, op, body);
+}
+
 void srv_refuse_growth(struct srv *s, bool refuse)
 {
 	if (refuse && !s->refuse_growth)
@@ -209,6 +223,8 @@ static enum served serve_numbered(
 	} else if (growth_is_refused(s, c, h->op, body)) {
 		note_growth_refused(s, c, h->op);
 		refusal.err = ZK_SYSTEM_ERROR;
+	} else if (growth_waits(s, c, h->op, body)) {
+		return WAIT_GROWTH;
 	}
 	if (refusal.err == ZK_OK) {
 		propose_write(s, c, h, &number, h->op, body);
@@ -237,6 +253,8 @@ static enum served serve_write(struct srv *s, struct srv_conn *c,
 		reply_error(s, c, h->xid, h->op, ZK_SYSTEM_ERROR);
 		return SERVED;
 	}
+	if (growth_waits(s, c, h->op, body))
+		return WAIT_GROWTH;
 	enum served wait = write_waits(s, c);
 	if (wait != SERVED)
 		return wait;

@@ -325,7 +325,7 @@ static bool add_identity(void *conn, struct rt_slice scheme, struct rt_slice id)
 static void tell_refusal(struct tr_loop *l, const struct srv_peer *peer, const char *why)
 {
 	if (l->hooks.tls_refused != NULL)
-		l->hooks.tls_refused(l->hooks.arg, peer->name, why);
+		l->hooks.tls_refused(l->hooks.arg, peer, why);
 }
 
 /* Gives the shard a connection; takes the descriptor and the stream. */
@@ -348,6 +348,7 @@ static void conn_open(struct tr_loop *l, int fd, struct tls_stream *tls,
 	c->srv = srv_accept(l->shard, peer, c);
 	if (tls == NULL || tls_peer_identities(tls_stream_ssl(tls), l->options.x509_super_user,
 				   add_identity, c->srv)) {
+		srv_audit_certificate(l->shard, c->srv);
 		want_read(c, true);
 		return;
 	}

@@ -39,7 +39,7 @@ struct tr_hooks {
 	/* Calls fn with each number below count before it returns, in any order, on any threads. */
 	void (*share)(void *arg, void (*fn)(void *fn_arg, size_t i), void *fn_arg, size_t count);
 	/* A connection is refused during its TLS handshake; `gone` follows. May be NULL. */
-	void (*tls_refused)(void *arg, const char *name, const char *why);
+	void (*tls_refused)(void *arg, const struct srv_peer *peer, const char *why);
 };
 
 struct tr_options {

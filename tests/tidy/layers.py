@@ -33,6 +33,10 @@ LAYERS = {
     "daemon/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
     "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
     "daemon/backup/": (FLOOR + ["schema/backup_gen.h", SECRET], ANY_SYSTEM),
+    "daemon/audit/": (
+        FLOOR + ["daemon/base/", "daemon/auth/auth_digest.h", "daemon/os/os_json.h", "daemon/state/view.h", WIRE, DISK],
+        ANY_SYSTEM,
+    ),
     "daemon/data/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/store/", "daemon/node/",
                  "daemon/server/srv_ring.h", "daemon/backup/backup_frame.h", DISK],
@@ -48,10 +52,12 @@ LAYERS = {
     "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/tls/", "daemon/server/srv.h"], ANY_SYSTEM),
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
+                 "daemon/audit/audit_stats.h",
                  "daemon/http/http_stats.h", "daemon/tls/tls_stats.h", "config.h"],
         ANY_SYSTEM,
     ),
-    "daemon/http/": (FLOOR + ["daemon/os/", "daemon/server/srv_gate.h", "daemon/tls/"], ANY_SYSTEM),
+    "daemon/http/": (
+        FLOOR + ["daemon/base/audit_event.h", "daemon/os/", "daemon/server/srv_gate.h", "daemon/tls/"], ANY_SYSTEM),
     "daemon/channel/": (FLOOR + ["daemon/server/srv.h"], ANY_SYSTEM),
     "daemon/api/": (
         FLOOR + ["daemon/channel/", "daemon/http/http.h", "daemon/os/os_json.h", "daemon/state/view.h",
@@ -71,6 +77,7 @@ LAYERS = {
         FLOOR + ["daemon/base/properties.h", "recipes/settings_layers.h", "tools/pando/text.h"], ANY_SYSTEM),
     "tools/": (
         ["recipes/settings_render.h", "tools/config_file/config_file.h", "libclient/past/"] +
+        ["daemon/audit/audit_files.h", "daemon/audit/audit_verify.h"] +
         ["pando/", "daemon/backup/", "daemon/state/policy.h", "libclient/tls/", "config.h", SECRET] + FLOOR,
         ANY_SYSTEM,
     ),
@@ -88,7 +95,7 @@ LIBRARIES = {
                 "daemon/http/", "daemon/run/run_http.c", "daemon/run/run_monitor.c",
                 "daemon/transport/", "libclient/include/"],
     "zstd.h": ["daemon/backup/"],
-    "openssl/": ["daemon/api/",
+    "openssl/": ["daemon/api/", "daemon/audit/audit_chain.c",
                  "daemon/backup/", "daemon/http/",
                  "libclient/tls/", "tools/pando/cert.c", "tools/pando/cert.h", "tools/pando/cert_check.c",
                  "tools/pando/cert_issue.c",

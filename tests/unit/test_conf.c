@@ -282,8 +282,6 @@ static const struct bad {
 	{ "ssl.ocsp=true", "zoo.cfg:1: ssl.ocsp is not supported: pandod does not fetch..." },
 	{ "authProvider.1=com.example.Provider",
 		"zoo.cfg:1: authProvider.1 is not supported: pandod cannot run the Java class ..." },
-	{ "audit.enable=true",
-		"zoo.cfg:1: audit.enable is not supported: this version has no audit log; set it to false" },
 	{ "DigestAuthenticationProvider.digestAlg=MD2",
 		"zoo.cfg:1: DigestAuthenticationProvider.digestAlg=MD2 is not valid; ..." },
 	{ "forceSync=no",

@@ -1,0 +1,121 @@
+#include "daemon/audit/audit_entry.h"
+
+#include "daemon/state/view.h"
+#include "schema/errors_gen.h"
+#include "schema/wire_gen.h"
+
+/* Of a path, of all identities, and of an ACL. Escaped, the three together fit AUDIT_LINE_BYTES. */
+#define TEXT_BYTES LIMIT_IDENTITY_BYTES
+
+/* NULL for a change that makes no line. */
+static const char *operation_of(const struct feed_entry *entry, const struct change *change)
+{
+	/* The configuration's node changes once, when a change of members is complete. */
+	if (entry->cause == WIRE_CAUSE_MEMBERSHIP)
+		return change->kind == CHANGE_DATA ? "changeMembers" : NULL;
+	return change->kind == CHANGE_CREATED            ? "create"
+	       : change->kind == CHANGE_DELETED          ? "delete"
+	       : change->kind == CHANGE_DATA             ? "setData"
+	       : change->kind == CHANGE_ACL              ? "setAcl"
+	       : change->kind == CHANGE_SESSION_OPENED   ? "createSession"
+	       : change->kind == CHANGE_SESSION_ATTACHED ? "resumeSession"
+	       : change->kind == CHANGE_SESSION_CLOSED   ? "closeSession"
+							 : NULL;
+}
+
+uint32_t audit_entry_lines(const struct feed_batch *batch, const struct feed_entry *entry)
+{
+	uint32_t lines = 0;
+	for (uint32_t i = 0; i < entry->change_count; i++)
+		lines += operation_of(entry, &batch->changes[entry->first_change + i]) != NULL;
+	return lines;
+}
+
+static const char *cause_of(const struct feed_entry *entry)
+{
+	return entry->cause == WIRE_CAUSE_SESSION_CLOSED         ? "session_closed"
+	       : entry->cause == WIRE_CAUSE_SESSION_EXPIRED      ? "session_expired"
+	       : entry->cause == WIRE_CAUSE_SESSION_DISCONNECTED ? "session_disconnected"
+	       : entry->cause == WIRE_CAUSE_TTL                  ? "ttl"
+	       : entry->cause == WIRE_CAUSE_CONTAINER            ? "container"
+								 : NULL;
+}
+
+static const char *type_of(const struct change_node *node)
+{
+	return node->ttl_ms < 0        ? "container"
+	       : node->ttl_ms > 0      ? "ttl"
+	       : node->stat.owner != 0 ? "ephemeral"
+				       : "persistent";
+}
+
+static void put_change(struct audit_format *f, struct rt_buf *out, const struct feed_entry *entry,
+	const struct change *change)
+{
+	const char *operation = operation_of(entry, change);
+	const struct change_node *node = &change->node;
+	if (change_is_session(change)) {
+		audit_put_what(out, "session", operation, "success");
+	} else if (entry->cause == WIRE_CAUSE_MEMBERSHIP) {
+		audit_put_what(out, "admin", operation, "success");
+		audit_put_text(out, "detail", rt_blob_slice(node->data), TEXT_BYTES);
+	} else if (state_change_is_policy(change)) {
+		/* not the text: it binds roles to digest hashes */
+		audit_put_what(out, "admin",
+			change->kind == CHANGE_DELETED ? "deleteRoles" : "setRoles", "success");
+		audit_put_text(out, "znode", node->path, TEXT_BYTES);
+	} else {
+		audit_put_what(out, "write", operation, "success");
+		audit_put_text(out, "znode", node->path, TEXT_BYTES);
+		if (change->kind == CHANGE_CREATED)
+			audit_put_word(out, "znode_type", type_of(node));
+		if (node->past != NULL &&
+			(change->kind == CHANGE_CREATED || change->kind == CHANGE_ACL))
+			audit_put_acl(f, out, node->past->new_acl, TEXT_BYTES);
+	}
+	rt_buf_char(out, '\n');
+}
+
+void audit_entry_put(struct audit_format *f, struct rt_buf *out, const struct feed_batch *batch,
+	const struct feed_entry *entry, uint32_t skip)
+{
+	audit_put_time(out, entry->time_ms);
+	audit_put_session(out, entry->session_id);
+	if (entry->address.len > 0)
+		audit_put_text(out, "ip", entry->address, 64);
+	audit_put_users(f, out, entry->identities, TEXT_BYTES);
+	audit_put_word(out, "via", entry->http ? "http" : NULL);
+	audit_put_word(out, "cause", cause_of(entry));
+	rt_buf_char(out, '\n');
+	uint32_t line = 0;
+	for (uint32_t i = 0; i < entry->change_count; i++) {
+		const struct change *change = &batch->changes[entry->first_change + i];
+		if (operation_of(entry, change) != NULL && line++ >= skip)
+			put_change(f, out, entry, change);
+	}
+}
+
+bool audit_entry_event(const struct feed_entry *entry, struct audit_event *ret)
+{
+	bool by_role = entry->access.right != 0, dry_run = by_role && !entry->access.refused;
+	if (entry->cause == WIRE_CAUSE_NONE || (entry->err == ZK_OK && !dry_run))
+		return false;
+	bool has_path = entry->err != ZK_OK && entry->failed_path.p != NULL;
+	*ret = (struct audit_event){ .kind = AUDIT_WRITE_FAILED,
+		.op = has_path ? entry->failed_op : entry->op,
+		.path = has_path ? entry->failed_path : (struct rt_slice){ 0 },
+		.err = entry->err,
+		.session_id = entry->session_id,
+		.identities = entry->identities,
+		.http = entry->http };
+	if (entry->err == ZK_NO_AUTH) {
+		ret->kind = AUDIT_DENIED;
+		ret->reason = by_role && !dry_run ? "role" : "acl";
+	} else if (entry->err == ZK_OK) {
+		ret->kind = AUDIT_DENIED;
+		ret->result = "dry_run";
+		ret->reason = "role";
+		ret->path = entry->access.path;
+	}
+	return true;
+}
