@@ -411,6 +411,23 @@ START_TEST(test_index_is_built_once_in_slices_and_freed)
 }
 END_TEST
 
+START_TEST(test_build_survives_the_deletion_of_its_next_child)
+{
+	begin(1);
+	line_up(NAMES);
+	struct query q = { .page = { .flags = PANDO_PAGE_BY_SEQUENCE } };
+	query_send(&q, readers[0], true);
+	inproc_io(p, 0);
+	ck_assert_uint_eq(examined(), LIMIT_INDEX_SLICE_CHILDREN);
+	toggle(NAMES - 1 - LIMIT_INDEX_SLICE_CHILDREN); /* the newest children are indexed first */
+	commit();
+	inproc_settle(p);
+	ck_assert(query_receive(&q));
+	check_page(&q.page, last_reply);
+	end();
+}
+END_TEST
+
 START_TEST(test_pages_and_scans_are_bounded)
 {
 	begin(1);
@@ -436,6 +453,7 @@ int main(void)
 	tcase_add_loop_test(c, test_pages_match_the_model, 0, PANDO_CHECKS ? 1 : 6);
 	tcase_add_test(c, test_predecessor_costs_the_same_in_any_line);
 	tcase_add_test(c, test_index_is_built_once_in_slices_and_freed);
+	tcase_add_test(c, test_build_survives_the_deletion_of_its_next_child);
 	tcase_add_test(c, test_pages_and_scans_are_bounded);
 	suite_add_tcase(s, c);
 	return unit_run(s);
