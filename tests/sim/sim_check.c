@@ -196,6 +196,8 @@ static void value_written(struct sim *sim, const struct change *ch)
 	uint64_t part[2] = { 0 };
 	if (ch->node.path.len < 3 || (ch->node.path.p[1] != 'k' && ch->node.path.p[1] != 'e'))
 		return;
+	if (data.p == NULL)
+		return; /* a register that was created as a parent */
 	int parts = 0;
 	for (uint32_t i = 0; i < data.len; i++)
 		if (data.p[i] == '.')

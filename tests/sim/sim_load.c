@@ -139,3 +139,19 @@ void load_draw(struct sim_client *c, struct load_request *ret)
 		draw_expiry(c, &ret->ops[0]);
 	ret->op = ret->count > 1 ? WIRE_OP_MULTI : ret->ops[0].op;
 }
+
+void load_add_transactions(struct sim_client *c, struct load_request *q)
+{
+	/* By the seed and not by a draw, so that all other runs stay as they are. */
+	if (c->sim->seed % 4 != 1 || q->is_read || q->ops[0].container || q->ops[0].ttl_ms > 0 ||
+		draw(c, 2) == 0)
+		return;
+	q->op = WIRE_OP_MULTI;
+	for (uint32_t i = 0; i < q->count; i++)
+		q->ops[i].variant = draw(c, 3) > 0;
+	char path[16];
+	snprintf(path, sizeof path, "/k%u", q->key);
+	const struct mtree_state *node = newest(c, path);
+	q->conditional = draw(c, 2) == 0;
+	q->if_mzxid = node != NULL ? node->stat.mzxid - (draw(c, 4) == 0) : 0;
+}

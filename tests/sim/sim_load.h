@@ -24,6 +24,7 @@ struct load_op {
 	bool ephemeral, sequential;
 	bool container; /* this and a TTL only outside a multi */
 	int64_t ttl_ms;
+	bool variant; /* a create with parents, a recursive delete or a check for absence */
 };
 
 struct load_request {
@@ -34,9 +35,14 @@ struct load_request {
 	bool is_read;    /* getData, exists or getChildren */
 	bool fresh;      /* the read must see all that anybody has been told of */
 	uint64_t number; /* of the last value that it writes; 0 for none */
+	/* Of a multi: it runs only if that register has this mzxid, and otherwise reads it. */
+	bool conditional;
+	int64_t if_mzxid;
 };
 
 /* Draws the client's next request. */
 void load_draw(struct sim_client *c, struct load_request *ret);
+/* In some runs, turns some of the writes that were drawn into ones that need feature version 5. */
+void load_add_transactions(struct sim_client *c, struct load_request *q);
 
 #endif

@@ -165,6 +165,7 @@ struct write {
 	struct rt_reader request;
 	struct rt_buf *reply;
 	struct rt_vec identities;
+	bool needs_txn_level;
 };
 
 static void reply_with_stat(struct write *w, struct rt_slice path)
@@ -190,6 +191,54 @@ static int32_t run_create(struct write *w, int32_t op)
 	return ZK_OK;
 }
 
+static int32_t run_create_parents(struct write *w)
+{
+	DECODE(&w->request, wire_create_parents_request, q);
+	struct wire_create_request node = { q.node.path, q.node.data, q.node.acl, q.node.flags };
+	struct wire_create_request parent = { .data = q.parent_data, .flags = q.parent_flags };
+	struct rt_slice path;
+	int32_t err = mtree_create_ancestors(w->tree, w->txn, node.path, &parent);
+	if (err == ZK_OK)
+		err = mtree_create(w->tree, w->txn, &node, q.node.ttl_ms, &path);
+	if (err != ZK_OK)
+		return err;
+	MAKE(w->reply, wire_create_response, { path });
+	reply_with_stat(w, path);
+	return ZK_OK;
+}
+
+/* A missing node is no failure, but takes the place of the part's header, which is in the reply already. */
+static int32_t run_get(struct write *w)
+{
+	DECODE(&w->request, wire_path_watch_request, q);
+	const struct mtree_state *node = mtree_get(w->tree, q.path, MTREE_NOW);
+	if (node != NULL) {
+		MAKE(w->reply, wire_get_data_response, { node->data, mtree_marked_stat(node) });
+		return ZK_OK;
+	}
+	w->reply->len -= WIRE_MULTI_HEADER_BYTES;
+	MAKE(w->reply, wire_multi_header, { .type = WIRE_OP_ERROR, .err = ZK_NO_NODE });
+	MAKE(w->reply, wire_error_response, { ZK_NO_NODE });
+	return ZK_OK;
+}
+
+static int32_t run_txn_operation(struct write *w, int32_t op)
+{
+	w->needs_txn_level = true;
+	if (op == WIRE_OP_PANDO_CREATE_PARENTS)
+		return run_create_parents(w);
+	if (op == WIRE_OP_GET_DATA)
+		return run_get(w);
+	if (op == WIRE_OP_REMOVE_RECURSIVE) {
+		DECODE(&w->request, wire_remove_recursive_request, q);
+		return mtree_delete_subtree(w->tree, w->txn, q.path, q.limit);
+	}
+	if (op != WIRE_OP_CHECK_NOT_EXISTS)
+		UNREACHABLE("the model does not cover this write");
+	DECODE(&w->request, wire_check_version_request, q);
+	return mtree_check(w->tree, q.path, q.version) == ZK_OK ? ZK_NODE_EXISTS : ZK_OK;
+}
+
 /* Reads one operation from the request and, if it succeeds, appends its part of the reply. */
 static int32_t run_operation(struct write *w, int32_t op)
 {
@@ -205,7 +254,7 @@ static int32_t run_operation(struct write *w, int32_t op)
 		return mtree_check(w->tree, q.path, q.version);
 	}
 	if (op != WIRE_OP_SET_DATA)
-		UNREACHABLE("the model does not cover this write");
+		return run_txn_operation(w, op);
 	DECODE(&w->request, wire_set_data_request, q);
 	if (roles_refuse_set(w->tree, w->identities, q.path))
 		return ZK_NO_AUTH;
@@ -215,18 +264,20 @@ static int32_t run_operation(struct write *w, int32_t op)
 	return err;
 }
 
-/* Returns the code of the first operation that fails. Those behind it are run only to find their ends. */
-static int32_t run_multi(struct write *w)
+/* Runs up to `most` operations, and returns the code of the first that fails. Those behind it are run only to find
+ * their ends. */
+static int32_t run_branch(struct write *w, uint32_t most)
 {
-	size_t changes_before = w->tree->change_count;
+	size_t changes_before = w->tree->change_count, reply_before = w->reply->len;
 	uint32_t count = 0, failed = 0;
 	int32_t result = ZK_OK;
-	for (;; count++) {
+	for (; count < most; count++) {
 		DECODE(&w->request, wire_multi_header, h);
 		if (h.done)
 			break;
-		MAKE(w->reply, wire_multi_header,
-			{ .type = h.type == WIRE_OP_CREATE_CONTAINER ? WIRE_OP_CREATE2 : h.type });
+		bool as_create2 =
+			h.type == WIRE_OP_CREATE_CONTAINER || h.type == WIRE_OP_PANDO_CREATE_PARENTS;
+		MAKE(w->reply, wire_multi_header, { .type = as_create2 ? WIRE_OP_CREATE2 : h.type });
 		int32_t err = run_operation(w, h.type);
 		if (result == ZK_OK) {
 			result = err;
@@ -235,7 +286,7 @@ static int32_t run_multi(struct write *w)
 	}
 	if (result != ZK_OK) {
 		mtree_roll_back(w->tree, changes_before);
-		rt_buf_clear(w->reply);
+		w->reply->len = reply_before;
 		for (uint32_t i = 0; i < count; i++) {
 			int32_t err = i > failed    ? ZK_RUNTIME_INCONSISTENCY
 				      : i == failed ? result
@@ -244,19 +295,61 @@ static int32_t run_multi(struct write *w)
 			MAKE(w->reply, wire_error_response, { err });
 		}
 	}
-	MAKE(w->reply, wire_multi_header, { .type = -1, .done = true, .err = -1 });
 	return result;
+}
+
+/* Clients only ask whether a node still has an mzxid. */
+static int32_t run_conditional(struct write *w)
+{
+	DECODE(&w->request, wire_if_request, q);
+	struct rt_reader compares = rt_reader_of_vec(q.compares);
+	DECODE(&compares, wire_compare, compare);
+	ASSERT(q.compares.count == 1 && compare.target == WIRE_COMPARE_TARGET_MZXID &&
+		compare.relation == WIRE_COMPARE_RELATION_EQUAL);
+	const struct mtree_state *node = mtree_get(w->tree, compare.path, MTREE_NOW);
+	bool holds = node != NULL && node->stat.mzxid == compare.number;
+	w->needs_txn_level = true;
+	MAKE(w->reply, wire_multi_header, { .type = WIRE_OP_PANDO_IF });
+	MAKE(w->reply, wire_if_response, { .first_false = holds ? -1 : 0 });
+	size_t changes_before = w->tree->change_count, reply_before = w->reply->len;
+	int32_t result = run_branch(w, q.then_count);
+	if (!holds) {
+		mtree_roll_back(w->tree, changes_before);
+		w->reply->len = reply_before;
+		result = run_branch(w, UINT32_MAX);
+	}
+	rt_store32(w->reply->p + reply_before - 4, (uint32_t)result); /* the if_response's err */
+	return result;
+}
+
+static void run_multi(struct write *w, struct model_entry *e)
+{
+	size_t changes_before = w->tree->change_count;
+	struct rt_reader behind_first = w->request;
+	DECODE(&behind_first, wire_multi_header, first);
+	if (first.type == WIRE_OP_PANDO_IF) {
+		w->request = behind_first;
+		e->result = run_conditional(w);
+	} else {
+		e->result = run_branch(w, UINT32_MAX);
+	}
+	MAKE(w->reply, wire_multi_header, { .type = -1, .done = true, .err = -1 });
+	if (w->needs_txn_level && w->level < 5) {
+		mtree_roll_back(w->tree, changes_before);
+		rt_buf_clear(w->reply);
+		e->err = e->result = ZK_MARSHALLING_ERROR;
+	}
 }
 
 static void run_write(struct model *m, const struct mtree_txn *txn, uint8_t level,
 	struct rt_vec identities, struct model_session *s, struct model_entry *e)
 {
 	struct write w = { &m->tree, txn, level, rt_reader_of(e->request.p, e->request.len),
-		&e->reply, identities };
+		&e->reply, identities, false };
 	if (e->op == WIRE_OP_CLOSE_SESSION) {
 		end_session(m, txn, s);
 	} else if (e->op == WIRE_OP_MULTI) {
-		e->result = run_multi(&w);
+		run_multi(&w, e);
 	} else if (e->op == WIRE_OP_ERROR) {
 		DECODE(&w.request, wire_error_response, refusal);
 		e->err = e->result = refusal.err;

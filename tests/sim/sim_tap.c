@@ -56,9 +56,10 @@ static struct rt_slice rest_of(const struct rt_reader *r) { return rt_slice_of(r
 static bool may_grow(int32_t op, struct rt_reader request)
 {
 	struct wire_multi_header h;
-	struct wire_delete_request skipped; /* a check has the same fields */
+	struct wire_delete_request skipped; /* the others that cannot grow have the same fields */
 	if (op != WIRE_OP_MULTI)
-		return op != WIRE_OP_DELETE && op != WIRE_OP_CHECK && op != WIRE_OP_CLOSE_SESSION;
+		return op != WIRE_OP_DELETE && op != WIRE_OP_CHECK && op != WIRE_OP_CLOSE_SESSION &&
+		       op != WIRE_OP_REMOVE_RECURSIVE && op != WIRE_OP_CHECK_NOT_EXISTS;
 	while (wire_multi_header_decode(&request, &h) == 0 && !h.done)
 		if (may_grow(h.type, request) ||
 			wire_delete_request_decode(&request, &skipped) != 0)
@@ -147,11 +148,7 @@ static void check_read(struct exchange *x)
 	struct rt_buf due;
 	rt_buf_init(&due, TAP_BYTES);
 	if (node != NULL) {
-		struct wire_stat stat = node->stat;
-		if (node->container && x->client->tap.extended)
-			stat.ephemeral_owner = (int64_t)WIRE_OWNER_CONTAINER;
-		if (node->ttl_ms > 0 && x->client->tap.extended)
-			stat.ephemeral_owner = (int64_t)(WIRE_OWNER_TTL + (uint64_t)node->ttl_ms);
+		struct wire_stat stat = x->client->tap.extended ? mtree_marked_stat(node) : node->stat;
 		if (x->asked.op == WIRE_OP_GET_DATA) {
 			MAKE(&due, wire_get_data_response, { node->data, stat });
 		} else if (x->asked.op == WIRE_OP_EXISTS) {

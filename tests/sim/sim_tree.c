@@ -98,6 +98,16 @@ const struct mtree_state *mtree_get(const struct mtree *t, struct rt_slice path,
 	return count > 0 && p->states[count - 1].exists ? &p->states[count - 1] : NULL;
 }
 
+struct wire_stat mtree_marked_stat(const struct mtree_state *node)
+{
+	struct wire_stat stat = node->stat;
+	if (node->container)
+		stat.ephemeral_owner = (int64_t)WIRE_OWNER_CONTAINER;
+	if (node->ttl_ms > 0)
+		stat.ephemeral_owner = (int64_t)(WIRE_OWNER_TTL + (uint64_t)node->ttl_ms);
+	return stat;
+}
+
 int64_t mtree_next_change(const struct mtree *t, struct rt_slice path, int64_t after)
 {
 	const struct mtree_path *p = find(t, path);
@@ -242,4 +252,43 @@ int32_t mtree_set(
 	node.stat.mtime = txn->time_ms;
 	record(t, q->path, txn->zxid, WIRE_EVENT_DATA_CHANGED, node);
 	return ZK_OK;
+}
+
+int32_t mtree_create_ancestors(struct mtree *t, const struct mtree_txn *txn, struct rt_slice path,
+	const struct wire_create_request *like)
+{
+	struct wire_create_request q = *like;
+	int32_t err = ZK_OK;
+	for (uint32_t end = 1; err == ZK_OK && end < path.len; end++) {
+		struct rt_slice made;
+		q.path = rt_slice_of(path.p, end);
+		if (path.p[end] == '/' && mtree_get(t, q.path, MTREE_NOW) == NULL)
+			err = mtree_create(t, txn, &q, 0, &made);
+	}
+	return err;
+}
+
+/* NULL if the subtree has no node left. */
+static const struct mtree_path *newest_within(const struct mtree *t, struct rt_slice root)
+{
+	const struct mtree_path *newest = NULL;
+	uint32_t at = 0;
+	for (const struct mtree_path *p; (p = rt_set_each(&t->paths, &at)) != NULL;) {
+		bool within = p->name.len >= root.len && memcmp(p->name.p, root.p, root.len) == 0 &&
+			      (p->name.len == root.len || p->name.p[root.len] == '/');
+		if (within && p->count > 0 && p->states[p->count - 1].exists &&
+			(newest == NULL || p->states[p->count - 1].serial >
+						   newest->states[newest->count - 1].serial))
+			newest = p;
+	}
+	return newest;
+}
+
+int32_t mtree_delete_subtree(
+	struct mtree *t, const struct mtree_txn *txn, struct rt_slice path, uint32_t limit)
+{
+	int32_t err = mtree_check(t, path, -1);
+	for (const struct mtree_path *p; err == ZK_OK && (p = newest_within(t, path)) != NULL;)
+		err = limit-- > 0 ? mtree_delete(t, txn, p->name, -1) : ZK_NOT_EMPTY;
+	return err;
 }

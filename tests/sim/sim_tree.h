@@ -60,6 +60,8 @@ void mtree_done(struct mtree *t);
 
 /* The node as of that zxid, or NULL if there was none. Valid until the next write. */
 const struct mtree_state *mtree_get(const struct mtree *t, struct rt_slice path, int64_t zxid);
+/* Its Stat for clients that are shown containers and TTLs. */
+struct wire_stat mtree_marked_stat(const struct mtree_state *node);
 /* The first zxid after `after` that created, deleted or set the node; INT64_MAX if none has. */
 int64_t mtree_next_change(const struct mtree *t, struct rt_slice path, int64_t after);
 /* Whether `names` are exactly the children that an existing node had at that zxid, in any order. */
@@ -74,6 +76,13 @@ int32_t mtree_delete(
 int32_t mtree_set(
 	struct mtree *t, const struct mtree_txn *txn, const struct wire_set_data_request *q);
 int32_t mtree_check(const struct mtree *t, struct rt_slice path, int32_t version);
+/* Creates the missing ancestors of a path like `like`, whose own path is ignored. After an error the caller must roll
+ * back, as with the next. */
+int32_t mtree_create_ancestors(struct mtree *t, const struct mtree_txn *txn, struct rt_slice path,
+	const struct wire_create_request *like);
+/* Deletes a subtree of at most `limit` nodes, the newest first. */
+int32_t mtree_delete_subtree(
+	struct mtree *t, const struct mtree_txn *txn, struct rt_slice path, uint32_t limit);
 
 /* Takes back all changes but the first `change_count`. */
 void mtree_roll_back(struct mtree *t, size_t change_count);

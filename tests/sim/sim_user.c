@@ -179,7 +179,8 @@ static void check_write(const struct user_op *o, const struct pando_reply *reply
 	if (reply->result == PANDO_UNKNOWN)
 		sim_fail(sim, "client %u: what became of its write %llu is unknown", o->c->id,
 			(unsigned long long)number);
-	if (number != 0 && applied != (reply->result == PANDO_OK))
+	bool took_else = reply->number != 0;
+	if (number != 0 && applied != (reply->result == PANDO_OK && !took_else))
 		sim_fail(sim, "client %u: its write %llu was %sapplied, and answered with %d",
 			o->c->id, (unsigned long long)number, applied ? "" : "not ", reply->result);
 	const struct model_entry *e = model_entry(&sim->check.model, reply->zxid);
@@ -315,13 +316,21 @@ static struct pando_node node_of(const struct load_op *o)
 			 (o->sequential ? PANDO_SEQUENTIAL : 0) };
 }
 
+#define SUBTREE_LIMIT 4 /* so that some recursive deletes are refused */
+
 static int make_multi(
 	const struct cl_config *config, const struct load_request *q, struct cl_request **ret)
 {
 	struct pando_multi *m = cl_multi_new(config);
 	for (const struct load_op *o = q->ops; o < q->ops + q->count; o++) {
 		struct pando_node node = node_of(o);
-		if (o->op == WIRE_OP_CREATE)
+		if (o->variant && o->op == WIRE_OP_CREATE)
+			pando_multi_create_with_parents(m, o->path, &node, NULL);
+		else if (o->variant && o->op == WIRE_OP_DELETE)
+			pando_multi_delete_recursive(m, o->path, SUBTREE_LIMIT);
+		else if (o->variant && o->op == WIRE_OP_CHECK)
+			pando_multi_check_absent(m, o->path);
+		else if (o->op == WIRE_OP_CREATE)
 			pando_multi_create(m, o->path, &node);
 		else if (o->op == WIRE_OP_SET_DATA)
 			pando_multi_set(m, o->path, node.data, node.data_len, o->version);
@@ -329,6 +338,13 @@ static int make_multi(
 			pando_multi_delete(m, o->path, o->version);
 		else
 			pando_multi_check(m, o->path, o->version);
+	}
+	if (q->conditional) {
+		char path[16];
+		snprintf(path, sizeof path, "/k%u", q->key);
+		pando_multi_if(m, path, PANDO_FIELD_MZXID, PANDO_EQUAL, q->if_mzxid);
+		pando_multi_else(m);
+		pando_multi_get(m, path);
 	}
 	int rc = cl_make_multi(config, m, ret);
 	pando_multi_free(m);
@@ -367,6 +383,7 @@ static void ask_something(struct sim_client *c)
 		rc = cl_make_add_watch(cl_config(u->cl), "/", true, u->watch, &r);
 	} else {
 		load_draw(c, &o.request);
+		load_add_transactions(c, &o.request);
 		o.op = o.request.is_read ? USER_READ : USER_WRITE;
 		o.floor = o.op == USER_WRITE || o.request.fresh ? c->sim->check.told : 0;
 		rc = make_libpando_request(cl_config(u->cl), &o.request, &r);
