@@ -7,6 +7,7 @@ edit_dep = dependency('libedit')
 subdir('config_file')
 pando_sources = files(
   'pando/about.c', 'pando/app.c', 'pando/args.c', 'pando/ask.c', 'pando/bench.c', 'pando/bench_io.c',
+  'pando/bench_lock.c',
   'pando/bench_report.c', 'pando/cmd_acl.c', 'pando/cmd_dump.c', 'pando/cmd_grant.c', 'pando/cmd_import.c',
   'pando/condition.c',
   'pando/cmd_multi.c', 'pando/cmd_node.c', 'pando/cmd_quota.c', 'pando/cmd_server.c', 'pando/cmd_settings.c',

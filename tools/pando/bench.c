@@ -12,12 +12,14 @@
 #include <unistd.h>
 
 #include "tools/pando/app.h"
+#include "tools/pando/bench_lock.h"
 #include "tools/pando/tls_options.h"
 
 #define OWN_ROOT "/bench"
 #define FILES_BESIDE 64 /* the connections */
 
 struct options {
+	struct app *app;
 	struct conf conf;
 	const char *mode;
 	const char *root;
@@ -27,6 +29,8 @@ struct options {
 	uint64_t nodes;
 	uint64_t fan_out;
 	uint32_t read_share;
+	uint32_t contenders; /* 0: not given */
+	double hold_ms;
 	bool keep;
 	bool kept;
 	bool json;
@@ -60,10 +64,12 @@ enum {
 	OPT_PID,
 	OPT_KEEP,
 	OPT_KEPT,
+	OPT_CONTENDERS,
+	OPT_HOLD,
 };
 
 static const struct opt bench_opts[] = {
-	{ OPT_CONNECTIONS, "connections", "N", "number of sessions, one connection each (64)" },
+	{ OPT_CONNECTIONS, "connections", "N", "number of sessions, one connection each (64; lock 8)" },
 	{ OPT_IN_FLIGHT, "in-flight", "N",
 		"requests in flight per connection (32); sessions, idle: handshakes" },
 	{ OPT_SIZE, "size", "BYTES", "data size per node (128; create 1024, fill 100)" },
@@ -80,6 +86,8 @@ static const struct opt bench_opts[] = {
 	{ OPT_PID, "pid", "PID[,...]", "report CPU time and memory of these servers" },
 	{ OPT_KEEP, "keep", NULL, "do not delete the nodes afterwards" },
 	{ OPT_KEPT, "kept", NULL, "get, set, mixed: reuse the nodes of a run with --keep" },
+	{ OPT_CONTENDERS, "contenders", "N", "lock: contenders in all (one per session)" },
+	{ OPT_HOLD, "hold", "MS", "lock: how long each holder keeps the lock (0)" },
 	{ 0 },
 };
 
@@ -144,12 +152,14 @@ static void add_pids(struct options *o, const char *list)
 	}
 }
 
-static void read_options(struct options *o, const struct app *a, const struct call *c)
+static void read_options(struct options *o, struct app *a, const struct call *c)
 {
+	bool lock = strcmp(c->args[0], "lock") == 0;
 	*o = (struct options){
+		.app = a,
 		.conf = {
 			.threads = (unsigned)number(c, OPT_THREADS, 1, 1, THREADS_MAX),
-			.connections = (uint32_t)number(c, OPT_CONNECTIONS, 64, 1, 1000000),
+			.connections = (uint32_t)number(c, OPT_CONNECTIONS, lock ? 8 : 64, 1, 1000000),
 			.in_flight = (uint32_t)number(c, OPT_IN_FLIGHT, 32, 1, 65536),
 			.size = (uint32_t)number(c, OPT_SIZE, UINT32_MAX, 0, 64 << 20),
 			.timeout_ms = (int32_t)number(c, OPT_SESSION, 30000, 100, 1e9),
@@ -163,6 +173,8 @@ static void read_options(struct options *o, const struct app *a, const struct ca
 		.nodes = (uint64_t)number(c, OPT_NODES, 1000, 1, NODES_MAX),
 		.fan_out = (uint64_t)number(c, OPT_FAN_OUT, 1000, 1, NODES_MAX),
 		.read_share = (uint32_t)(number(c, OPT_READ_SHARE, 70, 0, 100) * 10),
+		.contenders = (uint32_t)number(c, OPT_CONTENDERS, 0, 1, 1000000),
+		.hold_ms = number(c, OPT_HOLD, 0, 0, 1e6),
 		.keep = call_has(c, OPT_KEEP) || call_has(c, OPT_KEPT),
 		.kept = call_has(c, OPT_KEPT),
 		.json = a->out.json,
@@ -524,6 +536,29 @@ static uint64_t run_watch(const struct options *o, struct bench *b)
 	return res.errors;
 }
 
+/* Under a name of this run's own, so that two runs do not contend with each other. */
+static uint64_t run_lock(const struct options *o, struct bench *b)
+{
+	char name[32];
+	snprintf(name, sizeof name, "/lock-%d", (int)getpid());
+	struct path path = path_of(o, name);
+	const struct lock_load load = { .app = o->app,
+		.root = o->root,
+		.path = path.text,
+		.own_root = strcmp(o->root, OWN_ROOT) == 0,
+		.keep = o->keep,
+		.contenders = o->contenders != 0 ? o->contenders : o->conf.connections,
+		.hold_ns = (uint64_t)(o->hold_ms * 1e6),
+		.count = o->count,
+		.warmup = o->warmup,
+		.seconds = o->seconds > 0 ? o->seconds : 5 };
+	struct report rep = report_of(o, "hand-offs");
+	struct result res;
+	bench_lock(&load, &rep, &res);
+	report_end(&rep, &res);
+	return res.errors;
+}
+
 /* ---- The command ---- */
 
 static const struct mode modes[] = {
@@ -536,13 +571,14 @@ static const struct mode modes[] = {
 	{ "idle", run_idle, 0, true },
 	{ "reconnect", run_reconnect, 0, true },
 	{ "watch", run_watch, 128, false },
+	{ "lock", run_lock, 0, false },
 	{ 0 },
 };
 
-static void raise_files(uint32_t connections)
+static void raise_files(uint32_t connections, uint32_t files)
 {
 	struct rlimit r;
-	rlim_t want = (rlim_t)connections + FILES_BESIDE;
+	rlim_t want = (rlim_t)files + FILES_BESIDE;
 	if (getrlimit(RLIMIT_NOFILE, &r) != 0 || r.rlim_cur >= want)
 		return;
 	if (r.rlim_max < want)
@@ -554,9 +590,9 @@ static void raise_files(uint32_t connections)
 
 /* With threads, the kernel takes 10 to 20 ms each time that it doubles its table of open files: that would be counted
  * as the server's. */
-static void make_room_for_files(uint32_t connections)
+static void make_room_for_files(uint32_t files)
 {
-	int fd = fcntl(STDERR_FILENO, F_DUPFD, (int)connections + FILES_BESIDE - 1);
+	int fd = fcntl(STDERR_FILENO, F_DUPFD, (int)files + FILES_BESIDE - 1);
 	if (fd >= 0)
 		close(fd);
 }
@@ -585,7 +621,7 @@ static int bench(struct app *a, const struct call *c)
 	if (m->name == NULL)
 		return app_fail(a, USAGE,
 			"%s: unknown workload; expected get, set, mixed, "
-			"create, fill, sessions, idle, reconnect or watch",
+			"create, fill, sessions, idle, reconnect, watch or lock",
 			c->args[0]);
 	read_options(&o, a, c);
 	if (check_logins(a, c) != OK || tls_options_load(a, &o.conf.tls) != OK)
@@ -594,8 +630,11 @@ static int bench(struct app *a, const struct call *c)
 		o.conf.size = m->size;
 	if (o.conf.threads > o.conf.connections)
 		o.conf.threads = o.conf.connections;
-	raise_files(o.conf.connections);
-	make_room_for_files(o.conf.connections);
+	uint32_t files = o.conf.connections * (m->run == run_lock ? LOCK_FILES_PER_SESSION : 1);
+	if (m->run == run_lock)
+		o.conf.threads = o.conf.in_flight = 1;
+	raise_files(o.conf.connections, files);
+	make_room_for_files(files);
 	b.conf = o.conf;
 	if (m->handshakes)
 		b.conf.in_flight = 1; /* no rings of slots for connections that send nothing */
@@ -604,7 +643,7 @@ static int bench(struct app *a, const struct call *c)
 
 static const struct cmd cmds[] = {
 	{ "bench", "LOAD",
-		"benchmark: get, set, mixed, create, fill, sessions, idle, reconnect, watch",
+		"benchmark: get, set, mixed, create, fill, sessions, idle, reconnect, watch, lock",
 		bench_opts, bench, CMD_OFFLINE | CMD_NO_SHELL },
 	{ 0 },
 };

@@ -233,6 +233,8 @@ struct report {
 	unsigned pids_n;
 	uint64_t rss_before, rss_after;
 	const char *unit; /* what is counted */
+	uint32_t contenders;           /* of a lock; 0: another load */
+	double lone_writes_per_second; /* 0: not measured */
 };
 
 void report_print(const struct report *r, const struct result *res);

@@ -99,6 +99,11 @@ static double per_op_us(double seconds, uint64_t done)
 	return done == 0 ? 0 : seconds * 1e6 / (double)done;
 }
 
+static double ratio_to_lone_writes(const struct report *r, const struct result *res)
+{
+	return (double)res->done / res->seconds / r->lone_writes_per_second;
+}
+
 static void print_json(const struct report *r, const struct result *res)
 {
 	const struct conf *c = r->conf;
@@ -119,20 +124,31 @@ static void print_json(const struct report *r, const struct result *res)
 		       "\"server_rss_before\": %llu, \"server_rss\": %llu",
 			res->server_cpu, per_op_us(res->server_cpu, res->done),
 			(unsigned long long)r->rss_before, (unsigned long long)r->rss_after);
+	if (r->contenders != 0)
+		printf(", \"contenders\": %u", r->contenders);
+	if (r->lone_writes_per_second > 0)
+		printf(", \"lone_writes_per_second\": %.1f, \"ratio_to_lone_writes\": %.3f",
+			r->lone_writes_per_second, ratio_to_lone_writes(r, res));
 	printf("}\n");
 }
 
 static void print_text(const struct report *r, const struct result *res)
 {
 	const struct conf *c = r->conf;
-	printf("%s: %u connections, %u in flight, %u bytes", r->mode, c->connections, c->in_flight,
-		c->size);
+	printf("%s: %u connections, ", r->mode, c->connections);
+	if (r->contenders != 0)
+		printf("%u contenders", r->contenders);
+	else
+		printf("%u in flight, %u bytes", c->in_flight, c->size);
 	if (r->nodes != 0)
 		printf(", %llu nodes", (unsigned long long)r->nodes);
 	printf(", %.3f s\n", res->seconds);
 	printf("  rate        %.0f %s/s (%llu, %llu errors)\n",
 		res->seconds > 0 ? (double)res->done / res->seconds : 0.0, r->unit,
 		(unsigned long long)res->done, (unsigned long long)res->errors);
+	if (r->lone_writes_per_second > 0)
+		printf("  limit       %.0f lone writes/s; the rate is %.2f of that\n",
+			r->lone_writes_per_second, ratio_to_lone_writes(r, res));
 	printf("  latency µs ");
 	for (unsigned i = 0; i < SHARES; i++)
 		printf(" %s %.1f ", share_names[i], (double)hist_at(&res->hist, shares[i]) / 1e3);
