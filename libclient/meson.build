@@ -1,13 +1,13 @@
 # libpando, the client library: core (pure), loop (sockets, timers, names), tls, sync (threads, blocking calls).
 client_inc = include_directories('include')
-install_headers('include/pando/pando.h', 'include/pando/libevent.h', subdir: 'pando')
+install_headers('include/pando/pando.h', 'include/pando/history.h', 'include/pando/libevent.h', subdir: 'pando')
 
 # The machine alone: what a simulator needs.
 client_core_lib = static_library('pando_client_core',
   'core/cl.c', 'core/cl_copy.c', 'core/cl_due.c', 'core/cl_mem.c', 'core/cl_multi.c', 'core/cl_reply.c',
   'core/cl_lease.c',
   'core/cl_login.c', 'core/cl_request.c', 'core/cl_session.c', 'core/cl_timer.c', 'core/cl_watch.c',
-  'core/cl_page.c',
+  'core/cl_page.c', 'core/cl_history.c', 'past/past_decode.c',
   include_directories: [root_inc, client_inc], dependencies: [rt_dep, wire_dep])
 client_core_dep = declare_dependency(link_with: client_core_lib, include_directories: [root_inc, client_inc],
   dependencies: [rt_dep, wire_dep])
@@ -24,6 +24,7 @@ client_lib = shared_library('pando',
   'loop/lp.c', 'loop/lp_job.c', 'loop/lp_servers.c',
   'loop/lp_login.c', 'loop/lp_sasl.c', with_sasl ? 'loop/lp_cyrus.c' : 'loop/lp_cyrus_none.c', 'sync/sy_sasl.c',
   'sync/sy.c', 'sync/sy_calls.c', 'sync/sy_listen.c', 'sync/sy_post.c', 'sync/sy_text.c', 'sync/sy_tls.c',
+  'sync/sy_history.c',
   include_directories: [root_inc, client_inc],
   dependencies: [client_core_dep, client_tls_dep,
     with_sasl ? [cyrus_dep, kerberos_deps[0], cc.find_library('dl', required: false)] : []],

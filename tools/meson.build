@@ -18,6 +18,8 @@ pando_sources = files(
   'pando/follow.c', 'pando/losses.c', 'pando/mirror.c', 'pando/path_set.c', 'pando/source_options.c',
   'pando/cert.c', 'pando/cert_check.c', 'pando/cert_issue.c', 'pando/tls_options.c',
   'pando/cmd_backup.c', 'pando/job_signals.c', 'pando/login_options.c',
+  'pando/change.c', 'pando/cmd_history.c', 'pando/history_query.c', 'pando/line_diff.c', 'pando/restore.c',
+  'pando/view.c', 'pando/watch_history.c', 'pando/why.c', 'pando/why_lock.c',
   'pando/lines.c', 'pando/main.c', 'pando/node.c', 'pando/numbers.c', 'pando/out.c', 'pando/put.c', 'pando/run.c',
   'pando/shell.c', 'pando/text.c', 'pando/threaded.c', 'pando/top.c', 'pando/transfer.c', 'pando/tree.c',
   'pando/walk.c', 'pando/watching.c', 'pando/builtin.c', 'pando/dump_check.c', 'pando/zkcli.c')
@@ -25,7 +27,7 @@ pando_exe = executable('pando', pando_sources,
   include_directories: root_inc,
   dependencies: [config_file_dep,
     backup_dep, rt_dep, errors_dep, threads_dep, jansson_dep, edit_dep, recipes_dep, client_tls_dep,
-    secret_dep, state_dep],
+    secret_dep, state_dep, past_dep],
   c_args: '-DPANDO_SIM="@0@"'.format(get_option('prefix') / get_option('libexecdir') / 'pando' / 'sim'),
   install: true, install_rpath: bin_rpath)
 install_data('pando/pando.bash', rename: 'pando',

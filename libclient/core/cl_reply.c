@@ -224,6 +224,13 @@ static bool get_single(
 		reply->data_len = backup.part.len;
 		reply->data = end_text(b, backup.part);
 		return true;
+	case WIRE_OP_PANDO_HISTORY_STATUS:
+	case WIRE_OP_PANDO_HISTORY_CHANGES:
+	case WIRE_OP_PANDO_HISTORY_NODES: /* for cl_history_decode */
+		reply->number = op;
+		reply->data_len = rt_left(&b->r);
+		reply->data = end_text(b, rt_slice_of(b->r.p, reply->data_len));
+		return true;
 	default:
 		return get_answer(b, op, stat, reply);
 	}

@@ -62,6 +62,9 @@ const char *past_gap_text(enum pando_gap_reason reason);
  * users' text as it is, so the caller escapes it. */
 void past_describe(struct rt_buf *out, const struct pando_change *change);
 
+/* Appends " (digest:ann, from 10.0.0.7:4711)", as far as that is known; likewise unescaped. */
+void past_put_client(struct rt_buf *out, const struct pando_change *change);
+
 /* Appends "250 ms", "30.2 s", "5 min 3 s", "2 h 5 min" or "3 d 4 h". */
 void past_put_duration(struct rt_buf *out, int64_t ms);
 
@@ -125,6 +128,9 @@ bool past_is_masked(const struct pando_past_node *node);
 /* How two versions of a node differ; one may be NULL. Versions and times do not count. */
 unsigned past_compare(const struct pando_past_node *from, const struct pando_past_node *to);
 
+/* "created", "deleted", "changed" or "unknown", for bits that are not 0. Static. */
+const char *past_difference_name(unsigned what);
+
 /* Every path of either state, in their order; `what` is 0 where nothing differs. The result is for rt_free. */
 struct past_difference *past_diff(
 	const struct past_state *from, const struct past_state *to, size_t *ret_count);
@@ -164,6 +170,9 @@ struct past_plan {
 	/* Not NULL: the caller may not read this node, then or now, and there are no steps. */
 	const char *hidden;
 };
+
+/* Whether the path is /zookeeper or below it. */
+bool past_is_system_node(const char *path);
 
 /* Plans the writes that turn `now` into `then`. Both need data and ACLs. Ephemeral nodes are never written, nor is
  * /zookeeper if `has_system_nodes`, which is false below a chroot. */

@@ -43,7 +43,7 @@ static bool is_sequential(const char *path)
 	       strspn(path + len - SEQUENCE_DIGITS, "0123456789") == SEQUENCE_DIGITS;
 }
 
-static bool is_system_node(const char *path)
+bool past_is_system_node(const char *path)
 {
 	return strcmp(path, "/zookeeper") == 0 || path_is_below(path, "/zookeeper");
 }
@@ -55,7 +55,7 @@ static void link_entries(struct planner *p, bool has_system_nodes)
 		while (parent != NO_PARENT && !path_is_below(p->diff[i].path, p->diff[parent].path))
 			parent = p->entries[parent].parent;
 		p->entries[i].parent = parent;
-		p->entries[i].ignored = has_system_nodes && is_system_node(p->diff[i].path);
+		p->entries[i].ignored = has_system_nodes && past_is_system_node(p->diff[i].path);
 	}
 	for (size_t i = p->count; i-- > 0;) {
 		struct entry *e = &p->entries[i];

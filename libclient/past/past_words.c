@@ -125,8 +125,8 @@ static void put_session(struct rt_buf *out, int64_t id)
 	rt_buf_fmt(out, "session 0x%llx", (unsigned long long)id);
 }
 
-/* " (digest:ann, from 10.0.0.7:4711)", as far as that is known. An ip identity only repeats the address. */
-static void put_client(struct rt_buf *out, const struct pando_change *c)
+/* An ip identity only repeats the address. */
+void past_put_client(struct rt_buf *out, const struct pando_change *c)
 {
 	size_t parts = 0;
 	for (const struct pando_acl *who = c->identities; who->scheme != NULL; who++)
@@ -144,7 +144,7 @@ static void put_requester(struct rt_buf *out, const struct pando_change *c)
 	else
 		rt_buf_str(out, c->http ? "an HTTP request" : "a request");
 	rt_buf_str(out, c->http && c->session_id != 0 ? " over HTTP" : "");
-	put_client(out, c);
+	past_put_client(out, c);
 	rt_buf_str(out, c->multi ? " in a transaction" : "");
 }
 
@@ -152,7 +152,7 @@ static void put_session_end(struct rt_buf *out, const struct pando_change *c)
 {
 	if (c->cause == PANDO_CAUSE_SESSION_CLOSED) {
 		rt_buf_str(out, "closed by its client");
-		put_client(out, c);
+		past_put_client(out, c);
 		return;
 	}
 	bool grace = c->cause == PANDO_CAUSE_GRACE_EXPIRED;
@@ -224,7 +224,7 @@ static void put_handshake(struct rt_buf *out, const char *verb, const struct pan
 	rt_buf_str(out, verb);
 	if (c->member >= 0)
 		rt_buf_fmt(out, " at member %d", c->member);
-	put_client(out, c);
+	past_put_client(out, c);
 	rt_buf_str(out, " with a timeout of ");
 	past_put_duration(out, c->timeout_ms);
 }
@@ -255,4 +255,11 @@ void past_describe(struct rt_buf *out, const struct pando_change *c)
 		return;
 	}
 	put_write(out, "changed in a way that this version does not know", c);
+}
+
+const char *past_difference_name(unsigned what)
+{
+	if (what & (PAST_DIFF_CREATED | PAST_DIFF_DELETED))
+		return what & PAST_DIFF_CREATED ? "created" : "deleted";
+	return what == PAST_DIFF_HIDDEN ? "unknown" : "changed";
 }

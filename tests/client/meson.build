@@ -39,7 +39,7 @@ test('client-rolling', debian_python, args: [files('test_rolling.py')],
 
 test('client-exports', python, suite: ['fast', 'client'],
   args: [files('test_exports.py', '../../libclient/libpando.map'), client_lib,
-    files('../../libclient/include/pando/pando.h')])
+    files('../../libclient/include/pando/pando.h', '../../libclient/include/pando/history.h')])
 
 pages_env = environment({'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_LIBRARY': client_lib.full_path()})
 test('client-pages', debian_python, args: [files('test_pages.py')], env: pages_env, depends: [pandod_exe, client_lib],

@@ -8,6 +8,7 @@
 #include "tools/pando/put.h"
 #include "tools/pando/run.h"
 #include "tools/pando/tree.h"
+#include "tools/pando/view.h"
 #include "tools/pando/watching.h"
 
 /* ---- ls ---- */
@@ -44,8 +45,13 @@ static int ls_names(struct app *a, const struct call *c, const char *path)
 		w->children = true;
 	struct ask *k = ask_new();
 	k->quiet = w == NULL;
-	int r = ask_wait(a, k,
-		pando_children_async(a->main.client, path, waiter_watch(w), 0, ask_done, k), path);
+	int r;
+	if (call_has(c, OPT_AT))
+		r = view_ask(a, c, path, true, k);
+	else
+		r = ask_wait(a, k,
+			pando_children_async(a->main.client, path, waiter_watch(w), 0, ask_done, k),
+			path);
 	if (k->quiet && k->result != PANDO_OK)
 		app_refused_listing(a, k->result, path);
 	if (r == OK) {
@@ -104,12 +110,12 @@ static void show_json(struct out *o, const struct walk_node *n)
 static int ls_nodes(struct app *a, const struct call *c, const char *path)
 {
 	bool deep = call_has(c, 'R'), rows = call_has(c, 'l');
-	struct walk *w = walk_new(a, &a->main, path, 0, deep ? WALK_ALL_DEPTHS : 1);
+	struct view *w = view_new(a, c, path, 0, deep ? WALK_ALL_DEPTHS : 1);
 	const struct walk_node *n;
 	int r, hidden = OK;
 	if (rows && a->out.terminal && !a->out.json)
 		out_in(&a->out, DIM, " VERSION CHILDREN       SIZE  CHANGED                NAME\n");
-	while ((r = walk_next(w, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
+	while ((r = view_next(w, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
 		if (!deep && n->depth == 0)
 			continue;
 		if (a->out.json)
@@ -120,7 +126,7 @@ static int ls_nodes(struct app *a, const struct call *c, const char *path)
 			out_fmt(&a->out, "%s\n", n->path);
 		hidden = tree_whole(a, n) != OK ? NOT_ALLOWED : hidden;
 	}
-	walk_free(w);
+	view_free(w);
 	return r != OK ? r : hidden;
 }
 
@@ -162,12 +168,12 @@ static int tree(struct app *a, const struct call *c)
 	const char *depth = call_value(c, 'd');
 	if (depth != NULL && !text_number(depth, 0, TREE_DEEPEST, &deepest))
 		return app_fail(a, USAGE, "-d %s: expected a depth up to %d", depth, TREE_DEEPEST);
-	struct walk *w = walk_new(a, &a->main, call_arg(c, 0, "/"),
-		call_has(c, 'v') ? WALK_DATA : 0, (unsigned)deepest);
+	struct view *w = view_new(
+		a, c, call_arg(c, 0, "/"), call_has(c, 'v') ? WALK_DATA : 0, (unsigned)deepest);
 	const struct walk_node *n;
 	uint64_t count = 0;
 	int r, hidden = OK;
-	while ((r = walk_next(w, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
+	while ((r = view_next(w, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
 		if (a->out.json) {
 			show_json(&a->out, n);
 			hidden = tree_whole(a, n) != OK ? NOT_ALLOWED : hidden;
@@ -192,7 +198,7 @@ static int tree(struct app *a, const struct call *c)
 	}
 	if (r == OK && a->out.terminal && !a->out.json)
 		out_fmt(&a->out, "%llu nodes\n", (unsigned long long)count);
-	walk_free(w);
+	view_free(w);
 	return r != OK ? r : hidden;
 }
 
@@ -204,8 +210,12 @@ static int get(struct app *a, const struct call *c)
 	struct out *o = &a->out;
 	struct waiter *w = waiter_new(a, path, call_has(c, 'w'));
 	struct ask *k = ask_new();
-	int r = ask_wait(
-		a, k, pando_get_async(a->main.client, path, waiter_watch(w), 0, ask_done, k), path);
+	int r;
+	if (call_has(c, OPT_AT))
+		r = view_ask(a, c, path, false, k);
+	else
+		r = ask_wait(a, k,
+			pando_get_async(a->main.client, path, waiter_watch(w), 0, ask_done, k), path);
 	const struct pando_reply *reply = k->reply;
 	if (r == OK && o->json) {
 		js_open(o, '{');
@@ -535,6 +545,7 @@ static int delete_(struct app *a, const struct call *c)
 /* ---- The table ---- */
 
 static const struct opt ls_opts[] = {
+	VIEW_AT_OPTION,
 	{ 'l', "long", NULL, "show version, child count, size, modification time and type" },
 	{ 'R', "recursive", NULL, "list all descendants, with full paths" },
 	{ 's', "stat", NULL, "also print the node's Stat" },
@@ -542,11 +553,13 @@ static const struct opt ls_opts[] = {
 	{ 0 },
 };
 static const struct opt tree_opts[] = {
+	VIEW_AT_OPTION,
 	{ 'd', "depth", "N", "limit the depth" },
 	{ 'v', "values", NULL, "show the start of each node's data" },
 	{ 0 },
 };
 static const struct opt get_opts[] = {
+	VIEW_AT_OPTION,
 	{ 's', "stat", NULL, "also print the Stat" },
 	{ 'w', "watch", NULL, "wait for the next change" },
 	{ 0 },

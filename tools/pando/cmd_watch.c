@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/cmd_history.h"
 #include "tools/pando/groups.h"
-#include "tools/pando/run.h"
 #include "tools/pando/watching.h"
 
 /* An event that waits to be shown. */
@@ -64,21 +64,6 @@ static int show(struct app *a, const struct call *c, const struct news *n)
 	return out_flush(o) == 0 ? OK : FAILED;
 }
 
-static int run_for(struct app *a, const struct call *c, const struct news *n)
-{
-	char zxid[40];
-	size_t len = strlen(n->path) + 20;
-	char *event = rt_alloc(40), *path = rt_alloc(len);
-	snprintf(event, 40, "PANDO_EVENT=%s", event_name(n->type));
-	snprintf(path, len, "PANDO_PATH=%s", n->path);
-	snprintf(zxid, sizeof zxid, "PANDO_ZXID=%lld", (long long)n->zxid);
-	const char *env[] = { event, path, zxid };
-	int r = run_program(a, c->rest, env, 3, NULL);
-	rt_free(event);
-	rt_free(path);
-	return r;
-}
-
 static int set_watches(struct app *a, const struct call *c, struct stream *s)
 {
 	int r = OK;
@@ -101,6 +86,8 @@ static int watch(struct app *a, const struct call *c)
 	const char *text = call_value(c, 'n');
 	if (text != NULL && !text_number(text, 1, INT64_MAX, &count))
 		return app_fail(a, USAGE, "-n %s: expected a number of events", text);
+	if (call_has(c, OPT_FROM))
+		return watch_history(a, c, count);
 	struct stream s = { .end = &s.first };
 	int r = set_watches(a, c, &s);
 	if (r == OK && a->err.terminal && !a->out.json) {
@@ -124,7 +111,8 @@ static int watch(struct app *a, const struct call *c)
 		s.first = n->next;
 		if (s.first == NULL)
 			s.end = &s.first;
-		r = c->rest_n > 0 ? run_for(a, c, n) : show(a, c, n);
+		r = c->rest_n > 0 ? event_run(a, c->rest, event_name(n->type), n->path, n->zxid)
+				  : show(a, c, n);
 		if (r == OK && n->type == PANDO_EVENT_ENDED)
 			r = app_fail(a, NO_SERVER,
 				"%s: the session has ended, so the watch is gone", n->path);
@@ -142,6 +130,7 @@ static int watch(struct app *a, const struct call *c)
 }
 
 static const struct opt watch_opts[] = {
+	{ OPT_FROM, "from", POINT, "begin after this point, with old and new values" },
 	{ 'n', "count", "N", "exit after N events" },
 	{ 'r', "recursive", NULL, "watch all descendants too" },
 	{ 'v', "values", NULL, "also print the node's data" },

@@ -16,6 +16,7 @@ const struct group *const cmd_groups[] = {
 	&group_node,
 	&group_multi,
 	&group_watch,
+	&group_history,
 	&group_acl,
 	&group_access,
 	&group_quota,

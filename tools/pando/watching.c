@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/run.h"
 #include "tools/pando/shell.h"
 
 const char *event_name(enum pando_event_type type)
@@ -32,6 +33,21 @@ void event_show(struct out *o, enum pando_event_type type, const char *path, int
 	out_in(o, DIM, when);
 	out_fmt(o, "  %-8s  ", event_name(type));
 	out_shown(o, path, strlen(path));
+}
+
+int event_run(struct app *a, char *const *argv, const char *name, const char *node, int64_t at)
+{
+	char zxid[40];
+	size_t len = strlen(node) + 20;
+	char *event = rt_alloc(40), *path = rt_alloc(len);
+	snprintf(event, 40, "PANDO_EVENT=%s", name);
+	snprintf(path, len, "PANDO_PATH=%s", node);
+	snprintf(zxid, sizeof zxid, "PANDO_ZXID=%lld", (long long)at);
+	const char *env[] = { event, path, zxid };
+	int r = run_program(a, argv, env, 3, NULL);
+	rt_free(event);
+	rt_free(path);
+	return r;
 }
 
 /* A whole line; in the shell, above the prompt. */

@@ -20,6 +20,8 @@ struct waiter {
 const char *event_name(enum pando_event_type type);
 /* One event, as a line of text or of JSON; data: the node's, with its length, where it is wanted. */
 void event_show(struct out *o, enum pando_event_type type, const char *path, int64_t zxid);
+/* Runs a program with an event's name, path and zxid in its environment; its exit status. */
+int event_run(struct app *a, char *const *argv, const char *name, const char *node, int64_t at);
 
 /* For -w: NULL when it is not wanted, and so is its watch. */
 struct waiter *waiter_new(struct app *a, const char *path, bool wanted);
