@@ -99,11 +99,14 @@ static void frame(struct peer *p, uint8_t what, struct rt_slice bytes)
 	}
 }
 
+static void with_grace(struct cl_config *config) { config->grace_ms = 900; }
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 {
 	if (len == 0)
 		return 0;
-	struct peer *p = peer_new(NULL);
+	struct peer *p = peer_new(data[0] >= 192 ? with_grace : NULL);
+	p->features |= WIRE_FEATURE_GRACE;
 	bool pandod = data[0] % 2 != 0;
 	answers = 0;
 	int requests = submit_all(p);

@@ -73,8 +73,8 @@ static void learn(struct peer *c)
 	memcpy(c->passwd, a.passwd.p, sizeof c->passwd);
 }
 
-static void connect_peer(
-	struct inproc *p, struct peer *c, const struct peer *whose, uint32_t shard, bool read_only)
+static void connect_peer(struct inproc *p, struct peer *c, const struct peer *whose, uint32_t shard,
+	bool read_only, bool extended)
 {
 	struct rt_buf b;
 	int64_t id = c != whose ? whose->session_id : 0;
@@ -85,6 +85,7 @@ static void connect_peer(
 	rt_buf_init(&b, 1000);
 	make_connect(&b,
 		&(struct wire_connect_request){ .timeout_ms = 10000,
+			.protocol_version = extended ? (int32_t)WIRE_PANDO_PROTOCOL : 0,
 			.session_id = id,
 			.read_only = read_only,
 			.passwd = rt_slice_of(passwd, sizeof passwd) },
@@ -120,7 +121,8 @@ static void client_step(struct inproc *p, struct peer *peers, enum step step, ui
 {
 	struct peer *c = &peers[who % CLIENTS];
 	if (step == CONNECT) {
-		connect_peer(p, c, &peers[who / CLIENTS % CLIENTS], who / 16 % 2, who / 32 % 2);
+		connect_peer(p, c, &peers[who / CLIENTS % CLIENTS], who / 16 % 2, who / 32 % 2,
+			who >= 192);
 		return;
 	}
 	if (c->link == NULL || c->link->conn == NULL)

@@ -217,9 +217,8 @@ static void says_anything(struct rt_reader *rd)
 	uint8_t kind = rt_get_u8(rd), from = rt_get_u8(rd), len = rt_get_u8(rd);
 	struct node_status st;
 	node_status(n, &st);
-	kind %= 20;
-	struct rt_writer w = head(bytes, kind < 12 ? kind : (uint8_t)(kind + 20), other(from),
-		st.term + (from >= 250));
+	kind = kind >= 240 ? PEER_MESSAGE_CLOSED : kind % 20 < 12 ? kind % 20 : kind % 20 + 20;
+	struct rt_writer w = head(bytes, kind, other(from), st.term + (from >= 250));
 	len = len < rt_left(rd) ? len : (uint8_t)rt_left(rd);
 	rt_put_bytes(&w, rt_take(rd, len), len);
 	arrives(other(from), bytes, &w);
@@ -289,7 +288,8 @@ static void answers(uint8_t b)
 			.generation = asked.generation,
 			.here = b & 1,
 			.silent = b & 2,
-			.heard_ms = now_ms - b };
+			.heard_ms = now_ms - b,
+			.grace_ms = b & 4 ? 100 + b : 0 };
 		asked.session_id = 0;
 		happens((struct node_event){
 			.kind = NODE_TOUCHES, .touches = &t, .touch_count = 1 });

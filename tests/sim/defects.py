@@ -247,6 +247,22 @@ SERVER_DEFECTS = [
      "rc = mark_apart(log);", "rc = store_log_mark(log);"),
     ("a restart or snapshot forgets the roles", "daemon/state/state_access.c",
      "	s->policy = policy_parse(znode_data(n), NULL);\n	return s->policy != NULL;", "	return true;"),
+    ("grace: it begins when the server closes the connection, too", "daemon/server/srv_conn.c",
+     "c->peer_closed ? c->grace_ms : 0", "c->grace_ms"),
+    ("grace: the leader waits only half of it", "daemon/node/node_grace.c",
+     "(int64_t)s->grace_ms + s->grace_ms / DRIFT_SHARE", "s->grace_ms / 2"),
+    ("grace: the end of an earlier connection counts", "daemon/node/node_grace.c",
+     " || s->generation != generation", ""),
+    ("grace: it goes on after a reconnect", "daemon/node/node_clock.c",
+     "	s->grace_ms = 0;\n	rt_heap_remove(&c->grace_queue, &s->grace_due);\n", ""),
+    ("grace: the client counts from the answer to its ping", "libclient/core/cl_lease.c",
+     "lease_extend(cl, cl->ping_ms);", "lease_extend(cl, cl->now_ms);"),
+    ("grace: the client sets it while an older server's promise lasts", "libclient/core/cl_lease.c",
+     " || cl->until_ms > cl->now_ms + grace_ms", ""),
+    ("grace: a holder notices its end only while disconnected", "recipes/grant.c",
+     "g->phase == GRANT_HELD && pando_session_grace(g->client) > 0", "false"),
+    ("grace: a lost lock's node stays in a session that survives", "recipes/grant.c",
+     "	g->kind->drop(g); /* G1: also when the session turns out to live */", "	g->kind->expired(g);"),
 ]
 # Each shows that one part of the simulator works: the real data directory, the model, and the operator's checks.
 QUICK_SERVER_DEFECTS = {
