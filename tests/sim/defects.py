@@ -306,7 +306,7 @@ def main():
                   "daemon/conf/libpando_conf.a", "daemon/data/libpando_data.a", "daemon/os/libpando_os.a",
                   "daemon/store/libpando_store.a", "daemon/os/libpando_secret.a",
                   "daemon/backup/libpando_backup_frame.a", "schema/libpando_backup.a"]
-        libraries = ["-lsqlite3", "-ljansson", "-lpthread"]
+        libraries = ["-lcrypto", "-lsqlite3", "-ljansson", "-lpthread"]
         sources = ["tests/sim/" + f for f in sorted(os.listdir(source + "/tests/sim"))
                    if f.endswith(".c") and f not in ("sim_raft.c", "delays.c")]
         sources += ["tests/lib/%s.c" % part
