@@ -20,6 +20,7 @@ pando_sources = files(
   'pando/cmd_backup.c', 'pando/job_signals.c', 'pando/login_options.c',
   'pando/change.c', 'pando/cmd_history.c', 'pando/history_query.c', 'pando/line_diff.c', 'pando/restore.c',
   'pando/view.c', 'pando/watch_history.c', 'pando/why.c', 'pando/why_lock.c',
+  'pando/ls.c',
   'pando/lines.c', 'pando/main.c', 'pando/node.c', 'pando/numbers.c', 'pando/out.c', 'pando/put.c', 'pando/run.c',
   'pando/shell.c', 'pando/text.c', 'pando/threaded.c', 'pando/top.c', 'pando/transfer.c', 'pando/tree.c',
   'pando/walk.c', 'pando/watching.c', 'pando/builtin.c', 'pando/dump_check.c', 'pando/zkcli.c')

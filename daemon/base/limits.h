@@ -106,7 +106,7 @@
 #define LIMIT_PAGE_SCAN_CHILDREN 4096u
 #define LIMIT_PAGE_BYTES (1u << 20)
 /* Children that are added to a new index under one hold of the tree's lock. */
-#define LIMIT_INDEX_SLICE_CHILDREN 256u
+#define LIMIT_INDEX_SLICE_CHILDREN 128u
 /* Indexes of one znode that have only the children with certain marks. Other marks are found by a scan. */
 #define LIMIT_FILTERED_INDEXES 3u
 

@@ -58,7 +58,7 @@ static int submit_all(struct peer *p)
 	const struct cl_config *c = cl_config(p->cl);
 	struct pando_watch *w = cl_watch_new(NULL, on_event, NULL);
 	cl_watch_join(p->cl, w);
-	struct cl_request *r[11] = { multi(c, false), multi(c, true) };
+	struct cl_request *r[12] = { multi(c, false), multi(c, true) };
 	ASSERT(cl_make_read(c, CL_CHILDREN, "/a", w, &r[2]) == 0);
 	ASSERT(cl_make_read(c, CL_GET, "/a", w, &r[3]) == 0);
 	ASSERT(cl_make_add_watch(c, "/", true, w, &r[4]) == 0);
@@ -68,8 +68,11 @@ static int submit_all(struct peer *p)
 	ASSERT(cl_make_who_am_i(c, &r[8]) == 0);
 	ASSERT(cl_make_create(c, "/a", NULL, &r[9]) == 0);
 	ASSERT(cl_make_set(c, "/a", "x", 1, -1, &r[10]) == 0);
+	struct pando_page page = { .limit = 2,
+		.flags = PANDO_PAGE_BY_SEQUENCE | PANDO_PAGE_DATA | PANDO_PAGE_WATCH_FIRST };
+	ASSERT(cl_make_page(c, "/a", &page, w, &r[11]) == 0);
 	int n = 0;
-	for (; n < 11; n++) {
+	for (; n < 12; n++) {
 		cl_request_set(r[n], 0, on_reply, NULL);
 		ASSERT(cl_submit(p->cl, r[n], false, p->now_ms) == 0);
 	}
@@ -108,6 +111,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 	struct peer *p = peer_new(data[0] >= 192 ? with_grace : NULL);
 	p->features |= WIRE_FEATURE_GRACE;
 	bool pandod = data[0] % 2 != 0;
+	p->features = data[0] & 8 ? WIRE_FEATURE_PAGES : 0;
 	answers = 0;
 	int requests = submit_all(p);
 	struct rt_reader r = rt_reader_of(data + 1, len - 1);

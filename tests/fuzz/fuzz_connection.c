@@ -5,6 +5,7 @@
  * An input is a list of steps: a byte for what, one for which client, and what that takes. */
 #include "tests/fuzz/fuzz.h"
 
+#include "daemon/state/state.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/inproc.h"
 #include "tests/lib/make.h"
@@ -99,6 +100,8 @@ static void send_request(struct peer *c)
 {
 	struct rt_buf body, frame;
 	int32_t op = (int8_t)take();
+	if (op == (WIRE_OP_PANDO_CHILDREN_PAGE & 0xff))
+		op = WIRE_OP_PANDO_CHILDREN_PAGE;
 	const char *path = paths[take() % (sizeof paths / sizeof paths[0])];
 	struct rt_slice rest = take_bytes();
 	rt_buf_init(&body, 1000);
@@ -189,6 +192,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 			peers[k].link->reads = true;
 	lose_leader(p, false);
 	inproc_settle(p);
+	state_check(node_state(p->node));
 	inproc_free(p);
 	return 0;
 }

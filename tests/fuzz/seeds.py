@@ -52,6 +52,11 @@ def connection_seeds(bodies):
     read = bytes([SEND_REQUEST, 2, 4, 2, 1, 1])
     lost = bytes([LEADER, 1, TIME, 2, CONNECT, 2 + 4 * 2 + 32]) + read
     yield "no-leader", begin + make + settle + lost + settle + make + bytes([TIME, 5, LEADER, 0]) + settle
+    child = zkwire.body_create("/a/lock-", flags=2)
+    children = (bytes([SEND_REQUEST, 0, 1, 0, len(child)]) + child) * 20
+    page = zkwire.body_children_page("/a", flags=27, limit=2, after="lock-0000000009", prefix="l", marks=["lock-"])
+    ask = bytes([SEND_REQUEST, 1, zkwire.OPS["children_page"] & 255, 0, len(page)]) + page
+    yield "pages", begin + make + children + settle + ask + settle + children + ask
     yield "watch", begin + make + settle + watch + bytes([READS, 1, 9]) + settle + change + settle
 
 

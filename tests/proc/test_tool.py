@@ -100,6 +100,29 @@ def nodes(t, server):
     t.eq((out[0], json.loads(out[2])["status"]), (3, 3), "errors as JSON")
 
 
+def ls_in_pages(t, server):
+    tool = Tool(t, server)
+    names = ["%s-%010d" % ("ba"[n % 2], n) for n in range(2100)]
+    with server.client() as c:
+        c.must("multi", [("create", "/paged")] + [("create", "/paged/" + name, b"v\t" + name.encode()) for name in names])
+        t.ok(tool.json("ls", "/paged") == sorted(names), "more than a page")
+        t.eq(tool.must("ls", "--by-sequence", "--reverse", "--after", names[9], "--limit", "2", "/paged").split(),
+             [names[8], names[7]], "the predecessors")
+        t.eq(tool.json("ls", "--prefix", "a-000000000", "--after", names[3], "/paged"), names[5:10:2], "a prefix")
+        t.eq(tool.must("ls", "--data", "--limit", "1", "/paged"), "%s\tv\\x09%s\n" % (names[1], names[1]), "data")
+        rows = [json.loads(line) for line in tool.must("-o", "json", "ls", "--data", "--limit", "2060", "/paged").splitlines()]
+        t.ok([(row["path"], row["data"], row["stat"]["dataLength"]) for row in rows] ==
+             [("/paged/" + name, "v\t" + name, 14) for name in sorted(names)[:2060]], "data as JSON")
+        t.eq(tool.must("ls", "-l", "--reverse", "--limit", "1", "/paged").split()[-1], names[-2], "a row")
+        t.eq(tool.must("complete", "--", "ls", "/paged/").split()[-1], "/paged/" + names[-2], "completion has both ends")
+        c.must("set_acl", "/paged/" + names[1], zkwire.acl_world(zkwire.WRITE))
+        out = tool.fails(7, names[1], "ls", "--data", "--limit", "2", "/paged")
+        t.eq([line.count(b"\t") for line in out.splitlines()], [0, 1], "a child that may not be read has no data")
+        c.must("multi", [("delete", "/paged/" + name) for name in names] + [("delete", "/paged")])
+    for says, args in ("leave out -R", ["-R", "--limit", "1"]), ("from 1", ["--limit", "0"]), ("--data", ["--data", "-w"]):
+        tool.fails(2, says, "ls", *args)
+
+
 def usage(t, server):
     tool = Tool(t, server)
     for says, args in [("did you mean `create`", ["creat", "/x"]), ("unknown option -y", ["ls", "-y"]),
@@ -615,7 +638,7 @@ def main():
     options, server_class = pandotest.arguments(__doc__)
     pandotest.Pandod.path = pandotest.find_pandod(options.pandod)  # a tree can be imported from ZooKeeper, too
     runner = pandotest.Runner(options, server_class)
-    tests = [nodes, usage, permissions, forbidden_places, hidden_nodes, broken_output, multi, settings,
+    tests = [nodes, ls_in_pages, usage, permissions, forbidden_places, hidden_nodes, broken_output, multi, settings,
              dump_and_load, kinds, large_trees, numbers_go_on, imports, interrupted, health_of_ensembles,
              top_after_silence, silent_servers, session_ends, orphans, half_a_quota, names_with_two_addresses,
              bench_beside_others, bench_is_not_heard, bench_nudges, server_restarts, server_dies]

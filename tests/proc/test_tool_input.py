@@ -166,8 +166,8 @@ def errors_name_the_cause(t, _):
     with t.server({"jute.maxbuffer": 65536, "maxReplyBytes": 1114112}) as server:
         tool = Tool(t, server)
         tool.must("load", data="".join('{"path":"/wide/%01000d"}\n' % i for i in range(1200)).encode())
-        for command in ["ls"], ["tree"], ["dump"], ["delete", "-r"]:
-            tool.fails(10, "raise maxReplyBytes", *command, "/wide")
+        for command, lines in (["ls"], 1200), (["tree"], 1201), (["dump"], 1201), (["delete", "-r", "-n"], 1201):
+            t.eq(tool.must(*command, "/wide").count("\n"), lines, "%s of more than one reply holds" % command)
         tool.fails(1, "set reconfigEnabled=true", "members", "--remove", "3")
         for path in "/", "/zookeeper", "/zookeeper/quota":
             tool.fails(2, "ignore a quota on /", "quota", "set", "-N", "5", path)

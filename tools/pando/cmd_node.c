@@ -1,140 +1,16 @@
-/* ls, tree, get, stat, count, set, create, delete, check, sync: the commands on nodes. */
+/* tree, get, stat, count, set, create, delete, check, sync: the commands on nodes. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/groups.h"
+#include "tools/pando/ls.h"
 #include "tools/pando/node.h"
 #include "tools/pando/put.h"
 #include "tools/pando/run.h"
 #include "tools/pando/tree.h"
 #include "tools/pando/view.h"
 #include "tools/pando/watching.h"
-
-/* ---- ls ---- */
-
-static int by_text(const void *a, const void *b)
-{
-	return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
-static void show_names(struct app *a, const struct pando_reply *r)
-{
-	const char **names = rt_calloc(r->names_count, sizeof *names);
-	for (size_t i = 0; i < r->names_count; i++)
-		names[i] = r->names[i];
-	qsort(names, r->names_count, sizeof *names, by_text);
-	if (a->out.json) {
-		js_open(&a->out, '[');
-		for (size_t i = 0; i < r->names_count; i++)
-			js_str(&a->out, names[i]);
-		js_close(&a->out, ']');
-	} else if (a->out.terminal) {
-		out_names(&a->out, names, r->names_count);
-	} else {
-		for (size_t i = 0; i < r->names_count; i++)
-			out_fmt(&a->out, "%s\n", names[i]);
-	}
-	rt_free(names);
-}
-
-static int ls_names(struct app *a, const struct call *c, const char *path)
-{
-	struct waiter *w = waiter_new(a, path, call_has(c, 'w'));
-	if (w != NULL)
-		w->children = true;
-	struct ask *k = ask_new();
-	k->quiet = w == NULL;
-	int r;
-	if (call_has(c, OPT_AT))
-		r = view_ask(a, c, path, true, k);
-	else
-		r = ask_wait(a, k,
-			pando_children_async(a->main.client, path, waiter_watch(w), 0, ask_done, k),
-			path);
-	if (k->quiet && k->result != PANDO_OK)
-		app_refused_listing(a, k->result, path);
-	if (r == OK) {
-		bool stat = call_has(c, 's');
-		if (stat && a->out.json) {
-			js_open(&a->out, '{');
-			js_key(&a->out, "children");
-		}
-		show_names(a, k->reply);
-		if (stat && a->out.json) {
-			js_key(&a->out, "stat");
-			stat_json(&a->out, k->reply->stat);
-			js_close(&a->out, '}');
-		} else if (stat) {
-			stat_show(&a->out, k->reply->stat);
-		}
-		if (a->out.json)
-			js_end(&a->out);
-	}
-	ask_free(k);
-	return waiter_end(w, r);
-}
-
-static char kind_of(const struct pando_stat *s)
-{
-	return s->ephemeral_owner != 0 ? 'e' : s->container ? 'c' : s->ttl_ms > 0 ? 't' : '-';
-}
-
-static void show_row(struct out *o, const struct walk_node *n, bool whole_path)
-{
-	char changed[32], size[32];
-	text_time(changed, n->stat->mtime, false);
-	text_bytes(size, (uint64_t)n->stat->data_length);
-	out_fmt(o, "%8d %8d %10s  %s  %c ", n->stat->version, n->stat->num_children, size, changed,
-		kind_of(n->stat));
-	out_colour(o, n->stat->num_children > 0       ? BLUE
-		      : n->stat->ephemeral_owner != 0 ? GREEN
-						      : PLAIN);
-	out_shown(o, whole_path ? n->path : n->name, strlen(whole_path ? n->path : n->name));
-	out_colour(o, PLAIN);
-	out_char(o, '\n');
-}
-
-static void show_json(struct out *o, const struct walk_node *n)
-{
-	js_open(o, '{');
-	js_key(o, "path");
-	js_text(o, n->path, n->path_len);
-	js_key(o, "stat");
-	stat_json(o, n->stat);
-	js_close(o, '}');
-	js_end(o);
-}
-
-/* -R, and -l: one line a node. */
-static int ls_nodes(struct app *a, const struct call *c, const char *path)
-{
-	bool deep = call_has(c, 'R'), rows = call_has(c, 'l');
-	struct view *w = view_new(a, c, path, 0, deep ? WALK_ALL_DEPTHS : 1);
-	const struct walk_node *n;
-	int r, hidden = OK;
-	if (rows && a->out.terminal && !a->out.json)
-		out_in(&a->out, DIM, " VERSION CHILDREN       SIZE  CHANGED                NAME\n");
-	while ((r = view_next(w, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
-		if (!deep && n->depth == 0)
-			continue;
-		if (a->out.json)
-			show_json(&a->out, n);
-		else if (rows)
-			show_row(&a->out, n, deep);
-		else
-			out_fmt(&a->out, "%s\n", n->path);
-		hidden = tree_whole(a, n) != OK ? NOT_ALLOWED : hidden;
-	}
-	view_free(w);
-	return r != OK ? r : hidden;
-}
-
-static int ls(struct app *a, const struct call *c)
-{
-	const char *path = call_arg(c, 0, "/");
-	return call_has(c, 'R') || call_has(c, 'l') ? ls_nodes(a, c, path) : ls_names(a, c, path);
-}
 
 /* ---- tree ---- */
 
@@ -175,7 +51,7 @@ static int tree(struct app *a, const struct call *c)
 	int r, hidden = OK;
 	while ((r = view_next(w, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
 		if (a->out.json) {
-			show_json(&a->out, n);
+			ls_show_json(&a->out, n, false);
 			hidden = tree_whole(a, n) != OK ? NOT_ALLOWED : hidden;
 			continue;
 		}
@@ -544,14 +420,6 @@ static int delete_(struct app *a, const struct call *c)
 
 /* ---- The table ---- */
 
-static const struct opt ls_opts[] = {
-	VIEW_AT_OPTION,
-	{ 'l', "long", NULL, "show version, child count, size, modification time and type" },
-	{ 'R', "recursive", NULL, "list all descendants, with full paths" },
-	{ 's', "stat", NULL, "also print the node's Stat" },
-	{ 'w', "watch", NULL, "wait until a child is created or deleted" },
-	{ 0 },
-};
 static const struct opt tree_opts[] = {
 	VIEW_AT_OPTION,
 	{ 'd', "depth", "N", "limit the depth" },
@@ -600,7 +468,7 @@ const struct opt node_check_opts[] = {
 };
 
 static const struct cmd cmds[] = {
-	{ "ls", "[PATH]", "list a node's children", ls_opts, ls, 0 },
+	{ "ls", "[PATH]", "list a node's children", ls_opts, ls_run, 0 },
 	{ "tree", "[PATH]", "print a subtree as a diagram", tree_opts, tree, 0 },
 	{ "get", "PATH", "print a node's data", get_opts, get, 0 },
 	{ "stat", "PATH", "print a node's Stat: versions, times and sizes", stat_opts, stat_, 0 },

@@ -71,13 +71,14 @@ static void options(const struct opt *opts, const char *word, struct candidates 
 	}
 }
 
-/* One request, without a word about its failure. */
-static struct ask *look(struct app *a, const char *path, bool children)
+/* One request, without a word about its failure: for a page of children, or without one for the Stat. */
+static struct ask *look(struct app *a, const char *path, const struct pando_page *page)
 {
 	int64_t end = app_now() + PATIENCE_MS;
 	struct ask *k = ask_new();
-	int e = children
-			? pando_children_async(a->main.client, path, NULL, PATIENCE_MS, ask_done, k)
+	int e = page != NULL
+			? pando_children_page_async(
+				  a->main.client, path, page, NULL, PATIENCE_MS, ask_done, k)
 			: pando_exists_async(a->main.client, path, NULL, PATIENCE_MS, ask_done, k);
 	k->answered = e != PANDO_OK;
 	k->result = e;
@@ -89,29 +90,45 @@ static struct ask *look(struct app *a, const char *path, bool children)
 	return NULL;
 }
 
+/* Offers a page of children, whose prefix is the end of the word. Returns whether there are more. */
+static bool add_children(struct app *a, const char *path, const struct pando_page *page,
+	const char *word, struct candidates *ret)
+{
+	struct ask *k = look(a, path, page);
+	if (k == NULL)
+		return false;
+	for (size_t i = 0; i < k->reply->names_count; i++) {
+		const char *name = k->reply->names[i];
+		/* whatever is offered is typed, so control characters are not */
+		if (text_printable(name, strlen(name)) && strpbrk(name, "\t\r\n") == NULL)
+			add(ret, word, (size_t)(page->prefix - word), name);
+	}
+	bool more = k->reply->path != NULL;
+	ask_free(k);
+	return more;
+}
+
 static void nodes(struct app *a, const char *word, struct candidates *ret)
 {
 	const char *slash = strrchr(word, '/');
-	size_t dir = slash != NULL ? (size_t)(slash - word) : 0,
-	       len = slash != NULL ? strlen(slash + 1) : 0;
+	size_t dir = slash != NULL ? (size_t)(slash - word) : 0;
 	if (slash == NULL) {
 		add(ret, "/", 1, "");
 		return;
 	}
 	char *path = rt_alloc(strlen(word) + 2);
 	snprintf(path, dir + 2, "%.*s", (int)(dir > 0 ? dir : 1), word);
-	struct ask *k = look(a, path, true);
-	for (size_t i = 0; k != NULL && i < k->reply->names_count; i++) {
-		const char *name = k->reply->names[i];
-		/* whatever is offered is typed, so control characters are not */
-		if (strncmp(name, slash + 1, len) == 0 && text_printable(name, strlen(name)) &&
-			strpbrk(name, "\t\r\n") == NULL)
-			add(ret, word, dir + 1, name);
-	}
-	ask_free(k);
+	const char *prefix = slash + 1;
+	/* Where one page is not all, the last name keeps the shell from completing too far. */
+	if (add_children(a, path, &(struct pando_page){ .prefix = prefix }, word, ret))
+		add_children(a, path,
+			&(struct pando_page){
+				.prefix = prefix, .limit = 1, .flags = PANDO_PAGE_REVERSE },
+			word, ret);
+	struct ask *k;
 	rt_free(path);
 	/* the only one: does it go on? */
-	if (ret->n == 1 && (k = look(a, ret->word[0], false)) != NULL) {
+	if (ret->n == 1 && (k = look(a, ret->word[0], NULL)) != NULL) {
 		if (k->reply->stat->num_children > 0) {
 			char *whole = ret->word[0];
 			ret->n = 0;

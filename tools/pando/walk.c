@@ -54,6 +54,8 @@ struct got {
 	size_t data_len;
 	struct pando_acl *acl; /* one block with its strings */
 	struct dir *kids;      /* NULL: it has none */
+	char **paged;          /* names so far, of a listing that is too long for one reply */
+	size_t paged_count;
 };
 
 /* Nodes whose data are asked for with one request. */
@@ -170,10 +172,19 @@ static void heap_moved(struct walk *w)
 
 /* ---- Answers ---- */
 
+static void forget_pages(struct got *g)
+{
+	while (g->paged_count > 0)
+		rt_free(g->paged[--g->paged_count]);
+	rt_free(g->paged);
+	g->paged = NULL;
+}
+
 static void got_free(struct got *g)
 {
 	if (g == NULL)
 		return;
+	forget_pages(g);
 	rt_free(g->data);
 	rt_free(g->acl);
 	rt_free(g);
@@ -287,23 +298,68 @@ static void ask_stat_of_hidden(struct pando *c, const struct pando_reply *r, str
 		count_request(g, pando_exists_async(c, path_of(g), NULL, 0, on_stat, g));
 }
 
+static void set_children(struct got *g, const char *const *names, size_t count)
+{
+	if (count == 0 || g->kids != NULL)
+		return;
+	char *path = NULL;
+	size_t cap = 0;
+	join(&path, &cap, g->dir, g->dir->entries[g->at].name);
+	if (path[1] == 0)
+		path[0] = 0; /* below / */
+	g->kids = dir_new(path, g->dir->depth + 1, names, count);
+	heap_add(g->walk, g->kids);
+}
+
+static pando_done_fn on_page;
+
+static void ask_page(struct pando *c, struct got *g, const char *after)
+{
+	struct pando_page page = { .after = after };
+	count_request(g, pando_children_page_async(c, path_of(g), &page, NULL, 0, on_page, g));
+}
+
+static void on_page(struct pando *c, const struct pando_reply *r, void *arg)
+{
+	struct got *g = arg;
+	struct walk *w = g->walk;
+	bool freed = w->freed;
+	if (!freed && r->result == PANDO_OK && r->path != NULL)
+		ask_page(c, g, r->path);
+	if (take(g, r)) {
+		g->stat = *r->stat;
+		g->paged =
+			rt_realloc(g->paged, (g->paged_count + r->names_count + 1) * sizeof *g->paged);
+		for (size_t i = 0; i < r->names_count; i++)
+			g->paged[g->paged_count++] =
+				strcpy(rt_alloc(strlen(r->names[i]) + 1), r->names[i]);
+		if (r->path == NULL) {
+			set_children(g, (const char *const *)g->paged, g->paged_count);
+			forget_pages(g);
+		}
+	}
+	if (!freed)
+		ask_more(w);
+}
+
 static void on_children(struct pando *c, const struct pando_reply *r, void *arg)
 {
 	struct got *g = arg;
 	struct walk *w = g->walk;
 	bool freed = w->freed;
+	/* Pages are only a last resort: they would leave an index on every node of the tree. */
+	if (!freed && (r->result == PANDO_SYSTEM_ERROR || r->result == PANDO_TOO_LARGE) &&
+		pando_features(c) & PANDO_PAGES) {
+		forget_pages(g);
+		ask_page(c, g, NULL);
+		g->missing--;
+		w->on_way--;
+		return;
+	}
 	ask_stat_of_hidden(c, r, g);
 	if (take(g, r)) {
 		g->stat = *r->stat;
-		if (r->names_count > 0 && g->kids == NULL) {
-			char *path = NULL;
-			size_t cap = 0;
-			join(&path, &cap, g->dir, g->dir->entries[g->at].name);
-			if (path[1] == 0)
-				path[0] = 0; /* below / */
-			g->kids = dir_new(path, g->dir->depth + 1, r->names, r->names_count);
-			heap_add(w, g->kids);
-		}
+		set_children(g, r->names, r->names_count);
 	}
 	if (!freed)
 		ask_more(w);
