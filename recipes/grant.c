@@ -315,6 +315,7 @@ struct asking {
 	struct pando_grant *grant;
 	struct grant_waiter *waiter;
 	bool only_now;
+	bool drops_first;
 	int result;
 };
 
@@ -343,6 +344,8 @@ static void take_at_home(void *arg)
 {
 	struct asking *a = arg;
 	struct pando_grant *g = a->grant;
+	if (a->drops_first)
+		grant_drop(g);
 	if (g->phase == GRANT_ASKING) {
 		/* somebody else waits with it, and would share it unknowingly */
 		a->result = PANDO_WRONG_TIME;
@@ -367,13 +370,14 @@ static void give_up_at_home(void *arg)
 	}
 }
 
-static int take(struct pando_grant *g, int timeout_ms, bool only_now)
+static int take(struct pando_grant *g, int timeout_ms, struct asking a)
 {
 	int rc = pando_may_wait(g->client);
 	if (rc != PANDO_OK)
 		return rc;
 	struct grant_waiter w = { .result = PANDO_OK };
-	struct asking a = { .grant = g, .waiter = &w, .only_now = only_now };
+	a.grant = g;
+	a.waiter = &w;
 	pthread_mutex_init(&w.mutex, NULL);
 	rc_cond_init(&w.changed);
 	rc = pando_run(g->client, take_at_home, &a);
@@ -392,20 +396,26 @@ static int take(struct pando_grant *g, int timeout_ms, bool only_now)
 	return rc;
 }
 
-int pando_grant_take(struct pando_grant *g, int timeout_ms) { return take(g, timeout_ms, false); }
-int pando_grant_try(struct pando_grant *g) { return take(g, PANDO_FOREVER, true); }
+int pando_grant_take(struct pando_grant *g, int timeout_ms)
+{
+	return take(g, timeout_ms, (struct asking){ 0 });
+}
+
+int pando_grant_try(struct pando_grant *g)
+{
+	return take(g, PANDO_FOREVER, (struct asking){ .only_now = true });
+}
 
 int pando_grant_run(struct pando_grant *g, pando_work_fn *work, void *arg)
 {
-	for (;;) {
-		int rc = pando_grant_take(g, PANDO_FOREVER);
-		if (rc != PANDO_OK)
-			return rc;
-		bool more = work(g, arg);
+	int rc = pando_grant_take(g, PANDO_FOREVER);
+	/* Dropping and asking in one step puts both writes into one commit. Sent apart, the second
+	 * would keep the disk busy when the next holder's release arrives. */
+	while (rc == PANDO_OK && work(g, arg))
+		rc = take(g, PANDO_FOREVER, (struct asking){ .drops_first = true });
+	if (rc == PANDO_OK)
 		pando_grant_drop(g);
-		if (!more)
-			return PANDO_OK;
-	}
+	return rc;
 }
 
 /* --- looking ---------------------------------------------------------------------------------- */

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define FRONT_PLACES 4
+
 /* --- holders ---------------------------------------------------------------------------------- */
 
 static void holder_done(struct pando_holder *h)
@@ -80,6 +82,7 @@ struct looking {
 	enum { LINE, LEASES, LOCKS } line;
 	struct pando_holders *all;
 	size_t seen; /* so many of them have been read, the others have only their node */
+	bool whole;  /* the line is listed, not only its front */
 	bool checks; /* whether fence is current: who waits does not matter */
 	int64_t fence;
 	pando_holders_fn *done;
@@ -188,6 +191,15 @@ static char *line_dir(const struct looking *k)
 			       : rc_join(k->path, k->line == LEASES ? "leases" : "locks");
 }
 
+/* Whether a first page in sequence order shows all who hold the lock. */
+static bool front_is_enough(const struct pando_reply *page)
+{
+	for (size_t i = 0; i < page->names_count; i++)
+		if (rc_place_of(page->names[i]).mark == RC_EXCLUSIVE)
+			return true;
+	return page->result != PANDO_OK || page->names_count == (size_t)page->stat->num_children;
+}
+
 static void line_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	(void)c;
@@ -195,6 +207,11 @@ static void line_seen(struct pando *c, const struct pando_reply *reply, void *ar
 	if (k == NULL)
 		return;
 	int rc = reply->result == PANDO_NO_NODE ? PANDO_OK : reply->result; /* nobody was there */
+	if (rc == PANDO_OK && !k->whole && !front_is_enough(reply)) {
+		k->whole = true;
+		read_line(k);
+		return;
+	}
 	char *dir = rc == PANDO_OK ? line_dir(k) : NULL;
 	if (rc == PANDO_OK && (dir == NULL || !take_line(k, dir, reply)))
 		rc = PANDO_NO_MEMORY;
@@ -206,9 +223,15 @@ static void line_seen(struct pando *c, const struct pando_reply *reply, void *ar
 static void read_line(struct looking *k)
 {
 	char *dir = line_dir(k);
+	const struct pando_page front = { .marks = rc_blocking_infixes(RC_EXCLUSIVE),
+		.limit = FRONT_PLACES,
+		.flags = PANDO_PAGE_BY_SEQUENCE };
+	struct pando *c = k->op.client;
+	k->whole = k->whole || k->line != LINE;
 	int rc = dir == NULL ? PANDO_NO_MEMORY
-			     : pando_children_async(
-				       k->op.client, dir, NULL, PANDO_FOREVER, line_seen, k);
+		 : k->whole  ? pando_children_async(c, dir, NULL, PANDO_FOREVER, line_seen, k)
+			     : pando_children_page_async(
+				      c, dir, &front, NULL, PANDO_FOREVER, line_seen, k);
 	free(dir);
 	rc_op_sent(&k->op, rc);
 }
@@ -230,6 +253,7 @@ static void looking_look(struct rc_op *op)
 	k->all = calloc(1, sizeof *k->all);
 	k->line = LINE;
 	k->seen = 0;
+	k->whole = !k->checks;
 	if (k->all == NULL)
 		rc_op_finish(op, PANDO_NO_MEMORY);
 	else if (k->checks)

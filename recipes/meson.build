@@ -11,7 +11,8 @@ recipes_map = files('libpando-recipes.map')
 recipes_sources = files(
   'barrier.c', 'cache.c', 'cache_set.c', 'counter.c',
   'grant.c', 'grant_all.c', 'grant_line.c', 'grant_look.c', 'grant_semaphore.c',
-  'member.c', 'mutex.c', 'queue.c', 'rc_base.c', 'rc_claim.c', 'rc_op.c', 'rc_places.c', 'rc_write.c',
+  'member.c', 'mutex.c', 'queue.c', 'queue_scan.c',
+  'rc_base.c', 'rc_claim.c', 'rc_op.c', 'rc_places.c', 'rc_write.c',
   'service.c', 'settings.c', 'settings_past.c', 'settings_prune.c', 'settings_record.c', 'settings_text.c')
 recipes_lib = shared_library('pando-recipes', recipes_sources,
   include_directories: [root_inc, recipes_inc], dependencies: [pando_dep, threads_dep],

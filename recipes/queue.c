@@ -4,6 +4,7 @@
  *     PATH/taken/entry-PPP-NNNNNNNNNN     ephemeral: somebody works on it
  *     PATH/takers/UUID                    ephemeral, made together with that one: who it is. Ours alone
  *     PATH/later/MMMMMMMMMMMMMMMM-PPP-NNNNNNNNNN   ours alone: an item until that time, in milliseconds since 1970
+ *     PATH/waiting/_c_UUID-lock-NNNNNNNNNN         ours alone, ephemeral: a consumer that waits for its turn (Q4)
  *
  * Taking: the first entry that is not taken gets its ephemeral node; who makes that has it. Done:
  * all three go at once, or none: a consumer whose session has ended has no node in takers any more,
@@ -13,7 +14,10 @@
  *     directories are watched
  * Q2  a later item moves in one step, which only one of those who try can do
  * Q3  one that is due is moved before any is taken, so that a queue which is never empty does not keep it
- *     for ever; but one for each taking, or the first would do nothing else */
+ *     for ever; but one for each taking, or the first would do nothing else
+ * Q4  a consumer that has twice been woken in vain or beaten to an entry joins a line, of which only the first
+ *     watches and takes. So an item does not wake all who wait, and a lone consumer pays nothing for that
+ * Q5  the line is only advice. The first may have crashed or be paused, so the others look now and then */
 #include "recipes/rc_int.h"
 
 #include <pando/queue.h>
@@ -22,7 +26,12 @@
 #include <string.h>
 #include <time.h>
 
+#include "recipes/queue_scan.h"
+
 #define PRIORITY_MAX 999
+#define SETBACKS_MAX 2         /* Q4 */
+#define POLL_MS_PER_PLACE 1000 /* Q5: for each consumer that is ahead in the line */
+#define POLL_MS_MAX 10000
 
 struct pando_queue {
 	struct pando *client;
@@ -30,6 +39,7 @@ struct pando_queue {
 	char *taken;
 	char *takers;
 	char *later;
+	char *waiting;
 	char *id;
 	unsigned users; /* itself, items, and a taking */
 	struct taking *taking;
@@ -43,6 +53,7 @@ static void queue_let(struct pando_queue *q)
 	free(q->taken);
 	free(q->takers);
 	free(q->later);
+	free(q->waiting);
 	free(q->id);
 	pando_unref(q->client);
 	free(q);
@@ -62,10 +73,11 @@ struct pando_queue *pando_queue_new(struct pando *c, const char *path)
 		.taken = rc_join(path, "taken"),
 		.takers = rc_join(path, "takers"),
 		.later = rc_join(path, "later"),
+		.waiting = rc_join(path, "waiting"),
 		.id = strdup(self),
 		.users = 1 };
 	bool good = q->entries != NULL && q->taken != NULL && q->takers != NULL &&
-		    q->later != NULL && q->id != NULL;
+		    q->later != NULL && q->waiting != NULL && q->id != NULL;
 	/* They stay: an empty queue is one too. */
 	int rc = good ? rc_make_path(c, q->entries, NULL, true) : PANDO_NO_MEMORY;
 	const char *const others[] = { q->taken, q->takers, q->later };
@@ -287,60 +299,96 @@ struct taking {
 	struct pando_queue *queue;
 	struct pando_watch *given_back; /* on taken */
 	struct pando_watch *put_later;
-	struct pando_timer *due; /* the next later item */
-	char **taken;            /* names, sorted */
-	size_t taken_count;
-	char **free; /* entries that nobody has, sorted */
-	size_t free_count;
-	size_t free_at; /* the next to try */
+	struct pando_timer *due; /* the next later item; in the line, the next look */
+	struct pando_listener *session;
+	struct queue_scan scan;
+	bool looking;
+	bool woken;     /* a watch has caused the look */
+	bool stale;     /* a watch has fired during the look */
+	size_t free_at; /* the next of the scan's entries to try */
+	unsigned setbacks;
+	struct rc_claim *place; /* in the line; NULL: none */
+	bool no_line;           /* it could not be joined */
 	struct item *item;
-	char *moving; /* a later item */
+	char *moving; /* the first later item; NULL: there is none */
 	bool moved;   /* one, by this taking */
 	pando_item_fn *done;
 	void *arg;
 };
 
-static void names_free(char ***names, size_t *count)
+/* --- the line of consumers -------------------------------------------------------------------- */
+
+static bool waits_in_line(const struct taking *t)
 {
-	for (size_t i = 0; i < *count; i++)
-		free((*names)[i]);
-	free(*names);
-	*names = NULL;
-	*count = 0;
+	return t->place != NULL && t->place->phase != RC_HELD;
 }
 
-static int by_text(const void *a, const void *b)
+static void leave_line(struct taking *t)
 {
-	const char *const *x = a, *const *y = b;
-	return strcmp(*x, *y);
+	if (t->place == NULL)
+		return;
+	if (rc_claim_done(t->place))
+		free(t->place);
+	t->place = NULL;
+	t->setbacks = 0;
 }
 
-static bool has_name(char **names, size_t count, const char *name)
+static void poll_later(struct taking *t)
 {
-	return count > 0 && bsearch(&name, names, count, sizeof *names, by_text) != NULL;
+	size_t ahead = t->place->before_count > 0 ? t->place->before_count : 1;
+	pando_timer_start(t->due, ahead < POLL_MS_MAX / POLL_MS_PER_PLACE
+					  ? (int64_t)ahead * POLL_MS_PER_PLACE
+					  : POLL_MS_MAX);
 }
 
-/* Copies those names that begin as items do and are not among `but`. False: no memory. */
-static bool names_keep(
-	const struct pando_reply *reply, char **but, size_t but_count, char ***names, size_t *count)
+static void line_news(struct rc_claim *place, enum rc_news news, int result)
 {
-	names_free(names, count);
-	*names = calloc(reply->names_count + 1, sizeof **names);
-	if (*names == NULL)
-		return false;
-	for (size_t i = 0; i < reply->names_count; i++) {
-		const char *name = reply->names[i];
-		if (strncmp(name, "entry-", 6) != 0 || has_name(but, but_count, name))
-			continue;
-		(*names)[*count] = strdup(name);
-		if ((*names)[*count] == NULL)
-			return false;
-		(*count)++;
+	(void)result;
+	if (news == RC_QUIET) { /* the taking may be gone */
+		free(place);
+		return;
 	}
-	if (*count > 0)
-		qsort(*names, *count, sizeof **names, by_text);
+	struct taking *t = place->owner;
+	if (news == RC_LOST || news == RC_FAILED) {
+		t->no_line = news == RC_FAILED;
+		leave_line(t);
+	}
+	if (news != RC_ASKED)
+		t->op.look(&t->op);
+}
+
+/* Q4. Counts a setback. True: the taking has joined the line, and goes on from line_news. */
+static bool set_back(struct taking *t)
+{
+	if (++t->setbacks < SETBACKS_MAX || t->place != NULL || t->no_line)
+		return false;
+	t->place = malloc(sizeof *t->place);
+	if (t->place == NULL || !rc_claim_init(t->place, t->op.client, t->queue->waiting)) {
+		free(t->place);
+		t->place = NULL;
+		return false;
+	}
+	t->place->owner = t;
+	t->place->news = line_news;
+	t->place->infix = "lock-";
+	t->place->id = t->queue->id;
+	poll_later(t);
+	rc_claim_ask(t->place);
 	return true;
 }
+
+static void session_changed(struct pando *c, enum pando_state state, void *arg)
+{
+	(void)c;
+	struct taking *t = arg;
+	if (t->place == NULL || (state != PANDO_STATE_EXPIRED && state != PANDO_STATE_CLOSED))
+		return;
+	rc_claim_expired(t->place);
+	leave_line(t);
+	t->op.look(&t->op);
+}
+
+/* --- claiming an entry ------------------------------------------------------------------------ */
 
 static struct taking *taking_answered(void *arg, const struct pando_reply *reply)
 {
@@ -420,19 +468,21 @@ static void item_taken(struct pando *c, const struct pando_reply *reply, void *a
 		look_for_taker(t);
 	} else if (reply->result == PANDO_OK) {
 		read_item(t);
-	} else if (reply->result == PANDO_NO_NODE) { /* somebody has deleted the queue */
-		rc_op_finish(&t->op, reply->result);
+	} else if (reply->result == PANDO_NO_NODE &&
+		   (reply->parts_count == 0 || reply->parts[0].result == PANDO_OK)) {
+		rc_op_finish(&t->op, reply->result); /* somebody has deleted the queue */
 	} else { /* another was quicker */
 		item_free_at_home(t->item);
 		t->item = NULL;
-		try_next(t);
+		if (!set_back(t))
+			try_next(t);
 	}
 }
 
 static void try_next(struct taking *t)
 {
 	struct pando *c = t->op.client;
-	if (t->free_at == t->free_count) {
+	if (t->free_at == t->scan.free_count) {
 		t->op.look(&t->op);
 		return;
 	}
@@ -441,7 +491,7 @@ static void try_next(struct taking *t)
 		rc_op_finish(&t->op, PANDO_SYSTEM);
 		return;
 	}
-	t->item = item_new(t->queue, t->free[t->free_at++], uuid);
+	t->item = item_new(t->queue, t->scan.free[t->free_at++], uuid);
 	if (t->item == NULL) {
 		rc_op_finish(&t->op, PANDO_NO_MEMORY);
 		return;
@@ -452,11 +502,13 @@ static void try_next(struct taking *t)
 	};
 	struct pando_multi *m = pando_multi_new(c);
 	if (m != NULL) {
+		pando_multi_check(m, t->item->node, PANDO_ANY_VERSION);
 		pando_multi_create(m, t->item->taken, &node);
 		pando_multi_create(m, t->item->taker, &node);
 	}
 	int rc = pando_multi_run_async(c, m, PANDO_FOREVER, item_taken, t);
 	pando_multi_free(m);
+	leave_line(t); /* in the same commit, so the next consumer finds this entry taken */
 	rc_op_sent(&t->op, rc);
 }
 
@@ -466,7 +518,7 @@ static void moved(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	(void)c;
 	struct taking *t = taking_answered(arg, reply);
-	if (t != NULL)
+	if (t != NULL && (reply->result == PANDO_OK || !set_back(t)))
 		t->op.look(&t->op); /* Q2: whoever moved it */
 }
 
@@ -500,57 +552,98 @@ static void later_read(struct pando *c, const struct pando_reply *reply, void *a
 
 static void later_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
+	(void)c;
 	struct taking *t = taking_answered(arg, reply);
 	if (t == NULL)
 		return;
-	const char *first = NULL;
-	for (size_t i = 0; i < reply->names_count; i++)
-		if (first == NULL || strcmp(reply->names[i], first) < 0)
-			first = reply->names[i];
-	int64_t wait_ms = first == NULL ? INT64_MAX : strtoll(first, NULL, 10) - wall_ms();
-	if (t->free_count > 0 && (wait_ms > 0 || t->moved)) { /* Q3 */
-		try_next(t);
-		return;
-	}
-	if (first == NULL)
-		return; /* Q1: the watches wake us */
-	if (wait_ms > 0) {
-		pando_timer_start(t->due, wait_ms);
-		return;
-	}
-	t->moved = true;
 	free(t->moving);
-	t->moving = rc_join(t->queue->later, first);
-	rc_op_sent(&t->op, t->moving == NULL ? PANDO_NO_MEMORY
-					     : pando_get_async(c, t->moving, NULL, PANDO_FOREVER,
-						       later_read, t));
+	t->moving = reply->names_count > 0 ? rc_join(t->queue->later, reply->names[0]) : NULL;
+	if (reply->names_count > 0 && t->moving == NULL)
+		rc_op_finish(&t->op, PANDO_NO_MEMORY);
 }
 
 /* --- looking ---------------------------------------------------------------------------------- */
+
+/* Something has changed since the last look. */
+static void wake(struct taking *t)
+{
+	if (t->looking) {
+		t->stale = true; /* starting over each time might never end */
+	} else if (!waits_in_line(t)) {
+		t->woken = true;
+		t->op.look(&t->op);
+	}
+}
+
+static void looked(struct taking *t)
+{
+	bool woken = t->woken;
+	t->looking = t->woken = false;
+	t->free_at = 0;
+	int64_t wait_ms = t->moving == NULL
+				  ? INT64_MAX
+				  : strtoll(strrchr(t->moving, '/') + 1, NULL, 10) - wall_ms();
+	if (t->scan.free_count > 0 && (wait_ms > 0 || t->moved)) { /* Q3 */
+		try_next(t);
+	} else if (wait_ms <= 0) {
+		t->moved = true;
+		rc_op_sent(&t->op, pando_get_async(t->op.client, t->moving, NULL, PANDO_FOREVER,
+					   later_read, t));
+	} else if (waits_in_line(t)) {
+		poll_later(t);
+	} else if (woken && set_back(t)) {
+		return;
+	} else if (t->stale) {
+		wake(t);
+	} else if (t->moving != NULL) {
+		pando_timer_start(t->due, wait_ms);
+	} /* else Q1: the watches wake us */
+}
+
+static void read_pages(struct taking *t, bool watches);
 
 static void taken_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	(void)c;
 	struct taking *t = taking_answered(arg, reply);
-	if (t != NULL && !names_keep(reply, NULL, 0, &t->taken, &t->taken_count))
+	bool again;
+	if (t == NULL)
+		return;
+	if (!queue_scan_taken(&t->scan, reply, &again))
 		rc_op_finish(&t->op, PANDO_NO_MEMORY);
+	else if (again)
+		read_pages(t, false);
+	else
+		looked(t);
 }
 
 static void entries_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	(void)c;
 	struct taking *t = taking_answered(arg, reply);
-	if (t == NULL)
-		return;
-	t->free_at = 0;
-	if (!names_keep(reply, t->taken, t->taken_count, &t->free, &t->free_count))
+	if (t != NULL && !queue_scan_entries(&t->scan, reply))
 		rc_op_finish(&t->op, PANDO_NO_MEMORY);
+}
+
+/* False: the taking has ended. */
+static bool read_page(struct taking *t, const char *dir, struct pando_page page,
+	struct pando_watch *watch, pando_done_fn *seen)
+{
+	return rc_op_sent(&t->op,
+		pando_children_page_async(t->op.client, dir, &page, watch, PANDO_FOREVER, seen, t));
+}
+
+static void read_pages(struct taking *t, bool watches)
+{
+	if (read_page(t, t->queue->entries, queue_scan_entries_page(&t->scan),
+		    watches ? t->op.watch : NULL, entries_seen))
+		read_page(t, t->queue->taken, queue_scan_taken_page(&t->scan),
+			watches ? t->given_back : NULL, taken_seen);
 }
 
 static void taking_look(struct rc_op *op)
 {
 	struct taking *t = (struct taking *)op;
-	struct pando_queue *q = t->queue;
 	if (t->item != NULL) {
 		/* on the way already, and what woke us may wait; unless this was that way's end */
 		if (op->calls.waiting == op->calls.skip)
@@ -559,20 +652,28 @@ static void taking_look(struct rc_op *op)
 	}
 	rc_forget(&op->calls);
 	pando_timer_stop(t->due);
-	if (rc_op_sent(op, pando_children_async(op->client, q->taken, t->given_back, PANDO_FOREVER,
-				   taken_seen, t)) &&
-		rc_op_sent(op, pando_children_async(op->client, q->entries, op->watch,
-				       PANDO_FOREVER, entries_seen, t)))
-		rc_op_sent(op, pando_children_async(op->client, q->later, t->put_later,
-				       PANDO_FOREVER, later_seen, t));
+	t->looking = true;
+	t->stale = false;
+	queue_scan_start(&t->scan, (pando_features(op->client) & PANDO_PAGES) != 0);
+	bool watches = !waits_in_line(t);
+	if (read_page(t, t->queue->later, (struct pando_page){ .limit = 1 },
+		    watches ? t->put_later : NULL, later_seen))
+		read_pages(t, watches);
+}
+
+static void entries_changed(struct rc_op *op, const struct pando_event *event)
+{
+	if (event->type == PANDO_EVENT_ENDED)
+		op->look(op); /* the next session needs new watches; if there is none, looking fails */
+	else
+		wake((struct taking *)op);
 }
 
 static void changed(struct pando *c, const struct pando_event *event, void *arg)
 {
 	(void)c;
-	struct rc_op *op = arg;
 	if (event->type != PANDO_EVENT_ENDED)
-		op->look(op);
+		wake(arg);
 }
 
 static void now_due(struct pando *c, void *arg)
@@ -588,6 +689,8 @@ static void taking_ending(struct rc_op *op, int result)
 	pando_watch_free(t->given_back);
 	pando_watch_free(t->put_later);
 	pando_timer_free(t->due);
+	pando_listener_free(t->session);
+	leave_line(t);
 	t->queue->taking = NULL;
 	if (result == PANDO_OK || t->item == NULL)
 		return;
@@ -598,8 +701,7 @@ static void taking_ending(struct rc_op *op, int result)
 static void taking_clean(struct rc_op *op)
 {
 	struct taking *t = (struct taking *)op;
-	names_free(&t->taken, &t->taken_count);
-	names_free(&t->free, &t->free_count);
+	queue_scan_done(&t->scan);
 	free(t->moving);
 	queue_let(t->queue);
 }
@@ -652,15 +754,17 @@ static void take_at_home(void *arg)
 	t->given_back = pando_watch_new(c, changed, t);
 	t->put_later = pando_watch_new(c, changed, t);
 	t->due = pando_timer_new(c, now_due, t);
+	t->session = pando_listener_new(c, session_changed, t);
 	t->op = (struct rc_op){ .client = c,
 		.look = taking_look,
+		.told = entries_changed,
 		.ending = taking_ending,
 		.clean = taking_clean,
 		.done = taking_done,
 		.arg = t };
 	q->queue->users++;
 	q->queue->taking = t;
-	if (t->given_back != NULL && t->put_later != NULL && t->due != NULL) {
+	if (t->given_back != NULL && t->put_later != NULL && t->due != NULL && t->session != NULL) {
 		q->result = rc_op_start(&t->op, q->timeout_ms);
 	} else {
 		taking_ending(&t->op, q->result);

@@ -6,13 +6,14 @@
  *                    FINDING
  *
  * K1  from LISTING on our node is known, and watched: its deletion ends whatever phase we are in
- * K2  in WAITING the nearest place before us that matters is watched; its end wakes us and nobody
- *     else
- * K3  when that one goes, and it was not the only one before us, the line is read again: it may have given up
- *     while others before it still wait. So a hand-over takes a few requests, however many wait. Nobody ever
- *     comes in before us: when the only one goes it is our turn at once
+ * K2  in WAITING the two nearest places before us that matter are watched. The line is read backwards from
+ *     our own name, in a page of two: a step costs the same however many wait
+ * K3  nobody ever comes in before us. So if the page showed that there are no others, it is our turn as soon as
+ *     both have gone, without a request; else the line is read again when one goes. That read happens while the
+ *     place before ours still has its turn, and a hand-off takes only the holder's delete and one event
  * K4  with room for several (leases) whoever leaves makes room, not only the nearest: the directory
- *     is watched, and read again. One at a time does that (see grant_semaphore.c) */
+ *     is watched, and the leases before ours are counted again. One at a time does that
+ *     (see grant_semaphore.c) */
 #include "recipes/rc_int.h"
 
 #include <assert.h>
@@ -26,16 +27,23 @@
 static void make(struct rc_claim *k);
 static void read_line(struct rc_claim *k);
 
+static void forget_ahead(struct rc_ahead *ahead)
+{
+	free(ahead->name);
+	ahead->name = NULL;
+}
+
 /* Back to IDLE; whatever stands on the server is the caller's business. */
 static void reset(struct rc_claim *k)
 {
 	rc_forget(&k->calls);
 	pando_watch_free(k->own);
-	pando_watch_free(k->ahead);
 	k->own = NULL;
-	k->ahead = NULL;
-	free(k->nearest);
-	k->nearest = NULL;
+	for (size_t i = 0; i < RC_AHEAD; i++) {
+		forget_ahead(&k->ahead[i]);
+		pando_watch_free(k->ahead[i].watch);
+		k->ahead[i].watch = NULL;
+	}
 	k->phase = RC_IDLE;
 }
 
@@ -76,85 +84,115 @@ static void take(struct rc_claim *k)
 	k->news(k, RC_TAKEN, PANDO_OK);
 }
 
-/* --- the node before ours --------------------------------------------------------------------- */
+/* --- the nodes before ours -------------------------------------------------------------------- */
 
-/* The node that was watched; of a semaphore that is the directory. */
-static void ahead_gone(struct rc_claim *k)
+static void ahead_gone(struct rc_claim *k, struct rc_ahead *ahead)
 {
-	if (k->room == 0 && k->before_count == 1)
-		take(k); /* K3 */
-	else
+	forget_ahead(ahead);
+	if (k->more_ahead)
 		read_line(k);
+	else if (k->ahead[0].name == NULL && k->ahead[1].name == NULL)
+		take(k); /* K3 */
 }
 
 static void ahead_event(struct pando *c, const struct pando_event *event, void *arg)
 {
 	(void)c;
 	struct rc_claim *k = arg;
-	if (k->phase == RC_WAITING && event->type == PANDO_EVENT_DELETED)
-		ahead_gone(k);
-	else if (k->phase == RC_WAITING && event->type != PANDO_EVENT_ENDED)
-		read_line(k); /* K4 */
+	k->stale = true;
+	if (k->phase != RC_WAITING || event->type == PANDO_EVENT_ENDED)
+		return;
+	if (k->room > 0 || event->type != PANDO_EVENT_DELETED) {
+		read_line(k); /* K4, or the watch has to be set again */
+		return;
+	}
+	/* By name: a watch may still be on the node that it had before the line was last read. */
+	const char *name = strrchr(event->path, '/') + 1;
+	for (size_t i = 0; i < RC_AHEAD; i++) {
+		if (k->ahead[i].name != NULL && strcmp(k->ahead[i].name, name) == 0) {
+			ahead_gone(k, &k->ahead[i]);
+			return;
+		}
+	}
 }
 
-static void ahead_seen(struct pando *c, const struct pando_reply *reply, void *arg)
+/* The answer to an earlier reading of the line comes before the next page, in LISTING. */
+static void ahead_seen(void *arg, const struct pando_reply *reply, size_t i)
 {
-	(void)c;
 	struct rc_claim *k = answered(arg, reply);
-	if (k == NULL)
+	if (k == NULL || k->phase != RC_WAITING || reply->result == PANDO_OK)
 		return;
-	if (reply->result == PANDO_OK)
-		return; /* K2: it is watched */
 	if (reply->result == PANDO_NO_NODE)
-		ahead_gone(k);
+		ahead_gone(k, &k->ahead[i]);
 	else if (reply->result == PANDO_CONNECTION_LOST)
 		read_line(k);
+	else if (i > 0) /* not readable, perhaps: the nearest has to do */
+		k->more_ahead = true;
 	else
 		fail(k, reply->result);
+}
+
+static void nearest_seen(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	(void)c;
+	ahead_seen(arg, reply, 0);
+}
+
+static void second_seen(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	(void)c;
+	ahead_seen(arg, reply, 1);
+}
+
+/* K2. False: the claim has failed. */
+static bool watch_ahead(struct rc_claim *k, const struct rc_ahead *ahead, pando_done_fn *seen)
+{
+	if (ahead->name == NULL)
+		return true;
+	char *path = rc_join(k->dir, ahead->name);
+	/* getData, not exists: that would leave a watch for ever on a node that has just gone. */
+	int rc = path == NULL ? PANDO_NO_MEMORY
+			      : pando_get_async(k->client, path, ahead->watch, PANDO_FOREVER, seen, k);
+	free(path);
+	return sent(k, rc);
 }
 
 static void look_ahead(struct rc_claim *k)
 {
 	k->phase = RC_WAITING;
-	if (k->before_count == 0 || k->before_count < k->room) {
+	if (k->before_count == 0 || k->before_count < k->room)
 		take(k);
-		return;
-	}
-	if (k->only_now) {
+	else if (k->only_now)
 		fail(k, PANDO_TIMED_OUT);
-		return;
-	}
-	if (k->room > 0)
-		return; /* K4: the directory is watched */
-	char *path = rc_join(k->dir, k->nearest);
-	/* getData, not exists: that would leave a watch for ever on a node that has just gone. */
-	int rc = path == NULL
-			 ? PANDO_NO_MEMORY
-			 : pando_get_async(k->client, path, k->ahead, PANDO_FOREVER, ahead_seen, k);
-	free(path);
-	sent(k, rc);
+	else if (k->stale)
+		read_line(k);
+	else if (k->nearest_watched || watch_ahead(k, &k->ahead[0], nearest_seen))
+		watch_ahead(k, &k->ahead[1], second_seen);
 }
 
 /* --- the line --------------------------------------------------------------------------------- */
 
-/* Counts those before our number that matter to us, and keeps the name of the nearest. False: no
- * memory. */
-static bool keep_nearest(struct rc_claim *k, const struct rc_place *places, size_t count)
+static void read_page(struct rc_claim *k, const char *after);
+
+/* Counts the page's places, and keeps the names of the nearest. False: no memory. */
+static bool keep_nearest(struct rc_claim *k, const struct pando_reply *page)
 {
-	const char *nearest = NULL;
-	k->before_count = 0;
-	for (size_t i = 0; i < count && places[i].number < k->number; i++) {
-		bool beside = (places[i].mark == RC_LEASE) != (k->room > 0) ||
-			      (k->shared && places[i].mark == RC_SHARED) ||
-			      (k->passes != NULL && strcmp(k->passes, places[i].name) == 0);
-		if (beside)
+	for (size_t i = 0; i < page->names_count; i++) {
+		if (k->passes != NULL && strcmp(k->passes, page->names[i]) == 0)
 			continue;
-		nearest = places[i].name;
-		k->before_count++;
+		size_t at = k->before_count++;
+		if (k->room > 0 || at >= RC_AHEAD)
+			continue;
+		k->ahead[at].name = strdup(page->names[i]);
+		if (k->ahead[at].name == NULL)
+			return false;
 	}
-	free(k->nearest);
-	k->nearest = nearest == NULL ? NULL : strdup(nearest);
-	return nearest == NULL || k->nearest != NULL;
+	return true;
+}
+
+static bool watches_nearest(const struct rc_claim *k)
+{
+	return k->room == 0 && !k->only_now && !k->continued;
 }
 
 static void line_seen(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -167,25 +205,48 @@ static void line_seen(struct pando *c, const struct pando_reply *reply, void *ar
 		read_line(k);
 		return;
 	}
-	if (reply->result != PANDO_OK) {
-		fail(k, reply->result);
+	if (reply->result != PANDO_OK || !keep_nearest(k, reply)) {
+		fail(k, reply->result != PANDO_OK ? reply->result : PANDO_NO_MEMORY);
 		return;
 	}
-	size_t count;
-	struct rc_place *places = rc_places(reply->names, reply->names_count, &count);
-	bool kept = places != NULL && keep_nearest(k, places, count);
-	free(places);
-	if (kept)
-		look_ahead(k);
-	else
-		fail(k, PANDO_NO_MEMORY);
+	if (!k->continued) {
+		k->stale = false;
+		k->nearest_watched = watches_nearest(k) && reply->parts_count > 0 &&
+				     reply->parts[0].result == PANDO_OK;
+	}
+	bool more = reply->path != NULL, counted = more && reply->number >= 0;
+	if (more && (k->room > 0 ? !counted : k->before_count < RC_AHEAD)) {
+		k->continued = true;
+		read_page(k, reply->path);
+		return;
+	}
+	k->more_ahead = more || k->before_count > RC_AHEAD;
+	k->before_count += counted ? (size_t)reply->number : 0;
+	look_ahead(k);
+}
+
+/* libpando cuts the page from a whole listing if the server cannot. */
+static void read_page(struct rc_claim *k, const char *after)
+{
+	enum rc_mark mark = k->room > 0 ? RC_LEASE : k->shared ? RC_SHARED : RC_EXCLUSIVE;
+	const struct pando_page page = { .after = after,
+		.marks = rc_blocking_infixes(mark),
+		.limit = k->continued && k->room > 0 ? 0 : RC_AHEAD,
+		.flags = PANDO_PAGE_BY_SEQUENCE | PANDO_PAGE_REVERSE |
+			 (watches_nearest(k) ? PANDO_PAGE_WATCH_FIRST : 0) };
+	bool watches = watches_nearest(k) || (k->room > 0 && !k->continued);
+	sent(k, pando_children_page_async(k->client, k->dir, &page,
+			watches ? k->ahead[0].watch : NULL, PANDO_FOREVER, line_seen, k));
 }
 
 static void read_line(struct rc_claim *k)
 {
 	k->phase = RC_LISTING;
-	sent(k, pando_children_async(k->client, k->dir, k->room > 0 ? k->ahead : NULL,
-			PANDO_FOREVER, line_seen, k));
+	k->continued = false;
+	k->before_count = 0;
+	for (size_t i = 0; i < RC_AHEAD; i++)
+		forget_ahead(&k->ahead[i]);
+	read_page(k, rc_claim_name(k));
 }
 
 /* --- our node --------------------------------------------------------------------------------- */
@@ -241,16 +302,10 @@ static void own_seen(struct pando *c, const struct pando_reply *reply, void *arg
 /* name is that of our node; both questions go out at once. */
 static void made(struct rc_claim *k, const char *name)
 {
-	const char *const names[] = { name };
-	size_t count;
-	struct rc_place *place = rc_places(names, 1, &count);
-	if (place == NULL || count != 1 || strlen(name) >= NAME_MAX_BYTES) {
-		free(place);
-		fail(k, place == NULL ? PANDO_NO_MEMORY : PANDO_BAD_ANSWER);
+	if (rc_place_of(name).mark == RC_OTHER || strlen(name) >= NAME_MAX_BYTES) {
+		fail(k, PANDO_BAD_ANSWER);
 		return;
 	}
-	k->number = place->number;
-	free(place);
 	memcpy(k->node + strlen(k->dir) + 1, name, strlen(name) + 1);
 	if (look_at_own(k))
 		read_line(k);
@@ -374,8 +429,12 @@ void rc_claim_ask(struct rc_claim *k)
 	k->fence = 0;
 	k->revoked = false;
 	k->own = pando_watch_new(k->client, own_event, k);
-	k->ahead = pando_watch_new(k->client, ahead_event, k);
-	if (k->own == NULL || k->ahead == NULL)
+	bool watches = k->own != NULL;
+	for (size_t i = 0; i < RC_AHEAD; i++) {
+		k->ahead[i].watch = pando_watch_new(k->client, ahead_event, k);
+		watches = watches && k->ahead[i].watch != NULL;
+	}
+	if (!watches)
 		fail(k, PANDO_NO_MEMORY);
 	else if (!named)
 		fail(k, PANDO_SYSTEM);
@@ -401,7 +460,7 @@ void rc_claim_drop(struct rc_claim *k)
 void rc_claim_look(struct rc_claim *k)
 {
 	if (k->phase == RC_WAITING)
-		look_ahead(k);
+		read_line(k);
 }
 
 const char *rc_claim_name(const struct rc_claim *k) { return k->node + strlen(k->dir) + 1; }

@@ -142,6 +142,8 @@ enum rc_news {
 	RC_QUIET   /* after rc_claim_done: no answer will come any more, its memory may go */
 };
 
+#define RC_AHEAD 2
+
 /* One place in a line: an ephemeral node with a number, and the wait until nobody is before it. */
 struct rc_claim {
 	struct pando *client;
@@ -163,12 +165,19 @@ struct rc_claim {
 	char *dir;
 	char *node; /* room for the longest name behind dir; "" when there is none */
 	char uuid[RC_UUID_TEXT];
-	long long number;
 	int64_t fence; /* its czxid */
 	struct pando_watch *own;
-	struct pando_watch *ahead;
-	char *nearest;       /* of those before it that matter; NULL: there is none */
-	size_t before_count; /* so many of them there were when the line was last read */
+	/* The nearest places before it that matter, the nearest first. With room there are none, and
+	 * the first watch is on the directory. */
+	struct rc_ahead {
+		char *name; /* NULL: there is none, or it has gone */
+		struct pando_watch *watch;
+	} ahead[RC_AHEAD];
+	size_t before_count; /* so many of them there were when the line was last read, or more */
+	bool more_ahead;     /* beyond those of `ahead` */
+	bool continued;      /* the page that is awaited is not the first */
+	bool nearest_watched; /* by the first page itself */
+	bool stale;           /* a watch has fired since the first page */
 	struct rc_calls calls;
 	const char *passes; /* name of a node before it that does not matter; or NULL */
 	const struct rc_claim

@@ -1,20 +1,25 @@
 /* Nodes that stand in a line, by their names: Curator's and kazoo's, which ours are too. */
 #include "recipes/rc_places.h"
 
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
-static const struct {
-	const char *infix;
-	enum rc_mark mark;
-} marks[] = {
-	{ "lock-", RC_EXCLUSIVE },    /* Curator: InterProcessMutex, LeaderSelector */
-	{ "latch-", RC_EXCLUSIVE },   /* LeaderLatch */
-	{ "__WRIT__", RC_EXCLUSIVE }, /* InterProcessReadWriteLock */
-	{ "__READ__", RC_SHARED }, { "lease-", RC_LEASE }, /* InterProcessSemaphoreV2 */
-	{ "__lock__", RC_EXCLUSIVE },                      /* kazoo: Lock, WriteLock, Election */
-	{ "__rlock__", RC_SHARED },                        /* ReadLock */
-};
+/* Curator: InterProcessMutex and LeaderSelector, LeaderLatch, InterProcessReadWriteLock. kazoo: Lock,
+ * WriteLock and Election. */
+#define EXCLUSIVE_INFIXES "lock-", "latch-", "__WRIT__", "__lock__"
+/* InterProcessReadWriteLock; kazoo's ReadLock. */
+#define SHARED_INFIXES "__READ__", "__rlock__"
+
+static const char *const exclusive[] = { EXCLUSIVE_INFIXES, NULL };
+static const char *const shared[] = { SHARED_INFIXES, NULL };
+static const char *const any_lock[] = { EXCLUSIVE_INFIXES, SHARED_INFIXES, NULL };
+static const char *const leases[] = { "lease-", NULL }; /* InterProcessSemaphoreV2 */
+
+const char *const *rc_blocking_infixes(enum rc_mark mark)
+{
+	return mark == RC_LEASE ? leases : mark == RC_SHARED ? exclusive : any_lock;
+}
 
 /* The last number of a name, with all that belongs to it: 2147483647 is followed by negative ones
  * in ZooKeeper. */
@@ -26,20 +31,27 @@ static const char *number_of(const char *name)
 	return strlen(at) >= 10 ? at : NULL;
 }
 
+static bool has_infix(const char *name, const char *number, const char *const *infixes)
+{
+	for (; *infixes != NULL; infixes++) {
+		size_t len = strlen(*infixes);
+		if ((size_t)(number - name) >= len && memcmp(number - len, *infixes, len) == 0)
+			return true;
+	}
+	return false;
+}
+
 struct rc_place rc_place_of(const char *name)
 {
 	struct rc_place place = { .name = name };
 	const char *number = number_of(name);
 	if (number == NULL)
 		return place;
-	for (size_t i = 0; i < sizeof marks / sizeof *marks; i++) {
-		size_t len = strlen(marks[i].infix);
-		if ((size_t)(number - name) >= len &&
-			memcmp(number - len, marks[i].infix, len) == 0) {
-			place.mark = marks[i].mark;
-			place.number = strtoll(number, NULL, 10);
-		}
-	}
+	place.mark = has_infix(name, number, exclusive) ? RC_EXCLUSIVE
+		     : has_infix(name, number, shared)  ? RC_SHARED
+		     : has_infix(name, number, leases)  ? RC_LEASE
+							: RC_OTHER;
+	place.number = strtoll(number, NULL, 10);
 	return place;
 }
 

@@ -17,4 +17,8 @@ struct rc_place rc_place_of(const char *name);
  * memory (ret_count tells). */
 struct rc_place *rc_places(const char *const *names, size_t count, size_t *ret_count);
 
+/* The infixes of the places that a contender with this mark waits for, for the marks of a page of
+ * children. The list ends with NULL. */
+const char *const *rc_blocking_infixes(enum rc_mark mark);
+
 #endif

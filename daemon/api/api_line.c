@@ -20,8 +20,17 @@ bool line_take(struct line *line, struct call *call, struct reply *reply)
 		return true;
 	if (!call_expect_ok(call, reply))
 		return false;
-	struct wire_get_children2_response listing;
-	API_DECODE(reply, get_children2_response, &listing);
+	struct wire_children_page_response listing = { 0 };
+	if (reply->op == WIRE_OP_PANDO_CHILDREN_PAGE) {
+		API_DECODE(reply, children_page_response, &listing);
+	} else {
+		struct wire_get_children2_response whole;
+		API_DECODE(reply, get_children2_response, &whole);
+		listing.children = whole.children;
+		listing.stat = whole.stat;
+	}
+	line->rest.more = listing.next.p != NULL;
+	line->rest.count = listing.remaining;
 	line->index = listing.stat.pzxid;
 	size_t count = (size_t)listing.children.count;
 	const char **names = rt_calloc(count + 1, sizeof *names);
@@ -40,15 +49,24 @@ bool line_take(struct line *line, struct call *call, struct reply *reply)
 	return true;
 }
 
-const struct rc_place *line_blocker(const struct line *line, size_t i)
+void line_read_page(struct call *call, enum rc_mark mark, struct rt_slice before, int32_t limit,
+	call_reply_fn *next)
 {
-	enum rc_mark mark = line->places[i].mark;
-	while (mark != RC_LEASE && i-- > 0) {
-		enum rc_mark other = line->places[i].mark;
-		if (other == RC_EXCLUSIVE || (other == RC_SHARED && mark == RC_EXCLUSIVE))
-			return &line->places[i];
+	uint8_t encoded[WIRE_PAGE_MARKS_BYTES_MAX];
+	struct rt_writer w = rt_writer_of(encoded, sizeof encoded);
+	struct rt_vec marks = { .p = encoded };
+	for (const char *const *infix = rc_blocking_infixes(mark); *infix != NULL; infix++) {
+		rt_put_slice(&w, rt_slice_str(*infix));
+		marks.count++;
 	}
-	return NULL;
+	ASSERT(!w.full);
+	marks.bytes = (uint32_t)(w.p - encoded);
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, children_page_request, .path = rt_slice_str(call->path),
+		.flags = WIRE_PAGE_FLAG_BY_SEQUENCE |
+			 (before.p != NULL ? WIRE_PAGE_FLAG_REVERSE : 0u),
+		.limit = limit, .after = before, .marks = marks);
+	call_read(call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, next);
 }
 
 struct rt_slice line_path(const struct call *call, const char *name, struct rt_buf *out)
@@ -112,8 +130,8 @@ static void answer_line(struct show_call *show)
 	json_t *object = api_json_at(rt_slice_str(call->path));
 	os_json_set(object, "holders", json_incref(show->holders));
 	os_json_set(object, "waiters", json_incref(show->waiters));
-	os_json_set(
-		object, "numWaiters", json_integer((json_int_t)(show->line.count - show->held)));
+	os_json_set(object, "numWaiters",
+		json_integer((json_int_t)(show->line.count - show->held) + show->line.rest.count));
 	call_answer(call, 200, object);
 }
 
@@ -152,6 +170,15 @@ static void read_next(struct show_call *show)
 	call_read_node(&show->call, WIRE_OP_GET_DATA, path, false, on_contender);
 }
 
+/* Whether the page has all holders and the waiters that were asked for. It has no leases. */
+static bool page_is_enough(const struct show_call *show)
+{
+	const struct line *line = &show->line;
+	return line->count > 0 &&
+	       (!line->rest.more ||
+		       (line->rest.count >= 0 && show->held + (size_t)show->limit < line->count));
+}
+
 static void on_line(struct call *call, struct reply *reply)
 {
 	struct show_call *show = show_of(call);
@@ -160,16 +187,23 @@ static void on_line(struct call *call, struct reply *reply)
 	call->collected = show->line.bytes;
 	/* The first holds it, and so do readers or leases that follow their like. */
 	const struct rc_place *places = show->line.places;
+	show->held = 0;
 	while (show->held < show->line.count &&
 		(show->held == 0 || (places[0].mark != RC_EXCLUSIVE &&
 					    places[show->held].mark == places[0].mark)))
 		show->held++;
-	read_next(show);
+	if (reply->op == WIRE_OP_PANDO_CHILDREN_PAGE && !page_is_enough(show))
+		call_read_node(
+			call, WIRE_OP_GET_CHILDREN2, rt_slice_str(call->path), false, on_line);
+	else
+		read_next(show);
 }
 
 static void read_line(struct call *call)
 {
-	call_read_node(call, WIRE_OP_GET_CHILDREN2, rt_slice_str(call->path), false, on_line);
+	int32_t limit =
+		(int32_t)show_of(call)->limit + 2; /* a holder, and who shows that it is alone */
+	line_read_page(call, RC_EXCLUSIVE, (struct rt_slice){ 0 }, limit, on_line);
 }
 
 void line_show(struct http_request *req, void *arg)

@@ -19,17 +19,17 @@ struct lock_call {
 	struct call call;
 	const char *infix;
 	enum rc_mark mark;
-	bool stays;     /* in line when it gives up */
-	bool giving_up; /* its time is over, or its client gone */
-	bool stale;     /* something has changed since the last look */
-	bool released;
+	bool stays;      /* in line when it gives up */
+	bool giving_up;  /* its time is over, or its client gone */
+	bool stale;      /* something has changed since the last look */
+	size_t released; /* places */
 	unsigned attempts;
 	struct rt_buf prefix; /* of its session's names, with a NUL */
 	struct rt_buf node;   /* its path */
 	struct rt_buf scratch;
 	int32_t version;
 	size_t ahead;
-	struct line line;
+	struct line line; /* the last page that was read */
 };
 
 static struct lock_call *lock_of(struct call *call) { return (struct lock_call *)call; }
@@ -48,20 +48,14 @@ static void clean_lock(struct call *call)
 	line_done(&lock->line);
 }
 
-/* The first place of its session, or the line's length. */
-static size_t first_own(const struct lock_call *lock)
-{
-	size_t i = 0;
-	while (i < lock->line.count &&
-		strncmp(lock->line.places[i].name, (const char *)lock->prefix.p,
-			lock->prefix.len - 1) != 0)
-		i++;
-	return i;
-}
-
+/* Reads its session's places, of which there is at most one unless requests have raced. */
 static void list(struct call *call, call_reply_fn *next)
 {
-	call_read_node(call, WIRE_OP_GET_CHILDREN2, rt_slice_str(call->path), false, next);
+	const struct rt_buf *prefix = &lock_of(call)->prefix;
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, children_page_request, .path = rt_slice_str(call->path),
+		.prefix = rt_slice_of(prefix->p, prefix->len - 1));
+	call_read(call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, next);
 }
 
 static void delete_own(struct lock_call *lock, int32_t version, call_reply_fn *next)
@@ -185,35 +179,63 @@ static void on_duplicate_deleted(struct call *call, struct reply *reply)
 		join(call);
 }
 
+static struct rt_slice own_name(const struct lock_call *lock)
+{
+	size_t dir_len = strlen(lock->call.path) + 1;
+	return rt_slice_of(lock->node.p + dir_len, lock->node.len - dir_len);
+}
+
+/* The look has found it blocked, and its time is over. */
+static void on_ahead_counted(struct call *call, struct reply *reply)
+{
+	struct lock_call *lock = lock_of(call);
+	if (!line_take(&lock->line, call, reply))
+		return;
+	/* A lower bound if the server has no index to count with. The blocker may have gone since. */
+	lock->ahead =
+		lock->line.count + (size_t)(lock->line.rest.count > 0 ? lock->line.rest.count : 0);
+	if (lock->ahead == 0 && !lock->line.rest.more)
+		look(call);
+	else if (lock->stays)
+		fail_busy(lock);
+	else
+		delete_own(lock, lock->version, on_left); /* L3 */
+}
+
+static void on_blocker_read(struct call *call, struct reply *reply)
+{
+	struct lock_call *lock = lock_of(call);
+	struct wire_children_page_response page = { 0 };
+	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
+		return;
+	if (reply->err == ZK_OK)
+		API_DECODE(reply, children_page_response, &page);
+	if (page.children.count == 0 && page.next.p != NULL) {
+		line_read_page(call, lock->mark, page.next, 1, on_blocker_read);
+	} else if (page.children.count == 0) {
+		call_read_node(call, WIRE_OP_GET_DATA, node_of(lock), false, on_confirmed);
+	} else if (lock->giving_up) {
+		line_read_page(call, RC_EXCLUSIVE, own_name(lock), 1, on_ahead_counted);
+	} else {
+		struct rt_reader names = rt_reader_of_vec(page.children);
+		line_path(call, "", &lock->scratch);
+		rt_buf_slice(&lock->scratch, rt_get_slice(&names));
+		call_read_node(call, WIRE_OP_EXISTS,
+			rt_slice_of(lock->scratch.p, lock->scratch.len), true, on_blocker_watched);
+	}
+}
+
 static void on_look(struct call *call, struct reply *reply)
 {
 	struct lock_call *lock = lock_of(call);
 	if (!line_take(&lock->line, call, reply))
 		return;
-	lock->ahead = first_own(lock);
-	if (lock->ahead == lock->line.count) {
+	if (lock->line.count == 0)
 		check_session(call, on_place_lost);
-		return;
-	}
-	if (!rt_slice_eq(line_path(call, lock->line.places[lock->ahead].name, &lock->scratch),
-		    node_of(lock))) {
-		/* Two requests of the session have joined at once. The earlier place counts. */
+	else if (rt_slice_eq(rt_slice_str(lock->line.places[0].name), own_name(lock)))
+		line_read_page(call, lock->mark, own_name(lock), 1, on_blocker_read);
+	else /* Two requests of the session have joined at once. The earlier place counts. */
 		delete_own(lock, lock->version, on_duplicate_deleted);
-		return;
-	}
-	const struct rc_place *blocker = line_blocker(&lock->line, lock->ahead);
-	struct rt_slice blocker_path = { 0 };
-	if (blocker != NULL)
-		blocker_path = line_path(call, blocker->name, &lock->scratch);
-	line_done(&lock->line); /* or n waiters would keep n copies of a line of n */
-	if (blocker_path.p == NULL)
-		call_read_node(call, WIRE_OP_GET_DATA, node_of(lock), false, on_confirmed);
-	else if (!lock->giving_up)
-		call_read_node(call, WIRE_OP_EXISTS, blocker_path, true, on_blocker_watched);
-	else if (lock->stays)
-		fail_busy(lock);
-	else
-		delete_own(lock, lock->version, on_left); /* L3 */
 }
 
 static void look_soon(struct call *call)
@@ -306,15 +328,14 @@ static void on_join_listed(struct call *call, struct reply *reply)
 	struct lock_call *lock = lock_of(call);
 	if (!line_take(&lock->line, call, reply))
 		return;
-	size_t own = first_own(lock);
-	if (own == lock->line.count)
+	if (lock->line.count == 0)
 		create_own(lock);
-	else if (lock->line.places[own].mark != lock->mark)
+	else if (lock->line.places[0].mark != lock->mark)
 		fail_conflict(call, "place_taken", "this session is in the line in another mode",
 			"leave the line with DELETE first");
 	else
 		call_read_node(call, WIRE_OP_GET_DATA,
-			line_path(call, lock->line.places[own].name, &lock->node), false, on_found);
+			line_path(call, lock->line.places[0].name, &lock->node), false, on_found);
 }
 
 static void join(struct call *call)
@@ -364,7 +385,7 @@ static void on_released(struct call *call, struct reply *reply)
 {
 	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
 		return;
-	lock_of(call)->released = true;
+	lock_of(call)->released++;
 	release_next(lock_of(call));
 }
 
@@ -382,12 +403,10 @@ static void on_not_in_line(struct call *call, struct reply *reply)
 static void release_next(struct lock_call *lock)
 {
 	struct call *call = &lock->call;
-	size_t own = first_own(lock);
-	if (own < lock->line.count) {
-		line_path(call, lock->line.places[own].name, &lock->node);
-		lock->line.places[own].name = "";
+	if (lock->released < lock->line.count) {
+		line_path(call, lock->line.places[lock->released].name, &lock->node);
 		delete_own(lock, -1, on_released);
-	} else if (lock->released) {
+	} else if (lock->released > 0) {
 		call_answer(call, 204, NULL);
 	} else {
 		check_session(call, on_not_in_line);

@@ -37,9 +37,19 @@ test('recipes-takeover', debian_python, args: [files('test_takeover.py'), recipe
 
 recipes_member_exe = executable('recipes_member', 'member.c', dependencies: recipes_dep, build_by_default: false)
 
-# What recipes ask the server: a release wakes one, and a cache reads nothing twice.
-test('recipes-requests', debian_python, args: [files('test_requests.py'), hand_over_exe, recipes_member_exe],
+# A cache reads nothing twice.
+test('recipes-requests', debian_python, args: [files('test_requests.py'), recipes_member_exe],
   env: recipes_env, depends: pandod_exe, suite: ['fast', 'recipes', 'big'], timeout: 600)
+
+# What a step costs the server does not depend on the length of the line.
+recipes_line_exe = executable('recipes_line', 'line.c', dependencies: [recipes_dep, threads_dep],
+  include_directories: root_inc, build_by_default: false)
+recipes_line = [files('test_line.py'), recipes_line_exe]
+recipes_line_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()}
+test('recipes-line', debian_python, args: recipes_line, env: recipes_line_env, depends: [pandod_exe, pando_exe],
+  suite: ['fast', 'recipes'], timeout: 900)
+test('recipes-line-zookeeper', debian_python, args: recipes_line + '--zookeeper', env: recipes_line_env,
+  depends: pando_exe, suite: ['long', 'recipes', 'interop'], timeout: 900)
 
 # Twenty processes, of which some are killed and stopped.
 recipes_crowd = [files('test_crowd.py'), recipes_member_exe]

@@ -12,8 +12,8 @@
  * has to be such that doing it again does no harm, or go into the tree together with the item's end
  * (pando_item_done_in).
  *
- * The nodes are those of kazoo's LockingQueue. For some thousands of items at a time: all consumers
- * read the list of names. */
+ * The nodes are those of kazoo's LockingQueue. With pandod, taking costs the same however many items
+ * and consumers wait. With ZooKeeper each consumer lists all items, which suits some thousands. */
 #ifndef PANDO_QUEUE_H
 #define PANDO_QUEUE_H
 

@@ -1,0 +1,353 @@
+/* Builds a long line for one kind of recipe and lets it drain, checking order and exclusion.
+ * test_line.py counts what that costs the server.
+ *
+ *	recipes_line HOST:PORT SCENARIO LENGTH
+ *
+ * Everything runs in one session without a thread. The program itself never lists children. */
+#include <poll.h>
+
+#include <pando/grant.h>
+#include <pando/queue.h>
+
+#include "tests/lib/client_check.h"
+
+#define LENGTH_MAX 10000
+
+static struct pando *client;
+static char dir[64];
+static int length;
+
+static void pump(void)
+{
+	struct pollfd p = { .fd = pando_fd(client), .events = POLLIN };
+	poll(&p, 1, 10);
+	if (pando_process(client) != PANDO_OK)
+		exit(1);
+}
+
+#define WAIT_UNTIL(condition)                                                                      \
+	for (int64_t until_ = pando_now(client) + PATIENCE; !(condition); pump())                  \
+		if (pando_now(client) > until_ &&                                                  \
+			!check_at(__FILE__, __LINE__, false, #condition, ""))                      \
+	exit(check_sum())
+
+static struct {
+	bool done;
+	int result;
+	int children;
+} answer;
+
+static void on_result(struct pando *c, int result, void *arg)
+{
+	answer.done = true;
+	answer.result = result;
+}
+
+static void on_reply(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	answer.children = reply->stat != NULL ? reply->stat->num_children : 0;
+	on_result(c, reply->result, arg);
+}
+
+/* The result of a request that was made with on_reply or on_result. */
+static int await(int accepted)
+{
+	CHECK_IS(accepted, PANDO_OK);
+	WAIT_UNTIL(answer.done);
+	answer.done = false;
+	return answer.result;
+}
+
+static const char *below(const char *name)
+{
+	static char path[128];
+	snprintf(path, sizeof path, "%s%s", dir, name);
+	return path;
+}
+
+static int children_of(const char *name)
+{
+	await(pando_exists_async(client, below(name), NULL, 0, on_reply, NULL));
+	return answer.children;
+}
+
+/* Lets replies arrive, and the replies to the requests that they lead to. */
+static void settle(void)
+{
+	for (int i = 0; i < 3; i++)
+		children_of("");
+}
+
+/* --- grants ----------------------------------------------------------------------------------- */
+
+static struct pando_grant *grants[LENGTH_MAX];
+static int acquired;
+
+static void on_grant(struct pando_grant *grant, enum pando_grant_event event, void *arg)
+{
+	CHECK(event != PANDO_GRANT_FAILED && event != PANDO_GRANT_LOST);
+	acquired += event == PANDO_GRANT_TAKEN;
+}
+
+static const struct pando_grant_options options = { .fn = on_grant };
+
+static void queue_up(const char *line, int nodes)
+{
+	for (int i = 0; i < length; i++)
+		CHECK_IS(pando_grant_ask(grants[i]), PANDO_OK);
+	WAIT_UNTIL(children_of(line) == nodes);
+	settle();
+}
+
+/* Exactly the first `count` have been granted, of which the last must still hold it. */
+static void expect_acquired(int count)
+{
+	WAIT_UNTIL(acquired >= count);
+	settle();
+	CHECK(acquired == count && pando_grant_held(grants[count - 1]));
+}
+
+static void on_marker(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	on_result(c, pando_grant_held(arg) ? PANDO_OK : PANDO_TIMED_OUT, NULL);
+}
+
+/* A request that follows the release is answered before anything that the successor could ask on
+ * hearing of it. So if the successor holds the lock by then, it has asked nothing. */
+static void drain_without_requests(void)
+{
+	queue_up("", length);
+	for (int i = 0; i + 1 < length; i++) {
+		expect_acquired(i + 1);
+		int64_t fence = pando_grant_fence(grants[i]);
+		CHECK_IS(
+			await(pando_fence_is_current_async(client, dir, fence, 0, on_result, NULL)),
+			PANDO_OK);
+		pando_grant_drop(grants[i]);
+		int result = await(pando_sync_async(client, dir, 0, on_marker, grants[i + 1]));
+		if (getenv("PANDO_TEST_CUTS") ==
+			NULL) /* else the settling may have been too short */
+			CHECK_IS(result, PANDO_OK);
+	}
+}
+
+static void lock(void)
+{
+	for (int i = 0; i < length; i++)
+		grants[i] = pando_lock_new(client, dir, &options);
+	drain_without_requests();
+}
+
+static void election(void)
+{
+	for (int i = 0; i < length; i++)
+		grants[i] = pando_leader_new(client, dir, &options);
+	drain_without_requests();
+}
+
+/* All waiters but the last give up, in an order that jumps about. */
+static void give_up(void)
+{
+	for (int i = 0; i < length; i++)
+		grants[i] = pando_lock_new(client, dir, &options);
+	queue_up("", length);
+	for (int start = 3; start > 0; start--) {
+		for (int i = start; i + 1 < length; i += 3)
+			pando_grant_drop(grants[i]);
+		expect_acquired(1);
+	}
+	pando_grant_drop(grants[0]);
+	WAIT_UNTIL(pando_grant_held(grants[length - 1]));
+	CHECK(acquired == 2);
+}
+
+/* Two writers, a long run of readers, and a writer. The readers leave from the back. */
+static void read_write(void)
+{
+	for (int i = 0; i < length; i++)
+		grants[i] = i < 2 || i == length - 1 ? pando_write_lock_new(client, dir, &options)
+						     : pando_read_lock_new(client, dir, &options);
+	queue_up("", length);
+	for (int i = 0; i < 2; i++) {
+		expect_acquired(i + 1);
+		pando_grant_drop(grants[i]);
+	}
+	expect_acquired(length - 1);
+	for (int i = length - 2; i >= 2; i--) {
+		settle();
+		CHECK(acquired == length - 1);
+		pando_grant_drop(grants[i]);
+	}
+	expect_acquired(length);
+}
+
+/* Both the holders and the waiters are many. */
+static void semaphore(void)
+{
+	int leases = length / 2;
+	for (int i = 0; i < length; i++)
+		grants[i] = pando_semaphore_new(client, dir, leases, &options);
+	queue_up("/locks", length - leases);
+	for (int i = 0; leases + i <= length; i++) {
+		expect_acquired(leases + i);
+		pando_grant_drop(grants[i]);
+	}
+}
+
+/* --- queues ----------------------------------------------------------------------------------- */
+
+static struct pando_queue *queues[LENGTH_MAX];
+static struct pando_item *items[LENGTH_MAX + 2];
+static int taken, closed;
+
+static void on_item(struct pando *c, int result, struct pando_item *item, void *arg)
+{
+	if (result == PANDO_CLOSED)
+		closed++;
+	else if (CHECK_IS(result, PANDO_OK))
+		items[taken++] = item;
+}
+
+static void put(int number, int priority)
+{
+	CHECK_IS(await(pando_queue_put_async(
+			 queues[0], &number, sizeof number, priority, 0, on_reply, NULL)),
+		PANDO_OK);
+}
+
+static int number_of(const struct pando_item *item)
+{
+	int number;
+	memcpy(&number, item->data, sizeof number);
+	return number;
+}
+
+static void start_consumers(int count)
+{
+	for (int i = 0; i < count; i++) {
+		queues[i] = pando_queue_new(client, dir);
+		CHECK_IS(pando_queue_take_async(queues[i], 0, on_item, NULL), PANDO_OK);
+	}
+}
+
+static int take(void)
+{
+	int before = taken;
+	CHECK_IS(pando_queue_take_async(queues[0], 0, on_item, NULL), PANDO_OK);
+	WAIT_UNTIL(taken > before);
+	return number_of(items[before]);
+}
+
+/* Many items wait, and ever more are in progress. */
+static void backlog(void)
+{
+	queues[0] = pando_queue_new(client, dir);
+	for (int i = 0; i < length; i++)
+		put(i, PANDO_QUEUE_PRIORITY);
+	for (int i = 0; i < length - 1; i++)
+		CHECK(take() == i);
+	/* Free entries before and among the taken ones come before the last. */
+	pando_item_back(items[length / 2]);
+	items[length / 2] = NULL;
+	put(-1, 0);
+	CHECK(take() == -1);
+	CHECK(take() == length / 2);
+	CHECK(take() == length - 1);
+}
+
+/* Many consumers wait, and items come one at a time. */
+static void idle_consumers(void)
+{
+	start_consumers(length);
+	for (int i = 0; i < length; i++) {
+		put(i, PANDO_QUEUE_PRIORITY);
+		WAIT_UNTIL(taken > i);
+		CHECK(taken == i + 1 && number_of(items[i]) == i);
+	}
+	WAIT_UNTIL(children_of("/waiting") == 0);
+}
+
+/* Many consumers go for a full queue at once. */
+static void rush(void)
+{
+	queues[0] = pando_queue_new(client, dir);
+	for (int i = 0; i < length; i++)
+		put(i, PANDO_QUEUE_PRIORITY);
+	pando_queue_free(queues[0]);
+	start_consumers(length);
+	WAIT_UNTIL(taken == length);
+	static bool seen[LENGTH_MAX];
+	for (int i = 0; i < length; i++) {
+		CHECK(!seen[number_of(items[i])]);
+		seen[number_of(items[i])] = true;
+	}
+}
+
+/* Wakes the consumers in vain, and says how many nodes their line has. */
+static int line_after_false_alarm(void)
+{
+	const char *path = below("/entries/other");
+	CHECK_IS(await(pando_create_async(client, path, NULL, 0, on_reply, NULL)), PANDO_OK);
+	CHECK_IS(await(pando_delete_async(client, path, -1, 0, on_reply, NULL)), PANDO_OK);
+	return children_of("/waiting");
+}
+
+/* The first in the consumers' line is paused, and later the others' session ends. */
+static void stalled(void)
+{
+	struct pando *other = open_client();
+	const struct pando_node place = { .flags = PANDO_EPHEMERAL | PANDO_SEQUENTIAL };
+	start_consumers(length);
+	settle();
+	CHECK_IS(pando_create(other, below("/waiting"), NULL, 0, NULL), PANDO_OK);
+	CHECK_IS(pando_create(other, below("/waiting/paused-lock-"), &place, 0, NULL), PANDO_OK);
+	WAIT_UNTIL(line_after_false_alarm() == length + 1);
+	put(0, PANDO_QUEUE_PRIORITY);
+	WAIT_UNTIL(taken == 1);
+	CHECK_IS(await(pando_item_done_async(items[--taken], on_reply, NULL)), PANDO_OK);
+	int64_t session = pando_session_id(client);
+	end_session_of(client);
+	WAIT_UNTIL(pando_session_id(client) != session &&
+		   pando_state(client) == PANDO_STATE_CONNECTED);
+	WAIT_UNTIL(line_after_false_alarm() == length);
+	pando_close(client);
+	CHECK(closed == length - 1);
+	pando_close(other);
+}
+
+int main(int argc, char **argv)
+{
+	static const struct {
+		const char *name;
+		void (*run)(void);
+	} scenarios[] = { { "lock", lock }, { "election", election }, { "give-up", give_up },
+		{ "read-write", read_write }, { "semaphore", semaphore }, { "backlog", backlog },
+		{ "idle-consumers", idle_consumers }, { "rush", rush }, { "stalled", stalled },
+		{ NULL, NULL } };
+	size_t chosen = 0;
+	while (argc == 4 && scenarios[chosen].name != NULL &&
+		strcmp(scenarios[chosen].name, argv[2]) != 0)
+		chosen++;
+	length = argc == 4 ? atoi(argv[3]) : 0;
+	if (length < 4 || length > LENGTH_MAX || scenarios[chosen].name == NULL) {
+		fprintf(stderr, "usage: recipes_line HOST:PORT SCENARIO LENGTH\n");
+		return 2;
+	}
+	servers = argv[1];
+	CHECK_IS(pando_new(servers, &client), PANDO_OK);
+	CHECK_IS(pando_set_session_timeout(client, TIMEOUT), PANDO_OK);
+	CHECK_IS(pando_start(pando_ref(client)), PANDO_OK);
+	WAIT_UNTIL(pando_state(client) == PANDO_STATE_CONNECTED);
+	snprintf(dir, sizeof dir, "/line-%llx", (unsigned long long)pando_session_id(client));
+	CHECK_IS(await(pando_create_async(client, dir, NULL, 0, on_reply, NULL)), PANDO_OK);
+	scenarios[chosen].run();
+	for (int i = 0; i < taken; i++)
+		pando_item_free(items[i]);
+	for (int i = 0; i < length; i++) {
+		pando_grant_free(grants[i]);
+		pando_queue_free(queues[i]);
+	}
+	pando_close(client);
+	pando_unref(client);
+	return check_sum();
+}
