@@ -120,9 +120,13 @@ bool clock_heard(struct node_clock *c, struct clock_session *s, int64_t heard_ms
 	s->alive_ms = heard_ms > s->alive_ms ? heard_ms : s->alive_ms;
 	/* What the server slept through after that moment does not count against the session. */
 	int64_t slept_ms = 0;
-	for (uint32_t i = 0; i < CLOCK_STALLS; i++)
-		if (c->stalls[i].end_ms > heard_ms)
-			slept_ms += c->stalls[i].length_ms;
+	for (uint32_t i = 0; i < CLOCK_STALLS; i++) {
+		/* another member may have heard the client in the middle of a stall */
+		int64_t after_ms = c->stalls[i].end_ms - heard_ms;
+		if (after_ms > 0)
+			slept_ms += after_ms < c->stalls[i].length_ms ? after_ms
+								      : c->stalls[i].length_ms;
+	}
 	int64_t due_ms = heard_ms + slept_ms - c->stalled_ms + s->timeout_ms;
 	rt_heap_put(&c->queue, &s->due, due_ms > s->due.key ? due_ms : s->due.key);
 	if (due_ms >= now_ms - c->stalled_ms)

@@ -4,6 +4,7 @@
 #include "tests/unit/unit.h"
 
 #include "daemon/node/node.h"
+#include "daemon/node/node_clock.h"
 #include "tests/lib/make.h"
 #include "tests/lib/one_node.h"
 
@@ -653,6 +654,19 @@ START_TEST(test_servers_own_stall_does_not_count)
 }
 END_TEST
 
+START_TEST(test_a_stall_counts_only_from_when_the_client_was_heard)
+{
+	struct node_clock clock;
+	clock_init(&clock, 1);
+	struct clock_session *s = clock_set(&clock, 1, 1, TIMEOUT, FEED_NO_SHARD, 0);
+	clock_stalled(&clock, 61000, 60000);
+	clock_heard(&clock, s, 60000, 61000); /* by another member, a second before the stall ended */
+	ck_assert(!clock_due(&clock, s, 61000 + TIMEOUT));
+	ck_assert(clock_due(&clock, s, 61000 + TIMEOUT + 1));
+	clock_done(&clock);
+}
+END_TEST
+
 START_TEST(test_every_stall_since_the_last_word_counts)
 {
 	/* more stalls than are remembered, a short one and a longer one right behind it the newest */
@@ -823,6 +837,7 @@ int main(void)
 	tcase_add_test(t, test_closed_session_is_never_due);
 	tcase_add_loop_test(t, test_servers_own_stall_does_not_count, 0, 2);
 	tcase_add_loop_test(t, test_every_stall_since_the_last_word_counts, 0, 17);
+	tcase_add_test(t, test_a_stall_counts_only_from_when_the_client_was_heard);
 	tcase_add_test(t, test_many_sessions_are_due_in_their_order);
 	tcase_add_test(t, test_empty_containers_go_at_a_search_and_only_so_many_a_minute);
 	suite_add_tcase(s, t);
