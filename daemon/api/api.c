@@ -22,12 +22,8 @@ static void on_identities(struct call *call, struct reply *reply)
 	struct rt_reader all = rt_reader_of_vec(answer.client_info);
 	struct wire_client_info one;
 	json_t *object = json_object(), *list = json_array();
-	while (rt_left(&all) > 0 && wire_client_info_decode(&all, &one) == 0) {
-		json_t *identity = json_object();
-		os_json_set(identity, "scheme", os_json_text(one.auth_scheme));
-		os_json_set(identity, "id", os_json_text(one.user));
-		os_json_append(list, identity);
-	}
+	while (rt_left(&all) > 0 && wire_client_info_decode(&all, &one) == 0)
+		os_json_append(list, api_json_identity(one.auth_scheme, one.user));
 	os_json_set(object, "identities", list);
 	call_answer(call, 200, object);
 }
@@ -62,6 +58,20 @@ static const struct http_route routes[] = {
 		.methods = HTTP_GET | HTTP_PUT | HTTP_DELETE,
 		.handler = api_election },
 	{ .prefix = "/v1/config", .methods = HTTP_GET, .handler = api_get_config },
+	{ .prefix = "/v1/history", .methods = HTTP_GET, .handler = api_get_history, .exact = true },
+	{ .prefix = "/v1/history/changes",
+		.methods = HTTP_GET,
+		.handler = api_get_history_changes },
+	{ .prefix = "/v1/history/sessions",
+		.methods = HTTP_GET,
+		.handler = api_get_history_session },
+	{ .prefix = "/v1/history/nodes", .methods = HTTP_GET, .handler = api_get_history_nodes },
+	{ .prefix = "/v1/history/diff", .methods = HTTP_GET, .handler = api_get_history_diff },
+	{ .prefix = "/v1/history/locks", .methods = HTTP_GET, .handler = api_get_history_locks },
+	{ .prefix = "/v1/history/events", .methods = HTTP_GET, .handler = api_get_history_events },
+	{ .prefix = "/v1/history/restore",
+		.methods = HTTP_POST,
+		.handler = api_post_history_restore },
 	{ .prefix = "/v1/whoami", .methods = HTTP_GET, .handler = serve_whoami, .exact = true },
 	{ .prefix = "/v1/openapi.yaml",
 		.methods = HTTP_GET,

@@ -46,6 +46,17 @@ static const struct {
 	{ ZK_MARSHALLING_ERROR, 501, "upgrade_needed",
 		"If-Match, Idempotency-Key and sessions need feature version 4",
 		"upgrade all members and remove entryLevel; until then, compare with ?version" },
+	{ ZK_HISTORY_OFF, 501, "history_off", "this member keeps no history",
+		"ask another member, or switch the history on" },
+	{ ZK_HISTORY_PRUNED, 410, "history_pruned",
+		"this member's history does not reach back so far",
+		"choose a later point; GET /v1/history shows what is kept" },
+	{ ZK_HISTORY_GAP, 409, "history_gap", "this member's history has a gap in that range",
+		"ask another member; GET /v1/history shows the gaps" },
+	{ ZK_HISTORY_AHEAD, 400, "bad_request", "that zxid is in the future",
+		"check it; GET /v1/history shows the newest" },
+	{ ZK_THROTTLED_OP, 503, "overloaded", "this member has too many such requests in progress",
+		"try again, or try another member" },
 	{ ZK_NOT_READ_ONLY, 503, "read_only", "this member has no leader and can only read",
 		"try another member" },
 	{ ZK_CONNECTION_LOSS, 503, "unavailable",
@@ -108,6 +119,14 @@ bool call_refuse(struct call *call, const char *format, ...)
 
 void call_fail_with(struct call *call, int32_t err) { call_fail(call, call_error_of(call, err)); }
 
+void call_fail_for_level(struct call *call, const char *message)
+{
+	struct http_error error = call_error_of(call, ZK_MARSHALLING_ERROR);
+	error.message = message;
+	error.remedy = "upgrade all members and remove entryLevel";
+	call_fail(call, error);
+}
+
 bool call_expect_ok(struct call *call, const struct reply *reply)
 {
 	if (reply->err == ZK_OK)
@@ -159,6 +178,14 @@ json_t *api_json_session(int64_t id)
 	json_t *value = json_stringn_nocheck((const char *)text.p, text.len);
 	rt_buf_done(&text);
 	return value;
+}
+
+json_t *api_json_identity(struct rt_slice scheme, struct rt_slice id)
+{
+	json_t *object = json_object();
+	os_json_set(object, "scheme", os_json_text(scheme));
+	os_json_set(object, "id", os_json_text(id));
+	return object;
 }
 
 json_t *api_json_stat(const struct wire_stat *stat)

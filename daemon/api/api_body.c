@@ -281,18 +281,26 @@ static bool take_kind(const json_t *object, struct api_node *node, struct rt_err
 	       take_ttl(object, &node->ttl_ms, ret_err) && api_node_is_valid(node, ret_err);
 }
 
+void api_put_multi_create(struct rt_buf *out, struct rt_slice path, const struct api_node *node)
+{
+	size_t header_at = out->len;
+	api_put_multi_op(out, WIRE_OP_CREATE2);
+	int32_t op = api_node_encode(out, path, node);
+	rt_store32(out->p + header_at, (uint32_t)op);
+}
+
 static void put_operation(struct rt_buf *out, int32_t op, struct rt_slice path,
 	const struct api_node *node, int32_t version)
 {
-	size_t header_at = out->len;
+	if (op == WIRE_OP_CREATE2) {
+		api_put_multi_create(out, path, node);
+		return;
+	}
 	api_put_multi_op(out, op);
 	if (op == WIRE_OP_PANDO_CREATE_PARENTS) {
 		api_node_encode_with_parents(out, path, node);
 	} else if (op == WIRE_OP_REMOVE_RECURSIVE) {
 		API_PUT(out, remove_recursive_request, path, WIRE_TXN_NODES_MAX);
-	} else if (op == WIRE_OP_CREATE2) {
-		op = api_node_encode(out, path, node);
-		rt_store32(out->p + header_at, (uint32_t)op);
 	} else if (op == WIRE_OP_SET_DATA) {
 		API_PUT(out, set_data_request, path, api_node_data(node), version);
 	} else if (op == WIRE_OP_DELETE) {
@@ -436,12 +444,13 @@ static bool take_condition(
 	struct wire_compare q = { .path = rt_slice_str(path) };
 	struct api_node node;
 	api_node_init(&node);
-	bool good = has_only(object,
-			    " path is exists data data64 version cversion aversion czxid mzxid pzxid "
-			    "numChildren ",
-			    ret_err) &&
-		    take_relation(object, &q.relation, ret_err) &&
-		    take_operand(object, &node, &q, ret_err);
+	bool good =
+		has_only(object,
+			" path is exists data data64 version cversion aversion czxid mzxid pzxid "
+			"numChildren ",
+			ret_err) &&
+		take_relation(object, &q.relation, ret_err) &&
+		take_operand(object, &node, &q, ret_err);
 	if (good) {
 		API_PUT(compares, compare, q.path, q.target, q.relation, q.number, q.data);
 		rt_buf_put(&txn->paths, path, strlen(path) + 1);
@@ -458,7 +467,8 @@ static bool take_conditions(const json_t *object, struct api_txn *txn, struct rt
 		return json_object_get(object, "else") == NULL ||
 		       REFUSE(ret_err, "\"else\" needs \"if\"");
 	if (json_array_size(list) == 0 || json_array_size(list) > API_TXN_OPS)
-		return REFUSE(ret_err, "\"if\" must be an array of 1 to %d conditions", API_TXN_OPS);
+		return REFUSE(
+			ret_err, "\"if\" must be an array of 1 to %d conditions", API_TXN_OPS);
 	struct rt_buf compares;
 	struct rt_err err;
 	rt_buf_init(&compares, SIZE_MAX);

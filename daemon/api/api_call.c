@@ -237,9 +237,14 @@ struct rt_buf *call_body(struct call *call)
 	return &call->body;
 }
 
+bool call_body_fits(const struct call *call)
+{
+	return call->body.len + ENVELOPE_BYTES <= call->api->frame_bytes;
+}
+
 static bool check_size(struct call *call)
 {
-	if (call->body.len + ENVELOPE_BYTES <= call->api->frame_bytes)
+	if (call_body_fits(call))
 		return true;
 	call_fail(call,
 		(struct http_error){ .status = 413,

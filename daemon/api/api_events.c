@@ -6,7 +6,6 @@
 #include "daemon/api/api_int.h"
 
 #define HEARTBEAT_MS 15000
-#define BACKLOG_BYTES (64u << 10) /* above it, events wait in the shard */
 
 struct stream_call {
 	struct call call;
@@ -37,22 +36,33 @@ static void flush_text(struct stream_call *stream)
 	struct http_request *req = stream->call.req;
 	http_stream_write(req, rt_slice_of(stream->text.p, stream->text.len));
 	rt_buf_clear(&stream->text);
-	if (http_stream_backlog(req) > BACKLOG_BYTES)
+	if (http_stream_backlog(req) > API_STREAM_BACKLOG_BYTES)
 		set_paused(stream, true);
 }
 
+json_t *api_json_event(struct rt_slice path, int64_t zxid)
+{
+	json_t *object = api_json_at(path);
+	if (zxid >= 0)
+		os_json_set(object, "zxid", json_integer(zxid));
+	return object;
+}
+
 /* JSON has no raw line break, so no name in the tree can forge an event. */
-static void put_event(
-	struct stream_call *stream, const char *name, struct rt_slice path, int64_t zxid)
+void api_put_event(struct rt_buf *out, const char *name, json_t *details)
 {
 	json_t *object = json_object();
 	os_json_set(object, "type", json_string(name));
-	os_json_set(object, "path", os_json_text(path));
-	if (zxid >= 0)
-		os_json_set(object, "zxid", json_integer(zxid));
-	rt_buf_fmt(&stream->text, "event: %s\ndata: ", name);
-	os_json_write(object, OS_JSON_UTF8, &stream->text);
-	rt_buf_str(&stream->text, "\n\n");
+	MUST(json_object_update_new(object, details) == 0);
+	rt_buf_fmt(out, "event: %s\ndata: ", name);
+	os_json_write(object, OS_JSON_UTF8, out);
+	rt_buf_str(out, "\n\n");
+}
+
+static void put_event(
+	struct stream_call *stream, const char *name, struct rt_slice path, int64_t zxid)
+{
+	api_put_event(&stream->text, name, api_json_event(path, zxid));
 }
 
 /* Without an id: a client that is cut off now must hear of the gap again. */
@@ -110,6 +120,14 @@ static void end_stream(struct call *call)
 	call_free(call);
 }
 
+void api_begin_events(struct call *call, http_handler_fn *on_drain)
+{
+	http_set_header(call->req, "X-Accel-Buffering", "no");
+	http_stream_begin(call->req, 200, "text/event-stream");
+	http_on_drain(call->req, on_drain, call);
+	call->on_failure = end_stream;
+}
+
 static void on_live(struct call *call, struct reply *reply)
 {
 	struct stream_call *stream = stream_of(call);
@@ -131,24 +149,23 @@ static void on_probed(struct call *call, struct reply *reply)
 	stream->missed = stream->from.zxid > reply->zxid; /* it is another tree's */
 	if (!stream->resumes || stream->missed)
 		stream->from = (struct api_event_id){ reply->zxid, 0 };
-	http_set_header(call->req, "X-Accel-Buffering", "no");
-	http_stream_begin(call->req, 200, "text/event-stream");
-	http_on_drain(call->req, on_drained, stream);
+	api_begin_events(call, on_drained);
 	call->on_event = on_event;
-	call->on_failure = end_stream;
 	call_watch(call, stream->recursive, stream->from.zxid - (stream->from.count > 0), on_live);
 }
 
 /* The header wins: a browser adds it when it reconnects to the URL that it began with. */
-static bool take_start(struct stream_call *stream)
+bool call_take_event_id(struct call *call, bool *ret_resumes, struct api_event_id *ret_id)
 {
-	const char *id = http_header(stream->call.req, "Last-Event-ID");
+	const char *id = http_header(call->req, "Last-Event-ID");
 	if (id == NULL || *id == '\0')
-		id = http_query(stream->call.req, "index");
-	stream->resumes = id != NULL;
-	return id == NULL || api_parse_event_id(id, &stream->from) ||
-	       call_refuse(
-		       &stream->call, "Last-Event-ID and ?index must be a zxid or an event's id");
+		id = http_query(call->req, "index");
+	*ret_resumes = id != NULL;
+	if (id != NULL && !api_parse_event_id(id, ret_id))
+		return call_refuse(
+			call, "Last-Event-ID and ?index must be a zxid or an event's id");
+	call->sync = id != NULL && ret_id->zxid > call->api->zxid;
+	return true;
 }
 
 void api_get_events(struct http_request *req, void *arg)
@@ -161,9 +178,8 @@ void api_get_events(struct http_request *req, void *arg)
 	rt_buf_init(&stream->text, SIZE_MAX);
 	call->clean = clean_stream;
 	if (!call_take_path(call, false) || !call_flag(call, "recursive", &stream->recursive) ||
-		!take_start(stream))
+		!call_take_event_id(call, &stream->resumes, &stream->from))
 		return;
-	call->sync = stream->from.zxid > call->api->zxid;
 	call_on_close(call, call_abort);
 	struct rt_buf *body = call_body(call);
 	API_PUT(body, check_version_request, rt_slice_str(call->path), -1);

@@ -25,6 +25,7 @@
 #define API_PAGE_BYTES (4u << 20) /* a page ends once it has so much */
 #define API_ATTEMPTS 16           /* of a write whose ground others keep changing */
 #define API_HASH_BYTES 16
+#define API_STREAM_BACKLOG_BYTES (64u << 10) /* above it, a stream waits for its client */
 
 /* The session in which this member's writes travel: see api_carrier.c. */
 struct carrier {
@@ -129,6 +130,8 @@ void call_on_close(struct call *call, call_step_fn *fn);
 void call_set_timer(struct call *call, int64_t ms, call_step_fn *fn);
 /* The emptied buffer for the body of the next request. */
 struct rt_buf *call_body(struct call *call);
+/* Whether the server takes a request with that body. */
+bool call_body_fits(const struct call *call);
 /* Sends that body as a request that does not enter the log. */
 void call_read(struct call *call, int32_t op, unsigned flags, call_reply_fn *next);
 /* The same for exists, getData or getChildren2. */
@@ -194,6 +197,8 @@ __attribute__((format(printf, 2, 3))) bool call_refuse(struct call *call, const 
 struct http_error call_error_of(const struct call *call, int32_t err);
 /* Answers with that error. */
 void call_fail_with(struct call *call, int32_t err);
+/* Answers that the ensemble's feature version is too low for what the message names. */
+void call_fail_for_level(struct call *call, const char *message);
 /* True for ZK_OK; otherwise answers with the reply's error. */
 bool call_expect_ok(struct call *call, const struct reply *reply);
 /* Answers with a value, which it releases; with 204 and no body for NULL. */
@@ -208,6 +213,8 @@ json_t *api_json_at(struct rt_slice path);
 json_t *api_json_stat(const struct wire_stat *stat);
 /* A session's id in hexadecimal. */
 json_t *api_json_session(int64_t id);
+/* {"scheme": scheme, "id": id} */
+json_t *api_json_identity(struct rt_slice scheme, struct rt_slice id);
 /* Adds "data" for text and null, or "data64" for other bytes. */
 void api_json_set_data(json_t *object, struct rt_slice data);
 
@@ -222,6 +229,18 @@ enum wait_kind { WAIT_DATA, WAIT_CHILDREN, WAIT_TREE };
 /* Calls `then` once that aspect of call.path has changed after ?index, or ?wait is over; at once
  * without ?index. */
 void call_wait_for_change(struct call *call, enum wait_kind kind, call_step_fn *then);
+
+/* ---- api_events.c: also for the history's stream ---- */
+
+/* Reads where a stream is to resume, from Last-Event-ID or ?index, and sets call.sync if that may be ahead of this
+ * member. */
+bool call_take_event_id(struct call *call, bool *ret_resumes, struct api_event_id *ret_id);
+/* Sends the headers of a stream. on_drain gets the call. From now on a failure ends the stream. */
+void api_begin_events(struct call *call, http_handler_fn *on_drain);
+/* {"path": path, "zxid": zxid}, without a negative zxid. */
+json_t *api_json_event(struct rt_slice path, int64_t zxid);
+/* Appends an event, whose data are "type" and the members of `details`, which it releases. */
+void api_put_event(struct rt_buf *out, const char *name, json_t *details);
 
 /* ---- api_walk.c ---- */
 
@@ -254,5 +273,9 @@ int32_t api_multi_error(struct rt_reader body, size_t *ret_index);
 
 http_handler_fn api_get_node, api_put_node, api_delete_node;
 http_handler_fn api_post_txn, api_get_events, api_session, api_lock, api_election, api_get_config;
+http_handler_fn api_get_history, api_get_history_changes, api_get_history_session,
+	api_get_history_nodes;
+http_handler_fn api_get_history_diff, api_get_history_locks, api_get_history_events,
+	api_post_history_restore;
 
 #endif

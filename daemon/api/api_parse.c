@@ -78,12 +78,17 @@ bool api_parse_token(const char *text, struct api_token *ret)
 	return !r.bad && ret->session_id != 0 && ret->ttl_ms > 0;
 }
 
+static void put_hex(struct rt_buf *out, struct rt_slice bytes)
+{
+	for (size_t i = 0; i < bytes.len; i++)
+		rt_buf_fmt(out, "%02x", bytes.p[i]);
+}
+
 void api_format_token(struct rt_buf *out, const struct api_token *token)
 {
 	rt_buf_fmt(
 		out, "%016llx%08x", (unsigned long long)token->session_id, (unsigned)token->ttl_ms);
-	for (size_t i = 0; i < sizeof token->passwd; i++)
-		rt_buf_fmt(out, "%02x", token->passwd[i]);
+	put_hex(out, rt_slice_of(token->passwd, sizeof token->passwd));
 }
 
 bool api_parse_event_id(const char *text, struct api_event_id *ret)
@@ -93,6 +98,20 @@ bool api_parse_event_id(const char *text, struct api_event_id *ret)
 	if (end == NULL || *end != '-')
 		return end != NULL && *end == '\0';
 	return api_parse_number(end + 1, INT64_MAX, &ret->count) && ret->count > 0 && ret->zxid > 0;
+}
+
+void api_format_cursor(struct rt_buf *out, int64_t zxid, struct rt_slice cursor)
+{
+	rt_buf_fmt(out, "%lld-", (long long)zxid);
+	put_hex(out, cursor);
+}
+
+bool api_parse_cursor(const char *text, int64_t *ret_zxid, struct rt_buf *cursor)
+{
+	const char *end = take_number(text, INT64_MAX, ret_zxid);
+	size_t bytes = end != NULL && *end == '-' ? strlen(end + 1) / 2 : 0, len = 0;
+	return bytes > 0 &&
+	       OPENSSL_hexstr2buf_ex(api_room(cursor, bytes).p, bytes, &len, end + 1, '\0') == 1;
 }
 
 bool api_path_is_valid(struct rt_slice path, bool sequential)

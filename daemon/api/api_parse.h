@@ -52,6 +52,11 @@ struct api_event_id {
 /* ZXID or ZXID-COUNT. */
 bool api_parse_event_id(const char *text, struct api_event_id *ret);
 
+/* Where a listing of the past goes on: its zxid, and the server's cursor in hexadecimal digits. */
+void api_format_cursor(struct rt_buf *out, int64_t zxid, struct rt_slice cursor);
+/* Reads that, and appends the server's cursor. */
+bool api_parse_cursor(const char *text, int64_t *ret_zxid, struct rt_buf *cursor);
+
 /* What a node is to be. */
 struct api_node {
 	struct rt_buf data;
@@ -100,6 +105,8 @@ bool api_parse_txn(struct rt_slice body, struct api_txn *ret, struct rt_err *ret
 void api_txn_done(struct api_txn *txn);
 /* Appends the header of a multi's next operation. */
 void api_put_multi_op(struct rt_buf *out, int32_t op);
+/* Appends the header and the request that create a node. */
+void api_put_multi_create(struct rt_buf *out, struct rt_slice path, const struct api_node *node);
 /* Appends the end of a multi. */
 void api_put_multi_end(struct rt_buf *out);
 

@@ -36,7 +36,8 @@ static void fail_operation(struct call *call, int32_t err, const struct branch *
 	if (err == ZK_NO_NODE)
 		error.message = "the node, or the parent of a new one, does not exist";
 	if (err == ZK_NOT_EMPTY)
-		error.remedy = "delete them in earlier operations; \"recursive\" takes up to 10,000";
+		error.remedy =
+			"delete them in earlier operations; \"recursive\" takes up to 10,000";
 	error.extra = json_object();
 	os_json_set(error.extra, "operation", json_integer((json_int_t)index));
 	if (b->name != NULL)
@@ -66,14 +67,6 @@ static bool take_branch(struct call *call, struct reply *reply, struct branch *r
 		*ret = (struct branch){ "else", txn->conditions + txn->then_count,
 			txn->count - txn->then_count, rolled_back };
 	return true;
-}
-
-static void fail_for_level(struct call *call)
-{
-	struct http_error error = call_error_of(call, ZK_MARSHALLING_ERROR);
-	error.message = "\"if\", \"parents\", \"recursive\" and \"absent\" need feature version 5";
-	error.remedy = "upgrade all members and remove entryLevel";
-	call_fail(call, error);
 }
 
 static json_t *take_result(struct call *call, struct reply *reply, const char *path)
@@ -106,10 +99,12 @@ static void on_done(struct call *call, struct reply *reply)
 	const struct api_txn *txn = txn_of(call);
 	struct branch branch = { .count = txn->count };
 	if (reply->err == ZK_MARSHALLING_ERROR && txn->needs_level) {
-		fail_for_level(call);
+		call_fail_for_level(call,
+			"\"if\", \"parents\", \"recursive\" and \"absent\" need feature version 5");
 		return;
 	}
-	if (!call_expect_ok(call, reply) || (txn->conditions > 0 && !take_branch(call, reply, &branch)))
+	if (!call_expect_ok(call, reply) ||
+		(txn->conditions > 0 && !take_branch(call, reply, &branch)))
 		return;
 	/* Where get is allowed, an error may be only that of a missing node. */
 	bool may_have_failed = txn->conditions > 0 ? branch.rolled_back : txn->op == WIRE_OP_MULTI;

@@ -193,6 +193,178 @@ paths:
               x-event-data: {$ref: "#/components/schemas/Event"}
         default: {$ref: "#/components/responses/Error"}
 
+  /v1/history:
+    get:
+      operationId: getHistory
+      summary: Show what this member's history covers
+      parameters:
+        - name: at
+          in: query
+          schema: {$ref: "#/components/schemas/Point"}
+          description: Also find the zxid of this time.
+      responses:
+        "200":
+          description: The range, the bounds and the gaps.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/History"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/history/changes/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    get:
+      operationId: getChanges
+      summary: List the changes of a node, its children or its subtree
+      description: The node need not exist.
+      parameters:
+        - $ref: "#/components/parameters/scope"
+        - $ref: "#/components/parameters/from"
+        - $ref: "#/components/parameters/to"
+        - $ref: "#/components/parameters/order"
+        - $ref: "#/components/parameters/after"
+        - $ref: "#/components/parameters/historyLimit"
+        - $ref: "#/components/parameters/withData"
+        - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: A page. It may be empty although more follow.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Changes"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/history/sessions/{id}:
+    parameters: [{name: id, in: path, required: true, schema: {$ref: "#/components/schemas/SessionId"}}]
+    get:
+      operationId: getSessionChanges
+      summary: Show how a session began, moved and ended
+      parameters:
+        - name: scope
+          in: query
+          schema: {enum: [session, all], default: session}
+          description: With all, also its writes and every change of its ephemeral nodes.
+        - $ref: "#/components/parameters/from"
+        - $ref: "#/components/parameters/to"
+        - $ref: "#/components/parameters/order"
+        - $ref: "#/components/parameters/after"
+        - $ref: "#/components/parameters/historyLimit"
+        - $ref: "#/components/parameters/withData"
+        - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: A page. It may be empty although more follow.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Changes"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/history/nodes/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    get:
+      operationId: getPastNodes
+      summary: Read a node, its children or its subtree as it was
+      parameters:
+        - name: at
+          in: query
+          schema: {$ref: "#/components/schemas/Point"}
+          description: Required. Later pages keep the zxid of the first.
+        - $ref: "#/components/parameters/scope"
+        - $ref: "#/components/parameters/after"
+        - $ref: "#/components/parameters/historyLimit"
+        - $ref: "#/components/parameters/withData"
+        - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: A page, with each node before those below it.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/PastNodes"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/history/diff/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    get:
+      operationId: getDiff
+      summary: Compare two states of a subtree
+      parameters:
+        - name: from
+          in: query
+          schema: {$ref: "#/components/schemas/Point"}
+          description: Required.
+        - $ref: "#/components/parameters/to"
+        - $ref: "#/components/parameters/withData"
+        - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: The nodes that differ.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Diff"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/history/locks/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    get:
+      operationId: getTenures
+      summary: Show who held a lock or led an election, and how each tenure ended
+      parameters:
+        - $ref: "#/components/parameters/to"
+        - name: limit
+          in: query
+          schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}
+          description: How many changes of the contenders to look back.
+        - $ref: "#/components/parameters/consistency"
+      responses:
+        "200":
+          description: The contenders, in the order in which they joined.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Tenures"}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/history/events/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    get:
+      operationId: streamChanges
+      summary: Follow a node or a subtree, with old and new values
+      description: As /v1/events, but each event is a Change, and a stream can resume wherever the history reaches.
+      parameters:
+        - {name: recursive, in: query, schema: {type: boolean}, description: Everything below the node too.}
+        - {name: index, in: query, schema: {type: string}, description: Start after this zxid or event id.}
+        - {name: Last-Event-ID, in: header, schema: {type: string}, description: The same; it overrides index.}
+      responses:
+        "200":
+          description: The stream.
+          content:
+            text/event-stream:
+              schema: {type: string}
+              x-event-data: {anyOf: [{$ref: "#/components/schemas/Change"}, {$ref: "#/components/schemas/Event"}]}
+        default: {$ref: "#/components/responses/Error"}
+
+  /v1/history/restore/{path}:
+    parameters: [{$ref: "#/components/parameters/path"}]
+    post:
+      operationId: restore
+      summary: Make a subtree as it was, in one transaction
+      description: Ephemeral nodes are neither revived nor removed.
+      parameters:
+        - name: at
+          in: query
+          schema: {$ref: "#/components/schemas/Point"}
+          description: Required.
+        - {name: dry-run, in: query, schema: {type: boolean}, description: Only plan the steps.}
+        - name: unchanged-since
+          in: query
+          schema: {$ref: "#/components/schemas/Point"}
+          description: Fail with `changed` if the subtree was written after this. The default is now.
+      responses:
+        "200":
+          description: The steps.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Restored"}
+        default: {$ref: "#/components/responses/Error"}
+
   /v1/session:
     post:
       operationId: openSession
@@ -491,6 +663,17 @@ components:
       in: query
       schema: {type: integer, minimum: 0, maximum: 10000, default: 1000}
       description: Waiters to list.
+    scope:
+      name: scope
+      in: query
+      schema: {enum: [node, children, tree], default: node}
+      description: The node alone, with its children, or with everything below it.
+    from: {name: from, in: query, schema: {$ref: "#/components/schemas/Point"}, description: Only after this point.}
+    to: {name: to, in: query, schema: {$ref: "#/components/schemas/Point"}, description: The default is now.}
+    order: {name: order, in: query, schema: {enum: [oldest, newest], default: oldest}, description: Which come first.}
+    after: {name: after, in: query, schema: {type: string}, description: The `next` of the previous page.}
+    historyLimit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
+    withData: {name: data, in: query, schema: {type: boolean, default: true}, description: Whether to include data.}
 
   headers:
     ETag:
@@ -725,6 +908,146 @@ components:
         session: {$ref: "#/components/schemas/SessionId"}
         since: {type: integer, description: "When it joined the line, in milliseconds since 1970."}
         node: {type: string, description: Its node. A transaction that checks it is fenced.}
+    Point:
+      type: string
+      description: A zxid, a time with its zone, an age, or `now`.
+      examples: ["1234", "0x4d2", "2026-12-26T14:30:00Z", "10m"]
+    Gap:
+      type: object
+      description: Changes that this member does not know.
+      required: [afterZxid, lastZxid, afterTime, lastTime, reason, text]
+      properties:
+        afterZxid: {type: integer, description: The last zxid before the gap.}
+        lastZxid: {type: integer, description: The last zxid in it.}
+        afterTime: {type: integer, description: 0 if unknown.}
+        lastTime: {type: integer}
+        reason: {enum: [overload, snapshot, disk-full, "off", crash, replaced, corrupt]}
+        text: {type: string}
+    History:
+      type: object
+      required: [member, oldestZxid, oldestTime, newestZxid, newestTime, bytes, maxBytes, maxAgeMs, gaps]
+      properties:
+        member: {type: integer}
+        oldestZxid: {type: integer, description: "Changes after it are kept, but for the gaps."}
+        oldestTime: {type: integer, description: Milliseconds since 1970; 0 at the ensemble's beginning.}
+        newestZxid: {type: integer}
+        newestTime: {type: integer}
+        bytes: {type: integer}
+        maxBytes: {type: integer}
+        maxAgeMs: {type: integer}
+        gaps: {type: array, items: {$ref: "#/components/schemas/Gap"}}
+        at: {type: integer, description: The zxid of the parameter.}
+    PastNode:
+      type: object
+      properties:
+        path: {type: string}
+        data: {$ref: "#/components/schemas/Data"}
+        data64: {$ref: "#/components/schemas/Data64"}
+        acl: {$ref: "#/components/schemas/Acl"}
+        stat: {$ref: "#/components/schemas/Stat"}
+        error: {const: forbidden, description: Only the path is shown. The nodes below it are left out.}
+    Change:
+      type: object
+      required: [zxid, index, time, event, cause, identities, redacted, http, text]
+      properties:
+        type: {type: string, description: "In a stream, the same as event."}
+        zxid: {type: integer}
+        index: {type: integer, description: Among the changes of that zxid.}
+        time: {type: integer, description: "Milliseconds since 1970, by the leader's clock."}
+        event: {enum: [created, changed, acl, deleted, session-opened, session-attached, session-ended]}
+        cause:
+          enum: [request, session-closed, session-expired, grace-expired, ttl-expired, container-emptied, membership]
+        ending:
+          description: Of a deletion. An ephemeral node that its own session deletes is `released`.
+          enum: [released, deleted, deleted-recursively, session-closed, session-expired, grace-expired, ttl-expired,
+                 container-emptied]
+        path: {type: string}
+        session: {$ref: "#/components/schemas/SessionId", description: "That made the request, or ended."}
+        address: {type: string}
+        identities:
+          type: array
+          items: {type: object, required: [scheme, id], properties: {scheme: {type: string}, id: {type: string}}}
+        redacted: {type: boolean, description: The caller lacks ADMIN and is shown no address or identities.}
+        http: {type: boolean}
+        member: {type: integer, description: "That took the handshake, or last heard from an expired session."}
+        timeoutMs: {type: integer}
+        silenceMs: {type: integer}
+        text: {type: string, description: "Who and why, for people."}
+        before: {$ref: "#/components/schemas/PastNode"}
+        after: {$ref: "#/components/schemas/PastNode"}
+    Changes:
+      type: object
+      required: [changes, hidden]
+      properties:
+        changes: {type: array, items: {$ref: "#/components/schemas/Change"}}
+        hidden: {type: integer, description: Changes that the caller may not read.}
+        next: {type: string, description: "For `after`; absent on the last page."}
+        gap: {$ref: "#/components/schemas/Gap", description: The list ends here. Go beyond it with `from` or `to`.}
+        oldest: {const: true, description: Nothing older is kept.}
+    PastNodes:
+      type: object
+      required: [path, at, nodes]
+      properties:
+        path: {type: string}
+        at: {type: integer}
+        nodes: {type: array, items: {$ref: "#/components/schemas/PastNode"}}
+        next: {type: string, description: "For `after`; absent on the last page."}
+    Diff:
+      type: object
+      required: [path, from, to, differences]
+      properties:
+        path: {type: string}
+        from: {type: integer}
+        to: {type: integer}
+        differences:
+          type: array
+          items:
+            type: object
+            required: [path, change]
+            properties:
+              path: {type: string}
+              change: {enum: [created, deleted, changed, unknown], description: unknown if the caller may not read it.}
+              before: {$ref: "#/components/schemas/PastNode"}
+              after: {$ref: "#/components/schemas/PastNode"}
+    Tenures:
+      type: object
+      required: [path, tenures, hidden, more]
+      properties:
+        path: {type: string}
+        hidden: {type: integer, description: Changes that the caller may not read.}
+        more: {type: boolean, description: Older changes were not looked at.}
+        gap: {$ref: "#/components/schemas/Gap", description: The tenures are known only since this gap.}
+        tenures:
+          type: array
+          items:
+            type: object
+            required: [id, node, session, shared, held]
+            properties:
+              id: {type: string}
+              node: {type: string}
+              session: {$ref: "#/components/schemas/SessionId"}
+              shared: {type: boolean}
+              held: {type: boolean, description: False for a contender that has only waited.}
+              joined: {$ref: "#/components/schemas/Change", description: Absent if that was earlier.}
+              acquired: {$ref: "#/components/schemas/Change", description: What made it the holder.}
+              ended: {$ref: "#/components/schemas/Change", description: Absent while it is there.}
+    Restored:
+      type: object
+      required: [path, at, unchangedSince, steps, writes]
+      properties:
+        path: {type: string}
+        at: {type: integer}
+        unchangedSince: {type: integer, description: The state that the steps start from.}
+        writes: {type: integer, description: The steps after so many only tell what is left alone.}
+        zxid: {type: integer, description: Of the transaction; absent if none was made.}
+        steps:
+          type: array
+          items:
+            type: object
+            required: [path, action]
+            properties:
+              path: {type: string}
+              action: {enum: [delete, create, set, set-acl, skip-ephemeral, keep-ephemeral, keep-parent, skip-blocked]}
     Error:
       type: object
       required: [code, message, path, remedy]
@@ -750,12 +1073,15 @@ components:
             superseded: [409]
             place_taken: [409]
             stale_fence: [409]
+            history_gap: [409]
             session_expired: [410]
+            history_pruned: [410]
             changed: [412]
             too_large: [413]
             key_reused: [422]
             bad_config: [422]
             internal: [500]
+            history_off: [501]
             ttl_disabled: [501]
             upgrade_needed: [501]
             read_only: [503]

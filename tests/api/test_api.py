@@ -18,7 +18,7 @@ try:
 except ImportError:
     pandotest.skip("python3-jsonschema and python3-yaml")
 
-from cases import config, locks, members, nodes, retries, security, sessions, waiting  # noqa: E402
+from cases import config, history, locks, members, nodes, retries, security, sessions, waiting  # noqa: E402
 
 SETTINGS = {"minSessionTimeout": 200, "watchHistoryBytes": 1 << 20}
 
@@ -67,7 +67,7 @@ def main():
                 t.run(name, case, server)
         t.run("description", description, server)
         t.run("orderly_stop", orderly_stop, server)
-    for module in security, members:
+    for module in security, members, history:
         if cases_of(t, module):
             with module.fixture(t) as fixture:
                 for name, case in cases_of(t, module):

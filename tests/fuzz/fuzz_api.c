@@ -30,6 +30,10 @@ static void value(struct rt_slice input)
 		ASSERT(strcasecmp(text, (const char *)again.p) == 0);
 		rt_buf_done(&again);
 	}
+	struct rt_buf cursor;
+	rt_buf_init(&cursor, SIZE_MAX);
+	ASSERT(!api_parse_cursor(text, &n, &cursor) || (n >= 0 && cursor.len > 0));
+	rt_buf_done(&cursor);
 	rt_free(text);
 }
 

@@ -347,6 +347,35 @@ def locks_and_sessions(t, page, server):
     page.gone("a[href$='/worker']")
 
 
+def history(t, page, server):
+    api, session = server.api, server.api.session()
+    api.put("/nodes/past/a?parents", SCRIPT.encode())
+    api.put("/nodes/past/a", b"second")
+    api.put("/locks/past", b"ann", session)
+    holder = api.get("/session", session)["id"]
+    api.delete("/session", session)
+    api.delete("/nodes/past?recursive")
+    page.node("/past")
+    page.click("button", "History")
+    page.find(".card", "closed")
+    page.find("tr", "ann")
+    in_row = ("[...document.querySelectorAll('tr')].find(row => row.querySelector('.badge')?.textContent === "
+              "arguments[0]).querySelectorAll('button')[arguments[1]].click()")
+    page.run(in_row, "changed", 0)
+    page.find("dialog pre.data", SCRIPT)
+    t.eq(page.run("return [window.hacked, document.querySelectorAll('dialog img').length]"), [None, 0], "old markup")
+    page.click("dialog button", "Close")
+    page.gone("dialog")
+    page.run(in_row, "changed", 1)
+    page.click("button", "Restore")
+    page.find("dialog tr", "/past/a")
+    page.click("dialog button", "Restore")
+    page.gone("dialog")
+    t.eq(data_of(server, "/past/a"), SCRIPT.encode(), "the state before that change")
+    page.go("sessions/" + holder)
+    page.find("tr", "ended")
+
+
 def charts(t, page, server):
     page.go("metrics")
 
@@ -473,8 +502,8 @@ def main():
             server.start()
             page.load(server.api.wait_ready().port)
             for case in (files, markup_stays_text, policy_is_enforced, odd_names, formats, large_numbers, live,
-                         conflict, keyboard, themes, many_children, locks_and_sessions, charts, lost_connection,
-                         logins):
+                         conflict, keyboard, themes, many_children, locks_and_sessions, history, charts,
+                         lost_connection, logins):
                 t.run(case.__name__, checked, case, page, server)
         t.run("members", checked, members, page)
     t.finish()

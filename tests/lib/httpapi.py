@@ -149,13 +149,13 @@ class Pending:
 class Stream:
     """Server-sent events. Usable in `with`."""
 
-    def __init__(self, api, target, last_id=None):
+    def __init__(self, api, target, last_id=None, route="/events"):
         def connect():
-            self.pending = api.begin("GET", "/events" + target, None, {"Last-Event-ID": last_id} if last_id else {})
+            self.pending = api.begin("GET", route + target, None, {"Last-Event-ID": last_id} if last_id else {})
             return self.pending.reply()
         self.reply = persist(connect)
         assert self.reply.status == 200, self.reply.body
-        self.last_id = last_id
+        self.last_id, self.event = last_id, None
 
     def __enter__(self):
         return self
@@ -164,7 +164,7 @@ class Stream:
         self.pending.close()
 
     def next(self):
-        """(type, path) of the next event; None at the end of the stream."""
+        """(type, path) of the next event; None at the end of the stream. `event` then has all of it."""
         fields = {}
         for line in self.pending.response:
             name, _, value = line.decode().rstrip("\n").partition(": ")
@@ -173,7 +173,7 @@ class Stream:
                 continue
             self.last_id = fields.get("id", self.last_id)
             if "data" in fields:
-                event = json.loads(fields["data"])
+                event = self.event = json.loads(fields["data"])
                 validate(event, self.reply.content["x-event-data"])
                 assert event["type"] == fields["event"], fields
                 return event["type"], event["path"]
@@ -211,8 +211,8 @@ class Api:
     def txn(self, *ops, headers=None):
         return self.post("/txn", {"ops": list(ops)}, headers)
 
-    def events(self, target, last_id=None):
-        return Stream(self, target, last_id)
+    def events(self, target, last_id=None, route="/events"):
+        return Stream(self, target, last_id, route)
 
     def session(self, ttl="10m"):
         """The header that names a new session."""

@@ -5,6 +5,7 @@
 import { attempt, get, request, setLogin } from './api.js';
 import { dialog, facts, field, h, note, patch, sentence } from './dom.js';
 import { unmasked } from './format.js';
+import { historyView } from './history.js';
 import { repeat } from './live.js';
 import { locksView } from './locks.js';
 import { membersView } from './members.js';
@@ -21,13 +22,15 @@ const VIEWS = [
   { name: 'sessions', label: 'Sessions', mount: sessionsView },
   { name: 'members', label: 'Members', mount: membersView },
   { name: 'metrics', label: 'Metrics', mount: metricsView },
+  { name: 'history', label: 'History', mount: historyView },
 ];
 
 const KEYS = [
-  [['1', '2', '3', '4', '5'], 'Switch views'], [['/'], 'Search, or go to a path'],
+  [['1', '2', '3', '4', '5', '6'], 'Switch views'], [['/'], 'Search, or go to a path'],
   [['↑', '↓', 'k', 'j'], 'Move in the tree'], [['←', '→', 'h', 'l'], 'Close and open a node'],
   [['e'], 'Edit the data'], [['Ctrl+Enter'], 'Save'], [['Esc'], 'Cancel'], [['n'], 'Create a child'],
-  [['Delete'], 'Delete the node'], [['t'], 'Switch between dark and light'], [['?'], 'Show these keys'],
+  [['Delete'], 'Delete the node'], [['y'], 'Show the node’s history'], [['t'], 'Switch between dark and light'],
+  [['?'], 'Show these keys'],
 ];
 
 const byId = id => document.getElementById(id);

@@ -6,7 +6,7 @@ import { Editor, beginDraft, hasDraft } from './editor.js';
 import { count, dateTime, duration, hex, plural, size, unmasked } from './format.js';
 import { follow, repeat } from './live.js';
 import { WAITERS_SHOWN, lineTable } from './locks.js';
-import { childOf, lineage, nameOf, parentOf, treeHref } from './paths.js';
+import { childOf, historyHref, lineage, nameOf, parentOf, treeHref } from './paths.js';
 
 const PERIOD_MS = 10000; // a change of the ACL causes no event
 const LOCK_MAX_CHILDREN = 10000; // a larger directory is not listed just to see whether it is a lock
@@ -69,7 +69,8 @@ function askToDelete(node) {
   dialog(`Delete ${unmasked(node.path)}?`, [
     recursive && [h('p', `This also deletes its ${plural(node.stat.numChildren, 'child', 'children')} and all below.`),
       h('label', h('input', { type: 'checkbox', required: true }), ' Delete the whole subtree')],
-    note('This cannot be undone.')], { action: 'Delete', kind: 'danger', submit });
+    note('It can be restored only as long as the history reaches back to now.')],
+  { action: 'Delete', kind: 'danger', submit });
 }
 
 export class NodePane {
@@ -151,6 +152,7 @@ export class NodePane {
       h('span.grow', stat && [isEphemeral(stat) && badge('ephemeral', 'info'), stat.container && badge('container'),
         stat.ttlMs && badge(`TTL ${duration(stat.ttlMs)}`)]),
       h('span.live', this.#live && h('span.dot.good', { title: 'Changes appear as they happen' }, 'live')),
+      button('History', () => { location.hash = historyHref(this.#path); }, { key: 'y' }),
       button('Edit', () => this.#edit(), { key: 'e', disabled: disabled || Boolean(this.#editor) }),
       button('New child', () => askToCreate(this.#path), { key: 'n', disabled: stat && isEphemeral(stat) }),
       button('Delete', () => askToDelete(node), { key: 'Delete', disabled: disabled || this.#path === '/' })];

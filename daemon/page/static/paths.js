@@ -17,3 +17,4 @@ export const fitsUrl = path => path.isWellFormed() && namesOf(path).every(name =
 
 export const encodePath = path => namesOf(path).map(name => `/${encodeURIComponent(name)}`).join('');
 export const treeHref = path => `#/tree${encodePath(path.toWellFormed())}`;
+export const historyHref = path => `#/history${encodePath(path.toWellFormed())}`;

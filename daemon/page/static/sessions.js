@@ -1,5 +1,6 @@
 // The sessions of the ensemble, with their ephemeral nodes.
 import { attempt, get } from './api.js';
+import { changesTable, omissions } from './changes.js';
 import { button, card, facts, h, note, patch, pathLink, problem, sessionLink, table } from './dom.js';
 import { count, duration, hex, plural } from './format.js';
 import { repeat } from './live.js';
@@ -8,10 +9,13 @@ const PERIOD_MS = 2000;
 const PAGE_SESSIONS = 100;
 const PATHS_IN_A_ROW = 4;
 const PATHS_SHOWN = 1000;
+const CHANGES_SHOWN = 50;
+
+const isSessionId = text => /^0x[\da-f]{1,16}$/i.test(text);
 
 /** A session with all of its ephemeral nodes; undefined if there is none with this id. */
 export async function getSession(id, signal) {
-  if (!/^0x[\da-f]{1,16}$/i.test(id)) return undefined;
+  if (!isSessionId(id)) return undefined;
   const { sessions } = await get('commands/sessions', { from: hex(id), limit: 1 }, signal);
   return sessions.find(session => session.id === hex(id));
 }
@@ -30,13 +34,21 @@ function pathList(session, limit) {
   return h('ul', paths.map(path => h('li', pathLink(path))), rest > 0 && h('li.dim', `and ${count(rest)} more`));
 }
 
+async function historyCard(id, signal) {
+  const query = { scope: 'all', order: 'newest', limit: CHANGES_SHOWN };
+  const { value, failure } = await attempt(get(`v1/history/sessions/${id}`, query, signal));
+  if (failure) return failure.code !== 'history_off' && card(h('h2', 'History'), problem(failure));
+  return value.changes.length > 0 && card(h('h2', 'History'), changesTable(value.changes), omissions(value),
+    value.next && note('Only the latest changes are shown.'));
+}
+
 async function oneSession(id, signal) {
-  const session = await getSession(id, signal);
-  if (!session) return note(`There is no session ${id}. It may have ended.`);
+  const session = await getSession(id, signal), history = isSessionId(id) && await historyCard(id, signal);
+  if (!session) return [note(`There is no session ${id}. It may have ended.`), history];
   const clientOf = await getClients(signal);
   return [card(h('h2.mono', session.id), facts([['Client', clientOf(session.id)],
     ['Timeout', duration(session.timeout_ms)]])),
-  card(h('h2', plural(session.ephemeral_count, 'ephemeral node')), pathList(session, PATHS_SHOWN))];
+  card(h('h2', plural(session.ephemeral_count, 'ephemeral node')), pathList(session, PATHS_SHOWN)), history];
 }
 
 // `starts` holds the first id of each page after the first, up to the one that is shown.

@@ -1,0 +1,303 @@
+/* GET /v1/history/diff and POST /v1/history/restore: two states of a subtree, and the transaction that turns the later
+ * one into the earlier. */
+#include "daemon/api/api_history_int.h"
+
+struct states_call {
+	struct history_call history;
+	struct past_state from, to;
+	call_step_fn *compare;
+	bool with_data, dry_run;
+	struct past_plan plan;
+	size_t counters_raised;
+	int64_t zxid; /* of the restore */
+};
+
+static struct states_call *states_of(struct call *call) { return (struct states_call *)call; }
+
+static void clean_states(struct call *call)
+{
+	struct states_call *s = states_of(call);
+	past_plan_done(&s->plan);
+	rt_free(s->from.nodes);
+	rt_free(s->to.nodes);
+	history_clean(call);
+}
+
+static void on_first_state(struct call *call)
+{
+	struct states_call *s = states_of(call);
+	history_read_state(
+		call, WIRE_HISTORY_SCOPE_SUBTREE, s->history.to.zxid, &s->to, s->compare);
+}
+
+static void read_states(struct call *call)
+{
+	struct states_call *s = states_of(call);
+	history_read_state(
+		call, WIRE_HISTORY_SCOPE_SUBTREE, s->history.from.zxid, &s->from, on_first_state);
+}
+
+/* NULL if it has answered. */
+static struct states_call *states_new(
+	struct http_request *req, void *arg, const char *const *known, call_step_fn *compare)
+{
+	struct states_call *s = history_new(arg, req, sizeof *s, known);
+	if (s == NULL)
+		return NULL;
+	s->history.call.clean = clean_states;
+	s->compare = compare;
+	return call_take_path(&s->history.call, false) ? s : NULL;
+}
+
+static bool check_found(struct call *call)
+{
+	if (states_of(call)->from.count + states_of(call)->to.count > 0)
+		return true;
+	struct http_error error = call_error_of(call, ZK_NO_NODE);
+	error.message = "the node existed at neither point";
+	error.remedy = "check the path; /v1/history/changes shows the node's life";
+	call_fail(call, error);
+	return false;
+}
+
+/* ---- Differences ---- */
+
+static json_t *difference_json(const struct past_difference *d, bool with_data)
+{
+	json_t *object = api_json_at(rt_slice_str(d->path));
+	os_json_set(object, "change", json_string(past_difference_name(d->what)));
+	history_json_set_version(object, "before", d->from, with_data);
+	history_json_set_version(object, "after", d->to, with_data);
+	return object;
+}
+
+static void answer_diff(struct call *call)
+{
+	struct states_call *s = states_of(call);
+	if (!check_found(call))
+		return;
+	size_t count;
+	struct past_difference *all = past_diff(&s->from, &s->to, &count);
+	json_t *object = api_json_at(rt_slice_str(call->path)), *list = json_array();
+	for (size_t i = 0; i < count; i++)
+		if (all[i].what != 0)
+			os_json_append(list, difference_json(&all[i], s->with_data));
+	rt_free(all);
+	os_json_set(object, "from", json_integer(s->history.from.zxid));
+	os_json_set(object, "to", json_integer(s->history.to.zxid));
+	os_json_set(object, "differences", list);
+	call_answer(call, 200, object);
+}
+
+void api_get_history_diff(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "from", "to", "data", "consistency", NULL };
+	struct states_call *s = states_new(req, arg, known, answer_diff);
+	if (s == NULL)
+		return;
+	struct call *call = &s->history.call;
+	s->with_data = true;
+	if (!call_take_consistency(call) || !call_flag(call, "data", &s->with_data) ||
+		!history_take_point(call, "from", true, &s->history.from) ||
+		!history_take_point(call, "to", false, &s->history.to))
+		return;
+	call_on_close(call, call_abort);
+	history_resolve(call, read_states);
+}
+
+/* ---- The transaction ---- */
+
+static void put_acl(struct api_node *node, const struct pando_acl *acl)
+{
+	for (; acl->scheme != NULL; acl++, node->acl_count++)
+		API_PUT(&node->acl, acl, acl->perms,
+			{ rt_slice_str(acl->scheme), rt_slice_str(acl->id) });
+}
+
+static void put_step(struct rt_buf *body, const struct past_step *step)
+{
+	struct rt_slice path = rt_slice_str(step->path);
+	if (step->action == PAST_DELETE) {
+		api_put_multi_op(body, WIRE_OP_DELETE);
+		API_PUT(body, delete_request, path, -1);
+		return;
+	}
+	struct api_node node;
+	api_node_init(&node);
+	node.null_data = step->then->data == NULL;
+	node.container = step->then->stat->container;
+	node.ttl_ms = step->then->stat->ttl_ms;
+	if (!node.null_data)
+		rt_buf_put(&node.data, step->then->data, step->then->data_len);
+	put_acl(&node, step->then->acl);
+	if (step->action == PAST_CREATE) {
+		api_put_multi_create(body, path, &node);
+	} else if (step->action == PAST_SET_DATA) {
+		api_put_multi_op(body, WIRE_OP_SET_DATA);
+		API_PUT(body, set_data_request, path, api_node_data(&node), -1);
+	} else {
+		ASSERT(step->action == PAST_SET_ACL);
+		api_put_multi_op(body, WIRE_OP_SET_ACL);
+		API_PUT(body, set_acl_request, path, api_node_acl(&node), -1);
+	}
+	api_node_done(&node);
+}
+
+static void put_counter(struct rt_buf *body, const struct past_counter *counter)
+{
+	api_put_multi_op(body, WIRE_OP_PANDO_RAISE);
+	API_PUT(body, raise_request, rt_slice_str(counter->path), 0, 0, counter->sequence);
+}
+
+static void put_equals(
+	struct rt_buf *out, int32_t *inout_count, const char *path, uint8_t target, int64_t number)
+{
+	API_PUT(out, compare, .path = rt_slice_str(path), .target = target,
+		.relation = WIRE_COMPARE_RELATION_EQUAL, .number = number);
+	++*inout_count;
+}
+
+/* The condition that no node has come or gone since the subtree was read, and none but ephemeral ones was written. */
+static void put_condition(struct rt_buf *body, const struct states_call *s, size_t then_count)
+{
+	struct rt_buf compares;
+	int32_t count = 0;
+	rt_buf_init(&compares, SIZE_MAX);
+	if (s->to.count == 0)
+		put_equals(&compares, &count, s->history.call.path, WIRE_COMPARE_TARGET_EXISTS, 0);
+	for (size_t i = 0; i < s->to.count; i++) {
+		const struct pando_past_node *now = s->to.nodes[i];
+		if (now->stat->ephemeral_owner != 0 || past_is_system_node(now->path))
+			continue;
+		put_equals(
+			&compares, &count, now->path, WIRE_COMPARE_TARGET_MZXID, now->stat->mzxid);
+		put_equals(
+			&compares, &count, now->path, WIRE_COMPARE_TARGET_PZXID, now->stat->pzxid);
+		put_equals(&compares, &count, now->path, WIRE_COMPARE_TARGET_AVERSION,
+			now->stat->aversion);
+	}
+	api_put_multi_op(body, WIRE_OP_PANDO_IF);
+	API_PUT(body, if_request, { compares.p, (uint32_t)compares.len, count },
+		(uint32_t)then_count);
+	rt_buf_done(&compares);
+}
+
+/* ---- Restoring ---- */
+
+static void answer_plan(struct call *call)
+{
+	const struct states_call *s = states_of(call);
+	json_t *object = api_json_at(rt_slice_str(call->path)), *steps = json_array();
+	for (size_t i = 0; i < s->plan.step_count; i++) {
+		json_t *step = api_json_at(rt_slice_str(s->plan.steps[i].path));
+		os_json_set(step, "action", json_string(past_action_name(s->plan.steps[i].action)));
+		os_json_append(steps, step);
+	}
+	os_json_set(object, "at", json_integer(s->history.from.zxid));
+	os_json_set(object, "unchangedSince", json_integer(s->history.to.zxid));
+	os_json_set(object, "steps", steps);
+	os_json_set(object, "writes", json_integer((json_int_t)s->plan.write_count));
+	if (s->zxid != 0)
+		os_json_set(object, "zxid", json_integer(s->zxid));
+	call_answer(call, 200, object);
+}
+
+/* A multi may raise one counter, so the others follow the restore. That has been made whatever becomes of them. */
+static void raise_next_counter(struct call *call, struct reply *reply)
+{
+	struct states_call *s = states_of(call);
+	if (s->counters_raised == s->plan.counter_count) {
+		answer_plan(call);
+		return;
+	}
+	struct rt_buf *body = call_body(call);
+	put_counter(body, &s->plan.counters[s->counters_raised++]);
+	api_put_multi_end(body);
+	call_write(call, WIRE_OP_MULTI, 0, raise_next_counter);
+}
+
+static void fail_step(struct call *call, int32_t err, struct rt_reader results)
+{
+	const struct past_plan *plan = &states_of(call)->plan;
+	struct http_error error = call_error_of(call, err);
+	size_t index;
+	if (api_multi_error(results, &index) != ZK_OK && index < plan->write_count)
+		error.path = plan->steps[index].path;
+	if (err == ZK_NO_NODE) {
+		error.message = "the node's parent does not exist any more";
+		error.remedy = "restore that as well, or create it first";
+	}
+	call_fail(call, error);
+}
+
+static void on_restored(struct call *call, struct reply *reply)
+{
+	if (reply->err == ZK_MARSHALLING_ERROR) {
+		call_fail_for_level(call, "a restore needs feature version 5");
+		return;
+	}
+	if (!call_expect_ok(call, reply))
+		return;
+	struct wire_multi_header header;
+	struct wire_if_response choice;
+	API_DECODE(reply, multi_header, &header);
+	API_DECODE(reply, if_response, &choice);
+	if (choice.err != ZK_OK) {
+		fail_step(call, choice.err, reply->body);
+	} else if (choice.first_false >= 0) {
+		struct http_error error = call_error_of(call, ZK_BAD_VERSION);
+		error.message =
+			"somebody has written in the subtree meanwhile, so nothing was restored";
+		error.remedy = "look at the changes, and try again";
+		call_fail(call, error);
+	} else {
+		states_of(call)->zxid = reply->zxid;
+		raise_next_counter(call, reply);
+	}
+}
+
+static void restore(struct call *call)
+{
+	struct states_call *s = states_of(call);
+	if (!check_found(call))
+		return;
+	past_plan_init(&s->plan, &s->from, &s->to, true);
+	if (s->plan.hidden != NULL) {
+		struct http_error error = call_error_of(call, ZK_NO_AUTH);
+		error.path = s->plan.hidden;
+		error.message = "the caller may not read this node or its whole ACL, then or now";
+		call_fail(call, error);
+		return;
+	}
+	if (s->dry_run || s->plan.write_count == 0) {
+		answer_plan(call);
+		return;
+	}
+	struct rt_buf *body = call_body(call);
+	s->counters_raised = s->plan.counter_count > 0;
+	put_condition(body, s, s->plan.write_count + s->counters_raised);
+	for (size_t i = 0; i < s->plan.write_count; i++)
+		put_step(body, &s->plan.steps[i]);
+	if (s->counters_raised > 0)
+		put_counter(body, &s->plan.counters[0]);
+	api_put_multi_end(body);
+	if (call_body_fits(call))
+		call_write(call, WIRE_OP_MULTI, 0, on_restored);
+	else
+		history_fail_too_large(call);
+}
+
+void api_post_history_restore(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "at", "dry-run", "unchanged-since", NULL };
+	struct states_call *s = states_new(req, arg, known, restore);
+	if (s == NULL)
+		return;
+	struct call *call = &s->history.call;
+	if (!call_flag(call, "dry-run", &s->dry_run) ||
+		!history_take_point(call, "at", true, &s->history.from) ||
+		!history_take_point(call, "unchanged-since", false, &s->history.to))
+		return;
+	call->sync = true;
+	history_resolve(call, read_states);
+}

@@ -1,0 +1,209 @@
+"""The history: changes, old states, tenures, restores and the stream with values. The server is restarted."""
+
+import contextlib
+import datetime
+
+import httpapi
+from cases.nodes import BAD, create
+from cases.security import digest
+from pandotest import wait_until
+
+OPEN = ["world:anyone:cdrwa"]
+
+
+@contextlib.contextmanager
+def fixture(t):
+    with httpapi.serve(t, {"minSessionTimeout": 200, "extendedTypesEnabled": "true"}) as server:
+        yield server
+
+
+def restart(server, **settings):
+    server.terminate()
+    server.settings.update(settings)
+    server.start()
+    server.api.wait_ready()
+
+
+def now(api):
+    return api.get("/history")["newestZxid"]
+
+
+def pages(api, target, key):
+    found, after = [], ""
+    while after is not None:
+        reply = api.get("%s&after=%s" % (target, after))
+        found, after = found + reply[key], reply.json.get("next")
+    return found
+
+
+def brief(change):
+    return change["event"], change["path"], *(change.get(side, {}).get("data") for side in ("before", "after"))
+
+
+def test_changes_in_pages(t, server):
+    api, start = server.api, now(server.api)
+    api.txn(create("/c", data="1"), create("/c/a"), create("/c/a/b"))
+    middle = api.put("/nodes/c", b"2").index
+    api.delete("/nodes/c?recursive")
+    made = [("created", "/c", None, "1"), ("created", "/c/a", None, ""), ("created", "/c/a/b", None, ""),
+            ("changed", "/c", "1", "2"),
+            ("deleted", "/c/a/b", "", None), ("deleted", "/c/a", "", None), ("deleted", "/c", "2", None)]
+
+    def listed(query):
+        return [brief(change) for change in pages(api, "/history/changes/c?limit=2&" + query, "changes")]
+    t.eq(listed("scope=tree"), made, "pages that end inside a transaction")
+    t.eq(listed("scope=tree&order=newest&consistency=linearizable"), made[::-1], "newest first")
+    t.eq(listed("scope=children&from=%d&to=%d" % (start, middle)), [made[0], made[1], made[3]], "a range")
+    t.eq(listed("from=%d&data=false" % middle), [("deleted", "/c", None, None)], "one node, without data")
+    last = api.get("/history/changes/c?order=newest")["changes"][0]
+    t.ok(last["http"] and last["address"].startswith("127.0.0.1") and last["before"]["acl"] == OPEN, repr(last))
+
+
+def test_states_and_their_differences(t, server):
+    api = server.api
+    then = api.txn(create("/s", data="old"), create("/s/a", data64="/w=="), create("/s/b"), create("/s/b/c")).index
+    made_at = api.get("/nodes/s")["stat"]["ctime"]
+    wait_until(lambda: api.put("/nodes/tick", b"")["stat"]["mtime"] > made_at, "the clock to move")
+    api.txn({"op": "set", "path": "/s", "data": "new"}, {"op": "delete", "path": "/s/a"}, create("/s/z"))
+    nodes = pages(api, "/history/nodes/s?scope=tree&limit=1&consistency=local&at=%d" % then, "nodes")
+    t.eq([(node["path"], node.get("data"), node.get("data64")) for node in nodes],
+         [("/s", "old", None), ("/s/a", None, "/w=="), ("/s/b", "", None), ("/s/b/c", "", None)], "the old subtree")
+    time = datetime.datetime.fromtimestamp(made_at / 1000, datetime.timezone.utc).isoformat(timespec="milliseconds")
+    t.eq(api.get("/history/nodes/s?at=" + time.replace("+00:00", "Z"))["nodes"][0]["data"], "old", "by time")
+    t.ok(api.get("/history?at=" + time.replace("+", "%2B"))["at"] >= then, "the zxid of that time")
+    t.ok("data" not in api.get("/history/nodes/s?at=now&data=false")["nodes"][0], "without data")
+    t.eq(api.get("/history/nodes/s/z?at=%d" % then).outcome, (404, "no_node"), "a later node")
+    found = api.get("/history/diff/s?from=%d&consistency=local" % then)["differences"]
+    t.eq([(each["path"], each["change"]) for each in found],
+         [("/s", "changed"), ("/s/a", "deleted"), ("/s/z", "created")], "the differences")
+    t.eq((found[0]["before"]["data"], found[0]["after"]["data"]), ("old", "new"), "their values")
+    t.eq(api.get("/history/diff/s?from=%d&to=%d&data=false" % (then, then))["differences"], [], "one state twice")
+    t.eq(api.get("/history/diff/never?from=%d" % then).outcome, (404, "no_node"), "a mistyped path")
+
+
+def test_restore(t, server):
+    api, session = server.api, server.api.session()
+    api.txn(create("/r", data="old"), create("/r/q"), create("/r/q/n-", sequential=True), create("/r/p"),
+            create("/r/p/n-", sequential=True), create("/r/ttl", ttl="1h"), create("/r/null", data=None))
+    then = api.put("/nodes/r/gone?ephemeral", b"", session).index
+
+    def tree():
+        return [(node["path"], node["data"], node["acl"], node["stat"].get("ttlMs"))
+                for node in api.get("/history/nodes/r?at=now&scope=tree")["nodes"]]
+    before = [node for node in tree() if node[0] != "/r/gone"]
+    api.txn(*({"op": "delete", "path": "/r/" + name, "recursive": True} for name in ("q", "p", "ttl", "null", "gone")),
+            {"op": "set", "path": "/r", "data": "new"}, create("/r/extra"))
+    api.put("/nodes/r?acl", {"acl": OPEN + ["ip:127.0.0.1:r"]})
+    target = "/history/restore/r?at=%d" % then
+    for write in (lambda: api.put("/nodes/r/extra", b"x"), lambda: api.put("/nodes/r/extra/child"),
+                  lambda: api.put("/nodes/r/late"), lambda: api.put("/nodes/r/late?acl", {"acl": OPEN})):
+        plan = api.post(target + "&dry-run")
+        write()
+        t.eq(api.post(target + "&unchanged-since=%d" % plan["unchangedSince"]).outcome, (412, "changed"), "a writer")
+    t.eq(api.get("/nodes/r")["data"], "new", "nothing was written so far")
+    done = api.post(target)
+    t.eq(tree(), before, "the subtree")
+    t.ok({"path": "/r/gone", "action": "skip-ephemeral"} in done["steps"], "the ephemeral node stays away")
+    t.eq(api.get("/nodes/r/q")["stat"]["czxid"], done["zxid"], "one transaction")
+    t.eq([api.put("/nodes/r/%s/n-?sequential" % name)["path"][-2:] for name in "pq"], ["01", "01"], "counters")
+    t.eq(api.post("/history/restore/r?at=now")["writes"], 0, "nothing to do")
+    api.delete("/nodes/r?recursive")
+    t.eq(api.post("/history/restore/r/q?at=%d" % then).outcome, (404, "no_node"), "without its parent")
+    then = max(api.put("/nodes/large/%d?parents" % i, b"x" * 600000).index for i in range(2))
+    api.delete("/nodes/large?recursive")
+    t.eq(api.post("/history/restore/large?at=%d" % then).outcome, (413, "too_large"), "more than one write holds")
+
+
+def test_tenures_and_sessions(t, server):
+    api = server.api
+    ann, bob, eve = api.session(), api.session(), api.session()
+    api.put("/locks/l", b"ann", ann)
+    for name, session in (b"bob", bob), (b"eve", eve):
+        api.put("/locks/l?stay", name, session)
+    api.delete("/locks/l", ann)
+    bobs = api.get("/session", bob)["id"]
+    before = now(api)
+    api.delete("/session", bob)
+
+    def tenures(query):
+        return [(each["id"], each["held"], each.get("ended", {}).get("ending"))
+                for each in api.get("/history/locks/l?" + query)["tenures"]]
+    t.eq(tenures("consistency=local"),
+         [("ann", True, "released"), ("bob", True, "session-closed"), ("eve", True, None)], "the tenures")
+    t.eq(tenures("to=%d&limit=1" % before), [("ann", True, "released"), ("bob", True, None), ("eve", False, None)],
+         "earlier, from one change")
+    story = pages(api, "/history/sessions/%s?limit=1&from=0&to=now&data=false&consistency=local" % bobs, "changes")
+    t.eq([(change["event"], change["cause"]) for change in story],
+         [("session-opened", "request"), ("session-ended", "session-closed")], "a session")
+    t.eq([change["event"] for change in api.get("/history/sessions/%s?scope=all&order=newest" % bobs)["changes"]],
+         ["session-ended", "deleted", "created", "session-opened"], "with its nodes")
+    silent = "/history/sessions/" + api.post("/session", {"ttl": "200ms"})["id"]
+    ended = wait_until(lambda: api.get(silent)["changes"][1:], "an expiry")[0]
+    t.ok(ended["cause"] == "session-expired" and ended["silenceMs"] >= 200, repr(ended))
+
+
+def test_callers_see_only_what_they_may_read(t, server):
+    anyone, owner = server.api, server.api.as_caller("ann:secret")
+    own = "digest:%s:cdrwa" % digest("ann:secret")
+    owner.put("/nodes/p?json", {"data": "public", "acl": [own, "world:anyone:r"]})
+    then = owner.put("/nodes/p/secret?json", {"data": "hunter2", "acl": [own]}).index
+    owner.delete("/nodes/p/secret")
+    replies = [anyone.get("/history/" + target) for target in (
+        "changes/p?scope=tree", "changes/p/secret", "nodes/p?scope=tree&at=%d" % then, "nodes/p/secret?at=%d" % then,
+        "diff/p?from=%d" % then)] + [anyone.post("/history/restore/p?dry-run&at=%d" % then)]
+    for text in b"hunter2", digest("ann:secret").encode(), b"127.0.0.1":
+        t.eq([reply.body for reply in replies if text in reply.body], [], "replies with %r" % text)
+    t.eq((replies[0]["hidden"], replies[0]["changes"][0]["redacted"]), (2, True), "what is left out is said")
+    t.eq(replies[-1].outcome, (401, "forbidden"), "a restore")
+    change = owner.get("/history/changes/p/secret")["changes"][1]
+    t.ok(change["before"]["data"] == "hunter2" and {"scheme": "digest", "id": "ann"} in change["identities"],
+         "the owner's view: %r" % change)
+
+
+def test_refusals(t, server):
+    api = server.api
+    for target in ("changes?scope=all", "changes?order=up", "changes?from=yesterday", "changes?after=x",
+                   "changes?from=2026-12-26T10:00", "changes?from=2&to=1", "changes?limit=1001", "nodes",
+                   "nodes?at=999999999", "nodes?at=1&after=1-0", "nodes?at=1&after=1-00ff&scope=tree", "diff",
+                   "sessions/12", "sessions/0x", "sessions/0x1?scope=tree", "events?index=x"):
+        t.eq(api.get("/history/" + target).outcome, BAD, target)
+    t.eq(api.post("/history/restore/r").outcome, BAD, "a restore without ?at")
+
+
+def test_the_stream_resumes_after_a_restart(t, server):
+    api = server.api
+    with api.events("/e?recursive", route="/history/events") as stream:
+        t.eq(stream.next(), ("ready", "/e"), "at once")
+        start = api.txn(create("/e", data="1"), create("/e/a")).index - 1
+        t.eq(stream.next(), ("created", "/e"), "the first change of two")
+    api.put("/nodes/e", b"2")
+    restart(server)
+    with api.events("/e?recursive", stream.last_id, route="/history/events") as stream:
+        t.eq(stream.take(2), [("created", "/e/a"), ("changed", "/e")], "what was missed")
+        t.eq(brief(stream.event), ("changed", "/e", "1", "2"), "with values")
+        api.delete("/nodes/e/a")
+        t.eq(sorted(stream.take(2)), [("deleted", "/e/a"), ("ready", "/e")], "then the present")
+    for _ in range(8):
+        api.put("/nodes/e", b"x" * 500000)
+    with api.events("/e?index=%d" % start, route="/history/events") as stream:
+        t.eq(stream.take(11), [("created", "/e")] + [("changed", "/e")] * 9 + [("ready", "/e")], "a large backlog")
+    with api.events("/e?index=999999999", route="/history/events") as stream:
+        t.eq(stream.take(2), [("reset", "/e"), ("ready", "/e")], "an id of another tree")
+
+
+def test_nothing_is_answered_across_a_gap(t, server):
+    api = server.api
+    then = api.put("/nodes/g", b"1").index
+    restart(server, historyMaxBytes=0)
+    api.put("/nodes/g", b"2")
+    t.eq({api.get("/history" + target).outcome for target in ("", "/changes/g", "/events/g")},
+         {(501, "history_off")}, "switched off")
+    restart(server, historyMaxBytes=1 << 26)
+    api.put("/nodes/g", b"3")
+    newest = api.get("/history/changes/g?order=newest")
+    t.eq([brief(change) for change in newest["changes"]], [("changed", "/g", "2", "3")], "changes since")
+    t.eq((newest["gap"], newest["gap"]["reason"]), (api.get("/history")["gaps"][-1], "off"), "the gap")
+    t.eq({api.get("/history/nodes/g?at=%d" % then).outcome, api.post("/history/restore/g?at=%d" % then).outcome},
+         {(409, "history_gap")}, "states before it")
+    with api.events("/g?index=%d" % then, route="/history/events") as stream:
+        t.eq(stream.take(2), [("reset", "/g"), ("ready", "/g")], "a stream")
