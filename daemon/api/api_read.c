@@ -278,8 +278,7 @@ void api_get_node(struct http_request *req, void *arg)
 		!call_number(call, "depth", 0, INT32_MAX, &read->depth) ||
 		!call_flag(call, "data", &read->with_data))
 		return;
-	if (read->view == VIEW_TREE && read->after.p != NULL &&
-		!is_within(read->after, call->path))
+	if (read->view == VIEW_TREE && read->after.p != NULL && !is_within(read->after, call->path))
 		call_refuse(call, "?after must be a path in this subtree, as \"next\" is");
 	else
 		call_wait_for_change(call, views[read->view].wait, views[read->view].read);

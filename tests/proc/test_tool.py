@@ -104,22 +104,24 @@ def ls_in_pages(t, server):
     tool = Tool(t, server)
     names = ["%s-%010d" % ("ba"[n % 2], n) for n in range(2100)]
     with server.client() as c:
-        c.must("multi", [("create", "/paged")] + [("create", "/paged/" + name, b"v\t" + name.encode()) for name in names])
+        c.must("create", "/paged")
+        c.must("multi", [("create", "/paged/" + name, b"v\t" + name.encode()) for name in names])
         t.ok(tool.json("ls", "/paged") == sorted(names), "more than a page")
         t.eq(tool.must("ls", "--by-sequence", "--reverse", "--after", names[9], "--limit", "2", "/paged").split(),
              [names[8], names[7]], "the predecessors")
         t.eq(tool.json("ls", "--prefix", "a-000000000", "--after", names[3], "/paged"), names[5:10:2], "a prefix")
         t.eq(tool.must("ls", "--data", "--limit", "1", "/paged"), "%s\tv\\x09%s\n" % (names[1], names[1]), "data")
-        rows = [json.loads(line) for line in tool.must("-o", "json", "ls", "--data", "--limit", "2060", "/paged").splitlines()]
+        rows = map(json.loads, tool.must("-o", "json", "ls", "--data", "--limit", "2060", "/paged").splitlines())
         t.ok([(row["path"], row["data"], row["stat"]["dataLength"]) for row in rows] ==
              [("/paged/" + name, "v\t" + name, 14) for name in sorted(names)[:2060]], "data as JSON")
         t.eq(tool.must("ls", "-l", "--reverse", "--limit", "1", "/paged").split()[-1], names[-2], "a row")
-        t.eq(tool.must("complete", "--", "ls", "/paged/").split()[-1], "/paged/" + names[-2], "completion has both ends")
+        t.eq(tool.must("complete", "--", "ls", "/paged/").split()[-1], "/paged/" + names[-2], "completion's last")
         c.must("set_acl", "/paged/" + names[1], zkwire.acl_world(zkwire.WRITE))
         out = tool.fails(7, names[1], "ls", "--data", "--limit", "2", "/paged")
         t.eq([line.count(b"\t") for line in out.splitlines()], [0, 1], "a child that may not be read has no data")
         c.must("multi", [("delete", "/paged/" + name) for name in names] + [("delete", "/paged")])
-    for says, args in ("leave out -R", ["-R", "--limit", "1"]), ("from 1", ["--limit", "0"]), ("--data", ["--data", "-w"]):
+    for says, args in ("leave out -R", ["-R", "--limit", "1"]), ("from 1", ["--limit", "0"]), \
+            ("--data", ["--data", "-w"]):
         tool.fails(2, says, "ls", *args)
 
 

@@ -66,6 +66,7 @@ static void answer(struct peer_request q, int32_t err, int32_t details)
 {
 	struct rt_slice detail = PEER_RECORD(
 		child_detail, .err = err, .data = rt_slice_str("data"), .stat.czxid = 42);
+	ASSERT(detail.p != NULL);
 	peer_reply(p, q.xid, 0,
 		PEER_RECORD(children_page_response, .children = { b_and_a, 5, 1 },
 			.details = { detail.p, details > 0 ? detail.len : 0, details },
