@@ -43,7 +43,8 @@ class Line:
         self.values = {kind: row.value(rounds) for kind, rounds in found.items()}
         self.spread = {kind: sorted(row.value([one]) for one in rounds) for kind, rounds in found.items()}
         self.cpu_us = {kind: statistics.median(one["server_cpu_us_per_op"] for one in rounds)
-                       for kind, rounds in found.items() if "server_cpu_us_per_op" in rounds[0] and row.more}
+                       for kind, rounds in found.items()
+                       if "server_cpu_us_per_op" in rounds[0] and row.more and row.cpu}
         self.ratio, self.cpu_ratio = self._ratio(self.values), self._ratio(self.cpu_us)
 
     @staticmethod

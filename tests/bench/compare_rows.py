@@ -16,6 +16,7 @@ import statistics
 import subprocess
 import time
 
+import compare_locks
 import failover
 import pandotest
 from compare_round_trips import RoundTrips
@@ -265,11 +266,11 @@ def disturbed_ms(share, run="busy_us"):
 
 class Row:
     """`more`: a larger value is better. `fresh`: it is measured once, on a server that was just started. `brief`: a
-    round has several turns of it."""
+    round has several turns of it. `cpu`: the measurement's processor time is shown with it."""
 
-    def __init__(self, name, servers, measure, value, unit, more=False, fresh=False, brief=False):
+    def __init__(self, name, servers, measure, value, unit, more=False, fresh=False, brief=False, cpu=True):
         self.name, self.servers, self.measure, self.value, self.unit = name, servers, measure, value, unit
-        self.more, self.fresh, self.brief = more, fresh, brief
+        self.more, self.fresh, self.brief, self.cpu = more, fresh, brief, cpu
 
     def title(self, scale):
         """The name, with the numbers that were used."""
@@ -287,6 +288,7 @@ def latency(name, servers, measure):
 ONE_EACH = ("--in-flight", 1)
 KIB = ("--size", 1024)
 round_trips = RoundTrips()
+few_contenders, many_contenders = compare_locks.hand_offs(8), compare_locks.hand_offs(1000)
 
 ROWS = [
     speed("getData 128 B, 64 x 32", 1, "get"),
@@ -299,6 +301,8 @@ ROWS = [
     latency("setData 128 B, 1 x 1, p50", 1, one_client("set")),
     Row("opening {sessions:,} sessions", 1, opening, median("per_second"), "/s", more=True),
     Row("notifying {watchers:,} watchers of a node, p50", 1, watchers, median("told_ms"), "ms"),
+    Row("lock, CPU for {sessions:,} waiters over that for a tenth", 1, compare_locks.cpu_growth, median("growth"), "",
+        fresh=True),
     speed("setData 128 B, 64 x 32", 3, "set"),
     speed("create 1 KiB, 64 x 32", 3, "create"),
     speed("70 % reads 1 KiB, 64 x 32", 3, "mixed", "--read-share", 70, *KIB),
@@ -308,6 +312,12 @@ ROWS = [
     latency("setData 128 B, 1 x 1 at a follower, p50", 3, one_client("set", at_leader=False)),
     Row("write at a follower, in round trips between members", 3, round_trips, median("write"), ""),
     Row("sync at a follower, in round trips between members", 3, round_trips, median("sync"), ""),
+    Row("lock hand-offs, 8 contenders", 3, few_contenders, median("per_second"), "/s", more=True),
+    Row("lock hand-offs, 1,000 contenders", 3, many_contenders, median("per_second"), "/s", more=True),
+    Row("lone writes, the limit of lock hand-offs", 3, few_contenders, median("lone_writes_per_second"), "/s",
+        more=True, cpu=False),
+    *(Row("lock hand-offs per lone write, %s contenders" % count, 3, measure, median("ratio_to_lone_writes"), "",
+          more=True, cpu=False) for count, measure in (("8", few_contenders), ("1,000", many_contenders))),
     Row("failover after kill -9 of the leader, median", 3, killed, gap(0.5), "ms"),
     Row("failover after kill -9 of the leader, worst", 3, killed, gap(1), "ms"),
     Row("failover after SIGSTOP of the leader, worst", 3, stopped, gap(1), "ms"),

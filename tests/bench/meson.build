@@ -10,10 +10,6 @@ if zookeeper_bench_dep.found()
     build_by_default: false)
 endif
 
-# What a lock's hand-over takes, beside kazoo's: hand_over.py.
-hand_over_exe = executable('hand_over', 'hand_over.c', dependencies: [recipes_dep, threads_dep],
-  build_by_default: false)
-
 # A round trip between two servers.
 executable('peers_speed', 'peers_speed.c', dependencies: [transport_dep, threads_dep], include_directories: root_inc,
   build_by_default: false)

@@ -12,6 +12,7 @@
 #include <pando/barrier.h>
 #include <pando/counter.h>
 #include <pando/grant.h>
+#include <pando/queue.h>
 #include <pando/settings.h>
 
 #include "tests/lib/client_check.h"
@@ -130,6 +131,34 @@ static int ask_prune(struct pando *c, struct count *k)
 	return pando_settings_prune_async(c, "/memory/set", 1, 0, 0, 0, told_number, k);
 }
 
+static struct pando_queue *queue;
+
+static void told_item(struct pando *c, int result, struct pando_item *item, void *arg)
+{
+	pando_item_back(item);
+	told(c, result, arg);
+}
+static int ask_item(struct pando *c, struct count *k)
+{
+	(void)c;
+	return pando_queue_take_async(queue, 0, told_item, k);
+}
+
+/* Another holds the lock, so PANDO_TIMED_OUT is the answer when all goes well. */
+static void told_grant(struct pando_grant *grant, enum pando_grant_event event, void *arg)
+{
+	int result = pando_grant_result(grant);
+	CHECK(event == PANDO_GRANT_FAILED);
+	pando_grant_free(grant);
+	told(NULL, result == PANDO_TIMED_OUT ? PANDO_OK : result, arg);
+}
+static int ask_lock(struct pando *c, struct count *k)
+{
+	struct pando_grant *grant = pando_lock_new(
+		c, "/memory/lock", &(struct pando_grant_options){ .fn = told_grant, .arg = k });
+	return grant != NULL ? pando_grant_ask_now(grant) : pando_last_error();
+}
+
 /* Until no allocation was left to fail. */
 static void test_each_allocation(struct pando *c, int (*ask)(struct pando *c, struct count *k))
 {
@@ -158,7 +187,7 @@ int main(int argc, char **argv)
 {
 	static int (*const each[])(struct pando *, struct count *) = { ask_set, ask_wait, ask_lift,
 		ask_add, ask_swap, ask_resize, ask_revoke, ask_holders, ask_change, ask_rollback,
-		ask_history, ask_diff, ask_prune };
+		ask_history, ask_diff, ask_prune, ask_item, ask_lock };
 	if (argc != 2) {
 		fprintf(stderr, "usage: recipes_memory HOST:PORT\n");
 		return 2;
@@ -170,11 +199,17 @@ int main(int argc, char **argv)
 	CHECK_IS(pando_barrier_set(b, "/memory/lease", 0), PANDO_OK);
 	struct pando_grant *g = pando_semaphore_new(b, "/memory/some", 1, NULL);
 	CHECK_IS(pando_grant_take(g, PATIENCE), PANDO_OK);
+	struct pando_grant *lock = pando_lock_new(b, "/memory/lock", NULL);
+	CHECK_IS(pando_grant_take(lock, PATIENCE), PANDO_OK);
 	CHECK_IS(pando_new(servers, &c), PANDO_OK);
 	CHECK_IS(pando_start(c), PANDO_OK);
+	queue = pando_queue_new(c, "/memory/queue");
+	CHECK_IS(pando_queue_put_async(queue, "a", 1, 0, 0, NULL, NULL), PANDO_OK);
 	for (size_t i = 0; i < sizeof each / sizeof *each; i++)
 		test_each_allocation(c, each[i]);
+	pando_queue_free(queue);
 	pando_close(c);
+	pando_grant_free(lock);
 	pando_grant_free(g);
 	pando_close(b);
 	return check_sum();

@@ -439,7 +439,7 @@ bool check_sessions_over(struct sim *sim);
 
 /* The grace period of a new holder; 0 for none. */
 int32_t grace_draw_ms(struct sim_client *c);
-/* For all that a holder receives: a server that plays an older version offers no grace period. */
+/* For all that a holder receives: a server that plays an older version offers no grace period and no pages. */
 void grace_hide_feature(struct sim_conn *conn, uint8_t *bytes, size_t len);
 /* Kills the lock's holder, or closes its connection on one side; without a holder, that client's. */
 void grace_fault(struct sim *sim, struct sim_client *c);

@@ -22,7 +22,7 @@ void grace_hide_feature(struct sim_conn *conn, uint8_t *bytes, size_t len)
 	conn->delivered += len;
 	if (conn->server->p->config.level_max < DISK_LEVEL && at <= FEATURES_AT &&
 		FEATURES_AT < at + len)
-		bytes[FEATURES_AT - at] &= (uint8_t)~WIRE_FEATURE_GRACE;
+		bytes[FEATURES_AT - at] &= (uint8_t) ~(WIRE_FEATURE_GRACE | WIRE_FEATURE_PAGES);
 }
 
 void grace_fault(struct sim *sim, struct sim_client *c)

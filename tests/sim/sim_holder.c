@@ -140,8 +140,8 @@ void holder_act(struct sim_client *c)
 		make_node(h);
 	if (h->write != NULL && sim_draw(&c->sim->load, 4) == 0) {
 		send_write(c);
-	} else if (h->has) {
-		h->has = false;
+	} else if (h->has || (c->sim->check.healed_us == 0 && sim_draw(&c->sim->load, 8) == 0)) {
+		h->has = false; /* a waiter that gives up leaves a gap in the middle of the line */
 		pando_grant_drop(h->lock);
 	} else {
 		(void)pando_grant_ask(h->lock); /* perhaps it waits already */
