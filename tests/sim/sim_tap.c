@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
 
 #define TAP_BYTES (64u << 20)
@@ -170,6 +171,60 @@ static void check_read(struct exchange *x)
 	rt_buf_done(&due);
 }
 
+/* The ten digits that end the name or path of a sequential node. */
+static const uint8_t *sequence_of(struct rt_slice name)
+{
+	ASSERT(name.len >= 10);
+	return name.p + name.len - 10;
+}
+
+/* Only the lock's contenders ask for pages: of those before their own node, the nearest first. All of these have one
+ * of the marks, and their order is that of their creation. */
+static void check_page(struct exchange *x)
+{
+	const uint32_t backwards = WIRE_PAGE_FLAG_BY_SEQUENCE | WIRE_PAGE_FLAG_REVERSE;
+	struct wire_children_page_request q;
+	if (wire_children_page_request_decode(&x->request, &q) != 0 ||
+		q.flags != (backwards | WIRE_PAGE_FLAG_WATCH_FIRST) || q.limit <= 0)
+		wrong(x, "the model does not cover this kind of page");
+	const struct mtree *tree = &x->model->tree;
+	const struct mtree_state *node = mtree_get(tree, q.path, x->told.zxid);
+	expect_code(x, node != NULL ? ZK_OK : ZK_NO_NODE);
+	if (node == NULL)
+		return;
+	struct rt_slice *children = mtree_children(tree, q.path, x->told.zxid), last = { 0 };
+	struct rt_buf names, details, due;
+	rt_buf_init(&names, TAP_BYTES);
+	details = due = names;
+	int32_t count = 0, remaining = 0;
+	for (int32_t i = 0; i < node->stat.num_children; i++) {
+		if (memcmp(sequence_of(children[i]), sequence_of(q.after), 10) >= 0)
+			continue;
+		if (count == q.limit) {
+			remaining++;
+			continue;
+		}
+		count++;
+		last = rt_slice_of(children[i].p + q.path.len + 1, children[i].len - q.path.len - 1);
+		size_t bytes = rt_slice_size(last);
+		struct rt_writer w = rt_writer_of(rt_buf_grow(&names, bytes), bytes);
+		rt_put_slice(&w, last);
+		MAKE(&details, wire_child_detail,
+			{ .stat = mtree_get(tree, children[i], x->told.zxid)->stat });
+	}
+	MAKE(&due, wire_children_page_response,
+		{ .children = { names.p, (uint32_t)names.len, count },
+			.stat = mtree_marked_stat(node),
+			.details = { details.p, (uint32_t)details.len, count },
+			.next = remaining > 0 ? last : (struct rt_slice){ 0 },
+			.remaining = remaining });
+	expect_body(x, x->reply, make_slice(&due));
+	rt_buf_done(&names);
+	rt_buf_done(&details);
+	rt_buf_done(&due);
+	rt_free(children);
+}
+
 static void check_exchange(struct exchange *x)
 {
 	if (x->told.zxid > x->model->zxid)
@@ -190,6 +245,9 @@ static void check_exchange(struct exchange *x)
 	case WIRE_OP_GET_CHILDREN:
 	case WIRE_OP_GET_CHILDREN2:
 		check_read(x);
+		break;
+	case WIRE_OP_PANDO_CHILDREN_PAGE:
+		check_page(x);
 		break;
 	case WIRE_OP_PANDO_RESULTS:
 		check_results(x);

@@ -117,6 +117,25 @@ int64_t mtree_next_change(const struct mtree *t, struct rt_slice path, int64_t a
 	return INT64_MAX;
 }
 
+struct rt_slice *mtree_children(const struct mtree *t, struct rt_slice path, int64_t zxid)
+{
+	size_t count = (size_t)mtree_get(t, path, zxid)->stat.num_children, found = 0;
+	struct rt_slice *children = rt_calloc(count + 1, sizeof *children);
+	for (size_t i = t->change_count; found < count; i--) {
+		ASSERT(i > 0);
+		const struct mtree_path *p = t->changes[i - 1].path;
+		const struct mtree_state *state = &p->states[t->changes[i - 1].index];
+		if (state->event != WIRE_EVENT_CREATED || p->name.len <= path.len ||
+			memcmp(p->name.p, path.p, path.len) != 0 ||
+			memrchr(p->name.p, '/', p->name.len) != p->name.p + path.len)
+			continue;
+		const struct mtree_state *then = mtree_get(t, p->name, zxid);
+		if (then != NULL && then->serial == state->serial)
+			children[found++] = p->name;
+	}
+	return children;
+}
+
 static int by_serial(const void *a, const void *b)
 {
 	int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;

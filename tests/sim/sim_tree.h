@@ -64,6 +64,9 @@ const struct mtree_state *mtree_get(const struct mtree *t, struct rt_slice path,
 struct wire_stat mtree_marked_stat(const struct mtree_state *node);
 /* The first zxid after `after` that created, deleted or set the node; INT64_MAX if none has. */
 int64_t mtree_next_change(const struct mtree *t, struct rt_slice path, int64_t after);
+/* The paths of the children that an existing node other than the root had at that zxid, the most recently created
+ * first. The array has the node's num_children elements, and is for rt_free. */
+struct rt_slice *mtree_children(const struct mtree *t, struct rt_slice path, int64_t zxid);
 /* Whether `names` are exactly the children that an existing node had at that zxid, in any order. */
 bool mtree_has_children(
 	const struct mtree *t, struct rt_slice path, int64_t zxid, struct rt_vec names);
