@@ -17,6 +17,7 @@ fuzz_targets = {
   'node': [[], [node_dep]],
   'http': [[], [http_dep]],
   'hello': [[], [node_dep]],
+  'history': [[], [past_dep]],
   'backup': [[], [backup_dep]],
   'tls': [[], [tls_dep]],
   'config_file': [files('../../tools/pando/text.c'), [config_file_dep]],

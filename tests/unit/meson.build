@@ -2,6 +2,7 @@
 unit_tests = {
   'test_fold': [store_dep],
   'test_os': [os_dep],
+  'test_past': [past_dep],
   'test_runtime': [rt_dep, errors_dep],
   'test_schema': [schema_random_dep],
   'test_state_file': [state_dep],

@@ -1,0 +1,61 @@
+/* A history reply, and everything that is derived from one; or a point in time. The first byte says which. */
+#include "libclient/past/past.h"
+#include "libclient/past/past_decode.h"
+#include "schema/runtime/rt_mem.h"
+#include "schema/wire_gen.h"
+#include "tests/fuzz/fuzz.h"
+
+static void use_changes(const struct pando_history *h)
+{
+	struct rt_buf text;
+	size_t count;
+	rt_buf_init(&text, 1 << 24);
+	for (size_t i = 0; i < h->change_count; i++)
+		past_describe(&text, h->changes[i]);
+	rt_buf_done(&text);
+	rt_free(past_tenures("/l", h->changes, h->change_count, h->nodes, h->node_count, &count));
+	ASSERT(count <= h->change_count + h->node_count);
+}
+
+/* The two halves of the nodes stand for two states. */
+static void use_nodes(const struct pando_history *h)
+{
+	const struct pando_past_node **nodes = rt_calloc(h->node_count + 1, sizeof(void *));
+	for (size_t i = 0; i < h->node_count; i++)
+		nodes[i] = h->nodes[i];
+	struct past_state then = { nodes, h->node_count / 2 };
+	struct past_state now = { nodes + then.count, h->node_count - then.count };
+	struct past_plan plan;
+	past_sort(&then);
+	past_sort(&now);
+	past_plan_init(&plan, &then, &now, true);
+	for (const struct past_step *s = plan.steps; plan.write_count-- > 0; s++)
+		ASSERT((s->action == PAST_CREATE ? s->then : s->now)->stat->ephemeral_owner == 0);
+	past_plan_done(&plan);
+	rt_free(nodes);
+}
+
+static void parse_point(const uint8_t *data, size_t size)
+{
+	char *text = memcpy(rt_calloc(size + 1, 1), data, size);
+	struct past_point point;
+	ASSERT(!past_parse_point(text, &point) || point.value >= 0);
+	rt_free(text);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	struct pando_history *h;
+	if (size == 0)
+		return 0;
+	if (data[0] % 4 == 3) {
+		parse_point(data + 1, size - 1);
+	} else if (past_decode(WIRE_OP_PANDO_HISTORY_STATUS + data[0] % 4,
+			   rt_slice_of(data + 1, size - 1), rt_slice_str(data[0] & 4 ? "/l" : ""),
+			   rt_alloc, &h) == PANDO_OK) {
+		use_changes(h);
+		use_nodes(h);
+		rt_free(h);
+	}
+	return 0;
+}
