@@ -217,7 +217,8 @@ struct sim_conn {
 	struct sim_client *client;   /* NULL when it has closed its end */
 	struct inproc_client *there; /* NULL when the server has, or is down */
 	bool dead;                   /* a partition swallows everything; nobody is told */
-	bool one_sided;              /* the server is told of an end, and the client of nothing */
+	bool closing, one_sided;     /* see net_close_server_side: it will happen, or has */
+	int64_t lag_us;              /* of the last replies then */
 	size_t delivered;            /* bytes that a holder has received */
 	int64_t session_id;          /* of a holder, once its handshake is answered, */
 	int32_t grace_ms;            /* and the grace period that it uses here */
@@ -240,8 +241,9 @@ void net_break(struct sim *sim, uint32_t from, uint32_t to);
 struct sim_conn *net_connect(struct sim_client *c, uint32_t server);
 void net_client_send(struct sim_conn *conn, struct rt_slice bytes);
 void net_client_close(struct sim_conn *conn);
-/* As a proxy may do: the server sees the end, and the client only what was on its way. */
-void net_close_server_side(struct sim_conn *conn);
+/* As a proxy may do: behind the client's next bytes the server sees an end. The client sees none, and gets the last
+ * replies so much later. */
+void net_close_server_side(struct sim_conn *conn, int64_t lag_us);
 /* Nothing gets through any more. */
 void net_silence(struct sim_conn *conn);
 /* Takes what a server's clients are sent. */
@@ -335,7 +337,7 @@ void holder_act(struct sim_client *c);
 void holder_received(struct sim_client *c, struct rt_slice bytes);
 void holder_lost(struct sim_client *c);
 int64_t holder_session(const struct sim_client *c);
-/* Of any kind of client: whether it was told that it has the lock, and how long it is sure of that session. */
+/* Of any kind of client: whether it was told that it has the lock, and how long it has been promised that session. */
 bool holder_has_lock(const struct sim_client *c);
 int64_t holder_session_left_ms(struct sim_client *c, int64_t session_id);
 
@@ -441,7 +443,7 @@ bool check_sessions_over(struct sim *sim);
 int32_t grace_draw_ms(struct sim_client *c);
 /* For all that a holder receives: a server that plays an older version offers no grace period and no pages. */
 void grace_hide_feature(struct sim_conn *conn, uint8_t *bytes, size_t len);
-/* Kills the lock's holder, or closes its connection on one side; without a holder, that client's. */
+/* Kills the lock's holder, or has a proxy or the server close its connection; without a holder, that client. */
 void grace_fault(struct sim *sim, struct sim_client *c);
 /* A server that still has the connection is told that the other side has closed it. */
 void grace_sees_close(struct sim *sim, const struct sim_conn *conn);

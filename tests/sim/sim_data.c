@@ -340,6 +340,9 @@ static void configure(struct sim_data *d)
 	c->container_max_never_used_ms = SIM_NEVER_USED_MS;
 	c->log_segment_bytes = SEGMENT_BYTES;
 	c->log_retain_bytes = sim_draw(r, 8) * SEGMENT_BYTES;
+	/* the log must outlast the transfer of a snapshot, or a follower needs one after the other */
+	if (s->sim->plan.latency_us != 0)
+		c->log_retain_bytes += 16 * SEGMENT_BYTES;
 	c->state_interval_ms = 10 + sim_draw(r, sim_draw(r, 2) ? 200 : 4000);
 	if (s->sim->plan.history_bytes != 0)
 		c->watch_history_bytes = s->sim->plan.history_bytes;

@@ -30,18 +30,26 @@ void grace_fault(struct sim *sim, struct sim_client *c)
 	for (uint32_t i = 0; i < sim->plan.clients; i++)
 		if (holder_has_lock(&sim->clients[i]))
 			c = &sim->clients[i];
-	int64_t kind = sim_draw(&sim->faults, 3);
-	if (kind == 0) {
+	enum { KILLED, REFUSED }; /* or else one-sided */
+	int64_t kind = sim_draw(&sim->faults, 4);
+	if (kind == KILLED) {
 		timeline_fault(sim, 0, "client dies");
 		client_die(c);
 		client_begin(c);
-	} else if (c->conn != NULL) {
+		return;
+	}
+	if (c->conn == NULL || !c->tap.open)
+		return;
+	if (kind == REFUSED) {
+		sim_say(sim, "client %u sends a frame that makes its server close", c->id);
+		net_client_send(c->conn, rt_slice_str("\x7f\xff\xff\xff"));
+	} else {
 		timeline_fault(sim, 0, "one-sided close");
 		sim_say(sim, "a proxy closes client %u's connection at the server's side", c->id);
-		net_close_server_side(c->conn);
-		if (kind == 1)
-			c->unreachable = UINT32_MAX;
+		net_close_server_side(c->conn, sim_draw(&sim->faults, 1 + c->conn->grace_ms * MS / 3));
 	}
+	if (sim_draw(&sim->faults, 2))
+		c->unreachable = UINT32_MAX; /* so that a grace period can run out */
 }
 
 void grace_sees_close(struct sim *sim, const struct sim_conn *conn)

@@ -16,6 +16,7 @@ struct holder {
 	struct pando *client;
 	struct pando_grant *lock;
 	bool has;
+	int64_t session_id, promised_ms; /* the most that pando_session_left has said of it */
 	bool needs_node; /* SIM_FENCED: its creation is yet to be sent, or was refused */
 	struct pando_multi *write; /* made while it had the lock, and not sent yet */
 };
@@ -104,8 +105,13 @@ static void process(struct sim_client *c)
 	loop_enter(c);
 	int rc = pando_process(c->holder->client);
 	ASSERT(rc == PANDO_OK);
-	struct pando *client = c->holder->client;
-	if (c->holder->has && pando_session_grace(client) > 0 && pando_session_left(client) == 0)
+	struct holder *h = c->holder;
+	struct pando *client = h->client;
+	int64_t until_ms = pando_now(client) + pando_session_left(client);
+	if (h->session_id != pando_session_id(client) || until_ms > h->promised_ms)
+		h->promised_ms = until_ms;
+	h->session_id = pando_session_id(client);
+	if (h->has && pando_session_grace(client) > 0 && pando_session_left(client) == 0)
 		sim_fail(c->sim, "client %u is not told that its grace period has run out", c->id);
 	if (c->conn != NULL && c->tap.open) {
 		c->conn->session_id = c->tap.session_id;
@@ -154,10 +160,10 @@ bool holder_has_lock(const struct sim_client *c) { return c->holder != NULL && c
 
 int64_t holder_session_left_ms(struct sim_client *c, int64_t session_id)
 {
-	if (c->holder == NULL || holder_session(c) != session_id)
+	if (c->holder == NULL || c->holder->session_id != session_id)
 		return 0;
 	loop_enter(c);
-	return pando_session_left(c->holder->client);
+	return c->holder->promised_ms - pando_now(c->holder->client);
 }
 
 void holder_begin(struct sim_client *c)

@@ -392,7 +392,7 @@ static bool reachable(const struct sim_client *c, const struct sim_server *s)
 static void post(struct sim_conn *c, int64_t *inout_last_us, struct rt_slice bytes,
 	void (*run)(struct sim *, struct sim_event *))
 {
-	if (c->dead || c->one_sided)
+	if (c->dead || (c->one_sided && (run == run_up || bytes.len == 0)))
 		return;
 	struct piece *x = rt_alloc(sizeof *x + bytes.len);
 	*x = (struct piece){
@@ -501,12 +501,19 @@ struct sim_conn *net_connect(struct sim_client *client, uint32_t server)
 void net_client_send(struct sim_conn *c, struct rt_slice bytes)
 {
 	post(c, &c->up_us, bytes, run_up);
-}
-
-void net_close_server_side(struct sim_conn *c)
-{
+	if (!c->closing || c->one_sided)
+		return;
+	c->up_us += MS; /* time for an answer */
 	post(c, &c->up_us, (struct rt_slice){ 0 }, run_up);
 	c->one_sided = true;
+	if (c->down_us < c->up_us + c->lag_us)
+		c->down_us = c->up_us + c->lag_us;
+}
+
+void net_close_server_side(struct sim_conn *c, int64_t lag_us)
+{
+	c->closing = true;
+	c->lag_us = lag_us;
 }
 
 void net_client_close(struct sim_conn *c)
