@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/node.h"
 #include "tools/pando/tree.h"
+#include "tools/pando/view.h"
 #include "tools/pando/watching.h"
 
 enum { OPT_DATA = OPT_LONG, OPT_LIMIT, OPT_AFTER, OPT_PREFIX, OPT_BY_SEQUENCE, OPT_REVERSE };
@@ -22,6 +23,7 @@ const struct opt ls_opts[] = {
 	{ OPT_PREFIX, "prefix", "TEXT", "list only names that begin with TEXT" },
 	{ OPT_BY_SEQUENCE, "by-sequence", NULL, "sort by sequence number instead of by name" },
 	{ OPT_REVERSE, "reverse", NULL, "sort in descending order" },
+	VIEW_AT_OPTION,
 	{ 0 },
 };
 
@@ -110,19 +112,22 @@ static void report_hidden(struct listing *l, const struct walk_node *n)
 	l->hidden = r != OK ? NOT_ALLOWED : l->hidden;
 }
 
-static int list_descendants(struct listing *l)
+/* -R, and with --at also the children alone. */
+static int list_descendants(struct listing *l, const struct call *c)
 {
 	struct app *a = l->app;
-	struct walk *w =
-		walk_new(a, &a->main, l->path, l->with_data ? WALK_DATA : 0, WALK_ALL_DEPTHS);
+	struct view *v = view_new(
+		a, c, l->path, l->with_data ? WALK_DATA : 0, l->recursive ? WALK_ALL_DEPTHS : 1);
 	const struct walk_node *n;
 	int r;
 	show_heading(l);
-	while ((r = walk_next(w, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
+	while ((r = view_next(v, &n)) == OK && n != NULL && out_pace(&a->out) == 0) {
+		if (!l->recursive && n->depth == 0)
+			continue;
 		show_node(l, n);
 		report_hidden(l, n);
 	}
-	walk_free(w);
+	view_free(v);
 	return r != OK ? r : l->hidden;
 }
 
@@ -219,6 +224,17 @@ static int list_names(struct listing *l, const struct call *c)
 	rt_buf_done(&pages);
 	rt_buf_done(&names);
 	return waiter_end(w, r);
+}
+
+static int list_old_names(struct listing *l, const struct call *c)
+{
+	l->current = ask_new();
+	int r = view_ask(l->app, c, l->path, true, l->current);
+	if (r == OK)
+		show_names(l, l->current->reply->names, l->current->reply->names_count,
+			call_has(c, 's'));
+	ask_free(l->current);
+	return r;
 }
 
 /* Valid until the buffer is used again. */
@@ -342,13 +358,17 @@ int ls_run(struct app *a, const struct call *c)
 	const char *limit = call_value(c, OPT_LIMIT);
 	if (limit != NULL && !text_number(limit, 1, INT32_MAX, &l.left))
 		return app_fail(a, USAGE, "--limit %s: expected a number from 1", limit);
-	for (const struct opt *o = ls_opts; l.recursive && o->name != NULL; o++)
-		if (o->id >= OPT_LIMIT && call_has(c, o->id))
-			return app_fail(a, USAGE,
-				"--%s applies to the children of one node; leave out -R", o->name);
+	bool old = call_has(c, OPT_AT);
+	for (const struct opt *o = ls_opts; (l.recursive || old) && o->name != NULL; o++)
+		if (o->id >= OPT_LIMIT && o->id != OPT_AT && call_has(c, o->id))
+			return app_fail(a, USAGE, "--%s applies to the %s", o->name,
+				l.recursive ? "children of one node; leave out -R"
+					    : "current children; leave out --at");
 	if (l.with_data && (call_has(c, 's') || call_has(c, 'w')))
 		return app_fail(a, USAGE, "-s and -w apply to a list of names; leave out --data");
-	if (l.recursive)
-		return list_descendants(&l);
+	if (l.recursive || (old && (l.rows || l.with_data)))
+		return list_descendants(&l, c);
+	if (old)
+		return list_old_names(&l, c);
 	return l.rows || l.with_data ? list_children(&l) : list_names(&l, c);
 }

@@ -6,6 +6,8 @@
 #include "tools/pando/tree.h"
 #include "tools/pando/watching.h"
 
+enum { HINT_SIZE = 64 };
+
 static bool is_within(const char *path, const char *root)
 {
 	return strcmp(path, root) == 0 || path_is_below(path, root);
@@ -51,6 +53,12 @@ static int report(struct app *a, const struct call *c, const struct pando_change
 	return out_flush(&a->out) == 0 ? OK : FAILED;
 }
 
+static void set_hint(struct app *a, char *hint, int64_t complete_zxid)
+{
+	snprintf(hint, HINT_SIZE, "to resume, use --from %lld", (long long)complete_zxid);
+	a->hint = hint;
+}
+
 int watch_history(struct app *a, const struct call *c, int64_t count)
 {
 	int64_t from;
@@ -68,14 +76,21 @@ int watch_history(struct app *a, const struct call *c, int64_t count)
 		.follow = true,
 	};
 	const struct pando_change *change;
+	char hint[HINT_SIZE];
+	set_hint(a, hint, from);
 	while (r == OK && count > 0 && (r = history_next(a, &scan, &change)) == OK) {
 		if (app_told_to_end()) {
-			r = INTERRUPTED;
-		} else if (is_watched(c, change)) {
+			r = app_stopped(a, INTERRUPTED);
+			break;
+		}
+		if (is_watched(c, change)) {
 			r = report(a, c, change);
 			count--;
 		}
+		bool page_done = scan.at == scan.page->change_count;
+		set_hint(a, hint, (page_done ? scan.page->next.zxid : change->zxid) - 1);
 	}
+	a->hint = NULL;
 	history_scan_done(&scan);
 	rt_free(root);
 	return r;
