@@ -132,12 +132,14 @@ int rc_make_path(struct pando *c, const char *path, const struct pando_acl *acl,
 	return rc;
 }
 
-int rc_list_now(struct pando *c, const char *dir, pando_done_fn *done, void *arg)
+int rc_list_now(struct pando *c, const char *dir, const char *prefix, pando_done_fn *done, void *arg)
 {
+	const struct pando_page page = { .prefix = prefix };
 	int rc = pando_features(c) & PANDO_EXACTLY_ONCE
 			 ? PANDO_OK
 			 : pando_sync_async(c, dir, PANDO_FOREVER, NULL, NULL);
-	return rc != PANDO_OK ? rc : pando_children_async(c, dir, NULL, PANDO_FOREVER, done, arg);
+	return rc != PANDO_OK ? rc
+			      : pando_children_page_async(c, dir, &page, NULL, PANDO_FOREVER, done, arg);
 }
 
 /* --- sweeping --------------------------------------------------------------------------------- */
@@ -207,10 +209,7 @@ static void sweep_listed(struct pando *c, const struct pando_reply *reply, void 
 {
 	struct sweep *s = arg;
 	for (size_t i = 0; i < reply->names_count; i++) {
-		const char *name = reply->names[i];
-		if (strncmp(name, s->begins, strlen(s->begins)) != 0)
-			continue;
-		char *path = rc_join(s->path, name);
+		char *path = rc_join(s->path, reply->names[i]);
 		if (path != NULL)
 			rc_sweep(c, path, NULL);
 		free(path);
@@ -225,7 +224,7 @@ static void sweep_ask(struct pando *c, struct sweep *s)
 {
 	int rc = s->begins == NULL ? pando_delete_async(c, s->path, PANDO_ANY_VERSION,
 					     PANDO_FOREVER, sweep_deleted, s)
-				   : rc_list_now(c, s->path, sweep_listed, s);
+				   : rc_list_now(c, s->path, s->begins, sweep_listed, s);
 	if (rc == PANDO_QUEUE_FULL || rc == PANDO_NO_MEMORY)
 		sweep_later(c, s);
 	else if (rc != PANDO_OK)

@@ -326,14 +326,9 @@ static void found(struct pando *c, const struct pando_reply *reply, void *arg)
 	struct rc_claim *k = answered(arg, reply);
 	if (k == NULL)
 		return;
-	char begins[NAME_MAX_BYTES];
-	own_beginning(k, begins);
-	for (size_t i = 0; i < reply->names_count; i++)
-		if (strncmp(reply->names[i], begins, strlen(begins)) == 0) {
-			made(k, reply->names[i]);
-			return;
-		}
-	if (reply->result == PANDO_OK || reply->result == PANDO_NO_NODE)
+	if (reply->names_count > 0)
+		made(k, reply->names[0]);
+	else if (reply->result == PANDO_OK || reply->result == PANDO_NO_NODE)
 		make(k);
 	else if (reply->result == PANDO_CONNECTION_LOST)
 		find(k);
@@ -343,8 +338,10 @@ static void found(struct pando *c, const struct pando_reply *reply, void *arg)
 
 static void find(struct rc_claim *k)
 {
+	char begins[NAME_MAX_BYTES];
+	own_beginning(k, begins);
 	k->phase = RC_FINDING;
-	sent(k, rc_list_now(k->client, k->dir, found, k));
+	sent(k, rc_list_now(k->client, k->dir, begins, found, k));
 }
 
 static void created(struct pando *c, const struct pando_reply *reply, void *arg)

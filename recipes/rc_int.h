@@ -50,9 +50,9 @@ void rc_identity(char *ret_text, size_t size);
  * comes later. The result of the asynchronous calls. */
 int rc_make_path(struct pando *c, const char *path, const struct pando_acl *acl, bool stays);
 
-/* Lists dir as it is when all that was sent before has been done: also by a server of ZooKeeper that the
- * connection broke with, and of which the next server has not heard yet. */
-int rc_list_now(struct pando *c, const char *dir, pando_done_fn *done, void *arg);
+/* Lists the children of dir that have a unique prefix, when all that was sent before has been done: also by a
+ * server of ZooKeeper that the connection broke with, and of which the next server has not heard yet. */
+int rc_list_now(struct pando *c, const char *dir, const char *prefix, pando_done_fn *done, void *arg);
 
 /* Deletes a node that must not stay, however long that takes and whatever the connection does
  * meanwhile; the object that had it may be gone. name_begins: a node whose name is not known (its

@@ -145,12 +145,18 @@ static void election(void)
 	drain_without_requests();
 }
 
-/* All waiters but the last give up, in an order that jumps about. */
+/* Some give up before their node is created. Then all waiters but the last do, out of order. */
 static void give_up(void)
 {
 	for (int i = 0; i < length; i++)
 		grants[i] = pando_lock_new(client, dir, &options);
 	queue_up("", length);
+	for (int i = 0; i < length; i++) {
+		struct pando_grant *impatient = pando_lock_new(client, dir, &options);
+		CHECK_IS(pando_grant_ask(impatient), PANDO_OK);
+		pando_grant_free(impatient);
+		WAIT_UNTIL(children_of("") == length);
+	}
 	for (int start = 3; start > 0; start--) {
 		for (int i = start; i + 1 < length; i += 3)
 			pando_grant_drop(grants[i]);

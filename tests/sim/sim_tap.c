@@ -178,14 +178,21 @@ static const uint8_t *sequence_of(struct rt_slice name)
 	return name.p + name.len - 10;
 }
 
-/* Only the lock's contenders ask for pages: of those before their own node, the nearest first. All of these have one
- * of the marks, and their order is that of their creation. */
+static bool page_selects(const struct wire_children_page_request *q, struct rt_slice name)
+{
+	if (q->prefix.len > 0)
+		return name.len >= q->prefix.len && memcmp(name.p, q->prefix.p, q->prefix.len) == 0;
+	return memcmp(sequence_of(name), sequence_of(q->after), 10) < 0;
+}
+
+/* Only the lock's contenders ask for pages. They look for their own node by its unique prefix, or for those before it,
+ * the nearest first. All of these have one of the marks, and their order is that of their creation. */
 static void check_page(struct exchange *x)
 {
 	const uint32_t backwards = WIRE_PAGE_FLAG_BY_SEQUENCE | WIRE_PAGE_FLAG_REVERSE;
 	struct wire_children_page_request q;
 	if (wire_children_page_request_decode(&x->request, &q) != 0 ||
-		q.flags != (backwards | WIRE_PAGE_FLAG_WATCH_FIRST) || q.limit <= 0)
+		q.flags != (q.prefix.len > 0 ? 0 : backwards | WIRE_PAGE_FLAG_WATCH_FIRST))
 		wrong(x, "the model does not cover this kind of page");
 	const struct mtree *tree = &x->model->tree;
 	const struct mtree_state *node = mtree_get(tree, q.path, x->told.zxid);
@@ -198,24 +205,27 @@ static void check_page(struct exchange *x)
 	details = due = names;
 	int32_t count = 0, remaining = 0;
 	for (int32_t i = 0; i < node->stat.num_children; i++) {
-		if (memcmp(sequence_of(children[i]), sequence_of(q.after), 10) >= 0)
+		struct rt_slice name =
+			rt_slice_of(children[i].p + q.path.len + 1, children[i].len - q.path.len - 1);
+		if (!page_selects(&q, name))
 			continue;
-		if (count == q.limit) {
+		if (q.limit > 0 && count == q.limit) {
 			remaining++;
 			continue;
 		}
 		count++;
-		last = rt_slice_of(children[i].p + q.path.len + 1, children[i].len - q.path.len - 1);
+		last = name;
 		size_t bytes = rt_slice_size(last);
 		struct rt_writer w = rt_writer_of(rt_buf_grow(&names, bytes), bytes);
 		rt_put_slice(&w, last);
-		MAKE(&details, wire_child_detail,
-			{ .stat = mtree_get(tree, children[i], x->told.zxid)->stat });
+		if (q.flags != 0)
+			MAKE(&details, wire_child_detail,
+				{ .stat = mtree_get(tree, children[i], x->told.zxid)->stat });
 	}
 	MAKE(&due, wire_children_page_response,
 		{ .children = { names.p, (uint32_t)names.len, count },
 			.stat = mtree_marked_stat(node),
-			.details = { details.p, (uint32_t)details.len, count },
+			.details = { details.p, (uint32_t)details.len, q.flags != 0 ? count : 0 },
 			.next = remaining > 0 ? last : (struct rt_slice){ 0 },
 			.remaining = remaining });
 	expect_body(x, x->reply, make_slice(&due));
