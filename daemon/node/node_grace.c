@@ -16,7 +16,8 @@
  * too old to know it, the session timeout applies. */
 #include "daemon/node/node_int.h"
 
-#define DRIFT_SHARE 16 /* the leader waits this fraction longer, in case its clock is the faster one */
+#define DRIFT_SHARE                                                                                \
+	16 /* the leader waits this fraction longer, in case its clock is the faster one */
 #define REPORTS_PER_GRACE 4
 #define REPORT_INTERVAL_MIN_MS 100
 #define REPORT_SESSIONS_MAX 4096 /* in one message */
@@ -65,8 +66,8 @@ static void report_due(struct node *n)
 	struct rt_buf sessions;
 	rt_buf_init(&sessions, (size_t)REPORT_SESSIONS_MAX * PEER_CLOSED_SESSION_BYTES);
 	int32_t count = 0;
-	for (struct clock_session *s; count < REPORT_SESSIONS_MAX &&
-				      (s = clock_pop_grace(&n->clock, n->now_ms)) != NULL;
+	for (struct clock_session *s;
+		count < REPORT_SESSIONS_MAX && (s = clock_pop_grace(&n->clock, n->now_ms)) != NULL;
 		count++) {
 		uint8_t *p = rt_buf_grow(&sessions, PEER_CLOSED_SESSION_BYTES);
 		ASSERT(p != NULL);

@@ -30,12 +30,19 @@ void grace_fault(struct sim *sim, struct sim_client *c)
 	for (uint32_t i = 0; i < sim->plan.clients; i++)
 		if (holder_has_lock(&sim->clients[i]))
 			c = &sim->clients[i];
-	enum { KILLED, REFUSED }; /* or else one-sided */
-	int64_t kind = sim_draw(&sim->faults, 4);
+	enum { KILLED, PAUSED, REFUSED }; /* or else one-sided */
+	int64_t kind = sim_draw(&sim->faults, 6);
 	if (kind == KILLED) {
 		timeline_fault(sim, 0, "client dies");
 		client_die(c);
 		client_begin(c);
+		return;
+	}
+	if (kind == PAUSED) {
+		timeline_fault(sim, 0, "client pauses");
+		client_pause(c, sim_draw(&sim->faults, 3 * SECOND));
+		sim_at(sim, &c->act,
+			c->asleep_us + 100 * MS); /* it wakes in the middle of its work */
 		return;
 	}
 	if (c->conn == NULL || !c->tap.open)
@@ -46,7 +53,8 @@ void grace_fault(struct sim *sim, struct sim_client *c)
 	} else {
 		timeline_fault(sim, 0, "one-sided close");
 		sim_say(sim, "a proxy closes client %u's connection at the server's side", c->id);
-		net_close_server_side(c->conn, sim_draw(&sim->faults, 1 + c->conn->grace_ms * MS / 3));
+		net_close_server_side(
+			c->conn, sim_draw(&sim->faults, 1 + c->conn->grace_ms * MS / 3));
 	}
 	if (sim_draw(&sim->faults, 2))
 		c->unreachable = UINT32_MAX; /* so that a grace period can run out */

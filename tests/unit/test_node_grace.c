@@ -33,7 +33,8 @@ static void begin_leading(void)
 	commit_all();
 	rt_buf_init(&b, 1000);
 	make_open(&b, 0,
-		&(struct disk_entry_session_open){ .server_id = 1, .timeout_ms = 60000, .nonce = 1 });
+		&(struct disk_entry_session_open){
+			.server_id = 1, .timeout_ms = 60000, .nonce = 1 });
 	propose(0, &b);
 	rt_buf_done(&b);
 	commit_all();
@@ -87,7 +88,8 @@ static void count_reports(void)
 		ck_assert_uint_eq(m.len, PEER_HEADER_BYTES + 4 + PEER_CLOSED_SESSION_BYTES);
 		peer_closed_session_load(m.p + PEER_HEADER_BYTES + 4, &one);
 		ck_assert_uint_eq(fx.messages[i].to, 1);
-		ck_assert(one.session_id == session_id && one.generation == 1 && one.grace_ms == GRACE);
+		ck_assert(one.session_id == session_id && one.generation == 1 &&
+			  one.grace_ms == GRACE);
 		reports++;
 	}
 }
