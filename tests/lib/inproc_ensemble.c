@@ -71,7 +71,7 @@ void ensemble_work(struct ensemble *e)
 		for (bool busy = id != e->away; busy;) {
 			busy = inproc_io(p, 0);
 			busy |= inproc_core(p);
-			busy |= inproc_sync(p);
+			busy |= !e->servers[id].disk_stalled && inproc_sync(p);
 		}
 	}
 }

@@ -13,6 +13,7 @@ struct ensemble_server {
 	struct ensemble *ensemble;
 	uint32_t id;
 	struct inproc *process;
+	bool disk_stalled;
 	bool old; /* like a release without the fast path, it neither sends nor reads those messages */
 };
 

@@ -90,19 +90,23 @@ START_TEST(test_delays_of_a_write_a_sync_and_a_linearizable_read)
 }
 END_TEST
 
-/* The writer has its reply while the acknowledgements are still on their way to the leader. */
+/* The writer has its reply, but the leader never gets that follower's acknowledgement. */
 START_TEST(test_a_read_elsewhere_sees_a_write_that_only_a_follower_has_committed)
 {
 	start(3, 0);
 	struct zk_client *writer = open_session(follower);
 	struct zk_client *reader = open_session(_i == 0 ? leader : third);
+	e.servers[third].disk_stalled = true;
 	zk_create(writer, "/a", "x", 0);
 	ck_assert_uint_eq(delays_until(writer, "1 OK \"/a\"\n"), 2);
-	ck_assert_uint_lt(node_applied_index(e.servers[leader].process->node),
-		node_applied_index(e.servers[follower].process->node));
+	e.away = follower;
 	zk_sync(reader, "/");
 	zk_get(reader, "/a", false);
-	ck_assert_uint_eq(delays_until(reader, "1 OK \"/\"\n2 OK \"x\"\n"), 2);
+	ensemble_settle(&e);
+	ck_assert_str_eq(zk_told(reader), "");
+	e.servers[third].disk_stalled = false;
+	ensemble_settle(&e);
+	ck_assert_str_eq(zk_told(reader), "1 OK \"/\"\n2 OK \"x\"\n");
 	zk_free(writer);
 	zk_free(reader);
 	ensemble_done(&e);

@@ -139,7 +139,7 @@ void server_look(struct sim_server *s)
 		sim_say(s->sim, "server %u: its change of members is answered with %d", s->id, err);
 		s->sim->check.changes += err == 0;
 	}
-	bool core = p->letters != NULL || due.core_ms == 0;
+	bool core = p->letters != NULL || due.core_ms == 0 || node_ready(p->node) > 0;
 	for (uint32_t i = 0; i < SIM_SHARDS; i++) {
 		core = core || p->barriers[i] != 0;
 		if (p->fed[i] < p->batch_count || p->ask_count > 0 || srv_has_work(p->shards[i]) ||
