@@ -2,7 +2,9 @@
 client_calls_exe = executable('client_calls', 'calls.c', dependencies: [pando_dep, event_dep, threads_dep],
   include_directories: root_inc, build_by_default: false)
 client_memory_exe = executable('client_memory', 'memory.c', dependencies: pando_dep, build_by_default: false)
-client_calls = [files('test_calls.py'), client_calls_exe, client_memory_exe]
+client_transactions_exe = executable('client_transactions', 'transactions.c', dependencies: [pando_dep, threads_dep],
+  include_directories: root_inc, build_by_default: false)
+client_calls = [files('test_calls.py'), client_transactions_exe, client_calls_exe, client_memory_exe]
 client_env = environment({'PANDO_PANDOD': pandod_exe.full_path()})
 test('client-calls', debian_python, args: client_calls, env: client_env, depends: pandod_exe,
   suite: ['fast', 'client'], timeout: 600)

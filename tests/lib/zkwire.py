@@ -29,6 +29,7 @@ SESSIONMOVED = -118
 NOWATCHER = -121
 RECONFIGDISABLED = -123
 QUOTAEXCEEDED = -125
+OVERLIMIT = -1003
 
 CREATED, DELETED, CHANGED, CHILD = 1, 2, 3, 4
 
@@ -44,6 +45,7 @@ OPS = {
     "reconfig": 16, "create_container": 19, "create_ttl": 21, "multi_read": 22, "auth": 100,
     "set_watches": 101, "ephemerals": 103, "all_children_number": 104, "who_am_i": 107,
     "close": -11, "check_watches": 17, "remove_watches": 18,
+    "check_not_exists": 501, "remove_recursive": 503, "create_parents": 1060, "if": 1061,
     "set_watches2": 105, "add_watch": 106, "children_page": 1050,
 }
 
@@ -204,6 +206,32 @@ def body_auth(scheme, credential):
     return i32(0) + text(scheme) + buf(credential)
 
 
+def body_remove_recursive(path: str, limit: int = 0xffffffff) -> bytes:
+    return text(path) + struct.pack(">I", limit)
+
+
+def body_create_parents(path: str, data: bytes = b"", acl: list = OPEN_ACL, flags: int = 0, ttl: int = 0, *,
+                        parent_data: bytes = b"", parent_acl: list = OPEN_ACL, parent_flags: int = 0,
+                        base: int = 0) -> bytes:
+    return (body_create_ttl(path, data, acl, flags, ttl) + buf(parent_data) + acl_list(parent_acl) + i32(parent_flags)
+            + i32(base))
+
+
+TARGETS = {name: number for number, name in
+           enumerate("exists data version cversion aversion czxid mzxid pzxid owner num_children".split())}
+RELATIONS = {"<": 1, "=": 2, "<=": 3, ">": 4, "!=": 5, ">=": 6}
+
+
+def body_if(compares: list, then_count: int) -> bytes:
+    """compares: (path, target, relation, operand); the target and the relation by name, or as any number."""
+    def encode(compare: tuple) -> bytes:
+        path, target, relation, operand = compare
+        number, data = (0, operand) if target == "data" else (operand, None)
+        return (text(path) + bytes([TARGETS.get(target, target), RELATIONS.get(relation, relation)]) + i64(number)
+                + buf(data))
+    return vec(compares, encode) + i32(then_count)
+
+
 def body_nothing():
     return b""
 
@@ -219,6 +247,8 @@ BODIES = {
     "remove_watches": body_path_number,
     "create_container": body_create,
     "create_ttl": body_create_ttl, "reconfig": body_reconfig, "ephemerals": body_path,
+    "check_not_exists": body_delete, "remove_recursive": body_remove_recursive,
+    "create_parents": body_create_parents, "if": body_if,
     "all_children_number": body_path, "who_am_i": body_nothing, "children_page": body_children_page,
 }
 
@@ -237,6 +267,9 @@ def body_multi(ops):
 
 
 BODIES["multi"] = BODIES["multi_read"] = body_multi
+
+
+IN_BRANCHES = {OPS[name]: name for name in ("exists", "get", "children", "children2", "set_acl")}
 
 
 def answer_multi(r):
@@ -261,8 +294,12 @@ def answer_multi(r):
             results.append((15, (r.text(), r.stat())))
         elif kind == 5:
             results.append((5, r.stat()))
-        elif kind in (2, 13):
+        elif kind in (2, 13, 501, 503):
             results.append((kind, None))
+        elif kind == OPS["if"] and not results:
+            results.append((kind, (r.i32(), r.i32())))
+        elif kind in IN_BRANCHES and results and results[0][0] == OPS["if"]:
+            results.append((kind, ANSWERS[IN_BRANCHES[kind]](r)))
         else:
             raise Malformed("a multi's result of type %d" % kind)
 
@@ -288,6 +325,7 @@ ANSWERS = {
     "create": lambda r: r.text(),
     "create2": lambda r: (r.text(), r.stat()),
     "create_container": lambda r: (r.text(), r.stat()),
+    "create_parents": lambda r: (r.text(), r.stat()),
     "create_ttl": lambda r: (r.text(), r.stat()),
     "ephemerals": lambda r: r.vec(r.text),
     "all_children_number": lambda r: r.i32(),

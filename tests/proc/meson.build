@@ -76,6 +76,8 @@ test('tool', debian_python, args: [files('test_tool.py')], env: tool_env, depend
   suite: ['fast', 'proc'], timeout: 600)
 test('children-pages', debian_python, args: [files('test_children_pages.py')], env: tool_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'proc', 'threads'], timeout: 600)
+test('transactions', debian_python, args: [files('test_transactions.py')], env: tool_env,
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
 test('hold', debian_python, args: [files('test_hold.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
 test('shell', debian_python, args: [files('test_shell.py')], env: tool_env, depends: [pandod_exe, pando_exe],

@@ -25,6 +25,7 @@ import behaviour.extended  # noqa: E402,F401
 import behaviour.quotas  # noqa: E402,F401
 import behaviour.limits  # noqa: E402,F401
 import behaviour.once  # noqa: E402,F401
+import behaviour.transactions  # noqa: E402,F401
 import behaviour.sessions  # noqa: E402,F401
 import behaviour.monitors  # noqa: E402,F401
 import behaviour.words  # noqa: E402,F401

@@ -1,0 +1,189 @@
+/* What clients cannot see of transactions: the level that gates them, their provenance, and what they count for in
+ * the server's limits. Their rules are in tests/proc/behaviour/transactions.py and in the model of test_state.c. */
+#include "tests/unit/unit.h"
+
+#include "daemon/state/state.h"
+#include "tests/lib/make.h"
+
+#define SESSION ((int64_t)1 << 56 | 1)
+#define LEVEL_AT 1 /* in an entry's payload */
+
+static struct state *state;
+static struct feed_batch batch;
+static struct rt_buf body;
+static int64_t zxid;
+
+static void apply(struct rt_buf *payload)
+{
+	feed_clear(&batch);
+	batch.provenance = true;
+	struct state_entry e = { .index = ++zxid, .payload = make_slice(payload) };
+	ck_assert_int_eq(state_apply(state, &e, &batch), 0);
+	state_check(state);
+	rt_buf_done(payload);
+}
+
+static void set_up(void)
+{
+	struct rt_buf payload;
+	state = state_new(1);
+	zxid = 0;
+	feed_init(&batch);
+	rt_buf_init(&body, SIZE_MAX);
+	rt_buf_init(&payload, SIZE_MAX);
+	make_open(&payload, 1,
+		&(struct disk_entry_session_open){ .server_id = 1, .timeout_ms = 4000 });
+	apply(&payload);
+}
+
+static void tear_down(void)
+{
+	feed_done(&batch);
+	state_free(state);
+	rt_buf_done(&body);
+}
+
+/* Applies `body`, and empties it. Returns the code of the reply's header. */
+static int32_t request(int32_t op, uint8_t level)
+{
+	struct rt_buf payload;
+	rt_buf_init(&payload, SIZE_MAX);
+	if (op == WIRE_OP_MULTI)
+		MAKE(&body, wire_multi_header, { .type = -1, .done = true, .err = -1 });
+	struct disk_entry_request q = {
+		.session_id = SESSION, .generation = 1, .number = (uint64_t)zxid, .op = op
+	};
+	make_request(&payload, 1, &q, make_slice(&body));
+	payload.p[LEVEL_AT] = level;
+	rt_buf_clear(&body);
+	apply(&payload);
+	return batch.results[0].v[0].err;
+}
+
+static void put(int32_t op, const char *text)
+{
+	struct rt_slice path = rt_slice_str(text);
+	if (op == WIRE_OP_PANDO_CREATE_PARENTS)
+		MAKE(&body, wire_create_parents_request,
+			{ .node = { .path = path, .acl = make_open_acl() },
+				.parent_acl = make_open_acl() });
+	else if (op == WIRE_OP_REMOVE_RECURSIVE)
+		MAKE(&body, wire_remove_recursive_request, { path, UINT32_MAX });
+	else if (op == WIRE_OP_PANDO_IF)
+		MAKE(&body, wire_if_request, { .then_count = 0 });
+	else if (op == WIRE_OP_GET_DATA || op == WIRE_OP_EXISTS)
+		MAKE(&body, wire_path_watch_request, { path, false });
+	else
+		MAKE(&body, wire_check_version_request, { path, -1 });
+}
+
+static void put_part(int32_t op, const char *path)
+{
+	MAKE(&body, wire_multi_header, { .type = op, .err = -1 });
+	put(op, path);
+}
+
+static void put_then(uint32_t count)
+{
+	MAKE(&body, wire_multi_header, { .type = WIRE_OP_PANDO_IF, .err = -1 });
+	MAKE(&body, wire_if_request, { .then_count = count });
+}
+
+/* An older member cannot decode these, and all members must agree. */
+START_TEST(test_an_entry_of_an_older_level_is_undecodable)
+{
+	static const int32_t ops[] = { WIRE_OP_PANDO_CREATE_PARENTS, WIRE_OP_REMOVE_RECURSIVE,
+		WIRE_OP_CHECK_NOT_EXISTS, WIRE_OP_PANDO_IF };
+	for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
+		put(ops[i], "/a/b");
+		ck_assert_int_eq(request(ops[i], DISK_TXN_LEVEL - 1), ZK_MARSHALLING_ERROR);
+		put_part(ops[i], "/a/b");
+		ck_assert_int_eq(request(WIRE_OP_MULTI, DISK_TXN_LEVEL - 1), ZK_MARSHALLING_ERROR);
+		ck_assert_uint_eq(batch.change_count, 0);
+		put_part(ops[i], "/a/b");
+		ck_assert_int_eq(request(WIRE_OP_MULTI, DISK_TXN_LEVEL), ZK_OK);
+		ck_assert_int_eq(batch.entries[0].err, ZK_OK);
+	}
+}
+END_TEST
+
+START_TEST(test_provenance_shows_failures_but_not_probes)
+{
+	put_then(5);
+	put_part(WIRE_OP_CHECK_NOT_EXISTS, "/a");
+	put_part(WIRE_OP_PANDO_CREATE_PARENTS, "/a/b/c");
+	put_part(WIRE_OP_REMOVE_RECURSIVE, "/a/b");
+	put_part(WIRE_OP_GET_DATA, "/a/b");
+	put_part(WIRE_OP_CHECK, "/a");
+	request(WIRE_OP_MULTI, DISK_LEVEL);
+	ck_assert_int_eq(batch.entries[0].err, ZK_OK);
+	ck_assert_ptr_null(batch.entries[0].failed_path.p);
+	ck_assert_uint_eq(batch.entries[0].change_count, 5);
+
+	put_part(WIRE_OP_CHECK_NOT_EXISTS, "/a");
+	request(WIRE_OP_MULTI, DISK_LEVEL);
+	ck_assert_int_eq(batch.entries[0].err, ZK_NODE_EXISTS);
+	ck_assert_int_eq(batch.entries[0].failed_op, WIRE_OP_CHECK_NOT_EXISTS);
+	ck_assert(rt_slice_is(batch.entries[0].failed_path, "/a"));
+}
+END_TEST
+
+/* Otherwise small requests that fail at their ends could make a batch of any size. */
+START_TEST(test_work_that_is_rolled_back_counts_towards_the_batch)
+{
+	put_part(WIRE_OP_PANDO_CREATE_PARENTS, "/a/b/c/d");
+	put_part(WIRE_OP_CHECK, "/none");
+	request(WIRE_OP_MULTI, DISK_LEVEL);
+	ck_assert_uint_eq(batch.change_count, 0);
+	ck_assert_uint_gt(batch.expanded_bytes, 3 * LIMIT_TXN_NODE_WEIGHT);
+	feed_clear(&batch);
+	ck_assert_uint_eq(batch.expanded_bytes, 0);
+}
+END_TEST
+
+START_TEST(test_what_can_grow_is_refused_when_full_and_weighs_more)
+{
+	static const struct {
+		int32_t op;
+		bool grows;
+		uint64_t extra;
+	} cases[] = {
+		{ WIRE_OP_PANDO_CREATE_PARENTS, true, 2 * LIMIT_TXN_NODE_WEIGHT },
+		{ WIRE_OP_GET_DATA, true, LIMIT_TXN_READS_WEIGHT },
+		{ WIRE_OP_EXISTS, false, 0 },
+		{ WIRE_OP_REMOVE_RECURSIVE, false, 0 },
+		{ WIRE_OP_CHECK_NOT_EXISTS, false, 0 },
+	};
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		rt_buf_clear(&body);
+		put_then(0); /* so the operation is in the else branch */
+		put_part(cases[i].op, "/a/b/c");
+		MAKE(&body, wire_multi_header, { .type = -1, .done = true, .err = -1 });
+		struct rt_slice multi = make_slice(&body);
+		ck_assert(state_decodes(WIRE_OP_MULTI, multi));
+		ck_assert_int_eq(state_grows(WIRE_OP_MULTI, multi), cases[i].grows);
+		ck_assert_uint_eq(state_write_weight(WIRE_OP_MULTI, multi), multi.len + cases[i].extra);
+		if (!state_is_txn_op(cases[i].op))
+			continue;
+		rt_buf_clear(&body);
+		put(cases[i].op, "/a/b/c");
+		struct rt_slice alone = make_slice(&body);
+		ck_assert_int_eq(state_grows(cases[i].op, alone), cases[i].grows);
+		ck_assert_uint_eq(state_write_weight(cases[i].op, alone), alone.len + cases[i].extra);
+	}
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("txn");
+	TCase *t = tcase_create("txn");
+	tcase_add_checked_fixture(t, set_up, tear_down);
+	tcase_set_timeout(t, 60);
+	tcase_add_test(t, test_an_entry_of_an_older_level_is_undecodable);
+	tcase_add_test(t, test_provenance_shows_failures_but_not_probes);
+	tcase_add_test(t, test_work_that_is_rolled_back_counts_towards_the_batch);
+	tcase_add_test(t, test_what_can_grow_is_refused_when_full_and_weighs_more);
+	suite_add_tcase(suite, t);
+	return unit_run(suite);
+}
