@@ -71,6 +71,22 @@ static atomic_int accepted, answered;
 static void on_reply(struct pando *c, const struct pando_reply *reply, void *arg) { answered++; }
 static void on_event(struct pando *c, const struct pando_event *event, void *arg) {}
 
+static void transact(struct pando *c)
+{
+	struct pando_reply *r;
+	(void)FINE(pando_create_with_parents(c, "/deep/er", NULL, NULL, 0, &r));
+	pando_reply_free(r);
+	struct pando_multi *m = pando_multi_new(c);
+	pando_multi_if_data(m, "/memory", PANDO_EQUAL, "data", 4);
+	pando_multi_children(m, "/");
+	/* the size of an answer with reads is not known beforehand */
+	int err = pando_multi_run(c, m, 0, &r);
+	CHECK(err == PANDO_UNKNOWN || !FINE(err) || r != NULL);
+	pando_reply_free(r);
+	pando_multi_free(m);
+	(void)FINE(pando_delete_recursive(c, "/deep", 0, 0));
+}
+
 static void work(struct pando *c)
 {
 	struct pando_reply *r;
@@ -92,6 +108,8 @@ static void work(struct pando *c)
 	(void)FINE(pando_multi_run(c, m, 0, &r));
 	pando_reply_free(r);
 	pando_multi_free(m);
+	if (pando_features(c) & PANDO_TRANSACTIONS)
+		transact(c);
 	(void)FINE(pando_children(c, "/", NULL, 0, &r));
 	pando_reply_free(r);
 	if (w != NULL)

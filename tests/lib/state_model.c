@@ -83,6 +83,7 @@ static int create(struct model *m, const struct model_op *q, int64_t zxid, int64
 	memcpy(n->path, ret_path, MODEL_PATH);
 	memcpy(n->data, q->data, sizeof n->data);
 	n->st.data_bytes = q->null ? 0 : (uint32_t)strlen(q->data);
+	m->changes++;
 	parent->created++;
 	parent->st.cversion++;
 	parent->st.children++;
@@ -97,6 +98,43 @@ static void take_away(struct model *m, struct model_node *n, int64_t zxid)
 	parent->st.children--;
 	parent->st.pzxid = zxid;
 	n->path[0] = '\0';
+	m->changes++;
+}
+
+static int create_parents(struct model *m, const struct model_op *q, int64_t zxid, int64_t time_ms,
+	int64_t session_id, char ret_path[MODEL_PATH])
+{
+	if (q->flags < 0 || q->flags > 4)
+		return ZK_BAD_ARGUMENTS;
+	/* Only the first missing parent can be refused, so there is nothing to take back. */
+	for (const char *slash = q->path; (slash = strchr(slash + 1, '/')) != NULL;) {
+		struct model_op parent = { .null = true };
+		memcpy(parent.path, q->path, (size_t)(slash - q->path));
+		int err = create(m, &parent, zxid, time_ms, session_id, ret_path);
+		if (err != ZK_OK && err != ZK_NODE_EXISTS)
+			return err;
+	}
+	return create(m, q, zxid, time_ms, session_id, ret_path);
+}
+
+static bool is_within(const struct model_node *n, const char *root)
+{
+	size_t len = strlen(root);
+	return strncmp(n->path, root, len) == 0 && (n->path[len] == '\0' || n->path[len] == '/');
+}
+
+static int remove_recursive(struct model *m, const struct model_op *q, int64_t zxid)
+{
+	uint32_t count = 0;
+	for (size_t i = 0; i < MODEL_NODES; i++)
+		count += is_within(&m->nodes[i], q->path);
+	if (count == 0 || count > q->limit)
+		return count == 0 ? ZK_NO_NODE : ZK_NOT_EMPTY;
+	while (model_find(m, q->path) != NULL)
+		for (size_t i = 0; i < MODEL_NODES; i++)
+			if (is_within(&m->nodes[i], q->path) && m->nodes[i].st.children == 0)
+				take_away(m, &m->nodes[i], zxid);
+	return ZK_OK;
 }
 
 int model_apply(struct model *m, const struct model_op *q, int64_t zxid, int64_t time_ms,
@@ -104,10 +142,18 @@ int model_apply(struct model *m, const struct model_op *q, int64_t zxid, int64_t
 {
 	if (q->op == WIRE_OP_CREATE || q->op == WIRE_OP_CREATE2)
 		return create(m, q, zxid, time_ms, session_id, ret_path);
-	if (q->op == WIRE_OP_DELETE &&
+	if (q->op == WIRE_OP_PANDO_CREATE_PARENTS)
+		return create_parents(m, q, zxid, time_ms, session_id, ret_path);
+	if ((q->op == WIRE_OP_DELETE || q->op == WIRE_OP_REMOVE_RECURSIVE) &&
 		(strcmp(q->path, "/") == 0 || strcmp(q->path, "/zookeeper") == 0))
 		return ZK_BAD_ARGUMENTS;
+	if (q->op == WIRE_OP_REMOVE_RECURSIVE)
+		return remove_recursive(m, q, zxid);
 	struct model_node *n = model_find(m, q->path);
+	if (q->op == WIRE_OP_CHECK_NOT_EXISTS)
+		return n != NULL && (q->version == -1 || q->version == n->st.version)
+			       ? ZK_NODE_EXISTS
+			       : ZK_OK;
 	if (n == NULL)
 		return ZK_NO_NODE;
 	if (q->version != -1 && q->version != n->st.version)
@@ -120,6 +166,7 @@ int model_apply(struct model *m, const struct model_op *q, int64_t zxid, int64_t
 		memcpy(n->data, q->data, sizeof n->data);
 		n->null = q->null;
 		n->st.data_bytes = q->null ? 0 : (uint32_t)strlen(q->data);
+		m->changes++;
 		n->st.version++;
 		n->st.mzxid = zxid;
 		n->st.mtime_ms = time_ms;
@@ -160,6 +207,12 @@ void model_body(const struct model_op *q, bool in_multi, struct rt_buf *out)
 	if (q->op == WIRE_OP_CREATE || q->op == WIRE_OP_CREATE2)
 		MAKE(out, wire_create_request,
 			{ .path = path, .data = data, .acl = make_open_acl(), .flags = q->flags });
+	else if (q->op == WIRE_OP_PANDO_CREATE_PARENTS)
+		MAKE(out, wire_create_parents_request,
+			{ .node = { path, data, make_open_acl(), q->flags, 0 },
+				.parent_acl = make_open_acl() });
+	else if (q->op == WIRE_OP_REMOVE_RECURSIVE)
+		MAKE(out, wire_remove_recursive_request, { path, q->limit });
 	else if (q->op == WIRE_OP_DELETE)
 		MAKE(out, wire_delete_request, { path, q->version });
 	else if (q->op == WIRE_OP_SET_DATA)

@@ -28,6 +28,7 @@ struct model_session {
 struct model {
 	struct model_node nodes[MODEL_NODES];
 	struct model_session sessions[MODEL_SESSIONS];
+	uint64_t changes; /* nodes created, set and deleted so far */
 };
 
 /* One operation on the tree; op is enum wire_op. */
@@ -38,6 +39,7 @@ struct model_op {
 	bool null;
 	int32_t flags;
 	int32_t version;
+	uint32_t limit; /* of a recursive delete */
 };
 
 void model_init(struct model *m);

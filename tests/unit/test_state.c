@@ -157,8 +157,10 @@ static void random_path(char path[MODEL_PATH])
 static struct model_op random_op(bool in_multi)
 {
 	static const int32_t kinds[] = { WIRE_OP_CREATE, WIRE_OP_CREATE, WIRE_OP_CREATE2,
-		WIRE_OP_DELETE, WIRE_OP_DELETE, WIRE_OP_SET_DATA, WIRE_OP_CHECK };
-	struct model_op q = { .op = kinds[below(in_multi ? 7 : 6)], .null = below(8) == 0 };
+		WIRE_OP_DELETE, WIRE_OP_DELETE, WIRE_OP_SET_DATA, WIRE_OP_PANDO_CREATE_PARENTS,
+		WIRE_OP_REMOVE_RECURSIVE, WIRE_OP_CHECK_NOT_EXISTS, WIRE_OP_CHECK };
+	struct model_op q = { .op = kinds[below(in_multi ? 10 : 9)], .null = below(8) == 0 };
+	q.limit = below(2) == 0 ? (uint32_t)below(6) : UINT32_MAX;
 	random_path(q.path);
 	for (uint64_t n = below(sizeof q.data); n > 0; n--)
 		q.data[n - 1] = (char)('a' + below(26));
@@ -202,16 +204,37 @@ static void step_op(struct model_session *x, struct rt_buf *payload)
 	rt_buf_init(&body, BUF_MAX);
 	model_body(&q, false, &body);
 	request(x, q.op, make_slice(&body), payload);
+	uint64_t changes = m.changes;
 	int err = model_apply(&m, &q, zxid + 1, zxid + 1000, x->id, path);
 	const struct result *r = apply(payload);
 	ck_assert_ptr_nonnull(r);
 	ck_assert_int_eq(r->err, err);
-	ck_assert_uint_eq(told, err == ZK_OK);
-	if (err == ZK_OK && (q.op == WIRE_OP_CREATE || q.op == WIRE_OP_CREATE2))
+	ck_assert_uint_eq(told, m.changes - changes);
+	if (err == ZK_OK && state_creates(q.op))
 		ck_assert(rt_slice_is(r->body, path));
 	if (r->has_stat)
-		same_stat(&r->stat, &model_find(&m, q.op == WIRE_OP_CREATE2 ? path : q.path)->st);
+		same_stat(&r->stat, &model_find(&m, state_creates(q.op) ? path : q.path)->st);
 	rt_buf_done(&body);
+}
+
+/* Whether the model says that it holds. */
+static bool put_condition(struct rt_buf *body, size_t then_count)
+{
+	char path[MODEL_PATH];
+	struct rt_buf one;
+	random_path(path);
+	const struct model_node *n = model_find(&m, path);
+	int64_t most = (int64_t)below(3);
+	rt_buf_init(&one, BUF_MAX);
+	MAKE(&one, wire_compare,
+		{ .path = rt_slice_str(path),
+			.target = WIRE_COMPARE_TARGET_CHILDREN,
+			.relation = WIRE_COMPARE_RELATION_LESS_EQUAL,
+			.number = most });
+	MAKE(body, wire_multi_header, { .type = WIRE_OP_PANDO_IF, .err = -1 });
+	MAKE(body, wire_if_request, { { one.p, (uint32_t)one.len, 1 }, (uint32_t)then_count });
+	rt_buf_done(&one);
+	return n != NULL && n->st.children <= most;
 }
 
 static void step_multi(struct model_session *x, struct rt_buf *payload)
@@ -220,6 +243,9 @@ static void step_multi(struct model_session *x, struct rt_buf *payload)
 	size_t count = below(OPS_MAX + 1);
 	struct rt_buf body;
 	rt_buf_init(&body, BUF_MAX);
+	bool conditional = below(3) == 0;
+	size_t then_count = conditional ? below(count + 1) : count;
+	bool holds = !conditional || put_condition(&body, then_count);
 	for (size_t i = 0; i < count; i++) {
 		q[i] = random_op(true);
 		model_body(&q[i], true, &body);
@@ -227,12 +253,21 @@ static void step_multi(struct model_session *x, struct rt_buf *payload)
 	MAKE(&body, wire_multi_header, { .type = -1, .done = true, .err = -1 });
 	request(x, WIRE_OP_MULTI, make_slice(&body), payload);
 	int err = ZK_OK;
-	size_t refused = model_multi(&m, q, count, zxid + 1, zxid + 1000, x->id, &err);
+	uint64_t changes = m.changes;
+	count = holds ? then_count : count - then_count;
+	size_t refused = model_multi(&m, holds ? q : q + then_count, count, zxid + 1, zxid + 1000, x->id, &err);
 	const struct result *r = apply(payload);
 	ck_assert_int_eq(r->err, ZK_OK);
 	struct rt_reader in = rt_reader_of(r->body.p, r->body.len);
 	struct wire_multi_header h;
 	struct wire_error_response e;
+	if (conditional) {
+		struct wire_if_response choice;
+		ck_assert_int_eq(wire_multi_header_decode(&in, &h), 0);
+		ck_assert_int_eq(wire_if_response_decode(&in, &choice), 0);
+		ck_assert_int_eq(choice.first_false, holds ? -1 : 0);
+		ck_assert_int_eq(choice.err, err);
+	}
 	for (size_t i = 0; refused < count && i < count; i++) {
 		ck_assert_int_eq(wire_multi_header_decode(&in, &h), 0);
 		ck_assert_int_eq(wire_error_response_decode(&in, &e), 0);
@@ -241,10 +276,7 @@ static void step_multi(struct model_session *x, struct rt_buf *payload)
 					: i == refused ? err
 						       : ZK_RUNTIME_INCONSISTENCY);
 	}
-	uint32_t done = 0;
-	for (size_t i = 0; i < count; i++)
-		done += q[i].op != WIRE_OP_CHECK;
-	ck_assert_uint_eq(told, refused < count ? 0 : done);
+	ck_assert_uint_eq(told, m.changes - changes);
 	rt_buf_done(&body);
 }
 

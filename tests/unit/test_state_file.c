@@ -359,7 +359,7 @@ static struct rt_vec random_acl(struct history *h, uint8_t *buf)
 static void put_operation(struct history *h, struct rt_writer *w, int32_t op)
 {
 	char path[256];
-	uint8_t data[64], acl[128];
+	uint8_t data[64], acl[128], parent_acl[128];
 	struct rt_slice p = random_path(h, path);
 	if (op == WIRE_OP_CREATE_TTL)
 		wire_create_ttl_request_encode(
@@ -370,6 +370,18 @@ static void put_operation(struct history *h, struct rt_writer *w, int32_t op)
 		wire_create_request_encode(
 			w, &(struct wire_create_request){ p, random_data(h, data),
 				   random_acl(h, acl), (int32_t)pick(h, 4) });
+	else if (op == WIRE_OP_PANDO_CREATE_PARENTS)
+		wire_create_parents_request_encode(
+			w, &(struct wire_create_parents_request){
+				   .node = { p, random_data(h, data), random_acl(h, acl),
+					   (int32_t)pick(h, 5), 0 },
+				   .parent_acl = random_acl(h, parent_acl),
+				   .parent_flags = 4 * (int32_t)pick(h, 2) });
+	else if (op == WIRE_OP_REMOVE_RECURSIVE)
+		wire_remove_recursive_request_encode(
+			w, &(struct wire_remove_recursive_request){ p, (uint32_t)pick(h, 20) });
+	else if (op == WIRE_OP_GET_DATA || op == WIRE_OP_GET_CHILDREN2)
+		wire_path_watch_request_encode(w, &(struct wire_path_watch_request){ p, false });
 	else if (op == WIRE_OP_DELETE)
 		wire_delete_request_encode(w, &(struct wire_delete_request){ p, -1 });
 	else if (op == WIRE_OP_SET_DATA)
@@ -383,9 +395,13 @@ static void put_operation(struct history *h, struct rt_writer *w, int32_t op)
 }
 
 static const int32_t singles[] = { WIRE_OP_CREATE, WIRE_OP_CREATE, WIRE_OP_CREATE_CONTAINER,
-	WIRE_OP_CREATE_TTL, WIRE_OP_DELETE, WIRE_OP_SET_DATA, WIRE_OP_SET_ACL };
+	WIRE_OP_CREATE_TTL, WIRE_OP_DELETE, WIRE_OP_SET_DATA, WIRE_OP_SET_ACL,
+	WIRE_OP_PANDO_CREATE_PARENTS, WIRE_OP_REMOVE_RECURSIVE };
 static const int32_t parts[] = { WIRE_OP_CREATE, WIRE_OP_CREATE_CONTAINER, WIRE_OP_CREATE_TTL,
 	WIRE_OP_DELETE, WIRE_OP_SET_DATA, WIRE_OP_CHECK };
+static const int32_t branch_parts[] = { WIRE_OP_PANDO_CREATE_PARENTS, WIRE_OP_PANDO_CREATE_PARENTS,
+	WIRE_OP_REMOVE_RECURSIVE, WIRE_OP_CHECK_NOT_EXISTS, WIRE_OP_SET_ACL, WIRE_OP_SET_DATA,
+	WIRE_OP_GET_DATA, WIRE_OP_GET_CHILDREN2 };
 #define PICK(h, list) ((list)[pick(h, sizeof(list) / sizeof(list)[0])])
 
 static void request_step(struct history *h, size_t i)
@@ -413,8 +429,15 @@ static void request_step(struct history *h, size_t i)
 		wire_write_number_encode(
 			&w, &(struct wire_write_number){ n, n - (int64_t)pick(h, 40) });
 	}
-	for (uint64_t n = multi ? 1 + pick(h, 5) : 0; n > 0; n--) {
-		int32_t part = PICK(h, parts);
+	uint32_t count = multi ? 1 + (uint32_t)pick(h, 5) : 0;
+	bool conditional = multi && pick(h, 2) == 0;
+	if (conditional) {
+		wire_multi_header_encode(
+			&w, &(struct wire_multi_header){ .type = WIRE_OP_PANDO_IF, .err = -1 });
+		wire_if_request_encode(&w, &(struct wire_if_request){ .then_count = count });
+	}
+	for (; count > 0; count--) {
+		int32_t part = conditional ? PICK(h, branch_parts) : PICK(h, parts);
 		wire_multi_header_encode(
 			&w, &(struct wire_multi_header){ .type = part, .err = -1 });
 		put_operation(h, &w, part);

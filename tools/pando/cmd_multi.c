@@ -274,12 +274,13 @@ static void show_parts(struct out *o, const struct batch *b, const struct pando_
 
 static int step_failed(struct app *a, const struct step *step, int result)
 {
-	char why[600];
-	text_of_result(a, result, step->path, why, sizeof why);
+	char path[300], why[600]; /* a long path must leave room for the reason */
+	snprintf(path, sizeof path, "%.256s%s", step->path, strlen(step->path) > 256 ? "..." : "");
+	text_of_result(a, result, path, why, sizeof why);
 	if (result == PANDO_NOT_EMPTY && step->recursive)
-		snprintf(why, sizeof why, "%.400s: " SUBTREE_TOO_LARGE, step->path);
+		snprintf(why, sizeof why, "%s: " SUBTREE_TOO_LARGE, path);
 	else if (result == PANDO_NODE_EXISTS && strcmp(step->verb, "check") == 0)
-		snprintf(why, sizeof why, "%.400s: the node exists", step->path);
+		snprintf(why, sizeof why, "%s: the node exists", path);
 	return app_fail(a, status_of(result), "line %d: %s %s; nothing was applied", step->line,
 		step->verb, why);
 }
