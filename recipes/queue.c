@@ -41,6 +41,7 @@ struct pando_queue {
 	char *later;
 	char *waiting;
 	char *id;
+	bool no_line;   /* this client may not join the line (Q4) */
 	unsigned users; /* itself, items, and a taking */
 	struct taking *taking;
 };
@@ -343,7 +344,6 @@ static void poll_later(struct taking *t)
 
 static void line_news(struct rc_claim *place, enum rc_news news, int result)
 {
-	(void)result;
 	if (news == RC_QUIET) { /* the taking may be gone */
 		free(place);
 		return;
@@ -351,6 +351,7 @@ static void line_news(struct rc_claim *place, enum rc_news news, int result)
 	struct taking *t = place->owner;
 	if (news == RC_LOST || news == RC_FAILED) {
 		t->no_line = news == RC_FAILED;
+		t->queue->no_line = t->no_line && (result == PANDO_NO_NODE || result == PANDO_NO_AUTH);
 		leave_line(t);
 	}
 	if (news != RC_ASKED)
@@ -372,6 +373,7 @@ static bool set_back(struct taking *t)
 	t->place->news = line_news;
 	t->place->infix = "lock-";
 	t->place->id = t->queue->id;
+	t->place->dir_tries_max = 2; /* the ACL of an older queue may not allow a new directory */
 	poll_later(t);
 	rc_claim_ask(t->place);
 	return true;
@@ -749,6 +751,7 @@ static void take_at_home(void *arg)
 	if (t == NULL)
 		return;
 	t->queue = q->queue;
+	t->no_line = q->queue->no_line;
 	t->done = q->done;
 	t->arg = q->arg;
 	t->given_back = pando_watch_new(c, changed, t);

@@ -354,7 +354,8 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 		made(k, strrchr(reply->path, '/') + 1);
 		break;
 	case PANDO_NO_NODE: {
-		int rc = rc_make_path(c, k->dir, k->acl, false);
+		bool in_vain = k->dir_tries_max > 0 && k->dir_tries++ == k->dir_tries_max;
+		int rc = in_vain ? PANDO_NO_NODE : rc_make_path(c, k->dir, k->acl, false);
 		if (rc == PANDO_OK)
 			make(k);
 		else

@@ -184,6 +184,8 @@ struct rc_claim {
 		*twin; /* whose UUID it has too, so that others see that they belong together */
 	size_t room;   /* 0: nobody may be before it; else so many places there are in all */
 	bool only_now; /* fails with PANDO_TIMED_OUT when it would have to wait */
+	/* Above 0: it fails with PANDO_NO_NODE when dir is still missing after so many tries to make it. */
+	unsigned dir_tries_max, dir_tries;
 	bool revoked;  /* somebody has asked for it */
 	bool done;
 };

@@ -35,6 +35,7 @@ static struct {
 	bool done;
 	int result;
 	int children;
+	int64_t zxid;
 } answer;
 
 static void on_result(struct pando *c, int result, void *arg)
@@ -46,6 +47,7 @@ static void on_result(struct pando *c, int result, void *arg)
 static void on_reply(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	answer.children = reply->stat != NULL ? reply->stat->num_children : 0;
+	answer.zxid = reply->zxid;
 	on_result(c, reply->result, arg);
 }
 
@@ -321,6 +323,30 @@ static void stalled(void)
 	pando_close(other);
 }
 
+static bool writes_have_stopped(void)
+{
+	int64_t zxid = answer.zxid;
+	settle();
+	return answer.zxid == zxid;
+}
+
+/* The queue's ACL does not let the consumers create their line. They do without, and stop trying. */
+static void no_line(void)
+{
+	const struct pando_acl read_only[] = { { PANDO_READ, "world", "anyone" }, { 0 } };
+	start_consumers(length);
+	CHECK_IS(await(pando_set_acl_async(client, dir, read_only, -1, 0, on_reply, NULL)),
+		PANDO_OK);
+	for (int i = 0; i < 4; i++) {
+		CHECK(line_after_false_alarm() == 0);
+		settle();
+	}
+	WAIT_UNTIL(writes_have_stopped());
+	for (int i = 0; i < length; i++)
+		put(i, PANDO_QUEUE_PRIORITY);
+	WAIT_UNTIL(taken == length);
+}
+
 int main(int argc, char **argv)
 {
 	static const struct {
@@ -329,7 +355,7 @@ int main(int argc, char **argv)
 	} scenarios[] = { { "lock", lock }, { "election", election }, { "give-up", give_up },
 		{ "read-write", read_write }, { "semaphore", semaphore }, { "backlog", backlog },
 		{ "idle-consumers", idle_consumers }, { "rush", rush }, { "stalled", stalled },
-		{ NULL, NULL } };
+		{ "no-line", no_line }, { NULL, NULL } };
 	size_t chosen = 0;
 	while (argc == 4 && scenarios[chosen].name != NULL &&
 		strcmp(scenarios[chosen].name, argv[2]) != 0)

@@ -1,6 +1,10 @@
 /* The per-thread re-entrant lock, and the reasons that constructors give, against a server.
  *
  *	recipes_mutex HOST:PORT */
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
 #include <pando/barrier.h>
 #include <pando/cache.h>
 #include <pando/member.h>
@@ -202,6 +206,27 @@ static void test_bad_arguments(struct pando *c)
 	in_another_thread(expect_no_error, NULL);
 }
 
+static void test_connect_says_why(void)
+{
+	/* Bound, so that the port is ours, but not listening. */
+	struct sockaddr_in address = { .sin_family = AF_INET,
+		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	socklen_t size = sizeof address;
+	int fd = socket(AF_INET, SOCK_STREAM, 0);
+	CHECK(bind(fd, (struct sockaddr *)&address, size) == 0 &&
+		getsockname(fd, (struct sockaddr *)&address, &size) == 0);
+	char server[32];
+	snprintf(server, sizeof server, "127.0.0.1:%d", ntohs(address.sin_port));
+	bool explained = false;
+	for (int timeout_ms = 50; !explained && timeout_ms < PATIENCE; timeout_ms *= 4) {
+		struct pando *c;
+		CHECK_IS(pando_connect(server, timeout_ms, &c), PANDO_TIMED_OUT);
+		explained = strstr(pando_last_error_text(), "refused") != NULL;
+	}
+	CHECK(explained);
+	close(fd);
+}
+
 static void test_unusable_clients(void)
 {
 	struct pando *c;
@@ -235,6 +260,7 @@ int main(int argc, char **argv)
 	test_loss_is_reported(c);
 	test_threads_take_turns(c);
 	test_bad_arguments(c);
+	test_connect_says_why();
 	test_unusable_clients();
 	pando_close(c);
 	return check_sum();

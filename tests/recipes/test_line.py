@@ -171,6 +171,7 @@ def main() -> None:
             runner.run("with ZooKeeper's protocol alone", zookeeper_protocol, server, program)
             runner.run("between new and old members", mixed_versions, server, program)
         runner.run("a paused consumer does not stop a queue", run, [program, server.hosts, "stalled", 4])
+        runner.run("consumers that may not line up", run, [program, server.hosts, "no-line", 4])
         runner.run("pando bench lock", bench, server)
         runner.run("pando bench lock finds two holders", bench_finds_overlap, server)
     runner.finish()

@@ -149,7 +149,8 @@ static void check_read(struct exchange *x)
 	struct rt_buf due;
 	rt_buf_init(&due, TAP_BYTES);
 	if (node != NULL) {
-		struct wire_stat stat = x->client->tap.extended ? mtree_marked_stat(node) : node->stat;
+		struct wire_stat stat = x->client->tap.extended ? mtree_marked_stat(node)
+								: node->stat;
 		if (x->asked.op == WIRE_OP_GET_DATA) {
 			MAKE(&due, wire_get_data_response, { node->data, stat });
 		} else if (x->asked.op == WIRE_OP_EXISTS) {
@@ -205,8 +206,8 @@ static void check_page(struct exchange *x)
 	details = due = names;
 	int32_t count = 0, remaining = 0;
 	for (int32_t i = 0; i < node->stat.num_children; i++) {
-		struct rt_slice name =
-			rt_slice_of(children[i].p + q.path.len + 1, children[i].len - q.path.len - 1);
+		struct rt_slice name = rt_slice_of(
+			children[i].p + q.path.len + 1, children[i].len - q.path.len - 1);
 		if (!page_selects(&q, name))
 			continue;
 		if (q.limit > 0 && count == q.limit) {
