@@ -229,6 +229,9 @@ int op_multi(const struct op_context *outer, struct rt_slice body, struct rt_sli
 	if (ops == NULL)
 		return ZK_MARSHALLING_ERROR;
 	c.perms = &perms;
+	/* libpando sends these inside a multi even when they are called alone. */
+	if (count == 1 && state_is_txn_op(ops[0].op) && c.entry != NULL)
+		c.entry->op = ops[0].op;
 	if (count > 0 && ops[0].op == WIRE_OP_PANDO_IF)
 		*ret_answer = run_conditional(&c, ops, count);
 	else

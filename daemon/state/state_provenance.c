@@ -98,7 +98,8 @@ void provenance_result(const struct op_context *c, int32_t op, const struct resu
 	if (e == NULL || op == WIRE_OP_PANDO_DELEGATED) /* the operation inside it has been here */
 		return;
 	e->cause = op == WIRE_OP_CLOSE_SESSION ? WIRE_CAUSE_SESSION_CLOSED : WIRE_CAUSE_REQUEST;
-	e->op = op;
+	if (e->op == 0) /* a multi may have named its only operation */
+		e->op = op;
 	e->access = r->access;
 	if (r->err != ZK_OK) /* a multi that was rolled back is answered with OK */
 		e->err = r->err;

@@ -52,13 +52,27 @@ static struct cl_request *multi(const struct cl_config *c, bool reads)
 	return r;
 }
 
+static struct cl_request *conditional(const struct cl_config *c)
+{
+	struct pando_multi *m = cl_multi_new(c);
+	struct cl_request *r = NULL;
+	pando_multi_if(m, "/a", PANDO_FIELD_EXISTS, PANDO_EQUAL, 0);
+	pando_multi_create_with_parents(m, "/a", NULL, NULL);
+	pando_multi_else(m);
+	pando_multi_children(m, "/a");
+	pando_multi_get(m, "/a");
+	ASSERT(cl_make_multi(c, m, &r) == 0);
+	pando_multi_free(m);
+	return r;
+}
+
 /* One request of each kind whose answer has a shape of its own; their number. */
 static int submit_all(struct peer *p)
 {
 	const struct cl_config *c = cl_config(p->cl);
 	struct pando_watch *w = cl_watch_new(NULL, on_event, NULL);
 	cl_watch_join(p->cl, w);
-	struct cl_request *r[12] = { multi(c, false), multi(c, true) };
+	struct cl_request *r[14] = { multi(c, false), multi(c, true) };
 	ASSERT(cl_make_read(c, CL_CHILDREN, "/a", w, &r[2]) == 0);
 	ASSERT(cl_make_read(c, CL_GET, "/a", w, &r[3]) == 0);
 	ASSERT(cl_make_add_watch(c, "/", true, w, &r[4]) == 0);
@@ -71,8 +85,10 @@ static int submit_all(struct peer *p)
 	struct pando_page page = { .limit = 2,
 		.flags = PANDO_PAGE_BY_SEQUENCE | PANDO_PAGE_DATA | PANDO_PAGE_WATCH_FIRST };
 	ASSERT(cl_make_page(c, "/a", &page, w, &r[11]) == 0);
+	r[12] = conditional(c);
+	ASSERT(cl_make_create_with_parents(c, "/a/b", NULL, NULL, &r[13]) == 0);
 	int n = 0;
-	for (; n < 12; n++) {
+	for (; n < 14; n++) {
 		cl_request_set(r[n], 0, on_reply, NULL);
 		ASSERT(cl_submit(p->cl, r[n], false, p->now_ms) == 0);
 	}

@@ -16,6 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 	small_tree_init(&t);
 	(void)state_decodes(op, body);
 	(void)state_grows(op, body);
+	(void)state_write_weight(op, body);
 	small_tree_request(&t, op, body);
 	small_tree_request(&t, op, body);
 	small_tree_done(&t);

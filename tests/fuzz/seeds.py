@@ -28,6 +28,14 @@ REQUESTS = {
     "who_am_i": (), "set_watches2": (1, ["/a"], ["/"]),
 }
 
+TRANSACTIONS = {
+    "subtrees": [("check_not_exists", "/a/p"), ("create_parents", "/a/p/q/r-", b"x", ACL, 3),
+                 ("remove_recursive", "/a/p", 3), ("remove_recursive", "/a")],
+    "branches": [("if", [("/a", "version", "=", 0), ("/a/b", "data", ">=", b"")], 3), ("set", "/a", b"z"),
+                 ("create_parents", "/a/p/q"), ("set_acl", "/a/p", ACL), ("get", "/a"), ("children2", "/a"),
+                 ("exists", "/none"), ("set_acl", "/a", ACL), ("remove_recursive", "/a")],
+}
+
 # Steps of fuzz_connection.c.
 SEND_BYTES, SEND_REQUEST, CONNECT, HANG_UP, READS, IO, CORE, SYNC, TIME, SETTLE, RESTART, LEADER = range(12)
 
@@ -131,6 +139,10 @@ def api_seeds():
     yield "writes", (b'\2{"ops": [{"op": "create", "path": "/a/", "sequential": true, "ttl": "1h", "data": null}, '
                      b'{"op": "set", "path": "/a", "data": "x", "version": 0}, {"op": "check", "path": "/"}, '
                      b'{"op": "delete", "path": "/a"}]}')
+    yield "conditions", (b'\2{"if": [{"path": "/a", "exists": true}, {"path": "/a", "data64": "", "is": ">="}, '
+                         b'{"path": "/", "mzxid": 0}], "ops": [{"op": "create", "path": "/b/c", "parents": true}, '
+                         b'{"op": "delete", "path": "/a", "recursive": true}], '
+                         b'"else": [{"op": "get", "path": "/a"}, {"op": "check", "path": "/b", "absent": true}]}')
     yield "reads", b'\2{"ops": [{"op": "get", "path": "/a"}]}'
     for name, arguments in (("create2", ("/a/s", b"", ACL, 3)), ("set", ("/a", b"y", 0x7fffffff)),
                             ("multi", REQUESTS["multi"]), ("close", ())):
@@ -144,7 +156,8 @@ def main():
         sys.exit("usage: seeds.py FOLDER")
     bodies = {name: zkwire.BODIES[name](*arguments) for name, arguments in REQUESTS.items()}
     corpora = {
-        "requests": [(name, bytes([zkwire.OPS[name] & 255]) + body) for name, body in bodies.items()],
+        "requests": [(name, bytes([zkwire.OPS[name] & 255]) + body) for name, body in bodies.items()]
+        + [(name, bytes([zkwire.OPS["multi"]]) + zkwire.body_multi(ops)) for name, ops in TRANSACTIONS.items()],
         "connection": connection_seeds(bodies),
         "text": text_seeds(),
         "api": api_seeds(),

@@ -119,12 +119,17 @@ START_TEST(test_provenance_shows_failures_but_not_probes)
 	ck_assert_int_eq(batch.entries[0].err, ZK_OK);
 	ck_assert_ptr_null(batch.entries[0].failed_path.p);
 	ck_assert_uint_eq(batch.entries[0].change_count, 5);
+	ck_assert_int_eq(batch.entries[0].op, WIRE_OP_MULTI);
 
 	put_part(WIRE_OP_CHECK_NOT_EXISTS, "/a");
 	request(WIRE_OP_MULTI, DISK_LEVEL);
 	ck_assert_int_eq(batch.entries[0].err, ZK_NODE_EXISTS);
 	ck_assert_int_eq(batch.entries[0].failed_op, WIRE_OP_CHECK_NOT_EXISTS);
 	ck_assert(rt_slice_is(batch.entries[0].failed_path, "/a"));
+
+	put_part(WIRE_OP_REMOVE_RECURSIVE, "/a");
+	request(WIRE_OP_MULTI, DISK_LEVEL);
+	ck_assert_int_eq(batch.entries[0].op, WIRE_OP_REMOVE_RECURSIVE);
 }
 END_TEST
 
