@@ -64,7 +64,7 @@ static bool holds(const struct state *s, const struct znode *n, const struct wir
 		order = txn_bytes_order(znode_data(n), q->data);
 	else
 		order = number_order(number_of(s, n, q->target), q->number);
-	return q->relation & (order < 0    ? WIRE_COMPARE_RELATION_LESS
+	return q->relation & (order < 0           ? WIRE_COMPARE_RELATION_LESS
 				     : order == 0 ? WIRE_COMPARE_RELATION_EQUAL
 						  : WIRE_COMPARE_RELATION_GREATER);
 }

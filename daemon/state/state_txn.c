@@ -46,7 +46,8 @@ bool txn_decode(struct rt_reader *r, struct write *w)
 static bool charge(
 	const struct op_context *c, struct txn_budget *budget, uint64_t nodes, uint64_t bytes)
 {
-	if (nodes > WIRE_TXN_NODES_MAX - budget->nodes || bytes > WIRE_TXN_BYTES_MAX - budget->bytes)
+	if (nodes > WIRE_TXN_NODES_MAX - budget->nodes ||
+		bytes > WIRE_TXN_BYTES_MAX - budget->bytes)
 		return false;
 	budget->nodes += (uint32_t)nodes;
 	budget->bytes += (uint32_t)bytes;

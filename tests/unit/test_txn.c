@@ -4,6 +4,7 @@
 
 #include "daemon/state/state.h"
 #include "tests/lib/make.h"
+#include "tests/lib/one_node.h"
 
 #define SESSION ((int64_t)1 << 56 | 1)
 #define LEVEL_AT 1 /* in an entry's payload */
@@ -134,15 +135,41 @@ START_TEST(test_provenance_shows_failures_but_not_probes)
 END_TEST
 
 /* Otherwise small requests that fail at their ends could make a batch of any size. */
-START_TEST(test_work_that_is_rolled_back_counts_towards_the_batch)
+START_TEST(test_work_that_is_rolled_back_ends_the_batch)
 {
-	put_part(WIRE_OP_PANDO_CREATE_PARENTS, "/a/b/c/d");
+	struct rt_buf payload, path;
+	rt_buf_init(&payload, SIZE_MAX);
+	rt_buf_init(&path, SIZE_MAX);
+	begin();
+	start(0);
+	commit();
+	make_open(&payload, 1,
+		&(struct disk_entry_session_open){ .server_id = 1, .timeout_ms = TIMEOUT });
+	propose(0, &payload);
+	commit();
+	struct disk_entry_request q = {
+		.session_id = fb.results[0].v[0].session.id, .generation = 1, .op = WIRE_OP_MULTI
+	};
+	for (int i = 0; i < 1000; i++)
+		rt_buf_str(&path, "/p");
+	rt_buf_char(&path, '\0');
+	put_part(WIRE_OP_PANDO_CREATE_PARENTS, (const char *)path.p);
 	put_part(WIRE_OP_CHECK, "/none");
-	request(WIRE_OP_MULTI, DISK_LEVEL);
-	ck_assert_uint_eq(batch.change_count, 0);
-	ck_assert_uint_gt(batch.expanded_bytes, 3 * LIMIT_TXN_NODE_WEIGHT);
-	feed_clear(&batch);
-	ck_assert_uint_eq(batch.expanded_bytes, 0);
+	MAKE(&body, wire_multi_header, { .type = -1, .done = true, .err = -1 });
+	for (q.number = 1; q.number <= 2; q.number++) {
+		rt_buf_clear(&payload);
+		make_request(&payload, 1, &q, make_slice(&body));
+		propose(0, &payload);
+	}
+	step((struct node_event){ .kind = NODE_DURABLE, .write = last_write });
+	for (int i = 0; i < 2; i++) {
+		feed_clear(&fb);
+		ck_assert_int_eq(node_apply(n, &fb, LIMIT_APPLY_ENTRIES, &err), 0);
+		ck_assert_uint_eq(fb.results[0].count, 1);
+	}
+	end();
+	rt_buf_done(&payload);
+	rt_buf_done(&path);
 }
 END_TEST
 
@@ -167,14 +194,16 @@ START_TEST(test_what_can_grow_is_refused_when_full_and_weighs_more)
 		struct rt_slice multi = make_slice(&body);
 		ck_assert(state_decodes(WIRE_OP_MULTI, multi));
 		ck_assert_int_eq(state_grows(WIRE_OP_MULTI, multi), cases[i].grows);
-		ck_assert_uint_eq(state_write_weight(WIRE_OP_MULTI, multi), multi.len + cases[i].extra);
+		ck_assert_uint_eq(
+			state_write_weight(WIRE_OP_MULTI, multi), multi.len + cases[i].extra);
 		if (!state_is_txn_op(cases[i].op))
 			continue;
 		rt_buf_clear(&body);
 		put(cases[i].op, "/a/b/c");
 		struct rt_slice alone = make_slice(&body);
 		ck_assert_int_eq(state_grows(cases[i].op, alone), cases[i].grows);
-		ck_assert_uint_eq(state_write_weight(cases[i].op, alone), alone.len + cases[i].extra);
+		ck_assert_uint_eq(
+			state_write_weight(cases[i].op, alone), alone.len + cases[i].extra);
 	}
 }
 END_TEST
@@ -187,7 +216,7 @@ int main(void)
 	tcase_set_timeout(t, 60);
 	tcase_add_test(t, test_an_entry_of_an_older_level_is_undecodable);
 	tcase_add_test(t, test_provenance_shows_failures_but_not_probes);
-	tcase_add_test(t, test_work_that_is_rolled_back_counts_towards_the_batch);
+	tcase_add_test(t, test_work_that_is_rolled_back_ends_the_batch);
 	tcase_add_test(t, test_what_can_grow_is_refused_when_full_and_weighs_more);
 	suite_add_tcase(suite, t);
 	return unit_run(suite);

@@ -58,8 +58,8 @@ static int add_comparison(struct app *a, struct pando_multi *multi, char *const 
 		pando_multi_if(multi, word[2], (enum pando_field)field->value,
 			(enum pando_relation)relation->value, number);
 	else
-		return app_fail(a, USAGE, "line %d: %s: expected a number, as shown by `stat`", line,
-			word[4]);
+		return app_fail(a, USAGE, "line %d: %s: expected a number, as shown by `stat`",
+			line, word[4]);
 	return OK;
 }
 
