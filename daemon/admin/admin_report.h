@@ -5,6 +5,7 @@
 
 #include "daemon/audit/audit_stats.h"
 #include "daemon/conf/conf.h"
+#include "daemon/history/history_stats.h"
 #include "daemon/http/http_stats.h"
 #include "daemon/node/node.h"
 #include "daemon/server/srv.h"
@@ -26,6 +27,7 @@ struct admin_counters {
 	bool has_backup; /* else there is no age */
 	struct tls_stats client_tls, peer_tls;
 	struct audit_stats audit;
+	struct history_stats history;
 };
 
 enum admin_stage { STAGE_QUEUE, STAGE_LOG_SYNC, STAGE_QUORUM, STAGE_APPLY, STAGES };

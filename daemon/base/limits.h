@@ -186,4 +186,22 @@
  * else says so, and the log can be recycled. */
 #define LIMIT_CUT_SEGMENTS 2u
 
+/* The history. Its memory, unless the budget has less: two thirds queue records, and a third serves queries of past
+ * trees. An entry of up to LIMIT_HISTORY_ENTRY_BYTES of records is taken by a nearly empty queue of any size. */
+#define LIMIT_HISTORY_MEMORY_BYTES (48u << 20)
+#define LIMIT_HISTORY_ENTRY_BYTES (4u << 20)
+/* The least disk space that it keeps a file in, and how long it waits before it replaces one that keeps failing. */
+#define LIMIT_HISTORY_MIN_BYTES (1u << 20)
+#define LIMIT_HISTORY_RETRY_MS 5000
+/* Gaps that it remembers; what is older than those is pruned. */
+#define LIMIT_HISTORY_GAPS 256u
+/* One request reads this much of records (some 10 ms), and looks at so many live nodes. */
+#define LIMIT_HISTORY_WORK_BYTES (8u << 20)
+#define LIMIT_HISTORY_WALK_NODES 2048u
+/* The paths from a query's top down to its cursor, which every page carries: depth times length. */
+#define LIMIT_HISTORY_ANCESTOR_BYTES (4u << 20)
+/* Queries of one shard that the recorder has, and their memory. More are refused with THROTTLED_OP. */
+#define LIMIT_HISTORY_QUERIES 1024u
+#define LIMIT_HISTORY_QUERY_BYTES (8u << 20)
+
 #endif

@@ -223,6 +223,10 @@ struct run_conf {
 
 	struct run_conf_audit audit;
 
+	bool history_enabled;
+	int64_t history_max_bytes;
+	int64_t history_max_age_ms; /* 0: no bound */
+
 	/* containers and TTL nodes */
 	bool ttl_nodes;
 	int64_t container_check_interval_ms; /* 0: they are never removed */

@@ -352,6 +352,14 @@ static const struct run_conf_key table[] = {
 	USED("backupKeyFile", NULL, PATH, backup_key_file, 0, 0, "",
 		"file with the key that encrypts periodic backups"),
 
+	/* The history. */
+	USED("history.enable", NULL, BOOL, history_enabled, 0, 0, "true",
+		"record every change, with who made it and why, in history.db in dataDir"),
+	USED("history.maxBytes", NULL, BYTES, history_max_bytes, 1 << 20, INT64_C(1) << 40,
+		"268435456", "disk space of the history; the oldest changes are pruned"),
+	USED("history.maxAgeMs", NULL, MS, history_max_age_ms, 0, 87840 * HOUR_MS, "604800000",
+		"age at which changes are pruned from the history; 0 is never"),
+
 	/* The audit log. */
 	USED("audit.enable", NULL, BOOL, audit.enabled, 0, 0, "false",
 		"record writes, refusals, logins and administrative acts"),
@@ -690,7 +698,7 @@ static bool is_guard(const struct run_conf_key *row)
 	       run_conf_is_word(
 		       "db.autocreate|dataDir|dataLogDir|datadir.autocreate|initialZxid|dynamicConfigFile|"
 		       "server.N|serverId|standaloneEnabled|entryLevel|unsafeNoFsync|"
-		       "audit.enable|audit.dir|audit.retainCount|"
+		       "history.enable|audit.enable|audit.dir|audit.retainCount|"
 		       "backupDir|backupKeyFile|backupRetainCount|"
 		       "secureClientPort|secureClientPortAddress|client.portUnification|sslQuorum|"
 		       "portUnification|X509AuthenticationProvider.superUser|"

@@ -16,6 +16,7 @@ void data_init(struct data *r, const struct run_conf *conf, const struct store_f
 		.client_bytes = (uint64_t)conf->max_client_bytes,
 		.history_bytes = (uint64_t)conf->watch_history_bytes,
 		.sessions = (uint64_t)conf->max_sessions,
+		.recorder_bytes = conf->history_enabled ? LIMIT_HISTORY_MEMORY_BYTES : 0,
 		.audit_bytes = conf->audit.enabled ? (uint64_t)conf->audit.buffer_bytes : 0,
 	});
 	*r = (struct data){ .conf = conf,

@@ -61,6 +61,8 @@ struct run_recovered {
 struct data_gauges {
 	atomic_bool stopping; /* the driver's: from now on nothing waits long for free space */
 
+	atomic_ullong reclaimable_bytes; /* the driver's: of a file in dataDir that shrinks when space is short */
+
 	/* Written by the core. */
 	atomic_bool hold_writes;
 	atomic_bool refuse_growth; /* in an ensemble: what the leader says of all disks */
@@ -143,6 +145,9 @@ void data_order(struct data *r, enum data_queue to, int kind);
 bool data_refuses_growth(struct data *r);
 /* Whether so many bytes can be written under dir without touching the reserve; from any thread. */
 bool data_has_room(struct data *r, const char *dir, uint64_t bytes);
+/* How much more of dataDir's disk an expendable file may take, well before the reserve is touched; negative if it has to
+ * give space up. From any thread. */
+int64_t data_spare_bytes(struct data *r);
 /* What the memory budget allows each of so many shards now; from any thread. */
 struct srv_memory data_shard_memory(struct data *r, uint32_t shards);
 /* Logs how the budget is divided; after the start, before the first turn. */
@@ -164,6 +169,8 @@ struct node_event start_event(const struct data *r);
 /* Sets up peer admission for this server; r->conf has to outlive it. */
 void start_admit(const struct data *r, const struct admit_hooks *hooks, struct admit *ret);
 
+/* Fills the memory from the kernel's random source. 0 or PANDO_EIO with text. */
+int start_random(void *p, size_t n, struct rt_err *ret_err);
 /* Opens the state file into r->db. ids: whose it is, and that it may be made; or NULL. */
 int start_open_state(struct data *r, const struct store_log_ids *ids, struct store_db_meta *ret,
 	struct rt_err *ret_err);

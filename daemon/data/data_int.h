@@ -74,8 +74,6 @@ void memory_publish(struct data *r, const struct memory_status *now, struct budg
 
 /* ---- data_start.c ---- */
 
-/* Fills the memory from the kernel's random source. 0 or PANDO_EIO with text. */
-int start_random(void *p, size_t n, struct rt_err *ret_err);
 /* How this configuration opens its log. */
 struct store_log_options start_log_options(const struct run_conf *conf);
 /* data_bootstrap.c: the end of start_recover. Decides whether the directory has an ensemble. */

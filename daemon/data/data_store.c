@@ -47,8 +47,15 @@ static uint64_t least_free(const struct data *r)
 
 bool store_room_short(struct data *r)
 {
-	return flow_room_short(free_of(r, r->conf->data_dir), atomic_load(&r->gauges.free_pages),
+	return flow_room_short(free_of(r, r->conf->data_dir),
+		atomic_load(&r->gauges.free_pages) + atomic_load(&r->gauges.reclaimable_bytes),
 		least_free(r), false);
+}
+
+int64_t data_spare_bytes(struct data *r)
+{
+	uint64_t bytes = free_of(r, r->conf->data_dir), reserve = least_free(r);
+	return bytes > INT64_MAX ? INT64_MAX : (int64_t)bytes - (int64_t)(reserve + reserve / 2);
 }
 
 bool data_has_room(struct data *r, const char *dir, uint64_t bytes)
@@ -81,7 +88,10 @@ static void watch_room(struct store_worker *t)
 	atomic_store(&r->gauges.disk_free_bytes, t->free_bytes);
 	atomic_store(&r->gauges.disk_reserve_bytes, reserve);
 	bool was = atomic_load(&r->gauges.disk_full);
-	bool full = flow_room_short(t->free_bytes, st.free_bytes, reserve, was);
+	/* It is of no use to a log on another disk. */
+	uint64_t reclaimable =
+		log_free + reserve / 8 < data_free ? 0 : atomic_load(&r->gauges.reclaimable_bytes);
+	bool full = flow_room_short(t->free_bytes, st.free_bytes + reclaimable, reserve, was);
 	/* without a spare segment deletes and sessions would have nowhere to go */
 	full = full || (t->spare_due_ms != INT64_MAX && atomic_load(&r->gauges.log_spares) == 0);
 	atomic_store(&r->gauges.disk_full, full);

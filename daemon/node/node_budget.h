@@ -21,6 +21,7 @@ struct budget {
 	/* These are named after their keys. */
 	uint64_t pending_bytes, pending_log_bytes, pending_rows;
 	uint64_t client_bytes, history_bytes, sessions;
+	uint64_t recorder_bytes; /* of the history's queue and queries; 0 without a history */
 	uint64_t audit_bytes; /* audit.bufferBytes; 0 without an audit log */
 	uint64_t cache_bytes; /* of applied entries, kept for slow followers */
 	uint64_t

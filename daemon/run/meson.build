@@ -1,8 +1,8 @@
-run_deps = [audit_dep,
+run_deps = [audit_dep, history_dep,
   http_dep, admin_dep, api_dep, page_dep, auth_dep, data_dep, offline_dep, transport_dep, threads_dep]
 run_lib = static_library('pando_run',
   'run_audit.c',
-  'run_backup.c',
+  'run_backup.c', 'run_history.c',
   'run_auth.c', 'run_core.c', 'run_disk.c', 'run_dynamic.c', 'run_early.c',
   'run_helper.c', 'run_io.c', 'run_memory.c',
   'run_names.c', 'run_peers.c', 'run_ports.c', 'run_tls.c', 'run_words.c',

@@ -10,6 +10,7 @@
  *   I/O  -> core   requests for parts of backups    one a connection; the store thread answers
  *   core -> I/O    the feed (a ring, not letters), questions about sessions, whether to hold writes
  *   I/O  -> login  credentials (run_auth.h)         one a connection; and what they prove
+ *   I/O  -> history  queries (run_history.h)       one a connection; and their answers
  *   I/O  -> I/O    accepted sockets, parts of four-letter answers
  *
  * While there is little to do, an I/O thread or the log thread stands in for a core that sleeps (core_hand): see
@@ -33,6 +34,7 @@
 #include "daemon/run/run_audit.h"
 #include "daemon/run/run_auth.h"
 #include "daemon/run/run_helper.h"
+#include "daemon/run/run_history.h"
 #include "daemon/run/run_http.h"
 #include "daemon/run/run_messages.h"
 #include "daemon/run/run_stages.h"
@@ -135,6 +137,7 @@ struct run {
 	struct run_stages stages;
 	struct run_port plain_port, secure_port;
 	struct run_tls tls;
+	struct run_history *history; /* NULL without a history */
 	struct run_audit *audit; /* NULL without audit.enable */
 	struct audit_recorder recorder; /* its way in, from any thread */
 

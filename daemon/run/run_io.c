@@ -183,6 +183,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 		.reconfig_enabled = conf->reconfig_enabled,
 		.backup_access = backup_access(conf),
 		.audit = r->recorder,
+		.history = r->history != NULL,
 		.members_change = r->pr != NULL,
 	};
 	io->srv = srv_new(&config);
@@ -203,7 +204,9 @@ static void drop_letters(struct run_letter *letter)
 {
 	for (struct run_letter *next; letter != NULL; letter = next) {
 		next = letter->next;
-		if (letter->kind == IO_ASK || letter->kind == IO_PASSED ||
+		if (letter->kind == IO_HISTORY)
+			run_history_drop(letter);
+		else if (letter->kind == IO_ASK || letter->kind == IO_PASSED ||
 			letter->kind == IO_RECONFIGURED || letter->kind == IO_BACKUP)
 			rt_free(letter);
 	}
@@ -350,6 +353,9 @@ static void read_letters(struct run_io *io)
 		case IO_BACKUP:
 			backup_answer(io, (struct backup_message *)letter);
 			break;
+		case IO_HISTORY:
+			run_history_answer(io, letter);
+			break;
 		case IO_PASSED:
 			srv_barrier_passed(io->srv, ((struct core_barrier *)letter)->number);
 			rt_free(letter);
@@ -486,6 +492,7 @@ static void turn(struct run_io *io)
 	flush(io);
 	send_touches(io);
 	backup_pass_on(io);
+	run_history_pass_on(io);
 	fill_random(io);
 	atomic_store_explicit(&io->client_bytes, srv_client_bytes(io->srv), memory_order_relaxed);
 	/* before work_left: a batch published until now may not have been announced to this shard */

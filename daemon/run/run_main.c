@@ -103,6 +103,7 @@ static void run_done(struct run *r)
 	pr_free(r->pr);
 	run_tls_close(&r->tls);
 	run_audit_free(r->audit);
+	run_history_free(r->history);
 	helper_done(&r->clients.helper);
 	gate_done(&r->clients.gate);
 	pthread_mutex_destroy(&r->clients.gate_mutex);
@@ -142,6 +143,7 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	if (rc == 0)
 		rc = run_audit_open(r, ret_err);
 	if (rc == 0) {
+		run_history_open(r);
 		run_tls_watch(&r->tls, r->recorder);
 		rc = ports_bind(r, ret_err);
 	}
@@ -164,6 +166,7 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	struct state_counts n;
 	state_counts(node_state(r->data.node), &n);
 	int64_t zxid = state_zxid(node_state(r->data.node));
+	run_history_start(r->history);
 	core_start(r);
 	start_thread(&r->log_thread, log_main, r, "log");
 	start_thread(&r->login_thread, logins_main, r, "login");
@@ -254,6 +257,7 @@ static void stop(struct run *r)
 	pthread_join(r->log_thread, NULL);
 	data_order(&r->data, DATA_TO_STORE, STORE_STOP);
 	pthread_join(r->store_thread, NULL);
+	run_history_stop(r->history);
 	run_audit_stop(r->audit);
 }
 

@@ -25,6 +25,7 @@ enum io_letter_kind {
 	IO_LOGIN, /* see run_auth.h */
 	IO_RECONFIGURED,
 	IO_BACKUP, /* a backup_message that is answered */
+	IO_HISTORY, /* see run_history.h */
 	IO_STOP
 };
 

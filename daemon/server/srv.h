@@ -81,6 +81,7 @@ struct srv_config {
 	bool reconfig_enabled;
 	enum srv_backup_access backup_access;
 	struct audit_recorder audit;
+	bool history;        /* the driver answers history queries */
 	bool members_change; /* there is a core that can do it: else reconfig is UNIMPLEMENTED */
 };
 
@@ -272,6 +273,11 @@ struct srv_backup {
 };
 bool srv_next_backup(struct srv *s, struct srv_backup *ret);
 void srv_backup_answer(struct srv *s, uint64_t conn, int32_t err, struct rt_slice part);
+
+/* History queries (base/history_query.h). Each is the driver's until it gives it back, answered, exactly once. */
+struct history_query;
+struct history_query *srv_next_history_query(struct srv *s);
+void srv_history_answer(struct srv *s, struct history_query *q);
 
 /* Four-letter words: the driver gathers what it takes and answers with the whole text. */
 struct srv_word {

@@ -29,6 +29,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->want_login);
 	rt_list_init(&s->want_barrier);
 	rt_list_init(&s->listings);
+	rt_list_init(&s->history.queries);
 	rt_list_init(&s->dirty);
 	rt_list_init(&s->dirty_internal);
 	rt_set_init(&s->by_session);
@@ -48,6 +49,7 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 		s->config.auth.release(c->auth_state);
 	watch_drop_conn(s, c);
 	renew_done(c);
+	history_conn_done(c);
 	listing_drop(s, c);
 	s->in_flight -= c->writes_count;
 	s->in_flight_bytes -= c->writes_bytes;
@@ -74,6 +76,7 @@ void srv_free(struct srv *s)
 			conn_free(s, s->conns[i]);
 	watch_done(s);
 	reconfig_done(s);
+	history_shard_done(s);
 	access_done(s);
 	rt_set_done(&s->by_session);
 	rt_buf_done(&s->proposals);

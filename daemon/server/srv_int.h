@@ -41,6 +41,11 @@ struct conn_backup {
 	int32_t xid;
 };
 
+struct conn_history {
+	bool is_asked;                  /* the driver has its request's query */
+	struct history_query *answered; /* or has given it back */
+};
+
 struct srv_conn {
 	struct rt_list
 		ready; /* in srv.ready, or one of its lists that begin with want_, or in none */
@@ -103,6 +108,7 @@ struct srv_conn {
 	uint8_t reconfig; /* of its request: see srv_reconfig.c */
 	int32_t reconfig_err;
 	struct conn_backup backup;
+	struct conn_history history;
 	struct listing *listing; /* of its request, when that is a long one; or NULL */
 	bool awaits_index;       /* its request is for a page, and the index is still being built */
 
@@ -240,6 +246,10 @@ struct srv {
 	size_t reconfig_cap;
 	void *reconfig_given; /* the request of the last one that the driver took */
 	struct rt_buf backups; /* of struct srv_backup, oldest first */
+	struct {
+		struct rt_list queries; /* that the driver has not taken yet */
+		size_t count, bytes;    /* of all that it has not answered */
+	} history;
 	struct srv_word *words;
 	size_t word_count;
 	size_t word_cap;
@@ -412,6 +422,14 @@ enum served backup_serve(struct srv *s, struct srv_conn *c, const struct wire_re
 	struct rt_reader *body, size_t frame_bytes);
 void backup_conn_closed(struct srv *s, const struct srv_conn *c);
 
+/* srv_history.c */
+bool history_op(int32_t op);
+enum served history_request_serve(struct srv *s, struct srv_conn *c,
+	const struct wire_request_header *h, struct rt_reader *body, const struct state *view);
+size_t history_conn_bytes(const struct srv_conn *c);
+void history_conn_done(struct srv_conn *c);
+void history_shard_done(struct srv *s);
+
 /* srv_sync.c */
 /* Whether the sync at the head of the input, a frame of so many bytes with its length, may be answered; if not, the
  * connection belongs into want_barrier. */
@@ -423,6 +441,8 @@ struct wire_stat read_stat(
 	const struct srv_conn *c, const struct state *view, const struct znode *n);
 /* The node that a read of the path means, or NULL. As in ZooKeeper, the empty path is the root. */
 const struct znode *read_find(const struct state *view, struct rt_slice path);
+/* The ACL with "x" for the hash of each digest id, in `room`. */
+struct rt_vec read_mask_acl(struct rt_vec acl, struct rt_buf *room);
 bool read_op(int32_t op);
 void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body, const struct state *view);

@@ -4,7 +4,8 @@
 
 void conn_weigh(struct srv *s, struct srv_conn *c)
 {
-	size_t now = c->in.cap + c->out.cap + c->watch_bytes + listing_bytes(c) + renew_bytes(c);
+	size_t now = c->in.cap + c->out.cap + c->watch_bytes + listing_bytes(c) + renew_bytes(c) +
+		     history_conn_bytes(c);
 	s->client_bytes += now - c->bytes;
 	c->bytes = now;
 }

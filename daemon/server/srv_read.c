@@ -229,10 +229,24 @@ static void read_children(const struct reading *q)
 }
 
 /* Who may not administer the node sees that a digest is there and whose, not the hash. */
-static struct rt_slice masked(struct rt_slice id)
+struct rt_vec read_mask_acl(struct rt_vec acl, struct rt_buf *room)
 {
-	const uint8_t *colon = id.len != 0 ? memchr(id.p, ':', id.len) : NULL;
-	return colon != NULL ? rt_slice_of(id.p, (size_t)(colon - id.p)) : id;
+	size_t bytes = acl.bytes + (size_t)acl.count * 2 + 1; /* each id may grow by ":x" */
+	rt_buf_clear(room);
+	struct rt_writer w = rt_writer_of(rt_buf_grow(room, bytes), bytes);
+	struct rt_reader list = rt_reader_of_vec(acl);
+	struct wire_acl e;
+	while (rt_left(&list) > 0 && wire_acl_decode(&list, &e) == 0) {
+		bool digest = rt_slice_is(e.id.scheme, "digest");
+		struct rt_slice user = digest ? policy_digest_user(e.id.id) : e.id.id;
+		rt_put_i32(&w, e.perms);
+		rt_put_slice(&w, e.id.scheme);
+		rt_put_u32(&w, user.len + (digest ? 2 : 0));
+		rt_put_bytes(&w, user.p, user.len);
+		rt_put_bytes(&w, ":x", digest ? 2 : 0);
+	}
+	ASSERT(!w.full);
+	return (struct rt_vec){ room->p, (uint32_t)(w.p - room->p), acl.count };
 }
 
 static void read_acl(const struct reading *q)
@@ -255,29 +269,13 @@ static void read_acl(const struct reading *q)
 	}
 	struct wire_get_acl_response a = { .acl = state_node_acl(q->view, n),
 		.stat = stat_of(q, n) };
-	uint8_t *copy = NULL;
-	if (!permitted(q, n, WIRE_PERM_ADMIN) || hidden_by_roles(q, WIRE_PERM_ADMIN, r.path)) {
-		/* ":x" is never longer than ":" and a hash, so the list's own size is enough */
-		copy = rt_alloc(a.acl.bytes + (size_t)a.acl.count * 2);
-		struct rt_writer w = rt_writer_of(copy, a.acl.bytes + (size_t)a.acl.count * 2);
-		struct rt_reader list = rt_reader_of_vec(a.acl);
-		struct wire_acl e;
-		while (rt_left(&list) > 0 && wire_acl_decode(&list, &e) == 0) {
-			bool digest = rt_slice_is(e.id.scheme, "digest");
-			struct rt_slice user = digest ? masked(e.id.id) : e.id.id;
-			rt_put_i32(&w, e.perms);
-			rt_put_slice(&w, e.id.scheme);
-			rt_put_u32(&w, user.len + (digest ? 2 : 0));
-			rt_put_bytes(&w, user.p, user.len);
-			rt_put_bytes(&w, ":x", digest ? 2 : 0);
-		}
-		ASSERT(!w.full);
-		a.acl.p = copy;
-		a.acl.bytes = (uint32_t)(w.p - copy);
-	}
+	struct rt_buf copy;
+	rt_buf_init(&copy, SIZE_MAX);
+	if (!permitted(q, n, WIRE_PERM_ADMIN) || hidden_by_roles(q, WIRE_PERM_ADMIN, r.path))
+		a.acl = read_mask_acl(a.acl, &copy);
 	struct rt_writer w = answer(q, rt_vec_size(a.acl) + WIRE_STAT_BYTES);
 	wire_get_acl_response_encode(&w, &a);
-	rt_free(copy);
+	rt_buf_done(&copy);
 }
 
 /* Its barrier is behind it: see srv_sync.c. The view is not older than that. */
@@ -476,7 +474,8 @@ static void read_who_am_i(const struct reading *q)
 			continue;
 		wire_client_info_encode(
 			&l, &(struct wire_client_info){ who.scheme,
-				    rt_slice_is(who.scheme, "digest") ? masked(who.id) : who.id });
+				    rt_slice_is(who.scheme, "digest") ? policy_digest_user(who.id)
+								      : who.id });
 		count++;
 	}
 	ASSERT(!l.full); /* no longer than the identities themselves */

@@ -370,6 +370,8 @@ enum served request_serve(
 	} else if (h.op == WIRE_OP_PANDO_BACKUP &&
 		   s->config.backup_access != SRV_BACKUP_UNIMPLEMENTED) {
 		served = backup_serve(s, c, &h, &r, 4 + (size_t)frame.len);
+	} else if (history_op(h.op)) {
+		served = history_request_serve(s, c, &h, &r, view);
 	} else if (renew_op(h.op)) {
 		served = renew_serve(s, c, &h, &r, view);
 	} else {

@@ -110,6 +110,8 @@ const char *policy_check_identity(struct rt_slice identity);
 /* Splits SCHEME:ID; false without a colon. */
 bool policy_split_identity(
 	struct rt_slice identity, struct rt_slice *ret_scheme, struct rt_slice *ret_id);
+/* The user of a digest id, without the hash. */
+struct rt_slice policy_digest_user(struct rt_slice id);
 /* Appends SCHEME:ID as people may see it: with "x" for the hash of a digest id. */
 void policy_show_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_slice id);
 

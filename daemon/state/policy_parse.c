@@ -157,12 +157,14 @@ const char *policy_check_identity(struct rt_slice identity)
 	return "the scheme of an identity is x509, sasl, digest, ip or world";
 }
 
+struct rt_slice policy_digest_user(struct rt_slice id) { return take_until(&id, ':'); }
+
 void policy_show_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_slice id)
 {
 	bool digest = rt_slice_is(scheme, "digest");
 	rt_buf_slice(out, scheme);
 	rt_buf_char(out, ':');
-	rt_buf_slice(out, digest ? take_until(&id, ':') : id);
+	rt_buf_slice(out, digest ? policy_digest_user(id) : id);
 	rt_buf_str(out, digest ? ":x" : "");
 }
 

@@ -32,6 +32,7 @@ LAYERS = {
     "daemon/store/": (FLOOR, ANY_SYSTEM),
     "daemon/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
     "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
+    "daemon/history/": (FLOOR + ["daemon/base/", "daemon/state/view.h", DISK], ANY_SYSTEM),
     "daemon/backup/": (FLOOR + ["schema/backup_gen.h", SECRET], ANY_SYSTEM),
     "daemon/audit/": (
         FLOOR + ["daemon/base/", "daemon/auth/auth_digest.h", "daemon/os/os_json.h", "daemon/state/view.h", WIRE, DISK],
@@ -52,7 +53,7 @@ LAYERS = {
     "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/tls/", "daemon/server/srv.h"], ANY_SYSTEM),
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
-                 "daemon/audit/audit_stats.h",
+                 "daemon/audit/audit_stats.h", "daemon/history/history_stats.h",
                  "daemon/http/http_stats.h", "daemon/tls/tls_stats.h", "config.h"],
         ANY_SYSTEM,
     ),
@@ -90,11 +91,11 @@ BENCH = ["tools/pando/bench.c", "tools/pando/bench.h", "tools/pando/bench_io.c"]
 LIBRARIES = {
     "snappy-c.h": ["daemon/zookeeper/"],
     "yaml.h": ["tools/config_file/"],
-    "sqlite3.h": ["daemon/store/db/"],
+    "sqlite3.h": ["daemon/store/db/", "daemon/history/history_file.c"],
     "event2/": ["daemon/api/",
                 "daemon/http/", "daemon/run/run_http.c", "daemon/run/run_monitor.c",
                 "daemon/transport/", "libclient/include/"],
-    "zstd.h": ["daemon/backup/"],
+    "zstd.h": ["daemon/backup/", "daemon/history/history_block.c"],
     "openssl/": ["daemon/api/", "daemon/audit/audit_chain.c",
                  "daemon/backup/", "daemon/http/",
                  "libclient/tls/", "tools/pando/cert.c", "tools/pando/cert.h", "tools/pando/cert_check.c",

@@ -1,0 +1,95 @@
+#include "daemon/base/history_query.h"
+
+#include "schema/runtime/rt_mem.h"
+
+struct history_query *history_query_new(int32_t op, struct rt_slice request, int64_t zxid)
+{
+	struct history_query *q = rt_calloc(1, sizeof *q);
+	rt_list_init(&q->link);
+	q->op = op;
+	q->zxid = zxid;
+	rt_buf_init(&q->request, SIZE_MAX);
+	rt_buf_init(&q->live, SIZE_MAX);
+	rt_buf_init(&q->live_end, SIZE_MAX);
+	rt_buf_init(&q->answer, SIZE_MAX);
+	rt_buf_init(&q->policy, SIZE_MAX);
+	rt_buf_slice(&q->request, request);
+	return q;
+}
+
+void history_query_free(struct history_query *q)
+{
+	if (q == NULL)
+		return;
+	rt_list_remove(&q->link);
+	rt_buf_done(&q->request);
+	rt_buf_done(&q->live);
+	rt_buf_done(&q->live_end);
+	rt_buf_done(&q->answer);
+	rt_buf_done(&q->policy);
+	rt_free(q);
+}
+
+size_t history_query_bytes(const struct history_query *q)
+{
+	return sizeof *q + q->request.cap + q->live.cap + q->live_end.cap + q->answer.cap +
+	       q->policy.cap;
+}
+
+struct history_cursor history_cursor_decode(struct rt_slice bytes)
+{
+	if (bytes.len <= 1)
+		return (struct history_cursor){ .path = rt_slice_str("") };
+	return (struct history_cursor){ rt_slice_of(bytes.p + 1, bytes.len - 1), bytes.p[0] != 0 };
+}
+
+void history_cursor_encode(struct rt_buf *out, struct history_cursor cursor)
+{
+	rt_buf_char(out, cursor.skips_subtree ? 1 : 0);
+	rt_buf_slice(out, cursor.path);
+}
+
+int history_cursor_compare(struct history_cursor a, struct history_cursor b)
+{
+	int order = history_path_compare(a.path, b.path);
+	if (order == 0)
+		return (int)a.skips_subtree - (int)b.skips_subtree;
+	if (a.skips_subtree && history_path_within(b.path, a.path))
+		return 1;
+	if (b.skips_subtree && history_path_within(a.path, b.path))
+		return -1;
+	return order;
+}
+
+bool history_cursor_precedes(struct history_cursor cursor, struct rt_slice path)
+{
+	return history_cursor_compare(cursor, (struct history_cursor){ .path = path }) < 0;
+}
+
+int history_path_compare(struct rt_slice a, struct rt_slice b)
+{
+	uint32_t common = a.len < b.len ? a.len : b.len, i = 0;
+	while (i < common && a.p[i] == b.p[i])
+		i++;
+	if (i == common)
+		return (a.len > b.len) - (a.len < b.len);
+	if (a.p[i] == '/' || b.p[i] == '/')
+		return a.p[i] == '/' ? -1 : 1;
+	return a.p[i] < b.p[i] ? -1 : 1;
+}
+
+bool history_path_within(struct rt_slice path, struct rt_slice top)
+{
+	return top.len > 0 && path.len >= top.len && memcmp(path.p, top.p, top.len) == 0 &&
+	       (top.len == 1 || path.len == top.len || path.p[top.len] == '/');
+}
+
+struct rt_slice history_path_parent(struct rt_slice path)
+{
+	if (path.len <= 1)
+		return rt_slice_str("");
+	uint32_t slash = path.len - 1;
+	while (slash > 0 && path.p[slash] != '/')
+		slash--;
+	return rt_slice_of(path.p, slash > 0 ? slash : 1);
+}

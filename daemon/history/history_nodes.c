@@ -1,0 +1,155 @@
+/* PANDO_HISTORY_NODES: a page of the tree as of a zxid. It merges the live nodes that the shard has sent with the old
+ * versions of those that have changed since. */
+#include "daemon/history/history_int.h"
+
+struct merge {
+	struct history *history;
+	const struct wire_history_nodes_request *request;
+	struct history_cursor cursor;
+	struct rt_slice end; /* the last path that both inputs cover; empty if neither ends */
+
+	struct rt_reader live_reader;
+	struct wire_history_node live; /* the next; its path is null at the end */
+	struct window_view window;     /* what is left of it */
+
+	struct rt_buf nodes;
+	int32_t count;
+	int32_t new_count; /* without the cursor and its ancestors */
+	struct rt_slice last;
+};
+
+static void next_live(struct merge *m)
+{
+	if (rt_left(&m->live_reader) == 0 ||
+		wire_history_node_decode(&m->live_reader, &m->live) != 0)
+		m->live.path = (struct rt_slice){ 0 };
+}
+
+/* Takes the first path of both inputs. *ret_live has a null path, or *ret_old is NULL, if only the other has it. */
+static struct rt_slice take(
+	struct merge *m, struct wire_history_node *ret_live, const struct window_node **ret_old)
+{
+	const struct window_node *old = m->window.count > 0 ? m->window.nodes[0] : NULL;
+	int order = old == NULL              ? -1
+		    : m->live.path.p == NULL ? 1
+					     : history_path_compare(m->live.path, old->path);
+	*ret_live = order <= 0 ? m->live : (struct wire_history_node){ 0 };
+	*ret_old = order >= 0 ? old : NULL;
+	if (order <= 0)
+		next_live(m);
+	if (order < 0)
+		return ret_live->path;
+	m->window.nodes++;
+	m->window.count--;
+	return old->path;
+}
+
+static bool undo(struct merge *m, const struct window_node *old, struct wire_history_version *v)
+{
+	struct record record;
+	if (old->block != 0) {
+		if (!block_record_at(m->history, old->block, old->offset, &record))
+			return false;
+		*v = record.change.before;
+	}
+	if (old->has_counters) {
+		v->stat.pzxid = old->counters.parent_pzxid;
+		v->stat.cversion = old->counters.parent_cversion;
+		v->stat.num_children = old->counters.parent_children;
+	}
+	return true;
+}
+
+static bool is_full(const struct merge *m, size_t more_bytes)
+{
+	return m->new_count > 0 && (m->new_count == history_page_limit(m->request->limit) ||
+					   m->history->work_bytes <= 0 ||
+					   m->nodes.len + more_bytes > WIRE_HISTORY_PAGE_BYTES);
+}
+
+/* Returns the last path that the page covers; empty if it covers the rest. The cursor and its ancestors come first on
+ * every page, because the shard has to check that the caller may be where the cursor says. */
+static struct rt_slice fill(struct merge *m)
+{
+	for (;;) {
+		struct wire_history_node node;
+		const struct window_node *old;
+		struct rt_slice path = take(m, &node, &old);
+		if (path.p == NULL || (m->end.len > 0 && history_path_compare(path, m->end) > 0))
+			return m->end;
+		bool is_new = history_cursor_precedes(m->cursor, path);
+		if (!is_new && !history_path_within(m->cursor.path, path))
+			continue;
+		if (old != NULL && !undo(m, old, &node.version))
+			return m->end;
+		if (!node.version
+				.exists) /* live and unchanged, below a node that the caller may not read */
+			continue;
+		node.path = path;
+		if (!is_new || (m->request->flags & WIRE_HISTORY_FLAG_DATA) == 0)
+			node.version.data = (struct rt_slice){ 0 };
+		if (is_full(m, wire_history_node_size(&node)))
+			return m->last;
+		HISTORY_APPEND(&m->nodes, wire_history_node, &node);
+		m->count++;
+		m->new_count += is_new;
+		m->last = path;
+	}
+}
+
+static struct rt_slice earlier_end(struct rt_slice a, struct rt_slice b)
+{
+	return a.len == 0 || (b.len > 0 && history_path_compare(b, a) < 0) ? b : a;
+}
+
+static int32_t check_coverage(const struct history *h, int64_t zxid, int64_t live_zxid)
+{
+	if (zxid < h->meta.oldest_zxid && zxid < live_zxid)
+		return ZK_HISTORY_PRUNED;
+	for (uint32_t i = 0; i < h->gap_count && zxid < live_zxid; i++)
+		if (h->gaps[i].last_zxid > zxid && h->gaps[i].after_zxid < live_zxid)
+			return ZK_HISTORY_GAP;
+	return ZK_OK;
+}
+
+int32_t answer_nodes(struct history *h, struct history_query *q, int64_t now_ms)
+{
+	struct rt_reader r = rt_reader_of(q->request.p, q->request.len);
+	struct wire_history_nodes_request request;
+	if (wire_history_nodes_request_decode(&r, &request) != 0)
+		return ZK_MARSHALLING_ERROR;
+	struct merge m = { .history = h,
+		.request = &request,
+		.cursor = history_cursor_decode(request.cursor),
+		.live_reader = rt_reader_of(q->live.p, q->live.len) };
+	int32_t err = check_coverage(h, request.zxid, q->zxid);
+	if (err == ZK_OK &&
+		request.zxid < q->zxid) { /* else the live nodes and policy are the answer */
+		ASSERT(h->file != NULL);  /* H1 */
+		query_set_policy(h, q, request.zxid);
+		err = window_open(h, &request, q->zxid, now_ms, &m.window);
+	}
+	if (err != ZK_OK && err != ZK_LATER)
+		return err;
+	struct rt_buf cursor;
+	rt_buf_init(&cursor, SIZE_MAX);
+	rt_buf_init(&m.nodes, SIZE_MAX);
+	if (err == ZK_LATER) {
+		history_cursor_encode(&cursor, m.cursor);
+	} else {
+		m.end = earlier_end(history_slice(&q->live_end), m.window.end);
+		h->work_bytes = (int64_t)h->options.work_bytes; /* the scan may have used it up */
+		next_live(&m);
+		struct rt_slice last = fill(&m);
+		if (last.len > 0)
+			history_cursor_encode(&cursor, (struct history_cursor){ .path = last });
+	}
+	struct wire_history_nodes_response a = { .nodes = { m.nodes.p, (uint32_t)m.nodes.len,
+							 m.count },
+		.cursor = history_slice(&cursor) };
+	HISTORY_APPEND(&q->answer, wire_history_nodes_response, &a);
+	rt_buf_done(&m.nodes);
+	rt_buf_done(&cursor);
+	/* Whatever existed below the path had the path above it. */
+	return err == ZK_OK && m.count == 0 ? ZK_NO_NODE : ZK_OK;
+}

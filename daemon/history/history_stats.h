@@ -1,0 +1,19 @@
+/* What monitoring is told about the history. */
+#ifndef PANDO_HISTORY_STATS_H
+#define PANDO_HISTORY_STATS_H
+
+#include <stdint.h>
+
+struct history_stats {
+	uint64_t enabled;
+	uint64_t bytes;
+	uint64_t oldest_zxid;
+	uint64_t
+		committed_zxid; /* accounted for in the file, as far as a crash of the process goes */
+	uint64_t gaps;          /* within what is kept */
+	uint64_t queries;
+	/* These are the queue's. */
+	uint64_t queued_bytes, recorded_changes, dropped_changes;
+};
+
+#endif

@@ -1,0 +1,323 @@
+/* The recorder thread. It runs at a low priority, so that a saturated server starves it, and its queue overflows into a
+ * gap instead of slowing writes down. For the same reason it never takes the tree's lock. */
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "daemon/history/history.h"
+#include "daemon/run/run_int.h"
+#include "schema/runtime/rt_mem.h"
+
+#define NICENESS 10
+#define LOAD_EVERY_MS 100       /* fewer, larger blocks compress better */
+#define LOAD_EVERY_WAITING_MS 5 /* while queries wait for changes */
+#define COMMIT_EVERY_MS 100
+#define MAINTAIN_EVERY_MS 250
+#define SERVE_SLICE_MS 20
+#define FLUSH_PATIENCE_MS 1000 /* that the state file waits for the history */
+
+struct query_letter {
+	struct run_letter letter;
+	struct history_query *query;
+};
+
+struct run_history {
+	struct run *run;
+	char *path;
+	struct history_found found;
+	pthread_t thread;
+	bool is_started;
+	struct run_mail mail;
+	atomic_bool stopping;
+	atomic_bool is_pending; /* the queue has changed since it was last taken */
+	atomic_bool is_urgent;  /* take and commit it now */
+	atomic_llong committed_zxid;
+
+	pthread_mutex_t mutex; /* of the next two */
+	struct history_queue queue;
+	struct history_stats stats;
+
+	/* The core's. */
+	int64_t time_ms; /* of the newest entry */
+	int64_t awaited_zxid, awaited_until_ms;
+
+	/* The thread's. */
+	struct history *history;
+	int64_t loaded_ms, commit_due_ms, maintain_due_ms;
+	struct say_limiter notices;
+};
+
+/* ---- the tap, on the core ---- */
+
+static void hurry(struct run_history *t)
+{
+	if (!atomic_exchange(&t->is_urgent, true))
+		mail_poke(&t->mail);
+}
+
+static void tap_begin(void *arg, const struct state *view, int64_t time_ms)
+{
+	struct run_history *t = arg;
+	t->time_ms = time_ms;
+	pthread_mutex_lock(&t->mutex);
+	history_queue_begin(&t->queue, &t->found, view, time_ms);
+	pthread_mutex_unlock(&t->mutex);
+}
+
+static bool tap_wants_provenance(void *arg, const struct state *view)
+{
+	struct run_history *t = arg;
+	if (!t->queue.dropping) /* only the core writes it */
+		return true;
+	pthread_mutex_lock(&t->mutex);
+	bool accepts = history_queue_accepts(&t->queue, run_now_ms());
+	pthread_mutex_unlock(&t->mutex);
+	return accepts;
+}
+
+static void tap_consume(void *arg, const struct feed_batch *fb, const struct state *view)
+{
+	struct run_history *t = arg;
+	t->time_ms = fb->last_zxid != 0 ? fb->last_time_ms : t->time_ms;
+	pthread_mutex_lock(&t->mutex);
+	history_queue_add(&t->queue, fb, view, run_now_ms());
+	bool is_filling = t->queue.load.bytes > t->queue.max_bytes / 8;
+	pthread_mutex_unlock(&t->mutex);
+	if (!atomic_exchange(&t->is_pending, true))
+		mail_poke(&t->mail);
+	if (is_filling)
+		hurry(t);
+}
+
+/* If the state file waits in vain, a crash before the history has caught up leaves a gap. */
+static bool tap_allows_flush(void *arg, int64_t zxid, bool urgent)
+{
+	struct run_history *t = arg;
+	if (urgent || t->queue.dropping || atomic_load(&t->committed_zxid) >= zxid)
+		return true;
+	if (t->awaited_zxid != zxid) {
+		t->awaited_zxid = zxid;
+		t->awaited_until_ms = run_now_ms() + FLUSH_PATIENCE_MS;
+		hurry(t);
+	}
+	return run_now_ms() >= t->awaited_until_ms;
+}
+
+/* ---- the thread ---- */
+
+static void load(struct run_history *t)
+{
+	atomic_store(&t->is_pending, false);
+	pthread_mutex_lock(&t->mutex);
+	struct history_load load = history_queue_take(&t->queue);
+	pthread_mutex_unlock(&t->mutex);
+	history_record(t->history, &load);
+	history_load_free(&load);
+	pthread_mutex_lock(&t->mutex);
+	history_queue_release(&t->queue, load.bytes);
+	pthread_mutex_unlock(&t->mutex);
+	t->loaded_ms = run_now_ms();
+	if (t->commit_due_ms == INT64_MAX)
+		t->commit_due_ms = t->loaded_ms + COMMIT_EVERY_MS;
+}
+
+static void maintain(struct run_history *t)
+{
+	bool more = history_maintain(t->history, run_wall_ms(), data_spare_bytes(&t->run->data));
+	t->maintain_due_ms = more ? 0 : run_now_ms() + MAINTAIN_EVERY_MS;
+}
+
+static void publish(struct run_history *t)
+{
+	struct history_stats stats = history_stats(t->history);
+	atomic_store(&t->committed_zxid, (int64_t)stats.committed_zxid);
+	atomic_store(&t->run->data.gauges.reclaimable_bytes, stats.bytes);
+	pthread_mutex_lock(&t->mutex);
+	t->stats = stats;
+	pthread_mutex_unlock(&t->mutex);
+	const char *notice = history_next_notice(t->history);
+	if (notice != NULL)
+		say_limited(&t->notices, run_now_ms(), RUN_CONF_WARN, "%s", notice);
+}
+
+static void send_query(struct run_mail *to, struct history_query *q)
+{
+	struct query_letter *letter = rt_alloc(sizeof *letter);
+	*letter = (struct query_letter){ .letter.kind = IO_HISTORY, .query = q };
+	mail_put(to, &letter->letter);
+}
+
+static struct history_query *open_letter(struct run_letter *letter)
+{
+	struct history_query *q = ((struct query_letter *)letter)->query;
+	rt_free(letter);
+	return q;
+}
+
+static void serve(struct run_history *t)
+{
+	int64_t until_ms = run_now_ms() + SERVE_SLICE_MS;
+	for (int64_t now_ms = run_now_ms();
+		now_ms < until_ms && history_serve_at_ms(t->history) <= now_ms;
+		now_ms = run_now_ms()) {
+		struct history_query *q = history_serve(t->history, now_ms, run_wall_ms());
+		if (q != NULL)
+			send_query(&t->run->ios[q->shard].mail, q);
+	}
+}
+
+static int64_t load_due_ms(struct run_history *t)
+{
+	if (!atomic_load(&t->is_pending))
+		return INT64_MAX;
+	return t->loaded_ms +
+	       (history_has_queries(t->history) ? LOAD_EVERY_WAITING_MS : LOAD_EVERY_MS);
+}
+
+static int64_t sooner(int64_t a_ms, int64_t b_ms) { return a_ms < b_ms ? a_ms : b_ms; }
+
+static void turn(struct run_history *t, struct run_letter *letters)
+{
+	bool urgent = atomic_exchange(&t->is_urgent, false), asked = letters != NULL;
+	for (struct run_letter *next; letters != NULL; letters = next) {
+		next = letters->next;
+		history_submit(t->history, open_letter(letters));
+	}
+	if (urgent || (asked && atomic_load(&t->is_pending)) || run_now_ms() >= load_due_ms(t))
+		load(t);
+	if (urgent || run_now_ms() >= t->commit_due_ms) {
+		history_commit(t->history);
+		t->commit_due_ms = INT64_MAX;
+	}
+	if (run_now_ms() >= t->maintain_due_ms)
+		maintain(t);
+	publish(t);
+	serve(t);
+}
+
+static void *recorder_main(void *arg)
+{
+	struct run_history *t = arg;
+	id_t self = (id_t)gettid(); /* on Linux each thread has a priority of its own */
+	(void)setpriority(PRIO_PROCESS, self, getpriority(PRIO_PROCESS, self) + NICENESS);
+	maintain(t); /* before a file is made, on what may be a full disk */
+	load(t);
+	while (!atomic_load(&t->stopping)) {
+		int64_t at_ms = sooner(sooner(load_due_ms(t), history_serve_at_ms(t->history)),
+			sooner(t->commit_due_ms, t->maintain_due_ms));
+		turn(t, mail_wait(&t->mail, at_ms));
+	}
+	load(t);
+	history_close(t->history);
+	t->history = NULL;
+	return NULL;
+}
+
+/* ---- the life cycle ---- */
+
+void run_history_open(struct run *r)
+{
+	const struct run_conf *conf = r->conf;
+	struct run_history *t = rt_calloc(1, sizeof *t);
+	t->path = folder_join(conf->data_dir, HISTORY_FILE_NAME);
+	struct history_options options = { .path = t->path,
+		.max_bytes = (uint64_t)conf->history_max_bytes,
+		.max_age_ms = conf->history_max_age_ms,
+		.query_bytes = r->data.budget.recorder_bytes / 3,
+		.server_id = (uint32_t)conf->server_id,
+		.unsafe_no_sync = conf->unsafe_no_fsync };
+	struct rt_err err;
+	if (!conf->history_enabled) {
+		if (access(t->path, F_OK) == 0)
+			say(RUN_CONF_INFO,
+				"history is off; %s is no longer pruned, and may be deleted",
+				t->path);
+	} else if (start_random(&options.hash_seed, sizeof options.hash_seed, &err) != 0 ||
+		   history_open(&options, &t->history, &t->found, &err) != 0) {
+		say(RUN_CONF_WARN, "%s; history is off until that file is deleted", err.text);
+	}
+	if (t->history == NULL) {
+		free(t->path);
+		rt_free(t);
+		return;
+	}
+	t->run = r;
+	t->commit_due_ms = INT64_MAX;
+	mail_init(&t->mail, NULL, NULL);
+	pthread_mutex_init(&t->mutex, NULL);
+	history_queue_init(&t->queue, r->data.budget.recorder_bytes - options.query_bytes);
+	data_add_tap(&r->data, &(struct data_tap){ t, tap_begin, tap_wants_provenance, tap_consume,
+				       tap_allows_flush });
+	r->history = t;
+}
+
+void run_history_start(struct run_history *t)
+{
+	if (t == NULL)
+		return;
+	const struct store_log_ids *ids = &t->run->data.tail.ids;
+	if (!history_claim(t->history, ids->ensemble_id, ids->folder_id)) {
+		pthread_mutex_lock(&t->mutex);
+		history_queue_restart(&t->queue, node_state(t->run->data.node), t->time_ms);
+		pthread_mutex_unlock(&t->mutex);
+	}
+	int rc = pthread_create(&t->thread, NULL, recorder_main, t);
+	if (rc != 0)
+		run_fatal("cannot start a thread: %s", strerror(rc));
+	pthread_setname_np(t->thread, "history");
+	t->is_started = true;
+}
+
+void run_history_stop(struct run_history *t)
+{
+	if (t == NULL || !t->is_started)
+		return;
+	atomic_store(&t->stopping, true);
+	mail_poke(&t->mail);
+	pthread_join(t->thread, NULL);
+}
+
+void run_history_free(struct run_history *t)
+{
+	if (t == NULL)
+		return;
+	for (struct run_letter *letter = mail_take(&t->mail), *next; letter != NULL;
+		letter = next) {
+		next = letter->next;
+		run_history_drop(letter);
+	}
+	history_queue_done(&t->queue);
+	pthread_mutex_destroy(&t->mutex);
+	mail_done(&t->mail);
+	free(t->path);
+	rt_free(t);
+}
+
+/* ---- for others ---- */
+
+void run_history_pass_on(struct run_io *io)
+{
+	for (struct history_query *q; (q = srv_next_history_query(io->srv)) != NULL;)
+		send_query(&io->run->history->mail, q);
+}
+
+void run_history_answer(struct run_io *io, struct run_letter *letter)
+{
+	srv_history_answer(io->srv, open_letter(letter));
+}
+
+void run_history_drop(struct run_letter *letter) { history_query_free(open_letter(letter)); }
+
+struct history_stats run_history_stats(struct run_history *t)
+{
+	if (t == NULL)
+		return (struct history_stats){ 0 };
+	pthread_mutex_lock(&t->mutex);
+	struct history_stats stats = t->stats;
+	stats.queued_bytes = t->queue.bytes;
+	stats.recorded_changes = t->queue.recorded_changes;
+	stats.dropped_changes = t->queue.dropped_changes;
+	pthread_mutex_unlock(&t->mutex);
+	stats.enabled = 1;
+	return stats;
+}

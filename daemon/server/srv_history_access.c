@@ -1,0 +1,174 @@
+/* What a caller may see of the history: only what roles and ACLs let it read both then and now. Addresses, identities
+ * and digest hashes need ADMIN in the same way. The caller's identities are today's in both cases. */
+#include "daemon/server/srv_history_int.h"
+
+bool history_permits_now(struct srv *s, struct srv_conn *c, const struct state *view,
+	uint32_t right, struct rt_slice path)
+{
+	const struct znode *n = state_find(view, path);
+	n = n != NULL ? n : state_find_nearest(view, path);
+	return n != NULL && access_verdict(s, c, right, path) != POLICY_REFUSED &&
+	       state_permits(view, n, right, conn_identities(c));
+}
+
+static bool acl_permits(const struct viewer *v, struct rt_vec acl, uint32_t right)
+{
+	struct rt_reader r = rt_reader_of_vec(acl);
+	struct wire_acl a;
+	while (rt_left(&r) > 0 && wire_acl_decode(&r, &a) == 0)
+		if (((uint32_t)a.perms & right) != 0 && rt_slice_is(a.id.scheme, "world") &&
+			rt_slice_is(a.id.id, "anyone"))
+			return true;
+	return state_list_permits(rt_slice_of(acl.p, acl.bytes), right, conn_identities(v->c),
+		v->s->config.hash_seed);
+}
+
+static bool had_role(const struct viewer *v, uint32_t right, struct rt_slice path)
+{
+	return policy_judge(v->policy, &v->subject, right, path) != POLICY_REFUSED;
+}
+
+bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, struct rt_vec acl)
+{
+	return had_role(v, right, path) && acl_permits(v, acl, right) &&
+	       history_permits_now(v->s, v->c, v->view, right, path);
+}
+
+struct rt_vec viewer_acl(
+	struct viewer *v, unsigned slot, struct rt_vec acl, uint8_t flags, bool is_admin)
+{
+	if ((flags & WIRE_HISTORY_FLAG_ACL) == 0 || acl.count < 0)
+		return (struct rt_vec){ .count = -1 };
+	return is_admin ? acl : read_mask_acl(acl, &v->masked[slot]);
+}
+
+/* ---- changes ---- */
+
+static bool may_for_node(
+	const struct viewer *v, uint32_t right, const struct wire_history_change *c)
+{
+	const struct wire_history_version *any = c->before.exists ? &c->before : &c->after;
+	return viewer_may(v, right, c->path, any->acl) &&
+	       (c->kind != WIRE_HISTORY_KIND_ACL || acl_permits(v, c->after.acl, right));
+}
+
+/* Removes what the caller may not see of a change. False if that is all of it. */
+static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *c)
+{
+	struct rt_slice root = rt_slice_str("/");
+	bool is_admin;
+	if (c->kind <= WIRE_HISTORY_KIND_ACL) {
+		if (!may_for_node(v, WIRE_PERM_READ, c))
+			return false;
+		is_admin = may_for_node(v, WIRE_PERM_ADMIN, c);
+	} else {
+		if (c->session_id != v->c->session_id &&
+			(!had_role(v, POLICY_MONITOR, root) ||
+				access_verdict(v->s, v->c, POLICY_MONITOR, root) == POLICY_REFUSED))
+			return false;
+		/* The recorder keeps the root's ACL here. */
+		is_admin = viewer_may(v, WIRE_PERM_ADMIN, root, c->before.acl);
+		flags = 0;
+	}
+	c->before.acl = viewer_acl(v, 0, c->before.acl, flags, is_admin);
+	c->after.acl = viewer_acl(v, 1, c->after.acl, flags, is_admin);
+	if (!is_admin) {
+		c->marks |= WIRE_HISTORY_MARK_REDACTED;
+		c->address = rt_slice_str("");
+		c->identities = (struct rt_vec){ 0 };
+	}
+	return true;
+}
+
+int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, struct rt_buf *out)
+{
+	struct rt_reader asked = rt_reader_of(q->request.p, q->request.len);
+	struct rt_reader answered = rt_reader_of(q->answer.p, q->answer.len);
+	struct wire_history_changes_request request;
+	struct wire_history_changes_response a;
+	if (wire_history_changes_request_decode(&asked, &request) != 0 ||
+		wire_history_changes_response_decode(&answered, &a) != 0)
+		return ZK_SYSTEM_ERROR;
+	struct rt_buf shown;
+	rt_buf_init(&shown, SIZE_MAX);
+	struct rt_reader r = rt_reader_of_vec(a.changes);
+	struct wire_history_change change;
+	while (rt_left(&r) > 0 && wire_history_change_decode(&r, &change) == 0) {
+		if (redact(v, request.flags, &change))
+			HISTORY_APPEND(&shown, wire_history_change, &change);
+		else
+			a.hidden++;
+	}
+	a.changes = (struct rt_vec){ shown.p, (uint32_t)shown.len, a.changes.count - a.hidden };
+	HISTORY_APPEND(out, wire_history_changes_response, &a);
+	rt_buf_done(&shown);
+	return ZK_OK;
+}
+
+/* ---- nodes ----
+ *
+ * As in a walk of the live tree, a name is shown only if all nodes above it, up to the path asked for, are readable. */
+
+struct listed_nodes {
+	const struct wire_history_nodes_request *request;
+	struct history_cursor cursor;
+	struct rt_slice closed; /* the last unreadable node */
+	struct rt_buf bytes;
+	int32_t count;
+};
+
+static int32_t list_node(struct viewer *v, struct listed_nodes *l, struct wire_history_node *n)
+{
+	if (history_path_within(n->path, l->closed))
+		return ZK_OK;
+	bool is_new = history_cursor_precedes(l->cursor, n->path);
+	if ((n->marks & WIRE_HISTORY_MARK_UNREADABLE) == 0 &&
+		viewer_may(v, WIRE_PERM_READ, n->path, n->version.acl)) {
+		bool is_admin = viewer_may(v, WIRE_PERM_ADMIN, n->path, n->version.acl);
+		n->version.acl = viewer_acl(v, 0, n->version.acl, l->request->flags, is_admin);
+		n->marks = is_admin ? 0 : WIRE_HISTORY_MARK_REDACTED;
+	} else {
+		/* A cursor below it is forged, or a permission has been revoked since the last page. */
+		bool is_skipped = l->cursor.skips_subtree && rt_slice_eq(l->cursor.path, n->path);
+		if (rt_slice_eq(n->path, l->request->path) || (!is_new && !is_skipped))
+			return ZK_NO_AUTH;
+		l->closed = n->path;
+		n->marks = WIRE_HISTORY_MARK_UNREADABLE | WIRE_HISTORY_MARK_REDACTED;
+		n->version = (struct wire_history_version){ .exists = true, .acl.count = -1 };
+	}
+	if (is_new) {
+		HISTORY_APPEND(&l->bytes, wire_history_node, n);
+		l->count++;
+	}
+	return ZK_OK;
+}
+
+int32_t viewer_filter_nodes(struct viewer *v, const struct history_query *q, struct rt_buf *out)
+{
+	struct rt_reader asked = rt_reader_of(q->request.p, q->request.len);
+	struct rt_reader answered = rt_reader_of(q->answer.p, q->answer.len);
+	struct wire_history_nodes_request request;
+	struct wire_history_nodes_response a;
+	if (wire_history_nodes_request_decode(&asked, &request) != 0 ||
+		wire_history_nodes_response_decode(&answered, &a) != 0)
+		return ZK_SYSTEM_ERROR;
+	struct listed_nodes l = { .request = &request,
+		.cursor = history_cursor_decode(request.cursor) };
+	struct rt_buf cursor;
+	rt_buf_init(&cursor, SIZE_MAX);
+	rt_buf_init(&l.bytes, SIZE_MAX);
+	int32_t err = ZK_OK;
+	struct rt_reader r = rt_reader_of_vec(a.nodes);
+	struct wire_history_node node;
+	while (err == ZK_OK && rt_left(&r) > 0 && wire_history_node_decode(&r, &node) == 0)
+		err = list_node(v, &l, &node);
+	if (history_path_within(history_cursor_decode(a.cursor).path, l.closed)) {
+		history_cursor_encode(&cursor, (struct history_cursor){ l.closed, true });
+		a.cursor = history_slice(&cursor);
+	}
+	a.nodes = (struct rt_vec){ l.bytes.p, (uint32_t)l.bytes.len, l.count };
+	HISTORY_APPEND(out, wire_history_nodes_response, &a);
+	rt_buf_done(&l.bytes);
+	rt_buf_done(&cursor);
+	return err;
+}

@@ -1,0 +1,37 @@
+/* Inside of a shard's part in history queries. */
+#ifndef PANDO_SRV_HISTORY_INT_H
+#define PANDO_SRV_HISTORY_INT_H
+
+#include "daemon/base/history_query.h"
+#include "daemon/server/srv_int.h"
+
+/* A caller, with its roles now and at the time of a page. */
+struct viewer {
+	struct srv *s;
+	struct srv_conn *c;
+	const struct state *view;
+	const struct policy *policy; /* then; NULL for none */
+	struct policy_subject subject;
+	struct rt_buf masked[2]; /* for viewer_acl */
+};
+
+/* srv_history_access.c */
+/* Whether roles and the ACL give the right on the path now. For a path that has no node, the ACL is that of its nearest
+ * ancestor, whose readers may also learn that it is gone. */
+bool history_permits_now(struct srv *s, struct srv_conn *c, const struct state *view,
+	uint32_t right, struct rt_slice path);
+/* The same, both now and then, when the path had this ACL. */
+bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, struct rt_vec acl);
+/* An ACL as the caller gets it, in v->masked[slot] if it has to be copied. */
+struct rt_vec viewer_acl(
+	struct viewer *v, unsigned slot, struct rt_vec acl, uint8_t flags, bool is_admin);
+/* Appends to `out` the response with what the caller may see of the recorder's. Codes zk. */
+int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, struct rt_buf *out);
+int32_t viewer_filter_nodes(struct viewer *v, const struct history_query *q, struct rt_buf *out);
+
+/* srv_history_live.c */
+/* Fills q->live and q->live_end. False while an index of children is being built: try again in a later turn. */
+bool history_add_live_nodes(struct srv *s, struct srv_conn *c, const struct state *view,
+	const struct wire_history_nodes_request *request, struct history_query *q);
+
+#endif
