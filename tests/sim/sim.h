@@ -35,7 +35,7 @@
 
 #define SIM_SERVERS 7u /* numbered from 1 on */
 #define SIM_CLIENTS 50u
-#define SIM_PATHS 8u /* registers that clients share: /k0 ... */
+#define SIM_PATHS 8u         /* registers that clients share: /k0 ... */
 #define SIM_FENCED "/fenced" /* only the lock's holder writes there: its fencing number */
 #define SIM_SHARDS 2u
 #define SIM_WALL_MS INT64_C(1700000000000) /* the true time of day when the world begins */
@@ -87,12 +87,13 @@ int64_t sim_draw(struct rt_rand *r, int64_t below);
 struct sim_server {
 	struct sim *sim;
 	uint32_t id;
-	struct inproc *p; /* NULL before its first start */
-	bool runs;        /* its process does, */
-	bool up;          /* and has an ensemble, a node and shards */
+	struct inproc *p;                   /* NULL before its first start */
+	bool runs;                          /* its process does, */
+	bool up;                            /* and has an ensemble, a node and shards */
 	uint8_t ensemble_id[MEET_ID_BYTES]; /* of its data, as of its last start; zeros: none */
 	bool has_history;                   /* and they have held an entry */
-	int64_t calm_us;                    /* since when it has run without a pause */
+	bool joined;     /* it took that id from a server that claimed a history */
+	int64_t calm_us; /* since when it has run without a pause */
 	struct admit admit;
 	struct rt_buf hello; /* that it says */
 	int64_t paused_until_us;
@@ -198,9 +199,9 @@ void memory_check(struct sim_server *s, const struct node_status *st, uint64_t l
 /* The way from one server to another: who sends has made the connection. */
 struct sim_link {
 	uint32_t from, to;
-	bool blocked; /* nothing gets from here to there */
+	bool blocked;    /* nothing gets from here to there */
 	int64_t calm_us; /* since when that is so */
-	bool wanted;  /* by the server that sends */
+	bool wanted;     /* by the server that sends */
 	bool open;
 	uint64_t epoch;        /* of the connection */
 	int64_t last_us;       /* when the newest message arrives */
@@ -256,8 +257,8 @@ enum client_phase { CLIENT_AWAY = 1, CLIENT_CONNECTING, CLIENT_OPEN, CLIENT_DEAD
 struct client_op {
 	int32_t xid;
 	int32_t op;
-	uint32_t path; /* number of the register */
-	int64_t floor; /* zxid: somebody was told of it before this was sent */
+	uint32_t path;   /* number of the register */
+	int64_t floor;   /* zxid: somebody was told of it before this was sent */
 	uint64_t number; /* of the last value that it writes */
 	bool is_read, watch;
 };
@@ -362,10 +363,10 @@ struct check_session {
 	int64_t id;
 	uint32_t generation;
 	int32_t timeout_ms;
-	uint64_t number;    /* of its last write in this generation */
-	int64_t touched_us; /* last time that a server in contact heard the client */
+	uint64_t number;       /* of its last write in this generation */
+	int64_t touched_us;    /* last time that a server in contact heard the client */
 	int64_t grace_over_us; /* the earliest end of a grace period since its last attach; or 0 */
-	int64_t closed;     /* zxid */
+	int64_t closed;        /* zxid */
 };
 
 /* A change of a node, as a watch of the whole tree is told it. */
@@ -397,10 +398,10 @@ struct sim_check {
 	struct check_name *names;
 	uint32_t name_count;
 	struct rt_set sessions;
-	uint8_t level;               /* of the newest write */
-	int64_t time_ms;             /* the latest of all entries */
-	int64_t fence;               /* of the lock's newest holder */
-	int64_t healed_us;           /* since when all is well; 0 in a bad time */
+	uint8_t level;     /* of the newest write */
+	int64_t time_ms;   /* the latest of all entries */
+	int64_t fence;     /* of the lock's newest holder */
+	int64_t healed_us; /* since when all is well; 0 in a bad time */
 	uint64_t locks, fenced_off, refused;
 	uint64_t policies, forbidden; /* changes of roles, and writes that they refused */
 	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;

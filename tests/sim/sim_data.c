@@ -456,7 +456,7 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 	s->sim->check.damages += damaged;
 	s->sim->check.unharmed += d->spoilt && !damaged;
 	if (r->tail.damaged && d->of_log)
-		d->doubtful = false; /* that was it: nothing may be found a second time */
+		d->doubtful = false;          /* that was it: nothing may be found a second time */
 	if (d->spoilt && r->needs_ensemble) { /* nothing is left of it: as good as wiped */
 		s->has_history = false;
 		s->p->damaged = true;
@@ -485,6 +485,7 @@ enum data_met data_meet(struct sim_server *s)
 	sim_say(s->sim, "server %u %s ensemble %02x%02x", s->id, join ? "joins" : "begins",
 		ensemble_id[0], ensemble_id[1]);
 	s->sim->check.joins += join;
+	s->joined = join;
 	if (s->admit.answer == MEET_FOUND)
 		operator_sees_founding(s);
 	return starts(d, start_begin(&d->data, ensemble_id, join, &err), &err) ? DATA_MET

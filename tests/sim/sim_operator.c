@@ -138,7 +138,8 @@ bool operator_settles(struct sim *sim)
 		if (s->p == NULL)
 			continue;
 		settled = settled && s->up && !server_is_foreign(s);
-		if (!s->up || !server_is_foreign(s) || !s->has_history ||
+		/* A joiner keeps its id even without an entry: it cannot know that the history is lost. */
+		if (!s->up || !server_is_foreign(s) || !(s->has_history || s->joined) ||
 			sim->now_us - o->led_us < CLAIM_US || sim->now_us - s->calm_us < CLAIM_US)
 			continue;
 		node_status(s->p->node, &st);
