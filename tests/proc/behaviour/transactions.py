@@ -47,8 +47,8 @@ def check_not_exists(t: Any, s: Any) -> None:
     with s.client() as c:
         root = area(c)
         c.must("create", root + "/hidden", b"", acl_world(ALL & ~READ))
-        for path, version, err in (("/none", -1, OK), ("/none/deeper", 3, OK), ("", -1, NODEEXISTS), ("", 0, NODEEXISTS),
-                                   ("", 1, OK), ("/hidden", 1, NOAUTH), ("/", -1, BADARGUMENTS)):
+        for path, version, err in (("/none", -1, OK), ("/none/deeper", 3, OK), ("", -1, NODEEXISTS),
+                                   ("", 0, NODEEXISTS), ("", 1, OK), ("/hidden", 1, NOAUTH), ("/", -1, BADARGUMENTS)):
             t.eq(c.err("check_not_exists", root + path, version), err, "%r at version %d" % (path, version))
         ops = [("check_not_exists", root + "/a"), ("create", root + "/a")]
         t.eq(c.must("multi", ops), [(501, None), (1, root + "/a")], "in a multi")
@@ -162,8 +162,8 @@ def branches(t: Any, s: Any) -> None:
         root = area(c)
         create_all(c, [root + name for name in ("/b", "/c", "/a")])
         true, false = (root, "version", "=", 0), (root, "version", "=", 5)
-        then, otherwise = [("set", root + "/a", b"then"), ("get", root + "/a")], [("get", root + "/none"),
-                                                                                 ("children", root)]
+        then = [("set", root + "/a", b"then"), ("get", root + "/a")]
+        otherwise = [("get", root + "/none"), ("children", root)]
         first_false, err, parts = run(c, [true, true], then, otherwise)
         t.eq((first_false, err, parts[1]), (-1, OK, (4, (b"then", parts[0][1]))), "a read sees the write before it")
         t.eq(run(c, [true, false, false], then, otherwise), (1, OK, [(ERROR, NONODE), (8, ["a", "b", "c"])]), "else")
