@@ -105,7 +105,8 @@ def upgrade(t: Any) -> None:
         for member in e:
             with member.client() as plain:
                 t.eq([plain.err("create_parents", "/u/a"), plain.err("multi", ops),
-                      plain.err("multi", [("if", [], 0)])], [UNIMPLEMENTED, MARSHALLING, MARSHALLING], "a plain connection")
+                      plain.err("multi", [("if", [], 0)])],
+                     [UNIMPLEMENTED, MARSHALLING, MARSHALLING], "a plain connection")
             with Once(member.address, **session) as c:
                 t.eq((c.features & FEATURE, c.last_number), (0, number - 1), "the handshake")
                 c.number = number
