@@ -18,6 +18,7 @@ fuzz_targets = {
   'http': [[], [http_dep]],
   'hello': [[], [node_dep]],
   'history': [[], [past_dep]],
+  'audit': [[], [audit_dep]],
   'backup': [[], [backup_dep]],
   'tls': [[], [tls_dep]],
   'config_file': [files('../../tools/pando/text.c'), [config_file_dep]],

@@ -20,6 +20,9 @@ test('access', debian_python, args: [files('test_access.py')],
 test('member-zero', debian_python, args: [files('test_member_zero.py')],
   env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
   depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
+test('audit', debian_python, args: [files('test_audit.py')] + (with_sasl ? ['--sasl'] : []),
+  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'proc', 'threads'], timeout: 600)
 test('backup', debian_python, args: [files('test_backup.py')],
   env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
   depends: [pandod_exe, pando_exe], suite: ['fast', 'proc', 'threads'], timeout: 600)

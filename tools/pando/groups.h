@@ -7,6 +7,7 @@
 extern const struct group group_about;
 extern const struct group group_access;
 extern const struct group group_acl;
+extern const struct group group_audit;
 extern const struct group group_backup;
 extern const struct group group_bench;
 extern const struct group group_cert;

@@ -27,6 +27,7 @@ const struct group *const cmd_groups[] = {
 	&group_server,
 	&group_bench,
 	&group_sim,
+	&group_audit,
 	&group_backup,
 	&group_dump,
 	&group_import,

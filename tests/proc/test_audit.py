@@ -1,0 +1,422 @@
+#!/usr/bin/env python3
+"""The audit log of real servers: what it records and what it must not, crashes, stuck outputs, and `pando audit`."""
+
+from __future__ import annotations
+
+import base64
+import collections
+import contextlib
+import fcntl
+import glob
+import hashlib
+import hmac
+import json
+import os
+import signal
+import ssl
+import subprocess
+import sys
+import tempfile
+from typing import Any
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
+
+import command  # noqa: E402
+import ensemble  # noqa: E402
+import pandotest  # noqa: E402
+import pki  # noqa: E402
+import test_logins  # noqa: E402
+import web  # noqa: E402
+import zkwire  # noqa: E402
+from pandotest import Runner, Server, wait_until  # noqa: E402
+from zkwire import ALL, NOAUTH, READ  # noqa: E402
+
+Line = dict[str, Any]
+KEY = "5e" * 32
+ROOT = "root:hush-root"
+
+
+def settings(**more: object) -> dict[str, object]:
+    """A server's keys; audit_x stands for audit.x."""
+    return {"audit.enable": "true", "audit.keyFile": os.path.abspath("audit.key"),
+            test_logins.SUPER_DIGEST: test_logins.digest_id(ROOT),
+            **{key.replace("audit_", "audit."): value for key, value in more.items()}}
+
+
+def directory(server: Server) -> str:
+    return os.path.join(server.data, "audit")
+
+
+def text_of(server: Server) -> str:
+    return "".join(pki.read(path).decode("ascii") for path in sorted(glob.glob(directory(server) + "/*.log")))
+
+
+def lines_of(text: str) -> list[Line]:
+    """The complete lines that are the audit log's."""
+    return [json.loads(line) for line in text.split("\n")[:-1] if line.startswith('{"seq":')]
+
+
+def matching(lines: list[Line], **fields: object) -> list[Line]:
+    return [line for line in lines if all(line.get(key) == value for key, value in fields.items())]
+
+
+def metric(server: Server, name: str) -> int:
+    return int(dict(line.split("\t") for line in server.word("mntr").splitlines())["zk_pando_audit_" + name])
+
+
+def verify(*words: str) -> tuple[int, str]:
+    return command.pando("audit", "verify", "--key-file", "audit.key", *words)
+
+
+def log_in(server: Server, credential: str) -> zkwire.Client:
+    client = server.client()
+    client.must("auth", "digest", credential.encode())
+    return client
+
+
+def basic(credential: str) -> dict[str, str]:
+    return {"Authorization": "Basic " + base64.b64encode(credential.encode()).decode()}
+
+
+def expect_lines(t: Runner, lines: list[Line], wanted: list[Line]) -> None:
+    for fields in wanted:
+        t.eq(len(matching(lines, **fields)), 1, "lines with %r" % fields)
+
+
+def writes_and_refusals(t: Runner) -> None:
+    port = web.Port()
+    odd = '/a/"\\ \u00e9\u2028'
+    with t.server(settings(httpAddress=port.address, **{"znode.container.checkIntervalMs": 20,
+                                                         "minSessionTimeout": 100})) as server:
+        with log_in(server, "ann:hush-ann") as ann, server.client() as guest, log_in(server, ROOT) as root:
+            ann.must("multi", [("create", "/a", b"hush-data"), ("create", odd), ("set", "/a", b"hush-more")])
+            ann.must("set_acl", "/a", [(ALL, "auth", ""), (READ, "digest", "bob:hush-plain")])
+            ann.call("multi", [("create", "/undone"), ("delete", "/missing")])
+            ann.must("create", "/mine", flags=zkwire.EPHEMERAL)
+            ann.must("create_ttl", "/brief", ttl=1)
+            ann.must("multi", [("create_container", "/box", {"flags": zkwire.CONTAINER}), ("create", "/box/x")])
+            ann.must("delete", "/box/x")
+            ann.close_session()
+            with server.client(timeout=1500) as gone:
+                gone.must("create", "/lost", flags=zkwire.EPHEMERAL)
+            t.eq([guest.err("get", "/a"), guest.err("set", "/a")], [NOAUTH] * 2, "the ACL")
+            guest.must("multi_read", [("children", "/a")])
+            guest.call("create", b"/bad\xff\x00\n")
+            t.eq(port.get("/v1/nodes/a", basic("eve:hush-eve")).status, 403, "a read over HTTP")
+            t.eq(port.request("PUT", "/v1/nodes/web", basic("ann:hush-ann"), b"hush-body").status, 201, "a write")
+            port.get("/v1/nodes/a", {"Host": "elsewhere.example"})
+            with log_in(server, "hush-alone") as careless:
+                careless.must("create", "/careless", acl=[(ALL, "auth", "")])
+            log_in(server, "root:hush-wrong").drop()
+            with server.client() as swapped:
+                swapped.call("auth", "ann:hush-swapped", b"digest")
+            wait_until(lambda: not {"box", "brief", "lost"} & set(root.must("children", "/")), "the deletions")
+            as_root = ("-s", server.hosts, "--auth", "digest:" + ROOT)
+            command.expect(t, command.pando(*as_root, "backup", "backup"), 0)
+            command.expect(t, command.pando("-s", server.hosts, "backup", "backup"), 7)
+            for words in ("grant", "r", "all", "/a"), ("bind", "r", "digest:" + test_logins.digest_id("ann:hush-ann")):
+                command.expect(t, command.pando(*as_root, "access", *words), 0)
+            for mode in "dry-run", "enforce":
+                command.expect(t, command.pando(*as_root, "access", "mode", mode), 0)
+                guest.call("get", "/web")
+                guest.call("set", "/web")
+            for word in "srst", "wchp", "cons":
+                server.word(word)
+            port.get("/commands/dump")
+        t.eq(server.terminate(), 0, "exit status")
+        text = text_of(server)
+    lines = lines_of(text)
+    ann_wrote = {"event": "write", "user": ["digest:ann"], "ip": "127.0.0.1", "session": hex(ann.session.id)}
+    denied = {"event": "denied", "ip": "127.0.0.1", "result": "failure"}
+    expect_lines(t, lines, [
+        {**ann_wrote, "operation": "create", "znode": "/a", "more": 2, "acl": ["world:anyone:cdrwa"]},
+        {**ann_wrote, "operation": "create", "znode": odd, "more": 1, "znode_type": "persistent"},
+        {**ann_wrote, "operation": "setData", "znode": "/a", "result": "success"},
+        {**ann_wrote, "operation": "setAcl", "acl": ["digest:ann:cdrwa", "digest:bob:r"]},
+        {**ann_wrote, "operation": "delete", "znode": "/missing", "result": "failure", "error": "NO_NODE"},
+        {**ann_wrote, "operation": "delete", "znode": "/mine", "cause": "session_closed"},
+        {"operation": "createSession", "session": hex(ann.session.id), "ip": "127.0.0.1"},
+        {"operation": "closeSession", "session": hex(gone.session.id), "cause": "session_expired"},
+        {"operation": "delete", "znode": "/lost", "cause": "session_expired"},
+        {"operation": "delete", "znode": "/brief", "cause": "ttl"},
+        {"operation": "delete", "znode": "/box", "cause": "container"},
+        {"operation": "create", "znode": "/web", "via": "http", "user": ["digest:ann"], "ip": "127.0.0.1"},
+        {"operation": "create", "znode": "/careless", "user": ["digest:"], "acl": ["digest::cdrwa"]},
+        {"operation": "create", "znode": "/bad\xff\x00\n", "result": "failure"},
+        {**denied, "operation": "getData", "znode": "/a", "reason": "acl", "session": hex(guest.session.id)},
+        {**denied, "operation": "setData", "znode": "/a", "reason": "acl"},
+        {**denied, "operation": "multiRead", "znode": "/a", "reason": "acl"},
+        {**denied, "znode": "/a", "via": "http", "user": ["digest:eve"]},
+        {**denied, "operation": "request", "via": "http"},
+        {**denied, "operation": "backup", "reason": "super_user_only"},
+        {**denied, "operation": "wchp", "reason": "whitelist"},
+        {**denied, "operation": "cons", "reason": "role"},
+        {**denied, "operation": "dump", "reason": "role", "via": "http"},
+        *({**denied, "operation": operation, "znode": "/web", "reason": "role", "result": result}
+          for operation in ("getData", "setData") for result in ("dry_run", "failure")),
+        {"event": "login", "result": "success", "session": hex(ann.session.id), "user": ["digest:ann"]},
+        {"event": "login", "result": "success", "via": "http", "user": ["digest:eve"]},
+        {"event": "login", "result": "failure", "reason": "wrong_super_password"},
+        {"event": "login", "result": "failure", "reason": "refused"},
+        {"event": "admin", "operation": "login", "session": hex(root.session.id), "user": ["super", "digest:root"]},
+        {"event": "admin", "operation": "backup", "user": ["super", "digest:root"]},
+        {"event": "admin", "operation": "srst", "ip": "127.0.0.1"},
+        {"operation": "serverStart"}, {"operation": "serverStop", "seq": len(lines)}])
+    t.eq(len(matching(lines, operation="setRoles", user=["super", "digest:root"])), 4, "changes of roles")
+    t.eq(matching(lines, znode="/undone") + matching(lines, operation="gap"), [], "what did not happen")
+    hashes = [test_logins.digest_id(credential).split(":")[1][:12] for credential in ("ann:hush-ann", ROOT)]
+    t.eq([secret for secret in ("hush", KEY, *hashes) if secret in text], [], "secrets")
+    previous = "0" * 32
+    for raw, line in zip(text.splitlines(), lines):  # as the manual describes the chain
+        mac = hmac.new(KEY.encode(), raw[:raw.rindex(',"mac"')].encode("ascii"), hashlib.sha256).hexdigest()[:32]
+        t.eq((line["prev"], line["mac"]), (previous, mac), "the chain")
+        previous = mac
+
+
+def certificates_and_sasl(t: Runner) -> None:
+    ca, port = pki.CA(os.path.abspath("pki")), pandotest.free_port()
+    https = web.Port(context=ca.context(ca.client("web")))
+    keys = settings(secureClientPort=port, secureClientPortAddress="127.0.0.1", httpsAddress=https.address,
+                    loginFailureDelayMs=0, **ca.settings(ca.member("server")))
+    keys.update({"enforce.auth.enabled": "true", "enforce.auth.schemes": "x509"})
+    if t.options.sasl:
+        keys[test_logins.JAAS] = test_logins.write_users(ann="hush-ann")
+    with t.server(keys) as server:
+        with zkwire.Client(zkwire.TlsAddress(("127.0.0.1", port), ca.context(ca.client("app")))) as client:
+            client.must("create", "/a")
+        with contextlib.suppress(ssl.SSLError, OSError, zkwire.Closed):
+            zkwire.Client(zkwire.TlsAddress(("127.0.0.1", port), ca.context()))
+        t.eq(https.get("/v1/nodes/a").status, 200, "HTTPS")
+        with server.client() as client:
+            client.call("get", "/a")
+        for user, password in (("ann", "hush-ann"), ("hush-ann", "ann")) if t.options.sasl else ():
+            test_logins.login_result(server, user, password)
+        server.signal(signal.SIGHUP)
+        wait_until(lambda: "reloadTls" in text_of(server) and '"failure","scheme":"x509"' in text_of(server), "lines")
+        server.terminate()
+        text = text_of(server)
+    login = {"event": "login", "ip": "127.0.0.1", "result": "success"}
+    expect_lines(t, lines_of(text), [
+        {**login, "scheme": "x509", "user": ["x509:CN=app"]},
+        {**login, "scheme": "x509", "user": ["x509:CN=web"], "via": "http"},
+        {**login, "scheme": "x509", "result": "failure"},
+        {"operation": "create", "user": ["x509:CN=app"]},
+        {"event": "denied", "operation": "getData", "reason": "login_required"},
+        {"event": "admin", "operation": "reloadTls", "result": "success"},
+        *([{**login, "scheme": "sasl", "user": ["sasl:ann"]}, {**login, "scheme": "sasl", "result": "failure"}]
+          if t.options.sasl else [])])
+    t.ok("hush" not in text, "no password")
+
+
+def created(lines: list[Line]) -> collections.Counter[str]:
+    return collections.Counter(line["znode"] for line in matching(lines, operation="create", result="success"))
+
+
+def killed_under_load(t: Runner) -> None:
+    with t.server(settings(audit_fileBytes="64k", audit_retainCount=1000, stateIntervalMs=10)) as server:
+        acknowledged = set()
+        for life in range(6):
+            with server.client() as client:
+                paths = [["/%d-%d-%d" % (life, i, k) for k in range(3)] for i in range(600)]
+                client.send_bytes(b"".join(client.encode("multi", [("create", p) for p in three]) for three in paths))
+                for three in paths[:1 + life * 110]:
+                    t.eq(client.recv().err, 0, "a multi")
+                    acknowledged.update(three)
+                server.restart()
+        with server.client() as client:
+            tree = {"/" + name for name in client.must("children", "/")} - {"/zookeeper"}
+        server.terminate()
+        lines = lines_of(text_of(server))
+        t.ok(acknowledged <= tree, "acknowledged writes are in the tree")
+        t.ok(created(lines) == collections.Counter(tree), "each node has one line, and each line a node")
+        head = server.stderr().split("its head is ")[1].split()[0]
+        command.expect(t, verify("--head", head, "--first", "1", directory(server)), 0, "recorded gaps: 0")
+
+
+def fill_until_blocked(server: Server) -> None:
+    """Creates nodes until the server holds such writes back; the last one may or may not be applied."""
+    def answered(client: zkwire.Client) -> bool:
+        with contextlib.suppress(TimeoutError):
+            return client.recv(0.1).err == 0
+        return False
+
+    with server.client() as client:
+        for count in range(1000):
+            client.send("create", "/%d" % count)
+            wait_until(lambda: answered(client) or metric(server, "blocked"), "an answer")
+            if client.pending:
+                return
+    raise AssertionError("writes never wait")
+
+
+class Unread:
+    """A server whose standard error is a pipe that nobody reads until asked to."""
+
+    def __init__(self, server: Server) -> None:
+        self.server = server
+        self.process = server.process = subprocess.Popen(server.command(), stderr=subprocess.PIPE)
+        assert self.process.stderr is not None
+        fcntl.fcntl(self.process.stderr, fcntl.F_SETPIPE_SZ, 16384)
+        wait_until(server.probe, "the start")
+
+    def read(self) -> pandotest.Output:
+        self.server.output = pandotest.Output(self.process.stderr)
+        self.server.history.append(self.server.output)
+        return self.server.output
+
+
+def stuck_standard_error(t: Runner) -> None:
+    keys = settings(audit_output="stderr", audit_bufferBytes="128k")
+    with t.server(keys, port=pandotest.free_port(), start=False) as server:
+        unread = Unread(server)
+        with server.client() as writer, server.client() as other:
+            other.must("multi", [("create", "/old%d" % i) for i in range(20)])
+            fill_until_blocked(server)
+            writer.send("create", "/held")
+            other.must("ping")
+            other.must("delete", "/old0")
+            t.ok(server.probe(), "a session opens and closes")
+            t.eq(other.err("exists", "/held"), zkwire.NONODE, "the write that waits")
+            t.eq(metric(server, "dropped"), 0, "nothing is lost yet")
+            server.signal()
+            t.eq(unread.process.wait(zkwire.PATIENCE), 0, "it stops although nobody reads")
+        unread.read().thread.join()
+
+        unread = Unread(server)  # recovers those lines, and is stuck again
+        with server.client() as writer, server.client() as other:
+            wait_until(lambda: metric(server, "blocked"), "the backlog")
+            writer.send("create", "/waited")
+            wait_until(lambda: all(server.probe() for _ in range(50)) and metric(server, "dropped"), "an overflow")
+            dropped = metric(server, "dropped")
+            unread.read()
+            t.eq(writer.recv().err, 0, "the write goes on when the output does")
+            tree = {"/" + name for name in other.must("children", "/")} - {"/zookeeper"}
+        t.eq(server.terminate(), 0, "exit status")
+        text = server.stderr() + "\n"
+    lines = lines_of(text)
+    t.eq(created(lines), collections.Counter(tree | {"/old0"}), "a line for each create")
+    t.eq(len(matching(lines, operation="delete", znode="/old0")), 1, "the delete")
+    t.eq(sum(gap["lost_writes"] for gap in matching(lines, operation="gap")), dropped, "what the gaps count")
+    command.expect(t, verify("--stream", "--first", "1", test_logins.write("captured", text)), 0, "intact")
+
+
+def failing_file(t: Runner) -> None:
+    with t.server(settings(audit_fileBytes=4096, audit_retainCount=100, stateIntervalMs=10)) as server:
+        with server.client() as writer, server.client() as other:
+            other.must("create", "/old")
+            wait_until(lambda: metric(server, "zxid") >= other.call("ping").zxid, "a sync")
+            current = directory(server) + "/audit.log"
+            os.rename(current, directory(server) + "/audit-0.log")
+            os.mkdir(current)  # so that it cannot be opened
+            other.must("create", "/unwritten")
+            wait_until(lambda: metric(server, "blocked") and metric(server, "errors"), "the failure")
+            writer.send("create", "/waiting")
+            other.must("delete", "/old")
+            t.eq(other.err("exists", "/waiting"), zkwire.NONODE, "the write that waits")
+            t.ok("cannot open " + current in server.stderr(), "the server says why")
+            server.kill9()
+        os.rmdir(current)
+        server.start().terminate()
+        lines = lines_of(text_of(server))
+        t.eq(created(lines), collections.Counter(["/old", "/unwritten"]), "recovered from the Raft log")
+        t.eq(len(matching(lines, operation="delete")), 1, "the delete too")
+        command.expect(t, verify(directory(server) + "/audit-0.log", current), 0, "recorded gaps: 0")
+
+
+def flood_and_tampering(t: Runner) -> None:
+    with t.server(settings(audit_fileBytes=4096, audit_retainCount=4)) as server, server.client() as client:
+        client.must("create", "/closed", acl=[(ALL, "ip", "192.0.2.1")])
+        for i in range(120):
+            client.must("create", "/%d" % i)
+        for _ in range(10):
+            client.send_bytes(b"".join(client.encode(name, "/closed") for name in ("get", "set") for _ in range(250)))
+            t.eq({client.recv().err for _ in range(500)}, {NOAUTH}, "refusals")
+        wait_until(lambda: metric(server, "zxid") >= client.call("ping").zxid, "a sync")
+        status, head = command.pando("-s", server.hosts, "audit", "head")
+        t.eq(status, 0, "pando audit head")
+        command.expect(t, verify("--head", head, directory(server)), 0, "intact")
+        server.terminate()
+        t.eq([line.get("count") for line in matching(lines_of(text_of(server)), event="denied")],
+             [None, None, 2499, 2499], "lines of the flood")
+        files = sorted(glob.glob(directory(server) + "/*.log"))
+        t.eq(len(files), 5, "files that are kept")
+        command.expect(t, verify("--first", "1", *files), 1, "removed: seq 1 to")
+        command.expect(t, verify(*files[:1], *files[2:]), 1, files[2] + ":1: removed")
+        command.expect(t, verify("--head", head, *files[:2]), 1, "truncated")
+        test_logins.write(files[1], pki.read(files[1]).decode().replace("127.0.0.1", "127.0.0.2", 1))
+        command.expect(t, verify("--head", head, directory(server)), 1, files[1] + ":2: changed")
+
+
+def every_member_records(t: Runner) -> None:
+    keys = settings(reconfigEnabled="true", logSegmentBytes="2M", logRetainBytes=0, stateIntervalMs=10)
+    with ensemble.Ensemble(t.server_class, settings=keys) as members:
+        leader = members.wait_whole()
+        follower, behind = members.others(leader)
+        behind.terminate()
+        with log_in(follower, ROOT) as client:
+            client.must("create", "/big")
+            wait_until(lambda: client.must("set", "/big", b"x" * 500000)
+                       and all(member.metric("zk_pando_log_recycled") for member in (leader, follower)), "compaction")
+            leader.restart()  # so that it has no entries in memory
+            follower.restart()
+        members.wait_whole([leader, follower])
+        behind.start()
+        leader = members.wait_whole()
+        follower = members.others(leader)[0]
+        with log_in(follower, ROOT) as client:
+            client.must("create", "/last")
+            follower.kill9()
+        alive = members.others(follower)
+        wait_until(lambda: all('"/last"' in text_of(member) for member in alive), "the write of a dead member's client")
+        expect_lines(t, lines_of(text_of(behind)), [{"operation": "gap", "reason": "snapshot"}])
+        follower.start()
+        leader = members.wait_whole()
+        leaving = members.others(leader)[0]
+        with log_in(leader, ROOT) as client:
+            client.must("reconfig", leaving=str(leaving.number))
+        leader.terminate()
+        lines = lines_of(text_of(leader))
+        expect_lines(t, lines, [
+            {"operation": "reconfig", "user": ["super", "digest:root"], "detail": "remove %d" % leaving.number},
+            {"operation": "create", "znode": "/last", "user": ["super", "digest:root"], "ip": "127.0.0.1"}])
+        t.eq(matching(lines, operation="changeMembers")[-1]["detail"].count("server."), 2, "the new members")
+        for member in members:
+            command.expect(t, verify("--first", "1", directory(member)), 0)
+
+
+def bad_configuration(t: Runner) -> None:
+    def refuses(keys: dict[str, object], text: str) -> None:
+        with t.server(keys, port=pandotest.free_port(), start=False) as server:
+            server.spawn()
+            t.ok(server.wait() == 1 and text in server.stderr(), "%r in %r" % (text, server.stderr()))
+
+    refuses({"audit.enable": "true"}, "audit.enable needs a key")
+    refuses(settings(audit_keyFile=test_logins.write("short.key", "short")), "at least 32 random bytes")
+    refuses(settings(audit_dir=os.path.abspath("audit.key")), "correct audit.dir")
+    with t.server(settings()) as first:
+        refuses(settings(audit_dir=directory(first)), "another server uses")
+
+
+def main() -> None:
+    options, server_class = pandotest.arguments(
+        __doc__, lambda parser: parser.add_argument("--sasl", action="store_true", help="the server has SASL"))
+    runner = Runner(options, server_class)
+    os.umask(0o077)
+    with tempfile.TemporaryDirectory(prefix="pando-audit-") as folder:
+        os.chdir(folder)
+        test_logins.write("audit.key", KEY + "\n")
+        runner.run("writes, refusals and logins have lines without secrets", writes_and_refusals)
+        runner.run("certificates and SASL", certificates_and_sasl)
+        runner.run("kill -9 under load leaves each write exactly once", killed_under_load)
+        runner.run("a stuck standard error holds growth only, and not the stop", stuck_standard_error)
+        runner.run("lines that a failing file did not take are recovered", failing_file)
+        runner.run("a flood is counted, and tampering is found", flood_and_tampering)
+        runner.run("every member records every write, and a snapshot as a gap", every_member_records)
+        runner.run("a bad configuration is refused", bad_configuration)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
