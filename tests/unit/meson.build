@@ -92,6 +92,7 @@ foreach name, deps : {
   'test_leader_choice': [node_dep],
   'test_member_files': [data_dep],
   'test_node': [node_dep],
+  'test_txn': [node_dep],
   'test_node_digest': [node_dep],
   'test_node_ensemble': [node_dep],
   'test_node_grace': [node_dep],
