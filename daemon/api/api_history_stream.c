@@ -51,11 +51,19 @@ static void put_page(struct values_call *v, const struct pando_history *page)
 	v->live |= page->stop == PANDO_STOP_END;
 }
 
+static void ask_next(struct call *call)
+{
+	if (values_of(call)->missed)
+		ask_present(call);
+	else
+		ask_changes(call);
+}
+
 static void on_drained(struct http_request *req, void *arg)
 {
 	struct values_call *v = arg;
 	if (v->blocked)
-		call_set_timer(&v->call, 0, ask_changes);
+		call_set_timer(&v->call, 0, ask_next);
 	v->blocked = false;
 }
 
@@ -87,7 +95,7 @@ static void on_changes(struct call *call, struct reply *reply)
 	rt_buf_init(&v->text, SIZE_MAX);
 	v->blocked = http_stream_backlog(call->req) > API_STREAM_BACKLOG_BYTES;
 	if (!v->blocked)
-		ask_changes(call);
+		ask_next(call);
 }
 
 static void ask_changes(struct call *call)

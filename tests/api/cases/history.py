@@ -17,7 +17,7 @@ def fixture(t):
         yield server
 
 
-def restart(server, **settings):
+def restart(server, settings=()):
     server.terminate()
     server.settings.update(settings)
     server.start()
@@ -101,7 +101,7 @@ def test_restore(t, server):
         write()
         t.eq(api.post(target + "&unchanged-since=%d" % plan["unchangedSince"]).outcome, (412, "changed"), "a writer")
     t.eq(api.get("/nodes/r")["data"], "new", "nothing was written so far")
-    done = api.post(target)
+    done = api.post(target + "&unchanged-since=%d" % api.post(target + "&dry-run")["unchangedSince"])
     t.eq(tree(), before, "the subtree")
     t.ok({"path": "/r/gone", "action": "skip-ephemeral"} in done["steps"], "the ephemeral node stays away")
     t.eq(api.get("/nodes/r/q")["stat"]["czxid"], done["zxid"], "one transaction")
@@ -194,11 +194,11 @@ def test_the_stream_resumes_after_a_restart(t, server):
 def test_nothing_is_answered_across_a_gap(t, server):
     api = server.api
     then = api.put("/nodes/g", b"1").index
-    restart(server, historyMaxBytes=0)
+    restart(server, {"history.enable": "false"})
     api.put("/nodes/g", b"2")
     t.eq({api.get("/history" + target).outcome for target in ("", "/changes/g", "/events/g")},
          {(501, "history_off")}, "switched off")
-    restart(server, historyMaxBytes=1 << 26)
+    restart(server, {"history.enable": "true"})
     api.put("/nodes/g", b"3")
     newest = api.get("/history/changes/g?order=newest")
     t.eq([brief(change) for change in newest["changes"]], [("changed", "/g", "2", "3")], "changes since")
