@@ -65,7 +65,7 @@ function differencesTable(differences) {
 export function historyView(root, signal) {
   const head = h('span.grow'), comparison = h('div'), body = h('div.stack');
   const input = h('input.mono', {
-    type: 'search', 'aria-label': 'Path', 'data-key': '/', placeholder: 'Go to a path, also a deleted one',
+    type: 'search', 'aria-label': 'Path', 'data-key': '/', placeholder: 'Go to any past path',
     onchange: () => { location.hash = historyHref(`/${input.value.trim().replace(/^\/+|\/+$/g, '')}`); },
   });
   let path = '/', scope = 'tree', cursors = []; // `cursors` holds where each page after the first begins

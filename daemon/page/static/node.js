@@ -69,7 +69,7 @@ function askToDelete(node) {
   dialog(`Delete ${unmasked(node.path)}?`, [
     recursive && [h('p', `This also deletes its ${plural(node.stat.numChildren, 'child', 'children')} and all below.`),
       h('label', h('input', { type: 'checkbox', required: true }), ' Delete the whole subtree')],
-    note('It can be restored only as long as the history reaches back to now.')],
+    note('Only the history can bring it back, for as long as that is kept.')],
   { action: 'Delete', kind: 'danger', submit });
 }
 
