@@ -58,11 +58,11 @@ const char *past_gap_name(enum pando_gap_reason reason);
 const char *past_gap_text(enum pando_gap_reason reason);
 
 /* Appends what happened and why, as a phrase without the time and the path: "created by session 0x1f (digest:ann,
- * from 10.0.0.7:4711)", "deleted: session 0x1f expired after 30.2 s of silence, last heard by member 2". It contains
+ * from 10.0.0.7)", "deleted: session 0x1f expired after 30.2 s of silence, last heard by member 2". It contains
  * users' text as it is, so the caller escapes it. */
 void past_describe(struct rt_buf *out, const struct pando_change *change);
 
-/* Appends " (digest:ann, from 10.0.0.7:4711)", as far as that is known; likewise unescaped. */
+/* Appends " (digest:ann, from 10.0.0.7)", as far as that is known; likewise unescaped. */
 void past_put_client(struct rt_buf *out, const struct pando_change *change);
 
 /* Appends "250 ms", "30.2 s", "5 min 3 s", "2 h 5 min" or "3 d 4 h". */

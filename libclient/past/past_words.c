@@ -103,6 +103,14 @@ const char *past_gap_text(enum pando_gap_reason reason)
 	return NAME_OF(texts, reason);
 }
 
+static void put_units(struct rt_buf *out, long long large, const char *large_unit, long long small,
+	const char *small_unit)
+{
+	rt_buf_fmt(out, "%lld %s", large, large_unit);
+	if (small > 0)
+		rt_buf_fmt(out, " %lld %s", small, small_unit);
+}
+
 void past_put_duration(struct rt_buf *out, int64_t ms)
 {
 	long long s = ms / 1000;
@@ -113,11 +121,11 @@ void past_put_duration(struct rt_buf *out, int64_t ms)
 	else if (s < 60)
 		rt_buf_fmt(out, "%lld.%lld s", s, (long long)ms % 1000 / 100);
 	else if (s < 3600)
-		rt_buf_fmt(out, "%lld min %lld s", s / 60, s % 60);
+		put_units(out, s / 60, "min", s % 60, "s");
 	else if (s < 86400)
-		rt_buf_fmt(out, "%lld h %lld min", s / 3600, s / 60 % 60);
+		put_units(out, s / 3600, "h", s / 60 % 60, "min");
 	else
-		rt_buf_fmt(out, "%lld d %lld h", s / 86400, s / 3600 % 24);
+		put_units(out, s / 86400, "d", s / 3600 % 24, "h");
 }
 
 static void put_session(struct rt_buf *out, int64_t id)

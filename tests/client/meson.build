@@ -60,3 +60,13 @@ foreach name : ['cert', 'quickstart']
   test('client-' + name, debian_python, args: files('test_' + name + '.py'), env: tls_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'client'], timeout: 600)
 endforeach
+
+# The history, in the library and in the command.
+client_history_exe = executable('client_history', 'history.c', dependencies: [pando_dep, threads_dep],
+  include_directories: root_inc, build_by_default: false)
+history_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path(),
+  'PANDO_CLIENT_HISTORY': client_history_exe.full_path()}
+foreach name, suites : {'commands': [], 'model': ['big']}
+  test('history-' + name, debian_python, args: files('../proc/test_history_@0@.py'.format(name)), env: history_env,
+    depends: [pandod_exe, pando_exe, client_history_exe], suite: ['fast', 'client'] + suites, timeout: 600)
+endforeach

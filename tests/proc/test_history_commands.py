@@ -28,7 +28,7 @@ ANN_ID = "ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM="
 ANN_ONLY = [(ALL, "digest", ANN_ID)]
 SETTINGS = {"DigestAuthenticationProvider.superDigest": "root:J1scEM42CKaLPP5+ElgpgGsuONg=", "tickTime": 100,
             "minSessionTimeout": 200, "maxSessionTimeout": 600000, "znode.container.checkIntervalMs": 100}
-HISTORY_OFF = {"historyBytes": 0}
+HISTORY_OFF = {"history.enable": "false"}
 NO_NODE, CHANGED, DENIED, LIMIT, NO_HISTORY = 3, 5, 7, 10, 12
 
 
@@ -92,7 +92,7 @@ def endings(t, server):
         check(path, "released", "released by its owner, session " + name_of(holder))
         path = contend(holder, "stolen")
         other.must("delete", path)
-        check(path, "deleted", "deleted by session %s (digest:ann, from 127.0.0.1:" % name_of(other),
+        check(path, "deleted", "deleted by session %s (digest:ann, from 127.0.0.1)" % name_of(other),
               "not by its owner, session " + name_of(holder))
         path = contend(holder, "swept")
         expect(t, pando(server, "delete", "-r", "/swept"), 0)
@@ -155,7 +155,7 @@ def a_long_story(t, server):
              ["created", "deleted"], "-n and --to")
     expect(t, pando(server, "why", "/never"), NO_NODE, "no deletion")
     expect(t, pando(server, "why", "--session", "0x1234567"), NO_HISTORY, "nothing on session")
-    for words in (["why"], ["why", "/a", "--session", 1], ["why", "--session", "0xz"], ["diff", "/"], ["restore", "/"],
+    for words in (["why"], ["history"], ["why", "/a", "--session", 1], ["why", "--session", "0xz"], ["diff", "/"], ["restore", "/"],
                   ["get", "--at", "soon", "/"], ["get", "--at", 1, "-w", "/"], ["ls", "--at", 2 ** 62],
                   ["log", "--from", 2, "--to", 1, "/"], ["restore", "--at", 1, "/zookeeper/quota"]):
         expect(t, pando(server, *words), 2)
@@ -324,7 +324,7 @@ def acls(t, server):
         zxid = ann.call("create", "/shared", b"v", [(ALL - ADMIN, "world", "anyone")] + ANN_ONLY).zxid
         seen, full = (why(t, server, "/shared", **who)["created"] for who in ({}, {"PANDO_AUTH": ANN}))
         t.eq((seen["redacted"], seen["address"], seen["identities"]), (True, None, []), "without ADMIN")
-        t.ok("digest:ann" in full["identities"] and full["address"].startswith("127.0.0.1:"), "with it: %s" % full)
+        t.ok("digest:ann" in full["identities"] and full["address"] == "127.0.0.1", "with it: %s" % full)
         ann.must("delete", "/shared")
         expect(t, pando(server, "restore", "--at", zxid, "/shared"), DENIED, "or its ACL")
 
@@ -417,11 +417,24 @@ def gaps(t, _):
             result = pando(member, *words, "/g")
             expect(t, result, NO_HISTORY, "another one")
             t.ok("in the gap" not in result[1], "%s answers across the gap: %s" % (words, result[1]))
-        expect(t, pando(member, "why", "/g"), 0, "created; the history does not say by whom", "changed by session")
+        expect(t, pando(member, "why", "/g"), 0, "created by session", "changed by session")
+        expect(t, pando(member, "log", "/g"), 0, "changed by session", "nothing older is shown", "switched off")
+        t.eq([gap["reason"] for gap in lines(t, member, "history", "status")[0]["gaps"]], ["off"], "the gaps")
         for _ in range(6):  # the first member is chosen at random
             t.eq([one["after"]["data"] for one in lines(t, ensemble, "watch", "-n", 2, "--from", start, "/g")],
                  ["in the gap", "after"], "with all members named")
             t.eq(pando(ensemble, "get", "--at", start, "/g"), (0, "/g"), "likewise")
+
+
+def pruned(t, _):
+    with t.server({"history.maxBytes": 1 << 20}) as server, server.client() as client:
+        start = build(client, "/old", "/filler")
+        wait_until(lambda: client.must("set", "/filler", os.urandom(50000)) and
+                   lines(t, server, "history", "status")[0]["oldest"]["zxid"] > start, "pruning")
+        for words in (["get", "--at", start], ["get", "--at", "1h"], ["log", "--from", 0], ["watch", "--from", 0]):
+            expect(t, pando(server, *words, "/old"), NO_HISTORY, "too old: the history of member")
+        expect(t, pando(server, "why", "/old"), 0, "zxid %d  created; the history does not say by whom" % start)
+        expect(t, pando(server, "log", "/old"), 0, "no recorded changes")
 
 
 def zookeeper(t, server):
@@ -443,7 +456,7 @@ def main():
     with runner.server(SETTINGS) as server:
         for test in (endings, tenures, a_long_story, times, old_states_look_like_live_ones, hostile_text,
                      restore_refuses_races, large_restore, restored_queue, acls, roles, watch_selects, watch_resumes,
-                     gaps, zookeeper, library):
+                     gaps, pruned, zookeeper, library):
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()
 

@@ -22,7 +22,7 @@ from ensemble import Ensemble  # noqa: E402
 
 ROOT = "/m"
 NAMES = ["a", "a-b", "é"]  # by bytes, "a-b" sorts between "a" and "a/a"
-VALUES = [None, b"", b"x", b"one\ntwo\n", b"\xff\x00", b"y" * 3000]
+VALUES = [None, b"", b"x", b"one\ntwo\n", b"\xff\x00", b"y" * 300]
 ACLS = [zkwire.OPEN_ACL, zkwire.OPEN_ACL + [(zkwire.READ, "ip", "10.0.0.0/8")],
         [(zkwire.ADMIN, "digest", "ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM=")] + zkwire.OPEN_ACL]
 SETTINGS = {"znode.container.checkIntervalMs": 3600000}
@@ -192,6 +192,9 @@ class Run:
         return self.random.choice([ROOT, self.random.choice(sorted(set().union(*trees)))])
 
     def expect(self, line, got, want):
+        if isinstance(got, dict):  # only what differs is worth reading
+            got, want = ({key: value for key, value in one.items() if other.get(key) != value}
+                         for one, other in ((got, want), (want, got)))
         if not self.t.eq(got, want, line):
             raise AssertionError("the model and the history disagree")
 

@@ -1,4 +1,4 @@
-/* log and diff, and the table of the history's commands. */
+/* log, diff and history status, and the table of the history's commands. */
 #include "tools/pando/cmd_history.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -132,6 +132,86 @@ static int diff_command(struct app *a, const struct call *c)
 	return r;
 }
 
+/* ---- history status ---- */
+
+/* A time of 0 is unknown, or the beginning of the ensemble. */
+static void point_json(struct out *o, const char *key, int64_t zxid, int64_t time_ms)
+{
+	char when[MOMENT_SIZE];
+	text_time(when, time_ms, true);
+	js_key(o, key);
+	js_open(o, '{');
+	js_put_i64(o, "zxid", zxid);
+	js_put_str(o, "time", time_ms > 0 ? when : NULL);
+	js_close(o, '}');
+}
+
+static void status_json(struct out *o, const struct pando_history *h)
+{
+	js_open(o, '{');
+	js_put_i64(o, "member", h->member);
+	point_json(o, "oldest", h->oldest_zxid, h->oldest_time_ms);
+	point_json(o, "newest", h->newest_zxid, h->newest_time_ms);
+	js_put_i64(o, "bytes", h->bytes);
+	js_put_i64(o, "maxBytes", h->max_bytes);
+	js_put_i64(o, "maxAgeMs", h->max_age_ms);
+	js_key(o, "gaps");
+	js_open(o, '[');
+	for (size_t i = 0; i < h->gap_count; i++) {
+		js_open(o, '{');
+		point_json(o, "after", h->gaps[i]->after_zxid, h->gaps[i]->after_time_ms);
+		point_json(o, "last", h->gaps[i]->last_zxid, h->gaps[i]->last_time_ms);
+		js_put_str(o, "reason", past_gap_name(h->gaps[i]->reason));
+		js_close(o, '}');
+	}
+	js_close(o, ']');
+	js_close(o, '}');
+	js_end(o);
+}
+
+static void show_point(struct out *o, const char *label, int64_t zxid, int64_t time_ms)
+{
+	char when[MOMENT_SIZE];
+	moment_text(when, time_ms);
+	out_fmt(o, "%szxid %lld", label, (long long)zxid);
+	if (time_ms > 0)
+		out_fmt(o, " (%s)", when);
+}
+
+static void show_status(struct out *o, const struct pando_history *h)
+{
+	char bytes[32], max_bytes[32];
+	text_bytes(bytes, (uint64_t)h->bytes);
+	text_bytes(max_bytes, (uint64_t)h->max_bytes);
+	out_fmt(o, "member  %d", h->member);
+	show_point(o, "\noldest  ", h->oldest_zxid, h->oldest_time_ms);
+	show_point(o, "\nnewest  ", h->newest_zxid, h->newest_time_ms);
+	out_fmt(o, "\nsize    %s of %s", bytes, max_bytes);
+	if (h->max_age_ms > 0) {
+		out_str(o, ", kept for up to ");
+		past_put_duration(&o->buf, h->max_age_ms);
+	}
+	for (size_t i = 0; i < h->gap_count; i++) {
+		show_point(
+			o, "\ngap     after ", h->gaps[i]->after_zxid, h->gaps[i]->after_time_ms);
+		show_point(o, " to ", h->gaps[i]->last_zxid, h->gaps[i]->last_time_ms);
+		out_fmt(o, ": %s", past_gap_text(h->gaps[i]->reason));
+	}
+	out_str(o, h->gap_count == 0 ? "\ngaps    none\n" : "\n");
+}
+
+static int status_command(struct app *a, const struct call *c)
+{
+	struct pando_history *status;
+	int r = history_status(a, &status);
+	if (r == OK && a->out.json)
+		status_json(&a->out, status);
+	else if (r == OK)
+		show_status(&a->out, status);
+	pando_history_free(status);
+	return r;
+}
+
 /* ---- The table ---- */
 
 static const struct opt why_opts[] = {
@@ -169,6 +249,8 @@ static const struct cmd cmds[] = {
 	{ "diff", "PATH", "compare a subtree at two points in time", diff_opts, diff_command, 0 },
 	{ "restore", "PATH", "return a subtree to an earlier state", restore_opts, restore_command,
 		0 },
+	{ "history status", "", "show how far back the server's history reaches, and its gaps",
+		NULL, status_command, 0 },
 	{ 0 },
 };
 

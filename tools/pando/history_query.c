@@ -235,7 +235,7 @@ static int fail_question(struct app *a, const struct question *q)
 				: "the server is a ZooKeeper, which keeps no history; only pandod does");
 	if (q->result == PANDO_HISTORY_OFF)
 		return app_fail(a, NO_HISTORY,
-			"history is switched off on this server; see HISTORY in pando.conf(5)");
+			"history is switched off on this server; see history.enable in pando.conf(5)");
 	if (q->result == PANDO_HISTORY_PRUNED || q->result == PANDO_HISTORY_GAP ||
 		q->result == PANDO_HISTORY_AHEAD)
 		return fail_out_of_bounds(a, q);
@@ -253,6 +253,14 @@ static int ask_or_fail(struct app *a, struct question *q)
 {
 	int r = ask_any(a, q);
 	return r != OK || q->result == PANDO_OK ? r : fail_question(a, q);
+}
+
+int history_status(struct app *a, struct pando_history **ret)
+{
+	struct question q = { .kind = ASK_STATUS, .time_ms = -1 };
+	int r = ask_member(a, a->main.client, &q);
+	*ret = q.history;
+	return r != OK || q.result == PANDO_OK ? r : fail_question(a, &q);
 }
 
 /* ---- Points in time ---- */

@@ -14,6 +14,9 @@ enum { OPT_AT = OPT_LONG + 100, OPT_FROM, OPT_TO, OPT_HISTORY_NEXT };
 /* The zxid that an option's value stands for; NULL is now. It includes every write acknowledged so far. */
 int history_zxid(struct app *a, const char *option, const char *text, int64_t *ret);
 
+/* What the connected member's history covers, for pando_history_free. */
+int history_status(struct app *a, struct pando_history **ret);
+
 /* Answers that are kept together, up to a bound on their size. Starts zeroed. */
 struct history_pages {
 	struct pando_history **page;

@@ -278,6 +278,10 @@ static void history_close(struct shell *sh)
 static int show_history(struct app *a, const struct call *c)
 {
 	HistEvent ev;
+	if (a->shell == NULL)
+		return app_fail(a, USAGE,
+			"only the shell has a command history; for the tree's, see `pando history status`, "
+			"`pando why` and `pando log`");
 	if (a->shell->history == NULL)
 		return OK;
 	for (int r = history(a->shell->history, &ev, H_LAST); r >= 0;
@@ -451,7 +455,8 @@ static int clear(struct app *a, const struct call *c)
 
 static int quit(struct app *a, const struct call *c)
 {
-	a->shell->ends = true;
+	if (a->shell != NULL)
+		a->shell->ends = true;
 	return OK;
 }
 

@@ -35,9 +35,9 @@ static void note_change(struct story *s, const struct pando_change *change)
 		slot = change->kind == PANDO_CHANGE_DELETED ? &s->deleted_before : NULL;
 	else if (change->kind == PANDO_CHANGE_CREATED)
 		slot = &s->created;
-	else if (change->kind == PANDO_CHANGE_DATA)
+	else if (change->kind == PANDO_CHANGE_DATA && change->zxid == s->stat->mzxid)
 		slot = &s->changed;
-	else if (change->kind == PANDO_CHANGE_ACL)
+	else if (change->kind == PANDO_CHANGE_ACL && node->stat->aversion == s->stat->aversion)
 		slot = &s->acl;
 	if (slot != NULL && *slot == NULL)
 		*slot = change;
