@@ -161,6 +161,15 @@ def a_long_story(t, server):
         expect(t, pando(server, *words), 2)
 
 
+def absent_long_ago(t, server):
+    """The server needs several requests, and learns only in the last that the node did not exist."""
+    with server.client() as client:
+        created = build(client, "/young")
+        for _ in range(40):
+            client.must("set", "/young", os.urandom(400000))
+    t.eq(pando(server, "diff", "-q", "--from", created - 1, "/young"), (0, "created  /young\n"), "the difference")
+
+
 def times(t, server):
     with server.client() as client:
         build(client, "/clock")
@@ -454,9 +463,9 @@ def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
     with runner.server(SETTINGS) as server:
-        for test in (endings, tenures, a_long_story, times, old_states_look_like_live_ones, hostile_text,
-                     restore_refuses_races, large_restore, restored_queue, acls, roles, watch_selects, watch_resumes,
-                     gaps, pruned, zookeeper, library):
+        for test in (endings, tenures, a_long_story, absent_long_ago, times, old_states_look_like_live_ones,
+                     hostile_text, restore_refuses_races, large_restore, restored_queue, acls, roles, watch_selects,
+                     watch_resumes, gaps, pruned, zookeeper, library):
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()
 

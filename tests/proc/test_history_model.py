@@ -22,7 +22,7 @@ from ensemble import Ensemble  # noqa: E402
 
 ROOT = "/m"
 NAMES = ["a", "a-b", "é"]  # by bytes, "a-b" sorts between "a" and "a/a"
-VALUES = [None, b"", b"x", b"one\ntwo\n", b"\xff\x00", b"y" * 300]
+VALUES = [None, b"", b"x", b"one\ntwo\n", b"\xff\x00", b"y" * 3000]
 ACLS = [zkwire.OPEN_ACL, zkwire.OPEN_ACL + [(zkwire.READ, "ip", "10.0.0.0/8")],
         [(zkwire.ADMIN, "digest", "ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM=")] + zkwire.OPEN_ACL]
 SETTINGS = {"znode.container.checkIntervalMs": 3600000}

@@ -469,7 +469,7 @@ int history_state(struct app *a, struct pando_history_query query, struct histor
 	query.size = sizeof query;
 	do {
 		int r = ask_any(a, &q);
-		if (r != OK || (q.result == PANDO_NO_NODE && query.previous == NULL))
+		if (r != OK || (q.result == PANDO_NO_NODE && count == 0))
 			return r;
 		if (q.result != PANDO_OK)
 			return fail_question(a, &q);
