@@ -65,6 +65,10 @@ tests:
       - {series: 'pando_backup_age_seconds{job="pando21",instance="a"}', values: 100000+60x40}
       # PandoBackupFailed
       - {series: 'pando_backup_failures_total{job="pando22",instance="a"}', values: 0x20 1x20}
+      # PandoAuditBlocked
+      - {series: 'pando_audit_blocked{job="audit1",instance="a"}', values: 1x40}
+      # PandoAuditDropped
+      - {series: 'pando_audit_dropped_total{job="audit2",instance="a"}', values: 0x20 7x20}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 30m
@@ -91,6 +95,8 @@ tests:
           - {labels: '{alertname="PandoCertificateReloadFailed",job="pando20"}', value: 1}
           - {labels: '{alertname="PandoBackupOld",job="pando21"}', value: 1}
           - {labels: '{alertname="PandoBackupFailed",job="pando22"}', value: 1}
+          - {labels: '{alertname="PandoAuditBlocked",job="audit1"}', value: 1}
+          - {labels: '{alertname="PandoAuditDropped",job="audit2"}', value: 1}
   - name: no alert fires
     interval: 1m
     input_series:
@@ -153,6 +159,10 @@ tests:
       - {series: 'pando_backup_age_seconds{job="pando21",instance="b"}', values: 0+60x40}
       # PandoBackupFailed
       - {series: 'pando_backup_failures_total{job="pando22",instance="a"}', values: 0x40}
+      # PandoAuditBlocked
+      - {series: 'pando_audit_blocked{job="audit1",instance="a"}', values: 0x29 1 0x10}
+      # PandoAuditDropped
+      - {series: 'pando_audit_dropped_total{job="audit2",instance="a"}', values: 0x40}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 30m

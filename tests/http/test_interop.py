@@ -43,11 +43,12 @@ def queries():
 
 
 def metrics(t):
-    """A leader with TLS, a CRL and a backup has every metric."""
+    """A leader with TLS, a CRL, a backup and an audit log has every metric."""
     with tempfile.TemporaryDirectory() as folder, Ensemble(t.server_class, count=2, start=False) as e:
         ca, ports = pki.CA(folder), {member.number: web.Port() for member in e}
         e.settings.update(ca.settings(ca.member("server")), **{"ssl.crlFile": ca.crl(), "backupFromLoopback": "yes",
                                                                "client.portUnification": "true"})
+        e.settings.update({"audit.enable": "true", "audit.keyFile": pki.write(folder + "/audit.key", b"k" * 32)})
         for member in e:
             member.own["httpAddress"] = ports[member.number].address
             member.start()

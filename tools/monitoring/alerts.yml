@@ -124,3 +124,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A backup of {{ $labels.instance }} has failed."
+      - alert: PandoAuditBlocked
+        expr: pando_audit_blocked == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes at {{ $labels.instance }} are waiting for its audit log."
+      - alert: PandoAuditDropped
+        expr: increase(pando_audit_dropped_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} has lost lines."
