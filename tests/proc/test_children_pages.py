@@ -17,6 +17,10 @@ from zkwire import NOAUTH, OK, PAGE_BY_SEQUENCE, PAGE_DATA, PAGE_REVERSE, PAGE_S
 DELETED, CHILDREN_CHANGED = 2, 4
 
 
+def index_bytes(server: Pandod) -> int:
+    return int(dict(line.split("\t") for line in server.word("mntr").splitlines())["zk_pando_child_index_bytes"])
+
+
 def details(t: Runner, server: Pandod) -> None:
     with server.client() as c:
         c.must("create", "/details")
@@ -88,8 +92,17 @@ def shared_index(t: Runner, server: Pandod) -> None:
             with reader:
                 t.ok(reader.recv().value.names == stable[:2000], "the first page")
         writer.must("ping")
-    metrics = dict(line.split("\t") for line in server.word("mntr").splitlines())
-    t.ok(2 * 4 * 6000 <= int(metrics["zk_pando_child_index_bytes"]) <= 2 * 10 * 6000, "two indexes, shared")
+    t.ok(2 * 4 * 6000 <= index_bytes(server) <= 2 * 10 * 6000, "two indexes, shared")
+
+
+def plain_ls(t: Runner, server: Pandod) -> None:
+    """One getChildren, which is a snapshot and leaves no index."""
+    names = sorted(str(n) for n in range(2100))
+    with server.client() as c:
+        c.must("multi", [("create", "/plain")] + [("create", "/plain/" + name) for name in names])
+    before = index_bytes(server)
+    t.ok(pando(t, server.hosts, "ls /plain").split() == names, "all names, sorted")
+    t.eq(index_bytes(server), before, "the size of the indexes")
 
 
 def roles(t: Runner, server: Pandod) -> None:
@@ -116,7 +129,7 @@ def exists_needs_read(t: Runner) -> None:
 def main() -> None:
     runner = Runner(*pandotest.arguments(__doc__))
     with runner.server({**SETTINGS, "ioThreads": 4}) as server:
-        for test in details, refusals, watches, acls, shared_index, roles:
+        for test in details, refusals, watches, acls, shared_index, plain_ls, roles:
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.run("exists needs read", exists_needs_read)
     runner.finish()

@@ -1,6 +1,7 @@
-/* pando ls: a node's children, read in pages, or all of its descendants. */
+/* pando ls: a node's children, or all of its descendants. */
 #include "tools/pando/ls.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
@@ -133,6 +134,15 @@ static int list_descendants(struct listing *l, const struct call *c)
 
 /* ---- Pages ---- */
 
+/* One of the call's options for order and range; NULL if it has none. */
+static const struct opt *page_option(const struct call *c)
+{
+	for (const struct opt *o = ls_opts; o->name != NULL; o++)
+		if (o->id >= OPT_LIMIT && o->id <= OPT_REVERSE && call_has(c, o->id))
+			return o;
+	return NULL;
+}
+
 /* Reads the next page into l->current. The caller frees that, but not before the following page is read. */
 static int read_page(struct listing *l, struct pando_watch *watch)
 {
@@ -199,6 +209,35 @@ static void show_names(
 	js_end(o);
 }
 
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* Reads all names at once, and is done unless one reply cannot hold them. Unlike a series of pages, that is a snapshot,
+ * and needs no index at the server. */
+static int read_all(struct listing *l, struct pando_watch *watch, struct rt_buf *names)
+{
+	struct app *a = l->app;
+	struct ask *k = l->current = ask_new();
+	k->quiet = true;
+	int r = ask_wait(a, k, pando_children_async(a->main.client, l->path, watch, 0, ask_done, k),
+		l->path);
+	if ((k->result == PANDO_SYSTEM_ERROR || k->result == PANDO_TOO_LARGE) &&
+		pando_features(a->main.client) & PANDO_PAGES)
+		return OK;
+	if (k->result != PANDO_OK)
+		return watch == NULL ? app_refused_listing(a, k->result, l->path)
+				     : app_refused(a, k->result, l->path);
+	l->done = true;
+	if (r == OK && k->reply->names_count > 0) {
+		rt_buf_put(names, (const void *)k->reply->names,
+			k->reply->names_count * sizeof(char *));
+		qsort(names->p, k->reply->names_count, sizeof(char *), compare_names);
+	}
+	return r;
+}
+
 /* Prints nothing before all pages are there: columns need every name, and JSON must not break off. */
 static int list_names(struct listing *l, const struct call *c)
 {
@@ -209,8 +248,12 @@ static int list_names(struct listing *l, const struct call *c)
 	rt_buf_init(&pages, SIZE_MAX);
 	rt_buf_init(&names, SIZE_MAX);
 	int r = OK;
-	while (r == OK && !l->done) {
-		r = read_page(l, pages.len == 0 ? waiter_watch(w) : NULL);
+	if (page_option(c) == NULL) {
+		r = read_all(l, waiter_watch(w), &names);
+		rt_buf_put(&pages, (const void *)&l->current, sizeof(struct ask *));
+	}
+	for (bool first = true; r == OK && !l->done; first = false) {
+		r = read_page(l, first ? waiter_watch(w) : NULL);
 		rt_buf_put(&pages, (const void *)&l->current, sizeof(struct ask *));
 		if (r == OK)
 			rt_buf_put(&names, (const void *)l->current->reply->names,
@@ -359,11 +402,10 @@ int ls_run(struct app *a, const struct call *c)
 	if (limit != NULL && !text_number(limit, 1, INT32_MAX, &l.left))
 		return app_fail(a, USAGE, "--limit %s: expected a number from 1", limit);
 	bool old = call_has(c, OPT_AT);
-	for (const struct opt *o = ls_opts; (l.recursive || old) && o->name != NULL; o++)
-		if (o->id >= OPT_LIMIT && o->id != OPT_AT && call_has(c, o->id))
-			return app_fail(a, USAGE, "--%s applies to the %s", o->name,
-				l.recursive ? "children of one node; leave out -R"
-					    : "current children; leave out --at");
+	if ((l.recursive || old) && page_option(c) != NULL)
+		return app_fail(a, USAGE, "--%s applies to the %s", page_option(c)->name,
+			l.recursive ? "children of one node; leave out -R"
+				    : "current children; leave out --at");
 	if (l.with_data && (call_has(c, 's') || call_has(c, 'w')))
 		return app_fail(a, USAGE, "-s and -w apply to a list of names; leave out --data");
 	if (l.recursive || (old && (l.rows || l.with_data)))
