@@ -6,7 +6,9 @@
  *
  * The older records then go newest first. So at every step each remaining change has its true state, for readers and
  * released libraries too, and pruning can stop anywhere. Each write checks the version that was read, which makes
- * concurrent pruning safe: the loser starts again. */
+ * concurrent pruning safe: the loser starts again.
+ *
+ * A long history is pruned in rounds, each with its own cutoff, so that a call that times out has not been in vain. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +20,7 @@
 #define CUTOFF_BYTES_MAX                                                                           \
 	((size_t)900 * 1024) /* every client can read it with the default jute.maxbuffer */
 #define DELETES_MAX 200      /* in one multi */
+#define ROUND_CHANGES 1000
 
 struct prune {
 	struct rc_op op;
@@ -36,6 +39,8 @@ struct prune {
 	char *cutoff_text;    /* its record */
 	struct layer *layers; /* its state */
 	bool fold;            /* the next multi writes cutoff_text */
+	bool complete;        /* the cutoff lacks no layer, so that multi only checks it */
+	bool another_round;   /* follows this one */
 	size_t left;          /* older records that are still to be deleted or made base records */
 	size_t sent;          /* those of them in the multi in flight */
 
@@ -57,6 +62,7 @@ static void prune_reset(struct prune *p)
 	p->cutoff_text = NULL;
 	p->layers = NULL;
 	p->count = p->read = 0;
+	p->fold = p->another_round = false;
 	p->phase = LIST;
 }
 
@@ -122,8 +128,11 @@ static bool fold_layers(struct prune *p)
 	size_t own = strlen(p->cutoff_text);
 	fprintf(out, "%s%s", p->cutoff_text,
 		own > 0 && p->cutoff_text[own - 1] != '\n' ? "\n" : "");
-	for (struct layer *l = p->layers; l != NULL; l = l->next)
+	p->complete = true;
+	for (struct layer *l = p->layers; l != NULL; l = l->next) {
 		l->touched = l->change != p->changes[p->read - 1];
+		p->complete = p->complete && !l->touched;
+	}
 	record_put_layers(p->layers, out);
 	bool good = fclose(out) == 0;
 	p->fold = good && !p->use_bases && len <= CUTOFF_BYTES_MAX;
@@ -174,7 +183,9 @@ static int record_read(struct prune *p, const struct pando_reply *reply)
 		return PANDO_NO_MEMORY;
 	p->versions[p->read] = reply->stat->version;
 	p->bases[p->read] = record_is_base(reply->data);
-	return ++p->read == p->count ? cutoff_found(p) : PANDO_OK;
+	p->another_round = !(p->flags & PANDO_PRUNE_DRY_RUN) && !p->bases[p->read] &&
+			   changes_among(p, 0, p->read) >= ROUND_CHANGES;
+	return ++p->read == p->count || p->another_round ? cutoff_found(p) : PANDO_OK;
 }
 
 static int records_written(struct prune *p)
@@ -182,7 +193,12 @@ static int records_written(struct prune *p)
 	p->pruned += changes_among(p, p->left - p->sent, p->left);
 	p->left -= p->sent;
 	p->fold = false;
-	return p->left == 0 ? FINISHED : PANDO_OK;
+	if (p->left > 0)
+		return PANDO_OK;
+	if (!p->another_round)
+		return FINISHED;
+	prune_reset(p);
+	return PANDO_OK;
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
@@ -251,6 +267,19 @@ static bool add_record(const struct prune *p, struct pando_multi *m, size_t inde
 	return true;
 }
 
+/* A server that is full refuses a write, but not a check. False without memory. */
+static bool add_cutoff(const struct prune *p, struct pando_multi *m)
+{
+	if (!p->complete)
+		return add_record(p, m, p->read - 1, p->cutoff_text);
+	char *path = record_path(p->root, p->changes[p->read - 1]);
+	if (path == NULL)
+		return false;
+	pando_multi_check(m, path, p->versions[p->read - 1]);
+	free(path);
+	return true;
+}
+
 /* Touches the layers that the cutoff still takes from that change, and says whether there are any. */
 static bool touch_layers_of(struct layer *layers, int64_t change)
 {
@@ -262,12 +291,11 @@ static bool touch_layers_of(struct layer *layers, int64_t change)
 	return any;
 }
 
-/* A multi has one large write at most. */
+/* A multi has one large write at most. That comes last, when the deletes have made room under a quota. */
 static int write_records(struct prune *p)
 {
 	struct pando_multi *m = pando_multi_new(p->op.client);
-	bool good = m != NULL && (!p->fold || add_record(p, m, p->read - 1, p->cutoff_text));
-	bool full = false;
+	bool good = m != NULL, full = false;
 	for (p->sent = 0; good && !full && p->sent < p->left && p->sent < DELETES_MAX; p->sent++) {
 		size_t index = p->left - p->sent - 1, len;
 		full = touch_layers_of(p->layers, p->changes[index]);
@@ -275,6 +303,7 @@ static int write_records(struct prune *p)
 		good = (!full || base != NULL) && add_record(p, m, index, base);
 		free(base);
 	}
+	good = good && (!p->fold || add_cutoff(p, m));
 	int rc =
 		good ? pando_multi_run_async(p->op.client, m, rc_op_left(&p->op), prune_answered, p)
 		     : PANDO_NO_MEMORY;

@@ -11,6 +11,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import pandotest  # noqa: E402
+import zkwire  # noqa: E402
 from command import expect, pando  # noqa: E402
 
 
@@ -141,6 +142,33 @@ def small_requests(t, _):
         t.eq((config.changes(), len(config.json("config", "diff", "0", "5"))), ([5], 5), "the last state")
 
 
+def at_a_quota(t, server):
+    config = Config(server, "/quota")
+    for layer in "abcde":
+        config.set(layer, "k", "v" * 1000)
+    config.set("a", "k", "w")
+    expect(t, config.pando("quota", "set", "-B", "9500", "/quota"), 0)
+    expect(t, config.run("prune", "--keep", "1"), 0, "pruned 5 changes")
+    config.check(t, [6])
+
+
+def in_rounds(t, server):
+    """A failure far into a long history, here an unreadable record, does not undo the work before it."""
+    config = Config(server, "/long")
+    config.set("rare", "k", "v")
+    paths = [f"/long/history/change-{n:010}" for n in range(2500)]
+    with server.client() as c:
+        c.must("multi", [("create", paths[n], f"[a]\nk={n}\n".encode()) for n in range(1, 2500)])
+        c.must("set_acl", paths[1200], zkwire.acl_world(zkwire.ALL & ~zkwire.READ))
+        expect(t, config.run("prune", "--keep", "1"), 7)
+        t.eq(len(c.must("children", "/long/history")), 1500, "the records that are left")
+        c.must("set_acl", paths[1200], zkwire.acl_world(zkwire.ALL))
+    expect(t, config.run("prune", "--keep", "1", "-n"), 0, "would prune 1499 changes")
+    expect(t, config.run("prune", "--keep", "1"), 0, "pruned 1499 changes")
+    config.states[2500] = {("rare", "k"): "v", ("a", "k"): "2499"}
+    config.check(t, [2500])
+
+
 def refusals(t, server):
     config = Config(server, "/count")
     for words, message in ([], "give --keep"), (["--never", "--keep", "1"], "give --keep"), \
@@ -151,8 +179,8 @@ def refusals(t, server):
 
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
-    with pandotest.Pandod({}) as server:
-        for case in (by_count, by_age, always, more_than_a_node_holds, small_requests, refusals):
+    with pandotest.Pandod({"enforceQuota": "true"}) as server:
+        for case in (by_count, by_age, always, more_than_a_node_holds, small_requests, at_a_quota, in_rounds, refusals):
             t.run(case.__name__, case, server)
     t.finish()
 
