@@ -105,10 +105,18 @@
 #define LIMIT_PAGE_CHILDREN 2048u
 #define LIMIT_PAGE_SCAN_CHILDREN 4096u
 #define LIMIT_PAGE_BYTES (1u << 20)
+#define LIMIT_INTERNAL_PAGE_CHILDREN 10000u /* for the HTTP API */
 /* Children that are added to a new index under one hold of the tree's lock. */
 #define LIMIT_INDEX_SLICE_CHILDREN 128u
 /* Indexes of one znode that have only the children with certain marks. Other marks are found by a scan. */
 #define LIMIT_FILTERED_INDEXES 3u
+/* An index that nobody reads lasts for as many changes as it had children, plus so many. One that is half built lasts
+ * for far more, or busy writers would keep it from being finished. */
+#define LIMIT_INDEX_IDLE_CHANGES 1024u
+#define LIMIT_INDEX_BUILD_CHANGES (1u << 20)
+/* Once all indexes take so much, small directories and lists of marks get no new ones. */
+#define LIMIT_INDEX_BYTES (1u << 20)
+#define LIMIT_INDEX_BYTES_PER_NODE 16u
 
 /* Connections that are read in one turn of a loop; the others in the next. Each takes a buffer until it is served, and
  * its socket is still in the processor's cache when the answer leaves. */

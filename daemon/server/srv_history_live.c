@@ -80,7 +80,9 @@ static enum walk_step visit_children(struct walk *w, size_t parent_bytes)
 	struct rt_name_range range = { .after = history_slice(&w->name) };
 	struct state_children children;
 	const struct znode *parent = state_find(w->view, rt_slice_of(w->path.p, parent_bytes));
-	if (!state_children_open(w->view, parent, &range, &children))
+	uint32_t wanted = w->name.len == 0 ? LIMIT_HISTORY_WALK_NODES
+					   : 1; /* it may come back often */
+	if (!state_children_open(w->view, parent, &range, wanted, &children))
 		return STEP_LATER;
 	for (const struct znode *n; (n = state_children_next(&children)) != NULL;) {
 		if (is_full(w))
@@ -91,8 +93,10 @@ static enum walk_step visit_children(struct walk *w, size_t parent_bytes)
 		bool down = visit(w, n, true);
 		rt_buf_clear(&w->q->live_end);
 		rt_buf_slice(&w->q->live_end, history_slice(&w->path));
-		if (down)
+		if (down) {
+			w->visited += children.examined / STATE_SCAN_CHILDREN; /* for a sort */
 			return STEP_DOWN;
+		}
 	}
 	w->path.len = parent_bytes;
 	return STEP_UP;

@@ -12,6 +12,7 @@ struct page {
 	const struct state *view;
 	struct wire_children_page_request request;
 	struct rt_name_range range;
+	uint32_t limit; /* of children */
 
 	int32_t count;
 	struct rt_buf names;   /* encoded */
@@ -63,10 +64,17 @@ static size_t bounded(int32_t asked, size_t bound)
 	return asked > 0 && (size_t)asked < bound ? (size_t)asked : bound;
 }
 
+/* The HTTP API may ask for more, so that one of its listings is as of one zxid too. */
+static uint32_t children_bound(const struct page *p)
+{
+	bool larger = p->conn->internal && p->request.limit > 0;
+	return larger ? LIMIT_INTERNAL_PAGE_CHILDREN : LIMIT_PAGE_CHILDREN;
+}
+
 /* False if the page has no room for the child. The first always fits. */
 static bool add_child(struct page *p, const struct znode *child)
 {
-	if ((size_t)p->count == bounded(p->request.limit, LIMIT_PAGE_CHILDREN))
+	if ((uint32_t)p->count == p->limit)
 		return false;
 	struct rt_slice name = state_node_name(child);
 	bool detailed = (p->request.flags & DETAIL_FLAGS) != 0;
@@ -94,8 +102,10 @@ static bool add_child(struct page *p, const struct znode *child)
 static void collect(struct page *p, struct state_children *children)
 {
 	const struct znode *child;
+	uint32_t scan_limit = p->limit > LIMIT_PAGE_SCAN_CHILDREN ? p->limit
+								  : LIMIT_PAGE_SCAN_CHILDREN;
 	for (uint32_t scanned = 0; (child = state_children_next(children)) != NULL; scanned++) {
-		if (scanned == LIMIT_PAGE_SCAN_CHILDREN || p->work_bytes > LIMIT_PAGE_BYTES)
+		if (scanned == scan_limit || p->work_bytes > LIMIT_PAGE_BYTES)
 			return;
 		struct rt_slice name = state_node_name(child);
 		bool selected = rt_name_is_selected(&p->range, name);
@@ -163,6 +173,7 @@ static int32_t accept_request(
 		.prefix = r->prefix,
 		.contains = r->contains,
 		.marks = r->marks };
+	p->limit = (uint32_t)bounded(r->limit, children_bound(p));
 	*ret_parent = parent;
 	return ZK_OK;
 }
@@ -180,7 +191,7 @@ void page_serve(struct srv *s, struct srv_conn *c, const struct wire_request_hea
 		return;
 	}
 	struct state_children children;
-	c->awaits_index = !state_children_open(view, parent, &p.range, &children);
+	c->awaits_index = !state_children_open(view, parent, &p.range, p.limit, &children);
 	if (!c->awaits_index) {
 		rt_buf_init(&p.names, SIZE_MAX);
 		rt_buf_init(&p.details, SIZE_MAX);

@@ -5,8 +5,9 @@
  *
  * Readers build it, a slice for each hold of the read lock. Several may hold that lock at once, so they add an index
  * with a compare-and-swap, and take turns at building it with a try-lock. Apply excludes all readers, and keeps every
- * index current, complete or not. Only apply frees one, when few children are left: a rebuild has to be paid for with
- * writes.
+ * index current, complete or not. Only apply frees one: when few children are left, or when it has gone unread for so
+ * many changes that a rebuild costs no more than they did. So one listing does not slow writers for good, and readers
+ * cannot force rebuilds.
  *
  * It is a sorted array of sorted chunks of handles. A lookup is two binary searches. A change moves part of a chunk,
  * and once in dozens of changes part of the array, which has about a hundredth as many elements as there are children.
@@ -15,6 +16,8 @@
  * X2  every such child is in the index, or in the sibling list at or after `pending`
  * X3  no chunk is empty, and two neighbours together are more than half full
  * X4  readers look at the chunks only when `pending` is 0, or while they own `building` */
+#include <stdlib.h>
+
 #include "daemon/base/limits.h"
 #include "daemon/state/state_int.h"
 #include "schema/runtime/rt_mem.h"
@@ -34,6 +37,7 @@ struct child_index {
 	uint32_t chunk_cap;
 	uint32_t count;   /* of handles */
 	uint32_t pending; /* the next child to be added by the build; 0 once complete */
+	uint32_t credit;  /* changes until it is dropped; each reader renews it */
 	bool building;
 	bool by_sequence;
 	struct rt_vec marks;
@@ -69,6 +73,7 @@ static struct child_index *index_new(
 {
 	struct child_index *x = rt_calloc(1, sizeof *x + marks.bytes);
 	x->pending = k->first;
+	x->credit = LIMIT_INDEX_BUILD_CHANGES;
 	x->by_sequence = by_sequence;
 	x->marks = (struct rt_vec){ x->mark_bytes, marks.bytes, marks.count };
 	if (marks.bytes > 0)
@@ -252,8 +257,22 @@ static void index_remove(const struct state *s, struct child_index *x, uint32_t 
 		chunk_merge(s, x, at.chunk - 1);
 }
 
+/* Charges each index for one change, and drops those that have run out of credit. */
+static void charge(struct state *s, struct kids *k)
+{
+	for (struct child_index **link = &k->indexes, *x; (x = *link) != NULL;) {
+		if (--x->credit > 0) {
+			link = &x->next;
+			continue;
+		}
+		*link = x->next;
+		index_free(s, x);
+	}
+}
+
 void indexes_add(struct state *s, struct kids *k, uint32_t child)
 {
+	charge(s, k);
 	for (struct child_index *x = k->indexes; x != NULL; x = x->next)
 		index_add(s, x, child);
 }
@@ -262,6 +281,7 @@ void indexes_remove(struct state *s, struct kids *k, uint32_t child)
 {
 	if (k->count <= DROP_AT_CHILDREN)
 		indexes_drop(s, k);
+	charge(s, k);
 	for (struct child_index *x = k->indexes; x != NULL; x = x->next) {
 		index_remove(s, x, child);
 		if (x->pending == child)
@@ -288,15 +308,28 @@ static uint32_t count_filtered(const struct child_index *x)
 	return count;
 }
 
-/* The index that serves the range best; it may be new. */
-static struct child_index *index_for(
-	const struct state *s, struct kids *k, const struct rt_name_range *range)
+/* Beyond this, only indexes that have no bounded substitute are made, so readers cannot use up the memory budget. */
+static bool has_spare_memory(const struct state *s)
 {
+	return __atomic_load_n(s->index_bytes, __ATOMIC_RELAXED) <
+	       LIMIT_INDEX_BYTES + s->counts.nodes * LIMIT_INDEX_BYTES_PER_NODE;
+}
+
+/* The index that serves the range best; it may be new. NULL if the children are to be sorted on the spot. */
+static struct child_index *index_for(
+	const struct state *s, struct kids *k, const struct rt_name_range *range, uint32_t wanted)
+{
+	if (k->count <= STATE_SCAN_CHILDREN)
+		return NULL;
+	bool spare = has_spare_memory(s);
+	bool sort = k->count <= STATE_SORT_CHILDREN && (k->count <= wanted || !spare);
 	struct child_index *head = __atomic_load_n(&k->indexes, __ATOMIC_ACQUIRE);
 	for (;;) {
 		struct rt_vec marks = range->marks;
 		struct child_index *x = lookup(head, range->by_sequence, marks);
-		if (x == NULL && count_filtered(head) == LIMIT_FILTERED_INDEXES) {
+		if (x != NULL || sort)
+			return x;
+		if (!spare || count_filtered(head) == LIMIT_FILTERED_INDEXES) {
 			marks = (struct rt_vec){ 0 };
 			x = lookup(head, range->by_sequence, marks);
 		}
@@ -334,23 +367,32 @@ static uint32_t build_slice(const struct state *s, struct child_index *x)
 	return examined;
 }
 
-/* Few children are sorted on the spot. */
+struct keyed_child {
+	struct rt_name_key key; /* first, for compare_keys */
+	uint32_t handle;
+};
+
+static int compare_keys(const void *a, const void *b) { return rt_name_key_compare(a, b); }
+
+/* The first to be listed ends up last. */
 static void sort_few(struct state_children *it, const struct kids *k)
 {
 	const struct state *s = it->state;
+	struct keyed_child sorted[STATE_SORT_CHILDREN];
+	uint32_t count = 0;
+	ASSERT(k->count <= STATE_SORT_CHILDREN);
 	for (uint32_t child = k->first; child != 0; child = tree_at(s, child)->next) {
-		it->examined++;
-		if (!rt_name_is_selected(it->range, name_of(s, child)))
-			continue;
-		struct probe probe = probe_of(s, child, it->range->by_sequence);
-		uint32_t at = it->slot++;
-		for (; at > 0 &&
-			is_below_probe(&probe, name_of(s, it->few[at - 1])) != it->range->reverse;
-			at--)
-			it->few[at] = it->few[at - 1];
-		it->few[at] = child; /* the first to be listed ends up last */
+		struct rt_slice name = name_of(s, child);
+		if (rt_name_is_selected(it->range, name))
+			sorted[count++] = (struct keyed_child){
+				rt_name_key_of(name, it->range->by_sequence), child
+			};
 	}
-	it->count = it->slot;
+	qsort(sorted, count, sizeof *sorted, compare_keys);
+	for (uint32_t i = 0; i < count; i++)
+		it->few[i] = sorted[it->range->reverse ? i : count - 1 - i].handle;
+	it->examined = k->count;
+	it->count = it->slot = count;
 }
 
 static bool is_left_of_start(const void *arg, struct rt_slice name)
@@ -395,20 +437,24 @@ static int64_t count_range(const struct state *s, const struct child_index *x,
 }
 
 bool state_children_open(const struct state *s, const struct znode *parent,
-	const struct rt_name_range *range, struct state_children *it)
+	const struct rt_name_range *range, uint32_t wanted, struct state_children *it)
 {
 	*it = (struct state_children){ .state = s, .range = range };
 	struct kids *k = znode_kids(parent);
 	if (k == NULL)
 		return true;
-	if (k->count <= STATE_SCAN_CHILDREN) {
+	struct child_index *x = index_for(s, k, range, wanted);
+	if (x == NULL) {
 		sort_few(it, k);
 		return true;
 	}
-	struct child_index *x = index_for(s, k, range);
 	if (!is_complete(x))
 		it->examined = build_slice(s, x);
-	if (!is_complete(x))
+	bool complete = is_complete(x);
+	__atomic_store_n(&x->credit,
+		complete ? k->count + LIMIT_INDEX_IDLE_CHANGES : LIMIT_INDEX_BUILD_CHANGES,
+		__ATOMIC_RELAXED);
+	if (!complete)
 		return false; /* X4 */
 	struct position start = partition(s, x, is_left_of_start, range);
 	it->count = count_range(s, x, range, start);

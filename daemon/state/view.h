@@ -63,7 +63,8 @@ const struct znode *state_child_at(const struct state *s, struct state_place pla
 int64_t state_node_id(const struct znode *n);
 
 /* An iterator over children in order (state_index.c), valid for one hold of the lock. */
-#define STATE_SCAN_CHILDREN 16u /* so few need no index */
+#define STATE_SCAN_CHILDREN 16u  /* so few need no index */
+#define STATE_SORT_CHILDREN 256u /* so many can do without one */
 struct state_children {
 	uint32_t examined; /* children looked at so far, not counting the binary search */
 	int64_t count;     /* of children in the whole range; -1 if only a scan would tell */
@@ -71,12 +72,13 @@ struct state_children {
 	const struct rt_name_range *range;
 	const struct child_index *index;
 	uint32_t chunk, slot;
-	uint32_t few[STATE_SCAN_CHILDREN];
+	uint32_t few[STATE_SORT_CHILDREN];
 };
-/* Positions the iterator at the start of the range, which must outlive it. False while the index is being built: each
- * call adds a slice to it, so call again under a later hold. Safe beside other readers. */
+/* Positions the iterator at the start of the range, which must outlive it. wanted: how many children the caller will
+ * take at most. False while the index is being built: each call adds a slice to it, so call again under a later hold.
+ * Safe beside other readers. */
 bool state_children_open(const struct state *s, const struct znode *parent,
-	const struct rt_name_range *range, struct state_children *it);
+	const struct rt_name_range *range, uint32_t wanted, struct state_children *it);
 /* The next child that may be in the range: the caller still applies rt_name_is_selected. NULL at the end. */
 const struct znode *state_children_next(struct state_children *it);
 

@@ -428,6 +428,101 @@ START_TEST(test_build_survives_the_deletion_of_its_next_child)
 }
 END_TEST
 
+/* Deletes and creates one child in turn. */
+static void churn(uint32_t changes)
+{
+	for (uint32_t i = 0; i < changes; i++)
+		toggle(0);
+	commit();
+}
+
+START_TEST(test_unread_index_is_dropped)
+{
+	enum { COUNT = 300, CREDIT = COUNT + LIMIT_INDEX_IDLE_CHANGES };
+	const struct pando_page by_name = { .limit = 1 };
+	const struct pando_page by_sequence = { .limit = 1, .flags = PANDO_PAGE_BY_SEQUENCE };
+	begin(1);
+	line_up(COUNT);
+	ask(by_sequence, true);
+	uint64_t one_index = index_bytes();
+	ask(by_name, true);
+	for (int i = 0; i < 2; i++) {
+		churn(CREDIT - 2);
+		uint64_t before = examined();
+		check_page(&by_sequence, ask(by_sequence, true));
+		ck_assert_uint_eq(examined() - before, 2);
+	}
+	ck_assert_uint_le(index_bytes(), one_index + 512); /* the one that was read stays */
+	churn(CREDIT);
+	ck_assert_uint_eq(index_bytes(), 0);
+	end();
+}
+END_TEST
+
+START_TEST(test_writers_cannot_starve_a_build)
+{
+	begin(1);
+	line_up(300);
+	struct query q = { .page = { .limit = 1 } };
+	query_send(&q, readers[0], true);
+	for (int turns = 0; !query_receive(&q); turns++) {
+		ck_assert_int_lt(turns, 10);
+		churn(2 * LIMIT_INDEX_IDLE_CHANGES);
+		inproc_io(p, 0);
+	}
+	check_page(&q.page, last_reply);
+	end();
+}
+END_TEST
+
+START_TEST(test_small_directory_is_listed_without_an_index)
+{
+	begin(1);
+	line_up(STATE_SORT_CHILDREN);
+	for (unsigned flags = 0; flags < 4; flags++) {
+		struct pando_page page = { .flags = flags };
+		check_page(&page, ask(page, true));
+	}
+	ck_assert_uint_eq(index_bytes(), 0);
+	end();
+}
+END_TEST
+
+/* Each of many small directories is asked for in every way that can have an index. */
+START_TEST(test_readers_cannot_use_up_memory)
+{
+	enum { DIRECTORIES = 700, CHILDREN = STATE_SCAN_CHILDREN + 1, KINDS = 4 };
+	static const char *const marks[] = { NULL, NULL, "\0\0\0\1n", "\0\0\0\0" };
+	begin(1);
+	for (unsigned i = 0; i < DIRECTORIES; i++) {
+		char path[32];
+		snprintf(path, sizeof path, "/d/%u", i);
+		zk_create(writer, path, "", 0);
+		snprintf(path, sizeof path, "/d/%u/n", i);
+		for (unsigned child = 0; child < CHILDREN; child++)
+			zk_create(writer, path, "", WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL);
+		commit();
+	}
+	const struct state *s = node_state(p->node);
+	for (unsigned i = 0; i < DIRECTORIES * KINDS; i++) {
+		char path[32];
+		snprintf(path, sizeof path, "/d/%u", i / KINDS);
+		struct rt_name_range range = { .by_sequence = i % KINDS > 0 };
+		const uint8_t *mark = (const uint8_t *)marks[i % KINDS];
+		if (mark != NULL)
+			range.marks = (struct rt_vec){ mark, 4u + mark[3], 1 };
+		struct state_children it;
+		ck_assert(
+			state_children_open(s, state_find(s, rt_slice_str(path)), &range, 1, &it));
+		ck_assert(rt_slice_is(state_node_name(state_children_next(&it)), "n0000000000"));
+	}
+	ck_assert_uint_gt(index_bytes(), LIMIT_INDEX_BYTES);
+	ck_assert_uint_lt(index_bytes(),
+		LIMIT_INDEX_BYTES + DIRECTORIES * (CHILDREN + 2) * LIMIT_INDEX_BYTES_PER_NODE);
+	end();
+}
+END_TEST
+
 START_TEST(test_pages_and_scans_are_bounded)
 {
 	begin(1);
@@ -454,6 +549,10 @@ int main(void)
 	tcase_add_test(c, test_predecessor_costs_the_same_in_any_line);
 	tcase_add_test(c, test_index_is_built_once_in_slices_and_freed);
 	tcase_add_test(c, test_build_survives_the_deletion_of_its_next_child);
+	tcase_add_test(c, test_unread_index_is_dropped);
+	tcase_add_test(c, test_writers_cannot_starve_a_build);
+	tcase_add_test(c, test_small_directory_is_listed_without_an_index);
+	tcase_add_test(c, test_readers_cannot_use_up_memory);
 	tcase_add_test(c, test_pages_and_scans_are_bounded);
 	suite_add_tcase(s, c);
 	return unit_run(s);

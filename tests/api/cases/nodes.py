@@ -167,7 +167,9 @@ def test_children_in_pages(t, server):
     t.eq(pages(api, "/nodes/many?children&limit=7&contains=ff", "children"),
          sorted(name for name in names if "ff" in name), "a search")
     t.eq(len(api.get("/nodes/many?children")["children"]), 1000, "the default limit")
+    examined = httpapi.metric(server, "zk_pando_children_examined")
     t.ok("next" not in api.get("/nodes/many?children&limit=3000").json, "a full last page")
+    t.eq(httpapi.metric(server, "zk_pando_children_examined") - examined, 3000, "read in one step, as a snapshot")
     t.eq(api.get("/nodes/many/0?children")["children"], [], "none")
 
 
