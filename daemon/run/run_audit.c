@@ -32,7 +32,7 @@ struct run_audit {
 
 	/* The core's. */
 	bool replaying;
-	int64_t holds_flush_since_ms; /* 0: it does not */
+	bool holds_flush;
 
 	/* The thread's. */
 	struct audit_key *key;
@@ -210,8 +210,7 @@ static bool tap_allows_flush(void *arg, int64_t zxid, bool urgent)
 		pthread_cond_signal(&a->wake);
 	}
 	pthread_mutex_unlock(&a->mutex);
-	if (allowed || a->holds_flush_since_ms == 0)
-		a->holds_flush_since_ms = allowed ? 0 : run_now_ms();
+	a->holds_flush = !allowed;
 	return allowed;
 }
 
@@ -251,10 +250,14 @@ uint64_t run_audit_writes_in_flight(const struct run_audit *a)
 	return a != NULL ? a->run->data.budget.audit_bytes / 2 / TYPICAL_RECORD_BYTES : UINT64_MAX;
 }
 
-bool run_audit_blocks_stop(const struct run_audit *a)
+bool run_audit_blocks_stop(struct run_audit *a)
 {
-	return a != NULL && a->holds_flush_since_ms != 0 &&
-	       run_now_ms() - a->holds_flush_since_ms >= STALL_MS;
+	if (a == NULL || !a->holds_flush)
+		return false;
+	pthread_mutex_lock(&a->mutex);
+	bool stuck = is_stuck(a);
+	pthread_mutex_unlock(&a->mutex);
+	return stuck;
 }
 
 void run_audit_stats(struct run_audit *a, struct audit_stats *ret)

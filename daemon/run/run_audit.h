@@ -28,7 +28,7 @@ bool run_audit_holds_growth(const struct run_audit *audit);
 uint64_t run_audit_writes_in_flight(const struct run_audit *audit);
 /* For the core, while stopping: whether to give up the last flush of the state file, which the audit log
  * is holding back. The next start then replays the log, and recovers the lines. */
-bool run_audit_blocks_stop(const struct run_audit *audit);
+bool run_audit_blocks_stop(struct run_audit *audit);
 
 /* Fills in the figures; from any thread. */
 void run_audit_stats(struct run_audit *audit, struct audit_stats *ret);

@@ -103,6 +103,7 @@ def writes_and_refusals(t: Runner) -> None:
                 gone.must("create", "/lost", flags=zkwire.EPHEMERAL)
             t.eq([guest.err("get", "/a"), guest.err("set", "/a")], [NOAUTH] * 2, "the ACL")
             guest.must("multi_read", [("children", "/a")])
+            guest.call("children_page", "/a")
             guest.call("create", b"/bad\xff\x00\n")
             t.eq(port.get("/v1/nodes/a", basic("eve:hush-eve")).status, 403, "a read over HTTP")
             t.eq(port.request("PUT", "/v1/nodes/web", basic("ann:hush-ann"), b"hush-body").status, 201, "a write")
@@ -147,6 +148,7 @@ def writes_and_refusals(t: Runner) -> None:
         {"operation": "create", "znode": "/bad\xff\x00\n", "result": "failure"},
         {**denied, "operation": "getData", "znode": "/a", "reason": "acl", "session": hex(guest.session.id)},
         {**denied, "operation": "setData", "znode": "/a", "reason": "acl"},
+        {**denied, "operation": "childrenPage", "znode": "/a", "reason": "acl"},
         {**denied, "operation": "multiRead", "znode": "/a", "reason": "acl"},
         {**denied, "znode": "/a", "via": "http", "user": ["digest:eve"]},
         {**denied, "operation": "request", "via": "http"},
@@ -325,6 +327,31 @@ def failing_file(t: Runner) -> None:
         command.expect(t, verify(directory(server) + "/audit-0.log", current), 0, "recorded gaps: 0")
 
 
+def hung_disk(t: Runner) -> None:
+    with ensemble.Ensemble(t.server_class, settings=settings(stateIntervalMs=10)) as members:
+        leader = members.wait_whole()
+        current = directory(leader) + "/audit.log"
+        with leader.client() as own, members.others(leader)[0].client() as elsewhere:
+            own.must("create", "/before")
+            wait_until(lambda: metric(leader, "zxid") >= own.call("ping").zxid, "a sync")
+            os.rename(current, "rotated.log")
+            os.mkfifo(current)  # opening it never returns
+            elsewhere.must("create", "/during")
+            wait_until(lambda: metric(leader, "blocked"), "the stall")
+            elsewhere.must("create", "/still")
+            own.must("delete", "/before")
+            # It needs the state file, which has been waiting for the audit log.
+            command.expect(t, command.pando("-s", leader.hosts, "--auth", "digest:" + ROOT, "backup", "backup"), 0)
+            t.eq(members.leader(), leader, "the leader")
+        t.eq(leader.terminate(), 0, "exit status")
+        os.replace("rotated.log", current)
+        leader.start()
+        members.wait_whole()
+        leader.terminate()
+        expect_lines(t, lines_of(text_of(leader)), [{"operation": "gap", "reason": "not_recorded"}])
+        t.ok(all('"/during"' in text_of(member) for member in members.others(leader)), "the others have the write")
+
+
 def flood_and_tampering(t: Runner) -> None:
     with t.server(settings(audit_fileBytes=4096, audit_retainCount=4)) as server, server.client() as client:
         client.must("create", "/closed", acl=[(ALL, "ip", "192.0.2.1")])
@@ -412,6 +439,7 @@ def main() -> None:
         runner.run("kill -9 under load leaves each write exactly once", killed_under_load)
         runner.run("a stuck standard error holds growth only, and not the stop", stuck_standard_error)
         runner.run("lines that a failing file did not take are recovered", failing_file)
+        runner.run("a leader's hung disk stops neither the ensemble nor a backup", hung_disk)
         runner.run("a flood is counted, and tampering is found", flood_and_tampering)
         runner.run("every member records every write, and a snapshot as a gap", every_member_records)
         runner.run("a bad configuration is refused", bad_configuration)
