@@ -219,7 +219,7 @@ static void take_restart(struct audit_verifier *v, const struct audit_line *line
 {
 	uint64_t seq = line->head.seq;
 	report_early(v);
-	report_bad(v, v->bad.count == 1 ? AUDIT_NOTE : AUDIT_INSERTED); /* torn by the crash */
+	report_bad(v, AUDIT_INSERTED);
 	if (seq <= v->verdict.last.seq)
 		report_span(v, AUDIT_NOTE,
 			(struct span){ v->at, seq, v->verdict.last.seq + 1 - seq },
@@ -271,6 +271,13 @@ static struct rt_slice trimmed(struct rt_slice text)
 	return text;
 }
 
+/* The start of a line, and nothing that a reader of JSON could take for a whole one. */
+static bool is_torn(struct rt_slice text)
+{
+	size_t common = text.len < strlen(AUDIT_LINE_START) ? text.len : strlen(AUDIT_LINE_START);
+	return memcmp(text.p, AUDIT_LINE_START, common) == 0 && text.p[text.len - 1] != '}';
+}
+
 /* is_tail: the log ends with this text, and without a newline. */
 static void take_line(struct audit_verifier *v, bool is_tail)
 {
@@ -281,10 +288,9 @@ static void take_line(struct audit_verifier *v, bool is_tail)
 	rt_buf_clear(&v->partial);
 	if ((text.len == 0 && !too_long) || (v->options.stream && !ours))
 		return;
-	bool complete = !too_long && audit_line_parse(v->options.key, text, &line);
-	if (complete && line.authentic) {
+	if (!too_long && audit_line_parse(v->options.key, text, &line) && line.authentic) {
 		take_authentic(v, &line);
-	} else if (is_tail && !complete && v->verdict.lines > 0) {
+	} else if (is_tail && !too_long && is_torn(text) && v->verdict.lines > 0) {
 		report(v, AUDIT_NOTE, v->at,
 			"the last line is incomplete, as while it is written or after a crash");
 	} else if (v->bad.count++ == 0) {
@@ -348,7 +354,7 @@ struct audit_verdict audit_verify_end(struct audit_verifier *v)
 		report(v, AUDIT_UNVERIFIABLE, v->bad.at, "%s",
 			v->bad.count > 0
 				? "no line was written with this key; check the key file, and that this is an "
-				  "audit log, neither compressed nor converted"
+				  "audit log, not compressed, reformatted or re-encoded"
 				: "there is no line of an audit log");
 		return v->verdict;
 	}

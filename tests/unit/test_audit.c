@@ -549,6 +549,17 @@ START_TEST(test_every_byte_counts)
 }
 END_TEST
 
+START_TEST(test_only_a_fragment_may_follow_the_last_line)
+{
+	static const char *const tails[][2] = { { "{\"seq\":10,\"zx", "note@10 " },
+		{ "{\"s", "note@10 " }, { "{\"seq\":10,\"znode\":\"/forged\"}", "changed@10 " },
+		{ "forged", "changed@10 " }, { "\r\n \n", "" } };
+	free(nine_lines());
+	rt_buf_str(&text, tails[_i][0]);
+	ck_assert_str_eq(verify_text(&text, (struct audit_verify_options){ 0 }), tails[_i][1]);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *suite = suite_create("audit");
@@ -567,6 +578,7 @@ int main(void)
 	tcase_add_test(tc, test_a_flood_makes_few_lines_and_exact_counts);
 	tcase_add_loop_test(tc, test_tampering_is_named, 0, sizeof edits / sizeof edits[0]);
 	tcase_add_test(tc, test_every_byte_counts);
+	tcase_add_loop_test(tc, test_only_a_fragment_may_follow_the_last_line, 0, 5);
 	suite_add_tcase(suite, tc);
 	return unit_run(suite);
 }
