@@ -109,10 +109,10 @@ static bool is_updated(const struct planner *p, size_t i, unsigned what)
 static bool is_acl_late(const struct pando_acl *acl)
 {
 	const int writes = PANDO_WRITE | PANDO_CREATE;
-	int public = 0;
+	int world = 0;
 	for (; acl != NULL && acl->scheme != NULL; acl++)
-	public |= strcmp(acl->scheme, "world") == 0 ? acl->perms : 0;
-	return public & PANDO_READ && (public & writes) != writes;
+		world |= strcmp(acl->scheme, "world") == 0 ? acl->perms : 0;
+	return world & PANDO_READ && (world & writes) != writes;
 }
 
 static void add_writes(struct planner *p)

@@ -155,7 +155,8 @@ def a_long_story(t, server):
              ["created", "deleted"], "-n and --to")
     expect(t, pando(server, "why", "/never"), NO_NODE, "no deletion")
     expect(t, pando(server, "why", "--session", "0x1234567"), NO_HISTORY, "nothing on session")
-    for words in (["why"], ["history"], ["why", "/a", "--session", 1], ["why", "--session", "0xz"], ["diff", "/"], ["restore", "/"],
+    for words in (["why"], ["history"], ["why", "/a", "--session", 1], ["why", "--session", "0xz"], ["diff", "/"],
+                  ["restore", "/"], ["ls", "--at", 1, "--limit", 1],
                   ["get", "--at", "soon", "/"], ["get", "--at", 1, "-w", "/"], ["ls", "--at", 2 ** 62],
                   ["log", "--from", 2, "--to", 1, "/"], ["restore", "--at", 1, "/zookeeper/quota"]):
         expect(t, pando(server, *words), 2)
@@ -325,6 +326,8 @@ def acls(t, server):
             result = pando(server, *words, "/s")
             expect(t, result, status, "may not read" if words[0] in ("log", "restore") else "permission denied")
             t.ok("hunter" not in result[1] and ANN_ID not in result[1], "%s shows a secret: %s" % (words, result[1]))
+        t.eq([one["stat"] for one in lines(t, server, "ls", "-l", "--at", secret, "/s", status=DENIED)], [None] * 2,
+             "the Stat of unreadable nodes")
         expect(t, pando(server, "restore", "--at", secret, "/s/opened"), DENIED)
         t.eq(ann.must("children", "/s/opened"), ["below"], "what the caller could not see then is not deleted")
         expect(t, pando(server, "restore", "--at", secret, "/s", PANDO_AUTH=ANN), 0, "set-acl  /s/opened")
@@ -452,6 +455,12 @@ def zookeeper(t, server):
             expect(t, pando(other, *words), NO_HISTORY, "ZooKeeper")
 
 
+def completion(t, server):
+    for words, want in ((["history", ""], "status\n"), (["restore", "--d"], "--dry-run\n"),
+                        (["diff", "--from", "10m", "/zook"], "/zookeeper/\n")):
+        t.eq(pando(server, "complete", "--", *words), (0, want), words)
+
+
 def library(t, server):
     program = os.environ.get("PANDO_CLIENT_HISTORY", os.path.join(pandotest.ROOT, "build/tests/client/client_history"))
     done = subprocess.run([program, server.hosts], capture_output=True, text=True, timeout=command.PATIENCE,
@@ -465,7 +474,7 @@ def main():
     with runner.server(SETTINGS) as server:
         for test in (endings, tenures, a_long_story, absent_long_ago, times, old_states_look_like_live_ones,
                      hostile_text, restore_refuses_races, large_restore, restored_queue, acls, roles, watch_selects,
-                     watch_resumes, gaps, pruned, zookeeper, library):
+                     watch_resumes, gaps, pruned, zookeeper, completion, library):
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()
 

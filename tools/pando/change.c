@@ -66,11 +66,26 @@ static struct rt_slice data_of(const struct pando_past_node *node)
 	return node != NULL ? rt_slice_of(node->data, node->data_len) : rt_slice_of(NULL, 0);
 }
 
+static void show_one_version(struct out *o, const struct pando_past_node *node, bool created)
+{
+	ASSERT(node != NULL);
+	if (!acl_is_open(node->acl)) {
+		out_str(o, "    acl: ");
+		show_acl(o, node->acl);
+		out_char(o, '\n');
+	}
+	if (node->data_len > 0)
+		line_diff(o, data_of(created ? NULL : node), data_of(created ? node : NULL));
+}
+
 void versions_show(
 	struct out *o, const struct pando_past_node *from, const struct pando_past_node *to)
 {
+	if (from == NULL || to == NULL) {
+		show_one_version(o, to != NULL ? to : from, to != NULL);
+		return;
+	}
 	unsigned what = past_compare(from, to);
-	const struct pando_past_node *one = to != NULL ? to : from;
 	if (what & PAST_DIFF_TYPE) {
 		out_str(o, "    type: ");
 		show_type(o, from->stat);
@@ -78,16 +93,14 @@ void versions_show(
 		show_type(o, to->stat);
 		out_char(o, '\n');
 	}
-	if (what & PAST_DIFF_ACL || ((from == NULL || to == NULL) && !acl_is_open(one->acl))) {
+	if (what & PAST_DIFF_ACL) {
 		out_str(o, "    acl: ");
-		if (what & PAST_DIFF_ACL) {
-			show_acl(o, from->acl);
-			out_str(o, " -> ");
-		}
-		show_acl(o, one->acl);
+		show_acl(o, from->acl);
+		out_str(o, " -> ");
+		show_acl(o, to->acl);
 		out_char(o, '\n');
 	}
-	if (what & PAST_DIFF_DATA || ((from == NULL || to == NULL) && one->data_len > 0))
+	if (what & PAST_DIFF_DATA)
 		line_diff(o, data_of(from), data_of(to));
 }
 

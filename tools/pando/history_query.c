@@ -183,17 +183,21 @@ static int fail_gap(struct app *a, const struct pando_gap *gap)
 	return app_fail(a, NO_HISTORY, "%s; " OTHER_MEMBERS, text);
 }
 
+static int64_t first_zxid_needed(const struct question *q)
+{
+	const struct pando_history_query *query = q->query;
+	bool backwards = query->flags & PANDO_NEWEST_FIRST;
+	if (q->kind == ASK_NODES)
+		return query->zxid + 1;
+	if (query->previous != NULL)
+		return query->previous->next.zxid - backwards;
+	return backwards ? query->to.zxid - 1 : query->from.zxid;
+}
+
 /* The first gap that the question would have to cross. */
 static const struct pando_gap *gap_for(const struct question *q, const struct pando_history *status)
 {
-	int64_t zxid = 0;
-	if (q->kind == ASK_NODES)
-		zxid = q->query->zxid + 1;
-	else if (q->kind == ASK_CHANGES && q->query->previous != NULL)
-		zxid = q->query->previous->next.zxid - !!(q->query->flags & PANDO_NEWEST_FIRST);
-	else if (q->kind == ASK_CHANGES)
-		zxid = q->query->flags & PANDO_NEWEST_FIRST ? q->query->to.zxid - 1
-							    : q->query->from.zxid;
+	int64_t zxid = q->query != NULL ? first_zxid_needed(q) : 0;
 	for (size_t i = 0; i < status->gap_count; i++) {
 		const struct pando_gap *gap = status->gaps[i];
 		if (q->kind == ASK_STATUS ? gap->last_time_ms >= q->time_ms
@@ -334,7 +338,8 @@ int history_zxid(struct app *a, const char *option, const char *text, int64_t *r
 	struct past_point point = { PAST_NOW, 0 };
 	if (text != NULL && !past_parse_point(text, &point))
 		return app_fail(a, USAGE,
-			"%s %s: expected a zxid, an age such as 10m, or a time such as 14:31:20 or 2026-12-26T14:31:20Z",
+			"%s %s: expected a zxid, an age such as 10m, "
+			"or a time such as 14:31:20 or 2026-12-26T14:31:20Z",
 			option, text);
 	struct question status = { .kind = ASK_STATUS, .time_ms = -1 };
 	int r = catch_up(a, &a->main);

@@ -18,7 +18,7 @@ static struct text_lines split(struct rt_slice data)
 {
 	struct text_lines t = { .binary = data.p != NULL && !text_printable(data.p, data.len) };
 	size_t most = 1;
-	for (size_t i = 0; i < data.len; i++)
+	for (size_t i = 0; data.p != NULL && i < data.len; i++)
 		most += data.p[i] == '\n';
 	t.line = rt_calloc(most, sizeof *t.line);
 	for (size_t at = 0; data.p != NULL && (at < data.len || t.count == 0);) {

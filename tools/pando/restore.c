@@ -186,7 +186,8 @@ static int fail_transaction(const struct restore *x, const struct ask *k, size_t
 		return OVERSIZED;
 	if (k->result == PANDO_UNIMPLEMENTED)
 		return app_fail(x->app, FAILED,
-			"restore needs conditional transactions; upgrade every member, so that entryLevel is at least 5");
+			"restore needs conditional transactions; "
+			"upgrade every member, so that entryLevel is at least 5");
 	size_t failed = 0;
 	while (failed < k->reply->parts_count && k->reply->parts[failed].result == PANDO_OK)
 		failed++;
@@ -421,7 +422,8 @@ int restore_command(struct app *a, const struct call *c)
 			a, USAGE, "missing --at; say which state to restore, such as --at 10m");
 	if (is_system_node(&x, x.path) || (x.chroot_len > 0 && past_is_system_node(chroot)))
 		return app_fail(a, USAGE,
-			"/zookeeper cannot be restored; read it with `get --at`, and use `quota`, `access` or `reconfig`");
+			"/zookeeper cannot be restored; "
+			"read it with `get --at`, and use `quota`, `access` or `reconfig`");
 	int r = history_zxid(a, "--at", call_value(c, OPT_AT), &x.at);
 	if (r == OK && since_text != NULL)
 		r = history_zxid(a, "--if-unchanged-since", since_text, &since);

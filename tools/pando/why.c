@@ -180,9 +180,7 @@ static int why_node(struct app *a, const char *path, int64_t zxid, int64_t count
 	int r = read_story(a, &s, zxid);
 	if (r == OK && s.stat == NULL)
 		r = fail_unknown_node(a, &s);
-	if (r == OK)
-		r = lock_history_load(a, path, zxid, &lock);
-	if (r == OK)
+	else if (r == OK && (r = lock_history_load(a, path, zxid, &lock)) == OK)
 		show_node(a, &s, &lock, count);
 	lock_history_done(&lock);
 	history_state_done(&s.now);
