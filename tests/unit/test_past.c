@@ -229,6 +229,16 @@ START_TEST(test_nothing_unseen_is_written)
 }
 END_TEST
 
+START_TEST(test_a_node_of_another_type_is_replaced_with_its_subtree)
+{
+	struct made *container = node("/a", "");
+	container->stat.container = true;
+	expect_plan(NODES(node("/a", ""), node("/a/b", "same")),
+		NODES(container, node("/a/b", "same")),
+		"delete /a/b; delete /a; create /a; create /a/b; ");
+}
+END_TEST
+
 START_TEST(test_a_queue_keeps_its_counter)
 {
 	struct made *queue = node("/q", "");
@@ -250,6 +260,7 @@ int main(void)
 	tcase_add_test(t, test_system_nodes_are_left_alone);
 	tcase_add_test(t, test_an_acl_precedes_secret_data_and_follows_public_data);
 	tcase_add_test(t, test_nothing_unseen_is_written);
+	tcase_add_test(t, test_a_node_of_another_type_is_replaced_with_its_subtree);
 	tcase_add_test(t, test_a_queue_keeps_its_counter);
 	suite_add_tcase(s, t);
 	return unit_run(s);
