@@ -73,8 +73,8 @@ static const char *name_of(uint64_t number, struct rt_buf *name)
 
 int audit_files_rotate(int dir_fd, uint64_t last_seq, size_t keep)
 {
-	uint64_t *numbers;
-	size_t count;
+	uint64_t *numbers = NULL;
+	size_t count = 0;
 	int rc = audit_files_list(dir_fd, &numbers, &count);
 	if (rc != 0)
 		return rc;

@@ -31,7 +31,6 @@ struct run_audit {
 	bool abandoned;           /* the thread is stuck, and keeps all of this */
 
 	/* The core's. */
-	bool replaying;
 	bool holds_flush;
 
 	/* The thread's. */
@@ -43,6 +42,7 @@ struct run_audit {
 	struct audit_queue *queue;
 	bool idle;           /* the thread waits for work */
 	int64_t idle_due_ms; /* or for this */
+	bool replaying;      /* the core does not run yet */
 	bool sync_wanted, stopping, stopped, failing;
 	int64_t busy_since_ms; /* 0: the thread is not writing */
 	struct audit_head head;
@@ -89,7 +89,7 @@ static void note_outcome(struct run_audit *a, bool failed, const struct rt_err *
 	bool changed = a->failing != failed;
 	a->failing = failed;
 	a->errors += failed;
-	if (changed && !a->stopping)
+	if (changed && !a->replaying && !a->stopping)
 		mail_poke(&a->run->core_mail);
 	pthread_mutex_unlock(&a->mutex);
 	if (changed && failed)
@@ -223,8 +223,8 @@ void run_audit_identify(struct run_audit *a)
 		.standalone = a->run->pr == NULL,
 		.applied_zxid = state_zxid(node_state(data->node)),
 		.last_zxid = (int64_t)data->tail.last_index };
-	a->replaying = false;
 	pthread_mutex_lock(&a->mutex);
+	a->replaying = false;
 	audit_queue_identify(a->queue, &history, time_now());
 	unlock_and_wake(a);
 }

@@ -88,8 +88,8 @@ def expect_lines(t: Runner, lines: list[Line], wanted: list[Line]) -> None:
 def writes_and_refusals(t: Runner) -> None:
     port = web.Port()
     odd = '/a/"\\ \u00e9\u2028'
-    with t.server(settings(httpAddress=port.address, **{"znode.container.checkIntervalMs": 20,
-                                                         "minSessionTimeout": 100})) as server:
+    keys = settings(httpAddress=port.address, minSessionTimeout=100, **{"znode.container.checkIntervalMs": 20})
+    with t.server(keys) as server:
         with log_in(server, "ann:hush-ann") as ann, server.client() as guest, log_in(server, ROOT) as root:
             ann.must("multi", [("create", "/a", b"hush-data"), ("create", odd), ("set", "/a", b"hush-more")])
             ann.must("set_acl", "/a", [(ALL, "auth", ""), (READ, "digest", "bob:hush-plain")])
