@@ -194,10 +194,13 @@
  * else says so, and the log can be recycled. */
 #define LIMIT_CUT_SEGMENTS 2u
 
-/* The history. Its memory, unless the budget has less: two thirds queue records, and a third serves queries of past
- * trees. An entry of up to LIMIT_HISTORY_ENTRY_BYTES of records is taken by a nearly empty queue of any size. */
-#define LIMIT_HISTORY_MEMORY_BYTES (48u << 20)
+/* The history. Its memory, unless the budget has less: a quarter serves queries of past trees, and the rest
+ * queues records. An entry of up to LIMIT_HISTORY_ENTRY_BYTES of records is taken by a nearly empty queue of any size. */
+#define LIMIT_HISTORY_MEMORY_BYTES (96u << 20)
 #define LIMIT_HISTORY_ENTRY_BYTES (4u << 20)
+/* Records, before compression, that it takes for long (some 100,000 small changes a second), and in a burst. */
+#define LIMIT_HISTORY_BYTES_PER_MS (64 << 10)
+#define LIMIT_HISTORY_BURST_BYTES (256 << 20)
 /* The least disk space that it keeps a file in, and how long it waits before it replaces one that keeps failing. */
 #define LIMIT_HISTORY_MIN_BYTES (1u << 20)
 #define LIMIT_HISTORY_RETRY_MS 5000

@@ -267,7 +267,6 @@ static void restart(struct history *h, const struct history_item *item)
 	bool has_gap = item->reason != 0;
 	h->meta.zxid = h->meta.oldest_zxid = has_gap ? 0 : item->zxid;
 	h->meta.time_ms = h->meta.oldest_time_ms = has_gap ? 0 : item->time_ms;
-	h->meta.latest_time_ms = item->time_ms;
 	add_gap(h, item->reason, item->zxid, item->time_ms);
 	if (h->pause_reason == 0)
 		history_resume(h);
@@ -305,8 +304,6 @@ static void begin_entry(struct history *h, const struct wire_history_change *fir
 	}
 	h->meta.zxid = first->zxid;
 	h->meta.time_ms = first->time_ms;
-	if (first->time_ms > h->meta.latest_time_ms)
-		h->meta.latest_time_ms = first->time_ms;
 }
 
 static void record_changes(struct history *h, const struct history_item *item)
@@ -367,6 +364,8 @@ static void record_item(struct history *h, const struct history_item *item)
 
 void history_record(struct history *h, const struct history_load *load)
 {
+	/* First, since a commit part of the way through also covers entries that have no record. */
+	h->meta.latest_time_ms = load->head.latest_time_ms;
 	if (h->file != NULL)
 		index_load(h);
 	for (const struct history_item *item = load->items; item != NULL; item = item->next)
@@ -376,7 +375,6 @@ void history_record(struct history *h, const struct history_load *load)
 	history_check(h);
 	h->is_dirty |= load->items != NULL || load->head.zxid != h->meta.zxid;
 	reach(h, load->head.zxid, load->head.time_ms);
-	h->meta.latest_time_ms = load->head.latest_time_ms;
 	h->applied_zxid = load->applied_zxid;
 	rt_list_move(&h->ready, &h->waiting);
 	h->wait_until_ms = INT64_MAX;

@@ -5,11 +5,14 @@
 #include "schema/runtime/rt_mem.h"
 
 #define ITEM_BYTES (60u << 10)
+#define SAMPLE_MS 500
+#define PAUSE_MS 100      /* without a batch: the flood is over */
 #define RECORD_BYTES 320u /* more than the fixed parts of a record */
 
 void history_queue_init(struct history_queue *q, size_t max_bytes)
 {
-	*q = (struct history_queue){ .max_bytes = max_bytes };
+	*q = (struct history_queue){ .max_bytes = max_bytes,
+		.credit_bytes = LIMIT_HISTORY_BURST_BYTES };
 	rt_buf_init(&q->policy, SIZE_MAX);
 	rt_buf_init(&q->identities, SIZE_MAX);
 }
@@ -235,7 +238,9 @@ static size_t entry_bytes(const struct feed_batch *fb, const struct feed_entry *
 		if (ch->kind > CHANGE_ACL)
 			continue;
 		const struct change_past *past = ch->node.past;
-		bytes += ch->node.path.len + past->data.len + past->acl.bytes + past->new_acl.bytes;
+		bytes += ch->node.path.len;
+		if (past != NULL)
+			bytes += past->data.len + past->acl.bytes + past->new_acl.bytes;
 		bytes += ch->kind != CHANGE_DELETED ? ch->node.stat.data_bytes : 0;
 	}
 	return bytes;
@@ -245,6 +250,24 @@ static bool fits(const struct history_queue *q, size_t bytes)
 {
 	return q->bytes + bytes <= q->max_bytes ||
 	       (q->bytes <= q->max_bytes / 4 && bytes <= LIMIT_HISTORY_ENTRY_BYTES);
+}
+
+static bool admit(struct history_queue *q, size_t bytes, int64_t now_ms)
+{
+	if (q->dropping) {
+		q->sample_bytes += (int64_t)bytes;
+		return false;
+	}
+	bool has_room = fits(q, bytes);
+	if (has_room && q->credit_bytes > 0) {
+		q->credit_bytes -= (int64_t)bytes;
+		return true;
+	}
+	/* One oversized entry is no sign of overload. */
+	q->dropping = has_room || q->bytes > q->max_bytes / 2;
+	q->sample_ms = now_ms;
+	q->sample_bytes = 0;
+	return false;
 }
 
 /* ---- entries ---- */
@@ -267,14 +290,7 @@ static void add_entry(struct history_queue *q, const struct feed_batch *fb,
 		follow_policy(q, fb, e);
 		return;
 	}
-	bool records = fb->provenance && !q->dropping;
-	if (records && !fits(q, entry_bytes(fb, e))) {
-		records = false;
-		/* One oversized entry is no sign of overload. */
-		q->dropping = q->bytes > q->max_bytes / 2;
-		q->resume_ms = now_ms + HISTORY_OVERLOAD_PAUSE_MS;
-	}
-	if (!records) {
+	if (!admit(q, entry_bytes(fb, e), now_ms) || !fb->provenance) {
 		drop_entry(q, fb, e);
 		follow_policy(q, fb, e);
 		return;
@@ -305,8 +321,15 @@ void history_queue_restart(struct history_queue *q, const struct state *view, in
 
 bool history_queue_accepts(struct history_queue *q, int64_t now_ms)
 {
-	if (q->dropping && now_ms >= q->resume_ms && q->bytes <= q->max_bytes / 4)
-		q->dropping = false;
+	int64_t sampled_ms = now_ms - q->sample_ms;
+	bool has_paused = now_ms - q->added_ms >= PAUSE_MS;
+	if (q->dropping && (has_paused || sampled_ms >= SAMPLE_MS)) {
+		bool floods = !has_paused &&
+			      q->sample_bytes > sampled_ms * LIMIT_HISTORY_BYTES_PER_MS / 2;
+		q->dropping = floods || q->bytes > q->max_bytes / 4;
+		q->sample_ms = now_ms;
+		q->sample_bytes = 0;
+	}
 	return !q->dropping;
 }
 
@@ -316,6 +339,10 @@ void history_queue_add(struct history_queue *q, const struct feed_batch *fb,
 	if (fb->last_zxid == 0)
 		return;
 	q->load.applied_zxid = fb->last_zxid;
+	q->credit_bytes += (now_ms - q->added_ms) * LIMIT_HISTORY_BYTES_PER_MS;
+	if (q->credit_bytes > LIMIT_HISTORY_BURST_BYTES)
+		q->credit_bytes = LIMIT_HISTORY_BURST_BYTES;
+	q->added_ms = now_ms;
 	if (fb->change_count > 0 && fb->changes[0].kind == CHANGE_REPLACED) {
 		load_policy(q, view);
 		if (fb->last_zxid > q->load.head.zxid)

@@ -1,15 +1,15 @@
 /* The queue between apply and the recorder. It turns batches of the change feed into encoded records, and accounts for
  * every zxid: what does not fit is dropped and becomes a gap, so apply never waits.
  *
+ * Recording costs about half as much as applying. So a flood of changes is dropped too, even if the recorder could keep
+ * up: for as long as it lasts, as one gap, and at next to no cost.
+ *
  * It takes no lock; the driver serialises the calls. */
 #ifndef PANDO_HISTORY_QUEUE_H
 #define PANDO_HISTORY_QUEUE_H
 
 #include "daemon/base/feed.h"
 #include "daemon/state/view.h"
-
-/* After an overflow nothing is queued for this long, so that a saturated server spends next to nothing on history. */
-#define HISTORY_OVERLOAD_PAUSE_MS 1000
 
 /* How far a history reaches. */
 struct history_head {
@@ -59,7 +59,10 @@ struct history_queue {
 	size_t bytes; /* also of loads that were taken and not yet released */
 	size_t max_bytes;
 	bool dropping;
-	int64_t resume_ms;
+	int64_t added_ms;     /* when the last batch came */
+	int64_t credit_bytes; /* a token bucket: see LIMIT_HISTORY_BYTES_PER_MS */
+	int64_t sample_ms; /* while dropping: the start of a sample of the rate, and what has come since */
+	int64_t sample_bytes;
 	struct rt_buf policy; /* the current one's text */
 	bool has_policy;
 	bool policy_is_queued; /* since the last gap */

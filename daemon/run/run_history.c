@@ -1,5 +1,6 @@
 /* The recorder thread. It runs at a low priority, so that a saturated server starves it, and its queue overflows into a
  * gap instead of slowing writes down. For the same reason it never takes the tree's lock. */
+#include <sched.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -8,7 +9,7 @@
 #include "daemon/run/run_int.h"
 #include "schema/runtime/rt_mem.h"
 
-#define NICENESS 10
+#define NICENESS 5
 #define LOAD_EVERY_MS 100       /* fewer, larger blocks compress better */
 #define LOAD_EVERY_WAITING_MS 5 /* while queries wait for changes */
 #define COMMIT_EVERY_MS 100
@@ -200,6 +201,7 @@ static void *recorder_main(void *arg)
 	struct run_history *t = arg;
 	id_t self = (id_t)gettid(); /* on Linux each thread has a priority of its own */
 	(void)setpriority(PRIO_PROCESS, self, getpriority(PRIO_PROCESS, self) + NICENESS);
+	(void)pthread_setschedparam(pthread_self(), SCHED_BATCH, &(struct sched_param){ 0 });
 	maintain(t); /* before a file is made, on what may be a full disk */
 	load(t);
 	while (!atomic_load(&t->stopping)) {
@@ -223,7 +225,7 @@ void run_history_open(struct run *r)
 	struct history_options options = { .path = t->path,
 		.max_bytes = (uint64_t)conf->history_max_bytes,
 		.max_age_ms = conf->history_max_age_ms,
-		.query_bytes = r->data.budget.recorder_bytes / 3,
+		.query_bytes = r->data.budget.recorder_bytes / 4,
 		.server_id = (uint32_t)conf->server_id,
 		.unsafe_no_sync = conf->unsafe_no_fsync };
 	struct rt_err err;

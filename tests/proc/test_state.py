@@ -445,7 +445,7 @@ def bounded(t, settings, megabytes, size, count):
         least = int(settings.get("logRetainBytes", 1 << 30)) + 11 * segment
         wait_until(lambda: disk_usage(s.data)[0] <= least, "the log to take %d MiB at the most" % (least / MIB),
                    patience=PATIENCE)
-        t.eq(sorted(os.listdir(s.data)), ["lock", "log", "state.db", "state.db-wal"],
+        t.eq(sorted(os.listdir(s.data)), ["history.db", "history.db-wal", "lock", "log", "state.db", "state.db-wal"],
              "files in the folder")
         before = snapshot(s)
         s.restart()
