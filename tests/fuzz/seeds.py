@@ -151,6 +151,17 @@ def api_seeds():
                                     + zkwire.buf(b"f") + zkwire.i32(zkwire.OPS[name]) + zkwire.BODIES[name](*arguments))
 
 
+def history_query_seeds():
+    yield "status", b"\0" + zkwire.i64(1700000000005)
+    for scope in range(5):
+        for flags in (3, 7):
+            yield f"changes-{scope}-{flags}", (bytes([1, scope, flags]) + zkwire.text("/a") + zkwire.i64(1)
+                                               + 2 * (zkwire.i64(0) + zkwire.i32(0)) + 2 * zkwire.i32(2))
+    for scope, cursor in enumerate((b"", b"\0/a/b", b"\1/a/b/c")):
+        yield f"nodes-{scope}", (bytes([2, scope, 3]) + zkwire.text("/a") + zkwire.i64(7) + zkwire.buf(cursor)
+                                 + zkwire.i32(1))
+
+
 def main():
     if len(sys.argv) != 2:
         sys.exit("usage: seeds.py FOLDER")
@@ -161,6 +172,7 @@ def main():
         "connection": connection_seeds(bodies),
         "text": text_seeds(),
         "api": api_seeds(),
+        "history_queries": history_query_seeds(),
         "hello": hello_seeds(),
         "zookeeper": zookeeper_seeds(),
     }

@@ -55,6 +55,10 @@ faulty_disk = shared_module('faulty_disk', 'faulty_disk.c', name_prefix: '', ove
 test('state-errors', debian_python,
   args: [files('test_state.py'), '--group', 'errors', '--module', faulty_disk.full_path()],
   env: proc_env, depends: [pandod_exe, faulty_disk], suite: ['fast', 'proc'], timeout: 600)
+foreach name, args : {'history-file': ['--module', faulty_disk.full_path()], 'history-file-full': ['--full']}
+  test(name, debian_python, args: [files('test_history_file.py')] + args, env: proc_env,
+    depends: [pandod_exe, faulty_disk], suite: ['fast', 'proc', 'threads'], timeout: 600)
+endforeach
 
 # Wall clocks that jump, and slow links between members.
 timing_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()}

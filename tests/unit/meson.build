@@ -119,6 +119,14 @@ foreach name, deps : {
     protocol: 'tap', timeout: 300)
 endforeach
 
+# The history, on a real file.
+foreach name : ['test_history', 'test_history_random']
+  test(name, executable(name, name + '.c', '../lib/history_rig.c',
+      dependencies: [check_dep, test_lib_dep, history_dep, server_dep], include_directories: root_inc,
+      build_by_default: false),
+    protocol: 'tap', timeout: 300)
+endforeach
+
 # The connections between servers.
 test('test_peers', executable('test_peers', 'test_peers.c', dependencies: [check_dep, transport_dep],
     include_directories: root_inc, build_by_default: false),
