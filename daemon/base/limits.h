@@ -69,9 +69,9 @@
  * Whoever was away for longer gets less exact events. */
 #define LIMIT_HISTORY_BYTES (32u << 20)
 
-/* Different events of one kind that get a line of their own in the audit log within audit.aggregateMs, a quarter of them
- * for one address; further ones are only counted. Successful logins have more, for clients that all reconnect at once.
- * (Lines that wait to be written are bounded by the key audit.bufferBytes.) */
+/* Different events of one kind that get a line of their own in the audit log within audit.aggregateMs, a quarter of
+ * them for one address; further ones are only counted. Successful logins have more, for clients that all reconnect at
+ * once. (Lines that wait to be written are bounded by the key audit.bufferBytes.) */
 #define LIMIT_AUDIT_EVENTS 256u
 #define LIMIT_AUDIT_LOGINS 2048u
 
