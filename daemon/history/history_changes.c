@@ -143,7 +143,7 @@ static int32_t plan(struct history *h, struct history_query *q, struct page *p)
 int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_ms)
 {
 	struct rt_reader r = rt_reader_of(q->request.p, q->request.len);
-	struct wire_history_changes_request request;
+	struct wire_history_changes_request request = { 0 };
 	if (wire_history_changes_request_decode(&r, &request) != 0)
 		return ZK_MARSHALLING_ERROR;
 	bool backwards = (request.flags & WIRE_HISTORY_FLAG_BACKWARDS) != 0;

@@ -89,7 +89,9 @@ static enum walk_step visit_children(struct walk *w, size_t parent_bytes)
 			return STEP_FULL;
 		w->path.len = parent_bytes;
 		rt_buf_str(&w->path, parent_bytes > 1 ? "/" : "");
-		rt_buf_slice(&w->path, state_node_name(n));
+		struct rt_slice name = state_node_name(n);
+		ASSERT(name.p != NULL);
+		rt_buf_slice(&w->path, name);
 		bool down = visit(w, n, true);
 		rt_buf_clear(&w->q->live_end);
 		rt_buf_slice(&w->q->live_end, history_slice(&w->path));

@@ -108,6 +108,7 @@ static void apply(struct rig *r, struct rt_slice payload)
 
 int64_t rig_apply(struct rig *r, struct rt_slice payload)
 {
+	ASSERT(payload.p != NULL);
 	rt_store32(rt_buf_grow(&r->log, 4), payload.len);
 	rt_buf_slice(&r->log, payload);
 	apply(r, payload);
