@@ -129,6 +129,8 @@ SERVER_DEFECTS = [
      "	r->contact_ms = r->now_ms;"),
     ("entries are acknowledged before they are durable", "daemon/raft/raft_follow.c",
      "r->matched < r->log.durable ? r->matched : r->log.durable, /* F3 */", "r->matched,"),
+    ("fast path: a read index omits announced entries", "daemon/raft/raft_fast.c",
+     "return max_index(r->committed, r->announced);", "return r->committed;"),
     ("a write that comes twice, or too early, is applied", "daemon/state/state_apply.c",
      "if (err == ZK_OK && q->number != x->number + 1)", "if (false)"),
     ("the results of numbered writes are not looked at", "daemon/state/state_apply.c",

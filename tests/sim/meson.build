@@ -14,7 +14,7 @@ sim_exe = executable('sim', sim_commit_h,
   'sim.c', 'sim_check.c', 'sim_client.c', 'sim_data.c', 'sim_faults.c', 'sim_holder.c', 'sim_loop.c', 'sim_net.c',
   'sim_server.c', 'sim_shrink.c', 'sim_timeline.c', 'sim_user.c',
   'sim_edits.c', 'sim_load.c', 'sim_memory.c', 'sim_model.c', 'sim_operator.c', 'sim_tap.c', 'sim_time.c', 'sim_tree.c',
-  'sim_grace.c', 'sim_roles.c',
+  'sim_grace.c', 'sim_reads.c', 'sim_roles.c',
   '../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../lib/safety.c', '../lib/sim_disk.c',
   '../lib/sim_vfs.c',
   link_with: sim_recipes_lib, dependencies: [client_core_dep, data_dep],
@@ -28,6 +28,7 @@ endif
 sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/raft_world.c', '../lib/safety.c',
   dependencies: [raft_dep], include_directories: root_inc, build_by_default: false)
 test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
+test('sim raft duelling candidates', sim_raft_exe, args: ['--from', '180540', '--count', '1'], timeout: 300)
 test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
 
 # The message delays of a write and of a sync.

@@ -84,6 +84,17 @@ int64_t sim_draw(struct rt_rand *r, int64_t below);
 
 /* ---- sim_server.c ---- */
 
+#define SIM_READS 32
+
+/* The latest ReadIndex requests since a server's start. */
+struct sim_reads {
+	uint64_t newest;
+	struct sim_read {
+		uint64_t number;
+		uint64_t applied; /* by anybody, when it was made */
+	} recent[SIM_READS];
+};
+
 struct sim_server {
 	struct sim *sim;
 	uint32_t id;
@@ -105,6 +116,7 @@ struct sim_server {
 	struct sim_event io[SIM_SHARDS], core, disk, log, store, store_due, meet, restart, start,
 		stop, stun, relapse;
 	struct sim_data *data;
+	struct sim_reads reads;
 	struct {
 		bool tight;
 		uint64_t limit_bytes; /* of its tree, by its own budget; 0 for none */
@@ -142,6 +154,11 @@ struct inproc *server_now(struct sim_server *s);
 struct sim_server *server_leader(struct sim *sim);
 /* Whether nothing is, or lately was, between it and the leader: what it hears of clients then counts. */
 bool server_in_contact(const struct sim_server *s);
+
+/* ---- sim_reads.c ---- */
+
+/* Called after each step of the server's node. */
+void reads_check(struct sim_server *s);
 
 /* ---- sim_data.c ---- */
 

@@ -321,6 +321,8 @@ static void hook_effects(void *arg, const struct node_effects *fx)
 	struct sim_server *s = arg;
 	if (s->up)
 		admit_effects(&s->admit, fx, s->p->now_ms);
+	if (s->up && !server_is_foreign(s))
+		reads_check(s);
 	data_effects(s, fx);
 }
 static void hook_logs(void *arg, const struct raft_entry *e)
@@ -420,6 +422,7 @@ void server_start(struct sim_server *s)
 	struct admit_hooks hooks = net_hooks(s);
 	s->runs = true;
 	s->broken = false;
+	s->reads = (struct sim_reads){ 0 };
 	s->leads = 0;
 	s->paused_until_us = 0;
 	if (data_open(s, &hooks)) {
