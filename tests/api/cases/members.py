@@ -32,6 +32,18 @@ def settle(ensemble):
         member.api.wait_ready()
 
 
+def upgrade(ensemble):
+    """Ends the pin to feature version 3, unless an earlier case has."""
+    if "entryLevel" in ensemble[1].own:
+        ensemble[1].terminate()
+        del ensemble[1].own["entryLevel"]
+        ensemble[1].start()
+        settle(ensemble)
+    for member in ensemble:
+        wait_until(lambda api=member.api: api.put("/nodes/old") and api.put("/nodes/old", b"", key("k")).status == 200,
+                   "version 4")
+
+
 def test_an_older_feature_version_takes_plain_writes_only(t, ensemble):
     for member in ensemble:
         made = persist(lambda api=member.api: api.put("/nodes/old", b""))
@@ -46,16 +58,11 @@ def test_an_older_feature_version_takes_plain_writes_only(t, ensemble):
     t.ok(persist(lambda: api.put("/nodes/old/a/b/c?parents")).status < 300, "parents, one by one")
     persist(lambda: api.delete("/nodes/old/a?recursive"))
     t.eq(persist(lambda: api.get("/nodes/old/a?consistency=linearizable")).status, 404, "a subtree, by listing it")
-    ensemble[1].terminate()
-    del ensemble[1].own["entryLevel"]
-    ensemble[1].start()
-    settle(ensemble)
-    for member in ensemble:
-        wait_until(lambda api=member.api: api.put("/nodes/old") and api.put("/nodes/old", b"", key("k")).status == 200,
-                   "version 4")
+    upgrade(ensemble)
 
 
 def test_callers_may_change_members_at_every_step(t, ensemble):
+    upgrade(ensemble)
     one, two, three = (member.api for member in ensemble)
     index = persist(lambda: one.put("/nodes/roam", b"1")).index
     t.eq(persist(lambda: two.get("/nodes/roam?raw&consistency=linearizable")).body, b"1", "a linearizable read")
@@ -67,6 +74,7 @@ def test_callers_may_change_members_at_every_step(t, ensemble):
 
 
 def test_keys_sessions_and_locks_outlive_the_leader(t, ensemble):
+    upgrade(ensemble)
     leader = ensemble.wait_whole()
     one, two = (member.api for member in ensemble.others(leader))
     a, b = leader.api.session(), leader.api.session()
@@ -84,6 +92,7 @@ def test_keys_sessions_and_locks_outlive_the_leader(t, ensemble):
 
 
 def test_a_member_without_a_leader_stops_answering(t, ensemble):
+    upgrade(ensemble)
     last = ensemble.wait_leader()
     (other,) = (member for member in ensemble.running() if member is not last)
     persist(lambda: last.api.put("/nodes/alone?create"))
