@@ -23,6 +23,7 @@ import zkwire  # noqa: E402
 
 HOUR = {"minSessionTimeout": 3600000, "maxSessionTimeout": 3600000}
 PING, PING_XID = 11, -2
+LOGIN_REQUIRED = -124
 LINE = "/scheduler/leader"
 
 
@@ -95,8 +96,24 @@ def before_a_required_login(t: Runner) -> None:
                 "maxSessionTimeout": HOUR["maxSessionTimeout"]}
     with t.server(settings) as server:
         with Once(server.address, timeout=HOUR["maxSessionTimeout"]) as client:
-            t.eq(set_grace(client, 1000), zkwire.OK, "a ping with a grace period is answered")
+            reply = client.call_raw(PING, zkwire.i32(1000), xid=PING_XID)
+            t.eq((reply.err, reply.zxid), (zkwire.OK, 0), "a ping with a grace period is answered, without the zxid")
             t.ok(client.err("exists", "/") != zkwire.OK, "nothing else is")
+        with Once(server.address, timeout=HOUR["maxSessionTimeout"]) as client:
+            t.eq(set_grace(client, 1), LOGIN_REQUIRED, "nor a ping with a bad one")
+        with Once(server.address, timeout=HOUR["maxSessionTimeout"]) as stranger:
+            set_grace(stranger, 100)
+            stranger.drop()
+        with Once(server.address, timeout=HOUR["maxSessionTimeout"]) as client:
+            set_grace(client, 500)
+            client.must("auth", "digest", b"ann:secret")
+            client.must("create", "/ann", flags=zkwire.EPHEMERAL)
+            client.drop()
+        with server.client() as observer:
+            observer.must("auth", "digest", b"bob:secret")
+            wait_until(lambda: observer.err("exists", "/ann") == zkwire.NONODE, "the expiry", PATIENCE)
+        with Once(server.address, session=stranger.session.id, password=stranger.session.password) as again:
+            t.eq(again.session.id, stranger.session.id, "the grace period counts only after a login")
         with Once(server.address, timeout=3000) as client:
             wait_until(lambda: set_grace(client, 1000) != zkwire.OK, "such pings to be refused too", pause=0.1)
 
