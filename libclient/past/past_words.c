@@ -156,6 +156,20 @@ static void put_requester(struct rt_buf *out, const struct pando_change *c)
 	rt_buf_str(out, c->multi ? " in a transaction" : "");
 }
 
+/* For this cause silence_ms is the length of the grace period. */
+static void put_grace_expiry(struct rt_buf *out, const struct pando_change *c)
+{
+	rt_buf_str(out, "disconnected");
+	if (c->member >= 0)
+		rt_buf_fmt(out, " from member %d", c->member);
+	rt_buf_str(out, ", and its grace period");
+	if (c->silence_ms >= 0) {
+		rt_buf_str(out, " of ");
+		past_put_duration(out, c->silence_ms);
+	}
+	rt_buf_str(out, " ran out");
+}
+
 static void put_session_end(struct rt_buf *out, const struct pando_change *c)
 {
 	if (c->cause == PANDO_CAUSE_SESSION_CLOSED) {
@@ -163,8 +177,11 @@ static void put_session_end(struct rt_buf *out, const struct pando_change *c)
 		past_put_client(out, c);
 		return;
 	}
-	bool grace = c->cause == PANDO_CAUSE_GRACE_EXPIRED;
-	rt_buf_str(out, grace ? "disconnected, and its grace period ran out" : "expired");
+	if (c->cause == PANDO_CAUSE_GRACE_EXPIRED) {
+		put_grace_expiry(out, c);
+		return;
+	}
+	rt_buf_str(out, "expired");
 	if (c->silence_ms >= 0) {
 		rt_buf_str(out, " after ");
 		past_put_duration(out, c->silence_ms);

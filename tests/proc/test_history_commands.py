@@ -109,7 +109,8 @@ def endings(t, server):
             other.must("create_ttl", "/ttl", ttl=100)
             other.must("create_container", "/box", flags=zkwire.CONTAINER)
             other.must("multi", [("create", "/box/x"), ("delete", "/box/x")])
-            check(paths[1], "grace-expired", "was disconnected, and its grace period ran out")
+            check(paths[1], "grace-expired", "was disconnected from member 0, and its grace period of 300 ms ran out")
+            expect(t, pando(server, "why", "--session", name_of(crashed)), 0, "has ended", "its grace period")
             deleted = check(paths[0], "session-expired", "of silence, last heard by member")
             t.ok(deleted["silenceMs"] >= 2000, "the silence lasted for the timeout: %s" % deleted)
             ended = why(t, server, "--session", silent.session.id)["ended"]
