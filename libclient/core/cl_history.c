@@ -36,6 +36,13 @@ static int32_t limit_of(const struct pando_history_query *q)
 	return q->limit < most ? q->limit : most;
 }
 
+/* Pings wait behind a long poll. The server allows for the session timeout, but may not know the grace period yet. */
+static int32_t wait_ms_of(const struct cl_config *config, const struct pando_history_query *q)
+{
+	int32_t most_ms = config->grace_ms / 4;
+	return most_ms > 0 && most_ms < q->wait_ms ? most_ms : q->wait_ms;
+}
+
 int cl_make_history_status(const struct cl_config *config, int64_t time_ms, struct cl_request **ret)
 {
 	const struct wire_history_status_request b = { time_ms };
@@ -61,7 +68,7 @@ int cl_make_history_changes(const struct cl_config *config, const struct pando_h
 		.from = { q->from.zxid, q->from.index },
 		.to = { q->to.zxid, q->to.index },
 		.limit = limit_of(q),
-		.wait_ms = q->wait_ms };
+		.wait_ms = wait_ms_of(config, q) };
 	if (q->previous != NULL)
 		*(q->flags & PANDO_NEWEST_FIRST ? &b.to : &b.from) = (struct wire_history_position){
 			q->previous->next.zxid, q->previous->next.index

@@ -392,6 +392,11 @@ void lease_ping_answered(struct cl *cl);
 int64_t lease_ping_due_ms(const struct cl *cl);
 int64_t lease_give_up_ms(const struct cl *cl);
 void lease_gave_up(struct cl *cl);
+/* A prompt reply to what was sent at that time restores the patience. */
+void lease_note_latency(struct cl *cl, int64_t sent_ms);
+/* The time for one attempt to connect, and the pause before it: shortened so as to be back within the grace period. */
+int64_t lease_limit_handshake_ms(const struct cl *cl, int64_t ms);
+int64_t lease_limit_backoff_ms(const struct cl *cl, int64_t ms);
 /* A ping is being sent. False if it has no body. */
 bool lease_ping_body(struct cl *cl, struct wire_ping_request *ret);
 /* The client closes, and the session is to stay: a last ping cancels the grace period. */

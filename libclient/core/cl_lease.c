@@ -9,7 +9,7 @@
  *     grace periods has given before a move, has to run down first: the program may be relying on it */
 #include "libclient/core/cl_int.h"
 
-enum { DOUBLINGS_MAX = 16 };
+enum { DOUBLINGS_MAX = 16, BACKOFF_MIN_MS = 100 };
 _Static_assert(CL_GRACE_MS_MIN == WIRE_GRACE_MS_MIN, "the client asks for what servers accept");
 
 int32_t cl_session_grace_ms(const struct cl *cl)
@@ -72,11 +72,38 @@ void lease_gave_up(struct cl *cl)
 		cl->lease.doublings++;
 }
 
+void lease_note_latency(struct cl *cl, int64_t sent_ms)
+{
+	if (cl->now_ms - sent_ms < lease_length_ms(cl) / 3)
+		cl->lease.doublings = 0;
+}
+
 void lease_ping_answered(struct cl *cl)
 {
 	lease_extend(cl, cl->ping_ms);
-	if (rt_list_empty(&cl->sent) && cl->now_ms - cl->ping_ms < lease_length_ms(cl) / 3)
-		cl->lease.doublings = 0;
+	if (rt_list_empty(&cl->sent)) /* or else the slow request may be behind it */
+		lease_note_latency(cl, cl->ping_ms);
+}
+
+/* Whether the loss of the last connection may have started the grace period. */
+static bool grace_may_be_running(const struct cl *cl)
+{
+	return cl->lease.announced && cl->session_id != 0;
+}
+
+int64_t lease_limit_handshake_ms(const struct cl *cl, int64_t ms)
+{
+	/* Only once for each of the other servers: after that, they may all be slow. */
+	bool hurry = grace_may_be_running(cl) && cl->failures < cl->config.servers;
+	return hurry && ms > cl->lease.grace_ms / 2 ? cl->lease.grace_ms / 2 : ms;
+}
+
+int64_t lease_limit_backoff_ms(const struct cl *cl, int64_t ms)
+{
+	int64_t most_ms = cl->lease.grace_ms / 2 / (int64_t)cl->config.servers;
+	if (most_ms < BACKOFF_MIN_MS)
+		most_ms = BACKOFF_MIN_MS;
+	return grace_may_be_running(cl) && ms > most_ms ? most_ms : ms;
 }
 
 bool lease_ping_body(struct cl *cl, struct wire_ping_request *ret)

@@ -433,6 +433,8 @@ static struct cl_request *answered(struct cl *cl, const struct wire_reply_header
 	if (r == NULL || (r->sync_xid != 0 && !sends_away(cl, h)))
 		return NULL;
 	note_answer(cl, r, h);
+	if (h->xid > 0) /* logins and watches precede a slow request on every connection */
+		lease_note_latency(cl, r->sent_ms);
 	if (newer_op(r->op) != 0) {
 		cl->ops_known |= newer_op(r->op);
 		cl->trying = false;

@@ -25,7 +25,7 @@ static void attempt_next(struct cl *cl)
 	int64_t pause = 0;
 	if (cl->failures > cl->config.servers) {
 		/* all have failed: 100 ms, doubled each round, up to 5 s; half of it by chance */
-		pause = rounds > 6 ? 5000 : 50 << rounds;
+		pause = lease_limit_backoff_ms(cl, rounds > 6 ? 5000 : 50 << rounds);
 		pause = pause / 2 + (int64_t)rt_rand_below(&cl->rand, (uint64_t)pause / 2 + 1);
 	}
 	cl->failures++;
@@ -45,6 +45,7 @@ void session_connect(struct cl *cl)
 	int64_t patience = lease_length_ms(cl) / 3;
 	patience = patience < 1000 ? 1000 : patience;
 	patience *= 1 + cl->failures / cl->config.servers;
+	patience = lease_limit_handshake_ms(cl, patience);
 	cl->phase_until_ms = cl->now_ms + (patience > 30000 ? 30000 : patience);
 }
 

@@ -1,6 +1,7 @@
 /* The client's lease and pings when it has a grace period, against servers with and without the feature. */
 #include "tests/unit/unit.h"
 
+#include "libclient/core/cl_history.h"
 #include "tests/lib/client_peer.h"
 
 #define GRACE 900
@@ -134,6 +135,81 @@ START_TEST(test_patience_with_a_silent_server_doubles_until_one_is_prompt)
 }
 END_TEST
 
+START_TEST(test_prompt_reply_restores_the_patience_of_a_client_too_busy_to_ping)
+{
+	struct cl_request *r;
+	accept_with(WIRE_FEATURE_GRACE);
+	(void)wait_for_move();
+	ck_assert_int_eq(cl_make_path(cl_config(p->cl), CL_SYNC, "/", &r), 0);
+	cl_request_set(r, PANDO_FOREVER, NULL, NULL);
+	accept_with(WIRE_FEATURE_GRACE);
+	(void)next_ping();
+	ck_assert_int_eq(cl_submit(p->cl, r, false, p->now_ms), 0);
+	int32_t xid = peer_expect(p, WIRE_OP_SYNC).xid;
+	pong(); /* proves nothing, since the request behind it may be the slow one */
+	peer_reply(p, xid, PANDO_NO_NODE, nothing);
+	ck_assert_int_eq(wait_for_move(), 2 * GRACE / 3);
+}
+END_TEST
+
+static void with_three_servers(struct cl_config *config)
+{
+	with_grace(config);
+	config->servers = 3;
+}
+
+static void lose_one_of_three_servers(void)
+{
+	peer_free(p);
+	p = peer_new(with_three_servers);
+	accept_with(WIRE_FEATURE_GRACE);
+	(void)next_ping();
+	pong();
+	peer_drop(p);
+	peer_advance(p, 0);
+}
+
+START_TEST(test_one_silent_handshake_does_not_use_up_the_grace_period)
+{
+	lose_one_of_three_servers();
+	ck_assert_int_eq(wait_for_move(), GRACE / 2);
+	ck_assert_int_eq(wait_for_move(), GRACE / 2);
+	ck_assert_int_ge(wait_for_move(), 1000); /* perhaps they are all slow */
+}
+END_TEST
+
+START_TEST(test_every_server_is_tried_within_the_grace_period_however_long_the_outage)
+{
+	lose_one_of_three_servers();
+	for (int round = 0; round < 20; round++) {
+		int64_t from_ms = p->now_ms;
+		for (int server = 0; server < 3; server++) {
+			peer_drop(p);
+			while (!cl_link(p->cl).wanted)
+				peer_advance(p, 1);
+		}
+		ck_assert_int_le(p->now_ms - from_ms, GRACE / 2);
+	}
+}
+END_TEST
+
+START_TEST(test_long_poll_ends_before_a_ping_is_due)
+{
+	struct pando_history_query query = { .size = sizeof query, .path = "/", .wait_ms = 5000 };
+	struct wire_history_changes_request sent;
+	struct cl_request *r;
+	accept_with(WIRE_FEATURE_GRACE | WIRE_FEATURE_HISTORY);
+	(void)next_ping();
+	ck_assert_int_eq(cl_make_history_changes(cl_config(p->cl), &query, &r), 0);
+	cl_request_set(r, PANDO_FOREVER, NULL, NULL);
+	ck_assert_int_eq(cl_submit(p->cl, r, false, p->now_ms), 0);
+	struct rt_slice body = peer_expect(p, WIRE_OP_PANDO_HISTORY_CHANGES).body;
+	struct rt_reader reader = rt_reader_of(body.p, body.len);
+	ck_assert_int_eq(wire_history_changes_request_decode(&reader, &sent), 0);
+	ck_assert_int_eq(sent.wait_ms, GRACE / 4);
+}
+END_TEST
+
 START_TEST(test_leaving_cancels_the_grace_period_and_closing_does_not)
 {
 	bool end_session = _i == 1;
@@ -168,6 +244,10 @@ int main(void)
 	tcase_add_test(t, test_grace_period_must_be_shorter_than_the_granted_timeout);
 	tcase_add_test(t, test_longer_lease_of_an_older_server_runs_down_first);
 	tcase_add_test(t, test_patience_with_a_silent_server_doubles_until_one_is_prompt);
+	tcase_add_test(t, test_prompt_reply_restores_the_patience_of_a_client_too_busy_to_ping);
+	tcase_add_test(t, test_one_silent_handshake_does_not_use_up_the_grace_period);
+	tcase_add_test(t, test_every_server_is_tried_within_the_grace_period_however_long_the_outage);
+	tcase_add_test(t, test_long_poll_ends_before_a_ping_is_due);
 	tcase_add_loop_test(t, test_leaving_cancels_the_grace_period_and_closing_does_not, 0, 2);
 	return unit_run(s);
 }
