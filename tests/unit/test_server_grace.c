@@ -84,6 +84,18 @@ START_TEST(test_reconnect_ends_the_grace_period_and_does_not_inherit_it)
 }
 END_TEST
 
+/* The client may still be using its connection at a member that has not applied the late handshake. */
+START_TEST(test_abandoned_handshake_that_is_applied_late_starts_no_grace_period)
+{
+	struct zk_client *c = extended(NULL);
+	ck_assert_int_eq(set_grace(c, GRACE), ZK_OK);
+	struct zk_client *late = extended(c);
+	ck_told(c, "CLOSED\n");
+	ck_assert(survives_close(late));
+	ck_assert(survives_close(c));
+}
+END_TEST
+
 START_TEST(test_close_by_the_server_starts_no_grace_period)
 {
 	struct zk_client *c = extended(NULL);
@@ -131,6 +143,7 @@ int main(void)
 	tcase_add_checked_fixture(t, begin, end);
 	tcase_add_test(t, test_close_by_the_client_ends_the_session_and_silence_does_not);
 	tcase_add_test(t, test_reconnect_ends_the_grace_period_and_does_not_inherit_it);
+	tcase_add_test(t, test_abandoned_handshake_that_is_applied_late_starts_no_grace_period);
 	tcase_add_test(t, test_close_by_the_server_starts_no_grace_period);
 	tcase_add_test(t, test_zero_cancels_it_and_the_server_closes);
 	tcase_add_test(t, test_bad_values_change_nothing);
