@@ -267,6 +267,14 @@ SERVER_DEFECTS = [
      " || s->generation != generation", ""),
     ("grace: it goes on after a reconnect", "daemon/node/node_clock.c",
      "	s->grace_ms = 0;\n	rt_heap_remove(&c->grace_queue, &s->grace_due);\n", ""),
+    ("grace: it begins for an abandoned handshake that is applied late", "daemon/server/srv_handshake.c",
+     "		/* nobody waits for it any more,",
+     "		void *rt_realloc(void *, size_t);\n"
+     "		s->touches = rt_realloc(s->touches, ++s->touch_cap * sizeof *s->touches);\n"
+     "		if (c == NULL && r->err == ZK_OK && !opened)\n"
+     "			s->touches[s->touch_count++] = (struct srv_touch){ .session_id = r->session.id,\n"
+     "				.generation = r->session.generation, .grace_ms = 500 };\n"
+     "		/* nobody waits for it any more,"),
     ("grace: the client counts from the answer to its ping", "libclient/core/cl_lease.c",
      "lease_extend(cl, cl->ping_ms);", "lease_extend(cl, cl->now_ms);"),
     ("grace: it cuts an older server's promise short", "libclient/core/cl_lease.c",
