@@ -34,6 +34,7 @@ struct run_copy {
 	struct store_take *take;          /* or NULL */
 	struct core_installed *installed; /* what the core will be told; or NULL */
 	int64_t refused_ms;               /* when, if that is a refusal; 0: it is none */
+	uint32_t install_count;           /* since this server started */
 	struct store_log_ids ids;
 	struct say_limiter trouble, refused;
 };
@@ -334,6 +335,12 @@ int copy_reset(struct run_copy *c, struct rt_err *ret_err)
 	data_order(r, DATA_TO_LOG, LOG_RECYCLE);
 	say(RUN_CONF_INFO, "installed a snapshot from another server, up to zxid 0x%llx",
 		(unsigned long long)i->meta.applied_index);
+	/* A transfer that takes longer than the leader keeps its log is followed by another, without end. */
+	if (++c->install_count > 1)
+		say(RUN_CONF_WARN,
+			"this server has needed %u snapshots since it started: the leader recycles its log "
+			"before this server catches up; if this continues, raise logRetainBytes on all members",
+			c->install_count);
 	tell_installed(c, i);
 	return 0;
 }

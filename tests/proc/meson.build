@@ -144,6 +144,8 @@ endforeach
 # Limits that hold: the memory budget, and writes as large as the configuration allows.
 test('memory', debian_python, args: [files('test_memory.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc', 'big'], timeout: 600)
+test('snapshots', debian_python, args: [files('test_snapshots.py')], env: proc_env, depends: pandod_exe,
+  suite: ['fast', 'proc', 'big'], timeout: 600)
 foreach name, args : {'large-writes': [], 'large-writes-slow-link': ['--slow-link']}
   test(name, debian_python, args: [files('test_large_writes.py')] + args, env: proc_env, depends: pandod_exe,
     suite: ['proc', 'big'], timeout: 600, is_parallel: false)
