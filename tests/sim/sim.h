@@ -563,7 +563,7 @@ struct sim_plan {
 	int64_t latency_us;
 	uint32_t far;
 	/* Of the bad time that is: */
-	bool ample_memory; /* it is over */
+	bool healed;       /* it is over */
 	int64_t faults_us; /* how long things go wrong */
 	int64_t pause_us;  /* between two faults, at most */
 	uint32_t weights[24];

@@ -19,6 +19,7 @@
 
 #define FOLDER "/none/data"
 #define SEGMENT_BYTES 65536u
+#define AMPLE_RETAIN_BYTES (256 * SEGMENT_BYTES)
 #define SECTOR 512u
 #define STOP_ROUNDS 20 /* of turns, in which a server that is told to stop has to be done */
 
@@ -28,6 +29,7 @@ struct sim_data {
 	struct sim_vfs vfs;
 	struct store_fs fs;
 	struct run_conf conf;
+	int64_t retain_bytes; /* of log, during faults */
 
 	/* Of the process. */
 	struct data data;
@@ -285,6 +287,9 @@ void data_log_turn(struct sim_server *s)
 {
 	struct sim_data *d = enter(s);
 	struct rt_err err;
+	/* Progress is due only if the log outlasts the transfer of a snapshot, which is slow on slow links. */
+	bool ample = s->sim->plan.healed && s->sim->plan.latency_us != 0;
+	d->conf.log_retain_bytes = ample ? AMPLE_RETAIN_BYTES : d->retain_bytes;
 	if (!s->broken && !log_worker_stopped(d->log) &&
 		log_worker_turn(d->log, take(&d->syncing), &err) != 0)
 		ends(d, &err);
@@ -339,10 +344,7 @@ static void configure(struct sim_data *d)
 	c->container_check_interval_ms = 500;
 	c->container_max_never_used_ms = SIM_NEVER_USED_MS;
 	c->log_segment_bytes = SEGMENT_BYTES;
-	c->log_retain_bytes = sim_draw(r, 8) * SEGMENT_BYTES;
-	/* the log must outlast the transfer of a snapshot, or a follower needs one after the other */
-	if (s->sim->plan.latency_us != 0)
-		c->log_retain_bytes += 16 * SEGMENT_BYTES;
+	d->retain_bytes = c->log_retain_bytes = sim_draw(r, 8) * SEGMENT_BYTES;
 	c->state_interval_ms = 10 + sim_draw(r, sim_draw(r, 2) ? 200 : 4000);
 	if (s->sim->plan.history_bytes != 0)
 		c->watch_history_bytes = s->sim->plan.history_bytes;

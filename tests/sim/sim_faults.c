@@ -55,7 +55,7 @@ static void draw_faults(struct sim *sim)
 	p->hiccup = sim_draw(r, 2) ? 100 + (uint32_t)sim_draw(r, 10000) : 0;
 	p->stray = sim_draw(r, 4) == 0 ? 10 + (uint32_t)sim_draw(r, 200) : 0;
 	p->slow_store = sim_draw(r, 2);
-	p->ample_memory = false;
+	p->healed = false;
 	p->weight_all = 0;
 	for (uint32_t i = 0; i < FAULTS; i++) {
 		p->weights[i] = sim_draw(r, 3) == 0 ? 0 : (uint32_t)sim_draw(r, most[i] + 1);
@@ -415,6 +415,7 @@ void plan_heal(struct sim *sim)
 	sim->power_waits = false;
 	operator_heal(sim);
 	mend(sim);
+	sim->plan.healed = true;
 	sim->plan.slow_store = false;
 	sim->plan.hiccup = sim->plan.stray = 0;
 	sim->plan.delay_us = sim->plan.disk_us = MS;

@@ -25,7 +25,7 @@ int64_t memory_draw_budget(struct sim_server *s)
 	if (chance(sim, 0) % 4 != 0 || chance(sim, s->id) % 5 == 0)
 		return 0;
 	uint64_t r = chance(sim, (uint64_t)sim->now_us << 8 | s->id);
-	s->memory.tight = !sim->plan.ample_memory && r % 3 == 0;
+	s->memory.tight = !sim->plan.healed && r % 3 == 0;
 	s->memory.unheeded_us = 0;
 	if (!s->memory.tight)
 		return AMPLE_BYTES;
@@ -36,7 +36,6 @@ int64_t memory_draw_budget(struct sim_server *s)
 
 void memory_heal(struct sim_server *s)
 {
-	s->sim->plan.ample_memory = true;
 	if (s->memory.tight)
 		server_crash(s, SIM_STOPPED);
 }
