@@ -145,6 +145,9 @@ void data_order(struct data *r, enum data_queue to, int kind);
 bool data_refuses_growth(struct data *r);
 /* Whether so many bytes can be written under dir without touching the reserve; from any thread. */
 bool data_has_room(struct data *r, const char *dir, uint64_t bytes);
+/* Whether dir's disk is down to the half of the reserve that only the log and the state file may use. The tree has
+ * stopped growing by then. From any thread. */
+bool data_reserve_is_low(struct data *r, const char *dir);
 /* How much more of dataDir's disk an expendable file may take, well before the reserve is touched; negative if it has to
  * give space up. From any thread. */
 int64_t data_spare_bytes(struct data *r);

@@ -63,6 +63,11 @@ bool data_has_room(struct data *r, const char *dir, uint64_t bytes)
 	return !flow_room_short(free_of(r, dir), 0, least_free(r) + bytes, true);
 }
 
+bool data_reserve_is_low(struct data *r, const char *dir)
+{
+	return free_of(r, dir) < least_free(r) / 2;
+}
+
 bool store_has_room(struct data *r, uint64_t bytes)
 {
 	return data_has_room(r, r->conf->data_dir, bytes);
