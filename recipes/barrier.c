@@ -122,6 +122,7 @@ struct step {
 	char *other_round;   /* of the `ready` that we found; */
 	int64_t stale_czxid; /* which may be left over, and is taken away then */
 	int32_t stale_version;
+	int dir_result; /* of the last attempt to create the barrier's node */
 };
 
 static void barrier_release(struct pando_double_barrier *b)
@@ -405,6 +406,14 @@ static void ready_seen(struct pando *c, const struct pando_reply *reply, void *a
 	}
 }
 
+static void dir_created(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	(void)c;
+	struct step *s = (struct step *)rc_op_answered(arg, reply);
+	if (s != NULL)
+		s->dir_result = reply->result;
+}
+
 static void stood(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct step *s = (struct step *)rc_op_answered(arg, reply);
@@ -413,8 +422,10 @@ static void stood(struct pando *c, const struct pando_reply *reply, void *arg)
 	int rc = reply->result;
 	if (rc == PANDO_OK)
 		s->czxid = reply->zxid;
+	else if (rc == PANDO_NO_NODE && s->dir_result != PANDO_OK)
+		rc = s->dir_result;
 	else if (rc == PANDO_NO_NODE)
-		rc = rc_make_path(c, s->barrier->path, NULL, false);
+		rc = rc_asked(&s->op.calls, rc_make_dir(c, s->barrier->path, NULL, dir_created, s));
 	else if (rc == PANDO_NODE_EXISTS ||
 		 (rc == PANDO_UNKNOWN && reply->cause == PANDO_CONNECTION_LOST))
 		rc = PANDO_OK; /* its name is ours alone: look whether it is there */

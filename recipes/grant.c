@@ -169,6 +169,8 @@ static void session_gone(struct pando_grant *g, int result)
 static void state_changed(struct pando *c, enum pando_state state, void *arg)
 {
 	struct pando_grant *g = arg;
+	if (g->phase == GRANT_IDLE)
+		return; /* it has no nodes, and another thread may still be constructing it */
 	switch (state) {
 	case PANDO_STATE_CONNECTING:
 	case PANDO_STATE_CONNECTED:

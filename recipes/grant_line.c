@@ -30,6 +30,7 @@ static void claim_news(struct rc_claim *k, enum rc_news news, int result)
 		grant_revoked(g);
 		break;
 	case RC_FAILED:
+		rc_claim_drop(&line_of(g)->turned);
 		grant_failed(g, result);
 		break;
 	case RC_QUIET:

@@ -23,6 +23,7 @@ struct pando_member {
 	bool making;
 	bool ours;       /* as far as is known: to be taken away, though it was not told yet */
 	int64_t session; /* that makes it */
+	int dir_result;  /* of the attempt to create its parent since the last create */
 	bool freed;
 	bool told; /* inside fn */
 
@@ -90,6 +91,25 @@ static void sent(struct pando_member *m, int result)
 		tell(m, PANDO_MEMBER_FAILED, result);
 }
 
+static void dir_created(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	(void)c;
+	struct pando_member *m = answered(arg, reply);
+	if (m != NULL)
+		m->dir_result = reply->result;
+}
+
+static int create_dir(struct pando_member *m)
+{
+	size_t len = (size_t)(strrchr(m->path, '/') - m->path);
+	if (len == 0)
+		return PANDO_NO_NODE; /* the chroot is missing */
+	char *dir = strndup(m->path, len);
+	int rc = dir == NULL ? PANDO_NO_MEMORY : rc_make_dir(m->client, dir, NULL, dir_created, m);
+	free(dir);
+	return rc_asked(&m->calls, rc);
+}
+
 static void made(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct pando_member *m = arg;
@@ -103,15 +123,9 @@ static void made(struct pando *c, const struct pando_reply *reply, void *arg)
 	if (m == NULL)
 		return;
 	int rc = reply->result;
-	if (rc == PANDO_NO_NODE) {
-		char *parent = strdup(m->path);
-		rc = parent == NULL ? PANDO_NO_MEMORY : PANDO_OK;
-		if (parent != NULL)
-			*strrchr(parent, '/') = 0;
-		if (parent != NULL && parent[0] != 0)
-			rc = rc_make_path(c, parent, NULL, false);
-		free(parent);
-	}
+	if (rc == PANDO_NO_NODE)
+		rc = m->dir_result != PANDO_OK ? m->dir_result : create_dir(m);
+	m->dir_result = PANDO_OK;
 	if (rc == PANDO_OK || rc == PANDO_NODE_EXISTS)
 		look(m);
 	else

@@ -3,8 +3,8 @@
  *     PATH/entries/entry-PPP-NNNNNNNNNN   an item, by priority and number
  *     PATH/taken/entry-PPP-NNNNNNNNNN     ephemeral: somebody works on it
  *     PATH/takers/UUID                    ephemeral, made together with that one: who it is. Ours alone
+ *     PATH/takers/_c_UUID-lock-NNNNNNNNNN          ours alone, ephemeral: a consumer that waits for its turn (Q4)
  *     PATH/later/MMMMMMMMMMMMMMMM-PPP-NNNNNNNNNN   ours alone: an item until that time, in milliseconds since 1970
- *     PATH/waiting/_c_UUID-lock-NNNNNNNNNN         ours alone, ephemeral: a consumer that waits for its turn (Q4)
  *
  * Taking: the first entry that is not taken gets its ephemeral node; who makes that has it. Done:
  * all three go at once, or none: a consumer whose session has ended has no node in takers any more,
@@ -16,8 +16,11 @@
  * Q3  one that is due is moved before any is taken, so that a queue which is never empty does not keep it
  *     for ever; but one for each taking, or the first would do nothing else
  * Q4  a consumer that has twice been woken in vain or beaten to an entry joins a line, of which only the first
- *     watches and takes. So an item does not wake all who wait, and a lone consumer pays nothing for that
- * Q5  the line is only advice. The first may have crashed or be paused, so the others look now and then */
+ *     looks at once. So an item does not cost a look of all who wait, and a lone consumer pays nothing for that
+ * Q5  the line is only advice. The first may have crashed or be paused, so the others look after a change too, but
+ *     later the further back they are, and before their timeout. Their watches fire once for each such look
+ * Q6  the line is in a directory that every queue has, and where every consumer may create nodes. It is never
+ *     created for the line's sake, and nobody joins while the queue is being deleted */
 #include "recipes/rc_int.h"
 
 #include <pando/queue.h>
@@ -30,8 +33,9 @@
 
 #define PRIORITY_MAX 999
 #define SETBACKS_MAX 2         /* Q4 */
-#define POLL_MS_PER_PLACE 1000 /* Q5: for each consumer that is ahead in the line */
-#define POLL_MS_MAX 10000
+#define DELAY_MS_PER_PLACE 100 /* Q5: for each consumer that is ahead in the line */
+#define DELAY_MS_MAX 10000
+#define NEVER INT64_MAX
 
 struct pando_queue {
 	struct pando *client;
@@ -39,7 +43,6 @@ struct pando_queue {
 	char *taken;
 	char *takers;
 	char *later;
-	char *waiting;
 	char *id;
 	bool no_line;   /* this client may not join the line (Q4) */
 	unsigned users; /* itself, items, and a taking */
@@ -54,7 +57,6 @@ static void queue_let(struct pando_queue *q)
 	free(q->taken);
 	free(q->takers);
 	free(q->later);
-	free(q->waiting);
 	free(q->id);
 	pando_unref(q->client);
 	free(q);
@@ -74,11 +76,10 @@ struct pando_queue *pando_queue_new(struct pando *c, const char *path)
 		.taken = rc_join(path, "taken"),
 		.takers = rc_join(path, "takers"),
 		.later = rc_join(path, "later"),
-		.waiting = rc_join(path, "waiting"),
 		.id = strdup(self),
 		.users = 1 };
 	bool good = q->entries != NULL && q->taken != NULL && q->takers != NULL &&
-		    q->later != NULL && q->waiting != NULL && q->id != NULL;
+		    q->later != NULL && q->id != NULL;
 	/* They stay: an empty queue is one too. */
 	int rc = good ? rc_make_path(c, q->entries, NULL, true) : PANDO_NO_MEMORY;
 	const char *const others[] = { q->taken, q->takers, q->later };
@@ -310,6 +311,10 @@ struct taking {
 	unsigned setbacks;
 	struct rc_claim *place; /* in the line; NULL: none */
 	bool no_line;           /* it could not be joined */
+	bool dir_missing;       /* at the last look */
+	int64_t delay_ms;       /* Q5: at that place */
+	int64_t look_at_ms;     /* when `due` fires for the delayed look; or NEVER */
+	int64_t deadline_ms;    /* of the taking; or NEVER */
 	struct item *item;
 	char *moving; /* the first later item; NULL: there is none */
 	bool moved;   /* one, by this taking */
@@ -334,12 +339,26 @@ static void leave_line(struct taking *t)
 	t->setbacks = 0;
 }
 
-static void poll_later(struct taking *t)
+/* Q5. An item may be free in after_ms: sets the timer for a look, unless it is set for an earlier one. */
+static void look_later(struct taking *t, int64_t after_ms)
 {
-	size_t ahead = t->place->before_count > 0 ? t->place->before_count : 1;
-	pando_timer_start(t->due, ahead < POLL_MS_MAX / POLL_MS_PER_PLACE
-					  ? (int64_t)ahead * POLL_MS_PER_PLACE
-					  : POLL_MS_MAX);
+	int64_t now_ms = pando_now(t->op.client);
+	int64_t free_ms = now_ms + (after_ms < INT32_MAX ? after_ms : INT32_MAX);
+	int64_t half_left_ms = t->deadline_ms > free_ms ? (t->deadline_ms - free_ms) / 2 : 0;
+	int64_t at_ms = free_ms + (t->delay_ms < half_left_ms ? t->delay_ms : half_left_ms);
+	if (at_ms >= t->look_at_ms)
+		return;
+	t->look_at_ms = at_ms;
+	pando_timer_start(t->due, at_ms - now_ms);
+}
+
+static void place_moved(struct rc_claim *place)
+{
+	struct taking *t = place->owner;
+	int64_t delay_ms = (int64_t)place->before_count * DELAY_MS_PER_PLACE;
+	t->delay_ms = delay_ms < DELAY_MS_MAX ? delay_ms : DELAY_MS_MAX;
+	if (t->look_at_ms != NEVER)
+		look_later(t, 0);
 }
 
 static void line_news(struct rc_claim *place, enum rc_news news, int result)
@@ -351,7 +370,7 @@ static void line_news(struct rc_claim *place, enum rc_news news, int result)
 	struct taking *t = place->owner;
 	if (news == RC_LOST || news == RC_FAILED) {
 		t->no_line = news == RC_FAILED;
-		t->queue->no_line = t->no_line && (result == PANDO_NO_NODE || result == PANDO_NO_AUTH);
+		t->queue->no_line = t->no_line && result == PANDO_NO_AUTH;
 		leave_line(t);
 	}
 	if (news != RC_ASKED)
@@ -361,10 +380,11 @@ static void line_news(struct rc_claim *place, enum rc_news news, int result)
 /* Q4. Counts a setback. True: the taking has joined the line, and goes on from line_news. */
 static bool set_back(struct taking *t)
 {
-	if (++t->setbacks < SETBACKS_MAX || t->place != NULL || t->no_line)
+	if (++t->setbacks < SETBACKS_MAX || t->place != NULL || t->no_line || t->dir_missing ||
+		!(pando_features(t->op.client) & PANDO_PAGES))
 		return false;
 	t->place = malloc(sizeof *t->place);
-	if (t->place == NULL || !rc_claim_init(t->place, t->op.client, t->queue->waiting)) {
+	if (t->place == NULL || !rc_claim_init(t->place, t->op.client, t->queue->takers)) {
 		free(t->place);
 		t->place = NULL;
 		return false;
@@ -373,8 +393,10 @@ static bool set_back(struct taking *t)
 	t->place->news = line_news;
 	t->place->infix = "lock-";
 	t->place->id = t->queue->id;
-	t->place->dir_tries_max = 2; /* the ACL of an older queue may not allow a new directory */
-	poll_later(t);
+	t->place->waits = place_moved;
+	t->place->optional = true;  /* Q6 */
+	t->delay_ms = DELAY_MS_MAX; /* until the place is known */
+	look_later(t, 0);
 	rc_claim_ask(t->place);
 	return true;
 }
@@ -558,6 +580,7 @@ static void later_seen(struct pando *c, const struct pando_reply *reply, void *a
 	struct taking *t = taking_answered(arg, reply);
 	if (t == NULL)
 		return;
+	t->dir_missing |= reply->result == PANDO_NO_NODE;
 	free(t->moving);
 	t->moving = reply->names_count > 0 ? rc_join(t->queue->later, reply->names[0]) : NULL;
 	if (reply->names_count > 0 && t->moving == NULL)
@@ -571,7 +594,9 @@ static void wake(struct taking *t)
 {
 	if (t->looking) {
 		t->stale = true; /* starting over each time might never end */
-	} else if (!waits_in_line(t)) {
+	} else if (waits_in_line(t)) {
+		look_later(t, 0);
+	} else {
 		t->woken = true;
 		t->op.look(&t->op);
 	}
@@ -592,7 +617,8 @@ static void looked(struct taking *t)
 		rc_op_sent(&t->op, pando_get_async(t->op.client, t->moving, NULL, PANDO_FOREVER,
 					   later_read, t));
 	} else if (waits_in_line(t)) {
-		poll_later(t);
+		if (t->stale || t->moving != NULL)
+			look_later(t, t->stale ? 0 : wait_ms);
 	} else if (woken && set_back(t)) {
 		return;
 	} else if (t->stale) {
@@ -611,6 +637,7 @@ static void taken_seen(struct pando *c, const struct pando_reply *reply, void *a
 	bool again;
 	if (t == NULL)
 		return;
+	t->dir_missing |= reply->result == PANDO_NO_NODE;
 	if (!queue_scan_taken(&t->scan, reply, &again))
 		rc_op_finish(&t->op, PANDO_NO_MEMORY);
 	else if (again)
@@ -623,7 +650,10 @@ static void entries_seen(struct pando *c, const struct pando_reply *reply, void 
 {
 	(void)c;
 	struct taking *t = taking_answered(arg, reply);
-	if (t != NULL && !queue_scan_entries(&t->scan, reply))
+	if (t == NULL)
+		return;
+	t->dir_missing |= reply->result == PANDO_NO_NODE;
+	if (!queue_scan_entries(&t->scan, reply))
 		rc_op_finish(&t->op, PANDO_NO_MEMORY);
 }
 
@@ -654,13 +684,13 @@ static void taking_look(struct rc_op *op)
 	}
 	rc_forget(&op->calls);
 	pando_timer_stop(t->due);
+	t->look_at_ms = NEVER;
 	t->looking = true;
-	t->stale = false;
+	t->stale = t->dir_missing = false;
 	queue_scan_start(&t->scan, (pando_features(op->client) & PANDO_PAGES) != 0);
-	bool watches = !waits_in_line(t);
-	if (read_page(t, t->queue->later, (struct pando_page){ .limit = 1 },
-		    watches ? t->put_later : NULL, later_seen))
-		read_pages(t, watches);
+	if (read_page(t, t->queue->later, (struct pando_page){ .limit = 1 }, t->put_later,
+		    later_seen))
+		read_pages(t, true);
 }
 
 static void entries_changed(struct rc_op *op, const struct pando_event *event)
@@ -696,7 +726,9 @@ static void taking_ending(struct rc_op *op, int result)
 	t->queue->taking = NULL;
 	if (result == PANDO_OK || t->item == NULL)
 		return;
-	back_at_home(t->item); /* the time was over in the middle of it */
+	/* It ended in the middle of claiming the entry, which another consumer may have won. */
+	rc_sweep_if_ours(op->client, t->item->taken, t->item->taker);
+	item_free_at_home(t->item);
 	t->item = NULL;
 }
 
@@ -752,6 +784,7 @@ static void take_at_home(void *arg)
 		return;
 	t->queue = q->queue;
 	t->no_line = q->queue->no_line;
+	t->deadline_ms = q->timeout_ms > 0 ? pando_now(c) + q->timeout_ms : NEVER;
 	t->done = q->done;
 	t->arg = q->arg;
 	t->given_back = pando_watch_new(c, changed, t);

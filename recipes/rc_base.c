@@ -96,39 +96,92 @@ void rc_identity(char *ret_text, size_t size)
 	snprintf(ret_text, size, "%s:%ld", host, (long)getpid());
 }
 
-static int make_one(struct pando *c, const char *path, const struct pando_acl *acl, bool stays)
+/* --- creating a path -------------------------------------------------------------------------- */
+
+/* A longer path might exceed the server's bound on parents, and is created node by node. */
+#define ONE_REQUEST_PATH_BYTES 512
+
+/* The requests for one path, whose answers are summed up for the caller. */
+struct path_creation {
+	unsigned pending;
+	int result;
+	pando_done_fn *done; /* NULL: not all requests were accepted */
+	void *arg;
+};
+
+/* A server checks the ACL before it looks whether a node exists, so a refusal counts only if nothing below that
+ * node succeeds. PANDO_NO_NODE merely follows from what happened above. */
+static void path_part_created(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	const struct pando_node container = { .acl = acl, .flags = PANDO_CONTAINER };
-	const struct pando_node plain = { .acl = acl };
-	/* The second is for servers that know no containers, and finds the node there otherwise. */
-	int rc = stays ? PANDO_OK
-		       : pando_create_async(c, path, &container, PANDO_FOREVER, NULL, NULL);
-	return rc != PANDO_OK ? rc : pando_create_async(c, path, &plain, PANDO_FOREVER, NULL, NULL);
+	struct path_creation *creation = arg;
+	bool last = --creation->pending == 0;
+	int result = reply->result;
+	if (result == PANDO_NODE_EXISTS || result == PANDO_UNKNOWN ||
+		result == PANDO_CONNECTION_LOST || (result == PANDO_UNIMPLEMENTED && last))
+		creation->result = PANDO_OK;
+	else if (result != PANDO_NO_NODE && result != PANDO_UNIMPLEMENTED)
+		creation->result = result;
+	if (!last)
+		return;
+	if (creation->done != NULL)
+		creation->done(
+			c, &(struct pando_reply){ .result = creation->result }, creation->arg);
+	free(creation);
 }
 
-/* Nobody looks at the answer, so the path must be far from the server's bound on parents. */
-#define ONE_REQUEST_PATH_BYTES 512
+/* creation may be NULL. */
+static int create_part(struct pando *c, const char *path, const struct pando_node *node,
+	bool with_parents, struct path_creation *creation)
+{
+	pando_done_fn *done = creation != NULL ? path_part_created : NULL;
+	int rc = with_parents ? pando_create_with_parents_async(
+					c, path, node, node, PANDO_FOREVER, done, creation)
+			      : pando_create_async(c, path, node, PANDO_FOREVER, done, creation);
+	if (rc == PANDO_OK && creation != NULL)
+		creation->pending++;
+	return rc;
+}
+
+static int create_path(struct pando *c, const char *path, const struct pando_acl *acl, bool stays,
+	struct path_creation *creation)
+{
+	const struct pando_node plain = { .acl = acl };
+	const struct pando_node container = { .acl = acl, .flags = PANDO_CONTAINER };
+	if (pando_features(c) & PANDO_TRANSACTIONS && strlen(path) <= ONE_REQUEST_PATH_BYTES)
+		return create_part(c, path, stays ? &plain : &container, true, creation);
+	int rc = PANDO_OK;
+	for (size_t len = 0; rc == PANDO_OK && path[len] != '\0';) {
+		len += 1 + strcspn(path + len + 1, "/");
+		char *part = strndup(path, len);
+		if (part == NULL)
+			return PANDO_NO_MEMORY;
+		if (!stays)
+			rc = create_part(c, part, &container, false, creation);
+		/* For servers that know no containers; it finds the node there otherwise. */
+		if (rc == PANDO_OK)
+			rc = create_part(c, part, &plain, false, creation);
+		free(part);
+	}
+	return rc;
+}
 
 int rc_make_path(struct pando *c, const char *path, const struct pando_acl *acl, bool stays)
 {
-	if (pando_features(c) & PANDO_TRANSACTIONS && strlen(path) <= ONE_REQUEST_PATH_BYTES) {
-		const struct pando_node node = { .acl = acl, .flags = stays ? 0 : PANDO_CONTAINER };
-		return pando_create_with_parents_async(
-			c, path, &node, &node, PANDO_FOREVER, NULL, NULL);
-	}
-	char *part = strdup(path);
-	if (part == NULL)
+	return create_path(c, path, acl, stays, NULL);
+}
+
+int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, pando_done_fn *done,
+	void *arg)
+{
+	struct path_creation *creation = malloc(sizeof *creation);
+	if (creation == NULL)
 		return PANDO_NO_MEMORY;
-	int rc = PANDO_OK;
-	for (char *slash = strchr(part + 1, '/'); rc == PANDO_OK && slash != NULL;
-		slash = strchr(slash + 1, '/')) {
-		*slash = 0;
-		rc = make_one(c, part, acl, stays);
-		*slash = '/';
-	}
+	*creation = (struct path_creation){ .result = PANDO_NO_NODE, .arg = arg };
+	int rc = create_path(c, path, acl, false, creation);
 	if (rc == PANDO_OK)
-		rc = make_one(c, part, acl, stays);
-	free(part);
+		creation->done = done;
+	else if (creation->pending == 0)
+		free(creation);
 	return rc;
 }
 
@@ -149,6 +202,7 @@ int rc_list_now(struct pando *c, const char *dir, const char *prefix, pando_done
 struct sweep {
 	char *path;
 	char *begins;               /* NULL: path is the node itself */
+	char *proof;                /* deleted together with path, or neither is; may be NULL */
 	struct pando_timer *timer;  /* to try again; NULL until that was needed */
 	struct pando_listener *end; /* timers do not tell that the client was closed */
 };
@@ -161,6 +215,7 @@ static void sweep_free(struct sweep *s)
 	pando_listener_free(s->end);
 	free(s->path);
 	free(s->begins);
+	free(s->proof);
 	free(s);
 }
 
@@ -220,10 +275,24 @@ static void sweep_listed(struct pando *c, const struct pando_reply *reply, void 
 		sweep_free(s);
 }
 
+static int delete_nodes(
+	struct pando *c, const char *path, const char *proof, pando_done_fn *done, void *arg)
+{
+	if (proof == NULL)
+		return pando_delete_async(c, path, PANDO_ANY_VERSION, PANDO_FOREVER, done, arg);
+	struct pando_multi *m = pando_multi_new(c);
+	if (m != NULL) {
+		pando_multi_delete(m, proof, PANDO_ANY_VERSION);
+		pando_multi_delete(m, path, PANDO_ANY_VERSION);
+	}
+	int rc = pando_multi_run_async(c, m, PANDO_FOREVER, done, arg);
+	pando_multi_free(m);
+	return rc;
+}
+
 static void sweep_ask(struct pando *c, struct sweep *s)
 {
-	int rc = s->begins == NULL ? pando_delete_async(c, s->path, PANDO_ANY_VERSION,
-					     PANDO_FOREVER, sweep_deleted, s)
+	int rc = s->begins == NULL ? delete_nodes(c, s->path, s->proof, sweep_deleted, s)
 				   : rc_list_now(c, s->path, s->begins, sweep_listed, s);
 	if (rc == PANDO_QUEUE_FULL || rc == PANDO_NO_MEMORY)
 		sweep_later(c, s);
@@ -231,19 +300,31 @@ static void sweep_ask(struct pando *c, struct sweep *s)
 		sweep_free(s);
 }
 
-void rc_sweep(struct pando *c, const char *path, const char *name_begins)
+static void sweep(struct pando *c, const char *path, const char *name_begins, const char *proof)
 {
 	struct sweep *s = calloc(1, sizeof *s);
 	if (s != NULL) {
 		s->path = strdup(path);
 		s->begins = name_begins == NULL ? NULL : strdup(name_begins);
+		s->proof = proof == NULL ? NULL : strdup(proof);
 	}
-	if (s != NULL && s->path != NULL && (name_begins == NULL || s->begins != NULL)) {
+	if (s != NULL && s->path != NULL && (name_begins == NULL || s->begins != NULL) &&
+		(proof == NULL || s->proof != NULL)) {
 		sweep_ask(c, s);
 		return;
 	}
 	/* no memory to remember it by: once, then, and the session's end has to do the rest */
 	sweep_free(s);
 	if (name_begins == NULL)
-		pando_delete_async(c, path, PANDO_ANY_VERSION, PANDO_FOREVER, NULL, NULL);
+		delete_nodes(c, path, proof, NULL, NULL);
+}
+
+void rc_sweep(struct pando *c, const char *path, const char *name_begins)
+{
+	sweep(c, path, name_begins, NULL);
+}
+
+void rc_sweep_if_ours(struct pando *c, const char *path, const char *proof)
+{
+	sweep(c, path, NULL, proof);
 }

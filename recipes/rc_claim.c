@@ -124,7 +124,7 @@ static void ahead_seen(void *arg, const struct pando_reply *reply, size_t i)
 		return;
 	if (reply->result == PANDO_NO_NODE)
 		ahead_gone(k, &k->ahead[i]);
-	else if (reply->result == PANDO_CONNECTION_LOST)
+	else if (reply->result == PANDO_CONNECTION_LOST || k->ahead[0].name == NULL)
 		read_line(k);
 	else if (i > 0) /* not readable, perhaps: the nearest has to do */
 		k->more_ahead = true;
@@ -160,9 +160,13 @@ static bool watch_ahead(struct rc_claim *k, const struct rc_ahead *ahead, pando_
 static void look_ahead(struct rc_claim *k)
 {
 	k->phase = RC_WAITING;
-	if (k->before_count == 0 || k->before_count < k->room)
+	if (k->before_count == 0 || k->before_count < k->room) {
 		take(k);
-	else if (k->only_now)
+		return;
+	}
+	if (k->waits != NULL)
+		k->waits(k);
+	if (k->only_now)
 		fail(k, PANDO_TIMED_OUT);
 	else if (k->stale)
 		read_line(k);
@@ -267,7 +271,7 @@ static void own_event(struct pando *c, const struct pando_event *event, void *ar
 	} else if (event->type == PANDO_EVENT_DELETED) { /* K1 */
 		bool held = k->phase == RC_HELD;
 		reset(k);
-		if (held)
+		if (held || k->optional)
 			k->news(k, RC_LOST, PANDO_NO_NODE);
 		else
 			rc_claim_ask(k); /* behind the others: whoever deleted it meant that */
@@ -344,6 +348,14 @@ static void find(struct rc_claim *k)
 	sent(k, rc_list_now(k->client, k->dir, begins, found, k));
 }
 
+static void dir_created(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	(void)c;
+	struct rc_claim *k = answered(arg, reply);
+	if (k != NULL)
+		k->dir_result = reply->result;
+}
+
 static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct rc_claim *k = answered(arg, reply);
@@ -353,15 +365,12 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 	case PANDO_OK:
 		made(k, strrchr(reply->path, '/') + 1);
 		break;
-	case PANDO_NO_NODE: {
-		bool in_vain = k->dir_tries_max > 0 && k->dir_tries++ == k->dir_tries_max;
-		int rc = in_vain ? PANDO_NO_NODE : rc_make_path(c, k->dir, k->acl, false);
-		if (rc == PANDO_OK)
+	case PANDO_NO_NODE:
+		if (k->dir_result != PANDO_OK)
+			fail(k, k->dir_result);
+		else if (sent(k, rc_make_dir(c, k->dir, k->acl, dir_created, k)))
 			make(k);
-		else
-			fail(k, rc);
 		break;
-	}
 	case PANDO_UNKNOWN:
 		find(k);
 		break;
@@ -426,6 +435,7 @@ void rc_claim_ask(struct rc_claim *k)
 		named = rc_uuid(k->uuid);
 	k->fence = 0;
 	k->revoked = false;
+	k->dir_result = k->optional ? PANDO_NO_NODE : PANDO_OK;
 	k->own = pando_watch_new(k->client, own_event, k);
 	bool watches = k->own != NULL;
 	for (size_t i = 0; i < RC_AHEAD; i++) {

@@ -49,6 +49,10 @@ void rc_identity(char *ret_text, size_t size);
  * (where the server knows such nodes). Nothing needs to be waited for: what is asked for later
  * comes later. The result of the asynchronous calls. */
 int rc_make_path(struct pando *c, const char *path, const struct pando_acl *acl, bool stays);
+/* The same for a directory that goes when it is empty, for who would otherwise retry for ever. At home only. It counts
+ * as one request, whose reply has only a result: PANDO_OK if the directory may exist now, else why it was refused. */
+int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, pando_done_fn *done,
+	void *arg);
 
 /* Lists the children of dir that have a unique prefix, when all that was sent before has been done: also by a
  * server of ZooKeeper that the connection broke with, and of which the next server has not heard yet. */
@@ -58,6 +62,8 @@ int rc_list_now(struct pando *c, const char *dir, const char *prefix, pando_done
  * meanwhile; the object that had it may be gone. name_begins: a node whose name is not known (its
  * creation was not answered) is looked for below path by how its name begins; else NULL. */
 void rc_sweep(struct pando *c, const char *path, const char *name_begins);
+/* The same for a node that may be another's. proof is a node that exists only if it is ours; both go, or neither. */
+void rc_sweep_if_ours(struct pando *c, const char *path, const char *proof);
 
 /* --- one thing that is waited for ------------------------------------------------------------- */
 
@@ -148,6 +154,8 @@ enum rc_news {
 struct rc_claim {
 	struct pando *client;
 	void (*news)(struct rc_claim *claim, enum rc_news news, int result);
+	/* Called when it begins or goes on to wait, with a new before_count; may be NULL. It must not touch the claim. */
+	void (*waits)(struct rc_claim *claim);
 	void *owner;
 	const char *infix; /* of the name, before its number */
 	bool shared;       /* only exclusive places before it matter */
@@ -184,8 +192,8 @@ struct rc_claim {
 		*twin; /* whose UUID it has too, so that others see that they belong together */
 	size_t room;   /* 0: nobody may be before it; else so many places there are in all */
 	bool only_now; /* fails with PANDO_TIMED_OUT when it would have to wait */
-	/* Above 0: it fails with PANDO_NO_NODE when dir is still missing after so many tries to make it. */
-	unsigned dir_tries_max, dir_tries;
+	bool optional; /* neither creates dir, nor joins again when its node is deleted (RC_LOST) */
+	int dir_result; /* of the last attempt to create dir */
 	bool revoked;  /* somebody has asked for it */
 	bool done;
 };

@@ -206,12 +206,14 @@ static void semaphore(void)
 
 static struct pando_queue *queues[LENGTH_MAX];
 static struct pando_item *items[LENGTH_MAX + 2];
-static int taken, closed;
+static int taken, closed, timed_out;
 
 static void on_item(struct pando *c, int result, struct pando_item *item, void *arg)
 {
 	if (result == PANDO_CLOSED)
 		closed++;
+	else if (result == PANDO_TIMED_OUT)
+		timed_out++;
 	else if (CHECK_IS(result, PANDO_OK))
 		items[taken++] = item;
 }
@@ -272,7 +274,7 @@ static void idle_consumers(void)
 		WAIT_UNTIL(taken > i);
 		CHECK(taken == i + 1 && number_of(items[i]) == i);
 	}
-	WAIT_UNTIL(children_of("/waiting") == 0);
+	WAIT_UNTIL(children_of("/takers") == length); /* one for each item, and no line */
 }
 
 /* Many consumers go for a full queue at once. */
@@ -291,35 +293,100 @@ static void rush(void)
 	}
 }
 
-/* Wakes the consumers in vain, and says how many nodes their line has. */
+static void free_loser(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	pando_queue_free(queues[1]);
+	queues[1] = NULL;
+}
+
+/* A take ends while its claim is on the way, and another consumer's claim has come first. */
+static void loser_gives_up(void)
+{
+	queues[0] = pando_queue_new(client, dir);
+	put(0, PANDO_QUEUE_PRIORITY);
+	pando_queue_free(queues[0]);
+	start_consumers(2);
+	/* Answered after both have read their pages, and before their claims. */
+	CHECK_IS(pando_exists_async(client, dir, NULL, 0, free_loser, NULL), PANDO_OK);
+	WAIT_UNTIL(taken == 1 && closed == 1);
+	CHECK_IS(await(pando_item_done_async(items[--taken], on_reply, NULL)), PANDO_OK);
+
+	/* A claim that has won is undone. */
+	put(1, PANDO_QUEUE_PRIORITY);
+	queues[1] = pando_queue_new(client, dir);
+	CHECK_IS(pando_queue_take_async(queues[1], 0, on_item, NULL), PANDO_OK);
+	CHECK_IS(pando_exists_async(client, dir, NULL, 0, free_loser, NULL), PANDO_OK);
+	WAIT_UNTIL(closed == 2);
+	CHECK(take() == 1 && children_of("/takers") == 1);
+}
+
+/* Wakes the consumers in vain, and says how many nodes their line has while no item is taken. */
 static int line_after_false_alarm(void)
 {
 	const char *path = below("/entries/other");
 	CHECK_IS(await(pando_create_async(client, path, NULL, 0, on_reply, NULL)), PANDO_OK);
 	CHECK_IS(await(pando_delete_async(client, path, -1, 0, on_reply, NULL)), PANDO_OK);
-	return children_of("/waiting");
+	return children_of("/takers");
+}
+
+/* Puts consumers of another session that will never take at the front of the line. */
+static struct pando *pause_in_line(int count)
+{
+	struct pando *other = open_client();
+	const struct pando_node place = { .flags = PANDO_EPHEMERAL | PANDO_SEQUENTIAL };
+	for (int i = 0; i < count; i++)
+		CHECK_IS(pando_create_async(
+				 other, below("/takers/paused-lock-"), &place, 0, NULL, NULL),
+			PANDO_OK);
+	CHECK_IS(pando_sync(other, dir, 0), PANDO_OK);
+	return other;
 }
 
 /* The first in the consumers' line is paused, and later the others' session ends. */
 static void stalled(void)
 {
-	struct pando *other = open_client();
-	const struct pando_node place = { .flags = PANDO_EPHEMERAL | PANDO_SEQUENTIAL };
 	start_consumers(length);
 	settle();
-	CHECK_IS(pando_create(other, below("/waiting"), NULL, 0, NULL), PANDO_OK);
-	CHECK_IS(pando_create(other, below("/waiting/paused-lock-"), &place, 0, NULL), PANDO_OK);
+	struct pando *other = pause_in_line(1);
 	WAIT_UNTIL(line_after_false_alarm() == length + 1);
 	put(0, PANDO_QUEUE_PRIORITY);
+	WAIT_UNTIL(taken == 1);
+	CHECK_IS(await(pando_item_done_async(items[--taken], on_reply, NULL)), PANDO_OK);
+	WAIT_UNTIL(line_after_false_alarm() == length);
+	int number = 1;
+	CHECK_IS(await(pando_queue_put_async(
+			 queues[0], &number, sizeof number, 0, 500, on_reply, NULL)),
+		PANDO_OK);
 	WAIT_UNTIL(taken == 1);
 	CHECK_IS(await(pando_item_done_async(items[--taken], on_reply, NULL)), PANDO_OK);
 	int64_t session = pando_session_id(client);
 	end_session_of(client);
 	WAIT_UNTIL(pando_session_id(client) != session &&
 		   pando_state(client) == PANDO_STATE_CONNECTED);
-	WAIT_UNTIL(line_after_false_alarm() == length);
+	WAIT_UNTIL(line_after_false_alarm() == length - 1);
 	pando_close(client);
-	CHECK(closed == length - 1);
+	CHECK(closed == length - 2);
+	pando_close(other);
+}
+
+/* A take whose timeout is shorter than the delay at its place still gets the item. A slow machine may run out of the
+ * timeout for other reasons, so this has as many attempts as it needs. */
+static void short_timeout(void)
+{
+	queues[0] = pando_queue_new(client, dir);
+	settle();
+	struct pando *other = pause_in_line(length);
+	for (int64_t until = pando_now(client) + PATIENCE; CHECK(pando_now(client) < until);) {
+		timed_out = 0;
+		CHECK_IS(pando_queue_take_async(queues[0], 2000, on_item, NULL), PANDO_OK);
+		WAIT_UNTIL(timed_out > 0 || line_after_false_alarm() == length + 1);
+		put(0, PANDO_QUEUE_PRIORITY);
+		WAIT_UNTIL(timed_out + taken > 0);
+		if (taken > 0)
+			break;
+		take();
+		CHECK_IS(await(pando_item_done_async(items[--taken], on_reply, NULL)), PANDO_OK);
+	}
 	pando_close(other);
 }
 
@@ -330,15 +397,28 @@ static bool writes_have_stopped(void)
 	return answer.zxid == zxid;
 }
 
-/* The queue's ACL does not let the consumers create their line. They do without, and stop trying. */
+/* A queue has the same directories with a line, and its consumers do not bring it back when it is deleted. */
+static void deleted(void)
+{
+	start_consumers(length);
+	WAIT_UNTIL(line_after_false_alarm() == length);
+	CHECK(children_of("") == 4);
+	CHECK_IS(await(pando_delete_recursive_async(client, dir, 0, 0, on_reply, NULL)), PANDO_OK);
+	WAIT_UNTIL(writes_have_stopped());
+	CHECK_IS(await(pando_exists_async(client, dir, NULL, 0, on_reply, NULL)), PANDO_NO_NODE);
+}
+
+/* The ACL does not let the consumers read their line. They do without, and stop trying. */
 static void no_line(void)
 {
-	const struct pando_acl read_only[] = { { PANDO_READ, "world", "anyone" }, { 0 } };
+	const struct pando_acl unreadable[] = { { PANDO_CREATE | PANDO_DELETE, "world", "anyone" },
+		{ 0 } };
 	start_consumers(length);
-	CHECK_IS(await(pando_set_acl_async(client, dir, read_only, -1, 0, on_reply, NULL)),
+	CHECK_IS(await(pando_set_acl_async(
+			 client, below("/takers"), unreadable, -1, 0, on_reply, NULL)),
 		PANDO_OK);
 	for (int i = 0; i < 4; i++) {
-		CHECK(line_after_false_alarm() == 0);
+		line_after_false_alarm();
 		settle();
 	}
 	WAIT_UNTIL(writes_have_stopped());
@@ -355,7 +435,8 @@ int main(int argc, char **argv)
 	} scenarios[] = { { "lock", lock }, { "election", election }, { "give-up", give_up },
 		{ "read-write", read_write }, { "semaphore", semaphore }, { "backlog", backlog },
 		{ "idle-consumers", idle_consumers }, { "rush", rush }, { "stalled", stalled },
-		{ "no-line", no_line }, { NULL, NULL } };
+		{ "short-timeout", short_timeout }, { "deleted", deleted },
+		{ "loser-gives-up", loser_gives_up }, { "no-line", no_line }, { NULL, NULL } };
 	size_t chosen = 0;
 	while (argc == 4 && scenarios[chosen].name != NULL &&
 		strcmp(scenarios[chosen].name, argv[2]) != 0)

@@ -72,7 +72,7 @@ struct pando_grant_options {
 	bool again;
 };
 
-/* Each of these: NULL when there is no memory, or path is none. path is the node under which
+/* Each of these: NULL on failure, see pando_last_error. path is the node under which
  * holders and those who wait have theirs; it is made when it is missing. options may be NULL. */
 
 /* One holder at a time, in the order of asking. */

@@ -23,7 +23,7 @@ typedef void pando_member_fn(
 
 /* Keeps an ephemeral node at path with these data: it is made again in a new session, and when
  * somebody deletes it. A node of the same name that another session has (an earlier life of this
- * program, perhaps) is waited for to end. fn may be NULL. NULL: no memory, or no path. */
+ * program, perhaps) is waited for to end. fn may be NULL. NULL on failure: see pando_last_error. */
 struct pando_member *pando_member_new(struct pando *c, const char *path, const void *data,
 	size_t data_len, pando_member_fn *fn, void *arg);
 

@@ -28,7 +28,7 @@ extern "C" {
 
 struct pando_queue;
 
-/* NULL: no memory, or no path. */
+/* NULL on failure: see pando_last_error. */
 struct pando_queue *pando_queue_new(struct pando *c, const char *path);
 /* A taking that still waits ends with PANDO_CLOSED; items that were taken stay yours until their own
  * end. NULL is fine. */
