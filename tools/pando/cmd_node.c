@@ -255,10 +255,10 @@ static int create_node(struct app *a, const struct made *m, bool parents, struct
 	int r = OK;
 	if (at_once) {
 		r = create_once(a, m, true, ret);
-		/* Going node by node shows whose ACL is in the way, and has no limit. */
+		/* Going node by node shows which ancestor is in the way, and has no limit. */
 		int result = (*ret)->result;
-		at_once = result != PANDO_NO_AUTH && result != PANDO_OVER_LIMIT &&
-			  result != PANDO_UNIMPLEMENTED;
+		at_once = result != PANDO_NO_AUTH && result != PANDO_NO_CHILDREN_FOR_EPHEMERALS &&
+			  result != PANDO_OVER_LIMIT && result != PANDO_UNIMPLEMENTED;
 	}
 	if (!at_once) {
 		r = parents ? node_parents(a, &a->main, m->path) : OK;
@@ -329,21 +329,6 @@ static int collect(struct app *a, const char *path, bool may_miss, struct rt_buf
 	return r;
 }
 
-static int delete_all(struct app *a, const struct call *c, const char *path)
-{
-	struct rt_buf paths;
-	int r = collect(a, path, call_has(c, 'f'), &paths);
-	for (const uint8_t *p = paths.p; r == OK && call_has(c, 'n') && p < paths.p + paths.len;) {
-		show_path(&a->out, (const char *)p);
-		out_pace(&a->out);
-		p += strlen((const char *)p) + 1;
-	}
-	if (r == OK && !call_has(c, 'n'))
-		r = put_delete(a, &a->main, &paths);
-	rt_buf_done(&paths);
-	return r;
-}
-
 static int refuse_subtree(struct app *a, const struct call *c, const char *path, int result)
 {
 	if (result == PANDO_NO_NODE && call_has(c, 'f'))
@@ -355,11 +340,49 @@ static int refuse_subtree(struct app *a, const struct call *c, const char *path,
 	return app_refused(a, result, path);
 }
 
+/* Whether one transaction can delete the nodes that collect has found. */
+static bool fits_transaction(const struct rt_buf *paths, unsigned limit)
+{
+	enum { NODES_MAX = 10000, PATH_BYTES_MAX = 4 << 20 }; /* see pando_delete_recursive */
+	size_t nodes = 0;
+	for (size_t i = 0; i < paths->len; i++)
+		nodes += paths->p[i] == '\0';
+	return (limit == 0 || nodes <= limit) && nodes <= NODES_MAX &&
+	       paths->len - nodes <= PATH_BYTES_MAX;
+}
+
+static int show_subtree(
+	struct app *a, const struct call *c, const char *path, bool atomic, unsigned limit)
+{
+	struct rt_buf paths;
+	int r = collect(a, path, call_has(c, 'f'), &paths);
+	if (r == OK && atomic && !fits_transaction(&paths, limit))
+		r = refuse_subtree(a, c, path, PANDO_NOT_EMPTY);
+	for (size_t at = 0; r == OK && at < paths.len; at += strlen((const char *)paths.p + at) + 1) {
+		show_path(&a->out, (const char *)paths.p + at);
+		out_pace(&a->out);
+	}
+	rt_buf_done(&paths);
+	return r;
+}
+
+static int delete_all(struct app *a, const struct call *c, const char *path)
+{
+	struct rt_buf paths;
+	int r = collect(a, path, call_has(c, 'f'), &paths);
+	if (r == OK)
+		r = put_delete(a, &a->main, &paths);
+	rt_buf_done(&paths);
+	return r;
+}
+
 /* In one request if that can be done; else, unless that was asked for, node by node. */
 static int delete_subtree(struct app *a, const struct call *c, const char *path, unsigned limit)
 {
 	bool atomic = call_has(c, 'a') || limit != 0;
-	if (call_has(c, 'n') || (!atomic && !link_has_transactions(&a->main)))
+	if (call_has(c, 'n'))
+		return show_subtree(a, c, path, atomic, limit);
+	if (!atomic && !link_has_transactions(&a->main))
 		return delete_all(a, c, path);
 	struct ask *k = ask_new();
 	k->quiet = true;
