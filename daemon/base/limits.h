@@ -143,9 +143,10 @@
 #define LIMIT_APPLY_CHANGES 4096u
 
 /* A transaction can do more than its size shows, up to the bounds in schema/wire.def. In the limits on bytes, each node
- * that it touches unnamed counts as much as an operation that names one, and its reads together as the second. */
+ * that it touches unnamed counts as much as an operation that names one. How much it reads or deletes is known only
+ * when it is applied, and is rarely the most that it could be: while it is in flight, that counts with a discount. */
 #define LIMIT_TXN_NODE_WEIGHT 64u
-#define LIMIT_TXN_READS_WEIGHT (16u << 10)
+#define LIMIT_TXN_DISCOUNT 8u
 
 /* What a thread does in the place of a core that sleeps (some 20 us): bytes of proposals that it hands to raft, and
  * entries that it applies. */

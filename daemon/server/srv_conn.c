@@ -142,7 +142,7 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 	c->user = user;
 	c->heard_ms = c->since_ms = s->now_ms;
 	rt_buf_init(&c->in, (size_t)s->config.frame_bytes + 4 + LIMIT_READ_BYTES);
-	rt_buf_init(&c->out, (size_t)s->config.reply_bytes + s->config.unread_bytes + (1u << 20));
+	rt_buf_init(&c->out, out_max_bytes(s));
 	rt_buf_init(&c->ids, s->config.identity_bytes);
 	conn_add_identity(c, rt_slice_str("ip"), rt_slice_str(c->peer.address));
 	if (s->config.skip_acl)
@@ -371,6 +371,7 @@ void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
 		c->out_at = 0;
 		c->out.len = 0;
 		out_release_buffer(s, &c->out);
+		c->out.max = out_max_bytes(s);
 	} else if (c->out_at > c->out.len / 2) {
 		rt_buf_drop(&c->out, c->out_at);
 		c->out_at = 0;

@@ -88,12 +88,11 @@ static bool feed_change_seen(struct srv *s, const struct feed_batch *batch, uint
 
 static void reply_write(struct srv *s, struct srv_conn *c, const struct result *r, int32_t xid)
 {
-	if (r->err != ZK_OK) {
-		reply_begin(s, c, xid, r->reply_zxid, r->err, 0);
-		return;
-	}
-	struct rt_writer w = reply_begin(s, c, xid, r->reply_zxid, ZK_OK, state_answer_size(r));
-	state_answer_encode(&w, r);
+	size_t bytes = r->err == ZK_OK ? state_answer_size(r) : 0;
+	out_admit_result(c, bytes);
+	struct rt_writer w = reply_begin(s, c, xid, r->reply_zxid, r->err, bytes);
+	if (r->err == ZK_OK)
+		state_answer_encode(&w, r);
 }
 
 static void request_result(struct srv *s, struct srv_conn *c, const struct result *r)

@@ -304,6 +304,12 @@ void conn_served(struct srv *s, struct srv_conn *c, const struct wire_request_he
  * when the connection was ended because its replies pass every bound. */
 struct rt_writer reply_begin(
 	struct srv *s, struct srv_conn *c, int32_t xid, int64_t zxid, int32_t err, size_t room);
+/* The output at which a connection is closed. */
+size_t out_max_bytes(const struct srv *s);
+/* Raises that bound, until the output is drained, if the result of a write would not fit. The write has been applied,
+ * and a client that lost its connection over the result would ask for it again without end. The limits on writes in
+ * flight bound how far this goes. */
+void out_admit_result(struct srv_conn *c, size_t body_bytes);
 void reply_error(struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, int32_t err);
 /* SYSTEM_ERROR for an answer of so many bytes. */
 void reply_too_long(

@@ -57,7 +57,8 @@ void srv_check(const struct srv *s)
 			continue;
 		ASSERT(c->writes_count <= most->writes_in_flight);
 		ASSERT(c->writes_bytes <=
-			(uint64_t)most->write_bytes_in_flight + most->frame_bytes);
+			(uint64_t)most->write_bytes_in_flight + most->frame_bytes +
+				WIRE_TXN_BYTES_MAX);
 		ASSERT(c->watch_bytes <= most->watch_bytes);
 		ASSERT(c->in.len <= c->in.max && c->out.len <= c->out.max);
 		writes += c->writes_count;

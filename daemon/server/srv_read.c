@@ -503,7 +503,9 @@ static void read_results(const struct reading *q)
 	struct wire_results_response a = { .ended = found.ended,
 		.last_number = found.last_number,
 		.results = { results, (uint32_t)found.bytes, found.count } };
-	struct rt_writer w = answer(q, wire_results_response_size(&a));
+	size_t bytes = wire_results_response_size(&a);
+	out_admit_result(q->c, bytes);
+	struct rt_writer w = answer(q, bytes);
 	wire_results_response_encode(&w, &a);
 	rt_free(results);
 }

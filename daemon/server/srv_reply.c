@@ -25,6 +25,18 @@ void out_release_buffer(struct srv *s, struct rt_buf *b)
 	}
 }
 
+size_t out_max_bytes(const struct srv *s)
+{
+	return (size_t)s->config.reply_bytes + s->config.unread_bytes + (1u << 20);
+}
+
+void out_admit_result(struct srv_conn *c, size_t body_bytes)
+{
+	size_t bytes = 4 + WIRE_REPLY_HEADER_BYTES + body_bytes;
+	if (c->out.len + bytes > c->out.max)
+		c->out.max += bytes;
+}
+
 struct rt_writer reply_begin(
 	struct srv *s, struct srv_conn *c, int32_t xid, int64_t zxid, int32_t err, size_t room)
 {

@@ -35,6 +35,11 @@ static bool txn_op_served(const struct srv *s, const struct srv_conn *c, int32_t
 	return state_is_txn_op(op) && !c->extended && s->level >= DISK_TXN_LEVEL;
 }
 
+static struct write_weight weight_of(const struct srv *s, int32_t op, struct rt_slice body)
+{
+	return state_write_weight(op, body, s->config.frame_bytes);
+}
+
 static void inflight_push(
 	struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, uint64_t weight)
 {
@@ -77,7 +82,7 @@ static void propose_write(struct srv *s, struct srv_conn *c, const struct wire_r
 		wire_write_number_encode(&w, number);
 	rt_put_bytes(&w, body.p, body.len);
 	ASSERT(!w.full);
-	inflight_push(s, c, h->xid, op, state_write_weight(op, body));
+	inflight_push(s, c, h->xid, op, weight_of(s, op, body).in_flight);
 	if (h->op == WIRE_OP_CLOSE_SESSION)
 		c->phase = CONN_CLOSING;
 }
@@ -139,7 +144,7 @@ static bool growth_is_refused(
 	const struct srv *s, const struct srv_conn *c, int32_t op, struct rt_slice body)
 {
 	return (s->refuse_growth || s->memory.full ||
-		       state_write_weight(op, body) > s->memory.request_bytes) &&
+		       weight_of(s, op, body).memory > s->memory.request_bytes) &&
 	       state_grows(op, body) && !access_writes_policy(c, op, body);
 }
 
@@ -261,7 +266,7 @@ static enum served serve_write(struct srv *s, struct srv_conn *c,
 	if (c->for_caller) {
 		int32_t op = h->op;
 		internal_propose(s, c, &op, body);
-		inflight_push(s, c, h->xid, op, state_write_weight(h->op, body));
+		inflight_push(s, c, h->xid, op, weight_of(s, h->op, body).in_flight);
 		return SERVED;
 	}
 	struct rt_reader r = rt_reader_of(body.p, body.len);

@@ -598,7 +598,6 @@ void undo_forget(struct state *s);
 /* state_multi.c: the whole answer is encoded into the batch's arena. codes zk of the reply's header. */
 bool multi_decodes(struct rt_slice body);
 bool multi_grows(struct rt_slice body);
-uint64_t multi_weight(struct rt_slice body);
 int op_multi(const struct op_context *c, struct rt_slice body, struct rt_slice *ret_answer);
 /* Whether that answer is of a multi that was rolled back. */
 bool multi_was_refused(struct rt_slice answer);

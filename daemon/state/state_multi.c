@@ -163,19 +163,12 @@ bool multi_grows(struct rt_slice body)
 	return false;
 }
 
-uint64_t multi_weight(struct rt_slice body)
+void multi_expand(struct txn_expansion *sum, struct rt_slice body, uint32_t data_bytes)
 {
 	struct write op;
 	struct op_reader in = op_reader_of(body);
-	uint64_t parents = 0;
-	bool reads = false;
-	while (op_next(&in, &op)) {
-		reads |= is_large_read(op.op);
-		if (op.op == WIRE_OP_PANDO_CREATE_PARENTS)
-			parents += txn_parents_weight(&op.q.parents);
-	}
-	return (parents < WIRE_TXN_BYTES_MAX ? parents : WIRE_TXN_BYTES_MAX) +
-	       (reads ? LIMIT_TXN_READS_WEIGHT : 0);
+	while (op_next(&in, &op))
+		txn_expand(sum, &op, data_bytes);
 }
 
 /* Returns the index of the operation that was refused, or count. */

@@ -319,10 +319,42 @@ bool txn_failed(const struct write *w)
 	return w->err != ZK_OK && !(w->err == ZK_NO_NODE && txn_is_read(w->op));
 }
 
-uint64_t txn_parents_weight(const struct wire_create_parents_request *q)
+/* --- weights, which bound what a server admits. Apply does not depend on them. */
+
+static uint64_t least(uint64_t a, uint64_t b) { return a < b ? a : b; }
+
+/* The memory budget counts each node's whole path. */
+static uint64_t parents_bytes(const struct wire_create_parents_request *q)
 {
-	uint64_t slashes = 0;
-	for (uint32_t i = 1; i < q->node.path.len && slashes < WIRE_TXN_NODES_MAX; i++)
-		slashes += q->node.path.p[i] == '/';
-	return slashes * (LIMIT_TXN_NODE_WEIGHT + (uint64_t)q->parent_data.len);
+	uint64_t each = LIMIT_TXN_NODE_WEIGHT + (uint64_t)q->parent_data.len + q->parent_acl.bytes;
+	uint64_t bytes = 0;
+	for (uint32_t end = 1; end < q->node.path.len && bytes < WIRE_TXN_BYTES_MAX; end++)
+		if (q->node.path.p[end] == '/')
+			bytes += each + end;
+	return bytes;
+}
+
+void txn_expand(struct txn_expansion *sum, const struct write *w, uint32_t data_bytes)
+{
+	if (w->op == WIRE_OP_PANDO_CREATE_PARENTS)
+		sum->parents += parents_bytes(&w->q.parents);
+	else if (w->op == WIRE_OP_REMOVE_RECURSIVE)
+		sum->deletes += (uint64_t)w->q.remove.limit * LIMIT_TXN_NODE_WEIGHT;
+	else if (w->op == WIRE_OP_SET_ACL)
+		sum->copies += data_bytes;
+	else if (w->op == WIRE_OP_GET_DATA)
+		sum->answers += data_bytes;
+	else if (w->op == WIRE_OP_GET_CHILDREN || w->op == WIRE_OP_GET_CHILDREN2)
+		sum->answers += WIRE_TXN_BYTES_MAX;
+}
+
+struct write_weight txn_weight(const struct txn_expansion *sum, uint32_t body_bytes)
+{
+	const uint64_t most = WIRE_TXN_BYTES_MAX;
+	uint64_t unknown = least(sum->answers + sum->copies, most) +
+			   least(sum->deletes, (uint64_t)WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT);
+	return (struct write_weight){
+		.memory = body_bytes + least(sum->parents + sum->answers, most),
+		.in_flight = body_bytes + least(sum->parents + unknown / LIMIT_TXN_DISCOUNT, most),
+	};
 }

@@ -30,8 +30,22 @@ bool txn_failed(const struct write *w);
 /* The last write_run that failed was only a probe: the entry's provenance is not to show it. */
 void txn_forget_failure(const struct op_context *c);
 
-/* The most that the ancestors could weigh: see state_write_weight. */
-uint64_t txn_parents_weight(const struct wire_create_parents_request *q);
+/* The most that operations can do beyond what their requests show, in bytes. */
+struct txn_expansion {
+	uint64_t parents; /* that they create */
+	uint64_t answers; /* to their reads */
+	uint64_t deletes; /* LIMIT_TXN_NODE_WEIGHT for each node */
+	uint64_t copies;  /* of data, by setACL */
+};
+
+/* Adds one operation of a multi to *sum. data_bytes: as for state_write_weight. */
+void txn_expand(struct txn_expansion *sum, const struct write *w, uint32_t data_bytes);
+
+/* state_multi.c: adds all of them, of both branches. */
+void multi_expand(struct txn_expansion *sum, struct rt_slice body, uint32_t data_bytes);
+
+/* The weight of a request with that expansion. */
+struct write_weight txn_weight(const struct txn_expansion *sum, uint32_t body_bytes);
 
 /* As memcmp, with a prefix before what it is a prefix of. */
 int txn_bytes_order(struct rt_slice a, struct rt_slice b);

@@ -107,13 +107,18 @@ bool state_grows(int32_t op, struct rt_slice body)
 	       op == WIRE_OP_PANDO_RAISE;
 }
 
-uint64_t state_write_weight(int32_t op, struct rt_slice body)
+struct write_weight state_write_weight(int32_t op, struct rt_slice body, uint32_t data_bytes)
 {
-	if (op == WIRE_OP_MULTI)
-		return body.len + multi_weight(body);
-	if (op != WIRE_OP_PANDO_CREATE_PARENTS)
-		return body.len;
-	struct rt_reader r = rt_reader_of(body.p, body.len);
-	struct write w = { .op = op };
-	return body.len + (write_decode(&r, &w) ? txn_parents_weight(&w.q.parents) : 0);
+	struct txn_expansion sum = { 0 };
+	if (op == WIRE_OP_MULTI) {
+		multi_expand(&sum, body, data_bytes);
+	} else if (state_is_txn_op(op)) {
+		struct rt_reader r = rt_reader_of(body.p, body.len);
+		struct write w = { .op = op };
+		if (write_decode(&r, &w))
+			txn_expand(&sum, &w, data_bytes);
+	} else {
+		return (struct write_weight){ body.len, body.len };
+	}
+	return txn_weight(&sum, body.len);
 }

@@ -124,9 +124,15 @@ bool state_answers_stat(int32_t op);
 /* Whether a write can make the tree or its lists larger: what a server with a full disk refuses. */
 bool state_grows(int32_t op, struct rt_slice body);
 
-/* What a write counts for in the limits on memory, in bytes: its size, and an estimate of the
- * parents that it may create and of the reads whose answers are remembered. */
-uint64_t state_write_weight(int32_t op, struct rt_slice body);
+/* What a write counts for in the server's limits, in bytes. Each is the size of its body, and at most
+ * WIRE_TXN_BYTES_MAX more for what a transaction does beyond that. */
+struct write_weight {
+	uint64_t memory;    /* the most that it can add, with the answers that are kept for retries */
+	uint64_t in_flight; /* against the writes that wait to be applied */
+};
+
+/* data_bytes: the most that a node is expected to hold. */
+struct write_weight state_write_weight(int32_t op, struct rt_slice body, uint32_t data_bytes);
 
 /* Whether it is checkNotExists, removeRecursive or createParents, which need DISK_TXN_LEVEL. */
 bool state_is_txn_op(int32_t op);

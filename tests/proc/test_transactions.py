@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Transactions through the pando command, under roles, and in an ensemble that is being upgraded."""
+"""Transactions through the pando command, under roles, at the server's limits, and in an ensemble that is being upgraded."""
 
+import contextlib
 import os
+import signal
 import sys
 from typing import Any
 
@@ -10,13 +12,18 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib"), HERE]
 
 import pandotest  # noqa: E402
-from behaviour.once import Once  # noqa: E402
+from behaviour.limits import SYSTEMERROR  # noqa: E402
+from behaviour.once import Once, results  # noqa: E402
 from behaviour.transactions import FEATURE, create_all, run  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 from test_access import ANN, ROOT, SETTINGS, confine_ann, pando  # noqa: E402
 from test_tool import Tool  # noqa: E402
-from zkwire import BADARGUMENTS, MARSHALLING, NOAUTH, NONODE, OK, UNIMPLEMENTED  # noqa: E402
+from zkwire import (BADARGUMENTS, EPHEMERAL, MARSHALLING, NOAUTH, NONODE, OK, UNIMPLEMENTED, Closed,  # noqa: E402
+                    Malformed)
+
+NODE_BYTES = 1000000
+PATIENT_MS = 40000
 
 
 def create_and_delete(t: Any, server: Any) -> None:
@@ -26,6 +33,8 @@ def create_and_delete(t: Any, server: Any) -> None:
     tool.must("check", "--absent", "/none")
     tool.fails(4, "/a: the node exists", "check", "--absent", "/a")
     tool.fails(6, "nothing was deleted", "delete", "-r", "--limit", "2", "/a")
+    tool.fails(6, "the subtree is above --limit", "delete", "-rn", "--limit", "2", "/a")
+    t.eq(tool.must("delete", "-rn", "--limit", "3", "/a"), "/a\n/a/b\n/a/b/c\n", "a dry run within the limit")
     tool.fails(2, "need -r", "delete", "--atomic", "/a")
     tool.must("delete", "-rf", "--atomic", "/none")
     with server.client() as c:
@@ -33,8 +42,11 @@ def create_and_delete(t: Any, server: Any) -> None:
         tool.must("delete", "-r", "/a")
         c.must("sync", "/")
         t.eq((len(c.events), len({event.zxid for event in c.events})), (3, 1), "deleted in one transaction")
+        c.must("create", "/e", flags=EPHEMERAL)
+        tool.fails(1, "/e/x: the parent is ephemeral", "create", "-p", "/e/x/y/z")
         create_all(c, ["/wide"] + ["/wide/%d" % i for i in range(10000)])
     tool.fails(6, "10,000 nodes", "delete", "-r", "--atomic", "/wide")
+    tool.fails(6, "10,000 nodes", "delete", "-rn", "--atomic", "/wide")
     tool.must("delete", "-r", "/wide")
     tool.fails(3, "no such node", "delete", "-r", "/wide")
 
@@ -93,6 +105,44 @@ def roles(t: Any, server: Any) -> None:
         t.eq(c.err("create_parents", "/t/app/deep/x"), NOAUTH, "a missing parent above the prefix")
 
 
+def large_answers(t: Any) -> None:
+    """A write that was applied is answered, even above maxReplyBytes: its client would send it again for ever."""
+    with t.server({"maxReplyBytes": 2 << 20, "maxUnreadBytes": 4096}) as server, Once(server.address) as c:
+        c.must("create", "/big", bytes(NODE_BYTES))
+        request = [], [("create", "/once")] + [("get", "/big")] * 4
+        first = run(c, *request)
+        t.eq([len(part[0]) for _, part in first[2][1:]], [NODE_BYTES] * 4, "the answer")
+        t.eq(results(c, c.session, c.number - 1), (False, 2, [(2, OK)]), "asked for as a result")
+        server.restart()
+        with Once(server.address, session=c.session.id, password=c.session.password) as again:
+            again.number = 2
+            t.ok(run(again, *request) == first, "sent again after a restart")
+        with server.client() as plain:
+            for _ in range(12):
+                plain.send("multi", [("if", [], 1), ("get", "/big")])
+            t.eq([plain.recv().err for _ in range(12)], [OK] * 12, "pipelined")
+
+
+def memory(t: Any) -> None:
+    """Answers are kept for retries, so small requests that arrive together could take far more than the budget."""
+    with t.server({"memoryBudgetBytes": 128 << 20}) as server, contextlib.ExitStack() as stack:
+        plain = stack.enter_context(server.client(timeout=PATIENT_MS))
+        plain.must("create", "/big", bytes(NODE_BYTES))
+        plain.must("create_parents", "/tree/a/b")
+        clients = [stack.enter_context(Once(server.address, timeout=PATIENT_MS)) for _ in range(30)]
+        server.signal(signal.SIGSTOP)
+        for c in clients:
+            c.send("multi", [("if", [], 2)] + [("get", "/big")] * 2)
+        server.signal(signal.SIGCONT)
+        outcomes = set()
+        for c in clients:
+            with contextlib.suppress(Closed, Malformed):  # maxClientBytes may close those that are read late
+                outcomes.add(c.recv().err)
+        t.ok(SYSTEMERROR in outcomes, "the last are refused")
+        t.eq([plain.err("multi", [("if", [], 1), ("children", "/")]), plain.err("remove_recursive", "/tree")],
+             [SYSTEMERROR, OK], "a listing needs room, and a recursive delete none")
+
+
 def upgrade(t: Any) -> None:
     ops = [("create_parents", "/u/a/b"), ("check_not_exists", "/none")]
     with Ensemble(t.server_class, start=False) as e:
@@ -134,7 +184,8 @@ def main() -> None:
     with runner.server(SETTINGS) as server:
         for test in create_and_delete, multi, roles:
             runner.run(test.__name__, test, server)
-    runner.run("upgrade", upgrade)
+    for alone in large_answers, memory, upgrade:
+        runner.run(alone.__name__, alone)
     runner.finish()
 
 

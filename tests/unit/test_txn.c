@@ -8,6 +8,7 @@
 
 #define SESSION ((int64_t)1 << 56 | 1)
 #define LEVEL_AT 1 /* in an entry's payload */
+#define DATA_BYTES 80000
 
 static struct state *state;
 static struct feed_batch batch;
@@ -72,7 +73,9 @@ static void put(int32_t op, const char *text)
 		MAKE(&body, wire_remove_recursive_request, { path, UINT32_MAX });
 	else if (op == WIRE_OP_PANDO_IF)
 		MAKE(&body, wire_if_request, { .then_count = 0 });
-	else if (op == WIRE_OP_GET_DATA || op == WIRE_OP_EXISTS)
+	else if (op == WIRE_OP_SET_ACL)
+		MAKE(&body, wire_set_acl_request, { path, make_open_acl(), -1 });
+	else if (op == WIRE_OP_GET_DATA || op == WIRE_OP_GET_CHILDREN || op == WIRE_OP_EXISTS)
 		MAKE(&body, wire_path_watch_request, { path, false });
 	else
 		MAKE(&body, wire_check_version_request, { path, -1 });
@@ -173,38 +176,64 @@ START_TEST(test_work_that_is_rolled_back_ends_the_batch)
 }
 END_TEST
 
+static void expect_weight(int32_t op, uint64_t memory, uint64_t in_flight)
+{
+	struct write_weight weight = state_write_weight(op, make_slice(&body), DATA_BYTES);
+	ck_assert_uint_eq(weight.memory, body.len + memory);
+	ck_assert_uint_eq(weight.in_flight, body.len + in_flight);
+}
+
 START_TEST(test_what_can_grow_is_refused_when_full_and_weighs_more)
 {
-	static const struct {
+	const uint64_t parents = 2 * (LIMIT_TXN_NODE_WEIGHT + make_open_acl().bytes) +
+				 strlen("/a") + strlen("/a/b");
+	const uint64_t deletes = (uint64_t)WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT;
+	const struct {
 		int32_t op;
 		bool grows;
-		uint64_t extra;
+		uint64_t memory, in_flight;
 	} cases[] = {
-		{ WIRE_OP_PANDO_CREATE_PARENTS, true, 2 * LIMIT_TXN_NODE_WEIGHT },
-		{ WIRE_OP_GET_DATA, true, LIMIT_TXN_READS_WEIGHT },
-		{ WIRE_OP_EXISTS, false, 0 },
-		{ WIRE_OP_REMOVE_RECURSIVE, false, 0 },
-		{ WIRE_OP_CHECK_NOT_EXISTS, false, 0 },
+		{ WIRE_OP_PANDO_CREATE_PARENTS, true, parents, parents },
+		{ WIRE_OP_GET_DATA, true, DATA_BYTES, DATA_BYTES / LIMIT_TXN_DISCOUNT },
+		{ WIRE_OP_GET_CHILDREN, true, WIRE_TXN_BYTES_MAX,
+			WIRE_TXN_BYTES_MAX / LIMIT_TXN_DISCOUNT },
+		{ WIRE_OP_SET_ACL, true, 0, DATA_BYTES / LIMIT_TXN_DISCOUNT },
+		{ WIRE_OP_EXISTS, false, 0, 0 },
+		{ WIRE_OP_REMOVE_RECURSIVE, false, 0, deletes / LIMIT_TXN_DISCOUNT },
+		{ WIRE_OP_CHECK_NOT_EXISTS, false, 0, 0 },
 	};
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		rt_buf_clear(&body);
 		put_then(0); /* so the operation is in the else branch */
 		put_part(cases[i].op, "/a/b/c");
 		MAKE(&body, wire_multi_header, { .type = -1, .done = true, .err = -1 });
-		struct rt_slice multi = make_slice(&body);
-		ck_assert(state_decodes(WIRE_OP_MULTI, multi));
-		ck_assert_int_eq(state_grows(WIRE_OP_MULTI, multi), cases[i].grows);
-		ck_assert_uint_eq(
-			state_write_weight(WIRE_OP_MULTI, multi), multi.len + cases[i].extra);
+		ck_assert(state_decodes(WIRE_OP_MULTI, make_slice(&body)));
+		ck_assert_int_eq(state_grows(WIRE_OP_MULTI, make_slice(&body)), cases[i].grows);
+		expect_weight(WIRE_OP_MULTI, cases[i].memory, cases[i].in_flight);
 		if (!state_is_txn_op(cases[i].op))
 			continue;
 		rt_buf_clear(&body);
 		put(cases[i].op, "/a/b/c");
-		struct rt_slice alone = make_slice(&body);
-		ck_assert_int_eq(state_grows(cases[i].op, alone), cases[i].grows);
-		ck_assert_uint_eq(
-			state_write_weight(cases[i].op, alone), alone.len + cases[i].extra);
+		ck_assert_int_eq(state_grows(cases[i].op, make_slice(&body)), cases[i].grows);
+		expect_weight(cases[i].op, cases[i].memory, cases[i].in_flight);
 	}
+}
+END_TEST
+
+/* Otherwise what apply would refuse for its size would be reported as a lack of memory. */
+START_TEST(test_nothing_weighs_more_than_apply_allows)
+{
+	char path[2 * 3000 + 1] = { 0 };
+	for (size_t i = 0; i < sizeof path - 1; i++)
+		path[i] = "/p"[i % 2];
+	put(WIRE_OP_PANDO_CREATE_PARENTS, path);
+	expect_weight(WIRE_OP_PANDO_CREATE_PARENTS, WIRE_TXN_BYTES_MAX, WIRE_TXN_BYTES_MAX);
+	rt_buf_clear(&body);
+	put_then(0);
+	for (int i = 0; i < 3; i++)
+		put_part(WIRE_OP_GET_CHILDREN, "/a");
+	MAKE(&body, wire_multi_header, { .type = -1, .done = true, .err = -1 });
+	expect_weight(WIRE_OP_MULTI, WIRE_TXN_BYTES_MAX, WIRE_TXN_BYTES_MAX / LIMIT_TXN_DISCOUNT);
 }
 END_TEST
 
@@ -218,6 +247,7 @@ int main(void)
 	tcase_add_test(t, test_provenance_shows_failures_but_not_probes);
 	tcase_add_test(t, test_work_that_is_rolled_back_ends_the_batch);
 	tcase_add_test(t, test_what_can_grow_is_refused_when_full_and_weighs_more);
+	tcase_add_test(t, test_nothing_weighs_more_than_apply_allows);
 	suite_add_tcase(suite, t);
 	return unit_run(suite);
 }
