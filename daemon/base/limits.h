@@ -196,7 +196,7 @@
 #define LIMIT_CUT_SEGMENTS 2u
 
 /* The history. Its memory, unless the budget has less: a quarter serves queries of past trees, and the rest
- * queues records. An entry of up to LIMIT_HISTORY_ENTRY_BYTES of records is taken by a nearly empty queue of any size. */
+ * queues records. A nearly empty queue of any size takes an entry with LIMIT_HISTORY_ENTRY_BYTES of them. */
 #define LIMIT_HISTORY_MEMORY_BYTES (96u << 20)
 #define LIMIT_HISTORY_ENTRY_BYTES (4u << 20)
 /* Records, before compression, that it takes for long (some 100,000 small changes a second), and in a burst. */

@@ -148,8 +148,8 @@ bool data_has_room(struct data *r, const char *dir, uint64_t bytes);
 /* Whether dir's disk is down to the half of the reserve that only the log and the state file may use. The tree has
  * stopped growing by then. From any thread. */
 bool data_reserve_is_low(struct data *r, const char *dir);
-/* How much more of dataDir's disk an expendable file may take, well before the reserve is touched; negative if it has to
- * give space up. From any thread. */
+/* How much more of dataDir's disk an expendable file may take, well before the reserve is touched; negative if it has
+ * to give space up. From any thread. */
 int64_t data_spare_bytes(struct data *r);
 /* What the memory budget allows each of so many shards now; from any thread. */
 struct srv_memory data_shard_memory(struct data *r, uint32_t shards);

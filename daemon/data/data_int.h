@@ -63,8 +63,11 @@ void copy_arrival(struct data *r, const struct raft_piece *piece, const struct s
 
 /* ---- data_tap.c: each calls all taps (data_tap.h) ---- */
 
+/* time_ms: of the state file's state. */
 void taps_begin(struct data *r, int64_t time_ms);
+/* After a batch is sealed, and before it is cleared. */
 void taps_consume(struct data *r, const struct feed_batch *fb);
+/* True if all of them do. */
 bool taps_allow_flush(struct data *r, int64_t zxid, bool urgent);
 
 /* ---- data_memory.c ---- */

@@ -62,6 +62,7 @@ struct history_query *history_serve(struct history *h, int64_t now_ms, int64_t w
 int64_t history_serve_at_ms(const struct history *h);
 bool history_has_queries(const struct history *h);
 
+/* The figures of the file and the queries; those of the queue are zero. */
 struct history_stats history_stats(const struct history *h);
 /* A line for the log, about a gap or a failure, valid until the next call; NULL if there is none. */
 const char *history_next_notice(struct history *h);

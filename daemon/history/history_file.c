@@ -1,5 +1,5 @@
-/* The history's SQLite file. Every table has the same three columns: an id, a small head that begins with two checksums,
- * and a body. SQLite itself has no checksums, and a row that is silently wrong would become a wrong answer. */
+/* The history's SQLite file. Every table has the same three columns: an id, a small head that begins with two
+ * checksums, and a body. SQLite itself has none, and a row that is silently wrong would become a wrong answer. */
 #include "daemon/history/history_int.h"
 
 #include <errno.h>

@@ -221,11 +221,14 @@ struct keys {
 	uint32_t count;
 };
 
+/* These add one key; there has to be room. */
 void keys_add_path(
 	const struct history *h, struct keys *keys, enum key_kind kind, struct rt_slice path);
 void keys_add_session(const struct history *h, struct keys *keys, enum key_kind kind, int64_t id);
+/* The keys of a path and everything below it. */
 struct keys keys_of_subtree(const struct history *h, struct rt_slice path);
 
+/* Frees the index in memory. */
 void index_reset(struct history *h);
 /* Reads the list of segments and rebuilds the open one's index, unless that has been done. */
 void index_load(struct history *h);
@@ -266,6 +269,7 @@ int64_t query_newest_zxid(const struct history *h, const struct history_query *q
 /* Sets q->policy to that of the zxid, and returns the zxid from which it was in force. */
 int64_t query_set_policy(struct history *h, struct history_query *q, int64_t zxid);
 
+/* wall_ms is reported to the client. */
 int32_t answer_status(struct history *h, struct history_query *q, int64_t wall_ms);
 /* ZK_LATER if the query has to wait for changes. */
 int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_ms);

@@ -79,7 +79,7 @@ static bool scan_blocks(struct history *h, struct scan *scan)
 	struct candidates c = { 0 };
 	for (int64_t done = 0; done <= high - low && history_is_usable(h); done++) {
 		int64_t block = scan->backwards ? high - done : low + done;
-		/* Going backwards the first block may have nothing in the range, so two are the least that is progress. */
+		/* Going backwards the first block may have nothing in the range, so progress takes two. */
 		if (h->work_bytes <= 0 && done >= 2) {
 			suspend(h, scan, block);
 			return false;

@@ -1,5 +1,5 @@
-/* The live tree's part of a page of nodes as of a zxid: a bounded stretch of a depth-first walk. It enters neither nodes
- * that were created later nor those that the caller may not read now. */
+/* The live tree's part of a page of nodes as of a zxid: a bounded stretch of a depth-first walk. It enters neither
+ * nodes that were created later nor those that the caller may not read now. */
 #include "daemon/server/srv_history_int.h"
 
 #include "schema/runtime/rt_names.h"
@@ -94,7 +94,8 @@ static enum walk_step visit_children(struct walk *w, size_t parent_bytes)
 		rt_buf_slice(&w->path, name);
 		bool down = visit(w, n, true);
 		rt_buf_clear(&w->q->live_end);
-		rt_buf_slice(&w->q->live_end, history_slice(&w->path));
+		ASSERT(w->path.p != NULL);
+		rt_buf_put(&w->q->live_end, w->path.p, w->path.len);
 		if (down) {
 			w->visited += children.examined / STATE_SCAN_CHILDREN; /* for a sort */
 			return STEP_DOWN;

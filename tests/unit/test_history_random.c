@@ -1,5 +1,5 @@
-/* The history's answers against a model that keeps a copy of the whole tree at every zxid. Work and memory are so scarce
- * that queries take many requests, with writes, restarts and pruning between them. */
+/* The history's answers against a model that keeps a copy of the whole tree at every zxid. Work and memory are so
+ * scarce that queries take many requests, with writes, restarts and pruning between them. */
 #include <stdio.h>
 #include <stdlib.h>
 
