@@ -154,7 +154,7 @@ enum rc_news {
 struct rc_claim {
 	struct pando *client;
 	void (*news)(struct rc_claim *claim, enum rc_news news, int result);
-	/* Called when it begins or goes on to wait, with a new before_count; may be NULL. It must not touch the claim. */
+	/* Called whenever it has to wait, with a new before_count; may be NULL. It must not change the claim. */
 	void (*waits)(struct rc_claim *claim);
 	void *owner;
 	const char *infix; /* of the name, before its number */
