@@ -295,6 +295,13 @@ static int prepare_file(struct audit_writer *w, int64_t wall_ms, struct rt_err *
 
 static int flush_file(struct audit_writer *w, struct rt_err *ret_err)
 {
+	const struct audit_writer_options *o = &w->options;
+	if (w->written < w->unsynced.len && o->disk_is_reserved != NULL &&
+		o->disk_is_reserved(o->arg))
+		return rt_err_set(ret_err, PANDO_ENOSPC,
+			"audit log: %s shares a nearly full disk with the data, and leaves the rest "
+			"to them (diskReserveBytes); free up space, or change audit.dir",
+			o->dir);
 	while (w->written < w->unsynced.len) {
 		ssize_t count = pwrite(w->file_fd, w->unsynced.p + w->written,
 			w->unsynced.len - w->written, (off_t)(w->file_bytes + w->written));

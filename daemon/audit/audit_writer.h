@@ -21,6 +21,9 @@ struct audit_writer_options {
 	/* NULL for files. Else it takes the lines, and returns how many bytes it took or a negative errno;
 	 * -EAGAIN when it cannot take any now. */
 	ssize_t (*stream)(const void *bytes, size_t len);
+	/* Asked before a file grows: whether what is left of its disk is reserved. May be NULL. */
+	bool (*disk_is_reserved)(void *arg);
+	void *arg;
 };
 
 /* What an earlier process has left. */

@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -303,6 +304,18 @@ int run_audit_check(const struct run_conf *conf, struct rt_err *ret_err)
 	return rc;
 }
 
+static bool same_disk(const char *a, const char *b)
+{
+	struct stat x, y;
+	return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev;
+}
+
+static bool disk_is_reserved(void *arg)
+{
+	const struct run_audit *a = arg;
+	return data_reserve_is_low(&a->run->data, a->dir);
+}
+
 static int open_writer(struct run_audit *a, struct audit_recovery *ret, struct rt_err *ret_err)
 {
 	const struct run_conf *conf = a->run->conf;
@@ -312,13 +325,17 @@ static int open_writer(struct run_audit *a, struct audit_recovery *ret, struct r
 			"audit log: cannot use the directory %s: %s; correct audit.dir", a->dir,
 			store_file_text(dir));
 	store_fs_posix.ops->close(store_fs_posix.ctx, dir);
+	bool shared = same_disk(a->dir, conf->data_dir) ||
+		      same_disk(a->dir, run_conf_log_dir(conf));
 	const struct audit_writer_options options = { .dir = a->dir,
 		.key = a->key,
 		.server_id = (uint32_t)conf->server_id,
 		.file_bytes = (uint64_t)conf->audit.file_bytes,
 		.retain_count = (size_t)conf->audit.retain_count,
 		.no_sync = conf->unsafe_no_fsync,
-		.stream = conf->audit.output == RUN_CONF_AUDIT_STDERR ? say_try_write : NULL };
+		.stream = conf->audit.output == RUN_CONF_AUDIT_STDERR ? say_try_write : NULL,
+		.disk_is_reserved = shared ? disk_is_reserved : NULL,
+		.arg = a };
 	return audit_writer_open(&options, &a->writer, ret, ret_err);
 }
 
