@@ -92,6 +92,10 @@ static void refuse(struct srv *s, struct srv_conn *c)
 	conn_notice(s, c,
 		"handshake answered with \"session expired\": unknown session or wrong password; session",
 		c->session_id, NOTICE_INFO_HEX);
+	conn_audit(s, c,
+		(struct audit_event){ .kind = AUDIT_LOGIN_FAILED,
+			.operation = "resumeSession",
+			.err = ZK_SESSION_EXPIRED });
 	respond(s, c, NULL);
 	c->session_id = 0;
 	conn_finish(s, c);
