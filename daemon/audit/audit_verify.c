@@ -156,10 +156,24 @@ static bool same_mac(const uint8_t *a, const uint8_t *b)
 	return memcmp(a, b, AUDIT_MAC_BYTES) == 0;
 }
 
+/* What a change of the key looks like: whole files that do not fit, and then a new one that does. */
+static void report_other_key(struct audit_verifier *v, const struct audit_line *line)
+{
+	struct audit_head before = { .seq = line->head.seq - 1 };
+	memcpy(before.mac, line->prev, AUDIT_MAC_BYTES);
+	rt_buf_str(&v->text, "the lines before this one were not written with this key; if it was "
+			     "changed, verify their files with the old key and --head ");
+	audit_head_print(&before, &v->text);
+	report(v, AUDIT_UNVERIFIABLE, v->at, "%s", "");
+	v->bad.count = 0;
+}
+
 static void take_first(struct audit_verifier *v, const struct audit_line *line)
 {
 	v->verdict.first_seq = line->head.seq;
-	if (v->bad.count > 0)
+	if (v->bad.count > 0 && line->head.seq > 1 && audit_line_is(line, "newFile"))
+		report_other_key(v, line);
+	else if (v->bad.count > 0)
 		report_bad(v, line->head.seq == 1 ? AUDIT_INSERTED : AUDIT_CHANGED);
 	else if (!v->options.stream && line->head.seq > 1 && !audit_line_is(line, "newFile"))
 		report(v, AUDIT_REMOVED, v->at,

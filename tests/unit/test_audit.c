@@ -307,7 +307,10 @@ START_TEST(test_a_new_key_begins_a_new_file)
 	write_out(true);
 	ck_assert_str_eq(verify(), "");
 	ck_assert_int_eq(count("{\"seq\":8,\"last_zxid\":5,"), 1);
-	ck_assert_int_eq(access("audit-0000000000000007.log", F_OK), 0);
+	rt_buf_str(&captured, load("audit-0000000000000007.log"));
+	rt_buf_str(&captured, load(AUDIT_FILE_NAME));
+	ck_assert_str_eq(
+		verify_text(&captured, (struct audit_verify_options){ 0 }), "unverifiable@8 ");
 }
 END_TEST
 
