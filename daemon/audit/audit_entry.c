@@ -2,10 +2,24 @@
 
 #include "daemon/state/view.h"
 #include "schema/errors_gen.h"
+#include "schema/runtime/rt_assert.h"
 #include "schema/wire_gen.h"
 
 /* Of a path, of all identities, and of an ACL. Escaped, the three together fit AUDIT_LINE_BYTES. */
 #define TEXT_BYTES LIMIT_IDENTITY_BYTES
+
+/* A request carries its logins once, and the scheme `auth` copies them into any number of ACLs. Repeated in
+ * full, they would turn one multi into a gigabyte, which fills the memory and rotates every file away. */
+#define REPEATED_TEXT_BYTES 256u
+#define ENTRY_ACL_BYTES (32 * TEXT_BYTES)
+
+static size_t acl_limit(const struct feed_entry *entry)
+{
+	size_t share = ENTRY_ACL_BYTES / entry->change_count;
+	return share > TEXT_BYTES            ? TEXT_BYTES
+	       : share < REPEATED_TEXT_BYTES ? REPEATED_TEXT_BYTES
+					     : share;
+}
 
 /* NULL for a change that makes no line. */
 static const char *operation_of(const struct feed_entry *entry, const struct change *change)
@@ -71,26 +85,26 @@ static void put_change(struct audit_format *f, struct rt_buf *out, const struct 
 			audit_put_word(out, "znode_type", type_of(node));
 		if (node->past != NULL &&
 			(change->kind == CHANGE_CREATED || change->kind == CHANGE_ACL))
-			audit_put_acl(f, out, node->past->new_acl, TEXT_BYTES);
+			audit_put_acl(f, out, node->past->new_acl, acl_limit(entry));
 	}
 	rt_buf_char(out, '\n');
 }
 
 void audit_entry_put(struct audit_format *f, struct rt_buf *out, const struct feed_batch *batch,
-	const struct feed_entry *entry, uint32_t skip)
+	const struct feed_entry *entry, uint32_t first, uint32_t end)
 {
+	ASSERT(first > 0 || end == 1);
 	audit_put_time(out, entry->time_ms);
 	audit_put_session(out, entry->session_id);
 	if (entry->address.len > 0)
 		audit_put_text(out, "ip", entry->address, 64);
-	audit_put_users(f, out, entry->identities, TEXT_BYTES);
+	audit_put_users(f, out, entry->identities, first == 0 ? TEXT_BYTES : REPEATED_TEXT_BYTES);
 	audit_put_word(out, "via", entry->http ? "http" : NULL);
 	audit_put_word(out, "cause", cause_of(entry));
 	rt_buf_char(out, '\n');
-	uint32_t line = 0;
-	for (uint32_t i = 0; i < entry->change_count; i++) {
+	for (uint32_t i = 0, line = 0; line < end; i++) {
 		const struct change *change = &batch->changes[entry->first_change + i];
-		if (operation_of(entry, change) != NULL && line++ >= skip)
+		if (operation_of(entry, change) != NULL && line++ >= first)
 			put_change(f, out, entry, change);
 	}
 }
@@ -100,10 +114,10 @@ bool audit_entry_event(const struct feed_entry *entry, struct audit_event *ret)
 	bool by_role = entry->access.right != 0, dry_run = by_role && !entry->access.refused;
 	if (entry->cause == WIRE_CAUSE_NONE || (entry->err == ZK_OK && !dry_run))
 		return false;
-	bool has_path = entry->err != ZK_OK && entry->failed_path.p != NULL;
+	bool is_named = entry->err != ZK_OK && entry->failed_op != 0;
 	*ret = (struct audit_event){ .kind = AUDIT_WRITE_FAILED,
-		.op = has_path ? entry->failed_op : entry->op,
-		.path = has_path ? entry->failed_path : (struct rt_slice){ 0 },
+		.op = is_named ? entry->failed_op : entry->op,
+		.path = is_named ? entry->failed_path : (struct rt_slice){ 0 },
 		.err = entry->err,
 		.session_id = entry->session_id,
 		.identities = entry->identities,
@@ -112,8 +126,7 @@ bool audit_entry_event(const struct feed_entry *entry, struct audit_event *ret)
 		ret->kind = AUDIT_DENIED;
 		ret->reason = by_role && !dry_run ? "role" : "acl";
 	} else if (entry->err == ZK_OK) {
-		ret->kind = AUDIT_DENIED;
-		ret->result = "dry_run";
+		ret->kind = AUDIT_DRY_RUN;
 		ret->reason = "role";
 		ret->path = entry->access.path;
 	}

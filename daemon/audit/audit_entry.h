@@ -9,10 +9,10 @@
  * an entry in the middle. */
 uint32_t audit_entry_lines(const struct feed_batch *batch, const struct feed_entry *entry);
 
-/* Appends the fields that those lines share, and the rest of each but the first `skip`; every part ends
- * with a newline. */
+/* Appends the fields that the lines from `first` to before `end` share, and the rest of each; every part
+ * ends with a newline. Line 0 has to come alone, because only it has long logins in full. */
 void audit_entry_put(struct audit_format *f, struct rt_buf *out, const struct feed_batch *batch,
-	const struct feed_entry *entry, uint32_t skip);
+	const struct feed_entry *entry, uint32_t first, uint32_t end);
 
 /* Whether the entry is a write that failed, or that roles would have refused outside a dry run. */
 bool audit_entry_event(const struct feed_entry *entry, struct audit_event *ret);

@@ -15,8 +15,10 @@ static const struct {
 	const char *event, *result;
 } kinds[AUDIT_KINDS] = {
 	[AUDIT_LOGIN] = { "login", "success" },
+	[AUDIT_SUPER_LOGIN] = { "admin", "success" },
 	[AUDIT_LOGIN_FAILED] = { "login", "failure" },
 	[AUDIT_DENIED] = { "denied", "failure" },
+	[AUDIT_DRY_RUN] = { "denied", "dry_run" },
 	[AUDIT_WRITE_FAILED] = { "write", "failure" },
 	[AUDIT_ADMIN] = { "admin", "success" },
 };
@@ -134,6 +136,14 @@ static bool has_name(struct audit_format *f, struct rt_slice id)
 	return f->ids[slot].has_name;
 }
 
+/* The id without its hash, if it has one. */
+static struct rt_slice public_id(struct audit_format *f, struct rt_slice scheme, struct rt_slice id)
+{
+	if (!rt_slice_is(scheme, "digest"))
+		return id;
+	return has_name(f, id) ? name_of(id) : rt_slice_str("");
+}
+
 /* A JSON array of strings that takes about `left` bytes at most. */
 struct list {
 	struct rt_buf *out;
@@ -171,30 +181,31 @@ static void list_end(struct list *list)
 	rt_buf_done(&list->item);
 }
 
+static void add_users(
+	struct audit_format *f, struct list *list, struct rt_vec identities, const char *scheme)
+{
+	struct rt_reader r = rt_reader_of_vec(identities);
+	struct disk_identity who;
+	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
+		if (!rt_slice_is(who.scheme, scheme))
+			continue;
+		rt_buf_str(&list->item, scheme);
+		if (strcmp(scheme, "super") != 0) {
+			rt_buf_char(&list->item, ':');
+			rt_buf_slice(&list->item, public_id(f, who.scheme, who.id));
+		}
+		list_add(list);
+	}
+}
+
 void audit_put_users(
 	struct audit_format *f, struct rt_buf *out, struct rt_vec identities, size_t limit)
 {
+	/* Anybody can add digest names, so they come last and cannot push a verified login out. */
+	static const char *const schemes[] = { "super", "x509", "sasl", "digest" };
 	struct list list = list_begin(out, "user", limit);
-	struct rt_reader r = rt_reader_of_vec(identities);
-	struct disk_identity who;
-	/* First, so that no number of other logins can push it out of the line. */
-	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
-		if (rt_slice_is(who.scheme, "super")) {
-			rt_buf_str(&list.item, "super");
-			list_add(&list);
-		}
-	}
-	r = rt_reader_of_vec(identities);
-	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
-		bool digest = rt_slice_is(who.scheme, "digest");
-		if (!digest && !rt_slice_is(who.scheme, "sasl") && !rt_slice_is(who.scheme, "x509"))
-			continue;
-		rt_buf_slice(&list.item, who.scheme);
-		rt_buf_char(&list.item, ':');
-		if (!digest || has_name(f, who.id))
-			rt_buf_slice(&list.item, digest ? name_of(who.id) : who.id);
-		list_add(&list);
-	}
+	for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++)
+		add_users(f, &list, identities, schemes[i]);
 	list_end(&list);
 }
 
@@ -208,12 +219,10 @@ void audit_put_acl(struct audit_format *f, struct rt_buf *out, struct rt_vec ent
 	struct list list = list_begin(out, "acl", limit);
 	struct rt_reader r = rt_reader_of_vec(entries);
 	struct wire_acl entry;
-	while (rt_left(&r) > 0 && wire_acl_decode(&r, &entry) == 0) {
-		bool digest = rt_slice_is(entry.id.scheme, "digest");
+	while (!list.ended && rt_left(&r) > 0 && wire_acl_decode(&r, &entry) == 0) {
 		rt_buf_slice(&list.item, entry.id.scheme);
 		rt_buf_char(&list.item, ':');
-		if (!digest || has_name(f, entry.id.id))
-			rt_buf_slice(&list.item, digest ? name_of(entry.id.id) : entry.id.id);
+		rt_buf_slice(&list.item, public_id(f, entry.id.scheme, entry.id.id));
 		rt_buf_char(&list.item, ':');
 		for (size_t i = 0; i < sizeof perms / sizeof perms[0]; i++)
 			if (entry.perms & perms[i].bit)

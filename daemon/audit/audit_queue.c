@@ -201,7 +201,9 @@ static void add_event(struct audit_queue *q, const struct audit_event *event, in
 	rt_buf_clear(&q->fields);
 	audit_put_session(&q->fields, event->session_id);
 	/* A client that fails again and again often has a new session each time. */
-	size_t from = event->kind == AUDIT_LOGIN || event->kind == AUDIT_ADMIN ? 0 : q->fields.len;
+	bool succeeded = event->kind == AUDIT_LOGIN || event->kind == AUDIT_SUPER_LOGIN ||
+			 event->kind == AUDIT_ADMIN;
+	size_t from = succeeded ? 0 : q->fields.len;
 	audit_put_event(&q->format, &q->fields, event);
 	struct rt_slice address = event->address.p != NULL ? event->address
 							   : audit_address_of(event->identities);
@@ -263,9 +265,13 @@ static void add_entry(struct audit_queue *q, const struct feed_batch *batch,
 	if (!room) {
 		q->gap.writes += lines;
 		q->stats.dropped += lines;
-	} else if (lines > 0) {
-		begin_record(q, lines, true);
-		audit_entry_put(&q->format, &q->records, batch, entry, all - lines);
+	} else {
+		for (uint32_t line = all - lines, end; line < all; line = end) {
+			end = line == 0 ? 1 : all;
+			q->progress.position.more = all - end;
+			begin_record(q, end - line, true);
+			audit_entry_put(&q->format, &q->records, batch, entry, line, end);
+		}
 	}
 	struct audit_event event;
 	if (audit_entry_event(entry, &event))

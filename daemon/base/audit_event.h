@@ -8,8 +8,10 @@
 /* Each kind has a budget of lines of its own, so that a flood of one cannot hide another. */
 enum audit_kind {
 	AUDIT_LOGIN,
+	AUDIT_SUPER_LOGIN,
 	AUDIT_LOGIN_FAILED,
 	AUDIT_DENIED,
+	AUDIT_DRY_RUN, /* roles would have denied it */
 	AUDIT_WRITE_FAILED,
 	AUDIT_ADMIN,
 	AUDIT_KINDS
@@ -19,7 +21,7 @@ struct audit_event {
 	enum audit_kind kind;
 	const char *operation;  /* NULL: the name of `op` */
 	int32_t op;             /* enum wire_op */
-	const char *result;     /* NULL: "success" or "failure", as the kind implies */
+	const char *result;     /* NULL: as the kind implies */
 	int32_t err;            /* codes zk, or 0 */
 	const char *reason;     /* or NULL; never a client's text */
 	const char *scheme;     /* of a login, or NULL */

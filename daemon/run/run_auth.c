@@ -262,7 +262,7 @@ static void audit_login(const struct login *login, bool accepted)
 	srv_audit(login->io->srv, login->conn,
 		&(struct audit_event){
 			.kind = failed          ? AUDIT_LOGIN_FAILED
-				: who->is_super ? AUDIT_ADMIN
+				: who->is_super ? AUDIT_SUPER_LOGIN
 						: AUDIT_LOGIN,
 			.operation = "login",
 			.scheme = login->sasl ? "sasl" : who->scheme,

@@ -252,9 +252,8 @@ static void audit_refusal(const struct run_monitor *m, const struct http_caller 
 	const struct word *word, const char *reason, bool dry_run)
 {
 	struct rt_buf encoded;
-	audit_record(&m->run->recorder, &(struct audit_event){ .kind = AUDIT_DENIED,
+	audit_record(&m->run->recorder, &(struct audit_event){ .kind = dry_run ? AUDIT_DRY_RUN : AUDIT_DENIED,
 						.operation = word->name,
-						.result = dry_run ? "dry_run" : NULL,
 						.reason = reason,
 						.identities = identities_of(caller, &encoded),
 						.http = true });

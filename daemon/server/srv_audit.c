@@ -26,7 +26,8 @@ void srv_audit_certificate(const struct srv *s, const struct srv_conn *c)
 	if (s->config.audit.record == NULL || !conn_has_scheme_among(c, "x509"))
 		return;
 	conn_audit(s, c,
-		(struct audit_event){ .kind = srv_conn_is_super(c) ? AUDIT_ADMIN : AUDIT_LOGIN,
+		(struct audit_event){
+			.kind = srv_conn_is_super(c) ? AUDIT_SUPER_LOGIN : AUDIT_LOGIN,
 			.operation = "login",
 			.scheme = "x509" });
 }
@@ -56,10 +57,9 @@ static bool current_request(const struct srv_conn *c, int32_t *ret_op, struct rt
 void conn_audit_denied(const struct srv *s, struct srv_conn *c, const char *reason,
 	struct rt_slice path, bool dry_run)
 {
-	struct audit_event event = { .kind = AUDIT_DENIED,
-		.result = dry_run ? "dry_run" : NULL,
-		.reason = reason,
-		.path = path };
+	struct audit_event event = {
+		.kind = dry_run ? AUDIT_DRY_RUN : AUDIT_DENIED, .reason = reason, .path = path
+	};
 	struct rt_reader body;
 	if (s->config.audit.record == NULL)
 		return;
