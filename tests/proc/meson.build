@@ -20,9 +20,6 @@ test('access', debian_python, args: [files('test_access.py')],
 test('member-zero', debian_python, args: [files('test_member_zero.py')],
   env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
   depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
-test('audit', debian_python, args: [files('test_audit.py')] + (with_sasl ? ['--sasl'] : []),
-  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
-  depends: [pandod_exe, pando_exe], suite: ['fast', 'proc', 'threads'], timeout: 600)
 test('backup', debian_python, args: [files('test_backup.py')],
   env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
   depends: [pandod_exe, pando_exe], suite: ['fast', 'proc', 'threads'], timeout: 600)
@@ -101,6 +98,14 @@ test('tool-input', debian_python, args: [files('test_tool_input.py')], depends: 
 # An hour at full speed: the folder's size has a bound.
 test('state-long', debian_python, args: [files('test_state.py'), '--group', 'long', '--seconds', '3600'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['long', 'proc'], timeout: 7200)
+
+audit_args = [files('test_audit.py'), '--module', faulty_disk.full_path()] + (with_sasl ? ['--sasl'] : [])
+test('audit', debian_python, args: audit_args, env: tool_env, depends: [pandod_exe, pando_exe, faulty_disk],
+  suite: ['fast', 'proc', 'threads'], timeout: 600)
+foreach group : ['recovery', 'full']
+  test('audit-' + group, debian_python, args: audit_args + ['--group', group], env: tool_env,
+    depends: [pandod_exe, pando_exe], suite: ['proc', 'big'], timeout: 600)
+endforeach
 
 foreach name : ['tls', 'tls_peers']
   test(name.replace('_', '-'), debian_python, args: [files('test_@0@.py'.format(name))], env: proc_env,

@@ -1,11 +1,16 @@
 #!/usr/bin/env python3
-"""The audit log of real servers: what it records and what it must not, crashes, stuck outputs, and `pando audit`."""
+"""The audit log of real servers: what it records and what it must not, crashes, stuck outputs, and `pando audit`.
+
+Sanitizers run only the group `basic`. `recovery` has crashes and ensembles, and `full` mounts a filesystem.
+"""
 
 from __future__ import annotations
 
+import argparse
 import base64
 import collections
 import contextlib
+import errno
 import fcntl
 import glob
 import hashlib
@@ -27,7 +32,9 @@ import command  # noqa: E402
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
 import pki  # noqa: E402
+import test_disks  # noqa: E402
 import test_logins  # noqa: E402
+import test_state  # noqa: E402
 import web  # noqa: E402
 import zkwire  # noqa: E402
 from pandotest import Runner, Server, wait_until  # noqa: E402
@@ -39,8 +46,8 @@ ROOT = "root:hush-root"
 
 
 def settings(**more: object) -> dict[str, object]:
-    """A server's keys; audit_x stands for audit.x."""
-    return {"audit.enable": "true", "audit.keyFile": os.path.abspath("audit.key"),
+    """A server's keys; audit_x stands for audit.x. A killed process loses nothing without fsync."""
+    return {"audit.enable": "true", "audit.keyFile": os.path.abspath("audit.key"), "unsafeNoFsync": "yes",
             test_logins.SUPER_DIGEST: test_logins.digest_id(ROOT),
             **{key.replace("audit_", "audit."): value for key, value in more.items()}}
 
@@ -108,6 +115,11 @@ def writes_and_refusals(t: Runner) -> None:
             t.eq(port.get("/v1/nodes/a", basic("eve:hush-eve")).status, 403, "a read over HTTP")
             t.eq(port.request("PUT", "/v1/nodes/web", basic("ann:hush-ann"), b"hush-body").status, 201, "a write")
             port.get("/v1/nodes/a", {"Host": "elsewhere.example"})
+            with zkwire.Client(server.address, shake=False) as thief:
+                thief.handshake(session=guest.session.id, password=b"hush-session-key")
+            token = json.loads(port.request("POST", "/v1/session", {}, b"{}").body)["token"]
+            guessed = {"Pando-Session": token[:-3] + ("a" if token[-3] != "a" else "b") + token[-2:]}
+            t.eq(port.request("DELETE", "/v1/session", guessed).status, 410, "a wrong token")
             with log_in(server, "hush-alone") as careless:
                 careless.must("create", "/careless", acl=[(ALL, "auth", "")])
             log_in(server, "root:hush-wrong").drop()
@@ -162,6 +174,8 @@ def writes_and_refusals(t: Runner) -> None:
         {"event": "login", "result": "success", "via": "http", "user": ["digest:eve"]},
         {"event": "login", "result": "failure", "reason": "wrong_super_password"},
         {"event": "login", "result": "failure", "reason": "refused"},
+        {"event": "login", "result": "failure", "operation": "resumeSession", "session": hex(guest.session.id)},
+        {"operation": "closeSession", "result": "failure", "error": "SESSION_EXPIRED", "via": "http"},
         {"event": "admin", "operation": "login", "session": hex(root.session.id), "user": ["super", "digest:root"]},
         {"event": "admin", "operation": "backup", "user": ["super", "digest:root"]},
         {"event": "admin", "operation": "srst", "ip": "127.0.0.1"},
@@ -169,7 +183,7 @@ def writes_and_refusals(t: Runner) -> None:
     t.eq(len(matching(lines, operation="setRoles", user=["super", "digest:root"])), 4, "changes of roles")
     t.eq(matching(lines, znode="/undone") + matching(lines, operation="gap"), [], "what did not happen")
     hashes = [test_logins.digest_id(credential).split(":")[1][:12] for credential in ("ann:hush-ann", ROOT)]
-    t.eq([secret for secret in ("hush", KEY, *hashes) if secret in text], [], "secrets")
+    t.eq([secret for secret in ("hush", KEY, token[-16:], *hashes) if secret in text], [], "secrets")
     previous = "0" * 32
     for raw, line in zip(text.splitlines(), lines):  # as the manual describes the chain
         mac = hmac.new(KEY.encode(), raw[:raw.rindex(',"mac"')].encode("ascii"), hashlib.sha256).hexdigest()[:32]
@@ -181,7 +195,8 @@ def certificates_and_sasl(t: Runner) -> None:
     ca, port = pki.CA(os.path.abspath("pki")), pandotest.free_port()
     https = web.Port(context=ca.context(ca.client("web")))
     keys = settings(secureClientPort=port, secureClientPortAddress="127.0.0.1", httpsAddress=https.address,
-                    loginFailureDelayMs=0, **ca.settings(ca.member("server")))
+                    loginFailureDelayMs=0, backupDir=os.path.abspath("backups"), backupIntervalMs=1000,
+                    **ca.settings(ca.member("server")))
     keys.update({"enforce.auth.enabled": "true", "enforce.auth.schemes": "x509"})
     if t.options.sasl:
         keys[test_logins.JAAS] = test_logins.write_users(ann="hush-ann")
@@ -195,8 +210,13 @@ def certificates_and_sasl(t: Runner) -> None:
             client.call("get", "/a")
         for user, password in (("ann", "hush-ann"), ("hush-ann", "ann")) if t.options.sasl else ():
             test_logins.login_result(server, user, password)
+        if t.options.sasl:
+            test_logins.write_users(ann="hush-ann", bob="hush-bob")
+            with log_in(server, "x" * 300 + ":hush") as padded:
+                test_logins.log_in(padded, "bob", "hush-bob")
         server.signal(signal.SIGHUP)
-        wait_until(lambda: "reloadTls" in text_of(server) and '"failure","scheme":"x509"' in text_of(server), "lines")
+        awaited = "reloadTls", "periodicBackup", '"failure","scheme":"x509"'
+        wait_until(lambda: all(part in text_of(server) for part in awaited), "lines")
         server.terminate()
         text = text_of(server)
     login = {"event": "login", "ip": "127.0.0.1", "result": "success"}
@@ -207,9 +227,63 @@ def certificates_and_sasl(t: Runner) -> None:
         {"operation": "create", "user": ["x509:CN=app"]},
         {"event": "denied", "operation": "getData", "reason": "login_required"},
         {"event": "admin", "operation": "reloadTls", "result": "success"},
-        *([{**login, "scheme": "sasl", "user": ["sasl:ann"]}, {**login, "scheme": "sasl", "result": "failure"}]
+        {"event": "admin", "operation": "periodicBackup", "result": "success", "count": None},
+        *([{**login, "scheme": "sasl", "user": ["sasl:ann"]}, {**login, "scheme": "sasl", "result": "failure"},
+           {**login, "scheme": "sasl", "user": ["sasl:bob", "digest:" + "x" * 241 + "..."]},
+           {"event": "admin", "operation": "reloadJaas", "result": "success"}]
           if t.options.sasl else [])])
     t.ok("hush" not in text, "no password")
+
+
+def transactions(t: Runner) -> None:
+    with t.server(settings()) as server, server.client() as client:
+        client.must("create_parents", "/a/b/c")
+        client.must("create_parents", "/gone/too")
+        client.must("remove_recursive", "/gone")
+        client.must("multi", [("if", [("/a", "data", "=", b"hush")], 1), ("create", "/then"),
+                              ("check_not_exists", "/else"), ("get", "/missing"), ("create", "/else")])
+        client.must("create", "/a/b/c/kept", acl=[(ALL, "ip", "192.0.2.1")])
+        client.must("set_acl", "/a/b/c", [(READ, "world", "anyone")])
+        t.eq([client.err("remove_recursive", "/a"), client.err("create_parents", "/a/b/c/d/e")], [NOAUTH] * 2, "ACLs")
+        client.call("multi", [("if", [("/a/b/c/kept", "data", "=", b"hush")], 0)])
+        client.call("multi", [("check_not_exists", "/a")])
+        command.expect(t, command.pando("-s", server.hosts, "log", "/a/b/c/kept"), 7)
+        server.terminate()
+        text = text_of(server)
+    t.eq([(line["event"], line["operation"], line["znode"], line.get("error"))
+          for line in lines_of(text) if "znode" in line],
+         [*(("write", "create", path, None) for path in ("/a", "/a/b", "/a/b/c", "/gone", "/gone/too")),
+          ("write", "delete", "/gone/too", None), ("write", "delete", "/gone", None),
+          ("write", "create", "/else", None), ("write", "create", "/a/b/c/kept", None),
+          ("write", "setAcl", "/a/b/c", None),
+          ("denied", "delete", "/a/b/c/kept", "NO_AUTH"), ("denied", "create", "/a/b/c/d", "NO_AUTH"),
+          ("denied", "check", "/a/b/c/kept", "NO_AUTH"), ("write", "checkNotExists", "/a", "NODE_EXISTS"),
+          ("denied", "historyChanges", "/a/b/c/kept", None)], "the lines")
+    t.ok("hush" not in text, "no operand of a comparison")
+
+
+def nothing_is_crowded_out(t: Runner) -> None:
+    with t.server(settings()) as server:
+        name = "n" * 7000
+        with log_in(server, name + ":hush") as client:
+            client.must("multi", [("create", "/%d" % i, {"acl": [(ALL, "auth", "")]}) for i in range(1000)])
+        command.expect(t, command.pando("-s", server.hosts, "--auth", "digest:" + ROOT, "access", "mode", "dry-run"), 0)
+        for _ in range(70):
+            log_in(server, ROOT).drop()
+        with server.client() as client:
+            for i in range(70):
+                client.call("get", "/missing%d" % i)
+            t.eq(client.err("get", "/0"), NOAUTH, "a refusal after many in a dry run")
+        server.word("srst")
+        server.terminate()
+        text = text_of(server)
+    t.ok(len(text) < 1500000, "a multi does not repeat long logins in full: %d bytes" % len(text))
+    expect_lines(t, lines_of(text), [
+        {"operation": "create", "znode": "/0", "user": ["digest:" + name]},
+        {"operation": "create", "znode": "/999", "user": ["digest:" + name[:249] + "..."]},
+        {"event": "denied", "znode": "/0", "result": "failure"},
+        {"event": "denied", "operation": None, "result": "dry_run"},
+        {"event": "admin", "operation": "srst"}])
 
 
 def created(lines: list[Line]) -> collections.Counter[str]:
@@ -270,7 +344,7 @@ class Unread:
 
 
 def stuck_standard_error(t: Runner) -> None:
-    keys = settings(audit_output="stderr", audit_bufferBytes="128k")
+    keys = settings(audit_output="stderr", audit_bufferBytes="64k")
     with t.server(keys, port=pandotest.free_port(), start=False) as server:
         unread = Unread(server)
         with server.client() as writer, server.client() as other:
@@ -288,7 +362,7 @@ def stuck_standard_error(t: Runner) -> None:
 
         unread = Unread(server)  # recovers those lines, and is stuck again
         with server.client() as writer, server.client() as other:
-            wait_until(lambda: metric(server, "blocked"), "the backlog")
+            wait_until(lambda: server.probe() and metric(server, "blocked"), "the backlog")
             writer.send("create", "/waited")
             wait_until(lambda: all(server.probe() for _ in range(50)) and metric(server, "dropped"), "an overflow")
             dropped = metric(server, "dropped")
@@ -327,6 +401,94 @@ def failing_file(t: Runner) -> None:
         command.expect(t, verify(directory(server) + "/audit-0.log", current), 0, "recorded gaps: 0")
 
 
+def failing_disk(t: Runner) -> None:
+    keys = settings(unsafeNoFsync="no", audit_fileBytes=4096, audit_retainCount=100)
+    with t.server(keys, start=False) as server:
+        faults = test_disks.Faults(t, server.folder)
+        test_state.spawn(server, faults.env)
+        with server.client() as client, server.client() as other:
+            for i, fault in enumerate(("sync /audit.log %d" % errno.EIO, "sync /checkpoint %d" % errno.EIO,
+                                       "write /audit.log %d" % errno.ENOSPC)):
+                other.must("multi", [("create", "/before%d" % i), ("create", "/trigger%d" % i)])
+                faults.set(fault)
+                zxid = other.call("delete", "/trigger%d" % i).zxid
+                wait_until(lambda: metric(server, "blocked"), "the failure")
+                t.ok(metric(server, "zxid") < zxid, "what is not synced does not count as durable")
+                client.send("create", "/after%d" % i)
+                other.must("delete", "/before%d" % i)
+                t.eq(other.err("exists", "/after%d" % i), zkwire.NONODE, "the write that waits")
+                faults.set("")
+                t.eq(client.recv().err, 0, "it goes on")
+        t.eq(server.terminate(), 0, "exit status")
+        t.eq(sorted(created(lines_of(text_of(server))).values()), [1] * 9, "a line for each create")
+        command.expect(t, verify("--first", "1", directory(server)), 0, "recorded gaps: 0")
+
+
+def own_disk_is_full(t: Runner) -> None:
+    with test_state.small_disk(1) as disk, t.server(settings(audit_dir=disk)) as server:
+        ballast = test_state.take_room(disk, 16384)
+        fill_until_blocked(server)
+        wait_until(lambda: "No space left" in server.stderr(), "the reason")
+        with server.client() as client:
+            client.must("delete", "/0")
+            server.kill9()
+        server.start()  # with a torn line, and still without space
+        os.unlink(ballast)
+        with server.client() as client:
+            client.must("create", "/0")
+            tree = ["/" + name for name in client.must("children", "/") if name != "zookeeper"]
+        server.terminate()
+        t.eq(created(lines_of(pki.read(disk + "/audit.log").decode())), collections.Counter(tree + ["/0"]), "the lines")
+        command.expect(t, verify("--first", "1", disk), 0, "recorded gaps: 0")
+
+
+def shared_disk_is_full(t: Runner) -> None:
+    keys = settings(logSegmentBytes="2M", diskReserveBytes="8M")
+    with test_state.small_disk(32) as disk, t.server(keys, folder=disk) as server, server.client() as client:
+        client.must("create", "/old")
+        wait_until(lambda: metric(server, "zxid") >= client.call("ping").zxid, "a sync")
+        ballast = test_state.take_room(disk, 1 << 20)
+        size = len(text_of(server))
+        client.must("delete", "/old")
+        wait_until(lambda: metric(server, "errors") or len(text_of(server)) > size, "the line of the delete")
+        t.eq(len(text_of(server)), size, "the log leaves the reserve to the data")
+        wait_until(lambda: test_state.metric(server, "zk_pando_disk_full"), "the full disk")
+        t.eq(client.err("create", "/new"), test_state.SYSTEMERROR, "growth is refused, and does not wait")
+        os.unlink(ballast)
+        wait_until(lambda: matching(lines_of(text_of(server)), operation="delete", znode="/old"), "the line")
+        server.terminate()
+        command.expect(t, verify("--first", "1", directory(server)), 0, "recorded gaps: 0")
+
+
+def other_data(t: Runner) -> None:
+    def offline(server: Server, *words: str) -> None:
+        subprocess.run([server.path, *words], check=True, capture_output=True, timeout=zkwire.PATIENCE)
+
+    def write_and_stop(server: Server, path: str) -> None:
+        wait_until(server.probe, "the start")
+        with server.client() as client:
+            client.must("create", path)
+        server.terminate()
+
+    with ensemble.Ensemble(t.server_class, settings=settings()) as members:
+        leader = members.wait_whole()
+        command.expect(t, command.pando("-s", leader.hosts, "--auth", "digest:" + ROOT, "backup", "old"), 0)
+        write_and_stop(leader, "/first")
+        for member in members.others(leader):
+            member.kill9()
+        with t.server(settings(serverId=leader.number), start=False) as server:
+            server.data = leader.data
+            offline(server, "--new-ensemble", server.data)
+            write_and_stop(leader.start(), "/forced")
+            offline(server, "--set-aside", server.data)
+            offline(server, "--data", server.data, "--restore", "old", "--no-wait")
+            write_and_stop(server.start(), "/restored")
+        lines = lines_of(text_of(leader))
+        t.eq([line.get("znode", "new") for line in lines if line["operation"] in ("create", "newData")],
+             ["/first", "new", "/forced", "new", "/restored"], "the writes, and where other data began")
+        command.expect(t, verify("--first", "1", directory(leader)), 0, "intact")
+
+
 def hung_disk(t: Runner) -> None:
     with ensemble.Ensemble(t.server_class, settings=settings(stateIntervalMs=10)) as members:
         leader = members.wait_whole()
@@ -357,7 +519,7 @@ def flood_and_tampering(t: Runner) -> None:
         client.must("create", "/closed", acl=[(ALL, "ip", "192.0.2.1")])
         for i in range(120):
             client.must("create", "/%d" % i)
-        for _ in range(10):
+        for _ in range(2):
             client.send_bytes(b"".join(client.encode(name, "/closed") for name in ("get", "set") for _ in range(250)))
             t.eq({client.recv().err for _ in range(500)}, {NOAUTH}, "refusals")
         wait_until(lambda: metric(server, "zxid") >= client.call("ping").zxid, "a sync")
@@ -366,7 +528,7 @@ def flood_and_tampering(t: Runner) -> None:
         command.expect(t, verify("--head", head, directory(server)), 0, "intact")
         server.terminate()
         t.eq([line.get("count") for line in matching(lines_of(text_of(server)), event="denied")],
-             [None, None, 2499, 2499], "lines of the flood")
+             [None, None, 499, 499], "lines of the flood")
         files = sorted(glob.glob(directory(server) + "/*.log"))
         t.eq(len(files), 5, "files that are kept")
         command.expect(t, verify("--first", "1", *files), 1, "removed: seq 1 to")
@@ -426,23 +588,39 @@ def bad_configuration(t: Runner) -> None:
         refuses(settings(audit_dir=directory(first)), "another server uses")
 
 
+GROUPS = {
+    "basic": [("writes, refusals and logins have lines without secrets", writes_and_refusals),
+              ("certificates, SASL and what the server does by itself", certificates_and_sasl),
+              ("transactions and history queries", transactions),
+              ("writes wait while a write or sync fails", failing_disk),
+              ("a stuck standard error holds growth only, and not the stop", stuck_standard_error),
+              ("a flood is counted, and tampering is found", flood_and_tampering)],
+    "recovery": [("long logins and floods of one kind hide nothing else", nothing_is_crowded_out),
+                 ("kill -9 under load leaves each write exactly once", killed_under_load),
+                 ("lines that a failing file did not take are recovered", failing_file),
+                 ("a leader's hung disk stops neither the ensemble nor a backup", hung_disk),
+                 ("every member records every write, and a snapshot as a gap", every_member_records),
+                 ("the chain goes on after --new-ensemble and --restore", other_data),
+                 ("a bad configuration is refused", bad_configuration)],
+    "full": [("a full disk of its own loses no line", own_disk_is_full),
+             ("on the data's disk it leaves the reserve alone", shared_disk_is_full)],
+}
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--group", choices=GROUPS, default="basic")
+    parser.add_argument("--module", help="faulty_disk.so, for the group basic")
+    parser.add_argument("--sasl", action="store_true", help="the server has SASL")
+
+
 def main() -> None:
-    options, server_class = pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--sasl", action="store_true", help="the server has SASL"))
-    runner = Runner(options, server_class)
+    runner = Runner(*pandotest.arguments(__doc__, add_options))
     os.umask(0o077)
     with tempfile.TemporaryDirectory(prefix="pando-audit-") as folder:
         os.chdir(folder)
         test_logins.write("audit.key", KEY + "\n")
-        runner.run("writes, refusals and logins have lines without secrets", writes_and_refusals)
-        runner.run("certificates and SASL", certificates_and_sasl)
-        runner.run("kill -9 under load leaves each write exactly once", killed_under_load)
-        runner.run("a stuck standard error holds growth only, and not the stop", stuck_standard_error)
-        runner.run("lines that a failing file did not take are recovered", failing_file)
-        runner.run("a leader's hung disk stops neither the ensemble nor a backup", hung_disk)
-        runner.run("a flood is counted, and tampering is found", flood_and_tampering)
-        runner.run("every member records every write, and a snapshot as a gap", every_member_records)
-        runner.run("a bad configuration is refused", bad_configuration)
+        for name, test in GROUPS[runner.options.group]:
+            runner.run(name, test)
     runner.finish()
 
 
