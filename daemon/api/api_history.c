@@ -207,10 +207,7 @@ static void on_nodes(struct call *call, struct reply *reply)
 	os_json_set(object, "at", json_integer(page->history.from.zxid));
 	for (size_t i = 0; i < found->node_count; i++) {
 		json_t *node = api_json_at(rt_slice_str(found->nodes[i]->path));
-		if (found->nodes[i]->unreadable)
-			os_json_set(node, "error", json_string("forbidden"));
-		else
-			history_json_set_node(node, found->nodes[i], page->with_data);
+		history_json_set_node(node, found->nodes[i], page->with_data);
 		os_json_append(nodes, node);
 	}
 	os_json_set(object, "nodes", nodes);

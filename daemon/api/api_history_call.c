@@ -3,15 +3,23 @@
 
 #include "libclient/past/past_decode.h"
 
-#define STATE_PAGES_MAX                                                                            \
-	1000 /* a page can be empty, so their nodes alone do not bound a call's work */
+/* A page can be empty, so the number of nodes alone does not bound a call's work. */
+#define STATE_PAGES_MAX 1000
 
-void history_clean(struct call *call)
+void history_drop_pages(struct call *call)
 {
 	struct history_call *h = history_of(call);
 	for (size_t i = 0; i < h->page_count; i++)
 		rt_free(h->pages[i]);
-	rt_free(h->pages);
+	h->page_count = 0;
+	h->status = NULL;
+	call->collected = 0;
+}
+
+void history_clean(struct call *call)
+{
+	history_drop_pages(call);
+	rt_free(history_of(call)->pages);
 }
 
 void *history_new(struct api *api, struct http_request *req, size_t size, const char *const *known)

@@ -38,6 +38,8 @@ static inline struct history_call *history_of(struct call *call)
 /* As call_new. A handler that replaces call.clean calls history_clean too. */
 void *history_new(struct api *api, struct http_request *req, size_t size, const char *const *known);
 void history_clean(struct call *call);
+/* Frees the pages, and with them the status, so that the call can begin again. */
+void history_drop_pages(struct call *call);
 /* Reads a parameter into a point. */
 bool history_take_point(
 	struct call *call, const char *name, bool required, struct history_point *ret);
@@ -62,9 +64,9 @@ void history_put_position(struct rt_buf *out, struct pando_position position);
 
 /* ---- api_history_json.c ---- */
 
-/* Adds data, acl and stat. with_data: whether data were asked for. */
+/* Adds data, acl and stat, or the error of an unreadable node. with_data: whether data were asked for. */
 void history_json_set_node(json_t *object, const struct pando_past_node *node, bool with_data);
-/* Adds such an object as a member, unless the node is NULL or unreadable. */
+/* Adds such an object as a member, unless the node is NULL. */
 void history_json_set_version(
 	json_t *object, const char *key, const struct pando_past_node *node, bool with_data);
 /* A change without `before` and `after`. */

@@ -1,4 +1,4 @@
-/* Changes, old nodes and gaps as JSON. The keys are those of `pando -o json`. */
+/* Changes, old nodes and gaps as JSON. The keys are those of `pando -o json`; times and identities have the API's forms. */
 #include "daemon/api/api_history_int.h"
 
 static json_t *text_of(struct rt_buf *text)
@@ -34,6 +34,10 @@ static json_t *acl_json(const struct pando_acl *acl)
 
 void history_json_set_node(json_t *object, const struct pando_past_node *node, bool with_data)
 {
+	if (node->unreadable) {
+		os_json_set(object, "error", json_string("forbidden"));
+		return;
+	}
 	if (with_data)
 		api_json_set_data(
 			object, (struct rt_slice){ node->data, (uint32_t)node->data_len });
@@ -45,7 +49,7 @@ void history_json_set_node(json_t *object, const struct pando_past_node *node, b
 void history_json_set_version(
 	json_t *object, const char *key, const struct pando_past_node *node, bool with_data)
 {
-	if (node == NULL || node->unreadable)
+	if (node == NULL)
 		return;
 	json_t *version = json_object();
 	history_json_set_node(version, node, with_data);

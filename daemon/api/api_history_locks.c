@@ -37,7 +37,7 @@ static json_t *tenure_json(const struct past_tenure *tenure)
 	os_json_set(object, "node", os_json_text(rt_slice_str(tenure->path)));
 	os_json_set(object, "session", api_json_session(tenure->session_id));
 	os_json_set(object, "shared", json_boolean(tenure->shared));
-	os_json_set(object, "held", json_boolean(tenure->held));
+	os_json_set(object, "state", json_string(past_tenure_state(tenure)));
 	set_change(object, "joined", tenure->joined);
 	set_change(object, "acquired", tenure->acquired);
 	set_change(object, "ended", tenure->ended);
@@ -47,12 +47,9 @@ static json_t *tenure_json(const struct past_tenure *tenure)
 static void answer_tenures(struct call *call)
 {
 	struct tenures_call *t = tenures_of(call);
-	for (size_t i = 0; i < t->count / 2; i++) {
-		const struct pando_change *newer = t->changes[i];
-		t->changes[i] = t->changes[t->count - 1 - i];
-		t->changes[t->count - 1 - i] = newer;
-	}
-	size_t count, hidden = 0;
+	struct pando_position end = t->last->next;
+	t->count = past_oldest_first(t->changes, t->count, end.index > 0 ? end.zxid : 0);
+	size_t count, hidden = past_hidden_contenders(t->contenders.nodes, t->contenders.count);
 	struct past_tenure *tenures = past_tenures(
 		call->path, t->changes, t->count, t->contenders.nodes, t->contenders.count, &count);
 	json_t *object = api_json_at(rt_slice_str(call->path)), *list = json_array();

@@ -2,11 +2,16 @@
  * one into the earlier. */
 #include "daemon/api/api_history_int.h"
 
+#define CHECK_PAGES_MAX 1000
+
 struct states_call {
 	struct history_call history;
 	struct past_state from, to;
 	call_step_fn *compare;
-	bool with_data, dry_run;
+	bool with_data, dry_run, force;
+	int64_t to_zxid; /* of the state `to` */
+	int attempts;
+	int check_pages; /* read in search of other writers */
 	struct past_plan plan;
 	size_t counters_raised;
 	int64_t zxid; /* of the restore */
@@ -14,25 +19,31 @@ struct states_call {
 
 static struct states_call *states_of(struct call *call) { return (struct states_call *)call; }
 
-static void clean_states(struct call *call)
+static void drop_states(struct states_call *s)
 {
-	struct states_call *s = states_of(call);
 	past_plan_done(&s->plan);
 	rt_free(s->from.nodes);
 	rt_free(s->to.nodes);
+	s->plan = (struct past_plan){ 0 };
+	s->from = s->to = (struct past_state){ 0 };
+}
+
+static void clean_states(struct call *call)
+{
+	drop_states(states_of(call));
 	history_clean(call);
 }
 
 static void on_first_state(struct call *call)
 {
 	struct states_call *s = states_of(call);
-	history_read_state(
-		call, WIRE_HISTORY_SCOPE_SUBTREE, s->history.to.zxid, &s->to, s->compare);
+	history_read_state(call, WIRE_HISTORY_SCOPE_SUBTREE, s->to_zxid, &s->to, s->compare);
 }
 
-static void read_states(struct call *call)
+static void read_states(struct call *call, int64_t to_zxid)
 {
 	struct states_call *s = states_of(call);
+	s->to_zxid = to_zxid;
 	history_read_state(
 		call, WIRE_HISTORY_SCOPE_SUBTREE, s->history.from.zxid, &s->from, on_first_state);
 }
@@ -89,6 +100,8 @@ static void answer_diff(struct call *call)
 	call_answer(call, 200, object);
 }
 
+static void on_diff_resolved(struct call *call) { read_states(call, history_of(call)->to.zxid); }
+
 void api_get_history_diff(struct http_request *req, void *arg)
 {
 	static const char *const known[] = { "from", "to", "data", "consistency", NULL };
@@ -102,7 +115,7 @@ void api_get_history_diff(struct http_request *req, void *arg)
 		!history_take_point(call, "to", false, &s->history.to))
 		return;
 	call_on_close(call, call_abort);
-	history_resolve(call, read_states);
+	history_resolve(call, on_diff_resolved);
 }
 
 /* ---- The transaction ---- */
@@ -167,7 +180,7 @@ static void put_condition(struct rt_buf *body, const struct states_call *s, size
 		put_equals(&compares, &count, s->history.call.path, WIRE_COMPARE_TARGET_EXISTS, 0);
 	for (size_t i = 0; i < s->to.count; i++) {
 		const struct pando_past_node *now = s->to.nodes[i];
-		if (now->stat->ephemeral_owner != 0 || past_is_system_node(now->path))
+		if (!past_is_guarded(now, true))
 			continue;
 		put_equals(
 			&compares, &count, now->path, WIRE_COMPARE_TARGET_MZXID, now->stat->mzxid);
@@ -194,7 +207,9 @@ static void answer_plan(struct call *call)
 		os_json_append(steps, step);
 	}
 	os_json_set(object, "at", json_integer(s->history.from.zxid));
-	os_json_set(object, "unchangedSince", json_integer(s->history.to.zxid));
+	os_json_set(object, "base", json_integer(s->to_zxid));
+	os_json_set(object, "dryRun", json_boolean(s->dry_run));
+	os_json_set(object, "needsForce", json_boolean(past_needs_force(&s->plan, call->path)));
 	os_json_set(object, "steps", steps);
 	os_json_set(object, "writes", json_integer((json_int_t)s->plan.write_count));
 	if (s->zxid != 0)
@@ -230,6 +245,35 @@ static void fail_step(struct call *call, int32_t err, struct rt_reader results)
 	call_fail(call, error);
 }
 
+static void fail_changed(struct call *call, const char *path)
+{
+	struct http_error error = call_error_of(call, ZK_BAD_VERSION);
+	error.path = path;
+	error.message = "somebody has written in the subtree meanwhile, so nothing was restored";
+	error.remedy = "look at the changes, and try again";
+	call_fail(call, error);
+}
+
+static void on_restore_resolved(struct call *call)
+{
+	read_states(call, history_of(call)->status->newest_zxid);
+}
+
+/* The next attempt looks for writers since the first. */
+static void try_again(struct call *call)
+{
+	struct history_call *h = history_of(call);
+	if (++states_of(call)->attempts == PAST_RESTORE_ATTEMPTS) {
+		fail_changed(call, call->path);
+		return;
+	}
+	h->from.as_given = (struct past_point){ PAST_ZXID, h->from.zxid };
+	h->to = (struct history_point){ .given = true, .as_given = { PAST_ZXID, h->to.zxid } };
+	drop_states(states_of(call));
+	history_drop_pages(call);
+	history_resolve(call, on_restore_resolved);
+}
+
 static void on_restored(struct call *call, struct reply *reply)
 {
 	if (reply->err == ZK_MARSHALLING_ERROR) {
@@ -245,11 +289,7 @@ static void on_restored(struct call *call, struct reply *reply)
 	if (choice.err != ZK_OK) {
 		fail_step(call, choice.err, reply->body);
 	} else if (choice.first_false >= 0) {
-		struct http_error error = call_error_of(call, ZK_BAD_VERSION);
-		error.message =
-			"somebody has written in the subtree meanwhile, so nothing was restored";
-		error.remedy = "look at the changes, and try again";
-		call_fail(call, error);
+		try_again(call);
 	} else {
 		states_of(call)->zxid = reply->zxid;
 		raise_next_counter(call, reply);
@@ -269,12 +309,23 @@ static void restore(struct call *call)
 		call_fail(call, error);
 		return;
 	}
-	if (s->dry_run || s->plan.write_count == 0) {
+	if (s->dry_run) {
 		answer_plan(call);
 		return;
 	}
+	if (!s->force && past_needs_force(&s->plan, call->path)) {
+		call_refuse(call, "%s; confirm with ?force",
+			s->plan.deletes_root
+				? "the node did not exist then, so the restore deletes it and all below it"
+				: "restoring / takes every application's nodes back");
+		return;
+	}
+	if (s->plan.write_count == 0) {
+		raise_next_counter(call, NULL);
+		return;
+	}
 	struct rt_buf *body = call_body(call);
-	s->counters_raised = s->plan.counter_count > 0;
+	s->counters_raised = s->plan.counter_count > 0 && s->plan.counters[0].permitted;
 	put_condition(body, s, s->plan.write_count + s->counters_raised);
 	for (size_t i = 0; i < s->plan.write_count; i++)
 		put_step(body, &s->plan.steps[i]);
@@ -287,17 +338,64 @@ static void restore(struct call *call)
 		history_fail_too_large(call);
 }
 
+static void on_recent_changes(struct call *call, struct reply *reply);
+
+static void ask_recent_changes(struct call *call, struct wire_history_position from)
+{
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, history_changes_request, .scope = WIRE_HISTORY_SCOPE_SUBTREE,
+		.path = rt_slice_str(call->path), .from = from,
+		.to = history_position_of((struct api_event_id){ states_of(call)->to_zxid, 0 }));
+	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_recent_changes);
+}
+
+static void on_recent_changes(struct call *call, struct reply *reply)
+{
+	if (!call_expect_ok(call, reply))
+		return;
+	struct pando_history *page = history_decode(reply);
+	size_t at = 0;
+	while (at < page->change_count && !past_interferes(page->changes[at], true))
+		at++;
+	if (at < page->change_count || page->hidden_count > 0)
+		fail_changed(call, at < page->change_count ? page->changes[at]->path : call->path);
+	else if (page->stop == PANDO_STOP_END)
+		restore(call);
+	else if (page->stop != PANDO_STOP_MORE)
+		call_fail_with(call, ZK_HISTORY_GAP);
+	else if (++states_of(call)->check_pages == CHECK_PAGES_MAX)
+		history_fail_too_large(call);
+	else
+		ask_recent_changes(
+			call, (struct wire_history_position){ page->next.zxid, page->next.index });
+	rt_free(page);
+}
+
+/* The transaction's condition covers the time since the subtree was read, and the history the time before. */
+static void check_unchanged(struct call *call)
+{
+	int64_t since = history_of(call)->to.zxid;
+	if (since < states_of(call)->to_zxid)
+		ask_recent_changes(call, history_position_of((struct api_event_id){ since, 0 }));
+	else
+		restore(call);
+}
+
 void api_post_history_restore(struct http_request *req, void *arg)
 {
-	static const char *const known[] = { "at", "dry-run", "unchanged-since", NULL };
-	struct states_call *s = states_new(req, arg, known, restore);
+	static const char *const known[] = { "at", "dry-run", "force", "if-unchanged-since", NULL };
+	struct states_call *s = states_new(req, arg, known, check_unchanged);
 	if (s == NULL)
 		return;
 	struct call *call = &s->history.call;
-	if (!call_flag(call, "dry-run", &s->dry_run) ||
+	if (past_is_system_node(call->path)) {
+		call_refuse(call, "/zookeeper cannot be restored");
+		return;
+	}
+	if (!call_flag(call, "dry-run", &s->dry_run) || !call_flag(call, "force", &s->force) ||
 		!history_take_point(call, "at", true, &s->history.from) ||
-		!history_take_point(call, "unchanged-since", false, &s->history.to))
+		!history_take_point(call, "if-unchanged-since", false, &s->history.to))
 		return;
 	call->sync = true;
-	history_resolve(call, read_states);
+	history_resolve(call, on_restore_resolved);
 }

@@ -353,10 +353,14 @@ paths:
           schema: {$ref: "#/components/schemas/Point"}
           description: Required.
         - {name: dry-run, in: query, schema: {type: boolean}, description: Only plan the steps.}
-        - name: unchanged-since
+        - name: force
+          in: query
+          schema: {type: boolean}
+          description: Go ahead although the path is the root, or would itself be deleted.
+        - name: if-unchanged-since
           in: query
           schema: {$ref: "#/components/schemas/Point"}
-          description: Fail with `changed` if the subtree was written after this. The default is now.
+          description: Fail with `changed` if a node of the subtree, other than an ephemeral one, was written later.
       responses:
         "200":
           description: The steps.
@@ -1014,30 +1018,32 @@ components:
       required: [path, tenures, hidden, more]
       properties:
         path: {type: string}
-        hidden: {type: integer, description: Changes that the caller may not read.}
+        hidden: {type: integer, description: "Unless it is 0, unreadable contenders may have held the lock instead."}
         more: {type: boolean, description: Older changes were not looked at.}
         gap: {$ref: "#/components/schemas/Gap", description: The tenures are known only since this gap.}
         tenures:
           type: array
           items:
             type: object
-            required: [id, node, session, shared, held]
+            required: [id, node, session, shared, state]
             properties:
               id: {type: string}
               node: {type: string}
               session: {$ref: "#/components/schemas/SessionId"}
               shared: {type: boolean}
-              held: {type: boolean, description: False for a contender that has only waited.}
+              state: {enum: [waiting, holding, ended, gave-up], description: One that gave up never held the lock.}
               joined: {$ref: "#/components/schemas/Change", description: Absent if that was earlier.}
               acquired: {$ref: "#/components/schemas/Change", description: What made it the holder.}
               ended: {$ref: "#/components/schemas/Change", description: Absent while it is there.}
     Restored:
       type: object
-      required: [path, at, unchangedSince, steps, writes]
+      required: [path, at, base, dryRun, needsForce, steps, writes]
       properties:
         path: {type: string}
         at: {type: integer}
-        unchangedSince: {type: integer, description: The state that the steps start from.}
+        base: {type: integer, description: The zxid of the state that the steps start from.}
+        dryRun: {type: boolean}
+        needsForce: {type: boolean}
         writes: {type: integer, description: The steps after so many only tell what is left alone.}
         zxid: {type: integer, description: Of the transaction; absent if none was made.}
         steps:

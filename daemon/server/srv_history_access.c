@@ -70,6 +70,9 @@ static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *
 		is_admin = viewer_may(v, WIRE_PERM_ADMIN, root, c->before.acl);
 		flags = 0;
 	}
+	/* A standalone server's id would only puzzle the reader. */
+	if (!v->s->config.members_change && c->member == (int32_t)v->s->config.server_id)
+		c->member = -1;
 	c->before.acl = viewer_acl(v, 0, c->before.acl, flags, is_admin);
 	c->after.acl = viewer_acl(v, 1, c->after.acl, flags, is_admin);
 	if (!is_admin) {

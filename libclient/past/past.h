@@ -86,6 +86,16 @@ struct past_tenure {
 	const struct pando_change *ended;    /* NULL: it is still there */
 };
 
+/* "waiting", "holding", "ended", or "gave-up" if it left without having held. Static. */
+const char *past_tenure_state(const struct past_tenure *tenure);
+
+/* Turns changes that were read newest first into input for past_tenures, and returns how many there are. `cut_zxid` is
+ * one of which older changes are unread, or 0; its changes are dropped. */
+size_t past_oldest_first(const struct pando_change **changes, size_t count, int64_t cut_zxid);
+
+/* How many of these children of a lock are contenders that the caller may not read. */
+size_t past_hidden_contenders(const struct pando_past_node *const *nodes, size_t count);
+
 /* Whether the path's last part is a contender's name, as Curator, kazoo and libpando-recipes make them. */
 bool past_is_contender(const char *path);
 
@@ -159,20 +169,34 @@ struct past_step {
 struct past_counter {
 	const char *path;
 	int32_t sequence;
+	bool permitted; /* the caller has ADMIN on the node */
 };
 
 struct past_plan {
 	struct past_step *steps; /* the writes in the order of their doing, then the others */
 	size_t write_count;
 	size_t step_count;
-	struct past_counter *counters;
+	struct past_counter *counters; /* the permitted ones first */
 	size_t counter_count;
+	/* The plan deletes the whole subtree, because its root did not exist then or was ephemeral. */
+	bool deletes_root;
 	/* Not NULL: the caller may not read this node, then or now, and there are no steps. */
 	const char *hidden;
 };
 
 /* Whether the path is /zookeeper or below it. */
 bool past_is_system_node(const char *path);
+
+/* Whether a restore of `path` by this plan is so sweeping that a mistyped point must not be enough to start it. */
+bool past_needs_force(const struct past_plan *plan, const char *path);
+
+/* Whether a restore must find this node as it was read, and whether this change therefore stops a restore. Ephemeral
+ * nodes and /zookeeper do not count. */
+bool past_is_guarded(const struct pando_past_node *node, bool has_system_nodes);
+bool past_interferes(const struct pando_change *change, bool has_system_nodes);
+
+/* Ephemeral nodes that come and go change their parents, so a conflict with nothing else is planned anew this often. */
+#define PAST_RESTORE_ATTEMPTS 8
 
 /* Plans the writes that turn `now` into `then`. Both need data and ACLs. Ephemeral nodes are never written, nor is
  * /zookeeper if `has_system_nodes`, which is false below a chroot. */

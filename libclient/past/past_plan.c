@@ -17,6 +17,7 @@ struct entry {
 	bool deleted;      /* by the plan */
 	bool created;      /* by the plan */
 	bool has_sequence; /* a child had a sequence number then */
+	bool has_children; /* after the restore */
 };
 
 struct planner {
@@ -24,6 +25,7 @@ struct planner {
 	struct past_difference *diff;
 	struct entry *entries;
 	size_t count;
+	size_t permitted_count; /* of the counters */
 };
 
 static bool is_ephemeral(const struct pando_past_node *node)
@@ -46,6 +48,22 @@ static bool is_sequential(const char *path)
 bool past_is_system_node(const char *path)
 {
 	return strcmp(path, "/zookeeper") == 0 || path_is_below(path, "/zookeeper");
+}
+
+bool past_needs_force(const struct past_plan *plan, const char *path)
+{
+	return plan->deletes_root || (plan->write_count > 0 && strcmp(path, "/") == 0);
+}
+
+bool past_is_guarded(const struct pando_past_node *node, bool has_system_nodes)
+{
+	return !is_ephemeral(node) && !(has_system_nodes && past_is_system_node(node->path));
+}
+
+bool past_interferes(const struct pando_change *change, bool has_system_nodes)
+{
+	const struct pando_past_node *node = change->after != NULL ? change->after : change->before;
+	return node != NULL && past_is_guarded(node, has_system_nodes);
 }
 
 static void link_entries(struct planner *p, bool has_system_nodes)
@@ -79,6 +97,8 @@ static void decide(struct planner *p, size_t i)
 	e->deleted = d->to != NULL && !e->pinned &&
 		     (!is_wanted(d) || d->what & PAST_DIFF_TYPE || parent->deleted);
 	e->created = is_wanted(d) && !e->blocked && (d->to == NULL || e->deleted);
+	if (e->parent != NO_PARENT)
+		p->entries[e->parent].has_children |= e->created || (d->to != NULL && !e->deleted);
 }
 
 /* Whether the plan would write, delete or overlook something that the caller has not seen. */
@@ -160,10 +180,21 @@ static void add_counter(struct planner *p, size_t i)
 	const struct entry *e = &p->entries[i];
 	if (!e->has_sequence || !is_wanted(d) || e->blocked)
 		return;
-	int32_t sequence = children_created(d->from->stat);
-	if (sequence > (e->created ? 0 : children_created(d->to->stat)))
-		p->plan->counters[p->plan->counter_count++] =
-			(struct past_counter){ d->path, sequence };
+	/* An empty container that counts as used is removed at once. */
+	if (d->from->stat->container && !e->has_children)
+		return;
+	int32_t then = children_created(d->from->stat);
+	int32_t now = d->to != NULL ? children_created(d->to->stat) : 0;
+	int32_t sequence = then > now ? then : now;
+	if (sequence <= (e->created ? 0 : now))
+		return;
+	struct past_counter *all = p->plan->counters, *last = &all[p->plan->counter_count++];
+	*last = (struct past_counter){ d->path, sequence, !d->from->redacted };
+	if (last->permitted) {
+		struct past_counter counter = *last;
+		*last = all[p->permitted_count];
+		all[p->permitted_count++] = counter;
+	}
 }
 
 void past_plan_init(struct past_plan *plan, const struct past_state *then,
@@ -185,6 +216,7 @@ void past_plan_init(struct past_plan *plan, const struct past_state *then,
 		plan->steps = rt_calloc(3 * p.count + 1, sizeof *plan->steps);
 		plan->counters = rt_calloc(p.count + 1, sizeof *plan->counters);
 		add_writes(&p);
+		plan->deletes_root = plan->write_count > 0 && !is_wanted(&p.diff[0]);
 	}
 	for (size_t i = 0; i < p.count && plan->hidden == NULL; i++) {
 		if (p.entries[i].ignored)

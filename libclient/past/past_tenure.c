@@ -35,6 +35,33 @@ bool past_is_contender(const char *path)
 	return mark == RC_EXCLUSIVE || mark == RC_SHARED;
 }
 
+const char *past_tenure_state(const struct past_tenure *t)
+{
+	if (t->ended != NULL)
+		return t->held ? "ended" : "gave-up";
+	return t->held ? "holding" : "waiting";
+}
+
+size_t past_oldest_first(const struct pando_change **changes, size_t count, int64_t cut_zxid)
+{
+	while (count > 0 && changes[count - 1]->zxid == cut_zxid)
+		count--;
+	for (size_t i = 0; i < count / 2; i++) {
+		const struct pando_change *newer = changes[i];
+		changes[i] = changes[count - 1 - i];
+		changes[count - 1 - i] = newer;
+	}
+	return count;
+}
+
+size_t past_hidden_contenders(const struct pando_past_node *const *nodes, size_t count)
+{
+	size_t hidden = 0;
+	for (size_t i = 0; i < count; i++)
+		hidden += nodes[i]->unreadable && past_is_contender(nodes[i]->path);
+	return hidden;
+}
+
 static bool contends(const struct replay *r, const char *path)
 {
 	size_t len = strcmp(r->path, "/") == 0 ? 0 : strlen(r->path);
@@ -81,21 +108,27 @@ static void dequeue(struct replay *r, const struct pando_change *deletion)
 
 static void grant(struct replay *r, const struct pando_change *cause)
 {
+	const struct contender *writer = NULL;
 	for (struct rt_list *at = r->queue.next; at != &r->queue; at = at->next) {
-		struct past_tenure *t = &contender_of(at)->tenure;
+		struct contender *c = contender_of(at);
+		struct past_tenure *t = &c->tenure;
+		/* A holder of the write lock that also takes the read lock may reuse its number. */
+		if (writer != NULL && (c->number != writer->number || !writer->tenure.held))
+			break;
 		if (!t->held && (t->shared || at == r->queue.next)) {
 			t->held = true;
 			t->acquired = cause;
 		}
-		if (!t->shared)
-			break;
+		writer = t->shared ? writer : c;
 	}
 }
 
 static int by_number(const void *a, const void *b)
 {
 	const struct contender *x = a, *y = b;
-	return (x->number > y->number) - (x->number < y->number);
+	if (x->number == y->number)
+		return (x->czxid > y->czxid) - (x->czxid < y->czxid);
+	return x->number > y->number ? 1 : -1;
 }
 
 /* Those who were there before the first change: they are still there, or a change deletes them. */

@@ -29,7 +29,7 @@ ANN_ONLY = [(ALL, "digest", ANN_ID)]
 SETTINGS = {"DigestAuthenticationProvider.superDigest": "root:J1scEM42CKaLPP5+ElgpgGsuONg=", "tickTime": 100,
             "minSessionTimeout": 200, "maxSessionTimeout": 600000, "znode.container.checkIntervalMs": 100}
 HISTORY_OFF = {"history.enable": "false"}
-NO_NODE, CHANGED, DENIED, LIMIT, NO_HISTORY = 3, 5, 7, 10, 12
+NO_NODE, CHANGED, DENIED, NO_SERVER, LIMIT, NO_HISTORY = 3, 5, 7, 8, 10, 12
 
 
 def pando(server, *words, **variables):
@@ -82,7 +82,7 @@ def endings(t, server):
         expect(t, pando(server, "why", path), 0, path + " does not exist", *words)
         if "lock-" in path:
             lock = path.rpartition("/")[0]
-            t.eq([(one["data"], one["state"], one["ended"]) for one in why(t, server, lock)["tenures"]],
+            t.eq([(one["id"], one["state"], one["ended"]) for one in why(t, server, lock)["tenures"]],
                  [(lock[1:], "ended", deleted)], "the tenure of " + lock)
         return deleted
 
@@ -100,7 +100,7 @@ def endings(t, server):
         path = contend(holder, "closed")
         holder.must("close")
         check(path, "session-closed", "session %s was closed by its client" % name_of(holder))
-        expect(t, pando(server, "why", "--session", name_of(holder)), 0, "has ended", "opened at member", path)
+        expect(t, pando(server, "why", "--session", name_of(holder)), 0, "has ended", "opened (from", path)
 
         with server.client(timeout=2000) as silent, Once(server.address, timeout=600000) as crashed:
             paths = contend(silent, "silent"), contend(crashed, "crashed")
@@ -109,9 +109,9 @@ def endings(t, server):
             other.must("create_ttl", "/ttl", ttl=100)
             other.must("create_container", "/box", flags=zkwire.CONTAINER)
             other.must("multi", [("create", "/box/x"), ("delete", "/box/x")])
-            check(paths[1], "grace-expired", "was disconnected from member 0, and its grace period of 300 ms ran out")
+            check(paths[1], "grace-expired", "was disconnected, and its grace period of 300 ms ran out")
             expect(t, pando(server, "why", "--session", name_of(crashed)), 0, "has ended", "its grace period")
-            deleted = check(paths[0], "session-expired", "of silence, last heard by member")
+            deleted = check(paths[0], "session-expired", "of silence\n")
             t.ok(deleted["silenceMs"] >= 2000, "the silence lasted for the timeout: %s" % deleted)
             ended = why(t, server, "--session", silent.session.id)["ended"]
             t.eq((ended["cause"], ended["zxid"]), ("session-expired", deleted["zxid"]), "the session's end")
@@ -130,7 +130,7 @@ def tenures(t, server):
         a.must("delete", nodes[0])
         handover = b.call("close").zxid
         got = why(t, server, "/rw")["tenures"]
-        t.eq([(one["data"], one["state"], one["shared"]) for one in got],
+        t.eq([(one["id"], one["state"], one["shared"]) for one in got],
              [("kazoo", "ended", True), ("curator", "ended", True), ("writer", "holding", False),
               ("late", "waiting", True)], "the contenders")
         t.eq(got[2]["acquired"]["zxid"], handover, "the writer's tenure begins when the last reader's ends")
@@ -267,7 +267,7 @@ def restore_refuses_races(t, server):
 
         zxid = prepare()
         with Interloper(server, lambda: client.must("create", "/r/extra/live", flags=EPHEMERAL)) as racy:
-            expect(t, pando(racy, "restore", "--at", zxid, "/r"), 0, "keep-parent  /r/extra", "1 transaction")
+            expect(t, pando(racy, "restore", "--at", zxid, "/r"), 0, "keep-parent     /r/extra", "1 transaction")
         t.eq(client.must("get", "/r/set")[0], b"/r/set", "an ephemeral node is planned around")
 
         zxid = prepare()
@@ -281,6 +281,35 @@ def restore_refuses_races(t, server):
         t.eq(pando(server, "diff", "--from", plan["base"], "/r"), (0, ""), "a restore can be undone")
         pando(server, "delete", "-r", "/r")
         expect(t, pando(server, "restore", "--at", zxid, "/r/set"), NO_NODE, "/r no longer exists")
+        client.must("create", "/r", flags=EPHEMERAL)
+        expect(t, pando(server, "restore", "--at", zxid, "/r/set"), 1, "the parent is ephemeral")
+
+
+def sweeping_restore(t, server):
+    with server.client() as client:
+        born = build(client, "/new", "/new/a")
+        for hosts, path, text in ((server.hosts, "/new", "/new did not exist"), (server.hosts, "/", "every application"),
+                                  (server.hosts + "/new", "/", "/ did not exist")):
+            for words, status in ([], 2), (["--dry-run"], 0):
+                expect(t, command.pando("-s", hosts, "restore", *words, "--at", str(born - 1), path), status, text,
+                       "--force")
+        t.eq(client.must("children", "/new"), ["a"], "nothing was deleted")
+        expect(t, pando(server, "restore", "--force", "--at", born - 1, "/new"), 0, "delete   /new\n")
+        status, text = command.pando("-s", server.hosts + "/new", "restore", "-f", "--at", str(born), "/")
+        t.eq((status, client.must("children", "/new")), (0, ["a"]), "a chroot comes back: " + text)
+        expect(t, pando(server, "restore", *text.partition("to undo it, use")[2].split(), "/new"), 0, "delete   /new\n")
+
+
+def without_a_quorum(t, _):
+    with Ensemble(t.server_class, settings={"readonlymode.enabled": "true"}) as ensemble:
+        member = ensemble[1]
+        with member.client() as client:
+            zxid = build(client, "/stale")
+        for other in ensemble.others(member):
+            other.kill9()
+        wait_until(lambda: member.word("isro") == "ro", "the member to notice")
+        for words in ["why", "/stale"], ["restore", "--at", zxid, "/stale"], ["history", "status"]:
+            expect(t, pando(member, "--read-only", *words), NO_SERVER, "no quorum")
 
 
 def large_restore(t, server):
@@ -305,6 +334,11 @@ def restored_queue(t, server):
         pando(server, "delete", "-r", "/q")
         expect(t, pando(server, "restore", "--at", zxid, "/q"), 0)
         t.eq(client.must("create", "/q/item-", flags=SEQUENTIAL), "/q/item-0000000003", "the next item")
+        pando(server, "delete", "-r", "/q")
+        late = []
+        with Interloper(server, lambda: late.append("a second write"), nth=2) as racy:
+            expect(t, pando(racy, "restore", "--at", zxid, "/q"), 0)
+        t.eq(late, [], "the counter is part of the transaction")
 
 
 # ---- access ----
@@ -340,6 +374,17 @@ def acls(t, server):
         t.ok("digest:ann" in full["identities"] and full["address"] == "127.0.0.1", "with it: %s" % full)
         ann.must("delete", "/shared")
         expect(t, pando(server, "restore", "--at", zxid, "/shared"), DENIED, "or its ACL")
+
+
+def hidden_deletion(t, server):
+    """An earlier deletion that the caller may see must not pass for the last one."""
+    with logged_in(server) as ann:
+        build(ann, "/twice")
+        ann.must("delete", "/twice")
+        build(ann, "/twice")
+        ann.must("set_acl", "/twice", ANN_ONLY)
+        ann.must("delete", "/twice")
+    expect(t, pando(server, "why", "/twice"), DENIED, "permission denied to see how it went")
 
 
 def roles(t, _):
@@ -425,6 +470,7 @@ def gaps(t, _):
         ensemble.mend()
         with member.client() as client:
             client.must("set", "/g", b"after")
+        expect(t, pando(ensemble[2], "why", "--session", name_of(client)), 0, "opened at member 1")
         for words in (["get", "--at", start], ["diff", "--from", start], ["log", "--from", start],
                       ["restore", "--at", start], ["watch", "--from", start]):
             result = pando(member, *words, "/g")
@@ -441,13 +487,17 @@ def gaps(t, _):
 
 def pruned(t, _):
     with t.server({"history.maxBytes": 1 << 20}) as server, server.client() as client:
-        start = build(client, "/old", "/filler")
+        start = build(client, "/old", "/filler", "/elect")
+        client.must("create", "/elect/latch-", b"veteran", flags=EPHEMERAL | SEQUENTIAL)
         wait_until(lambda: client.must("set", "/filler", os.urandom(50000)) and
-                   lines(t, server, "history", "status")[0]["oldest"]["zxid"] > start, "pruning")
+                   lines(t, server, "history", "status")[0]["oldestZxid"] > start + 1, "pruning")
         for words in (["get", "--at", start], ["get", "--at", "1h"], ["log", "--from", 0], ["watch", "--from", 0]):
-            expect(t, pando(server, *words, "/old"), NO_HISTORY, "too old: the history of member")
+            expect(t, pando(server, *words, "/old"), NO_HISTORY, "too old: this server's history")
         expect(t, pando(server, "why", "/old"), 0, "zxid %d  created; the history does not say by whom" % start)
         expect(t, pando(server, "log", "/old"), 0, "no recorded changes")
+        expect(t, pando(server, "why", "/elect"), 0, '"veteran", session %s holds it' % name_of(client))
+        client.must("set", "/filler", b"")
+        expect(t, pando(server, "why", "--session", name_of(client)), 0, "is open", "/filler  changed")
 
 
 def zookeeper(t, server):
@@ -474,8 +524,9 @@ def main():
     runner = pandotest.Runner(options, server_class)
     with runner.server(SETTINGS) as server:
         for test in (endings, tenures, a_long_story, absent_long_ago, times, old_states_look_like_live_ones,
-                     hostile_text, restore_refuses_races, large_restore, restored_queue, acls, roles, watch_selects,
-                     watch_resumes, gaps, pruned, zookeeper, completion, library):
+                     hostile_text, restore_refuses_races, sweeping_restore, without_a_quorum, large_restore,
+                     restored_queue, acls, hidden_deletion, roles, watch_selects, watch_resumes,
+                     gaps, pruned, zookeeper, completion, library):
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()
 

@@ -160,6 +160,17 @@ START_TEST(test_a_waiter_deleted_with_the_holder_never_held)
 }
 END_TEST
 
+START_TEST(test_a_writer_takes_the_read_lock_with_its_own_number)
+{
+	const struct pando_past_node *w = contender("/l/_c_a-__WRIT__0000000000", 1),
+				     *next = contender("/l/_c_b-__WRIT__0000000001", 2),
+				     *r = contender("/l/_c_c-__READ__0000000000", 3);
+	const struct pando_change *changes[] = { change(1, w), change(2, next), change(3, r),
+		change(4, w), change(5, r) };
+	expect_tenures(changes, COUNT(changes), &next, 1, "1:1-4 2:5-0 3:3-5 ");
+}
+END_TEST
+
 /* ---- Plans ---- */
 
 static struct past_state state_of(struct made **made, const struct pando_past_node **nodes)
@@ -248,6 +259,26 @@ START_TEST(test_a_queue_keeps_its_counter)
 }
 END_TEST
 
+START_TEST(test_a_replaced_queue_keeps_the_higher_counter)
+{
+	struct made *then = node("/q", ""), *now = node("/q", "");
+	then->stat = (struct pando_stat){ .cversion = 1, .num_children = 1 };
+	now->stat = (struct pando_stat){ .cversion = 18, .container = true };
+	expect_plan(NODES(then, node("/q/item-0000000000", "")), NODES(now),
+		"delete /q; create /q; create /q/item-0000000000; raise /q 9; ");
+}
+END_TEST
+
+START_TEST(test_an_empty_container_is_not_marked_as_used)
+{
+	struct made *lock = node("/l", ""), *holder = node("/l/lock-0000000000", "");
+	lock->stat = (struct pando_stat){ .cversion = 1, .num_children = 1, .container = true };
+	holder->stat.ephemeral_owner = 1;
+	expect_plan(
+		NODES(lock, holder), NODES(NULL), "create /l; skip-ephemeral /l/lock-0000000000; ");
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("past");
@@ -257,11 +288,14 @@ int main(void)
 	tcase_add_test(t, test_a_lock_goes_by_sequence_number_not_by_name);
 	tcase_add_test(t, test_readers_share_until_a_writer_waits);
 	tcase_add_test(t, test_a_waiter_deleted_with_the_holder_never_held);
+	tcase_add_test(t, test_a_writer_takes_the_read_lock_with_its_own_number);
 	tcase_add_test(t, test_system_nodes_are_left_alone);
 	tcase_add_test(t, test_an_acl_precedes_secret_data_and_follows_public_data);
 	tcase_add_test(t, test_nothing_unseen_is_written);
 	tcase_add_test(t, test_a_node_of_another_type_is_replaced_with_its_subtree);
 	tcase_add_test(t, test_a_queue_keeps_its_counter);
+	tcase_add_test(t, test_a_replaced_queue_keeps_the_higher_counter);
+	tcase_add_test(t, test_an_empty_container_is_not_marked_as_used);
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }

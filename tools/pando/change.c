@@ -6,6 +6,10 @@
 
 void moment_text(char *ret, int64_t unix_ms)
 {
+	if (unix_ms <= 0) {
+		snprintf(ret, MOMENT_SIZE, "an unknown time");
+		return;
+	}
 	text_time(ret, unix_ms, false);
 	size_t len = strlen(ret);
 	snprintf(ret + len, MOMENT_SIZE - len, ".%03d", (int)(unix_ms % 1000));
@@ -138,7 +142,7 @@ static void version_json(struct out *o, const struct pando_past_node *node, unsi
 	}
 	js_open(o, '{');
 	if (node->unreadable) {
-		js_put_bool(o, "unreadable", true);
+		js_put_str(o, "error", "forbidden");
 		js_close(o, '}');
 		return;
 	}

@@ -9,9 +9,12 @@
 static int read_range(struct app *a, const struct call *c, int64_t *ret_from, int64_t *ret_to)
 {
 	const char *from = call_value(c, OPT_FROM);
+	struct history_clock clock;
 	*ret_from = -1;
-	int r = from != NULL ? history_zxid(a, "--from", from, ret_from) : OK;
-	return r != OK ? r : history_zxid(a, "--to", call_value(c, OPT_TO), ret_to);
+	int r = history_clock(a, &clock);
+	if (r == OK && from != NULL)
+		r = history_point(a, &clock, "--from", from, ret_from);
+	return r != OK ? r : history_point(a, &clock, "--to", call_value(c, OPT_TO), ret_to);
 }
 
 /* ---- log ---- */
@@ -135,15 +138,14 @@ static int diff_command(struct app *a, const struct call *c)
 /* ---- history status ---- */
 
 /* A time of 0 is unknown, or the beginning of the ensemble. */
-static void point_json(struct out *o, const char *key, int64_t zxid, int64_t time_ms)
+static void point_json(struct out *o, const char *prefix, int64_t zxid, int64_t time_ms)
 {
-	char when[MOMENT_SIZE];
+	char when[MOMENT_SIZE], key[16];
 	text_time(when, time_ms, true);
-	js_key(o, key);
-	js_open(o, '{');
-	js_put_i64(o, "zxid", zxid);
-	js_put_str(o, "time", time_ms > 0 ? when : NULL);
-	js_close(o, '}');
+	snprintf(key, sizeof key, "%sZxid", prefix);
+	js_put_i64(o, key, zxid);
+	snprintf(key, sizeof key, "%sTime", prefix);
+	js_put_str(o, key, time_ms > 0 ? when : NULL);
 }
 
 static void status_json(struct out *o, const struct pando_history *h)
@@ -162,6 +164,7 @@ static void status_json(struct out *o, const struct pando_history *h)
 		point_json(o, "after", h->gaps[i]->after_zxid, h->gaps[i]->after_time_ms);
 		point_json(o, "last", h->gaps[i]->last_zxid, h->gaps[i]->last_time_ms);
 		js_put_str(o, "reason", past_gap_name(h->gaps[i]->reason));
+		js_put_str(o, "text", past_gap_text(h->gaps[i]->reason));
 		js_close(o, '}');
 	}
 	js_close(o, ']');
@@ -236,6 +239,7 @@ static const struct opt diff_opts[] = {
 static const struct opt restore_opts[] = {
 	{ OPT_AT, "at", POINT, "the state to return to; required" },
 	{ OPT_ATOMIC, "atomic", NULL, "refuse if it needs more than one transaction" },
+	{ 'f', "force", NULL, "go ahead although PATH is /, or would itself be deleted" },
 	{ 'n', "dry-run", NULL, "only print what would be done" },
 	{ OPT_UNCHANGED_SINCE, "if-unchanged-since", POINT,
 		"refuse if the subtree was written after this point" },

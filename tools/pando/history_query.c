@@ -16,7 +16,7 @@ enum {
 };
 #define KEPT_BYTES_MAX ((size_t)1 << 30)
 #define OTHER_MEMBERS                                                                              \
-	"each member keeps its own history, so another one that you name with -s may have it"
+	"in an ensemble each member has its own, so another one that you name with -s may have it"
 
 /* ---- One question ---- */
 
@@ -81,15 +81,18 @@ static int ask_member(struct app *a, struct pando *client, struct question *q)
 	return r == OK ? OK : app_stopped(a, r);
 }
 
-/* A member without a quorum refuses the sync, and then answers from what it has. */
+/* A member without a quorum refuses the sync. Its present is stale, so its answers could be wrong. */
 static int catch_up(struct app *a, struct link *l)
 {
-	struct ask *k = ask_new();
-	k->quiet = true;
-	int r = ask_wait(a, k, pando_sync_async(l->client, "/", 0, ask_done, k), "/");
-	r = k->answered ? OK : r;
-	ask_free(k);
-	return r;
+	int r, result;
+	do {
+		struct ask *k = ask_new();
+		k->quiet = true;
+		r = ask_wait(a, k, pando_sync_async(l->client, "/", 0, ask_done, k), "/");
+		result = k->result;
+		ask_free(k);
+	} while (result == PANDO_SESSION_EXPIRED);
+	return result == PANDO_OK ? r : app_refused(a, result, NULL);
 }
 
 /* Opens a->other to one member, with the chroot, and says nothing if that fails. */
@@ -218,8 +221,8 @@ static int fail_out_of_bounds(struct app *a, const struct question *q)
 		char oldest[MOMENT_SIZE];
 		moment_text(oldest, h->oldest_time_ms);
 		r = app_fail(a, NO_HISTORY,
-			"too old: the history of member %d begins at zxid %lld (%s); " OTHER_MEMBERS,
-			h->member, (long long)h->oldest_zxid, oldest);
+			"too old: this server's history begins at zxid %lld (%s); " OTHER_MEMBERS,
+			(long long)h->oldest_zxid, oldest);
 	} else if (h != NULL && q->result == PANDO_HISTORY_GAP && gap_for(q, h) != NULL) {
 		r = fail_gap(a, gap_for(q, h));
 	} else {
@@ -232,6 +235,9 @@ static int fail_out_of_bounds(struct app *a, const struct question *q)
 static int fail_question(struct app *a, const struct question *q)
 {
 	const char *path = q->query != NULL ? q->query->path : NULL;
+	if (q->result == PANDO_UNIMPLEMENTED &&
+		pando_features(a->main.client) & PANDO_READ_ONLY_SERVER)
+		return app_refused(a, PANDO_NOT_READ_ONLY, NULL);
 	if (q->result == PANDO_UNIMPLEMENTED)
 		return app_fail(a, NO_HISTORY, "%s",
 			link_is_pandod(&a->main)
@@ -333,7 +339,19 @@ static int resolve_time(struct app *a, const char *option, const char *text,
 	return r;
 }
 
-int history_zxid(struct app *a, const char *option, const char *text, int64_t *ret)
+int history_clock(struct app *a, struct history_clock *ret)
+{
+	struct question status = { .kind = ASK_STATUS, .time_ms = -1 };
+	int r = catch_up(a, &a->main) ?: ask_or_fail(a, &status);
+	if (r == OK)
+		*ret = (struct history_clock){ status.history->newest_zxid,
+			status.history->now_ms };
+	pando_history_free(status.history);
+	return r;
+}
+
+int history_point(struct app *a, const struct history_clock *clock, const char *option,
+	const char *text, int64_t *ret)
 {
 	struct past_point point = { PAST_NOW, 0 };
 	if (text != NULL && !past_parse_point(text, &point))
@@ -341,21 +359,19 @@ int history_zxid(struct app *a, const char *option, const char *text, int64_t *r
 			"%s %s: expected a zxid, an age such as 10m, "
 			"or a time such as 14:31:20 or 2026-12-26T14:31:20Z",
 			option, text);
-	struct question status = { .kind = ASK_STATUS, .time_ms = -1 };
-	int r = catch_up(a, &a->main);
-	if (r == OK)
-		r = ask_or_fail(a, &status);
-	if (r != OK)
-		return r;
-	int64_t newest = status.history->newest_zxid, now_ms = status.history->now_ms;
-	pando_history_free(status.history);
 	if (point.kind != PAST_NOW && point.kind != PAST_ZXID)
-		return resolve_time(a, option, text, point, now_ms, ret);
-	if (point.value > newest)
+		return resolve_time(a, option, text, point, clock->time_ms, ret);
+	if (point.value > clock->zxid)
 		return app_fail(a, USAGE, "%s %s: that is in the future; the newest zxid is %lld",
-			option, text, (long long)newest);
-	*ret = point.kind == PAST_NOW ? newest : point.value;
+			option, text, (long long)clock->zxid);
+	*ret = point.kind == PAST_NOW ? clock->zxid : point.value;
 	return OK;
+}
+
+int history_zxid(struct app *a, const char *option, const char *text, int64_t *ret)
+{
+	struct history_clock clock = { 0 };
+	return history_clock(a, &clock) ?: history_point(a, &clock, option, text, ret);
 }
 
 /* ---- Pages ---- */

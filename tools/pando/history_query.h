@@ -11,7 +11,16 @@
 enum { OPT_AT = OPT_LONG + 100, OPT_FROM, OPT_TO, OPT_HISTORY_NEXT };
 #define POINT "ZXID|TIME"
 
-/* The zxid that an option's value stands for; NULL is now. It includes every write acknowledged so far. */
+/* The server's present. It includes every write acknowledged so far. */
+struct history_clock {
+	int64_t zxid, time_ms;
+};
+int history_clock(struct app *a, struct history_clock *ret);
+
+/* The zxid that an option's value stands for; NULL is now. */
+int history_point(struct app *a, const struct history_clock *clock, const char *option,
+	const char *text, int64_t *ret);
+/* history_clock and history_point. */
 int history_zxid(struct app *a, const char *option, const char *text, int64_t *ret);
 
 /* What the connected member's history covers, for pando_history_free. */

@@ -14,7 +14,6 @@ enum {
 	TRANSACTION_BYTES_MIN = 1000,
 	OPERATION_BYTES = 40, /* at most, besides a path, data and an ACL */
 	COMPARISON_BYTES = 24,
-	ATTEMPTS = 8,
 	CONFLICT = -1, /* not an exit status: a transaction found the subtree changed */
 	OVERSIZED = -2 /* likewise: the server takes less than was assumed */
 };
@@ -29,13 +28,11 @@ struct restore {
 	size_t budget;       /* bytes of one transaction */
 	size_t done;         /* writes that are applied */
 	size_t transactions; /* likewise */
+	size_t raised;       /* counters that a transaction has raised */
 	int64_t last_zxid;
 };
 
-static bool is_system_node(const struct restore *x, const char *path)
-{
-	return x->chroot_len == 0 && past_is_system_node(path);
-}
+static bool has_system_nodes(const struct restore *x) { return x->chroot_len == 0; }
 
 /* ---- Other writers ---- */
 
@@ -58,10 +55,8 @@ static int fail_changed(const struct restore *x, const struct pando_change *chan
 
 static bool interferes(const struct restore *x, const struct pando_change *change)
 {
-	const struct pando_past_node *node = change->after != NULL ? change->after : change->before;
 	bool own = x->done > 0 && change->session_id == pando_session_id(x->app->main.client);
-	return node != NULL && !own && node->stat->ephemeral_owner == 0 &&
-	       !is_system_node(x, change->path);
+	return !own && past_interferes(change, has_system_nodes(x));
 }
 
 /* Fails if anybody else has written a node of the subtree after this zxid. Ephemeral nodes do not count. */
@@ -140,7 +135,7 @@ static void guard_subtree(const struct restore *x, struct pando_multi *m)
 {
 	for (size_t i = 0; i < x->now.state.count; i++) {
 		const struct pando_past_node *n = x->now.state.nodes[i];
-		if (n->stat->ephemeral_owner != 0 || is_system_node(x, n->path))
+		if (!past_is_guarded(n, has_system_nodes(x)))
 			continue;
 		pando_multi_if(m, n->path, PANDO_FIELD_MZXID, PANDO_EQUAL, n->stat->mzxid);
 		pando_multi_if(m, n->path, PANDO_FIELD_AVERSION, PANDO_EQUAL, n->stat->aversion);
@@ -209,6 +204,11 @@ static int run_transaction(struct restore *x, size_t end, bool guard_all)
 		guard_step(&x->plan.steps[i], m);
 	for (size_t i = x->done; i < end; i++)
 		add_write(&x->plan.steps[i], m);
+	/* A multi may raise one counter. A queue's producers then never see it without. */
+	const struct past_counter *counter = x->plan.counters;
+	bool raises = end == x->plan.write_count && x->plan.counter_count > 0 && counter->permitted;
+	if (raises)
+		pando_multi_raise(m, counter->path, 0, 0, counter->sequence);
 	struct ask *k = ask_new();
 	k->quiet = true;
 	int r = ask_wait(x->app, k, pando_multi_run_async(client, m, 0, ask_done, k), x->path);
@@ -219,6 +219,7 @@ static int run_transaction(struct restore *x, size_t end, bool guard_all)
 	if (r == OK) {
 		x->last_zxid = k->reply->zxid;
 		x->done = end;
+		x->raised = raises;
 		x->transactions++;
 	}
 	ask_free(k);
@@ -276,7 +277,7 @@ static int raise_counters(const struct restore *x)
 	struct put *p = put_new(x->app, &x->app->main);
 	struct put_one *o;
 	p->judge = on_raised;
-	for (size_t i = 0; i < x->plan.counter_count; i++)
+	for (size_t i = x->raised; i < x->plan.counter_count; i++)
 		if ((o = put_begin(p, x->plan.counters[i].path, 0)) != NULL)
 			put_sent(o, put_raise(o, 0, 0, x->plan.counters[i].sequence));
 	int r = put_end(p);
@@ -306,6 +307,8 @@ static int check_parent(const struct restore *x)
 	if (k->result == PANDO_NO_NODE)
 		app_fail(x->app, NO_NODE,
 			"%s no longer exists; restore that instead, or create it first", parent);
+	else if (r == OK && k->reply->stat->ephemeral_owner != 0)
+		r = app_refused(x->app, PANDO_NO_CHILDREN_FOR_EPHEMERALS, x->path);
 	else if (k->answered)
 		r = OK;
 	ask_free(k);
@@ -313,13 +316,15 @@ static int check_parent(const struct restore *x)
 	return r;
 }
 
-static int make_plan(struct restore *x)
+static int make_plan(struct restore *x, bool again)
 {
 	past_plan_done(&x->plan);
 	history_state_done(&x->now);
 	x->plan = (struct past_plan){ 0 };
 	x->now = (struct history_state){ 0 };
-	int r = history_zxid(x->app, NULL, NULL, &x->base);
+	struct history_clock clock = { .zxid = x->base };
+	int r = again ? history_clock(x->app, &clock) : OK;
+	x->base = clock.zxid;
 	if (r == OK)
 		r = load(x, x->base, &x->now);
 	if (r != OK)
@@ -327,13 +332,13 @@ static int make_plan(struct restore *x)
 	if (x->now.state.count == 0 && x->then.state.count == 0)
 		return app_fail(x->app, NO_NODE, "%s: no such node, now or at zxid %lld", x->path,
 			(long long)x->at);
-	past_plan_init(&x->plan, &x->then.state, &x->now.state, x->chroot_len == 0);
+	past_plan_init(&x->plan, &x->then.state, &x->now.state, has_system_nodes(x));
 	if (x->plan.hidden != NULL)
 		return app_fail(x->app, NOT_ALLOWED,
 			"%s: you may not read it or its ACL, then or now, so nothing was restored; "
 			"authenticate as someone who may, or restore other subtrees",
 			x->plan.hidden);
-	return x->now.state.count == 0 ? check_parent(x) : OK;
+	return x->now.state.count == 0 && x->path[1] != 0 ? check_parent(x) : OK;
 }
 
 static void report_json(const struct restore *x, bool dry_run, size_t transactions)
@@ -344,6 +349,8 @@ static void report_json(const struct restore *x, bool dry_run, size_t transactio
 	js_put_i64(o, "at", x->at);
 	js_put_i64(o, "base", x->base);
 	js_put_bool(o, "dryRun", dry_run);
+	js_put_bool(o, "needsForce", past_needs_force(&x->plan, x->path));
+	js_put_i64(o, "writes", (int64_t)x->plan.write_count);
 	js_put_bool(o, "atomic", transactions <= 1);
 	js_put_i64(o, "transactions", (int64_t)transactions);
 	if (x->done > 0)
@@ -361,6 +368,12 @@ static void report_json(const struct restore *x, bool dry_run, size_t transactio
 	js_end(o);
 }
 
+/* The undo deletes a root that the restore has created. */
+static const char *undo_option(const struct restore *x)
+{
+	return x->now.state.count == 0 || x->path[1] == 0 ? "--force --at" : "--at";
+}
+
 static void report(const struct restore *x, bool dry_run)
 {
 	struct out *o = &x->app->out;
@@ -370,8 +383,9 @@ static void report(const struct restore *x, bool dry_run)
 		report_json(x, dry_run, transactions);
 		return;
 	}
+	int width = x->plan.step_count > writes ? 14 : 7; /* of "skip-ephemeral" or "set-acl" */
 	for (size_t i = 0; i < x->plan.step_count && out_pace(o) == 0; i++) {
-		out_fmt(o, "%-7s  ", past_action_name(x->plan.steps[i].action));
+		out_fmt(o, "%-*s  ", width, past_action_name(x->plan.steps[i].action));
 		out_name(o, x->plan.steps[i].path);
 		out_char(o, '\n');
 	}
@@ -382,20 +396,37 @@ static void report(const struct restore *x, bool dry_run)
 	out_fmt(o, "%s zxid %lld with %zu write%s in %zu transaction%s; ",
 		dry_run ? "would restore" : "restored", (long long)x->at, writes,
 		writes == 1 ? "" : "s", transactions, transactions == 1 ? "" : "s");
-	out_fmt(o, "%s %lld\n",
-		dry_run ? "to do exactly this, use --if-unchanged-since" : "to undo it, use --at",
-		(long long)x->base);
+	out_fmt(o, "to %s, use %s %lld\n", dry_run ? "do exactly this" : "undo it",
+		dry_run ? "--if-unchanged-since" : undo_option(x), (long long)x->base);
 }
 
-/* Ephemeral nodes that come and go change their parents, so a conflict with nothing else is planned anew. */
+static int check_forced(const struct restore *x, const struct call *c)
+{
+	if (call_has(c, 'f') || !past_needs_force(&x->plan, x->path))
+		return OK;
+	/* With status OK this is a warning. */
+	enum status status = call_has(c, 'n') ? OK : USAGE;
+	if (x->plan.deletes_root)
+		return app_fail(x->app, status,
+			"%s did not exist at zxid %lld, so the restore deletes it and all below it; "
+			"check --at, or confirm with --force",
+			x->path, (long long)x->at);
+	return app_fail(x->app, status,
+		"restoring / takes every application's nodes back to zxid %lld; "
+		"name a subtree, or confirm with --force",
+		(long long)x->at);
+}
+
 static int plan_and_run(struct restore *x, const struct call *c, int64_t since)
 {
 	int r = CONFLICT;
-	for (int i = 0; i < ATTEMPTS && r == CONFLICT && x->done == 0; i++) {
-		r = make_plan(x);
+	for (int i = 0; i < PAST_RESTORE_ATTEMPTS && r == CONFLICT && x->done == 0; i++) {
+		r = make_plan(x, i > 0);
 		if (r == OK && since >= 0)
 			r = check_unchanged(x, since);
 		since = since >= 0 ? since : x->base;
+		if (r == OK)
+			r = check_forced(x, c);
 		if (r == OK && call_has(c, 'n'))
 			return check_atomic(x, call_has(c, OPT_ATOMIC));
 		if (r == OK)
@@ -405,8 +436,8 @@ static int plan_and_run(struct restore *x, const struct call *c, int64_t since)
 		r = check_unchanged(x, x->base) ?: fail_changed(x, NULL);
 	if (r != OK && x->done > 0)
 		app_warn(x->app,
-			"%zu of %zu writes were applied; run it again to finish, or undo them with --at %lld",
-			x->done, x->plan.write_count, (long long)x->base);
+			"%zu of %zu writes were applied; remove the cause and run it again, or undo them with %s %lld",
+			x->done, x->plan.write_count, undo_option(x), (long long)x->base);
 	return r == OK ? raise_counters(x) : r;
 }
 
@@ -420,13 +451,18 @@ int restore_command(struct app *a, const struct call *c)
 	if (!call_has(c, OPT_AT))
 		return app_fail(
 			a, USAGE, "missing --at; say which state to restore, such as --at 10m");
-	if (is_system_node(&x, x.path) || (x.chroot_len > 0 && past_is_system_node(chroot)))
+	if (past_is_system_node(x.chroot_len > 0 ? chroot : x.path))
 		return app_fail(a, USAGE,
 			"/zookeeper cannot be restored; "
 			"read it with `get --at`, and use `quota`, `access` or `reconfig`");
-	int r = history_zxid(a, "--at", call_value(c, OPT_AT), &x.at);
+	struct history_clock clock;
+	int r = history_clock(a, &clock);
+	if (r != OK)
+		return r;
+	x.base = clock.zxid;
+	r = history_point(a, &clock, "--at", call_value(c, OPT_AT), &x.at);
 	if (r == OK && since_text != NULL)
-		r = history_zxid(a, "--if-unchanged-since", since_text, &since);
+		r = history_point(a, &clock, "--if-unchanged-since", since_text, &since);
 	if (r == OK)
 		r = load(&x, x.at, &x.then);
 	if (r == OK)

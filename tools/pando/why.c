@@ -19,11 +19,13 @@ struct story {
 	struct history_state now;
 	const struct pando_stat *stat; /* now, or when it was deleted; NULL if it is unknown */
 	const struct pando_change *deleted_before, *created, *changed, *acl, *deleted;
+	bool deletion_hidden; /* the node is gone, but the newest change shown leaves it there */
 };
 
 static void note_change(struct story *s, const struct pando_change *change)
 {
-	if (s->stat == NULL && change->kind == PANDO_CHANGE_DELETED) {
+	s->deletion_hidden |= s->stat == NULL && change->kind != PANDO_CHANGE_DELETED;
+	if (s->stat == NULL && !s->deletion_hidden) {
 		s->deleted = change;
 		s->stat = change->before->stat;
 	}
@@ -140,11 +142,17 @@ static void show_story(struct out *o, const struct story *s)
 	if (s->changed == NULL && stat->mzxid != stat->czxid)
 		show_unrecorded(o, "changed", stat->mzxid, stat->mtime);
 	show_if(o, acl_first ? NULL : s->acl);
+	if (s->acl == NULL && stat->aversion > 0)
+		out_str(o, "(its ACL has been set too; see `log`)\n");
 	show_if(o, s->deleted);
 }
 
 static int fail_unknown_node(struct app *a, const struct story *s)
 {
+	if (s->recent.hidden > 0)
+		return app_fail(a, NOT_ALLOWED,
+			"%s: no such node; permission denied to see how it went, by its last ACL or by roles",
+			s->path);
 	history_scan_warn(a, &s->recent, true);
 	bool gap = s->recent.page != NULL && s->recent.page->stop == PANDO_STOP_GAP;
 	return app_fail(a, gap ? NO_HISTORY : NO_NODE,
@@ -168,6 +176,9 @@ static void show_node(
 	}
 	history_scan_warn(a, lock->count > 0 ? &lock->scan : &s->recent,
 		s->created == NULL || lock->count > 0);
+	if (s->deleted != NULL && s->recent.hidden > 0)
+		app_warn(a,
+			"the node may have been created and deleted again in changes that you may not read");
 	if (lock->incomplete)
 		app_warn(a,
 			"you may not read every contender, so one that is shown as a holder may have been waiting");
@@ -180,7 +191,8 @@ static int why_node(struct app *a, const char *path, int64_t zxid, int64_t count
 	int r = read_story(a, &s, zxid);
 	if (r == OK && s.stat == NULL)
 		r = fail_unknown_node(a, &s);
-	else if (r == OK && (r = lock_history_load(a, path, zxid, &lock)) == OK)
+	else if (r == OK &&
+		 (r = lock_history_load(a, path, zxid, s.stat->num_children, &lock)) == OK)
 		show_node(a, &s, &lock, count);
 	lock_history_done(&lock);
 	history_state_done(&s.now);
@@ -235,7 +247,7 @@ static void show_list(struct out *o, const char *key, const struct change_list *
 static void show_session(struct out *o, int64_t id, const struct change_list *events,
 	const struct change_list *nodes)
 {
-	bool ended = events->change[0]->kind == PANDO_CHANGE_SESSION_ENDED;
+	bool ended = events->count > 0 && events->change[0]->kind == PANDO_CHANGE_SESSION_ENDED;
 	if (o->json) {
 		js_open(o, '{');
 		session_json(o, "session", id);
@@ -255,6 +267,14 @@ static void show_session(struct out *o, int64_t id, const struct change_list *ev
 	}
 }
 
+static int fail_unknown_session(struct app *a, int64_t id, const struct history_scan *scan)
+{
+	history_scan_warn(a, scan, true);
+	return app_fail(a, scan->hidden > 0 ? NOT_ALLOWED : NO_HISTORY,
+		"the history shows nothing on session 0x%llx: it ended earlier, is open and idle, or never existed",
+		(unsigned long long)id);
+}
+
 static int why_session(struct app *a, int64_t id, int64_t zxid, int64_t count)
 {
 	struct history_pages pages = { 0 };
@@ -268,19 +288,16 @@ static int why_session(struct app *a, int64_t id, int64_t zxid, int64_t count)
 	struct change_list events = { 0 }, nodes = { 0 };
 	all.query.scope = PANDO_SCOPE_SESSION_ALL;
 	int r = collect(a, &own, false, count, &events);
-	if (r == OK && events.count == 0) {
-		history_scan_warn(a, &own, true);
-		r = app_fail(a, NO_HISTORY,
-			"the history has nothing on session 0x%llx: it has not ended or reconnected since the history "
-			"began, or it never existed",
-			(unsigned long long)id);
-	}
 	if (r == OK)
 		r = collect(a, &all, true, count, &nodes);
+	/* Writes without any event are those of an open session that is older than the history. */
+	if (r == OK && events.count == 0 && (nodes.count == 0 || own.hidden > 0))
+		r = fail_unknown_session(a, id, &own);
 	if (r == OK) {
 		show_session(&a->out, id, &events, &nodes);
 		history_scan_warn(a, &all,
-			events.change[events.count - 1]->kind != PANDO_CHANGE_SESSION_OPENED);
+			events.count == 0 || events.change[events.count - 1]->kind !=
+						     PANDO_CHANGE_SESSION_OPENED);
 	}
 	rt_free(events.change);
 	rt_free(nodes.change);

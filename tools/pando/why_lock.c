@@ -3,7 +3,7 @@
 #include "tools/pando/change.h"
 #include "tools/pando/cmd_history.h"
 
-enum { PROBE_CHANGES = 100, NAME_SHOWN = 80 };
+enum { PROBE_CHANGES = 100, PROBE_CHILDREN = 1000, NAME_SHOWN = 80 };
 
 /* ---- Loading ---- */
 
@@ -16,19 +16,11 @@ static int load_changes(struct app *a, struct lock_history *lock, size_t *ret_co
 	while ((r = history_next(a, &lock->scan, &change)) == OK && change != NULL &&
 		count < PAST_TENURE_CHANGES_MAX)
 		all[count++] = change;
-	while (change != NULL && count > 0 && all[count - 1]->zxid == change->zxid)
-		count--;
-	for (size_t i = 0; i < count / 2; i++) {
-		change = all[i];
-		all[i] = all[count - 1 - i];
-		all[count - 1 - i] = change;
-	}
-	*ret_count = count;
+	*ret_count = past_oldest_first(all, count, change != NULL ? change->zxid : 0);
 	return r;
 }
 
-/* Looks at a few changes, so that an ordinary parent's children are not all read with their data. A lock that has not
- * changed within the history has no tenures to show. */
+/* Looks at a few changes, so that an ordinary parent's children are not all read with their data. */
 static int probe(struct app *a, struct pando_history_query query, bool *ret_is_lock)
 {
 	struct history_scan scan = { .query = query };
@@ -47,7 +39,22 @@ static int probe(struct app *a, struct pando_history_query query, bool *ret_is_l
 	return r;
 }
 
-int lock_history_load(struct app *a, const char *path, int64_t zxid, struct lock_history *ret)
+/* A leader may have been elected before the history begins. */
+static int probe_children(struct app *a, const char *path, int64_t zxid, bool *ret_is_lock)
+{
+	struct pando_history_query query = {
+		.path = path, .scope = PANDO_SCOPE_CHILDREN, .zxid = zxid
+	};
+	struct history_state now;
+	int r = history_state(a, query, &now);
+	for (size_t i = 1; i < now.state.count; i++)
+		*ret_is_lock |= past_is_contender(now.state.nodes[i]->path);
+	history_state_done(&now);
+	return r;
+}
+
+int lock_history_load(
+	struct app *a, const char *path, int64_t zxid, int child_count, struct lock_history *ret)
 {
 	struct pando_history_query query = { .path = path,
 		.scope = PANDO_SCOPE_CHILDREN,
@@ -57,6 +64,8 @@ int lock_history_load(struct app *a, const char *path, int64_t zxid, struct lock
 	size_t count;
 	*ret = (struct lock_history){ 0 };
 	int r = probe(a, query, &is_lock);
+	if (r == OK && !is_lock && child_count > 0 && child_count <= PROBE_CHILDREN)
+		r = probe_children(a, path, zxid, &is_lock);
 	if (r != OK || !is_lock)
 		return r;
 	query.flags |= PANDO_WITH_DATA;
@@ -70,10 +79,7 @@ int lock_history_load(struct app *a, const char *path, int64_t zxid, struct lock
 	if (r != OK)
 		return r;
 	const struct past_state *now = &ret->children.state;
-	for (size_t i = 0; i < now->count; i++)
-		ret->incomplete |= now->nodes[i]->unreadable &&
-				   past_is_contender(now->nodes[i]->path);
-	ret->incomplete |= ret->scan.hidden > 0;
+	ret->incomplete = ret->scan.hidden + past_hidden_contenders(now->nodes, now->count) > 0;
 	ret->tenures = past_tenures(path, ret->changes, count, now->nodes, now->count, &ret->count);
 	return OK;
 }
@@ -88,19 +94,15 @@ void lock_history_done(struct lock_history *lock)
 
 /* ---- Showing ---- */
 
-static const char *state_of(const struct past_tenure *t)
-{
-	return !t->held ? "waiting" : t->ended != NULL ? "ended" : "holding";
-}
-
 static void tenure_json(struct out *o, const struct past_tenure *t)
 {
 	js_open(o, '{');
-	js_put_str(o, "path", t->path);
-	js_put_str(o, "state", state_of(t));
+	js_key(o, "id");
+	js_text(o, t->data != NULL ? t->data : "", t->data_len);
+	js_put_str(o, "node", t->path);
+	js_put_str(o, "state", past_tenure_state(t));
 	js_put_bool(o, "shared", t->shared);
 	session_json(o, "session", t->session_id);
-	js_data(o, "data", t->data, t->data_len);
 	js_key(o, "joined");
 	change_json(o, t->joined, 0);
 	js_key(o, "acquired");

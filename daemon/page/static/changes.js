@@ -11,6 +11,7 @@ export const when = ({ time, zxid }) => h('span.nowrap', { title: `zxid ${hex(zx
 
 function versionCard(title, version) {
   if (!version) return card(h('h2', title), note('The node does not exist.'));
+  if (version.error) return card(h('h2', title), note('You may not read the node.'));
   return card(h('h2', title), dataView(contentOf(version)),
     version.acl && h('ul.acl', version.acl.map(entry => h('li.name.dim', unmasked(entry)))));
 }
@@ -32,7 +33,7 @@ export function changesTable(changes, actions = () => []) {
 /** What a page of changes does not show. */
 export function omissions({ hidden, gap, oldest }) {
   return [hidden > 0 && note(`You may not read ${plural(hidden, 'more change')}.`),
-    gap && note(`Changes between ${dateTime(gap.afterTime)} and ${dateTime(gap.lastTime)} are missing, because `
-      + `${gap.text}. Another member may have them.`),
+    gap && note(`Changes ${gap.afterTime ? `between ${dateTime(gap.afterTime)} and` : 'before'} `
+      + `${dateTime(gap.lastTime)} are missing, because ${gap.text}. Another member may have them.`),
     oldest && note('This member keeps nothing older.')];
 }

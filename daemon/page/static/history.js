@@ -26,15 +26,17 @@ async function readChanges(path, scope, after, signal) {
   return { ...page, hidden };
 }
 
-function tenuresCard({ tenures }) {
-  const held = tenures.filter(tenure => tenure.held).slice(-TENURES_SHOWN).reverse();
+function tenuresCard({ tenures, hidden }) {
+  const held = tenures.filter(({ state }) => state === 'holding' || state === 'ended')
+    .slice(-TENURES_SHOWN).reverse();
   const row = tenure => [[h('span.name', unmasked(tenure.id.slice(0, 200)) || '(unnamed)'), ' ',
     tenure.shared && badge('shared')], sessionLink(tenure.session),
   tenure.acquired ? when(tenure.acquired) : h('span.dim', 'earlier'),
   tenure.ended ? when(tenure.ended) : badge('holds', 'good'),
   tenure.ended && h('span.text', unmasked(sentence(tenure.ended.text)))];
   return held.length > 0
-    && card(h('h2', 'Holders'), table(['Holder', 'Session', 'From', 'Until', 'How it ended'], held.map(row)));
+    && card(h('h2', 'Holders'), table(['Holder', 'Session', 'From', 'Until', 'How it ended'], held.map(row)),
+      hidden > 0 && note('You may not read every contender, so one that is shown here may only have been waiting.'));
 }
 
 /** Shows the plan of a restore, and then carries out that plan or none. */
@@ -42,21 +44,24 @@ async function askToRestore(path, at, done) {
   const url = urlOf('history/restore', path), title = `Restore ${unmasked(path)}?`;
   const { value, failure } = await attempt(request(url, { method: 'POST', query: { at, 'dry-run': true } }));
   if (failure) return dialog(title, problem(failure));
-  const { steps, writes, unchangedSince } = value.body;
+  const { steps, writes, base, needsForce } = value.body;
   const plan = [steps.length > 0 && table(['Step', 'Node'], steps.slice(0, ROWS_SHOWN)
     .map(step => [badge(step.action), h('span.name', unmasked(step.path))])), someOf(steps, 'step')];
   if (writes === 0) return dialog(title, [plan, note('There is nothing to write.')]);
   const submit = async () => {
-    await request(url, { method: 'POST', query: { at, 'unchanged-since': unchangedSince } });
+    await request(url, { method: 'POST', query: { at, 'if-unchanged-since': base, force: needsForce } });
     done();
   };
-  dialog(title, [plan, note('All writes are made at once. Ephemeral nodes are left alone.')],
+  const warning = needsForce && h('p', h('strong', path === '/' ? 'This takes the nodes of every application back.'
+    : 'This node did not exist then, so it is deleted with everything below it.'));
+  dialog(title, [warning, plan, note('All writes are made at once. Ephemeral nodes are left alone.')],
     { action: 'Restore', kind: 'danger', submit });
 }
 
 function differencesTable(differences) {
   const row = each => [historyLink(each.path), badge(each.change),
-    button('Values', () => showVersions(each.path, each, ['Then', 'Now']), { kind: 'quiet' })];
+    each.change !== 'unknown'
+      && button('Values', () => showVersions(each.path, each, ['Then', 'Now']), { kind: 'quiet' })];
   return differences.length === 0 ? note('Nothing has changed since.')
     : [table(['Node', 'Since then', '>'], differences.slice(0, ROWS_SHOWN).map(row)), someOf(differences, 'node')];
 }

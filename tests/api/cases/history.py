@@ -99,9 +99,13 @@ def test_restore(t, server):
                   lambda: api.put("/nodes/r/late"), lambda: api.put("/nodes/r/late?acl", {"acl": OPEN})):
         plan = api.post(target + "&dry-run")
         write()
-        t.eq(api.post(target + "&unchanged-since=%d" % plan["unchangedSince"]).outcome, (412, "changed"), "a writer")
+        for query in target, target + "&dry-run", "/history/restore/r?at=%d" % plan["base"]:
+            t.eq(api.post(query + "&if-unchanged-since=%d" % plan["base"]).outcome, (412, "changed"), query)
     t.eq(api.get("/nodes/r")["data"], "new", "nothing was written so far")
-    done = api.post(target + "&unchanged-since=%d" % api.post(target + "&dry-run")["unchangedSince"])
+    base = api.post(target + "&dry-run")["base"]
+    api.put("/nodes/r/visitor?ephemeral", b"", session)  # is no writer
+    api.delete("/nodes/r/visitor")
+    done = api.post(target + "&if-unchanged-since=%d" % base)
     t.eq(tree(), before, "the subtree")
     t.ok({"path": "/r/gone", "action": "skip-ephemeral"} in done["steps"], "the ephemeral node stays away")
     t.eq(api.get("/nodes/r/q")["stat"]["czxid"], done["zxid"], "one transaction")
@@ -112,6 +116,23 @@ def test_restore(t, server):
     then = max(api.put("/nodes/large/%d?parents" % i, b"x" * 600000).index for i in range(2))
     api.delete("/nodes/large?recursive")
     t.eq(api.post("/history/restore/large?at=%d" % then).outcome, (413, "too_large"), "more than one write holds")
+
+
+def test_a_sweeping_restore_needs_force(t, server):
+    api, start = server.api, now(server.api)
+    api.put("/nodes/young/a?parents")
+    for path in "/young", "/":
+        target = "/history/restore%s?at=%d" % (path, start)
+        t.eq((api.post(target + "&dry-run")["needsForce"], api.post(target).outcome), (True, BAD), path)
+    t.eq(api.post("/history/restore/young?force&at=%d" % start)["writes"], 2, "with ?force")
+    t.eq(api.post("/history/restore/zookeeper/quota?force&at=%d" % start).outcome, BAD, "the system's nodes")
+
+
+def test_a_queue_is_restored_without_the_admin_permission(t, server):
+    api = server.api
+    then = api.txn(create("/plain", acl=["world:anyone:cdrw"]), create("/plain/n-", sequential=True)).index
+    api.delete("/nodes/plain?recursive")
+    t.eq(api.post("/history/restore/plain?at=%d" % then).json.get("writes"), 2, "only its counter needs that")
 
 
 def test_tenures_and_sessions(t, server):
@@ -126,12 +147,15 @@ def test_tenures_and_sessions(t, server):
     api.delete("/session", bob)
 
     def tenures(query):
-        return [(each["id"], each["held"], each.get("ended", {}).get("ending"))
+        return [(each["id"], each["state"], each.get("ended", {}).get("ending"))
                 for each in api.get("/history/locks/l?" + query)["tenures"]]
     t.eq(tenures("consistency=local"),
-         [("ann", True, "released"), ("bob", True, "session-closed"), ("eve", True, None)], "the tenures")
-    t.eq(tenures("to=%d&limit=1" % before), [("ann", True, "released"), ("bob", True, None), ("eve", False, None)],
-         "earlier, from one change")
+         [("ann", "ended", "released"), ("bob", "ended", "session-closed"), ("eve", "holding", None)], "the tenures")
+    t.eq(tenures("to=%d&limit=1" % before),
+         [("ann", "ended", "released"), ("bob", "holding", None), ("eve", "waiting", None)], "earlier, from one change")
+    waiter = api.put("/nodes/l/lock-?sequential", b"waiter")["path"]
+    api.txn(*({"op": "delete", "path": path} for path in (api.get("/history/locks/l")["tenures"][2]["node"], waiter)))
+    t.eq(tenures("limit=1"), [], "half of a transaction would make the waiter a holder")
     story = pages(api, "/history/sessions/%s?limit=1&from=0&to=now&data=false&consistency=local" % bobs, "changes")
     t.eq([(change["event"], change["cause"]) for change in story],
          [("session-opened", "request"), ("session-ended", "session-closed")], "a session")
@@ -154,6 +178,7 @@ def test_callers_see_only_what_they_may_read(t, server):
     for text in b"hunter2", digest("ann:secret").encode(), b"127.0.0.1":
         t.eq([reply.body for reply in replies if text in reply.body], [], "replies with %r" % text)
     t.eq((replies[0]["hidden"], replies[0]["changes"][0]["redacted"]), (2, True), "what is left out is said")
+    t.eq(replies[4]["differences"][0]["before"], {"error": "forbidden"}, "an unreadable node is not a missing one")
     t.eq(replies[-1].outcome, (401, "forbidden"), "a restore")
     change = owner.get("/history/changes/p/secret")["changes"][1]
     t.ok(change["before"]["data"] == "hunter2" and {"scheme": "digest", "id": "ann"} in change["identities"],
