@@ -5,6 +5,7 @@
 import base64
 import bisect
 import collections
+import concurrent.futures
 import json
 import os
 import random
@@ -20,12 +21,12 @@ import pandotest  # noqa: E402
 import zkwire  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 
-ROOT = "/m"
 NAMES = ["a", "a-b", "é"]  # by bytes, "a-b" sorts between "a" and "a/a"
 VALUES = [None, b"", b"x", b"one\ntwo\n", b"\xff\x00", b"y" * 3000]
 ACLS = [zkwire.OPEN_ACL, zkwire.OPEN_ACL + [(zkwire.READ, "ip", "10.0.0.0/8")],
         [(zkwire.ADMIN, "digest", "ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM=")] + zkwire.OPEN_ACL]
-SETTINGS = {"znode.container.checkIntervalMs": 3600000}
+# A killed process loses nothing that it has written, so fsync would only cost time.
+SETTINGS = {"znode.container.checkIntervalMs": 3600000, "unsafeNoFsync": "yes"}
 SESSION_MS = 600000
 
 Node = collections.namedtuple("Node", "data acl type owner czxid mzxid pzxid version cversion aversion")
@@ -123,8 +124,10 @@ def acl_text(acl):
 
 
 class Run:
-    def __init__(self, t, ensemble, seed):
-        self.t, self.ensemble, self.random = t, ensemble, random.Random(seed)
+    """The writes and questions of one subtree. Several run at once, since each mostly waits for replies."""
+
+    def __init__(self, t, ensemble, seed, root):
+        self.t, self.ensemble, self.root, self.random = t, ensemble, root, random.Random("%d%s" % (seed, root))
         self.model = Model()
         self.seen = collections.Counter()
         self.writer = self.owner = self.shell = None
@@ -147,7 +150,7 @@ class Run:
 
     def create(self, path):
         data, acl = self.random.choice(VALUES), self.random.choice(ACLS)
-        kind = self.random.choice(["persistent"] * 5 + ["ephemeral", "container", "ttl"] * (path != ROOT))
+        kind = self.random.choice(["persistent"] * 5 + ["ephemeral", "container", "ttl"] * (path != self.root))
         operation = {"persistent": ("create", path, data, acl, 0),
                      "ephemeral": ("create", path, data, acl, zkwire.EPHEMERAL),
                      "container": ("create_container", path, data, acl, zkwire.CONTAINER),
@@ -176,7 +179,7 @@ class Run:
             self.write(self.writer, [("set_acl", path, acl)], [("set-acl", path, acl)])
         elif roll < 0.78:
             self.end_session()
-        elif path != ROOT:  # a subtree goes in one zxid, and its root may be back within the same
+        elif path != self.root:  # a subtree goes in one zxid, and its root may be back within the same
             effects = [("delete", other) for other in sorted(subtree(tree, path), reverse=True)]
             operations = list(effects)
             if roll < 0.86:
@@ -186,10 +189,11 @@ class Run:
 
     def some_zxid(self):
         zxids = self.model.zxids
-        return self.random.randint(self.random.choice([zxids[0], zxids[max(0, len(zxids) - 12)]]), zxids[-1])
+        at = self.random.randrange(self.random.choice([0, max(0, len(zxids) - 12)]), len(zxids))
+        return self.random.choice([zxids[at], zxids[at + 1] - 1 if at + 1 < len(zxids) else zxids[at]])
 
     def some_path(self, *trees):
-        return self.random.choice([ROOT, self.random.choice(sorted(set().union(*trees)))])
+        return self.random.choice([self.root, self.random.choice(sorted(set().union(*trees)))])
 
     def expect(self, line, got, want):
         if isinstance(got, dict):  # only what differs is worth reading
@@ -234,10 +238,10 @@ class Run:
         zxid = self.some_zxid()
         then, now = self.model.at(zxid), self.model.tree
         root = self.some_path(then, now)
-        if root != ROOT and (parent_of(root) not in now or now[parent_of(root)].owner):
-            root = ROOT
+        if root != self.root and (parent_of(root) not in now or now[parent_of(root)].owner):
+            root = self.root
         want = restored(subtree(then, root), subtree(now, root))
-        line = "restore --at %d %s" % (zxid, root)
+        line = "restore --force --at %d %s" % (zxid, root)
         result, = self.shell.ask(line)
         self.expect("%s: %s" % (line, result), result.get("atomic"), True)
         for step in result["steps"]:
@@ -262,42 +266,51 @@ class Run:
             self.expect("the live " + path, data and (data[0], acl[0], data[1].mzxid, data[1].num_children),
                         node and (node.data, node.acl, node.mzxid, len(self.model.children(path))))
 
-    def disturb(self, phase):
-        """In turn: the leader is killed, a follower is killed, all are stopped, and all are killed."""
-        leader = self.ensemble.wait_whole()
-        victims = [[leader], self.ensemble.others(leader)[:1], list(self.ensemble), list(self.ensemble)][phase % 4]
-        for server in victims:
-            if phase % 4 == 2:
-                server.terminate()
-            else:
-                server.kill9()
-        if len(victims) == 1:
-            self.ensemble.wait_leader()
-        self.ensemble.mend()
-        self.connect()
+    def check_points(self, member, count):
+        self.shell = Shell(member.hosts)
+        try:
+            for _ in range(count):
+                for _ in range(3):
+                    self.mutate()
+                self.check_at()
+                self.check_diff()
+                self.check_restore()
+        finally:
+            self.shell.close()
+
+
+def disturb(ensemble, phase):
+    """In turn: the leader is killed, a follower is killed, all are stopped, and all are killed."""
+    leader = ensemble.wait_whole()
+    victims = [[leader], ensemble.others(leader)[:1], list(ensemble), list(ensemble)][phase % 4]
+    for server in victims:
+        if phase % 4 == 2:
+            server.terminate()
+        else:
+            server.kill9()
+    if len(victims) == 1:
+        ensemble.wait_leader()
+    ensemble.mend()
 
 
 def agree(t, options):
-    phases = 6
-    with Ensemble(t.server_class, settings=SETTINGS) as ensemble:
-        run = Run(t, ensemble, options.seed)
-        run.connect()
-        run.create(ROOT)
+    phases, width = 6, 6
+    count = -(-options.points // (phases * width))
+    with Ensemble(t.server_class, settings=SETTINGS) as ensemble, concurrent.futures.ThreadPoolExecutor(width) as pool:
+        runs = [Run(t, ensemble, options.seed, "/m%d" % i) for i in range(width)]
         for phase in range(phases):
             if phase > 0:
-                run.disturb(phase - 1)
-            run.shell = Shell(ensemble[1 + phase % 3].hosts)
-            try:
-                for _ in range(-(-options.points // phases)):
-                    for _ in range(3):
-                        run.mutate()
-                    run.check_at()
-                    run.check_diff()
-                    run.check_restore()
-            finally:
-                run.shell.close()
-        print("# seed %d: %d writes, %s" % (options.seed, len(run.model.zxids), dict(run.seen)))
-        t.eq(len(run.seen), 9, "every kind of step has occurred: %s" % run.seen)
+                disturb(ensemble, phase - 1)
+            for run in runs:
+                run.connect()
+                if phase == 0:
+                    run.create(run.root)
+            for job in [pool.submit(run.check_points, ensemble[1 + (phase + i) % 3], count)
+                        for i, run in enumerate(runs)]:
+                job.result()
+        seen = sum((run.seen for run in runs), collections.Counter())
+        print("# seed %d: %d writes, %s" % (options.seed, sum(len(run.model.zxids) for run in runs), dict(seen)))
+        t.eq(len(seen), 9, "every kind of step has occurred: %s" % seen)
         t.eq(ensemble.ended, [], "members that ended by themselves")
 
 
