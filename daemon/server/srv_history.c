@@ -51,6 +51,9 @@ static int32_t prepare_changes(
 		!position_valid(request.from) || !position_valid(request.to) || request.limit < 0 ||
 		request.wait_ms < 0)
 		return ZK_BAD_ARGUMENTS;
+	/* Idle streams must leave room for an administrator's questions. */
+	if (request.wait_ms > 0 && s->history.count >= LIMIT_HISTORY_QUERIES / 4 * 3)
+		return ZK_THROTTLED_OP;
 	/* The client's pings wait behind the request, and it gives up after two thirds of its timeout. */
 	int32_t most_ms = c->timeout_ms / 4;
 	q->wait_until_ms = s->now_ms + (request.wait_ms < most_ms ? request.wait_ms : most_ms);
