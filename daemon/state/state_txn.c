@@ -351,8 +351,9 @@ void txn_expand(struct txn_expansion *sum, const struct write *w, uint32_t data_
 struct write_weight txn_weight(const struct txn_expansion *sum, uint32_t body_bytes)
 {
 	const uint64_t most = WIRE_TXN_BYTES_MAX;
-	uint64_t unknown = least(sum->answers + sum->copies, most) +
-			   least(sum->deletes, (uint64_t)WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT);
+	uint64_t unknown =
+		least(sum->answers + sum->copies, most) +
+		least(sum->deletes, (uint64_t)WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT);
 	return (struct write_weight){
 		.memory = body_bytes + least(sum->parents + sum->answers, most),
 		.in_flight = body_bytes + least(sum->parents + unknown / LIMIT_TXN_DISCOUNT, most),

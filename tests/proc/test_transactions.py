@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Transactions through the pando command, under roles, at the server's limits, and in an ensemble that is being upgraded."""
+"""Transactions through the pando command, under roles, at the server's limits, and during an upgrade."""
 
 import contextlib
 import os

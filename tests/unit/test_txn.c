@@ -185,8 +185,8 @@ static void expect_weight(int32_t op, uint64_t memory, uint64_t in_flight)
 
 START_TEST(test_what_can_grow_is_refused_when_full_and_weighs_more)
 {
-	const uint64_t parents = 2 * (LIMIT_TXN_NODE_WEIGHT + make_open_acl().bytes) +
-				 strlen("/a") + strlen("/a/b");
+	const uint64_t parents =
+		2 * (LIMIT_TXN_NODE_WEIGHT + make_open_acl().bytes) + strlen("/a") + strlen("/a/b");
 	const uint64_t deletes = (uint64_t)WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT;
 	const struct {
 		int32_t op;

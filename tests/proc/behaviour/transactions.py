@@ -63,7 +63,7 @@ def remove_recursive(t: Any, s: Any) -> None:
         paths = [root + name for name in ("/t", "/t/b", "/t/a", "/t/b/y", "/t/a/x", "/t/c")]
         create_all(c, paths)
         paths.append(other.must("create", root + "/t/a/e", b"", flags=EPHEMERAL))
-        # A rollback changes the order of siblings, as loading a snapshot does.
+        # Nodes that a rollback has put back keep their age.
         c.must("multi", [("remove_recursive", root + "/t/b"), ("check", root, 9)])
         other.must("add_watch", root, 1)
         c.must("children", root, True)
