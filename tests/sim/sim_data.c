@@ -19,7 +19,8 @@
 
 #define FOLDER "/none/data"
 #define SEGMENT_BYTES 65536u
-#define AMPLE_RETAIN_BYTES (256 * SEGMENT_BYTES)
+/* Twice as much is kept for a member, and other files need room too. */
+#define AMPLE_RETAIN_BYTES ((int64_t)SIM_FILES_MAX / 3 * SEGMENT_BYTES)
 #define SECTOR 512u
 #define STOP_ROUNDS 20 /* of turns, in which a server that is told to stop has to be done */
 
