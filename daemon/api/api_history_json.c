@@ -1,4 +1,4 @@
-/* Changes, old nodes and gaps as JSON. The keys are those of `pando -o json`; times and identities have the API's forms. */
+/* Changes, old nodes and gaps as JSON: the keys of `pando -o json`, with the API's forms of values. */
 #include "daemon/api/api_history_int.h"
 
 static json_t *text_of(struct rt_buf *text)

@@ -6,12 +6,14 @@
 
 #define POLL_MS 3000
 #define RETRY_MS 250
+#define THROTTLED_MS 1000
 
 struct values_call {
 	struct call call;
 	bool recursive, resumes;
 	bool begun, live; /* the headers, and `ready`, have been sent */
 	bool missed;      /* and not said yet */
+	bool throttled;   /* the server has no room for another waiting query */
 	bool blocked;     /* by a client that reads too slowly */
 	struct wire_history_position from;
 	struct rt_buf text; /* not written yet */
@@ -70,8 +72,9 @@ static void on_drained(struct http_request *req, void *arg)
 static void on_changes(struct call *call, struct reply *reply)
 {
 	struct values_call *v = values_of(call);
-	if (reply->err == ZK_THROTTLED_OP && v->begun) {
-		call_set_timer(call, RETRY_MS, ask_changes);
+	v->throttled = reply->err == ZK_THROTTLED_OP;
+	if (v->throttled && v->begun) {
+		call_set_timer(call, THROTTLED_MS, ask_changes);
 		return;
 	}
 	if (reply->err == ZK_HISTORY_PRUNED || reply->err == ZK_HISTORY_GAP ||
@@ -106,15 +109,19 @@ static void ask_changes(struct call *call)
 		.scope = v->recursive ? WIRE_HISTORY_SCOPE_SUBTREE : WIRE_HISTORY_SCOPE_NODE,
 		.flags = WIRE_HISTORY_FLAG_DATA | WIRE_HISTORY_FLAG_ACL,
 		.path = rt_slice_str(call->path), .from = v->from,
-		.wait_ms = v->live && !v->missed ? POLL_MS : 0);
+		.wait_ms = v->live && !v->missed && !v->throttled ? POLL_MS : 0);
 	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, on_changes);
 }
 
 static void on_present(struct call *call, struct reply *reply)
 {
+	struct values_call *v = values_of(call);
+	if (reply->err == ZK_THROTTLED_OP && v->begun) {
+		call_set_timer(call, THROTTLED_MS, ask_present);
+		return;
+	}
 	if (!call_expect_ok(call, reply))
 		return;
-	struct values_call *v = values_of(call);
 	struct pando_history *status = history_decode(reply);
 	struct wire_history_position present =
 		history_position_of((struct api_event_id){ status->newest_zxid, 0 });

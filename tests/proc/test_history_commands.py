@@ -288,7 +288,7 @@ def restore_refuses_races(t, server):
 def sweeping_restore(t, server):
     with server.client() as client:
         born = build(client, "/new", "/new/a")
-        for hosts, path, text in ((server.hosts, "/new", "/new did not exist"), (server.hosts, "/", "every application"),
+        for hosts, path, text in ((server.hosts, "/new", "/new did not exist"), (server.hosts, "/", "every app"),
                                   (server.hosts + "/new", "/", "/ did not exist")):
             for words, status in ([], 2), (["--dry-run"], 0):
                 expect(t, command.pando("-s", hosts, "restore", *words, "--at", str(born - 1), path), status, text,

@@ -23,7 +23,7 @@ enum {
 struct question {
 	enum { ASK_STATUS, ASK_CHANGES, ASK_NODES } kind;
 	int64_t time_ms;
-	const struct pando_history_query *query;
+	struct pando_history_query *query;
 	int result;
 	struct pando_history *history; /* the caller's, if the result is PANDO_OK */
 };
@@ -75,9 +75,14 @@ static int ask_member(struct app *a, struct pando *client, struct question *q)
 	int r;
 	while ((r = ask_once(a, client, q)) == OK &&
 		(q->result == PANDO_SESSION_EXPIRED ||
-			(q->result == PANDO_THROTTLED_OP && app_now() < give_up_ms)) &&
-		(r = app_turn(a, RETRY_MS, -1)) == OK)
-		continue;
+			(q->result == PANDO_THROTTLED_OP && app_now() < give_up_ms))) {
+		/* The server has less room for queries that wait, so wait here instead. */
+		int wait_ms = q->query != NULL ? q->query->wait_ms : 0;
+		if (wait_ms > 0)
+			q->query->wait_ms = 0;
+		if ((r = app_turn(a, wait_ms + RETRY_MS, -1)) != OK)
+			break;
+	}
 	return r == OK ? OK : app_stopped(a, r);
 }
 
