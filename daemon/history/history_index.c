@@ -9,7 +9,8 @@
 #include "schema/runtime/rt_mem.h"
 
 #define INDEXED_DEPTH 8u /* deeper subtrees share the key of their ancestor at this depth */
-#define BUCKET_POSTINGS 512u
+#define POSTINGS_STEP (32u << 10)
+#define BUCKET_POSTINGS 576u /* which fit a page */
 #define BUCKET_BITS_MAX 10u
 
 /* ---- keys ---- */
@@ -61,7 +62,7 @@ static void post(struct history *h, int64_t block, uint32_t key)
 		return;
 	*seen = key;
 	if (x->posting_count == x->posting_cap) {
-		x->posting_cap += SEGMENT_POSTINGS / 8;
+		x->posting_cap += POSTINGS_STEP;
 		x->postings = rt_realloc(x->postings, x->posting_cap * sizeof *x->postings);
 	}
 	x->postings[x->posting_count++] =
@@ -153,6 +154,12 @@ static void seal(struct history *h)
 	x->open_bytes = 0;
 }
 
+/* A lookup in a cold file waits for the disk once for each segment, so they are as large as memory allows. */
+static size_t most_postings(const struct history *h)
+{
+	return POSTINGS_STEP + h->options.query_bytes / 6 / sizeof(struct posting);
+}
+
 void index_end_block(struct history *h, uint64_t bytes)
 {
 	struct index *x = &h->index;
@@ -160,7 +167,7 @@ void index_end_block(struct history *h, uint64_t bytes)
 	x->open_bytes += bytes;
 	/* A segment's index goes only with its last block, so it has to be small beside the bound. */
 	if (h->meta.next_block - x->open_block >= SEGMENT_BLOCKS ||
-		x->posting_count >= SEGMENT_POSTINGS ||
+		x->posting_count >= most_postings(h) ||
 		x->open_bytes + x->posting_count * DISK_HISTORY_POSTING_BYTES >=
 			h->allowed_bytes / 16)
 		seal(h);

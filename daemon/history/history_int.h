@@ -13,8 +13,7 @@
 #include "schema/errors_gen.h"
 
 #define BLOCK_BYTES (32u << 10) /* of records; one large record makes a larger block */
-#define SEGMENT_BLOCKS 2048u
-#define SEGMENT_POSTINGS (128u << 10)
+#define SEGMENT_BLOCKS 8192u
 #define ROW_WORK_BYTES 4096 /* what it costs to fetch a row, in bytes of records */
 #define SEEN_KEYS 1024u
 #define WINDOWS 4u

@@ -175,7 +175,8 @@ static void note(struct window *w, const struct record *r)
 		n->has_counters = true;
 		n->counters = r->parent;
 	}
-	size_t most = w->history->options.query_bytes / (WINDOWS + 1);
+	size_t most =
+		w->history->options.query_bytes / (WINDOWS + 2); /* one share is the index's */
 	if (w->bytes > most)
 		shrink(w, most / 2);
 }
