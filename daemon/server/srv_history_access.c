@@ -52,6 +52,31 @@ static bool may_for_node(
 	       (c->kind != WIRE_HISTORY_KIND_ACL || acl_permits(v, c->after.acl, right));
 }
 
+/* Whether a walk of the live tree from `top` could get to the path: an open node below a closed one is protected by its
+ * name alone. Adds the cost of the lookups to *work_bytes, and refuses a path that is too deep to check. */
+static bool is_reachable(
+	const struct viewer *v, struct rt_slice top, struct rt_slice path, size_t *work_bytes)
+{
+	size_t most = *work_bytes + LIMIT_HISTORY_ANCESTOR_BYTES;
+	for (path = history_path_parent(path); history_path_within(path, top);
+		path = history_path_parent(path)) {
+		const struct znode *n = state_find(v->view, path);
+		*work_bytes += path.len;
+		if (*work_bytes > most || (n != NULL && !state_permits(v->view, n, WIRE_PERM_READ,
+								conn_identities(v->c))))
+			return false;
+	}
+	return true;
+}
+
+/* Where the walk of is_reachable begins. Empty for the caller's own session, whose paths it knows. */
+static struct rt_slice top_of(const struct viewer *v, const struct wire_history_changes_request *q)
+{
+	if (q->scope < WIRE_HISTORY_SCOPE_SESSION)
+		return q->path;
+	return rt_slice_str(q->session_id == v->c->session_id ? "" : "/");
+}
+
 /* Removes what the caller may not see of a change. False if that is all of it. */
 static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *c)
 {
@@ -96,13 +121,28 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 	rt_buf_init(&shown, SIZE_MAX);
 	struct rt_reader r = rt_reader_of_vec(a.changes);
 	struct wire_history_change change;
+	bool backwards = (request.flags & WIRE_HISTORY_FLAG_BACKWARDS) != 0;
+	size_t work_bytes = 0;
+	int32_t count = 0;
 	while (rt_left(&r) > 0 && wire_history_change_decode(&r, &change) == 0) {
-		if (redact(v, request.flags, &change))
+		if (work_bytes >
+			LIMIT_HISTORY_ANCESTOR_BYTES) { /* apply waits for the tree's lock */
+			a.stop = WIRE_HISTORY_STOP_MORE;
+			a.next = (struct wire_history_position){ change.zxid,
+				change.index + backwards };
+			a.gap = (struct wire_history_gap){ 0 };
+			break;
+		}
+		if (is_reachable(v, top_of(v, &request), change.path, &work_bytes) &&
+			redact(v, request.flags, &change)) {
 			HISTORY_APPEND(&shown, wire_history_change, &change);
-		else
+			count++;
+		} else {
 			a.hidden++;
+		}
 	}
-	a.changes = (struct rt_vec){ shown.p, (uint32_t)shown.len, a.changes.count - a.hidden };
+	v->s->turn_bytes += work_bytes;
+	a.changes = (struct rt_vec){ shown.p, (uint32_t)shown.len, count };
 	HISTORY_APPEND(out, wire_history_changes_response, &a);
 	rt_buf_done(&shown);
 	return ZK_OK;

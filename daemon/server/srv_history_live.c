@@ -4,6 +4,8 @@
 
 #include "schema/runtime/rt_names.h"
 
+#define PATH_BYTES_PER_VISIT 1024u /* a long path is copied, also of a node that is passed over */
+
 struct walk {
 	struct srv *s;
 	struct srv_conn *c;
@@ -23,7 +25,7 @@ static bool visit(struct walk *w, const struct znode *n, bool with_data)
 {
 	struct base_stat stat;
 	struct rt_slice path = history_slice(&w->path);
-	w->visited++;
+	w->visited += 1 + path.len / PATH_BYTES_PER_VISIT;
 	if (n == NULL)
 		return false;
 	state_node_stat(w->view, n, &stat);
@@ -58,8 +60,8 @@ static bool go_to_cursor(struct walk *w)
 		rt_buf_put(&w->path, cursor.path.p + w->path.len, end - w->path.len);
 		down = visit(w, state_find(w->view, history_slice(&w->path)), false);
 	}
-	if (cursor.path.len >
-		0) { /* they have been listed, and must not keep the page from advancing */
+	/* They have been listed, and must not keep the page from advancing. */
+	if (cursor.path.len > 0) {
 		w->visited = 0;
 		w->added = 0;
 	}

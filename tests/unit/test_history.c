@@ -669,6 +669,64 @@ START_TEST(test_nothing_below_an_unreadable_node_is_named)
 }
 END_TEST
 
+START_TEST(test_no_change_below_an_unreadable_node_is_listed)
+{
+	begin();
+	be("digest", "al:alhash");
+	create("/t", "t");
+	rig_create(&rig, "/t/closed", S("1"), al_and_world(0), 0);
+	create("/t/closed/secret", "2");
+	create("/t/closed/secret/deep", "3");
+	rig_delete(&rig, "/t/closed/secret/deep");
+	ck_assert_str_eq(values("/t", 0, 0, 0), "t 1 2 3 (gone) END");
+	be("digest", "bo:bohash");
+	ck_assert_str_eq(values("/t", 0, 0, 0), "t END");
+	ck_assert(page.hidden == 4 && !reply_has("secret"));
+	struct wire_history_changes_request q = { .scope = WIRE_HISTORY_SCOPE_SESSION_ALL,
+		.session_id = rig.session_id };
+	ck_assert(
+		rig_changes(&rig, &q, &page) == ZK_OK && page.hidden == 4 && !reply_has("secret"));
+	/* As in the live tree, its name is enough. */
+	ck_assert_str_eq(values("/t/closed/secret", 0, 0, 0), "2 3 (gone) END");
+}
+END_TEST
+
+START_TEST(test_deep_paths_shorten_a_page_and_lose_no_change)
+{
+	static char path[2 * 1000 + 1]; /* its ancestors have 1 MB */
+	begin();
+	for (size_t end = 0; end < sizeof path - 1; end += 2) {
+		memcpy(path + end, "/d", 2);
+		create(path, "");
+	}
+	int64_t from = rig_zxid(&rig) + 1;
+	for (char value[] = "1"; value[0] <= '9'; value[0]++)
+		rig_set(&rig, path, S(value));
+	ck_assert_str_eq(values("/", 0, from, 0), "1 2 3 4 5 6 7 8 9 END");
+	ck_assert_int_lt(page.changes.count, 9);
+	ck_assert_str_eq(values("/", BACKWARDS, from, 0), "9 8 7 6 5 4 3 2 1 END");
+}
+END_TEST
+
+START_TEST(test_long_paths_shorten_the_walk_of_the_live_tree)
+{
+	static char path[100000 + 8];
+	const size_t parent_bytes = sizeof path - 8;
+	begin();
+	memset(path, 'p', parent_bytes);
+	path[0] = '/';
+	struct wire_history_nodes_request q = { WIRE_HISTORY_SCOPE_CHILDREN, 0,
+		rt_slice_of(path, parent_bytes), create(path, ""), S(""), 0 };
+	for (int i = 0; i < 30; i++) {
+		(void)snprintf(path + parent_bytes, 8, "/%d", i);
+		create(path, "");
+	}
+	struct wire_history_nodes_response a;
+	ck_assert_int_eq(rig_nodes(&rig, &q, &a), ZK_OK);
+	ck_assert(a.nodes.count == 1 && a.cursor.len > 0);
+}
+END_TEST
+
 static void set_policy(const char *grants)
 {
 	char policy[300];
@@ -720,6 +778,23 @@ START_TEST(test_roles_count_then_and_now_also_across_a_gap)
 }
 END_TEST
 
+START_TEST(test_a_waiting_query_holds_no_copy_of_the_policy)
+{
+	begin();
+	be(POLICY_SUPER, "super:superhash");
+	set_policy("grant r r /a\n");
+	rig_settle(&rig);
+	MAKE(&text, wire_history_changes_request, { .path = S("/a"), .from.zxid = rig_zxid(&rig) });
+	struct history_query *q =
+		history_query_new(WIRE_OP_PANDO_HISTORY_CHANGES, make_slice(&text), rig_zxid(&rig));
+	size_t charged_bytes = history_query_bytes(q);
+	q->wait_until_ms = rig.now_ms + 1;
+	history_submit(rig.history, q);
+	ck_assert_ptr_null(history_serve(rig.history, rig.now_ms, rig.wall_ms));
+	ck_assert_uint_eq(history_query_bytes(q), charged_bytes);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("history");
@@ -745,6 +820,10 @@ int main(void)
 	tcase_add_test(t, test_a_deleted_node_takes_its_ancestors_acl_for_now);
 	tcase_add_test(t, test_nothing_below_an_unreadable_node_is_named);
 	tcase_add_loop_test(t, test_roles_count_then_and_now_also_across_a_gap, 0, 2);
+	tcase_add_test(t, test_no_change_below_an_unreadable_node_is_listed);
+	tcase_add_test(t, test_deep_paths_shorten_a_page_and_lose_no_change);
+	tcase_add_test(t, test_long_paths_shorten_the_walk_of_the_live_tree);
+	tcase_add_test(t, test_a_waiting_query_holds_no_copy_of_the_policy);
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }
