@@ -97,6 +97,8 @@ struct data_gauges {
 	atomic_ullong backups, backup_failures;
 	atomic_llong backup_wall_ms; /* when the last completed backup began; 0: none is known */
 	atomic_ullong disk_free_bytes, disk_reserve_bytes;
+	atomic_ullong wanted_bytes; /* these two: see store_ask_for_room */
+	atomic_llong wanted_until_ms;
 };
 
 struct data {

@@ -117,10 +117,12 @@ static int begin_copy(struct run_copy *c, const struct raft_want *q, struct rt_e
 			(unsigned long long)q->index);
 	if (!store_has_room(r, st.file_bytes))
 		backups_release_disk(c->backups);
-	if (!store_has_room(r, st.file_bytes)) /* every page may change meanwhile */
+	if (!store_has_room(r, st.file_bytes)) { /* every page may change meanwhile */
+		store_ask_for_room(r, st.file_bytes);
 		return rt_err_set(ret_err, PANDO_ENOSPC,
 			"not enough free disk space for a snapshot (%llu bytes)",
 			(unsigned long long)st.file_bytes);
+	}
 	while (transfer == 0)
 		if (getrandom(&transfer, sizeof transfer, 0) != (ssize_t)sizeof transfer)
 			return rt_err_set(ret_err, PANDO_EIO, "cannot get random bytes from the kernel");

@@ -31,6 +31,8 @@ bool store_room_short(struct data *r);
 uint32_t store_pace(void *arg, uint64_t bytes);
 /* Whether a file of so many bytes may be made beside the state file; for the store thread. */
 bool store_has_room(struct data *r, uint64_t bytes);
+/* After it has said no: for a while data_spare_bytes leaves room for the file, if the reclaimable bytes are enough. */
+void store_ask_for_room(struct data *r, uint64_t bytes);
 
 /* ---- data_backup.c, on the store thread ---- */
 

@@ -9,6 +9,7 @@
 #define ROOM_EVERY_MS 500
 #define SAY_FULL_EVERY_MS 10000
 #define RETRY_MS 500
+#define ROOM_WANTED_MS 60000
 /* Rows of a transaction that make it one of a burst, which leaves memory behind; and for how long there is none until
  * that goes back to the kernel: sooner, the next one would ask for it again. */
 #define BURST_ROWS 1000u
@@ -55,7 +56,19 @@ bool store_room_short(struct data *r)
 int64_t data_spare_bytes(struct data *r)
 {
 	uint64_t bytes = free_of(r, r->conf->data_dir), reserve = least_free(r);
-	return bytes > INT64_MAX ? INT64_MAX : (int64_t)bytes - (int64_t)(reserve + reserve / 2);
+	uint64_t kept = reserve + reserve / 2;
+	if (run_now_ms() < atomic_load(&r->gauges.wanted_until_ms))
+		kept += atomic_load(&r->gauges.wanted_bytes);
+	return bytes > INT64_MAX ? INT64_MAX : (int64_t)bytes - (int64_t)kept;
+}
+
+void store_ask_for_room(struct data *r, uint64_t bytes)
+{
+	uint64_t most = free_of(r, r->conf->data_dir) + atomic_load(&r->gauges.reclaimable_bytes);
+	if (flow_room_short(most, 0, least_free(r) + bytes, true))
+		return;
+	atomic_store(&r->gauges.wanted_bytes, bytes + bytes / 8); /* the margin of that test */
+	atomic_store(&r->gauges.wanted_until_ms, run_now_ms() + ROOM_WANTED_MS);
 }
 
 bool data_has_room(struct data *r, const char *dir, uint64_t bytes)

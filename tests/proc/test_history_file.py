@@ -183,6 +183,26 @@ def a_full_disk_takes_the_history_first(t: Runner) -> None:
         t.eq(values(server, "/a")[1], "disk full", "after a gap")
 
 
+def the_history_makes_room_for_a_snapshot(t: Runner) -> None:
+    settings = {"logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "logRetainBytes": 0, "stateIntervalMs": 20,
+                "diskReserveBytes": 8 * MIB}
+    with small_disk(96) as one, small_disk(96) as two, \
+            Ensemble(Pandod, settings=settings, folders={1: one, 2: two}) as ensemble:
+        ensemble[3].terminate()
+        leader = ensemble.wait_leader()
+        with leader.client() as client:
+            for number in range(80):
+                client.must("create", f"/n{number}", os.urandom(90000))
+            while hw.status(client).bytes < 20 * MIB:
+                write(leader, *[os.urandom(90000) for _ in range(10)])
+        for disk in (one, two):
+            take_room(disk, 13 * MIB)  # enough for the history, but not for the reserve and a snapshot
+        ensemble[3].start()
+        ensemble.wait_whole()
+        write(ensemble[3], b"seen")
+        t.eq(values(ensemble[3], "/a")[1], "snapshot", "how the member caught up")
+
+
 def main() -> None:
     def more(parser: argparse.ArgumentParser) -> None:
         parser.add_argument("--module", type=os.path.abspath, help="faulty_disk.so")
@@ -191,7 +211,8 @@ def main() -> None:
     options, server_class = pandotest.arguments(__doc__, more)
     runner = Runner(options, server_class)
     tests = [restarts_leave_no_gap, switched_off_damaged_or_replaced, a_failing_file_stops_nothing, an_ensemble]
-    for test in [a_full_disk_takes_the_history_first] if options.full else tests:
+    full_disk_tests = [a_full_disk_takes_the_history_first, the_history_makes_room_for_a_snapshot]
+    for test in full_disk_tests if options.full else tests:
         runner.run(test.__name__.replace("_", " "), test)
     runner.finish()
 
