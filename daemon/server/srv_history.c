@@ -52,7 +52,9 @@ static int32_t prepare_changes(
 		request.wait_ms < 0)
 		return ZK_BAD_ARGUMENTS;
 	/* Idle streams must leave room for an administrator's questions. */
-	if (request.wait_ms > 0 && s->history.count >= LIMIT_HISTORY_QUERIES / 4 * 3)
+	if (request.wait_ms > 0 && (s->history.count >= LIMIT_HISTORY_QUERIES / 4 * 3 ||
+					   s->history.bytes + history_query_bytes(q) >
+						   LIMIT_HISTORY_QUERY_BYTES / 4 * 3))
 		return ZK_THROTTLED_OP;
 	/* The client's pings wait behind the request, and it gives up after two thirds of its timeout. */
 	int32_t most_ms = c->timeout_ms / 4;

@@ -287,6 +287,23 @@ START_TEST(test_a_query_waits_for_the_recorder_and_for_changes)
 }
 END_TEST
 
+START_TEST(test_large_waiting_queries_of_closed_connections_leave_room_for_others)
+{
+	static const uint8_t padding[900000];
+	struct rt_reader body;
+	int32_t err = ZK_OK;
+	begin();
+	rig_settle(&rig);
+	MAKE(&text, wire_history_changes_request, { .path = S("/a"), .wait_ms = 1000 });
+	rt_buf_put(&text, padding, sizeof padding);
+	do
+		rig_send(&rig, WIRE_OP_PANDO_HISTORY_CHANGES, make_slice(&text));
+	while (!rig_poll(&rig, &err, &body));
+	ck_assert_int_eq(err, ZK_THROTTLED_OP);
+	ck_assert_int_eq(status().newest_zxid, rig_zxid(&rig));
+}
+END_TEST
+
 START_TEST(test_many_children_come_in_order)
 {
 	char path[32];
@@ -805,6 +822,7 @@ int main(void)
 	tcase_add_loop_test(t, test_an_expiry_says_how_long_and_where, 0, 3);
 	tcase_add_test(t, test_times_resolve_also_after_the_clock_is_set_back);
 	tcase_add_test(t, test_a_query_waits_for_the_recorder_and_for_changes);
+	tcase_add_test(t, test_large_waiting_queries_of_closed_connections_leave_room_for_others);
 	tcase_add_test(t, test_many_children_come_in_order);
 	tcase_add_loop_test(t, test_no_answer_crosses_a_gap, 0, 4);
 	tcase_add_test(t, test_replay_fills_in_what_a_crash_lost_and_adds_nothing_twice);
