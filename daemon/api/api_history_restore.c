@@ -184,8 +184,9 @@ static void put_condition(struct rt_buf *body, const struct states_call *s, size
 			continue;
 		put_equals(
 			&compares, &count, now->path, WIRE_COMPARE_TARGET_MZXID, now->stat->mzxid);
-		put_equals(
-			&compares, &count, now->path, WIRE_COMPARE_TARGET_PZXID, now->stat->pzxid);
+		if (s->attempts == 0)
+			put_equals(&compares, &count, now->path, WIRE_COMPARE_TARGET_PZXID,
+				now->stat->pzxid);
 		put_equals(&compares, &count, now->path, WIRE_COMPARE_TARGET_AVERSION,
 			now->stat->aversion);
 	}
@@ -286,10 +287,10 @@ static void on_restored(struct call *call, struct reply *reply)
 	struct wire_if_response choice;
 	API_DECODE(reply, multi_header, &header);
 	API_DECODE(reply, if_response, &choice);
-	if (choice.err != ZK_OK) {
-		fail_step(call, choice.err, reply->body);
-	} else if (choice.first_false >= 0) {
+	if (choice.first_false >= 0 || choice.err == ZK_NOT_EMPTY || choice.err == ZK_NODE_EXISTS) {
 		try_again(call);
+	} else if (choice.err != ZK_OK) {
+		fail_step(call, choice.err, reply->body);
 	} else {
 		states_of(call)->zxid = reply->zxid;
 		raise_next_counter(call, reply);

@@ -195,7 +195,9 @@ bool past_needs_force(const struct past_plan *plan, const char *path);
 bool past_is_guarded(const struct pando_past_node *node, bool has_system_nodes);
 bool past_interferes(const struct pando_change *change, bool has_system_nodes);
 
-/* Ephemeral nodes that come and go change their parents, so a conflict with nothing else is planned anew this often. */
+/* Ephemeral nodes that come and go change their parents' pzxid, so a conflict with nothing else is planned anew, this
+ * often. Only the first attempt compares pzxids, or a busy lock would defeat them all. Later ones can miss a new child
+ * of a node that stays, which is then as if it had been created just after the restore. */
 #define PAST_RESTORE_ATTEMPTS 8
 
 /* Plans the writes that turn `now` into `then`. Both need data and ACLs. Ephemeral nodes are never written, nor is

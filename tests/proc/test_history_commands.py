@@ -270,6 +270,13 @@ def restore_refuses_races(t, server):
             expect(t, pando(racy, "restore", "--at", zxid, "/r"), 0, "keep-parent     /r/extra", "1 transaction")
         t.eq(client.must("get", "/r/set")[0], b"/r/set", "an ephemeral node is planned around")
 
+        def contend():
+            client.must("create", "/r/same/lock-", flags=EPHEMERAL | SEQUENTIAL)
+            racy.left = 1  # before every attempt
+        zxid = prepare()
+        with Interloper(server, contend) as racy:
+            expect(t, pando(racy, "restore", "--at", zxid, "/r"), 0, "1 transaction")
+
         zxid = prepare()
         plan, = lines(t, server, "restore", "--dry-run", "--at", zxid, "/r")
         t.eq([(step["action"], step["path"]) for step in plan["steps"]],

@@ -23,6 +23,7 @@ struct restore {
 	const char *path;
 	size_t chroot_len;
 	int64_t at, base;
+	int attempt;
 	struct history_state then, now;
 	struct past_plan plan;
 	size_t budget;       /* bytes of one transaction */
@@ -139,7 +140,8 @@ static void guard_subtree(const struct restore *x, struct pando_multi *m)
 			continue;
 		pando_multi_if(m, n->path, PANDO_FIELD_MZXID, PANDO_EQUAL, n->stat->mzxid);
 		pando_multi_if(m, n->path, PANDO_FIELD_AVERSION, PANDO_EQUAL, n->stat->aversion);
-		pando_multi_if(m, n->path, PANDO_FIELD_PZXID, PANDO_EQUAL, n->stat->pzxid);
+		if (x->attempt == 0)
+			pando_multi_if(m, n->path, PANDO_FIELD_PZXID, PANDO_EQUAL, n->stat->pzxid);
 	}
 }
 
@@ -316,14 +318,14 @@ static int check_parent(const struct restore *x)
 	return r;
 }
 
-static int make_plan(struct restore *x, bool again)
+static int make_plan(struct restore *x)
 {
 	past_plan_done(&x->plan);
 	history_state_done(&x->now);
 	x->plan = (struct past_plan){ 0 };
 	x->now = (struct history_state){ 0 };
 	struct history_clock clock = { .zxid = x->base };
-	int r = again ? history_clock(x->app, &clock) : OK;
+	int r = x->attempt > 0 ? history_clock(x->app, &clock) : OK;
 	x->base = clock.zxid;
 	if (r == OK)
 		r = load(x, x->base, &x->now);
@@ -420,8 +422,8 @@ static int check_forced(const struct restore *x, const struct call *c)
 static int plan_and_run(struct restore *x, const struct call *c, int64_t since)
 {
 	int r = CONFLICT;
-	for (int i = 0; i < PAST_RESTORE_ATTEMPTS && r == CONFLICT && x->done == 0; i++) {
-		r = make_plan(x, i > 0);
+	for (; x->attempt < PAST_RESTORE_ATTEMPTS && r == CONFLICT && x->done == 0; x->attempt++) {
+		r = make_plan(x);
 		if (r == OK && since >= 0)
 			r = check_unchanged(x, since);
 		since = since >= 0 ? since : x->base;
