@@ -249,6 +249,15 @@ static int64_t allow_us(const struct sim *sim, int64_t us, int64_t round_trips)
 	return us + round_trips * 2 * sim->plan.latency_us;
 }
 
+/* Until every client is served. Those of the lock are served one after the other. */
+static int64_t progress_us(const struct sim *sim)
+{
+	int64_t holders = 0;
+	for (uint32_t i = 0; i < sim->plan.clients; i++)
+		holders += sim->clients[i].kind == CLIENT_HOLDER;
+	return allow_us(sim, PROGRESS_US + holders * SECOND / 2, 40 + 2 * holders);
+}
+
 /* With priorities, a healthy leader may be handing over at any moment. */
 static void await_handover(struct sim *sim)
 {
@@ -301,7 +310,7 @@ static void demand_progress(struct sim *sim)
 	int64_t healed_us = sim->check.healed_us = sim->now_us;
 	sim_run_until(sim, healed_us + CALM_US);
 	while (owes(sim, answered, healed_us, what)) {
-		if (sim->now_us >= healed_us + allow_us(sim, PROGRESS_US, 40))
+		if (sim->now_us >= healed_us + progress_us(sim))
 			sim_fail(sim, "%s", what);
 		sim_run_until(sim, sim->now_us + SECOND);
 	}

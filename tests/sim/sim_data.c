@@ -353,7 +353,10 @@ static void configure(struct sim_data *d)
 		return;
 	c->max_pending_rows = 32 + sim_draw(r, 500);
 	c->max_pending_log_bytes = (1 + sim_draw(r, 8)) * SEGMENT_BYTES;
-	c->max_pending_bytes = 1024 + sim_draw(r, 16384);
+	/* On slow links the others' writes alone would exceed it, and starve this server's clients. */
+	int64_t pending_bytes = 1024 + sim_draw(r, 16384);
+	if (s->sim->plan.latency_us == 0)
+		c->max_pending_bytes = pending_bytes;
 }
 
 void data_new(struct sim_server *s)
