@@ -103,6 +103,7 @@ START_TEST(test_a_leader_tells_of_its_members)
 			       "zk_pando_digest_other_server\t0\n"
 			       "zk_pando_stalled_ms\t12\n"
 			       "zk_stale_sessions_expired\t3\n"
+			       "zk_pando_grace_sessions_expired\t0\n"
 			       "zk_pando_clock_stepped_ms\t0\n"
 			       "zk_pando_clock_skew_ms\t0\n"
 			       "zk_pando_round_trip_ms\t0\n"
