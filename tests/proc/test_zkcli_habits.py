@@ -142,7 +142,7 @@ def completion(t, server):
     tool.must("create", "/t\u00e4b with\\blank", "found")
     term = prompt(server)
     term.type("get /many/\t")
-    term.expect("10051 matches")
+    term.expect("too many matches")
     term.type("\x15get /t\u00e4\t\r")
     term.expect("\nfound\n")
     term.prompt()

@@ -6,7 +6,7 @@
 
 #include "schema/runtime/rt_mem.h"
 
-enum { PATIENCE_MS = 2000, MOST = 10000 };
+enum { PATIENCE_MS = 2000 };
 
 static void add(struct candidates *c, const char *head, size_t head_len, const char *tail)
 {
@@ -120,7 +120,8 @@ static void nodes(struct app *a, const char *word, struct candidates *ret)
 	snprintf(path, dir + 2, "%.*s", (int)(dir > 0 ? dir : 1), word);
 	const char *prefix = slash + 1;
 	/* Where one page is not all, the last name keeps the shell from completing too far. */
-	if (add_children(a, path, &(struct pando_page){ .prefix = prefix }, word, ret))
+	ret->partial = add_children(a, path, &(struct pando_page){ .prefix = prefix }, word, ret);
+	if (ret->partial)
 		add_children(a, path,
 			&(struct pando_page){
 				.prefix = prefix, .limit = 1, .flags = PANDO_PAGE_REVERSE },
@@ -190,9 +191,4 @@ void complete(struct app *a, char *const *before, int n, const char *word, struc
 	words_done(&own);
 	if (ret->n > 1)
 		qsort(ret->word, ret->n, sizeof *ret->word, by_text);
-	/* The last one stays: with the first, it determines the prefix that all have in common. */
-	for (; ret->n > MOST; ret->n--, ret->omitted++) {
-		rt_free(ret->word[ret->n - 2]);
-		ret->word[ret->n - 2] = ret->word[ret->n - 1];
-	}
 }

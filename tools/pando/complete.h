@@ -7,7 +7,7 @@
 struct candidates {
 	char **word; /* whole words; one that ends in / may go on */
 	size_t n, cap;
-	size_t omitted; /* of very many; the common prefix is still that of all */
+	bool partial; /* there are more; the common prefix is still that of all */
 };
 
 /* What can take the place of `word`, behind the n words before it (without "pando" and its options). Asks the

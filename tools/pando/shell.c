@@ -187,8 +187,8 @@ static unsigned char on_tab(EditLine *edit, int key)
 		if (!replace_word(
 			    edit, line->buffer + w.last, typed - w.last, c.word[0], same, finished))
 			r = CC_ERROR;
-	} else if (c.omitted > 0) {
-		out_fmt(&sh->app->out, "\n%zu matches; type more of the name\n", c.n + c.omitted);
+	} else if (c.partial) {
+		out_str(&sh->app->out, "\ntoo many matches; type more of the name\n");
 		out_flush(&sh->app->out);
 		r = CC_REDISPLAY;
 	} else {
