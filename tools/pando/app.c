@@ -472,6 +472,12 @@ int app_open(struct app *a, struct link *l, const char *servers)
 	return r;
 }
 
+const char *link_chroot(const struct link *l)
+{
+	const char *chroot = strchr(l->servers, '/');
+	return chroot != NULL && chroot[1] != 0 ? chroot : "";
+}
+
 bool link_is_pandod(struct link *l)
 {
 	return (pando_features(l->client) & PANDO_EXACTLY_ONCE) != 0;

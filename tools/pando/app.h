@@ -86,6 +86,8 @@ void text_of_result(const struct app *a, int result, const char *path, char *ret
 int app_open(struct app *a, struct link *l, const char *servers);
 /* Whether its server is pandod rather than ZooKeeper. */
 bool link_is_pandod(struct link *l);
+/* Its chroot, or "" for none. Lives as long as the link. */
+const char *link_chroot(const struct link *l);
 /* A client for the next of very many reads that need no order among them: the link's own, or with a ZooKeeper,
  * which takes one request at a time from a connection, one of several. None of them shows an older tree than the
  * link's own did when they were made. They are there until the command ends. */

@@ -103,10 +103,9 @@ static int catch_up(struct app *a, struct link *l)
 /* Opens a->other to one member, with the chroot, and says nothing if that fails. */
 static bool open_other(struct app *a, const char *member, size_t len)
 {
-	const char *chroot = strchr(a->main.servers, '/');
 	struct rt_buf servers;
 	rt_buf_init(&servers, SIZE_MAX / 4);
-	rt_buf_fmt(&servers, "%.*s%s%c", (int)len, member, chroot != NULL ? chroot : "", 0);
+	rt_buf_fmt(&servers, "%.*s%s%c", (int)len, member, link_chroot(&a->main), 0);
 	int64_t timeout_ms = a->timeout_ms;
 	int fd = a->err.fd;
 	a->timeout_ms = timeout_ms < OTHER_PATIENCE_MS ? timeout_ms : OTHER_PATIENCE_MS;

@@ -62,23 +62,41 @@ static bool differs(
 	       (to->stat->version < item.version || to->stat->aversion < item.aversion);
 }
 
-/* When a node was created: enough to recognise it under another chroot. */
-struct birth {
-	int64_t zxid, time;
+/* The root of one of the two trees. */
+struct root {
+	const char *chroot;
+	int64_t czxid, ctime; /* 0 if it does not exist */
 };
 
-static struct birth birth_of(const struct walk_node *n)
+static struct root root_of(const struct link *l, const struct walk_node *n)
 {
-	return n != NULL ? (struct birth){ n->stat->czxid, n->stat->ctime } : (struct birth){ 0 };
+	return (struct root){ link_chroot(l), n != NULL ? n->stat->czxid : 0,
+		n != NULL ? n->stat->ctime : 0 };
 }
 
-/* Whether a node below the root of one tree is the root of the other. A multi gives a parent and its child the same
- * birth, so an exact copy of such a tree is told from an overlap by its roots being alike. */
-static bool is_other_root(const struct walk_node *n, struct birth own, struct birth other)
+/* For rt_free. */
+static char *absolute_path(const char *chroot, const char *path)
 {
-	struct birth b = birth_of(n);
-	return b.zxid != 0 && b.zxid == other.zxid && b.time == other.time &&
-	       own.zxid != other.zxid;
+	size_t size = strlen(chroot) + strlen(path) + 1;
+	char *whole = rt_alloc(size);
+	snprintf(whole, size, "%s%s", chroot, strcmp(path, "/") != 0 ? path : "");
+	return whole;
+}
+
+/* Whether a node below the root of one tree is the root of the other: the same creation tells that the ensemble is the
+ * same, and the path tells the node from others of that transaction. */
+static bool is_other_root(
+	const struct mirror *m, const struct walk_node *n, struct root own, struct root other)
+{
+	if (n == NULL || n->stat->czxid == 0 || n->stat->czxid != other.czxid ||
+		n->stat->ctime != other.ctime || strcmp(n->path, m->root) == 0)
+		return false;
+	char *here = absolute_path(own.chroot, n->path),
+	     *there = absolute_path(other.chroot, m->root);
+	bool same = strcmp(here, there) == 0;
+	rt_free(here);
+	rt_free(there);
+	return same;
 }
 
 static int scan_walks(struct mirror *m, struct walk *source, struct walk *copy)
@@ -87,12 +105,12 @@ static int scan_walks(struct mirror *m, struct walk *source, struct walk *copy)
 	int r = walk_next(source, &from);
 	if (r == OK)
 		r = walk_next(copy, &to);
-	struct birth from_root = birth_of(from), to_root = birth_of(to);
+	struct root from_root = root_of(&m->app->other, from), to_root = root_of(&m->app->main, to);
 	while (r == OK && (from != NULL || to != NULL)) {
 		int order = from == NULL ? 1 : to == NULL ? -1 : path_order(from->path, to->path);
 		const char *path = order <= 0 ? from->path : to->path;
-		if (is_other_root(from, from_root, to_root) ||
-			is_other_root(to, to_root, from_root))
+		if (is_other_root(m, from, from_root, to_root) ||
+			is_other_root(m, to, to_root, from_root))
 			return app_fail(m->app, USAGE,
 				"the source and the destination overlap, so the copy would feed on itself; "
 				"choose a chroot or a path that keeps them apart");

@@ -445,11 +445,11 @@ static int plan_and_run(struct restore *x, const struct call *c, int64_t since)
 
 int restore_command(struct app *a, const struct call *c)
 {
-	const char *chroot = strchr(a->main.servers, '/'),
+	const char *chroot = link_chroot(&a->main),
 		   *since_text = call_value(c, OPT_UNCHANGED_SINCE);
 	struct restore x = { .app = a, .path = c->args[0], .budget = TRANSACTION_BYTES };
 	int64_t since = -1;
-	x.chroot_len = chroot != NULL && chroot[1] != 0 ? strlen(chroot) : 0;
+	x.chroot_len = strlen(chroot);
 	if (!call_has(c, OPT_AT))
 		return app_fail(
 			a, USAGE, "missing --at; say which state to restore, such as --at 10m");
