@@ -221,6 +221,11 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 		sim->check.strays++;
 	}
 	bool far = (sim->plan.far >> from->id | sim->plan.far >> to) & 1;
+	/* Snapshot chunks are far smaller here than in pandod. At a round trip each, no simulated disk could retain the
+	 * log for a whole transfer, so they take the short way once progress is due. */
+	if (sim->plan.healed &&
+		(message.p[0] == PEER_MESSAGE_STATE || message.p[0] == PEER_MESSAGE_STATE_TAKEN))
+		far = false;
 	if (fate == IN_ORDER || fate == TWICE)
 		send_at(sim, l, message,
 			arrival(sim, &l->last_us) + (far ? sim->plan.latency_us : 0));
