@@ -187,6 +187,9 @@ static inline uint8_t *rt_room(struct rt_writer *w, size_t n)
 		return NULL;
 	}
 	uint8_t *p = w->p;
+	/* Otherwise gcc follows a NULL writer through the callers' checks, and warns of what it finds. */
+	if (n > 0 && p == NULL)
+		__builtin_unreachable();
 	w->p += n;
 	return p;
 }
