@@ -13,6 +13,8 @@ struct history_query *history_query_new(int32_t op, struct rt_slice request, int
 	rt_buf_init(&q->live_end, SIZE_MAX);
 	rt_buf_init(&q->answer, SIZE_MAX);
 	rt_buf_init(&q->policy, SIZE_MAX);
+	rt_buf_init(&q->last_acls, SIZE_MAX);
+	rt_buf_init(&q->verdicts, SIZE_MAX);
 	rt_buf_slice(&q->request, request);
 	return q;
 }
@@ -27,13 +29,15 @@ void history_query_free(struct history_query *q)
 	rt_buf_done(&q->live_end);
 	rt_buf_done(&q->answer);
 	rt_buf_done(&q->policy);
+	rt_buf_done(&q->last_acls);
+	rt_buf_done(&q->verdicts);
 	rt_free(q);
 }
 
 size_t history_query_bytes(const struct history_query *q)
 {
 	return sizeof *q + q->request.cap + q->live.cap + q->live_end.cap + q->answer.cap +
-	       q->policy.cap;
+	       q->policy.cap + q->last_acls.cap + q->verdicts.cap;
 }
 
 struct history_cursor history_cursor_decode(struct rt_slice bytes)

@@ -1,7 +1,10 @@
 /* A history query on its way from a shard to the recorder and back.
  *
  * The shard checks the request and adds what only the live tree knows. The recorder, which knows nothing of callers,
- * answers with a page that has every ACL and identity in it. The shard then removes what the caller may not see. */
+ * answers with a page that has every ACL and identity in it. The shard then removes what the caller may not see.
+ *
+ * A node that is deleted between those two steps has its ACL neither in the answer nor in the tree. If that may have
+ * happened, the query makes one more round trip, a recheck, for the last ACLs of the deletions in between. */
 #ifndef PANDO_BASE_HISTORY_QUERY_H
 #define PANDO_BASE_HISTORY_QUERY_H
 
@@ -15,6 +18,9 @@
 		struct rt_writer writer_ = rt_writer_of(rt_buf_grow(buffer, bytes_), bytes_);      \
 		record##_encode(&writer_, value);                                                  \
 	} while (0)
+
+/* Whose last ACL an entry of a query's last_acls is. */
+enum history_last_acl { HISTORY_LAST_ACL_END, HISTORY_LAST_ACL_OWN, HISTORY_LAST_ACL_ANCESTOR };
 
 struct history_query {
 	struct rt_list link; /* for whoever has the query */
@@ -31,9 +37,14 @@ struct history_query {
 	 * with the cursor's ancestors, and are complete up to live_end; if that is empty, to the end. */
 	struct rt_buf live;
 	struct rt_buf live_end;
+	/* For each item that the shard has checked: a byte with the rights that it denied, and a string with the path
+	 * if that needs a recheck, else an empty one. */
+	struct rt_buf verdicts;
+	bool is_recheck; /* only last_acls is to be replaced */
 
 	/* The recorder's: how far a waiting query has looked. */
 	int64_t resume_zxid;
+	int64_t recorded_block; /* the first that can have a change after recorded_zxid */
 
 	/* From the recorder. */
 	int32_t err;          /* codes zk */
@@ -41,6 +52,10 @@ struct history_query {
 	struct rt_buf
 		policy; /* the text of the access policy that was in force for all of the page */
 	bool has_policy;
+	/* For each item of the page, the last ACLs of deleted nodes that protect it: a history_last_acl byte and a
+	 * buffer with the entries for each, and then HISTORY_LAST_ACL_END. May be empty if no item has any. */
+	struct rt_buf last_acls;
+	int64_t recorded_zxid; /* last_acls covers the deletions up to this */
 };
 
 struct history_query *history_query_new(int32_t op, struct rt_slice request, int64_t zxid);

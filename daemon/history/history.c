@@ -205,7 +205,7 @@ int history_open(const struct history_options *options, struct history **ret,
 	h->file = file_open(&h->options, false);
 	read_file(h);
 	struct rt_err failure = *file_failure(h->file);
-	if (failure.code == PANDO_EFORMAT) {
+	if (failure.code != 0 && failure.code != PANDO_ENOENT && failure.code != PANDO_ECORRUPT) {
 		history_free(h);
 		return rt_err_set(ret_err, failure.code, "%s", failure.text);
 	}
@@ -319,6 +319,7 @@ static void record_changes(struct history *h, const struct history_item *item)
 			return;
 		rt_buf_put(&h->block, start, (size_t)(r.p - start));
 		index_add(h, h->meta.next_block, c);
+		tombstones_add(h, c);
 		h->tail.last_zxid = c->zxid;
 		h->tail.last_index = c->index;
 		h->tail.time_ms = c->time_ms;

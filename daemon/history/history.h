@@ -6,7 +6,7 @@
  * Records are appended in compressed blocks, and indexed a segment of blocks at a time, so that the file sees only
  * sequential writes. The oldest blocks are pruned by bytes and by age. pando-disk(7) has the format.
  *
- * The history is expendable: no failure of its file is passed on. The file is discarded, and a gap says why.
+ * The history is expendable: once its file is open, no failure is passed on. It is discarded, and a gap says why.
  *
  * Nothing here starts a thread or reads a clock. One thread at a time. */
 #ifndef PANDO_HISTORY_H
@@ -35,7 +35,8 @@ struct history_options {
 struct history;
 
 /* Reads the file, if there is one; a new one is made with the first load. *ret_found is for history_queue_begin.
- * 0, or PANDO_EFORMAT with text for a file of a newer release, which is left alone. */
+ * A corrupt file is discarded. Any other that cannot be opened is left alone, and the result is an error with text:
+ * PANDO_EFORMAT for a file of a newer release. */
 int history_open(const struct history_options *options, struct history **ret,
 	struct history_found *ret_found, struct rt_err *ret_err);
 /* Commits, marks the file as closed cleanly, and frees the queries that it still has. NULL is fine. */

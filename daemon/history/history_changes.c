@@ -8,6 +8,7 @@ struct page {
 	struct wire_history_gap gap;
 	struct rt_buf changes;
 	int32_t count;
+	struct tombstone_search tombstones;
 };
 
 static bool matches(
@@ -57,9 +58,11 @@ static bool collect(void *arg, const struct record *record)
 		c.before.data = c.after.data = (struct rt_slice){ 0 };
 	if (p->count > 0 &&
 		(p->count == history_page_limit(p->request->limit) ||
+			tombstones_fill_page(&p->tombstones) ||
 			p->changes.len + wire_history_change_size(&c) > WIRE_HISTORY_PAGE_BYTES))
 		return false;
 	HISTORY_APPEND(&p->changes, wire_history_change, &c);
+	tombstones_attach(&p->tombstones, record);
 	p->count++;
 	return true;
 }
@@ -155,6 +158,7 @@ int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_m
 	if (err != ZK_OK)
 		return err;
 	rt_buf_init(&p.changes, SIZE_MAX);
+	tombstones_begin(h, q, &p.tombstones);
 	if (!scan_run(h, &p.scan))
 		p.stop = WIRE_HISTORY_STOP_MORE;
 	struct wire_history_changes_response a = {

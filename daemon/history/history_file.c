@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sqlite3.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -19,7 +20,7 @@
 enum { PUT = SEEKS, DELETE, STATEMENTS };
 
 static const char *const table_names[TABLES] = { "meta", "blocks", "segments", "postings",
-	"policies" };
+	"policies", "tombstones" };
 
 /* What comes before and after the table's name. */
 static const char *const statement_texts[STATEMENTS][2] = {
@@ -51,9 +52,14 @@ static bool succeeded(struct history_file *f, int rc)
 		return true;
 	int system = sqlite3_system_errno(f->sql);
 	bool full = rc == SQLITE_FULL || system == ENOSPC || system == EDQUOT;
+	/* The statements are fixed, so a plain error means that the schema is not ours. */
+	bool corrupt = rc == SQLITE_CORRUPT || rc == SQLITE_NOTADB || rc == SQLITE_ERROR ||
+		       rc == SQLITE_TOOBIG;
+	bool has_errno = system != 0 && (rc == SQLITE_CANTOPEN || rc == SQLITE_IOERR);
+	int code = full ? PANDO_ENOSPC : PANDO_EIO;
 	if (f->failure.code == 0)
-		rt_err_set(&f->failure, full ? PANDO_ENOSPC : PANDO_EIO, "%s: %s", f->options->path,
-			sqlite3_errstr(rc));
+		rt_err_set(&f->failure, corrupt ? PANDO_ECORRUPT : code, "%s: %s", f->options->path,
+			has_errno ? strerror(system) : sqlite3_errstr(rc));
 	return false;
 }
 
@@ -154,6 +160,17 @@ static void check_header(struct history_file *f)
 			path, (long long)format, (unsigned)DISK_HISTORY_FORMAT);
 }
 
+/* SQLite would open a write-protected file read-only, and the first write would then have it discarded. */
+static bool is_accessible(struct history_file *f, const char *path, bool may_be_missing)
+{
+	if (faccessat(AT_FDCWD, path, R_OK | W_OK, AT_EACCESS) == 0 ||
+		(errno == ENOENT && may_be_missing))
+		return true;
+	rt_err_set(&f->failure, errno == ENOENT ? PANDO_ENOENT : PANDO_EIO, "%s: %s", path,
+		strerror(errno));
+	return false;
+}
+
 struct history_file *file_open(const struct history_options *options, bool create)
 {
 	struct history_file *f = rt_calloc(1, sizeof *f);
@@ -161,10 +178,8 @@ struct history_file *file_open(const struct history_options *options, bool creat
 	f->wal_path = sqlite3_mprintf("%s-wal", options->path);
 	f->wal_fd = -1;
 	ASSERT(f->wal_path != NULL);
-	if (!create && access(options->path, F_OK) != 0) {
-		rt_err_set(&f->failure, PANDO_ENOENT, "%s does not exist", options->path);
+	if (!is_accessible(f, options->path, create) || !is_accessible(f, f->wal_path, true))
 		return f;
-	}
 	int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | (create ? SQLITE_OPEN_CREATE : 0);
 	if (!succeeded(f, sqlite3_open_v2(options->path, &f->sql, flags, NULL)))
 		return f;

@@ -283,6 +283,12 @@ static const struct segment *sealed_segment_of(const struct index *x, int64_t bl
 	return low < x->sealed_count ? &x->sealed[low] : NULL;
 }
 
+int64_t index_segment_of(const struct history *h, int64_t block)
+{
+	const struct segment *s = sealed_segment_of(&h->index, block);
+	return s != NULL ? s->first_block : h->index.open_block;
+}
+
 void index_find(struct history *h, int64_t block, int64_t lowest, const struct keys *keys,
 	struct candidates *ret)
 {

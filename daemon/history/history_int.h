@@ -28,6 +28,7 @@ enum file_table {
 	TABLE_SEGMENTS,
 	TABLE_POSTINGS,
 	TABLE_POLICIES,
+	TABLE_TOMBSTONES,
 	TABLES
 };
 enum file_seek { SEEK_EXACT, SEEK_HEAD_ONLY, SEEK_AT_OR_BEFORE, SEEK_AT_OR_AFTER, SEEKS };
@@ -47,7 +48,8 @@ struct file_size {
 
 struct history_file;
 
-/* Never NULL; see file_failure. It is PANDO_ENOENT if there is no file, or an empty one, and create is false. */
+/* Never NULL; see file_failure. It is PANDO_ENOENT if there is no file, or an empty one, and create is false.
+ * Only PANDO_ECORRUPT says that the file's content is at fault. */
 struct history_file *file_open(const struct history_options *options, bool create);
 void file_close(struct history_file *f); /* rolls back; NULL is fine */
 void file_remove(const char *path);
@@ -235,6 +237,8 @@ void index_load(struct history *h);
 void index_add(struct history *h, int64_t block, const struct wire_history_change *change);
 /* A block of so many bytes is complete. */
 void index_end_block(struct history *h, uint64_t bytes);
+/* The first block of the segment that has this one. */
+int64_t index_segment_of(const struct history *h, int64_t block);
 /* Drops the segments that have no block left. */
 void index_prune(struct history *h);
 
@@ -246,6 +250,35 @@ struct candidates {
 /* Those of the segment that has the block. Of the open segment, none before `lowest`. */
 void index_find(struct history *h, int64_t block, int64_t lowest, const struct keys *keys,
 	struct candidates *ret);
+
+/* ---- history_tombstones.c ---- */
+
+#define TOMBSTONE_MISSES 256u
+
+/* The lookups for one page. */
+struct tombstone_search {
+	struct history *history;
+	struct rt_buf *out; /* the query's last_acls */
+	bool has_any;
+	size_t work_bytes;
+	struct tombstone_miss {
+		uint64_t key;
+		int64_t segment; /* from which on it has no tombstone; 0 if unused */
+	} misses[TOMBSTONE_MISSES];
+};
+
+/* Keeps the last ACL of a node that the change deletes, if it is needed. The change is in the newest block. */
+void tombstones_add(struct history *h, const struct wire_history_change *change);
+/* Drops those of the segments that have no block left. */
+void tombstones_prune(struct history *h);
+void tombstones_begin(struct history *h, struct history_query *q, struct tombstone_search *ret);
+/* To be called for each item of the page: adds the last ACLs of the nodes that were deleted at or above the record's
+ * path, by the record or later. NULL for an item that has not changed since. */
+void tombstones_attach(struct tombstone_search *s, const struct record *r);
+/* Answers a recheck (history_query.h). */
+void tombstones_recheck(struct history *h, struct history_query *q);
+/* Whether the lookups have taken all the work or space that a page has. */
+bool tombstones_fill_page(const struct tombstone_search *s);
 
 /* ---- history_scan.c ---- */
 

@@ -16,6 +16,7 @@ struct merge {
 	int32_t count;
 	int32_t new_count; /* without the cursor and its ancestors */
 	struct rt_slice last;
+	struct tombstone_search tombstones;
 };
 
 static void next_live(struct merge *m)
@@ -44,13 +45,15 @@ static struct rt_slice take(
 	return old->path;
 }
 
-static bool undo(struct merge *m, const struct window_node *old, struct wire_history_version *v)
+/* Sets *ret_change to the node's first change since, if it has one. */
+static bool undo(struct merge *m, const struct window_node *old, struct wire_history_version *v,
+	struct record *ret_change)
 {
-	struct record record;
 	if (old->block != 0) {
-		if (!block_record_at(m->history, old->block, old->offset, &record))
+		if (!block_record_at(m->history, old->block, old->offset, ret_change))
 			return false;
-		*v = record.change.before;
+		ret_change->block = old->block;
+		*v = ret_change->change.before;
 	}
 	if (old->has_counters) {
 		v->stat.pzxid = old->counters.parent_pzxid;
@@ -62,9 +65,10 @@ static bool undo(struct merge *m, const struct window_node *old, struct wire_his
 
 static bool is_full(const struct merge *m, size_t more_bytes)
 {
-	return m->new_count > 0 && (m->new_count == history_page_limit(m->request->limit) ||
-					   m->history->work_bytes <= 0 ||
-					   m->nodes.len + more_bytes > WIRE_HISTORY_PAGE_BYTES);
+	return m->new_count > 0 &&
+	       (m->new_count == history_page_limit(m->request->limit) ||
+		       m->history->work_bytes <= 0 || tombstones_fill_page(&m->tombstones) ||
+		       m->nodes.len + more_bytes > WIRE_HISTORY_PAGE_BYTES);
 }
 
 /* Returns the last path that the page covers; empty if it covers the rest. The cursor and its ancestors come first on
@@ -80,7 +84,8 @@ static struct rt_slice fill(struct merge *m)
 		bool is_new = history_cursor_precedes(m->cursor, path);
 		if (!is_new && !history_path_within(m->cursor.path, path))
 			continue;
-		if (old != NULL && !undo(m, old, &node.version))
+		struct record change = { 0 };
+		if (old != NULL && !undo(m, old, &node.version, &change))
 			return m->end;
 		if (!node.version
 				.exists) /* live and unchanged, below a node that the caller may not read */
@@ -91,6 +96,7 @@ static struct rt_slice fill(struct merge *m)
 		if (is_full(m, wire_history_node_size(&node)))
 			return m->last;
 		HISTORY_APPEND(&m->nodes, wire_history_node, &node);
+		tombstones_attach(&m->tombstones, change.block != 0 ? &change : NULL);
 		m->count++;
 		m->new_count += is_new;
 		m->last = path;
@@ -139,6 +145,7 @@ int32_t answer_nodes(struct history *h, struct history_query *q, int64_t now_ms)
 	} else {
 		m.end = earlier_end(history_slice(&q->live_end), m.window.end);
 		h->work_bytes = (int64_t)h->options.work_bytes; /* the scan may have used it up */
+		tombstones_begin(h, q, &m.tombstones);
 		next_live(&m);
 		struct rt_slice last = fill(&m);
 		if (last.len > 0)

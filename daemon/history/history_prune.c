@@ -29,6 +29,7 @@ static void drop_before(struct history *h, int64_t block)
 	h->meta.first_block = block;
 	file_delete_before(h->file, TABLE_BLOCKS, block);
 	index_prune(h);
+	tombstones_prune(h);
 	if (file_get(h->file, TABLE_POLICIES, SEEK_AT_OR_BEFORE, h->meta.oldest_zxid, &policy))
 		file_delete_before(h->file, TABLE_POLICIES, policy.id); /* H4 */
 	h->is_dirty = true;

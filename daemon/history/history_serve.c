@@ -3,7 +3,7 @@
 
 void history_submit(struct history *h, struct history_query *q)
 {
-	h->queries++;
+	h->queries += !q->is_recheck;
 	rt_list_append(&h->ready, &q->link);
 }
 
@@ -38,10 +38,17 @@ int64_t query_set_policy(struct history *h, struct history_query *q, int64_t zxi
 
 static int32_t answer(struct history *h, struct history_query *q, int64_t now_ms, int64_t wall_ms)
 {
-	rt_buf_clear(&q->answer);
+	rt_buf_clear(&q->last_acls);
 	if (h->file != NULL)
 		index_load(h);
 	history_check(h);
+	if (q->is_recheck) {
+		tombstones_recheck(h, q);
+		return ZK_OK;
+	}
+	rt_buf_clear(&q->answer);
+	q->recorded_zxid = h->meta.zxid;
+	q->recorded_block = h->meta.next_block;
 	h->work_bytes = (int64_t)h->options.work_bytes;
 	switch (q->op) {
 	case WIRE_OP_PANDO_HISTORY_STATUS:

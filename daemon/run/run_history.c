@@ -236,7 +236,9 @@ void run_history_open(struct run *r)
 				t->path);
 	} else if (start_random(&options.hash_seed, sizeof options.hash_seed, &err) != 0 ||
 		   history_open(&options, &t->history, &t->found, &err) != 0) {
-		say(RUN_CONF_WARN, "%s; history is off until that file is deleted", err.text);
+		say(RUN_CONF_WARN, "%s; history is off until %s", err.text,
+			err.code == PANDO_EFORMAT ? "that file is deleted"
+						  : "that is fixed and the server is restarted");
 	}
 	if (t->history == NULL) {
 		free(t->path);

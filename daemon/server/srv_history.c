@@ -1,5 +1,6 @@
 /* History queries: their checks, and their way to the driver and back (base/history_query.h). The request stays at the
- * head of the connection's input until it is answered, and is served twice with a view: to ask, and to reply. */
+ * head of the connection's input until it is answered, and is served twice with a view: to ask, and to reply. A recheck
+ * adds a third time. */
 #include "daemon/server/srv_history_int.h"
 
 #define FLAGS (WIRE_HISTORY_FLAG_DATA | WIRE_HISTORY_FLAG_ACL)
@@ -112,6 +113,19 @@ static int32_t prepare(
 	return q->request.len >= WIRE_HISTORY_STATUS_REQUEST_BYTES ? ZK_OK : ZK_MARSHALLING_ERROR;
 }
 
+static enum served submit(struct srv *s, struct srv_conn *c, struct history_query *q)
+{
+	q->shard = s->config.shard;
+	q->conn = conn_token(c);
+	q->charged_bytes = history_query_bytes(q);
+	s->history.count++;
+	s->history.bytes += q->charged_bytes;
+	s->client_bytes += q->charged_bytes;
+	rt_list_append(&s->history.queries, &q->link);
+	c->history.is_asked = true;
+	return WAIT_ANSWER;
+}
+
 static enum served ask(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_slice body, const struct state *view)
 {
@@ -119,17 +133,8 @@ static enum served ask(struct srv *s, struct srv_conn *c, const struct wire_requ
 	c->awaits_index = false;
 	int32_t err = prepare(s, c, view, q);
 	s->turn_bytes += q->live.len;
-	if (err == ZK_OK && !c->awaits_index) {
-		q->shard = s->config.shard;
-		q->conn = conn_token(c);
-		q->charged_bytes = history_query_bytes(q);
-		s->history.count++;
-		s->history.bytes += q->charged_bytes;
-		s->client_bytes += q->charged_bytes;
-		rt_list_append(&s->history.queries, &q->link);
-		c->history.is_asked = true;
-		return WAIT_ANSWER;
-	}
+	if (err == ZK_OK && !c->awaits_index)
+		return submit(s, c, q);
 	history_query_free(q);
 	if (err == ZK_OK)
 		return WAIT_VIEW;
@@ -141,8 +146,9 @@ static enum served ask(struct srv *s, struct srv_conn *c, const struct wire_requ
 
 /* ---- answers ---- */
 
+/* ZK_LATER if the query has been made a recheck. */
 static int32_t filter(struct srv *s, struct srv_conn *c, const struct state *view,
-	const struct history_query *q, struct rt_buf *out)
+	struct history_query *q, struct rt_buf *out)
 {
 	if (q->op == WIRE_OP_PANDO_HISTORY_STATUS) {
 		rt_buf_slice(out, history_slice(&q->answer));
@@ -151,20 +157,33 @@ static int32_t filter(struct srv *s, struct srv_conn *c, const struct state *vie
 	struct policy *then = q->has_policy ? policy_parse(history_slice(&q->policy), NULL) : NULL;
 	if (q->has_policy && then == NULL)
 		return ZK_NO_AUTH;
-	struct viewer v = { .s = s, .c = c, .view = view, .policy = then };
+	struct viewer v = { .s = s,
+		.c = c,
+		.view = view,
+		.policy = then,
+		.last_acls = rt_reader_of(q->last_acls.p, q->last_acls.len),
+		.earlier_verdicts = rt_reader_of(q->verdicts.p, q->verdicts.len) };
 	if (then != NULL)
 		policy_subject_of(then, conn_identities(c), &v.subject);
+	rt_buf_init(&v.verdicts, SIZE_MAX);
 	rt_buf_init(&v.masked[0], SIZE_MAX);
 	rt_buf_init(&v.masked[1], SIZE_MAX);
 	int32_t err = q->op == WIRE_OP_PANDO_HISTORY_CHANGES ? viewer_filter_changes(&v, q, out)
 							     : viewer_filter_nodes(&v, q, out);
+	if (err == ZK_OK && v.needs_recheck) {
+		rt_buf_slice(&q->verdicts, history_slice(&v.verdicts));
+		q->is_recheck = true;
+		q->zxid = s->zxid;
+		err = ZK_LATER;
+	}
+	rt_buf_done(&v.verdicts);
 	rt_buf_done(&v.masked[0]);
 	rt_buf_done(&v.masked[1]);
 	policy_free(then);
 	return err;
 }
 
-static void reply(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+static enum served reply(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	const struct state *view)
 {
 	struct history_query *q = c->history.answered;
@@ -173,6 +192,10 @@ static void reply(struct srv *s, struct srv_conn *c, const struct wire_request_h
 	c->history.answered = NULL;
 	int32_t err = q->err != ZK_OK ? q->err : filter(s, c, view, q, &out);
 	s->turn_bytes += q->answer.len;
+	if (err == ZK_LATER) {
+		rt_buf_done(&out);
+		return submit(s, c, q);
+	}
 	history_query_free(q);
 	if (err != ZK_OK) {
 		reply_error(s, c, h->xid, h->op, err);
@@ -183,6 +206,7 @@ static void reply(struct srv *s, struct srv_conn *c, const struct wire_request_h
 		rt_put_bytes(&w, out.p, out.len);
 	}
 	rt_buf_done(&out);
+	return SERVED;
 }
 
 enum served history_request_serve(struct srv *s, struct srv_conn *c,
@@ -195,8 +219,7 @@ enum served history_request_serve(struct srv *s, struct srv_conn *c,
 	s->turn_reads++;
 	if (c->history.answered == NULL)
 		return ask(s, c, h, rt_slice_of(body->p, rt_left(body)), view);
-	reply(s, c, h, view);
-	return SERVED;
+	return reply(s, c, h, view);
 }
 
 size_t history_conn_bytes(const struct srv_conn *c)

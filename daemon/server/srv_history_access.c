@@ -23,6 +23,49 @@ static bool acl_permits(const struct viewer *v, struct rt_vec acl, uint32_t righ
 		v->s->config.hash_seed);
 }
 
+/* Moves on to the next item of the page. What was denied before a recheck stays denied. */
+static void begin_item(struct viewer *v)
+{
+	struct rt_reader *last_acls = &v->last_acls;
+	v->revoked = 0;
+	if (rt_left(&v->earlier_verdicts) > 0) {
+		v->revoked = rt_get_u8(&v->earlier_verdicts);
+		(void)rt_get_slice(&v->earlier_verdicts);
+	}
+	while (rt_left(last_acls) > 0) {
+		uint8_t whose = rt_get_u8(last_acls);
+		if (whose == HISTORY_LAST_ACL_END)
+			return;
+		struct rt_slice entries = rt_get_slice(last_acls);
+		struct rt_vec acl = { .p = entries.p, .bytes = entries.len };
+		if ((v->revoked & WIRE_PERM_READ) != 0)
+			continue;
+		if (!acl_permits(v, acl, WIRE_PERM_READ))
+			v->revoked |= WIRE_PERM_READ;
+		if (whose == HISTORY_LAST_ACL_OWN && !acl_permits(v, acl, WIRE_PERM_ADMIN))
+			v->revoked |= WIRE_PERM_ADMIN;
+	}
+}
+
+/* Notes what the caller got of an item, and whether the recorder may have missed a deletion at or above its path. */
+static void end_item(struct viewer *v, const struct history_query *q, struct rt_slice path,
+	bool is_shown, uint8_t marks)
+{
+	if (q->is_recheck || q->recorded_zxid >= v->s->zxid)
+		return;
+	struct base_stat stat = { .czxid = INT64_MAX };
+	const struct znode *n = is_shown && path.len > 0 ? state_find(v->view, path) : NULL;
+	if (n != NULL)
+		state_node_stat(v->view, n, &stat);
+	if (!is_shown || stat.czxid <= q->recorded_zxid)
+		path.len = 0;
+	v->needs_recheck |= path.len > 0;
+	uint8_t denied = (marks & WIRE_HISTORY_MARK_REDACTED) != 0 ? WIRE_PERM_ADMIN : 0;
+	rt_buf_char(&v->verdicts, (char)(is_shown ? denied : WIRE_PERM_READ));
+	rt_store32(rt_buf_grow(&v->verdicts, 4), path.len);
+	rt_buf_slice(&v->verdicts, path);
+}
+
 static bool had_role(const struct viewer *v, uint32_t right, struct rt_slice path)
 {
 	return policy_judge(v->policy, &v->subject, right, path) != POLICY_REFUSED;
@@ -30,8 +73,8 @@ static bool had_role(const struct viewer *v, uint32_t right, struct rt_slice pat
 
 bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, struct rt_vec acl)
 {
-	return had_role(v, right, path) && acl_permits(v, acl, right) &&
-	       history_permits_now(v->s, v->c, v->view, right, path);
+	return (v->revoked & right) == 0 && had_role(v, right, path) &&
+	       acl_permits(v, acl, right) && history_permits_now(v->s, v->c, v->view, right, path);
 }
 
 struct rt_vec viewer_acl(
@@ -125,16 +168,20 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 	size_t work_bytes = 0;
 	int32_t count = 0;
 	while (rt_left(&r) > 0 && wire_history_change_decode(&r, &change) == 0) {
-		if (work_bytes >
-			LIMIT_HISTORY_ANCESTOR_BYTES) { /* apply waits for the tree's lock */
+		/* Apply waits for the tree's lock. After a recheck, the page ends no later than it did before. */
+		if (work_bytes > LIMIT_HISTORY_ANCESTOR_BYTES ||
+			(q->is_recheck && rt_left(&v->earlier_verdicts) == 0)) {
 			a.stop = WIRE_HISTORY_STOP_MORE;
 			a.next = (struct wire_history_position){ change.zxid,
 				change.index + backwards };
 			a.gap = (struct wire_history_gap){ 0 };
 			break;
 		}
-		if (is_reachable(v, top_of(v, &request), change.path, &work_bytes) &&
-			redact(v, request.flags, &change)) {
+		begin_item(v);
+		bool is_shown = is_reachable(v, top_of(v, &request), change.path, &work_bytes) &&
+				redact(v, request.flags, &change);
+		end_item(v, q, change.path, is_shown, change.marks);
+		if (is_shown) {
 			HISTORY_APPEND(&shown, wire_history_change, &change);
 			count++;
 		} else {
@@ -203,8 +250,11 @@ int32_t viewer_filter_nodes(struct viewer *v, const struct history_query *q, str
 	int32_t err = ZK_OK;
 	struct rt_reader r = rt_reader_of_vec(a.nodes);
 	struct wire_history_node node;
-	while (err == ZK_OK && rt_left(&r) > 0 && wire_history_node_decode(&r, &node) == 0)
+	while (err == ZK_OK && rt_left(&r) > 0 && wire_history_node_decode(&r, &node) == 0) {
+		begin_item(v);
 		err = list_node(v, &l, &node);
+		end_item(v, q, node.path, !history_path_within(node.path, l.closed), node.marks);
+	}
 	if (history_path_within(history_cursor_decode(a.cursor).path, l.closed)) {
 		history_cursor_encode(&cursor, (struct history_cursor){ l.closed, true });
 		a.cursor = history_slice(&cursor);

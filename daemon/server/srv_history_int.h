@@ -13,6 +13,10 @@ struct viewer {
 	const struct policy *policy; /* then; NULL for none */
 	struct policy_subject subject;
 	struct rt_buf masked[2]; /* for viewer_acl */
+	uint32_t revoked; /* the rights that deleted nodes' last ACLs deny on the current item */
+	struct rt_reader last_acls, earlier_verdicts; /* what is left of the query's */
+	struct rt_buf verdicts;                       /* for a recheck */
+	bool needs_recheck;
 };
 
 /* srv_history_access.c */
@@ -20,7 +24,7 @@ struct viewer {
  * ancestor, whose readers may also learn that it is gone. */
 bool history_permits_now(struct srv *s, struct srv_conn *c, const struct state *view,
 	uint32_t right, struct rt_slice path);
-/* The same, both now and then, when the path had this ACL. */
+/* The same, both now and then, when the path had this ACL. For the current item of a page. */
 bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, struct rt_vec acl);
 /* An ACL as the caller gets it, in v->masked[slot] if it has to be copied. */
 struct rt_vec viewer_acl(

@@ -1,5 +1,6 @@
 /* The history on a real file: what a record says, gaps, bounds, a damaged file, and who may see what. */
 #include <stdio.h>
+#include <sys/resource.h>
 
 #include "schema/runtime/rt_rand.h"
 #include "tests/lib/history_rig.h"
@@ -611,6 +612,25 @@ START_TEST(test_damage_gives_a_gap_and_never_a_wrong_answer)
 }
 END_TEST
 
+START_TEST(test_a_file_that_cannot_be_opened_for_now_is_kept)
+{
+	struct rlimit usual;
+	struct history_found found;
+	struct rt_err err;
+	begin();
+	create("/a", "1");
+	rig_stop(&rig, false);
+	ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &usual), 0);
+	ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){ 0, usual.rlim_max }), 0);
+	int rc = history_open(&rig.options, &rig.history, &found, &err);
+	int restored = setrlimit(RLIMIT_NOFILE, &usual);
+	ck_assert(restored == 0 && rc == PANDO_EIO);
+	ck_assert_ptr_nonnull(strstr(err.text, "history.db: "));
+	rig_start(&rig, rig_zxid(&rig));
+	ck_assert_str_eq(values("/a", 0, 0, 0), "1 END");
+}
+END_TEST
+
 /* ---- access ---- */
 
 START_TEST(test_a_change_needs_read_then_and_now)
@@ -653,6 +673,108 @@ START_TEST(test_a_deleted_node_takes_its_ancestors_acl_for_now)
 	ck_assert_str_eq(values("/p/gone", 0, 0, 0), "x (gone) END");
 	rig_set_acl(&rig, "/p", al_and_world(0));
 	ck_assert_str_eq(values("/p/gone", 0, 0, 0), "NO_AUTH");
+	ck_assert_str_eq(values("/", 0, 0, 0), "END");
+}
+END_TEST
+
+START_TEST(test_a_deleted_nodes_last_acl_goes_on_counting)
+{
+	rig.options.max_bytes = MIB; /* for several segments */
+	begin();
+	be("digest", "al:alhash");
+	create("/big", "");
+	int64_t zxid = create("/a", "early");
+	write_noise(100000, 4000);
+	rig_set_acl(&rig, "/a", al_and_world(_i == 0 ? 0 : WIRE_PERM_READ));
+	rig_delete(&rig, "/a");
+	write_noise(100000, 4000);
+	ck_assert_str_eq(values("/a", 0, 0, 0), "early (acl) (gone) END");
+	ck_assert(reply_has("10.0.0.1"));
+	be("digest", "bo:bohash");
+	ck_assert_str_eq(values("/a", 0, 0, 0), _i == 0 ? "END" : "early (acl) (gone) END");
+	ck_assert(!reply_has("10.0.0.1"));
+	create("/a", "again");
+	rig_stop(&rig, false);
+	rig_start(&rig, rig_zxid(&rig));
+	ck_assert_str_eq(values("/a", BACKWARDS, 0, 0),
+		_i == 0 ? "again END" : "again (gone) (acl) early END");
+	ck_assert_str_eq(tree("/a", zxid), _i == 0 ? "NO_AUTH" : "/a=early ");
+}
+END_TEST
+
+START_TEST(test_a_deleted_parent_goes_on_hiding_its_children)
+{
+	begin();
+	be("digest", "al:alhash");
+	create("/t", "t");
+	rig_create(&rig, "/t/p", S("p"), al_and_world(0), 0);
+	int64_t zxid = create("/t/p/secret", "1");
+	rig_delete(&rig, "/t/p/secret");
+	rig_delete(&rig, "/t/p");
+	create("/t/p", "open");
+	create("/t/p/new", "2");
+	ck_assert_str_eq(values("/t", 0, 0, 0), "t p 1 (gone) (gone) open 2 END");
+	be("digest", "bo:bohash");
+	ck_assert_str_eq(values("/t", 0, 0, 0), "t open 2 END");
+	ck_assert_str_eq(values("/t/p/secret", 0, 0, 0), "END");
+	ck_assert_str_eq(tree("/t/p/secret", zxid), "NO_AUTH");
+}
+END_TEST
+
+/* Lets the recorder answer, but not yet the shard filter the answer. */
+static void answer_unfiltered(void)
+{
+	rig_settle(&rig);
+	while (srv_has_work(rig.shard)) {
+		srv_turn(rig.shard, rig.now_ms);
+		srv_work(rig.shard, NULL);
+		srv_work(rig.shard, rig.state);
+	}
+	history_submit(rig.history, srv_next_history_query(rig.shard));
+	srv_history_answer(rig.shard, history_serve(rig.history, rig.now_ms, rig.wall_ms));
+}
+
+START_TEST(test_a_deletion_during_a_query_reveals_nothing)
+{
+	struct rt_reader body;
+	int32_t err;
+	begin();
+	create("/a", "secret-a");
+	create("/b", "secret-b");
+	create("/c", "public");
+	rig_set_acl(&rig, "/a", al_and_world(0));
+	rig_set_acl(&rig, "/b", al_and_world(0));
+	MAKE(&text, wire_history_changes_request,
+		{ .scope = WIRE_HISTORY_SCOPE_SUBTREE, .flags = ALL, .path = S("/") });
+	rig_send(&rig, WIRE_OP_PANDO_HISTORY_CHANGES, make_slice(&text));
+	answer_unfiltered();
+	rig_delete(&rig, "/a");
+	rig_delete(&rig, "/c");
+	ck_assert(!rig_poll(&rig, &err, &body));
+	rig_settle(&rig);
+	rig_delete(&rig, "/b"); /* which the recheck misses in its turn */
+	ck_assert(rig_poll(&rig, &err, &body) && err == ZK_OK);
+	ck_assert(reply_has("public") && !reply_has("secret"));
+}
+END_TEST
+
+START_TEST(test_last_acls_stay_within_max_bytes_and_last_as_long_as_their_changes)
+{
+	char path[32];
+	struct rt_vec closed = al_and_world(0);
+	rig.options.max_bytes = MIB;
+	begin();
+	for (int i = 1; i <= 9000; i++) {
+		(void)snprintf(path, sizeof path, "/%d", i);
+		create(path, "early");
+		rig_set_acl(&rig, path, closed);
+		rig_delete(&rig, path);
+		if (i % 500 == 0) {
+			rig_settle(&rig);
+			ck_assert_uint_le(rig_disk_bytes(&rig), MIB);
+		}
+	}
+	ck_assert(status().oldest_zxid > 0 && status().oldest_zxid < rig_zxid(&rig) - 3000);
 	ck_assert_str_eq(values("/", 0, 0, 0), "END");
 }
 END_TEST
@@ -836,6 +958,11 @@ int main(void)
 	tcase_add_test(t, test_damage_gives_a_gap_and_never_a_wrong_answer);
 	tcase_add_test(t, test_a_change_needs_read_then_and_now);
 	tcase_add_test(t, test_a_deleted_node_takes_its_ancestors_acl_for_now);
+	tcase_add_test(t, test_a_file_that_cannot_be_opened_for_now_is_kept);
+	tcase_add_loop_test(t, test_a_deleted_nodes_last_acl_goes_on_counting, 0, 2);
+	tcase_add_test(t, test_a_deleted_parent_goes_on_hiding_its_children);
+	tcase_add_test(t, test_a_deletion_during_a_query_reveals_nothing);
+	tcase_add_test(t, test_last_acls_stay_within_max_bytes_and_last_as_long_as_their_changes);
 	tcase_add_test(t, test_nothing_below_an_unreadable_node_is_named);
 	tcase_add_loop_test(t, test_roles_count_then_and_now_also_across_a_gap, 0, 2);
 	tcase_add_test(t, test_no_change_below_an_unreadable_node_is_listed);
