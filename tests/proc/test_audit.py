@@ -391,7 +391,7 @@ def failing_file(t: Runner) -> None:
             writer.send("create", "/waiting")
             other.must("delete", "/old")
             t.eq(other.err("exists", "/waiting"), zkwire.NONODE, "the write that waits")
-            t.ok("cannot open " + current in server.stderr(), "the server says why")
+            wait_until(lambda: "cannot open " + current in server.stderr(), "the server to say why")
             server.kill9()
         os.rmdir(current)
         server.start().terminate()
