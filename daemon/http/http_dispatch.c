@@ -74,11 +74,12 @@ static bool refuse_foreign(struct http_request *req, const char *code, const cha
 	rt_buf_init(&quoted, 1024);
 	rt_buf_quoted(&quoted, rt_slice_of(value, strnlen(value, 200)));
 	req->server->stats.foreign_refused++;
-	audit_record(&req->server->options.audit, &(struct audit_event){ .kind = AUDIT_DENIED,
-							  .operation = "request",
-							  .reason = code,
-							  .address = rt_slice_str(req->caller.address),
-							  .http = true });
+	audit_record(
+		&req->server->options.audit, &(struct audit_event){ .kind = AUDIT_DENIED,
+						     .operation = "request",
+						     .reason = code,
+						     .address = rt_slice_str(req->caller.address),
+						     .http = true });
 	say_limited(&req->server->refused, run_now_ms(), RUN_CONF_WARN,
 		"%s: HTTP request refused: %s (%.*s); %s", req->caller.name, message,
 		(int)quoted.len, (const char *)quoted.p, remedy);

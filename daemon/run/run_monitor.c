@@ -252,11 +252,12 @@ static void audit_refusal(const struct run_monitor *m, const struct http_caller 
 	const struct word *word, const char *reason, bool dry_run)
 {
 	struct rt_buf encoded;
-	audit_record(&m->run->recorder, &(struct audit_event){ .kind = dry_run ? AUDIT_DRY_RUN : AUDIT_DENIED,
-						.operation = word->name,
-						.reason = reason,
-						.identities = identities_of(caller, &encoded),
-						.http = true });
+	audit_record(&m->run->recorder,
+		&(struct audit_event){ .kind = dry_run ? AUDIT_DRY_RUN : AUDIT_DENIED,
+			.operation = word->name,
+			.reason = reason,
+			.identities = identities_of(caller, &encoded),
+			.http = true });
 	rt_buf_done(&encoded);
 }
 

@@ -234,10 +234,11 @@ bool srv_may_monitor(struct srv *s, const struct state *view, const char *peer,
 		.path = rt_slice_str("/") };
 	count_refusal(s, &what);
 	log_refusal(s, peer, identities, &what, command);
-	audit_record(&s->config.audit, &(struct audit_event){ .kind = what.refused ? AUDIT_DENIED : AUDIT_DRY_RUN,
-					       .operation = command,
-					       .reason = "role",
-					       .identities = identities });
+	audit_record(&s->config.audit,
+		&(struct audit_event){ .kind = what.refused ? AUDIT_DENIED : AUDIT_DRY_RUN,
+			.operation = command,
+			.reason = "role",
+			.identities = identities });
 	return !what.refused;
 }
 

@@ -275,9 +275,10 @@ static int32_t run_branch(struct write *w, uint32_t most)
 		DECODE(&w->request, wire_multi_header, h);
 		if (h.done)
 			break;
-		bool as_create2 =
-			h.type == WIRE_OP_CREATE_CONTAINER || h.type == WIRE_OP_PANDO_CREATE_PARENTS;
-		MAKE(w->reply, wire_multi_header, { .type = as_create2 ? WIRE_OP_CREATE2 : h.type });
+		bool as_create2 = h.type == WIRE_OP_CREATE_CONTAINER ||
+				  h.type == WIRE_OP_PANDO_CREATE_PARENTS;
+		MAKE(w->reply, wire_multi_header,
+			{ .type = as_create2 ? WIRE_OP_CREATE2 : h.type });
 		int32_t err = run_operation(w, h.type);
 		if (result == ZK_OK) {
 			result = err;

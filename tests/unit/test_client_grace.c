@@ -246,7 +246,8 @@ int main(void)
 	tcase_add_test(t, test_patience_with_a_silent_server_doubles_until_one_is_prompt);
 	tcase_add_test(t, test_prompt_reply_restores_the_patience_of_a_client_too_busy_to_ping);
 	tcase_add_test(t, test_one_silent_handshake_does_not_use_up_the_grace_period);
-	tcase_add_test(t, test_every_server_is_tried_within_the_grace_period_however_long_the_outage);
+	tcase_add_test(
+		t, test_every_server_is_tried_within_the_grace_period_however_long_the_outage);
 	tcase_add_test(t, test_long_poll_ends_before_a_ping_is_due);
 	tcase_add_loop_test(t, test_leaving_cancels_the_grace_period_and_closing_does_not, 0, 2);
 	return unit_run(s);
