@@ -199,8 +199,8 @@ static void turn(struct run_history *t, struct run_letter *letters)
 static void *recorder_main(void *arg)
 {
 	struct run_history *t = arg;
-	id_t self = (id_t)gettid(); /* on Linux each thread has a priority of its own */
-	(void)setpriority(PRIO_PROCESS, self, getpriority(PRIO_PROCESS, self) + NICENESS);
+	/* On Linux each thread has a priority of its own, and 0 names the calling one. */
+	(void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + NICENESS);
 	(void)pthread_setschedparam(pthread_self(), SCHED_BATCH, &(struct sched_param){ 0 });
 	maintain(t); /* before a file is made, on what may be a full disk */
 	load(t);
