@@ -39,7 +39,7 @@ def upgrade(ensemble):
         del ensemble[1].own["entryLevel"]
         ensemble[1].start()
         settle(ensemble)
-    for member in ensemble:
+    for member in ensemble.running():
         wait_until(lambda api=member.api: api.put("/nodes/old") and api.put("/nodes/old", b"", key("k")).status == 200,
                    "version 4")
 
@@ -93,6 +93,8 @@ def test_keys_sessions_and_locks_outlive_the_leader(t, ensemble):
 
 def test_a_member_without_a_leader_stops_answering(t, ensemble):
     upgrade(ensemble)
+    for spare in list(ensemble.running())[2:]:  # unless an earlier case has killed one
+        spare.kill9()
     last = ensemble.wait_leader()
     (other,) = (member for member in ensemble.running() if member is not last)
     persist(lambda: last.api.put("/nodes/alone?create"))
