@@ -32,6 +32,12 @@ static bool char_refused(uint32_t c)
 	return c <= 0x1f || (c >= 0x7f && c <= 0x9f) || (c >= 0xd800 && c <= 0xf8ff) || c >= 0xfff0;
 }
 
+uint32_t path_char_bytes(const uint8_t *p, uint32_t left)
+{
+	uint32_t len = 0;
+	return char_refused(utf8_next(p, left, &len)) ? 0 : len;
+}
+
 /* A part that begins at `from` and ends before `to`. */
 static bool part_valid(struct rt_slice path, uint32_t from, uint32_t to)
 {
@@ -62,8 +68,8 @@ bool state_path_valid(struct rt_slice path)
 			i++;
 			continue;
 		}
-		uint32_t len = 0;
-		if (char_refused(utf8_next(path.p + i, path.len - i, &len)))
+		uint32_t len = path_char_bytes(path.p + i, path.len - i);
+		if (len == 0)
 			return false;
 		i += len;
 	}

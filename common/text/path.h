@@ -7,6 +7,9 @@
 /* ZooKeeper's rules for a path that a create, setData, setACL or check may name. */
 bool state_path_valid(struct rt_slice path);
 
+/* The length of the character at p, of at most `left` bytes; 0 if a path may not hold it. */
+uint32_t path_char_bytes(const uint8_t *p, uint32_t left);
+
 /* Where the last '/' is, or -1. */
 int64_t path_last_slash(struct rt_slice path);
 /* /, /zookeeper, /zookeeper/config and /zookeeper/quota. */

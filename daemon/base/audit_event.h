@@ -32,6 +32,7 @@ struct audit_event {
 	struct rt_vec identities; /* encoded disk_identity; hashes are removed later */
 	struct rt_slice address;  /* null: the `ip` among the identities, if there is one */
 	bool http;
+	const char *keys_api; /* as in feed_entry */
 };
 
 /* What the audit log asks of writes that grow the tree. */

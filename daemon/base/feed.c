@@ -132,11 +132,20 @@ struct feed_entry *feed_entry(struct feed_batch *b, int64_t zxid, int64_t time_m
 	return e;
 }
 
+static void *alloc_zeroed(struct feed_batch *b, size_t bytes, size_t align)
+{
+	uint8_t *p = feed_alloc(b, bytes + align - 1);
+	return memset(p + -(uintptr_t)p % align, 0, bytes);
+}
+
 struct change_past *feed_past(struct feed_batch *b)
 {
-	const size_t align = _Alignof(struct change_past);
-	uint8_t *p = feed_alloc(b, sizeof(struct change_past) + align - 1);
-	return memset(p + -(uintptr_t)p % align, 0, sizeof(struct change_past));
+	return alloc_zeroed(b, sizeof(struct change_past), _Alignof(struct change_past));
+}
+
+struct change_key *feed_key(struct feed_batch *b)
+{
+	return alloc_zeroed(b, sizeof(struct change_key), _Alignof(struct change_key));
 }
 
 uint8_t *feed_alloc(struct feed_batch *b, size_t n)

@@ -46,6 +46,7 @@ enum change_kind {
 	CHANGE_ENDED_DROPPED,
 	CHANGE_MEMBERS, /* who belongs to the ensemble */
 	CHANGE_CLOCK,   /* a new epoch of elapsed time */
+	CHANGE_KEYSPACE, /* one was created or compacted; before any change of its keys in that entry */
 	CHANGE_REPLACED, /* the whole state, by another server's: nobody knows what changed. Alone in its batch */
 };
 
@@ -65,16 +66,27 @@ struct change_past {
 	uint32_t parent_children;
 };
 
+/* What a change of a key's znode is to its keyspace. One entry can change a key more than once. */
+struct change_key {
+	int64_t revision; /* of the put or deletion; 0 in a CHANGE_ACL, which is neither */
+	/* The key's blocks, for keyspace_pair; NULL where it does not exist. References held by the batch. A put keeps
+	 * the ACL, so change_node.readers is that of both. */
+	struct rt_blob *before;
+	struct rt_blob *after;
+	int64_t lock_index; /* afterwards, for the state file */
+};
+
 /* The whole node after the change, or as it was, of a deleted one. */
 struct change_node {
 	struct rt_slice path; /* null in a CHANGE_STAT, which nobody watches */
 	struct rt_slice name; /* last part of the path; empty for the root */
 	bool name_in_data; /* it stands in the memory of the data, behind them, and lives as long */
+	uint8_t keyspace; /* 1 + the id of the keyspace that it is part of; 0 for none */
 	int64_t id;
 	int64_t parent_id;    /* 0 for the root */
 	struct rt_blob *data; /* NULL for null data; a reference held by the batch */
 	struct base_stat stat;
-	int64_t created; /* children ever created under it */
+	int64_t created; /* children ever created under it; in keyspaces, see the table nodes */
 	int64_t ttl_ms;  /* time to live; -1 for a container; else 0 */
 	uint32_t acl;    /* number of its list */
 	/* Who may read it, and its parent: entries of their lists, for a shard that has an event for somebody. NULL
@@ -82,6 +94,7 @@ struct change_node {
 	struct rt_blob *readers;
 	struct rt_blob *parent_readers;
 	const struct change_past *past; /* NULL without provenance, and in a CHANGE_STAT */
+	const struct change_key *key;   /* NULL unless it is a key */
 };
 
 struct change_session {
@@ -123,6 +136,16 @@ struct change_members {
 	struct rt_slice encoded;
 };
 
+/* A keyspace as it is afterwards. */
+struct change_keyspace {
+	uint32_t id;
+	uint8_t dialect;
+	bool is_new; /* it was empty, at revision 1, until this entry */
+	struct rt_slice root;
+	int64_t revision; /* it can have been raised, and is then compacted too */
+	int64_t compacted;
+};
+
 /* Where a batch leaves the replicated state: what a state file that has everything up to it must say. */
 struct feed_mark {
 	int64_t zxid;
@@ -143,6 +166,7 @@ struct change {
 		struct change_results results;
 		struct change_ended ended;
 		struct change_members members;
+		struct change_keyspace keyspace;
 		struct rt_slice epochs; /* as in the table clock */
 	};
 };
@@ -204,6 +228,7 @@ struct feed_entry {
 	uint32_t change_count;
 	uint8_t cause; /* enum wire_cause; NONE for a no-op or a write that was not run, such as a duplicate */
 	bool http;
+	const char *keys_api; /* "etcd" or "consul" for a request of that API, which is not `http`; else NULL */
 	int32_t op; /* enum wire_op, without PANDO_DELEGATED around it; a handshake is CREATE_SESSION */
 	int64_t session_id;       /* that asked, or ended; 0 for none */
 	struct rt_slice address;  /* of the client; null if unknown */
@@ -283,6 +308,8 @@ struct result *feed_result(
 struct feed_entry *feed_entry(struct feed_batch *b, int64_t zxid, int64_t time_ms);
 /* A zeroed change_past that lives as long as the batch's contents. */
 struct change_past *feed_past(struct feed_batch *b);
+/* Likewise. */
+struct change_key *feed_key(struct feed_batch *b);
 /* Bytes that live as long as the batch's contents. */
 uint8_t *feed_alloc(struct feed_batch *b, size_t n);
 struct rt_slice feed_copy(struct feed_batch *b, struct rt_slice s);

@@ -9,6 +9,6 @@ server_sources = files(
   'srv_history.c', 'srv_history_access.c', 'srv_history_live.c',
 )
 server_lib = static_library('pando_server', server_sources,
-  include_directories: root_inc, dependencies: [base_dep, wire_dep, disk_dep, errors_dep])
+  include_directories: root_inc, dependencies: [base_dep, wire_dep, disk_dep, keys_dep, errors_dep])
 server_dep = declare_dependency(link_with: [server_lib, state_lib],
-  dependencies: [base_dep, wire_dep, disk_dep, errors_dep])
+  dependencies: [base_dep, wire_dep, disk_dep, keys_dep, errors_dep])

@@ -81,6 +81,7 @@ static bool feed_change_seen(struct srv *s, const struct feed_batch *batch, uint
 	case CHANGE_ENDED_DROPPED:
 	case CHANGE_MEMBERS:
 	case CHANGE_CLOCK:
+	case CHANGE_KEYSPACE:
 		break;
 	case CHANGE_REPLACED:
 		state_replaced(s);

@@ -165,7 +165,8 @@ static void note_growth_refused(struct srv *s, const struct srv_conn *c, int32_t
 int32_t request_refuse_costly(struct srv *s, const struct srv_conn *c, enum cost_limit limit)
 {
 	s->stats.cost_refused++;
-	conn_notice(s, c, cost_limit_def(limit)->notice, cost_limit_def(limit)->value, NOTICE_WARN);
+	const struct cost_limit_def *def = cost_limit_def(limit);
+	conn_notice(s, c, def->notice, def->value, def->value != 0 ? NOTICE_WARN : NOTICE_WARN_BARE);
 	return cost_limit_error(limit, c->extended || c->internal);
 }
 

@@ -8,6 +8,6 @@ state_sources = files(
   'op_table.c', 'state_acl_memo.c', 'state_cost.c', 'state_delegated.c', 'state_provenance.c',
 )
 state_lib = static_library('pando_state', state_sources,
-  include_directories: root_inc, dependencies: [base_dep, policy_dep, wire_dep, disk_dep, errors_dep])
+  include_directories: root_inc, dependencies: [base_dep, policy_dep, wire_dep, disk_dep, keys_dep, errors_dep])
 state_dep = declare_dependency(link_with: state_lib,
-  dependencies: [base_dep, policy_dep, wire_dep, disk_dep, errors_dep])
+  dependencies: [base_dep, policy_dep, wire_dep, disk_dep, keys_dep, errors_dep])

@@ -6,6 +6,7 @@
  * entry.
  *
  * C1  what apply counts depends on the log alone: not on a hash seed, nor on the order of siblings */
+#include "daemon/state/keys/keyspace.h"
 #include "daemon/state/state_txn.h"
 
 #define QUOTA_ROOT "/zookeeper/quota"
@@ -15,6 +16,8 @@
 #define HASH_DISCOUNT 16u
 
 #define REFUSED(text) text, "request refused: " text "; limit"
+/* A rule that has no number. */
+#define FORBIDDEN(text) text, "request refused: " text, 0, ZK_BAD_ARGUMENTS
 
 const struct cost_limit_def *cost_limit_def(enum cost_limit limit)
 {
@@ -43,6 +46,27 @@ const struct cost_limit_def *cost_limit_def(enum cost_limit limit)
 			DISK_EPHEMERAL_NODES, ZK_SYSTEM_ERROR },
 		[COST_EPHEMERAL_BYTES] = { REFUSED("too many bytes in the session's ephemeral paths"),
 			DISK_EPHEMERAL_BYTES, ZK_SYSTEM_ERROR },
+		[COST_KEY_NAME] = { FORBIDDEN("in a keyspace, a name must be that of a key or a "
+					      "directory; see KEYSPACES in pando-extensions(7)") },
+		[COST_KEY_BYTES] = { REFUSED("too many bytes in a key"), KEYS_KEY_BYTES,
+			ZK_BAD_ARGUMENTS },
+		[COST_KEY_DEPTH] = { REFUSED("too many slashes in a key"), KEYS_KEY_DEPTH,
+			ZK_BAD_ARGUMENTS },
+		[COST_KEY_MODE] = { FORBIDDEN(
+			"a keyspace takes no ephemeral, sequential, container or TTL nodes") },
+		[COST_KEY_CHILD] = { FORBIDDEN(
+			"a key has no children; leave the = out of the parent's name") },
+		[COST_KEY_DIRECTORY_DATA] = { FORBIDDEN(
+			"a directory of a keyspace has no data; the name of a key ends in =") },
+		[COST_KEY_COUNTERS] = { FORBIDDEN("counters in a keyspace cannot be raised") },
+		[COST_KEY_RESERVED] = { FORBIDDEN("only the server writes a keyspace's root, its "
+						  "leases, its lock delays and " KEYSPACES_PATH) },
+		[COST_KEY_ATTRIBUTES] = { FORBIDDEN(
+			"only a key can have a lease, and only one of Consul's can have flags") },
+		[COST_KEY_NO_LEASE] = { FORBIDDEN(
+			"the key's lease has ended, or another lease holds or delays its lock") },
+		[COST_KEY_LEASE_FULL] = { REFUSED("too many keys on a lease, or too long ones"),
+			KEYS_LEASE_KEYS, ZK_BAD_ARGUMENTS },
 	};
 	ASSERT(limit != COST_WITHIN_LIMITS && limit < COST_LIMITS);
 	return &limits[limit];

@@ -156,12 +156,24 @@ enum cost_limit {
 	COST_QUOTA_BYTES,
 	COST_EPHEMERALS,
 	COST_EPHEMERAL_BYTES,
+	/* What a write of a znode may not do in a keyspace. */
+	COST_KEY_NAME,
+	COST_KEY_BYTES,
+	COST_KEY_DEPTH,
+	COST_KEY_MODE,
+	COST_KEY_CHILD,
+	COST_KEY_DIRECTORY_DATA,
+	COST_KEY_COUNTERS,
+	COST_KEY_RESERVED,
+	COST_KEY_ATTRIBUTES,
+	COST_KEY_NO_LEASE,
+	COST_KEY_LEASE_FULL,
 	COST_LIMITS,
 };
 struct cost_limit_def {
 	const char *text;   /* what is wrong */
 	const char *notice; /* for the log, which adds the value */
-	int64_t value;
+	int64_t value;      /* 0 for a rule that has none */
 	int32_t err; /* codes zk */
 };
 /* Of any but COST_WITHIN_LIMITS. Static. */
@@ -194,6 +206,9 @@ struct state_counts {
 	uint64_t result_bytes; /* of numbered writes, remembered */
 	uint64_t ended;        /* sessions that are gone, with results that are not */
 	uint64_t keys;         /* idempotency keys, whose results count in result_bytes */
+	uint64_t keyspace_keys;  /* of all keyspaces; they count as nodes too */
+	uint64_t leases;         /* likewise */
+	uint64_t keyspace_bytes; /* memory of those beyond that of nodes; differs between members */
 };
 void state_counts(const struct state *s, struct state_counts *ret);
 

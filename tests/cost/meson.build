@@ -2,7 +2,7 @@
 # place of the ordinary libraries.
 counted_lib = static_library('counted', state_sources, server_sources,
   c_args: '-fsanitize-coverage=trace-pc', include_directories: root_inc,
-  dependencies: [base_dep, policy_dep, wire_dep, disk_dep, errors_dep], build_by_default: false)
+  dependencies: [base_dep, policy_dep, wire_dep, disk_dep, keys_dep, errors_dep], build_by_default: false)
 
 wrapped = []
 foreach name : ['rt_alloc', 'rt_calloc', 'rt_alloc_aligned', 'rt_realloc', 'rt_free', 'memcpy', 'memcmp']

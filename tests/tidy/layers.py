@@ -9,6 +9,7 @@ PURE_HEADERS_AND_STDLIB = PURE_HEADERS | {"stdlib.h"}
 RUNTIME = ["schema/runtime/", "schema/errors_gen.h"]
 FLOOR = RUNTIME + ["common/"]
 WIRE, DISK, PEER = "schema/wire_gen.h", "schema/disk_gen.h", "schema/peer_gen.h"
+KEYS, KEYSPACE = "schema/keys_gen.h", "daemon/state/keys/keyspace.h"
 STORE = ["daemon/store/store_file.h", "daemon/store/store_ids.h"]
 # A feature's thread is one file in its directory, and the only one there that may know of threads and clocks.
 THREAD = FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/data/data.h", "daemon/os/"]
@@ -24,8 +25,9 @@ LAYERS = {
     "common/": (["schema/", "common/", "pando/types.h", "pando/history_types.h"], ANY_SYSTEM),
     "daemon/base/": (FLOOR, PURE_HEADERS),
     "daemon/raft/": (FLOOR + ["daemon/base/", DISK, PEER], PURE_HEADERS),
-    "daemon/state/": (FLOOR + ["daemon/base/", WIRE, DISK], PURE_HEADERS_AND_STDLIB),
-    "daemon/server/": (FLOOR + ["daemon/base/", "daemon/state/view.h", "daemon/state/op_table.def", WIRE, DISK],
+    "daemon/state/": (FLOOR + ["daemon/base/", "daemon/state/", WIRE, DISK, KEYS], PURE_HEADERS_AND_STDLIB),
+    "daemon/server/": (FLOOR + ["daemon/base/", "daemon/state/view.h", "daemon/state/op_table.def", WIRE, DISK,
+                                KEYS, KEYSPACE],
                        PURE_HEADERS),
     "daemon/node/": (
         FLOOR + ["daemon/base/", "daemon/raft/", "daemon/state/", "daemon/server/srv.h", WIRE, DISK, PEER],
@@ -126,18 +128,19 @@ PURE_ARCHIVES = {
     "wire": ["rt", "errors"],
     "disk": ["rt", "errors"],
     "peer": ["rt", "errors"],
+    "keys": ["rt", "errors"],
     "text": ["rt"],
     "policy": ["rt", "text", "disk"],
     "past_decode": ["rt", "text", "wire"],
     "base": ["rt", "text"],
     "raft": ["rt", "base", "disk", "peer", "errors"],
-    "state": ["rt", "text", "policy", "base", "wire", "disk", "errors"],
-    "server": ["rt", "text", "policy", "base", "wire", "disk", "errors", "state"],
+    "state": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors"],
+    "server": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors", "state"],
     "node": ["rt", "text", "policy", "base", "wire", "disk", "peer", "errors", "raft", "state", "server"],
     "client_core": ["rt", "text", "past_decode", "wire", "errors"],
 }
 # Of that archive's symbols only those that these headers declare.
-FACES = {("server", "state"): ["daemon/state/view.h", "daemon/state/op_table.h"]}
+FACES = {("server", "state"): ["daemon/state/view.h", "daemon/state/op_table.h", KEYSPACE]}
 
 PURE_SYMBOLS = set(
     """memcpy memmove memset memcmp memchr memrchr memmem strlen strnlen strcmp strncmp strchr strcspn strspn

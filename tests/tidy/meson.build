@@ -11,7 +11,7 @@ foreach lib : tidy_libs
   tidy_args += ['--archive', lib.full_path()]
 endforeach
 # The generated modules' libraries have no name here; pandod is linked from them.
-foreach name : ['wire', 'disk', 'peer']
+foreach name : ['wire', 'disk', 'peer', 'keys']
   tidy_args += ['--archive', meson.project_build_root() / 'schema/libpando_' + name + '.a']
 endforeach
 test('tidy', python, args: [files('tidy.py')] + tidy_args, depends: tidy_libs + [pandod_exe],

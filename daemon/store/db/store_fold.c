@@ -475,6 +475,8 @@ static void fold_change(struct store_fold *fold, const struct change *c)
 	case CHANGE_CLOCK:
 		fold_clock(fold, c->epochs);
 		return;
+	case CHANGE_KEYSPACE:
+		return; /* its znodes have it all */
 	case CHANGE_REPLACED:
 		break; /* the file is replaced with it, and a new fold begins */
 	}
