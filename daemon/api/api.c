@@ -80,33 +80,18 @@ static const struct http_route routes[] = {
 		.exact = true },
 };
 
-static void on_submit(evutil_socket_t fd, short what, void *arg)
-{
-	channel_submit(((struct api *)arg)->channel);
-}
-
-static void on_deliver(evutil_socket_t fd, short what, void *arg)
-{
-	channel_deliver(((struct api *)arg)->channel, api_take_frame, arg);
-}
-
-struct api *api_start(struct http_server *server, struct channel *channel, uint32_t frame_bytes,
+struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t frame_bytes,
 	bool requires_login, struct api_level level)
 {
 	struct api *api = rt_alloc(sizeof *api);
 	*api = (struct api){ .server = server,
 		.base = http_event_base(server),
-		.channel = channel,
+		.hub = hub,
 		.frame_bytes = frame_bytes,
 		.requires_login = requires_login,
 		.level = level };
 	rt_list_init(&api->calls);
-	rt_set_init(&api->by_conn);
 	carrier_init(api);
-	MUST(event_assign(&api->submit, api->base, -1, 0, on_submit, api) == 0);
-	MUST(event_assign(&api->deliver, api->base, channel_fd(channel), EV_READ | EV_PERSIST,
-		     on_deliver, api) == 0);
-	MUST(event_add(&api->deliver, NULL) == 0);
 	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
 		struct http_route route = routes[i];
 		route.arg = api;
@@ -122,9 +107,5 @@ void api_stop(struct api *api)
 	rt_list_each (&api->calls, it, next)
 		call_abort(rt_list_entry(it, struct call, link));
 	carrier_done(api);
-	channel_leave(api->channel);
-	event_del(&api->submit);
-	event_del(&api->deliver);
-	rt_set_done(&api->by_conn);
 	rt_free(api);
 }

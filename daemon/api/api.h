@@ -5,8 +5,8 @@
 #ifndef PANDO_API_H
 #define PANDO_API_H
 
-#include "daemon/channel/channel.h"
 #include "daemon/http/http.h"
+#include "daemon/port/port_conn.h"
 
 struct api;
 
@@ -17,8 +17,8 @@ struct api_level {
 };
 
 /* Adds the routes. frame_bytes is jute.maxbuffer, and requires_login whether the shard serves only
- * those who have logged in. The server and the channel must outlive it. */
-struct api *api_start(struct http_server *server, struct channel *channel, uint32_t frame_bytes,
+ * those who have logged in. The server and the hub must outlive it. */
+struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t frame_bytes,
 	bool requires_login, struct api_level level);
 /* Aborts the requests that are left, and frees it. The server must take no more. NULL is fine. */
 void api_stop(struct api *api);

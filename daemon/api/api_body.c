@@ -101,25 +101,6 @@ void api_format_acl(struct rt_buf *out, const struct wire_acl *entry)
 
 /* ---- Members of objects ---- */
 
-/* Every value but the first follows a comma or an opening bracket. */
-struct api_json_size api_json_measure(struct rt_slice text)
-{
-	struct api_json_size size = { .values = 1 };
-	bool in_string = false;
-	for (size_t i = 0; i < text.len; i++) {
-		uint8_t c = text.p[i];
-		if (c == '"') {
-			in_string = !in_string;
-		} else if (in_string) {
-			i += c == '\\';
-		} else {
-			size.containers += c == '{' || c == '[';
-			size.values += c == '{' || c == '[' || c == ',';
-		}
-	}
-	return size;
-}
-
 static json_t *load_object(struct rt_slice body, struct rt_err *ret_err)
 {
 	json_error_t error;

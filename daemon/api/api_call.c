@@ -1,27 +1,12 @@
 /* A call's life, and its connection: requests out, replies and events in. */
 #include "daemon/api/api_int.h"
 
-#include "schema/runtime/rt_hash.h"
-
 #define SLOW_MS 1000
 #define SHORT_BODY_BYTES (32u << 10) /* two paths from a URL of the default size */
 #define CARRIERS_A_WRITE 3
 #define ENVELOPE_BYTES 128 /* around a write's body, at most */
 
 enum { XID_REQUEST = 1, XID_SYNC, XID_CATCH_UP };
-
-static uint32_t conn_hash(uint64_t conn) { return (uint32_t)rt_hash_u64(conn, 0); }
-
-static struct call *call_by_conn(const struct api *api, uint64_t conn)
-{
-	uint32_t hash = conn_hash(conn), at;
-	struct call *call = rt_set_first(&api->by_conn, hash, &at);
-	while (call != NULL && call->conn != conn)
-		call = rt_set_next(&api->by_conn, hash, &at);
-	return call;
-}
-
-void api_submit_soon(struct api *api) { event_active(&api->submit, 0, 0); }
 
 /* The server has ended the connection, or has not answered in time. */
 static void call_lost(struct call *call)
@@ -106,14 +91,9 @@ static void write_ended(struct call *call)
 
 void call_free(struct call *call)
 {
-	struct api *api = call->api;
 	if (call->clean != NULL)
 		call->clean(call);
-	if (call->conn != 0) {
-		rt_set_remove(&api->by_conn, conn_hash(call->conn), call);
-		channel_close(api->channel, call->conn);
-		api_submit_soon(api);
-	}
+	port_conn_close(&call->conn);
 	write_ended(call);
 	evtimer_del(&call->timer);
 	evtimer_del(&call->deadline);
@@ -155,35 +135,18 @@ void call_set_timer(struct call *call, int64_t ms, call_step_fn *fn)
 
 static void send_frame(struct call *call, int32_t xid, int32_t op, const struct rt_buf *body)
 {
-	uint8_t head[WIRE_REQUEST_HEADER_BYTES];
-	wire_request_header_store(head, &(struct wire_request_header){ xid, op });
-	channel_send(call->api->channel, call->conn, rt_slice_of(head, sizeof head),
-		rt_slice_of(body->p, body->len));
+	port_conn_request(&call->conn, xid, op, rt_slice_of(body->p, body->len));
 }
 
-/* A password takes the client port's way, with its checks and its delay after failures. */
+static port_frame_fn take_frame;
+
 static void connect_caller(struct call *call)
 {
-	const struct http_caller *caller = http_caller(call->req);
-	struct srv_peer peer = { 0 };
-	_Static_assert(sizeof peer.address == sizeof caller->address, "copied whole");
-	_Static_assert(sizeof peer.name == sizeof caller->name, "likewise");
-	memcpy(peer.address, caller->address, sizeof peer.address);
-	memcpy(peer.name, caller->name, sizeof peer.name);
-	struct rt_buf bytes;
-	rt_buf_init(&bytes, SIZE_MAX);
-	for (size_t i = 0; i < caller->identity_count; i++)
-		API_PUT(&bytes, id, caller->identities[i].scheme, caller->identities[i].id);
-	call->conn =
-		channel_open_caller(call->api->channel, &peer, rt_slice_of(bytes.p, bytes.len));
-	rt_set_add(&call->api->by_conn, conn_hash(call->conn), call);
-	if (caller->basic.p != NULL) {
-		rt_buf_clear(&bytes);
-		API_PUT(&bytes, auth_packet, 0, rt_slice_str("digest"), caller->basic);
-		send_frame(call, WIRE_XID_AUTH, WIRE_OP_AUTH, &bytes);
-		explicit_bzero(bytes.p, bytes.len);
-	}
-	rt_buf_done(&bytes);
+	const struct http_caller *from = http_caller(call->req);
+	struct port_caller caller;
+	port_caller_init(&caller, from);
+	port_conn_open(&call->conn, call->api->hub, &caller, from->basic, take_frame);
+	port_caller_done(&caller);
 }
 
 /* A client's handshake goes through the log, so it never sees a member that is still catching up.
@@ -212,9 +175,8 @@ static void begin_request(
 	call->flags = flags;
 	call->take = take;
 	call->next = next;
-	if (call->conn == 0)
+	if (!port_conn_is_open(&call->conn))
 		connect_caller(call);
-	api_submit_soon(call->api);
 }
 
 static struct wire_delegation delegation_of(const struct call *call)
@@ -243,7 +205,7 @@ static void send_delegated(struct call *call)
 	rt_put_i64(&w, call->carrier_id);
 	wire_delegation_encode(&w, &d);
 	ASSERT(!w.full);
-	channel_send(call->api->channel, call->conn, rt_slice_of(head, (size_t)(w.p - head)),
+	port_conn_send(&call->conn, rt_slice_of(head, (size_t)(w.p - head)),
 		rt_slice_of(call->body.p, call->body.len));
 }
 
@@ -347,7 +309,6 @@ void call_send_write(struct call *call)
 	call->api->carrier.writes++;
 	call->carriers_tried++;
 	send_delegated(call);
-	api_submit_soon(call->api);
 }
 
 /* ---- Handshakes ---- */
@@ -361,11 +322,9 @@ static void take_handshake_permit(struct call *call, struct reply *reply)
 	API_PUT(&frame, connect_request, .timeout_ms = call->token.ttl_ms,
 		.session_id = call->token.session_id,
 		.passwd = rt_slice_of(call->token.passwd, sizeof call->token.passwd));
-	channel_send(call->api->channel, call->conn, rt_slice_of(frame.p, frame.len),
-		(struct rt_slice){ 0 });
+	port_conn_send(&call->conn, rt_slice_of(frame.p, frame.len), (struct rt_slice){ 0 });
 	rt_buf_done(&frame);
 	call->unframed = true;
-	api_submit_soon(call->api);
 }
 
 void call_handshake(struct call *call, call_reply_fn *next)
@@ -490,12 +449,6 @@ static call_reply_fn *handler_of(const struct call *call, int32_t xid)
 	}
 }
 
-/* The server gives these in place of any reply, and then ends the connection. */
-static bool refuses_caller(int32_t err)
-{
-	return err == ZK_AUTH_FAILED || err == ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH;
-}
-
 static void take_reply(struct call *call, struct reply *reply)
 {
 	struct wire_reply_header header;
@@ -504,22 +457,15 @@ static void take_reply(struct call *call, struct reply *reply)
 	reply->zxid = header.zxid;
 	if (header.zxid > call->api->zxid)
 		call->api->zxid = header.zxid;
-	if (refuses_caller(header.err))
+	if (port_refuses_caller(header.err))
 		call_fail_with(call, header.err);
 	else
 		handler_of(call, header.xid)(call, reply);
 }
 
-void api_take_frame(void *arg, uint64_t conn, struct rt_slice frame)
+static void take_frame(struct port_conn *conn, struct rt_slice frame)
 {
-	struct api *api = arg;
-	if (conn == api->carrier.conn) {
-		carrier_take_frame(api, frame);
-		return;
-	}
-	struct call *call = call_by_conn(api, conn);
-	if (call == NULL)
-		return;
+	struct call *call = rt_list_entry(conn, struct call, conn);
 	if (frame.p == NULL) {
 		call_lost(call);
 		return;

@@ -7,16 +7,11 @@
 
 static void send_bare(struct api *api, int32_t xid, int32_t op)
 {
-	uint8_t head[WIRE_REQUEST_HEADER_BYTES];
-	wire_request_header_store(head, &(struct wire_request_header){ xid, op });
-	channel_send(api->channel, api->carrier.conn, rt_slice_of(head, sizeof head),
-		(struct rt_slice){ 0 });
-	api_submit_soon(api);
+	port_conn_request(&api->carrier.conn, xid, op, (struct rt_slice){ 0 });
 }
 
 static void forget(struct carrier *carrier)
 {
-	carrier->conn = 0;
 	carrier->session_id = 0;
 	evtimer_del(&carrier->tick);
 }
@@ -25,6 +20,7 @@ static void forget(struct carrier *carrier)
 static void close_session(struct api *api)
 {
 	send_bare(api, 1, WIRE_OP_CLOSE_SESSION);
+	port_conn_detach(&api->carrier.conn);
 	forget(&api->carrier);
 }
 
@@ -46,9 +42,11 @@ void carrier_init(struct api *api)
 
 void carrier_done(struct api *api)
 {
-	if (api->carrier.conn != 0)
+	if (port_conn_is_open(&api->carrier.conn))
 		close_session(api);
 }
+
+static port_frame_fn take_frame;
 
 void carrier_await(struct call *call)
 {
@@ -59,30 +57,27 @@ void carrier_await(struct call *call)
 		return;
 	}
 	rt_list_append(&carrier->waiting, &call->waiting);
-	if (carrier->conn != 0)
+	if (port_conn_is_open(&carrier->conn))
 		return;
-	carrier->conn = channel_open_carrier(api->channel);
+	port_conn_open_carrier(&carrier->conn, api->hub, take_frame);
 	struct rt_buf frame;
 	rt_buf_init(&frame, SIZE_MAX);
 	API_PUT(&frame, connect_request, .timeout_ms = CARRIER_TIMEOUT_MS);
-	channel_send(api->channel, carrier->conn, rt_slice_of(frame.p, frame.len),
-		(struct rt_slice){ 0 });
+	port_conn_send(&carrier->conn, rt_slice_of(frame.p, frame.len), (struct rt_slice){ 0 });
 	rt_buf_done(&frame);
-	api_submit_soon(api);
 }
 
 void carrier_drop(struct api *api, int64_t session_id)
 {
 	if (api->carrier.session_id != session_id)
 		return;
-	channel_close(api->channel, api->carrier.conn);
-	api_submit_soon(api);
+	port_conn_close(&api->carrier.conn);
 	forget(&api->carrier);
 }
 
-void carrier_take_frame(struct api *api, struct rt_slice frame)
+static void take_frame(struct port_conn *conn, struct rt_slice frame)
 {
-	struct carrier *carrier = &api->carrier;
+	struct carrier *carrier = rt_list_entry(conn, struct carrier, conn);
 	if (frame.p == NULL) {
 		forget(carrier);
 	} else if (carrier->session_id == 0) {

@@ -24,8 +24,7 @@ static void set_paused(struct stream_call *stream, bool paused)
 	if (stream->paused == paused)
 		return;
 	stream->paused = paused;
-	channel_pause(stream->call.api->channel, stream->call.conn, paused);
-	api_submit_soon(stream->call.api);
+	port_conn_pause(&stream->call.conn, paused);
 }
 
 static void on_drained(struct http_request *req, void *arg) { set_paused(arg, false); }

@@ -16,7 +16,6 @@
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
-#include "schema/runtime/rt_set.h"
 
 #define API_PATIENCE_MS 30000     /* for one reply of the server */
 #define API_WAIT_MAX_MS 600000    /* of ?wait */
@@ -32,7 +31,7 @@
 
 /* The session in which this member's writes travel: see api_carrier.c. */
 struct carrier {
-	uint64_t conn;      /* 0 for none */
+	struct port_conn conn;
 	int64_t session_id; /* 0 until it is open */
 	uint32_t writes;    /* on their way */
 	bool used;          /* since the last tick */
@@ -43,13 +42,11 @@ struct carrier {
 struct api {
 	struct http_server *server;
 	struct event_base *base;
-	struct channel *channel;
+	struct port_hub *hub;
 	uint32_t frame_bytes;
 	bool requires_login;
 	struct api_level level;
 	struct rt_list calls;
-	struct rt_set by_conn;
-	struct event submit, deliver;
 	struct carrier carrier;
 	bool caught_up; /* a sync has passed since this member last dropped a connection */
 	int64_t zxid;   /* the newest that a reply has shown */
@@ -76,9 +73,9 @@ struct call {
 	struct api *api;
 	struct http_request *req;
 	struct rt_list link;
-	uint64_t conn; /* 0 before the first request */
-	char *path;    /* of the node; NULL for a route without one */
-	bool sync;     /* before the next request */
+	struct port_conn conn; /* closed before the first request */
+	char *path;            /* of the node; NULL for a route without one */
+	bool sync;             /* before the next request */
 	/* Bytes that its steps have piled up so far. The next request fails if there is no room. */
 	size_t collected;
 
@@ -159,10 +156,6 @@ void call_send_write(struct call *call);
 void call_handshake(struct call *call, call_reply_fn *next);
 /* Whether a request is on its way. */
 static inline bool call_is_busy(const struct call *call) { return call->next != NULL; }
-/* Takes what the channel delivers; arg is the api. */
-void api_take_frame(void *arg, uint64_t conn, struct rt_slice frame);
-/* Has the channel's messages submitted in this iteration of the event loop. */
-void api_submit_soon(struct api *api);
 
 /* ---- api_memory.c ---- */
 
@@ -189,8 +182,6 @@ void carrier_done(struct api *api);
 void carrier_await(struct call *call);
 /* Forgets the session if it is still that one, because the server does not know it. */
 void carrier_drop(struct api *api, int64_t session_id);
-/* Takes a frame of its connection, as api_take_frame. */
-void carrier_take_frame(struct api *api, struct rt_slice frame);
 
 /* ---- api_params.c: each leaves its result alone if the parameter is absent ---- */
 

@@ -35,7 +35,7 @@ bool call_page_is_full(const struct call *call)
 static void admit_body(struct call *call)
 {
 	struct rt_slice body = http_body(call->req);
-	struct api_json_size size = api_json_measure(body);
+	struct os_json_size size = os_json_measure(body);
 	if (size.values > API_JSON_VALUES || size.containers > API_JSON_CONTAINERS) {
 		call_fail(call,
 			(struct http_error){ .status = 413,

@@ -87,13 +87,6 @@ bool api_path_is_valid(struct rt_slice path, bool sequential);
 /* Appends "scheme:id:permissions". */
 void api_format_acl(struct rt_buf *out, const struct wire_acl *entry);
 
-struct api_json_size {
-	size_t values;     /* at least as many as a parser makes */
-	size_t containers; /* the objects and arrays among them */
-};
-/* Counts without allocating. The text need not be valid JSON. */
-struct api_json_size api_json_measure(struct rt_slice text);
-
 /* Reads {"ttl"}, or an empty body, which leaves *inout_ttl_ms alone. */
 bool api_parse_session(struct rt_slice body, int64_t *inout_ttl_ms, struct rt_err *ret_err);
 

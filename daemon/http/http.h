@@ -18,6 +18,7 @@
 
 struct event_base;
 struct http_server;
+struct http_service;
 struct http_request;
 
 /* Ends the program if libevent could not allocate: the daemon's policy for memory. */
@@ -47,7 +48,8 @@ struct http_route {
 	unsigned methods; /* any other gets 405 */
 	http_handler_fn *handler;
 	void *arg;
-	bool exact;      /* nothing below the prefix */
+	const struct http_service *service; /* on whose ports it is served; NULL for pando's own */
+	bool exact;                         /* nothing below the prefix */
 	bool monitoring; /* also served on the ports that are for monitoring only */
 	bool any_host;   /* reveals nothing, so probes may call it by any host name */
 	bool scraped; /* reveals only figures: any host name will do on the ports for monitoring */

@@ -262,6 +262,7 @@ static void retire(struct http_conn *conn)
 		evhttp_request_free(conn->sending);
 	conn->sending = NULL;
 	conn->request = NULL;
+	http_takeover_end(conn);
 	stop_io(conn);
 	rt_list_remove(&conn->extra);
 	if (conn->admitted) {

@@ -7,7 +7,6 @@
 #include <strings.h>
 
 #include "daemon/os/os_clock.h"
-#include "daemon/tls/tls_identity.h"
 
 static bool fail(struct http_request *req, int status, const char *code, const char *message,
 	const char *remedy)
@@ -177,12 +176,14 @@ static bool answer_preflight(struct http_request *req, const struct http_route *
 static bool check_route(struct http_request *req, const struct http_route *route)
 {
 	bool monitoring = req->conn->port->flags & HTTP_PORT_MONITORING;
+	const struct http_service *service = req->conn->port->service;
 	if (route == NULL && !monitoring && !req->server->started)
 		return fail(req, 503, "starting", "the server is starting",
 			"try again when /readyz answers 200");
 	if (route == NULL)
 		return fail(req, 404, "no_route", "nothing is served at this path",
-			monitoring
+			service != NULL ? service->no_route_remedy
+			: monitoring
 				? "this port serves only /metrics, /livez, /readyz and /commands; "
 				  "the rest is at httpAddress"
 				: "see pando-http(7) for the paths");
@@ -210,14 +211,14 @@ static bool check_admitted(struct http_request *req, const struct http_route *ro
 
 static bool check_credentials(struct http_request *req)
 {
-	if (req->caller.secure &&
-		!tls_peer_identities(tls_stream_ssl(req->conn->tls),
-			req->server->options.x509_super_user, http_request_add_identity, req))
+	if (!http_identities_read(&req->identities, req->conn, &req->caller))
 		return fail(req, 403, "bad_certificate",
 			"the client certificate gives no usable identity",
 			"use a certificate with a shorter subject, or raise maxIdentityBytesPerConnection");
 	const char *header = http_header(req, "Authorization");
-	if (header == NULL)
+	const struct http_service *service = req->conn->port->service;
+	if (header == NULL ||
+		(service != NULL && service->has_tokens && strncasecmp(header, "Basic ", 6) != 0))
 		return true;
 	if (!http_basic_parse(header, &req->basic))
 		return fail(req, 401, "bad_credentials",

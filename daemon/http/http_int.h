@@ -4,6 +4,7 @@
  * http_conn.c      connections: admission, deadlines, memory, closing
  * http_tls.c       their handshakes
  * http_io.c        their bytes, between the socket and evhttp
+ * http_takeover.c  those that speak HTTP/2
  * http_dispatch.c  what a request must pass before its handler sees it
  * http_request.c   the calls of handlers
  *
@@ -21,6 +22,7 @@
 #include "daemon/http/http_frame.h"
 #include "daemon/http/http_parse.h"
 #include "daemon/http/http_server.h"
+#include "daemon/http/http_service.h"
 #include "daemon/os/os_say.h"
 #include "daemon/server/srv_gate.h"
 #include "daemon/tls/tls_handshaker.h"
@@ -52,7 +54,9 @@ struct http_server {
 struct http_port {
 	struct rt_list link;
 	struct http_server *server;
-	unsigned flags; /* enum http_port_flags */
+	unsigned flags;                     /* enum http_port_flags */
+	const struct http_service *service; /* NULL for pando's own */
+	enum tls_client_auth client_auth;
 	struct evhttp *evhttp;
 	struct evconnlistener *listener;
 	struct event *resume; /* enables the listener again */
@@ -62,14 +66,15 @@ struct http_port {
 };
 
 enum http_conn_state {
-	CONN_ACCEPTED,  /* evhttp has not told us of its side yet */
-	CONN_HANDSHAKE, /* the handshaker has the socket */
-	CONN_IDLE,      /* between requests */
-	CONN_READING,   /* a request */
-	CONN_REJECTED,  /* an error is queued, and there is no request */
-	CONN_SERVING,   /* from the handler's call until the reply is out */
-	CONN_CLOSED,    /* evhttp has dropped it */
-	CONN_LINGERING, /* discarding input, so that no reset destroys the last reply */
+	CONN_ACCEPTED,   /* evhttp has not told us of its side yet */
+	CONN_HANDSHAKE,  /* the handshaker has the socket */
+	CONN_IDLE,       /* between requests */
+	CONN_READING,    /* a request */
+	CONN_REJECTED,   /* an error is queued, and there is no request */
+	CONN_SERVING,    /* from the handler's call until the reply is out */
+	CONN_TAKEN_OVER, /* by its service's HTTP/2 */
+	CONN_CLOSED,     /* evhttp has dropped it */
+	CONN_LINGERING,  /* discarding input, so that no reset destroys the last reply */
 };
 
 struct http_conn {
@@ -96,8 +101,15 @@ struct http_conn {
 	bool admitted;                  /* by the port's gate */
 	bool doomed;                    /* to be closed by `work` */
 	bool watched;                   /* read even while it is served */
+	void *session;                  /* of the protocol that has taken it over, or NULL */
+	bool protocol_known;
 	bool close_when_sent;
 	bool linger;
+};
+
+struct http_identities {
+	struct rt_buf list; /* of struct http_identity; each scheme owns its id's bytes too */
+	uint64_t bytes_left;
 };
 
 struct http_request {
@@ -107,8 +119,7 @@ struct http_request {
 	struct http_target target;
 	size_t prefix_len;
 	struct http_caller caller;
-	struct rt_buf identities; /* of struct http_identity; each scheme owns its id's bytes too */
-	uint64_t identity_bytes;
+	struct http_identities identities;
 	struct rt_buf basic;
 	struct rt_slice body; /* null until http_body is called */
 	size_t reserved;
@@ -174,6 +185,24 @@ void http_io_flush(struct http_conn *conn);
 /* evbuffer_add, in pieces of HTTP_PIECE_BYTES. */
 void http_buffer_add(struct evbuffer *buffer, struct rt_slice bytes);
 
+/* ---- http_takeover.c ---- */
+
+/* Looks at a connection's first bytes, and may hand it over or doom it. False if it needs more. */
+bool http_takeover_decide(struct http_conn *conn, struct rt_slice input);
+/* The calls of struct http_protocol. */
+size_t http_takeover_input(struct http_conn *conn, struct rt_slice bytes);
+void http_takeover_drained(struct http_conn *conn);
+/* Closes the session, if there is one. */
+void http_takeover_end(struct http_conn *conn);
+
+/* ---- http_identities.c ---- */
+
+void http_identities_init(struct http_identities *identities);
+void http_identities_done(struct http_identities *identities);
+/* Gives the caller those of the connection's certificate, if it has one. False if they are unusable. */
+bool http_identities_read(struct http_identities *identities, const struct http_conn *conn,
+	struct http_caller *caller);
+
 /* ---- http_dispatch.c ---- */
 
 /* evhttp's gencb; arg is the port. */
@@ -183,8 +212,6 @@ void http_dispatch(struct evhttp_request *ev, void *arg);
 
 /* A request of the connection, without a target yet. */
 struct http_request *http_request_new(struct http_conn *conn, struct evhttp_request *ev);
-/* A tls_identity_fn whose sink is the request. */
-bool http_request_add_identity(void *sink, struct rt_slice scheme, struct rt_slice id);
 /* Appends a whole reply that ends the connection, for errors before there is a request. */
 void http_raw_error(struct http_server *server, const struct http_error *error, struct rt_buf *out);
 

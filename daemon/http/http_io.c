@@ -31,6 +31,8 @@ static struct rt_slice unfed(const struct http_conn *conn)
 
 static bool wants_input(const struct http_conn *conn)
 {
+	if (conn->state == CONN_TAKEN_OVER)
+		return !http_conn_is_closing(conn);
 	return !conn->doomed && (conn->state == CONN_IDLE || conn->state == CONN_READING ||
 					(conn->state == CONN_SERVING && conn->watched));
 }
@@ -130,6 +132,15 @@ void http_io_request_read(struct http_conn *conn)
 
 static void feed(struct http_conn *conn)
 {
+	if (!conn->protocol_known && !conn->doomed && unfed(conn).len > 0)
+		conn->protocol_known = http_takeover_decide(conn, unfed(conn));
+	if (!conn->protocol_known)
+		return;
+	if (conn->state == CONN_TAKEN_OVER && !http_conn_is_closing(conn) && unfed(conn).len > 0) {
+		conn->in_at += http_takeover_input(conn, unfed(conn));
+		if (unfed(conn).len > 0)
+			http_io_resume(conn);
+	}
 	if (conn->state == CONN_IDLE && unfed(conn).len > 0)
 		http_conn_begin_reading(conn);
 	while (conn->state == CONN_READING && !conn->doomed && unfed(conn).len > 0) {
@@ -165,8 +176,10 @@ static void receive(struct http_conn *conn)
 	rt_buf_drop(&conn->in, conn->in_at);
 	conn->in_at = 0;
 	rt_buf_put(&conn->in, bytes, (size_t)got);
-	conn->request_bytes += (size_t)got;
-	weigh_input(conn);
+	if (conn->state != CONN_TAKEN_OVER) {
+		conn->request_bytes += (size_t)got;
+		weigh_input(conn);
+	}
 	/* This bounds the framing of chunks, and what is pipelined behind a request. */
 	if (conn->request_bytes > 2 * (options->max_header_bytes + options->max_body_bytes) + 65536)
 		http_conn_shed(conn, "it sent more than a request may hold");
@@ -183,6 +196,8 @@ void http_io_on_readable(evutil_socket_t fd, short what, void *arg)
 		event_del(conn->readable);
 		return;
 	}
+	if (conn->state == CONN_TAKEN_OVER && unfed(conn).len > 0)
+		return; /* it has had its share of this iteration */
 	receive(conn);
 	feed(conn);
 }
@@ -245,6 +260,10 @@ void http_io_flush(struct http_conn *conn)
 		return;
 	if (conn->close_when_sent) {
 		http_conn_doom(conn);
+		return;
+	}
+	if (conn->state == CONN_TAKEN_OVER) {
+		http_takeover_drained(conn);
 		return;
 	}
 	bufferevent_trigger(conn->bev, EV_WRITE, 0);

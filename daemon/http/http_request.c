@@ -13,7 +13,7 @@ struct http_request *http_request_new(struct http_conn *conn, struct evhttp_requ
 	req->conn = conn;
 	req->ev = ev;
 	req->caller = conn->caller;
-	rt_buf_init(&req->identities, SIZE_MAX / 2);
+	http_identities_init(&req->identities);
 	rt_buf_init(&req->basic, req->server->options.max_header_bytes);
 	evhttp_request_own(ev); /* or evhttp would free it with the connection */
 	conn->request = req;
@@ -23,9 +23,7 @@ struct http_request *http_request_new(struct http_conn *conn, struct evhttp_requ
 
 static void release(struct http_request *req)
 {
-	for (size_t i = 0; i < req->caller.identity_count; i++)
-		rt_free((void *)(uintptr_t)req->caller.identities[i].scheme.p);
-	rt_buf_done(&req->identities);
+	http_identities_done(&req->identities);
 	if (req->basic.p != NULL)
 		explicit_bzero(req->basic.p, req->basic.len);
 	rt_buf_done(&req->basic);
@@ -35,24 +33,6 @@ static void release(struct http_request *req)
 	req->server->orphans -= req->conn == NULL;
 	rt_free((void *)(uintptr_t)req->body.p);
 	rt_free(req);
-}
-
-bool http_request_add_identity(void *sink, struct rt_slice scheme, struct rt_slice id)
-{
-	struct http_request *req = sink;
-	req->identity_bytes += (uint64_t)scheme.len + id.len;
-	if (req->identity_bytes > req->server->options.max_identity_bytes)
-		return false;
-	uint8_t *bytes = rt_alloc((size_t)scheme.len + id.len);
-	memcpy(bytes, scheme.p, scheme.len);
-	if (id.len > 0)
-		memcpy(bytes + scheme.len, id.p, id.len);
-	struct http_identity identity = { rt_slice_of(bytes, scheme.len),
-		rt_slice_of(bytes + scheme.len, id.len) };
-	rt_buf_put(&req->identities, &identity, sizeof identity);
-	req->caller.identities = (const void *)req->identities.p;
-	req->caller.identity_count++;
-	return true;
 }
 
 const struct http_caller *http_caller(const struct http_request *req) { return &req->caller; }

@@ -52,7 +52,8 @@ const struct http_route *http_find_route(const struct http_port *port, const cha
 	for (size_t i = 0; i < port->server->route_count; i++) {
 		const struct http_route *route = &port->server->routes[i];
 		size_t len = strlen(route->prefix);
-		if (len <= best_len || strncmp(path, route->prefix, len) != 0 ||
+		if (route->service != port->service || len <= best_len ||
+			strncmp(path, route->prefix, len) != 0 ||
 			((port->flags & HTTP_PORT_MONITORING) && !route->monitoring))
 			continue;
 		if (path[len] == '\0' || (path[len] == '/' && len > 1 && !route->exact)) {
@@ -90,9 +91,20 @@ static void on_accept_error(struct evconnlistener *listener, void *evhttp)
 void http_server_listen(struct http_server *server, int fd, unsigned flags)
 {
 	const struct http_options *options = &server->options;
+	http_server_listen_for(server, fd, flags, NULL,
+		(flags & HTTP_PORT_MONITORING ? options->monitoring_tls : options->tls)
+			.client_auth);
+}
+
+void http_server_listen_for(struct http_server *server, int fd, unsigned flags,
+	const struct http_service *service, enum tls_client_auth client_auth)
+{
+	const struct http_options *options = &server->options;
 	struct http_port *port = rt_calloc(1, sizeof *port);
 	port->server = server;
 	port->flags = flags;
+	port->service = service;
+	port->client_auth = client_auth;
 	rt_list_init(&port->extras);
 	ASSERT(!(flags & HTTP_PORT_TLS) || server->handshaker != NULL);
 	port->evhttp = evhttp_new(server->base);

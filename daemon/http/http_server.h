@@ -49,6 +49,10 @@ __attribute__((warn_unused_result)) int http_server_start_tls(
 /* Serves a listening, non-blocking socket, and takes it over. */
 void http_server_listen(struct http_server *server, int fd, unsigned flags);
 
+/* The same for a port of that service, which with TLS has its own rule on client certificates. */
+void http_server_listen_for(struct http_server *server, int fd, unsigned flags,
+	const struct http_service *service, enum tls_client_auth client_auth);
+
 /* Says that all routes are there. Until then a path without one gets 503 instead of 404. */
 void http_server_started(struct http_server *server);
 

@@ -92,7 +92,8 @@ void http_tls_begin(struct http_conn *conn)
 	conn->handshake.role = TLS_ACCEPT;
 	conn->handshake.deadline_ms = run_now_ms() + server->options.timeout_ms;
 	conn->handshake.owner = conn;
-	conn->handshake.https = &tls->client_auth;
+	conn->handshake.https = &conn->port->client_auth;
+	conn->handshake.http2 = conn->port->service != NULL && conn->port->service->http2 != NULL;
 	conn->handshake.context = tls->context;
 	tls_handshaker_submit(server->handshaker, &conn->handshake);
 }

@@ -52,3 +52,22 @@ void os_json_write(json_t *value, enum os_json_charset charset, struct rt_buf *o
 		rt_panic(__FILE__, __LINE__, "out of memory while writing JSON");
 	json_decref(value);
 }
+
+/* Every value but the first follows a comma or an opening bracket. */
+struct os_json_size os_json_measure(struct rt_slice text)
+{
+	struct os_json_size size = { .values = 1 };
+	bool in_string = false;
+	for (size_t i = 0; i < text.len; i++) {
+		uint8_t c = text.p[i];
+		if (c == '"') {
+			in_string = !in_string;
+		} else if (in_string) {
+			i += c == '\\';
+		} else {
+			size.containers += c == '{' || c == '[';
+			size.values += c == '{' || c == '[' || c == ',';
+		}
+	}
+	return size;
+}

@@ -26,7 +26,8 @@ struct run_http {
 	struct event *wake;
 	struct rt_buf hosts;
 	struct http_server *server;
-	struct api *api; /* NULL until the server has started */
+	struct port_hub *hub; /* NULL until the server has started, as is the next */
+	struct api *api;
 	struct monitor *monitor;
 	struct io_gather *gather;     /* the monitor's, while one is under way */
 	int fds[CONF_HTTP_PORTS_MAX]; /* until the thread takes them over; -1 for none */
@@ -45,8 +46,9 @@ static bool has_acl_tags(void *run)
 static void on_started(struct run_http *h)
 {
 	const struct run *r = h->run;
-	h->api = api_start(h->server, r->ios[r->io_count - 1].channel,
-		(uint32_t)r->conf->jute_maxbuffer_bytes, run_conf_required_schemes(r->conf) != NULL,
+	h->hub = port_hub_new(h->base, r->ios[r->io_count - 1].channel);
+	h->api = api_start(h->server, h->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
+		run_conf_required_schemes(r->conf) != NULL,
 		(struct api_level){ has_acl_tags, h->run });
 	monitor_started(h->monitor);
 	http_server_started(h->server);
@@ -57,6 +59,7 @@ static void on_stop(struct run_http *h)
 {
 	http_server_close(h->server);
 	api_stop(h->api);
+	port_hub_free(h->hub);
 	monitor_stop(h->monitor);
 	h->stopping = true;
 }

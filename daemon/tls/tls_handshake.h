@@ -14,9 +14,9 @@ struct tls_refusal {
 };
 
 /* A direct stream before its handshake. The context must outlive it. NULL if OpenSSL fails.
- * `https` is as in struct tls_handshake. */
-struct tls_stream *tls_handshake_begin(
-	struct tls_context *context, int fd, bool as_client, const enum tls_client_auth *https);
+ * `https` and `http2` are as in struct tls_handshake. */
+struct tls_stream *tls_handshake_begin(struct tls_context *context, int fd, bool as_client,
+	const enum tls_client_auth *https, bool http2);
 
 /* Advances the handshake as far as the socket allows. Sets *ret_refusal for TLS_STEP_FAILED. */
 enum tls_step tls_handshake_step(struct tls_stream *stream, struct tls_refusal *ret_refusal);

@@ -261,7 +261,7 @@ static void start_some(struct tls_handshaker *h, int64_t now_ms)
 		if (full || h->started_count == STARTED_MAX)
 			make_way_for(h, job);
 		job->stream = tls_handshake_begin(
-			job->context, job->fd, job->role == TLS_CONNECT, job->https);
+			job->context, job->fd, job->role == TLS_CONNECT, job->https, job->http2);
 		if (job->stream == NULL) {
 			refuse(h, job, TLS_FAIL_OVERLOAD, "OpenSSL is out of memory");
 			continue;

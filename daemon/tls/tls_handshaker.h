@@ -29,7 +29,7 @@ enum tls_outcome {
 	TLS_ABANDONED    /* cancelled, or closed before its first byte as by a health check */
 };
 
-/* The caller zeroes it and sets the first six fields. */
+/* The caller zeroes it and sets the fields down to `http2`. */
 struct tls_handshake {
 	int fd;
 	enum tls_role role;
@@ -40,6 +40,7 @@ struct tls_handshake {
 	const enum tls_client_auth *https;
 	struct tls_context
 		*context; /* NULL, or with `https` other credentials than the handshaker's */
+	bool http2;       /* the port speaks that beside HTTP/1.1, and answers ALPN */
 
 	enum tls_outcome outcome;
 	struct tls_stream *stream;

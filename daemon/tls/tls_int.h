@@ -25,6 +25,12 @@ void tls_context_count_stream(struct tls_context *context, int change);
 /* Whether the limit on streams is reached. */
 bool tls_context_is_full(const struct tls_context *context);
 
+/* ---- tls_handshake.c ---- */
+
+/* OpenSSL's ALPN callback. It chooses a protocol only for handshakes that were begun with `http2`. */
+int tls_choose_protocol(SSL *ssl, const unsigned char **ret, unsigned char *ret_len,
+	const unsigned char *offered, unsigned offered_len, void *arg);
+
 /* ---- tls_load.c ---- */
 
 /* The first of some certificates to expire. */

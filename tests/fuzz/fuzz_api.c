@@ -61,7 +61,7 @@ static void node(struct rt_slice input)
 	api_node_done(&node);
 }
 
-static void count_values(json_t *value, struct api_json_size *inout)
+static void count_values(json_t *value, struct os_json_size *inout)
 {
 	const char *key;
 	json_t *member;
@@ -75,7 +75,7 @@ static void count_values(json_t *value, struct api_json_size *inout)
 /* The measure is no less than what jansson makes. */
 static void measure(struct rt_slice input)
 {
-	struct api_json_size measured = api_json_measure(input), made = { 0 };
+	struct os_json_size measured = os_json_measure(input), made = { 0 };
 	json_t *value = json_loadb((const char *)input.p, input.len, JSON_DECODE_ANY, NULL);
 	if (value != NULL)
 		count_values(value, &made);
