@@ -15,6 +15,7 @@ const struct policy_rule *policy_rules(const struct policy *p, uint32_t *ret_cou
 static uint32_t lower_bound(
 	const struct policy *p, uint32_t low, uint32_t high, struct rt_slice key)
 {
+	ASSERT(low <= high && high <= p->rule_count);
 	while (low < high) {
 		uint32_t middle = low + (high - low) / 2;
 		if (policy_order(p->rules[middle].target, key) < 0)
@@ -56,6 +57,7 @@ bool policy_id_matches(struct rt_slice scheme, struct rt_slice id, struct rt_vec
 
 static void add_role(struct policy_subject *who, uint32_t number)
 {
+	ASSERT(number < POLICY_ROLES_MAX);
 	who->roles[number / 64] |= UINT64_C(1) << number % 64;
 }
 

@@ -126,6 +126,9 @@ static bool depends_on_hidden(const struct past_difference *d, const struct entr
 static void add_step(struct planner *p, enum past_action action, size_t i)
 {
 	const struct past_difference *d = &p->diff[i];
+	ASSERT(p->plan->step_count <= 4 * p->count);
+	ASSERT(action != PAST_CREATE || is_wanted(d));
+	ASSERT(action != PAST_DELETE || (d->to != NULL && !is_ephemeral(d->to)));
 	p->plan->steps[p->plan->step_count++] =
 		(struct past_step){ action, d->path, d->from, d->to, false };
 }
@@ -249,6 +252,7 @@ static void add_counter(struct planner *p, size_t i)
 	int32_t sequence = then > now ? then : now;
 	if (sequence <= (e->created ? 0 : now))
 		return;
+	ASSERT(p->permitted_count <= p->plan->counter_count);
 	struct past_counter *all = p->plan->counters, *last = &all[p->plan->counter_count++];
 	*last = (struct past_counter){ d->path, sequence, !d->from->redacted };
 	if (last->permitted) {

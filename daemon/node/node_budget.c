@@ -54,6 +54,7 @@ struct budget budget_divide(const struct budget *wanted)
 	uint64_t buffers = least(BASE_BYTES, total / 4) + 2 * b.pending_bytes + b.client_bytes +
 			   b.history_bytes + b.audit_bytes + b.recorder_bytes + b.cache_bytes +
 			   b.http_bytes + 4 * b.queue_bytes;
+	ASSERT(buffers <= total); /* the shares add up to less than the whole */
 	b.tree_bytes = most((total - buffers) / 2, 1);
 
 	b.window_bytes = least(b.window_bytes, most(b.queue_bytes / 4, LIMIT_APPEND_BYTES));
@@ -75,6 +76,7 @@ uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections)
 	if (b->total_bytes == 0)
 		return b->client_bytes;
 	uint64_t taken = least(tls_connections, budget_tls_connections(b)) * TLS_CONNECTION_BYTES;
+	ASSERT(taken <= b->total_bytes / CLIENT_FRACTION);
 	return least(b->client_bytes, b->total_bytes / CLIENT_FRACTION - taken);
 }
 

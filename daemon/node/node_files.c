@@ -50,9 +50,11 @@ void files_note(struct node *n, uint32_t server_id, struct rt_slice lines)
 			i++;
 	if (i == NODE_MEMBERS_MAX)
 		return;
+	ASSERT(i <= f->count);
 	f->count += i == f->count;
 	rt_blob_unref(f->v[i].lines);
 	f->v[i] = (struct node_file){ server_id, lines.len > 0 ? rt_blob_new(lines) : NULL, false };
+	ASSERT(find_file(f, server_id) == i); /* one place for each server */
 	if (is_member(n, server_id))
 		f->steady = false;
 	struct list l;
@@ -105,6 +107,7 @@ static struct lines_view view_of(
 
 void files_note_reconfig(const struct node *n, const struct list *before, struct list *after)
 {
+	ASSERT(n->leads);
 	struct lines_server servers[2 * NODE_MEMBERS_MAX + 1];
 	struct lines_view view = view_of(n, before, servers);
 	lines_note_reconfig(&view, after);
@@ -112,6 +115,7 @@ void files_note_reconfig(const struct node *n, const struct list *before, struct
 
 bool files_follow(struct node *n, const struct list *members)
 {
+	ASSERT(n->leads && members_settled(n) && raft_accepts(n->raft));
 	struct node_files *f = &n->files;
 	if (f->term != n->now.term) {
 		f->term = n->now.term;

@@ -25,6 +25,7 @@
 /* A leader waits for the grace period; any other member reports at once. */
 static void schedule(struct node *n, struct clock_session *s)
 {
+	ASSERT(s->grace_ms > 0);
 	int64_t wait_ms = n->leads ? (int64_t)s->grace_ms + s->grace_ms / DRIFT_SHARE : -1; /* G2 */
 	clock_grace_at(&n->clock, s, n->now_ms + wait_ms);
 }
@@ -35,7 +36,8 @@ void grace_begin(struct node *n, int64_t session_id, uint32_t generation, int32_
 	if (grace_ms <= 0 || s == NULL || s->generation != generation) /* G3 */
 		return;
 	if (s->grace_ms != 0)
-		return; /* a repeated report must not postpone the expiry */
+		return;               /* a repeated report must not postpone the expiry */
+	ASSERT(s->grace_due.at == 0); /* an earlier generation's has been cancelled: G3 */
 	s->grace_ms = grace_ms;
 	schedule(n, s);
 }
@@ -50,11 +52,13 @@ void grace_role_changed(struct node *n)
 
 static void expire_due(struct node *n)
 {
+	ASSERT(n->leads && raft_accepts(n->raft));
 	for (struct clock_session *s; (s = clock_pop_grace(&n->clock, n->now_ms)) != NULL;) {
 		if (n->claims.unconfirmed) {
 			schedule(n, s); /* no client can reconnect yet */
 			continue;
 		}
+		ASSERT(s->grace_ms > 0); /* G1 */
 		sessions_expire(n, s);
 		n->grace_expired_sessions++;
 	}
@@ -63,12 +67,14 @@ static void expire_due(struct node *n)
 /* Nothing acknowledges a report but the session's end, so it is repeated until then. */
 static void report_due(struct node *n)
 {
+	ASSERT(!n->leads && n->now.has_leader);
 	struct rt_buf sessions;
 	rt_buf_init(&sessions, (size_t)REPORT_SESSIONS_MAX * PEER_CLOSED_SESSION_BYTES);
 	int32_t count = 0;
 	for (struct clock_session *s;
 		count < REPORT_SESSIONS_MAX && (s = clock_pop_grace(&n->clock, n->now_ms)) != NULL;
 		count++) {
+		ASSERT(s->grace_ms > 0); /* G1 */
 		uint8_t *p = rt_buf_grow(&sessions, PEER_CLOSED_SESSION_BYTES);
 		ASSERT(p != NULL);
 		peer_closed_session_store(

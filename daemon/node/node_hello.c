@@ -153,6 +153,7 @@ static bool is_unlisted(const struct admit *a, const struct node_status *st)
 
 void hello_write(const struct admit *a, const struct node_status *st, struct rt_buf *out)
 {
+	ASSERT((st != NULL) == (a->node != NULL));
 	struct rt_buf lines;
 	rt_buf_init(&lines, ADMIT_LINES_BYTES);
 	put_lines(&a->config, &lines);

@@ -185,6 +185,7 @@ static uint32_t count_outdated(const struct list *l)
 
 static void remove_record(struct list *l, uint32_t i)
 {
+	ASSERT(i < l->made_count);
 	memmove(&l->made[i], &l->made[i + 1], (--l->made_count - i) * sizeof l->made[0]);
 }
 
@@ -206,6 +207,7 @@ static void make_newest(struct list *l, struct disk_change_made record)
 			remove_record(l, i);
 	list_add_record(l, &record);
 	trim_outdated(l, OUTDATED_KEPT);
+	ASSERT(list_has_record(l, &record)); /* L2 */
 }
 
 static void note_outdated(struct list *l, const struct roster *now, const struct roster *old)
@@ -349,6 +351,7 @@ static void plan_addresses(struct planner *p)
 		m.observer = p->now.line[i].observer;
 		put_member(p, id, is_voter(p->view->members, id), &m);
 	}
+	ASSERT(p->plan->next.count == p->view->members->count); /* L4 */
 	if (p->plan->propose && has_duplicate_address(&p->plan->next))
 		p->plan->propose = false;
 }
@@ -407,6 +410,9 @@ static void plan_learners(struct planner *p, const struct roster *target)
 
 static void plan_change(struct planner *p, const struct roster *target)
 {
+	ASSERT(majority_names(p, MEMBER_ID_NONE)); /* L1 */
+	ASSERT(!is_outdated(p, target));           /* L2 */
+	ASSERT(!p->view->reconfig_enabled);        /* L4 */
 	uint32_t voters = 0, ready = 0;
 	for (uint32_t i = 0; i < target->count; i++) {
 		voters += !target->line[i].observer;
@@ -425,6 +431,7 @@ static void plan_change(struct planner *p, const struct roster *target)
 		put_member(p, id, able && !target->line[i].observer, &target->line[i]);
 	}
 	trim_outdated(&p->plan->next, 0);
+	ASSERT(p->plan->next.count == target->count);
 	wait_for(p, NODE_LINES_AGREED, 0);
 }
 
@@ -454,6 +461,7 @@ static void plan_members(struct planner *p)
 void lines_plan(const struct lines_view *view, struct rt_buf *text, struct lines_plan *ret)
 {
 	ASSERT(view->count > 0);
+	ASSERT(text->len == 0);
 	*ret = (struct lines_plan){ .next = *view->members };
 	struct planner p = { .view = view, .text = text, .plan = ret };
 	roster_of_list(view->members, &p.now);
@@ -468,6 +476,7 @@ void lines_plan(const struct lines_view *view, struct rt_buf *text, struct lines
 		/* Nobody knows what the files said at the last reconfig: assume what they say now. */
 		ret->propose = majority_names(&p, MEMBER_ID_NONE);
 		lines_note_reconfig(view, &ret->next);
+		ASSERT(!lacks_digests(&ret->next)); /* or the leader would propose this for ever */
 	} else if (view->reconfig_enabled) {
 		plan_addresses(&p);
 	} else {

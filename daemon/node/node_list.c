@@ -23,6 +23,7 @@ bool list_has_record(const struct list *l, const struct disk_change_made *record
 
 void list_add_record(struct list *l, const struct disk_change_made *record)
 {
+	ASSERT(l->made_count <= DISK_CHANGES_MADE_KEPT);
 	if (l->made_count == DISK_CHANGES_MADE_KEPT)
 		memmove(&l->made[0], &l->made[1], --l->made_count * sizeof l->made[0]);
 	l->made[l->made_count++] = *record;
@@ -116,8 +117,10 @@ enum raft_answer list_propose(struct raft *raft, struct list *l)
 	struct rt_buf b, line;
 	rt_buf_init(&b, UINT32_MAX / 4);
 	rt_buf_init(&line, LIST_LINE_BYTES);
+	ASSERT(l->count <= NODE_MEMBERS_MAX && l->made_count <= DISK_CHANGES_MADE_KEPT);
 	size_t at[NODE_MEMBERS_MAX];
 	for (uint32_t i = 0; i < l->count; i++) {
+		ASSERT(i == 0 || l->v[i - 1].id < l->v[i].id);
 		struct disk_member_extra extra = l->extra[i];
 		struct member m;
 		if (needs_completion(extra.address, &m)) {

@@ -48,6 +48,8 @@ void memory_judge(struct node *n)
 		if (n->now.has_leader && n->now.leader == p->server_id)
 			st->leader_backlogged = p->backlogged;
 	}
+	ASSERT(n->config.budget.tree_bytes == 0 ||
+		(st->limit_bytes != 0 && st->limit_bytes <= n->config.budget.tree_bytes));
 	st->verdict = budget_judge(st->tree_bytes, st->limit_bytes, &st->verdict);
 }
 
@@ -95,5 +97,6 @@ void memory_receive(struct node *n, const struct peer_header *h, struct rt_reade
 		return;
 	m->peer_count += i == m->peer_count;
 	m->peers[i] = (struct memory_peer){ h->from, limits.tree_bytes, limits.backlogged };
+	ASSERT(place_of(m, h->from) == i); /* one place for each member */
 	memory_judge(n);
 }

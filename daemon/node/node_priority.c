@@ -15,6 +15,7 @@
 
 static int64_t delay_ms(const struct node *n, uint32_t doublings)
 {
+	ASSERT(doublings <= DOUBLINGS_MAX);
 	return DELAY_TIMEOUTS * n->now.election_ms << doublings;
 }
 
@@ -30,6 +31,7 @@ static bool is_fit(const struct node *n)
 static void apply_for_leadership(struct node *n)
 {
 	struct node_priority *p = &n->priority;
+	ASSERT(p->applied || !p->took_over);
 	if (p->took_over && n->now.role == RAFT_FOLLOWER) { /* P2 */
 		p->doublings = n->now_ms - p->took_over_ms < STABLE_MS ? doubled(p->doublings) : 0;
 		p->took_over = p->applied = false;
@@ -37,7 +39,8 @@ static void apply_for_leadership(struct node *n)
 	if (!is_fit(n))
 		p->fit_since_ms = n->now_ms;
 	if (n->now_ms - p->fit_since_ms < delay_ms(n, p->doublings) || n->now_ms < p->send_ms)
-		return; /* P1 */
+		return;    /* P1 */
+	ASSERT(is_fit(n)); /* P1 */
 	p->applied = true;
 	p->send_ms = n->now_ms + n->now.election_ms;
 	struct rt_writer w =
@@ -83,6 +86,8 @@ void priority_tick(struct node *n)
 	if (to == MEMBER_ID_NONE || n->now_ms < p->transfer_ms || !members_settled(n) ||
 		!raft_accepts(n->raft) || raft_transfer(n->raft, to) != RAFT_DONE)
 		return;
+	ASSERT(n->priority.applicants[members_place(n, to)].priority >
+		n->config.leader_priority);                     /* P4 */
 	p->transfer_ms = n->now_ms + delay_ms(n, p->transfers); /* P3 */
 	p->transfers = doubled(p->transfers);
 }

@@ -49,6 +49,7 @@ static void follow_members(struct node *n)
 /* The time to hear from a majority, or from as many voters as answer, and from the leader. */
 static int64_t quorum_round_trip_ms(const struct node *n)
 {
+	ASSERT(n->probes.count == n->member_count); /* n->voters goes by the same places */
 	int64_t sorted[NODE_MEMBERS_MAX], leader_ms = 0;
 	uint32_t count = 0, voters = n->votes;
 	for (uint32_t i = 0; i < n->probes.count; i++) {
@@ -77,6 +78,7 @@ static void update_raft(struct node *n)
 
 static void send_probe(struct node *n, struct probe_peer *p)
 {
+	ASSERT(p->server_id != n->config.server_id);
 	struct rt_writer w = letter_begin(n, p->server_id, PEER_MESSAGE_PROBE, PEER_PROBE_BYTES);
 	peer_probe_encode(&w, &(struct peer_probe){ .clock = n->now_ms });
 	p->sent_ms = n->now_ms;

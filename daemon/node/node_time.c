@@ -29,6 +29,7 @@ static bool is_timing_nodes(const struct node *n)
 
 static void record_time(struct node *n)
 {
+	ASSERT(is_timing_nodes(n));
 	struct own_entry *x = own_new(DISK_ENTRY_HEADER_BYTES);
 	struct rt_writer w = rt_writer_of(x->payload, x->bytes);
 	disk_entry_header_encode(&w, &(struct disk_entry_header){ .kind = DISK_ENTRY_KIND_NOOP });
@@ -65,6 +66,8 @@ void time_read(struct node *n, int64_t wall_ms)
 void time_settle(struct node *n)
 {
 	struct node_time *t = &n->time;
+	int64_t drift_ms = t->wall_ms - n->now_ms - t->offset_ms;
+	ASSERT(drift_ms >= -JITTER_MS && drift_ms <= JITTER_MS); /* anything more was a step */
 	if (t->unrecorded_ms == 0)
 		return;
 	/* Records the time up to the step, on the clock as it was. */
@@ -85,6 +88,7 @@ int64_t time_stamp_ms(const struct node *n)
 uint16_t time_propose(struct node *n, uint64_t index)
 {
 	struct node_time *t = &n->time;
+	ASSERT(!is_continuous(n) || t->step_index < index);
 	t->recorded_ms = n->now_ms;
 	if (!has_elapsed_time(n) || is_continuous(n))
 		return 0;
@@ -110,6 +114,7 @@ int64_t time_wake_at_ms(const struct node *n)
 
 void time_tick(struct node *n)
 {
+	ASSERT(n->time.unrecorded_ms == 0); /* time_settle has run */
 	if (n->now_ms >= time_wake_at_ms(n))
 		record_time(n);
 }

@@ -21,6 +21,7 @@ static uint64_t max_index(uint64_t a, uint64_t b) { return a > b ? a : b; }
 /* A1 */
 static bool is_quorum_with(const struct raft *r, const struct peer *p)
 {
+	ASSERT(r->role == RAFT_LEADER); /* A1 */
 	const struct members *m = members_now(r);
 	if (m->joint || m->index > r->committed)
 		return false;
@@ -42,6 +43,8 @@ void raft_forwarded(struct raft *r, uint32_t id)
 void fast_announce(struct raft *r, struct peer *p)
 {
 	uint64_t index = r->log.durable;
+	ASSERT(p->announced <= r->announced); /* A3 */
+	ASSERT(r->announced <= index);        /* a leader's log only grows */
 	uint64_t known = max_index(r->committed, p->announced);
 	/* A message costs a system call and a wake-up. For watches alone, that pays only on a slow network. */
 	bool useful = p->awaited > known || r->timing.round_trip_ms > 0;
@@ -55,6 +58,8 @@ void fast_announce(struct raft *r, struct peer *p)
 
 uint64_t fast_read_index(const struct raft *r)
 {
+	ASSERT(r->role == RAFT_LEADER);
+	ASSERT(r->committed >= r->term_first);        /* Q2 in raft_read.c */
 	return max_index(r->committed, r->announced); /* A3 */
 }
 
@@ -76,6 +81,7 @@ void receive_fast_read(struct raft *r, const struct peer_header *h, const struct
 
 void fast_request_read(struct raft *r)
 {
+	ASSERT(r->role != RAFT_LEADER && r->has_leader);
 	if (under_repair(r))
 		return; /* A4 */
 	struct rt_writer w =
@@ -95,6 +101,7 @@ void receive_durable(struct raft *r, const struct peer_header *h, const struct p
 
 void fast_commit(struct raft *r)
 {
+	ASSERT(r->role != RAFT_LEADER);
 	if (under_repair(r) || r->installing)
 		return; /* A4; P2 in raft_piece.c */
 	uint64_t index = min_index(r->leader_durable, min_index(r->matched, r->log.durable));

@@ -16,6 +16,7 @@
 static void update(struct raft *r)
 {
 	struct raft_timing *t = &r->timing;
+	ASSERT(t->doublings <= DOUBLINGS_MAX);
 	int64_t ms = r->config.election_ms << t->doublings;
 	if (ms < ROUND_TRIPS * t->round_trip_ms)
 		ms = ROUND_TRIPS * t->round_trip_ms;
@@ -25,6 +26,7 @@ static void update(struct raft *r)
 	if (ms < r->config.election_ms || r->config.fixed_timeout)
 		ms = r->config.election_ms;
 	t->election_ms = ms;
+	ASSERT(ms > r->config.heartbeat_ms); /* or followers would depose a healthy leader */
 	/* The timer may have been set under a much longer timeout. */
 	if (r->election_ms > r->now_ms + 2 * t->election_ms + HINT_ROOM_MS)
 		election_later(r);

@@ -163,6 +163,7 @@ bool srv_next_access_line(struct srv *s, struct rt_slice *ret)
 	struct access_log *log = s->access_log;
 	if (log == NULL)
 		return false;
+	ASSERT(log->taken <= log->count);
 	if (log->taken == log->count) {
 		while (log->count > 0)
 			rt_buf_done(&log->lines[--log->count]);
@@ -205,6 +206,7 @@ void access_result(struct srv *s, const struct srv_conn *c, const struct result 
 
 const struct policy_subject *access_subject(const struct srv *s, struct srv_conn *c)
 {
+	ASSERT(s->policy != NULL);
 	if (c->roles == NULL)
 		c->roles = rt_calloc(1, sizeof *c->roles);
 	struct conn_roles *roles = c->roles;

@@ -103,6 +103,7 @@ enum served auth_serve(struct srv *s, struct srv_conn *c, const struct wire_requ
 	} else if (rt_slice_is(login.scheme, "x509") && conn_has_scheme_among(c, "x509")) {
 		reply_begin(s, c, h->xid, 0, ZK_OK, 0); /* the TLS handshake has proved it */
 	} else {
+		ASSERT(c->phase == CONN_OPEN && rt_list_empty(&c->ready)); /* S1 in srv_conn.c */
 		c->auth_header = *h;
 		c->phase = CONN_AUTH;
 		rt_list_append(&s->want_login, &c->ready);
@@ -118,6 +119,7 @@ bool srv_next_auth(struct srv *s, struct srv_auth *ret)
 		return false;
 	struct srv_conn *c = rt_list_entry(s->want_login.next, struct srv_conn, ready);
 	rt_list_remove(&c->ready);
+	ASSERT(c->phase == CONN_AUTH);
 	const uint8_t *frame = c->in.p + c->in_at;
 	struct rt_reader body = rt_reader_of(frame + 4 + WIRE_REQUEST_HEADER_BYTES,
 		rt_load32(frame) - WIRE_REQUEST_HEADER_BYTES);
@@ -160,6 +162,7 @@ void srv_auth_count(struct srv *s, bool failed, bool delayed)
 static void answer(
 	struct srv *s, struct srv_conn *c, int32_t err, const struct wire_sasl_response *step)
 {
+	ASSERT(c->writes_count == 0); /* no reply is overtaken */
 	c->phase = CONN_OPEN;
 	conn_served(s, c, &c->auth_header);
 	conn_note_latency(s, c, s->now_ms);

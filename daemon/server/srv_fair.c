@@ -142,6 +142,8 @@ enum served fair_admit(struct srv *s, struct srv_conn *c, uint64_t bytes)
 
 void fair_wait(struct srv *s, struct srv_conn *c, enum served what)
 {
+	ASSERT(what == WAIT_ROOM || what == WAIT_SHARE);
+	ASSERT(rt_list_empty(&c->ready)); /* S1 in srv_conn.c */
 	struct fair *f = &s->fair;
 	if (what == WAIT_ROOM)
 		rt_list_append(&f->want_room, &c->ready);
@@ -174,6 +176,7 @@ bool fair_write_begins(struct srv *s, struct srv_conn *c, uint64_t bytes)
 
 void fair_write_ends(struct srv *s, const struct inflight *w)
 {
+	ASSERT(w->windowed || s->fair.allowance_writes > 0);
 	window_note_latency(&s->fair.window, write_cost(w->bytes), s->now_ms - w->since_ms);
 	if (w->windowed)
 		window_leave(&s->fair.window, write_cost(w->bytes), s->now_ms);
@@ -208,6 +211,8 @@ static void serve_share(struct srv *s)
 	struct fair *f = &s->fair;
 	struct srv_conn *c = first_of(&f->want_share);
 	bool alone = c->ready.next == &f->want_share;
+	ASSERT(f->served == NULL);
+	ASSERT(c->fair.deficit <= LIMIT_FAIR_QUANTUM_BYTES); /* nobody saves up for a longer turn */
 	if (c->fair.deficit <= 0)
 		c->fair.deficit = (alone ? 0 : c->fair.deficit) + LIMIT_FAIR_QUANTUM_BYTES;
 	if (c->fair.deficit <= 0) {
@@ -226,6 +231,8 @@ static void serve_share(struct srv *s)
 void fair_work(struct srv *s)
 {
 	struct fair *f = &s->fair;
+	ASSERT(f->allowance_writes <= s->in_flight);
+	ASSERT((f->window.in_flight == 0) == (f->allowance_writes == s->in_flight)); /* Q1 */
 	window_adjust(&f->window, s->now_ms);
 	/* Where a limit on all writes is reached, the two kinds alternate, so that neither starves. */
 	for (;;) {

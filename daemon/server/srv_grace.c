@@ -49,6 +49,8 @@ void srv_peer_closed(struct srv *s, struct srv_conn *c)
 		return;
 	if (auth_is_missing(s, c, WIRE_OP_CLOSE_SESSION))
 		return; /* ending a session early needs the required login, whichever way */
+	ASSERT(c->extended);
+	ASSERT(c->grace_ms >= (int32_t)WIRE_GRACE_MS_MIN && c->grace_ms < c->timeout_ms);
 	c->peer_closed = true;
 	conn_notice(s, c,
 		"connection closed by the client: it must reconnect within its grace period; session",

@@ -120,6 +120,8 @@ static int32_t prepare(
 
 static enum served submit(struct srv *s, struct srv_conn *c, struct history_query *q)
 {
+	ASSERT(!c->history.is_asked && c->history.answered == NULL);
+	ASSERT(q->zxid == s->zxid); /* the recorder must have what the view has */
 	q->shard = s->config.shard;
 	q->conn = conn_token(c);
 	q->charged_bytes = history_query_bytes(q);
@@ -134,6 +136,7 @@ static enum served submit(struct srv *s, struct srv_conn *c, struct history_quer
 static enum served ask(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_slice body, const struct state *view)
 {
+	ASSERT(c->writes_count == 0);
 	struct history_query *q = history_query_new(h->op, body, s->zxid);
 	c->awaits_index = false;
 	int32_t err = prepare(s, c, view, q);
@@ -171,6 +174,7 @@ static int32_t filter(struct srv *s, struct srv_conn *c, const struct state *vie
 	int32_t err = q->op == WIRE_OP_PANDO_HISTORY_CHANGES ? viewer_filter_changes(&v, q, out)
 							     : viewer_filter_nodes(&v, q, out);
 	if (err == ZK_OK && v.needs_recheck) {
+		ASSERT(!q->is_recheck); /* there is only one */
 		q->is_recheck = true;
 		q->zxid = s->zxid;
 		err = ZK_LATER;
@@ -186,6 +190,7 @@ static enum served reply(struct srv *s, struct srv_conn *c, const struct wire_re
 	const struct state *view)
 {
 	struct history_query *q = c->history.answered;
+	ASSERT(q->conn == conn_token(c));
 	struct rt_buf out;
 	rt_buf_init(&out, SIZE_MAX);
 	c->history.answered = NULL;
@@ -247,6 +252,8 @@ struct history_query *srv_next_history_query(struct srv *s)
 void srv_history_answer(struct srv *s, struct history_query *q)
 {
 	struct srv_conn *c = conn_by_token(s, q->conn);
+	ASSERT(s->history.count > 0 && s->history.bytes >= q->charged_bytes);
+	ASSERT(s->client_bytes >= q->charged_bytes);
 	s->history.count--;
 	s->history.bytes -= q->charged_bytes;
 	s->client_bytes -= q->charged_bytes;

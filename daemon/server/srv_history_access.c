@@ -53,6 +53,7 @@ static void begin_item(struct viewer *v)
 			break;
 		if ((v->revoked & WIRE_PERM_READ) != 0)
 			continue;
+		ASSERT((size_t)last->entries_at + last->entries_len <= q->acl_entries.len);
 		struct rt_vec acl = { .p = history_slice(&q->acl_entries).p + last->entries_at,
 			.bytes = last->entries_len };
 		if (!acl_permits(v, acl, WIRE_PERM_READ))
@@ -72,6 +73,7 @@ static void end_item(struct viewer *v, const struct history_query *q, struct rt_
 		(stat_of(v->view, path).czxid <= q->recorded_zxid && !v->has_new_acl_above))
 		path.len = 0;
 	v->needs_recheck |= path.len > 0;
+	ASSERT(q->verdict_count + 1 == v->items_seen); /* a recheck finds them by position */
 	uint32_t denied = (marks & WIRE_HISTORY_MARK_REDACTED) != 0 ? WIRE_PERM_ADMIN : 0;
 	history_query_add_verdict(
 		v->query, (struct history_verdict){ is_shown ? denied : WIRE_PERM_READ, path });
@@ -172,6 +174,7 @@ static bool is_reachable(struct viewer *v, struct rt_slice path, size_t *work_by
 /* Whether no gap hides an ACL that protects the current item. After is_reachable. */
 static bool are_acls_known(const struct viewer *v, const struct wire_history_change *c)
 {
+	ASSERT(v->items_seen > 0);
 	const struct rt_buf *lens = &v->query->survivor_lens;
 	size_t at = 4 * (v->items_seen - 1);
 	uint32_t len = at < lens->len ? rt_load32(lens->p + at) : 0;

@@ -25,6 +25,7 @@ static bool visit(struct walk *w, const struct znode *n, bool with_data)
 {
 	struct base_stat stat;
 	struct rt_slice path = history_slice(&w->path);
+	ASSERT(path.len >= w->request->path.len); /* the walk never leaves the subtree */
 	w->visited += 1 + path.len / PATH_BYTES_PER_VISIT;
 	if (n == NULL)
 		return false;
@@ -82,6 +83,7 @@ static enum walk_step visit_children(struct walk *w, size_t parent_bytes)
 	struct rt_name_range range = { .after = history_slice(&w->name) };
 	struct state_children children;
 	const struct znode *parent = state_find(w->view, rt_slice_of(w->path.p, parent_bytes));
+	ASSERT(parent != NULL);
 	uint32_t wanted = w->name.len == 0 ? LIMIT_HISTORY_WALK_NODES
 					   : 1; /* it may come back often */
 	if (!state_children_open(w->view, parent, &range, wanted, &children))

@@ -101,6 +101,7 @@ static bool has_effect(const struct wire_delegation *d)
 bool internal_unwrap(struct srv *s, struct srv_conn *c, struct wire_request_header *h,
 	struct rt_reader *r, const struct state *view, enum served *ret_served)
 {
+	ASSERT(c->internal && c->for_caller); /* never for a socket */
 	c->carrier = NULL;
 	if (h->op != WIRE_OP_PANDO_DELEGATED)
 		return true;
@@ -138,6 +139,8 @@ void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, stru
 {
 	struct srv_conn *carrier = c->carrier;
 	ASSERT(carrier != NULL);
+	ASSERT(carrier->internal && !carrier->for_caller && carrier->session_id != 0);
+	ASSERT(c->writes_count == 0);
 	if (c->delegation.len > 0)
 		*inout_op = WIRE_OP_PANDO_DELEGATED;
 	c->number = ++carrier->number;
@@ -167,6 +170,7 @@ void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, stru
 void internal_allow_handshake(
 	struct srv *s, struct srv_conn *c, const struct wire_request_header *h)
 {
+	ASSERT(c->for_caller);
 	int32_t err = c->read_only ? ZK_NOT_READ_ONLY : ZK_OK;
 	reply_begin(s, c, h->xid, s->zxid, err, 0);
 	if (err == ZK_OK && c->phase == CONN_OPEN)

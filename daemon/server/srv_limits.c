@@ -90,6 +90,7 @@ static bool count_session(struct srv *s, const struct srv_conn *c, bool refusabl
 		return true;
 	struct counted_session *x =
 		rt_alloc(sizeof *x + (had.count + has.count) * sizeof(struct tenant *));
+	ASSERT(c->session_id != 0);
 	*x = (struct counted_session){ c->session_id, c->generation, had.count };
 	for (uint32_t i = 0; i < had.count; i++)
 		x->tenants[i] = had.v[i];
@@ -116,6 +117,7 @@ static bool is_refusable(const struct srv_conn *c) { return c->generation == 1 &
 
 static void refuse_session(struct srv *s, struct srv_conn *c)
 {
+	ASSERT(is_refusable(c)); /* its close is its first write */
 	conn_notice(s, c,
 		"session refused: a role of this client has reached its limit of sessions; "
 		"pando top shows which",
@@ -166,6 +168,7 @@ void limits_conn_closed(struct srv *s, struct srv_conn *c)
 
 bool limits_admit_watch(struct srv *s, struct srv_conn *c, bool renewed)
 {
+	ASSERT(has_limits(c));
 	/* A client that has moved here has been promised the watches that it brings. */
 	if (renewed && c->generation > 1) {
 		tenants_add(table_of(s), c->limits.tenants, POLICY_WATCHES, 1);
@@ -194,6 +197,7 @@ static void end_hold(struct srv *s, struct srv_conn *c)
 	if (!limits_is_held(c))
 		return;
 	rt_heap_remove(&s->limits.held, &c->limits.release); /* T3 */
+	ASSERT(c->limits.held_by != NULL);                   /* T3 */
 	tenants_end_hold(table_of(s), c->limits.held_by);
 	c->input_us = s->latency.now_us; /* the delay is not the server's latency */
 	/* Some clients send nothing while replies keep coming, and it is not they who are slow. */
@@ -209,6 +213,7 @@ static void answer_pings(struct srv *s, struct srv_conn *c)
 		return;
 	uint8_t *input = c->in.p + c->in_at;
 	size_t waiting = c->in.len - c->in_at, kept = c->limits.scanned_bytes, at = kept;
+	ASSERT(kept <= waiting);
 	while (waiting - at >= 4 && rt_load32(input + at) <= waiting - at - 4 &&
 		conn_output_bytes(c) <= s->config.unread_bytes) {
 		size_t bytes = 4 + (size_t)rt_load32(input + at);
@@ -244,6 +249,7 @@ static bool is_free(const struct op_def *def, int32_t op)
 
 bool limits_hold_request(struct srv *s, struct srv_conn *c, int32_t op, size_t body_bytes)
 {
+	ASSERT(has_limits(c));
 	struct conn_limits *l = &c->limits;
 	const struct op_def *def = op_def(op);
 	if (l->over && def->route != OP_ROUTE_LOGIN) { /* T4 */
@@ -285,6 +291,7 @@ void limits_work(struct srv *s)
 
 void limits_conn_done(struct srv *s, struct srv_conn *c)
 {
+	ASSERT(has_limits(c) || !limits_is_held(c)); /* T3 */
 	if (c->limits.tenants.count == 0)
 		return;
 	end_hold(s, c);
@@ -338,6 +345,7 @@ void limits_policy_changed(struct srv *s)
 
 void limits_done(struct srv *s)
 {
+	ASSERT(s->limits.held.count == 0); /* T3: the connections are gone */
 	limits_forget_sessions(s);
 	if (table_of(s) != NULL)
 		tenants_release(table_of(s), s->limits.declared);

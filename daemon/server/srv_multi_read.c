@@ -117,6 +117,7 @@ static size_t longest_reply(const struct srv *s)
 void multi_read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	const struct rt_reader *body, const struct state *view)
 {
+	ASSERT(state_zxid(view) == s->zxid);
 	struct part part;
 	struct rt_reader r = *body;
 	while (next_part(&r, &part))

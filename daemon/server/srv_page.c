@@ -121,6 +121,7 @@ static void collect(struct page *p, struct state_children *children)
 /* False if the connection may have no more watches. */
 static bool add_watch(struct page *p)
 {
+	ASSERT(!p->request.watch || p->watched.p == NULL); /* a request has one watch */
 	if (p->request.watch)
 		return watch_add(p->srv, p->conn, WATCH_CHILD, p->request.path, 0);
 	return p->watched.p == NULL ||
@@ -181,6 +182,7 @@ static int32_t accept_request(
 void page_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body, const struct state *view)
 {
+	ASSERT(state_zxid(view) == s->zxid);
 	struct page p = { .srv = s, .conn = c, .view = view };
 	const struct znode *parent = NULL;
 	int32_t err = accept_request(&p, body, &parent);
@@ -197,6 +199,8 @@ void page_serve(struct srv *s, struct srv_conn *c, const struct wire_request_hea
 		rt_buf_init(&p.details, SIZE_MAX);
 		rt_buf_init(&p.path, SIZE_MAX);
 		collect(&p, &children);
+		ASSERT((uint32_t)p.count <= p.limit);
+		ASSERT(children.count < 0 || children.count >= p.count);
 		p.remaining = children.count >= 0 ? (int32_t)(children.count - p.count) : -1;
 		answer(&p, h, parent);
 		rt_buf_done(&p.names);

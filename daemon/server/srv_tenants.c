@@ -101,6 +101,7 @@ static void set_limits(struct tenants *t, const struct policy *p, struct tenant_
 			tenant->requests.in_use = tenant->write_bytes.in_use = false;
 		memcpy(tenant->usage.most, most, sizeof none);
 	}
+	ASSERT(next == declared.count); /* the table is in the policy's order */
 	t->mode = policy_mode(p);
 }
 
@@ -113,6 +114,7 @@ struct tenant_list tenants_declare(struct tenants *t, const struct policy *p, in
 	lock(t);
 	for (uint32_t i = 0; i < list.count; i++) {
 		list.v[i] = look_up(t, i > 0 ? &list.v[i - 1]->link : t->all.next, limits[i].role);
+		ASSERT(i == 0 || list.v[i] != list.v[i - 1]);
 		list.v[i]->declarations++;
 	}
 	if (zxid >= t->zxid) {
@@ -197,6 +199,7 @@ static int64_t take(struct bucket *b, uint64_t per_second, uint64_t amount, int6
 		b->tokens = b->tokens < full ? b->tokens : full;
 		b->filled_ms = now_ms;
 	}
+	ASSERT(b->tokens >= -rate * DEBT_MS && b->tokens <= full);
 	int64_t wait_ms = b->tokens > 0 ? 0 : -b->tokens / rate + 1;
 	b->tokens -= (int64_t)amount * 1000;
 	if (b->tokens < -rate * DEBT_MS)
@@ -215,6 +218,7 @@ struct tenant_hold tenants_charge(struct tenants *t, struct tenant_list list, ui
 		most_ms = 0;
 	for (uint32_t i = 0; i < list.count; i++) {
 		struct tenant *tenant = list.v[i];
+		ASSERT(tenant->declarations > 0);
 		struct tenant_usage *u = &tenant->usage;
 		int64_t ms = longer(take(&tenant->requests, u->most[POLICY_REQUESTS], 1, now_ms),
 			take(&tenant->write_bytes, u->most[POLICY_WRITE_BYTES], write_bytes,
@@ -230,6 +234,7 @@ struct tenant_hold tenants_charge(struct tenants *t, struct tenant_list list, ui
 	if (hold.by != NULL)
 		hold.by->usage.held_connections++;
 	unlock(t);
+	ASSERT((hold.by != NULL) == (hold.wait_ms > 0));
 	return hold;
 }
 

@@ -38,6 +38,7 @@ void throttle_done(struct throttle *t)
 
 static void forget(struct throttle *t, struct throttle_address *a)
 {
+	ASSERT(rt_list_empty(&a->attempts));
 	rt_list_remove(&a->link);
 	rt_set_remove(&t->by_address, a->hash, a);
 	rt_free(a);
@@ -108,6 +109,7 @@ struct throttle_attempt *throttle_next(struct throttle *t, int64_t now_ms)
 		struct throttle_address *a = address_of(link);
 		struct throttle_attempt *first =
 			rt_list_entry(a->attempts.next, struct throttle_attempt, link);
+		ASSERT(!rt_list_empty(&a->attempts) && first->from == a);
 		if (a->paused_until_ms <= now_ms) {
 			throttle_cancel(t, first);
 			return first;
@@ -121,6 +123,7 @@ void throttle_failed(struct throttle *t, const char *address, int64_t now_ms)
 {
 	struct throttle_address *a = look_up(t, address, now_ms);
 	const uint32_t most = THROTTLE_FREE_FAILURES + THROTTLE_DOUBLINGS;
+	ASSERT(a->failures <= most);
 	a->failures += a->failures < most;
 	a->paused_until_ms = now_ms;
 	if (a->failures >= THROTTLE_FREE_FAILURES)

@@ -54,6 +54,8 @@ bool window_admits(const struct window *w, uint64_t cost)
 
 void window_enter(struct window *w, uint64_t cost, int64_t now_ms)
 {
+	ASSERT(cost > 0);
+	ASSERT(w->enforced || w->probe_writes == 0);
 	if (w->in_flight == 0 && now_ms - w->idle_since_ms >= IDLE_MS) {
 		w->size = LEAST_SIZE;
 		w->probe_writes = 0;
@@ -98,6 +100,8 @@ void window_adjust(struct window *w, int64_t now_ms)
 	int64_t base_ms = w->least_ms[0] < w->least_ms[1] ? w->least_ms[0] : w->least_ms[1];
 	if (w->round_completed == 0 || w->probe_writes > 0 || base_ms == INT64_MAX)
 		return;
+	ASSERT(base_ms >= 0);
+	ASSERT(w->size >= LEAST_SIZE);
 	int64_t target_ms = TARGET_FACTOR * base_ms + TARGET_EXTRA_MS;
 	int64_t elapsed_ms = now_ms - w->round_start_ms;
 	if (elapsed_ms < target_ms)

@@ -46,6 +46,7 @@ bool state_change_is_policy(const struct change *ch)
 
 bool access_loaded(struct state *s)
 {
+	ASSERT(s->policy == NULL);
 	const struct znode *n = state_find(s, rt_slice_str(POLICY_PATH));
 	if (n == NULL || !access_is_marked(s, n))
 		return true;
@@ -57,6 +58,7 @@ bool access_loaded(struct state *s)
 static void note_refusal(const struct op_context *c, enum policy_verdict verdict, uint32_t right,
 	struct rt_slice path)
 {
+	ASSERT(verdict != POLICY_ALLOWED);
 	struct feed_access *note = c->access_note;
 	if (note->right != 0 && verdict != POLICY_REFUSED)
 		return;
@@ -78,6 +80,7 @@ static int create_policy(const struct op_context *c, struct write *w)
 /* The super user's write to the policy's node, or below it. A multi could not take a new policy back. */
 static int write_policy(const struct op_context *c, struct write *w)
 {
+	ASSERT(policy_is_super(c->identities));
 	struct policy *next = NULL;
 	bool creates = op_creates(w->op);
 	bool replaces = creates || w->op == WIRE_OP_SET_DATA;
@@ -99,6 +102,8 @@ static int write_policy(const struct op_context *c, struct write *w)
 	}
 	policy_free(c->s->policy);
 	c->s->policy = next; /* P1 */
+	const struct znode *n = state_find(c->s, rt_slice_str(POLICY_PATH));
+	ASSERT((n != NULL && access_is_marked(c->s, n)) == (next != NULL));
 	c->access_note->changed = true;
 	return ZK_OK;
 }
@@ -114,6 +119,7 @@ static bool concerns_policy(const struct op_context *c, const struct write *w, s
 static int judge_write(const struct op_context *c, const struct write *w, struct rt_slice path)
 {
 	const struct policy *p = c->s->policy;
+	ASSERT(p != NULL); /* a subject is valid only with its policy */
 	bool creates = op_creates(w->op);
 	bool sequential = creates && (w->q.create.flags & WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL);
 	int64_t slash = sequential ? path_last_slash(path) : -1;

@@ -17,6 +17,7 @@ struct acl_verdict {
 /* Where the key is, or belongs. */
 static struct acl_verdict *slot_of(const struct acl_memo *m, const struct acl_verdict *key)
 {
+	ASSERT(m->count < m->size); /* or the search would not end */
 	uint64_t hash = rt_hash_u64((uintptr_t)key->entries + key->perms, key->who);
 	for (uint32_t i = (uint32_t)hash;; i++) {
 		struct acl_verdict *v = &m->slots[i & (m->size - 1)];

@@ -62,6 +62,7 @@ static uint64_t distance(const struct disk_clock_epoch *e)
 /* Merges the two neighbouring epochs with the smallest step between them. */
 static void merge_closest(struct state_clock *k)
 {
+	ASSERT(k->count >= 2);
 	uint32_t at = 0;
 	for (uint32_t i = 1; i + 1 < k->count; i++)
 		if (distance(&k->epochs[i]) < distance(&k->epochs[at]))
@@ -82,8 +83,11 @@ static void begin_epoch(const struct op_context *c)
 		ttl_requeue(s, epoch.elapsed_ms);
 	if (k->count == DISK_CLOCK_EPOCHS)
 		merge_closest(k);
+	ASSERT(k->count < DISK_CLOCK_EPOCHS);
 	k->epochs[k->count++] = epoch;
 	k->time_ms = epoch.time_ms;
+	ASSERT(state_elapsed_ms(s, k->time_ms) ==
+		epoch.elapsed_ms); /* no time elapses across a step */
 
 	size_t bytes = (size_t)k->count * DISK_CLOCK_EPOCH_BYTES;
 	struct rt_writer w = rt_writer_of(feed_alloc(c->fb, bytes), bytes);
@@ -93,6 +97,7 @@ static void begin_epoch(const struct op_context *c)
 	ch->epochs = rt_slice_of(w.p, bytes);
 	for (uint32_t i = 0; i < k->count; i++)
 		disk_clock_epoch_encode(&w, &k->epochs[i]);
+	ASSERT(!w.full && w.p == w.end);
 	s->digest -= k->digest;
 	k->digest = digest_of_clock(ch->epochs);
 	s->digest += k->digest;

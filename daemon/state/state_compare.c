@@ -55,6 +55,8 @@ static int number_order(int64_t a, int64_t b) { return (a > b) - (a < b); }
 /* n is NULL for a missing node. */
 static bool holds(const struct state *s, const struct znode *n, const struct wire_compare *q)
 {
+	ASSERT(q->relation >= WIRE_COMPARE_RELATION_LESS &&
+		q->relation <= WIRE_COMPARE_RELATION_GREATER_EQUAL); /* compares_valid */
 	int order;
 	if (q->target == WIRE_COMPARE_TARGET_EXISTS)
 		order = number_order(n != NULL, q->number);
@@ -73,6 +75,7 @@ static bool holds(const struct state *s, const struct znode *n, const struct wir
 struct wire_if_response compares_run(const struct op_context *c, struct rt_vec compares)
 {
 	struct wire_if_response outcome = { .first_false = -1 };
+	uint32_t changes = c->fb->change_count;
 	struct rt_reader r = rt_reader_of_vec(compares);
 	for (int32_t i = 0; i < compares.count; i++) {
 		struct wire_compare q;
@@ -85,5 +88,6 @@ struct wire_if_response compares_run(const struct op_context *c, struct rt_vec c
 		if (outcome.first_false < 0 && !holds(c->s, n, &q))
 			outcome.first_false = i;
 	}
+	ASSERT(c->fb->change_count == changes); /* they precede the multi's undo log */
 	return outcome;
 }

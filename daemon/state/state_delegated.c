@@ -13,6 +13,7 @@ static void respond(const struct op_context *c, struct result *r, uint8_t outcom
 	r->encoded = true;
 	wire_delegated_response_encode(&w, &(struct wire_delegated_response){ outcome, op });
 	rt_put_bytes(&w, answer.p, answer.len);
+	ASSERT(!w.full && w.p == w.end);
 }
 
 /* Answers from the table of idempotency keys. False if the key is not in it. */
@@ -46,6 +47,7 @@ static bool has_room_for_key(const struct op_context *c)
 static void remember(
 	const struct op_context *c, const struct wire_delegation *d, struct rt_slice answer)
 {
+	ASSERT(d->key.len == PASSWD_BYTES);
 	bool shared = c->level >= DISK_KEY_SHARES_LEVEL;
 	struct disk_keyed_owner owner = { .share = keys_share_of(c) };
 	owner.has_answer = !shared || answer.len <= DISK_KEYED_SHORT_BYTES ||
@@ -58,6 +60,7 @@ static void remember(
 	disk_keyed_answer_encode(&w, &kept);
 	if (shared)
 		disk_keyed_owner_encode(&w, &owner);
+	ASSERT(!w.full && w.p == w.end);
 	keyed_add(c, d->key.p, encoded);
 }
 
@@ -71,6 +74,8 @@ static bool is_valid(const struct wire_delegation *d)
 
 void apply_delegated(const struct op_context *carrier, struct rt_slice body, struct result *r)
 {
+	ASSERT(!carrier->undo &&
+		carrier->if_mzxid == NULL); /* inside neither a multi nor another */
 	struct rt_reader reader = rt_reader_of(body.p, body.len);
 	struct wire_delegation d;
 	if (wire_delegation_decode(&reader, &d) != 0 || !is_valid(&d)) {
@@ -93,6 +98,7 @@ void apply_delegated(const struct op_context *carrier, struct rt_slice body, str
 			return;
 		}
 		c.session = session_find(c.s, d.session_id);
+		ASSERT(c.session != NULL && !session_is_terminated(c.session));
 		if (c.entry != NULL)
 			c.entry->session_id = d.session_id;
 	}
@@ -108,6 +114,7 @@ void apply_delegated(const struct op_context *carrier, struct rt_slice body, str
 	struct rt_writer w = rt_writer_of(feed_alloc(c.fb, bytes), bytes);
 	struct rt_slice answer = rt_slice_of(w.p, bytes);
 	state_answer_encode(&w, &inner);
+	ASSERT(!w.full);
 	/* What was refused changed nothing, so its retry is simply judged again. */
 	if (d.key.len > 0 && !(d.op == WIRE_OP_MULTI && multi_was_refused(answer)))
 		remember(&c, &d, answer);

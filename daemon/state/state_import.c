@@ -30,6 +30,7 @@ static uint32_t parent_of(const struct state *s, struct rt_slice path)
 /* Leaves first, and without recursion: a tree may be as deep as a path is long. */
 static void remove_subtree(struct state *s, uint32_t top)
 {
+	ASSERT(top != ROOT);
 	for (uint32_t handle = top;;) {
 		const struct znode *n = tree_at(s, handle);
 		const struct kids *k = znode_kids(n);
@@ -124,6 +125,7 @@ bool state_import_create(struct state *s, struct rt_slice path, const struct sta
 	if (parent == 0 || znode_is_ephemeral(tree_at(s, parent)) || !can_exist(path, node))
 		return false;
 	uint32_t handle = path_reserved(path) ? tree_find(s, path) : insert(s, parent, path, node);
+	ASSERT(handle != 0); /* the reserved nodes are never deleted */
 	struct znode *n = tree_at(s, handle);
 	n->czxid = node->stat.czxid;
 	n->ctime_ms = node->stat.ctime_ms;

@@ -84,6 +84,7 @@ static struct child_index *index_new(
 
 static void index_free(const struct state *s, struct child_index *x)
 {
+	ASSERT(!x->building); /* X4 */
 	account(s, memory_of(x), 0);
 	for (uint32_t i = 0; i < x->chunk_count; i++)
 		rt_free(x->chunks[i].handles);
@@ -110,6 +111,7 @@ static void resize_array(struct child_index *x, uint32_t cap)
 
 static struct chunk *chunk_insert(const struct state *s, struct child_index *x, uint32_t at)
 {
+	ASSERT(at <= x->chunk_count);
 	size_t before = memory_of(x);
 	if (x->chunk_count == x->chunk_cap)
 		resize_array(x, x->chunk_cap * 2 + 2);
@@ -121,6 +123,7 @@ static struct chunk *chunk_insert(const struct state *s, struct child_index *x, 
 
 static void chunk_remove(const struct state *s, struct child_index *x, uint32_t at)
 {
+	ASSERT(at < x->chunk_count && x->chunks[at].count == 0);
 	size_t before = memory_of(x);
 	rt_free(x->chunks[at].handles);
 	memmove(&x->chunks[at], &x->chunks[at + 1], (--x->chunk_count - at) * sizeof *x->chunks);
@@ -132,6 +135,7 @@ static void chunk_remove(const struct state *s, struct child_index *x, uint32_t 
 /* Appends the handles from a slot on to another chunk. */
 static void chunk_move_tail(struct chunk *to, struct chunk *from, uint32_t slot)
 {
+	ASSERT(slot <= from->count && to->count + from->count - slot <= CHUNK_HANDLES);
 	memcpy(&to->handles[to->count], &from->handles[slot],
 		(from->count - slot) * sizeof *to->handles);
 	to->count += from->count - slot;
@@ -232,6 +236,7 @@ static void index_add(const struct state *s, struct child_index *x, uint32_t han
 		return;
 	at = make_room(s, x, at);
 	struct chunk *c = &x->chunks[at.chunk];
+	ASSERT(at.slot <= c->count && c->count < CHUNK_HANDLES);
 	memmove(&c->handles[at.slot + 1], &c->handles[at.slot],
 		(c->count++ - at.slot) * sizeof *c->handles);
 	c->handles[at.slot] = handle;
@@ -261,6 +266,7 @@ static void index_remove(const struct state *s, struct child_index *x, uint32_t 
 static void charge(struct state *s, struct kids *k)
 {
 	for (struct child_index **link = &k->indexes, *x; (x = *link) != NULL;) {
+		ASSERT(x->credit > 0 && !x->building); /* X4: apply excludes readers */
 		if (--x->credit > 0) {
 			link = &x->next;
 			continue;
@@ -335,6 +341,7 @@ static struct child_index *index_for(
 		}
 		if (x != NULL)
 			return x;
+		ASSERT(k->first != 0); /* or the new index would count as complete */
 		x = index_new(s, k, range->by_sequence, marks);
 		x->next = head;
 		if (__atomic_compare_exchange_n(
@@ -419,6 +426,7 @@ static uint32_t rank_of(const struct child_index *x, struct position at)
 		for (uint32_t i = at.chunk; i < x->chunk_count; i++)
 			rank -= x->chunks[i].count;
 	}
+	ASSERT(rank + at.slot <= x->count);
 	return rank + at.slot;
 }
 
@@ -455,7 +463,8 @@ bool state_children_open(const struct state *s, const struct znode *parent,
 		complete ? k->count + LIMIT_INDEX_IDLE_CHANGES : LIMIT_INDEX_BUILD_CHANGES,
 		__ATOMIC_RELAXED);
 	if (!complete)
-		return false; /* X4 */
+		return false;                                                     /* X4 */
+	ASSERT(x->marks.count > 0 ? x->count <= k->count : x->count == k->count); /* X1, X2 */
 	struct position start = partition(s, x, is_left_of_start, range);
 	it->count = count_range(s, x, range, start);
 	it->index = x;
@@ -469,6 +478,7 @@ static uint32_t step_forward(struct state_children *it)
 	if (it->chunk == it->index->chunk_count)
 		return 0;
 	const struct chunk *c = &it->index->chunks[it->chunk];
+	ASSERT(it->slot < c->count); /* X3 */
 	uint32_t child = c->handles[it->slot++];
 	if (it->slot == c->count) {
 		it->chunk++;

@@ -43,6 +43,8 @@ bool keys_enter(struct state *s, struct ledger *l, struct rt_slice kept)
 
 void keys_leave(struct state *s, struct ledger *l)
 {
+	ASSERT(s->key_shares[l->share].cost >= cost_of(l)); /* K4 */
+	ASSERT(s->key_cost >= s->key_shares[l->share].cost);
 	rt_list_remove(&l->in_share);
 	s->key_shares[l->share].cost -= cost_of(l);
 	s->key_cost -= cost_of(l);
@@ -76,6 +78,7 @@ static struct ledger *victim_for(const struct op_context *c, const struct key_sh
 
 bool keys_make_room(const struct op_context *c, uint32_t share, size_t bytes)
 {
+	ASSERT(share < DISK_KEYED_SHARES);
 	const struct key_share *own = &c->s->key_shares[share];
 	uint64_t cost = bytes + FRAMING_BYTES + DISK_KEYED_KEY_BYTES;
 	if (bytes > DISK_KEYED_SHORT_BYTES && own->cost + cost > DISK_KEYED_LONG_BYTES)
@@ -90,6 +93,7 @@ bool keys_make_room(const struct op_context *c, uint32_t share, size_t bytes)
 			return true;
 		if (victim == NULL)
 			return false;
+		ASSERT(c->s->key_shares[victim->share].cost >= own->cost); /* K2 */
 		ended_forget(c, victim);
 	}
 	return false;

@@ -11,12 +11,15 @@ static struct rt_vec hold_acl(const struct op_context *c, uint32_t number)
 
 void provenance_begin(struct op_context *c)
 {
+	ASSERT(c->entry == NULL);
 	if (c->fb->provenance)
 		c->entry = feed_entry(c->fb, c->zxid, c->time_ms);
 }
 
 void provenance_end(const struct op_context *c)
 {
+	ASSERT(c->entry == NULL ||
+		(c->entry->zxid == c->zxid && c->entry->first_change <= c->fb->change_count));
 	if (c->entry != NULL)
 		c->entry->change_count = c->fb->change_count - c->entry->first_change;
 }

@@ -57,6 +57,7 @@ static int store_list(const struct op_context *c, struct rt_slice list, struct b
 	struct write set = { .op = WIRE_OP_SET_DATA, .q.set = { path, list, -1 } };
 	bool exists = purges_node(c->s) != NULL;
 	int err = exists ? op_set(c, &set) : op_create(&marking, &create);
+	ASSERT(err != ZK_OK || rt_slice_eq(state_purges(c->s), list));
 	if (err == ZK_OK)
 		*ret_stat = exists ? set.stat : create.stat;
 	return err;
@@ -64,6 +65,7 @@ static int store_list(const struct op_context *c, struct rt_slice list, struct b
 
 int op_purge_history(const struct op_context *c, struct write *w)
 {
+	ASSERT(!c->undo); /* a purge cannot be rolled back */
 	struct rt_slice path = w->q.purge.path;
 	if (!policy_is_super(c->identities))
 		return ZK_NO_AUTH;

@@ -11,6 +11,7 @@
 bool txn_charge(const struct op_context *c, uint64_t nodes, uint64_t bytes)
 {
 	struct txn_budget *budget = c->budget;
+	ASSERT(budget->nodes <= WIRE_TXN_NODES_MAX && budget->bytes <= WIRE_TXN_BYTES_MAX); /* T2 */
 	bool too_many = nodes > WIRE_TXN_NODES_MAX - budget->nodes;
 	if (too_many || bytes > WIRE_TXN_BYTES_MAX - budget->bytes) {
 		*c->limit_note = too_many ? COST_TXN_NODES : COST_TXN_BYTES;
@@ -70,6 +71,7 @@ static struct subtree_node *subtree_list(
 		}
 	ASSERT(found == count);
 	qsort(all, count, sizeof *all, newest_first); /* T1 */
+	ASSERT(all[count - 1].node == root);
 	return all;
 }
 
@@ -112,6 +114,7 @@ int txn_remove_recursive(const struct op_context *c, struct write *w)
 		err = delete_listed(c, &all[i], &scratch);
 	rt_buf_done(&scratch);
 	rt_free(all);
+	ASSERT(err != ZK_OK || state_find(c->s, q->path) == NULL);
 	/* Whichever limit it was, the remedy is to delete node by node. */
 	return *c->limit_note != COST_WITHIN_LIMITS ? ZK_NOT_EMPTY : err;
 }
@@ -125,6 +128,7 @@ static int create_ancestors(const struct op_context *c, const struct wire_create
 	if (!state_path_valid(path))
 		return ZK_BAD_ARGUMENTS;
 	const struct znode *nearest = state_find_nearest(c->s, path);
+	ASSERT(nearest != NULL); /* the root, at least */
 	uint32_t end = nearest->parent != 0 ? (uint32_t)tree_path_len(c->s, nearest) : 0;
 	while (end < path.len) {
 		const uint8_t *slash = memchr(path.p + end + 1, '/', path.len - end - 1);
@@ -204,6 +208,7 @@ static int read_children(const struct op_context *c, const struct znode *n,
 		names[at] = znode_name(child);
 		bytes += rt_slice_size(names[at++]);
 	}
+	ASSERT(at == count);
 	bool fits = txn_charge(c, 0, bytes);
 	if (fits) {
 		/* T1: the answer of a numbered write becomes part of the replicated state. */
@@ -225,6 +230,7 @@ int txn_read(const struct op_context *c, struct write *w)
 	int err = txn_find_readable(c, w->q.read.path, &n);
 	if (err != ZK_OK)
 		return err;
+	ASSERT(n != NULL);
 	struct wire_stat stat = state_marked_stat(c->s, n);
 	if (op_def(w->op)->cost == OP_COST_CHILDREN)
 		return read_children(c, n, &stat, w);
@@ -236,6 +242,7 @@ int txn_read(const struct op_context *c, struct write *w)
 	if (with_data)
 		rt_put_slice(&out, znode_data(n));
 	wire_stat_encode(&out, &stat);
+	ASSERT(!out.full && out.p == out.end);
 	return ZK_OK;
 }
 

@@ -93,6 +93,7 @@ static bool grace_may_be_running(const struct cl *cl)
 
 int64_t lease_limit_handshake_ms(const struct cl *cl, int64_t ms)
 {
+	ASSERT(cl->lease.grace_ms != 0 || !cl->lease.announced);
 	/* Only once for each of the other servers: after that, they may all be slow. */
 	bool hurry = grace_may_be_running(cl) && cl->failures < cl->config.servers;
 	return hurry && ms > cl->lease.grace_ms / 2 ? cl->lease.grace_ms / 2 : ms;
@@ -111,6 +112,7 @@ bool lease_ping_body(struct cl *cl, struct wire_ping_request *ret)
 	int32_t grace_ms = cl->lease.grace_ms;
 	if (grace_ms == 0 || cl->until_ms > cl->now_ms + grace_ms) /* L1 */
 		return false;
+	ASSERT(grace_ms == cl->config.grace_ms);
 	cl->lease.announced = !cl->lease.leaving;
 	*ret = (struct wire_ping_request){ .grace_ms = cl->lease.leaving ? 0 : grace_ms };
 	return true;

@@ -17,6 +17,7 @@ void login_begin(struct cl *cl)
 
 static void succeed(struct cl *cl)
 {
+	ASSERT(cl->phase == CL_LOGIN && !cl->login.awaits_reply);
 	cl->phase = CL_LIVE;
 	cl->login.succeeded_once = true;
 	cl->login.give_up_ms = 0;
@@ -73,6 +74,7 @@ void cl_login_step(struct cl *cl, struct rt_slice token, bool complete, int64_t 
 
 bool login_take(struct cl *cl, uint8_t *frame, size_t len)
 {
+	ASSERT(cl->phase == CL_LOGIN);
 	struct rt_reader r = rt_reader_of(frame, len);
 	struct wire_reply_header h;
 	struct wire_sasl_response a = { 0 };

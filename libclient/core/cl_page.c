@@ -97,6 +97,7 @@ void page_prepare(const struct cl *cl, struct cl_request *r)
 	};
 	uint32_t head_len = (uint32_t)wire_path_watch_request_size(&head);
 	bool native = cl->features & PANDO_PAGES;
+	ASSERT(head_len <= r->page_len); /* the request begins like a getChildren2 */
 	r->frame[FRAME_ROOM + head_len - 1] = head.watch;
 	r->op = native ? WIRE_OP_PANDO_CHILDREN_PAGE : WIRE_OP_GET_CHILDREN2;
 	r->body_len = native ? r->page_len : head_len;
@@ -144,6 +145,7 @@ static void select_page(struct page *p)
 		if (bytes > max_bytes && p->count > 0)
 			break;
 	}
+	ASSERT(p->count > 0 || selected == 0); /* every page advances */
 	p->answer.remaining = (int32_t)(selected - p->count);
 	if (p->count < selected)
 		p->answer.next = p->keys[p->count - 1].name;
@@ -202,6 +204,7 @@ static int decode_parts(const struct cl *cl, struct page *p, bool native, int64_
 /* Binds the request's watch to the child that the server has watched. */
 static int watch_first_child(struct cl *cl, struct cl_request *r, const struct page *p)
 {
+	ASSERT(p->count > 0 && r->own_spot == NULL);
 	struct rt_slice parent = p->query.path, name = p->keys[0].name;
 	size_t parent_len = parent.len > 1 ? parent.len : 0;
 	struct temp t;
