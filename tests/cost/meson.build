@@ -23,3 +23,9 @@ test('cost-limits-gigabyte', test_limits, args: '--gigabyte', protocol: 'tap', s
 
 test('costly-requests', debian_python, args: files('test_requests.py'), env: tool_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'proc', 'big'], timeout: 300)
+
+lockstep = shared_module('lockstep', 'lockstep.c', name_prefix: '', override_options: ['b_sanitize=none'],
+  include_directories: root_inc, dependencies: meson.get_compiler('c').find_library('dl', required: false),
+  build_by_default: false)
+test('operation-costs', debian_python, args: [files('test_operations.py'), '--module', lockstep.full_path()],
+  env: tool_env, depends: [pandod_exe, lockstep], suite: ['fast', 'proc', 'big'], timeout: 600)
