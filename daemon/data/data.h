@@ -81,9 +81,6 @@ struct data_gauges {
 
 	/* Written by the log worker. */
 	atomic_ullong log_first; /* the log has all entries from this one on; 0: not known yet */
-	/* The last segment was filled by few syncs of much each. Zeros ahead of these gain nothing, and would take half
-	 * of the disk's time. */
-	atomic_bool log_streams;
 	atomic_ullong log_bytes, log_spares, log_recycled;
 	atomic_ullong fsyncs, fsync_us, fsync_us_max, slow_fsyncs;
 	struct histogram fsync_durations;

@@ -7,13 +7,11 @@
 #define ROOM_RETRY_MS 200
 #define STOP_PATIENCE_MS 5000
 #define PINNED_RETAIN 2u /* times logRetainBytes: who is farther behind needs the state */
-#define STREAM_BYTES (32u << 10) /* a sync: see data_gauges.log_streams */
 #define MARK_AFTER_MS 10 /* of idleness: then the last batch is confirmed (docs/architecture.md) */
 
 struct log_worker {
 	struct data *data;
 	uint64_t life; /* of the segment written to */
-	uint64_t syncs, bytes; /* written before that */
 	bool stopping;
 	bool marked;
 	int64_t mark_due_ms;
@@ -72,10 +70,6 @@ static void note_room(struct log_worker *t)
 	atomic_store(&r->gauges.log_spares, spares);
 	atomic_store(&r->gauges.log_recycled, st.recycled);
 	if (st.life != t->life) {
-		uint64_t most = (st.written_bytes - t->bytes) / STREAM_BYTES;
-		atomic_store(&r->gauges.log_streams, st.syncs - t->syncs < most);
-		t->syncs = st.syncs;
-		t->bytes = st.written_bytes;
 		t->life = st.life;
 		/* One for one. A transaction may last for many segments: to make new ones meanwhile, and remove as many
 		 * behind it, would stop the disk for a tenth of a second. */

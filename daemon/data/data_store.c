@@ -135,8 +135,8 @@ static void make_spare(struct store_worker *t)
 	struct data *r = t->data;
 	struct rt_err err;
 	t->spare_due_ms = INT64_MAX;
-	int rc = store_log_prepare_spare(r->fs, r->log_dir, (uint64_t)r->conf->log_segment_bytes,
-		!atomic_load(&r->gauges.log_streams), &err);
+	int rc = store_log_prepare_spare(
+		r->fs, r->log_dir, (uint64_t)r->conf->log_segment_bytes, &err);
 	if (rc == 0)
 		return;
 	say(RUN_CONF_WARN, "cannot preallocate a log segment, so writes will be slower: %s",

@@ -72,7 +72,7 @@ static void make_log(struct sim_disk *d)
 	}
 	must(store_log_stop(log));
 	store_log_close(log);
-	must(store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL));
+	must(store_log_prepare_spare(&fs, PATH, SEGMENT, NULL));
 	sim_disk_crash(d, &(struct sim_crash){ .keep = SIM_KEEP_NONE });
 }
 

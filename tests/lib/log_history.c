@@ -295,7 +295,7 @@ int small_history(struct sim_disk *d, struct store_log *log)
 	if (rc == 0)
 		rc = add_flush(log, 700);
 	if (rc == 0)
-		(void)!store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL);
+		(void)!store_log_prepare_spare(&fs, PATH, SEGMENT, NULL);
 	for (uint32_t i = 0; i < 6 && rc == 0; i++) { /* to the next segment, from the spare */
 		rc = add(log, 500);
 		if (rc == 0 && i % 2 != 0)
@@ -349,7 +349,7 @@ int recycling_history(struct sim_disk *d, struct store_log *log)
 	if (rc == 0) /* what was taken back is gone, and what took it back is not */
 		rc = recycle(log, last_entry(&term), 2 * SEGMENT, 0);
 	if (rc == 0)
-		(void)!store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL); /* nothing */
+		(void)!store_log_prepare_spare(&fs, PATH, SEGMENT, NULL); /* nothing */
 	if (rc == 0)
 		rc = add_hard_state(log, 3, 2);
 	if (rc == 0)

@@ -81,6 +81,52 @@ START_TEST(test_only_refused_blocks_go_through_the_cache)
 }
 END_TEST
 
+static size_t written_end(void)
+{
+	size_t len;
+	const uint8_t *now = sim_disk_bytes(&disk, "file", &len);
+	while (len > 0 && now[len - 1] == 255)
+		len--;
+	return len;
+}
+
+/* A write that goes beyond all earlier ones is one whose sync has to change the file's metadata. */
+START_TEST(test_few_small_writes_enter_uninitialised_space)
+{
+	struct store_append a;
+	size_t from = FILE_BYTES - 100 * BLOCK, end = 0, extensions = 0;
+	ck_assert_int_eq(store_append_begin(&a, &fs, 0, "file", file, FILE_BYTES, from), 0);
+	store_append_uninitialised(&a, from);
+	for (size_t at = from; at < FILE_BYTES; at += BLOCK) {
+		ck_assert_int_eq(store_append_put(&a, new + at, BLOCK), 0);
+		ck_assert_int_eq(store_append_write(&a), 0);
+		extensions += written_end() > end;
+		end = written_end();
+	}
+	ck_assert_uint_eq(extensions, 9); /* of 12 blocks each, a 128th of the file */
+	must_have(from, FILE_BYTES);
+	store_append_done(&a);
+}
+END_TEST
+
+START_TEST(test_no_zeros_follow_a_large_write_or_a_refused_one)
+{
+	struct store_append a;
+	size_t len = _i ? BLOCK : 9 * BLOCK;
+	ck_assert_int_eq(store_append_begin(&a, &fs, 0, "file", file, FILE_BYTES, 0), 0);
+	store_append_uninitialised(&a, 0);
+	ck_assert_int_eq(store_append_put(&a, new, len), 0);
+	if (_i) {
+		disk.fail_at = disk.ops + 1;
+		disk.fail_rc = -ENOSPC;
+		ck_assert_int_eq(store_append_write(&a), -ENOSPC);
+	}
+	ck_assert_int_eq(store_append_write(&a), 0);
+	must_have(0, len);
+	store_append_done(&a);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *suite = suite_create("append");
@@ -89,6 +135,8 @@ int main(void)
 	tcase_add_checked_fixture(t, set_up, tear_down);
 	tcase_add_loop_test(t, test_the_file_has_what_was_put, 0, 8);
 	tcase_add_test(t, test_only_refused_blocks_go_through_the_cache);
+	tcase_add_test(t, test_few_small_writes_enter_uninitialised_space);
+	tcase_add_loop_test(t, test_no_zeros_follow_a_large_write_or_a_refused_one, 0, 2);
 	suite_add_tcase(suite, t);
 	return unit_run(suite);
 }

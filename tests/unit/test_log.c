@@ -54,7 +54,7 @@ START_TEST(test_segments_change)
 	OK(add_hard_state(log, 2, 1));
 	for (uint32_t i = 0; i < 300; i++) {
 		if (i % 100 == 50)
-			OK(store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL));
+			OK(store_log_prepare_spare(&fs, PATH, SEGMENT, NULL));
 		OK(add(log, i % 251));
 		if (i % 3 == 0)
 			OK(flush(log));
@@ -754,7 +754,7 @@ START_TEST(test_verification_of_several)
 	store_log_close(log);
 	ck_assert_uint_eq(st.segments, 5);
 	struct store_fs fs = sim_disk_fs(&d);
-	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL));
+	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, NULL));
 	ck_assert_int_ge(fs.ops->create(fs.ctx, 0, STORE_LOG_NEXT_TMP), 0);
 	ck_assert_int_ge(fs.ops->create(fs.ctx, 0, "notes"), 0);
 	sim_disk_flip(&d, "log-000000000000000b", DISK_SEGMENT_HEADER_BYTES + 90, 1);
@@ -929,11 +929,11 @@ START_TEST(test_pins_and_retention)
 
 	/* a spare that was made counts, so one is recycled less */
 	log = must_open(&d);
-	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL)); /* nothing: there are some */
+	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, NULL)); /* nothing: there are some */
 	ck_assert(!sim_disk_has(&d, STORE_LOG_SPARE));
 	while (log->spare_count != 0)
 		OK(add_flush(log, 700));
-	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL));
+	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, NULL));
 	ck_assert(sim_disk_has(&d, STORE_LOG_SPARE));
 	OK(recycle(log, last_entry(&(uint64_t){ 0 }), 0, 0));
 	ck_assert_uint_eq(log->spare_count, 3);
@@ -945,7 +945,7 @@ START_TEST(test_pins_and_retention)
 	struct walk w = walk_of(&d);
 	struct store_log_options o = options_of(&w);
 	o.segment_bytes = 2 * SEGMENT;
-	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL));
+	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, NULL));
 	ck_assert(!sim_disk_has(&d, STORE_LOG_SPARE));
 	OK(store_log_open(&fs, PATH, &o, &log, &history_tail, &history_err));
 	ck_assert_uint_eq(sim_disk_size(&d), SEGMENT);
@@ -970,7 +970,7 @@ START_TEST(test_full_disk)
 	uint32_t spares;
 	(void)store_log_room(log, &spares);
 	ck_assert_uint_eq(spares, 0);
-	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL));
+	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, NULL));
 	uint64_t room = store_log_room(log, &spares);
 	ck_assert_uint_eq(spares, 1);
 	d.full = true;
@@ -990,7 +990,7 @@ START_TEST(test_full_disk)
 	ck_assert_uint_eq(spares, 0);
 	ck_assert_uint_eq(sim_disk_pending_bytes(&d), 0); /* what was taken is synced */
 	ck_assert_int_eq(
-		store_log_prepare_spare(&fs, PATH, SEGMENT, true, &history_err), PANDO_ENOSPC);
+		store_log_prepare_spare(&fs, PATH, SEGMENT, &history_err), PANDO_ENOSPC);
 	ck_assert_ptr_nonnull(strstr(history_err.text, "spare.log: cannot preallocate a log segment"));
 	ck_assert_int_eq(add(log, 25), PANDO_ENOSPC);
 	ck_assert_int_eq(add_hard_state(log, 1, 1), PANDO_ENOSPC);
@@ -1048,7 +1048,7 @@ START_TEST(test_empty_folders)
 	/* a spare shows that there was a log */
 	struct reports r;
 	ck_assert_int_eq(verify(&d, &r), PANDO_ENOENT);
-	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, true, &history_err));
+	OK(store_log_prepare_spare(&fs, PATH, SEGMENT, &history_err));
 	must_refuse(&d, PANDO_ECORRUPT, "no log segments");
 	verify_as_open(&d, true);
 	sim_disk_done(&d);
@@ -1176,7 +1176,7 @@ static void *spare_thread(void *arg)
 {
 	struct spares *s = arg;
 	while (!__atomic_load_n(&s->stop, __ATOMIC_ACQUIRE)) {
-		if (store_log_prepare_spare(&store_fs_posix, s->path, 64 << 10, true, NULL) == 0)
+		if (store_log_prepare_spare(&store_fs_posix, s->path, 64 << 10, NULL) == 0)
 			s->made++;
 	}
 	return NULL;

@@ -401,7 +401,7 @@ static int random_step(struct sim_disk *d, struct store_log *log, struct rt_rand
 			(uint32_t)rt_rand_below(rnd, 4));
 	case 2:
 		(void)!store_log_prepare_spare(&fs, PATH,
-			rt_rand_below(rnd, 8) == 0 ? 2 * SEGMENT : SEGMENT, last % 2, NULL);
+			rt_rand_below(rnd, 8) == 0 ? 2 * SEGMENT : SEGMENT, NULL);
 		return 0;
 	case 3:
 		return last > history.have + 3
@@ -486,7 +486,7 @@ static void long_history(uint64_t seed)
 				OK(add(log, (uint32_t)rt_rand_below(&rnd, 700)));
 			OK(flush(log));
 			if (rt_rand_below(&rnd, 3) == 0)
-				OK(store_log_prepare_spare(&fs, PATH, SEGMENT, true, NULL));
+				OK(store_log_prepare_spare(&fs, PATH, SEGMENT, NULL));
 			uint64_t retain = rt_rand_below(&rnd, 3) * 3 * SEGMENT;
 			uint64_t term;
 			OK(recycle(log, last_entry(&term), retain, 0));

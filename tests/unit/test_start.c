@@ -258,7 +258,7 @@ static int live(struct server *s, uint64_t from, uint64_t rounds)
 		if (rc == 0 && n % 6 == 5)
 			rc = recycle(s);
 		if (rc == 0 && n % 8 == 3)
-			(void)!store_log_prepare_spare(&s->fs, s->run.log_dir, SEGMENT, true, &err);
+			(void)!store_log_prepare_spare(&s->fs, s->run.log_dir, SEGMENT, &err);
 	}
 	return rc;
 }

@@ -6,6 +6,9 @@
  * follows; behind the end it has zeros. To the disk that is what the cache would do, but for those zeros. A caller
  * that must not have a block written twice puts whole blocks.
  *
+ * Space that was only allocated is not ready: the first write to each block changes the file's metadata, and its sync
+ * takes about twice as long. So in such space a small write is extended with zeros, which spares the next ones that.
+ *
  * Functions return 0 or a negative errno. When the disk is full (PANDO_ENOSPC by store_file_code) nothing is lost,
  * and store_append_write can be retried. After any other error only store_append_done may be called. One thread. */
 #ifndef PANDO_STORE_APPEND_H
@@ -21,6 +24,8 @@ struct store_append {
 	size_t cap;
 	uint64_t at; /* in the file, of the first of them */
 	size_t len;
+	uint64_t file_bytes;
+	uint64_t initialised; /* no zeros are needed before this offset */
 	bool waits; /* some of that is not written */
 };
 
@@ -29,6 +34,8 @@ struct store_append {
 __attribute__((warn_unused_result)) int store_append_begin(struct store_append *a,
 	const struct store_fs *fs, int dir, const char *name, int file, uint64_t file_bytes,
 	uint64_t offset);
+/* After store_append_begin: the file may never have been written from this offset on. */
+void store_append_uninitialised(struct store_append *a, uint64_t offset);
 /* What was not written is forgotten. It can be begun again; one that was not begun is fine. */
 void store_append_done(struct store_append *a);
 

@@ -83,6 +83,8 @@ static int log_put_bytes(struct store_log *log, const uint8_t *p, size_t len)
 		store_log_name(log->life, name);
 		rc = store_append_begin(&log->append, &log->fs, log->dir,
 			log->no_sync ? NULL : name, log->file, log->file_bytes, log->written);
+		if (!log->is_reused)
+			store_append_uninitialised(&log->append, log->written);
 	}
 	return rc != 0 ? rc : store_append_put(&log->append, p, len);
 }

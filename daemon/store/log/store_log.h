@@ -277,12 +277,11 @@ struct store_log_status {
 void store_log_status(const struct store_log *log, struct store_log_status *ret);
 
 /* Makes a synced segment ready for the next change of segment, unless there is one
- * of that size, made here or recycled. With zeros it is filled, which makes the log's syncs shorter: 64 MiB of
- * writing, in slices with a sync each. For a thread that nobody waits for, one at a time, in a directory that
+ * of that size, made here or recycled. For a thread that nobody waits for, one at a time, in a directory that
  * store_log_open has opened already. segment_bytes as in the options. A failure harms nothing, and leaves
  * nothing on the disk: segments are then made when needed. After PANDO_ENOSPC try again later. */
 __attribute__((warn_unused_result)) int store_log_prepare_spare(const struct store_fs *fs,
-	const char *path, uint64_t segment_bytes, bool zeros, struct rt_err *ret_err);
+	const char *path, uint64_t segment_bytes, struct rt_err *ret_err);
 
 /* ---- verification ---- */
 

@@ -97,6 +97,7 @@ struct store_log {
 	/* The segment that is written to. */
 	int file;
 	struct store_append append; /* begun by its first batch */
+	bool is_reused; /* its file is known to be a recycled one, so its blocks have been written */
 	uint64_t life;
 	uint32_t salt;
 	uint64_t file_bytes;

@@ -181,6 +181,7 @@ static int begin_file(
 		(void)log->fs.ops->remove(log->fs.ctx, log->dir, STORE_LOG_NEXT_TMP);
 	if (rc != 0)
 		return rc;
+	log->is_reused = spare && strcmp(from, STORE_LOG_SPARE) != 0;
 	if (spare) {
 		store_log_spare_used(log, from);
 		log->spares_taken++;

@@ -156,32 +156,6 @@ int store_log_recycle(struct store_log *log, uint64_t upto_index, uint64_t retai
 
 /* ---- making one ---- */
 
-/* Zeros are written, not only allocated: a sync after writing to blocks that were written before
- * changes no metadata and takes half the time. Slices with a sync each, so that the log's own
- * syncs never queue behind all of it. */
-#define SPARE_WRITE_BYTES (256u << 10)
-#define SPARE_SLICE_BYTES (2u << 20)
-
-static int spare_fill(const struct store_fs *fs, int dir, int file, uint64_t bytes)
-{
-	struct store_append a = { 0 };
-	int rc = store_append_begin(&a, fs, dir, STORE_LOG_SPARE_TMP, file, bytes, 0);
-	uint8_t *zeros = rt_calloc(1, SPARE_WRITE_BYTES);
-	for (uint64_t at = 0; rc == 0 && at < bytes;) {
-		size_t n = bytes - at < SPARE_WRITE_BYTES ? (size_t)(bytes - at)
-							  : SPARE_WRITE_BYTES;
-		rc = store_append_put(&a, zeros, n);
-		if (rc == 0)
-			rc = store_append_write(&a);
-		at += n;
-		if (rc == 0 && (at % SPARE_SLICE_BYTES == 0 || at == bytes))
-			rc = fs->ops->sync(fs->ctx, file);
-	}
-	rt_free(zeros);
-	store_append_done(&a);
-	return rc;
-}
-
 struct spare_search {
 	uint64_t lives[STORE_LOG_SPARES_MAX + 1];
 	size_t count;
@@ -210,7 +184,7 @@ static int spare_is_ready(const struct store_fs *fs, int dir, uint64_t bytes)
 	return rc;
 }
 
-static int spare_make(const struct store_fs *fs, int dir, uint64_t bytes, bool zeros)
+static int spare_make(const struct store_fs *fs, int dir, uint64_t bytes)
 {
 	int rc = fs->ops->remove(fs->ctx, dir, STORE_LOG_SPARE_TMP); /* of an attempt that failed */
 	if (rc != 0 && rc != -ENOENT)
@@ -220,7 +194,7 @@ static int spare_make(const struct store_fs *fs, int dir, uint64_t bytes, bool z
 		return file;
 	rc = fs->ops->allocate(fs->ctx, file, bytes);
 	if (rc == 0)
-		rc = zeros ? spare_fill(fs, dir, file, bytes) : fs->ops->sync(fs->ctx, file);
+		rc = fs->ops->sync(fs->ctx, file);
 	fs->ops->close(fs->ctx, file);
 	if (rc == 0)
 		rc = fs->ops->rename(fs->ctx, dir, STORE_LOG_SPARE_TMP, STORE_LOG_SPARE);
@@ -233,7 +207,7 @@ static int spare_make(const struct store_fs *fs, int dir, uint64_t bytes, bool z
 }
 
 int store_log_prepare_spare(const struct store_fs *fs, const char *path, uint64_t segment_bytes,
-	bool zeros, struct rt_err *ret_err)
+	struct rt_err *ret_err)
 {
 	uint64_t bytes = store_log_segment_size(segment_bytes);
 	int rc = fs->ops->dir_open(fs->ctx, path, false);
@@ -241,7 +215,7 @@ int store_log_prepare_spare(const struct store_fs *fs, const char *path, uint64_
 		int dir = rc;
 		rc = spare_is_ready(fs, dir, bytes);
 		if (rc == 0)
-			rc = spare_make(fs, dir, bytes, zeros);
+			rc = spare_make(fs, dir, bytes);
 		fs->ops->close(fs->ctx, dir);
 	}
 	if (rc >= 0)
