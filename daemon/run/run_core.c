@@ -199,7 +199,7 @@ static void feed_announce(struct run *r, const struct feed_batch *b, uint64_t ta
 		uint64_t fed = atomic_load(&io->fed);
 		if (sessions || b->results[i].count > 0 || atomic_load(&io->watching) ||
 			(fed != UINT64_MAX && tail - fed > LIMIT_FEED_BATCHES / 2))
-			mail_poke(&io->mail);
+			io_announce(io);
 	}
 }
 

@@ -14,7 +14,8 @@
  *   I/O  -> I/O    accepted sockets, parts of four-letter answers
  *
  * While there is little to do, an I/O thread or the log thread stands in for a core that sleeps (core_hand): see
- * os_mail.h. "The core's" means whoever has that part now. Nobody stands in for an I/O thread.
+ * os_mail.h. "The core's" means whoever has that part now. The core in turn stands in for an I/O thread that
+ * sleeps, to send a few replies and events (io_announce).
  *
  * The tree's lock: core writes, I/O threads read. A batch is put into the feed's ring under the write lock,
  * so that who holds the read lock and has drained the ring has seen everything that the tree shows. The ring of what
@@ -175,6 +176,9 @@ struct run {
 /* A letter for the core; if that sleeps, the calling thread does the core's turn itself. It must not hold the tree's
  * lock. */
 void core_hand(struct run *r, struct run_letter *letter);
+/* For the core: a batch concerns this shard. If that sleeps and the batch is light, the caller sends what follows from
+ * it. It must not hold the tree's lock. */
+void io_announce(struct run_io *io);
 /* One event, its time filled in; what follows from it is done at the end of the core's turn. arg is the run. */
 void core_step(void *arg, const struct node_event *ev);
 /* Before the threads: starts the node, and the first entries go to the log before anything else can. */

@@ -482,6 +482,14 @@ static void note_slow_turn(struct run_io *io, int64_t now_us)
 	}
 }
 
+/* What other threads may know of the shard. */
+static void publish(struct run_io *io)
+{
+	atomic_store_explicit(&io->client_bytes, srv_client_bytes(io->srv), memory_order_relaxed);
+	/* before work_left: a batch published until now may not have been announced to this shard */
+	atomic_store(&io->watching, srv_has_watches(io->srv));
+}
+
 static void turn(struct run_io *io)
 {
 	read_letters(io);
@@ -500,9 +508,7 @@ static void turn(struct run_io *io)
 	backup_pass_on(io);
 	history_pass_on(io);
 	fill_random(io);
-	atomic_store_explicit(&io->client_bytes, srv_client_bytes(io->srv), memory_order_relaxed);
-	/* before work_left: a batch published until now may not have been announced to this shard */
-	atomic_store(&io->watching, srv_has_watches(io->srv));
+	publish(io);
 	int64_t now_us = run_now_us();
 	srv_clock_us(io->srv, now_us);
 	note_slow_turn(io, now_us);
@@ -512,6 +518,36 @@ static bool work_left(const struct run_io *io)
 {
 	return srv_has_work(io->srv) || channel_has_work(io->channel) || io->asks != NULL ||
 	       atomic_load(&io->fed) != atomic_load(&io->run->feed.tail);
+}
+
+/* Of a turn only the newest batch, and its replies and events. False if the shard's own thread has to go on. */
+static bool feed_inline(struct run_io *io)
+{
+	const struct run *r = io->run;
+	uint64_t fed = atomic_load(&io->fed);
+	const struct feed_batch *batch = &r->feed.batches[fed % LIMIT_FEED_BATCHES];
+	if (fed + 1 != atomic_load(&r->feed.tail) || !srv_feed_is_light(io->srv, batch))
+		return false;
+	int64_t wake_at_ms = srv_wake_at_ms(io->srv);
+	begin_turn(io);
+	while (!srv_feed(io->srv, batch))
+		continue;
+	atomic_store(&io->fed, fed + 1);
+	channel_flush(io->channel);
+	bool flushed = tr_flush_inline(io->loop);
+	pass_on(io);
+	send_touches(io);
+	publish(io);
+	srv_clock_us(io->srv, run_now_us());
+	return flushed && !work_left(io) && srv_wake_at_ms(io->srv) >= wake_at_ms;
+}
+
+void io_announce(struct run_io *io)
+{
+	if (mail_stand_in(&io->mail))
+		mail_stand_down(&io->mail, !feed_inline(io));
+	else
+		mail_poke(&io->mail);
 }
 
 static bool all_idle(struct run *r)

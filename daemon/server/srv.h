@@ -160,6 +160,8 @@ bool srv_reading(const struct srv_conn *c);
  * written to them first, and who takes too little closed (srv_shed); nothing else of this shard may be called before
  * it is true. So a change that thousands watch costs no more memory than they may hold. */
 bool srv_feed(struct srv *s, const struct feed_batch *batch);
+/* Whether that is little work, with so little output that nothing has to be written between two calls of srv_feed. */
+bool srv_feed_is_light(const struct srv *s, const struct feed_batch *batch);
 
 /* Looks at what has arrived. With view NULL, does what needs no tree and remembers who needs one. With a
  * view (whose zxid is that of the last batch given to srv_feed), serves up to a turn's worth of reads. */
@@ -207,6 +209,8 @@ void srv_refuse_sessions(struct srv *s, bool refuse);
 
 /* A connection with output, or finished, or whose srv_reading may have changed; NULL when there is none. */
 struct srv_conn *srv_next_dirty(struct srv *s);
+/* The one that srv_next_dirty would return, without taking it. */
+struct srv_conn *srv_first_dirty(const struct srv *s);
 struct rt_slice srv_output(const struct srv_conn *c);
 void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes);
 /* Nothing more to read or serve: when the output is out, close it. */

@@ -381,12 +381,16 @@ bool srv_next_notice(struct srv *s, struct srv_notice *ret)
 	return true;
 }
 
+struct srv_conn *srv_first_dirty(const struct srv *s)
+{
+	return rt_list_empty(&s->dirty) ? NULL : rt_list_entry(s->dirty.next, struct srv_conn, dirty);
+}
+
 struct srv_conn *srv_next_dirty(struct srv *s)
 {
-	if (rt_list_empty(&s->dirty))
-		return NULL;
-	struct srv_conn *c = rt_list_entry(s->dirty.next, struct srv_conn, dirty);
-	rt_list_remove(&c->dirty);
+	struct srv_conn *c = srv_first_dirty(s);
+	if (c != NULL)
+		rt_list_remove(&c->dirty);
 	return c;
 }
 

@@ -1,6 +1,11 @@
 /* The feed: events to watchers and replies to writers, in the order in which things happened. */
 #include "daemon/server/srv_int.h"
 
+/* Of a light batch: about what a few small writes make. */
+#define LIGHT_CHANGES 12u
+#define LIGHT_RESULTS 4u
+#define LIGHT_WATCHES 4u /* of each change */
+
 static void session_attached(struct srv *s, const struct change_session *x)
 {
 	limits_session_left(s, x->id, x->generation);
@@ -166,6 +171,28 @@ static bool feed_changes(struct srv *s, const struct feed_batch *batch, int64_t 
 		}
 	}
 	return true;
+}
+
+static bool change_is_light(const struct srv *s, const struct feed_batch *batch, uint32_t number)
+{
+	const struct change *ch = &batch->changes[number];
+	struct srv_happened h;
+	if (!change_is_node(ch))
+		return ch->kind == CHANGE_SESSION_NUMBER || ch->kind == CHANGE_RESULTS ||
+		       ch->kind == CHANGE_RESULTS_DROPPED;
+	if (ch->kind != CHANGE_STAT && state_change_is_policy(ch))
+		return false;
+	return s->watch_count == 0 || !srv_happened_of(batch, number, s->config.hash_seed, &h) ||
+	       watch_concerns_few(s, &h, LIGHT_WATCHES);
+}
+
+bool srv_feed_is_light(const struct srv *s, const struct feed_batch *batch)
+{
+	bool light = batch->change_count <= LIGHT_CHANGES &&
+		     batch->results[s->config.shard].count <= LIGHT_RESULTS;
+	for (uint32_t i = 0; light && i < batch->change_count; i++)
+		light = change_is_light(s, batch, i);
+	return light;
 }
 
 bool srv_feed(struct srv *s, const struct feed_batch *batch)

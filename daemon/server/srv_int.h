@@ -587,6 +587,8 @@ void watch_drop_conn(struct srv *s, struct srv_conn *c);
  * other change, once that is sent; never with `only`. */
 bool watch_change(
 	struct srv *s, const struct srv_happened *h, const struct srv_conn *only, bool again);
+/* True only if the change fires at most so many watches. */
+bool watch_concerns_few(const struct srv *s, const struct srv_happened *h, uint32_t most);
 /* Whether a lasting watch of the packets [first, end) tells the connection of such an event. */
 bool watch_covers(struct srv *s, const struct srv_conn *c, const struct event *e,
 	uint32_t first, uint32_t end);

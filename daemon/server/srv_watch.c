@@ -300,6 +300,29 @@ bool watch_change(
 	return tell(s, &e, only);
 }
 
+/* Counts no further than one beyond `most`. */
+static uint32_t count_at(const struct srv *s, struct rt_slice path, uint32_t hash, uint32_t most)
+{
+	const struct watch_path *p = path_find(s, path, hash);
+	uint32_t count = 0;
+	for (unsigned i = 0; p != NULL && i < WATCH_LISTS; i++)
+		for (const struct rt_list *link = p->watches[i].next;
+			link != &p->watches[i] && count <= most; link = link->next)
+			count++;
+	return count;
+}
+
+bool watch_concerns_few(const struct srv *s, const struct srv_happened *h, uint32_t most)
+{
+	uint32_t count = count_at(s, h->path, h->path_hash, most);
+	if (h->parent.p != NULL)
+		count += count_at(s, h->parent, h->parent_hash, most);
+	struct srv_way way = { 0, s->config.hash_seed };
+	while (s->recursive_count > 0 && count <= most && srv_way_down(h->path, &way))
+		count += count_at(s, rt_slice_of(h->path.p, way.len), (uint32_t)way.hash, most);
+	return count <= most;
+}
+
 bool watch_covers(struct srv *s, const struct srv_conn *c, const struct event *e, uint32_t first,
 	uint32_t end)
 {

@@ -7,9 +7,11 @@
  * X3  those in the list of the readable are registered for reading and not lingering. The kernel is asked again only
  *     when that list is empty, so nobody is read twice while another waits
  * X4  a shard's bytes come from a socket in conn_read and go to one in transmit, and nowhere else. Both run on the
- *     loop's thread, or for a fan-out on the helper while that thread waits for it: never two for one connection
+ *     loop's thread; transmit also on another while that one waits, for a fan-out or in tr_flush_inline. Never two for
+ *     one connection
  * X5  what the TLS filter has buffered raises no event. A connection with such input that is registered for reading is
- *     in the list of the readable, or in that of the buffered, which joins it in the next round */
+ *     in the list of the readable, or in that of the buffered, which joins it in the next round
+ * X6  tr_wait touches neither the shard nor a connection before `begin`, and tr_flush_inline touches no event */
 #include "daemon/transport/tr.h"
 
 #include <arpa/inet.h>
@@ -36,6 +38,7 @@
 #define SWEEP_MS 500        /* how often silent connections are looked for */
 #define FLUSH_CONNS 2048u   /* that are looked at together */
 #define SHARE_CONNS 128u    /* for fewer it does not pay to wake another thread */
+#define INLINE_CONNS 8u     /* for more it pays to wake the loop's thread */
 
 struct tr_conn {
 	struct rt_list link;
@@ -44,6 +47,7 @@ struct tr_conn {
 	struct srv_conn *srv; /* NULL while lingering */
 	struct tls_stream *tls; /* NULL for a plain one, and while lingering */
 	int fd;
+	int send_error; /* met by tr_flush_inline; the kernel reports an error only once */
 	bool reading;
 	bool writing;
 	bool finishing; /* its deadline is that of its last replies */
@@ -128,6 +132,8 @@ static void conn_close(struct tr_conn *c)
 /* After the end of the input (error 0) or a failed call. A timeout or a TLS error is not the client's doing. */
 static void conn_broken(struct tr_conn *c, int error)
 {
+	if (c->send_error != 0)
+		error = c->send_error;
 	if (error == 0 || error == ECONNRESET || error == EPIPE)
 		srv_peer_closed(c->loop->shard, c->srv);
 	conn_close(c);
@@ -274,6 +280,13 @@ static size_t take_dirty(struct tr_loop *l)
 	return count;
 }
 
+static void set_alarm(struct tr_loop *l, int64_t at_ms)
+{
+	int64_t ms = at_ms - now_ms();
+	ms = ms > 0 ? ms : 0;
+	event_add(&l->alarm, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
+}
+
 void tr_flush(struct tr_loop *l)
 {
 	for (size_t count; (count = take_dirty(l)) > 0;) {
@@ -285,7 +298,29 @@ void tr_flush(struct tr_loop *l)
 		for (size_t i = 0; i < count; i++)
 			conn_sent(&l->sendings[i]);
 	}
+	if (srv_wake_at_ms(l->shard) != INT64_MAX)
+		set_alarm(l, srv_wake_at_ms(l->shard));
 	l->begun = false;
+}
+
+bool tr_flush_inline(struct tr_loop *l)
+{
+	struct srv_conn *sc;
+	for (uint32_t n = 0; n < INLINE_CONNS && (sc = srv_first_dirty(l->shard)) != NULL; n++) {
+		struct tr_conn *c = srv_conn_user(sc);
+		struct sending w = { .conn = c, .out = srv_output(sc) };
+		if (c->writing)
+			return false;
+		transmit(&w, 0);
+		if (w.sent < 0)
+			c->send_error = (int)-w.sent;
+		if (w.sent > 0)
+			srv_output_sent(l->shard, sc, (size_t)w.sent);
+		if (srv_output(sc).len > 0 || srv_finished(sc) || c->reading != srv_reading(sc))
+			return false; /* X1: its events have to change */
+		(void)srv_next_dirty(l->shard);
+	}
+	return srv_first_dirty(l->shard) == NULL;
 }
 
 static void peer_of(const struct sockaddr_storage *from, struct srv_peer *ret)
@@ -588,17 +623,8 @@ void tr_quiesce(struct tr_loop *l)
 		want_read(rt_list_entry(link, struct tr_conn, link), false);
 }
 
-static void set_alarm(struct tr_loop *l, int64_t at_ms)
-{
-	int64_t ms = at_ms - now_ms();
-	ms = ms > 0 ? ms : 0;
-	event_add(&l->alarm, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
-}
-
 void tr_wait(struct tr_loop *l, bool block)
 {
-	if (block && srv_wake_at_ms(l->shard) != INT64_MAX)
-		set_alarm(l, srv_wake_at_ms(l->shard));
 	if (rt_list_empty(&l->readable))
 		event_base_loop(l->base, block && rt_list_empty(&l->buffered)
 						 ? EVLOOP_ONCE

@@ -1,7 +1,7 @@
 /* The sockets of one I/O thread: a libevent loop around one shard of the server. Plain events, no
  * bufferevents: bytes go straight from the socket into the shard's buffers and from there back. No locks:
- * everything here belongs to the loop's thread but tr_wake. With TLS, a connection reaches the shard only after its
- * handshake, which another thread does (tls_handshaker.h).
+ * everything here belongs to the loop's thread but tr_wake and tr_flush_inline. With TLS, a connection reaches the
+ * shard only after its handshake, which another thread does (tls_handshaker.h).
  *
  *     loop = tr_loop_new(...)
  *     for (;;) {
@@ -83,6 +83,9 @@ void tr_wait(struct tr_loop *l, bool block);
 void tr_wake(struct tr_loop *l);
 /* Writes what the shard has for its clients, closes what is finished. */
 void tr_flush(struct tr_loop *l);
+/* The same for a few connections, from another thread, while the loop's is in tr_wait and `begin` would not return.
+ * False if something is left for tr_flush. */
+bool tr_flush_inline(struct tr_loop *l);
 /* Whether a connection's socket holds bytes that were not read yet. */
 bool tr_has_input(const struct srv_conn *c);
 /* Reads and accepts nothing any more. */
