@@ -142,8 +142,6 @@ void node_expect(const struct node *n, const struct rt_slice *payloads, uint32_t
 	struct rt_slice paths[STATE_EXPECT_MAX];
 	uint32_t path_count = 0;
 	ASSERT(count <= STATE_EXPECT_MAX);
-	if (!state_is_large(n->state))
-		return;
 	for (uint32_t i = 0; i < count; i++) {
 		struct rt_slice path = state_entry_path(payloads[i]);
 		if (path.len > 0)
@@ -740,7 +738,9 @@ int node_apply(struct node *n, struct feed_batch *fb, uint32_t max, struct rt_er
 {
 	uint64_t committed = raft_committed(n->raft);
 	uint64_t bytes = 0;
-	uint32_t known = state_is_large(n->state) ? 0 : UINT32_MAX;
+	/* In a stream of writes even a small tree is cold: the entries push it out of the caches. */
+	bool is_cold = state_is_large(n->state) || committed - n->applied >= STATE_EXPECT_MAX;
+	uint32_t known = is_cold ? 0 : UINT32_MAX;
 	int rc = 0;
 	if (n->corrupt)
 		return rt_err_set(ret_err, PANDO_ECORRUPT,

@@ -509,7 +509,7 @@ void store_fold_add(struct store_fold *fold, const struct feed_batch *b)
 	ASSERT(b->mark.zxid >= fold->mark.zxid);
 	uint64_t entries = fold->mark.zxid != 0 ? (uint64_t)(b->mark.zxid - fold->mark.zxid) : 0;
 	uint64_t before = fold->pool.changes;
-	bool large = fold->pool.all.count > STORE_PILE_CHUNK_ITEMS;
+	bool large = fold->pool.all.count > STORE_PILE_CHUNK_ITEMS || b->change_count > 4 * AHEAD;
 	for (uint32_t i = 0; i < b->change_count; i++) {
 		if (large)
 			expect_rows(fold, b, i);
