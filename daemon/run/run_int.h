@@ -45,8 +45,11 @@
 #include "daemon/transport/pr.h"
 #include "daemon/transport/tr.h"
 
+/* What every reading thread writes in each turn has cache lines of its own. CPUs fetch them in pairs. */
+#define OWN_CACHE_LINES _Alignas(128)
+
 struct run_io {
-	struct run *run;
+	OWN_CACHE_LINES struct run *run;
 	uint32_t number;
 	pthread_t thread;
 	struct run_mail mail;
@@ -140,8 +143,8 @@ struct run {
 	char **argv;        /* of the process */
 	int64_t start_ms;   /* monotonic */
 	struct data data;
-	struct os_rwlock tree;
-	struct run_feed feed;
+	OWN_CACHE_LINES struct os_rwlock tree;
+	OWN_CACHE_LINES struct run_feed feed;
 	struct run_standing standing;
 	struct run_counters counters;
 	struct run_stages stages;

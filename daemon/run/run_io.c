@@ -17,6 +17,8 @@ static void shed_clients(struct run_io *io)
 {
 	const struct run *r = io->run;
 	uint64_t all = budget_client_bytes(&r->data.budget, tls_context_streams(r->tls.clients));
+	if (srv_client_bytes(io->srv) <= all / r->io_count)
+		return; /* without a look at the others' counts, which change with every turn */
 	uint64_t others = 0;
 	for (uint32_t i = 0; i < r->io_count; i++)
 		if (i != io->number)
