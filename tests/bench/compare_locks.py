@@ -20,7 +20,7 @@ def cpu_growth(group: Any) -> dict[str, float | None]:
         found = group.bench("lock", "--contenders", waiters, "--count", waiters)
         return found["client_cpu_seconds"] + found["server_cpu_seconds"]
 
-    if group.kind != "pando":
+    if group.kind == "zookeeper":
         return {"growth": None}
     many = group.scale.sessions
     # Ten short runs to a long one, since the kernel counts a server's time in ticks of 10 ms.

@@ -2,7 +2,7 @@
 
 import html
 
-WIDTH, MARGIN, NAMES, BARS = 900, 24, 326, 380
+WIDTH, MARGIN, NAMES, BARS = 900, 24, 346, 360
 ROW, BAR = 38, 12
 FILL = {"pando": "#0b7a75", "zookeeper": "#b9bec6"}
 INK, FAINT = "#1f2933", "#66707c"
@@ -16,7 +16,7 @@ def rect(x, y, width, height, fill):
     return '<rect x="%g" y="%g" width="%.1f" height="%g" fill="%s"/>' % (x, y, width, height, fill)
 
 
-def bars(line, top, amount):
+def bars(line, top, amount, times):
     """One row: two bars, and a thin line from the least to the greatest of the rounds."""
     kinds = [kind for kind in FILL if line.values.get(kind) is not None]
     full = max(line.spread[kind][-1] for kind in kinds)
@@ -30,14 +30,14 @@ def bars(line, top, amount):
         out.append(text(left + BARS + 14, y + BAR - 1.5, amount(line.values[kind], line.row.unit), 12,
                         INK if kind == "pando" else FAINT))
     if line.ratio:
-        ratio = "%.2gx" % line.ratio if line.ratio < 10 else "%.0fx" % line.ratio
+        ratio = times(line.advantage("zookeeper"))
         out.append(text(WIDTH - MARGIN, top + BAR + 5, ratio, 15, INK, ' font-weight="bold" text-anchor="end"'))
     return out
 
 
 def legend(y):
     out, x = [], MARGIN
-    for fill, words, room in ((FILL["pando"], "pando", 80), (FILL["zookeeper"], "ZooKeeper 3.8", 130),
+    for fill, words, room in ((FILL["pando"], "pando", 80), (FILL["zookeeper"], "ZooKeeper", 110),
                               (INK, "range over the rounds", 0)):
         wide = 14 if fill == INK else 12
         out += [rect(x, y - 10 if fill != INK else y - 5, wide, 12 if fill != INK else 1, fill),
@@ -46,7 +46,7 @@ def legend(y):
     return out
 
 
-def draw(lines, more, where, amount):
+def draw(lines, more, versions, amount, times):
     """A picture of these rows; `more` says that longer bars are better."""
     out, y = [], MARGIN + 16
     title = "Throughput: longer is better" if more else "Time and memory: shorter is better"
@@ -59,10 +59,9 @@ def draw(lines, more, where, amount):
             out.append(text(MARGIN, y + 18, title, 14, INK, ' font-weight="bold"'))
             y += 32
         for line in some:
-            out += bars(line, y, amount)
+            out += bars(line, y, amount, times)
             y += ROW
-    notes = ["Each row has its own scale, starting at 0. 64 x 32: 64 connections with 32 requests in flight on each.",
-             where["text"].split("\n")[0]]
+    notes = ["Each row has its own scale, starting at 0. The last column says how many times better pando is.", versions]
     for note in notes:
         for piece in fold(note, 130):
             y += 15

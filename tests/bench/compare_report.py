@@ -9,12 +9,16 @@ import tempfile
 import time
 
 import compare_picture as picture
+import host
+import jvm
 import pandotest
 
 DOCS = os.path.join(pandotest.ROOT, "docs")
 PAGE = os.path.join(DOCS, "benchmarks.md")
-BEGIN, END = "<!-- written by tests/bench/%s -->\n", "<!-- end -->\n"
-NAMES = {"pando": "pando", "zookeeper": "ZooKeeper", "floor": "constants"}
+BEGIN, END = "<!-- written by tests/bench/compare -->\n", "<!-- end -->\n"
+# What a feature costs: the kind of server with it, the kind to compare with, and their names.
+FEATURES = [("pando", "no-history", "with the history", "without"), ("tls", "pando", "over TLS", "plain"),
+            ("http", "nginx", "", "nginx")]
 
 
 def amount(value, unit):
@@ -29,9 +33,8 @@ def amount(value, unit):
     return text + (unit if unit.startswith("/") else " " + unit if unit else "")
 
 
-def share(ratio):
-    """Of processor time: 0.07 is 1/14."""
-    return "%.2g" % ratio if ratio > 0.6 else "1/%.2g" % (1 / ratio) if ratio > 0.1 else "1/%d" % round(1 / ratio)
+def times(ratio):
+    return "-" if ratio is None else "%.2fx" % ratio if ratio < 2 else "%.1fx" % ratio if ratio < 10 else "%.0fx" % ratio
 
 
 class Line:
@@ -52,39 +55,36 @@ class Line:
         ours, theirs = values.get("pando"), values.get("zookeeper")
         return ours / theirs if ours is not None and theirs else None
 
-    def cells(self, kinds):
-        row = self.row
-        memory = {kind: rounds[0].get("live_mb") for kind, rounds in self.found.items()}
-        values = [amount(self.values.get(kind), row.unit) +
-                  (" (%.0f live)" % memory[kind] if row.unit == "MB" and memory.get(kind) else "") for kind in kinds]
-        cpu = [amount(self.cpu_us.get(kind), "µs") for kind in kinds]
-        return [self.name, *values, "%.3gx" % self.ratio if self.ratio else "-", *cpu,
-                share(self.cpu_ratio) if self.cpu_ratio else "-"]
+    def advantage(self, other, kind="pando"):
+        """How many times better that kind is than the other one; None without both."""
+        ours, theirs = self.values.get(kind), self.values.get(other)
+        return None if not ours or not theirs else ours / theirs if self.row.more else theirs / ours
+
+    def cell(self, kind):
+        live_mb = self.found[kind][0].get("live_mb") if kind in self.found and self.row.unit == "MB" else None
+        return amount(self.values.get(kind), self.row.unit) + (" (%.0f live)" % live_mb if live_mb else "")
 
 
-def table_cells(lines, kinds):
-    names = [NAMES[kind] for kind in kinds]
-    out = [["One server", *names, "Ratio", *("CPU, %s" % name for name in names), "CPU ratio"]]
-    for servers in (1, 3):
-        if servers == 3:
-            out.append(["**Three servers**"] + [""] * (len(out[0]) - 1))
-        out += [line.cells(kinds) for line in lines if line.row.servers == servers]
-    return out
+def markdown(head, body):
+    return ["| %s |" % " | ".join(cells) for cells in [head, ["---"] * len(head), *body]] + [""] if body else []
 
 
-def table(lines, kinds):
-    """In Markdown, with columns that stand below each other."""
-    out = table_cells(lines, kinds)
-    widths = [max(len(cells[i]) for cells in out) for i in range(len(out[0]))]
-    out.insert(1, ["-" * width for width in widths])
-    return ["| %s |" % " | ".join(cell.ljust(width) for cell, width in zip(cells, widths)) for cells in out]
-
-
-def narrow_table(lines):
-    """The same for readers: of the processor time only the ratio."""
-    out = [cells[:4] + cells[-1:] for cells in table_cells(lines, ["pando", "zookeeper"])]
-    out.insert(1, ["---"] * 5)
-    return ["| %s |" % " | ".join(cells) for cells in out]
+def tables(where, lines, kinds):
+    """In Markdown: one server, three servers, what features cost, and how it was measured."""
+    names = {"pando": "pando", "before": "pando " + where["before"], "floor": "constants",
+             "zookeeper": "ZooKeeper " + where["zookeeper_release"]}
+    others, out = [kind for kind in kinds if kind != "pando"], []
+    for servers, title in ((1, "One server"), (3, "Three servers")):
+        out += markdown(
+            [title, *(names[kind] for kind in kinds), *("vs. " + names[kind].removeprefix("pando ") for kind in others)],
+            [[line.name, *map(line.cell, kinds), *(times(line.advantage(kind)) for kind in others)]
+             for line in lines if line.row.servers == servers and not line.row.only])
+    out += markdown(["What features cost", "Servers", "Rate", "Compared with", "Share"], [
+        [", ".join(filter(None, (line.name, name))), "%d" % line.row.servers, line.cell(kind),
+         "%s: %s" % (other_name, line.cell(other)), "%.2f" % line.advantage(other, kind)]
+        for kind, other, name, other_name in FEATURES for line in lines if line.advantage(other, kind)])
+    stolen = [one["stolen"] for line in lines for rounds in line.found.values() for one in rounds]
+    return out + describe(where).split("\n") + host.steal_text(stolen)
 
 
 # ---- The machine ----
@@ -129,18 +129,23 @@ def first(pattern, path, otherwise="?"):
     return found[1] if found else otherwise
 
 
+def zookeeper_version():
+    named = [found[1] for jar in jvm.jars("zookeeper") if (found := re.search(r"/zookeeper-(\d[\d.]*)\.jar$", jar))]
+    return named[0] if named else said("dpkg-query", "-W", "-f", "${Version}", "zookeeper")
+
+
 def machine(options):
-    """Where and how it was measured; `text` says it in a few lines. Before anything is started."""
+    """Where and how it was measured. Before anything is started."""
     it = {"date": datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%d %H:%M UTC"),
-          "pando": said("git", "describe", "--always", "--dirty"),
-          "zookeeper": said("dpkg-query", "-W", "-f", "${Version}", "zookeeper"),
+          "pando": said("git", "describe", "--always", "--dirty", "--exclude=*"),
+          "before": said(options.before, "--version").split()[-1] if options.before else "",
+          "zookeeper": zookeeper_version(), "zookeeper_release": ".".join(zookeeper_version().split(".")[:2]),
           "java": " ".join(said("java", "-version").replace('"', "").replace("version ", "").split()[:2]),
           "processor": first(r"^model name\s*: (.*)", "/proc/cpuinfo"), "cores": os.cpu_count(),
           "memory_gb": round(int(first(r"^MemTotal:\s*(\d+)", "/proc/meminfo")) * 1024 / 1e9),
           "kernel": os.uname().release, "file_system": file_system(tempfile.tempdir),
           "sync_us": round(sync_us(tempfile.tempdir)), "load": os.getloadavg()[0],
           "scale": options.scale._asdict()}
-    it["text"] = describe(it)
     return it
 
 
@@ -150,10 +155,9 @@ def describe(it: dict) -> str:
         "Measured on %(date)s: pando %(pando)s, ZooKeeper %(zookeeper)s (%(java)s, default options).\n"
         "Hardware: %(cores)d cores (%(processor)s) shared by the servers and the load generator, "
         "%(memory_gb)d GB of RAM.\n"
-        "Linux %(kernel)s, %(file_system)s; a synced 4 KiB write takes %(sync_us)d µs. "
-        "Load average before the run: %(load).1f.\n" % it
-        + "Figures are medians of %(rounds)d alternating rounds of %(seconds)g s each (1 x 1: in %(turns)d parts).\n"
-        "Memory, startup time and the %(lasting)d s run are measured once." % it["scale"])
+        "Linux %(kernel)s, %(file_system)s; a synced 4 KiB write takes %(sync_us)d µs.\n" % it
+        + "Figures are medians of %(rounds)d alternating rounds of %(seconds)g s each (one client: in %(turns)d parts).\n"
+        "Memory, startup time, round trips, a frozen leader and the %(lasting)d s run are measured once." % it["scale"])
 
 
 # ---- Everything, for programs and for readers ----
@@ -165,20 +169,16 @@ def as_json(where, lines):
         for line in lines]}
 
 
-def publish(where, lines):
+def publish(where, lines, kinds):
     """Into docs/benchmarks.md and its pictures."""
     for name, more in (("speed", True), ("cost", False)):
         with open(os.path.join(DOCS, "images", name + ".svg"), "w", encoding="utf-8") as out:
-            out.write(picture.draw([line for line in lines if line.row.more == more], more, where, amount))
-    into_page("compare", [*narrow_table(lines), "", *where["text"].split("\n")])
-
-
-def into_page(program, lines):
-    begin = BEGIN % program
+            out.write(picture.draw([line for line in lines if line.row.more == more and not line.row.only], more,
+                                   describe(where).partition("\n")[0], amount, times))
     with open(PAGE, encoding="utf-8") as page:
-        before, _, rest = page.read().partition(begin)
+        before, _, rest = page.read().partition(BEGIN)
     _, found, after = rest.partition(END)
     if not found:
-        raise SystemExit("%s has no place for the table; add the lines\n%s%s" % (PAGE, begin, END))
+        raise SystemExit("%s has no place for the tables; add the lines\n%s%s" % (PAGE, BEGIN, END))
     with open(PAGE, "w", encoding="utf-8") as page:
-        page.write(before + begin + "\n".join(lines) + "\n" + END + after)
+        page.write(before + BEGIN + "\n".join(tables(where, lines, kinds)) + "\n" + END + after)

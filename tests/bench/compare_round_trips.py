@@ -29,6 +29,8 @@ class RoundTrips:
                 # The module diverts every IPv4 connection, so the election ports need proxies too.
                 e.before.append("JAVA_TOOL_OPTIONS=-Djava.net.preferIPv4Stack=true")
                 e.delayers += [Delayer(e, server.ports[2]) for server in e]
+            if group.kind == "before":
+                e.use_release(group.servers[0].path)
             for server in e:
                 server.start()
             with e.others(e.wait_whole())[0].client() as client:

@@ -16,6 +16,7 @@ import statistics
 import subprocess
 import time
 
+import compare_http
 import compare_locks
 import failover
 import pandotest
@@ -26,7 +27,7 @@ MB = 1e6
 # How much of everything: a run of some minutes, and one of a minute or two that only shows that all of it works.
 Scale = collections.namedtuple(
     "Scale", "rounds turns seconds warmup sessions watchers storms nodes kills stops lasting calm")
-FULL = Scale(rounds=3, turns=5, seconds=2, warmup=0.5, sessions=10000, watchers=1000, storms=20, nodes=1000000, kills=5,
+FULL = Scale(rounds=3, turns=3, seconds=1, warmup=0.3, sessions=10000, watchers=1000, storms=20, nodes=1000000, kills=7,
              stops=1, lasting=15, calm=5)
 QUICK = Scale(rounds=1, turns=1, seconds=0.5, warmup=0.2, sessions=1000, watchers=1000, storms=5, nodes=50000, kills=1,
               stops=1, lasting=1, calm=0)
@@ -50,11 +51,12 @@ class Floor(pandotest.Server):
 
 
 class Group:
-    """Servers of one kind that run together: one, or an ensemble. `pando` is the command's path."""
+    """Servers of one kind that run together: one, or an ensemble. `pando` is the command's path, and `connection`
+    its options if the servers' plain addresses will not do."""
 
-    def __init__(self, kind, servers, ensemble, scale, pando):
+    def __init__(self, kind, servers, ensemble, scale, pando, connection=()):
         self.kind, self.servers, self.ensemble = kind, list(servers), ensemble
-        self.scale, self.pando = scale, pando
+        self.scale, self.pando, self.connection = scale, pando, connection
 
     def cpu_ticks(self):
         ticks = 0
@@ -66,7 +68,7 @@ class Group:
     def command(self, load, *options, among=None, watched=None):
         """among: the servers that get the load; watched: those whose processor time counts. Without them, all."""
         among = among or self.servers
-        return [self.pando, "-s", ",".join(server.hosts for server in among), "-o", "json", "bench",
+        return [self.pando, *(self.connection or ("-s", ",".join(server.hosts for server in among))), "-o", "json", "bench",
                 "--pid", ",".join("%d" % server.process.pid for server in watched or self.servers),
                 *("%s" % option for option in options), load]
 
@@ -83,8 +85,8 @@ def settle(groups):
     """Waits until nobody is busy any more with what came before: state files, snapshots, garbage."""
     def idle():
         before = sum(g.cpu_ticks() for g in groups)
-        time.sleep(0.2)
-        return sum(g.cpu_ticks() for g in groups) - before <= 2
+        time.sleep(0.1)
+        return sum(g.cpu_ticks() for g in groups) - before <= 1
     with contextlib.suppress(TimeoutError):
         pandotest.wait_until(idle, "idle servers", 20)
 
@@ -125,8 +127,20 @@ def one_client(name, at_leader=None):
             leader = e.wait_whole()
             among = [leader] if at_leader else e.others(leader)[:1]
         return group.bench(name, "--seconds", group.scale.seconds / group.scale.turns, "--warmup", 0.1,
-                           "--connections", 1, "--in-flight", 1, among=among)
+                           "--connections", 1, "--in-flight", 1, "--nodes", 10, among=among)
     return measure
+
+
+def beside_flood(group):
+    """One client writes at the leader, one write at a time, while eight at a follower keep 1,024 each in flight."""
+    e, seconds = group.ensemble, ("--seconds", group.scale.seconds, "--warmup", group.scale.warmup)
+    quiet_at = group.servers[0] if e is None else e.wait_whole()
+    flood_at = quiet_at if e is None else e.others(quiet_at)[0]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        flood = pool.submit(group.bench, "set", *seconds, "--root", "/flood", "--nodes", 8, "--connections", 8,
+                            "--in-flight", 1024, among=[flood_at])
+        quiet = group.bench("set", *seconds, "--nodes", 1, "--connections", 1, "--in-flight", 1, among=[quiet_at])
+        return {"p99_ms": quiet["latency_us"]["p99"] / 1000, "flood_per_second": flood.result()["per_second"]}
 
 
 def lasting(group):
@@ -265,20 +279,24 @@ def disturbed_ms(share, run="busy_us"):
 
 
 class Row:
-    """`more`: a larger value is better. `fresh`: it is measured once, on a server that was just started. `brief`: a
-    round has several turns of it. `cpu`: the measurement's processor time is shown with it."""
+    """`more`: a larger value is better. `fresh`: it is measured once, on a server that was just started. `once`: once,
+    on those of the other rows. `brief`: a round has several turns of it. `cpu`: the measurement's processor time is
+    shown with it. `slow`: it is measured only on request. `also`: further kinds of server that take part. `only`: the
+    usual ones do not."""
 
-    def __init__(self, name, servers, measure, value, unit, more=False, fresh=False, brief=False, cpu=True):
+    def __init__(self, name, servers, measure, value, unit, more=False, fresh=False, once=False, brief=False, cpu=True,
+                 slow=False, also=(), only=False):
         self.name, self.servers, self.measure, self.value, self.unit = name, servers, measure, value, unit
-        self.more, self.fresh, self.brief, self.cpu = more, fresh, brief, cpu
+        self.more, self.fresh, self.once, self.brief, self.cpu = more, fresh, once or fresh, brief, cpu
+        self.slow, self.also, self.only = slow, also, only
 
     def title(self, scale):
         """The name, with the numbers that were used."""
         return self.name.format(**scale._asdict())
 
 
-def speed(name, servers, *options):
-    return Row(name, servers, load(*options), median("per_second"), "/s", more=True)
+def rate(name, servers, measure, **flags):
+    return Row(name, servers, measure, median("per_second"), "/s", more=True, **flags)
 
 
 def latency(name, servers, measure):
@@ -287,46 +305,48 @@ def latency(name, servers, measure):
 
 ONE_EACH = ("--in-flight", 1)
 KIB = ("--size", 1024)
+NO_HISTORY = ("no-history",)
+HTTP = {"also": ("http", "nginx"), "only": True}
 round_trips = RoundTrips()
-few_contenders, many_contenders = compare_locks.hand_offs(8), compare_locks.hand_offs(1000)
 
 ROWS = [
-    speed("getData 128 B, 64 x 32", 1, "get"),
-    speed("setData 128 B, 64 x 32", 1, "set"),
-    speed("create 1 KiB, 64 x 32", 1, "create"),
-    Row("create 1 KiB, 64 x 32, for {lasting} s", 1, lasting, median("per_second"), "/s", more=True, fresh=True),
-    speed("getData 128 B, 64 x 1", 1, "get", *ONE_EACH),
-    speed("setData 128 B, 64 x 1", 1, "set", *ONE_EACH),
-    latency("getData 128 B, 1 x 1, p50", 1, one_client("get")),
-    latency("setData 128 B, 1 x 1, p50", 1, one_client("set")),
-    Row("opening {sessions:,} sessions", 1, opening, median("per_second"), "/s", more=True),
-    Row("notifying {watchers:,} watchers of a node, p50", 1, watchers, median("told_ms"), "ms"),
-    Row("lock, CPU for {sessions:,} waiters over that for a tenth", 1, compare_locks.cpu_growth, median("growth"), "",
-        fresh=True),
-    speed("setData 128 B, 64 x 32", 3, "set"),
-    speed("create 1 KiB, 64 x 32", 3, "create"),
-    speed("70 % reads 1 KiB, 64 x 32", 3, "mixed", "--read-share", 70, *KIB),
-    speed("99 % reads 1 KiB, 64 x 32", 3, "mixed", "--read-share", 99, *KIB),
-    speed("setData 128 B, 64 x 1", 3, "set", *ONE_EACH),
-    latency("setData 128 B, 1 x 1 at the leader, p50", 3, one_client("set", at_leader=True)),
-    latency("setData 128 B, 1 x 1 at a follower, p50", 3, one_client("set", at_leader=False)),
-    Row("write at a follower, in round trips between members", 3, round_trips, median("write"), ""),
-    Row("sync at a follower, in round trips between members", 3, round_trips, median("sync"), ""),
-    Row("lock hand-offs, 8 contenders", 3, few_contenders, median("per_second"), "/s", more=True),
-    Row("lock hand-offs, 1,000 contenders", 3, many_contenders, median("per_second"), "/s", more=True),
-    Row("lone writes, the limit of lock hand-offs", 3, few_contenders, median("lone_writes_per_second"), "/s",
-        more=True, cpu=False),
-    *(Row("lock hand-offs per lone write, %s contenders" % count, 3, measure, median("ratio_to_lone_writes"), "",
-          more=True, cpu=False) for count, measure in (("8", few_contenders), ("1,000", many_contenders))),
-    Row("failover after kill -9 of the leader, median", 3, killed, gap(0.5), "ms"),
-    Row("failover after kill -9 of the leader, worst", 3, killed, gap(1), "ms"),
-    Row("failover after SIGSTOP of the leader, worst", 3, stopped, gap(1), "ms"),
-    Row("p99 at half load", 3, disturbed, disturbed_ms("p99", "quiet_us"), "ms"),
-    Row("p99 at half load, during a resync", 3, disturbed, disturbed_ms("p99"), "ms"),
-    Row("p99.9 at half load, during a resync", 3, disturbed, disturbed_ms("p99.9"), "ms"),
-    Row("reconnecting {sessions:,} sessions during a resync", 3, disturbed, median("moved_s"), "s"),
-    Row("{sessions:,} idle sessions, memory", 1, idle, median("resident_mb"), "MB", fresh=True),
-    Row("{nodes:,} nodes of 100 B, memory after a restart", 1, fill, median("started_mb"), "MB", fresh=True),
-    Row("{nodes:,} nodes of 100 B, memory when filled", 1, fill, median("resident_mb"), "MB", fresh=True),
-    Row("{nodes:,} nodes of 100 B, startup time", 1, fill, median("start_s"), "s", fresh=True),
+    rate("Reads, pipelined", 1, load("get"), also=("tls",)),
+    rate("Writes, pipelined", 1, load("set"), also=("no-history", "tls")),
+    rate("Creates of 1 KiB, pipelined, for {lasting} s", 1, lasting, fresh=True),
+    rate("Reads, 64 clients", 1, load("get", *ONE_EACH)),
+    rate("Writes, 64 clients", 1, load("set", *ONE_EACH)),
+    rate("New sessions, {sessions:,} at once", 1, opening),
+    rate("HTTP reads of the raw value", 1, compare_http.reads("?raw"), **HTTP),
+    rate("HTTP reads as JSON, with the Stat", 1, compare_http.reads(""), **HTTP),
+    latency("Median latency of a read, one client", 1, one_client("get")),
+    latency("Median latency of a write, one client", 1, one_client("set")),
+    Row("p99 latency of one client's writes beside a flood", 1, beside_flood, median("p99_ms"), "ms"),
+    Row("Median time to notify {watchers:,} watchers of a node", 1, watchers, median("told_ms"), "ms"),
+    Row("Memory for {sessions:,} idle sessions", 1, idle, median("resident_mb"), "MB", fresh=True),
+    Row("Memory after creating {nodes:,} nodes of 100 B", 1, fill, median("resident_mb"), "MB", fresh=True),
+    Row("Memory for those nodes after a restart", 1, fill, median("started_mb"), "MB", fresh=True),
+    Row("Startup time with those nodes", 1, fill, median("start_s"), "s", fresh=True),
+    rate("Creates of 1 KiB, pipelined, in a burst", 1, load("create"), slow=True),
+    Row("CPU time for {sessions:,} lock waiters, divided by that for a tenth", 1, compare_locks.cpu_growth,
+        median("growth"), "", fresh=True, slow=True),
+    rate("Writes, one client at the leader", 3, one_client("set", at_leader=True), brief=True),
+    rate("Writes, one client at a follower", 3, one_client("set", at_leader=False), brief=True, also=NO_HISTORY),
+    rate("Writes, 64 clients", 3, load("set", *ONE_EACH), also=NO_HISTORY),
+    rate("Writes, pipelined", 3, load("set"), also=NO_HISTORY),
+    rate("70 % reads and 30 % writes of 1 KiB, pipelined", 3, load("mixed", "--read-share", 70, *KIB)),
+    rate("Lock hand-offs among 8 contenders", 3, compare_locks.hand_offs(8)),
+    Row("p99 latency of one client's writes beside a flood", 3, beside_flood, median("p99_ms"), "ms"),
+    Row("Network round trips for a write at a follower", 3, round_trips, median("write"), "", once=True),
+    Row("Network round trips for a sync at a follower", 3, round_trips, median("sync"), "", once=True),
+    Row("Failover after the leader is killed, median of {kills}", 3, killed, gap(0.5), "ms", once=True),
+    Row("Failover after the leader is killed, worst of {kills}", 3, killed, gap(1), "ms", once=True),
+    Row("Failover after the leader freezes", 3, stopped, gap(1), "ms", once=True),
+    rate("Creates of 1 KiB, pipelined, in a burst", 3, load("create"), slow=True),
+    rate("99 % reads and 1 % writes of 1 KiB, pipelined", 3, load("mixed", "--read-share", 99, *KIB), slow=True),
+    rate("Lock hand-offs among 1,000 contenders", 3, compare_locks.hand_offs(1000), slow=True),
+    Row("p99 latency of writes at half the full rate", 3, disturbed, disturbed_ms("p99", "quiet_us"), "ms", slow=True),
+    Row("The same while a member resyncs", 3, disturbed, disturbed_ms("p99"), "ms", slow=True),
+    Row("p99.9 latency while a member resyncs", 3, disturbed, disturbed_ms("p99.9"), "ms", slow=True),
+    Row("Time to reconnect {sessions:,} sessions while a member resyncs", 3, disturbed, median("moved_s"), "s",
+        slow=True),
 ]

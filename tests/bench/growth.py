@@ -3,7 +3,7 @@
 parent; connections, each with one request under way; and nodes that somebody watches while others are written.
 
 It is measured in turns with a server that stays small, and each figure has its ratio to that one's behind it. That
-takes a quarter of an hour; without --most it rewrites the table in docs/benchmarks.md."""
+takes a quarter of an hour."""
 
 import contextlib
 import os
@@ -132,15 +132,9 @@ def main():
     def more(parser):
         parser.add_argument("--most", type=float, help="share of the greatest numbers")
     options, server_class = pandotest.arguments(__doc__, more)
-    version, lines = report.said("git", "describe", "--always", "--dirty"), []
     for cells in table(server_class, options.most or 1):
-        lines.append("| %s |" % " | ".join(cells))
-        print(lines[-1], flush=True)
-    if options.most is None:
-        how = ["Measured with pando %s on %d cores, with 128 B of data per node." % (version, os.cpu_count()),
-               "Figures are medians of %d short rounds; setData with all nodes in use is one round of %d s."
-               % (ROUNDS, LASTING[1])]
-        report.into_page("growth.py", lines + ["", *how, *HOST.text()])
+        print("| %s |" % " | ".join(cells), flush=True)
+    print("", *HOST.text(), sep="\n")
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ class Host:
     """patience_s: how much longer everything together may take for it."""
 
     def __init__(self, patience_s):
-        self.patience_s, self.repeated, self.shares = patience_s, 0, []
+        self.patience_s, self.shares = patience_s, []
 
     @staticmethod
     def once(measure):
@@ -43,20 +43,16 @@ class Host:
             tries.append(self.once(measure))
             self.patience_s -= time.monotonic() - begun
         best = min(tries, key=lambda found: found["stolen"])
-        self.repeated += len(tries) > 1
         self.shares.append(best["stolen"])
         return best
 
     def text(self):
-        """Lines that say how it went; none on a machine that is nobody's guest."""
-        if not self.repeated and not any(self.shares):
-            return []
-        median, most = 100 * statistics.median(self.shares), 100 * max(self.shares)
-        return steal_text(median, most, len(self.shares), self.repeated)
+        return steal_text(self.shares)
 
 
-def steal_text(median: float, most: float, count: int, repeated: int) -> list[str]:
-    """Reports steal time in percent, and how many of `count` measurements were repeated because of it."""
-    return [f"CPU steal time was {median:.1f} % (median; at most {most:.0f} %).",
-            f"{repeated} of {count} measurements were repeated because it exceeded {100 * CALM:g} %.",
-            "The attempt with the least steal time counts, whatever its result."]
+def steal_text(shares: list[float]) -> list[str]:
+    """A line on the steal time of these measurements; none on a machine that is nobody's guest."""
+    if not any(shares):
+        return []
+    return [f"The host took {100 * statistics.median(shares):.1f} % of the CPU time "
+            f"(median of all measurements; at most {100 * max(shares):.0f} %)."]

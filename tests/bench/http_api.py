@@ -7,13 +7,11 @@ The status is 1 below 20,000 reads a second, or above 100 ms for the watchers.""
 
 import argparse
 import os
-import re
 import resource
 import selectors
 import shutil
 import socket
 import statistics
-import subprocess
 import sys
 import time
 
@@ -22,6 +20,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 
 import httpapi  # noqa: E402
 import pandotest  # noqa: E402
+from compare_http import wrk  # noqa: E402
 from pandotest import metric  # noqa: E402
 
 READS_A_SECOND = 20000
@@ -29,12 +28,7 @@ WATCHERS_MS = 100
 
 
 def read_rate(server, target, seconds):
-    url = "http://127.0.0.1:%d/v1%s" % (server.api.port, target)
-    text = subprocess.run(["wrk", "-t1", "-c64", "-d%ds" % seconds, url], capture_output=True, text=True,
-                          check=True).stdout
-    if "Non-2xx" in text or "Socket errors" in text:
-        sys.exit("wrk has met errors:\n" + text)
-    return float(re.search(r"Requests/sec:\s*([\d.]+)", text)[1])
+    return wrk("http://127.0.0.1:%d/v1%s" % (server.api.port, target), seconds)
 
 
 def wake_ms(server, count, target, sign):

@@ -133,7 +133,7 @@ def three_servers(scheduler: Scheduler, settings: dict[str, object]) -> Iterator
             return b"Mode: leader" not in sock.recv(65536)
 
     with Ensemble(Pandod, 3, settings, start=False, before=scheduler.prefix) as group:
-        del group.settings["bootstrapWaitMs"]  # unknown to release 0.1.0
+        group.use_release(Pandod.path)
         for server in group:
             server.start()
             scheduler.adopt()

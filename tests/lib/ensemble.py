@@ -198,6 +198,12 @@ class Ensemble:
         self.servers[number] = self.kind(self, number, folder)
         return self.servers[number]
 
+    def use_release(self, path):
+        """Before the start: all members run that pandod, which may be as old as 0.1.0."""
+        del self.settings["bootstrapWaitMs"]
+        for server in self:
+            server.path = path
+
     def place(self, number):
         """Address, and ports for clients, peers and elections."""
         if self.wires:
