@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "common/layers/settings_layers.h"
+#include "common/layers/wiped_text.h"
 #include "recipes/rc_int.h"
 
 struct pando_settings {
@@ -25,6 +26,8 @@ struct pando_settings {
 	pthread_mutex_t mutex;
 	pthread_cond_t changed;
 	struct table table;
+	struct keyring ring;
+	struct table_secrets secrets; /* its ring is NULL if there is none */
 	bool settled;
 	int result;
 };
@@ -40,6 +43,8 @@ static void settings_let(struct pando_settings *s)
 	free(s->watches);
 	pando_multi_free(s->all);
 	table_done(&s->table);
+	layer_names_free(s->secrets.paths);
+	keyring_done(&s->ring);
 	pthread_cond_destroy(&s->changed);
 	pthread_mutex_destroy(&s->mutex);
 	pando_unref(s->client);
@@ -72,8 +77,8 @@ static size_t differing(const struct table *from, const struct table *to, bool o
 			char *a = table_text(from, key, &budget), *b = table_text(to, key, &budget);
 			if (a == NULL || b == NULL || strcmp(a, b) != 0)
 				keys[count++] = key;
-			free(a);
-			free(b);
+			wiped_free(a);
+			wiped_free(b);
 		}
 	return count;
 }
@@ -93,8 +98,10 @@ static void tell(struct pando_settings *s, const struct table *before)
 	const char **keys = malloc((table_size(before) + table_size(&s->table) + 1) * sizeof *keys);
 	size_t count = 0;
 	if (keys != NULL) {
+		pthread_mutex_lock(&s->mutex); /* for the key ring */
 		count = differing(&s->table, before, false, keys, count);
 		count = differing(before, &s->table, true, keys, count);
+		pthread_mutex_unlock(&s->mutex);
 	}
 	if (count > 0)
 		s->fn(s, keys, count, s->arg);
@@ -125,6 +132,14 @@ static int layers_result(const struct pando_reply *reply)
 	return reply->result;
 }
 
+/* Under the mutex. If the file has become unusable, the keys that were read before stay. */
+static void refresh_keyring(struct pando_settings *s)
+{
+	struct cipher_error error;
+	if (s->secrets.ring != NULL)
+		(void)keyring_refresh(&s->ring, &error);
+}
+
 static void look(struct pando_settings *s);
 
 static void layers_seen(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -146,6 +161,8 @@ static void layers_seen(struct pando *c, const struct pando_reply *reply, void *
 		pthread_mutex_lock(&s->mutex);
 		struct table before = s->table;
 		s->table = table;
+		s->table.secrets = s->secrets.ring != NULL ? &s->secrets : NULL;
+		refresh_keyring(s);
 		pthread_mutex_unlock(&s->mutex);
 		settle(s, PANDO_OK);
 		tell(s, &before);
@@ -218,6 +235,15 @@ static void look_at_home(void *arg) { look(arg); }
 struct pando_settings *pando_settings_new(struct pando *c, const char *root,
 	const struct pando_settings_scope *scope, pando_settings_fn *fn, void *arg)
 {
+	const char *file = secure_getenv("PANDO_KEYRING");
+	return pando_settings_new_with_keyring(
+		c, root, scope, file != NULL && *file != '\0' ? file : NULL, fn, arg);
+}
+
+struct pando_settings *pando_settings_new_with_keyring(struct pando *c, const char *root,
+	const struct pando_settings_scope *scope, const char *keyring_file, pando_settings_fn *fn,
+	void *arg)
+{
 	static const struct pando_settings_scope shared = { 0 };
 	scope = scope == NULL ? &shared : scope;
 	if (!rc_new_arguments_ok(c, root))
@@ -228,6 +254,12 @@ struct pando_settings *pando_settings_new(struct pando *c, const char *root,
 	struct pando_settings *s = calloc(1, sizeof *s);
 	if (s == NULL)
 		return rc_new_failed(c);
+	if (keyring_file != NULL && !keyring_read(keyring_file, &s->ring, &s->secrets.error)) {
+		rc_new_error(s->secrets.error.no_memory ? PANDO_NO_MEMORY : PANDO_INVALID,
+			s->secrets.error.text);
+		free(s);
+		return NULL;
+	}
 	s->client = pando_ref(c);
 	s->fn = fn;
 	s->arg = arg;
@@ -243,6 +275,11 @@ struct pando_settings *pando_settings_new(struct pando *c, const char *root,
 	bool good = s->names != NULL && s->paths != NULL && s->watches != NULL && s->all != NULL;
 	for (size_t i = 0; good && i < layers; i++)
 		good = add_layer(s, root, s->names[i]);
+	if (good && keyring_file != NULL) {
+		s->secrets.ring = &s->ring;
+		s->secrets.paths = layer_paths(pando_chroot(c), root, s->names);
+		good = s->secrets.paths != NULL;
+	}
 	if (good && pando_run(c, look_at_home, s) == PANDO_OK)
 		return s;
 	pando_settings_free(s);
@@ -269,7 +306,14 @@ char *pando_settings_text(struct pando_settings *s, const char *key)
 	size_t budget = TABLE_VALUE_BUDGET_BYTES;
 	pthread_mutex_lock(&s->mutex);
 	char *text = table_text(&s->table, key, &budget);
-	int error = errno;
+	if (text == NULL && errno == EBADMSG) {
+		refresh_keyring(s);
+		budget = TABLE_VALUE_BUDGET_BYTES;
+		text = table_text(&s->table, key, &budget);
+	}
+	int error = text == NULL ? errno : 0;
+	if (error == EBADMSG)
+		pando_set_last_error(PANDO_INVALID, s->secrets.error.text);
 	pthread_mutex_unlock(&s->mutex);
 	errno = error;
 	return text;
@@ -293,7 +337,7 @@ int64_t pando_settings_number(struct pando_settings *s, const char *key, int64_t
 	int64_t n = text == NULL ? 0 : strtoll(text, &end, 0);
 	if (end == text || *end != 0)
 		n = otherwise;
-	free(text);
+	wiped_free(text);
 	return n;
 }
 
@@ -303,7 +347,7 @@ double pando_settings_real(struct pando_settings *s, const char *key, double oth
 	double n = text == NULL ? 0 : strtod(text, &end);
 	if (end == text || *end != 0)
 		n = otherwise;
-	free(text);
+	wiped_free(text);
 	return n;
 }
 
@@ -313,7 +357,7 @@ bool pando_settings_truth(struct pando_settings *s, const char *key, bool otherw
 	bool value = otherwise;
 	if (text != NULL && !truth(text, &value))
 		value = otherwise;
-	free(text);
+	wiped_free(text);
 	return value;
 }
 

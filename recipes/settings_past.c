@@ -79,6 +79,7 @@ struct work {
 	bool writes;
 	struct pando_settings_edit *edits;
 	size_t edits_count;
+	char **expected; /* by edit, the value that its key must have; NULL: no conditions */
 	bool made; /* the nodes that all changes need have been asked for */
 	char *who, *why;
 	char *saved; /* a record of direct edits that goes before the change; NULL: none */
@@ -111,7 +112,9 @@ static void work_clean(struct rc_op *op)
 		free((void *)(uintptr_t)w->edits[i].layer);
 		free((void *)(uintptr_t)w->edits[i].key);
 		free((void *)(uintptr_t)w->edits[i].value);
+		free(w->expected != NULL ? w->expected[i] : NULL);
 	}
+	free(w->expected);
 	free(w->edits);
 	free(w->who);
 	free(w->why);
@@ -470,8 +473,22 @@ static int work_run(struct work *w, int timeout_ms, int64_t *ret_number)
 
 /* --- changing --------------------------------------------------------------------------------- */
 
+static bool is_as_expected(const struct work *w)
+{
+	for (size_t i = 0; w->expected != NULL && i < w->edits_count; i++) {
+		const struct pando_settings_edit *e = &w->edits[i];
+		const struct layer *l = layer_find(w->now, e->layer, strlen(e->layer));
+		const char *value = pairs_get(&l->pairs, e->key), *expected = w->expected[i];
+		if (value == NULL || expected == NULL ? value != expected : strcmp(value, expected) != 0)
+			return false;
+	}
+	return true;
+}
+
 static int apply_edits(struct work *w)
 {
+	if (!is_as_expected(w))
+		return PANDO_BAD_VERSION;
 	for (size_t i = 0; i < w->edits_count; i++) {
 		const struct pando_settings_edit *e = &w->edits[i];
 		struct layer *l = layer_find(w->now, e->layer, strlen(e->layer));
@@ -505,8 +522,19 @@ static bool copy_edits(struct work *w, const struct pando_settings_edit *edits, 
 	return w->edits != NULL;
 }
 
+/* After copy_edits. False: no memory. */
+static bool copy_expected(struct work *w, const char *const *expected, size_t count)
+{
+	w->expected = calloc(count, sizeof *w->expected);
+	for (size_t i = 0; w->expected != NULL && i < count; i++)
+		if (expected[i] != NULL && (w->expected[i] = strdup(expected[i])) == NULL)
+			return false;
+	return w->expected != NULL;
+}
+
 static int change_new(struct pando *c, const char *root, const struct pando_settings_edit *edits,
-	size_t count, const char *who, const char *why, struct work **ret)
+	const char *const *expected, size_t count, const char *who, const char *why,
+	struct work **ret)
 {
 	bool good = rc_path_ok(root) && count > 0;
 	for (size_t i = 0; i < count && good; i++)
@@ -517,7 +545,8 @@ static int change_new(struct pando *c, const char *root, const struct pando_sett
 	if (w == NULL)
 		return PANDO_NO_MEMORY;
 	w->ready = apply_edits;
-	if (!set_notes(w, who, why) || !copy_edits(w, edits, count) || work_begin(w) != PANDO_OK) {
+	if (!set_notes(w, who, why) || !copy_edits(w, edits, count) ||
+		(expected != NULL && !copy_expected(w, expected, count)) || work_begin(w) != PANDO_OK) {
 		work_free(w);
 		return PANDO_NO_MEMORY;
 	}
@@ -525,22 +554,37 @@ static int change_new(struct pando *c, const char *root, const struct pando_sett
 	return PANDO_OK;
 }
 
+int pando_settings_change_if_async(struct pando *c, const char *root,
+	const struct pando_settings_edit *edits, const char *const *expected, size_t count,
+	const char *who, const char *why, int timeout_ms, pando_settings_number_fn *done, void *arg)
+{
+	struct work *w;
+	int rc = change_new(c, root, edits, expected, count, who, why, &w);
+	return rc != PANDO_OK ? rc : work_start_number(w, timeout_ms, done, arg);
+}
+
+int pando_settings_change_if(struct pando *c, const char *root,
+	const struct pando_settings_edit *edits, const char *const *expected, size_t count,
+	const char *who, const char *why, int timeout_ms, int64_t *ret_number)
+{
+	struct work *w;
+	int rc = change_new(c, root, edits, expected, count, who, why, &w);
+	return rc != PANDO_OK ? rc : work_run(w, timeout_ms, ret_number);
+}
+
 int pando_settings_change_async(struct pando *c, const char *root,
 	const struct pando_settings_edit *edits, size_t count, const char *who, const char *why,
 	int timeout_ms, pando_settings_number_fn *done, void *arg)
 {
-	struct work *w;
-	int rc = change_new(c, root, edits, count, who, why, &w);
-	return rc != PANDO_OK ? rc : work_start_number(w, timeout_ms, done, arg);
+	return pando_settings_change_if_async(
+		c, root, edits, NULL, count, who, why, timeout_ms, done, arg);
 }
 
 int pando_settings_change(struct pando *c, const char *root,
 	const struct pando_settings_edit *edits, size_t count, const char *who, const char *why,
 	int timeout_ms, int64_t *ret_number)
 {
-	struct work *w;
-	int rc = change_new(c, root, edits, count, who, why, &w);
-	return rc != PANDO_OK ? rc : work_run(w, timeout_ms, ret_number);
+	return pando_settings_change_if(c, root, edits, NULL, count, who, why, timeout_ms, ret_number);
 }
 
 /* --- going back ------------------------------------------------------------------------------- */

@@ -7,11 +7,13 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "common/layers/cipher.h"
+
 struct pair {
 	char *key;
 	char *value;
 };
-/* In order of keys, each once. */
+/* In order of keys, each once. Values are overwritten when they are freed. */
 struct pairs {
 	struct pair *v;
 	size_t count, cap;
@@ -37,13 +39,23 @@ bool layer_scope_ok(const char *application, const char *const *profiles, const 
 /* The names of the layers that a program sees, the nearest first and then NULL. Any argument may be
  * NULL; profiles ends with NULL. NULL: no memory, or a name that cannot be part of a layer's. */
 char **layer_names(const char *application, const char *const *profiles, const char *label);
-/* NULL is fine. */
+/* The full paths of those layers, and then NULL. `chroot` may be empty. NULL without memory. */
+char **layer_paths(const char *chroot, const char *root, char *const *names);
+/* Frees names or paths. NULL is fine. */
 void layer_names_free(char **names);
+
+/* What a table decrypts with. */
+struct table_secrets {
+	const struct keyring *ring;
+	char **paths;              /* from layer_paths */
+	struct cipher_error error; /* of the latest failure */
+};
 
 /* The layers that a program sees, the nearest first. */
 struct table {
 	struct pairs *layers;
 	size_t count;
+	struct table_secrets *secrets; /* borrowed; NULL leaves encrypted values as they are */
 };
 void table_done(struct table *t);
 /* The nearest value, and which layer has it (ret_layer may be NULL). NULL: none has. */
@@ -53,11 +65,12 @@ const char *table_get(const struct table *t, const char *key, size_t *ret_layer)
 #define TABLE_VALUE_BUDGET_BYTES ((size_t)8 << 20)
 #define TABLE_BUDGET_BYTES ((size_t)64 << 20)
 
-/* The same with its references expanded, for free. It takes what it spends from *inout_budget. NULL with errno ENOENT
- * if no layer has the key, E2BIG past that budget or the one for a value, or ENOMEM. */
+/* The same with its references expanded and its secrets decrypted, for free. A secret's clear text is not expanded. It
+ * takes what it spends from *inout_budget. NULL with errno ENOENT if no layer has the key, E2BIG past that budget or
+ * the one for a value, EBADMSG with secrets->error set, or ENOMEM. */
 char *table_text(const struct table *t, const char *key, size_t *inout_budget);
-/* Adds every key with its table_text to *ret, within one budget. 0, -ENOMEM, or -E2BIG and in *ret_key the table's key
- * at which it stopped. */
+/* Adds every key with its table_text to *ret, within one budget. 0, -ENOMEM, -EBADMSG, or -E2BIG and in *ret_key the
+ * table's key at which it stopped. */
 int table_resolve(const struct table *t, size_t budget, struct pairs *ret, const char **ret_key);
 
 #endif

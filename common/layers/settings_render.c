@@ -6,6 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/layers/wiped_text.h"
+
 #define DIGITS "0123456789"
 #define LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_"
 #define YAML_DEPTH_MAX 30u
@@ -274,17 +276,15 @@ int settings_render(const struct pairs *values, enum settings_form form,
 			on_clash(sorted[i - 1].key, sorted[i].key, arg);
 			rc = -EEXIST;
 		}
-	size_t len;
 	char *text = NULL;
-	FILE *out = rc == 0 ? open_memstream(&text, &len) : NULL;
-	if (out != NULL)
-		put_all(values, sorted, form, out);
-	if (rc == 0 && (out == NULL || fclose(out) != 0))
-		rc = -ENOMEM;
+	struct wiped_text stream;
+	if (rc == 0 && wiped_text_open(&stream)) {
+		put_all(values, sorted, form, stream.out);
+		text = wiped_text_close(&stream);
+	}
 	free(sorted);
-	if (rc == 0)
-		*ret_text = text;
-	else
-		free(text);
-	return rc;
+	if (text == NULL)
+		return rc != 0 ? rc : -ENOMEM;
+	*ret_text = text;
+	return 0;
 }

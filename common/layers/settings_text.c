@@ -6,15 +6,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/layers/wiped_text.h"
+
 #define SHARED "application" /* the layers of all applications */
 #define INSERTED_BYTES_MAX 4096
 #define USES_MAX 16u /* values within values */
+#define DECRYPTION_BYTES 256 /* what setting up a cipher counts for in a budget */
 
 void pairs_done(struct pairs *p)
 {
 	for (size_t i = 0; i < p->count; i++) {
 		free(p->v[i].key);
-		free(p->v[i].value);
+		wiped_free(p->v[i].value);
 	}
 	free(p->v);
 	*p = (struct pairs){ 0 };
@@ -73,7 +76,7 @@ bool pairs_set(struct pairs *p, const char *key, const char *value)
 	if (value == NULL) {
 		if (there) {
 			free(p->v[at].key);
-			free(p->v[at].value);
+			wiped_free(p->v[at].value);
 			p->count--;
 			memmove(&p->v[at], &p->v[at + 1], (p->count - at) * sizeof *p->v);
 		}
@@ -83,13 +86,13 @@ bool pairs_set(struct pairs *p, const char *key, const char *value)
 	if (copy == NULL)
 		return false;
 	if (there) {
-		free(p->v[at].value);
+		wiped_free(p->v[at].value);
 		p->v[at].value = copy;
 		return true;
 	}
 	if (pairs_add(p, at, key, copy))
 		return true;
-	free(copy);
+	wiped_free(copy);
 	return false;
 }
 
@@ -288,6 +291,21 @@ char **layer_names(const char *application, const char *const *profiles, const c
 	return NULL;
 }
 
+char **layer_paths(const char *chroot, const char *root, char *const *names)
+{
+	size_t count = 0;
+	while (names[count] != NULL)
+		count++;
+	char **paths = calloc(count + 1, sizeof *paths);
+	for (size_t i = 0; paths != NULL && i < count; i++)
+		if (asprintf(&paths[i], "%s%s/layers/%s", chroot, root, names[i]) < 0) {
+			paths[i] = NULL;
+			layer_names_free(paths);
+			return NULL;
+		}
+	return paths;
+}
+
 void layer_names_free(char **names)
 {
 	for (size_t i = 0; names != NULL && names[i] != NULL; i++)
@@ -332,11 +350,50 @@ static const char *use_end(const char *at, size_t *budget)
 	return NULL;
 }
 
-/* Bounded by USES_MAX: a value that uses itself ends there, as it stands. */
-static void put_value(
-	const struct table *t, const char *text, unsigned depth, size_t *budget, FILE *out)
+struct expansion {
+	const struct table *table;
+	size_t budget;
+	FILE *out;
+	int error; /* an errno, or 0 */
+};
+
+static void put_secret(struct expansion *e, const char *key, const char *value, size_t layer)
 {
-	for (const char *at = text; *at != 0 && *budget > 0; at++) {
+	struct table_secrets *secrets = e->table->secrets;
+	struct clear_text clear;
+	size_t len = strlen(value);
+	spend(&e->budget, len + DECRYPTION_BYTES);
+	if (cipher_decrypt(secrets->ring, (struct cipher_place){ secrets->paths[layer], key }, value,
+		    len, &clear, &secrets->error))
+		fwrite(clear.p, 1, clear.len, e->out);
+	else
+		e->error = secrets->error.no_memory ? ENOMEM : EBADMSG;
+	clear_text_done(&clear);
+}
+
+static void put_value(struct expansion *e, const char *text, unsigned depth);
+
+/* False if no layer has the key. Only a whole stored value is a secret, so that none can be assembled from parts or
+ * given as a default. */
+static bool put_key(struct expansion *e, const char *key, unsigned depth)
+{
+	size_t layer;
+	const char *value = table_get(e->table, key, &layer);
+	if (value == NULL)
+		return false;
+	if (e->table->secrets != NULL && cipher_is_secret(value, strnlen(value, sizeof CIPHER_PREFIX)))
+		put_secret(e, key, value, layer);
+	else
+		put_value(e, value, depth);
+	return true;
+}
+
+/* Bounded by USES_MAX: a value that uses itself ends there, as it stands. */
+static void put_value(struct expansion *e, const char *text, unsigned depth)
+{
+	size_t *budget = &e->budget;
+	FILE *out = e->out;
+	for (const char *at = text; *at != 0 && *budget > 0 && e->error == 0; at++) {
 		spend(budget, 1);
 		const char *end = at[0] == '$' && at[1] == '{' ? use_end(at, budget) : NULL;
 		if (end == NULL || depth == USES_MAX) {
@@ -347,11 +404,12 @@ static void put_value(
 		char *otherwise = key == NULL ? NULL : strchr(key, ':');
 		if (otherwise != NULL)
 			*otherwise++ = 0;
-		const char *value = key == NULL ? NULL : table_get(t, key, NULL);
-		if (value == NULL)
-			value = otherwise;
-		if (value != NULL)
-			put_value(t, value, depth + 1, budget, out);
+		if (key == NULL)
+			e->error = ENOMEM;
+		else if (put_key(e, key, depth + 1))
+			; /* it has a value */
+		else if (otherwise != NULL)
+			put_value(e, otherwise, depth + 1);
 		else
 			fwrite(at, 1, (size_t)(end - at) + 1, out);
 		free(key);
@@ -361,22 +419,20 @@ static void put_value(
 
 char *table_text(const struct table *t, const char *key, size_t *inout_budget)
 {
-	const char *value = table_get(t, key, NULL);
-	char *text = NULL;
-	size_t len;
+	struct wiped_text stream;
 	errno = ENOENT;
-	FILE *out = value == NULL ? NULL : open_memstream(&text, &len);
-	if (out == NULL)
+	if (table_get(t, key, NULL) == NULL || !wiped_text_open(&stream))
 		return NULL;
 	size_t allowed = *inout_budget < TABLE_VALUE_BUDGET_BYTES ? *inout_budget
 								  : TABLE_VALUE_BUDGET_BYTES;
-	size_t left = allowed;
-	put_value(t, value, 0, &left, out);
-	*inout_budget -= allowed - left;
-	if (fclose(out) == 0 && left > 0)
+	struct expansion e = { .table = t, .budget = allowed, .out = stream.out };
+	put_key(&e, key, 0);
+	*inout_budget -= allowed - e.budget;
+	char *text = wiped_text_close(&stream);
+	if (text != NULL && e.error == 0 && e.budget > 0)
 		return text;
-	free(text);
-	errno = left > 0 ? ENOMEM : E2BIG;
+	wiped_free(text);
+	errno = e.error != 0 ? e.error : e.budget > 0 ? ENOMEM : E2BIG;
 	return NULL;
 }
 
@@ -388,12 +444,12 @@ int table_resolve(const struct table *t, size_t budget, struct pairs *ret, const
 			if (pairs_get(ret, key) != NULL)
 				continue;
 			char *text = table_text(t, key, &budget);
-			if (text == NULL && errno == E2BIG) {
+			if (text == NULL && (errno == E2BIG || errno == EBADMSG)) {
 				*ret_key = key;
-				return -E2BIG;
+				return -errno;
 			}
 			bool good = text != NULL && pairs_set(ret, key, text);
-			free(text);
+			wiped_free(text);
 			if (!good)
 				return -ENOMEM;
 		}

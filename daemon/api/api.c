@@ -100,6 +100,8 @@ struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t
 	return api;
 }
 
+void api_set_secrets(struct api *api, struct api_secrets secrets) { api->secrets = secrets; }
+
 void api_stop(struct api *api)
 {
 	if (api == NULL)

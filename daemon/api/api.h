@@ -9,6 +9,7 @@
 #include "daemon/port/port_conn.h"
 
 struct api;
+struct wire_stat;
 
 /* What the ensemble's feature version allows, as far as this member knows. */
 struct api_level {
@@ -20,6 +21,21 @@ struct api_level {
  * those who have logged in. The server and the hub must outlive it. */
 struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t frame_bytes,
 	bool requires_login, struct api_level level);
+/* What /v1/config needs to decrypt secrets. */
+struct keyring;
+struct api_secrets {
+	const char *roots; /* httpDecryptRoots; NULL: nothing is decrypted */
+	/* The current keys, valid until the next call. */
+	const struct keyring *(*ring)(void *arg);
+	/* Whether the node is still the one of that Stat, and a caller at that address with a made-up password
+	 * could not read it. */
+	bool (*is_closed)(
+		void *arg, const char *address, const char *path, const struct wire_stat *stat);
+	void *arg;
+};
+/* Switches decryption on. What it points to must outlive the API. */
+void api_set_secrets(struct api *api, struct api_secrets secrets);
+
 /* Aborts the requests that are left, and frees it. The server must take no more. NULL is fine. */
 void api_stop(struct api *api);
 

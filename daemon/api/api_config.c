@@ -6,6 +6,8 @@
 #include <stdlib.h>
 
 #include "common/layers/settings_render.h"
+#include "common/layers/wiped_text.h"
+#include "daemon/api/api_decrypt.h"
 
 /* These bound the time for which one request can hold the HTTP thread. */
 enum { PROFILES_MAX = 16, LINES_MAX = 20000, EXPANSION_BYTES = 2 * API_PAGE_BYTES };
@@ -18,6 +20,8 @@ struct config_call {
 	const char *application, *label, *profiles[PROFILES_MAX + 1];
 	char **names;
 	struct table table;
+	struct wire_stat *stats; /* of the layers */
+	struct table_secrets secrets;
 	int64_t version;
 	struct rt_buf text; /* a layer's path, or a message */
 };
@@ -30,7 +34,27 @@ static void clean_config(struct call *call)
 	rt_free(config->scope);
 	layer_names_free(config->names);
 	table_done(&config->table);
+	rt_free(config->stats);
+	layer_names_free(config->secrets.paths);
 	rt_buf_done(&config->text);
+}
+
+static const char *root_of(const struct call *call)
+{
+	const char *root = http_query(call->req, "root");
+	return root != NULL ? root : "/config";
+}
+
+static bool is_secret(const struct pair *pair)
+{
+	return cipher_is_secret(pair->value, strlen(pair->value));
+}
+
+static bool is_overridden(const struct table *table, size_t layer, const struct pair *pair)
+{
+	size_t nearest = layer;
+	table_get(table, pair->key, &nearest);
+	return nearest != layer;
 }
 
 static struct rt_slice layer_path(struct config_call *config, size_t i)
@@ -98,6 +122,9 @@ static json_t *sources_json(struct config_call *config)
 		char *comma = strchr(config->names[i], ',');
 		json_t *values = json_object(), *overridden = json_object();
 		for (size_t k = 0; k < layer->count; k++) {
+			if (config->table.secrets != NULL && is_secret(&layer->v[k]) &&
+				is_overridden(&config->table, i, &layer->v[k]))
+				continue; /* it is not decrypted, and Spring must not try to */
 			const char *property = property_of(config, layer->v[k].key);
 			bool loses = comma != NULL && json_object_get(nearer, property) != NULL;
 			set_pair(loses ? overridden : values, &layer->v[k]);
@@ -114,9 +141,44 @@ static json_t *sources_json(struct config_call *config)
 	return sources;
 }
 
+static void fail_undecryptable(struct config_call *config)
+{
+	MUST(!config->secrets.error.no_memory);
+	call_fail(&config->call,
+		(struct http_error){ .status = 422,
+			.code = "undecryptable",
+			.message = config->secrets.error.text,
+			.remedy =
+				"check the value, and the ring that httpKeyring names on this member" });
+}
+
+/* Replaces the secrets that are not overridden by their clear text. */
+static bool decrypt_layers(struct config_call *config)
+{
+	for (size_t i = 0; i < config->table.count; i++) {
+		struct pairs *layer = &config->table.layers[i];
+		for (size_t k = 0; k < layer->count; k++) {
+			const struct pair *pair = &layer->v[k];
+			if (!is_secret(pair) || is_overridden(&config->table, i, pair))
+				continue;
+			size_t budget = TABLE_VALUE_BUDGET_BYTES; /* more than all layers have */
+			char *clear = table_text(&config->table, pair->key, &budget);
+			if (clear == NULL && errno == EBADMSG)
+				return false;
+			MUST(clear != NULL && pairs_set(layer, pair->key, clear));
+			wiped_free(clear);
+		}
+	}
+	return true;
+}
+
 /* References stay as they are: the client resolves them, also from its own environment. */
 static void answer_spring(struct config_call *config)
 {
+	if (config->table.secrets != NULL && !decrypt_layers(config)) {
+		fail_undecryptable(config);
+		return;
+	}
 	json_t *object = json_object(), *profiles = json_array(), *sources = sources_json(config);
 	for (size_t i = 0; config->profiles[i] != NULL; i++)
 		os_json_append(profiles, text_json(config->profiles[i]));
@@ -161,7 +223,7 @@ static void answer_file(struct config_call *config, const struct pairs *values)
 	http_reply(config->call.req, 200,
 		config->form == SETTINGS_YAML ? "application/yaml" : "text/plain; charset=utf-8",
 		rt_slice_str(text));
-	free(text);
+	wiped_free(text);
 	call_free(&config->call);
 }
 
@@ -171,7 +233,9 @@ static void answer_resolved(struct config_call *config)
 	const char *too_long;
 	int rc = table_resolve(&config->table, EXPANSION_BYTES, &values, &too_long);
 	MUST(rc != -ENOMEM);
-	if (rc != 0)
+	if (rc == -EBADMSG)
+		fail_undecryptable(config);
+	else if (rc != 0)
 		fail_unrenderable(&config->call,
 			"the values exceed 8 MiB once their ${references} are expanded",
 			"look for values that refer to themselves or to each other");
@@ -181,6 +245,100 @@ static void answer_resolved(struct config_call *config)
 		answer_file(config, &values);
 	pairs_done(&values);
 }
+
+static void answer(struct config_call *config)
+{
+	if (config->as == AS_SPRING)
+		answer_spring(config);
+	else
+		answer_resolved(config);
+}
+
+/* ---- Secrets ---- */
+
+static bool shows_secret(const struct table *table, size_t layer)
+{
+	const struct pairs *pairs = &table->layers[layer];
+	for (size_t k = 0; k < pairs->count; k++)
+		if (is_secret(&pairs->v[k]) && !is_overridden(table, layer, &pairs->v[k]))
+			return true;
+	return false;
+}
+
+static void answer_decrypted(struct config_call *config)
+{
+	const struct api_secrets *secrets = &config->call.api->secrets;
+	config->secrets.ring = secrets->ring(secrets->arg);
+	config->table.secrets = &config->secrets;
+	answer(config);
+}
+
+/* The path of a layer with a secret to show that any password would open; NULL if there is none. */
+static const char *find_open_layer(const struct config_call *config)
+{
+	const struct api_secrets *secrets = &config->call.api->secrets;
+	const char *address = http_caller(config->call.req)->address;
+	for (size_t i = 0; i < config->table.count; i++)
+		if (shows_secret(&config->table, i) &&
+			!secrets->is_closed(
+				secrets->arg, address, config->secrets.paths[i], &config->stats[i]))
+			return config->secrets.paths[i];
+	return NULL;
+}
+
+static bool is_super_user(struct reply *identities)
+{
+	struct wire_who_am_i_response response;
+	API_DECODE(identities, who_am_i_response, &response);
+	struct rt_reader all = rt_reader_of_vec(response.client_info);
+	struct wire_client_info one;
+	while (rt_left(&all) > 0 && wire_client_info_decode(&all, &one) == 0)
+		if (rt_slice_is(one.auth_scheme, "super"))
+			return true;
+	return false;
+}
+
+/* Any password is a digest login, so it proves something only if it is the super user's or has opened the layers. */
+static void on_password_identities(struct call *call, struct reply *reply)
+{
+	if (!call_expect_ok(call, reply))
+		return;
+	const char *open = is_super_user(reply) ? NULL : find_open_layer(config_of(call));
+	if (open == NULL) {
+		answer_decrypted(config_of(call));
+		return;
+	}
+	call_fail(call,
+		(struct http_error){ .status = 403,
+			.code = "forbidden",
+			.path = open,
+			.message = "this layer has secrets, and any password would open it",
+			.remedy =
+				"close it to strangers with an ACL or roles, or use a client certificate" });
+}
+
+/* A caller who may not see the secrets gets an error: a program would take their encrypted form for the passwords. */
+static void answer_with_secrets(struct config_call *config)
+{
+	struct call *call = &config->call;
+	bool any = false;
+	for (size_t i = 0; i < config->table.count && !any; i++)
+		any = shows_secret(&config->table, i);
+	config->secrets.paths = layer_paths("", root_of(call), config->names);
+	MUST(config->secrets.paths != NULL);
+	enum decrypt_verdict verdict = any ? decrypt_judge(http_caller(call->req))
+					   : DECRYPT_ALLOWED;
+	if (verdict == DECRYPT_ALLOWED) {
+		answer_decrypted(config);
+	} else if (verdict == DECRYPT_IF_PASSWORD_COUNTS) {
+		call_body(call);
+		call_read(call, WIRE_OP_WHO_AM_I, 0, on_password_identities);
+	} else {
+		call_fail(call, decrypt_refusal(verdict));
+	}
+}
+
+/* ---- Reading the layers ---- */
 
 static int32_t take_node(struct reply *reply, struct wire_get_data_response *ret)
 {
@@ -231,6 +389,7 @@ static bool take_layers(struct config_call *config, struct reply *reply)
 		if (node.data.len > 0)
 			MUST(pairs_read(&config->table.layers[i], (const char *)node.data.p,
 				node.data.len));
+		config->stats[i] = node.stat;
 		if (node.stat.mzxid > config->version)
 			config->version = node.stat.mzxid;
 	}
@@ -258,10 +417,10 @@ static void on_layers(struct call *call, struct reply *reply)
 	config->version = parent.stat.pzxid; /* so that it also rises when a layer is deleted */
 	if (!take_layers(config, reply))
 		return;
-	if (config->as == AS_SPRING)
-		answer_spring(config);
+	if (decrypt_covers(call->api->secrets.roots, root_of(call)))
+		answer_with_secrets(config);
 	else
-		answer_resolved(config);
+		answer(config);
 }
 
 static void read_layers(struct call *call)
@@ -289,8 +448,7 @@ static char *joined(const char *a, const char *b)
 static bool take_scope(struct config_call *config)
 {
 	struct call *call = &config->call;
-	const char *root = http_query(call->req, "root");
-	call->path = joined(root != NULL ? root : "/config", "/layers");
+	call->path = joined(root_of(call), "/layers");
 	if (!api_path_is_valid(rt_slice_str(call->path), false))
 		return call_refuse(
 			call, "?root must be a path such as /config, with no trailing /");
@@ -316,7 +474,8 @@ static bool take_scope(struct config_call *config)
 		return call_refuse(call,
 			"application, profile and label names cannot be empty, or contain "
 			"/ , @ [ ] or a character that paths cannot have");
-	config->table = (struct table){ calloc(count, sizeof(struct pairs)), count };
+	config->table = (struct table){ calloc(count, sizeof(struct pairs)), count, NULL };
+	config->stats = rt_calloc(count, sizeof *config->stats);
 	MUST(config->table.layers != NULL);
 	return true;
 }

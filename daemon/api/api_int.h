@@ -46,6 +46,7 @@ struct api {
 	uint32_t frame_bytes;
 	bool requires_login;
 	struct api_level level;
+	struct api_secrets secrets;
 	struct rt_list calls;
 	struct carrier carrier;
 	bool caught_up; /* a sync has passed since this member last dropped a connection */

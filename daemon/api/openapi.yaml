@@ -556,6 +556,11 @@ paths:
     get:
       operationId: getConfig
       summary: Read an application's configuration layers, as of one zxid
+      description: >-
+        Below the server's httpDecryptRoots, secrets are decrypted. If the reply would have one, the caller must have
+        logged in (else login_required), over HTTPS or loopback (else forbidden). A password counts only if it is the
+        super user's, or the layers with secrets are closed to strangers. A secret that the server's key ring cannot
+        decrypt fails the request with undecryptable.
       parameters:
         - $ref: "#/components/parameters/format"
         - $ref: "#/components/parameters/root"
@@ -1182,6 +1187,7 @@ components:
             too_large: [413]
             key_reused: [422]
             bad_config: [422]
+            undecryptable: [422]
             too_many_keys: [429]
             internal: [500]
             history_off: [501]

@@ -1,5 +1,6 @@
 #include "daemon/audit/audit_entry.h"
 
+#include "common/layers/cipher_text.h"
 #include "daemon/state/view.h"
 #include "schema/disk_gen.h"
 #include "schema/errors_gen.h"
@@ -90,6 +91,27 @@ static struct rt_slice purged_path(const struct change_node *list)
 	return disk_history_purge_decode(&r, &purge) == 0 ? purge.path : list->path;
 }
 
+static bool can_hold_secrets(struct rt_slice path, struct rt_slice data)
+{
+	size_t root_len;
+	return cipher_is_secret((const char *)data.p, data.len) ||
+	       cipher_path_is_layer((const char *)path.p, path.len, &root_len);
+}
+
+/* Whether the change sets, replaces or removes an encrypted value. */
+static bool changes_secret(const struct change *change)
+{
+	const struct change_node *node = &change->node;
+	struct rt_slice before = { 0 }, after = { 0 };
+	if (change->kind == CHANGE_DATA && node->past != NULL)
+		before = node->past->data;
+	if (change->kind != CHANGE_ACL)
+		after = rt_blob_slice(node->data); /* of a deleted node, what it had */
+	return (can_hold_secrets(node->path, before) || can_hold_secrets(node->path, after)) &&
+	       !cipher_same_secrets(
+		       (const char *)before.p, before.len, (const char *)after.p, after.len);
+}
+
 static void put_change(struct audit_format *f, struct rt_buf *out, const struct feed_entry *entry,
 	const struct change *change)
 {
@@ -119,6 +141,7 @@ static void put_change(struct audit_format *f, struct rt_buf *out, const struct 
 		if (node->past != NULL &&
 			(change->kind == CHANGE_CREATED || change->kind == CHANGE_ACL))
 			audit_put_acl(f, out, node->past->new_acl, acl_limit(entry));
+		audit_put_word(out, "detail", changes_secret(change) ? "secret" : NULL);
 	}
 	rt_buf_char(out, '\n');
 }

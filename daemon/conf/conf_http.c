@@ -1,5 +1,6 @@
 #include "daemon/conf/conf_int.h"
 
+#include "common/text/path.h"
 #include "daemon/base/limits.h"
 
 #include <stdlib.h>
@@ -274,6 +275,27 @@ static void check_admin_tls(const struct run_conf *conf, struct run_conf_report 
 	}
 }
 
+static void check_decryption(const struct run_conf *conf, struct run_conf_report *report)
+{
+	const struct conf_http *http = &conf->http;
+	if (http->keyring != NULL && http->decrypt_roots == NULL)
+		run_conf_fail(report,
+			"%s: httpKeyring needs httpDecryptRoots; list the roots to decrypt, such as /config",
+			run_conf_given_at(conf, "httpKeyring"));
+	if (http->keyring == NULL && http->decrypt_roots != NULL)
+		run_conf_fail(report, "%s: httpDecryptRoots needs a key ring; set httpKeyring",
+			run_conf_given_at(conf, "httpDecryptRoots"));
+	for (const char *at = http->decrypt_roots; at != NULL && *at != '\0';) {
+		size_t len = strcspn(at, ", \t");
+		if (len > 0 && !state_path_valid(rt_slice_of(at, len)))
+			run_conf_fail(report,
+				"%s: httpDecryptRoots: %.*s is not a path such as /config, with no trailing /",
+				run_conf_given_at(conf, "httpDecryptRoots"),
+				(int)(len < 200 ? len : 200), at);
+		at += len + (at[len] != '\0');
+	}
+}
+
 void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report)
 {
 	const struct conf_http *http = &conf->http;
@@ -281,6 +303,7 @@ void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report)
 	list_ports(&(struct ports){ .all = all, .conf = conf, .report = report });
 	check_tls(conf, report);
 	check_admin_tls(conf, report);
+	check_decryption(conf, report);
 	check_list(conf, "httpAllowedHosts", http->allowed_hosts, false, report);
 	check_list(conf, "httpAllowedOrigins", http->allowed_origins, true, report);
 	if (http->max_buffer_bytes < 2 * http->max_body_bytes)

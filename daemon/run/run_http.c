@@ -10,6 +10,7 @@
 #include "daemon/api/api.h"
 #include "daemon/http/http_server.h"
 #include "daemon/page/page.h"
+#include "daemon/run/run_secrets.h"
 #include "schema/runtime/rt_mem.h"
 
 #define HOSTS_BYTES (1u << 20)
@@ -28,6 +29,7 @@ struct run_http {
 	struct http_server *server;
 	struct port_hub *hub; /* NULL until the server has started, as is the next */
 	struct api *api;
+	struct run_secrets secrets;
 	struct monitor *monitor;
 	struct io_gather *gather;     /* the monitor's, while one is under way */
 	int fds[CONF_HTTP_PORTS_MAX]; /* until the thread takes them over; -1 for none */
@@ -50,6 +52,7 @@ static void on_started(struct run_http *h)
 	h->api = api_start(h->server, h->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
 		run_conf_required_schemes(r->conf) != NULL,
 		(struct api_level){ has_acl_tags, h->run });
+	api_set_secrets(h->api, secrets_for_api(&h->secrets, h->run));
 	monitor_started(h->monitor);
 	http_server_started(h->server);
 }
@@ -267,6 +270,7 @@ static int open_loop(struct run_http *h, struct rt_err *ret_err)
 static void http_free(struct run_http *h)
 {
 	monitor_free(h->monitor);
+	secrets_close(&h->secrets);
 	if (h->server != NULL)
 		http_server_free(h->server);
 	if (h->wake != NULL)
@@ -293,7 +297,9 @@ int http_thread_start(struct run *r, struct rt_err *ret_err)
 		.fds = { -1, -1, -1, -1 } };
 	mail_init(&h->mail, wake, h);
 	rt_buf_init(&h->hosts, HOSTS_BYTES);
-	int rc = open_loop(h, ret_err);
+	int rc = secrets_open(r->conf, &h->secrets, ret_err);
+	if (rc == 0)
+		rc = open_loop(h, ret_err);
 	for (size_t i = 0; rc == 0 && i < count; i++)
 		rc = open_port(h, &ports[i], i, ret_err);
 	int error = rc == 0 ? pthread_create(&h->thread, NULL, http_main, h) : 0;

@@ -18,6 +18,7 @@
 #include "daemon/offline/offline.h"
 #include "daemon/os/os_limits.h"
 #include "daemon/run/run_inspect.h"
+#include "daemon/run/run_secrets.h"
 #include "schema/runtime/rt_mem.h"
 
 #define FILES_READY 65536 /* half a mebibyte of the kernel's */
@@ -368,6 +369,10 @@ static int print_check(const struct run_conf *conf)
 	secret_done(&key);
 	if (rc == 0)
 		rc = audit_thread_check(conf, &err);
+	struct run_secrets secrets = { .run = NULL };
+	if (rc == 0)
+		rc = secrets_open(conf, &secrets, &err);
+	secrets_close(&secrets);
 	if (rc != 0) {
 		fprintf(stderr, "pandod: %s\n", err.text);
 		return 1;

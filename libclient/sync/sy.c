@@ -513,6 +513,8 @@ static void copy_text(struct pando *c, const char *from, char *to, size_t size)
 	pthread_mutex_unlock(&c->lp.text_lock);
 }
 
+const char *pando_chroot(struct pando *c) { return c != NULL ? c->config.chroot : ""; }
+
 void pando_server(struct pando *c, char *ret_text, size_t size)
 {
 	if (handle_check(c) == 0)

@@ -14,11 +14,12 @@ sys.path[:0] = [os.path.join(HERE, "..", "lib"), HERE]
 import pandotest  # noqa: E402
 
 try:
+    import cipher  # noqa: F401
     import httpapi
 except ImportError:
-    pandotest.skip("python3-jsonschema and python3-yaml")
+    pandotest.skip("python3-cryptography, python3-jsonschema and python3-yaml")
 
-from cases import config, history, locks, members, nodes, retries, security, sessions, waiting  # noqa: E402
+from cases import config, decryption, history, locks, members, nodes, retries, security, sessions, waiting  # noqa: E402
 
 SETTINGS = {"minSessionTimeout": 200, "watchHistoryBytes": 1 << 20}
 
@@ -67,7 +68,7 @@ def main():
                 t.run(name, case, server)
         t.run("description", description, server)
         t.run("orderly_stop", orderly_stop, server)
-    for module in security, members, history:
+    for module in security, decryption, members, history:
         if cases_of(t, module):
             with module.fixture(t) as fixture:
                 for name, case in cases_of(t, module):

@@ -42,7 +42,7 @@ static void check_layer(const struct config_layer *layer)
 	MUST(fclose(out) == 0 && pairs_read(&again, text, len));
 	check_equal(&layer->values, &again);
 	const char *too_long;
-	if (table_resolve(&(struct table){ &again, 1 }, 1 << 16, &resolved, &too_long) == 0)
+	if (table_resolve(&(struct table){ &again, 1, NULL }, 1 << 16, &resolved, &too_long) == 0)
 		ASSERT(resolved.count == again.count);
 	pairs_done(&resolved);
 	pairs_done(&again);

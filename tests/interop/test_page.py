@@ -205,6 +205,16 @@ def formats(t, page, server):
              "saved untouched")
 
 
+def secrets(t, page, server):
+    stored = "user=ann\npw={cipher}pando:1:prod:AAAAAAlabel1" + "A" * 74 + "==\nspring={cipher}00ff"
+    put(server, "/secrets", stored.encode())
+    page.node("/secrets")
+    t.eq(page.text("pre.data"), "user=ann\npw=(secret label1, key prod)\nspring={cipher}00ff", "a label")
+    page.click("button", "Edit")
+    t.eq(page.draft(), stored, "the editor keeps the encrypted text")
+    page.save()
+
+
 def large_numbers(t, page, server):
     stat = server.api.get("/nodes/old")["stat"]
     t.ok(int(float(stat["czxid"])) != stat["czxid"], "a double cannot hold this zxid")
@@ -728,8 +738,8 @@ def main():
         with imported_server(t) as server:
             server.start()
             page.load(server.api.wait_ready().port)
-            for case in (files, markup_stays_text, policy_is_enforced, odd_names, formats, large_numbers, live,
-                         conflict, keyboard, themes, many_children, locks_and_sessions, history, history_filter,
+            for case in (files, markup_stays_text, policy_is_enforced, odd_names, formats, secrets, large_numbers,
+                         live, conflict, keyboard, themes, many_children, locks_and_sessions, history, history_filter,
                          acl_editor, export, phone, charts, lost_connection, logins):
                 t.run(case.__name__, checked, case, page, server)
         t.run("role limits", checked, role_limits, page)

@@ -98,11 +98,13 @@ test('release', debian_python, args: [files('test_release.py')], env: tool_env, 
 test('shell', debian_python, args: [files('test_shell.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
 foreach name, suites : {'config_import': [], 'config_prune': [], 'copy': [], 'past_secrets': [],
-    'lock_safety': ['big'],
+    'lock_safety': ['big'], 'secrets': [], 'secrets_at_rest': ['big'],
     'zkcli_habits': ['big']}
   test(name.replace('_', '-'), debian_python, args: [files('test_@0@.py'.format(name))], env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'] + suites, timeout: 600)
 endforeach
+test('secrets-zookeeper', debian_python, args: [files('test_secrets.py'), '--zookeeper'], env: tool_env,
+  depends: pando_exe, suite: ['long', 'proc', 'interop'], timeout: 600)
 no_random = executable('no_random', 'no_random.c', override_options: ['b_sanitize=none'])
 test('tool-input', debian_python, args: [files('test_tool_input.py')], depends: [pandod_exe, pando_exe, no_random],
   env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path(),

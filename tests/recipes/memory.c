@@ -114,6 +114,12 @@ static int ask_change(struct pando *c, struct count *k)
 	return pando_settings_change_async(
 		c, "/memory/set", edits, 2, "ann", "why", 0, told_number, k);
 }
+static int ask_change_if(struct pando *c, struct count *k)
+{
+	const struct pando_settings_edit edit = { "one", "k", "v" };
+	return pando_settings_change_if_async(
+		c, "/memory/set", &edit, (const char *[]){ "v" }, 1, NULL, NULL, 0, told_number, k);
+}
 static int ask_rollback(struct pando *c, struct count *k)
 {
 	return pando_settings_rollback_async(c, "/memory/set", 1, NULL, NULL, 0, told_number, k);
@@ -195,8 +201,8 @@ static void test_each_allocation(struct pando *c, int (*ask)(struct pando *c, st
 int main(int argc, char **argv)
 {
 	static int (*const each[])(struct pando *, struct count *) = { ask_set, ask_wait, ask_lift,
-		ask_add, ask_swap, ask_resize, ask_revoke, ask_holders, ask_change, ask_rollback,
-		ask_history, ask_diff, ask_prune, ask_protect, ask_item, ask_lock };
+		ask_add, ask_swap, ask_resize, ask_revoke, ask_holders, ask_change, ask_change_if,
+		ask_rollback, ask_history, ask_diff, ask_prune, ask_protect, ask_item, ask_lock };
 	if (argc != 2) {
 		fprintf(stderr, "usage: recipes_memory HOST:PORT\n");
 		return 2;

@@ -7,8 +7,10 @@ recipes_mutex_exe = executable('recipes_mutex', 'mutex.c', dependencies: [recipe
   include_directories: root_inc, build_by_default: false)
 recipes_refused_exe = executable('recipes_refused', 'refused.c', dependencies: [recipes_dep, threads_dep],
   include_directories: root_inc, build_by_default: false)
+recipes_secrets_exe = executable('recipes_secrets', 'secrets.c', dependencies: [recipes_dep, threads_dep],
+  include_directories: root_inc, build_by_default: false)
 recipes_calls = [files('../client/test_calls.py'), recipes_exe, recipes_trouble_exe, recipes_mutex_exe,
-  recipes_refused_exe]
+  recipes_refused_exe, recipes_secrets_exe]
 recipes_env = environment({'PANDO_PANDOD': pandod_exe.full_path()})
 test('recipes', debian_python, args: recipes_calls, env: recipes_env, depends: pandod_exe,
   suite: ['fast', 'recipes', 'tsan'], timeout: 900)
@@ -24,7 +26,7 @@ foreach name : ['malloc', 'calloc', 'realloc', 'strdup', 'strndup', 'asprintf']
   recipes_memory_args += '-D@0@=recipes_@0@'.format(name)
 endforeach
 recipes_memory_lib = static_library('recipes_memory', recipes_sources, layers_sources, c_args: recipes_memory_args,
-  include_directories: [root_inc, recipes_inc], dependencies: [locks_dep, pando_dep, threads_dep],
+  include_directories: [root_inc, recipes_inc], dependencies: [locks_dep, pando_dep, pki_dep, threads_dep],
   build_by_default: false)
 recipes_memory_exe = executable('recipes_memory', 'memory.c', link_with: recipes_memory_lib,
   include_directories: [root_inc, recipes_inc], dependencies: [pando_dep, threads_dep], build_by_default: false)

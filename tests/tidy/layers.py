@@ -106,6 +106,7 @@ LIBRARIES = {
     "zstd.h": ["common/formats/", "daemon/history/history_block.c"],
     "openssl/": ["common/pki/", "common/formats/", "common/text/base64.c", "daemon/api/", "daemon/http/",
                  "daemon/port/",
+                 "common/layers/",
                  "libclient/tls/", "tools/pando/access/cert.c", "tools/pando/access/cert.h",
                  "tools/pando/access/cert_check.c", "tools/pando/access/cert_issue.c",
                  "daemon/auth/", "daemon/tls/", "libclient/loop/", "libclient/sync/"],

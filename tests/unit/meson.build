@@ -1,6 +1,7 @@
 # A unit test is a file of Check tests and what it links.
 unit_tests = {
   'test_audit': [audit_dep],
+  'test_cipher': [api_dep],
   'test_fold': [store_dep],
   'test_os': [os_dep],
   'test_past': [past_dep],

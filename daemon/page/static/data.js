@@ -1,11 +1,13 @@
 // A node's data: as JSON, text or a hex dump, and as the text of an editor.
 import { Failure, JSON_TOKEN } from './api.js';
-import { h, note } from './dom.js';
+import { badge, h, note } from './dom.js';
 import { size, unmasked } from './format.js';
 
 const JSON_MAX_BYTES = 256 << 10;
 const DUMP_MAX_BYTES = 64 << 10;
 const INDENT_MAX = 24;
+// An encrypted value, with its key and the characters that label it; see pando-key(1).
+const SECRET = /\{cipher\}pando:1:([\w.-]{1,32}):[A-Za-z\d+/]{6}([A-Za-z\d+/]{6})[A-Za-z\d+/]{74,}={0,2}/;
 
 const utf8 = text => new TextEncoder().encode(text);
 const hexByte = byte => byte.toString(16).padStart(2, '0');
@@ -53,6 +55,12 @@ function indented(text) {
   return [out, plain];
 }
 
+function withLabels(text) {
+  const parts = text.split(SECRET); // text, key, label, text and so on
+  return parts.map((part, i) => i % 3 === 0 ? unmasked(part)
+    : i % 3 === 1 && badge(`(secret ${parts[i + 1]}, key ${part})`, 'info'));
+}
+
 function rowsOf(bytes) {
   return Array.from({ length: Math.ceil(bytes.length / 16) }, (_, i) => [...bytes.subarray(16 * i, 16 * i + 16)]);
 }
@@ -66,7 +74,7 @@ function dump(bytes) {
 export function dataView({ bytes, text, formats, isNull }, format = formats[0]) {
   if (bytes.length === 0) return note(isNull ? 'No data (null).' : 'Empty.');
   const pre = (kind, content) => h(`pre.data.${kind}`, { tabindex: 0 }, content);
-  if (format !== 'Hex') return pre('wrap', format === 'JSON' ? indented(text) : unmasked(text));
+  if (format !== 'Hex') return pre('wrap', format === 'JSON' ? indented(text) : withLabels(text));
   return [pre('dump', dump(bytes.subarray(0, DUMP_MAX_BYTES))),
     bytes.length > DUMP_MAX_BYTES && note(`The first ${size(DUMP_MAX_BYTES)}. The download has everything.`)];
 }

@@ -89,8 +89,9 @@ const char *pando_name(int result);
 
 /* Why the calling thread's last constructor failed: a result, and a sentence for people that is valid
  * until the thread's next call of either library. The constructors are pando_connect,
- * pando_service_register and all pando_..._new of libpando and libpando-recipes. As with errno, the
- * values mean something only directly after a failure. */
+ * pando_service_register and all pando_..._new of libpando and libpando-recipes; a secret that
+ * pando_settings_text cannot decrypt sets them too. As with errno, the values mean something only directly
+ * after a failure. */
 int pando_last_error(void);
 const char *pando_last_error_text(void);
 /* Sets both, for libraries built on this one. text is copied; NULL is pando_text(result). */
@@ -328,6 +329,9 @@ enum pando_feature {
 };
 /* Bits of enum pando_feature for the server that the client is connected to, or was last. */
 unsigned pando_features(struct pando *c);
+
+/* The chroot of the connection string, such as "/app", or "" for none. It lives as long as the client. */
+const char *pando_chroot(struct pando *c);
 
 /* The server that the client is connected to, as HOST:PORT (ADDRESS); and what went wrong last on
  * the way to one, in words for people. "" when there is nothing to say. Cut to size, which includes

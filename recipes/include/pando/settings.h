@@ -43,9 +43,15 @@ typedef void pando_settings_fn(
 	struct pando_settings *s, const char *const *keys, size_t count, void *arg);
 
 /* NULL: no memory, or a name in the scope that is none (with / , or @). fn may be NULL. ZooKeeper
- * since 3.6. */
+ * since 3.6. If the environment has PANDO_KEYRING, that is the key ring, as in the next function. */
 struct pando_settings *pando_settings_new(struct pando *c, const char *root,
 	const struct pando_settings_scope *scope, pando_settings_fn *fn, void *arg);
+/* The same, and values that `pando config set --encrypt` has stored are decrypted with the key ring in
+ * that file; see pando-key(1). With NULL they stay as they are. The file is read again when it has
+ * changed. Also fails if it is no key ring; pando_last_error_text says why. */
+struct pando_settings *pando_settings_new_with_keyring(struct pando *c, const char *root,
+	const struct pando_settings_scope *scope, const char *keyring_file, pando_settings_fn *fn,
+	void *arg);
 /* NULL is fine. */
 void pando_settings_free(struct pando_settings *s);
 
@@ -54,10 +60,11 @@ int pando_settings_wait(struct pando_settings *s, int timeout_ms);
 
 /* From any thread. A copy of the value, with what it uses put in, for free(); NULL when no layer
  * has the key. A value that uses itself, or what is not there, keeps that part as it stands. Also NULL,
- * with errno E2BIG, if its references expand to more than 8 MiB. */
+ * with errno E2BIG, if its references expand to more than 8 MiB; and with errno EBADMSG if it is or
+ * uses a secret that the key ring cannot decrypt, which pando_last_error_text then names. */
 char *pando_settings_text(struct pando_settings *s, const char *key);
 /* The value as a number (true, yes and on are true), or `otherwise` when there is none or it is
- * something else. */
+ * something else. errno is then EBADMSG if, and only if, a secret could not be decrypted. */
 int64_t pando_settings_number(struct pando_settings *s, const char *key, int64_t otherwise);
 double pando_settings_real(struct pando_settings *s, const char *key, double otherwise);
 bool pando_settings_truth(struct pando_settings *s, const char *key, bool otherwise);
@@ -94,6 +101,15 @@ typedef void pando_settings_number_fn(struct pando *c, int result, int64_t numbe
 int pando_settings_change_async(struct pando *c, const char *root,
 	const struct pando_settings_edit *edits, size_t count, const char *who, const char *why,
 	int timeout_ms, pando_settings_number_fn *done, void *arg);
+
+/* The same, but only if the key of each edit still has the value at the same index of `expected`, as
+ * pando_settings_explain shows it; NULL there means no value. Otherwise PANDO_BAD_VERSION. */
+int pando_settings_change_if(struct pando *c, const char *root,
+	const struct pando_settings_edit *edits, const char *const *expected, size_t count,
+	const char *who, const char *why, int timeout_ms, int64_t *ret_number);
+int pando_settings_change_if_async(struct pando *c, const char *root,
+	const struct pando_settings_edit *edits, const char *const *expected, size_t count,
+	const char *who, const char *why, int timeout_ms, pando_settings_number_fn *done, void *arg);
 
 /* Brings back how all layers were after the change of that number, as a change of its own. 0:
  * before the first. PANDO_NO_NODE: there is no such change. Edits made directly to a layer's node are

@@ -41,6 +41,11 @@ int app_globals(struct app *a, const struct call *c)
 			"--session and --read-only go before `shell`");
 	if (tls_options_export(a, c) != OK || login_options_take(a, c) != OK)
 		return USAGE;
+	const char *keyring = c->global[CMD_GLOBAL_KEYRING];
+	if (keyring != NULL && *keyring == 0)
+		return app_fail(a, USAGE, "--keyring needs a value: --keyring FILE");
+	if (keyring != NULL && a->shell == NULL)
+		a->keyring = keyring;
 	a->read_only = a->read_only || read_only;
 	a->check_session = a->check_session || session != NULL;
 	if (output != NULL)
@@ -492,9 +497,11 @@ int app_open(struct app *a, struct link *l, const char *servers)
 	return r;
 }
 
-const char *link_chroot(const struct link *l)
+const char *link_chroot(const struct link *l) { return servers_chroot(l->servers); }
+
+const char *servers_chroot(const char *servers)
 {
-	const char *chroot = strchr(l->servers, '/');
+	const char *chroot = strchr(servers, '/');
 	return chroot != NULL && chroot[1] != 0 ? chroot : "";
 }
 

@@ -31,6 +31,7 @@ struct app {
 	struct out err;      /* standard error: what went wrong, and progress */
 	const char *servers; /* HOST:PORT[,...][/chroot] */
 	const char *auth;    /* SCHEME:ID, or NULL */
+	const char *keyring; /* from --keyring, outside the shell's lines; or NULL */
 	int64_t timeout_ms;  /* how long to wait for a server */
 	int64_t session_ms;  /* how long servers keep a session that they do not hear of */
 	bool check_session; /* --session was given, and not yet compared with what a server grants */
@@ -91,6 +92,8 @@ int app_open(struct app *a, struct link *l, const char *servers);
 bool link_is_pandod(struct link *l);
 /* Its chroot, or "" for none. Lives as long as the link. */
 const char *link_chroot(const struct link *l);
+/* The same within HOST:PORT[,...][/chroot]. */
+const char *servers_chroot(const char *servers);
 /* A client for the next of very many reads that need no order among them: the link's own, or with a ZooKeeper,
  * which takes one request at a time from a connection, one of several. None of them shows an older tree than the
  * link's own did when they were made. They are there until the command ends. */

@@ -304,6 +304,10 @@ static int check_arity(struct call *c)
 {
 	int min, max;
 	cmd_arity(c->cmd, &min, &max);
+	/* What is too much may be the secret, so the command refuses it without quoting it. */
+	const struct opt *encrypt = find_opt(c->cmd->opts, "encrypt", strlen("encrypt"), 0);
+	if (encrypt != NULL && c->value[encrypt - c->cmd->opts] != NULL)
+		max = -1;
 	if (c->n < min)
 		return wrong(c, "%s; usage: %s %s",
 			c->n == 0 ? "missing argument" : "too few arguments", c->cmd->name,

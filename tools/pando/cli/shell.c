@@ -227,7 +227,8 @@ static unsigned char on_tab(EditLine *edit, int key)
  * looks for the schemes anywhere in the line. */
 static bool is_secret(const char *line)
 {
-	static const char *const marks[] = { "addauth", "aclid", "--auth", "pando_auth", "digest" };
+	static const char *const marks[] = { "addauth", "aclid", "--auth", "pando_auth", "digest",
+		"--encr" };
 	char *bare = rt_alloc(strlen(line) + 1), *to = bare;
 	for (; *line != 0; line++) {
 		if (strchr(" \t'\"\\", *line) == NULL)

@@ -1,21 +1,24 @@
 /* config: settings in layers. */
 #include <ctype.h>
 #include <errno.h>
-#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include <pando/settings.h>
 
 #include "common/layers/settings_render.h"
+#include "common/layers/wiped_text.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/threaded.h"
+#include "tools/pando/config/clear_copies.h"
+#include "tools/pando/config/config_author.h"
 #include "tools/pando/config/config_import.h"
+#include "tools/pando/config/import_secrets.h"
+#include "tools/pando/config/secrets.h"
 
 enum { OPT_ROOT = OPT_LONG, OPT_WHO, OPT_LAYER, OPT_REPLACE, PROFILES_MAX = 16, EDITS_MAX = 1000 };
-enum { OPT_KEEP = OPT_REPLACE + 1, OPT_MAX_AGE, OPT_ALWAYS, OPT_NEVER };
+enum { OPT_KEEP = OPT_REPLACE + 1, OPT_MAX_AGE, OPT_ALWAYS, OPT_NEVER, OPT_SPRING_KEY, OPT_SPRING_SALT };
 
 static const char *root_of(const struct call *c)
 {
@@ -23,14 +26,7 @@ static const char *root_of(const struct call *c)
 	return root == NULL ? "/config" : root;
 }
 
-static const char *who_of(const struct call *c)
-{
-	const char *who = call_value(c, OPT_WHO), *user = getenv("USER");
-	if (who != NULL || (user != NULL && *user != 0))
-		return who != NULL ? who : user;
-	const struct passwd *own = getpwuid(getuid()); /* from cron, say */
-	return own != NULL ? own->pw_name : "somebody";
-}
+static const char *who_of(const struct call *c) { return call_value(c, OPT_WHO) ?: config_author(); }
 
 static bool root_is_valid(const struct call *c)
 {
@@ -68,17 +64,24 @@ static int reader_open(struct app *a, const struct call *c, bool optional, struc
 struct view {
 	struct pando *client;
 	struct pando_settings *settings;
+	struct keyring ring; /* empty without one */
+	char **names;        /* of the layers */
 };
 
-static void view_close(struct view *v)
+static void view_close(struct app *a, struct view *v)
 {
 	pando_settings_free(v->settings);
 	pando_close(v->client);
+	layer_names_free(v->names);
+	ring_close(a, &v->ring);
 }
 
-static int view_open(
-	struct app *a, const struct call *c, pando_settings_fn *fn, void *arg, struct view *ret)
+/* keyring: the file to decrypt with, or NULL. */
+static int view_open(struct app *a, const struct call *c, const char *keyring, pando_settings_fn *fn,
+	void *arg, struct view *ret)
 {
+	*ret = (struct view){ .client = NULL };
+	struct pando *client;
 	const char *profiles[PROFILES_MAX + 1] = { NULL }, *given = call_value(c, 'p');
 	size_t len = given == NULL ? 0 : strlen(given), count = 0;
 	char *text = rt_alloc(len + 1);
@@ -90,9 +93,14 @@ static int view_open(
 		.application = call_value(c, 'a'), .profiles = profiles, .label = call_value(c, 'l')
 	};
 	int r = at != NULL ? app_fail(a, USAGE, "-p takes at most %d profiles", (int)PROFILES_MAX)
-			   : reader_open(a, c, fn != NULL, &ret->client);
+			   : ring_open(a, keyring, RING_IF_GIVEN, &ret->ring);
+	if (r == OK)
+		r = reader_open(a, c, fn != NULL, &client);
 	if (r == OK) {
-		ret->settings = pando_settings_new(ret->client, root_of(c), &scope, fn, arg);
+		ret->client = client;
+		ret->names = layer_names(scope.application, scope.profiles, scope.label);
+		ret->settings =
+			pando_settings_new_with_keyring(client, root_of(c), &scope, keyring, fn, arg);
 		int rc = ret->settings == NULL
 				 ? PANDO_INVALID
 				 : pando_settings_wait(ret->settings, (int)a->timeout_ms);
@@ -102,9 +110,9 @@ static int view_open(
 				"or @, and --root must be a path");
 		else if (rc != PANDO_OK)
 			r = app_refused(a, rc, root_of(c));
-		if (r != OK)
-			view_close(ret);
 	}
+	if (r != OK)
+		view_close(a, ret);
 	rt_free(text);
 	return r;
 }
@@ -136,7 +144,7 @@ static int fail_expansion(struct app *a, const char *key)
 static int config_get(struct app *a, const struct call *c)
 {
 	struct view v;
-	int r = view_open(a, c, NULL, NULL, &v);
+	int r = view_open(a, c, ring_file(a, c), NULL, NULL, &v);
 	if (r != OK)
 		return r;
 	for (int i = 0; i < c->n; i++) {
@@ -145,13 +153,15 @@ static int config_get(struct app *a, const struct call *c)
 			put_value(&a->out, c->args[i], value);
 		else if (errno == E2BIG)
 			r = fail_expansion(a, c->args[i]);
+		else if (errno == EBADMSG)
+			r = app_fail(a, FAILED, "%s", pando_last_error_text());
 		else
 			r = app_fail(a, NO_NODE,
 				"%s: not set in any layer; `config explain` lists the keys",
 				c->args[i]);
-		free(value);
+		wiped_free(value);
 	}
-	view_close(&v);
+	view_close(a, &v);
 	return r;
 }
 
@@ -172,7 +182,7 @@ static void show_setting(const struct pando_setting *s, void *arg)
 	out_str(o, s->used ? "* " : "  ");
 	out_name(o, s->key);
 	out_char(o, '=');
-	out_shown(o, s->value, strlen(s->value));
+	out_masked(o, s->value, strlen(s->value));
 	out_fmt(o, "  (%s)", s->layer);
 	out_colour(o, PLAIN);
 	out_char(o, '\n');
@@ -181,7 +191,7 @@ static void show_setting(const struct pando_setting *s, void *arg)
 static int config_explain(struct app *a, const struct call *c)
 {
 	struct view v;
-	int r = view_open(a, c, NULL, NULL, &v);
+	int r = view_open(a, c, NULL, NULL, NULL, &v);
 	if (r != OK)
 		return r;
 	size_t count =
@@ -189,16 +199,48 @@ static int config_explain(struct app *a, const struct call *c)
 	if (count == 0)
 		r = app_fail(
 			a, NO_NODE, "%s: no layer has %s", root_of(c), call_arg(c, 0, "anything"));
-	view_close(&v);
+	view_close(a, &v);
 	return r;
 }
 
 /* --- rendering -------------------------------------------------------------------------------- */
 
+struct gathering {
+	char *const *names;
+	struct table table;
+};
+
 static void gather_key(const struct pando_setting *s, void *arg)
 {
+	struct gathering *g = arg;
+	size_t layer = 0;
+	while (strcmp(g->names[layer], s->layer) != 0)
+		layer++;
 	if (s->used)
-		MUST(pairs_set(arg, s->key, s->value));
+		MUST(pairs_set(&g->table.layers[layer], s->key, s->value));
+}
+
+static int resolve_all(struct app *a, const struct call *c, const struct view *v, struct pairs *ret)
+{
+	MUST(v->names != NULL);
+	struct table_secrets secrets = { .ring = &v->ring,
+		.paths = layer_paths(pando_chroot(v->client), root_of(c), v->names) };
+	size_t count = 1; /* there is always the shared layer */
+	while (v->names[count] != NULL)
+		count++;
+	struct gathering g = { v->names,
+		{ calloc(count, sizeof(struct pairs)), count, v->ring.count > 0 ? &secrets : NULL } };
+	MUST(secrets.paths != NULL && g.table.layers != NULL);
+	pando_settings_explain(v->settings, NULL, gather_key, &g);
+	const char *key = NULL;
+	int rc = table_resolve(&g.table, TABLE_BUDGET_BYTES, ret, &key);
+	MUST(rc != -ENOMEM);
+	int r = rc == -EBADMSG ? app_fail(a, FAILED, "%s", secrets.error.text)
+		: rc != 0      ? fail_expansion(a, key)
+			       : OK;
+	table_done(&g.table);
+	layer_names_free(secrets.paths);
+	return r;
 }
 
 static void report_clash(const char *key, const char *other, void *arg)
@@ -217,7 +259,7 @@ static int put_file(struct app *a, const struct pairs *values, enum settings_for
 	if (rc != 0)
 		return FAILED;
 	out_str(&a->out, text);
-	free(text);
+	wiped_free(text);
 	return OK;
 }
 
@@ -230,29 +272,22 @@ static int config_render(struct app *a, const struct call *c)
 	if (!json && !settings_form_of(name, &form))
 		return app_fail(a, USAGE, "-f %s: expected env, json, properties or yaml", name);
 	struct view v;
-	struct pairs stored = { 0 }, values = { 0 };
-	int r = view_open(a, c, NULL, NULL, &v);
+	struct pairs values = { 0 };
+	int r = view_open(a, c, ring_file(a, c), NULL, NULL, &v);
 	if (r != OK)
 		return r;
-	pando_settings_explain(v.settings, NULL, gather_key, &stored);
-	view_close(&v);
-	const char *too_long = NULL;
-	int rc = table_resolve(
-		&(struct table){ &stored, 1 }, TABLE_BUDGET_BYTES, &values, &too_long);
-	MUST(rc != -ENOMEM);
-	if (rc != 0) {
-		r = fail_expansion(a, too_long);
-	} else if (json) {
+	r = resolve_all(a, c, &v, &values);
+	if (r == OK && json) {
 		js_open(&a->out, '{');
 		for (size_t i = 0; i < values.count; i++)
 			js_put_str(&a->out, values.v[i].key, values.v[i].value);
 		js_close(&a->out, '}');
 		js_end(&a->out);
-	} else {
+	} else if (r == OK) {
 		r = put_file(a, &values, form);
 	}
-	pairs_done(&stored);
 	pairs_done(&values);
+	view_close(a, &v);
 	return r;
 }
 
@@ -274,6 +309,8 @@ static void show_changes(struct pando_settings *s, const char *const *keys, size
 		char *value = pando_settings_text(s, keys[i]);
 		if (value == NULL && errno == E2BIG) {
 			(void)fail_expansion(w->app, keys[i]);
+		} else if (value == NULL && errno == EBADMSG) {
+			app_fail(w->app, FAILED, "%s", pando_last_error_text());
 		} else if (o->json) {
 			put_value(o, keys[i], value);
 		} else {
@@ -283,7 +320,7 @@ static void show_changes(struct pando_settings *s, const char *const *keys, size
 				out_shown(o, value, strlen(value));
 			out_char(o, '\n');
 		}
-		free(value);
+		wiped_free(value);
 	}
 	out_flush(o);
 }
@@ -293,12 +330,12 @@ static int config_watch(struct app *a, const struct call *c)
 	struct watching w = { a, call_arg(c, 0, NULL) };
 	struct view v;
 	app_catch(a);
-	int r = view_open(a, c, show_changes, &w, &v);
+	int r = view_open(a, c, ring_file(a, c), show_changes, &w, &v);
 	if (r != OK)
 		return r;
 	while (r == OK)
 		r = app_turn(a, -1, -1);
-	view_close(&v);
+	view_close(a, &v);
 	return r == INTERRUPTED ? OK : r;
 }
 
@@ -355,7 +392,50 @@ static int edit_layer(struct app *a, const struct call *c, bool set)
 	return changed(a, c, t, rc, number);
 }
 
-static int config_set(struct app *a, const struct call *c) { return edit_layer(a, c, true); }
+static int store_secret(struct app *a, const struct call *c, const char *text)
+{
+	const struct pando_settings_edit edit = { c->args[0], c->args[1], text };
+	struct pando *t;
+	int64_t number = 0;
+	int r = threaded_open(a, &t);
+	if (r != OK)
+		return r;
+	int rc = pando_settings_change(
+		t, root_of(c), &edit, 1, who_of(c), call_value(c, 'm'), (int)a->timeout_ms, &number);
+	r = changed(a, c, t, rc, number);
+	if (r == OK)
+		clear_copies_of_edits(a, root_of(c), &edit, 1);
+	return r;
+}
+
+/* One key only, since a second word is more likely the secret than a key. */
+static int set_secret(struct app *a, const struct call *c)
+{
+	if (c->n != 2 || strchr(c->args[0], '=') != NULL || strchr(c->args[1], '=') != NULL)
+		return app_fail(a, USAGE,
+			"--encrypt takes a LAYER and one KEY without a value, which process lists and shell "
+			"histories would show; it reads the secret from a prompt, standard input or -f FILE");
+	if (!root_is_valid(c) || !layer_name_ok(c->args[0]) || !key_ok(c->args[1]))
+		return changed(a, c, NULL, PANDO_INVALID, 0);
+	char **path = layer_paths(servers_chroot(a->servers), root_of(c), (char *[]){ c->args[0], NULL });
+	char *text = NULL;
+	MUST(path != NULL);
+	int r = secret_ask(a, c, call_value(c, 'f'), (struct cipher_place){ *path, c->args[1] }, &text);
+	if (r == OK)
+		r = store_secret(a, c, text);
+	free(text);
+	layer_names_free(path);
+	return r;
+}
+
+static int config_set(struct app *a, const struct call *c)
+{
+	if (call_has(c, OPT_ENCRYPT))
+		return set_secret(a, c);
+	return call_has(c, 'f') ? app_fail(a, USAGE, "-f needs --encrypt; see also `config import`")
+				: edit_layer(a, c, true);
+}
+
 static int config_unset(struct app *a, const struct call *c) { return edit_layer(a, c, false); }
 
 static int store_import(struct app *a, const struct call *c, struct config_import *import)
@@ -375,7 +455,10 @@ static int store_import(struct app *a, const struct call *c, struct config_impor
 			(int)a->timeout_ms, &number);
 	if (rc == PANDO_OK && !a->out.json)
 		config_import_summarize(&a->out, import);
-	return changed(a, c, t, rc, number);
+	r = changed(a, c, t, rc, number);
+	if (r == OK && call_has(c, OPT_SPRING_KEY))
+		clear_copies_of_edits(a, root_of(c), import->edits, import->edit_count);
+	return r;
 }
 
 static int config_import(struct app *a, const struct call *c)
@@ -383,6 +466,11 @@ static int config_import(struct app *a, const struct call *c)
 	struct config_import import;
 	int r = config_import_read(
 		a, c->args[0], call_value(c, 'f'), call_value(c, OPT_LAYER), &import);
+	if (r == OK)
+		r = import_secrets_convert(a,
+			&(struct import_secrets){ ring_file(a, c), call_value(c, OPT_SPRING_KEY),
+				call_value(c, OPT_SPRING_SALT), root_of(c) },
+			&import.file);
 	if (r == OK && !call_has(c, 'n'))
 		r = store_import(a, c, &import);
 	for (size_t i = 0; r == OK && call_has(c, 'n') && i < import.file.layer_count; i++) {
@@ -489,7 +577,7 @@ static void put_side(struct out *o, enum colour colour, const struct pando_setti
 	out_fmt(o, "%c %s: ", colour == RED ? '-' : '+', d->layer);
 	out_name(o, d->key);
 	out_char(o, '=');
-	out_shown(o, value, strlen(value));
+	out_masked(o, value, strlen(value));
 	out_colour(o, PLAIN);
 	out_char(o, '\n');
 }
@@ -618,10 +706,18 @@ static const struct opt render_opts[] = {
 	{ 0 },
 };
 static const struct opt change_opts[] = { CHANGE_OPTS, { 0 } };
+static const struct opt set_opts[] = {
+	{ OPT_ENCRYPT, "encrypt", NULL, "encrypt one KEY's value, from a prompt or standard input" },
+	{ 'f', "file", "FILE", "with --encrypt: read the secret from a file" },
+	CHANGE_OPTS,
+	{ 0 },
+};
 static const struct opt import_opts[] = {
 	{ OPT_LAYER, "layer", "LAYER", "layer to change (by the file's name)" },
 	{ 'f', "form", "env|json|properties|yaml", "the file's format (by its name)" },
 	{ OPT_REPLACE, "replace", NULL, "remove the keys that the file does not have" },
+	{ OPT_SPRING_KEY, "spring-key-file", "FILE", "encrypt.key, to convert Spring's {cipher} values" },
+	{ OPT_SPRING_SALT, "spring-salt", "HEX", "encrypt.salt (deadbeef)" },
 	{ 'n', "dry-run", NULL, "print the file's keys and change nothing" },
 	CHANGE_OPTS,
 	{ 0 },
@@ -645,7 +741,7 @@ static const struct cmd cmds[] = {
 		CMD_OFFLINE },
 	{ "config watch", "[KEY]", "print values when they change", scope_opts, config_watch,
 		CMD_OFFLINE },
-	{ "config set", "LAYER KEY=VALUE...", "set keys in a layer atomically", change_opts,
+	{ "config set", "LAYER KEY=VALUE...", "set keys in a layer atomically", set_opts,
 		config_set, CMD_OFFLINE },
 	{ "config unset", "LAYER KEY...", "remove keys from a layer", change_opts, config_unset,
 		CMD_OFFLINE },

@@ -5,6 +5,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/text.h"
+#include "tools/pando/config/secrets.h"
 
 enum { CELLS_MAX = 4 << 20, BINARY_SHOWN = 48 };
 
@@ -44,7 +45,7 @@ static void show_line(struct out *o, bool added, const struct text_lines *t, siz
 	} else if (line.len == 0) {
 		out_str(o, "(empty)");
 	} else {
-		out_shown(o, (const char *)line.p, line.len - ends);
+		out_masked(o, (const char *)line.p, line.len - ends);
 	}
 	out_colour(o, PLAIN);
 	out_char(o, '\n');

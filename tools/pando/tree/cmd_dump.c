@@ -256,8 +256,10 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 	struct builtins builtins = { 0 };
 	transfer_init(&t, a, &a->main, policy_of(c), "load", &s->losses);
 	while (r == OK && next_item(a, s, &one, &r)) {
-		if (first)
+		if (first) {
 			r = node_parents(a, &a->main, one.path);
+			t.is_moved = s->top != NULL && strcmp(s->top, s->as) != 0;
+		}
 		first = false;
 		builtins_keep(&builtins, &one);
 		if (r == OK)

@@ -66,6 +66,7 @@ static int copy(struct app *a, const struct call *c, const char *path, struct bu
 	struct walk *w = walk_new(a, &a->other, path, WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
 	transfer_init(&t, a, &a->main, policy_of(c), "import", &losses);
 	t.progress.total = total;
+	t.is_moved = strcmp(link_chroot(&a->main), link_chroot(&a->other)) != 0;
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
 		if (n->stat->ephemeral_owner != 0)
 			losses_add(&losses, LOSS_EPHEMERAL, n->path);

@@ -7,6 +7,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/lines.h"
+#include "tools/pando/config/secrets.h"
 #include "tools/pando/cli/shell.h"
 #include "tools/pando/tree/condition.h"
 #include "tools/pando/tree/node.h"
@@ -58,6 +59,8 @@ static int add_set(struct app *a, struct batch *b, const struct call *c, int ver
 	struct rt_buf file = { 0 };
 	const void *data;
 	size_t len;
+	if (call_has(c, OPT_ENCRYPT))
+		return app_fail(a, USAGE, "in a multi, set cannot --encrypt; run it on its own");
 	int r = set_read(a, c, &file, &data, &len);
 	if (r == OK)
 		pando_multi_set(b->multi, c->args[0], data, len, version);

@@ -4,6 +4,8 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/config/clear_copies.h"
+#include "tools/pando/config/secrets.h"
 #include "tools/pando/history/view.h"
 #include "tools/pando/locks/run.h"
 #include "tools/pando/tree/ls.h"
@@ -80,7 +82,8 @@ static int tree(struct app *a, const struct call *c)
 
 /* ---- get, stat, count, check, sync ---- */
 
-static int get(struct app *a, const struct call *c)
+/* ring: NULL unless it decrypts. */
+static int get_with(struct app *a, const struct call *c, const struct keyring *ring)
 {
 	const char *path = c->args[0];
 	struct out *o = &a->out;
@@ -92,7 +95,15 @@ static int get(struct app *a, const struct call *c)
 	else
 		r = ask_wait(a, k,
 			pando_get_async(a->main.client, path, waiter_watch(w), 0, ask_done, k), path);
-	const struct pando_reply *reply = k->reply;
+	struct pando_reply node = *k->reply;
+	const struct pando_reply *reply = &node;
+	struct clear_text clear = { NULL, 0 };
+	if (r == OK && ring != NULL)
+		r = secret_of_node(a, ring, path, reply, &clear);
+	if (clear.p != NULL) {
+		node.data = clear.p;
+		node.data_len = clear.len;
+	}
 	if (r == OK && o->json) {
 		js_open(o, '{');
 		js_put_str(o, "path", path);
@@ -110,8 +121,19 @@ static int get(struct app *a, const struct call *c)
 		if (call_has(c, 's'))
 			stat_show(o, reply->stat);
 	}
+	clear_text_done(&clear);
 	ask_free(k);
 	return waiter_end(w, r);
+}
+
+static int get(struct app *a, const struct call *c)
+{
+	if (!call_has(c, OPT_DECRYPT))
+		return get_with(a, c, NULL);
+	struct keyring ring;
+	int r = ring_open(a, ring_file(a, c), RING_TO_DECRYPT, &ring) ?: get_with(a, c, &ring);
+	ring_close(a, &ring);
+	return r;
 }
 
 static int stat_(struct app *a, const struct call *c)
@@ -190,16 +212,35 @@ static int sync_(struct app *a, const struct call *c)
 
 /* ---- set, create ---- */
 
+/* Sets *ret_text, for free. */
+static int encrypt_data(struct app *a, const struct call *c, char **ret_text)
+{
+	if (c->n > 1)
+		return app_fail(a, USAGE,
+			"--encrypt takes no DATA, which process lists and shell histories would show; "
+			"it reads the secret from a prompt, standard input or -f FILE");
+	char *path = full_path(link_chroot(&a->main), c->args[0]);
+	int r = secret_ask(a, c, call_value(c, 'f'), (struct cipher_place){ path, NULL }, ret_text);
+	rt_free(path);
+	return r;
+}
+
 static int set(struct app *a, const struct call *c)
 {
 	const char *path = c->args[0];
-	const void *data;
-	size_t len;
+	const void *data = NULL;
+	char *encrypted = NULL;
+	size_t len = 0;
 	int version;
 	struct rt_buf file = { 0 };
 	int r = version_read(a, c, &version);
 	if (r == OK)
-		r = set_read(a, c, &file, &data, &len);
+		r = call_has(c, OPT_ENCRYPT) ? encrypt_data(a, c, &encrypted)
+					     : set_read(a, c, &file, &data, &len);
+	if (encrypted != NULL) {
+		data = encrypted;
+		len = strlen(encrypted);
+	}
 	if (r == OK) {
 		struct ask *k = ask_new();
 		r = ask_wait(a, k,
@@ -213,6 +254,9 @@ static int set(struct app *a, const struct call *c)
 		}
 		ask_free(k);
 	}
+	if (r == OK && encrypted != NULL)
+		clear_copies_of_node(a, path);
+	free(encrypted);
 	rt_buf_done(&file);
 	return r;
 }
@@ -453,6 +497,7 @@ static const struct opt tree_opts[] = {
 };
 static const struct opt get_opts[] = {
 	VIEW_AT_OPTION,
+	{ OPT_DECRYPT, "decrypt", NULL, "decrypt it with the key ring" },
 	{ 's', "stat", NULL, "also print the Stat" },
 	{ 'w', "watch", NULL, "wait for the next change" },
 	{ 0 },
@@ -462,6 +507,7 @@ static const struct opt stat_opts[] = {
 	{ 0 },
 };
 const struct opt node_set_opts[] = {
+	{ OPT_ENCRYPT, "encrypt", NULL, "encrypt a secret from a prompt, standard input or -f" },
 	{ 'f', "file", "FILE", "read the data from a file; - is standard input" },
 	{ 's', "stat", NULL, "print the new Stat" },
 	{ 'v', "version", "N", "only if the node has this version" },

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/layers/cipher_text.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/tree/tree.h"
 
@@ -391,6 +392,14 @@ int transfer_put(struct transfer *t, const struct item *one)
 		return t->put->status;
 	numbers_see(t->numbers, one->path, one->children_created);
 	t->hard_quotas += is_hard_quota(one);
+	if (t->is_moved && one->data != NULL &&
+		memmem(one->data, one->data_len, CIPHER_PREFIX, strlen(CIPHER_PREFIX)) != NULL) {
+		t->is_moved = false;
+		app_warn(t->app,
+			"%s: secrets do not decrypt at another path; "
+			"after the copy, run `pando key rebind PATH --from OLD`",
+			one->path);
+	}
 	struct sent *s = o->own = keep(one);
 	int accepted = send_stage(o, s, one->exists ? COMPARE_DATA : CREATE);
 	if (accepted == PANDO_TOO_LARGE)

@@ -62,6 +62,7 @@ struct transfer {
 	enum status refusal; /* for the first of them; OK while there is none */
 	struct progress progress;
 	struct losses *losses; /* the caller's */
+	bool is_moved; /* set by the caller if full paths change, which secrets are bound to; until the warning */
 	bool can_raise;        /* until the destination says otherwise */
 	/* Set for a mirror, which prints no progress or totals, and whose destination may change under it. Called for a
 	 * node that was skipped because it or its parent has just gone. */

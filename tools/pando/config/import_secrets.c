@@ -1,0 +1,117 @@
+#include "tools/pando/config/import_secrets.h"
+
+#include <stdlib.h>
+
+#include "common/layers/spring_cipher.h"
+#include "common/pki/secret.h"
+#include "tools/pando/config/secrets.h"
+
+struct conversion {
+	struct app *app;
+	struct keyring ring;
+	bool has_spring_key;
+	struct spring_key spring_key;
+	size_t unconverted;
+};
+
+static int read_spring_key(struct conversion *c, const struct import_secrets *options)
+{
+	struct secret password;
+	struct rt_err unreadable;
+	struct cipher_error error;
+	if (secret_read(options->spring_key_file, "--spring-key-file", SECRET_LINE, &password,
+		    &unreadable) != 0)
+		return app_fail(c->app, USAGE, "%s", unreadable.text);
+	if (password.world_readable)
+		app_warn(c->app,
+			"--spring-key-file: every user can read %s; restrict it with chmod o-r",
+			options->spring_key_file);
+	c->has_spring_key = spring_key_derive(
+		password.p, options->spring_salt ?: SPRING_DEFAULT_SALT, &c->spring_key, &error);
+	secret_done(&password);
+	return c->has_spring_key ? OK : app_fail(c->app, USAGE, "--spring-salt: %s", error.text);
+}
+
+static int convert(struct conversion *c, struct config_layer *layer, struct cipher_place place,
+	const char *value)
+{
+	struct clear_text clear;
+	struct cipher_error error;
+	char *text = NULL;
+	bool good = spring_decrypt(&c->spring_key, value, &clear, &error);
+	if (good && (strlen(clear.p) != clear.len || !utf8_valid(clear.p, clear.len)))
+		good = cipher_fail(&error, SPRING_WRONG_KEY);
+	int r = OK;
+	if (!good)
+		r = app_fail(c->app, FAILED, "%s in %s: cannot decrypt with --spring-key-file: %s",
+			place.property, layer->name, error.text);
+	else if (!cipher_encrypt(c->ring.encrypting, place, &clear, &text, &error))
+		r = app_fail(c->app, FAILED, "%s", error.text);
+	else
+		MUST(pairs_set(&layer->values, place.property, text));
+	free(text);
+	clear_text_done(&clear);
+	return r;
+}
+
+static int convert_layer(struct conversion *c, struct config_layer *layer, const char *path)
+{
+	int r = OK;
+	for (size_t i = 0; i < layer->values.count; i++) {
+		const char *value = layer->values.v[i].value;
+		struct cipher_place place = { path, layer->values.v[i].key };
+		struct clear_text clear = { NULL, 0 };
+		struct cipher_error error;
+		if (c->has_spring_key && strcmp(place.property, "encrypt.key") == 0)
+			r = app_fail(c->app, FAILED,
+				"encrypt.key in %s: Spring's key would be stored in clear text; remove it from "
+				"the file",
+				layer->name);
+		else if (spring_is_encrypted(value) && c->has_spring_key)
+			r = convert(c, layer, place, value) ?: r;
+		else if (spring_is_encrypted(value))
+			c->unconverted++;
+		else if (cipher_is_secret(value, strlen(value)) &&
+			 !cipher_decrypt(&c->ring, place, value, strlen(value), &clear, &error))
+			app_warn(c->app, "%s", error.text);
+		clear_text_done(&clear);
+	}
+	return r;
+}
+
+static int convert_layers(struct conversion *c, const char *root, struct config_file *file)
+{
+	char *names[CONFIG_LAYERS_MAX + 1] = { NULL };
+	for (size_t i = 0; i < file->layer_count; i++)
+		names[i] = file->layers[i].name;
+	char **paths = layer_paths(servers_chroot(c->app->servers), root, names);
+	MUST(paths != NULL);
+	int r = OK;
+	for (size_t i = 0; i < file->layer_count; i++)
+		r = convert_layer(c, &file->layers[i], paths[i]) ?: r;
+	layer_names_free(paths);
+	if (c->unconverted > 0)
+		app_warn(c->app,
+			"{cipher} values that are not pando's stay as they are (%zu here); "
+			"--spring-key-file converts Spring's",
+			c->unconverted);
+	return r != OK ? app_fail(c->app, FAILED, "nothing was changed") : OK;
+}
+
+int import_secrets_convert(
+	struct app *a, const struct import_secrets *options, struct config_file *file)
+{
+	struct conversion c = { .app = a };
+	bool converts = options->spring_key_file != NULL;
+	if (!converts && options->spring_salt != NULL)
+		return app_fail(a, USAGE, "--spring-salt needs --spring-key-file");
+	int r = ring_open(
+		a, options->ring_file, converts ? RING_TO_ENCRYPT : RING_IF_GIVEN, &c.ring);
+	if (r == OK && converts)
+		r = read_spring_key(&c, options);
+	if (r == OK && c.ring.count > 0)
+		r = convert_layers(&c, options->root, file);
+	explicit_bzero(&c.spring_key, sizeof c.spring_key);
+	ring_close(a, &c.ring);
+	return r;
+}
