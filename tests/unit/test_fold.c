@@ -472,7 +472,7 @@ int main(void)
 	Suite *suite = suite_create("fold");
 	TCase *t = tcase_create("fold");
 	tcase_set_timeout(t, 60);
-	tcase_add_loop_test(t, test_cuts_add_up_to_the_state, 0, 100);
+	tcase_add_loop_test(t, test_cuts_add_up_to_the_state, 0, SEEDS(100));
 	tcase_add_loop_test(t, test_a_new_node_comes_out_as_it_went_in, 0, 8);
 	tcase_add_test(t, test_created_and_deleted_vanishes);
 	tcase_add_test(t, test_churn_takes_no_memory);

@@ -419,7 +419,7 @@ int main(void)
 	const char *seeds = getenv("PANDO_SEEDS");
 	tcase_set_timeout(t, 250);
 	tcase_add_loop_test(t, test_answers_agree_with_a_copy_of_every_tree, 0,
-		seeds != NULL ? (int)strtol(seeds, NULL, 10) : 8);
+		seeds != NULL ? (int)strtol(seeds, NULL, 10) : SEEDS(8));
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }

@@ -585,7 +585,7 @@ int main(void)
 	const char *seeds = getenv("PANDO_SEEDS");
 	tcase_set_timeout(t, 250);
 	tcase_add_loop_test(t, test_no_reply_has_a_marker_or_a_name_that_the_rule_excludes, 0,
-		seeds != NULL ? (int)strtol(seeds, NULL, 10) : 12);
+		seeds != NULL ? (int)strtol(seeds, NULL, 10) : SEEDS(12));
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }

@@ -275,7 +275,7 @@ int main(void)
 	Suite *s = suite_create("long listings");
 	TCase *t = tcase_create("listing");
 	tcase_set_timeout(t, 120);
-	tcase_add_loop_test(t, test_long_listings_show_one_moment, 0, PANDO_CHECKS ? 1 : 3);
+	tcase_add_loop_test(t, test_long_listings_show_one_moment, 0, SEEDS(3));
 	tcase_add_test(t, test_hanging_up_in_a_long_listing_leaves_nothing);
 	tcase_add_test(t, test_long_listing_that_no_reply_holds_is_refused_and_leaves_no_watch);
 	tcase_add_test(t, test_listing_that_grows_too_long_while_it_is_read_leaves_no_watch);

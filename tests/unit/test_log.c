@@ -283,7 +283,7 @@ static void verify_as_open(struct sim_disk *d, bool compare)
 static void flip_all(struct sim_disk *d, const char *name, size_t least, uint64_t *ret_refused)
 {
 	const char *every = getenv("PANDO_BITS");
-	size_t len, stride = every != NULL ? strtoul(every, NULL, 10) : 13;
+	size_t len, stride = every != NULL ? strtoul(every, NULL, 10) : PANDO_CHECKS ? 61 : 13;
 	ck_assert_ptr_nonnull(sim_disk_bytes(d, name, &len));
 	*ret_refused = 0;
 	for (size_t bit = 0; bit < len * 8; bit += stride) {

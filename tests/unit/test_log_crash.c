@@ -88,7 +88,8 @@ static void before_op(void *arg)
 {
 	struct crash_points *cp = arg;
 	struct sim_disk *d = cp->disk;
-	cp->points++;
+	if (cp->points++ % (PANDO_CHECKS ? 3 : 1) != 0)
+		return;
 	crash_and_look(cp, d, &(struct sim_crash){ .keep = SIM_KEEP_NONE }, cp->deep);
 	crash_and_look(cp, d, &(struct sim_crash){ .keep = SIM_KEEP_ALL }, cp->deep);
 	uint64_t bytes = sim_disk_pending_bytes(d);
@@ -131,7 +132,7 @@ static void every_crash_point(history_fn *fn, bool deep, struct store_log_status
 	store_log_close(log);
 	d.before_op = NULL;
 	store_log_close(must_open(&d));
-	ck_assert_uint_gt(cp.crashes, 500);
+	ck_assert_uint_gt(cp.crashes, PANDO_CHECKS ? 100 : 500);
 	sim_disk_done(&d);
 }
 
@@ -526,7 +527,7 @@ int main(void)
 	tcase_add_test(tc, test_forged_header_in_a_torn_batch);
 	tcase_add_loop_test(tc, test_every_operation_fails, 0, 3);
 	tcase_add_loop_test(tc, test_every_operation_of_recovery_fails, 0, 2);
-	tcase_add_loop_test(tc, test_long_histories, 0, 2);
+	tcase_add_loop_test(tc, test_long_histories, 0, SEEDS(2));
 	tcase_add_loop_test(tc, test_random_histories, 0, 4);
 	suite_add_tcase(suite, tc);
 	return unit_run(suite);

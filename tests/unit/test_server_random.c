@@ -287,7 +287,7 @@ int main(void)
 	Suite *s = suite_create("server, at random");
 	TCase *t = tcase_create("random");
 	tcase_set_timeout(t, 120);
-	tcase_add_loop_test(t, test_many_clients_keep_every_promise, 0, 12);
+	tcase_add_loop_test(t, test_many_clients_keep_every_promise, 0, SEEDS(12));
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }

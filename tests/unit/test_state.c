@@ -604,7 +604,7 @@ int main(void)
 	TCase *t = tcase_create("state");
 	tcase_add_checked_fixture(t, begin, end);
 	tcase_set_timeout(t, 120);
-	tcase_add_loop_test(t, test_random_operations_agree_with_the_model, 0, 5);
+	tcase_add_loop_test(t, test_random_operations_agree_with_the_model, 0, SEEDS(5));
 	tcase_add_test(t, test_table_of_paths_grows_while_it_is_read);
 	tcase_add_test(t, test_delete_while_the_table_moves);
 	tcase_add_test(t, test_path_of_a_write);

@@ -14,7 +14,9 @@ __attribute__((constructor)) static void unit_patience(void)
 
 /* From one to the next of the bytes, crashes or failures that a test goes through one by one: all, but in builds that
  * check everything at every step. */
-#define STEP (PANDO_CHECKS ? 9u : 1u)
+#define STEP (PANDO_CHECKS ? 19u : 1u)
+/* Likewise, how many of its seeds a test runs. */
+#define SEEDS(all) (PANDO_CHECKS ? ((all) + 4) / 5 : (all))
 
 static inline int unit_run(Suite *suite)
 {
