@@ -69,6 +69,8 @@ static const char *cause_of(const struct feed_entry *entry)
 	       : entry->cause == WIRE_CAUSE_SESSION_EXPIRED      ? "session_expired"
 	       : entry->cause == WIRE_CAUSE_SESSION_DISCONNECTED ? "session_disconnected"
 	       : entry->cause == WIRE_CAUSE_SESSION_TERMINATED   ? "session_terminated"
+	       : entry->cause == WIRE_CAUSE_LEASE_REVOKED        ? "lease_revoked"
+	       : entry->cause == WIRE_CAUSE_LEASE_EXPIRED        ? "lease_expired"
 	       : entry->cause == WIRE_CAUSE_TTL                  ? "ttl"
 	       : entry->cause == WIRE_CAUSE_CONTAINER            ? "container"
 								 : NULL;
@@ -78,6 +80,7 @@ static const char *type_of(const struct change_node *node)
 {
 	return node->ttl_ms < 0        ? "container"
 	       : node->ttl_ms > 0      ? "ttl"
+	       : node->key != NULL     ? "key"
 	       : node->stat.owner != 0 ? "ephemeral"
 				       : "persistent";
 }
@@ -171,7 +174,7 @@ void audit_entry_put(struct audit_format *f, struct rt_buf *out, const struct fe
 	if (entry->address.len > 0)
 		audit_put_text(out, "ip", entry->address, 64);
 	audit_put_users(f, out, entry->identities, first == 0 ? TEXT_BYTES : REPEATED_TEXT_BYTES);
-	audit_put_word(out, "via", entry->http ? "http" : NULL);
+	audit_put_word(out, "via", entry->http ? "http" : entry->keys_api);
 	audit_put_word(out, "cause", cause_of(entry));
 	rt_buf_char(out, '\n');
 	uint32_t line = 0;
@@ -196,7 +199,8 @@ bool audit_entry_event(const struct feed_entry *entry, struct audit_event *ret)
 		.err = entry->err,
 		.session_id = entry->session_id,
 		.identities = entry->identities,
-		.http = entry->http };
+		.http = entry->http,
+		.keys_api = entry->keys_api };
 	if (entry->err == ZK_NO_AUTH) {
 		ret->kind = AUDIT_DENIED;
 		bool needs_super = entry->op == WIRE_OP_PANDO_TERMINATE_SESSION ||

@@ -217,7 +217,7 @@ void audit_put_event(struct audit_format *f, struct rt_buf *out, const struct au
 		event->address.p != NULL ? event->address : audit_address_of(event->identities),
 		EVENT_TEXT_BYTES);
 	audit_put_users(f, out, event->identities, EVENT_TEXT_BYTES);
-	audit_put_word(out, "via", event->http ? "http" : NULL);
+	audit_put_word(out, "via", event->http ? "http" : event->keys_api);
 	audit_put_what(out, kinds[event->kind].event, event->operation, NULL);
 	if (event->operation == NULL)
 		audit_put_word(out, "operation", op_def(event->op)->audit_name);

@@ -521,6 +521,7 @@ static void look(struct node *n)
 	if (n->leads && !led) {
 		keep_level(n);
 		sessions_lead(n);
+		leases_lead(n);
 		forward_lead(n);
 	}
 	forward_go_on(n);
@@ -539,6 +540,7 @@ static void step_tick(struct node *n)
 	time_tick(n);
 	probe_tick(n);
 	sessions_tick(n);
+	leases_tick(n);
 	grace_tick(n);
 	members_tick(n);
 	priority_tick(n);
@@ -701,6 +703,8 @@ int64_t node_wake_at_ms(const struct node *n)
 	int64_t session_ms = clock_next_ms(&n->clock);
 	if (session_ms < due_ms)
 		due_ms = session_ms;
+	if (leases_wake_at_ms(n) < due_ms)
+		due_ms = leases_wake_at_ms(n);
 	if (time_wake_at_ms(n) < due_ms)
 		due_ms = time_wake_at_ms(n);
 	if (n->config.expire_every_ms != 0 && state_has_due(n->state) && n->expire_at_ms < due_ms)
@@ -783,6 +787,7 @@ void node_applied(struct node *n, const struct feed_batch *fb, int64_t now_ms)
 			clock_remove(&n->clock, ch->session.id);
 		}
 	}
+	leases_applied(n, now_ms);
 	raft_applied(n->raft, n->applied);
 	memory_judge(n);
 	plan_wake(n, now_ms);

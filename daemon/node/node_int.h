@@ -516,6 +516,19 @@ struct own_entry {
 	uint8_t payload[];
 };
 struct own_entry *own_new(size_t bytes);
+/* node_sessions.c: an entry of the leader's own, with so many bytes after its header for *ret to write. */
+struct own_entry *own_begin(uint8_t kind, size_t bytes, struct rt_writer *ret);
+/* Proposes it once it is written, and gives it up. */
+void own_propose(struct node *n, struct own_entry *x, const struct rt_writer *w);
+
+/* node_leases.c. This member has become the leader: every lease gets its full time to live. */
+void leases_lead(struct node *n);
+/* Entries have been applied: starts the time of the leases that they renewed. */
+void leases_applied(struct node *n, int64_t now_ms);
+/* Proposes the end of those that are due. */
+void leases_tick(struct node *n);
+/* When that is next needed; INT64_MAX for never. */
+int64_t leases_wake_at_ms(const struct node *n);
 
 /* Room for a message beside raft's; its header is written. */
 struct rt_writer letter_begin(struct node *n, uint32_t to, uint8_t kind, size_t body);

@@ -24,7 +24,7 @@
 #define ASK_AGAIN 16 /* a member that does not answer is asked so often in a session's timeout */
 #define SESSIONS_MAX 8192 /* in one message: after a change of leader all may be due together */
 
-static struct own_entry *own_begin(uint8_t kind, size_t bytes, struct rt_writer *ret)
+struct own_entry *own_begin(uint8_t kind, size_t bytes, struct rt_writer *ret)
 {
 	struct own_entry *x = own_new(DISK_ENTRY_HEADER_BYTES + bytes);
 	*ret = rt_writer_of(x->payload, x->bytes);
@@ -33,7 +33,7 @@ static struct own_entry *own_begin(uint8_t kind, size_t bytes, struct rt_writer 
 	return x;
 }
 
-static void own_propose(struct node *n, struct own_entry *x, const struct rt_writer *w)
+void own_propose(struct node *n, struct own_entry *x, const struct rt_writer *w)
 {
 	ASSERT(!w->full);
 	ASSERT(w->p == w->end);

@@ -320,6 +320,7 @@ static bool dump_fields(uint8_t kind, struct rt_reader *r, struct rt_buf *out)
 		struct disk_entry_session_attach attach;
 		struct disk_entry_session_expire expire;
 		struct disk_entry_node_expire node;
+		struct disk_entry_lease_expire lease;
 		struct disk_entry_members members;
 		struct disk_entry_request request;
 	} q;
@@ -347,6 +348,11 @@ static bool dump_fields(uint8_t kind, struct rt_reader *r, struct rt_buf *out)
 		if (disk_entry_node_expire_decode(r, &q.node) != 0)
 			return false;
 		disk_entry_node_expire_dump(out, &q.node);
+		return true;
+	case DISK_ENTRY_KIND_LEASE_EXPIRE:
+		if (disk_entry_lease_expire_decode(r, &q.lease) != 0)
+			return false;
+		disk_entry_lease_expire_dump(out, &q.lease);
 		return true;
 	case DISK_ENTRY_KIND_MEMBERS:
 		if (disk_entry_members_decode(r, &q.members) != 0)

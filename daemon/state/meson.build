@@ -6,6 +6,10 @@ state_sources = files(
   'state_session.c', 'state_tree.c', 'state_ttl.c',
   'state_compare.c', 'state_txn.c', 'state_view.c', 'state_write.c',
   'op_table.c', 'state_acl_memo.c', 'state_cost.c', 'state_delegated.c', 'state_provenance.c',
+  'keys/key_block.c', 'keys/key_index.c', 'keys/keyspace_call.c', 'keys/keyspace_deadline.c',
+  'keys/keyspace_duplicates.c', 'keys/keyspace_lease.c', 'keys/keyspace_list.c', 'keys/keyspace_load.c',
+  'keys/keyspace_put.c', 'keys/keyspace_range.c', 'keys/keyspace_request.c', 'keys/keyspace_span.c',
+  'keys/keyspace_tree.c', 'keys/keyspace_txn.c', 'keys/keyspace_znode.c',
 )
 state_lib = static_library('pando_state', state_sources,
   include_directories: root_inc, dependencies: [base_dep, policy_dep, wire_dep, disk_dep, keys_dep, errors_dep])

@@ -45,6 +45,17 @@ bool state_has_due(const struct state *s);
 int64_t state_next_due(
 	struct state *s, int64_t time_ms, int64_t never_used_ms, struct rt_buf *path);
 
+/* The deadlines of the keyspaces' leases, by the leader's monotonic clock. For the thread that applies; readers may run
+ * beside it. Gives those that were granted or renewed since the last call their time to live, from now on. */
+void state_start_leases(struct state *s, int64_t now_ms);
+/* The next start does so for all of them. */
+void state_suspend_leases(struct state *s);
+/* The earliest deadline; INT64_MIN if a start is due, and INT64_MAX for none. */
+int64_t state_lease_deadline_ms(const struct state *s);
+/* Starts leases, and gives out the next whose time is over: once, and again after a while if it is still there. */
+struct disk_entry_lease_expire;
+bool state_next_lease_expiry(struct state *s, int64_t now_ms, struct disk_entry_lease_expire *ret);
+
 /* The elapsed time (state_clock.c) of an entry with that timestamp, if it were applied next and were no clock step. */
 int64_t state_elapsed_ms(const struct state *s, int64_t time_ms);
 /* The timestamp that a state file must keep for state_load_clock. False before the first clock step. */

@@ -383,6 +383,10 @@ uint32_t acl_intern_request(const struct op_context *c, struct rt_vec acl)
 	struct wire_acl a;
 	if (c->marks_policy)
 		return acl_intern(s, access_marking_acl());
+	if (c->inherited_acl != 0) {
+		acl_ref(&s->acls, c->inherited_acl);
+		return c->inherited_acl;
+	}
 	/* what nearly everybody sends */
 	const struct rt_vec open = list_of(&s->acls, ACL_OPEN)->entries;
 	if (acl.count == 1 && acl.bytes == open.bytes && memcmp(acl.p, open.p, open.bytes) == 0) {
@@ -484,7 +488,7 @@ bool state_permits_counted(const struct state *s, const struct znode *n, uint32_
 	return state_list_permits(rt_blob_slice(l->bytes), perms, identities, s->hash_seed);
 }
 
-static bool memo_permits(const struct state *s, uint32_t number, uint32_t perms,
+bool acl_number_permits(const struct state *s, uint32_t number, uint32_t perms,
 	struct rt_vec identities, struct acl_memo *m)
 {
 	const struct acl_list *l = list_of(&s->acls, number);
@@ -495,7 +499,7 @@ static bool memo_permits(const struct state *s, uint32_t number, uint32_t perms,
 bool state_permits_memo(const struct state *s, const struct znode *n, uint32_t perms,
 	struct rt_vec identities, struct acl_memo *m)
 {
-	return memo_permits(s, n->acl, perms, identities, m);
+	return acl_number_permits(s, n->acl, perms, identities, m);
 }
 
 struct rt_blob *acl_readers(const struct acl_table *t, uint32_t number)
@@ -506,9 +510,13 @@ struct rt_blob *acl_readers(const struct acl_table *t, uint32_t number)
 
 bool op_permitted(const struct op_context *c, const struct znode *n, const struct write *w)
 {
-	uint32_t perms = op_def(w->op)->right;
+	return acl_permits(c, n, op_def(w->op)->right);
+}
+
+bool acl_permits(const struct op_context *c, const struct znode *n, uint32_t perms)
+{
 	if (c->budget != NULL)
-		return memo_permits(c->s, n->acl, perms, c->identities, &c->budget->acls);
+		return acl_number_permits(c->s, n->acl, perms, c->identities, &c->budget->acls);
 	size_t work = 0;
 	bool permitted = state_permits_counted(c->s, n, perms, c->identities, &work);
 	c->fb->expanded_bytes += work;
@@ -518,7 +526,7 @@ bool op_permitted(const struct op_context *c, const struct znode *n, const struc
 void acl_charge_readers(const struct op_context *c, uint32_t number)
 {
 	if (c->budget != NULL)
-		(void)memo_permits(c->s, number, WIRE_PERM_READ, c->identities, &c->budget->acls);
+		(void)acl_number_permits(c->s, number, WIRE_PERM_READ, c->identities, &c->budget->acls);
 	else
 		c->fb->expanded_bytes += list_of(&c->s->acls, number)->entries.bytes;
 }

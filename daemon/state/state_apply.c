@@ -1,4 +1,5 @@
 /* Apply: one entry in, changes and a result out. */
+#include "daemon/state/keys/keyspace_hooks.h"
 #include "daemon/state/state_int.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_mem.h"
@@ -37,6 +38,7 @@ void state_free(struct state *s)
 	if (s == NULL)
 		return;
 	loading_done(s);
+	keyspaces_free(s);
 	tree_done(s);
 	uint32_t at = 0;
 	for (struct session *x = rt_set_each(&s->sessions, &at); x != NULL;
@@ -430,6 +432,47 @@ static void check_now_and_then(const struct state *s)
 		state_check(s);
 }
 
+/* What follows an entry's header. */
+struct entry_fields {
+	union {
+		struct disk_entry_session_open open;
+		struct disk_entry_session_attach attach;
+		struct disk_entry_session_expire expire;
+		struct disk_entry_request request;
+		struct disk_entry_node_expire node_expire;
+		struct disk_entry_lease_expire lease_expire;
+		struct disk_entry_members members;
+	};
+	struct wire_write_number number;
+};
+
+static int entry_decode(struct rt_reader *r, uint8_t kind, struct entry_fields *ret)
+{
+	switch (kind) {
+	case DISK_ENTRY_KIND_NOOP:
+		return 0;
+	case DISK_ENTRY_KIND_SESSION_OPEN:
+		return disk_entry_session_open_decode(r, &ret->open);
+	case DISK_ENTRY_KIND_SESSION_ATTACH:
+		return disk_entry_session_attach_decode(r, &ret->attach);
+	case DISK_ENTRY_KIND_SESSION_EXPIRE:
+		return disk_entry_session_expire_decode(r, &ret->expire);
+	case DISK_ENTRY_KIND_REQUEST:
+		return disk_entry_request_decode(r, &ret->request);
+	case DISK_ENTRY_KIND_NUMBERED_REQUEST:
+		(void)disk_entry_request_decode(r, &ret->request);
+		return wire_write_number_decode(r, &ret->number);
+	case DISK_ENTRY_KIND_NODE_EXPIRE:
+		return disk_entry_node_expire_decode(r, &ret->node_expire);
+	case DISK_ENTRY_KIND_LEASE_EXPIRE:
+		return disk_entry_lease_expire_decode(r, &ret->lease_expire);
+	case DISK_ENTRY_KIND_MEMBERS:
+		return disk_entry_members_decode(r, &ret->members);
+	default:
+		return PANDO_EFORMAT;
+	}
+}
+
 int state_apply(struct state *s, const struct state_entry *e, struct feed_batch *fb)
 {
 	ASSERT(e->index > s->zxid);
@@ -439,31 +482,9 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		return PANDO_EPROTO;
 	if (h.level > DISK_LEVEL || (h.flags & ~ENTRY_FLAGS) != 0)
 		return PANDO_EFORMAT;
-	union {
-		struct disk_entry_session_open open;
-		struct disk_entry_session_attach attach;
-		struct disk_entry_session_expire expire;
-		struct disk_entry_request request;
-		struct disk_entry_node_expire node_expire;
-	} q;
-	struct disk_entry_members members;
+	struct entry_fields q;
 	struct rt_slice body = rt_slice_of(r.p, rt_left(&r));
-	struct wire_write_number number;
-	int rc = h.kind == DISK_ENTRY_KIND_NOOP ? 0
-		 : h.kind == DISK_ENTRY_KIND_SESSION_OPEN
-			 ? disk_entry_session_open_decode(&r, &q.open)
-		 : h.kind == DISK_ENTRY_KIND_SESSION_ATTACH
-			 ? disk_entry_session_attach_decode(&r, &q.attach)
-		 : h.kind == DISK_ENTRY_KIND_SESSION_EXPIRE
-			 ? disk_entry_session_expire_decode(&r, &q.expire)
-		 : h.kind == DISK_ENTRY_KIND_REQUEST || h.kind == DISK_ENTRY_KIND_NUMBERED_REQUEST
-			 ? disk_entry_request_decode(&r, &q.request)
-		 : h.kind == DISK_ENTRY_KIND_NODE_EXPIRE
-			 ? disk_entry_node_expire_decode(&r, &q.node_expire)
-		 : h.kind == DISK_ENTRY_KIND_MEMBERS ? disk_entry_members_decode(&r, &members)
-						     : PANDO_EFORMAT;
-	if (rc == 0 && h.kind == DISK_ENTRY_KIND_NUMBERED_REQUEST)
-		rc = wire_write_number_decode(&r, &number);
+	int rc = entry_decode(&r, h.kind, &q);
 	if (rc != 0)
 		return rc;
 	s->zxid = fb->last_zxid = e->index;
@@ -485,12 +506,14 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		apply_expire(&c, &q.expire, &r);
 	} else if (h.kind == DISK_ENTRY_KIND_NODE_EXPIRE) {
 		apply_node_expire(&c, &q.node_expire);
+	} else if (h.kind == DISK_ENTRY_KIND_LEASE_EXPIRE) {
+		keyspace_expire_lease(&c, &q.lease_expire);
 	} else if (h.kind == DISK_ENTRY_KIND_MEMBERS) {
 		provenance_cause(&c, WIRE_CAUSE_MEMBERSHIP);
 		members_apply(&c, body);
 	} else if (h.kind != DISK_ENTRY_KIND_NOOP) {
 		apply_request(&c, &q.request,
-			h.kind == DISK_ENTRY_KIND_NUMBERED_REQUEST ? &number : NULL,
+			h.kind == DISK_ENTRY_KIND_NUMBERED_REQUEST ? &q.number : NULL,
 			rt_slice_of(r.p, rt_left(&r)), e->origin);
 	}
 	quota_settle(&c);

@@ -1,19 +1,22 @@
 /* A node's block: all that is its own and has no fixed size, in one piece of memory. It begins as the data, a blob that
  * feed and state file share by reference. Behind them, where only the tree looks, stand a byte of flags, the name, and
  * struct written when there is something to tell: most nodes are made and deleted, and never written to. The
- * name's length is in that byte too, or, of a long one, in four behind it.
+ * name's length is in that byte too, or, of a long one, in four behind it. The block of a key or its
+ * directory ends with a trailer (keys/key_block.c).
  *
  * A block does not change. A write makes a new one, which takes the old one's place. */
 #include "daemon/state/state_int.h"
 
 enum { NULL_DATA = 1, WRITTEN = 2, LEN_SHIFT = 2, LONG_NAME = 63 };
 
-struct rt_blob *block_new(struct rt_slice name, struct rt_slice data, const struct written *written)
+struct rt_blob *block_with_trailer(struct rt_slice name, struct rt_slice data,
+	const struct written *written, uint32_t trailer_bytes)
 {
 	uint32_t written_bytes = written != NULL ? sizeof *written : 0;
 	uint32_t short_len = name.len < LONG_NAME ? name.len : LONG_NAME;
 	uint32_t head_bytes = short_len == LONG_NAME ? 5 : 1;
-	struct rt_blob *b = rt_blob_room(data.len + head_bytes + name.len + written_bytes);
+	struct rt_blob *b =
+		rt_blob_room(data.len + head_bytes + name.len + written_bytes + trailer_bytes);
 	b->len = data.len;
 	uint8_t *p = b->bytes;
 	if (data.len != 0)
@@ -31,17 +34,38 @@ struct rt_blob *block_new(struct rt_slice name, struct rt_slice data, const stru
 	return b;
 }
 
+struct rt_blob *block_new(struct rt_slice name, struct rt_slice data, const struct written *written)
+{
+	return block_with_trailer(name, data, written, 0);
+}
+
 static const uint8_t *flags(const struct znode *n)
 {
 	return znode_block(n)->bytes + znode_block(n)->len;
 }
 
-struct rt_slice znode_name(const struct znode *n)
+static struct rt_slice name_after(const uint8_t *p)
 {
-	const uint8_t *p = flags(n);
 	uint32_t len = *p >> LEN_SHIFT;
 	return len != LONG_NAME ? (struct rt_slice){ p + 1, len }
 				: (struct rt_slice){ p + 5, rt_load32(p + 1) };
+}
+
+struct rt_slice znode_name(const struct znode *n) { return name_after(flags(n)); }
+
+size_t block_trailer_at(const struct rt_blob *block)
+{
+	const uint8_t *p = block->bytes + block->len;
+	struct rt_slice name = name_after(p);
+	return (size_t)(name.p - block->bytes) + name.len + (*p & WRITTEN ? sizeof(struct written) : 0);
+}
+
+int32_t block_version(const struct rt_blob *block)
+{
+	struct written w = { 0 };
+	if (block->bytes[block->len] & WRITTEN)
+		memcpy(&w, block->bytes + block_trailer_at(block) - sizeof w, sizeof w);
+	return w.version;
 }
 
 struct rt_slice znode_data(const struct znode *n)

@@ -52,6 +52,13 @@ static int64_t number_of(const struct state *s, const struct znode *n, uint8_t t
 
 static int number_order(int64_t a, int64_t b) { return (a > b) - (a < b); }
 
+bool txn_relation_holds(uint8_t relation, int order)
+{
+	return relation & (order < 0           ? WIRE_COMPARE_RELATION_LESS
+				  : order == 0 ? WIRE_COMPARE_RELATION_EQUAL
+					       : WIRE_COMPARE_RELATION_GREATER);
+}
+
 /* n is NULL for a missing node. */
 static bool holds(const struct state *s, const struct znode *n, const struct wire_compare *q)
 {
@@ -66,9 +73,7 @@ static bool holds(const struct state *s, const struct znode *n, const struct wir
 		order = txn_bytes_order(znode_data(n), q->data);
 	else
 		order = number_order(number_of(s, n, q->target), q->number);
-	return q->relation & (order < 0           ? WIRE_COMPARE_RELATION_LESS
-				     : order == 0 ? WIRE_COMPARE_RELATION_EQUAL
-						  : WIRE_COMPARE_RELATION_GREATER);
+	return txn_relation_holds(q->relation, order);
 }
 
 /* No short circuit: a missing permission must not stay unnoticed until the data change. */

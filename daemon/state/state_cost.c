@@ -6,7 +6,7 @@
  * entry.
  *
  * C1  what apply counts depends on the log alone: not on a hash seed, nor on the order of siblings */
-#include "daemon/state/keys/keyspace.h"
+#include "daemon/state/keys/keyspace_hooks.h"
 #include "daemon/state/state_txn.h"
 
 #define QUOTA_ROOT "/zookeeper/quota"
@@ -146,7 +146,11 @@ int cost_after_step(const struct op_context *c, int err)
 
 void cost_old_data(const struct op_context *c, const struct znode *n)
 {
-	uint32_t bytes = znode_block(n)->len;
+	cost_data(c, znode_block(n)->len);
+}
+
+void cost_data(const struct op_context *c, uint64_t bytes)
+{
 	c->fb->expanded_bytes += bytes / HASH_DISCOUNT;
 	if (c->budget != NULL)
 		c->budget->old_data_bytes += bytes;
@@ -218,6 +222,8 @@ struct write_weight state_write_weight(
 	bool decodes = op_def(op)->route == OP_ROUTE_WRITE && write_decode(&r, &w);
 	if (op == WIRE_OP_MULTI)
 		decodes = multi_expand(&sum, body);
+	else if (op == WIRE_OP_PANDO_KEYS_WRITE)
+		decodes = keyspace_expand_write(&sum, body);
 	else if (decodes)
 		txn_expand(&sum, &w);
 
@@ -227,9 +233,10 @@ struct write_weight state_write_weight(
 			   least(sum.deletes, (uint64_t)WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT);
 	return (struct write_weight){
 		.memory = body.len + least(sum.parents + sum.answers, most) + acls +
+			  least(sum.keys, KEYS_TXN_BYTES) +
 			  (uint64_t)sum.parts * LIMIT_PART_WEIGHT,
-		.in_flight =
-			body.len + least(sum.parents + acls + unknown / LIMIT_TXN_DISCOUNT, most),
+		.in_flight = body.len +
+			     least(sum.parents + sum.keys + acls + unknown / LIMIT_TXN_DISCOUNT, most),
 		.limit = sum.limit,
 		.decodes = decodes,
 	};

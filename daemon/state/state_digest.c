@@ -47,7 +47,9 @@ uint64_t digest_of_stat(const struct state *s, const struct znode *n)
 	h = add(h, (uint64_t)znode_owner(n));
 	h = add_pair(h, w.version, w.aversion);
 	h = add_pair(h, (int32_t)n->acl, k != NULL ? k->cversion : 0);
-	h = add(h, k != NULL ? (uint64_t)k->created : 0);
+	h = add(h, (uint64_t)znode_created(n));
+	if (znode_is_key(n))
+		h = add(h, (uint64_t)key_block_fields(znode_block(n)).lock_index);
 	if (ttl_of(n) != 0)
 		h = add(h, (uint64_t)ttl_of(n));
 	return add(h, k != NULL ? (uint64_t)k->pzxid : (uint64_t)n->czxid);

@@ -3,9 +3,11 @@
 #ifndef PANDO_STATE_INT_H
 #define PANDO_STATE_INT_H
 
+#include "daemon/state/keys/key_block.h"
 #include "daemon/state/state.h"
 #include "schema/disk_gen.h"
 #include "schema/errors_gen.h"
+#include "schema/keys_gen.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_heap.h"
 #include "schema/runtime/rt_list.h"
@@ -25,6 +27,26 @@ struct ttl {
 #define TTL_CONTAINER (-1)
 #define TTL_END_MS (INT64_C(1) << 40) /* ZooKeeper has so many bits for it */
 
+/* What a node is to a keyspace: see daemon/state/keys. */
+enum znode_part {
+	PART_NONE,
+	PART_KEY,
+	PART_ROOT,
+	PART_UNSLASHED, /* the directory KEY_UNSLASHED_NAME */
+	PART_DIRECTORY, /* any other that holds keys */
+	PART_LEASES,
+	PART_LEASE,
+	PART_DELAYS,
+	PART_DELAY,
+	PART_LIST,    /* KEYSPACES_PATH */
+	PART_LISTING, /* a child of it */
+};
+
+static inline bool part_holds_keys(enum znode_part part)
+{
+	return part >= PART_ROOT && part <= PART_DIRECTORY;
+}
+
 /* What only a node that has (or had) children needs, or one of those above. */
 struct kids {
 	struct rt_blob *block;
@@ -35,6 +57,8 @@ struct kids {
 	int32_t cversion;
 	uint32_t touched;     /* 1 + its place in state.touched_nodes; 0 for none */
 	uint32_t below;       /* nodes under it, at any depth */
+	uint8_t part;         /* enum znode_part; every part but a key has kids */
+	uint8_t keyspace;     /* as in change_node */
 	uint64_t below_bytes; /* of their data */
 	struct ttl *ttl;      /* or NULL */
 	struct child_index *indexes; /* see state_index.c; mostly NULL */
@@ -101,8 +125,9 @@ struct written {
 	int32_t aversion;
 };
 
-/* Most nodes have nothing but their block. Of the others it stands in what else they have. */
-enum znode_shape { ZNODE_PLAIN, ZNODE_KIDS, ZNODE_EPHEMERAL };
+/* Most nodes have nothing but their block, which is longer for a key. Of the others it stands in what else they
+ * have. */
+enum znode_shape { ZNODE_PLAIN, ZNODE_KEY, ZNODE_KIDS, ZNODE_EPHEMERAL };
 
 #define ACL_NUMBER_MAX ((1u << 30) - 1)
 
@@ -225,6 +250,7 @@ struct state {
 	int64_t members_zxid;
 	struct state_clock clock;
 	struct policy *policy; /* see state_access.c */
+	struct keyspaces *keyspaces; /* NULL until there is one */
 
 	struct loading *loading; /* while it is read from a state file */
 
@@ -265,15 +291,34 @@ static inline struct kids *znode_kids(const struct znode *n)
 	return n->shape == ZNODE_KIDS ? n->u.kids : NULL;
 }
 
-/* The session's id; 0 when the node is not ephemeral. */
+static inline bool znode_is_key(const struct znode *n) { return n->shape == ZNODE_KEY; }
+
+static inline enum znode_part znode_part(const struct znode *n)
+{
+	return n->shape == ZNODE_KIDS ? (enum znode_part)n->u.kids->part
+	       : znode_is_key(n)      ? PART_KEY
+				      : PART_NONE;
+}
+
+/* The session's id, or what stands for a key's lease; 0 for none. */
 static inline int64_t znode_owner(const struct znode *n)
 {
-	return znode_is_ephemeral(n) ? n->u.owned->session->id : 0;
+	return znode_is_ephemeral(n) ? n->u.owned->session->id
+	       : znode_is_key(n)     ? key_block_fields(n->u.block).owner
+				     : 0;
+}
+
+/* The column `created` of the table nodes. */
+static inline int64_t znode_created(const struct znode *n)
+{
+	return n->shape == ZNODE_KIDS ? n->u.kids->created
+	       : znode_is_key(n)      ? (int64_t)key_block_fields(n->u.block).user_flags
+				      : 0;
 }
 
 static inline struct rt_blob *znode_block(const struct znode *n)
 {
-	return n->shape == ZNODE_PLAIN  ? n->u.block
+	return n->shape <= ZNODE_KEY    ? n->u.block
 	       : n->shape == ZNODE_KIDS ? n->u.kids->block
 					: n->u.owned->block;
 }
@@ -281,7 +326,7 @@ static inline struct rt_blob *znode_block(const struct znode *n)
 /* Both references are the caller's business. */
 static inline void znode_set_block(struct znode *n, struct rt_blob *block)
 {
-	*(n->shape == ZNODE_PLAIN        ? &n->u.block
+	*(n->shape <= ZNODE_KEY          ? &n->u.block
 		: n->shape == ZNODE_KIDS ? &n->u.kids->block
 					 : &n->u.owned->block) = block;
 }
@@ -293,10 +338,23 @@ static inline void znode_set_acl(struct znode *n, uint32_t number)
 	n->acl = number & ACL_NUMBER_MAX;
 }
 
+/* The last part of a path that has a slash. */
+static inline struct rt_slice path_name(struct rt_slice path)
+{
+	uint32_t at = (uint32_t)path_last_slash(path) + 1;
+	return (struct rt_slice){ path.p + at, path.len - at };
+}
+
 /* state_block.c: the memory of a node's own. */
 /* written: NULL for a node that nothing was written to since it was made. */
 struct rt_blob *block_new(
 	struct rt_slice name, struct rt_slice data, const struct written *written);
+/* The same with room for so many more bytes, which begin at block_trailer_at. */
+struct rt_blob *block_with_trailer(struct rt_slice name, struct rt_slice data,
+	const struct written *written, uint32_t trailer_bytes);
+size_t block_trailer_at(const struct rt_blob *block);
+/* As in struct written. */
+int32_t block_version(const struct rt_blob *block);
 struct rt_slice znode_name(const struct znode *n);
 struct rt_slice znode_data(const struct znode *n);
 struct written znode_written(const struct znode *n);
@@ -313,11 +371,12 @@ uint32_t tree_hash(const struct state *s, struct rt_slice path);
  * counters are the caller's as well. */
 uint32_t tree_insert(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
 	struct rt_slice data);
+/* The same with its block, which it takes over. */
+uint32_t tree_insert_block(struct state *s, uint32_t parent, struct rt_slice path, struct rt_blob *block);
 /* While a state file is loaded: the same, but neither its parent, the table of paths nor the quotas know the node
  * before tree_loaded has made that table, as large as it has to be; false when a path is there twice. Handles are then
  * in the order of ids, without a gap. */
-uint32_t tree_load(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
-	struct rt_slice data, const struct written *written);
+uint32_t tree_load(struct state *s, uint32_t parent, struct rt_slice path, struct rt_blob *block);
 bool tree_loaded(struct state *s);
 /* Takes the block over; the one that was there is the caller's from now on. */
 struct rt_blob *tree_set_block(struct state *s, uint32_t handle, struct rt_blob *block);
@@ -401,6 +460,11 @@ struct rt_blob *acl_readers(const struct acl_table *t, uint32_t number);
 uint64_t acl_auth_bytes(struct rt_vec acl, struct rt_vec identities);
 /* Whether the identities are those of an HTTP request. */
 bool acl_is_http(struct rt_vec identities);
+/* As state_permits_memo, by the ACL's number. */
+bool acl_number_permits(const struct state *s, uint32_t number, uint32_t perms,
+	struct rt_vec identities, struct acl_memo *m);
+/* Whether the node's ACL gives the entry's identities any of those permissions. */
+bool acl_permits(const struct op_context *c, const struct znode *n, uint32_t perms);
 /* Each watcher of a change checks this ACL, so a multi is charged for it as for a check of its own. */
 void acl_charge_readers(const struct op_context *c, uint32_t number);
 #define ACL_OPEN 1u      /* world:anyone:cdrwa */
@@ -424,6 +488,8 @@ void quota_done(struct state *s);
 void quota_came(struct state *s, uint32_t handle, struct rt_slice path);
 void quota_goes(struct state *s, uint32_t handle);
 void quota_set(struct state *s, uint32_t handle);
+/* Whether the node's own path has a quota. */
+bool quota_is_set(const struct state *s, uint32_t handle);
 /* codes zk: whether a node with so many bytes may be made there, or get so many. */
 int quota_judge_create(
 	const struct op_context *c, uint32_t parent, struct rt_slice path, uint32_t bytes);
@@ -463,6 +529,9 @@ struct op_context {
 	struct feed_access *access_note;      /* of the entry's result */
 	uint8_t *limit_note;                  /* likewise */
 	bool marks_policy;                    /* the node to be created gets the marking ACL */
+	uint32_t inherited_acl;               /* it gets the ACL with this number instead; or 0 */
+	const struct key_put *key_put;        /* of a create or setData that stands for a put; or NULL */
+	const struct keys_attributes_request *key_attributes; /* that follows it in a multi; or NULL */
 	struct feed_entry *entry;             /* NULL unless the batch wants provenance */
 };
 
@@ -484,6 +553,12 @@ struct write {
 		struct wire_path_watch_request read;
 		struct wire_terminate_request terminate;
 		struct wire_history_purge_request purge;
+		struct keys_txn_request keys_write;
+		struct keys_compact_request keys_compact;
+		struct keys_open_request keys_open;
+		struct keys_grant_request keys_grant;
+		struct keys_lease_request keys_lease;
+		struct keys_attributes_request keys_attributes;
 	} q;
 	int64_t ttl_ms;        /* of a createTTL */
 	int err;               /* codes zk; the rest is set when it is OK */
@@ -512,6 +587,8 @@ int cost_before_step(const struct op_context *c, const struct write *w);
 int cost_after_step(const struct op_context *c, int err);
 /* The node's data is about to be replaced or deleted, for which the digest reads all of it. */
 void cost_old_data(const struct op_context *c, const struct znode *n);
+/* So many bytes of data are read for another reason. */
+void cost_data(const struct op_context *c, uint64_t bytes);
 
 /* state_provenance.c. All do nothing, and return NULL, unless the batch wants provenance. */
 void provenance_begin(struct op_context *c);
@@ -538,6 +615,8 @@ void provenance_new_acl(const struct op_context *c, struct change_past *past, ui
 /* Judges a write by the client's roles, and performs one that changes the policy. True when w->err is its
  * answer; false when it is still to be done. */
 bool access_answers(const struct op_context *c, struct write *w);
+/* Whether the client's roles grant any of the rights on the path, or only a dry run would refuse. Notes a refusal. */
+bool access_permits(const struct op_context *c, uint32_t rights, struct rt_slice path);
 /* The ACL of the policy's node. */
 struct rt_vec access_marking_acl(void);
 /* The end of loading: compiles the policy, if there is one. False when it is invalid. */
@@ -615,11 +694,28 @@ void members_apply(const struct op_context *c, struct rt_slice encoded);
 write_fn op_create, op_delete, op_set, op_set_acl, op_check;
 /* Only inside a multi. Lowers nothing, fires no watch, and leaves zxids and timestamps alone. */
 write_fn op_raise;
+struct new_node {
+	uint32_t parent;
+	struct rt_slice path;  /* in the batch's memory */
+	struct rt_blob *block; /* its reference is taken over */
+	uint32_t acl;          /* likewise */
+	bool ephemeral;
+	int64_t ttl_ms; /* as in struct ttl; 0 for none */
+};
+/* Adds a node, whoever asks; the checks are the caller's. Returns its handle. */
+uint32_t op_add_node(const struct op_context *c, const struct new_node *node);
 /* Takes a node away, whoever asks; the checks are the caller's. */
 void op_remove_node(const struct op_context *c, uint32_t handle, struct rt_slice path);
 /* Gives a node that data and version, whoever asks. What it had is the caller's. */
 struct rt_blob *op_set_node(const struct op_context *c, uint32_t handle, struct rt_slice path,
 	struct rt_slice data, int32_t version);
+/* The same with a block, which it takes over. */
+struct rt_blob *op_set_block(
+	const struct op_context *c, uint32_t handle, struct rt_slice path, struct rt_blob *block);
+/* What a setData of this entry makes of the node's counters. */
+struct written op_next_written(const struct op_context *c, const struct znode *n);
+/* Sets znode_created of a node that never has children. Only the state file is told. */
+void op_set_counter(const struct op_context *c, uint32_t handle, int64_t value);
 void undo_all(struct state *s);
 void undo_forget(struct state *s);
 

@@ -1,4 +1,5 @@
 /* The state as a state file has it. Rows come from a disk: whatever they say is input. */
+#include "daemon/state/keys/keyspace_hooks.h"
 #include "daemon/state/state_int.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -86,13 +87,30 @@ static bool row_plausible(const struct state *s, const struct disk_nodes *row)
 	if (row->id <= 0 || row->acl <= 0 || row->acl >= s->acls.cap ||
 		s->acls.lists[row->acl] == NULL)
 		return false;
-	if (row->name.p == NULL || root != (row->name.len == 0) ||
-		memchr(row->name.p, '/', row->name.len) != NULL)
-		return false;
+	return row->name.p != NULL && root == (row->name.len == 0) &&
+	       memchr(row->name.p, '/', row->name.len) == NULL;
+}
+
+/* Of any node but a key, for which these columns mean something else. */
+static bool type_plausible(const struct state *s, const struct disk_nodes *row)
+{
 	if (row->ttl_ms < TTL_CONTAINER || row->ttl_ms >= TTL_END_MS)
 		return false;
 	return row->owner == 0 ||
 	       (session_find(s, row->owner) != NULL && row->created == 0 && row->ttl_ms == 0);
+}
+
+static void load_type(struct state *s, uint32_t handle, const struct disk_nodes *row)
+{
+	if (row->owner != 0) {
+		tree_set_owner(s, handle, session_find(s, row->owner));
+	} else if (row->created != 0 || row->cversion != 0 || row->pzxid != row->czxid) {
+		struct kids *k = tree_kids(s, handle);
+		k->created = row->created;
+		k->cversion = row->cversion;
+		k->pzxid = row->pzxid;
+	}
+	ttl_set(s, handle, row->ttl_ms);
 }
 
 bool state_load_node(struct state *s, const struct disk_nodes *row)
@@ -106,27 +124,29 @@ bool state_load_node(struct state *s, const struct disk_nodes *row)
 		parent = row->parent == l->parent_id ? l->parent : handle_of(s, row->parent);
 	if (root ? s->counts.nodes != 0 : parent == 0 || znode_is_ephemeral(tree_at(s, parent)))
 		return false;
+	bool in_keyspace = !root && znode_part(tree_at(s, parent)) != PART_NONE;
+	bool is_key = in_keyspace && keyspace_names_key(tree_at(s, parent), row->name);
+	if (!is_key && !type_plausible(s, row))
+		return false;
 	struct rt_slice path = root ? rt_slice_str("/") : path_of_child(s, l, parent, row->name);
 	s->next_node_id = row->id;
 	struct written w = { row->mzxid, row->mtime, row->version, row->aversion };
 	bool written = w.mzxid != row->czxid || w.mtime_ms != row->ctime || w.version != 0 ||
 		       w.aversion != 0;
-	uint32_t handle = tree_load(
-		s, parent, path, path.len - row->name.len, row->data, written ? &w : NULL);
+	struct rt_blob *block = in_keyspace ? keyspace_load_block(s, parent, path, row, written ? &w : NULL)
+					    : block_new(row->name, row->data, written ? &w : NULL);
+	if (block == NULL)
+		return false;
+	uint32_t handle = tree_load(s, parent, path, block);
 	struct znode *n = tree_at(s, handle);
 	znode_set_acl(n, (uint32_t)row->acl);
 	acl_ref(&s->acls, n->acl);
 	n->czxid = row->czxid;
 	n->ctime_ms = row->ctime;
-	if (row->owner != 0) {
-		tree_set_owner(s, handle, session_find(s, row->owner));
-	} else if (row->created != 0 || row->cversion != 0 || row->pzxid != row->czxid) {
-		struct kids *k = tree_kids(s, handle);
-		k->created = row->created;
-		k->cversion = row->cversion;
-		k->pzxid = row->pzxid;
-	}
-	ttl_set(s, handle, row->ttl_ms);
+	if (!is_key)
+		load_type(s, handle, row);
+	if (!keyspace_load_node(s, handle, path))
+		return false;
 	s->digest += digest_of_stat(s, n) + digest_of_data(n);
 	return true;
 }
@@ -149,7 +169,7 @@ bool state_loaded(struct state *s, int64_t zxid, int64_t next_node_id, uint64_t 
 	if (!tree_loaded(s))
 		return false;
 	quota_loaded(s);
-	if (!access_loaded(s))
+	if (!access_loaded(s) || !keyspaces_loaded(s))
 		return false;
 	s->zxid = zxid;
 	s->next_node_id = next_node_id;

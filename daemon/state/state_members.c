@@ -1,5 +1,6 @@
 /* Who belongs to the ensemble: kept as the entry had it, and shown at /zookeeper/config as ZooKeeper shows it. */
 #include "daemon/base/member.h"
+#include "daemon/state/keys/keyspace_hooks.h"
 #include "daemon/state/state_int.h"
 
 #define CONFIG_NODE "/zookeeper/config"
@@ -83,8 +84,10 @@ static void leave(struct state *s, int64_t zxid, int64_t time_ms, bool ends_sess
 	};
 	/* Clients may have seen writes that are lost. Expiry is the one signal that makes every client distrust its
 	 * caches and its locks. */
-	if (ends_sessions)
+	if (ends_sessions) {
 		sessions_end_all(&c);
+		keyspaces_restart(&c);
+	}
 	if (s->members != NULL)
 		s->digest -= digest_of_members(s->members_zxid, rt_blob_slice(s->members));
 	rt_blob_unref(s->members);

@@ -11,6 +11,7 @@ struct op_reader {
 	uint32_t count; /* of operations so far */
 	bool conditional;
 	uint32_t then_count;
+	struct rt_slice written; /* the path of the last operation, if that is a create or setData */
 };
 
 static struct op_reader op_reader_of(struct rt_slice body)
@@ -24,7 +25,15 @@ static bool op_decode(struct op_reader *in, struct write *w)
 	bool allowed = place == OP_MULTI_FIRST
 			       ? in->count == 0
 			       : place == OP_MULTI_ANY || (place != OP_MULTI_NEVER && in->conditional);
-	return allowed && write_decode(&in->r, w);
+	if (!allowed || !write_decode(&in->r, w))
+		return false;
+	/* A KEYS_ATTRIBUTES completes the write before it, in the same branch. */
+	if (w->op == WIRE_OP_PANDO_KEYS_ATTRIBUTES &&
+		(!rt_slice_eq(w->q.path, in->written) || (in->conditional && in->count - 1 == in->then_count)))
+		return false;
+	bool writes = op_creates(w->op) || w->op == WIRE_OP_SET_DATA;
+	in->written = writes ? w->q.path : (struct rt_slice){ 0 };
+	return true;
 }
 
 /* The next operation; false at the end, or (and r.bad) where something is wrong. */
@@ -161,28 +170,44 @@ bool multi_expand(struct txn_expansion *sum, struct rt_slice body)
 	return !in.r.bad;
 }
 
+struct txn_start txn_begin(const struct op_context *c)
+{
+	return (struct txn_start){ c->fb->change_count, c->s->digest };
+}
+
+void txn_end(const struct op_context *c, const struct txn_start *start, bool keeps)
+{
+	if (keeps) {
+		undo_forget(c->s);
+		return;
+	}
+	undo_all(c->s);
+	/* lists that a refused create brought and took with it were counted in and out */
+	c->s->digest = start->digest;
+	feed_truncate(c->fb, start->changes);
+}
+
+/* The KEYS_ATTRIBUTES that is part of this operation, or NULL. */
+static const struct keys_attributes_request *attributes_of(const struct write *op, const struct write *end)
+{
+	bool has_some = op + 1 < end && op[1].op == WIRE_OP_PANDO_KEYS_ATTRIBUTES;
+	return has_some ? &op[1].q.keys_attributes : NULL;
+}
+
 /* Returns the index of the operation that was refused, or count. */
 static uint32_t run_atomically(const struct op_context *outer, struct write *ops, uint32_t count)
 {
 	struct op_context c = *outer;
-	struct state *s = c.s;
-	uint32_t changes = c.fb->change_count;
-	uint64_t digest = s->digest;
+	struct txn_start start = txn_begin(&c);
 	uint32_t refused = 0;
 	c.undo = true;
 	for (; refused < count; refused++) {
+		c.key_attributes = attributes_of(&ops[refused], ops + count);
 		write_run(&c, &ops[refused]);
 		if (txn_failed(&ops[refused]))
 			break;
 	}
-	if (refused < count) {
-		undo_all(s);
-		/* lists that a refused create brought and took with it were counted in and out */
-		s->digest = digest;
-		feed_truncate(c.fb, changes);
-	} else {
-		undo_forget(s);
-	}
+	txn_end(&c, &start, refused == count);
 	return refused;
 }
 
@@ -202,7 +227,7 @@ static struct rt_slice run_conditional(const struct op_context *c, struct write 
 	return answer_encode(c, &choice, branch, length, refused);
 }
 
-static void budget_done(const struct op_context *c)
+void txn_budget_done(const struct op_context *c)
 {
 	c->fb->expanded_bytes += c->budget->acls.checked_bytes;
 	acl_memo_clear(&c->budget->acls);
@@ -225,7 +250,7 @@ int op_multi(const struct op_context *outer, struct write *w)
 	else
 		w->answer = answer_encode(&c, NULL, ops, count, run_atomically(&c, ops, count));
 	rt_free(ops);
-	budget_done(&c);
+	txn_budget_done(&c);
 	return ZK_OK;
 }
 
@@ -235,5 +260,5 @@ void multi_run_one(const struct op_context *outer, struct write *w)
 	struct txn_budget budget = { 0 };
 	c.budget = &budget;
 	run_atomically(&c, w, 1);
-	budget_done(&c);
+	txn_budget_done(&c);
 }

@@ -1,5 +1,6 @@
 /* The operations on the tree, one function each, with ZooKeeper's order of checks; and how a multi's are
  * taken back. Each operation checks first and changes then: it changes everything or nothing. */
+#include "daemon/state/keys/keyspace_hooks.h"
 #include "daemon/state/state_txn.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_mem.h"
@@ -24,12 +25,21 @@ static void undo_keep_parent(struct undo *u, const struct kids *k)
 	u->parent_created = k->created;
 }
 
+/* A node's ACL or pzxid has changed, and its block has not. */
+static void note_stat(struct state *s, uint32_t handle)
+{
+	const struct znode *n = tree_at(s, handle);
+	if (znode_part(n) != PART_NONE)
+		keyspace_update(s, handle, znode_block(n));
+}
+
 static void undo_counters(struct state *s, uint32_t parent, const struct undo *u)
 {
 	struct kids *k = tree_kids(s, parent);
 	k->cversion = u->parent_cversion;
 	k->pzxid = u->parent_pzxid;
 	k->created = u->parent_created;
+	note_stat(s, parent);
 }
 
 static void undo_parent(struct state *s, const struct undo *u)
@@ -58,6 +68,7 @@ void undo_all(struct state *s)
 		case UNDO_ACL:
 			acl_unref(s, tree_at(s, u->node)->acl);
 			znode_set_acl(tree_at(s, u->node), u->acl);
+			note_stat(s, u->node);
 			break;
 		case UNDO_SEQUENCE:
 			undo_counters(s, u->node, u);
@@ -124,9 +135,9 @@ struct wire_stat state_wire_stat(const struct base_stat *st)
 	};
 }
 
-/* Tells the feed about a node; path lives in the arena already. */
+/* Tells the feed about a node; path lives in the arena already. before: the block that it had, or NULL. */
 static void tell(const struct op_context *c, enum change_kind kind, uint32_t handle,
-	struct rt_slice path, const struct change_past *past)
+	struct rt_slice path, const struct change_past *past, struct rt_blob *before)
 {
 	struct change *ch = feed_change(c->fb);
 	const struct znode *n = tree_at(c->s, handle);
@@ -135,6 +146,8 @@ static void tell(const struct op_context *c, enum change_kind kind, uint32_t han
 	change_fill(c->s, c->fb, n, &ch->node);
 	ch->node.path = path;
 	ch->node.past = past;
+	if (znode_is_key(n))
+		ch->node.key = keyspace_note_change(c, kind, n, before);
 	ch->node.readers = acl_readers(&c->s->acls, n->acl);
 	if (n->parent != 0)
 		ch->node.parent_readers = acl_readers(&c->s->acls, tree_at(c->s, n->parent)->acl);
@@ -155,6 +168,8 @@ static void child_changed(const struct op_context *c, uint32_t parent, struct ki
 	k->pzxid = c->zxid;
 	s->digest += digest_of_stat(s, p);
 	touch_node(s, parent);
+	if (k->part != PART_NONE)
+		note_stat(s, parent);
 	if (k->count == 0)
 		ttl_emptied(s, k, c->elapsed_ms);
 }
@@ -250,6 +265,8 @@ static int create_judge(const struct op_context *c, const struct write *w, struc
 		return ZK_NODE_EXISTS;
 	if (znode_is_ephemeral(parent))
 		return ZK_NO_CHILDREN_FOR_EPHEMERALS;
+	if (c->level >= DISK_KEYSPACE_LEVEL && rt_slice_is(*ret_path, KEYSPACES_PATH))
+		return cost_refuse(c, COST_KEY_RESERVED);
 	enum cost_limit limit = mode->ephemeral ? ephemeral_limit(c, *ret_path) : COST_WITHIN_LIMITS;
 	if (limit != COST_WITHIN_LIMITS) {
 		c->fb->ephemerals_refused++;
@@ -258,42 +275,51 @@ static int create_judge(const struct op_context *c, const struct write *w, struc
 	return quota_judge_create(c, *ret_parent, *ret_path, q->data.len);
 }
 
+uint32_t op_add_node(const struct op_context *c, const struct new_node *node)
+{
+	struct state *s = c->s;
+	struct kids *k = tree_kids(s, node->parent);
+	struct change_past *past = provenance_parent(c, node->parent, NULL);
+	provenance_new_acl(c, past, node->acl);
+	uint32_t handle = tree_insert_block(s, node->parent, node->path, node->block);
+	if (c->undo)
+		undo_keep_parent(undo_push(s, UNDO_CREATE, handle), k);
+	struct znode *n = tree_at(s, handle);
+	znode_set_acl(n, node->acl);
+	n->czxid = c->zxid;
+	n->ctime_ms = c->time_ms;
+	if (node->ephemeral)
+		tree_set_owner(s, handle, c->session);
+	ttl_set(s, handle, node->ttl_ms);
+	if (k->part != PART_NONE)
+		keyspace_enter(s, handle);
+	s->digest += digest_of_stat(s, n) + digest_of_data(n);
+	child_changed(c, node->parent, k, true);
+	tell(c, CHANGE_CREATED, handle, node->path, past, NULL);
+	return handle;
+}
+
 int op_create(const struct op_context *c, struct write *w)
 {
 	struct state *s = c->s;
-	struct create_mode mode;
-	struct rt_slice path;
-	uint32_t parent = 0, acl = 0;
-	int err = create_judge(c, w, &mode, &path, &parent, &acl);
+	struct create_mode mode = { 0 };
+	struct new_node node = { 0 };
+	struct rt_slice data = w->q.create.data;
+	int err = create_judge(c, w, &mode, &node.path, &node.parent, &node.acl);
+	if (err == ZK_OK && znode_part(tree_at(s, node.parent)) != PART_NONE)
+		err = keyspace_create_block(c, node.parent, node.path, data,
+			!mode.ephemeral && !mode.sequential && mode.ttl_ms == 0, &node.block);
+	else if (err == ZK_OK)
+		node.block = block_new(path_name(node.path), data, NULL);
 	if (err != ZK_OK) {
-		if (acl != 0)
-			acl_unref(s, acl);
+		if (node.acl != 0)
+			acl_unref(s, node.acl);
 		return err;
 	}
-	struct kids *k = tree_kids(s, parent);
-	struct change_past *past = provenance_parent(c, parent, NULL);
-	provenance_new_acl(c, past, acl);
-	struct undo before;
-	undo_keep_parent(&before, k);
-	uint32_t handle =
-		tree_insert(s, parent, path, (uint32_t)path_last_slash(path) + 1, w->q.create.data);
-	if (c->undo)
-		undo_keep_parent(undo_push(s, UNDO_CREATE, handle),
-			&(struct kids){ .created = before.parent_created,
-				.pzxid = before.parent_pzxid,
-				.cversion = before.parent_cversion });
-	struct znode *n = tree_at(s, handle);
-	znode_set_acl(n, acl);
-	n->czxid = c->zxid;
-	n->ctime_ms = c->time_ms;
-	if (mode.ephemeral)
-		tree_set_owner(s, handle, c->session);
-	ttl_set(s, handle, mode.ttl_ms);
-	s->digest += digest_of_stat(s, n) + digest_of_data(n);
-	child_changed(c, parent, k, true);
-	tell(c, CHANGE_CREATED, handle, path, past);
-	w->path = path;
-	state_stat_of(s, n, &w->stat);
+	node.ephemeral = mode.ephemeral;
+	node.ttl_ms = mode.ttl_ms;
+	w->path = node.path;
+	state_stat_of(s, tree_at(s, op_add_node(c, &node)), &w->stat);
 	return ZK_OK;
 }
 
@@ -310,7 +336,7 @@ void op_remove_node(const struct op_context *c, uint32_t handle, struct rt_slice
 	s->digest -= digest_of_stat(s, n) + digest_of_data(n);
 	tree_unlink(s, handle);
 	child_changed(c, parent, k, false);
-	tell(c, CHANGE_DELETED, handle, path, past);
+	tell(c, CHANGE_DELETED, handle, path, past, znode_block(n));
 	if (!c->undo)
 		tree_free(s, handle);
 }
@@ -334,6 +360,9 @@ int op_delete(const struct op_context *c, struct write *w)
 	const struct znode *n = tree_at(s, handle);
 	if (!version_fits(q->version, znode_written(n).version))
 		return ZK_BAD_VERSION;
+	int err = znode_part(n) != PART_NONE ? keyspace_judge_op(c, n, WIRE_OP_DELETE) : ZK_OK;
+	if (err != ZK_OK)
+		return err;
 	const struct kids *k = znode_kids(n);
 	if (k != NULL && k->count != 0)
 		return ZK_NOT_EMPTY;
@@ -341,19 +370,45 @@ int op_delete(const struct op_context *c, struct write *w)
 	return ZK_OK;
 }
 
-struct rt_blob *op_set_node(const struct op_context *c, uint32_t handle, struct rt_slice path,
-	struct rt_slice data, int32_t version)
+struct rt_blob *op_set_block(
+	const struct op_context *c, uint32_t handle, struct rt_slice path, struct rt_blob *block)
 {
 	struct state *s = c->s;
 	const struct znode *n = tree_at(s, handle);
 	struct change_past *past = provenance_past(c, handle);
 	cost_old_data(c, n);
 	s->digest -= digest_of_stat(s, n) + digest_of_data(n);
-	struct written w = { c->zxid, c->time_ms, version, znode_written(n).aversion };
-	struct rt_blob *before = tree_write(s, handle, data, &w);
+	struct rt_blob *before = tree_set_block(s, handle, block);
 	s->digest += digest_of_stat(s, n) + digest_of_data(n);
-	tell(c, CHANGE_DATA, handle, path, past);
+	tell(c, CHANGE_DATA, handle, path, past, before);
 	return before;
+}
+
+struct written op_next_written(const struct op_context *c, const struct znode *n)
+{
+	struct written old = znode_written(n);
+	return (struct written){ c->zxid, c->time_ms, plus_one(old.version), old.aversion };
+}
+
+struct rt_blob *op_set_node(const struct op_context *c, uint32_t handle, struct rt_slice path,
+	struct rt_slice data, int32_t version)
+{
+	const struct znode *n = tree_at(c->s, handle);
+	struct written w = op_next_written(c, n);
+	w.version = version;
+	return op_set_block(c, handle, path, block_new(znode_name(n), data, &w));
+}
+
+void op_set_counter(const struct op_context *c, uint32_t handle, int64_t value)
+{
+	struct state *s = c->s;
+	struct kids *k = tree_kids(s, handle);
+	if (c->undo)
+		undo_keep_parent(undo_push(s, UNDO_SEQUENCE, handle), k);
+	s->digest -= digest_of_stat(s, tree_at(s, handle));
+	k->created = value;
+	s->digest += digest_of_stat(s, tree_at(s, handle));
+	touch_node(s, handle);
 }
 
 /* What to say of a path where no node is. A path is looked at closely only here: that of a node is valid. */
@@ -375,11 +430,15 @@ int op_set(const struct op_context *c, struct write *w)
 	int err = quota_judge_set(c, handle, q->data.len);
 	if (err != ZK_OK)
 		return err;
-	int32_t version = znode_written(n).version;
-	if (!version_fits(q->version, version))
+	if (!version_fits(q->version, znode_written(n).version))
 		return ZK_BAD_VERSION;
-	struct rt_blob *before =
-		op_set_node(c, handle, feed_copy(c->fb, q->path), q->data, plus_one(version));
+	struct written now = op_next_written(c, n);
+	struct rt_blob *block = NULL;
+	if (znode_part(n) == PART_NONE)
+		block = block_new(znode_name(n), q->data, &now);
+	else if ((err = keyspace_set_block(c, handle, q->data, &now, &block)) != ZK_OK)
+		return err;
+	struct rt_blob *before = op_set_block(c, handle, feed_copy(c->fb, q->path), block);
 	if (c->undo)
 		undo_push(s, UNDO_SET, handle)->block = before;
 	else
@@ -403,6 +462,8 @@ int op_set_acl(const struct op_context *c, struct write *w)
 		  : !op_permitted(c, n, w)                               ? ZK_NO_AUTH
 		  : !version_fits(q->version, znode_written(n).aversion) ? ZK_BAD_VERSION
 									 : ZK_OK;
+	if (err == ZK_OK)
+		err = keyspace_judge_op(c, n, WIRE_OP_SET_ACL);
 	if (err != ZK_OK) {
 		acl_unref(s, acl);
 		return err;
@@ -419,13 +480,15 @@ int op_set_acl(const struct op_context *c, struct write *w)
 	now.aversion = plus_one(now.aversion);
 	struct rt_blob *before = znode_block(n);
 	c->fb->expanded_bytes += c->undo ? 0 : before->len;
-	znode_set_block(n, block_new(znode_name(n), znode_data(n), &now));
+	znode_set_block(n, keyspace_copy_block(n, &now));
+	if (znode_part(n) != PART_NONE)
+		keyspace_update(s, handle, before);
+	s->digest += digest_of_stat(s, n);
+	tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path), past, before);
 	if (c->undo)
 		undo_push(s, UNDO_SET, handle)->block = before;
 	else
 		rt_blob_unref(before);
-	s->digest += digest_of_stat(s, n);
-	tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path), past);
 	state_stat_of(s, n, &w->stat);
 	/* It has copied the node's data, which a multi must not be able to do without end. */
 	return !c->undo || txn_charge(c, 0, w->stat.data_bytes) ? ZK_OK : ZK_OVER_LIMIT;
@@ -470,6 +533,9 @@ int op_raise(const struct op_context *c, struct write *w)
 		return ZK_BAD_ARGUMENTS;
 	if (!op_permitted(c, n, w))
 		return ZK_NO_AUTH;
+	int err = keyspace_judge_op(c, n, WIRE_OP_PANDO_RAISE);
+	if (err != ZK_OK)
+		return err;
 	const struct kids *k = znode_kids(n);
 	struct written now = znode_written(n);
 	bool sequence = q->sequence > (k != NULL ? k->created : 0),
@@ -492,7 +558,7 @@ int op_raise(const struct op_context *c, struct write *w)
 		now.aversion = aversion ? q->aversion : now.aversion;
 		undo_push(s, UNDO_SET, handle)->block = tree_write(s, handle, znode_data(n), &now);
 		/* Like a new ACL, this rewrites the node's row and fires no watch. */
-		tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path), past);
+		tell(c, CHANGE_ACL, handle, feed_copy(c->fb, q->path), past, NULL);
 	}
 	s->digest += digest_of_stat(s, n);
 	state_stat_of(s, n, &w->stat);

@@ -99,6 +99,8 @@ void provenance_result(const struct op_context *c, int32_t op, const struct resu
 	e->cause = op == WIRE_OP_CLOSE_SESSION ? WIRE_CAUSE_SESSION_CLOSED : WIRE_CAUSE_REQUEST;
 	if (op == WIRE_OP_PANDO_TERMINATE_SESSION)
 		e->cause = WIRE_CAUSE_SESSION_TERMINATED;
+	if (op == WIRE_OP_PANDO_KEYS_REVOKE)
+		e->cause = WIRE_CAUSE_LEASE_REVOKED;
 	if (e->op == 0) /* a multi may have named its only operation */
 		e->op = op;
 	e->access = r->access;

@@ -54,6 +54,8 @@ static struct quota *quota_at(const struct state *s, uint32_t handle)
 	return q;
 }
 
+bool quota_is_set(const struct state *s, uint32_t handle) { return quota_at(s, handle) != NULL; }
+
 /* Q2 */
 static void aim(struct state *s, struct quota *q, uint32_t target)
 {

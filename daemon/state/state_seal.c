@@ -1,5 +1,6 @@
 /* The end of a batch: what the state file needs beside what watchers and clients do. A node whose children came
  * and went, a session that wrote, a list that is new: each is told once a batch, however often it changed. */
+#include "daemon/state/keys/keyspace_hooks.h"
 #include "daemon/state/state_int.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -64,7 +65,6 @@ void touched_done(struct state *s)
 void change_fill(const struct state *s, struct feed_batch *fb, const struct znode *n,
 	struct change_node *ret)
 {
-	const struct kids *k = znode_kids(n);
 	struct rt_blob *data = znode_share_data(n);
 	*ret = (struct change_node){
 		.id = n->id,
@@ -72,7 +72,8 @@ void change_fill(const struct state *s, struct feed_batch *fb, const struct znod
 		.data = data,
 		.name = data != NULL ? znode_name(n) : feed_copy(fb, znode_name(n)),
 		.name_in_data = data != NULL,
-		.created = k != NULL ? k->created : 0,
+		.keyspace = znode_part(n) != PART_NONE ? keyspace_number(s, n) : 0,
+		.created = znode_created(n),
 		.ttl_ms = ttl_of(n),
 		.acl = n->acl,
 	};

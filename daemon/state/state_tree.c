@@ -2,9 +2,10 @@
  *
  * T1  every live node but the root is in the list of its parent's kids, and that list's length is kids->count
  * T2  every live node is in exactly one of the two tables of paths, under its hash
- * T3  an ephemeral node has no kids and is in its session's list of them
+ * T3  an ephemeral node has no kids and is in its session's list of them; a key has no kids either
  * T4  kids->below and below_bytes sum up all live nodes under the node
  * T5  a handle is free (id 0), or live, or unlinked by an operation that is not finished */
+#include "daemon/state/keys/keyspace_hooks.h"
 #include "daemon/state/state_int.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
@@ -235,7 +236,7 @@ static uint32_t handle_new(struct state *s)
 struct kids *tree_kids(struct state *s, uint32_t handle)
 {
 	struct znode *n = tree_at(s, handle);
-	ASSERT(!znode_is_ephemeral(n)); /* T3 */
+	ASSERT(!znode_is_ephemeral(n) && !znode_is_key(n)); /* T3 */
 	if (n->shape == ZNODE_PLAIN) {
 		struct kids *k = rt_alloc(sizeof *k);
 		*k = (struct kids){ .block = n->u.block, .pzxid = n->czxid };
@@ -288,20 +289,16 @@ static void weigh(struct state *s, uint32_t handle, int32_t nodes, int64_t bytes
 }
 
 /* A node that is counted, and among nobody's children yet. */
-static uint32_t node_new(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
-	struct rt_slice data, const struct written *written)
+static uint32_t node_new(struct state *s, uint32_t parent, struct rt_slice path, struct rt_blob *block)
 {
-	ASSERT(name_at <= path.len);
-	struct rt_slice name = { path.p + name_at, path.len - name_at };
 	uint32_t handle = handle_new(s);
-	*tree_at(s, handle) = (struct znode){
-		.u.block = block_new(name, data, written), .parent = parent, .id = s->next_node_id++
-	};
+	*tree_at(s, handle) =
+		(struct znode){ .u.block = block, .parent = parent, .id = s->next_node_id++ };
 	if (parent != 0)
 		(void)tree_kids(s, parent);
 	s->counts.nodes++;
-	s->counts.data_bytes += path.len + data.len;
-	weigh(s, parent, 1, data.len);
+	s->counts.data_bytes += path.len + block->len;
+	weigh(s, parent, 1, block->len);
 	return handle;
 }
 
@@ -315,10 +312,9 @@ static void come_first(struct state *s, uint32_t handle)
 	sibling_link(s, handle);
 }
 
-uint32_t tree_load(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
-	struct rt_slice data, const struct written *written)
+uint32_t tree_load(struct state *s, uint32_t parent, struct rt_slice path, struct rt_blob *block)
 {
-	uint32_t handle = node_new(s, parent, path, name_at, data, written);
+	uint32_t handle = node_new(s, parent, path, block);
 	tree_at(s, handle)->hash = tree_hash(s, path);
 	return handle;
 }
@@ -358,7 +354,14 @@ bool tree_loaded(struct state *s)
 uint32_t tree_insert(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
 	struct rt_slice data)
 {
-	uint32_t handle = node_new(s, parent, path, name_at, data, NULL);
+	ASSERT(name_at <= path.len);
+	struct rt_slice name = { path.p + name_at, path.len - name_at };
+	return tree_insert_block(s, parent, path, block_new(name, data, NULL));
+}
+
+uint32_t tree_insert_block(struct state *s, uint32_t parent, struct rt_slice path, struct rt_blob *block)
+{
+	uint32_t handle = node_new(s, parent, path, block);
 	come_first(s, handle);
 	table_add(&s->paths, handle, tree_hash(s, path));
 	quota_came(s, handle, path);
@@ -375,6 +378,8 @@ struct rt_blob *tree_set_block(struct state *s, uint32_t handle, struct rt_blob 
 	if (more != 0)
 		weigh(s, n->parent, 0, more);
 	quota_set(s, handle);
+	if (znode_part(n) != PART_NONE)
+		keyspace_update(s, handle, before);
 	return before;
 }
 
@@ -427,6 +432,8 @@ void tree_unlink(struct state *s, uint32_t handle)
 	ASSERT(handle != ROOT);
 	ASSERT(znode_kids(n) == NULL || znode_kids(n)->count == 0);
 	quota_goes(s, handle);
+	if (znode_part(n) != PART_NONE)
+		keyspace_unlink(s, handle);
 	struct rt_slice path = path_of(s, n);
 	s->counts.data_bytes -= path.len + znode_block(n)->len;
 	table_remove(&s->paths, handle, tree_hash(s, path));
@@ -449,6 +456,8 @@ void tree_relink(struct state *s, uint32_t handle)
 	sibling_link(s, handle);
 	weigh(s, n->parent, 1, znode_block(n)->len);
 	quota_came(s, handle, path);
+	if (znode_part(n) != PART_NONE)
+		keyspace_link(s, handle);
 	s->counts.nodes++;
 	s->counts.data_bytes += path.len + znode_block(n)->len;
 	if (znode_is_ephemeral(n)) {

@@ -25,6 +25,18 @@ write_fn txn_check_not_exists, txn_remove_recursive, txn_create_parents, txn_rea
 /* Charges c->budget. False if the entry may not do so much more. */
 bool txn_charge(const struct op_context *c, uint64_t nodes, uint64_t bytes);
 
+/* What a rollback returns to. */
+struct txn_start {
+	uint32_t changes;
+	uint64_t digest;
+};
+/* state_multi.c: before operations with op_context.undo. */
+struct txn_start txn_begin(const struct op_context *c);
+/* After them: keeps all that they did, or takes it back. */
+void txn_end(const struct op_context *c, const struct txn_start *start, bool keeps);
+/* The end of c->budget. */
+void txn_budget_done(const struct op_context *c);
+
 /* Whether its result rolls the multi back: any error, except that a read found no node. */
 bool txn_failed(const struct write *w);
 
@@ -38,6 +50,7 @@ struct txn_expansion {
 	uint32_t parts; /* of a multi */
 	enum cost_limit limit;
 	uint64_t parents; /* that they create */
+	uint64_t keys;    /* the paths of the keys that they put, and of their directories */
 	uint64_t answers; /* to their reads */
 	uint64_t deletes; /* LIMIT_TXN_NODE_WEIGHT for each node */
 	uint64_t copies;  /* of data, by a multi's setACL and raise */
@@ -57,6 +70,9 @@ int txn_bytes_order(struct rt_slice a, struct rt_slice b);
 
 /* Whether every comparison has a path, and a known target and relation. */
 bool compares_valid(struct rt_vec compares);
+
+/* Whether an order, as memcmp returns it, satisfies one of enum wire_compare_relation. */
+bool txn_relation_holds(uint8_t relation, int order);
 
 /* Evaluates all of them. If one is not permitted, `err` says why and `first_false` which. */
 struct wire_if_response compares_run(const struct op_context *c, struct rt_vec compares);

@@ -1,4 +1,5 @@
 /* What readers see; and the walks over everything for tests and check builds. */
+#include "daemon/state/keys/keyspace_hooks.h"
 #include "daemon/state/state_int.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_mem.h"
@@ -246,6 +247,7 @@ void state_check(const struct state *s)
 	}
 	quota_check(s);
 	indexes_check(s);
+	keyspaces_check(s);
 	ASSERT(nodes == s->counts.nodes);
 	ASSERT(nodes == s->paths.count);
 	ASSERT(ephemerals == s->counts.ephemerals);
@@ -290,8 +292,13 @@ static void dump_node(const struct state *s, const struct named_node *x, struct 
 		(long long)n->id, (long long)st.czxid, (long long)st.mzxid, (long long)st.pzxid,
 		(long long)st.ctime_ms, (long long)st.mtime_ms, st.version, st.cversion,
 		st.aversion, (unsigned long long)st.owner, st.children);
-	rt_buf_fmt(out, " created=%lld",
-		(long long)(znode_kids(n) != NULL ? znode_kids(n)->created : 0));
+	rt_buf_fmt(out, " created=%lld", (long long)znode_created(n));
+	if (znode_is_key(n)) {
+		struct keys_pair pair = keyspace_pair(znode_block(n));
+		pair.value.len = 0;
+		rt_buf_str(out, " pair=");
+		keys_pair_dump(out, &pair);
+	}
 	if (ttl_of(n) != 0)
 		rt_buf_fmt(out, " ttl=%lld", (long long)ttl_of(n));
 	rt_buf_str(out, " data=");

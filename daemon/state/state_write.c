@@ -1,4 +1,5 @@
 /* Operations that apply runs, alone or inside a multi: their decoders, and the one way to run them. */
+#include "daemon/state/keys/keyspace_hooks.h"
 #include "daemon/state/state_txn.h"
 
 #define DECODER(name, record, member) \
@@ -17,6 +18,24 @@ DECODER(decode_remove, remove_recursive_request, remove)
 DECODER(decode_terminate, terminate_request, terminate)
 DECODER(decode_purge, history_purge_request, purge)
 DECODER(decode_parents, create_parents_request, parents)
+
+#define KEYS_DECODER(name, record, member) \
+	static bool name(struct rt_reader *r, struct write *w) \
+	{ \
+		return keys_##record##_decode(r, &w->q.member) == 0 && \
+		       keyspace_is_valid(&w->q.member.space); \
+	}
+
+KEYS_DECODER(decode_keys_write, txn_request, keys_write)
+KEYS_DECODER(decode_keys_compact, compact_request, keys_compact)
+KEYS_DECODER(decode_keys_open, open_request, keys_open)
+KEYS_DECODER(decode_keys_grant, grant_request, keys_grant)
+KEYS_DECODER(decode_keys_lease, lease_request, keys_lease)
+
+static bool decode_keys_attributes(struct rt_reader *r, struct write *w)
+{
+	return keys_attributes_request_decode(r, &w->q.keys_attributes) == 0;
+}
 
 /* createTTL's body is create's with the time behind it. */
 static bool decode_create_ttl(struct rt_reader *r, struct write *w)
@@ -102,5 +121,7 @@ void write_run(const struct op_context *c, struct write *w)
 
 bool state_grows(int32_t op, struct rt_slice body)
 {
+	if (op == WIRE_OP_PANDO_KEYS_WRITE)
+		return keyspace_write_grows(body);
 	return op == WIRE_OP_MULTI ? multi_grows(body) : op_def(op)->grows;
 }

@@ -123,7 +123,8 @@ struct keys_lease_state keyspace_lease_state(
 /* What a transaction holds, at any depth and in both branches. */
 struct keyspace_txn_facts {
 	bool is_malformed; /* it does not decode, or has an unknown kind, target, relation or flag */
-	uint8_t status; /* OK, or the first fault that the request itself shows, in etcd's order */
+	uint8_t status;  /* OK, or the first fault that the request itself shows, in etcd's order */
+	bool reads_past; /* a range names a revision */
 	uint32_t puts, deletes, ranges, compares; /* guards count as comparisons */
 };
 /* Takes O(n log n) of its operations. A transaction with puts or deletes gets PAST_IN_WRITE for a past range. */
@@ -145,7 +146,7 @@ struct range_collector {
 bool range_is_descending(const struct keys_range *q);
 /* Whether the range has to look at every key of its span, however small its limit. */
 bool range_examines_all(const struct keys_range *q);
-/* It takes about twice max_bytes of memory at most, and three times that while it sorts. */
+/* It holds twice max_bytes and one pair at most, and needs as much again while it sorts. */
 void range_collector_init(
 	struct range_collector *c, const struct keys_range *q, uint64_t max_bytes);
 void range_collector_done(struct range_collector *c);

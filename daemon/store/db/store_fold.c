@@ -164,12 +164,18 @@ static struct store_row birth_row(const struct row_pool *p, const struct birth *
 				.mtime_ms = ctime_ms } } };
 }
 
+/* The column ttl_ms. */
+static int64_t ttl_column(const struct change_node *c)
+{
+	return c->key != NULL ? c->key->lock_index : c->ttl_ms;
+}
+
 static bool is_as_made(const struct change_node *c)
 {
 	const struct base_stat *s = &c->stat;
 	return s->mzxid == s->czxid && s->pzxid == s->czxid && s->mtime_ms == s->ctime_ms &&
 	       s->owner == 0 && s->version == 0 && s->cversion == 0 && s->aversion == 0 &&
-	       c->created == 0 && c->ttl_ms == 0;
+	       c->created == 0 && ttl_column(c) == 0;
 }
 
 /* False when a birth cannot say all of that node. */
@@ -352,7 +358,7 @@ static void fold_node(struct store_fold *fold, enum change_kind kind, const stru
 	n->acl = c->acl;
 	n->stat = c->stat;
 	n->created = c->created;
-	n->ttl_ms = c->ttl_ms;
+	n->ttl_ms = ttl_column(c);
 	fold->pool.bytes += row_bytes(r);
 }
 

@@ -1,0 +1,351 @@
+/* X1  items are in order, and all leaves have the same depth
+ * X2  every page has fewer than PAGE_ITEMS items, and all but the root at least PAGE_LEAST
+ * X3  an item of an inner page is the summary of its branch */
+#include "daemon/state/keys/key_index.h"
+
+#include "daemon/state/keys/key_block.h"
+#include "daemon/state/keys/keyspace.h"
+#include "schema/runtime/rt_mem.h"
+
+#define PAGE_ITEMS 32u
+#define PAGE_LEAST (PAGE_ITEMS / 4)
+#define HEIGHT_MAX 12u /* enough for 2^32 items */
+
+struct index_branch {
+	struct index_page *page;
+	uint32_t directories;
+};
+
+struct index_page {
+	uint32_t count;
+	uint32_t height; /* 0 for a leaf, which has no branches */
+	struct index_item items[PAGE_ITEMS];
+	struct index_branch branches[];
+};
+
+static size_t page_bytes(uint32_t height)
+{
+	return sizeof(struct index_page) +
+	       (height > 0 ? PAGE_ITEMS * sizeof(struct index_branch) : 0);
+}
+
+static struct index_page *page_new(struct key_index *x, uint32_t height)
+{
+	ASSERT(height < HEIGHT_MAX);
+	struct index_page *p = rt_alloc(page_bytes(height));
+	p->count = 0;
+	p->height = height;
+	*x->bytes += page_bytes(height);
+	return p;
+}
+
+static void page_free(struct key_index *x, struct index_page *p)
+{
+	*x->bytes -= page_bytes(p->height);
+	rt_free(p);
+}
+
+static void free_below(struct key_index *x, struct index_page *p)
+{
+	for (uint32_t i = 0; p->height > 0 && i < p->count; i++)
+		free_below(x, p->branches[i].page);
+	page_free(x, p);
+}
+
+void key_index_done(struct key_index *x)
+{
+	if (x->root != NULL)
+		free_below(x, x->root);
+	x->root = NULL;
+}
+
+/* --- order */
+
+static struct index_place place_of(const struct rt_blob *block)
+{
+	struct key_fields f = key_block_fields(block);
+	return (struct index_place){ f.lease, f.key, f.is_directory ? INDEX_DIRECTORY : INDEX_KEY };
+}
+
+static int order(
+	const struct key_index *x, const struct rt_blob *block, const struct index_place *at)
+{
+	int64_t lease = x->by_lease ? key_block_fields(block).lease : at->lease;
+	if (lease != at->lease)
+		return lease < at->lease ? -1 : 1;
+	int by_key = keyspace_key_order(keyspace_key(block), at->key);
+	if (by_key != 0)
+		return by_key;
+	return (key_block_is_directory(block) ? INDEX_DIRECTORY : INDEX_KEY) - (int)at->side;
+}
+
+/* The first slot whose item does not begin before the place. */
+static uint32_t lower_bound(const struct key_index *x, const struct index_page *p,
+	const struct index_place *at, bool *ret_is_there)
+{
+	uint32_t low = 0, high = p->count;
+	*ret_is_there = false;
+	while (low < high) {
+		uint32_t middle = low + (high - low) / 2;
+		int sign = order(x, p->items[middle].block, at);
+		if (sign == 0) {
+			*ret_is_there = true;
+			return middle;
+		}
+		if (sign < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+/* --- summaries */
+
+static struct index_summary summary_at(const struct index_page *p, uint32_t slot)
+{
+	return (struct index_summary){ p->items[slot],
+		p->height > 0 ? p->branches[slot].directories : 1 - p->items[slot].keys };
+}
+
+static void summary_add(struct index_summary *sum, const struct index_summary *part)
+{
+	if (sum->item.block == NULL) {
+		*sum = *part;
+		return;
+	}
+	if (part->item.change > sum->item.change)
+		sum->item.change = part->item.change;
+	if (part->item.acl != sum->item.acl)
+		sum->item.acl = INDEX_MIXED_ACLS;
+	sum->item.keys += part->item.keys;
+	sum->directories += part->directories;
+}
+
+static struct index_summary summary_of(const struct index_page *p)
+{
+	struct index_summary sum = { 0 };
+	for (uint32_t i = 0; i < p->count; i++) {
+		struct index_summary part = summary_at(p, i);
+		summary_add(&sum, &part);
+	}
+	return sum;
+}
+
+/* X3 */
+static void summarise(struct index_page *parent, uint32_t slot)
+{
+	struct index_summary sum = summary_of(parent->branches[slot].page);
+	parent->items[slot] = sum.item;
+	parent->branches[slot].directories = sum.directories;
+}
+
+/* --- changes */
+
+static void move_slots(struct index_page *to, uint32_t to_slot, const struct index_page *from,
+	uint32_t slot, uint32_t count)
+{
+	memmove(to->items + to_slot, from->items + slot, count * sizeof *to->items);
+	if (to->height > 0)
+		memmove(to->branches + to_slot, from->branches + slot,
+			count * sizeof *to->branches);
+}
+
+static void open_slot(struct index_page *p, uint32_t slot)
+{
+	move_slots(p, slot + 1, p, slot, p->count++ - slot);
+}
+
+static void close_slot(struct index_page *p, uint32_t slot)
+{
+	move_slots(p, slot, p, slot + 1, --p->count - slot);
+}
+
+/* Moves items between a branch and the next, so that the first has so many. An emptied second one goes. */
+static void divide(struct key_index *x, struct index_page *parent, uint32_t slot, uint32_t count)
+{
+	struct index_page *left = parent->branches[slot].page;
+	struct index_page *right = parent->branches[slot + 1].page;
+	uint32_t rest = left->count + right->count - count;
+	if (count > left->count) {
+		move_slots(left, left->count, right, 0, count - left->count);
+		move_slots(right, 0, right, count - left->count, rest);
+	} else {
+		move_slots(right, left->count - count, right, 0, right->count);
+		move_slots(right, 0, left, count, left->count - count);
+	}
+	left->count = count;
+	right->count = rest;
+	summarise(parent, slot);
+	if (rest > 0) {
+		summarise(parent, slot + 1);
+		return;
+	}
+	page_free(x, right);
+	close_slot(parent, slot + 1);
+}
+
+/* Restores X2 and X3 for a branch that has changed. */
+static void repair(struct key_index *x, struct index_page *parent, uint32_t slot)
+{
+	const struct index_page *p = parent->branches[slot].page;
+	if (p->count < PAGE_LEAST) {
+		slot -= slot > 0;
+		uint32_t both =
+			parent->branches[slot].page->count + parent->branches[slot + 1].page->count;
+		divide(x, parent, slot, both < PAGE_ITEMS - PAGE_LEAST ? both : both / 2);
+	} else if (p->count < PAGE_ITEMS) {
+		summarise(parent, slot);
+	} else if (slot > 0 && parent->branches[slot - 1].page->count < PAGE_ITEMS - PAGE_LEAST) {
+		/* Keys that come in order would otherwise leave every page half empty. */
+		divide(x, parent, slot - 1, PAGE_ITEMS - 1);
+	} else {
+		open_slot(parent, slot + 1);
+		parent->branches[slot + 1].page = page_new(x, p->height);
+		divide(x, parent, slot, PAGE_ITEMS / 2);
+	}
+}
+
+/* item: NULL to remove the one at that place. */
+static void change_below(struct key_index *x, struct index_page *p, const struct index_place *at,
+	const struct index_item *item)
+{
+	bool is_there;
+	uint32_t slot = lower_bound(x, p, at, &is_there);
+	if (p->height > 0) {
+		slot -= !is_there && slot > 0;
+		change_below(x, p->branches[slot].page, at, item);
+		repair(x, p, slot);
+	} else if (item == NULL) {
+		ASSERT(is_there);
+		close_slot(p, slot);
+	} else {
+		if (!is_there)
+			open_slot(p, slot);
+		p->items[slot] = *item;
+	}
+}
+
+static void change(struct key_index *x, const struct rt_blob *block, const struct index_item *item)
+{
+	struct index_place at = place_of(block);
+	struct index_page *root = x->root != NULL ? x->root : page_new(x, 0);
+	change_below(x, root, &at, item);
+	x->root = root;
+	if (root->count == PAGE_ITEMS) {
+		x->root = page_new(x, root->height + 1);
+		x->root->branches[x->root->count++].page = root;
+		repair(x, x->root, 0);
+	} else if (root->count == (root->height > 0 ? 1 : 0)) {
+		x->root = root->height > 0 ? root->branches[0].page : NULL;
+		page_free(x, root);
+	}
+}
+
+void key_index_put(struct key_index *x, struct index_item item)
+{
+	ASSERT(item.keys <= 1 && item.acl != INDEX_MIXED_ACLS);
+	change(x, item.block, &item);
+}
+
+void key_index_remove(struct key_index *x, const struct rt_blob *block) { change(x, block, NULL); }
+
+/* --- reading */
+
+struct visitor {
+	const struct key_index *index;
+	index_visit_fn *visit;
+	void *arg;
+};
+
+static bool visit_page(const struct visitor *v, const struct index_page *p,
+	const struct index_place *from, const struct index_place *to)
+{
+	bool is_inner = p->height > 0, is_exact = true, unused;
+	uint32_t first = from != NULL ? lower_bound(v->index, p, from, &is_exact) : 0;
+	uint32_t end = to != NULL ? lower_bound(v->index, p, to, &unused) : p->count;
+	first -= is_inner && !is_exact && first > 0;
+	for (uint32_t i = first; i < end; i++) {
+		const struct index_place *low = is_inner && i == first ? from : NULL;
+		const struct index_place *high = is_inner && i + 1 == end ? to : NULL;
+		struct index_summary part = summary_at(p, i);
+		enum index_step step = low == NULL && high == NULL ? v->visit(v->arg, &part)
+								   : INDEX_SPLIT;
+		ASSERT(is_inner || step != INDEX_SPLIT);
+		if (step == INDEX_STOP ||
+			(step == INDEX_SPLIT && !visit_page(v, p->branches[i].page, low, high)))
+			return false;
+	}
+	return true;
+}
+
+bool key_index_visit(const struct key_index *x, const struct index_place *from,
+	const struct index_place *to, index_visit_fn *visit, void *arg)
+{
+	return x->root == NULL || visit_page(&(struct visitor){ x, visit, arg }, x->root, from, to);
+}
+
+static enum index_step add_part(void *sum, const struct index_summary *part)
+{
+	summary_add(sum, part);
+	return INDEX_NEXT;
+}
+
+struct index_summary key_index_summary(
+	const struct key_index *x, const struct index_place *from, const struct index_place *to)
+{
+	struct index_summary sum = { 0 };
+	(void)key_index_visit(x, from, to, add_part, &sum);
+	return sum;
+}
+
+const struct index_page *key_index_select(
+	const struct key_index *x, uint32_t rank, uint32_t *ret_slot)
+{
+	const struct index_page *p = x->root;
+	for (;;) {
+		uint32_t slot = 0;
+		for (; slot < p->count && rank >= p->items[slot].keys; slot++)
+			rank -= p->items[slot].keys;
+		ASSERT(slot < p->count);
+		if (p->height == 0) {
+			*ret_slot = slot;
+			return p;
+		}
+		p = p->branches[slot].page;
+	}
+}
+
+const struct index_item *key_index_item(const struct index_page *leaf, uint32_t slot)
+{
+	return slot < leaf->count ? &leaf->items[slot] : NULL;
+}
+
+static void check_page(
+	const struct key_index *x, const struct index_page *p, const struct rt_blob **inout_last)
+{
+	ASSERT(p->count < PAGE_ITEMS && p->count >= (p == x->root ? 1 : PAGE_LEAST)); /* X2 */
+	for (uint32_t i = 0; i < p->count; i++) {
+		const struct index_item *item = &p->items[i];
+		if (p->height == 0) {
+			struct index_place at = place_of(item->block);
+			ASSERT(*inout_last == NULL || order(x, *inout_last, &at) < 0); /* X1 */
+			*inout_last = item->block;
+			continue;
+		}
+		const struct index_page *below = p->branches[i].page;
+		struct index_summary sum = summary_of(below);
+		ASSERT(below->height + 1 == p->height);                                   /* X1 */
+		ASSERT(sum.item.block == item->block && sum.item.change == item->change); /* X3 */
+		ASSERT(sum.item.acl == item->acl && sum.item.keys == item->keys);
+		ASSERT(sum.directories == p->branches[i].directories);
+		check_page(x, below, inout_last);
+	}
+}
+
+void key_index_check(const struct key_index *x)
+{
+	const struct rt_blob *last = NULL;
+	if (x->root != NULL)
+		check_page(x, x->root, &last);
+}
