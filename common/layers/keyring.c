@@ -108,7 +108,7 @@ static bool take_digits(struct word word, uint8_t ret[KEYRING_KEY_BYTES])
 		int high = OPENSSL_hexchar2int((uint8_t)word.p[2 * i]);
 		int low = OPENSSL_hexchar2int((uint8_t)word.p[2 * i + 1]);
 		good = high >= 0 && low >= 0;
-		ret[i] = good ? (uint8_t)(high << 4 | low) : 0;
+		ret[i] = (uint8_t)(good ? high << 4 | low : 0);
 	}
 	return good;
 }
