@@ -106,6 +106,7 @@ def key_rings(t):
         t.ok("hunter2" not in expect(t, pando("key", "new", ring), 2, "ring:1: expected"), "another file is not quoted")
         t.eq(ring.read_text(), "password=hunter2\n", "nor changed")
         expect(t, pando("key", "list"), 2, "no key ring")
+        t.eq(pando("complete", "--", "key", "r")[1].split(), ["rebind", "remove", "rotate"], "completion")
         expect(t, pando("--keyring", "", "key", "list"), 2, "needs a value")
 
 
@@ -354,12 +355,12 @@ class Interloper(Proxy):
         super().__init__(address)
 
     def _to_server(self, client, server):
-        for data in iter(lambda: client.recv(1 << 20), b""):
-            if b"{cipher}pando:1:new:" in data and self.meanwhile:
+        while self.meanwhile and (data := client.recv(1 << 20)):
+            if b"{cipher}pando:1:new:" in data:
                 self.meanwhile()
                 self.meanwhile = None
             server.sendall(data)
-        server.shutdown(2)
+        super()._to_server(client, server)
 
 
 def rotation_beside_writers(t, rig):
