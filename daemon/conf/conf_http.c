@@ -278,11 +278,13 @@ static void check_admin_tls(const struct run_conf *conf, struct run_conf_report 
 static void check_decryption(const struct run_conf *conf, struct run_conf_report *report)
 {
 	const struct conf_http *http = &conf->http;
-	if (http->keyring != NULL && http->decrypt_roots == NULL)
+	bool has_roots = http->decrypt_roots != NULL &&
+			 http->decrypt_roots[strspn(http->decrypt_roots, ", \t")] != '\0';
+	if (http->keyring != NULL && !has_roots)
 		run_conf_fail(report,
 			"%s: httpKeyring needs httpDecryptRoots; list the roots to decrypt, such as /config",
 			run_conf_given_at(conf, "httpKeyring"));
-	if (http->keyring == NULL && http->decrypt_roots != NULL)
+	if (http->keyring == NULL && has_roots)
 		run_conf_fail(report, "%s: httpDecryptRoots needs a key ring; set httpKeyring",
 			run_conf_given_at(conf, "httpDecryptRoots"));
 	for (const char *at = http->decrypt_roots; at != NULL && *at != '\0';) {

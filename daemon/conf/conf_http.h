@@ -23,7 +23,7 @@ struct conf_http {
 	int64_t max_connections, max_connections_per_address;
 	int64_t max_header_bytes, max_body_bytes, max_buffer_bytes;
 	int64_t timeout_ms, idle_timeout_ms;
-	char *keyring, *decrypt_roots; /* of /v1/config; both or neither are NULL */
+	char *keyring, *decrypt_roots; /* of /v1/config; may be NULL */
 
 	/* ZooKeeper's; a port of -1 is off, and without a host that of the client port is used */
 	bool admin_enabled, admin_tls, admin_needs_certificate;

@@ -115,7 +115,8 @@ def test_its_configuration_is_checked(t, server):
     ring, roots = "httpKeyring=" + server.ring, "httpDecryptRoots=/a"
     for settings, says in (([ring], "needs httpDecryptRoots"), ([roots], "needs a key ring"),
                            ([ring, roots + ",b/"], "b/ is not a path"), ([ring + ".none", roots], "No such file"),
-                           ([ring, roots], "is good")):
+                           ([ring, "httpDecryptRoots="], "needs httpDecryptRoots"),
+                           (["httpDecryptRoots="], "is good"), ([ring, roots], "is good")):
         done = subprocess.run([server.path, "--check", "--data", server.data,
                                *(word for setting in settings for word in ("--set", setting))],
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
