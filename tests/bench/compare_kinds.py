@@ -51,7 +51,8 @@ def start(kind: str, count: int, options: argparse.Namespace) -> Iterator[rows.G
             yield rows.Group(kind, group, group, options.scale, options.pando)
             return
         settings, connection = features(kind, stack)
-        server = stack.enter_context(CLASSES.get(kind, pandotest.Pandod)({"maxClientCnxns": 0, **settings}, start=False))
+        server_class = CLASSES.get(kind, pandotest.Pandod)
+        server = stack.enter_context(server_class({"maxClientCnxns": 0, **settings}, start=False))
         if kind == "before":
             server.path = options.before
         yield rows.Group(kind, [server.start()], None, options.scale, options.pando, connection)

@@ -61,7 +61,8 @@ def draw(lines, more, versions, amount, times):
         for line in some:
             out += bars(line, y, amount, times)
             y += ROW
-    notes = ["Each row has its own scale, starting at 0. The last column says how many times better pando is.", versions]
+    notes = ["Each row has its own scale, starting at 0. The last column says how many times better pando is.",
+             versions]
     for note in notes:
         for piece in fold(note, 130):
             y += 15

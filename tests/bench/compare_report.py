@@ -34,7 +34,7 @@ def amount(value, unit):
 
 
 def times(ratio):
-    return "-" if ratio is None else "%.2fx" % ratio if ratio < 2 else "%.1fx" % ratio if ratio < 10 else "%.0fx" % ratio
+    return "-" if ratio is None else "%.*fx" % (2 if ratio < 2 else 1 if ratio < 10 else 0, ratio)
 
 
 class Line:
@@ -76,7 +76,8 @@ def tables(where, lines, kinds):
     others, out = [kind for kind in kinds if kind != "pando"], []
     for servers, title in ((1, "One server"), (3, "Three servers")):
         out += markdown(
-            [title, *(names[kind] for kind in kinds), *("vs. " + names[kind].removeprefix("pando ") for kind in others)],
+            [title, *(names[kind] for kind in kinds),
+             *("vs. " + names[kind].removeprefix("pando ") for kind in others)],
             [[line.name, *map(line.cell, kinds), *(times(line.advantage(kind)) for kind in others)]
              for line in lines if line.row.servers == servers and not line.row.only])
     out += markdown(["What features cost", "Servers", "Rate", "Compared with", "Share"], [
@@ -156,7 +157,8 @@ def describe(it: dict) -> str:
         "Hardware: %(cores)d cores (%(processor)s) shared by the servers and the load generator, "
         "%(memory_gb)d GB of RAM.\n"
         "Linux %(kernel)s, %(file_system)s; a synced 4 KiB write takes %(sync_us)d µs.\n" % it
-        + "Figures are medians of %(rounds)d alternating rounds of %(seconds)g s each (one client: in %(turns)d parts).\n"
+        + "Figures are medians of %(rounds)d alternating rounds of %(seconds)g s. Rows for one client, and writes on "
+        "three servers,\nhave %(turns)d samples in each round.\n"
         "Memory, startup time, round trips, a frozen leader and the %(lasting)d s run are measured once." % it["scale"])
 
 

@@ -27,7 +27,7 @@ MB = 1e6
 # How much of everything: a run of some minutes, and one of a minute or two that only shows that all of it works.
 Scale = collections.namedtuple(
     "Scale", "rounds turns seconds warmup sessions watchers storms nodes kills stops lasting calm")
-FULL = Scale(rounds=3, turns=3, seconds=1, warmup=0.3, sessions=10000, watchers=1000, storms=20, nodes=1000000, kills=7,
+FULL = Scale(rounds=3, turns=3, seconds=1, warmup=0.3, sessions=10000, watchers=1000, storms=20, nodes=1000000, kills=5,
              stops=1, lasting=15, calm=5)
 QUICK = Scale(rounds=1, turns=1, seconds=0.5, warmup=0.2, sessions=1000, watchers=1000, storms=5, nodes=50000, kills=1,
               stops=1, lasting=1, calm=0)
@@ -68,8 +68,9 @@ class Group:
     def command(self, load, *options, among=None, watched=None):
         """among: the servers that get the load; watched: those whose processor time counts. Without them, all."""
         among = among or self.servers
-        return [self.pando, *(self.connection or ("-s", ",".join(server.hosts for server in among))), "-o", "json", "bench",
-                "--pid", ",".join("%d" % server.process.pid for server in watched or self.servers),
+        return [self.pando, *(self.connection or ("-s", ",".join(server.hosts for server in among))),
+                "-o", "json", "bench", "--pid",
+                ",".join("%d" % server.process.pid for server in watched or self.servers),
                 *("%s" % option for option in options), load]
 
     def bench(self, load, *options, **which):
@@ -331,8 +332,8 @@ ROWS = [
         median("growth"), "", fresh=True, slow=True),
     rate("Writes, one client at the leader", 3, one_client("set", at_leader=True), brief=True),
     rate("Writes, one client at a follower", 3, one_client("set", at_leader=False), brief=True, also=NO_HISTORY),
-    rate("Writes, 64 clients", 3, load("set", *ONE_EACH), also=NO_HISTORY),
-    rate("Writes, pipelined", 3, load("set"), also=NO_HISTORY),
+    rate("Writes, 64 clients", 3, load("set", *ONE_EACH), brief=True, also=NO_HISTORY),
+    rate("Writes, pipelined", 3, load("set"), brief=True, also=NO_HISTORY),
     rate("70 % reads and 30 % writes of 1 KiB, pipelined", 3, load("mixed", "--read-share", 70, *KIB)),
     rate("Lock hand-offs among 8 contenders", 3, compare_locks.hand_offs(8)),
     Row("p99 latency of one client's writes beside a flood", 3, beside_flood, median("p99_ms"), "ms"),

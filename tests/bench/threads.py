@@ -30,7 +30,8 @@ from pandotest import Pandod, Server  # noqa: E402
 IO_THREADS = 8
 SETTINGS = {"ioThreads": IO_THREADS, "maxClientCnxns": 0, "maxSessionTimeout": 600000}
 LINE_BYTES = 64
-ROUNDS = 50
+ROUNDS = 20
+CORE_THREAD = "1"  # as valgrind numbers them
 # The load, the requests in flight on each of 64 connections, and how many requests.
 LOADS = {"pipelined reads": ("get", 32, 2_000_000), "reads, one at a time": ("get", 1, 200_000),
          "pipelined writes": ("set", 32, 400_000)}
@@ -57,9 +58,9 @@ def cpu_row(title: str, server: Server, load: tuple[str, int, int]) -> None:
     us = {thread: ns / 1000 / requests for thread, ns in (cpu_ns(server) - before).most_common()}
     each = {thread: spent / (IO_THREADS if thread == "io" else 1) for thread, spent in us.items()}
     busiest = max(each, key=each.__getitem__)
-    print(f"{title}: µs per request: " + ", ".join(f"{thread} {spent:.2f}" for thread, spent in us.items()
-                                                    if spent >= 0.005)
-          + f"; projected limit {1e6 / each[busiest]:,.0f}/s, set by {busiest}", flush=True)
+    threads = ", ".join(f"{thread} {spent:.2f}" for thread, spent in us.items() if spent >= 0.005)
+    print(f"{title}: µs per request: {threads}; projected limit {1e6 / each[busiest]:,.0f}/s, set by {busiest}",
+          flush=True)
 
 
 def cpu() -> None:
@@ -72,12 +73,14 @@ def cpu() -> None:
 
 def count_moves(trace: Iterable[str]) -> collections.Counter[int]:
     """As if each thread had a core with an endless cache: how often each line is fetched because another thread has
-    written it."""
+    written it. The core thread is left out: it is woken by time, and here a read takes very long."""
     moves: collections.Counter[int] = collections.Counter()
     holders: dict[int, set[str]] = {}  # of a written line: the threads that have its newest contents
     thread = ""
     for text in trace:
         if text.startswith((" L", " S", " M")) and text.endswith("\n"):
+            if thread == CORE_THREAD:
+                continue
             line = int(text[3:text.index(",")], 16) // LINE_BYTES
             if line in holders and thread not in holders[line]:
                 moves[line] += 1

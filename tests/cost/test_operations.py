@@ -33,18 +33,19 @@ COLUMNS = {"calls": "system calls", "syncs": "syncs", "messages": "messages", "m
 SAMPLES = 7  # the median leaves out what happens once in many operations, such as the growth of a buffer
 WARM_UP = 40  # writes, after which buffers are reused
 PIPELINED = 100
+WATCHERS = 6
 VALUE = b"x" * 128
 EPHEMERAL_SEQUENTIAL = 3
 START_MS = 5000  # of virtual time, for the bootstrap and the first election
-# The defaults of these depend on the machine.
-SETTINGS = {"ioThreads": 1, "maxSessionTimeout": 600000}
+# The default of ioThreads depends on the machine.
+SETTINGS = {"ioThreads": 1, "maxSessionTimeout": 600000, "maxClientCnxns": 0}
 
 
 class Session:
     """A client of servers that only run when the scheduler lets them."""
 
     def __init__(self, scheduler: Scheduler, server: Server, stack: contextlib.ExitStack) -> None:
-        self.scheduler = scheduler
+        self.scheduler, self.server, self.stack = scheduler, server, stack
         self.client = stack.enter_context(zkwire.Client(server.address, shake=False))
         self.client.send_frame(zkwire.connect_request(timeout=600000))
         scheduler.run()
@@ -87,6 +88,16 @@ def watched_write(actor: Session, other: Session) -> Counts:
     return counts
 
 
+def much_watched_write(actor: Session, other: Session) -> Counts:
+    """So many events are the I/O thread's work, which costs a wake-up."""
+    watchers = [Session(other.scheduler, other.server, other.stack) for _ in range(WATCHERS)]
+    for watcher in watchers:
+        watcher.call("get", "/node", watch=True)
+    counts = actor.call("set", "/node", VALUE)
+    assert all(watcher.client.wait_event()[1] == "/node" for watcher in watchers)
+    return counts
+
+
 def hand_off(actor: Session, other: Session) -> Counts:
     """From the holder's delete until the next contender has seen, as in ZooKeeper's recipe, that it is first."""
     actor.call("create", "/lock/c-", flags=EPHEMERAL_SEQUENTIAL)
@@ -107,6 +118,7 @@ OPERATIONS: dict[str, Callable[[Session, Session], Counts]] = {
     "a read": read,
     f"{PIPELINED} pipelined reads": pipelined_reads,
     f"{PIPELINED} pipelined writes": pipelined_writes,
+    f"a write with {WATCHERS} watch events": much_watched_write,
 }
 
 
