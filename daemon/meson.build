@@ -20,6 +20,7 @@ subdir('http')
 subdir('port')
 subdir('admin')
 subdir('api')
+subdir('etcd')
 subdir('page')
 subdir('run')
 

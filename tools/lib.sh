@@ -5,7 +5,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # What Debian 12 calls what a build needs, and what the whole test suite needs beside it.
 PRODUCT_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev libsqlite3-dev libssl-dev
-	libjansson-dev libyaml-dev libedit-dev libsasl2-dev libkrb5-dev libsnappy-dev libzstd-dev zlib1g-dev)
+	libjansson-dev libyaml-dev libedit-dev libsasl2-dev libkrb5-dev libsnappy-dev libzstd-dev zlib1g-dev
+	libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler)
 BUILD_PACKAGES=("${PRODUCT_PACKAGES[@]}" check libsasl2-modules)
 PACKAGING_PACKAGES=(build-essential debhelper)
 CLANG_PACKAGES=(clang libclang-rt-14-dev llvm)
@@ -13,7 +14,7 @@ INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser musl-tools gcc
 	libc6-dev-arm64-cross qemu-user)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
 TEST_PACKAGES=(chromium chromium-driver curl prometheus libjetty9-java libjackson2-databind-java
-	g++ python3-cryptography python3-jsonschema python3-yaml jq
+	g++ python3-cryptography python3-h2 python3-jsonschema python3-yaml jq
 	libsasl2-modules-gssapi-mit krb5-kdc krb5-admin-server krb5-user
 	python3-pure-sasl python3-kerberos python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
 	libcurator-recipes-java golang-go golang-github-samuel-go-zookeeper-dev mandoc mount iproute2 sqlite3

@@ -561,6 +561,19 @@ static const struct metric metrics[] = {
 	{ NULL, LIMIT("http_connections"), NULL, 0, REPORT(http.connections_refused) },
 	{ NULL, LIMIT("http_timeout"), NULL, 0, REPORT(http.timeouts) },
 	{ NULL, LIMIT("http_memory"), NULL, 0, REPORT(http.shed) },
+	{ NULL, "pando_etcd_connections", "Open gRPC connections.", 0, REPORT(etcd.connections) },
+	{ NULL, "pando_etcd_active_calls", "Calls of etcd's API in progress, streams included.",
+		0, REPORT(etcd.calls) },
+	{ NULL, "pando_etcd_watches", "Watches of etcd's clients.", 0, REPORT(etcd.watches) },
+	{ NULL, "pando_etcd_calls_total{outcome=ok}", "Calls of etcd's API that have ended.",
+		0, REPORT(etcd.ended[ETCD_OUTCOME_OK]) },
+	{ NULL, "pando_etcd_calls_total{outcome=cancelled}", NULL, 0, REPORT(etcd.ended[ETCD_OUTCOME_CANCELLED]) },
+	{ NULL, "pando_etcd_calls_total{outcome=denied}", NULL, 0, REPORT(etcd.ended[ETCD_OUTCOME_DENIED]) },
+	{ NULL, "pando_etcd_calls_total{outcome=unavailable}", NULL, 0, REPORT(etcd.ended[ETCD_OUTCOME_UNAVAILABLE]) },
+	{ NULL, "pando_etcd_calls_total{outcome=error}", NULL, 0, REPORT(etcd.ended[ETCD_OUTCOME_ERROR]) },
+	{ NULL, "pando_etcd_protocol_errors_total", "gRPC connections closed for invalid HTTP/2 or a flood of frames.",
+		0, REPORT(etcd.protocol_errors) },
+	{ NULL, LIMIT("etcd_stream_timeout"), NULL, 0, REPORT(etcd.stalled) },
 };
 /* clang-format on */
 

@@ -5,6 +5,7 @@
 
 #include "daemon/audit/audit_stats.h"
 #include "daemon/conf/conf.h"
+#include "daemon/etcd/etcd_stats.h"
 #include "daemon/history/history_stats.h"
 #include "daemon/http/http_stats.h"
 #include "daemon/node/node.h"
@@ -50,6 +51,7 @@ struct admin_report {
 	struct admin_counters counters;
 	struct histogram stages[STAGES];
 	struct http_stats http; /* only in reports that the HTTP thread makes */
+	struct etcd_stats etcd; /* likewise */
 
 	/* The rest is filled only for commands that gather from the shards (WORD_GATHER). Its maker
 	 * holds the tree's read lock for as long as the report is used. */

@@ -1,12 +1,6 @@
 /* The memory of calls: what they hold, what their JSON would take, and long lists in replies. */
 #include "daemon/api/api_int.h"
 
-/* What jansson 2.14 takes with glibc's malloc, rounded up. A string is copied into a buffer that
- * doubles, and from there into its value. */
-#define JSON_TEXT_COPIES 3u
-#define JSON_CONTAINER_BYTES 256u
-#define JSON_VALUE_BYTES 192u
-
 bool call_reserve(struct call *call, size_t bytes)
 {
 	if (http_reserve(call->req, bytes))
@@ -47,10 +41,7 @@ static void admit_body(struct call *call)
 		return;
 	}
 	/* Only a check: the values are freed again before any other request runs. */
-	if (call_reserve(call, JSON_TEXT_COPIES * (size_t)body.len +
-				       JSON_CONTAINER_BYTES * size.containers +
-				       JSON_VALUE_BYTES * size.values) &&
-		call_reserve(call, 0))
+	if (call_reserve(call, size.bytes) && call_reserve(call, 0))
 		call->parse(call);
 }
 

@@ -11,6 +11,7 @@ enum option_kind {
 	OPT_DATA,
 	OPT_LISTEN,
 	OPT_HTTP,
+	OPT_ETCD,
 	OPT_ID,
 	OPT_SET,
 	OPT_ENV,
@@ -44,6 +45,7 @@ static const struct option_row {
 	{ "--data", NULL, "DIR", OPT_DATA },
 	{ "--listen", NULL, "ADDR:PORT", OPT_LISTEN },
 	{ "--http", NULL, "ADDR:PORT", OPT_HTTP },
+	{ "--etcd", NULL, "ADDR:PORT", OPT_ETCD },
 	{ "--id", NULL, "N", OPT_ID },
 	{ "--set", "-D", "KEY=VALUE", OPT_SET },
 	{ "--env", NULL, NULL, OPT_ENV },
@@ -69,7 +71,7 @@ static const struct option_row {
 
 static const char help[] =
 	"usage: pandod [-c FILE] [--data DIR] [--listen ADDR:PORT] [--id N] [--set KEY=VALUE]...\n"
-	"              [--http ADDR:PORT] [--env] [--check]\n"
+	"              [--http ADDR:PORT] [--etcd ADDR:PORT] [--env] [--check]\n"
 	"       pandod --check-data DIR | --dump-data DIR | --set-aside DIR |\n"
 	"              --new-ensemble DIR\n"
 	"       pandod --inspect DIR [--listen ADDR:PORT]\n"
@@ -85,6 +87,7 @@ static const char help[] =
 	"                       client address (clientPortAddress, clientPort); default\n"
 	"                       127.0.0.1:2181; *:PORT for all addresses, [ADDR]:PORT for IPv6\n"
 	"      --http ADDR:PORT serve metrics, health checks and the JSON API there (httpAddress)\n"
+	"      --etcd ADDR:PORT serve etcd's v3 API there (etcdAddress)\n"
 	"      --id N           server id (serverId); default: the number in DIR/myid\n"
 	"  -D, --set KEY=VALUE  set any configuration key\n"
 	"      --env            read ZOO_* and PANDO_CFG_* variables, with a container's defaults\n"
@@ -301,6 +304,9 @@ static int apply_option(struct run_conf *conf, const struct given *g, enum run_c
 		return run_conf_listen(conf, g->value, ret_err);
 	case OPT_HTTP:
 		return run_conf_assign(conf, rt_slice_str("httpAddress"), rt_slice_str(g->value),
+			g->row->name, notices, ret_err);
+	case OPT_ETCD:
+		return run_conf_assign(conf, rt_slice_str("etcdAddress"), rt_slice_str(g->value),
 			g->row->name, notices, ret_err);
 	case OPT_ID:
 		return run_conf_assign(conf, rt_slice_str("serverId"), rt_slice_str(g->value),

@@ -23,7 +23,7 @@ static bool take_host(const char *text, size_t len, struct conf_http_port *ret)
 	return strpbrk(ret->host, " \t[]/") == NULL;
 }
 
-static bool take_address(const char *text, struct conf_http_port *ret)
+bool run_conf_take_address(const char *text, struct conf_http_port *ret)
 {
 	const char *colon = strrchr(text, ':');
 	if (colon == NULL)
@@ -42,18 +42,17 @@ struct ports {
 	struct run_conf_report *report; /* NULL once the configuration is known to be good */
 };
 
-static void add_address(struct ports *ports, const char *key, const char *text, bool tls)
+static void add_address(struct ports *ports, struct conf_http_port port, const char *text)
 {
-	struct conf_http_port port = { .key = key, .tls = tls };
 	if (text == NULL)
 		return;
-	if (take_address(text, &port))
+	if (run_conf_take_address(text, &port))
 		ports->all[ports->count++] = port;
 	else if (ports->report != NULL)
 		run_conf_fail(ports->report,
 			"%s: %s=%.*s is not an address with a port; expected ADDR:PORT, [V6ADDR]:PORT "
 			"or *:PORT, such as 127.0.0.1:8181",
-			run_conf_given_at(ports->conf, key), key, CUT(text));
+			run_conf_given_at(ports->conf, port.key), port.key, CUT(text));
 }
 
 /* Without a host of their own these would be open to machines that the client port keeps out. */
@@ -76,8 +75,17 @@ static void add_monitoring(
 static void list_ports(struct ports *ports)
 {
 	const struct conf_http *http = &ports->conf->http;
-	add_address(ports, "httpAddress", http->address, false);
-	add_address(ports, "httpsAddress", http->tls_address, true);
+	add_address(ports, (struct conf_http_port){ .key = "httpAddress" }, http->address);
+	add_address(ports,
+		(struct conf_http_port){
+			.key = "httpsAddress", .tls = true, .client_auth = http->client_auth },
+		http->tls_address);
+	add_address(ports,
+		(struct conf_http_port){ .key = "etcdAddress",
+			.service = CONF_SERVICE_ETCD,
+			.tls = http->etcd.tls,
+			.client_auth = http->etcd.client_auth },
+		http->etcd.address);
 	if (http->admin_enabled && http->admin_port >= 0)
 		add_monitoring(ports,
 			(struct conf_http_port){ .key = "admin.serverPort",
@@ -99,9 +107,10 @@ size_t run_conf_http_ports(
 	return ports.count;
 }
 
-/* The memory of an idle connection with its call of the API, and of OpenSSL's state for one. */
+/* The memory of an idle connection with its call of the API, and of OpenSSL's and nghttp2's state for one. */
 #define CONNECTION_BYTES (4u << 10)
 #define TLS_BYTES (40u << 10)
+#define HTTP2_BYTES (36u << 10)
 /* Whatever the budget, a node of the default size can be written and read. */
 #define BUFFER_MIN_BYTES (4u << 20)
 #define CONNECTIONS_MIN 32u
@@ -138,7 +147,8 @@ struct conf_http_limits run_conf_http_limits(const struct run_conf *conf)
 	uint64_t connection_bytes = 0; /* of one at each port */
 	bool has_api = false;
 	for (size_t i = run_conf_http_ports(conf, ports); i-- > 0;) {
-		connection_bytes += CONNECTION_BYTES + (ports[i].tls ? TLS_BYTES : 0);
+		connection_bytes += CONNECTION_BYTES + (ports[i].tls ? TLS_BYTES : 0) +
+				    (ports[i].service == CONF_SERVICE_ETCD ? HTTP2_BYTES : 0);
 		has_api |= !ports[i].monitoring;
 	}
 	if (connection_bytes == 0)
@@ -156,13 +166,18 @@ struct conf_http_limits run_conf_http_limits(const struct run_conf *conf)
 	return l;
 }
 
+enum tls_client_auth run_conf_client_auth(const struct run_conf *conf, int setting)
+{
+	return setting == CONF_HTTPS_AUTH_INHERIT
+		       ? (enum tls_client_auth)conf->client_tls.client_auth
+	       : setting == CONF_HTTPS_AUTH_NONE ? TLS_AUTH_NONE
+	       : setting == CONF_HTTPS_AUTH_WANT ? TLS_AUTH_WANT
+						 : TLS_AUTH_NEED;
+}
+
 enum tls_client_auth run_conf_https_client_auth(const struct run_conf *conf)
 {
-	int own = conf->http.client_auth;
-	return own == CONF_HTTPS_AUTH_INHERIT ? (enum tls_client_auth)conf->client_tls.client_auth
-	       : own == CONF_HTTPS_AUTH_NONE  ? TLS_AUTH_NONE
-	       : own == CONF_HTTPS_AUTH_WANT  ? TLS_AUTH_WANT
-					      : TLS_AUTH_NEED;
+	return run_conf_client_auth(conf, conf->http.client_auth);
 }
 
 /* No configuration of ZooKeeper's has httpsClientAuth, and whoever sets it relies on it. */
@@ -200,6 +215,7 @@ void run_conf_http_hosts(const struct run_conf *conf, struct rt_buf *out)
 	struct conf_http_port ports[CONF_HTTP_PORTS_MAX];
 	put_host(out, conf->http.allowed_hosts);
 	put_host(out, conf->client_addr);
+	run_conf_etcd_hosts(conf, out);
 	for (size_t i = run_conf_http_ports(conf, ports); i-- > 0;)
 		put_host(out, ports[i].host);
 	for (size_t i = 0; i < conf->member_count; i++)
@@ -230,20 +246,32 @@ static void check_list(const struct run_conf *conf, const char *key, const char 
 	}
 }
 
+/* For a port with TLS, which `key` asks for. */
+static void check_certificates(const struct run_conf *conf, const char *key, const char *auth_key,
+	int client_auth, struct run_conf_report *report)
+{
+	if (conf->client_tls.key_store.path == NULL)
+		run_conf_fail(report,
+			"%s: %s needs a certificate; set ssl.certFile and ssl.keyFile, or "
+			"ssl.keyStore.location",
+			run_conf_given_at(conf, key), key);
+	else if (run_conf_client_auth(conf, client_auth) != TLS_AUTH_NONE &&
+		 conf->client_tls.trust_store.path == NULL)
+		run_conf_fail(report,
+			"%s: %s would ask for client certificates that nothing can verify; set "
+			"ssl.caFile, or %s=none",
+			run_conf_given_at(conf, key), key, auth_key);
+}
+
 static void check_tls(const struct run_conf *conf, struct run_conf_report *report)
 {
 	const struct conf_http *http = &conf->http;
-	if (http->tls_address != NULL && conf->client_tls.key_store.path == NULL)
-		run_conf_fail(report,
-			"%s: httpsAddress needs a certificate; set ssl.certFile and ssl.keyFile, or "
-			"ssl.keyStore.location",
-			run_conf_given_at(conf, "httpsAddress"));
-	else if (http->tls_address != NULL && run_conf_https_client_auth(conf) != TLS_AUTH_NONE &&
-		 conf->client_tls.trust_store.path == NULL)
-		run_conf_fail(report,
-			"%s: httpsAddress would ask for client certificates that nothing can verify; set "
-			"ssl.caFile, or httpsClientAuth=none",
-			run_conf_given_at(conf, "httpsAddress"));
+	if (http->tls_address != NULL)
+		check_certificates(
+			conf, "httpsAddress", "httpsClientAuth", http->client_auth, report);
+	if (http->etcd.address != NULL && http->etcd.tls)
+		check_certificates(
+			conf, "etcdTls", "etcdClientAuth", http->etcd.client_auth, report);
 	if (http->address != NULL && !run_conf_has_plain_port(conf))
 		run_conf_warn(report->notices,
 			"%s: httpAddress serves the tree without TLS or a client certificate, although "
@@ -305,6 +333,7 @@ void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report)
 	list_ports(&(struct ports){ .all = all, .conf = conf, .report = report });
 	check_tls(conf, report);
 	check_admin_tls(conf, report);
+	run_conf_finish_etcd(conf, report);
 	check_decryption(conf, report);
 	check_list(conf, "httpAllowedHosts", http->allowed_hosts, false, report);
 	check_list(conf, "httpAllowedOrigins", http->allowed_origins, true, report);

@@ -16,6 +16,16 @@ enum conf_https_client_auth {
 	CONF_HTTPS_AUTH_NEED,
 };
 
+/* The keys etcd... */
+struct conf_etcd {
+	char *address; /* ADDR:PORT, or NULL */
+	char *root;
+	bool tls;
+	int client_auth; /* enum conf_https_client_auth */
+	char *advertise; /* a list; may be NULL */
+	int64_t progress_interval_ms;
+};
+
 struct conf_http {
 	char *address, *tls_address;           /* ADDR:PORT, or NULL */
 	int client_auth;                       /* enum conf_https_client_auth */
@@ -25,19 +35,26 @@ struct conf_http {
 	int64_t timeout_ms, idle_timeout_ms;
 	char *keyring, *decrypt_roots; /* of /v1/config; may be NULL */
 
+	struct conf_etcd etcd;
+
 	/* ZooKeeper's; a port of -1 is off, and without a host that of the client port is used */
 	bool admin_enabled, admin_tls, admin_needs_certificate;
 	char *admin_host, *metrics_host;
 	int64_t admin_port, metrics_port;
 };
 
-#define CONF_HTTP_PORTS_MAX 4u
+#define CONF_HTTP_PORTS_MAX 5u
+
+/* Whose API a port serves. */
+enum conf_http_service { CONF_SERVICE_PANDO, CONF_SERVICE_ETCD };
 
 struct conf_http_port {
 	const char *key; /* that asks for it; static */
 	char host[256];  /* without brackets; "" for all addresses */
 	uint16_t port;
+	enum conf_http_service service;
 	bool tls;
+	int client_auth; /* enum conf_https_client_auth; unless it is for monitoring */
 	bool monitoring; /* one of ZooKeeper's: serves nothing else, and may fail to open */
 };
 
@@ -58,6 +75,8 @@ struct conf_http_limits {
 };
 struct conf_http_limits run_conf_http_limits(const struct run_conf *conf);
 
+/* What an enum conf_https_client_auth comes to. */
+enum tls_client_auth run_conf_client_auth(const struct run_conf *conf, int setting);
 /* Whether httpsAddress asks for a client certificate, and whether admin.serverPort does. */
 enum tls_client_auth run_conf_https_client_auth(const struct run_conf *conf);
 enum tls_client_auth run_conf_admin_client_auth(const struct run_conf *conf);
@@ -68,5 +87,22 @@ const struct tls_settings *run_conf_admin_tls(const struct run_conf *conf);
 
 /* Appends httpAllowedHosts and every host that the configuration names, each after a comma. */
 void run_conf_http_hosts(const struct run_conf *conf, struct rt_buf *out);
+
+/* Whether etcd's port serves only those who have logged in or shown a certificate. */
+bool run_conf_etcd_requires_login(const struct run_conf *conf);
+
+/* What is known of where a member serves etcd's API, beside the configuration. */
+struct conf_etcd_member {
+	uint32_t server_id;
+	const char *host; /* for clients, by its server line; "" if that names none */
+	bool shares_host; /* with another member, so that they cannot have the same port */
+	/* Of this server: */
+	uint16_t port;
+	const char *authority; /* by which a client has called it, unchecked; or "" */
+	const char *own_name;
+};
+/* Appends the URL that MemberList gives for it, or nothing if there is no telling. */
+void run_conf_etcd_url(
+	const struct run_conf *conf, const struct conf_etcd_member *member, struct rt_buf *out);
 
 #endif

@@ -112,6 +112,13 @@ void run_conf_java_check(const struct run_conf *conf, bool env, struct run_conf_
 
 /* conf_http.c: checks the keys of the HTTP server; after the client address is settled. */
 void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report);
+/* Reads ADDR:PORT into the host and the port. */
+bool run_conf_take_address(const char *text, struct conf_http_port *ret);
+
+/* conf_etcd.c: checks the keys of etcd's port, for run_conf_finish_http. */
+void run_conf_finish_etcd(const struct run_conf *conf, struct run_conf_report *report);
+/* Appends the hosts of etcdAdvertise, each after a comma. */
+void run_conf_etcd_hosts(const struct run_conf *conf, struct rt_buf *out);
 
 /* conf_tls.c: derives and checks the TLS settings; after run_conf_finish_members. */
 void run_conf_finish_tls(struct run_conf *conf, struct run_conf_report *report);

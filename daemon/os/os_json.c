@@ -53,6 +53,12 @@ void os_json_write(json_t *value, enum os_json_charset charset, struct rt_buf *o
 	json_decref(value);
 }
 
+/* What jansson 2.14 takes with glibc's malloc, rounded up. A string is copied into a buffer that
+ * doubles, and from there into its value. */
+#define JSON_TEXT_COPIES 3u
+#define JSON_CONTAINER_BYTES 256u
+#define JSON_VALUE_BYTES 192u
+
 /* Every value but the first follows a comma or an opening bracket. */
 struct os_json_size os_json_measure(struct rt_slice text)
 {
@@ -69,5 +75,7 @@ struct os_json_size os_json_measure(struct rt_slice text)
 			size.values += c == '{' || c == '[' || c == ',';
 		}
 	}
+	size.bytes = JSON_TEXT_COPIES * (size_t)text.len + JSON_CONTAINER_BYTES * size.containers +
+		     JSON_VALUE_BYTES * size.values;
 	return size;
 }

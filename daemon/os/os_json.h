@@ -34,6 +34,7 @@ void os_json_write(json_t *value, enum os_json_charset charset, struct rt_buf *o
 struct os_json_size {
 	size_t values;     /* at least as many as a parser makes */
 	size_t containers; /* the objects and arrays among them */
+	size_t bytes;      /* that jansson takes for them, at most */
 };
 /* Counts without allocating. The text need not be valid JSON. */
 struct os_json_size os_json_measure(struct rt_slice text);

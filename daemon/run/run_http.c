@@ -10,6 +10,7 @@
 #include "daemon/api/api.h"
 #include "daemon/http/http_server.h"
 #include "daemon/page/page.h"
+#include "daemon/run/run_etcd.h"
 #include "daemon/run/run_secrets.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -30,10 +31,12 @@ struct run_http {
 	struct port_hub *hub; /* NULL until the server has started, as is the next */
 	struct api *api;
 	struct run_secrets secrets;
+	struct etcd *etcd; /* NULL without etcdAddress */
+	struct run_etcd etcd_source;
 	struct monitor *monitor;
 	struct io_gather *gather;     /* the monitor's, while one is under way */
 	int fds[CONF_HTTP_PORTS_MAX]; /* until the thread takes them over; -1 for none */
-	unsigned flags[CONF_HTTP_PORTS_MAX];
+	struct conf_http_port ports[CONF_HTTP_PORTS_MAX];
 	bool stopping;
 };
 
@@ -53,6 +56,7 @@ static void on_started(struct run_http *h)
 		run_conf_required_schemes(r->conf) != NULL,
 		(struct api_level){ has_acl_tags, h->run });
 	api_set_secrets(h->api, secrets_for_api(&h->secrets, h->run));
+	etcd_start(h->etcd, h->hub);
 	monitor_started(h->monitor);
 	http_server_started(h->server);
 }
@@ -62,6 +66,7 @@ static void on_stop(struct run_http *h)
 {
 	http_server_close(h->server);
 	api_stop(h->api);
+	etcd_stop(h->etcd);
 	port_hub_free(h->hub);
 	monitor_stop(h->monitor);
 	h->stopping = true;
@@ -88,12 +93,23 @@ static void read_letters(struct run_http *h)
 	}
 }
 
+static void listen_on(struct run_http *h, const struct conf_http_port *port, int fd)
+{
+	unsigned flags = (port->tls ? HTTP_PORT_TLS : 0) |
+			 (port->monitoring ? HTTP_PORT_MONITORING : 0);
+	if (port->service == CONF_SERVICE_ETCD)
+		http_server_listen_for(h->server, fd, flags, etcd_service(h->etcd),
+			run_conf_client_auth(h->run->conf, port->client_auth));
+	else
+		http_server_listen(h->server, fd, flags);
+}
+
 static void *http_main(void *arg)
 {
 	struct run_http *h = arg;
 	for (size_t i = 0; i < CONF_HTTP_PORTS_MAX; i++)
 		if (h->fds[i] >= 0)
-			http_server_listen(h->server, h->fds[i], h->flags[i]);
+			listen_on(h, &h->ports[i], h->fds[i]);
 	while (!h->stopping || monitor_busy(h->monitor)) {
 		int flags = EVLOOP_ONCE | (mail_sleep(&h->mail) ? 0 : EVLOOP_NONBLOCK);
 		if (event_base_loop(h->base, flags) < 0)
@@ -121,6 +137,13 @@ static const char *bind_problem(int code, const struct rt_err *err)
 				      : err->text;
 }
 
+static const char *protocol_of(const struct conf_http_port *port)
+{
+	if (port->service == CONF_SERVICE_ETCD)
+		return port->tls ? "etcd's API with TLS" : "etcd's API";
+	return port->tls ? "HTTPS" : "HTTP";
+}
+
 /* A port of ZooKeeper's that cannot be opened is no error: 8080 is often taken. */
 static int open_port(
 	struct run_http *h, const struct conf_http_port *port, size_t i, struct rt_err *ret_err)
@@ -136,8 +159,8 @@ static int open_port(
 	rt_buf_fmt(&where, v6 ? "[%s]:%u" : "%s:%u", host != NULL ? host : "*", bound);
 	rt_buf_char(&where, '\0');
 	if (rc == 0)
-		say(RUN_CONF_INFO, "listening for %s on %s%s", port->tls ? "HTTPS" : "HTTP",
-			where.p, port->monitoring ? ", for monitoring only" : "");
+		say(RUN_CONF_INFO, "listening for %s on %s%s", protocol_of(port), where.p,
+			port->monitoring ? ", for monitoring only" : "");
 	else if (port->monitoring)
 		say(RUN_CONF_WARN, "%s: cannot listen on %s: %s; continuing without it", port->key,
 			where.p, bind_problem(rc, &err));
@@ -145,8 +168,8 @@ static int open_port(
 		rt_err_set(ret_err, rc, "cannot listen on %s: %s; correct %s", where.p,
 			bind_problem(rc, &err), port->key);
 	rt_buf_done(&where);
-	h->flags[i] = (port->tls ? HTTP_PORT_TLS : 0) |
-		      (port->monitoring ? HTTP_PORT_MONITORING : 0);
+	if (port->service == CONF_SERVICE_ETCD)
+		h->etcd_source.port = bound;
 	if (rc == 0 && port->tls)
 		return http_server_start_tls(h->server, ret_err);
 	return port->monitoring ? 0 : rc;
@@ -211,6 +234,7 @@ static void monitor_report(void *arg, bool gathered, struct admin_report *ret)
 {
 	struct run_http *h = arg;
 	run_report(h->run, gathered ? h->gather : NULL, ret);
+	ret->etcd = etcd_stats(h->etcd);
 }
 
 static void monitor_status(void *arg, struct node_status *ret)
@@ -252,6 +276,19 @@ static struct monitor *new_monitor(struct run_http *h)
 	return monitor_new(&source, h->server);
 }
 
+static int open_etcd(struct run_http *h, struct rt_err *ret_err)
+{
+	if (h->run->conf->http.etcd.address == NULL)
+		return 0;
+	int rc = etcd_check_built(ret_err);
+	if (rc != 0)
+		return rc;
+	h->etcd_source.run = h->run;
+	struct etcd_options options = run_etcd_options(&h->etcd_source);
+	h->etcd = etcd_new(h->server, &options);
+	return 0;
+}
+
 static int open_loop(struct run_http *h, struct rt_err *ret_err)
 {
 	h->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
@@ -264,7 +301,7 @@ static int open_loop(struct run_http *h, struct rt_err *ret_err)
 	h->server = new_server(h);
 	h->monitor = new_monitor(h);
 	page_add_routes(h->server);
-	return 0;
+	return open_etcd(h, ret_err);
 }
 
 static void http_free(struct run_http *h)
@@ -273,6 +310,7 @@ static void http_free(struct run_http *h)
 	secrets_close(&h->secrets);
 	if (h->server != NULL)
 		http_server_free(h->server);
+	etcd_free(h->etcd);
 	if (h->wake != NULL)
 		event_free(h->wake);
 	if (h->base != NULL)
@@ -291,10 +329,12 @@ int http_thread_start(struct run *r, struct rt_err *ret_err)
 	if (count == 0)
 		return 0;
 	struct run_http *h = rt_alloc(sizeof *h);
-	*h = (struct run_http){ .run = r,
-		.started.kind = HTTP_LETTER_STARTED,
-		.stop.kind = HTTP_LETTER_STOP,
-		.fds = { -1, -1, -1, -1 } };
+	*h = (struct run_http){
+		.run = r, .started.kind = HTTP_LETTER_STARTED, .stop.kind = HTTP_LETTER_STOP
+	};
+	for (size_t i = 0; i < CONF_HTTP_PORTS_MAX; i++)
+		h->fds[i] = -1;
+	memcpy(h->ports, ports, count * sizeof ports[0]);
 	mail_init(&h->mail, wake, h);
 	rt_buf_init(&h->hosts, HOSTS_BYTES);
 	int rc = secrets_open(r->conf, &h->secrets, ret_err);

@@ -15,6 +15,7 @@
 
 #include "config.h"
 #include "common/pki/secret.h"
+#include "daemon/etcd/etcd.h"
 #include "daemon/offline/offline.h"
 #include "daemon/os/os_limits.h"
 #include "daemon/run/run_inspect.h"
@@ -369,6 +370,8 @@ static int print_check(const struct run_conf *conf)
 	secret_done(&key);
 	if (rc == 0)
 		rc = audit_thread_check(conf, &err);
+	if (rc == 0 && conf->http.etcd.address != NULL)
+		rc = etcd_check_built(&err);
 	struct run_secrets secrets = { .run = NULL };
 	if (rc == 0)
 		rc = secrets_open(conf, &secrets, &err);

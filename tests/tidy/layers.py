@@ -34,7 +34,7 @@ LAYERS = {
         PURE_HEADERS,
     ),
     "daemon/os/": (FLOOR, ANY_SYSTEM),
-    "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h"], ANY_SYSTEM),
+    "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h", "schema/keys_gen.h"], ANY_SYSTEM),
     "daemon/auth/": (FLOOR, ANY_SYSTEM),
     "daemon/tls/": (FLOOR + ["daemon/base/", "daemon/os/"], ANY_SYSTEM),
     "daemon/store/": (FLOOR, ANY_SYSTEM),
@@ -60,7 +60,7 @@ LAYERS = {
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
                  "daemon/audit/audit_stats.h", "daemon/history/history_stats.h",
-                 "daemon/http/http_stats.h", "daemon/tls/tls_stats.h", "config.h"],
+                 "daemon/etcd/etcd_stats.h", "daemon/http/http_stats.h", "daemon/tls/tls_stats.h", "config.h"],
         ANY_SYSTEM,
     ),
     "daemon/http/": (
@@ -68,6 +68,11 @@ LAYERS = {
                  "daemon/tls/"], ANY_SYSTEM),
     "daemon/channel/": (FLOOR + ["daemon/server/srv.h"], ANY_SYSTEM),
     "daemon/port/": (FLOOR + ["daemon/channel/", "daemon/http/http.h", WIRE, "schema/keys_gen.h"], ANY_SYSTEM),
+    "daemon/etcd/": (
+        FLOOR + ["daemon/port/", "daemon/http/http.h", "daemon/http/http_service.h", "daemon/os/os_clock.h",
+                 "daemon/os/os_json.h", "schema/keys_gen.h"],
+        ANY_SYSTEM,
+    ),
     "daemon/api/": (
         FLOOR + ["daemon/port/", "daemon/http/http.h", "daemon/os/os_json.h", "daemon/state/view.h", WIRE],
         ANY_SYSTEM,
@@ -100,7 +105,9 @@ LIBRARIES = {
     "snappy-c.h": ["daemon/zookeeper/"],
     "yaml.h": ["tools/config_file/"],
     "sqlite3.h": ["daemon/store/db/", "daemon/history/history_file.c"],
-    "event2/": ["daemon/api/", "daemon/port/",
+    "nghttp2/": ["daemon/etcd/"],
+    "protobuf-c/": ["daemon/etcd/"],
+    "event2/": ["daemon/api/", "daemon/port/", "daemon/etcd/",
                 "daemon/http/", "daemon/run/run_http.c", "daemon/admin/admin_monitor.c",
                 "daemon/transport/", "libclient/include/"],
     "zstd.h": ["common/formats/", "daemon/history/history_block.c"],
@@ -207,7 +214,7 @@ LONG_FILES = {
     "tests/proc/test_state.py": (1400, "one fixture, and what it is used for"),
     "tests/unit/test_client.c": (1200, "one fixture, and what it is used for"),
     "tests/unit/test_log.c": (1300, "likewise"),
-    "man/pando.conf.5": (1480, "every key in one page, where an operator searches for it"),
+    "man/pando.conf.5": (1512, "every key in one page, where an operator searches for it"),
     "schema/gen.py": (1110, "one program whose parts (parser, C of each kind) read best in a row"),
 }
 LONG_FUNCTIONS = {
