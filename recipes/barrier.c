@@ -121,7 +121,9 @@ struct step {
 				not known; 0: that was not so */
 	char *other_round;   /* of the `ready` that we found; */
 	int64_t stale_czxid; /* which may be left over, and is taken away then */
+	int64_t stale_mzxid;
 	int32_t stale_version;
+	bool with_others; /* the round that we last counted has members of other languages */
 	int dir_result; /* of the last attempt to create the barrier's node */
 };
 
@@ -247,6 +249,17 @@ static void enter_told(struct rc_op *op, const struct pando_event *event)
 		op->look(op);
 }
 
+static bool has_other_languages(const struct pando_reply *listing)
+{
+	for (size_t i = 0; i < listing->names_count; i++) {
+		const char *name = listing->names[i];
+		if (strcmp(name, "ready") != 0 &&
+			strncmp(name, NAME_BEGINS, strlen(NAME_BEGINS)) != 0)
+			return true;
+	}
+	return false;
+}
+
 /* `ready` was made while we stood here, and is gone (B6). */
 static void missed_ready(struct pando *c, const struct pando_reply *reply, void *arg)
 {
@@ -255,15 +268,10 @@ static void missed_ready(struct pando *c, const struct pando_reply *reply, void 
 	if (s == NULL)
 		return;
 	s->told_zxid = 0;
-	for (size_t i = 0; i < reply->names_count; i++) {
-		const char *name = reply->names[i];
-		if (strcmp(name, "ready") != 0 &&
-			strncmp(name, NAME_BEGINS, strlen(NAME_BEGINS)) != 0) {
-			rc_op_finish(&s->op, PANDO_OK);
-			return;
-		}
-	}
-	s->op.look(&s->op);
+	if (has_other_languages(reply))
+		rc_op_finish(&s->op, PANDO_OK);
+	else
+		s->op.look(&s->op);
 }
 
 static void made_ready(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -271,7 +279,9 @@ static void made_ready(struct pando *c, const struct pando_reply *reply, void *a
 	struct step *s = (struct step *)rc_op_answered(arg, reply);
 	if (s == NULL)
 		return;
-	if (reply->result == PANDO_OK && s->told_zxid > 0 && s->told_zxid < reply->zxid) {
+	/* B6. Among ourselves the earlier one was of a round without us, and others may be in by ours. */
+	if (reply->result == PANDO_OK && s->with_others && s->told_zxid > 0 &&
+		s->told_zxid < reply->zxid) {
 		rc_forget(&s->op.calls); /* what looks now would find ours */
 		rc_sweep(c, s->barrier->ready, NULL);
 		rc_op_sent(&s->op, pando_children_async(c, s->barrier->path, NULL, PANDO_FOREVER,
@@ -292,6 +302,7 @@ static void counted(struct pando *c, const struct pando_reply *reply, void *arg)
 		rc_op_finish(&s->op, reply->result);
 		return;
 	}
+	s->with_others = has_other_languages(reply);
 	size_t count;
 	char *round = round_write(reply, &count);
 	const struct pando_node node = { .data = round,
@@ -340,9 +351,31 @@ static void stale_marked(struct pando *c, const struct pando_reply *reply, void 
 		s->op.look(&s->op);
 }
 
+/* B3. Another member may have replaced it by a new round's meanwhile. Only a server with transactions can tell the
+ * two apart; on any other, the mark then overwrites the new round's names. */
+static void remove_stale(struct step *s, const char *data, size_t len)
+{
+	struct pando *c = s->op.client;
+	const char *ready = s->barrier->ready;
+	if (!(pando_features(c) & PANDO_TRANSACTIONS)) {
+		rc_op_sent(&s->op, pando_set_async(c, ready, data, len, s->stale_version,
+					   PANDO_FOREVER, stale_marked, s));
+		return;
+	}
+	struct pando_multi *m = pando_multi_new(c);
+	if (m != NULL) {
+		pando_multi_if(m, ready, PANDO_FIELD_MZXID, PANDO_EQUAL, s->stale_mzxid);
+		pando_multi_delete(m, ready, PANDO_ANY_VERSION);
+	}
+	int rc = pando_multi_run_async(c, m, PANDO_FOREVER, stale_gone, s);
+	pando_multi_free(m);
+	rc_op_sent(&s->op, rc);
+}
+
 /* Somebody else's round: over, or to be waited for. */
 static void others_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
+	(void)c;
 	struct step *s = (struct step *)rc_op_answered(arg, reply);
 	if (s == NULL)
 		return;
@@ -355,8 +388,7 @@ static void others_seen(struct pando *c, const struct pando_reply *reply, void *
 	if (in.count > 0)
 		wait_for(s, in.lowest); /* which is the last to go */
 	else /* with the same data: it must not look like another's (B4) */
-		rc_op_sent(&s->op, pando_set_async(c, s->barrier->ready, round, strlen(round),
-					   s->stale_version, PANDO_FOREVER, stale_marked, s));
+		remove_stale(s, round, strlen(round));
 }
 
 static void ready_seen(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -386,10 +418,10 @@ static void ready_seen(struct pando *c, const struct pando_reply *reply, void *a
 		return;
 	}
 	s->stale_czxid = reply->stat->czxid;
+	s->stale_mzxid = reply->stat->mzxid;
 	s->stale_version = reply->stat->version;
 	if (!named) { /* B4 */
-		rc_op_sent(&s->op, pando_set_async(c, b->ready, NULL, 0, s->stale_version,
-					   PANDO_FOREVER, stale_marked, s));
+		remove_stale(s, NULL, 0);
 		return;
 	}
 	char *round = strndup(reply->data, reply->data_len);

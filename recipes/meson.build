@@ -12,7 +12,7 @@ recipes_sources = files(
   'barrier.c', 'cache.c', 'cache_set.c', 'counter.c',
   'grant.c', 'grant_all.c', 'grant_line.c', 'grant_look.c', 'grant_mixed.c', 'grant_semaphore.c',
   'member.c', 'mutex.c', 'queue.c', 'queue_scan.c',
-  'rc_base.c', 'rc_claim.c', 'rc_op.c', 'rc_write.c',
+  'rc_base.c', 'rc_claim.c', 'rc_op.c', 'rc_system.c', 'rc_write.c',
   'service.c', 'settings.c', 'settings_acl.c', 'settings_past.c', 'settings_protect.c',
   'settings_prune.c', 'settings_record.c')
 recipes_lib = shared_library('pando-recipes', recipes_sources,

@@ -27,7 +27,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "recipes/queue_scan.h"
 
@@ -91,13 +90,6 @@ struct pando_queue *pando_queue_new(struct pando *c, const char *path)
 	return rc_new_error(rc, rc == PANDO_WRONG_TIME ? "the client has not been started" : NULL);
 }
 
-static int64_t wall_ms(void)
-{
-	struct timespec now;
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
 /* --- putting ---------------------------------------------------------------------------------- */
 
 /* Where an item begins its life; for free. PANDO_INVALID, PANDO_NO_MEMORY. */
@@ -109,7 +101,7 @@ static int put_path(const struct pando_queue *q, int priority, int64_t delay_ms,
 	if (delay_ms == 0)
 		snprintf(name, sizeof name, "entry-%03d-", priority);
 	else
-		snprintf(name, sizeof name, "%016lld-%03d-", (long long)(wall_ms() + delay_ms),
+		snprintf(name, sizeof name, "%016lld-%03d-", (long long)(rc_wall_ms() + delay_ms),
 			priority);
 	*ret_path = rc_join(delay_ms == 0 ? q->entries : q->later, name);
 	return *ret_path == NULL ? PANDO_NO_MEMORY : PANDO_OK;
@@ -460,11 +452,11 @@ static void read_item(struct taking *t)
 /* Whether the step whose answer was lost was done. */
 static void taker_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	(void)c;
 	struct taking *t = taking_answered(arg, reply);
 	if (t == NULL)
 		return;
-	if (reply->result == PANDO_OK) {
+	/* The nodes of a terminated session stay for a while, but it is about to lose the item. */
+	if (reply->result == PANDO_OK && reply->stat->ephemeral_owner == pando_session_id(c)) {
 		read_item(t);
 		return;
 	}
@@ -536,6 +528,29 @@ static void try_next(struct taking *t)
 	rc_op_sent(&t->op, rc);
 }
 
+/* --- missing directories ---------------------------------------------------------------------- */
+
+static void wake(struct taking *t);
+
+static void dir_seen(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	(void)c;
+	struct taking *t = taking_answered(arg, reply);
+	if (t != NULL && reply->result == PANDO_OK)
+		wake(t);
+}
+
+/* Q1. The page of a missing directory leaves no watch, so its creation is watched for. False: the taking has ended. */
+static bool note_missing(
+	struct taking *t, const struct pando_reply *page, const char *dir, struct pando_watch *watch)
+{
+	if (page->result != PANDO_NO_NODE)
+		return true;
+	t->dir_missing = true;
+	return rc_op_sent(
+		&t->op, pando_exists_async(t->op.client, dir, watch, PANDO_FOREVER, dir_seen, t));
+}
+
 /* --- later items ------------------------------------------------------------------------------ */
 
 static void moved(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -578,9 +593,8 @@ static void later_seen(struct pando *c, const struct pando_reply *reply, void *a
 {
 	(void)c;
 	struct taking *t = taking_answered(arg, reply);
-	if (t == NULL)
+	if (t == NULL || !note_missing(t, reply, t->queue->later, t->put_later))
 		return;
-	t->dir_missing |= reply->result == PANDO_NO_NODE;
 	free(t->moving);
 	t->moving = reply->names_count > 0 ? rc_join(t->queue->later, reply->names[0]) : NULL;
 	if (reply->names_count > 0 && t->moving == NULL)
@@ -609,7 +623,7 @@ static void looked(struct taking *t)
 	t->free_at = 0;
 	int64_t wait_ms = t->moving == NULL
 				  ? INT64_MAX
-				  : strtoll(strrchr(t->moving, '/') + 1, NULL, 10) - wall_ms();
+				  : strtoll(strrchr(t->moving, '/') + 1, NULL, 10) - rc_wall_ms();
 	if (t->scan.free_count > 0 && (wait_ms > 0 || t->moved)) { /* Q3 */
 		try_next(t);
 	} else if (wait_ms <= 0) {
@@ -635,9 +649,8 @@ static void taken_seen(struct pando *c, const struct pando_reply *reply, void *a
 	(void)c;
 	struct taking *t = taking_answered(arg, reply);
 	bool again;
-	if (t == NULL)
+	if (t == NULL || !note_missing(t, reply, t->queue->taken, t->given_back))
 		return;
-	t->dir_missing |= reply->result == PANDO_NO_NODE;
 	if (!queue_scan_taken(&t->scan, reply, &again))
 		rc_op_finish(&t->op, PANDO_NO_MEMORY);
 	else if (again)
@@ -650,9 +663,8 @@ static void entries_seen(struct pando *c, const struct pando_reply *reply, void 
 {
 	(void)c;
 	struct taking *t = taking_answered(arg, reply);
-	if (t == NULL)
+	if (t == NULL || !note_missing(t, reply, t->queue->entries, t->op.watch))
 		return;
-	t->dir_missing |= reply->result == PANDO_NO_NODE;
 	if (!queue_scan_entries(&t->scan, reply))
 		rc_op_finish(&t->op, PANDO_NO_MEMORY);
 }

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <unistd.h>
 
 int rc_asked(struct rc_calls *calls, int result)
 {
@@ -80,20 +79,6 @@ char *rc_join(const char *dir, const char *name)
 {
 	char *path;
 	return asprintf(&path, "%s/%s", dir, name) < 0 ? NULL : path;
-}
-
-void rc_host(char *ret_text, size_t size)
-{
-	ret_text[size - 1] = 0;
-	if (gethostname(ret_text, size - 1) != 0 || ret_text[0] == 0)
-		snprintf(ret_text, size, "localhost");
-}
-
-void rc_identity(char *ret_text, size_t size)
-{
-	char host[65];
-	rc_host(host, sizeof host);
-	snprintf(ret_text, size, "%s:%ld", host, (long)getpid());
 }
 
 /* --- creating a path -------------------------------------------------------------------------- */

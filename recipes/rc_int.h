@@ -44,6 +44,8 @@ bool rc_new_arguments_ok(struct pando *c, const char *path);
 void rc_host(char *ret_text, size_t size);
 /* Host's name and process's number: who this is when nobody says so. */
 void rc_identity(char *ret_text, size_t size);
+/* Milliseconds since 1970. */
+int64_t rc_wall_ms(void);
 
 /* Asks for path and all nodes above it to be made: to stay, or to go when they have become empty
  * (where the server knows such nodes). Nothing needs to be waited for: what is asked for later

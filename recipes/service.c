@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
@@ -79,7 +78,6 @@ struct pando_member *pando_service_register(struct pando *c, const char *base,
 {
 	struct pando_service s = *service;
 	char id[RC_UUID_TEXT], host[65] = "";
-	struct timespec now;
 	if (!service_arguments_ok(c, base, s.name))
 		return NULL;
 	if (s.port < 0 || s.port > 65535)
@@ -93,8 +91,7 @@ struct pando_member *pando_service_register(struct pando *c, const char *base,
 		rc_host(host, sizeof host);
 		s.address = host;
 	}
-	clock_gettime(CLOCK_REALTIME, &now);
-	s.since = (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+	s.since = rc_wall_ms();
 	size_t len;
 	char *path = NULL, *text = service_write(&s, &len);
 	struct pando_member *m = NULL;
