@@ -21,6 +21,7 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/sim/sim_commit.h"
+#include "tests/sim/sim_recipes.h"
 
 /* After which a healed ensemble serves everybody: twice the longest session timeout, and a client that was in vain for
  * long may give its last attempt 30 s, and pause for 5 */
@@ -228,6 +229,11 @@ static bool owes(
 				(long long)((sim->now_us - user_waits_since_us(c)) / MS));
 			return true;
 		}
+		if (recipes_unserved(c) != NULL) {
+			snprintf(ret_what, 100, "client %u is stuck at the %s, though all is well", i,
+				recipes_unserved(c));
+			return true;
+		}
 		if (c->answered == answered[i]) {
 			snprintf(ret_what, 100,
 				"client %u gets no answer from server %u, though all is well", i,
@@ -332,7 +338,7 @@ static void demand_progress(struct sim *sim)
 
 struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts, grace_expired;
-	uint64_t nodes_expired;
+	uint64_t nodes_expired, grants, items, barriers, updates;
 	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
 	uint64_t policies, forbidden, terminated;
 	uint64_t folded, dropped, thinned, past_trees, past_times, past_unknown, past_refused;
@@ -361,6 +367,10 @@ static void add(struct totals *t, const struct sim *sim)
 	t->broken += sim->check.broken;
 	t->changes += sim->check.changes;
 	t->locks += sim->check.locks;
+	t->grants += sim->check.grants;
+	t->items += sim->check.items;
+	t->barriers += sim->check.barriers;
+	t->updates += sim->check.updates;
 	t->grace_expired += sim->check.grace_expired;
 	t->crashes += sim->check.crashes;
 	t->cuts += sim->check.cuts;
@@ -468,6 +478,10 @@ static void tell(const struct totals *t)
 		{ t->second_trees, "second trees begun while cut off" },
 		{ t->changes, "changes of members" },
 		{ t->locks, "times a lock" },
+		{ t->grants, "times a lease or another kind of lock" },
+		{ t->items, "queue items done" },
+		{ t->barriers, "barriers passed" },
+		{ t->updates, "updates of counters and caches" },
 		{ t->grace_expired, "sessions ended by a grace period" },
 		{ t->terminated, "sessions ended by the super user" },
 		{ t->fenced_off, "writes fenced off" },

@@ -11,6 +11,7 @@
  *     sim_client.c   clients, as ZooKeeper's are
  *     sim_user.c     clients that use libpando's machine
  *     sim_holder.c   programs that share a lock, by libpando and its recipes; sim_loop.c is under them
+ *     sim_recipes.c  the other recipes, which those programs use as well; see sim_recipes.h
  *     sim_grace.c    sessions with a grace period
  *     sim_terminate.c sessions that the super user ends
  *     sim_shrink.c   makes a run that fails smaller
@@ -317,6 +318,7 @@ struct sim_client {
 	enum client_kind { CLIENT_STOCK, CLIENT_USER, CLIENT_HOLDER } kind;
 	struct user *user;
 	struct holder *holder;
+	struct program *programs; /* of a holder: see sim_recipes.h */
 	bool ended;        /* the connection, behind what was received */
 	int64_t asleep_us; /* the machine stands still until then */
 	int64_t clock_ms, ppm;
@@ -429,6 +431,8 @@ struct sim_check {
 	int64_t fence;     /* of the lock's newest holder */
 	int64_t healed_us; /* since when all is well; 0 in a bad time */
 	uint64_t locks, fenced_off, refused;
+	struct recipes_check *recipes;
+	uint64_t grants, items, barriers, updates; /* of the other recipes */
 	uint64_t policies, forbidden; /* changes of roles, and writes that they refused */
 	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;
 	uint64_t unharmed, broken; /* disks */

@@ -6,6 +6,7 @@
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/sim/sim_recipes.h"
 #include "tests/sim/sim_roles.h"
 
 /* Clocks differ by 2 in 1000 at most (server_init), several of them are involved, and milliseconds are cut. */
@@ -20,6 +21,7 @@ void check_init(struct sim *sim)
 {
 	rt_set_init(&sim->check.sessions);
 	model_init(&sim->check.model);
+	recipes_check_init(sim);
 	sim->check.compared = sim->check.model.tree.change_count;
 }
 
@@ -37,6 +39,7 @@ void check_done(struct sim *sim)
 	rt_free(k->names);
 	rt_free(k->events);
 	rt_free(k->entries);
+	recipes_check_done(sim);
 	model_done(&k->model);
 }
 
@@ -99,6 +102,7 @@ void check_applies(struct sim_server *s, const struct raft_entry *e)
 		return;
 	note_request(entry_at(k, e->index), e->payload);
 	model_apply(&k->model, (int64_t)e->index, e->payload);
+	recipes_check_entry(s->sim);
 	k->forbidden += model_entry(&k->model, (int64_t)e->index)->result == ZK_NO_AUTH;
 	if (e->payload.p[0] == DISK_ENTRY_KIND_MEMBERS)
 		edits_check(s->sim, rt_slice_of(e->payload.p + DISK_ENTRY_HEADER_BYTES,

@@ -10,6 +10,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
 #include "tests/sim/sim_load.h"
+#include "tests/sim/sim_recipes.h"
 #include "tests/sim/sim_roles.h"
 
 static struct rt_slice path_of(char *buf, size_t room, uint32_t path)
@@ -418,6 +419,8 @@ void client_init(struct sim *sim, uint32_t id)
 	*c = (struct sim_client){ .sim = sim, .id = id, .phase = CLIENT_AWAY, .act.run = run_act };
 	bool is_admin = roles_is_admin(c) || terminate_is_admin(c);
 	c->kind = is_admin ? CLIENT_STOCK : (enum client_kind)sim_draw(r, 3);
+	if (!is_admin && recipes_are_used_by(c) && sim_draw(r, 3) != 0)
+		c->kind = CLIENT_HOLDER;
 	c->only = sim_draw(r, 4) == 0 ? 1 + (uint32_t)sim_draw(r, sim->plan.founders) : 0;
 	c->clock_ms = 1 + sim_draw(r, 1000000);
 	c->ppm = sim_draw(r, 2001) - 1000;

@@ -11,6 +11,7 @@
 
 #include "recipes/include/pando/grant.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/sim/sim_recipes.h"
 
 struct holder {
 	struct pando *client;
@@ -148,6 +149,7 @@ void holder_act(struct sim_client *c)
 	struct holder *h = c->holder;
 	bool may_give_up = !h->gave_up && c->sim->check.healed_us == 0;
 	loop_enter(c);
+	recipes_act(c);
 	if (h->needs_node)
 		make_node(h);
 	if (h->write != NULL && sim_draw(&c->sim->load, 4) == 0) {
@@ -196,6 +198,7 @@ void holder_begin(struct sim_client *c)
 	h->lock = pando_lock_new(h->client, "/lock",
 		&(struct pando_grant_options){ .fn = on_grant, .arg = c, .id = name });
 	ASSERT(h->lock != NULL);
+	recipes_begin(c, h->client);
 }
 
 /* The machine is gone from one moment to the next: nobody is told anything. */
@@ -211,7 +214,7 @@ void holder_end(struct sim_client *c)
 	loop_enter(c);
 	pando_multi_free(h->write);
 	pando_grant_free(h->lock);
-	pando_close(h->client);
+	recipes_close(c, h->client);
 	c->holder = NULL;
 	sim_cancel(c->sim, &c->due);
 	rt_free(h);

@@ -2,11 +2,13 @@
  * it, with an event loop of their own, which is the simulator's. */
 #include "tests/sim/sim.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
 
 #include "libclient/loop/lp.h"
 #include "libclient/sync/sy_int.h"
+#include "recipes/rc_int.h"
 #include "schema/runtime/rt_mem.h"
 
 /* Whose code runs: what the library asks of the machine it asks of that client's. */
@@ -41,6 +43,11 @@ ssize_t getrandom(void *to, size_t len, unsigned flags)
 		p[i] = (uint8_t)sim_draw(random_bytes, 256);
 	return (ssize_t)len;
 }
+
+/* Instead of recipes/rc_system.c. */
+void rc_host(char *ret_text, size_t size) { snprintf(ret_text, size, "host%u", now->id); }
+void rc_identity(char *ret_text, size_t size) { snprintf(ret_text, size, "client %u", now->name); }
+int64_t rc_wall_ms(void) { return SIM_WALL_MS + now->sim->now_us / MS; }
 
 void lp_say(struct lp *lp, char *text, ...) { text[0] = '\0'; }
 

@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "schema/errors_gen.h"
-#include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
+#include "tests/sim/sim_pages.h"
 
 #define TAP_BYTES (64u << 20)
 
@@ -173,68 +173,24 @@ static void check_read(struct exchange *x)
 	rt_buf_done(&due);
 }
 
-/* The ten digits that end the name or path of a sequential node. */
-static const uint8_t *sequence_of(struct rt_slice name)
-{
-	ASSERT(name.len >= 10);
-	return name.p + name.len - 10;
-}
-
-static bool page_selects(const struct wire_children_page_request *q, struct rt_slice name)
-{
-	if (q->prefix.len > 0)
-		return name.len >= q->prefix.len && memcmp(name.p, q->prefix.p, q->prefix.len) == 0;
-	return memcmp(sequence_of(name), sequence_of(q->after), 10) < 0;
-}
-
-/* Only the lock's contenders ask for pages. They look for their own node by its unique prefix, or for those before it,
- * the nearest first. All of these have one of the marks, and their order is that of their creation. */
 static void check_page(struct exchange *x)
 {
-	const uint32_t backwards = WIRE_PAGE_FLAG_BY_SEQUENCE | WIRE_PAGE_FLAG_REVERSE;
 	struct wire_children_page_request q;
-	if (wire_children_page_request_decode(&x->request, &q) != 0 ||
-		q.flags != (q.prefix.len > 0 ? 0 : backwards | WIRE_PAGE_FLAG_WATCH_FIRST))
-		wrong(x, "the model does not cover this kind of page");
-	const struct mtree *tree = &x->model->tree;
-	const struct mtree_state *node = mtree_get(tree, q.path, x->told.zxid);
-	expect_code(x, node != NULL ? ZK_OK : ZK_NO_NODE);
-	if (node == NULL)
+	struct wire_children_page_response a = { .remaining = 0 };
+	struct rt_reader r = rt_reader_of(x->reply.p, x->reply.len);
+	if (wire_children_page_request_decode(&x->request, &q) != 0)
+		wrong(x, "it is malformed");
+	bool exists = mtree_get(&x->model->tree, q.path, x->told.zxid) != NULL;
+	expect_code(x, exists ? ZK_OK : ZK_NO_NODE);
+	if (!exists)
 		return;
-	struct rt_slice *children = mtree_children(tree, q.path, x->told.zxid), last = { 0 };
-	struct rt_buf names, details, due;
-	rt_buf_init(&names, TAP_BYTES);
-	details = due = names;
-	int32_t count = 0, remaining = 0;
-	for (int32_t i = 0; i < node->stat.num_children; i++) {
-		struct rt_slice name = rt_slice_of(
-			children[i].p + q.path.len + 1, children[i].len - q.path.len - 1);
-		if (!page_selects(&q, name))
-			continue;
-		if (q.limit > 0 && count == q.limit) {
-			remaining++;
-			continue;
-		}
-		count++;
-		last = name;
-		size_t bytes = rt_slice_size(last);
-		struct rt_writer w = rt_writer_of(rt_buf_grow(&names, bytes), bytes);
-		rt_put_slice(&w, last);
-		if (q.flags != 0)
-			MAKE(&details, wire_child_detail,
-				{ .stat = mtree_get(tree, children[i], x->told.zxid)->stat });
-	}
-	MAKE(&due, wire_children_page_response,
-		{ .children = { names.p, (uint32_t)names.len, count },
-			.stat = mtree_marked_stat(node),
-			.details = { details.p, (uint32_t)details.len, q.flags != 0 ? count : 0 },
-			.next = remaining > 0 ? last : (struct rt_slice){ 0 },
-			.remaining = remaining });
+	if (wire_children_page_response_decode(&r, &a) != 0)
+		wrong(x, "the reply is malformed");
+	struct rt_buf due;
+	rt_buf_init(&due, TAP_BYTES);
+	pages_expect(&x->model->tree, x->told.zxid, &q, a.remaining < 0, &due);
 	expect_body(x, x->reply, make_slice(&due));
-	rt_buf_done(&names);
-	rt_buf_done(&details);
 	rt_buf_done(&due);
-	rt_free(children);
 }
 
 static void check_exchange(struct exchange *x)

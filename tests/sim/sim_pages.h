@@ -1,0 +1,13 @@
+/* The model of pages of children, after pando-extensions(7). It shares no code with schema/runtime/rt_names.c. */
+#ifndef PANDO_SIM_PAGES_H
+#define PANDO_SIM_PAGES_H
+
+#include "schema/runtime/rt_buf.h"
+#include "tests/sim/sim_tree.h"
+
+/* Appends the reply to a request whose parent exists at that zxid. `uncounted`: the server has not said how many
+ * children remain, which is right only with some filters. The server's own bounds on a page are not modelled. */
+void pages_expect(const struct mtree *tree, int64_t zxid,
+	const struct wire_children_page_request *q, bool uncounted, struct rt_buf *out);
+
+#endif
