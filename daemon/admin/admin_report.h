@@ -61,6 +61,7 @@ struct admin_report {
 	uint32_t shard_count;
 	const struct tenant_usage *tenants; /* the roles with limits */
 	size_t tenant_count;
+	uint64_t key_history_bytes;
 	uint64_t history_bytes; /* the watch history's size, and the zxid that it starts after */
 	int64_t history_floor;
 	struct admin_tree tree; /* for a report that outlives the lock, and so has no `state` */

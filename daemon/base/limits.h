@@ -69,6 +69,13 @@
  * Whoever was away for longer gets less exact events. */
 #define LIMIT_HISTORY_BYTES (32u << 20)
 
+/* Key keyHistoryBytes: past revisions of keyspaces. A read or watch that needs an older one is told that it is
+ * compacted. */
+#define LIMIT_KEY_HISTORY_BYTES (64u << 20)
+
+/* The pairs that a read of keys sorts by something other than their keys, which it does in one go. */
+#define LIMIT_KEY_SORT_BYTES (8u << 20)
+
 /* Different events of one kind that get a line of their own in the audit log within audit.aggregateMs, a quarter of
  * them for one address; further ones are only counted. Successful logins have more, for clients that all reconnect at
  * once. (Lines that wait to be written are bounded by the key audit.bufferBytes.) */
@@ -147,12 +154,19 @@
 #define LIMIT_ALLOWANCE_BYTES (16u << 10)
 /* Writes within their allowance that a shard may have in flight while others are throttled. */
 #define LIMIT_EXPRESS_WRITES 4u
+/* Renewals of leases that a connection, and a shard, may have in flight. A connection's first needs no room. */
+#define LIMIT_LEASE_RENEWALS 64u
+#define LIMIT_LEASE_RENEWALS_ALL 1024u
 /* Cost that a connection may propose before the next one has its turn. */
 #define LIMIT_FAIR_QUANTUM_BYTES (32 << 10)
 
 /* Changes of the past that are looked at, and watches that are registered again, for one connection before others have
  * their turn (some 100 us). */
 #define LIMIT_RENEW_STEPS 1024u
+
+/* Keys and past changes of a keyspace that one read, and all watches together, look at under one hold of the tree's
+ * lock (some 200 us). */
+#define LIMIT_KEY_STEPS 4096u
 
 /* Entries, bytes of entries and changes applied under one hold of the tree's lock (well under 1 ms), and in one
  * batch of the feed. One entry is applied whole, however large. */

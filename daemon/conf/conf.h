@@ -191,6 +191,7 @@ struct run_conf {
 	int64_t max_pending_log_bytes; /* that the state file does not have */
 	int64_t close_timeout_ms;
 	int64_t watch_history_bytes;
+	int64_t key_history_bytes;
 	bool watch_event_zxid;
 
 	/* access */

@@ -150,6 +150,8 @@ static const struct run_conf_key table[] = {
 		"time a closing connection has to read its last replies"),
 	USED("watchHistoryBytes", NULL, BYTES, watch_history_bytes, 0, INT64_C(1) << 36, "33554432",
 		"memory for recent changes, which are replayed to watchers that reconnect"),
+	USED("keyHistoryBytes", NULL, BYTES, key_history_bytes, 1 << 20, INT64_C(1) << 36, "67108864",
+		"memory for past revisions of etcd's and Consul's keys"),
 	USED("watchEventZxid", NULL, BOOL, watch_event_zxid, 0, 0, "yes",
 		"watch events carry the zxid of their change, as in ZooKeeper 3.9"),
 

@@ -15,6 +15,7 @@ void data_init(struct data *r, const struct run_conf *conf, const struct store_f
 		.pending_rows = (uint64_t)conf->max_pending_rows,
 		.client_bytes = (uint64_t)conf->max_client_bytes,
 		.history_bytes = (uint64_t)conf->watch_history_bytes,
+		.key_history_bytes = (uint64_t)conf->key_history_bytes,
 		.sessions = (uint64_t)conf->max_sessions,
 		.recorder_bytes = conf->history_enabled ? LIMIT_HISTORY_MEMORY_BYTES : 0,
 		.http_bytes = run_conf_http_limits(conf).budget_bytes,
@@ -44,6 +45,7 @@ void data_done(struct data *r)
 	}
 	store_fold_free(r->fold);
 	srv_ring_free(r->ring);
+	key_history_done(&r->key_history);
 	store_db_close(r->db);
 	node_free(r->node);
 	store_log_close(r->log);

@@ -31,6 +31,7 @@
 #include "daemon/data/data_tap.h"
 #include "daemon/node/node_admit.h"
 #include "daemon/node/node_flow.h"
+#include "daemon/server/srv_key_history.h"
 #include "daemon/server/srv_ring.h"
 #include "schema/errors_gen.h"
 
@@ -116,9 +117,10 @@ struct data {
 	bool needs_ensemble; /* nothing was ever written here, and there are others to agree with */
 	bool join;           /* this log is not whole: others have to mend it */
 
-	/* The core's. Shards read the node's state and the ring under the tree's lock. */
+	/* The core's. Shards read the node's state, the ring and the key history under the tree's lock. */
 	struct node *node;
 	struct srv_ring *ring; /* what happened lately */
+	struct key_history key_history;
 	struct store_fold *fold;
 	struct run_recovered recovered; /* of before the fold */
 	uint64_t stored_nodes;          /* of the state file */

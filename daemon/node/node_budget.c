@@ -45,6 +45,7 @@ struct budget budget_divide(const struct budget *wanted)
 	b.pending_bytes = least(b.pending_bytes, total / 32);
 	b.client_bytes = least(b.client_bytes, total / CLIENT_FRACTION);
 	b.history_bytes = least(b.history_bytes, total / 32);
+	b.key_history_bytes = least(b.key_history_bytes, total / 32);
 	b.audit_bytes = least(b.audit_bytes, total / 16);
 	b.recorder_bytes = least(b.recorder_bytes, total / 32);
 	b.http_bytes = least(b.http_bytes, total / LIMIT_HTTP_BUDGET_FRACTION);
@@ -53,7 +54,7 @@ struct budget budget_divide(const struct budget *wanted)
 	/* Shards admit twice pending_bytes; two peers' queues are allocated at twice their contents. */
 	uint64_t buffers = least(BASE_BYTES, total / 4) + 2 * b.pending_bytes + b.client_bytes +
 			   b.history_bytes + b.audit_bytes + b.recorder_bytes + b.cache_bytes +
-			   b.http_bytes + 4 * b.queue_bytes;
+			   b.key_history_bytes + b.http_bytes + 4 * b.queue_bytes;
 	ASSERT(buffers <= total); /* the shares add up to less than the whole */
 	b.tree_bytes = most((total - buffers) / 2, 1);
 

@@ -21,6 +21,7 @@ struct budget {
 	/* These are named after their keys. */
 	uint64_t pending_bytes, pending_log_bytes, pending_rows;
 	uint64_t client_bytes, history_bytes, sessions;
+	uint64_t key_history_bytes; /* 0 without a port for keyspaces */
 	uint64_t recorder_bytes; /* of the history's queue and queries; 0 without a history */
 	uint64_t audit_bytes;    /* audit.bufferBytes; 0 without an audit log */
 	uint64_t http_bytes;     /* see run_conf_http_limits; 0 without an HTTP port */

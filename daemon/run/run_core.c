@@ -264,6 +264,7 @@ static void apply_some(struct core *c)
 	int64_t from_us = run_now_us();
 	int rc = node_apply(r->data.node, b, LIMIT_APPLY_ENTRIES, &err);
 	srv_ring_add(r->data.ring, b);
+	key_history_add(&r->data.key_history, b, node_state(r->data.node));
 	tell_sessions(r);
 	atomic_store(&r->feed.tail, tail + 1);
 	os_rwlock_unlock(&r->tree);
@@ -295,6 +296,7 @@ static void install(struct core *c)
 	lock_for_apply(c);
 	struct state *old = data_core_install(r->data_core, b);
 	srv_ring_add(r->data.ring, b);
+	key_history_add(&r->data.key_history, b, node_state(r->data.node));
 	tell_sessions(r);
 	atomic_store(&r->feed.tail, tail + 1);
 	os_rwlock_unlock(&r->tree);

@@ -166,6 +166,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 	struct srv_config config = {
 		.hash_seed = r->data.hash_seed,
 		.ring = r->data.ring,
+		.key_history = &r->data.key_history,
 		.tenants = r->clients.tenants,
 		.shard = number,
 		.server_id = (uint32_t)conf->server_id,
@@ -180,6 +181,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 		.writes_in_flight = (uint32_t)conf->max_outstanding_per_connection,
 		.writes_in_flight_all = all > 0 ? (uint32_t)all : 1,
 		.renew_steps = LIMIT_RENEW_STEPS,
+		.key_steps = LIMIT_KEY_STEPS,
 		.zxid = state_zxid(node_state(r->data.node)),
 		.auth = logins_policy(conf),
 		.skip_acl = conf->skip_acl,
@@ -279,6 +281,7 @@ static void lock_for_reads(struct run_io *io)
 
 static void serve_reads(struct run_io *io)
 {
+	srv_wall_clock(io->srv, run_wall_ms());
 	lock_for_reads(io);
 	drain(io);
 	srv_work(io->srv, node_state(io->run->data.node));

@@ -75,8 +75,10 @@ struct srv_config {
 	uint32_t writes_in_flight;
 	uint32_t writes_in_flight_all; /* of this shard */
 	uint32_t renew_steps;          /* of one slice of a client's return, see srv_renew.c */
+	uint32_t key_steps;            /* of one slice of a read of keys, see LIMIT_KEY_STEPS */
 	int64_t zxid;                  /* of the state when the shard begins */
 	const struct srv_ring *ring;   /* shared by all shards, made with the same hash_seed */
+	const struct key_history *key_history; /* shared by all shards */
 	struct tenants *tenants;       /* shared by all shards; NULL: roles' limits are ignored */
 	struct srv_auth_policy auth;
 	bool skip_acl;
@@ -103,6 +105,8 @@ void srv_free(struct srv *s); /* NULL is fine; connections too */
 
 /* Begins a turn: the time for everything until the next. */
 void srv_turn(struct srv *s, int64_t now_ms);
+/* Milliseconds since 1970, before srv_work with a view. Only for the time that a lease has left. */
+void srv_wall_clock(struct srv *s, int64_t wall_ms);
 /* A finer clock, for the latency histograms alone: at the start of a turn, and when its replies are sent. */
 void srv_clock_us(struct srv *s, int64_t now_us);
 
@@ -132,7 +136,9 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 bool srv_conn_add_identity(struct srv_conn *c, struct rt_slice scheme, struct rt_slice id);
 /* Internal connections, for code in this process (srv_internal.c). A caller's has no session, and
  * these identities beside its address: encoded disk_identity records, which are taken on trust. A
- * carrier's begins with a handshake, and lends its session to the callers' writes. */
+ * carrier's begins with a handshake, and lends its session to the callers' writes.
+ * Requests about keyspaces (srv_keys.c) need no carrier, and callers with one peer name are one
+ * client to them. */
 struct srv_conn *srv_accept_caller(
 	struct srv *s, const struct srv_peer *peer, struct rt_slice identities, void *user);
 struct srv_conn *srv_accept_carrier(struct srv *s, void *user);
@@ -383,6 +389,10 @@ struct srv_stats {
 	uint64_t
 		renewals_past; /* setWatches that were owed something of the past, and got it from the ring */
 	uint64_t renewals_short; /* those for which the ring did not reach back far enough */
+	uint64_t key_watches;    /* of keyspaces, now */
+	uint64_t key_events;     /* sent to those */
+	uint64_t key_steps;      /* keys and past changes that reads and watches have looked at */
+	uint64_t key_history_misses; /* reads and watches that needed a forgotten revision which is not compacted */
 	struct histogram durations[SRV_OP_KINDS]; /* of requests; srst leaves them */
 };
 void srv_stats(const struct srv *s, struct srv_stats *ret);

@@ -8,7 +8,8 @@ void conn_audit(const struct srv *s, const struct srv_conn *c, struct audit_even
 		return;
 	event.session_id = c->session_id;
 	event.identities = conn_identities(c);
-	event.http = c->for_caller;
+	event.http = c->for_caller && c->keys_api == NULL;
+	event.keys_api = c->keys_api;
 	audit_record(&s->config.audit, &event);
 }
 

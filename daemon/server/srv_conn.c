@@ -1,11 +1,12 @@
 /* Connections: their life, their buffers, and the frames in them.
  *
  * S1  a connection is in at most one of the lists ready and want_view, and in at most one place of dirty
- * S2  its writes on their way are writes[0 .. count) of the ring, oldest first, numbered number - count + 1 ..
+ * S2  its writes on their way are writes[0 .. count) of the ring, oldest first, and their results come in that order
  * S3  a FINISHED connection serves nothing any more
  * S4  in.p is NULL when nothing waits in it; likewise out.p */
 #include "daemon/server/srv_int.h"
 
+#include "schema/keys_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -33,6 +34,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_list_init(&s->dirty);
 	rt_list_init(&s->dirty_internal);
 	fair_init(s);
+	carrier_shard_init(s);
 	rt_set_init(&s->limits.sessions);
 	rt_set_init(&s->by_session);
 	rt_set_init(&s->watch_paths);
@@ -55,6 +57,8 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 	history_conn_done(c);
 	listing_drop(s, c);
 	fair_conn_done(s, c);
+	if (c->keys != NULL)
+		srv_keys_conn_done(s, c);
 	s->in_flight -= c->writes_count;
 	s->in_flight_bytes -= c->writes_bytes;
 	s->client_bytes -= c->bytes;
@@ -82,6 +86,8 @@ void srv_free(struct srv *s)
 	acl_memo_clear(&s->watchers_acls);
 	reconfig_done(s);
 	history_shard_done(s);
+	if (s->keys != NULL)
+		srv_keys_shard_done(s);
 	limits_done(s);
 	access_done(s);
 	rt_set_done(&s->by_session);
@@ -103,6 +109,8 @@ void srv_turn(struct srv *s, int64_t now_ms)
 	s->turn_bytes = 0;
 	s->told_bytes = 0;
 }
+
+void srv_wall_clock(struct srv *s, int64_t wall_ms) { s->wall_ms = wall_ms; }
 
 uint64_t conn_token(const struct srv_conn *c) { return (uint64_t)c->slot_life << 32 | c->slot; }
 
@@ -142,6 +150,7 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 	rt_list_init(&c->dirty);
 	rt_list_init(&c->watches);
 	rt_list_init(&c->fair.quiet);
+	rt_list_init(&c->fair.sibling);
 	c->slot = slot_new(s);
 	c->slot_life = s->lives[c->slot];
 	c->phase = CONN_NEW;
@@ -313,7 +322,9 @@ struct srv_touch srv_asked(struct srv *s, int64_t session_id, uint32_t generatio
 				return s->touches[i];
 		return (struct srv_touch){ .session_id = session_id, .generation = generation };
 	}
-	if (frame_waits(c))
+	if (c == s->carrier.conn)
+		carrier_asked(s);
+	else if (frame_waits(c))
 		srv_heard(s, c);
 	struct srv_touch t = { .session_id = session_id,
 		.generation = generation,
@@ -332,8 +343,12 @@ struct srv_touch srv_asked(struct srv *s, int64_t session_id, uint32_t generatio
 
 void conn_mark_dirty(struct srv *s, struct srv_conn *c)
 {
-	if (rt_list_empty(&c->dirty))
-		rt_list_append(c->internal ? &s->dirty_internal : &s->dirty, &c->dirty);
+	if (!rt_list_empty(&c->dirty))
+		return;
+	if (!c->internal)
+		rt_list_append(&s->dirty, &c->dirty);
+	else
+		rt_list_append(c == s->carrier.conn ? &s->carrier.dirty : &s->dirty_internal, &c->dirty);
 }
 
 void conn_mark_ready(struct srv *s, struct srv_conn *c)
@@ -417,6 +432,8 @@ void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
 	conn_weigh(s, c);
 	if (paused && conn_output_bytes(c) <= s->config.unread_bytes && c->phase != CONN_FINISHED)
 		conn_mark_ready(s, c);
+	if (c->keys != NULL)
+		srv_keys_output_sent(s, c);
 }
 
 bool srv_finished(const struct srv_conn *c) { return c->phase == CONN_FINISHED; }
@@ -462,6 +479,23 @@ void srv_input(struct srv *s, struct srv_conn *c, size_t bytes)
 		conn_mark_ready(s, c);
 }
 
+uint32_t conn_frame_bytes_max(const struct srv *s)
+{
+	uint32_t keys = WIRE_REQUEST_HEADER_BYTES + KEYS_REQUEST_BYTES;
+	return s->config.frame_bytes > keys ? s->config.frame_bytes : keys;
+}
+
+/* Whether the frame at the head of the input, which is longer than jute.maxbuffer, is or may still turn out to be a
+ * request that is allowed to. */
+static bool is_long_keys_frame(const struct srv *s, const struct srv_conn *c)
+{
+	struct rt_reader r = rt_reader_of(c->in.p + c->in_at + 4, input_waiting(c) - 4);
+	struct wire_request_header h;
+	return c->for_caller && c->phase == CONN_OPEN &&
+	       frame_bytes(c) - 4 <= conn_frame_bytes_max(s) &&
+	       (wire_request_header_decode(&r, &h) != 0 || op_is_keys(h.op));
+}
+
 /* The frame at the head of the input, without its length; false while it is not whole. A frame that cannot
  * be framed ends the connection: ZooKeeper's clients expect no answer. */
 static bool next_frame(struct srv *s, struct srv_conn *c, struct rt_slice *ret)
@@ -469,7 +503,7 @@ static bool next_frame(struct srv *s, struct srv_conn *c, struct rt_slice *ret)
 	size_t need = frame_bytes(c);
 	if (need == 0)
 		return false;
-	if (need - 4 > s->config.frame_bytes) {
+	if (need - 4 > s->config.frame_bytes && !is_long_keys_frame(s, c)) {
 		s->stats.frames_refused++;
 		s->stats.frames_too_long++;
 		conn_notice(s, c, "connection closed: frame is longer than jute.maxbuffer; length",
@@ -602,7 +636,8 @@ static void conn_run(struct srv *s, struct srv_conn *c, const struct state *view
 		if (!shaking)
 			served = request_serve(s, c, frame, view);
 		if (served == WAIT_VIEW) {
-			bool sliced = c->listing != NULL || c->awaits_index;
+			bool sliced = c->listing != NULL || c->awaits_index ||
+				      (c->keys != NULL && srv_keys_is_reading(c));
 			rt_list_append(sliced ? &s->want_slice : &s->want_view, &c->ready);
 			return;
 		}
@@ -639,6 +674,8 @@ void srv_work(struct srv *s, const struct state *view)
 		access_load(s, view);
 	listings_answer(s);
 	limits_work(s);
+	if (!rt_list_empty(&s->carrier.dirty))
+		carrier_work(s);
 	fair_work(s); /* before anybody else can take the room */
 	s->turn_bytes = 0; /* what the feed had to say before is no read's doing */
 	while (!rt_list_empty(from) && (view == NULL || !turn_is_full(s)))
@@ -649,11 +686,14 @@ void srv_work(struct srv *s, const struct state *view)
 		s->turn_bytes = 0;
 		conn_run_first(s, &s->want_slice, view);
 	}
+	if (view != NULL && s->keys != NULL)
+		srv_keys_work(s, view);
 }
 
 bool srv_idle(const struct srv *s)
 {
 	if (srv_has_work(s) || !rt_list_empty(&s->want_random) ||
+		!rt_list_empty(&s->carrier.waiting) ||
 		!rt_list_empty(&s->want_barrier) || s->in_flight > 0 || s->proposals.len > 0)
 		return false;
 	for (uint32_t i = 0; i < s->conn_cap; i++) {
@@ -668,14 +708,16 @@ bool srv_idle(const struct srv *s)
 bool srv_has_work(const struct srv *s)
 {
 	return !rt_list_empty(&s->ready) || fair_has_work(s) || srv_wants_view(s) ||
-	       s->listings_complete > 0 || srv_wake_at_ms(s) <= s->now_ms || srv_has_proposals(s);
+	       s->listings_complete > 0 || srv_wake_at_ms(s) <= s->now_ms || srv_has_proposals(s) ||
+	       !rt_list_empty(&s->carrier.dirty);
 }
 
 bool srv_wants_view(const struct srv *s)
 {
 	/* Limits also bind clients that never read. */
 	return !rt_list_empty(&s->want_view) || !rt_list_empty(&s->want_slice) ||
-	       (!s->policy_known && s->config.tenants != NULL);
+	       (!s->policy_known && s->config.tenants != NULL) ||
+	       (s->keys != NULL && srv_keys_wants_view(s));
 }
 
 void srv_reset_stats(struct srv *s)
@@ -697,7 +739,7 @@ void srv_reset_conns(struct srv *s)
 	}
 }
 
-bool srv_has_watches(const struct srv *s) { return s->watch_count > 0; }
+bool srv_has_watches(const struct srv *s) { return s->watch_count > 0 || s->key_watch_count > 0; }
 
 void srv_stats(const struct srv *s, struct srv_stats *ret)
 {
@@ -710,6 +752,7 @@ void srv_stats(const struct srv *s, struct srv_stats *ret)
 	ret->watches = s->watch_count;
 	ret->watch_paths = s->watch_paths.count;
 	ret->watching = s->watching;
+	ret->key_watches = s->key_watch_count;
 }
 
 void conn_note_latency(struct srv *s, struct srv_conn *c, int64_t since_ms)
@@ -777,6 +820,10 @@ void srv_stats_add(struct srv_stats *sum, const struct srv_stats *one)
 	sum->put_off += one->put_off;
 	sum->renewals_past += one->renewals_past;
 	sum->renewals_short += one->renewals_short;
+	sum->key_watches += one->key_watches;
+	sum->key_events += one->key_events;
+	sum->key_steps += one->key_steps;
+	sum->key_history_misses += one->key_history_misses;
 	for (unsigned i = 0; i < SRV_OP_KINDS; i++)
 		histogram_add(&sum->durations[i], &one->durations[i]);
 }

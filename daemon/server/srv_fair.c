@@ -6,6 +6,9 @@
  * allowance is flooding. The others are quiet, and while one of those writes anywhere in the
  * ensemble, the window is enforced.
  *
+ * A client of a keyspace may write on several connections, which share one allowance and one turn.
+ * Renewals of leases stand apart: a late one loses a lock, so they wait for no other connection.
+ *
  * Q1  window.in_flight is the cost of the writes in flight that are marked `windowed`
  * Q2  fair.quiet has the quiet connections that have written, the latest last */
 #include "daemon/server/srv_int.h"
@@ -33,9 +36,49 @@ void srv_protect_quiet(struct srv *s, bool protect) { window_enforce(&s->fair.wi
 
 /* ---- who is quiet ---- */
 
-static bool is_flooding(const struct srv *s, const struct srv_conn *c)
+/* What the connections of one client are doing. */
+struct client_load {
+	uint64_t writes, bytes; /* in flight */
+	uint32_t floods;        /* connections that are flooding */
+};
+
+static void add_load(const struct srv *s, const struct srv_conn *c, struct client_load *load)
 {
-	return s->now_ms < c->fair.flooding_until_ms;
+	load->writes += c->writes_count;
+	load->bytes += c->writes_bytes;
+	load->floods += s->now_ms < c->fair.flooding_until_ms;
+}
+
+static struct client_load load_of(const struct srv *s, const struct srv_conn *c)
+{
+	struct client_load load = { 0 };
+	if (c->fair.siblings == NULL) {
+		add_load(s, c, &load);
+		return load;
+	}
+	rt_list_each (c->fair.siblings, link, next)
+		add_load(s, rt_list_entry(link, struct srv_conn, fair.sibling), &load);
+	return load;
+}
+
+void fair_join(struct srv_conn *c, struct rt_list *siblings)
+{
+	if (c->fair.siblings != NULL)
+		return;
+	c->fair.siblings = siblings;
+	rt_list_append(siblings, &c->fair.sibling);
+}
+
+static bool is_renewal(int32_t op) { return op == WIRE_OP_PANDO_KEYS_RENEW; }
+
+static void leave_flight(struct srv *s, const struct inflight *w)
+{
+	if (w->windowed) /* Q1 */
+		window_leave(&s->fair.window, write_cost(w->bytes), s->now_ms);
+	else if (is_renewal(w->op))
+		s->fair.renewals--;
+	else
+		s->fair.allowance_writes--;
 }
 
 static void note_flooding(struct srv *s, struct srv_conn *c)
@@ -72,13 +115,9 @@ void fair_note_handshake(struct srv *s, struct srv_conn *c)
 
 void fair_conn_done(struct srv *s, struct srv_conn *c)
 {
-	for (uint32_t i = 0; i < c->writes_count; i++) {
-		const struct inflight *w = &c->writes[(c->writes_first + i) & (c->writes_cap - 1)];
-		if (w->windowed) /* Q1 */
-			window_leave(&s->fair.window, write_cost(w->bytes), s->now_ms);
-		else
-			s->fair.allowance_writes--;
-	}
+	for (uint32_t i = 0; i < c->writes_count; i++)
+		leave_flight(s, &c->writes[(c->writes_first + i) & (c->writes_cap - 1)]);
+	rt_list_remove(&c->fair.sibling);
 	if (!rt_list_empty(&c->fair.quiet) && c->fair.quiet_until_ms > s->now_ms)
 		s->fair.closed_until_ms = s->now_ms + QUIET_BRIEFLY_MS;
 	rt_list_remove(&c->fair.quiet);
@@ -86,10 +125,15 @@ void fair_conn_done(struct srv *s, struct srv_conn *c)
 
 /* ---- admission ---- */
 
-/* The limits that hold for every write. */
+static uint64_t writes_without_renewals(const struct srv *s)
+{
+	return s->in_flight - s->fair.renewals;
+}
+
+/* The limits that hold for every other write. */
 static bool has_room(const struct srv *s)
 {
-	return !s->fair.held && s->in_flight < s->config.writes_in_flight_all &&
+	return !s->fair.held && writes_without_renewals(s) < s->config.writes_in_flight_all &&
 	       s->proposals.len < LIMIT_TURN_PROPOSAL_BYTES;
 }
 
@@ -108,15 +152,15 @@ static bool share_has_room(const struct srv *s)
 
 static bool within_allowance(const struct srv *s, const struct srv_conn *c, uint64_t bytes)
 {
-	if (s->fair.throttled && is_flooding(s, c))
+	struct client_load load = load_of(s, c);
+	if (s->fair.throttled && load.floods > 0)
 		return false;
-	return c->writes_count < LIMIT_ALLOWANCE_WRITES &&
-	       c->writes_bytes + bytes <= LIMIT_ALLOWANCE_BYTES;
+	return load.writes < LIMIT_ALLOWANCE_WRITES && load.bytes + bytes <= LIMIT_ALLOWANCE_BYTES;
 }
 
 static enum served wait_for(struct srv *s, struct srv_conn *c, enum served what)
 {
-	if (s->in_flight >= s->config.writes_in_flight_all ||
+	if (writes_without_renewals(s) >= s->config.writes_in_flight_all ||
 		s->in_flight_bytes > s->memory.in_flight_bytes)
 		conn_note_wait(c, &s->stats.writes_waited_all);
 	return what;
@@ -140,6 +184,13 @@ enum served fair_admit(struct srv *s, struct srv_conn *c, uint64_t bytes)
 		       : WAIT_SHARE;
 }
 
+enum served fair_admit_renewal(const struct srv *s, const struct srv_conn *c)
+{
+	bool pipelines = !s->fair.held && c->writes_count < LIMIT_LEASE_RENEWALS &&
+			 s->fair.renewals < LIMIT_LEASE_RENEWALS_ALL;
+	return c->writes_count == 0 || pipelines ? SERVED : WAIT_WRITES;
+}
+
 void fair_wait(struct srv *s, struct srv_conn *c, enum served what)
 {
 	ASSERT(what == WAIT_ROOM || what == WAIT_SHARE);
@@ -159,12 +210,16 @@ void fair_release_all(struct srv *s)
 	rt_list_move(&s->ready, &s->fair.want_share);
 }
 
-bool fair_write_begins(struct srv *s, struct srv_conn *c, uint64_t bytes)
+bool fair_write_begins(struct srv *s, struct srv_conn *c, int32_t op, uint64_t bytes)
 {
 	struct fair *f = &s->fair;
+	if (is_renewal(op)) {
+		f->renewals++;
+		return false;
+	}
 	if (within_allowance(s, c, bytes)) {
 		f->allowance_writes++;
-		if (!is_flooding(s, c))
+		if (load_of(s, c).floods == 0)
 			note_quiet(c, &f->quiet, s->now_ms + QUIET_MS);
 		return false;
 	}
@@ -176,12 +231,10 @@ bool fair_write_begins(struct srv *s, struct srv_conn *c, uint64_t bytes)
 
 void fair_write_ends(struct srv *s, const struct inflight *w)
 {
-	ASSERT(w->windowed || s->fair.allowance_writes > 0);
+	ASSERT(w->windowed ||
+		(is_renewal(w->op) ? s->fair.renewals : s->fair.allowance_writes) > 0);
 	window_note_latency(&s->fair.window, write_cost(w->bytes), s->now_ms - w->since_ms);
-	if (w->windowed)
-		window_leave(&s->fair.window, write_cost(w->bytes), s->now_ms);
-	else
-		s->fair.allowance_writes--;
+	leave_flight(s, w);
 }
 
 /* ---- turns ---- */
@@ -205,6 +258,12 @@ static bool share_is_due(const struct srv *s)
 
 bool fair_has_work(const struct srv *s) { return room_is_due(s) || share_is_due(s); }
 
+static int64_t quantum_of(const struct srv *s, const struct srv_conn *c)
+{
+	uint32_t floods = load_of(s, c).floods;
+	return floods > 1 ? LIMIT_FAIR_QUANTUM_BYTES / floods + 1 : LIMIT_FAIR_QUANTUM_BYTES;
+}
+
 /* Serves the first connection that waits for its share, or passes it over while it is in debt. */
 static void serve_share(struct srv *s)
 {
@@ -214,7 +273,7 @@ static void serve_share(struct srv *s)
 	ASSERT(f->served == NULL);
 	ASSERT(c->fair.deficit <= LIMIT_FAIR_QUANTUM_BYTES); /* nobody saves up for a longer turn */
 	if (c->fair.deficit <= 0)
-		c->fair.deficit = (alone ? 0 : c->fair.deficit) + LIMIT_FAIR_QUANTUM_BYTES;
+		c->fair.deficit = (alone ? 0 : c->fair.deficit) + quantum_of(s, c);
 	if (c->fair.deficit <= 0) {
 		rt_list_remove(&c->ready);
 		rt_list_append(&f->want_share, &c->ready);
@@ -231,8 +290,9 @@ static void serve_share(struct srv *s)
 void fair_work(struct srv *s)
 {
 	struct fair *f = &s->fair;
-	ASSERT(f->allowance_writes <= s->in_flight);
-	ASSERT((f->window.in_flight == 0) == (f->allowance_writes == s->in_flight)); /* Q1 */
+	ASSERT(f->allowance_writes <= writes_without_renewals(s));
+	ASSERT((f->window.in_flight == 0) ==
+		(f->allowance_writes == writes_without_renewals(s))); /* Q1 */
 	window_adjust(&f->window, s->now_ms);
 	/* Where a limit on all writes is reached, the two kinds alternate, so that neither starves. */
 	for (;;) {
@@ -259,5 +319,6 @@ void fair_check(const struct srv *s)
 			others += !w->windowed;
 		}
 	}
-	ASSERT(cost == s->fair.window.in_flight && others == s->fair.allowance_writes); /* Q1 */
+	ASSERT(cost == s->fair.window.in_flight); /* Q1 */
+	ASSERT(others == s->fair.allowance_writes + s->fair.renewals);
 }

@@ -5,6 +5,7 @@
 #define LIGHT_CHANGES 12u
 #define LIGHT_RESULTS 4u
 #define LIGHT_WATCHES 4u /* of each change */
+#define LIGHT_KEY_WATCHES 256u /* of the shard; the feed only notes a place in each */
 
 static void session_attached(struct srv *s, const struct change_session *x)
 {
@@ -120,9 +121,8 @@ static void reply_write(struct srv *s, struct srv_conn *c, const struct result *
 static void request_result(struct srv *s, struct srv_conn *c, const struct result *r)
 {
 	ASSERT(c->writes_count > 0);
-	ASSERT(r->number ==
-		c->number - c->writes_count + 1); /* S2: results come in order, each once */
 	struct inflight one = c->writes[c->writes_first];
+	ASSERT((uint32_t)r->number == one.number); /* S2: results come in order, each once */
 	c->writes_first = (c->writes_first + 1) & (c->writes_cap - 1);
 	c->writes_count--;
 	c->writes_bytes -= one.bytes;
@@ -182,6 +182,8 @@ static bool change_is_light(const struct srv *s, const struct feed_batch *batch,
 		       ch->kind == CHANGE_RESULTS_DROPPED;
 	if (ch->kind != CHANGE_STAT && state_change_is_policy(ch))
 		return false;
+	if (ch->node.key != NULL && s->key_watch_count > LIGHT_KEY_WATCHES)
+		return false;
 	return s->watch_count == 0 || !srv_happened_of(batch, number, s->config.hash_seed, &h) ||
 	       watch_concerns_few(s, &h, LIGHT_WATCHES);
 }
@@ -211,6 +213,8 @@ bool srv_feed(struct srv *s, const struct feed_batch *batch)
 	if (!feed_changes(s, batch, INT64_MAX))
 		return false;
 	s->fed_changes = s->fed_results = 0;
+	if (s->keys != NULL)
+		srv_keys_feed(s, batch);
 	window_note_log_time(&s->fair.window, batch->last_time_ms);
 	if (s->watchers_acls.count > 0)
 		acl_memo_clear(&s->watchers_acls);

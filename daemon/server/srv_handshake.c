@@ -9,7 +9,7 @@
 struct rt_writer propose_begin(struct srv *s, uint64_t token, uint8_t kind, size_t bytes)
 {
 	size_t n = DISK_ENTRY_HEADER_BYTES + bytes;
-	ASSERT(n <= (size_t)s->config.frame_bytes + LIMIT_ENTRY_EXTRA_BYTES);
+	ASSERT(n <= (size_t)conn_frame_bytes_max(s) + LIMIT_ENTRY_EXTRA_BYTES);
 	struct rt_writer w = rt_writer_of(proposals_add(&s->proposals, (uint32_t)n, token), n);
 	disk_entry_header_encode(
 		&w, &(struct disk_entry_header){ .kind = kind, .level = DISK_LEVEL });
@@ -236,7 +236,7 @@ struct rt_list *handshake_frame(
 		conn_cut(s, c);
 		return NULL;
 	}
-	if (q.session_id == 0 && s->refuse_sessions) {
+	if (q.session_id == 0 && s->refuse_sessions && c != s->carrier.conn) {
 		s->stats.sessions_over++;
 		conn_notice(s, c,
 			"handshake refused: maxSessions reached", 0,

@@ -35,6 +35,7 @@ struct inflight {
 	int64_t since_ms;
 	uint32_t bytes; /* of its frame */
 	uint32_t input_us; /* its connection's, when it was proposed */
+	uint32_t number;   /* the lower half of that in its entry */
 	bool windowed;     /* beyond its connection's allowance */
 };
 
@@ -45,6 +46,9 @@ struct conn_fair {
 	int64_t flooding_until_ms;
 	int64_t deficit;    /* cost that is left of its turn; negative: owed to others */
 	uint64_t next_cost; /* of the write that waits in fair.want_share */
+	/* The connections on which its client writes, of conn_fair.sibling; NULL if this is the only one. */
+	const struct rt_list *siblings;
+	struct rt_list sibling;
 };
 
 struct fair {
@@ -55,6 +59,7 @@ struct fair {
 	bool share_was_last;
 	bool held, throttled;
 	uint64_t allowance_writes; /* in flight */
+	uint64_t renewals;         /* of leases, likewise */
 	struct rt_list quiet;      /* of conn_fair.quiet */
 	struct rt_list greeted;    /* the same for those that have only shaken hands */
 	int64_t closed_until_ms;   /* quiet_until_ms of those that are gone */
@@ -76,6 +81,14 @@ struct limits {
 	struct tenant_list declared; /* those of the shard's policy */
 	struct rt_set sessions;      /* that count against a tenant */
 	struct rt_heap held;
+};
+
+/* See srv_carrier.c. */
+struct own_carrier {
+	struct srv_conn *conn; /* or NULL */
+	bool used;             /* since the leader last asked about it */
+	struct rt_list dirty;  /* has it, or is empty */
+	struct rt_list waiting;
 };
 
 struct conn_backup {
@@ -154,6 +167,9 @@ struct srv_conn {
 	int32_t reconfig_err;
 	struct conn_backup backup;
 	struct conn_history history;
+	struct conn_keys *keys;   /* NULL until it uses a keyspace */
+	const char *keys_api;     /* for the audit log, from then on */
+	uint32_t key_watch_count; /* beside watch_count */
 	struct listing *listing; /* of its request, when that is a long one; or NULL */
 	bool awaits_index;       /* its request is for a page, and the index is still being built */
 
@@ -226,6 +242,7 @@ struct srv {
 	struct srv_config config;
 	struct digest_names digest_names;
 	int64_t now_ms;
+	int64_t wall_ms; /* see srv_wall_clock */
 	int64_t contact_ms;
 	enum srv_serving serves;
 	int64_t contact_due_ms; /* no connection has to be let go before */
@@ -307,6 +324,9 @@ struct srv {
 	uint64_t policy_number; /* grows with each change */
 	struct access_log *access_log;
 	struct limits limits;
+	struct own_carrier carrier;
+	struct shard_keys *keys; /* NULL until a connection uses a keyspace */
+	uint64_t key_watch_count;
 
 	uint32_t turn_reads;
 	size_t turn_bytes;
@@ -335,6 +355,8 @@ void conn_notice(struct srv *s, const struct srv_conn *c, const char *what, int6
 bool conn_add_identity(struct srv_conn *c, struct rt_slice scheme, struct rt_slice id);
 struct rt_vec conn_identities(const struct srv_conn *c);
 void conn_note_latency(struct srv *s, struct srv_conn *c, int64_t since_ms);
+/* The longest frame that any connection may send: those of keyspaces do not depend on jute.maxbuffer. */
+uint32_t conn_frame_bytes_max(const struct srv *s);
 static inline size_t conn_output_bytes(const struct srv_conn *c) { return c->out.len - c->out_at; }
 
 /* Its memory may have changed. */
@@ -384,6 +406,10 @@ void request_note_undecodable(struct srv *s, const struct srv_conn *c, int32_t o
 enum served request_serve(
 	struct srv *s, struct srv_conn *c, struct rt_slice frame, const struct state *view);
 
+/* Proposes a write without a number, refuses it, or says what it waits for. */
+enum served request_serve_write(struct srv *s, struct srv_conn *c,
+	const struct wire_request_header *h, struct rt_slice body);
+
 /* Counts a request that was answered, and keeps it for `cons`. */
 void request_count(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
 
@@ -391,9 +417,13 @@ void request_count(struct srv *s, struct srv_conn *c, const struct wire_request_
 void fair_init(struct srv *s);
 /* SERVED if the write may be proposed now; otherwise WAIT_ROOM or WAIT_SHARE, which go to fair_wait. */
 enum served fair_admit(struct srv *s, struct srv_conn *c, uint64_t bytes);
+/* The same for the renewal of a lease, which only ever waits for its connection: WAIT_WRITES. */
+enum served fair_admit_renewal(const struct srv *s, const struct srv_conn *c);
+/* From now on the connection shares its allowance and its turns with the others in that list. */
+void fair_join(struct srv_conn *c, struct rt_list *siblings);
 void fair_wait(struct srv *s, struct srv_conn *c, enum served what);
 /* Before the connection counts the write; returns inflight.windowed. */
-bool fair_write_begins(struct srv *s, struct srv_conn *c, uint64_t bytes);
+bool fair_write_begins(struct srv *s, struct srv_conn *c, int32_t op, uint64_t bytes);
 void fair_write_ends(struct srv *s, const struct inflight *w);
 void fair_note_handshake(struct srv *s, struct srv_conn *c);
 void fair_conn_done(struct srv *s, struct srv_conn *c);
@@ -478,6 +508,37 @@ void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, stru
 /* Serves PANDO_HANDSHAKE. */
 void internal_allow_handshake(
 	struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+
+/* srv_carrier.c */
+void carrier_shard_init(struct srv *s);
+/* The shard's own carrier; or NULL, and the connection waits until there is one. */
+struct srv_conn *carrier_borrow(struct srv *s, struct srv_conn *c);
+/* Does for it what a driver does for other connections. Only while carrier.dirty is not empty. */
+void carrier_work(struct srv *s);
+/* The leader asks whether its session lives. */
+void carrier_asked(struct srv *s);
+
+/* srv_keys.c. Those that take a connection need one that has `keys`, the others a shard that has. */
+static inline bool op_is_keys(int32_t op)
+{
+	return op >= WIRE_OP_PANDO_KEYS_READ && op <= WIRE_OP_PANDO_KEYS_OPEN; /* all but ATTRIBUTES */
+}
+/* For any connection. frame_bytes: as for sync_passed. */
+enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_slice body, size_t frame_bytes, const struct state *view);
+/* Whether its request is a read that goes on in slices. */
+bool srv_keys_is_reading(const struct srv_conn *c);
+size_t srv_keys_conn_bytes(const struct srv_conn *c);
+void srv_keys_conn_done(struct srv *s, struct srv_conn *c);
+void srv_keys_shard_done(struct srv *s);
+/* srv_keys_watch.c */
+/* Notes which watches the changes of a batch concern. */
+void srv_keys_feed(struct srv *s, const struct feed_batch *batch);
+/* Some of the connection's output has been sent. */
+void srv_keys_output_sent(struct srv *s, struct srv_conn *c);
+bool srv_keys_wants_view(const struct srv *s);
+/* Sends a turn's worth of notices. */
+void srv_keys_work(struct srv *s, const struct state *view);
 
 /* srv_list.c */
 enum listed { LISTED_PART, LISTED_ALL, LISTED_TOO_LONG };

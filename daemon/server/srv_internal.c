@@ -44,6 +44,7 @@ struct srv_conn *srv_accept_caller(
 {
 	struct srv_conn *c = accept_internal(s, peer, user);
 	c->for_caller = true;
+	c->in.max += conn_frame_bytes_max(s) - s->config.frame_bytes;
 	c->phase = CONN_OPEN;
 	c->timeout_ms = CALLER_TIMEOUT_MS;
 	c->read_only = contact_reads_only(s);
@@ -105,7 +106,7 @@ bool internal_unwrap(struct srv *s, struct srv_conn *c, struct wire_request_head
 	c->carrier = NULL;
 	if (h->op != WIRE_OP_PANDO_DELEGATED)
 		return true;
-	/* One write at a time: results are matched by the carrier's numbers, which have gaps here. */
+	/* One at a time, so that the errors below keep their place among the replies. */
 	if (c->writes_count > 0) {
 		*ret_served = WAIT_WRITES;
 		return false;
@@ -140,7 +141,7 @@ void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, stru
 	struct srv_conn *carrier = c->carrier;
 	ASSERT(carrier != NULL);
 	ASSERT(carrier->internal && !carrier->for_caller && carrier->session_id != 0);
-	ASSERT(c->writes_count == 0);
+	ASSERT(c->writes_count == 0 || op_is_keys(*inout_op));
 	if (c->delegation.len > 0)
 		*inout_op = WIRE_OP_PANDO_DELEGATED;
 	c->number = ++carrier->number;

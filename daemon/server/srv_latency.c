@@ -6,7 +6,7 @@ const char *srv_op_kind_name(unsigned kind)
 {
 	static const char *const names[SRV_OP_KINDS] = { "other", "create", "delete", "set_data",
 		"set_acl", "multi", "close_session", "exists", "get_data", "get_children",
-		"get_acl", "multi_read", "sync" };
+		"get_acl", "multi_read", "sync", "keys_read", "keys_write" };
 	ASSERT(kind < SRV_OP_KINDS);
 	return names[kind];
 }

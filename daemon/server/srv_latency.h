@@ -8,7 +8,7 @@
 
 #include "daemon/base/histogram.h"
 
-#define SRV_OP_KINDS 13u
+#define SRV_OP_KINDS 15u
 #define LATENCY_RUNS 128u
 
 /* The label of a kind below SRV_OP_KINDS. Static. */

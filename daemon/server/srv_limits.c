@@ -240,11 +240,12 @@ static void answer_pings(struct srv *s, struct srv_conn *c)
 	c->limits.scanned_bytes = kept;
 }
 
-/* What keeps a session alive, or ends it, is free. */
+/* What keeps a session or a lease alive, or ends a session, is free. */
 static bool is_free(const struct op_def *def, int32_t op)
 {
 	return def->route == OP_ROUTE_PING || def->route == OP_ROUTE_LOGIN ||
-	       op == WIRE_OP_CLOSE_SESSION || op == WIRE_OP_PANDO_HANDSHAKE;
+	       op == WIRE_OP_CLOSE_SESSION || op == WIRE_OP_PANDO_HANDSHAKE ||
+	       op == WIRE_OP_PANDO_KEYS_RENEW;
 }
 
 bool limits_hold_request(struct srv *s, struct srv_conn *c, int32_t op, size_t body_bytes)
@@ -289,13 +290,18 @@ void limits_work(struct srv *s)
 
 /* ---- whose a connection is ---- */
 
+static int64_t watches_of(const struct srv_conn *c)
+{
+	return (int64_t)c->watch_count + c->key_watch_count;
+}
+
 void limits_conn_done(struct srv *s, struct srv_conn *c)
 {
 	ASSERT(has_limits(c) || !limits_is_held(c)); /* T3 */
 	if (c->limits.tenants.count == 0)
 		return;
 	end_hold(s, c);
-	tenants_add(table_of(s), c->limits.tenants, POLICY_WATCHES, -(int64_t)c->watch_count);
+	tenants_add(table_of(s), c->limits.tenants, POLICY_WATCHES, -watches_of(c));
 	rt_free(c->limits.tenants.v);
 	c->limits.tenants = (struct tenant_list){ 0 };
 }
@@ -317,7 +323,7 @@ void limits_assign(struct srv *s, struct srv_conn *c)
 		list->v = rt_realloc(list->v, (list->count + 1) * sizeof(struct tenant *));
 		list->v[list->count++] = s->limits.declared.v[i];
 	}
-	tenants_add(table_of(s), *list, POLICY_WATCHES, (int64_t)c->watch_count); /* T1 */
+	tenants_add(table_of(s), *list, POLICY_WATCHES, watches_of(c)); /* T1 */
 }
 
 void limits_policy_changed(struct srv *s)

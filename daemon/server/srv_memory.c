@@ -5,7 +5,7 @@
 void conn_weigh(struct srv *s, struct srv_conn *c)
 {
 	size_t now = c->in.cap + c->out.cap + c->watch_bytes + listing_bytes(c) + renew_bytes(c) +
-		     history_conn_bytes(c);
+		     history_conn_bytes(c) + (c->keys != NULL ? srv_keys_conn_bytes(c) : 0);
 	s->client_bytes += now - c->bytes;
 	c->bytes = now;
 }
@@ -57,7 +57,7 @@ void srv_check(const struct srv *s)
 			continue;
 		ASSERT(c->writes_count <= most->writes_in_flight);
 		ASSERT(c->writes_bytes <=
-			(uint64_t)most->write_bytes_in_flight + most->frame_bytes +
+			(uint64_t)most->write_bytes_in_flight + conn_frame_bytes_max(s) +
 				WIRE_TXN_BYTES_MAX);
 		ASSERT(c->watch_bytes <= most->watch_bytes);
 		ASSERT(c->in.len <= c->in.max && c->out.len <= c->out.max);
@@ -67,6 +67,6 @@ void srv_check(const struct srv *s)
 		seen++;
 	}
 	ASSERT(writes == s->in_flight && watches == s->watch_count && bytes == s->client_bytes);
-	ASSERT(writes <= most->writes_in_flight_all);
+	ASSERT(writes - s->fair.renewals <= most->writes_in_flight_all);
 	fair_check(s);
 }

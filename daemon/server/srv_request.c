@@ -41,7 +41,7 @@ static void inflight_push(
 	struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, uint64_t weight)
 {
 	uint32_t bytes = in_flight_bytes(weight);
-	bool windowed = fair_write_begins(s, c, bytes);
+	bool windowed = fair_write_begins(s, c, op, bytes);
 	if (c->writes_count == c->writes_cap) {
 		uint32_t cap = c->writes_cap ? c->writes_cap * 2 : 4;
 		struct inflight *ring = rt_alloc(cap * sizeof *ring);
@@ -54,7 +54,7 @@ static void inflight_push(
 	}
 	c->writes[(c->writes_first + c->writes_count++) & (c->writes_cap - 1)] = (struct inflight){
 		.xid = xid, .op = op, .since_ms = s->now_ms, .bytes = bytes, .input_us = c->input_us,
-		.windowed = windowed
+		.number = (uint32_t)c->number, .windowed = windowed
 	};
 	c->writes_bytes += bytes;
 	s->in_flight++;
@@ -245,7 +245,7 @@ static enum served serve_numbered(
 	return SERVED;
 }
 
-static enum served serve_write(struct srv *s, struct srv_conn *c,
+enum served request_serve_write(struct srv *s, struct srv_conn *c,
 	const struct wire_request_header *h, struct rt_slice body)
 {
 	if (has_too_many_writes(s, c))
@@ -272,7 +272,9 @@ static enum served serve_write(struct srv *s, struct srv_conn *c,
 	}
 	if (growth_waits(s, c, h->op, body))
 		return WAIT_GROWTH;
-	enum served wait = fair_admit(s, c, in_flight_bytes(weight.in_flight));
+	enum served wait = h->op == WIRE_OP_PANDO_KEYS_RENEW
+				   ? fair_admit_renewal(s, c)
+				   : fair_admit(s, c, in_flight_bytes(weight.in_flight));
 	if (wait != SERVED)
 		return wait;
 	if (c->for_caller) {
@@ -375,8 +377,10 @@ enum served request_serve(
 		served = reconfig_serve(s, c, &h, &r, view);
 	} else if (c->extended && numbered_op(h.op)) {
 		served = serve_numbered(s, c, &h, &r);
+	} else if (op_is_keys(h.op)) {
+		served = srv_keys_serve(s, c, &h, rt_slice_of(r.p, rt_left(&r)), 4 + (size_t)frame.len, view);
 	} else if (write_is_served(s, c, def)) {
-		served = serve_write(s, c, &h, rt_slice_of(r.p, rt_left(&r)));
+		served = request_serve_write(s, c, &h, rt_slice_of(r.p, rt_left(&r)));
 	} else if (c->writes_count > 0) {
 		/* Everything else waits for the writes before it: a read must see them and nothing behind it. */
 		return WAIT_WRITES;

@@ -36,6 +36,7 @@ enum op_route {
 	OP_ROUTE_RECONFIG,
 	OP_ROUTE_BACKUP,
 	OP_ROUTE_HISTORY,
+	OP_ROUTE_KEYS, /* from a keyspace and its past revisions */
 };
 
 /* How apply runs it. */
@@ -95,6 +96,8 @@ enum op_metric {
 	OP_METRIC_GET_ACL,
 	OP_METRIC_MULTI_READ,
 	OP_METRIC_SYNC,
+	OP_METRIC_KEYS_READ,
+	OP_METRIC_KEYS_WRITE,
 	OP_METRICS,
 };
 

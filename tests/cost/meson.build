@@ -16,6 +16,12 @@ test('amplification',
     dependencies: [check_dep, test_lib_dep, node_dep, server_dep, audit_dep], build_by_default: false),
   protocol: 'tap', suite: 'big', timeout: 600)
 
+test('cost-key-reads',
+  executable('test_key_reads', 'test_key_reads.c', 'meter.c',
+    link_whole: counted_lib, link_args: wrapped, include_directories: root_inc,
+    dependencies: [check_dep, test_lib_dep, node_dep, server_dep], build_by_default: false),
+  protocol: 'tap', suite: 'big', timeout: 600)
+
 test_limits = executable('test_limits', 'test_limits.c', include_directories: root_inc,
   dependencies: [check_dep, test_lib_dep, state_dep], build_by_default: false)
 test('cost-limits', test_limits, protocol: 'tap', timeout: 300)

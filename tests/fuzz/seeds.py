@@ -65,7 +65,29 @@ def connection_seeds(bodies):
     page = zkwire.body_children_page("/a", flags=27, limit=2, after="lock-0000000009", prefix="l", marks=["lock-"])
     ask = bytes([SEND_REQUEST, 1, zkwire.OPS["children_page"] & 255, 0, len(page)]) + page
     yield "pages", begin + make + children + settle + ask + settle + children + ask
+    yield from keyspace_seeds()
     yield "watch", begin + make + settle + watch + bytes([READS, 1, 9]) + settle + change + settle
+
+
+def keyspace_seeds():
+    """Callers of a keyspace. The numbers are read by take_keys_body in fuzz_connection.c."""
+    def ask(client, op, *choices):
+        return bytes([SEND_REQUEST, client, (1100 + op) & 255, 0, *choices])
+
+    def put(key, lease=0):
+        return ask(0, 1, 0, 1, 1, 0, key, lease, 1, 1, 65, 0)
+
+    def read(revision, sort):
+        return ask(1, 0, 2, 1, 8, 1, 1, 0, 1, 0, 0, 1, 8, revision, 2, sort, 8, 0, 1, 0, 0, 1, 8, revision, 2, sort, 8, 0)
+
+    settle = bytes([SETTLE, 0])
+    puts = b"".join(put(key) for key in (1, 2, 3, 4, 2, 3)) + settle
+    delete = ask(0, 1, 0, 1, 2, 0, 1, 4, 0) + settle
+    watches = ask(2, 7, 0, 1, 8, 0, 1) + ask(2, 7, 1, 2, 0, 4, 0) + ask(2, 7, 2, 1, 4, 0, 8) + settle
+    yield "keys-reads", puts + read(0, 0) + read(6, 3) + delete + read(8, 4) + ask(0, 2, 8) + read(6, 0)
+    yield "keys-watches", watches + puts + ask(2, 9, 255) + delete + ask(2, 8, 0) + puts + ask(2, 7, 3, 2, 0, 4, 0)
+    yield "keys-leases", (ask(0, 3, 1) + put(1, 1) + put(2, 1) + settle + ask(1, 6, 0) + ask(1, 6, 1) + ask(0, 5, 1) +
+                          watches + bytes([TIME, 4]) + ask(0, 4, 1) + ask(0, 10, 100) + bytes([RESTART, 0]) + read(0, 0))
 
 
 def text_seeds():

@@ -61,6 +61,8 @@ static void shards_begin(struct inproc *p)
 			.server_id = or_else(c->server_id, 1),
 			.hash_seed = c->seed,
 			.ring = p->ring,
+			.key_history = p->key_history,
+			.key_steps = or_else(c->key_steps, LIMIT_KEY_STEPS),
 			.tenants = p->tenants,
 			.timeout_min_ms = c->timeout_min_ms != 0 ? c->timeout_min_ms : 4000,
 			.timeout_max_ms = c->timeout_max_ms != 0 ? c->timeout_max_ms : 40000,
@@ -151,6 +153,10 @@ static void node_load(struct inproc *p)
 	feed_init(&fb);
 	uint64_t history = p->config.history_bytes;
 	p->ring = srv_ring_new(history != 0 ? history : LIMIT_HISTORY_BYTES, p->config.seed, 0);
+	uint64_t keys = p->config.key_history_bytes;
+	p->key_history = rt_alloc(sizeof *p->key_history);
+	key_history_init(p->key_history, keys != 0 ? keys : LIMIT_KEY_HISTORY_BYTES, p->config.seed,
+		node_state(p->node));
 	for (size_t i = 0; i < p->log_count; i++) {
 		int rc = node_recover(
 			p->node, p->log[i].index, p->log[i].term, p->log[i].payload, &fb, &p->err);
@@ -158,6 +164,7 @@ static void node_load(struct inproc *p)
 	}
 	node_seal(p->node, &fb);
 	srv_ring_add(p->ring, &fb);
+	key_history_add(p->key_history, &fb, node_state(p->node));
 	feed_done(&fb);
 	p->start = (struct node_event){ .kind = NODE_START,
 		.hs = p->hard_state,
@@ -209,6 +216,9 @@ static void process_end(struct inproc *p)
 	batches_drop(p);
 	if (p->config.effects == NULL) {
 		srv_ring_free(p->ring);
+		if (p->key_history != NULL)
+			key_history_done(p->key_history);
+		rt_free(p->key_history);
 		node_free(p->node);
 	}
 	while (p->letters != NULL) {
@@ -221,6 +231,7 @@ static void process_end(struct inproc *p)
 	memset(p->shards, 0, sizeof p->shards);
 	disk_jobs_drop(p);
 	p->ring = NULL;
+	p->key_history = NULL;
 	p->node = NULL;
 }
 
@@ -274,9 +285,8 @@ void inproc_free(struct inproc *p)
 
 /* --- clients */
 
-struct inproc_client *inproc_connect(struct inproc *p, uint32_t shard)
+static struct inproc_client *client_new(struct inproc *p, uint32_t shard)
 {
-	static const struct srv_peer peer = { .address = "127.0.0.1", .name = "127.0.0.1:40000" };
 	struct inproc_client *c = rt_calloc(1, sizeof *c);
 	c->p = p;
 	c->shard = shard;
@@ -285,9 +295,27 @@ struct inproc_client *inproc_connect(struct inproc *p, uint32_t shard)
 	rt_buf_init(&c->to_server, CLIENT_MAX);
 	rt_buf_init(&c->received, CLIENT_MAX);
 	srv_turn(p->shards[shard], p->now_ms);
-	c->conn = srv_accept(p->shards[shard], &peer, c);
 	c->next = p->clients;
 	p->clients = c;
+	return c;
+}
+
+struct inproc_client *inproc_connect(struct inproc *p, uint32_t shard)
+{
+	static const struct srv_peer peer = { .address = "127.0.0.1", .name = "127.0.0.1:40000" };
+	struct inproc_client *c = client_new(p, shard);
+	c->conn = srv_accept(p->shards[shard], &peer, c);
+	return c;
+}
+
+struct inproc_client *inproc_connect_caller(
+	struct inproc *p, uint32_t shard, const char *name, struct rt_slice identities)
+{
+	struct srv_peer peer = { .address = "127.0.0.1" };
+	ASSERT(strlen(name) < sizeof peer.name);
+	memcpy(peer.name, name, strlen(name));
+	struct inproc_client *c = client_new(p, shard);
+	c->conn = srv_accept_caller(p->shards[shard], &peer, identities, c);
 	return c;
 }
 
@@ -404,7 +432,8 @@ static bool client_flush(struct inproc *p, struct inproc_client *c)
 static void flush_dirty(struct inproc *p, uint32_t shard, bool *did)
 {
 	struct srv_conn *dirty;
-	while ((dirty = srv_next_dirty(p->shards[shard])) != NULL)
+	while ((dirty = srv_next_dirty(p->shards[shard])) != NULL ||
+		(dirty = srv_next_dirty_internal(p->shards[shard])) != NULL)
 		*did |= client_flush(p, srv_conn_user(dirty));
 }
 
@@ -547,6 +576,7 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 	struct srv *s = p->shards[shard];
 	bool did = false;
 	srv_turn(s, p->now_ms);
+	srv_wall_clock(s, p->wall_ms);
 	shed(p, shard);
 	srv_link_timing(s, p->election_ms, p->session_floor_ms);
 	srv_contact(s, p->contact_ms,
@@ -617,6 +647,7 @@ void inproc_publish(struct inproc *p, struct feed_batch *b)
 	if (p->config.applied != NULL)
 		p->config.applied(p->config.arg, b);
 	srv_ring_add(p->ring, b);
+	key_history_add(p->key_history, b, node_state(p->node));
 	p->batches = rt_realloc(p->batches, (p->batch_count + 1) * sizeof *p->batches);
 	p->batches[p->batch_count++] = b;
 }

@@ -19,6 +19,7 @@
 
 #include "daemon/node/node.h"
 #include "daemon/server/srv.h"
+#include "daemon/server/srv_key_history.h"
 #include "daemon/server/srv_ring.h"
 #include "schema/runtime/rt_rand.h"
 
@@ -32,6 +33,8 @@ struct inproc_config {
 	uint32_t writes_in_flight;
 	uint32_t writes_in_flight_all;
 	uint64_t history_bytes;
+	uint64_t key_history_bytes;
+	uint32_t key_steps;
 	uint64_t client_bytes; /* of each shard; 0: no limit */
 	uint32_t renew_steps;
 	int32_t timeout_min_ms;
@@ -51,8 +54,8 @@ struct inproc_config {
 	void (*applies)(void *arg, const struct raft_entry *entry);
 	void (*applied)(void *arg, const struct feed_batch *batch);
 	/* Not NULL: the server has a real data directory (daemon/data) in place of the model in inproc_disk.c, and this
-	 * is given the node's effects before its messages leave. Its driver then fills in node, ring and start before
-	 * inproc_start, frees the first two after inproc_kill, and ends the writes (disk_write_done). */
+	 * is given the node's effects before its messages leave. Its driver then fills in node, ring, key_history and start
+	 * before inproc_start, frees the first three after inproc_kill, and ends the writes (disk_write_done). */
 	void (*effects)(void *arg, const struct node_effects *fx);
 	void *arg;
 };
@@ -108,6 +111,7 @@ struct inproc {
 	struct node *node;
 	struct srv *shards[INPROC_SHARDS];
 	struct srv_ring *ring;
+	struct key_history *key_history;
 	struct tenants *tenants;
 	size_t fed[INPROC_SHARDS];  /* batches that each shard has seen */
 	uint64_t client_bytes_peak; /* the most that a shard's clients held while it was fed */
@@ -142,6 +146,9 @@ void inproc_kill(struct inproc *p, uint32_t whole, uint32_t part);
 void inproc_start(struct inproc *p);
 
 struct inproc_client *inproc_connect(struct inproc *p, uint32_t shard);
+/* A caller's internal connection (srv_accept_caller). Those with one name are one client. */
+struct inproc_client *inproc_connect_caller(
+	struct inproc *p, uint32_t shard, const char *name, struct rt_slice identities);
 /* Closes its end; what the server has not read is lost. */
 void inproc_hang_up(struct inproc_client *c);
 /* Likewise, and frees it. */

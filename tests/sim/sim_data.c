@@ -513,6 +513,7 @@ void data_start(struct sim_server *s)
 	operator_sees_start(s, r->tail.ids.ensemble_id);
 	p->node = r->node;
 	p->ring = r->ring;
+	p->key_history = &r->key_history;
 	p->start = start_event(r);
 	p->hard_state = p->start.hs;
 	p->damaged = p->start.damaged;

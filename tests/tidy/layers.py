@@ -47,7 +47,7 @@ LAYERS = {
     ),
     "daemon/data/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/store/", "daemon/node/",
-                 "daemon/server/srv_ring.h", DISK],
+                 "daemon/server/srv_key_history.h", "daemon/server/srv_ring.h", DISK],
         ANY_SYSTEM,
     ),
     "daemon/zookeeper/": (FLOOR + STORE + ["daemon/base/", "daemon/state/", "schema/zookeeper_gen.h"], ANY_SYSTEM),

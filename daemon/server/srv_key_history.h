@@ -1,0 +1,63 @@
+/* The window of past revisions (docs/keyspaces.md): the latest changes of each keyspace's keys, in
+ * order, with references to the blocks that they replaced and made. One for all shards of a server.
+ * Pure. It allocates nothing until there is a keyspace.
+ *
+ * As with the ring (srv_ring.h), the core adds each batch under the tree's write lock, and shards
+ * read under the read lock. */
+#ifndef PANDO_SRV_KEY_HISTORY_H
+#define PANDO_SRV_KEY_HISTORY_H
+
+#include "daemon/base/feed.h"
+#include "schema/runtime/rt_set.h"
+
+struct state;
+
+/* A position among a keyspace's changes, which can be named before the window is looked at. */
+struct key_place {
+	int64_t revision;
+	uint32_t number; /* of the change in its batch of the feed */
+};
+
+/* A put or a deletion. It stays where it is, with its blocks, until the floor reaches it. */
+struct key_change {
+	int64_t revision;
+	uint32_t number;
+	uint32_t counted_bytes;
+	int64_t node_id;
+	struct rt_blob *before, *after; /* as in change_key */
+	struct rt_blob *readers;        /* as in change_node */
+};
+
+struct key_history {
+	uint64_t max_bytes;
+	uint64_t bytes; /* an upper bound of the memory that only the window keeps in use */
+	uint64_t hash_seed;
+	uint32_t batches;             /* added so far, modulo 2^32 */
+	struct space_history *spaces; /* by id; NULL while there is no keyspace */
+	uint32_t space_count;
+	struct rt_set acls; /* that keys were given after a change in the window, by node */
+};
+
+/* Starts empty, at the revisions of that state. */
+void key_history_init(
+	struct key_history *h, uint64_t max_bytes, uint64_t hash_seed, const struct state *state);
+/* All zeros is fine. */
+void key_history_done(struct key_history *h);
+/* In order, each batch once. state: as the batch has left it. The changes of the latest batch stay
+ * even if they are above max_bytes, until the next batch that changes a znode. */
+void key_history_add(
+	struct key_history *h, const struct feed_batch *batch, const struct state *state);
+
+/* The rest takes the id of a keyspace that exists. */
+
+/* The last revision that has been forgotten. Every later change is there. */
+int64_t key_history_floor(const struct key_history *h, uint32_t id);
+/* The index of the first change at or after a place that is above the floor. */
+uint64_t key_history_seek(const struct key_history *h, uint32_t id, struct key_place place);
+/* The change with that index; NULL behind the last. */
+const struct key_change *key_history_at(const struct key_history *h, uint32_t id, uint64_t index);
+/* The readers of the last ACL that the change's znode was given, if it was given one. Whoever is
+ * shown the change must pass both. */
+struct rt_slice key_history_later_readers(const struct key_history *h, const struct key_change *ch);
+
+#endif

@@ -1,0 +1,136 @@
+/* What reads and watches of keyspaces cost, in basic blocks (meter.h): a page does not depend on the
+ * size of the keyspace, a write does not depend on others' watches, and no turn is long. */
+#include "tests/unit/keys_fixture.h"
+
+#include "tests/cost/meter.h"
+
+#define MANY_KEYS 60000
+#define TURN_WORK 4000000u /* a few milliseconds */
+
+struct cost {
+	uint64_t work, longest_turn;
+};
+
+/* Of the shard alone. */
+static struct cost settle(void)
+{
+	struct cost cost = { 0 };
+	for (bool busy = true; busy;) {
+		(void)meter_take_work();
+		busy = inproc_io(p, 0);
+		uint64_t work = meter_take_work();
+		cost.work += work;
+		cost.longest_turn = work > cost.longest_turn ? work : cost.longest_turn;
+		inproc_trim(p);
+		busy |= inproc_core(p);
+		busy |= inproc_sync(p);
+	}
+	if (getenv("PANDO_VERBOSE") != NULL)
+		(void)fprintf(stderr, "work %llu, longest turn %llu\n",
+			(unsigned long long)cost.work, (unsigned long long)cost.longest_turn);
+	return cost;
+}
+
+/* As kube-apiserver asks for it: from a key on, with a limit and the revision of the first page. */
+static uint64_t cost_of_page(int keys, bool at_past_revision)
+{
+	keys_begin_with((struct inproc_config){ 0 });
+	int64_t revision = put_many("/pods/", keys, "value");
+	put_many("/pods/", 300, "changed");
+	put_many("/other/", 100, "new");
+	keys_send_range(ann, &(struct keys_range){ .span = keys_span_of("/pods/00200", "/pods0"),
+				     .revision = at_past_revision ? revision : 0,
+				     .limit = 500 });
+	uint64_t work = settle().work;
+	char ending[64];
+	(void)snprintf(ending, sizeof ending, "/pods/00699=value of %d more\n", keys - 200);
+	const char *told = keys_told(ann);
+	ck_assert_ptr_nonnull(strstr(told, ending));
+	ck_assert((strstr(told, "changed") == NULL) == at_past_revision);
+	return work;
+}
+
+START_TEST(test_a_page_costs_the_same_in_any_keyspace)
+{
+	uint64_t small = cost_of_page(1000, _i == 1), large = cost_of_page(MANY_KEYS, _i == 1);
+	ck_assert_uint_lt(large, small + small / 10);
+}
+END_TEST
+
+START_TEST(test_no_read_takes_a_long_turn)
+{
+	int64_t revision = put_many("/", MANY_KEYS, "value");
+	delete_keys("/", "/40000");
+	const struct keys_range ranges[] = {
+		{ .span = ALL_KEYS },
+		{ .span = ALL_KEYS, .revision = revision, .flags = KEYS_RANGE_FLAG_DESCENDING },
+		{ .span = ALL_KEYS, .revision = 1 },
+		{ .span = ALL_KEYS, .revision = revision, .flags = KEYS_RANGE_FLAG_COUNT_ONLY },
+		{ .span = ALL_KEYS, .limit = 1, .sort = KEYS_TARGET_CREATE_REVISION },
+		{ .span = ALL_KEYS, .limit = 1, .min_mod_revision = INT64_MAX },
+	};
+	for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
+		keys_send_range(ann, &ranges[i]);
+		(void)meter_take_peak_bytes();
+		ck_assert_uint_lt(settle().longest_turn, TURN_WORK);
+		ck_assert(ranges[i].limit == 0 || meter_take_peak_bytes() < (1u << 20));
+		ck_assert_int_eq(strncmp(keys_told(ann), "OK", 2), 0);
+	}
+}
+END_TEST
+
+static uint64_t cost_of_put(void)
+{
+	keys_send_put(ann, "/02500x", "value");
+	uint64_t work = settle().work;
+	ck_assert_str_eq(keys_told(ann), "OK\n");
+	return work;
+}
+
+START_TEST(test_a_write_does_not_pay_for_watches_of_other_keys)
+{
+	put("/k", "0");
+	uint64_t alone = cost_of_put();
+	struct keys_client *eve = caller("eve", EVE);
+	for (int id = 0; id < 5000; id++) {
+		char key[16], end_key[16];
+		(void)snprintf(key, sizeof key, "/%05d/", id);
+		(void)snprintf(end_key, sizeof end_key, "/%05d0", id);
+		keys_send_watch(eve, id, keys_span_of(key, id % 2 == 0 ? end_key : NULL), 0, 0);
+	}
+	inproc_settle(p);
+	ck_assert_uint_lt(cost_of_put(), alone + 3000);
+}
+END_TEST
+
+/* Each of them has every key of a large deletion in its span, and hardly an event to show for it. */
+START_TEST(test_many_watches_of_a_large_revision_take_no_long_turn)
+{
+	enum { WATCHES = 200 };
+	int64_t revision = put_many("/", 10000, "value");
+	struct keys_client *eve = caller("eve", EVE), *stalled = caller("stalled", EVE);
+	for (int id = 0; id < WATCHES; id++) {
+		keys_send_watch(eve, id, ALL_KEYS, id % 2 == 0 ? 0 : revision + 100,
+			id % 2 == 0 ? KEYS_WATCH_FLAG_NO_DELETES : 0);
+		keys_send_watch(stalled, id, ALL_KEYS, 0, KEYS_WATCH_FLAG_PREVIOUS);
+	}
+	inproc_settle(p);
+	stalled->link->reads = false;
+	keys_send_delete(ann, "/", "");
+	ck_assert_uint_lt(settle().longest_turn, TURN_WORK);
+	ck_assert_uint_lt(srv_client_bytes(p->shards[0]), 4u << 20);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("cost of reading keys");
+	TCase *all = tcase_create("all");
+	tcase_add_checked_fixture(all, keys_begin, keys_end);
+	tcase_add_loop_test(all, test_a_page_costs_the_same_in_any_keyspace, 0, 2);
+	tcase_add_test(all, test_no_read_takes_a_long_turn);
+	tcase_add_test(all, test_a_write_does_not_pay_for_watches_of_other_keys);
+	tcase_add_test(all, test_many_watches_of_a_large_revision_take_no_long_turn);
+	suite_add_tcase(suite, all);
+	return unit_run(suite);
+}
