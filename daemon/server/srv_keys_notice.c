@@ -3,7 +3,7 @@
 
 /* A notice ends with a revision once it has so many bytes of events, and within one at the second size. */
 #define NOTICE_BYTES (64u << 10)
-#define NOTICE_CUT_BYTES (1u << 20)
+#define NOTICE_CUT_BYTES LIMIT_TURN_REPLY_BYTES
 
 /* The notice that is being made. Its events are in shard_keys.events. */
 struct draft {

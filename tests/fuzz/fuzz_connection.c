@@ -194,13 +194,15 @@ static void take_keys_body(int32_t op, struct rt_buf *out)
 	} else if (op == WIRE_OP_PANDO_KEYS_READ || op == WIRE_OP_PANDO_KEYS_WRITE) {
 		take_txn(out, op == WIRE_OP_PANDO_KEYS_WRITE, 0);
 	} else if (op == WIRE_OP_PANDO_KEYS_WATCH) {
-		struct keys_watch_request q = { space, .id = take() % 4 };
+		struct keys_watch_request q = { .space = space, .id = take() % 4 };
 		q.span = take_span();
 		q.start_revision = take() % 32;
 		q.flags = take() % 16;
 		MAKE(out, keys_watch_request, q);
 	} else if (op == WIRE_OP_PANDO_KEYS_GRANT) {
-		MAKE(out, keys_grant_request, { space, { take() % 3, 2000, how & 16, how & 32 ? 1000 : 0 } });
+		struct keys_lease lease = { .id = take() % 3, .ttl_ms = 2000, .releases = how & 16 };
+		lease.lock_delay_ms = how & 32 ? 1000 : 0;
+		MAKE(out, keys_grant_request, { space, lease });
 	} else if (op == WIRE_OP_PANDO_KEYS_LEASES) {
 		MAKE(out, keys_leases_request, { space, take() % 3, how & 16 });
 	} else { /* the others are all a space and a number */

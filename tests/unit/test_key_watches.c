@@ -142,15 +142,15 @@ END_TEST
 
 START_TEST(test_a_large_revision_is_cut_even_if_the_window_is_smaller)
 {
-	set_up_with((struct inproc_config){ .key_history_bytes = 1u << 20 });
+	set_up_with((struct inproc_config){ .key_history_bytes = 200000 });
 	for (char key[] = "/a"; key[1] < 'f'; key[1]++)
-		put(key, big(600000));
+		put(key, big(150000));
 	ck_assert_str_eq(watch(1, ALL_KEYS, 0, KEYS_WATCH_FLAG_PREVIOUS), "OK\n");
 	delete_keys("/", "");
-	ck_heard(eve, "w1: -/a(<600000>) -/b(<600000>) more\nw1: -/c(<600000>) -/d(<600000>) more\n"
-		      "w1: -/e(<600000>)\n");
+	ck_heard(eve, "w1: -/a(<150000>) -/b(<150000>) more\nw1: -/c(<150000>) -/d(<150000>) more\n"
+		      "w1: -/e(<150000>)\n");
 	put("/a", "1");
-	ck_assert_uint_le(p->key_history->bytes, 1u << 20);
+	ck_assert_uint_le(p->key_history->bytes, 200000);
 }
 END_TEST
 
