@@ -34,7 +34,8 @@ typedef void etcd_member_fn(void *sink, const struct etcd_member *member);
 /* What it points to must outlive the port. */
 struct etcd_options {
 	const char *root;
-	bool requires_login; /* a password or a certificate */
+	bool requires_login;     /* a password or a certificate */
+	bool shard_checks_login; /* so that a connection alone proves nothing */
 	uint64_t max_header_bytes;
 	int64_t timeout_ms, idle_timeout_ms; /* as in http_options */
 	int64_t progress_interval_ms;

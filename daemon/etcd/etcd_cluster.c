@@ -56,7 +56,8 @@ void handle_cluster_member_list(struct rpc *call, struct arena *arena, const voi
 /* They are wanted most when the member has no leader, and need a login but no access to any key. */
 static bool expect_logged_in(struct rpc *call, const struct port_reply *reply)
 {
-	return !port_refuses_caller(reply->err) || rpc_expect_ok(call, reply);
+	bool unchecked = reply->err == ZK_CONNECTION_LOSS && call->etcd->options.shard_checks_login;
+	return (!port_refuses_caller(reply->err) && !unchecked) || rpc_expect_ok(call, reply);
 }
 
 static void on_status(struct rpc *call, struct arena *arena, struct port_reply *reply)

@@ -1,8 +1,6 @@
 /* The Election service, but for Campaign, which queues like a lock: see etcd_lock.c. */
 #include "daemon/etcd/etcd_int.h"
 
-#define OBSERVER_BYTES 2048u /* with its connection in the channel and the shard */
-
 /* A transaction that runs if the candidate is still there. NULL if that has ended the call. */
 static Etcdserverpb__TxnRequest *txn_of_candidate(
 	struct rpc *call, struct arena *arena, const V3electionpb__LeaderKey *leader)
@@ -216,7 +214,7 @@ void handle_election_observe(struct rpc *call, struct arena *arena, const void *
 	rt_buf_init(&o->name, SIZE_MAX);
 	rt_buf_slice(&o->name, name);
 	call->clean = clean_observer;
-	call->held = OBSERVER_BYTES + (size_t)name.len;
+	call->held = sizeof *o + (size_t)name.len;
 	call->watcher = port_watcher_new(call->login, &hooks, call);
 	read_leader(call, arena, name, on_observed);
 }

@@ -134,7 +134,7 @@ static void work(struct gateway_call *g)
 		else
 			take_request(g);
 	}
-	if (!call->ended && !http_reserve(g->req, call->held + port_client_bytes(g->client)))
+	if (!call->ended && !http_reserve(g->req, call->held + port_client_weight(g->client)))
 		rpc_finish(call, call->writing ? ETCD_WRITE_LOST : ETCD_TOO_MANY_REQUESTS);
 }
 

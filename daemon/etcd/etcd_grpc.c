@@ -5,7 +5,8 @@
 #define BUDGET_FRACTION 8u       /* of the HTTP server's memory limit */
 #define WINDOW_BYTES (2u << 20)  /* of a connection, unless its budget is less */
 #define OUTPUT_BYTES (64u << 10) /* that are made ahead of the socket */
-#define GATHER_BYTES 32000u      /* small frames go to the connection together */
+#define QUEUED_FRAME_BYTES 256u
+#define GATHER_BYTES 32000u /* small frames go to the connection together */
 /* nghttp2's default of 33 a second is too few: each wait for a lock cancels a stream. */
 #define RESETS_BURST 20000u
 #define RESETS_PER_S 5000u
@@ -189,7 +190,9 @@ static void on_work(evutil_socket_t fd, short what, void *arg)
 	}
 	session->paused = session->backlog > session->budget / (session->paused ? 2 : 1); /* G3 */
 	port_client_pause(session->client, session->paused);
-	http_conn_hold(session->conn, session->held + port_client_bytes(session->client));
+	/* A client that does not read can have nghttp2 queue any number of resets. */
+	size_t queued = nghttp2_session_get_outbound_queue_size(session->h2) * QUEUED_FRAME_BYTES;
+	http_conn_hold(session->conn, session->held + queued + port_client_weight(session->client));
 }
 
 static void on_tick(evutil_socket_t fd, short what, void *arg)

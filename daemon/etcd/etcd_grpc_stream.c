@@ -28,6 +28,15 @@ static void weigh(struct stream *stream)
 	stream->backlog = backlog;
 }
 
+/* Drops what has been taken of a buffer, once that is more than the rest that has to move. */
+static void compact(struct rt_buf *buffer, size_t *inout_taken)
+{
+	if (*inout_taken <= buffer->len / 2)
+		return;
+	rt_buf_drop(buffer, *inout_taken);
+	*inout_taken = 0;
+}
+
 static void wake(struct rpc *call)
 {
 	struct stream *stream = stream_of(call);
@@ -173,10 +182,7 @@ static bool send_reply(struct rpc *call, const ProtobufCMessage *message)
 	size_t len = protobuf_c_message_get_packed_size(message);
 	if (len > etcd_reply_limit(call->etcd))
 		return false;
-	if (stream->out_at > stream->out.len / 2) {
-		rt_buf_drop(&stream->out, stream->out_at);
-		stream->out_at = 0;
-	}
+	compact(&stream->out, &stream->out_at);
 	uint8_t *room = rt_buf_grow(&stream->out, PREFIX_BYTES + len);
 	room[0] = 0;
 	rt_store32(room + 1, (uint32_t)len);
@@ -293,9 +299,7 @@ void grpc_stream_take_data(struct stream *stream, struct rt_slice bytes)
 {
 	if (!takes_input(stream))
 		return;
-	if (stream->in_at > 0)
-		rt_buf_drop(&stream->in, stream->in_at);
-	stream->in_at = 0;
+	compact(&stream->in, &stream->in_at);
 	rt_buf_slice(&stream->in, bytes);
 	stream->unconsumed += bytes.len;
 	weigh(stream);

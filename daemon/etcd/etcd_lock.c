@@ -5,7 +5,6 @@
 
 #define SESSION_TTL_MS 60000 /* of the lease for a contender that brings none */
 #define RETRY_MS 250         /* a waiter keeps its place while the leader is lost */
-#define WAITER_BYTES 2048u   /* with its connection in the channel and the shard */
 
 struct contender {
 	bool campaigns;
@@ -275,7 +274,7 @@ static void contend(struct rpc *call, struct arena *arena, struct rt_slice name,
 	rt_buf_slice(&c->value, value);
 	MUST(evtimer_assign(&c->retry, call->etcd->base, on_retry, call) == 0);
 	call->clean = clean_contender;
-	call->held = WAITER_BYTES + (size_t)name.len + value.len;
+	call->held = sizeof *c + (size_t)name.len + value.len;
 	if (lease != 0) {
 		enqueue(call, arena);
 		return;

@@ -4,8 +4,7 @@
 
 #include "schema/runtime/rt_hash.h"
 
-#define NO_WATCH (-1)      /* the id in replies that are about no single watch */
-#define STREAM_BYTES 2048u /* with its connection in the channel and the shard */
+#define NO_WATCH (-1) /* the id in replies that are about no single watch */
 #define WATCH_BYTES 192u
 
 struct watch {
@@ -363,7 +362,7 @@ static void begin_stream(struct rpc *call)
 	MUST(event_assign(&stream->tick, call->etcd->base, -1, EV_PERSIST, on_tick, call) == 0);
 	call->clean = clean_stream;
 	call->watcher = port_watcher_new(call->login, &hooks, call);
-	call->held = STREAM_BYTES;
+	call->held = sizeof *stream;
 }
 
 /* As in etcd, an empty request and the cancellation of an unknown watch get no reply. */

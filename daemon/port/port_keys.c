@@ -14,6 +14,7 @@
 
 #define TICK_MS 1000
 #define REQUEST_OVERHEAD_BYTES 128u /* here, in the channel and in the shard */
+#define LANE_BYTES 1024u            /* likewise, without its identities */
 #define CLEANUPS_MAX 4096u
 #define XID_REQUEST 1
 
@@ -33,7 +34,8 @@ struct port_client {
 	struct rt_list logins; /* least recently used first */
 	size_t login_count;
 	struct rt_list lanes;
-	size_t bytes;
+	size_t bytes;      /* of pending requests */
+	size_t lane_bytes; /* of all lanes, open or not */
 	bool paused;
 	bool freed; /* by its owner; it goes with its last login */
 	void (*on_answered)(void *arg);
@@ -81,12 +83,19 @@ struct cleanup {
 
 /* ---- Lanes ---- */
 
+static size_t lane_bytes(const struct lane *lane)
+{
+	return LANE_BYTES + lane->login->credential.len +
+	       lane->login->client->caller.identities.len;
+}
+
 static void lane_init(struct lane *lane, struct port_login *login, enum lane_kind kind)
 {
 	*lane = (struct lane){ .kind = kind, .login = login };
 	rt_list_init(&lane->waiting);
 	rt_list_init(&lane->pending);
 	rt_list_append(&login->client->lanes, &lane->in_client);
+	login->client->lane_bytes += lane_bytes(lane);
 }
 
 static bool lane_is_paused(const struct lane *lane)
@@ -124,6 +133,7 @@ static void lane_done(struct lane *lane)
 		rt_free(pending);
 	}
 	rt_list_remove(&lane->in_client);
+	lane->login->client->lane_bytes -= lane_bytes(lane);
 }
 
 /* Frees a request that is in no list any more, and gives its owner the reply. */
@@ -301,6 +311,11 @@ void port_client_free(struct port_client *client)
 }
 
 size_t port_client_bytes(const struct port_client *client) { return client->bytes; }
+
+size_t port_client_weight(const struct port_client *client)
+{
+	return client->bytes + client->lane_bytes;
+}
 
 void port_client_pause(struct port_client *client, bool paused)
 {

@@ -38,6 +38,8 @@ struct port_client *port_client_new(struct port *port, const struct http_caller 
 void port_client_free(struct port_client *client);
 /* The memory of its unanswered requests, cancelled ones included. The port has to bound it. */
 size_t port_client_bytes(const struct port_client *client);
+/* The same with its logins and connections: all that it takes here and in the shard, but for watches. */
+size_t port_client_weight(const struct port_client *client);
 /* Holds back replies and notices, except those to renewals, while the client is not reading. */
 void port_client_pause(struct port_client *client, bool paused);
 

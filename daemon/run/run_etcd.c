@@ -154,6 +154,7 @@ struct etcd_options run_etcd_options(struct run_etcd *source)
 	const struct run_conf *conf = source->run->conf;
 	return (struct etcd_options){ .root = conf->http.etcd.root,
 		.requires_login = run_conf_etcd_requires_login(conf),
+		.shard_checks_login = run_conf_required_schemes(conf) != NULL,
 		.max_header_bytes = (uint64_t)conf->http.max_header_bytes,
 		.timeout_ms = conf->http.timeout_ms,
 		.idle_timeout_ms = conf->http.idle_timeout_ms,

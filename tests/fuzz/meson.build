@@ -28,6 +28,9 @@ fuzz_targets = {
   'principal': [[], [auth_dep]],
   'zookeeper': [[], [zookeeper_data_dep]],
 }
+if with_etcd
+  fuzz_targets += {'etcd': [[], [etcd_dep]]}
+endif
 
 # Programs that only start up with libFuzzer's hooks in them need what those hooks call.
 fuzz_plain_args = get_option('fuzz') ? ['-fsanitize=fuzzer-no-link'] : []

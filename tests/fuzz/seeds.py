@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Writes a first corpus for the fuzz targets requests, connection, text, api, hello and zookeeper: seeds.py FOLDER,
-mostly corpus. What clients and peers send, so that a fuzzer begins behind the first checks. The same files each
+"""Writes a first corpus for the fuzz targets requests, connection, text, api, etcd, hello and zookeeper: seeds.py
+FOLDER, mostly corpus. What clients and peers send, so that a fuzzer begins behind the first checks. The same files each
 time."""
 
 import gzip
@@ -13,6 +13,7 @@ sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
 
 import zkfiles  # noqa: E402
 import zkwire  # noqa: E402
+from grpc_wire import encode  # noqa: E402
 
 
 ACL = [(31, "digest", "al:x"), (1, "ip", "127.0.0.0/8"), (31, "auth", "")]
@@ -184,6 +185,24 @@ def history_query_seeds():
                                  + zkwire.i32(1))
 
 
+def etcd_seeds():
+    """The first two bytes are the form and the type, as in fuzz_etcd.c."""
+    key = [(1, b"/a"), (2, b"/b")]
+    operations = [(2, [(1, key + [(3, 5), (5, 2), (6, 3), (7, 1)])]), (2, [(2, key + [(3, -1), (4, 1)])]),
+                  (3, [(3, key + [(3, 1)])])]
+    txn = encode([(1, [(1, 3), (2, 3), (3, b"/a"), (7, b"v"), (64, b"\0")]), *operations, (3, [(4, operations)])])
+    yield "txn", b"\0\0" + txn
+    yield "txn-gzip", b"\2\0" + gzip.compress(txn, mtime=0)
+    yield "watch", b"\0\1" + encode([(1, key + [(3, 7), (5, b"\0\1"), (5, 1), (7, 9)])])
+    yield "login", b"\0\4" + encode(key)
+    yield "proclaim", b"\0\5" + encode([(1, key + [(3, 1)]), (1, [(4, 2)]), (2, b"v")])
+    yield "txn-json", (b'\1\0{"compare":[{"target":"MOD","key":"YQ==","modRevision":"3","result":1}],"success":'
+                       b'[{"request_txn":{"failure":[{"request_put":{"key":"YQ==","lease":-1,"prev_kv":true}}]}}]}')
+    yield "watch-json", b'\1\1{"create_request":{"filters":["NOPUT",1],"x":null}} {"progress_request":{}}'
+    yield "token", b"\3\0Bearer pando.YTpi"
+    yield "timeout", b"\3\x0099999999H"
+
+
 def main():
     if len(sys.argv) != 2:
         sys.exit("usage: seeds.py FOLDER")
@@ -195,6 +214,7 @@ def main():
         "text": text_seeds(),
         "api": api_seeds(),
         "history_queries": history_query_seeds(),
+        "etcd": etcd_seeds(),
         "hello": hello_seeds(),
         "zookeeper": zookeeper_seeds(),
     }

@@ -15,5 +15,9 @@ foreach name, suites : {'server': ['threads'], 'monitoring': ['threads'], 'docto
     env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
     depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'] + suites, timeout: 600)
 endforeach
+if with_etcd
+  test('etcd-port', debian_python, args: files('test_etcd_port.py'), env: {'PANDO_PANDOD': pandod_exe.full_path()},
+    depends: pandod_exe, suite: ['fast', 'proc', 'threads'], timeout: 600)
+endif
 test('http-probes-zookeeper', debian_python, args: [files('test_probes.py'), '--zookeeper'],
   suite: ['fast', 'interop', 'big', 'jars'], timeout: 600)

@@ -1,0 +1,117 @@
+/* What etcd's port decodes. The first byte chooses the form, and the second the type of request.
+ *
+ * A message must come back from JSON as it went in, and a transaction that the port accepts must become
+ * one that the server can decode. */
+#include "tests/fuzz/fuzz.h"
+
+#include "daemon/etcd/etcd_codec.h"
+
+enum form { FORM_PROTOBUF, FORM_JSON, FORM_GZIP, FORM_METADATA, FORMS };
+
+static const ProtobufCMessageDescriptor *const types[] = {
+	&etcdserverpb__txn_request__descriptor,
+	&etcdserverpb__watch_request__descriptor,
+	&etcdserverpb__lease_time_to_live_request__descriptor,
+	&etcdserverpb__alarm_request__descriptor,
+	&etcdserverpb__authenticate_request__descriptor,
+	&v3electionpb__proclaim_request__descriptor,
+};
+
+static struct rt_slice slice_of(const struct rt_buf *b) { return rt_slice_of(b->p, b->len); }
+
+static void check_txn(const struct keys_txn *txn);
+
+static void check_branch(struct rt_vec ops)
+{
+	struct rt_reader each = rt_reader_of_vec(ops);
+	for (int32_t i = 0; i < ops.count; i++) {
+		struct keys_op op = { 0 };
+		struct keys_txn nested = { 0 };
+		ASSERT(keys_op_decode(&each, &op) == 0);
+		struct rt_reader body = rt_reader_of(op.body.p, op.body.len);
+		if (op.kind == KEYS_OP_KIND_RANGE)
+			ASSERT(keys_range_decode(&body, &(struct keys_range){ 0 }) == 0);
+		else if (op.kind == KEYS_OP_KIND_PUT)
+			ASSERT(keys_put_decode(&body, &(struct keys_put){ 0 }) == 0);
+		else if (op.kind == KEYS_OP_KIND_DELETE)
+			ASSERT(keys_delete_decode(&body, &(struct keys_delete){ 0 }) == 0);
+		else
+			ASSERT(op.kind == KEYS_OP_KIND_TXN && keys_txn_decode(&body, &nested) == 0);
+		ASSERT(rt_left(&body) == 0);
+		check_txn(&nested);
+	}
+	ASSERT(rt_left(&each) == 0);
+}
+
+static void check_txn(const struct keys_txn *txn)
+{
+	struct rt_reader each = rt_reader_of_vec(txn->compares);
+	for (int32_t i = 0; i < txn->compares.count; i++)
+		ASSERT(keys_compare_decode(&each, &(struct keys_compare){ 0 }) == 0);
+	ASSERT(rt_left(&each) == 0);
+	check_branch(txn->success);
+	check_branch(txn->failure);
+}
+
+static void check_message(struct arena *arena, const ProtobufCMessage *message)
+{
+	struct rt_buf first, second;
+	rt_buf_init(&first, SIZE_MAX);
+	rt_buf_init(&second, SIZE_MAX);
+	etcd_json_encode(message, &first);
+	struct rt_slice text = slice_of(&first);
+	ProtobufCMessage *again = NULL;
+	ASSERT(etcd_json_decode(arena, message->descriptor, &text, &again).code == GRPC_OK);
+	etcd_json_encode(again, &second);
+	ASSERT(text.len == 0 && rt_slice_eq(slice_of(&first), slice_of(&second)));
+	rt_buf_done(&first);
+	rt_buf_done(&second);
+
+	struct etcd_txn translated;
+	if (message->descriptor == &etcdserverpb__txn_request__descriptor &&
+		etcd_txn_translate(arena, (const void *)message, &translated).code == GRPC_OK)
+		check_txn(&translated.txn);
+}
+
+static void check_metadata(struct rt_slice text, struct rt_buf *token)
+{
+	int64_t ms;
+	ASSERT(!etcd_parse_timeout(text, &ms) || ms >= 0);
+	struct rt_buf credential, again;
+	rt_buf_init(&credential, text.len);
+	rt_buf_init(&again, text.len);
+	if (etcd_parse_token(text, &credential)) {
+		etcd_format_token(slice_of(&credential), token);
+		ASSERT(etcd_parse_token(slice_of(token), &again));
+		ASSERT(rt_slice_eq(slice_of(&credential), slice_of(&again)));
+	}
+	rt_buf_done(&credential);
+	rt_buf_done(&again);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
+{
+	if (len < 2)
+		return 0;
+	enum form form = data[0] % FORMS;
+	const ProtobufCMessageDescriptor *type = types[data[1] % (sizeof types / sizeof types[0])];
+	struct rt_slice input = rt_slice_of(data + 2, len - 2);
+	struct arena arena;
+	struct rt_buf scratch;
+	ProtobufCMessage *message;
+	arena_init(&arena);
+	rt_buf_init(&scratch, ETCD_MESSAGE_BYTES);
+	if (form == FORM_METADATA) {
+		check_metadata(input, &scratch);
+	} else if (form == FORM_JSON) {
+		while (etcd_json_decode(&arena, type, &input, &message).code == GRPC_OK)
+			check_message(&arena, message);
+	} else if (form == FORM_PROTOBUF || etcd_gunzip(input, &scratch).code == GRPC_OK) {
+		input = form == FORM_GZIP ? slice_of(&scratch) : input;
+		if (etcd_protobuf_decode(&arena, type, input, &message).code == GRPC_OK)
+			check_message(&arena, message);
+	}
+	rt_buf_done(&scratch);
+	arena_done(&arena);
+	return 0;
+}
