@@ -5,6 +5,16 @@
 
 #include "schema/runtime/rt_mem.h"
 
+/* Otherwise nobody can ask this member for a past revision. */
+static bool serves_keys(const struct run_conf *conf)
+{
+	struct conf_http_port ports[CONF_HTTP_PORTS_MAX];
+	bool serves = false;
+	for (size_t i = run_conf_http_ports(conf, ports); i-- > 0;)
+		serves |= ports[i].service != CONF_SERVICE_PANDO;
+	return serves;
+}
+
 void data_init(struct data *r, const struct run_conf *conf, const struct store_fs *fs,
 	const struct data_hooks *hooks)
 {
@@ -15,7 +25,7 @@ void data_init(struct data *r, const struct run_conf *conf, const struct store_f
 		.pending_rows = (uint64_t)conf->max_pending_rows,
 		.client_bytes = (uint64_t)conf->max_client_bytes,
 		.history_bytes = (uint64_t)conf->watch_history_bytes,
-		.key_history_bytes = (uint64_t)conf->key_history_bytes,
+		.key_history_bytes = serves_keys(conf) ? (uint64_t)conf->key_history_bytes : 0,
 		.sessions = (uint64_t)conf->max_sessions,
 		.recorder_bytes = conf->history_enabled ? LIMIT_HISTORY_MEMORY_BYTES : 0,
 		.http_bytes = run_conf_http_limits(conf).budget_bytes,

@@ -153,6 +153,9 @@ static void append(struct key_history *h, struct space_history *sp, const struct
 	uint32_t number)
 {
 	ASSERT(n->key->revision >= sp->revision && n->key->revision > sp->floor); /* H1 */
+	/* Reads of the past tell the versions of a key apart by this alone. */
+	ASSERT(n->key->after == NULL ||
+		keyspace_pair(n->key->after).mod_revision == n->key->revision);
 	uint32_t bytes = bytes_of(sp, n);
 	if (sp->end % CHUNK_CHANGES == 0)
 		add_chunk(sp);

@@ -128,15 +128,31 @@ bool hold_is_unchanged(struct key_hold *hold, struct keys_span span, int64_t rev
 
 /* ---- access ---- */
 
-bool hold_roles_allow(struct key_hold *hold, struct keys_span span)
+/* Valid until the next call. */
+static struct rt_slice path_of(struct key_hold *hold, struct keys_span span)
 {
-	if (hold->s->policy == NULL)
-		return true;
 	struct rt_buf *path = &hold->s->keys->path;
 	rt_buf_clear(path);
 	keyspace_span_path(hold->space, span, path);
 	hold->steps -= 1 + (int64_t)(path->len / KEY_STEP_BYTES);
-	return access_check(hold->s, hold->c, WIRE_PERM_READ, rt_slice_of(path->p, path->len));
+	return rt_slice_of(path->p, path->len);
+}
+
+bool hold_roles_allow(struct key_hold *hold, struct keys_span span)
+{
+	return hold->s->policy == NULL ||
+	       access_check(hold->s, hold->c, WIRE_PERM_READ, path_of(hold, span));
+}
+
+void hold_audit_watch(struct key_hold *hold, struct keys_span span)
+{
+	if (hold->s->config.audit.record == NULL)
+		return;
+	conn_audit(hold->s, hold->c,
+		(struct audit_event){ .kind = AUDIT_DENIED,
+			.op = WIRE_OP_PANDO_KEYS_WATCH,
+			.reason = "acl",
+			.path = path_of(hold, span) });
 }
 
 enum key_outcome hold_check_span(struct key_hold *hold, struct keys_span span)
@@ -151,6 +167,8 @@ enum key_outcome hold_check_span(struct key_hold *hold, struct keys_span span)
 	acl_memo_clear(&memo);
 	if (err == ZK_OK)
 		return KEY_FOUND;
+	if (err == ZK_NO_AUTH)
+		conn_audit_denied(hold->s, hold->c, "acl", path_of(hold, span), false);
 	return err == ZK_OVER_LIMIT ? KEY_TOO_COSTLY : KEY_DENIED;
 }
 

@@ -92,6 +92,8 @@ bool hold_is_unchanged(struct key_hold *hold, struct keys_span span, int64_t rev
 bool hold_roles_allow(struct key_hold *hold, struct keys_span span);
 /* The same and the ACLs of what the span holds now: KEY_FOUND, KEY_DENIED or KEY_TOO_COSTLY. */
 enum key_outcome hold_check_span(struct key_hold *hold, struct keys_span span);
+/* Tells the audit log that an ACL has ended a watch of the span. */
+void hold_audit_watch(struct key_hold *hold, struct keys_span span);
 /* Whether an ACL, given as in change_node.readers, lets it read. */
 bool hold_may_read(struct key_hold *hold, struct rt_slice readers);
 /* Whether ACLs let it see that change. */

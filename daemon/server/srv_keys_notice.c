@@ -245,6 +245,8 @@ enum watch_state key_watch_run(struct key_watch *w, struct key_hold *hold)
 	enum key_outcome outcome = enter_window(&draft, w, hold);
 	if (outcome == KEY_END)
 		outcome = fill(&draft, w, hold);
+	if (outcome == KEY_DENIED)
+		hold_audit_watch(hold, w->node.span);
 	if (draft.count > 0 && !hold_roles_allow(hold, w->node.span)) {
 		draft.count = 0;
 		outcome = KEY_DENIED;

@@ -10,6 +10,8 @@
  * The heap has no references. Its blocks live for as long as the window's floor is at most R. */
 #include "daemon/server/srv_keys_int.h"
 
+#define HEAP_STEPS 3 /* for the comparisons of one push or pop */
+
 typedef const struct rt_blob *block_ref;
 
 void past_scan_begin(struct past_scan *scan, struct keys_span span, int64_t revision,
@@ -99,8 +101,10 @@ static bool take_change(struct past_scan *scan, struct key_hold *hold, const str
 		return true; /* it has been returned from the tree */
 	if (!hold_may_see(hold, ch))
 		return false;
-	if (scan->wants_pairs)
+	if (scan->wants_pairs) {
 		heap_push(scan, ch->before);
+		hold->steps -= HEAP_STEPS;
+	}
 	return true;
 }
 
@@ -176,6 +180,7 @@ enum key_outcome past_scan_next(
 			(scan->live_block == NULL ||
 				!precedes(scan, scan->live_block, heap_of(scan)[0]))) {
 			scan->last_block = heap_pop(scan);
+			hold->steps -= HEAP_STEPS;
 		} else {
 			scan->last_block = scan->live_block;
 			scan->live_block = keyspace_scan_next(&scan->live);

@@ -16,18 +16,20 @@ static struct watched_root *root_ref(const struct key_hold *hold)
 {
 	struct rt_list *roots = &hold->s->keys->roots;
 	struct rt_slice path = hold->space->root;
+	uint32_t keyspace = hold->ks != NULL ? 1 + hold->info.id : 0;
 	rt_list_each (roots, link, next) {
 		struct watched_root *root = rt_list_entry(link, struct watched_root, link);
 		if (root->space.dialect == hold->space->dialect &&
 			rt_slice_eq(root->space.root, path)) {
 			root->refs++;
+			root->keyspace = keyspace; /* a snapshot can have brought it unannounced */
 			return root;
 		}
 	}
 	struct watched_root *root = rt_alloc(sizeof *root + path.len);
 	*root = (struct watched_root){ .refs = 1,
 		.space = { .root = { root->path, path.len }, .dialect = hold->space->dialect },
-		.keyspace = hold->ks != NULL ? 1 + hold->info.id : 0 };
+		.keyspace = keyspace };
 	memcpy(root->path, path.p, path.len);
 	rt_list_append(roots, &root->link);
 	return root;

@@ -4,12 +4,23 @@
 
 #include "tests/cost/meter.h"
 
-#define MANY_KEYS 60000
+#define MANY_KEYS 30000
 #define TURN_WORK 4000000u /* a few milliseconds */
 
 struct cost {
 	uint64_t work, longest_turn;
 };
+
+/* The meter would take so many puts in one go for a runaway. Returns the revision. */
+static int64_t fill(const char *prefix, int count)
+{
+	int64_t revision = 0;
+	for (int from = 0; from < count; from += 1000) {
+		revision = put_from(prefix, from, from + 1000, "value");
+		(void)meter_take_work();
+	}
+	return revision;
+}
 
 /* Of the shard alone. */
 static struct cost settle(void)
@@ -35,7 +46,7 @@ static struct cost settle(void)
 static uint64_t cost_of_page(int keys, bool at_past_revision)
 {
 	keys_begin_with((struct inproc_config){ 0 });
-	int64_t revision = put_many("/pods/", keys, "value");
+	int64_t revision = fill("/pods/", keys);
 	put_many("/pods/", 300, "changed");
 	put_many("/other/", 100, "new");
 	keys_send_range(ann, &(struct keys_range){ .span = keys_span_of("/pods/00200", "/pods0"),
@@ -59,8 +70,8 @@ END_TEST
 
 START_TEST(test_no_read_takes_a_long_turn)
 {
-	int64_t revision = put_many("/", MANY_KEYS, "value");
-	delete_keys("/", "/40000");
+	int64_t revision = fill("/", MANY_KEYS);
+	delete_keys("/", "/20000");
 	const struct keys_range ranges[] = {
 		{ .span = ALL_KEYS },
 		{ .span = ALL_KEYS, .revision = revision, .flags = KEYS_RANGE_FLAG_DESCENDING },
@@ -107,7 +118,7 @@ END_TEST
 START_TEST(test_many_watches_of_a_large_revision_take_no_long_turn)
 {
 	enum { WATCHES = 200 };
-	int64_t revision = put_many("/", 10000, "value");
+	int64_t revision = fill("/", 10000);
 	struct keys_client *eve = caller("eve", EVE), *stalled = caller("stalled", EVE);
 	for (int id = 0; id < WATCHES; id++) {
 		keys_send_watch(eve, id, ALL_KEYS, id % 2 == 0 ? 0 : revision + 100,

@@ -452,6 +452,7 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 	d->conf.memory_budget_bytes = memory_draw_budget(s);
 	data_init(r, &d->conf, &d->fs,
 		&(struct data_hooks){ .arg = d, .post = hook_post, .step = hook_step });
+	r->budget.key_history_bytes = (uint64_t)d->conf.key_history_bytes; /* its callers need no port */
 	r->vfs = d->vfs.name;
 	recorder_open(s, r);
 	/* Format 1 does not survive garbled blocks; nor is what it left safe before a start has synced it. */

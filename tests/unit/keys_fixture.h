@@ -71,13 +71,13 @@ static inline int64_t delete_keys(const char *key, const char *end_key)
 	return ann->last.header.revision;
 }
 
-/* Puts PREFIX00000 and so on, a hundred at each revision. Returns the last. */
-static inline int64_t put_many(const char *prefix, int count, const char *value)
+/* Puts the keys from PREFIX and five digits on, a hundred at each revision. Returns the last. */
+static inline int64_t put_from(const char *prefix, int from, int to, const char *value)
 {
-	for (int done = 0; done < count;) {
+	for (int done = from; done < to;) {
 		struct make_list ops;
 		make_list_init(&ops);
-		for (; done < count && ops.count < 100; done++) {
+		for (; done < to && ops.count < 100; done++) {
 			char key[64];
 			(void)snprintf(key, sizeof key, "%s%05d", prefix, done);
 			keys_add_put(&ops, &(struct keys_put){ .key = rt_slice_str(key),
@@ -87,6 +87,11 @@ static inline int64_t put_many(const char *prefix, int count, const char *value)
 		ck_heard(ann, "OK\n");
 	}
 	return ann->last.header.revision;
+}
+
+static inline int64_t put_many(const char *prefix, int count, const char *value)
+{
+	return put_from(prefix, 0, count, value);
 }
 
 static inline const char *range(struct keys_client *c, struct keys_range q)
