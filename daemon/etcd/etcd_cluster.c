@@ -68,7 +68,8 @@ static void on_status(struct rpc *call, struct arena *arena, struct port_reply *
 	Etcdserverpb__StatusResponse *out = ARENA_NEW(arena, etcdserverpb__status_response);
 	out->header = rpc_header(call, arena, call->etcd->revision);
 	out->version = arena_text(arena, rt_slice_str(ETCD_VERSION));
-	out->dbsize = out->dbsizeinuse = (int64_t)node.data_bytes;
+	/* etcdctl divides by it, and the first flush may be still to come. */
+	out->dbsize = out->dbsizeinuse = node.data_bytes > 0 ? (int64_t)node.data_bytes : 1;
 	out->leader = node.has_leader ? etcd_member_id(node.leader_id) : 0;
 	out->raftindex = node.committed;
 	out->raftterm = node.term;

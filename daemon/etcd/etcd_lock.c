@@ -260,14 +260,11 @@ static void on_granted(struct rpc *call, struct arena *arena, struct port_reply 
 	enqueue(call, arena);
 }
 
-/* A null value is for a lock. */
 static void contend(struct rpc *call, struct arena *arena, struct rt_slice name, int64_t lease,
-	struct rt_slice value)
+	bool campaigns, struct rt_slice value)
 {
 	struct contender *c = call->state = rt_alloc(sizeof *c);
-	*c = (struct contender){
-		.campaigns = value.p != NULL, .lease = lease, .name_len = name.len
-	};
+	*c = (struct contender){ .campaigns = campaigns, .lease = lease, .name_len = name.len };
 	rt_buf_init(&c->key, SIZE_MAX);
 	rt_buf_init(&c->value, SIZE_MAX);
 	rt_buf_slice(&c->key, name);
@@ -288,13 +285,13 @@ static void contend(struct rpc *call, struct arena *arena, struct rt_slice name,
 void handle_lock(struct rpc *call, struct arena *arena, const void *request)
 {
 	const V3lockpb__LockRequest *lock = request;
-	contend(call, arena, slice_of_bytes(lock->name), lock->lease, (struct rt_slice){ 0 });
+	contend(call, arena, slice_of_bytes(lock->name), lock->lease, false, rt_slice_str(""));
 }
 
 void handle_election_campaign(struct rpc *call, struct arena *arena, const void *request)
 {
 	const V3electionpb__CampaignRequest *campaign = request;
-	contend(call, arena, slice_of_bytes(campaign->name), campaign->lease,
+	contend(call, arena, slice_of_bytes(campaign->name), campaign->lease, true,
 		slice_of_bytes(campaign->value));
 }
 

@@ -10,7 +10,7 @@
 	}
 #define ABSENT(grpc, gateway, text)                                                                \
 	{                                                                                          \
-		.grpc_path = grpc, .gateway_path = gateway, .instead = "pando: " text              \
+		.grpc_path = (grpc), .gateway_path = (gateway), .instead = "pando: " text          \
 	}
 
 static const struct method methods[] = {

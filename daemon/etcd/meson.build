@@ -11,8 +11,9 @@ if with_etcd
     output: ['kv.pb-c.h', 'rpc.pb-c.h', 'lock.pb-c.h', 'election.pb-c.h',
       'kv.pb-c.c', 'rpc.pb-c.c', 'lock.pb-c.c', 'election.pb-c.c'],
     command: [protoc, '--proto_path=@CURRENT_SOURCE_DIR@', '--c_out=@OUTDIR@', '@INPUT@'])
-  # protoc-c's code does not pass our warnings.
-  etcd_messages_lib = static_library('pando_etcd_messages', etcd_gen, dependencies: protobuf_dep, c_args: '-w')
+  # protoc-c's code casts the const from its empty string.
+  etcd_messages_lib = static_library('pando_etcd_messages', etcd_gen, dependencies: protobuf_dep,
+    c_args: '-Wno-cast-qual')
   etcd_deps += [nghttp2_dep, dependency('zlib'),
     declare_dependency(sources: [etcd_gen[0], etcd_gen[1], etcd_gen[2], etcd_gen[3]], link_with: etcd_messages_lib,
       dependencies: protobuf_dep)]

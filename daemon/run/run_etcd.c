@@ -36,7 +36,7 @@ static void read_node(void *arg, struct etcd_node *ret)
 		.term = status->term,
 		.committed = status->committed,
 		.applied = status->applied,
-		.data_bytes = report.counters.state_bytes };
+		.data_bytes = report.counters.state_bytes + report.counters.wal_bytes };
 }
 
 static void copy_host(char to[HOST_BYTES], struct rt_slice host)

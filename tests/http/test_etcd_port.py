@@ -89,6 +89,7 @@ def gateway(t):
         port = server.etcd
         t.eq(port.get("/version").json, {"etcdserver": "3.5.13", "etcdcluster": "3.5.0"}, "the version")
         t.eq(port.get("/health").json["health"], "true", "the health")
+        t.ok(int(ask(port, "maintenance/status")["dbSize"]) > 0, "a size that etcdctl can divide by")
         put = ask(port, "kv/put", key=b64("/a"), value=b64("1"), retry=None, other={"x": [1]})
         revision = put["header"]["revision"]
         pair = {"key": b64("/a"), "create_revision": revision, "mod_revision": revision, "version": "1",

@@ -19,7 +19,7 @@ COMPILERS = ["musl-gcc", "aarch64-linux-gnu-gcc"]
 # What the other compilers borrow from this system. The rest of /usr/include is glibc's.
 THIRD_PARTY = ["event2", "openssl", "sqlite3.h", "jansson.h", "jansson_config.h", "histedit.h", "editline", "yaml.h",
                "sasl", "gssapi", "krb5", "krb5.h", "et", "com_err.h", "zstd.h", "zlib.h", "zconf.h", "snappy-c.h",
-               "linux", "asm", "asm-generic"]
+               "nghttp2", "protobuf-c", "linux", "asm", "asm-generic"]
 OLDEST_GLIBC = (2, 28)
 # Old functions that received a new symbol version: libpthread and libdl were merged into libc in 2.32 to 2.34,
 # stat became a real function in 2.33, and 2.38 added C23 variants of the number parsers.
