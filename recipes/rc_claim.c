@@ -14,7 +14,9 @@
  *     writer: it may have left a read lock in its place (lock_may_leave_blocker), so the line is always read again
  * K4  with room for several (leases) whoever leaves makes room, not only the nearest: the directory
  *     is watched, and the leases before ours are counted again. One at a time does that
- *     (see grant_semaphore.c) */
+ *     (see grant_semaphore.c)
+ * K5  after giving up in MAKING, the next create waits for the answer to that one. A program that keeps asking and
+ *     giving up during an outage would otherwise queue a create each time, and all of those nodes would block the line */
 #include "recipes/rc_int.h"
 
 #include <assert.h>
@@ -48,6 +50,7 @@ static void reset(struct rc_claim *k)
 		k->ahead[i].watch = NULL;
 	}
 	k->phase = RC_IDLE;
+	k->deferred = false;
 }
 
 static void fail(struct rc_claim *k, int result)
@@ -71,7 +74,10 @@ static struct rc_claim *answered(void *arg, const struct pando_reply *reply)
 {
 	struct rc_claim *k = arg;
 	if (!rc_answered(&k->calls)) {
-		if (k->done && k->calls.waiting == 0)
+		k->abandoned = k->abandoned && k->calls.skip > 0;
+		if (k->deferred && !k->abandoned && reply->result != PANDO_CLOSED)
+			make(k); /* K5 */
+		else if (k->done && k->calls.waiting == 0)
 			k->news(k, RC_QUIET, PANDO_OK);
 		return NULL;
 	}
@@ -402,6 +408,9 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 static void make(struct rc_claim *k)
 {
 	k->phase = RC_MAKING;
+	k->deferred = k->abandoned && k->twin == NULL; /* K5; a twin has to precede the other's delete */
+	if (k->deferred)
+		return;
 	char name[NAME_MAX_BYTES];
 	snprintf(name, sizeof name, "_c_%s-%s", k->uuid, k->infix);
 	char *path = rc_join(k->dir, name);
@@ -473,9 +482,11 @@ void rc_claim_ask(struct rc_claim *k)
 void rc_claim_drop(struct rc_claim *k)
 {
 	enum rc_phase phase = k->phase;
+	bool deferred = k->deferred;
 	reset(k);
-	if (phase == RC_IDLE)
+	if (phase == RC_IDLE || deferred)
 		return;
+	k->abandoned = k->abandoned || (phase == RC_MAKING && k->calls.skip > 0);
 	if (phase == RC_MAKING || phase == RC_FINDING) {
 		char begins[NAME_MAX_BYTES];
 		own_beginning(k, begins);

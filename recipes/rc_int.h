@@ -196,6 +196,8 @@ struct rc_claim {
 	bool only_now; /* fails with PANDO_TIMED_OUT when it would have to wait */
 	bool optional; /* neither creates dir, nor joins again when its node is deleted (RC_LOST) */
 	int dir_result; /* of the last attempt to create dir */
+	bool abandoned; /* a create that it has given up is not answered yet, */
+	bool deferred;  /* and the next one waits for that */
 	bool revoked;  /* somebody has asked for it */
 	bool done;
 };

@@ -147,6 +147,23 @@ static void election(void)
 	drain_without_requests();
 }
 
+/* No answer comes meanwhile, as in an outage. Only the first attempt and the last may reach the server. */
+static void give_up_repeatedly(void)
+{
+	struct pando_grant *impatient = pando_lock_new(client, dir, &options);
+	settle();
+	int64_t before = answer.zxid;
+	for (int i = 0; i < 100; i++) {
+		CHECK_IS(pando_grant_ask(impatient), PANDO_OK);
+		pando_grant_drop(impatient);
+	}
+	CHECK_IS(pando_grant_ask(impatient), PANDO_OK);
+	WAIT_UNTIL(children_of("") == length + 1 && answer.zxid >= before + 3);
+	CHECK(answer.zxid < before + 10);
+	pando_grant_free(impatient);
+	WAIT_UNTIL(children_of("") == length);
+}
+
 /* Some give up before their node is created. Then all waiters but the last do, out of order. */
 static void give_up(void)
 {
@@ -159,6 +176,7 @@ static void give_up(void)
 		pando_grant_free(impatient);
 		WAIT_UNTIL(children_of("") == length);
 	}
+	give_up_repeatedly();
 	for (int start = 3; start > 0; start--) {
 		for (int i = start; i + 1 < length; i += 3)
 			pando_grant_drop(grants[i]);
