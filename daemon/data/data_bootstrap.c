@@ -19,6 +19,8 @@ static bool has_joined(const struct store_log_ids *ids)
 
 bool start_may_found(const struct data *r)
 {
+	if (r->join)
+		return false;
 	/* who has a log has used its initialize file on a founding that was not completed */
 	return r->conf->db_autocreate || r->log != NULL ||
 	       folder_has(r->fs, r->conf->data_dir, FOLDER_INITIALIZE_NAME);
@@ -152,7 +154,9 @@ int start_settle(struct data *r, bool has_state_file, struct rt_err *ret_err)
 	warn_of_zookeeper(r);
 	r->join = tail->hard_state.mend_index != 0 ||
 		  (blank && r->log != NULL && has_joined(&tail->ids));
-	r->needs_ensemble = r->conf->peer_port != 0 && blank && !r->join;
+	/* A joiner that has never heard of a term looks again: what it joined may be gone (B8 in node_meet.h). */
+	r->needs_ensemble = r->conf->peer_port != 0 && blank &&
+			    (!r->join || has_joined(&tail->ids));
 	if (r->needs_ensemble)
 		return 0;
 	/* the id of an unused log may be that of an ensemble, which has its own history elsewhere */
@@ -169,6 +173,7 @@ void start_admit(const struct data *r, const struct admit_hooks *hooks, struct a
 		.level = (uint32_t)conf->entry_level,
 		.initial_zxid = (uint64_t)conf->initial_zxid,
 		.joined = r->log != NULL && has_joined(&r->tail.ids),
+		.rejoins = r->needs_ensemble && r->join,
 		.unconfirmed = start_is_unconfirmed(r),
 		.wait_ms = conf->bootstrap_wait_ms,
 		.line_count = (uint32_t)conf->member_count,

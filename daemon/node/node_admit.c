@@ -75,6 +75,7 @@ static void note_meeting(struct admit *a, const struct hello *h, int64_t now_ms)
 	s->only_joined = !h->base.formed;
 	s->other_quorum = has_other_quorum(a, s, h);
 	s->counts_me = h->counts_me;
+	s->lists_me = h->lists_me;
 	s->claims_me = h->claims_me;
 	memcpy(s->ensemble_id, h->base.ensemble_id, sizeof s->ensemble_id);
 	a->heard[i] = (struct heard){ .life = h->base.life, .ms = now_ms };
@@ -314,10 +315,11 @@ static void update(struct admit *a, int64_t now_ms)
 
 static void watch_founding(struct admit *a, int64_t now_ms)
 {
-	if (a->formed || a->join || a->stopping)
+	if (a->formed || (a->join && !a->empty_joiner) || a->stopping)
 		return;
 	look_at_meeting(a, now_ms);
-	if (meet_has_majority(a->meeting, a->meeting_count, a->ensemble_id))
+	if (a->join ? meet_rescuer(a->meeting, a->meeting_count, a->ensemble_id) == NULL
+		    : meet_has_majority(a->meeting, a->meeting_count, a->ensemble_id))
 		a->majority_ms = now_ms;
 	if (now_ms - a->majority_ms < ABANDON_MS)
 		return;
@@ -372,6 +374,7 @@ void admit_meet_begin(struct admit *a, const uint8_t ensemble_id[MEET_ID_BYTES],
 	memcpy(a->ensemble_id, ensemble_id, MEET_ID_BYTES);
 	memcpy(a->folder_id, folder_id, MEET_ID_BYTES);
 	a->may_found = may_found;
+	a->join = a->config.rejoins;
 	a->meeting_since_ms = now_ms;
 	a->look_ms = now_ms + ASK_AGAIN_MS;
 	say_hello(a, false);
@@ -398,9 +401,15 @@ bool admit_meet(struct admit *a, bool may_found, int64_t now_ms,
 	bool changed = may_found != a->may_found;
 	a->may_found = may_found;
 	look_at_meeting(a, now_ms);
-	a->answer = node_meet(a->meeting, a->meeting_count, a->config.server_id,
-		now_ms - a->meeting_since_ms, a->config.wait_ms, inout_ensemble_id);
+	int64_t waited_ms = now_ms - a->meeting_since_ms;
+	if (a->config.rejoins)
+		a->answer = meet_again(
+			a->meeting, a->meeting_count, a->ensemble_id, waited_ms, inout_ensemble_id);
+	else
+		a->answer = node_meet(a->meeting, a->meeting_count, a->config.server_id, waited_ms,
+			a->config.wait_ms, inout_ensemble_id);
 	*ret_join = a->answer == MEET_JOIN;
+	a->empty_joiner = *ret_join;
 	for (uint32_t i = 0; a->answer == MEET_FOUND && i < a->config.line_count; i++)
 		if (a->heard[i].ms != 0 && !a->meeting[i].other_quorum)
 			a->founders[a->founder_count++] = a->heard[i].life;

@@ -50,6 +50,7 @@ struct admit_config {
 	uint64_t initial_zxid; /* the log begins after it */
 	int64_t wait_ms;       /* before founding: the key bootstrapWaitMs */
 	bool joined;           /* the data directory was empty when it came to its ensemble */
+	bool rejoins;          /* and still is, but for that ensemble's id: see B8 in node_meet.h */
 	bool unconfirmed;      /* see K4 in node_claims.c */
 	struct admit_line lines[NODE_MEMBERS_MAX];
 	uint32_t line_count;
@@ -66,6 +67,7 @@ struct admit {
 	bool formed;
 	bool join; /* this log is not whole: others have to mend it */
 
+	bool empty_joiner; /* it joined with an empty directory, and had no term at this start */
 	bool may_found;
 	bool quorum;
 	bool stopping;
@@ -82,7 +84,7 @@ struct admit {
 	uint32_t meeting_count;
 	int64_t meeting_since_ms;
 	enum meet_answer answer; /* the last one */
-	int64_t majority_ms; /* when a majority of the voters last had this server's ensemble id */
+	int64_t majority_ms; /* when this server's ensemble, without a term so far, last looked viable */
 
 	uint32_t dialled[NODE_MEMBERS_MAX];
 	uint32_t dialled_count;
@@ -132,7 +134,7 @@ void admit_start(
 void admit_effects(struct admit *a, const struct node_effects *fx, int64_t now_ms);
 /* Now and then: ends the connections to those that are members no more, and brings the hello up to
  * date. A server whose founding nobody completes restarts: it has promised nothing, and only
- * bootstrap can give it another ensemble. */
+ * bootstrap can give it another ensemble. So does a stranded joiner. */
 void admit_tick(struct admit *a, int64_t now_ms);
 /* The process is shutting down. From now on it is not restarted: the new one would not know that. */
 void admit_stop(struct admit *a);

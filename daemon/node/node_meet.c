@@ -152,3 +152,44 @@ enum meet_answer node_meet(const struct meet_server *servers, uint32_t count, ui
 	memcpy(ret_ensemble_id, with->ensemble_id, MEET_ID_BYTES);
 	return founder ? MEET_BEGIN : MEET_JOIN; /* B1 */
 }
+
+static bool shows_history(const struct meet_server *s)
+{
+	return s->heard && s->formed && !s->only_joined;
+}
+
+static bool hears_history(
+	const struct meet_server *servers, uint32_t count, const uint8_t ensemble_id[MEET_ID_BYTES])
+{
+	for (const struct meet_server *s = servers; s < servers + count; s++)
+		if (shows_history(s) && is_of(s, ensemble_id))
+			return true;
+	return false;
+}
+
+const struct meet_server *meet_rescuer(
+	const struct meet_server *servers, uint32_t count, const uint8_t joined_id[MEET_ID_BYTES])
+{
+	const struct meet_server *found = NULL;
+	if (hears_history(servers, count, joined_id))
+		return NULL;
+	for (const struct meet_server *s = servers; s < servers + count; s++) {
+		if (!shows_history(s) || !s->lists_me)
+			continue;
+		if (found != NULL && !is_of(s, found->ensemble_id))
+			return NULL;
+		found = s;
+	}
+	return found;
+}
+
+enum meet_answer meet_again(const struct meet_server *servers, uint32_t count,
+	const uint8_t joined_id[MEET_ID_BYTES], int64_t waited_ms,
+	uint8_t ret_ensemble_id[MEET_ID_BYTES])
+{
+	if (waited_ms < MEET_PATIENCE_MS && !hears_history(servers, count, joined_id))
+		return MEET_PATIENT;
+	const struct meet_server *other = meet_rescuer(servers, count, joined_id);
+	memcpy(ret_ensemble_id, other != NULL ? other->ensemble_id : joined_id, MEET_ID_BYTES);
+	return MEET_JOIN;
+}

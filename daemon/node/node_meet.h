@@ -15,7 +15,10 @@
  * B6  an ensemble that does not claim this server is joined only when the others had time to answer
  * B7  only a server that may found votes at once. A founder goes by hellos that can be outdated, so it
  *     may make up an id after the others have begun without it. That id stays without a history, even
- *     if they are wiped: a majority has used up its initialize files */
+ *     if they are wiped: a majority has used up its initialize files
+ * B8  a founder can lose its ensemble in a crash before its first write, after another server has joined it. A joiner
+ *     that has never heard of a term has no data and has promised nothing. So it may move to an ensemble that has it
+ *     as a member, while it hears nobody with a history under its own id. It never founds, and never votes at once */
 #ifndef PANDO_NODE_MEET_H
 #define PANDO_NODE_MEET_H
 
@@ -39,6 +42,7 @@ struct meet_server {
 	bool only_joined;  /* but it knows that only from having joined */
 	bool other_quorum; /* its configuration allows a quorum that may miss this server's (B5) */
 	bool counts_me;    /* it has founded its ensemble with this very process (B2) */
+	bool lists_me;     /* its ensemble has this server as a member, or is adding it */
 	bool claims_me;    /* its ensemble has a quorum, and this server as a member */
 	uint8_t ensemble_id[MEET_ID_BYTES]; /* zeros: it has none yet */
 };
@@ -66,6 +70,14 @@ static inline bool meet_waits(enum meet_answer answer) { return answer >= MEET_S
  * it as a member. wait_ms: the key bootstrapWaitMs. The id is set for MEET_BEGIN and MEET_JOIN. */
 enum meet_answer node_meet(const struct meet_server *servers, uint32_t count, uint32_t server_id,
 	int64_t waited_ms, int64_t wait_ms, uint8_t ret_ensemble_id[MEET_ID_BYTES]);
+
+/* B8: for a joiner of that id, a server of the one other ensemble to move to; or NULL. */
+const struct meet_server *meet_rescuer(
+	const struct meet_server *servers, uint32_t count, const uint8_t joined_id[MEET_ID_BYTES]);
+/* In place of node_meet, when such a joiner starts: MEET_JOIN, of the same ensemble or the other, or MEET_PATIENT. */
+enum meet_answer meet_again(const struct meet_server *servers, uint32_t count,
+	const uint8_t joined_id[MEET_ID_BYTES], int64_t waited_ms,
+	uint8_t ret_ensemble_id[MEET_ID_BYTES]);
 
 /* Whether a majority of the voters is heard, and has this id. */
 bool meet_has_majority(const struct meet_server *servers, uint32_t count,

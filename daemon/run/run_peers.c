@@ -184,9 +184,14 @@ static bool answers(void *arg, uint32_t id)
 static void restart(void *arg)
 {
 	struct run *r = arg;
-	say(RUN_CONF_WARN,
-		"the servers that this one bootstrapped with have not completed the ensemble; restarting to "
-		"bootstrap again");
+	if (r->admit.join)
+		say(RUN_CONF_WARN,
+			"this server has no data from the ensemble that it joined, and another one has it as a "
+			"member; restarting to join that one");
+	else
+		say(RUN_CONF_WARN,
+			"the servers that this one bootstrapped with have not completed the ensemble; "
+			"restarting to bootstrap again");
 	execv("/proc/self/exe", r->argv);
 	run_fatal("cannot restart: %s; start pandod again", strerror(errno));
 }

@@ -222,6 +222,38 @@ START_TEST(test_a_sole_voter_does_not_vote_under_an_id_that_others_may_use)
 }
 END_TEST
 
+/* Server 1 has joined ensemble 5, and has never heard of a term. The id that it ends up with. */
+static uint8_t rejoins(void)
+{
+	uint8_t joined[MEET_ID_BYTES];
+	memset(joined, 5, sizeof joined);
+	ck_assert_int_eq(meet_again(servers, 3, joined, MEET_PATIENCE_MS, id), MEET_JOIN);
+	ck_assert((meet_rescuer(servers, 3, joined) != NULL) == (id[0] != 5));
+	return id[0];
+}
+
+START_TEST(test_a_stranded_joiner_moves_to_the_one_ensemble_that_lists_it)
+{
+	begin(3);
+	hear(1, 5, false);
+	ck_assert_int_eq(meet_again(servers, 3, servers[0].ensemble_id, 0, id), MEET_PATIENT);
+	ck_assert_uint_eq(rejoins(), 5);
+	hear(2, 7, true);
+	ck_assert_uint_eq(rejoins(), 5);
+	servers[1].lists_me = true;
+	ck_assert_uint_eq(rejoins(), 7);
+	hear(3, 5, true); /* its ensemble has a history after all */
+	ck_assert_uint_eq(rejoins(), 5);
+	ck_assert_int_eq(meet_again(servers, 3, servers[0].ensemble_id, 0, id), MEET_JOIN);
+	servers[2].only_joined = true;
+	ck_assert_uint_eq(rejoins(), 7);
+	hear(3, 8, true); /* a third one wants it too */
+	servers[2].only_joined = false;
+	servers[2].lists_me = true;
+	ck_assert_uint_eq(rejoins(), 5);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("meet");
@@ -241,6 +273,7 @@ int main(void)
 	tcase_add_test(t, test_observers_make_no_majority);
 	tcase_add_test(t, test_an_ensemble_that_does_not_claim_it_is_not_joined_in_haste);
 	tcase_add_test(t, test_a_sole_voter_does_not_vote_under_an_id_that_others_may_use);
+	tcase_add_test(t, test_a_stranded_joiner_moves_to_the_one_ensemble_that_lists_it);
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }
