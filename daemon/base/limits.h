@@ -215,8 +215,8 @@
 #define LIMIT_FRAME_BYTES_MAX (128u << 20)
 #define LIMIT_PEER_MESSAGE_BYTES (LIMIT_FRAME_BYTES_MAX + (4u << 20))
 
-/* Of the state file, in one message to a server that is sent the whole state: each waits for the answer to the one
- * before. A message is no longer than what the smallest log segment holds, which is a mebibyte. */
+/* Of a snapshot, that are read at once and may go in one message; the window of chunks in flight is at most that of
+ * entries. A message is no longer than what the smallest log segment holds, which is a mebibyte. */
 #define LIMIT_STATE_PIECE_BYTES (768u << 10)
 
 /* Applied entries that a leader keeps in memory for servers which lack them; others are read from the log. */

@@ -73,6 +73,8 @@ struct data_gauges {
 	/* The lowest index that somebody will want from the log, of the core's telling (raft_pin); 0 for none.
 	 * It holds recycling up, but not for more than twice logRetainBytes, nor on a full disk. */
 	atomic_ullong pin_index;
+	/* Likewise, of raft_catch_up_pin. It holds for as long as the disk has plenty of free space. */
+	atomic_ullong catch_up_index;
 	/* How far the state file is behind, up to BEHIND_FULL: then writes wait for it, or soon will. */
 	atomic_uint behind;
 	atomic_ullong fold_rows, fold_bytes;

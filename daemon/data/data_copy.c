@@ -144,8 +144,8 @@ static int make_piece(struct run_copy *c, const struct raft_want *q, struct rt_e
 	struct store_copy_status st;
 	uint64_t offset = q->transfer == c->transfer ? q->offset : 0;
 	store_copy_status(c->copy, &st);
-	offset = offset < st.bytes ? offset : 0;
-	uint64_t end = offset + piece_bytes(c->data);
+	offset = offset < st.bytes ? offset : st.bytes;
+	uint64_t end = offset + (q->bytes < piece_bytes(c->data) ? q->bytes : piece_bytes(c->data));
 	end = end < st.bytes ? end : st.bytes;
 	size_t n = (size_t)(end - offset);
 	struct core_piece *p = rt_alloc(sizeof *p + n);
@@ -162,8 +162,8 @@ static int make_piece(struct run_copy *c, const struct raft_want *q, struct rt_e
 		rt_free(p);
 		return rc;
 	}
-	c->readers += offset == 0;
-	c->readers -= end == st.bytes && c->readers > 0;
+	c->readers += n > 0 && offset == 0;
+	c->readers -= n > 0 && end == st.bytes && c->readers > 0;
 	data_post(c->data, DATA_TO_CORE, &p->letter);
 	return 0;
 }
@@ -337,11 +337,11 @@ int copy_reset(struct run_copy *c, struct rt_err *ret_err)
 	data_order(r, DATA_TO_LOG, LOG_RECYCLE);
 	say(RUN_CONF_INFO, "installed a snapshot from another server, up to zxid 0x%llx",
 		(unsigned long long)i->meta.applied_index);
-	/* A transfer that takes longer than the leader keeps its log is followed by another, without end. */
 	if (++c->install_count > 1)
 		say(RUN_CONF_WARN,
 			"this server has needed %u snapshots since it started: the leader recycles its log "
-			"before this server catches up; if this continues, raise logRetainBytes on all members",
+			"before this server catches up; if this continues, check the leader's free disk space "
+			"and the link to it, or raise logRetainBytes on all members",
 			c->install_count);
 	tell_installed(c, i);
 	return 0;

@@ -108,11 +108,25 @@ static void fetch(struct data *r, const struct raft_fetch *f)
 	data_post(r, DATA_TO_LOG, &letter->letter);
 }
 
+static void pin_log(struct data *r)
+{
+	uint64_t pin = node_pin(r->node), catch_up = node_catch_up_pin(r->node);
+	atomic_store(&r->gauges.pin_index, pin == UINT64_MAX ? 0 : pin);
+	catch_up = catch_up == UINT64_MAX ? 0 : catch_up;
+	if (atomic_load(&r->gauges.catch_up_index) == catch_up)
+		return;
+	atomic_store(&r->gauges.catch_up_index, catch_up);
+	if (catch_up == 0)
+		data_order(r, DATA_TO_LOG, LOG_RECYCLE);
+}
+
 void data_core_effects(struct data_core *c, const struct node_effects *fx)
 {
 	struct data *r = c->data;
 	for (size_t i = 0; i < fx->fetch_count; i++)
 		fetch(r, &fx->fetches[i]);
+	if (fx->want_count > 0)
+		pin_log(r); /* before the store thread picks a snapshot */
 	for (size_t i = 0; i < fx->want_count; i++) {
 		const struct raft_want *want = &fx->wants[i];
 		copy_ask(r, want);
@@ -378,8 +392,6 @@ static void watch_room(struct data_core *c, const struct node_status *st)
 		step(r, &(struct node_event){ .kind = NODE_ROOM, .number = full });
 	c->disk_full = full;
 	atomic_store(&r->gauges.refuse_growth, st->refuse_growth);
-	uint64_t pin = node_pin(r->node);
-	atomic_store(&r->gauges.pin_index, pin == UINT64_MAX ? 0 : pin);
 }
 
 static void log_stall(struct data_core *c, const struct flow_verdict *v,
@@ -422,6 +434,7 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 	atomic_store(&r->gauges.fold_rows, dirty.rows + r->recovered.rows);
 	atomic_store(&r->gauges.fold_bytes, dirty.bytes + r->recovered.bytes);
 	watch_room(c, st);
+	pin_log(r);
 	struct flow_verdict v = flow_judge(&c->flow, &dirty, st, now_ms);
 	watch_backlog(c, &v, st);
 	memory_publish(r, &st->memory, &c->memory);

@@ -25,7 +25,7 @@ struct log_worker {
 	struct data_backlog fetches; /* struct log_fetch, the first of them is worked on */
 	bool recycling;     /* there may be segments to let go of, one between two flushes */
 	int64_t stop_by_ms; /* from the first stall of a stop; 0 until then */
-	struct say_limiter slow_fsync, no_room, unreadable;
+	struct say_limiter slow_fsync, no_room, unreadable, abandoned;
 	struct rt_err failure; /* code 0: none */
 };
 
@@ -43,13 +43,38 @@ static void must(struct log_worker *t, int rc)
 			store_log_error(t->data->log)->text);
 }
 
+/* The first entry to keep for members that catch up from a snapshot; 0 for none. Beyond its usual size the log may take
+ * half of the free space that a snapshot leaves, so the disk never fills up for a member that cannot keep pace. */
+static uint64_t catch_up_index(struct log_worker *t)
+{
+	struct data *r = t->data;
+	uint64_t index = atomic_load(&r->gauges.catch_up_index);
+	if (index == 0)
+		return 0;
+	uint64_t bytes = atomic_load(&r->gauges.log_bytes);
+	uint64_t usual_bytes = PINNED_RETAIN * (uint64_t)r->conf->log_retain_bytes;
+	uint64_t extra_bytes = bytes > usual_bytes ? bytes - usual_bytes : 0;
+	if (data_has_room(r, r->log_dir, extra_bytes + atomic_load(&r->gauges.state_bytes)))
+		return index;
+	if (extra_bytes > 0)
+		say_limited(&t->abandoned, run_now_ms(), RUN_CONF_WARN,
+			"not enough free disk space to keep %llu bytes of log for a member that is catching "
+			"up from a snapshot; free up space in %s, or reduce the writes",
+			(unsigned long long)bytes, r->log_dir);
+	return 0;
+}
+
 /* Lets go of the oldest segment that nobody needs; true when there may be more. */
-static bool recycle(struct log_worker *t, uint64_t retain_bytes)
+static bool recycle(struct log_worker *t, bool disk_full)
 {
 	struct data *r = t->data;
 	bool more = false;
 	uint64_t upto = atomic_load(&r->gauges.state_index),
 		 pin = atomic_load(&r->gauges.pin_index);
+	uint64_t retain_bytes = disk_full ? 0 : (uint64_t)r->conf->log_retain_bytes;
+	uint64_t keep = disk_full ? 0 : catch_up_index(t);
+	if (keep != 0 && keep <= upto)
+		upto = keep - 1;
 	int rc = store_log_recycle(r->log, upto, retain_bytes, retain_bytes != 0 ? pin : 0, &more);
 	if (rc == 0 && !more && pin != 0 && retain_bytes != 0)
 		rc = store_log_recycle(r->log, upto, PINNED_RETAIN * retain_bytes, 0, &more);
@@ -83,7 +108,7 @@ static void note_room(struct log_worker *t)
 static void wait_for_room(struct log_worker *t)
 {
 	struct data *r = t->data;
-	while (recycle(t, 0))
+	while (recycle(t, true))
 		continue;
 	say_limited(&t->no_room, run_now_ms(), RUN_CONF_ERROR,
 		"write stall, the log needs free disk space: %s",
@@ -332,9 +357,7 @@ int log_worker_turn(struct log_worker *t, struct run_letter *letters, struct rt_
 	}
 	/* what can wait, a little between two syncs */
 	if (t->recycling && t->failure.code == 0)
-		t->recycling = recycle(t, atomic_load(&r->gauges.disk_full)
-						  ? 0
-						  : (uint64_t)r->conf->log_retain_bytes);
+		t->recycling = recycle(t, atomic_load(&r->gauges.disk_full));
 	if (t->fetches.first != NULL && t->failure.code == 0)
 		fetch_some(t);
 	if (t->stopping && t->failure.code == 0)

@@ -235,6 +235,7 @@ void node_seal(struct node *n, struct feed_batch *fb)
 uint64_t node_applied_index(const struct node *n) { return n->applied; }
 uint64_t node_durable_index(const struct node *n) { return n->now.durable; }
 uint64_t node_pin(const struct node *n) { return raft_pin(n->raft); }
+uint64_t node_catch_up_pin(const struct node *n) { return raft_catch_up_pin(n->raft); }
 
 /* ---- proposals ---- */
 

@@ -232,6 +232,8 @@ struct state *node_install(
 uint64_t node_durable_index(const struct node *n);
 /* The lowest index that another server may still want from the log; UINT64_MAX for none. */
 uint64_t node_pin(const struct node *n);
+/* The same, of those that are catching up from a snapshot: see raft_catch_up_pin. */
+uint64_t node_catch_up_pin(const struct node *n);
 
 /* Until when this server has quiet clients (srv_quiet_until_ms, of all shards); the next tick tells the others. And
  * whether any member has some now. */

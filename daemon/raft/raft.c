@@ -57,8 +57,7 @@ void raft_free(struct raft *r)
 		rt_blob_unref(r->configs[i].encoded);
 	for (uint32_t i = 0; i < r->peer_count; i++)
 		rt_free(r->peers[i]);
-	rt_blob_unref(r->piece_members);
-	rt_blob_unref(r->piece_bytes);
+	snapshot_receiver_done(&r->receiver);
 	rt_buf_done(&r->out);
 	rt_free(r->configs);
 	rt_free(r->peers);
@@ -166,6 +165,7 @@ void raft_durable(struct raft *r, uint64_t write)
 {
 	uint64_t before = r->log.durable;
 	log_synced(&r->log, write);
+	timing_note_durable(r, write);
 	r->write_ms = r->now_ms;
 	r->ack = r->ack || r->log.durable > before;
 	if (r->role == RAFT_LEADER) {
@@ -268,6 +268,9 @@ static void receive_kind(struct raft *r, struct peer_header h, struct rt_reader 
 	case PEER_MESSAGE_STATE_TAKEN:
 		RECEIVE(state_taken);
 		return;
+	case PEER_MESSAGE_STATE_RECEIVED:
+		RECEIVE(state_received);
+		return;
 	default:
 		strange(r, "unknown message type");
 	}
@@ -326,8 +329,10 @@ void raft_effects(struct raft *r, struct raft_effects *ret)
 		.hard_state = r->hs,
 		.persist_first = r->log.persisting + 1,
 		.persist_count = r->log.last - r->log.persisting };
-	if (ret->hard_state_dirty || ret->persist_count > 0)
+	if (ret->hard_state_dirty || ret->persist_count > 0) {
 		ret->write = log_issue(&r->log);
+		timing_note_write(r, ret->write);
+	}
 	if (r->hs_dirty)
 		r->hs_write = ret->write;
 	r->hs_dirty = false;
@@ -339,7 +344,7 @@ void raft_effects(struct raft *r, struct raft_effects *ret)
 	ret->fetch_count = r->fetch_count;
 	ret->wants = r->wants;
 	ret->want_count = r->want_count;
-	ret->take = r->take ? &r->piece : NULL;
+	ret->take = r->take ? &r->receiver.writing.piece : NULL;
 	if (r->read_ready > r->read_done) {
 		ret->read_number = r->read_done = r->read_ready;
 		ret->read_index = r->read_index;
@@ -389,8 +394,7 @@ void raft_status(const struct raft *r, struct raft_status *ret)
 		.leader = r->has_leader ? r->leader - 1 : 0,
 		.mending = r->hs.mend_index != 0,
 		.installing = r->installing,
-		.state_bytes = r->piece.index > r->committed ? r->piece.offset + r->piece.bytes.len
-							     : 0,
+		.state_bytes = r->receiver.index > r->committed ? r->receiver.offset : 0,
 		.joint = members_now(r)->joint,
 		.term = r->hs.term,
 		.last_index = r->log.last,
@@ -403,6 +407,9 @@ void raft_status(const struct raft *r, struct raft_status *ret)
 		.bytes = r->log.bytes - r->log.applied_bytes,
 		.cached_bytes = r->log.applied_bytes,
 		.election_ms = r->timing.election_ms,
+		.sync_ms = r->timing.sync_ms,
+		.sync_count = r->timing.sync_count,
+		.disk_stalls = r->disk_stalls,
 		.strange = r->strange,
 		.strange_why = r->strange_why };
 }
@@ -412,9 +419,11 @@ bool raft_peer_status(const struct raft *r, uint32_t id, struct raft_peer_status
 	const struct peer *p = r->role == RAFT_LEADER ? peer_of(r, id) : NULL;
 	if (p == NULL)
 		return false;
+	const struct snapshot_sender *s = p->progress == RAFT_NEEDS_STATE ? &p->snapshot : NULL;
 	*ret = (struct raft_peer_status){ .progress = p->progress,
 		.match = p->match,
-		.transfer = p->progress == RAFT_NEEDS_STATE ? p->transfer : 0,
+		.transfer = s != NULL ? s->transfer : 0,
+		.flight_bytes = s != NULL ? s->sent - s->arrived : p->flight_bytes,
 		.heard_ms = p->heard_ms,
 		.votes = (uint8_t)members_votes(members_now(r), id),
 		.mending = p->mending != 0 };

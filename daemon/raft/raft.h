@@ -185,6 +185,8 @@ enum raft_answer raft_check_change(
  * up after an election timeout. */
 #define RAFT_ANY_VOTER UINT32_MAX
 enum raft_answer raft_transfer(struct raft *r, uint32_t to);
+/* The same for a leader with a long queue on its links: it goes on for as long as that voter keeps catching up. */
+enum raft_answer raft_transfer_behind_backlog(struct raft *r, uint32_t to);
 
 /* This server must not lead any more, whatever its log has: its state is not what the log makes of it. A leader hands
  * over, or gives up. It goes on voting and storing: its log is right. */
@@ -200,6 +202,9 @@ void raft_fetched(struct raft *r, uint32_t peer, const struct raft_entry *entrie
 void raft_forget(struct raft *r, uint64_t index);
 /* The lowest index that somebody will want from the log; UINT64_MAX for none. */
 uint64_t raft_pin(const struct raft *r);
+/* The same, of the members that are catching up from a snapshot and making progress. Without these entries they would
+ * need another snapshot, and perhaps never finish. */
+uint64_t raft_catch_up_pin(const struct raft *r);
 
 /* A piece of the state, on its way from one server's file to another's. */
 struct raft_piece {
@@ -213,8 +218,9 @@ struct raft_piece {
 	struct rt_slice bytes;
 };
 
-/* The answer to a raft_want; no other comes for that server before it. When the transfer is lost: the beginning of a
- * new one. With nothing in it but the peer: there is no piece now, and it is asked for again in a while. */
+/* The answer to a raft_want; no other comes for that server before it. It may be shorter than was asked for, and is
+ * empty from the snapshot's end on. When the transfer is lost: the beginning of a new one. With nothing in it but the
+ * peer: there is no piece now, and it is asked for again in a while. */
 void raft_piece(struct raft *r, const struct raft_piece *piece);
 /* The answer to raft_effects.take, but for the last piece: the transfer is kept up to offset. */
 void raft_taken(struct raft *r, uint64_t transfer, uint64_t offset);
@@ -250,6 +256,7 @@ struct raft_want {
 	uint64_t index; /* a new transfer is of no use unless its state has this entry */
 	uint64_t transfer;
 	uint64_t offset;
+	uint32_t bytes; /* at most; may be 0 */
 };
 
 struct raft_effects {
@@ -322,6 +329,9 @@ struct raft_status {
 	uint64_t bytes;          /* of payload not applied yet */
 	uint64_t cached_bytes;   /* of payload that is */
 	int64_t election_ms;     /* the shortest election timeout in force */
+	int64_t sync_ms;         /* that a write takes: the median of the latest few */
+	uint64_t sync_count;     /* writes that were timed for it */
+	uint64_t disk_stalls;    /* terms in which it has led, and given that up for a stalled disk */
 	uint64_t strange;        /* messages that cannot be right, or are not for this server */
 	const char *strange_why; /* the last of them; NULL for none */
 };
@@ -338,6 +348,7 @@ struct raft_peer_status {
 	uint64_t match;    /* durable there, as far as is known */
 	uint64_t transfer; /* of the state; 0 for none */
 	int64_t heard_ms;  /* when the leader last heard from it */
+	uint64_t flight_bytes; /* of entries or chunks that it has not acknowledged */
 	uint8_t votes;
 	bool mending;
 };

@@ -22,6 +22,7 @@ void election_later(struct raft *r)
 {
 	r->election_ms = r->now_ms + r->timing.election_ms +
 			 (int64_t)rt_rand_below(&r->rand, (uint64_t)r->timing.election_ms);
+	r->election_ms += timing_stagger_ms(r);
 }
 
 /* A random delay of up to that much, and more on a slow network, where candidates take longer to hear of each other. */
@@ -239,6 +240,7 @@ void elect_durable(struct raft *r)
 	} else if (r->now_ms >= r->election_ms && log_idle(&r->log)) {
 		/* the others may have waited for the same entries */
 		r->election_ms = r->now_ms + jitter_ms(r, HINT_FIRST_MS);
+		r->election_ms += timing_stagger_ms(r);
 	}
 }
 
@@ -263,7 +265,7 @@ void raft_disconnected(struct raft *r, uint32_t id)
 		p->flight_bytes = 0;
 		if (p->progress == RAFT_STREAMING) {
 			p->progress = RAFT_PROBING;
-			p->paused = true; /* until the next heartbeat */
+			p->paused = p->probed = true; /* until the next heartbeat */
 			p->next = p->match + 1;
 		}
 		return;
@@ -300,7 +302,20 @@ enum raft_answer raft_transfer(struct raft *r, uint32_t to)
 	r->transfer_told = false;
 	r->transfer_to = best->id;
 	r->transfer_ms = r->now_ms + r->timing.election_ms;
+	r->transfer_renew_ms = 0;
 	transfer_go_on(r);
+	return RAFT_DONE;
+}
+
+enum raft_answer raft_transfer_behind_backlog(struct raft *r, uint32_t to)
+{
+	enum raft_answer answer = raft_transfer(r, to);
+	if (answer != RAFT_DONE)
+		return answer;
+	/* The age of the last contact is how long a message takes through the queue and back. */
+	int64_t ms = r->timing.election_ms + 2 * (r->now_ms - r->contact_ms);
+	r->transfer_renew_ms = ms < LIMIT_ELECTION_MAX_MS ? ms : LIMIT_ELECTION_MAX_MS;
+	r->transfer_ms = r->now_ms + r->transfer_renew_ms;
 	return RAFT_DONE;
 }
 

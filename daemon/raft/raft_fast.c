@@ -103,7 +103,7 @@ void fast_commit(struct raft *r)
 {
 	ASSERT(r->role != RAFT_LEADER);
 	if (under_repair(r) || r->installing)
-		return; /* A4; P2 in raft_piece.c */
+		return; /* A4; P2 in raft_snapshot_receive.c */
 	uint64_t index = min_index(r->leader_durable, min_index(r->matched, r->log.durable));
 	if (index > r->committed && log_term(&r->log, index) == r->hs.term) /* A2 */
 		r->committed = index;

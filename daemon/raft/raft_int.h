@@ -8,13 +8,14 @@
  *     raft_follow.c    the follower's; mending
  *     raft_read.c      reads that see everything
  *     raft_fast.c      commits and reads at a follower in one round trip
- *     raft_piece.c     the state, in pieces
+ *     raft_snapshot.h  snapshot transfer
  *     raft_timing.c    the election timeout in force
  *     raft_send.c      messages on their way out */
 #ifndef PANDO_RAFT_INT_H
 #define PANDO_RAFT_INT_H
 
 #include "daemon/raft/raft.h"
+#include "daemon/raft/raft_snapshot.h"
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_blob.h"
 #include "schema/runtime/rt_rand.h"
@@ -24,6 +25,7 @@
 /* Terms grow by elections, so one that is this far ahead is a lie; and none ever comes near to 2^64. */
 #define TERM_STEP_MAX (UINT64_C(1) << 32)
 #define TERM_MAX (UINT64_C(1) << 62)
+#define SNAPSHOT_BYTES_MAX (UINT64_C(1) << 62)
 
 /* In the place of a life: the server does not know yet that its log has to mend. */
 #define MENDS_UNTOLD UINT64_MAX
@@ -154,7 +156,7 @@ struct peer {
 	bool paused;      /* probing: one message is on its way */
 	uint64_t fetching;    /* the first entry that the driver is reading for it; 0 for none */
 	uint64_t unreadable;  /* the newest entry that it needed, and that the log did not give */
-	uint64_t large_index; /* an entry that is too large to be sent as a probe; 0 for none */
+	bool probed;          /* probing: the entries have been sent once, so further probes are empty */
 	bool told;            /* something was sent to it in this turn */
 	uint64_t told_commit; /* the newest that it was sent */
 	uint64_t told_round;
@@ -179,12 +181,9 @@ struct peer {
 	uint64_t mending; /* its life, while its log mends; MENDS_UNTOLD; else 0 */
 	uint64_t mend_index;
 
-	uint64_t transfer; /* of the state */
-	uint64_t offset;   /* that it wants next */
-	uint64_t state_index;
-	bool want;        /* a piece is to be asked for */
-	bool wanted;      /* it was, and the driver has not answered */
-	int64_t piece_ms; /* when something last moved */
+	struct snapshot_sender snapshot;
+	struct catch_up catch_up;
+	bool wanted; /* the driver was asked for a piece of the snapshot, and has not answered */
 
 	/* Reads that it asks for: one question under way, one that waits. */
 	struct question {
@@ -198,6 +197,8 @@ struct peer {
 
 /* ---- raft_timing.c ---- */
 
+#define SYNC_SAMPLES 7u
+
 struct raft_timing {
 	int64_t election_ms;   /* the shortest election timeout in force */
 	int64_t round_trip_ms; /* see raft_round_trip */
@@ -210,6 +211,12 @@ struct raft_timing {
 	int64_t allowance_ms;
 	uint64_t large_index;      /* of the last of them */
 	int64_t large_unapplied_ms; /* when that was last seen unapplied */
+	/* One write at a time is timed. */
+	uint64_t timed_write; /* 0: none */
+	int64_t timed_ms;
+	uint64_t sync_count;
+	int64_t syncs_ms[SYNC_SAMPLES];
+	int64_t sync_ms; /* their median */
 };
 
 void timing_init(struct raft *r);
@@ -218,6 +225,11 @@ void timing_new_term(struct raft *r);
 void timing_tick(struct raft *r);
 /* An entry of this size has just been appended. */
 void timing_note_entry(struct raft *r, uint32_t bytes);
+/* A write has been issued; writes up to that one are durable. */
+void timing_note_write(struct raft *r, uint64_t write);
+void timing_note_durable(struct raft *r, uint64_t write);
+/* A random delay to add to the election timer; 0 unless elections keep failing. */
+int64_t timing_stagger_ms(struct raft *r);
 
 /* ---- raft.c ---- */
 
@@ -273,6 +285,8 @@ struct raft {
 	bool transfer_told;
 	uint32_t transfer_to;
 	int64_t transfer_ms; /* until */
+	int64_t transfer_renew_ms; /* how much longer, whenever that voter catches up; 0: no longer */
+	uint64_t disk_stalls, stalled_term;
 	bool mend_known;     /* the leader has said when this log is whole */
 
 	/* follower */
@@ -297,13 +311,8 @@ struct raft {
 	uint64_t read_ready;
 	uint64_t read_index;
 
-	/* the state, as the one that receives it */
-	struct raft_piece
-		piece; /* the newest; bytes and members are valid until the effects are done */
-	struct rt_blob *piece_members;
-	struct rt_blob *piece_bytes;
-	bool take;
-	bool taking; /* a piece is with the driver */
+	struct snapshot_receiver receiver;
+	bool take; /* receiver.writing is for the next effects */
 	bool installing;
 
 	/* effects */
@@ -410,18 +419,6 @@ void fast_request_read(struct raft *r);
 void fast_commit(struct raft *r);
 void receive_durable(struct raft *r, const struct peer_header *h, const struct peer_durable *m);
 void receive_fast_read(struct raft *r, const struct peer_header *h, const struct peer_fast_read *m);
-
-/* ---- raft_piece.c ---- */
-
-/* That server needs the state. */
-void piece_begin(struct raft *r, struct peer *p);
-/* The entry that it has to have for the log to give it the rest. */
-uint64_t piece_floor(const struct raft *r, const struct peer *p);
-/* Asks for the piece that it wants next. */
-void piece_effects(struct raft *r, struct peer *p);
-void receive_state(struct raft *r, const struct peer_header *h, const struct peer_state *m);
-void receive_state_taken(
-	struct raft *r, const struct peer_header *h, const struct peer_state_taken *m);
 
 /* ---- raft_send.c ---- */
 

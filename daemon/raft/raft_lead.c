@@ -165,7 +165,12 @@ void lead_tick(struct raft *r)
 	prove_contact(r);
 	if (alone(r))
 		return;
-	if ((disk_holds_up(r) || r->abstains) && !leaves(r)) {
+	bool stalled = disk_holds_up(r);
+	if (stalled && r->stalled_term != r->hs.term) {
+		r->stalled_term = r->hs.term;
+		r->disk_stalls++;
+	}
+	if ((stalled || r->abstains) && !leaves(r)) {
 		become_follower(r, r->hs.term);
 		return;
 	}
@@ -243,11 +248,8 @@ static void send_append(
 		const struct raft_entry *e = list != NULL ? &list[sent]
 							  : log_at(&r->log, p->next + sent);
 		bool large = r->config.large_bytes != 0 && e->payload.len >= r->config.large_bytes;
-		/* A probe is repeated with every heartbeat until it is answered. */
-		if (large && p->progress == RAFT_PROBING) {
-			p->large_index = e->index;
-			break;
-		}
+		if (large && p->progress == RAFT_PROBING)
+			break; /* it may be refused */
 		put_entry(r, e, large && e->chunk != NULL);
 		bytes += e->payload.len;
 		sent++;
@@ -258,8 +260,10 @@ static void send_append(
 	p->told = true;
 	p->told_commit = r->committed;
 	p->told_round = r->round;
-	if (p->progress == RAFT_PROBING)
+	if (p->progress == RAFT_PROBING) {
 		p->paused = true;
+		p->probed = p->probed || count > 0;
+	}
 	if (sent == 0 || p->progress != RAFT_STREAMING)
 		return;
 	p->next += sent;
@@ -285,15 +289,16 @@ void send_last(struct raft *r, struct peer *p)
 static void feed(struct raft *r, struct peer *p)
 {
 	if (p->progress != RAFT_NEEDS_STATE && p->next <= r->log.runs[0].first)
-		piece_begin(r, p);
+		snapshot_begin(r, p);
 	if (p->progress == RAFT_NEEDS_STATE)
-		piece_effects(r, p);
+		snapshot_effects(r, p);
+	/* A probe is repeated with every heartbeat until it is answered. Its entries would pile up on a slow link. */
+	if (may_send(r, p) && p->progress == RAFT_PROBING && p->probed)
+		send_append(r, p, NULL, 0);
 	while (may_send(r, p) && !gives_way(r, p) && p->next >= r->log.first) {
 		uint64_t left = r->log.last + 1 - p->next;
 		send_append(r, p, NULL, left < UINT32_MAX ? (uint32_t)left : UINT32_MAX);
 	}
-	if (may_send(r, p) && p->progress == RAFT_PROBING && p->next == p->large_index)
-		send_append(r, p, NULL, 0); /* without reading it from the log again */
 	if (may_send(r, p) && !gives_way(r, p) && p->fetching == 0) {
 		r->fetches[r->fetch_count++] = (struct raft_fetch){ .peer = p->id,
 			.first = p->next,
@@ -330,7 +335,7 @@ void raft_fetched(struct raft *r, uint32_t id, const struct raft_entry *entries,
 		return;
 	if (count == 0) {
 		p->unreadable = p->next;
-		piece_begin(r, p);
+		snapshot_begin(r, p);
 		return;
 	}
 	if (entries[0].index == p->next && log_term(&r->log, p->next) == entries[0].term)
@@ -365,7 +370,7 @@ static void step_back(struct raft *r, struct peer *p, const struct peer_appended
 	next = next < m->prev_index ? next : m->prev_index;
 	p->next = next > p->match ? next : p->match + 1;
 	p->progress = RAFT_PROBING;
-	p->paused = false;
+	p->paused = p->probed = false;
 	p->flight_count = 0;
 	p->flight_bytes = 0;
 }
@@ -406,7 +411,8 @@ static void note_mending(struct raft *r, struct peer *p, const struct peer_appen
 
 static void go_on(struct raft *r, struct peer *p, uint64_t match, uint64_t common)
 {
-	if (match > p->match) {
+	bool advances = match > p->match;
+	if (advances) {
 		p->match = match;
 		p->match_ms = r->now_ms;
 	}
@@ -415,14 +421,19 @@ static void go_on(struct raft *r, struct peer *p, uint64_t match, uint64_t commo
 	flights_land(p, p->match);
 	if (p->next <= common || p->progress == RAFT_PROBING)
 		p->next = common + 1; /* D1 */
-	if (p->progress == RAFT_NEEDS_STATE && common < piece_floor(r, p)) {
+	if (p->progress == RAFT_NEEDS_STATE && common < snapshot_floor(r, p)) {
 		/* it has the state, but the log has moved on meanwhile: a newer one is needed */
-		if (p->transfer != 0 && common >= p->state_index)
-			piece_begin(r, p);
+		if (p->snapshot.transfer != 0 && common >= p->snapshot.index)
+			snapshot_begin(r, p);
 		return;
 	}
 	p->progress = RAFT_STREAMING;
-	p->paused = false;
+	p->paused = p->probed = false;
+	if (!advances)
+		return;
+	catch_up_note_match(r, p);
+	if (r->transferring && r->transfer_to == p->id && r->transfer_renew_ms != 0)
+		r->transfer_ms = r->now_ms + r->transfer_renew_ms;
 }
 
 void receive_appended(struct raft *r, const struct peer_header *h, const struct peer_appended *m)

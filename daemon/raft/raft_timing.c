@@ -12,6 +12,52 @@
 #define LARGE_BYTES_PER_MS (32u << 10) /* that even a busy member copies, hashes and writes */
 #define DOUBLINGS_MAX 4u
 #define STABLE_TIMEOUTS 2 /* with a working leader, before a doubling is undone */
+#define STAGGER_SYNCS_MAX 4u
+
+/* A term takes two syncs. Where those outlast the timeout, its randomness is too small to keep two candidates from
+ * overtaking each other in lockstep, so failed terms add some on the scale of the disk. */
+static int64_t stagger_range_ms(const struct raft *r)
+{
+	const struct raft_timing *t = &r->timing;
+	if (t->term_worked || r->has_leader || t->failures <= FREE_FAILURES)
+		return 0;
+	uint32_t syncs = t->failures - FREE_FAILURES;
+	int64_t ms = t->sync_ms * (syncs < STAGGER_SYNCS_MAX ? syncs : STAGGER_SYNCS_MAX);
+	return ms < LIMIT_ELECTION_MAX_MS ? ms : LIMIT_ELECTION_MAX_MS;
+}
+
+int64_t timing_stagger_ms(struct raft *r)
+{
+	int64_t range_ms = stagger_range_ms(r);
+	return range_ms > 0 ? (int64_t)rt_rand_below(&r->rand, (uint64_t)range_ms) : 0;
+}
+
+void timing_note_write(struct raft *r, uint64_t write)
+{
+	struct raft_timing *t = &r->timing;
+	if (t->timed_write != 0 || r->peer_count == 0)
+		return;
+	t->timed_write = write;
+	t->timed_ms = r->now_ms;
+}
+
+void timing_note_durable(struct raft *r, uint64_t write)
+{
+	struct raft_timing *t = &r->timing;
+	if (t->timed_write == 0 || write < t->timed_write)
+		return;
+	t->timed_write = 0;
+	int64_t ms = r->now_ms - t->timed_ms;
+	t->syncs_ms[t->sync_count++ % SYNC_SAMPLES] = ms < INT32_MAX ? ms : INT32_MAX;
+	int64_t sorted[SYNC_SAMPLES];
+	for (uint32_t i = 0; i < SYNC_SAMPLES; i++) {
+		uint32_t at = i;
+		for (; at > 0 && sorted[at - 1] > t->syncs_ms[i]; at--)
+			sorted[at] = sorted[at - 1];
+		sorted[at] = t->syncs_ms[i];
+	}
+	t->sync_ms = sorted[SYNC_SAMPLES / 2];
+}
 
 static void update(struct raft *r)
 {
@@ -28,7 +74,7 @@ static void update(struct raft *r)
 	t->election_ms = ms;
 	ASSERT(ms > r->config.heartbeat_ms); /* or followers would depose a healthy leader */
 	/* The timer may have been set under a much longer timeout. */
-	if (r->election_ms > r->now_ms + 2 * t->election_ms + HINT_ROOM_MS)
+	if (r->election_ms > r->now_ms + 2 * t->election_ms + HINT_ROOM_MS + stagger_range_ms(r))
 		election_later(r);
 }
 

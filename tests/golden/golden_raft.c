@@ -146,6 +146,8 @@ static void show_message(struct rt_buf *out, const struct world_message *w)
 		SHOW(campaign);
 	else if (h.kind == PEER_MESSAGE_STATE_TAKEN)
 		SHOW(state_taken);
+	else if (h.kind == PEER_MESSAGE_STATE_RECEIVED)
+		SHOW(state_received);
 	else if (h.kind == PEER_MESSAGE_DURABLE)
 		SHOW(durable);
 	else

@@ -20,7 +20,7 @@ static void on_send(void *arg, uint32_t to, struct rt_slice bytes)
 {
 	const struct ensemble_server *from = arg;
 	struct ensemble *e = from->ensemble;
-	if ((from->old || e->servers[to].old) && is_fast_path_message(bytes.p))
+	if ((from->old || e->servers[to].old) && is_new_message(bytes.p))
 		return;
 	if (e->servers[to].deaf)
 		return;

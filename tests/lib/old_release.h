@@ -6,9 +6,10 @@
 #include "schema/peer_gen.h"
 
 /* Takes a peer message from its first byte, which is its kind. */
-static inline bool is_fast_path_message(const uint8_t *message)
+static inline bool is_new_message(const uint8_t *message)
 {
-	return message[0] == PEER_MESSAGE_DURABLE || message[0] == PEER_MESSAGE_FAST_READ;
+	return message[0] == PEER_MESSAGE_DURABLE || message[0] == PEER_MESSAGE_FAST_READ ||
+	       message[0] == PEER_MESSAGE_STATE_RECEIVED || message[0] == PEER_MESSAGE_SPEED;
 }
 
 #endif

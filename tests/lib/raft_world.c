@@ -296,7 +296,7 @@ static void take_messages(struct world *w, struct world_server *s, const struct 
 {
 	for (uint32_t i = 0; i < fx->message_count; i++) {
 		const struct raft_message *from = &fx->messages[i];
-		if (s->old && is_fast_path_message(from->bytes.p))
+		if (s->old && is_new_message(from->bytes.p))
 			continue;
 		if (s->old)
 			note_old_life(s, from->bytes);
@@ -427,21 +427,21 @@ static void fetch(struct world *w, struct world_server *s, const struct raft_fet
  * meanwhile begins a new transfer. */
 static void piece_of(struct world *w, struct world_server *s, const struct raft_want *want)
 {
-	static const uint8_t bytes[256];
-	ASSERT(w->state_bytes <= sizeof bytes);
+	static const uint8_t bytes[WORLD_PIECE_BYTES_MAX];
+	ASSERT(w->piece_bytes <= sizeof bytes);
 	uint64_t transfer = s->saved.index * 16 + s->id;
-	uint64_t offset = want->transfer == transfer && want->offset < w->state_bytes ? want->offset
-										      : 0;
+	uint64_t offset = want->transfer == transfer ? want->offset : 0;
+	offset = offset < w->state_bytes ? offset : w->state_bytes;
 	uint64_t left = w->state_bytes - offset;
+	uint64_t most = want->bytes < w->piece_bytes ? want->bytes : w->piece_bytes;
 	struct raft_piece p = { .peer = want->peer,
 		.transfer = transfer,
 		.index = s->saved.index,
 		.term = s->saved.term,
 		.offset = offset,
-		.last = left <= w->piece_bytes,
+		.last = left <= most,
 		.members = rt_blob_slice(s->saved.members),
-		.bytes = rt_slice_of(
-			bytes + offset, left < w->piece_bytes ? left : w->piece_bytes) };
+		.bytes = rt_slice_of(bytes, left < most ? left : most) };
 	if (s->saved.index == 0 || s->saved.index < want->index)
 		p = (struct raft_piece){ .peer = want->peer };
 	raft_piece(world_begin(w, s->id), &p);
@@ -465,7 +465,7 @@ static void install(struct world *w, struct world_server *s, const struct world_
 
 static void take_piece(struct world *w, struct world_server *s, const struct world_job *j)
 {
-	if (s->part_transfer != j->piece.transfer) {
+	if (s->part_transfer != j->piece.transfer || j->piece.offset == 0) {
 		s->part_transfer = j->piece.transfer;
 		s->part_bytes = 0;
 	}
@@ -548,11 +548,23 @@ struct world_message *world_copy(const struct world_message *m)
 	return copy;
 }
 
+/* An old release also drops a snapshot chunk that arrives while it writes another. */
+static bool is_ignored(const struct world_server *s, const struct world_message *m)
+{
+	if (!s->old)
+		return false;
+	rt_list_each (&s->jobs, it, next_link)
+		if (m->bytes[0] == PEER_MESSAGE_STATE &&
+			rt_list_entry(it, struct world_job, link)->kind == WORLD_TAKE)
+			return true;
+	return is_new_message(m->bytes);
+}
+
 void world_deliver(struct world *w, struct world_message *m)
 {
 	rt_list_remove(&m->link);
 	if (m->to < WORLD_SERVERS && w->servers[m->to].raft != NULL &&
-		!(w->servers[m->to].old && is_fast_path_message(m->bytes))) {
+		!is_ignored(&w->servers[m->to], m)) {
 		raft_receive(world_begin(w, m->to), rt_slice_of(m->bytes, m->len));
 		world_end(w, m->to);
 	}

@@ -14,6 +14,7 @@
 #include "tests/lib/safety.h"
 
 #define WORLD_SERVERS 9u /* numbers 1 to 8 */
+#define WORLD_PIECE_BYTES_MAX (768u << 10)
 
 struct world_entry {
 	uint64_t term;
@@ -68,7 +69,7 @@ struct world_server {
 	uint32_t id;
 	struct raft *raft; /* NULL: down */
 	bool exists;
-	bool old; /* runs a release without the fast path */
+	bool old; /* runs the first release: no fast path, and one snapshot chunk at a time */
 	uint64_t old_life; /* in the last READ that it sent as such */
 
 	/* the disk */

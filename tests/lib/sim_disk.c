@@ -332,7 +332,9 @@ static void sim_close(void *ctx, int handle)
 static int64_t sim_free_bytes(void *ctx, const char *path)
 {
 	const struct sim_disk *d = ctx;
-	return d->full || d->low ? 0 : INT64_C(1) << 40;
+	if (d->full || d->low)
+		return 0;
+	return sim_disk_is_crowded(d) ? INT64_C(8) << 20 : INT64_C(1) << 40;
 }
 
 static const struct store_fs_ops sim_ops = {

@@ -16,7 +16,7 @@
 #include "daemon/store/store_file.h"
 #include "schema/runtime/rt_rand.h"
 
-#define SIM_FILES_MAX 128
+#define SIM_FILES_MAX 384
 #define SIM_NAME_BYTES 32
 
 struct sim_write {
@@ -79,6 +79,12 @@ struct sim_disk {
 	void *read_arg;
 	uint64_t syncs; /* of files, done well */
 };
+
+/* Whether it is running out of files. It then reports little free space, instead of plenty. */
+static inline bool sim_disk_is_crowded(const struct sim_disk *d)
+{
+	return d->now.count > SIM_FILES_MAX * 2 / 3;
+}
 
 /* Which of the pieces of unsynced writes survive; a piece is what one write has in one sector, a
  * change of size, or a change of names (of these, but for KEEP_RANDOM, the first is kept before

@@ -212,7 +212,7 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 	enum { LOST, OVERTAKEN, TWICE, IN_ORDER } fate = IN_ORDER;
 	if (to == 0 || to > SIM_SERVERS || !l->open)
 		return;
-	if (is_fast_path_message(message.p) &&
+	if (is_new_message(message.p) &&
 		(runs_old_release(from) || runs_old_release(&sim->servers[to])))
 		return;
 	if (sim->plan.stray != 0 && message.p[0] < PEER_MESSAGE_FORWARD &&

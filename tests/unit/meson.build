@@ -86,6 +86,7 @@ foreach name, deps : {
   'test_raft': [raft_dep],
   'test_state': [state_dep],
   'test_raft_large': [raft_dep],
+  'test_raft_snapshot': [raft_dep],
   'test_budget': [node_dep],
   'test_meet': [node_dep],
   'test_lines': [node_dep],

@@ -476,6 +476,7 @@ static bool send_piece(struct server *a, struct server *b, struct raft_want *wan
 	struct core_installed **ret)
 {
 	struct store_log_ids ids = ids_of(1);
+	want->bytes = UINT32_MAX;
 	copy_ask(&a->run.data, want);
 	struct core_piece *p = letter_of(a, CORE_PIECE);
 	ck_assert_uint_eq(p->piece.peer, 2);
