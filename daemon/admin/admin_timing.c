@@ -78,8 +78,30 @@ static void log_election_timeout(struct timing_logger *t, const struct node_stat
 	t->election_ms = st->election_ms;
 }
 
+static void log_handover(struct timing_logger *t, const struct node_handover *h)
+{
+	if (h->count == t->handovers)
+		return;
+	t->handovers = h->count;
+	if (h->reason == NODE_STALLED_DISK)
+		say(RUN_CONF_WARN,
+			"giving up leadership: this server's disk has stalled, and the others "
+			"commit without it");
+	else if (h->reason == NODE_SLOW_DISK)
+		say(RUN_CONF_WARN,
+			"transferring leadership to server %u: this server's disk is slow; a write to its "
+			"log takes %lld ms, and %lld ms on a majority",
+			h->to, (long long)h->own_ms, (long long)h->majority_ms);
+	else
+		say(RUN_CONF_WARN,
+			"transferring leadership to server %u: this server's network is slow; a round trip "
+			"to a majority takes %lld ms, and would take %lld ms from there",
+			h->to, (long long)h->own_ms, (long long)h->majority_ms);
+}
+
 void timing_log(struct timing_logger *t, const struct node_status *st, int64_t now_ms)
 {
+	log_handover(t, &st->handover);
 	log_own_clock(t, st);
 	log_election_timeout(t, st);
 	if (now_ms < t->next_ms)

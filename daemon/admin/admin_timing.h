@@ -15,6 +15,7 @@ struct timing_logger {
 	int64_t election_ms;
 	int64_t skew_logged_ms; /* 0 while the clocks agree */
 	bool log_ahead;
+	uint64_t handovers;
 };
 
 /* Call after every event-loop iteration; now_ms is monotonic. */

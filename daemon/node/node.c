@@ -346,6 +346,8 @@ static void step_received(struct node *n, const struct node_event *ev)
 		probe_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_PROBED)
 		probe_receive_reply(n, &h, &r);
+	else if (h.kind == PEER_MESSAGE_SPEED)
+		speed_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_LIMITS)
 		memory_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_QUIET)
@@ -545,6 +547,7 @@ static void step_tick(struct node *n)
 	grace_tick(n);
 	members_tick(n);
 	priority_tick(n);
+	speed_tick(n);
 	memory_tick(n);
 	quiet_tick(n);
 	room_tick(n);
@@ -939,6 +942,7 @@ void node_status(const struct node *n, struct node_status *ret)
 		.memory = n->memory.status,
 		.unanswered = n->forward.by_key.count,
 		.elections = n->elections,
+		.handover = n->speed.last,
 		.election_ms = raft.election_ms,
 		.round_trip_ms = n->probes.round_trip_ms,
 		.session_floor_ms = probe_session_floor_ms(n),

@@ -287,6 +287,19 @@ struct node_lines_status {
 	uint32_t server_id;
 };
 
+/* The last time that this server gave up leadership, or tried to, for being slow. */
+struct node_handover {
+	uint64_t count; /* since the start */
+	enum node_slowness {
+		NODE_NOT_SLOW,
+		NODE_SLOW_DISK,
+		NODE_SLOW_NETWORK,
+		NODE_STALLED_DISK, /* the remaining fields are not set */
+	} reason;
+	uint32_t to;
+	int64_t own_ms, majority_ms; /* of a sync, or of a round trip */
+};
+
 struct memory_status {
 	uint64_t tree_bytes;   /* see budget_tree_bytes */
 	uint64_t limit_bytes;  /* that the smallest member can hold; 0: there is no limit */
@@ -343,6 +356,7 @@ struct node_status {
 	int64_t log_ahead_ms; /* how far the last applied timestamp is ahead of that clock; or 0 */
 	bool lines_differ; /* this server's configured lines do not match the member list */
 	struct node_lines_status lines;
+	struct node_handover handover;
 	uint32_t member_count;
 	struct node_member members[NODE_MEMBERS_MAX]; /* rising by number; this server too */
 };

@@ -14,6 +14,7 @@
  *     node_room.c       whether enough disks have room
  *     node_files.c      how the members follow their configuration files
  *     node_priority.c   which member should lead
+ *     node_speed.c      whether the leader is far slower than the others
  *     node_members.c    who belongs to the ensemble, and what clients want of that */
 #ifndef PANDO_NODE_INT_H
 #define PANDO_NODE_INT_H
@@ -254,6 +255,47 @@ void priority_tick(struct node *n);
 void priority_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
 /* A leader that is about to stop transfers leadership, to the highest priority if it can. */
 void priority_hand_over(struct node *n);
+/* Whether this server votes, and is in a state to lead. */
+bool priority_is_fit(const struct node *n);
+
+/* ---- node_speed.c ---- */
+
+#define SPEED_SAMPLES 15u
+
+struct node_speed {
+	struct speed_report {
+		uint32_t server_id;
+		int64_t stale_ms;
+		struct peer_speed said;
+	} reports[NODE_MEMBERS_MAX]; /* by place among the members */
+	int64_t report_ms;           /* when to send the next */
+	int64_t unwilling_until_ms;
+	uint32_t hold_downs;  /* doublings of that time */
+	uint64_t disk_stalls; /* raft's count, as last seen */
+	struct node_handover last;
+	/* As a follower: its last padded probes, which count until then. */
+	uint32_t padded_bytes;
+	int64_t padded_until_ms;
+	/* As the leader of that term: */
+	uint64_t term;
+	int64_t trips_ms[SPEED_SAMPLES]; /* its latest round trips to a majority */
+	uint64_t trip_count;
+	int64_t sample_ms; /* when the next is due */
+	struct node_handover suspicion; /* that has held since then: */
+	int64_t since_ms;
+	uint64_t since_syncs;
+	uint64_t load_bytes; /* the most in flight to one member meanwhile */
+	bool wants_padded;
+	uint32_t attempts;
+	int64_t retry_ms;
+};
+
+/* Reports this server's speed, and at a slow leader hands over, when that is due. */
+void speed_tick(struct node *n);
+/* The body of a SPEED. */
+void speed_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
+/* Whether this server's syncs take far longer than those of a majority. */
+bool speed_disk_is_slow(const struct node *n);
 
 /* ---- node_digest.c ---- */
 
@@ -387,6 +429,9 @@ struct node_probes {
 		int64_t round_trip_ms; /* the shortest of those */
 		int64_t skew_ms;       /* see node_member */
 		int64_t sent_ms, answered_ms, due_ms;
+		uint32_t pad_bytes; /* for the next probe */
+		bool padded;        /* the latest one was */
+		int64_t padded_ms;  /* its round trip, plus 1; 0 if unknown */
 	} peers[NODE_MEMBERS_MAX];
 	uint32_t count;
 	int64_t round_trip_ms; /* see node_status */
@@ -400,6 +445,10 @@ void probe_receive(struct node *n, const struct peer_header *h, struct rt_reader
 void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_reader *r);
 /* Fills in the measurements of the member that *ret names. */
 void probe_status(const struct node *n, struct node_member *ret);
+/* Pads the next probe to the member at that place, unless bytes is 0, and forgets the last padded one. */
+void probe_pad(struct node *n, uint32_t place, uint32_t bytes);
+/* The round trip to that member, of plain probes or of the padded one; -1 if it is unknown. */
+int64_t probe_round_trip_ms(const struct node *n, uint32_t place, bool padded);
 /* See session_floor_ms in node_status. */
 int64_t probe_session_floor_ms(const struct node *n);
 
@@ -445,6 +494,7 @@ struct node {
 	struct node_changes changes;
 	struct node_files files;
 	struct node_priority priority;
+	struct node_speed speed;
 	struct node_digests digests;
 	struct node_claims claims;
 	struct node_memory memory;

@@ -21,7 +21,7 @@ static int64_t delay_ms(const struct node *n, uint32_t doublings)
 
 static uint32_t doubled(uint32_t doublings) { return doublings + (doublings < DOUBLINGS_MAX); }
 
-static bool is_fit(const struct node *n)
+bool priority_is_fit(const struct node *n)
 {
 	return n->now.has_leader && n->arrived && n->votes && !n->leaves && !n->now.mending &&
 	       !n->now.installing && !digest_is_wrong(n) && !n->room.mine &&
@@ -36,11 +36,11 @@ static void apply_for_leadership(struct node *n)
 		p->doublings = n->now_ms - p->took_over_ms < STABLE_MS ? doubled(p->doublings) : 0;
 		p->took_over = p->applied = false;
 	}
-	if (!is_fit(n))
+	if (!priority_is_fit(n) || speed_disk_is_slow(n))
 		p->fit_since_ms = n->now_ms;
 	if (n->now_ms - p->fit_since_ms < delay_ms(n, p->doublings) || n->now_ms < p->send_ms)
-		return;    /* P1 */
-	ASSERT(is_fit(n)); /* P1 */
+		return;             /* P1 */
+	ASSERT(priority_is_fit(n)); /* P1 */
 	p->applied = true;
 	p->send_ms = n->now_ms + n->now.election_ms;
 	struct rt_writer w =

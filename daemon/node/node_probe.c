@@ -81,6 +81,10 @@ static void send_probe(struct node *n, struct probe_peer *p)
 	ASSERT(p->server_id != n->config.server_id);
 	struct rt_writer w = letter_begin(n, p->server_id, PEER_MESSAGE_PROBE, PEER_PROBE_BYTES);
 	peer_probe_encode(&w, &(struct peer_probe){ .clock = n->now_ms });
+	p->padded = p->pad_bytes > 0;
+	if (p->padded)
+		memset(letter_more(n, p->pad_bytes).p, 0, p->pad_bytes);
+	p->pad_bytes = 0;
 	p->sent_ms = n->now_ms;
 	p->due_ms =
 		n->now_ms + (p->samples > 0 ? PROBE_LOST_MS + p->round_trip_ms : PROBE_EVERY_MS);
@@ -123,6 +127,11 @@ void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_
 	if (p->samples > 0 && m.clock != p->sent_ms)
 		return;
 	int64_t sample_ms = n->now_ms - m.clock;
+	if (p->padded) {
+		p->padded_ms = sample_ms + 1;
+		p->answered_ms = p->due_ms = n->now_ms;
+		return;
+	}
 	p->recent_ms[p->samples++ % PROBE_SAMPLES] = p->round_trip_ms = sample_ms;
 	for (uint32_t i = 0; i < PROBE_SAMPLES && i < p->samples; i++)
 		if (p->recent_ms[i] < p->round_trip_ms)
@@ -133,6 +142,27 @@ void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_
 	p->answered_ms = n->now_ms;
 	p->due_ms = p->samples > 1 ? p->sent_ms + PROBE_EVERY_MS : n->now_ms;
 	update_raft(n);
+}
+
+static bool has_record(const struct node *n, uint32_t place)
+{
+	return place < n->probes.count && n->probes.peers[place].server_id == n->members[place];
+}
+
+void probe_pad(struct node *n, uint32_t place, uint32_t bytes)
+{
+	if (!has_record(n, place))
+		return;
+	n->probes.peers[place].pad_bytes = bytes;
+	n->probes.peers[place].padded_ms = 0;
+}
+
+int64_t probe_round_trip_ms(const struct node *n, uint32_t place, bool padded)
+{
+	const struct probe_peer *p = &n->probes.peers[place];
+	if (!has_record(n, place) || !is_fresh(n, p))
+		return -1;
+	return padded ? p->padded_ms - 1 : p->round_trip_ms;
 }
 
 void probe_status(const struct node *n, struct node_member *ret)
