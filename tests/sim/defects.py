@@ -36,6 +36,7 @@ DEFECTS = [
      "granted = !r->vote_waits; /* E4 */", "granted = true;"),
     ("a candidate gives up its votes when it asks for the next term", "raft_elect.c",
      "	if (r->role != RAFT_CANDIDATE) /* E4 */\n", ""),
+    ("candidates on slow disks stay in lockstep", "raft_timing.c", "return range_ms > 0 ?", "return false ?"),
     ("what was common with one leader is taken for common with the next", "raft_elect.c",
      "	r->matched = r->committed; /*", "	/*"),
     ("half of the voters is a majority", "raft_members.c", "? v[n / 2]", "? v[(n - 1) / 2]"),
@@ -103,6 +104,7 @@ DEFECTS = [
 
 # What has to coincide for these is seldom drawn.
 RARE = {
+    "candidates on slow disks stay in lockstep",
     "members stay when their entry is taken back",
     "a vote that a crash takes back",
     "a joint configuration asks the new voters only",
@@ -222,7 +224,16 @@ SERVER_DEFECTS = [
     ("who is given a state forgets whom it has heard", "daemon/node/node.c", "	n->knows_ms = n->now_ms;\n", ""),
     ("more writes are on their way than all clients may have", "daemon/server/srv_fair.c",
      " s->in_flight < s->config.writes_in_flight_all &&", ""),
-    ("a slow disk is asked for the same piece again and again", "daemon/raft/raft_piece.c", " p->wanted ||", ""),
+    ("a slow disk is asked for the same piece again and again", "daemon/raft/raft_snapshot_send.c",
+     "if (p->wanted || ", "if ("),
+    ("a snapshot chunk is sent again when its answer is late", "daemon/raft/raft_snapshot_send.c",
+     "offset < s->sent && overtaken)", "offset < s->sent)"),
+    ("the snapshot window ignores the queue", "daemon/raft/raft_snapshot_send.c",
+     "least(WINDOW_FIRST_BYTES, r->config.window_bytes),", "r->config.window_bytes,"),
+    ("the log is compacted during a snapshot transfer", "daemon/data/data_log.c", "		upto = keep - 1;", "		keep = 0;"),
+    ("a slow leader stays", "daemon/node/node_speed.c", "	judge(n);\n", ""),
+    ("a stranded joiner stays stranded", "daemon/node/node_admit.c",
+     "a->empty_joiner = *ret_join;", "a->empty_joiner = false;"),
     ("a damaged log begins anew behind what is not durable", "daemon/data/data_start.c",
      "		o.before_mending = make_state_durable;\n", ""),
     ("the state file runs ahead of the durable log", "daemon/data/data_core.c",

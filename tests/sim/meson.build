@@ -14,7 +14,8 @@ sim_commit_h = vcs_tag(input: 'sim_commit.h.in', output: 'sim_commit.h', replace
   command: ['git', 'describe', '--always', '--dirty', '--abbrev=12'], fallback: meson.project_version())
 sim_exe = executable('sim', sim_commit_h,
   'sim.c', 'sim_check.c', 'sim_client.c', 'sim_data.c', 'sim_faults.c', 'sim_holder.c', 'sim_loop.c', 'sim_net.c',
-  'sim_server.c', 'sim_shrink.c', 'sim_timeline.c', 'sim_user.c',
+  'sim_progress.c', 'sim_server.c', 'sim_shrink.c', 'sim_speed.c', 'sim_timeline.c', 'sim_transfer.c',
+  'sim_user.c',
   'sim_edits.c', 'sim_load.c', 'sim_memory.c', 'sim_model.c', 'sim_operator.c', 'sim_tap.c', 'sim_time.c', 'sim_tree.c',
   'sim_grace.c', 'sim_past.c', 'sim_reads.c', 'sim_recorder.c', 'sim_roles.c', 'sim_terminate.c',
   'sim_barrier.c', 'sim_counter.c', 'sim_grants.c', 'sim_group.c', 'sim_pages.c', 'sim_queue.c', 'sim_recipes.c',

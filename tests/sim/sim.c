@@ -21,13 +21,6 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/sim/sim_commit.h"
-#include "tests/sim/sim_recipes.h"
-
-/* After which a healed ensemble serves everybody: twice the longest session timeout, and a client that was in vain for
- * long may give its last attempt 30 s, and pause for 5 */
-#define PROGRESS_US (40 * SECOND)
-
-#define CALM_US (10 * SECOND) /* so long at least: whatever was on its way has come */
 
 static struct sim *running;
 static const char *program;
@@ -202,143 +195,10 @@ static void sim_free(struct sim *sim)
 	rt_free(sim);
 }
 
-/* The first member that has not applied all that anybody has; 0 for none. */
-static uint32_t who_is_behind(struct sim *sim)
-{
-	uint32_t members = server_members(sim);
-	for (uint32_t id = 1; id <= sim->plan.servers; id++)
-		if ((members >> id & 1) &&
-			node_applied_index(sim->servers[id].p->node) != sim->check.applied)
-			return id;
-	return 0;
-}
-
-/* What an ensemble that is well has not done yet since then; false when nothing is left. */
-static bool owes(
-	struct sim *sim, const uint64_t answered[SIM_CLIENTS], int64_t since_us, char ret_what[100])
-{
-	/* changes that were asked for long ago may have come to the leader only now */
-	uint32_t members = server_members(sim);
-	for (uint32_t i = 0; i < sim->plan.clients; i++) {
-		const struct sim_client *c = &sim->clients[i];
-		if (!(members >> c->only & 1))
-			continue;
-		if (c->user != NULL && user_waits_since_us(c) < since_us) {
-			snprintf(ret_what, 100,
-				"client %u has no answer to what it asked %lld ms ago", i,
-				(long long)((sim->now_us - user_waits_since_us(c)) / MS));
-			return true;
-		}
-		if (recipes_unserved(c) != NULL) {
-			snprintf(ret_what, 100, "client %u is stuck at the %s, though all is well", i,
-				recipes_unserved(c));
-			return true;
-		}
-		if (c->answered == answered[i]) {
-			snprintf(ret_what, 100,
-				"client %u gets no answer from server %u, though all is well", i,
-				c->only);
-			return true;
-		}
-	}
-	if (time_nodes_overdue(sim, since_us)) {
-		snprintf(ret_what, 100, "a container or a TTL node does not expire");
-		return true;
-	}
-	snprintf(ret_what, 100, "sessions live on without a client");
-	return !check_sessions_over(sim);
-}
-
-/* How long a healthy ensemble may take for something: that much, and some round trips if its links are slow. */
-static int64_t allow_us(const struct sim *sim, int64_t us, int64_t round_trips)
-{
-	return us + round_trips * 2 * sim->plan.latency_us;
-}
-
-/* Until every client is served. Those of the lock are served one after the other. */
-static int64_t progress_us(const struct sim *sim)
-{
-	int64_t holders = 0;
-	for (uint32_t i = 0; i < sim->plan.clients; i++)
-		holders += sim->clients[i].kind == CLIENT_HOLDER;
-	return allow_us(sim, PROGRESS_US + holders * SECOND / 2, 40 + 2 * holders);
-}
-
-/* With priorities, a healthy leader may be handing over at any moment. */
-static void await_handover(struct sim *sim)
-{
-	int64_t end_us = sim->now_us + allow_us(sim, SECOND, 10);
-	while (sim->edits.priorities && server_leader(sim) == NULL && sim->now_us < end_us)
-		sim_run_until(sim, sim->now_us + 10 * MS);
-}
-
-/* Every server answers somebody who writes there and reads it back; every session without a client ends; all servers
- * have the same. */
-static void demand_progress(struct sim *sim)
-{
-	uint64_t answered[SIM_CLIENTS];
-	char what[100];
-	int64_t awake_us = sim->now_us;
-	plan_heal(sim);
-	for (uint32_t id = 1; id <= sim->plan.servers; id++) {
-		struct sim_server *s = &sim->servers[id];
-		if (s->paused_until_us > awake_us)
-			awake_us = s->paused_until_us;
-		/* a sync that began on a slow disk takes as long as it takes */
-		if (sim_is_set(&s->disk) && sim_time_of(&s->disk) > awake_us)
-			awake_us = sim_time_of(&s->disk);
-	}
-	sim_run_until(sim, awake_us + allow_us(sim, 3 * SECOND, 40));
-	edits_finish(sim);
-	sim_run_until(sim, sim->now_us + allow_us(sim, 0, 20)); /* the leader may just have left */
-	while (sim->ops.careless && !operator_settles(sim)) {
-		if (sim->now_us > awake_us + allow_us(sim, PROGRESS_US, 100))
-			sim_fail(sim, "the servers do not become one ensemble, though all is well");
-		sim_run_until(sim, sim->now_us + SECOND);
-	}
-	await_handover(sim);
-	uint32_t members = server_members(sim), id = 0;
-	if (members == 0)
-		sim_fail(sim, "nobody leads, though all is well");
-	for (uint32_t i = 0; i < sim->plan.clients; i++) {
-		struct sim_client *c = &sim->clients[i];
-		do
-			id = id % sim->plan.servers + 1;
-		while (!(members >> id & 1));
-		c->only = id;
-		/* some go on, and get all their answers */
-		if (i % 2 == 0 || c->kind == CLIENT_STOCK) {
-			client_die(c);
-			client_begin(c);
-		}
-		answered[i] = c->answered;
-	}
-	int64_t healed_us = sim->check.healed_us = sim->now_us;
-	sim_run_until(sim, healed_us + CALM_US);
-	while (owes(sim, answered, healed_us, what)) {
-		if (sim->now_us >= healed_us + progress_us(sim))
-			sim_fail(sim, "%s", what);
-		sim_run_until(sim, sim->now_us + SECOND);
-	}
-	for (uint32_t i = 0; i < sim->plan.clients; i++)
-		client_die(&sim->clients[i]);
-	sim_run_until(sim, sim->now_us + SECOND);
-	await_handover(sim);
-	if (server_leader(sim) == NULL)
-		sim_fail(sim, "nobody leads any more, though all is well");
-	/* an entry may just be on its way */
-	int64_t end_us = sim->now_us + allow_us(sim, SECOND, 20);
-	while ((id = who_is_behind(sim)) != 0 && sim->now_us < end_us)
-		sim_run_until(sim, sim->now_us + 10 * MS);
-	if (id != 0)
-		sim_fail(sim, "server %u has applied %llu entries of %llu, though all is well", id,
-			(unsigned long long)node_applied_index(sim->servers[id].p->node),
-			(unsigned long long)sim->check.applied);
-}
-
 struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts, grace_expired;
 	uint64_t nodes_expired, grants, items, barriers, updates;
+	uint64_t chunks, stranded, handovers;
 	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
 	uint64_t policies, forbidden, terminated;
 	uint64_t folded, dropped, thinned, past_trees, past_times, past_unknown, past_refused;
@@ -362,6 +222,9 @@ static void add(struct totals *t, const struct sim *sim)
 	t->faults += sim->faults_done;
 	t->us += sim->now_us;
 	t->installs += sim->check.installs;
+	t->chunks += sim->check.chunks;
+	t->stranded += sim->check.stranded;
+	t->handovers += sim->check.handovers;
 	t->damages += sim->check.damages;
 	t->unharmed += sim->check.unharmed;
 	t->broken += sim->check.broken;
@@ -404,6 +267,7 @@ static void have_bad_time(struct sim *sim)
 {
 	sim_say(sim, "%u servers, %u clients, %lld s of faults", sim->plan.servers,
 		sim->plan.clients, (long long)(sim->plan.faults_us / SECOND));
+	plan_say(sim);
 	int64_t end_us = sim->now_us + sim->plan.faults_us;
 	sim->check.healed_us = 0;
 	if (!sim->ops.careless) /* else things go wrong during bootstrap, too */
@@ -412,7 +276,7 @@ static void have_bad_time(struct sim *sim)
 		int64_t pause_us = plan_act(sim);
 		sim_run_until(sim, sim->now_us + pause_us);
 	}
-	demand_progress(sim);
+	progress_demand(sim);
 }
 
 static void run(uint64_t seed, const struct sim_part *part, bool verbose, const char *timeline,
@@ -474,7 +338,10 @@ static void tell(const struct totals *t)
 		{ t->unharmed, "disks with changes that did no harm" },
 		{ t->broken, "that failed" },
 		{ t->installs, "states handed over" },
+		{ t->chunks, "snapshot chunks" },
 		{ t->joins, "empty servers joined" },
+		{ t->stranded, "stranded joiners" },
+		{ t->handovers, "slow leaders" },
 		{ t->second_trees, "second trees begun while cut off" },
 		{ t->changes, "changes of members" },
 		{ t->locks, "times a lock" },

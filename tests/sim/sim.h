@@ -1,6 +1,7 @@
 /* A world of whole servers and their clients, in virtual time: one process, one thread, one seed.
  *
- *     sim.c          the queue of what happens when; a run: faults, then healing, then what must be true
+ *     sim.c          the queue of what happens when; a run: faults, then healing
+ *     sim_progress.c what the ensemble must do after that, and how soon
  *     sim_faults.c   what goes wrong, and how much of it in this run
  *     sim_operator.c what people do to servers, and that there is one tree all the same
  *     sim_edits.c    an operator who edits server lines
@@ -8,6 +9,8 @@
  *     sim_server.c   servers (tests/lib/inproc.h): when each of their threads has its turn
  *     sim_data.c     their data folders
  *     sim_net.c      what lies between servers, and between them and the clients
+ *     sim_transfer.c the snapshot chunks on those links
+ *     sim_speed.c    leaders that are slower than the others
  *     sim_client.c   clients, as ZooKeeper's are
  *     sim_user.c     clients that use libpando's machine
  *     sim_holder.c   programs that share a lock, by libpando and its recipes; sim_loop.c is under them
@@ -86,6 +89,19 @@ __attribute__((format(printf, 2, 3))) _Noreturn void sim_fail(
 /* Never two as operands, arguments or members of one thing: compilers differ in which comes first. */
 int64_t sim_draw(struct rt_rand *r, int64_t below);
 
+/* ---- sim_progress.c ---- */
+
+struct sim_client;
+
+/* Repairs all faults, and fails unless the ensemble recovers. */
+void progress_demand(struct sim *sim);
+/* What this run's slow links and disks add to one commit; 0 if it has none. */
+int64_t progress_round_us(const struct sim *sim);
+/* A deadline for something that takes `us` and so many commits, after a member has caught up. */
+int64_t progress_allow_us(const struct sim *sim, int64_t us, int64_t rounds);
+/* Whether the client may send a request now. After the repair, the load stays within the ensemble's capacity. */
+bool progress_admits_request(struct sim_client *c);
+
 /* ---- sim_server.c ---- */
 
 #define SIM_READS 32
@@ -107,7 +123,7 @@ struct sim_server {
 	bool up;                            /* and has an ensemble, a node and shards */
 	uint8_t ensemble_id[MEET_ID_BYTES]; /* of its data, as of its last start; zeros: none */
 	bool has_history;                   /* and they have held an entry */
-	bool joined;     /* it took that id from a server that claimed a history */
+	bool has_term;                      /* or at least a term, in this process */
 	int64_t calm_us; /* since when it has run without a pause */
 	struct admit admit;
 	struct rt_buf hello; /* that it says */
@@ -133,6 +149,8 @@ struct sim_server {
 	bool serves;            /* as its shards were told last */
 	uint64_t leads;         /* term in which it does; 0 when it does not */
 	struct rt_list conns;   /* of clients */
+	uint64_t handovers;     /* for being slow, by this process */
+	uint64_t snapshots_ended; /* installed or rejected, in all its lives */
 };
 
 void server_init(struct sim *sim, uint32_t id);
@@ -206,6 +224,7 @@ void data_lose(struct sim_server *s);
 void data_spoil(struct sim_server *s);
 bool data_is_spoilt(const struct sim_server *s); /* and nobody has looked at it since */
 bool data_is_troubled(const struct sim_server *s); /* it is short of space, or fails */
+bool data_was_troubled(const struct sim_server *s); /* at any time since its start */
 void data_fail(struct sim_server *s);
 enum sim_room { SIM_ROOMY, SIM_LOW, SIM_FULL };
 void data_fill(struct sim_server *s, enum sim_room room);
@@ -222,6 +241,15 @@ void memory_check(struct sim_server *s, const struct node_status *st, uint64_t l
 
 /* ---- sim_net.c ---- */
 
+/* The latest snapshot that was sent on a link. */
+struct sim_transfer {
+	uint64_t number;
+	uint64_t sent; /* bytes, by then: */
+	int64_t sent_us;
+	uint64_t disturbances; /* at its start */
+	bool disturbed, idle_at_start;
+};
+
 /* The way from one server to another: who sends has made the connection. */
 struct sim_link {
 	uint32_t from, to;
@@ -235,6 +263,8 @@ struct sim_link {
 	struct rt_list stuck;  /* messages that wait until it is not blocked */
 	struct sim_event flow; /* then */
 	uint32_t tries;
+	int64_t busy_until_us; /* with what is queued */
+	struct sim_transfer transfer;
 };
 
 /* A client's connection. */
@@ -264,6 +294,10 @@ void net_server_down(struct sim_server *s);
 /* Directed: a mask of receivers for each sender. */
 void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1]);
 void net_break(struct sim *sim, uint32_t from, uint32_t to);
+/* How long the link is busy with so many bytes. */
+int64_t net_carry_us(const struct sim *sim, const struct sim_link *l, int64_t bytes);
+/* When all links will have sent what is queued now. */
+int64_t net_drained_us(const struct sim *sim);
 
 struct sim_conn *net_connect(struct sim_client *c, uint32_t server);
 void net_client_send(struct sim_conn *conn, struct rt_slice bytes);
@@ -275,6 +309,18 @@ void net_close_server_side(struct sim_conn *conn, int64_t lag_us);
 void net_silence(struct sim_conn *conn);
 /* Takes what a server's clients are sent. */
 void net_flush(struct sim_server *s);
+
+/* ---- sim_transfer.c ---- */
+
+/* For each message, before it is queued on the link. */
+void transfer_watch(struct sim *sim, struct sim_link *l, struct rt_slice message);
+
+/* ---- sim_speed.c ---- */
+
+/* After each turn of a server. */
+void speed_check(struct sim_server *s, const struct node_status *st);
+/* Whether the leader is so much slower than a majority that it has to hand over. */
+bool speed_leader_must_go(struct sim *sim);
 
 /* ---- sim_client.c ---- */
 
@@ -313,6 +359,7 @@ struct sim_client {
 	uint32_t unreachable;     /* mask of servers */
 	uint32_t only;            /* server that it uses; 0 for any */
 	int64_t pause_us;         /* between what it does, at most */
+	int64_t next_request_us;  /* see progress_admits_request */
 	uint64_t answered;
 	uint32_t name;
 	enum client_kind { CLIENT_STOCK, CLIENT_USER, CLIENT_HOLDER } kind;
@@ -437,8 +484,9 @@ struct sim_check {
 	uint64_t expired, reads, writes, told_events, syncs, installs, damages, changes;
 	uint64_t unharmed, broken; /* disks */
 	uint64_t nodes_expired, grace_expired, terminated;
-	uint64_t stalls, joins, rollouts, second_trees;
+	uint64_t stalls, joins, rollouts, second_trees, stranded, handovers;
 	uint64_t crashes, cuts, strays;
+	uint64_t chunks, member_lists; /* of snapshots; that any server has taken up */
 	uint64_t folded, dropped; /* changes, by the histories' queues */
 	uint64_t thinned; /* segments */
 	uint64_t past_trees, past_times, past_unknown, past_refused;
@@ -591,6 +639,9 @@ struct sim_plan {
 	/* For the whole run, links to and from the servers in the mask `far` take this much longer each way. */
 	int64_t latency_us;
 	uint32_t far;
+	/* Likewise, those of `narrow` carry only so much, and the disks of `slow` take this much longer. */
+	int64_t bytes_per_s, sync_us;
+	uint32_t narrow, slow;
 	/* Of the bad time that is: */
 	bool healed;       /* it is over */
 	int64_t faults_us; /* how long things go wrong */
@@ -605,6 +656,8 @@ struct sim_plan {
 };
 
 void plan_draw(struct sim *sim);
+/* With --verbose: what is slow in this run. */
+void plan_say(struct sim *sim);
 /* The next bad time, of an ensemble that is well: other faults, and clients. */
 void plan_next(struct sim *sim);
 /* One fault, if it is not left out. Microseconds until the next. */

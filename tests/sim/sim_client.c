@@ -180,7 +180,8 @@ static void run_act(struct sim *sim, struct sim_event *event)
 		hang_up(c);
 	else if (c->phase == CLIENT_OPEN && sim->now_us - c->sent_us > timeout_us / 3)
 		send_frame(c, WIRE_XID_PING, WIRE_OP_PING, rt_slice_str(""));
-	else if (c->phase == CLIENT_OPEN && c->op_count < CLIENT_OPS && c->pause_us > 0)
+	else if (c->phase == CLIENT_OPEN && c->op_count < CLIENT_OPS && c->pause_us > 0 &&
+		 progress_admits_request(c))
 		send_some_request(c);
 	int64_t pause_us = c->pause_us > 0 ? c->pause_us : timeout_us / 10;
 	sim_after(sim, &c->act, 1 + sim_draw(&sim->load, pause_us));
@@ -388,7 +389,7 @@ void client_begin(struct sim_client *c)
 {
 	struct sim *sim = c->sim;
 	hang_up(c);
-	c->asleep_us = 0;
+	c->asleep_us = c->next_request_us = 0;
 	c->session_id = 0;
 	memset(c->passwd, 0, sizeof c->passwd);
 	c->zxid = c->floor = 0;

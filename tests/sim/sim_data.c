@@ -19,8 +19,6 @@
 #include "tests/sim/sim_recorder.h"
 
 #define SEGMENT_BYTES 65536u
-/* Twice as much is kept for a member, and other files need room too. */
-#define AMPLE_RETAIN_BYTES ((int64_t)SIM_FILES_MAX / 3 * SEGMENT_BYTES)
 #define SECTOR 512u
 #define STOP_ROUNDS 20 /* of turns, in which a server that is told to stop has to be done */
 
@@ -30,7 +28,6 @@ struct sim_data {
 	struct sim_vfs vfs;
 	struct store_fs fs;
 	struct run_conf conf;
-	int64_t retain_bytes; /* of log, during faults */
 
 	/* Of the process. */
 	struct data data;
@@ -40,6 +37,7 @@ struct sim_data {
 	struct run_letter *queues[DATA_QUEUES]; /* oldest first */
 	struct run_letter *syncing; /* that the log worker has taken for its next turn */
 	bool troubled;              /* its disk was made to fail, or was full */
+	bool was_short;             /* of free space */
 	bool resetting;             /* the log may have begun again after a snapshot */
 	/* However slow a disk is, orders for it do not pile up: a bit for each server that one is out for. */
 	uint32_t fetching, wanting, taking;
@@ -135,6 +133,7 @@ static void stored(struct sim_data *d, const struct store_write *w)
 
 static void installed(struct sim_data *d, const struct core_installed *i)
 {
+	d->s->snapshots_ended++;
 	if (!i->ok && !d->troubled)
 		sim_fail(d->s->sim, "server %u refuses a snapshot, on a disk that is well",
 			d->s->id);
@@ -205,6 +204,7 @@ void data_effects(struct sim_server *s, const struct node_effects *fx)
 {
 	struct sim_data *d = enter(s);
 	/* who was taken out, and is let in again, is a new one */
+	s->sim->check.member_lists += fx->members_changed;
 	if (fx->members_changed)
 		d->fetching = d->wanting = d->taking = 0;
 	for (size_t i = 0; i < fx->fetch_count; i++)
@@ -291,9 +291,7 @@ void data_log_turn(struct sim_server *s)
 {
 	struct sim_data *d = enter(s);
 	struct rt_err err;
-	/* Progress is due only if the log outlasts the transfer of a snapshot, which is slow on slow links. */
-	bool ample = s->sim->plan.healed && s->sim->plan.latency_us != 0;
-	d->conf.log_retain_bytes = ample ? AMPLE_RETAIN_BYTES : d->retain_bytes;
+	d->was_short = d->was_short || sim_disk_is_crowded(&d->disk);
 	if (!s->broken && !log_worker_stopped(d->log) &&
 		log_worker_turn(d->log, take(&d->syncing), &err) != 0)
 		ends(d, &err);
@@ -348,7 +346,7 @@ static void configure(struct sim_data *d)
 	c->container_check_interval_ms = 500;
 	c->container_max_never_used_ms = SIM_NEVER_USED_MS;
 	c->log_segment_bytes = SEGMENT_BYTES;
-	d->retain_bytes = c->log_retain_bytes = sim_draw(r, 8) * SEGMENT_BYTES;
+	c->log_retain_bytes = sim_draw(r, 8) * SEGMENT_BYTES;
 	c->state_interval_ms = 10 + sim_draw(r, sim_draw(r, 2) ? 200 : 4000);
 	if (s->sim->plan.history_bytes != 0)
 		c->watch_history_bytes = s->sim->plan.history_bytes;
@@ -356,10 +354,7 @@ static void configure(struct sim_data *d)
 		return;
 	c->max_pending_rows = 32 + sim_draw(r, 500);
 	c->max_pending_log_bytes = (1 + sim_draw(r, 8)) * SEGMENT_BYTES;
-	/* On slow links the others' writes alone would exceed it, and starve this server's clients. */
-	int64_t pending_bytes = 1024 + sim_draw(r, 16384);
-	if (s->sim->plan.latency_us == 0)
-		c->max_pending_bytes = pending_bytes;
+	c->max_pending_bytes = 1024 + sim_draw(r, 16384);
 }
 
 void data_new(struct sim_server *s)
@@ -447,6 +442,7 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 	d->disk.direct = sim_draw(&s->sim->disk, 2);
 	d->fs = sim_disk_fs(&d->disk);
 	d->troubled = d->disk.fail_at != 0 || d->disk.full;
+	d->was_short = d->disk.low;
 	sim_vfs_init(&d->vfs, &d->disk);
 	d->conf.entry_level = s->p->config.level_max;
 	d->conf.memory_budget_bytes = memory_draw_budget(s);
@@ -476,6 +472,8 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 		s->p->damaged = true;
 		d->synced = 0;
 	}
+	if (r->needs_ensemble && r->join && d->synced == 0)
+		s->has_history = false; /* a crash has taken all that it had received */
 	d->spoilt = d->orderly = false;
 	start_admit(r, hooks, &s->admit);
 	if (r->needs_ensemble)
@@ -499,7 +497,6 @@ enum data_met data_meet(struct sim_server *s)
 	sim_say(s->sim, "server %u %s ensemble %02x%02x", s->id, join ? "joins" : "begins",
 		ensemble_id[0], ensemble_id[1]);
 	s->sim->check.joins += join;
-	s->joined = join;
 	if (s->admit.answer == MEET_FOUND)
 		operator_sees_founding(s);
 	return starts(d, start_begin(&d->data, ensemble_id, join, &err), &err) ? DATA_MET
@@ -621,6 +618,7 @@ void data_fill(struct sim_server *s, enum sim_room room)
 	disk->full = room == SIM_FULL;
 	disk->copy_on_write = disk->full && sim_draw(&s->sim->disk, 2);
 	disk->low = room == SIM_LOW;
+	s->data->was_short = s->data->was_short || disk->low;
 	s->data->troubled = s->data->troubled || disk->full;
 }
 
@@ -637,6 +635,11 @@ bool data_is_troubled(const struct sim_server *s)
 {
 	const struct sim_disk *disk = &s->data->disk;
 	return disk->fail_at != 0 || disk->full || disk->low;
+}
+
+bool data_was_troubled(const struct sim_server *s)
+{
+	return s->data->troubled || s->data->was_short;
 }
 
 static bool is_segment(const char *name) { return strncmp(name, "log-", 4) == 0; }

@@ -174,7 +174,8 @@ void edits_finish(struct sim *sim)
 	}
 	while (!e->abandons && edit_one(sim))
 		sim_run_until(sim, sim->now_us + SECOND);
-	for (int64_t end_us = sim->now_us + FOLLOW_US; !has_followed(sim);) {
+	int64_t end_us = sim->now_us + progress_allow_us(sim, FOLLOW_US, 100);
+	while (!has_followed(sim)) {
 		if (sim->now_us >= end_us)
 			sim_fail(sim, "the members do not follow the files, though all is well");
 		sim_run_until(sim, sim->now_us + 100 * MS);

@@ -7,6 +7,8 @@
 #include "schema/runtime/rt_hash.h"
 #include "tests/lib/make.h"
 
+#define NARROWEST_BYTES_PER_S INT64_C(16000)
+
 enum fault {
 	FAULT_CRASH,
 	FAULT_BOUNCE, /* back at once */
@@ -65,6 +67,54 @@ static void draw_faults(struct sim *sim)
 	}
 }
 
+/* A mask: all servers, one, or any. */
+static uint32_t draw_servers(struct sim *sim)
+{
+	struct rt_rand *r = &sim->faults;
+	int64_t kind = sim_draw(r, 3);
+	if (kind == 0)
+		return UINT32_MAX;
+	if (kind == 1)
+		return 2U << sim_draw(r, sim->plan.servers);
+	return 2 + (uint32_t)sim_draw(r, (1 << (SIM_SERVERS + 1)) - 2);
+}
+
+/* What is slow for the whole run, also once progress is due. */
+static void draw_slowness(struct sim *sim)
+{
+	struct rt_rand *r = &sim->faults;
+	struct sim_plan *p = &sim->plan;
+	if (sim_draw(r, 8) == 0) {
+		p->latency_us = 50 * MS + sim_draw(r, 400 * MS);
+		p->far = draw_servers(sim);
+	}
+	if (sim_draw(r, 6) == 0) {
+		p->bytes_per_s = NARROWEST_BYTES_PER_S << sim_draw(r, 6);
+		p->narrow = draw_servers(sim);
+	}
+	if (sim_draw(r, 10) == 0) {
+		p->sync_us = 20 * MS + sim_draw(r, 380 * MS);
+		p->slow = draw_servers(sim);
+	}
+	/* G3 in sim_progress.c: clients give up a handshake after a part of their timeout */
+	if (progress_round_us(sim) > 0)
+		p->timeout_ms += (int32_t)((2 * SECOND + 10 * progress_round_us(sim)) / MS);
+}
+
+void plan_say(struct sim *sim)
+{
+	const struct sim_plan *p = &sim->plan;
+	for (uint32_t id = 1; id <= p->servers; id++) {
+		if (p->far >> id & 1)
+			sim_say(sim, "server %u is %lld ms away", id, (long long)(p->latency_us / MS));
+		if (p->narrow >> id & 1)
+			sim_say(sim, "server %u's links carry %lld bytes a second", id,
+				(long long)p->bytes_per_s);
+		if (p->slow >> id & 1)
+			sim_say(sim, "server %u's syncs take %lld ms", id, (long long)(p->sync_us / MS));
+	}
+}
+
 void plan_draw(struct sim *sim)
 {
 	static const uint32_t sizes[] = { 1, 2, 3, 3, 3, 3, 4, 5, 5, 7 };
@@ -82,14 +132,7 @@ void plan_draw(struct sim *sim)
 		p->history_bytes = (uint32_t)sim_draw(r, 4) * 8192;
 		p->renew_steps = (uint32_t)sim_draw(r, 9);
 	}
-	if (sim_draw(r, 8) == 0) {
-		p->latency_us = 50 * MS + sim_draw(r, 400 * MS);
-		p->far = sim_draw(r, 2) ? UINT32_MAX
-					: (uint32_t)sim_draw(r, 1 << (SIM_SERVERS + 1));
-		p->timeout_ms += 10000; /* clients give up a handshake after a part of it */
-		/* one write per round trip would be too few to answer every client in time */
-		p->writes_in_flight = p->writes_in_flight_all = 0;
-	}
+	draw_slowness(sim);
 	p->throttles = sim_draw(r, 3) == 0;
 	sim->voters_min = p->founders = p->servers;
 	if (sim_draw(r, 3) == 0)

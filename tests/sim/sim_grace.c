@@ -13,7 +13,7 @@ int32_t grace_draw_ms(struct sim_client *c)
 	if (sim_draw(&sim->load, 3) == 0)
 		return 0;
 	/* long enough to get the lock over slow links, once all is well */
-	return 200 + (int32_t)(sim_draw(&sim->load, 1500) + 10 * sim->plan.latency_us / MS);
+	return 200 + (int32_t)(sim_draw(&sim->load, 1500) + 5 * progress_round_us(sim) / MS);
 }
 
 void grace_hide_feature(struct sim_conn *conn, uint8_t *bytes, size_t len)

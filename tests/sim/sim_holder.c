@@ -17,7 +17,6 @@ struct holder {
 	struct pando *client;
 	struct pando_grant *lock;
 	bool has;
-	bool gave_up;    /* waiting, since it last had the lock; more often would flood slow servers */
 	int64_t session_id, promised_ms; /* the most that pando_session_left has said of it */
 	bool needs_node; /* SIM_FENCED: its creation is yet to be sent, or was refused */
 	struct pando_multi *write; /* made while it had the lock, and not sent yet */
@@ -147,7 +146,7 @@ void holder_lost(struct sim_client *c)
 void holder_act(struct sim_client *c)
 {
 	struct holder *h = c->holder;
-	bool may_give_up = !h->gave_up && c->sim->check.healed_us == 0;
+	bool may_give_up = !c->sim->plan.healed;
 	loop_enter(c);
 	recipes_act(c);
 	if (h->needs_node)
@@ -155,8 +154,7 @@ void holder_act(struct sim_client *c)
 	if (h->write != NULL && sim_draw(&c->sim->load, 4) == 0) {
 		send_write(c);
 	} else if (h->has || (may_give_up && sim_draw(&c->sim->load, 8) == 0)) {
-		h->gave_up = !h->has; /* that leaves a gap in the middle of the line */
-		h->has = false;
+		h->has = false; /* a waiter that gives up leaves a gap in the middle of the line */
 		pando_grant_drop(h->lock);
 	} else {
 		(void)pando_grant_ask(h->lock); /* perhaps it waits already */

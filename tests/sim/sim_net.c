@@ -1,6 +1,8 @@
 /* The network. Between two servers are two connections, each made by who sends on it (see transport/pr.h): a stream
  * whose messages arrive in order, each whole, until it breaks; what had not arrived by then is lost.
  *
+ * A link has a bandwidth. Messages queue for it in order, and a queue that overflows ends the connection.
+ *
  * A link that is blocked in one direction carries nothing that way, and after two seconds without an answer either
  * connection over it ends. A new one needs both directions.
  *
@@ -18,7 +20,13 @@
 
 #define SILENCE_US (2 * SECOND) /* after which a connection is given up */
 #define STRAY_US SECOND         /* so late at most comes a message that is out of its order */
+#define WIDE_BYTES_PER_S INT64_C(125000000)
+#define FRAME_BYTES 8
+#define QUEUE_BYTES (4 << 20)    /* the least that pandod allows */
+#define RECEIVING_US (80 * MS)   /* between two notices that a long message is arriving */
+#define CONGESTED_US (500 * MS) /* of queue, with which a server is not in contact for certain */
 
+/* Without bytes: part of one has arrived. */
 struct message {
 	struct sim_event event;
 	struct rt_list stuck;
@@ -42,9 +50,9 @@ static int64_t delay_us(struct sim *sim)
 }
 
 /* In order behind what went before. */
-static int64_t arrival(struct sim *sim, int64_t *inout_last_us)
+static int64_t arrival(struct sim *sim, int64_t sent_us, int64_t *inout_last_us)
 {
-	int64_t at = sim->now_us + delay_us(sim);
+	int64_t at = sent_us + delay_us(sim);
 	*inout_last_us = at > *inout_last_us ? at : *inout_last_us;
 	return *inout_last_us;
 }
@@ -78,7 +86,7 @@ static void link_end(struct sim *sim, struct sim_link *l)
 {
 	l->open = false;
 	l->epoch++;
-	l->last_us = 0;
+	l->last_us = l->busy_until_us = 0;
 	drop_stuck(l);
 	sim->trouble_us = sim->now_us > sim->trouble_us ? sim->now_us : sim->trouble_us;
 }
@@ -148,7 +156,8 @@ static void deliver(struct sim *sim, struct message *m)
 	struct sim_server *to = &sim->servers[l->to];
 	sim_trace(sim, rt_hash(m->bytes, m->len, l->from), l->to);
 	server_now(to);
-	admit_event(&to->admit, &(struct node_event){ .kind = NODE_RECEIVED,
+	enum node_event_kind kind = m->len > 0 ? NODE_RECEIVED : NODE_RECEIVING;
+	admit_event(&to->admit, &(struct node_event){ .kind = kind,
 					.peer = l->from,
 					.message = rt_slice_of(m->bytes, m->len) });
 	rt_free(m);
@@ -195,7 +204,8 @@ static void send_at(struct sim *sim, struct sim_link *l, struct rt_slice message
 		.link = l,
 		.epoch = l->epoch,
 		.len = message.len };
-	memcpy(m->bytes, message.p, message.len);
+	if (message.len > 0)
+		memcpy(m->bytes, message.p, message.len);
 	rt_list_init(&m->stuck);
 	sim_at(sim, &m->event, at_us);
 }
@@ -203,6 +213,43 @@ static void send_at(struct sim *sim, struct sim_link *l, struct rt_slice message
 static bool runs_old_release(const struct sim_server *s)
 {
 	return s->p != NULL && s->p->config.level_max < DISK_TXN_LEVEL;
+}
+
+static bool touches(const struct sim_link *l, uint32_t servers)
+{
+	return (servers >> l->from | servers >> l->to) & 1;
+}
+
+int64_t net_carry_us(const struct sim *sim, const struct sim_link *l, int64_t bytes)
+{
+	return bytes * SECOND /
+	       (touches(l, sim->plan.narrow) ? sim->plan.bytes_per_s : WIDE_BYTES_PER_S);
+}
+
+int64_t net_drained_us(const struct sim *sim)
+{
+	int64_t us = sim->now_us;
+	for (uint32_t a = 1; a <= sim->plan.servers; a++)
+		for (uint32_t b = 1; b <= sim->plan.servers; b++)
+			if (sim->links[a][b].busy_until_us > us)
+				us = sim->links[a][b].busy_until_us;
+	return us;
+}
+
+static void enqueue(struct sim *sim, struct sim_link *l, struct rt_slice message)
+{
+	int64_t far_us = touches(l, sim->plan.far) ? sim->plan.latency_us : 0;
+	int64_t from_us = l->busy_until_us > sim->now_us ? l->busy_until_us : sim->now_us;
+	if (from_us - sim->now_us > net_carry_us(sim, l, QUEUE_BYTES)) {
+		net_break(sim, l->from, l->to);
+		return;
+	}
+	l->busy_until_us = from_us + net_carry_us(sim, l, FRAME_BYTES + (int64_t)message.len);
+	if (l->busy_until_us - sim->now_us > CONGESTED_US && l->busy_until_us > sim->trouble_us)
+		sim->trouble_us = l->busy_until_us;
+	for (int64_t us = from_us + RECEIVING_US; us < l->busy_until_us; us += RECEIVING_US)
+		send_at(sim, l, (struct rt_slice){ 0 }, arrival(sim, us, &l->last_us) + far_us);
+	send_at(sim, l, message, arrival(sim, l->busy_until_us, &l->last_us) + far_us);
 }
 
 void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
@@ -220,15 +267,9 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 		fate = (unsigned)sim_draw(&sim->net, IN_ORDER);
 		sim->check.strays++;
 	}
-	bool far = (sim->plan.far >> from->id | sim->plan.far >> to) & 1;
-	/* Snapshot chunks are far smaller here than in pandod. At a round trip each, no simulated disk could retain the
-	 * log for a whole transfer, so they take the short way once progress is due. */
-	if (sim->plan.healed &&
-		(message.p[0] == PEER_MESSAGE_STATE || message.p[0] == PEER_MESSAGE_STATE_TAKEN))
-		far = false;
+	transfer_watch(sim, l, message);
 	if (fate == IN_ORDER || fate == TWICE)
-		send_at(sim, l, message,
-			arrival(sim, &l->last_us) + (far ? sim->plan.latency_us : 0));
+		enqueue(sim, l, message);
 	if (fate == OVERTAKEN || fate == TWICE)
 		send_at(sim, l, message, sim->now_us + 1 + sim_draw(&sim->net, STRAY_US));
 }
@@ -295,7 +336,8 @@ static bool hook_answers(void *arg, uint32_t id)
 static void hook_restart(void *arg)
 {
 	struct sim_server *s = arg;
-	sim_say(s->sim, "server %u gives up its founding", s->id);
+	sim_say(s->sim, "server %u gives up its ensemble, which has no history", s->id);
+	s->sim->check.stranded += s->admit.join;
 	sim_after(s->sim, &s->restart, 1);
 }
 
@@ -408,7 +450,8 @@ static void post(struct sim_conn *c, int64_t *inout_last_us, struct rt_slice byt
 	if (bytes.len > 0)
 		memcpy(x->bytes, bytes.p, bytes.len);
 	c->refs++;
-	sim_at(c->server->sim, &x->event, arrival(c->server->sim, inout_last_us));
+	struct sim *sim = c->server->sim;
+	sim_at(sim, &x->event, arrival(sim, sim->now_us, inout_last_us));
 }
 
 static void run_up(struct sim *sim, struct sim_event *event)

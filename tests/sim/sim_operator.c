@@ -137,9 +137,11 @@ bool operator_settles(struct sim *sim)
 		struct node_status st;
 		if (s->p == NULL)
 			continue;
-		settled = settled && s->up && !server_is_foreign(s);
-		/* A joiner keeps its id even without an entry: it cannot know that the history is lost. */
-		if (!s->up || !server_is_foreign(s) || !(s->has_history || s->joined) ||
+		/* An empty joiner has to find the real ensemble by itself, but only a member is ever called. */
+		bool empty = !s->has_history && !s->has_term;
+		bool uncalled = empty && s->admit.join && !lists(server_leader(sim), id);
+		settled = settled && s->up && (!server_is_foreign(s) || uncalled);
+		if (!s->up || !server_is_foreign(s) || empty ||
 			sim->now_us - o->led_us < CLAIM_US || sim->now_us - s->calm_us < CLAIM_US)
 			continue;
 		node_status(s->p->node, &st);

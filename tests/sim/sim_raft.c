@@ -66,7 +66,6 @@ struct sim {
 	bool far;             /* leaders announce their durable index to every follower */
 	uint32_t voters_min; /* of any configuration that there was */
 	int64_t faults_end_ms;
-	bool healed;
 	uint64_t steps;
 };
 
@@ -407,15 +406,6 @@ static int64_t wake_at(const struct sim *s, const struct world_server *x)
 	return ms > s->w.now_ms ? ms : s->w.now_ms;
 }
 
-/* Syncs that always take the same time, and several fixed timeouts each, can keep two candidates overtaking each other
- * for ever: the election's own randomness is too small to break the tie. So once progress is due they vary, as real
- * ones do. */
-static uint32_t sync_ms(struct sim *s, const struct world_server *x)
-{
-	uint32_t ms = x->id * s->disk_ms / 4;
-	return s->healed ? ms / 2 + below(&s->disk, ms + 1) : ms;
-}
-
 /* When the disk is done with everything that was there when it began. */
 static int64_t disk_at(struct sim *s, const struct world_server *x)
 {
@@ -423,7 +413,7 @@ static int64_t disk_at(struct sim *s, const struct world_server *x)
 		return INT64_MAX;
 	if (s->syncing[x->id] == 0) {
 		s->syncing[x->id] = rt_list_entry(x->writes.prev, struct world_write, link)->number;
-		s->synced_ms[x->id] = s->w.now_ms + 1 + sync_ms(s, x);
+		s->synced_ms[x->id] = s->w.now_ms + 1 + x->id * s->disk_ms / 4;
 	}
 	return s->synced_ms[x->id];
 }
@@ -571,7 +561,6 @@ static void heal(struct sim *s)
 	memset(s->cut, 0, sizeof s->cut);
 	memset(s->stalled_ms, 0, sizeof s->stalled_ms);
 	s->lose_percent = s->twice_percent = 0;
-	s->healed = true;
 	s->delay_ms = 5;
 	s->disk_ms = s->mended_disk_ms;
 	for (uint32_t id = 1; id < WORLD_SERVERS; id++)

@@ -53,6 +53,8 @@ static struct node_status note_role(struct sim_server *s)
 	/* A sole voter leads before anything is durable, and starts afresh if its first write fails. */
 	bool tentative = leads && st.member_count <= 1 && st.committed == 0;
 	s->has_history = s->has_history || (st.last_index > 0 && !tentative);
+	s->has_term = st.term > 0 && !tentative;
+	speed_check(s, &st);
 	if (leads && !tentative)
 		operator_sees_leader(s);
 	leads = leads && !server_is_foreign(s);
@@ -104,7 +106,7 @@ static int64_t disk_us(struct sim_server *s)
 	int64_t us = 50 + sim_draw(&sim->disk, sim->plan.disk_us);
 	if (sim_draw(&sim->disk, 500) == 0)
 		us += sim_draw(&sim->disk, 30 * sim->plan.disk_us);
-	return us;
+	return us + ((sim->plan.slow >> s->id & 1) ? sim->plan.sync_us : 0);
 }
 
 static void plan_workers(struct sim_server *s, const struct data_due *due)
@@ -427,6 +429,7 @@ void server_start(struct sim_server *s)
 	s->runs = true;
 	s->broken = false;
 	s->reads = (struct sim_reads){ 0 };
+	s->handovers = 0;
 	s->leads = 0;
 	s->paused_until_us = 0;
 	if (data_open(s, &hooks)) {

@@ -394,7 +394,7 @@ static void ask_something(struct sim_client *c)
 
 void user_act(struct sim_client *c)
 {
-	if (c->user->asked < CLIENT_OPS && c->pause_us > 0)
+	if (c->user->asked < CLIENT_OPS && c->pause_us > 0 && progress_admits_request(c))
 		ask_something(c);
 	pump(c);
 }
