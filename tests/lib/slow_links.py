@@ -1,26 +1,74 @@
-"""An ensemble whose members reach each other through proxies that delay every byte."""
+"""An ensemble whose members reach each other through proxies that delay every byte, and may limit the bandwidth."""
 
+import collections
+import contextlib
 import os
 import queue
 import socket
+import struct
 import threading
 import time
 
 from ensemble import Ensemble
+from roaming import Roamer
+
+SMALL_LOG = {"stateIntervalMs": 20, "logSegmentBytes": 1200000, "logRetainBytes": 0, "jute.maxbuffer": 100000}
+
+FRAME_HEADER = 8
+HELLO_SENDER_AT = FRAME_HEADER + 4
+STATE = 9  # the kind of message that carries a snapshot chunk; see schema/peer.def
+STATE_FIELDS = struct.Struct(">33xQ16xQ?i")  # transfer, offset, last, and the length of the member list
+
+Chunk = collections.namedtuple("Chunk", "time transfer offset length last")
+
+
+class Frames:
+    """Finds the snapshot chunks in a stream of pandod's peer frames."""
+
+    def __init__(self):
+        self.buffer = bytearray()
+        self.greeted = False
+
+    def feed(self, data):
+        """The chunks that these bytes complete. Empty ones, which only ask a question, are left out."""
+        self.buffer += data
+        chunks = []
+        while len(self.buffer) >= FRAME_HEADER:
+            end = FRAME_HEADER + int.from_bytes(self.buffer[:4], "big")
+            if len(self.buffer) < end:
+                break
+            if self.greeted and self.buffer[FRAME_HEADER] == STATE:
+                transfer, offset, last, members = STATE_FIELDS.unpack_from(self.buffer, FRAME_HEADER)
+                length = end - FRAME_HEADER - STATE_FIELDS.size - members - 4
+                if length:
+                    chunks.append(Chunk(time.monotonic(), transfer, offset, length, last))
+            self.greeted = True
+            del self.buffer[:end]
+        return chunks
 
 
 class Delayer:
-    """Forwards connections from a port of 127.0.0.2 to the same port of 127.0.0.1,
-    `links.delay` seconds later in each direction."""
+    """Forwards connections from a port of 127.0.0.2 to the same port of 127.0.0.1, through an unbounded queue.
 
-    def __init__(self, links, port):
-        self.links, self.address = links, ("127.0.0.1", port)
+    With `number`, the port is that pandod's peer port, and the proxy knows its links apart."""
+
+    def __init__(self, links, port, number=None):
+        self.links, self.address, self.number = links, ("127.0.0.1", port), number
+        self.chunks = []  # that were delivered
+        self.most_bytes_in_flight = 0  # of chunks
+        self.sockets = []
         self.listener = socket.create_server(("127.0.0.2", port))
         threading.Thread(target=self._accept, daemon=True).start()
 
     def close(self):
         self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
+
+    def break_connections(self):
+        """What is queued is lost."""
+        while self.sockets:
+            with contextlib.suppress(OSError):
+                self.sockets.pop().shutdown(socket.SHUT_RDWR)
 
     def _accept(self):
         while True:
@@ -31,60 +79,112 @@ class Delayer:
             threading.Thread(target=self._serve, args=(near,), daemon=True).start()
 
     def _serve(self, near):
-        with near:
-            try:
-                far = socket.create_connection(self.address)
-            except OSError:
-                return
-            with far:
-                back = threading.Thread(target=self._pump, args=(far, near), daemon=True)
-                back.start()
-                self._pump(near, far)
-                back.join()
+        with near, contextlib.suppress(OSError), socket.create_connection(self.address) as far:
+            self.sockets += [near, far]
+            ends = ()
+            if self.number is not None:
+                hello = near.recv(HELLO_SENDER_AT + 4, socket.MSG_PEEK | socket.MSG_WAITALL)
+                ends = (int.from_bytes(hello[HELLO_SENDER_AT:], "big"), self.number)
+            back = threading.Thread(target=self._pump, args=(far, near, ends), daemon=True)
+            back.start()
+            self._pump(near, far, ends)
+            back.join()
 
-    def _pump(self, source, target):
-        chunks = queue.Queue()
-        sender = threading.Thread(target=self._send, args=(chunks, target), daemon=True)
+    def _pump(self, source, target, ends):
+        packets = queue.Queue()
+        sender = threading.Thread(target=self._send, args=(packets, target, ends), daemon=True)
         sender.start()
+        frames = Frames()
         data = True
         while data:
             try:
                 data = source.recv(1 << 16)
             except OSError:
                 data = b""
-            chunks.put((time.monotonic() + self.links.delay, data))
+            chunks = frames.feed(data) if ends else []
+            if chunks:
+                sent = chunks[-1].offset + chunks[-1].length
+                delivered = self.chunks[-1].offset + self.chunks[-1].length if self.chunks else 0
+                self.most_bytes_in_flight = max(self.most_bytes_in_flight, sent - delivered)
+            packets.put((time.monotonic(), data))
         sender.join()
 
-    @staticmethod
-    def _send(chunks, target):
-        try:
+    def _send(self, packets, target, ends):
+        """Two stages, as on a wire: bytes wait for the bandwidth, and then travel."""
+        wire = queue.Queue()
+        receiver = threading.Thread(target=self._deliver, args=(wire, target, ends), daemon=True)
+        receiver.start()
+        free, data = 0, True
+        while data:
+            queued, data = packets.get()
+            rest = data
+            while True:
+                delay, rate = self.links.shape(ends)
+                size = max(1460, int(rate / 100)) if rate else len(rest)
+                part, rest = rest[:size], rest[size:]
+                free = max(free, queued) + (len(part) / rate if rate else 0)
+                if receiver.is_alive():
+                    time.sleep(max(0, free - time.monotonic()))
+                wire.put((free + delay, part))
+                if not rest:
+                    break
+        receiver.join()
+
+    def _deliver(self, wire, target, ends):
+        frames = Frames()
+        with contextlib.suppress(OSError):
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            for due, data in iter(chunks.get, None):
+            for due, data in iter(wire.get, None):
                 time.sleep(max(0, due - time.monotonic()))
                 if not data:
                     target.shutdown(socket.SHUT_RDWR)
                     return
                 target.sendall(data)
-        except OSError:
-            return
+                if ends:
+                    self.chunks += frames.feed(data)
 
 
 class SlowEnsemble(Ensemble):
-    """Not started. `delay` is the one-way latency in seconds, and may be changed at any time.
+    """Not started. `delay` is the one-way latency in seconds. `slow` maps the numbers of pandod members to the delay
+    and the bytes a second (0 for any) of each of their links. Both may be changed at any time.
 
     `module` is tests/proc/detour.c, built: it sends the members' connections to the proxies.
     """
 
     def __init__(self, server_class, module, delay, settings=None):
         self.delay = delay
+        self.slow = {}
         self.delayers = []
         super().__init__(server_class, settings=settings, start=False, before=preloaded(module))
-        self.delayers = [Delayer(self, server.ports[1]) for server in self]
+        self.delayers = [Delayer(self, server.ports[1], None if self.real else server.number) for server in self]
+
+    def shape(self, ends):
+        """The delay and the bandwidth between those members."""
+        return next((self.slow[number] for number in ends if number in self.slow), (self.delay, 0))
+
+    def proxy(self, server):
+        """The one in front of that member."""
+        return self.delayers[server.number - 1]
 
     def close(self):
         super().close()
         for delayer in self.delayers:
             delayer.close()
+
+
+def outgrow_log(e, absent, megabytes):
+    """Starts the other members, and writes so much that `absent` will need a snapshot; the leader.
+
+    The ensemble needs the settings in SMALL_LOG."""
+    for server in e.others(absent):
+        server.start()
+    leader = e.wait_leader()
+    with Roamer([server.address for server in e.running()]) as client:
+        for number in range(megabytes * 16):
+            client.must(("create", "/n%d" % number, os.urandom(62000)))
+        while min(server.metric("zk_pando_log_recycled") or 0 for server in e.running()) < megabytes:
+            client.must(("set", "/", bytes(90000)))
+    return e.leader() or leader
 
 
 def preloaded(module, **variables):

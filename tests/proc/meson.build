@@ -74,6 +74,12 @@ foreach name : ['clocks', 'timeouts']
   test(name, debian_python, args: [files('test_' + name + '.py')], env: timing_env, depends: timing_depends,
     suite: ['fast', 'proc', 'big'], timeout: 600)
 endforeach
+# These mostly wait, so they run side by side.
+foreach group : ['snapshot', 'slow disk', 'distant leader', 'narrow links', 'stranded']
+  test('slow-members-' + group.underscorify(), debian_python,
+    args: [files('test_slow_members.py'), '--module', faulty_disk.full_path(), '--only', group],
+    env: timing_env, depends: timing_depends + [faulty_disk], suite: ['proc', 'big'], timeout: 600)
+endforeach
 
 # The pando command.
 tool_env = environment({'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()})
