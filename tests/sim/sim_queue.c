@@ -326,7 +326,7 @@ static void act(struct program *p)
 		return;
 	}
 	take(w);
-	int32_t most = p->sim->plan.latency_us > 0 ? 2 : 4 * (int32_t)pace;
+	int32_t most = progress_round_us(p->sim) > 0 ? 2 : 4 * (int32_t)pace;
 	if (w->puts > 0 || p->sim->check.recipes->open_items >= most)
 		return;
 	for (uint32_t count = program_draw(p, most > 2 ? pace + 1 : 2); count > 0; count--)

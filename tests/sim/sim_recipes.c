@@ -41,7 +41,7 @@ void recipes_begin(struct sim_client *c, struct pando *handle)
 {
 	static const char *const choices[] = { "first", "second", "third" };
 	/* A read waits for its connection's writes, so over slow links recipes would hold each other up. */
-	size_t count = !recipes_are_used_by(c) ? 0 : c->sim->plan.latency_us > 0 ? 1 : 3;
+	size_t count = !recipes_are_used_by(c) ? 0 : progress_round_us(c->sim) > 0 ? 1 : 3;
 	for (size_t i = 0; i < count; i++) {
 		const struct recipe *recipe = recipes[recipes_constant(
 			c->sim, choices[i], sizeof recipes / sizeof recipes[0])];
