@@ -167,11 +167,12 @@ const struct rt_blob *keyspace_get(const struct keyspace *ks, struct rt_slice ke
 	return n != NULL ? znode_block(n) : NULL;
 }
 
-/* What every key of the span begins with. */
+/* What every key of the span begins with. One that ends before it begins counts as its first key. */
 static struct rt_slice common_prefix(struct keys_span span)
 {
 	struct rt_slice key = span.key, end = span.end;
-	if (keyspace_span_is_single(span))
+	if (keyspace_span_is_single(span) ||
+		(!is_unbounded(span) && keyspace_key_order(end, key) <= 0))
 		return key;
 	uint32_t len = 0;
 	while (!is_unbounded(span) && len < key.len && len < end.len && key.p[len] == end.p[len])
