@@ -23,8 +23,11 @@ static bool is_continuous(const struct node *n)
 
 static bool is_timing_nodes(const struct node *n)
 {
-	return n->leads && has_elapsed_time(n) && n->config.expire_every_ms != 0 &&
-	       state_has_due(n->state) && raft_accepts(n->raft);
+	if (!n->leads || !has_elapsed_time(n) || !raft_accepts(n->raft))
+		return false;
+	/* Leases need only the step, from which all members count the time that a lease has left. */
+	return (n->config.expire_every_ms != 0 && state_has_due(n->state)) ||
+	       (!is_continuous(n) && state_lease_deadline_ms(n->state) != INT64_MAX);
 }
 
 static void record_time(struct node *n)
