@@ -8,6 +8,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define HOST_BYTES 256
+#define CONTACT_MS 4000 /* as long as a shard serves its callers without a leader (srv_internal.c) */
 
 struct listed_member {
 	uint32_t server_id;
@@ -16,6 +17,15 @@ struct listed_member {
 	char client_host[HOST_BYTES]; /* the same, unless its line names another */
 	uint16_t peer_port;
 };
+
+/* A member that has just found its leader refuses callers until that has confirmed the contact. */
+static const char *why_not_serving(struct run *r, const struct node_status *status)
+{
+	if (status->not_serving == NULL &&
+		atomic_load(&r->standing.contact_ms) < run_now_ms() - CONTACT_MS)
+		return "no leader has confirmed its contact with this server yet";
+	return status->not_serving;
+}
 
 static void read_node(void *arg, struct etcd_node *ret)
 {
@@ -29,7 +39,7 @@ static void read_node(void *arg, struct etcd_node *ret)
 		.server_id = own_id,
 		.has_leader = status->role != NODE_LOOKING,
 		.leader_id = status->role == NODE_ALONE ? own_id : status->leader,
-		.not_serving = status->not_serving,
+		.not_serving = why_not_serving(r, status),
 		.observer = status->role == NODE_OBSERVER,
 		.out_of_space = report.growth_refused != NULL,
 		.diverged = status->differs_index != 0,
