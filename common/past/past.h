@@ -43,6 +43,8 @@ enum past_ending {
 	PAST_SESSION_TERMINATED,
 	PAST_TTL_EXPIRED,
 	PAST_CONTAINER_EMPTIED,
+	PAST_LEASE_REVOKED,
+	PAST_LEASE_EXPIRED,
 	PAST_ENDED_OTHERWISE, /* a cause that this version does not know */
 };
 

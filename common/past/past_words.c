@@ -28,6 +28,10 @@ enum past_ending past_ending_of(const struct pando_change *change)
 		return PAST_TTL_EXPIRED;
 	case PANDO_CAUSE_CONTAINER:
 		return PAST_CONTAINER_EMPTIED;
+	case PANDO_CAUSE_LEASE_REVOKED:
+		return PAST_LEASE_REVOKED;
+	case PANDO_CAUSE_LEASE_EXPIRED:
+		return PAST_LEASE_EXPIRED;
 	case PANDO_CAUSE_MEMBERSHIP:
 		break;
 	}
@@ -46,6 +50,8 @@ const char *past_ending_name(enum past_ending ending)
 		[PAST_SESSION_TERMINATED] = "session-terminated",
 		[PAST_TTL_EXPIRED] = "ttl-expired",
 		[PAST_CONTAINER_EMPTIED] = "container-emptied",
+		[PAST_LEASE_REVOKED] = "lease-revoked",
+		[PAST_LEASE_EXPIRED] = "lease-expired",
 	};
 	return NAME_OF(names, ending);
 }
@@ -61,6 +67,8 @@ const char *past_cause_name(enum pando_cause cause)
 		[PANDO_CAUSE_TTL] = "ttl-expired",
 		[PANDO_CAUSE_CONTAINER] = "container-emptied",
 		[PANDO_CAUSE_MEMBERSHIP] = "membership",
+		[PANDO_CAUSE_LEASE_REVOKED] = "lease-revoked",
+		[PANDO_CAUSE_LEASE_EXPIRED] = "lease-expired",
 	};
 	return NAME_OF(names, cause);
 }
@@ -158,7 +166,7 @@ void past_put_client(struct rt_buf *out, const struct pando_change *c)
 
 void past_put_author(struct rt_buf *out, const struct pando_change *c)
 {
-	if (c->cause != PANDO_CAUSE_REQUEST) {
+	if (c->cause != PANDO_CAUSE_REQUEST && c->cause != PANDO_CAUSE_LEASE_REVOKED) {
 		rt_buf_str(out, "the server");
 		return;
 	}
@@ -218,6 +226,17 @@ static void put_session_end(struct rt_buf *out, const struct pando_change *c)
 		rt_buf_fmt(out, ", last heard by member %d", c->member);
 }
 
+/* Of a lease's own znode, its keys, their directories and their lock delays alike. */
+static void put_lease_end(struct rt_buf *out, const struct pando_change *c)
+{
+	if (c->cause == PANDO_CAUSE_LEASE_EXPIRED) {
+		rt_buf_str(out, ": the lease was not renewed, and expired");
+		return;
+	}
+	rt_buf_str(out, ": the lease was revoked by ");
+	put_requester(out, c);
+}
+
 static void put_deletion(struct rt_buf *out, const struct pando_change *c)
 {
 	const struct pando_stat *stat = c->before->stat;
@@ -254,6 +273,11 @@ static void put_deletion(struct rt_buf *out, const struct pando_change *c)
 	case PAST_CONTAINER_EMPTIED:
 		rt_buf_str(out, "deleted: it was a container, and its last child was gone");
 		break;
+	case PAST_LEASE_REVOKED:
+	case PAST_LEASE_EXPIRED:
+		rt_buf_str(out, "deleted");
+		put_lease_end(out, c);
+		break;
 	case PAST_NOT_ENDED:
 	case PAST_ENDED_OTHERWISE:
 		rt_buf_str(out, "deleted");
@@ -269,6 +293,8 @@ static void put_write(struct rt_buf *out, const char *verb, const struct pando_c
 		put_requester(out, c);
 	} else if (c->cause == PANDO_CAUSE_MEMBERSHIP) {
 		rt_buf_str(out, ": the ensemble's members changed");
+	} else if (c->cause == PANDO_CAUSE_LEASE_REVOKED || c->cause == PANDO_CAUSE_LEASE_EXPIRED) {
+		put_lease_end(out, c);
 	}
 }
 

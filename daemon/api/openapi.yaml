@@ -1025,11 +1025,11 @@ components:
           enum: [created, changed, acl, deleted, session-opened, session-attached, session-terminated, session-ended]
         cause:
           enum: [request, session-closed, session-expired, grace-expired, ttl-expired, container-emptied, membership,
-                 session-terminated]
+                 session-terminated, lease-revoked, lease-expired]
         ending:
           description: Of a deletion. An ephemeral node that its own session deletes is `released`.
           enum: [released, deleted, deleted-recursively, session-closed, session-expired, grace-expired, ttl-expired,
-                 session-terminated, container-emptied]
+                 session-terminated, container-emptied, lease-revoked, lease-expired]
         path: {type: string}
         session: {$ref: "#/components/schemas/SessionId", description: "That made the request, or ended."}
         address: {type: string}

@@ -1,6 +1,7 @@
 #include "daemon/history/history_queue.h"
 
 #include "daemon/base/history_query.h"
+#include "daemon/state/keys/keyspace.h"
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -246,6 +247,10 @@ static void describe_node(const struct change *ch, struct wire_history_change *c
 	if (ch->kind != CHANGE_DELETED)
 		change->after = (struct wire_history_version){ true, rt_blob_slice(n->data),
 			past->new_acl, state_wire_stat(&n->stat), n->ttl_ms };
+	if (n->key != NULL) {
+		keyspace_note_flags(n->key->before, &change->before);
+		keyspace_note_flags(n->key->after, &change->after);
+	}
 	record->parent_pzxid = past->parent_pzxid;
 	record->parent_cversion = past->parent_cversion;
 	record->parent_children = (int32_t)past->parent_children;

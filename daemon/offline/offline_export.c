@@ -132,6 +132,10 @@ static void print_losses(const struct zk_census *c)
 	if (c->has_policy)
 		printf("lost: the role policy, because ZooKeeper has no roles; ACLs alone decide "
 		       "access from now on\n");
+	if (c->has_keyspaces)
+		printf("lost: etcd's and Consul's APIs, with %llu leases and Consul's flags; their %llu "
+		       "keys become persistent nodes\n",
+			(unsigned long long)c->leases, (unsigned long long)c->keys);
 	if (c->other_cversions > 0)
 		printf("lost: the cversion of %llu nodes, which ZooKeeper derives from their "
 		       "sequence counters\n",

@@ -3,7 +3,9 @@
  * adds a third time. */
 #include "daemon/server/srv_history_int.h"
 
-#define FLAGS (WIRE_HISTORY_FLAG_DATA | WIRE_HISTORY_FLAG_ACL | WIRE_HISTORY_FLAG_PARTIAL)
+#define FLAGS                                                                                      \
+	(WIRE_HISTORY_FLAG_DATA | WIRE_HISTORY_FLAG_ACL | WIRE_HISTORY_FLAG_PARTIAL |              \
+		WIRE_HISTORY_FLAG_KEY_FLAGS)
 
 /* ---- requests ---- */
 

@@ -1,6 +1,7 @@
 /* The live tree's part of a page of nodes as of a zxid: a bounded stretch of a depth-first walk. It enters neither
  * nodes that were created later nor those that the caller may not read now. */
 #include "daemon/server/srv_history_int.h"
+#include "daemon/state/keys/keyspace.h"
 
 #include "schema/runtime/rt_names.h"
 
@@ -40,6 +41,7 @@ static bool visit(struct walk *w, const struct znode *n, bool with_data)
 		.version = { true, with_data ? state_node_data(n) : (struct rt_slice){ 0 },
 			state_node_acl(w->view, n), state_wire_stat(&stat), state_node_ttl_ms(n) },
 	};
+	keyspace_note_flags(keyspace_node_block(n), &node.version);
 	HISTORY_APPEND(&w->q->live, wire_history_node, &node);
 	w->added++;
 	bool is_top = path.len == w->request->path.len;

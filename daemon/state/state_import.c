@@ -10,6 +10,14 @@ void state_node_describe(const struct state *s, const struct znode *n, struct st
 		.created = k != NULL ? k->created : 0,
 		.ttl_ms = ttl_of(n) };
 	state_stat_of(s, n, &ret->stat);
+	if (znode_is_key(n)) /* ZooKeeper would take its lease for a session that has ended */
+		ret->stat.owner = 0;
+}
+
+bool state_serves_keyspaces(const struct znode *n)
+{
+	enum znode_part part = znode_part(n);
+	return part == PART_LIST || part == PART_LEASES || part == PART_DELAYS;
 }
 
 uint32_t state_import_acl(struct state *s, struct rt_vec entries)

@@ -23,6 +23,8 @@ struct state_node {
 
 /* Describes a node of any state. The data are valid until the node changes. */
 void state_node_describe(const struct state *s, const struct znode *n, struct state_node *ret);
+/* Whether it is the list of keyspaces, or a directory of leases or lock delays, which mean nothing to ZooKeeper. */
+bool state_serves_keyspaces(const struct znode *n);
 
 /* Whether that path, in any state, has a quota with a hard limit; if so, whether the limit is reached. */
 bool state_quota_is_hard(const struct state *s, struct rt_slice path, bool *ret_reached);

@@ -71,6 +71,9 @@ struct zk_census {
 	} over_limit[COST_LIMITS];
 	uint32_t largest_data;
 	bool has_policy; /* of roles; its node is not counted */
+	bool has_keyspaces;
+	uint64_t keys;   /* of those; they count as nodes too */
+	uint64_t leases; /* whose nodes are not counted */
 	uint32_t scheme_count;
 	struct zk_scheme {
 		struct rt_slice name; /* valid as long as the state is unchanged */

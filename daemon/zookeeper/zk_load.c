@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "common/formats/policy.h"
+#include "common/text/key_path.h"
 #include "daemon/zookeeper/zk_int.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -243,17 +244,19 @@ static int check_acl(void *arg, struct rt_slice path, const struct znode *n)
 			"logs contain",
 			l->source->snapshot_dir, load->snapshot->name, (long long)offset,
 			l->compressed ? ZK_DECOMPRESSED : "", zk_quote(path).text);
-	bool is_policy = rt_slice_is(path, POLICY_PATH);
-	if (!is_policy && !rt_slice_is(path, PURGES_PATH))
+	const char *meaning = rt_slice_is(path, POLICY_PATH)      ? "role policy"
+			      : rt_slice_is(path, PURGES_PATH)    ? "list of purges"
+			      : rt_slice_is(path, KEYSPACES_PATH) ? "list of keyspaces"
+								  : NULL;
+	if (meaning == NULL)
 		return 0;
 	struct rt_reader r = rt_reader_of_vec(state_node_acl(l->state, n));
 	while (rt_left(&r) > 0 && zookeeper_acl_decode(&r, &a) == 0)
 		if (rt_slice_is(a.scheme, POLICY_SUPER))
 			return rt_err_set(l->err, PANDO_EINVAL,
-				"%s: the ACL of %s names the scheme super, which would make it pando's "
+				"%s: the ACL of %.*s names the scheme super, which would make it pando's "
 				"%s; delete that node in ZooKeeper, or change its ACL",
-				l->source->snapshot_dir, is_policy ? POLICY_PATH : PURGES_PATH,
-				is_policy ? "role policy" : "list of purges");
+				l->source->snapshot_dir, (int)path.len, (const char *)path.p, meaning);
 	return 0;
 }
 

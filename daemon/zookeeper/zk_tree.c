@@ -2,6 +2,7 @@
 #include <zlib.h>
 
 #include "common/formats/policy.h"
+#include "daemon/state/keys/keyspace.h"
 #include "daemon/zookeeper/zk_int.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -23,7 +24,7 @@ int zk_walk(const struct state *s, zk_visit_fn *visit, void *arg)
 			n = parents[--depth];
 			path.len -= 1 + state_node_name(n).len;
 			n = state_next_sibling(s, n);
-		} else if (n == policy || n == purges) {
+		} else if (n == policy || n == purges || state_serves_keyspaces(n)) {
 			n = state_next_sibling(s, n);
 		} else {
 			rt_buf_char(&path, '/');
@@ -183,7 +184,12 @@ static void count_session(void *arg, int64_t id, uint32_t generation, int32_t ti
 void zk_count(const struct state *s, struct zk_census *ret)
 {
 	struct counting counting = { s, ret };
-	*ret = (struct zk_census){ .has_policy = state_policy(s) != NULL };
+	struct state_counts counts;
+	state_counts(s, &counts);
+	*ret = (struct zk_census){ .has_policy = state_policy(s) != NULL,
+		.has_keyspaces = keyspace_at(s, 0) != NULL,
+		.keys = counts.keyspace_keys,
+		.leases = counts.leases };
 	(void)zk_walk(s, count_node, &counting);
 	state_each_session(s, count_session, &counting);
 }

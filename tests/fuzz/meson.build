@@ -4,6 +4,7 @@
 fuzz_tree = files('small_tree.c')
 fuzz_targets = {
   'requests': [fuzz_tree, [schema_random_dep, state_dep]],
+  'keyspace': [[], [state_dep, store_dep]],
   'records': [[], [schema_random_dep]],
   'connection': [[], [node_dep, server_dep]],
   'text': [fuzz_tree, [conf_dep, state_dep]],

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Writes a first corpus for the fuzz targets requests, connection, text, api, etcd, hello and zookeeper: seeds.py
-FOLDER, mostly corpus. What clients and peers send, so that a fuzzer begins behind the first checks. The same files each
-time."""
+"""Writes a first corpus for the fuzz targets requests, connection, text, api, etcd, keyspace, hello and zookeeper:
+seeds.py FOLDER, mostly corpus. What clients and peers send, so that a fuzzer begins behind the first checks. The same
+files each time."""
 
 import gzip
 import os
@@ -203,6 +203,36 @@ def etcd_seeds():
     yield "timeout", b"\3\x0099999999H"
 
 
+def keyspace_seeds():
+    """Requests of schema/keys.def, as fuzz_keyspace.c takes them."""
+    buf, i64 = zkwire.buf, zkwire.i64
+
+    def vector(*items):
+        return zkwire.i32(len(items)) + b"".join(items)
+
+    def op(kind, body, *guards):
+        return bytes([kind]) + vector(*guards) + buf(body)
+
+    def put(key, lease=0, flags=0):
+        return buf(key) + buf(b"v") + i64(lease) + i64(0) + bytes([flags])
+
+    def request(place, body):
+        return bytes([place]) + buf(body)[2:]
+
+    span = buf(b"/") + buf(b"\0")
+    compare = span + bytes([1, 4]) + i64(0) + buf(b"")
+    read = op(1, span + i64(0) + i64(2) + bytes([3, 9]) + 4 * i64(0))
+    nested = op(4, vector(compare) + vector(op(2, put(b"x//%/y"))) + vector(op(3, span + b"\1")))
+    for name, space, lock in (("etcd", buf(b"/e") + b"\1\0", 1), ("consul", buf(b"/c") + b"\2\0", 8)):
+        write = request(0, space + vector() + vector(op(2, put(b"/a/c", 1, lock), compare), nested, read) + vector())
+        grant = request(2, space + i64(0) + i64(5000) + b"\0" + i64(0) + buf(b"note"))
+        yield name + "-write", write + request(1, space + i64(5))
+        yield name + "-leases", grant + request(4, space + i64(1)) + request(3, space + i64(1)) + write
+    yield "open", request(5, buf(b"/new") + b"\1\1" + i64(1000))
+    multi = zkwire.body_multi([("create", "/e/%25="), ("set", "/e/~/a=", b"1"), ("remove_recursive", "/e/a")])
+    yield "znodes", request(10, multi) + request(9, zkwire.BODIES["set_acl"]("/e/~", ACL))
+
+
 def main():
     if len(sys.argv) != 2:
         sys.exit("usage: seeds.py FOLDER")
@@ -215,6 +245,7 @@ def main():
         "api": api_seeds(),
         "history_queries": history_query_seeds(),
         "etcd": etcd_seeds(),
+        "keyspace": keyspace_seeds(),
         "hello": hello_seeds(),
         "zookeeper": zookeeper_seeds(),
     }

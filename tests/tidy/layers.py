@@ -40,7 +40,7 @@ LAYERS = {
     "daemon/store/": (FLOOR, ANY_SYSTEM),
     "daemon/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
     "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
-    "daemon/history/": (FLOOR + ["daemon/base/", "daemon/state/view.h", WIRE, DISK], ANY_SYSTEM),
+    "daemon/history/": (FLOOR + ["daemon/base/", "daemon/state/view.h", KEYSPACE, WIRE, DISK], ANY_SYSTEM),
     "daemon/audit/": (
         FLOOR + ["daemon/base/", "daemon/auth/auth_digest.h", "daemon/os/os_json.h", "daemon/state/view.h", WIRE, DISK],
         ANY_SYSTEM,

@@ -159,3 +159,10 @@ test('test_client_server', executable('test_client_server', 'test_client_server.
     dependencies: [check_dep, test_lib_dep, client_core_dep, node_dep, server_dep], include_directories: root_inc,
     build_by_default: false),
   protocol: 'tap', timeout: 300)
+
+# Keyspaces, as apply has them.
+foreach name : ['test_keyspace', 'test_keyspace_random']
+  test(name, executable(name, name + '.c', dependencies: [check_dep, test_lib_dep, state_dep, store_dep],
+      include_directories: root_inc, build_by_default: false),
+    protocol: 'tap', timeout: 300)
+endforeach

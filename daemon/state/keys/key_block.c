@@ -113,3 +113,12 @@ const struct rt_blob *keyspace_node_block(const struct znode *n)
 {
 	return znode_is_key(n) ? znode_block(n) : NULL;
 }
+
+void keyspace_note_flags(const struct rt_blob *block, struct wire_history_version *version)
+{
+	uint64_t flags = block != NULL ? key_block_fields(block).user_flags : 0;
+	if (flags == 0)
+		return;
+	version->exists = WIRE_HISTORY_PRESENCE_FLAGGED_KEY;
+	version->ttl_ms = (int64_t)flags;
+}

@@ -50,6 +50,8 @@ struct rt_slice keyspace_key(const struct rt_blob *block);
 size_t keyspace_block_bytes(const struct rt_blob *block);
 /* The block of a key's znode; NULL for any other znode. */
 const struct rt_blob *keyspace_node_block(const struct znode *n);
+/* Turns a version of the history into a FLAGGED_KEY if the block, which may be NULL, has Consul's flags. */
+void keyspace_note_flags(const struct rt_blob *block, struct wire_history_version *version);
 
 /* --- spans. In this section and the next, ks may be NULL for a keyspace that does not exist yet. */
 

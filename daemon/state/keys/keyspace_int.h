@@ -230,6 +230,9 @@ bool lease_has_room(const struct lease *l, uint32_t directory, uint32_t name_byt
 /* Checks an operation (enum wire_op) that needs a right on the lease's znode, or on their directory. */
 int lease_permit(
 	const struct op_context *c, const struct keyspace *ks, int32_t op, uint32_t handle);
+/* Checks that the caller may attach the key with that path. key: its znode, or NULL if it is new. */
+int lease_permit_attach(const struct op_context *c, const struct lease *l, struct rt_slice path,
+	const struct znode *key);
 /* Whether the key with that path is within its lock delay. */
 bool lock_is_delayed(const struct op_context *c, const struct keyspace *ks, struct rt_slice path);
 

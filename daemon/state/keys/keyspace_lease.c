@@ -136,6 +136,16 @@ int lease_permit(const struct op_context *c, const struct keyspace *ks, int32_t 
 	return ZK_NO_AUTH;
 }
 
+/* A new key goes as an ephemeral node does. Any other would be deleted by whoever may only write it. */
+int lease_permit_attach(const struct op_context *c, const struct lease *l, struct rt_slice path,
+	const struct znode *key)
+{
+	int err = lease_permit(c, l->keyspace, WIRE_OP_SET_DATA, l->node);
+	if (err != ZK_OK || key == NULL || l->releases)
+		return err;
+	return call_permit(c, WIRE_OP_DELETE, path, tree_at(c->s, key->parent));
+}
+
 /* --- reading */
 
 const struct znode *keyspace_leases(const struct keyspace *ks)

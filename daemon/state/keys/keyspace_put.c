@@ -96,7 +96,7 @@ static bool changes_nothing(const struct putting *p)
 static int add_directory(struct putting *p, struct rt_slice path, uint32_t prefix_bytes)
 {
 	const struct op_context *c = &p->call->context;
-	int outcome = call_charge(p->call, 0, path.len);
+	int outcome = call_charge(p->call, 1, path.len);
 	if (outcome == ZK_OK)
 		outcome = quota_judge_create(c, p->directory, path, 0);
 	if (outcome != ZK_OK)
@@ -149,8 +149,8 @@ static int write_key(struct putting *p)
 	struct op_context c = p->call->context;
 	const struct lease *lease = p->put.lease;
 	bool attaches = lease != NULL && lease->id != p->old.lease;
-	int outcome = attaches ? lease_permit(&c, lease->keyspace, WIRE_OP_SET_DATA, lease->node)
-			       : ZK_OK;
+	const struct znode *key = p->handle != 0 ? tree_at(c.s, p->handle) : NULL;
+	int outcome = attaches ? lease_permit_attach(&c, lease, p->path, key) : ZK_OK;
 	if (outcome == ZK_OK && !p->has_parent)
 		outcome = add_directories(p);
 	if (outcome == ZK_OK && attaches &&

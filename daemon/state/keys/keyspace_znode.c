@@ -43,7 +43,7 @@ static int take_attributes(const struct op_context *c, const struct keyspace *ks
 	if (q->owner != 0 && lease == NULL)
 		return cost_refuse(c, COST_KEY_NO_LEASE);
 	if (lease != NULL && lease != put->lease) {
-		int err = lease_permit(c, ks, WIRE_OP_SET_DATA, lease->node);
+		int err = lease_permit_attach(c, lease, q->path, state_find(c->s, q->path));
 		if (err != ZK_OK)
 			return err;
 		if (is_consul && (put->lease != NULL || lock_is_delayed(c, ks, q->path)))
