@@ -31,7 +31,6 @@ IO_THREADS = 8
 SETTINGS = {"ioThreads": IO_THREADS, "maxClientCnxns": 0, "maxSessionTimeout": 600000}
 LINE_BYTES = 64
 ROUNDS = 20
-CORE_THREAD = "1"  # as valgrind numbers them
 # The load, the requests in flight on each of 64 connections, and how many requests.
 LOADS = {"pipelined reads": ("get", 32, 2_000_000), "reads, one at a time": ("get", 1, 200_000),
          "pipelined writes": ("set", 32, 400_000)}
@@ -73,13 +72,14 @@ def cpu() -> None:
 
 def count_moves(trace: Iterable[str]) -> collections.Counter[int]:
     """As if each thread had a core with an endless cache: how often each line is fetched because another thread has
-    written it. The core thread is left out: it is woken by time, and here a read takes very long."""
+    written it. Only I/O threads count: the others are woken by time, and here a read takes very long."""
     moves: collections.Counter[int] = collections.Counter()
     holders: dict[int, set[str]] = {}  # of a written line: the threads that have its newest contents
+    io_threads: set[str] = set()
     thread = ""
     for text in trace:
         if text.startswith((" L", " S", " M")) and text.endswith("\n"):
-            if thread == CORE_THREAD:
+            if thread not in io_threads:
                 continue
             line = int(text[3:text.index(",")], 16) // LINE_BYTES
             if line in holders and thread not in holders[line]:
@@ -89,6 +89,8 @@ def count_moves(trace: Iterable[str]) -> collections.Counter[int]:
                 holders[line] = {thread}
         elif found := re.search(r"SCHED\[(\d+)\]: +acquired lock", text):
             thread = found[1]
+        elif "sys_recvfrom" in text:
+            io_threads.add(thread)
     return moves
 
 
@@ -99,7 +101,7 @@ def lines() -> None:
         class Traced(Pandod):
             def command(self) -> list[str]:
                 return ["valgrind", "--tool=lackey", "--basic-counts=no", "--trace-mem=yes", "--trace-sched=yes",
-                        "--vgdb=no", "--log-file=" + trace.name, *super().command()]
+                        "--trace-syscalls=yes", "--vgdb=no", "--log-file=" + trace.name, *super().command()]
 
         server = stack.enter_context(Traced(SETTINGS, port=pandotest.free_port(), start=False))
         server.spawn()
@@ -117,10 +119,9 @@ def lines() -> None:
         trace.readline()
         moves = count_moves(trace)
     reads = IO_THREADS * ROUNDS
-    # The work of timers also moves lines, but each of them seldom.
-    shared = {line: count / reads for line, count in moves.most_common() if count >= reads / 4}
+    shared = {line: count / reads for line, count in moves.most_common()}
     print(f"reads at {IO_THREADS} threads in turn: {sum(shared.values()):.2f} cache lines move for each")
-    for line, share in shared.items():
+    for line, share in list(shared.items())[:5]:
         print(f"  {line * LINE_BYTES:#x}: {share:.2f}")
 
 
