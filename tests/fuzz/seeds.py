@@ -79,7 +79,8 @@ def keyspace_seeds():
         return ask(0, 1, 0, 1, 1, 0, key, lease, 1, 1, 65, 0)
 
     def read(revision, sort):
-        return ask(1, 0, 2, 1, 8, 1, 1, 0, 1, 0, 0, 1, 8, revision, 2, sort, 8, 0, 1, 0, 0, 1, 8, revision, 2, sort, 8, 0)
+        branch = (1, 0, 0, 1, 8, revision, 2, sort, 8, 0)
+        return ask(1, 0, 2, 1, 8, 1, 1, 0, *branch, *branch)
 
     settle = bytes([SETTLE, 0])
     puts = b"".join(put(key) for key in (1, 2, 3, 4, 2, 3)) + settle
@@ -88,7 +89,8 @@ def keyspace_seeds():
     yield "keys-reads", puts + read(0, 0) + read(6, 3) + delete + read(8, 4) + ask(0, 2, 8) + read(6, 0)
     yield "keys-watches", watches + puts + ask(2, 9, 255) + delete + ask(2, 8, 0) + puts + ask(2, 7, 3, 2, 0, 4, 0)
     yield "keys-leases", (ask(0, 3, 1) + put(1, 1) + put(2, 1) + settle + ask(1, 6, 0) + ask(1, 6, 1) + ask(0, 5, 1) +
-                          watches + bytes([TIME, 4]) + ask(0, 4, 1) + ask(0, 10, 100) + bytes([RESTART, 0]) + read(0, 0))
+                          watches + bytes([TIME, 4]) + ask(0, 4, 1) + ask(0, 10, 100) + bytes([RESTART, 0]) +
+                          read(0, 0))
 
 
 def text_seeds():

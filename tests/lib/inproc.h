@@ -54,8 +54,8 @@ struct inproc_config {
 	void (*applies)(void *arg, const struct raft_entry *entry);
 	void (*applied)(void *arg, const struct feed_batch *batch);
 	/* Not NULL: the server has a real data directory (daemon/data) in place of the model in inproc_disk.c, and this
-	 * is given the node's effects before its messages leave. Its driver then fills in node, ring, key_history and start
-	 * before inproc_start, frees the first three after inproc_kill, and ends the writes (disk_write_done). */
+	 * is given the node's effects before its messages leave. Its driver then fills in node, ring, key_history and
+	 * start before inproc_start, frees the first three after inproc_kill, and ends the writes (disk_write_done). */
 	void (*effects)(void *arg, const struct node_effects *fx);
 	void *arg;
 };
