@@ -12,6 +12,16 @@ sim_recipes_lib = static_library('sim_recipes',
   build_by_default: false)
 sim_commit_h = vcs_tag(input: 'sim_commit.h.in', output: 'sim_commit.h', replace_string: '@COMMIT@',
   command: ['git', 'describe', '--always', '--dirty', '--abbrev=12'], fallback: meson.project_version())
+# For sim_leaks.c. A sanitizer has its own check, and static libraries would add the blocks that they keep for good.
+sim_wraps = []
+if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_option('prefer_static')
+  foreach name : ['malloc', 'calloc', 'realloc', 'aligned_alloc', 'strdup', 'strndup', 'asprintf', '__asprintf_chk',
+      'open_memstream', 'free']
+    sim_wraps += '-Wl,--wrap=' + name
+  endforeach
+endif
+sim_leaks_lib = static_library('sim_leaks', 'sim_leaks.c', c_args: sim_wraps != [] ? ['-DSIM_WRAPS_MALLOC'] : [],
+  include_directories: root_inc, override_options: ['b_lto=false'], build_by_default: false)
 sim_exe = executable('sim', sim_commit_h,
   'sim.c', 'sim_check.c', 'sim_client.c', 'sim_data.c', 'sim_faults.c', 'sim_holder.c', 'sim_loop.c', 'sim_net.c',
   'sim_progress.c', 'sim_server.c', 'sim_shrink.c', 'sim_speed.c', 'sim_timeline.c', 'sim_transfer.c',
@@ -19,9 +29,11 @@ sim_exe = executable('sim', sim_commit_h,
   'sim_edits.c', 'sim_load.c', 'sim_memory.c', 'sim_model.c', 'sim_operator.c', 'sim_tap.c', 'sim_time.c', 'sim_tree.c',
   'sim_grace.c', 'sim_past.c', 'sim_reads.c', 'sim_recorder.c', 'sim_roles.c', 'sim_terminate.c',
   'sim_barrier.c', 'sim_counter.c', 'sim_grants.c', 'sim_group.c', 'sim_pages.c', 'sim_queue.c', 'sim_recipes.c',
+  'sim_intent.c', 'sim_queries.c',
   '../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../lib/safety.c', '../lib/sim_disk.c',
   '../lib/sim_vfs.c',
-  link_with: sim_recipes_lib, dependencies: [client_core_dep, data_dep, history_dep],
+  link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
+  dependencies: [client_core_dep, data_dep, history_dep],
   include_directories: [root_inc, client_inc, recipes_inc],
   install: true, install_dir: get_option('libexecdir') / 'pando') # for pando sim
 if not get_option('tests')

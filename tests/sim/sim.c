@@ -21,6 +21,7 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/sim/sim_commit.h"
+#include "tests/sim/sim_leaks.h"
 
 static struct sim *running;
 static const char *program;
@@ -282,6 +283,7 @@ static void have_bad_time(struct sim *sim)
 static void run(uint64_t seed, const struct sim_part *part, bool verbose, const char *timeline,
 	struct totals *t)
 {
+	int64_t blocks = leaks_live_blocks();
 	struct sim *sim = sim_new(seed, part, verbose, timeline);
 	have_bad_time(sim);
 	while (sim->now_us < part->minutes * 60 * SECOND && goes_wrong(sim)) {
@@ -293,6 +295,11 @@ static void run(uint64_t seed, const struct sim_part *part, bool verbose, const 
 	draw(sim);
 	sim->verbose = false;
 	sim_free(sim);
+	if (leaks_live_blocks() > blocks) {
+		printf("seed %llu of " SIM_COMMIT " failed at its end: %lld blocks of memory leak\n",
+			(unsigned long long)seed, (long long)(leaks_live_blocks() - blocks));
+		exit(1);
+	}
 }
 
 static void run_part(uint64_t seed, const struct sim_part *part, bool verbose)

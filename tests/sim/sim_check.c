@@ -6,6 +6,7 @@
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/sim/sim_queries.h"
 #include "tests/sim/sim_recipes.h"
 #include "tests/sim/sim_roles.h"
 
@@ -317,7 +318,7 @@ static void node_change(struct sim *sim, const struct change *ch)
 		fence_written(sim, ch);
 	if (rt_slice_is(n->path, ROLES_PATH))
 		k->policies++; /* no watcher may see it */
-	else
+	else if (!queries_deny(n->path, WIRE_PERM_READ))
 		event_add(k, ch);
 }
 

@@ -10,6 +10,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
 #include "tests/sim/sim_load.h"
+#include "tests/sim/sim_queries.h"
 #include "tests/sim/sim_recipes.h"
 #include "tests/sim/sim_roles.h"
 
@@ -50,29 +51,6 @@ static int32_t draw_opcode(struct sim_client *c, int32_t op)
 	return op == WIRE_OP_CREATE ? WIRE_OP_CREATE2 : WIRE_OP_GET_CHILDREN2;
 }
 
-static void encode_op(struct rt_buf *b, const struct load_op *o, bool watch)
-{
-	struct rt_slice path = rt_slice_str(o->path), data = rt_slice_str(o->data);
-	int32_t flags = (o->ephemeral ? WIRE_CREATE_MODE_EPHEMERAL : 0) |
-			(o->sequential ? WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL : 0);
-	if (o->container)
-		flags = WIRE_CREATE_MODE_CONTAINER;
-	if (o->ttl_ms > 0)
-		MAKE(b, wire_create_ttl_request,
-			{ path, data, make_open_acl(), WIRE_CREATE_MODE_PERSISTENT_WITH_TTL,
-				o->ttl_ms });
-	else if (o->op == WIRE_OP_CREATE)
-		MAKE(b, wire_create_request, { path, data, make_open_acl(), flags });
-	else if (o->op == WIRE_OP_SET_DATA)
-		MAKE(b, wire_set_data_request, { path, data, o->version });
-	else if (o->op == WIRE_OP_DELETE)
-		MAKE(b, wire_delete_request, { path, o->version });
-	else if (o->op == WIRE_OP_CHECK)
-		MAKE(b, wire_check_version_request, { path, o->version });
-	else
-		MAKE(b, wire_path_watch_request, { path, watch });
-}
-
 static void send_policy(struct sim_client *c)
 {
 	struct rt_buf b;
@@ -104,6 +82,12 @@ static void send_some_request(struct sim_client *c)
 		rt_buf_done(&b);
 		return;
 	}
+	struct client_op query;
+	if (queries_draw(c, &query, &b)) {
+		request(c, query, &b);
+		rt_buf_done(&b);
+		return;
+	}
 	load_draw(c, &q);
 	struct client_op o = { .path = q.key, .number = q.number, .is_read = q.is_read };
 	o.op = q.ops[0].ttl_ms > 0  ? WIRE_OP_CREATE_TTL
@@ -118,7 +102,7 @@ static void send_some_request(struct sim_client *c)
 		if (q.op == WIRE_OP_MULTI)
 			MAKE(&b, wire_multi_header,
 				{ .type = draw_opcode(c, q.ops[i].op), .err = -1 });
-		encode_op(&b, &q.ops[i], o.watch);
+		load_encode(&b, &q.ops[i], o.watch);
 	}
 	if (q.op == WIRE_OP_MULTI)
 		MAKE(&b, wire_multi_header, { .type = -1, .done = true, .err = -1 });

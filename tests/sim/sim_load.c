@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "tests/lib/make.h"
 #include "tests/sim/sim_recorder.h"
 
 #define FIRST_PARENT 4u
@@ -173,4 +174,31 @@ void load_add_transactions(struct sim_client *c, struct load_request *q)
 	const struct mtree_state *node = newest(c, path);
 	q->conditional = draw(c, 2) == 0;
 	q->if_mzxid = node != NULL ? node->stat.mzxid - (draw(c, 4) == 0) : 0;
+}
+
+int32_t load_mode(const struct load_op *o)
+{
+	if (o->container || o->ttl_ms > 0)
+		return o->container ? WIRE_CREATE_MODE_CONTAINER
+				    : WIRE_CREATE_MODE_PERSISTENT_WITH_TTL;
+	return (o->ephemeral ? WIRE_CREATE_MODE_EPHEMERAL : 0) |
+	       (o->sequential ? WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL : 0);
+}
+
+void load_encode(struct rt_buf *b, const struct load_op *o, bool watch)
+{
+	struct rt_slice path = rt_slice_str(o->path), data = rt_slice_str(o->data);
+	if (o->ttl_ms > 0)
+		MAKE(b, wire_create_ttl_request,
+			{ path, data, make_open_acl(), load_mode(o), o->ttl_ms });
+	else if (o->op == WIRE_OP_CREATE)
+		MAKE(b, wire_create_request, { path, data, make_open_acl(), load_mode(o) });
+	else if (o->op == WIRE_OP_SET_DATA)
+		MAKE(b, wire_set_data_request, { path, data, o->version });
+	else if (o->op == WIRE_OP_DELETE)
+		MAKE(b, wire_delete_request, { path, o->version });
+	else if (o->op == WIRE_OP_CHECK)
+		MAKE(b, wire_check_version_request, { path, o->version });
+	else
+		MAKE(b, wire_path_watch_request, { path, watch });
 }

@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
+#include "tests/sim/sim_queries.h"
 #include "tests/sim/sim_roles.h"
 
 #define REPLY_BYTES (1u << 20)
@@ -261,6 +262,8 @@ static int32_t run_operation(struct write *w, int32_t op)
 		return run_txn_operation(w, op);
 	DECODE(&w->request, wire_set_data_request, q);
 	if (roles_refuse_set(w->tree, w->identities, q.path))
+		return ZK_NO_AUTH;
+	if (queries_deny(q.path, WIRE_PERM_WRITE) && mtree_get(w->tree, q.path, MTREE_NOW) != NULL)
 		return ZK_NO_AUTH;
 	if (w->level >= 4 && roles_too_new(q.path, q.data, w->level))
 		return ZK_BAD_ARGUMENTS;

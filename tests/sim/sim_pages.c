@@ -93,8 +93,13 @@ static bool may_scan(const struct wire_children_page_request *q)
 	       (q->prefix.len > 0 && q->flags & WIRE_PAGE_FLAG_BY_SEQUENCE);
 }
 
+static struct wire_stat stat_of(const struct mtree_state *node, bool marked)
+{
+	return marked ? mtree_marked_stat(node) : node->stat;
+}
+
 void pages_expect(const struct mtree *tree, int64_t zxid,
-	const struct wire_children_page_request *q, bool uncounted, struct rt_buf *out)
+	const struct wire_children_page_request *q, bool uncounted, bool marked, struct rt_buf *out)
 {
 	ASSERT(q->max_bytes == 0);
 	bool detailed = q->flags &
@@ -102,15 +107,15 @@ void pages_expect(const struct mtree *tree, int64_t zxid,
 	int32_t selected;
 	struct child *children = select_children(tree, zxid, q, &selected);
 	int32_t count = q->limit > 0 && q->limit < selected ? q->limit : selected;
-	struct wire_children_page_response a = { .stat = mtree_marked_stat(
-							 mtree_get(tree, q->path, zxid)) };
+	struct wire_children_page_response a = { .stat = stat_of(
+							 mtree_get(tree, q->path, zxid), marked) };
 	struct rt_buf names, details;
 	rt_buf_init(&names, PAGE_BYTES);
 	rt_buf_init(&details, PAGE_BYTES);
 	for (int32_t i = 0; i < count; i++) {
 		const struct child *c =
 			&children[q->flags & WIRE_PAGE_FLAG_REVERSE ? selected - 1 - i : i];
-		struct wire_child_detail detail = { .stat = mtree_marked_stat(c->node) };
+		struct wire_child_detail detail = { .stat = stat_of(c->node, marked) };
 		if (q->flags & WIRE_PAGE_FLAG_DATA)
 			detail.data = c->node->data;
 		MAKE(&names, wire_create_response, { c->name }); /* one string */

@@ -6,8 +6,10 @@
 #include "tests/sim/sim_tree.h"
 
 /* Appends the reply to a request whose parent exists at that zxid. `uncounted`: the server has not said how many
- * children remain, which is right only with some filters. The server's own bounds on a page are not modelled. */
+ * children remain, which is right only with some filters. `marked`: Stats show containers and TTLs. The server's own
+ * bounds on a page are not modelled. */
 void pages_expect(const struct mtree *tree, int64_t zxid,
-	const struct wire_children_page_request *q, bool uncounted, struct rt_buf *out);
+	const struct wire_children_page_request *q, bool uncounted, bool marked,
+	struct rt_buf *out);
 
 #endif

@@ -6,6 +6,7 @@
 #include "schema/errors_gen.h"
 #include "tests/lib/make.h"
 #include "tests/sim/sim_pages.h"
+#include "tests/sim/sim_queries.h"
 
 #define TAP_BYTES (64u << 20)
 
@@ -146,10 +147,11 @@ static void check_read(struct exchange *x)
 	if (wire_path_watch_request_decode(&x->request, &q) != 0)
 		wrong(x, "it has no path");
 	const struct mtree_state *node = mtree_get(&x->model->tree, q.path, x->told.zxid);
-	expect_code(x, node != NULL ? ZK_OK : ZK_NO_NODE);
+	bool denied = x->asked.op != WIRE_OP_EXISTS && queries_deny(q.path, WIRE_PERM_READ);
+	expect_code(x, node == NULL ? ZK_NO_NODE : denied ? ZK_NO_AUTH : ZK_OK);
 	struct rt_buf due;
 	rt_buf_init(&due, TAP_BYTES);
-	if (node != NULL) {
+	if (x->told.err == ZK_OK) {
 		struct wire_stat stat = x->client->tap.extended ? mtree_marked_stat(node)
 								: node->stat;
 		if (x->asked.op == WIRE_OP_GET_DATA) {
@@ -188,7 +190,18 @@ static void check_page(struct exchange *x)
 		wrong(x, "the reply is malformed");
 	struct rt_buf due;
 	rt_buf_init(&due, TAP_BYTES);
-	pages_expect(&x->model->tree, x->told.zxid, &q, a.remaining < 0, &due);
+	pages_expect(
+		&x->model->tree, x->told.zxid, &q, a.remaining < 0, x->client->tap.extended, &due);
+	expect_body(x, x->reply, make_slice(&due));
+	rt_buf_done(&due);
+}
+
+static void check_query(struct exchange *x)
+{
+	struct rt_buf due;
+	rt_buf_init(&due, TAP_BYTES);
+	expect_code(x,
+		queries_expect(x->client, x->asked.op, x->request, x->told.zxid, x->reply, &due));
 	expect_body(x, x->reply, make_slice(&due));
 	rt_buf_done(&due);
 }
@@ -221,6 +234,12 @@ static void check_exchange(struct exchange *x)
 		break;
 	case WIRE_OP_PANDO_CHILDREN_PAGE:
 		check_page(x);
+		break;
+	case WIRE_OP_GET_ACL:
+	case WIRE_OP_GET_ALL_CHILDREN_NUMBER:
+	case WIRE_OP_GET_EPHEMERALS:
+	case WIRE_OP_MULTI_READ:
+		check_query(x);
 		break;
 	case WIRE_OP_PANDO_RESULTS:
 		check_results(x);

@@ -12,6 +12,7 @@
 
 #include "libclient/core/cl.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/sim/sim_intent.h"
 #include "tests/sim/sim_load.h"
 
 struct user {
@@ -187,9 +188,16 @@ static void check_write(const struct user_op *o, const struct pando_reply *reply
 	if (was_judged(reply->result) && (e == NULL || !e->has_reply || e->result != reply->result))
 		sim_fail(sim, "client %u: libpando reports %d for entry %lld, unlike the model",
 			o->c->id, reply->result, (long long)reply->zxid);
+	if (was_judged(reply->result) && !intent_is_logged(&o->request, e))
+		sim_fail(sim, "client %u: entry %lld is not the write that libpando was given",
+			o->c->id, (long long)reply->zxid);
+	if (reply->result == PANDO_OK && !intent_is_reported(reply, e))
+		sim_fail(sim, "client %u: what libpando reports of entry %lld is not the model's",
+			o->c->id, (long long)reply->zxid);
 	if (reply->result == PANDO_SYSTEM_ERROR && sim->check.healed_us != 0 &&
 		o->asked_us >= sim->check.healed_us)
-		sim_fail(sim, "client %u: a write is refused, though all disks have room", o->c->id);
+		sim_fail(
+			sim, "client %u: a write is refused, though all disks have room", o->c->id);
 	if (was_judged(reply->result) && reply->zxid <= o->floor)
 		sim_fail(sim,
 			"client %u: its write %llu is answered with %lld, but somebody was told of %lld before it",
@@ -205,8 +213,7 @@ static bool reports(int32_t op, const struct pando_reply *reply, const struct mt
 		return node == NULL && reply->result == PANDO_NO_NODE;
 	if (op == WIRE_OP_GET_CHILDREN)
 		return reply->names_count == (size_t)node->stat.num_children;
-	return reply->stat->mzxid == node->stat.mzxid &&
-	       reply->stat->version == node->stat.version &&
+	return intent_shows(reply->stat, node) &&
 	       (op == WIRE_OP_EXISTS ||
 		       rt_slice_eq(rt_slice_of(reply->data, reply->data_len), node->data));
 }
@@ -219,7 +226,8 @@ static void check_read(const struct user_op *o, const struct pando_reply *reply)
 		return; /* it never arrived */
 	if (!reports(o->request.op, reply,
 		    mtree_get(&sim->check.model.tree, rt_slice_str(path), reply->zxid)))
-		sim_fail(sim, "client %u: what libpando reports of %s as of %lld is not the model's",
+		sim_fail(sim,
+			"client %u: what libpando reports of %s as of %lld is not the model's",
 			o->c->id, path, (long long)reply->zxid);
 	if (reply->zxid < o->floor)
 		sim_fail(sim,
@@ -316,8 +324,6 @@ static struct pando_node node_of(const struct load_op *o)
 			 (o->sequential ? PANDO_SEQUENTIAL : 0) };
 }
 
-#define SUBTREE_LIMIT 4 /* so that some recursive deletes are refused */
-
 static int make_multi(
 	const struct cl_config *config, const struct load_request *q, struct cl_request **ret)
 {
@@ -327,7 +333,7 @@ static int make_multi(
 		if (o->variant && o->op == WIRE_OP_CREATE)
 			pando_multi_create_with_parents(m, o->path, &node, NULL);
 		else if (o->variant && o->op == WIRE_OP_DELETE)
-			pando_multi_delete_recursive(m, o->path, SUBTREE_LIMIT);
+			pando_multi_delete_recursive(m, o->path, LOAD_SUBTREE_LIMIT);
 		else if (o->variant && o->op == WIRE_OP_CHECK)
 			pando_multi_check_absent(m, o->path);
 		else if (o->op == WIRE_OP_CREATE)
