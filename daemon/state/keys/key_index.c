@@ -9,7 +9,8 @@
 
 #define PAGE_ITEMS 32u
 #define PAGE_LEAST (PAGE_ITEMS / 4)
-#define HEIGHT_MAX 12u /* enough for 2^32 items */
+#define ITEMS_PER_LINE 2u /* of the processor's cache */
+#define HEIGHT_MAX 12u    /* enough for 2^32 items */
 
 struct index_branch {
 	struct index_page *page;
@@ -67,16 +68,32 @@ static struct index_place place_of(const struct rt_blob *block)
 	return (struct index_place){ f.lease, f.key, f.is_directory ? INDEX_DIRECTORY : INDEX_KEY };
 }
 
-static int order(
-	const struct key_index *x, const struct rt_blob *block, const struct index_place *at)
+static struct rt_slice key_of(const struct index_item *item)
 {
-	int64_t lease = x->by_lease ? key_block_fields(block).lease : at->lease;
+	return (struct rt_slice){ item->block->bytes + item->key_at, item->key_bytes };
+}
+
+static int order(
+	const struct key_index *x, const struct index_item *item, const struct index_place *at)
+{
+	int64_t lease = x->by_lease ? key_block_fields(item->block).lease : at->lease;
 	if (lease != at->lease)
 		return lease < at->lease ? -1 : 1;
-	int by_key = keyspace_key_order(keyspace_key(block), at->key);
+	int by_key = keyspace_key_order(key_of(item), at->key);
 	if (by_key != 0)
 		return by_key;
-	return (key_block_is_directory(block) ? INDEX_DIRECTORY : INDEX_KEY) - (int)at->side;
+	return (key_block_is_directory(item->block) ? INDEX_DIRECTORY : INDEX_KEY) - (int)at->side;
+}
+
+/* Of the slot in the middle, if there is one. Inline, or gcc takes it for a function that does nothing. */
+__attribute__((always_inline)) static inline void expect_key(
+	const struct index_page *p, uint32_t low, uint32_t high)
+{
+	if (low >= high)
+		return;
+	struct rt_slice key = key_of(&p->items[low + (high - low) / 2]);
+	__builtin_prefetch(key.p);
+	__builtin_prefetch(key.p + key.len);
 }
 
 /* The first slot whose item does not begin before the place. */
@@ -85,9 +102,13 @@ static uint32_t lower_bound(const struct key_index *x, const struct index_page *
 {
 	uint32_t low = 0, high = p->count;
 	*ret_is_there = false;
+	for (uint32_t i = 0; i < high; i += ITEMS_PER_LINE)
+		__builtin_prefetch(&p->items[i]);
 	while (low < high) {
 		uint32_t middle = low + (high - low) / 2;
-		int sign = order(x, p->items[middle].block, at);
+		expect_key(p, low, middle);
+		expect_key(p, middle + 1, high);
+		int sign = order(x, &p->items[middle], at);
 		if (sign == 0) {
 			*ret_is_there = true;
 			return middle;
@@ -206,31 +227,55 @@ static void repair(struct key_index *x, struct index_page *parent, uint32_t slot
 	}
 }
 
-/* item: NULL to remove the one at that place. */
-static void change_below(struct key_index *x, struct index_page *p, const struct index_place *at,
-	const struct index_item *item)
+/* X3 for a branch to which something was only added, without a look at all its items. */
+static void absorb(struct index_page *parent, uint32_t slot, const struct index_summary *added)
+{
+	struct index_summary sum = summary_at(parent, slot);
+	summary_add(&sum, added);
+	struct index_item *item = &parent->items[slot];
+	*item = parent->branches[slot].page->items[0];
+	item->change = sum.item.change;
+	item->acl = sum.item.acl;
+	item->keys = sum.item.keys;
+	parent->branches[slot].directories = sum.directories;
+}
+
+/* item: NULL to remove the one at that place. Returns whether the page's summary has only gained *ret_added. */
+static bool change_below(struct key_index *x, struct index_page *p, const struct index_place *at,
+	const struct index_item *item, struct index_summary *ret_added)
 {
 	bool is_there;
 	uint32_t slot = lower_bound(x, p, at, &is_there);
 	if (p->height > 0) {
 		slot -= !is_there && slot > 0;
-		change_below(x, p->branches[slot].page, at, item);
-		repair(x, p, slot);
-	} else if (item == NULL) {
+		bool adds = change_below(x, p->branches[slot].page, at, item, ret_added);
+		if (adds && p->branches[slot].page->count < PAGE_ITEMS)
+			absorb(p, slot, ret_added);
+		else
+			repair(x, p, slot);
+		return adds;
+	}
+	if (item == NULL) {
 		ASSERT(is_there);
 		close_slot(p, slot);
-	} else {
-		if (!is_there)
-			open_slot(p, slot);
-		p->items[slot] = *item;
+		return false;
 	}
+	bool adds = !is_there ||
+		    (item->acl == p->items[slot].acl && item->change >= p->items[slot].change);
+	*ret_added = (struct index_summary){ *item, !is_there && item->keys == 0 };
+	ret_added->item.keys = !is_there && item->keys == 1;
+	if (!is_there)
+		open_slot(p, slot);
+	p->items[slot] = *item;
+	return adds;
 }
 
 static void change(struct key_index *x, const struct rt_blob *block, const struct index_item *item)
 {
 	struct index_place at = place_of(block);
 	struct index_page *root = x->root != NULL ? x->root : page_new(x, 0);
-	change_below(x, root, &at, item);
+	struct index_summary added;
+	(void)change_below(x, root, &at, item, &added);
 	x->root = root;
 	if (root->count == PAGE_ITEMS) {
 		x->root = page_new(x, root->height + 1);
@@ -245,6 +290,9 @@ static void change(struct key_index *x, const struct rt_blob *block, const struc
 void key_index_put(struct key_index *x, struct index_item item)
 {
 	ASSERT(item.keys <= 1 && item.acl != INDEX_MIXED_ACLS);
+	struct rt_slice key = keyspace_key(item.block);
+	item.key_at = (uint32_t)(key.p - item.block->bytes);
+	item.key_bytes = key.len;
 	change(x, item.block, &item);
 }
 
@@ -322,15 +370,17 @@ const struct index_item *key_index_item(const struct index_page *leaf, uint32_t 
 }
 
 static void check_page(
-	const struct key_index *x, const struct index_page *p, const struct rt_blob **inout_last)
+	const struct key_index *x, const struct index_page *p, const struct index_item **inout_last)
 {
 	ASSERT(p->count < PAGE_ITEMS && p->count >= (p == x->root ? 1 : PAGE_LEAST)); /* X2 */
 	for (uint32_t i = 0; i < p->count; i++) {
 		const struct index_item *item = &p->items[i];
+		ASSERT(key_of(item).p == keyspace_key(item->block).p);
+		ASSERT(key_of(item).len == keyspace_key(item->block).len);
 		if (p->height == 0) {
 			struct index_place at = place_of(item->block);
 			ASSERT(*inout_last == NULL || order(x, *inout_last, &at) < 0); /* X1 */
-			*inout_last = item->block;
+			*inout_last = item;
 			continue;
 		}
 		const struct index_page *below = p->branches[i].page;
@@ -345,7 +395,7 @@ static void check_page(
 
 void key_index_check(const struct key_index *x)
 {
-	const struct rt_blob *last = NULL;
+	const struct index_item *last = NULL;
 	if (x->root != NULL)
 		check_page(x, x->root, &last);
 }

@@ -16,6 +16,9 @@ struct index_item {
 	int64_t change; /* the greatest of their zxids: a key's mzxid, a directory's pzxid */
 	uint32_t acl;   /* the number that they share, or INDEX_MIXED_ACLS */
 	uint32_t keys;
+	/* Where the block has its key, so that a search need not wait for the block's head. The index sets them. */
+	uint32_t key_at;
+	uint32_t key_bytes;
 };
 
 struct index_summary {

@@ -186,8 +186,6 @@ static bool is_mixed(struct key_root root, struct keys_span span)
 {
 	if (!root.is_slashed || common_prefix(span).len > 0)
 		return false;
-	if (span.key.len > 0 && span.key.p[0] == '/')
-		return true; /* or it is empty, but the root is still where its first key would be */
 	return keyspace_key_order(span.key, rt_slice_str("0")) < 0 &&
 	       (is_unbounded(span) || keyspace_key_order(span.end, rt_slice_str("/")) > 0);
 }
