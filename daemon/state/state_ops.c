@@ -299,6 +299,18 @@ uint32_t op_add_node(const struct op_context *c, const struct new_node *node)
 	return handle;
 }
 
+/* The open ACL is what clients send when nobody has chosen one. In a keyspace it would also open every key that is put
+ * below the znode later. A restore or a copy, which does mean it, adds KEYS_ATTRIBUTES. */
+static void inherit_in_keyspace(const struct op_context *c, struct new_node *node)
+{
+	const struct znode *parent = tree_at(c->s, node->parent);
+	if (znode_part(parent) == PART_NONE || node->acl != ACL_OPEN || c->key_attributes != NULL)
+		return;
+	acl_ref(&c->s->acls, parent->acl);
+	acl_unref(c->s, node->acl);
+	node->acl = parent->acl;
+}
+
 int op_create(const struct op_context *c, struct write *w)
 {
 	struct state *s = c->s;
@@ -316,6 +328,7 @@ int op_create(const struct op_context *c, struct write *w)
 			acl_unref(s, node.acl);
 		return err;
 	}
+	inherit_in_keyspace(c, &node);
 	node.ephemeral = mode.ephemeral;
 	node.ttl_ms = mode.ttl_ms;
 	w->path = node.path;

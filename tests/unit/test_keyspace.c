@@ -140,8 +140,7 @@ START_TEST(test_roles_judge_a_span_by_its_directory)
 		{ "/a/", "/a0", "/etcd/a" }, { "/a/b/c", "/a0", "/etcd/a" },
 		{ "/a", "/b", "/etcd" }, { "/a/", "/a00", "/etcd" }, { "/", "0", "/etcd" },
 		{ "a", "c", "/etcd/~" }, { "a/", "a0", "/etcd/~/a" }, { ".", "/", "/etcd/~" },
-		{ ".", "a", "/etcd" }, { "/a", "a", "/etcd" },
-		{ "/a", ".", "/etcd" } };
+		{ ".", "a", "/etcd" }, { "/a", "a", "/etcd" }, { "/a", ".", "/etcd" } };
 	struct rt_buf path;
 	rt_buf_init(&path, SIZE_MAX);
 	for (size_t i = 0; i < COUNT(cases); i++, rt_buf_clear(&path)) {
@@ -558,6 +557,23 @@ static struct rig_reply write_with(
 	return run_multi(&multi);
 }
 
+START_TEST(test_the_default_acl_opens_nothing)
+{
+	rig_login(&rig, "al");
+	OK(RUN(PUT("/first")));
+	OK(rig_set_acl(&rig, "/etcd", 0, "al").err);
+	OK(rig_create(&rig, "/etcd/d", "", 0).err);
+	OK(rig_create(&rig, "/etcd/k=", "v", 0).err);
+	OK(RUN(PUT("/d/later")));
+	OK(write_with("/etcd/meant=", "/etcd/meant=", 0, 0).err);
+	rig_reload(&rig);
+	rig_login(&rig, NULL);
+	IS(RUN(RANGE("/k", "")), ZK_NO_AUTH);
+	IS(RUN(RANGE("/d/later", "")), ZK_NO_AUTH);
+	OK(RUN(RANGE("/meant", "")));
+}
+END_TEST
+
 START_TEST(test_attributes_complete_the_write_before_them)
 {
 	const char *a = "/consul/a=", *b = "/consul/b=";
@@ -728,6 +744,7 @@ int main(void)
 	tcase_add_test(etcd, test_roles_cover_prefixes);
 	tcase_add_test(etcd, test_other_protocols_write_only_keys);
 	tcase_add_test(etcd, test_a_multi_is_rolled_back_in_the_index_too);
+	tcase_add_test(etcd, test_the_default_acl_opens_nothing);
 	tcase_add_test(consul, test_attributes_complete_the_write_before_them);
 	tcase_add_test(etcd, test_a_grant_is_checked);
 	tcase_add_test(etcd, test_a_lease_never_ends_early);
