@@ -60,6 +60,9 @@ CASES_OF_ALL = [
     ({"ssl.clientAuth": "want"}, "security", "warning", "need not log in"),
     ({"httpAddress": "*:8181", "enforce.auth.enabled": "yes"}, "security", "warning", "without TLS"),
     ({"httpsAddress": "*:8443", "httpsClientAuth": "none"}, "security", "warning", "need not log in"),
+    ({"etcdAddress": "*:2379", "enforce.auth.enabled": "yes"}, "security", "warning", "etcd's API is served without"),
+    ({"etcdAddress": "*:2379", "etcdTls": "yes", "etcdClientAuth": "want"}, "security", "warning", "need not log in"),
+    ({"consulAddress": "*:8500", "enforce.auth.enabled": "yes"}, "security", "warning", "Consul's API is served"),
 ]
 
 

@@ -117,7 +117,7 @@ static bool may_differ(const char *key)
 		"*.location", "*Port", "*Address", "*Host", "*Hosts", "*.config", "*[kK]ey[tT]ab",
 		"*rincipal", "server.*", "serverId", "peerType", "leaderPriority", "ioThreads",
 		"memoryBudgetBytes", "initialZxid", "diskReserveBytes", "bootstrapWaitMs",
-		"ignoreZooKeeperData", "logLevel", "backup*" };
+		"ignoreZooKeeperData", "logLevel", "backup*", "httpKeyring", "etcdAdvertise" };
 	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
 		if (fnmatch(patterns[i], key, 0) == 0)
 			return true;
@@ -191,6 +191,15 @@ static bool is_loopback(const char *address)
 	       strncmp(address, "localhost:", 10) == 0;
 }
 
+/* The ports of keyspaces, by their keys. */
+static const struct keys_port {
+	const char *api, *address, *tls, *client_auth, *remedy;
+} keys_ports[] = {
+	{ "etcd", "etcdAddress", "etcdTls", "etcdClientAuth", "set etcdTls" },
+	{ "Consul", "consulAddress", "consulTls", "consulClientAuth", "set consulTls" },
+};
+enum { KEYS_PORTS = sizeof keys_ports / sizeof keys_ports[0] };
+
 static void check_encryption(struct doctor *d, int i)
 {
 	double voters;
@@ -211,14 +220,29 @@ static void check_encryption(struct doctor *d, int i)
 	if (http.set && (!plain || !is_loopback(http.text)))
 		doctor_note(d, VERDICT_WARNING, i, "use httpsAddress instead of httpAddress",
 			"the data API is served without TLS");
+	for (const struct keys_port *p = keys_ports; p < keys_ports + KEYS_PORTS; p++) {
+		struct value address = value_of(d, i, p->address);
+		if (address.set && !is(d, i, p->tls, "yes") &&
+			(!plain || !is_loopback(address.text)))
+			doctor_note(d, VERDICT_WARNING, i, p->remedy,
+				"%s's API is served without TLS", p->api);
+	}
+}
+
+static bool asks_for_less(const struct doctor *d, int i, const char *client_auth)
+{
+	return is(d, i, client_auth, "none") || is(d, i, client_auth, "want");
 }
 
 /* Whether every port that serves the tree admits only clients with a certificate. */
 static bool needs_certificates(const struct doctor *d, int i)
 {
-	bool lax_https =
-		value_of(d, i, "httpsAddress").set &&
-		(is(d, i, "httpsClientAuth", "none") || is(d, i, "httpsClientAuth", "want"));
+	for (const struct keys_port *p = keys_ports; p < keys_ports + KEYS_PORTS; p++)
+		if (value_of(d, i, p->address).set &&
+			(!is(d, i, p->tls, "yes") || asks_for_less(d, i, p->client_auth)))
+			return false;
+	bool lax_https = value_of(d, i, "httpsAddress").set &&
+			 asks_for_less(d, i, "httpsClientAuth");
 	return !value_of(d, i, "clientPort").set && is(d, i, "ssl.clientAuth", "need") &&
 	       !value_of(d, i, "httpAddress").set && !lax_https;
 }
