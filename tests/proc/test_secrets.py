@@ -280,6 +280,7 @@ def chroots(t, rig):
     t.eq([rig.must(*a, "config", "get", "pw"), rig.must(*a, "config", "render"),
           rig.must("config", "get", "pw", "--root", rig.root + "/a/config")], ["one\n", "pw=one\n", "one\n"],
          "a property, with and without the chroot")
+    rig.fails(7, "the chroot hides", "-s", a[1] + "/config/layers", "key", "rotate", "/")
     err = rig.run(*b, "import", a[1], "--replace")[2]
     t.ok(b"key rebind" in err, f"import warns: {err}")
     rig.fails(1, "another path", *b, "config", "get", "pw")

@@ -184,7 +184,11 @@ static int run_job(struct app *a, const struct call *c, const char *from)
 		r = key_usage_count(a, job.top, &ring, &usage);
 	if (r == OK)
 		show_totals(&a->out, &job, from == NULL ? &usage : NULL);
-	if (r == OK && (job.unreadable > 0 || usage.is_incomplete))
+	if (r == OK && job.unreadable == 0 && usage.lacks_history)
+		r = app_fail(a, NOT_ALLOWED,
+			"the chroot hides the configuration's history, so any key may still be needed; "
+			"connect with a chroot above the configuration's root");
+	else if (r == OK && (job.unreadable > 0 || usage.is_incomplete))
 		r = app_fail(a, NOT_ALLOWED,
 			"permission denied for some nodes, so their secrets are left out and any key may still "
 			"be needed; log in as their owner or as the super user");

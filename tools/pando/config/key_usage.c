@@ -86,7 +86,7 @@ static int count_history_beside(struct app *a, const char *top, struct key_usage
 	is_beside = is_beside || cipher_path_is_layer((const char *)path.p, path.len, &root_len);
 	int r = OK;
 	if (is_beside && root_len < strlen(chroot)) {
-		usage->is_incomplete = true;
+		usage->is_incomplete = usage->lacks_history = true;
 	} else if (is_beside) {
 		path.len = root_len;
 		rt_buf_fmt(&path, "/history%c", 0);

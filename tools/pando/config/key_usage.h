@@ -20,6 +20,7 @@ struct key_usage {
 	size_t count;
 	size_t records;     /* seen so far */
 	bool is_incomplete; /* some node could not be read */
+	bool lacks_history; /* because the chroot hides it */
 };
 
 /* Counts into a zeroed *ret, as of now. OK, or a status after a message. */
