@@ -29,7 +29,8 @@ static const struct {
 	{ ZK_INVALID_ACL, 400, "bad_acl", "the ACL has an unknown scheme or a malformed id",
 		"correct it; the scheme auth also needs a login" },
 	{ ZK_BAD_ARGUMENTS, 400, "bad_request", "the server does not allow this on this path",
-		"leave / and the nodes under /zookeeper to the server" },
+		"leave / and the nodes under /zookeeper to the server; in a keyspace, write only "
+		"plain nodes whose names end in =, as pando-extensions(7) describes" },
 	{ ZK_SESSION_EXPIRED, 410, "session_expired",
 		"the session has ended, and its ephemeral nodes and locks with it",
 		"stop what relied on it, and open another with POST /v1/session" },

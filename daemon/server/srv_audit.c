@@ -2,6 +2,8 @@
  * or not, reach it through the feed. */
 #include "daemon/server/srv_int.h"
 
+#include "schema/keys_gen.h"
+
 void conn_audit(const struct srv *s, const struct srv_conn *c, struct audit_event event)
 {
 	if (s->config.audit.record == NULL)
@@ -56,6 +58,14 @@ static bool current_request(const struct srv_conn *c, int32_t *ret_op, struct rt
 	return true;
 }
 
+/* A missing login is refused before srv_keys_serve has seen which API the connection is for. */
+static void note_keys_api(struct srv_conn *c, struct rt_reader body)
+{
+	struct keys_space space;
+	if (c->for_caller && keys_space_decode(&body, &space) == 0)
+		c->keys_api = space.dialect == KEYS_DIALECT_ETCD ? "etcd" : "consul";
+}
+
 void conn_audit_denied(const struct srv *s, struct srv_conn *c, const char *reason,
 	struct rt_slice path, bool dry_run)
 {
@@ -67,6 +77,8 @@ void conn_audit_denied(const struct srv *s, struct srv_conn *c, const char *reas
 		return;
 	if (!current_request(c, &event.op, &body))
 		event.operation = "unknown";
+	else if (op_is_keys(event.op))
+		note_keys_api(c, body);
 	if (!dry_run)
 		c->audited = c->received + 1;
 	conn_audit(s, c, event);
@@ -79,7 +91,8 @@ void conn_audit_no_auth(const struct srv *s, struct srv_conn *c, int32_t op)
 	struct audit_event event = { .kind = AUDIT_DENIED, .op = op, .reason = "acl" };
 	struct rt_reader body;
 	int32_t current_op;
-	if (op_def(op)->has_path && current_request(c, &current_op, &body) && current_op == op) {
+	bool has_path = op_def(op)->has_path || op_is_keys(op); /* which begin with their root */
+	if (has_path && current_request(c, &current_op, &body) && current_op == op) {
 		struct rt_slice first = rt_get_slice(&body);
 		if (first.len > 0 && first.p[0] == '/')
 			event.path = first;
