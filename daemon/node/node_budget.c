@@ -84,8 +84,8 @@ uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections)
 uint64_t budget_tree_bytes(const struct state_counts *counts)
 {
 	return counts->data_bytes + counts->acl_bytes + counts->result_bytes + counts->index_bytes +
-	       counts->keyspace_bytes +
-	       counts->nodes * NODE_BYTES + counts->ephemerals * EPHEMERAL_BYTES +
+	       counts->keyspace_bytes + counts->nodes * NODE_BYTES +
+	       counts->ephemerals * EPHEMERAL_BYTES +
 	       (counts->sessions + counts->ended + counts->keys) * SESSION_BYTES;
 }
 

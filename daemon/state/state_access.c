@@ -69,8 +69,9 @@ static void note_refusal(const struct op_context *c, enum policy_verdict verdict
 
 bool access_permits(const struct op_context *c, uint32_t rights, struct rt_slice path)
 {
-	enum policy_verdict verdict =
-		c->subject != NULL ? policy_judge(c->s->policy, c->subject, rights, path) : POLICY_ALLOWED;
+	enum policy_verdict verdict = c->subject != NULL
+					      ? policy_judge(c->s->policy, c->subject, rights, path)
+					      : POLICY_ALLOWED;
 	if (verdict != POLICY_ALLOWED)
 		note_refusal(c, verdict, rights, path);
 	return verdict != POLICY_REFUSED;

@@ -233,10 +233,10 @@ struct write_weight state_write_weight(
 			   least(sum.deletes, (uint64_t)WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT);
 	return (struct write_weight){
 		.memory = body.len + least(sum.parents + sum.answers, most) + acls +
-			  least(sum.keys, KEYS_TXN_BYTES) +
-			  (uint64_t)sum.parts * LIMIT_PART_WEIGHT,
-		.in_flight = body.len +
-			     least(sum.parents + sum.keys + acls + unknown / LIMIT_TXN_DISCOUNT, most),
+			  least(sum.keys, KEYS_TXN_BYTES) + (uint64_t)sum.parts * LIMIT_PART_WEIGHT,
+		.in_flight =
+			body.len +
+			least(sum.parents + sum.keys + acls + unknown / LIMIT_TXN_DISCOUNT, most),
 		.limit = sum.limit,
 		.decodes = decodes,
 	};

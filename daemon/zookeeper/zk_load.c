@@ -256,7 +256,8 @@ static int check_acl(void *arg, struct rt_slice path, const struct znode *n)
 			return rt_err_set(l->err, PANDO_EINVAL,
 				"%s: the ACL of %.*s names the scheme super, which would make it pando's "
 				"%s; delete that node in ZooKeeper, or change its ACL",
-				l->source->snapshot_dir, (int)path.len, (const char *)path.p, meaning);
+				l->source->snapshot_dir, (int)path.len, (const char *)path.p,
+				meaning);
 	return 0;
 }
 

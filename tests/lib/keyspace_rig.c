@@ -11,6 +11,7 @@ struct rig_rows {
 	struct disk_nodes *nodes; /* by id */
 	size_t node_cap;
 	struct disk_acls lists[LISTS_MAX];
+	size_t list_end; /* no id is that high */
 	struct disk_sessions session;
 	struct feed_mark mark;
 };
@@ -55,6 +56,8 @@ static int keep_row(void *arg, const struct store_row *row)
 		keep_node(rows, row);
 	} else if (row->table == STORE_TABLE_LISTS) {
 		ASSERT(row->id < LISTS_MAX);
+		if ((size_t)row->id >= rows->list_end)
+			rows->list_end = (size_t)row->id + 1;
 		drop(rows->lists[row->id].entries);
 		rows->lists[row->id] = (struct disk_acls){ 0 };
 		if (!row->deleted)
@@ -155,7 +158,7 @@ void rig_done(struct keyspace_rig *r)
 		drop(r->rows->nodes[i].name);
 		drop(r->rows->nodes[i].data);
 	}
-	for (size_t i = 0; i < LISTS_MAX; i++)
+	for (size_t i = 0; i < r->rows->list_end; i++)
 		drop(r->rows->lists[i].entries);
 	rt_free(r->rows->nodes);
 	rt_free(r->rows);
@@ -200,7 +203,7 @@ struct state *rig_load(const struct keyspace_rig *r, void (*edit)(struct disk_no
 	}
 	struct state *s = state_new_empty((uint64_t)r->zxid);
 	bool loads = state_load_session(s, &rows->session);
-	for (size_t i = 0; i < LISTS_MAX; i++)
+	for (size_t i = 0; i < rows->list_end; i++)
 		loads = loads && (rows->lists[i].id == 0 || state_load_list(s, &rows->lists[i]));
 	for (size_t i = 0; loads && i < rows->node_cap; i++) {
 		struct disk_nodes row = rows->nodes[i];

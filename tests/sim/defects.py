@@ -141,10 +141,12 @@ SERVER_DEFECTS = [
      "	for (size_t i = 0; i < count; i++) {\n		const struct znode *n = tree_at(s, all[i].handle);",
      "	for (size_t i = 1; i < count; i++) {\n		const struct znode *n = tree_at(s, all[i].handle);"),
     ("setData accepts a stale version", "daemon/state/state_ops.c",
-     "if (!version_fits(q->version, znode_written(n).version))\n		return ZK_BAD_VERSION;\n	struct written",
+     "if (!version_fits(q->version, znode_written(n).version))\n"
+     "		return ZK_BAD_VERSION;\n	struct written",
      "if (q->version > znode_written(n).version)\n		return ZK_BAD_VERSION;\n	struct written"),
     ("delete accepts a stale version", "daemon/state/state_ops.c",
-     "if (!version_fits(q->version, znode_written(n).version))\n		return ZK_BAD_VERSION;\n	int err",
+     "if (!version_fits(q->version, znode_written(n).version))\n"
+     "		return ZK_BAD_VERSION;\n	int err",
      "if (q->version > znode_written(n).version)\n		return ZK_BAD_VERSION;\n	int err"),
     ("a check accepts a stale version", "daemon/state/state_ops.c",
      "return version_fits(q->version, znode_written(n).version) ?", "return q->version <= znode_written(n).version ?"),
