@@ -393,7 +393,8 @@ static void note_mending(struct raft *r, struct peer *p, const struct peer_appen
 		if (life == 0)
 			return;
 		p->match = 0;
-		p->progress = RAFT_PROBING;
+		if (p->progress != RAFT_NEEDS_STATE) /* a snapshot goes on: it is needed all the more */
+			p->progress = RAFT_PROBING;
 		p->paused = false;
 		p->flight_count = 0;
 		p->flight_bytes = 0;

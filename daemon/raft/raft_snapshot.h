@@ -61,6 +61,7 @@ uint64_t snapshot_floor(const struct raft *r, const struct peer *p);
 void snapshot_effects(struct raft *r, struct peer *p);
 /* A member that follows the log has acknowledged more of it. */
 void catch_up_note_match(struct raft *r, struct peer *p);
+/* The receiver's two kinds of acknowledgement. */
 void receive_state_received(
 	struct raft *r, const struct peer_header *h, const struct peer_state_received *m);
 void receive_state_taken(
@@ -84,6 +85,7 @@ struct snapshot_receiver {
 };
 
 void snapshot_receiver_done(struct snapshot_receiver *in);
+/* A chunk. It is copied, and goes to the driver with those that arrive next to it. */
 void receive_state(struct raft *r, const struct peer_header *h, const struct peer_state *m);
 
 #endif

@@ -8,7 +8,8 @@
 
 #define WINDOW_FIRST_BYTES (64U << 10)
 #define WINDOW_MIN_BYTES (8U << 10)
-#define CHUNK_MIN_BYTES (4U << 10)
+#define CHUNK_BYTES                                                                                \
+	(16U << 10) /* at least, where two fit the window: each repeats the member list */
 #define WINDOW_CHUNKS 8U
 #define CATCH_UP_PATIENCE_MS 30000 /* without progress, after which the log is kept no longer */
 
@@ -43,7 +44,7 @@ static uint64_t chunk_bytes(const struct snapshot_sender *s)
 {
 	if (s->acknowledged && s->limit == 0)
 		return s->window_bytes;
-	return most(s->window_bytes / WINDOW_CHUNKS, CHUNK_MIN_BYTES);
+	return most(s->window_bytes / WINDOW_CHUNKS, least(s->window_bytes / 2, CHUNK_BYTES));
 }
 
 /* How much may be sent now. */
@@ -52,7 +53,7 @@ static uint64_t sendable_bytes(const struct snapshot_sender *s)
 	if (s->sent_last || s->flight_count + WINDOW_CHUNKS > SNAPSHOT_FLIGHTS_MAX)
 		return 0;
 	if (s->limit == 0)
-		return s->flight_count == 0 ? least(chunk_bytes(s), s->window_bytes) : 0;
+		return s->flight_count == 0 ? chunk_bytes(s) : 0;
 	uint64_t end = least(s->arrived + s->window_bytes, s->limit);
 	uint64_t bytes = end > s->sent ? end - s->sent : 0;
 	return bytes >= chunk_bytes(s) || s->flight_count == 0 ? bytes : 0;

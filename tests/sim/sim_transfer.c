@@ -41,9 +41,15 @@ void transfer_watch(struct sim *sim, struct sim_link *l, struct rt_slice message
 	struct rt_reader r = rt_reader_of(message.p, message.len);
 	struct sim_transfer *t = &l->transfer;
 	struct peer_header h;
+	struct peer_append append;
 	struct peer_state m;
-	if (message.p[0] != PEER_MESSAGE_STATE || peer_header_decode(&r, &h) != 0 ||
-		peer_state_decode(&r, &m) != 0 || m.bytes.len == 0)
+	if (peer_header_decode(&r, &h) != 0)
+		return;
+	/* The member could follow the log after all. If it falls behind again, the same snapshot may do. */
+	if (h.kind == PEER_MESSAGE_APPEND && peer_append_decode(&r, &append) == 0 &&
+		append.prev_index != 0)
+		t->number = 0;
+	if (h.kind != PEER_MESSAGE_STATE || peer_state_decode(&r, &m) != 0 || m.bytes.len == 0)
 		return;
 	if (t->number != m.transfer)
 		*t = (struct sim_transfer){ .number = m.transfer,
