@@ -91,6 +91,7 @@ struct raft_config {
 	int64_t heartbeat_ms;
 	int64_t election_ms;   /* the shortest timeout; the longest is twice that */
 	bool fixed_timeout;    /* it never lengthens, as when it has reached its limit */
+	bool unstaggered;      /* nor do failed terms add a random delay */
 	uint32_t append_bytes; /* of entries in one message; one entry always goes */
 	/* An entry of this size is sent by reference (raft_message.tail), and never as a probe; 0: none is. */
 	uint32_t large_bytes;

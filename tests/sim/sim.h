@@ -601,10 +601,11 @@ struct sim_operator {
 	bool careless;    /* starts servers late, and wiped ones with their old files */
 	bool autocreate;  /* the key db.autocreate */
 	int64_t wait_ms;  /* the key bootstrapWaitMs */
+	bool false_start; /* a sole founder loses its first ensemble */
 	uint32_t dropout; /* a founder that stops as soon as it has begun; 0: none */
 	uint8_t ensemble_id[MEET_ID_BYTES]; /* the real one; zeros until it has had a leader */
 	int64_t led_us;                     /* since when it has one, after healing */
-	struct sim_event grow;
+	struct sim_event grow, strand;
 };
 
 /* After plan_draw, which it may overrule. */

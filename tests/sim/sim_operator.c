@@ -60,6 +60,15 @@ static void run_grow(struct sim *sim, struct sim_event *event)
 	}
 }
 
+/* The founder loses power before its first write is durable. The server that has joined it misses its next start. */
+static void run_strand(struct sim *sim, struct sim_event *event)
+{
+	if (sim->servers[2].up)
+		server_pause(&sim->servers[2], (WAIT_MS + 2000) * MS);
+	server_crash(&sim->servers[1], SIM_POWER);
+	sim_after(sim, &sim->servers[1].start, 100 * MS);
+}
+
 void operator_begin(struct sim *sim)
 {
 	struct sim_operator *o = &sim->ops;
@@ -71,6 +80,7 @@ void operator_begin(struct sim *sim)
 	if (o->careless && sim_draw(r, 3) == 0) {
 		sim->voters_min = p->founders = 1;
 		p->servers = 3;
+		o->false_start = sim_draw(r, 4) == 0;
 		o->grow.run = run_grow;
 		sim_after(sim, &o->grow, GROW_US);
 	} else if (o->careless && sim_draw(r, 2) == 0) {
@@ -120,6 +130,8 @@ void operator_heal(struct sim *sim)
 {
 	sim_cancel(sim, &sim->ops.grow);
 	sim->ops.dropout = 0;
+	sim->ops.false_start = false;
+	sim_cancel(sim, &sim->ops.strand);
 	sim->ops.led_us = 0;
 }
 
@@ -190,6 +202,12 @@ void operator_sees_start(struct sim_server *s, const uint8_t ensemble_id[MEET_ID
 			s->id); /* O3 */
 	memcpy(s->ensemble_id, ensemble_id, MEET_ID_BYTES);
 	s->calm_us = sim->now_us;
+	if (sim->ops.false_start) {
+		sim->ops.false_start = false;
+		s->stuck_until_us = sim->now_us + SECOND;
+		sim->ops.strand.run = run_strand;
+		sim_after(sim, &sim->ops.strand, SECOND - 1);
+	}
 	if (sim->ops.dropout != s->id || sim->plan.founders < 3)
 		return;
 	/* it has the ensemble's id, and never gets to vote */

@@ -413,7 +413,10 @@ static int64_t disk_at(struct sim *s, const struct world_server *x)
 		return INT64_MAX;
 	if (s->syncing[x->id] == 0) {
 		s->syncing[x->id] = rt_list_entry(x->writes.prev, struct world_write, link)->number;
-		s->synced_ms[x->id] = s->w.now_ms + 1 + x->id * s->disk_ms / 4;
+		uint32_t ms = x->id * s->disk_ms / 4;
+		if (s->w.config.unstaggered)
+			ms = ms / 2 + below(&s->disk, ms + 1);
+		s->synced_ms[x->id] = s->w.now_ms + 1 + ms;
 	}
 	return s->synced_ms[x->id];
 }
@@ -532,6 +535,8 @@ static void draw(struct sim *s)
 	/* A timeout that lengthens would hide elections that fail on such a disk. */
 	s->w.config.fixed_timeout = below(&r, 2) == 0;
 	s->far = below(&r, 2) == 0;
+	/* So would staggering, in the end. Without either, only syncs that vary can break a lockstep. */
+	s->w.config.unstaggered = s->w.config.fixed_timeout && seed % 2 == 1;
 	s->old_percent = below(&r, 3) == 0 ? 40 : 0;
 	for (uint32_t id = 1; id < WORLD_SERVERS; id++)
 		s->w.servers[id].old = below(&r, 100) < s->old_percent;
