@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """snapshot.py [--link MBIT,ROUND_TRIP_MS,MIB]... [--sender PANDOD] [--receiver PANDOD]: how long a snapshot takes to
-reach an empty member through a proxy that limits the bandwidth and adds a delay.
+reach a member through a proxy that limits the bandwidth and adds a delay.
 
 `needs` is the snapshot's size over the bandwidth. `transfer` runs from the arrival of the first chunk, plus its time on
 the link, to that of the last. `serving` is from the member's start until it has loaded the snapshot and follows."""
@@ -24,8 +24,12 @@ def measure(options, server_class, megabits, round_trip_ms, megabytes):
     module = os.path.join(os.path.dirname(server_class.path), "..", "tests", "proc", "detour.so")
     with SlowEnsemble(server_class, os.path.abspath(module), 0, SMALL_LOG) as e:
         member, proxy = e[3], e.proxy(e[3])
+        del e.settings["bootstrapWaitMs"]  # which release 0.1.0 does not know
         for server in e:
             server.path = (options.receiver if server is member else options.sender) or server.path
+            server.start()
+        e.wait_whole()
+        member.terminate()
         outgrow_log(e, member, megabytes)
         e.slow[member.number] = (delay, rate)
         start = time.monotonic()
@@ -47,7 +51,7 @@ def main():
     def more(parser):
         parser.add_argument("--link", action="append", help="default: %s" % " and ".join(LINKS))
         parser.add_argument("--sender", help="another pandod for the members that have the data")
-        parser.add_argument("--receiver", help="another pandod for the empty member")
+        parser.add_argument("--receiver", help="another pandod for the member that is behind")
 
     options, server_class = pandotest.arguments(__doc__, more)
     for link in options.link or LINKS:

@@ -177,7 +177,8 @@ def outgrow_log(e, absent, megabytes):
 
     The ensemble needs the settings in SMALL_LOG."""
     for server in e.others(absent):
-        server.start()
+        if server.process is None:
+            server.start()
     leader = e.wait_leader()
     with Roamer([server.address for server in e.running()]) as client:
         for number in range(megabytes * 16):
