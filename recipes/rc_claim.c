@@ -16,7 +16,7 @@
  *     is watched, and the leases before ours are counted again. One at a time does that
  *     (see grant_semaphore.c)
  * K5  after giving up in MAKING, the next create waits for the answer to that one. A program that keeps asking and
- *     giving up during an outage would otherwise queue a create each time, and all of those nodes would block the line */
+ *     giving up during an outage would otherwise queue a create each time, and those nodes would block the line */
 #include "recipes/rc_int.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* Leadership transfer on request, by priority, and away from a slow leader. Server 2 is under test, among 0, 1 and 2. */
+/* Leadership transfer on request, by priority, and from a slow leader. Server 2 is under test, among 0, 1 and 2. */
 #include "tests/unit/unit.h"
 
 #include "daemon/base/limits.h"
