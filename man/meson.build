@@ -8,7 +8,7 @@ foreach page : [
   'pando-cert.1', 'pando-key.1', 'pando-backup.1', 'pando-sim.1',
   'pando-watch.1', 'pando-history.1', 'pando-config.1', 'pando-lock.1', 'pando-together.1',
   'libpando.3', 'pando_add_auth.3', 'pando_backup_part.3', 'pando_terminate_session.3',
-  'pando_history_changes.3', 'pando_children_page.3',
+  'pando_history_changes.3', 'pando_children_page.3', 'pando_keyspace_open.3',
   'pando_connect.3', 'pando_get.3', 'pando_multi_if.3', 'pando_multi_new.3',
   'pando_process.3',
   'pando_set_sasl_password.3', 'pando_set_tls.3', 'pando_text.3', 'pando_timer_new.3', 'pando_watch_new.3',

@@ -71,17 +71,37 @@ static const struct pando_acl *put_acl(struct block *b, struct rt_vec v, bool id
 	return acl;
 }
 
+static enum pando_key_role role_of(uint8_t presence)
+{
+	switch (presence) {
+	case WIRE_HISTORY_PRESENCE_FLAGGED_KEY:
+	case WIRE_HISTORY_PRESENCE_ORPHANED_KEY:
+		return PANDO_ROLE_KEY;
+	case WIRE_HISTORY_PRESENCE_KEY_DIRECTORY:
+		return PANDO_ROLE_DIRECTORY;
+	case WIRE_HISTORY_PRESENCE_KEY_RESERVED:
+		return PANDO_ROLE_RESERVED;
+	default:
+		return PANDO_ROLE_NONE;
+	}
+}
+
 static const struct pando_past_node *put_node(
 	struct block *b, const char *path, uint8_t marks, const struct wire_history_version *v)
 {
 	const struct wire_stat *s = &v->stat;
+	bool is_key = role_of(v->exists) == PANDO_ROLE_KEY;
+	int64_t ttl_ms = is_key ? 0 : v->ttl_ms;
 	const struct pando_stat stat = { s->czxid, s->mzxid, s->ctime, s->mtime, s->version,
 		s->cversion, s->aversion, s->ephemeral_owner, s->data_length, s->num_children,
-		s->pzxid, v->ttl_ms<0, v->ttl_ms> 0 ? v->ttl_ms : 0 };
+		s->pzxid, (ttl_ms < 0), ttl_ms > 0 ? ttl_ms : 0 };
 	struct pando_past_node node = { .path = path,
 		.data_len = v->data.len,
 		.redacted = marks & WIRE_HISTORY_MARK_REDACTED,
-		.unreadable = marks & WIRE_HISTORY_MARK_UNREADABLE };
+		.unreadable = marks & WIRE_HISTORY_MARK_UNREADABLE,
+		.key_role = role_of(v->exists),
+		.lease_ended = v->exists == WIRE_HISTORY_PRESENCE_ORPHANED_KEY,
+		.key_flags = is_key ? (uint64_t)v->ttl_ms : 0 };
 	node.unknown = (marks & WIRE_HISTORY_MARK_UNKNOWN ? PANDO_UNKNOWN_DATA : 0) |
 		       (marks & WIRE_HISTORY_MARK_UNKNOWN_CHILDREN ? PANDO_UNKNOWN_CHILDREN : 0) |
 		       (marks & WIRE_HISTORY_MARK_UNKNOWN_SUBTREE ? PANDO_UNKNOWN_SUBTREE : 0);

@@ -142,6 +142,7 @@ static enum key_path_kind take_name(struct rt_slice name, bool is_top, struct rt
 	if (!unescape(name, out) || out->overflow)
 		return KEY_PATH_INVALID;
 	if (out->len > from) {
+		ASSERT(out->p != NULL);
 		struct segment s = segment_of(
 			rt_slice_of(out->p + from, out->len - from), is_directory, is_top);
 		if (!is_canonical(name, &s))
@@ -179,4 +180,13 @@ enum key_path_kind key_of_path(struct key_root root, struct rt_slice path, struc
 		(is_unslashed && !is_empty && out->p[start] == '/'))
 		return KEY_PATH_INVALID;
 	return kind;
+}
+
+bool key_path_is_reserved(struct rt_slice root, struct rt_slice path)
+{
+	if (!path_is_within(path, root))
+		return false;
+	struct rt_slice rest = rt_slice_of(path.p + root.len, path.len - root.len);
+	return path_is_within(rest, rt_slice_str("/" KEY_LEASES_NAME)) ||
+	       path_is_within(rest, rt_slice_str("/" KEY_DELAYS_NAME));
 }

@@ -24,6 +24,9 @@ void key_path(struct key_root root, struct rt_slice key, struct rt_buf *out);
 /* Appends the path of the directory that holds the key, or would hold one that begins so. It may be empty. */
 void key_directory_path(struct key_root root, struct rt_slice key, struct rt_buf *out);
 
+/* Whether the path is that of the root's leases or lock delays, or of one of them. */
+bool key_path_is_reserved(struct rt_slice root, struct rt_slice path);
+
 enum key_path_kind {
 	KEY_PATH_INVALID, /* outside the root, or not what any key maps to */
 	KEY_PATH_KEY,

@@ -8,7 +8,7 @@ server_sources = files(
   'srv_fair.c', 'srv_window.c', 'srv_limits.c', 'srv_tenants.c',
   'srv_carrier.c', 'srv_key_history.c', 'srv_spans.c', 'srv_keys.c', 'srv_keys_leases.c', 'srv_keys_notice.c',
   'srv_keys_read.c', 'srv_keys_scan.c', 'srv_keys_watch.c',
-  'srv_history.c', 'srv_history_access.c', 'srv_history_live.c',
+  'srv_history.c', 'srv_history_access.c', 'srv_history_keys.c', 'srv_history_live.c',
 )
 server_lib = static_library('pando_server', server_sources,
   include_directories: root_inc, dependencies: [base_dep, wire_dep, disk_dep, keys_dep, errors_dep])

@@ -491,9 +491,14 @@ static bool is_long_keys_frame(const struct srv *s, const struct srv_conn *c)
 {
 	struct rt_reader r = rt_reader_of(c->in.p + c->in_at + 4, input_waiting(c) - 4);
 	struct wire_request_header h;
-	return c->for_caller && c->phase == CONN_OPEN &&
-	       frame_bytes(c) - 4 <= conn_frame_bytes_max(s) &&
-	       (wire_request_header_decode(&r, &h) != 0 || op_is_keys(h.op));
+	if (!(c->for_caller || c->extended) || c->phase != CONN_OPEN ||
+		frame_bytes(c) - 4 > conn_frame_bytes_max(s))
+		return false;
+	if (wire_request_header_decode(&r, &h) != 0)
+		return true;
+	/* Only the values of keys may make a multi long: serve_numbered checks that, or the HTTP API. */
+	return c->for_caller ? op_is_keys(h.op) || h.op == WIRE_OP_PANDO_DELEGATED
+			     : h.op == WIRE_OP_MULTI;
 }
 
 /* The frame at the head of the input, without its length; false while it is not whole. A frame that cannot
@@ -511,6 +516,8 @@ static bool next_frame(struct srv *s, struct srv_conn *c, struct rt_slice *ret)
 		conn_cut(s, c);
 		return false;
 	}
+	if (need + LIMIT_READ_BYTES > c->in.max)
+		c->in.max = need + LIMIT_READ_BYTES;
 	if (need > input_waiting(c))
 		return false;
 	*ret = rt_slice_of(c->in.p + c->in_at + 4, need - 4);

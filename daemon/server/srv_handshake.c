@@ -51,6 +51,8 @@ static uint32_t offered_features(const struct srv *s)
 	uint32_t features = WIRE_FEATURE_PAGES | WIRE_FEATURE_GRACE | WIRE_FEATURE_HISTORY;
 	if (s->level >= DISK_TXN_LEVEL)
 		features |= WIRE_FEATURE_TRANSACTIONS;
+	if (s->level >= DISK_KEYSPACE_LEVEL)
+		features |= WIRE_FEATURE_KEYSPACES;
 	return features;
 }
 

@@ -140,16 +140,6 @@ int32_t history_filter_status(struct srv *s, struct srv_conn *c, const struct st
 	return ZK_OK;
 }
 
-/* A caller who has not asked for Consul's flags would take them for a time to live. */
-static void hide_key_flags(struct wire_history_version *version, uint8_t flags)
-{
-	if (version->exists != WIRE_HISTORY_PRESENCE_FLAGGED_KEY ||
-		(flags & WIRE_HISTORY_FLAG_KEY_FLAGS) != 0)
-		return;
-	version->exists = WIRE_HISTORY_PRESENCE_PRESENT;
-	version->ttl_ms = 0;
-}
-
 /* ---- changes ---- */
 
 static bool may_for_node(
@@ -245,8 +235,8 @@ static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *
 		c->member = -1;
 	if (is_admin)
 		hide_unchecked_names(v, c);
-	hide_key_flags(&c->before, flags);
-	hide_key_flags(&c->after, flags);
+	history_mark_keyspace(v->view, flags, c->path, &c->before);
+	history_mark_keyspace(v->view, flags, c->path, &c->after);
 	c->before.acl = viewer_acl(v, 0, c->before.acl, flags, is_admin);
 	c->after.acl = viewer_acl(v, 1, c->after.acl, flags, is_admin);
 	if (!is_admin) {
@@ -360,8 +350,8 @@ static int32_t list_node(struct viewer *v, struct listed_nodes *l, struct wire_h
 		viewer_may(v, WIRE_PERM_READ, n->path, n->version.acl)) {
 		bool is_admin = viewer_may(v, WIRE_PERM_ADMIN, n->path, n->version.acl);
 		n->version.acl = viewer_acl(v, 0, n->version.acl, l->request->flags, is_admin);
-		hide_key_flags(&n->version, l->request->flags);
 		n->marks |= is_admin ? 0 : WIRE_HISTORY_MARK_REDACTED;
+		history_mark_keyspace(v->view, l->request->flags, n->path, &n->version);
 	} else {
 		/* A cursor below it is forged, or a permission has been revoked since the last page. */
 		bool is_skipped = l->cursor.skips_subtree && rt_slice_eq(l->cursor.path, n->path);

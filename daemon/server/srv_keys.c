@@ -349,13 +349,35 @@ static uint8_t early_status(const struct srv *s, const struct key_request *q)
 	return facts.is_malformed ? KEYS_STATUS_OK : facts.status;
 }
 
+/* What the pando command needs: to open a keyspace, and to read its revision or one count of its keys. */
+static bool is_for_any_client(const struct key_request *q)
+{
+	struct rt_reader r = rt_reader_of(q->body.p, q->body.len);
+	struct keys_txn_request request;
+	struct keys_op op;
+	struct keys_range range;
+	if (q->header->op != WIRE_OP_PANDO_KEYS_READ)
+		return q->header->op == WIRE_OP_PANDO_KEYS_OPEN;
+	if (keys_txn_request_decode(&r, &request) != 0 || request.txn.compares.count > 0 ||
+		request.txn.failure.count > 0 || request.txn.success.count > 1)
+		return false;
+	if (request.txn.success.count <= 0)
+		return true;
+	r = rt_reader_of_vec(request.txn.success);
+	if (keys_op_decode(&r, &op) != 0 || op.kind != KEYS_OP_KIND_RANGE || op.guards.count > 0)
+		return false;
+	r = rt_reader_of(op.body.p, op.body.len);
+	return keys_range_decode(&r, &range) == 0 && range.flags == KEYS_RANGE_FLAG_COUNT_ONLY &&
+	       range.revision == 0;
+}
+
 /* False, after the answer, for a request that this connection may not send or that names no keyspace. */
 static bool admit(struct srv *s, struct srv_conn *c, struct key_request *q, enum served *ret_served)
 {
 	const struct wire_request_header *h = q->header;
 	struct rt_reader r = rt_reader_of(q->body.p, q->body.len);
 	/* A delegated request has found a carrier. */
-	bool is_offered = c->for_caller ? c->carrier == NULL : h->op == WIRE_OP_PANDO_KEYS_OPEN;
+	bool is_offered = c->for_caller ? c->carrier == NULL : is_for_any_client(q);
 	if (is_offered && keys_space_decode(&r, &q->space) == 0 && keyspace_is_valid(&q->space))
 		return true;
 	*ret_served = c->writes_count > 0 ? WAIT_WRITES : SERVED;
@@ -377,11 +399,10 @@ enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_
 	enum served served = SERVED;
 	if (!admit(s, c, &q, &served))
 		return served;
-	if (c->for_caller) {
-		if (c->keys == NULL)
-			conn_keys_begin(s, c);
+	if (c->keys == NULL && (c->for_caller || h->op == WIRE_OP_PANDO_KEYS_READ))
+		conn_keys_begin(s, c);
+	if (c->for_caller)
 		c->keys_api = q.space.dialect == KEYS_DIALECT_ETCD ? "etcd" : "consul";
-	}
 	if (op_def(h->op)->route != OP_ROUTE_WRITE)
 		return serve_locally(s, c, &q, frame_bytes, view);
 

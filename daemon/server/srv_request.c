@@ -1,6 +1,7 @@
 /* Requests: which of them enter the log, which are answered here, and in what order. */
 #include "daemon/server/srv_int.h"
 
+#include "daemon/state/keys/keyspace.h"
 #include "schema/runtime/rt_mem.h"
 
 /* A write that every release knows. */
@@ -201,6 +202,14 @@ void propose_outcome(struct srv *s, struct srv_conn *c, const struct wire_reques
 	propose_write(s, c, h, number, WIRE_OP_ERROR, outcome, outcome.len);
 }
 
+/* Only the values of keys may take a frame above jute.maxbuffer. */
+static bool is_too_long(const struct srv *s, struct rt_slice body)
+{
+	uint64_t bytes = WIRE_REQUEST_HEADER_BYTES + WIRE_WRITE_NUMBER_BYTES + (uint64_t)body.len;
+	return bytes > s->config.frame_bytes &&
+	       bytes - keyspace_multi_value_bytes(body) > s->config.frame_bytes;
+}
+
 /* A numbered write: what this server refuses enters the log too, as the refusal that it is, since the number is used
  * up by whatever its answer is. */
 static enum served serve_numbered(
@@ -226,6 +235,10 @@ static enum served serve_numbered(
 	} else if (!weight.decodes) {
 		request_note_undecodable(s, c, h->op);
 		refusal.err = ZK_MARSHALLING_ERROR;
+	} else if (h->op == WIRE_OP_MULTI && is_too_long(s, body)) {
+		conn_notice(s, c, "request refused: longer than jute.maxbuffer; length", body.len,
+			NOTICE_WARN);
+		refusal.err = ZK_BAD_ARGUMENTS;
 	} else if (weight.limit != COST_WITHIN_LIMITS) {
 		refusal.err = request_refuse_costly(s, c, weight.limit);
 	} else if (growth_is_refused(s, c, h->op, body, weight.memory)) {

@@ -147,9 +147,21 @@ static int create_ancestors(const struct op_context *c, const struct wire_create
 	return ZK_OK;
 }
 
+/* As in a put, a key's directories take the ACL of the node above them, and so does a key that is given none. */
+static void inherit_acls(const struct op_context *c, struct wire_create_parents_request *q)
+{
+	if (!state_path_valid(q->node.path))
+		return;
+	q->parent_acl = state_node_acl(c->s, state_find_nearest(c->s, q->node.path));
+	if (q->node.acl.count == 0)
+		q->node.acl = q->parent_acl;
+}
+
 int txn_create_parents(const struct op_context *c, struct write *w)
 {
-	const struct wire_create_parents_request *q = &w->q.parents;
+	struct wire_create_parents_request request = w->q.parents, *q = &request;
+	if (c->key_attributes != NULL)
+		inherit_acls(c, q);
 	const struct wire_create_ttl_request *node = &q->node;
 	if (q->parent_flags != WIRE_CREATE_MODE_PERSISTENT &&
 		q->parent_flags != WIRE_CREATE_MODE_CONTAINER)

@@ -392,7 +392,8 @@ static void send_ping(struct cl *cl)
 /* A request that this server would close the connection for. */
 static bool too_long(const struct cl *cl, const struct cl_request *r)
 {
-	return cl->frame_bytes != 0 && r->body_len + FRAME_ROOM - 4 > cl->frame_bytes;
+	return cl->frame_bytes != 0 &&
+	       !keys_frame_fits(r->body_len + FRAME_ROOM - 4, r->value_bytes, cl->frame_bytes);
 }
 
 /* A request that this server is known not to understand. */

@@ -3,7 +3,10 @@
 
 #include "libclient/core/cl_int.h"
 
-enum { KNOWN_FLAGS = PANDO_WITH_DATA | PANDO_WITH_ACL | PANDO_NEWEST_FIRST | PANDO_PARTIAL };
+enum {
+	KNOWN_FLAGS = PANDO_WITH_DATA | PANDO_WITH_ACL | PANDO_NEWEST_FIRST | PANDO_PARTIAL |
+		      PANDO_WITH_KEYS
+};
 
 static int history_request_new(const struct cl_config *config, int32_t op, size_t len,
 	struct cl_request **ret, struct rt_writer *ret_w)

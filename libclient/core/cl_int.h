@@ -94,6 +94,7 @@ struct cl_request {
 	uint16_t tries;
 	uint8_t watch_kind; /* enum watch_kind */
 	uint32_t body_len;
+	uint32_t value_bytes; /* of those, the values of keys */
 	uint32_t page_len; /* of the whole body if it asks for a page (cl_page.c); otherwise 0 */
 	uint32_t bytes;  /* counted against queue_bytes */
 	uint8_t frame[]; /* FRAME_ROOM, then the body */
@@ -112,6 +113,10 @@ static inline uint32_t newer_op(int32_t op)
 /* A request with room for a body of `len` bytes, which *w then writes. */
 int request_new(const struct cl_config *config, int32_t op, size_t len, struct cl_request **ret,
 	struct rt_writer *ret_w);
+
+/* The same, where so many of those bytes are values of keys, which do not count against the limit. */
+int request_with_values(const struct cl_config *config, int32_t op, size_t len, size_t value_bytes,
+	struct cl_request **ret, struct rt_writer *ret_w);
 
 /* Ends it: takes it out of all lists, calls back and frees it. An identity stays, when the server takes it.
  * */
@@ -405,6 +410,11 @@ void lease_leave(struct cl *cl);
 
 /* A Stat as the caller gets it. */
 void reply_stat(const struct cl *cl, const struct wire_stat *s, struct pando_stat *ret);
+
+/* cl_keys.c: whether a frame of so many bytes, with those values, is within a limit. */
+bool keys_frame_fits(size_t bytes, size_t value_bytes, size_t limit);
+/* Sets the result and the number of a reply about a keyspace. False if it is malformed. */
+bool keys_reply(struct rt_reader *body, int32_t op, struct pando_reply *reply);
 
 /* cl_page.c: chooses the form in which a page is requested from this server. */
 void page_prepare(const struct cl *cl, struct cl_request *r);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "libclient/core/cl_int.h"
+#include "schema/keys_gen.h"
 
 struct bytes {
 	uint8_t *p;
@@ -17,6 +18,7 @@ struct pando_multi {
 	int err; /* the first that was met */
 	bool reads, writes;
 	struct bytes bytes;
+	size_t value_bytes; /* of those, the values of keys */
 	int32_t *ops;
 	uint32_t count, ops_cap;
 	struct bytes compares;
@@ -54,10 +56,10 @@ static int fail(struct pando_multi *m, int err)
 
 /* Makes b longer by `len` bytes, which *ret_w then writes. */
 static int bytes_grow(
-	const struct cl_config *config, struct bytes *b, size_t len, struct rt_writer *ret_w)
+	const struct pando_multi *m, struct bytes *b, size_t len, struct rt_writer *ret_w)
 {
 	size_t need = b->len + len;
-	if (need > config->request_bytes)
+	if (need > m->config->request_bytes + m->value_bytes)
 		return PANDO_TOO_LARGE;
 	if (need > b->cap) {
 		uint8_t *p = cl_resize(b->p, need * 2);
@@ -74,7 +76,7 @@ static int bytes_grow(
 /* Room for an operation with a record of `len` bytes, and its header before it. */
 static int op_add(struct pando_multi *m, int32_t op, size_t len, struct rt_writer *ret_w)
 {
-	int err = bytes_grow(m->config, &m->bytes, WIRE_MULTI_HEADER_BYTES + len, ret_w);
+	int err = bytes_grow(m, &m->bytes, WIRE_MULTI_HEADER_BYTES + len, ret_w);
 	if (err != 0)
 		return err;
 	if (m->count == m->ops_cap) {
@@ -267,6 +269,70 @@ int pando_multi_raise(
 	return fail(m, err);
 }
 
+static int value_get(struct pando_multi *m, const void *data, size_t len, struct rt_slice *ret)
+{
+	if (data == NULL && len != 0)
+		return PANDO_INVALID;
+	if (len > m->config->request_bytes + KEYS_REQUEST_BYTES - m->value_bytes)
+		return PANDO_TOO_LARGE;
+	m->value_bytes += len;
+	*ret = rt_slice_of(data, len);
+	return 0;
+}
+
+static int attributes_add(
+	struct pando_multi *m, struct rt_slice path, const struct pando_key_attributes *attributes)
+{
+	struct rt_writer w;
+	struct keys_attributes_request b = { path, (int64_t)WIRE_OWNER_KEPT, 0 };
+	if (attributes != NULL)
+		b = (struct keys_attributes_request){ path, attributes->owner, attributes->flags };
+	int err = op_add(m, WIRE_OP_PANDO_KEYS_ATTRIBUTES, keys_attributes_request_size(&b), &w);
+	if (err == 0)
+		keys_attributes_request_encode(&w, &b);
+	return err;
+}
+
+int pando_multi_create_key(struct pando_multi *m, const char *path, const void *data,
+	size_t data_len, const struct pando_acl *acl, const struct pando_key_attributes *attributes)
+{
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	struct create_body node;
+	int err = create_get(&node, m->config, path, &(struct pando_node){ .acl = acl });
+	if (err != 0)
+		return fail(m, err);
+	if (acl == NULL) /* the server takes an empty one for the parent's */
+		node.with_ttl.acl = (struct rt_vec){ 0 };
+	const struct create_body parents = { .plain.data = rt_slice_str("") };
+	err = value_get(m, data, data_len, &node.with_ttl.data)
+		      ?: parents_add(m, &node, &parents)
+			 ?: attributes_add(m, node.with_ttl.path, attributes);
+	create_done(&node);
+	m->writes = true;
+	return fail(m, err);
+}
+
+int pando_multi_set_key(struct pando_multi *m, const char *path, const void *data, size_t data_len,
+	int version, const struct pando_key_attributes *attributes)
+{
+	if (m == NULL)
+		return PANDO_NO_MEMORY;
+	struct temp t;
+	struct rt_writer w;
+	struct wire_set_data_request b = { .version = version };
+	int err = path_get(&t, m->config, path, &b.path) ?: value_get(m, data, data_len, &b.data);
+	if (err == 0)
+		err = op_add(m, WIRE_OP_SET_DATA, wire_set_data_request_size(&b), &w);
+	if (err == 0) {
+		wire_set_data_request_encode(&w, &b);
+		err = attributes_add(m, b.path, attributes);
+	}
+	temp_done(&t);
+	m->writes = true;
+	return fail(m, err);
+}
+
 static int read_add(struct pando_multi *m, int32_t op, const char *path)
 {
 	if (m == NULL)
@@ -316,7 +382,7 @@ static int compare_add(struct pando_multi *m, const char *path, enum pando_relat
 	b->relation = (uint8_t)relation;
 	int err = path_get(&t, m->config, path, &b->path);
 	if (err == 0)
-		err = bytes_grow(m->config, &m->compares, wire_compare_size(b), &w);
+		err = bytes_grow(m, &m->compares, wire_compare_size(b), &w);
 	if (err == 0) {
 		wire_compare_encode(&w, b);
 		m->compare_count++;
@@ -421,9 +487,12 @@ int cl_make_multi(
 		len += WIRE_MULTI_HEADER_BYTES + wire_if_request_size(&branch);
 	struct rt_writer w;
 	struct cl_request *r;
-	err = request_new(config, parts.reads ? WIRE_OP_MULTI_READ : WIRE_OP_MULTI, len, &r, &w);
+	err = request_with_values(config, parts.reads ? WIRE_OP_MULTI_READ : WIRE_OP_MULTI, len,
+		m->value_bytes, &r, &w);
 	if (err != 0)
 		return err;
+	if (has_op(m, WIRE_OP_PANDO_KEYS_ATTRIBUTES))
+		r->needs = PANDO_KEYSPACES;
 	if (parts.conditional) {
 		wire_multi_header_encode(
 			&w, &(struct wire_multi_header){ .type = WIRE_OP_PANDO_IF, .err = -1 });

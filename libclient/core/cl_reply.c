@@ -231,6 +231,9 @@ static bool get_single(
 			return false;
 		reply->number = terminated.timeout_ms;
 		return true;
+	case WIRE_OP_PANDO_KEYS_OPEN:
+	case WIRE_OP_PANDO_KEYS_READ:
+		return keys_reply(&b->r, op, reply);
 	case WIRE_OP_PANDO_HISTORY_STATUS:
 	case WIRE_OP_PANDO_HISTORY_CHANGES:
 	case WIRE_OP_PANDO_HISTORY_NODES: /* for cl_history_decode */
@@ -294,16 +297,21 @@ static bool get_branch(struct body *b, const struct cl_parts *parts, struct pand
 
 static bool get_parts(struct body *b, struct cl_parts *parts, struct pando_reply *reply)
 {
-	uint32_t first = 0, count = parts->count;
+	uint32_t first = 0, count = parts->count, given = 0;
 	if (parts->conditional && !get_branch(b, parts, reply, &first, &count))
 		return false;
 	for (uint32_t i = 0; i < count; i++) {
-		struct pando_reply *one = &parts->reply[i];
+		struct pando_reply *one = &parts->reply[given];
 		*one = (struct pando_reply){ .zxid = reply->zxid };
 		if (!get_part(b, &parts->part[first + i], one))
 			return false;
 		if (reply->result == 0 && !parts->reads && !parts->conditional)
 			reply->result = one->result;
+		/* To the caller, a write of a key and its attributes are one operation. */
+		if (given == 0 || parts->part[first + i].op != WIRE_OP_PANDO_KEYS_ATTRIBUTES)
+			given++;
+		else if (one[-1].result == PANDO_OK)
+			one[-1].result = one->result;
 	}
 	struct wire_multi_header h;
 	if (wire_multi_header_decode(&b->r, &h) != 0 || !h.done)
@@ -313,7 +321,7 @@ static bool get_parts(struct body *b, struct cl_parts *parts, struct pando_reply
 		return true;
 	}
 	reply->parts = parts->reply;
-	reply->parts_count = count;
+	reply->parts_count = given;
 	return true;
 }
 

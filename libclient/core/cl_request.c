@@ -98,7 +98,13 @@ static bool reads(int32_t op)
 int request_new(const struct cl_config *config, int32_t op, size_t len, struct cl_request **ret,
 	struct rt_writer *ret_w)
 {
-	if (len > config->request_bytes - WIRE_REQUEST_HEADER_BYTES)
+	return request_with_values(config, op, len, 0, ret, ret_w);
+}
+
+int request_with_values(const struct cl_config *config, int32_t op, size_t len, size_t value_bytes,
+	struct cl_request **ret, struct rt_writer *ret_w)
+{
+	if (!keys_frame_fits(WIRE_REQUEST_HEADER_BYTES + len, value_bytes, config->request_bytes))
 		return PANDO_TOO_LARGE;
 	struct cl_request *r = cl_alloc(sizeof *r + FRAME_ROOM + len);
 	if (r == NULL)
@@ -107,6 +113,7 @@ int request_new(const struct cl_config *config, int32_t op, size_t len, struct c
 		.op = op,
 		.timeout_ms = config->request_timeout_ms,
 		.body_len = (uint32_t)len,
+		.value_bytes = (uint32_t)value_bytes,
 		.bytes = (uint32_t)(sizeof *r + FRAME_ROOM + len),
 	};
 	rt_list_init(&r->in);

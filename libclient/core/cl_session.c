@@ -361,7 +361,8 @@ static unsigned announced_features(const struct wire_connect_extension *e)
 	return (bits & WIRE_FEATURE_PAGES ? PANDO_PAGES : 0u) |
 	       (bits & WIRE_FEATURE_TRANSACTIONS ? PANDO_TRANSACTIONS : 0u) |
 	       (bits & WIRE_FEATURE_GRACE ? PANDO_GRACE : 0u) |
-	       (bits & WIRE_FEATURE_HISTORY ? PANDO_HISTORY : 0u);
+	       (bits & WIRE_FEATURE_HISTORY ? PANDO_HISTORY : 0u) |
+	       (bits & WIRE_FEATURE_KEYSPACES ? PANDO_KEYSPACES : 0u);
 }
 
 static void take_session(struct cl *cl, const struct wire_connect_response *a,

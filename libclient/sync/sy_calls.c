@@ -272,6 +272,40 @@ int pando_terminate_session_async(struct pando *c, int64_t session_id, bool now,
 	return err ?: call_start(c, r, timeout_ms, done, arg);
 }
 
+int pando_keyspace_open(struct pando *c, const char *root, enum pando_dialect dialect,
+	int64_t min_revision, int timeout_ms, struct pando_reply **ret_reply)
+{
+	struct cl_request *r;
+	int err = may_wait(c, ret_reply)
+			  ?: cl_make_keyspace_open(&c->config, root, dialect, min_revision, &r);
+	return err ?: call_wait(c, r, timeout_ms, ret_reply);
+}
+
+int pando_keyspace_open_async(struct pando *c, const char *root, enum pando_dialect dialect,
+	int64_t min_revision, int timeout_ms, pando_done_fn *done, void *arg)
+{
+	struct cl_request *r;
+	int err = started(c) ?: cl_make_keyspace_open(&c->config, root, dialect, min_revision, &r);
+	return err ?: call_start(c, r, timeout_ms, done, arg);
+}
+
+int pando_keyspace_query(struct pando *c, const char *root, enum pando_dialect dialect,
+	enum pando_keyspace_figure figure, int timeout_ms, struct pando_reply **ret_reply)
+{
+	struct cl_request *r;
+	int err = may_wait(c, ret_reply)
+			  ?: cl_make_keyspace_query(&c->config, root, dialect, figure, &r);
+	return err ?: call_wait(c, r, timeout_ms, ret_reply);
+}
+
+int pando_keyspace_query_async(struct pando *c, const char *root, enum pando_dialect dialect,
+	enum pando_keyspace_figure figure, int timeout_ms, pando_done_fn *done, void *arg)
+{
+	struct cl_request *r;
+	int err = started(c) ?: cl_make_keyspace_query(&c->config, root, dialect, figure, &r);
+	return err ?: call_start(c, r, timeout_ms, done, arg);
+}
+
 int pando_history_purge(
 	struct pando *c, const char *path, int timeout_ms, struct pando_reply **ret_reply)
 {

@@ -298,7 +298,7 @@ def answer_multi(r):
             results.append((15, (r.text(), r.stat())))
         elif kind in (5, OPS["raise"]):
             results.append((kind, r.stat()))
-        elif kind in (2, 13, 501, 503):
+        elif kind in (2, 13, 501, 503, 1111):
             results.append((kind, None))
         elif kind == OPS["if"] and not results:
             results.append((kind, (r.i32(), r.i32())))

@@ -74,7 +74,7 @@ LAYERS = {
         ANY_SYSTEM,
     ),
     "daemon/api/": (
-        FLOOR + ["daemon/port/", "daemon/http/http.h", "daemon/os/os_json.h", "daemon/state/view.h", WIRE],
+        FLOOR + ["daemon/port/", "daemon/http/http.h", "daemon/os/os_json.h", "daemon/state/view.h", WIRE, KEYS],
         ANY_SYSTEM,
     ),
     "daemon/audit/audit_thread.": (THREAD + ["config.h"], ANY_SYSTEM),
@@ -85,14 +85,14 @@ LAYERS = {
     "daemon/page/": (FLOOR + ["daemon/http/http.h", "daemon/page/page_files.h"], PURE_HEADERS),
     "daemon/run/": (FLOOR + ["daemon/", WIRE, DISK, PEER, "config.h"], ANY_SYSTEM),
     "libclient/include/": (["pando/"], PURE_HEADERS_AND_STDLIB | {"event2/event.h"}),
-    "libclient/core/": (FLOOR + ["pando/pando.h", "pando/history.h", WIRE], PURE_HEADERS_AND_STDLIB),
+    "libclient/core/": (FLOOR + ["pando/pando.h", "pando/history.h", WIRE, KEYS], PURE_HEADERS_AND_STDLIB),
     "libclient/tls/": (["common/", "pando/pando.h"], ANY_SYSTEM),
     "libclient/loop/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/tls/"], ANY_SYSTEM),
     "libclient/sync/": (FLOOR + ["pando/pando.h", "libclient/core/", "libclient/loop/"], ANY_SYSTEM),
     "recipes/": (["common/", "pando/"], ANY_SYSTEM),
     "tools/config_file/": (FLOOR + ["tools/pando/cli/text.h"], ANY_SYSTEM),
     "tools/": (
-        FLOOR + ["tools/pando/", "tools/config_file/config_file.h", "pando/", "libclient/tls/", "config.h"],
+        FLOOR + ["tools/pando/", "tools/config_file/config_file.h", "pando/", "libclient/tls/", "config.h", KEYS],
         ANY_SYSTEM,
     ),
 }
@@ -147,7 +147,7 @@ PURE_ARCHIVES = {
     "state": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors"],
     "server": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors", "state"],
     "node": ["rt", "text", "policy", "base", "wire", "disk", "peer", "errors", "raft", "state", "server"],
-    "client_core": ["rt", "text", "past_decode", "wire", "errors"],
+    "client_core": ["rt", "text", "past_decode", "wire", "keys", "errors"],
 }
 # Of that archive's symbols only those that these headers declare.
 FACES = {("server", "state"): ["daemon/state/view.h", "daemon/state/op_table.h", KEYSPACE]}

@@ -8,6 +8,14 @@
 
 #include <pando/types.h>
 
+/* What a node is to its keyspace. Only a query with PANDO_WITH_KEYS says so. */
+enum pando_key_role {
+	PANDO_ROLE_NONE = 0,
+	PANDO_ROLE_KEY = 1,
+	PANDO_ROLE_DIRECTORY = 2, /* the root too */
+	PANDO_ROLE_RESERVED = 3   /* a lease or a lock delay, or the directory of those */
+};
+
 /* A node as it was. */
 struct pando_past_node {
 	const char *path;
@@ -19,6 +27,9 @@ struct pando_past_node {
 	bool unreadable; /* the caller lacks READ: the rest is zero, and descendants are left out */
 	unsigned
 		unknown; /* bits of enum pando_unknown; only with PANDO_PARTIAL, or in a purged change */
+	enum pando_key_role key_role;
+	bool lease_ended; /* of a key: the lease that its ephemeral_owner stands for has ended since */
+	uint64_t key_flags; /* of a key: Consul's Flags */
 };
 
 /* What the history does not know of a node at a zxid. */

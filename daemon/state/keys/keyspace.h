@@ -116,6 +116,8 @@ struct rt_slice keyspace_scan_readers(const struct keyspace_scan *scan);
 const struct znode *keyspace_leases(const struct keyspace *ks);
 /* The znode of a lease, on which reading it needs READ; NULL if there is no such lease. ks may be NULL. */
 const struct znode *keyspace_lease_node(const struct keyspace *ks, int64_t id);
+/* Whether the lease still exists whose keys have this ephemeral owner. */
+bool keyspace_has_owner(const struct keyspace *ks, int64_t owner);
 /* The lease of such a znode, with an empty list of keys. wall_ms: the reader's clock, for remaining_ms. */
 struct keys_lease_state keyspace_lease_state(
 	const struct keyspace *ks, const struct znode *lease, int64_t wall_ms);
@@ -131,6 +133,9 @@ struct keyspace_txn_facts {
 };
 /* Takes O(n log n) of its operations. A transaction with puts or deletes gets PAST_IN_WRITE for a past range. */
 struct keyspace_txn_facts keyspace_txn_check(const struct keys_txn_request *q);
+
+/* The data of a multi's writes that a KEYS_ATTRIBUTES follows, and that therefore succeed only as values of keys. */
+uint64_t keyspace_multi_value_bytes(struct rt_slice body);
 
 /* Whether the comparison holds for one key of its span. pair: NULL if the span has none. */
 bool keyspace_compare_holds(const struct keys_compare *q, const struct keys_pair *pair);

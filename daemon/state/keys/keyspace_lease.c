@@ -159,6 +159,11 @@ const struct znode *keyspace_lease_node(const struct keyspace *ks, int64_t id)
 	return l != NULL ? tree_at(ks->state, l->node) : NULL;
 }
 
+bool keyspace_has_owner(const struct keyspace *ks, int64_t owner)
+{
+	return lease_find_owner(ks, owner) != NULL;
+}
+
 /* As just after a renewal. */
 static struct keys_lease_state state_of(const struct znode *lease)
 {

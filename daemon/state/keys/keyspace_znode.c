@@ -34,7 +34,7 @@ static int take_attributes(const struct op_context *c, const struct keyspace *ks
 {
 	const struct keys_attributes_request *q = c->key_attributes;
 	bool is_consul = ks->stored.dialect == KEYS_DIALECT_CONSUL;
-	if (q == NULL)
+	if (q == NULL || q->owner == (int64_t)WIRE_OWNER_KEPT)
 		return ZK_OK;
 	if (q->user_flags != 0 && !is_consul)
 		return cost_refuse(c, COST_KEY_ATTRIBUTES);
@@ -147,5 +147,7 @@ int keyspace_judge_op(const struct op_context *c, const struct znode *n, int32_t
 int op_keys_attributes(const struct op_context *c, struct write *w)
 {
 	const struct znode *n = state_find(c->s, w->q.path);
-	return n != NULL && znode_is_key(n) ? ZK_OK : cost_refuse(c, COST_KEY_ATTRIBUTES);
+	bool keeps = w->q.keys_attributes.owner == (int64_t)WIRE_OWNER_KEPT;
+	bool fits = n != NULL && (znode_is_key(n) || (keeps && part_holds_keys(znode_part(n))));
+	return fits ? ZK_OK : cost_refuse(c, COST_KEY_ATTRIBUTES);
 }

@@ -39,7 +39,9 @@ enum pando_history_flag {
 	PANDO_NEWEST_FIRST = 4,
 	/* Mark what is unknown instead of failing: for nodes, and with PANDO_NEWEST_FIRST. A server before release
 	 * 0.3.0 answers PANDO_BAD_ARGUMENTS. */
-	PANDO_PARTIAL = 8
+	PANDO_PARTIAL = 8,
+	/* Say what nodes are to their keyspaces. A server without PANDO_KEYSPACES may answer PANDO_BAD_ARGUMENTS. */
+	PANDO_WITH_KEYS = 16
 };
 
 /* Set `size` to sizeof the struct, and whatever is not needed to zero. */

@@ -325,7 +325,8 @@ enum pando_feature {
 	PANDO_PAGES = 8,         /* children in order and in pages */
 	PANDO_TRANSACTIONS = 16, /* recursive creates and deletes, conditional transactions */
 	PANDO_GRACE = 32,        /* a short grace period after a closed connection */
-	PANDO_HISTORY = 64       /* queries about past changes */
+	PANDO_HISTORY = 64,      /* queries about past changes */
+	PANDO_KEYSPACES = 128    /* the trees under etcd's and Consul's APIs */
 };
 /* Bits of enum pando_feature for the server that the client is connected to, or was last. */
 unsigned pando_features(struct pando *c);
@@ -532,6 +533,29 @@ int pando_terminate_session(struct pando *c, int64_t session_id, bool now, int t
 int pando_terminate_session_async(struct pando *c, int64_t session_id, bool now, int timeout_ms,
 	pando_done_fn *done, void *arg);
 
+/* --- keyspaces -------------------------------------------------------------------------------- */
+
+enum pando_dialect { PANDO_DIALECT_ETCD = 1, PANDO_DIALECT_CONSUL = 2 };
+
+/* Creates a keyspace unless it exists, and raises its revision to at least min_revision. Reply: number, the revision.
+ * PANDO_NODE_EXISTS: the path cannot be the root of such a keyspace. PANDO_NOT_EMPTY: the revision is lower, and there
+ * are keys. PANDO_UNIMPLEMENTED: the server lacks PANDO_KEYSPACES. */
+int pando_keyspace_open(struct pando *c, const char *root, enum pando_dialect dialect,
+	int64_t min_revision, int timeout_ms, struct pando_reply **ret_reply);
+int pando_keyspace_open_async(struct pando *c, const char *root, enum pando_dialect dialect,
+	int64_t min_revision, int timeout_ms, pando_done_fn *done, void *arg);
+
+enum pando_keyspace_figure {
+	PANDO_KEYSPACE_REVISION = 0,
+	PANDO_KEYSPACE_KEYS = 1 /* their number; needs PANDO_READ on all of them */
+};
+
+/* Reply: number. A keyspace that has yet to be created is empty, at revision 1. Results as above. */
+int pando_keyspace_query(struct pando *c, const char *root, enum pando_dialect dialect,
+	enum pando_keyspace_figure figure, int timeout_ms, struct pando_reply **ret_reply);
+int pando_keyspace_query_async(struct pando *c, const char *root, enum pando_dialect dialect,
+	enum pando_keyspace_figure figure, int timeout_ms, pando_done_fn *done, void *arg);
+
 /* --- several operations that are one ---------------------------------------------------------- */
 
 /* All of them are applied, or none. The functions copy what they are given; one that fails
@@ -553,6 +577,21 @@ int pando_multi_check(struct pando_multi *m, const char *path, int version);
  * Only pandod has it, from feature version 4; to others the whole multi is a PANDO_MARSHALLING_ERROR. */
 int pando_multi_raise(
 	struct pando_multi *m, const char *path, int version, int aversion, int sequence);
+
+/* For programs that restore or copy a keyspace; see pando_keyspace_open(3). A server without PANDO_KEYSPACES gives
+ * PANDO_UNIMPLEMENTED, and a path outside a keyspace PANDO_BAD_ARGUMENTS. Values do not count against the limit of
+ * a request, which may have up to 1,638,400 bytes with them. */
+struct pando_key_attributes {
+	int64_t owner;  /* the ephemeral_owner of the keys of a lease that still exists; 0 for none */
+	uint64_t flags; /* Consul's */
+};
+/* Creates a key or a directory, and the directories above it, which take the ACL of their parent. So does the node if
+ * `acl` is NULL. `attributes` is NULL for none. Reply: path, stat. */
+int pando_multi_create_key(struct pando_multi *m, const char *path, const void *data,
+	size_t data_len, const struct pando_acl *acl, const struct pando_key_attributes *attributes);
+/* With NULL for `attributes` the key keeps its own. Reply: stat. */
+int pando_multi_set_key(struct pando_multi *m, const char *path, const void *data, size_t data_len,
+	int version, const struct pando_key_attributes *attributes);
 
 /* A multi of only these two is many reads in one: each has an outcome of its own. ZooKeeper since 3.6.
  * They can be mixed with the others in a conditional multi only. */

@@ -1,0 +1,120 @@
+/* Requests about a keyspace as a whole (schema/keys.def), and their replies. */
+#include "libclient/core/cl_int.h"
+#include "schema/keys_gen.h"
+
+_Static_assert((int)PANDO_DIALECT_ETCD == KEYS_DIALECT_ETCD &&
+		       (int)PANDO_DIALECT_CONSUL == KEYS_DIALECT_CONSUL,
+	"they are sent as they are");
+
+bool keys_frame_fits(size_t bytes, size_t value_bytes, size_t limit)
+{
+	return bytes <= limit || (bytes - value_bytes <= limit && bytes <= KEYS_REQUEST_BYTES);
+}
+
+/* The space is good until temp_done, which is due in any case. */
+static int space_get(struct temp *t, const struct cl_config *config, const char *root,
+	enum pando_dialect dialect, struct keys_space *ret)
+{
+	*ret = (struct keys_space){ .dialect = (uint8_t)dialect };
+	int err = path_get(t, config, root, &ret->root);
+	bool is_known = dialect == PANDO_DIALECT_ETCD || dialect == PANDO_DIALECT_CONSUL;
+	return err == 0 && (!is_known || ret->root.len > KEYS_ROOT_BYTES) ? PANDO_INVALID : err;
+}
+
+int cl_make_keyspace_open(const struct cl_config *config, const char *root,
+	enum pando_dialect dialect, int64_t min_revision, struct cl_request **ret)
+{
+	struct temp t;
+	struct rt_writer w;
+	struct keys_open_request b = { .min_revision = min_revision };
+	int err = space_get(&t, config, root, dialect, &b.space);
+	if (err == 0)
+		err = request_new(
+			config, WIRE_OP_PANDO_KEYS_OPEN, keys_open_request_size(&b), ret, &w);
+	if (err == 0) {
+		keys_open_request_encode(&w, &b);
+		(*ret)->needs = PANDO_KEYSPACES;
+	}
+	temp_done(&t);
+	return err;
+}
+
+enum { COUNT_OP_BYTES = 128 };
+
+/* One operation, which counts all keys. */
+static struct rt_vec count_op(uint8_t room[COUNT_OP_BYTES])
+{
+	uint8_t range[COUNT_OP_BYTES];
+	const struct rt_slice zero = rt_slice_of("", 1);
+	struct rt_writer inner = rt_writer_of(range, sizeof range);
+	struct rt_writer w = rt_writer_of(room, COUNT_OP_BYTES);
+	keys_range_encode(&inner, &(struct keys_range){ .span = { zero, zero },
+					  .flags = KEYS_RANGE_FLAG_COUNT_ONLY });
+	keys_op_encode(&w, &(struct keys_op){ .kind = KEYS_OP_KIND_RANGE,
+				   .body = rt_slice_of(range, (size_t)(inner.p - range)) });
+	ASSERT(!inner.full && !w.full);
+	return (struct rt_vec){ room, (uint32_t)(w.p - room), 1 };
+}
+
+int cl_make_keyspace_query(const struct cl_config *config, const char *root,
+	enum pando_dialect dialect, enum pando_keyspace_figure figure, struct cl_request **ret)
+{
+	if ((unsigned)figure > PANDO_KEYSPACE_KEYS)
+		return PANDO_INVALID;
+	struct temp t;
+	struct rt_writer w;
+	uint8_t room[COUNT_OP_BYTES];
+	struct keys_txn_request b = { 0 };
+	if (figure == PANDO_KEYSPACE_KEYS)
+		b.txn.success = count_op(room);
+	int err = space_get(&t, config, root, dialect, &b.space);
+	if (err == 0)
+		err = request_new(
+			config, WIRE_OP_PANDO_KEYS_READ, keys_txn_request_size(&b), ret, &w);
+	if (err == 0) {
+		keys_txn_request_encode(&w, &b);
+		(*ret)->needs = PANDO_KEYSPACES;
+	}
+	temp_done(&t);
+	return err;
+}
+
+static bool get_count(struct rt_vec results, int64_t *ret)
+{
+	struct rt_reader r = rt_reader_of_vec(results);
+	struct keys_op_result op;
+	struct keys_range_result range;
+	if (keys_op_result_decode(&r, &op) != 0)
+		return false;
+	r = rt_reader_of(op.body.p, op.body.len);
+	if (keys_range_result_decode(&r, &range) != 0)
+		return false;
+	*ret = range.count;
+	return true;
+}
+
+bool keys_reply(struct rt_reader *body, int32_t op, struct pando_reply *reply)
+{
+	struct keys_header header;
+	struct keys_txn_result txn;
+	if (keys_header_decode(body, &header) != 0)
+		return false;
+	reply->number = header.revision;
+	switch (header.status) {
+	case KEYS_STATUS_OK:
+		return op == WIRE_OP_PANDO_KEYS_OPEN ||
+		       (keys_txn_result_decode(body, &txn) == 0 &&
+			       (txn.results.count <= 0 || get_count(txn.results, &reply->number)));
+	case KEYS_STATUS_ROOT_TAKEN:
+		reply->result = PANDO_NODE_EXISTS;
+		return true;
+	case KEYS_STATUS_NOT_EMPTY:
+		reply->result = PANDO_NOT_EMPTY;
+		return true;
+	case KEYS_STATUS_OLD_ENSEMBLE:
+		reply->result = PANDO_UNIMPLEMENTED;
+		return true;
+	default:
+		return false;
+	}
+}
