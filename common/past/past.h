@@ -48,6 +48,13 @@ enum past_ending {
 	PAST_ENDED_OTHERWISE, /* a cause that this version does not know */
 };
 
+/* Whether a node with this ephemeral owner looks like a key that has a lease. An ephemeral node whose name ends in =,
+ * of a session from server 127, does too; so this is for what is shown, and a plan goes by key_role. */
+bool past_looks_leased(const char *path, int64_t owner);
+
+/* The ephemeral owner of the keys of the lease whose node has this czxid. */
+int64_t past_lease_owner(int64_t czxid);
+
 /* PAST_NOT_ENDED for NULL, and for a change that is no deletion. */
 enum past_ending past_ending_of(const struct pando_change *change);
 
@@ -82,10 +89,10 @@ void past_put_duration(struct rt_buf *out, int64_t ms);
 /* One contender: it held the lock, holds it, waits for it, or left without ever holding it. */
 struct past_tenure {
 	const char *path;
-	bool shared; /* a reader */
-	bool held;   /* at some time */
-	int64_t session_id;
-	const void *data; /* what the contender calls itself; NULL for null */
+	bool shared;        /* a reader */
+	bool held;          /* at some time */
+	int64_t session_id; /* of a key, the ephemeral owner that stands for its lease */
+	const void *data;   /* what the contender calls itself; NULL for null */
 	size_t data_len;
 	const struct pando_change *joined;   /* NULL: before the first change given */
 	const struct pando_change *acquired; /* made it the holder; NULL: never, or as for joined */
@@ -105,9 +112,12 @@ size_t past_hidden_contenders(const struct pando_past_node *const *nodes, size_t
 /* Whether the path's last part is a contender's name, as Curator, kazoo and libpando-recipes make them. */
 bool past_is_contender(const char *path);
 
+/* Whether the node is a contender of etcd's locks and elections: a leased key that is named by its lease's id. */
+bool past_is_key_contender(const char *path, const struct pando_stat *stat);
+
 /* The contenders for the lock at `path`, in the order in which they joined. `changes` are all changes to its children
  * in some range, oldest first, and `nodes` are its children at the end of that range; other paths are ignored in both.
- * The result is for rt_free. */
+ * If the path is a key, they are the leases that held it, from its own changes. The result is for rt_free. */
 struct past_tenure *past_tenures(const char *path, const struct pando_change *const *changes,
 	size_t change_count, const struct pando_past_node *const *nodes, size_t node_count,
 	size_t *ret_count);
@@ -131,6 +141,8 @@ enum past_difference_bit {
 	PAST_DIFF_TYPE = 16,    /* persistent, container, TTL, or ephemeral and whose */
 	PAST_DIFF_HIDDEN = 32,  /* it may differ in something that the caller may not read */
 	PAST_DIFF_UNKNOWN = 64, /* it may differ in what the history does not know */
+	PAST_DIFF_ATTRIBUTES =
+		128, /* a key's lease or flags; with PAST_DIFF_DATA, since a put sets them */
 };
 
 struct past_difference {
@@ -169,6 +181,8 @@ enum past_action {
 	PAST_SKIP_BLOCKED,   /* an ephemeral node now has its path, or an ancestor's */
 	PAST_SKIP_UNKNOWN,   /* the history does not know all of its past, or of its children's */
 	PAST_SKIP_CHANGED,   /* of an undo: another has changed it since, or deleted its parent */
+	PAST_SKIP_LEASED,    /* it was a key whose lease has ended */
+	PAST_KEEP_LEASED,    /* it is a key with a lease that it did not have then */
 };
 
 struct past_step {
@@ -206,17 +220,29 @@ bool past_is_system_node(const char *path);
 bool past_needs_force(const struct past_plan *plan, const char *path);
 
 /* Plans the writes that turn `now` into `then`. Both need data and ACLs. Ephemeral nodes are never written, nor is
- * /zookeeper if `has_system_nodes`, which is false below a chroot. */
+ * /zookeeper if `has_system_nodes`, which is false below a chroot. Nor are the leases and lock delays of a keyspace,
+ * whose nodes need their key_role. */
 void past_plan_init(struct past_plan *plan, const struct past_state *then,
 	const struct past_state *now, bool has_system_nodes);
 void past_plan_done(struct past_plan *plan);
+
+/* Whether the step creates or sets a key, or creates a directory of a keyspace. It then also gives a key the lease and
+ * flags of `then`, and creates the directories above that are missing. */
+bool past_is_key_write(const struct past_step *step);
+
+/* Completes "PATH: ..." for the steps that name a leased key; NULL for the others. Static. */
+const char *past_action_reason(enum past_action action);
+
+/* Completes "PATH: ..." if a step was refused with this result because of its lease; otherwise NULL. Static. */
+const char *past_lease_refusal(const struct past_step *step, int result);
 
 /* A stable name for JSON and for people, such as "set-acl". Static. */
 const char *past_action_name(enum past_action action);
 
 /* ---- past_restore.c: running a plan beside other writers ---- */
 
-/* Whether this change, made by somebody else, stops a restore. Ephemeral nodes and /zookeeper do not count. */
+/* Whether this change, made by somebody else, stops a restore. Ephemeral nodes and /zookeeper do not count,
+ * nor does the coming and going of leases, leased keys and the directories of keys. */
 bool past_interferes(const struct pando_change *change, bool has_system_nodes);
 
 /* Takes one condition of a transaction: that this field of the node equals the value. */
@@ -227,6 +253,9 @@ typedef void past_guard_fn(void *arg, const char *path, enum pando_field field, 
  * Later ones can miss a new child of a node that stays, which is then as if it had been created just afterwards. */
 void past_guard_subtree(const char *path, const struct past_state *now, bool has_system_nodes,
 	int attempt, past_guard_fn *guard, void *arg);
+
+/* That leaves leased keys out, like ephemeral nodes. These are the conditions for those that the plan writes. */
+void past_guard_leased(const struct past_plan *plan, past_guard_fn *guard, void *arg);
 
 /* The conditions for one write, for an undo or a restore in several transactions: only what an earlier one of them
  * cannot have changed. */

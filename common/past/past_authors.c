@@ -24,7 +24,7 @@ bool past_parse_who(const char *text, struct past_who *ret)
 
 enum past_match past_match_who(const struct past_who *who, const struct pando_change *change)
 {
-	if (change->cause != PANDO_CAUSE_REQUEST)
+	if (change->cause != PANDO_CAUSE_REQUEST && change->cause != PANDO_CAUSE_LEASE_REVOKED)
 		return PAST_BY_OTHER;
 	if (who->session_id != 0)
 		return change->session_id == who->session_id ? PAST_BY_AUTHOR : PAST_BY_OTHER;
@@ -109,7 +109,9 @@ static struct past_author *author_of(
 void past_authors_add(struct past_authors *authors, const struct pando_change *change)
 {
 	const struct pando_fold *fold = change->fold;
-	bool is_written = past_interferes(change, false) &&
+	const struct pando_past_node *node = change->after != NULL ? change->after : change->before;
+	bool is_key = node != NULL && node->key_role == PANDO_ROLE_KEY;
+	bool is_written = (is_key || past_interferes(change, false)) &&
 			  bsearch(&change->path, authors->paths, authors->path_count,
 				  sizeof *authors->paths, by_text) != NULL;
 	/* Which nodes a fold of siblings has changed is unknown. */

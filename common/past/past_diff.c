@@ -60,8 +60,11 @@ unsigned past_compare(const struct pando_past_node *from, const struct pando_pas
 	const struct pando_stat *a = from->stat, *b = to->stat;
 	bool masked = past_is_masked(from) || past_is_masked(to);
 	unsigned what = same_data(from, to) ? 0 : PAST_DIFF_DATA;
-	if (a->ephemeral_owner != b->ephemeral_owner || a->container != b->container ||
-		a->ttl_ms != b->ttl_ms)
+	bool are_keys = from->key_role == PANDO_ROLE_KEY && to->key_role == PANDO_ROLE_KEY;
+	bool has_other_owner = a->ephemeral_owner != b->ephemeral_owner;
+	if (are_keys && (has_other_owner || from->key_flags != to->key_flags))
+		what |= PAST_DIFF_ATTRIBUTES | PAST_DIFF_DATA;
+	else if (has_other_owner || a->container != b->container || a->ttl_ms != b->ttl_ms)
 		what |= PAST_DIFF_TYPE;
 	if (!same_acl(from->acl, to->acl, masked))
 		return what | PAST_DIFF_ACL;

@@ -21,7 +21,9 @@ struct past_interim {
 /* What is known about one path of the diff. */
 struct entry {
 	size_t parent;
-	bool ignored;      /* a system node */
+	bool ignored; /* a system node, a lease or a lock delay */
+	bool left; /* a leased key that is not written, or a directory that only such keys need */
+	bool has_left_child, has_wanted_child;
 	bool pinned;       /* it is ephemeral now, or has an ephemeral descendant */
 	bool blocked;      /* it is ephemeral now, or has an ephemeral ancestor */
 	bool unknown;      /* it is within a subtree of which the history knows nothing */
@@ -43,7 +45,24 @@ struct planner {
 
 static bool is_ephemeral(const struct pando_past_node *node)
 {
-	return node != NULL && node->stat->ephemeral_owner != 0;
+	return node != NULL && node->stat->ephemeral_owner != 0 && node->key_role != PANDO_ROLE_KEY;
+}
+
+static bool has_role(const struct pando_past_node *node, enum pando_key_role role)
+{
+	return node != NULL && node->key_role == role;
+}
+
+static bool has_lost_lease(const struct past_difference *d)
+{
+	return has_role(d->from, PANDO_ROLE_KEY) && d->from->lease_ended;
+}
+
+/* To write it would take a lock from its holder. */
+static bool has_new_lease(const struct past_difference *d)
+{
+	int64_t owner = has_role(d->to, PANDO_ROLE_KEY) ? d->to->stat->ephemeral_owner : 0;
+	return owner != 0 && (d->from == NULL || d->from->stat->ephemeral_owner != owner);
 }
 
 static bool is_wanted(const struct past_difference *d)
@@ -68,6 +87,23 @@ bool past_needs_force(const struct past_plan *plan, const char *path)
 	return plan->deletes_root || (plan->write_count > 0 && strcmp(path, "/") == 0);
 }
 
+/* After its children. */
+static void link_keyspace_entry(struct planner *p, size_t i)
+{
+	const struct past_difference *d = &p->diff[i];
+	struct entry *e = &p->entries[i];
+	e->ignored |= has_role(d->from, PANDO_ROLE_RESERVED) ||
+		      has_role(d->to, PANDO_ROLE_RESERVED);
+	e->left = has_lost_lease(d) || has_new_lease(d) ||
+		  (has_role(d->from, PANDO_ROLE_DIRECTORY) && d->to == NULL && e->has_left_child &&
+			  !e->has_wanted_child);
+	e->pinned |= d->to != NULL && (e->left || has_role(d->to, PANDO_ROLE_RESERVED));
+	if (e->parent == NO_PARENT)
+		return;
+	p->entries[e->parent].has_left_child |= e->left;
+	p->entries[e->parent].has_wanted_child |= is_wanted(d) && !e->left;
+}
+
 static void link_entries(struct planner *p, bool has_system_nodes)
 {
 	for (size_t i = 0; i < p->count; i++) {
@@ -85,11 +121,12 @@ static void link_entries(struct planner *p, bool has_system_nodes)
 	}
 	for (size_t i = p->count; i-- > 0;) {
 		struct entry *e = &p->entries[i];
+		link_keyspace_entry(p, i);
 		e->pinned |= is_ephemeral(p->diff[i].to) || (e->frozen && p->diff[i].to != NULL);
 		if (e->parent == NO_PARENT)
 			continue;
 		p->entries[e->parent].pinned |= e->pinned;
-		p->entries[e->parent].has_sequence |= p->diff[i].from != NULL &&
+		p->entries[e->parent].has_sequence |= has_role(p->diff[i].from, PANDO_ROLE_NONE) &&
 						      is_sequential(p->diff[i].path);
 	}
 }
@@ -101,7 +138,7 @@ static void decide(struct planner *p, size_t i)
 	const struct past_difference *d = &p->diff[i];
 	struct entry *e = &p->entries[i];
 	const struct entry *parent = e->parent != NO_PARENT ? &p->entries[e->parent] : &none;
-	e->blocked = parent->blocked || is_ephemeral(d->to) || e->unknown ||
+	e->blocked = parent->blocked || is_ephemeral(d->to) || e->unknown || e->left ||
 		     (e->frozen && d->to == NULL);
 	e->deleted = d->to != NULL && !e->pinned &&
 		     (!is_wanted(d) || d->what & PAST_DIFF_TYPE || parent->deleted);
@@ -220,8 +257,10 @@ static void add_note(struct planner *p, size_t i)
 	if (e->frozen || past_unknown(d) & PANDO_UNKNOWN_CHILDREN) {
 		add_step(p, PAST_SKIP_UNKNOWN, i);
 		p->plan->unknown_count++;
-	} else if (d->what == 0)
+	} else if (d->what == 0 || (e->left && has_role(d->from, PANDO_ROLE_DIRECTORY)))
 		return;
+	else if (e->left)
+		add_step(p, has_new_lease(d) ? PAST_KEEP_LEASED : PAST_SKIP_LEASED, i);
 	else if (e->blocked && is_wanted(d))
 		add_step(p, PAST_SKIP_BLOCKED, i);
 	else if (is_ephemeral(d->to))
@@ -301,6 +340,30 @@ void past_plan_done(struct past_plan *plan)
 	rt_free(plan->counters);
 }
 
+bool past_is_key_write(const struct past_step *step)
+{
+	if (step->action == PAST_SET_DATA)
+		return has_role(step->now, PANDO_ROLE_KEY);
+	return step->action == PAST_CREATE && !has_role(step->then, PANDO_ROLE_NONE);
+}
+
+const char *past_action_reason(enum past_action action)
+{
+	if (action == PAST_SKIP_LEASED)
+		return "not restored, because its lease has ended";
+	return action == PAST_KEEP_LEASED
+		       ? "left as it is, because a lease holds it that it did not have then"
+		       : NULL;
+}
+
+const char *past_lease_refusal(const struct past_step *step, int result)
+{
+	if (result != PANDO_BAD_ARGUMENTS || !past_is_key_write(step) ||
+		step->then->stat->ephemeral_owner == 0)
+		return NULL;
+	return "its lease has just ended or is full, or its lock delay is not over";
+}
+
 const char *past_action_name(enum past_action action)
 {
 	static const char *const names[] = {
@@ -314,6 +377,8 @@ const char *past_action_name(enum past_action action)
 		[PAST_SKIP_BLOCKED] = "skip-blocked",
 		[PAST_SKIP_UNKNOWN] = "skip-unknown",
 		[PAST_SKIP_CHANGED] = "skip-changed",
+		[PAST_SKIP_LEASED] = "skip-leased",
+		[PAST_KEEP_LEASED] = "keep-leased",
 	};
 	return names[action];
 }

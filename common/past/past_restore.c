@@ -7,13 +7,18 @@
 static bool is_guarded(const struct pando_past_node *node, bool has_system_nodes)
 {
 	return node->stat->ephemeral_owner == 0 && node->unknown == 0 &&
+	       node->key_role != PANDO_ROLE_RESERVED &&
 	       !(has_system_nodes && past_is_system_node(node->path));
 }
 
 bool past_interferes(const struct pando_change *change, bool has_system_nodes)
 {
 	const struct pando_past_node *node = change->after != NULL ? change->after : change->before;
-	return node != NULL && is_guarded(node, has_system_nodes);
+	bool comes_or_goes = change->before == NULL || change->after == NULL;
+	if (node == NULL || (comes_or_goes && node->key_role == PANDO_ROLE_DIRECTORY))
+		return false;
+	return (!comes_or_goes && node->key_role == PANDO_ROLE_KEY) ||
+	       is_guarded(node, has_system_nodes);
 }
 
 /* The mzxid also tells a node from one that was deleted and created again. */
@@ -31,6 +36,14 @@ void past_guard_subtree(const char *path, const struct past_state *now, bool has
 		if (attempt == 0)
 			guard(arg, node->path, PANDO_FIELD_PZXID, node->stat->pzxid);
 	}
+}
+
+void past_guard_leased(const struct past_plan *plan, past_guard_fn *guard, void *arg)
+{
+	for (const struct past_step *step = plan->steps; step < plan->steps + plan->write_count;
+		step++)
+		if (step->now != NULL && step->now->stat->ephemeral_owner != 0)
+			past_guard_step(step, guard, arg);
 }
 
 /* A create guards itself, and a delete fails if there is a new child. */

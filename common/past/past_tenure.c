@@ -35,6 +35,14 @@ bool past_is_contender(const char *path)
 	return mark == RC_EXCLUSIVE || mark == RC_SHARED;
 }
 
+bool past_is_key_contender(const char *path, const struct pando_stat *stat)
+{
+	const char *name = strrchr(path, '/') + 1;
+	size_t digits = strspn(name, "0123456789abcdef");
+	return digits > 0 && strcmp(name + digits, "=") == 0 &&
+	       past_looks_leased(path, stat->ephemeral_owner);
+}
+
 const char *past_tenure_state(const struct past_tenure *t)
 {
 	if (t->ended != NULL)
@@ -62,16 +70,19 @@ size_t past_hidden_contenders(const struct pando_past_node *const *nodes, size_t
 	return hidden;
 }
 
-static bool contends(const struct replay *r, const char *path)
+static bool contends(const struct replay *r, const struct pando_past_node *node)
 {
+	const char *path = node->path;
 	size_t len = strcmp(r->path, "/") == 0 ? 0 : strlen(r->path);
 	return strrchr(path, '/') == path + len && memcmp(path, r->path, len) == 0 &&
-	       past_is_contender(path);
+	       (past_is_contender(path) || past_is_key_contender(path, node->stat));
 }
 
 static struct contender *add(struct replay *r, const struct pando_past_node *node)
 {
 	struct rc_place place = place_of(node->path);
+	if (past_is_key_contender(node->path, node->stat))
+		place = (struct rc_place){ .mark = RC_EXCLUSIVE, .number = node->stat->czxid };
 	struct contender *c = &r->all[r->count++];
 	*c = (struct contender){
 		.tenure = { .path = node->path,
@@ -136,12 +147,12 @@ static void add_earlier(struct replay *r, const struct pando_change *const *chan
 	for (size_t i = 0; i < change_count; i++) {
 		const struct pando_change *c = changes[i];
 		if (c->kind == PANDO_CHANGE_DELETED && c->before->stat->czxid < first_zxid &&
-			contends(r, c->path))
+			contends(r, c->before))
 			add(r, c->before);
 	}
 	for (size_t i = 0; i < node_count; i++) {
 		const struct pando_past_node *n = nodes[i];
-		if (!n->unreadable && n->stat->czxid < first_zxid && contends(r, n->path))
+		if (!n->unreadable && n->stat->czxid < first_zxid && contends(r, n))
 			add(r, n);
 	}
 	qsort(r->all, r->count, sizeof *r->all, by_number);
@@ -150,10 +161,54 @@ static void add_earlier(struct replay *r, const struct pando_change *const *chan
 	grant(r, NULL);
 }
 
+static int64_t lease_of(const char *path, const struct pando_past_node *node)
+{
+	bool is_leased = node != NULL && strcmp(node->path, path) == 0 &&
+			 past_looks_leased(path, node->stat->ephemeral_owner);
+	return is_leased ? node->stat->ephemeral_owner : 0;
+}
+
+static struct past_tenure holder_of(
+	const struct pando_past_node *key, const struct pando_change *acquired)
+{
+	return (struct past_tenure){ .path = key->path,
+		.held = true,
+		.session_id = key->stat->ephemeral_owner,
+		.data = key->data,
+		.data_len = key->data_len,
+		.joined = acquired,
+		.acquired = acquired };
+}
+
+/* A lock that is one key, as Consul's are, belongs to the key's lease, and has no queue. Returns how many held it. */
+static size_t key_tenures(const char *path, const struct pando_change *const *changes,
+	size_t change_count, const struct pando_past_node *now, struct past_tenure *ret)
+{
+	size_t count = 0;
+	for (size_t i = 0; i < change_count; i++) {
+		const struct pando_change *c = changes[i];
+		int64_t before = lease_of(path, c->before), after = lease_of(path, c->after);
+		if (before != 0 && count == 0)
+			ret[count++] = holder_of(c->before, NULL);
+		if (before != after && before != 0)
+			ret[count - 1].ended = c;
+		if (before != after && after != 0)
+			ret[count++] = holder_of(c->after, c);
+	}
+	if (count == 0 && lease_of(path, now) != 0)
+		ret[count++] = holder_of(now, NULL);
+	return count;
+}
+
 struct past_tenure *past_tenures(const char *path, const struct pando_change *const *changes,
 	size_t change_count, const struct pando_past_node *const *nodes, size_t node_count,
 	size_t *ret_count)
 {
+	struct past_tenure *tenures = rt_calloc(change_count + node_count + 1, sizeof *tenures);
+	*ret_count =
+		key_tenures(path, changes, change_count, node_count > 0 ? nodes[0] : NULL, tenures);
+	if (*ret_count > 0)
+		return tenures;
 	struct replay r = { .path = path };
 	r.all = rt_calloc(change_count + node_count + 1, sizeof *r.all);
 	rt_list_init(&r.queue);
@@ -161,11 +216,11 @@ struct past_tenure *past_tenures(const char *path, const struct pando_change *co
 	const struct pando_change *cause = NULL;
 	for (size_t i = 0; i < change_count; i++) {
 		const struct pando_change *c = changes[i];
-		if (c->kind == PANDO_CHANGE_CREATED && contends(&r, c->path)) {
+		if (c->kind == PANDO_CHANGE_CREATED && contends(&r, c->after)) {
 			struct contender *joiner = add(&r, c->after);
 			joiner->tenure.joined = cause = c;
 			enqueue(&r, joiner);
-		} else if (c->kind == PANDO_CHANGE_DELETED && contends(&r, c->path)) {
+		} else if (c->kind == PANDO_CHANGE_DELETED && contends(&r, c->before)) {
 			dequeue(&r, cause = c);
 		}
 		if (cause != NULL && (i + 1 == change_count || changes[i + 1]->zxid != c->zxid)) {
@@ -173,7 +228,6 @@ struct past_tenure *past_tenures(const char *path, const struct pando_change *co
 			cause = NULL;
 		}
 	}
-	struct past_tenure *tenures = rt_calloc(r.count + 1, sizeof *tenures);
 	for (size_t i = 0; i < r.count; i++)
 		tenures[i] = r.all[i].tenure;
 	rt_free(r.all);

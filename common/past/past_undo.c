@@ -117,12 +117,19 @@ bool past_undo_add(struct past_undo *undo, const struct pando_change *change)
 {
 	if (change->path == NULL || (undo->has_system_nodes && past_is_system_node(change->path)))
 		return true;
+	enum pando_key_role role =
+		(change->after != NULL ? change->after : change->before)->key_role;
+	if (role == PANDO_ROLE_RESERVED)
+		return true;
 	enum past_match match = past_match_who(&undo->who, change);
 	/* An ephemeral node is never written, whoever has changed it. */
-	if (match == PAST_BY_REDACTED && past_interferes(change, false))
+	if (match == PAST_BY_REDACTED && (role == PANDO_ROLE_KEY || past_interferes(change, false)))
 		return false;
 	bool by_author = match == PAST_BY_AUTHOR;
-	bool by_server = change->cause == PANDO_CAUSE_CONTAINER || change->cause == PANDO_CAUSE_TTL;
+	/* A keyspace's directory goes with its last key, whoever deletes that. */
+	bool by_server = change->cause == PANDO_CAUSE_CONTAINER ||
+			 change->cause == PANDO_CAUSE_TTL ||
+			 (role == PANDO_ROLE_DIRECTORY && change->kind == PANDO_CHANGE_DELETED);
 	struct past_track *track = track_of(undo, change->path, by_author || by_server);
 	if (track == NULL)
 		return true;
@@ -157,7 +164,7 @@ struct item {
 
 static bool is_ephemeral(const struct pando_past_node *node)
 {
-	return node != NULL && node->stat->ephemeral_owner != 0;
+	return node != NULL && node->stat->ephemeral_owner != 0 && node->key_role != PANDO_ROLE_KEY;
 }
 
 static const struct pando_past_node *node_of(const struct version *v)

@@ -1,10 +1,22 @@
 /* Changes, causes and gaps in words. */
 #include "common/past/past.h"
+#include "schema/wire_gen.h"
 
 #define NAME_OF(names, value)                                                                      \
 	((size_t)(value) < sizeof(names) / sizeof *(names) && (names)[value] != NULL               \
 			? (names)[value]                                                           \
 			: "unknown")
+
+int64_t past_lease_owner(int64_t czxid)
+{
+	return (int64_t)WIRE_LEASE_OWNER | (czxid & ((INT64_C(1) << 56) - 1));
+}
+
+bool past_looks_leased(const char *path, int64_t owner)
+{
+	size_t len = strlen(path);
+	return owner == past_lease_owner(owner) && len > 0 && path[len - 1] == '=';
+}
 
 enum past_ending past_ending_of(const struct pando_change *change)
 {
@@ -251,7 +263,8 @@ static void put_deletion(struct rt_buf *out, const struct pando_change *c)
 	case PAST_DELETED_RECURSIVELY:
 		rt_buf_str(out, ending == PAST_DELETED ? "deleted by " : "deleted recursively by ");
 		put_requester(out, c);
-		if (stat->ephemeral_owner != 0 && stat->ephemeral_owner != c->session_id) {
+		if (stat->ephemeral_owner != 0 && stat->ephemeral_owner != c->session_id &&
+			!past_looks_leased(c->path, stat->ephemeral_owner)) {
 			rt_buf_str(out, ", not by its owner, ");
 			put_session(out, stat->ephemeral_owner);
 		}

@@ -1,5 +1,6 @@
 /* A call's life, and its connection: requests out, replies and events in. */
 #include "daemon/api/api_int.h"
+#include "schema/keys_gen.h"
 
 #define SLOW_MS 1000
 #define SHORT_BODY_BYTES (32u << 10) /* two paths from a URL of the default size */
@@ -213,12 +214,15 @@ struct rt_buf *call_body(struct call *call)
 {
 	ASSERT(!call_is_busy(call));
 	rt_buf_clear(&call->body);
+	call->value_bytes = 0;
 	return &call->body;
 }
 
 bool call_body_fits(const struct call *call)
 {
-	return call->body.len + ENVELOPE_BYTES <= call->api->frame_bytes;
+	size_t bytes = call->body.len + ENVELOPE_BYTES, limit = call->api->frame_bytes;
+	return bytes <= limit ||
+	       (bytes - call->value_bytes <= limit && bytes <= KEYS_REQUEST_BYTES);
 }
 
 static bool check_size(struct call *call)

@@ -1,6 +1,7 @@
 /* GET /v1/history/diff and POST /v1/history/restore: two states of a subtree, and the transaction that turns the later
  * one into the earlier. */
 #include "daemon/api/api_history_int.h"
+#include "schema/keys_gen.h"
 
 #define SCAN_PAGES_MAX 1000 /* of changes */
 #define AUTHOR_PAGES_MAX 100
@@ -140,6 +141,21 @@ static void put_acl(struct api_node *node, const struct pando_acl *acl)
 			{ rt_slice_str(acl->scheme), rt_slice_str(acl->id) });
 }
 
+static void put_attributes(
+	struct rt_buf *body, struct rt_slice path, const struct pando_past_node *node)
+{
+	struct keys_attributes_request q = { path,
+		node->key_role == PANDO_ROLE_KEY ? node->stat->ephemeral_owner
+						 : (int64_t)WIRE_OWNER_KEPT,
+		node->key_flags };
+	api_put_multi_op(body, WIRE_OP_PANDO_KEYS_ATTRIBUTES);
+	struct rt_writer w = api_room(body, keys_attributes_request_size(&q));
+	keys_attributes_request_encode(&w, &q);
+}
+
+/* The operations that put_step makes of it. */
+static size_t parts_of(const struct past_step *step) { return past_is_key_write(step) ? 2 : 1; }
+
 static void put_step(struct rt_buf *body, const struct past_step *step)
 {
 	struct rt_slice path = rt_slice_str(step->path);
@@ -156,7 +172,14 @@ static void put_step(struct rt_buf *body, const struct past_step *step)
 	if (!node.null_data)
 		rt_buf_put(&node.data, step->then->data, step->then->data_len);
 	put_acl(&node, step->then->acl);
-	if (step->action == PAST_CREATE) {
+	if (step->action == PAST_CREATE && past_is_key_write(step)) {
+		api_put_multi_op(body, WIRE_OP_PANDO_CREATE_PARENTS);
+		API_PUT(body, create_parents_request,
+			.node = { .path = path,
+				.data = api_node_data(&node),
+				.acl = api_node_acl(&node) },
+			.parent_data = rt_slice_str(""));
+	} else if (step->action == PAST_CREATE) {
 		api_put_multi_create(body, path, &node);
 	} else if (step->action == PAST_SET_DATA) {
 		api_put_multi_op(body, WIRE_OP_SET_DATA);
@@ -166,6 +189,8 @@ static void put_step(struct rt_buf *body, const struct past_step *step)
 		api_put_multi_op(body, WIRE_OP_SET_ACL);
 		API_PUT(body, set_acl_request, path, api_node_acl(&node), -1);
 	}
+	if (past_is_key_write(step))
+		put_attributes(body, path, step->then);
 	api_node_done(&node);
 }
 
@@ -196,6 +221,8 @@ static void put_condition(struct rt_buf *body, const struct states_call *s, size
 	if (!s->allows_writers)
 		past_guard_subtree(
 			s->history.call.path, &s->to, true, s->attempts, put_guard, &guards);
+	if (!s->allows_writers)
+		past_guard_leased(&s->plan, put_guard, &guards);
 	for (size_t i = 0; s->allows_writers && i < s->plan.write_count; i++)
 		past_guard_step(&s->plan.steps[i], put_guard, &guards);
 	api_put_multi_op(body, WIRE_OP_PANDO_IF);
@@ -220,7 +247,8 @@ static void ask_changes(struct call *call, uint8_t flags, struct wire_history_po
 	struct wire_history_position to, call_reply_fn *next)
 {
 	struct rt_buf *body = call_body(call);
-	API_PUT(body, history_changes_request, .scope = WIRE_HISTORY_SCOPE_SUBTREE, .flags = flags,
+	API_PUT(body, history_changes_request, .scope = WIRE_HISTORY_SCOPE_SUBTREE,
+		.flags = (uint8_t)(flags | WIRE_HISTORY_FLAG_KEY_FLAGS),
 		.path = rt_slice_str(call->path), .from = from, .to = to);
 	call_read(call, WIRE_OP_PANDO_HISTORY_CHANGES, 0, next);
 }
@@ -253,6 +281,9 @@ static void answer_plan(struct call *call)
 	for (size_t i = 0; i < s->plan.step_count; i++) {
 		json_t *step = api_json_at(rt_slice_str(s->plan.steps[i].path));
 		os_json_set(step, "action", json_string(past_action_name(s->plan.steps[i].action)));
+		const char *reason = past_action_reason(s->plan.steps[i].action);
+		if (reason != NULL)
+			os_json_set(step, "reason", json_string(reason));
 		os_json_append(steps, step);
 	}
 	os_json_set(object, "at", json_integer(s->history.from.zxid));
@@ -292,9 +323,17 @@ static void fail_step(struct call *call, int32_t err, struct rt_reader results)
 {
 	const struct past_plan *plan = &states_of(call)->plan;
 	struct http_error error = call_error_of(call, err);
-	size_t index;
-	if (api_multi_error(results, &index) != ZK_OK && index < plan->write_count)
-		error.path = plan->steps[index].path;
+	size_t part, at = 0;
+	bool has_part = api_multi_error(results, &part) != ZK_OK;
+	while (has_part && at < plan->write_count && part >= parts_of(&plan->steps[at]))
+		part -= parts_of(&plan->steps[at++]);
+	const struct past_step *step = has_part && at < plan->write_count ? &plan->steps[at] : NULL;
+	if (step != NULL)
+		error.path = step->path;
+	if (step != NULL && past_lease_refusal(step, err) != NULL) {
+		error.message = past_lease_refusal(step, err);
+		error.remedy = "try again";
+	}
 	if (err == ZK_NO_NODE) {
 		error.message = "the node's parent does not exist any more";
 		error.remedy = "restore that as well, or create it first";
@@ -430,7 +469,13 @@ static void restore(struct call *call)
 	}
 	struct rt_buf *body = call_body(call);
 	s->counters_raised = past_atomic_counter(&s->plan) != NULL;
-	put_condition(body, s, s->plan.write_count + s->counters_raised);
+	size_t parts = s->counters_raised;
+	for (const struct past_step *step = s->plan.steps;
+		step < s->plan.steps + s->plan.write_count; step++) {
+		parts += parts_of(step);
+		call->value_bytes += past_is_key_write(step) ? step->then->data_len : 0;
+	}
+	put_condition(body, s, parts);
 	for (size_t i = 0; i < s->plan.write_count; i++)
 		put_step(body, &s->plan.steps[i]);
 	if (s->counters_raised > 0)

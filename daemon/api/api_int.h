@@ -94,6 +94,7 @@ struct call {
 
 	/* The request on its way. */
 	struct rt_buf body;
+	size_t value_bytes; /* of that, the values of keys, which jute.maxbuffer does not limit */
 	int32_t op;
 	unsigned flags;
 	call_reply_fn *take, *next; /* of its reply: in api_call.c, and then in the handler */

@@ -1151,7 +1151,8 @@ components:
               path: {type: string}
               action:
                 enum: [delete, create, set, set-acl, skip-ephemeral, keep-ephemeral, keep-parent, skip-blocked,
-                       skip-unknown, skip-changed]
+                       skip-unknown, skip-changed, skip-leased, keep-leased]
+              reason: {type: string, description: Why a leased key is not written.}
     Error:
       type: object
       required: [code, message, path, remedy]

@@ -193,3 +193,9 @@ if with_sasl
   test('logins', debian_python, args: [files('test_logins.py')], env: tool_env, depends: [pandod_exe, pando_exe],
     suite: ['fast', 'proc'], timeout: 600)
 endif
+
+if with_etcd
+  test('keyspace-commands', debian_python, args: [files('test_keyspace_commands.py')],
+    env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 600)
+endif

@@ -211,11 +211,15 @@ def bash(t, server):
     with server.client() as client:
         client.must("create", "/complete", b"")
         client.must("create", "/complete/me", b"")
+        client.must("create", "/equal", b"")
+        client.must("create", "/equal/a=b=", b"")
     env = dict(os.environ, PANDO_SERVERS=server.hosts, TOOL=TOOL)
     file = os.path.join(pandotest.ROOT, "tools", "pando", "cli", "pando.bash")
     for words, want in [(["cre"], "create"), (["acl", "g"], "get"), (["ls", "--rec"], "--recursive"),
-                        (["get", "/compl"], "/complete/"), (["-o", "json", "stat", "/complete/"], "/complete/me")]:
-        line = 'source "$0"; COMP_WORDS=("$TOOL" "$@"); COMP_CWORD=$#; _pando 2>/dev/null; echo "${COMPREPLY[*]}"'
+                        (["get", "/compl"], "/complete/"), (["-o", "json", "stat", "/complete/"], "/complete/me"),
+                        (["get", "/equal/"], "/equal/a=b="), (["get", "/equal/a="], "b=")]:
+        line = 'source "$0"; COMP_WORDBREAKS=" =:"; ' \
+               'COMP_WORDS=("$TOOL" "$@"); COMP_CWORD=$#; _pando 2>/dev/null; echo "${COMPREPLY[*]}"'
         done = subprocess.run(["bash", "--norc", "-c", line, file] + words, env=env, stdout=subprocess.PIPE,
                               timeout=PATIENCE, check=False)
         t.eq(done.stdout.decode().strip(), want, "pando %s<Tab>" % " ".join(words))

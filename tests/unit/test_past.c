@@ -294,6 +294,93 @@ START_TEST(test_an_empty_container_is_not_marked_as_used)
 }
 END_TEST
 
+/* ---- Keyspaces ---- */
+
+static struct made *in_role(const char *path, enum pando_key_role role)
+{
+	struct made *m = node(path, "");
+	m->node.key_role = role;
+	return m;
+}
+
+static struct made *directory(const char *path) { return in_role(path, PANDO_ROLE_DIRECTORY); }
+static struct made *reserved(const char *path) { return in_role(path, PANDO_ROLE_RESERVED); }
+
+/* lease: the zxid of its grant; negative if it has ended, and 0 for none. */
+static struct made *key(const char *path, const char *value, int64_t lease)
+{
+	struct made *m = node(path, value);
+	m->node.key_role = PANDO_ROLE_KEY;
+	m->node.lease_ended = lease < 0;
+	m->stat.ephemeral_owner = lease != 0 ? past_lease_owner(lease < 0 ? -lease : lease) : 0;
+	return m;
+}
+
+START_TEST(test_a_key_comes_back_unless_its_lease_has_ended)
+{
+	expect_plan(NODES(directory("/k"), directory("/k/a"), key("/k/a/x=", "", -5),
+			    directory("/k/b"), key("/k/b/x=", "", -5), key("/k/b/y=", "", 6)),
+		NODES(directory("/k")),
+		"create /k/b; create /k/b/y=; skip-leased /k/a/x=; skip-leased /k/b/x=; ");
+	expect_plan(NODES(key("/k/x=", "old", -5)), NODES(key("/k/x=", "new", 0)),
+		"skip-leased /k/x=; ");
+}
+END_TEST
+
+START_TEST(test_a_key_is_not_taken_from_another_lease)
+{
+	expect_plan(NODES(directory("/k"), key("/k/other=", "", 5), key("/k/same=", "old", 5)),
+		NODES(directory("/k"), directory("/k/d"), key("/k/d/new=", "", 6),
+			key("/k/other=", "", 6), key("/k/same=", "new", 5)),
+		"set /k/same=; keep-parent /k/d; keep-leased /k/d/new=; keep-leased /k/other=; ");
+}
+END_TEST
+
+START_TEST(test_attributes_are_put_without_replacing_the_key)
+{
+	struct made *flagged = key("/k/x=", "", 0);
+	flagged->node.key_flags = UINT64_MAX;
+	expect_plan(NODES(flagged), NODES(key("/k/x=", "", 0)), "set /k/x=; ");
+	expect_plan(NODES(key("/k/x=", "", 5)), NODES(key("/k/x=", "", 0)), "set /k/x=; ");
+}
+END_TEST
+
+START_TEST(test_leases_and_the_root_are_left_alone)
+{
+	expect_plan(NODES(directory("/k"), reserved("/k/%leases"), reserved("/k/%leases/1")),
+		NODES(directory("/k"), reserved("/k/%leases"), reserved("/k/%leases/2")), "");
+	expect_plan(NODES(NULL),
+		NODES(directory("/k"), reserved("/k/%leases"), key("/k/x=", "", 0)),
+		"delete /k/x=; keep-parent /k; ");
+}
+END_TEST
+
+static const struct pando_change *put(int64_t zxid, int64_t lease_before, int64_t lease_after)
+{
+	struct made *m = key("/l=", "", lease_after);
+	m->change = (struct pando_change){ .zxid = zxid,
+		.kind = PANDO_CHANGE_DATA,
+		.path = "/l=",
+		.before = &key("/l=", "", lease_before)->node,
+		.after = &m->node };
+	return &m->change;
+}
+
+START_TEST(test_a_key_is_held_by_one_lease_after_another)
+{
+	const struct pando_change *changes[] = { put(10, 1, 1), put(11, 1, 0), put(12, 0, 0),
+		put(13, 0, 2), put(14, 2, 2), put(15, 2, 3) };
+	size_t count;
+	struct past_tenure *t = past_tenures("/l=", changes, COUNT(changes), NULL, 0, &count);
+	ck_assert_uint_eq(count, 3);
+	ck_assert(t[0].acquired == NULL && t[0].ended == changes[1]);
+	ck_assert(t[1].acquired == changes[3] && t[1].ended == changes[5]);
+	ck_assert(t[2].acquired == changes[5] && t[2].ended == NULL);
+	ck_assert_int_eq(t[2].session_id, past_lease_owner(3));
+	rt_free(t);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("past");
@@ -312,6 +399,11 @@ int main(void)
 	tcase_add_test(t, test_a_queue_keeps_its_counter);
 	tcase_add_test(t, test_a_replaced_queue_keeps_the_higher_counter);
 	tcase_add_test(t, test_an_empty_container_is_not_marked_as_used);
+	tcase_add_test(t, test_a_key_comes_back_unless_its_lease_has_ended);
+	tcase_add_test(t, test_a_key_is_not_taken_from_another_lease);
+	tcase_add_test(t, test_attributes_are_put_without_replacing_the_key);
+	tcase_add_test(t, test_leases_and_the_root_are_left_alone);
+	tcase_add_test(t, test_a_key_is_held_by_one_lease_after_another);
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }

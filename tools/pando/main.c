@@ -25,6 +25,7 @@ const struct group *const cmd_groups[] = {
 	&group_together,
 	&group_settings,
 	&group_key,
+	&group_keyspace,
 	&group_server,
 	&group_bench,
 	&group_sim,

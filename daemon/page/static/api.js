@@ -83,6 +83,9 @@ export const getNode = async (path, query, signal) => get(urlOf('nodes', path), 
 
 export const isEphemeral = stat => stat.ephemeralOwner !== '0x0';
 
+/** Whether the owner stands for the lease of a key, and not for a session. */
+export const isLeased = (path, owner) => path.endsWith('=') && /^0x7f[0-9a-f]{14}$/.test(owner);
+
 /** Sets or deletes a node only if it is still the one that was read as {path, etag, stat}. */
 export async function writeIfUnchanged(node, options) {
   const url = urlOf('nodes', node.path);

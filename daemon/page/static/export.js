@@ -53,6 +53,8 @@ async function readLines(root, signal, onProgress) {
   do {
     const page = await getNode(root, { tree: true, limit: PAGE_NODES, after }, signal);
     const nodes = page.nodes.filter(({ path, stat }) => !ENSEMBLES_OWN.has(path) && !(stat && isEphemeral(stat)));
+    const leases = nodes.find(({ path }) => path !== root && nameOf(path) === '%leases');
+    if (leases) throw incomplete(unmasked(parentOf(leases.path)), 'there is a keyspace at', 'use pando dump');
     const acls = await aclsOf(nodes, signal);
     for (const [i, node] of nodes.entries()) {
       if (!acls[i] || (node.path !== root && !saved.has(parentOf(node.path)))) continue;

@@ -1,5 +1,5 @@
 // The past of a path: its changes, who held it as a lock, and the subtree as it was, which can be restored.
-import { attempt, get, request, urlOf } from './api.js';
+import { attempt, get, isLeased, request, urlOf } from './api.js';
 import { ChangeList } from './changelist.js';
 import { changesTable, historyLink, omissions, showVersions, when, withSessionLink } from './changes.js';
 import { badge, button, card, dialog, field, h, note, patch, problem, sentence, sessionLink, table } from './dom.js';
@@ -21,11 +21,20 @@ const someOf = (items, noun) =>
 const endingOf = ({ ended, session }) => withSessionLink(sentence(ended.text
   .replace(`its owner, session ${session}`, 'its owner').replace(`session ${session}`, 'its session')), ended.session);
 
+// etcd's contenders are keys that are named by their leases. A lock of Consul's is one key.
+function showsLock(lock, { path, before, after }) {
+  const leased = [before, after].some(version => isLeased(path, version?.stat?.ephemeralOwner));
+  const isKeyContender = leased && /\/[0-9a-f]+=$/.test(path);
+  if (path === lock) return leased && !isKeyContender;
+  return parentOf(path) === lock && (isKeyContender || CONTENDER.test(path));
+}
+
 function tenuresCard({ tenures, hidden }) {
   const held = tenures.filter(({ state }) => state === 'holding' || state === 'ended')
     .slice(-TENURES_SHOWN).reverse();
   const row = tenure => [[h('span.name', unmasked(tenure.id.slice(0, 200)) || '(unnamed)'), ' ',
-    tenure.shared && badge('shared')], sessionLink(tenure.session),
+    tenure.shared && badge('shared')],
+  isLeased(tenure.node, tenure.session) ? historyLink(tenure.node) : sessionLink(tenure.session),
   tenure.acquired ? when(tenure.acquired) : h('span.dim', 'earlier'),
   tenure.ended ? when(tenure.ended) : badge('holds', 'good'),
   tenure.ended && endingOf(tenure)];
@@ -47,8 +56,9 @@ async function askToRestore(path, at, done) {
   if (failure) return dialog(title, problem(failure));
   const { steps, writes, base, needsForce, unknown } = value.body;
   const plan = [steps.length > 0 && table(['Step', 'Node'], steps.slice(0, ROWS_SHOWN)
-    .map(step => [badge(step.action), h('span.name', unmasked(step.path))])), someOf(steps, 'step'),
-  authorsView(value.body),
+    .map(step => [badge(step.action),
+      [h('span.name', unmasked(step.path)), step.reason && h('span.dim', ` ${step.reason}`)]])),
+  someOf(steps, 'step'), authorsView(value.body),
   unknown > 0 && h('p.warning', `The restore is incomplete: the history does not know all of the past of ${
     plural(unknown, 'path')}, marked skip-unknown.`)];
   if (writes === 0) return dialog(title, [plan, note('There is nothing to write.')]);
@@ -60,7 +70,7 @@ async function askToRestore(path, at, done) {
   };
   const warning = needsForce && h('p', h('strong', path === '/' ? 'This takes the nodes of every application back.'
     : 'This node did not exist then, so it is deleted with everything below it.'));
-  dialog(title, [warning, plan, note('All writes are made at once. Ephemeral nodes are left alone.')],
+  dialog(title, [warning, plan, note('All writes are made at once. Ephemeral nodes and leases are left alone.')],
     { action: unknown > 0 ? 'Restore the rest' : 'Restore', kind: 'danger', submit });
 }
 
@@ -144,7 +154,7 @@ export function historyView(root, signal) {
     const asked = list, goesOn = searchOn;
     searchOn = false;
     const { failure } = await attempt(asked.update(rowCount, goesOn));
-    const isLock = asked.changes.some(change => CONTENDER.test(change.path) && parentOf(change.path) === path);
+    const isLock = asked.changes.some(change => showsLock(path, change));
     const tenures = isLock && await attempt(get(urlOf('history/locks', path), {}, signal));
     if (asked !== list) return;
     lock = tenures.value;

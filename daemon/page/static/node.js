@@ -1,6 +1,6 @@
 // The pane of the selected node: data, lock, Stat and ACL, kept current by the node's event stream.
 import { aclCard, readAcl } from './acl.js';
-import { attempt, get, isEphemeral, request, urlOf, writeIfUnchanged } from './api.js';
+import { attempt, get, isEphemeral, isLeased, request, urlOf, writeIfUnchanged } from './api.js';
 import { contentOf, dataView } from './data.js';
 import { badge, button, card, dialog, download, facts, field, h, note, patch, problem, sessionLink } from './dom.js';
 import { Editor, beginDraft, hasDraft } from './editor.js';
@@ -18,7 +18,7 @@ function breadcrumbs(path) {
   return h('h1.name', lineage(path).map((each, i) => [i > 1 && h('span.dim', '/'), link(each)]));
 }
 
-function statCard(stat) {
+function statCard({ path, stat }) {
   const zxid = value => h('span.mono', { title: String(value) }, hex(value));
   const when = (ms, value) => [ms > 0 && `${dateTime(ms)} `, h('span.dim', 'zxid ', zxid(value))];
   return card(h('h2', 'Stat'), facts([
@@ -26,7 +26,9 @@ function statCard(stat) {
     ['Modified', when(stat.mtime, stat.mzxid)],
     ['Created', when(stat.ctime, stat.czxid)],
     ['Children', [count(stat.numChildren), h('span.dim', ' last change at zxid ', zxid(stat.pzxid))]],
-    isEphemeral(stat) && ['Session', sessionLink(stat.ephemeralOwner)],
+    isLeased(path, stat.ephemeralOwner)
+      ? ['Lease', ['granted at zxid ', zxid(BigInt.asUintN(56, BigInt(stat.ephemeralOwner)))]]
+      : isEphemeral(stat) && ['Session', sessionLink(stat.ephemeralOwner)],
   ]));
 }
 
@@ -132,8 +134,9 @@ export class NodePane {
 
   #heading() {
     const node = this.#node, stat = node?.stat, disabled = !node;
+    const owned = stat && isLeased(this.#path, stat.ephemeralOwner) ? 'leased' : 'ephemeral';
     return [breadcrumbs(this.#path),
-      h('span.grow', stat && [isEphemeral(stat) && badge('ephemeral', 'info'), stat.container && badge('container'),
+      h('span.grow', stat && [isEphemeral(stat) && badge(owned, 'info'), stat.container && badge('container'),
         stat.ttlMs && badge(`TTL ${duration(stat.ttlMs)}`)]),
       h('span.live', this.#live && h('span.dot.good', { title: 'Changes appear as they happen' }, 'live')),
       button('History', () => { location.hash = historyHref(this.#path); }, { key: 'y' }),
@@ -174,6 +177,6 @@ export class NodePane {
     this.#renderData();
     patch(this.#details, this.#replaced && this.#replacedCard(),
       this.#line?.holders.length > 0 && card(h('h2', 'Lock'), lineTable(this.#line)),
-      this.#node && h('div.columns', statCard(this.#node.stat), aclCard(this.#path, this.#acl, () => this.#load())));
+      this.#node && h('div.columns', statCard(this.#node), aclCard(this.#path, this.#acl, () => this.#load())));
   }
 }

@@ -3,7 +3,7 @@
 // A directory shows one page of its children, so its size does not matter. The selected node is live through its
 // pane. Other rows are polled for their Stat while they are open or on the screen, and a directory is listed again
 // only when its pzxid has moved. A recursive stream would send every write of a busy ensemble to the browser.
-import { attempt, getNode, isEphemeral } from './api.js';
+import { attempt, getNode, isEphemeral, isLeased } from './api.js';
 import { h, patch, titleOf } from './dom.js';
 import { hasDraft } from './editor.js';
 import { count, unmasked } from './format.js';
@@ -175,7 +175,7 @@ class Outline {
     !row.isNode ? h(row.act ? 'span.pager' : 'span.dim', row.label) : [
       nameView(row.path),
       hasDraft(row.path) && h('span.tag.draft', 'draft'),
-      stat && isEphemeral(stat) && h('span.tag', 'ephemeral'),
+      stat && isEphemeral(stat) && h('span.tag', isLeased(row.path, stat.ephemeralOwner) ? 'leased' : 'ephemeral'),
       stat && hasChildren && h('span.tag', count(stat.numChildren))]);
   }
 

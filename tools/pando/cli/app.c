@@ -13,6 +13,7 @@
 #include "tools/pando/cli/login_options.h"
 #include "tools/pando/cli/shell.h"
 #include "tools/pando/cli/tls_options.h"
+#include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/source_options.h"
 
 /* For so long nobody wonders whether it hangs. */
@@ -119,6 +120,8 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 				r = c->cmd->run(a, c);
 			app_close_lanes(&a->main); /* the shell goes on without them */
 			app_close(&a->other);
+			rt_free(a->main.keyspaces);
+			a->main.keyspaces = NULL;
 		}
 	}
 	if (out_flush(&a->out) != 0 && r == OK)
@@ -181,6 +184,19 @@ void app_warn(struct app *a, const char *fmt, ...)
 	va_end(ap);
 }
 
+int app_mute(struct app *a)
+{
+	int fd = a->err.fd;
+	a->err.fd = -1;
+	return fd;
+}
+
+void app_unmute(struct app *a, int fd)
+{
+	a->err.fd = fd;
+	out_discard(&a->err);
+}
+
 static const struct meaning {
 	int result;
 	enum status status;
@@ -214,7 +230,8 @@ static const struct meaning {
 		"another limit that the server's log names; split it" },
 	{ PANDO_THROTTLED_OP, REFUSED, "the server is overloaded; try again" },
 	{ PANDO_TOO_LARGE, REFUSED,
-		"request too large; the default limit (jute.maxbuffer) is about 1 MB" },
+		"request too large; the default limit (jute.maxbuffer) is about 1 MB, "
+		"and a key's value can have 1.5 MiB" },
 	{ PANDO_SYSTEM_ERROR, REFUSED,
 		"the server refused the request because it reached a limit; its log says which" },
 	{ PANDO_SESSION_EXPIRED, NO_SERVER,
@@ -260,6 +277,10 @@ void text_of_result(const struct app *a, int result, const char *path, char *ret
 {
 	const struct meaning *m = meaning_of(result);
 	const char *text = m->text != NULL ? m->text : pando_text(result);
+	char refusal[600];
+	if (result == PANDO_BAD_ARGUMENTS && path != NULL &&
+		keyspace_refusal(&a->main, path, refusal, sizeof refusal))
+		text = refusal;
 	if (result == PANDO_NO_AUTH)
 		text = denial_text(a);
 	if (result == PANDO_NO_NODE && path != NULL && strcmp(path, "/") == 0)
@@ -553,6 +574,7 @@ void app_close(struct link *l)
 	app_close_lanes(l);
 	pando_close(l->client);
 	rt_free(l->servers);
+	rt_free(l->keyspaces);
 	*l = (struct link){ 0 };
 }
 

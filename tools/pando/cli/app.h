@@ -21,6 +21,7 @@ struct link {
 	struct source *source; /* its own credentials; NULL: those of the global options */
 	struct link *
 		lanes; /* LINK_LANES more to the same servers, once app_lane has made them, or NULL */
+	struct keyspaces *keyspaces; /* once keyspaces_load has read them, or NULL */
 	unsigned turn; /* whose is next */
 	bool spare;    /* a lane that was never up: nothing waits for it */
 };
@@ -72,6 +73,10 @@ __attribute__((format(printf, 3, 4))) int app_fail(
 
 /* Prints a warning in the same form. */
 __attribute__((format(printf, 2, 3))) void app_warn(struct app *a, const char *fmt, ...);
+
+/* Drops all messages until app_unmute, which takes the result. */
+int app_mute(struct app *a);
+void app_unmute(struct app *a, int fd);
 
 /* app_fail for an enum pando_result that a request about path (may be NULL) ended with. */
 int app_refused(struct app *a, int result, const char *path);

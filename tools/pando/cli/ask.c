@@ -1,6 +1,7 @@
 /* One request that is waited for, with a copy of its reply. */
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/app.h"
+#include "tools/pando/keyspace/keyspaces.h"
 
 struct ask *ask_new(void)
 {
@@ -45,6 +46,9 @@ int ask_wait(struct app *a, struct ask *k, int accepted, const char *path)
 		return app_stopped(a, r);
 	if (k->result == PANDO_OK)
 		return OK;
+	/* A keyspace gives no reason for a refusal, so text_of_result works it out from the path. */
+	if (k->result == PANDO_BAD_ARGUMENTS && a->main.client != NULL && a->main.keyspaces == NULL)
+		(void)keyspaces_load(a, &a->main);
 	return k->quiet ? (int)status_of(k->result) : app_refused(a, k->result, path);
 }
 

@@ -154,13 +154,11 @@ static bool connected(struct app *a)
 	if (a->main.client != NULL)
 		return a->main.up;
 	int64_t patience = a->timeout_ms;
-	int fd = a->err.fd;
+	int fd = app_mute(a);
 	a->timeout_ms = PATIENCE_MS;
-	a->err.fd = -1;
 	int r = app_open(a, &a->main, a->servers);
-	a->err.fd = fd;
+	app_unmute(a, fd);
 	a->timeout_ms = patience;
-	out_discard(&a->err);
 	return r == OK;
 }
 

@@ -16,6 +16,7 @@ extern const struct group group_grant;
 extern const struct group group_history;
 extern const struct group group_import;
 extern const struct group group_key;
+extern const struct group group_keyspace;
 extern const struct group group_multi;
 extern const struct group group_node;
 extern const struct group group_quota;

@@ -2,9 +2,9 @@
 _pando() {
 	local cur words cword line
 	COMPREPLY=()
-	# a colon in HOST:PORT does not end a word
+	# neither the colon of HOST:PORT nor the = of a key ends a word
 	if declare -F _get_comp_words_by_ref >/dev/null; then
-		_get_comp_words_by_ref -n : cur words cword
+		_get_comp_words_by_ref -n := cur words cword
 	else
 		words=("${COMP_WORDS[@]}") cword=$COMP_CWORD cur=${COMP_WORDS[COMP_CWORD]}
 	fi
@@ -14,6 +14,11 @@ _pando() {
 	# below a node there may be more
 	[[ ${#COMPREPLY[@]} -ne 1 || ${COMPREPLY[0]} != */ ]] || compopt -o nospace 2>/dev/null
 	((${#COMPREPLY[@]} > 0)) || compopt -o default 2>/dev/null
-	! declare -F __ltrim_colon_completions >/dev/null || __ltrim_colon_completions "$cur"
+	# bash replaces only what follows the last of those, where it breaks words at them
+	local breaks=${COMP_WORDBREAKS//[!:=]/}
+	[[ -z $breaks || $cur != *["$breaks"]* ]] || {
+		line=$(printf %q "${cur%"${cur##*["$breaks"]}"}")
+		COMPREPLY=("${COMPREPLY[@]#"$line"}")
+	}
 }
 complete -F _pando pando

@@ -82,6 +82,20 @@ static void show_one_version(struct out *o, const struct pando_past_node *node, 
 		line_diff(o, data_of(created ? NULL : node), data_of(created ? node : NULL));
 }
 
+static void show_attributes(
+	struct out *o, const struct pando_past_node *from, const struct pando_past_node *to)
+{
+	int64_t before = from->stat->ephemeral_owner, after = to->stat->ephemeral_owner;
+	if (before != after)
+		out_fmt(o, "    lease: %s\n",
+			before == 0  ? "attached"
+			: after == 0 ? "detached"
+				     : "replaced");
+	if (from->key_flags != to->key_flags)
+		out_fmt(o, "    flags: %llu -> %llu\n", (unsigned long long)from->key_flags,
+			(unsigned long long)to->key_flags);
+}
+
 void versions_show(
 	struct out *o, const struct pando_past_node *from, const struct pando_past_node *to)
 {
@@ -97,6 +111,8 @@ void versions_show(
 		show_type(o, to->stat);
 		out_char(o, '\n');
 	}
+	if (what & PAST_DIFF_ATTRIBUTES)
+		show_attributes(o, from, to);
 	if (what & PAST_DIFF_ACL) {
 		out_str(o, "    acl: ");
 		show_acl(o, from->acl);
@@ -104,7 +120,9 @@ void versions_show(
 		show_acl(o, to->acl);
 		out_char(o, '\n');
 	}
-	if (what & PAST_DIFF_DATA)
+	bool has_only_attributes = what & PAST_DIFF_ATTRIBUTES &&
+				   rt_slice_eq(data_of(from), data_of(to));
+	if (what & PAST_DIFF_DATA && !has_only_attributes)
 		line_diff(o, data_of(from), data_of(to));
 }
 
@@ -149,7 +167,8 @@ static void version_json(struct out *o, const struct pando_past_node *node, unsi
 		js_close(o, '}');
 		return;
 	}
-	js_put_str(o, "type", type_of(node->stat));
+	bool is_leased = node->key_role == PANDO_ROLE_KEY && node->stat->ephemeral_owner != 0;
+	js_put_str(o, "type", is_leased ? "leased" : type_of(node->stat));
 	if (node->stat->ttl_ms > 0)
 		js_put_i64(o, "ttlMs", node->stat->ttl_ms);
 	if (details & CHANGE_VALUES) {

@@ -51,6 +51,10 @@ static int ask_once(struct app *a, struct pando *client, struct question *q)
 	struct pending *p = rt_calloc(1, sizeof *p);
 	p->question = q;
 	q->history = NULL;
+	if (q->query != NULL) {
+		q->query->flags &= ~(unsigned)PANDO_WITH_KEYS;
+		q->query->flags |= pando_features(client) & PANDO_KEYSPACES ? PANDO_WITH_KEYS : 0;
+	}
 	if (q->kind == ASK_STATUS)
 		q->result = pando_history_status_async(client, q->time_ms, 0, on_answer, p);
 	else if (q->kind == ASK_CHANGES)
@@ -113,14 +117,12 @@ static bool open_other(struct app *a, const char *member, size_t len)
 	rt_buf_init(&servers, SIZE_MAX / 4);
 	rt_buf_fmt(&servers, "%.*s%s%c", (int)len, member, link_chroot(&a->main), 0);
 	int64_t timeout_ms = a->timeout_ms;
-	int fd = a->err.fd;
+	int fd = app_mute(a);
 	a->timeout_ms = timeout_ms < OTHER_PATIENCE_MS ? timeout_ms : OTHER_PATIENCE_MS;
-	a->err.fd = -1;
 	bool open = app_open(a, &a->other, (const char *)servers.p) == OK &&
 		    catch_up(a, &a->other) == OK;
-	a->err.fd = fd;
+	app_unmute(a, fd);
 	a->timeout_ms = timeout_ms;
-	out_discard(&a->err);
 	rt_buf_done(&servers);
 	return open;
 }

@@ -9,6 +9,7 @@
 #include "tools/pando/history/authors.h"
 #include "tools/pando/history/change.h"
 #include "tools/pando/history/cmd_history.h"
+#include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/put.h"
 #include "tools/pando/tree/tree.h"
 
@@ -97,6 +98,8 @@ static size_t guard_bytes(const struct restore *x, const char *path)
 static size_t write_bytes(const struct restore *x, const struct past_step *step)
 {
 	size_t bytes = OPERATION_BYTES + x->chroot_len + strlen(step->path);
+	if (past_is_key_write(step)) /* its attributes name the path again */
+		bytes *= 2;
 	if (step->action == PAST_CREATE || step->action == PAST_SET_DATA)
 		bytes += step->then->data_len;
 	if (step->action == PAST_CREATE || step->action == PAST_SET_ACL)
@@ -143,10 +146,25 @@ static void add_guard(void *multi, const char *path, enum pando_field field, int
 	pando_multi_if(multi, path, field, PANDO_EQUAL, value);
 }
 
+static void add_key_write(const struct past_step *step, struct pando_multi *m)
+{
+	const struct pando_past_node *then = step->then;
+	const struct pando_key_attributes attributes = { then->stat->ephemeral_owner,
+		then->key_flags };
+	if (step->action == PAST_SET_DATA)
+		pando_multi_set_key(
+			m, step->path, then->data, then->data_len, PANDO_ANY_VERSION, &attributes);
+	else
+		pando_multi_create_key(m, step->path, then->data, then->data_len, then->acl,
+			then->key_role == PANDO_ROLE_KEY ? &attributes : NULL);
+}
+
 static void add_write(const struct past_step *step, struct pando_multi *m)
 {
 	const struct pando_past_node *then = step->then;
-	if (step->action == PAST_DELETE)
+	if (past_is_key_write(step))
+		add_key_write(step, m);
+	else if (step->action == PAST_DELETE)
 		pando_multi_delete(m, step->path, PANDO_ANY_VERSION);
 	else if (step->action == PAST_SET_DATA)
 		pando_multi_set(m, step->path, then->data, then->data_len, PANDO_ANY_VERSION);
@@ -174,6 +192,9 @@ static int fail_transaction(const struct restore *x, const struct ask *k, size_t
 	if (failed == k->reply->parts_count || x->done + failed >= end)
 		return app_refused(x->app, k->result, x->path);
 	const struct past_step *step = &x->plan.steps[x->done + failed];
+	if (past_lease_refusal(step, k->result) != NULL)
+		return app_fail(x->app, BAD_VERSION, "%s: %s; try again", step->path,
+			past_lease_refusal(step, k->result));
 	return step->action == PAST_CREATE || step->action == PAST_DELETE
 		       ? app_refused_place(x->app, k->result, step->path)
 		       : app_refused(x->app, k->result, step->path);
@@ -186,6 +207,8 @@ static int run_transaction(struct restore *x, size_t end, bool guard_all)
 	if (guard_all)
 		past_guard_subtree(
 			x->path, &x->now.state, has_system_nodes(x), x->attempt, add_guard, m);
+	if (guard_all)
+		past_guard_leased(&x->plan, add_guard, m);
 	for (size_t i = x->done; !guard_all && i < end; i++)
 		past_guard_step(&x->plan.steps[i], add_guard, m);
 	for (size_t i = x->done; i < end; i++)
@@ -334,8 +357,8 @@ static int make_plan(struct restore *x)
 	if (r != OK)
 		return r;
 	if (x->now.state.count == 0 && x->then.state.count == 0 && x->undo.change_count == 0)
-		return app_fail(x->app, NO_NODE, "%s: no such node, now or at zxid 0x%llx", x->path,
-			(unsigned long long)x->at);
+		return app_fail(x->app, NO_NODE, "%s: no such node, now or at zxid 0x%llx%s",
+			x->path, (unsigned long long)x->at, keyspace_hint(x->app, x->path));
 	if (x->plan.hidden != NULL)
 		return app_fail(x->app, NOT_ALLOWED,
 			"%s: you may not read it or its ACL, then or now, so nothing was restored; "
@@ -343,7 +366,10 @@ static int make_plan(struct restore *x)
 			x->plan.hidden);
 	bool creates_root = x->now.state.count == 0 &&
 			    (x->by.text == NULL || x->plan.write_count > 0);
-	return creates_root && x->path[1] != 0 ? check_parent(x) : OK;
+	/* In a keyspace the first write brings its directories back. */
+	bool is_of_keyspace = x->plan.step_count > 0 && x->plan.steps[0].then != NULL &&
+			      x->plan.steps[0].then->key_role != PANDO_ROLE_NONE;
+	return creates_root && x->path[1] != 0 && !is_of_keyspace ? check_parent(x) : OK;
 }
 
 static void report_json(const struct restore *x, bool dry_run, size_t transactions)
@@ -368,6 +394,8 @@ static void report_json(const struct restore *x, bool dry_run, size_t transactio
 		js_open(o, '{');
 		js_put_str(o, "action", past_action_name(x->plan.steps[i].action));
 		js_put_str(o, "path", x->plan.steps[i].path);
+		if (past_action_reason(x->plan.steps[i].action) != NULL)
+			js_put_str(o, "reason", past_action_reason(x->plan.steps[i].action));
 		js_close(o, '}');
 	}
 	js_close(o, ']');
@@ -413,11 +441,15 @@ static void report(const struct restore *x, bool dry_run)
 	for (size_t i = 0; i < x->plan.step_count && out_pace(o) == 0; i++) {
 		out_fmt(o, "%-*s  ", width, past_action_name(x->plan.steps[i].action));
 		out_name(o, x->plan.steps[i].path);
+		if (past_action_reason(x->plan.steps[i].action) != NULL)
+			out_fmt(o, "  (%s)", past_action_reason(x->plan.steps[i].action));
 		out_char(o, '\n');
 	}
 	if (writes == 0) {
 		bool leaves = x->by.text != NULL ? x->plan.step_count > 0
 						 : x->plan.unknown_count > 0;
+		for (size_t i = 0; i < x->plan.step_count; i++)
+			leaves |= past_action_reason(x->plan.steps[i].action) != NULL;
 		out_str(o, leaves ? "nothing else to restore\n" : "nothing to restore\n");
 		return;
 	}

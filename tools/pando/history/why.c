@@ -2,6 +2,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/history/change.h"
 #include "tools/pando/history/cmd_history.h"
+#include "tools/pando/keyspace/leases.h"
 #include "tools/pando/tree/node.h"
 
 enum { DEFAULT_COUNT = 20, COUNT_MAX = 10000, RECENT_CHANGES = 100 };
@@ -118,16 +119,25 @@ static void show_if(struct out *o, const struct pando_change *change)
 		change_show(o, change, 0);
 }
 
-static void show_story(struct out *o, const struct story *s)
+static void show_story(struct app *a, const struct story *s)
 {
+	struct out *o = &a->out;
 	const struct pando_stat *stat = s->stat;
 	out_colour(o, BOLD);
 	out_name(o, s->path);
 	out_colour(o, PLAIN);
 	out_str(o, s->deleted != NULL ? " does not exist" : " exists");
-	if (s->deleted == NULL && stat->ephemeral_owner != 0)
+	if (past_looks_leased(s->path, stat->ephemeral_owner)) {
+		struct leases leases = { 0 };
+		struct lease_name lease = lease_name_of(a, &leases, s->path, stat->ephemeral_owner,
+			s->deleted != NULL ? s->deleted->zxid : 0);
+		out_str(o, s->deleted != NULL ? "; it was a key of " : ", as a key of ");
+		lease_show(o, &lease);
+		leases_done(&leases);
+	} else if (s->deleted == NULL && stat->ephemeral_owner != 0) {
 		out_fmt(o, ", as an ephemeral node of session 0x%llx",
 			(unsigned long long)stat->ephemeral_owner);
+	}
 	out_char(o, '\n');
 	show_if(o, s->deleted_before);
 	show_if(o, s->created);
@@ -160,8 +170,8 @@ static int fail_unknown_node(struct app *a, const struct story *s)
 		return app_fail(a, NO_HISTORY,
 			"%s: no such node; the history does not know how it went, or whether there was one",
 			s->path);
-	return app_fail(
-		a, NO_NODE, "%s: no such node, and the history shows no deletion of it", s->path);
+	return app_fail(a, NO_NODE, "%s: no such node, and the history shows no deletion of it%s",
+		s->path, keyspace_hint(a, s->path));
 }
 
 static void show_node(
@@ -171,7 +181,7 @@ static void show_node(
 		js_open(&a->out, '{');
 		story_json(&a->out, s);
 	} else {
-		show_story(&a->out, s);
+		show_story(a, s);
 	}
 	if (lock->count > 0)
 		lock_history_show(a, lock, count);

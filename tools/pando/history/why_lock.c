@@ -2,6 +2,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/history/change.h"
 #include "tools/pando/history/cmd_history.h"
+#include "tools/pando/keyspace/leases.h"
 
 enum { PROBE_CHANGES = 100, PROBE_CHILDREN = 1000, NAME_SHOWN = 80 };
 
@@ -20,6 +21,17 @@ static int load_changes(struct app *a, struct lock_history *lock, size_t *ret_co
 	return r;
 }
 
+/* Whether the node, which is `path` or a child of it, shows that to be a lock: as a contender, or as a leased key. */
+static bool shows_lock(const char *path, const struct pando_past_node *node)
+{
+	if (node == NULL)
+		return false;
+	bool is_key_contender = past_is_key_contender(node->path, node->stat);
+	if (path_is_below(node->path, path))
+		return past_is_contender(node->path) || is_key_contender;
+	return !is_key_contender && past_looks_leased(path, node->stat->ephemeral_owner);
+}
+
 /* Looks at a few changes, so that an ordinary parent's children are not all read with their data. */
 static int probe(struct app *a, struct pando_history_query query, bool *ret_is_lock)
 {
@@ -32,8 +44,8 @@ static int probe(struct app *a, struct pando_history_query query, bool *ret_is_l
 		r = history_next(a, &scan, &change);
 		if (change == NULL)
 			break;
-		*ret_is_lock = change->path != NULL && path_is_below(change->path, query.path) &&
-			       past_is_contender(change->path);
+		*ret_is_lock = shows_lock(query.path, change->before) ||
+			       shows_lock(query.path, change->after);
 	}
 	history_scan_done(&scan);
 	return r;
@@ -47,8 +59,8 @@ static int probe_children(struct app *a, const char *path, int64_t zxid, bool *r
 	};
 	struct history_state now;
 	int r = history_state(a, query, &now);
-	for (size_t i = 1; i < now.state.count; i++)
-		*ret_is_lock |= past_is_contender(now.state.nodes[i]->path);
+	for (size_t i = 0; i < now.state.count; i++)
+		*ret_is_lock |= shows_lock(path, now.state.nodes[i]);
 	history_state_done(&now);
 	return r;
 }
@@ -64,7 +76,8 @@ int lock_history_load(
 	size_t count;
 	*ret = (struct lock_history){ 0 };
 	int r = probe(a, query, &is_lock);
-	if (r == OK && !is_lock && child_count > 0 && child_count <= PROBE_CHILDREN)
+	if (r == OK && !is_lock && (child_count > 0 || names_a_key(path)) &&
+		child_count <= PROBE_CHILDREN)
 		r = probe_children(a, path, zxid, &is_lock);
 	if (r != OK || !is_lock)
 		return r;
@@ -94,7 +107,8 @@ void lock_history_done(struct lock_history *lock)
 
 /* ---- Showing ---- */
 
-static void tenure_json(struct out *o, const struct past_tenure *t)
+/* lease: NULL unless the contender is a key. */
+static void tenure_json(struct out *o, const struct past_tenure *t, const struct lease_name *lease)
 {
 	js_open(o, '{');
 	js_key(o, "id");
@@ -102,7 +116,9 @@ static void tenure_json(struct out *o, const struct past_tenure *t)
 	js_put_str(o, "node", t->path);
 	js_put_str(o, "state", past_tenure_state(t));
 	js_put_bool(o, "shared", t->shared);
-	session_json(o, "session", t->session_id);
+	session_json(o, "session", lease == NULL ? t->session_id : 0);
+	if (lease != NULL)
+		lease_json(o, lease);
 	js_key(o, "joined");
 	change_json(o, t->joined, 0);
 	js_key(o, "acquired");
@@ -121,7 +137,8 @@ static void show_event(struct out *o, const struct pando_change *change)
 	out_colour(o, PLAIN);
 }
 
-static void show_contender(struct out *o, const struct past_tenure *t)
+static void show_contender(
+	struct out *o, const struct past_tenure *t, const struct lease_name *lease)
 {
 	out_colour(o, BOLD);
 	if (t->data_len > 0) {
@@ -129,7 +146,9 @@ static void show_contender(struct out *o, const struct past_tenure *t)
 		out_shown(o, t->data, t->data_len < NAME_SHOWN ? t->data_len : NAME_SHOWN);
 		out_str(o, t->data_len > NAME_SHOWN ? "...\", " : "\", ");
 	}
-	if (t->session_id != 0)
+	if (lease != NULL)
+		lease_show(o, lease);
+	else if (t->session_id != 0)
 		out_fmt(o, "session 0x%llx", (unsigned long long)t->session_id);
 	else
 		out_name(o, strrchr(t->path, '/') + 1);
@@ -138,9 +157,9 @@ static void show_contender(struct out *o, const struct past_tenure *t)
 		change_show_client(o, t->joined);
 }
 
-static void show_tenure(struct out *o, const struct past_tenure *t)
+static void show_tenure(struct out *o, const struct past_tenure *t, const struct lease_name *lease)
 {
-	show_contender(o, t);
+	show_contender(o, t, lease);
 	out_str(o, !t->held ? " is waiting" : t->ended != NULL ? " held it" : " holds it");
 	out_str(o, t->shared ? " as a reader" : "");
 	if (t->acquired != NULL && t->ended != NULL) {
@@ -169,6 +188,7 @@ void lock_history_show(struct app *a, const struct lock_history *lock, int64_t l
 {
 	struct out *o = &a->out;
 	int64_t skip = -limit, waiting = 0;
+	struct leases leases = { 0 };
 	for (size_t i = 0; i < lock->count; i++)
 		skip += lock->tenures[i].held && lock->tenures[i].ended != NULL;
 	if (o->json) {
@@ -184,11 +204,16 @@ void lock_history_show(struct app *a, const struct lock_history *lock, int64_t l
 		const struct past_tenure *t = &lock->tenures[i];
 		if (t->ended != NULL && (!t->held || skip-- > 0))
 			continue;
-		if (o->json)
-			tenure_json(o, t);
-		else if (t->held || waiting++ < limit)
-			show_tenure(o, t);
+		if (!o->json && !t->held && waiting++ >= limit)
+			continue;
+		struct lease_name lease = { 0 };
+		bool is_key = past_looks_leased(t->path, t->session_id);
+		if (is_key)
+			lease = lease_name_of(a, &leases, t->path, t->session_id,
+				t->ended != NULL ? t->ended->zxid : 0);
+		(o->json ? tenure_json : show_tenure)(o, t, is_key ? &lease : NULL);
 	}
+	leases_done(&leases);
 	if (o->json)
 		js_close(o, ']');
 	else if (waiting > limit)

@@ -9,6 +9,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/threaded.h"
+#include "tools/pando/keyspace/leases.h"
 #include "tools/pando/locks/release.h"
 #include "tools/pando/locks/run.h"
 
@@ -138,6 +139,12 @@ static int wait_until_taken(struct app *a, struct holding *h, int64_t patience_m
 		r = app_turn(a, left > 60000 ? 60000 : (int)left, -1);
 	}
 	int why = pando_grant_result(h->grant);
+	if (r == OK && why == PANDO_BAD_ARGUMENTS && keyspaces_load(a, &a->main) == OK &&
+		keyspace_of(&a->main, h->path) != NULL)
+		return app_fail(a, FAILED,
+			"%s: a keyspace takes no ephemeral nodes; choose a path outside it, "
+			"or use `etcdctl lock` or `consul lock`",
+			h->path);
 	return r != OK                  ? app_stopped(a, r)
 	       : !h->failed             ? OK
 	       : why == PANDO_TIMED_OUT ? not_now(a, h->path)
@@ -375,9 +382,11 @@ static int holders(struct app *a, const struct call *c)
 			"%s: some contenders have kazoo's kind of name and some Curator's, so one that is "
 			"shown as waiting may hold the lock too; see --kazoo in pando-lock(1)",
 			c->args[0]);
+	bool may_be_keys = r == OK && who->count == 0 && pando_features(t) & PANDO_KEYSPACES &&
+			   pando_exists(t, KEYSPACES_PATH, NULL, (int)a->timeout_ms, NULL) == PANDO_OK;
 	pando_holders_free(who);
 	pando_close(t);
-	return r;
+	return may_be_keys ? key_holders(a, c->args[0]) : r;
 }
 
 static int revoke(struct app *a, const struct call *c)

@@ -7,6 +7,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/lines.h"
+#include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/builtin.h"
 #include "tools/pando/tree/dump_check.h"
 #include "tools/pando/tree/node.h"
@@ -16,8 +17,17 @@
 
 /* ---- dump ---- */
 
-static void dump_line(struct out *o, const struct walk_node *n, bool plain)
+static int dump_line(struct app *a, const struct walk_node *n, bool plain)
 {
+	struct out *o = &a->out;
+	const struct keyspace *ks = keyspace_of(&a->main, n->path);
+	bool is_root = ks != NULL && strcmp(ks->root, n->path) == 0;
+	int64_t revision = -1;
+	int r = is_root && !plain ? keyspace_figure(a, &a->main, ks, PANDO_KEYSPACE_REVISION, &revision) : OK;
+	if (r != OK)
+		return r;
+	if (is_root && ks->dialect == PANDO_DIALECT_CONSUL)
+		app_warn(a, "%s: " FLAGS_NOT_COPIED, n->path);
 	bool stats = tree_is_stats(n->path);
 	js_open(o, '{');
 	js_key(o, "path");
@@ -34,23 +44,31 @@ static void dump_line(struct out *o, const struct walk_node *n, bool plain)
 		js_put_bool(o, "container", true);
 	if (n->stat->ttl_ms > 0)
 		js_put_i64(o, "ttl", n->stat->ttl_ms);
+	if (is_root)
+		js_put_str(o, "keyspace", dialect_name(ks->dialect));
+	if (revision >= 0)
+		js_put_i64(o, "revision", revision);
 	if (!plain) {
 		js_key(o, "stat");
 		stat_json(o, n->stat);
 	}
 	js_close(o, '}');
 	js_end(o);
+	return OK;
 }
 
 static int dump(struct app *a, const struct call *c)
 {
 	bool plain = call_has(c, 'p'), ephemerals = call_has(c, 'e');
+	int r = keyspaces_load(a, &a->main), hidden = OK;
+	if (r != OK)
+		return r;
 	struct walk *w =
 		walk_new(a, &a->main, call_arg(c, 0, "/"), WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	struct progress p;
 	uint64_t count = 0;
-	int r, hidden = OK;
+	walk_skip_leases(w);
 	a->hint = "the dump is incomplete";
 	progress_begin(&p, a, "dump", 0);
 	while (hidden == OK && (r = walk_next(w, &n)) == OK && n != NULL &&
@@ -59,7 +77,7 @@ static int dump(struct app *a, const struct call *c)
 			continue;
 		hidden = tree_readable(a, n);
 		if (hidden == OK)
-			dump_line(&a->out, n, plain);
+			hidden = dump_line(a, n, plain);
 		if (!a->out.terminal)
 			progress_show(&p, ++count);
 	}
@@ -227,6 +245,10 @@ static bool next_item(struct app *a, struct source *s, struct item *ret, int *re
 		const char *owner = json_string_value(json_object_get(stat, "ephemeralOwner"));
 		ret->path = take_path(s);
 		take_counters(s, ret);
+		const char *dialect = json_string_value(json_object_get(s->json, "keyspace"));
+		if (dialect != NULL)
+			(void)dialect_parse(dialect, &ret->dialect);
+		ret->revision = json_integer_value(json_object_get(s->json, "revision"));
 		const char *problem = NULL;
 		if (ret->path == NULL)
 			problem = "with --as, every path must be below the first line's";
@@ -251,7 +273,7 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 {
 	struct transfer t;
 	struct item one;
-	int r = OK;
+	int r = keyspaces_load(a, &a->main);
 	bool first = true, differ;
 	struct builtins builtins = { 0 };
 	transfer_init(&t, a, &a->main, policy_of(c), "load", &s->losses);
@@ -259,6 +281,7 @@ static int load_all(struct app *a, const struct call *c, struct source *s)
 		if (first) {
 			r = node_parents(a, &a->main, one.path);
 			t.is_moved = s->top != NULL && strcmp(s->top, s->as) != 0;
+			t.keeps_paths = !t.is_moved;
 		}
 		first = false;
 		builtins_keep(&builtins, &one);

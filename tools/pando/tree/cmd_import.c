@@ -5,6 +5,7 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/builtin.h"
 #include "tools/pando/tree/follow.h"
 #include "tools/pando/tree/node.h"
@@ -58,15 +59,19 @@ static int copy(struct app *a, const struct call *c, const char *path, struct bu
 	struct losses losses = { .modes_hidden = !link_is_pandod(&a->other) };
 	int r = tree_zxid(a, &a->other, &losses.source_zxid);
 	if (r == OK)
+		r = keyspaces_load(a, &a->other) ?: keyspaces_load(a, &a->main);
+	if (r == OK)
 		r = tree_count(a, &a->other, path, &total);
 	if (r == OK)
 		r = node_parents(a, &a->main, path);
 	if (r != OK)
 		return r;
 	struct walk *w = walk_new(a, &a->other, path, WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
+	walk_skip_leases(w);
 	transfer_init(&t, a, &a->main, policy_of(c), "import", &losses);
 	t.progress.total = total;
 	t.is_moved = strcmp(link_chroot(&a->main), link_chroot(&a->other)) != 0;
+	t.keeps_paths = !t.is_moved;
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
 		if (n->stat->ephemeral_owner != 0)
 			losses_add(&losses, LOSS_EPHEMERAL, n->path);
@@ -98,6 +103,8 @@ static int delete_extra(struct app *a, const char *path)
 	struct walk *there = walk_new(a, &a->other, path, 0, WALK_ALL_DEPTHS);
 	struct walk *here = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
 	const struct walk_node *x, *y;
+	walk_skip_leases(there);
+	walk_skip_leases(here);
 	int r = walk_next(there, &x);
 	struct rt_buf extra;
 	rt_buf_init(&extra, SIZE_MAX / 4);
@@ -128,6 +135,7 @@ static int verify(struct app *a, const char *path, const struct sum *want)
 	struct walk *w = walk_new(a, &a->main, path, WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
 	int r;
 	walk_may_miss(w);
+	walk_skip_leases(w);
 	progress_begin(&p, a, "verify", want->nodes);
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
 		if (is_copied(n))
@@ -157,6 +165,7 @@ static int verify_source(struct app *a, const char *path, const struct sum *read
 		return r;
 	struct walk *w = walk_new(a, &a->other, path, 0, WALK_ALL_DEPTHS);
 	walk_may_miss(w);
+	walk_skip_leases(w);
 	while ((r = walk_next(w, &n)) == OK && n != NULL)
 		stamps += is_copied(n) ? stamp_of(n) : 0;
 	walk_free(w);

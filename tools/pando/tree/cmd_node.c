@@ -7,6 +7,7 @@
 #include "tools/pando/config/clear_copies.h"
 #include "tools/pando/config/secrets.h"
 #include "tools/pando/history/view.h"
+#include "tools/pando/keyspace/leases.h"
 #include "tools/pando/locks/run.h"
 #include "tools/pando/tree/ls.h"
 #include "tools/pando/tree/node.h"
@@ -68,6 +69,8 @@ static int tree(struct app *a, const struct call *c)
 								    : PLAIN);
 		out_shown(&a->out, name, strlen(name));
 		out_colour(&a->out, PLAIN);
+		if (past_looks_leased(n->path, n->stat->ephemeral_owner))
+			out_in(&a->out, DIM, " (leased)");
 		if (call_has(c, 'v'))
 			tree_value(&a->out, n);
 		out_char(&a->out, '\n');
@@ -82,6 +85,26 @@ static int tree(struct app *a, const struct call *c)
 
 /* ---- get, stat, count, check, sync ---- */
 
+/* ask_wait, which also knows the key that a missing node may have been meant for. */
+static int ask_node(struct app *a, struct ask *k, int accepted, const char *path)
+{
+	k->quiet = true;
+	int r = ask_wait(a, k, accepted, path);
+	if (k->result == PANDO_NO_NODE)
+		return keyspace_fail_missing(a, path, false);
+	return k->result != PANDO_OK ? app_refused(a, k->result, path) : r;
+}
+
+static void show_stat(struct app *a, const char *path, const struct pando_stat *stat)
+{
+	stat_show(&a->out, stat);
+	if (!past_looks_leased(path, stat->ephemeral_owner))
+		return;
+	out_str(&a->out, "attachedTo = ");
+	lease_show_of(a, path, stat->ephemeral_owner);
+	out_char(&a->out, '\n');
+}
+
 /* ring: NULL unless it decrypts. */
 static int get_with(struct app *a, const struct call *c, const struct keyring *ring)
 {
@@ -93,7 +116,7 @@ static int get_with(struct app *a, const struct call *c, const struct keyring *r
 	if (call_has(c, OPT_AT))
 		r = view_ask(a, c, path, false, k);
 	else
-		r = ask_wait(a, k,
+		r = ask_node(a, k,
 			pando_get_async(a->main.client, path, waiter_watch(w), 0, ask_done, k), path);
 	struct pando_reply node = *k->reply;
 	const struct pando_reply *reply = &node;
@@ -119,7 +142,7 @@ static int get_with(struct app *a, const struct call *c, const struct keyring *r
 		else
 			out_bytes(o, reply->data, reply->data_len);
 		if (call_has(c, 's'))
-			stat_show(o, reply->stat);
+			show_stat(a, path, reply->stat);
 	}
 	clear_text_done(&clear);
 	ask_free(k);
@@ -141,13 +164,13 @@ static int stat_(struct app *a, const struct call *c)
 	const char *path = c->args[0];
 	struct waiter *w = waiter_new(a, path, call_has(c, 'w'));
 	struct ask *k = ask_new();
-	int r = ask_wait(a, k,
+	int r = ask_node(a, k,
 		pando_exists_async(a->main.client, path, waiter_watch(w), 0, ask_done, k), path);
 	if (r == OK && a->out.json) {
 		stat_json(&a->out, k->reply->stat);
 		js_end(&a->out);
 	} else if (r == OK) {
-		stat_show(&a->out, k->reply->stat);
+		show_stat(a, path, k->reply->stat);
 	}
 	/* a node that is missing can be waited for */
 	if (r == NO_NODE && call_has(c, 'w'))
@@ -225,6 +248,49 @@ static int encrypt_data(struct app *a, const struct call *c, char **ret_text)
 	return r;
 }
 
+/* Runs a multi of one write of a key, and frees it. Replaces *ret, quietly, and sets *ret_reply to its part. */
+static int write_key(
+	struct app *a, struct pando_multi *m, struct ask **ret, const struct pando_reply **ret_reply)
+{
+	ask_free(*ret);
+	struct ask *k = *ret = ask_new();
+	k->quiet = true;
+	int r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), NULL);
+	pando_multi_free(m);
+	*ret_reply = r == OK ? k->reply->parts : NULL;
+	return r;
+}
+
+static int set_data(struct app *a, const struct call *c, const void *data, size_t len, int version)
+{
+	const char *path = c->args[0];
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = ask_wait(
+		a, k, pando_set_async(a->main.client, path, data, len, version, 0, ask_done, k), path);
+	const struct pando_reply *reply = k->reply;
+	int result = k->result;
+	if (result == PANDO_TOO_LARGE && names_a_key(path) && link_has_keyspaces(&a->main)) {
+		struct pando_multi *m = pando_multi_new(a->main.client);
+		pando_multi_set_key(m, path, data, len, version, NULL);
+		r = write_key(a, m, &k, &reply);
+		if (k->result != PANDO_BAD_ARGUMENTS) /* which says that it is no key */
+			result = k->result;
+	}
+	if (result == PANDO_NO_NODE) {
+		r = keyspace_fail_missing(a, path, true);
+	} else if (result != PANDO_OK) {
+		r = app_refused(a, result, path);
+	} else if (r == OK && a->out.json) {
+		stat_json(&a->out, reply->stat);
+		js_end(&a->out);
+	} else if (r == OK && call_has(c, 's')) {
+		show_stat(a, path, reply->stat);
+	}
+	ask_free(k);
+	return r;
+}
+
 static int set(struct app *a, const struct call *c)
 {
 	const char *path = c->args[0];
@@ -241,19 +307,8 @@ static int set(struct app *a, const struct call *c)
 		data = encrypted;
 		len = strlen(encrypted);
 	}
-	if (r == OK) {
-		struct ask *k = ask_new();
-		r = ask_wait(a, k,
-			pando_set_async(a->main.client, path, data, len, version, 0, ask_done, k),
-			path);
-		if (r == OK && a->out.json) {
-			stat_json(&a->out, k->reply->stat);
-			js_end(&a->out);
-		} else if (r == OK && call_has(c, 's')) {
-			stat_show(&a->out, k->reply->stat);
-		}
-		ask_free(k);
-	}
+	if (r == OK)
+		r = set_data(a, c, data, len, version);
 	if (r == OK && encrypted != NULL)
 		clear_copies_of_node(a, path);
 	free(encrypted);
@@ -292,11 +347,35 @@ static int create_once(struct app *a, const struct made *m, bool parents, struct
 		m->path);
 }
 
+/* As a put does: with its directories, and with their ACL unless it has its own. False if the node cannot be a key.
+ * Only the server can tell, since a chroot or a role may hide the list of keyspaces. */
+static bool create_key(struct app *a, const struct made *m, struct ask **ret, int *ret_status)
+{
+	const struct pando_node *n = &m->node;
+	if (!names_a_key(m->path) || n->flags != 0 || n->ttl_ms != 0 || !link_has_keyspaces(&a->main))
+		return false;
+	const struct pando_reply *reply;
+	struct pando_multi *multi = pando_multi_new(a->main.client);
+	pando_multi_create_key(multi, m->path, n->data, n->data_len, n->acl, NULL);
+	int r = write_key(a, multi, ret, &reply), result = (*ret)->result;
+	if (result == PANDO_BAD_ARGUMENTS || result == PANDO_UNIMPLEMENTED) {
+		ask_free(*ret);
+		*ret = NULL;
+		return false;
+	}
+	if (r == OK)
+		(*ret)->reply = reply;
+	*ret_status = result == PANDO_OK ? r : app_refused_place(a, result, result == PANDO_NO_NODE ? "/" : m->path);
+	return true;
+}
+
 /* Reports a refusal. *ret begins as NULL, and is for ask_free. */
 static int create_node(struct app *a, const struct made *m, bool parents, struct ask **ret)
 {
 	bool at_once = parents && link_has_transactions(&a->main);
 	int r = OK;
+	if (create_key(a, m, ret, &r))
+		return r;
 	if (at_once) {
 		r = create_once(a, m, true, ret);
 		/* Going node by node shows which ancestor is in the way, and has no limit. */
@@ -314,6 +393,8 @@ static int create_node(struct app *a, const struct made *m, bool parents, struct
 	int result = (*ret)->result;
 	if (result == PANDO_NO_NODE && (at_once || strrchr(m->path, '/') == m->path))
 		app_refused(a, result, "/");
+	else if (result == PANDO_NO_NODE && keyspace_of(&a->main, m->path) != NULL)
+		r = app_refused(a, PANDO_BAD_ARGUMENTS, m->path); /* as create_key was told */
 	else if (result == PANDO_NO_NODE)
 		app_fail(a, NO_NODE, "%s: the parent does not exist; use -p to create it", m->path);
 	else if (result != PANDO_OK)
@@ -438,6 +519,12 @@ static int delete_subtree(struct app *a, const struct call *c, const char *path,
 	ask_free(k);
 	if (result == PANDO_OK)
 		return r;
+	/* Going node by node would delete keys, and then fail. */
+	if (result == PANDO_NOT_EMPTY && (r = keyspaces_load(a, &a->main)) != OK)
+		return r;
+	const struct keyspace *ks = keyspace_within(&a->main, path);
+	if (ks != NULL)
+		return app_refused(a, PANDO_BAD_ARGUMENTS, ks->root);
 	if (!atomic && (result == PANDO_NOT_EMPTY || result == PANDO_NO_AUTH ||
 			       result == PANDO_BAD_ARGUMENTS || result == PANDO_UNIMPLEMENTED))
 		return delete_all(a, c, path);
@@ -462,6 +549,8 @@ static int delete_one(struct app *a, const struct call *c, const char *path, int
 	}
 	if (k->result == PANDO_NO_NODE && call_has(c, 'f'))
 		r = OK;
+	else if (k->result == PANDO_NO_NODE)
+		r = keyspace_fail_missing(a, path, false);
 	else if (k->result != PANDO_OK)
 		app_refused_place(a, k->result, path);
 	ask_free(k);

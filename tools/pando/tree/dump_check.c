@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "tools/pando/cli/text.h"
+#include "tools/pando/keyspace/keyspaces.h"
 
 #define TYPE(t) (1U << (t))
 
@@ -21,6 +22,8 @@ static const struct key {
 	{ "container", TYPE(JSON_TRUE) | TYPE(JSON_FALSE) | TYPE(JSON_NULL), "true or false" },
 	{ "ttl", TYPE(JSON_INTEGER) | TYPE(JSON_REAL) | TYPE(JSON_STRING) | TYPE(JSON_NULL),
 		"a whole number of milliseconds" },
+	{ "keyspace", TYPE(JSON_STRING), "etcd or consul" },
+	{ "revision", TYPE(JSON_INTEGER), "a whole number" },
 	{ "stat", TYPE(JSON_OBJECT) | TYPE(JSON_NULL), "an object" },
 };
 enum { KEY_COUNT = sizeof keys / sizeof keys[0] };
@@ -80,6 +83,10 @@ static const char *check_values(const json_t *line)
 	if (json_is_string(json_object_get(line, "data")) &&
 		json_object_get(line, "data64") != NULL)
 		return "\"data\" and \"data64\" exclude each other";
+	const char *keyspace = json_string_value(json_object_get(line, "keyspace"));
+	enum pando_dialect dialect;
+	if (keyspace != NULL && !dialect_parse(keyspace, &dialect))
+		return "\"keyspace\" must be etcd or consul";
 	if (dump_ttl(line) < 0)
 		return "\"ttl\" must be a whole number of milliseconds";
 	if (dump_ttl(line) > 0 && json_is_true(json_object_get(line, "container")))

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/past/past.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/history/view.h"
 #include "tools/pando/tree/node.h"
@@ -58,10 +59,10 @@ void ls_show_json(struct out *o, const struct walk_node *n, bool with_data)
 	js_end(o);
 }
 
-static char kind_of(const struct pando_stat *s)
+static char kind_of(const struct pando_stat *s, const char *name)
 {
 	if (s->ephemeral_owner != 0)
-		return 'e';
+		return past_looks_leased(name, s->ephemeral_owner) ? 'l' : 'e';
 	if (s->container)
 		return 'c';
 	return s->ttl_ms > 0 ? 't' : '-';
@@ -74,7 +75,7 @@ static void show_row(struct out *o, const struct pando_stat *s, const char *name
 	text_bytes(size, (uint64_t)s->data_length);
 	if (walk_has_stat(s))
 		out_fmt(o, "%8d %8d %10s  %s  %c ", s->version, s->num_children, size, changed,
-			kind_of(s));
+			kind_of(s, name));
 	else
 		out_fmt(o, "%8s %8s %10s  %19s  ? ", "?", "?", "?", "?");
 	enum colour leaf = s->ephemeral_owner != 0 ? GREEN : PLAIN;

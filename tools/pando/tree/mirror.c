@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/builtin.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/tree.h"
@@ -56,7 +57,11 @@ static bool differs(
 		return false;
 	struct item item = item_of_node(from);
 	if (!item_has_data(&item, to->data, to->data_len) || !item_has_acl(&item, to->acl) ||
-		!has_mode(m, &item, to->stat) || numbers_lag(to->stat, item.children_created))
+		!has_mode(m, &item, to->stat))
+		return true;
+	if (keyspace_of(&m->app->main, to->path) != NULL) /* where no counter can be raised */
+		return false;
+	if (numbers_lag(to->stat, item.children_created))
 		return true;
 	return link_is_pandod(&m->app->main) &&
 	       (to->stat->version < item.version || to->stat->aversion < item.aversion);
@@ -129,13 +134,18 @@ static int scan_walks(struct mirror *m, struct walk *source, struct walk *copy)
 int mirror_scan(struct mirror *m)
 {
 	struct app *a = m->app;
+	int r = keyspaces_load(a, &a->other) ?: keyspaces_load(a, &a->main);
+	if (r != OK)
+		return r;
 	m->needs_scan = false;
 	struct walk *source =
 		walk_new(a, &a->other, m->root, WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
 	struct walk *copy = walk_new(a, &a->main, m->root, WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
 	walk_may_miss(source);
 	walk_may_miss(copy);
-	int r = scan_walks(m, source, copy);
+	walk_skip_leases(source);
+	walk_skip_leases(copy);
+	r = scan_walks(m, source, copy);
 	walk_free(source);
 	walk_free(copy);
 	/* A lane may sit on a server that lags by the next scan. */
@@ -224,6 +234,8 @@ static int apply_probe(struct applying *x, const struct probe *p)
 	struct mirror *m = x->mirror;
 	const struct pando_reply *data = p->data->reply;
 	const struct pando_stat *copy = p->copy->result == PANDO_OK ? p->copy->reply->stat : NULL;
+	if (keyspace_reserves(&m->app->other, p->path) || keyspace_reserves(&m->app->main, p->path))
+		return OK;
 	/* If it went between the two reads, or the doomed parent has come back, an event says so. */
 	if ((p->data->result == PANDO_OK && p->acl->result != PANDO_OK) ||
 		(x->last_doomed != NULL && path_is_below(p->path, x->last_doomed)))
@@ -280,9 +292,10 @@ int mirror_apply(struct mirror *m)
 	struct applying x = { .mirror = m };
 	const char *hint = a->hint;
 	bool differ;
-	int r = OK;
+	int r = keyspaces_load(a, &a->other) ?: keyspaces_load(a, &a->main);
 	rt_buf_init(&x.doomed, SIZE_MAX / 4);
 	transfer_init(&x.transfer, a, &a->main, REPLACE, "import", &m->losses);
+	x.transfer.keeps_paths = strcmp(link_chroot(&a->main), link_chroot(&a->other)) == 0;
 	x.transfer.conflict = on_conflict;
 	x.transfer.conflict_arg = m;
 	a->hint = hint;

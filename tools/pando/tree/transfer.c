@@ -5,6 +5,7 @@
 
 #include "common/layers/cipher_text.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/tree.h"
 
 /* ---- Progress ---- */
@@ -69,6 +70,7 @@ struct sent {
 	bool maybe;   /* a create whose outcome is unknown: what is found may be ours */
 	bool changed; /* a request that replaces something was needed */
 	bool other_data, other_acl;
+	bool is_key; /* in the destination; it then has no counters to raise */
 	bool forbidden; /* the parent refused the create, which says nothing about whether the node exists */
 	_Alignas(struct pando_acl) uint8_t bytes[];
 };
@@ -138,11 +140,28 @@ bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool 
 		       (item->container == stat->container && item->ttl_ms == stat->ttl_ms));
 }
 
+/* Unlike an ordinary write, this takes a value of any size that a key can have. */
+static int send_key(struct put_one *o, const struct item *i, enum stage stage)
+{
+	static const struct pando_acl open[] = { { PANDO_ALL, "world", "anyone" }, { 0 } };
+	struct pando *c = o->put->link->client;
+	struct pando_multi *m = pando_multi_new(c);
+	if (stage == CREATE)
+		pando_multi_create_key(m, o->path, i->data, i->data_len, i->acl ?: open, NULL);
+	else
+		pando_multi_set_key(m, o->path, i->data, i->data_len, PANDO_ANY_VERSION, NULL);
+	int accepted = pando_multi_run_async(c, m, 0, put_done, o);
+	pando_multi_free(m);
+	return accepted;
+}
+
 static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 {
 	struct pando *c = o->put->link->client;
 	const struct item *i = &s->item;
 	s->stage = stage;
+	if ((stage == CREATE || stage == SET_DATA) && s->is_key)
+		return send_key(o, i, stage);
 	switch (stage) {
 	case CREATE: {
 		struct pando_node node = { .data = i->data,
@@ -214,7 +233,8 @@ static int raised(
 		return keep_versions(o, s, t, r->parts[0].stat);
 	if (r->result == PANDO_MARSHALLING_ERROR)
 		t->can_raise = false;
-	else if (r->result != PANDO_NO_AUTH && r->result != PANDO_NO_NODE)
+	else if (r->result != PANDO_NO_AUTH && r->result != PANDO_NO_NODE &&
+		 r->result != PANDO_BAD_ARGUMENTS) /* in a keyspace that a chroot hides */
 		return r->result;
 	losses_add(t->losses, LOSS_VERSION, o->path);
 	return PANDO_OK;
@@ -381,8 +401,33 @@ static bool is_hard_quota(const struct item *one)
 	return false;
 }
 
-int transfer_put(struct transfer *t, const struct item *one)
+/* Makes the destination's node a keyspace too, with a revision no lower. Sets *ret_is_new if it has created one. */
+static int open_keyspace(struct transfer *t, const struct item *root, bool *ret_is_new)
 {
+	struct app *a = t->app;
+	bool exists = keyspace_of(&a->main, root->path) != NULL;
+	if (exists && t->policy == KEEP_NOTHING)
+		return OK;
+	if (!exists && (!t->keeps_paths || *link_chroot(&a->main) != 0 || !link_has_keyspaces(&a->main))) {
+		app_warn(a, "%s: the keyspace is copied as ordinary nodes, because %s", root->path,
+			link_has_keyspaces(&a->main) ? "its path changes"
+						     : "the destination has no keyspaces");
+		return OK;
+	}
+	int result = PANDO_OK;
+	int r = put_end(t->put) ?: keyspace_open(a, root->path, root->dialect, root->revision, &result);
+	if (result == PANDO_NOT_EMPTY && t->conflict == NULL)
+		app_warn(a, "%s: its revision stays below the source's, because it has keys", root->path);
+	if (result != PANDO_OK && result != PANDO_NOT_EMPTY)
+		return keyspace_fail_open(a, root->path, root->dialect, result);
+	uint64_t count;
+	*ret_is_new = !exists;
+	return r == OK && !exists ? keyspace_set_acl(a, root->path, root->acl, &count) : r;
+}
+
+static int put_item(struct transfer *t, const struct item *one)
+{
+	bool is_in_keyspace = keyspace_of(t->put->link, one->path) != NULL;
 	if (tree_is_there(one->path)) {
 		numbers_see(t->numbers, one->path, one->children_created);
 		return t->put->status;
@@ -390,7 +435,8 @@ int transfer_put(struct transfer *t, const struct item *one)
 	struct put_one *o = put_begin(t->put, one->path, one->data_len);
 	if (o == NULL)
 		return t->put->status;
-	numbers_see(t->numbers, one->path, one->children_created);
+	if (!is_in_keyspace)
+		numbers_see(t->numbers, one->path, one->children_created);
 	t->hard_quotas += is_hard_quota(one);
 	if (t->is_moved && one->data != NULL &&
 		memmem(one->data, one->data_len, CIPHER_PREFIX, strlen(CIPHER_PREFIX)) != NULL) {
@@ -401,6 +447,9 @@ int transfer_put(struct transfer *t, const struct item *one)
 			one->path);
 	}
 	struct sent *s = o->own = keep(one);
+	s->is_key = is_in_keyspace && names_a_key(one->path);
+	if (is_in_keyspace)
+		s->item.children_created = -1;
 	int accepted = send_stage(o, s, one->exists ? COMPARE_DATA : CREATE);
 	if (accepted == PANDO_TOO_LARGE)
 		put_done(t->put->link->client, &(struct pando_reply){ .result = accepted }, o);
@@ -409,6 +458,25 @@ int transfer_put(struct transfer *t, const struct item *one)
 	if (t->conflict == NULL)
 		progress_show(&t->progress, t->put->done);
 	return t->put->status;
+}
+
+int transfer_put(struct transfer *t, const struct item *one)
+{
+	struct app *a = t->app;
+	struct item item = *one;
+	const struct keyspace *source = keyspace_of(&a->other, one->path);
+	bool is_new = false;
+	int r = OK;
+	if (source != NULL && strcmp(source->root, one->path) == 0) {
+		item.dialect = source->dialect;
+		r = keyspace_figure(a, &a->other, source, PANDO_KEYSPACE_REVISION, &item.revision);
+		if (source->dialect == PANDO_DIALECT_CONSUL && !one->exists)
+			app_warn(a, "%s: " FLAGS_NOT_COPIED, one->path);
+	}
+	if (r == OK && item.dialect != 0)
+		r = open_keyspace(t, &item, &is_new);
+	t->created += r == OK && is_new;
+	return r != OK || is_new ? r : put_item(t, &item);
 }
 
 static void tell_sum(const struct transfer *t)

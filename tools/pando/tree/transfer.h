@@ -19,6 +19,8 @@ struct item {
 	int64_t children_created; /* ever, where it comes from; -1: nobody knows */
 	int32_t version, aversion; /* likewise, unless children_created is -1 */
 	bool exists;               /* probably, in the destination: compare before creating */
+	enum pando_dialect dialect; /* of a keyspace's root; otherwise 0 */
+	int64_t revision;           /* of that keyspace, or 0 */
 };
 
 /* Sets what a Stat says of an item: its kind and its counters. */
@@ -63,6 +65,7 @@ struct transfer {
 	struct progress progress;
 	struct losses *losses; /* the caller's */
 	bool is_moved; /* set by the caller if full paths change, which secrets are bound to; until the warning */
+	bool keeps_paths;      /* set by the caller if they do not; only then is a keyspace created */
 	bool can_raise;        /* until the destination says otherwise */
 	/* Set for a mirror, which prints no progress or totals, and whose destination may change under it. Called for a
 	 * node that was skipped because it or its parent has just gone. */
@@ -76,6 +79,8 @@ struct transfer {
 	{                                                                                          \
 		'R', "replace", NULL, "overwrite the data and ACL of existing nodes"               \
 	}
+#define FLAGS_NOT_COPIED "Consul's flags are not copied; `consul kv export` and `pando backup` keep them"
+
 enum policy policy_of(const struct call *c);
 
 void transfer_init(struct transfer *t, struct app *a, struct link *to, enum policy policy,

@@ -3,12 +3,14 @@
 
 #include <string.h>
 
+#include "common/text/key_path.h"
 #include "schema/runtime/rt_mem.h"
 
 bool tree_is_own(const char *path)
 {
 	return strcmp(path, "/zookeeper/config") == 0 || strcmp(path, TREE_ROLES) == 0 ||
-	       strcmp(path, "/zookeeper/purges") == 0;
+	       strcmp(path, "/zookeeper/purges") == 0 ||
+	       path_is_within(rt_slice_str(path), rt_slice_str(KEYSPACES_PATH));
 }
 
 char *tree_path_copy(const char *path)

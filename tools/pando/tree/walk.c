@@ -16,6 +16,7 @@
 
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/keyspace/keyspaces.h"
 
 enum {
 	WINDOW = 2000,         /* answers on the way */
@@ -70,7 +71,7 @@ struct walk {
 	struct link *link;
 	unsigned what;
 	unsigned deepest; /* nothing below this depth */
-	bool may_miss;
+	bool may_miss, skips_leases;
 	bool freed;     /* walk_free was called: the last answer takes the rest away */
 	int error;      /* a request was not accepted: nothing more is asked */
 	struct dir *at; /* where walk_next is */
@@ -603,6 +604,8 @@ static void fill_node(struct walk *w, const struct entry *e)
 	};
 }
 
+void walk_skip_leases(struct walk *w) { w->skips_leases = true; }
+
 int walk_next(struct walk *w, const struct walk_node **ret)
 {
 	for (;;) {
@@ -620,6 +623,8 @@ int walk_next(struct walk *w, const struct walk_node **ret)
 		fill_node(w, e);
 		e->got = NULL;
 		int result = w->node.result;
+		if (w->skips_leases && keyspace_reserves(w->link, w->node.path))
+			continue;
 		if (result == PANDO_OK || (result == PANDO_NO_AUTH && w->node.depth > 0)) {
 			*ret = &w->node;
 			return OK;

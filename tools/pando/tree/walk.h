@@ -45,6 +45,9 @@ int walk_next(struct walk *w, const struct walk_node **ret);
 /* An empty walk instead of an error when there is no such node. */
 void walk_may_miss(struct walk *w);
 
+/* Leaves out the leases and lock delays of the keyspaces that keyspaces_load has found. */
+void walk_skip_leases(struct walk *w);
+
 void walk_free(struct walk *w);
 
 #endif

@@ -1,0 +1,224 @@
+/* keyspace: the trees under etcd's and Consul's APIs, as a whole. */
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/groups.h"
+#include "tools/pando/keyspace/keyspace_import.h"
+#include "tools/pando/keyspace/keyspaces.h"
+#include "tools/pando/tree/node.h"
+
+enum { OPT_ACL = OPT_IMPORT_NEXT, OPT_DIALECT };
+
+/* Loads the list, which these commands cannot do without. */
+static int begin(struct app *a)
+{
+	if (*link_chroot(&a->main) != 0)
+		return app_fail(
+			a, USAGE, "keyspaces go by their full paths; use -s without a chroot");
+	if (!link_has_keyspaces(&a->main))
+		return keyspace_fail_open(a, "/", PANDO_DIALECT_ETCD, PANDO_UNIMPLEMENTED);
+	int r = keyspaces_load(a, &a->main);
+	return r == OK && a->main.keyspaces->is_denied
+		       ? app_refused(a, PANDO_NO_AUTH, KEYSPACES_PATH)
+		       : r;
+}
+
+/* ---- list ---- */
+
+/* *ret is -1 if the caller may not see them. */
+static int count_leases(struct app *a, const struct keyspace *ks, int64_t *ret)
+{
+	char path[sizeof ks->root + sizeof KEY_LEASES_NAME];
+	(void)snprintf(path, sizeof path, "%s/%s", ks->root, KEY_LEASES_NAME);
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = ask_wait(
+		a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), NULL);
+	*ret = r == OK ? k->reply->stat->num_children : -1;
+	r = k->result != PANDO_OK ? OK : r;
+	ask_free(k);
+	return r;
+}
+
+/* A negative one is unknown. */
+static void show_figure(struct out *o, const char *key, int width, int64_t figure)
+{
+	if (o->json)
+		js_key(o, key);
+	if (o->json && figure < 0)
+		js_null(o);
+	else if (o->json)
+		js_i64(o, figure);
+	else if (figure < 0)
+		out_fmt(o, "%*s  ", width, "?");
+	else
+		out_fmt(o, "%*lld  ", width, (long long)figure);
+}
+
+static int show_keyspace(struct app *a, const struct keyspace *ks)
+{
+	struct out *o = &a->out;
+	int64_t revision = 0, keys = 0, leases = 0;
+	int r = keyspace_figure(a, &a->main, ks, PANDO_KEYSPACE_REVISION, &revision);
+	if (r == OK)
+		r = keyspace_figure(a, &a->main, ks, PANDO_KEYSPACE_KEYS, &keys);
+	if (r == OK)
+		r = count_leases(a, ks, &leases);
+	if (r != OK)
+		return r;
+	if (o->json) {
+		js_open(o, '{');
+		js_put_str(o, "root", ks->root);
+		js_put_str(o, "dialect", dialect_name(ks->dialect));
+	} else {
+		out_fmt(o, "%-7s  ", dialect_name(ks->dialect));
+	}
+	show_figure(o, "revision", 12, revision);
+	show_figure(o, "compacted", 12, ks->compacted);
+	show_figure(o, "keys", 9, keys);
+	show_figure(o, "leases", 6, leases);
+	if (o->json)
+		js_close(o, '}');
+	else
+		out_name(o, ks->root);
+	js_end(o);
+	return OK;
+}
+
+static int list(struct app *a, const struct call *c)
+{
+	int r = begin(a);
+	if (r != OK)
+		return r;
+	const struct keyspaces *all = a->main.keyspaces;
+	if (!a->out.json && all->count == 0)
+		out_str(&a->out, "no keyspaces\n");
+	else if (!a->out.json)
+		out_fmt(&a->out, "%-7s  %12s  %12s  %9s  %6s  ROOT\n", "DIALECT", "REVISION",
+			"COMPACTED", "KEYS", "LEASES");
+	for (size_t i = 0; r == OK && i < all->count; i++)
+		r = show_keyspace(a, &all->all[i]);
+	return r;
+}
+
+/* ---- create, close ---- */
+
+static int check_login(struct app *a)
+{
+	struct ask *k = ask_new();
+	int r = ask_wait(a, k, pando_who_am_i_async(a->main.client, 0, ask_done, k), NULL);
+	bool has_login = false;
+	for (size_t i = 0; r == OK && i < k->reply->acl_count; i++)
+		has_login |= strcmp(k->reply->acl[i].scheme, "ip") != 0;
+	ask_free(k);
+	if (r == OK && !has_login)
+		return app_fail(
+			a, USAGE, "you are not logged in; say with --acl who may use the keyspace");
+	return r;
+}
+
+/* *ret is for rt_free. */
+static int read_acl(struct app *a, const char *text, struct pando_acl **ret)
+{
+	*ret = acl_read(text);
+	if (*ret == NULL)
+		return app_fail(a, USAGE,
+			"--acl %s: expected comma-separated SCHEME:ID:PERMS entries, such as auth::cdrwa",
+			text);
+	for (const struct pando_acl *entry = *ret; entry->scheme != NULL; entry++)
+		if (strcmp(entry->scheme, "auth") == 0)
+			return check_login(a);
+	return OK;
+}
+
+static int create(struct app *a, const struct call *c)
+{
+	const char *root = c->args[0], *name = call_value(c, OPT_DIALECT);
+	enum pando_dialect dialect = PANDO_DIALECT_ETCD;
+	if (name != NULL && !dialect_parse(name, &dialect))
+		return app_fail(a, USAGE, "--dialect %s: expected etcd or consul", name);
+	struct pando_acl *acl = NULL;
+	int result = PANDO_OK, r = begin(a);
+	if (r == OK && call_has(c, OPT_ACL))
+		r = read_acl(a, call_value(c, OPT_ACL), &acl);
+	const struct keyspace *ks = keyspace_of(&a->main, root);
+	if (r == OK && ks != NULL && strcmp(ks->root, root) == 0)
+		r = app_fail(a, NODE_EXISTS,
+			"%s: the keyspace exists; `keyspace close` changes its ACL", root);
+	if (r == OK)
+		r = keyspace_open(a, root, dialect, 0, &result);
+	if (result != PANDO_OK)
+		r = keyspace_fail_open(a, root, dialect, result);
+	uint64_t count;
+	if (r == OK && acl != NULL && (r = keyspace_set_acl(a, root, acl, &count)) != OK)
+		app_warn(a, "%s was created, but has its parent's ACL; use `keyspace close`", root);
+	rt_free(acl);
+	return r;
+}
+
+static bool admits_everybody(const struct pando_acl *acl)
+{
+	for (; acl->scheme != NULL; acl++)
+		if (strcmp(acl->scheme, "world") == 0)
+			return true;
+	return false;
+}
+
+static int close_(struct app *a, const struct call *c)
+{
+	const char *root = c->args[0];
+	struct pando_acl *acl = NULL;
+	uint64_t count = 0;
+	int r = begin(a);
+	const struct keyspace *ks = keyspace_of(&a->main, root);
+	if (r == OK && (ks == NULL || strcmp(ks->root, root) != 0))
+		r = app_fail(
+			a, NO_NODE, "%s is not the root of a keyspace; see `keyspace list`", root);
+	if (r == OK)
+		r = read_acl(a, call_value(c, OPT_ACL) ?: "auth::cdrwa", &acl);
+	if (r == OK && admits_everybody(acl))
+		r = app_fail(
+			a, USAGE, "--acl: an entry for world closes nothing; use `acl set -R`");
+	if (r == OK)
+		r = keyspace_set_acl(a, root, acl, &count);
+	if (r == OK && a->out.json) {
+		js_open(&a->out, '{');
+		js_put_i64(&a->out, "nodes", (int64_t)count);
+		js_close(&a->out, '}');
+		js_end(&a->out);
+	} else if (r == OK) {
+		out_fmt(&a->out, "closed %llu nodes\n", (unsigned long long)count);
+	}
+	rt_free(acl);
+	return r;
+}
+
+static int import(struct app *a, const struct call *c) { return begin(a) ?: keyspace_import(a, c); }
+
+/* ---- The table ---- */
+
+static const struct opt create_opts[] = {
+	{ OPT_ACL, "acl", "ACL", "who may use it (its parent's ACL)" },
+	{ OPT_DIALECT, "dialect", "etcd|consul", "whose API serves it (etcd)" },
+	{ 0 },
+};
+static const struct opt close_opts[] = {
+	{ OPT_ACL, "acl", "ACL", "who may use it (your own logins)" },
+	{ 0 },
+};
+static const struct opt import_opts[] = {
+	{ OPT_KEEP_LEASED, "keep-leased", NULL, "import leased keys too, as permanent ones" },
+	{ OPT_MIN_REVISION, "min-revision", "N", "begin above this revision too" },
+	{ 'r', "resume", NULL, "finish an import: overwrite the keys that exist" },
+	{ 0 },
+};
+
+static const struct cmd cmds[] = {
+	{ "keyspace list", "", "list the keyspaces of etcd's and Consul's APIs", NULL, list, 0 },
+	{ "keyspace create", "PATH", "create an empty keyspace", create_opts, create, 0 },
+	{ "keyspace close", "PATH", "give all of a keyspace an ACL that keeps strangers out",
+		close_opts, close_, 0 },
+	{ "keyspace import", "PATH FILE", "load the keys that etcdctl has exported", import_opts,
+		import, 0 },
+	{ 0 },
+};
+
+const struct group group_keyspace = { "Keyspaces", "pando-keyspace", cmds, NULL };

@@ -1,0 +1,157 @@
+/* holders, in a keyspace. etcd's locks and elections are a directory of leased keys, of which the oldest holds. A lock
+ * of Consul's is one key, which its lease holds; `consul lock` calls that .lock, and for a semaphore lists the holders
+ * in it. */
+#include <stdlib.h>
+
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/history/cmd_history.h"
+#include "tools/pando/keyspace/leases.h"
+#include "tools/pando/tree/tree.h"
+
+enum { VALUE_SHOWN = 80 };
+
+struct contender {
+	char *path;
+	char value[VALUE_SHOWN + 1]; /* if it is short text */
+	struct pando_stat stat;
+};
+
+struct key_lock {
+	const struct keyspace *keyspace;
+	struct contender *all;
+	size_t count;
+	bool is_queue;
+	char *semaphore; /* the data of Consul's .lock, unless a session holds that; or NULL */
+};
+
+static void add(struct key_lock *lock, const struct walk_node *n)
+{
+	if ((lock->count & (lock->count - 1)) == 0)
+		lock->all = rt_realloc(lock->all, (2 * lock->count + 1) * sizeof *lock->all);
+	struct contender *c = &lock->all[lock->count++];
+	*c = (struct contender){ .path = tree_path_copy(n->path), .stat = *n->stat };
+	if (n->data_len > 0 && n->data_len <= VALUE_SHOWN && text_printable(n->data, n->data_len))
+		memcpy(c->value, n->data, n->data_len);
+}
+
+static int read_contenders(struct app *a, const char *path, struct key_lock *lock)
+{
+	struct walk *w = walk_new(a, &a->main, path, WALK_DATA, 1);
+	const struct walk_node *n;
+	int r;
+	walk_may_miss(w);
+	lock->is_queue = lock->keyspace->dialect == PANDO_DIALECT_ETCD && !names_a_key(path);
+	while ((r = walk_next(w, &n)) == OK && n != NULL) {
+		if (n->result != PANDO_OK) { /* it could be the holder */
+			r = app_refused(a, n->result, n->path);
+			break;
+		}
+		if (lock->is_queue ? past_is_key_contender(n->path, n->stat)
+				   : n->stat->ephemeral_owner != 0)
+			add(lock, n);
+		else if (!lock->is_queue && strcmp(n->name, ".lock=") == 0 && n->data_len > 0 &&
+			 strstr(n->data, "\"Holders\"") != NULL)
+			lock->semaphore = tree_path_copy(n->data);
+	}
+	walk_free(w);
+	return r;
+}
+
+static int by_czxid(const void *a, const void *b)
+{
+	const struct contender *x = a, *y = b;
+	return (x->stat.czxid > y->stat.czxid) - (x->stat.czxid < y->stat.czxid);
+}
+
+struct moment {
+	int64_t zxid, time_ms;
+};
+
+/* When the key got its lease. Where the history does not say, its last write has to do. */
+static struct moment attached_at(struct app *a, const struct contender *c)
+{
+	enum { CHANGES_MAX = 10000 };
+	struct moment found = { c->stat.mzxid, c->stat.mtime };
+	struct history_scan scan = { .query = { .path = c->path,
+					     .flags = PANDO_NEWEST_FIRST,
+					     .to = position_after(c->stat.mzxid) },
+		.optional = true };
+	const struct pando_change *change;
+	int fd = app_mute(a);
+	for (int i = 0; i < CHANGES_MAX && found.zxid != c->stat.czxid &&
+			history_next(a, &scan, &change) == OK && change != NULL;
+		i++) {
+		found = (struct moment){ change->zxid, change->time_ms };
+		if (change->before == NULL ||
+			change->before->stat->ephemeral_owner != c->stat.ephemeral_owner)
+			break;
+	}
+	app_unmute(a, fd);
+	history_scan_done(&scan);
+	return found;
+}
+
+static void show(struct app *a, const struct key_lock *lock, size_t i, struct leases *leases)
+{
+	const struct contender *c = &lock->all[i];
+	struct lease_name lease = lease_name_of(a, leases, c->path, c->stat.ephemeral_owner, 0);
+	struct moment since = lock->is_queue ? (struct moment){ c->stat.czxid, c->stat.ctime }
+					     : attached_at(a, c);
+	bool held = lock->is_queue
+			    ? i == 0
+			    : lock->semaphore == NULL || strstr(lock->semaphore, lease.id) != NULL;
+	int64_t revision = since.zxid + lock->keyspace->offset;
+	struct out *o = &a->out;
+	char when[32];
+	text_time(when, since.time_ms, o->json);
+	if (o->json) {
+		js_open(o, '{');
+		js_put_bool(o, "held", held);
+		js_put_str(o, "id", c->value);
+		js_put_i64(o, "fence", revision);
+		js_put_str(o, "since", when);
+		js_put_str(o, "node", c->path);
+		lease_json(o, &lease);
+		js_close(o, '}');
+		js_end(o);
+		return;
+	}
+	out_in(o, held ? GREEN : DIM, held ? "holds  " : "waits  ");
+	out_fmt(o, "%s  %lld  ", when, (long long)revision);
+	out_name(o, c->value);
+	out_str(o, c->value[0] != 0 ? ", " : "");
+	lease_show(o, &lease);
+	out_str(o, "  ");
+	out_name(o, c->path);
+	out_char(o, '\n');
+}
+
+int key_holders(struct app *a, const char *path)
+{
+	int r = app_open(a, &a->main, a->servers) ?: keyspaces_load(a, &a->main);
+	struct key_lock lock = { .keyspace = keyspace_of(&a->main, path) };
+	if (r != OK || lock.keyspace == NULL)
+		return r;
+	r = read_contenders(a, path, &lock);
+	/* People leave the = out of a key's name. */
+	if (r == OK && lock.count == 0 && !names_a_key(path) &&
+		strcmp(path, lock.keyspace->root) != 0) {
+		struct rt_buf key;
+		rt_buf_init(&key, SIZE_MAX);
+		rt_buf_fmt(&key, "%s=%c", path, 0);
+		r = read_contenders(a, (const char *)key.p, &lock);
+		rt_buf_done(&key);
+	}
+	if (lock.count > 1)
+		qsort(lock.all, lock.count, sizeof *lock.all, by_czxid);
+	struct leases leases = { 0 };
+	for (size_t i = 0; i < lock.count; i++) {
+		if (r == OK)
+			show(a, &lock, i, &leases);
+		rt_free(lock.all[i].path);
+	}
+	leases_done(&leases);
+	rt_free(lock.all);
+	rt_free(lock.semaphore);
+	return r;
+}

@@ -1,0 +1,11 @@
+/* keyspace import: moves in from etcd. */
+#ifndef PANDO_KEYSPACE_IMPORT_H
+#define PANDO_KEYSPACE_IMPORT_H
+
+#include "tools/pando/cli/app.h"
+
+enum { OPT_KEEP_LEASED = OPT_LONG, OPT_MIN_REVISION, OPT_IMPORT_NEXT };
+
+int keyspace_import(struct app *a, const struct call *c);
+
+#endif

@@ -1,0 +1,39 @@
+/* The lease behind a key's ephemeral owner, for people. In Consul's dialect it is a session. */
+#ifndef PANDO_TOOL_LEASES_H
+#define PANDO_TOOL_LEASES_H
+
+#include "tools/pando/keyspace/keyspaces.h"
+
+struct lease_name {
+	int64_t owner;
+	char id[40];    /* as its API writes it; empty if the lease could not be read */
+	char name[120]; /* of Consul's session, or empty */
+	int64_t ttl_ms; /* 0 for none */
+	bool is_session;
+};
+
+/* The leases of one keyspace, which are read when the first is wanted. Starts zeroed. */
+struct leases {
+	struct lease_name *all; /* by owner */
+	size_t count;
+	bool is_loaded;
+};
+
+/* Names the lease of the key at `path`, as far as the caller may know it, and prints no error. The history is asked
+ * for one that has ended, unless `zxid` is 0. Otherwise that is of a change in which the key had the lease. */
+struct lease_name lease_name_of(
+	struct app *a, struct leases *leases, const char *path, int64_t owner, int64_t zxid);
+void leases_done(struct leases *leases);
+
+/* As in: lease 694d7a... with a TTL of 1 min, or: session 0b3c...-... "web-1". */
+void lease_show(struct out *o, const struct lease_name *lease);
+/* The keys "lease" and "leaseName". */
+void lease_json(struct out *o, const struct lease_name *lease);
+
+/* lease_name_of and lease_show, for a key that exists. */
+void lease_show_of(struct app *a, const char *path, int64_t owner);
+
+/* The command holders, for a path that has no contenders of ZooKeeper's kind. It prints nothing outside a keyspace. */
+int key_holders(struct app *a, const char *path);
+
+#endif
