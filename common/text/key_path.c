@@ -28,6 +28,7 @@ static struct segment segment_of(struct rt_slice bytes, bool is_directory, bool 
 /* The length of the character at `at` if it stands for itself in a name, and 0 if its first byte is escaped. */
 static uint32_t plain_bytes(const struct segment *s, uint32_t at)
 {
+	ASSERT(s->bytes.p != NULL);
 	uint8_t c = s->bytes.p[at];
 	if (c == ESCAPE || s->is_reserved ||
 		(c == KEY_MARK && s->is_directory && at + 1 == s->bytes.len))

@@ -134,6 +134,9 @@ static void end(void)
 
 static bool has_shape(const struct op_def *def, enum shape shape)
 {
+	/* Their records are not in wire.def. test_keyspace and test_key_reads go to their limits. */
+	if (def->code >= WIRE_OP_PANDO_KEYS_READ && def->code <= WIRE_OP_PANDO_KEYS_ATTRIBUTES)
+		return false;
 	if (shape == ALONE || shape == PIPELINED)
 		return def->route != OP_ROUTE_NONE && def->cost != OP_COST_PARTS;
 	if (shape == IN_MULTI_READ)
