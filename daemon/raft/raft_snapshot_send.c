@@ -9,7 +9,7 @@
 #define WINDOW_FIRST_BYTES (64U << 10)
 #define WINDOW_MIN_BYTES (8U << 10)
 #define CHUNK_BYTES                                                                                \
-	(16U << 10) /* at least, where two fit the window: each repeats the member list */
+	(16U << 10) /* at least, where four fit the window: each repeats the member list */
 #define WINDOW_CHUNKS 8U
 #define CATCH_UP_PATIENCE_MS 30000 /* without progress, after which the log is kept no longer */
 
@@ -44,7 +44,7 @@ static uint64_t chunk_bytes(const struct snapshot_sender *s)
 {
 	if (s->acknowledged && s->limit == 0)
 		return s->window_bytes;
-	return most(s->window_bytes / WINDOW_CHUNKS, least(s->window_bytes / 2, CHUNK_BYTES));
+	return most(s->window_bytes / WINDOW_CHUNKS, least(s->window_bytes / 4, CHUNK_BYTES));
 }
 
 /* How much may be sent now. */
@@ -62,7 +62,7 @@ static uint64_t sendable_bytes(const struct snapshot_sender *s)
 /* The queue to aim for. With one chunk at a time the link idles between two, so those are made long. */
 static int64_t target_delay_ms(const struct raft *r, const struct snapshot_sender *s)
 {
-	int64_t ms = (s->limit == 0 ? r->config.election_ms : r->config.heartbeat_ms) / 2 + 1;
+	int64_t ms = s->limit == 0 ? r->config.election_ms / 2 : r->config.heartbeat_ms;
 	return ms > s->base_ms / 4 ? ms : s->base_ms / 4;
 }
 

@@ -15,7 +15,7 @@ sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 import pandotest  # noqa: E402
 from slow_links import SMALL_LOG, SlowEnsemble, outgrow_log  # noqa: E402
 
-LINKS = ["4,0,8", "100,100,128"]
+LINKS = ["4,0,8", "100,100,64"]
 PATIENCE = 90
 
 

@@ -44,7 +44,7 @@ endif
 sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/raft_world.c', '../lib/safety.c',
   dependencies: [raft_dep], include_directories: root_inc, build_by_default: false)
 test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
-test('sim raft duelling candidates', sim_raft_exe, args: ['--from', '180540', '--count', '1'], timeout: 300)
+test('sim raft duelling candidates', sim_raft_exe, args: ['--from', '195756', '--count', '1'], timeout: 300)
 test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
 
 # The message delays of a write and of a sync.
@@ -60,6 +60,7 @@ foreach name, args : {
   'damage under a write': ['--seed', '259'],
   'a sole voter whose first write fails': ['--seed', '163488456'],
   'a voter whose resync is not durable': ['--seed', '5331'],
+  'a snapshot for a member that begins a repair': ['--seed', '2560'],
   'a founder that was cut off': ['--seed', '110934802'],
   'a fold that begins before the oldest zxid': ['--seed', '918'],
   'an open file without a name': ['--seed', '7200117', '--minutes', '10'],
