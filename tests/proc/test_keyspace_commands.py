@@ -236,6 +236,7 @@ def copies(t, server):
     etcdctl(server, "put", "/copy/0000000007/k", "v")
     etcdctl(server, "put", "/copy/0000000007/k", "twice")
     etcdctl(server, "put", "/copy/large", data="x" * LARGE)
+    Tool(t, server).must("acl", "set", "/etcd/copy", "ip:127.0.0.1:cdrwa")
     want = {key: pair for key, pair in pairs(server, "").items() if pair[1] == 0}
     dump = Tool(t, server).must("dump", "/etcd")
     t.ok("%leases" not in dump, "no leases in a dump")
@@ -245,6 +246,8 @@ def copies(t, server):
             t.eq(status, 0, "%s: %s" % (words[0], err))
             t.ok(pairs(other, "") == want, "the keys after " + words[0])
             t.ok(revision(other) >= revision(server), "the revision after " + words[0])
+            t.eq(Tool(t, other).must("acl", "get", "/etcd/copy/0000000007"), "world:anyone:cdrwa\n",
+                 "an open directory in a closed one")
             Tool(t, other).fails(0, "ordinary nodes", "load", "--as", "/look", data=dump.partition("\n")[0].encode())
 
 

@@ -71,6 +71,7 @@ struct sent {
 	bool changed; /* a request that replaces something was needed */
 	bool other_data, other_acl;
 	bool is_key; /* in the destination; it then has no counters to raise */
+	bool is_directory; /* of a keyspace, where a plain create cannot give it the open ACL */
 	bool forbidden; /* the parent refused the create, which says nothing about whether the node exists */
 	_Alignas(struct pando_acl) uint8_t bytes[];
 };
@@ -160,7 +161,7 @@ static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 	struct pando *c = o->put->link->client;
 	const struct item *i = &s->item;
 	s->stage = stage;
-	if ((stage == CREATE || stage == SET_DATA) && s->is_key)
+	if (stage == CREATE ? s->is_key || s->is_directory : stage == SET_DATA && s->is_key)
 		return send_key(o, i, stage);
 	switch (stage) {
 	case CREATE: {
@@ -448,6 +449,7 @@ static int put_item(struct transfer *t, const struct item *one)
 	}
 	struct sent *s = o->own = keep(one);
 	s->is_key = is_in_keyspace && names_a_key(one->path);
+	s->is_directory = is_in_keyspace && !s->is_key;
 	if (is_in_keyspace)
 		s->item.children_created = -1;
 	int accepted = send_stage(o, s, one->exists ? COMPARE_DATA : CREATE);
