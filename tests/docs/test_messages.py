@@ -25,7 +25,7 @@ KEY_TABLE = ROOT / "daemon/conf/conf_keys.c"
 # Words that follow "pando" in a sentence, where it is no command line.
 PROSE = set("command commands data does ensemble has is keeps peer socket state updates".split())
 # What looks like a key, but is a name from a Stat, a certificate, a file or another program.
-NOT_KEYS = set("""aclVersion cZxid dataVersion mZxid pZxid serverAuth useKeyTab zkCli zkCli.sh state.claimed
+NOT_KEYS = set("""aclVersion attachedTo cZxid dataVersion mZxid pZxid serverAuth useKeyTab zkCli zkCli.sh state.claimed
     run_conf.set_at ssl.quorum mutualTLS encrypt.key encrypt.salt""".split())
 FILE_SUFFIX = r"\.(md|conf|cfg|cnf|pem|db|log|ya?ml|json|properties|env|com|net|org)$"
 

@@ -245,7 +245,7 @@ static void read_export(struct reader *r)
 	if (!r->has_header)
 		fail(r, "there is no \"header\"");
 	if (r->has_more || (r->count >= 0 && (uint64_t)r->count != r->pairs))
-		fail(r, "the keys are not as many as \"count\" says, as after --limit or --count-only");
+		fail(r, "the keys are not as many as \"count\" says, as after --limit");
 }
 
 int etcd_export_read(struct app *a, struct lines *file, const struct etcd_export_visitor *visitor)

@@ -165,7 +165,7 @@ static int report(const struct import *x)
 				? "they have none here, and stay until somebody deletes them"
 				: "they were left out, and their clients have to put them again; see --keep-leased");
 	if (x->keys > 0 && x->values == 0)
-		app_warn(a, "every value is empty, as in an export with --keys-only");
+		app_warn(a, "every value is empty, as in an export of only the keys");
 	return OK;
 }
 
