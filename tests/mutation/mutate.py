@@ -218,7 +218,8 @@ def measure(arguments: argparse.Namespace, work: Path) -> None:
     tests += [Test(f"sim seed {seed}", SIMULATOR, ["--seed", str(seed)]) for seed in range(1, arguments.seeds + 1)]
     tests = [test for test in tests if re.search(arguments.tests, test.name)]
     files = [str(path.relative_to(build.root)) for pattern in SOURCES for path in build.root.glob(pattern)]
-    candidates = survivors_of(arguments.retry, build.root) if arguments.retry else draw(build.root, files, arguments.seed)
+    retry = arguments.retry
+    candidates = survivors_of(retry, build.root) if retry else draw(build.root, files, arguments.seed)
     chosen = [mutant for mutant in candidates if re.search(arguments.files, mutant.file)]
     if not chosen or not tests:
         sys.exit("mutate.py: nothing to do; check --files, --tests and --retry")
@@ -234,7 +235,8 @@ def measure(arguments: argparse.Namespace, work: Path) -> None:
             verdict, details = hunt(mutant, variant, tests, arguments.budget)
             shutil.rmtree(variant.directory, ignore_errors=True)
             verdicts[verdict] += 1
-            print(json.dumps({"mutant": asdict(mutant), "verdict": verdict, "details": details}), file=report, flush=True)
+            record = {"mutant": asdict(mutant), "verdict": verdict, "details": details}
+            print(json.dumps(record), file=report, flush=True)
             if verdict != "caught":
                 say(f"{mutant}\n  {verdict}: {details}")
     low, high = wilson_interval(verdicts["caught"], len(sample))
