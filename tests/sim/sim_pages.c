@@ -45,7 +45,8 @@ static bool has_mark(struct rt_slice name, struct rt_vec marks)
 	while (has_number(name) && rt_left(&r) > 0) {
 		struct rt_slice mark = rt_get_slice(&r);
 		if (name.len >= mark.len + DIGITS &&
-			memcmp(name.p + name.len - DIGITS - mark.len, mark.p, mark.len) == 0)
+			rt_slice_eq(
+				rt_slice_of(name.p + name.len - DIGITS - mark.len, mark.len), mark))
 			return true;
 	}
 	return marks.count <= 0;

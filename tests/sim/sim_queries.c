@@ -178,7 +178,7 @@ static void expect_list(struct query *q, bool is_right)
 
 static bool begins_with(struct rt_slice text, struct rt_slice prefix)
 {
-	return text.len >= prefix.len && memcmp(text.p, prefix.p, prefix.len) == 0;
+	return text.len >= prefix.len && rt_slice_eq(rt_slice_of(text.p, prefix.len), prefix);
 }
 
 static int32_t expect_acl(struct query *q)
