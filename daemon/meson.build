@@ -21,6 +21,7 @@ subdir('port')
 subdir('admin')
 subdir('api')
 subdir('etcd')
+subdir('consul')
 subdir('page')
 subdir('run')
 

@@ -16,7 +16,7 @@ LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
 TEST_PACKAGES=(chromium chromium-driver curl prometheus libjetty9-java libjackson2-databind-java
 	g++ python3-cryptography python3-h2 python3-jsonschema python3-yaml jq
 	libsasl2-modules-gssapi-mit krb5-kdc krb5-admin-server krb5-user
-	python3-pure-sasl python3-kerberos python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
+	python3-consul python3-pure-sasl python3-kerberos python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
 	libcurator-recipes-java golang-go golang-github-samuel-go-zookeeper-dev mandoc mount iproute2 sqlite3
 	xz-utils btrfs-progs)
 

@@ -12,6 +12,7 @@ enum option_kind {
 	OPT_LISTEN,
 	OPT_HTTP,
 	OPT_ETCD,
+	OPT_CONSUL,
 	OPT_ID,
 	OPT_SET,
 	OPT_ENV,
@@ -46,6 +47,7 @@ static const struct option_row {
 	{ "--listen", NULL, "ADDR:PORT", OPT_LISTEN },
 	{ "--http", NULL, "ADDR:PORT", OPT_HTTP },
 	{ "--etcd", NULL, "ADDR:PORT", OPT_ETCD },
+	{ "--consul", NULL, "ADDR:PORT", OPT_CONSUL },
 	{ "--id", NULL, "N", OPT_ID },
 	{ "--set", "-D", "KEY=VALUE", OPT_SET },
 	{ "--env", NULL, NULL, OPT_ENV },
@@ -71,7 +73,7 @@ static const struct option_row {
 
 static const char help[] =
 	"usage: pandod [-c FILE] [--data DIR] [--listen ADDR:PORT] [--id N] [--set KEY=VALUE]...\n"
-	"              [--http ADDR:PORT] [--etcd ADDR:PORT] [--env] [--check]\n"
+	"              [--http ADDR:PORT] [--etcd ADDR:PORT] [--consul ADDR:PORT] [--env] [--check]\n"
 	"       pandod --check-data DIR | --dump-data DIR | --set-aside DIR |\n"
 	"              --new-ensemble DIR\n"
 	"       pandod --inspect DIR [--listen ADDR:PORT]\n"
@@ -88,6 +90,8 @@ static const char help[] =
 	"                       127.0.0.1:2181; *:PORT for all addresses, [ADDR]:PORT for IPv6\n"
 	"      --http ADDR:PORT serve metrics, health checks and the JSON API there (httpAddress)\n"
 	"      --etcd ADDR:PORT serve etcd's v3 API there (etcdAddress)\n"
+	"      --consul ADDR:PORT\n"
+	"                       serve Consul's KV API there (consulAddress)\n"
 	"      --id N           server id (serverId); default: the number in DIR/myid\n"
 	"  -D, --set KEY=VALUE  set any configuration key\n"
 	"      --env            read ZOO_* and PANDO_CFG_* variables, with a container's defaults\n"
@@ -307,6 +311,9 @@ static int apply_option(struct run_conf *conf, const struct given *g, enum run_c
 			g->row->name, notices, ret_err);
 	case OPT_ETCD:
 		return run_conf_assign(conf, rt_slice_str("etcdAddress"), rt_slice_str(g->value),
+			g->row->name, notices, ret_err);
+	case OPT_CONSUL:
+		return run_conf_assign(conf, rt_slice_str("consulAddress"), rt_slice_str(g->value),
 			g->row->name, notices, ret_err);
 	case OPT_ID:
 		return run_conf_assign(conf, rt_slice_str("serverId"), rt_slice_str(g->value),

@@ -1,8 +1,5 @@
-/* The keys of etcd's port, but for its address, which is an HTTP port like the others. */
+/* The addresses at which etcd's clients reach the members. */
 #include "daemon/conf/conf_int.h"
-
-#include "common/text/path.h"
-#include "schema/keys_gen.h"
 
 #define SEPARATORS ", \t"
 #define HOST_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:"
@@ -41,7 +38,7 @@ static bool take_item(const struct run_conf *conf, struct rt_slice item, struct 
 			ret->server_id > MEMBER_ID_MAX))
 		return false;
 	ret->tls = skip_prefix(&rest, "https://") ||
-		   (!skip_prefix(&rest, "http://") && conf->http.etcd.tls);
+		   (!skip_prefix(&rest, "http://") && conf->http.etcd.port.tls);
 	return run_conf_take_address(rest, &ret->address) && ret->address.port != 0 &&
 	       is_reachable(ret->address.host);
 }
@@ -77,10 +74,10 @@ void run_conf_etcd_url(
 	const struct run_conf *conf, const struct conf_etcd_member *member, struct rt_buf *out)
 {
 	struct conf_http_port own = { 0 }, called;
-	bool tls = conf->http.etcd.tls, self = member->server_id == conf->server_id;
+	bool tls = conf->http.etcd.port.tls, self = member->server_id == conf->server_id;
 	if (put_listed_url(conf, member->server_id, out))
 		return;
-	(void)run_conf_take_address(conf->http.etcd.address, &own);
+	(void)run_conf_take_address(conf->http.etcd.port.address, &own);
 	if (self && is_reachable(own.host))
 		put_url(tls, own.host, member->port, out);
 	else if (is_reachable(member->host) && (self || !member->shares_host))
@@ -102,24 +99,9 @@ void run_conf_etcd_hosts(const struct run_conf *conf, struct rt_buf *out)
 	}
 }
 
-bool run_conf_etcd_requires_login(const struct run_conf *conf)
-{
-	const struct conf_etcd *etcd = &conf->http.etcd;
-	return run_conf_required_schemes(conf) != NULL ||
-	       (etcd->tls && run_conf_client_auth(conf, etcd->client_auth) == TLS_AUTH_NEED);
-}
-
 void run_conf_finish_etcd(const struct run_conf *conf, struct run_conf_report *report)
 {
-	const struct conf_etcd *etcd = &conf->http.etcd;
-	const char *text = etcd->root != NULL ? etcd->root : "", *rest = etcd->advertise;
-	struct rt_slice root = rt_slice_str(text);
-	if (!state_path_valid(root) || root.len == 1 || root.len > KEYS_ROOT_BYTES ||
-		path_is_within(root, rt_slice_str("/zookeeper")))
-		run_conf_fail(report,
-			"%s: etcdRoot=%.*s cannot hold keys; expected a path of at most %u bytes, other "
-			"than / and outside /zookeeper, such as /etcd",
-			run_conf_given_at(conf, "etcdRoot"), CUT(text), KEYS_ROOT_BYTES);
+	const char *rest = conf->http.etcd.advertise;
 	for (struct rt_slice item; (item = next_item(&rest)).len > 0;) {
 		struct advertised found;
 		if (!take_item(conf, item, &found))
@@ -129,12 +111,4 @@ void run_conf_finish_etcd(const struct run_conf *conf, struct run_conf_report *r
 				run_conf_given_at(conf, "etcdAdvertise"),
 				(int)(item.len < 200 ? item.len : 200), (const char *)item.p);
 	}
-	if (etcd->address != NULL && !etcd->tls && !run_conf_has_plain_port(conf))
-		run_conf_warn(report->notices,
-			"%s: etcdAddress serves keys without TLS or a client certificate, although the "
-			"client port needs TLS; set etcdTls=true",
-			run_conf_given_at(conf, "etcdAddress"));
-	if (etcd->address != NULL && !etcd->tls && etcd->client_auth == CONF_HTTPS_AUTH_NEED)
-		run_conf_fail(report, "%s: etcdClientAuth=need cannot be met without etcdTls=true",
-			run_conf_given_at(conf, "etcdClientAuth"));
 }

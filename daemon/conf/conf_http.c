@@ -72,6 +72,17 @@ static void add_monitoring(
 			run_conf_given_at(ports->conf, host_key), host_key, CUT(host));
 }
 
+static void add_keyspace(struct ports *ports, const char *key, enum conf_http_service service,
+	const struct conf_keyspace_port *port)
+{
+	add_address(ports,
+		(struct conf_http_port){ .key = key,
+			.service = service,
+			.tls = port->tls,
+			.client_auth = port->client_auth },
+		port->address);
+}
+
 static void list_ports(struct ports *ports)
 {
 	const struct conf_http *http = &ports->conf->http;
@@ -80,12 +91,8 @@ static void list_ports(struct ports *ports)
 		(struct conf_http_port){
 			.key = "httpsAddress", .tls = true, .client_auth = http->client_auth },
 		http->tls_address);
-	add_address(ports,
-		(struct conf_http_port){ .key = "etcdAddress",
-			.service = CONF_SERVICE_ETCD,
-			.tls = http->etcd.tls,
-			.client_auth = http->etcd.client_auth },
-		http->etcd.address);
+	add_keyspace(ports, "etcdAddress", CONF_SERVICE_ETCD, &http->etcd.port);
+	add_keyspace(ports, "consulAddress", CONF_SERVICE_CONSUL, &http->consul.port);
 	if (http->admin_enabled && http->admin_port >= 0)
 		add_monitoring(ports,
 			(struct conf_http_port){ .key = "admin.serverPort",
@@ -246,8 +253,7 @@ static void check_list(const struct run_conf *conf, const char *key, const char 
 	}
 }
 
-/* For a port with TLS, which `key` asks for. */
-static void check_certificates(const struct run_conf *conf, const char *key, const char *auth_key,
+void run_conf_check_certificates(const struct run_conf *conf, const char *key, const char *auth_key,
 	int client_auth, struct run_conf_report *report)
 {
 	if (conf->client_tls.key_store.path == NULL)
@@ -267,11 +273,8 @@ static void check_tls(const struct run_conf *conf, struct run_conf_report *repor
 {
 	const struct conf_http *http = &conf->http;
 	if (http->tls_address != NULL)
-		check_certificates(
+		run_conf_check_certificates(
 			conf, "httpsAddress", "httpsClientAuth", http->client_auth, report);
-	if (http->etcd.address != NULL && http->etcd.tls)
-		check_certificates(
-			conf, "etcdTls", "etcdClientAuth", http->etcd.client_auth, report);
 	if (http->address != NULL && !run_conf_has_plain_port(conf))
 		run_conf_warn(report->notices,
 			"%s: httpAddress serves the tree without TLS or a client certificate, although "
@@ -333,6 +336,7 @@ void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report)
 	list_ports(&(struct ports){ .all = all, .conf = conf, .report = report });
 	check_tls(conf, report);
 	check_admin_tls(conf, report);
+	run_conf_finish_keyspaces(conf, report);
 	run_conf_finish_etcd(conf, report);
 	check_decryption(conf, report);
 	check_list(conf, "httpAllowedHosts", http->allowed_hosts, false, report);

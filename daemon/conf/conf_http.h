@@ -16,14 +16,23 @@ enum conf_https_client_auth {
 	CONF_HTTPS_AUTH_NEED,
 };
 
-/* The keys etcd... */
-struct conf_etcd {
+/* A port that serves a keyspace: the keys ...Address, ...Root, ...Tls and ...ClientAuth. */
+struct conf_keyspace_port {
 	char *address; /* ADDR:PORT, or NULL */
 	char *root;
 	bool tls;
 	int client_auth; /* enum conf_https_client_auth */
+};
+
+struct conf_etcd {
+	struct conf_keyspace_port port;
 	char *advertise; /* a list; may be NULL */
 	int64_t progress_interval_ms;
+};
+
+struct conf_consul {
+	struct conf_keyspace_port port;
+	char *datacenter;
 };
 
 struct conf_http {
@@ -36,6 +45,7 @@ struct conf_http {
 	char *keyring, *decrypt_roots; /* of /v1/config; may be NULL */
 
 	struct conf_etcd etcd;
+	struct conf_consul consul;
 
 	/* ZooKeeper's; a port of -1 is off, and without a host that of the client port is used */
 	bool admin_enabled, admin_tls, admin_needs_certificate;
@@ -43,10 +53,10 @@ struct conf_http {
 	int64_t admin_port, metrics_port;
 };
 
-#define CONF_HTTP_PORTS_MAX 5u
+#define CONF_HTTP_PORTS_MAX 6u
 
 /* Whose API a port serves. */
-enum conf_http_service { CONF_SERVICE_PANDO, CONF_SERVICE_ETCD };
+enum conf_http_service { CONF_SERVICE_PANDO, CONF_SERVICE_ETCD, CONF_SERVICE_CONSUL };
 
 struct conf_http_port {
 	const char *key; /* that asks for it; static */
@@ -88,8 +98,8 @@ const struct tls_settings *run_conf_admin_tls(const struct run_conf *conf);
 /* Appends httpAllowedHosts and every host that the configuration names, each after a comma. */
 void run_conf_http_hosts(const struct run_conf *conf, struct rt_buf *out);
 
-/* Whether etcd's port serves only those who have logged in or shown a certificate. */
-bool run_conf_etcd_requires_login(const struct run_conf *conf);
+/* Whether the port serves only those who have logged in or shown a certificate. */
+bool run_conf_requires_login(const struct run_conf *conf, const struct conf_keyspace_port *port);
 
 /* What is known of where a member serves etcd's API, beside the configuration. */
 struct conf_etcd_member {

@@ -115,7 +115,14 @@ void run_conf_finish_http(struct run_conf *conf, struct run_conf_report *report)
 /* Reads ADDR:PORT into the host and the port. */
 bool run_conf_take_address(const char *text, struct conf_http_port *ret);
 
-/* conf_etcd.c: checks the keys of etcd's port, for run_conf_finish_http. */
+/* Checks a port with TLS, which `key` asks for, and whose enum conf_https_client_auth `auth_key` sets. */
+void run_conf_check_certificates(const struct run_conf *conf, const char *key, const char *auth_key,
+	int client_auth, struct run_conf_report *report);
+
+/* conf_keyspaces.c: checks the ports of etcd's and Consul's APIs, for run_conf_finish_http. */
+void run_conf_finish_keyspaces(const struct run_conf *conf, struct run_conf_report *report);
+
+/* conf_etcd.c: checks etcdAdvertise, likewise. */
 void run_conf_finish_etcd(const struct run_conf *conf, struct run_conf_report *report);
 /* Appends the hosts of etcdAdvertise, each after a comma. */
 void run_conf_etcd_hosts(const struct run_conf *conf, struct rt_buf *out);

@@ -96,6 +96,8 @@ const char *http_header(const struct http_request *req, const char *name);
 /* A query parameter, decoded and valid UTF-8; "" for one without a value; NULL if it is absent.
  * A request that repeats a parameter reaches no handler. */
 const char *http_query(const struct http_request *req, const char *name);
+/* The query as it was sent, from its "?" on; "" if there is none. */
+const char *http_query_text(const struct http_request *req);
 /* The name of a query parameter that is not in `known`, which ends with NULL; else NULL. */
 const char *http_unknown_query(const struct http_request *req, const char *const *known);
 /* The whole body. */

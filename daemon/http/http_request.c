@@ -67,6 +67,11 @@ const char *http_query(const struct http_request *req, const char *name)
 	return NULL;
 }
 
+const char *http_query_text(const struct http_request *req)
+{
+	return strchrnul(evhttp_request_get_uri(req->ev), '?');
+}
+
 const char *http_unknown_query(const struct http_request *req, const char *const *known)
 {
 	for (size_t i = 0; i < req->target.query_count; i++) {

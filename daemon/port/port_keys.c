@@ -176,7 +176,7 @@ static bool means_unavailable(int32_t err)
 	return err == ZK_NOT_READ_ONLY || err == ZK_SESSION_EXPIRED || err == ZK_SESSION_MOVED;
 }
 
-static void take_reply(struct lane *lane, int32_t err, struct rt_reader body)
+static void take_reply(struct lane *lane, int32_t err, int64_t zxid, struct rt_reader body)
 {
 	ASSERT(!rt_list_empty(&lane->pending)); /* P1 */
 	struct port_pending *pending = rt_list_entry(lane->pending.next, struct port_pending, link);
@@ -184,8 +184,9 @@ static void take_reply(struct lane *lane, int32_t err, struct rt_reader body)
 	if (rt_list_empty(&lane->pending))
 		rt_list_remove(&lane->waiting);
 	release_bytes(lane->login->client, pending->bytes);
-	struct port_reply reply = { .err = means_unavailable(err) ? ZK_CONNECTION_LOSS : err,
-		.body = body };
+	struct port_reply reply = {
+		.err = means_unavailable(err) ? ZK_CONNECTION_LOSS : err, .zxid = zxid, .body = body
+	};
 	if (err == ZK_OK)
 		PORT_DECODE(&reply.body, keys_header, &reply.header);
 	complete(pending, &reply);
@@ -207,7 +208,7 @@ static void on_frame(struct port_conn *conn, struct rt_slice frame)
 	else if (header.xid == WIRE_XID_KEYS_NOTICE)
 		take_notice(lane, &body);
 	else if (header.xid == XID_REQUEST)
-		take_reply(lane, header.err, body);
+		take_reply(lane, header.err, header.zxid, body);
 }
 
 static void lane_open(struct lane *lane)

@@ -55,7 +55,8 @@ struct port_reply {
 	/* Codes zk. ZK_CONNECTION_LOSS stands for every way of losing the shard or the leader, and only
 	 * then a write may have been applied nevertheless. */
 	int32_t err;
-	struct keys_header header; /* with ZK_OK */
+	int64_t zxid;              /* that the member had applied; with ZK_OK */
+	struct keys_header header; /* likewise */
 	struct rt_reader body;     /* what follows it; valid for the callback */
 };
 

@@ -5,18 +5,10 @@
 
 #include "daemon/admin/admin_report.h"
 #include "daemon/run/run_etcd.h"
+#include "daemon/run/run_members.h"
 #include "schema/runtime/rt_mem.h"
 
-#define HOST_BYTES 256
 #define CONTACT_MS 4000 /* as long as a shard serves its callers without a leader (srv_internal.c) */
-
-struct listed_member {
-	uint32_t server_id;
-	bool observer;
-	char host[HOST_BYTES];        /* for peers; "" if it is unknown */
-	char client_host[HOST_BYTES]; /* the same, unless its line names another */
-	uint16_t peer_port;
-};
 
 /* A member that has just found its leader refuses callers until that has confirmed the contact. */
 static const char *why_not_serving(struct run *r, const struct node_status *status)
@@ -49,76 +41,6 @@ static void read_node(void *arg, struct etcd_node *ret)
 		.data_bytes = report.counters.state_bytes + report.counters.wal_bytes };
 }
 
-static void copy_host(char to[HOST_BYTES], struct rt_slice host)
-{
-	if (host.len == 0 || host.len >= HOST_BYTES ||
-		member_is_anywhere(&(struct member){ .host = host }))
-		return;
-	memcpy(to, host.p, host.len);
-	to[host.len] = '\0';
-}
-
-/* A later line overrides what it knows. */
-static void take_line(struct listed_member *member, struct rt_slice text)
-{
-	struct member line;
-	if (member_parse(text, &line, NULL) != 0)
-		return;
-	copy_host(member->host, line.host);
-	copy_host(member->client_host, line.host);
-	copy_host(member->client_host, line.client_host);
-	member->peer_port = line.peer_port;
-}
-
-static struct listed_member *find(struct listed_member *all, size_t count, uint32_t server_id)
-{
-	for (size_t i = 0; i < count; i++)
-		if (all[i].server_id == server_id)
-			return &all[i];
-	return NULL;
-}
-
-static void take_replicated_lines(struct run *r, struct listed_member *all, size_t count)
-{
-	os_rwlock_read(&r->tree);
-	struct rt_slice encoded = state_members(node_state(r->data.node), NULL);
-	struct rt_reader reader = rt_reader_of(encoded.p, encoded.len);
-	struct disk_entry_members entry;
-	struct disk_member one;
-	struct rt_reader each = disk_entry_members_decode(&reader, &entry) == 0
-					? rt_reader_of_vec(entry.members)
-					: rt_reader_of(NULL, 0);
-	while (rt_left(&each) > 0 && disk_member_decode(&each, &one) == 0) {
-		struct listed_member *member = find(all, count, one.server_id);
-		struct rt_reader bytes = rt_reader_of(one.extra.p, one.extra.len);
-		struct disk_member_extra extra;
-		if (member != NULL && disk_member_extra_decode(&bytes, &extra) == 0)
-			take_line(member, extra.address);
-	}
-	os_rwlock_unlock(&r->tree);
-}
-
-/* Returns how many there are. */
-static size_t list_members(struct run *r, struct listed_member ret[NODE_MEMBERS_MAX])
-{
-	const struct run_conf *conf = r->conf;
-	struct node_status status;
-	run_standing(r, &status);
-	size_t count = status.member_count > 0 ? status.member_count : 1;
-	ret[0].server_id = (uint32_t)conf->server_id;
-	for (size_t i = 0; i < status.member_count; i++) {
-		ret[i].server_id = status.members[i].server_id;
-		ret[i].observer = !status.members[i].votes;
-	}
-	for (size_t i = 0; i < conf->member_count; i++) {
-		struct listed_member *member = find(ret, count, conf->members[i].id);
-		if (member != NULL)
-			take_line(member, rt_slice_str(conf->members[i].text));
-	}
-	take_replicated_lines(r, ret, count);
-	return count;
-}
-
 static bool shares_host(const struct listed_member *all, size_t count, size_t at)
 {
 	for (size_t i = 0; i < count; i++)
@@ -131,8 +53,8 @@ static void each_member(void *arg, const char *authority, etcd_member_fn *add, v
 {
 	const struct run_etcd *source = arg;
 	struct listed_member *all = rt_calloc(NODE_MEMBERS_MAX, sizeof *all);
-	size_t count = list_members(source->run, all);
-	char own_name[HOST_BYTES] = "";
+	size_t count = run_list_members(source->run, all);
+	char own_name[RUN_HOST_BYTES] = "";
 	(void)gethostname(own_name, sizeof own_name - 1);
 	for (size_t i = 0; i < count; i++) {
 		struct rt_buf peer, client;
@@ -162,8 +84,8 @@ static void each_member(void *arg, const char *authority, etcd_member_fn *add, v
 struct etcd_options run_etcd_options(struct run_etcd *source)
 {
 	const struct run_conf *conf = source->run->conf;
-	return (struct etcd_options){ .root = conf->http.etcd.root,
-		.requires_login = run_conf_etcd_requires_login(conf),
+	return (struct etcd_options){ .root = conf->http.etcd.port.root,
+		.requires_login = run_conf_requires_login(conf, &conf->http.etcd.port),
 		.shard_checks_login = run_conf_required_schemes(conf) != NULL,
 		.max_header_bytes = (uint64_t)conf->http.max_header_bytes,
 		.timeout_ms = conf->http.timeout_ms,

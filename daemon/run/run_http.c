@@ -10,6 +10,7 @@
 #include "daemon/api/api.h"
 #include "daemon/http/http_server.h"
 #include "daemon/page/page.h"
+#include "daemon/run/run_consul.h"
 #include "daemon/run/run_etcd.h"
 #include "daemon/run/run_secrets.h"
 #include "schema/runtime/rt_mem.h"
@@ -33,6 +34,8 @@ struct run_http {
 	struct run_secrets secrets;
 	struct etcd *etcd; /* NULL without etcdAddress */
 	struct run_etcd etcd_source;
+	struct consul *consul; /* NULL without consulAddress */
+	struct run_consul consul_source;
 	struct monitor *monitor;
 	struct io_gather *gather;     /* the monitor's, while one is under way */
 	int fds[CONF_HTTP_PORTS_MAX]; /* until the thread takes them over; -1 for none */
@@ -57,6 +60,7 @@ static void on_started(struct run_http *h)
 		(struct api_level){ has_acl_tags, h->run });
 	api_set_secrets(h->api, secrets_for_api(&h->secrets, h->run));
 	etcd_start(h->etcd, h->hub);
+	consul_start(h->consul, h->hub);
 	monitor_started(h->monitor);
 	http_server_started(h->server);
 }
@@ -67,6 +71,7 @@ static void on_stop(struct run_http *h)
 	http_server_close(h->server);
 	api_stop(h->api);
 	etcd_stop(h->etcd);
+	consul_stop(h->consul);
 	port_hub_free(h->hub);
 	monitor_stop(h->monitor);
 	h->stopping = true;
@@ -97,8 +102,10 @@ static void listen_on(struct run_http *h, const struct conf_http_port *port, int
 {
 	unsigned flags = (port->tls ? HTTP_PORT_TLS : 0) |
 			 (port->monitoring ? HTTP_PORT_MONITORING : 0);
-	if (port->service == CONF_SERVICE_ETCD)
-		http_server_listen_for(h->server, fd, flags, etcd_service(h->etcd),
+	if (port->service != CONF_SERVICE_PANDO)
+		http_server_listen_for(h->server, fd, flags,
+			port->service == CONF_SERVICE_ETCD ? etcd_service(h->etcd)
+							   : consul_service(h->consul),
 			run_conf_client_auth(h->run->conf, port->client_auth));
 	else
 		http_server_listen(h->server, fd, flags);
@@ -141,6 +148,8 @@ static const char *protocol_of(const struct conf_http_port *port)
 {
 	if (port->service == CONF_SERVICE_ETCD)
 		return port->tls ? "etcd's API with TLS" : "etcd's API";
+	if (port->service == CONF_SERVICE_CONSUL)
+		return port->tls ? "Consul's API with TLS" : "Consul's API";
 	return port->tls ? "HTTPS" : "HTTP";
 }
 
@@ -170,6 +179,8 @@ static int open_port(
 	rt_buf_done(&where);
 	if (port->service == CONF_SERVICE_ETCD)
 		h->etcd_source.port = bound;
+	if (port->service == CONF_SERVICE_CONSUL)
+		h->consul_source.port = bound;
 	if (rc == 0 && port->tls)
 		return http_server_start_tls(h->server, ret_err);
 	return port->monitoring ? 0 : rc;
@@ -278,7 +289,7 @@ static struct monitor *new_monitor(struct run_http *h)
 
 static int open_etcd(struct run_http *h, struct rt_err *ret_err)
 {
-	if (h->run->conf->http.etcd.address == NULL)
+	if (h->run->conf->http.etcd.port.address == NULL)
 		return 0;
 	int rc = etcd_check_built(ret_err);
 	if (rc != 0)
@@ -287,6 +298,15 @@ static int open_etcd(struct run_http *h, struct rt_err *ret_err)
 	struct etcd_options options = run_etcd_options(&h->etcd_source);
 	h->etcd = etcd_new(h->server, &options);
 	return 0;
+}
+
+static void open_consul(struct run_http *h)
+{
+	if (h->run->conf->http.consul.port.address == NULL)
+		return;
+	h->consul_source.run = h->run;
+	struct consul_options options = run_consul_options(&h->consul_source);
+	h->consul = consul_new(h->server, &options);
 }
 
 static int open_loop(struct run_http *h, struct rt_err *ret_err)
@@ -301,6 +321,7 @@ static int open_loop(struct run_http *h, struct rt_err *ret_err)
 	h->server = new_server(h);
 	h->monitor = new_monitor(h);
 	page_add_routes(h->server);
+	open_consul(h);
 	return open_etcd(h, ret_err);
 }
 
@@ -311,6 +332,7 @@ static void http_free(struct run_http *h)
 	if (h->server != NULL)
 		http_server_free(h->server);
 	etcd_free(h->etcd);
+	consul_free(h->consul);
 	if (h->wake != NULL)
 		event_free(h->wake);
 	if (h->base != NULL)

@@ -370,7 +370,7 @@ static int print_check(const struct run_conf *conf)
 	secret_done(&key);
 	if (rc == 0)
 		rc = audit_thread_check(conf, &err);
-	if (rc == 0 && conf->http.etcd.address != NULL)
+	if (rc == 0 && conf->http.etcd.port.address != NULL)
 		rc = etcd_check_built(&err);
 	struct run_secrets secrets = { .run = NULL };
 	if (rc == 0)

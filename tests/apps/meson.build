@@ -1,5 +1,5 @@
 # Real applications on a pando ensemble, for tools/test --apps. That also runs the suite jars with ZooKeeper 3.9.
-foreach name : ['spark', 'vault']
+foreach name : ['consul_differential', 'consul_programs', 'spark', 'vault']
   test(name, debian_python, args: files('test_@0@.py'.format(name)), env: proc_env, depends: pandod_exe,
     suite: 'apps', timeout: 600)
 endforeach

@@ -23,5 +23,8 @@ if with_etcd
   test('etcd-port', debian_python, args: files('test_etcd_port.py'), env: {'PANDO_PANDOD': pandod_exe.full_path()},
     depends: pandod_exe, suite: ['fast', 'proc', 'threads'], timeout: 600)
 endif
+test('consul-port', debian_python, args: files('test_consul_port.py'),
+  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'proc', 'threads'], timeout: 600)
 test('http-probes-zookeeper', debian_python, args: [files('test_probes.py'), '--zookeeper'],
   suite: ['fast', 'interop', 'big', 'jars'], timeout: 600)

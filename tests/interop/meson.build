@@ -27,6 +27,9 @@ if zookeeper_mt_dep.found()
   interop_env.set('PANDO_ZK_C_CLIENT', zk_c_client_exe.full_path())
   c_client_depends += zk_c_client_exe
 endif
+test('consul-clients', debian_python, args: files('test_consul_clients.py'), env: interop_env, depends: pandod_exe,
+  suite: ['fast', 'interop'], timeout: 600)
+
 test('c-client', debian_python, args: [files('test_c_client.py')], env: interop_env, depends: c_client_depends,
   suite: ['fast', 'interop'], timeout: 600)
 

@@ -62,9 +62,9 @@ def runs(*programs):
 class Service:
     """Somebody else's server. Usable in `with`, which kills it, and shows its last lines if the test has failed."""
 
-    def __init__(self, command, **options):
-        self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                        stderr=subprocess.STDOUT, **options)
+    def __init__(self, command, stdin=subprocess.DEVNULL, **options):
+        self.process = subprocess.Popen(command, stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                        **options)
         self.output = pandotest.Output(self.process.stdout)
 
     def __enter__(self):

@@ -73,6 +73,11 @@ LAYERS = {
                  "daemon/os/os_json.h", "schema/keys_gen.h"],
         ANY_SYSTEM,
     ),
+    "daemon/consul/": (
+        FLOOR + ["daemon/port/", "daemon/http/http.h", "daemon/http/http_service.h", "daemon/os/os_json.h",
+                 "schema/keys_gen.h"],
+        ANY_SYSTEM,
+    ),
     "daemon/api/": (
         FLOOR + ["daemon/port/", "daemon/http/http.h", "daemon/os/os_json.h", "daemon/state/view.h", WIRE, KEYS],
         ANY_SYSTEM,
@@ -107,7 +112,7 @@ LIBRARIES = {
     "sqlite3.h": ["daemon/store/db/", "daemon/history/history_file.c"],
     "nghttp2/": ["daemon/etcd/"],
     "protobuf-c/": ["daemon/etcd/"],
-    "event2/": ["daemon/api/", "daemon/port/", "daemon/etcd/",
+    "event2/": ["daemon/api/", "daemon/port/", "daemon/etcd/", "daemon/consul/",
                 "daemon/http/", "daemon/run/run_http.c", "daemon/admin/admin_monitor.c",
                 "daemon/transport/", "libclient/include/"],
     "zstd.h": ["common/formats/", "daemon/history/history_block.c"],
@@ -117,7 +122,7 @@ LIBRARIES = {
                  "libclient/tls/", "tools/pando/access/cert.c", "tools/pando/access/cert.h",
                  "tools/pando/access/cert_check.c", "tools/pando/access/cert_issue.c",
                  "daemon/auth/", "daemon/tls/", "libclient/loop/", "libclient/sync/"],
-    "jansson.h": ["daemon/api/",
+    "jansson.h": ["daemon/api/", "daemon/consul/",
                   "daemon/http/",
                   "daemon/os/", "daemon/admin/", "tools/"],
     "pthread.h": ["daemon/channel/",
@@ -214,7 +219,7 @@ LONG_FILES = {
     "tests/proc/test_state.py": (1400, "one fixture, and what it is used for"),
     "tests/unit/test_client.c": (1200, "one fixture, and what it is used for"),
     "tests/unit/test_log.c": (1300, "likewise"),
-    "man/pando.conf.5": (1512, "every key in one page, where an operator searches for it"),
+    "man/pando.conf.5": (1540, "every key in one page, where an operator searches for it"),
     "schema/gen.py": (1110, "one program whose parts (parser, C of each kind) read best in a row"),
 }
 LONG_FUNCTIONS = {

@@ -22,6 +22,9 @@ bool keyspace_compare_holds(const struct keys_compare *q, const struct keys_pair
 {
 	if (q->target == KEYS_TARGET_VALUE && pair == NULL)
 		return false;
+	if (q->target == KEYS_TARGET_MOD_IF_PRESENT)
+		return pair == NULL ||
+		       txn_relation_holds(q->relation, number_order(pair->mod_revision, q->number));
 	int order =
 		q->target == KEYS_TARGET_VALUE
 			? txn_bytes_order(pair->value, q->value)

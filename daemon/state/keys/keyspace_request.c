@@ -59,7 +59,7 @@ static void survey_compares(struct survey *v, struct rt_vec compares)
 	while (rt_left(&r) > 0 && keys_compare_decode(&r, &q) == 0) {
 		v->facts.compares++;
 		v->facts.is_malformed |= q.target < KEYS_TARGET_VERSION ||
-					 q.target > KEYS_TARGET_LEASE ||
+					 q.target > KEYS_TARGET_MOD_IF_PRESENT ||
 					 q.relation < WIRE_COMPARE_RELATION_LESS ||
 					 q.relation > WIRE_COMPARE_RELATION_GREATER_EQUAL;
 		survey_span(v, q.span, false);

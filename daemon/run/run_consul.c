@@ -1,0 +1,50 @@
+#include "daemon/run/run_consul.h"
+
+#include <unistd.h>
+
+#include "schema/runtime/rt_mem.h"
+
+static bool has_leader(void *arg)
+{
+	struct node_status status;
+	run_standing(((struct run_consul *)arg)->run, &status);
+	return status.role != NODE_LOOKING;
+}
+
+/* A standalone server has no address for peers, and is listed with this port. */
+static void each_peer(void *arg, consul_peer_fn *add, void *sink)
+{
+	const struct run_consul *source = arg;
+	struct node_status status;
+	run_standing(source->run, &status);
+	struct listed_member *all = rt_calloc(NODE_MEMBERS_MAX, sizeof *all);
+	size_t count = run_list_members(source->run, all);
+	for (const struct listed_member *member = all; member < all + count; member++) {
+		if (member->observer)
+			continue;
+		const char *host = member->host[0] != '\0' ? member->host : source->host_name;
+		struct rt_buf address;
+		rt_buf_init(&address, SIZE_MAX);
+		rt_buf_fmt(&address, strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host,
+			member->peer_port != 0 ? member->peer_port : source->port);
+		add(sink, rt_slice_of(address.p, address.len),
+			status.role == NODE_ALONE || (status.role != NODE_LOOKING &&
+							     status.leader == member->server_id));
+		rt_buf_done(&address);
+	}
+	rt_free(all);
+}
+
+struct consul_options run_consul_options(struct run_consul *source)
+{
+	const struct run_conf *conf = source->run->conf;
+	(void)gethostname(source->host_name, sizeof source->host_name - 1);
+	return (struct consul_options){ .root = conf->http.consul.port.root,
+		.datacenter = conf->http.consul.datacenter != NULL ? conf->http.consul.datacenter
+								   : "",
+		.node_name = source->host_name,
+		.requires_login = run_conf_requires_login(conf, &conf->http.consul.port),
+		.arg = source,
+		.has_leader = has_leader,
+		.peers = each_peer };
+}

@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+"""consul_api.py: Consul's KV API on three pandods and on three Consul servers, all durable. Figures are medians of
+alternating rounds, while the other system idles. It needs wrk, and the Consul that tools/test --apps installs.
+
+It prints a Markdown table. The status is 1 if a target is missed."""
+
+import contextlib
+import pathlib
+import re
+import resource
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+
+import consul_cluster  # noqa: E402
+import pandotest  # noqa: E402
+
+CONNECTIONS, QUERIES = 64, 1000
+SETTLE_S = 0.5  # for the queries to begin waiting
+# Each value is new, since neither server stores one that is not.
+PUTS = """local n = 0
+function request()
+  n = n + 1
+  return wrk.format("PUT", "/v1/kv/bench/" .. n % 1000, nil, string.format("%0118d%010d", n, os.time()))
+end"""
+
+
+def writes_per_second(client, seconds):
+    with tempfile.NamedTemporaryFile("w") as script:
+        print(PUTS, file=script, flush=True)
+        report = subprocess.check_output(["wrk", "-t1", "-c%d" % CONNECTIONS, "-d%ds" % seconds, "-s", script.name,
+                                          "http://" + client.address], text=True)
+    assert "Non-2xx" not in report and "errors" not in report, report
+    return float(re.search(r"Requests/sec:\s*(\S+)", report)[1])
+
+
+def wake_ms(client, _):
+    """From sending a write until all queries on its key have their answers."""
+    client.put("watched", "before")
+    query = b"GET /v1/kv/watched?raw&index=%d HTTP/1.1\r\nHost: localhost\r\n\r\n" % client.entry("watched")["ModifyIndex"]
+    with contextlib.ExitStack() as stack:
+        waiting = [stack.enter_context(client.socket()) for _ in range(QUERIES)]
+        for sock in waiting:
+            sock.sendall(query)
+        writer = stack.enter_context(client.socket())
+        time.sleep(SETTLE_S)
+        began = time.perf_counter()
+        writer.sendall(b"PUT /v1/kv/watched HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nafter")
+        answers = [sock.recv(4096) for sock in waiting]
+        ms = 1000 * (time.perf_counter() - began)
+    assert all(answer.endswith(b"after") for answer in answers), set(answers)
+    return ms
+
+
+def more_options(parser):
+    parser.add_argument("--seconds", type=int, default=2, help="of each round of writes")
+    parser.add_argument("--rounds", type=int, default=5)
+
+
+def main():
+    options, _ = pandotest.arguments(__doc__, more_options)
+    if shutil.which("wrk") is None:
+        sys.exit("wrk is missing; install the package wrk")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    rows = (("%s blocking queries answered" % f"{QUERIES:,}", wake_ms, "{:.1f} ms", "at most 0.5x", (0, 0.5)),
+            ("PUT of 128 B, %d connections" % CONNECTIONS, writes_per_second, "{:,.0f}/s", "at least 3x", (3, 1e9)))
+    missed = False
+    print("| Three members, at the leader | pando | Consul | Ratio | Target |\n| --- | --- | --- | --- | --- |")
+    with consul_cluster.PandoCluster({"tickTime": 2000}) as pando, consul_cluster.ConsulCluster() as consul:
+        for name, measure, form, target, (least, most) in rows:
+            rounds = [[measure(cluster.wait_leader().consul, options.seconds) for cluster in (pando, consul)]
+                      for _ in range(options.rounds)]
+            ours, theirs = (float("%.3g" % statistics.median(column)) for column in zip(*rounds))
+            missed |= not least <= ours / theirs <= most
+            print("| %s | %s | %s | %.2gx | %s |" % (name, form.format(ours), form.format(theirs), ours / theirs, target))
+    sys.exit(missed)
+
+
+if __name__ == "__main__":
+    main()
