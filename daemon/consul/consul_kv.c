@@ -166,6 +166,7 @@ static void send_write(struct consul_call *call)
 
 static void redirect(struct http_request *req, struct rt_slice path)
 {
+	ASSERT(path.p != NULL);
 	struct rt_buf location;
 	rt_buf_init(&location, SIZE_MAX);
 	for (size_t i = 0; i < path.len; i++)

@@ -8,7 +8,8 @@
 #include "daemon/run/run_members.h"
 #include "schema/runtime/rt_mem.h"
 
-#define CONTACT_MS 4000 /* as long as a shard serves its callers without a leader (srv_internal.c) */
+#define CONTACT_MS                                                                                 \
+	4000 /* as long as a shard serves its callers without a leader (srv_internal.c) */
 
 /* A member that has just found its leader refuses callers until that has confirmed the contact. */
 static const char *why_not_serving(struct run *r, const struct node_status *status)

@@ -84,8 +84,8 @@ class Comparison:
             delayed = [error for error in body["Errors"] or [] if error["What"].endswith("lock delay")]
             return {"Results": body["Results"] or [], "Errors": delayed or body["Errors"]}
         if path.startswith("session/") and isinstance(body, list):
-            unordered = ("Node", "NodeChecks")
-            return sorted(({k: v for k, v in one.items() if k not in unordered} for one in body), key=lambda s: s["Name"])
+            sessions = ({**session, "Node": None, "NodeChecks": None} for session in body)
+            return sorted(sessions, key=lambda session: session["Name"])
         return body
 
     def send(self, method, path, body=None, **query):
@@ -172,8 +172,8 @@ class Comparison:
                 ("GET", "", {}), ("PUT", "", {}), ("DELETE", "", {}), ("PUT", "a", {"cas": "x"}),
                 ("PUT", "a", {"flags": 2 ** 64}), ("PUT", "a", {"flags": -1}), ("PUT", "a", {"cas": 0, "acquire": ""}),
                 ("DELETE", "a", {"cas": 0, "recurse": ""}), ("GET", "a", {"wait": "5"}), ("GET", "a", {"index": "x"}),
-                ("GET", "a", {"stale": "", "consistent": ""}), ("GET", "a", {"dc": "other"}), ("GET", "a", {"dc": "dc1"}),
-                ("GET", "a\x01", {})):
+                ("GET", "a", {"stale": "", "consistent": ""}), ("GET", "a", {"dc": "other"}),
+                ("GET", "a", {"dc": "dc1"}), ("GET", "a\x01", {})):
             self.both(method, "kv/" + key, **query)
         for fields in {"TTL": "1s"}, {"TTL": "25h"}, {"TTL": "x"}, {"Behavior": "x"}, {"Name": 1}, {"LockDelay": "x"}:
             self.both("PUT", "session/create", fields)

@@ -69,7 +69,8 @@ def kv_commands(t, member):
     t.eq(consul(member, "kv", "get", "app/db/host"), (0, "one\n"), "a get")
     t.eq(consul(member, "kv", "get", "-recurse", "app"), (0, "app/db/host:one\napp/name:two\n"), "all below")
     t.eq(consul(member, "kv", "get", "-keys", "app/"), (0, "app/db/\napp/name\n"), "one level")
-    details = dict(line.split(None, 1) for line in consul(member, "kv", "get", "-detailed", "app/db/host")[1].splitlines())
+    lines = consul(member, "kv", "get", "-detailed", "app/db/host")[1].splitlines()
+    details = dict(line.split(None, 1) for line in lines)
     t.eq(details["Flags"], "16210313421097356768", "its flags")
     swap = "kv", "put", "-cas", "-modify-index=" + details["ModifyIndex"], "app/db/host"
     t.eq([consul(member, *swap, value)[0] for value in ("a", "b")], [0, 1], "two changes of one version")

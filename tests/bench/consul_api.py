@@ -43,7 +43,8 @@ def writes_per_second(client, seconds):
 def wake_ms(client, _):
     """From sending a write until all queries on its key have their answers."""
     client.put("watched", "before")
-    query = b"GET /v1/kv/watched?raw&index=%d HTTP/1.1\r\nHost: localhost\r\n\r\n" % client.entry("watched")["ModifyIndex"]
+    index = client.entry("watched")["ModifyIndex"]
+    query = b"GET /v1/kv/watched?raw&index=%d HTTP/1.1\r\nHost: localhost\r\n\r\n" % index
     with contextlib.ExitStack() as stack:
         waiting = [stack.enter_context(client.socket()) for _ in range(QUERIES)]
         for sock in waiting:
@@ -78,7 +79,8 @@ def main():
                       for _ in range(options.rounds)]
             ours, theirs = (float("%.3g" % statistics.median(column)) for column in zip(*rounds))
             missed |= not least <= ours / theirs <= most
-            print("| %s | %s | %s | %.2gx | %s |" % (name, form.format(ours), form.format(theirs), ours / theirs, target))
+            cells = name, form.format(ours), form.format(theirs), "%.2gx" % (ours / theirs), target
+            print("| %s |" % " | ".join(cells), flush=True)
     sys.exit(missed)
 
 
