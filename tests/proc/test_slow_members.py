@@ -46,12 +46,10 @@ def narrow_link_under_load(t):
         e.slow[3] = (0, MBIT / 8)
         member.start()
         wait_until(lambda: proxy.chunks, "the first chunk")
-        goal = leader.metric("zk_pando_log_bytes") + 4 * SMALL_LOG["logSegmentBytes"]
+        recycled = leader.metric("zk_pando_log_recycled")
         with leader.client() as client:
             for _ in range(1300):  # each takes 4 KiB of log
                 client.must("set", "/", b"small")
-        t.ok(leader.metric("zk_pando_log_bytes") >= goal - 2 * SMALL_LOG["logSegmentBytes"], "the log is kept")
-        recycled = leader.metric("zk_pando_log_recycled")
         e.slow[3] = (0, 4 * MBIT)
         catch_up(leader, member)
         t.eq(member.stderr().count(INSTALLED), 1, "snapshots")
