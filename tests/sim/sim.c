@@ -202,6 +202,7 @@ struct totals {
 	uint64_t chunks, stranded, handovers;
 	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
 	uint64_t policies, forbidden, terminated;
+	uint64_t key_replies, key_events, key_compacted, leases_expired;
 	uint64_t folded, dropped, thinned, past_trees, past_times, past_unknown, past_refused;
 	uint64_t runs, steps, terms, entries, reads, writes, syncs, events, expired, faults;
 	int64_t us;
@@ -249,6 +250,10 @@ static void add(struct totals *t, const struct sim *sim)
 	t->policies += sim->check.policies;
 	t->forbidden += sim->check.forbidden;
 	t->modelled += sim->check.modelled;
+	t->key_replies += sim->check.key_replies;
+	t->key_events += sim->check.key_events;
+	t->key_compacted += sim->check.key_compacted;
+	t->leases_expired += sim->check.leases_expired;
 	t->folded += sim->check.folded;
 	t->thinned += sim->check.thinned;
 	t->dropped += sim->check.dropped;
@@ -341,6 +346,10 @@ static void tell(const struct totals *t)
 		{ t->modelled, "replies checked by the model" },
 		{ t->events, "events" },
 		{ t->expired, "sessions expired" },
+		{ t->key_replies, "replies about keys" },
+		{ t->key_events, "events of keys" },
+		{ t->key_compacted, "revisions refused as compacted" },
+		{ t->leases_expired, "leases expired" },
 		{ t->damages, "logs damaged" },
 		{ t->unharmed, "disks with changes that did no harm" },
 		{ t->broken, "that failed" },

@@ -17,6 +17,7 @@
  *     sim_recipes.c  the other recipes, which those programs use as well; see sim_recipes.h
  *     sim_grace.c    sessions with a grace period
  *     sim_terminate.c sessions that the super user ends
+ *     sim_keys.c     clients of a keyspace, and a model of etcd; see sim_keys.h
  *     sim_shrink.c   makes a run that fails smaller
  *     sim_check.c    what all of them say, held against each other
  *     sim_time.c     wall clocks that jump, and expiry in spite of them
@@ -138,6 +139,8 @@ struct sim_server {
 	struct sim_data *data;
 	struct sim_recorder *recorder; /* NULL in a run without histories */
 	struct sim_reads reads;
+	int64_t loaded_zxid; /* its state was loaded, at a start or from a snapshot, at this zxid at most */
+	bool forgets_keys;   /* its window of past revisions is small */
 	struct {
 		bool tight;
 		uint64_t limit_bytes; /* of its tree, by its own budget; 0 for none */
@@ -362,9 +365,10 @@ struct sim_client {
 	int64_t next_request_us;  /* see progress_admits_request */
 	uint64_t answered;
 	uint32_t name;
-	enum client_kind { CLIENT_STOCK, CLIENT_USER, CLIENT_HOLDER } kind;
+	enum client_kind { CLIENT_STOCK, CLIENT_USER, CLIENT_HOLDER, CLIENT_KEYS } kind;
 	struct user *user;
 	struct holder *holder;
+	struct keys_client *keys;
 	struct program *programs; /* of a holder: see sim_recipes.h */
 	bool ended;        /* the connection, behind what was received */
 	int64_t asleep_us; /* the machine stands still until then */
@@ -468,6 +472,8 @@ struct sim_check {
 	struct model model;
 	size_t compared;   /* changes of the model's tree that the servers have made too */
 	uint64_t modelled; /* replies held against the model */
+	size_t keys_compared; /* as `compared`, of its keyspace's events */
+	uint64_t key_replies, key_events, key_compacted, leases_expired;
 	struct check_event *events;
 	size_t event_count, event_cap;
 	struct check_name *names;

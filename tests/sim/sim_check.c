@@ -6,6 +6,7 @@
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_queries.h"
 #include "tests/sim/sim_recipes.h"
 #include "tests/sim/sim_roles.h"
@@ -204,8 +205,8 @@ static void value_written(struct sim *sim, const struct change *ch)
 	uint64_t part[2] = { 0 };
 	if (ch->node.path.len < 3 || (ch->node.path.p[1] != 'k' && ch->node.path.p[1] != 'e'))
 		return;
-	if (data.p == NULL)
-		return; /* a register that was created as a parent */
+	if (data.len == 0)
+		return; /* a keyspace's root, or a register that was created as a parent */
 	int parts = 0;
 	for (uint32_t i = 0; i < data.len; i++)
 		if (data.p[i] == '.')
@@ -300,6 +301,8 @@ static void compare_with_model(struct sim *sim, const struct change *ch)
 			(long long)ch->zxid, event, (int)ch->node.path.len,
 			(const char *)ch->node.path.p, due->event, (int)path.len,
 			(const char *)path.p);
+	if (event == WIRE_EVENT_CREATED)
+		model_note_id(&sim->check.model, ch->node.id, due->serial);
 }
 
 static void node_change(struct sim *sim, const struct change *ch)
@@ -308,6 +311,12 @@ static void node_change(struct sim *sim, const struct change *ch)
 	const struct change_node *n = &ch->node;
 	if (ch->kind != CHANGE_CREATED && ch->kind != CHANGE_DATA && ch->kind != CHANGE_DELETED)
 		return;
+	if (keys_has_path(n->path)) {
+		if (keys_check_change(sim, ch))
+			value_written(sim, ch);
+		event_add(k, ch);
+		return;
+	}
 	if (!rt_slice_is(n->path, "/zookeeper/config")) /* the model leaves membership out */
 		compare_with_model(sim, ch);
 	if (ch->kind != CHANGE_DELETED)
@@ -355,6 +364,7 @@ void check_applied(struct sim_server *s, const struct feed_batch *fb)
 		sim_say(sim, "server %u has taken over the state after entry %lld", s->id,
 			(long long)fb->last_zxid);
 		k->installs++;
+		s->loaded_zxid = fb->last_zxid;
 		return;
 	}
 	uint32_t at = 0;
@@ -377,6 +387,7 @@ void check_applied(struct sim_server *s, const struct feed_batch *fb)
 		if (next_in_model(k, (int64_t)index, &path) != NULL)
 			sim_fail(sim, "entry %llu leaves %.*s alone, but in the model it changes it",
 				(unsigned long long)index, (int)path.len, (const char *)path.p);
+		keys_check_entry(sim, (int64_t)index);
 		request_done(sim, index);
 		plan_committed(sim);
 	}
@@ -395,7 +406,7 @@ bool check_sessions_over(struct sim *sim)
 	uint32_t at = 0;
 	for (struct check_session *x = rt_set_each(&sim->check.sessions, &at); x != NULL;
 		x = rt_set_each(&sim->check.sessions, &at)) {
-		bool alive = false;
+		bool alive = keys_is_carrier(sim, x->id);
 		for (uint32_t i = 0; i < sim->plan.clients; i++)
 			alive = alive || client_session(&sim->clients[i]) == x->id;
 		alive = alive && model_session(&sim->check.model, x->id)->terminated == 0;

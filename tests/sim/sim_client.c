@@ -9,6 +9,7 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
+#include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_load.h"
 #include "tests/sim/sim_queries.h"
 #include "tests/sim/sim_recipes.h"
@@ -156,6 +157,8 @@ static void run_act(struct sim *sim, struct sim_event *event)
 		user_act(c);
 	else if (c->holder != NULL)
 		holder_act(c);
+	else if (c->keys != NULL)
+		keys_act(c);
 	else if (c->phase == CLIENT_AWAY)
 		connect_somewhere(c);
 	else if (c->phase == CLIENT_CONNECTING && sim->now_us - c->since_us > timeout_us / 3)
@@ -328,6 +331,10 @@ void client_pause(struct sim_client *c, int64_t for_us)
 
 void client_received(struct sim_client *c, struct rt_slice bytes)
 {
+	if (c->keys != NULL) {
+		keys_received(c, bytes);
+		return;
+	}
 	tap_received(c, bytes);
 	if (c->user != NULL) {
 		user_received(c, bytes);
@@ -356,6 +363,8 @@ void client_lost(struct sim_client *c)
 		user_lost(c);
 	else if (c->holder != NULL)
 		holder_lost(c);
+	else if (c->keys != NULL)
+		keys_lost(c);
 	else
 		hang_up(c);
 }
@@ -383,6 +392,8 @@ void client_begin(struct sim_client *c)
 		user_begin(c);
 	else if (c->kind == CLIENT_HOLDER)
 		holder_begin(c);
+	else if (c->kind == CLIENT_KEYS)
+		keys_begin(c);
 	sim_after(sim, &c->act, 1 + sim_draw(&sim->load, 100 * MS));
 }
 
@@ -391,6 +402,7 @@ void client_die(struct sim_client *c)
 	sim_say(c->sim, "client %u dies", c->id);
 	user_end(c);
 	holder_end(c);
+	keys_end(c);
 	c->session_id = 0;
 	hang_up(c);
 	c->phase = CLIENT_DEAD;
@@ -406,6 +418,8 @@ void client_init(struct sim *sim, uint32_t id)
 	c->kind = is_admin ? CLIENT_STOCK : (enum client_kind)sim_draw(r, 3);
 	if (!is_admin && recipes_are_used_by(c) && sim_draw(r, 3) != 0)
 		c->kind = CLIENT_HOLDER;
+	else if (!is_admin && keys_are_used_by(c))
+		c->kind = CLIENT_KEYS;
 	c->only = sim_draw(r, 4) == 0 ? 1 + (uint32_t)sim_draw(r, sim->plan.founders) : 0;
 	c->clock_ms = 1 + sim_draw(r, 1000000);
 	c->ppm = sim_draw(r, 2001) - 1000;
@@ -420,6 +434,7 @@ void client_done(struct sim_client *c)
 {
 	user_end(c);
 	holder_end(c);
+	keys_end(c);
 	hang_up(c);
 	tap_done(&c->tap);
 	rt_buf_done(&c->in);

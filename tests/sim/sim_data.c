@@ -350,6 +350,9 @@ static void configure(struct sim_data *d)
 	c->state_interval_ms = 10 + sim_draw(r, sim_draw(r, 2) ? 200 : 4000);
 	if (s->sim->plan.history_bytes != 0)
 		c->watch_history_bytes = s->sim->plan.history_bytes;
+	d->s->forgets_keys = s->sim->plan.history_bytes != 0;
+	if (s->forgets_keys)
+		c->key_history_bytes = s->sim->plan.history_bytes / 4;
 	if (!s->sim->plan.throttles)
 		return;
 	c->max_pending_rows = 32 + sim_draw(r, 500);

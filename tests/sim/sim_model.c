@@ -37,7 +37,19 @@ void model_done(struct model *m)
 		rt_buf_done(&m->entries[i].reply);
 	}
 	rt_free(m->entries);
+	rt_free(m->serials);
+	kmodel_done(&m->keys);
 	mtree_done(&m->tree);
+}
+
+void model_note_id(struct model *m, int64_t id, int64_t serial)
+{
+	ASSERT(id >= (int64_t)m->serial_count);
+	while ((int64_t)m->serial_count <= id) {
+		m->serials = mtree_grow(m->serials, m->serial_count, sizeof *m->serials);
+		m->serials[m->serial_count++] = 0;
+	}
+	m->serials[id] = serial;
 }
 
 const struct model_entry *model_entry(const struct model *m, int64_t zxid)
@@ -150,7 +162,8 @@ static void expire_node(struct model *m, const struct mtree_txn *txn, struct rt_
 {
 	DECODE(r, disk_entry_node_expire, q);
 	const struct mtree_state *n = mtree_get(&m->tree, q.path, MTREE_NOW);
-	if (n == NULL || n->serial != q.node_id)
+	ASSERT(q.node_id < (int64_t)m->serial_count); /* the leader has applied its creation */
+	if (n == NULL || n->serial != m->serials[q.node_id])
 		return;
 	bool too_old = q.never_used_ms > 0 && age_ms(m, n->stat.czxid) >= q.never_used_ms;
 	if (n->container ? n->next_sequence > 0 || too_old
@@ -369,6 +382,22 @@ static int32_t terminate_session(struct model *m, struct write *w, const struct 
 	return ZK_OK;
 }
 
+static void write_keys(
+	struct model *m, const struct mtree_txn *txn, uint8_t level, struct model_entry *e)
+{
+	struct wire_create_request root = { .path = rt_slice_str(SIM_KEYS_ROOT) };
+	bool existed = m->keys.exists;
+	kmodel_write(&m->keys, m->zxid, level, e->op, e->request, &e->reply);
+	if (m->keys.exists && !existed)
+		(void)mtree_create(&m->tree, txn, &root, 0, &root.path);
+}
+
+static void expire_lease(struct model *m, struct rt_reader *r)
+{
+	DECODE(r, disk_entry_lease_expire, q);
+	kmodel_expire(&m->keys, m->zxid, q.lease_id, q.renewed_zxid);
+}
+
 static void run_write(struct model *m, const struct mtree_txn *txn, uint8_t level,
 	struct rt_vec identities, struct model_session *s, struct model_entry *e)
 {
@@ -378,6 +407,8 @@ static void run_write(struct model *m, const struct mtree_txn *txn, uint8_t leve
 		end_session(m, txn, s);
 	} else if (e->op == WIRE_OP_PANDO_TERMINATE_SESSION) {
 		e->err = e->result = terminate_session(m, &w, s);
+	} else if (kmodel_is_write(e->op)) {
+		write_keys(m, txn, level, e);
 	} else if (e->op == WIRE_OP_MULTI) {
 		run_multi(&w, e);
 	} else if (e->op == WIRE_OP_ERROR) {
@@ -456,6 +487,9 @@ void model_apply(struct model *m, int64_t zxid, struct rt_slice payload)
 		break;
 	case DISK_ENTRY_KIND_NODE_EXPIRE:
 		expire_node(m, &txn, &r);
+		break;
+	case DISK_ENTRY_KIND_LEASE_EXPIRE:
+		expire_lease(m, &r);
 		break;
 	case DISK_ENTRY_KIND_REQUEST:
 	case DISK_ENTRY_KIND_NUMBERED_REQUEST:

@@ -5,6 +5,7 @@
 #define PANDO_SIM_MODEL_H
 
 #include "schema/runtime/rt_buf.h"
+#include "tests/sim/sim_keys_model.h"
 #include "tests/sim/sim_tree.h"
 
 /* A log entry; if it holds a client's write, that write and the reply that is due. */
@@ -38,6 +39,9 @@ struct model_session {
 
 struct model {
 	struct mtree tree;
+	struct kmodel keys; /* the tree has only its root */
+	int64_t *serials;   /* of the tree's nodes, by the servers' ids, which count the keys too */
+	size_t serial_count;
 	struct rt_set sessions;
 	struct model_entry *entries; /* the first has zxid 1 */
 	int64_t zxid;                /* of the last one */
@@ -49,6 +53,8 @@ void model_init(struct model *m);
 void model_done(struct model *m);
 /* Applies the next entry. Panics at an operation that the model does not cover. */
 void model_apply(struct model *m, int64_t zxid, struct rt_slice payload);
+/* The servers have given that id to the tree's node with that serial. */
+void model_note_id(struct model *m, int64_t id, int64_t serial);
 /* NULL if there is no such entry yet. Valid until the next model_apply. */
 const struct model_entry *model_entry(const struct model *m, int64_t zxid);
 /* NULL if there has never been such a session. */

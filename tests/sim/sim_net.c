@@ -17,6 +17,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/inproc_int.h"
 #include "tests/lib/old_release.h"
+#include "tests/sim/sim_keys.h"
 
 #define SILENCE_US (2 * SECOND) /* after which a connection is given up */
 #define STRAY_US SECOND         /* so late at most comes a message that is out of its order */
@@ -541,7 +542,9 @@ struct sim_conn *net_connect(struct sim_client *client, uint32_t server)
 		return c;
 	}
 	c->refs = 2;
-	c->there = inproc_connect(server_now(s), (uint32_t)sim_draw(&sim->load, SIM_SHARDS));
+	uint32_t shard = (uint32_t)sim_draw(&sim->load, SIM_SHARDS);
+	c->there = client->keys != NULL ? keys_connect(client, server_now(s), shard)
+					: inproc_connect(server_now(s), shard);
 	rt_list_append(&s->conns, &c->link);
 	return c;
 }

@@ -62,7 +62,8 @@ static bool is_within(struct rt_slice path, struct rt_slice top)
 
 static bool is_modelled(struct rt_slice path)
 {
-	return !is_within(path, rt_slice_str("/zookeeper"));
+	return !is_within(path, rt_slice_str("/zookeeper")) &&
+	       !is_within(path, rt_slice_str(SIM_KEYS_ROOT));
 }
 
 static bool is_asked_for(const struct question *q, struct rt_slice path)

@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 
+#include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_recipes.h"
 
 /* Twice the longest session timeout; and a client that has failed for long may give its last attempt 30 s, and then
@@ -135,6 +136,10 @@ static bool owes_client(const struct sim_client *c, const struct debts *d, char 
 			(long long)((c->sim->now_us - user_waits_since_us(c)) / MS));
 		return true;
 	}
+	if (keys_watch_is_behind(c, d->since_us)) {
+		snprintf(ret_what, WHAT_BYTES, "client %u's watch of keys does not catch up", c->id);
+		return true;
+	}
 	if (recipes_unserved(c) != NULL) {
 		snprintf(ret_what, WHAT_BYTES, "client %u is stuck at the %s", c->id,
 			recipes_unserved(c));
@@ -165,6 +170,10 @@ static bool owes(struct sim *sim, const struct debts *d, char *ret_what)
 	if (speed_leader_must_go(sim)) {
 		snprintf(ret_what, WHAT_BYTES, "server %u leads, far slower than the others",
 			server_leader(sim)->id);
+		return true;
+	}
+	if (keys_leases_overdue(sim, d->since_us)) {
+		snprintf(ret_what, WHAT_BYTES, "a lease does not expire");
 		return true;
 	}
 	if (time_nodes_overdue(sim, d->since_us)) {

@@ -4,6 +4,7 @@
 
 #include "schema/errors_gen.h"
 #include "tests/lib/make.h"
+#include "tests/sim/sim_keys.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_recorder.h"
 
@@ -119,7 +120,7 @@ static int32_t draw_read(struct sim_client *c, struct rt_buf *body)
 		MAKE(body, wire_get_acl_request, { path });
 	else if (op == WIRE_OP_GET_ALL_CHILDREN_NUMBER)
 		MAKE(body, wire_get_all_children_number_request,
-			{ draw(c, 4) == 0 ? rt_slice_str("/") : path });
+			{ draw(c, 4) == 0 && !keys_are_used(c->sim) ? rt_slice_str("/") : path });
 	else if (op == WIRE_OP_GET_EPHEMERALS)
 		MAKE(body, wire_get_ephemerals_request, { draw_text(c, prefixes) });
 	else if (op == WIRE_OP_MULTI_READ)

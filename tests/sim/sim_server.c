@@ -274,6 +274,7 @@ static void run_meet(struct sim *sim, struct sim_event *event)
 		sim_after(sim, &s->start, sim_draw(&sim->disk, SECOND));
 	} else {
 		data_start(s);
+		s->loaded_zxid = (int64_t)node_applied_index(s->p->node);
 		inproc_start(s->p);
 		s->up = true;
 		admit_start(&s->admit, s->p->node, &s->p->start, s->p->now_ms);
@@ -406,6 +407,7 @@ void server_start(struct sim_server *s)
 			.writes_in_flight_all = sim->plan.writes_in_flight_all,
 			.history_bytes = sim->plan.history_bytes,
 			.renew_steps = sim->plan.renew_steps,
+			.key_steps = sim->plan.renew_steps,
 			.stopped = true,
 			.send = hook_send,
 			.logs = hook_logs,

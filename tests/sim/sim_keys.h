@@ -1,0 +1,60 @@
+/* A keyspace in the simulator, in about one run of six.
+ *
+ *     sim_keys.c        clients on internal connections, as etcd's port has them, and what they are told
+ *     sim_keys_load.c   the requests that they draw
+ *     sim_keys_check.c  what entries do to keys and leases
+ *     sim_keys_model.c  what they must do
+ *
+ * K1  a write's reply is the model's for its entry, which is newer than the request; no write is applied twice
+ * K2  a read's reply is the model's at the revision that it names, which is not older than the request unless STALE
+ * K3  a watch gets every event of its keys once and in order, also when it is resumed at another member
+ * K4  a member calls a revision compacted only if it is, or if the member has had a reason to forget it
+ * K5  no lease ends before its time to live has passed since its last renewal, by the world's true time
+ * K6  once all is well, leases that are not renewed end, and watches catch up */
+#ifndef PANDO_SIM_KEYS_H
+#define PANDO_SIM_KEYS_H
+
+#include "tests/sim/sim.h"
+
+/* ---- sim_keys.c ---- */
+
+/* Whether this run has a keyspace, whose znodes the model's tree cannot count. */
+bool keys_are_used(const struct sim *sim);
+/* Whether the client is to be one of its clients. */
+bool keys_are_used_by(const struct sim_client *c);
+/* For sim_client.c. keys_end takes any client. */
+void keys_begin(struct sim_client *c);
+void keys_end(struct sim_client *c);
+/* For net_connect: the member's end of the client's connection. */
+struct inproc_client *keys_connect(const struct sim_client *c, struct inproc *p, uint32_t shard);
+void keys_act(struct sim_client *c);
+void keys_received(struct sim_client *c, struct rt_slice bytes);
+void keys_lost(struct sim_client *c);
+/* K6: whether the client's watch lacks an event from before that time. It takes any client. */
+bool keys_watch_is_behind(const struct sim_client *c, int64_t since_us);
+
+/* ---- sim_keys_load.c ---- */
+
+struct keys_space keys_load_space(uint8_t flags);
+struct keys_span keys_load_span(struct rt_rand *r);
+/* A revision near those that can be read: mostly one of them, or one between two of them. */
+int64_t keys_load_revision(struct sim *sim);
+/* Appends the body of a read or a write, and returns its operation. */
+int32_t keys_load_request(struct sim_client *c, struct rt_buf *body);
+
+/* ---- sim_keys_check.c ---- */
+
+/* Whether a path lies below the keyspace's root, or in the list of keyspaces. The model's tree has no such znodes. */
+bool keys_has_path(struct rt_slice path);
+/* For the first member that applies an entry: each of its changes of such a path, and then its end. The first returns
+ * whether the change stores a value that a client has sent. */
+bool keys_check_change(struct sim *sim, const struct change *ch);
+void keys_check_entry(struct sim *sim, int64_t zxid);
+/* K4: the greatest revision that the member may call the oldest that it has. */
+int64_t keys_oldest_allowed(const struct sim_server *s);
+/* K6: whether a lease that was last renewed before that time is still there. */
+bool keys_leases_overdue(struct sim *sim, int64_t since_us);
+/* Whether a running member holds that session for the writes of keyspaces. */
+bool keys_is_carrier(const struct sim *sim, int64_t session_id);
+
+#endif
