@@ -18,7 +18,11 @@ TEST_PACKAGES=(chromium chromium-driver curl prometheus libjetty9-java libjackso
 	libsasl2-modules-gssapi-mit krb5-kdc krb5-admin-server krb5-user
 	python3-consul python3-pure-sasl python3-kerberos python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
 	libcurator-recipes-java golang-go golang-github-samuel-go-zookeeper-dev mandoc mount iproute2 sqlite3
-	xz-utils btrfs-progs)
+	xz-utils btrfs-progs
+	etcd-server etcd-client golang-etcd-server-dev python3-etcd3 python3-etcd patroni)
+# The services that those packages start. The tests only need their programs.
+declare -A SERVICES=([etcd-server]=etcd [patroni]=patroni [prometheus]=prometheus [krb5-kdc]=krb5-kdc
+	[krb5-admin-server]=krb5-admin-server)
 
 # Programs that do not come from Debian are installed here.
 CACHE=${XDG_CACHE_HOME:-~/.cache}/pando
@@ -36,7 +40,8 @@ show_help() {
 	exit 0
 }
 
-# Installs those of the packages that are not there. Nothing is asked and nothing else is upgraded.
+# Installs those of the packages that are not there. Nothing is asked and nothing else is upgraded. A service that
+# comes with one is stopped and disabled; that of a package which was there is left alone.
 need_packages() {
 	local missing=() as_root=() package
 	command -v dpkg-query >/dev/null || {
@@ -59,6 +64,13 @@ need_packages() {
 	"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends \
 		install "${missing[@]}" >/dev/null ||
 		die "apt-get could not install ${missing[*]}; fix the error above, or install them by hand"
+	for package in "${missing[@]}"; do
+		local service=${SERVICES[$package]:-}
+		[[ -n $service ]] || continue
+		"${as_root[@]}" update-rc.d "$service" disable >/dev/null 2>&1 &&
+			"${as_root[@]}" invoke-rc.d "$service" stop >/dev/null 2>&1 ||
+			say "The service $service could not be stopped and disabled. The tests do not need it."
+	done
 }
 
 # set_up FOLDER [MESON OPTIONS]: sets the build folder up when it is new, and changes its options when

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Two Vault servers keep their secrets and their lock in the ensemble, behind a digest ACL."""
+"""Two Vault servers keep their secrets and their lock in the ensemble: as ZooKeeper's clients, behind a digest ACL, and
+as etcd's. With --etcd only the second runs, on real members."""
 
 import contextlib
 import json
@@ -11,6 +12,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib")]
 
 import apps  # noqa: E402
+import etcd_cluster  # noqa: E402
 import pandotest  # noqa: E402
 import web  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
@@ -53,11 +55,9 @@ class Vault(Service):
         self.wait_until(lambda: self.health() == health, "the health %d" % health)
 
 
-def failover(t):
-    with Ensemble(t.server_class, settings=SETTINGS) as e, contextlib.ExitStack() as stack:
+def failover(t, e, storage):
+    with contextlib.ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-"))
-        storage = {"zookeeper": {"address": e.hosts, "path": "vault/", "auth_info": "digest:" + LOGIN,
-                                 "znode_owner": "digest:" + digest_id(LOGIN)}}
         first = stack.enter_context(Vault(folder, storage))
         first.wait_until(first.health, "Vault's port")
         keys = first.call("PUT", "sys/init", secret_shares=1, secret_threshold=1)
@@ -66,12 +66,9 @@ def failover(t):
         second.unseal(keys, STANDBY)
         first.call("POST", "sys/mounts/kv", type="kv")
         first.call("PUT", "kv/before", value="one")
-        with e[1].client() as client:
-            client.must("sync", "/")
-            t.eq(client.err("children", "/vault/core"), NOAUTH, "Vault's nodes are closed to others")
 
         first.kill()
-        e.wait_whole().kill9()
+        e.wait_leader().kill9()
         second.wait_until(lambda: second.health() == ACTIVE, "the standby to take over")
         t.eq(second.call("GET", "kv/before")["data"], {"value": "one"}, "the secret")
         second.call("PUT", "kv/after", value="two")
@@ -84,9 +81,24 @@ def failover(t):
         t.eq(e.ended, [], "members that exited by themselves")
 
 
+def zookeeper_storage(t):
+    with Ensemble(t.server_class, settings=SETTINGS) as e:
+        failover(t, e, {"zookeeper": {"address": e.hosts, "path": "vault/", "auth_info": "digest:" + LOGIN,
+                                      "znode_owner": "digest:" + digest_id(LOGIN)}})
+        with e.wait_leader().client() as client:
+            t.eq(client.err("children", "/vault/core"), NOAUTH, "Vault's nodes are closed to others")
+
+
+def etcd_storage(t):
+    with etcd_cluster.start(t) as e:
+        failover(t, e, {"etcd": {"address": ",".join("http://" + member.endpoint for member in e),
+                                 "ha_enabled": "true", "request_timeout": "60s"}})
+
+
 def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
-    t.run("the standby takes over when the active Vault and the ensemble's leader die together", failover)
+    t = pandotest.Runner(*pandotest.arguments(__doc__, etcd_cluster.add_option))
+    for test in [etcd_storage] if t.options.etcd else [zookeeper_storage, etcd_storage]:
+        t.run("the standby takes over when the active Vault and the leader die together: " + test.__name__, test)
     t.finish()
 
 

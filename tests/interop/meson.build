@@ -33,8 +33,8 @@ test('consul-clients', debian_python, args: files('test_consul_clients.py'), env
 test('c-client', debian_python, args: [files('test_c_client.py')], env: interop_env, depends: c_client_depends,
   suite: ['fast', 'interop'], timeout: 600)
 
-test('go-client', debian_python, args: [files('test_go_client.py')], depends: pandod_exe,
-  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_GO_CACHE': meson.current_build_dir() / 'go-cache'},
+go_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_GO_CACHE': meson.current_build_dir() / 'go-cache'}
+test('go-client', debian_python, args: [files('test_go_client.py')], env: go_env, depends: pandod_exe,
   suite: ['fast', 'interop'], timeout: 600)
 
 # Events over broken connections; a short form, and a thousand reconnects.
@@ -85,3 +85,16 @@ endif
 
 test('export', debian_python, args: files('test_export.py'), env: {'PANDO_PANDOD': pandod_exe.full_path()},
   depends: pandod_exe, suite: ['fast', 'interop', 'big', 'jars'], timeout: 600)
+
+if with_etcd
+  # The same requests to pandod and to etcd; a short form, and a long one.
+  test('etcd-differential', debian_python, args: files('test_etcd_differential.py'), env: interop_env,
+    depends: pandod_exe, suite: ['fast', 'interop'], timeout: 600)
+  test('etcd-differential-long', debian_python,
+    args: [files('test_etcd_differential.py'), '--requests', '100000', '--seed', '2'], env: interop_env,
+    depends: pandod_exe, suite: ['long', 'interop'], timeout: 7200)
+  test('etcd-clients', debian_python, args: files('test_etcd_clients.py'), env: go_env, depends: pandod_exe,
+    suite: ['fast', 'interop'], timeout: 900)
+  test('etcd-tree', debian_python, args: files('test_etcd_tree.py'), env: tool_env, depends: [pandod_exe, pando_exe],
+    suite: ['fast', 'interop'], timeout: 600)
+endif
