@@ -37,10 +37,12 @@ def tour(t):
         expect(t, (process.returncode, output), 0, "CN=admin", "super", "requires a client certificate",
                "written after failover", "has restarted and caught up")
         t.eq(pki.read(os.path.join(folder, "admin.key")), admin, "a key that is still good")
+        has_etcd = b"nghttp2_" in pki.read(pandotest.Pandod.path)
         for n in (1, 2, 3):
             log = pki.read(os.path.join(data, "%d.log" % n)).decode()
             t.ok("serving on %s:%d (TLS)," % (HOST, PORT + n - 1) in log, "only a secure port:\n" + log)
             t.ok("listening for HTTPS on %s:%d" % (HOST, PORT + 6000 + n - 1) in log, "HTTPS:\n" + log)
+            t.eq("etcd's API" in log and "%s:%d" % (HOST, PORT + 198 + n - 1) in log, has_etcd, "etcd's port:\n" + log)
 
 
 def main():
