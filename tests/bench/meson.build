@@ -13,3 +13,6 @@ endif
 # A round trip between two servers.
 executable('peers_speed', 'peers_speed.c', dependencies: [transport_dep, threads_dep], include_directories: root_inc,
   build_by_default: false)
+
+# The load generator of etcd_api.py.
+executable('etcd_load', 'etcd_load.c', dependencies: [rt_dep], include_directories: root_inc)
