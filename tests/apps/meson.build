@@ -3,6 +3,8 @@ foreach name : ['consul_differential', 'consul_programs', 'spark', 'vault']
   test(name, debian_python, args: files('test_@0@.py'.format(name)), env: proc_env, depends: pandod_exe,
     suite: 'apps', timeout: 600)
 endforeach
+test('kubernetes', debian_python, args: files('test_kubernetes.py'), env: tool_env, depends: [pandod_exe, pando_exe],
+  suite: 'apps', timeout: 900)
 
 # The expectations of the protocol tests, held against ZooKeeper 3.9.
 test('behaviour-zookeeper', debian_python, args: [files('../proc/test_behaviour.py'), '--zookeeper'],
