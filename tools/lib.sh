@@ -67,8 +67,8 @@ need_packages() {
 	for package in "${missing[@]}"; do
 		local service=${SERVICES[$package]:-}
 		[[ -n $service ]] || continue
-		"${as_root[@]}" update-rc.d "$service" disable >/dev/null 2>&1 &&
-			"${as_root[@]}" invoke-rc.d "$service" stop >/dev/null 2>&1 ||
+		{ "${as_root[@]}" update-rc.d "$service" disable &&
+			"${as_root[@]}" invoke-rc.d "$service" stop; } &>/dev/null ||
 			say "The service $service could not be stopped and disabled. The tests do not need it."
 	done
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""kube-apiserver on three members, driven by kubectl, as docs/etcd.md sets it up. With --etcd the members are real ones,
-and the guide's undo is left out."""
+"""kube-apiserver on three members, driven by kubectl. With --etcd the members are real ones, and the undo of
+docs/etcd.md is left out."""
 
 import contextlib
 import json
@@ -104,7 +104,8 @@ def create_and_conflict(t, k):
     t.eq(k.get("configmap", "settings")["data"], {"value": "2"}, "the value")
     t.eq(len(k.get("configmap", "large")["data"]["value"]), 1000000, "a large one")
     k.kubectl("delete", "configmap", "large")
-    k.create({"apiVersion": "v1", "kind": "Event", "metadata": {"name": "note"}, "involvedObject": {"namespace": "shop"}})
+    k.create({"apiVersion": "v1", "kind": "Event", "metadata": {"name": "note"},
+              "involvedObject": {"namespace": "shop"}})
     stored = etcd_cluster.etcdctl_json(k.cluster, "get", "/registry/events/shop/note")["kvs"][0]
     t.ok(stored.get("lease"), "an event has a lease")
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""etcd_api.py: etcd's API on three pandods and on three of Debian's etcd, all with their defaults and fsync on, under the
+"""etcd_api.py: etcd's API on three pandods and on three of Debian's etcd, with fsync on, under the
 same generator (etcd_load.c). Rates and latencies are medians of alternating rounds, while the other system idles.
 
 It prints a Markdown table, or a part with --only few or --only many. The status is 1 if a target is missed."""

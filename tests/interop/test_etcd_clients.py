@@ -73,8 +73,9 @@ def etcdctl_keys(t, cluster):
         etcdctl(cluster, "lease", "revoke", lease)
         deleted = etcdctl_json(cluster, "del", "--prefix", "/app/")
         t.eq(deleted["deleted"], 1, "keys that the lease has left")
-        t.eq(watch.wait_lines(15), ["PUT", "/app/colour", "blue", "PUT", "/app/web", "up", "PUT", "/app/colour", "green",
-                                    "DELETE", "/app/web", "", "DELETE", "/app/colour", ""], "each event, once")
+        t.eq(watch.wait_lines(15),
+             ["PUT", "/app/colour", "blue", "PUT", "/app/web", "up", "PUT", "/app/colour", "green",
+              "DELETE", "/app/web", "", "DELETE", "/app/colour", ""], "each event, once")
     etcdctl(cluster, "compact", deleted["header"]["revision"])
     for command in "get", "watch":
         status, _, error = try_etcdctl(cluster, command, "/app/colour", "--rev", first)
@@ -94,7 +95,7 @@ def etcdctl_cluster(t, cluster):
     for member in cluster.running():
         status = etcdctl_json(member, "endpoint", "status")[0]["Status"]
         t.eq((status["header"]["member_id"], status["leader"]),
-             (ids["http://" + member.endpoint], ids["http://" + cluster.wait_leader().endpoint]), "itself and the leader")
+             (ids["http://" + member.endpoint], ids["http://" + cluster.wait_leader().endpoint]), "it and the leader")
 
 
 def etcdctl_lock_and_elect(t, cluster):
@@ -127,7 +128,7 @@ def go_recipes(t, cluster):
         status = program.process.wait(2 * PATIENCE)
         program.output.thread.join()
         t.eq((status, [line for line in program.output.lines if not line.startswith("{")]),
-             (0, ["running", "ok mutex and STM", "ok watches", "ok election", "ok expiry", "ok services"]), "its checks")
+             (0, ["running", "ok mutex and STM", "ok watches", "ok election", "ok expiry", "ok services"]), "checks")
 
 
 def python_etcd3(t, cluster):

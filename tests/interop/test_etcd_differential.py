@@ -373,7 +373,7 @@ def edges(t, api):
                   for lease in (0, 5)),
                 ("Txn", {"success": puts}), ("Txn", {"failure": puts}), ("Txn", {"success": puts[:128]}),
                 ("Txn", {"compare": [{"key": b"a"}] * 129}), ("Txn", {"success": [{}]}),
-                *(("Txn", {"success": puts[:99] + [{"request_txn": {"success": puts[100:end]}}]}) for end in (128, 129)),
+                *(("Txn", {"success": puts[:99] + [{"request_txn": {"success": puts[100:n]}}]}) for n in (128, 129)),
                 *((call, {"key": b"/many/1", "range_end": end}) for call in ("Range", "DeleteRange")
                   for end in (b"-", b"/", b"/many/1")),
                 ("Range", {**EVERYTHING, "limit": 100}), ("DeleteRange", {**EVERYTHING, "prev_kv": True}),
@@ -403,7 +403,8 @@ def lease_expires(c, api):
         for _, _, *both in c.watches:
             both[side is c.pando].lease = lease["ID"]
     for side in c.etcd, c.pando:
-        pandotest.wait_until(lambda side=side: "count" not in side.call(api, "Range", EVERYTHING), "the expiry", pause=0.1)
+        pandotest.wait_until(lambda side=side: "count" not in side.call(api, "Range", EVERYTHING), "the expiry",
+                             pause=0.1)
     c.follow()
     c.await_events()
     for watch in c.watches[0][2:]:

@@ -54,7 +54,8 @@ def other_protocols(t, cluster):
             expect(t, pando(cluster[3], "create", "/etcd/app/new=", "1"), 0)
             expect(t, pando(cluster[3], "delete", "/etcd/app/size="), 0)
             events = watch.events(3)
-            t.eq(summary(events), [(PUT, b"/app/colour", b"red"), (PUT, b"/app/new", b"1"), (DELETE, b"/app/size", b"")],
+            t.eq(summary(events),
+                 [(PUT, b"/app/colour", b"red"), (PUT, b"/app/new", b"1"), (DELETE, b"/app/size", b"")],
                  "the command's changes at etcd's watcher")
             t.eq([event.prev_kv.value for event in events], [b"blue", b"", b"9"], "their previous values")
             t.eq(api.get(b"/app/colour"), events[0].kv, "the pair that a range returns")
@@ -189,7 +190,8 @@ def certificates_close_the_keys(t):
             server.endpoints = "https://" + server.endpoint
             owner, other = (("--cacert", ca.cert, "--cert", who.cert, "--key", who.key)
                             for who in map(ca.client, ("apiserver", "other")))
-            check_closed(t, server, http, lambda value: etcdctl(server, *owner, "put", "/registry/secrets/db", value), {})
+            check_closed(t, server, http,
+                         lambda value: etcdctl(server, *owner, "put", "/registry/secrets/db", value), {})
             t.ok(SECRET in etcdctl(server, *owner, "get", "--prefix", "/"), "the owner reads it")
             status, out, error = try_etcdctl(server, *other, "get", "--prefix", "/")
             t.ok(status != 0 and not out and PERMISSION_DENIED[1] in error, "another certificate: " + out + error)

@@ -137,7 +137,8 @@ static bool owes_client(const struct sim_client *c, const struct debts *d, char 
 		return true;
 	}
 	if (keys_watch_is_behind(c, d->since_us)) {
-		snprintf(ret_what, WHAT_BYTES, "client %u's watch of keys does not catch up", c->id);
+		snprintf(
+			ret_what, WHAT_BYTES, "client %u's watch of keys does not catch up", c->id);
 		return true;
 	}
 	if (recipes_unserved(c) != NULL) {

@@ -4,8 +4,8 @@
 
 #include "schema/errors_gen.h"
 #include "tests/lib/make.h"
-#include "tests/sim/sim_keys.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_recorder.h"
 
 #define GUARDED 8u
