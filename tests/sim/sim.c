@@ -203,6 +203,7 @@ struct totals {
 	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
 	uint64_t policies, forbidden, terminated;
 	uint64_t key_replies, key_events, key_compacted, leases_expired;
+	uint64_t consul_locks, consul_delayed, consul_wakes;
 	uint64_t folded, dropped, thinned, past_trees, past_times, past_unknown, past_refused;
 	uint64_t runs, steps, terms, entries, reads, writes, syncs, events, expired, faults;
 	int64_t us;
@@ -254,6 +255,9 @@ static void add(struct totals *t, const struct sim *sim)
 	t->key_events += sim->check.key_events;
 	t->key_compacted += sim->check.key_compacted;
 	t->leases_expired += sim->check.leases_expired;
+	t->consul_locks += sim->check.consul_locks;
+	t->consul_delayed += sim->check.consul_delayed;
+	t->consul_wakes += sim->check.consul_wakes;
 	t->folded += sim->check.folded;
 	t->thinned += sim->check.thinned;
 	t->dropped += sim->check.dropped;
@@ -350,6 +354,9 @@ static void tell(const struct totals *t)
 		{ t->key_events, "events of keys" },
 		{ t->key_compacted, "revisions refused as compacted" },
 		{ t->leases_expired, "leases expired" },
+		{ t->consul_locks, "times a lock of Consul's" },
+		{ t->consul_delayed, "refused in a lock delay" },
+		{ t->consul_wakes, "blocking queries woken" },
 		{ t->damages, "logs damaged" },
 		{ t->unharmed, "disks with changes that did no harm" },
 		{ t->broken, "that failed" },

@@ -18,6 +18,7 @@
  *     sim_grace.c    sessions with a grace period
  *     sim_terminate.c sessions that the super user ends
  *     sim_keys.c     clients of a keyspace, and a model of etcd; see sim_keys.h
+ *     sim_consul.c   the same for Consul's sessions and locks; see sim_consul.h
  *     sim_shrink.c   makes a run that fails smaller
  *     sim_check.c    what all of them say, held against each other
  *     sim_time.c     wall clocks that jump, and expiry in spite of them
@@ -369,6 +370,7 @@ struct sim_client {
 	struct user *user;
 	struct holder *holder;
 	struct keys_client *keys;
+	struct consul_client *consul; /* beside `keys` */
 	struct program *programs; /* of a holder: see sim_recipes.h */
 	bool ended;        /* the connection, behind what was received */
 	int64_t asleep_us; /* the machine stands still until then */
@@ -474,6 +476,8 @@ struct sim_check {
 	uint64_t modelled; /* replies held against the model */
 	size_t keys_compared; /* as `compared`, of its keyspace's events */
 	uint64_t key_replies, key_events, key_compacted, leases_expired;
+	struct consul_model *consul; /* or NULL */
+	uint64_t consul_locks, consul_delayed, consul_wakes;
 	struct check_event *events;
 	size_t event_count, event_cap;
 	struct check_name *names;

@@ -6,6 +6,7 @@
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/sim/sim_consul.h"
 #include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_queries.h"
 #include "tests/sim/sim_recipes.h"
@@ -24,6 +25,7 @@ void check_init(struct sim *sim)
 	rt_set_init(&sim->check.sessions);
 	model_init(&sim->check.model);
 	recipes_check_init(sim);
+	sim->check.consul = consul_model_new(sim);
 	sim->check.compared = sim->check.model.tree.change_count;
 }
 
@@ -42,6 +44,7 @@ void check_done(struct sim *sim)
 	rt_free(k->events);
 	rt_free(k->entries);
 	recipes_check_done(sim);
+	consul_model_free(k->consul);
 	model_done(&k->model);
 }
 
@@ -388,6 +391,8 @@ void check_applied(struct sim_server *s, const struct feed_batch *fb)
 			sim_fail(sim, "entry %llu leaves %.*s alone, but in the model it changes it",
 				(unsigned long long)index, (int)path.len, (const char *)path.p);
 		keys_check_entry(sim, (int64_t)index);
+		if (consul_is_on(sim))
+			consul_check_entry(sim, (int64_t)index);
 		request_done(sim, index);
 		plan_committed(sim);
 	}

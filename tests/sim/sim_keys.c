@@ -7,6 +7,7 @@
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
+#include "tests/sim/sim_consul.h"
 
 #define FRAME_BYTES (1u << 20)
 #define PIPELINE 8u
@@ -34,7 +35,10 @@ struct keys_client {
 
 /* By the seed and not by a draw, so that all other runs are what they would be without keyspaces. The model does not
  * know which writes roles would refuse. */
-bool keys_are_used(const struct sim *sim) { return sim->seed % 5 == 0 && sim->seed % 8 != 2; }
+bool keys_are_used(const struct sim *sim)
+{
+	return (sim->seed % 5 == 0 && sim->seed % 8 != 2) || consul_is_on(sim);
+}
 
 bool keys_are_used_by(const struct sim_client *c)
 {
@@ -66,6 +70,8 @@ static void hang_up(struct sim_client *c)
 	rt_buf_clear(&c->in);
 	k->count = 0;
 	k->revision = 0;
+	if (c->consul != NULL)
+		consul_hung_up(c);
 	if (k->watch.phase != WATCH_NONE)
 		k->watch.phase = k->watch.phase == WATCH_CLOSING ? WATCH_NONE : WATCH_WANTED;
 }
@@ -114,25 +120,36 @@ static int32_t draw_watch_request(struct sim_client *c, struct rt_buf *body)
 	return WIRE_OP_PANDO_KEYS_WATCH;
 }
 
-static void send_some_request(struct sim_client *c)
+void keys_send(struct sim_client *c, int32_t op, struct rt_slice body)
 {
 	struct keys_client *k = c->keys;
 	struct request *q = &k->requests[(k->first + k->count) % PIPELINE];
-	bool for_watch = k->watch.phase == WATCH_WANTED ||
-			 (k->watch.phase == WATCH_NONE && sim_draw(&c->sim->load, 2) == 0) ||
-			 (k->watch.phase == WATCH_OPEN && sim_draw(&c->sim->load, 12) == 0);
 	if (k->count++ == 0)
 		c->heard_us = c->sim->now_us;
 	rt_buf_clear(&q->body);
-	q->op = for_watch ? draw_watch_request(c, &q->body) : keys_load_request(c, &q->body);
+	rt_buf_slice(&q->body, body);
+	q->op = op;
 	q->xid = ++c->xid;
 	q->floor = (int64_t)c->sim->check.applied;
 	q->value = c->writes;
 	struct rt_buf frame;
 	rt_buf_init(&frame, FRAME_BYTES);
-	make_frame(&frame, q->xid, q->op, make_slice(&q->body));
+	make_frame(&frame, q->xid, op, body);
 	net_client_send(c->conn, make_slice(&frame));
 	rt_buf_done(&frame);
+}
+
+static void send_some_request(struct sim_client *c)
+{
+	const struct watch *w = &c->keys->watch;
+	bool for_watch = w->phase == WATCH_WANTED ||
+			 (w->phase == WATCH_NONE && sim_draw(&c->sim->load, 2) == 0) ||
+			 (w->phase == WATCH_OPEN && sim_draw(&c->sim->load, 12) == 0);
+	struct rt_buf body;
+	rt_buf_init(&body, FRAME_BYTES);
+	int32_t op = for_watch ? draw_watch_request(c, &body) : keys_load_request(c, &body);
+	keys_send(c, op, make_slice(&body));
+	rt_buf_done(&body);
 }
 
 void keys_act(struct sim_client *c)
@@ -141,7 +158,9 @@ void keys_act(struct sim_client *c)
 		connect_somewhere(c);
 	else if (c->keys->count > 0 && c->sim->now_us - c->heard_us > c->timeout_ms * MS)
 		hang_up(c);
-	else if (c->keys->count < PIPELINE && progress_admits_request(c))
+	else if (c->consul != NULL && c->keys->count == 0 && progress_admits_request(c))
+		consul_act(c);
+	else if (c->consul == NULL && c->keys->count < PIPELINE && progress_admits_request(c))
 		send_some_request(c);
 }
 
@@ -299,7 +318,9 @@ static void take_reply(struct sim_client *c, const struct wire_reply_header *h, 
 	k->first = (k->first + 1) % PIPELINE;
 	k->count--;
 	c->heard_us = c->sim->now_us;
-	if (h->err == ZK_OK)
+	if (h->err == ZK_OK && c->consul != NULL)
+		consul_take_answer(c, h->zxid, r);
+	else if (h->err == ZK_OK)
 		take_answer(c, q, h->zxid, r);
 	else if (h->err == ZK_SYSTEM_ERROR && kmodel_is_write(q->op))
 		c->sim->check.refused++;
@@ -414,7 +435,9 @@ void keys_received(struct sim_client *c, struct rt_slice bytes)
 		at += 4 + rt_left(&r);
 		if (wire_reply_header_decode(&r, &h) != 0)
 			sim_fail(c->sim, "client %u: a reply without a header", c->id);
-		if (h.xid == WIRE_XID_KEYS_NOTICE)
+		if (h.xid == WIRE_XID_KEYS_NOTICE && c->consul != NULL)
+			consul_take_notice(c, &r);
+		else if (h.xid == WIRE_XID_KEYS_NOTICE)
 			take_notice(c, &r);
 		else
 			take_reply(c, &h, &r);
@@ -431,6 +454,8 @@ void keys_begin(struct sim_client *c)
 	c->keys = rt_calloc(1, sizeof *c->keys);
 	for (uint32_t i = 0; i < PIPELINE; i++)
 		rt_buf_init(&c->keys->requests[i].body, FRAME_BYTES);
+	if (consul_is_on(c->sim))
+		consul_begin(c);
 }
 
 void keys_end(struct sim_client *c)
@@ -439,4 +464,5 @@ void keys_end(struct sim_client *c)
 		rt_buf_done(&c->keys->requests[i].body);
 	rt_free(c->keys);
 	c->keys = NULL;
+	consul_end(c);
 }

@@ -28,6 +28,8 @@ void keys_end(struct sim_client *c);
 /* For net_connect: the member's end of the client's connection. */
 struct inproc_client *keys_connect(const struct sim_client *c, struct inproc *p, uint32_t shard);
 void keys_act(struct sim_client *c);
+/* For sim_consul.c: sends a request on the client's connection. */
+void keys_send(struct sim_client *c, int32_t op, struct rt_slice body);
 void keys_received(struct sim_client *c, struct rt_slice bytes);
 void keys_lost(struct sim_client *c);
 /* K6: whether the client's watch lacks an event from before that time. It takes any client. */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "schema/disk_gen.h"
+#include "tests/sim/sim_consul.h"
 #include "tests/sim/sim_keys.h"
 
 #define ROUNDING_MS 2
@@ -30,6 +31,10 @@ static const struct kmodel_event *next_event(struct sim_check *k, int64_t zxid)
 bool keys_check_change(struct sim *sim, const struct change *ch)
 {
 	const struct change_node *n = &ch->node;
+	if (consul_is_on(sim)) {
+		consul_check_change(sim, ch);
+		return false;
+	}
 	if (n->path.p[n->path.len - 1] != '=')
 		return false; /* a directory, a lease or the list of keyspaces */
 	const struct kmodel_event *due = next_event(&sim->check, ch->zxid);

@@ -162,8 +162,10 @@ static void expire_node(struct model *m, const struct mtree_txn *txn, struct rt_
 {
 	DECODE(r, disk_entry_node_expire, q);
 	const struct mtree_state *n = mtree_get(&m->tree, q.path, MTREE_NOW);
+	if (n == NULL)
+		return; /* it is gone, or one of Consul's lock delays */
 	ASSERT(q.node_id < (int64_t)m->serial_count); /* the leader has applied its creation */
-	if (n == NULL || n->serial != m->serials[q.node_id])
+	if (n->serial != m->serials[q.node_id])
 		return;
 	bool too_old = q.never_used_ms > 0 && age_ms(m, n->stat.czxid) >= q.never_used_ms;
 	if (n->container ? n->next_sequence > 0 || too_old
@@ -386,6 +388,14 @@ static void write_keys(
 	struct model *m, const struct mtree_txn *txn, uint8_t level, struct model_entry *e)
 {
 	struct wire_create_request root = { .path = rt_slice_str(SIM_KEYS_ROOT) };
+	struct rt_reader r = rt_reader_of(e->request.p, e->request.len);
+	DECODE(&r, keys_space, space);
+	if (space.dialect == KEYS_DIALECT_CONSUL) {
+		/* Its first write is a grant, which cannot fail. The rest is for sim_consul_model.c. */
+		if (level >= DISK_KEYSPACE_LEVEL)
+			(void)mtree_create(&m->tree, txn, &root, 0, &root.path);
+		return;
+	}
 	bool existed = m->keys.exists;
 	kmodel_write(&m->keys, m->zxid, level, e->op, e->request, &e->reply);
 	if (m->keys.exists && !existed)

@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 
+#include "tests/sim/sim_consul.h"
 #include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_recipes.h"
 
@@ -177,6 +178,10 @@ static bool owes(struct sim *sim, const struct debts *d, char *ret_what)
 		snprintf(ret_what, WHAT_BYTES, "a lease does not expire");
 		return true;
 	}
+	if (consul_debt(sim, members) != NULL) {
+		snprintf(ret_what, WHAT_BYTES, "%s", consul_debt(sim, members));
+		return true;
+	}
 	if (time_nodes_overdue(sim, d->since_us)) {
 		snprintf(ret_what, WHAT_BYTES, "a container or a TTL node does not expire");
 		return true;
@@ -207,7 +212,8 @@ static void serve_all(struct sim *sim)
 		d.answered[i] = c->answered;
 	}
 	sim->check.healed_us = sim->now_us;
-	int64_t end_us = sim->now_us + serve_all_us(sim);
+	/* Consul's locks change hands one after the other, each after an expiry and a lock delay. */
+	int64_t end_us = sim->now_us + serve_all_us(sim) * (consul_is_on(sim) ? 1 + CONSUL_LOCKS : 1);
 	while (sim->now_us < d.since_us + CALM_US || owes(sim, &d, what)) {
 		if (sim->now_us >= end_us)
 			sim_fail(sim, "%s, though all is well", what);
