@@ -16,10 +16,10 @@ LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
 TEST_PACKAGES=(chromium chromium-driver curl prometheus libjetty9-java libjackson2-databind-java
 	g++ python3-cryptography python3-h2 python3-jsonschema python3-yaml jq
 	libsasl2-modules-gssapi-mit krb5-kdc krb5-admin-server krb5-user
-	python3-consul python3-pure-sasl python3-kerberos python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
+	python3-pure-sasl python3-kerberos python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
 	libcurator-recipes-java golang-go golang-github-samuel-go-zookeeper-dev mandoc mount iproute2 sqlite3
 	xz-utils btrfs-progs
-	etcd-server etcd-client golang-etcd-server-dev python3-etcd3 python3-etcd patroni)
+	etcd-server etcd-client golang-etcd-server-dev python3-etcd3 python3-etcd python3-consul patroni)
 # The services that those packages start. The tests only need their programs.
 declare -A SERVICES=([etcd-server]=etcd [patroni]=patroni [prometheus]=prometheus [krb5-kdc]=krb5-kdc
 	[krb5-admin-server]=krb5-admin-server)

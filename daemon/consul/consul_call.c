@@ -4,7 +4,6 @@
  * the status after which the Go client's locks try again instead of giving up. */
 #include "daemon/consul/consul_int.h"
 
-#include <stdio.h>
 #include <strings.h>
 
 #include "common/text/duration.h"
@@ -47,10 +46,10 @@ void consul_reply_error(struct consul_call *call, const struct consul_error *err
 
 void consul_refuse(struct consul_call *call, int status, const char *format, ...)
 {
-	struct consul_error error = { .status = status };
+	struct consul_error error;
 	va_list arguments;
 	va_start(arguments, format);
-	(void)vsnprintf(error.text, sizeof error.text, format, arguments);
+	consul_error_format(&error, status, format, arguments);
 	va_end(arguments);
 	consul_reply_error(call, &error);
 }
@@ -79,8 +78,11 @@ void consul_reply_bool(struct consul_call *call, bool value)
 void consul_set_index(struct consul_call *call, int64_t index)
 {
 	const struct consul_options *options = &call->consul->options;
-	char digits[24];
-	(void)snprintf(digits, sizeof digits, "%lld", (long long)index);
+	char digits[24] = "";
+	rt_buf_i64(&(struct rt_buf){ .p = (uint8_t *)digits,
+			   .cap = sizeof digits - 1,
+			   .max = sizeof digits - 1 },
+		index);
 	if (index > 0)
 		http_set_header(call->req, "X-Consul-Index", digits);
 	http_set_header(call->req, "X-Consul-KnownLeader",
@@ -288,7 +290,7 @@ static bool take_parameters(struct consul_call *call, struct consul_error *ret_e
 			"Cannot specify ?stale with ?consistent, conflicting semantics.");
 	if (datacenter != NULL && strcmp(datacenter, call->consul->options.datacenter) != 0)
 		return consul_fail(ret_error, 500,
-			"No path to datacenter; this one is %.200s, by consulDatacenter",
+			"No path to datacenter; this one is %s, by consulDatacenter",
 			call->consul->options.datacenter);
 	for (size_t i = 0; i < sizeof scopes / sizeof scopes[0]; i++) {
 		const char *scope = value_of(call->req, scopes[i]);

@@ -1,7 +1,6 @@
 #include "daemon/consul/consul_parse.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
@@ -20,12 +19,23 @@
 #define NS_PER_MS 1000000
 #define AGENT_CHECK "serfHealth"
 
+void consul_error_format(
+	struct consul_error *ret, int status, const char *format, va_list arguments)
+{
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	rt_buf_vfmt(&text, format, arguments);
+	ASSERT(text.len > 0);
+	*ret = (struct consul_error){ .status = status };
+	memcpy(ret->text, text.p, text.len < sizeof ret->text ? text.len : sizeof ret->text - 1);
+	rt_buf_done(&text);
+}
+
 bool consul_fail(struct consul_error *ret_error, int status, const char *format, ...)
 {
 	va_list arguments;
 	va_start(arguments, format);
-	ret_error->status = status;
-	(void)vsnprintf(ret_error->text, sizeof ret_error->text, format, arguments);
+	consul_error_format(ret_error, status, format, arguments);
 	va_end(arguments);
 	return false;
 }
@@ -299,7 +309,7 @@ static bool take_ttl(const char *text, struct keys_lease *lease, struct consul_e
 	int64_t ms = 0;
 	if (*text != '\0' && !duration_parse(text, 0, &ms))
 		return consul_fail(ret_error, 500,
-			"Session TTL '%.100s' invalid: expected a duration such as 15s", text);
+			"Session TTL '%s' invalid: expected a duration such as 15s", text);
 	if (ms != 0 && (ms < CONSUL_TTL_MIN_MS || ms > TTL_MAX_MS))
 		return consul_fail(ret_error, 500,
 			"Invalid Session TTL '%lld000000', must be between [10s=24h0m0s]",
@@ -325,7 +335,7 @@ static bool take_session(json_t *object, const char *default_node, struct rt_buf
 		return consul_fail(ret_error, 400,
 			"The session names a health check, and pando has none; give it a TTL instead");
 	if (ret->releases && *behaviour != '\0' && strcmp(behaviour, "release") != 0)
-		return consul_fail(ret_error, 500, "Invalid Behavior setting '%.100s'", behaviour);
+		return consul_fail(ret_error, 500, "Invalid Behavior setting '%s'", behaviour);
 	if (!take_ttl(ttl, ret, ret_error))
 		return false;
 	json_t *fields = json_object();

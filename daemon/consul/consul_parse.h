@@ -15,7 +15,10 @@ struct consul_error {
 	int status;
 	char text[400];
 };
-/* Fills it in, and returns false. */
+/* Fills it in, with as much of the text as fits. The format is that of rt_buf_fmt. */
+__attribute__((format(printf, 3, 0))) void consul_error_format(
+	struct consul_error *ret, int status, const char *format, va_list arguments);
+/* Likewise, and returns false. */
 __attribute__((format(printf, 3, 4))) bool consul_fail(
 	struct consul_error *ret_error, int status, const char *format, ...);
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Two Vault servers keep their secrets and their lock in the ensemble: as ZooKeeper's clients, behind a digest ACL, and
-as etcd's. With --etcd only the second runs, on real members."""
+"""Two Vault servers keep their secrets and their lock in the ensemble: as ZooKeeper's clients, behind a digest ACL, as
+etcd's and as Consul's. With --etcd only the second runs, on real members."""
 
 import contextlib
 import json
@@ -12,6 +12,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib")]
 
 import apps  # noqa: E402
+import consul_cluster  # noqa: E402
 import etcd_cluster  # noqa: E402
 import pandotest  # noqa: E402
 import web  # noqa: E402
@@ -95,9 +96,15 @@ def etcd_storage(t):
                                  "ha_enabled": "true", "request_timeout": "60s"}})
 
 
+def consul_storage(t):
+    with consul_cluster.PandoCluster() as e:
+        failover(t, e, {"consul": {"address": e.follower().consul.address, "token": LOGIN,
+                                   "disable_registration": "true", "consistency_mode": "strong"}})
+
+
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, etcd_cluster.add_option))
-    for test in [etcd_storage] if t.options.etcd else [zookeeper_storage, etcd_storage]:
+    for test in [etcd_storage] if t.options.etcd else [zookeeper_storage, etcd_storage, consul_storage]:
         t.run("the standby takes over when the active Vault and the leader die together: " + test.__name__, test)
     t.finish()
 

@@ -23,10 +23,10 @@ OPENAPI = ROOT / "daemon/api/openapi.yaml"
 KEY_TABLE = ROOT / "daemon/conf/conf_keys.c"
 
 # Words that follow "pando" in a sentence, where it is no command line.
-PROSE = set("command commands data does ensemble has is keeps peer socket state updates".split())
+PROSE = set("command commands data does ensemble has is keeps peer serves socket state updates".split())
 # What looks like a key, but is a name from a Stat, a certificate, a file or another program.
 NOT_KEYS = set("""aclVersion attachedTo cZxid dataVersion mZxid pZxid serverAuth useKeyTab zkCli zkCli.sh state.claimed
-    run_conf.set_at ssl.quorum mutualTLS encrypt.key encrypt.salt""".split())
+    run_conf.set_at ssl.quorum mutualTLS encrypt.key encrypt.salt gRPC""".split())
 FILE_SUFFIX = r"\.(md|conf|cfg|cnf|pem|db|log|ya?ml|json|properties|env|com|net|org)$"
 
 
