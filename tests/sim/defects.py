@@ -8,8 +8,8 @@ runs the simulator until it fails: it has to.
 The defects of daemon/raft are for sim_raft; with --servers those of whole servers are for sim. Some of them the
 simulator has found when nobody had put them there.
 
-The libraries are those of the build, which has to have made sim. --only takes the defects with these words in their
-names, --seed the first run's; --minutes is for sim.
+Everything else is linked from the build, which has to have made sim. --only takes the defects with these words in
+their names, --seed the first run's; --minutes is for sim.
 
 A defect is a piece of the source and what stands there instead. When the source changes so that the piece is gone,
 this test says so: give the defect its new form. --quick leaves out those in RARE, which take thousands of runs.
@@ -17,6 +17,7 @@ With --servers it runs only those in QUICK_SERVER_DEFECTS, and checks that the o
 """
 import argparse
 import os
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -227,7 +228,7 @@ SERVER_DEFECTS = [
      "	clock_begin(&n->clock, n->now_ms);\n", ""),
     ("who is given a state forgets whom it has heard", "daemon/node/node.c", "	n->knows_ms = n->now_ms;\n", ""),
     ("more writes are on their way than all clients may have", "daemon/server/srv_fair.c",
-     " s->in_flight < s->config.writes_in_flight_all &&", ""),
+     " writes_without_renewals(s) < s->config.writes_in_flight_all &&", ""),
     ("a slow disk is asked for the same piece again and again", "daemon/raft/raft_snapshot_send.c",
      "if (p->wanted || ", "if ("),
     ("a snapshot chunk is sent again when its answer is late", "daemon/raft/raft_snapshot_send.c",
@@ -432,27 +433,16 @@ def main():
     build = os.path.abspath(args.build or source + "/build")
     flags = ["-std=gnu11", "-O2", "-D_GNU_SOURCE", "-DPANDO_CHECKS=0", "-w", "-I" + source, "-I" + build]
     flags += ["-I" + source + "/" + part + "/include" for part in ("common", "libclient", "recipes")]
-    sources = ["tests/lib/raft_world.c", "tests/lib/safety.c", "tests/sim/sim_raft.c"]
-    libraries = []
     runs = ["--from", str(args.seed)]
     defects = [(name, "daemon/raft/" + file, old, new) for name, file, old, new in DEFECTS]
     if args.servers:
-        libraries = ["-lcrypto", "-lsqlite3", "-lzstd", "-ljansson", "-lpthread"]
-        sources = ["tests/sim/" + f for f in sorted(os.listdir(source + "/tests/sim"))
-                   if f.endswith(".c") and f not in ("sim_raft.c", "delays.c")]
-        sources += ["tests/lib/%s.c" % part
-                    for part in ("inproc", "inproc_disk", "make", "safety", "sim_disk", "sim_vfs")]
         defects = SERVER_DEFECTS
         runs = ["--seed", str(args.seed), "--minutes", str(args.minutes)]
-    inputs = run(["ninja", "-C", build, "-t", "query", "tests/sim/sim" if args.servers else "tests/sim/sim_raft"],
-                 check=True).stdout.split()
-    names = [name for name in inputs if name.endswith(".a")]
-    archives = ["-Wl,--start-group"] + [build + "/" + a for a in names] + ["-Wl,--end-group"] + libraries
+    target = "tests/sim/sim" if args.servers else "tests/sim/sim_raft"
+    link = shlex.split(run(["ninja", "-C", build, "-t", "commands", "-s", target], check=True).stdout)
+    inputs = link[link.index("-o") + 2:]
     missed = 0
     with tempfile.TemporaryDirectory() as folder:
-        driver = ["%s/%d.o" % (folder, i) for i in range(len(sources))]
-        for out, name in zip(driver, sources):
-            run(args.cc.split() + flags + ["-c", source + "/" + name, "-o", out], check=True)
         for name, file, old, new in defects:
             if args.only not in name or (args.quick and name in RARE):
                 continue
@@ -469,7 +459,7 @@ def main():
                 f.write(text.replace(old, new))
             program = folder + "/sim"
             # the defective object first: the archive's own is then not taken
-            built = run(args.cc.split() + flags + [path] + driver + archives + ["-o", program])
+            built = run(args.cc.split() + flags + [path] + inputs + ["-o", program], cwd=build)
             if built.returncode != 0:
                 print("not ok - %s: does not build\n%s" % (name, built.stdout))
                 missed += 1

@@ -68,7 +68,7 @@ foreach name, args : {
   'an open file without a name': ['--seed', '7200117', '--minutes', '10'],
   'room for one write': ['--seed', '6010396', '--minutes', '10'],
 }
-  test('sim ' + name, sim_exe, args: args, suite: '--minutes' in args ? 'big' : [], timeout: 300)
+  test('sim ' + name, sim_exe, args: args, suite: 'big', timeout: 300)
 endforeach
 
 # Runs that nobody has seen yet: .ci/run has 500 short ones beside its other tests, these are long ones.
