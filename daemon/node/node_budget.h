@@ -22,10 +22,10 @@ struct budget {
 	uint64_t pending_bytes, pending_log_bytes, pending_rows;
 	uint64_t client_bytes, history_bytes, sessions;
 	uint64_t key_history_bytes; /* 0 without a port for keyspaces */
-	uint64_t recorder_bytes; /* of the history's queue and queries; 0 without a history */
-	uint64_t audit_bytes;    /* audit.bufferBytes; 0 without an audit log */
-	uint64_t http_bytes;     /* see run_conf_http_limits; 0 without an HTTP port */
-	uint64_t cache_bytes;    /* of applied entries, kept for slow followers */
+	uint64_t recorder_bytes;    /* of the history's queue and queries; 0 without a history */
+	uint64_t audit_bytes;       /* audit.bufferBytes; 0 without an audit log */
+	uint64_t http_bytes;        /* see run_conf_http_limits; 0 without an HTTP port */
+	uint64_t cache_bytes;       /* of applied entries, kept for slow followers */
 	uint64_t
 		window_bytes; /* of entries in flight to one follower, or forwarded to the leader */
 	uint64_t queue_bytes; /* of messages queued for one peer */

@@ -19,7 +19,8 @@
 static int64_t stagger_range_ms(const struct raft *r)
 {
 	const struct raft_timing *t = &r->timing;
-	if (t->term_worked || r->has_leader || t->failures <= FREE_FAILURES || r->config.unstaggered)
+	if (t->term_worked || r->has_leader || t->failures <= FREE_FAILURES ||
+		r->config.unstaggered)
 		return 0;
 	uint32_t syncs = t->failures - FREE_FAILURES;
 	int64_t ms = t->sync_ms * (syncs < STAGGER_SYNCS_MAX ? syncs : STAGGER_SYNCS_MAX);

@@ -1,3 +1,3 @@
 # The data API of real servers, held against its OpenAPI file.
-test('api', debian_python, args: [files('test_api.py')], env: {'PANDO_PANDOD': pandod_exe.full_path()},
-  depends: pandod_exe, suite: ['fast', 'threads'], timeout: 600)
+test('api', debian_python, args: [files('test_api.py')], env: tool_env,
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'threads'], timeout: 600)

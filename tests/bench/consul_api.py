@@ -27,7 +27,7 @@ SETTLE_S = 0.5  # for the queries to begin waiting
 PUTS = """local n = 0
 function request()
   n = n + 1
-  return wrk.format("PUT", "/v1/kv/bench/" .. n % 1000, nil, string.format("%0118d%010d", n, os.time()))
+  return wrk.format("PUT", "/v1/kv/bench/" .. n % 1000, nil, string.format("%064d%064d", n, os.time()))
 end"""
 
 

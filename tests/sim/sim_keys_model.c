@@ -455,7 +455,8 @@ void kmodel_write(struct kmodel *m, int64_t zxid, uint32_t level, int32_t op,
 					  : run_write(m, zxid, op, request, &answer);
 	m->exists = m->exists || status == KEYS_STATUS_OK;
 	MAKE(reply, keys_header,
-		{ (uint8_t)status, kmodel_revision(m, KMODEL_NOW), kmodel_compacted(m, KMODEL_NOW) });
+		{ (uint8_t)status, kmodel_revision(m, KMODEL_NOW),
+			kmodel_compacted(m, KMODEL_NOW) });
 	rt_buf_slice(reply, make_slice(&answer));
 	rt_buf_done(&answer);
 }

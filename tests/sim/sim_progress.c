@@ -213,7 +213,8 @@ static void serve_all(struct sim *sim)
 	}
 	sim->check.healed_us = sim->now_us;
 	/* Consul's locks change hands one after the other, each after an expiry and a lock delay. */
-	int64_t end_us = sim->now_us + serve_all_us(sim) * (consul_is_on(sim) ? 1 + CONSUL_LOCKS : 1);
+	int64_t end_us =
+		sim->now_us + serve_all_us(sim) * (consul_is_on(sim) ? 1 + CONSUL_LOCKS : 1);
 	while (sim->now_us < d.since_us + CALM_US || owes(sim, &d, what)) {
 		if (sim->now_us >= end_us)
 			sim_fail(sim, "%s, though all is well", what);
