@@ -3,6 +3,7 @@
 
 #include "schema/disk_gen.h"
 #include "schema/wire_gen.h"
+#include "tests/sim/sim_recipes.h"
 
 /* In the answer to a handshake, with its length: the low byte of connect_extension.features. */
 #define FEATURES_AT (4 + 37 + 15)
@@ -11,6 +12,10 @@ int32_t grace_draw_ms(struct sim_client *c)
 {
 	struct sim *sim = c->sim;
 	if (sim_draw(&sim->load, 3) == 0)
+		return 0;
+	/* A ping waits behind its connection's requests. Over slow links those of two recipes outlast a third of the
+	 * grace period, and the client then gives up its connection and its locks, as it is meant to. */
+	if (recipes_are_used_by(c) && progress_round_us(sim) > 0)
 		return 0;
 	/* long enough to get the lock over slow links, once all is well */
 	return 200 + (int32_t)(sim_draw(&sim->load, 1500) + 5 * progress_round_us(sim) / MS);
