@@ -14,9 +14,9 @@
 #include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_recipes.h"
 
-/* Twice the longest session timeout; and a client that has failed for long may give its last attempt 30 s, and then
- * pause for 5. */
-#define PROGRESS_US (40 * SECOND)
+/* Twice the longest session timeout, which is the 30 s of a shard's carrier, since a new leader starts it again. A
+ * client that has failed for long may give its last attempt as much, and then pause for 5 s. */
+#define PROGRESS_US (60 * SECOND)
 #define CALM_US (10 * SECOND) /* so long at least: whatever was on its way has come */
 #define WHAT_BYTES 100
 
