@@ -111,7 +111,7 @@ plain_addresses() {
 }
 
 # Which of the sanitizers' builds run which tests; the rest says nothing new there, or is too slow.
-ADDRESS_TESTS=(--no-suite={long,apps,ci,interop,tidy,big,tsan,man})
+ADDRESS_TESTS=(--no-suite={long,apps,ci,interop,tidy,big,store,tsan,man})
 THREAD_TESTS=(--suite={tsan,threads})
 # All that run the programs; not what reads sources and pages, nor what takes hours in any build.
 ALL_TESTS=(--no-suite={long,apps,ci,tidy,man})

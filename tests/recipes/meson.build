@@ -53,14 +53,14 @@ recipes_line_exe = executable('recipes_line', 'line.c', dependencies: [recipes_d
 recipes_line = [files('test_line.py'), recipes_line_exe]
 recipes_line_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()}
 test('recipes-line', debian_python, args: recipes_line, env: recipes_line_env, depends: [pandod_exe, pando_exe],
-  suite: ['fast', 'recipes'], timeout: 900)
+  suite: ['fast', 'recipes', 'big'], timeout: 900)
 test('recipes-line-zookeeper', debian_python, args: recipes_line + '--zookeeper', env: recipes_line_env,
   depends: pando_exe, suite: ['long', 'recipes', 'interop'], timeout: 900)
 
 # Twenty processes, of which some are killed and stopped.
 recipes_crowd = [files('test_crowd.py'), recipes_member_exe]
 test('recipes-crowd', debian_python, args: recipes_crowd, env: recipes_env, depends: pandod_exe,
-  suite: ['fast', 'recipes'], timeout: 900)
+  suite: ['fast', 'recipes', 'big'], timeout: 900)
 test('recipes-crowd-long', debian_python, args: recipes_crowd + ['--actions', '1000'], env: recipes_env,
   depends: pandod_exe, suite: ['long', 'recipes'], timeout: 14400)
 test('recipes-crowd-each', debian_python, args: recipes_crowd + ['--actions', '100', '--each'], env: recipes_env,

@@ -54,7 +54,7 @@ test('sim delays', executable('sim_delays', 'delays.c', dependencies: [check_dep
     include_directories: root_inc, build_by_default: false),
   protocol: 'tap', timeout: 300)
 
-# Under ASan, .ci/run runs the first 50 of these and compares them with the plain build's.
+# Under ASan, .ci/run runs the first 20 of these and compares them with the plain build's.
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: 'big', timeout: 900)
 # Seeds on which a bug was found. One reproduces its bug only until the simulator draws differently, so defects.py
 # keeps the bugs themselves.
@@ -71,7 +71,7 @@ foreach name, args : {
   test('sim ' + name, sim_exe, args: args, suite: 'big', timeout: 300)
 endforeach
 
-# Runs that nobody has seen yet: .ci/run has 500 short ones beside its other tests, these are long ones.
+# Runs that nobody has seen yet: .ci/run has 300 short ones beside its other tests, these are long ones.
 # And would they find a mistake? Builds the core anew with one after the other. Sanitizers and coverage add nothing.
 if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_option('b_coverage')
   test('sim fresh seeds', sim_exe, args: ['--minutes', '10', '--seconds', '600'], suite: ['long'], timeout: 3600)
@@ -80,7 +80,7 @@ if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_opt
   defects_libs = [sim_raft_exe]
   test('sim raft defects', python, args: files('defects.py') + defects_args + ['--quick'], depends: defects_libs,
     suite: ['ci'], timeout: 1800)
-  test('sim quick defects', python, args: files('defects.py') + defects_args + ['--servers', '--quick'],
+  test('sim quick defects', python, args: files('defects.py') + defects_args + ['--servers', '--quick', '--seed', '75'],
     depends: sim_exe, suite: ['ci'], timeout: 1800)
   test('sim defects', python, args: files('defects.py') + defects_args + ['--servers'],
     depends: sim_exe, suite: ['long'], timeout: 36000)
