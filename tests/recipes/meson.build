@@ -60,7 +60,7 @@ test('recipes-line-zookeeper', debian_python, args: recipes_line + '--zookeeper'
 # Twenty processes, of which some are killed and stopped.
 recipes_crowd = [files('test_crowd.py'), recipes_member_exe]
 test('recipes-crowd', debian_python, args: recipes_crowd, env: recipes_env, depends: pandod_exe,
-  suite: ['fast', 'recipes', 'big'], timeout: 900)
+  suite: ['fast', 'recipes'], timeout: 900)
 test('recipes-crowd-long', debian_python, args: recipes_crowd + ['--actions', '1000'], env: recipes_env,
   depends: pandod_exe, suite: ['long', 'recipes'], timeout: 14400)
 test('recipes-crowd-each', debian_python, args: recipes_crowd + ['--actions', '100', '--each'], env: recipes_env,
