@@ -11,7 +11,9 @@
 
 #define AMPLE_BYTES (64u << 20)
 #define FLUSH_PATIENCE_MS 1000
-#define RESUME_TURNS 100 /* take much longer than LIMIT_HISTORY_RETRY_MS */
+/* A recorder has both to resume: it may be idle, or have many turns a second. */
+#define RESUME_TURNS 100
+#define RESUME_US (2 * LIMIT_HISTORY_RETRY_MS * MS)
 
 struct sim_recorder {
 	struct sim_server *server;
@@ -26,6 +28,7 @@ struct sim_recorder {
 	bool is_interrupted;   /* by the disk, and not yet seen to record again */
 	int64_t thinned_block; /* the first of the newest segment that was seen thinned */
 	uint32_t calm_turns;   /* without a file, since the disk has been well */
+	int64_t calm_us;       /* when the first of them was */
 
 	/* Of the process. */
 	struct history *history; /* NULL if it has none */
@@ -144,15 +147,16 @@ static void note_disk(struct sim_recorder *r)
 	bool is_troubled = data_is_troubled(s) || r->is_rotten;
 	if (is_troubled)
 		r->calm_turns = 0;
-	else if (!is_recording)
-		r->calm_turns++;
+	else if (!is_recording && r->calm_turns++ == 0)
+		r->calm_us = s->sim->now_us;
 	if (is_troubled || r->is_interrupted) {
 		raise_to(&r->excuses.lost_zxid, r->queue.load.head.zxid);
 		r->is_interrupted = is_troubled || !is_recording;
 	}
 	for (const char *notice; (notice = history_next_notice(r->history)) != NULL;)
 		sim_say(s->sim, "server %u says: %s", s->id, notice);
-	if (!is_recording && (!r->is_interrupted || r->calm_turns > RESUME_TURNS))
+	bool is_overdue = r->calm_turns > RESUME_TURNS && s->sim->now_us - r->calm_us > RESUME_US;
+	if (!is_recording && (!r->is_interrupted || is_overdue))
 		sim_fail(s->sim, "server %u keeps no history, on a disk that is well", s->id);
 }
 
