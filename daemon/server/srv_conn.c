@@ -14,6 +14,8 @@
 
 struct srv *srv_new(const struct srv_config *config)
 {
+	/* With another seed, no replayed change would find its watches. */
+	ASSERT(config->ring == NULL || srv_ring_hash_seed(config->ring) == config->hash_seed);
 	struct srv *s = rt_alloc(sizeof *s);
 	memset(s, 0, sizeof *s);
 	s->config = *config;

@@ -97,6 +97,7 @@ void srv_ring_free(struct srv_ring *r)
 }
 
 int64_t srv_ring_floor(const struct srv_ring *r) { return r->floor; }
+uint64_t srv_ring_hash_seed(const struct srv_ring *r) { return r->hash_seed; }
 uint64_t srv_ring_bytes(const struct srv_ring *r) { return r->bytes; }
 
 /* What it has taken of max_bytes: all of its memory, and more when that is well used. */

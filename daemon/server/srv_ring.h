@@ -22,6 +22,7 @@ void srv_ring_add(struct srv_ring *r, const struct feed_batch *batch);
 
 /* Everything above this zxid is in it. */
 int64_t srv_ring_floor(const struct srv_ring *r);
+uint64_t srv_ring_hash_seed(const struct srv_ring *r);
 uint64_t srv_ring_bytes(const struct srv_ring *r); /* of memory */
 /* The entries of an ACL that a reader of the path's past must pass, for those that have ended there from the zxid on.
  * Null if none has. Only deleted nodes' last ACLs are kept, and paths share slots, so it can be empty or another's. */

@@ -59,7 +59,7 @@ static void shards_begin(struct inproc *p)
 		struct srv_config config = {
 			.shard = i,
 			.server_id = or_else(c->server_id, 1),
-			.hash_seed = c->seed,
+			.hash_seed = srv_ring_hash_seed(p->ring),
 			.ring = p->ring,
 			.key_history = p->key_history,
 			.key_steps = or_else(c->key_steps, LIMIT_KEY_STEPS),
