@@ -185,6 +185,8 @@ SERVER_DEFECTS = [
      "	}\n	return t;"),
     ("a client that comes back is told one event too few", "daemon/server/srv_renew.c",
      "srv_ring_after(q->s->config.ring, zxid);", "srv_ring_after(q->s->config.ring, zxid + 1);"),
+    ("a replayed change finds only recursive watches", "daemon/server/srv_ring.c",
+     "	find_parent(ret, rec.has_parent, r->hash_seed);", "	find_parent(ret, rec.has_parent, r->hash_seed + 1);"),
     ("who slept through its session is told of a lock that it had once", "recipes/grant.c",
      "	if (pando_session_left(g->client) == 0) {", "	if (false) {"),
     ("a waiter takes the lock when the two before it have gone, though there are more", "recipes/rc_claim.c",

@@ -3,7 +3,7 @@
  *
  *   - every write is answered, and was applied exactly once, or never, as the answer says
  *   - a watch of the whole tree is told each change once, in order, before any answer that shows it, wherever the
- *     client has been meanwhile
+ *     client has been meanwhile; a one-shot watch is told the first change of its node in the same way
  *   - linearizable reads show what anybody had been told of
  *   - as long as the client may believe in its session, it lives */
 #include "tests/sim/sim.h"
@@ -15,10 +15,15 @@
 #include "tests/sim/sim_intent.h"
 #include "tests/sim/sim_load.h"
 
+#define ONE_NODE "/k0"
+
 struct user {
 	struct cl *cl;
 	uint32_t link_id;
-	struct pando_watch *watch; /* of everything */
+	/* Some have a one-shot watch on ONE_NODE instead of a recursive one on everything. With both, the
+	 * events of the second would hide that the server has lost the first. */
+	bool is_one_shot;
+	struct pando_watch *watch;
 	bool watches;              /* it is set */
 	bool missed;               /* it was told so */
 	bool wants_watch;
@@ -236,11 +241,22 @@ static void check_read(const struct user_op *o, const struct pando_reply *reply)
 	sim->check.reads++;
 }
 
+/* The next change that its watch is owed; NULL if there is none yet. */
+static const struct check_event *due_event(struct sim_client *c)
+{
+	struct user *u = c->user;
+	const struct check_event *e;
+	while ((e = check_event(c->sim, u->event)) != NULL && u->is_one_shot &&
+		e->path != check_value(rt_slice_str(ONE_NODE)))
+		u->event++;
+	return e;
+}
+
 /* Whoever is told of a zxid has had all events up to it. */
 static void check_events(struct sim_client *c, int64_t zxid)
 {
 	const struct user *u = c->user;
-	const struct check_event *e = check_event(c->sim, u->event);
+	const struct check_event *e = due_event(c);
 	if (u->watches && !u->missed && e != NULL && e->zxid <= zxid)
 		sim_fail(c->sim, "client %u is told of %lld, but not of the event at %lld", c->id,
 			(long long)zxid, (long long)e->zxid);
@@ -290,13 +306,20 @@ static void on_event(struct pando *handle, const struct pando_event *event, void
 	if (u->missed)
 		u->event = check_first_event(c->sim, event->zxid - 1);
 	u->missed = false;
-	const struct check_event *e = check_event(c->sim, u->event++);
-	if (!u->watches || e == NULL || e->zxid != event->zxid ||
-		e->path != check_value(rt_slice_str(event->path)) || e->type != (int)event->type)
+	const struct check_event *e = due_event(c);
+	u->event++;
+	/* An event without a zxid stands for all the changes that the server has forgotten. */
+	bool is_summary = u->is_one_shot && event->zxid < 0;
+	if (!u->watches || e == NULL || e->path != check_value(rt_slice_str(event->path)) ||
+		(!is_summary && (e->zxid != event->zxid || e->type != (int)event->type)))
 		sim_fail(c->sim, "client %u: event %d of %s at %lld, where %d at %lld is due",
 			c->id, event->type, event->path, (long long)event->zxid,
 			e != NULL ? e->type : 0, e != NULL ? (long long)e->zxid : 0);
 	c->sim->check.told_events++;
+	if (u->is_one_shot) {
+		u->watches = false;
+		u->wants_watch = true;
+	}
 }
 
 /* ---- requests ---- */
@@ -384,9 +407,12 @@ static void ask_something(struct sim_client *c)
 	struct cl_request *r = NULL;
 	struct user_op o = { .op = USER_WATCH };
 	int rc;
-	if (u->wants_watch) {
+	/* ONE_NODE may be missing for long, and other requests have to go on meanwhile. */
+	if (u->wants_watch && (!u->is_one_shot || sim_draw(&c->sim->load, 2))) {
 		u->wants_watch = false;
-		rc = cl_make_add_watch(cl_config(u->cl), "/", true, u->watch, &r);
+		rc = u->is_one_shot
+			     ? cl_make_read(cl_config(u->cl), CL_GET, ONE_NODE, u->watch, &r)
+			     : cl_make_add_watch(cl_config(u->cl), "/", true, u->watch, &r);
 	} else {
 		load_draw(c, &o.request);
 		load_add_transactions(c, &o.request);
@@ -419,6 +445,7 @@ void user_begin(struct sim_client *c)
 	struct rt_rand *r = &c->sim->load;
 	struct user *u = c->user = rt_calloc(1, sizeof *u);
 	u->name = c->name;
+	u->is_one_shot = u->name % 3 == 0;
 	u->wants_watch = true;
 	rt_list_init(&u->ops);
 	struct cl_config config = { .servers = c->sim->plan.servers,
