@@ -191,3 +191,15 @@ bool key_path_is_reserved(struct rt_slice root, struct rt_slice path)
 	return path_is_within(rest, rt_slice_str("/" KEY_LEASES_NAME)) ||
 	       path_is_within(rest, rt_slice_str("/" KEY_DELAYS_NAME));
 }
+
+void key_delay_path(struct rt_slice root, struct rt_slice path, struct rt_buf *out)
+{
+	rt_buf_slice(out, root);
+	rt_buf_str(out, "/" KEY_DELAYS_NAME "/");
+	for (uint32_t i = root.len + 1; i < path.len; i++) {
+		if (path.p[i] == '/')
+			rt_buf_str(out, KEY_DELAY_SLASH);
+		else
+			rt_buf_put(out, path.p + i, 1);
+	}
+}

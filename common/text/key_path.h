@@ -11,6 +11,7 @@
 /* Children of a root that no key maps to. A lease's name is its id in 16 hexadecimal digits. */
 #define KEY_LEASES_NAME "%leases"
 #define KEY_DELAYS_NAME "%delays"
+#define KEY_DELAY_SLASH "%2F" /* in no path of a key */
 /* The directory of the keys that lack the usual slash. */
 #define KEY_UNSLASHED_NAME "~"
 
@@ -35,5 +36,9 @@ enum key_path_kind {
 /* Appends the key of a path, or what the keys of a directory begin with. After KEY_PATH_INVALID, what it has appended
  * means nothing. */
 enum key_path_kind key_of_path(struct key_root root, struct rt_slice path, struct rt_buf *out);
+
+/* Appends the path of the lock delay of the key at `path`. Delays are flat, so that they need no directories: a name is
+ * the key's path below the root. */
+void key_delay_path(struct rt_slice root, struct rt_slice path, struct rt_buf *out);
 
 #endif

@@ -6,7 +6,6 @@
 
 #include <strings.h>
 
-#include "common/text/duration.h"
 #include "daemon/os/os_json.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -134,8 +133,8 @@ static struct refusal refusal_of_status(uint8_t status)
 {
 	static const struct refusal all[] = {
 		[KEYS_STATUS_ROOT_TAKEN] = { 500,
-			"consulRoot is an ordinary znode, overlaps another keyspace, or has no parent; "
-			"set another consulRoot, or move the znode away" },
+			"consulRoot is an ordinary znode, is or overlaps a keyspace of etcd's, or has no "
+			"parent; set another consulRoot, or move an ordinary znode away" },
 		[KEYS_STATUS_COMPACTED] = { 500,
 			"The keys changed faster than they could be listed; try again" },
 		[KEYS_STATUS_TOO_MANY_OPS] = { 413,
@@ -268,7 +267,7 @@ static void log_in(struct consul_call *call)
 static bool take_blocking(struct consul_call *call, struct consul_error *ret_error)
 {
 	const char *wait = value_of(call->req, "wait"), *index = value_of(call->req, "index");
-	if (wait != NULL && !duration_parse(wait, 0, &call->wait_ms))
+	if (wait != NULL && !consul_parse_duration(wait, &call->wait_ms))
 		return consul_fail(ret_error, 400, "Invalid wait time");
 	if (index != NULL && !consul_parse_number(index, &call->min_index))
 		return consul_fail(ret_error, 400, "Invalid index");

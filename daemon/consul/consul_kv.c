@@ -80,8 +80,11 @@ static void on_read(struct consul_call *call, struct port_reply *reply)
 	bool is_one_key = call->op.verb == CONSUL_GET && rt_left(&pairs) > 0;
 	if (is_one_key)
 		PORT_DECODE(&pairs, keys_pair, &first);
-	/* Patroni compares a key's index with its ModifyIndex. */
-	int64_t index = is_one_key ? first.mod_revision : range.last_change;
+	/* Patroni compares a key's index with its ModifyIndex. But a restore may have taken that back behind
+	 * the caller's index, and only last_change has risen then. */
+	int64_t index = is_one_key && (uint64_t)first.mod_revision >= call->min_index
+				? first.mod_revision
+				: range.last_change;
 	ASSERT(index > 0 && index <= reply->header.revision);
 	if (!consul_is_due(call, index)) {
 		consul_wait(call, reply->header.revision, send_read);

@@ -49,6 +49,15 @@ bool consul_parse_number(const char *text, uint64_t *ret)
 	return errno == 0;
 }
 
+bool consul_parse_duration(const char *text, int64_t *ret_ms)
+{
+	if (!duration_parse(text, 0, ret_ms))
+		return false;
+	if (*ret_ms == 0 && strpbrk(text, "123456789") != NULL)
+		*ret_ms = 1;
+	return true;
+}
+
 bool consul_parse_session_id(const char *text, int64_t *ret_lease)
 {
 	char halves[2][17] = { "", "" };
@@ -209,6 +218,22 @@ static enum consul_verb verb_of(const char *text)
 	return (enum consul_verb)i;
 }
 
+/* Go's decoder passes over line breaks, and the base64 command writes them. */
+static bool decode_value(struct rt_buf *out, struct rt_slice text)
+{
+	struct rt_buf joined;
+	rt_buf_init(&joined, SIZE_MAX);
+	for (size_t at = 0, end; at < text.len; at = end + 1) {
+		for (end = at; end < text.len && text.p[end] != '\r' && text.p[end] != '\n';)
+			end++;
+		if (end > at)
+			rt_buf_put(&joined, text.p + at, end - at);
+	}
+	bool is_valid = joined.len == 0 || base64_decode(out, rt_slice_of(joined.p, joined.len));
+	rt_buf_done(&joined);
+	return is_valid;
+}
+
 /* The value is appended to txn->values, which can still move: the op gets only its length. */
 static bool take_op(json_t *element, struct consul_txn *txn, struct consul_error *ret_error)
 {
@@ -230,7 +255,7 @@ static bool take_op(json_t *element, struct consul_txn *txn, struct consul_error
 		note_wrong(&f, "Namespace", "empty, since pando has no namespaces");
 	size_t begin = txn->values.len;
 	struct rt_slice value = take_bytes(&f, "Value");
-	if (value.len > 0 && !base64_decode(&txn->values, value))
+	if (value.len > 0 && !decode_value(&txn->values, value))
 		note_wrong(&f, "Value", "base64");
 	op->value.len = (uint32_t)(txn->values.len - begin);
 	if (f.wrong != NULL)
@@ -284,7 +309,8 @@ static int64_t take_lock_delay_ms(struct fields *f)
 							   : (number + NS_PER_MS - 1) / NS_PER_MS;
 		ms = number < KEYS_LOCK_DELAY_MS ? (int64_t)number : KEYS_LOCK_DELAY_MS;
 	} else if (value != NULL &&
-		   (!json_is_string(value) || !duration_parse(json_string_value(value), 0, &ms))) {
+		   (!json_is_string(value) ||
+			   !consul_parse_duration(json_string_value(value), &ms))) {
 		note_wrong(f, "LockDelay", "a duration such as \"15s\"");
 	}
 	return ms < KEYS_LOCK_DELAY_MS ? ms : KEYS_LOCK_DELAY_MS;
@@ -307,7 +333,7 @@ static bool names_a_check(struct fields *f, const char *name)
 static bool take_ttl(const char *text, struct keys_lease *lease, struct consul_error *ret_error)
 {
 	int64_t ms = 0;
-	if (*text != '\0' && !duration_parse(text, 0, &ms))
+	if (*text != '\0' && !consul_parse_duration(text, &ms))
 		return consul_fail(ret_error, 500,
 			"Session TTL '%s' invalid: expected a duration such as 15s", text);
 	if (ms != 0 && (ms < CONSUL_TTL_MIN_MS || ms > TTL_MAX_MS))

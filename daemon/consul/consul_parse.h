@@ -24,6 +24,8 @@ __attribute__((format(printf, 3, 4))) bool consul_fail(
 
 /* Decimal digits only, up to 2^64 - 1. */
 bool consul_parse_number(const char *text, uint64_t *ret);
+/* A fraction of a millisecond comes out as 1, since 0 means a default or no limit. */
+bool consul_parse_duration(const char *text, int64_t *ret_ms);
 
 /* A session's ID is its lease's id, as the first half of a UUID whose other half is zero. */
 #define CONSUL_NO_SUCH_LEASE (-1) /* apply chooses positive ids */

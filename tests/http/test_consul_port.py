@@ -21,6 +21,8 @@ import web  # noqa: E402
 from consul_cluster import Client, b64, index_of  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 
+USAGE = 2
+
 
 @contextlib.contextmanager
 def serving(t, settings=None):
@@ -149,11 +151,59 @@ def keys_are_znodes(t):
         c.must("DELETE", "kv/app", recurse="")
         tool.must("restore", "/consul/app", "--at", "0x%x" % before["ModifyIndex"])
         t.eq([c.entry("app/db/host")[name] for name in ("Value", "Flags")], [b64(b"two"), 2 ** 64 - 1], "an undo")
-        session = c.session(Name="nightly")
+        session = c.session(Name="nightly", LockDelay="60s")
         c.put("job/.lock", acquire=session)
         t.ok("nightly" in tool.must("holders", "/consul/job/.lock="), "pando holders")
+        tool.fails(USAGE, "/v1/session/destroy/ID", "revoke", "/consul/job/.lock=")
         c.must("PUT", "session/destroy/" + session)
         t.ok("nightly" in tool.must("why", "/consul/job/.lock="), "pando why")
+        for path in "/consul/job/.lock=", "/consul/job/.lock", "/consul/job":
+            t.ok(b"lock delay" in tool.run("holders", path)[2], "the lock delay, asked for as " + path)
+        t.eq(tool.must("holders", "/consul/app"), "", "no delay elsewhere")
+
+
+def root_made_by_hand(t):
+    with serving(t) as server:
+        command.Tool(t, server).must("keyspace", "create", "/consul")
+        t.ok(server.consul.put("k", "v"), "it has Consul's dialect")
+
+
+def lenient_input(t):
+    with serving(t) as server:
+        c = server.consul
+        value = b64(b"x" * 100)
+        c.txn({"Verb": "set", "Key": "k", "Value": value[:76] + "\r\n" + value[76:] + "\n"})
+        t.eq(c.entry("k")["Value"], value, "base64 in lines")
+        index = c.entry("k")["ModifyIndex"]
+        t.eq(c.read("k", index=index, wait="0.1ms").status, 200, "a short wait is not the default")
+        t.eq(c.call("PUT", "session/create", '{"TTL": "0.0001s"}').status, 500, "a short TTL is not an endless one")
+
+
+def wiped_server(t):
+    with serving(t) as server:
+        earlier = server.consul.session(TTL="15s")
+    with serving(t) as server:
+        c = server.consul
+        t.ok(c.put("lock", acquire=c.session(TTL="15s")), "the first session of the new server")
+        t.eq(c.call("PUT", "session/renew/" + earlier).status, 404, "is not the first of the old one")
+
+
+def restored_backup(t):
+    with tempfile.TemporaryDirectory() as folder:
+        backup, data = folder + "/backup", folder + "/data"
+        with serving(t, {"backupFromLoopback": "true"}) as server:
+            server.consul.put("k", "old")
+            command.Tool(t, server).must("backup", backup)
+            server.consul.put("k", "lost")
+            seen = index_of(server.consul.read("k"))
+        subprocess.run([t.server_class.path, "--data", data, "--restore", backup], capture_output=True,
+                       timeout=command.PATIENCE, check=True)
+        with serving(t, {"dataDir": data}) as server:
+            c = server.consul
+            woken = c.read("k", raw="", index=seen)
+            t.ok(woken.body == b"old" and index_of(woken) > seen, "a watcher learns of the rollback")
+            for index in index_of(woken), c.entry("k")["ModifyIndex"]:
+                t.eq(index_of(c.read("k", index=index, wait="10ms")), index, "and then has no reason to ask again")
 
 
 def with_token(c, token):
@@ -211,7 +261,8 @@ def configuration(t):
 
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in blocking_queries, lock_delay, refusals, keys_are_znodes, tokens, tls, configuration:
+    for case in (blocking_queries, lock_delay, refusals, keys_are_znodes, root_made_by_hand, lenient_input,
+                 wiped_server, restored_backup, tokens, tls, configuration):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

@@ -6,7 +6,6 @@
 #include "schema/runtime/rt_mem.h"
 
 #define NAME_BYTES 16u
-#define DELAY_SLASH "%2F" /* in no path of a key */
 /* With the znode's counters, and the slots in two sets and the heap. */
 #define LEASE_MEMORY_BYTES (sizeof(struct lease) + sizeof(struct kids) + 96)
 
@@ -115,7 +114,7 @@ uint64_t lease_key_bytes(const struct lease *l, uint32_t directory, uint32_t nam
 	for (; directory != ks->root; directory = tree_at(ks->state, directory)->parent) {
 		bytes += len;
 		len -= 1 + znode_name(tree_at(ks->state, directory)).len;
-		delay_bytes += strlen(DELAY_SLASH) - 1;
+		delay_bytes += strlen(KEY_DELAY_SLASH) - 1;
 	}
 	return bytes + (l->lock_delay_ms > 0 ? delay_bytes : 0);
 }
@@ -194,26 +193,13 @@ struct keys_lease_state keyspace_lease_state(
 
 /* --- lock delays */
 
-/* The delays are flat, so that they need no directories: a name is the key's path below the root. */
-static void put_delay_path(const struct keyspace *ks, struct rt_slice path, struct rt_buf *out)
-{
-	rt_buf_slice(out, ks->stored.root);
-	rt_buf_str(out, "/" KEY_DELAYS_NAME "/");
-	for (uint32_t i = ks->stored.root.len + 1; i < path.len; i++) {
-		if (path.p[i] == '/')
-			rt_buf_str(out, DELAY_SLASH);
-		else
-			rt_buf_put(out, path.p + i, 1);
-	}
-}
-
 bool lock_is_delayed(const struct op_context *c, const struct keyspace *ks, struct rt_slice path)
 {
 	if (znode_kids(tree_at(c->s, ks->delays))->count == 0)
 		return false;
 	struct rt_buf delay_path;
 	rt_buf_init(&delay_path, SIZE_MAX);
-	put_delay_path(ks, path, &delay_path);
+	key_delay_path(ks->stored.root, path, &delay_path);
 	const struct znode *delay = state_find(c->s, buf_slice(&delay_path));
 	rt_buf_done(&delay_path);
 	return delay != NULL && !ttl_over(c->s, delay, c->elapsed_ms, 0);
@@ -223,7 +209,7 @@ static void add_delay(const struct op_context *c, const struct lease *l, struct 
 {
 	struct rt_buf delay_path;
 	rt_buf_init(&delay_path, SIZE_MAX);
-	put_delay_path(l->keyspace, path, &delay_path);
+	key_delay_path(l->keyspace->stored.root, path, &delay_path);
 	/* An earlier one is over, or the key could not have been acquired, but it may not have been collected. */
 	uint32_t earlier = tree_find(c->s, buf_slice(&delay_path));
 	if (earlier != 0)
@@ -366,12 +352,14 @@ int op_keys_renew(const struct op_context *c, struct write *w)
 	return call_run(c, w, &w->q.keys_lease.space, renew_lease, &w->q.keys_lease);
 }
 
-/* Positive, and scattered, so that it meets neither the ids that people choose nor those of ended leases. */
-static int64_t choose_id(const struct keyspace *ks, int64_t zxid)
+/* Positive, and scattered, so that it meets neither the ids that people choose nor those of ended leases. The zxid
+ * alone would repeat on a wiped server, whose earlier clients still renew their ids. */
+static int64_t choose_id(const struct op_context *c, const struct keyspace *ks)
 {
+	uint64_t entry = rt_hash_u64((uint64_t)c->zxid, (uint64_t)c->time_ms);
 	int64_t id = 0;
 	for (uint64_t attempt = 0; id == 0 || lease_find(ks, id) != NULL; attempt++)
-		id = (int64_t)(rt_hash_u64((uint64_t)zxid, attempt) >> 1);
+		id = (int64_t)(rt_hash_u64(entry, attempt) >> 1);
 	return id;
 }
 
@@ -422,7 +410,7 @@ static int grant_lease(struct keys_call *call, const void *request)
 		return KEYS_STATUS_LEASE_EXISTS;
 	if (ks->leases_by_id.count >= KEYS_LEASES)
 		return KEYS_STATUS_TOO_MANY_LEASES;
-	lease->id = lease->id != 0 ? lease->id : choose_id(ks, c->zxid);
+	lease->id = lease->id != 0 ? lease->id : choose_id(c, ks);
 	lease->note = lease->note.p != NULL ? lease->note : rt_slice_str("");
 	stored.revision = revision_at(ks, c->zxid);
 	return add_lease(call, &stored);

@@ -132,7 +132,9 @@ static int read_acl(struct app *a, const char *text, struct pando_acl **ret)
 static int create(struct app *a, const struct call *c)
 {
 	const char *root = c->args[0], *name = call_value(c, OPT_DIALECT);
-	enum pando_dialect dialect = PANDO_DIALECT_ETCD;
+	/* A keyspace cannot be deleted, so the wrong dialect would take consulRoot's default for good. */
+	enum pando_dialect dialect = strcmp(root, "/consul") == 0 ? PANDO_DIALECT_CONSUL
+								  : PANDO_DIALECT_ETCD;
 	if (name != NULL && !dialect_parse(name, &dialect))
 		return app_fail(a, USAGE, "--dialect %s: expected etcd or consul", name);
 	struct pando_acl *acl = NULL;
@@ -197,7 +199,8 @@ static int import(struct app *a, const struct call *c) { return begin(a) ?: keys
 
 static const struct opt create_opts[] = {
 	{ OPT_ACL, "acl", "ACL", "who may use it (its parent's ACL)" },
-	{ OPT_DIALECT, "dialect", "etcd|consul", "whose API serves it (etcd)" },
+	{ OPT_DIALECT, "dialect", "etcd|consul",
+		"whose API serves it (consul for /consul, otherwise etcd)" },
 	{ 0 },
 };
 static const struct opt close_opts[] = {

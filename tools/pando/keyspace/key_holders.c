@@ -126,11 +126,60 @@ static void show(struct app *a, const struct key_lock *lock, size_t i, struct le
 	out_char(o, '\n');
 }
 
-int key_holders(struct app *a, const char *path)
+/* Without this, a lock that refuses everybody would look free. */
+static int warn_of_delay(
+	struct app *a, const struct keyspace *ks, const char *path, const char *suffix)
+{
+	struct rt_buf key, delay;
+	rt_buf_init(&key, SIZE_MAX);
+	rt_buf_init(&delay, SIZE_MAX);
+	rt_buf_fmt(&key, "%s%s", path, suffix);
+	key_delay_path(rt_slice_str(ks->root), rt_slice_of(key.p, key.len), &delay);
+	rt_buf_char(&delay, '\0');
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = ask_wait(a, k,
+		pando_exists_async(a->main.client, (const char *)delay.p, NULL, 0, ask_done, k),
+		NULL);
+	if (r == OK) {
+		char when[32];
+		text_time(when, k->reply->stat->ctime, false);
+		app_warn(a,
+			"%s%s: its session ended at %s; nobody can acquire it during the lock delay",
+			path, suffix, when);
+	}
+	r = k->result != PANDO_OK ? OK : r;
+	ask_free(k);
+	rt_buf_done(&key);
+	rt_buf_done(&delay);
+	return r;
+}
+
+/* *ret is NULL outside a keyspace. */
+static int find_keyspace(struct app *a, const char *path, const struct keyspace **ret)
 {
 	int r = app_open(a, &a->main, a->servers) ?: keyspaces_load(a, &a->main);
-	struct key_lock lock = { .keyspace = keyspace_of(&a->main, path) };
-	if (r != OK || lock.keyspace == NULL)
+	*ret = r == OK ? keyspace_of(&a->main, path) : NULL;
+	return r;
+}
+
+int key_revoke(struct app *a, const char *path)
+{
+	const struct keyspace *ks;
+	int r = find_keyspace(a, path, &ks);
+	if (ks == NULL)
+		return r;
+	return app_fail(a, USAGE, "%s: a lock in a keyspace cannot be revoked; %s", path,
+		ks->dialect == PANDO_DIALECT_CONSUL
+			? "end the session that `holders` shows with PUT /v1/session/destroy/ID"
+			: "end the lease that `holders` shows with `etcdctl lease revoke ID`");
+}
+
+int key_holders(struct app *a, const char *path)
+{
+	struct key_lock lock = { 0 };
+	int r = find_keyspace(a, path, &lock.keyspace);
+	if (lock.keyspace == NULL)
 		return r;
 	r = read_contenders(a, path, &lock);
 	/* People leave the = out of a key's name. */
@@ -142,6 +191,10 @@ int key_holders(struct app *a, const char *path)
 		r = read_contenders(a, (const char *)key.p, &lock);
 		rt_buf_done(&key);
 	}
+	if (r == OK && lock.count == 0 && lock.keyspace->dialect == PANDO_DIALECT_CONSUL)
+		r = names_a_key(path) ? warn_of_delay(a, lock.keyspace, path, "")
+				      : warn_of_delay(a, lock.keyspace, path, "=")
+						?: warn_of_delay(a, lock.keyspace, path, "/.lock=");
 	if (lock.count > 1)
 		qsort(lock.all, lock.count, sizeof *lock.all, by_czxid);
 	struct leases leases = { 0 };

@@ -35,5 +35,7 @@ void lease_show_of(struct app *a, const char *path, int64_t owner);
 
 /* The command holders, for a path that has no contenders of ZooKeeper's kind. It prints nothing outside a keyspace. */
 int key_holders(struct app *a, const char *path);
+/* Likewise the command revoke, which in a keyspace fails and names the remedy. */
+int key_revoke(struct app *a, const char *path);
 
 #endif

@@ -9,6 +9,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/threaded.h"
+#include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/keyspace/leases.h"
 #include "tools/pando/locks/release.h"
 #include "tools/pando/locks/run.h"
@@ -365,6 +366,18 @@ static bool has_both_kinds_of_name(const struct pando_holders *who)
 	return kazoo > 0 && kazoo < who->count;
 }
 
+/* Whether a path without contenders of ZooKeeper's kind could be a lock in a keyspace. */
+static bool has_keyspaces(struct app *a, struct pando *t, const char *path)
+{
+	if (!(pando_features(t) & PANDO_KEYSPACES))
+		return false;
+	int rc = pando_exists(t, KEYSPACES_PATH, NULL, (int)a->timeout_ms, NULL);
+	if (rc == PANDO_NO_AUTH && names_a_key(path))
+		app_warn(a, "%s may be a locked key; to see that, you need to read %s", path,
+			KEYSPACES_PATH);
+	return rc == PANDO_OK;
+}
+
 static int holders(struct app *a, const struct call *c)
 {
 	struct pando *t;
@@ -382,8 +395,7 @@ static int holders(struct app *a, const struct call *c)
 			"%s: some contenders have kazoo's kind of name and some Curator's, so one that is "
 			"shown as waiting may hold the lock too; see --kazoo in pando-lock(1)",
 			c->args[0]);
-	bool may_be_keys = r == OK && who->count == 0 && pando_features(t) & PANDO_KEYSPACES &&
-			   pando_exists(t, KEYSPACES_PATH, NULL, (int)a->timeout_ms, NULL) == PANDO_OK;
+	bool may_be_keys = r == OK && who->count == 0 && has_keyspaces(a, t, c->args[0]);
 	pando_holders_free(who);
 	pando_close(t);
 	return may_be_keys ? key_holders(a, c->args[0]) : r;
@@ -403,9 +415,10 @@ static int revoke(struct app *a, const struct call *c)
 	}
 	if (rc != PANDO_OK)
 		r = app_refused(a, rc, c->args[0]);
+	bool may_be_keys = r == OK && who->count == 0 && has_keyspaces(a, t, c->args[0]);
 	pando_holders_free(who);
 	pando_close(t);
-	return r;
+	return may_be_keys ? key_revoke(a, c->args[0]) : r;
 }
 
 #define HOLD_OPTS                                                                                  \
