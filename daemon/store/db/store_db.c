@@ -481,6 +481,7 @@ static int open_file(struct store_db *db, struct rt_err *ret_err)
 	db->found = true;
 	db->wal_end = store_db_vfs_wal_bytes(db->vfs);
 	db->wal_frames = db->wal_end / STORE_DB_FRAME_BYTES;
+	db->wal_recovered = db->wal_end != 0;
 	store_db_measure(db);
 	return 0;
 }

@@ -139,6 +139,7 @@ struct store_db {
 	struct store_db_status status;
 	uint64_t wal_frames; /* of the WAL, not checkpointed; after an open at most so many */
 	uint64_t wal_end; /* bytes of the WAL that a commit has ended in; behind them is nothing */
+	bool wal_recovered; /* the open found a WAL, and no checkpoint has ended it yet */
 
 	store_db_row_fn *row; /* of the scan that goes on */
 	void *row_arg;

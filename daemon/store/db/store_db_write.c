@@ -276,6 +276,11 @@ int store_db_write(struct store_db *db, const struct store_cut *cut, struct rt_e
 	 * transaction. */
 	db->vfs->failed_what = NULL;
 	int rc = db->found && !db->pages_checked ? check_pages(db, ret_err) : 0;
+	/* A frame behind a recovered WAL may share a block with its last commit, which may have been
+	 * checkpointed. A torn write would then end the WAL earlier, and its old pages would hide the
+	 * file's. After a checkpoint, SQLite begins a new WAL instead. */
+	if (rc == 0 && db->wal_recovered)
+		rc = store_db_checkpoint(db, false, ret_err);
 	if (rc != 0)
 		return rc;
 	struct disk_meta m = meta_of(db, mark);
@@ -339,6 +344,7 @@ int store_db_checkpoint(struct store_db *db, bool truncate, struct rt_err *ret_e
 	db->status.checkpoints++;
 	db->status.checkpointed_index = db->meta.applied_index;
 	db->wal_frames = 0;
+	db->wal_recovered = false;
 	if (mode == SQLITE_CHECKPOINT_TRUNCATE)
 		db->wal_end = 0;
 	store_db_measure(db);
