@@ -48,8 +48,7 @@ static struct etcd_status admit(struct rpc *call, const struct rpc_metadata *met
 			UNIMPLEMENTED, "pando: unknown method; pando-etcd(7) lists the calls");
 	if (call->method->handler == NULL)
 		return ETCD_STATUS(UNIMPLEMENTED, call->method->instead);
-	if (call->client == NULL ||
-		(call->needs_leader && etcd_node(call->etcd)->not_serving != NULL))
+	if (call->client == NULL || (call->needs_leader && etcd_node(call->etcd)->cut_off))
 		return ETCD_NO_LEADER;
 	if (call->method->needs_authority) {
 		call->authority = rt_calloc((size_t)metadata->authority.len + 1, 1);
@@ -287,7 +286,7 @@ static struct etcd_status status_of_loss(struct rpc *call)
 {
 	if (call->writing)
 		return ETCD_WRITE_LOST;
-	if (call->needs_leader && etcd_node_now(call->etcd)->not_serving != NULL)
+	if (call->needs_leader && etcd_node_now(call->etcd)->cut_off)
 		return ETCD_NO_LEADER;
 	return ETCD_STATUS(UNAVAILABLE, "etcdserver: request timed out");
 }

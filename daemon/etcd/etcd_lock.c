@@ -133,7 +133,7 @@ static void on_retry(evutil_socket_t fd, short what, void *call)
 static bool goes_on(struct rpc *call, const struct port_reply *reply)
 {
 	if (reply->err != ZK_CONNECTION_LOSS ||
-		(call->needs_leader && etcd_node_now(call->etcd)->not_serving != NULL))
+		(call->needs_leader && etcd_node_now(call->etcd)->cut_off))
 		return contender_expect_ok(call, reply);
 	look_again_in(call, RETRY_MS);
 	return false;

@@ -20,6 +20,14 @@ static const char *why_not_serving(struct run *r, const struct node_status *stat
 	return status->not_serving;
 }
 
+/* "No leader" ends a client's watches for good. etcd's members need a timeout to miss their leader;
+ * ours miss it the moment it dies, which is just when its clients arrive. */
+static bool is_cut_off(struct run *r)
+{
+	int64_t since_ms = run_now_ms() - CONTACT_MS;
+	return atomic_load(&r->standing.contact_ms) < since_ms && r->start_ms < since_ms;
+}
+
 static void read_node(void *arg, struct etcd_node *ret)
 {
 	struct run *r = ((struct run_etcd *)arg)->run;
@@ -33,6 +41,7 @@ static void read_node(void *arg, struct etcd_node *ret)
 		.has_leader = status->role != NODE_LOOKING,
 		.leader_id = status->role == NODE_ALONE ? own_id : status->leader,
 		.not_serving = why_not_serving(r, status),
+		.cut_off = is_cut_off(r),
 		.observer = status->role == NODE_OBSERVER,
 		.out_of_space = report.growth_refused != NULL,
 		.diverged = status->differs_index != 0,

@@ -10,6 +10,7 @@ import random
 import subprocess
 import sys
 import tempfile
+import time
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
@@ -415,11 +416,15 @@ def members(t):
             watches = [c.open(WATCH, framed([(1, key)]), headers, end=False) for headers in (None, needs_leader)]
             for watch in watches:
                 c.next(watch)
+            began = time.monotonic()
             follower.kill9()
             leader.kill9()
             calls = [c.open(PUT, framed(key)), c.open(RANGE, framed(key)), *watches]
+            wait_until(lambda: survivor.etcd.status("/health") == 503, "the survivor to miss its leader")
+            calls.append(c.finish(c.open(WATCH, framed([(1, key)]), needs_leader, end=False)))
+            t.ok(time.monotonic() - began > 1, "a watch that arrives then is given the time for an election")
             timed_out, no_leader = "etcdserver: request timed out", "etcdserver: no leader"
-            texts = timed_out + ", possibly due to connection lost", timed_out, timed_out, no_leader
+            texts = timed_out + ", possibly due to connection lost", timed_out, timed_out, no_leader, no_leader
             t.eq([c.finish(call).status for call in calls], [(14, text) for text in texts],
                  "a put, a read and the watches when the leader is lost")
             t.eq(c.call(PUT, key, needs_leader).status, (14, no_leader), "hasleader")
