@@ -159,7 +159,10 @@ def keys_are_znodes(t):
         t.ok("nightly" in tool.must("why", "/consul/job/.lock="), "pando why")
         for path in "/consul/job/.lock=", "/consul/job/.lock", "/consul/job":
             t.ok(b"lock delay" in tool.run("holders", path)[2], "the lock delay, asked for as " + path)
+        t.ok(b"lock delay" in tool.run("why", "/consul/job/.lock=")[2], "the lock delay, in why")
         t.eq(tool.must("holders", "/consul/app"), "", "no delay elsewhere")
+        remedy = tool.run("why", "--session", session)[2].decode().split()[-2:]
+        t.ok("deleted" in tool.must(*remedy), "why a session has ended")
 
 
 def root_made_by_hand(t):

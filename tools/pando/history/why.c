@@ -5,7 +5,7 @@
 #include "tools/pando/keyspace/leases.h"
 #include "tools/pando/tree/node.h"
 
-enum { DEFAULT_COUNT = 20, COUNT_MAX = 10000, RECENT_CHANGES = 100 };
+enum { DEFAULT_COUNT = 20, COUNT_MAX = 10000, RECENT_CHANGES = 100, UUID_LEN = 36 };
 
 /* ---- A node ---- */
 
@@ -209,6 +209,8 @@ static int why_node(struct app *a, const char *path, int64_t zxid, int64_t count
 	else if (r == OK &&
 		 (r = lock_history_load(a, path, zxid, s.stat->num_children, &lock)) == OK)
 		show_node(a, &s, &lock, count);
+	if (r == OK && lock.count > 0)
+		r = key_warn_of_delay(a, path);
 	lock_history_done(&lock);
 	history_state_done(&s.now);
 	history_pages_done(&s.pages);
@@ -333,6 +335,10 @@ int why_command(struct app *a, const struct call *c)
 	if (count_text != NULL && !text_number(count_text, 1, COUNT_MAX, &count))
 		return app_fail(
 			a, USAGE, "-n %s: expected a number up to %d", count_text, COUNT_MAX);
+	if (session != NULL && strlen(session) == UUID_LEN && session[8] == '-')
+		return app_fail(a, USAGE,
+			"--session %s: a session of Consul's is a znode; with the default root, run why /consul/%s/%.8s%.4s%.4s",
+			session, KEY_LEASES_NAME, session, session + 9, session + 14);
 	if (session != NULL && !text_session_id(session, &id))
 		return app_fail(a, USAGE,
 			"--session %s: expected a session id such as 0x1f, as `stat` shows for ephemeralOwner",

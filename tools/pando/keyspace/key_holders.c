@@ -163,6 +163,17 @@ static int find_keyspace(struct app *a, const char *path, const struct keyspace 
 	return r;
 }
 
+int key_warn_of_delay(struct app *a, const char *path)
+{
+	const struct keyspace *ks;
+	int r = find_keyspace(a, path, &ks);
+	if (ks == NULL || ks->dialect != PANDO_DIALECT_CONSUL)
+		return r;
+	if (names_a_key(path))
+		return warn_of_delay(a, ks, path, "");
+	return warn_of_delay(a, ks, path, "=") ?: warn_of_delay(a, ks, path, "/.lock=");
+}
+
 int key_revoke(struct app *a, const char *path)
 {
 	const struct keyspace *ks;
@@ -191,10 +202,8 @@ int key_holders(struct app *a, const char *path)
 		r = read_contenders(a, (const char *)key.p, &lock);
 		rt_buf_done(&key);
 	}
-	if (r == OK && lock.count == 0 && lock.keyspace->dialect == PANDO_DIALECT_CONSUL)
-		r = names_a_key(path) ? warn_of_delay(a, lock.keyspace, path, "")
-				      : warn_of_delay(a, lock.keyspace, path, "=")
-						?: warn_of_delay(a, lock.keyspace, path, "/.lock=");
+	if (r == OK && lock.count == 0)
+		r = key_warn_of_delay(a, path);
 	if (lock.count > 1)
 		qsort(lock.all, lock.count, sizeof *lock.all, by_czxid);
 	struct leases leases = { 0 };

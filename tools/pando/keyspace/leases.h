@@ -35,7 +35,9 @@ void lease_show_of(struct app *a, const char *path, int64_t owner);
 
 /* The command holders, for a path that has no contenders of ZooKeeper's kind. It prints nothing outside a keyspace. */
 int key_holders(struct app *a, const char *path);
-/* Likewise the command revoke, which in a keyspace fails and names the remedy. */
+/* Warns if the path is a lock of Consul's that is in its lock delay. OK, or a status after a message. */
+int key_warn_of_delay(struct app *a, const char *path);
+/* The command revoke, which in a keyspace fails and names the remedy. Elsewhere it does nothing. */
 int key_revoke(struct app *a, const char *path);
 
 #endif
