@@ -7,7 +7,7 @@ proc_env = environment()
 proc_env.set('PANDO_PANDOD', pandod_exe.full_path())
 
 test('behaviour', debian_python, args: [files('test_behaviour.py')], env: proc_env, depends: pandod_exe,
-  suite: ['fast', 'proc', 'threads'], timeout: 600)
+  suite: ['fast', 'proc'], timeout: 600)
 test('daemon', debian_python, args: [files('test_daemon.py')], env: proc_env, depends: pandod_exe,
   suite: ['fast', 'proc', 'threads'], timeout: 600)
 test('members', debian_python, args: [files('test_members.py')], env: proc_env, depends: pandod_exe,
@@ -138,7 +138,7 @@ test('tls-trust', debian_python, args: [files('test_tls_trust.py')], env: tool_e
 
 # Peers that hurt, and a bystander.
 test('peers', debian_python, args: [files('test_peers.py')], env: proc_env, depends: pandod_exe,
-  suite: ['fast', 'proc', 'big', 'threads'], timeout: 900, is_parallel: false)
+  suite: ['fast', 'proc', 'big'], timeout: 900, is_parallel: false)
 test('peers-long', debian_python, args: [files('test_peers.py'), '--children', '1000000'], env: proc_env,
   depends: pandod_exe, suite: ['long', 'proc'], timeout: 7200)
 

@@ -644,7 +644,7 @@ END_TEST
 
 /* --- an index of several levels */
 
-#define MANY 6000
+#define MANY (PANDO_CHECKS ? 2000 : 6000) /* the checks walk the whole index after each write */
 
 static struct rt_slice numbered(uint32_t i) { return rig_text("/%02u/%04u", i / 100, i); }
 
@@ -706,7 +706,7 @@ int main(void)
 	TCase *all = tcase_create("keyspace");
 	tcase_add_loop_test(
 		all, test_a_history_is_the_models, KEYS_DIALECT_ETCD, KEYS_DIALECT_CONSUL + 1);
-	tcase_add_loop_test(all, test_a_large_index_keeps_its_order, 0, 3);
+	tcase_add_loop_test(all, test_a_large_index_keeps_its_order, PANDO_CHECKS ? 2 : 0, 3);
 	suite_add_tcase(suite, all);
 	return unit_run(suite);
 }

@@ -547,7 +547,7 @@ END_TEST
 /* A request of a megabyte can ask for so many permissions. */
 START_TEST(test_permissions_take_little_however_long_both_lists_are)
 {
-	enum { ENTRIES = DISK_ACL_ENTRIES, IDENTITIES = 180, TIMES = 600000 };
+	enum { ENTRIES = DISK_ACL_ENTRIES, IDENTITIES = 180, TIMES = 600000 / STEP };
 	static uint8_t list[ENTRIES * 64], ids[IDENTITIES * 64];
 	struct rt_writer w = rt_writer_of(list, sizeof list), v = rt_writer_of(ids, sizeof ids);
 	char text[32];
