@@ -17,6 +17,7 @@ struct etcd_node {
 	bool has_leader;
 	uint32_t leader_id;
 	const char *not_serving; /* why it cannot write, or NULL; static */
+	bool joining;            /* it has heard of no leader since it started */
 	bool cut_off; /* it has heard of no leader for longer than an election should take */
 	bool observer;
 	bool out_of_space, diverged;

@@ -261,7 +261,7 @@ static void *open_session(void *arg, struct http_conn *conn, const struct http_c
 {
 	struct etcd *etcd = arg;
 	/* gRPC's clients leave out a member to which they cannot connect, but not one that gives errors. */
-	if (etcd->port == NULL) {
+	if (etcd->port == NULL || etcd_node_now(etcd)->joining) {
 		http_conn_finish(conn);
 		return NULL;
 	}

@@ -41,6 +41,7 @@ static void read_node(void *arg, struct etcd_node *ret)
 		.has_leader = status->role != NODE_LOOKING,
 		.leader_id = status->role == NODE_ALONE ? own_id : status->leader,
 		.not_serving = why_not_serving(r, status),
+		.joining = status->contact_ms == 0,
 		.cut_off = is_cut_off(r),
 		.observer = status->role == NODE_OBSERVER,
 		.out_of_space = report.growth_refused != NULL,

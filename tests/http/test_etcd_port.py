@@ -431,6 +431,13 @@ def members(t):
         t.eq(ask(survivor.etcd, "maintenance/status")["errors"], [no_leader], "the status")
         t.eq([survivor.etcd.status("/health" + query) for query in ("", "?serializable=true")], [503, 200], "health")
 
+        survivor.kill9()
+        survivor.spawn()
+        wait_until(lambda: survivor.etcd.status("/version") == 200, "its port")
+        wait_until(lambda: survivor.etcd.get("/health").json["reason"] != "the server is starting", "its start")
+        with Connection(survivor.etcd) as c:
+            t.eq((c.call(PUT, key).status, c.closed), ((-1, ""), True), "no gRPC after a start, until it has a leader")
+
 
 def configuration(t):
     with tempfile.TemporaryDirectory() as folder:
