@@ -13,7 +13,7 @@ struct contender {
 	uint32_t name_len;
 	struct rt_buf value;
 	int64_t created;  /* the key's revision */
-	int64_t queued;   /* the revision after it was queued */
+	int64_t queued;   /* the revision at which this call put the key */
 	bool waiting;     /* it leaves the queue if the call ends */
 	int64_t watch_id; /* the latest */
 	struct event retry;
@@ -63,13 +63,20 @@ bool contender_expect_ok(struct rpc *call, const struct port_reply *reply)
 	return status.code == GRPC_OK;
 }
 
+/* Unless a later call has put the key. This member may have been stalled, while its client asked
+ * another and got the lock. */
 static void leave_queue(struct rpc *call, const struct contender *c)
 {
 	struct arena arena;
 	struct etcd_txn translated;
 	arena_init(&arena);
 	Etcdserverpb__TxnRequest *txn = kv_txn_new(&arena);
-	kv_txn_require_created(&arena, txn, key_of(c), c->created);
+	Etcdserverpb__Compare *own = ARENA_NEW(&arena, etcdserverpb__compare);
+	own->key = bytes_of_slice(key_of(c));
+	own->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+	own->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+	own->mod_revision = c->queued;
+	txn->compare[txn->n_compare++] = own;
 	kv_txn_then(&arena, txn, kv_txn_delete(&arena, key_of(c)));
 	if (etcd_txn_translate(&arena, txn, &translated).code == GRPC_OK)
 		port_send_cleanup(call->login, WIRE_OP_PANDO_KEYS_WRITE,
@@ -211,13 +218,13 @@ static void on_queued(struct rpc *call, struct arena *arena, struct port_reply *
 	const Etcdserverpb__RangeResponse *own = txn->responses[1]->response_range;
 	ASSERT(own->n_kvs == 1);
 	c->created = own->kvs[0]->create_revision;
-	c->queued = reply->header.revision;
+	c->queued = own->kvs[0]->mod_revision;
 	/* One that was there may hold the lock already, and must not lose it if this call is cancelled. */
 	c->waiting = txn->succeeded;
 	look_ahead(call, arena);
 }
 
-/* A contender that is there keeps its place, and a candidate gets the new value. */
+/* A contender that is there keeps its place. Its key is put all the same: see leave_queue. */
 static void enqueue(struct rpc *call, struct arena *arena)
 {
 	struct contender *c = call->state;
@@ -232,20 +239,11 @@ static void enqueue(struct rpc *call, struct arena *arena)
 	own->key = put->key;
 	own->keys_only = true;
 
-	Etcdserverpb__TxnRequest *update = kv_txn_new(arena), *txn = kv_txn_new(arena);
-	if (c->campaigns) {
-		Etcdserverpb__Compare *same = ARENA_NEW(arena, etcdserverpb__compare);
-		same->key = put->key;
-		same->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE;
-		same->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_VALUE;
-		same->value = put->value;
-		update->compare[update->n_compare++] = same;
-		kv_txn_else(arena, update, put);
-	}
+	Etcdserverpb__TxnRequest *txn = kv_txn_new(arena);
 	kv_txn_require_created(arena, txn, key_of(c), 0);
 	kv_txn_then(arena, txn, put);
 	kv_txn_then(arena, txn, own);
-	kv_txn_else(arena, txn, update);
+	kv_txn_else(arena, txn, put);
 	kv_txn_else(arena, txn, own);
 	rpc_ask_txn(call, arena, txn, on_queued);
 }

@@ -269,7 +269,7 @@ def contenders(port, name):
 def locks(t):
     with serving(t) as server, Connection(server.etcd) as c:
         port = server.etcd
-        for lease in range(10, 16):
+        for lease in range(10, 17):
             ask(port, "lease/grant", TTL=600, ID=lease)
 
         def queue(connection, lease):
@@ -294,7 +294,11 @@ def locks(t):
         t.eq(refusal(post(port, "lock/lock", {"name": b64("m"), "lease": 99})),
              (500, 2, "etcdserver: requested lease not found"), "an unknown lease")
         t.ok(ask(port, "lock/lock", name=b64("n"))["key"], "without a lease, one is granted")
-        queue(c, 15)  # it is there when the server stops
+        abandoned, repeated = queue(c, 15), queue(c, 15)
+        c.cancel(abandoned)
+        c.call("/v3lockpb.Lock/Unlock", [(1, b"m/d")])
+        t.eq(c.finish(repeated).status, OK, "a call that is cancelled late leaves the key to its repetition")
+        queue(c, 16)  # it is there when the server stops
 
 
 def elections(t):
