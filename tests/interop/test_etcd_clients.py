@@ -77,8 +77,9 @@ def etcdctl_keys(t, cluster):
              ["PUT", "/app/colour", "blue", "PUT", "/app/web", "up", "PUT", "/app/colour", "green",
               "DELETE", "/app/web", "", "DELETE", "/app/colour", ""], "each event, once")
     etcdctl(cluster, "compact", deleted["header"]["revision"])
+    member = cluster.running()[0]  # a watch does not wait until its member has the compaction, but the get does
     for command in "get", "watch":
-        status, _, error = try_etcdctl(cluster, command, "/app/colour", "--rev", first)
+        status, _, error = try_etcdctl(member, command, "/app/colour", "--rev", first)
         t.ok(status != 0 and "required revision has been compacted" in error, "%s before that: %s" % (command, error))
 
 
@@ -106,7 +107,8 @@ def etcdctl_lock_and_elect(t, cluster):
         t.ok(holder.wait_lines(1)[0].startswith("/lock/"), "the holder's key")
         t.eq(leader.wait_lines(2)[1], "alpha", "the leader's proposal")
         waiter, candidate = start("lock", "--ttl", 60, "/lock", "echo", "mine"), start("elect", "/election", "beta")
-        wait_until(lambda: count(cluster, "/lock/") == count(cluster, "/election/") == 2, "the contenders", pause=0.1)
+        doomed = cluster.wait_leader()  # it must have answered the contenders, which do not repeat a write
+        wait_until(lambda: count(doomed, "/lock/") == count(doomed, "/election/") == 2, "the contenders", pause=0.1)
         cluster.kill_leader()
         observer = start("elect", "--listen", "/election")
         t.eq(observer.wait_lines(2)[1], "alpha", "the leader afterwards")
