@@ -599,6 +599,24 @@ START_TEST(test_attributes_complete_the_write_before_them)
 }
 END_TEST
 
+/* They exempt a write from jute.maxbuffer, and a sequential create makes a sibling of the path that it names. */
+START_TEST(test_attributes_follow_no_write_outside_the_keyspace)
+{
+	OK(RUN(PUT("/a/b")));
+	for (int is_root = 0; is_root < 2; is_root++) {
+		struct rt_slice path = S(is_root ? "/etcd" : "/etcd/a");
+		struct rt_buf multi;
+		rt_buf_init(&multi, SIZE_MAX);
+		add_part(&multi, WIRE_OP_CREATE);
+		MAKE(&multi, wire_create_request,
+			{ path, S("v"), make_open_acl(), WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL });
+		add_part(&multi, WIRE_OP_PANDO_KEYS_ATTRIBUTES);
+		MAKE(&multi, keys_attributes_request, { path, WIRE_OWNER_KEPT, 0 });
+		refused(run_multi(&multi), is_root ? COST_KEY_ATTRIBUTES : COST_KEY_MODE);
+	}
+}
+END_TEST
+
 /* --- leases */
 
 START_TEST(test_a_grant_is_checked)
@@ -746,6 +764,7 @@ int main(void)
 	tcase_add_test(etcd, test_a_multi_is_rolled_back_in_the_index_too);
 	tcase_add_test(etcd, test_the_default_acl_opens_nothing);
 	tcase_add_test(consul, test_attributes_complete_the_write_before_them);
+	tcase_add_test(etcd, test_attributes_follow_no_write_outside_the_keyspace);
 	tcase_add_test(etcd, test_a_grant_is_checked);
 	tcase_add_test(etcd, test_a_lease_never_ends_early);
 	tcase_add_test(consul, test_a_lock_delay_is_collected);
