@@ -321,6 +321,10 @@ START_TEST(test_what_one_entry_does_is_bounded)
 		RANGE("/k/", "/k0", .flags = KEYS_RANGE_FLAG_COUNT_ONLY)));
 	OK(rig_set_acl(&rig, "/etcd/k/more=", ALL_PERMS, "al").err);
 	IS(RUN(RANGE("/k/", "/k0", .limit = 10)), KEYS_STATUS_TOO_MANY_KEYS);
+	/* With two ACLs among a lease's keys, each attachment looks at them all. */
+	OK(RUN(DELETE("/k/000000", "/k/000002")));
+	OK(rig_set_acl(&rig, "/etcd/k/000002=", ALL_PERMS, "al").err);
+	IS(RUN(PUT("/k/000000", .lease = 1), PUT("/k/000001", .lease = 1)), ZK_OVER_LIMIT);
 	OK(revoke(1));
 	IS(keyspace_count(rig_keyspace(&rig), SPAN("/", "0")), 1);
 }
@@ -619,6 +623,50 @@ END_TEST
 
 /* --- leases */
 
+START_TEST(test_a_lease_is_for_those_who_may_write_its_keys)
+{
+	OK(GRANT(.id = 1));
+	set_policy("mode enforce\n"
+		   "bind ac digest:al:" RIG_HASH "\n"
+		   "bind b digest:al:" RIG_HASH "\n"
+		   "bind b digest:bo:" RIG_HASH "\n"
+		   "bind ac digest:cy:" RIG_HASH "\n"
+		   "grant ac rwcd /etcd/a\ngrant ac rwcd /etcd/c\ngrant b rwcd /etcd/b\n");
+	rig_login(&rig, "al");
+	OK(RUN(PUT("/a/1", .lease = 1), PUT("/a/2", .lease = 1), PUT("/a/3", .lease = 1)));
+	rig_login(&rig, "bo");
+	IS(renew(1), ZK_NO_AUTH);
+	IS(RUN(PUT("/b/1", .lease = 1)), ZK_NO_AUTH);
+	OK(RUN(PUT("/b/1")));
+	IS(write_with("/etcd/b/1=", "/etcd/b/1=", stat_of("/etcd/a/1=").owner, 0).err, ZK_NO_AUTH);
+	rig_login(&rig, "al");
+	OK(RUN(PUT("/b/1", .lease = 1)));
+	rig_login(&rig, "cy");
+	IS(RUN(PUT("/c/1", .lease = 1)), ZK_NO_AUTH); /* for the last key */
+	rig_login(&rig, "al");
+	OK(RUN(PUT("/c/1", .lease = 1), PUT("/c/2", .lease = 1)));
+	OK(renew(1));
+	rig_login(&rig, "cy");
+	IS(RUN(PUT("/c/3", .lease = 1)), ZK_NO_AUTH); /* for one in the middle */
+	rig_login(&rig, "al");
+	OK(revoke(1));
+}
+END_TEST
+
+START_TEST(test_a_lease_follows_the_acls_of_its_keys)
+{
+	OK(GRANT(.id = 1));
+	OK(RUN(PUT("/1", .lease = 1), PUT("/2", .lease = 1), PUT("/3", .lease = 1)));
+	OK(rig_set_acl(&rig, "/etcd/2=", WIRE_PERM_READ, "al").err);
+	IS(RUN(PUT("/4", .lease = 1)), ZK_NO_AUTH);
+	OK(RUN(DELETE("/1", "")));
+	IS(renew(1), ZK_NO_AUTH);
+	rig_login(&rig, "al");
+	OK(RUN(PUT("/4", .lease = 1)));
+	OK(renew(1));
+}
+END_TEST
+
 START_TEST(test_a_grant_is_checked)
 {
 	IS(GRANT(.ttl_ms = KEYS_LEASE_TTL_MS + 1), KEYS_STATUS_TTL_TOO_LARGE);
@@ -765,6 +813,8 @@ int main(void)
 	tcase_add_test(etcd, test_the_default_acl_opens_nothing);
 	tcase_add_test(consul, test_attributes_complete_the_write_before_them);
 	tcase_add_test(etcd, test_attributes_follow_no_write_outside_the_keyspace);
+	tcase_add_test(etcd, test_a_lease_is_for_those_who_may_write_its_keys);
+	tcase_add_test(etcd, test_a_lease_follows_the_acls_of_its_keys);
 	tcase_add_test(etcd, test_a_grant_is_checked);
 	tcase_add_test(etcd, test_a_lease_never_ends_early);
 	tcase_add_test(consul, test_a_lock_delay_is_collected);

@@ -1,11 +1,14 @@
 /* Leases: their grant, renewal and end, and the lock delays that an end leaves behind.
  *
- * L1  an end never fails, so whatever it has to do was limited when the keys were attached */
+ * L1  an end never fails, so whatever it has to do was limited when the keys were attached
+ * L2  only somebody who may write all of a lease's keys can add one, so nobody else can lock its holder out */
 #include "daemon/state/keys/keyspace_int.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
 #define NAME_BYTES 16u
+/* What finding a key counts for, among the bytes of ACLs that a request checks. */
+#define KEY_CHECK_BYTES 256u
 /* With the znode's counters, and the slots in two sets and the heap. */
 #define LEASE_MEMORY_BYTES (sizeof(struct lease) + sizeof(struct kids) + 96)
 
@@ -135,11 +138,72 @@ int lease_permit(const struct op_context *c, const struct keyspace *ks, int32_t 
 	return ZK_NO_AUTH;
 }
 
+/* The block that a new scan would return after so many others. */
+static const struct rt_blob *block_at(const struct keyspace_scan *scan, uint32_t skip)
+{
+	uint32_t slot;
+	const struct index_page *leaf = key_index_select(scan->index, scan->rank + skip, &slot);
+	return key_index_item(leaf, slot)->block;
+}
+
+static int permit_write(
+	const struct op_context *c, const struct keyspace *ks, const struct rt_blob *block)
+{
+	struct rt_buf path; /* a put has its own path in the keyspaces' buffer */
+	rt_buf_init(&path, SIZE_MAX);
+	key_path(root_of(ks), keyspace_key(block), &path);
+	c->budget->acls.checked_bytes += KEY_CHECK_BYTES + path.len;
+	int err = call_permit(
+		c, WIRE_OP_SET_DATA, buf_slice(&path), state_find(c->s, buf_slice(&path)));
+	rt_buf_done(&path);
+	return err;
+}
+
+/* Whether the lease's keys in the span share an ACL, and the roles let the caller write all of it. */
+static bool is_uniform(const struct op_context *c, const struct lease *l, struct keys_span span)
+{
+	const struct keyspace *ks = l->keyspace;
+	struct index_place from = { l->id, span.key, INDEX_KEY },
+			   to = { l->id, span.end, INDEX_KEY };
+	if (key_index_summary(&ks->by_lease, &from, &to).item.acl == INDEX_MIXED_ACLS)
+		return false;
+	if (c->subject == NULL)
+		return true;
+	struct rt_buf path;
+	rt_buf_init(&path, SIZE_MAX);
+	keyspace_span_path(
+		&(struct keys_space){ ks->stored.root, ks->stored.dialect, 0 }, span, &path);
+	enum policy_verdict verdict =
+		policy_judge(c->s->policy, c->subject, WIRE_PERM_WRITE, buf_slice(&path));
+	rt_buf_done(&path);
+	return verdict != POLICY_REFUSED;
+}
+
+/* L2. Takes logarithmic time where the first key stands for all before the last. */
+static int permit_write_all(const struct op_context *c, const struct lease *l)
+{
+	if (l->keys == 0)
+		return ZK_OK;
+	struct keyspace_scan scan;
+	keyspace_scan_lease(l->keyspace, l->id, NULL, &scan);
+	const struct rt_blob *first = block_at(&scan, 0), *last = block_at(&scan, l->keys - 1);
+	uint32_t others = l->keys - 1;
+	if (others > 1 &&
+		is_uniform(c, l, (struct keys_span){ keyspace_key(first), keyspace_key(last) }))
+		others = 1;
+	int err = permit_write(c, l->keyspace, last);
+	for (; err == ZK_OK && others > 0; others--)
+		err = permit_write(c, l->keyspace, keyspace_scan_next(&scan));
+	return err;
+}
+
 /* A new key goes as an ephemeral node does. Any other would be deleted by whoever may only write it. */
 int lease_permit_attach(const struct op_context *c, const struct lease *l, struct rt_slice path,
 	const struct znode *key)
 {
 	int err = lease_permit(c, l->keyspace, WIRE_OP_SET_DATA, l->node);
+	if (err == ZK_OK)
+		err = permit_write_all(c, l);
 	if (err != ZK_OK || key == NULL || l->releases)
 		return err;
 	return call_permit(c, WIRE_OP_DELETE, path, tree_at(c->s, key->parent));
@@ -342,6 +406,11 @@ static int renew_lease(struct keys_call *call, const void *request)
 	if (l == NULL)
 		return KEYS_STATUS_LEASE_NOT_FOUND;
 	int err = lease_permit(&call->context, l->keyspace, WIRE_OP_SET_DATA, l->node);
+	/* A renewal passes every limit, so it looks at one key only. By L2 no stranger has added it. */
+	struct keyspace_scan scan;
+	keyspace_scan_lease(l->keyspace, l->id, NULL, &scan);
+	if (err == ZK_OK && scan.left > 0)
+		err = permit_write(&call->context, l->keyspace, keyspace_scan_next(&scan));
 	if (err == ZK_OK)
 		renew(call, l);
 	return err;
