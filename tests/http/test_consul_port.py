@@ -156,10 +156,10 @@ def keys_are_znodes(t):
         t.ok("nightly" in tool.must("holders", "/consul/job/.lock="), "pando holders")
         tool.fails(USAGE, "/v1/session/destroy/ID", "revoke", "/consul/job/.lock=")
         c.must("PUT", "session/destroy/" + session)
-        t.ok("nightly" in tool.must("why", "/consul/job/.lock="), "pando why")
+        status, story, warning = tool.run("why", "/consul/job/.lock=")
+        t.ok(status == 0 and b"nightly" in story and b"lock delay" in warning, "pando why")
         for path in "/consul/job/.lock=", "/consul/job/.lock", "/consul/job":
             t.ok(b"lock delay" in tool.run("holders", path)[2], "the lock delay, asked for as " + path)
-        t.ok(b"lock delay" in tool.run("why", "/consul/job/.lock=")[2], "the lock delay, in why")
         t.eq(tool.must("holders", "/consul/app"), "", "no delay elsewhere")
         remedy = tool.run("why", "--session", session)[2].decode().split()[-2:]
         t.ok("deleted" in tool.must(*remedy), "why a session has ended")

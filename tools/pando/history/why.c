@@ -337,7 +337,8 @@ int why_command(struct app *a, const struct call *c)
 			a, USAGE, "-n %s: expected a number up to %d", count_text, COUNT_MAX);
 	if (session != NULL && strlen(session) == UUID_LEN && session[8] == '-')
 		return app_fail(a, USAGE,
-			"--session %s: a session of Consul's is a znode; with the default root, run why /consul/%s/%.8s%.4s%.4s",
+			"--session %s: a session of Consul's is a znode; with the default root, "
+			"run why /consul/%s/%.8s%.4s%.4s",
 			session, KEY_LEASES_NAME, session, session + 9, session + 14);
 	if (session != NULL && !text_session_id(session, &id))
 		return app_fail(a, USAGE,
