@@ -70,6 +70,12 @@ static int adopt_state_file(struct data *r, struct rt_err *ret_err)
 static int discard_log(struct data *r, struct rt_err *ret_err)
 {
 	ASSERT(r->tail.hard_state.term == 0 && r->tail.last_term == 0);
+	/* This log stands for the initialize file that it has used up, and the next may not get made. */
+	if (!r->join && !r->conf->db_autocreate) {
+		int rc = folder_mark(r->fs, r->conf->data_dir, FOLDER_INITIALIZE_NAME, 0, ret_err);
+		if (rc != 0)
+			return rc;
+	}
 	store_log_close(r->log);
 	r->log = NULL;
 	return store_log_discard(r->fs, r->log_dir, ret_err);

@@ -64,6 +64,7 @@ foreach name, args : {
   'a voter whose resync is not durable': ['--seed', '5331'],
   'a snapshot for a member that begins a repair': ['--seed', '2560'],
   'a founder that was cut off': ['--seed', '110934802'],
+  'founders whose disks are full': ['--seed', '221018385'],
   'a fold that begins before the oldest zxid': ['--seed', '918'],
   'an open file without a name': ['--seed', '7200117', '--minutes', '10'],
   'room for one write': ['--seed', '6010396', '--minutes', '10'],
