@@ -263,12 +263,12 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 	if (is_new_message(message.p) &&
 		(runs_old_release(from) || runs_old_release(&sim->servers[to])))
 		return;
+	transfer_watch(sim, l, message); /* first, so that its own loss counts as a disturbance */
 	if (sim->plan.stray != 0 && message.p[0] < PEER_MESSAGE_FORWARD &&
 		sim_draw(&sim->net, sim->plan.stray) == 0) {
 		fate = (unsigned)sim_draw(&sim->net, IN_ORDER);
 		sim->check.strays++;
 	}
-	transfer_watch(sim, l, message);
 	if (fate == IN_ORDER || fate == TWICE)
 		enqueue(sim, l, message);
 	if (fate == OVERTAKEN || fate == TWICE)
