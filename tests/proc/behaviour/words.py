@@ -67,7 +67,7 @@ def stat(t, s):
 
 @rule("words: mntr")
 def mntr(t, s):
-    with s.client() as c, s.client() as other:
+    with s.client() as c:
         root = area(c)
         c.must("create", root + "/e", b"", flags=EPHEMERAL)
         c.must("create", root + "/d", b"x" * 1000)
@@ -93,11 +93,6 @@ def mntr(t, s):
             t.ok(numbers[key] >= least, "zk_%s is at least %d: %r" % (key, least, numbers[key]))
         t.ok(numbers["max_file_descriptor_count"] >= numbers["open_file_descriptor_count"],
              "descriptors")
-        count = int(numbers["znode_count"])
-        other.must("create", root + "/more")
-        t.eq(int(fields(s.word("mntr"), "\t")["zk_znode_count"]), count + 1, "one node more")
-        other.must("delete", root + "/more")
-        t.eq(int(fields(s.word("mntr"), "\t")["zk_znode_count"]), count, "and less")
         for key in ("zk_synced_followers", "zk_learners", "zk_pending_syncs"):
             t.ok(key not in value, "%s is the leader's alone" % key)
 
@@ -210,18 +205,30 @@ def resets(t, s):
         t.ok(int(fields(s.word("srvr"), ": ")["Received"]) < 200, "until srst")
 
 
-@rule("words: dirs, hash and the trace masks")
+@rule("words: dirs and the trace masks")
 def small_ones(t, s):
     t.ok(re.fullmatch(r"datadir_size: \d+\nlogdir_size: \d+\n", s.word("dirs")), "dirs")
     for word in ("gtmk", "stmk"):
         t.ok(s.word(word, b"\x00" * 8).isdigit(), word)
-    if not t.real:  # ZooKeeper tells of every 128th transaction
-        line = s.word("hash")
-        t.ok(re.fullmatch(r"[0-9a-f]+: \d+\n", line), "hash: %r" % line)
-        t.eq(s.word("hash"), line, "the same as long as nothing changes")
-        with s.client() as c:
+
+
+# On the shared server, the sessions of earlier rules can expire at any time.
+@rule("words: the node count and the hash follow the tree", own_server=True)
+def whole_tree(t):
+    with t.server({"4lw.commands.whitelist": "*"}) as s, s.client() as c:
+        def count():
+            return int(fields(s.word("mntr"), "\t")["zk_znode_count"])
+        before = count()
+        c.must("create", "/more")
+        t.eq(count(), before + 1, "one node more")
+        c.must("delete", "/more")
+        t.eq(count(), before, "and less")
+        if not t.real:  # ZooKeeper tells of every 128th transaction
+            line = s.word("hash")
+            t.ok(re.fullmatch(r"[0-9a-f]+: \d+\n", line), "hash: %r" % line)
+            t.eq(s.word("hash"), line, "the same as long as nothing changes")
             area(c)
-        t.ok(s.word("hash") != line, "another after a change")
+            t.ok(s.word("hash") != line, "another after a change")
 
 
 @rule("words: an unknown one is answered with a line at most, and only at the start")
