@@ -12,6 +12,7 @@
 	(16U << 10) /* at least, where four fit the window: each repeats the member list */
 #define WINDOW_CHUNKS 8U
 #define CATCH_UP_PATIENCE_MS 30000 /* without progress, after which the log is kept no longer */
+#define CATCH_UP_REJECTIONS 2U     /* likewise */
 
 static uint64_t least(uint64_t a, uint64_t b) { return a < b ? a : b; }
 static uint64_t most(uint64_t a, uint64_t b) { return a > b ? a : b; }
@@ -106,8 +107,9 @@ void snapshot_effects(struct raft *r, struct peer *p)
 	if (r->now_ms - p->heard_ms >= r->timing.election_ms)
 		return;
 	/* Checking and loading a snapshot is progress too, though nothing shows it. */
-	if (!p->catch_up.active || s->sent_last)
-		p->catch_up = (struct catch_up){ .active = true, .progress_ms = r->now_ms };
+	if (!p->catch_up.active || s->sent_last || p->catch_up.loading != 0)
+		p->catch_up.progress_ms = r->now_ms;
+	p->catch_up.active = true;
 	uint64_t bytes = sendable_bytes(s);
 	bool asks = r->now_ms - s->news_ms >= r->timing.election_ms;
 	if (p->wanted || r->now_ms < s->retry_ms || (bytes == 0 && !asks))
@@ -162,6 +164,8 @@ static bool accept_piece(struct raft *r, struct peer *p, const struct raft_piece
 	}
 	if (piece->offset != 0)
 		return false;
+	if (s->sent_last && p->catch_up.loading == 0)
+		p->catch_up.loading = s->index;
 	*s = new_sender(r);
 	s->transfer = piece->transfer;
 	s->index = piece->index;
@@ -211,17 +215,28 @@ static void advance(struct raft *r, struct peer *p, uint64_t offset)
 	}
 }
 
+static void go_back(struct raft *r, struct peer *p, uint64_t offset)
+{
+	struct snapshot_sender *s = &p->snapshot;
+	bool rejected = s->sent_last && offset == 0 && s->arrived > 0;
+	p->catch_up.rejections += rejected;
+	resume_at(s, offset);
+	if (rejected && s->index < snapshot_floor(r, p))
+		*s = new_sender(r); /* the log no longer follows it */
+}
+
 static void acknowledge(struct raft *r, struct peer *p, uint64_t offset, uint64_t limit)
 {
 	struct snapshot_sender *s = &p->snapshot;
 	p->heard_ms = s->news_ms = r->now_ms;
 	s->acknowledged = true;
 	s->limit = limit;
+	p->catch_up.loading = 0; /* while it loads one transfer, it answers no other */
 	bool overtaken = s->flight_count == 0 || p->proof_ms > s->flights[0].sent_ms;
 	if (offset > s->arrived)
 		advance(r, p, offset);
 	else if (offset < s->sent && overtaken) /* S2 */
-		resume_at(s, offset);
+		go_back(r, p, offset);
 	ASSERT(s->arrived <= s->sent && (s->flight_count > 0) == (s->arrived < s->sent)); /* S1 */
 }
 
@@ -264,6 +279,7 @@ void catch_up_note_match(struct raft *r, struct peer *p)
 	if (!c->active)
 		return;
 	c->progress_ms = r->now_ms;
+	c->rejections = 0;
 	if (p->match < c->goal)
 		return;
 	bool short_round = c->goal != 0 && r->now_ms - c->goal_ms <= r->timing.election_ms;
@@ -277,6 +293,8 @@ static uint64_t first_needed(const struct peer *p)
 {
 	if (p->progress != RAFT_NEEDS_STATE)
 		return p->match + 1;
+	if (p->catch_up.loading != 0)
+		return p->catch_up.loading + 1;
 	return p->snapshot.transfer != 0 ? p->snapshot.index + 1 : UINT64_MAX;
 }
 
@@ -293,7 +311,7 @@ uint64_t raft_catch_up_pin(const struct raft *r)
 	uint64_t pin = UINT64_MAX;
 	for (uint32_t i = 0; r->role == RAFT_LEADER && i < r->peer_count; i++) {
 		const struct peer *p = r->peers[i];
-		if (!p->catch_up.active ||
+		if (!p->catch_up.active || p->catch_up.rejections >= CATCH_UP_REJECTIONS ||
 			r->now_ms - p->catch_up.progress_ms >= CATCH_UP_PATIENCE_MS)
 			continue;
 		/* The snapshot that it is about to get may be of any entry that the log has. */

@@ -284,6 +284,51 @@ START_TEST(test_the_pin_outlasts_a_short_outage_but_not_a_long_one)
 }
 END_TEST
 
+/* The leader's driver has dropped the snapshot meanwhile, and offers a newer one. */
+START_TEST(test_the_log_is_pinned_while_the_member_loads_its_snapshot)
+{
+	begin_transfer(1024, 4 * MBIT, 20);
+	w.servers[3].old = _i;
+	link.write_ms = 60000;
+	uint64_t index = w.servers[1].saved.index;
+	run_for(1000);
+	write_entries(10);
+	run_for(100);
+	world_save(&w, 1, 10);
+	run_for(50000);
+	ck_assert_uint_eq(w.installs, 0);
+	ck_assert_uint_eq(catch_up_pin(), index + 1);
+	run_for(15000);
+	ck_assert_uint_eq(w.installs, 1);
+	ck_assert_uint_eq(w.servers[3].now.index, index + 10);
+	ck_assert_uint_eq(catch_up_pin(), UINT64_MAX);
+}
+END_TEST
+
+static void reject_snapshot(void)
+{
+	w.servers[3].spoils_state = true;
+	for (int64_t end_ms = w.now_ms + PATIENCE_MS; w.servers[3].spoils_state; run_for(1))
+		ck_assert_int_lt(w.now_ms, end_ms);
+	run_for(500);
+}
+
+START_TEST(test_a_member_that_keeps_rejecting_its_snapshot_does_not_pin_the_log)
+{
+	begin_transfer(MIB, 4 * MBIT, 20);
+	w.servers[3].old = _i;
+	reject_snapshot();
+	ck_assert_uint_eq(catch_up_pin(), w.servers[1].saved.index + 1);
+	for (int i = 0; i < 3; i++) {
+		reject_snapshot();
+		ck_assert_uint_eq(catch_up_pin(), UINT64_MAX);
+	}
+	finish_transfer_ms();
+	run_for(100);
+	ck_assert_uint_eq(w.servers[3].now.index, w.servers[1].now.index);
+}
+END_TEST
+
 /* The first message takes two seconds, or twenty heartbeats. */
 START_TEST(test_a_probe_carries_its_entries_once)
 {
@@ -314,6 +359,9 @@ int main(void)
 	tcase_add_loop_test(t, test_a_receiver_that_restarts_gets_all_again, 0, 2);
 	tcase_add_test(t, test_the_log_is_pinned_until_the_member_has_caught_up);
 	tcase_add_test(t, test_the_pin_outlasts_a_short_outage_but_not_a_long_one);
+	tcase_add_loop_test(t, test_the_log_is_pinned_while_the_member_loads_its_snapshot, 0, 2);
+	tcase_add_loop_test(
+		t, test_a_member_that_keeps_rejecting_its_snapshot_does_not_pin_the_log, 0, 2);
 	tcase_add_test(t, test_a_probe_carries_its_entries_once);
 	suite_add_tcase(s, t);
 	return unit_run(s);
