@@ -274,15 +274,28 @@ static bool is_stamped_late(const struct question *q, int64_t zxid, int64_t time
 	return time_ms > q->time_ms && (first_step == 0 || zxid < first_step);
 }
 
+/* After it, Raft's own entries do not advance that time, so a history cannot place what lies up to the next entry. */
+static bool is_stamped_early(const struct question *q, int64_t zxid, int64_t time_ms)
+{
+	return zxid > 0 && zxid <= q->live_zxid && time_ms < time_of(q, zxid) &&
+	       time_ms <= q->time_ms && q->true_zxid <= zxid;
+}
+
+static bool is_misdated(const struct question *q, int64_t zxid, int64_t time_ms)
+{
+	return is_stamped_late(q, zxid, time_ms) || is_stamped_early(q, zxid, time_ms);
+}
+
 /* Whether the history, or the part of it after a gap, begins with such a state. */
-static bool begins_late(const struct question *q, const struct wire_history_status_response *status)
+static bool begins_misdated(
+	const struct question *q, const struct wire_history_status_response *status)
 {
 	struct rt_reader r = rt_reader_of_vec(status->gaps);
 	for (struct wire_history_gap gap;
 		rt_left(&r) > 0 && wire_history_gap_decode(&r, &gap) == 0;)
-		if (is_stamped_late(q, gap.last_zxid, gap.last_time_ms))
+		if (is_misdated(q, gap.last_zxid, gap.last_time_ms))
 			return true;
-	return is_stamped_late(q, status->oldest_zxid, status->oldest_time_ms);
+	return is_misdated(q, status->oldest_zxid, status->oldest_time_ms);
 }
 
 /* Draws a time at which the tree was as at true_zxid, and has the history resolve it. False if the question ends
@@ -310,7 +323,7 @@ static bool resolve_time(struct question *q, struct rt_rand *rand)
 	if (wire_history_status_response_decode(&r, &status) != 0)
 		wrong(q, q->request.path, "gets a malformed status");
 	q->request.zxid = status.zxid_at;
-	if (err != ZK_OK && !begins_late(q, &status) && !is_ambiguous(q)) /* P2 */
+	if (err != ZK_OK && !begins_misdated(q, &status) && !is_ambiguous(q)) /* P2 */
 		wrong(q, q->request.path, "is refused for a time that only one clock has shown");
 	history_query_free(query);
 	q->server->sim->check.past_refused += err != ZK_OK;
