@@ -268,7 +268,7 @@ static void done(struct pando *handle, const struct pando_reply *reply, void *ar
 	struct sim_client *c = o->c;
 	sim_trace(c->sim, 50 + (uint64_t)o->op, (uint64_t)reply->zxid);
 	c->user->asked--;
-	c->answered += reply->result == PANDO_OK;
+	c->answered += was_judged(reply->result);
 	if (o->op == USER_WATCH) {
 		c->user->wants_watch = reply->result != PANDO_OK;
 		c->user->watches = reply->result == PANDO_OK;
