@@ -110,9 +110,9 @@ static void release(struct rpc *call, enum etcd_outcome outcome)
 	ASSERT(call->begun && !call->ended);
 	call->ended = true;
 	evtimer_del(&call->deadline);
-	port_cancel(&call->request);
 	if (call->clean != NULL)
 		call->clean(call);
+	port_cancel(&call->request);
 	port_watcher_free(call->watcher);
 	port_login_put(call->login);
 	rt_free(call->authority);

@@ -189,6 +189,9 @@ Etcdserverpb__TxnRequest *kv_txn_new(struct arena *arena);
 /* Adds the comparison that the key was created at that revision; 0 for a missing key. */
 void kv_txn_require_created(
 	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key, int64_t revision);
+/* Likewise, that it was last put at that revision. */
+void kv_txn_require_modified(
+	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key, int64_t revision);
 /* Adds a RangeRequest, PutRequest, DeleteRangeRequest or TxnRequest to the first branch. */
 void kv_txn_then(struct arena *arena, Etcdserverpb__TxnRequest *txn, const void *request);
 /* The same for the other branch. */

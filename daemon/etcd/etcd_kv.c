@@ -12,16 +12,32 @@ Etcdserverpb__TxnRequest *kv_txn_new(struct arena *arena)
 	return txn;
 }
 
-void kv_txn_require_created(
-	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key, int64_t revision)
+static Etcdserverpb__Compare *add_compare(
+	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key)
 {
 	Etcdserverpb__Compare *compare = ARENA_NEW(arena, etcdserverpb__compare);
 	compare->key = bytes_of_slice(key);
+	ASSERT(txn->n_compare == 0);
+	txn->compare[txn->n_compare++] = compare;
+	return compare;
+}
+
+void kv_txn_require_created(
+	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key, int64_t revision)
+{
+	Etcdserverpb__Compare *compare = add_compare(arena, txn, key);
 	compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE;
 	compare->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_CREATE_REVISION;
 	compare->create_revision = revision;
-	ASSERT(txn->n_compare == 0);
-	txn->compare[txn->n_compare++] = compare;
+}
+
+void kv_txn_require_modified(
+	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key, int64_t revision)
+{
+	Etcdserverpb__Compare *compare = add_compare(arena, txn, key);
+	compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+	compare->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+	compare->mod_revision = revision;
 }
 
 static Etcdserverpb__RequestOp *op_for(struct arena *arena, const void *request)

@@ -65,31 +65,50 @@ bool contender_expect_ok(struct rpc *call, const struct port_reply *reply)
 
 /* Unless a later call has put the key. This member may have been stalled, while its client asked
  * another and got the lock. */
-static void leave_queue(struct rpc *call, const struct contender *c)
+static void leave_queue(
+	struct port_login *login, struct keys_space space, struct rt_slice key, int64_t queued)
 {
 	struct arena arena;
 	struct etcd_txn translated;
 	arena_init(&arena);
 	Etcdserverpb__TxnRequest *txn = kv_txn_new(&arena);
-	Etcdserverpb__Compare *own = ARENA_NEW(&arena, etcdserverpb__compare);
-	own->key = bytes_of_slice(key_of(c));
-	own->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
-	own->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
-	own->mod_revision = c->queued;
-	txn->compare[txn->n_compare++] = own;
-	kv_txn_then(&arena, txn, kv_txn_delete(&arena, key_of(c)));
+	kv_txn_require_modified(&arena, txn, key, queued);
+	kv_txn_then(&arena, txn, kv_txn_delete(&arena, key));
 	if (etcd_txn_translate(&arena, txn, &translated).code == GRPC_OK)
-		port_send_cleanup(call->login, WIRE_OP_PANDO_KEYS_WRITE,
-			ARENA_ENCODE(
-				&arena, keys_txn_request, rpc_space(call, false), translated.txn));
+		port_send_cleanup(login, WIRE_OP_PANDO_KEYS_WRITE,
+			ARENA_ENCODE(&arena, keys_txn_request, space, translated.txn));
 	arena_done(&arena);
 }
+
+/* The contender's pair in the reply to enqueue. */
+static const Mvccpb__KeyValue *queued_pair(const Etcdserverpb__TxnResponse *txn)
+{
+	const Etcdserverpb__RangeResponse *own = txn->responses[1]->response_range;
+	ASSERT(own->n_kvs == 1);
+	return own->kvs[0];
+}
+
+static void undo_enqueue(
+	struct port_login *login, struct keys_space space, struct port_reply *reply)
+{
+	struct arena arena;
+	arena_init(&arena);
+	const Etcdserverpb__TxnResponse *txn = etcd_txn_response(&arena, &reply->body);
+	const Mvccpb__KeyValue *own = queued_pair(txn);
+	if (txn->succeeded)
+		leave_queue(login, space, slice_of_bytes(own->key), own->mod_revision);
+	arena_done(&arena);
+}
+
+static void on_queued(struct rpc *call, struct arena *arena, struct port_reply *reply);
 
 static void clean_contender(struct rpc *call)
 {
 	struct contender *c = call->state;
 	if (c->waiting)
-		leave_queue(call, c);
+		leave_queue(call->login, rpc_space(call, false), key_of(c), c->queued);
+	else if (call->on_reply == on_queued && call->request.pending != NULL)
+		port_abandon(call->login, &call->request, undo_enqueue);
 	evtimer_del(&c->retry);
 	rt_buf_done(&c->key);
 	rt_buf_done(&c->value);
@@ -215,10 +234,8 @@ static void on_queued(struct rpc *call, struct arena *arena, struct port_reply *
 	if (!contender_expect_ok(call, reply))
 		return;
 	Etcdserverpb__TxnResponse *txn = etcd_txn_response(arena, &reply->body);
-	const Etcdserverpb__RangeResponse *own = txn->responses[1]->response_range;
-	ASSERT(own->n_kvs == 1);
-	c->created = own->kvs[0]->create_revision;
-	c->queued = own->kvs[0]->mod_revision;
+	c->created = queued_pair(txn)->create_revision;
+	c->queued = queued_pair(txn)->mod_revision;
 	/* One that was there may hold the lock already, and must not lose it if this call is cancelled. */
 	c->waiting = txn->succeeded;
 	look_ahead(call, arena);

@@ -78,6 +78,7 @@ struct port_pending {
 struct cleanup {
 	struct port_request request;
 	struct port_login *login;
+	port_undo_fn *undo; /* may be NULL */
 	struct rt_list link;
 };
 
@@ -412,20 +413,44 @@ static void cleanup_free(struct cleanup *cleanup)
 
 static void on_cleaned_up(struct port_request *request, struct port_reply *reply)
 {
-	cleanup_free(rt_list_entry(request, struct cleanup, request));
+	struct cleanup *cleanup = rt_list_entry(request, struct cleanup, request);
+	if (cleanup->undo != NULL && port_reply_is_ok(reply))
+		cleanup->undo(cleanup->login, cleanup->login->client->port->space, reply);
+	cleanup_free(cleanup);
 }
 
-void port_send_cleanup(struct port_login *login, int32_t op, struct rt_slice body)
+/* NULL if there are too many. */
+static struct cleanup *cleanup_new(struct port_login *login)
 {
 	struct port *port = login->client->port;
 	if (port->cleanup_count == CLEANUPS_MAX)
-		return;
+		return NULL;
 	struct cleanup *cleanup = rt_calloc(1, sizeof *cleanup);
 	cleanup->login = login;
 	login->users++;
 	port->cleanup_count++;
 	rt_list_append(&port->cleanups, &cleanup->link);
-	port_send(login, op, body, &cleanup->request, on_cleaned_up);
+	return cleanup;
+}
+
+void port_send_cleanup(struct port_login *login, int32_t op, struct rt_slice body)
+{
+	struct cleanup *cleanup = cleanup_new(login);
+	if (cleanup != NULL)
+		port_send(login, op, body, &cleanup->request, on_cleaned_up);
+}
+
+void port_abandon(struct port_login *login, struct port_request *request, port_undo_fn *undo)
+{
+	struct port_pending *pending = request->pending;
+	ASSERT(pending != NULL);
+	port_cancel(request);
+	struct cleanup *cleanup = cleanup_new(login);
+	if (cleanup == NULL)
+		return;
+	cleanup->undo = undo;
+	cleanup->request = (struct port_request){ pending, on_cleaned_up };
+	pending->request = &cleanup->request;
 }
 
 /* ---- Watches ---- */

@@ -284,6 +284,13 @@ def locks(t):
             other.call(STATUS)
         c.cancel(cancelled)
         wait_until(lambda: contenders(port, "m") == ["m/a", "m/c", "m/d"], "those who gave up have left")
+        watch = c.open(WATCH, framed([(1, [(1, b"m/e")])]), end=False)
+        c.next(watch)
+        early = c.open(LOCK, end=False)  # the call and its cancellation go out together
+        c.h2.send_data(early.number, framed([(1, b"m"), (2, 14)]), end_stream=True)
+        c.cancel(early)
+        t.eq([decode(event).get(1) for _ in range(2) for event in c.next(watch)[11]], [None, [1]],
+             "the put and the delete of a call that is cancelled before its key is written")
         ask(port, "lease/revoke", ID=12)
         t.eq(ask(port, "lock/lock", name=b64("m"), lease=10)["key"], b64("m/a"), "the holder may ask again")
         c.call(STATUS)
