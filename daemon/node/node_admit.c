@@ -183,7 +183,8 @@ static int admit_fellow(struct admit *a, const struct hello *h, struct rt_err *r
 	return 0;
 }
 
-/* Whether a majority of the configured voters has taken this ensemble's id. A server does that once only. */
+/* Whether a majority of the configured voters has taken this ensemble's id. A server takes that of an unconfirmed tree
+ * only as its first. */
 static bool majority_has_joined(const struct admit *a)
 {
 	uint32_t voters = 0, joined = 0;

@@ -120,6 +120,9 @@ static void put_more(const struct admit *a, const struct node_status *st, struct
 		more.members_index = st->members_index;
 		more.quorum = st->role != NODE_LOOKING;
 		more.address = own_address(a);
+	}
+	/* K4. Or a joiner that has confirmed one tree could move here (B8), and confirm a second. */
+	if (st != NULL && !a->config.unconfirmed) {
 		more.members.count = (int32_t)st->member_count;
 		put_members(a, st, &members);
 	}

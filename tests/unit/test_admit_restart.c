@@ -78,7 +78,8 @@ START_TEST(test_it_does_not_restart_during_a_shutdown)
 }
 END_TEST
 
-static bool says_it_is_a_replacement(void)
+/* Without its slices. */
+static struct hello own_hello(void)
 {
 	struct node_status status;
 	struct rt_buf bytes;
@@ -88,16 +89,25 @@ static bool says_it_is_a_replacement(void)
 	hello_write(&admit, &status, &bytes);
 	ck_assert(hello_read(&admit, rt_slice_of(bytes.p, bytes.len), true, &said));
 	rt_buf_done(&bytes);
-	return said.base.mending;
+	return said;
 }
 
 /* A 0.1.0 leader resyncs a wiped server before it lists the new directory, and refuses an unknown
  * directory unless its server says that it is a replacement. */
 START_TEST(test_a_joiner_is_a_replacement_until_its_directory_is_listed)
 {
-	ck_assert(!says_it_is_a_replacement());
+	ck_assert(!own_hello().base.mending);
 	admit.config.joined = true;
-	ck_assert(says_it_is_a_replacement());
+	ck_assert(own_hello().base.mending);
+}
+END_TEST
+
+/* A joiner moves to an ensemble that lists it, and may have confirmed another restored tree before. */
+START_TEST(test_an_unconfirmed_tree_lists_no_members)
+{
+	ck_assert(own_hello().lists_me);
+	admit.config.unconfirmed = true;
+	ck_assert(!own_hello().lists_me);
 }
 END_TEST
 
@@ -110,6 +120,7 @@ int main(void)
 	tcase_add_test(tc, test_it_does_not_restart_once_it_has_voted);
 	tcase_add_test(tc, test_it_does_not_restart_during_a_shutdown);
 	tcase_add_test(tc, test_a_joiner_is_a_replacement_until_its_directory_is_listed);
+	tcase_add_test(tc, test_an_unconfirmed_tree_lists_no_members);
 	suite_add_tcase(suite, tc);
 	return unit_run(suite);
 }
