@@ -85,8 +85,8 @@ static void log_handover(struct timing_logger *t, const struct node_handover *h)
 	t->handovers = h->count;
 	if (h->reason == NODE_STALLED_DISK)
 		say(RUN_CONF_WARN,
-			"giving up leadership: this server's disk has stalled, and the others "
-			"commit without it");
+			"trying to give up leadership: this server's disk has stalled, and the "
+			"others commit without it");
 	else if (h->reason == NODE_SLOW_DISK)
 		say(RUN_CONF_WARN,
 			"transferring leadership to server %u: this server's disk is slow; a write to its "

@@ -214,6 +214,7 @@ struct raft_timing {
 	/* One write at a time is timed. */
 	uint64_t timed_write; /* 0: none */
 	int64_t timed_ms;
+	uint64_t timed_bytes; /* that were not durable then */
 	uint64_t sync_count;
 	int64_t syncs_ms[SYNC_SAMPLES];
 	int64_t sync_ms; /* their median */

@@ -40,6 +40,9 @@ void timing_note_write(struct raft *r, uint64_t write)
 		return;
 	t->timed_write = write;
 	t->timed_ms = r->now_ms;
+	t->timed_bytes = 0;
+	for (uint64_t i = r->log.durable + 1; i <= r->log.last; i++)
+		t->timed_bytes += log_at(&r->log, i)->payload.len;
 }
 
 void timing_note_durable(struct raft *r, uint64_t write)
@@ -49,6 +52,10 @@ void timing_note_durable(struct raft *r, uint64_t write)
 		return;
 	t->timed_write = 0;
 	int64_t ms = r->now_ms - t->timed_ms;
+	/* A follower has at most a window to write, and a leader whatever its clients send. So that equal disks compare
+	 * as equal, a longer backlog counts with the time of one window. */
+	if (t->timed_bytes > LIMIT_APPEND_WINDOW_BYTES)
+		ms = ms * LIMIT_APPEND_WINDOW_BYTES / (int64_t)t->timed_bytes;
 	t->syncs_ms[t->sync_count++ % SYNC_SAMPLES] = ms < INT32_MAX ? ms : INT32_MAX;
 	int64_t sorted[SYNC_SAMPLES];
 	for (uint32_t i = 0; i < SYNC_SAMPLES; i++) {

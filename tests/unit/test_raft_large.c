@@ -151,6 +151,29 @@ START_TEST(test_the_leader_has_time_to_apply_it)
 }
 END_TEST
 
+/* Its disk writes a MiB in a step, as the follower's might, but has that many MiB waiting. */
+START_TEST(test_a_long_backlog_does_not_make_the_disk_look_slow)
+{
+	static const uint64_t backlogs_mib[] = { 4, 64 };
+	struct raft *r = rafts[leader];
+	for (uint64_t i = 0; i < 8 * backlogs_mib[_i]; i++) {
+		struct raft_effects fx;
+		raft_tick(r, now_ms, 0);
+		raft_receiving(r, follower);
+		raft_propose(r, rt_slice_of(payload, 1U << 20), &chunk,
+			(struct feed_origin){ .shard = FEED_NO_SHARD });
+		raft_effects(r, &fx);
+		now_ms += STEP_MS;
+		raft_tick(r, now_ms, 0);
+		raft_receiving(r, follower);
+		if (i + 1 >= backlogs_mib[_i])
+			raft_durable(r, fx.write + 1 - backlogs_mib[_i]);
+	}
+	ck_assert_int_eq(status(leader).role, RAFT_LEADER);
+	ck_assert_int_eq(status(leader).sync_ms, 4 * STEP_MS);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("raft large");
@@ -160,6 +183,7 @@ int main(void)
 	tcase_add_test(t, test_probes_leave_it_out);
 	tcase_add_test(t, test_a_message_that_is_arriving_counts_as_contact);
 	tcase_add_test(t, test_the_leader_has_time_to_apply_it);
+	tcase_add_loop_test(t, test_a_long_backlog_does_not_make_the_disk_look_slow, 0, 2);
 	suite_add_tcase(s, t);
 	return unit_run(s);
 }
