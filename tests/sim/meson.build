@@ -67,6 +67,7 @@ foreach name, args : {
   'founders whose disks are full': ['--seed', '221018385'],
   'a fold that begins before the oldest zxid': ['--seed', '918'],
   'a snapshot that ends with entries of Raft': ['--seed', '221947278'],
+  'a founder that joins its own joiner': ['--seed', '5001321'],
   'an open file without a name': ['--seed', '7200117', '--minutes', '10'],
   'room for one write': ['--seed', '6010396', '--minutes', '10'],
 }

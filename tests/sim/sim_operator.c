@@ -94,7 +94,7 @@ int64_t operator_start_us(struct sim *sim)
 	return sim_draw(&sim->turns, late ? 10 * SECOND : 100 * MS);
 }
 
-void operator_wipe(struct sim_server *s)
+static void empty_disk(struct sim_server *s)
 {
 	sim_say(s->sim, "server %u has an empty disk", s->id);
 	s->sim->check.damages++;
@@ -102,6 +102,11 @@ void operator_wipe(struct sim_server *s)
 	s->has_history = false;
 	memset(s->ensemble_id, 0, sizeof s->ensemble_id);
 	data_lose(s);
+}
+
+void operator_wipe(struct sim_server *s)
+{
+	empty_disk(s);
 	/* only a member is ever called */
 	if (!s->sim->ops.careless || !(server_members(s->sim) >> s->id & 1))
 		server_name_all(s);
@@ -135,12 +140,38 @@ void operator_heal(struct sim *sim)
 	sim->ops.led_us = 0;
 }
 
+/* Whether the founder has lost its first write, and then joined those that had joined it. */
+static bool are_all_stranded(const struct sim *sim)
+{
+	for (uint32_t id = 1; id <= sim->plan.servers; id++) {
+		const struct sim_server *s = &sim->servers[id];
+		if (s->has_history || s->has_term || (s->p != NULL && !(s->up && s->admit.join)))
+			return false;
+	}
+	return meet_id_is_none(sim->ops.ensemble_id);
+}
+
+/* As the incident guide says. No server can know that there are no data anywhere. */
+static void begin_again(struct sim *sim)
+{
+	for (uint32_t id = 1; id <= sim->plan.servers; id++)
+		if (sim->servers[id].p != NULL) {
+			server_crash(&sim->servers[id], SIM_STOPPED);
+			empty_disk(&sim->servers[id]);
+		}
+	for (uint32_t id = 1; id <= sim->plan.servers; id++)
+		if (sim->servers[id].p != NULL)
+			server_start(&sim->servers[id]);
+}
+
 bool operator_settles(struct sim *sim)
 {
 	struct sim_operator *o = &sim->ops;
 	bool settled = true;
 	if (server_leader(sim) == NULL) {
 		o->led_us = 0;
+		if (are_all_stranded(sim))
+			begin_again(sim);
 		return false;
 	}
 	o->led_us = o->led_us != 0 ? o->led_us : sim->now_us;
