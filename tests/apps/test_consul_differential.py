@@ -7,6 +7,8 @@ bodies must agree, once indexes and session IDs are mapped. These differences ar
 - The texts of errors with the statuses 400 and 500 are compared only where a client matches them.
 - A session has no NodeChecks, and its Node is the member's host name.
 - A transaction that only reads has no Index, LastContact, KnownLeader and ConsistencyLevel in its body.
+- For a write in a transaction that changes nothing, Consul 1.7 reports a new ModifyIndex that the key does not get.
+  pando reports the key's own, as later releases of Consul do.
 - Consul reports a lock delay before it runs a transaction, and alone. pando lists it among the other errors.
 """
 
@@ -72,6 +74,13 @@ class Comparison:
                 theirs = theirs.replace(*session)
         return theirs
 
+    def correct_unchanged(self, theirs, ours):
+        """Where pando reports an old index for a write. If the key did change, the next read shows it."""
+        known = {our: their for their, our in self.indexes.items()}
+        for their, our in zip(theirs, ours):
+            if their["KV"]["ModifyIndex"] not in self.indexes and our["KV"]["ModifyIndex"] in known:
+                their["KV"]["ModifyIndex"] = known[our["KV"]["ModifyIndex"]]
+
     def body_of(self, path, reply):
         if reply.status in (400, 500):
             return next((text for text in MATCHED_TEXTS if reply.body.decode().startswith(text)), None)
@@ -98,6 +107,8 @@ class Comparison:
         replies = self.send(method, path, body, **query)
         path = side_of(path, 0)
         theirs, ours = (self.body_of(path, reply) for reply in replies)
+        if path == "txn" and replies[0].status == replies[1].status == 200:
+            self.correct_unchanged(theirs["Results"], ours["Results"])
         self.t.eq((replies[1].status, ours), (replies[0].status, self.translate(theirs, ours)),
                   "%s %s %r %r" % (method, path, query, body))
         self.outcomes.add((method, path.split("/")[0], replies[0].status, ours is False))
@@ -144,6 +155,7 @@ class Comparison:
                        "Flags": self.random.choice(FLAGS), "Session": self.session()}, "Node": None}
 
     def txn(self):
+        self.both("GET", "kv/", recurse="")  # so that every key's index is known
         self.both("PUT", "txn", [self.operation() for _ in range(self.random.choice([1, 1, 1, 2, 2, 3, 6]))])
 
     def create_session(self):
