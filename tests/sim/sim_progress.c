@@ -49,7 +49,9 @@ bool progress_admits_request(struct sim_client *c)
 		return true;
 	if (sim->now_us < c->next_request_us)
 		return false;
-	int64_t cost_us = carry_us(sim, REQUEST_BYTES);
+	/* A distant link carries one window in a round trip, and a sole voter waits for none. */
+	int64_t cost_us = carry_us(sim, REQUEST_BYTES) +
+			  2 * sim->plan.latency_us * REQUEST_BYTES / LIMIT_APPEND_BYTES;
 	if (sim->plan.writes_in_flight_all != 0)
 		cost_us += progress_round_us(sim) / sim->plan.writes_in_flight_all;
 	c->next_request_us = sim->now_us + 2 * cost_us * sim->plan.clients;
