@@ -130,6 +130,7 @@ def snapshot(t):
             before = put(writer, b"/busy/old", lease=1)
             running, _ = watch(c, prefix(b"/busy"))
             member.pause()
+            ensemble.wait_missed(member)
             writer.call(LEASE + "Revoke", [(1, 1)])
             writer.call(LEASE + "Grant", [(1, 3600), (2, 2)])
             put(writer, b"/busy/new", lease=2)

@@ -254,6 +254,11 @@ class Ensemble:
         except TimeoutError as error:
             raise TimeoutError("%s; %s" % (error, self.state())) from None
 
+    def wait_missed(self, server):
+        """Until then the leader may keep its log for a member that has stopped answering."""
+        wait_until(lambda: self.wait_leader().metric("zk_pando_member_%d_state_code" % server.number) == 2,
+                   "the leader to miss server %d" % server.number)
+
     def make_lead(self, server):
         """Lets that member alone have the newest entry while the present leader is away."""
         leader = self.wait_whole()

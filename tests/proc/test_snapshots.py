@@ -15,24 +15,19 @@ from roaming import Roamer  # noqa: E402
 
 SETTINGS = {"stateIntervalMs": 20, "logSegmentBytes": 1200000, "logRetainBytes": 0, "jute.maxbuffer": 100000}
 INSTALLED, ADVICE = "installed a snapshot", "raise logRetainBytes"
-AWAY = 2
 
 
 def outrun(e: Ensemble, member: Member, segments: int) -> None:
     """Pauses the member while the others recycle that many log segments, and waits until it has caught up."""
-
-    def reported(name: str) -> int | None:
-        return e.wait_leader().metric("zk_pando_member_%d_%s" % (member.number, name))
-    # The leader keeps its log for a member that it has just heard, or that is still catching up.
     member.pause()
-    wait_until(lambda: reported("state_code") == AWAY, "the member to be missed")
+    e.wait_missed(member)
     leader = e.wait_leader()
     goal = (leader.metric("zk_pando_log_recycled") or 0) + segments
     with Roamer([server.address for server in e.running()]) as writer:
         while (leader.metric("zk_pando_log_recycled") or 0) < goal:
             writer.must(("set", "/", b"x" * 90000))
     member.resume()
-    wait_until(lambda: reported("lag") == 0, "the member to catch up")
+    wait_until(lambda: e.wait_leader().metric("zk_pando_member_%d_lag" % member.number) == 0, "the member to catch up")
 
 
 def repeated_snapshots(t: pandotest.Runner) -> None:
