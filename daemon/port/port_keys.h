@@ -87,7 +87,8 @@ void port_send(struct port_login *login, int32_t op, struct rt_slice body,
 /* Sends a small write that cleans up after a caller, and may outlive its login. It is dropped if
  * thousands of them are unanswered. */
 void port_send_cleanup(struct port_login *login, int32_t op, struct rt_slice body);
-typedef void port_undo_fn(struct port_login *login, struct keys_space space, struct port_reply *reply);
+typedef void port_undo_fn(
+	struct port_login *login, struct keys_space space, struct port_reply *reply);
 /* Instead of port_cancel, for a write whose reply is awaited: if it succeeds, `undo` gets the reply and
  * may send a cleanup. It is limited like one. */
 void port_abandon(struct port_login *login, struct port_request *request, port_undo_fn *undo);

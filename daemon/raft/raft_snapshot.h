@@ -51,7 +51,7 @@ struct catch_up {
 	int64_t progress_ms;
 	uint64_t goal; /* the log's last index at goal_ms; 0 while the snapshot is sent */
 	int64_t goal_ms;
-	uint64_t loading;    /* the index of an earlier snapshot that it may still be loading, or 0 */
+	uint64_t loading;    /* the index of an earlier snapshot that it may be loading, or 0 */
 	uint32_t rejections; /* times that it was sent a whole snapshot, and asked for it again */
 };
 
