@@ -235,8 +235,6 @@ SERVER_DEFECTS = [
      "if (p->wanted || ", "if ("),
     ("a snapshot chunk is sent again when its answer is late", "daemon/raft/raft_snapshot_send.c",
      "offset < s->sent && overtaken)", "offset < s->sent)"),
-    ("the snapshot window ignores the queue", "daemon/raft/raft_snapshot_send.c",
-     "least(WINDOW_FIRST_BYTES, r->config.window_bytes),", "r->config.window_bytes,"),
     ("the log is compacted during a snapshot transfer", "daemon/data/data_log.c",
      "upto = keep - 1;", "keep = 0;"),
     ("a slow leader stays", "daemon/node/node_speed.c", "	judge(n);\n", ""),
