@@ -371,16 +371,18 @@ def stuck_standard_error(t: Runner) -> None:
         with server.client() as writer, server.client() as other:
             wait_until(lambda: server.probe() and metric(server, "blocked"), "the backlog")
             wait_until(lambda: all(server.probe() for _ in range(50)) and metric(server, "dropped"), "an overflow")
-            dropped = metric(server, "dropped")
             unread.read()
             wait_until(lambda: writer.err("create", "/later") == 0, "writes to go on when the output does")
+            wait_until(lambda: not metric(server, "blocked"), "the figures after the gap")
+            dropped = metric(server, "dropped")
             tree = {"/" + name for name in other.must("children", "/")} - {"/zookeeper"}
         t.eq(server.terminate(), 0, "exit status")
         text = server.stderr() + "\n"
     lines = lines_of(text)
     t.eq(created(lines), collections.Counter(tree | {"/old0"}), "a line for each create")
     t.eq(len(matching(lines, operation="delete", znode="/old0")), 1, "the delete")
-    t.eq(sum(gap["lost_writes"] for gap in matching(lines, operation="gap")), dropped, "what the gaps count")
+    gaps = matching(lines, operation="gap")
+    t.eq(sum(gap["lost_writes"] + gap["lost_events"] for gap in gaps), dropped, "what the gaps count")
     command.expect(t, verify("--stream", "--first", "1", logins.write("captured", text)), 0, "intact")
 
 
