@@ -39,7 +39,8 @@ except ImportError:
     pandotest.skip("kazoo is missing (package python3-kazoo)")
 
 TIMEOUT = 600000
-SETTINGS = {**zkfiles.SETTINGS, "tickTime": 2000, "snapCount": 100, "preAllocSize": 64}
+# A ZooKeeper whose voter has gone over to another candidate waits initLimit ticks before it follows that one.
+SETTINGS = {**zkfiles.SETTINGS, "tickTime": 2000, "initLimit": 10, "snapCount": 100, "preAllocSize": 64}
 WRITES = 150  # by each writer: enough for several snapshots
 # A member applies what the other two have logged, and may be killed before it has logged that itself.
 SNAPSHOT_AHEAD_OF_LOG = "the snapshot was written while|the older files do not contain its transaction"
