@@ -18,6 +18,7 @@ static struct {
 	int64_t busy_until_us;
 	uint64_t chunk_bytes, entry_bytes; /* that have reached 3 */
 	int64_t heartbeat_wait_ms;         /* the longest, in the queue */
+	uint32_t fresh_wants;              /* times that the driver was asked to begin a transfer */
 } link;
 
 static bool is_on_link(const struct world_message *m) { return m->from == 3 || m->to == 3; }
@@ -69,9 +70,13 @@ static void work(struct world_server *s)
 	while (world_sync(&w, s->id))
 		continue;
 	int64_t due_ms = w.now_ms - (s->id == 3 ? link.write_ms : 0);
-	if (!rt_list_empty(&s->jobs) &&
-		rt_list_entry(s->jobs.next, struct world_job, link)->at_ms <= due_ms)
+	const struct world_job *job = rt_list_empty(&s->jobs)
+					      ? NULL
+					      : rt_list_entry(s->jobs.next, struct world_job, link);
+	if (job != NULL && job->at_ms <= due_ms) {
+		link.fresh_wants += job->kind == WORLD_WANT && job->want.transfer == 0;
 		world_job(&w, s->id);
+	}
 	if (s->wake_ms <= w.now_ms) {
 		world_begin(&w, s->id);
 		world_end(&w, s->id);
@@ -329,6 +334,22 @@ START_TEST(test_a_member_that_keeps_rejecting_its_snapshot_does_not_pin_the_log)
 }
 END_TEST
 
+/* The real driver keeps a snapshot for as long as it is asked for. With _i, the log has moved past it. */
+START_TEST(test_a_rejected_snapshot_is_replaced_once_the_log_no_longer_follows_it)
+{
+	begin_transfer(1024, 4 * MBIT, 20);
+	link.write_ms = 200;
+	for (int64_t end_ms = w.now_ms + PATIENCE_MS; link.chunk_bytes == 0; run_for(1))
+		ck_assert_int_lt(w.now_ms, end_ms);
+	write_entries(1);
+	run_for(100);
+	world_save(&w, 1, _i ? 0 : 1);
+	link.fresh_wants = 0;
+	reject_snapshot();
+	ck_assert_uint_eq(link.fresh_wants, _i);
+}
+END_TEST
+
 /* The first message takes two seconds, or twenty heartbeats. */
 START_TEST(test_a_probe_carries_its_entries_once)
 {
@@ -362,6 +383,8 @@ int main(void)
 	tcase_add_loop_test(t, test_the_log_is_pinned_while_the_member_loads_its_snapshot, 0, 2);
 	tcase_add_loop_test(
 		t, test_a_member_that_keeps_rejecting_its_snapshot_does_not_pin_the_log, 0, 2);
+	tcase_add_loop_test(
+		t, test_a_rejected_snapshot_is_replaced_once_the_log_no_longer_follows_it, 0, 2);
 	tcase_add_test(t, test_a_probe_carries_its_entries_once);
 	suite_add_tcase(s, t);
 	return unit_run(s);
