@@ -94,7 +94,8 @@ def change_leader(servers, load):
 
 
 def record(options):
-    settings = {**zkfiles.SETTINGS, "tickTime": 2000, "snapCount": 600, "preAllocSize": 16, "reconfigEnabled": "true",
+    settings = {**zkfiles.SETTINGS, "tickTime": 2000, "initLimit": 10, "snapCount": 600, "preAllocSize": 16,
+                "reconfigEnabled": "true",
                 "authProvider.1": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
                 **dict(pair.split("=", 1) for pair in options.set)}
     with contextlib.ExitStack() as stack:
