@@ -62,7 +62,12 @@ enum pando_result {
 	PANDO_WRONG_TIME = -2012,  /* a setting after the start, or a request before it */
 	PANDO_BAD_ANSWER = -2013,  /* a malformed reply, or node data in the wrong format */
 	PANDO_SYSTEM = -2014,      /* the operating system refused a thread or a descriptor */
-	PANDO_TLS_FAILED = -2015   /* see pando_set_tls; pando_trouble says why */
+	PANDO_TLS_FAILED = -2015,  /* see pando_set_tls; pando_trouble says why */
+
+	/* of libpando-recipes */
+	PANDO_INTERRUPTED = -2016,       /* by pando_grant_interrupt */
+	PANDO_NOT_HELD = -2017,          /* a fenced write was not applied */
+	PANDO_SEQUENCE_EXHAUSTED = -2018 /* ZooKeeper's counter for the directory is at its end */
 };
 
 /* What a node has beside its data and its ACL. */
