@@ -74,6 +74,7 @@ struct change_key {
 	struct rt_blob *before;
 	struct rt_blob *after;
 	int64_t lock_index; /* afterwards, for the state file */
+	uint32_t more_keys; /* that follow, and for which its line in the audit log stands too */
 };
 
 /* The whole node after the change, or as it was, of a deleted one. */
@@ -81,6 +82,7 @@ struct change_node {
 	struct rt_slice path; /* null in a CHANGE_STAT, which nobody watches */
 	struct rt_slice name; /* last part of the path; empty for the root */
 	bool name_in_data; /* it stands in the memory of the data, behind them, and lives as long */
+	bool is_summarised; /* the audit log has no line for it: see change_key.more_keys */
 	uint8_t keyspace; /* 1 + the id of the keyspace that it is part of; 0 for none */
 	int64_t id;
 	int64_t parent_id;    /* 0 for the root */
