@@ -72,13 +72,15 @@ void grant_moved(struct pando_grant *g, int64_t fence, const char *node)
 	pthread_mutex_unlock(&g->mutex);
 }
 
-/* With a grace period the session's time can run out on a connection that seems well, so the timer always runs. */
+/* G1. The session's time can run out on a connection that seems well, so the timer always runs. A reconnect can
+ * shorten that time, and tells nobody until its login is over, so meanwhile the timer looks more often. */
 static void watch_lease(struct pando_grant *g)
 {
-	if (g->phase == GRANT_HELD && pando_session_grace(g->client) > 0)
-		pando_timer_start(g->timer, pando_session_left(g->client));
-	else
-		pando_timer_stop(g->timer);
+	enum { RECHECK_MS = 500 };
+	int64_t left_ms = pando_session_left(g->client);
+	bool may_shrink = pando_state(g->client) == PANDO_STATE_SUSPENDED;
+	if (g->phase == GRANT_HELD)
+		pando_timer_start(g->timer, may_shrink && left_ms > RECHECK_MS ? RECHECK_MS : left_ms);
 }
 
 /* --- news from the kinds ---------------------------------------------------------------------- */
@@ -137,20 +139,19 @@ static void time_over(struct pando *c, void *arg)
 	struct pando_grant *g = arg;
 	if (g->phase != GRANT_HELD)
 		return;
-	int64_t left_ms = pando_session_left(c);
-	if (left_ms > 0) {
-		pando_timer_start(g->timer, left_ms);
+	if (pando_session_left(c) > 0) {
+		watch_lease(g);
 		return;
 	}
 	g->kind->drop(g); /* G1: also when the session turns out to live */
 	grant_lost(g, PANDO_SESSION_EXPIRED);
 }
 
-static void in_doubt(struct pando *c, struct pando_grant *g)
+static void in_doubt(struct pando_grant *g)
 {
 	if (g->phase != GRANT_HELD)
 		return;
-	pando_timer_start(g->timer, pando_session_left(c));
+	watch_lease(g);
 	tell(g, PANDO_GRANT_DOUBT);
 }
 
@@ -176,7 +177,7 @@ static void state_changed(struct pando *c, enum pando_state state, void *arg)
 	case PANDO_STATE_CONNECTED:
 		break;
 	case PANDO_STATE_SUSPENDED:
-		in_doubt(c, g);
+		in_doubt(g);
 		break;
 	case PANDO_STATE_RECONNECTED:
 		watch_lease(g);

@@ -526,10 +526,11 @@ static bool serve(struct cl *cl)
 void cl_received(struct cl *cl, size_t bytes, int64_t now_ms)
 {
 	struct cl_in *in = &cl->in;
-	cl->now_ms = cl->heard_ms = now_ms;
+	cl->now_ms = now_ms;
 	in->len += bytes;
 	ASSERT(in->len < in->cap);
 	uint32_t link = cl->link.id;
+	bool was_live = cl->phase == CL_LIVE;
 	bool good = serve(cl);
 	if (cl->over || cl->link.id != link)
 		return;
@@ -538,6 +539,10 @@ void cl_received(struct cl *cl, size_t bytes, int64_t now_ms)
 							 : "malformed reply");
 		return;
 	}
+	/* Events do not show that the server hears us. But bytes that end within a frame are a
+	 * backlog, and the answer may be waiting behind it. */
+	if (in->at < in->len || in->skip > 0 || !was_live)
+		cl->heard_ms = now_ms;
 	if (in->at > 0) {
 		memmove(in->p, in->p + in->at, in->len - in->at);
 		in->len -= in->at;

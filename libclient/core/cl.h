@@ -144,6 +144,8 @@ int32_t cl_session_timeout_ms(const struct cl *cl);
 int32_t cl_session_grace_ms(const struct cl *cl);
 /* When the session may be over, on the clock of now_ms. */
 int64_t cl_session_until_ms(const struct cl *cl);
+/* That time less a safety margin: the end of pando_session_left. */
+int64_t cl_session_safe_until_ms(const struct cl *cl);
 unsigned cl_features(const struct cl *cl);
 /* Only on the machine's thread. */
 void cl_session_passwd(const struct cl *cl, uint8_t *ret_passwd);

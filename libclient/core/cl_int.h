@@ -293,6 +293,7 @@ struct cl_login {
 };
 
 struct cl_lease {
+	int64_t safe_until_ms;
 	int32_t grace_ms;  /* in force with this server, or the last one; 0 for none */
 	bool announced;    /* a ping on this connection has carried it */
 	bool leaving;      /* the last ping takes it back */
@@ -335,7 +336,7 @@ struct cl {
 
 	/* the connection */
 	int32_t xid;
-	int64_t heard_ms; /* last bytes received */
+	int64_t heard_ms; /* last sign that requests are being answered */
 	int64_t ping_ms;  /* since when a ping is out, or about to be; 0: none is */
 	uint64_t ping_at; /* how much of this connection was before it */
 	bool want_ping;
@@ -389,6 +390,8 @@ void reply_tell(struct cl *cl, struct cl_request *r, const struct wire_reply_hea
 
 /* cl_lease.c: a handshake has been answered, and timeout and features are set. */
 void lease_begin(struct cl *cl, bool same_session);
+/* The session is over. */
+void lease_end(struct cl *cl);
 /* The grace period if one is in force, else the session timeout. */
 int32_t lease_length_ms(const struct cl *cl);
 /* A request that was sent at that time has been answered; or the ping that is out. */

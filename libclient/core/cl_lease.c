@@ -9,7 +9,7 @@
  *     grace periods has given before a move, has to run down first: the program may be relying on it */
 #include "libclient/core/cl_int.h"
 
-enum { DOUBLINGS_MAX = 16, BACKOFF_MIN_MS = 100 };
+enum { DOUBLINGS_MAX = 16, BACKOFF_MIN_MS = 100, NOTICE_MAX_MS = 100 };
 _Static_assert(CL_GRACE_MS_MIN == WIRE_GRACE_MS_MIN, "the client asks for what servers accept");
 
 int32_t cl_session_grace_ms(const struct cl *cl)
@@ -22,10 +22,26 @@ int32_t lease_length_ms(const struct cl *cl)
 	return cl->lease.grace_ms != 0 ? cl->lease.grace_ms : cl->timeout_ms;
 }
 
+int64_t cl_session_safe_until_ms(const struct cl *cl)
+{
+	return __atomic_load_n(&cl->lease.safe_until_ms, __ATOMIC_RELAXED);
+}
+
+/* A holder must have heard of its loss by the time a server can act. So the program's lease ends early: by 1 % for
+ * clocks that run at different rates, and by some time for its thread to be scheduled. */
+static void set_lease(struct cl *cl, int64_t from_ms, int32_t length_ms)
+{
+	int32_t notice_ms = length_ms / 20 < NOTICE_MAX_MS ? length_ms / 20 : NOTICE_MAX_MS;
+	atomic_set64(&cl->until_ms, from_ms + length_ms);
+	atomic_set64(&cl->lease.safe_until_ms, cl->until_ms - length_ms / 100 - notice_ms);
+}
+
+void lease_end(struct cl *cl) { set_lease(cl, 0, 0); }
+
 void lease_extend(struct cl *cl, int64_t sent_ms)
 {
 	if (sent_ms + lease_length_ms(cl) > cl->until_ms)
-		atomic_set64(&cl->until_ms, sent_ms + lease_length_ms(cl));
+		set_lease(cl, sent_ms, lease_length_ms(cl));
 }
 
 void lease_begin(struct cl *cl, bool same_session)
@@ -34,9 +50,9 @@ void lease_begin(struct cl *cl, bool same_session)
 	__atomic_store_n(&cl->lease.grace_ms, usable ? cl->config.grace_ms : 0, __ATOMIC_RELAXED);
 	cl->lease.announced = false;
 	/* What is left of the lease stays, unless this server has granted a shorter timeout than the last. */
-	int64_t most_ms = cl->spoke_ms + (same_session ? cl->timeout_ms : lease_length_ms(cl));
-	if (cl->until_ms > most_ms)
-		atomic_set64(&cl->until_ms, most_ms);
+	int32_t most_ms = (same_session ? cl->timeout_ms : lease_length_ms(cl));
+	if (cl->until_ms > cl->spoke_ms + most_ms)
+		set_lease(cl, cl->spoke_ms, most_ms);
 	lease_extend(cl, cl->spoke_ms);
 }
 

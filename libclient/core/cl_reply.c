@@ -418,7 +418,8 @@ static void note_answer(
 		cl->last_zxid = h->zxid;
 	if (h->zxid > cl->reply_zxid)
 		cl->reply_zxid = h->zxid;
-	lease_extend(cl, r->sent_ms);
+	if (h->err != PANDO_SESSION_EXPIRED && h->err != PANDO_SESSION_MOVED)
+		lease_extend(cl, r->sent_ms);
 	cl->failures = 0;
 	if (r->op != WIRE_OP_AUTH)
 		cl->sessions_ended = 0;
@@ -484,6 +485,7 @@ bool reply_take(struct cl *cl, uint8_t *frame, size_t len)
 		watch_event(cl, &h, &reader);
 		return !reader.bad;
 	}
+	cl->heard_ms = cl->now_ms;
 	if (h.xid == WIRE_XID_PING)
 		return take_pong(cl);
 	if (take_sync(cl, &h))

@@ -197,7 +197,7 @@ void session_stop(struct cl *cl, int why)
 	cl->stopped = why;
 	cl->link.id++;
 	cl->link.wanted = cl->link.probe = false;
-	atomic_set64(&cl->until_ms, 0);
+	lease_end(cl);
 	struct rt_list *lists[] = { &cl->first, &cl->later, &cl->sent, &cl->waiting, &cl->waiters };
 	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
 		rt_list_each (lists[i], l, next)
@@ -232,7 +232,7 @@ void session_ended(struct cl *cl)
 		rt_list_append(r->op == WIRE_OP_AUTH ? &cl->identities : &s->requests, l);
 	}
 	atomic_set64(&cl->session_id, 0);
-	atomic_set64(&cl->until_ms, 0);
+	lease_end(cl);
 	cl->writable_once = false;
 	session_tell(cl, PANDO_STATE_EXPIRED);
 	if (!cl->over)

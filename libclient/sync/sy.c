@@ -487,7 +487,7 @@ int64_t pando_session_left(struct pando *c)
 {
 	if (handle_check(c) != 0 || c->cl == NULL)
 		return 0;
-	int64_t left = cl_session_until_ms(c->cl) - lp_now_ms();
+	int64_t left = cl_session_safe_until_ms(c->cl) - lp_now_ms();
 	return left > 0 ? left : 0;
 }
 

@@ -39,6 +39,11 @@ test('client-rolling', debian_python, args: [files('test_rolling.py')],
   env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_CLIENT_STEADY': client_steady_exe.full_path()},
   depends: [pandod_exe, client_steady_exe], suite: ['fast', 'client'], timeout: 600)
 
+# Holders on connections that seem well.
+client_holder_exe = executable('client_holder', 'holder.c', dependencies: recipes_dep, build_by_default: false)
+test('client-lease', debian_python, args: [files('test_lease.py'), client_holder_exe], env: client_env,
+  depends: pandod_exe, suite: ['fast', 'client'], timeout: 600)
+
 test('client-exports', python, suite: ['fast', 'client'],
   args: [files('test_exports.py', '../../libclient/libpando.map'), client_lib,
     files('../../libclient/include/pando/pando.h', '../../libclient/include/pando/history.h')])

@@ -301,7 +301,7 @@ SERVER_DEFECTS = [
     ("grace: it cuts an older server's promise short", "libclient/core/cl_lease.c",
      "(same_session ? cl->timeout_ms : lease_length_ms(cl))", "lease_length_ms(cl)"),
     ("grace: a holder notices its end only while disconnected", "recipes/grant.c",
-     "g->phase == GRANT_HELD && pando_session_grace(g->client) > 0", "false"),
+     "	g->times = 1;\n	watch_lease(g);", "	g->times = 1;"),
     ("grace: a lost lock's node stays in a session that survives", "recipes/grant.c",
      "	g->kind->drop(g); /* G1: also when the session turns out to live */", "	g->kind->expired(g);"),
     ("keys: a read does not wait for the leader", "daemon/server/srv_keys.c",

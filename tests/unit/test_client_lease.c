@@ -1,0 +1,64 @@
+/* What renews the client's lease on its session, and what makes it leave a server. */
+#include "tests/unit/unit.h"
+
+#include "tests/lib/client_peer.h"
+
+#define TIMEOUT 9000 /* of client_peer */
+
+static const struct rt_slice nothing;
+static struct peer *p;
+
+static void begin(void) { p = peer_new(NULL); }
+static void end(void) { peer_free(p); }
+static int64_t left_ms(void) { return cl_session_until_ms(p->cl) - p->now_ms; }
+
+static void answer_a_read(int32_t err)
+{
+	struct cl_request *r;
+	ck_assert_int_eq(cl_make_read(cl_config(p->cl), CL_EXISTS, "/a", NULL, &r), 0);
+	cl_request_set(r, PANDO_FOREVER, NULL, NULL);
+	ck_assert_int_eq(cl_submit(p->cl, r, false, p->now_ms), 0);
+	peer_reply(p, peer_expect(p, WIRE_OP_EXISTS).xid, err, nothing);
+}
+
+START_TEST(test_the_program_is_promised_less_than_the_timeout)
+{
+	peer_accept(p, 7, 0);
+	ck_assert_int_eq(cl_session_safe_until_ms(p->cl) - p->now_ms, TIMEOUT - 90 - 100);
+}
+END_TEST
+
+START_TEST(test_events_do_not_keep_the_client_at_a_server_that_cannot_hear_it)
+{
+	peer_accept(p, 7, 0);
+	while (left_ms() > TIMEOUT / 3) {
+		peer_event(p, p->zxid++, WIRE_EVENT_DATA_CHANGED, "/a");
+		peer_advance(p, 100);
+	}
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_SUSPENDED);
+}
+END_TEST
+
+START_TEST(test_a_reply_that_denies_the_session_does_not_renew_it)
+{
+	peer_accept(p, 7, 0);
+	peer_advance(p, 1000);
+	answer_a_read(PANDO_SESSION_EXPIRED);
+	answer_a_read(PANDO_SESSION_MOVED);
+	ck_assert_int_eq(left_ms(), TIMEOUT - 1000);
+	answer_a_read(PANDO_NO_NODE);
+	ck_assert_int_eq(left_ms(), TIMEOUT);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *s = suite_create("the client's lease");
+	TCase *t = tcase_create("lease");
+	suite_add_tcase(s, t);
+	tcase_add_checked_fixture(t, begin, end);
+	tcase_add_test(t, test_the_program_is_promised_less_than_the_timeout);
+	tcase_add_test(t, test_events_do_not_keep_the_client_at_a_server_that_cannot_hear_it);
+	tcase_add_test(t, test_a_reply_that_denies_the_session_does_not_renew_it);
+	return unit_run(s);
+}
