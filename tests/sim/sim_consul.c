@@ -471,7 +471,7 @@ static void take_read(struct sim_client *c, int64_t revision, struct rt_reader *
 void consul_take_answer(struct sim_client *c, int64_t zxid, struct rt_reader *r)
 {
 	int32_t op = c->consul->request.op;
-	struct keys_header h;
+	struct keys_header h = { 0 };
 	require(c, keys_header_decode(r, &h) == 0, "an answer has no header");
 	c->answered++;
 	/* A read gives up if the member keeps forgetting the revision at which it began. */
@@ -494,8 +494,8 @@ void consul_take_answer(struct sim_client *c, int64_t zxid, struct rt_reader *r)
 void consul_take_notice(struct sim_client *c, struct rt_reader *r)
 {
 	struct wait *w = &c->consul->wait;
-	struct keys_header h;
-	struct keys_notice notice;
+	struct keys_header h = { 0 };
+	struct keys_notice notice = { 0 };
 	require(c, keys_header_decode(r, &h) == 0 && keys_notice_decode(r, &notice) == 0,
 		"a malformed notice");
 	require(c, w->phase == WAIT_OPEN && notice.id == w->id, "a notice, but no query waits");

@@ -333,7 +333,7 @@ void consul_check_entry(struct sim *sim, int64_t zxid)
 	struct consul_model *m = sim->check.consul;
 	const struct model_entry *e = model_entry(&sim->check.model, zxid);
 	struct rt_reader r = rt_reader_of(e->payload, DISK_ENTRY_HEADER_BYTES);
-	struct disk_entry_header h;
+	struct disk_entry_header h = { 0 };
 	decoded(disk_entry_header_decode(&r, &h));
 	m->clock_steps += (h.flags & DISK_ENTRY_FLAG_CLOCK_STEP) != 0;
 
