@@ -10,15 +10,22 @@
 #include <string.h>
 
 #define COUNT_BYTES 4u
+#define PROBE_MS 50
 
 struct semaphore {
 	struct pando_grant grant;
 	int fixed; /* leases; 0: those of the node */
 	char *count_path;
 	struct pando_watch *count_watch;
-	struct rc_calls calls; /* for the count */
+	struct rc_calls calls; /* for the count and the probes */
 	struct rc_claim gate;
 	struct rc_claim lease;
+	struct {
+		struct pando_timer *timer;
+		bool running;
+		int32_t cversion; /* of the leases' directory, */
+		int unchanged_ms; /* and for how long it has been that */
+	} probe;
 	bool done;
 };
 
@@ -34,6 +41,65 @@ static void fail(struct semaphore *s, int result)
 {
 	s->grant.kind->drop(&s->grant);
 	grant_failed(&s->grant, result);
+}
+
+/* NULL if the reply is of no interest. */
+static struct semaphore *answered(void *arg, const struct pando_reply *reply)
+{
+	struct semaphore *s = arg;
+	if (rc_answered(&s->calls))
+		return reply->result != PANDO_CLOSED ? s : NULL;
+	if (quiet(s))
+		grant_quiet(&s->grant);
+	return NULL;
+}
+
+static void forget_requests(struct semaphore *s)
+{
+	rc_forget(&s->calls);
+	pando_timer_stop(s->probe.timer);
+	s->probe.running = false;
+}
+
+/* --- a try that finds the gate taken ---------------------------------------------------------- */
+
+/* While leases are free, those ahead only pass through the gate, so a try waits for them. Going round the gate would
+ * overtake waiters and hand out fencing tokens out of order. The try fails once the leases are all taken, or have not
+ * changed for a tenth of the session timeout: the gate's holder may have died. */
+static void probe_seen(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	struct semaphore *s = answered(arg, reply);
+	if (s == NULL)
+		return;
+	bool exists = reply->result == PANDO_OK;
+	if (exists && reply->stat->cversion != s->probe.cversion) {
+		s->probe.cversion = reply->stat->cversion;
+		s->probe.unchanged_ms = 0;
+	}
+	s->probe.unchanged_ms += PROBE_MS;
+	if ((exists && (size_t)reply->stat->num_children >= s->lease.room) ||
+		s->probe.unchanged_ms > pando_session_timeout(c) / 10)
+		fail(s, PANDO_TIMED_OUT);
+	else
+		pando_timer_start(s->probe.timer, PROBE_MS);
+}
+
+static void probe_leases(struct semaphore *s)
+{
+	int rc = pando_exists_async(
+		s->grant.client, s->lease.dir, NULL, PANDO_FOREVER, probe_seen, s);
+	if (rc_asked(&s->calls, rc) != PANDO_OK)
+		fail(s, rc);
+}
+
+static void gate_waits(struct rc_claim *k)
+{
+	struct semaphore *s = k->owner;
+	if (!s->lease.only_now || s->probe.running)
+		return;
+	s->probe.running = true;
+	s->probe.unchanged_ms = 0;
+	pando_timer_start(s->probe.timer, 0);
 }
 
 /* --- how many --------------------------------------------------------------------------------- */
@@ -58,16 +124,22 @@ static size_t count_in(const struct pando_reply *reply)
 	return (size_t)b[0] << 24 | (size_t)b[1] << 16 | (size_t)b[2] << 8 | b[3];
 }
 
+static void count_known(struct semaphore *s, size_t room)
+{
+	s->lease.room = room;
+	if (s->probe.running)
+		probe_leases(s);
+	else if (s->lease.phase == RC_IDLE)
+		rc_claim_ask(&s->lease);
+	else
+		rc_claim_look(&s->lease);
+}
+
 static void count_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	(void)c;
-	struct semaphore *s = arg;
-	if (!rc_answered(&s->calls)) {
-		if (quiet(s))
-			grant_quiet(&s->grant);
-		return;
-	}
-	if (reply->result == PANDO_CLOSED || s->lease.phase == RC_HELD)
+	struct semaphore *s = answered(arg, reply);
+	if (s == NULL || s->lease.phase == RC_HELD)
 		return;
 	size_t room = reply->result == PANDO_OK ? count_in(reply) : 0;
 	if (room == 0) {
@@ -75,20 +147,22 @@ static void count_seen(struct pando *c, const struct pando_reply *reply, void *a
 		fail(s, reply->result == PANDO_OK ? PANDO_BAD_ANSWER : reply->result);
 		return;
 	}
-	s->lease.room = room;
-	if (s->lease.phase == RC_IDLE)
-		rc_claim_ask(&s->lease);
-	else
-		rc_claim_look(&s->lease);
+	count_known(s, room);
 }
 
 static void count_ask(struct semaphore *s)
 {
+	if (s->fixed > 0) {
+		count_known(s, (size_t)s->fixed);
+		return;
+	}
 	int rc = pando_get_async(
 		s->grant.client, s->count_path, s->count_watch, PANDO_FOREVER, count_seen, s);
 	if (rc_asked(&s->calls, rc) != PANDO_OK)
 		fail(s, rc);
 }
+
+static void probe_due(struct pando *c, void *arg) { count_ask(arg); }
 
 /* --- the gate, then the lease ----------------------------------------------------------------- */
 
@@ -97,15 +171,11 @@ static void gate_news(struct rc_claim *k, enum rc_news news, int result)
 	struct semaphore *s = k->owner;
 	switch (news) {
 	case RC_TAKEN:
-		if (s->fixed > 0) {
-			s->lease.room = (size_t)s->fixed;
-			rc_claim_ask(&s->lease);
-		} else {
-			count_ask(s);
-		}
+		forget_requests(s);
+		count_ask(s);
 		break;
 	case RC_LOST: /* somebody deleted it: stand in the line again, with all that belongs to it */
-		rc_forget(&s->calls);
+		forget_requests(s);
 		rc_claim_drop(&s->lease);
 		rc_claim_ask(k);
 		break;
@@ -145,7 +215,6 @@ static void lease_news(struct rc_claim *k, enum rc_news news, int result)
 static void semaphore_ask(struct pando_grant *g)
 {
 	struct semaphore *s = semaphore_of(g);
-	s->gate.only_now = g->only_now;
 	s->lease.only_now = g->only_now;
 	rc_claim_ask(&s->gate);
 }
@@ -153,7 +222,7 @@ static void semaphore_ask(struct pando_grant *g)
 static void semaphore_drop(struct pando_grant *g)
 {
 	struct semaphore *s = semaphore_of(g);
-	rc_forget(&s->calls);
+	forget_requests(s);
 	rc_claim_drop(&s->lease);
 	rc_claim_drop(&s->gate);
 }
@@ -161,7 +230,7 @@ static void semaphore_drop(struct pando_grant *g)
 static void semaphore_expired(struct pando_grant *g)
 {
 	struct semaphore *s = semaphore_of(g);
-	rc_forget(&s->calls);
+	forget_requests(s);
 	rc_claim_expired(&s->lease);
 	rc_claim_expired(&s->gate);
 }
@@ -172,6 +241,7 @@ static bool semaphore_done(struct pando_grant *g)
 	rc_claim_done(&s->lease);
 	rc_claim_done(&s->gate);
 	pando_watch_free(s->count_watch);
+	pando_timer_free(s->probe.timer);
 	free(s->count_path);
 	s->done = true;
 	return quiet(s);
@@ -197,13 +267,15 @@ struct pando_grant *pando_semaphore_new(
 	s->fixed = leases;
 	s->count_path = rc_join(path, "count");
 	s->count_watch = pando_watch_new(c, count_event, s);
+	s->probe.timer = pando_timer_new(c, probe_due, s);
 	char *gate = rc_join(path, "locks"), *room = rc_join(path, "leases");
 	bool good = s->count_path != NULL && s->count_watch != NULL && gate != NULL &&
-		    room != NULL &&
+		    room != NULL && s->probe.timer != NULL &&
 		    grant_claim_init(&s->grant, &s->gate, gate, "lock-", gate_news) &&
 		    grant_claim_init(&s->grant, &s->lease, room, "lease-", lease_news);
 	free(gate);
 	free(room);
+	s->gate.waits = gate_waits;
 	s->lease.twin = &s->gate;
 	if (good)
 		return &s->grant;

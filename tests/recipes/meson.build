@@ -9,8 +9,10 @@ recipes_refused_exe = executable('recipes_refused', 'refused.c', dependencies: [
   include_directories: root_inc, build_by_default: false)
 recipes_secrets_exe = executable('recipes_secrets', 'secrets.c', dependencies: [recipes_dep, threads_dep],
   include_directories: root_inc, build_by_default: false)
+recipes_semaphore_exe = executable('recipes_semaphore', 'semaphore.c', dependencies: [recipes_dep, threads_dep],
+  include_directories: root_inc, build_by_default: false)
 recipes_calls = [files('../client/test_calls.py'), recipes_exe, recipes_trouble_exe, recipes_mutex_exe,
-  recipes_refused_exe, recipes_secrets_exe]
+  recipes_refused_exe, recipes_secrets_exe, recipes_semaphore_exe]
 recipes_env = environment({'PANDO_PANDOD': pandod_exe.full_path()})
 test('recipes', debian_python, args: recipes_calls, env: recipes_env, depends: pandod_exe,
   suite: ['fast', 'recipes', 'tsan'], timeout: 900)

@@ -145,8 +145,8 @@ int pando_grant_ask_now(struct pando_grant *grant);
 int pando_grant_take(struct pando_grant *grant, int timeout_ms);
 
 /* Takes it if nobody else has it or stands before it; waits for the server's answer only.
- * PANDO_TIMED_OUT: not now. Of a semaphore that is also the answer while another is just taking a
- * lease. */
+ * PANDO_TIMED_OUT: not now. A semaphore with free leases also waits for those who are just taking
+ * one, unless they stall for a tenth of the session timeout. */
 int pando_grant_try(struct pando_grant *grant);
 
 /* Taking turns: takes it, calls work, gives it back and stands behind all others again, until work
