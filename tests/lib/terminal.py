@@ -18,6 +18,7 @@ class Terminal:
         self.pid, self.fd = pty.fork()
         if self.pid == 0:
             os.execve(args[0], args, env)
+        os.set_inheritable(self.fd, False)
         self.text = ""
 
     def expect(self, pattern):

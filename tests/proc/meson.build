@@ -103,7 +103,7 @@ test('release', debian_python, args: [files('test_release.py')], env: tool_env, 
   suite: ['fast', 'proc'], timeout: 600)
 test('shell', debian_python, args: [files('test_shell.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc'], timeout: 600)
-foreach name, suites : {'config_import': [], 'config_prune': ['big'], 'copy': ['big'], 'past_secrets': [],
+foreach name, suites : {'config_import': [], 'config_prune': ['big'], 'copy': ['big'], 'past_secrets': [], 'prompt': [],
     'lock_safety': ['big'], 'secrets': [], 'secrets_at_rest': ['big'],
     'zkcli_habits': ['big']}
   test(name.replace('_', '-'), debian_python, args: [files('test_@0@.py'.format(name))], env: tool_env,

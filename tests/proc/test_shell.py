@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """pando shell as somebody uses it: on a terminal, with Tab, Ctrl-C, changes that are told while a line is being typed,
-and a server that comes back. And the completion of bash."""
+and a server that comes back."""
 
 import os
 import pathlib
@@ -207,29 +207,11 @@ def lines(t, server):
     t.eq(term.wait(), 143, "top is told to end")
 
 
-def bash(t, server):
-    with server.client() as client:
-        client.must("create", "/complete", b"")
-        client.must("create", "/complete/me", b"")
-        client.must("create", "/equal", b"")
-        client.must("create", "/equal/a=b=", b"")
-    env = dict(os.environ, PANDO_SERVERS=server.hosts, TOOL=TOOL)
-    file = os.path.join(pandotest.ROOT, "tools", "pando", "cli", "pando.bash")
-    for words, want in [(["cre"], "create"), (["acl", "g"], "get"), (["ls", "--rec"], "--recursive"),
-                        (["get", "/compl"], "/complete/"), (["-o", "json", "stat", "/complete/"], "/complete/me"),
-                        (["get", "/equal/"], "/equal/a=b="), (["get", "/equal/a="], "b=")]:
-        line = 'source "$0"; COMP_WORDBREAKS=" =:"; ' \
-               'COMP_WORDS=("$TOOL" "$@"); COMP_CWORD=$#; _pando 2>/dev/null; echo "${COMPREPLY[*]}"'
-        done = subprocess.run(["bash", "--norc", "-c", line, file] + words, env=env, stdout=subprocess.PIPE,
-                              timeout=PATIENCE, check=False)
-        t.eq(done.stdout.decode().strip(), want, "pando %s<Tab>" % " ".join(words))
-
-
 def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
     with runner.server() as server:
-        for test in terminal, script, reads_on, connects, one_line, nobody_answers, lines, bash, relative_paths:
+        for test in terminal, script, reads_on, connects, one_line, nobody_answers, lines, relative_paths:
             runner.run(test.__name__, test, server)
     runner.finish()
 

@@ -203,7 +203,7 @@ static int take(struct job *j)
 	if (j->path == NULL && a->out.terminal)
 		return app_fail(
 			a, USAGE, "a backup is binary; name a file, or redirect the output");
-	app_catch(a); /* so that Ctrl-C removes the temporary file */
+	app_catch(); /* so that Ctrl-C removes the temporary file */
 	for (int attempts = 1;; attempts++) {
 		int r = attempt(j, j->path != NULL && attempts < ATTEMPTS);
 		if (r != START_OVER)

@@ -150,7 +150,7 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 	*ret_n = n;
 	struct tls_config *tls = NULL;
 	int r = tls_options_load(a, &tls);
-	app_catch(a);
+	app_catch();
 	for (int i = 0, at = 0; i < n; i++) {
 		int len = (int)strcspn(a->servers + at, ",/");
 		snprintf(fs[i].server, sizeof fs[i].server, "%.*s", len, a->servers + at);

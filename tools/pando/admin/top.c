@@ -11,6 +11,7 @@
 #include "tools/pando/admin/four.h"
 #include "tools/pando/admin/health.h"
 #include "tools/pando/admin/top_roles.h"
+#include "tools/pando/cli/tty.h"
 
 #define MIN_CLIENT_ROWS 5
 
@@ -240,6 +241,8 @@ static bool pause_for(int64_t ms, bool keys)
 	for (int64_t left = ms; left > 0 && !app_interrupted(); left = end - app_now()) {
 		struct pollfd in = { .fd = keys ? STDIN_FILENO : -1, .events = POLLIN };
 		char key;
+		if (keys && tty_needs_redraw())
+			return true;
 		if (poll(&in, 1, (int)left) > 0) {
 			if (read(STDIN_FILENO, &key, 1) != 1)
 				keys = false;
@@ -294,16 +297,13 @@ int top(struct app *a, const struct call *c)
 		raw = old;
 		raw.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
 		tcsetattr(STDIN_FILENO, TCSANOW, &raw);
-		out_control(&a->out,
-			"\033[?1049h\033[?25l"); /* a screen of its own, without a cursor */
-		out_wrap(&a->out, false);
+		/* a screen of its own, without a cursor, whose lines do not wrap */
+		tty_begin(&old, "\033[?1049h\033[?25l\033[?7l", "\033[?7h\033[?25h\033[?1049l");
 	}
 	int r = looks(a, delay_ms, count, live);
 	if (live) {
-		out_wrap(&a->out, true);
-		out_control(&a->out, "\033[?25h\033[?1049l");
 		out_flush(&a->out);
-		tcsetattr(STDIN_FILENO, TCSANOW, &old);
+		tty_end();
 	}
 	if (r == OK && app_interrupted())
 		return INTERRUPTED;

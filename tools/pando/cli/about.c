@@ -45,37 +45,12 @@ static int table(struct app *a, const struct call *c)
 	return OK;
 }
 
-/* pando complete -- WORD...: what can take the place of the last word, for the completion of bash. */
-static int complete_(struct app *a, const struct call *c)
-{
-	struct call before;
-	struct candidates found;
-	if (c->rest_n == 0)
-		return OK;
-	const char *word = c->rest[c->rest_n - 1];
-	int n = c->rest_n - 1, used = call_globals(&before, c->rest, n);
-	if (used < 0)
-		return OK;
-	if (used == n && word[0] == '-') {
-		for (const struct opt *o = cmd_globals; o->name != NULL; o++)
-			out_fmt(&a->out, "--%s\n", o->name);
-		return OK;
-	}
-	a->err.fd = -1;
-	if (app_globals(a, &before) != OK)
-		return OK;
-	complete(a, c->rest + used, n - used, word, &found);
-	for (size_t i = 0; i < found.n; i++)
-		out_fmt(&a->out, "%s\n", found.word[i]);
-	candidates_done(&found);
-	return OK;
-}
-
 static const struct cmd cmds[] = {
 	{ "help", "[COMMAND [WORD]]", "list the commands, or show one command's options", NULL,
 		help, CMD_OFFLINE },
 	{ "version", "", "print the version", NULL, version, CMD_OFFLINE },
-	{ "complete", "[-- WORD...]", NULL, NULL, complete_, CMD_OFFLINE },
+	{ "complete", "[-- WORD...]", NULL, NULL, complete_words, CMD_OFFLINE },
+	{ "complete-line", "", NULL, NULL, complete_line, CMD_OFFLINE },
 	{ "command-table", "", NULL, NULL, table, CMD_OFFLINE },
 	{ 0 },
 };

@@ -338,12 +338,10 @@ void app_calm(void) { interrupts = 0; }
 bool app_told_to_end(void) { return told_to_end != 0; }
 int app_stop_signal(void) { return told_to_end; }
 
-void app_catch(const struct app *a)
+void app_catch(void)
 {
 	struct sigaction act = { .sa_handler = on_interrupt };
 	sigaction(SIGINT, &act, NULL);
-	if (a->shell != NULL) /* whose end it is, as usual */
-		return;
 	sigaction(SIGTERM, &act, NULL);
 	struct sigaction hangup;
 	if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) /* nohup */
@@ -499,7 +497,7 @@ int app_open(struct app *a, struct link *l, const char *servers)
 {
 	if (l->client != NULL)
 		return OK;
-	app_catch(a);
+	app_catch();
 	size_t len = strlen(servers) + 1;
 	*l = (struct link){ .app = a, .servers = rt_alloc(len), .down_since_ms = app_now() };
 	memcpy(l->servers, servers, len);

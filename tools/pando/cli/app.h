@@ -43,7 +43,7 @@ struct app {
 	struct link main;   /* the servers that -s names */
 	struct link other;  /* a second tree, for commands that copy */
 	struct shell *shell;  /* NULL: no shell */
-	struct lines *script; /* what the shell reads from standard input, or NULL */
+	struct lines *script; /* what the shell has read from standard input, or NULL */
 	char *own_servers;    /* what servers points to after the shell's `connect` */
 	/* The shell's current node. NULL where relative paths are errors: outside it, and in a script before a cd. */
 	char *cwd;
@@ -133,10 +133,10 @@ bool app_readable(int fd);
 int app_stopped(struct app *a, int status);
 
 /* Whether Ctrl-C was pressed, or SIGTERM came, since the last app_calm. Until app_catch they end the process, as
- * usual; then a command ends in order, and nothing of it stays in the tree. In the shell SIGTERM always does. */
+ * usual; then a command ends in order, and nothing of it stays in the tree. SIGHUP counts as SIGTERM. */
 bool app_interrupted(void);
 void app_calm(void);
-void app_catch(const struct app *a);
+void app_catch(void);
 /* Whether it was SIGTERM, or another signal that asks the process to exit, ever; and which one came first. */
 bool app_told_to_end(void);
 int app_stop_signal(void);

@@ -34,6 +34,20 @@ void candidates_done(struct candidates *c)
 	*c = (struct candidates){ 0 };
 }
 
+size_t candidates_common(const struct candidates *c)
+{
+	size_t len = strlen(c->word[0]);
+	for (size_t i = 1; i < c->n; i++) {
+		size_t k = 0;
+		while (k < len && c->word[i][k] == c->word[0][k])
+			k++;
+		len = k;
+	}
+	while (len > 0 && (c->word[0][len] & 0xc0) == 0x80) /* not within a character */
+		len--;
+	return len;
+}
+
 /* Commands that begin with the word; behind "acl" their second words. */
 static void commands(struct app *a, const char *first, const char *word, struct candidates *ret)
 {
@@ -146,6 +160,11 @@ static void nodes(struct app *a, const char *word, struct candidates *ret)
 		ask_free(k);
 	}
 	rt_free(path);
+	/* A relative name that begins with a dash would be taken for an option. */
+	if (word[0] == 0 && ret->n > 0 && ret->word[0][0] == '-') {
+		candidates_done(ret);
+		nodes(a, "./", ret);
+	}
 }
 
 /* A session for bash's completion, if there can be one soon. */
@@ -197,4 +216,90 @@ void complete(struct app *a, char *const *before, int n, const char *word, struc
 	words_done(&own);
 	if (ret->n > 1)
 		qsort(ret->word, ret->n, sizeof *ret->word, by_text);
+}
+
+/* ---- For bash ---- */
+
+/* complete, for words that may begin with global options. */
+static void complete_all(
+	struct app *a, char **before, int n, const char *word, struct candidates *ret)
+{
+	struct call globals;
+	int used = call_globals(&globals, before, n);
+	*ret = (struct candidates){ 0 };
+	a->err.fd = -1;
+	if (used == n && word[0] == '-')
+		options(cmd_globals, word, ret);
+	else if (used >= 0 && app_globals(a, &globals) == OK)
+		complete(a, before + used, n - used, word, ret);
+}
+
+int complete_words(struct app *a, const struct call *c)
+{
+	struct candidates found;
+	if (c->rest_n == 0)
+		return OK;
+	complete_all(a, c->rest, c->rest_n - 1, c->rest[c->rest_n - 1], &found);
+	for (size_t i = 0; i < found.n; i++)
+		out_fmt(&a->out, "%s\n", found.word[i]);
+	candidates_done(&found);
+	return OK;
+}
+
+/* Whether bash gives the character a meaning within that quote, or without one if it is 0. */
+static bool is_special(char c, char quote)
+{
+	const char *specials = quote == '\'' ? "'" : quote == '"' ? "\"\\$`!" : " !\"#$&'()*;<>?[\\]^`{|}~";
+	return c != 0 && strchr(specials, c) != NULL;
+}
+
+/* A special character is escaped outside the quote, which is the one way that works for all of them. */
+static void put_quoted(struct out *o, const char *text, size_t len, char quote)
+{
+	const char mark[] = { quote, 0 };
+	for (size_t i = 0; i < len; i++) {
+		if (is_special(text[i], quote))
+			out_fmt(o, "%s\\%c%s", mark, text[i], mark);
+		else
+			out_char(o, text[i]);
+	}
+}
+
+static void put_endings(struct out *o, const struct candidates *found, const char *word, char quote)
+{
+	size_t typed = strlen(word), same = found->n > 0 ? candidates_common(found) : 0;
+	if (found->n == 0 || same < typed || strncmp(found->word[0], word, typed) != 0)
+		return;
+	bool all_escape = true;
+	for (size_t i = 0; i < found->n; i++) {
+		const char *one = found->word[i];
+		size_t len = strlen(one);
+		all_escape = all_escape && is_special(one[same], quote);
+		put_quoted(o, one + typed, len - typed, quote);
+		/* bash closes the quote, unless the line seems to end with it already */
+		if (found->n == 1 && quote != 0 && is_special(one[len - 1], quote))
+			out_char(o, quote);
+		out_char(o, '\n');
+	}
+	/* bash inserts what all endings have in common, which must not be half of an escape. */
+	if (all_escape) {
+		put_quoted(o, found->word[0] + typed, same - typed, quote);
+		out_char(o, '\n');
+	}
+}
+
+int complete_line(struct app *a, const struct call *c)
+{
+	struct words w;
+	struct candidates found = { 0 };
+	const char *line = getenv("COMP_LINE") ?: "";
+	words_split(&w, line, strlen(line));
+	int before = w.fresh ? w.n : w.n - 1;
+	const char *word = w.fresh ? "" : w.word[before];
+	if (before > 0)
+		complete_all(a, w.word + 1, before - 1, word, &found);
+	put_endings(&a->out, &found, word, w.open);
+	candidates_done(&found);
+	words_done(&w);
+	return OK;
 }

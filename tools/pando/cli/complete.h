@@ -16,4 +16,14 @@ struct candidates {
 void complete(struct app *a, char *const *before, int n, const char *word, struct candidates *ret);
 void candidates_done(struct candidates *c);
 
+/* How many bytes all candidates have in common, in whole characters. There must be one at least. */
+size_t candidates_common(const struct candidates *c);
+
+/* pando complete -- WORD...: prints what can take the place of the last word. */
+int complete_words(struct app *a, const struct call *c);
+
+/* pando complete-line: prints what can be appended to a line of bash, quoted to suit its end. The line is in the
+ * variable COMP_LINE, where other users cannot see its passwords. */
+int complete_line(struct app *a, const struct call *c);
+
 #endif

@@ -1,12 +1,9 @@
 /* The shell: its lines, its prompt, and the commands that only make sense there. */
 #include "tools/pando/cli/shell.h"
 
-#include <ctype.h>
-#include <errno.h>
 #include <histedit.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 #include <wchar.h>
 
@@ -14,17 +11,20 @@
 #include "tools/pando/cli/complete.h"
 #include "tools/pando/cli/cwd.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/keyboard.h"
 #include "tools/pando/cli/lines.h"
+#include "tools/pando/cli/shell_history.h"
+#include "tools/pando/cli/tty.h"
 #include "tools/pando/cli/zkcli.h"
 #include "tools/pando/tree/watching.h"
 
-enum { HISTORY_LINES = 1000, OPT_ZKCLI = OPT_LONG };
+enum { OPT_ZKCLI = OPT_LONG };
 
 struct shell {
 	struct app *app;
 	EditLine *edit; /* NULL: no terminal */
-	History *history;
-	char history_file[1000]; /* "": none */
+	struct keyboard keyboard;
+	struct shell_history history;
 	char prompt[400];
 	bool reading;   /* the prompt is there */
 	bool cancelled; /* Ctrl-C took the line away */
@@ -108,97 +108,68 @@ static int read_character(EditLine *edit, wchar_t *ret)
 {
 	struct shell *sh;
 	el_get(edit, EL_CLIENTDATA, &sh);
-	mbstate_t state = { 0 };
-	for (;;) {
-		while (!app_readable(STDIN_FILENO)) {
-			sh->app->idle = true;
-			int r = app_turn(sh->app, -1, STDIN_FILENO);
-			sh->app->idle = false;
-			if (r == INTERRUPTED) {
-				sh->cancelled = true;
-				return -1;
-			}
-		}
-		char byte;
-		ssize_t n = read(STDIN_FILENO, &byte, 1);
-		if (n < 0 && errno == EINTR)
-			continue;
-		if (n <= 0)
-			return (int)n;
-		size_t len = mbrtowc(ret, &byte, 1, &state);
-		if (len == (size_t)-1) {
-			state = (mbstate_t){ 0 };
-			*ret = L'?';
-			return 1;
-		}
-		if (len != (size_t)-2)
-			return 1;
-	}
+	int r = keyboard_read(&sh->keyboard, ret);
+	sh->cancelled = r == INTERRUPTED;
+	return r == OK ? 1 : sh->cancelled ? -1 : 0;
+}
+
+static void redraw(struct app *a)
+{
+	shell_above(a);
+	out_flush(&a->out);
+	el_resize(a->shell->edit);
+	shell_below(a);
 }
 
 /* ---- Tab ---- */
 
-/* How many bytes all candidates have in common. */
-static size_t common(const struct candidates *c)
-{
-	size_t len = strlen(c->word[0]);
-	for (size_t i = 1; i < c->n; i++) {
-		size_t k = 0;
-		while (k < len && c->word[i][k] == c->word[0][k])
-			k++;
-		len = k;
-	}
-	while (len > 0 && (c->word[0][len] & 0xc0) == 0x80) /* not within a character */
-		len--;
-	return len;
-}
-
 /* Replaces the word that is being typed, typed_len bytes at `typed`, by len bytes of text, in quotes if it needs
- * them. False if it cannot be written. */
-static bool replace_word(EditLine *edit, const char *typed, size_t typed_len, const char *text,
+ * them. */
+static void replace_word(EditLine *edit, const char *typed, size_t typed_len, const char *text,
 	size_t len, bool finished)
 {
-	char *word = rt_calloc(1, len + 1), *quoted = rt_alloc(len + 4);
-	memcpy(word, text, len);
-	int quote = zkcli_quote_for(word);
-	if (quote >= 0) {
-		const char mark[] = { (char)quote, 0 };
-		int characters = 0;
-		for (size_t i = 0; i < typed_len; i++)
-			characters += (typed[i] & 0xc0) != 0x80;
-		snprintf(quoted, len + 4, "%s%s%s%s", mark, word, finished ? mark : "",
-			finished ? " " : "");
-		el_deletestr(edit, characters);
-		el_insertstr(edit, quoted);
-	}
-	rt_free(word);
-	rt_free(quoted);
-	return quote >= 0;
+	struct rt_buf quoted;
+	int characters = 0;
+	for (size_t i = 0; i < typed_len; i++)
+		characters += (typed[i] & 0xc0) != 0x80;
+	rt_buf_init(&quoted, SIZE_MAX);
+	const char *closing = prompt_quote(&quoted, text, len);
+	rt_buf_fmt(&quoted, "%s%s%c", finished ? closing : "", finished ? " " : "", 0);
+	el_deletestr(edit, characters);
+	el_insertstr(edit, (const char *)quoted.p);
+	rt_buf_done(&quoted);
+}
+
+static unsigned char insert_tab(EditLine *edit)
+{
+	return el_insertstr(edit, "\t") == 0 ? CC_REFRESH : CC_ERROR;
 }
 
 static unsigned char on_tab(EditLine *edit, int key)
 {
 	struct shell *sh;
 	el_get(edit, EL_CLIENTDATA, &sh);
+	if (sh->keyboard.was_pasted)
+		return insert_tab(edit);
 	const LineInfo *line = el_line(edit);
 	struct words w;
 	struct candidates c;
 	unsigned char r = CC_REFRESH;
 	size_t typed = (size_t)(line->cursor - line->buffer);
-	zkcli_split(&w, line->buffer, typed);
+	prompt_split(&w, line->buffer, typed);
 	int before = w.fresh ? w.n : w.n - 1;
 	const char *word = w.fresh ? "" : w.word[before];
 	size_t len = strlen(word);
 	complete(sh->app, w.word, before, word, &c);
 	app_calm();
-	size_t same = c.n > 0 ? common(&c) : 0;
+	size_t same = c.n > 0 ? candidates_common(&c) : 0;
 	if (c.n == 0 || same < len) {
-		r = CC_ERROR;
+		/* Not every terminal marks a paste. */
+		bool is_text = (w.open != 0 && word[0] != '/') || app_readable(STDIN_FILENO);
+		r = is_text ? insert_tab(edit) : CC_ERROR;
 	} else if (c.n == 1 || same > len) {
 		bool finished = c.n == 1 && c.word[0][same - 1] != '/';
-		if (!replace_word(
-			    edit, line->buffer + w.last, typed - w.last, c.word[0], same, finished))
-			r = CC_ERROR;
+		replace_word(edit, line->buffer + w.last, typed - w.last, c.word[0], same, finished);
 	} else if (c.partial) {
 		out_str(&sh->app->out, "\ntoo many matches; type more of the name\n");
 		out_flush(&sh->app->out);
@@ -223,71 +194,6 @@ static unsigned char on_tab(EditLine *edit, int key)
 
 /* ---- History ---- */
 
-/* What holds a password is not kept. That includes mistyped commands, and passwords where a hash belongs, so this
- * looks for the schemes anywhere in the line. */
-static bool is_secret(const char *line)
-{
-	static const char *const marks[] = { "addauth", "aclid", "--auth", "pando_auth", "digest",
-		"--encr" };
-	char *bare = rt_alloc(strlen(line) + 1), *to = bare;
-	for (; *line != 0; line++) {
-		if (strchr(" \t'\"\\", *line) == NULL)
-			*to++ = (char)tolower((unsigned char)*line);
-	}
-	*to = 0;
-	bool secret = false;
-	for (size_t i = 0; i < sizeof marks / sizeof marks[0]; i++) {
-		const char *at = strstr(bare, marks[i]);
-		/* a node may well be called digest */
-		secret = secret || (at != NULL && (strcmp(marks[i], "digest") != 0 ||
-							  strchr(at, ':') != NULL));
-	}
-	for (const char *at = bare; (at = strstr(at, "auth:")) != NULL; at++)
-		secret = secret || at[5] != ':'; /* auth::PERMS names nobody */
-	rt_free(bare);
-	return secret;
-}
-
-/* Earlier versions kept some passwords; they go when the file is next saved. */
-static void history_load(struct shell *sh)
-{
-	HistEvent ev, entered;
-	History *saved = history_init();
-	history(saved, &ev, H_SETSIZE, HISTORY_LINES);
-	history(saved, &ev, H_LOAD, sh->history_file);
-	for (int r = history(saved, &ev, H_LAST); r >= 0; r = history(saved, &ev, H_PREV)) {
-		if (!is_secret(ev.str))
-			history(sh->history, &entered, H_ENTER, ev.str);
-	}
-	history_end(saved);
-}
-
-static void history_open(struct shell *sh)
-{
-	const char *file = getenv("PANDO_HISTORY"), *home = getenv("HOME");
-	HistEvent ev;
-	sh->history = history_init();
-	history(sh->history, &ev, H_SETSIZE, HISTORY_LINES);
-	history(sh->history, &ev, H_SETUNIQUE, 1);
-	if (file != NULL)
-		snprintf(sh->history_file, sizeof sh->history_file, "%s", file);
-	else if (home != NULL)
-		snprintf(sh->history_file, sizeof sh->history_file, "%s/.pando_history", home);
-	if (*sh->history_file != 0)
-		history_load(sh);
-}
-
-static void history_close(struct shell *sh)
-{
-	HistEvent ev;
-	mode_t mask = umask(0077);
-	if (*sh->history_file != 0 && history(sh->history, &ev, H_SAVE, sh->history_file) < 0)
-		app_fail(sh->app, FAILED, "cannot write the history to %s: %s", sh->history_file,
-			strerror(errno));
-	umask(mask);
-	history_end(sh->history);
-}
-
 static int show_history(struct app *a, const struct call *c)
 {
 	HistEvent ev;
@@ -295,10 +201,10 @@ static int show_history(struct app *a, const struct call *c)
 		return app_fail(a, USAGE,
 			"only the shell has a command history; for the tree's, see `pando history status`, "
 			"`pando why` and `pando log`");
-	if (a->shell->history == NULL)
+	if (a->shell->history.lines == NULL)
 		return OK;
-	for (int r = history(a->shell->history, &ev, H_LAST); r >= 0;
-		r = history(a->shell->history, &ev, H_PREV))
+	for (int r = history(a->shell->history.lines, &ev, H_LAST); r >= 0;
+		r = history(a->shell->history.lines, &ev, H_PREV))
 		out_fmt(&a->out, "%5d  %.*s\n", ev.num, (int)strcspn(ev.str, "\n"), ev.str);
 	return OK;
 }
@@ -307,7 +213,9 @@ static int show_history(struct app *a, const struct call *c)
 
 void shell_split(const struct app *a, struct words *ret, const char *line, size_t len)
 {
-	if (a->shell != NULL && a->shell->zkcli)
+	if (a->shell != NULL && a->shell->edit != NULL)
+		prompt_split(ret, line, len);
+	else if (a->shell != NULL && a->shell->zkcli)
 		zkcli_split(ret, line, len);
 	else
 		words_split(ret, line, len);
@@ -327,6 +235,10 @@ static void run_line(struct shell *sh, const char *line, size_t len)
 			sh->script->name, (unsigned long long)sh->script->number);
 	if (w.open != 0) {
 		sh->status = app_fail(a, USAGE, "unclosed quote (%c)", w.open);
+	} else if (sh->edit != NULL && memmem(line, len, "\ufffd", 3) != NULL) {
+		sh->status = app_fail(a, USAGE,
+			"not run: the line has bytes that are not UTF-8 text, shown as \ufffd; "
+			"correct it, or give the value with -f FILE");
 	} else if (w.n > 0) {
 		struct call c = { .shell = true };
 		bool json = a->out.json;
@@ -346,17 +258,17 @@ static void run_line(struct shell *sh, const char *line, size_t len)
 static int redo(struct app *a, const struct call *c)
 {
 	struct shell *sh = a->shell;
-	HistEvent ev, at;
+	HistEvent ev;
 	int64_t n;
-	if (!text_number(c->args[0], 0, INT32_MAX, &n) || sh->history == NULL)
+	if (!text_number(c->args[0], 0, INT32_MAX, &n) || sh->history.lines == NULL)
 		return app_fail(a, USAGE, "%s: expected a line number from `history`", c->args[0]);
-	for (int r = history(sh->history, &ev, H_LAST); r >= 0;
-		r = history(sh->history, &ev, H_PREV)) {
+	for (int r = history(sh->history.lines, &ev, H_LAST); r >= 0;
+		r = history(sh->history.lines, &ev, H_PREV)) {
 		if (ev.num != n || strstr(ev.str, "redo") == ev.str)
 			continue;
 		size_t len = strcspn(ev.str, "\n");
 		char *line = strndup(ev.str, len);
-		history(sh->history, &at, H_ENTER, line);
+		shell_history_add(&sh->history, a, line);
 		out_fmt(&a->out, "%s\n", line);
 		run_line(sh, line, len);
 		free(line);
@@ -365,16 +277,39 @@ static int redo(struct app *a, const struct call *c)
 	return app_fail(a, FAILED, "%s: not in the history", c->args[0]);
 }
 
+/* The next line, or NULL at the end of the input and when it is cancelled. */
+static const char *read_line(struct shell *sh, int *ret_len)
+{
+	const char *term = getenv("TERM");
+	struct termios usual;
+	int edits = 0;
+	sh->cancelled = false;
+	tcdrain(STDIN_FILENO); /* waits for the foreground; until then the modes are another program's */
+	if (app_told_to_end() || tcgetattr(STDIN_FILENO, &usual) != 0)
+		return NULL;
+	el_get(sh->edit, EL_EDITMODE, &edits);
+	bool marks = edits != 0 && term != NULL && strcmp(term, "dumb") != 0;
+	el_resize(sh->edit);
+	el_set(sh->edit, EL_PREP_TERM, 1);
+	tty_begin(&usual, marks ? KEYBOARD_MARK_PASTES : "", marks ? KEYBOARD_UNMARK_PASTES : "");
+	sh->reading = true;
+	const char *line = el_gets(sh->edit, ret_len);
+	sh->reading = false;
+	tty_end();
+	return line;
+}
+
 static void from_terminal(struct shell *sh)
 {
 	struct app *a = sh->app;
-	HistEvent ev;
 	sh->edit = el_init("pando", stdin, stdout, stderr);
-	history_open(sh);
+	shell_history_init(&sh->history);
+	keyboard_init(&sh->keyboard, a, redraw);
+	a->script = &sh->keyboard.pasted;
 	el_set(sh->edit, EL_CLIENTDATA, sh);
 	el_set(sh->edit, EL_PROMPT_ESC, prompt, ESCAPE);
 	el_set(sh->edit, EL_EDITOR, "emacs");
-	el_set(sh->edit, EL_HIST, history, sh->history);
+	el_set(sh->edit, EL_HIST, history, sh->history.lines);
 	el_set(sh->edit, EL_ADDFN, "pando-complete", "complete commands and paths", on_tab);
 	el_set(sh->edit, EL_BIND, "^I", "pando-complete", NULL);
 	el_set(sh->edit, EL_BIND, "^R", "em-inc-search-prev", NULL);
@@ -382,12 +317,12 @@ static void from_terminal(struct shell *sh)
 	el_set(sh->edit, EL_GETCFN, read_character);
 	while (!sh->ends) {
 		int len = 0;
-		sh->cancelled = false;
-		sh->reading = true;
+		if (sh->cancelled || app_interrupted())
+			keyboard_discard(&sh->keyboard);
 		app_calm();
-		const char *line = el_gets(sh->edit, &len);
-		sh->reading = false;
-		if (sh->cancelled) {
+		a->doing = NULL;
+		const char *line = read_line(sh, &len);
+		if (sh->cancelled && !app_told_to_end()) {
 			out_str(&a->out, "^C\n");
 			out_flush(&a->out);
 			el_reset(sh->edit);
@@ -397,11 +332,12 @@ static void from_terminal(struct shell *sh)
 			out_str(&a->out, "\n");
 			break;
 		}
-		if (line[strspn(line, " \t\r\n")] != 0 && !is_secret(line))
-			history(sh->history, &ev, H_ENTER, line);
+		shell_history_add(&sh->history, a, line);
 		run_line(sh, line, (size_t)len);
 	}
-	history_close(sh);
+	a->script = NULL;
+	keyboard_done(&sh->keyboard);
+	shell_history_done(&sh->history);
 	el_end(sh->edit);
 	sh->edit = NULL;
 }
@@ -444,7 +380,7 @@ static int shell(struct app *a, const struct call *c)
 	} else {
 		sh.zkcli = true;
 		cwd_set(a, "/");
-		app_catch(a);
+		app_catch();
 		a->doing = NULL;
 		if (app_open(a, &a->main, a->servers) == OK)
 			out_in(&a->out, DIM,

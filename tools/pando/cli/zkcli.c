@@ -7,7 +7,23 @@
 
 static bool is_blank(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
 
-void zkcli_split(struct words *ret, const char *line, size_t len)
+/* The character that a backslash and c stand for within $'...', or 0. */
+static char unescaped(char c)
+{
+	switch (c) {
+	case 'n':
+		return '\n';
+	case 't':
+		return '\t';
+	case '\'':
+	case '\\':
+		return c;
+	default:
+		return 0;
+	}
+}
+
+static void split(struct words *ret, const char *line, size_t len, bool has_dollar_quotes)
 {
 	/* Every word but the last takes at least two characters of the line. */
 	*ret = (struct words){ .fresh = true };
@@ -25,10 +41,16 @@ void zkcli_split(struct words *ret, const char *line, size_t len)
 		ret->last = at;
 		ret->word[ret->n++] = to;
 		char quote = 0;
+		bool escapes = has_dollar_quotes && len - at >= 2 &&
+			       memcmp(line + at, "$'", 2) == 0;
+		at += escapes;
 		if (line[at] == '"' || line[at] == '\'')
 			quote = line[at++];
-		while (at < len && (quote != 0 ? line[at] != quote : !is_blank(line[at])))
+		while (at < len && (quote != 0 ? line[at] != quote : !is_blank(line[at]))) {
 			*to++ = line[at++];
+			if (escapes && to[-1] == '\\' && at < len && unescaped(line[at]) != 0)
+				to[-1] = unescaped(line[at++]);
+		}
 		*to++ = 0;
 		if (at == len)
 			ret->open = quote;
@@ -38,6 +60,9 @@ void zkcli_split(struct words *ret, const char *line, size_t len)
 	if (ret->fresh)
 		ret->last = len;
 }
+
+void zkcli_split(struct words *ret, const char *line, size_t len) { split(ret, line, len, false); }
+void prompt_split(struct words *ret, const char *line, size_t len) { split(ret, line, len, true); }
 
 static bool is_zkcli_command(const char *word)
 {
@@ -64,13 +89,21 @@ bool zkcli_differs(const struct words *words, const char *line, size_t len)
 	return differs;
 }
 
-int zkcli_quote_for(const char *word)
+const char *prompt_quote(struct rt_buf *out, const char *word, size_t len)
 {
-	if (*word != 0 && *word != '"' && *word != '\'' && strpbrk(word, " \t\n\v\f\r") == NULL)
-		return 0;
-	if (strchr(word, '"') == NULL)
-		return '"';
-	return strchr(word, '\'') == NULL ? '\'' : -1;
+	bool is_plain = len > 0 && strchr("\"'$", *word) == NULL;
+	for (size_t i = 0; i < len; i++)
+		is_plain = is_plain && !is_blank(word[i]);
+	const char *quote = memchr(word, '"', len) == NULL ? "\"" : "'";
+	bool escapes = !is_plain && memchr(word, *quote, len) != NULL;
+	quote = is_plain ? "" : quote;
+	rt_buf_str(out, escapes ? "$'" : quote);
+	for (size_t i = 0; i < len; i++) {
+		if (escapes && (word[i] == '\'' || word[i] == '\\'))
+			rt_buf_char(out, '\\');
+		rt_buf_char(out, word[i]);
+	}
+	return quote;
 }
 
 /* Drops the last argument, and gives the option this value unless that is NULL. */

@@ -2,6 +2,7 @@
 #ifndef PANDO_ZKCLI_H
 #define PANDO_ZKCLI_H
 
+#include "schema/runtime/rt_buf.h"
 #include "tools/pando/cli/cmd.h"
 
 /* Like words_split, by zkCli's rules: a word that begins with a quote runs to the next such quote, any other word to
@@ -12,8 +13,12 @@ void zkcli_split(struct words *ret, const char *line, size_t len);
 /* Whether `words`, the result of words_split, is a zkCli command that zkCli would have split differently. */
 bool zkcli_differs(const struct words *words, const char *line, size_t len);
 
-/* The quote that a word needs to survive zkcli_split: 0 for none, or -1 if there is no way to write it. */
-int zkcli_quote_for(const char *word);
+/* zkcli_split for the prompt, where a word may also be written as $'...', with \', \\, \n and \t. zkCli's rules have no
+ * way to write a word with a blank and both kinds of quote. */
+void prompt_split(struct words *ret, const char *line, size_t len);
+
+/* Appends the word as prompt_split reads it, except for the closing quote, which it returns ("" for none). */
+const char *prompt_quote(struct rt_buf *out, const char *word, size_t len);
 
 /* Turns a trailing positional argument (ls PATH true, set PATH DATA VERSION) into the option that it stands for. */
 void zkcli_old_arguments(struct call *c);

@@ -329,7 +329,7 @@ static int config_watch(struct app *a, const struct call *c)
 {
 	struct watching w = { a, call_arg(c, 0, NULL) };
 	struct view v;
-	app_catch(a);
+	app_catch();
 	int r = view_open(a, c, ring_file(a, c), show_changes, &w, &v);
 	if (r != OK)
 		return r;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "tools/config_file/config_file.h"
+#include "tools/pando/cli/lines.h"
 
 enum { TERMINAL_LINE_BYTES = 4095 }; /* Linux drops what is typed beyond that */
 
@@ -70,9 +71,11 @@ static int prompt(struct app *a, const char *what, struct clear_text *ret)
 	quiet.c_lflag = (quiet.c_lflag & ~(tcflag_t)ECHO) | ECHONL | ICANON;
 	/* These would leave the terminal without its echo, or the prompt with it. */
 	quiet.c_cc[VSUSP] = quiet.c_cc[VQUIT] = _POSIX_VDISABLE;
-	app_catch(a);
+	app_catch();
 	if (tcsetattr(STDIN_FILENO, TCSAFLUSH, &quiet) != 0)
 		return app_fail(a, FAILED, "the terminal: %s; use -f FILE", strerror(errno));
+	if (a->script != NULL) /* like the flush: the rest of a paste may be the secret */
+		a->script->at = a->script->buf.len;
 	int r = ask_twice(a, what, ret);
 	/* Flushed, or further lines of a pasted secret would go to a shell as commands. */
 	(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &usual);
@@ -83,7 +86,7 @@ int secret_input(struct app *a, const char *file, const char *what, struct clear
 {
 	*ret = (struct clear_text){ NULL, 0 };
 	if (file == NULL || strcmp(file, "-") == 0) {
-		if (a->script != NULL)
+		if (a->script != NULL && isatty(STDIN_FILENO) != 1)
 			return app_fail(a, USAGE,
 				"standard input is the script, so it cannot be the secret; use -f FILE");
 		return isatty(STDIN_FILENO) == 1

@@ -1,0 +1,33 @@
+/* The characters that arrive at the shell's prompt, with pasted ones told apart from typed ones. The terminal marks a
+ * paste ("bracketed paste"), so that a Tab or another control character in it is not taken for an editing key. */
+#ifndef PANDO_KEYBOARD_H
+#define PANDO_KEYBOARD_H
+
+#include <wchar.h>
+
+#include "tools/pando/cli/lines.h"
+
+#define KEYBOARD_MARK_PASTES "\033[?2004h"
+#define KEYBOARD_UNMARK_PASTES "\033[?2004l"
+/* Stands for a byte that is not text. A line that has one must not run. */
+#define KEYBOARD_NOT_TEXT L'\ufffd'
+
+struct keyboard {
+	struct app *app;
+	void (*redraw)(struct app *a); /* after a stop, or a change of the window's size */
+	struct rt_buf typed;           /* read, and not returned yet */
+	struct lines pasted; /* the rest of a paste, which lines_ahead can hand to a command */
+	bool was_pasted;     /* the last character */
+};
+
+void keyboard_init(struct keyboard *k, struct app *a, void (*redraw)(struct app *a));
+void keyboard_done(struct keyboard *k);
+
+/* Forgets what was typed or pasted ahead. */
+void keyboard_discard(struct keyboard *k);
+
+/* Waits for a character, between tty_begin and tty_end, while the clients work. Returns OK, INTERRUPTED, or FAILED at
+ * the end of the input. */
+int keyboard_read(struct keyboard *k, wchar_t *ret);
+
+#endif
