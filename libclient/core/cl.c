@@ -336,7 +336,6 @@ static void write_some(struct cl *cl)
 		o->writing = NULL;
 }
 
-/* In front of a linearizable read. Those behind it that were made before this went out need none of their own. */
 static int32_t send_sync(struct cl *cl)
 {
 	struct wire_request_header h = { next_xid(cl), WIRE_OP_SYNC };
@@ -349,14 +348,16 @@ static int32_t send_sync(struct cl *cl)
 	wire_sync_request_encode(&w, &b);
 	cl->out.len += 4 + len;
 	cl->out.put += 4 + len;
-	cl->synced = cl->submitted;
 	return h.xid;
 }
 
 static void send_one(struct cl *cl, struct cl_request *r)
 {
-	if (r->flags & REQUEST_AFTER_SYNC && r->serial > cl->synced)
+	/* Linearizable reads behind this one that were made before now need no sync of their own. */
+	if (r->flags & REQUEST_AFTER_SYNC && r->serial > cl->synced) {
 		r->sync_xid = send_sync(cl);
+		cl->synced = cl->submitted;
+	}
 	cl->out.writing = r;
 	cl->out.writing_at = frame_begin(cl, r);
 	r->end_at = cl->out.put + FRAME_ROOM + r->body_len - cl->out.writing_at;
@@ -386,7 +387,6 @@ static void send_ping(struct cl *cl)
 	cl->out.put += 4 + len;
 	cl->spoke_ms = cl->now_ms;
 	cl->ping_at = cl->out.put;
-	cl->want_ping = false;
 }
 
 /* A request that this server would close the connection for. */
@@ -415,7 +415,11 @@ size_t cl_output(struct cl *cl, const uint8_t **ret_bytes, int64_t now_ms)
 			continue;
 		}
 		if (cl->want_ping) {
-			send_ping(cl);
+			cl->want_ping = false;
+			if (lease_needs_syncs(cl))
+				cl->lease.sync_xid = send_sync(cl);
+			else
+				send_ping(cl);
 			continue;
 		}
 		struct cl_request *r = next_to_send(cl);

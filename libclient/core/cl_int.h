@@ -298,6 +298,11 @@ struct cl_lease {
 	bool announced;    /* a ping on this connection has carried it */
 	bool leaving;      /* the last ping takes it back */
 	uint8_t doublings; /* of the patience with a silent server */
+	/* The rounds of syncs at a ZooKeeper; see cl_lease.c. */
+	int32_t sync_xid;     /* of the one that is out, or 0 */
+	int64_t touched_ms;   /* when the last round's first sync, or the handshake, was sent */
+	int64_t proving_ms;   /* what the second sync will prove; 0 unless that one is out */
+	int64_t round_due_ms; /* of the next */
 };
 
 struct cl {
@@ -397,6 +402,9 @@ int32_t lease_length_ms(const struct cl *cl);
 /* A request that was sent at that time has been answered; or the ping that is out. */
 void lease_extend(struct cl *cl, int64_t sent_ms);
 void lease_ping_answered(struct cl *cl);
+/* Whether a sync takes the place of each ping, and the answer to one. */
+bool lease_needs_syncs(const struct cl *cl);
+void lease_sync_answered(struct cl *cl, int32_t err);
 /* When to ping; and, while a ping is out, when to try another server. lease_gave_up reports that. */
 int64_t lease_ping_due_ms(const struct cl *cl);
 int64_t lease_give_up_ms(const struct cl *cl);

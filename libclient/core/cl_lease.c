@@ -6,7 +6,19 @@
  * of the argument.
  *
  * L1  the server is told of the grace period only when the lease ends within it. A longer lease, which a server without
- *     grace periods has given before a move, has to run down first: the program may be relying on it */
+ *     grace periods has given before a move, has to run down first: the program may be relying on it
+ *
+ * A ZooKeeper's answers prove nothing. Only its leader expires sessions, and a follower that is cut off goes on
+ * answering. Nor does a request that reaches the leader renew the session there. Two things do: a handshake, and the
+ * follower's reply to the leader's ping, which lists the sessions that it has heard from. The leader pings twice a
+ * tick, and a timeout is two ticks or more, so there is a ping in every quarter of the timeout. Syncs travel to the
+ * leader and back on the connection of those pings, in order with them. So instead of pinging, the client sends rounds
+ * of two syncs:
+ *
+ * L2  the first goes out a quarter of the timeout after the previous round's first was answered. Its answer comes
+ *     after a ping, to which the follower has replied with this session
+ * L3  the second goes out after that answer, so it reaches the leader after that reply. When it is answered, the lease
+ *     counts from the previous round */
 #include "libclient/core/cl_int.h"
 
 enum { DOUBLINGS_MAX = 16, BACKOFF_MIN_MS = 100, NOTICE_MAX_MS = 100 };
@@ -38,10 +50,47 @@ static void set_lease(struct cl *cl, int64_t from_ms, int32_t length_ms)
 
 void lease_end(struct cl *cl) { set_lease(cl, 0, 0); }
 
+static void renew(struct cl *cl, int64_t from_ms)
+{
+	/* A read-only server has no leader to tell, and the others may expire the session. */
+	if (cl->features & PANDO_READ_ONLY_SERVER && cl->writable_once)
+		return;
+	if (from_ms + lease_length_ms(cl) > cl->until_ms)
+		set_lease(cl, from_ms, lease_length_ms(cl));
+}
+
+bool lease_needs_syncs(const struct cl *cl)
+{
+	return !cl->extended && !(cl->features & PANDO_READ_ONLY_SERVER);
+}
+
 void lease_extend(struct cl *cl, int64_t sent_ms)
 {
-	if (sent_ms + lease_length_ms(cl) > cl->until_ms)
-		set_lease(cl, sent_ms, lease_length_ms(cl));
+	if (!lease_needs_syncs(cl))
+		renew(cl, sent_ms);
+}
+
+/* L2 */
+static void schedule_round(struct cl *cl, int64_t touched_ms)
+{
+	cl->lease.touched_ms = touched_ms;
+	cl->lease.round_due_ms = cl->now_ms + cl->timeout_ms / 4;
+}
+
+void lease_sync_answered(struct cl *cl, int32_t err)
+{
+	struct cl_lease *lease = &cl->lease;
+	int64_t sent_ms = cl->ping_ms, proved_ms = lease->proving_ms;
+	lease_note_latency(cl, sent_ms);
+	cl->ping_ms = lease->proving_ms = lease->sync_xid = 0;
+	if (err != 0) {
+		schedule_round(cl, lease->touched_ms);
+	} else if (proved_ms != 0) {
+		renew(cl, proved_ms); /* L3 */
+	} else {
+		lease->proving_ms = lease->touched_ms;
+		schedule_round(cl, sent_ms);
+	}
 }
 
 void lease_begin(struct cl *cl, bool same_session)
@@ -53,11 +102,15 @@ void lease_begin(struct cl *cl, bool same_session)
 	int32_t most_ms = (same_session ? cl->timeout_ms : lease_length_ms(cl));
 	if (cl->until_ms > cl->spoke_ms + most_ms)
 		set_lease(cl, cl->spoke_ms, most_ms);
-	lease_extend(cl, cl->spoke_ms);
+	renew(cl, cl->spoke_ms);
+	cl->lease.proving_ms = cl->lease.sync_xid = 0;
+	schedule_round(cl, cl->spoke_ms);
 }
 
 int64_t lease_ping_due_ms(const struct cl *cl)
 {
+	if (lease_needs_syncs(cl))
+		return cl->lease.proving_ms != 0 ? cl->now_ms : cl->lease.round_due_ms;
 	int64_t active_ms = cl->heard_ms < cl->spoke_ms ? cl->heard_ms : cl->spoke_ms;
 	int64_t idle_ms = active_ms + cl->timeout_ms / 3;
 	int32_t grace_ms = cl->lease.grace_ms;
@@ -72,7 +125,8 @@ int64_t lease_ping_due_ms(const struct cl *cl)
  * request must get through in the end, so the patience doubles with every connection that was given up. */
 static int64_t patience_ms(const struct cl *cl)
 {
-	int64_t ms = (int64_t)(lease_length_ms(cl) / 3) << cl->lease.doublings;
+	int parts = lease_needs_syncs(cl) ? 4 : 3; /* a round begins with only half of the lease left */
+	int64_t ms = (int64_t)(lease_length_ms(cl) / parts) << cl->lease.doublings;
 	return ms < cl->timeout_ms / 3 ? ms : cl->timeout_ms / 3;
 }
 

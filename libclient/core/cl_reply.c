@@ -387,6 +387,8 @@ static struct cl_request *find(struct cl *cl, int32_t xid)
 /* False when an answer is missing: pandod answers a ping behind all that came before it. */
 static bool take_pong(struct cl *cl)
 {
+	if (lease_needs_syncs(cl))
+		return true; /* nobody asked */
 	if (cl->extended && !rt_list_empty(&cl->sent) && cl->ping_ms != 0 &&
 		rt_list_entry(cl->sent.next, struct cl_request, in)->end_at <= cl->ping_at)
 		return false;
@@ -488,6 +490,11 @@ bool reply_take(struct cl *cl, uint8_t *frame, size_t len)
 	cl->heard_ms = cl->now_ms;
 	if (h.xid == WIRE_XID_PING)
 		return take_pong(cl);
+	if (h.xid != 0 && h.xid == cl->lease.sync_xid) {
+		lease_sync_answered(cl, h.err);
+		cl->failures = cl->sessions_ended = 0;
+		return true;
+	}
 	if (take_sync(cl, &h))
 		return true;
 	struct cl_request *r = answered(cl, &h);

@@ -43,6 +43,8 @@ test('client-rolling', debian_python, args: [files('test_rolling.py')],
 client_holder_exe = executable('client_holder', 'holder.c', dependencies: recipes_dep, build_by_default: false)
 test('client-lease', debian_python, args: [files('test_lease.py'), client_holder_exe], env: client_env,
   depends: pandod_exe, suite: ['fast', 'client'], timeout: 600)
+test('client-lease-zookeeper', debian_python, args: [files('test_lease.py'), client_holder_exe, '--zookeeper'],
+  suite: ['fast', 'client', 'interop', 'jars'], timeout: 600)
 
 test('client-exports', python, suite: ['fast', 'client'],
   args: [files('test_exports.py', '../../libclient/libpando.map'), client_lib,

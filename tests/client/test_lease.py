@@ -10,7 +10,9 @@ import threading
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
 
+import ensemble  # noqa: E402
 import pandotest  # noqa: E402
+import zkwire  # noqa: E402
 from pandotest import Runner, wait_until  # noqa: E402
 from programs import Program  # noqa: E402
 from proxy import Proxy  # noqa: E402
@@ -50,10 +52,41 @@ def stalled_requests(t: Runner, holder: str) -> None:
         t.eq(events(first), ["TAKEN", "LOST"], "the events")
 
 
+def time_of(holder: Program, event: str) -> int:
+    return int(holder.line(event).split()[1])
+
+
+def cut_off_follower(t: Runner, holder: str) -> None:
+    """The session has two ticks, the least that ZooKeeper grants by default. The follower answers for much longer."""
+    with ensemble.Ensemble(t.server_class, settings={"tickTime": 4000, "syncLimit": 8}) as members:
+        leader = members.wait_leader()
+        follower = members.others(leader)[0]
+        with Proxy(follower.address) as proxy, Program(holder, proxy.hosts, "8000") as first:
+            first.line("TAKEN")
+            proxy.cut()
+            first.line("SURE")
+            with leader.client() as observer, leader.client(timeout=8000) as idle:
+                idle.must("create", "/idle", flags=zkwire.EPHEMERAL)
+                wait_until(lambda: observer.err("exists", "/idle") == zkwire.NONODE, "a session timeout", pause=0.2)
+            t.ok("LOST" not in events(first), "the lock outlasts a reconnect and a session timeout")
+            with Program(holder, leader.hosts, "30000") as second:
+                members.part([follower.number], [other.number for other in members.others(follower)])
+                lead_ms = time_of(second, "TAKEN") - time_of(first, "LOST")
+                print("# told %d ms before the next holder" % lead_ms)
+                t.ok(lead_ms > 0, "the first holder is told first")
+
+
 def main() -> None:
     options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("holder"))
     runner = Runner(options, server_class)
-    runner.run("a holder whose requests stall while events arrive loses its lock", stalled_requests, options.holder)
+    if runner.real:
+        ensemble.enter()
+        if ensemble.uncuttable:
+            print("SKIPPED: " + ensemble.uncuttable)
+            sys.exit(pandotest.SKIP)
+        runner.run("a holder at a cut-off follower is told before the next one", cut_off_follower, options.holder)
+    else:
+        runner.run("a holder whose requests stall while events arrive is told", stalled_requests, options.holder)
     runner.finish()
 
 

@@ -437,7 +437,7 @@ END_TEST
 START_TEST(test_silence)
 {
 	struct peer *p = peer_new(with_states);
-	peer_accept(p, 7, -1);
+	peer_accept(p, 7, 0);
 	peer_advance(p, 3000);
 	(void)peer_expect(p, WIRE_OP_PING);
 	ck_assert_int_eq(cl_session_until_ms(p->cl), 1000000 + 9000);

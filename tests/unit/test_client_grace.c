@@ -82,6 +82,8 @@ START_TEST(test_server_without_the_feature_gives_the_session_timeout)
 	peer_accept(p, 7, _i == 0 ? -1 : 0); /* ZooKeeper, or an older pandod */
 	ck_assert_int_eq(cl_session_grace_ms(p->cl), 0);
 	ck_assert_int_eq(left_ms(), TIMEOUT);
+	if (_i == 0)
+		return; /* it gets syncs instead of pings: test_client_lease.c */
 	peer_advance(p, TIMEOUT / 3 - 1);
 	expect_no_request();
 	peer_advance(p, 1);

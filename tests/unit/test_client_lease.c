@@ -51,6 +51,59 @@ START_TEST(test_a_reply_that_denies_the_session_does_not_renew_it)
 }
 END_TEST
 
+static void answer_a_sync(int32_t err)
+{
+	peer_reply(p, peer_expect(p, WIRE_OP_SYNC).xid, err, nothing);
+}
+
+START_TEST(test_only_a_whole_round_of_syncs_renews_at_zookeeper)
+{
+	peer_accept(p, 7, -1);
+	peer_advance(p, TIMEOUT / 4);
+	answer_a_sync(0);
+	answer_a_sync(0);
+	for (int round = 0; round < 3; round++) {
+		answer_a_read(PANDO_NO_NODE);
+		ck_assert_int_eq(left_ms(), TIMEOUT * 3 / 4);
+		peer_advance(p, TIMEOUT / 4);
+		answer_a_sync(0);
+		ck_assert_int_eq(left_ms(), TIMEOUT / 2);
+		answer_a_sync(round < 2 ? 0 : PANDO_THROTTLED_OP);
+	}
+	ck_assert_int_eq(left_ms(), TIMEOUT / 2);
+}
+END_TEST
+
+START_TEST(test_a_cut_off_zookeeper_is_left_in_time_and_a_handshake_renews)
+{
+	peer_accept(p, 7, -1);
+	peer_advance(p, TIMEOUT / 4);
+	answer_a_sync(0);
+	answer_a_sync(0);
+	while (cl_state(p->cl) == PANDO_STATE_CONNECTED)
+		peer_advance(p, 1);
+	ck_assert_int_eq(left_ms(), TIMEOUT / 4);
+	peer_accept(p, 7, -1);
+	ck_assert_int_eq(left_ms(), TIMEOUT);
+}
+END_TEST
+
+static void accept_read_only(struct cl_config *config) { config->read_only = true; }
+
+START_TEST(test_a_read_only_server_does_not_renew_the_session_of_an_ensemble)
+{
+	peer_free(p);
+	p = peer_new(accept_read_only);
+	peer_accept(p, 7, -1);
+	peer_advance(p, 1000);
+	peer_drop(p);
+	p->read_only = true;
+	peer_accept(p, 7, -1);
+	answer_a_read(PANDO_NO_NODE);
+	ck_assert_int_eq(left_ms(), TIMEOUT - 1000);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("the client's lease");
@@ -60,5 +113,8 @@ int main(void)
 	tcase_add_test(t, test_the_program_is_promised_less_than_the_timeout);
 	tcase_add_test(t, test_events_do_not_keep_the_client_at_a_server_that_cannot_hear_it);
 	tcase_add_test(t, test_a_reply_that_denies_the_session_does_not_renew_it);
+	tcase_add_test(t, test_only_a_whole_round_of_syncs_renews_at_zookeeper);
+	tcase_add_test(t, test_a_cut_off_zookeeper_is_left_in_time_and_a_handshake_renews);
+	tcase_add_test(t, test_a_read_only_server_does_not_renew_the_session_of_an_ensemble);
 	return unit_run(s);
 }
