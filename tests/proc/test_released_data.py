@@ -3,8 +3,9 @@
 
 Each archive in released/ holds the data directories of servers that were killed, and expected.json, the tree and the
 session as that version served them. From 0.2.0 on the directories include a history and an audit log, expected.json
-has what that version's command said about them, and there are two backups. Archives are never regenerated. To add
-those of a new release:
+has what that version's command said about them, and there are two backups. From 0.3.0 on they have both keyspaces with
+leases, a folded history, and an encrypted value with its key ring. Archives are never regenerated. To add those of a
+new release:
 
     PANDO_TOOL=RELEASED/pando test_released_data.py --pandod RELEASED/pandod --record NAME
 """
@@ -24,12 +25,16 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
 
+import consul_cluster  # noqa: E402
 import ensemble  # noqa: E402
+import etcd_cluster  # noqa: E402
 import pandotest  # noqa: E402
+import web  # noqa: E402
 import zkwire  # noqa: E402
 from behaviour.quotas import set_quota  # noqa: E402
 from command import Tool, expect, pando  # noqa: E402
-from datadir import USER, check, private_acl, run, same_tree, snapshot  # noqa: E402
+from consul_cluster import b64  # noqa: E402
+from datadir import USER, check, pour, private_acl, run, same_tree, snapshot  # noqa: E402
 from logins import SUPER_DIGEST, digest_id  # noqa: E402
 from zkwire import EPHEMERAL, NOAUTH, NONODE, QUOTAEXCEEDED, SEQUENTIAL  # noqa: E402
 
@@ -39,9 +44,10 @@ LONGEST_TTL_MS = (1 << 40) - 1  # 34 years
 SETTINGS = {"logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "maxSessionTimeout": SESSION_MS,
             "history.maxAgeMs": 0, "audit.enable": "true", SUPER_DIGEST: digest_id(USER)}
 # The state file is written at a clean shutdown only.
-RECORDING = dict(SETTINGS, stateIntervalMs=3600000)
+RECORDING = dict(SETTINGS, stateIntervalMs=3600000, logRetainBytes=0)
 # One subtree is in the state file, and the other only in the log.
 ROOTS = ("/flushed", "/logged")
+SECRET = "correct horse"
 OWNER = zkwire.Stat._fields.index("owner")
 # The backups, and the options of pando backup that made them.
 BACKUPS = {"plain.backup": [], "encrypted.backup": ["--compress", "--key-file", "key"]}
@@ -121,12 +127,79 @@ def use_the_command(server, root):
     return ["log -r -v %s/tool" % root, "get --at %s %s/tool/a/b" % (zxid, root), "why %s/tool/a/b" % root]
 
 
+def open_ports(servers):
+    """Gives the first server, which has not started, etcd's and Consul's ports."""
+    first = servers[0]
+    first.gateway, first.consul = web.Port(host=first.host), consul_cluster.Client(host=first.host)
+    first.endpoint = first.gateway.address
+    getattr(first, "own", first.settings).update(etcdAddress=first.endpoint, consulAddress=first.consul.address)
+    return servers
+
+
+def etcd(server, call, **fields):
+    reply = etcd_cluster.wait_healthy(server).gateway.request("POST", "/v3/" + call, body=json.dumps(fields))
+    assert reply.status == 200, (call, reply.body)
+    return reply.json
+
+
+def put_keys(server, root):
+    lease = etcd(server, "lease/grant", TTL=86400)["ID"]
+    for name, fields in [(b"plain", {}), (b"plain", {}), (b"\xff\0//=", {}), (b"leased", {"lease": lease}),
+                         (b"gone/a", {}), (b"gone/b/c", {})]:
+        etcd(server, "kv/put", key=b64(root.encode() + b"/" + name), value=b64(name), **fields)
+    etcd(server, "kv/deleterange", key=b64(root.encode() + b"/gone/"), range_end=b64(root.encode() + b"/gone0"),
+         prev_kv=True)
+    server.consul.put(root[1:] + "/flagged", b"value", flags=42)
+    assert server.consul.put(root[1:] + "/locked", b"holder", acquire=server.consul.session(Name=root, TTL="24h"))
+
+
+def keys_of(server):
+    return {"etcd": etcd(server, "kv/range", key=b64(b"\0"), range_end=b64(b"\0"))["kvs"],
+            "leases": sorted(lease["ID"] for lease in etcd(server, "lease/leases").get("leases", [])),
+            "consul": server.consul.must("GET", "kv/", recurse=""),
+            "sessions": sorted([each["ID"], each["Name"]] for each in server.consul.must("GET", "session/list"))}
+
+
+def use_keys_and_secret(t, server, expected, folder):
+    if "keys" not in expected:
+        return
+    keys = keys_of(server)
+    t.ok(includes(keys, expected["keys"]), "expected %r, got %r" % (expected["keys"], keys))
+    for lease in keys["leases"]:
+        etcd(server, "lease/revoke", ID=lease)
+    for session, _ in keys["sessions"]:
+        server.consul.must("PUT", "session/destroy/" + session)
+    left = keys_of(server)
+    t.eq(left["etcd"], [key for key in keys["etcd"] if "lease" not in key], "keys end with their leases")
+    t.eq([key.get("Session") for key in left["consul"]], [None] * 2 * len(ROOTS), "locks end with their sessions")
+    t.eq(as_super(server, "--keyring", "ring", "config", "get", "password", "-a", "mail", cwd=folder).strip(), SECRET,
+         "the encrypted value")
+
+
+def flood(server, client):
+    """Rewrites a node until the history folds its changes. Returns a question whose answer shows that."""
+    question = "log -n 3 /busy"
+    client.must("create", "/busy")
+    while not any("fold" in change for change in answer(server, question)):
+        pour(client, 1000, 90000, ["/busy"])
+    client.must("set", "/busy", b"calm")
+    return "log -n 4 /busy"
+
+
 def record(name, servers, wait_ready, folder):
     questions = ["access list"]
+    for server in open_ports(servers):
+        server.start()
+    wait_ready()
     client = servers[0].client(timeout=SESSION_MS)
     session = client.session
+    questions.append(flood(servers[0], client))
+    pathlib.Path(folder, "secret").write_text(SECRET)
+    as_super(servers[0], "key", "new", "ring", "--name", "first", cwd=folder)
+    as_super(servers[0], *"--keyring ring config set --encrypt mail password -f secret".split(), cwd=folder)
     for root in ROOTS:
         populate(client, root)
+        put_keys(servers[0], root)
         questions += use_the_command(servers[0], root)
         if root == ROOTS[0]:
             client.drop()
@@ -140,6 +213,7 @@ def record(name, servers, wait_ready, folder):
         as_super(servers[0], "backup", *options, backup, cwd=folder)
     expected = {"tree": tree_of(servers[0]), "session": session.id, "password": session.password.hex(),
                 "answers": {question: answer(servers[0], question) for question in questions},
+                "keys": keys_of(servers[0]),
                 "audit heads": [as_super(server, "audit", "head").strip() for server in servers]}
     for server in servers:
         server.kill9()
@@ -152,8 +226,8 @@ def record(name, servers, wait_ready, folder):
         return info
     with tarfile.open(os.path.join(ARCHIVES, name + ".tar.xz"), "x:xz", preset=9) as archive:
         archive.add(out.name, "expected.json", filter=anonymous)
-        for backup in BACKUPS:
-            archive.add(os.path.join(folder, backup), backup, filter=anonymous)
+        for file in *BACKUPS, "ring":
+            archive.add(os.path.join(folder, file), file, filter=anonymous)
         for number, server in enumerate(servers, 1):
             archive.add(server.data, "%d/data" % number, filter=anonymous)
 
@@ -212,7 +286,10 @@ def verify(t, servers, wait_ready, expected):
     for server in servers:
         check(t, server.data, 0, "as released")
     check_audit_logs(t, servers, expected)
+    if "keys" in expected:
+        open_ports(servers)
     start_and_compare(expected["tree"], "as released")
+    use_keys_and_secret(t, servers[0], expected, os.path.dirname(servers[0].folder))
     use_every_kind_of_node(t, servers[0], expected)
     changed = tree_of(servers[0])
     for stop in ("kill9", "terminate"):
@@ -262,7 +339,10 @@ def restore(t, path):
                 status, _, errors = run("--data", server.data, "--set", "logSegmentBytes=2m", "--restore", backup, *key,
                                         "--no-wait", cwd=folder)
                 t.eq(status, 0, "--restore %s, which said %r" % (backup, errors))
+                if "keys" in expected:
+                    open_ports([server])
                 same_tree(t, lasting(tree_of(server.start())), want, backup)
+                use_keys_and_secret(t, server, expected, folder)
 
 
 def main():
@@ -277,10 +357,10 @@ def main():
             pandotest.skip(ensemble.uncuttable)
     if options.record:
         with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
-            settings = with_key(RECORDING, folder)
-            with server_class(settings) as server:
+            with server_class(with_key(RECORDING, folder), start=False) as server:
                 record(options.record + "-standalone", [server], lambda: None, folder)
-            with ensemble.Ensemble(server_class, settings=settings) as e:
+        with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+            with ensemble.Ensemble(server_class, settings=with_key(RECORDING, folder), start=False) as e:
                 record(options.record + "-ensemble", list(e), e.wait_whole, folder)
         return
     t = pandotest.Runner(options, server_class)
