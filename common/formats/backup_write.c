@@ -46,7 +46,12 @@ static int create_temporary(struct backup_writer *w, const char *path, struct rt
 	if (stat(path, &st) == 0 && !S_ISREG(st.st_mode))
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"%s: is not a regular file; name a file, or - for standard output", path);
-	char *target = lstat(path, &st) == 0 && S_ISLNK(st.st_mode) ? realpath(path, NULL) : NULL;
+	bool is_link = lstat(path, &st) == 0 && S_ISLNK(st.st_mode);
+	char *target = is_link ? realpath(path, NULL) : NULL;
+	if (is_link && target == NULL)
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"%s: cannot follow the link: %s; name its target instead", path,
+			strerror(errno));
 	rt_buf_fmt(&w->path, "%s%c", target != NULL ? target : path, 0);
 	free(target);
 	rt_buf_fmt(&w->temporary, "%s" BACKUP_TEMPORARY_INFIX "XXXXXX%c", text(&w->path), 0);

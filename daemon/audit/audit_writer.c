@@ -166,6 +166,15 @@ static int open_directory(struct audit_writer *w, struct rt_err *ret_err)
 	w->dir_fd = open(w->options.dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (w->dir_fd < 0)
 		return fail(w, errno, "open", "", ret_err);
+	static const char *const names[] = { AUDIT_FILE_NAME, AUDIT_CHECKPOINT_NAME };
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+		struct stat st;
+		if (fstatat(w->dir_fd, names[i], &st, 0) == 0 && !S_ISREG(st.st_mode))
+			return rt_err_set(ret_err, PANDO_EIO,
+				"audit log: %s/%s: is not a regular file; remove it, and for a stream "
+				"set audit.output=stderr",
+				w->options.dir, names[i]);
+	}
 	w->checkpoint_fd =
 		openat(w->dir_fd, AUDIT_CHECKPOINT_NAME, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (w->checkpoint_fd < 0)

@@ -96,6 +96,12 @@ static bool replace(const char *name, struct rt_slice text)
 
 int run_conf_save_dynamic(const struct run_conf *conf, struct rt_slice text, struct rt_err *ret_err)
 {
+	struct stat st;
+	if (stat(conf->dynamic_file, &st) == 0 && !S_ISREG(st.st_mode))
+		return rt_err_set(ret_err, PANDO_EACCES,
+			"cannot rewrite %.*s with the new members: it is not a regular file; copy the "
+			"server lines from `pando members`",
+			CUT(conf->dynamic_file));
 	if (replace(conf->dynamic_file, text))
 		return 0;
 	bool denied = errno == EACCES || errno == EPERM || errno == EROFS;

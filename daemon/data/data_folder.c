@@ -18,6 +18,17 @@ char *folder_join(const char *dir, const char *name)
 	return (char *)b.p;
 }
 
+char *folder_resolve(const char *dir, const char *name)
+{
+	char *path = folder_join(dir, name);
+	struct stat st;
+	char *target = lstat(path, &st) == 0 && S_ISLNK(st.st_mode) ? realpath(path, NULL) : NULL;
+	if (target == NULL)
+		return path;
+	free(path);
+	return target;
+}
+
 static int make_folder(const char *dir, bool create, struct rt_err *ret_err)
 {
 	struct stat st;
@@ -123,7 +134,7 @@ static int take_lock(const char *dir, int *ret_fd, struct rt_err *ret_err)
 int folder_look(const struct run_conf *conf, struct rt_err *ret_err)
 {
 	char *path = folder_join(conf->data_dir, "lock");
-	int fd = open(path, O_RDONLY | O_CLOEXEC);
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	int rc = 0;
 	if (fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
 		struct rt_err held;
@@ -251,11 +262,32 @@ char *folder_of_zookeeper(const struct run_conf *conf)
 	return NULL;
 }
 
+/* These are written in place, or deleted, whatever they are. SQLite follows a link only for a database itself. */
+static int check_file_types(const char *dir, struct rt_err *ret_err)
+{
+	char *paths[] = { folder_join(dir, "lock"), folder_resolve(dir, STORE_DB_NAME),
+		folder_join(dir, STORE_DB_NAME "-wal") };
+	int rc = 0;
+	for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+		struct stat st;
+		if (rc == 0 && lstat(paths[i], &st) == 0 && !S_ISREG(st.st_mode))
+			rc = rt_err_set(ret_err, PANDO_EINVAL,
+				"%s: is not a regular file; take it, or the link to it, out of the data directory %s",
+				paths[i], dir);
+		free(paths[i]);
+	}
+	return rc;
+}
+
 int folder_open(const struct run_conf *conf, int ret_lock_fds[2], struct rt_err *ret_err)
 {
 	int rc = make_folder(conf->data_dir, conf->data_dir_autocreate, ret_err);
 	if (rc == 0)
 		rc = make_folder(run_conf_log_dir(conf), conf->data_dir_autocreate, ret_err);
+	if (rc == 0)
+		rc = check_file_types(conf->data_dir, ret_err);
+	if (rc == 0)
+		rc = check_file_types(run_conf_log_dir(conf), ret_err);
 	if (rc == 0)
 		rc = sync_if_new(conf->data_dir, ret_err);
 	if (rc == 0)

@@ -34,5 +34,7 @@ char *folder_of_zookeeper(const struct run_conf *conf);
 bool folder_is_anew(const char *dir);
 /* dir/name; the caller frees it. */
 char *folder_join(const char *dir, const char *name);
+/* The same, but where that is a link, its target. SQLite keeps a write-ahead log beside the target. */
+char *folder_resolve(const char *dir, const char *name);
 
 #endif

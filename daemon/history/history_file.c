@@ -177,6 +177,11 @@ static bool is_accessible(struct history_file *f, const char *path, bool may_be_
 {
 	if (f->options->vfs != NULL)
 		return may_be_missing || exists_in_vfs(f, path);
+	struct stat st;
+	if (lstat(path, &st) == 0 && !S_ISREG(st.st_mode)) {
+		rt_err_set(&f->failure, PANDO_EIO, "%s: is not a regular file", path);
+		return false;
+	}
 	if (faccessat(AT_FDCWD, path, R_OK | W_OK, AT_EACCESS) == 0 ||
 		(errno == ENOENT && may_be_missing))
 		return true;
@@ -192,7 +197,7 @@ struct history_file *file_open(const struct history_options *options, bool creat
 	f->wal_path = sqlite3_mprintf("%s-wal", options->path);
 	f->wal_fd = -1;
 	ASSERT(f->wal_path != NULL);
-	if (!is_accessible(f, options->path, create) || !is_accessible(f, f->wal_path, true))
+	if (!is_accessible(f, f->wal_path, true) || !is_accessible(f, options->path, create))
 		return f;
 	int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | (create ? SQLITE_OPEN_CREATE : 0);
 	if (!succeeded(f, sqlite3_open_v2(options->path, &f->sql, flags, options->vfs)))

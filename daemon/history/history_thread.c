@@ -239,7 +239,7 @@ struct history_thread *history_thread_open(
 	const struct run_conf *conf, struct data *data, history_answer_fn *answer, void *arg)
 {
 	struct history_thread *t = rt_calloc(1, sizeof *t);
-	t->path = folder_join(conf->data_dir, HISTORY_FILE_NAME);
+	t->path = folder_resolve(conf->data_dir, HISTORY_FILE_NAME);
 	struct history_options options = { .path = t->path,
 		.max_bytes = (uint64_t)conf->history_max_bytes,
 		.exclude = conf->history_exclude,

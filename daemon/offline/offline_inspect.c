@@ -18,12 +18,16 @@
 #define COPY_BYTES (64u << 20)
 #define OPEN_DIRECTORIES 8
 
-/* A file that does not exist is not copied. */
-static int copy_file(
-	const char *from_dir, const char *to_dir, const char *name, struct rt_err *ret_err)
+/* Copies a file, or with a suffix its write-ahead log. A file that does not exist is not copied. */
+static int copy_file(const char *from_dir, const char *to_dir, const char *name, const char *suffix,
+	struct rt_err *ret_err)
 {
-	char *from = folder_join(from_dir, name), *to = folder_join(to_dir, name);
-	int in = open(from, O_RDONLY | O_CLOEXEC);
+	char *stem = folder_resolve(from_dir, name), *from = NULL, *to = NULL;
+	bool is_named = asprintf(&from, "%s%s", stem, suffix) >= 0 &&
+			asprintf(&to, "%s/%s%s", to_dir, name, suffix) >= 0;
+	ASSERT(is_named);
+	free(stem);
+	int in = open(from, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 	int out = in < 0 ? -1 : open(to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	ssize_t sent = out >= 0 ? 1 : in < 0 && errno == ENOENT ? 0 : -1;
 	while (sent > 0)
@@ -50,7 +54,7 @@ static int copy_log(const char *from_dir, const char *to_dir, struct rt_err *ret
 			ret_err, PANDO_EIO, "cannot copy %s to %s: %s", from, to, strerror(errno));
 	for (struct dirent *e; rc == 0 && names != NULL && (e = readdir(names)) != NULL;)
 		if (e->d_name[0] != '.')
-			rc = copy_file(from, to, e->d_name, ret_err);
+			rc = copy_file(from, to, e->d_name, "", ret_err);
 	if (names != NULL)
 		closedir(names);
 	free(from);
@@ -78,9 +82,9 @@ int scratch_copy_history(const struct run_conf *conf, const char *scratch, struc
 	int lock_fd = folder_look(conf, ret_err);
 	if (lock_fd < 0)
 		return PANDO_EBUSY;
-	int rc = copy_file(conf->data_dir, scratch, HISTORY_FILE_NAME, ret_err);
+	int rc = copy_file(conf->data_dir, scratch, HISTORY_FILE_NAME, "", ret_err);
 	if (rc == 0)
-		rc = copy_file(conf->data_dir, scratch, HISTORY_FILE_NAME "-wal", ret_err);
+		rc = copy_file(conf->data_dir, scratch, HISTORY_FILE_NAME, "-wal", ret_err);
 	close(lock_fd);
 	return rc;
 }
@@ -96,9 +100,9 @@ int scratch_copy_tree(const struct run_conf *conf, const char *scratch, int64_t 
 			 ? 0
 			 : rt_err_set(ret_err, PANDO_EIO, "%s: %s", from.data_dir, strerror(errno));
 	if (rc == 0)
-		rc = copy_file(conf->data_dir, from.data_dir, STORE_DB_NAME, ret_err);
+		rc = copy_file(conf->data_dir, from.data_dir, STORE_DB_NAME, "", ret_err);
 	if (rc == 0)
-		rc = copy_file(conf->data_dir, from.data_dir, STORE_DB_NAME "-wal", ret_err);
+		rc = copy_file(conf->data_dir, from.data_dir, STORE_DB_NAME, "-wal", ret_err);
 	if (rc == 0)
 		rc = copy_log(run_conf_log_dir(conf), from.data_dir, ret_err);
 	if (rc == 0)

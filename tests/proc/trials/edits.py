@@ -199,6 +199,12 @@ def dynamic_file(t):
         t.eq(read(e[2]), deployed, "the read-only file")
         restart(e, 1, ())
         wait_members(e, (1, 2, 3, 4))
+        pipe = e[1].own["dynamicConfigFile"]
+        os.remove(pipe)
+        os.mkfifo(pipe)
+        reconfig(e[1], "server.5=" + e.add(5).start().line())
+        wait_until(lambda: "not a regular file" in e[1].stderr() or os.path.isfile(pipe), "an attempt on the pipe")
+        t.ok(not os.path.isfile(pipe), "a pipe is not replaced")
 
 
 @rule("edits: after all members have moved, /zookeeper/config names the new addresses", own=True)
