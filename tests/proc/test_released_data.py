@@ -328,8 +328,10 @@ def restore(t, path):
         t.eq(len(gone), 2 * len(ROOTS), "ephemeral nodes")
 
         def lasting(tree):
+            """A restore also raises the revisions, which the keyspaces' own records hold."""
             return {node: [data, acl] if node in parents else [data, stat, names, acl]
-                    for node, (data, stat, names, acl) in tree.items()}
+                    for node, (data, stat, names, acl) in tree.items()
+                    if not node.startswith("/zookeeper/keyspaces/")}
 
         want = lasting({node: value for node, value in expected["tree"].items() if node not in gone})
         for backup, options in BACKUPS.items():

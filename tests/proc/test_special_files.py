@@ -50,7 +50,7 @@ def the_server_names_the_file(t):
                 else:
                     server.spawn()
                     t.eq(server.wait(), 1, name + ": exit status")
-                t.ok("is not a regular file" in server.stderr(), f"{name}: {server.last_words()}")
+                t.ok("is not a regular file" in server.history[-1].text(), f"{name}: {server.last_words()}")
 
 
 def the_command_refuses(t):
