@@ -3,26 +3,37 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# What Debian 12 calls what a build needs, and what the whole test suite needs beside it.
+# What Debian 12 and 13 call what a build needs, and what the tests need beside it.
 PRODUCT_PACKAGES=(gcc libc6-dev meson ninja-build pkgconf python3 libevent-dev libsqlite3-dev libssl-dev
 	libjansson-dev libyaml-dev libedit-dev libsasl2-dev libkrb5-dev libsnappy-dev libzstd-dev zlib1g-dev
 	libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler)
 BUILD_PACKAGES=("${PRODUCT_PACKAGES[@]}" check libsasl2-modules)
 PACKAGING_PACKAGES=(build-essential debhelper)
-CLANG_PACKAGES=(clang libclang-rt-14-dev llvm)
+CLANG_PACKAGES=(clang libclang-rt-dev llvm)
 INSTALL_TEST_PACKAGES=("${PACKAGING_PACKAGES[@]}" lintian adduser musl-tools gcc-aarch64-linux-gnu
 	libc6-dev-arm64-cross qemu-user)
 LINT_PACKAGES=(clang-format clang-tidy flake8 mypy shellcheck)
-TEST_PACKAGES=(chromium chromium-driver curl prometheus libjetty9-java libjackson2-databind-java
-	g++ python3-cryptography python3-h2 python3-jsonschema python3-yaml jq
+TEST_PACKAGES=(btrfs-progs curl g++ iproute2 jq libzookeeper-mt-dev mandoc mount nftables openssl procps sqlite3
+	xz-utils python3-cryptography python3-h2 python3-jsonschema python3-kazoo python3-yaml)
+# For the suite interop: other projects' servers and clients.
+INTEROP_PACKAGES=(chromium chromium-driver prometheus libjetty9-java libjackson2-databind-java
 	libsasl2-modules-gssapi-mit krb5-kdc krb5-admin-server krb5-user
-	python3-pure-sasl python3-kerberos python3-kazoo libzookeeper-mt-dev zookeeper openjdk-17-jdk-headless
-	libcurator-recipes-java golang-go golang-github-samuel-go-zookeeper-dev mandoc mount iproute2 sqlite3
-	xz-utils btrfs-progs
+	python3-pure-sasl python3-kerberos zookeeper default-jdk-headless
+	libcurator-recipes-java golang-go golang-github-samuel-go-zookeeper-dev
 	etcd-server etcd-client golang-etcd-server-dev python3-etcd3 python3-etcd python3-consul patroni)
 # The services that those packages start. The tests only need their programs.
 declare -A SERVICES=([etcd-server]=etcd [patroni]=patroni [prometheus]=prometheus [krb5-kdc]=krb5-kdc
 	[krb5-admin-server]=krb5-admin-server)
+
+# Where there is no apt, these stand for the packages of a build: pkg-config's modules, and programs.
+declare -A MODULES=([libevent-dev]=libevent [libsqlite3-dev]=sqlite3 [libssl-dev]=openssl [libjansson-dev]=jansson
+	[libyaml-dev]=yaml-0.1 [libedit-dev]=libedit [libsnappy-dev]=snappy [libzstd-dev]=libzstd [zlib1g-dev]=zlib
+	[check]=check [libsasl2-dev]=libsasl2 [libkrb5-dev]=krb5-gssapi [libnghttp2-dev]=libnghttp2
+	[libprotobuf-c-dev]=libprotobuf-c)
+declare -A PROGRAMS=([gcc]=gcc [meson]=meson [ninja-build]=ninja [pkgconf]=pkg-config [python3]=python3
+	[protobuf-c-compiler]=protoc-c)
+# A build without these lacks SASL logins, or etcd's API.
+OPTIONAL_PACKAGES=(libsasl2-dev libkrb5-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler)
 
 # Programs that do not come from Debian are installed here.
 CACHE=${XDG_CACHE_HOME:-~/.cache}/pando
@@ -40,12 +51,35 @@ show_help() {
 	exit 0
 }
 
+has_apt() { command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; }
+
+# Names what is missing of the packages, and fails if a build needs it.
+check_packages() {
+	local missing=() optional=() unknown=() package name
+	for package; do
+		if name=${MODULES[$package]:-} && [[ -n $name ]]; then
+			! pkg-config --exists "$name" 2>/dev/null || continue
+		elif name=${PROGRAMS[$package]:-} && [[ -n $name ]]; then
+			! command -v "$name" >/dev/null || continue
+		else
+			[[ " ${BUILD_PACKAGES[*]} " == *" $package "* ]] || command -v "$package" >/dev/null ||
+				unknown+=("$package")
+			continue
+		fi
+		if [[ " ${OPTIONAL_PACKAGES[*]} " == *" $package "* ]]; then optional+=("$name"); else missing+=("$name"); fi
+	done
+	((${#optional[@]} == 0)) || say "Going on without these, which SASL logins or etcd's API need: ${optional[*]}"
+	((${#missing[@]} == 0)) ||
+		die "there is no apt here; install these, the libraries with their headers: ${missing[*]}"
+	((${#unknown[@]} == 0)) || say "Assuming that the equivalents of these packages are installed: ${unknown[*]}"
+}
+
 # Installs those of the packages that are not there. Nothing is asked and nothing else is upgraded. A service that
 # comes with one is stopped and disabled; that of a package which was there is left alone.
 need_packages() {
 	local missing=() as_root=() package
-	command -v dpkg-query >/dev/null || {
-		say "This is not a Debian system; assuming that the equivalents of these packages are installed: $*"
+	has_apt || {
+		check_packages "$@"
 		return 0
 	}
 	for package; do

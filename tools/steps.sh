@@ -2,8 +2,8 @@
 # What tools/test and .ci/run share: steps that leave a log of results, work in the background, and the totals.
 # Source it after tools/lib.sh.
 exec </dev/null
-# A client or tool that is not installed is a failure, not a skip.
-export PANDO_REQUIRE_INTEROP=1
+# A client or tool that is not installed is a failure, not a skip, where it could be installed.
+! has_apt || export PANDO_REQUIRE_INTEROP=1
 
 gcc_build=${BUILD:-build-gcc}
 

@@ -112,10 +112,12 @@ def run_page(t, page):
 
 
 def main():
-    options, server_class = pandotest.arguments(__doc__)
+    options, server_class = pandotest.arguments(
+        __doc__, lambda parser: parser.add_argument("--etcdctl", action="store_true", help="the pages that run it"))
     runner = pandotest.Runner(options, server_class)
     for page in pages.all_pages():
-        if any(block.language == "console" for block in pages.blocks(page)):
+        sessions = "".join(block.text for block in pages.blocks(page) if block.language == "console")
+        if sessions and ("etcdctl" in sessions) == options.etcdctl:
             runner.run(pages.name(page), run_page, page)
     runner.finish()
 
