@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "daemon/data/data.h"
 #include "daemon/offline/offline_found.h"
 #include "daemon/offline/offline_zookeeper.h"
 #include "schema/runtime/rt_hash.h"
@@ -113,6 +114,9 @@ static int read_zookeeper(const struct run_conf *conf, const struct run_conf_zoo
 	struct zk_source source = { .fs = &store_fs_posix,
 		.snapshot_dir = im->snapshot_dir,
 		.log_dir = im->log_dir,
+		.tree_bytes = budget_tree_bytes,
+		/* The rest is for writing the state file. */
+		.max_bytes = (uint64_t)conf->memory_budget_bytes / 4 * 3,
 		.ignore_digest = conf->zookeeper_ignore_digest };
 	if (getrandom(&source.hash_seed, sizeof source.hash_seed, 0) !=
 		(ssize_t)sizeof source.hash_seed)

@@ -25,11 +25,16 @@
 #define FILES_READY 65536 /* half a mebibyte of the kernel's */
 #define HAND_OVER_ELECTIONS 2 /* election timeouts */
 
+/* A command on a stopped server's data changes it only at its end, so it can simply give up. */
+static bool is_offline;
+
 static void on_panic(const char *file, int line, const char *what)
 {
 	if (strstr(what, "out of memory") != NULL) {
 		say_last("out of memory at %s:%d; raise this process's memory limit, or lower memoryBudgetBytes",
 			file, line);
+		if (is_offline)
+			_exit(1);
 		return;
 	}
 	say_last("assertion failed at %s:%d: %s (this is a bug, please report it)", file, line,
@@ -410,6 +415,9 @@ int main(int argc, char **argv)
 		say_init(
 			(enum run_conf_level)conf.log_level, (enum run_conf_format)conf.log_format);
 		print_notices(&notices);
+		is_offline = todo != RUN_CONF_SERVE;
+		if (todo == RUN_CONF_IMPORT_ZOOKEEPER || todo == RUN_CONF_CHECK_ZOOKEEPER)
+			memory_settle(&conf);
 		if (todo == RUN_CONF_CHECK)
 			status = print_check(&conf);
 		else if (todo == RUN_CONF_SET_ASIDE)

@@ -17,6 +17,9 @@ struct zk_source {
 	const char *log_dir;      /* likewise; may be the same */
 	bool ignore_digest;
 	uint64_t hash_seed;
+	/* What a tree takes, or NULL for no limit; and the most that it may, with the record that is being read. */
+	uint64_t (*tree_bytes)(const struct state_counts *counts);
+	uint64_t max_bytes;
 };
 
 /* What zk_load has read. */
@@ -36,6 +39,7 @@ struct zk_history {
  * to `notes` for each irregularity that loses no committed transaction.
  *   PANDO_ECORRUPT  damage or a gap, with file and offset
  *   PANDO_ENOENT    there are no such files
+ *   PANDO_ELIMIT    the tree is above max_bytes
  *   others          they cannot be read */
 int zk_load(const struct zk_source *source, struct state **ret_state, struct zk_history *ret,
 	struct rt_buf *notes, struct rt_err *ret_err);

@@ -106,10 +106,30 @@ static void drop_state(struct zk_loader *l)
 	zk_map_done(&l->missing_acls);
 }
 
+/* The buffer may double, and what it holds is then copied into the tree. */
+static bool fits(const void *arg, size_t buffer_bytes)
+{
+	const struct zk_loader *l = arg;
+	struct state_counts counts;
+	state_counts(l->state, &counts);
+	return l->source->tree_bytes(&counts) + 3 * (uint64_t)buffer_bytes <= l->source->max_bytes;
+}
+
+static int open_data(
+	struct zk_loader *l, const struct file *f, bool is_snapshot, struct zk_stream **ret)
+{
+	const struct zk_source *from = l->source;
+	int rc = zk_stream_open(from->fs, is_snapshot ? from->snapshot_dir : from->log_dir, f->name,
+		is_snapshot, ret, l->err);
+	if (rc == 0 && from->tree_bytes != NULL)
+		zk_stream_guard(*ret, fits, l);
+	return rc;
+}
+
 static int read_snapshot(struct zk_loader *l, const struct file *f)
 {
 	struct zk_stream *z = NULL;
-	int rc = zk_stream_open(l->source->fs, l->source->snapshot_dir, f->name, true, &z, l->err);
+	int rc = open_data(l, f, true, &z);
 	if (rc == 0 && (f->zxid < 0 || f->zxid > ZK_ZXID_MAX))
 		rc = zk_stream_damage(z, "the zxid in the file's name is out of range");
 	if (rc == 0)
@@ -187,8 +207,7 @@ static int read_logs(struct load *load)
 	int rc = 0;
 	for (size_t i = first; rc == 0 && i < load->logs.count; i++) {
 		struct zk_stream *z = NULL;
-		rc = zk_stream_open(
-			l->source->fs, l->source->log_dir, load->logs.v[i].name, false, &z, l->err);
+		rc = open_data(l, &load->logs.v[i], false, &z);
 		if (rc == 0)
 			rc = zk_read_log(z, take_txn, load, l->notes);
 		zk_stream_close(z);

@@ -15,6 +15,8 @@
 enum compression { PLAIN, GZIP, SNAPPY };
 
 struct zk_stream {
+	bool (*fits)(const void *arg, size_t bytes); /* or NULL */
+	const void *fits_arg;
 	const struct store_fs *fs;
 	int file;
 	struct rt_buf path;
@@ -196,12 +198,27 @@ static void drop_consumed(struct zk_stream *z)
 	z->at = z->summed = 0;
 }
 
+void zk_stream_guard(
+	struct zk_stream *z, bool (*fits)(const void *arg, size_t bytes), const void *arg)
+{
+	z->fits = fits;
+	z->fits_arg = arg;
+}
+
 int zk_stream_peek(struct zk_stream *z, size_t bytes, struct rt_reader *ret)
 {
 	ASSERT(bytes > 0);
 	int rc = 0;
 	while (rc == 0 && !z->ended && z->window.len - z->at < bytes) {
 		drop_consumed(z);
+		if (z->fits != NULL && !z->fits(z->fits_arg, z->window.cap)) {
+			rc = rt_err_set(z->err, PANDO_ELIMIT,
+				"%s: offset %llu%s: the data does not fit in memory; give this process more, "
+				"and raise memoryBudgetBytes if it is set",
+				(const char *)z->path.p, (unsigned long long)zk_stream_offset(z),
+				z->compression != PLAIN ? ZK_DECOMPRESSED : "");
+			break;
+		}
 		rc = z->compression == GZIP     ? fill_gzip(z)
 		     : z->compression == SNAPPY ? fill_snappy(z)
 						: fill_plain(z);

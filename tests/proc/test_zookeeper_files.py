@@ -517,6 +517,24 @@ def several_imports(t, p):
             t.eq(c.must("exists", "/a/own").owner, SESSION, "a member that was filled has the session")
 
 
+def too_large(t, place):
+    history = History(digests=False)
+    empty = history.snapshot()
+    for i in range(20):
+        history.commit(history.create("/n%d" % i, bytes(1000000)))
+    for files in ([history.snapshot(), history.log(history.zxid)], [empty, history.log()]):
+        data, source = place.new(), place.source(*files)
+        words = "--data", data, "--import-zookeeper", source, "--set"
+        place.fails(r"offset \d+: the data does not fit in memory", *words, "memoryBudgetBytes=16m")
+        t.eq(os.listdir(data), ["lock"], "nothing is imported")
+        place.succeeds(*words, "memoryBudgetBytes=64m")
+    if not pandotest.sanitized(pandotest.Pandod.path):
+        for words in (["--data", place.new(), "--import-zookeeper", source], ["--check-zookeeper", source],
+                      ["--data", data, "--export-zookeeper", place.new()]):
+            said = zkfiles.pandod("prlimit", "--data=20000000", pandotest.Pandod.path, *words)
+            t.eq((said.returncode, "memory" in said.stderr), (1, True), "%s with 20 MB: %s" % (words[-2], said.stderr))
+
+
 def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
@@ -535,6 +553,7 @@ def main():
             ("a torn last record is dropped", torn_tails),
             ("damage is refused with file and offset", damage),
             ("an unfinished snapshot is skipped if the logs cover it", unfinished_snapshots),
+            ("what does not fit in memory is refused", too_large),
             ("gaps are refused", gaps),
             ("directories and options", directories),
             ("the newest member is the one that ZooKeeper would elect", ranking),
