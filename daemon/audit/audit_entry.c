@@ -43,6 +43,8 @@ static const char *operation_of(const struct feed_entry *entry, const struct cha
 	if (change->kind == CHANGE_ACL && has_raised(entry) &&
 		change->node.past == entry->raise.past)
 		return NULL;
+	if (change_is_node(change) && change->node.is_summarised)
+		return NULL;
 	if (terminates(entry, change))
 		return "terminateSession";
 	return change->kind == CHANGE_CREATED            ? "create"
@@ -115,6 +117,23 @@ static bool changes_secret(const struct change *change)
 		       (const char *)before.p, before.len, (const char *)after.p, after.len);
 }
 
+/* For a change whose line stands for the keys that follow it too. Returns whether any of those changes a secret. */
+static bool put_summary(struct rt_buf *out, const struct change *change)
+{
+	uint32_t more = change->node.key != NULL ? change->node.key->more_keys : 0;
+	if (more == 0)
+		return false;
+	bool has_secret = false;
+	rt_buf_fmt(out, ",\"keys\":%u", more + 1);
+	while (more > 0) {
+		change++;
+		more -= change->node.key != NULL;
+		has_secret |= changes_secret(change);
+	}
+	audit_put_text(out, "last_znode", change->node.path, TEXT_BYTES);
+	return has_secret;
+}
+
 static void put_change(struct audit_format *f, struct rt_buf *out, const struct feed_entry *entry,
 	const struct change *change)
 {
@@ -144,7 +163,8 @@ static void put_change(struct audit_format *f, struct rt_buf *out, const struct 
 		if (node->past != NULL &&
 			(change->kind == CHANGE_CREATED || change->kind == CHANGE_ACL))
 			audit_put_acl(f, out, node->past->new_acl, acl_limit(entry));
-		audit_put_word(out, "detail", changes_secret(change) ? "secret" : NULL);
+		bool has_secret = put_summary(out, change) || changes_secret(change);
+		audit_put_word(out, "detail", has_secret ? "secret" : NULL);
 	}
 	rt_buf_char(out, '\n');
 }

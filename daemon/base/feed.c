@@ -86,7 +86,9 @@ void feed_done(struct feed_batch *b)
 struct change *feed_change(struct feed_batch *b)
 {
 	if (b->change_count == b->change_cap) {
-		b->change_cap = b->change_cap ? b->change_cap * 2 : 64;
+		/* Doubling would waste tens of megabytes on the largest entries. */
+		uint32_t more = b->change_cap < LIMIT_APPLY_CHANGES ? b->change_cap : b->change_cap / 4;
+		b->change_cap += more > 0 ? more : 64;
 		b->changes = rt_realloc(b->changes, b->change_cap * sizeof *b->changes);
 	}
 	return &b->changes[b->change_count++];

@@ -15,7 +15,7 @@
 #define UNDELIVERED_BYTES (4u << 20) /* above it, the shard hands over no more */
 #define KEPT_BYTES (256u << 10)      /* a larger buffer is freed when it is empty */
 
-enum message_kind { OPEN_CALLER, OPEN_CARRIER, BYTES, PAUSE, RESUME, CLOSE };
+enum message_kind { OPEN_CALLER, OPEN_CARRIER, BYTES, PAUSE, RESUME, WITHDRAW, CLOSE };
 
 /* In a batch, each is followed by its bytes. */
 struct message {
@@ -170,6 +170,12 @@ void channel_pause(struct channel *ch, uint64_t conn, bool paused)
 	put_header(&ch->outbox, conn, paused ? PAUSE : RESUME, 0);
 }
 
+void channel_withdraw(struct channel *ch, uint64_t conn, int32_t xid)
+{
+	put_header(&ch->outbox, conn, WITHDRAW, sizeof xid);
+	rt_store32(rt_buf_grow(&ch->outbox, sizeof xid), (uint32_t)xid);
+}
+
 void channel_close(struct channel *ch, uint64_t conn) { put_header(&ch->outbox, conn, CLOSE, 0); }
 
 void channel_submit(struct channel *ch)
@@ -300,6 +306,8 @@ static void take_message(struct channel *ch, const struct message *m, struct rt_
 		return; /* the shard has ended it */
 	if (m->kind == BYTES) {
 		link_input(ch, l, bytes);
+	} else if (m->kind == WITHDRAW) {
+		srv_withdraw(l->conn, (int32_t)rt_load32(bytes.p));
 	} else if (m->kind == CLOSE) {
 		link_close(ch, l);
 	} else {

@@ -31,6 +31,8 @@ uint64_t channel_open_carrier(struct channel *ch);
 void channel_send(struct channel *ch, uint64_t conn, struct rt_slice head, struct rt_slice body);
 /* Stops or resumes the delivery of a connection's frames. Some may be on their way already. */
 void channel_pause(struct channel *ch, uint64_t conn, bool paused);
+/* As srv_withdraw. It overtakes the requests that wait. */
+void channel_withdraw(struct channel *ch, uint64_t conn, int32_t xid);
 /* Closes a connection; one that has ended is fine. Frames for it may still arrive. */
 void channel_close(struct channel *ch, uint64_t conn);
 /* Hands the shard what the calls above have collected. */

@@ -51,6 +51,9 @@ static const struct etcd_status of_keys[] = {
 	[KEYS_STATUS_TOO_MANY_KEYS] = { GRPC_RESOURCE_EXHAUSTED,
 		"pando: one write may examine or delete at most 100000 keys and 32 MiB; use smaller "
 		"ranges" },
+	[KEYS_STATUS_ANSWER_TOO_LARGE] = { GRPC_RESOURCE_EXHAUSTED,
+		"pando: the write was not applied, because its reply is too large for the memory "
+		"budget; ask for fewer values, or raise memoryBudgetBytes" },
 	[KEYS_STATUS_LEASE_FULL] = { GRPC_RESOURCE_EXHAUSTED,
 		"pando: a lease may have at most 100000 keys with 32 MiB of paths; use more leases" },
 	[KEYS_STATUS_OLD_ENSEMBLE] = { GRPC_UNAVAILABLE,

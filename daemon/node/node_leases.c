@@ -27,8 +27,26 @@ void leases_applied(struct node *n, int64_t now_ms)
 		state_start_leases(n->state, now_ms);
 }
 
+/* The end of a lease, like a delete, can leave directories behind (keyspace_prune.c). */
+static int64_t prune_at_ms(const struct node *n)
+{
+	bool may = n->leads && n->level >= DISK_PRICE_LEVEL && !is_suspended(n);
+	return may ? state_prune_at_ms(n->state) : INT64_MAX;
+}
+
+static void prune(struct node *n)
+{
+	if (prune_at_ms(n) > n->now_ms || !raft_accepts(n->raft))
+		return;
+	struct rt_writer w;
+	struct own_entry *x = own_begin(DISK_ENTRY_KIND_PRUNE, 0, &w);
+	own_propose(n, x, &w);
+	state_prune_proposed(n->state, n->now_ms);
+}
+
 void leases_tick(struct node *n)
 {
+	prune(n);
 	leases_applied(n, n->now_ms);
 	if (!has_deadlines(n) || is_suspended(n) || !raft_accepts(n->raft))
 		return;
@@ -45,8 +63,8 @@ void leases_tick(struct node *n)
 
 int64_t leases_wake_at_ms(const struct node *n)
 {
-	if (!has_deadlines(n) || is_suspended(n))
-		return INT64_MAX;
-	int64_t due_ms = state_lease_deadline_ms(n->state);
+	int64_t due_ms = prune_at_ms(n);
+	if (has_deadlines(n) && !is_suspended(n) && state_lease_deadline_ms(n->state) < due_ms)
+		due_ms = state_lease_deadline_ms(n->state);
 	return due_ms > n->now_ms ? due_ms : n->now_ms + 1;
 }

@@ -144,6 +144,9 @@ struct srv_conn *srv_accept_caller(
 struct srv_conn *srv_accept_carrier(struct srv *s, void *user);
 /* Whether it is one of those two. */
 bool srv_is_internal(const struct srv_conn *c);
+/* A caller has given up its requests about keys up to the one with this xid. Its xids count up from 1, and wrap after
+ * INT32_MAX. Those that are neither answered nor in the log yet get CONNECTION_LOSS, with no further work. */
+void srv_withdraw(struct srv_conn *c, int32_t xid);
 /* As srv_next_dirty, which never returns an internal connection. */
 struct srv_conn *srv_next_dirty_internal(struct srv *s);
 void *srv_conn_user(const struct srv_conn *c);

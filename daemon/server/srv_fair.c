@@ -9,6 +9,9 @@
  * A client of a keyspace may write on several connections, which share one allowance and one turn.
  * Renewals of leases stand apart: a late one loses a lock, so they wait for no other connection.
  *
+ * A heavy write of keys can keep apply busy for a good part of a second. Only one is in flight at
+ * a time, whoever sends them, so that is the most that a quiet client finds ahead of it.
+ *
  * Q1  window.in_flight is the cost of the writes in flight that are marked `windowed`
  * Q2  fair.quiet has the quiet connections that have written, the latest last */
 #include "daemon/server/srv_int.h"
@@ -24,6 +27,7 @@ void fair_init(struct srv *s)
 	window_init(&s->fair.window);
 	rt_list_init(&s->fair.want_room);
 	rt_list_init(&s->fair.want_share);
+	rt_list_init(&s->fair.want_heavy);
 	rt_list_init(&s->fair.quiet);
 	rt_list_init(&s->fair.greeted);
 }
@@ -71,8 +75,17 @@ void fair_join(struct srv_conn *c, struct rt_list *siblings)
 
 static bool is_renewal(int32_t op) { return op == WIRE_OP_PANDO_KEYS_RENEW; }
 
+static bool is_heavy(int32_t op, uint64_t bytes)
+{
+	return bytes >= WIRE_TXN_BYTES_MAX && op_is_keys(op);
+}
+
 static void leave_flight(struct srv *s, const struct inflight *w)
 {
+	if (is_heavy(w->op, w->bytes)) {
+		s->fair.has_heavy = false;
+		rt_list_move(&s->ready, &s->fair.want_heavy);
+	}
 	if (w->windowed) /* Q1 */
 		window_leave(&s->fair.window, write_cost(w->bytes), s->now_ms);
 	else if (is_renewal(w->op))
@@ -166,12 +179,17 @@ static enum served wait_for(struct srv *s, struct srv_conn *c, enum served what)
 	return what;
 }
 
-enum served fair_admit(struct srv *s, struct srv_conn *c, uint64_t bytes)
+enum served fair_admit(struct srv *s, struct srv_conn *c, int32_t op, uint64_t bytes)
 {
 	struct fair *f = &s->fair;
 	if (within_allowance(s, c, bytes))
 		return allowance_has_room(s) ? SERVED : wait_for(s, c, WAIT_ROOM);
 	note_flooding(s, c);
+	if (f->has_heavy && is_heavy(op, bytes)) {
+		conn_note_wait(c, &s->stats.writes_paced);
+		rt_list_append(&f->want_heavy, &c->ready);
+		return WAIT_ANSWER;
+	}
 	c->fair.next_cost = write_cost(bytes);
 	if (!share_has_room(s))
 		return wait_for(s, c, WAIT_SHARE);
@@ -223,6 +241,7 @@ bool fair_write_begins(struct srv *s, struct srv_conn *c, int32_t op, uint64_t b
 			note_quiet(c, &f->quiet, s->now_ms + QUIET_MS);
 		return false;
 	}
+	f->has_heavy |= is_heavy(op, bytes);
 	window_enter(&f->window, write_cost(bytes), s->now_ms);
 	if (f->served == c)
 		c->fair.deficit -= (int64_t)write_cost(bytes);

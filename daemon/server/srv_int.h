@@ -55,6 +55,8 @@ struct fair {
 	struct window window;
 	struct rt_list want_room;      /* with a write within their allowance; longest waiting first */
 	struct rt_list want_share;     /* with one beyond it; in the order of their turns */
+	struct rt_list want_heavy;     /* with a heavy one, while another is in flight */
+	bool has_heavy;
 	const struct srv_conn *served; /* the one that is having its turn now, or NULL */
 	bool share_was_last;
 	bool held, throttled;
@@ -167,6 +169,7 @@ struct srv_conn {
 	int32_t reconfig_err;
 	struct conn_backup backup;
 	struct conn_history history;
+	int32_t withdrawn_xid; /* see srv_withdraw; 0 for none */
 	struct conn_keys *keys;   /* NULL until it uses a keyspace */
 	const char *keys_api;     /* for the audit log, from then on */
 	uint32_t key_watch_count; /* beside watch_count */
@@ -415,8 +418,9 @@ void request_count(struct srv *s, struct srv_conn *c, const struct wire_request_
 
 /* srv_fair.c. bytes: the weight of a write while it is in flight. */
 void fair_init(struct srv *s);
-/* SERVED if the write may be proposed now; otherwise WAIT_ROOM or WAIT_SHARE, which go to fair_wait. */
-enum served fair_admit(struct srv *s, struct srv_conn *c, uint64_t bytes);
+/* SERVED if the write may be proposed now; otherwise WAIT_ROOM or WAIT_SHARE, which go to fair_wait,
+ * or WAIT_ANSWER. */
+enum served fair_admit(struct srv *s, struct srv_conn *c, int32_t op, uint64_t bytes);
 /* The same for the renewal of a lease, which only ever waits for its connection: WAIT_WRITES. */
 enum served fair_admit_renewal(const struct srv *s, const struct srv_conn *c);
 /* From now on the connection shares its allowance and its turns with the others in that list. */

@@ -284,7 +284,8 @@ void key_history_add(
 			space_changed(h, &ch->keyspace);
 		if (!change_is_node(ch) || ch->kind == CHANGE_STAT)
 			continue;
-		changes_znodes = true;
+		changes_znodes |=
+			!ch->node.is_summarised; /* a PRUNE follows a large revision at once */
 		if (ch->node.key == NULL)
 			continue;
 		struct space_history *sp = space_of(h, ch->node.keyspace - 1U);

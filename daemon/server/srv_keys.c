@@ -392,11 +392,38 @@ static bool admit(struct srv *s, struct srv_conn *c, struct key_request *q, enum
 	return false;
 }
 
+void srv_withdraw(struct srv_conn *c, int32_t xid)
+{
+	ASSERT(c->for_caller && xid > 0);
+	c->withdrawn_xid = xid;
+}
+
+static bool is_withdrawn(struct srv_conn *c, int32_t xid)
+{
+	/* Forgotten at the first later request, long before the xids come round again. */
+	if ((((uint32_t)c->withdrawn_xid - (uint32_t)xid) & INT32_MAX) > INT32_MAX / 2)
+		c->withdrawn_xid = 0;
+	return c->withdrawn_xid != 0;
+}
+
+static enum served drop_request(
+	struct srv *s, struct srv_conn *c, const struct wire_request_header *h)
+{
+	if (c->writes_count > 0)
+		return WAIT_WRITES;
+	if (c->keys != NULL)
+		end_reads(c->keys);
+	reply_error(s, c, h->xid, h->op, ZK_CONNECTION_LOSS);
+	return SERVED;
+}
+
 enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_slice body, size_t frame_bytes, const struct state *view)
 {
 	struct key_request q = { .header = h, .body = body };
 	enum served served = SERVED;
+	if (is_withdrawn(c, h->xid))
+		return drop_request(s, c, h);
 	if (!admit(s, c, &q, &served))
 		return served;
 	if (c->keys == NULL && (c->for_caller || h->op == WIRE_OP_PANDO_KEYS_READ))

@@ -185,6 +185,14 @@ static void begin_range(struct key_read *read, struct key_hold *hold)
 	past_scan_begin(&read->scan, q->span, q->revision > 0 ? q->revision : read->header.revision,
 		range_is_descending(q), (q->flags & KEYS_RANGE_FLAG_COUNT_ONLY) == 0);
 	read->phase = COLLECTING;
+	struct queue_answer queue;
+	if (read->scan.revision == hold->info.revision &&
+		keyspace_search_queue(hold->ks, q, &queue)) {
+		range_collector_take(&read->collector, &queue);
+		hold->steps -= (int64_t)(read->collector.pairs.len / KEY_STEP_BYTES);
+		read->scan.count = queue.count;
+		read->phase = COLLECTED;
+	}
 }
 
 static void collect(struct key_read *read, struct key_hold *hold, const struct keys_pair *pair)

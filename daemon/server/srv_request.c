@@ -226,7 +226,7 @@ static enum served serve_numbered(
 	if (has_too_many_writes(s, c))
 		return WAIT_WRITES;
 	struct write_weight weight = weight_of(s, c, h->op, body);
-	enum served wait = fair_admit(s, c, in_flight_bytes(weight.in_flight));
+	enum served wait = fair_admit(s, c, h->op, in_flight_bytes(weight.in_flight));
 	if (wait != SERVED)
 		return wait;
 	struct wire_error_response refusal = { ZK_OK };
@@ -258,6 +258,31 @@ static enum served serve_numbered(
 	return SERVED;
 }
 
+static bool takes_terms(const struct srv *s, int32_t op)
+{
+	return op == WIRE_OP_PANDO_KEYS_WRITE && s->level >= DISK_PRICE_LEVEL;
+}
+
+/* Apply may not look at a member's memory or disk, so the entry says what they allow. An answer is copied about as
+ * often as a write, but what could be put can always be returned. A small write needs no such limit. */
+static void propose_on_terms(struct srv *s, struct srv_conn *c, struct rt_slice body, bool may_grow)
+{
+	int32_t op = WIRE_OP_PANDO_KEYS_WRITE;
+	struct rt_reader r = rt_reader_of(body.p, body.len);
+	struct keys_space space;
+	if (may_grow && keys_space_decode(&r, &space) == 0 && (space.flags & KEYS_SPACE_FLAG_SMALL)) {
+		internal_propose(s, c, &op, body);
+		return;
+	}
+	uint32_t least = 2 * KEYS_REQUEST_BYTES;
+	uint32_t most = s->memory.request_bytes < KEYS_TXN_BYTES ? (uint32_t)s->memory.request_bytes : KEYS_TXN_BYTES;
+	size_t bytes = (size_t)body.len + KEYS_TERMS_BYTES;
+	uint8_t *whole = memcpy(rt_alloc(bytes), body.p, body.len);
+	keys_terms_store(whole + body.len, &(struct keys_terms){ most > least ? most : least, may_grow });
+	internal_propose(s, c, &op, rt_slice_of(whole, bytes));
+	rt_free(whole);
+}
+
 enum served request_serve_write(struct srv *s, struct srv_conn *c,
 	const struct wire_request_header *h, struct rt_slice body)
 {
@@ -276,7 +301,8 @@ enum served request_serve_write(struct srv *s, struct srv_conn *c,
 		reply_error(s, c, h->xid, h->op, request_refuse_costly(s, c, weight.limit));
 		return SERVED;
 	}
-	if (growth_is_refused(s, c, h->op, body, weight.memory)) {
+	bool may_grow = !growth_is_refused(s, c, h->op, body, weight.memory);
+	if (!may_grow && !(takes_terms(s, h->op) && keyspace_write_only_releases(body))) {
 		if (c->writes_count > 0)
 			return WAIT_WRITES;
 		note_growth_refused(s, c, h->op);
@@ -287,12 +313,15 @@ enum served request_serve_write(struct srv *s, struct srv_conn *c,
 		return WAIT_GROWTH;
 	enum served wait = h->op == WIRE_OP_PANDO_KEYS_RENEW
 				   ? fair_admit_renewal(s, c)
-				   : fair_admit(s, c, in_flight_bytes(weight.in_flight));
+				   : fair_admit(s, c, h->op, in_flight_bytes(weight.in_flight));
 	if (wait != SERVED)
 		return wait;
 	if (c->for_caller) {
 		int32_t op = h->op;
-		internal_propose(s, c, &op, body);
+		if (takes_terms(s, op))
+			propose_on_terms(s, c, body, may_grow);
+		else
+			internal_propose(s, c, &op, body);
 		inflight_push(s, c, h->xid, op, weight.in_flight);
 		return SERVED;
 	}

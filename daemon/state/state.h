@@ -55,6 +55,10 @@ int64_t state_lease_deadline_ms(const struct state *s);
 /* Starts leases, and gives out the next whose time is over: once, and again after a while if it is still there. */
 struct disk_entry_lease_expire;
 bool state_next_lease_expiry(struct state *s, int64_t now_ms, struct disk_entry_lease_expire *ret);
+/* When the leader is to propose a PRUNE, on the same clock; INT64_MAX if no directory waits for one. */
+int64_t state_prune_at_ms(const struct state *s);
+/* It has. The next is due when that one has been applied, or seems lost. */
+void state_prune_proposed(struct state *s, int64_t now_ms);
 
 /* The elapsed time (state_clock.c) of an entry with that timestamp, if it were applied next and were no clock step. */
 int64_t state_elapsed_ms(const struct state *s, int64_t time_ms);

@@ -450,6 +450,7 @@ static int entry_decode(struct rt_reader *r, uint8_t kind, struct entry_fields *
 {
 	switch (kind) {
 	case DISK_ENTRY_KIND_NOOP:
+	case DISK_ENTRY_KIND_PRUNE:
 		return 0;
 	case DISK_ENTRY_KIND_SESSION_OPEN:
 		return disk_entry_session_open_decode(r, &ret->open);
@@ -508,6 +509,8 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		apply_node_expire(&c, &q.node_expire);
 	} else if (h.kind == DISK_ENTRY_KIND_LEASE_EXPIRE) {
 		keyspace_expire_lease(&c, &q.lease_expire);
+	} else if (h.kind == DISK_ENTRY_KIND_PRUNE) {
+		keyspaces_prune(&c);
 	} else if (h.kind == DISK_ENTRY_KIND_MEMBERS) {
 		provenance_cause(&c, WIRE_CAUSE_MEMBERSHIP);
 		members_apply(&c, body);

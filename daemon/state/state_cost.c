@@ -65,7 +65,7 @@ const struct cost_limit_def *cost_limit_def(enum cost_limit limit)
 			"only a key can have a lease, and only one of Consul's can have flags") },
 		[COST_KEY_NO_LEASE] = { FORBIDDEN(
 			"the key's lease has ended, or another lease holds or delays its lock") },
-		[COST_KEY_LEASE_FULL] = { REFUSED("too many keys on a lease, or too long ones"),
+		[COST_KEY_LEASE_FULL] = { REFUSED("too many keys on a lease, or too large ones"),
 			KEYS_LEASE_KEYS, ZK_BAD_ARGUMENTS },
 	};
 	ASSERT(limit != COST_WITHIN_LIMITS && limit < COST_LIMITS);
@@ -137,9 +137,9 @@ int cost_after_step(const struct op_context *c, int err)
 	const struct txn_budget *budget = c->budget;
 	if (budget == NULL || c->level < DISK_COST_LEVEL)
 		return err;
-	if (budget->acls.checked_bytes > WIRE_CHECKED_BYTES_MAX)
+	if (budget->acls.checked_bytes > txn_limit(budget, WIRE_CHECKED_BYTES_MAX))
 		return cost_refuse(c, COST_CHECKED_BYTES);
-	if (budget->old_data_bytes > WIRE_OLD_DATA_BYTES_MAX)
+	if (budget->old_data_bytes > txn_limit(budget, WIRE_OLD_DATA_BYTES_MAX))
 		return cost_refuse(c, COST_OLD_DATA_BYTES);
 	return err;
 }
@@ -224,6 +224,8 @@ struct write_weight state_write_weight(
 		decodes = multi_expand(&sum, body);
 	else if (op == WIRE_OP_PANDO_KEYS_WRITE)
 		decodes = keyspace_expand_write(&sum, body);
+	else if (op == WIRE_OP_PANDO_KEYS_REVOKE)
+		sum.is_heavy = decodes && !(w.q.keys_lease.space.flags & KEYS_SPACE_FLAG_SMALL);
 	else if (decodes)
 		txn_expand(&sum, &w);
 
@@ -231,12 +233,11 @@ struct write_weight state_write_weight(
 	uint64_t acls = least(sum.acls, WIRE_AUTH_BYTES_MAX);
 	uint64_t unknown = least(sum.answers + sum.copies, most) +
 			   least(sum.deletes, (uint64_t)WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT);
+	uint64_t beyond = sum.parents + sum.keys + acls + unknown / LIMIT_TXN_DISCOUNT;
 	return (struct write_weight){
 		.memory = body.len + least(sum.parents + sum.answers, most) + acls +
 			  least(sum.keys, KEYS_TXN_BYTES) + (uint64_t)sum.parts * LIMIT_PART_WEIGHT,
-		.in_flight =
-			body.len +
-			least(sum.parents + sum.keys + acls + unknown / LIMIT_TXN_DISCOUNT, most),
+		.in_flight = body.len + (sum.is_heavy ? most : least(beyond, most)),
 		.limit = sum.limit,
 		.decodes = decodes,
 	};

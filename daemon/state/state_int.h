@@ -553,7 +553,10 @@ struct write {
 		struct wire_path_watch_request read;
 		struct wire_terminate_request terminate;
 		struct wire_history_purge_request purge;
-		struct keys_txn_request keys_write;
+		struct {
+			struct keys_txn_request request;
+			struct keys_terms terms;
+		} keys_write;
 		struct keys_compact_request keys_compact;
 		struct keys_open_request keys_open;
 		struct keys_grant_request keys_grant;

@@ -18,7 +18,14 @@ struct txn_budget {
 	/* What the identities say of that scheme, so that they are searched only once. */
 	bool digest_is_known;
 	bool digest_is_disabled;
+	bool is_small; /* see SMALL in keys.def */
 };
+
+/* What the request may use of that limit. */
+static inline uint64_t txn_limit(const struct txn_budget *budget, uint64_t limit)
+{
+	return budget->is_small ? limit / KEYS_SMALL_FRACTION : limit;
+}
 
 write_fn txn_check_not_exists, txn_remove_recursive, txn_create_parents, txn_read;
 
@@ -55,6 +62,7 @@ struct txn_expansion {
 	uint64_t deletes; /* LIMIT_TXN_NODE_WEIGHT for each node */
 	uint64_t copies;  /* of data, by a multi's setACL and raise */
 	uint64_t acls;    /* that auth entries expand to */
+	bool is_heavy; /* it can go to the limits of keys.def, so it weighs the most that a write can */
 };
 
 /* state_cost.c: adds one operation to *sum. */

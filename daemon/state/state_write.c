@@ -26,11 +26,18 @@ DECODER(decode_parents, create_parents_request, parents)
 		       keyspace_is_valid(&w->q.member.space); \
 	}
 
-KEYS_DECODER(decode_keys_write, txn_request, keys_write)
+KEYS_DECODER(decode_keys_txn, txn_request, keys_write.request)
 KEYS_DECODER(decode_keys_compact, compact_request, keys_compact)
 KEYS_DECODER(decode_keys_open, open_request, keys_open)
 KEYS_DECODER(decode_keys_grant, grant_request, keys_grant)
 KEYS_DECODER(decode_keys_lease, lease_request, keys_lease)
+
+static bool decode_keys_write(struct rt_reader *r, struct write *w)
+{
+	w->q.keys_write.terms = NO_TERMS;
+	return decode_keys_txn(r, w) &&
+	       (rt_left(r) < KEYS_TERMS_BYTES || keys_terms_decode(r, &w->q.keys_write.terms) == 0);
+}
 
 static bool decode_keys_attributes(struct rt_reader *r, struct write *w)
 {

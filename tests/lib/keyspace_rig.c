@@ -137,6 +137,7 @@ void rig_init(struct keyspace_rig *r, uint8_t dialect)
 		.twin = state_new(2),
 		.space = { rt_slice_str(dialect == KEYS_DIALECT_ETCD ? "/etcd" : "/consul"),
 			dialect, 0 },
+		.level = DISK_LEVEL,
 		.time_ms = 1500000000000,
 		.fold = store_fold_new(),
 		.rows = rt_calloc(1, sizeof *r->rows) };
@@ -253,6 +254,7 @@ struct rig_reply rig_request(struct keyspace_rig *r, int32_t op, struct rt_slice
 		&(struct disk_entry_request){
 			r->session_id, 1, ++r->number, make_vec(&r->identities), op },
 		body);
+	b.p[1] = r->level;
 	apply(r, &b);
 	const struct result *result = &r->fb.results[0].v[0];
 	struct rig_reply reply = { .err = r->fb.entries[0].err, .limit = result->limit };
@@ -263,6 +265,13 @@ struct rig_reply rig_request(struct keyspace_rig *r, int32_t op, struct rt_slice
 	ASSERT(rc == 0);
 	reply.body = rt_slice_of(answer.p, rt_left(&answer));
 	return reply;
+}
+
+void rig_prune(struct keyspace_rig *r)
+{
+	struct rt_buf b = new_buffer();
+	MAKE(&b, disk_entry_header, { DISK_ENTRY_KIND_PRUNE, DISK_LEVEL, 0, r->time_ms });
+	apply(r, &b);
 }
 
 void rig_expire(struct keyspace_rig *r, const struct disk_entry_lease_expire *e)

@@ -15,6 +15,7 @@ struct keyspace_rig {
 	struct feed_batch fb;        /* of the last entry, with provenance */
 	struct keys_space space;     /* of the requests that follow */
 	struct make_list identities; /* likewise */
+	uint8_t level;               /* likewise */
 	int64_t zxid;
 	int64_t time_ms;
 	int64_t session_id;
@@ -50,6 +51,8 @@ void rig_restore(struct keyspace_rig *r, int64_t zxid);
 
 /* Applies a request with any body. */
 struct rig_reply rig_request(struct keyspace_rig *r, int32_t op, struct rt_slice body);
+/* Applies a PRUNE. */
+void rig_prune(struct keyspace_rig *r);
 /* Applies the leader's finding. */
 void rig_expire(struct keyspace_rig *r, const struct disk_entry_lease_expire *e);
 

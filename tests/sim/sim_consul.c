@@ -67,7 +67,7 @@ static const struct consul_state *newest(const struct sim *sim)
 static struct keys_space space_of(bool is_stale)
 {
 	return (struct keys_space){ rt_slice_str(SIM_KEYS_ROOT), KEYS_DIALECT_CONSUL,
-		is_stale ? KEYS_SPACE_FLAG_STALE : 0 };
+		is_stale ? KEYS_SPACE_FLAG_STALE : KEYS_SPACE_FLAG_SMALL };
 }
 
 static struct keys_span span_of_key(uint32_t k)

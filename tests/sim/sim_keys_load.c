@@ -197,7 +197,9 @@ int32_t keys_load_request(struct sim_client *c, struct rt_buf *body)
 		.rand = &sim->load,
 		.model = &sim->check.model.keys,
 		.writes = what < 65 };
-	MAKE(body, keys_space, keys_load_space(what >= 92 ? KEYS_SPACE_FLAG_STALE : 0));
+	/* All of these writes are small, but a few go at full price. */
+	uint8_t flags = what >= 92 ? KEYS_SPACE_FLAG_STALE : what < 60 ? KEYS_SPACE_FLAG_SMALL : 0;
+	MAKE(body, keys_space, keys_load_space(flags));
 	draw_txn(&d, 0, body);
 	return d.written != 0 ? WIRE_OP_PANDO_KEYS_WRITE : WIRE_OP_PANDO_KEYS_READ;
 }

@@ -76,6 +76,13 @@ bool key_block_is_directory(const struct rt_blob *block)
 	return !(block->bytes[block_trailer_at(block)] & CREATED);
 }
 
+struct rt_slice key_directory(struct rt_slice key)
+{
+	while (key.len > 0 && key.p[key.len - 1] != '/')
+		key.len--;
+	return key;
+}
+
 void key_block_set_lease(struct rt_blob *block, int64_t lease)
 {
 	uint8_t *trailer = block->bytes + block_trailer_at(block);

@@ -24,6 +24,8 @@ struct rt_blob *key_block_new(struct rt_slice name, struct rt_slice data,
 struct key_fields key_block_fields(const struct rt_blob *block);
 /* The same field alone. */
 bool key_block_is_directory(const struct rt_blob *block);
+/* The key up to its last slash, and with it. */
+struct rt_slice key_directory(struct rt_slice key);
 /* Only while loading, when nobody else has the block yet: fills in the id that belongs to its owner. */
 void key_block_set_lease(struct rt_blob *block, int64_t lease);
 

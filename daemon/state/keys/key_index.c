@@ -62,10 +62,11 @@ void key_index_done(struct key_index *x)
 
 /* --- order */
 
-static struct index_place place_of(const struct rt_blob *block)
+static struct index_place place_of(const struct key_index *x, const struct rt_blob *block)
 {
 	struct key_fields f = key_block_fields(block);
-	return (struct index_place){ f.lease, f.key, f.is_directory ? INDEX_DIRECTORY : INDEX_KEY };
+	return (struct index_place){ x->order == INDEX_BY_LEASE ? f.lease : f.create_revision,
+		f.key, f.is_directory ? INDEX_DIRECTORY : INDEX_KEY };
 }
 
 static struct rt_slice key_of(const struct index_item *item)
@@ -76,9 +77,14 @@ static struct rt_slice key_of(const struct index_item *item)
 static int order(
 	const struct key_index *x, const struct index_item *item, const struct index_place *at)
 {
-	int64_t lease = x->by_lease ? key_block_fields(item->block).lease : at->lease;
-	if (lease != at->lease)
-		return lease < at->lease ? -1 : 1;
+	if (x->order == INDEX_BY_CREATION) {
+		int sign = keyspace_key_order(key_directory(key_of(item)), key_directory(at->key));
+		if (sign != 0)
+			return sign;
+	}
+	int64_t number = x->order != INDEX_BY_KEY ? place_of(x, item->block).number : at->number;
+	if (number != at->number)
+		return number < at->number ? -1 : 1;
 	int by_key = keyspace_key_order(key_of(item), at->key);
 	if (by_key != 0)
 		return by_key;
@@ -272,7 +278,7 @@ static bool change_below(struct key_index *x, struct index_page *p, const struct
 
 static void change(struct key_index *x, const struct rt_blob *block, const struct index_item *item)
 {
-	struct index_place at = place_of(block);
+	struct index_place at = place_of(x, block);
 	struct index_page *root = x->root != NULL ? x->root : page_new(x, 0);
 	struct index_summary added;
 	(void)change_below(x, root, &at, item, &added);
@@ -378,7 +384,7 @@ static void check_page(
 		ASSERT(key_of(item).p == keyspace_key(item->block).p);
 		ASSERT(key_of(item).len == keyspace_key(item->block).len);
 		if (p->height == 0) {
-			struct index_place at = place_of(item->block);
+			struct index_place at = place_of(x, item->block);
 			ASSERT(*inout_last == NULL || order(x, *inout_last, &at) < 0); /* X1 */
 			*inout_last = item;
 			continue;

@@ -30,15 +30,21 @@ enum index_side { INDEX_DIRECTORY, INDEX_KEY, INDEX_AFTER };
 
 /* A place in the order. */
 struct index_place {
-	int64_t lease; /* counts only in an index by lease */
+	int64_t number; /* the lease or the create_revision, if the order has one */
 	struct rt_slice key;
 	enum index_side side;
 };
 
+enum index_order {
+	INDEX_BY_KEY,
+	INDEX_BY_LEASE,    /* and then by key */
+	INDEX_BY_CREATION, /* by directory, then by create_revision, then by key */
+};
+
 struct key_index {
 	struct index_page *root; /* NULL while it is empty */
-	bool by_lease;           /* ordered by lease first */
-	uint64_t *bytes;         /* where its memory is counted */
+	enum index_order order;
+	uint64_t *bytes; /* where its memory is counted */
 };
 
 void key_index_done(struct key_index *x);

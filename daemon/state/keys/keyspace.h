@@ -134,6 +134,9 @@ struct keyspace_txn_facts {
 /* Takes O(n log n) of its operations. A transaction with puts or deletes gets PAST_IN_WRITE for a past range. */
 struct keyspace_txn_facts keyspace_txn_check(const struct keys_txn_request *q);
 
+/* Whether all puts of a KEYS_WRITE are releases of Consul's locks. */
+bool keyspace_write_only_releases(struct rt_slice body);
+
 /* The data of a multi's writes that a KEYS_ATTRIBUTES follows, and that therefore succeed only as values of keys. */
 uint64_t keyspace_multi_value_bytes(struct rt_slice body);
 
@@ -161,5 +164,19 @@ void range_collector_done(struct range_collector *c);
 bool range_collector_add(struct range_collector *c, const struct keys_pair *pair);
 /* The pairs of the range_result, which live as long as the collector. Look at `more` and `too_large` afterwards. */
 struct rt_vec range_collector_finish(struct range_collector *c);
+
+/* --- the queues of etcd's locks and elections */
+
+/* The outcome of a range that asks for the oldest or the newest contender. */
+struct queue_answer {
+	const struct rt_blob *block; /* NULL if the range's bounds leave none */
+	uint32_t count;              /* these two as in range_result */
+	bool more;
+};
+/* Answers such a range at the current revision, in logarithmic time. False for any other. ks may be NULL. */
+bool keyspace_search_queue(
+	const struct keyspace *ks, const struct keys_range *q, struct queue_answer *ret);
+/* Instead of range_collector_add for every key of the span. */
+void range_collector_take(struct range_collector *c, const struct queue_answer *answer);
 
 #endif

@@ -42,12 +42,17 @@ write_fn op_keys_attributes;
 
 /* --- the operations of schema/keys.def */
 
+/* Of an entry that has none. */
+#define NO_TERMS ((struct keys_terms){ UINT32_MAX, true })
+
 write_fn op_keys_write, op_keys_compact, op_keys_open, op_keys_grant, op_keys_revoke, op_keys_renew;
 /* keyspace_lease.c: ends the lease, unless it has been renewed since. */
 void keyspace_expire_lease(const struct op_context *c, const struct disk_entry_lease_expire *q);
+/* keyspace_prune.c: applies a PRUNE. */
+void keyspaces_prune(const struct op_context *c);
 /* keyspace_request.c: adds a KEYS_WRITE to *sum. False if it cannot be decoded. */
 bool keyspace_expand_write(struct txn_expansion *sum, struct rt_slice body);
-/* Whether a KEYS_WRITE has a put. */
+/* Whether a KEYS_WRITE has a put that can add bytes. */
 bool keyspace_write_grows(struct rt_slice body);
 
 /* --- keyspace_list.c */

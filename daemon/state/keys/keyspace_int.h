@@ -16,7 +16,8 @@ struct lease {
 	int64_t ttl_ms;
 	uint32_t node; /* its counter is the zxid of the grant or the last renewal */
 	uint32_t keys;
-	uint64_t key_bytes; /* against KEYS_LEASE_KEY_BYTES */
+	uint64_t key_bytes;   /* against KEYS_LEASE_KEY_BYTES */
+	uint64_t value_bytes; /* against KEYS_LEASE_VALUE_BYTES */
 	int32_t lock_delay_ms;
 	bool releases;
 
@@ -36,6 +37,8 @@ struct keyspace {
 	uint32_t delays; /* 0 in etcd's dialect */
 	struct key_index index;
 	struct key_index by_lease;
+	struct key_index contenders; /* see keyspace_queue.c */
+	struct key_index leftovers;  /* see keyspace_prune.c */
 	struct rt_set leases_by_id;
 	struct rt_set leases_by_owner;
 	uint8_t root_bytes[KEYS_ROOT_BYTES];
@@ -54,6 +57,8 @@ struct keyspaces {
 	struct rt_heap deadlines;
 	struct rt_list renewed;
 	bool is_suspended;
+
+	int64_t prune_at_ms; /* when the leader may propose the next PRUNE; not replicated */
 };
 
 /* What a put sets beside the value. */
@@ -113,10 +118,45 @@ uint32_t keyspace_add_child(const struct op_context *c, uint32_t parent, struct 
 /* The path of a znode, in the batch's memory. */
 struct rt_slice keyspace_feed_path(const struct op_context *c, uint32_t handle);
 
+/* --- keyspace_prune.c */
+
+/* Znodes that one entry has dealt with, and the bytes of their paths. */
+struct node_tally {
+	uint64_t nodes, bytes;
+};
+
+/* Whether the directory waits for a PRUNE. */
+bool directory_is_leftover(const struct znode *n);
+/* Removes a directory, and those above it, as far as they have no reason to stay, or leaves that to a PRUNE.
+ * path: the directory's, anywhere in memory. */
+void keyspace_prune(const struct op_context *c, uint32_t directory, struct rt_slice path,
+	struct node_tally *pruned);
+
+/* --- keyspace_queue.c */
+
+/* Whether the key belongs in keyspace.contenders. */
+bool key_is_contender(const struct key_fields *f);
+
 /* --- keyspace_call.c: what all requests have in common.
  *
  * Functions that take a call return an outcome: ZK_OK, another of the codes zk, which are negative, or a status of
  * enum keys_status. Any but the first rolls the request back. */
+
+/* What a request has used of its limits. */
+struct call_usage {
+	uint64_t keys;         /* against KEYS_TXN_KEYS */
+	uint64_t bytes;        /* against KEYS_TXN_BYTES */
+	uint64_t answer_bytes; /* against its terms */
+	uint64_t deleted;      /* keys */
+	struct node_tally pruned, audited;
+};
+
+/* See keyspace_txn.c. */
+struct rehearsal {
+	bool is_on;
+	/* The least and the greatest key whose deletion was skipped; empty for none. */
+	struct rt_slice first, last;
+};
 
 struct keys_call {
 	struct op_context context; /* with undo and the budget */
@@ -125,8 +165,9 @@ struct keys_call {
 	struct keyspace *keyspace; /* NULL if there is none yet */
 	bool has_created;          /* the keyspace */
 	struct rt_buf *answer;     /* empty at first; NULL without a keyspace */
-	uint64_t keys;             /* against KEYS_TXN_KEYS */
-	uint64_t bytes;            /* against KEYS_TXN_BYTES */
+	struct keys_terms terms;
+	struct call_usage used;
+	struct rehearsal rehearsal;
 };
 
 typedef int keys_call_fn(struct keys_call *call, const void *request);
@@ -137,6 +178,10 @@ int call_run(const struct op_context *c, struct write *w, const struct keys_spac
 int call_open(struct keys_call *call);
 /* Counts work that the request's size does not show. */
 int call_charge(struct keys_call *call, uint64_t keys, uint64_t bytes);
+/* Counts bytes that are copied, into the answer or into a new block. */
+int call_charge_answer(struct keys_call *call, uint64_t bytes);
+/* Once an entry has many lines in the audit log, the changes of one operation, from that one on, share a line. */
+void summarise_changes(const struct op_context *c, uint32_t first, struct node_tally *audited);
 /* Counts bytes of values that are compared or copied for a sort. */
 int call_charge_values(struct keys_call *call, uint64_t bytes);
 /* Checks the right of an operation (enum wire_op): by the roles on the path, and by the ACL of the znode. */
@@ -165,9 +210,9 @@ void keyspace_assign_part(struct state *s, uint32_t handle);
 /* Gives a znode that is no key its part. ks may be NULL. */
 void keyspace_set_part(
 	struct state *s, uint32_t handle, enum znode_part part, const struct keyspace *ks);
-/* Removes a directory, and those above it, as far as they have no reason to stay. path: the directory's, anywhere in
- * memory. Returns the bytes of their paths. */
-uint64_t keyspace_prune(const struct op_context *c, uint32_t directory, struct rt_slice path);
+/* The path of a key, in the keyspaces' buffer. */
+struct rt_slice path_of_key(
+	const struct op_context *c, const struct keyspace *ks, const struct rt_blob *block);
 
 /* --- keyspace_znode.c */
 
@@ -178,7 +223,7 @@ struct rt_blob *key_put_block(const struct op_context *c, const struct keyspace 
 	const struct key_put *put, const struct rt_blob *before, struct rt_slice name,
 	struct rt_slice data, const struct written *written);
 
-/* --- keyspace_put.c: each appends its result to the call's answer, unless it sets a failure. */
+/* --- keyspace_put.c and keyspace_delete.c: each appends its result to the call's answer, unless it sets a failure. */
 
 /* is_alone: it is all of its request. */
 int run_put(struct keys_call *call, const struct keys_put *q, bool is_alone, uint8_t *ret_failure);
@@ -227,6 +272,9 @@ void leases_done(struct state *s, struct keyspace *ks);
 uint64_t lease_key_bytes(const struct lease *l, uint32_t directory, uint32_t name_bytes);
 /* Whether it can take one more such key. */
 bool lease_has_room(const struct lease *l, uint32_t directory, uint32_t name_bytes);
+/* Whether it can hold a key with a value of that size. l may be NULL, and `before`, the key's block, too. */
+bool lease_takes_value(const struct op_context *c, const struct lease *l,
+	const struct rt_blob *before, uint32_t bytes);
 /* Checks an operation (enum wire_op) that needs a right on the lease's znode, or on their directory. */
 int lease_permit(
 	const struct op_context *c, const struct keyspace *ks, int32_t op, uint32_t handle);

@@ -128,6 +128,16 @@ bool lease_has_room(const struct lease *l, uint32_t directory, uint32_t name_byt
 	       l->key_bytes + lease_key_bytes(l, directory, name_bytes) <= KEYS_LEASE_KEY_BYTES;
 }
 
+/* L1. A lease that an older release has filled beyond the limit can still have its values replaced. */
+bool lease_takes_value(const struct op_context *c, const struct lease *l,
+	const struct rt_blob *before, uint32_t bytes)
+{
+	if (l == NULL || !l->releases || c->level < DISK_PRICE_LEVEL)
+		return true;
+	uint32_t held = before != NULL && key_block_fields(before).lease == l->id ? before->len : 0;
+	return bytes <= held || l->value_bytes - held + bytes <= KEYS_LEASE_VALUE_BYTES;
+}
+
 /* A lease serves any prefix, so any right within the keyspace is enough for the roles. */
 int lease_permit(const struct op_context *c, const struct keyspace *ks, int32_t op, uint32_t handle)
 {
@@ -285,16 +295,6 @@ static void add_delay(const struct op_context *c, const struct lease *l, struct 
 
 /* --- the end */
 
-/* In the keyspaces' buffer. */
-static struct rt_slice path_of_key(
-	const struct op_context *c, const struct keyspace *ks, const struct rt_blob *block)
-{
-	struct rt_buf *path = &c->s->keyspaces->path;
-	rt_buf_clear(path);
-	key_path(root_of(ks), keyspace_key(block), path);
-	return buf_slice(path);
-}
-
 static void release_key(const struct op_context *c, const struct keyspace *ks, uint32_t handle,
 	struct rt_slice path)
 {
@@ -317,7 +317,8 @@ static void end_lease(const struct op_context *entry, struct lease *l)
 	c->budget = NULL;
 	struct keyspace_scan scan;
 	keyspace_scan_lease(ks, l->id, NULL, &scan);
-	uint32_t count = scan.left;
+	uint32_t count = scan.left, first_change = c->fb->change_count;
+	struct node_tally pruned = { 0 }, audited = { 0 };
 	const struct rt_blob **blocks = scan_all(&scan);
 	for (uint32_t i = 0; i < count; i++) {
 		struct rt_slice path = feed_copy(c->fb, path_of_key(c, ks, blocks[i]));
@@ -326,12 +327,13 @@ static void end_lease(const struct op_context *entry, struct lease *l)
 			release_key(c, ks, handle, path);
 		} else {
 			op_remove_node(c, handle, path);
-			(void)keyspace_prune(c, directory, path_parent(path));
+			keyspace_prune(c, directory, path_parent(path), &pruned);
 		}
 		if (l->lock_delay_ms > 0)
 			add_delay(c, l, path);
 	}
 	rt_free(blocks);
+	summarise_changes(c, first_change, &audited);
 	ASSERT(l->keys == 0 && l->key_bytes == 0);
 	op_remove_node(c, l->node, keyspace_feed_path(c, l->node));
 	rt_set_remove(&ks->leases_by_id, hash_of(ks, l->id), l);
@@ -379,6 +381,8 @@ static int revoke_lease(struct keys_call *call, const void *request)
 	if (l == NULL)
 		return KEYS_STATUS_LEASE_NOT_FOUND;
 	int err = lease_permit(&call->context, l->keyspace, WIRE_OP_SET_DATA, l->node);
+	if (err == ZK_OK && call->budget.is_small)
+		err = call_charge(call, l->keys, l->key_bytes + l->value_bytes);
 	if (err == ZK_OK)
 		err = may_end_keys(call, l);
 	if (err == ZK_OK)

@@ -45,7 +45,9 @@ struct keyspace *keyspace_add(
 		.stored = *stored,
 		.listing = listing,
 		.index = { .bytes = &s->counts.keyspace_bytes },
-		.by_lease = { .by_lease = true, .bytes = &s->counts.keyspace_bytes } };
+		.by_lease = { .order = INDEX_BY_LEASE, .bytes = &s->counts.keyspace_bytes },
+		.contenders = { .order = INDEX_BY_CREATION, .bytes = &s->counts.keyspace_bytes },
+		.leftovers = { .bytes = &s->counts.keyspace_bytes } };
 	ks->stored.root.p = memcpy(ks->root_bytes, stored->root.p, stored->root.len);
 	rt_set_init(&ks->leases_by_id);
 	rt_set_init(&ks->leases_by_owner);
@@ -59,6 +61,8 @@ void keyspace_drop_last(struct state *s)
 	leases_done(s, ks);
 	key_index_done(&ks->index);
 	key_index_done(&ks->by_lease);
+	key_index_done(&ks->contenders);
+	key_index_done(&ks->leftovers);
 	rt_free(ks);
 }
 

@@ -1,9 +1,8 @@
-/* Puts and deletes of KEYS_WRITE. They become creates, sets and deletes of znodes, through write_run.
+/* Puts of KEYS_WRITE. They become creates and sets of znodes, through write_run.
  *
  * Directories are the server's own doing: roles judge only the key, since a role on /etcd/a/b has to be able to put
  * the first key there. Their ACL is that of the nearest existing one, which is thereby checked for all. */
 #include "daemon/state/keys/keyspace_int.h"
-#include "schema/runtime/rt_mem.h"
 
 /* A put as it is worked out. */
 struct putting {
@@ -156,10 +155,14 @@ static int write_key(struct putting *p)
 	if (outcome == ZK_OK && attaches &&
 		!lease_has_room(lease, p->directory, path_name(p->path).len))
 		outcome = KEYS_STATUS_LEASE_FULL;
-	/* A value that is kept is copied, which the request's size does not show. */
-	bool keeps_value = p->request->flags & KEYS_PUT_FLAG_KEEP_VALUE;
+	if (outcome == ZK_OK &&
+		!lease_takes_value(&c, lease, key != NULL ? znode_block(key) : NULL, p->value.len))
+		outcome = KEYS_STATUS_LEASE_FULL;
 	if (outcome == ZK_OK)
-		outcome = call_charge(p->call, 0, p->path.len + (keeps_value ? p->value.len : 0));
+		outcome = call_charge(p->call, 0, p->path.len);
+	/* A value that is kept is copied, which the request's size does not show. */
+	if (outcome == ZK_OK && (p->request->flags & KEYS_PUT_FLAG_KEEP_VALUE))
+		outcome = call_charge_answer(p->call, p->value.len);
 	if (outcome != ZK_OK)
 		return outcome;
 	c.key_put = &p->put;
@@ -177,7 +180,7 @@ static int write_key(struct putting *p)
 /* Appends a vector of that pair, or of none. */
 static int answer_pair(struct keys_call *call, const struct keys_pair *pair)
 {
-	int outcome = pair != NULL ? call_charge(call, 0, keys_pair_size(pair)) : ZK_OK;
+	int outcome = pair != NULL ? call_charge_answer(call, keys_pair_size(pair)) : ZK_OK;
 	rt_store32(rt_buf_grow(call->answer, sizeof(int32_t)), pair != NULL);
 	if (outcome == ZK_OK && pair != NULL)
 		KEYS_APPEND(call->answer, pair, pair);
@@ -224,64 +227,9 @@ int run_put(struct keys_call *call, const struct keys_put *q, bool is_alone, uin
 		*ret_failure = plan_consul(&p);
 	if (outcome != ZK_OK || *ret_failure != KEYS_FAILURE_NONE)
 		return outcome;
+	if (!call->terms.may_grow && p.value.len > p.old.value.len)
+		return ZK_SYSTEM_ERROR;
 	if (!is_consul || !changes_nothing(&p))
 		outcome = write_key(&p);
 	return outcome != ZK_OK ? outcome : answer_put(&p, is_consul);
-}
-
-/* --- deletes */
-
-static int delete_key(struct keys_call *call, const struct rt_blob *block)
-{
-	const struct op_context *c = &call->context;
-	struct rt_buf *buffer = &c->s->keyspaces->path;
-	rt_buf_clear(buffer);
-	key_path(root_of(call->keyspace), keyspace_key(block), buffer);
-	struct rt_slice path = buf_slice(buffer);
-	uint32_t directory = state_find(c->s, path)->parent;
-	struct write w = { .op = WIRE_OP_DELETE, .q.delete = { path, -1 } };
-	write_run(c, &w);
-	if (w.err != ZK_OK)
-		return w.err;
-	return call_charge(call, 0, path.len + keyspace_prune(c, directory, path_parent(path)));
-}
-
-/* Also where there is nothing to delete, which would otherwise tell so much. */
-static int may_delete(struct keys_call *call, const struct keys_delete *q)
-{
-	struct keyspace_reader reader = { call->context.identities, &call->budget.acls, 0 };
-	int outcome = call_permit_span(call, WIRE_OP_DELETE, q->span);
-	if (outcome == ZK_OK &&
-		!span_directories_permit(call->keyspace, q->span, WIRE_PERM_DELETE, &reader))
-		outcome = call_deny_span(call, WIRE_OP_DELETE, q->span);
-	if (outcome != ZK_OK)
-		return outcome;
-	if (q->previous)
-		return call_may_read(call, q->span, true);
-	return cost_after_step(
-		&call->context, call_charge(call, keyspace_count(call->keyspace, q->span), 0));
-}
-
-int run_delete(struct keys_call *call, const struct keys_delete *q)
-{
-	int outcome = may_delete(call, q);
-	if (outcome != ZK_OK)
-		return outcome;
-	struct keyspace_scan scan;
-	keyspace_scan_span(call->keyspace, q->span, false, NULL, &scan);
-	uint32_t count = scan.left;
-	/* The blocks outlive their keys, for the rollback. */
-	const struct rt_blob **blocks = scan_all(&scan);
-	for (uint32_t i = 0; outcome == ZK_OK && i < count; i++)
-		outcome = delete_key(call, blocks[i]);
-	answer_number(call, revision_of(call->keyspace));
-	answer_number(call, count);
-	rt_store32(rt_buf_grow(call->answer, sizeof(int32_t)), q->previous ? count : 0);
-	for (uint32_t i = 0; outcome == ZK_OK && q->previous && i < count; i++) {
-		struct keys_pair pair = keyspace_pair(blocks[i]);
-		outcome = call_charge(call, 0, keys_pair_size(&pair));
-		KEYS_APPEND(call->answer, pair, &pair);
-	}
-	rt_free(blocks);
-	return outcome;
 }

@@ -31,9 +31,10 @@ struct survey {
 	const struct keys_space *space;
 	struct keyspace_txn_facts facts;
 	bool has_large_key;
-	uint32_t single_answers; /* pairs of single keys that it returns */
-	uint32_t wide_spans;     /* that can hold several keys */
-	uint64_t new_bytes;      /* of the keys and directories that it can create */
+	uint32_t releases, empty_releases; /* among the puts; and those without a value */
+	uint32_t single_answers;           /* pairs of single keys that it returns or copies */
+	uint32_t wide_spans;               /* that can hold several keys */
+	uint64_t new_bytes;                /* of the keys and directories that it can create */
 };
 
 static void note_fault(struct survey *v, uint8_t status)
@@ -78,7 +79,12 @@ static void survey_put(struct survey *v, const struct keys_put *q)
 {
 	v->facts.puts++;
 	v->facts.is_malformed |= !put_is_valid(q, v->space->dialect);
-	survey_span(v, (struct keys_span){ .key = q->key }, q->flags & KEYS_PUT_FLAG_PREVIOUS);
+	survey_span(v, (struct keys_span){ .key = q->key },
+		q->flags & (KEYS_PUT_FLAG_PREVIOUS | KEYS_PUT_FLAG_KEEP_VALUE));
+	if (q->flags & KEYS_PUT_FLAG_RELEASE) {
+		v->releases++;
+		v->empty_releases += q->value.len == 0;
+	}
 	if (key_limit(q->key) != COST_WITHIN_LIMITS) {
 		v->has_large_key = true;
 		return;
@@ -171,7 +177,19 @@ static bool decode_request(struct rt_slice body, struct keys_txn_request *ret)
 bool keyspace_write_grows(struct rt_slice body)
 {
 	struct keys_txn_request q;
-	return decode_request(body, &q) && survey_of(&q).facts.puts > 0;
+	if (!decode_request(body, &q))
+		return false;
+	struct survey v = survey_of(&q);
+	return v.facts.puts > v.empty_releases;
+}
+
+bool keyspace_write_only_releases(struct rt_slice body)
+{
+	struct keys_txn_request q;
+	if (!decode_request(body, &q))
+		return false;
+	struct survey v = survey_of(&q);
+	return v.facts.puts == v.releases;
 }
 
 bool keyspace_expand_write(struct txn_expansion *sum, struct rt_slice body)
@@ -182,8 +200,15 @@ bool keyspace_expand_write(struct txn_expansion *sum, struct rt_slice body)
 	struct survey v = survey_of(&q);
 	sum->parts += v.facts.puts;
 	sum->keys += v.new_bytes;
-	/* Answers are not kept, so they count as copies. One value is no more than a setData replaces. */
-	sum->copies += (uint64_t)(v.single_answers - (v.single_answers > 0)) * sum->data_bytes;
+	/* Answers are not kept, so they count as copies. */
+	if (!(q.space.flags & KEYS_SPACE_FLAG_SMALL)) {
+		sum->copies += (uint64_t)v.single_answers * KEYS_REQUEST_BYTES;
+		sum->is_heavy = v.wide_spans > 0 || sum->copies > WIRE_TXN_BYTES_MAX;
+	} else if (v.single_answers > 0) {
+		/* Further answers count in full, since apply ignores the flag below PRICE_LEVEL. */
+		sum->copies += KEYS_SMALL_ANSWER_BYTES +
+			       (uint64_t)(v.single_answers - 1) * sum->data_bytes;
+	}
 	sum->deletes += (uint64_t)v.wide_spans * WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT;
 	return !v.facts.is_malformed;
 }

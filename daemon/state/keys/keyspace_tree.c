@@ -86,6 +86,39 @@ static void count_in_lease(const struct keyspace *ks, const struct znode *n, int
 	l->key_bytes += (uint64_t)sign * lease_key_bytes(l, n->parent, znode_name(n).len);
 }
 
+static void follow_key(struct keyspace *ks, const struct znode *n, const struct rt_blob *before,
+	const struct rt_blob *after)
+{
+	struct key_fields old = before != NULL ? key_block_fields(before)
+					       : (struct key_fields){ 0 };
+	struct key_fields now = after != NULL ? key_block_fields(after) : (struct key_fields){ 0 };
+	if (old.lease != 0)
+		lease_find(ks, old.lease)->value_bytes -= before->len;
+	if (old.lease != 0 && old.lease != now.lease) {
+		key_index_remove(&ks->by_lease, before);
+		count_in_lease(ks, n, old.lease, -1);
+	}
+	if (now.lease != 0 && old.lease != now.lease)
+		count_in_lease(ks, n, now.lease, 1);
+	if (now.lease != 0) {
+		key_index_put(&ks->by_lease, item_of(n));
+		lease_find(ks, now.lease)->value_bytes += after->len;
+	}
+	if (key_is_contender(&now))
+		key_index_put(&ks->contenders, item_of(n));
+	else if (key_is_contender(&old))
+		key_index_remove(&ks->contenders, before);
+}
+
+static bool is_among_leftovers(const struct keyspace *ks, const struct znode *directory)
+{
+	if (ks->leftovers.root == NULL)
+		return false;
+	struct rt_slice prefix = keyspace_key(znode_block(directory));
+	struct index_place from = { 0, prefix, INDEX_DIRECTORY }, to = { 0, prefix, INDEX_KEY };
+	return key_index_summary(&ks->leftovers, &from, &to).directories > 0;
+}
+
 /* From one block to another, either of which may be NULL. */
 static void follow(struct state *s, const struct znode *n, const struct rt_blob *before,
 	const struct rt_blob *after)
@@ -99,19 +132,14 @@ static void follow(struct state *s, const struct znode *n, const struct rt_blob 
 		key_index_remove(&ks->index, before);
 	uint64_t more = (uint64_t)((after != NULL) - (before != NULL));
 	s->counts.keyspace_bytes += more * TRAILER_BYTES;
-	if (!znode_is_key(n))
-		return;
-	s->counts.keyspace_keys += more;
-	int64_t old_lease = before != NULL ? key_block_fields(before).lease : 0;
-	int64_t new_lease = after != NULL ? key_block_fields(after).lease : 0;
-	if (old_lease != 0 && old_lease != new_lease) {
-		key_index_remove(&ks->by_lease, before);
-		count_in_lease(ks, n, old_lease, -1);
+	if (znode_is_key(n)) {
+		s->counts.keyspace_keys += more;
+		follow_key(ks, n, before, after);
+	} else if (after != NULL && directory_is_leftover(n)) {
+		key_index_put(&ks->leftovers, item_of(n));
+	} else if (is_among_leftovers(ks, n)) {
+		key_index_remove(&ks->leftovers, znode_block(n));
 	}
-	if (new_lease != 0)
-		key_index_put(&ks->by_lease, item_of(n));
-	if (new_lease != 0 && old_lease != new_lease)
-		count_in_lease(ks, n, new_lease, 1);
 }
 
 void keyspace_link(struct state *s, uint32_t handle)
@@ -159,25 +187,13 @@ const struct change_key *keyspace_note_change(const struct op_context *c, enum c
 	return key;
 }
 
-static bool is_removable(const struct state *s, uint32_t directory)
+struct rt_slice path_of_key(
+	const struct op_context *c, const struct keyspace *ks, const struct rt_blob *block)
 {
-	const struct znode *n = tree_at(s, directory);
-	return znode_part(n) != PART_ROOT && znode_kids(n)->count == 0 &&
-	       n->acl == tree_at(s, n->parent)->acl && !quota_is_set(s, directory);
-}
-
-uint64_t keyspace_prune(const struct op_context *c, uint32_t directory, struct rt_slice path)
-{
-	uint64_t bytes = 0;
-	for (; is_removable(c->s, directory); path = path_parent(path)) {
-		uint32_t parent = tree_at(c->s, directory)->parent;
-		if (bytes == 0)
-			path = feed_copy(c->fb, path);
-		op_remove_node(c, directory, path);
-		bytes += path.len;
-		directory = parent;
-	}
-	return bytes;
+	struct rt_buf *path = &c->s->keyspaces->path;
+	rt_buf_clear(path);
+	key_path(root_of(ks), keyspace_key(block), path);
+	return buf_slice(path);
 }
 
 /* --- checks */
@@ -185,9 +201,9 @@ uint64_t keyspace_prune(const struct op_context *c, uint32_t directory, struct r
 static void check_item(
 	const struct key_index *index, const struct znode *n, const struct key_fields *f)
 {
-	struct index_place from = { f->lease, f->key,
-		f->is_directory ? INDEX_DIRECTORY : INDEX_KEY };
-	struct index_place to = { f->lease, f->key, f->is_directory ? INDEX_KEY : INDEX_AFTER };
+	int64_t number = index->order == INDEX_BY_LEASE ? f->lease : f->create_revision;
+	struct index_place from = { number, f->key, f->is_directory ? INDEX_DIRECTORY : INDEX_KEY };
+	struct index_place to = { number, f->key, f->is_directory ? INDEX_KEY : INDEX_AFTER };
 	struct index_item found = key_index_summary(index, &from, &to).item, item = item_of(n);
 	ASSERT(found.block == item.block && found.change == item.change); /* K1 */
 	ASSERT(found.acl == item.acl && found.keys == item.keys);
@@ -201,8 +217,12 @@ static void check_znode(const struct keyspace *ks, const struct znode *n, struct
 	(f.is_directory ? key_directory_path : key_path)(root_of(ks), f.key, path);
 	ASSERT(state_find(ks->state, buf_slice(path)) == n);
 	check_item(&ks->index, n, &f);
-	if (f.is_directory)
+	if (f.is_directory) {
+		ASSERT(directory_is_leftover(n) == is_among_leftovers(ks, n));
 		return;
+	}
+	if (key_is_contender(&f))
+		check_item(&ks->contenders, n, &f);
 	ASSERT(f.create_revision == revision_at(ks, n->czxid));
 	ASSERT(f.mod_revision == revision_at(ks, znode_written(n).mzxid));
 	ASSERT(f.mod_revision <= revision_of(ks) && (f.lease == 0) == (f.owner == 0));
@@ -216,7 +236,7 @@ static void check_znode(const struct keyspace *ks, const struct znode *n, struct
 static void check_lease(const struct keyspace *ks, const struct lease *l, struct rt_buf *path)
 {
 	struct keyspace_scan scan;
-	uint64_t bytes = 0;
+	uint64_t bytes = 0, value_bytes = 0;
 	ASSERT(tree_at(ks->state, l->node)->parent == ks->leases &&
 		lease_find_owner(ks, l->owner) == l);
 	keyspace_scan_lease(ks, l->id, NULL, &scan);
@@ -226,8 +246,9 @@ static void check_lease(const struct keyspace *ks, const struct lease *l, struct
 		key_path(root_of(ks), keyspace_key(block), path);
 		const struct znode *n = state_find(ks->state, buf_slice(path));
 		bytes += lease_key_bytes(l, n->parent, znode_name(n).len);
+		value_bytes += block->len;
 	}
-	ASSERT(bytes == l->key_bytes);
+	ASSERT(bytes == l->key_bytes && value_bytes == l->value_bytes);
 }
 
 void keyspaces_check(const struct state *s)
@@ -247,6 +268,8 @@ void keyspaces_check(const struct state *s)
 	for (uint32_t id = 0; (ks = keyspace_at(s, id)) != NULL; id++) {
 		key_index_check(&ks->index);
 		key_index_check(&ks->by_lease);
+		key_index_check(&ks->contenders);
+		key_index_check(&ks->leftovers);
 		struct index_summary all = key_index_summary(&ks->index, NULL, NULL);
 		items -= (uint64_t)all.item.keys + all.directories;
 		keys += all.item.keys;

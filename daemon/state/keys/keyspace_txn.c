@@ -1,10 +1,17 @@
 /* Apply of KEYS_WRITE: comparisons choose the branches, whose operations then run in order, all or none.
  *
+ * An operation that fails after a large delete would have all its keys brought back, as often as the client cares to
+ * ask. So a transaction of several operations begins as a rehearsal, in which large deletes are only priced. If none
+ * was large, that was the real run. If it fails for a reason that those keys have no part in, that is its outcome.
+ * Otherwise it is rolled back and runs in full.
+ *
  * W1  what is charged follows from the keys and their ACLs, never from the shape of the index */
 #include "daemon/state/keys/keyspace_int.h"
 
 #define LENGTH_BYTES 4u
 #define RESULT_HEAD_BYTES (2 + LENGTH_BYTES) /* of an op_result, before its body */
+/* As an outcome: a rehearsal has come to an operation that could see a key whose deletion it has skipped. */
+#define UNDECIDED 256
 
 struct txn_run {
 	struct keys_call *call;
@@ -58,6 +65,14 @@ int call_may_read(struct keys_call *call, struct keys_span span, bool examines_a
 				 : cost_after_step(c, err);
 }
 
+static bool meets_skipped(const struct keys_call *call, struct keys_span span)
+{
+	const struct rehearsal *r = &call->rehearsal;
+	if (r->first.len == 0 || keyspace_key_order(span.key, r->last) > 0)
+		return false;
+	return keyspace_key_order(span.key, r->first) >= 0 || keyspace_span_has(span, r->first);
+}
+
 /* --- comparisons */
 
 static int compare_pair(struct keys_call *call, const struct keys_compare *q,
@@ -97,7 +112,8 @@ static int compare_all(struct keys_call *call, struct rt_vec compares, bool *ret
 	int outcome = ZK_OK;
 	*ret_hold = true;
 	while (outcome == ZK_OK && rt_left(&r) > 0 && keys_compare_decode(&r, &q) == 0) {
-		outcome = call_may_read(call, q.span, true);
+		outcome = meets_skipped(call, q.span) ? UNDECIDED
+						      : call_may_read(call, q.span, true);
 		if (outcome == ZK_OK && *ret_hold)
 			outcome = compare_span(call, &q, ret_hold);
 	}
@@ -153,18 +169,28 @@ static int collect(struct keys_call *call, const struct keys_range *q,
 static int run_range(struct keys_call *call, const struct keys_range *q)
 {
 	const struct keyspace *ks = call->keyspace;
-	int outcome = call_may_read(call, q->span, range_examines_all(q));
+	struct queue_answer queue;
+	bool is_queue = call->context.level >= DISK_PRICE_LEVEL &&
+			keyspace_search_queue(ks, q, &queue);
+	int outcome = call_may_read(call, q->span, !is_queue && range_examines_all(q));
 	if (outcome != ZK_OK)
 		return outcome;
 	struct range_collector pairs;
 	struct keys_range_result result = { .revision = revision_of(ks) };
-	range_collector_init(&pairs, q, KEYS_TXN_BYTES - call->bytes);
-	outcome = collect(call, q, &pairs, &result.count);
+	uint64_t room = KEYS_TXN_BYTES - call->used.bytes;
+	if (room > call->terms.answer_bytes - call->used.answer_bytes)
+		room = call->terms.answer_bytes - call->used.answer_bytes;
+	range_collector_init(&pairs, q, room);
+	if (is_queue) {
+		range_collector_take(&pairs, &queue);
+		result.count = queue.count;
+	} else {
+		outcome = collect(call, q, &pairs, &result.count);
+	}
 	if (outcome == ZK_OK) {
 		result.pairs = range_collector_finish(&pairs);
 		result.more = pairs.more;
-		outcome = pairs.too_large ? KEYS_STATUS_TOO_MANY_KEYS
-					  : call_charge(call, 0, result.pairs.bytes);
+		outcome = call_charge_answer(call, pairs.too_large ? room + 1 : result.pairs.bytes);
 	}
 	if (q->flags & KEYS_RANGE_FLAG_LAST_CHANGE)
 		result.last_change = keyspace_last_change(ks, q->span);
@@ -188,6 +214,19 @@ static void skip_nested(struct txn_run *t, const struct keys_txn *q)
 			skip_nested(t, &d.txn);
 }
 
+static int run_write(struct txn_run *t, const struct decoded_op *d, uint8_t *ret_failure)
+{
+	struct keys_call *call = t->call;
+	bool is_put = d->op.kind == KEYS_OP_KIND_PUT;
+	if (meets_skipped(call, is_put ? (struct keys_span){ .key = d->put.key } : d->delete.span))
+		return UNDECIDED;
+	uint32_t first_change = call->context.fb->change_count;
+	int outcome = is_put ? run_put(call, &d->put, t->is_one_op, ret_failure)
+			     : run_delete(call, &d->delete);
+	summarise_changes(&call->context, first_change, &call->used.audited);
+	return outcome;
+}
+
 static int run_body(struct txn_run *t, const struct decoded_op *d, uint8_t *ret_failure)
 {
 	bool guards_hold;
@@ -202,11 +241,11 @@ static int run_body(struct txn_run *t, const struct decoded_op *d, uint8_t *ret_
 	}
 	switch (d->op.kind) {
 	case KEYS_OP_KIND_RANGE:
-		return run_range(t->call, &d->range);
+		return meets_skipped(t->call, d->range.span) ? UNDECIDED
+							     : run_range(t->call, &d->range);
 	case KEYS_OP_KIND_PUT:
-		return run_put(t->call, &d->put, t->is_one_op, ret_failure);
 	case KEYS_OP_KIND_DELETE:
-		return run_delete(t->call, &d->delete);
+		return run_write(t, d, ret_failure);
 	case KEYS_OP_KIND_TXN:
 		t->is_one_op = false;
 		return run_branch(t, &d->txn, t->choices.p[t->next_choice++]);
@@ -238,27 +277,14 @@ static int run_branch(struct txn_run *t, const struct keys_txn *q, bool succeeds
 	return ZK_OK;
 }
 
-struct checked_txn {
-	const struct keys_txn *txn;
-	struct keyspace_txn_facts facts;
-};
-
-static int run_txn(struct keys_call *call, const void *request)
+static int run_once(struct keys_call *call, const struct keys_txn *q)
 {
-	const struct checked_txn *checked = request;
-	const struct keys_txn *q = checked->txn;
-	if (checked->facts.status != KEYS_STATUS_OK)
-		return checked->facts.status;
-	if (checked->facts.reads_past) /* it writes nothing, and belongs in a KEYS_READ */
-		return KEYS_STATUS_PAST_IN_WRITE;
 	struct txn_run t = { .call = call,
 		.is_one_op = q->compares.count <= 0 && q->success.count == 1 &&
 			     q->failure.count <= 0 };
 	bool succeeds = false;
 	rt_buf_init(&t.choices, SIZE_MAX);
-	int outcome = call_open(call);
-	if (outcome == ZK_OK)
-		outcome = compare_all(call, q->compares, &succeeds);
+	int outcome = compare_all(call, q->compares, &succeeds);
 	if (outcome == ZK_OK)
 		outcome = choose_nested(&t, succeeds ? q->success : q->failure);
 	if (outcome == ZK_OK)
@@ -267,10 +293,60 @@ static int run_txn(struct keys_call *call, const void *request)
 	return outcome == ZK_OK && t.has_failed ? KEYS_STATUS_FAILED : outcome;
 }
 
+static int rehearse_and_run(struct keys_call *call, const struct keys_txn *q)
+{
+	const struct op_context *c = &call->context;
+	struct txn_start start = txn_begin(c);
+	call->rehearsal.is_on = true;
+	int outcome = run_once(call, q);
+	/* The deletions may make room in a quota or a lease. */
+	bool is_final = outcome != ZK_OK && outcome != UNDECIDED && outcome != ZK_QUOTA_EXCEEDED &&
+			outcome != KEYS_STATUS_LEASE_FULL;
+	if (is_final || call->rehearsal.first.len == 0)
+		return outcome;
+	txn_end(c, &start, false);
+	txn_forget_failure(c);
+	txn_budget_done(c);
+	call->budget = (struct txn_budget){ .is_small = call->budget.is_small };
+	call->used = (struct call_usage){ 0 };
+	call->rehearsal = (struct rehearsal){ 0 };
+	rt_buf_clear(call->answer);
+	return run_once(call, q);
+}
+
+struct checked_txn {
+	const struct keys_txn *txn;
+	struct keys_terms terms;
+	struct keyspace_txn_facts facts;
+};
+
+static int run_txn(struct keys_call *call, const void *request)
+{
+	const struct checked_txn *checked = request;
+	const struct keyspace_txn_facts *facts = &checked->facts;
+	if (facts->status != KEYS_STATUS_OK)
+		return facts->status;
+	if (facts->reads_past) /* it writes nothing, and belongs in a KEYS_READ */
+		return KEYS_STATUS_PAST_IN_WRITE;
+	int outcome = call_open(call);
+	if (outcome != ZK_OK)
+		return outcome;
+	if (call->context.level < DISK_PRICE_LEVEL)
+		return run_once(call, checked->txn);
+	call->terms = checked->terms;
+	if (call->budget.is_small)
+		call->terms.answer_bytes =
+			KEYS_SMALL_ANSWER_BYTES + (uint32_t)keys_txn_size(checked->txn);
+	/* A rollback would take a new keyspace with it. */
+	bool rehearses = facts->deletes > 0 && !call->has_created &&
+			 facts->deletes + facts->puts + facts->ranges + facts->compares > 1;
+	return (rehearses ? rehearse_and_run : run_once)(call, checked->txn);
+}
+
 int op_keys_write(const struct op_context *c, struct write *w)
 {
-	const struct keys_txn_request *q = &w->q.keys_write;
-	struct checked_txn checked = { &q->txn, keyspace_txn_check(q) };
+	const struct keys_txn_request *q = &w->q.keys_write.request;
+	struct checked_txn checked = { &q->txn, w->q.keys_write.terms, keyspace_txn_check(q) };
 	if (checked.facts.is_malformed)
 		return ZK_MARSHALLING_ERROR;
 	return call_run(c, w, &q->space, run_txn, &checked);

@@ -89,6 +89,8 @@ int keyspace_create_block(const struct op_context *c, uint32_t parent, struct rt
 	enum znode_part part = keyspace_part_of(c->s, p, name);
 	if (part == PART_KEY) {
 		int err = take_attributes(c, ks, parent, &put);
+		if (err == ZK_OK && !lease_takes_value(c, put.lease, NULL, data.len))
+			err = cost_refuse(c, COST_KEY_LEASE_FULL);
 		if (err == ZK_OK)
 			*ret = key_put_block(c, ks, &put, NULL, name, data, NULL);
 		return err;
@@ -118,6 +120,8 @@ int keyspace_set_block(const struct op_context *c, uint32_t handle, struct rt_sl
 			f.lock_index };
 	}
 	int err = take_attributes(c, ks, n->parent, &put);
+	if (err == ZK_OK && !lease_takes_value(c, put.lease, znode_block(n), data.len))
+		err = cost_refuse(c, COST_KEY_LEASE_FULL);
 	if (err == ZK_OK)
 		*ret = key_put_block(c, ks, &put, znode_block(n), znode_name(n), data, written);
 	return err;
