@@ -5,12 +5,13 @@ counted_lib = static_library('counted', state_sources, server_sources,
   dependencies: [base_dep, policy_dep, wire_dep, disk_dep, keys_dep, errors_dep], build_by_default: false)
 
 wrapped = []
-foreach name : ['rt_alloc', 'rt_calloc', 'rt_alloc_aligned', 'rt_realloc', 'rt_free', 'memcpy', 'memcmp']
+foreach name : ['malloc', 'calloc', 'aligned_alloc', 'realloc', 'free', 'memcpy', 'memcmp']
   wrapped += '-Wl,--wrap=' + name
 endforeach
 
 test('amplification',
-  executable('test_amplification', 'test_amplification.c', 'costly_request.c', 'costly_tree.c', 'meter.c',
+  executable('test_amplification', 'test_amplification.c', 'costly_keys.c', 'costly_request.c', 'costly_tree.c',
+    'meter.c',
     c_args: '-DPANDO_WIRE_DEF="@0@"'.format(meson.project_source_root() / 'schema/wire.def'),
     link_whole: counted_lib, link_args: wrapped, include_directories: root_inc,
     dependencies: [check_dep, test_lib_dep, node_dep, server_dep, audit_dep], build_by_default: false),
@@ -21,6 +22,11 @@ test('cost-key-reads',
     link_whole: counted_lib, link_args: wrapped, include_directories: root_inc,
     dependencies: [check_dep, test_lib_dep, node_dep, server_dep], build_by_default: false),
   protocol: 'tap', suite: 'big', timeout: 600)
+
+test('cost-key-writes',
+  executable('test_key_writes', 'test_key_writes.c', include_directories: root_inc,
+    dependencies: [check_dep, test_lib_dep, state_dep, store_dep], build_by_default: false),
+  protocol: 'tap', timeout: 300)
 
 test_limits = executable('test_limits', 'test_limits.c', include_directories: root_inc,
   dependencies: [check_dep, test_lib_dep, state_dep], build_by_default: false)

@@ -43,16 +43,16 @@ static void *uncounted(void *p)
 
 /* The compiler and the linker choose these symbols. */
 void count_block(void) __asm__("__sanitizer_cov_trace_pc");
-void *real_alloc(size_t bytes) __asm__("__real_rt_alloc");
-void *wrap_alloc(size_t bytes) __asm__("__wrap_rt_alloc");
-void *real_calloc(size_t count, size_t bytes) __asm__("__real_rt_calloc");
-void *wrap_calloc(size_t count, size_t bytes) __asm__("__wrap_rt_calloc");
-void *real_aligned(size_t alignment, size_t bytes) __asm__("__real_rt_alloc_aligned");
-void *wrap_aligned(size_t alignment, size_t bytes) __asm__("__wrap_rt_alloc_aligned");
-void *real_realloc(void *p, size_t bytes) __asm__("__real_rt_realloc");
-void *wrap_realloc(void *p, size_t bytes) __asm__("__wrap_rt_realloc");
-void real_free(void *p) __asm__("__real_rt_free");
-void wrap_free(void *p) __asm__("__wrap_rt_free");
+void *real_alloc(size_t bytes) __asm__("__real_malloc");
+void *wrap_alloc(size_t bytes) __asm__("__wrap_malloc");
+void *real_calloc(size_t count, size_t bytes) __asm__("__real_calloc");
+void *wrap_calloc(size_t count, size_t bytes) __asm__("__wrap_calloc");
+void *real_aligned(size_t alignment, size_t bytes) __asm__("__real_aligned_alloc");
+void *wrap_aligned(size_t alignment, size_t bytes) __asm__("__wrap_aligned_alloc");
+void *real_realloc(void *p, size_t bytes) __asm__("__real_realloc");
+void *wrap_realloc(void *p, size_t bytes) __asm__("__wrap_realloc");
+void real_free(void *p) __asm__("__real_free");
+void wrap_free(void *p) __asm__("__wrap_free");
 void *real_memcpy(void *to, const void *from, size_t bytes) __asm__("__real_memcpy");
 void *wrap_memcpy(void *to, const void *from, size_t bytes) __asm__("__wrap_memcpy");
 int real_memcmp(const void *a, const void *b, size_t bytes) __asm__("__real_memcmp");

@@ -3,7 +3,8 @@
  * For each row of the table of operations, requests are built from the schema and aimed at each
  * family of costly nodes: alone, in a pipeline, and repeated inside a multi. Each case runs in a
  * process of its own, on the whole server. PANDO_SEED chooses other cases, and PANDO_VERBOSE prints
- * what each of them cost. */
+ * what each of them cost. The rows of keyspaces have their cases in costly_keys.c. A row without a
+ * case fails. */
 #include "tests/unit/unit.h"
 
 #include <inttypes.h>
@@ -15,6 +16,7 @@
 
 #include "daemon/audit/audit_entry.h"
 #include "schema/runtime/rt_hash.h"
+#include "tests/cost/costly_keys.h"
 #include "tests/cost/costly_request.h"
 #include "tests/cost/meter.h"
 #include "tests/lib/zk_client.h"
@@ -22,6 +24,8 @@
 #define MIB (UINT64_C(1) << 20)
 #define BODY_BYTES 1000000u
 #define PIPELINE 256u
+#define REPLY_COPIES 3u
+#define REFUSAL_WORK 5000000u /* deleting the keys and bringing them back takes twenty times that */
 
 enum shape { ALONE, PIPELINED, IN_MULTI, AFTER_IF, IN_MULTI_READ, SHAPES };
 static const char *const shape_names[SHAPES] = { "alone", "pipelined", "in a multi", "after an if",
@@ -40,6 +44,7 @@ static struct outcome {
 	char what[200];
 	uint64_t request_bytes; /* of the largest frame */
 	uint64_t sent_bytes;
+	uint64_t reply_bytes;  /* of the first, about keys */
 	uint64_t growth_bytes; /* of the tree, as the memory budget counts it */
 	struct cost cost;
 	bool decoded;
@@ -125,6 +130,12 @@ static void begin(void)
 	inproc_trim(server);
 }
 
+static void begin_with_keys(void)
+{
+	begin();
+	costly_keys_build(server);
+}
+
 static void end(void)
 {
 	zk_free(owner);
@@ -134,11 +145,8 @@ static void end(void)
 
 static bool has_shape(const struct op_def *def, enum shape shape)
 {
-	/* Their records are not in wire.def. test_keyspace and test_key_reads go to their limits. */
-	if (def->code >= WIRE_OP_PANDO_KEYS_READ && def->code <= WIRE_OP_PANDO_KEYS_ATTRIBUTES)
-		return false;
 	if (shape == ALONE || shape == PIPELINED)
-		return def->route != OP_ROUTE_NONE && def->cost != OP_COST_PARTS;
+		return def->route != OP_ROUTE_NONE || def->multi == OP_MULTI_NEVER;
 	if (shape == IN_MULTI_READ)
 		return def->multi == OP_MULTI_AFTER_IF_OR_READ;
 	if (shape == AFTER_IF)
@@ -238,10 +246,10 @@ static uint64_t tree_bytes(void)
 }
 
 /* The client stops reading after the first replies, so that the server has to hold the others. */
-static void measure(struct zk_client *c)
+static void measure(struct inproc_client *link)
 {
-	c->link->reads = false;
-	c->link->window_bytes = 2 * MIB;
+	link->reads = false;
+	link->window_bytes = 2 * MIB;
 	uint64_t before = tree_bytes();
 	outcome->cost = (struct cost){ 0 };
 	(void)meter_take_work();
@@ -258,7 +266,6 @@ static void measure(struct zk_client *c)
 			raise_to(&outcome->growth_bytes, tree_bytes() - before);
 	}
 	outcome->cost.peak_bytes = meter_take_peak_bytes();
-	take_replies(c);
 }
 
 static void run_case(const struct op_def *def, enum shape shape, enum family family)
@@ -290,7 +297,36 @@ static void run_case(const struct op_def *def, enum shape shape, enum family fam
 	inproc_settle(server);
 	(void)zk_told(c);
 	send_requests(c, def, shape, &style);
-	measure(c);
+	measure(c->link);
+	take_replies(c);
+}
+
+static void run_key_case(const struct key_case *one)
+{
+	(void)snprintf(
+		outcome->what, sizeof outcome->what, "%s, %s", wire_op_name(one->op), one->name);
+	if (one->send == NULL) {
+		struct rt_buf body = { .max = SIZE_MAX };
+		costly_keys_multi(server, &body);
+		(void)zk_told(owner);
+		zk_send(owner, WIRE_OP_MULTI, make_slice(&body));
+		outcome->sent_bytes = outcome->request_bytes = body.len;
+		measure(owner->link);
+		take_replies(owner);
+		return;
+	}
+	/* As on a member with about 128 MiB. The requests are too short to count in the bounds. */
+	srv_limit_memory(server->shards[0],
+		(struct srv_memory){ .request_bytes = 6 * MIB, .in_flight_bytes = MIB / 4 });
+	struct keys_client *c = costly_keys_client(server, one);
+	one->send(c, one->op);
+	measure(c->link);
+	struct keys_reply first;
+	c->link->reads = true;
+	while (!keys_next(c, &first))
+		ASSERT(inproc_io(server, 0));
+	outcome->reply_bytes = first.body.len;
+	outcome->succeeded = first.err == ZK_OK && first.header.status == one->status;
 }
 
 /* The bounds under "Cost of a request" in pandod(8). That much work is about a tenth of a second. */
@@ -300,7 +336,7 @@ static struct cost bound_of(const struct op_def *def)
 	return (struct cost){
 		.work = 100000000,
 		.peak_bytes = 48 * outcome->sent_bytes + 2 * outcome->growth_bytes + 40 * MIB +
-			      (lists ? LIMIT_REPLY_BYTES : 0),
+			      (lists ? LIMIT_REPLY_BYTES : REPLY_COPIES * outcome->reply_bytes),
 		.audit_bytes = 16 * outcome->request_bytes + 8 * MIB,
 	};
 }
@@ -313,16 +349,10 @@ static const char *verdict_of(int status)
 							     : "exceeded";
 }
 
-/* False if the case went beyond a bound. */
-static bool case_is_bounded(const struct op_def *def, enum shape shape, enum family family)
+/* Waits for the process of a case. False if that went beyond a bound. */
+static bool is_bounded(const struct op_def *def, pid_t child)
 {
-	*outcome = (struct outcome){ .decoded = outcome->decoded, .succeeded = outcome->succeeded };
-	pid_t child = fork();
-	ck_assert_int_ge(child, 0);
-	if (child == 0) {
-		run_case(def, shape, family);
-		_exit(0);
-	}
+	ck_assert_int_gt(child, 0);
 	int status;
 	ck_assert_int_eq(waitpid(child, &status, 0), child);
 	const struct cost *cost = &outcome->cost, bound = bound_of(def);
@@ -338,6 +368,42 @@ static bool case_is_bounded(const struct op_def *def, enum shape shape, enum fam
 	return bounded;
 }
 
+static bool case_is_bounded(const struct op_def *def, enum shape shape, enum family family)
+{
+	*outcome = (struct outcome){ .decoded = outcome->decoded, .succeeded = outcome->succeeded };
+	pid_t child = fork();
+	if (child == 0) {
+		run_case(def, shape, family);
+		_exit(0);
+	}
+	return is_bounded(def, child);
+}
+
+START_TEST(test_a_request_about_keys_stays_within_the_bounds)
+{
+	const struct key_case *one = &key_cases[_i];
+	*outcome = (struct outcome){ 0 };
+	pid_t child = fork();
+	if (child == 0) {
+		run_key_case(one);
+		_exit(0);
+	}
+	ck_assert_msg(is_bounded(op_def(one->op), child), "%s went beyond a bound", outcome->what);
+	ck_assert_msg(outcome->succeeded, "%s had another answer", outcome->what);
+	ck_assert_msg(one->status == KEYS_STATUS_OK || outcome->cost.work <= REFUSAL_WORK,
+		"%s ran before it was refused", outcome->what);
+}
+END_TEST
+
+/* Of one operation, or of all for NULL. */
+static int count_key_cases(const struct op_def *def)
+{
+	int count = 0;
+	for (const struct key_case *one = key_cases; one->name != NULL; one++)
+		count += def == NULL || one->op == def->code;
+	return count;
+}
+
 /* An operation that names no path is the same on all families. */
 static uint32_t cases_of(const struct op_def *def, enum shape shape)
 {
@@ -348,6 +414,10 @@ static uint32_t cases_of(const struct op_def *def, enum shape shape)
 START_TEST(test_an_operation_stays_within_the_bounds)
 {
 	const struct op_def *def = &op_defs[_i];
+	if (count_key_cases(def) > 0)
+		return;
+	ck_assert_msg(strncmp(def->audit_name, "keys", 4) != 0, "%s has no case in costly_keys.c",
+		wire_op_name(def->code));
 	uint32_t cases = 0, failures = 0;
 	*outcome = (struct outcome){ 0 };
 	for (enum shape shape = 0; shape < SHAPES; shape++)
@@ -357,10 +427,9 @@ START_TEST(test_an_operation_stays_within_the_bounds)
 		}
 	ck_assert_msg(failures == 0, "%s: %u cases of seed %" PRIu64 " went beyond a bound",
 		wire_op_name(def->code), failures, seed);
-	ck_assert_msg(
-		cases == 0 || outcome->decoded, "%s was never decoded", wire_op_name(def->code));
-	ck_assert_msg(
-		cases == 0 || outcome->succeeded || !def->has_path || def->right == OP_RIGHT_NONE,
+	ck_assert_msg(cases > 0, "%s has no case", wire_op_name(def->code));
+	ck_assert_msg(outcome->decoded, "%s was never decoded", wire_op_name(def->code));
+	ck_assert_msg(outcome->succeeded || !def->has_path || def->right == OP_RIGHT_NONE,
 		"%s never succeeded: see number_for", wire_op_name(def->code));
 }
 END_TEST
@@ -373,5 +442,10 @@ int main(void)
 	tcase_add_loop_test(
 		all, test_an_operation_stays_within_the_bounds, OP_ROW_UNKNOWN + 1, OP_ROWS);
 	suite_add_tcase(suite, all);
+	TCase *keys = tcase_create("keys");
+	tcase_add_unchecked_fixture(keys, begin_with_keys, end);
+	tcase_add_loop_test(
+		keys, test_a_request_about_keys_stays_within_the_bounds, 0, count_key_cases(NULL));
+	suite_add_tcase(suite, keys);
 	return unit_run(suite);
 }

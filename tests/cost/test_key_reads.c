@@ -1,5 +1,6 @@
 /* What reads and watches of keyspaces cost, in basic blocks (meter.h): a page does not depend on the
- * size of the keyspace, a write does not depend on others' watches, and no turn is long. */
+ * size of the keyspace, a write does not depend on others' watches, and no turn is long. Ten
+ * times the keys, waiters or watchers cost about ten times the work. */
 #include "tests/unit/keys_fixture.h"
 
 #include "tests/cost/meter.h"
@@ -133,6 +134,143 @@ START_TEST(test_many_watches_of_a_large_revision_take_no_long_turn)
 }
 END_TEST
 
+/* ---- Scale ---- */
+
+static uint64_t total_work;
+
+/* Counts the shard's work and apply's, and expects no refusal. */
+static void serve(void)
+{
+	inproc_settle(p);
+	inproc_trim(p);
+	total_work += meter_take_work();
+	for (struct keys_reply reply; keys_next(ann, &reply); ann->last = reply)
+		ck_assert(reply.err == ZK_OK && reply.header.status == KEYS_STATUS_OK);
+}
+
+/* Scattered, as the ids of leases are. Valid until the next call. */
+static const char *key_of(int number, const char *tail)
+{
+	static char key[64];
+	(void)snprintf(key, sizeof key, "/m/%x%s", (unsigned)number * 2654435761u, tail);
+	return key;
+}
+
+/* With a range after it, unless that is NULL. */
+static void put_leased(const char *key, const struct keys_range *range_after)
+{
+	struct make_list ops;
+	make_list_init(&ops);
+	keys_add_put(&ops, &(struct keys_put){ .key = rt_slice_str(key), .lease = 1 });
+	if (range_after != NULL)
+		keys_add_range(&ops, range_after);
+	keys_send_ops(ann, WIRE_OP_PANDO_KEYS_WRITE, &ops);
+	serve();
+}
+
+static void list_and_delete(int count)
+{
+	for (int i = 0; i < count; i++)
+		put_leased(key_of(i, "/a/k"), NULL);
+	keys_send_range(ann, &(struct keys_range){ .span = ALL_KEYS });
+	keys_send_delete(ann, "/", "");
+}
+
+static void revoke_lease(int count)
+{
+	for (int i = 0; i < count; i++)
+		put_leased(key_of(i, "/a/k"), NULL);
+	keys_send_number(ann, WIRE_OP_PANDO_KEYS_REVOKE, 1);
+}
+
+/* As clientv3's mutex does. */
+static void queue_for_a_lock(int count)
+{
+	struct keys_range first = {
+		.span = keys_span_of("/m/", "/m0"), .limit = 1, .sort = KEYS_TARGET_CREATE_REVISION
+	};
+	struct keys_range ahead = first;
+	ahead.flags = KEYS_RANGE_FLAG_DESCENDING;
+	for (int i = 0; i < count; i++)
+		put_leased(key_of(i, ""), &first);
+	int64_t before = ann->last.header.revision - count;
+	for (int i = 1; i < 2 * count; i++) {
+		if (i < count)
+			keys_send_watch(ann, i, keys_span_of(key_of(i - 1, ""), NULL),
+				before + i + 1, KEYS_WATCH_FLAG_SIGNAL);
+		else
+			keys_send_delete(ann, key_of(i - count, ""), NULL);
+		ahead.max_create_revision = before + i % count;
+		keys_send_range(ann, &ahead);
+		serve();
+	}
+}
+
+static void watch_a_key_each(int count)
+{
+	for (int i = 0; i < count; i++)
+		keys_send_watch(ann, i, keys_span_of(key_of(i, ""), NULL), 0, 0);
+	for (int i = 0; i < count; i++)
+		put_leased(key_of(i, ""), NULL);
+}
+
+static void watch_one_prefix(int count)
+{
+	for (int i = 0; i < count; i++)
+		keys_send_watch(ann, i, ALL_KEYS, 0, 0);
+	for (int i = 0; i < 5; i++)
+		put_leased(key_of(i, ""), NULL);
+}
+
+static void (*const loads[])(int count) = { list_and_delete, revoke_lease, queue_for_a_lock,
+	watch_a_key_each, watch_one_prefix };
+
+static uint64_t work_of(void (*load)(int count), int count)
+{
+	keys_begin_with((struct inproc_config){ 0 });
+	keys_send_grant(ann, 1, 0);
+	serve();
+	total_work = 0;
+	load(count);
+	serve();
+	return total_work;
+}
+
+/* The indexes have a level more. */
+START_TEST(test_ten_times_as_many_cost_about_ten_times_as_much)
+{
+	uint64_t few = work_of(loads[_i], 400), many = work_of(loads[_i], 4000);
+	if (getenv("PANDO_VERBOSE") != NULL)
+		(void)fprintf(stderr, "load %d: %.1f times\n", _i, (double)many / (double)few);
+	ck_assert_uint_lt(many, 15 * few);
+}
+END_TEST
+
+/* ---- Admission ---- */
+
+START_TEST(test_heavy_writes_enter_the_log_one_at_a_time)
+{
+	put("/k", "0");
+	struct keys_client *eve = caller("eve", EVE), *bob = caller("bob", EVE),
+			   *gone = caller("gone", EVE);
+	inproc_settle(p);
+	ann->space.flags = KEYS_SPACE_FLAG_SMALL;
+	keys_send_delete(eve, "/a", "/b");
+	(void)inproc_io(p, 0);
+	keys_send_delete(bob, "/a", "/b");
+	keys_send_delete(gone, "/", "");
+	keys_send_delete(ann, "/a", "/b");
+	while (inproc_io(p, 0))
+		continue;
+	ck_assert_uint_eq(shard_stats().outstanding, 2);
+	srv_withdraw(
+		gone->link->conn, WIRE_OP_PANDO_KEYS_WRITE); /* which this client uses as its xid */
+	ck_heard(bob, "OK\n");
+	ck_heard(gone, "CONNECTION_LOSS\n");
+	ck_assert_str_eq(range(bob, (struct keys_range){ .span = ALL_KEYS }), "OK /k=0 of 1\n");
+}
+END_TEST
+
 int main(void)
 {
 	Suite *suite = suite_create("cost of reading keys");
@@ -142,6 +280,9 @@ int main(void)
 	tcase_add_test(all, test_no_read_takes_a_long_turn);
 	tcase_add_test(all, test_a_write_does_not_pay_for_watches_of_other_keys);
 	tcase_add_test(all, test_many_watches_of_a_large_revision_take_no_long_turn);
+	tcase_add_loop_test(all, test_ten_times_as_many_cost_about_ten_times_as_much, 0,
+		sizeof loads / sizeof loads[0]);
+	tcase_add_test(all, test_heavy_writes_enter_the_log_one_at_a_time);
 	suite_add_tcase(suite, all);
 	return unit_run(suite);
 }
