@@ -156,6 +156,7 @@ struct peer {
 	bool paused;      /* probing: one message is on its way */
 	uint64_t fetching;    /* the first entry that the driver is reading for it; 0 for none */
 	uint64_t unreadable;  /* the newest entry that it needed, and that the log did not give */
+	bool unsynced;        /* by its last answer, it has entries that its disk has not taken yet */
 	bool probed;          /* probing: the entries have been sent once, so further probes are empty */
 	bool told;            /* something was sent to it in this turn */
 	uint64_t told_commit; /* the newest that it was sent */

@@ -148,6 +148,9 @@ static bool disk_holds_up(struct raft *r)
 		r->write_ms = r->now_ms;
 	if (r->committed <= r->log.durable)
 		r->even_ms = r->now_ms;
+	/* The others may have stalled just after this one. */
+	if (r->committed < r->log.last && r->now_ms - r->committed_ms >= r->timing.election_ms)
+		return false;
 	return r->now_ms - r->write_ms >= DISK_PATIENCE * r->timing.election_ms &&
 	       r->now_ms - r->even_ms >= r->timing.election_ms;
 }
@@ -452,6 +455,7 @@ void receive_appended(struct raft *r, const struct peer_header *h, const struct 
 	p->heard_ms = r->now_ms;
 	if (m->round > p->round)
 		p->round = m->round;
+	p->unsynced = !m->refused && m->index < m->prev_index;
 	note_contact(r, p, m);
 	note_mending(r, p, m);
 	if (m->refused)

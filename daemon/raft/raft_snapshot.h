@@ -52,6 +52,7 @@ struct catch_up {
 	uint64_t goal; /* the log's last index at goal_ms; 0 while the snapshot is sent */
 	int64_t goal_ms;
 	uint64_t loading;    /* the index of an earlier snapshot that it may be loading, or 0 */
+	int64_t load_ms;     /* that it is allowed for loading what it was sent */
 	uint32_t rejections; /* times that it was sent a whole snapshot, and asked for it again */
 };
 

@@ -3,7 +3,9 @@
  * S1  arrived <= sent, and the flights cover what lies between
  * S2  a chunk is sent again only when it is known to be lost. Time proves nothing, since a link may be slow. But
  *     messages arrive in order: if the receiver has answered a later heartbeat and still asks for a chunk, it is lost
- * S3  the window follows the queueing delay, so heartbeats never wait long behind chunks */
+ * S3  the window follows the queueing delay, so heartbeats never wait long behind chunks
+ * S4  a member whose log has not synced its last entries is sent no snapshot, and no log is kept for it. It could
+ *     install none before they are, and its disk may hang or be full for good */
 #include "daemon/raft/raft_int.h"
 
 #define WINDOW_FIRST_BYTES (64U << 10)
@@ -13,6 +15,7 @@
 #define WINDOW_CHUNKS 8U
 #define CATCH_UP_PATIENCE_MS 30000 /* without progress, after which the log is kept no longer */
 #define CATCH_UP_REJECTIONS 2U     /* likewise */
+#define LOAD_BYTES_PER_MS 1000U    /* of a snapshot, that even a slow member checks and loads */
 
 static uint64_t least(uint64_t a, uint64_t b) { return a < b ? a : b; }
 static uint64_t most(uint64_t a, uint64_t b) { return a > b ? a : b; }
@@ -106,8 +109,9 @@ void snapshot_effects(struct raft *r, struct peer *p)
 	struct snapshot_sender *s = &p->snapshot;
 	if (r->now_ms - p->heard_ms >= r->timing.election_ms)
 		return;
-	/* Checking and loading a snapshot is progress too, though nothing shows it. */
-	if (!p->catch_up.active || s->sent_last || p->catch_up.loading != 0)
+	if (!p->catch_up.active && p->unsynced) /* S4 */
+		return;
+	if (!p->catch_up.active)
 		p->catch_up.progress_ms = r->now_ms;
 	p->catch_up.active = true;
 	uint64_t bytes = sendable_bytes(s);
@@ -138,6 +142,8 @@ static void send_chunk(struct raft *r, struct peer *p, const struct raft_piece *
 	message_end(r);
 	s->sent += len;
 	s->sent_last = m.last;
+	if (m.last) /* nothing shows the progress of loading */
+		p->catch_up.load_ms = CATCH_UP_PATIENCE_MS + (int64_t)(s->sent / LOAD_BYTES_PER_MS);
 	s->news_ms = r->now_ms;
 	if (len == 0)
 		return;
@@ -169,7 +175,8 @@ static bool accept_piece(struct raft *r, struct peer *p, const struct raft_piece
 	*s = new_sender(r);
 	s->transfer = piece->transfer;
 	s->index = piece->index;
-	p->catch_up.progress_ms = r->now_ms;
+	if (p->catch_up.loading == 0)
+		p->catch_up.progress_ms = r->now_ms;
 	return true;
 }
 
@@ -280,6 +287,7 @@ void catch_up_note_match(struct raft *r, struct peer *p)
 		return;
 	c->progress_ms = r->now_ms;
 	c->rejections = 0;
+	c->load_ms = 0;
 	if (p->match < c->goal)
 		return;
 	bool short_round = c->goal != 0 && r->now_ms - c->goal_ms <= r->timing.election_ms;
@@ -311,8 +319,9 @@ uint64_t raft_catch_up_pin(const struct raft *r)
 	uint64_t pin = UINT64_MAX;
 	for (uint32_t i = 0; r->role == RAFT_LEADER && i < r->peer_count; i++) {
 		const struct peer *p = r->peers[i];
+		int64_t patience_ms = CATCH_UP_PATIENCE_MS + p->catch_up.load_ms;
 		if (!p->catch_up.active || p->catch_up.rejections >= CATCH_UP_REJECTIONS ||
-			r->now_ms - p->catch_up.progress_ms >= CATCH_UP_PATIENCE_MS)
+			r->now_ms - p->catch_up.progress_ms >= patience_ms)
 			continue;
 		/* The snapshot that it is about to get may be of any entry that the log has. */
 		uint64_t oldest = r->log.runs[0].first + 1, index = first_needed(p);
