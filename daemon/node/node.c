@@ -352,6 +352,8 @@ static void step_received(struct node *n, const struct node_event *ev)
 		memory_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_QUIET)
 		quiet_receive(n, &h, &r);
+	else if (h.kind == PEER_MESSAGE_STALLED)
+		readiness_receive_stalled(n, &h);
 	else if (h.kind == PEER_MESSAGE_ROOM)
 		room_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_DIGEST)
@@ -479,6 +481,8 @@ static void step_start(struct node *n, const struct node_event *ev)
 	if (ev->folder_id != NULL)
 		members_met(n, n->config.server_id, ev->folder_id, n->config.level_max);
 	state_each_session(n->state, adopt_session, n);
+	/* A standalone server has applied its whole log while reading it. */
+	n->readiness.current = n->first_members == NULL && n->tail_count == 0;
 	raft_begin(n, ev);
 	memory_judge(n);
 	/* who is alone need not wait for anybody */
@@ -527,6 +531,7 @@ static void look(struct node *n)
 		leases_lead(n);
 		forward_lead(n);
 	}
+	readiness_look(n);
 	forward_go_on(n);
 }
 
@@ -674,6 +679,7 @@ void node_effects(struct node *n, struct node_effects *ret)
 	struct raft_effects raft;
 	raft_effects(n->raft, &raft);
 	note_reads(n, raft.read_number, raft.read_index);
+	readiness_note_read(n, raft.read_number, raft.read_index);
 	gather_messages(n, &raft);
 	n->raft_wake_ms = raft.wake_at_ms;
 	*ret = (struct node_effects){ .write = raft.write,
@@ -702,6 +708,8 @@ int64_t node_wake_at_ms(const struct node *n)
 	int64_t due_ms = n->wake_at_ms < n->raft_wake_ms ? n->wake_at_ms : n->raft_wake_ms;
 	if (grace_wake_at_ms(n) < due_ms)
 		due_ms = grace_wake_at_ms(n);
+	if (readiness_wake_at_ms(n) < due_ms)
+		due_ms = readiness_wake_at_ms(n);
 	if (!n->leads || !raft_accepts(n->raft))
 		return due_ms;
 	int64_t session_ms = clock_next_ms(&n->clock);
@@ -792,6 +800,7 @@ void node_applied(struct node *n, const struct feed_batch *fb, int64_t now_ms)
 		}
 	}
 	leases_applied(n, now_ms);
+	readiness_applied(n, now_ms);
 	raft_applied(n->raft, n->applied);
 	memory_judge(n);
 	plan_wake(n, now_ms);
@@ -809,6 +818,7 @@ struct state *node_install(
 	n->wall_ms = mark->time_ms > n->wall_ms ? mark->time_ms : n->wall_ms;
 	n->time.applied_ms = mark->time_ms;
 	raft_installed(n->raft, true);
+	readiness_applied(n, n->now_ms);
 	/* all clients are told to come again */
 	forward_clear(n);
 	n->own_bytes = 0;
@@ -830,39 +840,6 @@ struct state *node_install(
 const struct state *node_state(const struct node *n) { return n->state; }
 
 /* ---- how it stands ---- */
-
-/* Others decide without it: until then it serves, and may even lead. */
-static bool is_out(const struct node *n)
-{
-	return n->leaves && !n->leads && ((n->arrived && members_settled(n)) || !n->now.has_leader);
-}
-
-static const char *why_not(const struct node *n)
-{
-	if (n->digests.differs_index != 0)
-		return "digest mismatch: this server has diverged from the majority (faulty disk or memory, or a bug); "
-		       "stop it, run pandod --set-aside, and restart it to resync";
-	if (n->digests.split_index != 0)
-		return "digest mismatch: the members have diverged and no majority agrees; keep all data directories "
-		       "and report this as a bug";
-	if (n->now.installing || (n->now.state_bytes > 0 && n->now.has_leader))
-		return "this server is receiving a snapshot from the leader";
-	if (is_out(n))
-		return "this server was removed from the ensemble; stop it, or add it again";
-	if (!n->now.has_leader && n->now.mending && n->now.members_index == 0)
-		return "this server has found its ensemble, but no leader has contacted it: there is no quorum, or it "
-		       "is not a member yet; to add it, use reconfig, or restart all members with its server line";
-	if (!n->now.has_leader && n->now.mending)
-		return "this server's log is incomplete, and there is no leader to resync it from";
-	if (!n->now.has_leader && n->now.members_index == 0 && n->applied > 0)
-		return "there is no leader, and this server's log has no member list; if it used to be standalone, "
-		       "start it once more without server lines, and then with them";
-	if (!n->now.has_leader)
-		return "there is no leader: a quorum is unreachable, or an election is in progress";
-	if (!n->arrived)
-		return "this server has just started and is catching up with the leader";
-	return NULL;
-}
 
 static enum node_role role_of(const struct node *n, bool votes)
 {
@@ -901,29 +878,14 @@ static void status_members(const struct node *n, struct node_status *ret, bool *
 	}
 }
 
-static void status_restore_wait(const struct node *n, struct node_status *st)
-{
-	if (!state_in_restore_wait(n->state))
-		return;
-	st->may_read = false;
-	st->contact_ms = -1;
-	if (st->not_serving == NULL)
-		st->not_serving =
-			"this ensemble was restored from a backup, and waits maxSessionTimeout "
-			"so that the old sessions' locks lapse";
-}
-
 void node_status(const struct node *n, struct node_status *ret)
 {
 	struct raft_status raft;
 	raft_status(n->raft, &raft);
 	*ret = (struct node_status){
 		.leader = n->now.has_leader ? n->now.leader : 0,
-		.not_serving = why_not(n),
-		.may_read = !n->now.has_leader && !n->now.installing && !n->leaves &&
-			    n->digests.differs_index == 0 && n->digests.split_index == 0,
-		.contact_ms = digest_is_wrong(n) || is_out(n) ? -1 : raft_contact_ms(n->raft),
 		.level = n->level,
+		.agreed_level = members_agreed_level(n),
 		.digest_index = n->digests.compared,
 		.digest_other = n->digests.other,
 		.digest_has_other = n->digests.has_other,
@@ -958,6 +920,5 @@ void node_status(const struct node *n, struct node_status *ret)
 	ret->role = role_of(n, votes);
 	files_status(n, ret);
 	ret->members_index = raft.members_index;
-	status_restore_wait(n, ret);
-	claims_status(n, ret);
+	readiness_status(n, ret);
 }

@@ -317,8 +317,10 @@ struct node_status {
 	/* What stands here is sound, and only a leader is missing: who allows it may read, though it may be old. */
 	bool may_read;
 	/* Monotonic time at which this server last knew of a leader that had a majority behind it; INT64_MAX
-	 * for one that is alone, negative for one that may vouch for nobody. Sessions live as of then. */
+	 * for one that is alone, negative for one that may vouch for nobody. Sessions live as of then.
+	 * 0 for one that is not current, and has no reason yet to send clients elsewhere. */
 	int64_t contact_ms;
+	bool in_contact; /* that was recently: see contact_timeout_ms */
 	uint64_t term;
 	uint64_t last_index;
 	uint64_t state_bytes; /* received of the whole state, while that is being sent; else 0 */
@@ -332,6 +334,7 @@ struct node_status {
 	bool refuse_growth;        /* too few of the voters' disks have room */
 	uint64_t unanswered;       /* writes of its clients that wait for a leader, or its answer */
 	uint32_t level;            /* of apply that new entries need: what all members know */
+	uint32_t agreed_level;     /* the same, or what their hellos show before any entry does */
 	uint64_t
 		digest_index; /* newest entry after which a majority had one state; 0: not compared yet */
 	uint32_t
@@ -361,5 +364,10 @@ struct node_status {
 	struct node_member members[NODE_MEMBERS_MAX]; /* rising by number; this server too */
 };
 void node_status(const struct node *n, struct node_status *ret);
+/* Brings a copy up to that time, so that a member whose core is stuck does not pass for ready. */
+void node_status_age(struct node_status *st, int64_t now_ms);
+/* Whether a request without a session does best to wait: this member cannot serve it now, but may soon. `stale` is for
+ * a read that needs no leader. */
+bool node_status_defers(const struct node_status *st, bool stale);
 
 #endif

@@ -202,6 +202,17 @@ void forward_deposed(struct node *n)
 	}
 }
 
+void forward_drop_handshakes(struct node *n)
+{
+	rt_list_each (&n->forward.all, link, next) {
+		struct waiting *w = rt_list_entry(link, struct waiting, link);
+		if (w->key.generation != 0 || w->origin.shard == FEED_NO_SHARD)
+			continue;
+		n->own_bytes -= n->own_bytes < w->payload.len ? n->own_bytes : w->payload.len;
+		let_go(n, w);
+	}
+}
+
 /* ---- handshakes that are in the log ---- */
 
 static struct forward_handshake *handshake_place(struct node_forward *f, uint64_t nonce)

@@ -11,6 +11,7 @@
  *     node_digest.c     whether the others' states are the same
  *     node_memory.c     whether the tree fits every member's memory
  *     node_quiet.c      whether any member has quiet clients
+ *     node_readiness.c  whether this member serves
  *     node_room.c       whether enough disks have room
  *     node_files.c      how the members follow their configuration files
  *     node_priority.c   which member should lead
@@ -83,6 +84,8 @@ void forward_go_on(struct node *n);
 void forward_applied(struct node *n, struct rt_slice payload, struct feed_origin *inout_origin);
 /* Whether a client waits that comes back to that session, or one that gets a new one, which might be that. */
 bool forward_has_attach(const struct node *n, int64_t session_id);
+/* Handshakes wait no more: their shards get no result, even if they are applied. */
+void forward_drop_handshakes(struct node *n);
 void forward_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
 
 /* ---- node_sessions.c ---- */
@@ -158,6 +161,8 @@ void members_done(struct node *n);
 bool members_has_caught_up(const struct node *n, uint32_t server_id);
 /* The newest level that a server's hello has named; 0 without a hello. */
 uint32_t members_level_of(const struct node *n, uint32_t server_id);
+/* See agreed_level in node_status. */
+uint32_t members_agreed_level(const struct node *n);
 /* Where it stands among the other members; member_count when it is none. */
 uint32_t members_place(const struct node *n, uint32_t server_id);
 /* A new entry names them. */
@@ -371,6 +376,37 @@ void memory_receive(struct node *n, const struct peer_header *h, struct rt_reade
 /* Whether that member has sent LIMITS, and so enforces the budget itself. */
 bool memory_is_understood_by(const struct node *n, uint32_t server_id);
 
+/* ---- node_readiness.c ---- */
+
+struct node_readiness {
+	bool current;
+	bool fell_behind; /* it is not, but has been since its start */
+	/* Until it is current: */
+	uint64_t read_number; /* of the ReadIndex request under way; 0 for none */
+	uint64_t read_index;  /* its answer; UINT64_MAX until that comes */
+	int64_t read_ms;
+	/* While it is: */
+	int64_t progress_ms; /* when it last applied an entry, or had none to wait for */
+	uint64_t goal;       /* the leader's commit index at goal_ms */
+	int64_t goal_ms;
+	/* As the leader: */
+	uint64_t awaited;   /* the oldest uncommitted entry; 0 for none */
+	int64_t awaited_ms; /* since when, or when the others were last told */
+};
+
+/* After every event. */
+void readiness_look(struct node *n);
+/* Takes read_number and read_index of raft_effects. */
+void readiness_note_read(struct node *n, uint64_t number, uint64_t index);
+/* Entries have been applied, or a snapshot installed. */
+void readiness_applied(struct node *n, int64_t now_ms);
+/* Takes a STALLED message. */
+void readiness_receive_stalled(struct node *n, const struct peer_header *h);
+/* When it needs an event; INT64_MAX for never. */
+int64_t readiness_wake_at_ms(const struct node *n);
+/* Fills in whom this member serves, and why; st->session_floor_ms must be there. */
+void readiness_status(const struct node *n, struct node_status *st);
+
 /* ---- node_room.c ---- */
 
 struct node_room {
@@ -500,6 +536,7 @@ struct node {
 	struct node_memory memory;
 	struct node_quiet quiet;
 	uint64_t own_bytes; /* of the entries that this server's clients wait for */
+	struct node_readiness readiness;
 	struct node_room room;
 	struct node_clock clock;
 	struct node_time time;

@@ -186,7 +186,7 @@ static bool put_folders(const struct node *n, struct list *l)
 
 /* Entries may need what every member knows: so old and new programs can serve side by side, and the old ones be
  * the last to go. Who was not met since this leader's start may know less. */
-static void raise_level(struct node *n)
+uint32_t members_agreed_level(const struct node *n)
 {
 	const struct node_changes *c = &n->changes;
 	uint32_t level = n->config.level_max, met = 0;
@@ -197,8 +197,12 @@ static void raise_level(struct node *n)
 			met++;
 			level = c->met[k].level < level ? c->met[k].level : level;
 		}
-	if (met == n->member_count && level > n->level)
-		n->level = level;
+	return met == n->member_count && level > n->level ? level : n->level;
+}
+
+static void raise_level(struct node *n)
+{
+	n->level = members_agreed_level(n);
 	/* An older version cannot work with a member 0. The level makes it stop and say why. */
 	bool has_zero = n->member_count > 0 && (n->config.server_id == 0 || n->members[0] == 0);
 	if (has_zero && n->level < MEMBER_ID_ZERO_LEVEL &&

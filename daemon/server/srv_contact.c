@@ -39,6 +39,8 @@ static int64_t keep_until_ms(const struct srv *s, const struct srv_conn *c)
 	case CONN_CLOSING:
 		if (c->read_only)
 			break;
+		if (c->for_caller && s->contact_ms == 0)
+			return -1; /* the member is not current */
 		return (c->attach_ms > s->contact_ms ? c->attach_ms : s->contact_ms) +
 		       c->timeout_ms / 3;
 	case CONN_WORD:
@@ -81,6 +83,9 @@ static void let_go(struct srv *s, struct srv_conn *c)
 		conn_notice(s, c,
 			"handshake refused: this server is not serving; pando status says why", 0,
 			NOTICE_WARN_BARE);
+	else if (s->contact_ms < 0)
+		conn_notice(s, c, "connection closed: this server has stopped serving; session",
+			c->session_id, NOTICE_WARN_HEX);
 	else if (c->phase == CONN_ATTACHING || c->phase == CONN_NEW)
 		conn_notice(s, c,
 			"handshake refused: this server has no leader; milliseconds waited",

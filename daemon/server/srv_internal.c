@@ -8,10 +8,8 @@
  * and no identity that counts. */
 #include "daemon/server/srv_int.h"
 
+#include "daemon/base/contact.h"
 #include "schema/runtime/rt_mem.h"
-
-/* Without a leader, callers are served for a third of this: see srv_contact.c. */
-#define CALLER_TIMEOUT_MS 12000
 
 static struct srv_conn *accept_internal(struct srv *s, const struct srv_peer *peer, void *user)
 {
@@ -46,7 +44,8 @@ struct srv_conn *srv_accept_caller(
 	c->for_caller = true;
 	c->in.max += conn_frame_bytes_max(s) - s->config.frame_bytes;
 	c->phase = CONN_OPEN;
-	c->timeout_ms = CALLER_TIMEOUT_MS;
+	/* Without a leader, a connection is served for a third of this: see srv_contact.c. */
+	c->timeout_ms = (int32_t)(3 * contact_timeout_ms(s->session_floor_ms));
 	c->read_only = contact_reads_only(s);
 	if (!add_identities(c, identities)) {
 		s->stats.identities_refused++;

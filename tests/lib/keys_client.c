@@ -158,7 +158,7 @@ bool keys_next(struct keys_client *c, struct keys_reply *ret)
 	if (!inproc_frame(c->link, &frame))
 		return false;
 	struct rt_reader r = rt_reader_of(frame.p, frame.len);
-	struct wire_reply_header h;
+	struct wire_reply_header h = { 0 };
 	decoded(wire_reply_header_decode(&r, &h));
 	bool is_notice = h.xid == WIRE_XID_KEYS_NOTICE;
 	*ret = (struct keys_reply){ .op = is_notice ? 0 : h.xid, .zxid = h.zxid, .err = h.err };

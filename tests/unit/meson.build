@@ -115,6 +115,7 @@ foreach name, deps : {
   'test_server': [node_dep, server_dep],
   'test_server_bounds': [node_dep, server_dep],
   'test_server_ensemble': [node_dep, server_dep],
+  'test_readiness': [node_dep, server_dep],
   'test_terminate': [node_dep, server_dep],
   'test_server_random': [node_dep, server_dep],
   'test_access': [node_dep, server_dep],

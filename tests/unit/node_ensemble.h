@@ -34,16 +34,18 @@ static inline void say_voted(bool pre, uint64_t term)
 	say(PEER_MESSAGE_VOTED, term, bytes, &w);
 }
 
-/* Server 1 has all up to there. */
-static inline void say_has(uint64_t term, uint64_t index)
+/* Server 1 has all up to there, and answers that round. */
+static inline void say_round(uint64_t term, uint64_t index, uint64_t round)
 {
 	uint8_t bytes[200];
 	struct rt_writer w =
 		rt_writer_of(bytes + PEER_HEADER_BYTES, sizeof bytes - PEER_HEADER_BYTES);
-	peer_appended_encode(&w, &(struct peer_appended){ .prev_index = index, .index = index });
+	peer_appended_encode(
+		&w, &(struct peer_appended){ .prev_index = index, .index = index, .round = round });
 	say(PEER_MESSAGE_APPENDED, term, bytes, &w);
 }
 
+static inline void say_has(uint64_t term, uint64_t index) { say_round(term, index, 0); }
 static inline void say_appended(uint64_t term) { say_has(term, 0); }
 
 /* So many servers from 1 on, who vote: an encoded entry_members. */

@@ -33,6 +33,7 @@ static uint64_t lead_to_comparison(void)
 	rt_buf_done(&b);
 	step((struct node_event){ .kind = NODE_DURABLE, .write = last_write });
 	say_has(1, PEER_DIGEST_EVERY);
+	say_round(1, PEER_DIGEST_EVERY, 1); /* for the read index that makes it current */
 	while (node_ready(n)) {
 		feed_clear(&fb);
 		ck_assert_int_eq(node_apply(n, &fb, 1000, &err), 0);

@@ -291,6 +291,25 @@ static void take_state(void)
 	step((struct node_event){ .kind = NODE_TICK });
 }
 
+/* Server 1 confirms the contact, and answers the repeated request for a read index. */
+static void say_read_index(uint64_t index)
+{
+	uint8_t bytes[200];
+	struct rt_writer body =
+		rt_writer_of(bytes + PEER_HEADER_BYTES, sizeof bytes - PEER_HEADER_BYTES), w = body;
+	struct rt_reader r;
+	struct peer_read asked = { 0 };
+	for (size_t at = 0, beats = 0; !next_sent(PEER_MESSAGE_READ, &at, &r); at = 0, w = body) {
+		ck_assert_uint_lt(beats++, 10);
+		now_ms += TICK;
+		peer_append_encode(&w, &(struct peer_append){ .committed = 100, .heard = now_ms });
+		say(PEER_MESSAGE_APPEND, 1, bytes, &w);
+	}
+	ck_assert_int_eq(peer_read_decode(&r, &asked), 0);
+	peer_read_index_encode(&w, &(struct peer_read_index){ asked.life, asked.number, index });
+	say(PEER_MESSAGE_READ_INDEX, 1, bytes, &w);
+}
+
 START_TEST(test_server_that_is_sent_the_state_says_so_from_the_first_piece_on)
 {
 	struct node_status st;
@@ -305,6 +324,7 @@ START_TEST(test_server_that_is_sent_the_state_says_so_from_the_first_piece_on)
 	node_status(n, &st);
 	ck_assert_ptr_nonnull(st.not_serving); /* the next one is on its way */
 	take_state();
+	say_read_index(10);
 	node_status(n, &st);
 	ck_assert_ptr_null(st.not_serving);
 	ck_assert_uint_eq(st.state_bytes, 0);
@@ -350,6 +370,8 @@ START_TEST(test_server_that_joins_is_not_taken_out_by_members_of_long_ago)
 	say_entry(3, none, 3);
 	expect_reason("catching up", false);
 	say_entry(4, three(), 100); /* it need not win a race with a busy leader */
+	say_read_index(4);
+	commit();
 	expect_reason("it serves", false);
 	say_entry(5, voters(1), 100);
 	expect_reason("was removed", true);

@@ -15,6 +15,7 @@ static int64_t now_ms, promised_ms;
 static struct zk_client *connect_to(const struct ensemble_server *server)
 {
 	struct zk_client *c = zk_new(server->process, 0);
+	c->timeout_ms = 4000; /* a lagging member serves for no longer */
 	zk_open(c);
 	ensemble_settle(&e);
 	ck_assert_str_eq(zk_told(c), "OPEN\n");
