@@ -48,6 +48,7 @@ struct admin_report {
 	uint64_t uptime_ms;
 	struct node_status status;
 	const char *growth_refused; /* why writes that grow the tree fail here (static), or NULL */
+	const char *etcd_fault, *consul_fault; /* why that port is unusable (static), or NULL */
 	struct admin_counters counters;
 	struct histogram stages[STAGES];
 	struct http_stats http; /* only in reports that the HTTP thread makes */

@@ -32,8 +32,15 @@ static struct peers list_peers(const struct consul *consul)
 	return peers;
 }
 
+/* Consul's users take this for its health check. */
 static void serve_leader(struct http_request *req, void *arg)
 {
+	const struct consul *consul = arg;
+	const char *fault = consul->port != NULL ? consul->options.fault(consul->options.arg) : NULL;
+	if (fault != NULL) {
+		consul_reply_text(req, 500, fault);
+		return;
+	}
 	struct peers peers = list_peers(arg);
 	json_decref(peers.all);
 	http_reply_json(req, 200, peers.leader);

@@ -20,6 +20,7 @@ struct consul_options {
 	/* Called only after consul_start. */
 	void *arg;
 	bool (*has_leader)(void *arg);
+	const char *(*fault)(void *arg); /* why the keyspace is unusable (static), or NULL */
 	void (*peers)(void *arg, consul_peer_fn *add, void *sink);
 };
 

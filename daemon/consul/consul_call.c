@@ -173,7 +173,7 @@ void consul_reply_failure(struct consul_call *call, const struct port_reply *rep
 struct keys_space consul_space(const struct consul_call *call)
 {
 	/* A read after a wait needs no second barrier: the member is at least as far as at the first. */
-	return port_space(call->consul->port, call->stale || call->watcher != NULL);
+	return port_space(call->consul->port, (call->stale && !call->catches_up) || call->watcher != NULL);
 }
 
 static bool reserve(struct consul_call *call, size_t bytes)
@@ -207,6 +207,8 @@ void consul_send(struct consul_call *call, int32_t op, struct rt_buf *body, uint
 	consul_reply_fn *on_reply)
 {
 	call->writes = op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES;
+	/* As in Consul, a stale read waits for no leader. */
+	call->request.defer_ms = call->stale && !call->writes && !call->catches_up ? 0 : PORT_DEFER_MS;
 	call->expected_status = expected_status;
 	call->on_reply = on_reply;
 	if (body->len > KEYS_REQUEST_BYTES)

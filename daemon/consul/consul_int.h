@@ -53,6 +53,7 @@ struct consul_call {
 	struct port_watcher *watcher; /* NULL until it first waits */
 	consul_step_fn *read_again;
 	bool has_waited;
+	bool catches_up; /* see consul_must_catch_up */
 
 	struct consul_op op;   /* of /v1/kv */
 	struct consul_txn txn; /* of /v1/txn */
@@ -130,6 +131,9 @@ void consul_format_entry(const struct keys_pair *pair, struct rt_buf *out);
 
 /* ---- consul_watch.c ---- */
 
+/* Whether a stale read has to be sent again, because the member's newest index is below the caller's. It
+ * is then linearizable, so an index that is still higher must be another cluster's. */
+bool consul_must_catch_up(struct consul_call *call, int64_t newest_index);
 /* Whether a read that has found this index may be answered. */
 bool consul_is_due(const struct consul_call *call, int64_t index);
 /* Waits until the key or prefix of call->op changes after that revision, or the time is up, and then

@@ -69,6 +69,10 @@ static void send_read(struct consul_call *call);
 
 static void on_read(struct consul_call *call, struct port_reply *reply)
 {
+	if (consul_must_catch_up(call, reply->header.revision)) {
+		send_read(call);
+		return;
+	}
 	struct rt_reader results = consul_results(reply);
 	struct keys_op_result op;
 	struct keys_range_result range;

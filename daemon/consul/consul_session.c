@@ -148,9 +148,15 @@ void consul_destroy_session(struct http_request *req, void *arg)
 
 /* ---- Reading ---- */
 
+static void send_list(struct consul_call *call);
+
 /* The keyspace's revision does not move when a session without keys ends, but the zxid does. */
 static void on_listed(struct consul_call *call, struct port_reply *reply)
 {
+	if (consul_must_catch_up(call, reply->zxid)) {
+		send_list(call);
+		return;
+	}
 	struct keys_lease_list list = { { reply->body.p, 0, 0 } };
 	if (reply->header.status == KEYS_STATUS_OK)
 		PORT_DECODE(&reply->body, keys_lease_list, &list);

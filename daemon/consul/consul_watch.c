@@ -4,6 +4,14 @@
  * index of another cluster then sees it fall and starts afresh, instead of missing every change. */
 #include "daemon/consul/consul_int.h"
 
+bool consul_must_catch_up(struct consul_call *call, int64_t newest_index)
+{
+	if (!call->stale || call->catches_up || (uint64_t)newest_index >= call->min_index)
+		return false;
+	call->catches_up = true;
+	return true;
+}
+
 bool consul_is_due(const struct consul_call *call, int64_t index)
 {
 	return call->has_waited || (uint64_t)index > call->min_index;

@@ -7,8 +7,30 @@
 
 #define NODE_KEPT_MS 20     /* every reply's header needs the term, and asking takes locks */
 #define MEMBER_ID_OF_0 256u /* no server has that id */
+#define CHECK_MS 500
 
 int etcd_check_built(struct rt_err *ret_err) { return 0; }
+
+/* An idle stream or connection has nothing at the shard whose loss would tell it. */
+static void on_check(evutil_socket_t fd, short what, void *arg)
+{
+	struct etcd *etcd = arg;
+	struct etcd_node node = *etcd_node_now(etcd);
+	if (node.withdrawn || node.cut_off)
+		rt_list_each (&etcd->calls, link, next)
+			rpc_check_member(rt_list_entry(link, struct rpc, link), &node);
+	if (node.withdrawn)
+		grpc_close_all(etcd);
+	if (!rt_list_empty(&etcd->calls) || !rt_list_empty(&etcd->sessions))
+		etcd_keep_checking(etcd);
+}
+
+void etcd_keep_checking(struct etcd *etcd)
+{
+	struct timeval after = http_timeval(CHECK_MS);
+	if (!evtimer_pending(&etcd->check, NULL))
+		MUST(evtimer_add(&etcd->check, &after) == 0);
+}
 
 struct etcd *etcd_new(struct http_server *server, const struct etcd_options *options)
 {
@@ -25,6 +47,9 @@ struct etcd *etcd_new(struct http_server *server, const struct etcd_options *opt
 			.arg = etcd } };
 	evutil_secure_rng_get_bytes(&etcd->hash_seed, sizeof etcd->hash_seed);
 	rt_list_init(&etcd->gateway_calls);
+	rt_list_init(&etcd->calls);
+	rt_list_init(&etcd->sessions);
+	MUST(evtimer_assign(&etcd->check, etcd->base, on_check, etcd) == 0);
 	methods_index(etcd);
 	gateway_add_routes(etcd);
 	return etcd;
@@ -47,6 +72,7 @@ void etcd_stop(struct etcd *etcd)
 	if (etcd == NULL)
 		return;
 	gateway_stop(etcd);
+	evtimer_del(&etcd->check);
 	ASSERT(etcd->stats.connections == 0 && etcd->stats.calls == 0 && etcd->stats.watches == 0);
 	port_free(etcd->port);
 	etcd->port = NULL;

@@ -17,7 +17,9 @@ struct etcd_node {
 	bool has_leader;
 	uint32_t leader_id;
 	const char *not_serving; /* why it cannot write, or NULL; static */
-	bool joining;            /* it has heard of no leader since it started */
+	const char *fault;       /* why puts fail although it serves, or NULL; static */
+	bool joining;            /* it has yet to catch up with a leader */
+	bool withdrawn;          /* its clients have to go to other members */
 	bool cut_off; /* it has heard of no leader for longer than an election should take */
 	bool observer;
 	bool out_of_space, diverged;

@@ -15,6 +15,7 @@ static struct etcd_status set_deadline(struct rpc *call, struct rt_slice timeout
 		return ETCD_OK;
 	if (!etcd_parse_timeout(timeout, &ms))
 		return ETCD_STATUS(INTERNAL, "malformed grpc-timeout");
+	call->timeout_ms = ms;
 	struct timeval after = http_timeval(ms);
 	if (ms <= TIMEOUT_MAX_MS)
 		MUST(evtimer_add(&call->deadline, &after) == 0);
@@ -72,6 +73,8 @@ void rpc_begin(struct rpc *call, struct etcd *etcd, const struct transport *tran
 	call->needs_leader = metadata->needs_leader;
 	MUST(evtimer_assign(&call->deadline, etcd->base, on_deadline, call) == 0);
 	etcd->stats.calls++;
+	rt_list_append(&etcd->calls, &call->link);
+	etcd_keep_checking(etcd);
 	struct etcd_status status = admit(call, metadata);
 	if (status.code != GRPC_OK)
 		rpc_finish(call, status);
@@ -109,6 +112,7 @@ static void release(struct rpc *call, enum etcd_outcome outcome)
 {
 	ASSERT(call->begun && !call->ended);
 	call->ended = true;
+	rt_list_remove(&call->link);
 	evtimer_del(&call->deadline);
 	if (call->clean != NULL)
 		call->clean(call);
@@ -236,6 +240,16 @@ static void take_reply(struct port_request *request, struct port_reply *reply)
 	arena_done(&arena);
 }
 
+/* clientv3 repeats a read a hundred times, at each member in turn. Instant refusals would use that up
+ * in seconds, and waiting for the whole deadline would keep it from a member that has a leader. */
+static int64_t defer_ms(const struct rpc *call)
+{
+	if (call->method->describes_member)
+		return 0;
+	int64_t half_ms = (call->timeout_ms + 1) / 2;
+	return call->writing || half_ms == 0 || half_ms > PORT_DEFER_MS ? PORT_DEFER_MS : half_ms;
+}
+
 void rpc_ask(struct rpc *call, int32_t op, struct rt_slice body, rpc_reply_fn *on_reply)
 {
 	if (body.len > KEYS_REQUEST_BYTES) {
@@ -247,6 +261,7 @@ void rpc_ask(struct rpc *call, int32_t op, struct rt_slice body, rpc_reply_fn *o
 	call->on_reply = on_reply;
 	call->writing = !about_watches && op != WIRE_OP_PANDO_KEYS_READ &&
 			op != WIRE_OP_PANDO_KEYS_LEASES;
+	call->request.defer_ms = defer_ms(call);
 	if (about_watches)
 		port_watcher_send(call->watcher, op, body, &call->request, take_reply);
 	else
@@ -289,6 +304,13 @@ static struct etcd_status status_of_loss(struct rpc *call)
 	if (call->needs_leader && etcd_node_now(call->etcd)->cut_off)
 		return ETCD_NO_LEADER;
 	return ETCD_STATUS(UNAVAILABLE, "etcdserver: request timed out");
+}
+
+void rpc_check_member(struct rpc *call, const struct etcd_node *node)
+{
+	if (!call->method->describes_member &&
+		(node->withdrawn || (call->needs_leader && node->cut_off)))
+		rpc_finish(call, status_of_loss(call));
 }
 
 struct etcd_status rpc_status_of(struct rpc *call, const struct port_reply *reply)

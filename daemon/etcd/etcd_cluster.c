@@ -76,7 +76,7 @@ static void on_status(struct rpc *call, struct arena *arena, struct port_reply *
 	out->raftappliedindex = node.applied;
 	out->islearner = node.observer;
 	const char *errors[] = { !node.has_leader ? ETCD_NO_LEADER.text : node.not_serving,
-		node.out_of_space ? "alarm:NOSPACE" : NULL,
+		node.fault, node.out_of_space ? "alarm:NOSPACE" : NULL,
 		node.diverged ? "alarm:CORRUPT" : NULL };
 	out->errors = arena_pointers(arena, sizeof errors / sizeof errors[0]);
 	for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)

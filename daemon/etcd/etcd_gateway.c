@@ -225,7 +225,8 @@ static void serve_version(struct http_request *req, void *arg)
 static void serve_health(struct http_request *req, void *etcd)
 {
 	const char *local = http_query(req, "serializable");
-	const char *why = etcd_node_now(etcd)->not_serving;
+	const struct etcd_node *node = etcd_node_now(etcd);
+	const char *why = node->not_serving != NULL ? node->not_serving : node->fault;
 	if (local != NULL && strcmp(local, "true") == 0)
 		why = NULL;
 	json_t *body = json_object();

@@ -213,6 +213,17 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 	grpc_session_schedule(session);
 }
 
+void grpc_close_all(struct etcd *etcd)
+{
+	rt_list_each (&etcd->sessions, link, next) {
+		struct session *session = rt_list_entry(link, struct session, link);
+		if (session->h2 == NULL)
+			continue;
+		MUST(nghttp2_session_terminate_session(session->h2, NGHTTP2_NO_ERROR) == 0);
+		grpc_session_schedule(session);
+	}
+}
+
 /* ---- The calls of daemon/http ---- */
 
 static nghttp2_session *new_h2(struct session *session)
@@ -261,7 +272,7 @@ static void *open_session(void *arg, struct http_conn *conn, const struct http_c
 {
 	struct etcd *etcd = arg;
 	/* gRPC's clients leave out a member to which they cannot connect, but not one that gives errors. */
-	if (etcd->port == NULL || etcd_node_now(etcd)->joining) {
+	if (etcd->port == NULL || etcd_node_now(etcd)->joining || etcd->node.withdrawn) {
 		http_conn_finish(conn);
 		return NULL;
 	}
@@ -281,6 +292,8 @@ static void *open_session(void *arg, struct http_conn *conn, const struct http_c
 	MUST(event_add(&session->tick, &every) == 0);
 	send_settings(session);
 	etcd->stats.connections++;
+	rt_list_append(&etcd->sessions, &session->link);
+	etcd_keep_checking(etcd);
 	return session;
 }
 
@@ -309,6 +322,7 @@ static void close_session(void *arg)
 	event_del(&session->rest);
 	event_del(&session->tick);
 	session->etcd->stats.connections--;
+	rt_list_remove(&session->link);
 	rt_free(session);
 }
 

@@ -19,6 +19,7 @@
 
 struct session {
 	struct etcd *etcd;
+	struct rt_list link;
 	struct http_conn *conn;
 	nghttp2_session *h2; /* NULL once it has ended */
 	struct port_client *client;

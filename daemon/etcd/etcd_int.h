@@ -35,6 +35,8 @@ struct etcd {
 	struct port *port; /* NULL unless it has started */
 	struct rt_set methods;
 	struct rt_list gateway_calls;
+	struct rt_list calls, sessions; /* that have not ended; gRPC's connections */
+	struct event check;             /* see etcd_keep_checking */
 	uint64_t hash_seed;
 	struct etcd_node node; /* see etcd_node */
 	int64_t node_ms;
@@ -61,6 +63,7 @@ struct method {
 	method_fn *handler;
 	const char *instead; /* without a handler: the text of its error */
 	bool ignores_token, needs_authority;
+	bool describes_member; /* so it does not wait for that to be ready */
 };
 
 struct transport {
@@ -85,7 +88,9 @@ struct rpc {
 	struct port_client *client;
 	struct port_login *login;
 	char *authority; /* if the method needs it */
+	struct rt_list link;
 	struct event deadline;
+	int64_t timeout_ms; /* as the client has set it; 0 for none */
 	bool begun, ended;
 	bool needs_leader; /* the metadata `hasleader` */
 	bool has_request, requests_ended;
@@ -118,6 +123,8 @@ struct rpc_metadata {
 const struct etcd_node *etcd_node(struct etcd *etcd);
 /* The same as of now. */
 const struct etcd_node *etcd_node_now(struct etcd *etcd);
+/* A call or a connection has begun. While there are any, they are ended if the member cannot keep them. */
+void etcd_keep_checking(struct etcd *etcd);
 /* etcd's id for a server, which cannot be 0. */
 uint64_t etcd_member_id(uint32_t server_id);
 /* The largest reply, which must leave room for others. */
@@ -147,6 +154,9 @@ void rpc_end_requests(struct rpc *call);
 void rpc_drained(struct rpc *call);
 /* Ends a call whose client has gone, without a word to the transport. Any zeroed or ended one is fine. */
 void rpc_cancel(struct rpc *call);
+
+/* Ends the call if the member has withdrawn, or lacks the leader that the call requires. */
+void rpc_check_member(struct rpc *call, const struct etcd_node *node);
 
 /* ---- etcd_call.c, for handlers ---- */
 
@@ -223,6 +233,8 @@ method_fn handle_cluster_member_list, handle_cluster_status, handle_cluster_alar
 /* ---- Transports ---- */
 
 extern const struct http_protocol grpc_protocol;
+/* Closes all gRPC connections. */
+void grpc_close_all(struct etcd *etcd);
 /* Adds /v3, /version and /health. */
 void gateway_add_routes(struct etcd *etcd);
 /* Frees the calls that have ended, once all have. */

@@ -114,7 +114,8 @@ void handle_lease_keep_alive(struct rpc *call, struct arena *arena, const void *
 		call->on_requests_end = finish_if_answered;
 	}
 	struct renewal *renewal = rt_alloc(sizeof *renewal);
-	*renewal = (struct renewal){ .call = call,
+	*renewal = (struct renewal){ .request.defer_ms = PORT_DEFER_MS,
+		.call = call,
 		.id = ((const Etcdserverpb__LeaseRevokeRequest *)request)->id };
 	rt_list_append(&renewals->all, &renewal->link);
 	if (++renewals->count == RENEWALS_MAX)

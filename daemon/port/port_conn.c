@@ -13,6 +13,8 @@ struct port_hub {
 	struct rt_set conns; /* the open ones, by number */
 	struct event submit, deliver;
 	bool submit_due;
+	port_defers_fn *defers; /* may be NULL */
+	void *defers_arg;
 };
 
 static uint32_t hash_of(uint64_t number) { return (uint32_t)rt_hash_u64(number, 0); }
@@ -76,6 +78,17 @@ void port_hub_free(struct port_hub *hub)
 }
 
 struct event_base *port_hub_base(const struct port_hub *hub) { return hub->base; }
+
+void port_hub_set_defers(struct port_hub *hub, port_defers_fn *defers, void *arg)
+{
+	hub->defers = defers;
+	hub->defers_arg = arg;
+}
+
+bool port_hub_defers(const struct port_hub *hub, bool stale)
+{
+	return hub->defers != NULL && hub->defers(hub->defers_arg, stale);
+}
 
 void port_caller_init(struct port_caller *caller, const struct http_caller *from)
 {

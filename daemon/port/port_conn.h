@@ -27,6 +27,13 @@ void port_hub_free(struct port_hub *hub);
 /* The loop that it was given. */
 struct event_base *port_hub_base(const struct port_hub *hub);
 
+/* Whether a request should wait for the member to be ready. `stale` is for a read that needs no leader. */
+typedef bool port_defers_fn(void *arg, bool stale);
+/* Without this call, none waits. */
+void port_hub_set_defers(struct port_hub *hub, port_defers_fn *defers, void *arg);
+/* Asks that function. */
+bool port_hub_defers(const struct port_hub *hub, bool stale);
+
 /* A caller's address, and the identities that its certificate proves. */
 struct port_caller {
 	struct srv_peer peer;

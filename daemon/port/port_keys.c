@@ -2,7 +2,8 @@
  *
  * P1  the shard answers a lane's requests in order, so a reply is for the first of `pending`
  * P2  a lane with pending requests is open, and in port.waiting
- * P3  a callback may free the lane, its login and its client: none is touched after one */
+ * P3  a callback may free the lane, its login and its client: none is touched after one
+ * P4  a lane with deferred requests is in port.deferring, and the poll timer runs */
 #include "daemon/port/port_keys.h"
 
 #include <event2/event.h>
@@ -13,6 +14,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define TICK_MS 1000
+#define POLL_MS 25
 #define REQUEST_OVERHEAD_BYTES 128u /* here, in the channel and in the shard */
 #define LANE_BYTES 1024u            /* likewise, without its identities */
 #define CLEANUPS_MAX 4096u
@@ -26,6 +28,8 @@ struct port {
 	size_t cleanup_count, client_count;
 	struct event tick;
 	uint64_t ticks;
+	struct rt_list deferring; /* lanes */
+	struct event poll;
 };
 
 struct port_client {
@@ -42,14 +46,14 @@ struct port_client {
 	void *arg;
 };
 
-enum lane_kind { LANE_READS, LANE_WRITES, LANE_RENEWALS, LANE_WATCHES };
+enum lane_kind { LANE_READS, LANE_STALE_READS, LANE_WRITES, LANE_RENEWALS, LANE_WATCHES };
 
 struct lane {
 	struct port_conn conn;
 	enum lane_kind kind;
 	struct port_login *login;
-	struct rt_list in_client, waiting;
-	struct rt_list pending;
+	struct rt_list in_client, waiting, deferring;
+	struct rt_list pending, deferred;
 	uint64_t progress_tick;
 	bool paused; /* by its watcher */
 };
@@ -73,6 +77,15 @@ struct port_pending {
 	struct rt_list link;
 	struct port_request *request; /* NULL if nobody waits for the reply */
 	size_t bytes;
+	struct deferral *deferral; /* NULL once it is sent */
+};
+
+struct deferral {
+	int64_t left_ms;
+	int32_t op;
+	bool stale;
+	uint32_t len;
+	uint8_t body[];
 };
 
 struct cleanup {
@@ -94,7 +107,9 @@ static void lane_init(struct lane *lane, struct port_login *login, enum lane_kin
 {
 	*lane = (struct lane){ .kind = kind, .login = login };
 	rt_list_init(&lane->waiting);
+	rt_list_init(&lane->deferring);
 	rt_list_init(&lane->pending);
+	rt_list_init(&lane->deferred);
 	rt_list_append(&login->client->lanes, &lane->in_client);
 	login->client->lane_bytes += lane_bytes(lane);
 }
@@ -127,10 +142,13 @@ static void lane_close(struct lane *lane, struct rt_list *ret_pending)
 static void lane_done(struct lane *lane)
 {
 	struct rt_list dropped;
+	rt_list_remove(&lane->deferring);
+	rt_list_move(&lane->pending, &lane->deferred);
 	lane_close(lane, &dropped);
 	rt_list_each (&dropped, link, next) {
 		struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
 		ASSERT(pending->request == NULL);
+		rt_free(pending->deferral);
 		rt_free(pending);
 	}
 	rt_list_remove(&lane->in_client);
@@ -141,6 +159,7 @@ static void lane_done(struct lane *lane)
 static void complete(struct port_pending *pending, struct port_reply *reply)
 {
 	struct port_request *request = pending->request;
+	rt_free(pending->deferral);
 	rt_free(pending);
 	if (request == NULL)
 		return;
@@ -221,27 +240,110 @@ static void lane_open(struct lane *lane)
 		port_conn_pause(&lane->conn, true);
 }
 
+static void lane_transmit(
+	struct lane *lane, struct port_pending *pending, int32_t op, struct rt_slice body)
+{
+	struct port *port = lane->login->client->port;
+	if (!port_conn_is_open(&lane->conn))
+		lane_open(lane);
+	if (rt_list_empty(&lane->pending)) {
+		lane->progress_tick = port->ticks;
+		rt_list_append(&port->waiting, &lane->waiting); /* P2 */
+	}
+	rt_list_append(&lane->pending, &pending->link);
+	port_conn_request(&lane->conn, XID_REQUEST, op, body);
+}
+
+/* Whether the member can serve the request from what it has. */
+static bool is_stale(int32_t op, struct rt_slice body)
+{
+	if (op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES &&
+		op != WIRE_OP_PANDO_KEYS_WATCH)
+		return op == WIRE_OP_PANDO_KEYS_UNWATCH || op == WIRE_OP_PANDO_KEYS_PROGRESS;
+	struct rt_reader reader = rt_reader_of(body.p, body.len);
+	struct keys_space space;
+	PORT_DECODE(&reader, keys_space, &space);
+	return (space.flags & KEYS_SPACE_FLAG_STALE) != 0;
+}
+
+static void lane_defer(
+	struct lane *lane, struct port_pending *pending, int32_t op, struct rt_slice body)
+{
+	struct port *port = lane->login->client->port;
+	struct timeval every = http_timeval(POLL_MS);
+	pending->deferral = rt_alloc(sizeof *pending->deferral + body.len);
+	*pending->deferral = (struct deferral){ .left_ms = pending->request->defer_ms,
+		.op = op,
+		.stale = is_stale(op, body),
+		.len = body.len };
+	memcpy(pending->deferral->body, body.p, body.len);
+	if (rt_list_empty(&port->deferring)) /* P4 */
+		MUST(event_add(&port->poll, &every) == 0);
+	if (rt_list_empty(&lane->deferred))
+		rt_list_append(&port->deferring, &lane->deferring);
+	rt_list_append(&lane->deferred, &pending->link);
+}
+
 static void lane_send(struct lane *lane, int32_t op, struct rt_slice body,
 	struct port_request *request, port_reply_fn *on_reply)
 {
 	ASSERT(body.len <= KEYS_REQUEST_BYTES);
 	struct port_client *client = lane->login->client;
-	if (!port_conn_is_open(&lane->conn))
-		lane_open(lane);
-	if (rt_list_empty(&lane->pending)) {
-		lane->progress_tick = client->port->ticks;
-		rt_list_append(&client->port->waiting, &lane->waiting); /* P2 */
-	}
 	struct port_pending *pending = rt_alloc(sizeof *pending);
 	*pending = (struct port_pending){ .request = request,
 		.bytes = body.len + REQUEST_OVERHEAD_BYTES };
-	rt_list_append(&lane->pending, &pending->link);
 	client->bytes += pending->bytes;
 	if (request != NULL) {
 		ASSERT(request->pending == NULL);
-		*request = (struct port_request){ pending, on_reply };
+		request->pending = pending;
+		request->on_reply = on_reply;
 	}
-	port_conn_request(&lane->conn, XID_REQUEST, op, body);
+	if (request != NULL && request->defer_ms > 0 &&
+		(!rt_list_empty(&lane->deferred) ||
+			port_hub_defers(client->port->hub, is_stale(op, body))))
+		lane_defer(lane, pending, op, body);
+	else
+		lane_transmit(lane, pending, op, body);
+}
+
+/* Sends the deferred requests that may go, and moves those that are cancelled or overdue to `failed`. */
+static void lane_poll(struct lane *lane, bool defers, bool defers_stale, struct rt_list *failed)
+{
+	rt_list_each (&lane->deferred, link, next) {
+		struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
+		struct deferral *deferral = pending->deferral;
+		bool waits = deferral->stale ? defers_stale : defers;
+		deferral->left_ms -= POLL_MS;
+		if (pending->request == NULL || (waits && deferral->left_ms <= 0)) {
+			rt_list_remove(link);
+			rt_list_append(failed, link);
+			release_bytes(lane->login->client, pending->bytes);
+		} else if (!waits) {
+			rt_list_remove(link);
+			pending->deferral = NULL;
+			lane_transmit(lane, pending, deferral->op,
+				rt_slice_of(deferral->body, deferral->len));
+			rt_free(deferral);
+		}
+	}
+	if (rt_list_empty(&lane->deferred))
+		rt_list_remove(&lane->deferring);
+}
+
+static void on_poll(evutil_socket_t fd, short what, void *arg)
+{
+	struct port *port = arg;
+	bool defers = port_hub_defers(port->hub, false);
+	bool defers_stale = port_hub_defers(port->hub, true);
+	struct rt_list failed;
+	rt_list_init(&failed);
+	rt_list_each (&port->deferring, link, next)
+		lane_poll(rt_list_entry(link, struct lane, deferring), defers, defers_stale, &failed);
+	if (rt_list_empty(&port->deferring))
+		event_del(&port->poll);
+	rt_list_each (&failed, link, next) /* P3 */
+		complete(rt_list_entry(link, struct port_pending, link),
+			&(struct port_reply){ .err = ZK_CONNECTION_LOSS });
 }
 
 static void on_tick(evutil_socket_t fd, short what, void *arg)
@@ -389,7 +491,8 @@ void port_send(struct port_login *login, int32_t op, struct rt_slice body,
 	struct port_request *request, port_reply_fn *on_reply)
 {
 	bool reads = op == WIRE_OP_PANDO_KEYS_READ || op == WIRE_OP_PANDO_KEYS_LEASES;
-	enum lane_kind kind = reads                            ? LANE_READS
+	enum lane_kind kind = is_stale(op, body)               ? LANE_STALE_READS
+			      : reads                          ? LANE_READS
 			      : op == WIRE_OP_PANDO_KEYS_RENEW ? LANE_RENEWALS
 							       : LANE_WRITES;
 	lane_send(&login->lanes[kind], op, body, request, on_reply);
@@ -436,8 +539,10 @@ static struct cleanup *cleanup_new(struct port_login *login)
 void port_send_cleanup(struct port_login *login, int32_t op, struct rt_slice body)
 {
 	struct cleanup *cleanup = cleanup_new(login);
-	if (cleanup != NULL)
-		port_send(login, op, body, &cleanup->request, on_cleaned_up);
+	if (cleanup == NULL)
+		return;
+	cleanup->request.defer_ms = PORT_PATIENCE_MS;
+	port_send(login, op, body, &cleanup->request, on_cleaned_up);
 }
 
 void port_abandon(struct port_login *login, struct port_request *request, port_undo_fn *undo)
@@ -445,11 +550,11 @@ void port_abandon(struct port_login *login, struct port_request *request, port_u
 	struct port_pending *pending = request->pending;
 	ASSERT(pending != NULL);
 	port_cancel(request);
-	struct cleanup *cleanup = cleanup_new(login);
+	struct cleanup *cleanup = pending->deferral == NULL ? cleanup_new(login) : NULL;
 	if (cleanup == NULL)
 		return;
 	cleanup->undo = undo;
-	cleanup->request = (struct port_request){ pending, on_cleaned_up };
+	cleanup->request = (struct port_request){ .pending = pending, .on_reply = on_cleaned_up };
 	pending->request = &cleanup->request;
 }
 
@@ -493,6 +598,8 @@ struct port *port_new(struct port_hub *hub, struct keys_space space)
 	port->space = space;
 	rt_list_init(&port->waiting);
 	rt_list_init(&port->cleanups);
+	rt_list_init(&port->deferring);
+	MUST(event_assign(&port->poll, port_hub_base(hub), -1, EV_PERSIST, on_poll, port) == 0);
 	struct timeval every = http_timeval(TICK_MS);
 	MUST(event_assign(&port->tick, port_hub_base(hub), -1, EV_PERSIST, on_tick, port) == 0);
 	MUST(event_add(&port->tick, &every) == 0);
@@ -507,6 +614,7 @@ void port_free(struct port *port)
 		cleanup_free(rt_list_entry(link, struct cleanup, link));
 	ASSERT(port->client_count == 0);
 	event_del(&port->tick);
+	event_del(&port->poll);
 	rt_free(port);
 }
 

@@ -1,9 +1,9 @@
 /* What a port needs to ask a shard about a keyspace (docs/keyspaces.md, schema/keys.def).
  *
  * A client is one connection to the port, or one HTTP request. It has a login for each credential
- * that it uses. A login's requests are pipelined on three internal connections, for reads, writes and
- * renewals, which are opened when they are needed, and again after they are lost. A watcher is one
- * more, with its watches. The shard counts all of them as one client.
+ * that it uses. A login's requests are pipelined on four internal connections, for linearizable reads,
+ * stale reads, writes and renewals, which are opened when they are needed, and again after they are
+ * lost. A watcher is one more, with its watches. The shard counts all of them as one client.
  *
  * Callbacks come from the event loop, never from a call to this module, and may call any of its
  * functions but port_free. */
@@ -14,6 +14,7 @@
 #include "schema/keys_gen.h"
 
 #define PORT_PATIENCE_MS 30000 /* a connection whose shard answers nothing for so long is lost */
+#define PORT_DEFER_MS 7000     /* as long as etcd and Consul let a request wait for a leader */
 #define PORT_LOGINS_MAX 64u    /* of one client, in use at a time */
 
 struct port;
@@ -78,6 +79,9 @@ typedef void port_reply_fn(struct port_request *request, struct port_reply *repl
 struct port_request {
 	struct port_pending *pending; /* NULL unless a reply is awaited */
 	port_reply_fn *on_reply;
+	/* Set by the owner: how long it may wait, unsent, for the member to be ready. It then fails with
+	 * ZK_CONNECTION_LOSS. With 0 it goes to the shard in any case. */
+	int64_t defer_ms;
 };
 
 /* Sends one of the operations PANDO_KEYS_..., other than those about watches. The body is its

@@ -8,7 +8,12 @@ static bool has_leader(void *arg)
 {
 	struct node_status status;
 	run_standing(((struct run_consul *)arg)->run, &status);
-	return status.role != NODE_LOOKING;
+	return status.not_serving == NULL;
+}
+
+static const char *fault(void *arg)
+{
+	return atomic_load(&((struct run_consul *)arg)->run->standing.consul.fault);
 }
 
 /* A standalone server has no address for peers, and is listed with this port. */
@@ -28,8 +33,8 @@ static void each_peer(void *arg, consul_peer_fn *add, void *sink)
 		rt_buf_fmt(&address, strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host,
 			member->peer_port != 0 ? member->peer_port : source->port);
 		add(sink, rt_slice_of(address.p, address.len),
-			status.role == NODE_ALONE || (status.role != NODE_LOOKING &&
-							     status.leader == member->server_id));
+			status.not_serving == NULL &&
+				(status.role == NODE_ALONE || status.leader == member->server_id));
 		rt_buf_done(&address);
 	}
 	rt_free(all);
@@ -46,5 +51,6 @@ struct consul_options run_consul_options(struct run_consul *source)
 		.requires_login = run_conf_requires_login(conf, &conf->http.consul.port),
 		.arg = source,
 		.has_leader = has_leader,
+		.fault = fault,
 		.peers = each_peer };
 }

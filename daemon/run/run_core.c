@@ -336,6 +336,7 @@ void run_standing(struct run *r, struct node_status *ret)
 	pthread_mutex_lock(&r->standing.mutex);
 	*ret = r->standing.status;
 	pthread_mutex_unlock(&r->standing.mutex);
+	node_status_age(ret, run_now_ms());
 }
 
 void run_starting(struct run *r, const char *why)
@@ -348,6 +349,7 @@ void run_starting(struct run *r, const char *why)
 
 static void tell_standing(struct run *r, const struct node_status *st)
 {
+	run_check_keyspaces(r, st);
 	atomic_store(&r->standing.contact_ms, st->contact_ms);
 	if (atomic_load(&r->standing.session_floor_ms) != st->session_floor_ms)
 		atomic_store(&r->standing.session_floor_ms, st->session_floor_ms);

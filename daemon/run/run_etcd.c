@@ -4,28 +4,19 @@
 #include <unistd.h>
 
 #include "daemon/admin/admin_report.h"
+#include "daemon/base/contact.h"
 #include "daemon/run/run_etcd.h"
 #include "daemon/run/run_members.h"
 #include "schema/runtime/rt_mem.h"
 
-#define CONTACT_MS                                                                                 \
-	4000 /* as long as a shard serves its callers without a leader (srv_internal.c) */
-
-/* A member that has just found its leader refuses callers until that has confirmed the contact. */
-static const char *why_not_serving(struct run *r, const struct node_status *status)
-{
-	if (status->not_serving == NULL &&
-		atomic_load(&r->standing.contact_ms) < run_now_ms() - CONTACT_MS)
-		return "no leader has confirmed its contact with this server yet";
-	return status->not_serving;
-}
-
 /* "No leader" ends a client's watches for good. etcd's members need a timeout to miss their leader;
  * ours miss it the moment it dies, which is just when its clients arrive. */
-static bool is_cut_off(struct run *r)
+static bool is_cut_off(const struct admin_report *report)
 {
-	int64_t since_ms = run_now_ms() - CONTACT_MS;
-	return atomic_load(&r->standing.contact_ms) < since_ms && r->start_ms < since_ms;
+	const struct node_status *status = &report->status;
+	if (status->contact_ms > 0)
+		return !status->in_contact;
+	return status->role == NODE_LOOKING && report->uptime_ms > CONTACT_TIMEOUT_MS;
 }
 
 static void read_node(void *arg, struct etcd_node *ret)
@@ -40,9 +31,13 @@ static void read_node(void *arg, struct etcd_node *ret)
 		.server_id = own_id,
 		.has_leader = status->role != NODE_LOOKING,
 		.leader_id = status->role == NODE_ALONE ? own_id : status->leader,
-		.not_serving = why_not_serving(r, status),
+		.not_serving = status->not_serving,
+		.fault = report.counters.audit.unavailable ? AUDIT_UNAVAILABLE_TEXT
+							   : report.etcd_fault,
 		.joining = status->contact_ms == 0,
-		.cut_off = is_cut_off(r),
+		/* One that has diverged stays reachable, for its alarm. */
+		.withdrawn = status->contact_ms < 0 && status->differs_index == 0,
+		.cut_off = is_cut_off(&report),
 		.observer = status->role == NODE_OBSERVER,
 		.out_of_space = report.growth_refused != NULL,
 		.diverged = status->differs_index != 0,

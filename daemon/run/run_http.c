@@ -50,11 +50,21 @@ static bool has_acl_tags(void *run)
 	return status.level >= DISK_ACL_TAG_LEVEL;
 }
 
+static bool defers(void *run, bool stale)
+{
+	struct node_status status;
+	if (atomic_load(&((struct run *)run)->standing.serves) == SRV_ALL)
+		return false;
+	run_standing(run, &status);
+	return node_status_defers(&status, stale);
+}
+
 /* The node and the I/O threads run: modules that need them add their routes here. */
 static void on_started(struct run_http *h)
 {
 	const struct run *r = h->run;
 	h->hub = port_hub_new(h->base, r->ios[r->io_count - 1].channel);
+	port_hub_set_defers(h->hub, defers, h->run);
 	h->api = api_start(h->server, h->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
 		run_conf_required_schemes(r->conf) != NULL,
 		(struct api_level){ has_acl_tags, h->run });

@@ -39,6 +39,7 @@
 #include "daemon/os/os_thread.h"
 #include "daemon/run/run_helper.h"
 #include "daemon/run/run_http.h"
+#include "daemon/run/run_keyspaces.h"
 #include "daemon/run/run_messages.h"
 #include "daemon/run/run_stages.h"
 #include "daemon/server/srv_gate.h"
@@ -91,6 +92,7 @@ struct run_standing {
 	atomic_int serves;                          /* likewise: enum srv_serving */
 	atomic_bool quiet_clients;                  /* see node_has_quiet_clients */
 	atomic_bool sessions_full;                  /* nobody is given a new one */
+	struct keyspace_health etcd, consul;
 };
 
 /* What the I/O threads have together. */

@@ -62,6 +62,8 @@ static void fill_report(struct run *r, struct admin_report *ret)
 		.uptime_ms = (uint64_t)(run_now_ms() - r->start_ms) };
 	run_standing(r, &ret->status);
 	fill_counters(r, &ret->counters);
+	ret->etcd_fault = atomic_load(&r->standing.etcd.fault);
+	ret->consul_fault = atomic_load(&r->standing.consul.fault);
 	ret->growth_refused = ret->counters.audit.unavailable ? AUDIT_UNAVAILABLE_TEXT
 			      : data_refuses_growth(&r->data) ? "the disk is nearly full"
 			      : atomic_load(&r->data.gauges.memory_full) ? "the memory budget is used up"

@@ -60,6 +60,15 @@ static void check_size(struct doctor *d)
 			"%d voters survive no more failures than %d", voters, voters - 1);
 }
 
+static void check_port(struct doctor *d, int server, const char *field)
+{
+	static const char remedy[] = "see \"A port is unusable\" in docs/incidents.md";
+	char fault[200];
+	four_field(&d->health.srvr[server], field, fault, sizeof fault);
+	if (*fault != 0)
+		doctor_note(d, VERDICT_FAILED, server, remedy, "%s: %s", field, fault);
+}
+
 void check_members(struct doctor *d)
 {
 	const struct health *h = &d->health;
@@ -79,6 +88,8 @@ void check_members(struct doctor *d)
 		else if (*s->refusing != 0)
 			doctor_note(d, VERDICT_FAILED, i, "see its log, and docs/incidents.md",
 				"writes that grow the tree are refused: %s", s->refusing);
+		check_port(d, i, "etcd port unusable");
+		check_port(d, i, "Consul port unusable");
 	}
 	if (health_conflict(h, text, sizeof text))
 		doctor_note(d, VERDICT_FAILED, -1, "stop the writers, and see docs/incidents.md",

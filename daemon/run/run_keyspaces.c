@@ -1,0 +1,69 @@
+#include "daemon/run/run_int.h"
+
+#include "daemon/state/keys/keyspace.h"
+#include "schema/disk_gen.h"
+
+#define SETTLE_MS 2000 /* members that start together have met by then */
+
+#define PORT_KIND(name, dialect, key, page)                                                        \
+	{                                                                                          \
+		name, dialect,                                                                     \
+			key " is an ordinary znode, overlaps another keyspace, or has no parent; " \
+			    "set another " key ", or move the znode away",                         \
+			"a login is required, but everybody may read " key                         \
+			"; restrict its ACL as " page " describes"                                 \
+	}
+
+struct port_kind {
+	const char *name;
+	uint8_t dialect;
+	const char *root_taken, *root_open;
+};
+
+static const char *find_fault(const struct run *r, const struct node_status *status,
+	const struct port_kind *kind, const struct conf_keyspace_port *port)
+{
+	if (status->agreed_level < DISK_KEYSPACE_LEVEL)
+		return "the ensemble's feature version is too low for keys; start every member with release 0.3 "
+		       "or later, and without entryLevel";
+	struct keys_space space = { .root = rt_slice_str(port->root),
+		.dialect = kind->dialect,
+		.flags = run_conf_requires_login(r->conf, port) ? KEYS_SPACE_FLAG_CLOSED : 0 };
+	const struct keyspace *keyspace;
+	uint8_t found = keyspace_find(node_state(r->data.node), &space, &keyspace);
+	return found == KEYS_STATUS_OK          ? NULL
+	       : found == KEYS_STATUS_ROOT_OPEN ? kind->root_open
+						: kind->root_taken;
+}
+
+static void check(const struct run *r, const struct node_status *status,
+	const struct port_kind *kind, const struct conf_keyspace_port *port, struct keyspace_health *health)
+{
+	if (port->address == NULL)
+		return;
+	const char *fault = find_fault(r, status, kind, port);
+	if (fault != atomic_load(&health->fault)) {
+		atomic_store(&health->fault, fault);
+		health->since_ms = run_now_ms();
+	}
+	if (fault == health->logged ||
+		(status->role != NODE_ALONE && run_now_ms() - health->since_ms < SETTLE_MS))
+		return;
+	health->logged = fault;
+	if (fault != NULL)
+		say(RUN_CONF_WARN, "the %s port is unusable: %s", kind->name, fault);
+	else
+		say(RUN_CONF_INFO, "the %s port is usable again", kind->name);
+}
+
+void run_check_keyspaces(struct run *r, const struct node_status *status)
+{
+	static const struct port_kind etcd =
+		PORT_KIND("etcd", KEYS_DIALECT_ETCD, "etcdRoot", "pando-etcd(7)");
+	static const struct port_kind consul =
+		PORT_KIND("Consul", KEYS_DIALECT_CONSUL, "consulRoot", "pando-consul(7)");
+	if (status->not_serving != NULL)
+		return; /* its tree may be one of long ago */
+	check(r, status, &etcd, &r->conf->http.etcd.port, &r->standing.etcd);
+	check(r, status, &consul, &r->conf->http.consul.port, &r->standing.consul);
+}
