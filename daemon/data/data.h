@@ -49,7 +49,7 @@ struct data_hooks {
 };
 
 /* What a start has read back from the log, as cuts that follow each other: each that is written is so much less to read
- * back should the server be killed again. */
+ * back should the server be killed again. On a full disk, the cuts that the core ends early wait here too. */
 struct run_recovered {
 	struct store_write *first;
 	struct store_write *last;
@@ -77,6 +77,8 @@ struct data_gauges {
 	atomic_ullong catch_up_index;
 	/* How far the state file is behind, up to BEHIND_FULL: then writes wait for it, or soon will. */
 	atomic_uint behind;
+	/* On a full disk: the state file will reach this entry even if the log takes no more. */
+	atomic_ullong flushable_index;
 	atomic_ullong fold_rows, fold_bytes;
 	atomic_ullong writes_held; /* times that all writes had to wait for the disk */
 	atomic_ullong entry_bytes, entry_bytes_min,
@@ -84,6 +86,7 @@ struct data_gauges {
 
 	/* Written by the log worker. */
 	atomic_ullong log_first; /* the log has all entries from this one on; 0: not known yet */
+	atomic_ullong log_oldest_end; /* store_log_status.oldest_end_index */
 	atomic_ullong log_bytes, log_spares, log_recycled;
 	atomic_ullong fsyncs, fsync_us, fsync_us_max, slow_fsyncs;
 	struct histogram fsync_durations;

@@ -115,14 +115,14 @@ static int begin_copy(struct run_copy *c, const struct raft_want *q, struct rt_e
 		return rt_err_set(ret_err, PANDO_EAGAIN,
 			"entry 0x%llx has not been flushed to the state file yet",
 			(unsigned long long)q->index);
-	if (!store_has_room(r, st.file_bytes))
+	/* Every page may change meanwhile, but few do as a rule: so it is tried with less. */
+	if (!store_has_room(r, st.file_bytes)) {
 		backups_release_disk(c->backups);
-	if (!store_has_room(r, st.file_bytes)) { /* every page may change meanwhile */
 		store_ask_for_room(r, st.file_bytes);
-		return rt_err_set(ret_err, PANDO_ENOSPC,
-			"not enough free disk space for a snapshot (%llu bytes)",
-			(unsigned long long)st.file_bytes);
 	}
+	if (data_reserve_is_low(r, r->conf->data_dir))
+		return rt_err_set(ret_err, PANDO_ENOSPC,
+			"not enough free disk space for a snapshot: less than half of the reserve is left");
 	while (transfer == 0)
 		if (getrandom(&transfer, sizeof transfer, 0) != (ssize_t)sizeof transfer)
 			return rt_err_set(ret_err, PANDO_EIO, "cannot get random bytes from the kernel");
@@ -208,8 +208,14 @@ int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_
 	return 0;
 }
 
+void copy_release_disk(struct run_copy *c) { end_copy(c); }
+
+bool copy_is_receiving(const struct run_copy *c) { return c->take != NULL || c->installed != NULL; }
+
 void copy_tick(struct run_copy *c)
 {
+	if (c->copy != NULL && data_reserve_is_low(c->data, c->data->conf->data_dir))
+		end_copy(c);
 	if (c->refused_ms != 0 && run_now_ms() - c->refused_ms >= REFUSED_PAUSE_MS) {
 		c->refused_ms = 0;
 		tell_installed(c, c->installed);

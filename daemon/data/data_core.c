@@ -255,6 +255,59 @@ void data_core_read(struct data_core *c, struct run_letter *letter)
 	rt_free(letter);
 }
 
+/* ---- flush batches ---- */
+
+static struct flow_dirty dirty_of(const struct data *r)
+{
+	return (struct flow_dirty){ .any = store_fold_zxid(r->fold) != 0,
+		.rows = store_fold_rows(r->fold),
+		.bytes = store_fold_bytes(r->fold),
+		.changes = store_fold_changes(r->fold),
+		.new_nodes = store_fold_new_nodes(r->fold),
+		.recovered_rows = r->recovered.rows,
+		.recovered_changes = r->recovered.changes,
+		.stored_nodes = r->stored_nodes };
+}
+
+/* Queues what has been folded if that is due; with `now`, whenever there is anything. */
+static void end_batch(struct data_core *c, bool now, int64_t now_ms)
+{
+	struct flow_dirty dirty = dirty_of(c->data);
+	bool checkpoint;
+	if (!flow_cut(&c->flow, &dirty, now, now_ms, &checkpoint))
+		return;
+	struct store_write *w = start_cut(c->data);
+	w->log_bytes = c->flow.log_bytes;
+	w->checkpoint = checkpoint;
+	start_queue_cut(c->data, w);
+}
+
+static uint64_t index_of(const struct store_write *w) { return (uint64_t)store_cut_mark(w->cut)->zxid; }
+
+/* On a full disk, even while another one is being written: D1 and D3 of data_space.c. */
+static void end_batch_early(struct data_core *c)
+{
+	struct data *r = c->data;
+	if (!c->disk_full)
+		return;
+	uint64_t ended = r->recovered.last != NULL ? index_of(r->recovered.last) : c->cut_index;
+	uint64_t segment_end = atomic_load(&r->gauges.log_oldest_end);
+	if (store_fold_bytes(r->fold) >= space_batch_bytes(r) ||
+		(ended < segment_end && (uint64_t)store_fold_zxid(r->fold) >= segment_end))
+		end_batch(c, true, run_now_ms());
+}
+
+/* D4 of data_space.c. */
+static uint64_t flushable_index(const struct data_core *c)
+{
+	uint64_t durable = node_durable_index(c->data->node);
+	uint64_t index = c->cut_index <= durable ? c->cut_index : c->posted_index;
+	for (const struct store_write *w = c->data->recovered.first;
+		w != NULL && index_of(w) <= durable; w = (const struct store_write *)w->letter.next)
+		index = index_of(w);
+	return index;
+}
+
 /* ---- apply ---- */
 
 bool data_core_has_snapshot(const struct data_core *c) { return c->installed != NULL; }
@@ -282,6 +335,7 @@ void data_core_applied(struct data_core *c, const struct feed_batch *fb)
 	taps_consume(r, fb);
 	if (fb->change_count == 0 || fb->changes[0].kind != CHANGE_REPLACED) {
 		store_fold_add(r->fold, fb);
+		end_batch_early(c);
 		return;
 	}
 	/* the state file has all of a snapshot already */
@@ -291,18 +345,6 @@ void data_core_applied(struct data_core *c, const struct feed_batch *fb)
 }
 
 /* ---- to the state file ---- */
-
-static struct flow_dirty dirty_of(const struct data *r)
-{
-	return (struct flow_dirty){ .any = store_fold_zxid(r->fold) != 0,
-		.rows = store_fold_rows(r->fold),
-		.bytes = store_fold_bytes(r->fold),
-		.changes = store_fold_changes(r->fold),
-		.new_nodes = store_fold_new_nodes(r->fold),
-		.recovered_rows = r->recovered.rows,
-		.recovered_changes = r->recovered.changes,
-		.stored_nodes = r->stored_nodes };
-}
 
 static bool taps_hold_cut(struct data_core *c)
 {
@@ -334,8 +376,8 @@ static void write_cut(struct data_core *c)
 static void cut_fold(struct data_core *c, bool now, int64_t now_ms)
 {
 	struct data *r = c->data;
+	end_batch_early(c);
 	struct flow_dirty dirty = dirty_of(r);
-	bool checkpoint;
 	c->taps_due_ms = 0;
 	write_cut(c);
 	if (c->releasing != NULL && store_cut_release(c->releasing, RELEASE_ROWS))
@@ -343,12 +385,9 @@ static void cut_fold(struct data_core *c, bool now, int64_t now_ms)
 	flow_look(&c->flow, &dirty, now_ms);
 	if (c->flow.writing)
 		return;
+	if (r->recovered.first == NULL)
+		end_batch(c, now, now_ms);
 	struct store_write *w = start_next_cut(r);
-	if (w == NULL && flow_cut(&c->flow, &dirty, now, now_ms, &checkpoint)) {
-		w = start_cut(r);
-		w->log_bytes = c->flow.log_bytes;
-		w->checkpoint = checkpoint;
-	}
 	if (w == NULL)
 		return;
 	w->letter.kind = STORE_WRITE;
@@ -385,12 +424,14 @@ static void note_confirmation(struct data_core *c, const struct node_status *st)
 static void watch_room(struct data_core *c, const struct node_status *st)
 {
 	struct data *r = c->data;
-	if (flow_room_due(&c->flow) && store_room_short(r))
+	if (flow_room_due(&c->flow) && space_check(r))
 		atomic_store(&r->gauges.disk_full, true);
 	bool full = atomic_load(&r->gauges.disk_full);
 	if (full != c->disk_full)
 		step(r, &(struct node_event){ .kind = NODE_ROOM, .number = full });
 	c->disk_full = full;
+	if (full)
+		atomic_store(&r->gauges.flushable_index, flushable_index(c));
 	atomic_store(&r->gauges.refuse_growth, st->refuse_growth);
 }
 

@@ -25,14 +25,47 @@ struct run_letter *backlog_take(struct data_backlog *b);
 
 /* ---- data_store.c ---- */
 
-/* Whether the disk has less room than what has been accepted may need; from any thread. */
-bool store_room_short(struct data *r);
 /* A store_db_pace_fn; arg is the data directory. */
 uint32_t store_pace(void *arg, uint64_t bytes);
+
+/* ---- data_space.c, which has the rules D1 to D6; from any thread ---- */
+
+/* The free bytes of that directory's disk; UINT64_MAX if they are not known. */
+uint64_t space_free(const struct data *r, const char *dir);
+/* flow_least_free, now. */
+uint64_t space_least_free(const struct data *r);
+/* Looks at the disk out of turn: whether it has less room than what has been accepted may need. */
+bool space_check(struct data *r);
+/* The size at which a flush batch ends on a full disk. */
+uint64_t space_batch_bytes(const struct data *r);
+/* How much of the WAL a batch may take without being staged; for the store thread. */
+uint64_t space_wal_bytes(const struct data *r);
+/* How much of it one step of a merge or a compaction may take. */
+uint64_t space_step_bytes(const struct data *r);
+/* How much an operator has to free when the state file cannot be written. */
+uint64_t space_missing_bytes(const struct data *r);
+/* The most that this member's clients may have in flight. */
+uint64_t space_in_flight_bytes(const struct data *r);
+/* Whether a new log segment leaves the state file's writer its share. */
+bool space_log_may_grow(const struct data *r);
 /* Whether a file of so many bytes may be made beside the state file; for the store thread. */
 bool store_has_room(struct data *r, uint64_t bytes);
 /* After it has said no: for a while data_spare_bytes leaves room for the file, if the reclaimable bytes are enough. */
 void store_ask_for_room(struct data *r, uint64_t bytes);
+
+/* ---- data_compact.c, on the store thread ---- */
+
+struct data_compactor;
+struct data_compactor *compactor_new(struct data *r);
+void compactor_free(struct data_compactor *c);
+/* After every batch that was written to the state file. */
+void compactor_flushed(struct data_compactor *c, const struct store_write *w);
+/* Takes a step if one is due, and may replace r->db; returns as a worker's turn. Not while a snapshot is received. */
+int compactor_turn(struct data_compactor *c, struct rt_err *ret_err);
+/* Whether it wants its next turn at once. */
+bool compactor_is_busy(const struct data_compactor *c);
+/* Deletes the copy that a conversion is making, and pauses for a while. */
+void compactor_release_disk(struct data_compactor *c);
 
 /* ---- data_backup.c, on the store thread ---- */
 
@@ -59,6 +92,9 @@ int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_
 int copy_take(struct run_copy *c, const struct store_arrival *a, struct rt_err *ret_err);
 int copy_reset(struct run_copy *c, struct rt_err *ret_err); /* the log has begun anew */
 void copy_tick(struct run_copy *c);                         /* time has passed */
+/* Ends the snapshot that is being sent; its receivers start over. */
+void copy_release_disk(struct run_copy *c);
+bool copy_is_receiving(const struct run_copy *c);
 /* For the core: orders to the store thread. */
 void copy_ask(struct data *r, const struct raft_want *want);
 void copy_arrival(struct data *r, const struct raft_piece *piece, const struct store_log_ids *ids);
@@ -91,7 +127,9 @@ int start_set_aside(struct data *r, struct rt_err *inout_err);
 uint64_t start_count_nodes(const struct state *state);
 /* What is in the fold, as a cut for the store thread; the caller's. */
 struct store_write *start_cut(struct data *r);
-/* The oldest cut of what was read back, the caller's; NULL when there is none left. */
+/* Takes a cut over, and adds it to r->recovered. */
+void start_queue_cut(struct data *r, struct store_write *w);
+/* The oldest of those, the caller's; NULL when there is none left. */
 struct store_write *start_next_cut(struct data *r);
 /* A line now and then while something long is read. */
 void start_progress(int64_t *said_ms, const char *what, uint64_t n, uint64_t index);

@@ -80,7 +80,18 @@ static bool recycle(struct log_worker *t, bool disk_full)
 		rc = store_log_recycle(r->log, upto, PINNED_RETAIN * retain_bytes, 0, &more);
 	if (rc != PANDO_ENOSPC || store_log_failed(r->log))
 		must(t, rc);
+	if (rc == 0 && disk_full)
+		store_log_drop_spares(r->log);
 	return rc == 0 && more;
+}
+
+/* D3 of data_space.c. */
+static bool may_grow(void *arg, uint64_t oldest_end_index)
+{
+	const struct data *r = arg;
+	return oldest_end_index > atomic_load(&r->gauges.flushable_index) ||
+	       !atomic_load(&r->gauges.disk_full) || atomic_load(&r->gauges.stopping) ||
+	       space_log_may_grow(r);
 }
 
 static void note_room(struct log_worker *t)
@@ -93,7 +104,9 @@ static void note_room(struct log_worker *t)
 	atomic_store(&r->gauges.log_bytes, st.bytes);
 	atomic_store(&r->gauges.log_first, st.first_index);
 	atomic_store(&r->gauges.log_spares, spares);
-	atomic_store(&r->gauges.log_recycled, st.recycled);
+	atomic_store(&r->gauges.log_oldest_end, st.oldest_end_index);
+	if (atomic_exchange(&r->gauges.log_recycled, st.recycled) != st.recycled)
+		t->retry_ms = 0;
 	if (st.life != t->life) {
 		t->life = st.life;
 		/* One for one. A transaction may last for many segments: to make new ones meanwhile, and remove as many
@@ -329,6 +342,7 @@ struct log_worker *log_worker_new(struct data *r)
 	struct log_worker *t = rt_calloc(1, sizeof *t);
 	t->data = r;
 	t->marked = true;
+	store_log_limit_growth(r->log, may_grow, r);
 	note_room(t);
 	return t;
 }

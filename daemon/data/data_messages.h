@@ -135,6 +135,7 @@ struct store_write {
 	struct store_cut *cut;
 	uint64_t log_bytes;          /* written when it was cut, since the start */
 	uint64_t nodes;              /* that there were then */
+	uint64_t live_bytes;         /* about what the state's rows took then */
 	bool checkpoint;             /* wanted at once: the log waits for it */
 	uint64_t checkpointed_index; /* on the way back */
 };

@@ -53,14 +53,17 @@ struct store_write *start_cut(struct data *r)
 {
 	struct store_write *w = rt_calloc(1, sizeof *w);
 	w->cut = store_fold_cut(r->fold);
-	w->nodes = start_count_nodes(node_state(r->node));
+	struct state_counts counts;
+	state_counts(node_state(r->node), &counts);
+	w->nodes = counts.nodes;
+	w->live_bytes = (counts.nodes + counts.sessions + counts.ended) * STORE_DB_ROW_BYTES +
+			counts.data_bytes + counts.acl_bytes + counts.result_bytes;
 	return w;
 }
 
-static void keep_cut(struct data *r)
+void start_queue_cut(struct data *r, struct store_write *w)
 {
 	struct run_recovered *c = &r->recovered;
-	struct store_write *w = start_cut(r);
 	c->rows += store_cut_rows(w->cut);
 	c->bytes += store_cut_bytes(w->cut);
 	c->changes += store_cut_changes(w->cut);
@@ -101,7 +104,7 @@ static void recovery_flush(struct recovery *v)
 	feed_clear(&v->batch);
 	data_taps_prepare(r, &v->batch);
 	if (store_fold_rows(r->fold) >= flow_cut_rows(&r->limits))
-		keep_cut(r);
+		start_queue_cut(r, start_cut(r));
 }
 
 _Static_assert(STORE_LOG_AHEAD <= STATE_EXPECT_MAX, "the node looks for all of them at once");

@@ -9,7 +9,6 @@
 #define ROOM_EVERY_MS 500
 #define SAY_FULL_EVERY_MS 10000
 #define RETRY_MS 500
-#define ROOM_WANTED_MS 60000
 /* Rows of a transaction that make it one of a burst, which leaves memory behind; and for how long there is none until
  * that goes back to the kernel: sooner, the next one would ask for it again. */
 #define BURST_ROWS 1000u
@@ -29,62 +28,10 @@ struct store_worker {
 	uint64_t free_bytes;
 	struct run_copy *copy; /* of the state, for other servers or from one */
 	struct data_backups *backups;
+	struct data_compactor *compactor;
+	struct say_limiter no_space;
 	struct rt_err failure; /* code 0: none */
 };
-
-static uint64_t free_of(const struct data *r, const char *dir)
-{
-	int64_t bytes = r->fs->ops->free_bytes(r->fs->ctx, dir);
-	return bytes < 0 ? UINT64_MAX /* nothing known: do not refuse service for that */
-			 : (uint64_t)bytes;
-}
-
-static uint64_t least_free(const struct data *r)
-{
-	return flow_least_free(&r->limits,
-		atomic_load(&r->gauges.fold_bytes) + atomic_load(&r->gauges.cut_bytes),
-		atomic_load(&r->gauges.wal_pending));
-}
-
-bool store_room_short(struct data *r)
-{
-	return flow_room_short(free_of(r, r->conf->data_dir),
-		atomic_load(&r->gauges.free_pages) + atomic_load(&r->gauges.reclaimable_bytes),
-		least_free(r), false);
-}
-
-int64_t data_spare_bytes(struct data *r)
-{
-	uint64_t bytes = free_of(r, r->conf->data_dir), reserve = least_free(r);
-	uint64_t kept = reserve + reserve / 2;
-	if (run_now_ms() < atomic_load(&r->gauges.wanted_until_ms))
-		kept += atomic_load(&r->gauges.wanted_bytes);
-	return bytes > INT64_MAX ? INT64_MAX : (int64_t)bytes - (int64_t)kept;
-}
-
-void store_ask_for_room(struct data *r, uint64_t bytes)
-{
-	uint64_t most = free_of(r, r->conf->data_dir) + atomic_load(&r->gauges.reclaimable_bytes);
-	if (flow_room_short(most, 0, least_free(r) + bytes, true))
-		return;
-	atomic_store(&r->gauges.wanted_bytes, bytes + bytes / 8); /* the margin of that test */
-	atomic_store(&r->gauges.wanted_until_ms, run_now_ms() + ROOM_WANTED_MS);
-}
-
-bool data_has_room(struct data *r, const char *dir, uint64_t bytes)
-{
-	return !flow_room_short(free_of(r, dir), 0, least_free(r) + bytes, true);
-}
-
-bool data_reserve_is_low(struct data *r, const char *dir)
-{
-	return free_of(r, dir) < least_free(r) / 2;
-}
-
-bool store_has_room(struct data *r, uint64_t bytes)
-{
-	return data_has_room(r, r->conf->data_dir, bytes);
-}
 
 /* Below the reserve the tree may not grow; above it, and some more so that it does not flap, it may again. */
 static void watch_room(struct store_worker *t)
@@ -94,7 +41,7 @@ static void watch_room(struct store_worker *t)
 	if (now_ms < t->room_due_ms)
 		return;
 	t->room_due_ms = now_ms + ROOM_EVERY_MS;
-	uint64_t log_free = free_of(r, r->log_dir), data_free = free_of(r, r->conf->data_dir);
+	uint64_t log_free = space_free(r, r->log_dir), data_free = space_free(r, r->conf->data_dir);
 	struct store_db_status st = { 0 };
 	store_db_status(r->db, &st);
 	t->free_bytes = log_free < data_free ? log_free : data_free;
@@ -102,7 +49,7 @@ static void watch_room(struct store_worker *t)
 	atomic_store(&r->gauges.wal_bytes, st.wal_bytes);
 	atomic_store(&r->gauges.wal_pending, st.wal_pending_bytes);
 	atomic_store(&r->gauges.free_pages, st.free_bytes);
-	uint64_t reserve = least_free(r);
+	uint64_t reserve = space_least_free(r);
 	atomic_store(&r->gauges.disk_free_bytes, t->free_bytes);
 	atomic_store(&r->gauges.disk_reserve_bytes, reserve);
 	bool was = atomic_load(&r->gauges.disk_full);
@@ -135,6 +82,11 @@ static void make_spare(struct store_worker *t)
 	struct data *r = t->data;
 	struct rt_err err;
 	t->spare_due_ms = INT64_MAX;
+	if (atomic_load(&r->gauges.log_oldest_end) != UINT64_MAX && !space_log_may_grow(r)) {
+		t->spare_due_ms = run_now_ms() + SAY_FULL_EVERY_MS; /* D3: the oldest will be one */
+		t->room_due_ms = 0;
+		return;
+	}
 	int rc = store_log_prepare_spare(
 		r->fs, r->log_dir, (uint64_t)r->conf->log_segment_bytes, &err);
 	if (rc == 0)
@@ -160,7 +112,13 @@ static bool try_again(struct store_worker *t, int rc, const char *what, struct r
 	if (t->failure.code != 0)
 		return false;
 	t->room_due_ms = 0;
+	copy_release_disk(t->copy); /* D6 */
+	backups_release_disk(t->backups);
+	compactor_release_disk(t->compactor);
 	watch_room(t);
+	say_limited(&t->no_space, run_now_ms(), RUN_CONF_ERROR,
+		"the state file is waiting for disk space: free up %llu bytes in %s; nothing is lost",
+		(unsigned long long)space_missing_bytes(t->data), t->data->conf->data_dir);
 	return true;
 }
 
@@ -197,18 +155,44 @@ static void shrink_wal(struct store_worker *t)
 		checkpoint(t, true);
 }
 
+/* Merges the staged rows, if there are any. False: not now. */
+static bool merge(struct store_worker *t)
+{
+	struct data *r = t->data;
+	struct rt_err err;
+	while (t->failure.code == 0 && store_db_is_staged(r->db)) {
+		if (try_again(t, store_db_merge(r->db, space_step_bytes(r), &err),
+			    "cannot write the state file", &err))
+			return false;
+		if (!store_db_is_staged(r->db))
+			checkpoint(t, true);
+		watch_room(t);
+	}
+	return t->failure.code == 0;
+}
+
+/* False: not now. */
+static bool flush(struct store_worker *t, const struct store_write *w)
+{
+	struct data *r = t->data;
+	struct rt_err err;
+	if (!merge(t))
+		return false;
+	int rc = store_db_write_within(r->db, w->cut, space_wal_bytes(r), &err);
+	if (rc == 0)
+		compactor_flushed(t->compactor, w);
+	return !try_again(t, rc, "cannot write the state file", &err);
+}
+
 /* False: not now. */
 static bool write_cut(struct store_worker *t, struct store_write *w)
 {
 	struct data *r = t->data;
-	struct rt_err err;
 	struct store_db_status st;
 	store_db_status(r->db, &st);
 	/* of before another server's state took the place of this one's */
 	bool old = (uint64_t)store_cut_mark(w->cut)->zxid < st.written_index;
-	if (!old && !t->behind &&
-		try_again(t, store_db_write(r->db, w->cut, &err),
-			"cannot write the state file", &err)) {
+	if (!old && !t->behind && !flush(t, w)) {
 		/* what can be given back is given back */
 		checkpoint(t, true);
 		t->behind = atomic_load(&r->gauges.stopping); /* the log has it all */
@@ -281,6 +265,7 @@ static void unmark_unconfirmed(const struct data *r)
 
 static void take_piece(struct store_worker *t, const struct store_arrival *a)
 {
+	compactor_release_disk(t->compactor); /* both use STORE_TAKE_PART */
 	if (copy_take(t->copy, a, &t->failure) == PANDO_ENOSPC &&
 		!atomic_load(&t->data->gauges.stopping))
 		t->retry_ms = run_now_ms() + RETRY_MS;
@@ -327,10 +312,19 @@ static void read_letter(struct store_worker *t)
 	rt_free(backlog_take(&t->letters));
 }
 
+static void compact(struct store_worker *t)
+{
+	struct rt_err err;
+	if (t->failure.code == 0 && !copy_is_receiving(t->copy))
+		(void)try_again(t, compactor_turn(t->compactor, &err), "cannot write the state file",
+			&err);
+}
+
 static void do_what_is_due(struct store_worker *t)
 {
 	watch_room(t);
 	free_log(t);
+	(void)merge(t);
 	if (t->failure.code != 0)
 		return;
 	if (run_now_ms() >= t->spare_due_ms)
@@ -342,6 +336,7 @@ static void do_what_is_due(struct store_worker *t)
 	}
 	copy_tick(t->copy);
 	(void)backups_tick(t->backups, t->turn_began_ms, &t->failure);
+	compact(t);
 }
 
 struct store_worker *store_worker_new(struct data *r)
@@ -350,6 +345,7 @@ struct store_worker *store_worker_new(struct data *r)
 	*t = (struct store_worker){ .data = r,
 		.spare_due_ms = INT64_MAX,
 		.rest_due_ms = INT64_MAX,
+		.compactor = compactor_new(r),
 		.backups = backups_new(r) };
 	t->copy = copy_new(r, t->backups);
 	return t;
@@ -359,9 +355,9 @@ void store_worker_free(struct store_worker *t)
 {
 	if (t == NULL)
 		return;
-	if (t->copy != NULL)
-		copy_free(t->copy);
+	copy_free(t->copy);
 	backups_free(t->backups);
+	compactor_free(t->compactor);
 	data_letters_free(DATA_TO_STORE, t->letters.first);
 	rt_free(t);
 }
@@ -379,8 +375,9 @@ int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct
 	while (t->failure.code == 0 && t->letters.first != NULL && run_now_ms() >= t->retry_ms)
 		read_letter(t);
 	if (t->failure.code == 0 && t->stopping) {
-		copy_free(t->copy);
-		t->copy = NULL;
+		copy_release_disk(t->copy);
+		compactor_release_disk(t->compactor);
+		(void)merge(t); /* so that an older release can open the file */
 		shrink_wal(t); /* the next start would read it all */
 	} else if (t->failure.code == 0) {
 		do_what_is_due(t);
@@ -392,7 +389,7 @@ int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct
 
 int64_t store_worker_wake_at_ms(const struct store_worker *t)
 {
-	int64_t ms = backups_wake_at_ms(t->backups);
+	int64_t ms = compactor_is_busy(t->compactor) ? 0 : backups_wake_at_ms(t->backups);
 	ms = t->room_due_ms < ms ? t->room_due_ms : ms;
 	return t->letters.first != NULL && t->retry_ms < ms ? t->retry_ms : ms;
 }

@@ -110,7 +110,7 @@ static int check_state(struct check *c)
 		return WELL;
 	}
 	const struct disk_meta *m = &c->meta.meta;
-	if (m->format > DISK_STATE_FORMAT || m->level > DISK_LEVEL)
+	if (m->format > STORE_DB_FORMAT_STAGED || m->level > DISK_LEVEL)
 		return say_damage(c,
 			"state.db: written by a newer version of pandod, with an unknown format or "
 			"feature version; check it with that version");

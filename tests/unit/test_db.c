@@ -264,7 +264,7 @@ START_TEST(test_what_is_not_ours_is_refused)
 	ck_assert_int_eq(
 		open_after(&d, "PRAGMA user_version = 4", &o), PANDO_ECORRUPT); /* meta says 3 */
 	ck_assert_int_eq(
-		open_after(&d, "PRAGMA user_version = 4; ALTER TABLE nodes ADD COLUMN more INTEGER",
+		open_after(&d, "PRAGMA user_version = 5; ALTER TABLE nodes ADD COLUMN more INTEGER",
 			&o),
 		PANDO_EFORMAT);
 	ck_assert_int_eq(open_after(&d, "PRAGMA user_version = 0", &o), PANDO_ECORRUPT);
@@ -281,7 +281,7 @@ START_TEST(test_what_is_not_ours_is_refused)
 	store_db_close(must_open(PATH, &with, &meta));
 	sim_vfs_done(&v);
 	struct disk_meta m = meta.meta;
-	m.format = DISK_STATE_FORMAT + 1;
+	m.format = STORE_DB_FORMAT_STAGED + 1;
 	meta_with(m, sql, sizeof sql);
 	ck_assert_int_eq(open_after(&d, sql, &o), PANDO_EFORMAT);
 	m.format = DISK_STATE_FORMAT;

@@ -52,7 +52,9 @@ static int copy_file(struct store_copy *c, const char *folder)
 int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *folder,
 	struct store_copy **ret, struct rt_err *ret_err)
 {
-	int rc = store_db_checkpoint(db, false, ret_err);
+	int rc = store_db_merge_all(db, ret_err);
+	if (rc == 0)
+		rc = store_db_checkpoint(db, false, ret_err);
 	if (rc != 0)
 		return rc;
 	if (!db->found)

@@ -33,7 +33,8 @@
 
 struct store_copy;
 
-/* Checkpoints the db, which may have several copies. Each takes room only for what later checkpoints write over. The
+/* Merges any staged rows, which an older release could not read.
+ * Checkpoints the db, which may have several copies. Each takes room only for what later checkpoints write over. The
  * db may be closed, and the copy has then failed. fs must outlive it. PANDO_ENOENT: there is no state file yet;
  * PANDO_ENOSPC and PANDO_EAGAIN: later; what makes the db fail: see store_db_error. */
 __attribute__((warn_unused_result)) int store_copy_new(struct store_db *db,
@@ -83,6 +84,13 @@ __attribute__((warn_unused_result)) int store_take_open(struct store_take *take,
 /* Closes db, in any case. After 0 the file is complete under STORE_TAKE_NEXT, durable, with these ids. */
 __attribute__((warn_unused_result)) int store_take_adopt(struct store_take *take,
 	struct store_db *db, const struct store_log_ids *ids, struct rt_err *ret_err);
+
+/* For store_convert.c, in place of pieces: opens a db whose first write creates STORE_TAKE_PART. */
+__attribute__((warn_unused_result)) int store_take_create(struct store_take *take,
+	const struct store_db_options *options, struct store_db **ret_db, struct rt_err *ret_err);
+/* Renames that file over the state file; see store_convert_install. */
+__attribute__((warn_unused_result)) int store_take_replace(
+	struct store_take *take, struct rt_err *ret_err);
 
 /* Whether there is a STORE_TAKE_NEXT. */
 __attribute__((warn_unused_result)) int store_take_find(

@@ -140,6 +140,17 @@ int store_db_exec(struct store_db *db, const char *sql, const char *what, struct
 	return rc == SQLITE_OK ? 0 : store_db_fail(db, rc, what, ret_err);
 }
 
+int store_db_execf(struct store_db *db, const char *fmt, ...)
+{
+	va_list ap;
+	va_start(ap, fmt);
+	char *sql = sqlite3_vmprintf(fmt, ap);
+	va_end(ap);
+	int rc = sql != NULL ? sqlite3_exec(db->sql, sql, NULL, NULL, NULL) : SQLITE_NOMEM;
+	sqlite3_free(sql);
+	return rc;
+}
+
 int store_db_number(struct store_db *db, const char *sql, int64_t *ret)
 {
 	sqlite3_stmt *s;
@@ -172,6 +183,8 @@ void store_db_drop_statements(struct store_db *db)
 		(void)sqlite3_finalize(db->drop[i]);
 		db->put[i] = db->drop[i] = NULL;
 	}
+	(void)sqlite3_finalize(db->count_free_pages);
+	db->count_free_pages = NULL;
 }
 
 void store_db_disconnect(struct store_db *db)
@@ -238,6 +251,8 @@ static int connect_once(struct store_db *db, int flags, struct rt_err *ret_err)
 	return rc != SQLITE_OK ? store_db_fail(db, rc, "open", ret_err) : settle(db, ret_err);
 }
 
+/* With auto-vacuum, each commit moves pages from the end of the file into those that it has freed, and the checkpoint
+ * truncates the file. The incremental kind would search the list of free pages once for each page. */
 static int make_file(struct store_db *db, struct rt_err *ret_err)
 {
 	int rc = connect_once(db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, ret_err);
@@ -245,7 +260,7 @@ static int make_file(struct store_db *db, struct rt_err *ret_err)
 		rc = store_db_exec(db,
 			"PRAGMA page_size = " STRING_OF(
 				STORE_DB_PAGE_BYTES) ";"
-						     "PRAGMA auto_vacuum = NONE;"
+						     "PRAGMA auto_vacuum = FULL;"
 						     "PRAGMA encoding = 'UTF-8';"
 						     "PRAGMA journal_mode = WAL;",
 			"cannot create the file", ret_err);
@@ -262,11 +277,15 @@ int store_db_connect(struct store_db *db, bool create, struct rt_err *ret_err)
 		return rc;
 	rc = connect_once(
 		db, db->vfs->read_only ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE, ret_err);
-	if (rc != 0)
+	if (rc != 0) {
 		store_db_disconnect(db);
-	else
-		(void)sqlite3_wal_hook(db->sql, committed, db);
-	return rc;
+		return rc;
+	}
+	int64_t auto_vacuum = 0;
+	(void)store_db_number(db, "PRAGMA auto_vacuum", &auto_vacuum);
+	db->status.shrinks = auto_vacuum == 1;
+	(void)sqlite3_wal_hook(db->sql, committed, db);
+	return 0;
 }
 
 void store_db_measure(struct store_db *db)
@@ -291,7 +310,10 @@ void store_db_status(const struct store_db *db, struct store_db_status *ret)
 	ret->wal_written_bytes = db->vfs->wal_written_bytes;
 	ret->file_written_bytes = db->vfs->file_written_bytes;
 	ret->syncs = db->vfs->syncs;
+	ret->has_copies = db->vfs->copies != NULL;
 }
+
+bool store_db_is_staged(const struct store_db *db) { return db->staged; }
 
 const struct rt_err *store_db_error(const struct store_db *db) { return &db->err; }
 
@@ -326,6 +348,8 @@ static int look_at_tables(struct store_db *db, int64_t version, struct rt_err *r
 	while (rc == SQLITE_OK && sqlite3_step(s) == SQLITE_ROW) {
 		const char *name = (const char *)sqlite3_column_text(s, 0);
 		const char *sql = (const char *)sqlite3_column_text(s, 1);
+		/* not by the meta row, which may be corrupt in a file that is inspected */
+		db->staged |= name != NULL && strcmp(name, "staged_nodes") == 0;
 		for (size_t i = 0; name != NULL && sql != NULL && i < STORE_DB_TABLES; i++) {
 			if (strcmp(store_db_tables[i].name, name) != 0)
 				continue;
@@ -421,19 +445,19 @@ static int look_at(struct store_db *db, bool *ret_empty, struct rt_err *ret_err)
 	if (rc == 0)
 		rc = look_at_meta(db, ret_err);
 	bool damaged_version = rc == 0 && version != db->meta.format &&
-			       db->meta.format <= DISK_STATE_FORMAT;
+			       db->meta.format <= STORE_DB_FORMAT_STAGED;
 	if (damaged_version)
 		return rt_err_set(ret_err, PANDO_ECORRUPT,
 			"%s: header: format %lld, but the meta row has %u%s", db->path,
 			(long long)version, db->meta.format, store_db_remedy);
-	if (version > DISK_STATE_FORMAT) {
+	if (version > STORE_DB_FORMAT_STAGED) {
 		db->err.code = 0;
-		return newer(db, "format", version, DISK_STATE_FORMAT, ret_err);
+		return newer(db, "format", version, STORE_DB_FORMAT_STAGED, ret_err);
 	}
 	if (rc != 0)
 		return rc;
-	if (db->meta.format > DISK_STATE_FORMAT)
-		return newer(db, "format", db->meta.format, DISK_STATE_FORMAT, ret_err);
+	if (db->meta.format > STORE_DB_FORMAT_STAGED)
+		return newer(db, "format", db->meta.format, STORE_DB_FORMAT_STAGED, ret_err);
 	if (db->meta.level > DISK_LEVEL)
 		return newer(db, "feature version", db->meta.level, DISK_LEVEL, ret_err);
 	return look_at_ids(db, ret_err);

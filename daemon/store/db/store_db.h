@@ -42,6 +42,12 @@
 
 #define STORE_DB_NAME "state.db"
 
+/* The format of a file while it has staged rows, and the newest that can be read. */
+#define STORE_DB_FORMAT_STAGED 4
+_Static_assert(STORE_DB_FORMAT_STAGED > DISK_STATE_FORMAT, "this number is taken");
+/* About what a row takes in the file besides its name and data. */
+#define STORE_DB_ROW_BYTES 64u
+
 /* Bytes written to a file before they are synced and pace is called, unless that asks for more. */
 #define STORE_DB_SLICE_BYTES (256u << 10)
 /* Rows put into SQLite's cache before pace is called: well under a millisecond of work. */
@@ -129,6 +135,24 @@ __attribute__((warn_unused_result)) int store_db_load(struct store_db *db,
 __attribute__((warn_unused_result)) int store_db_write(
 	struct store_db *db, const struct store_cut *cut, struct rt_err *ret_err);
 
+/* Likewise, but if the pages that it touches reach wal_bytes, or do not fit on the disk, the rows are staged
+ * (store_db_stage.c). That takes about store_cut_bytes at most, wherever they are in the file. New nodes do not count
+ * towards wal_bytes, and SQLite's cache comes on top of it. */
+__attribute__((warn_unused_result)) int store_db_write_within(struct store_db *db,
+	const struct store_cut *cut, uint64_t wal_bytes, struct rt_err *ret_err);
+
+/* Whether the file has staged rows. It reads as any other, and a write or a copy merges them first. */
+bool store_db_is_staged(const struct store_db *db);
+/* While it has: checkpoints, and merges some of them in a transaction. The WAL takes wal_bytes, SQLite's cache and the
+ * pages of one row at most. */
+__attribute__((warn_unused_result)) int store_db_merge(
+	struct store_db *db, uint64_t wal_bytes, struct rt_err *ret_err);
+
+/* Packs some nodes, from the id *inout_id on, into fewer pages if it can, in a transaction of about the size of
+ * SQLite's cache. *inout_id becomes the id to go on with, or 0 at the end. No rows may be staged. */
+__attribute__((warn_unused_result)) int store_db_repack(
+	struct store_db *db, int64_t *inout_id, struct rt_err *ret_err);
+
 /* Copies what the WAL has to the file and syncs it: checkpointed_index is then written_index.
  * truncate: also gives all of the WAL's room back; otherwise it keeps that, for the next
  * transactions. No work when there is nothing to copy (or to give back). */
@@ -143,6 +167,8 @@ struct store_db_status {
 	uint64_t free_bytes;        /* of these, in pages that are free for new rows */
 	uint64_t wal_bytes;         /* size of state.db-wal */
 	uint64_t wal_pending_bytes; /* of it, not checkpointed */
+	bool shrinks;               /* it keeps no free pages; see store_convert.h for one that does */
+	bool has_copies;            /* of store_copy.h */
 
 	/* Since the open. */
 	uint64_t transactions;

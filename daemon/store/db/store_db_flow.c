@@ -20,6 +20,13 @@ int store_db_flow_flush(struct store_db_flow *f)
 	return rc;
 }
 
+void store_db_flow_truncate(struct store_db_flow *f, uint64_t size)
+{
+	if (f->at + f->len > size)
+		f->len = f->at < size ? (size_t)(size - f->at) : 0;
+	f->written = f->written && f->len > 0;
+}
+
 int store_db_flow_write(struct store_db_flow *f, const void *bytes, size_t n, uint64_t offset)
 {
 	bool follows = f->written && offset == f->at + f->len && f->len + n <= PIECE_BYTES;

@@ -17,6 +17,7 @@
 /* Tables, for places in arrays: those of the fold and meta. */
 #define STORE_DB_META STORE_TABLES
 #define STORE_DB_TABLES (STORE_TABLES + 1)
+#define STORE_DB_COLUMNS_MAX 17
 
 /* As `since`: a table that a file of any format may lack, and that programs which do not know it ignore. It has rows
  * only at an entry level that keeps those programs from opening the file. */
@@ -68,6 +69,8 @@ int store_db_flow_read(struct store_db_flow *f, void *ret, size_t n, uint64_t of
 int store_db_flow_write(struct store_db_flow *f, const void *bytes, size_t n, uint64_t offset);
 /* Before anybody asks, cuts, syncs or closes the file. */
 int store_db_flow_flush(struct store_db_flow *f);
+/* Forgets what it holds beyond that size, so that a write which the disk refused cannot prevent a truncation. */
+void store_db_flow_truncate(struct store_db_flow *f, uint64_t size);
 void store_db_flow_done(struct store_db_flow *f);
 
 /* The VFS between SQLite and the one below: counts, syncs and paces slices, keeps its hands off a
@@ -132,6 +135,7 @@ struct store_db {
 	sqlite3 *sql; /* NULL: there is no file yet */
 	struct rt_err err;
 	bool found;
+	bool staged;           /* it has the tables of store_db_stage.c */
 	bool pages_checked;    /* or made here */
 	struct disk_meta meta; /* as committed; when found */
 	bool lacks
@@ -147,6 +151,8 @@ struct store_db {
 
 	sqlite3_stmt *put[STORE_DB_TABLES];
 	sqlite3_stmt *drop[STORE_DB_TABLES];
+	sqlite3_stmt *count_free_pages;
+	uint64_t wal_written_at_begin; /* the VFS's count when the transaction began */
 	uint32_t crc_of_name[STORE_DB_TABLES];
 
 	struct rt_buf scratch; /* a row's encoding, of which the CRC is made */
@@ -164,6 +170,36 @@ extern const char store_db_remedy[];
 /* Gives the state other ids, in one transaction, and checkpoints all of it: the WAL is empty then. */
 int store_db_adopt(struct store_db *db, const struct store_log_ids *ids, struct rt_err *ret_err);
 
+/* Begins a transaction, in which all tables and their statements exist. 0 or PANDO_E..., as the next two. */
+int store_db_begin(struct store_db *db, struct rt_err *ret_err);
+/* Commits it with that meta row if SQLite's code rc is SQLITE_OK, and otherwise rolls it back and reports rc. */
+int store_db_end(struct store_db *db, int rc, const struct disk_meta *meta, struct rt_err *ret_err);
+int store_db_roll_back(struct store_db *db, struct rt_err *ret_err);
+/* Within a transaction: what it has written to the WAL so far, which is all but SQLite's cache; */
+uint64_t store_db_spilled_bytes(const struct store_db *db);
+/* the file's free pages; */
+uint64_t store_db_free_pages(struct store_db *db);
+/* and what the commit will write to fill those with pages from the end of the file. */
+uint64_t store_db_vacuum_bytes(struct store_db *db);
+/* Runs a statement with copies of these values as its parameters; returns SQLite's code. */
+int store_db_step_with(sqlite3_stmt *s, sqlite3_value **values, int count);
+/* About what a row takes in the file. */
+uint64_t store_db_row_bytes(sqlite3_value **columns, int count);
+
+/* store_db_stage.c: statements that stand in for those of the db, and stage the rows. */
+struct store_db_stage {
+	sqlite3_stmt *put[STORE_TABLES];
+	sqlite3_stmt *drop[STORE_TABLES];
+};
+/* Within a transaction that will end with STORE_DB_FORMAT_STAGED. Returns SQLite's code; _done follows in any case. */
+int store_db_stage_init(struct store_db *db, struct store_db_stage *stage);
+void store_db_stage_done(struct store_db_stage *stage);
+/* store_db_scan, for a file with staged rows. */
+int store_db_scan_staged(struct store_db *db, int table, int64_t from, store_db_row_fn *fn,
+	void *arg, int *ret_stop);
+/* store_db_merge in small steps, until no rows are staged. */
+int store_db_merge_all(struct store_db *db, struct rt_err *ret_err);
+
 /* store_copy.c: before these bytes of the file change, and before the db is closed. */
 void store_copy_keep(struct store_copy *copies, uint64_t offset, uint64_t end);
 void store_copy_give_up(struct store_copy *copy);
@@ -175,6 +211,8 @@ void store_db_disconnect(struct store_db *db);
 void store_db_drop_statements(struct store_db *db);
 /* what is being tried, for the message. */
 int store_db_exec(struct store_db *db, const char *sql, const char *what, struct rt_err *ret_err);
+/* Runs formatted statements; returns SQLite's code. */
+__attribute__((format(printf, 2, 3))) int store_db_execf(struct store_db *db, const char *fmt, ...);
 /* The one number that a query gives; *ret untouched on failure. Returns SQLite's code. */
 int store_db_number(struct store_db *db, const char *sql, int64_t *ret);
 /* Prepares; returns SQLite's code. */

@@ -419,6 +419,15 @@ const char *store_db_read_any(struct store_db *db, int table, sqlite3_value **v)
 	}
 }
 
+uint64_t store_db_row_bytes(sqlite3_value **columns, int count)
+{
+	uint64_t bytes = STORE_DB_ROW_BYTES;
+	for (int i = 0; i < count; i++)
+		if (sqlite3_value_type(columns[i]) != SQLITE_INTEGER)
+			bytes += (uint64_t)sqlite3_value_bytes(columns[i]);
+	return bytes;
+}
+
 int store_db_prepare_put(struct store_db *db, int table, uint32_t rows, sqlite3_stmt **ret)
 {
 	const struct store_db_table *t = &store_db_tables[table];
@@ -462,6 +471,8 @@ int store_db_scan(
 	sqlite3_stmt *s;
 	if (db->lacks[table])
 		return SQLITE_OK;
+	if (table != STORE_DB_META && store_db_is_staged(db))
+		return store_db_scan_staged(db, table, from, fn, arg, ret_stop);
 	int rc = store_db_prepare(db, store_db_tables[table].scan, &s);
 	if (rc == SQLITE_OK) {
 		db->row = fn;

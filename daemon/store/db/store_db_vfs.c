@@ -237,6 +237,7 @@ static int file_truncate(sqlite3_file *file, sqlite3_int64 size)
 		return SQLITE_OK;
 	before_change(f, (uint64_t)size, UINT64_MAX);
 	store_db_sums_forget(&f->sums, (uint64_t)size, UINT64_MAX);
+	store_db_flow_truncate(&f->flow, (uint64_t)size);
 	int rc = flush(f);
 	if (rc != SQLITE_OK)
 		return rc; /* what has yet to be written stays */
@@ -540,6 +541,10 @@ int store_db_vfs_compare_wal(struct store_db_vfs *v, uint64_t bytes)
 
 void store_db_vfs_cut_wal(struct store_db_vfs *v, uint64_t bytes)
 {
+	if (v->wal == NULL)
+		return;
+	store_db_sums_forget(&above(v->wal)->sums, bytes, UINT64_MAX);
+	store_db_flow_truncate(&above(v->wal)->flow, bytes);
 	if (store_db_vfs_wal_bytes(v) > bytes)
 		(void)file_truncate(&above(v->wal)->file, (sqlite3_int64)bytes);
 }

@@ -14,6 +14,34 @@ static int step_once(sqlite3_stmt *s)
 	return rc == SQLITE_DONE ? SQLITE_OK : again != SQLITE_OK ? again : rc;
 }
 
+int store_db_step_with(sqlite3_stmt *s, sqlite3_value **values, int count)
+{
+	int rc = SQLITE_OK;
+	for (int i = 0; rc == SQLITE_OK && i < count; i++)
+		rc = sqlite3_bind_value(s, i + 1, values[i]);
+	return rc == SQLITE_OK ? step_once(s) : rc;
+}
+
+uint64_t store_db_spilled_bytes(const struct store_db *db)
+{
+	return db->vfs->wal_written_bytes - db->wal_written_at_begin;
+}
+
+/* It is in the first page, which a transaction keeps in memory. */
+uint64_t store_db_free_pages(struct store_db *db)
+{
+	sqlite3_stmt *s = db->count_free_pages;
+	int64_t pages = sqlite3_step(s) == SQLITE_ROW ? sqlite3_column_int64(s, 0) : 0;
+	(void)sqlite3_reset(s);
+	return (uint64_t)pages;
+}
+
+/* For each page that moves, itself and the page that points to it. */
+uint64_t store_db_vacuum_bytes(struct store_db *db)
+{
+	return db->status.shrinks ? 2 * store_db_free_pages(db) * STORE_DB_FRAME_BYTES : 0;
+}
+
 static struct disk_nodes node_row(const struct store_row *r)
 {
 	const struct base_stat *st = &r->node.stat;
@@ -94,6 +122,9 @@ static int put_row(struct store_db *db, sqlite3_stmt *s, const struct store_row 
 
 struct writing {
 	struct store_db *db;
+	sqlite3_stmt **put, **drop; /* by table, for all but new nodes */
+	uint64_t wal_bytes;         /* that those have taken */
+	uint64_t wal_bytes_max;
 	size_t rows;
 	sqlite3_stmt *together; /* or NULL */
 	struct disk_nodes waiting[TOGETHER_ROWS];
@@ -116,20 +147,25 @@ static int write_row(void *arg, const struct store_row *r)
 	struct store_db *db = w->db;
 	if (++w->rows % STORE_DB_SLICE_ROWS == 0 && !store_db_vfs_pace(db->vfs, 0))
 		return SQLITE_INTERRUPT;
-	if (r->deleted) {
-		db->status.rows_deleted++;
-		(void)sqlite3_bind_int64(db->drop[r->table], 1, r->id);
-		return step_once(db->drop[r->table]);
-	}
-	db->status.rows_put++;
-	if (w->together != NULL && r->table == STORE_TABLE_NODES && r->fresh)
-		return put_together(w, r);
-	return put_row(db, db->put[r->table], r);
+	db->status.rows_deleted += r->deleted;
+	db->status.rows_put += !r->deleted;
+	if (r->table == STORE_TABLE_NODES && r->fresh) /* these fill pages at the end of the table */
+		return w->together != NULL ? put_together(w, r) : put_row(db, db->put[r->table], r);
+	if (r->deleted)
+		(void)sqlite3_bind_int64(w->drop[r->table], 1, r->id);
+	int rc = r->deleted ? step_once(w->drop[r->table]) : put_row(db, w->put[r->table], r);
+	w->wal_bytes = store_db_spilled_bytes(db);
+	return rc == SQLITE_OK && w->wal_bytes >= w->wal_bytes_max ? SQLITE_FULL : rc;
 }
 
-static int write_rows(struct store_db *db, const struct store_cut *cut)
+/* stage may be NULL. SQLITE_FULL if they take too much of the WAL. */
+static int write_rows(struct store_db *db, const struct store_cut *cut,
+	struct store_db_stage *stage, uint64_t wal_bytes_max)
 {
-	struct writing w = { .db = db };
+	struct writing w = { .db = db,
+		.put = stage != NULL ? stage->put : db->put,
+		.drop = stage != NULL ? stage->drop : db->drop,
+		.wal_bytes_max = wal_bytes_max };
 	int rc = SQLITE_OK;
 	if (store_cut_rows(cut) >= TOGETHER_FROM_ROWS)
 		rc = store_db_prepare_put(db, STORE_TABLE_NODES, TOGETHER_ROWS, &w.together);
@@ -140,6 +176,8 @@ static int write_rows(struct store_db *db, const struct store_cut *cut)
 		rc = step_once(db->put[STORE_TABLE_NODES]);
 	}
 	(void)sqlite3_finalize(w.together);
+	if (rc == SQLITE_OK && w.wal_bytes + store_db_vacuum_bytes(db) > wal_bytes_max)
+		return SQLITE_FULL;
 	return rc;
 }
 
@@ -163,11 +201,8 @@ static int make_tables(struct store_db *db)
 			rc = sqlite3_exec(db->sql, store_db_tables[i].sql, NULL, NULL, NULL);
 	if (rc != SQLITE_OK)
 		return rc;
-	char text[200];
-	(void)sqlite3_snprintf((int)sizeof text, text,
-		"PRAGMA application_id = %d; PRAGMA user_version = %d", STORE_DB_APPLICATION_ID,
-		(int)DISK_STATE_FORMAT);
-	return sqlite3_exec(db->sql, text, NULL, NULL, NULL);
+	return store_db_execf(db, "PRAGMA application_id = %d; PRAGMA user_version = %d",
+		STORE_DB_APPLICATION_ID, (int)DISK_STATE_FORMAT);
 }
 
 static int make_statements(struct store_db *db)
@@ -180,6 +215,8 @@ static int make_statements(struct store_db *db)
 		if (rc == SQLITE_OK)
 			rc = store_db_prepare(db, store_db_tables[i].drop, &db->drop[i]);
 	}
+	if (rc == SQLITE_OK && db->count_free_pages == NULL)
+		rc = store_db_prepare(db, "PRAGMA freelist_count", &db->count_free_pages);
 	return rc;
 }
 
@@ -192,7 +229,6 @@ static struct disk_meta meta_of(const struct store_db *db, const struct feed_mar
 		memcpy(m.folder_id, db->options.ids.folder_id, sizeof m.folder_id);
 		m.server_id = db->options.ids.server_id;
 	}
-	m.format = DISK_STATE_FORMAT;
 	m.level = mark->level;
 	m.applied_index = (uint64_t)mark->zxid;
 	m.applied_term = mark->term;
@@ -200,23 +236,6 @@ static struct disk_meta meta_of(const struct store_db *db, const struct feed_mar
 	m.next_node_id = mark->next_node_id;
 	m.digest = mark->digest;
 	return m;
-}
-
-/* cut may be NULL. */
-static int transact(struct store_db *db, const struct disk_meta *m, const struct store_cut *cut)
-{
-	int rc = sqlite3_exec(db->sql, "BEGIN IMMEDIATE", NULL, NULL, NULL);
-	if (rc == SQLITE_OK && lacks_tables(db))
-		rc = make_tables(db);
-	if (rc == SQLITE_OK)
-		rc = make_statements(db);
-	if (rc == SQLITE_OK && cut != NULL)
-		rc = write_rows(db, cut);
-	if (rc == SQLITE_OK)
-		rc = put_meta(db, m);
-	if (rc == SQLITE_OK)
-		rc = sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL);
-	return rc;
 }
 
 static int pace_check(void *arg) { return !store_db_vfs_pace(arg, 0); }
@@ -254,7 +273,7 @@ static int check_pages(struct store_db *db, struct rt_err *ret_err)
 	return store_db_fail(db, rc, "cannot check its pages", ret_err);
 }
 
-int store_db_write(struct store_db *db, const struct store_cut *cut, struct rt_err *ret_err)
+int store_db_begin(struct store_db *db, struct rt_err *ret_err)
 {
 	ASSERT(!db->vfs->read_only);
 	if (db->err.code != 0) {
@@ -262,8 +281,6 @@ int store_db_write(struct store_db *db, const struct store_cut *cut, struct rt_e
 			*ret_err = db->err;
 		return db->err.code;
 	}
-	const struct feed_mark *mark = store_cut_mark(cut);
-	ASSERT(!db->found || (uint64_t)mark->zxid >= db->meta.applied_index);
 	if (db->sql == NULL) {
 		if (!db->options.create)
 			return rt_err_set(ret_err, PANDO_ENOENT, "%s: does not exist", db->path);
@@ -283,26 +300,92 @@ int store_db_write(struct store_db *db, const struct store_cut *cut, struct rt_e
 		rc = store_db_checkpoint(db, false, ret_err);
 	if (rc != 0)
 		return rc;
-	struct disk_meta m = meta_of(db, mark);
-	rc = transact(db, &m, cut);
+	db->wal_written_at_begin = db->vfs->wal_written_bytes;
+	rc = sqlite3_exec(db->sql, "BEGIN IMMEDIATE", NULL, NULL, NULL);
+	if (rc == SQLITE_OK && lacks_tables(db))
+		rc = make_tables(db);
+	if (rc == SQLITE_OK)
+		rc = make_statements(db);
+	return rc == SQLITE_OK ? 0 : store_db_end(db, rc, &db->meta, ret_err);
+}
+
+int store_db_roll_back(struct store_db *db, struct rt_err *ret_err)
+{
+	int rc = 0;
+	if (!sqlite3_get_autocommit(db->sql))
+		rc = store_db_exec(db, "ROLLBACK", "rollback", ret_err);
+	if (lacks_tables(db))
+		store_db_drop_statements(db); /* their tables are gone again */
+	return rc;
+}
+
+int store_db_end(struct store_db *db, int rc, const struct disk_meta *meta, struct rt_err *ret_err)
+{
+	struct disk_meta m = *meta;
+	m.format = m.format < DISK_STATE_FORMAT ? DISK_STATE_FORMAT : m.format;
+	if (rc == SQLITE_OK)
+		rc = put_meta(db, &m);
+	if (rc == SQLITE_OK)
+		rc = sqlite3_exec(db->sql, "COMMIT", NULL, NULL, NULL);
 	if (rc != SQLITE_OK) {
 		rc = store_db_fail(db, rc, "transaction", ret_err);
-		if (!sqlite3_get_autocommit(db->sql))
-			(void)sqlite3_exec(db->sql, "ROLLBACK", NULL, NULL, NULL);
+		(void)store_db_roll_back(db, NULL);
 		/* what did not fit is in the way of the checkpoint that makes room */
 		if (rc == PANDO_ENOSPC)
 			store_db_vfs_cut_wal(db->vfs, db->wal_end);
-		if (lacks_tables(db))
-			store_db_drop_statements(db); /* their tables are gone again */
 		return rc;
 	}
 	db->found = true;
 	db->pages_checked = true;
 	db->meta = m;
+	db->staged = m.format == STORE_DB_FORMAT_STAGED;
 	memset(db->lacks, 0, sizeof db->lacks);
 	db->status.transactions++;
 	store_db_measure(db);
 	return 0;
+}
+
+static int write_in_place(struct store_db *db, const struct store_cut *cut, uint64_t wal_bytes,
+	struct rt_err *ret_err)
+{
+	ASSERT(!db->found || (uint64_t)store_cut_mark(cut)->zxid >= db->meta.applied_index);
+	int rc = store_db_merge_all(db, ret_err);
+	if (rc == 0)
+		rc = store_db_begin(db, ret_err);
+	if (rc != 0)
+		return rc;
+	struct disk_meta m = meta_of(db, store_cut_mark(cut));
+	return store_db_end(db, write_rows(db, cut, NULL, wal_bytes), &m, ret_err);
+}
+
+static int write_staged(struct store_db *db, const struct store_cut *cut, struct rt_err *ret_err)
+{
+	struct store_db_stage stage;
+	int rc = db->found ? store_db_checkpoint(db, true, ret_err) : 0;
+	if (rc == 0)
+		rc = store_db_begin(db, ret_err);
+	if (rc != 0)
+		return rc;
+	struct disk_meta m = meta_of(db, store_cut_mark(cut));
+	m.format = STORE_DB_FORMAT_STAGED;
+	rc = store_db_stage_init(db, &stage);
+	if (rc == SQLITE_OK)
+		rc = write_rows(db, cut, &stage, UINT64_MAX);
+	rc = store_db_end(db, rc, &m, ret_err);
+	store_db_stage_done(&stage);
+	return rc;
+}
+
+int store_db_write(struct store_db *db, const struct store_cut *cut, struct rt_err *ret_err)
+{
+	return write_in_place(db, cut, UINT64_MAX, ret_err);
+}
+
+int store_db_write_within(struct store_db *db, const struct store_cut *cut, uint64_t wal_bytes,
+	struct rt_err *ret_err)
+{
+	int rc = write_in_place(db, cut, wal_bytes, ret_err);
+	return rc == PANDO_ENOSPC && !store_db_is_staged(db) ? write_staged(db, cut, ret_err) : rc;
 }
 
 /* For the first checkpoint after an open: with an empty WAL, SQLite has nothing to sync, but the
@@ -325,7 +408,8 @@ int store_db_checkpoint(struct store_db *db, bool truncate, struct rt_err *ret_e
 		return 0;
 	ASSERT(sqlite3_get_autocommit(db->sql));
 	uint64_t wal = store_db_vfs_wal_bytes(db->vfs);
-	if (db->status.checkpointed_index == db->meta.applied_index && !(truncate && wal != 0))
+	if (db->status.checkpointed_index == db->meta.applied_index && db->wal_frames == 0 &&
+		!(truncate && wal != 0))
 		return 0;
 	int mode = truncate ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_PASSIVE;
 	int in_wal = 0, copied = 0;
@@ -358,11 +442,8 @@ int store_db_adopt(struct store_db *db, const struct store_log_ids *ids, struct 
 	memcpy(m.ensemble_id, ids->ensemble_id, sizeof m.ensemble_id);
 	memcpy(m.folder_id, ids->folder_id, sizeof m.folder_id);
 	m.server_id = ids->server_id;
-	m.format = DISK_STATE_FORMAT;
-	db->vfs->failed_what = NULL;
-	int rc = transact(db, &m, NULL);
-	if (rc != SQLITE_OK)
-		return store_db_fail(db, rc, "transaction", ret_err);
-	db->meta = m;
-	return store_db_checkpoint(db, true, ret_err);
+	int rc = store_db_begin(db, ret_err);
+	if (rc == 0)
+		rc = store_db_end(db, SQLITE_OK, &m, ret_err);
+	return rc != 0 ? rc : store_db_checkpoint(db, true, ret_err);
 }

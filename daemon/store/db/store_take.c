@@ -40,6 +40,7 @@ static int remove_files(const struct store_fs *fs, int dir, const char *folder,
 
 static const char *const part_names[] = { STORE_TAKE_PART, STORE_TAKE_PART "-wal",
 	STORE_TAKE_PART "-journal" };
+static const char *const journal_names[] = { STORE_DB_NAME "-wal", STORE_DB_NAME "-journal" };
 
 int store_take_new(const struct store_fs *fs, const char *folder, struct store_take **ret,
 	struct rt_err *ret_err)
@@ -157,6 +158,7 @@ int store_take_open(struct store_take *t, const struct store_db_options *options
 		rc = store_db_verify(db, keep_first, &first, &counts, ret_err);
 	rt_free(path);
 	if (rc == 0) {
+		db->pages_checked = true;
 		*ret_db = db;
 		return 0;
 	}
@@ -183,6 +185,34 @@ int store_take_adopt(struct store_take *t, struct store_db *db, const struct sto
 		       : 0;
 }
 
+int store_take_create(struct store_take *t, const struct store_db_options *options,
+	struct store_db **ret_db, struct rt_err *ret_err)
+{
+	struct store_db_options o = *options;
+	struct store_db_meta meta;
+	char *path = part_path(t);
+	o.create = true;
+	int rc = store_db_open(path, &o, ret_db, &meta, ret_err);
+	rt_free(path);
+	return rc;
+}
+
+int store_take_replace(struct store_take *t, struct rt_err *ret_err)
+{
+	/* The old WAL is empty, but a crash could undo its truncation. */
+	int rc = remove_files(&t->fs, t->dir, t->folder, journal_names, 2, ret_err);
+	if (rc != 0)
+		return rc;
+	rc = t->fs.ops->rename(t->fs.ctx, t->dir, STORE_TAKE_PART, STORE_DB_NAME);
+	if (rc != 0)
+		return take_error(t->folder, rc, "rename", STORE_TAKE_PART, ret_err);
+	rc = t->fs.ops->dir_sync(t->fs.ctx, t->dir);
+	if (rc != 0) /* never PANDO_ENOSPC, which says that nothing has changed */
+		return rt_err_set(ret_err, PANDO_EIO, "%s: cannot sync the directory: %s",
+			t->folder, store_file_text(rc));
+	return 0;
+}
+
 int store_take_find(
 	const struct store_fs *fs, const char *folder, bool *ret, struct rt_err *ret_err)
 {
@@ -203,11 +233,10 @@ int store_take_install(const struct store_fs *fs, const char *folder, struct rt_
 {
 	/* What is left of the old file's WAL would be played into the new one: it goes first. The old state is not what
 	 * it was from here on, and does not count any more. */
-	static const char *const old[] = { STORE_DB_NAME "-wal", STORE_DB_NAME "-journal" };
 	int dir = fs->ops->dir_open(fs->ctx, folder, false);
 	if (dir < 0)
 		return take_error(folder, dir, "open the directory", ".", ret_err);
-	int rc = remove_files(fs, dir, folder, old, 2, ret_err);
+	int rc = remove_files(fs, dir, folder, journal_names, 2, ret_err);
 	if (rc == 0) {
 		rc = fs->ops->rename(fs->ctx, dir, STORE_TAKE_NEXT, STORE_DB_NAME);
 		if (rc == 0)

@@ -430,6 +430,7 @@ void store_log_status(const struct store_log *log, struct store_log_status *ret)
 		.entries = log->entries,
 		.segments = log->file_count,
 		.first_index = store_log_first_index(log),
+		.oldest_end_index = store_log_oldest_end(log),
 		.bytes = bytes,
 		.recycled = log->recycled,
 		.batches = log->batches,

@@ -242,6 +242,14 @@ __attribute__((warn_unused_result)) int store_log_read(struct store_log *log, ui
 __attribute__((warn_unused_result)) int store_log_recycle(struct store_log *log,
 	uint64_t upto_index, uint64_t retain_bytes, uint64_t pin_index, bool *ret_more);
 
+/* Deletes all spares but one, to free disk space. */
+void store_log_drop_spares(struct store_log *log);
+
+/* Asked before the log creates a segment for want of a spare, with oldest_end_index as in store_log_status. If it says
+ * no, the call fails as on a full disk. */
+typedef bool store_log_may_grow_fn(void *arg, uint64_t oldest_end_index);
+void store_log_limit_growth(struct store_log *log, store_log_may_grow_fn *may_grow, void *arg);
+
 /* Bytes, records' headers included, that can be appended without new room on the disk: the rest
  * of the segment and the spares, of which *ret_spares (may be NULL) tells the number. A record
  * that does not fit into a segment's rest leaves that unused. Below one spare the caller should
@@ -266,6 +274,7 @@ struct store_log_status {
 	uint64_t entries;     /* appended since the open */
 	uint64_t segments;    /* in the directory, spares not counted */
 	uint64_t first_index; /* the log has all entries from this one on */
+	uint64_t oldest_end_index; /* the oldest segment's last entry; UINT64_MAX while that is written to */
 	uint64_t bytes;       /* of the segments' files and of the recycled spares */
 	uint64_t recycled;    /* segments let go of since the open */
 	uint64_t batches;     /* written since the open, marks not counted */

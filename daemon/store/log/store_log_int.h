@@ -93,6 +93,8 @@ struct store_log {
 	uint64_t spares[STORE_LOG_SPARES_MAX];
 	uint32_t spare_count;
 	bool spare_seen; /* STORE_LOG_SPARE is there and has segment_bytes */
+	store_log_may_grow_fn *may_grow; /* NULL: always */
+	void *may_grow_arg;
 
 	/* The segment that is written to. */
 	int file;
@@ -252,6 +254,8 @@ int store_log_spare_open(struct store_log *log, char *ret_name);
 void store_log_spare_used(struct store_log *log, const char *name);
 /* Spares ready, of both kinds. */
 uint32_t store_log_spares(struct store_log *log);
+/* oldest_end_index of store_log_status. */
+uint64_t store_log_oldest_end(const struct store_log *log);
 /* What a recovery found: recycled spares of these lives. Keeps those that can be used and removes
  * the others, and a STORE_LOG_SPARE that has another size; what cannot be removed stays. */
 void store_log_spares_found(struct store_log *log, const uint64_t *lives, size_t n);

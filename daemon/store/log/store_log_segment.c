@@ -165,6 +165,10 @@ static int begin_file(
 	bool spare = file != -ENOENT;
 	if (file < 0 && spare)
 		return store_log_fail(log, file, "open", from);
+	if (!spare && bytes == log->segment_bytes && log->may_grow != NULL &&
+		!log->may_grow(log->may_grow_arg, store_log_oldest_end(log)))
+		return rt_err_set(&log->full, PANDO_ENOSPC,
+			"%s: waiting for the state file, so that a segment can be reused", log->path);
 	int rc = 0;
 	if (!spare) {
 		memcpy(from, STORE_LOG_NEXT_TMP, sizeof STORE_LOG_NEXT_TMP);

@@ -102,7 +102,30 @@ uint64_t store_log_room(struct store_log *log, uint32_t *ret_spares)
 				       store_log_align(log->format, DISK_BATCH_HEADER_BYTES));
 }
 
+void store_log_drop_spares(struct store_log *log)
+{
+	while (store_log_spares(log) > 1) {
+		char name[STORE_LOG_NAME_BYTES];
+		store_log_spare_name(log->spares[0], name);
+		int rc = log->fs.ops->remove(log->fs.ctx, log->dir, name);
+		if (rc != 0 && rc != -ENOENT)
+			return; /* it stays a spare */
+		drop_oldest_spare(log);
+	}
+}
+
+void store_log_limit_growth(struct store_log *log, store_log_may_grow_fn *may_grow, void *arg)
+{
+	log->may_grow = may_grow;
+	log->may_grow_arg = arg;
+}
+
 /* ---- recycling ---- */
+
+uint64_t store_log_oldest_end(const struct store_log *log)
+{
+	return log->file_count < 2 ? UINT64_MAX : log->files[1].prev_index;
+}
 
 static bool oldest_is_done(
 	const struct store_log *log, uint64_t upto_index, uint64_t retain_bytes, uint64_t pin_index)
