@@ -66,11 +66,11 @@ def connection_seeds(bodies):
     page = zkwire.body_children_page("/a", flags=27, limit=2, after="lock-0000000009", prefix="l", marks=["lock-"])
     ask = bytes([SEND_REQUEST, 1, zkwire.OPS["children_page"] & 255, 0, len(page)]) + page
     yield "pages", begin + make + children + settle + ask + settle + children + ask
-    yield from keyspace_seeds()
+    yield from keyspace_caller_seeds()
     yield "watch", begin + make + settle + watch + bytes([READS, 1, 9]) + settle + change + settle
 
 
-def keyspace_seeds():
+def keyspace_caller_seeds():
     """Callers of a keyspace. The numbers are read by take_keys_body in fuzz_connection.c."""
     def ask(client, op, *choices):
         return bytes([SEND_REQUEST, client, (1100 + op) & 255, 0, *choices])
