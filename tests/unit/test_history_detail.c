@@ -264,6 +264,31 @@ START_TEST(test_busy_paths_are_thinned_before_an_old_change_is_pruned)
 }
 END_TEST
 
+/* Pruning the first block raises the oldest zxid to the end of the fold of /app. That of /busy begins before there, in
+ * a block that stays, and ends later. */
+START_TEST(test_a_fold_that_begins_before_the_oldest_zxid_still_counts)
+{
+	rig.options.max_age_ms = HOUR_MS;
+	begin();
+	for (int i = 0; i < 40; i++)
+		create(child("/app", i), S(""));
+	rig_settle(&rig);
+	rig.queue.credit_bytes = -1;
+	rig_set(&rig, "/app", S("first"));
+	for (int i = 0; i < 40; i++) /* fills a block */
+		rig_set(&rig, child("/app", i), noise(1000));
+	rig.wall_ms += 2 * HOUR_MS;
+	rig_set(&rig, "/busy", S("first"));
+	int64_t oldest = rig_set(&rig, "/app", S("last"));
+	int64_t within = rig_set(&rig, "/busy", S("second"));
+	rig_set(&rig, "/busy", S("last"));
+	create("/end", S(""));
+	rig_settle(&rig);
+	ck_assert_int_eq(history_stats(rig.history).oldest_zxid, oldest);
+	ck_assert_str_eq(partial("/busy", within), "/busy? ");
+}
+END_TEST
+
 START_TEST(test_an_excluded_subtree_has_no_past_also_once_it_is_included_again)
 {
 	int64_t before = begin();
@@ -370,6 +395,7 @@ int main(void)
 	tcase_add_test(t, test_a_deletion_takes_no_more_memory_than_it_frees);
 	tcase_add_test(t, test_what_does_not_fit_is_a_gap_of_its_subtree_only);
 	tcase_add_test(t, test_busy_paths_are_thinned_before_an_old_change_is_pruned);
+	tcase_add_test(t, test_a_fold_that_begins_before_the_oldest_zxid_still_counts);
 	tcase_add_test(t, test_an_excluded_subtree_has_no_past_also_once_it_is_included_again);
 	tcase_add_loop_test(
 		t, test_a_leader_with_a_wrong_clock_spoils_only_the_times_around_it, 0, 2);

@@ -250,6 +250,29 @@ START_TEST(test_a_receiver_that_restarts_gets_all_again)
 }
 END_TEST
 
+/* The leader hears that the member resyncs only when chunks are on their way. */
+START_TEST(test_a_transfer_goes_on_when_its_receiver_begins_a_resync)
+{
+	begin_transfer(2 * MIB, 4 * MBIT, 20);
+	run_for(2000);
+	ck_assert(link.chunk_bytes > 0 && w.installs == 0);
+	uint8_t bytes[PEER_HEADER_BYTES + PEER_MEND_BYTES];
+	struct rt_writer out = rt_writer_of(bytes, sizeof bytes);
+	struct peer_header h = {
+		.kind = PEER_MESSAGE_MEND, .from = 1, .to = 3, .term = w.servers[1].status.term
+	};
+	memcpy(h.ensemble_id, w.config.ensemble_id, sizeof h.ensemble_id);
+	peer_header_encode(&out, &h);
+	peer_mend_encode(&out, &(struct peer_mend){ 0 });
+	raft_receive(world_begin(&w, 3), rt_slice_of(bytes, sizeof bytes));
+	world_end(&w, 3);
+	run_for(10);
+	ck_assert_uint_ne(w.servers[3].hard_state.mend_index, 0);
+	finish_transfer_ms();
+	ck_assert_uint_eq(link.chunk_bytes, w.state_bytes);
+}
+END_TEST
+
 static uint64_t catch_up_pin(void) { return raft_catch_up_pin(w.servers[1].raft); }
 
 static void write_entries(uint32_t count)
@@ -378,6 +401,7 @@ int main(void)
 	tcase_add_loop_test(t, test_a_slow_disk_at_the_receiver_causes_no_resend, 0, 2);
 	tcase_add_test(t, test_an_old_release_is_sent_each_chunk_once);
 	tcase_add_loop_test(t, test_a_receiver_that_restarts_gets_all_again, 0, 2);
+	tcase_add_test(t, test_a_transfer_goes_on_when_its_receiver_begins_a_resync);
 	tcase_add_test(t, test_the_log_is_pinned_until_the_member_has_caught_up);
 	tcase_add_test(t, test_the_pin_outlasts_a_short_outage_but_not_a_long_one);
 	tcase_add_loop_test(t, test_the_log_is_pinned_while_the_member_loads_its_snapshot, 0, 2);
