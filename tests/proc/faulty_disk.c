@@ -2,6 +2,7 @@
  * file that PANDO_FAULTS names, in one line, read anew at each call:
  *     write|sync|read PART ERRNO
  *     write|sync|read PART +MILLISECONDS
+ *     write|sync|read PART hang    until the file is emptied or removed
  *     garble PART 0        the power fails in a pwrite: its 4 KiB blocks become garbage, and the process is killed
  * PART is a part of the path; with $ behind it, its end. Without the file nothing happens. */
 /* both names of each function are defined here, so neither may be made into the other */
@@ -63,6 +64,12 @@ static bool fails(const char *what, int fd)
 	path[n] = '\0';
 	if (!within(path, part))
 		return false;
+	if (strcmp(code, "hang") == 0) {
+		while (whole(control, text, sizeof text) > 0)
+			(void)nanosleep(&(struct timespec){ .tv_nsec = 20000000 }, NULL);
+		errno = before;
+		return false;
+	}
 	if (*code == '+') {
 		long ms = strtol(code, NULL, 10);
 		struct timespec ts = { .tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000 };
