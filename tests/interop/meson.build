@@ -95,6 +95,11 @@ if with_etcd
     depends: pandod_exe, suite: ['long', 'interop'], timeout: 7200)
   test('etcd-clients', debian_python, args: files('test_etcd_clients.py'), env: go_env, depends: pandod_exe,
     suite: ['fast', 'interop'], timeout: 900)
+  foreach name, args : {'readiness': [], 'readiness-full': ['--full']}
+    test(name, debian_python, args: [files('test_readiness.py'), '--module', faulty_disk.full_path()] + args,
+      env: tool_env, depends: [pandod_exe, pando_exe, faulty_disk],
+      suite: ['fast', 'interop'] + (args == [] ? [] : ['big']), timeout: 600)
+  endforeach
   test('etcd-tree', debian_python, args: files('test_etcd_tree.py'), env: tool_env, depends: [pandod_exe, pando_exe],
     suite: ['fast', 'interop'], timeout: 600)
 endif
