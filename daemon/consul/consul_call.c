@@ -11,6 +11,7 @@
 
 #define DEFAULT_WAIT_MS 300000
 #define MAX_WAIT_MS 600000
+#define SLOW_MS 250
 #define BEARER "Bearer "
 #define TOKEN_USER "token:"
 #define TEXT "text/plain; charset=utf-8"
@@ -145,8 +146,12 @@ static struct refusal refusal_of_status(uint8_t status)
 		[KEYS_STATUS_TOO_MANY_KEYS] = { 413,
 			"One write may examine or delete at most 100000 keys and 32 MiB; use longer "
 			"prefixes" },
+		[KEYS_STATUS_ANSWER_TOO_LARGE] = { 413,
+			"The transaction was not applied, because its reply is too large for the memory "
+			"budget; ask for fewer values, or raise memoryBudgetBytes" },
 		[KEYS_STATUS_LEASE_FULL] = { 413,
-			"A session may hold at most 100000 keys with 32 MiB of paths; use more sessions" },
+			"A session may hold at most 100000 keys with 32 MiB of paths, and 32 MiB of values "
+			"that it would release; use more sessions" },
 		[KEYS_STATUS_OLD_ENSEMBLE] = { 500,
 			"Consul's API needs release 0.3 or later on every member; finish the upgrade" },
 		[KEYS_STATUS_ROOT_OPEN] = { 500,
@@ -173,7 +178,8 @@ void consul_reply_failure(struct consul_call *call, const struct port_reply *rep
 struct keys_space consul_space(const struct consul_call *call)
 {
 	/* A read after a wait needs no second barrier: the member is at least as far as at the first. */
-	return port_space(call->consul->port, (call->stale && !call->catches_up) || call->watcher != NULL);
+	return port_space(
+		call->consul->port, (call->stale && !call->catches_up) || call->watcher != NULL);
 }
 
 static bool reserve(struct consul_call *call, size_t bytes)
@@ -208,7 +214,8 @@ void consul_send(struct consul_call *call, int32_t op, struct rt_buf *body, uint
 {
 	call->writes = op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES;
 	/* As in Consul, a stale read waits for no leader. */
-	call->request.defer_ms = call->stale && !call->writes && !call->catches_up ? 0 : PORT_DEFER_MS;
+	call->request.defer_ms = call->stale && !call->writes && !call->catches_up ? 0
+										   : PORT_DEFER_MS;
 	call->expected_status = expected_status;
 	call->on_reply = on_reply;
 	if (body->len > KEYS_REQUEST_BYTES)
@@ -305,6 +312,18 @@ static bool take_parameters(struct consul_call *call, struct consul_error *ret_e
 
 static void on_close(struct http_request *req, void *arg) { consul_call_abort(arg); }
 
+/* Quick reads are spared the cost of watching their sockets. Slow ones must not outlive their clients. */
+static void on_slow(evutil_socket_t fd, short what, void *arg)
+{
+	struct consul_call *call = arg;
+	if (call->writes)
+		return;
+	if (http_closed(call->req))
+		consul_call_abort(call);
+	else
+		http_on_close(call->req, on_close, call);
+}
+
 struct consul_call *consul_call_begin(struct consul *consul, struct http_request *req)
 {
 	if (consul->port == NULL) {
@@ -322,7 +341,13 @@ struct consul_call *consul_call_begin(struct consul *consul, struct http_request
 	}
 	log_in(call);
 	/* A write runs to its end, so that what it holds in the shard stays counted. */
-	if (http_method(req) == HTTP_GET && call->min_index > 0)
+	if (http_method(req) == HTTP_GET && call->min_index > 0) {
 		http_on_close(req, on_close, call);
+	} else {
+		struct timeval after = http_timeval(SLOW_MS);
+		MUST(evtimer_assign(&call->timer, http_event_base(consul->server), on_slow, call) ==
+			0);
+		MUST(evtimer_add(&call->timer, &after) == 0);
+	}
 	return call;
 }

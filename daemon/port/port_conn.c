@@ -156,6 +156,13 @@ void port_conn_pause(struct port_conn *conn, bool paused)
 	submit_soon(conn->hub);
 }
 
+void port_conn_withdraw(struct port_conn *conn, int32_t xid)
+{
+	ASSERT(port_conn_is_open(conn));
+	channel_withdraw(conn->hub->channel, conn->number, xid);
+	submit_soon(conn->hub);
+}
+
 void port_conn_close(struct port_conn *conn)
 {
 	if (!port_conn_is_open(conn))

@@ -72,6 +72,8 @@ void port_conn_send(struct port_conn *conn, struct rt_slice head, struct rt_slic
 void port_conn_request(struct port_conn *conn, int32_t xid, int32_t op, struct rt_slice body);
 /* Stops or resumes the delivery of its frames; some may be on their way. A closed one is fine. */
 void port_conn_pause(struct port_conn *conn, bool paused);
+/* As srv_withdraw. It must be open. */
+void port_conn_withdraw(struct port_conn *conn, int32_t xid);
 /* Closes it, and the shard drops the requests that it has not begun. A closed one is fine. */
 void port_conn_close(struct port_conn *conn);
 /* Closes only this end of a connection that the shard is going to end. */

@@ -3,7 +3,8 @@
  * P1  the shard answers a lane's requests in order, so a reply is for the first of `pending`
  * P2  a lane with pending requests is open, and in port.waiting
  * P3  a callback may free the lane, its login and its client: none is touched after one
- * P4  a lane with deferred requests is in port.deferring, and the poll timer runs */
+ * P4  a lane with deferred requests is in port.deferring, and the poll timer runs
+ * P5  a login lasts until its writes are answered, or the shard would stop counting them */
 #include "daemon/port/port_keys.h"
 
 #include <event2/event.h>
@@ -18,7 +19,6 @@
 #define REQUEST_OVERHEAD_BYTES 128u /* here, in the channel and in the shard */
 #define LANE_BYTES 1024u            /* likewise, without its identities */
 #define CLEANUPS_MAX 4096u
-#define XID_REQUEST 1
 
 struct port {
 	struct port_hub *hub;
@@ -54,6 +54,9 @@ struct lane {
 	struct port_login *login;
 	struct rt_list in_client, waiting, deferring;
 	struct rt_list pending, deferred;
+	struct rt_list *
+		withdrawn; /* the last of `pending` that the shard is to skip, or the list itself */
+	int32_t last_xid;
 	uint64_t progress_tick;
 	bool paused; /* by its watcher */
 };
@@ -78,6 +81,12 @@ struct port_pending {
 	struct port_request *request; /* NULL if nobody waits for the reply */
 	size_t bytes;
 	struct deferral *deferral; /* NULL once it is sent */
+	struct lane *lane;         /* while it is in that one's `pending`; else NULL */
+	int32_t xid;
+	/* A write that goes as a SMALL one first is kept for the second attempt. */
+	int32_t op;
+	uint32_t kept_bytes;
+	uint8_t kept[];
 };
 
 struct deferral {
@@ -110,6 +119,7 @@ static void lane_init(struct lane *lane, struct port_login *login, enum lane_kin
 	rt_list_init(&lane->deferring);
 	rt_list_init(&lane->pending);
 	rt_list_init(&lane->deferred);
+	lane->withdrawn = &lane->pending;
 	rt_list_append(&login->client->lanes, &lane->in_client);
 	login->client->lane_bytes += lane_bytes(lane);
 }
@@ -134,8 +144,12 @@ static void lane_close(struct lane *lane, struct rt_list *ret_pending)
 	rt_list_remove(&lane->waiting);
 	rt_list_init(ret_pending);
 	rt_list_move(ret_pending, &lane->pending);
-	rt_list_each (ret_pending, link, next)
-		bytes += rt_list_entry(link, struct port_pending, link)->bytes;
+	lane->withdrawn = &lane->pending;
+	rt_list_each (ret_pending, link, next) {
+		struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
+		bytes += pending->bytes;
+		pending->lane = NULL;
+	}
 	release_bytes(lane->login->client, bytes);
 }
 
@@ -167,6 +181,40 @@ static void complete(struct port_pending *pending, struct port_reply *reply)
 	request->on_reply(request, reply);
 }
 
+static void collect(struct port_client *client);
+static void lane_transmit(
+	struct lane *lane, struct port_pending *pending, int32_t op, struct rt_slice body);
+
+/* Has the shard skip the cancelled requests at the front. Those behind a wanted one follow when that is answered. */
+static void lane_withdraw(struct lane *lane)
+{
+	if (lane->kind == LANE_RENEWALS || lane->kind == LANE_WATCHES)
+		return;
+	int32_t xid = 0;
+	for (struct rt_list *link = lane->withdrawn->next; link != &lane->pending;
+		link = link->next) {
+		const struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
+		if (pending->request != NULL)
+			break;
+		xid = pending->xid;
+		lane->withdrawn = link;
+	}
+	if (xid != 0)
+		port_conn_withdraw(&lane->conn, xid);
+}
+
+/* The kept request, with or without the flag. */
+static struct rt_slice priced(struct port_pending *pending, bool is_small)
+{
+	struct rt_reader reader = rt_reader_of(pending->kept, pending->kept_bytes);
+	struct keys_space space;
+	PORT_DECODE(&reader, keys_space, &space);
+	uint8_t *flags = &pending->kept[keys_space_size(&space) - sizeof space.flags];
+	*flags = (uint8_t)(is_small ? *flags | KEYS_SPACE_FLAG_SMALL
+				    : *flags & ~KEYS_SPACE_FLAG_SMALL);
+	return rt_slice_of(pending->kept, pending->kept_bytes);
+}
+
 static void lane_lose(struct lane *lane, int32_t err)
 {
 	struct rt_list failed;
@@ -174,6 +222,8 @@ static void lane_lose(struct lane *lane, int32_t err)
 	if (lane->kind == LANE_WATCHES) {
 		struct port_watcher *watcher = rt_list_entry(lane, struct port_watcher, lane);
 		watcher->hooks->on_lost(watcher->arg, err);
+	} else if (lane->login->client->freed) {
+		collect(lane->login->client);
 	}
 	rt_list_each (&failed, link, next) /* P3 */
 		complete(rt_list_entry(link, struct port_pending, link),
@@ -200,15 +250,24 @@ static void take_reply(struct lane *lane, int32_t err, int64_t zxid, struct rt_r
 {
 	ASSERT(!rt_list_empty(&lane->pending)); /* P1 */
 	struct port_pending *pending = rt_list_entry(lane->pending.next, struct port_pending, link);
+	if (lane->withdrawn == &pending->link)
+		lane->withdrawn = &lane->pending;
 	rt_list_remove(&pending->link);
 	if (rt_list_empty(&lane->pending))
 		rt_list_remove(&lane->waiting);
-	release_bytes(lane->login->client, pending->bytes);
+	lane_withdraw(lane);
 	struct port_reply reply = {
 		.err = means_unavailable(err) ? ZK_CONNECTION_LOSS : err, .zxid = zxid, .body = body
 	};
 	if (err == ZK_OK)
 		PORT_DECODE(&reply.body, keys_header, &reply.header);
+	if (reply.header.status == KEYS_STATUS_NOT_SMALL && pending->request != NULL) {
+		lane_transmit(lane, pending, pending->op, priced(pending, false));
+		return;
+	}
+	release_bytes(lane->login->client, pending->bytes);
+	if (lane->login->client->freed)
+		collect(lane->login->client);
 	complete(pending, &reply);
 }
 
@@ -227,7 +286,7 @@ static void on_frame(struct port_conn *conn, struct rt_slice frame)
 		lane_lose(lane, header.err);
 	else if (header.xid == WIRE_XID_KEYS_NOTICE)
 		take_notice(lane, &body);
-	else if (header.xid == XID_REQUEST)
+	else if (header.xid > 0)
 		take_reply(lane, header.err, header.zxid, body);
 }
 
@@ -251,7 +310,9 @@ static void lane_transmit(
 		rt_list_append(&port->waiting, &lane->waiting); /* P2 */
 	}
 	rt_list_append(&lane->pending, &pending->link);
-	port_conn_request(&lane->conn, XID_REQUEST, op, body);
+	pending->lane = lane;
+	pending->xid = lane->last_xid = lane->last_xid % INT32_MAX + 1;
+	port_conn_request(&lane->conn, pending->xid, op, body);
 }
 
 /* Whether the member can serve the request from what it has. */
@@ -289,9 +350,17 @@ static void lane_send(struct lane *lane, int32_t op, struct rt_slice body,
 {
 	ASSERT(body.len <= KEYS_REQUEST_BYTES);
 	struct port_client *client = lane->login->client;
-	struct port_pending *pending = rt_alloc(sizeof *pending);
+	uint32_t kept_bytes =
+		op == WIRE_OP_PANDO_KEYS_WRITE || op == WIRE_OP_PANDO_KEYS_REVOKE ? body.len : 0;
+	struct port_pending *pending = rt_alloc(sizeof *pending + kept_bytes);
 	*pending = (struct port_pending){ .request = request,
-		.bytes = body.len + REQUEST_OVERHEAD_BYTES };
+		.bytes = body.len + REQUEST_OVERHEAD_BYTES,
+		.op = op,
+		.kept_bytes = kept_bytes };
+	if (kept_bytes > 0) {
+		memcpy(pending->kept, body.p, kept_bytes);
+		body = priced(pending, true);
+	}
 	client->bytes += pending->bytes;
 	if (request != NULL) {
 		ASSERT(request->pending == NULL);
@@ -338,7 +407,8 @@ static void on_poll(evutil_socket_t fd, short what, void *arg)
 	struct rt_list failed;
 	rt_list_init(&failed);
 	rt_list_each (&port->deferring, link, next)
-		lane_poll(rt_list_entry(link, struct lane, deferring), defers, defers_stale, &failed);
+		lane_poll(
+			rt_list_entry(link, struct lane, deferring), defers, defers_stale, &failed);
 	if (rt_list_empty(&port->deferring))
 		event_del(&port->poll);
 	rt_list_each (&failed, link, next) /* P3 */
@@ -389,12 +459,17 @@ static void login_free(struct port_login *login)
 	rt_free(login);
 }
 
+static bool is_unused(const struct port_login *login)
+{
+	return login->users == 0 && rt_list_empty(&login->lanes[LANE_WRITES].pending); /* P5 */
+}
+
 /* Frees as much of a freed client as nobody uses. */
 static void collect(struct port_client *client)
 {
 	rt_list_each (&client->logins, link, next) {
 		struct port_login *login = rt_list_entry(link, struct port_login, link);
-		if (login->users == 0)
+		if (is_unused(login))
 			login_free(login);
 	}
 	if (client->login_count > 0)
@@ -463,7 +538,7 @@ struct port_login *port_login_get(struct port_client *client, struct rt_slice cr
 		struct port_login *login = rt_list_entry(link, struct port_login, link);
 		if (has_credential(login, credential))
 			found = login;
-		else if (login->users == 0)
+		else if (is_unused(login))
 			unused = login;
 	}
 	if (found == NULL && client->login_count == PORT_LOGINS_MAX) {
@@ -500,9 +575,13 @@ void port_send(struct port_login *login, int32_t op, struct rt_slice body,
 
 void port_cancel(struct port_request *request)
 {
-	if (request->pending != NULL)
-		request->pending->request = NULL;
+	struct port_pending *pending = request->pending;
+	if (pending == NULL)
+		return;
+	pending->request = NULL;
 	request->pending = NULL;
+	if (pending->lane != NULL)
+		lane_withdraw(pending->lane);
 }
 
 static void cleanup_free(struct cleanup *cleanup)
@@ -549,10 +628,12 @@ void port_abandon(struct port_login *login, struct port_request *request, port_u
 {
 	struct port_pending *pending = request->pending;
 	ASSERT(pending != NULL);
-	port_cancel(request);
 	struct cleanup *cleanup = pending->deferral == NULL ? cleanup_new(login) : NULL;
-	if (cleanup == NULL)
+	if (cleanup == NULL) {
+		port_cancel(request);
 		return;
+	}
+	request->pending = NULL;
 	cleanup->undo = undo;
 	cleanup->request = (struct port_request){ .pending = pending, .on_reply = on_cleaned_up };
 	pending->request = &cleanup->request;
@@ -612,6 +693,9 @@ void port_free(struct port *port)
 		return;
 	rt_list_each (&port->cleanups, link, next)
 		cleanup_free(rt_list_entry(link, struct cleanup, link));
+	while (!rt_list_empty(&port->waiting)) /* P5 */
+		lane_lose(rt_list_entry(port->waiting.next, struct lane, waiting),
+			ZK_CONNECTION_LOSS);
 	ASSERT(port->client_count == 0);
 	event_del(&port->tick);
 	event_del(&port->poll);

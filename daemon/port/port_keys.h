@@ -96,7 +96,7 @@ typedef void port_undo_fn(
 /* Instead of port_cancel, for a write whose reply is awaited: if it succeeds, `undo` gets the reply and
  * may send a cleanup. It is limited like one. */
 void port_abandon(struct port_login *login, struct port_request *request, port_undo_fn *undo);
-/* Drops the reply, if one is awaited. The request may still take effect. */
+/* Drops the reply, if one is awaited. The shard is told to skip the request, which may still take effect. */
 void port_cancel(struct port_request *request);
 
 /* ---- Watches ---- */

@@ -20,6 +20,8 @@ if with_etcd
     depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 300)
   test('keyspace-access', debian_python, args: files('test_keyspace_access.py'), env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'], timeout: 300)
+  test('keyspace-costs', debian_python, args: files('test_keyspace_costs.py'), env: tool_env,
+    depends: pandod_exe, suite: ['fast', 'proc'], timeout: 600)
   test('etcd-port', debian_python, args: files('test_etcd_port.py'), env: {'PANDO_PANDOD': pandod_exe.full_path()},
     depends: pandod_exe, suite: ['fast', 'proc', 'threads'], timeout: 600)
 endif
