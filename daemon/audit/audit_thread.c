@@ -66,11 +66,12 @@ static struct audit_time time_now(void)
 
 static void wait_until(struct audit_thread *a, pthread_cond_t *condition, int64_t until_ms)
 {
-	struct timespec until = { .tv_sec = until_ms / 1000, .tv_nsec = until_ms % 1000 * 1000000 };
-	if (until_ms == INT64_MAX)
+	if (until_ms == INT64_MAX) {
 		pthread_cond_wait(condition, &a->mutex);
-	else
-		(void)pthread_cond_timedwait(condition, &a->mutex, &until);
+		return;
+	}
+	struct timespec until = run_cond_deadline(until_ms);
+	(void)pthread_cond_timedwait(condition, &a->mutex, &until);
 }
 
 static bool is_stuck(const struct audit_thread *a)

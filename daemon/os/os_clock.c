@@ -9,6 +9,6 @@ static int64_t clock_us(clockid_t which)
 	return (int64_t)ts.tv_sec * 1000000 + ts.tv_nsec / 1000;
 }
 
-int64_t run_now_us(void) { return clock_us(CLOCK_MONOTONIC); }
-int64_t run_now_ms(void) { return clock_us(CLOCK_MONOTONIC) / 1000; }
+int64_t run_now_us(void) { return clock_us(CLOCK_BOOTTIME); }
+int64_t run_now_ms(void) { return clock_us(CLOCK_BOOTTIME) / 1000; }
 int64_t run_wall_ms(void) { return clock_us(CLOCK_REALTIME) / 1000; }

@@ -89,7 +89,7 @@ struct run_letter *mail_wait(struct run_mail *m, int64_t until_ms)
 		if (until_ms == INT64_MAX) {
 			pthread_cond_wait(&m->arrived, &m->mutex);
 		} else {
-			struct timespec ts = { until_ms / 1000, until_ms % 1000 * 1000000 };
+			struct timespec ts = run_cond_deadline(until_ms);
 			if (pthread_cond_timedwait(&m->arrived, &m->mutex, &ts) != 0)
 				break;
 		}

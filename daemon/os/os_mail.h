@@ -39,7 +39,7 @@ void mail_poke(struct run_mail *m);
 
 /* All letters, oldest first, or NULL. Does not wait. */
 struct run_letter *mail_take(struct run_mail *m);
-/* Waits for a letter, a poke, or the time (CLOCK_MONOTONIC milliseconds; INT64_MAX for ever); then as mail_take. */
+/* Waits for a letter, a poke, or the time (of run_now_ms; INT64_MAX for ever); then as mail_take. */
 struct run_letter *mail_wait(struct run_mail *m, int64_t until_ms);
 
 /* From any thread. True when the reader sleeps with nothing to read: all that is that thread's is then the caller's,

@@ -237,7 +237,7 @@ static void hand_over(struct run *r)
 		return;
 	int64_t until_ms =
 		run_now_ms() + HAND_OVER_ELECTIONS * atomic_load(&r->standing.election_ms);
-	struct timespec until = { .tv_sec = until_ms / 1000, .tv_nsec = until_ms % 1000 * 1000000 };
+	struct timespec until = run_cond_deadline(until_ms);
 	mail_put(&r->core_mail, letter_of(CORE_HAND_OVER));
 	pthread_mutex_lock(&r->standing.mutex);
 	while ((r->standing.status.role == NODE_LEADER ||

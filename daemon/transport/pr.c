@@ -11,9 +11,9 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/random.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "daemon/os/os_clock.h"
 #include "daemon/transport/tr.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_crc32c.h"
@@ -25,13 +25,6 @@
 #define GREETING_MAX 64 /* strangers that have not said yet who they are; the oldest has to go */
 #define TELL_AGAIN_MS 600000
 #define TELL_MS 60000 /* for as many lines as are remembered */
-
-static int64_t clock_ms(void)
-{
-	struct timespec ts;
-	clock_gettime(CLOCK_MONOTONIC, &ts);
-	return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
-}
 
 struct peer *pr_find(const struct pr *p, uint32_t id)
 {
@@ -103,7 +96,7 @@ int pr_new(const struct pr_config *config, struct pr **ret, struct rt_err *ret_e
 	rt_list_init(&p->accepted);
 	rt_list_init(&p->ended);
 	atomic_init(&p->wake_state, PR_AWAKE);
-	uint64_t seed = (uint64_t)clock_ms() << 8 ^ config->server_id;
+	uint64_t seed = (uint64_t)run_now_ms() << 8 ^ config->server_id;
 	ssize_t n = getrandom(&seed, sizeof seed, GRND_NONBLOCK);
 	(void)n; /* for jitter, the clock will do */
 	rt_rand_seed(&p->rand, seed);
@@ -363,7 +356,7 @@ void pr_sleep(struct pr *p, int64_t until_ms)
 {
 	int timeout = -1;
 	if (until_ms != INT64_MAX) {
-		int64_t left = until_ms - clock_ms();
+		int64_t left = until_ms - run_now_ms();
 		timeout = left <= 0 ? 0 : left < INT32_MAX ? (int)left : INT32_MAX;
 	}
 	int awake = PR_AWAKE;
@@ -375,7 +368,7 @@ void pr_sleep(struct pr *p, int64_t until_ms)
 
 void pr_work(struct pr *p)
 {
-	p->now_ms = clock_ms();
+	p->now_ms = run_now_ms();
 	for (int i = 0; i < p->event_count; i++)
 		handle(p, &p->events[i]);
 	p->event_count = 0;

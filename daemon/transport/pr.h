@@ -129,7 +129,7 @@ struct pr_shared {
 void pr_send_shared(struct pr *p, uint32_t to, struct rt_slice head, const struct pr_shared *body);
 void pr_flush(struct pr *p);
 
-/* Waits for something to happen, at most until then (CLOCK_MONOTONIC milliseconds; INT64_MAX: for ever), and handles
+/* Waits for something to happen, at most until then (a time of run_now_ms; INT64_MAX: for ever), and handles
  * what there is. May come back without anything that the caller sees. */
 void pr_wait(struct pr *p, int64_t until_ms);
 /* The same in parts, for who lets other threads send meanwhile: pr_sleep, until pr_due_ms at the latest, then pr_work.

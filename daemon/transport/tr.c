@@ -23,9 +23,9 @@
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/ioctl.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "daemon/os/os_clock.h"
 #include "daemon/tls/tls_handshaker.h"
 #include "daemon/tls/tls_identity.h"
 #include "schema/errors_gen.h"
@@ -97,13 +97,6 @@ struct tr_loop {
 	struct event alarm; /* for srv_wake_at_ms */
 	struct sending sendings[FLUSH_CONNS];
 };
-
-static int64_t now_ms(void)
-{
-	struct timespec ts;
-	clock_gettime(CLOCK_MONOTONIC, &ts);
-	return (int64_t)ts.tv_sec * 1000 + ts.tv_nsec / 1000000;
-}
 
 static void begin(struct tr_loop *l)
 {
@@ -213,7 +206,7 @@ static void linger(struct tr_conn *c)
 		return;
 	}
 	want_write(c, false);
-	c->deadline_ms = now_ms() + LINGER_MS;
+	c->deadline_ms = run_now_ms() + LINGER_MS;
 	rt_list_remove(&c->readable);
 	rt_list_remove(&c->link);
 	rt_list_append(&l->lingering, &c->link);
@@ -253,7 +246,7 @@ static void conn_sent(const struct sending *w)
 	/* one that is to be closed and does not read its last replies is not waited for without an end */
 	if (srv_finished(c->srv) && !c->finishing) {
 		c->finishing = true;
-		c->deadline_ms = now_ms() + c->loop->options.close_timeout_ms;
+		c->deadline_ms = run_now_ms() + c->loop->options.close_timeout_ms;
 	}
 	want_write(c, out.len > 0);
 	want_read(c, srv_reading(c->srv));
@@ -282,7 +275,7 @@ static size_t take_dirty(struct tr_loop *l)
 
 static void set_alarm(struct tr_loop *l, int64_t at_ms)
 {
-	int64_t ms = at_ms - now_ms();
+	int64_t ms = at_ms - run_now_ms();
 	ms = ms > 0 ? ms : 0;
 	event_add(&l->alarm, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
 }
@@ -398,7 +391,7 @@ void tr_adopt(struct tr_loop *l, int fd, const struct srv_peer *peer)
 {
 	begin(l);
 	int64_t deadline_ms = l->options.handshake_timeout_ms > 0
-				      ? now_ms() + l->options.handshake_timeout_ms
+				      ? run_now_ms() + l->options.handshake_timeout_ms
 				      : INT64_MAX;
 	if (!peer->secure && !l->options.port_unification) {
 		conn_open(l, fd, NULL, peer, deadline_ms);
@@ -474,7 +467,7 @@ static void on_sweep(evutil_socket_t fd, short what, void *arg)
 {
 	struct tr_loop *l = arg;
 	begin(l);
-	int64_t now = now_ms();
+	int64_t now = run_now_ms();
 	rt_list_each (&l->lingering, link, next) {
 		struct tr_conn *c = rt_list_entry(link, struct tr_conn, link);
 		if (c->deadline_ms <= now)

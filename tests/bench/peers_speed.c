@@ -70,7 +70,7 @@ static void on_received(void *arg, uint32_t from, struct rt_slice message)
 	struct side *s = arg;
 	int64_t sent = (int64_t)rt_load64(message.p);
 	if (s->id == 1) {
-		int64_t now = clock_ns(CLOCK_MONOTONIC);
+		int64_t now = clock_ns(CLOCK_BOOTTIME);
 		if (sample_count < SAMPLES)
 			samples_ns[sample_count++] = (uint32_t)(now - sent);
 		sent = now;
@@ -86,10 +86,10 @@ static void *side_main(void *arg)
 		pr_wait(s->pr, INT64_MAX);
 	atomic_fetch_add(&ready, 1);
 	while (atomic_load(&ready) < 2)
-		pr_wait(s->pr, clock_ns(CLOCK_MONOTONIC) / 1000000 + 1);
+		pr_wait(s->pr, clock_ns(CLOCK_BOOTTIME) / 1000000 + 1);
 	if (s->id == 1)
 		for (uint32_t i = 0; i < window; i++) {
-			rt_store64(s->message, (uint64_t)clock_ns(CLOCK_MONOTONIC));
+			rt_store64(s->message, (uint64_t)clock_ns(CLOCK_BOOTTIME));
 			pr_send(s->pr, s->other, rt_slice_of(s->message, bytes));
 		}
 	int64_t begun = clock_ns(CLOCK_THREAD_CPUTIME_ID);
@@ -183,12 +183,12 @@ static void bare(void)
 	pthread_t thread;
 	pthread_create(&thread, NULL, bare_main, &other);
 	uint8_t *p = rt_calloc(1, bytes);
-	int64_t begun = clock_ns(CLOCK_MONOTONIC), cpu = clock_ns(CLOCK_PROCESS_CPUTIME_ID), now = begun;
+	int64_t begun = clock_ns(CLOCK_BOOTTIME), cpu = clock_ns(CLOCK_PROCESS_CPUTIME_ID), now = begun;
 	while (now - begun < seconds * 1000000000 && sample_count < SAMPLES) {
 		int64_t sent = now;
 		(void)!send(mine, p, bytes, MSG_NOSIGNAL);
 		take(mine, p, bytes);
-		now = clock_ns(CLOCK_MONOTONIC);
+		now = clock_ns(CLOCK_BOOTTIME);
 		samples_ns[sample_count++] = (uint32_t)(now - sent);
 	}
 	print(now - begun, (clock_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu) / 1000);
@@ -225,12 +225,12 @@ int main(int argc, char **argv)
 	knows(&sides[0], &sides[1]);
 	knows(&sides[1], &sides[0]);
 	pthread_t threads[2];
-	int64_t begun = clock_ns(CLOCK_MONOTONIC);
+	int64_t begun = clock_ns(CLOCK_BOOTTIME);
 	for (int i = 0; i < 2; i++)
 		pthread_create(&threads[i], NULL, side_main, &sides[i]);
 	struct timespec rest = { seconds, 0 };
 	nanosleep(&rest, NULL);
-	int64_t took = clock_ns(CLOCK_MONOTONIC) - begun;
+	int64_t took = clock_ns(CLOCK_BOOTTIME) - begun;
 	atomic_store(&over, true);
 	for (int i = 0; i < 2; i++)
 		pr_wake(sides[i].pr);

@@ -1,5 +1,5 @@
-/* An LD_PRELOAD module that shifts the wall clock, and only that, by the number of seconds in the file that
- * PANDO_CLOCK_SHIFT names: one int64_t, which a test may overwrite at any time. */
+/* An LD_PRELOAD module that shifts CLOCK_REALTIME and CLOCK_BOOTTIME by the seconds in the file that PANDO_CLOCK_SHIFT
+ * names: one int64_t for each, which a test may overwrite at any time. */
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -16,7 +16,7 @@ __attribute__((constructor)) static void map_shift(void)
 {
 	const char *path = getenv("PANDO_CLOCK_SHIFT");
 	int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-	void *mapped = fd >= 0 ? mmap(NULL, sizeof *shift_s, PROT_READ, MAP_SHARED, fd, 0)
+	void *mapped = fd >= 0 ? mmap(NULL, 2 * sizeof *shift_s, PROT_READ, MAP_SHARED, fd, 0)
 			       : MAP_FAILED;
 	if (mapped == MAP_FAILED)
 		abort();
@@ -30,7 +30,7 @@ __attribute__((visibility("default"))) int clock_gettime(clockid_t id, struct ti
 	if (real_clock_gettime == NULL) /* a library's constructor may run before ours */
 		*(void **)&real_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
 	int rc = real_clock_gettime(id, ret);
-	if (rc == 0 && id == CLOCK_REALTIME && shift_s != NULL)
-		ret->tv_sec += atomic_load(shift_s);
+	if (rc == 0 && (id == CLOCK_REALTIME || id == CLOCK_BOOTTIME) && shift_s != NULL)
+		ret->tv_sec += atomic_load(&shift_s[id == CLOCK_BOOTTIME]);
 	return rc;
 }

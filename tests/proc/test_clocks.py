@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Wall clocks that are wrong, jump, or differ between members."""
+"""Wall clocks that are wrong, jump, or differ between members, and hosts that are suspended."""
 
 import os
 import struct
@@ -13,6 +13,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
 
 import pandotest  # noqa: E402
+import zkwire  # noqa: E402
 from command import TOOL  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 from pandotest import wait_until  # noqa: E402
@@ -37,7 +38,11 @@ class Shifted(Ensemble):
         return preloaded(os.environ["PANDO_SHIFTED_CLOCK"], PANDO_CLOCK_SHIFT=self.clocks[number].name)
 
     def shift(self, server, seconds):
-        os.pwrite(self.clocks[server.number].fileno(), struct.pack("=q", seconds), 0)
+        os.pwrite(self.clocks[server.number].fileno(), struct.pack("=qq", seconds, 0), 0)
+
+    def suspend(self, server, seconds):
+        """What a process sees of a suspend, by clock_gettime(2): only CLOCK_MONOTONIC has stood still."""
+        os.pwrite(self.clocks[server.number].fileno(), struct.pack("=qq", seconds, seconds), 0)
 
     def at_level_3(self):
         wait_until(lambda: self.wait_whole().metric("zk_pando_entry_level") >= 3, "feature version 3")
@@ -134,6 +139,26 @@ def skew(t):
         wait_until(lambda: "no more clock skew" in leader.stderr(), "the all-clear")
 
 
+def suspended(t):
+    with Shifted(t) as e:
+        sleeper = e.others(e.wait_whole())[0]
+        client = sleeper.client(timeout=600000)
+        for server in e.others(sleeper):
+            server.kill9()
+        client.must("exists", "/")
+        e.suspend(sleeper, 3600)
+        try:
+            client.must("exists", "/")
+            t.ok(False, "a client is answered whose session may have expired during the suspend")
+        except (OSError, zkwire.Closed):
+            pass
+        for server in e.others(sleeper):
+            server.start()
+        e.make_lead(sleeper)
+        sweep(sleeper)
+        t.eq(sleeper.terminate(), 0, "its timers go on working")
+
+
 def main():
     options, server_class = pandotest.arguments(__doc__)
     if server_class.real:
@@ -142,6 +167,7 @@ def main():
     runner.run("TTLs ignore jumps of the wall clock, and Stats follow them", jumps)
     runner.run("an ensemble whose timestamps are stuck in the future recovers with the upgrade", poisoned)
     runner.run("skew between members is reported", skew)
+    runner.run("the time of a suspend counts as time without a leader", suspended)
     runner.finish()
 
 

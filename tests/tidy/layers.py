@@ -56,7 +56,8 @@ LAYERS = {
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/data/data.h", "daemon/os/", "daemon/store/", DISK],
         ANY_SYSTEM,
     ),
-    "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/tls/", "daemon/server/srv.h"], ANY_SYSTEM),
+    "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/os/os_clock.h", "daemon/tls/", "daemon/server/srv.h"],
+                          ANY_SYSTEM),
     "daemon/admin/": (
         FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
                  "daemon/audit/audit_stats.h", "daemon/history/history_stats.h",
