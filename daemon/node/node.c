@@ -471,8 +471,6 @@ static void step_start(struct node *n, const struct node_event *ev)
 {
 	ASSERT(n->raft == NULL);
 	n->knows_ms = ev->now_ms;
-	if (n->first_members != NULL)
-		n->left_ms = ev->now_ms;
 	/* an empty log may begin anywhere */
 	if (n->last_term == 0 && n->tail_count == 0)
 		n->applied = ev->index;
@@ -504,6 +502,7 @@ static void note_arrival(struct node *n)
 {
 	if (n->arrived || !n->now.has_leader)
 		return;
+	sessions_admitted(n);
 	if (n->arrival_index == 0)
 		n->arrival_index = n->now.leader_committed;
 	n->arrived = n->leads ||
@@ -605,7 +604,6 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		step_connected(n, ev->peer);
 		break;
 	case NODE_LOST:
-		sessions_lost(n, ev->peer);
 		raft_disconnected(n->raft, ev->peer);
 		break;
 	case NODE_FETCHED:

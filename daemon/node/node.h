@@ -106,7 +106,7 @@ enum node_event_kind {
 	NODE_BARRIER, /* shard waits until all is applied that anybody was told by now: node_next_passed */
 	NODE_RECEIVED, /* message, from the server `peer` */
 	NODE_CONNECTED, /* what is sent to `peer` from now on arrives; what was sent before may not have */
-	NODE_LOST, /* the connection to `peer` broke, and its process is gone, or was for a moment */
+	NODE_LOST, /* the connection to `peer` broke, and a new one was refused: its process may have exited */
 	NODE_FETCHED, /* entries, count: raft_fetched for `peer` */
 	NODE_PIECE, /* piece of the state for another server: raft_piece; its members are filled in here */
 	NODE_TAKEN,     /* the piece was kept: transfer, and offset in number */

@@ -139,6 +139,12 @@ void clock_ask_later(struct node_clock *c, struct clock_session *s, int64_t at_m
 	rt_heap_put(&c->queue, &s->due, at_ms - c->stalled_ms);
 }
 
+void clock_postpone(struct node_clock *c, struct clock_session *s, int64_t until_ms)
+{
+	if (s->due.key + c->stalled_ms < until_ms)
+		clock_ask_later(c, s, until_ms);
+}
+
 int64_t clock_next_ms(const struct node_clock *c)
 {
 	const struct clock_session *s = earliest(c);

@@ -22,6 +22,7 @@ struct clock_session {
 	int32_t timeout_ms;
 	uint32_t server_id; /* that took the handshake, or CLOCK_ANY_SERVER */
 	uint32_t shard;   /* that has its connection, or FEED_NO_SHARD */
+	int64_t handshake_ms;   /* when the latest one was applied here; 0 if it came with a state */
 	int64_t moved_until_ms; /* until then, an earlier server's promise to the client may hold */
 	int64_t heard_ms; /* newest word of a shard of this server; 0 for none since the attach */
 	int64_t alive_ms; /* the newest word of any member, or when this server began to lead */
@@ -73,6 +74,8 @@ struct clock_session *clock_pop_due(struct node_clock *c, int64_t now_ms);
 bool clock_heard(struct node_clock *c, struct clock_session *s, int64_t heard_ms, int64_t now_ms);
 /* It was heard of, though long ago, and is not to be expired: the question is asked again at that time. */
 void clock_ask_later(struct node_clock *c, struct clock_session *s, int64_t at_ms);
+/* Moves a queued session's deadline to that time, unless it is later already. */
+void clock_postpone(struct node_clock *c, struct clock_session *s, int64_t until_ms);
 /* When the next deadline is; INT64_MAX for never. */
 int64_t clock_next_ms(const struct node_clock *c);
 

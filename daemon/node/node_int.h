@@ -96,8 +96,8 @@ void sessions_lead(struct node *n);
 void sessions_handshake(struct node *n, const struct change_session *x, int64_t now_ms);
 /* Time has passed: what is due, when this server leads. */
 void sessions_tick(struct node *n);
-/* That member's process is gone, or was for a moment. */
-void sessions_lost(struct node *n, uint32_t member);
+/* This process has a leader, or is one, and has not caught up since its start. */
+void sessions_admitted(struct node *n);
 /* Proposes the expiry of the session's present generation. Only while raft_accepts. */
 void sessions_expire(struct node *n, const struct clock_session *s);
 void sessions_touched(struct node *n, const struct node_touch *touches, size_t count);
@@ -510,8 +510,9 @@ struct node {
 	struct rt_blob *first_members; /* config.members */
 	uint32_t members
 		[NODE_MEMBERS_MAX]; /* the others, by the newest entry that names them; rising */
-	int64_t lost_ms[NODE_MEMBERS_MAX]; /* by the same places: see sessions_lost */
-	int64_t left_ms; /* when somebody last was a member no more, as far as is known */
+	int64_t left_ms; /* when a process last ceased to be a member, as far as is known */
+	uint64_t admitted_term; /* see sessions_admitted */
+	int64_t admitted_ms;
 	uint32_t member_count;
 	uint64_t members_index; /* of that entry */
 	uint64_t voters;        /* by place among them */

@@ -80,7 +80,6 @@ void members_learn(struct node *n)
 		if (!list_has(&l, n->members[i]))
 			n->left_ms = n->now_ms;
 	n->member_count = 0;
-	memset(n->lost_ms, 0, sizeof n->lost_ms);
 	n->members_index = n->now.members_index;
 	n->members_changed = true;
 	if (!list_read(n, &l))

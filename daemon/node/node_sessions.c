@@ -15,7 +15,10 @@
  *     handshake may be one that the client gave up long ago, while a server that is cut off still answers it
  * S6  a session that the super user has terminated keeps its client's promise too. That client never came to the new
  *     generation, so whatever a member has heard of any generation counts, and every member is asked. The question
- *     proves that the termination is committed: a member that has not applied it yet acts on it all the same */
+ *     proves that the termination is committed: a member that has not applied it yet acts on it all the same
+ * S7  no process is ever known to be dead. A firewall or a proxy refuses connections as a closed port does, and a
+ *     server may have taken the id of one that runs on. A leader talks to one process for each id, so that predecessor
+ *     has had no contact since its successor was admitted, and S4 bounds what it has promised */
 #include "daemon/node/node_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -125,12 +128,12 @@ static int64_t answers_until_ms(int64_t heard_ms, int32_t timeout_ms)
 	return heard_ms + timeout_ms / 3 + 1;
 }
 
-/* The same of a member whose process may be known to be gone. */
-static int64_t promised_ms(
-	const struct node *n, uint32_t member, int64_t heard_ms, int32_t timeout_ms)
+/* The same for one session. Its handshake counts as contact there, and may be newer than all that Raft has heard. */
+static int64_t promised_ms(const struct clock_session *s, uint32_t member, int64_t heard_ms)
 {
-	int64_t until_ms = answers_until_ms(heard_ms, timeout_ms), lost_ms = n->lost_ms[member];
-	return lost_ms > heard_ms && lost_ms < until_ms ? lost_ms : until_ms;
+	bool may_have_taken_it = s->server_id == member || s->server_id == CLOCK_ANY_SERVER;
+	return answers_until_ms(
+		may_have_taken_it && s->handshake_ms > heard_ms ? s->handshake_ms : heard_ms, s->timeout_ms);
 }
 
 void sessions_handshake(struct node *n, const struct change_session *x, int64_t now_ms)
@@ -147,6 +150,7 @@ void sessions_handshake(struct node *n, const struct change_session *x, int64_t 
 	struct clock_session *s =
 		clock_set(&n->clock, x->id, x->generation, x->timeout_ms, x->origin.shard, now_ms);
 	s->server_id = x->server_id;
+	s->handshake_ms = now_ms;
 	if (moved)
 		s->moved_until_ms = answers_until_ms(now_ms, x->timeout_ms) + x->timeout_ms;
 }
@@ -169,16 +173,15 @@ static uint64_t open_questions(const struct node *n, const struct clock_session 
 	for (uint32_t i = 0; i < n->member_count; i++)
 		if ((!located || n->members[i] == s->server_id) && !(s->silent >> i & 1) &&
 			raft_peer_status(n->raft, n->members[i], &p) &&
-			n->now_ms - promised_ms(n, i, p.heard_ms, s->timeout_ms) <= s->timeout_ms)
+			n->now_ms - promised_ms(s, n->members[i], p.heard_ms) <= s->timeout_ms)
 			open |= UINT64_C(1) << i;
 	return open;
 }
 
-void sessions_lost(struct node *n, uint32_t member)
+/* Whether a process that cannot be asked may have the client: a former member, or this server's predecessor (S7). */
+static bool may_be_out_of_reach(const struct node *n, const struct clock_session *s)
 {
-	uint32_t i = members_place(n, member);
-	if (i < n->member_count)
-		n->lost_ms[i] = n->now_ms;
+	return !is_located(n, s) || (s->server_id == n->config.server_id && s->heard_ms == 0);
 }
 
 /* Sessions that are due together are asked about together. */
@@ -229,6 +232,15 @@ static void send_questions(struct node *n, struct questions *q)
 	rt_free(q);
 }
 
+/* Once for each term: an earlier one's leader may have been deposed long before, without knowing. */
+void sessions_admitted(struct node *n)
+{
+	if (n->first_members == NULL || n->admitted_term == n->now.term)
+		return;
+	n->admitted_term = n->now.term;
+	n->admitted_ms = n->left_ms = n->now_ms; /* S7 */
+}
+
 void sessions_lead(struct node *n)
 {
 	clock_begin(&n->clock, n->now_ms);
@@ -251,11 +263,10 @@ void sessions_tick(struct node *n)
 	struct clock_session *s;
 	while ((s = clock_pop_due(&n->clock, n->now_ms)) != NULL) {
 		uint64_t open = s->shard == FEED_NO_SHARD ? open_questions(n, s) : 0;
-		/* whoever left the ensemble cannot be asked any more */
 		int64_t left_ms = answers_until_ms(n->left_ms, s->timeout_ms) + s->timeout_ms;
 		if (s->shard != FEED_NO_SHARD)
 			ask_shard(n, s, s->generation);
-		else if (open == 0 && !is_located(n, s) && n->now_ms <= left_ms)
+		else if (open == 0 && may_be_out_of_reach(n, s) && n->now_ms <= left_ms)
 			clock_ask_later(&n->clock, s, left_ms);
 		else if (open == 0)
 			sessions_expire(n, s); /* S1 */
@@ -267,7 +278,9 @@ void sessions_tick(struct node *n)
 
 /* ---- answers ---- */
 
-static void tell_leader(struct node *n, const struct peer_touch *touches, int32_t count)
+/* of_own_clients: this process has taken their handshakes, so its predecessor does not matter. */
+static void tell_leader(
+	struct node *n, const struct peer_touch *touches, int32_t count, bool of_own_clients)
 {
 	while (n->now.has_leader && !n->leads && count > 0) {
 		int32_t some = count < SESSIONS_MAX ? count : SESSIONS_MAX;
@@ -278,6 +291,11 @@ static void tell_leader(struct node *n, const struct peer_touch *touches, int32_
 		for (int32_t i = 0; i < some; i++)
 			peer_touch_encode(&w, &touches[i]);
 		ASSERT(!w.full);
+		if (!of_own_clients) {
+			w = letter_more(n, PEER_TOUCHED_MORE_BYTES);
+			peer_touched_more_encode(
+				&w, &(struct peer_touched_more){ n->now_ms - n->admitted_ms });
+		}
 		touches += some;
 		count -= some;
 	}
@@ -316,7 +334,7 @@ void sessions_touched(struct node *n, const struct node_touch *touches, size_t c
 			.silent = t->silent,
 			.ago_ms = s->heard_ms != 0 ? n->now_ms - s->heard_ms : -1 };
 	}
-	tell_leader(n, told, told_count);
+	tell_leader(n, told, told_count, true);
 	rt_free(told);
 	sessions_tick(n);
 }
@@ -347,7 +365,7 @@ void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt
 				.generation = q.generation,
 				.ago_ms = n->now_ms - heard_ms };
 	}
-	tell_leader(n, answers, count);
+	tell_leader(n, answers, count, false);
 	rt_free(answers);
 }
 
@@ -358,6 +376,8 @@ void sessions_receive_touched(struct node *n, const struct peer_header *h, struc
 	if (peer_touched_decode(r, &m) != 0 || h->term != n->now.term || !n->leads ||
 		place == n->member_count)
 		return;
+	struct peer_touched_more more = { 0 };
+	bool has_predecessor = peer_touched_more_decode(r, &more) == 0 && more.admitted_ago_ms >= 0;
 	uint64_t bit = UINT64_C(1) << place;
 	struct rt_reader each = rt_reader_of_vec(m.sessions);
 	for (int32_t i = 0; i < m.sessions.count; i++) {
@@ -371,6 +391,9 @@ void sessions_receive_touched(struct node *n, const struct peer_header *h, struc
 		bool queued = s->due.at != 0;
 		if (t.ago_ms >= 0 && queued)
 			clock_heard(&n->clock, s, n->now_ms - t.ago_ms, n->now_ms);
+		if (has_predecessor && queued) /* S7 */
+			clock_postpone(&n->clock, s,
+				answers_until_ms(n->now_ms - more.admitted_ago_ms, s->timeout_ms) + s->timeout_ms);
 		if (!t.here || t.silent)
 			s->silent |= bit;
 	}

@@ -51,8 +51,8 @@ struct pr_hooks {
 		struct rt_err *ret_err);
 	/* The way to a server is open. */
 	void (*connected)(void *arg, uint32_t to);
-	/* It broke. refused: and the one attempt that was made at once to connect again was refused or reset, so its
-	 * process is gone. That is told once for each broken connection; the hook may then be called twice. */
+	/* It broke. refused: and the one attempt that was made at once to connect again was refused or reset, as by a
+	 * closed port or a firewall. That is told once for each broken connection; the hook may be called twice. */
 	void (*lost)(void *arg, uint32_t to, bool refused);
 	/* A message, valid during the call. `from` is who said hello on that connection; what the message says of its
 	 * sender is the driver's to compare. */

@@ -1,7 +1,7 @@
 /* The ways to the other servers: attempts, and what is sent.
  *
  * D1  a peer has a connection exactly in PEER_DIALS and PEER_OPEN
- * D2  `connected` and `lost` alternate, but that a second `lost` may say that the process is gone */
+ * D2  `connected` and `lost` alternate, but that a second `lost` may report a refusal */
 #include "daemon/transport/pr_int.h"
 
 #include <errno.h>

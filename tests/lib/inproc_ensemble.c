@@ -22,7 +22,7 @@ static void on_send(void *arg, uint32_t to, struct rt_slice bytes)
 	struct ensemble *e = from->ensemble;
 	if ((from->old || e->servers[to].old) && is_new_message(bytes.p))
 		return;
-	if (e->servers[to].deaf)
+	if (e->servers[to].deaf || from->mute)
 		return;
 	if (e->servers[to].lagging && bytes.p[0] == PEER_MESSAGE_APPEND)
 		bytes.len = PEER_HEADER_BYTES + PEER_APPEND_BYTES;

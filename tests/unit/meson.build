@@ -117,6 +117,7 @@ foreach name, deps : {
   'test_server_ensemble': [node_dep, server_dep],
   'test_readiness': [node_dep, server_dep],
   'test_terminate': [node_dep, server_dep],
+  'test_promises': [node_dep, server_dep],
   'test_server_random': [node_dep, server_dep],
   'test_access': [node_dep, server_dep],
   'test_tenants': [node_dep, server_dep],

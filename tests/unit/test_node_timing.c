@@ -207,6 +207,11 @@ START_TEST(test_silent_member_does_not_prolong_sessions_of_others)
 	int64_t session_id = open_after_election(SELF);
 	if (_i == 1)
 		attach(session_id, SELF);
+	/* its connection ends here, so it is no client of an earlier process */
+	struct node_touch last = {
+		.session_id = session_id, .generation = 1 + (uint32_t)_i, .heard_ms = now_ms
+	};
+	step((struct node_event){ .kind = NODE_TOUCHES, .touches = &last, .touch_count = 1 });
 	ck_assert_int_eq(session_lifetime_ms(), TIMEOUT + 10);
 }
 END_TEST
