@@ -322,6 +322,7 @@ static void step_received(struct node *n, const struct node_event *ev)
 	struct peer_header h;
 	if (peer_header_decode(&r, &h) != 0 || h.from != ev->peer)
 		return;
+	links_heard(n, h.from, h.kind, r);
 	if (h.kind < PEER_MESSAGE_FORWARD) {
 		if (n->leads && h.term == n->now.term && members_defer_resync(n, &h, r))
 			return;
@@ -546,6 +547,7 @@ static void step_tick(struct node *n)
 {
 	time_tick(n);
 	probe_tick(n);
+	links_tick(n);
 	sessions_tick(n);
 	leases_tick(n);
 	grace_tick(n);
@@ -562,6 +564,7 @@ static void step_connected(struct node *n, uint32_t peer)
 {
 	memory_tell(n, peer);
 	probe_connected(n, peer);
+	links_connected(n, peer);
 	digest_soon(n);
 	if (peer == n->forward.leader)
 		forward_again(n);
@@ -592,6 +595,7 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		step_received(n, ev);
 		break;
 	case NODE_RECEIVING:
+		links_heard(n, ev->peer, 0, (struct rt_reader){ 0 });
 		raft_receiving(n->raft, ev->peer);
 		break;
 	case NODE_CLAIMED:
@@ -694,9 +698,12 @@ void node_effects(struct node *n, struct node_effects *ret)
 		.wants = raft.wants,
 		.want_count = raft.want_count,
 		.take = raft.take,
+		.redials = n->links.redials,
+		.redial_count = n->links.redial_count,
 		.members_changed = n->members_changed,
 		.save_members = n->files.save && members_settled(n) && !n->leaves };
 	n->members_changed = false;
+	n->links.redial_count = 0;
 	n->files.save = n->files.save && !ret->save_members;
 	n->collected = true;
 }
@@ -704,6 +711,8 @@ void node_effects(struct node *n, struct node_effects *ret)
 int64_t node_wake_at_ms(const struct node *n)
 {
 	int64_t due_ms = n->wake_at_ms < n->raft_wake_ms ? n->wake_at_ms : n->raft_wake_ms;
+	if (links_wake_at_ms(n) < due_ms)
+		due_ms = links_wake_at_ms(n);
 	if (grace_wake_at_ms(n) < due_ms)
 		due_ms = grace_wake_at_ms(n);
 	if (readiness_wake_at_ms(n) < due_ms)

@@ -157,6 +157,13 @@ struct node_ask {
 	int64_t session_id;
 };
 
+/* The connection to a peer carries nothing. If it is still open, it is to be closed and dialled again. */
+struct node_redial {
+	uint32_t peer;
+	bool both_ways;  /* close the one from that peer too */
+	bool has_worked; /* the peer had answered on it, so this is news */
+};
+
 struct node_effects {
 	/* To the log, in this order, and then a sync; NODE_DURABLE with the write's number is the answer. */
 	uint64_t write; /* 0: nothing */
@@ -178,6 +185,8 @@ struct node_effects {
 	/* A piece of the state from another server, or NULL: NODE_TAKEN is the answer; for the last one,
 	 * node_install or NODE_NOT_TAKEN. */
 	const struct raft_piece *take;
+	const struct node_redial *redials;
+	size_t redial_count;
 	bool members_changed; /* see node_member_at */
 	bool save_members;    /* they are committed, and dynamicConfigFile should name them */
 };

@@ -357,6 +357,10 @@ void admit_tick(struct admit *a, int64_t now_ms)
 
 void admit_effects(struct admit *a, const struct node_effects *fx, int64_t now_ms)
 {
+	const struct admit_hooks *hooks = &a->config.hooks;
+	for (size_t i = 0; i < fx->redial_count; i++)
+		if (hooks->connected(hooks->arg, fx->redials[i].peer))
+			hooks->redial(hooks->arg, &fx->redials[i]);
 	if (fx->members_changed)
 		update(a, now_ms);
 	for (size_t i = 0; i < fx->message_count; i++)

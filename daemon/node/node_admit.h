@@ -41,6 +41,8 @@ struct admit_hooks {
 	void (*restart)(void *arg);
 	/* Steps the node, with the time filled in. */
 	void (*step)(void *arg, const struct node_event *ev);
+	/* Of a connection that is open. */
+	void (*redial)(void *arg, const struct node_redial *what);
 };
 
 struct admit_config {
@@ -130,7 +132,7 @@ const char *admit_waits_for(const struct admit *a);
 /* The node has been stepped with this NODE_START; it has to outlive the admit. */
 void admit_start(
 	struct admit *a, const struct node *node, const struct node_event *start, int64_t now_ms);
-/* Before the effects' messages are sent: follows changes of members, and the first vote. */
+/* Before the effects' messages are sent: redials, and follows changes of members and the first vote. */
 void admit_effects(struct admit *a, const struct node_effects *fx, int64_t now_ms);
 /* Now and then: ends the connections to those that are members no more, and brings the hello up to
  * date. A server whose founding nobody completes restarts: it has promised nothing, and only

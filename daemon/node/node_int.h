@@ -7,6 +7,7 @@
  *     node_clock.c      the deadlines
  *     node_time.c       timestamps of entries, and steps of the wall clock
  *     node_probe.c      round trips to the other members, and their clock skew
+ *     node_links.c      peer connections that carry nothing
  *     node_claims.c     whether another ensemble has this server as a member
  *     node_digest.c     whether the others' states are the same
  *     node_memory.c     whether the tree fits every member's memory
@@ -456,6 +457,7 @@ int64_t time_wake_at_ms(const struct node *n);
 /* ---- node_probe.c ---- */
 
 #define PROBE_SAMPLES 3u
+#define PROBE_LOST_MS 5000 /* without a reply, the next probe follows after this and a round trip */
 
 struct node_probes {
 	struct probe_peer {
@@ -465,6 +467,7 @@ struct node_probes {
 		int64_t round_trip_ms; /* the shortest of those */
 		int64_t skew_ms;       /* see node_member */
 		int64_t sent_ms, answered_ms, due_ms;
+		int64_t heard_ms; /* when any bytes last came from it */
 		uint32_t pad_bytes; /* for the next probe */
 		bool padded;        /* the latest one was */
 		int64_t padded_ms;  /* its round trip, plus 1; 0 if unknown */
@@ -477,6 +480,8 @@ struct node_probes {
 void probe_tick(struct node *n);
 /* A probe sent before may have been lost. */
 void probe_connected(struct node *n, uint32_t server_id);
+/* Bytes have come from that server, which the next probe will tell it. */
+void probe_heard(struct node *n, uint32_t server_id);
 void probe_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
 void probe_receive_reply(struct node *n, const struct peer_header *h, struct rt_reader *r);
 /* Fills in the measurements of the member that *ret names. */
@@ -487,6 +492,35 @@ void probe_pad(struct node *n, uint32_t place, uint32_t bytes);
 int64_t probe_round_trip_ms(const struct node *n, uint32_t place, bool padded);
 /* See session_floor_ms in node_status. */
 int64_t probe_session_floor_ms(const struct node *n);
+
+/* ---- node_links.c ---- */
+
+#define LINKS_MAX (2 * NODE_MEMBERS_MAX) /* members, and admission's guests */
+
+struct node_links {
+	/* The connections that this server has dialled. One that has ended stays until it is found silent. */
+	struct node_link {
+		uint32_t peer;
+		int64_t heard_ms;    /* when any bytes last came from the peer */
+		int64_t answered_ms; /* when they last showed that it hears this server */
+		bool has_worked;
+		/* Since that answer: */
+		bool peer_is_deaf;
+		uint32_t old_probes; /* without a probe_more */
+	} v[LINKS_MAX];
+	uint32_t count;
+	int64_t tick_ms;
+	struct node_redial redials[LINKS_MAX]; /* for the next effects */
+	uint32_t redial_count;
+};
+
+/* A connection to that server has opened. */
+void links_connected(struct node *n, uint32_t peer);
+/* For every message; kind 0 for part of one. */
+void links_heard(struct node *n, uint32_t peer, uint8_t kind, struct rt_reader body);
+/* Gives up the connections that carry nothing. */
+void links_tick(struct node *n);
+int64_t links_wake_at_ms(const struct node *n);
 
 /* ---- node.c ---- */
 
@@ -542,6 +576,7 @@ struct node {
 	struct node_clock clock;
 	struct node_time time;
 	struct node_probes probes;
+	struct node_links links;
 	uint64_t applied;
 	uint32_t level;     /* of apply that new entries need; never falls */
 	uint64_t last_term; /* of the last entry applied, or what the state file says */

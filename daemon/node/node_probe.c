@@ -6,7 +6,7 @@
 #include "daemon/node/node_int.h"
 
 #define PROBE_EVERY_MS 1000
-#define PROBE_LOST_MS 5000
+#define DEAF_MS 3000 /* without a byte from a member */
 #define STALE_MS                                                                                   \
 	3000 /* on top of two round trips: a member that has not answered since does not count */
 #define WALL_LIMIT_MS (INT64_C(1) << 60)
@@ -79,8 +79,11 @@ static void update_raft(struct node *n)
 static void send_probe(struct node *n, struct probe_peer *p)
 {
 	ASSERT(p->server_id != n->config.server_id);
-	struct rt_writer w = letter_begin(n, p->server_id, PEER_MESSAGE_PROBE, PEER_PROBE_BYTES);
+	struct rt_writer w = letter_begin(
+		n, p->server_id, PEER_MESSAGE_PROBE, PEER_PROBE_BYTES + PEER_PROBE_MORE_BYTES);
 	peer_probe_encode(&w, &(struct peer_probe){ .clock = n->now_ms });
+	peer_probe_more_encode(
+		&w, &(struct peer_probe_more){ .deaf = n->now_ms - p->heard_ms >= DEAF_MS });
 	p->padded = p->pad_bytes > 0;
 	if (p->padded)
 		memset(letter_more(n, p->pad_bytes).p, 0, p->pad_bytes);
@@ -104,6 +107,13 @@ void probe_connected(struct node *n, uint32_t server_id)
 	struct probe_peer *p = find(&n->probes, server_id);
 	if (p != NULL)
 		p->due_ms = n->now_ms;
+}
+
+void probe_heard(struct node *n, uint32_t server_id)
+{
+	struct probe_peer *p = find(&n->probes, server_id);
+	if (p != NULL)
+		p->heard_ms = n->now_ms;
 }
 
 void probe_receive(struct node *n, const struct peer_header *h, struct rt_reader *r)

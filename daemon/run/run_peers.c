@@ -172,6 +172,16 @@ static void hello(void *arg, struct rt_slice bytes, bool again)
 
 static void hang_up(void *arg, uint32_t id) { pr_peer(((struct run *)arg)->pr, id, NULL); }
 
+static void redial(void *arg, const struct node_redial *what)
+{
+	if (what->has_worked)
+		say(RUN_CONF_WARN,
+			"server %u has stopped answering on an open connection; reconnecting (if it is running, "
+			"check the proxies and firewalls on the way)",
+			what->peer);
+	pr_redial(((struct run *)arg)->pr, what->peer, what->both_ways);
+}
+
 static bool connected(void *arg, uint32_t id) { return pr_connected(((struct run *)arg)->pr, id); }
 
 static bool answers(void *arg, uint32_t id)
@@ -266,7 +276,7 @@ int peers_begin(struct run *r, struct rt_err *ret_err)
 	if (r->pr == NULL)
 		return 0;
 	struct admit_hooks hooks = { r, hello, dial, hang_up, connected, answers, restart,
-		core_step };
+		core_step, redial };
 	start_admit(&r->data, &hooks, &r->admit);
 	return r->data.needs_ensemble ? meet(r, ret_err) : 0;
 }

@@ -188,6 +188,24 @@ void pr_hello(struct pr *p, struct rt_slice hello, bool again)
 		conn_end(rt_list_entry(link2, struct conn, link));
 }
 
+static void close_accepted(struct pr *p, uint32_t id)
+{
+	rt_list_each (&p->accepted, link, next) {
+		struct conn *c = rt_list_entry(link, struct conn, link);
+		if (c->state == CONN_OPEN && c->from == id)
+			conn_end(c);
+	}
+}
+
+void pr_redial(struct pr *p, uint32_t id, bool both_ways)
+{
+	ASSERT(pr_connected(p, id));
+	pr_find(p, id)->anew = true; /* P1 */
+	pr_due(p, 0);
+	if (both_ways)
+		close_accepted(p, id);
+}
+
 static void peer_end(struct pr *p, uint32_t id)
 {
 	struct peer *e = pr_find(p, id);
@@ -197,11 +215,7 @@ static void peer_end(struct pr *p, uint32_t id)
 			conn_end(e->conn);
 		pr_due(p, 0);
 	}
-	rt_list_each (&p->accepted, link, next) {
-		struct conn *c = rt_list_entry(link, struct conn, link);
-		if (c->state == CONN_OPEN && c->from == id)
-			conn_end(c);
-	}
+	close_accepted(p, id);
 }
 
 void pr_peer(struct pr *p, uint32_t id, const char *address)

@@ -19,7 +19,7 @@
  * others (by a thread of its own); only the attempt right after a break goes where the connection went. Attempts begin
  * 50 ms after each other at first, then up to 1 s, with jitter; at once when that server has just connected to this
  * one. A machine that went away without a word is noticed after 2 s when there was something to send, else after 3;
- * once it is back, within 1 s.
+ * once it is back, within 1 s. Behind a proxy it is not: see pr_redial.
  *
  * With TLS the frames are the same, inside it. Handshakes run on two other threads, one for each direction, so that
  * callers cannot delay this server's own attempts. No hook hears a hello before its sender is authenticated.
@@ -107,6 +107,9 @@ void pr_hello(struct pr *p, struct rt_slice hello, bool again);
  * tried in turn: its hello says who it is. NULL: none any more, connections from it are closed as well, and no hook
  * tells of it. The same address again changes nothing. */
 void pr_peer(struct pr *p, uint32_t id, const char *address);
+
+/* Gives up the open connection to that server, and dials again. both_ways: closes the one from it too. */
+void pr_redial(struct pr *p, uint32_t id, bool both_ways);
 
 /* For slow networks: waits at least this long for a connection to open, and for what was sent to be acknowledged.
  * Applies to open connections too. It never shortens connect_ms, or the times above. */

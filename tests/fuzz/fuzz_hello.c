@@ -37,6 +37,8 @@ static void on_hello(void *arg, struct rt_slice bytes, bool again)
 static void on_dial(void *arg, uint32_t id, struct rt_slice line) { ASSERT(id != SELF); }
 static void on_hang_up(void *arg, uint32_t id) {}
 static bool is_connected(void *arg, uint32_t id) { return ((struct server *)arg)->connected; }
+static void on_redial(void *arg, const struct node_redial *what) {}
+
 static void on_restart(void *arg) {}
 
 static void step_node(void *arg, const struct node_event *event)
@@ -116,7 +118,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 		.life = 2,
 		.line_count = 1 + (rt_get_u8(&input) + LINES_MAX - 1) % LINES_MAX,
 		.hooks = { &s, on_hello, on_dial, on_hang_up, is_connected, is_connected,
-			on_restart, step_node } };
+			on_restart, step_node, on_redial } };
 	for (uint32_t i = 0; i < config.line_count; i++)
 		config.lines[i] = (struct admit_line){ config.line_count == 1 ? SELF : i + 1, true,
 			rt_slice_str("host:2888:3888") };

@@ -57,11 +57,13 @@ class Delayer:
         self.chunks = []  # that were delivered
         self.most_bytes_in_flight = 0  # of chunks
         self.sockets = []
+        self.forgotten = set()
         self.listener = socket.create_server(("127.0.0.2", port))
         threading.Thread(target=self._accept, daemon=True).start()
 
     def close(self):
-        self.listener.shutdown(socket.SHUT_RDWR)
+        with contextlib.suppress(OSError):  # closed already
+            self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
 
     def break_connections(self):
@@ -69,6 +71,10 @@ class Delayer:
         while self.sockets:
             with contextlib.suppress(OSError):
                 self.sockets.pop().shutdown(socket.SHUT_RDWR)
+
+    def forget_connections(self):
+        """They stay open, and pass on neither bytes nor their end. New ones work."""
+        self.forgotten.update(self.sockets)
 
     def _accept(self):
         while True:
@@ -128,6 +134,7 @@ class Delayer:
                 wire.put((free + delay, part))
                 if not rest:
                     break
+        wire.put(None)
         receiver.join()
 
     def _deliver(self, wire, target, ends):
@@ -136,6 +143,8 @@ class Delayer:
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             for due, data in iter(wire.get, None):
                 time.sleep(max(0, due - time.monotonic()))
+                if target in self.forgotten:
+                    continue
                 if not data:
                     target.shutdown(socket.SHUT_RDWR)
                     return

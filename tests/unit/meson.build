@@ -97,6 +97,7 @@ foreach name, deps : {
   'test_node_digest': [node_dep],
   'test_node_ensemble': [node_dep],
   'test_node_grace': [node_dep],
+  'test_node_links': [node_dep],
   'test_server_grace': [node_dep, server_dep],
   'test_client_lease': [client_core_dep],
   'test_client_grace': [client_core_dep],
