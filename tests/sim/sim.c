@@ -181,7 +181,7 @@ static void sim_free(struct sim *sim)
 {
 	for (uint32_t i = 0; i < sim->plan.clients; i++)
 		client_done(&sim->clients[i]);
-	for (uint32_t id = 1; id <= sim->plan.servers; id++)
+	for (uint32_t id = SIM_REPLACED; id <= sim->plan.servers; id++)
 		server_done(&sim->servers[id]);
 	while (sim->queue.count > 0) {
 		struct sim_event *event = (struct sim_event *)(void *)sim->queue.v[0];
@@ -199,7 +199,7 @@ static void sim_free(struct sim *sim)
 struct totals {
 	uint64_t installs, damages, unharmed, broken, changes, locks, crashes, cuts, grace_expired;
 	uint64_t nodes_expired, grants, items, barriers, updates;
-	uint64_t chunks, stranded, handovers;
+	uint64_t chunks, stranded, handovers, redials, replaced;
 	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
 	uint64_t policies, forbidden, terminated;
 	uint64_t key_replies, key_events, key_compacted, leases_expired;
@@ -239,6 +239,8 @@ static void add(struct totals *t, const struct sim *sim)
 	t->updates += sim->check.updates;
 	t->grace_expired += sim->check.grace_expired;
 	t->crashes += sim->check.crashes;
+	t->redials += sim->check.redials;
+	t->replaced += sim->check.replaced;
 	t->cuts += sim->check.cuts;
 	t->stalls += sim->check.stalls;
 	t->second_trees += sim->check.second_trees;
@@ -335,6 +337,8 @@ static void tell(const struct totals *t)
 		{ t->crashes, "crashes" },
 		{ t->cuts, "times a cut network" },
 		{ (uint64_t)__builtin_popcountll(t->masks), "of the 64 ways to cut three servers" },
+		{ t->redials, "stalled connections redialled" },
+		{ t->replaced, "members replaced while they ran" },
 		{ t->strays, "messages astray" },
 		{ t->terms, "terms with a leader" },
 		{ t->entries, "entries" },

@@ -42,6 +42,7 @@
 #include "tests/sim/sim_tap.h"
 
 #define SIM_SERVERS 7u /* numbered from 1 on */
+#define SIM_REPLACED 0u /* see server_replace */
 #define SIM_CLIENTS 50u
 #define SIM_PATHS 8u         /* registers that clients share: /k0 ... */
 #define SIM_FENCED "/fenced" /* only the lock's holder writes there: its fencing number */
@@ -164,6 +165,9 @@ void server_start(struct sim_server *s);
  * it had not synced. */
 enum sim_end { SIM_STOPPED = 1, SIM_KILLED, SIM_POWER };
 void server_crash(struct sim_server *s, enum sim_end how);
+/* An empty machine, not yet started, takes the id of a server that is up. The old process reaches no member any more,
+ * and goes on serving the clients that it has, as servers[SIM_REPLACED]. */
+void server_replace(struct sim_server *s);
 /* The newest members that the leader has: a mask; 0 without a leader. */
 uint32_t server_members(struct sim *sim);
 /* Its configuration names every server that there has been so far. */
@@ -203,6 +207,8 @@ void data_start(struct sim_server *s);
 void data_end(struct sim_server *s, enum sim_end how);
 void data_close(struct sim_server *s);
 void data_power_fails(struct sim_server *s);
+/* s->data has come from another struct. Its disk does nothing any more. */
+void data_adopt(struct sim_server *s);
 
 /* For other parts of the process, before they call daemon/data. */
 struct data *data_enter(struct sim_server *s);
@@ -259,8 +265,11 @@ struct sim_link {
 	uint32_t from, to;
 	bool blocked;    /* nothing gets from here to there */
 	int64_t calm_us; /* since when that is so */
+	bool rejects;    /* a firewall says so, with resets */
+	int64_t stalled_until_us; /* see net_stall */
 	bool wanted;     /* by the server that sends */
 	bool open;
+	int64_t opened_us;
 	uint64_t epoch;        /* of the connection */
 	int64_t last_us;       /* when the newest message arrives */
 	struct sim_event dial; /* or, when it is open, its end */
@@ -295,11 +304,16 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message);
 struct admit_hooks net_hooks(struct sim_server *s);
 /* The process is gone. */
 void net_server_down(struct sim_server *s);
-/* Directed: a mask of receivers for each sender. */
-void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1]);
+/* Directed: a mask of receivers for each sender. Packets vanish, or are rejected. */
+void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1], bool rejects);
+/* The present connection stays open and carries nothing until then, not even the news of its other end's death. With
+ * INT64_MAX only its sender can end that, also after the repair. A new one works. */
+void net_stall(struct sim *sim, uint32_t from, uint32_t to, int64_t until_us);
 void net_break(struct sim *sim, uint32_t from, uint32_t to);
 /* How long the link is busy with so many bytes. */
 int64_t net_carry_us(const struct sim *sim, const struct sim_link *l, int64_t bytes);
+/* Whether a server that is up still uses a stalled connection. */
+bool net_has_stall(const struct sim *sim);
 /* When all links will have sent what is queued now. */
 int64_t net_drained_us(const struct sim *sim);
 
@@ -309,6 +323,8 @@ void net_client_close(struct sim_conn *conn);
 /* As a proxy may do: behind the client's next bytes the server sees an end. The client sees none, and gets the last
  * replies so much later. */
 void net_close_server_side(struct sim_conn *conn, int64_t lag_us);
+/* What is sent from now on is held up for so long, in each direction. */
+void net_stall_client(struct sim_conn *conn, int64_t requests_us, int64_t replies_us);
 /* Nothing gets through any more. */
 void net_silence(struct sim_conn *conn);
 /* Takes what a server's clients are sent. */
@@ -421,6 +437,8 @@ int64_t holder_session(const struct sim_client *c);
 /* Of any kind of client: whether it was told that it has the lock, and how long it has been promised that session. */
 bool holder_has_lock(const struct sim_client *c);
 int64_t holder_session_left_ms(struct sim_client *c, int64_t session_id);
+/* Whether a program must have been told by now of whatever it has lost with that session. */
+bool holder_must_know(const struct sim_client *c, int64_t session_id);
 
 /* ---- sim_check.c ---- */
 
@@ -495,7 +513,7 @@ struct sim_check {
 	uint64_t unharmed, broken; /* disks */
 	uint64_t nodes_expired, grace_expired, terminated;
 	uint64_t stalls, joins, rollouts, second_trees, stranded, handovers;
-	uint64_t crashes, cuts, strays;
+	uint64_t crashes, cuts, strays, redials, replaced;
 	uint64_t chunks, member_lists; /* of snapshots; that any server has taken up */
 	uint64_t folded, dropped; /* changes, by the histories' queues */
 	uint64_t thinned; /* segments */
@@ -657,7 +675,7 @@ struct sim_plan {
 	bool healed;       /* it is over */
 	int64_t faults_us; /* how long things go wrong */
 	int64_t pause_us;  /* between two faults, at most */
-	uint32_t weights[24];
+	uint32_t weights[32];
 	uint32_t weight_all;
 	int64_t delay_us; /* between servers, at most, mostly */
 	int64_t disk_us;  /* of a sync, at most, mostly */

@@ -141,8 +141,12 @@ static void session_ends(struct sim *sim, struct check_session *x, int64_t zxid)
 		return;
 	for (uint32_t i = 0; i < sim->plan.clients; i++) {
 		if (user_believes(&sim->clients[i], x->id) ||
-			holder_session_left_ms(&sim->clients[i], x->id) > check_clocks_ms(x->timeout_ms))
+			holder_session_left_ms(&sim->clients[i], x->id) > 0)
 			sim_fail(sim, "session %llx ends, and client %u still believes in it",
+				(unsigned long long)x->id, i);
+		const struct sim_client *c = &sim->clients[i];
+		if (holder_has_lock(c) && holder_session(c) == x->id && holder_must_know(c, x->id))
+			sim_fail(sim, "session %llx ends before client %u is told that its lock is lost",
 				(unsigned long long)x->id, i);
 	}
 	if (e->kind != DISK_ENTRY_KIND_SESSION_EXPIRE)

@@ -403,6 +403,12 @@ static void halt_disk(struct sim_data *d, uint64_t after_ops)
 	d->disk.fail_all = d->disk.halts = true;
 }
 
+void data_adopt(struct sim_server *s)
+{
+	s->data->s = s;
+	halt_disk(s->data, 0);
+}
+
 void data_close(struct sim_server *s)
 {
 	struct sim_data *d = enter(s);

@@ -31,6 +31,10 @@ enum fault {
 	FAULT_BROKEN,
 	FAULT_FULL,
 	FAULT_HOLDER, /* of the lock: it is killed, or its connection is closed on one side */
+	FAULT_ISOLATE, /* a server is cut off together with its clients */
+	FAULT_REPLACE, /* the same, and an empty one takes its id */
+	FAULT_STALL,   /* connections between servers stay open and carry nothing */
+	FAULT_CLIENT_STALL,
 	FAULTS
 };
 
@@ -44,7 +48,7 @@ struct rt_slice plan_member(char line[64], uint32_t id, bool observes)
 static void draw_faults(struct sim *sim)
 {
 	static const uint32_t most[FAULTS] = { 8, 6, 3, 6, 4, 6, 6, 8, 4, 4, 3, 10, 10, 4, 4, 4, 2,
-		3, 3, 3, 8 };
+		3, 3, 3, 8, 6, 6, 3, 6 };
 	struct rt_rand *r = &sim->faults;
 	struct sim_plan *p = &sim->plan;
 	p->faults_us = 10 * SECOND + sim_draw(r, 50 * SECOND);
@@ -163,7 +167,7 @@ static void cut_off(struct sim *sim, uint32_t side)
 	uint32_t blocked[SIM_SERVERS + 1] = { 0 };
 	for (uint32_t a = 1; a <= sim->plan.servers; a++)
 		blocked[a] = (side >> a & 1) ? ~side : side;
-	net_cut(sim, blocked);
+	net_cut(sim, blocked, sim_draw(&sim->faults, 2));
 }
 
 static void cut(struct sim *sim, bool split)
@@ -182,7 +186,7 @@ static void cut(struct sim *sim, bool split)
 	if (split)
 		cut_off(sim, (uint32_t)sim_draw(r, 1 << (SIM_SERVERS + 1)));
 	else
-		net_cut(sim, blocked);
+		net_cut(sim, blocked, sim_draw(r, 4) == 0);
 	for (uint32_t a = 1; a <= sim->plan.servers; a++)
 		for (uint32_t b = 1; b <= sim->plan.servers; b++)
 			if (sim->links[a][b].blocked)
@@ -192,7 +196,7 @@ static void cut(struct sim *sim, bool split)
 static void mend(struct sim *sim)
 {
 	static const uint32_t nothing[SIM_SERVERS + 1];
-	net_cut(sim, nothing);
+	net_cut(sim, nothing, false);
 	for (uint32_t i = 0; i < sim->plan.clients; i++)
 		sim->clients[i].unreachable = 0;
 	sim_say(sim, "the network is whole");
@@ -261,11 +265,16 @@ static void start_later(struct sim *sim, struct sim_server *s, int64_t after_us)
 		sim_after(sim, &s->relapse, after_us + sim_draw(&sim->faults, 300 * MS));
 }
 
-/* A disk loses some of its log, or all that it has. Only what an ensemble must survive: one at a time, and never one
- * of two. */
+/* Only what an ensemble must survive: one at a time, and never one of two. */
+static bool may_lose_data(const struct sim *sim)
+{
+	return sim->voters_min >= 3 && !anybody_mends(sim) && sim->check.applied != 0;
+}
+
+/* A disk loses some of its log, or all that it has. */
 static void damage(struct sim *sim, struct sim_server *s)
 {
-	if (sim->voters_min < 3 || anybody_mends(sim) || sim->check.applied == 0)
+	if (!may_lose_data(sim))
 		return;
 	timeline_fault(sim, s->id, "damage");
 	if (sim->ops.careless && sim_draw(&sim->faults, 3) != 0) {
@@ -302,6 +311,65 @@ void plan_committed(struct sim *sim)
 	sim_at(sim, &sim->power, sim->now_us);
 }
 
+/* A program works with what it holds, and only libpando speaks. After a write that hangs, no ping would be answered. */
+static void keep_busy(struct sim_client *c)
+{
+	if ((c->holder != NULL || c->user != NULL) && c->asleep_us < c->sim->now_us)
+		sim_after(c->sim, &c->act, c->timeout_ms * MS * 3 / 2);
+}
+
+/* Its clients keep their connections, and can make no new ones. */
+static void confine_clients(struct sim *sim, const struct sim_server *s)
+{
+	for (uint32_t i = 0; i < sim->plan.clients; i++)
+		if (sim->clients[i].conn != NULL && sim->clients[i].conn->server == s) {
+			sim->clients[i].unreachable = UINT32_MAX;
+			keep_busy(&sim->clients[i]);
+		}
+}
+
+static void replace(struct sim *sim, struct sim_server *s)
+{
+	if (!may_lose_data(sim) || !s->up || s->missed != NULL || s->paused_until_us > sim->now_us)
+		return;
+	timeline_fault(sim, s->id, "replaced");
+	confine_clients(sim, s);
+	server_replace(s);
+	sim_after(sim, &s->start, sim_draw(&sim->faults, 500 * MS));
+}
+
+/* All connections, or those from or to one server, or some. */
+static void stall(struct sim *sim)
+{
+	struct rt_rand *r = &sim->faults;
+	uint32_t senders = draw_servers(sim);
+	uint32_t receivers = draw_servers(sim);
+	int64_t until_us = sim_draw(r, 2) ? INT64_MAX : sim->now_us + sim_draw(r, 5 * SECOND);
+	timeline_fault(sim, 0, "links stall");
+	for (uint32_t a = 1; a <= sim->plan.servers; a++)
+		for (uint32_t b = 1; b <= sim->plan.servers; b++)
+			if (senders >> a & receivers >> b & 1)
+				net_stall(sim, a, b, until_us);
+}
+
+/* Of the lock's holder, if there is one. What reaches it late must not pass for news of its session. */
+static void stall_client(struct sim *sim, struct sim_client *c)
+{
+	struct rt_rand *r = &sim->faults;
+	for (uint32_t i = 0; i < sim->plan.clients; i++)
+		if (holder_has_lock(&sim->clients[i]) && sim_draw(r, 4) != 0)
+			c = &sim->clients[i];
+	if (c->conn == NULL)
+		return;
+	int64_t timeout_us = c->timeout_ms * MS;
+	int64_t requests_us = sim_draw(r, 3) != 0 ? sim_draw(r, 3 * timeout_us) : 0;
+	int64_t replies_us = requests_us == 0 || sim_draw(r, 2) ? sim_draw(r, timeout_us) : 0;
+	sim_say(sim, "client %u's requests stall for %lld ms, and its replies for %lld", c->id,
+		(long long)(requests_us / MS), (long long)(replies_us / MS));
+	net_stall_client(c->conn, requests_us, replies_us);
+	keep_busy(c);
+}
+
 static void net_fault(
 	struct sim *sim, struct sim_server *s, struct sim_server *leader, enum fault fault)
 {
@@ -311,6 +379,14 @@ static void net_fault(
 	} else if (fault == FAULT_STUN && leader != NULL) {
 		cut_off(sim, 1u << leader->id);
 		sim_after(sim, &leader->stun, sim_draw(r, 200 * MS));
+	} else if (fault == FAULT_ISOLATE) {
+		sim_say(sim, "server %u is cut off with its clients", s->id);
+		cut_off(sim, 1u << s->id);
+		confine_clients(sim, s);
+	} else if (fault == FAULT_REPLACE) {
+		replace(sim, s);
+	} else if (fault == FAULT_STALL) {
+		stall(sim);
 	} else if (fault == FAULT_MEND) {
 		mend(sim);
 	} else if (fault == FAULT_BREAK) {
@@ -338,6 +414,8 @@ static void client_fault(struct sim *sim, struct sim_client *c, enum fault fault
 		client_begin(c);
 	} else if (fault == FAULT_CLIENT_PAUSES) {
 		client_pause(c, some_us);
+	} else if (fault == FAULT_CLIENT_STALL) {
+		stall_client(sim, c);
 	} else {
 		c->unreachable = (uint32_t)sim_draw(&sim->faults, 1 << (SIM_SERVERS + 1));
 		if (c->conn != NULL && (c->unreachable >> c->conn->server->id & 1))
@@ -358,6 +436,7 @@ static void show(struct sim *sim, const struct sim_server *s, enum fault fault)
 		[FAULT_BROKEN] = "disk fails" };
 	static const char *const of_client[FAULTS] = { [FAULT_CLIENT_DIES] = "client dies",
 		[FAULT_CLIENT_PAUSES] = "client pauses",
+		[FAULT_CLIENT_STALL] = "client stalls",
 		[FAULT_CLIENT_CUT] = "client cut off" };
 	if (of_server[fault] != NULL)
 		timeline_fault(sim, s->id, of_server[fault]);
@@ -365,17 +444,21 @@ static void show(struct sim *sim, const struct sim_server *s, enum fault fault)
 		timeline_fault(sim, 0, of_client[fault]);
 }
 
+/* Often the leader. It may not have come yet. */
+static struct sim_server *draw_victim(struct sim *sim)
+{
+	struct sim_server *s = &sim->servers[1 + sim_draw(&sim->faults, sim->plan.servers)];
+	if (sim_draw(&sim->faults, 3) == 0 && server_leader(sim) != NULL)
+		return server_leader(sim);
+	return s->p != NULL ? s : &sim->servers[1];
+}
+
 static void act(struct sim *sim, enum fault fault)
 {
 	struct rt_rand *r = &sim->faults;
-	struct sim_server *s = &sim->servers[1 + sim_draw(r, sim->plan.servers)];
-	struct sim_server *l = server_leader(sim);
+	struct sim_server *s = draw_victim(sim);
 	struct sim_client *c = &sim->clients[sim_draw(r, sim->plan.clients)];
 	int64_t some_us = sim_draw(r, sim_draw(r, 2) ? SECOND : 10 * SECOND);
-	if (sim_draw(r, 3) == 0 && l != NULL)
-		s = l;
-	if (s->p == NULL)
-		s = &sim->servers[1]; /* that one has not come yet */
 	if (s->p == NULL)
 		return;
 	show(sim, s, fault);
@@ -414,11 +497,15 @@ static void act(struct sim *sim, enum fault fault)
 	case FAULT_STUN:
 	case FAULT_MEND:
 	case FAULT_BREAK:
-		net_fault(sim, s, l, fault);
+	case FAULT_ISOLATE:
+	case FAULT_REPLACE:
+	case FAULT_STALL:
+		net_fault(sim, s, server_leader(sim), fault);
 		break;
 	case FAULT_CLIENT_DIES:
 	case FAULT_CLIENT_PAUSES:
 	case FAULT_CLIENT_CUT:
+	case FAULT_CLIENT_STALL:
 		client_fault(sim, c, fault, some_us);
 		break;
 	case FAULT_CLOCK:

@@ -1,8 +1,8 @@
 /* Programs that take turns with a lock, by libpando and its recipes as they ship:
  *
- *   - who is told that it has the lock, is alone with it: everybody else who had it has dropped it, or knows, by
- *     its own clock, that its session may be over
- *   - one with a grace period is told of the loss when that has run out, even if its connection seems well
+ *   - who is told that it has the lock, is alone with it: everybody else who had it has dropped it or has been
+ *     told of its loss. One that is paused cannot be told, but its own clock says that its session may be over
+ *   - a holder is told of the loss when pando_session_left has run out, even if its connection seems well
  *   - each holder's fencing number is above all earlier ones
  *   - a write that was made for a grant is refused once another has the lock, however late it is sent */
 #include "tests/sim/sim.h"
@@ -16,18 +16,26 @@
 struct holder {
 	struct pando *client;
 	struct pando_grant *lock;
+	struct pando_watch *chatter; /* its events keep coming when requests no longer get through */
 	bool has;
 	int64_t session_id, promised_ms; /* the most that pando_session_left has said of it */
 	bool needs_node; /* SIM_FENCED: its creation is yet to be sent, or was refused */
 	struct pando_multi *write; /* made while it had the lock, and not sent yet */
 };
 
+bool holder_must_know(const struct sim_client *c, int64_t session_id)
+{
+	return c->asleep_us < c->sim->now_us && !terminate_was_forced(c->sim, session_id);
+}
+
 static bool believes(struct sim_client *c)
 {
 	const struct holder *h = c->holder;
+	if (holder_has_lock(c) && holder_must_know(c, h->session_id))
+		return true;
 	loop_enter(c);
 	return h != NULL && h->has && !terminate_was_forced(c->sim, pando_session_id(h->client)) &&
-	       pando_session_left(h->client) > check_clocks_ms(c->timeout_ms);
+	       pando_session_left(h->client) > 0;
 }
 
 static void prepare_write(struct holder *h, int64_t fence)
@@ -51,6 +59,9 @@ static void on_node_made(struct pando *client, const struct pando_reply *reply, 
 	struct holder *h = arg;
 	h->needs_node = reply->result != PANDO_OK && reply->result != PANDO_NODE_EXISTS;
 }
+
+static void on_chatter(struct pando *client, const struct pando_event *event, void *arg) {}
+static void on_watching(struct pando *client, const struct pando_reply *reply, void *arg) {}
 
 static void make_node(struct holder *h)
 {
@@ -84,6 +95,10 @@ static void taken(struct sim_client *c)
 	c->answered++;
 	if (h->write == NULL)
 		prepare_write(h, fence);
+	if (h->chatter == NULL && c->id % 2 == 0) {
+		h->chatter = pando_watch_new(h->client, on_chatter, NULL);
+		(void)pando_watch_add_async(h->chatter, "/k0", true, PANDO_FOREVER, on_watching, NULL);
+	}
 }
 
 static void on_grant(struct pando_grant *lock, enum pando_grant_event event, void *arg)
@@ -116,8 +131,8 @@ static void process(struct sim_client *c)
 	int64_t promised_us = c->sim->now_us + pando_session_left(client) * MS;
 	if (x != NULL && promised_us > x->promised_us)
 		x->promised_us = promised_us;
-	if (h->has && pando_session_grace(client) > 0 && pando_session_left(client) == 0)
-		sim_fail(c->sim, "client %u is not told that its grace period has run out", c->id);
+	if (h->has && pando_session_left(client) == 0)
+		sim_fail(c->sim, "client %u is not told that its session's time has run out", c->id);
 	if (c->conn != NULL && c->tap.open) {
 		c->conn->session_id = c->tap.session_id;
 		c->conn->grace_ms = pando_session_grace(client);

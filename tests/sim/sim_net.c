@@ -4,7 +4,9 @@
  * A link has a bandwidth. Messages queue for it in order, and a queue that overflows ends the connection.
  *
  * A link that is blocked in one direction carries nothing that way, and after two seconds without an answer either
- * connection over it ends. A new one needs both directions.
+ * connection over it ends. A new one needs both directions. If the firewall rejects, they end at once and new ones are
+ * refused, as if the other process had exited. A connection that is stalled never ends by itself: a proxy's kernel
+ * keeps it alive.
  *
  * Raft needs less than a stream gives, and in some runs gets less: single messages of its are lost, overtaken, or come
  * twice. The node's own, such as writes on their way to the leader, are lost and doubled by connections that break. */
@@ -22,6 +24,7 @@
 #define SILENCE_US (2 * SECOND) /* after which a connection is given up */
 #define STRAY_US SECOND         /* so late at most comes a message that is out of its order */
 #define WIDE_BYTES_PER_S INT64_C(125000000)
+#define SOUND_US (10 * SECOND) /* after which a fault no longer excuses a redial */
 #define FRAME_BYTES 8
 #define QUEUE_BYTES (4 << 20)    /* the least that pandod allows */
 #define RECEIVING_US (80 * MS)   /* between two notices that a long message is arriving */
@@ -82,12 +85,19 @@ static void tell(struct sim *sim, uint32_t who, enum node_event_kind kind, uint3
 	server_look(s);
 }
 
+static bool is_stalled(const struct sim *sim, const struct sim_link *l)
+{
+	return l->stalled_until_us > sim->now_us;
+}
+
 /* Nothing tells the receiver: it hears no more. */
 static void link_end(struct sim *sim, struct sim_link *l)
 {
 	l->open = false;
 	l->epoch++;
-	l->last_us = l->busy_until_us = 0;
+	if (is_stalled(sim, l))
+		l->calm_us = sim->now_us;
+	l->last_us = l->busy_until_us = l->stalled_until_us = 0;
 	drop_stuck(l);
 	sim->trouble_us = sim->now_us > sim->trouble_us ? sim->now_us : sim->trouble_us;
 }
@@ -123,16 +133,17 @@ static void run_dial(struct sim *sim, struct sim_event *event)
 		plan_dial(sim, l, 50 * MS);
 		return;
 	}
-	if (blocked || (b->up && b->paused_until_us > sim->now_us)) {
+	bool rejected = l->rejects || back(sim, l)->rejects;
+	if (!rejected && (blocked || (b->up && b->paused_until_us > sim->now_us))) {
 		plan_dial(sim, l, 100 * MS + sim_draw(&sim->net, SECOND));
 		return;
 	}
-	if (!b->runs) {
+	if (rejected || !b->runs) {
 		/* the first attempt after a connection broke */
 		bool first = l->tries++ == 0;
 		plan_dial(sim, l, 50 * MS + sim_draw(&sim->net, l->tries < 5 ? 100 * MS : SECOND));
 		if (first) {
-			sim_say(sim, "%u finds %u gone", l->from, l->to);
+			sim_say(sim, "%u finds its connection to %u refused", l->from, l->to);
 			tell(sim, l->from, NODE_LOST, l->to);
 		}
 		return;
@@ -142,6 +153,7 @@ static void run_dial(struct sim *sim, struct sim_event *event)
 		return;
 	}
 	l->open = true;
+	l->opened_us = sim->now_us;
 	l->tries = 0;
 	sim->trouble_us = sim->now_us > sim->trouble_us ? sim->now_us : sim->trouble_us;
 	sim_trace(sim, 20, l->from * 8 + l->to);
@@ -171,6 +183,11 @@ static void run_flow(struct sim *sim, struct sim_event *event)
 	struct sim_link *l =
 		(struct sim_link *)(void *)((char *)event - offsetof(struct sim_link, flow));
 	struct sim_server *to = &sim->servers[l->to];
+	if (is_stalled(sim, l)) {
+		if (l->stalled_until_us != INT64_MAX)
+			sim_at(sim, event, l->stalled_until_us);
+		return;
+	}
 	if (!to->runs || l->blocked || server_sleeps(to, event))
 		return;
 	while (!rt_list_empty(&l->stuck)) {
@@ -192,7 +209,7 @@ static void run_message(struct sim *sim, struct sim_event *event)
 		return;
 	}
 	/* in order: also behind what came while the server slept */
-	if (l->blocked || !rt_list_empty(&l->stuck) || server_sleeps(to, &l->flow))
+	if (l->blocked || is_stalled(sim, l) || !rt_list_empty(&l->stuck) || server_sleeps(to, &l->flow))
 		rt_list_append(&l->stuck, &m->stuck);
 	else
 		deliver(sim, m);
@@ -225,6 +242,15 @@ int64_t net_carry_us(const struct sim *sim, const struct sim_link *l, int64_t by
 {
 	return bytes * SECOND /
 	       (touches(l, sim->plan.narrow) ? sim->plan.bytes_per_s : WIDE_BYTES_PER_S);
+}
+
+bool net_has_stall(const struct sim *sim)
+{
+	for (uint32_t a = 1; a <= sim->plan.servers; a++)
+		for (uint32_t b = 1; b <= sim->plan.servers; b++)
+			if (sim->servers[a].up && is_stalled(sim, &sim->links[a][b]))
+				return true;
+	return false;
 }
 
 int64_t net_drained_us(const struct sim *sim)
@@ -263,6 +289,11 @@ void net_send(struct sim_server *from, uint32_t to, struct rt_slice message)
 	if (is_new_message(message.p) &&
 		(runs_old_release(from) || runs_old_release(&sim->servers[to])))
 		return;
+	if (is_stalled(sim, l) && sim->trouble_us < sim->now_us)
+		sim->trouble_us = sim->now_us;
+	if (message.p[0] == PEER_MESSAGE_PROBE && runs_old_release(from) &&
+		message.len == PEER_HEADER_BYTES + PEER_PROBE_BYTES + PEER_PROBE_MORE_BYTES)
+		message.len -= PEER_PROBE_MORE_BYTES;
 	transfer_watch(sim, l, message); /* first, so that its own loss counts as a disturbance */
 	if (sim->plan.stray != 0 && message.p[0] < PEER_MESSAGE_FORWARD &&
 		sim_draw(&sim->net, sim->plan.stray) == 0) {
@@ -285,6 +316,26 @@ void net_break(struct sim *sim, uint32_t from, uint32_t to)
 	plan_dial(sim, l, delay_us(sim));
 }
 
+void net_stall(struct sim *sim, uint32_t from, uint32_t to, int64_t until_us)
+{
+	struct sim_link *l = &sim->links[from][to];
+	if (!l->open || l->stalled_until_us > until_us)
+		return;
+	sim_say(sim, "the connection from %u to %u stalls%s", from, to,
+		until_us == INT64_MAX ? " for good" : "");
+	l->stalled_until_us = until_us;
+	sim_after(sim, &l->flow, 0);
+}
+
+/* Its receiver closes a connection. */
+static void close_accepted(struct sim *sim, uint32_t from, uint32_t to)
+{
+	if (is_stalled(sim, &sim->links[from][to]))
+		net_stall(sim, from, to, INT64_MAX);
+	else
+		net_break(sim, from, to);
+}
+
 /* ---- what a server's admit wants ---- */
 
 static struct sim_link *link_to(void *server, uint32_t id)
@@ -301,7 +352,7 @@ static void hook_hello(void *arg, struct rt_slice hello, bool again)
 	rt_buf_slice(&s->hello, hello);
 	for (uint32_t id = 1; again && id <= s->sim->plan.servers; id++) {
 		net_break(s->sim, s->id, id);
-		net_break(s->sim, id, s->id);
+		close_accepted(s->sim, id, s->id);
 	}
 }
 
@@ -322,7 +373,30 @@ static void hook_hang_up(void *arg, uint32_t id)
 	struct sim_link *l = link_to(arg, id);
 	l->wanted = false;
 	link_end(sim, l);
-	net_break(sim, id, l->from);
+	close_accepted(sim, id, l->from);
+}
+
+/* A link that is merely slow, with both ends running, keeps its connections. */
+static bool is_sound(struct sim *sim, const struct sim_link *l)
+{
+	const struct sim_server *from = &sim->servers[l->from];
+	int64_t since_us = sim->now_us - SOUND_US;
+	return l->open && !l->blocked && l->stalled_until_us < since_us && l->calm_us < since_us &&
+	       l->opened_us < since_us && from->up && from->calm_us < since_us &&
+	       (from->memory.peers >> l->to & 1);
+}
+
+static void hook_redial(void *arg, const struct node_redial *what)
+{
+	struct sim *sim = ((struct sim_server *)arg)->sim;
+	struct sim_link *l = link_to(arg, what->peer);
+	if (is_sound(sim, l) && is_sound(sim, back(sim, l)))
+		sim_fail(sim, "server %u gives up a sound connection to %u", l->from, l->to);
+	sim_say(sim, "%u has no answer from %u, and redials", l->from, l->to);
+	sim->check.redials += is_stalled(sim, l);
+	net_break(sim, l->from, l->to);
+	if (what->both_ways)
+		close_accepted(sim, l->to, l->from);
 }
 
 static bool hook_connected(void *arg, uint32_t id) { return link_to(arg, id)->open; }
@@ -351,7 +425,7 @@ static void hook_step(void *arg, const struct node_event *ev)
 struct admit_hooks net_hooks(struct sim_server *s)
 {
 	return (struct admit_hooks){ s, hook_hello, hook_dial, hook_hang_up, hook_connected,
-		hook_answers, hook_restart, hook_step };
+		hook_answers, hook_restart, hook_step, hook_redial };
 }
 
 void net_server_down(struct sim_server *s)
@@ -363,14 +437,14 @@ void net_server_down(struct sim_server *s)
 		link_end(sim, &sim->links[s->id][id]);
 		sim->links[s->id][id].wanted = false;
 		sim_cancel(sim, &sim->links[s->id][id].dial);
-		if (sim->links[id][s->id].open)
-			net_break(sim, id, s->id);
+		close_accepted(sim, id, s->id);
 	}
 	net_flush(s);
 }
 
-void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1])
+void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1], bool rejects)
 {
+	int64_t end_us = rejects ? MS : SILENCE_US;
 	bool cuts = false;
 	uint64_t mask = 0;
 	for (uint32_t a = 1; a <= sim->plan.servers; a++)
@@ -378,6 +452,7 @@ void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1])
 			struct sim_link *l = &sim->links[a][b];
 			bool was = l->blocked;
 			l->blocked = a != b && (blocked[a] >> b & 1);
+			l->rejects = l->blocked && rejects;
 			mask = a != b ? mask << 1 | l->blocked : mask;
 			if (was == l->blocked)
 				continue;
@@ -388,9 +463,9 @@ void net_cut(struct sim *sim, const uint32_t blocked[SIM_SERVERS + 1])
 			cuts = cuts || l->blocked;
 			if (l->blocked) {
 				if (l->open)
-					sim_after(sim, &l->dial, SILENCE_US);
+					sim_after(sim, &l->dial, end_us);
 				if (back(sim, l)->open)
-					sim_after(sim, &back(sim, l)->dial, SILENCE_US);
+					sim_after(sim, &back(sim, l)->dial, end_us);
 				continue;
 			}
 			sim_after(sim, &l->flow, delay_us(sim));
@@ -519,6 +594,16 @@ static void ask_again(struct sim_conn *c)
 	};
 	c->refs++;
 	sim_after(c->server->sim, &x->event, SECOND);
+}
+
+void net_stall_client(struct sim_conn *c, int64_t requests_us, int64_t replies_us)
+{
+	int64_t now_us = c->server->sim->now_us;
+	if (c->up_us < now_us + requests_us)
+		c->up_us = now_us + requests_us;
+	/* 0 says that its handshake has not been answered */
+	if (c->down_us != 0 && c->down_us < now_us + replies_us)
+		c->down_us = now_us + replies_us;
 }
 
 void net_silence(struct sim_conn *c)

@@ -209,7 +209,8 @@ static bool could_call(const struct sim_server *holder, const struct sim_server 
 	int64_t since_us = sim->now_us - CALM_US;
 	return holder->up && holder->has_history && !server_is_foreign(holder) &&
 	       lists(holder, s->id) && holder->calm_us < since_us && !there->blocked &&
-	       !back->blocked && there->calm_us < since_us && back->calm_us < since_us;
+	       there->stalled_until_us < sim->now_us && !back->blocked &&
+	       there->calm_us < since_us && back->calm_us < since_us;
 }
 
 void operator_sees_founding(struct sim_server *s)

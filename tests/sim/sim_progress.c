@@ -83,10 +83,22 @@ static void await_leader(struct sim *sim, const char *otherwise)
 	}
 }
 
+/* Nobody repairs a stalled connection for the servers. */
+static void await_redials(struct sim *sim)
+{
+	int64_t end_us = sim->now_us + progress_allow_us(sim, PROGRESS_US, 20);
+	while (net_has_stall(sim)) {
+		if (sim->now_us > end_us)
+			sim_fail(sim, "a connection that carries nothing is never redialled");
+		sim_run_until(sim, sim->now_us + SECOND);
+	}
+}
+
 /* Repairs everything, and waits until the servers are one ensemble with a leader. */
 static void settle(struct sim *sim)
 {
 	plan_heal(sim);
+	await_redials(sim);
 	int64_t awake_us = net_drained_us(sim);
 	for (uint32_t id = 1; id <= sim->plan.servers; id++) {
 		const struct sim_server *s = &sim->servers[id];

@@ -6,18 +6,21 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/inproc_int.h"
+#include "tests/sim/sim_recorder.h"
 
 #define SLOW_STORE_US (4 * SECOND) /* so long at most takes a turn of the store worker */
 #define SWEEP_US (500 * MS)  /* a shard's loop wakes so often for nothing */
 
 static struct sim_server *server_of(struct sim *sim, const struct sim_event *event)
 {
-	for (uint32_t id = 1; id <= SIM_SERVERS; id++)
+	for (uint32_t id = SIM_REPLACED; id <= SIM_SERVERS; id++)
 		if ((const char *)event >= (const char *)&sim->servers[id] &&
 			(const char *)event < (const char *)(&sim->servers[id] + 1))
 			return &sim->servers[id];
 	UNREACHABLE("an event of no server");
 }
+
+static bool is_replaced(const struct sim_server *s) { return s == &s->sim->servers[SIM_REPLACED]; }
 
 struct inproc *server_now(struct sim_server *s)
 {
@@ -130,7 +133,7 @@ static void plan_workers(struct sim_server *s, const struct data_due *due)
 void server_look(struct sim_server *s)
 {
 	struct inproc *p = s->p;
-	if (!s->up)
+	if (!s->up || is_replaced(s)) /* only its shards run, when a client wakes them */
 		return;
 	struct node_status st = note_role(s);
 	bool released = data_end_turn(s, &st);
@@ -390,6 +393,31 @@ void server_name_all(struct sim_server *s)
 	data_configure(s, servers, 0);
 }
 
+static void machine_new(struct sim_server *s)
+{
+	struct sim *sim = s->sim;
+	s->p = inproc_new(&(struct inproc_config){ .shards = SIM_SHARDS,
+		.seed = rt_rand_u64(&sim->turns),
+		.random = true,
+		.server_id = s->id,
+		.timeout_min_ms = sim->plan.timeout_ms,
+		.writes_in_flight = sim->plan.writes_in_flight,
+		.writes_in_flight_all = sim->plan.writes_in_flight_all,
+		.history_bytes = sim->plan.history_bytes,
+		.renew_steps = sim->plan.renew_steps,
+		.key_steps = sim->plan.renew_steps,
+		.stopped = true,
+		.send = hook_send,
+		.logs = hook_logs,
+		.applies = hook_applies,
+		.applied = hook_applied,
+		.effects = hook_effects,
+		.arg = s });
+	s->p->damaged =
+		true; /* it does not count until it has an ensemble, and all of its log */
+	data_new(s);
+}
+
 void server_start(struct sim_server *s)
 {
 	struct sim *sim = s->sim;
@@ -398,26 +426,7 @@ void server_start(struct sim_server *s)
 	sim_cancel(sim, &s->start);
 	sim_say(sim, "server %u starts", s->id);
 	if (s->p == NULL) {
-		s->p = inproc_new(&(struct inproc_config){ .shards = SIM_SHARDS,
-			.seed = rt_rand_u64(&sim->turns),
-			.random = true,
-			.server_id = s->id,
-			.timeout_min_ms = sim->plan.timeout_ms,
-			.writes_in_flight = sim->plan.writes_in_flight,
-			.writes_in_flight_all = sim->plan.writes_in_flight_all,
-			.history_bytes = sim->plan.history_bytes,
-			.renew_steps = sim->plan.renew_steps,
-			.key_steps = sim->plan.renew_steps,
-			.stopped = true,
-			.send = hook_send,
-			.logs = hook_logs,
-			.applies = hook_applies,
-			.applied = hook_applied,
-			.effects = hook_effects,
-			.arg = s });
-		s->p->damaged =
-			true; /* it does not count until it has an ensemble, and all of its log */
-		data_new(s);
+		machine_new(s);
 		server_name_all(s);
 		bool old = sim->plan.old && s->id <= sim->plan.founders && sim_draw(&sim->turns, 2);
 		/* 2 is the level of the oldest release */
@@ -442,6 +451,24 @@ void server_start(struct sim_server *s)
 	sim_after(sim, &s->start, sim_draw(&sim->disk, SECOND));
 }
 
+/* No process has this server's id any more. */
+static void vacate(struct sim_server *s)
+{
+	struct sim *sim = s->sim;
+	s->up = s->runs = false;
+	timeline_mark(sim, s->id, SIM_DOWN, 0);
+	s->leads = 0;
+	net_server_down(s);
+	s->paused_until_us = 0;
+	run_missed(sim, &s->awake);
+	struct sim_event *own[] = { &s->awake, &s->core, &s->disk, &s->log, &s->store,
+		&s->store_due, &s->meet, &s->restart };
+	for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
+		sim_cancel(sim, own[i]);
+	for (uint32_t i = 0; i < SIM_SHARDS; i++)
+		sim_cancel(sim, &s->io[i]);
+}
+
 void server_crash(struct sim_server *s, enum sim_end how)
 {
 	struct sim *sim = s->sim;
@@ -457,18 +484,42 @@ void server_crash(struct sim_server *s, enum sim_end how)
 	data_close(s);
 	if (how == SIM_POWER)
 		data_power_fails(s);
-	s->up = s->runs = false;
-	timeline_mark(sim, s->id, SIM_DOWN, 0);
-	s->leads = 0;
-	net_server_down(s);
-	s->paused_until_us = 0;
-	run_missed(sim, &s->awake);
-	struct sim_event *own[] = { &s->awake, &s->core, &s->disk, &s->log, &s->store,
-		&s->store_due, &s->meet, &s->restart };
-	for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
-		sim_cancel(sim, own[i]);
+	vacate(s);
+}
+
+void server_replace(struct sim_server *s)
+{
+	struct sim *sim = s->sim;
+	struct sim_server *old = &sim->servers[SIM_REPLACED];
+	ASSERT(s->up && s->missed == NULL);
+	sim_say(sim, "server %u is replaced, and its old process runs on", s->id);
+	sim->check.replaced++;
+	server_done(old);
+	recorder_close(s);
+	recorder_free(s);
+	*old = (struct sim_server){ .sim = sim,
+		.id = s->id,
+		.p = s->p,
+		.data = s->data,
+		.up = true,
+		.clock_ms = s->clock_ms,
+		.ppm = s->ppm,
+		.wall_ms = s->wall_ms,
+		.loaded_zxid = s->loaded_zxid,
+		.forgets_keys = s->forgets_keys };
 	for (uint32_t i = 0; i < SIM_SHARDS; i++)
-		sim_cancel(sim, &s->io[i]);
+		old->io[i].run = run_io;
+	data_adopt(old);
+	rt_list_init(&old->conns);
+	rt_list_move(&old->conns, &s->conns);
+	rt_list_each (&old->conns, it, next)
+		rt_list_entry(it, struct sim_conn, link)->server = old;
+	vacate(s);
+	machine_new(s);
+	s->p->config.level_max = old->p->config.level_max;
+	s->clock_ms = 1000 + sim_draw(&sim->turns, 100000000);
+	server_name_all(s);
+	operator_wipe(s);
 }
 
 void server_pause(struct sim_server *s, int64_t for_us)
@@ -496,6 +547,13 @@ void server_done(struct sim_server *s)
 {
 	if (s->p == NULL)
 		return;
+	if (is_replaced(s)) {
+		inproc_kill(s->p, 0, 0);
+		data_close(s);
+		net_flush(s);
+		for (uint32_t i = 0; i < SIM_SHARDS; i++)
+			sim_cancel(s->sim, &s->io[i]);
+	}
 	server_crash(s, SIM_POWER);
 	rt_buf_done(&s->hello);
 	data_free(s);
@@ -527,6 +585,6 @@ bool server_in_contact(const struct sim_server *s)
 {
 	struct sim *sim = s->sim;
 	const struct sim_server *l = server_leader(sim);
-	return l != NULL && sim->now_us - sim->trouble_us > 2 * SECOND &&
+	return l != NULL && !is_replaced(s) && sim->now_us - sim->trouble_us > 2 * SECOND &&
 	       (l == s || (sim->links[s->id][l->id].open && sim->links[l->id][s->id].open));
 }
