@@ -21,6 +21,7 @@ struct node *node_new(const struct node_config *config, struct state *state)
 		.applied = (uint64_t)state_zxid(state),
 		.last_term = config->applied_term,
 		.level = config->level > 0 ? config->level : 1,
+		.applied_level = config->level > 0 ? config->level : 1,
 		.wall_ms = config->wall_ms,
 		.time.applied_ms = config->wall_ms,
 		.wake_at_ms = INT64_MAX,
@@ -83,6 +84,12 @@ void node_free(struct node *n)
 
 /* ---- apply ---- */
 
+static void note_applied_level(struct node *n, uint32_t level)
+{
+	n->applied_level = level > n->applied_level ? level : n->applied_level;
+	n->level = level > n->level ? level : n->level;
+}
+
 static int apply_one(struct node *n, uint64_t index, struct rt_slice payload,
 	struct feed_origin origin, struct feed_batch *fb, struct rt_err *ret_err)
 {
@@ -101,7 +108,7 @@ static int apply_one(struct node *n, uint64_t index, struct rt_slice payload,
 			(unsigned long long)index);
 	n->applied = index;
 	n->time.applied_ms = fb->last_time_ms;
-	n->level = payload.p[LEVEL_AT] > n->level ? payload.p[LEVEL_AT] : n->level;
+	note_applied_level(n, payload.p[LEVEL_AT]);
 	return 0;
 }
 
@@ -229,7 +236,8 @@ void node_seal(struct node *n, struct feed_batch *fb)
 	fb->mark.term = n->last_term;
 	if (!state_clock_time(n->state, &fb->mark.time_ms))
 		fb->mark.time_ms = n->wall_ms;
-	fb->mark.level = n->level;
+	/* Without members, no other leader can come. */
+	fb->mark.level = n->first_members == NULL ? n->level : n->applied_level;
 }
 
 uint64_t node_applied_index(const struct node *n) { return n->applied; }
@@ -821,7 +829,7 @@ struct state *node_install(
 	n->state = state;
 	n->applied = (uint64_t)mark->zxid;
 	n->last_term = mark->term;
-	n->level = mark->level > n->level ? mark->level : n->level;
+	note_applied_level(n, mark->level);
 	n->wall_ms = mark->time_ms > n->wall_ms ? mark->time_ms : n->wall_ms;
 	n->time.applied_ms = mark->time_ms;
 	raft_installed(n->raft, true);
@@ -840,7 +848,7 @@ struct state *node_install(
 	fb->last_zxid = mark->zxid;
 	fb->last_time_ms = mark->time_ms;
 	fb->mark = *mark;
-	fb->mark.level = n->level;
+	fb->mark.level = n->applied_level;
 	return old;
 }
 

@@ -579,6 +579,8 @@ struct node {
 	struct node_links links;
 	uint64_t applied;
 	uint32_t level;     /* of apply that new entries need; never falls */
+	/* The highest of an applied entry. Only this binds the next leader, so only this is offered to clients. */
+	uint32_t applied_level;
 	uint64_t last_term; /* of the last entry applied, or what the state file says */
 	int64_t knows_ms; /* when START came, or another state: who was heard before that is not known */
 	int64_t now_ms;     /* of the event */

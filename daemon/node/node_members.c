@@ -209,6 +209,19 @@ static void raise_level(struct node *n)
 		n->level = MEMBER_ID_ZERO_LEVEL;
 }
 
+/* Shards learn of a raised level from an entry. A new session makes one, but one whose writes are refused for the old
+ * level does not. */
+static void log_level(struct node *n)
+{
+	if (n->level == n->applied_level || n->first_members == NULL ||
+		n->clock.sessions.count == 0 || raft_last_index(n->raft) > n->applied ||
+		!members_accept_clients(n))
+		return;
+	struct rt_writer w;
+	struct own_entry *x = own_begin(DISK_ENTRY_KIND_NOOP, 0, &w);
+	own_propose(n, x, &w);
+}
+
 bool members_has_caught_up(const struct node *n, uint32_t server_id)
 {
 	struct raft_peer_status p;
@@ -625,6 +638,7 @@ void members_tick(struct node *n)
 		return;
 	c->look_ms = n->now_ms + LOOK_MS;
 	raise_level(n);
+	log_level(n);
 	bool settled = members_settled(n);
 	for (size_t i = c->count; i-- > 0;) {
 		struct node_change *x = &c->v[i];

@@ -422,6 +422,40 @@ START_TEST(test_state_of_another_server_brings_the_level_that_it_needs)
 }
 END_TEST
 
+static void commit_with_server_1(void)
+{
+	struct node_status st;
+	node_status(n, &st);
+	say_has(st.term, st.last_index);
+	commit();
+}
+
+/* Another leader, who has not met everybody, would give a forwarded write the old level. */
+START_TEST(test_shards_hear_of_a_raised_level_once_an_entry_has_it)
+{
+	join_three();
+	lead();
+	struct rt_buf session;
+	rt_buf_init(&session, 4096);
+	make_open(&session, 0,
+		&(struct disk_entry_session_open){ .server_id = 2, .timeout_ms = TIMEOUT });
+	propose(0, &session);
+	rt_buf_done(&session);
+	for (uint32_t peer = 1; peer <= 3; peer += 2)
+		step((struct node_event){ .kind = NODE_MET,
+			.peer = peer,
+			.folder_id = (uint8_t[16]){ (uint8_t)peer },
+			.number = DISK_LEVEL });
+	for (int round = 0; round < 2; round++) {
+		now_ms += 110;
+		step((struct node_event){ .kind = NODE_TICK });
+		commit_with_server_1();
+		ck_assert_int_eq(fb.last_zxid, 2 + round); /* no client has made the second */
+		ck_assert_uint_eq(fb.mark.level, round == 0 ? 1 : DISK_LEVEL);
+	}
+}
+END_TEST
+
 static void want(const struct wire_reconfig_request *q)
 {
 	static uint8_t bytes[10000];
@@ -875,6 +909,7 @@ int main(void)
 	tcase_add_test(t, test_server_that_joins_is_not_taken_out_by_members_of_long_ago);
 	tcase_add_test(t, test_server_with_a_new_state_may_have_heard_anybody_until_then);
 	tcase_add_test(t, test_state_of_another_server_brings_the_level_that_it_needs);
+	tcase_add_test(t, test_shards_hear_of_a_raised_level_once_an_entry_has_it);
 	tcase_add_test(t, test_members_change_on_condition_of_the_version_that_clients_see);
 	tcase_add_test(t, test_members_that_make_no_sense_are_refused_and_nothing_is_proposed);
 	tcase_add_test(
