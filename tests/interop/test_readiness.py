@@ -226,14 +226,20 @@ def without_quorum(t):
 
 
 def read_only_mode(t):
-    with three(t, {"readonlymode.enabled": "true"}) as e:
+    with three(t, {"readonlymode.enabled": "true", **SMALL_LOG}) as e:
         etcdctl(e[2], "put", "k", "v")
         e[2].consul.put("k", b"v")
+        applied = e[2].metric("zk_pando_applied_index")
+        wait_until(lambda: e[2].metric("zk_pando_state_index") >= applied or write(e[2], 4), "a checkpoint", pause=0.2)
         for member in e.others(e[2]):
             member.kill9()
         wait_until(lambda: e[2].metric("zk_pando_leader_heard_ms") > 4500, "the contact to lapse", pause=0.2)
         t.eq((e[2].word("isro"), passing(e[2])), ("ro", set()), "the probes")
         t.eq(first_stale_answers(e[2]), ([b64(b"v")], b"v", b"v"), "stale reads")
+        e[2].restart()
+        first_stale_answers(e[2])
+        t.eq(e[2].http.status("/v1/nodes/?index=1000000"), 503, "an index that it cannot reach")
+        t.eq(post(e[2], "kv/range", key=b64(b"k"), serializable=True, revision=10**6).json["code"], 11, "a revision")
 
 
 def expect_fault(t, server, port, text):
