@@ -41,10 +41,13 @@ static int set_all(struct app *a, const char *path, const struct pando_acl *acl,
 	struct walk *w = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
 	struct put *p = put_new(a, &a->main);
 	const struct walk_node *n;
+	unsigned long long containers = 0;
 	int r;
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
 		if ((r = tree_whole(a, n)) != OK)
 			break;
+		if (n->stat != NULL && n->stat->container && containers++ == 0)
+			container_warn(a, n->path);
 		struct put_one *o = put_begin(p, n->path, 0);
 		if (o == NULL)
 			break;
@@ -53,6 +56,8 @@ static int set_all(struct app *a, const char *path, const struct pando_acl *acl,
 	}
 	if (r == OK)
 		r = put_end(p);
+	if (containers > 1)
+		app_warn(a, "%llu of these nodes are containers", containers);
 	if (r == OK && a->out.terminal)
 		out_fmt(&a->out, "%llu nodes\n", (unsigned long long)p->done);
 	put_free(p);
@@ -74,7 +79,7 @@ static int acl_set(struct app *a, const struct call *c)
 	if (call_has(c, 'R')) {
 		r = set_all(a, path, acl, version);
 	} else {
-		struct ask *k = ask_new();
+		struct ask *kind = container_ask(a, path), *k = ask_new();
 		r = ask_wait(a, k,
 			pando_set_acl_async(a->main.client, path, acl, version, 0, ask_done, k),
 			path);
@@ -85,6 +90,7 @@ static int acl_set(struct app *a, const struct call *c)
 			stat_show(&a->out, k->reply->stat);
 		}
 		ask_free(k);
+		container_check(a, kind, path, r);
 	}
 	rt_free(acl);
 	return r;

@@ -307,8 +307,11 @@ static int set(struct app *a, const struct call *c)
 		data = encrypted;
 		len = strlen(encrypted);
 	}
-	if (r == OK)
+	if (r == OK) {
+		struct ask *kind = container_ask(a, path);
 		r = set_data(a, c, data, len, version);
+		container_check(a, kind, path, r);
+	}
 	if (r == OK && encrypted != NULL)
 		clear_copies_of_node(a, path);
 	free(encrypted);

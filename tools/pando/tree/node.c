@@ -307,3 +307,27 @@ int node_parents(struct app *a, struct link *l, const char *path)
 	rt_free(above);
 	return r;
 }
+
+struct ask *container_ask(struct app *a, const char *path)
+{
+	struct ask *k = ask_new();
+	if (!link_is_pandod(&a->main) || /* ZooKeeper hides containers */
+		pando_exists_async(a->main.client, path, NULL, 0, ask_done, k) != PANDO_OK)
+		k->answered = true;
+	return k;
+}
+
+void container_check(struct app *a, struct ask *k, const char *path, int status)
+{
+	if (status == OK && k->reply->stat != NULL && k->reply->stat->container)
+		container_warn(a, path);
+	ask_free(k);
+}
+
+void container_warn(struct app *a, const char *path)
+{
+	app_warn(a,
+		"%s is a container: it is deleted, with its data and ACL, once its last child is gone; "
+		"to keep it, give it a lasting child: `create %s/keep`",
+		path, path);
+}

@@ -43,6 +43,12 @@ int set_read(struct app *a, const struct call *c, struct rt_buf *file, const voi
 /* Creates the nodes above path that are missing, from the top. OK, or a status after a message. */
 int node_parents(struct app *a, struct link *l, const char *path);
 
+/* For warning that a change will not last. Only replies to reads show a container, so container_ask goes just before
+ * the write, and is answered before it. container_check frees its result, and warns if the write's status is OK. */
+struct ask *container_ask(struct app *a, const char *path);
+void container_check(struct app *a, struct ask *k, const char *path, int status);
+void container_warn(struct app *a, const char *path);
+
 /* Whether the server creates parents and deletes subtrees in one request, and takes conditions. */
 bool link_has_transactions(struct link *l);
 
