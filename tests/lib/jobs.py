@@ -1,5 +1,6 @@
 """A pando command that holds a lock or the like while it runs a job."""
 
+import signal
 import subprocess
 
 import pandotest
@@ -33,12 +34,31 @@ def until(what, condition):
     return pandotest.wait_until(condition, what, PATIENCE)
 
 
-def alive(pid):
+def default_signals():
+    """The test runner may have been started with some signals ignored."""
+    for sig in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}:
+        signal.signal(sig, signal.SIG_DFL)
+
+
+def _stat(pid):
+    with open("/proc/%s/stat" % pid, encoding="ascii") as stat:
+        return stat.read().rsplit(")", 1)[1].split()
+
+
+def state(pid):
+    """Its letter in ps(1), or None if it is gone."""
     try:
-        with open("/proc/%s/stat" % pid, encoding="ascii") as stat:
-            return stat.read().rsplit(")", 1)[1].split()[0] != "Z"
+        return _stat(pid)[0]
     except OSError:
-        return False
+        return None
+
+
+def parent(pid):
+    return int(_stat(pid)[1])
+
+
+def alive(pid):
+    return state(pid) not in (None, "Z")
 
 
 def children(server, path):

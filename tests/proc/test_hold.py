@@ -73,7 +73,7 @@ def told_to_end(t, server):
     for sig in (signal.SIGTERM, signal.SIGINT):
         waiting = Command(server, "lock", "/told", "--", "true")
         until("it stands in the line", lambda: len(children(server, "/told")) == 2)
-        t.eq(waiting.end(sig), 128 + sig, "one that waits")
+        t.eq(waiting.end(sig), -sig if sig == signal.SIGINT else 128 + sig, "one that waits")
         until("it has left the line", lambda: len(children(server, "/told")) == 1)
     t.eq(holder.end(signal.SIGTERM), 128 + signal.SIGTERM, "the one that has it")
     t.ok(not alive(sleeper), "and what it has started")

@@ -15,20 +15,14 @@ sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
 
 import pandotest  # noqa: E402
 from command import NO_SERVER, PATIENCE, TOOL, Tool, environment  # noqa: E402
-from jobs import SETTINGS, Command, alive, children, lose, until  # noqa: E402
+from jobs import SETTINGS, Command, alive, children, default_signals, lose, until  # noqa: E402
 from proxy import Proxy  # noqa: E402
 
 WITH_CHILD = ["--", "sh", "-c", "sleep 10000 & echo $!; wait"]
 EXITS_ZERO = ["--", "sh", "-c", "trap 'exit 0' TERM; echo on; sleep 10000 & wait"]
 ECHOES = ["--", "sh", "-c", "echo on; read line; echo $line"]
 SUSPENDING = {signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU}
-HARMLESS = {signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH, signal.SIGPIPE, signal.SIGINT}
-
-
-def default_signals():
-    """The test runner may have been started with some signals ignored."""
-    for sig in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}:
-        signal.signal(sig, signal.SIG_DFL)
+HARMLESS = {signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH, signal.SIGPIPE}
 
 
 def start(server, *args, prefix=()):
@@ -45,7 +39,7 @@ def unread_bytes(pipe):
 
 
 def fatal_signals_stop_the_job(t, server):
-    for sig in sorted(signal.valid_signals() - SUSPENDING - HARMLESS - {signal.SIGKILL, signal.SIGSTOP}):
+    for sig in sorted(signal.valid_signals() - SUSPENDING - HARMLESS - {signal.SIGKILL, signal.SIGSTOP, signal.SIGINT}):
         holder = start(server, "lock", "/fatal", *WITH_CHILD)
         child = int(holder.stdout.readline())
         holder.send_signal(sig)
@@ -57,7 +51,7 @@ def fatal_signals_stop_the_job(t, server):
 
 
 def other_signals_keep_the_lock(t, server):
-    cases = [(sig, ()) for sig in sorted(SUSPENDING | HARMLESS - {signal.SIGCONT})] + [(signal.SIGHUP, ("nohup",))]
+    cases = [(sig, ()) for sig in sorted(HARMLESS)] + [(signal.SIGHUP, ("nohup",))]
     for sig, prefix in cases:
         holder = start(server, "elect", "/other", *ECHOES, prefix=prefix)
         holder.stdout.readline()
@@ -71,7 +65,7 @@ def ctrl_c_stops_background_processes(t, server):
                    "sh -c 'echo $$; exec sleep 10000' & wait")
     child = int(holder.stdout.readline())
     os.killpg(holder.pid, signal.SIGINT)
-    t.eq(holder.wait(PATIENCE), 128 + signal.SIGINT, "status")
+    t.eq(holder.wait(PATIENCE), -signal.SIGINT, "status")
     if not t.ok(not alive(child), "a child that ignores SIGINT is gone"):
         os.kill(child, signal.SIGKILL)
 

@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -215,7 +216,7 @@ def prompt(t, rig):
     alone.type("\x03")
     alone.expect("interrupted")
     pandotest.wait_until(lambda: termios.tcgetattr(alone.fd)[3] & termios.ECHO, "the echo after Ctrl-C")
-    t.eq(alone.wait(), 130, "its status")
+    t.eq(alone.wait(), -signal.SIGINT, "its status")
 
 
 def fails_everywhere(t, rig, application, key, *says, **env):

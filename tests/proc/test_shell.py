@@ -185,7 +185,7 @@ def nobody_answers(t, server):
     term = Terminal([TOOL, "ls", "/"], env)
     term.expect("waiting for a server: 127.0.0.1:1: Connection refused; press Ctrl-C to give up")
     term.type("\x03")
-    t.eq(term.wait(), 130, "status")
+    t.eq(term.wait(), -signal.SIGINT, "status")
 
 
 def lines(t, server):

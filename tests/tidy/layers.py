@@ -131,7 +131,7 @@ LIBRARIES = {
                   "daemon/data/data_load.c", "daemon/os/", "daemon/tls/",
                   "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH + THREADS,
     "stdatomic.h": ["daemon/data/", "daemon/os/", "daemon/run/", "daemon/tls/",
-                    "libclient/loop/", "libclient/sync/"] + PEERS + BENCH + THREADS,
+                    "libclient/loop/", "libclient/sync/", "tools/pando/locks/"] + PEERS + BENCH + THREADS,
 }
 
 # X_int.h is for its own folder only. Others that are not a module's face:

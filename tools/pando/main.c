@@ -11,6 +11,7 @@
 #include "tools/pando/cli/app.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/login_options.h"
+#include "tools/pando/locks/job_helpers.h"
 
 const struct group *const cmd_groups[] = {
 	&group_node,
@@ -119,7 +120,8 @@ static void fill_gaps(void)
 {
 	for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
 		if (fcntl(fd, F_GETFD) < 0 && errno == EBADF)
-			(void)!open("/dev/null", fd == STDIN_FILENO ? O_WRONLY : O_RDONLY);
+			(void)!open("/dev/null",
+				O_CLOEXEC | (fd == STDIN_FILENO ? O_WRONLY : O_RDONLY));
 }
 
 int main(int argc, char **argv)
@@ -127,6 +129,8 @@ int main(int argc, char **argv)
 	struct app a = { .timeout_ms = 30000, .session_ms = 30000 };
 	struct call c;
 	rt_set_panic_hook(on_panic);
+	app_note_signals();
+	job_helpers_init(argv);
 	argv = login_options_hide_passwords(argc, argv);
 	fill_gaps();
 	if (setlocale(LC_CTYPE, "") == NULL || MB_CUR_MAX == 1) /* for how wide names are */
@@ -146,5 +150,5 @@ int main(int argc, char **argv)
 	out_done(&a.out);
 	out_done(&a.err);
 	login_options_done();
-	return r == INTERRUPTED && app_told_to_end() ? 128 + app_stop_signal() : r;
+	return app_exit_status(r);
 }

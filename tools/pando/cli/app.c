@@ -18,6 +18,7 @@
 
 /* For so long nobody wonders whether it hangs. */
 enum { QUIET_MS = 1000 };
+enum { CONNECT_MIN_MS = 1000, ATTEMPT_MS = 500 };
 
 /* ---- Running a command ---- */
 
@@ -96,6 +97,23 @@ int app_parse(struct call *c, const char *cwd, char *const *words, int n)
 	return r;
 }
 
+/* Even a very short --wait leaves time for a healthy server's handshake. The command reports a bad one. */
+static int64_t connect_limit(const struct call *c)
+{
+	int64_t ms;
+	for (const struct opt *o = c->cmd->opts; o != NULL && o->name != NULL; o++)
+		if (strcmp(o->name, "wait") == 0 && call_has(c, o->id) &&
+			duration_parse(call_value(c, o->id), 1000, &ms) && ms > 0)
+			return ms > CONNECT_MIN_MS ? ms : CONNECT_MIN_MS;
+	return 0;
+}
+
+int64_t app_wait_left(const struct app *a, int64_t wait_ms)
+{
+	int64_t left_ms = a->began_ms + wait_ms - app_now();
+	int64_t least_ms = wait_ms < ATTEMPT_MS ? wait_ms : ATTEMPT_MS;
+	return left_ms > least_ms ? left_ms : least_ms;
+}
 
 int app_run(struct app *a, struct call *c, char *const *words, int n)
 {
@@ -106,6 +124,8 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 		r = app_fail(a, USAGE, "%s", c->error);
 	} else {
 		a->doing = c->cmd->name;
+		a->began_ms = app_now();
+		a->connect_ms = connect_limit(c);
 		r = app_globals(a, c);
 		if (r == OK && c->global[CMD_GLOBAL_HELP] != NULL) {
 			cmd_help_one(&a->out, c->cmd);
@@ -317,7 +337,29 @@ int app_refused_place(struct app *a, int result, const char *path)
 
 /* ---- Ctrl-C and SIGTERM ---- */
 
-static volatile sig_atomic_t interrupts, told_to_end;
+static volatile sig_atomic_t interrupts, told_to_end, passes_interrupt_on;
+static bool ignored_at_start[NSIG];
+
+void app_note_signals(void)
+{
+	struct sigaction act;
+	for (int sig = 1; sig < NSIG; sig++)
+		ignored_at_start[sig] = sigaction(sig, NULL, &act) == 0 && act.sa_handler == SIG_IGN;
+}
+
+bool app_ignored_at_start(int sig) { return ignored_at_start[sig]; }
+void app_pass_interrupt_on(void) { passes_interrupt_on = 1; }
+
+int app_exit_status(int status)
+{
+	if (status == INTERRUPTED && told_to_end != 0)
+		status = 128 + told_to_end;
+	if (status == INTERRUPTED && passes_interrupt_on) {
+		(void)signal(SIGINT, SIG_DFL);
+		(void)raise(SIGINT);
+	}
+	return status;
+}
 
 void app_request_stop(int sig)
 {
@@ -326,8 +368,13 @@ void app_request_stop(int sig)
 		told_to_end = sig;
 }
 
-static void on_interrupt(int sig)
+static void on_interrupt(int sig, siginfo_t *info, void *context)
 {
+	bool ctrl_c = sig == SIGINT && info->si_code == SI_KERNEL;
+	if (ctrl_c && ignored_at_start[SIGINT]) /* in the background of a script */
+		return;
+	if (ctrl_c)
+		app_pass_interrupt_on();
 	interrupts = 1;
 	if (sig != SIGINT)
 		app_request_stop(sig);
@@ -336,11 +383,10 @@ static void on_interrupt(int sig)
 bool app_interrupted(void) { return interrupts != 0; }
 void app_calm(void) { interrupts = 0; }
 bool app_told_to_end(void) { return told_to_end != 0; }
-int app_stop_signal(void) { return told_to_end; }
 
 void app_catch(void)
 {
-	struct sigaction act = { .sa_handler = on_interrupt };
+	struct sigaction act = { .sa_sigaction = on_interrupt, .sa_flags = SA_SIGINFO };
 	sigaction(SIGINT, &act, NULL);
 	sigaction(SIGTERM, &act, NULL);
 	struct sigaction hangup;
@@ -503,11 +549,15 @@ int app_open(struct app *a, struct link *l, const char *servers)
 	memcpy(l->servers, servers, len);
 	l->source = l == &a->other ? a->source : NULL;
 	struct ask *identity = ask_new();
+	int64_t timeout_ms = a->timeout_ms;
+	if (a->connect_ms > 0 && a->connect_ms < timeout_ms)
+		a->timeout_ms = a->connect_ms;
 	int r = start(a, l, identity);
 	if (r == OK)
 		r = wait_up(a, l);
 	if (r == OK)
 		r = ask_wait(a, identity, PANDO_OK, auth_option(l->source));
+	a->timeout_ms = timeout_ms;
 	ask_free(identity);
 	if (r == OK)
 		app_check_session(a, l->client);

@@ -34,6 +34,8 @@ struct app {
 	const char *auth;    /* SCHEME:ID, or NULL */
 	const char *keyring; /* from --keyring, outside the shell's lines; or NULL */
 	int64_t timeout_ms;  /* how long to wait for a server */
+	int64_t connect_ms;  /* the limit that the command's --wait puts on connecting; 0: none */
+	int64_t began_ms;    /* when the command began, on app_now's clock */
 	int64_t session_ms;  /* how long servers keep a session that they do not hear of */
 	bool check_session; /* --session was given, and not yet compared with what a server grants */
 	bool linearizable;  /* every command; else those that are told so */
@@ -126,6 +128,9 @@ int64_t app_now(void);
  * longer than a->timeout_ms. Says nothing: app_stopped does. */
 int app_turn(struct app *a, int timeout_ms, int fd);
 
+/* What connecting has left of a --wait, but enough for a first attempt. 0 and -1 stay as they are. */
+int64_t app_wait_left(const struct app *a, int64_t wait_ms);
+
 /* Whether a read from fd would return at once. */
 bool app_readable(int fd);
 
@@ -137,11 +142,19 @@ int app_stopped(struct app *a, int status);
 bool app_interrupted(void);
 void app_calm(void);
 void app_catch(void);
-/* Whether it was SIGTERM, or another signal that asks the process to exit, ever; and which one came first. */
+/* Whether it was SIGTERM, or another signal that asks the process to exit, ever. */
 bool app_told_to_end(void);
-int app_stop_signal(void);
 /* Records such a signal. Async-signal-safe. */
 void app_request_stop(int sig);
+
+/* Records which signals are ignored, before any handler is installed; and whether this one was. */
+void app_note_signals(void);
+bool app_ignored_at_start(int sig);
+
+/* A shell goes on with its script after Ctrl-C unless the command dies of SIGINT. So app_exit_status does that
+ * instead of returning 130, if the signal came from the terminal or app_pass_interrupt_on was called. */
+void app_pass_interrupt_on(void);
+int app_exit_status(int status);
 
 /* One request that is waited for:
  *

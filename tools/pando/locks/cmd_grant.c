@@ -1,209 +1,15 @@
 /* lock, elect, semaphore: a program that runs only while something is had. holders, revoke: who has it. */
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <pando/grant.h>
 
 #include "common/locks/rc_places.h"
-#include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/threaded.h"
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/keyspace/leases.h"
-#include "tools/pando/locks/release.h"
-#include "tools/pando/locks/run.h"
-
-enum { OPT_GRACE = OPT_LONG, OPT_ID, OPT_KAZOO };
-#define GRACE_MS 10000
-
-/* What is asked for, and what became of it. */
-struct holding {
-	struct app *app;
-	const char *path;
-	struct pando_grant *grant;
-	bool taken;
-	bool failed;
-	bool lost;    /* or given up, because the session was about to expire */
-	bool expired; /* lost with the session: the next holder may be running already */
-	int64_t doubt_left_ms; /* what was left of the session when the connection broke; 0 while connected */
-	struct run_guard guard;
-};
-
-/* Drops the warning if nobody reads standard error: a blocked write would keep us from stopping the job. */
-static void say(struct app *a, const char *path, const char *what)
-{
-	struct pollfd err = { .fd = a->err.fd, .events = POLLOUT };
-	if (poll(&err, 1, 0) != 0)
-		app_warn(a, "%s: %s", path, what);
-}
-
-static void on_event(struct pando_grant *g, enum pando_grant_event event, void *arg)
-{
-	struct holding *h = arg;
-	switch (event) {
-	case PANDO_GRANT_TAKEN:
-		h->taken = true;
-		break;
-	case PANDO_GRANT_DOUBT:
-		h->doubt_left_ms = pando_session_left(h->app->main.client);
-		say(h->app, h->path,
-			"connection lost; reconnecting while the command keeps running");
-		break;
-	case PANDO_GRANT_SURE:
-		h->doubt_left_ms = 0;
-		if (!h->lost)
-			say(h->app, h->path, "reconnected; the lock is still held");
-		break;
-	case PANDO_GRANT_LOST:
-		if (!h->lost)
-			say(h->app, h->path, "lock lost; stopping the command");
-		h->expired = pando_grant_result(g) == PANDO_SESSION_EXPIRED;
-		h->lost = h->guard.over = true;
-		break;
-	case PANDO_GRANT_ASKED:
-		say(h->app, h->path, "lock revoked; stopping the command");
-		h->guard.over = true;
-		break;
-	case PANDO_GRANT_FAILED:
-		h->failed = true;
-		break;
-	}
-}
-
-static void on_mixed(const char *name, void *arg)
-{
-	const struct holding *h = arg;
-	bool kazoo = rc_place_of(name).kazoo;
-	char text[400];
-	snprintf(text, sizeof text,
-		"the contender %.100s has %s kind of name, so it may not wait for this one, and both may "
-		"hold the lock at once; %s",
-		name, kazoo ? "kazoo's" : "Curator's",
-		kazoo ? "use --kazoo on a path that is shared with kazoo"
-		      : "leave out --kazoo on a path that is shared with Curator");
-	say(h->app, h->path, text);
-}
-
-/* The job has to be dead a safety margin before the session can expire. It gets SIGTERM its grace period earlier,
- * but at least half of the time that is left after a disconnect goes to reconnecting. */
-static int64_t job_time_left(void *arg)
-{
-	enum { MARGIN_MAX_MS = 1000 };
-	struct holding *h = arg;
-	struct pando *client = h->app->main.client;
-	if (h->expired)
-		return 0;
-	int64_t timeout_ms = pando_session_timeout(client), left_ms = pando_session_left(client);
-	int64_t margin_ms = timeout_ms / 16 < MARGIN_MAX_MS ? timeout_ms / 16 : MARGIN_MAX_MS;
-	/* The client notices a silent server when a third of the timeout is left. */
-	int64_t noticed_ms = h->doubt_left_ms > 0 ? h->doubt_left_ms : timeout_ms / 3;
-	int64_t grace_ms = noticed_ms / 2 > margin_ms ? noticed_ms / 2 - margin_ms : 0;
-	if (h->guard.grace_ms < grace_ms)
-		grace_ms = h->guard.grace_ms;
-	if (!h->lost && left_ms <= margin_ms + grace_ms) {
-		say(h->app, h->path,
-			"the session is about to expire; stopping the command before the lock can pass on");
-		h->lost = h->guard.over = true;
-	}
-	return left_ms - margin_ms;
-}
-
-/* Milliseconds of an option that is a time; false after a message. */
-static bool time_of(struct app *a, const struct call *c, int option, int64_t *ret_ms)
-{
-	const char *text = call_value(c, option);
-	if (text == NULL || duration_parse(text, 1000, ret_ms))
-		return true;
-	app_fail(a, USAGE, "%s: expected a duration such as 10s or 2m", text);
-	return false;
-}
-
-static int not_now(struct app *a, const char *path)
-{
-	return app_fail(a, REFUSED,
-		"%s: held by another client; see `holders %s`, or wait longer with -w", path, path);
-}
-
-static int wait_until_taken(struct app *a, struct holding *h, int64_t patience_ms)
-{
-	int64_t until = patience_ms <= 0 ? INT64_MAX : app_now() + patience_ms;
-	int r = OK;
-	while (r == OK && !h->taken && !h->failed) {
-		int64_t left = until - app_now();
-		if (left <= 0)
-			return a->main.up ? not_now(a, h->path)
-					  : app_fail(a, REFUSED,
-						    "%s: not acquired in time, "
-						    "because the connection to the servers is down",
-						    h->path);
-		r = app_turn(a, left > 60000 ? 60000 : (int)left, -1);
-	}
-	int why = pando_grant_result(h->grant);
-	if (r == OK && why == PANDO_BAD_ARGUMENTS && keyspaces_load(a, &a->main) == OK &&
-		keyspace_of(&a->main, h->path) != NULL)
-		return app_fail(a, FAILED,
-			"%s: a keyspace takes no ephemeral nodes; choose a path outside it, "
-			"or use `etcdctl lock` or `consul lock`",
-			h->path);
-	return r != OK                  ? app_stopped(a, r)
-	       : !h->failed             ? OK
-	       : why == PANDO_TIMED_OUT ? not_now(a, h->path)
-					: app_refused(a, why, h->path);
-}
-
-static int run_with(struct app *a, const struct call *c, struct holding *h)
-{
-	char fence[60];
-	const char *node = pando_grant_node(h->grant);
-	if (node == NULL) /* lost already */
-		return app_refused(a, pando_grant_result(h->grant), h->path);
-	size_t len = strlen(node) + 12;
-	char *place = rt_alloc(len);
-	snprintf(fence, sizeof fence, "PANDO_FENCE=%lld", (long long)pando_grant_fence(h->grant));
-	snprintf(place, len, "PANDO_NODE=%s", node);
-	const char *env[] = { fence, place };
-	h->guard.time_left = job_time_left;
-	h->guard.arg = h;
-	int r = run_program(a, c->rest, env, 2, &h->guard);
-	rt_free(place);
-	if (r == OK && (h->lost || !pando_grant_held(h->grant)))
-		return app_fail(a, NO_SERVER,
-			"%s: the lock was lost while the command ran, so its work may be incomplete",
-			h->path);
-	return r;
-}
-
-/* Takes the grant that `make` makes, runs the command, and gives it back. */
-static int hold(struct app *a, const struct call *c,
-	struct pando_grant *(*make)(
-		struct app *a, const struct call *c, const struct pando_grant_options *options))
-{
-	struct holding h = { .app = a, .path = c->args[0], .guard.grace_ms = GRACE_MS };
-	int64_t patience_ms = -1;
-	if (c->rest_n == 0)
-		return app_fail(a, USAGE, "no command to run; add -- COMMAND");
-	if (!time_of(a, c, 'w', &patience_ms) || !time_of(a, c, OPT_GRACE, &h.guard.grace_ms))
-		return USAGE;
-	const struct pando_grant_options options = {
-		.fn = on_event, .arg = &h, .id = call_value(c, OPT_ID)
-	};
-	h.grant = make(a, c, &options);
-	if (h.grant == NULL)
-		return app_fail(a, USAGE,
-			"%s: invalid lock path; use a path below the root, such as /locks/NAME",
-			h.path);
-	/* A semaphore has only Curator's names, and no --kazoo. */
-	if (pando_grant_on_mixed(h.grant, on_mixed, &h) == PANDO_OK && call_has(c, OPT_KAZOO))
-		(void)pando_grant_use_kazoo_names(h.grant);
-	int r = patience_ms == 0 ? pando_grant_ask_now(h.grant) : pando_grant_ask(h.grant);
-	r = r == PANDO_OK ? wait_until_taken(a, &h, patience_ms) : app_refused(a, r, h.path);
-	if (r == OK)
-		r = run_with(a, c, &h);
-	pando_grant_free(h.grant);
-	release_confirm(a, h.path, h.taken ? RELEASE_HOLDER_MS : RELEASE_WAITER_MS);
-	return r;
-}
+#include "tools/pando/locks/hold.h"
 
 static struct pando_grant *make_lock(
 	struct app *a, const struct call *c, const struct pando_grant_options *options)
@@ -217,7 +23,7 @@ static int lock(struct app *a, const struct call *c)
 {
 	if (call_has(c, 'r') && call_has(c, 'x'))
 		return app_fail(a, USAGE, "-r (read lock) and -x (write lock) cannot be combined");
-	return hold(a, c, make_lock);
+	return hold_run(a, c, make_lock);
 }
 
 static struct pando_grant *make_semaphore(
@@ -235,7 +41,7 @@ static int semaphore(struct app *a, const struct call *c)
 	if (!text_number(c->args[1], 1, INT32_MAX, &leases))
 		return app_fail(
 			a, USAGE, "%s: expected the number of leases, at least 1", c->args[1]);
-	return hold(a, c, make_semaphore);
+	return hold_run(a, c, make_semaphore);
 }
 
 /* --- elections -------------------------------------------------------------------------------- */
@@ -332,7 +138,7 @@ static int listen(struct app *a, const struct call *c)
 
 static int elect(struct app *a, const struct call *c)
 {
-	return call_has(c, 'l') ? listen(a, c) : hold(a, c, make_leader);
+	return call_has(c, 'l') ? listen(a, c) : hold_run(a, c, make_leader);
 }
 
 /* --- who -------------------------------------------------------------------------------------- */
@@ -425,6 +231,12 @@ static int revoke(struct app *a, const struct call *c)
 	{ 'w', "wait", "TIME", "give up after this time; 0 means do not wait" },                   \
 		{ OPT_GRACE, "grace", "TIME",                                                      \
 			"time from SIGTERM to SIGKILL when stopping the command (10s)" },          \
+		{ OPT_AGAIN, "again", NULL, "join again after the lock is lost or revoked" },      \
+		{ OPT_FORWARD, "forward", "SIGNAL[,...]",                                          \
+			"pass these signals to the command instead of stopping it" },              \
+		{ OPT_LOST_STATUS, "lost-status", "N", "exit with N if the lock was lost" },       \
+		{ OPT_WAIT_ALL, "wait-all", NULL,                                                  \
+			"hold the lock until the command's descendants have exited too" },         \
 	{                                                                                          \
 		OPT_ID, "id", "TEXT", "name shown by `holders` (host and process id)"              \
 	}

@@ -1,5 +1,6 @@
 /* barrier, queue, service: what programs do together. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -187,7 +188,7 @@ static int queue_put(struct app *a, const struct call *c)
 /* The command reads the item from its standard input. */
 static int run_on(struct app *a, const struct call *c, const struct pando_item *item)
 {
-	int in = memfd_create("item", MFD_CLOEXEC), own = dup(STDIN_FILENO), r;
+	int in = memfd_create("item", MFD_CLOEXEC), own = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0), r;
 	if (in < 0 || write(in, item->data, item->data_len) != (ssize_t)item->data_len ||
 		lseek(in, 0, SEEK_SET) != 0 || dup2(in, STDIN_FILENO) < 0) {
 		r = app_fail(a, FAILED, "cannot pass the item to the command: %s", strerror(errno));

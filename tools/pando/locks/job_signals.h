@@ -1,26 +1,33 @@
-/* Signal handling while a child program (the job) runs.
- *
- * If pando died or was suspended, its session would expire and the next lock holder would start beside the job.
- * So every catchable signal that would terminate pando becomes a request to stop (app_request_stop) instead. */
+/* pando's signal handlers while a job runs. Every catchable signal that would kill pando is recorded instead, so that
+ * it can stop the job and release the lock. */
 #ifndef PANDO_JOB_SIGNALS_H
 #define PANDO_JOB_SIGNALS_H
 
+#include <signal.h>
+#include <stdatomic.h>
 #include <stdbool.h>
-#include <sys/types.h>
 
-/* Installs the handlers; signals that are ignored already (nohup) stay ignored. With no_suspend, Ctrl-Z and
- * background terminal access do not suspend pando. Returns a descriptor that becomes readable after every handled
- * signal, SIGCHLD included, or -1 with errno set. Calls do not nest. */
-int job_signals_begin(bool no_suspend);
+/* Installs handlers that set received[sig]. Signals that are ignored (nohup) stay so, unless they are in `forwarded`,
+ * which may be NULL. Both must live until job_signals_end. Returns a descriptor that becomes readable after every
+ * handled signal, SIGCHLD included, or -1 with errno set. Calls do not nest. */
+int job_signals_begin(atomic_bool received[NSIG], const sigset_t *forwarded);
 
-/* fork(2), but the child starts with the dispositions that a program expects. With no_suspend it ignores Ctrl-Z,
- * because the terminal would hang with the job suspended and pando still in the foreground. */
-pid_t job_signals_fork(void);
+/* Whether a signal is one of those that are recorded, and whether it is one of `forwarded`. */
+bool job_signals_recorded(int sig);
+bool job_signals_forwarded(int sig);
+
+/* Makes the descriptor readable. This also works in a child that keeps the descriptors for which job_signals_uses is
+ * true. */
+void job_signals_wake(void);
+bool job_signals_uses(int fd);
 
 /* Empties the descriptor. */
 void job_signals_drain(void);
 
-/* Restores the previous handlers and closes the descriptor. */
+/* Before exec: restores the dispositions and the mask that pando was started with. */
+void job_signals_reset(void);
+
+/* Restores the previous handlers and closes the descriptor. Signals still in `received` go to app_request_stop. */
 void job_signals_end(void);
 
 #endif

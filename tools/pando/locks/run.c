@@ -1,163 +1,192 @@
-/* Running another program.
- *
- * What it has started itself is found in /proc, and orphans among it become children of this process (a "child
- * subreaper"): so a script that is told to end leaves nobody at work behind it. */
+/* pando's part in supervising a job: what its signals mean, and when the job has to stop. */
 #include "tools/pando/locks/run.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <signal.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
-#include <sys/wait.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
-#include "schema/runtime/rt_mem.h"
+#include "tools/pando/locks/job_helpers.h"
 #include "tools/pando/locks/job_signals.h"
 
-_Noreturn static void become(
-	const struct app *a, pid_t parent, char *const *argv, const char *const *env, size_t count)
-{
-	setenv("PANDO_SERVERS", a->servers, 1);
-	for (size_t i = 0; i < count; i++)
-		putenv((char *)(uintptr_t)env[i]);
-	prctl(PR_SET_PDEATHSIG, SIGTERM); /* nobody is left to tell it */
-	if (getppid() != parent)
-		_exit(128 + SIGTERM);
-	execvp(argv[0], argv);
-	dprintf(STDERR_FILENO, "pando: %s: %s\n", argv[0], strerror(errno));
-	_exit(errno == ENOENT ? 127 : 126);
-}
-
-/* --- all that it has started ------------------------------------------------------------------ */
-
-struct pids {
-	pid_t *v;
-	size_t count, cap;
+enum {
+	SOON_MS = 10,
+	LATER_MS = 1000,
+	GATHER_MS = 50 /* timeout(1) and pkill(1) send one signal with several calls */
 };
-
-static void add_children(struct pids *p, pid_t parent)
-{
-	char path[100];
-	snprintf(path, sizeof path, "/proc/%d/task", (int)parent);
-	DIR *tasks = opendir(path);
-	for (const struct dirent *e; tasks != NULL && (e = readdir(tasks)) != NULL;) {
-		int pid;
-		snprintf(path, sizeof path, "/proc/%d/task/%.20s/children", (int)parent, e->d_name);
-		FILE *f = fopen(path, "re");
-		while (f != NULL && fscanf(f, "%d", &pid) == 1) {
-			if (p->count == p->cap) {
-				p->cap = p->cap == 0 ? 16 : p->cap * 2;
-				p->v = rt_realloc(p->v, p->cap * sizeof *p->v);
-			}
-			p->v[p->count++] = pid;
-		}
-		if (f != NULL)
-			fclose(f);
-	}
-	if (tasks != NULL)
-		closedir(tasks);
-}
-
-/* Parents first: a script whose command ends goes on with the next. sig 0: only looks. Whether there was any. */
-static bool tell_all(int sig)
-{
-	struct pids p = { 0 };
-	add_children(&p, getpid());
-	for (size_t i = 0; i < p.count; i++)
-		add_children(&p, p.v[i]);
-	for (size_t i = 0; i < p.count && sig != 0; i++)
-		kill(p.v[i], sig);
-	rt_free(p.v);
-	return p.count > 0;
-}
-
-/* --- while it runs ---------------------------------------------------------------------------- */
 
 struct run {
-	struct app *app;
-	struct run_guard *guard; /* NULL: it may go on, whatever is lost */
-	pid_t pid;               /* 0 once it has ended */
-	int64_t kill_at_ms;      /* 0: it has not been told to end */
-	int wake_fd;             /* readable after a signal */
-	bool interrupted;        /* Ctrl-C was pressed while it ran */
+	struct job job;
+	struct run_guard *guard; /* or NULL */
+	int wake_fd;
+	enum { QUIET, GATHERING, ASKING } phase; /* of finding out who else got a signal */
+	int64_t ask_at_ms;
+	sigset_t asked;
+	bool ctrl_c;      /* the job has had a SIGINT, and decides for itself */
+	bool interrupted; /* pando alone has had one */
 };
 
-static void tell(const struct run *r, int sig)
+/* ---- signals ---- */
+
+/* The job has had a signal already if it went to the process group, but siginfo does not tell. The helpers do: such a
+ * signal reaches the witness and not the watchdog. One that reaches both was sent process by process, and may have
+ * missed the job. One for the watchdog counts as pando's, so that `kill $PPID` works in the job. */
+static void handle_signal(struct run *r, int sig)
 {
-	bool told = r->guard != NULL && tell_all(sig);
-	if (!told && r->pid > 0) /* or there is no /proc */
-		kill(r->pid, sig);
+	struct job_shared *s = r->job.shared;
+	bool witness = atomic_exchange(&s->received[JOB_WITNESS][sig], false);
+	bool watchdog = atomic_exchange(&s->received[JOB_WATCHDOG][sig], false);
+	if (!atomic_exchange(&s->received[JOB_PANDO][sig], false) && !watchdog)
+		return;
+	unsigned flags = witness && !watchdog ? JOB_GROUP_HAS_IT : 0;
+	if (job_signals_forwarded(sig)) {
+		job_forward(&r->job, sig, flags);
+	} else if (sig != SIGINT || flags == 0) {
+		r->interrupted = r->interrupted || sig == SIGINT;
+		if (sig != SIGINT || r->job.app->shell == NULL)
+			app_request_stop(sig);
+		job_stop(&r->job, sig == SIGTERM ? flags : 0);
+	} else if (!app_ignored_at_start(SIGINT)) {
+		r->ctrl_c = true;
+		job_forward(&r->job, sig, flags);
+	}
 }
 
-/* Tells it to end when it has to, and once more where that is not heard. Returns how long to wait before the next
- * call, or -1 if only an event can change anything. */
-static int look_after(struct run *r)
+/* False if there are none. */
+static bool pending_signals(const struct job_shared *s, sigset_t *set)
 {
-	enum { SOON_MS = 10, LATER_MS = 1000 };
-	struct run_guard *g = r->guard;
-	int64_t left_ms = g != NULL ? g->time_left(g->arg) : INT64_MAX;
-	/* Background processes of a script ignore Ctrl-C, and must not outlive the lock. */
-	bool abandoned = r->interrupted && r->pid == 0;
-	if (r->kill_at_ms == 0 && (app_told_to_end() || abandoned || (g != NULL && g->over))) {
-		tell(r, SIGTERM);
-		tell(r, SIGCONT);
-		r->kill_at_ms = g == NULL ? INT64_MAX : app_now() + g->grace_ms;
+	bool any = false;
+	sigemptyset(set);
+	for (int role = JOB_PANDO; role < JOB_COMMAND; role++)
+		for (int sig = 1; sig < NSIG; sig++)
+			if (s->received[role][sig])
+				any = sigaddset(set, sig) == 0;
+	return any;
+}
+
+static bool helpers_have_answered(const struct job_shared *s)
+{
+	for (int role = JOB_WITNESS; role <= JOB_WATCHDOG; role++)
+		if (s->pid[role] != 0 && s->answered[role] != s->round)
+			return false;
+	return true;
+}
+
+static void handle_signals(struct run *r)
+{
+	struct job_shared *s = r->job.shared;
+	if (r->phase == ASKING && helpers_have_answered(s)) {
+		for (int sig = 1; sig < NSIG; sig++)
+			if (sigismember(&r->asked, sig) == 1)
+				handle_signal(r, sig);
+		r->phase = QUIET;
 	}
+	if (r->phase == ASKING || !pending_signals(s, &r->asked))
+		return;
+	if (r->phase == QUIET) {
+		r->phase = GATHERING;
+		r->ask_at_ms = job_now() + GATHER_MS;
+	} else if (job_now() >= r->ask_at_ms) {
+		r->phase = ASKING;
+		s->round++;
+		job_wake_helpers(&r->job);
+	}
+}
+
+/* ---- while the job runs ---- */
+
+/* J3. Returns the milliseconds until it should be done again. */
+static int publish_deadline(const struct run *r)
+{
+	struct job_shared *s = r->job.shared;
+	struct run_guard *g = r->guard;
 	if (g == NULL)
-		return -1;
-	if (r->kill_at_ms != 0 && (app_now() >= r->kill_at_ms || left_ms <= 0))
-		tell(r, SIGKILL);
-	int64_t wait_ms = r->kill_at_ms != 0 ? SOON_MS : left_ms / 32;
+		return INT32_MAX;
+	int64_t now_ms = job_now(); /* first, so that a pause here makes the deadline earlier */
+	int64_t left_ms = g->time_left(g->arg), wait_ms = left_ms / 32;
+	s->deadline_ms = g->passed_on && s->frozen ? now_ms : now_ms + left_ms;
 	return wait_ms < SOON_MS ? SOON_MS : wait_ms > LATER_MS ? LATER_MS : (int)wait_ms;
 }
 
-static void turn(struct run *r, int timeout_ms)
+static void stop_if_needed(struct run *r, bool exited)
 {
-	if (app_turn(r->app, timeout_ms, r->wake_fd) == INTERRUPTED) {
-		r->interrupted = true;
-		app_calm();
+	const struct job_shared *s = r->job.shared;
+	if (r->guard != NULL && r->guard->over)
+		job_stop(&r->job, r->guard->passed_on ? JOB_LOCK_PASSED_ON : 0);
+	if (s->helper_killed && s->kill_at_ms == 0) {
+		job_warn(r->job.app, "a helper process was killed; stopping the command");
+		job_stop(&r->job, 0);
 	}
-	job_signals_drain();
+	/* A script's background processes ignore Ctrl-C. A signal that is still being looked into may be the one that
+	 * killed the command, and then decides who needs SIGTERM. */
+	if (exited && r->phase == QUIET && (s->command_killed || r->ctrl_c))
+		job_stop(&r->job, 0);
 }
 
-/* Whether it has ended, and its wait status. Orphans that have are taken leave of, too: for as long as it runs they
- * would take up numbers of processes. */
-static bool has_ended(const struct run *r, int *ret_status)
+static void turn(const struct run *r, int wait_ms)
 {
-	int status;
-	pid_t pid;
-	while ((pid = waitpid(-1, &status, WNOHANG)) > 0 || (pid < 0 && errno == EINTR)) {
-		if (pid != r->pid)
-			continue;
-		*ret_status = status;
-		return true;
-	}
-	return pid < 0;
+	app_calm();
+	(void)app_turn(r->job.app, wait_ms, r->wake_fd);
 }
 
-/* Its wait status. */
-static int wait_for(struct run *r)
+static void supervise(struct run *r)
 {
-	int status = 0;
-	while (!has_ended(r, &status))
-		turn(r, look_after(r));
-	turn(r, 0); /* what ended it may still be unread: a Ctrl-C, or the loss of the lock */
-	r->pid = 0;
-	return status;
+	struct job *job = &r->job;
+	struct job_shared *s = job->shared;
+	for (;;) {
+		job_signals_drain();
+		job_reap(job);
+		bool over = job_is_over(job), exited = s->pid[JOB_COMMAND] == 0, frozen = s->frozen;
+		if (exited || frozen)
+			turn(r, 0); /* the loss of the lock may still be unread */
+		int wait_ms = publish_deadline(r);
+		handle_signals(r);
+		stop_if_needed(r, exited);
+		bool wait_all = s->kill_at_ms != 0 || (r->guard != NULL && r->guard->wait_all);
+		if (r->phase == QUIET && (wait_all ? over : exited))
+			return;
+		wait_ms = job_enforce(job, r->phase == QUIET ? wait_ms : SOON_MS);
+		if (frozen) {
+			s->frozen = false;
+			job_wake_helpers(job);
+		}
+		turn(r, wait_ms);
+	}
 }
 
-/* What it was told to end for has to end with it. */
-static void wait_for_rest(struct run *r)
+static int cannot_start(struct app *a, const char *program, int error)
 {
-	while (r->kill_at_ms != 0 || r->interrupted || r->guard->over) {
-		while (waitpid(-1, NULL, WNOHANG) > 0)
-			;
-		if (!tell_all(0))
-			break;
-		turn(r, look_after(r));
+	return app_fail(a, FAILED, "cannot start %s: %s", program, strerror(error));
+}
+
+static int run_job(struct run *r, const struct job_command *command)
+{
+	struct app *a = r->job.app;
+	struct job_shared *s = r->job.shared;
+	if (app_interrupted() || app_told_to_end())
+		return app_stopped(a, INTERRUPTED);
+	s->pid[JOB_PANDO] = getpid();
+	s->status = FAILED; /* if a helper is killed before it has started the command */
+	s->deadline_ms = JOB_NEVER;
+	publish_deadline(r);
+	int error = job_helpers_start(&r->job, command);
+	bool idle = a->idle;
+	a->idle = true; /* the program may go on without servers */
+	if (error == 0)
+		supervise(r);
+	a->idle = idle;
+	app_calm();
+	job_helpers_dismiss(&r->job);
+	if (error != 0)
+		return cannot_start(a, command->argv[0], error);
+	bool sigint = r->ctrl_c || r->interrupted;
+	if (r->guard != NULL) {
+		r->guard->overdue = s->overdue;
+		r->guard->interrupted = sigint;
 	}
+	if (sigint)
+		app_pass_interrupt_on();
+	return r->interrupted && s->command_killed ? INTERRUPTED : s->status;
 }
 
 int run_program(struct app *a, char *const *argv, const char *const *env, size_t count,
@@ -165,24 +194,22 @@ int run_program(struct app *a, char *const *argv, const char *const *env, size_t
 {
 	out_flush(&a->out);
 	out_flush(&a->err);
-	prctl(PR_SET_CHILD_SUBREAPER, guard != NULL);
-	pid_t self = getpid();
-	struct run r = { .app = a, .guard = guard, .wake_fd = job_signals_begin(guard != NULL) };
-	r.pid = r.wake_fd < 0 ? -1 : job_signals_fork();
-	if (r.pid < 0) {
-		int error = errno;
-		if (r.wake_fd >= 0)
-			job_signals_end();
-		return app_fail(a, FAILED, "cannot start %s: %s", argv[0], strerror(error));
-	}
-	if (r.pid == 0)
-		become(a, self, argv, env, count);
-	bool idle = a->idle;
-	a->idle = true; /* the program may go on without servers */
-	int status = wait_for(&r);
-	if (guard != NULL)
-		wait_for_rest(&r);
-	a->idle = idle;
-	job_signals_end();
-	return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+	struct job_shared *s =
+		mmap(NULL, sizeof *s, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	if (s == MAP_FAILED)
+		return cannot_start(a, argv[0], errno);
+	struct run r = { .guard = guard,
+		.job = { .app = a,
+			.shared = s,
+			.guarded = guard != NULL,
+			.grace_ms = guard != NULL ? guard->grace_ms : JOB_NEVER,
+			.group = getpgrp() } };
+	r.wake_fd =
+		job_signals_begin(s->received[JOB_PANDO], guard != NULL ? &guard->forwarded : NULL);
+	int status = r.wake_fd < 0 ? cannot_start(a, argv[0], errno)
+				   : run_job(&r, &(struct job_command){ argv, env, count });
+	if (r.wake_fd >= 0)
+		job_signals_end();
+	munmap(s, sizeof *s);
+	return status;
 }

@@ -1,24 +1,33 @@
-/* Running another program, while the session stays alive. */
+/* Running another program while the session stays alive. job.h has the design. */
 #ifndef PANDO_RUN_H
 #define PANDO_RUN_H
 
+#include <signal.h>
+
 #include "tools/pando/cli/app.h"
 
-/* For a program that may run only as long as something is had: it and all that it has started. */
+/* For a program that, with all its descendants, may run only while a lock is held. */
 struct run_guard {
-	bool over;        /* set in a callback: they are told to end (SIGTERM), */
-	int64_t grace_ms; /* and killed when they have not after so long */
-	/* Called regularly, and may set `over`: milliseconds until they must be dead, whatever the grace period. */
+	int64_t grace_ms;   /* from SIGTERM to SIGKILL */
+	bool wait_all;      /* for the descendants too, after the program has exited by itself */
+	sigset_t forwarded; /* signals that go to the program instead of stopping it */
+	/* Called regularly: milliseconds until the job must be dead, whatever the grace period. */
 	int64_t (*time_left)(void *arg);
 	void *arg;
+
+	/* Set by the caller's callbacks: */
+	bool over;      /* the job has to stop, */
+	bool passed_on; /* and the next holder may be running already */
+
+	/* Set by run_program: */
+	bool overdue;     /* the job was killed because time_left ran out */
+	bool interrupted; /* by SIGINT */
 };
 
-/* Runs argv, found in PATH, and waits for its end. env: count strings NAME=VALUE beside the present ones and
- * PANDO_SERVERS. guard may be
- * NULL. Its exit status, 128 and the signal's number when one ended it, or FAILED after a message when it cannot be
- * run. Ctrl-C is the program's to obey; any other signal that would kill this process ends the program, and then
- * whoever called this looks
- * at app_told_to_end before going on to something else. */
+/* Runs argv, found in PATH, and waits for it. It gets PANDO_SERVERS and the `count` strings NAME=VALUE of env. guard
+ * may be NULL. Returns its exit status, 128 + N if signal N killed it, or a status after a message if it was not
+ * started. Ctrl-C is left to the program. Any other signal that would kill pando stops the program, so callers check
+ * app_told_to_end before they go on. */
 int run_program(struct app *a, char *const *argv, const char *const *env, size_t count,
 	struct run_guard *guard);
 

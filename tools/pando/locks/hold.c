@@ -1,0 +1,390 @@
+#include "tools/pando/locks/hold.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "common/locks/rc_places.h"
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/keyspace/keyspaces.h"
+#include "tools/pando/locks/job.h"
+#include "tools/pando/locks/release.h"
+#include "tools/pando/locks/run.h"
+
+enum { GRACE_MS = 10000, BACKOFF_MIN_MS = 1000, BACKOFF_MAX_MS = 30000, STABLE_MS = 60000 };
+
+struct holding {
+	struct app *app;
+	const struct call *call;
+	const char *path;
+	hold_grant_fn *new_grant;
+	int64_t wait_ms;        /* -w, or -1 */
+	int64_t lost_status;    /* --lost-status, or -1 */
+	struct run_guard guard; /* what each term starts with */
+	int64_t first_session;
+	bool has_held;
+	int64_t backoff_ms;
+};
+
+/* One wait for the lock, and one run of the command. */
+struct term {
+	struct app *app;
+	const char *path;
+	struct pando_grant *grant;
+	int64_t give_up_ms;  /* on app_now's clock; INT64_MAX: never */
+	int64_t reported_ms; /* the beginning of the last outage that was reported */
+	bool running;
+	struct term_events {
+		bool taken, failed, revoked;
+		bool lost;    /* or given up, because the session was about to expire */
+		bool expired; /* lost with the session */
+		int64_t doubt_left_ms; /* what was left of the session at the disconnect; 0 while connected */
+	} seen;
+	struct run_guard guard;
+};
+
+static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
+
+/* ---- options ---- */
+
+static const struct {
+	const char *name;
+	int number;
+} forwardable[] = { { "HUP", SIGHUP }, { "QUIT", SIGQUIT }, { "USR1", SIGUSR1 },
+	{ "USR2", SIGUSR2 }, { "ALRM", SIGALRM }, { "WINCH", SIGWINCH } };
+enum { FORWARDABLE = sizeof forwardable / sizeof *forwardable };
+
+static bool add_signal(sigset_t *set, const char *name, size_t len)
+{
+	size_t prefix = strncasecmp(name, "SIG", 3) == 0 ? 3 : 0;
+	for (size_t i = 0; i < FORWARDABLE; i++)
+		if (prefix + strlen(forwardable[i].name) == len &&
+			strncasecmp(name + prefix, forwardable[i].name, len - prefix) == 0)
+			return sigaddset(set, forwardable[i].number) == 0;
+	return false;
+}
+
+static bool parse_signals(sigset_t *set, const char *list)
+{
+	sigemptyset(set);
+	while (list != NULL) {
+		size_t len = strcspn(list, ",");
+		if (!add_signal(set, list, len))
+			return false;
+		list = list[len] == ',' ? list + len + 1 : NULL;
+	}
+	return true;
+}
+
+/* False after a message. */
+static bool read_duration(const struct holding *h, int option, int64_t *ret_ms)
+{
+	const char *text = call_value(h->call, option);
+	if (text == NULL || duration_parse(text, 1000, ret_ms))
+		return true;
+	app_fail(h->app, USAGE, "%s: expected a duration such as 10s or 2m", text);
+	return false;
+}
+
+static int read_options(struct holding *h)
+{
+	const struct call *c = h->call;
+	const char *signals = call_value(c, OPT_FORWARD), *status = call_value(c, OPT_LOST_STATUS);
+	if (c->rest_n == 0)
+		return app_fail(h->app, USAGE, "no command to run; add -- COMMAND");
+	if (!read_duration(h, 'w', &h->wait_ms) || !read_duration(h, OPT_GRACE, &h->guard.grace_ms))
+		return USAGE;
+	if (!parse_signals(&h->guard.forwarded, signals))
+		return app_fail(h->app, USAGE,
+			"--forward %s: expected a comma-separated list of HUP, QUIT, USR1, USR2, ALRM or WINCH",
+			signals);
+	if (status != NULL && !text_number(status, 0, 255, &h->lost_status))
+		return app_fail(
+			h->app, USAGE, "--lost-status %s: expected a number from 0 to 255", status);
+	h->guard.wait_all = call_has(c, OPT_WAIT_ALL);
+	return OK;
+}
+
+/* ---- events ---- */
+
+static void report(const struct term *t, const char *what)
+{
+	if (t->running && !t->seen.lost)
+		job_warn(t->app, "%s: %s", t->path, what);
+}
+
+static void on_event(struct pando_grant *g, enum pando_grant_event event, void *arg)
+{
+	struct term *t = arg;
+	switch (event) {
+	case PANDO_GRANT_TAKEN:
+		t->seen.taken = true;
+		break;
+	case PANDO_GRANT_DOUBT:
+		t->seen.doubt_left_ms = pando_session_left(t->app->main.client);
+		report(t, "connection lost; reconnecting while the command keeps running");
+		break;
+	case PANDO_GRANT_SURE:
+		t->seen.doubt_left_ms = 0;
+		report(t, "reconnected; the lock is still held");
+		break;
+	case PANDO_GRANT_LOST:
+		report(t, "lock lost; stopping the command");
+		t->seen.expired = pando_grant_result(g) == PANDO_SESSION_EXPIRED;
+		t->seen.lost = t->guard.over = t->guard.passed_on = true;
+		break;
+	case PANDO_GRANT_ASKED:
+		job_warn(t->app, "%s: lock revoked; stopping the command", t->path);
+		t->seen.revoked = t->guard.over = true;
+		break;
+	case PANDO_GRANT_FAILED:
+		t->seen.failed = true;
+		break;
+	}
+}
+
+static void on_mixed(const char *name, void *arg)
+{
+	const struct term *t = arg;
+	bool kazoo = rc_place_of(name).kazoo;
+	job_warn(t->app,
+		"%s: the contender %.100s has %s kind of name, so it may not wait for this one, and both may "
+		"hold the lock at once; %s",
+		t->path, name, kazoo ? "kazoo's" : "Curator's",
+		kazoo ? "use --kazoo on a path that is shared with kazoo"
+		      : "leave out --kazoo on a path that is shared with Curator");
+}
+
+/* The job has to be dead a safety margin before the session can expire. It gets SIGTERM its grace period earlier,
+ * but at least half of the time that is left after a disconnect goes to reconnecting. */
+static int64_t job_time_left(void *arg)
+{
+	enum { MARGIN_MAX_MS = 1000 };
+	struct term *t = arg;
+	struct pando *client = t->app->main.client;
+	if (t->seen.expired)
+		return 0;
+	int64_t timeout_ms = pando_session_timeout(client), left_ms = pando_session_left(client);
+	int64_t margin_ms = least(timeout_ms / 16, MARGIN_MAX_MS);
+	/* The client notices a silent server when at most a third of the timeout is left. */
+	int64_t noticed_ms = t->seen.doubt_left_ms > 0 ? t->seen.doubt_left_ms : timeout_ms / 3;
+	int64_t grace_ms = noticed_ms / 2 > margin_ms ? noticed_ms / 2 - margin_ms : 0;
+	if (left_ms <= margin_ms + least(grace_ms, t->guard.grace_ms)) {
+		report(t,
+			left_ms > 0
+				? "the session is about to expire; stopping the command before the lock can pass on"
+				: "lock lost; stopping the command");
+		t->seen.lost = t->guard.over = true;
+	}
+	return left_ms - margin_ms;
+}
+
+/* ---- acquiring ---- */
+
+/* Waits out the backoff, but not beyond limit_ms, and doubles it. OK, or a status after a message. */
+static int back_off(struct holding *h, const char *why, int64_t limit_ms)
+{
+	job_warn(h->app, "%s; joining again in %lld s", why, (long long)h->backoff_ms / 1000);
+	int64_t until_ms = least(app_now() + h->backoff_ms, limit_ms);
+	h->backoff_ms = least(h->backoff_ms * 2, BACKOFF_MAX_MS);
+	int r = OK;
+	for (int64_t left_ms; r == OK && (left_ms = until_ms - app_now()) > 0;)
+		r = app_turn(h->app, (int)left_ms, -1);
+	return r == OK ? OK : app_stopped(h->app, r);
+}
+
+static int not_in_time(const struct term *t)
+{
+	if (!t->app->main.up)
+		return app_fail(t->app, REFUSED,
+			"%s: not acquired in time, because the connection to the servers is down",
+			t->path);
+	return app_fail(t->app, REFUSED,
+		"%s: held by another client; see `holders %s`, or wait longer with -w", t->path,
+		t->path);
+}
+
+static int refused(const struct term *t, int result)
+{
+	struct app *a = t->app;
+	a->idle = false;
+	if (result == PANDO_BAD_ARGUMENTS && keyspaces_load(a, &a->main) == OK &&
+		keyspace_of(&a->main, t->path) != NULL)
+		return app_fail(a, FAILED,
+			"%s: a keyspace takes no ephemeral nodes; choose a path outside it, "
+			"or use `etcdctl lock` or `consul lock`",
+			t->path);
+	return result == PANDO_TIMED_OUT ? not_in_time(t) : app_refused(a, result, t->path);
+}
+
+/* Warns once of an outage that outlasts --timeout. Returns the milliseconds until that may be due. */
+static int64_t report_outage(struct term *t)
+{
+	struct app *a = t->app;
+	if (a->main.up || !a->idle || t->reported_ms == a->main.down_since_ms)
+		return INT32_MAX;
+	int64_t left_ms = a->main.down_since_ms + a->timeout_ms - app_now();
+	if (left_ms > 0)
+		return least(left_ms, INT32_MAX);
+	char why[600];
+	pando_trouble(a->main.client, why, sizeof why);
+	job_warn(a, "%s: no response from %s%s%s; still waiting", t->path, a->main.servers,
+		*why != 0 ? ": " : "", why);
+	t->reported_ms = a->main.down_since_ms;
+	return INT32_MAX;
+}
+
+/* Joins the queue and waits until the grant is taken or has failed. OK, or a status after a message. */
+static int contend(const struct holding *h, struct term *t)
+{
+	t->seen = (struct term_events){ 0 };
+	t->guard = h->guard;
+	t->guard.arg = t;
+	int rc = h->wait_ms == 0 ? pando_grant_ask_now(t->grant) : pando_grant_ask(t->grant);
+	if (rc != PANDO_OK)
+		return app_refused(t->app, rc, t->path);
+	while (!t->seen.taken && !t->seen.failed) {
+		int64_t left_ms = t->give_up_ms - app_now();
+		if (left_ms <= 0)
+			return not_in_time(t);
+		int r = app_turn(t->app, (int)least(left_ms, report_outage(t)), -1);
+		if (r != OK)
+			return app_stopped(t->app, r);
+	}
+	return OK;
+}
+
+/* A first refusal is the user's to deal with. One that meets a contender coming back may well pass: its own old node
+ * can still be using up a quota. */
+static bool should_retry(const struct holding *h, const struct term *t, int result)
+{
+	struct pando *client = h->app->main.client;
+	if (h->wait_ms == 0 || pando_state(client) == PANDO_STATE_CLOSED)
+		return false;
+	bool rejoins = h->has_held || pando_session_id(client) != h->first_session;
+	return t->seen.taken || rejoins || result == PANDO_CONNECTION_LOST;
+}
+
+static int acquire(struct holding *h, struct term *t)
+{
+	for (;;) {
+		int r = contend(h, t);
+		if (r != OK || (t->seen.taken && !t->seen.lost))
+			return r;
+		int result = pando_grant_result(t->grant);
+		if (!should_retry(h, t, result))
+			return refused(t, result);
+		char why[800];
+		text_of_result(h->app, result, h->path, why, sizeof why);
+		r = back_off(h, why, t->give_up_ms);
+		if (r != OK)
+			return r;
+		if (app_now() >= t->give_up_ms)
+			return refused(t, result);
+	}
+}
+
+/* ---- holding ---- */
+
+static int run_command(struct holding *h, struct term *t)
+{
+	char fence[60];
+	const char *path = pando_grant_node(t->grant);
+	size_t size = strlen(path) + sizeof "PANDO_NODE=";
+	char *node = rt_alloc(size);
+	snprintf(fence, sizeof fence, "PANDO_FENCE=%lld", (long long)pando_grant_fence(t->grant));
+	snprintf(node, size, "PANDO_NODE=%s", path);
+	int64_t began_ms = app_now();
+	h->has_held = t->running = true;
+	int r = run_program(h->app, h->call->rest, (const char *[]){ fence, node }, 2, &t->guard);
+	rt_free(node);
+	if (t->guard.overdue)
+		report(t, "the command was killed, because the session was not renewed in time");
+	t->seen.lost = t->seen.lost || t->guard.overdue || !pando_grant_held(t->grant);
+	if (app_now() - began_ms >= STABLE_MS)
+		h->backoff_ms = BACKOFF_MIN_MS;
+	return r;
+}
+
+static int serve_term(struct holding *h, struct term *t)
+{
+	const struct pando_grant_options options = {
+		.fn = on_event, .arg = t, .id = call_value(h->call, OPT_ID)
+	};
+	t->grant = h->new_grant(h->app, h->call, &options);
+	if (t->grant == NULL)
+		return app_fail(h->app, USAGE,
+			"%s: invalid lock path; use a path below the root, such as /locks/NAME",
+			h->path);
+	/* A semaphore has only Curator's names, and no --kazoo. */
+	if (pando_grant_on_mixed(t->grant, on_mixed, t) == PANDO_OK && call_has(h->call, OPT_KAZOO))
+		(void)pando_grant_use_kazoo_names(t->grant);
+	int r = acquire(h, t);
+	if (r == OK)
+		r = run_command(h, t);
+	pando_grant_free(t->grant);
+	return r;
+}
+
+static int status_after_loss(const struct holding *h, int status)
+{
+	if (status != OK && h->lost_status < 0)
+		return status;
+	return app_fail(h->app, h->lost_status >= 0 ? (enum status)h->lost_status : NO_SERVER,
+		"%s: the lock was lost while the command ran, so its work may be incomplete",
+		h->path);
+}
+
+static int serve_terms(struct holding *h)
+{
+	struct app *a = h->app;
+	for (int64_t wait_ms = app_wait_left(a, h->wait_ms);; wait_ms = h->wait_ms) {
+		struct term t = { .app = a,
+			.path = h->path,
+			.give_up_ms = wait_ms > 0 ? app_now() + wait_ms : INT64_MAX };
+		int r = serve_term(h, &t);
+		bool deposed = t.running && (t.seen.lost || t.seen.revoked);
+		if (deposed && call_has(h->call, OPT_AGAIN) && !t.guard.interrupted &&
+			!app_told_to_end()) {
+			r = back_off(h, "the command has stopped", INT64_MAX);
+			if (r == OK)
+				continue;
+		} else if (t.running && t.seen.lost) {
+			r = status_after_loss(h, r);
+		}
+		release_confirm(a, h->path, t.seen.taken ? RELEASE_HOLDER_MS : RELEASE_WAITER_MS);
+		return r;
+	}
+}
+
+int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant)
+{
+	struct holding h = { .app = a,
+		.call = c,
+		.path = c->args[0],
+		.new_grant = new_grant,
+		.wait_ms = -1,
+		.lost_status = -1,
+		.guard = { .grace_ms = GRACE_MS, .time_left = job_time_left },
+		.first_session = pando_session_id(a->main.client),
+		.backoff_ms = BACKOFF_MIN_MS };
+	int r = read_options(&h);
+	if (r != OK)
+		return r;
+	/* A reload that goes to every instance must not end the standbys. */
+	const struct sigaction ignore = { .sa_handler = SIG_IGN };
+	struct sigaction previous[FORWARDABLE];
+	for (size_t i = 0; i < FORWARDABLE; i++) {
+		int sig = forwardable[i].number;
+		sigaction(sig, sigismember(&h.guard.forwarded, sig) == 1 ? &ignore : NULL,
+			&previous[i]);
+	}
+	bool idle = a->idle;
+	a->idle = h.wait_ms != 0; /* from here on -w limits the wait, and not --timeout */
+	r = serve_terms(&h);
+	a->idle = idle;
+	for (size_t i = 0; i < FORWARDABLE; i++)
+		sigaction(forwardable[i].number, &previous[i], NULL);
+	if (r == INTERRUPTED && app_interrupted())
+		app_pass_interrupt_on();
+	return r;
+}

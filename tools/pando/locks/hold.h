@@ -1,0 +1,27 @@
+/* What lock, elect and semaphore share: acquire, run the command, release, and perhaps do so again. */
+#ifndef PANDO_HOLD_H
+#define PANDO_HOLD_H
+
+#include <pando/grant.h>
+
+#include "tools/pando/cli/app.h"
+
+/* A command that calls hold_run has these options and -w; a semaphore lacks --kazoo. */
+enum {
+	OPT_GRACE = OPT_LONG,
+	OPT_ID,
+	OPT_KAZOO,
+	OPT_AGAIN,
+	OPT_FORWARD,
+	OPT_LOST_STATUS,
+	OPT_WAIT_ALL
+};
+
+/* Creates the grant for the call's path; NULL if the path is invalid. */
+typedef struct pando_grant *hold_grant_fn(
+	struct app *a, const struct call *c, const struct pando_grant_options *options);
+
+/* Returns the exit status. */
+int hold_run(struct app *a, const struct call *c, hold_grant_fn *new_grant);
+
+#endif

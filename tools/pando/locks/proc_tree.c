@@ -1,0 +1,93 @@
+#include "tools/pando/locks/proc_tree.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "schema/runtime/rt_mem.h"
+
+/* In the /proc of another PID namespace, the same numbers mean other processes. */
+static bool proc_is_ours(void)
+{
+	char self[24] = "";
+	return readlink("/proc/self", self, sizeof self - 1) > 0 &&
+	       strtol(self, NULL, 10) == getpid();
+}
+
+struct proc proc_read(pid_t pid)
+{
+	struct proc proc = { .pid = pid, .state = '?', .name = "?" };
+	char path[40], line[128] = "";
+	snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
+	int fd = proc_is_ours() ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+	if (fd < 0)
+		return proc;
+	ssize_t len = read(fd, line, sizeof line - 1);
+	close(fd);
+	/* "PID (NAME) STATE PARENT ...", where NAME may contain anything */
+	const char *name = strchr(line, '('), *end = strrchr(line, ')');
+	if (len <= 0 || name == NULL || end == NULL || strlen(end) < 4)
+		return proc;
+	snprintf(proc.name, sizeof proc.name, "%.*s", (int)(end - name - 1), name + 1);
+	proc.state = end[2];
+	proc.parent = (pid_t)strtol(end + 3, NULL, 10);
+	return proc;
+}
+
+static void add_children(struct procs *list, pid_t parent)
+{
+	char path[80], word[16];
+	snprintf(path, sizeof path, "/proc/%d/task", (int)parent);
+	DIR *threads = opendir(path);
+	if (threads == NULL)
+		return;
+	for (const struct dirent *e; (e = readdir(threads)) != NULL;) {
+		snprintf(path, sizeof path, "/proc/%d/task/%.20s/children", (int)parent, e->d_name);
+		FILE *children = e->d_name[0] != '.' ? fopen(path, "re") : NULL;
+		if (children == NULL)
+			continue;
+		while (fscanf(children, "%15s", word) == 1) {
+			pid_t pid = (pid_t)strtol(word, NULL, 10);
+			if (pid > 0) /* 0 for one that has just been reaped */
+				procs_add(list, proc_read(pid));
+		}
+		(void)fclose(children);
+	}
+	closedir(threads);
+}
+
+struct procs procs_below(pid_t root)
+{
+	struct procs list = { 0 };
+	if (proc_is_ours())
+		add_children(&list, root);
+	for (size_t i = 0; i < list.count; i++)
+		add_children(&list, list.items[i].pid);
+	return list;
+}
+
+void procs_add(struct procs *list, struct proc proc)
+{
+	if (list->count == list->capacity) {
+		list->capacity = list->capacity == 0 ? 16 : list->capacity * 2;
+		list->items = rt_realloc(list->items, list->capacity * sizeof *list->items);
+	}
+	list->items[list->count++] = proc;
+}
+
+bool procs_have(const struct procs *list, pid_t pid)
+{
+	for (size_t i = 0; i < list->count; i++)
+		if (list->items[i].pid == pid)
+			return true;
+	return false;
+}
+
+void procs_done(struct procs *list)
+{
+	rt_free(list->items);
+	*list = (struct procs){ 0 };
+}
