@@ -13,7 +13,13 @@
  *     departure. It would be back for its next round while we are in this one, and be counted with us
  * B6  kazoo's takes `ready` away when it begins to leave. So who was told that it was made, and does not find it,
  *     is in if others' members are there: the first of them waits for us. And what we made behind it goes again,
- *     for kazoo's would wait for that too */
+ *     for kazoo's would wait for that too
+ * B7  without transactions a write cannot tell a stale `ready` from its successor: both have version 0. So its remover
+ *     reads the parent's version, then sees that it is still the stale one, and then marks it in a multi that raises
+ *     that version. Only a remover takes away a `ready` whose round has gone, and each raises the version first: so
+ *     the multi fails rather than hit a successor, whichever client has created that
+ * B8  `ready` is created only while its members are there. A delayed create would otherwise start a round with those
+ *     who have been through another since */
 #include "recipes/rc_int.h"
 
 #include <pando/barrier.h>
@@ -48,14 +54,21 @@ int pando_barrier_lift(struct pando *c, const char *path, int timeout_ms)
 struct lifting {
 	struct rc_op op;
 	char *path;
+	int64_t czxid; /* of the barrier that it waits at; 0 before */
 };
 
 static void lifting_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	(void)c;
-	struct rc_op *op = rc_op_answered(arg, reply);
-	if (op != NULL && reply->result != PANDO_OK)
-		rc_op_finish(op, reply->result == PANDO_NO_NODE ? PANDO_OK : reply->result);
+	struct lifting *l = (struct lifting *)rc_op_answered(arg, reply);
+	if (l == NULL)
+		return;
+	if (reply->result != PANDO_OK)
+		rc_op_finish(&l->op, reply->result == PANDO_NO_NODE ? PANDO_OK : reply->result);
+	else if (l->czxid != 0 && l->czxid != reply->stat->czxid)
+		rc_op_finish(&l->op, PANDO_OK); /* lifted and set again */
+	else
+		l->czxid = reply->stat->czxid;
 }
 
 static void lifting_look(struct rc_op *op)
@@ -93,12 +106,15 @@ int pando_barrier_wait(struct pando *c, const char *path, int timeout_ms)
 #define NAME_BEGINS                                                                                \
 	"stands-" /* B5: behind hexadecimal digits and, for kazoo's sake, behind `ready` */
 
+#define CHECKED_MEMBERS_MAX 256 /* B8: to keep the request small */
+
 enum member_phase { MEMBER_OUT, MEMBER_ENTERING, MEMBER_IN, MEMBER_LEAVING };
 
 #define ROUND_TEXT                                                                                 \
 	"round\n" /* what the data of our `ready` begin with; a line for each name follows */
 
 struct pando_double_barrier {
+	struct rc_refs refs;
 	struct pando *client;
 	unsigned count;
 	char *path;
@@ -108,7 +124,6 @@ struct pando_double_barrier {
 	enum member_phase phase;
 	char *round;       /* ROUND_TEXT and the names of those we are in with; NULL: B4 */
 	struct step *step; /* the one that is on its way */
-	unsigned steps;    /* operations that still refer to this */
 	bool freed;
 };
 
@@ -123,14 +138,20 @@ struct step {
 	int64_t stale_czxid; /* which may be left over, and is taken away then */
 	int64_t stale_mzxid;
 	int32_t stale_version;
+	struct stale_proof {
+		int64_t mzxid;       /* of a `ready` whose round had gone, */
+		int32_t dir_version; /* when the parent had this version */
+	} listed, confirmed;         /* B7: before and after `ready` was read again */
+	bool dir_is_closed;          /* its data may not be written */
+	struct pando_watch *own;     /* on our node, while entering */
+	bool told_earlier; /* of a `ready`, than of our own write that created one */
 	bool with_others; /* the round that we last counted has members of other languages */
 	int dir_result; /* of the last attempt to create the barrier's node */
 };
 
-static void barrier_release(struct pando_double_barrier *b)
+static void barrier_destroy(struct rc_refs *refs)
 {
-	if (!b->freed || b->steps > 0)
-		return;
+	struct pando_double_barrier *b = (struct pando_double_barrier *)refs;
 	free(b->path);
 	free(b->ready);
 	free(b->id);
@@ -143,20 +164,19 @@ static void barrier_release(struct pando_double_barrier *b)
 static void step_clean(struct rc_op *op)
 {
 	struct step *s = (struct step *)op;
-	struct pando_double_barrier *b = s->barrier;
 	free(s->other_round);
-	b->steps--;
-	barrier_release(b);
+	rc_unref(&s->barrier->refs);
 }
 
 /* However it ends: who is not in has no node. */
 static void step_ending(struct rc_op *op, int result)
 {
 	struct pando_double_barrier *b = ((struct step *)op)->barrier;
+	pando_watch_free(((struct step *)op)->own);
 	b->step = NULL;
 	b->phase = b->phase == MEMBER_ENTERING && result == PANDO_OK ? MEMBER_IN : MEMBER_OUT;
 	if (b->phase == MEMBER_OUT)
-		rc_sweep(b->client, b->node, NULL);
+		rc_sweep(b->client, (struct rc_sweep){ .path = b->node });
 }
 
 static const char *own_name(const struct pando_double_barrier *b)
@@ -191,8 +211,8 @@ static char *round_write(const struct pando_reply *reply, size_t *ret_count)
 static bool round_has(const char *round, const char *name)
 {
 	size_t len = strlen(name);
-	for (const char *at = strchr(round, '\n'); at[1] != 0; at = strchr(at + 1, '\n'))
-		if (strncmp(at + 1, name, len) == 0 && at[1 + len] == '\n')
+	for (const char *at = strchr(round, '\n'); at != NULL; at = strchr(at + 1, '\n'))
+		if (strncmp(at + 1, name, len) == 0 && (at[1 + len] == '\n' || at[1 + len] == 0))
 			return true;
 	return false;
 }
@@ -280,17 +300,39 @@ static void made_ready(struct pando *c, const struct pando_reply *reply, void *a
 	if (s == NULL)
 		return;
 	/* B6. Among ourselves the earlier one was of a round without us, and others may be in by ours. */
-	if (reply->result == PANDO_OK && s->with_others && s->told_zxid > 0 &&
-		s->told_zxid < reply->zxid) {
+	if (reply->result == PANDO_OK && s->with_others && s->told_earlier) {
 		rc_forget(&s->op.calls); /* what looks now would find ours */
-		rc_sweep(c, s->barrier->ready, NULL);
+		rc_sweep(c, (struct rc_sweep){ .path = s->barrier->ready });
 		rc_op_sent(&s->op, pando_children_async(c, s->barrier->path, NULL, PANDO_FOREVER,
 					   missed_ready, s));
 	} else if (reply->result == PANDO_OK || reply->result == PANDO_NODE_EXISTS ||
-		   reply->result == PANDO_UNKNOWN)
+		   reply->result == PANDO_UNKNOWN || reply->result == PANDO_NO_NODE)
 		s->op.look(&s->op); /* it says who is in, whoever made it */
 	else
 		rc_op_finish(&s->op, reply->result);
+}
+
+static int create_ready(struct step *s, const struct pando_reply *listing, const char *round)
+{
+	struct pando_double_barrier *b = s->barrier;
+	struct pando_multi *m = pando_multi_new(b->client);
+	int rc = m != NULL ? PANDO_OK : PANDO_NO_MEMORY;
+	size_t checks = s->with_others ? 0 : listing->names_count; /* B8; B6 for others */
+	for (size_t i = 0; rc == PANDO_OK && i < checks && i < CHECKED_MEMBERS_MAX; i++) {
+		char *path = rc_join(b->path, listing->names[i]);
+		rc = path != NULL ? pando_multi_check(m, path, PANDO_ANY_VERSION) : PANDO_NO_MEMORY;
+		free(path);
+	}
+	/* B6. Events come in order, so that of our node tells an earlier `ready` from ours. */
+	if (rc == PANDO_OK && s->with_others)
+		rc = pando_multi_set(m, b->node, b->id, strlen(b->id), PANDO_ANY_VERSION);
+	const struct pando_node node = { .data = round, .data_len = strlen(round) };
+	if (rc == PANDO_OK)
+		rc = pando_multi_create(m, b->ready, &node);
+	if (rc == PANDO_OK)
+		rc = pando_multi_run_async(b->client, m, PANDO_FOREVER, made_ready, s);
+	pando_multi_free(m);
+	return rc;
 }
 
 static void counted(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -305,13 +347,10 @@ static void counted(struct pando *c, const struct pando_reply *reply, void *arg)
 	s->with_others = has_other_languages(reply);
 	size_t count;
 	char *round = round_write(reply, &count);
-	const struct pando_node node = { .data = round,
-		.data_len = round == NULL ? 0 : strlen(round) };
 	if (round == NULL)
 		rc_op_finish(&s->op, PANDO_NO_MEMORY);
 	else if (count >= s->barrier->count)
-		rc_op_sent(&s->op, pando_create_async(c, s->barrier->ready, &node, PANDO_FOREVER,
-					   made_ready, s));
+		rc_op_sent(&s->op, create_ready(s, reply, round));
 	free(round);
 }
 
@@ -329,12 +368,21 @@ static void not_ready(struct pando *c, const struct pando_reply *reply, void *ar
 		rc_op_finish(&s->op, reply->result);
 }
 
+/* After a write that another remover may have beaten. */
+static void look_again(struct step *s, int result)
+{
+	if (result == PANDO_OK || result == PANDO_NO_NODE || result == PANDO_BAD_VERSION ||
+		result == PANDO_UNKNOWN)
+		s->op.look(&s->op);
+	else
+		rc_op_finish(&s->op, result);
+}
+
 static void stale_gone(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	(void)c;
-	struct rc_op *op = rc_op_answered(arg, reply);
-	if (op != NULL)
-		op->look(op);
+	struct step *s = (struct step *)rc_op_answered(arg, reply);
+	if (s != NULL)
+		look_again(s, reply->result);
 }
 
 /* Versions begin at 0 with every node: whoever moves the old one to 1 may delete it, and no newer
@@ -344,22 +392,48 @@ static void stale_marked(struct pando *c, const struct pando_reply *reply, void 
 	struct step *s = (struct step *)rc_op_answered(arg, reply);
 	if (s == NULL)
 		return;
-	if (reply->result == PANDO_OK && reply->stat->czxid == s->stale_czxid)
-		rc_op_sent(&s->op, pando_delete_async(c, s->barrier->ready, reply->stat->version,
+	const struct pando_stat *ready = reply->result == PANDO_OK ? reply->parts[0].stat : NULL;
+	if (ready != NULL && ready->czxid == s->stale_czxid) {
+		rc_op_sent(&s->op, pando_delete_async(c, s->barrier->ready, ready->version,
 					   PANDO_FOREVER, stale_gone, s));
-	else
+	} else if (reply->parts_count > 1 && reply->parts[1].result == PANDO_NO_AUTH) {
+		s->dir_is_closed = true; /* an unguarded mark is better than no round ever again */
 		s->op.look(&s->op);
+	} else {
+		look_again(s, reply->result);
+	}
 }
 
-/* B3. Another member may have replaced it by a new round's meanwhile. Only a server with transactions can tell the
- * two apart; on any other, the mark then overwrites the new round's names. */
-static void remove_stale(struct step *s, const char *data, size_t len)
+/* B7. Both nodes keep their data: `ready` must not look like another's (B4). */
+static void mark_stale(struct pando *c, const struct pando_reply *dir, void *arg)
+{
+	struct step *s = (struct step *)rc_op_answered(arg, dir);
+	if (s == NULL || s->confirmed.mzxid != s->stale_mzxid)
+		return; /* a later look has found another `ready` */
+	if (dir->result != PANDO_OK) {
+		rc_op_finish(&s->op, dir->result);
+		return;
+	}
+	struct pando_multi *m = pando_multi_new(c);
+	if (m != NULL)
+		pando_multi_set(m, s->barrier->ready, s->other_round, strlen(s->other_round),
+			s->stale_version);
+	if (m != NULL && !s->dir_is_closed)
+		pando_multi_set(
+			m, s->barrier->path, dir->data, dir->data_len, s->confirmed.dir_version);
+	int rc = pando_multi_run_async(c, m, PANDO_FOREVER, stale_marked, s);
+	pando_multi_free(m);
+	rc_op_sent(&s->op, rc);
+}
+
+/* B3. Another member may have replaced it by a new round's meanwhile. */
+static void remove_stale(struct step *s, const struct pando_reply *listing)
 {
 	struct pando *c = s->op.client;
 	const char *ready = s->barrier->ready;
-	if (!(pando_features(c) & PANDO_TRANSACTIONS)) {
-		rc_op_sent(&s->op, pando_set_async(c, ready, data, len, s->stale_version,
-					   PANDO_FOREVER, stale_marked, s));
+	if (!(pando_features(c) & PANDO_TRANSACTIONS)) { /* B7 */
+		s->listed = (struct stale_proof){ s->stale_mzxid, listing->stat->version };
+		s->op.look(&s->op);
 		return;
 	}
 	struct pando_multi *m = pando_multi_new(c);
@@ -387,8 +461,8 @@ static void others_seen(struct pando *c, const struct pando_reply *reply, void *
 	struct still in = still_there(reply, round, own_name(s->barrier));
 	if (in.count > 0)
 		wait_for(s, in.lowest); /* which is the last to go */
-	else /* with the same data: it must not look like another's (B4) */
-		remove_stale(s, round, strlen(round));
+	else
+		remove_stale(s, reply);
 }
 
 static void ready_seen(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -420,11 +494,13 @@ static void ready_seen(struct pando *c, const struct pando_reply *reply, void *a
 	s->stale_czxid = reply->stat->czxid;
 	s->stale_mzxid = reply->stat->mzxid;
 	s->stale_version = reply->stat->version;
-	if (!named) { /* B4 */
-		remove_stale(s, NULL, 0);
+	if (s->listed.mzxid == s->stale_mzxid) { /* B7 */
+		s->confirmed = s->listed;
+		s->listed.mzxid = 0;
+		rc_op_sent(&s->op, pando_get_async(c, b->path, NULL, PANDO_FOREVER, mark_stale, s));
 		return;
 	}
-	char *round = strndup(reply->data, reply->data_len);
+	char *round = named ? strndup(reply->data, reply->data_len) : strdup(""); /* B4 */
 	if (round == NULL) {
 		rc_op_finish(&s->op, PANDO_NO_MEMORY);
 	} else if (round_has(round, own_name(b))) {
@@ -482,6 +558,33 @@ static void stood_before(struct pando *c, const struct pando_reply *reply, void 
 		rc_op_finish(&s->op, reply->result);
 }
 
+/* Nobody counts us once our node has been deleted, so waiting on would be in vain. */
+static void own_seen(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	struct step *s = (struct step *)rc_op_answered(arg, reply);
+	if (s != NULL && reply->result != PANDO_OK)
+		rc_op_finish(&s->op, reply->result);
+	else if (s != NULL && reply->stat->ephemeral_owner != pando_session_id(c))
+		rc_op_finish(&s->op, PANDO_NO_NODE);
+}
+
+static void own_changed(struct pando *c, const struct pando_event *event, void *arg)
+{
+	struct step *s = arg;
+	s->told_earlier = s->told_zxid != 0;
+	s->op.look(&s->op);
+}
+
+/* False: the step has ended. */
+static bool watch_own(struct step *s)
+{
+	if (s->own == NULL)
+		s->own = pando_watch_new(s->op.client, own_changed, s);
+	return rc_op_sent(&s->op, s->own == NULL ? PANDO_NO_MEMORY
+						 : pando_get_async(s->op.client, s->barrier->node,
+							   s->own, PANDO_FOREVER, own_seen, s));
+}
+
 static void enter_look(struct rc_op *op)
 {
 	struct step *s = (struct step *)op;
@@ -489,6 +592,8 @@ static void enter_look(struct rc_op *op)
 	const struct pando_node node = {
 		.data = b->id, .data_len = strlen(b->id), .flags = PANDO_EPHEMERAL
 	};
+	if (s->czxid != 0 && !watch_own(s))
+		return;
 	int rc;
 	if (s->czxid != 0)
 		rc = pando_get_async(op->client, b->ready, op->watch, PANDO_FOREVER, ready_seen, s);
@@ -550,7 +655,7 @@ static void leave_counted(struct pando *c, const struct pando_reply *reply, void
 		wait_for(s, in.highest);
 	} else {
 		if (s->asked)
-			rc_sweep(c, b->node, NULL);
+			rc_sweep(c, (struct rc_sweep){ .path = b->node });
 		s->asked = false; /* our node is there no more */
 		wait_for(s, in.lowest);
 	}
@@ -577,6 +682,7 @@ struct pando_double_barrier *pando_double_barrier_new(
 	if (b == NULL)
 		return rc_new_failed(c);
 	rc_identity(self, sizeof self);
+	b->refs = (struct rc_refs){ 1, barrier_destroy };
 	b->client = pando_ref(c);
 	b->count = count;
 	b->path = strdup(path);
@@ -584,8 +690,7 @@ struct pando_double_barrier *pando_double_barrier_new(
 	b->id = strdup(id == NULL ? self : id);
 	if (b->path != NULL && b->ready != NULL && b->id != NULL)
 		return b;
-	b->freed = true;
-	barrier_release(b);
+	rc_unref(&b->refs);
 	return rc_new_failed(c);
 }
 
@@ -593,13 +698,11 @@ static void free_at_home(void *arg)
 {
 	struct pando_double_barrier *b = arg;
 	if (b->phase == MEMBER_IN)
-		rc_sweep(b->client, b->node, NULL);
-	b->steps++; /* until we are through with it */
+		rc_sweep(b->client, (struct rc_sweep){ .path = b->node });
+	b->freed = true;
 	if (b->step != NULL)
 		rc_op_finish(&b->step->op, PANDO_CLOSED);
-	b->steps--;
-	b->freed = true;
-	barrier_release(b);
+	rc_unref(&b->refs);
 }
 
 void pando_double_barrier_free(struct pando_double_barrier *b)
@@ -621,8 +724,8 @@ static void step_at_home(void *arg)
 {
 	struct stepping *q = arg;
 	struct pando_double_barrier *b = q->barrier;
-	q->result = PANDO_WRONG_TIME;
-	if (b->phase != (q->enter ? MEMBER_OUT : MEMBER_IN))
+	q->result = b->freed ? PANDO_CLOSED : PANDO_WRONG_TIME;
+	if (b->freed || b->phase != (q->enter ? MEMBER_OUT : MEMBER_IN))
 		return;
 	q->result = PANDO_NO_MEMORY;
 	if (q->enter) {
@@ -649,7 +752,7 @@ static void step_at_home(void *arg)
 		.of_session = true,
 		.done = q->done,
 		.arg = q->arg };
-	b->steps++;
+	rc_ref(&b->refs);
 	b->step = s;
 	b->phase = q->enter ? MEMBER_ENTERING : MEMBER_LEAVING;
 	q->result = rc_op_start(&s->op, q->timeout_ms);

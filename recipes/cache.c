@@ -4,13 +4,16 @@
  *     server's order: so the last that is heard of a node is how it is
  * C2  only the client's thread changes the cache, under the mutex; others read under it, that
  *     thread without
- * C3  a new reading of everything (round) leaves what it did not meet to be removed at its end */
+ * C3  a new reading of everything (round) leaves what it did not meet to be removed at its end
+ * C4  a node that cannot be read is kept as a placeholder, with nothing below it. No watch reports a new ACL, so
+ *     placeholders are read again with a backoff */
 #include "recipes/cache_int.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #define READS_MAX 512u /* on their way at a time */
+#define RECHECK_MAX_MS 60000 /* C4: many nodes may be closed for good */
 
 /* A node that is to be read: with its children, or (after an event) alone. */
 struct reading {
@@ -21,58 +24,25 @@ struct reading {
 };
 
 struct pando_cache {
-	struct pando *client;
-	char *path;
+	struct rc_object object;
 	pando_cache_fn *fn;
 	void *arg;
 	struct pando_watch *watch;
-	struct rc_calls calls;
 	struct reading *first, *last; /* that wait for room */
 	size_t left;                  /* readings of this round that are not over */
 	unsigned round;
 	struct cached_set set;
-	bool telling; /* inside fn */
-	bool freed;
-
-	pthread_mutex_t mutex;
-	pthread_cond_t changed;
-	bool settled; /* ready, or failed */
-	int result;
+	size_t placeholders; /* C4 */
+	struct rc_backoff recheck;
 };
 
-static void cache_let(struct pando_cache *k)
-{
-	if (!k->freed || k->telling || k->calls.waiting > 0)
-		return;
-	cached_done(&k->set);
-	pthread_cond_destroy(&k->changed);
-	pthread_mutex_destroy(&k->mutex);
-	free(k->path);
-	pando_unref(k->client);
-	free(k);
-}
-
-/* The user may free the cache in there: its memory stays until cache_let at the end of whatever
- * runs. */
 static void tell(struct pando_cache *k, enum pando_cache_event_type type,
 	const struct pando_cache_node *node, int result)
 {
-	if (k->fn == NULL || k->freed)
+	if (k->fn == NULL || (!k->object.running && type != PANDO_CACHE_FAILED))
 		return;
 	const struct pando_cache_event event = { .type = type, .node = node, .result = result };
 	k->fn(k, &event, k->arg);
-}
-
-static void settle(struct pando_cache *k, int result)
-{
-	pthread_mutex_lock(&k->mutex);
-	bool news = !k->settled || result != PANDO_OK;
-	k->settled = true;
-	k->result = result;
-	pthread_cond_broadcast(&k->changed);
-	pthread_mutex_unlock(&k->mutex);
-	if (news)
-		tell(k, result == PANDO_OK ? PANDO_CACHE_READY : PANDO_CACHE_FAILED, NULL, result);
 }
 
 static void forget_readings(struct pando_cache *k)
@@ -85,34 +55,31 @@ static void forget_readings(struct pando_cache *k)
 	k->left = 0;
 }
 
-static void fail(struct pando_cache *k, int result)
-{
-	rc_forget(&k->calls);
-	forget_readings(k);
-	settle(k, result);
-}
-
 /* --- changes ---------------------------------------------------------------------------------- */
 
 /* A node and all below it, the deepest first. */
 static void take_out(struct pando_cache *k, struct cached *top)
 {
-	for (bool more = true; more && !k->freed;) {
+	for (bool more = true; more && k->object.running;) {
 		struct cached *n = top;
 		while (n->children != NULL)
 			n = n->children;
 		more = n != top;
-		pthread_mutex_lock(&k->mutex);
+		pthread_mutex_lock(&k->object.mutex);
 		cached_unlink(&k->set, n);
-		pthread_mutex_unlock(&k->mutex);
-		tell(k, PANDO_CACHE_REMOVED, &n->face, PANDO_OK);
+		pthread_mutex_unlock(&k->object.mutex);
+		k->placeholders -= n->refusal != PANDO_OK;
+		if (n->refusal == PANDO_OK)
+			tell(k, PANDO_CACHE_REMOVED, &n->face, PANDO_OK);
+		else
+			rc_object_report(&k->object, PANDO_OK, n->face.path);
 		cached_free(n);
 	}
 }
 
 static void remove_unmet(struct pando_cache *k)
 {
-	for (struct cached *n = cached_first(&k->set); n != NULL && !k->freed;) {
+	for (struct cached *n = cached_first(&k->set); n != NULL && k->object.running;) {
 		struct cached *next = cached_next(n, n->round == k->round);
 		if (n->round != k->round)
 			take_out(k, n);
@@ -127,17 +94,47 @@ static void put(struct pando_cache *k, const char *path, const struct pando_repl
 	bool is_new = n == NULL;
 	bool same = n != NULL && n->stat.mzxid == reply->stat->mzxid &&
 		    n->stat.czxid == reply->stat->czxid;
-	pthread_mutex_lock(&k->mutex);
+	pthread_mutex_lock(&k->object.mutex);
 	if (is_new)
 		n = cached_add(&k->set, path);
 	bool good = n != NULL && cached_fill(n, reply);
 	if (n != NULL)
 		n->round = k->round;
-	pthread_mutex_unlock(&k->mutex);
+	pthread_mutex_unlock(&k->object.mutex);
 	if (!good)
-		fail(k, PANDO_NO_MEMORY);
+		rc_object_fail(&k->object, PANDO_NO_MEMORY);
 	else if (!same)
 		tell(k, is_new ? PANDO_CACHE_ADDED : PANDO_CACHE_CHANGED, &n->face, PANDO_OK);
+}
+
+/* C4 */
+static void put_placeholder(struct pando_cache *k, const char *path, int refusal)
+{
+	struct cached *n = cached_find(&k->set, path);
+	if (n != NULL && n->refusal != PANDO_OK) {
+		n->round = k->round;
+		return;
+	}
+	if (n != NULL)
+		take_out(k, n);
+	if (!k->object.running)
+		return;
+	pthread_mutex_lock(&k->object.mutex);
+	n = cached_add(&k->set, path);
+	if (n != NULL) {
+		n->refusal = refusal;
+		n->round = k->round;
+	}
+	pthread_mutex_unlock(&k->object.mutex);
+	if (n == NULL) {
+		rc_object_fail(&k->object, PANDO_NO_MEMORY);
+		return;
+	}
+	if (k->placeholders++ == 0) {
+		rc_backoff_reset(&k->recheck);
+		rc_backoff_start(&k->recheck, RECHECK_MAX_MS);
+	}
+	rc_object_report(&k->object, refusal, path);
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */
@@ -160,7 +157,7 @@ static void want(struct pando_cache *k, const char *path, bool deep)
 {
 	struct reading *r = reading_new(k, path, deep);
 	if (r == NULL) {
-		fail(k, PANDO_NO_MEMORY);
+		rc_object_fail(&k->object, PANDO_NO_MEMORY);
 		return;
 	}
 	k->left += deep;
@@ -177,74 +174,85 @@ static void want_child(struct pando_cache *k, const char *dir, const char *name)
 	if (path != NULL)
 		want(k, path, true);
 	else
-		fail(k, PANDO_NO_MEMORY);
+		rc_object_fail(&k->object, PANDO_NO_MEMORY);
 	free(path);
 }
 
-/* Whether to look at an answer; the end of the session and of the client are told by the watch, which is set. */
-static bool answered(struct reading *r, const struct pando_reply *reply)
+/* Deals with whatever keeps a node from being read. True: it has been read. */
+static bool was_read(struct reading *r, const struct pando_reply *reply)
 {
 	struct pando_cache *k = r->cache;
-	if (!rc_answered(&k->calls))
-		return false;
-	if (reply->result == PANDO_CONNECTION_LOST) {
-		k->left -= r->deep; /* the new one counts in its place */
-		want(k, r->path, r->deep);
-	} else if (reply->result != PANDO_OK && reply->result != PANDO_NO_NODE &&
-		   reply->result != PANDO_SESSION_EXPIRED && reply->result != PANDO_CLOSED)
-		fail(k, reply->result);
-	return reply->result == PANDO_OK || reply->result == PANDO_NO_NODE;
+	const struct cached *above = k->placeholders > 0 ? cached_above(&k->set, r->path) : NULL;
+	if (above != NULL && above->refusal != PANDO_OK)
+		return false; /* C4 */
+	if (reply->result == PANDO_NO_AUTH && strcmp(r->path, k->object.path) != 0)
+		put_placeholder(k, r->path, reply->result);
+	else if (reply->result != PANDO_OK && reply->result != PANDO_NO_NODE)
+		rc_object_fail(&k->object, reply->result);
+	return reply->result == PANDO_OK;
 }
 
-static void reading_over(struct reading *r, bool counts)
+static void take_names(struct reading *r, const struct pando_reply *reply)
+{
+	if (!was_read(r, reply))
+		return;
+	for (size_t i = 0; i < reply->names_count && r->cache->object.running; i++)
+		want_child(r->cache, r->path, reply->names[i]);
+}
+
+static void take_data(struct reading *r, const struct pando_reply *reply)
 {
 	struct pando_cache *k = r->cache;
-	if (counts && r->deep && k->left > 0 && --k->left == 0) {
-		remove_unmet(k); /* C3 */
-		settle(k, PANDO_OK);
+	bool read = was_read(r, reply);
+	struct cached *n = cached_find(&k->set, r->path);
+	bool reopened = read && n != NULL && n->refusal != PANDO_OK;
+	/* A server may withhold the events of a node that we cannot read. */
+	if (reopened || (n != NULL && reply->result == PANDO_NO_NODE))
+		take_out(k, n);
+	if (reopened && !r->deep && k->object.running)
+		want(k, r->path, true);
+	if (read && k->object.running)
+		put(k, r->path, reply);
+}
+
+static void answered(struct reading *r, const struct pando_reply *reply,
+	void (*take)(struct reading *r, const struct pando_reply *reply))
+{
+	struct pando_cache *k = r->cache;
+	RC_HOLD(&k->object.refs);
+	if (rc_object_answered(&k->object, reply)) {
+		take(r, reply);
+		if (k->object.running && r->deep && --k->left == 0) {
+			remove_unmet(k); /* C3 */
+			if (k->object.running && rc_object_succeed(&k->object))
+				tell(k, PANDO_CACHE_READY, NULL, PANDO_OK);
+		}
 	}
 	free(r);
 	read_more(k);
-	k->telling = false;
-	cache_let(k);
 }
 
 static void names_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	(void)c;
-	struct reading *r = arg;
-	r->cache->telling = true;
-	bool good = answered(r, reply);
-	for (size_t i = 0; good && i < reply->names_count; i++)
-		want_child(r->cache, r->path, reply->names[i]);
-	reading_over(r, good);
+	answered(arg, reply, take_names);
 }
 
 static void data_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	(void)c;
-	struct reading *r = arg;
-	struct pando_cache *k = r->cache;
-	k->telling = true;
-	bool good = answered(r, reply);
-	if (good && reply->result == PANDO_OK)
-		put(k, r->path, reply);
-	/* a node that is gone: its event has said so, or will */
-	reading_over(r, good);
+	answered(arg, reply, take_data);
 }
 
 static bool sent(struct pando_cache *k, struct reading *r, int result)
 {
-	if (rc_asked(&k->calls, result) == PANDO_OK)
+	if (rc_object_sent(&k->object, result))
 		return true;
 	free(r);
-	fail(k, result);
 	return false;
 }
 
 static void read_more(struct pando_cache *k)
 {
-	while (k->first != NULL && k->calls.waiting < READS_MAX && !k->freed) {
+	while (k->first != NULL && k->object.calls.waiting < READS_MAX && k->object.running) {
 		struct reading *r = k->first;
 		k->first = r->next;
 		struct reading *names = NULL;
@@ -253,69 +261,71 @@ static void read_more(struct pando_cache *k)
 			names = reading_new(k, r->path, true);
 			if (names == NULL) {
 				free(r);
-				fail(k, PANDO_NO_MEMORY);
+				rc_object_fail(&k->object, PANDO_NO_MEMORY);
 				return;
 			}
 			k->left++;
 		}
 		if (!sent(k, r,
-			    pando_get_async(
-				    k->client, r->path, NULL, PANDO_FOREVER, data_seen, r))) {
+			    pando_get_async(k->object.client, r->path, NULL, PANDO_FOREVER,
+				    data_seen, r))) {
 			free(names);
 			return;
 		}
 		if (names != NULL && !sent(k, names,
-					     pando_children_async(k->client, names->path, NULL,
-						     PANDO_FOREVER, names_seen, names)))
+					     pando_children_async(k->object.client, names->path,
+						     NULL, PANDO_FOREVER, names_seen, names)))
 			return;
 	}
 }
 
 static void read_all(struct pando_cache *k)
 {
-	rc_forget(&k->calls);
+	rc_forget(&k->object.calls);
 	forget_readings(k);
 	k->round++;
-	want(k, k->path, true);
+	want(k, k->object.path, true);
+	read_more(k);
+}
+
+/* C4 */
+static void recheck(struct pando *c, void *arg)
+{
+	struct pando_cache *k = arg;
+	RC_HOLD(&k->object.refs);
+	if (k->placeholders == 0)
+		return;
+	rc_backoff_start(&k->recheck, RECHECK_MAX_MS);
+	if (k->left > 0)
+		return; /* or an outage would pile up readings */
+	for (struct cached *n = cached_first(&k->set); n != NULL && k->object.running;
+		n = cached_next(n, true))
+		if (n->refusal != PANDO_OK)
+			want(k, n->face.path, true);
 	read_more(k);
 }
 
 /* --- the watch -------------------------------------------------------------------------------- */
 
-static void watch_all(struct pando_cache *k);
-
 static void watched(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	(void)c;
 	struct pando_cache *k = arg;
-	k->telling = true;
-	if (rc_answered(&k->calls)) {
-		if (reply->result == PANDO_OK)
-			read_all(k); /* C1 */
-		else if (reply->result == PANDO_SESSION_EXPIRED ||
-			 reply->result == PANDO_CONNECTION_LOST)
-			watch_all(k); /* refused when there will be no other session */
-		else
-			fail(k, reply->result);
-	}
-	k->telling = false;
-	cache_let(k);
-}
-
-static void watch_all(struct pando_cache *k)
-{
-	rc_forget(&k->calls);
-	int rc = pando_watch_add_async(k->watch, k->path, true, PANDO_FOREVER, watched, k);
-	if (rc_asked(&k->calls, rc) != PANDO_OK)
-		fail(k, rc);
+	RC_HOLD(&k->object.refs);
+	if (!rc_object_answered(&k->object, reply))
+		return;
+	if (reply->result == PANDO_OK)
+		read_all(k); /* C1 */
+	else
+		rc_object_fail(&k->object, reply->result);
 }
 
 static void cache_event(struct pando *c, const struct pando_event *event, void *arg)
 {
-	(void)c;
 	struct pando_cache *k = arg;
 	struct cached *n;
-	k->telling = true;
+	RC_HOLD(&k->object.refs);
+	if (!k->object.running)
+		return; /* the next attempt reads everything */
 	switch (event->type) {
 	case PANDO_EVENT_CREATED:
 	case PANDO_EVENT_CHANGED:
@@ -332,39 +342,59 @@ static void cache_event(struct pando *c, const struct pando_event *event, void *
 	case PANDO_EVENT_MISSED:
 		read_all(k);
 		break;
-	case PANDO_EVENT_ENDED: /* of the session: a new one watches anew; or of the client, which this finds out */
-		watch_all(k);
+	case PANDO_EVENT_ENDED:
+		rc_object_on_event(c, event, k);
 		break;
 	}
-	k->telling = false;
-	cache_let(k);
 }
 
 /* --- outside ---------------------------------------------------------------------------------- */
 
-static void free_at_home(void *arg)
+static void cache_start(struct rc_object *o)
 {
-	struct pando_cache *k = arg;
-	pando_watch_free(k->watch);
-	rc_forget(&k->calls);
+	struct pando_cache *k = (struct pando_cache *)o;
 	forget_readings(k);
-	k->freed = true;
-	cache_let(k);
+	k->left = 1; /* no round ends before read_all has begun the next */
+	rc_object_sent(
+		o, pando_watch_add_async(k->watch, o->path, true, PANDO_FOREVER, watched, k));
 }
 
-void pando_cache_free(struct pando_cache *k)
+static void cache_failed(struct rc_object *o, int result)
 {
-	if (k != NULL)
-		pando_run(k->client, free_at_home, k);
+	tell((struct pando_cache *)o, PANDO_CACHE_FAILED, NULL, result);
 }
 
-static void watch_at_home(void *arg)
+static void cache_report_all(struct rc_object *o)
 {
-	struct pando_cache *k = arg;
-	k->telling = true;
-	watch_all(k);
-	k->telling = false;
+	struct pando_cache *k = (struct pando_cache *)o;
+	for (struct cached *n = cached_first(&k->set); n != NULL; n = cached_next(n, true))
+		if (n->refusal != PANDO_OK)
+			rc_object_report(o, n->refusal, n->face.path);
 }
+
+static void cache_stop(struct rc_object *o)
+{
+	struct pando_cache *k = (struct pando_cache *)o;
+	pando_watch_free(k->watch);
+	pando_timer_free(k->recheck.timer);
+}
+
+static void cache_destroy(struct rc_object *o)
+{
+	struct pando_cache *k = (struct pando_cache *)o;
+	forget_readings(k);
+	cached_done(&k->set);
+}
+
+static const struct rc_class cache_class = {
+	.start = cache_start,
+	.failed = cache_failed,
+	.report_all = cache_report_all,
+	.stop = cache_stop,
+	.destroy = cache_destroy,
+};
+
+void pando_cache_free(struct pando_cache *k) { rc_object_free((struct rc_object *)k); }
 
 struct pando_cache *pando_cache_new(
 	struct pando *c, const char *path, pando_cache_fn *fn, void *arg)
@@ -372,56 +402,49 @@ struct pando_cache *pando_cache_new(
 	bool whole_tree = c != NULL && path != NULL && strcmp(path, "/") == 0;
 	if (!whole_tree && !rc_new_arguments_ok(c, path))
 		return NULL;
-	struct pando_cache *k = calloc(1, sizeof *k);
+	struct pando_cache *k = rc_object_new(&cache_class, sizeof *k, c, path);
 	if (k == NULL)
-		return rc_new_failed(c);
-	k->client = pando_ref(c);
+		return NULL;
 	k->fn = fn;
 	k->arg = arg;
-	k->path = strdup(path);
 	k->watch = pando_watch_new(c, cache_event, k);
-	pthread_mutex_init(&k->mutex, NULL);
-	rc_cond_init(&k->changed);
-	bool good = k->path != NULL && k->watch != NULL && cached_init(&k->set);
-	if (good && pando_run(c, watch_at_home, k) == PANDO_OK)
-		return k;
-	pando_cache_free(k);
-	return rc_new_failed(c);
+	k->recheck.timer = pando_timer_new(c, recheck, k);
+	return rc_object_start(
+		&k->object, k->watch != NULL && k->recheck.timer != NULL && cached_init(&k->set));
 }
 
 int pando_cache_wait(struct pando_cache *k, int timeout_ms)
 {
-	int rc = pando_may_wait(k->client);
-	if (rc != PANDO_OK)
-		return rc;
-	if (!rc_wait_until(&k->mutex, &k->changed, &k->settled, timeout_ms))
-		return PANDO_TIMED_OUT;
-	pthread_mutex_lock(&k->mutex);
-	rc = k->result;
-	pthread_mutex_unlock(&k->mutex);
-	return rc;
+	return rc_object_wait(&k->object, timeout_ms);
+}
+
+int pando_cache_on_failure(struct pando_cache *k, pando_failure_fn *fn, void *arg)
+{
+	return rc_object_on_failure(&k->object, fn, arg);
 }
 
 size_t pando_cache_get(struct pando_cache *k, const char *path, pando_cache_node_fn *fn, void *arg)
 {
-	pthread_mutex_lock(&k->mutex);
+	pthread_mutex_lock(&k->object.mutex);
 	struct cached *n = cached_find(&k->set, path);
+	if (n != NULL && n->refusal != PANDO_OK)
+		n = NULL;
 	if (n != NULL && fn != NULL)
 		fn(&n->face, arg);
-	pthread_mutex_unlock(&k->mutex);
+	pthread_mutex_unlock(&k->object.mutex);
 	return n != NULL;
 }
 
 /* Those of top's children, or of all nodes, in order of their paths. */
 static size_t visit(struct pando_cache *k, const char *parent, pando_cache_node_fn *fn, void *arg)
 {
-	pthread_mutex_lock(&k->mutex);
+	pthread_mutex_lock(&k->object.mutex);
 	size_t count = 0;
 	struct cached **nodes = cached_sorted(&k->set, parent, &count);
 	for (size_t i = 0; i < count && fn != NULL; i++)
 		fn(&nodes[i]->face, arg);
 	free(nodes);
-	pthread_mutex_unlock(&k->mutex);
+	pthread_mutex_unlock(&k->object.mutex);
 	return count;
 }
 

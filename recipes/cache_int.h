@@ -16,6 +16,7 @@ struct cached {
 	struct cached *same;        /* place in the table */
 	size_t hash;
 	unsigned round;
+	int refusal; /* why it cannot be read; it is then hidden from the program */
 };
 
 struct cached_set {
@@ -29,6 +30,8 @@ bool cached_init(struct cached_set *s);
 void cached_done(struct cached_set *s);
 /* NULL: it is not there. */
 struct cached *cached_find(const struct cached_set *s, const char *path);
+/* The nearest ancestor that is there, other than "/"; or NULL. */
+struct cached *cached_above(const struct cached_set *s, const char *path);
 /* NULL: no memory. Children that were there before their parent are put below it. */
 struct cached *cached_add(struct cached_set *s, const char *path);
 /* Takes over what the reply says; false: no memory. */

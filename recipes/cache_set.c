@@ -62,6 +62,15 @@ static size_t parent_len(const char *path)
 	return slash == path ? (size_t)(path[1] != 0) : (size_t)(slash - path);
 }
 
+struct cached *cached_above(const struct cached_set *s, const char *path)
+{
+	struct cached *n = NULL;
+	for (size_t len = parent_len(path); len > 0 && n == NULL; len--)
+		if (path[len] == '/')
+			n = find(s, path, len);
+	return n;
+}
+
 static struct cached **siblings(struct cached_set *s, struct cached *parent)
 {
 	return parent == NULL ? &s->top : &parent->children;
@@ -183,7 +192,8 @@ struct cached **cached_sorted(const struct cached_set *s, const char *parent, si
 		return NULL;
 	for (struct cached *n = first; n != NULL;
 		n = parent == NULL ? cached_next(n, true) : n->next)
-		nodes[(*ret_count)++] = n;
+		if (n->refusal == PANDO_OK)
+			nodes[(*ret_count)++] = n;
 	qsort(nodes, *ret_count, sizeof(struct cached *), by_path);
 	return nodes;
 }

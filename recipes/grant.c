@@ -7,36 +7,34 @@
  *
  * G1  the grant is lost when the session's time is over by our own clock, whatever a server may say
  *     later: from then on another may have it
- * G2  after a call to the user's function the grant may be gone: who goes on holds a reference */
+ * G2  after a call to the user's function the grant may be gone: who goes on holds a reference
+ * G3  with `again` a refusal is retried, unless a take or a try has returned it: that caller counts on not holding.
+ *     No attempt is made while the node of an earlier one is still there, or they would pile up */
 #include "recipes/grant_int.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-struct grant_waiter {
-	pthread_mutex_t mutex;
-	pthread_cond_t changed;
-	bool done;
-	int result;
-};
+static bool has_waiter(struct pando_grant *g)
+{
+	return __atomic_load_n(&g->waiter.waiting, __ATOMIC_ACQUIRE);
+}
 
 static void waiter_wake(struct pando_grant *g, int result)
 {
-	struct grant_waiter *w = g->waiter;
-	g->waiter = NULL;
-	if (w == NULL)
+	if (!has_waiter(g))
 		return;
-	pthread_mutex_lock(&w->mutex);
-	w->done = true;
-	w->result = result;
-	pthread_cond_signal(&w->changed);
-	pthread_mutex_unlock(&w->mutex);
+	pando_timer_stop(g->waiter.timeout);
+	g->waiter.result = result;
+	__atomic_store_n(&g->waiter.waiting, false, __ATOMIC_RELEASE);
+	sem_post(&g->waiter.wake);
 }
 
-static void unref(struct pando_grant *g)
+static void destroy(struct rc_refs *refs)
 {
-	if (--g->refs > 0)
-		return;
+	struct pando_grant *g = (struct pando_grant *)refs;
+	sem_destroy(&g->waiter.wake);
 	pthread_mutex_destroy(&g->mutex);
 	free(g->path);
 	free(g->id);
@@ -44,8 +42,6 @@ static void unref(struct pando_grant *g)
 	pando_unref(g->client);
 	free(g);
 }
-
-void grant_quiet(struct pando_grant *g) { unref(g); }
 
 static void tell(struct pando_grant *g, enum pando_grant_event event)
 {
@@ -94,16 +90,17 @@ void grant_taken(struct pando_grant *g, int64_t fence, const char *node, bool re
 		return;
 	}
 	g->phase = GRANT_HELD;
+	g->retrying = false;
+	rc_backoff_reset(&g->retry);
 	g->times = 1;
 	watch_lease(g);
 	grant_moved(g, fence, node);
 	publish(g, true, PANDO_OK);
-	g->refs++; /* G2 */
+	RC_HOLD(&g->refs); /* G2 */
 	waiter_wake(g, PANDO_OK);
 	tell(g, PANDO_GRANT_TAKEN);
 	if (revoked && g->phase == GRANT_HELD)
 		tell(g, PANDO_GRANT_ASKED);
-	unref(g);
 }
 
 void grant_revoked(struct pando_grant *g) { tell(g, PANDO_GRANT_ASKED); }
@@ -113,8 +110,15 @@ static void ended(struct pando_grant *g, enum pando_grant_event event, int resul
 {
 	g->phase = GRANT_IDLE;
 	pando_timer_stop(g->timer);
+	if (event == PANDO_GRANT_FAILED && g->options.again && !g->only_now && !has_waiter(g) &&
+		rc_may_pass(result))
+		rc_backoff_start(&g->retry, RC_BACKOFF_MAX_MS); /* G3 */
+	bool repeats = g->retrying && result == g->result;
+	g->retrying = false;
+	if (repeats)
+		return;
 	publish(g, false, result);
-	g->refs++; /* G2 */
+	RC_HOLD(&g->refs); /* G2 */
 	waiter_wake(g, result);
 	tell(g, event);
 	bool again = event == PANDO_GRANT_LOST && g->options.again && result != PANDO_CLOSED;
@@ -122,7 +126,6 @@ static void ended(struct pando_grant *g, enum pando_grant_event event, int resul
 		g->only_now = false; /* though it was only tried before */
 		grant_ask(g);
 	}
-	unref(g);
 }
 
 void grant_lost(struct pando_grant *g, int result) { ended(g, PANDO_GRANT_LOST, result); }
@@ -131,6 +134,42 @@ void grant_failed(struct pando_grant *g, int result)
 	/* what is had can fail too, when it cannot be looked after any more: its holder has to stop */
 	ended(g, g->phase == GRANT_HELD ? PANDO_GRANT_LOST : PANDO_GRANT_FAILED, result);
 }
+
+/* G3 */
+static void retry(struct pando *c, void *arg)
+{
+	struct pando_grant *g = arg;
+	if (g->sweeps.pending > 0) {
+		rc_backoff_start(&g->retry, RC_BACKOFF_MAX_MS);
+		return;
+	}
+	g->retrying = true;
+	g->phase = GRANT_ASKING;
+	g->kind->ask(g);
+}
+
+/* The program takes over. */
+static void stop_retrying(struct pando_grant *g)
+{
+	rc_backoff_reset(&g->retry);
+	if (!g->retrying)
+		return;
+	g->retrying = false;
+	g->phase = GRANT_IDLE;
+	g->kind->drop(g);
+}
+
+/* The waiter is woken last: it may count on having left the line. */
+static void give_up(struct pando_grant *g, int result)
+{
+	g->phase = GRANT_IDLE;
+	publish(g, false, PANDO_OK);
+	pando_timer_stop(g->timer);
+	g->kind->drop(g);
+	waiter_wake(g, result);
+}
+
+static void wait_over(struct pando *c, void *arg) { give_up(arg, PANDO_TIMED_OUT); }
 
 /* --- the session ------------------------------------------------------------------------------ */
 
@@ -231,6 +270,14 @@ static struct pando_acl *copy_acl(const struct pando_acl *acl, bool *ret_bad)
 	return copy;
 }
 
+static void cancel_callbacks(struct pando_grant *g)
+{
+	pando_timer_free(g->timer);
+	pando_timer_free(g->retry.timer);
+	pando_timer_free(g->waiter.timeout);
+	pando_listener_free(g->listener);
+}
+
 bool grant_init(struct pando_grant *g, const struct grant_kind *kind, struct pando *c,
 	const char *path, const struct pando_grant_options *options)
 {
@@ -242,7 +289,9 @@ bool grant_init(struct pando_grant *g, const struct grant_kind *kind, struct pan
 	bool bad = false;
 	g->kind = kind;
 	g->client = pando_ref(c);
-	g->refs = 1;
+	g->refs = (struct rc_refs){ 1, destroy };
+	g->sweeps = (struct rc_sweeps){ .owner = &g->refs, .changed = grant_sweeps_changed };
+	sem_init(&g->waiter.wake, 0, 0);
 	if (options != NULL)
 		g->options = *options;
 	if (g->options.id == NULL) {
@@ -254,12 +303,14 @@ bool grant_init(struct pando_grant *g, const struct grant_kind *kind, struct pan
 	g->id = strdup(g->options.id);
 	g->acl = copy_acl(g->options.acl, &bad);
 	g->timer = pando_timer_new(c, time_over, g);
+	g->retry.timer = pando_timer_new(c, retry, g);
+	g->waiter.timeout = pando_timer_new(c, wait_over, g);
 	g->listener = pando_listener_new(c, state_changed, g);
-	if (!bad && g->path != NULL && g->id != NULL && g->timer != NULL && g->listener != NULL)
+	if (!bad && g->path != NULL && g->id != NULL && g->timer != NULL && g->listener != NULL &&
+		g->retry.timer != NULL && g->waiter.timeout != NULL)
 		return true;
-	pando_timer_free(g->timer);
-	pando_listener_free(g->listener);
-	unref(g);
+	cancel_callbacks(g);
+	rc_unref(&g->refs);
 	rc_new_failed(c);
 	return false;
 }
@@ -268,11 +319,9 @@ void grant_free(struct pando_grant *g)
 {
 	g->freed = true;
 	grant_drop(g);
-	pando_timer_free(g->timer);
-	pando_listener_free(g->listener);
-	waiter_wake(g, PANDO_CLOSED);
-	if (g->kind->done(g))
-		unref(g);
+	cancel_callbacks(g);
+	g->kind->done(g);
+	rc_unref(&g->refs);
 }
 
 static void free_at_home(void *arg) { grant_free(arg); }
@@ -289,6 +338,7 @@ int grant_ask(struct pando_grant *g)
 {
 	if (pando_state(g->client) == PANDO_STATE_CLOSED)
 		return PANDO_CLOSED;
+	stop_retrying(g);
 	if (g->phase == GRANT_ASKING)
 		return PANDO_OK;
 	if (g->phase == GRANT_HELD) {
@@ -303,20 +353,18 @@ int grant_ask(struct pando_grant *g)
 
 void grant_drop(struct pando_grant *g)
 {
+	stop_retrying(g);
 	if (g->phase == GRANT_IDLE)
 		return;
 	if (g->phase == GRANT_HELD && --g->times > 0 && !g->freed)
 		return;
-	g->phase = GRANT_IDLE;
-	publish(g, false, PANDO_OK);
-	pando_timer_stop(g->timer);
-	g->kind->drop(g);
-	waiter_wake(g, PANDO_CLOSED);
+	give_up(g, PANDO_CLOSED);
 }
 
 struct asking {
 	struct pando_grant *grant;
-	struct grant_waiter *waiter;
+	int timeout_ms;
+	bool waits;
 	bool only_now;
 	bool drops_first;
 	int result;
@@ -343,59 +391,74 @@ static void drop_at_home(void *arg) { grant_drop(arg); }
 
 void pando_grant_drop(struct pando_grant *g) { pando_run(g->client, drop_at_home, g); }
 
+void pando_grant_interrupt(struct pando_grant *g)
+{
+	int saved_errno = errno;
+	if (!__atomic_exchange_n(&g->waiter.interrupted, true, __ATOMIC_SEQ_CST))
+		sem_post(&g->waiter.wake);
+	errno = saved_errno;
+}
+
+static bool take_interrupt(struct pando_grant *g)
+{
+	return __atomic_exchange_n(&g->waiter.interrupted, false, __ATOMIC_SEQ_CST);
+}
+
 static void take_at_home(void *arg)
 {
 	struct asking *a = arg;
 	struct pando_grant *g = a->grant;
 	if (a->drops_first)
 		grant_drop(g);
-	if (g->phase == GRANT_ASKING) {
+	stop_retrying(g);
+	if (g->phase == GRANT_HELD) {
+		a->result = grant_ask(g);
+	} else if (g->phase == GRANT_ASKING ||
+		   __atomic_load_n(&g->waiter.occupied, __ATOMIC_ACQUIRE)) {
 		/* somebody else waits with it, and would share it unknowingly */
 		a->result = PANDO_WRONG_TIME;
-		return;
-	}
-	bool had = g->phase == GRANT_HELD;
-	g->waiter = had ? NULL : a->waiter;
-	g->only_now = a->only_now;
-	a->result = grant_ask(g);
-	if (a->result != PANDO_OK || had) {
-		g->waiter = NULL;
-		a->waiter->done = true;
+	} else if (take_interrupt(g)) {
+		a->result = PANDO_INTERRUPTED;
+	} else {
+		a->waits = true;
+		__atomic_store_n(&g->waiter.occupied, true, __ATOMIC_RELAXED);
+		__atomic_store_n(&g->waiter.waiting, true, __ATOMIC_RELAXED);
+		if (a->timeout_ms > 0)
+			pando_timer_start(g->waiter.timeout, a->timeout_ms);
+		g->only_now = a->only_now;
+		int rc = grant_ask(g);
+		if (rc != PANDO_OK)
+			waiter_wake(g, rc);
 	}
 }
 
-static void give_up_at_home(void *arg)
+static void interrupt_at_home(void *arg)
 {
-	struct asking *a = arg;
-	if (a->grant->waiter == a->waiter) {
-		a->grant->waiter = NULL;
-		grant_drop(a->grant);
-	}
+	if (has_waiter(arg) && take_interrupt(arg))
+		give_up(arg, PANDO_INTERRUPTED);
 }
 
 static int take(struct pando_grant *g, int timeout_ms, struct asking a)
 {
-	int rc = pando_may_wait(g->client);
-	if (rc != PANDO_OK)
-		return rc;
-	struct grant_waiter w = { .result = PANDO_OK };
+	RC_HOLD(&g->refs); /* G2 */
 	a.grant = g;
-	a.waiter = &w;
-	pthread_mutex_init(&w.mutex, NULL);
-	rc_cond_init(&w.changed);
-	rc = pando_run(g->client, take_at_home, &a);
+	a.timeout_ms = timeout_ms;
+	int rc = pando_may_wait(g->client);
 	if (rc == PANDO_OK)
-		rc = a.result;
-	if (rc == PANDO_OK) {
+		rc = pando_run(g->client, take_at_home, &a);
+	if (rc != PANDO_OK || !a.waits)
+		return rc == PANDO_OK ? a.result : rc;
+	bool over;
+	do {
+		sem_wait(&g->waiter.wake);
+		over = !has_waiter(g);
 		/* With a callback the errand also waits for the event's delivery. Without one it would
 		 * only add two thread switches to every hand-off. */
-		bool has_callback = g->options.fn != NULL;
-		if (!rc_wait_until(&w.mutex, &w.changed, &w.done, timeout_ms) || has_callback)
-			pando_run(g->client, give_up_at_home, &a);
-		rc = w.done ? w.result : PANDO_TIMED_OUT;
-	}
-	pthread_cond_destroy(&w.changed);
-	pthread_mutex_destroy(&w.mutex);
+		if (!over || g->options.fn != NULL)
+			pando_run(g->client, interrupt_at_home, g);
+	} while (!over);
+	rc = g->waiter.result;
+	__atomic_store_n(&g->waiter.occupied, false, __ATOMIC_RELEASE);
 	return rc;
 }
 
@@ -442,7 +505,7 @@ int64_t pando_grant_fence(struct pando_grant *g)
 int pando_grant_result(struct pando_grant *g)
 {
 	pthread_mutex_lock(&g->mutex);
-	int result = g->result;
+	int result = g->result == PANDO_OK && !g->held ? g->release_refusal : g->result;
 	pthread_mutex_unlock(&g->mutex);
 	return result;
 }

@@ -72,13 +72,12 @@ static void all_drop(struct pando_grant *g)
 /* The parts hear of it by themselves, before or after; what they had is gone either way. */
 static void all_expired(struct pando_grant *g) { all_drop(g); }
 
-static bool all_done(struct pando_grant *g)
+static void all_done(struct pando_grant *g)
 {
 	struct all *a = all_of(g);
 	for (size_t i = 0; i < a->count; i++)
 		grant_free(a->parts[i]);
 	free(a->parts);
-	return true;
 }
 
 static int all_check(struct pando_grant *g, struct pando_multi *m)
@@ -134,6 +133,7 @@ struct pando_grant *pando_all_new(
 	for (size_t i = 0; i < count; i++) {
 		parts[i]->options.fn = part_event;
 		parts[i]->options.arg = a;
+		parts[i]->sweeps.parent = &a->grant.sweeps;
 		parts[i]->options.again = false;
 		parts[i]->options.reentrant = false;
 	}

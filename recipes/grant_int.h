@@ -4,6 +4,7 @@
 #define PANDO_GRANT_INT_H
 
 #include <pando/grant.h>
+#include <semaphore.h>
 
 #include "recipes/rc_int.h"
 
@@ -15,16 +16,13 @@ struct grant_kind {
 	void (*ask)(struct pando_grant *g);
 	void (*drop)(struct pando_grant *g);    /* from any phase */
 	void (*expired)(struct pando_grant *g); /* the session is gone, and its nodes */
-	/* Frees what it has; false when answers are still to come: grant_quiet then. */
-	bool (*done)(struct pando_grant *g);
+	void (*done)(struct pando_grant *g);    /* frees what it has, after drop */
 	/* Of what is more than one grant; else NULL. From any thread. */
 	int (*check)(struct pando_grant *g, struct pando_multi *m);
 };
 
-/* A thread that waits in pando_grant_take. */
-struct grant_waiter;
-
 struct pando_grant {
+	struct rc_refs refs;
 	const struct grant_kind *kind;
 	struct pando *client;
 	char *path;
@@ -35,15 +33,26 @@ struct pando_grant {
 	unsigned times; /* taken, of a reentrant one */
 	bool only_now;
 	bool freed;
-	/* the user's, one for each callback that runs, one while answers are to come */
-	unsigned refs;
 	struct pando_listener *listener;
 	struct pando_timer *timer; /* the end of the session's time, while in doubt */
-	struct grant_waiter *waiter;
+	struct rc_backoff retry;   /* with `again` */
+	bool retrying;             /* this attempt is the timer's, and not the program's */
+	struct rc_sweeps sweeps;
+	struct grant_release *releases; /* that wait for those */
+	/* The thread in pando_grant_take. A signal handler may post a semaphore, and nothing else. */
+	struct {
+		sem_t wake;
+		struct pando_timer *timeout;
+		bool occupied;    /* atomic: until it has left */
+		bool waiting;     /* atomic: until it has its result */
+		bool interrupted; /* atomic */
+		int result;
+	} waiter;
 	bool kazoo; /* its nodes have kazoo's names */
 	struct {
 		pando_mixed_fn *fn;
 		void *arg;
+		enum rc_family family; /* of its own name */
 		bool reported;
 		struct rc_op *lookout;
 	} mixed; /* grant_mixed.h */
@@ -51,6 +60,7 @@ struct pando_grant {
 	pthread_mutex_t mutex; /* guards what follows, which any thread may ask for */
 	bool held;
 	int result;
+	int release_refusal; /* why a node that it has given up is still there */
 	int64_t fence;
 	const char *node;
 };
@@ -65,7 +75,6 @@ void grant_taken(struct pando_grant *g, int64_t fence, const char *node, bool re
 void grant_lost(struct pando_grant *g, int result);
 void grant_failed(struct pando_grant *g, int result);
 void grant_revoked(struct pando_grant *g);
-void grant_quiet(struct pando_grant *g);
 /* The node that stands for it is another now. */
 void grant_moved(struct pando_grant *g, int64_t fence, const char *node);
 
@@ -73,6 +82,9 @@ void grant_moved(struct pando_grant *g, int64_t fence, const char *node);
 int grant_ask(struct pando_grant *g);
 void grant_drop(struct pando_grant *g);
 void grant_free(struct pando_grant *g);
+
+/* The callback of its sweeps. */
+void grant_sweeps_changed(struct rc_refs *owner);
 
 /* Sets up a claim of a grant in dir; news come to its own function. */
 bool grant_claim_init(struct pando_grant *g, struct rc_claim *claim, const char *dir,

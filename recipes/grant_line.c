@@ -13,7 +13,6 @@ struct line {
 	struct rc_claim claim;
 	/* A write lock that became a read lock: the place of a reader, while that is being made and from then on. */
 	struct rc_claim turned;
-	int quiet; /* claims that expect no answer any more */
 };
 
 static struct line *line_of(struct pando_grant *g) { return (struct line *)g; }
@@ -39,10 +38,6 @@ static void claim_news(struct rc_claim *k, enum rc_news news, int result)
 		grant_mixed_stop(g);
 		grant_failed(g, result);
 		break;
-	case RC_QUIET:
-		if (++line_of(g)->quiet == 2)
-			grant_quiet(g);
-		break;
 	}
 }
 
@@ -66,7 +61,6 @@ static void turned_news(struct rc_claim *k, enum rc_news news, int result)
 		break;
 	case RC_LOST:
 	case RC_ASKED:
-	case RC_QUIET:
 		claim_news(k, news, result);
 		break;
 	}
@@ -85,6 +79,7 @@ static void line_ask(struct pando_grant *g)
 	l->claim.infix = g->kazoo ? rc_kazoo_infix(mark) : l->infix;
 	l->turned.infix = g->kazoo ? rc_kazoo_infix(RC_SHARED) : "__READ__";
 	l->claim.waits = claim_waits;
+	g->mixed.family = rc_family_of(l->claim.infix);
 	g->mixed.reported = false;
 	l->claim.only_now = g->only_now;
 	rc_claim_ask(&l->claim);
@@ -104,12 +99,10 @@ static void line_expired(struct pando_grant *g)
 	rc_claim_expired(&line_of(g)->turned);
 }
 
-static bool line_done(struct pando_grant *g)
+static void line_done(struct pando_grant *g)
 {
-	struct line *l = line_of(g);
-	l->quiet += rc_claim_done(&l->claim);
-	l->quiet += rc_claim_done(&l->turned);
-	return l->quiet == 2;
+	rc_claim_done(&line_of(g)->claim);
+	rc_claim_done(&line_of(g)->turned);
 }
 
 static const struct grant_kind line_kind = {
@@ -122,9 +115,9 @@ static const struct grant_kind line_kind = {
 bool grant_claim_init(struct pando_grant *g, struct rc_claim *claim, const char *dir,
 	const char *infix, void (*news)(struct rc_claim *claim, enum rc_news news, int result))
 {
-	if (!rc_claim_init(claim, g->client, dir))
+	if (!rc_claim_init(claim, &g->refs, g->client, dir))
 		return false;
-	claim->owner = g;
+	claim->sweeps = &g->sweeps;
 	claim->news = news;
 	claim->infix = infix;
 	claim->id = g->id;

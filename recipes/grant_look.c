@@ -75,6 +75,32 @@ static void leave_out_next(struct pando_holders *all)
 		holders_remove(all, all->held - 1);
 }
 
+static struct rc_place place_of(const struct pando_holder *h)
+{
+	struct rc_place place = rc_place_of(h->node);
+	place.czxid = h->fence;
+	return place;
+}
+
+/* A semaphore's leases come before those who wait for one. */
+static int by_place(const void *a, const void *b)
+{
+	struct rc_place x = place_of(a), y = place_of(b);
+	int order = (y.mark == RC_LEASE) - (x.mark == RC_LEASE);
+	return order != 0 ? order : rc_place_compare(&x, &y);
+}
+
+static void order_by_creation(struct pando_holders *all, bool semaphore)
+{
+	qsort(all->holders, all->count, sizeof *all->holders, by_place);
+	struct lock_holders front = { 0 };
+	while (front.count < all->count &&
+		lock_holders_add(&front, place_of(&all->holders[front.count])))
+		;
+	if (!semaphore)
+		all->held = front.count;
+}
+
 /* --- reading them ----------------------------------------------------------------------------- */
 
 struct looking {
@@ -85,6 +111,7 @@ struct looking {
 	struct pando_holders *all;
 	size_t seen; /* so many of them have been read, the others have only their node */
 	bool whole;  /* the line is listed, not only its front */
+	bool tied;   /* some have RC_LAST_NUMBER, so only their creation orders them */
 	bool checks; /* whether fence is current: who waits does not matter */
 	int64_t fence;
 	pando_holders_fn *done;
@@ -100,7 +127,7 @@ static void looking_clean(struct rc_op *op)
 
 static int fence_found(const struct pando_holders *all, int64_t fence)
 {
-	for (size_t i = 0; i < all->count; i++)
+	for (size_t i = 0; i < all->held; i++)
 		if (all->holders[i].fence == fence)
 			return PANDO_OK;
 	return PANDO_NO_NODE;
@@ -134,6 +161,8 @@ static void place_seen(struct pando *c, const struct pando_reply *reply, void *a
 
 static void look_at_next(struct looking *k)
 {
+	if (k->seen == k->all->count && k->tied)
+		order_by_creation(k->all, k->line != LINE);
 	if (k->seen < k->all->count)
 		rc_op_sent(&k->op, pando_get_async(k->op.client, k->all->holders[k->seen].node,
 					   NULL, PANDO_FOREVER, place_seen, k));
@@ -162,7 +191,9 @@ static bool take_line(struct looking *k, const char *dir, const struct pando_rep
 	/* With who is next at a semaphore: it may have been told that it has its lease, and the server
 	 * not yet that it has heard. */
 	size_t held = k->line == LOCKS ? 0 : lock_count_holders(places, count);
-	bool good = holders_add(k->all, dir, places, k->checks ? held : count);
+	for (size_t i = 0; i < count; i++)
+		k->tied = k->tied || places[i].number == RC_LAST_NUMBER;
+	bool good = holders_add(k->all, dir, places, k->checks && !k->tied ? held : count);
 	free(places);
 	if (!good)
 		return false;
@@ -186,9 +217,11 @@ static char *line_dir(const struct looking *k)
 /* Whether a first page in sequence order shows all who hold the lock. */
 static bool front_is_enough(const struct pando_reply *page)
 {
-	for (size_t i = 0; i < page->names_count; i++)
-		if (rc_place_of(page->names[i]).mark == RC_EXCLUSIVE)
-			return true;
+	for (size_t i = 0; i < page->names_count; i++) {
+		struct rc_place place = rc_place_of(page->names[i]);
+		if (place.mark == RC_EXCLUSIVE)
+			return place.number != RC_LAST_NUMBER;
+	}
 	return page->result != PANDO_OK || page->names_count == (size_t)page->stat->num_children;
 }
 

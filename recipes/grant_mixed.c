@@ -15,7 +15,7 @@ struct lookout {
 void grant_mixed_check(struct pando_grant *g, const char *name)
 {
 	if (g->mixed.fn == NULL || g->mixed.reported || name == NULL ||
-		rc_place_of(name).kazoo == g->kazoo)
+		rc_place_of(name).family == g->mixed.family)
 		return;
 	g->mixed.reported = true;
 	g->mixed.fn(name, g->mixed.arg);
@@ -36,7 +36,7 @@ static void on_page(struct pando *c, const struct pando_reply *reply, void *arg)
 static void read_page(struct rc_op *op)
 {
 	struct lookout *lookout = (struct lookout *)op;
-	const struct pando_page page = { .marks = rc_client_infixes(!lookout->grant->kazoo),
+	const struct pando_page page = { .marks = rc_foreign_infixes(lookout->grant->mixed.family),
 		.limit = 1,
 		.flags = PANDO_PAGE_BY_SEQUENCE };
 	rc_op_sent(op, pando_children_page_async(op->client, lookout->grant->path, &page, op->watch,

@@ -1,4 +1,4 @@
-/* A holder's lookout for contenders that have the other client's names, kazoo's or Curator's. They do not see the
+/* A holder's lookout for contenders that have another kind of name (enum rc_family). They do not see the
  * holder, and may arrive at any time behind it, where it would not look otherwise. */
 #ifndef PANDO_GRANT_MIXED_H
 #define PANDO_GRANT_MIXED_H
@@ -7,7 +7,7 @@
 
 /* All of these do nothing unless pando_grant_on_mixed has asked for it. */
 
-/* Reports the contender with this name if it is of the other kind, and none has been reported since the grant was
+/* Reports the contender with this name if it is of another kind, and none has been reported since the grant was
  * asked for. NULL is fine. */
 void grant_mixed_check(struct pando_grant *g, const char *name);
 /* Watches the queue until grant_mixed_stop or a report. A failure only ends the lookout. */

@@ -26,16 +26,9 @@ struct semaphore {
 		int32_t cversion; /* of the leases' directory, */
 		int unchanged_ms; /* and for how long it has been that */
 	} probe;
-	bool done;
 };
 
 static struct semaphore *semaphore_of(struct pando_grant *g) { return (struct semaphore *)g; }
-
-static bool quiet(const struct semaphore *s)
-{
-	return s->done && s->gate.calls.waiting == 0 && s->lease.calls.waiting == 0 &&
-	       s->calls.waiting == 0;
-}
 
 static void fail(struct semaphore *s, int result)
 {
@@ -47,11 +40,7 @@ static void fail(struct semaphore *s, int result)
 static struct semaphore *answered(void *arg, const struct pando_reply *reply)
 {
 	struct semaphore *s = arg;
-	if (rc_answered(&s->calls))
-		return reply->result != PANDO_CLOSED ? s : NULL;
-	if (quiet(s))
-		grant_quiet(&s->grant);
-	return NULL;
+	return rc_answered(&s->calls) && reply->result != PANDO_CLOSED ? s : NULL;
 }
 
 static void forget_requests(struct semaphore *s)
@@ -184,10 +173,6 @@ static void gate_news(struct rc_claim *k, enum rc_news news, int result)
 	case RC_FAILED:
 		fail(s, result);
 		break;
-	case RC_QUIET:
-		if (quiet(s))
-			grant_quiet(&s->grant);
-		break;
 	}
 }
 
@@ -200,13 +185,13 @@ static void lease_news(struct rc_claim *k, enum rc_news news, int result)
 		grant_taken(&s->grant, k->fence, k->node, k->revoked);
 		break;
 	case RC_LOST:
+		forget_requests(s);
 		grant_lost(&s->grant, result);
 		break;
 	case RC_ASKED:
 		grant_revoked(&s->grant);
 		break;
 	case RC_FAILED:
-	case RC_QUIET:
 		gate_news(k, news, result);
 		break;
 	}
@@ -235,7 +220,7 @@ static void semaphore_expired(struct pando_grant *g)
 	rc_claim_expired(&s->gate);
 }
 
-static bool semaphore_done(struct pando_grant *g)
+static void semaphore_done(struct pando_grant *g)
 {
 	struct semaphore *s = semaphore_of(g);
 	rc_claim_done(&s->lease);
@@ -243,8 +228,6 @@ static bool semaphore_done(struct pando_grant *g)
 	pando_watch_free(s->count_watch);
 	pando_timer_free(s->probe.timer);
 	free(s->count_path);
-	s->done = true;
-	return quiet(s);
 }
 
 static const struct grant_kind semaphore_kind = {
@@ -264,6 +247,7 @@ struct pando_grant *pando_semaphore_new(
 		return rc_new_failed(c);
 	if (!grant_init(&s->grant, &semaphore_kind, c, path, options))
 		return NULL;
+	s->calls.owner = &s->grant.refs;
 	s->fixed = leases;
 	s->count_path = rc_join(path, "count");
 	s->count_watch = pando_watch_new(c, count_event, s);

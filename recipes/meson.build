@@ -8,13 +8,15 @@ recipes_headers_files = files(recipes_headers)
 install_headers(recipes_headers_files, subdir: 'pando')
 
 recipes_map = files('libpando-recipes.map')
-recipes_sources = files(
+# The simulator has its own rc_system.c.
+recipes_simulated_sources = files(
   'barrier.c', 'cache.c', 'cache_set.c', 'counter.c',
-  'grant.c', 'grant_all.c', 'grant_line.c', 'grant_look.c', 'grant_mixed.c', 'grant_semaphore.c',
-  'member.c', 'mutex.c', 'queue.c', 'queue_scan.c',
-  'rc_base.c', 'rc_claim.c', 'rc_op.c', 'rc_system.c', 'rc_write.c',
+  'grant.c', 'grant_all.c', 'grant_line.c', 'grant_look.c', 'grant_mixed.c', 'grant_release.c', 'grant_semaphore.c',
+  'grant_write.c', 'member.c', 'observer.c', 'queue.c', 'queue_scan.c',
+  'rc_base.c', 'rc_claim.c', 'rc_life.c', 'rc_op.c', 'rc_sweep.c', 'rc_write.c',
   'service.c', 'settings.c', 'settings_acl.c', 'settings_past.c', 'settings_protect.c',
   'settings_prune.c', 'settings_record.c')
+recipes_sources = recipes_simulated_sources + files('mutex.c', 'rc_system.c')
 recipes_lib = shared_library('pando-recipes', recipes_sources,
   include_directories: [root_inc, recipes_inc], dependencies: [layers_dep, locks_dep, pando_dep, threads_dep],
   link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'libpando-recipes.map', link_depends: recipes_map,

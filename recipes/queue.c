@@ -20,7 +20,9 @@
  * Q5  the line is only advice. The first may have crashed or be paused, so the others look after a change too, but
  *     later the further back they are, and before their timeout. Their watches fire once for each such look
  * Q6  the line is in a directory that every queue has, and where every consumer may create nodes. It is never
- *     created for the line's sake, and nobody joins while the queue is being deleted */
+ *     created for the line's sake, and nobody joins while the queue is being deleted
+ * Q7  directories that were refused or deleted are created by the next put, and by the take after one that failed
+ *     for lack of them */
 #include "recipes/rc_int.h"
 
 #include <pando/queue.h>
@@ -37,6 +39,7 @@
 #define NEVER INT64_MAX
 
 struct pando_queue {
+	struct rc_refs refs;
 	struct pando *client;
 	char *entries;
 	char *taken;
@@ -44,14 +47,14 @@ struct pando_queue {
 	char *later;
 	char *id;
 	bool no_line;   /* this client may not join the line (Q4) */
-	unsigned users; /* itself, items, and a taking */
+	bool lacks_dirs; /* Q7 */
+	bool freed;
 	struct taking *taking;
 };
 
-static void queue_let(struct pando_queue *q)
+static void queue_destroy(struct rc_refs *refs)
 {
-	if (--q->users > 0)
-		return;
+	struct pando_queue *q = (struct pando_queue *)refs;
 	free(q->entries);
 	free(q->taken);
 	free(q->takers);
@@ -59,6 +62,16 @@ static void queue_let(struct pando_queue *q)
 	free(q->id);
 	pando_unref(q->client);
 	free(q);
+}
+
+/* They stay: an empty queue is one too. */
+static int create_dirs(const struct pando_queue *q)
+{
+	int rc = rc_make_path(q->client, q->entries, NULL, true);
+	const char *const others[] = { q->taken, q->takers, q->later };
+	for (size_t i = 0; rc == PANDO_OK && i < sizeof others / sizeof *others; i++)
+		rc = pando_create_async(q->client, others[i], NULL, PANDO_FOREVER, NULL, NULL);
+	return rc;
 }
 
 struct pando_queue *pando_queue_new(struct pando *c, const char *path)
@@ -76,17 +89,13 @@ struct pando_queue *pando_queue_new(struct pando *c, const char *path)
 		.takers = rc_join(path, "takers"),
 		.later = rc_join(path, "later"),
 		.id = strdup(self),
-		.users = 1 };
+		.refs = { 1, queue_destroy } };
 	bool good = q->entries != NULL && q->taken != NULL && q->takers != NULL &&
 		    q->later != NULL && q->id != NULL;
-	/* They stay: an empty queue is one too. */
-	int rc = good ? rc_make_path(c, q->entries, NULL, true) : PANDO_NO_MEMORY;
-	const char *const others[] = { q->taken, q->takers, q->later };
-	for (size_t i = 0; rc == PANDO_OK && i < sizeof others / sizeof *others; i++)
-		rc = pando_create_async(c, others[i], NULL, PANDO_FOREVER, NULL, NULL);
+	int rc = good ? create_dirs(q) : PANDO_NO_MEMORY;
 	if (rc == PANDO_OK)
 		return q;
-	queue_let(q);
+	rc_unref(&q->refs);
 	return rc_new_error(rc, rc == PANDO_WRONG_TIME ? "the client has not been started" : NULL);
 }
 
@@ -107,17 +116,51 @@ static int put_path(const struct pando_queue *q, int priority, int64_t delay_ms,
 	return *ret_path == NULL ? PANDO_NO_MEMORY : PANDO_OK;
 }
 
+/* A sequential name is taken only if its number was given out before. */
+static int put_result(int result)
+{
+	return result == PANDO_NODE_EXISTS ? PANDO_SEQUENCE_EXHAUSTED : result;
+}
+
+struct putting {
+	struct pando_queue *queue;
+	pando_done_fn *done;
+	void *arg;
+};
+
+static void put_answered(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	struct putting *p = arg;
+	if (reply->result == PANDO_NO_NODE)
+		create_dirs(p->queue); /* Q7. Sent again, the item might follow later ones. */
+	const struct pando_reply refusal = { .result = put_result(reply->result),
+		.zxid = reply->zxid };
+	if (p->done != NULL)
+		p->done(c, refusal.result == reply->result ? reply : &refusal, p->arg);
+	rc_unref(&p->queue->refs);
+	free(p);
+}
+
 int pando_queue_put_async(struct pando_queue *q, const void *data, size_t data_len, int priority,
 	int64_t delay_ms, pando_done_fn *done, void *arg)
 {
 	const struct pando_node node = {
 		.data = data, .data_len = data_len, .flags = PANDO_SEQUENTIAL
 	};
+	struct putting *p = malloc(sizeof *p);
+	if (p == NULL)
+		return PANDO_NO_MEMORY;
+	*p = (struct putting){ q, done, arg };
+	rc_ref(&q->refs);
 	char *path;
 	int rc = put_path(q, priority, delay_ms, &path);
 	if (rc == PANDO_OK) {
-		rc = pando_create_async(q->client, path, &node, 0, done, arg);
+		rc = pando_create_async(q->client, path, &node, 0, put_answered, p);
 		free(path);
+	}
+	if (rc != PANDO_OK) {
+		rc_unref(&q->refs);
+		free(p);
 	}
 	return rc;
 }
@@ -128,13 +171,18 @@ int pando_queue_put(struct pando_queue *q, const void *data, size_t data_len, in
 	const struct pando_node node = {
 		.data = data, .data_len = data_len, .flags = PANDO_SEQUENTIAL
 	};
+	RC_HOLD(&q->refs);
+	struct pando *c = q->client;
+	int64_t until_ms = rc_deadline(c, timeout_ms);
 	char *path;
 	int rc = put_path(q, priority, delay_ms, &path);
-	if (rc == PANDO_OK) {
-		rc = pando_create(q->client, path, &node, timeout_ms, NULL);
-		free(path);
-	}
-	return rc;
+	if (rc != PANDO_OK)
+		return rc;
+	rc = pando_create(c, path, &node, rc_time_left(c, until_ms), NULL);
+	if (rc == PANDO_NO_NODE && create_dirs(q) == PANDO_OK) /* Q7 */
+		rc = pando_create(c, path, &node, rc_time_left(c, until_ms), NULL);
+	free(path);
+	return put_result(rc);
 }
 
 /* --- items ------------------------------------------------------------------------------------ */
@@ -155,7 +203,7 @@ struct item {
 static void item_free_at_home(void *arg)
 {
 	struct item *i = arg;
-	queue_let(i->queue);
+	rc_unref(&i->queue->refs);
 	free(i->name);
 	free(i->node);
 	free(i->taken);
@@ -176,7 +224,7 @@ static struct item *item_new(struct pando_queue *q, const char *name, const char
 	struct item *i = calloc(1, sizeof *i);
 	if (i == NULL)
 		return NULL;
-	q->users++;
+	rc_ref(&q->refs);
 	i->queue = q;
 	i->name = strdup(name);
 	i->node = rc_join(q->entries, name);
@@ -206,8 +254,8 @@ static void give_back(struct item *i)
 	struct pando *c = i->queue->client;
 	if (pando_session_id(c) != i->session)
 		return;
-	rc_sweep(c, i->taken, NULL);
-	rc_sweep(c, i->taker, NULL);
+	rc_sweep(c, (struct rc_sweep){ .path = i->taken });
+	rc_sweep(c, (struct rc_sweep){ .path = i->taker });
 }
 
 static void item_ended(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -271,7 +319,7 @@ static int start_end(struct pando *c, void *what, pando_result_fn *done, void *a
 	struct ending *e = what;
 	e->told = done;
 	e->told_arg = arg;
-	return item_end(e->item, e->timeout_ms, tell_end, e);
+	return item_end(e->item, e->timeout_ms > 0 ? e->timeout_ms : PANDO_FOREVER, tell_end, e);
 }
 
 int pando_item_done(struct pando_item *item, int timeout_ms)
@@ -301,7 +349,8 @@ struct taking {
 	bool stale;     /* a watch has fired during the look */
 	size_t free_at; /* the next of the scan's entries to try */
 	unsigned setbacks;
-	struct rc_claim *place; /* in the line; NULL: none */
+	struct rc_claim place; /* in the line; zeros until it is needed */
+	bool in_line;
 	bool no_line;           /* it could not be joined */
 	bool dir_missing;       /* at the last look */
 	int64_t delay_ms;       /* Q5: at that place */
@@ -318,16 +367,15 @@ struct taking {
 
 static bool waits_in_line(const struct taking *t)
 {
-	return t->place != NULL && t->place->phase != RC_HELD;
+	return t->in_line && t->place.phase != RC_HELD;
 }
 
 static void leave_line(struct taking *t)
 {
-	if (t->place == NULL)
+	if (!t->in_line)
 		return;
-	if (rc_claim_done(t->place))
-		free(t->place);
-	t->place = NULL;
+	rc_claim_drop(&t->place);
+	t->in_line = false;
 	t->setbacks = 0;
 }
 
@@ -355,10 +403,6 @@ static void place_moved(struct rc_claim *place)
 
 static void line_news(struct rc_claim *place, enum rc_news news, int result)
 {
-	if (news == RC_QUIET) { /* the taking may be gone */
-		free(place);
-		return;
-	}
 	struct taking *t = place->owner;
 	if (news == RC_LOST || news == RC_FAILED) {
 		t->no_line = news == RC_FAILED;
@@ -372,24 +416,21 @@ static void line_news(struct rc_claim *place, enum rc_news news, int result)
 /* Q4. Counts a setback. True: the taking has joined the line, and goes on from line_news. */
 static bool set_back(struct taking *t)
 {
-	if (++t->setbacks < SETBACKS_MAX || t->place != NULL || t->no_line || t->dir_missing ||
+	if (++t->setbacks < SETBACKS_MAX || t->in_line || t->no_line || t->dir_missing ||
 		!(pando_features(t->op.client) & PANDO_PAGES))
 		return false;
-	t->place = malloc(sizeof *t->place);
-	if (t->place == NULL || !rc_claim_init(t->place, t->op.client, t->queue->takers)) {
-		free(t->place);
-		t->place = NULL;
+	if (t->place.dir == NULL &&
+		!rc_claim_init(&t->place, &t->op.refs, t->op.client, t->queue->takers))
 		return false;
-	}
-	t->place->owner = t;
-	t->place->news = line_news;
-	t->place->infix = "lock-";
-	t->place->id = t->queue->id;
-	t->place->waits = place_moved;
-	t->place->optional = true;  /* Q6 */
+	t->in_line = true;
+	t->place.news = line_news;
+	t->place.infix = "lock-";
+	t->place.id = t->queue->id;
+	t->place.waits = place_moved;
+	t->place.optional = true;   /* Q6 */
 	t->delay_ms = DELAY_MS_MAX; /* until the place is known */
 	look_later(t, 0);
-	rc_claim_ask(t->place);
+	rc_claim_ask(&t->place);
 	return true;
 }
 
@@ -397,9 +438,9 @@ static void session_changed(struct pando *c, enum pando_state state, void *arg)
 {
 	(void)c;
 	struct taking *t = arg;
-	if (t->place == NULL || (state != PANDO_STATE_EXPIRED && state != PANDO_STATE_CLOSED))
+	if (!t->in_line || (state != PANDO_STATE_EXPIRED && state != PANDO_STATE_CLOSED))
 		return;
-	rc_claim_expired(t->place);
+	rc_claim_expired(&t->place);
 	leave_line(t);
 	t->op.look(&t->op);
 }
@@ -557,7 +598,15 @@ static void moved(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	(void)c;
 	struct taking *t = taking_answered(arg, reply);
-	if (t != NULL && (reply->result == PANDO_OK || !set_back(t)))
+	if (t == NULL)
+		return;
+	int created = reply->parts_count > 1 ? reply->parts[1].result : PANDO_OK;
+	if (created == PANDO_NO_NODE)
+		rc_op_finish(&t->op, created);
+	else if (created == PANDO_NODE_EXISTS && t->scan.free_count == 0)
+		rc_op_retry(
+			&t->op); /* no number is left, until the entry with the last one is done */
+	else if (reply->result == PANDO_OK || !set_back(t))
 		t->op.look(&t->op); /* Q2: whoever moved it */
 }
 
@@ -621,9 +670,8 @@ static void looked(struct taking *t)
 	bool woken = t->woken;
 	t->looking = t->woken = false;
 	t->free_at = 0;
-	int64_t wait_ms = t->moving == NULL
-				  ? INT64_MAX
-				  : strtoll(strrchr(t->moving, '/') + 1, NULL, 10) - rc_wall_ms();
+	int64_t due_ms = t->moving != NULL ? strtoll(strrchr(t->moving, '/') + 1, NULL, 10) : NEVER;
+	int64_t wait_ms = due_ms > 0 ? due_ms - rc_wall_ms() : 0;
 	if (t->scan.free_count > 0 && (wait_ms > 0 || t->moved)) { /* Q3 */
 		try_next(t);
 	} else if (wait_ms <= 0) {
@@ -736,10 +784,11 @@ static void taking_ending(struct rc_op *op, int result)
 	pando_listener_free(t->session);
 	leave_line(t);
 	t->queue->taking = NULL;
+	t->queue->lacks_dirs = result == PANDO_NO_NODE;
 	if (result == PANDO_OK || t->item == NULL)
 		return;
 	/* It ended in the middle of claiming the entry, which another consumer may have won. */
-	rc_sweep_if_ours(op->client, t->item->taken, t->item->taker);
+	rc_sweep(op->client, (struct rc_sweep){ .path = t->item->taken, .proof = t->item->taker });
 	item_free_at_home(t->item);
 	t->item = NULL;
 }
@@ -747,9 +796,10 @@ static void taking_ending(struct rc_op *op, int result)
 static void taking_clean(struct rc_op *op)
 {
 	struct taking *t = (struct taking *)op;
+	rc_claim_done(&t->place);
 	queue_scan_done(&t->scan);
 	free(t->moving);
-	queue_let(t->queue);
+	rc_unref(&t->queue->refs);
 }
 
 static void taking_done(struct pando *c, int result, void *arg)
@@ -761,9 +811,10 @@ static void taking_done(struct pando *c, int result, void *arg)
 static void free_at_home(void *arg)
 {
 	struct pando_queue *q = arg;
+	q->freed = true;
 	if (q->taking != NULL)
 		rc_op_finish(&q->taking->op, PANDO_CLOSED);
-	queue_let(q);
+	rc_unref(&q->refs);
 }
 
 void pando_queue_free(struct pando_queue *q)
@@ -787,9 +838,11 @@ static void take_at_home(void *arg)
 {
 	struct take *q = arg;
 	struct pando *c = q->queue->client;
-	q->result = PANDO_WRONG_TIME;
-	if (q->queue->taking != NULL)
+	q->result = q->queue->freed ? PANDO_CLOSED : PANDO_WRONG_TIME;
+	if (q->queue->freed || q->queue->taking != NULL)
 		return;
+	if (q->queue->lacks_dirs)
+		create_dirs(q->queue); /* Q7 */
 	q->result = PANDO_NO_MEMORY;
 	struct taking *t = calloc(1, sizeof *t);
 	if (t == NULL)
@@ -810,7 +863,7 @@ static void take_at_home(void *arg)
 		.clean = taking_clean,
 		.done = taking_done,
 		.arg = t };
-	q->queue->users++;
+	rc_ref(&q->queue->refs);
 	q->queue->taking = t;
 	if (t->given_back != NULL && t->put_later != NULL && t->due != NULL && t->session != NULL) {
 		q->result = rc_op_start(&t->op, q->timeout_ms);

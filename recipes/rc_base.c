@@ -1,4 +1,4 @@
-/* What all recipes stand on: counting answers, names, sweeping. */
+/* What all recipes stand on: names and paths. */
 #include "recipes/rc_int.h"
 
 #include <errno.h>
@@ -6,23 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-
-int rc_asked(struct rc_calls *calls, int result)
-{
-	calls->waiting += result == PANDO_OK;
-	return result;
-}
-
-bool rc_answered(struct rc_calls *calls)
-{
-	calls->waiting--;
-	if (calls->skip == 0)
-		return true;
-	calls->skip--;
-	return false;
-}
-
-void rc_forget(struct rc_calls *calls) { calls->skip = calls->waiting; }
 
 bool rc_uuid(char ret_text[RC_UUID_TEXT])
 {
@@ -170,146 +153,17 @@ int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, 
 	return rc;
 }
 
+int rc_catch_up(struct pando *c, const char *path)
+{
+	return pando_features(c) & PANDO_EXACTLY_ONCE
+		       ? PANDO_OK
+		       : pando_sync_async(c, path, PANDO_FOREVER, NULL, NULL);
+}
+
 int rc_list_now(struct pando *c, const char *dir, const char *prefix, pando_done_fn *done, void *arg)
 {
 	const struct pando_page page = { .prefix = prefix };
-	int rc = pando_features(c) & PANDO_EXACTLY_ONCE
-			 ? PANDO_OK
-			 : pando_sync_async(c, dir, PANDO_FOREVER, NULL, NULL);
+	int rc = rc_catch_up(c, dir);
 	return rc != PANDO_OK ? rc
 			      : pando_children_page_async(c, dir, &page, NULL, PANDO_FOREVER, done, arg);
-}
-
-/* --- sweeping --------------------------------------------------------------------------------- */
-
-#define SWEEP_PAUSE_MS 100
-
-struct sweep {
-	char *path;
-	char *begins;               /* NULL: path is the node itself */
-	char *proof;                /* deleted together with path, or neither is; may be NULL */
-	struct pando_timer *timer;  /* to try again; NULL until that was needed */
-	struct pando_listener *end; /* timers do not tell that the client was closed */
-};
-
-static void sweep_free(struct sweep *s)
-{
-	if (s == NULL)
-		return;
-	pando_timer_free(s->timer);
-	pando_listener_free(s->end);
-	free(s->path);
-	free(s->begins);
-	free(s->proof);
-	free(s);
-}
-
-static void sweep_ask(struct pando *c, struct sweep *s);
-
-static void sweep_again(struct pando *c, void *arg) { sweep_ask(c, arg); }
-
-static void sweep_state(struct pando *c, enum pando_state state, void *arg)
-{
-	(void)c;
-	/* Both end what is to be swept: no node outlives its session. */
-	if (state == PANDO_STATE_EXPIRED || state == PANDO_STATE_CLOSED)
-		sweep_free(arg);
-}
-
-/* Not accepted now: there is no room, or no memory. */
-static void sweep_later(struct pando *c, struct sweep *s)
-{
-	if (s->timer == NULL)
-		s->timer = pando_timer_new(c, sweep_again, s);
-	if (s->end == NULL)
-		s->end = pando_listener_new(c, sweep_state, s);
-	if (s->timer == NULL || s->end == NULL)
-		sweep_free(s);
-	else
-		pando_timer_start(s->timer, SWEEP_PAUSE_MS);
-}
-
-/* What nobody can know the outcome of is done again; but not when the session, and the node with
- * it, is gone. */
-static bool open_end(const struct pando_reply *reply)
-{
-	return reply->result == PANDO_CONNECTION_LOST ||
-	       (reply->result == PANDO_UNKNOWN && reply->cause == PANDO_CONNECTION_LOST);
-}
-
-static void sweep_deleted(struct pando *c, const struct pando_reply *reply, void *arg)
-{
-	if (open_end(reply))
-		sweep_ask(c, arg);
-	else
-		sweep_free(arg);
-}
-
-static void sweep_listed(struct pando *c, const struct pando_reply *reply, void *arg)
-{
-	struct sweep *s = arg;
-	for (size_t i = 0; i < reply->names_count; i++) {
-		char *path = rc_join(s->path, reply->names[i]);
-		if (path != NULL)
-			rc_sweep(c, path, NULL);
-		free(path);
-	}
-	if (open_end(reply))
-		sweep_ask(c, s);
-	else
-		sweep_free(s);
-}
-
-static int delete_nodes(
-	struct pando *c, const char *path, const char *proof, pando_done_fn *done, void *arg)
-{
-	if (proof == NULL)
-		return pando_delete_async(c, path, PANDO_ANY_VERSION, PANDO_FOREVER, done, arg);
-	struct pando_multi *m = pando_multi_new(c);
-	if (m != NULL) {
-		pando_multi_delete(m, proof, PANDO_ANY_VERSION);
-		pando_multi_delete(m, path, PANDO_ANY_VERSION);
-	}
-	int rc = pando_multi_run_async(c, m, PANDO_FOREVER, done, arg);
-	pando_multi_free(m);
-	return rc;
-}
-
-static void sweep_ask(struct pando *c, struct sweep *s)
-{
-	int rc = s->begins == NULL ? delete_nodes(c, s->path, s->proof, sweep_deleted, s)
-				   : rc_list_now(c, s->path, s->begins, sweep_listed, s);
-	if (rc == PANDO_QUEUE_FULL || rc == PANDO_NO_MEMORY)
-		sweep_later(c, s);
-	else if (rc != PANDO_OK)
-		sweep_free(s);
-}
-
-static void sweep(struct pando *c, const char *path, const char *name_begins, const char *proof)
-{
-	struct sweep *s = calloc(1, sizeof *s);
-	if (s != NULL) {
-		s->path = strdup(path);
-		s->begins = name_begins == NULL ? NULL : strdup(name_begins);
-		s->proof = proof == NULL ? NULL : strdup(proof);
-	}
-	if (s != NULL && s->path != NULL && (name_begins == NULL || s->begins != NULL) &&
-		(proof == NULL || s->proof != NULL)) {
-		sweep_ask(c, s);
-		return;
-	}
-	/* no memory to remember it by: once, then, and the session's end has to do the rest */
-	sweep_free(s);
-	if (name_begins == NULL)
-		delete_nodes(c, path, proof, NULL, NULL);
-}
-
-void rc_sweep(struct pando *c, const char *path, const char *name_begins)
-{
-	sweep(c, path, name_begins, NULL);
-}
-
-void rc_sweep_if_ours(struct pando *c, const char *path, const char *proof)
-{
-	sweep(c, path, NULL, proof);
 }

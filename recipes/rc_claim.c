@@ -16,7 +16,9 @@
  *     is watched, and the leases before ours are counted again. One at a time does that
  *     (see grant_semaphore.c)
  * K5  after giving up in MAKING, the next create waits for the answer to that one. A program that keeps asking and
- *     giving up during an outage would otherwise queue a create each time, and those nodes would block the line */
+ *     giving up during an outage would otherwise queue a create each time, and those nodes would block the line
+ * K6  a node whose number does not show its place (rc_place_is_ordered) is replaced. pandod has only two such numbers
+ *     for each directory; a third means that ZooKeeper's counter is at its end, and the claim fails */
 #include "recipes/rc_int.h"
 
 #include <assert.h>
@@ -27,8 +29,10 @@
 #include "common/locks/lock_queue.h"
 
 #define NAME_MAX_BYTES 96u       /* _c_, a UUID, the longest infix and a number of 20 digits */
+#define UNORDERED_NUMBERS 2      /* K6 */
 #define REVOKE_TEXT "__REVOKE__" /* Curator's */
 
+static void join(struct rc_claim *k);
 static void make(struct rc_claim *k);
 static void read_line(struct rc_claim *k);
 
@@ -73,12 +77,11 @@ static bool sent(struct rc_claim *k, int result)
 static struct rc_claim *answered(void *arg, const struct pando_reply *reply)
 {
 	struct rc_claim *k = arg;
+	RC_HOLD(k->calls.owner);
 	if (!rc_answered(&k->calls)) {
 		k->abandoned = k->abandoned && k->calls.skip > 0;
 		if (k->deferred && !k->abandoned && reply->result != PANDO_CLOSED)
 			make(k); /* K5 */
-		else if (k->done && k->calls.waiting == 0)
-			k->news(k, RC_QUIET, PANDO_OK);
 		return NULL;
 	}
 	int result = reply->result == PANDO_UNKNOWN ? reply->cause : reply->result;
@@ -183,9 +186,12 @@ static bool watch_ahead(struct rc_claim *k, const struct rc_ahead *ahead, pando_
 
 static void look_ahead(struct rc_claim *k)
 {
+	RC_HOLD(k->calls.owner);
 	k->phase = RC_WAITING;
 	if (k->waits != NULL)
 		k->waits(k);
+	if (k->phase != RC_WAITING) /* a warning's callback has closed the client */
+		return;
 	if (k->only_now)
 		fail(k, PANDO_TIMED_OUT);
 	else if (k->stale)
@@ -315,7 +321,12 @@ static void own_seen(struct pando *c, const struct pando_reply *reply, void *arg
 	struct rc_claim *k = answered(arg, reply);
 	if (k == NULL)
 		return;
-	if (reply->result == PANDO_NO_NODE) {
+	/* A copy of our node, put there after it was deleted: the next in line may hold by now. */
+	bool copy = reply->result == PANDO_OK &&
+		    reply->stat->ephemeral_owner != pando_session_id(c);
+	if (copy)
+		rc_sweep(c, (struct rc_sweep){ .path = k->node });
+	if (copy || reply->result == PANDO_NO_NODE) {
 		own_event(c, &(struct pando_event){ .type = PANDO_EVENT_DELETED }, k);
 	} else if (reply->result == PANDO_CONNECTION_LOST && k->fence != 0) {
 		look_at_own(k);
@@ -332,13 +343,22 @@ static void own_seen(struct pando *c, const struct pando_reply *reply, void *arg
 /* name is that of our node; both questions go out at once. */
 static void made(struct rc_claim *k, const char *name)
 {
-	if (rc_place_of(name).mark == RC_OTHER || strlen(name) >= NAME_MAX_BYTES) {
+	struct rc_place place = rc_place_of(name);
+	if (place.mark == RC_OTHER || strlen(name) >= NAME_MAX_BYTES) {
 		fail(k, PANDO_BAD_ANSWER);
 		return;
 	}
 	memcpy(k->node + strlen(k->dir) + 1, name, strlen(name) + 1);
-	if (look_at_own(k))
-		read_line(k);
+	k->phase = RC_LISTING;
+	if (rc_place_is_ordered(place)) {
+		if (look_at_own(k))
+			read_line(k);
+	} else if (k->renumbered++ < UNORDERED_NUMBERS) { /* K6 */
+		rc_claim_drop(k);
+		join(k);
+	} else {
+		fail(k, PANDO_SEQUENCE_EXHAUSTED);
+	}
 }
 
 /* What its name begins with, whatever its number: Curator's way to find a node whose creation was
@@ -382,6 +402,14 @@ static void dir_created(struct pando *c, const struct pando_reply *reply, void *
 		k->dir_result = reply->result;
 }
 
+/* There is no node to remove, and looking for one might be refused for ever too. */
+static void create_refused(struct rc_claim *k, int result)
+{
+	if (result != PANDO_BAD_ANSWER && result != PANDO_NO_MEMORY) /* which are about the reply */
+		reset(k);
+	fail(k, result);
+}
+
 static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct rc_claim *k = answered(arg, reply);
@@ -393,7 +421,7 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 		break;
 	case PANDO_NO_NODE:
 		if (k->dir_result != PANDO_OK)
-			fail(k, k->dir_result);
+			create_refused(k, k->dir_result);
 		else if (sent(k, rc_make_dir(c, k->dir, k->acl, dir_created, k)))
 			make(k);
 		break;
@@ -401,7 +429,7 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 		find(k);
 		break;
 	default:
-		fail(k, reply->result);
+		create_refused(k, reply->result);
 	}
 }
 
@@ -427,9 +455,9 @@ static void make(struct rc_claim *k)
 
 /* --- outside ---------------------------------------------------------------------------------- */
 
-bool rc_claim_init(struct rc_claim *k, struct pando *c, const char *dir)
+bool rc_claim_init(struct rc_claim *k, struct rc_refs *owner, struct pando *c, const char *dir)
 {
-	*k = (struct rc_claim){ .client = c, .phase = RC_IDLE };
+	*k = (struct rc_claim){ .client = c, .owner = owner, .calls.owner = owner };
 	k->dir = strdup(dir);
 	size_t size = strlen(dir) + 1 + NAME_MAX_BYTES;
 	k->node = malloc(size);
@@ -443,18 +471,14 @@ bool rc_claim_init(struct rc_claim *k, struct pando *c, const char *dir)
 	return true;
 }
 
-bool rc_claim_done(struct rc_claim *k)
+void rc_claim_done(struct rc_claim *k)
 {
-	rc_claim_drop(k);
+	assert(k->phase == RC_IDLE);
 	free(k->dir);
 	free(k->node);
-	k->dir = NULL;
-	k->node = NULL;
-	k->done = true;
-	return k->calls.waiting == 0;
 }
 
-void rc_claim_ask(struct rc_claim *k)
+static void join(struct rc_claim *k)
 {
 	assert(k->phase == RC_IDLE);
 	bool named = true;
@@ -479,6 +503,12 @@ void rc_claim_ask(struct rc_claim *k)
 		make(k);
 }
 
+void rc_claim_ask(struct rc_claim *k)
+{
+	k->renumbered = 0;
+	join(k);
+}
+
 void rc_claim_drop(struct rc_claim *k)
 {
 	enum rc_phase phase = k->phase;
@@ -490,9 +520,10 @@ void rc_claim_drop(struct rc_claim *k)
 	if (phase == RC_MAKING || phase == RC_FINDING) {
 		char begins[NAME_MAX_BYTES];
 		own_beginning(k, begins);
-		rc_sweep(k->client, k->dir, begins);
+		rc_sweep(k->client,
+			(struct rc_sweep){ .path = k->dir, .prefix = begins, .sweeps = k->sweeps });
 	} else {
-		rc_sweep(k->client, k->node, NULL);
+		rc_sweep(k->client, (struct rc_sweep){ .path = k->node, .sweeps = k->sweeps });
 	}
 }
 

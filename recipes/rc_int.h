@@ -2,9 +2,7 @@
  * functions go there first (pando_run), so no recipe has locks of its own, nor states that two
  * threads see. Objects have a reference of their client: it may be closed before them.
  *
- * Answers come in the order of the requests, each once, whatever happens (<pando/pando.h>). So an
- * object that starts anew needs no marks in its requests: it counts those on their way (struct
- * rc_calls), and passes over as many answers. */
+ * rc_life.h has the rules for references, retries and failures. */
 #ifndef PANDO_RC_INT_H
 #define PANDO_RC_INT_H
 
@@ -12,18 +10,8 @@
 #include <pthread.h>
 
 #include "common/locks/rc_places.h"
-
-/* Requests of one object whose answers will come. */
-struct rc_calls {
-	unsigned waiting;
-	unsigned skip; /* so many of the next answers belong to an earlier try */
-};
-/* Counts one; result is what the asynchronous function returned, and comes back. */
-int rc_asked(struct rc_calls *calls, int result);
-/* An answer has come: whether it is one to look at. */
-bool rc_answered(struct rc_calls *calls);
-/* Whatever is on its way is of no interest any more. */
-void rc_forget(struct rc_calls *calls);
+#include "recipes/rc_life.h"
+#include "recipes/rc_sweep.h"
 
 #define RC_UUID_TEXT 37u
 /* A random UUID as text. False if the system gives no random bytes. */
@@ -56,29 +44,28 @@ int rc_make_path(struct pando *c, const char *path, const struct pando_acl *acl,
 int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, pando_done_fn *done,
 	void *arg);
 
-/* Lists the children of dir that have a unique prefix, when all that was sent before has been done: also by a
- * server of ZooKeeper that the connection broke with, and of which the next server has not heard yet. */
+/* Makes the next read show all that was sent before: also to a server of ZooKeeper that the connection broke with,
+ * and of which the next server has not heard yet. */
+int rc_catch_up(struct pando *c, const char *path);
+/* Lists the children of dir that have a unique prefix, after rc_catch_up. */
 int rc_list_now(struct pando *c, const char *dir, const char *prefix, pando_done_fn *done, void *arg);
-
-/* Deletes a node that must not stay, however long that takes and whatever the connection does
- * meanwhile; the object that had it may be gone. name_begins: a node whose name is not known (its
- * creation was not answered) is looked for below path by how its name begins; else NULL. */
-void rc_sweep(struct pando *c, const char *path, const char *name_begins);
-/* The same for a node that may be another's. proof is a node that exists only if it is ours; both go, or neither. */
-void rc_sweep_if_ours(struct pando *c, const char *path, const char *proof);
 
 /* --- one thing that is waited for ------------------------------------------------------------- */
 
-#include <pando/recipe.h>
+/* When a recipe's timeout ends, or 0 for never; and what is left of it, as the timeout of a request. */
+int64_t rc_deadline(struct pando *c, int timeout_ms);
+int rc_time_left(struct pando *c, int64_t until_ms);
 
 /* What asynchronous recipes have in common: a deadline, a watch, and one answer for the caller.
  * First member of the recipe's own struct, which comes from calloc and is freed with it. */
 struct rc_op {
+	struct rc_refs refs;
 	struct pando *client;
 	struct rc_calls calls;
 	struct pando_timer *timer;
 	struct pando_watch *watch;
-	struct pando_listener *listener; /* for the session's end, if of_session */
+	struct rc_backoff retry;
+	struct pando_listener *listener;
 	void (*look)(struct rc_op *op);  /* begins, and goes on when the watch was called */
 	void (*told)(struct rc_op *op,
 		const struct pando_event *event);     /* by the watch, instead; may be NULL */
@@ -88,7 +75,7 @@ struct rc_op {
 	int64_t until_ms; /* of rc_op_start_writing; 0: there is no limit */
 	pando_result_fn *done;
 	void *arg;
-	int result;
+	int result; /* that the timer ends it with */
 	bool over;
 };
 /* Sets it up and calls look. PANDO_OK: done will be called, perhaps in here. Otherwise op is freed.
@@ -101,6 +88,10 @@ int rc_op_left(const struct rc_op *op);
 /* Tells the caller, once. The memory goes when all answers have come: after this, op is not to be
  * touched. */
 void rc_op_finish(struct rc_op *op, int result);
+/* The same from the event loop, for where no callback may run. The first result counts. */
+void rc_op_finish_soon(struct rc_op *op, int result);
+/* Calls look after a backoff, or finishes op if there is no memory. Not for rc_op_start_writing. */
+void rc_op_retry(struct rc_op *op);
 /* For answers: NULL when there is nothing to look at; a session that ended and a connection that
  * broke are seen to. */
 struct rc_op *rc_op_answered(void *arg, const struct pando_reply *reply);
@@ -144,10 +135,9 @@ int rc_delete_async(
 
 enum rc_news {
 	RC_TAKEN = 1,
-	RC_LOST,   /* somebody deleted the node */
-	RC_ASKED,  /* revocation */
-	RC_FAILED, /* result says why; it stands in no line any more */
-	RC_QUIET   /* after rc_claim_done: no answer will come any more, its memory may go */
+	RC_LOST,  /* somebody deleted the node */
+	RC_ASKED, /* revocation */
+	RC_FAILED /* result says why; it stands in no line any more */
 };
 
 #define RC_AHEAD 2
@@ -159,6 +149,7 @@ struct rc_claim {
 	/* Called whenever it has to wait, with a new before_count; may be NULL. It must not change the claim. */
 	void (*waits)(struct rc_claim *claim);
 	void *owner;
+	struct rc_sweeps *sweeps; /* may be NULL */
 	const char *infix; /* of the name, before its number */
 	bool shared;       /* only exclusive places before it matter */
 	const char *id;
@@ -199,14 +190,14 @@ struct rc_claim {
 	bool abandoned; /* a create that it has given up is not answered yet, */
 	bool deferred;  /* and the next one waits for that */
 	bool revoked;  /* somebody has asked for it */
-	bool done;
+	unsigned renumbered; /* nodes given up for their number (K6) */
 };
 
-/* dir is copied; news, owner, infix, shared, id and acl (which must live as long) are the caller's
- * to set after it. False: no memory. */
-bool rc_claim_init(struct rc_claim *claim, struct pando *c, const char *dir);
-/* Leaves the line. True: its memory may go now; false: RC_QUIET will tell when. */
-bool rc_claim_done(struct rc_claim *claim);
+/* The claim is part of owner's memory. dir is copied; news, infix, shared, id and acl (which must live as long) are the
+ * caller's to set after it. False: no memory. */
+bool rc_claim_init(struct rc_claim *claim, struct rc_refs *owner, struct pando *c, const char *dir);
+/* Frees what an idle or zeroed claim has. */
+void rc_claim_done(struct rc_claim *claim);
 /* Stands in the line: news will follow, perhaps at once. */
 void rc_claim_ask(struct rc_claim *claim);
 /* Looks again whether it is its turn: room has changed. */

@@ -5,30 +5,56 @@
 #include <stdlib.h>
 #include <time.h>
 
-static void op_free(struct rc_op *op)
+static void op_destroy(struct rc_refs *refs)
 {
+	struct rc_op *op = (struct rc_op *)refs;
 	if (op->clean != NULL)
 		op->clean(op);
 	free(op);
+}
+
+static void op_end(struct rc_op *op, int result)
+{
+	op->over = true;
+	pando_timer_free(op->timer);
+	pando_timer_free(op->retry.timer);
+	pando_watch_free(op->watch);
+	pando_listener_free(op->listener);
+	rc_forget(&op->calls);
+	if (op->ending != NULL)
+		op->ending(op, result);
 }
 
 void rc_op_finish(struct rc_op *op, int result)
 {
 	if (op->over)
 		return;
-	op->over = true;
-	op->result = result;
-	pando_timer_free(op->timer);
-	pando_watch_free(op->watch);
-	pando_listener_free(op->listener);
-	rc_forget(&op->calls);
-	if (op->ending != NULL)
-		op->ending(op, result);
-	/* Until the function returns nothing else may free it. */
-	op->calls.waiting++;
+	op_end(op, result);
 	op->done(op->client, result, op->arg);
-	if (--op->calls.waiting == 0)
-		op_free(op);
+	rc_unref(&op->refs);
+}
+
+void rc_op_finish_soon(struct rc_op *op, int result)
+{
+	if (op->result == PANDO_TIMED_OUT)
+		op->result = result;
+	pando_timer_start(op->timer, 0);
+}
+
+static void op_pause_over(struct pando *c, void *arg)
+{
+	struct rc_op *op = arg;
+	op->look(op);
+}
+
+void rc_op_retry(struct rc_op *op)
+{
+	if (op->retry.timer == NULL)
+		op->retry.timer = pando_timer_new(op->client, op_pause_over, op);
+	if (op->retry.timer != NULL)
+		rc_backoff_start(&op->retry, RC_BACKOFF_MAX_MS);
+	else
+		rc_op_finish(op, PANDO_NO_MEMORY);
 }
 
 bool rc_op_sent(struct rc_op *op, int result)
@@ -42,11 +68,8 @@ bool rc_op_sent(struct rc_op *op, int result)
 struct rc_op *rc_op_answered(void *arg, const struct pando_reply *reply)
 {
 	struct rc_op *op = arg;
-	if (!rc_answered(&op->calls)) {
-		if (op->over && op->calls.waiting == 0)
-			op_free(op);
+	if (!rc_answered(&op->calls))
 		return NULL;
-	}
 	int result = reply->result == PANDO_UNKNOWN ? reply->cause : reply->result;
 	if ((result == PANDO_SESSION_EXPIRED || result == PANDO_CLOSED) && op->of_session)
 		rc_op_finish(op, result);
@@ -70,20 +93,25 @@ static void op_event(struct pando *c, const struct pando_event *event, void *arg
 static void op_late(struct pando *c, void *arg)
 {
 	(void)c;
-	rc_op_finish(arg, PANDO_TIMED_OUT);
+	struct rc_op *op = arg;
+	rc_op_finish(op, op->result);
 }
 
 /* Answers alone do not tell: pando finds what became of a write of the old session, and that may be good news. */
 static void op_state(struct pando *c, enum pando_state state, void *arg)
 {
 	(void)c;
-	if (state == PANDO_STATE_EXPIRED)
-		rc_op_finish(arg, PANDO_SESSION_EXPIRED);
+	struct rc_op *op = arg;
+	if (state == PANDO_STATE_EXPIRED && op->of_session)
+		rc_op_finish(op, PANDO_SESSION_EXPIRED);
+	else if (state == PANDO_STATE_CLOSED)
+		rc_op_finish(op, PANDO_CLOSED);
 }
 
 struct starting {
 	struct rc_op *op;
 	int timeout_ms;
+	bool writes; /* a request is always on its way, whose answer tells of any end */
 	int result;
 };
 
@@ -95,43 +123,51 @@ static void start_at_home(void *arg)
 	struct pando *c = op->client;
 	op->timer = pando_timer_new(c, op_late, op);
 	op->watch = pando_watch_new(c, op_event, op);
-	if (op->of_session)
+	if (!s->writes)
 		op->listener = pando_listener_new(c, op_state, op);
-	if (op->timer != NULL && op->watch != NULL && (op->listener != NULL || !op->of_session)) {
+	if (op->timer != NULL && op->watch != NULL && (op->listener != NULL || s->writes)) {
 		if (s->timeout_ms > 0)
 			pando_timer_start(op->timer, s->timeout_ms);
 		op->look(op);
 		return;
 	}
 	s->result = pando_state(c) == PANDO_STATE_CLOSED ? PANDO_CLOSED : PANDO_NO_MEMORY;
-	pando_timer_free(op->timer);
-	pando_watch_free(op->watch);
-	pando_listener_free(op->listener);
-	if (op->ending != NULL)
-		op->ending(op, s->result);
-	op_free(op);
+	op_end(op, s->result);
+	rc_unref(&op->refs);
 }
 
-int rc_op_start(struct rc_op *op, int timeout_ms)
+static int op_start(struct rc_op *op, int timeout_ms, bool writes)
 {
-	struct starting s = { .op = op, .timeout_ms = timeout_ms, .result = PANDO_OK };
+	struct starting s = { .op = op, .timeout_ms = timeout_ms, .writes = writes };
+	op->refs = (struct rc_refs){ 1, op_destroy };
+	op->calls.owner = &op->refs;
+	op->result = PANDO_TIMED_OUT;
 	int rc = pando_run(op->client, start_at_home, &s);
 	if (rc != PANDO_OK)
-		op_free(op);
+		rc_unref(&op->refs);
 	return rc == PANDO_OK ? s.result : rc;
 }
 
+int rc_op_start(struct rc_op *op, int timeout_ms) { return op_start(op, timeout_ms, false); }
+
 int rc_op_start_writing(struct rc_op *op, int timeout_ms)
 {
-	op->until_ms = timeout_ms > 0 ? pando_now(op->client) + timeout_ms : 0;
-	return rc_op_start(op, PANDO_FOREVER);
+	op->until_ms = rc_deadline(op->client, timeout_ms);
+	return op_start(op, PANDO_FOREVER, true);
 }
 
-int rc_op_left(const struct rc_op *op)
+int64_t rc_deadline(struct pando *c, int timeout_ms)
 {
-	int64_t left_ms = op->until_ms - pando_now(op->client);
-	return op->until_ms == 0 ? PANDO_FOREVER : left_ms > 0 ? (int)left_ms : 1;
+	return timeout_ms > 0 ? pando_now(c) + timeout_ms : 0;
 }
+
+int rc_time_left(struct pando *c, int64_t until_ms)
+{
+	int64_t left_ms = until_ms - pando_now(c);
+	return until_ms == 0 ? PANDO_FOREVER : left_ms > 0 ? (int)left_ms : 1;
+}
+
+int rc_op_left(const struct rc_op *op) { return rc_time_left(op->client, op->until_ms); }
 
 /* --- waiting ---------------------------------------------------------------------------------- */
 

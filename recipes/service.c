@@ -168,7 +168,8 @@ static char *value_text(const char *from, const char *end)
 		unsigned code;
 		if (*at != '\\')
 			*to++ = *at;
-		else if (*++at == 'u' && sscanf(at + 1, "%4x", &code) == 1 && end - at > 5)
+		else if (*++at == 'u' && end - at > 5 &&
+			 sscanf((char[]){ at[1], at[2], at[3], at[4], 0 }, "%4x", &code) == 1)
 			to = put_utf8(to, code), at += 4;
 		else if ((known = strchr(names, *at)) != NULL && *at != 0)
 			*to++ = codes[known - names];
@@ -254,11 +255,28 @@ struct pando_services {
 static void services_changed(
 	struct pando_cache *cache, const struct pando_cache_event *event, void *arg)
 {
-	(void)cache;
 	struct pando_services *s = arg;
-	bool of_service = event->node == NULL || strcmp(event->node->path, s->path) != 0;
+	/* Instances that were read before their directory show only with it. */
+	bool of_service = event->node == NULL || strcmp(event->node->path, s->path) != 0 ||
+			  (event->type == PANDO_CACHE_ADDED &&
+				  pando_cache_children(cache, s->path, NULL, NULL) > 0);
 	if (s->fn != NULL && of_service && event->type != PANDO_CACHE_FAILED)
 		s->fn(s, s->arg);
+}
+
+struct opening {
+	struct pando *client;
+	struct pando_services *services;
+	bool opened;
+};
+
+/* At home, so that no callback finds the services without their cache. */
+static void open_at_home(void *arg)
+{
+	struct opening *o = arg;
+	struct pando_services *s = o->services;
+	s->cache = pando_cache_new(o->client, s->path, services_changed, s);
+	o->opened = s->cache != NULL;
 }
 
 struct pando_services *pando_services_new(
@@ -273,9 +291,8 @@ struct pando_services *pando_services_new(
 	s->arg = arg;
 	pthread_mutex_init(&s->mutex, NULL);
 	s->path = rc_join(base, name);
-	if (s->path != NULL)
-		s->cache = pando_cache_new(c, s->path, services_changed, s);
-	if (s->cache != NULL)
+	struct opening o = { .client = c, .services = s };
+	if (s->path != NULL && pando_run(c, open_at_home, &o) == PANDO_OK && o.opened)
 		return s;
 	pando_services_free(s);
 	return rc_new_failed(c);
@@ -294,6 +311,11 @@ void pando_services_free(struct pando_services *s)
 int pando_services_wait(struct pando_services *s, int timeout_ms)
 {
 	return pando_cache_wait(s->cache, timeout_ms);
+}
+
+int pando_services_on_failure(struct pando_services *s, pando_failure_fn *fn, void *arg)
+{
+	return pando_cache_on_failure(s->cache, fn, arg);
 }
 
 struct visiting {

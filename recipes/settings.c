@@ -11,7 +11,7 @@
 #include "recipes/rc_int.h"
 
 struct pando_settings {
-	struct pando *client;
+	struct rc_object object;
 	pando_settings_fn *fn;
 	void *arg;
 	char **names; /* of the layers, nearest first */
@@ -19,23 +19,15 @@ struct pando_settings {
 	struct pando_watch **watches;
 	size_t count;
 	struct pando_multi *all; /* reads them */
-	struct rc_calls calls;
-	bool telling;
-	bool freed;
 
-	pthread_mutex_t mutex;
-	pthread_cond_t changed;
 	struct table table;
 	struct keyring ring;
 	struct table_secrets secrets; /* its ring is NULL if there is none */
-	bool settled;
-	int result;
 };
 
-static void settings_let(struct pando_settings *s)
+static void settings_destroy(struct rc_object *o)
 {
-	if (!s->freed || s->telling || s->calls.waiting > 0)
-		return;
+	struct pando_settings *s = (struct pando_settings *)o;
 	for (size_t i = 0; i < s->count; i++)
 		free(s->paths[i]);
 	layer_names_free(s->names);
@@ -45,19 +37,6 @@ static void settings_let(struct pando_settings *s)
 	table_done(&s->table);
 	layer_names_free(s->secrets.paths);
 	keyring_done(&s->ring);
-	pthread_cond_destroy(&s->changed);
-	pthread_mutex_destroy(&s->mutex);
-	pando_unref(s->client);
-	free(s);
-}
-
-static void settle(struct pando_settings *s, int result)
-{
-	pthread_mutex_lock(&s->mutex);
-	s->settled = true;
-	s->result = result;
-	pthread_cond_broadcast(&s->changed);
-	pthread_mutex_unlock(&s->mutex);
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */
@@ -93,15 +72,15 @@ static size_t table_size(const struct table *t)
 
 static void tell(struct pando_settings *s, const struct table *before)
 {
-	if (s->fn == NULL || s->freed)
+	if (s->fn == NULL || !s->object.running)
 		return;
 	const char **keys = malloc((table_size(before) + table_size(&s->table) + 1) * sizeof *keys);
 	size_t count = 0;
 	if (keys != NULL) {
-		pthread_mutex_lock(&s->mutex); /* for the key ring */
+		pthread_mutex_lock(&s->object.mutex); /* for the key ring */
 		count = differing(&s->table, before, false, keys, count);
 		count = differing(before, &s->table, true, keys, count);
-		pthread_mutex_unlock(&s->mutex);
+		pthread_mutex_unlock(&s->object.mutex);
 	}
 	if (count > 0)
 		s->fn(s, keys, count, s->arg);
@@ -123,13 +102,18 @@ static bool table_read(const struct pando_reply *reply, struct table *ret)
 	return good;
 }
 
-/* PANDO_OK, or why a layer cannot be read, though it may be there: without it, others would show through. */
-static int layers_result(const struct pando_reply *reply)
+/* Fails if a layer cannot be read, though it may be there: without it, others would show through. */
+static bool has_all_layers(struct pando_settings *s, const struct pando_reply *reply)
 {
-	for (size_t i = 0; i < reply->parts_count; i++)
-		if (reply->parts[i].result != PANDO_OK && reply->parts[i].result != PANDO_NO_NODE)
-			return reply->parts[i].result;
-	return reply->result;
+	for (size_t i = 0; i < reply->parts_count && i < s->count; i++) {
+		if (reply->parts[i].result != PANDO_OK && reply->parts[i].result != PANDO_NO_NODE) {
+			rc_object_fail_at(&s->object, reply->parts[i].result, s->paths[i]);
+			return false;
+		}
+	}
+	if (reply->result != PANDO_OK)
+		rc_object_fail(&s->object, reply->result);
+	return reply->result == PANDO_OK;
 }
 
 /* Under the mutex. If the file has become unusable, the keys that were read before stay. */
@@ -140,66 +124,44 @@ static void refresh_keyring(struct pando_settings *s)
 		(void)keyring_refresh(&s->ring, &error);
 }
 
-static void look(struct pando_settings *s);
-
 static void layers_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	(void)c;
 	struct pando_settings *s = arg;
 	struct table table;
-	s->telling = true;
-	if (!rc_answered(&s->calls)) {
-		; /* they have changed meanwhile */
-	} else if (reply->result == PANDO_CONNECTION_LOST ||
-		   reply->result == PANDO_SESSION_EXPIRED) {
-		look(s);
-	} else if (layers_result(reply) != PANDO_OK) {
-		settle(s, layers_result(reply)); /* the last values stay */
-	} else if (!table_read(reply, &table)) {
-		settle(s, PANDO_NO_MEMORY);
+	RC_HOLD(&s->object.refs);
+	if (!rc_object_answered(&s->object, reply) || !has_all_layers(s, reply))
+		return; /* the last values stay */
+	if (!table_read(reply, &table)) {
+		rc_object_fail(&s->object, PANDO_NO_MEMORY);
 	} else {
-		pthread_mutex_lock(&s->mutex);
+		pthread_mutex_lock(&s->object.mutex);
 		struct table before = s->table;
 		s->table = table;
 		s->table.secrets = s->secrets.ring != NULL ? &s->secrets : NULL;
 		refresh_keyring(s);
-		pthread_mutex_unlock(&s->mutex);
-		settle(s, PANDO_OK);
+		pthread_mutex_unlock(&s->object.mutex);
+		rc_object_succeed(&s->object);
 		tell(s, &before);
 		table_done(&before);
 	}
-	s->telling = false;
-	settings_let(s);
 }
 
 static void watch_set(struct pando *c, const struct pando_reply *reply, void *arg)
 {
-	(void)c;
-	(void)reply; /* there or not: the watch is on, and if it is not, the reading behind tells why */
-	struct pando_settings *s = arg;
-	rc_answered(&s->calls);
-	settings_let(s);
+	if (rc_object_answered(arg, reply) && reply->result != PANDO_OK &&
+		reply->result != PANDO_NO_NODE)
+		rc_object_fail(arg, reply->result);
 }
 
-static void look(struct pando_settings *s)
+static void settings_start(struct rc_object *o)
 {
-	rc_forget(&s->calls);
-	int rc = PANDO_OK;
-	for (size_t i = 0; i < s->count && rc == PANDO_OK; i++)
-		rc = rc_asked(&s->calls, pando_exists_async(s->client, s->paths[i], s->watches[i],
-						 PANDO_FOREVER, watch_set, s));
-	if (rc == PANDO_OK)
-		rc = rc_asked(&s->calls,
-			pando_multi_run_async(s->client, s->all, PANDO_FOREVER, layers_seen, s));
-	if (rc != PANDO_OK)
-		settle(s, rc);
-}
-
-static void layer_event(struct pando *c, const struct pando_event *event, void *arg)
-{
-	(void)c;
-	(void)event; /* also the session's end: a new one needs new watches */
-	look(arg);
+	struct pando_settings *s = (struct pando_settings *)o;
+	for (size_t i = 0; i < s->count; i++)
+		if (!rc_object_sent(o, pando_exists_async(o->client, s->paths[i], s->watches[i],
+					       PANDO_FOREVER, watch_set, s)))
+			return;
+	rc_object_sent(o, pando_multi_run_async(o->client, s->all, PANDO_FOREVER, layers_seen, s));
 }
 
 /* --- making ----------------------------------------------------------------------------------- */
@@ -210,27 +172,24 @@ static bool add_layer(struct pando_settings *s, const char *root, const char *na
 	if (asprintf(&path, "%s/layers/%s", root, name) < 0)
 		return false;
 	s->paths[s->count] = path;
-	s->watches[s->count++] = pando_watch_new(s->client, layer_event, s);
+	s->watches[s->count++] = pando_watch_new(s->object.client, rc_object_on_event, s);
 	return s->watches[s->count - 1] != NULL && pando_multi_get(s->all, path) == PANDO_OK;
 }
 
-static void free_at_home(void *arg)
+static void settings_stop(struct rc_object *o)
 {
-	struct pando_settings *s = arg;
+	struct pando_settings *s = (struct pando_settings *)o;
 	for (size_t i = 0; i < s->count; i++)
 		pando_watch_free(s->watches[i]);
-	rc_forget(&s->calls);
-	s->freed = true;
-	settings_let(s);
 }
 
-void pando_settings_free(struct pando_settings *s)
-{
-	if (s != NULL)
-		pando_run(s->client, free_at_home, s);
-}
+static const struct rc_class settings_class = {
+	.start = settings_start,
+	.stop = settings_stop,
+	.destroy = settings_destroy,
+};
 
-static void look_at_home(void *arg) { look(arg); }
+void pando_settings_free(struct pando_settings *s) { rc_object_free((struct rc_object *)s); }
 
 struct pando_settings *pando_settings_new(struct pando *c, const char *root,
 	const struct pando_settings_scope *scope, pando_settings_fn *fn, void *arg)
@@ -251,16 +210,15 @@ struct pando_settings *pando_settings_new_with_keyring(struct pando *c, const ch
 	if (!layer_scope_ok(scope->application, scope->profiles, scope->label))
 		return rc_new_error(PANDO_INVALID,
 			"the scope's application, profiles and label must be layer names without , or @");
-	struct pando_settings *s = calloc(1, sizeof *s);
+	struct pando_settings *s = rc_object_new(&settings_class, sizeof *s, c, root);
 	if (s == NULL)
-		return rc_new_failed(c);
+		return NULL;
 	if (keyring_file != NULL && !keyring_read(keyring_file, &s->ring, &s->secrets.error)) {
 		rc_new_error(s->secrets.error.no_memory ? PANDO_NO_MEMORY : PANDO_INVALID,
 			s->secrets.error.text);
-		free(s);
+		pando_settings_free(s);
 		return NULL;
 	}
-	s->client = pando_ref(c);
 	s->fn = fn;
 	s->arg = arg;
 	s->names = layer_names(scope->application, scope->profiles, scope->label);
@@ -270,8 +228,6 @@ struct pando_settings *pando_settings_new_with_keyring(struct pando *c, const ch
 	s->paths = calloc(layers, sizeof *s->paths);
 	s->watches = calloc(layers, sizeof *s->watches);
 	s->all = pando_multi_new(c);
-	pthread_mutex_init(&s->mutex, NULL);
-	rc_cond_init(&s->changed);
 	bool good = s->names != NULL && s->paths != NULL && s->watches != NULL && s->all != NULL;
 	for (size_t i = 0; good && i < layers; i++)
 		good = add_layer(s, root, s->names[i]);
@@ -280,23 +236,17 @@ struct pando_settings *pando_settings_new_with_keyring(struct pando *c, const ch
 		s->secrets.paths = layer_paths(pando_chroot(c), root, s->names);
 		good = s->secrets.paths != NULL;
 	}
-	if (good && pando_run(c, look_at_home, s) == PANDO_OK)
-		return s;
-	pando_settings_free(s);
-	return rc_new_failed(c);
+	return rc_object_start(&s->object, good);
 }
 
 int pando_settings_wait(struct pando_settings *s, int timeout_ms)
 {
-	int rc = pando_may_wait(s->client);
-	if (rc != PANDO_OK)
-		return rc;
-	if (!rc_wait_until(&s->mutex, &s->changed, &s->settled, timeout_ms))
-		return PANDO_TIMED_OUT;
-	pthread_mutex_lock(&s->mutex);
-	rc = s->result;
-	pthread_mutex_unlock(&s->mutex);
-	return rc;
+	return rc_object_wait(&s->object, timeout_ms);
+}
+
+int pando_settings_on_failure(struct pando_settings *s, pando_failure_fn *fn, void *arg)
+{
+	return rc_object_on_failure(&s->object, fn, arg);
 }
 
 /* --- values ----------------------------------------------------------------------------------- */
@@ -304,7 +254,7 @@ int pando_settings_wait(struct pando_settings *s, int timeout_ms)
 char *pando_settings_text(struct pando_settings *s, const char *key)
 {
 	size_t budget = TABLE_VALUE_BUDGET_BYTES;
-	pthread_mutex_lock(&s->mutex);
+	pthread_mutex_lock(&s->object.mutex);
 	char *text = table_text(&s->table, key, &budget);
 	if (text == NULL && errno == EBADMSG) {
 		refresh_keyring(s);
@@ -314,7 +264,7 @@ char *pando_settings_text(struct pando_settings *s, const char *key)
 	int error = text == NULL ? errno : 0;
 	if (error == EBADMSG)
 		pando_set_last_error(PANDO_INVALID, s->secrets.error.text);
-	pthread_mutex_unlock(&s->mutex);
+	pthread_mutex_unlock(&s->object.mutex);
 	errno = error;
 	return text;
 }
@@ -389,7 +339,7 @@ size_t pando_settings_explain(
 	struct pando_settings *s, const char *key, pando_setting_fn *fn, void *arg)
 {
 	size_t count = 0;
-	pthread_mutex_lock(&s->mutex);
+	pthread_mutex_lock(&s->object.mutex);
 	size_t size = key != NULL ? 0 : table_size(&s->table), found = 0;
 	const char **keys = size == 0 ? NULL : malloc(size * sizeof *keys);
 	if (key != NULL)
@@ -403,6 +353,6 @@ size_t pando_settings_explain(
 		if (i == 0 || strcmp(keys[i], keys[i - 1]) != 0)
 			count += explain_key(s, keys[i], fn, arg);
 	free(keys);
-	pthread_mutex_unlock(&s->mutex);
+	pthread_mutex_unlock(&s->object.mutex);
 	return count;
 }

@@ -293,6 +293,10 @@ static void work_written(struct pando *c, const struct pando_reply *reply, void 
 	if (w == NULL)
 		return;
 	int rc = reply->result;
+	size_t records = 1 + (w->saved != NULL);
+	for (size_t i = 0; i < records && i < reply->parts_count; i++)
+		if (reply->parts[i].result == PANDO_NODE_EXISTS)
+			rc = PANDO_SEQUENCE_EXHAUSTED; /* another attempt would get the same number */
 	bool beaten = rc == PANDO_BAD_VERSION || rc == PANDO_NODE_EXISTS;
 	if (rc == PANDO_NO_NODE && w->edits_count > 0 && !w->made) {
 		w->made = beaten = true;

@@ -5,7 +5,8 @@ bool lock_holders_add(struct lock_holders *holders, struct rc_place next)
 	const struct rc_place *first = &holders->first;
 	if (holders->count == 0)
 		holders->first = next;
-	bool downgrading = next.mark == RC_SHARED && next.number == first->number;
+	bool downgrading = next.mark == RC_SHARED && next.number == first->number &&
+			   next.number != RC_LAST_NUMBER;
 	bool holds = holders->count == 0 ||
 		     (first->mark == RC_EXCLUSIVE ? downgrading : next.mark == first->mark);
 	holders->count += holds;

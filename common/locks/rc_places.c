@@ -5,37 +5,52 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* InterProcessMutex and LeaderSelector; LeaderLatch */
-#define CURATOR_MUTEXES "lock-", "latch-"
-#define CURATOR_WRITER "__WRIT__"
-#define CURATOR_READER "__READ__"
+/* A page of children takes a minus sign for the end of the infix. */
+#define SIGNED(infix) infix, infix "-"
+#define MUTEX SIGNED("lock-")
+#define LATCH SIGNED("latch-")
+#define CURATOR_WRITER SIGNED("__WRIT__")
+#define CURATOR_READER SIGNED("__READ__")
+#define READ_WRITE CURATOR_WRITER, CURATOR_READER
 #define KAZOO_WRITER "__lock__" /* also Lock and Election */
 #define KAZOO_READER "__rlock__"
-#define EXCLUSIVE_INFIXES CURATOR_MUTEXES, CURATOR_WRITER, KAZOO_WRITER
-#define SHARED_INFIXES CURATOR_READER, KAZOO_READER
+#define KAZOO SIGNED(KAZOO_WRITER), SIGNED(KAZOO_READER)
+#define EXCLUSIVE_INFIXES MUTEX, LATCH, CURATOR_WRITER, SIGNED(KAZOO_WRITER)
+#define SHARED_INFIXES CURATOR_READER, SIGNED(KAZOO_READER)
+#define LIST(...) ((const char *const[]){ __VA_ARGS__, NULL })
 
-static const char *const of_curator[] = { CURATOR_MUTEXES, CURATOR_WRITER, CURATOR_READER, NULL };
-static const char *const of_kazoo[] = { KAZOO_WRITER, KAZOO_READER, NULL };
+static const struct {
+	const char *const *own, *const *foreign;
+	const char *users;
+} families[RC_NO_FAMILY] = {
+	[RC_MUTEX] = { LIST(MUTEX), LIST(LATCH, READ_WRITE, KAZOO),
+		"Curator's InterProcessMutex or LeaderSelector" },
+	[RC_LATCH] = { LIST(LATCH), LIST(MUTEX, READ_WRITE, KAZOO), "Curator's LeaderLatch" },
+	[RC_READ_WRITE] = { LIST(READ_WRITE), LIST(MUTEX, LATCH, KAZOO),
+		"Curator's InterProcessReadWriteLock" },
+	[RC_KAZOO] = { LIST(KAZOO), LIST(MUTEX, LATCH, READ_WRITE), "kazoo" },
+};
 static const char *const downgrading[] = { CURATOR_WRITER, NULL };
 static const char *const exclusive[] = { EXCLUSIVE_INFIXES, NULL };
 static const char *const shared[] = { SHARED_INFIXES, NULL };
 static const char *const any_lock[] = { EXCLUSIVE_INFIXES, SHARED_INFIXES, NULL };
-static const char *const leases[] = { "lease-", NULL }; /* InterProcessSemaphoreV2 */
+static const char *const leases[] = { SIGNED("lease-"), NULL }; /* InterProcessSemaphoreV2 */
+static const char *const negative[] = { "--", "_-", NULL };     /* every infix ends in - or _ */
 
 const char *const *rc_blocking_infixes(enum rc_mark mark)
 {
 	return mark == RC_LEASE ? leases : mark == RC_SHARED ? exclusive : any_lock;
 }
 
-const char *const *rc_client_infixes(bool kazoo) { return kazoo ? of_kazoo : of_curator; }
+const char *const *rc_foreign_infixes(enum rc_family family) { return families[family].foreign; }
+const char *rc_family_users(enum rc_family family) { return families[family].users; }
 
 const char *rc_kazoo_infix(enum rc_mark mark)
 {
 	return mark == RC_SHARED ? KAZOO_READER : KAZOO_WRITER;
 }
 
-/* The last number of a name, with all that belongs to it: 2147483647 is followed by negative ones
- * in ZooKeeper. */
+/* The digits of the sequence number that ends a name. */
 static const char *number_of(const char *name)
 {
 	const char *at = name + strlen(name);
@@ -54,9 +69,22 @@ static bool has_infix(const char *name, const char *number, const char *const *i
 	return false;
 }
 
+static enum rc_family family_before(const char *name, const char *number)
+{
+	enum rc_family family = RC_MUTEX;
+	while (family < RC_NO_FAMILY && !has_infix(name, number, families[family].own))
+		family++;
+	return family;
+}
+
+enum rc_family rc_family_of(const char *infix)
+{
+	return family_before(infix, infix + strlen(infix));
+}
+
 struct rc_place rc_place_of(const char *name)
 {
-	struct rc_place place = { .name = name };
+	struct rc_place place = { .name = name, .family = RC_NO_FAMILY };
 	const char *number = number_of(name);
 	if (number == NULL)
 		return place;
@@ -64,15 +92,25 @@ struct rc_place rc_place_of(const char *name)
 		     : has_infix(name, number, shared)  ? RC_SHARED
 		     : has_infix(name, number, leases)  ? RC_LEASE
 							: RC_OTHER;
-	place.number = strtoll(number, NULL, 10);
+	place.number = has_infix(name, number, negative) ? RC_LAST_NUMBER
+							 : strtoll(number, NULL, 10);
 	place.may_downgrade = has_infix(name, number, downgrading);
-	place.kazoo = has_infix(name, number, of_kazoo);
+	place.family = family_before(name, number);
+	place.kazoo = place.family == RC_KAZOO;
 	return place;
 }
 
-static int by_number(const void *a, const void *b)
+/* A page orders negative numbers by their digits, which are at most RC_LAST_NUMBER + 1. */
+bool rc_place_is_ordered(struct rc_place place)
+{
+	return place.number < RC_LAST_NUMBER || place.number > RC_LAST_NUMBER + 1;
+}
+
+int rc_place_compare(const void *a, const void *b)
 {
 	const struct rc_place *x = a, *y = b;
+	if (x->number == RC_LAST_NUMBER && y->number == RC_LAST_NUMBER)
+		return (x->czxid > y->czxid) - (x->czxid < y->czxid);
 	if (x->number == y->number)
 		return (y->mark == RC_EXCLUSIVE) - (x->mark == RC_EXCLUSIVE);
 	return (x->number > y->number) - (x->number < y->number);
@@ -89,7 +127,7 @@ struct rc_place *rc_places(const char *const *names, size_t count, size_t *ret_c
 		places[found] = rc_place_of(names[i]);
 		found += places[found].mark != RC_OTHER;
 	}
-	qsort(places, found, sizeof *places, by_number);
+	qsort(places, found, sizeof *places, rc_place_compare);
 	*ret_count = found;
 	return places;
 }

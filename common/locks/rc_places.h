@@ -7,24 +7,41 @@
 
 /* What a node under a recipe's path stands for. Curator's and kazoo's names are known. */
 enum rc_mark { RC_OTHER, RC_EXCLUSIVE, RC_SHARED, RC_LEASE };
+/* Kinds of name. Other clients wait only for contenders with their own kind; we wait for all. */
+enum rc_family { RC_MUTEX, RC_LATCH, RC_READ_WRITE, RC_KAZOO, RC_NO_FAMILY };
+
+/* ZooKeeper's sequence counter stops here. Every further node gets this number again or, while an earlier create is
+ * still being committed, a negative one. pandod counts on. */
+#define RC_LAST_NUMBER 2147483647LL
+
 struct rc_place {
 	const char *name;
 	enum rc_mark mark;
-	long long number;
+	enum rc_family family;
+	long long number;   /* RC_LAST_NUMBER for a negative one too */
+	long long czxid;    /* orders those with RC_LAST_NUMBER; for the caller to fill in */
 	bool may_downgrade; /* Curator's write lock */
-	bool kazoo;         /* kazoo's name, and not Curator's: neither client sees the other's */
+	bool kazoo;
 };
 /* What one name stands for; the mark is RC_OTHER if it is not a contender. */
 struct rc_place rc_place_of(const char *name);
 /* The names that are places of any mark but RC_OTHER, by number, and a writer before a reader
  * with its number; malloc'd, NULL for none or no memory (ret_count tells). */
 struct rc_place *rc_places(const char *const *names, size_t count, size_t *ret_count);
+/* That order, for qsort. */
+int rc_place_compare(const void *a, const void *b);
+/* Whether a page of children by sequence has every older contender before this one. If not, it must not hold. */
+bool rc_place_is_ordered(struct rc_place place);
 
 /* The infixes of the places that a contender with this mark waits for, for the marks of a page of
  * children. The list ends with NULL. */
 const char *const *rc_blocking_infixes(enum rc_mark mark);
-/* Those of kazoo's locks, or of Curator's, in the same form. */
-const char *const *rc_client_infixes(bool kazoo);
+/* Those of the contenders that may not wait for one of this family, in the same form. */
+const char *const *rc_foreign_infixes(enum rc_family family);
+/* The family of a name that has this infix. */
+enum rc_family rc_family_of(const char *infix);
+/* Who uses a family's names, for messages. */
+const char *rc_family_users(enum rc_family family);
 /* The one with which kazoo would name an exclusive or a shared contender. */
 const char *rc_kazoo_infix(enum rc_mark mark);
 

@@ -2,13 +2,9 @@
 sim_recipes_lib = static_library('sim_recipes',
   '../../libclient/loop/lp_servers.c', '../../libclient/sync/sy.c', '../../libclient/sync/sy_calls.c',
   '../../libclient/sync/sy_listen.c', '../../libclient/sync/sy_post.c', '../../libclient/sync/sy_text.c',
-  '../../recipes/barrier.c', '../../recipes/cache.c', '../../recipes/cache_set.c', '../../recipes/counter.c',
-  '../../recipes/grant.c', '../../recipes/grant_all.c', '../../recipes/grant_line.c',
-  '../../recipes/grant_look.c', '../../recipes/grant_mixed.c', '../../recipes/grant_semaphore.c',
-  '../../recipes/member.c', '../../recipes/queue.c', '../../recipes/queue_scan.c', '../../recipes/rc_base.c',
-  '../../recipes/rc_claim.c', '../../recipes/rc_op.c', '../../recipes/rc_write.c', '../../recipes/service.c',
+  recipes_simulated_sources,
   include_directories: [root_inc, client_inc, recipes_inc],
-  dependencies: [client_core_dep, crypto_dep, locks_dep, threads_dep],
+  dependencies: [client_core_dep, crypto_dep, layers_dep, locks_dep, threads_dep],
   build_by_default: false)
 sim_commit_h = vcs_tag(input: 'sim_commit.h.in', output: 'sim_commit.h', replace_string: '@COMMIT@',
   command: ['git', 'describe', '--always', '--dirty', '--abbrev=12'], fallback: meson.project_version())
@@ -29,7 +25,7 @@ sim_exe = executable('sim', sim_commit_h,
   'sim_edits.c', 'sim_load.c', 'sim_memory.c', 'sim_model.c', 'sim_operator.c', 'sim_tap.c', 'sim_time.c', 'sim_tree.c',
   'sim_grace.c', 'sim_past.c', 'sim_reads.c', 'sim_recorder.c', 'sim_roles.c', 'sim_terminate.c',
   'sim_barrier.c', 'sim_counter.c', 'sim_grants.c', 'sim_group.c', 'sim_pages.c', 'sim_queue.c', 'sim_recipes.c',
-  'sim_intent.c', 'sim_queries.c',
+  'sim_intent.c', 'sim_queries.c', 'sim_settings.c',
   'sim_keys.c', 'sim_keys_check.c', 'sim_keys_load.c', 'sim_keys_model.c',
   'sim_consul.c', 'sim_consul_model.c',
   '../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../lib/safety.c', '../lib/sim_disk.c',
@@ -53,6 +49,14 @@ test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long']
 test('sim delays', executable('sim_delays', 'delays.c', dependencies: [check_dep, test_lib_dep, node_dep, server_dep],
     include_directories: root_inc, build_by_default: false),
   protocol: 'tap', timeout: 300)
+
+# Every recipe against every trouble.
+sim_table_exe = executable('sim_table', 'table.c', 'table_rows.c', 'table_scripts.c', 'table_world.c', 'sim_loop.c',
+  '../lib/inproc.c', '../lib/inproc_disk.c',
+  link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
+  dependencies: [client_core_dep, node_dep, server_dep],
+  include_directories: [root_inc, client_inc, recipes_inc], build_by_default: false)
+test('sim table', sim_table_exe, timeout: 900)
 
 # Under ASan, .ci/run runs the first 20 of these and compares them with the plain build's.
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: 'big', timeout: 900)

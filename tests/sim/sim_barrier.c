@@ -150,27 +150,13 @@ static int64_t round_of(const struct member *m)
 	return round;
 }
 
-/* On a server without transactions, a member that removes an old round's READY can hit the next one: see BUGS in
- * pando_barrier(3). */
-static bool ready_was_overwritten(const struct program *p)
-{
-	for (int64_t zxid = 0; (zxid = program_next_change(p, READY, zxid)) != INT64_MAX;) {
-		const struct mtree_state *before = program_node(p, READY, zxid - 1);
-		const struct mtree_state *after = program_node(p, READY, zxid);
-		if (before != NULL && after != NULL && !rt_slice_eq(before->data, after->data))
-			return p->sim->plan.old;
-	}
-	return false;
-}
-
 static void check_nobody_works(const struct member *m, bool same_round)
 {
 	for (uint32_t i = 0; i < RECIPE_CLIENTS; i++) {
 		const struct member *other = (const struct member *)program_peer(&m->program, i);
 		if (other != NULL && other->phase == WORKING && other->round != 0 &&
 			(other->round == m->round) == same_round &&
-			program_is_sure(&m->program, &other->program, other->session_id) &&
-			!ready_was_overwritten(&m->program))
+			program_is_sure(&m->program, &other->program, other->session_id))
 			program_fail(&m->program,
 				"it %s round %lld while client %u works in round %lld",
 				same_round ? "leaves" : "enters", (long long)m->round, i,

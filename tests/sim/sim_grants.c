@@ -23,7 +23,7 @@ struct grantee {
 	bool again;     /* its option */
 	bool writes;    /* it is a write lock */
 	uint32_t locks; /* that it consists of: a mask */
-	bool asked, has;
+	bool asked, only_now, has;
 	uint32_t exclusive; /* while it has: locks that nobody else may hold */
 	int64_t asked_zxid, session_id;
 	uint64_t tenure; /* grows whenever its node changes */
@@ -168,7 +168,8 @@ static void on_grant(struct pando_grant *grant, enum pando_grant_event event, vo
 	} else if (event == PANDO_GRANT_LOST || event == PANDO_GRANT_FAILED) {
 		g->has = false;
 		g->tenure++;
-		g->asked = event == PANDO_GRANT_LOST && g->again;
+		g->only_now = g->only_now && event == PANDO_GRANT_FAILED;
+		g->asked = g->again && !g->only_now;
 	}
 }
 
@@ -213,8 +214,8 @@ static void ask(struct grantee *g)
 		make_grant(g);
 	g->asked = true;
 	g->asked_zxid = p->sim->check.model.zxid;
-	bool only_now = !program_all_is_well(p) && program_draw(p, 6) == 0;
-	int rc = only_now ? pando_grant_ask_now(g->grant) : pando_grant_ask(g->grant);
+	g->only_now = !program_all_is_well(p) && program_draw(p, 6) == 0;
+	int rc = g->only_now ? pando_grant_ask_now(g->grant) : pando_grant_ask(g->grant);
 	ASSERT(rc == PANDO_OK);
 }
 

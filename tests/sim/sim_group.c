@@ -22,7 +22,7 @@ struct participant {
 	struct pando_member *member;
 	struct pando_cache *cache;
 	struct pando_services *services;
-	bool there, failed, ready;
+	bool there, ready;
 	char data[24]; /* of a plain member */
 	int64_t set_us;
 	struct cached_node {
@@ -54,7 +54,6 @@ static void on_member(
 	if (event != PANDO_MEMBER_FAILED && x->there == (event == PANDO_MEMBER_THERE))
 		program_fail(arg, "it hears twice that its node is %s", names[event]);
 	x->there = event == PANDO_MEMBER_THERE;
-	x->failed = event == PANDO_MEMBER_FAILED;
 }
 
 static void join(struct participant *x)
@@ -70,7 +69,7 @@ static void join(struct participant *x)
 		.payload = PAYLOAD,
 		.disabled = is_disabled(id) };
 	pando_member_free(x->member);
-	x->there = x->failed = false;
+	x->there = false;
 	x->member =
 		is_instance(id)
 			? pando_service_register(p->handle, GROUP, &instance, on_member, x)
@@ -210,7 +209,7 @@ static void act(struct program *p)
 	bool current = cache_is_current(x);
 	current &= services_are_current(x);
 	uint32_t what = program_all_is_well(p) ? 0 : 1 + program_draw(p, 16);
-	if (x->member == NULL || x->failed || what == 1)
+	if (x->member == NULL || what == 1)
 		join(x);
 	else if (what == 0)
 		settle(x, current);

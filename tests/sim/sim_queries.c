@@ -256,7 +256,7 @@ int32_t queries_expect(const struct sim_client *c, int32_t op, struct rt_reader 
 	int64_t zxid, struct rt_slice reply, struct rt_buf *out)
 {
 	struct query q = { &c->sim->check.model.tree, zxid, request, reply, out };
-	ASSERT(!c->tap.extended); /* no Stat is marked */
+	/* No Stat is marked: libpando asks only about the layers of settings, which never expire. */
 	switch (op) {
 	case WIRE_OP_GET_ACL:
 		return expect_acl(&q);

@@ -13,7 +13,7 @@
 /* Those with the most code are there twice. */
 static const struct recipe *const recipes[] = { &semaphore_recipe, &rwlock_recipe, &locks_recipe,
 	&queue_recipe, &queue_recipe, &barrier_recipe, &double_barrier_recipe,
-	&double_barrier_recipe, &counter_recipe, &group_recipe };
+	&double_barrier_recipe, &counter_recipe, &group_recipe, &settings_recipe };
 
 uint32_t recipes_constant(const struct sim *sim, const char *what, uint32_t below)
 {

@@ -6,6 +6,7 @@
  *     sim_barrier.c  single and double barriers
  *     sim_counter.c  counters and swaps
  *     sim_group.c    members, services and a cache of them
+ *     sim_settings.c settings, their changes and rollbacks
  *
  * Each file lists its invariants. They hold what a program is told against the model, which is never behind any client.
  * Once all is well, every program must also be served by each of its recipes. */
@@ -55,7 +56,7 @@ struct recipe {
 };
 
 extern const struct recipe semaphore_recipe, rwlock_recipe, locks_recipe, queue_recipe,
-	barrier_recipe, double_barrier_recipe, counter_recipe, group_recipe;
+	barrier_recipe, double_barrier_recipe, counter_recipe, group_recipe, settings_recipe;
 
 /* What outlives the programs. */
 struct recipes_check {

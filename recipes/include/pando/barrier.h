@@ -24,7 +24,7 @@ int pando_barrier_lift(struct pando *c, const char *path, int timeout_ms);
 int pando_barrier_lift_async(
 	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg);
 
-/* Waits until there is none. PANDO_OK, PANDO_TIMED_OUT. */
+/* Waits until there is none, or until it is lifted, however briefly. PANDO_OK, PANDO_TIMED_OUT. */
 int pando_barrier_wait(struct pando *c, const char *path, int timeout_ms);
 int pando_barrier_wait_async(
 	struct pando *c, const char *path, int timeout_ms, pando_result_fn *done, void *arg);
@@ -42,8 +42,8 @@ struct pando_double_barrier *pando_double_barrier_new(
 void pando_double_barrier_free(struct pando_double_barrier *barrier);
 
 /* Waits until all are there. PANDO_OK: begin. PANDO_TIMED_OUT: this one is not counted any more.
- * PANDO_WRONG_TIME: it is in, or on its way. PANDO_SESSION_EXPIRED: nobody counts it any more;
- * enter again. */
+ * PANDO_WRONG_TIME: it is in, or on its way. PANDO_SESSION_EXPIRED, or PANDO_NO_NODE if its node
+ * was deleted: nobody counts it any more; enter again. */
 int pando_double_barrier_enter(struct pando_double_barrier *barrier, int timeout_ms);
 int pando_double_barrier_enter_async(
 	struct pando_double_barrier *barrier, int timeout_ms, pando_result_fn *done, void *arg);

@@ -21,8 +21,8 @@ enum pando_cache_event_type {
 	PANDO_CACHE_ADDED = 1,
 	PANDO_CACHE_CHANGED = 2,
 	PANDO_CACHE_REMOVED = 3,
-	PANDO_CACHE_READY = 4, /* everything that was there when the cache was made is in it */
-	PANDO_CACHE_FAILED = 5 /* nothing is followed any more: see the result */
+	PANDO_CACHE_READY = 4, /* loaded: at first, and again after a failure */
+	PANDO_CACHE_FAILED = 5 /* out of date, see the result; after a refusal it keeps trying */
 };
 
 struct pando_cache_node {
@@ -51,6 +51,10 @@ void pando_cache_free(struct pando_cache *cache);
 
 /* Waits until everything has been read. PANDO_OK, PANDO_TIMED_OUT, or why it failed. */
 int pando_cache_wait(struct pando_cache *cache, int timeout_ms);
+
+/* Calls fn for each node that the client may not read, which the cache leaves out with all below it; and with the
+ * cache's own path when it fails. What is so already is reported before this returns. */
+int pando_cache_on_failure(struct pando_cache *cache, pando_failure_fn *fn, void *arg);
 
 /* Calls fn for a node, if it is there; for the names of its children, in order; and for every node
  * in order of paths. They return how many there were. From any thread; the cache does not change

@@ -4,7 +4,7 @@
  *
  *     struct pando_grant *lock = pando_lock_new(client, "/locks/report", NULL);
  *     if (pando_grant_take(lock, 5000) == PANDO_OK) {
- *             ... the work; every write of it together with pando_multi_check_grant ...
+ *             ... the work; every write of it with pando_fenced_set ...
  *             pando_grant_drop(lock);
  *     }
  *     pando_grant_free(lock);
@@ -68,7 +68,8 @@ struct pando_grant_options {
 	/* Once it is had, taking it again only counts, and it has to be dropped as often; whichever
 	 * thread does so. <pando/mutex.h> has a lock that is re-entrant per thread. */
 	bool reentrant;
-	/* When it is lost it is asked for again by itself. */
+	/* When it is lost it is asked for again by itself. So it is after PANDO_GRANT_FAILED for a refusal, with a
+	 * backoff and until it is dropped; but not if a take, a try or pando_grant_ask_now was refused. */
 	bool again;
 };
 
@@ -115,7 +116,7 @@ struct pando_grant *pando_leader_new(
  * PANDO_INVALID: another kind of grant. PANDO_WRONG_TIME: it is held or asked for. */
 int pando_grant_use_kazoo_names(struct pando_grant *grant);
 
-/* Asks for a warning when a contender on the same path has the other client's names, and so may
+/* Asks for a warning when a contender on the same path has another kind of name, and so may
  * hold at the same time. fn gets the name of its node, at most once each time that the grant is
  * asked for, and must not use the grant. A waiter notices the two contenders ahead of it. A holder
  * watches the whole queue, with at most about one read a second, and can miss a brief one. The
@@ -144,6 +145,10 @@ int pando_grant_ask_now(struct pando_grant *grant);
  * PANDO_NO_THREAD. */
 int pando_grant_take(struct pando_grant *grant, int timeout_ms);
 
+/* Makes the take, try or run that is waiting, or else the next one that would wait, leave the queue and return
+ * PANDO_INTERRUPTED. Safe in a signal handler. A grant that is held stays held. */
+void pando_grant_interrupt(struct pando_grant *grant);
+
 /* Takes it if nobody else has it or stands before it; waits for the server's answer only.
  * PANDO_TIMED_OUT: not now. A semaphore with free leases also waits for those who are just taking
  * one, unless they stall for a tenth of the session timeout. */
@@ -158,9 +163,15 @@ typedef bool pando_work_fn(struct pando_grant *grant, void *arg);
 int pando_grant_run(struct pando_grant *grant, pando_work_fn *work, void *arg);
 
 /* Gives it back, or gives up waiting for it; without waiting for the server. No event is told for
- * it. The next one's turn begins when the server has seen it: pando_sync of the client waits for
+ * it. The next one's turn begins when the server has seen it: pando_grant_release waits for
  * that. Dropping what is not had is fine. */
 void pando_grant_drop(struct pando_grant *grant);
+
+/* Drops it, whatever the result, and waits until its nodes are gone: PANDO_OK. After PANDO_TIMED_OUT or a refusal they
+ * may still block others, and the library keeps trying to delete them for as long as the session lasts. */
+int pando_grant_release(struct pando_grant *grant, int timeout_ms);
+int pando_grant_release_async(
+	struct pando_grant *grant, int timeout_ms, pando_result_fn *done, void *arg);
 
 /* Drops it and frees it; no callback comes after that, but for one that calls this. NULL is fine. */
 void pando_grant_free(struct pando_grant *grant);
@@ -172,7 +183,7 @@ bool pando_grant_held(struct pando_grant *grant);
  * whoever it is, and never the same. 0 before. Of several grants as one it is 0: ask each. */
 int64_t pando_grant_fence(struct pando_grant *grant);
 
-/* Why it failed or was lost. PANDO_OK when neither. */
+/* Why it failed or was lost, or why a server refuses its release. Otherwise PANDO_OK. */
 int pando_grant_result(struct pando_grant *grant);
 
 /* The node that stands for it, NULL when there is none; valid until the grant is dropped, lost or
@@ -183,6 +194,13 @@ const char *pando_grant_node(struct pando_grant *grant);
  * and nothing in it was applied. Remembered like other errors of a multi: PANDO_INVALID when the
  * grant is not had. */
 int pando_multi_check_grant(struct pando_multi *m, struct pando_grant *grant);
+
+/* Sets a node's data only while the grant is yours: else PANDO_NOT_HELD. A missing node is created with the grant's
+ * ACL, but not its parent (PANDO_NO_NODE). That takes a second request, which a later write may overtake. */
+int pando_fenced_set(struct pando_grant *grant, const char *path, const void *data, size_t data_len,
+	int timeout_ms);
+int pando_fenced_set_async(struct pando_grant *grant, const char *path, const void *data,
+	size_t data_len, int timeout_ms, pando_result_fn *done, void *arg);
 
 /* For another store, which was shown a fencing number of the lock, semaphore or leadership at path:
  * whether its holder still has it. PANDO_OK, PANDO_NO_NODE: no more, or never. The answer is as new
@@ -203,6 +221,11 @@ struct pando_holders {
 		int64_t since;   /* when it began to wait: milliseconds since 1970 */
 	} * holders;
 };
+#ifdef __cplusplus
+typedef pando_holders::pando_holder pando_holder;
+#else
+typedef struct pando_holder pando_holder;
+#endif
 /* PANDO_OK and *ret_holders, for pando_holders_free; nobody at all is also fine. */
 int pando_grant_holders(
 	struct pando *c, const char *path, int timeout_ms, struct pando_holders **ret_holders);
@@ -212,6 +235,17 @@ typedef void pando_holders_fn(
 int pando_grant_holders_async(
 	struct pando *c, const char *path, int timeout_ms, pando_holders_fn *done, void *arg);
 void pando_holders_free(struct pando_holders *holders);
+
+/* Follows the leader of an election, or the first holder of a lock, without standing. fn is called with the present
+ * one and then with each other one; leader is NULL for nobody, and lives until fn returns. A result other than PANDO_OK
+ * says why the leader is unknown; after a refusal the observer keeps trying. NULL: see pando_last_error. */
+struct pando_observer;
+typedef void pando_observer_fn(
+	struct pando_observer *observer, int result, const pando_holder *leader, void *arg);
+struct pando_observer *pando_observer_new(
+	struct pando *c, const char *path, pando_observer_fn *fn, void *arg);
+/* NULL is fine. */
+void pando_observer_free(struct pando_observer *observer);
 
 /* Asks a holder (by its node) to drop what it has: it gets PANDO_GRANT_ASKED, and does what it
  * likes. Curator's holders are asked in the same way. PANDO_NO_NODE: it has nothing any more. */

@@ -16,7 +16,7 @@ struct pando_member;
 enum pando_member_event {
 	PANDO_MEMBER_THERE = 1, /* the node is there, and is ours */
 	PANDO_MEMBER_GONE = 2,  /* it is not; it will be made again */
-	PANDO_MEMBER_FAILED = 3 /* it cannot be made, and nobody tries any more: see the result */
+	PANDO_MEMBER_FAILED = 3 /* see the result; after a refusal it keeps trying */
 };
 typedef void pando_member_fn(
 	struct pando_member *member, enum pando_member_event event, int result, void *arg);

@@ -20,6 +20,9 @@ extern "C" {
  * called. */
 typedef void pando_result_fn(struct pando *c, int result, void *arg);
 
+/* Reports that an object cannot read `path`, and why; and with PANDO_OK that this is over. The object keeps trying. */
+typedef void pando_failure_fn(int result, const char *path, void *arg);
+
 #ifdef __cplusplus
 }
 #endif

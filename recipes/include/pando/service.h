@@ -44,6 +44,9 @@ void pando_services_free(struct pando_services *services);
 /* Waits until they are known: PANDO_OK, PANDO_TIMED_OUT, or why they cannot be. */
 int pando_services_wait(struct pando_services *services, int timeout_ms);
 
+/* As pando_cache_on_failure: an instance cannot be read and is left out, or the whole list is out of date. */
+int pando_services_on_failure(struct pando_services *services, pando_failure_fn *fn, void *arg);
+
 /* Calls fn for each that is to be used, in order of their ids; how many there are. fn may be NULL,
  * and must not wait. From any thread. */
 typedef void pando_service_fn(const struct pando_service *service, void *arg);

@@ -58,6 +58,9 @@ void pando_settings_free(struct pando_settings *s);
 /* Waits until they have been read: PANDO_OK, PANDO_TIMED_OUT, or why they cannot be. */
 int pando_settings_wait(struct pando_settings *s, int timeout_ms);
 
+/* Calls fn when a layer cannot be read, so that the last values stay; at once if that is so already. */
+int pando_settings_on_failure(struct pando_settings *s, pando_failure_fn *fn, void *arg);
+
 /* From any thread. A copy of the value, with what it uses put in, for free(); NULL when no layer
  * has the key. A value that uses itself, or what is not there, keeps that part as it stands. Also NULL,
  * with errno E2BIG, if its references expand to more than 8 MiB; and with errno EBADMSG if it is or

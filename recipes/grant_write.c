@@ -1,0 +1,109 @@
+/* A fenced write in one call. Both of its multis are built at the start, so whichever is applied is fenced by the
+ * tenure in which the call was made, and never by a later one of the same grant. */
+#include <stdlib.h>
+
+#include "recipes/grant_int.h"
+
+struct fenced_write {
+	struct rc_op op;
+	struct pando_multi *set, *create;
+	bool missing; /* the node, at the last attempt */
+};
+
+static void on_reply(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	struct fenced_write *w = (struct fenced_write *)rc_op_answered(arg, reply);
+	if (w == NULL)
+		return;
+	int result = reply->result;
+	for (size_t i = 0; i + 1 < reply->parts_count; i++)
+		if (reply->parts[i].result == PANDO_NO_NODE)
+			result = PANDO_NOT_HELD;
+	if (result == (w->missing ? PANDO_NODE_EXISTS : PANDO_NO_NODE)) {
+		w->missing = !w->missing;
+		w->op.look(&w->op);
+	} else {
+		rc_op_finish(&w->op, result);
+	}
+}
+
+static void attempt(struct rc_op *op)
+{
+	struct fenced_write *w = (struct fenced_write *)op;
+	const struct pando_multi *m = w->missing ? w->create : w->set;
+	rc_op_sent(op, pando_multi_run_async(op->client, m, rc_op_left(op), on_reply, w));
+}
+
+static void clean(struct rc_op *op)
+{
+	struct fenced_write *w = (struct fenced_write *)op;
+	pando_multi_free(w->set);
+	pando_multi_free(w->create);
+}
+
+struct write_call {
+	struct pando_grant *grant;
+	const char *path;
+	struct pando_node node;
+	int timeout_ms;
+	pando_result_fn *done;
+	void *arg;
+	int result;
+};
+
+static int start(struct pando *c, void *what, pando_result_fn *done, void *arg)
+{
+	const struct write_call *call = what;
+	if (!pando_grant_held(call->grant))
+		return pando_state(c) == PANDO_STATE_CLOSED ? PANDO_CLOSED : PANDO_NOT_HELD;
+	struct fenced_write *w = calloc(1, sizeof *w);
+	if (w == NULL)
+		return PANDO_NO_MEMORY;
+	w->op = (struct rc_op){
+		.client = c, .look = attempt, .clean = clean, .done = done, .arg = arg
+	};
+	/* Running a multi reports what went wrong in building it. */
+	w->set = pando_multi_new(c);
+	if (w->set != NULL) {
+		pando_multi_check_grant(w->set, call->grant);
+		pando_multi_set(w->set, call->path, call->node.data, call->node.data_len,
+			PANDO_ANY_VERSION);
+	}
+	w->create = pando_multi_new(c);
+	if (w->create != NULL) {
+		struct pando_node node = call->node;
+		node.acl = call->grant->acl;
+		pando_multi_check_grant(w->create, call->grant);
+		pando_multi_create(w->create, call->path, &node);
+	}
+	return rc_op_start_writing(&w->op, call->timeout_ms);
+}
+
+static void run_start(void *arg)
+{
+	struct write_call *call = arg;
+	call->result = start(call->grant->client, call, call->done, call->arg);
+}
+
+int pando_fenced_set_async(struct pando_grant *g, const char *path, const void *data,
+	size_t data_len, int timeout_ms, pando_result_fn *done, void *arg)
+{
+	struct write_call call = { .grant = g,
+		.path = path,
+		.node = { .data = data, .data_len = data_len },
+		.timeout_ms = timeout_ms,
+		.done = done,
+		.arg = arg };
+	int result = pando_run(g->client, run_start, &call);
+	return result == PANDO_OK ? call.result : result;
+}
+
+int pando_fenced_set(
+	struct pando_grant *g, const char *path, const void *data, size_t data_len, int timeout_ms)
+{
+	struct write_call call = { .grant = g,
+		.path = path,
+		.node = { .data = data, .data_len = data_len },
+		.timeout_ms = timeout_ms };
+	return rc_wait(g->client, start, &call);
+}

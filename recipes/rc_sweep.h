@@ -1,0 +1,30 @@
+/* Removes an ephemeral node that must not stay, whatever the connection does and however long a server refuses. It ends
+ * when the node or its session is gone, and may outlive the object that had the node. */
+#ifndef PANDO_RC_SWEEP_H
+#define PANDO_RC_SWEEP_H
+
+#include "recipes/rc_life.h"
+
+/* The removals of an object that wants to know how they go. */
+struct rc_sweeps {
+	struct rc_refs *owner;
+	void (*changed)(
+		struct rc_refs *owner); /* after each attempt; it must not call the program */
+	struct rc_sweeps *parent;       /* counts them instead; may be NULL */
+	unsigned pending;
+	int result; /* the latest refusal, until the last removal has succeeded */
+};
+
+struct rc_sweep {
+	const char *path;
+	/* If the create was not answered: the beginning of the node's name, and path is its directory. */
+	const char *prefix;
+	const char *proof; /* a node that exists only if path is ours; both go in one multi */
+	bool uncertain;    /* the node may be another session's, so its owner is read first */
+	struct rc_sweeps *sweeps; /* may be NULL */
+};
+
+/* Sends the first request before it returns. The texts are copied. */
+void rc_sweep(struct pando *c, struct rc_sweep what);
+
+#endif
