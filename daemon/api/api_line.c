@@ -174,9 +174,45 @@ static void read_next(struct show_call *show)
 static bool page_is_enough(const struct show_call *show)
 {
 	const struct line *line = &show->line;
+	for (size_t i = 0; line->rest.more && i < line->count; i++)
+		if (line->places[i].number == RC_LAST_NUMBER)
+			return false; /* an older one may be on a later page */
 	return line->count > 0 &&
 	       (!line->rest.more ||
 		       (line->rest.count >= 0 && show->held + (size_t)show->limit < line->count));
+}
+
+static void break_ties(struct show_call *show);
+
+static void on_tied(struct call *call, struct reply *reply)
+{
+	struct show_call *show = show_of(call);
+	struct wire_stat stat = { .czxid = INT64_MAX };
+	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
+		return;
+	if (reply->err == ZK_OK)
+		API_DECODE(reply, stat, &stat);
+	show->line.places[show->at++].czxid = stat.czxid;
+	break_ties(show);
+}
+
+/* Contenders that were imported from ZooKeeper may share its last number. Their creation orders them. */
+static void break_ties(struct show_call *show)
+{
+	struct line *line = &show->line;
+	while (show->at < line->count && line->places[show->at].number != RC_LAST_NUMBER)
+		show->at++;
+	if (show->at < line->count) {
+		call_read_node(&show->call, WIRE_OP_EXISTS,
+			line_path(&show->call, line->places[show->at].name, &show->path), false,
+			on_tied);
+		return;
+	}
+	if (line->count > 0)
+		qsort(line->places, line->count, sizeof *line->places, rc_place_compare);
+	show->held = lock_count_holders(line->places, line->count);
+	show->at = 0;
+	read_next(show);
 }
 
 static void on_line(struct call *call, struct reply *reply)
@@ -190,7 +226,7 @@ static void on_line(struct call *call, struct reply *reply)
 		call_read_node(
 			call, WIRE_OP_GET_CHILDREN2, rt_slice_str(call->path), false, on_line);
 	else
-		read_next(show);
+		break_ties(show);
 }
 
 static void read_line(struct call *call)

@@ -19,12 +19,13 @@ struct lock_call {
 	struct call call;
 	const char *infix;
 	enum rc_mark mark;
-	bool kazoo;      /* its node has kazoo's kind of name */
-	bool mixed;      /* it has met a blocker with the other kind */
-	bool stays;      /* in line when it gives up */
-	bool giving_up;  /* its time is over, or its client gone */
-	bool stale;      /* something has changed since the last look */
-	size_t released; /* places */
+	bool kazoo;           /* its node has kazoo's kind of name */
+	bool mixed;           /* it has met a blocker with another kind, */
+	enum rc_family rival; /* which is this */
+	bool stays;           /* in line when it gives up */
+	bool giving_up;       /* its time is over, or its client gone */
+	bool stale;           /* something has changed since the last look */
+	size_t released;      /* places */
 	unsigned attempts;
 	struct rt_buf prefix; /* of its session's names, with a NUL */
 	struct rt_buf node;   /* its path */
@@ -39,6 +40,11 @@ static struct lock_call *lock_of(struct call *call) { return (struct lock_call *
 static struct rt_slice node_of(const struct lock_call *lock)
 {
 	return rt_slice_of(lock->node.p, lock->node.len);
+}
+
+static const char *infix_of(const struct lock_call *lock)
+{
+	return lock->kazoo ? rc_kazoo_infix(lock->mark) : lock->infix;
 }
 
 static void clean_lock(struct call *call)
@@ -108,12 +114,18 @@ static void look(struct call *call)
 
 static json_t *with_warning(const struct lock_call *lock, json_t *object)
 {
+	static const char *const fits[RC_NO_FAMILY] = {
+		[RC_MUTEX] = "/v1/locks without ?mode and ?kazoo",
+		[RC_LATCH] = "/v1/elections without ?kazoo",
+		[RC_READ_WRITE] = "/v1/locks with ?mode and without ?kazoo",
+		[RC_KAZOO] = "?kazoo",
+	};
 	if (lock->mixed)
 		os_json_set(object, "warning",
-			json_string(
-				"this path has contenders with kazoo's and with Curator's kind of "
-				"name, which may hold the lock at once; use ?kazoo on a path that "
-				"is shared with kazoo, and only there"));
+			json_sprintf(
+				"a contender is named as by %s, which would not wait for this one, "
+				"so both may hold at once; use %s on this path",
+				rc_family_users(lock->rival), fits[lock->rival]));
 	return object;
 }
 
@@ -231,7 +243,12 @@ static void take_blocker(struct lock_call *lock, struct rt_vec names)
 	line_path(&lock->call, "", &lock->scratch);
 	rt_buf_slice(&lock->scratch, rt_get_slice(&reader));
 	rt_buf_char(&lock->scratch, '\0');
-	lock->mixed |= rc_place_of((const char *)lock->scratch.p).kazoo != lock->kazoo;
+	enum rc_family family = rc_place_of((const char *)lock->scratch.p).family;
+	if (family != rc_family_of(infix_of(lock))) {
+		ASSERT(family != RC_NO_FAMILY); /* the page has only contenders */
+		lock->mixed = true;
+		lock->rival = family;
+	}
 }
 
 static void on_blocker_read(struct call *call, struct reply *reply)
@@ -268,9 +285,10 @@ static void on_look(struct call *call, struct reply *reply)
 		return;
 	if (lock->line.count == 0)
 		check_session(call, on_place_lost);
-	else if (rt_slice_eq(rt_slice_str(lock->line.places[0].name), own_name(lock)))
+	else if (rt_slice_eq(rt_slice_str(lock->line.places[0].name), own_name(lock)) &&
+		 rc_place_is_ordered(lock->line.places[0]))
 		line_read_page(call, lock->mark, own_name(lock), 1, on_blocker_read);
-	else /* Two requests of the session have joined at once. The earlier place counts. */
+	else /* It needs another number; or two requests have joined at once, and the earlier counts. */
 		delete_own(lock, lock->version, on_duplicate_deleted);
 }
 
@@ -319,7 +337,7 @@ static void create_own(struct lock_call *lock)
 	if (node.data.len == 0)
 		rt_buf_str(&node.data, http_caller(call->req)->address);
 	line_path(call, (const char *)lock->prefix.p, &lock->node);
-	rt_buf_str(&lock->node, lock->kazoo ? rc_kazoo_infix(lock->mark) : lock->infix);
+	rt_buf_str(&lock->node, infix_of(lock));
 	int32_t op = api_node_encode(call_body(call), node_of(lock), &node);
 	api_node_done(&node);
 	call_write(call, op, CALL_SESSION, on_created);
@@ -367,7 +385,7 @@ static void on_join_listed(struct call *call, struct reply *reply)
 	if (lock->line.count == 0)
 		create_own(lock);
 	else if (lock->line.places[0].mark != lock->mark ||
-		 lock->line.places[0].kazoo != lock->kazoo)
+		 (lock->line.places[0].family == RC_KAZOO) != lock->kazoo)
 		fail_conflict(call, "place_taken", "this session is in the line in another mode",
 			"leave the line with DELETE first");
 	else

@@ -964,7 +964,7 @@ components:
         node: {type: string, description: Its node. A transaction that checks it is fenced.}
         warning:
           type: string
-          description: "In the reply to PUT: it waited for a contender with the other kind of name. See `kazoo`."
+          description: "In the reply to PUT: it waited for a contender with another kind of name."
     Point:
       type: string
       description: A zxid, a time with its zone, an age, or `now`.
@@ -1208,4 +1208,4 @@ components:
         restored: {$ref: "#/components/schemas/Restored", description: "With incomplete: what was and was not done."}
         ahead: {type: integer, description: "With busy: the contenders before this one."}
         inLine: {type: boolean, description: "With busy: whether the session has kept its place."}
-        warning: {type: string, description: "With busy: the contender ahead has the other kind of name. See `kazoo`."}
+        warning: {type: string, description: "With busy: the contender ahead has another kind of name."}

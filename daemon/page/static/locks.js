@@ -14,7 +14,7 @@ const SCAN_MAX = 10000; // sessions or nodes
 const LARGE_SESSIONS_MAX = 20;
 
 // The names of common/locks/rc_places.c.
-export const CONTENDER = /(lock-|latch-|lease-|__WRIT__|__READ__|__r?lock__)\d{10,}$/;
+export const CONTENDER = /(lock-|latch-|lease-|__WRIT__|__READ__|__r?lock__)-?\d{10,}$/;
 
 /** The table for a reply of /v1/locks. */
 export function lineTable({ holders, waiters, numWaiters }) {
