@@ -225,11 +225,11 @@ def persist(request):
     return pandotest.wait_until(lambda: (reply := request()).status not in (503, 504) and reply, "an answer")
 
 
-def serve(t, settings=None):
+def serve(t, settings=None, folder=None):
     """A pandod whose attribute `api` is an anonymous caller."""
     port = pandotest.free_port()
     server = t.server({"httpAddress": "127.0.0.1:%d" % port, "maxSessionTimeout": 600000,
-                       "httpTimeoutMs": 600000, "4lw.commands.whitelist": "*", **(settings or {})})
+                       "httpTimeoutMs": 600000, "4lw.commands.whitelist": "*", **(settings or {})}, folder=folder)
     server.api = Api(port).wait_ready()
     return server
 

@@ -11,8 +11,10 @@ recipes_secrets_exe = executable('recipes_secrets', 'secrets.c', dependencies: [
   include_directories: root_inc, build_by_default: false)
 recipes_semaphore_exe = executable('recipes_semaphore', 'semaphore.c', dependencies: [recipes_dep, threads_dep],
   include_directories: root_inc, build_by_default: false)
+recipes_candidate_exe = executable('recipes_candidate', 'candidate.c', dependencies: [recipes_dep, threads_dep],
+  include_directories: root_inc, build_by_default: false)
 recipes_calls = [files('../client/test_calls.py'), recipes_exe, recipes_trouble_exe, recipes_mutex_exe,
-  recipes_refused_exe, recipes_secrets_exe, recipes_semaphore_exe]
+  recipes_refused_exe, recipes_secrets_exe, recipes_semaphore_exe, recipes_candidate_exe]
 recipes_env = environment({'PANDO_PANDOD': pandod_exe.full_path()})
 test('recipes', debian_python, args: recipes_calls, env: recipes_env, depends: pandod_exe,
   suite: ['fast', 'recipes', 'tsan'], timeout: 900)
@@ -77,3 +79,9 @@ test('recipes-shared-paths', debian_python, args: files('test_shared_paths.py'),
   depends: [pandod_exe, pando_exe, recipes_lib], suite: ['fast', 'recipes', 'interop', 'jars'], timeout: 900)
 test('recipes-shared-paths-zookeeper', debian_python, args: [files('test_shared_paths.py'), '--zookeeper'],
   env: recipes_env, depends: [pando_exe, recipes_lib], suite: ['long', 'recipes', 'interop', 'jars'], timeout: 900)
+
+# The end of ZooKeeper's sequence counter, and its lack of conditional transactions.
+test('recipes-limits', debian_python, args: files('test_zookeeper_limits.py'), env: recipes_env,
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'recipes'], timeout: 600)
+test('recipes-limits-zookeeper', debian_python, args: [files('test_zookeeper_limits.py'), '--zookeeper'],
+  env: recipes_env, depends: pando_exe, suite: ['recipes', 'interop', 'jars'], timeout: 600)

@@ -4,6 +4,7 @@
 #include <pando/barrier.h>
 #include <pando/grant.h>
 #include <pando/member.h>
+#include <pando/queue.h>
 
 #include "tests/lib/client_check.h"
 
@@ -58,8 +59,11 @@ static void test_refusal_is_not_remembered(struct pando *c)
 		pando_create(c, "/later", &(struct pando_node){ .acl = admin }, 0, NULL), PANDO_OK);
 	struct pando_grant *lock = pando_lock_new(c, "/later/lock", NULL);
 	CHECK_IS(pando_grant_take(lock, PATIENCE), PANDO_NO_AUTH);
+	struct pando_queue *queue = pando_queue_new(c, "/later/queue");
 	CHECK_IS(pando_set_acl(c, "/later", all, PANDO_ANY_VERSION, 0, NULL), PANDO_OK);
 	CHECK_IS(pando_grant_take(lock, PATIENCE), PANDO_OK);
+	CHECK_IS(pando_queue_put(queue, "", 0, 0, 0, PATIENCE), PANDO_OK);
+	pando_queue_free(queue);
 	pando_grant_free(lock);
 }
 

@@ -18,6 +18,21 @@ def leads(program):
     return any(" leads " in line for line in program.output.lines)
 
 
+def standby_keeps_its_place(t, program):
+    """Another scheduler's runs, in a tree of its own, measure the time."""
+    with t.server() as server, server.client() as c:
+        for path in "/other", "/scheduler", "/scheduler/leader", "/scheduler/leader/latch-0000000000":
+            c.must("create", path)
+        with Program(program, server.hosts, "ann") as ann:
+            wait_until(lambda: len(c.must("children", "/scheduler/leader")) == 2, "a standby", PATIENCE)
+            places = sorted(c.must("children", "/scheduler/leader"))
+            with Program(program, server.hosts + "/other", "bob") as bob:
+                t.ok(bob.line("run 13"), "the other runs")
+            t.eq(sorted(c.must("children", "/scheduler/leader")), places, "the queue")
+            ann.process.terminate()
+            t.eq(ann.end(), 0, "a signal ends the wait")
+
+
 def scheduler(t, program):
     with t.server() as server, Program(program, server.hosts, "ann") as ann:
         t.ok(ann.line("ann leads"), "the first leads")
@@ -78,6 +93,7 @@ def main():
     runner = pandotest.Runner(options, server_class)
     for test, program in zip((greeter, scheduler, workers), options.programs):
         runner.run(test.__name__, lambda t, test=test, program=program: test(t, program))
+    runner.run("a standby keeps its place", standby_keeps_its_place, options.programs[1])
     runner.finish()
 
 

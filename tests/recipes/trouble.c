@@ -637,9 +637,6 @@ static void test_double_barrier_beside_others(void)
 	CHECK_IS(pando_create(b, "/beside", NULL, 0, NULL), PANDO_OK);
 	for (int kazoo = 0; kazoo < 2; kazoo++)
 		for (int i = 0; i < ANSWERS * 3 * 3; i++) {
-			/* ZooKeeper does not say which change it tells of: what came in between stays hidden */
-			if (kazoo && i / 3 % 3 > 0 && !(pando_features(c) & PANDO_EXACTLY_ONCE))
-				continue;
 			struct other o = { .c = b, .kazoo = kazoo };
 			beside(c, &o, i / 9, i / 3 % 3, i % 3);
 		}
