@@ -271,6 +271,23 @@ START_TEST(test_heavy_writes_enter_the_log_one_at_a_time)
 }
 END_TEST
 
+/* The loss of the leader and a snapshot end a caller's connection too. */
+START_TEST(test_a_heavy_write_without_a_result_holds_up_nobody)
+{
+	put("/k", "0");
+	struct keys_client *eve = caller("eve", EVE);
+	inproc_settle(p);
+	keys_send_delete(eve, "/a", "/b");
+	(void)inproc_io(p, 0);
+	keys_send_delete(ann, "/a", "/b");
+	(void)inproc_io(p, 0);
+	ck_assert_uint_eq(shard_stats().writes_paced, 1);
+	inproc_hang_up(eve->link);
+	(void)inproc_io(p, 0);
+	ck_heard(ann, "OK\n");
+}
+END_TEST
+
 int main(void)
 {
 	Suite *suite = suite_create("cost of reading keys");
@@ -283,6 +300,7 @@ int main(void)
 	tcase_add_loop_test(all, test_ten_times_as_many_cost_about_ten_times_as_much, 0,
 		sizeof loads / sizeof loads[0]);
 	tcase_add_test(all, test_heavy_writes_enter_the_log_one_at_a_time);
+	tcase_add_test(all, test_a_heavy_write_without_a_result_holds_up_nobody);
 	suite_add_tcase(suite, all);
 	return unit_run(suite);
 }

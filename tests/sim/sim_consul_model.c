@@ -232,7 +232,7 @@ static uint32_t acquire(struct step *s, uint32_t k, struct keys_pair pair)
 	return 1U << KEYS_FAILURE_NONE;
 }
 
-static uint32_t run_put(struct step *s, const struct keys_put *q)
+static uint32_t run_put(struct step *s, const struct keys_put *q, bool may_grow)
 {
 	uint32_t k = key_number(q->key);
 	const struct keys_pair *old = &s->state.pairs[k];
@@ -244,6 +244,8 @@ static uint32_t run_put(struct step *s, const struct keys_put *q)
 	if (q->flags & KEYS_PUT_FLAG_RELEASE) {
 		if (old->lease != q->lease)
 			return 1U << KEYS_FAILURE_NOT_HELD;
+		if (!may_grow && q->value.len > old->value.len)
+			return 0; /* only an error will do */
 		pair.lease = 0;
 		pair.lock_index = old->lock_index;
 	} else {
@@ -272,7 +274,7 @@ static uint32_t run_write(struct step *s, struct rt_reader *r)
 	if (op.kind == KEYS_OP_KIND_PUT) {
 		struct keys_put put;
 		decoded(keys_put_decode(&body, &put));
-		return run_put(s, &put);
+		return run_put(s, &put, !model_entry(&s->sim->check.model, s->zxid)->must_not_grow);
 	}
 	struct keys_delete deletion;
 	decoded(keys_delete_decode(&body, &deletion));

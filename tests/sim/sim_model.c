@@ -390,6 +390,14 @@ static void write_keys(
 	struct wire_create_request root = { .path = rt_slice_str(SIM_KEYS_ROOT) };
 	struct rt_reader r = rt_reader_of(e->request.p, e->request.len);
 	DECODE(&r, keys_space, space);
+	if (e->op == WIRE_OP_PANDO_KEYS_WRITE) { /* the member may have added its terms */
+		DECODE(&r, keys_txn, sent);
+		e->request.len -= (uint32_t)rt_left(&r);
+		if (rt_left(&r) > 0) {
+			DECODE(&r, keys_terms, terms);
+			e->must_not_grow = !terms.may_grow;
+		}
+	}
 	if (space.dialect == KEYS_DIALECT_CONSUL) {
 		/* Its first write is a grant, which cannot fail. The rest is for sim_consul_model.c. */
 		if (level >= DISK_KEYSPACE_LEVEL)

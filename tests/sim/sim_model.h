@@ -11,6 +11,7 @@
 /* A log entry; if it holds a client's write, that write and the reply that is due. */
 struct model_entry {
 	uint8_t *payload;   /* a copy, which `request` and the tree's data point into */
+	bool must_not_grow; /* by the terms of a KEYS_WRITE */
 	bool has_reply;     /* false for duplicates, and for entries that hold no write */
 	int64_t elapsed_ms; /* when it was applied */
 	int64_t session_id;
