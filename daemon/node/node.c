@@ -488,6 +488,7 @@ static void step_start(struct node *n, const struct node_event *ev)
 	if (ev->folder_id != NULL)
 		members_met(n, n->config.server_id, ev->folder_id, n->config.level_max);
 	state_each_session(n->state, adopt_session, n);
+	n->readiness.started_ms = ev->now_ms;
 	/* A standalone server has applied its whole log while reading it. */
 	n->readiness.current = n->first_members == NULL && n->tail_count == 0;
 	raft_begin(n, ev);

@@ -383,6 +383,7 @@ struct node_readiness {
 	bool current;
 	bool fell_behind; /* it is not, but has been since its start */
 	/* Until it is current: */
+	int64_t started_ms;
 	uint64_t read_number; /* of the ReadIndex request under way; 0 for none */
 	uint64_t read_index;  /* its answer; UINT64_MAX until that comes */
 	int64_t read_ms;

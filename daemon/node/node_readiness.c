@@ -188,12 +188,19 @@ static void status_restore_wait(const struct node *n, struct node_status *st)
 			"so that the old sessions' locks lapse";
 }
 
+/* Whether read-only mode may show the tree: not half of one, nor an old one before a leader has had time to call. */
+static bool has_readable_tree(const struct node *n)
+{
+	if (n->readiness.current)
+		return true;
+	return !n->now.mending && n->now_ms - n->readiness.started_ms > 2 * n->config.election_ms;
+}
+
 void readiness_status(const struct node *n, struct node_status *st)
 {
-	bool refilling = n->now.mending && !n->readiness.current;
 	st->not_serving = why_not(n);
 	st->contact_ms = contact_to_publish_ms(n);
-	st->may_read = !n->now.has_leader && !n->now.installing && !n->leaves && !refilling &&
+	st->may_read = !n->now.has_leader && !n->now.installing && !n->leaves && has_readable_tree(n) &&
 		       st->contact_ms >= 0;
 	status_restore_wait(n, st);
 	claims_status(n, st);

@@ -333,6 +333,18 @@ START_TEST(test_the_log_is_pinned_while_the_member_loads_its_snapshot)
 }
 END_TEST
 
+START_TEST(test_a_load_that_never_ends_does_not_pin_the_log)
+{
+	begin_transfer(1024, 4 * MBIT, 20);
+	link.write_ms = 600000;
+	run_for(1000);
+	ck_assert_uint_ne(catch_up_pin(), UINT64_MAX);
+	run_for(65000);
+	ck_assert_uint_eq(w.installs, 0);
+	ck_assert_uint_eq(catch_up_pin(), UINT64_MAX);
+}
+END_TEST
+
 static void reject_snapshot(void)
 {
 	w.servers[3].spoils_state = true;
@@ -404,6 +416,7 @@ int main(void)
 	tcase_add_test(t, test_a_transfer_goes_on_when_its_receiver_begins_a_resync);
 	tcase_add_test(t, test_the_log_is_pinned_until_the_member_has_caught_up);
 	tcase_add_test(t, test_the_pin_outlasts_a_short_outage_but_not_a_long_one);
+	tcase_add_test(t, test_a_load_that_never_ends_does_not_pin_the_log);
 	tcase_add_loop_test(t, test_the_log_is_pinned_while_the_member_loads_its_snapshot, 0, 2);
 	tcase_add_loop_test(
 		t, test_a_member_that_keeps_rejecting_its_snapshot_does_not_pin_the_log, 0, 2);

@@ -2,6 +2,7 @@
 #include "tests/unit/unit.h"
 
 #include "daemon/base/contact.h"
+#include "daemon/base/limits.h"
 #include "daemon/state/view.h"
 #include "tests/lib/inproc_ensemble.h"
 #include "tests/lib/zk_client.h"
@@ -123,6 +124,29 @@ START_TEST(test_a_slow_member_that_keeps_up_stays_ready)
 }
 END_TEST
 
+/* Each sync lets it apply one more window of a backlog of fifteen. */
+START_TEST(test_a_member_that_only_crawls_is_not_ready_for_long)
+{
+	static char value[LIMIT_APPEND_WINDOW_BYTES / 8];
+	memset(value, 'x', sizeof value - 1);
+	follower->disk_stalled = true;
+	for (int i = 0; i < 15 * 8; i++) {
+		zk_set(writer, "/", value);
+		ensemble_settle(&e);
+	}
+	for (int i = 0; i < 13; i++) {
+		ck_assert(i > 10 || is_ready(follower));
+		live(3000);
+		uint64_t before = applied_at(follower);
+		while (inproc_sync(follower->process))
+			continue;
+		ensemble_settle(&e);
+		ck_assert_uint_gt(applied_at(follower), before);
+	}
+	ck_assert(!is_ready(follower) && !is_connected(reader));
+}
+END_TEST
+
 /* Together, or the follower's or the leader's a moment before the others. */
 START_TEST(test_nobody_is_sent_away_when_all_disks_stall)
 {
@@ -167,7 +191,11 @@ START_TEST(test_a_restarted_member_serves_nothing_older_than_before)
 	uint64_t shown = applied_at(follower);
 	zk_free(reader);
 	reader = NULL;
+	follower->process->config.read_only_mode = true;
 	inproc_restart(follower->process);
+	struct node_status status;
+	node_status(follower->process->node, &status);
+	ck_assert(!status.may_read);
 	follower->disk_stalled = false;
 	follower->lagging = true;
 	live(2000);
@@ -189,6 +217,7 @@ int main(void)
 	tcase_add_test(t, test_a_frozen_member_sends_its_clients_away_until_it_has_caught_up);
 	tcase_add_test(t, test_a_handshake_at_a_frozen_member_keeps_no_session_alive);
 	tcase_add_test(t, test_a_slow_member_that_keeps_up_stays_ready);
+	tcase_add_test(t, test_a_member_that_only_crawls_is_not_ready_for_long);
 	tcase_add_loop_test(t, test_nobody_is_sent_away_when_all_disks_stall, 0, 3);
 	tcase_add_test(t, test_a_member_that_is_cut_off_with_a_hung_disk_is_not_ready);
 	tcase_add_test(t, test_a_restarted_member_serves_nothing_older_than_before);
