@@ -10,7 +10,8 @@
  * session_floor_ms in node_status. */
 static inline int64_t contact_timeout_ms(int64_t session_floor_ms)
 {
-	return session_floor_ms / 3 > CONTACT_TIMEOUT_MS ? session_floor_ms / 3 : CONTACT_TIMEOUT_MS;
+	return session_floor_ms / 3 > CONTACT_TIMEOUT_MS ? session_floor_ms / 3
+							 : CONTACT_TIMEOUT_MS;
 }
 
 #endif

@@ -36,7 +36,8 @@ static struct peers list_peers(const struct consul *consul)
 static void serve_leader(struct http_request *req, void *arg)
 {
 	const struct consul *consul = arg;
-	const char *fault = consul->port != NULL ? consul->options.fault(consul->options.arg) : NULL;
+	const char *fault = consul->port != NULL ? consul->options.fault(consul->options.arg)
+						 : NULL;
 	if (fault != NULL) {
 		consul_reply_text(req, 500, fault);
 		return;

@@ -200,8 +200,8 @@ void readiness_status(const struct node *n, struct node_status *st)
 {
 	st->not_serving = why_not(n);
 	st->contact_ms = contact_to_publish_ms(n);
-	st->may_read = !n->now.has_leader && !n->now.installing && !n->leaves && has_readable_tree(n) &&
-		       st->contact_ms >= 0;
+	st->may_read = !n->now.has_leader && !n->now.installing && !n->leaves &&
+		       has_readable_tree(n) && st->contact_ms >= 0;
 	status_restore_wait(n, st);
 	claims_status(n, st);
 	node_status_age(st, n->now_ms);
@@ -212,7 +212,8 @@ void node_status_age(struct node_status *st, int64_t now_ms)
 	st->in_contact =
 		is_recent(st->contact_ms, contact_timeout_ms(st->session_floor_ms), now_ms);
 	if (st->not_serving == NULL && !st->in_contact)
-		st->not_serving = "this server has no recent contact with a leader that has a quorum";
+		st->not_serving =
+			"this server has no recent contact with a leader that has a quorum";
 }
 
 bool node_status_defers(const struct node_status *st, bool stale)

@@ -37,7 +37,8 @@ static const char *find_fault(const struct run *r, const struct node_status *sta
 }
 
 static void check(const struct run *r, const struct node_status *status,
-	const struct port_kind *kind, const struct conf_keyspace_port *port, struct keyspace_health *health)
+	const struct port_kind *kind, const struct conf_keyspace_port *port,
+	struct keyspace_health *health)
 {
 	if (port->address == NULL)
 		return;
