@@ -54,6 +54,7 @@ endforeach
 # A start with both of them, and damage to either.
 test_start = executable('test_start', 'test_start.c',
   dependencies: [check_dep, test_lib_dep, data_dep], include_directories: root_inc, build_by_default: false)
+regression_tests = [test_start] # in some of these, ../sim/proofs.py puts old bugs back
 test('test_start', test_start, protocol: 'tap', suite: 'store', timeout: 900)
 test('test_start-long', test_start, env: rot_env, protocol: 'tap', suite: 'long', timeout: 7200)
 
@@ -85,6 +86,8 @@ foreach name, deps : {
   'test_client_login': [client_core_dep],
   'test_raft': [raft_dep],
   'test_state': [state_dep],
+  'test_sim_disk': [store_dep],
+  'test_raft_duel': [raft_dep],
   'test_raft_large': [raft_dep],
   'test_raft_snapshot': [raft_dep],
   'test_budget': [node_dep],
@@ -125,18 +128,20 @@ foreach name, deps : {
   'test_watch': [node_dep, server_dep],
   'test_watch_random': [node_dep, server_dep],
 }
-  test(name, executable(name, name + '.c',
-      dependencies: [check_dep, test_lib_dep] + deps, include_directories: root_inc, build_by_default: false),
-    protocol: 'tap', timeout: 300)
+  exe = executable(name, name + '.c',
+    dependencies: [check_dep, test_lib_dep] + deps, include_directories: root_inc, build_by_default: false)
+  regression_tests += exe
+  test(name, exe, protocol: 'tap', timeout: 300)
 endforeach
 
 # The history, on a real file.
 foreach name : ['test_history', 'test_history_access', 'test_history_detail', 'test_history_random',
     'test_history_secrets']
-  test(name, executable(name, name + '.c', '../lib/history_rig.c',
-      dependencies: [check_dep, test_lib_dep, history_dep, past_dep, server_dep], include_directories: root_inc,
-      build_by_default: false),
-    protocol: 'tap', timeout: 300)
+  exe = executable(name, name + '.c', '../lib/history_rig.c',
+    dependencies: [check_dep, test_lib_dep, history_dep, past_dep, server_dep], include_directories: root_inc,
+    build_by_default: false)
+  regression_tests += exe
+  test(name, exe, protocol: 'tap', timeout: 300)
 endforeach
 
 # The connections between servers.
