@@ -78,6 +78,9 @@ static void shards_begin(struct inproc *p)
 			.renew_steps = or_else(c->renew_steps, LIMIT_RENEW_STEPS),
 			.zxid = state_zxid(node_state(p->node)),
 			.skip_acl = c->skip_acl,
+			.reconfig_enabled = c->reconfig_enabled,
+			.members_change = c->reconfig_enabled,
+			.audit = c->audit,
 		};
 		p->shards[i] = srv_new(&config);
 		p->fed[i] = 0;
@@ -474,6 +477,19 @@ static bool send_proposals(struct inproc *p, uint32_t shard)
 	return srv_take_proposals(p->shards[shard], &l->buf);
 }
 
+static bool send_reconfigs(struct inproc *p, uint32_t shard)
+{
+	bool did = false;
+	for (struct srv_reconfig q; srv_next_reconfig(p->shards[shard], &q); did = true)
+		inproc_step(p, &(struct node_event){ .kind = NODE_RECONFIG,
+				       .shard = shard,
+				       .number = q.conn,
+				       .session_id = q.session_id,
+				       .write_number = q.write_number,
+				       .message = q.request });
+	return did;
+}
+
 static struct node_touch node_touch_of(const struct srv_touch *t)
 {
 	return (struct node_touch){ .session_id = t->session_id,
@@ -610,6 +626,7 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 	did |= srv_wants_barrier(s, &p->barriers[shard]);
 	flush_dirty(p, shard, &did);
 	did |= send_touches(p, shard);
+	did |= send_reconfigs(p, shard);
 	fill_random(p, shard);
 	srv_check(s);
 	return did || srv_has_work(s);
@@ -697,6 +714,7 @@ bool inproc_core(struct inproc *p)
 	tick_if_overdue(p);
 	did |= ask_barriers(p);
 	did |= apply_ready(p);
+	tell_standing(p);
 	return pass_barriers(p) || did;
 }
 
@@ -722,6 +740,7 @@ bool inproc_reconfigured(struct inproc *p, int32_t *ret_err)
 	struct node_reconfigured a;
 	if (!node_next_reconfigured(p->node, &a))
 		return false;
+	srv_reconfigured(p->shards[a.shard], a.number, a.err);
 	*ret_err = a.err;
 	return true;
 }

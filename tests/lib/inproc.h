@@ -42,6 +42,8 @@ struct inproc_config {
 	bool skip_acl;
 	bool read_only_mode;
 	bool provenance; /* see feed_batch */
+	bool reconfig_enabled;
+	struct audit_recorder audit;
 
 	uint32_t server_id;      /* 0 is 1 */
 	uint32_t level_max;      /* see node_config: may be changed before inproc_start */
@@ -161,10 +163,10 @@ bool inproc_frame(struct inproc_client *c, struct rt_slice *ret);
 bool inproc_io(struct inproc *p, uint32_t shard);
 bool inproc_core(struct inproc *p);
 bool inproc_sync(struct inproc *p);
-/* The answer to a NODE_RECONFIG. */
+/* The answer to a NODE_RECONFIG. If a client has asked, its shard is told too. */
 bool inproc_reconfigured(struct inproc *p, int32_t *ret_err);
 /* What the connections to other servers tell: kind is NODE_RECEIVED, with a message, NODE_CONNECTED or NODE_LOST.
- * Or what else there is to say with no more than that: NODE_HAND_OVER, NODE_RECONFIG. */
+ * Or what else there is to say with no more than that: NODE_HAND_OVER. */
 void inproc_peer(
 	struct inproc *p, enum node_event_kind kind, uint32_t peer, struct rt_slice message);
 /* Lets go of what every shard has seen of the feed. */

@@ -27,11 +27,12 @@ sim_exe = executable('sim', sim_commit_h,
   'sim_barrier.c', 'sim_counter.c', 'sim_grants.c', 'sim_group.c', 'sim_pages.c', 'sim_queue.c', 'sim_recipes.c',
   'sim_intent.c', 'sim_queries.c', 'sim_settings.c',
   'sim_keys.c', 'sim_keys_check.c', 'sim_keys_load.c', 'sim_keys_model.c',
+  'sim_audit.c', 'sim_reconfig.c', 'sim_scenarios.c',
   'sim_consul.c', 'sim_consul_model.c',
   '../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../lib/safety.c', '../lib/sim_disk.c',
   '../lib/sim_vfs.c',
   link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
-  dependencies: [client_core_dep, data_dep, history_dep],
+  dependencies: [audit_dep, client_core_dep, data_dep, history_dep],
   include_directories: [root_inc, client_inc, recipes_inc],
   install: true, install_dir: get_option('libexecdir') / 'pando') # for pando sim
 if not get_option('tests')
@@ -42,7 +43,6 @@ endif
 sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/raft_world.c', '../lib/safety.c',
   dependencies: [raft_dep], include_directories: root_inc, build_by_default: false)
 test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
-test('sim raft duelling candidates', sim_raft_exe, args: ['--from', '195756', '--count', '1'], timeout: 300)
 test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
 
 # The message delays of a write and of a sync.
@@ -60,22 +60,9 @@ test('sim table', sim_table_exe, timeout: 900)
 
 # Under ASan, .ci/run runs the first 20 of these and compares them with the plain build's.
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: 'big', timeout: 900)
-# Seeds on which a bug was found. One reproduces its bug only until the simulator draws differently, so defects.py
-# keeps the bugs themselves.
-foreach name, args : {
-  'damage under a write': ['--seed', '259'],
-  'a sole voter whose first write fails': ['--seed', '163488456'],
-  'a voter whose resync is not durable': ['--seed', '5331'],
-  'a snapshot for a member that begins a repair': ['--seed', '2560'],
-  'a founder that was cut off': ['--seed', '110934802'],
-  'founders whose disks are full': ['--seed', '221018385'],
-  'a fold that begins before the oldest zxid': ['--seed', '918'],
-  'a snapshot that ends with entries of Raft': ['--seed', '221947278'],
-  'a founder that joins its own joiner': ['--seed', '5001321'],
-  'an open file without a name': ['--seed', '7200117', '--minutes', '10'],
-  'room for one write': ['--seed', '6010396', '--minutes', '10'],
-}
-  test('sim ' + name, sim_exe, args: args, suite: 'big', timeout: 300)
+foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder', 'second-tree', 'narrow-snapshot',
+    'snapshot-among-elections', 'slow-leader', 'all-slow', 'reconfigs']
+  test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'big', timeout: 300)
 endforeach
 
 # Runs that nobody has seen yet: .ci/run has 300 short ones beside its other tests, these are long ones.

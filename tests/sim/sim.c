@@ -3,6 +3,7 @@
  *     sim [--seed SEED] [--count N] [--seconds N] [--minutes N] [--verbose] [--timeline FILE.svg]
  *     sim --seed SEED --shrink
  *     sim --seed SEED [--clients N] [--faults N] [--without LIST]...      what that has left
+ *     sim --scenario NAME [--seed SEED] [--count N]                       a script instead of random faults
  *     sim --version                                                       the commit that it was built from
  *
  * Without --seed, runs begin at a random one, which is printed; with --seconds, they go on until so much processor time
@@ -22,6 +23,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/sim/sim_commit.h"
 #include "tests/sim/sim_leaks.h"
+#include "tests/sim/sim_scenarios.h"
 
 static struct sim *running;
 static const char *program;
@@ -164,13 +166,17 @@ static struct sim *sim_new(
 	sim->timeline_path = timeline;
 	if (timeline != NULL)
 		timeline_begin(sim);
-	plan_draw(sim);
-	edits_init(sim);
+	if (part->scenario != NULL) {
+		scenario_plan(sim);
+	} else {
+		plan_draw(sim);
+		edits_init(sim);
+	}
 	check_init(sim);
 	net_init(sim);
 	for (uint32_t id = 1; id <= sim->plan.servers; id++)
 		server_init(sim, id);
-	for (uint32_t id = 1; id <= sim->plan.founders; id++)
+	for (uint32_t id = 1; part->scenario == NULL && id <= sim->plan.founders; id++)
 		sim_after(sim, &sim->servers[id].start, operator_start_us(sim));
 	for (uint32_t i = 0; i < sim->plan.clients; i++)
 		client_init(sim, i);
@@ -201,7 +207,7 @@ struct totals {
 	uint64_t nodes_expired, grants, items, barriers, updates;
 	uint64_t chunks, stranded, handovers, redials, replaced;
 	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
-	uint64_t policies, forbidden, terminated;
+	uint64_t policies, forbidden, terminated, audited, reconfigs;
 	uint64_t key_replies, key_events, key_compacted, leases_expired;
 	uint64_t consul_locks, consul_delayed, consul_wakes;
 	uint64_t folded, dropped, thinned, past_trees, past_times, past_unknown, past_refused;
@@ -250,6 +256,8 @@ static void add(struct totals *t, const struct sim *sim)
 	t->fenced_off += sim->check.fenced_off;
 	t->refused += sim->check.refused;
 	t->terminated += sim->check.terminated;
+	t->audited += sim->check.audited;
+	t->reconfigs += sim->check.reconfigs;
 	t->policies += sim->check.policies;
 	t->forbidden += sim->check.forbidden;
 	t->modelled += sim->check.modelled;
@@ -296,7 +304,12 @@ static void run(uint64_t seed, const struct sim_part *part, bool verbose, const 
 {
 	int64_t blocks = leaks_live_blocks();
 	struct sim *sim = sim_new(seed, part, verbose, timeline);
-	have_bad_time(sim);
+	if (part->scenario != NULL) {
+		part->scenario->play(sim);
+		progress_demand(sim);
+	} else {
+		have_bad_time(sim);
+	}
 	while (sim->now_us < part->minutes * 60 * SECOND && goes_wrong(sim)) {
 		plan_next(sim);
 		have_bad_time(sim);
@@ -371,6 +384,8 @@ static void tell(const struct totals *t)
 		{ t->handovers, "slow leaders" },
 		{ t->second_trees, "second trees begun while cut off" },
 		{ t->changes, "changes of members" },
+		{ t->reconfigs, "replies to reconfigs" },
+		{ t->audited, "audit records" },
 		{ t->locks, "times a lock" },
 		{ t->grants, "times a lease or another kind of lock" },
 		{ t->items, "queue items done" },
@@ -401,6 +416,7 @@ static int usage(void)
 		"[--timeline FILE.svg]\n"
 		"       sim --seed SEED [--minutes N] --shrink\n"
 		"       sim --seed SEED [--clients N] [--faults N] [--without LIST]... [--verbose]\n"
+		"       sim --scenario NAME [--seed SEED] [--count N] [--verbose]\n"
 		"       sim --version\n");
 	return 2;
 }
@@ -410,7 +426,7 @@ int main(int argc, char **argv)
 	struct timespec now;
 	uint64_t seed = 0, count = 0, seconds = 0;
 	bool verbose = false, smaller = false;
-	const char *timeline = NULL;
+	const char *timeline = NULL, *scenario = NULL;
 	static struct sim_part part;
 	program = argv[0];
 	clock_gettime(CLOCK_REALTIME, &now);
@@ -433,6 +449,8 @@ int main(int argc, char **argv)
 			part.minutes = (uint32_t)strtoul(argv[++i], NULL, 10);
 		else if (strcmp(argv[i], "--timeline") == 0)
 			timeline = argv[++i];
+		else if (strcmp(argv[i], "--scenario") == 0)
+			scenario = argv[++i];
 		else if (strcmp(argv[i], "--clients") == 0)
 			part.clients = (uint32_t)strtoul(argv[++i], NULL, 10);
 		else if (strcmp(argv[i], "--faults") == 0)
@@ -440,8 +458,10 @@ int main(int argc, char **argv)
 		else if (strcmp(argv[i], "--without") != 0 || !part_read(&part, argv[++i]))
 			return usage();
 	}
-	if (smaller && seed == 0)
+	if (smaller && (seed == 0 || scenario != NULL))
 		return usage();
+	if (scenario != NULL && (part.scenario = scenario_find(scenario)) == NULL)
+		return 2;
 	if (seed == 0)
 		seed = rt_hash_u64((uint64_t)now.tv_nsec, (uint64_t)now.tv_sec) % 1000000000;
 	count = count != 0 ? count : seconds != 0 ? UINT64_MAX : 1;

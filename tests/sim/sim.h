@@ -3,8 +3,10 @@
  *     sim.c          the queue of what happens when; a run: faults, then healing
  *     sim_progress.c what the ensemble must do after that, and how soon
  *     sim_faults.c   what goes wrong, and how much of it in this run
+ *     sim_scenarios.c scripts to run instead
  *     sim_operator.c what people do to servers, and that there is one tree all the same
  *     sim_edits.c    an operator who edits server lines
+ *     sim_reconfig.c one who sends reconfigs
  *     sim_memory.c   memory budgets
  *     sim_server.c   servers (tests/lib/inproc.h): when each of their threads has its turn
  *     sim_data.c     their data folders
@@ -23,6 +25,7 @@
  *     sim_check.c    what all of them say, held against each other
  *     sim_time.c     wall clocks that jump, and expiry in spite of them
  *     sim_recorder.c the servers' histories; sim_past.c holds their answers against the model
+ *     sim_audit.c    their audit logs
  *     sim_load.c     the requests that clients draw
  *     sim_model.c    what the committed log must do, by ZooKeeper's rules; sim_tree.c is its tree
  *     sim_tap.c      every reply to a client, held against the model
@@ -140,6 +143,8 @@ struct sim_server {
 		stop, stun, relapse;
 	struct sim_data *data;
 	struct sim_recorder *recorder; /* NULL in a run without histories */
+	struct sim_audit *audit;       /* likewise, without audit logs */
+	struct sim_reconfig *reconfig; /* a client's that is under way; or NULL */
 	struct sim_reads reads;
 	int64_t loaded_zxid; /* its state was loaded, at a start or from a snapshot, at this zxid at most */
 	bool forgets_keys;   /* its window of past revisions is small */
@@ -444,6 +449,7 @@ bool holder_must_know(const struct sim_client *c, int64_t session_id);
 
 struct check_entry {
 	uint64_t digest; /* of the state after it; 0 while nobody has said */
+	uint64_t members; /* check_value of /zookeeper/config, if it changes that */
 	uint8_t kind, level;
 	int64_t time_ms; /* that it says */
 	/* Of a client's request. */
@@ -516,6 +522,8 @@ struct sim_check {
 	uint64_t crashes, cuts, strays, redials, replaced;
 	uint64_t chunks, member_lists; /* of snapshots; that any server has taken up */
 	uint64_t folded, dropped; /* changes, by the histories' queues */
+	uint64_t audited, reconfigs;
+	struct rt_buf audit_events; /* hashes of those that no client has accounted for */
 	uint64_t thinned; /* segments */
 	uint64_t past_trees, past_times, past_unknown, past_refused;
 	uint64_t masks; /* a bit for each way in which the six links of three servers were cut */
@@ -590,6 +598,7 @@ bool time_results_expired(const struct sim *sim, const struct check_session *x);
 
 /* What is left of a run. The same faults come at the same times, whichever are left out. */
 struct sim_part {
+	const struct sim_scenario *scenario; /* or NULL */
 	uint32_t clients; /* at most; 0: all */
 	uint32_t faults;  /* the first so many, then all is mended; 0: all */
 	uint32_t minutes; /* bad times follow each other for at least so long */
@@ -750,7 +759,6 @@ struct sim {
 	struct sim_client clients[SIM_CLIENTS];
 	struct sim_check check;
 	int64_t trouble_us;     /* when something between servers last changed */
-	uint32_t changes;       /* of members, that were asked for */
 	uint32_t voters_min;    /* of all configurations that were asked for */
 	struct sim_event power; /* fails everywhere */
 	bool power_waits;       /* until something is committed: then it matters what is durable */

@@ -10,6 +10,7 @@
 #include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_queries.h"
 #include "tests/sim/sim_recipes.h"
+#include "tests/sim/sim_reconfig.h"
 #include "tests/sim/sim_roles.h"
 
 /* Clocks differ by 2 in 1000 at most (server_init), several of them are involved, and milliseconds are cut. */
@@ -23,6 +24,7 @@ uint64_t check_value(struct rt_slice data)
 void check_init(struct sim *sim)
 {
 	rt_set_init(&sim->check.sessions);
+	rt_buf_init(&sim->check.audit_events, SIZE_MAX);
 	model_init(&sim->check.model);
 	recipes_check_init(sim);
 	sim->check.consul = consul_model_new(sim);
@@ -41,6 +43,7 @@ void check_done(struct sim *sim)
 	for (uint32_t i = 0; i < k->name_count; i++)
 		rt_free(k->names[i].was);
 	rt_free(k->names);
+	rt_buf_done(&k->audit_events);
 	rt_free(k->events);
 	rt_free(k->entries);
 	recipes_check_done(sim);
@@ -326,6 +329,8 @@ static void node_change(struct sim *sim, const struct change *ch)
 	}
 	if (!rt_slice_is(n->path, "/zookeeper/config")) /* the model leaves membership out */
 		compare_with_model(sim, ch);
+	else
+		reconfig_note_members(sim, ch);
 	if (ch->kind != CHANGE_DELETED)
 		value_written(sim, ch);
 	else

@@ -16,6 +16,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/inproc_int.h"
 #include "tests/lib/sim_vfs.h"
+#include "tests/sim/sim_audit.h"
 #include "tests/sim/sim_recorder.h"
 
 #define SEGMENT_BYTES 65536u
@@ -368,6 +369,7 @@ void data_new(struct sim_server *s)
 	sim_disk_init(&d->disk);
 	configure(d);
 	recorder_new(s);
+	audit_new(s);
 	struct store_fs fs = sim_disk_fs(&d->disk);
 	if (!d->conf.db_autocreate && s->id <= s->sim->plan.founders)
 		(void)folder_mark(&fs, SIM_FOLDER, FOLDER_INITIALIZE_NAME, 0, NULL);
@@ -378,6 +380,7 @@ void data_new(struct sim_server *s)
 void data_free(struct sim_server *s)
 {
 	recorder_free(s);
+	audit_free(s);
 	sim_disk_done(&s->data->disk);
 	run_conf_done(&s->data->conf);
 	rt_free(s->data);
@@ -390,6 +393,7 @@ void data_lose(struct sim_server *s)
 	struct sim_data *d = s->data;
 	sim_disk_done(&d->disk);
 	sim_disk_init(&d->disk);
+	audit_new(s);
 	d->spoilt = d->doubtful = false;
 	d->orderly = true;
 	d->synced = 0;
@@ -417,6 +421,7 @@ void data_close(struct sim_server *s)
 	for (int to = 0; to < DATA_QUEUES; to++)
 		data_letters_free((enum data_queue)to, take(&d->queues[to]));
 	recorder_close(s);
+	audit_close(s);
 	log_worker_free(d->log);
 	store_worker_free(d->store);
 	data_core_free(d->core);
@@ -460,6 +465,7 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 	r->budget.key_history_bytes = (uint64_t)d->conf.key_history_bytes; /* its callers need no port */
 	r->vfs = d->vfs.name;
 	recorder_open(s, r);
+	audit_open(s, r, d->spoilt || d->doubtful);
 	/* Format 1 does not survive garbled blocks; nor is what it left safe before a start has synced it. */
 	bool old_format = store_log_format_for(d->conf.entry_level) == 1;
 	d->disk.powersafe = d->disk.powersafe || old_format;
@@ -536,6 +542,7 @@ void data_start(struct sim_server *s)
 	d->log = log_worker_new(r);
 	d->store = store_worker_new(r);
 	recorder_start(s);
+	audit_start(s);
 }
 
 static void turn_workers(struct sim_server *s)

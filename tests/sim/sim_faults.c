@@ -5,7 +5,9 @@
 #include <stdio.h>
 
 #include "schema/runtime/rt_hash.h"
+#include "tests/lib/inproc_int.h"
 #include "tests/lib/make.h"
+#include "tests/sim/sim_reconfig.h"
 
 #define NARROWEST_BYTES_PER_S INT64_C(16000)
 
@@ -234,7 +236,10 @@ void plan_ask(struct sim *sim, struct sim_server *asked, uint32_t id, enum plan_
 	timeline_fault(sim, id, texts[role]);
 	rt_buf_init(&b, 4096);
 	MAKE(&b, wire_reconfig_request, q);
-	inproc_peer(server_now(asked), NODE_RECONFIG, ++sim->changes, make_slice(&b));
+	/* A client needs a session first. So that requests also meet servers without a leader, half go to the node. */
+	struct node_event ev = { .kind = NODE_RECONFIG, .number = UINT64_MAX, .message = make_slice(&b) };
+	if (sim_draw(&sim->load, 2) == 0 || !reconfig_begin(asked, id, &q))
+		inproc_step(server_now(asked), &ev);
 	rt_buf_done(&b);
 	server_look(asked);
 	server_start(&sim->servers[id]);

@@ -159,6 +159,8 @@ static void begin_again(struct sim *sim)
 			server_crash(&sim->servers[id], SIM_STOPPED);
 			empty_disk(&sim->servers[id]);
 		}
+	safety_done(&sim->check.safety); /* the terms begin again too */
+	sim->check.safety = (struct safety){ 0 };
 	for (uint32_t id = 1; id <= sim->plan.servers; id++)
 		if (sim->servers[id].p != NULL)
 			server_start(&sim->servers[id]);

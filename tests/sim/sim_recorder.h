@@ -18,7 +18,10 @@ struct past_excuses {
  *
  * In a run without histories these do nothing, and draw no random numbers. */
 
-static inline bool recorder_is_on(const struct sim *sim) { return sim->seed % 5 == 3; }
+static inline bool recorder_is_on(const struct sim *sim)
+{
+	return sim->seed % 5 == 3 || sim->part->scenario != NULL;
+}
 
 /* With the server's disk. */
 void recorder_new(struct sim_server *s);

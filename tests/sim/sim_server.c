@@ -6,6 +6,8 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/inproc_int.h"
+#include "tests/sim/sim_audit.h"
+#include "tests/sim/sim_reconfig.h"
 #include "tests/sim/sim_recorder.h"
 
 #define SLOW_STORE_US (4 * SECOND) /* so long at most takes a turn of the store worker */
@@ -182,6 +184,7 @@ static void run_io(struct sim *sim, struct sim_event *event)
 	if (inproc_io(server_now(s), shard))
 		soon(s, event);
 	net_flush(s);
+	reconfig_poll(s);
 	server_look(s);
 }
 
@@ -406,6 +409,7 @@ static void machine_new(struct sim_server *s)
 		.history_bytes = sim->plan.history_bytes,
 		.renew_steps = sim->plan.renew_steps,
 		.key_steps = sim->plan.renew_steps,
+		.reconfig_enabled = true,
 		.stopped = true,
 		.send = hook_send,
 		.logs = hook_logs,
@@ -480,6 +484,7 @@ void server_crash(struct sim_server *s, enum sim_end how)
 		state_check(node_state(s->p->node));
 		data_end(s, how);
 		inproc_kill(s->p, 0, 0);
+		reconfig_end(s);
 	}
 	data_close(s);
 	if (how == SIM_POWER)
@@ -497,6 +502,8 @@ void server_replace(struct sim_server *s)
 	server_done(old);
 	recorder_close(s);
 	recorder_free(s);
+	audit_free(s);
+	reconfig_end(s);
 	*old = (struct sim_server){ .sim = sim,
 		.id = s->id,
 		.p = s->p,

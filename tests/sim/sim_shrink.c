@@ -9,6 +9,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/sim/sim_scenarios.h"
+
 static uint64_t *faults_of_failed; /* in memory that the attempts share with who makes them */
 
 void shrink_note(const struct sim *sim)
@@ -36,6 +38,8 @@ bool part_read(struct sim_part *part, const char *list)
 void part_print(const struct sim_part *part)
 {
 	const char *before = " --without ";
+	if (part->scenario != NULL)
+		printf(" --scenario %s", part->scenario->name);
 	if (part->minutes != 0)
 		printf(" --minutes %u", part->minutes);
 	if (part->clients != 0)

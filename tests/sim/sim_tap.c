@@ -5,6 +5,7 @@
 
 #include "schema/errors_gen.h"
 #include "tests/lib/make.h"
+#include "tests/sim/sim_audit.h"
 #include "tests/sim/sim_pages.h"
 #include "tests/sim/sim_queries.h"
 
@@ -149,6 +150,9 @@ static void check_read(struct exchange *x)
 	const struct mtree_state *node = mtree_get(&x->model->tree, q.path, x->told.zxid);
 	bool denied = x->asked.op != WIRE_OP_EXISTS && queries_deny(q.path, WIRE_PERM_READ);
 	expect_code(x, node == NULL ? ZK_NO_NODE : denied ? ZK_NO_AUTH : ZK_OK);
+	if (x->told.err == ZK_NO_AUTH)
+		audit_check_event(
+			x->client->sim, x->client->tap.session_id, AUDIT_DENIED, x->asked.op, q.path);
 	struct rt_buf due;
 	rt_buf_init(&due, TAP_BYTES);
 	if (x->told.err == ZK_OK) {

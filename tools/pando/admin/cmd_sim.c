@@ -17,7 +17,8 @@ enum {
 	OPT_SHRINK,
 	OPT_CLIENTS,
 	OPT_FAULTS,
-	OPT_WITHOUT
+	OPT_WITHOUT,
+	OPT_SCENARIO
 };
 
 /* As the simulator calls them, too. */
@@ -32,6 +33,7 @@ static const struct opt sim_opts[] = {
 	{ OPT_CLIENTS, "clients", "N", "maximum number of clients" },
 	{ OPT_FAULTS, "faults", "N", "stop injecting and heal after N faults" },
 	{ OPT_WITHOUT, "without", "LIST", "skip these faults, such as 3-5,8" },
+	{ OPT_SCENARIO, "scenario", "NAME", "run a script instead of random faults" },
 	{ 0 },
 };
 

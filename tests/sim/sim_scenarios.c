@@ -1,0 +1,232 @@
+#include "tests/sim/sim_scenarios.h"
+
+#include <stdio.h>
+
+#include "tests/lib/make.h"
+
+#define PATIENCE_US (60 * SECOND)
+#define VALUE_BYTES (32U << 10)
+#define LOG_VALUES 24U /* more than any server's log retains */
+
+static void pass(struct sim *sim, int64_t us) { sim_run_until(sim, sim->now_us + us); }
+
+static void pass_before(struct sim *sim, int64_t end_us, const char *awaited)
+{
+	if (sim->now_us >= end_us)
+		sim_fail(sim, "the scenario waits in vain for %s", awaited);
+	pass(sim, MS);
+}
+
+#define AWAIT(sim, condition)                                                                      \
+	for (int64_t end_us = (sim)->now_us + PATIENCE_US; !(condition);)                          \
+	pass_before(sim, end_us, #condition)
+
+static struct sim_server *await_leader(struct sim *sim)
+{
+	AWAIT(sim, server_leader(sim) != NULL);
+	return server_leader(sim);
+}
+
+/* Returns the leader. */
+static struct sim_server *start_founders(struct sim *sim)
+{
+	for (uint32_t id = 1; id <= sim->plan.founders; id++)
+		server_start(&sim->servers[id]);
+	await_leader(sim);
+	pass(sim, 2 * SECOND);
+	return await_leader(sim);
+}
+
+/* ---- bootstrap ---- */
+
+/* Server 1 leads an ensemble of its own, of which nothing is durable. */
+static void found_on_stuck_disk(struct sim *sim)
+{
+	sim->servers[1].stuck_until_us = PATIENCE_US;
+	server_start(&sim->servers[1]);
+	await_leader(sim);
+}
+
+static void lose_first_write(struct sim_server *s)
+{
+	s->broken = true;
+	server_crash(s, SIM_POWER);
+	s->stuck_until_us = 0;
+}
+
+static void lost_first_write(struct sim *sim)
+{
+	found_on_stuck_disk(sim);
+	lose_first_write(&sim->servers[1]);
+}
+
+static void founder_joins_its_joiner(struct sim *sim)
+{
+	found_on_stuck_disk(sim);
+	server_start(&sim->servers[2]);
+	AWAIT(sim, sim->servers[2].up);
+	lose_first_write(&sim->servers[1]);
+	operator_wipe(&sim->servers[1]);
+	server_start(&sim->servers[1]);
+	AWAIT(sim, sim->servers[1].admit.join && sim->servers[2].admit.join);
+}
+
+/* One server grows into three and is wiped. Its file still names only itself. */
+static void grow_and_wipe_founder(struct sim *sim)
+{
+	struct sim_server *founder = start_founders(sim);
+	for (uint32_t id = 2; id <= sim->plan.servers; id++) {
+		while ((server_members(sim) >> id & 1) == 0) {
+			plan_ask(sim, founder, id, PLAN_VOTES);
+			pass(sim, 5 * SECOND);
+		}
+	}
+	server_crash(founder, SIM_KILLED);
+	await_leader(sim);
+	operator_wipe(founder);
+}
+
+static void wiped_founder(struct sim *sim)
+{
+	grow_and_wipe_founder(sim);
+	server_start(&sim->servers[1]);
+}
+
+static void second_tree(struct sim *sim)
+{
+	static const uint32_t blocked[SIM_SERVERS + 1] = { 0, UINT32_MAX, 1U << 1, 1U << 1 };
+	struct sim_server *founder = &sim->servers[1];
+	grow_and_wipe_founder(sim);
+	net_cut(sim, blocked, false);
+	server_start(founder);
+	AWAIT(sim, founder->has_history && server_is_foreign(founder));
+}
+
+/* ---- snapshots ---- */
+
+/* Makes the leader compact its log, with creations of which at most so many succeed. */
+static void fill_log(struct sim *sim, uint32_t nodes)
+{
+	static const uint8_t zeros[VALUE_BYTES];
+	struct sim_server *leader = await_leader(sim);
+	struct inproc_client *client = inproc_connect(server_now(leader), 0);
+	struct rt_buf body;
+	rt_buf_init(&body, SIZE_MAX);
+	make_connect(&client->to_server,
+		&(struct wire_connect_request){ .passwd = rt_slice_of(zeros, 16) }, true);
+	for (uint32_t i = 0; i < LOG_VALUES; i++) {
+		char path[] = { '/', 'B', (char)('a' + i % nodes), '\0' };
+		rt_buf_clear(&body);
+		MAKE(&body, wire_create_request,
+			{ rt_slice_str(path), rt_slice_of(zeros, sizeof zeros), make_open_acl(),
+				0 });
+		make_frame(&client->to_server, 1, WIRE_OP_CREATE, make_slice(&body));
+	}
+	make_frame(&client->to_server, 1, WIRE_OP_CLOSE_SESSION, rt_slice_str(""));
+	rt_buf_done(&body);
+	sim_after(sim, &leader->io[0], 1);
+	AWAIT(sim, client->conn == NULL);
+	inproc_forget(client);
+}
+
+/* Returns a follower that is down, and will need a snapshot. */
+static struct sim_server *leave_follower_behind(struct sim *sim, uint32_t nodes)
+{
+	struct sim_server *follower =
+		&sim->servers[start_founders(sim)->id % sim->plan.servers + 1];
+	server_crash(follower, SIM_STOPPED);
+	pass(sim, 2 * SECOND);
+	fill_log(sim, nodes);
+	pass(sim, 10 * SECOND);
+	return follower;
+}
+
+static void narrow_snapshot(struct sim *sim)
+{
+	struct sim_server *follower = leave_follower_behind(sim, LOG_VALUES);
+	sim->plan.narrow = 1U << follower->id;
+	sim->plan.bytes_per_s = 32000;
+	server_start(follower);
+	AWAIT(sim, sim->check.chunks > 0);
+	fill_log(sim, 1);
+	AWAIT(sim, sim->check.installs > 0);
+	sim->plan.narrow = 0;
+}
+
+/* A snapshot ends among the empty entries of new leaders, so it has an earlier time than its last entry. */
+static void snapshot_among_elections(struct sim *sim)
+{
+	struct sim_server *follower = leave_follower_behind(sim, 1);
+	for (int i = 0; i < 10; i++) {
+		if (i == 7)
+			server_start(follower);
+		server_hand_over(await_leader(sim));
+		pass(sim, 800 * MS);
+	}
+	AWAIT(sim, sim->check.installs > 0);
+	pass(sim, 300 * SECOND); /* for questions to its history */
+}
+
+/* ---- slow disks ---- */
+
+static void slow_leader(struct sim *sim)
+{
+	sim->plan.slow = 1U << start_founders(sim)->id;
+	sim->plan.sync_us = 200 * MS;
+}
+
+static void all_slow(struct sim *sim)
+{
+	sim->plan.slow = UINT32_MAX;
+	sim->plan.sync_us = 200 * MS;
+	start_founders(sim);
+	sim->check.healed_us = sim->now_us;
+	pass(sim, 60 * SECOND);
+}
+
+/* ---- members ---- */
+
+static void reconfigs(struct sim *sim)
+{
+	start_founders(sim);
+	for (uint32_t i = 0; i < 40; i++) {
+		plan_ask(sim, &sim->servers[1 + i % 2], 4, (enum plan_role)(i % 3));
+		pass(sim, 500 * MS);
+	}
+}
+
+static const struct sim_scenario scenarios[] = {
+	{ "lost-first-write", lost_first_write, 1, 1, 1 },
+	{ "founder-joins-its-joiner", founder_joins_its_joiner, 1, 2, 1 },
+	{ "wiped-founder", wiped_founder, 1, 3, 1 },
+	{ "second-tree", second_tree, 1, 3, 1 },
+	{ "narrow-snapshot", narrow_snapshot, 3, 3, 0 },
+	{ "snapshot-among-elections", snapshot_among_elections, 3, 3, 0 },
+	{ "slow-leader", slow_leader, 3, 3, 3 },
+	{ "all-slow", all_slow, 3, 3, 1 },
+	{ "reconfigs", reconfigs, 3, 4, 1 },
+};
+#define SCENARIOS (sizeof scenarios / sizeof scenarios[0])
+
+const struct sim_scenario *scenario_find(const char *name)
+{
+	for (size_t i = 0; i < SCENARIOS; i++)
+		if (strcmp(scenarios[i].name, name) == 0)
+			return &scenarios[i];
+	(void)fputs("sim: unknown scenario; choose one of these:\n", stderr);
+	for (size_t i = 0; i < SCENARIOS; i++)
+		(void)fprintf(stderr, "  %s\n", scenarios[i].name);
+	return NULL;
+}
+
+void scenario_plan(struct sim *sim)
+{
+	const struct sim_scenario *s = sim->part->scenario;
+	sim->plan = (struct sim_plan){ .founders = s->founders,
+		.servers = s->servers,
+		.clients = s->clients,
+		.timeout_ms = 8000,
+		.delay_us = MS,
+		.disk_us = MS };
+	sim->ops = (struct sim_operator){ .careless = true, .autocreate = true, .wait_ms = 3000 };
+}

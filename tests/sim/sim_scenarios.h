@@ -1,0 +1,19 @@
+/* Scripted runs. A scenario takes the place of the random ensemble and its faults, and the invariants and the demand
+ * for progress stay. The seed still draws delays and requests, so a scenario must make its point with any seed. */
+#ifndef PANDO_SIM_SCENARIOS_H
+#define PANDO_SIM_SCENARIOS_H
+
+#include "tests/sim/sim.h"
+
+struct sim_scenario {
+	const char *name;
+	void (*play)(struct sim *sim); /* begins with no server started */
+	uint32_t founders, servers, clients;
+};
+
+/* NULL if there is none of that name, after listing all on stderr. */
+const struct sim_scenario *scenario_find(const char *name);
+/* Instead of plan_draw. */
+void scenario_plan(struct sim *sim);
+
+#endif
