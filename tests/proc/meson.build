@@ -70,7 +70,7 @@ foreach name : ['shifted_clock', 'detour']
   timing_env += {'PANDO_' + name.to_upper(): module.full_path()}
   timing_depends += module
 endforeach
-foreach name : ['clocks', 'timeouts']
+foreach name : ['clocks', 'middleboxes', 'timeouts']
   test(name, debian_python, args: [files('test_' + name + '.py')], env: timing_env, depends: timing_depends,
     suite: ['fast', 'proc', 'big'], timeout: 600)
 endforeach
