@@ -66,7 +66,11 @@ check_packages() {
 				unknown+=("$package")
 			continue
 		fi
-		if [[ " ${OPTIONAL_PACKAGES[*]} " == *" $package "* ]]; then optional+=("$name"); else missing+=("$name"); fi
+		if [[ " ${OPTIONAL_PACKAGES[*]} " == *" $package "* ]]; then
+			optional+=("$name")
+		else
+			missing+=("$name")
+		fi
 	done
 	((${#optional[@]} == 0)) || say "Going on without these, which SASL logins or etcd's API need: ${optional[*]}"
 	((${#missing[@]} == 0)) ||

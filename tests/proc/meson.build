@@ -105,7 +105,7 @@ test('shell', debian_python, args: [files('test_shell.py')], env: tool_env, depe
   suite: ['fast', 'proc'], timeout: 600)
 foreach name, suites : {'config_import': [], 'config_prune': ['big'], 'copy': ['big'], 'past_secrets': [], 'prompt': [],
     'lock_safety': ['big'], 'secrets': [], 'secrets_at_rest': ['big'],
-    'like_flock': ['big'], 'supervisor': [], 'zkcli_habits': ['big']}
+    'like_flock': ['big'], 'supervisor': [], 'special_files': [], 'zkcli_habits': ['big']}
   test(name.replace('_', '-'), debian_python, args: [files('test_@0@.py'.format(name))], env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'proc'] + suites, timeout: 600)
 endforeach
