@@ -70,12 +70,14 @@ void summarise_changes(const struct op_context *c, uint32_t first, struct node_t
 	for (uint32_t i = first; i < fb->change_count; i++) {
 		struct change_node *node = &fb->changes[i].node;
 		node->is_summarised = node->key == NULL || summary != NULL;
-		if (!node->is_summarised) {
+		if (node->key == NULL)
+			continue;
+		if (summary != NULL) {
+			summary->more_keys++;
+		} else {
 			summary = feed_key(fb);
 			*summary = *node->key;
 			node->key = summary;
-		} else if (node->key != NULL) {
-			summary->more_keys++;
 		}
 	}
 }
