@@ -201,6 +201,14 @@ void backups_request(struct data_backups *b, struct backup_message *m)
 	}
 }
 
+bool backups_are_reading(const struct data_backups *b)
+{
+	rt_list_each (&b->transfers, link, next)
+		if (transfer_of(link)->copy != NULL)
+			return true;
+	return false;
+}
+
 void backups_release_disk(struct data_backups *b)
 {
 	rt_list_each (&b->transfers, link, next)

@@ -2,6 +2,8 @@
  * pages which deletes have left half empty, and the free pages of a file from release 0.3.0 or
  * older. On the store thread. Nothing here is needed for correctness, so whatever runs out of space
  * is dropped and tried again later. */
+#include <stdlib.h>
+
 #include "daemon/data/data_int.h"
 #include "daemon/store/db/store_convert.h"
 #include "schema/runtime/rt_mem.h"
@@ -128,10 +130,21 @@ static uint64_t missing_bytes(
 	return bytes >= needed || bytes + copied >= needed ? 0 : needed - bytes - copied;
 }
 
+/* A conversion would replace the link, and so move the state to another disk. */
+static bool state_file_is_link(const struct data *r)
+{
+	char *path = folder_join(r->conf->data_dir, STORE_DB_NAME);
+	char *target = folder_resolve(r->conf->data_dir, STORE_DB_NAME);
+	bool is_link = strcmp(path, target) != 0;
+	free(path);
+	free(target);
+	return is_link;
+}
+
 static bool conversion_is_due(struct data_compactor *c, const struct store_db_status *st)
 {
 	const struct data *r = c->data;
-	if (st->shrinks || !is_worth_it(c, st->free_bytes, st->file_bytes))
+	if (st->shrinks || !is_worth_it(c, st->free_bytes, st->file_bytes) || state_file_is_link(r))
 		return false;
 	uint64_t missing = missing_bytes(c, st, 2);
 	if (missing > 0 && run_now_ms() >= c->remind_ms) {
@@ -182,14 +195,13 @@ static int install(struct data_compactor *c, uint64_t old_bytes, struct rt_err *
 	return rc == PANDO_ENOSPC ? PANDO_EIO : rc;
 }
 
-int compactor_turn(struct data_compactor *c, struct rt_err *ret_err)
+int compactor_turn(struct data_compactor *c, bool paused, struct rt_err *ret_err)
 {
 	struct data *r = c->data;
 	struct store_db_status st;
 	store_db_status(r->db, &st);
 	c->busy = false;
-	/* A snapshot or a backup would have to save every page that moves. */
-	if (run_now_ms() < c->due_ms || st.has_copies || store_db_is_staged(r->db))
+	if (paused || run_now_ms() < c->due_ms || store_db_is_staged(r->db))
 		return 0;
 	if (c->convert == NULL && c->repack_id == 0 && is_sparse(c, &st))
 		c->repack_id = INT64_MIN;

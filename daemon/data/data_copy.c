@@ -212,9 +212,20 @@ void copy_release_disk(struct run_copy *c) { end_copy(c); }
 
 bool copy_is_receiving(const struct run_copy *c) { return c->take != NULL || c->installed != NULL; }
 
+/* After a large delete it is cheap to start over, and the receiver may have no space for what is gone. */
+static bool copy_is_oversized(const struct run_copy *c)
+{
+	struct store_copy_status copy;
+	struct store_db_status file;
+	store_copy_status(c->copy, &copy);
+	store_db_status(c->data->db, &file);
+	return copy.bytes > 2 * file.file_bytes + LIMIT_STATE_PIECE_BYTES;
+}
+
 void copy_tick(struct run_copy *c)
 {
-	if (c->copy != NULL && data_reserve_is_low(c->data, c->data->conf->data_dir))
+	if (c->copy != NULL &&
+		(copy_is_oversized(c) || data_reserve_is_low(c->data, c->data->conf->data_dir)))
 		end_copy(c);
 	if (c->refused_ms != 0 && run_now_ms() - c->refused_ms >= REFUSED_PAUSE_MS) {
 		c->refused_ms = 0;

@@ -60,8 +60,9 @@ struct data_compactor *compactor_new(struct data *r);
 void compactor_free(struct data_compactor *c);
 /* After every batch that was written to the state file. */
 void compactor_flushed(struct data_compactor *c, const struct store_write *w);
-/* Takes a step if one is due, and may replace r->db; returns as a worker's turn. Not while a snapshot is received. */
-int compactor_turn(struct data_compactor *c, struct rt_err *ret_err);
+/* Takes a step if one is due, unless paused; returns as a worker's turn. It may replace r->db, which fails its copies.
+ * It must be paused while a snapshot is received. */
+int compactor_turn(struct data_compactor *c, bool paused, struct rt_err *ret_err);
 /* Whether it wants its next turn at once. */
 bool compactor_is_busy(const struct data_compactor *c);
 /* Deletes the copy that a conversion is making, and pauses for a while. */
@@ -78,6 +79,8 @@ void backups_request(struct data_backups *b, struct backup_message *m);
  * polled_ms: when the thread last took its messages. */
 int backups_tick(struct data_backups *b, int64_t polled_ms, struct rt_err *ret_err);
 int64_t backups_wake_at_ms(const struct data_backups *b);
+/* Whether any is reading the state file. */
+bool backups_are_reading(const struct data_backups *b);
 /* Fails all that take disk space, or are about to. */
 void backups_release_disk(struct data_backups *b);
 

@@ -235,8 +235,10 @@ uint32_t store_pace(void *arg, uint64_t bytes)
 	struct data *r = arg;
 	if (r->store_rested_us == 0)
 		return HURRIED_SLICES; /* a start, or a repair: there are no others yet */
-	struct flow_rest rest =
-		flow_rest(run_now_us() - r->store_rested_us, atomic_load(&r->gauges.behind));
+	/* on a full disk, refused writes are waiting for this work */
+	uint32_t behind =
+		atomic_load(&r->gauges.disk_full) ? BEHIND_FULL : atomic_load(&r->gauges.behind);
+	struct flow_rest rest = flow_rest(run_now_us() - r->store_rested_us, behind);
 	if (!rest.due)
 		return rest.slices;
 	if (rest.rest_us > 0 && r->hooks.rest != NULL && !atomic_load(&r->gauges.stopping))
@@ -315,9 +317,11 @@ static void read_letter(struct store_worker *t)
 static void compact(struct store_worker *t)
 {
 	struct rt_err err;
-	if (t->failure.code == 0 && !copy_is_receiving(t->copy))
-		(void)try_again(t, compactor_turn(t->compactor, &err), "cannot write the state file",
-			&err);
+	/* Not for a snapshot that is being sent: its receiver may have space only for the smaller file. */
+	bool paused = copy_is_receiving(t->copy) || backups_are_reading(t->backups);
+	if (t->failure.code == 0)
+		(void)try_again(t, compactor_turn(t->compactor, paused, &err),
+			"cannot write the state file", &err);
 }
 
 static void do_what_is_due(struct store_worker *t)

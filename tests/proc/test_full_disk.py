@@ -267,6 +267,53 @@ def a_leader_refills_from_a_disk_that_is_mostly_tree(t):
         filler.check_kept(t, servers[2])
 
 
+def make_old(server):
+    """Turns a stopped server's state file into one that cannot shrink, as release 0.3.0 wrote them."""
+    with contextlib.closing(sqlite3.connect(os.path.join(server.data, "state.db"))) as db:
+        db.executescript("PRAGMA auto_vacuum = NONE; VACUUM")
+
+
+def write_large_nodes(server):
+    filler = Filler(server, size=SIZES["large"])
+    for _ in range(10):
+        wait(filler.write, "a write")
+    return filler
+
+
+def a_snapshot_that_does_not_fit_follows_the_tree(t, old):
+    with members_on_disks(3, 128) as servers:
+        filler = write_large_nodes(servers[0])
+        for server in servers:
+            server.terminate(PATIENCE)
+            if old:
+                make_old(server)
+        servers[2].wipe()
+        take_room(servers[2].folder, 14 * MIB)
+        for server in servers:
+            server.start()
+        wait(lambda: "is waiting for free disk space" in servers[2].stderr(), "the snapshot not to fit")
+        filler.remove(t)
+        start(servers)
+        t.ok(metric(servers[2], "zk_znode_count") < 10, "the member has the small tree")
+
+
+def a_linked_file_stays_where_it_is(t):
+    """The second server shows when a conversion would have happened."""
+    with members_on_disks(1, 128) as (linked,), members_on_disks(1, 128) as (plain,):
+        link, target = os.path.join(linked.data, "state.db"), os.path.join(linked.folder, "elsewhere.db")
+        for server in (linked, plain):
+            filler = write_large_nodes(server)
+            server.terminate(PATIENCE)
+            make_old(server)
+            if server is linked:
+                os.rename(link, target)
+                os.symlink(target, link)
+            server.start()
+            filler.remove(t)
+        wait(lambda: "converted the state file" in plain.stderr(), "the other server's conversion")
+        t.ok(os.path.islink(link), "the link is still there")
+
+
 def free_what_it_asks_for(server, ballast, pattern):
     line = server.output.wait_line(re.compile(pattern).search, PATIENCE)
     os.truncate(ballast, os.path.getsize(ballast) - int(re.search(pattern, line)[1]) - 4096)
@@ -292,8 +339,7 @@ def an_old_file_is_converted(t):
         filler = Filler(server, "ordered").fill()
         t.eq(server.terminate(PATIENCE), 0, "exit status")
         os.unlink(ballast)
-        with contextlib.closing(sqlite3.connect(os.path.join(server.data, "state.db"))) as db:
-            db.executescript("PRAGMA auto_vacuum = NONE; VACUUM")
+        make_old(server)
         server.settings["history.enable"] = "no"
         take_room(server.folder, 4 * MIB)
         filler.client = server.start().client(timeout=LONG)
@@ -353,8 +399,12 @@ def main():
         if not (options.no_etcd and case.removal in KEY_REMOVALS):
             t.run("full %s, %d members, %s names, %s nodes, %s, %s" % case, remedy, case)
     for test in (one_entry_touches_every_page, the_log_leaves_the_reserve_alone,
-                 a_leader_refills_from_a_disk_that_is_mostly_tree, it_says_how_much_it_needs, an_old_file_is_converted):
+                 a_leader_refills_from_a_disk_that_is_mostly_tree, it_says_how_much_it_needs,
+                 an_old_file_is_converted, a_linked_file_stays_where_it_is):
         t.run(test.__name__.replace("_", " "), test)
+    for old in (False, True):
+        t.run("a snapshot that does not fit follows the tree, %s file" % ("old" if old else "new"),
+              a_snapshot_that_does_not_fit_follows_the_tree, old)
     if options.old:
         for count in (1, 3):
             t.run("old release: wedged, %d members" % count, wedged_by_the_old_release, count)

@@ -168,7 +168,6 @@ struct store_db_status {
 	uint64_t wal_bytes;         /* size of state.db-wal */
 	uint64_t wal_pending_bytes; /* of it, not checkpointed */
 	bool shrinks;               /* it keeps no free pages; see store_convert.h for one that does */
-	bool has_copies;            /* of store_copy.h */
 
 	/* Since the open. */
 	uint64_t transactions;

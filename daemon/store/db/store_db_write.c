@@ -36,10 +36,13 @@ uint64_t store_db_free_pages(struct store_db *db)
 	return (uint64_t)pages;
 }
 
-/* For each page that moves, itself and the page that points to it. */
+/* For each page that moves, itself and the page that points to it. No more can move than are in use. */
 uint64_t store_db_vacuum_bytes(struct store_db *db)
 {
-	return db->status.shrinks ? 2 * store_db_free_pages(db) * STORE_DB_FRAME_BYTES : 0;
+	uint64_t freed = db->status.shrinks ? store_db_free_pages(db) : 0;
+	uint64_t pages = db->status.file_bytes / STORE_DB_PAGE_BYTES;
+	uint64_t moved = freed < pages && pages - freed < freed ? pages - freed : freed;
+	return 2 * moved * STORE_DB_FRAME_BYTES;
 }
 
 static struct disk_nodes node_row(const struct store_row *r)
