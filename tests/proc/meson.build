@@ -170,6 +170,13 @@ foreach name, args : {'disks': ['--module', faulty_disk.full_path()], 'disks-mou
     suite: ['fast', 'proc'], timeout: 600)
 endforeach
 
+# The remedies for a full disk and a full memory budget.
+full_disk_args = [files('test_full_disk.py')] + (with_etcd ? [] : ['--no-etcd'])
+test('full-disk', debian_python, args: full_disk_args, env: tool_env, depends: [pandod_exe, pando_exe],
+  suite: ['fast', 'proc', 'big'], timeout: 900)
+test('full-disk-all', debian_python, args: full_disk_args + ['--all'], env: tool_env,
+  depends: [pandod_exe, pando_exe], suite: ['long', 'proc'], timeout: 7200)
+
 # Limits that hold: the memory budget, and writes as large as the configuration allows.
 test('memory', debian_python, args: [files('test_memory.py')], env: tool_env, depends: [pandod_exe, pando_exe],
   suite: ['fast', 'proc', 'big'], timeout: 600)

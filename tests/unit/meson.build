@@ -45,7 +45,8 @@ foreach name : ['test_append', 'test_log', 'test_log_blocks', 'test_log_crash', 
 endforeach
 
 # The state file, on the same.
-foreach name, seconds : { 'test_db': 900, 'test_db_rot': 900, 'test_db_power': 300, 'test_copy': 300 }
+foreach name, seconds : { 'test_db': 900, 'test_db_rot': 900, 'test_db_power': 300, 'test_db_space': 300,
+    'test_copy': 300 }
   test(name, executable(name, name + '.c',
       dependencies: [check_dep, test_lib_dep, schema_random_dep, store_dep], include_directories: root_inc,
       build_by_default: false),
