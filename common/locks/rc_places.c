@@ -96,7 +96,6 @@ struct rc_place rc_place_of(const char *name)
 							 : strtoll(number, NULL, 10);
 	place.may_downgrade = has_infix(name, number, downgrading);
 	place.family = family_before(name, number);
-	place.kazoo = place.family == RC_KAZOO;
 	return place;
 }
 

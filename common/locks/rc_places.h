@@ -21,7 +21,6 @@ struct rc_place {
 	long long number;   /* RC_LAST_NUMBER for a negative one too */
 	long long czxid;    /* orders those with RC_LAST_NUMBER; for the caller to fill in */
 	bool may_downgrade; /* Curator's write lock */
-	bool kazoo;
 };
 /* What one name stands for; the mark is RC_OTHER if it is not a contender. */
 struct rc_place rc_place_of(const char *name);

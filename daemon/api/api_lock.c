@@ -123,7 +123,7 @@ static json_t *with_warning(const struct lock_call *lock, json_t *object)
 	if (lock->mixed)
 		os_json_set(object, "warning",
 			json_sprintf(
-				"a contender is named as by %s, which would not wait for this one, "
+				"a contender is named like those of %s, which would not wait for this one, "
 				"so both may hold at once; use %s on this path",
 				rc_family_users(lock->rival), fits[lock->rival]));
 	return object;

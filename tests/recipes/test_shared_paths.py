@@ -19,6 +19,7 @@ import pandotest  # noqa: E402
 from command import PATIENCE, expect, pando  # noqa: E402
 
 EPHEMERAL, EPHEMERAL_SEQUENTIAL = 1, 3
+CREATE, ADMIN, ALL = 4, 16, 31
 REFUSED = 10
 
 
@@ -169,6 +170,35 @@ def downgrade_by_curator(t, server):
         t.ok(ours.acquires(), "and holds afterwards")
 
 
+def warns_of_curator(t, server):
+    """Curator decides: there is a warning exactly if it gets in, and it waits for the command that is named."""
+    commands = ["lock", "lock -r", "lock -x", "elect"]
+    with subprocess.Popen(jvm.command(os.path.join(HERE, "Rival.java"), server.hosts), stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, bufsize=0) as java, server.client() as client:
+        holds = pandotest.Output(java.stdout)
+        for recipe in "mutex", "selector", "latch", "writer":
+            fitting, warnings = [], []
+            for i, words in enumerate(commands):
+                path = "/%s-%d" % (recipe, i)
+                with Contender(server, *words.split(), path) as ours:
+                    t.ok(ours.acquires(), "ours holds")
+                    node = path + "/" + client.must("children", path)[0]
+                    java.stdin.write(("%s %s\n" % (recipe, path)).encode())
+                    until("Curator holds or waits", lambda: path in holds.lines or watchers(server, node) == 2)
+                    beside = path in holds.lines
+                    t.eq("warning" in expect(t, pando(server, "holders", path), 0), beside, path + ": holders warns")
+                    if beside:
+                        warnings.append(ours.prints("warning") or "")
+                    else:
+                        fitting.append(words)
+                        t.ok("warning" not in ours.output.text(), path + ": no warning")
+            t.ok(fitting and warnings, "%s waits for some commands: %s" % (recipe, fitting))
+            for warning in warnings:
+                t.eq([words for words in commands if "`pando %s`" % words in warning], fitting, warning)
+        java.stdin.close()
+        holds.thread.join(PATIENCE)
+
+
 @contextlib.contextmanager
 def kazoo(server):
     from kazoo.client import KazooClient  # pylint: disable=import-outside-toplevel
@@ -202,7 +232,7 @@ def warns_of_a_mix(t, server):
             t.ok(theirs.acquire(blocking=False), "a plain kazoo Lock does not see it")
             t.ok(ours.prints("use --kazoo"), "the holder warns")
             expect(t, pando(server, "holders", "/mix"), 0, "warning", "may hold the lock too")
-            expect(t, pando(server, "lock", "--kazoo", "-w", "0", "/mix", "--", "true"), REFUSED, "leave out --kazoo")
+            expect(t, pando(server, "lock", "--kazoo", "-w", "0", "/mix", "--", "true"), REFUSED, "`pando lock`")
         with Contender(server, "elect", "/mix") as ours:
             t.ok(ours.prints(theirs.node), "a waiter warns")
             theirs.release()
@@ -223,6 +253,8 @@ def kazoo_names_over_http(t, server):
             t.ok(theirs.acquire(blocking=False), "kazoo holds")
             t.ok("warning" not in api.put(route + path + "?kazoo", None, session)["error"], "busy, without a warning")
             t.ok("?kazoo" in api.put(route + path, None, session)["error"]["warning"], "busy, with one")
+    api.put("/elections/families", None, api.session())
+    t.ok("/v1/elections" in api.put("/locks/families", None, api.session())["error"]["warning"], "beside an election")
 
 
 def kazoo_names_in_the_library(t, server):
@@ -255,17 +287,29 @@ def kazoo_names_in_the_library(t, server):
     lib.pando_close(ours)
 
 
+def services_outlast_refusals(t, server):
+    with server.client() as client, Contender(server, "service", "register", "--id", "a", "/s", "web", "80") as ours:
+        t.ok(ours.acquires(), "it is registered")
+        client.must("create", "/s/web/closed", b"", acl=[(ADMIN, "world", "anyone")])
+        expect(t, pando(server, "service", "list", "/s", "web"), 0, ":80 a", "/s/web/closed is left out")
+        client.must("set_acl", "/s/web", [(ALL & ~CREATE, "world", "anyone")])
+        client.must("delete", "/s/web/a")
+        t.ok(ours.prints("retrying"), "it warns")
+        client.must("set_acl", "/s/web", [(ALL, "world", "anyone")])
+        until("it is back", lambda: "a" in client.must("children", "/s/web"))
+
+
 def main():
     options, server_class = pandotest.arguments(__doc__)
     runner = pandotest.Runner(options, server_class)
     tests = [writer_waits_for_downgrade, downgrade_two_places_ahead, kazoo_names, warns_of_a_mix,
-             kazoo_names_in_the_library]
+             kazoo_names_in_the_library, services_outlast_refusals]
     if not runner.real:
         tests += [downgrade_over_http, kazoo_names_over_http]
     if jvm.missing("curator"):
         print("# not with Curator itself, which needs %s" % jvm.missing("curator"))
     else:
-        tests.append(downgrade_by_curator)
+        tests += [downgrade_by_curator, warns_of_curator]
     with (runner.server({"4lw.commands.whitelist": "*"}) if runner.real else httpapi.serve(runner)) as server:
         for test in tests:
             runner.run(test.__name__.replace("_", " "), test, server)

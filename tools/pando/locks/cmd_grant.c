@@ -52,11 +52,11 @@ static struct pando_grant *make_leader(
 	return pando_leader_new(a->main.client, c->args[0], options);
 }
 
-static void show_leader(struct app *a, const struct pando_holders *who)
+static void show_leader(struct app *a, const pando_holder *leader)
 {
 	struct out *o = &a->out;
-	const char *id = who->held > 0 ? who->holders[0].id : NULL;
-	int64_t fence = who->held > 0 ? who->holders[0].fence : 0;
+	const char *id = leader != NULL ? leader->id : NULL;
+	int64_t fence = leader != NULL ? leader->fence : 0;
 	if (o->json) {
 		js_open(o, '{');
 		js_put_str(o, "leader", id);
@@ -73,67 +73,32 @@ static void show_leader(struct app *a, const struct pando_holders *who)
 }
 
 struct listening {
-	bool changed;
-	bool deaf; /* the session has ended, and the watch with it */
+	struct app *app;
+	int result;
 };
 
-static void on_change(struct pando *c, const struct pando_event *event, void *arg)
+static void on_leader(struct pando_observer *o, int result, const pando_holder *leader, void *arg)
 {
-	(void)c;
 	struct listening *l = arg;
-	l->changed = true;
-	l->deaf |= event->type == PANDO_EVENT_ENDED;
-}
-
-static int listen_again(
-	struct app *a, const char *path, struct listening *l, struct pando_watch **watch)
-{
-	pando_watch_free(*watch);
-	*watch = pando_watch_new(a->main.client, on_change, l);
-	l->deaf = false;
-	struct ask *k = ask_new();
-	int r = ask_wait(a, k, pando_watch_add_async(*watch, path, true, 0, ask_done, k), path);
-	ask_free(k);
-	return r;
+	l->result = result;
+	if (result == PANDO_OK)
+		show_leader(l->app, leader);
 }
 
 /* A line for each leader, as they come and go. */
 static int listen(struct app *a, const struct call *c)
 {
-	struct pando *t;
-	int r = threaded_open(a, &t);
-	if (r != OK)
-		return r;
-	struct listening l = { .changed = true, .deaf = true };
-	struct pando_watch *w = NULL;
-	int64_t last = -1;
-	while (r == OK) {
-		if (l.deaf) {
-			r = listen_again(a, c->args[0], &l, &w);
-			continue;
-		}
-		if (!l.changed) {
-			r = app_turn(a, -1, -1);
-			if (r == NO_SERVER)
-				app_stopped(a, r);
-			continue;
-		}
-		l.changed = false;
-		struct pando_holders *who = NULL;
-		int rc = pando_grant_holders(t, c->args[0], (int)a->timeout_ms, &who);
-		if (rc != PANDO_OK) {
-			r = app_refused(a, rc, c->args[0]);
-			break;
-		}
-		int64_t fence = who->held > 0 ? who->holders[0].fence : 0;
-		if (fence != last)
-			show_leader(a, who);
-		last = fence;
-		pando_holders_free(who);
-	}
-	pando_watch_free(w);
-	pando_close(t);
-	return r;
+	struct listening l = { .app = a };
+	struct pando_observer *o = pando_observer_new(a->main.client, c->args[0], on_leader, &l);
+	if (o == NULL)
+		l.result = pando_last_error();
+	int r = OK;
+	while (r == OK && l.result == PANDO_OK)
+		r = app_turn(a, -1, -1);
+	pando_observer_free(o);
+	if (r == NO_SERVER)
+		app_stopped(a, r);
+	return r != OK ? r : app_refused(a, l.result, c->args[0]);
 }
 
 static int elect(struct app *a, const struct call *c)
@@ -164,12 +129,12 @@ static void show_holder(struct out *o, const struct pando_holder *h, bool held)
 	out_fmt(o, "  %s\n", h->node);
 }
 
-static bool has_both_kinds_of_name(const struct pando_holders *who)
+static bool has_mixed_names(const struct pando_holders *who)
 {
-	size_t kazoo = 0;
+	unsigned families = 0;
 	for (size_t i = 0; i < who->count; i++)
-		kazoo += rc_place_of(who->holders[i].node).kazoo;
-	return kazoo > 0 && kazoo < who->count;
+		families |= 1u << rc_place_of(who->holders[i].node).family;
+	return __builtin_popcount(families & ~(1u << RC_NO_FAMILY)) > 1; /* leases have none */
 }
 
 /* Whether a path without contenders of ZooKeeper's kind could be a lock in a keyspace. */
@@ -196,10 +161,10 @@ static int holders(struct app *a, const struct call *c)
 		r = app_refused(a, rc, c->args[0]);
 	for (size_t i = 0; r == OK && i < who->count; i++)
 		show_holder(&a->out, &who->holders[i], i < who->held);
-	if (r == OK && has_both_kinds_of_name(who))
+	if (r == OK && has_mixed_names(who))
 		app_warn(a,
-			"%s: some contenders have kazoo's kind of name and some Curator's, so one that is "
-			"shown as waiting may hold the lock too; see --kazoo in pando-lock(1)",
+			"%s: the contenders have different kinds of name, so one that is "
+			"shown as waiting may hold the lock too; see pando-lock(1)",
 			c->args[0]);
 	bool may_be_keys = r == OK && who->count == 0 && has_keyspaces(a, t, c->args[0]);
 	pando_holders_free(who);

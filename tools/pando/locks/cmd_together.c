@@ -13,6 +13,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/threaded.h"
+#include "tools/pando/locks/job.h"
 #include "tools/pando/locks/release.h"
 #include "tools/pando/locks/run.h"
 
@@ -291,7 +292,9 @@ static int queue_take(struct app *a, const struct call *c)
 /* --- services --------------------------------------------------------------------------------- */
 
 struct registration {
-	bool there;
+	struct app *app;
+	const char *path;
+	bool there, was_there;
 	int result; /* why it cannot be */
 };
 
@@ -300,7 +303,11 @@ static void on_member(struct pando_member *m, enum pando_member_event event, int
 	(void)m;
 	struct registration *r = arg;
 	r->there = event == PANDO_MEMBER_THERE;
-	if (event == PANDO_MEMBER_FAILED)
+	r->was_there |= r->there;
+	bool refused = result == PANDO_NO_AUTH || status_of(result) == REFUSED;
+	if (event == PANDO_MEMBER_FAILED && r->was_there && refused)
+		job_warn(r->app, "%s: cannot register again: %s; retrying", r->path, pando_text(result));
+	else if (event == PANDO_MEMBER_FAILED)
 		r->result = result;
 }
 
@@ -321,7 +328,7 @@ static int service_register(struct app *a, const struct call *c)
 {
 	int64_t port, tls_port = 0;
 	const char *tls = call_value(c, OPT_TLS_PORT);
-	struct registration reg = { 0 };
+	struct registration reg = { .app = a, .path = c->args[0] };
 	if (!text_number(c->args[2], 0, 65535, &port) ||
 		(tls != NULL && !text_number(tls, 1, 65535, &tls_port)))
 		return app_fail(a, USAGE, "expected a port number up to 65535");
@@ -372,12 +379,21 @@ static void show_service(const struct pando_service *s, void *arg)
 	js_end(o);
 }
 
+static void warn_unreadable(int result, const char *path, void *arg)
+{
+	if (result != PANDO_OK)
+		app_warn(arg, "%s is left out: %s", path, pando_text(result));
+}
+
 static int list_one(struct app *a, struct pando *t, const char *base, const char *name)
 {
 	struct pando_services *s = pando_services_new(t, base, name, NULL, NULL);
 	int rc = s == NULL ? PANDO_INVALID : pando_services_wait(s, (int)a->timeout_ms);
-	if (rc == PANDO_OK)
+	if (rc == PANDO_OK) {
 		pando_services_each(s, show_service, &a->out);
+		/* Last, since it prints from the client's thread. */
+		pando_services_on_failure(s, warn_unreadable, a);
+	}
 	pando_services_free(s);
 	return rc == PANDO_OK ? OK : app_refused(a, rc, base);
 }

@@ -145,13 +145,19 @@ static void on_event(struct pando_grant *g, enum pando_grant_event event, void *
 static void on_mixed(const char *name, void *arg)
 {
 	const struct term *t = arg;
-	bool kazoo = rc_place_of(name).kazoo;
+	static const char *const fits[RC_NO_FAMILY] = {
+		[RC_MUTEX] = "`pando lock` without -r, -x and --kazoo",
+		[RC_LATCH] = "`pando elect` without --kazoo",
+		[RC_READ_WRITE] = "`pando lock -r` or `pando lock -x` without --kazoo",
+		[RC_KAZOO] = "--kazoo",
+	};
+	enum rc_family family = rc_place_of(name).family;
+	if (family == RC_NO_FAMILY) /* the server has ignored the page's filter */
+		return;
 	job_warn(t->app,
-		"%s: the contender %.100s has %s kind of name, so it may not wait for this one, and both may "
-		"hold the lock at once; %s",
-		t->path, name, kazoo ? "kazoo's" : "Curator's",
-		kazoo ? "use --kazoo on a path that is shared with kazoo"
-		      : "leave out --kazoo on a path that is shared with Curator");
+		"%s: the contender %.100s is named like those of %s, so it may not wait for this one, "
+		"and both may hold the lock at once; use %s on this path",
+		t->path, name, rc_family_users(family), fits[family]);
 }
 
 /* The job has to be dead a safety margin before the session can expire. It gets SIGTERM its grace period earlier,

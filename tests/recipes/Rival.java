@@ -1,0 +1,53 @@
+/* Rival HOST:PORT: for each line "mutex|selector|latch|writer PATH" of its input, contends with that recipe of
+ * Curator, and prints PATH once it holds. It never lets go. */
+
+import java.util.Scanner;
+import org.apache.curator.framework.CuratorFramework;
+import org.apache.curator.framework.CuratorFrameworkFactory;
+import org.apache.curator.framework.recipes.leader.LeaderLatch;
+import org.apache.curator.framework.recipes.leader.LeaderSelector;
+import org.apache.curator.framework.recipes.leader.LeaderSelectorListenerAdapter;
+import org.apache.curator.framework.recipes.locks.InterProcessMutex;
+import org.apache.curator.framework.recipes.locks.InterProcessReadWriteLock;
+import org.apache.curator.retry.ExponentialBackoffRetry;
+
+public class Rival {
+    private static void contend(CuratorFramework client, String recipe, String path) throws Exception {
+        switch (recipe) {
+        case "mutex": new InterProcessMutex(client, path).acquire(); break;
+        case "writer": new InterProcessReadWriteLock(client, path).writeLock().acquire(); break;
+        case "latch":
+            LeaderLatch latch = new LeaderLatch(client, path);
+            latch.start();
+            latch.await();
+            break;
+        case "selector":
+            new LeaderSelector(client, path, new LeaderSelectorListenerAdapter() {
+                public void takeLeadership(CuratorFramework unused) throws Exception {
+                    System.out.println(path);
+                    Thread.currentThread().join();
+                }
+            }).start();
+            return;
+        default: throw new IllegalArgumentException(recipe);
+        }
+        System.out.println(path);
+    }
+
+    public static void main(String[] args) {
+        CuratorFramework client =
+            CuratorFrameworkFactory.newClient(args[0], 60000, 60000, new ExponentialBackoffRetry(100, 10));
+        client.start();
+        for (Scanner input = new Scanner(System.in); input.hasNext();) {
+            String recipe = input.next(), path = input.next();
+            new Thread(() -> {
+                try {
+                    contend(client, recipe, path);
+                } catch (Exception e) {
+                    e.printStackTrace();
+                }
+            }).start();
+        }
+        System.exit(0);
+    }
+}
