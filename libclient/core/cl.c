@@ -51,11 +51,7 @@ struct cl *cl_new(const struct cl_config *config)
 		cl_free(cl);
 		return NULL;
 	}
-	for (uint32_t i = 0; i < config->servers; i++) {
-		uint32_t at = (uint32_t)rt_rand_below(&cl->rand, i + 1);
-		cl->order[i] = cl->order[at];
-		cl->order[at] = i;
-	}
+	session_shuffle(cl);
 	return cl;
 }
 

@@ -47,6 +47,7 @@ struct cl_config {
 	uint32_t servers;     /* how many there are; the driver knows their names */
 	uint64_t seed;        /* of the order of servers and of pauses */
 	int32_t session_timeout_ms;
+	int32_t connect_timeout_ms; /* 0: the session timeout */
 	int32_t grace_ms;           /* 0 for none */
 	int32_t request_timeout_ms; /* or PANDO_FOREVER */
 	bool read_only;
@@ -93,6 +94,10 @@ void cl_free(struct cl *cl);
 const struct cl_config *cl_config(const struct cl *cl);
 
 void cl_start(struct cl *cl, int64_t now_ms);
+
+/* The driver has numbered its servers anew: there are `count`, and the one that was tried last is
+ * `current`. Without memory nothing changes. It never calls back. */
+void cl_set_servers(struct cl *cl, uint32_t count, uint32_t current, int64_t now_ms);
 
 struct cl_link {
 	uint32_t id;     /* raised for each connection that is wanted */

@@ -443,6 +443,8 @@ void login_lost(struct cl *cl, const char *why);
  * the next server. */
 void session_lost(struct cl *cl, const char *why);
 void session_connect(struct cl *cl);
+/* Draws the order of the servers. */
+void session_shuffle(struct cl *cl);
 /* A ZooKeeper has answered that it does not know this operation, and closes the connection: the next one. */
 void session_sent_away(struct cl *cl, int32_t op);
 /* The answer to the handshake. False as for reply_take. */

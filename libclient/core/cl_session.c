@@ -35,6 +35,34 @@ static void attempt_next(struct cl *cl)
 	cl->pause_until_ms = cl->now_ms + pause;
 }
 
+void session_shuffle(struct cl *cl)
+{
+	for (uint32_t i = 0; i < cl->config.servers; i++) {
+		uint32_t at = (uint32_t)rt_rand_below(&cl->rand, i + 1);
+		cl->order[i] = cl->order[at];
+		cl->order[at] = i;
+	}
+}
+
+static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
+
+/* The time for one attempt. The servers share each deadline, so that silent ones leave time for the
+ * others. It grows with every round in which nobody was that quick. */
+static int64_t attempt_ms(const struct cl *cl)
+{
+	enum { USUAL_MIN_MS = 1000, MIN_MS = 100, MAX_MS = 30000 };
+	uint32_t servers = cl->config.servers;
+	int64_t ms = least(lease_length_ms(cl) / 3, cl->timeout_ms / (int64_t)servers);
+	if (cl->until_ms > cl->now_ms && servers > 1) /* one of them has just failed */
+		ms = least(ms, (cl->until_ms - cl->now_ms) / (servers - 1));
+	ms = ms < USUAL_MIN_MS ? USUAL_MIN_MS : ms;
+	if (cl->config.connect_timeout_ms != 0 && servers > 1)
+		ms = least(ms, cl->config.connect_timeout_ms / (int64_t)servers);
+	int64_t min_ms = cl->told_session != 0 ? USUAL_MIN_MS : MIN_MS;
+	ms = (ms < min_ms ? min_ms : ms) * (1 + cl->failures / servers);
+	return least(lease_limit_handshake_ms(cl, ms), MAX_MS);
+}
+
 void session_connect(struct cl *cl)
 {
 	cl->link.id++;
@@ -43,12 +71,25 @@ void session_connect(struct cl *cl)
 	cl->link.server = cl->order[cl->order_at];
 	cl->order_at = (cl->order_at + 1) % cl->config.servers;
 	cl->phase = CL_OPENING;
-	/* a third of the session, so that there is time for others; longer when nobody was that quick */
-	int64_t patience = lease_length_ms(cl) / 3;
-	patience = patience < 1000 ? 1000 : patience;
-	patience *= 1 + cl->failures / cl->config.servers;
-	patience = lease_limit_handshake_ms(cl, patience);
-	cl->phase_until_ms = cl->now_ms + (patience > 30000 ? 30000 : patience);
+	cl->phase_until_ms = cl->now_ms + attempt_ms(cl);
+}
+
+void cl_set_servers(struct cl *cl, uint32_t count, uint32_t current, int64_t now_ms)
+{
+	ASSERT(current < count);
+	uint32_t *order = cl_resize(cl->order, count * sizeof *order);
+	if (order == NULL)
+		return;
+	cl->now_ms = now_ms;
+	cl->order = order;
+	cl->config.servers = count;
+	cl->link.server = current;
+	session_shuffle(cl);
+	for (uint32_t i = 0; i < count; i++)
+		if (order[i] == current)
+			cl->order_at = (i + 1) % count; /* all others come first */
+	if (cl->phase == CL_OPENING)
+		cl->phase_until_ms = now_ms + attempt_ms(cl);
 }
 
 void cl_opened(struct cl *cl, int64_t now_ms)

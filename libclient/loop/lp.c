@@ -17,6 +17,7 @@
 
 enum {
 	TURN_RECEIVES = 16, /* so many buffers full, then whoever else uses the loop has a turn */
+	FRESH_LOOKUP_MS = 25, /* a name server that answers so soon spares us an outdated address */
 	POLL_SOCKET = 1,    /* what an event is about */
 	POLL_WAKE,
 	POLL_TIMER,
@@ -59,6 +60,7 @@ int lp_init(struct lp *lp, const char *servers, const char **ret_chroot)
 	pthread_mutex_init(&lp->text_lock, NULL);
 	int err = lp_servers_parse(lp, servers, ret_chroot);
 	if (err == 0) {
+		lp_names_init(lp);
 		lp->poll_fd = epoll_create1(EPOLL_CLOEXEC);
 		lp->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 		lp->timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
@@ -90,7 +92,8 @@ void lp_close_fds(struct lp *lp)
 void lp_done(struct lp *lp)
 {
 	lp_close_fds(lp);
-	lp_job_free(lp->lookup);
+	for (uint32_t i = 0; i < lp->servers_count; i++)
+		lp_job_free(lp->servers[i].lookup);
 	lp_job_free(lp->probe);
 	lp_login_cancel(lp);
 	lp_credentials_free(lp->credentials);
@@ -112,69 +115,76 @@ static void link_close(struct lp *lp)
 	tls_stream_free(lp->tls);
 	lp->tls = NULL;
 	close_fd(&lp->sock); /* which takes it out of poll_fd */
-	lp_job_free(lp->lookup);
-	lp->lookup = NULL;
+	lp->resolving = false;
 	lp_login_cancel(lp);
 	lp->connecting = lp->open = lp->readable = lp->blocked = lp->wants_room = false;
+}
+
+static uint32_t count_failures(const struct lp_server *s, enum lp_failure failure)
+{
+	uint32_t count = 0;
+	for (uint32_t i = 0; i < s->addresses; i++)
+		count += s->address[i].failure == failure;
+	return count;
 }
 
 static void say_failed(struct lp *lp, const char *why)
 {
 	struct lp_server *s = &lp->servers[lp->server];
-	bool rejected = tls_rejected(lp->tls);
+	enum lp_failure failure = tls_rejected(lp->tls) ? LP_TLS_REJECTED
+				  : lp->open            ? LP_BROKEN
+							: LP_UNREACHABLE;
+	s->address[lp->address].failure = failure;
+	lp->failed = true;
+	uint32_t refusals = count_failures(s, LP_TLS_REJECTED);
+	bool rejected = refusals > 0 && refusals + count_failures(s, LP_UNREACHABLE) == s->addresses;
 	uint32_t rejections = lp->rejections - s->rejected + rejected;
 	s->rejected = rejected;
-	/* A refused certificate says more than another server's being down. */
-	if (rejected || rejections == 0)
+	/* A refused certificate says more than another server's being down. So does any answer from
+	 * another address of the name: localhost is also ::1, where few servers listen. */
+	bool minor = rejections > 0 || refusals > 0 ||
+		     (failure == LP_UNREACHABLE && count_failures(s, LP_BROKEN) > 0);
+	bool several = s->addresses > 1 && !lp->resolving;
+	if (failure == LP_TLS_REJECTED || !minor)
 		lp_say(lp, lp->trouble, s->host, ":", s->port, ": ", tls_failure(lp->tls, why),
-			NULL);
+			several ? " (at " : NULL, lp->peer, ")", NULL);
 	__atomic_store_n(&lp->rejections, rejections, __ATOMIC_RELEASE);
 }
 
-static void forget_rejections(struct lp *lp)
+static void forget_failures(struct lp *lp)
 {
-	if (lp->rejections == 0)
+	if (!lp->failed)
 		return;
-	for (uint32_t i = 0; i < lp->servers_count; i++)
+	lp->failed = false;
+	for (uint32_t i = 0; i < lp->servers_count; i++) {
 		lp->servers[i].rejected = false;
+		for (uint32_t k = 0; k < lp->servers[i].addresses; k++)
+			lp->servers[i].address[k].failure = LP_NO_FAILURE;
+	}
 	__atomic_store_n(&lp->rejections, 0, __ATOMIC_RELEASE);
 }
 
-/* Tries the addresses one after the other. False when there is none left. */
-static bool address_next(struct lp *lp)
+/* False with errno. */
+static bool dial(struct lp *lp, const struct lp_address *a)
 {
-	while (lp->address_at < lp->addresses) {
-		const struct lp_address *a = &lp->address[lp->address_at++];
-		close_fd(&lp->sock);
-		lp->sock = socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-		if (lp->sock < 0 ||
-			watch_fd(lp, EPOLL_CTL_ADD, lp->sock, EPOLLOUT, POLL_SOCKET) != 0) {
-			say_failed(lp, strerror(errno));
-			continue;
-		}
-		int on = 1;
-		(void)setsockopt(lp->sock, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-		if (connect(lp->sock, (const struct sockaddr *)&a->to, a->len) == 0 ||
-			errno == EINPROGRESS) {
-			lp->connecting = true;
-			return true;
-		}
-		say_failed(lp, strerror(errno));
-	}
-	return false;
+	const struct sockaddr *to = (const struct sockaddr *)&a->to;
+	int on = 1;
+	(void)getnameinfo(to, a->len, lp->peer, sizeof lp->peer, NULL, 0, NI_NUMERICHOST);
+	lp->sock = socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (lp->sock < 0 || watch_fd(lp, EPOLL_CTL_ADD, lp->sock, EPOLLOUT, POLL_SOCKET) != 0)
+		return false;
+	(void)setsockopt(lp->sock, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+	lp->connecting = connect(lp->sock, to, a->len) == 0 || errno == EINPROGRESS;
+	return lp->connecting;
 }
 
 static void say_connected(struct lp *lp)
 {
 	const struct lp_server *s = &lp->servers[lp->server];
-	const struct lp_address *a = &lp->address[lp->address_at - 1];
-	char host[64] = "?";
-	(void)getnameinfo((const struct sockaddr *)&a->to, a->len, host, sizeof host, NULL, 0,
-		NI_NUMERICHOST);
-	if (strcmp(host, s->host) == 0)
-		lp_say(lp, lp->server_text, host, ":", s->port, NULL);
+	if (strcmp(lp->peer, s->host) == 0)
+		lp_say(lp, lp->server_text, s->host, ":", s->port, NULL);
 	else
-		lp_say(lp, lp->server_text, s->host, ":", s->port, " (", host, ")", NULL);
+		lp_say(lp, lp->server_text, s->host, ":", s->port, " (", lp->peer, ")", NULL);
 }
 
 /* Makes the connection that the machine wants now, and drops what it does not want any more. */
@@ -183,40 +193,35 @@ static void link_follow(struct lp *lp, struct cl *cl)
 	struct cl_link link = cl_link(cl);
 	if (link.id == lp->link_id)
 		return;
-	if (link.why != NULL && (lp->sock >= 0 || lp->lookup != NULL))
+	if (link.why != NULL && lp->resolving)
+		say_failed(lp, "the lookup of the host name timed out");
+	else if (link.why != NULL && lp->sock >= 0)
 		say_failed(
 			lp, tls_in_handshake(lp->tls) ? "the TLS handshake timed out" : link.why);
 	link_close(lp);
 	lp->link_id = link.id;
 	if (!link.wanted)
 		return;
-	lp->server = link.server;
-	lp->addresses = lp->address_at = 0;
-	const struct lp_server *s = &lp->servers[link.server];
-	if (lp_look_up(s->host, s->port, true, lp->address, &lp->addresses) != 0) {
-		lp->lookup = lp_job_new(lp, s, false);
-		if (lp->lookup == NULL) {
-			say_failed(lp, "cannot create a thread to resolve the host name");
-			cl_lost(cl, lp_now_ms());
-		}
-	} else if (!address_next(lp)) {
-		cl_lost(cl, lp_now_ms());
-	}
+	lp->server = lp_names_locate(lp, link.server, &lp->address);
+	lp->resolving = true;
+	lp->resolve_until_ms = lp_names_refresh(lp, lp->server) ? lp_now_ms() + FRESH_LOOKUP_MS : 0;
+	if (lp->servers[lp->server].addresses == 0)
+		lp->resolve_until_ms = INT64_MAX;
 }
 
 static void lookup_follow(struct lp *lp, struct cl *cl)
 {
-	struct lp_job *job = lp->lookup;
-	if (job == NULL || !lp_job_done(job))
+	const struct lp_server *s = &lp->servers[lp->server];
+	lp_names_follow(lp, cl);
+	if (!lp->resolving || (s->lookup != NULL && lp_now_ms() < lp->resolve_until_ms))
 		return;
-	lp->lookup = NULL;
-	lp->addresses = job->err == 0 ? job->addresses : 0;
-	memcpy(lp->address, job->address, lp->addresses * sizeof *lp->address);
-	if (job->err != 0)
-		say_failed(lp, gai_strerror(job->err));
-	lp_job_free(job);
-	if (!address_next(lp))
-		cl_lost(cl, lp_now_ms());
+	lp->resolving = false;
+	if (s->addresses > 0 && dial(lp, &s->address[lp->address]))
+		return;
+	say_failed(lp, s->addresses > 0     ? strerror(errno)
+		       : s->lookup_err != 0 ? gai_strerror(s->lookup_err)
+					    : "cannot create a thread to resolve the host name");
+	cl_lost(cl, lp_now_ms());
 }
 
 static void connect_follow(struct lp *lp, struct cl *cl)
@@ -231,8 +236,7 @@ static void connect_follow(struct lp *lp, struct cl *cl)
 	lp->connecting = false;
 	if (err != 0) {
 		say_failed(lp, strerror(err));
-		if (!address_next(lp))
-			cl_lost(cl, lp_now_ms());
+		cl_lost(cl, lp_now_ms());
 		return;
 	}
 	struct tls_error error;
@@ -252,7 +256,10 @@ static void probe_follow(struct lp *lp, struct cl *cl)
 {
 	struct cl_link link = cl_link(cl);
 	if (lp->probe == NULL && link.probe) {
-		lp->probe = lp_job_new(lp, &lp->servers[link.probe_server], true);
+		uint32_t address, server = lp_names_locate(lp, link.probe_server, &address);
+		const struct lp_server *s = &lp->servers[server];
+		(void)lp_names_refresh(lp, server);
+		lp->probe = s->addresses > 0 ? lp_job_new(lp, s, &s->address[address]) : NULL;
 		if (lp->probe == NULL)
 			cl_probed(cl, false, lp_now_ms());
 	} else if (lp->probe != NULL && lp_job_done(lp->probe)) {
@@ -278,7 +285,7 @@ static void receive(struct lp *lp, struct cl *cl)
 		ssize_t n = tls_recv(lp->tls, lp->sock, to, room);
 		if (n > 0) {
 			lp->readable = (size_t)n == room || tls_stream_buffered(lp->tls);
-			forget_rejections(lp);
+			forget_failures(lp);
 			cl_received(cl, (size_t)n, lp_now_ms());
 		} else if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
 			lp->readable = errno == EINTR;
@@ -342,6 +349,8 @@ int lp_pause_ms(const struct lp *lp, const struct cl *cl)
 	if (lp->readable || cl_link(cl).id != lp->link_id)
 		return 0;
 	int64_t due = cl_due_ms(cl);
+	if (lp->resolving && lp->resolve_until_ms < due)
+		due = lp->resolve_until_ms;
 	if (due == INT64_MAX)
 		return -1;
 	int64_t left = due - lp_now_ms();

@@ -19,15 +19,25 @@
 
 enum { LP_ADDRESSES_MAX = 16, LP_TEXT_BYTES = 600 };
 
-struct lp_server {
-	const char *host;
-	const char *port;
-	bool rejected; /* the latest attempt ended in tls_rejected */
-};
+/* How the latest attempt at an address ended. */
+enum lp_failure { LP_NO_FAILURE, LP_UNREACHABLE, LP_BROKEN, LP_TLS_REJECTED };
 
 struct lp_address {
 	struct sockaddr_storage to;
 	socklen_t len;
+	enum lp_failure failure;
+};
+
+/* An item of the connection string. */
+struct lp_server {
+	const char *host;
+	const char *port;
+	bool numeric;
+	bool rejected; /* by TLS, at all of its addresses that can be reached */
+	struct lp_address address[LP_ADDRESSES_MAX]; /* from the last lookup that succeeded */
+	uint32_t addresses;
+	struct lp_job *lookup;
+	int lookup_err; /* of the last one */
 };
 
 struct lp {
@@ -46,13 +56,15 @@ struct lp {
 	bool readable;   /* there may be bytes to receive */
 	bool wants_room; /* poll_fd is watching the socket for EPOLLOUT */
 	bool blocked;    /* the socket takes no more: waiting for room */
-	uint32_t server; /* that it is about */
-	struct lp_job *lookup, *probe;
+	bool failed;     /* some address has a failure */
+	uint32_t server, address; /* that it is about */
+	bool resolving;           /* it waits for that server's lookup, */
+	int64_t resolve_until_ms; /* and then makes do with the old address */
+	char peer[64];            /* the address that was dialled, as text */
+	struct lp_job *probe;
 	struct lp_credentials *credentials; /* owned; NULL without SASL */
 	struct lp_exchange *exchange;       /* of this connection's login */
 	bool login_starved;                 /* of memory or a thread */
-	struct lp_address address[LP_ADDRESSES_MAX];
-	uint32_t addresses, address_at;
 
 	pthread_mutex_t text_lock;
 	char server_text[LP_TEXT_BYTES];
@@ -87,6 +99,17 @@ void lp_say(struct lp *lp, char *text, ...) __attribute__((sentinel));
 /* The part of lp_init that reads the text (lp_servers.c); lp_done also frees what a failed one has left. */
 int lp_servers_parse(struct lp *lp, const char *text, const char **ret_chroot);
 
+/* --- addresses (lp_names.c) */
+
+/* Reads those that need no name server. */
+void lp_names_init(struct lp *lp);
+/* What the machine's server of that number is: an index of lp->servers, and one of its addresses. */
+uint32_t lp_names_locate(const struct lp *lp, uint32_t number, uint32_t *ret_address);
+/* Looks up that server's name again, and all that never were. True if this has started the former. */
+bool lp_names_refresh(struct lp *lp, uint32_t server);
+/* Takes the results of finished lookups, and keeps lp->address and the machine in step. */
+void lp_names_follow(struct lp *lp, struct cl *cl);
+
 /* --- SASL (lp_login.c) */
 
 /* A cl_config's login_fn; arg is the lp. */
@@ -104,7 +127,7 @@ struct lp_job {
 	int refs; /* the client's and the thread's: whoever is last frees it */
 	bool done;
 	int wake_fd; /* a copy, since the client may be gone */
-	bool probe;  /* ask whether the server can write, beside looking up its name */
+	bool probe;  /* ask whether the server can write, instead of looking up its name */
 	bool can_write;
 	struct tls_config *tls_config; /* a reference, for the probe */
 	int err; /* of getaddrinfo */
@@ -114,8 +137,9 @@ struct lp_job {
 	char host[];
 };
 
-/* NULL without memory or a thread. */
-struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server, bool probe);
+/* A lookup, or a probe of that address. NULL without memory or a thread. */
+struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
+	const struct lp_address *probe);
 bool lp_job_done(const struct lp_job *job);
 /* Also while it runs. NULL is fine. */
 void lp_job_free(struct lp_job *job);

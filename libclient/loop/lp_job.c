@@ -77,10 +77,10 @@ static bool answers_rw(const struct lp_job *job, const struct lp_address *a)
 static void *job_main(void *arg)
 {
 	struct lp_job *job = arg;
-	job->err = lp_look_up(job->host, job->port, false, job->address, &job->addresses);
-	for (uint32_t i = 0; job->probe && job->err == 0 && i < job->addresses && !job->can_write;
-		i++)
-		job->can_write = answers_rw(job, &job->address[i]);
+	if (job->probe)
+		job->can_write = answers_rw(job, &job->address[0]);
+	else
+		job->err = lp_look_up(job->host, job->port, false, job->address, &job->addresses);
 	__atomic_store_n(&job->done, true, __ATOMIC_RELEASE);
 	(void)eventfd_write(job->wake_fd, 1);
 	lp_job_free(job);
@@ -100,7 +100,8 @@ bool lp_thread_start(void *(*fn)(void *), void *arg)
 	return err == 0;
 }
 
-struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server, bool probe)
+struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
+	const struct lp_address *probe)
 {
 	size_t host = strlen(server->host) + 1;
 	size_t port = strlen(server->port) + 1;
@@ -111,7 +112,9 @@ struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server, b
 	job->port = job->host + host;
 	memcpy(job->port, server->port, port);
 	job->refs = 2;
-	job->probe = probe;
+	job->probe = probe != NULL;
+	if (job->probe)
+		job->address[0] = *probe;
 	job->tls_config = probe ? tls_config_ref(lp->tls_config) : NULL;
 	job->wake_fd = dup(lp->wake_fd);
 	if (job->wake_fd < 0 || !lp_thread_start(job_main, job)) {

@@ -4,10 +4,17 @@
 
 #include "libclient/loop/lp.h"
 
+#define BLANKS " \t\r\n"
+
 /* One server, in place: [ADDRESS]:PORT, HOST:PORT, or either without a port. */
 static int server_parse(char *text, struct lp_server *ret)
 {
 	char *colon;
+	text += strspn(text, BLANKS);
+	char *blank = text + strcspn(text, BLANKS);
+	if (blank[strspn(blank, BLANKS)] != '\0')
+		return PANDO_INVALID;
+	*blank = '\0';
 	*ret = (struct lp_server){ .host = text, .port = "2181" };
 	if (text[0] == '[') {
 		char *end = strchr(text, ']');

@@ -123,6 +123,14 @@ int pando_set_session_timeout(struct pando *c, int timeout_ms)
 	return err;
 }
 
+int pando_set_connect_timeout(struct pando *c, int timeout_ms)
+{
+	int err = setting(c, timeout_ms > 0);
+	if (err == 0)
+		c->config.connect_timeout_ms = timeout_ms;
+	return err;
+}
+
 int pando_set_session_grace(struct pando *c, int grace_ms)
 {
 	int err = setting(c, grace_ms == 0 || grace_ms >= CL_GRACE_MS_MIN);

@@ -46,6 +46,13 @@ test('client-lease', debian_python, args: [files('test_lease.py'), client_holder
 test('client-lease-zookeeper', debian_python, args: [files('test_lease.py'), client_holder_exe, '--zookeeper'],
   suite: ['fast', 'client', 'interop', 'jars'], timeout: 600)
 
+# Names with several addresses, and name servers that fail.
+fake_names = shared_module('fake_names', 'fake_names.c', name_prefix: '', override_options: ['b_sanitize=none'],
+  dependencies: cc.find_library('dl', required: false), build_by_default: false)
+test('client-names', debian_python, args: [files('test_names.py'), client_holder_exe, fake_names],
+  env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
+  depends: [pandod_exe, pando_exe], suite: ['fast', 'client'], timeout: 600)
+
 test('client-exports', python, suite: ['fast', 'client'],
   args: [files('test_exports.py', '../../libclient/libpando.map'), client_lib,
     files('../../libclient/include/pando/pando.h', '../../libclient/include/pando/history.h')])

@@ -140,8 +140,8 @@ typedef void pando_done_fn(struct pando *c, const struct pando_reply *reply, voi
 int pando_connect(const char *servers, int session_timeout_ms, struct pando **ret_client);
 
 /* A client that does nothing yet. servers is HOST:PORT[,HOST:PORT...][/CHROOT]: without a port it
- * is 2181, an IPv6 address with a port stands in brackets. They are tried in random order, and
- * names are looked up at every attempt. With a chroot all paths, of requests and in answers, are
+ * is 2181, an IPv6 address with a port stands in brackets. Each address of a name is a server,
+ * and they are tried in random order. With a chroot all paths, of requests and in answers, are
  * below that node. PANDO_INVALID (the text is not of that form),
  * PANDO_NO_MEMORY, PANDO_SYSTEM */
 int pando_new(const char *servers, struct pando **ret_client);
@@ -151,6 +151,10 @@ int pando_new(const char *servers, struct pando **ret_client);
 /* How long the session survives without a connection; the server may change it within its own
  * limits (pando_session_timeout). 10000 at first; from 1. */
 int pando_set_session_timeout(struct pando *c, int timeout_ms);
+
+/* The time in which every address should get its turn, if the program will not wait as long as the
+ * session timeout for a connection. The client keeps trying after it. From 1. */
+int pando_set_connect_timeout(struct pando *c, int timeout_ms);
 
 /* Fast takeover: once the connection is closed from this side, as it is when the process dies, the session
  * expires after grace_ms (at least 100; default 0: never) unless the client is back by then. In return
@@ -308,7 +312,7 @@ int pando_session_timeout(struct pando *c);
 int pando_session_grace(struct pando *c);
 
 /* Milliseconds for which the session is sure to live, though no server were heard of from now on:
- * counted from when the last request that was answered had been sent, on a clock that goes on while
+ * counted from the last proof of it (see libpando(3)), less a margin, on a clock that goes on while
  * the machine sleeps. 0: it may be over, and whoever holds a lock by it should stop working. */
 int64_t pando_session_left(struct pando *c);
 

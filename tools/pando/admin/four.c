@@ -43,33 +43,106 @@ static void fail(struct four *f, const char *what)
 	f->fd = -1;
 }
 
-/* Calls the next address: localhost is ::1 as well on most machines, where few servers listen. why: what became of the
- * one before. */
-static void call_next(struct four *f, const char *why)
+static int by_address(const void *a, const void *b)
 {
-	while (f->next != NULL) {
-		const struct addrinfo *to = f->next;
-		f->next = to->ai_next;
-		if (f->fd >= 0)
-			close(f->fd);
-		f->fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-		if (f->fd >= 0 &&
-			(connect(f->fd, to->ai_addr, to->ai_addrlen) == 0 || errno == EINPROGRESS))
-			return;
-		why = strerror(errno);
+	const struct four *x = a, *y = b;
+	return memcmp(&x->to.address, &y->to.address, x->to.len);
+}
+
+/* Appends a row for each address of one->server, or one that says why it has none. Returns the new count. */
+static int add_addresses(struct four *one, struct four **rows, int n)
+{
+	struct addrinfo hints = { .ai_socktype = SOCK_STREAM }, *all = NULL;
+	const char *port;
+	int first = n;
+	split_server(one->server, one->to.host, sizeof one->to.host, &port);
+	one->to.lookup_err = getaddrinfo(one->to.host, port, &hints, &all);
+	const struct addrinfo *at = all;
+	do {
+		if (at != NULL) {
+			memcpy(&one->to.address, at->ai_addr, at->ai_addrlen);
+			one->to.len = at->ai_addrlen;
+			at = at->ai_next;
+		}
+		*rows = rt_realloc(*rows, ((size_t)n + 1) * sizeof *one);
+		if (bsearch(one, *rows + first, (size_t)(n - first), sizeof *one, by_address) == NULL)
+			(*rows)[n++] = *one;
+		qsort(*rows + first, (size_t)(n - first), sizeof *one, by_address);
+	} while (at != NULL);
+	if (all != NULL)
+		freeaddrinfo(all);
+	return n;
+}
+
+static int rows_of_list(const char *list, struct four **ret_rows)
+{
+	int n = 0, item = 0;
+	*ret_rows = NULL;
+	do {
+		struct four one = { .to.item = item++ };
+		list = text_next_server(list, one.server, sizeof one.server);
+		n = add_addresses(&one, ret_rows, n);
+	} while (list != NULL);
+	return n;
+}
+
+static int rows_like(const struct four *before, struct four **ret_rows)
+{
+	int n = 1;
+	while (!before[n - 1].last)
+		n++;
+	struct four *rows = *ret_rows = rt_calloc((size_t)n, sizeof *rows);
+	for (int i = 0; i < n; i++) {
+		rows[i] = (struct four){ .to = before[i].to, .silent = before[i].silent };
+		memcpy(rows[i].server, before[i].server, sizeof rows[i].server);
 	}
-	fail(f, why);
+	return n;
+}
+
+static bool is_ipv6(const struct four *f) { return f->to.address.ss_family == AF_INET6; }
+
+static void name_by_address(struct four *f)
+{
+	char host[100], port[8];
+	if (getnameinfo((const struct sockaddr *)&f->to.address, f->to.len, host, sizeof host, port,
+		    sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) == 0)
+		snprintf(f->server, sizeof f->server, is_ipv6(f) ? "[%s]:%s" : "%s:%s", host, port);
+}
+
+/* A name's IPv4 and IPv6 addresses are the same servers, which may listen on only one of the two. So only the family in
+ * which more were reached stays. Returns the new count. */
+static int keep_one_family(struct four *rows, int n)
+{
+	int kept = 0;
+	for (int at = 0, end = 0; at < n;) {
+		int count[2] = { 0 }, reached[2] = { 0 };
+		for (; end < n && rows[end].to.item == rows[at].to.item; end++) {
+			count[is_ipv6(&rows[end])]++;
+			reached[is_ipv6(&rows[end])] += rows[end].reached;
+		}
+		bool ipv6 = count[0] == 0 || reached[1] > reached[0];
+		for (; at < end; at++) {
+			if (count[ipv6] > 1)
+				name_by_address(&rows[at]);
+			if (is_ipv6(&rows[at]) == ipv6)
+				memmove(&rows[kept++], &rows[at], sizeof *rows);
+			else
+				rt_buf_done(&rows[at].answer);
+		}
+	}
+	return kept;
 }
 
 static void begin(struct four *f)
 {
-	struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
-	char host[300];
-	const char *port;
-	split_server(f->server, host, sizeof host, &port);
-	int e = getaddrinfo(host, port, &hints, &f->all);
-	f->next = f->all;
-	call_next(f, e != 0 ? gai_strerror(e) : "");
+	const struct sockaddr *to = (const struct sockaddr *)&f->to.address;
+	if (f->to.lookup_err != 0) {
+		fail(f, gai_strerror(f->to.lookup_err));
+		return;
+	}
+	f->fd = socket(f->to.address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	if (f->fd < 0 || (connect(f->fd, to, f->to.len) != 0 && errno != EINPROGRESS))
+		fail(f, strerror(errno));
 }
 
 /* Once connect has finished. False if the word could not be sent on this connection. */
@@ -78,14 +151,12 @@ static bool send_word(struct four *f, struct tls_config *tls, const char *word)
 	int e = 0;
 	socklen_t len = sizeof e;
 	if (getsockopt(f->fd, SOL_SOCKET, SO_ERROR, &e, &len) != 0 || e != 0) {
-		call_next(f, strerror(e != 0 ? e : errno));
+		fail(f, strerror(e != 0 ? e : errno));
 		return false;
 	}
-	char host[300];
-	const char *port;
 	struct tls_error error;
-	split_server(f->server, host, sizeof host, &port);
-	if (!tls_stream_open(tls, f->fd, host, &f->tls, &error))
+	f->reached = true;
+	if (!tls_stream_open(tls, f->fd, f->to.host, &f->tls, &error))
 		fail(f, error.text);
 	else if (tls_send(f->tls, f->fd, word, 4) != 4)
 		fail(f, tls_failure(f->tls, strerror(errno)));
@@ -140,24 +211,17 @@ static short events_of(const struct four *f, bool sent)
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
 	int *ret_n)
 {
-	size_t all = strcspn(a->servers, "/");
-	int n = 1, open = 0;
-	for (size_t i = 0; i < all; i++)
-		n += a->servers[i] == ',';
-	struct four *fs = *ret_servers = rt_calloc((size_t)n, sizeof *fs);
+	int n = before != NULL ? rows_like(before, ret_servers) : rows_of_list(a->servers, ret_servers);
+	int open = 0;
+	struct four *fs = *ret_servers;
 	bool *sent = rt_calloc((size_t)n, sizeof *sent);
 	struct pollfd *fds = rt_calloc((size_t)n, sizeof *fds);
-	*ret_n = n;
 	struct tls_config *tls = NULL;
 	int r = tls_options_load(a, &tls);
 	app_catch();
-	for (int i = 0, at = 0; i < n; i++) {
-		int len = (int)strcspn(a->servers + at, ",/");
-		snprintf(fs[i].server, sizeof fs[i].server, "%.*s", len, a->servers + at);
-		at += len + 1;
+	for (int i = 0; i < n; i++) {
 		fs[i].fd = -1;
 		rt_buf_init(&fs[i].answer, ANSWER_MAX);
-		fs[i].silent = before != NULL && before[i].silent;
 		if (!fs[i].silent && r == OK)
 			begin(&fs[i]);
 	}
@@ -186,9 +250,9 @@ int four_ask(struct app *a, const char *word, const struct four *before, struct 
 			fail(&fs[i], "no response");
 		if (*fs[i].trouble != 0)
 			rt_buf_clear(&fs[i].answer);
-		if (fs[i].all != NULL)
-			freeaddrinfo(fs[i].all);
 	}
+	*ret_n = before != NULL ? n : keep_one_family(fs, n);
+	fs[*ret_n - 1].last = true;
 	rt_free(sent);
 	rt_free(fds);
 	return app_interrupted() ? app_stopped(a, INTERRUPTED) : r;
@@ -206,6 +270,7 @@ int four_ask_figures(struct app *a, const char *word, const struct four *before,
 	struct four *fs = *ret_servers, *skip = rt_calloc((size_t)n, sizeof *skip), *more = NULL;
 	bool any = false;
 	for (int i = 0; i < n; i++) {
+		skip[i] = fs[i];
 		skip[i].silent = !four_not_serving(&fs[i]);
 		any |= !skip[i].silent;
 	}

@@ -2,10 +2,12 @@
 #ifndef PANDO_FOUR_H
 #define PANDO_FOUR_H
 
+#include <sys/socket.h>
+
 #include "tools/pando/cli/app.h"
 
 struct four {
-	char server[300]; /* HOST:PORT */
+	char server[300]; /* HOST:PORT as given, or ADDRESS:PORT if the host has several */
 	struct rt_buf
 		answer; /* ends with a zero, which its length does not count; empty: see trouble */
 	char trouble[200];
@@ -13,11 +15,19 @@ struct four {
 	bool not_allowed; /* by its whitelist */
 	int fd;
 	struct tls_stream *tls; /* of fd, or NULL */
-	struct addrinfo *all,
-		*next; /* its addresses, while it is asked: those from next on are not tried yet */
+	bool reached;           /* it accepted the connection */
+	struct four_target {
+		int item;       /* of a->servers */
+		char host[300]; /* what its certificate must name */
+		int lookup_err;
+		struct sockaddr_storage address;
+		socklen_t len;
+	} to;
+	bool last; /* of its array */
 };
 
-/* Asks each of a->servers. before: the answers to another word, or NULL; who was silent then is not waited for again.
+/* Asks each address of a->servers. before: the answers to another word, or NULL; then the same servers are asked, in
+ * the same order, and who was silent is not waited for again.
  * OK, or a status after a message; *ret_servers is for four_done either way. */
 int four_ask(struct app *a, const char *word, const struct four *before, struct four **ret_servers,
 	int *ret_n);

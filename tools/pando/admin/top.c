@@ -255,6 +255,14 @@ static bool pause_for(int64_t ms, bool keys)
 	return !app_interrupted();
 }
 
+static bool same_servers(const struct look *a, const struct look *b)
+{
+	bool same = a->n == b->n;
+	for (int i = 0; same && i < a->n; i++)
+		same = strcmp(a->mntr[i].server, b->mntr[i].server) == 0;
+	return same;
+}
+
 static int looks(struct app *a, int64_t delay_ms, int64_t count, bool live)
 {
 	struct look old, now;
@@ -264,12 +272,14 @@ static int looks(struct app *a, int64_t delay_ms, int64_t count, bool live)
 		r = look(a, &now);
 		if (r != OK)
 			break;
+		/* When a name's addresses have changed, the rates begin again. */
+		const struct look *base = same_servers(&old, &now) ? &old : &now;
 		if (live)
 			out_control(&a->out, "\033[H\033[2J");
 		if (a->out.json)
-			show_json(a, &old, &now);
+			show_json(a, base, &now);
 		else
-			show(a, &old, &now, live ? out_rows(&a->out) - now.n - 5 : 10);
+			show(a, base, &now, live ? out_rows(&a->out) - now.n - 5 : 10);
 		if (live)
 			out_in(&a->out, DIM, "\nq quits; any other key refreshes");
 		if (out_flush(&a->out) != 0)

@@ -107,11 +107,9 @@ static double number(const struct call *c, int id, double otherwise, double low,
 	return v;
 }
 
-static void add_server(struct conf *c, const char *text, size_t len)
+static void add_server(struct conf *c, char *host)
 {
 	struct addrinfo hints = { .ai_family = AF_INET, .ai_socktype = SOCK_STREAM }, *found;
-	char host[256];
-	snprintf(host, sizeof host, "%.*s", (int)len, text);
 	char *colon = strrchr(host, ':');
 	const char *port = colon != NULL ? colon + 1 : "2181";
 	if (colon != NULL)
@@ -130,11 +128,9 @@ static void add_server(struct conf *c, const char *text, size_t len)
 /* HOST:PORT[,...]; a chroot behind it says nothing here. */
 static void add_servers(struct conf *c, const char *list)
 {
-	size_t all = strcspn(list, "/");
-	for (size_t at = 0; at < all;) {
-		size_t len = strcspn(list + at, ",/");
-		add_server(c, list + at, len);
-		at += len + 1;
+	for (char server[256]; list != NULL && *list != 0;) {
+		list = text_next_server(list, server, sizeof server);
+		add_server(c, server);
 	}
 }
 

@@ -230,3 +230,14 @@ bool text_session_id(const char *text, int64_t *ret)
 	*ret = (int64_t)strtoull(text, &end, 16);
 	return errno == 0 && *end == 0 && *ret != 0;
 }
+
+const char *text_next_server(const char *list, char *ret_server, size_t size)
+{
+	static const char blanks[] = " \t\r\n";
+	list += strspn(list, blanks);
+	size_t end = strcspn(list, ",/"), len = end;
+	while (len > 0 && strchr(blanks, list[len - 1]) != NULL)
+		len--;
+	snprintf(ret_server, size, "%.*s", (int)len, list);
+	return list[end] == ',' ? list + end + 1 : NULL;
+}

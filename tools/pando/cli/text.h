@@ -52,4 +52,8 @@ void path_up(char *path);
 /* How many edits (insert, delete, change, swap neighbours) lie between two short words; for "did you mean". */
 unsigned text_distance(const char *a, const char *b);
 
+/* Copies the first server of HOST:PORT[,...][/CHROOT], without the blanks around it and cut to size. Returns the rest
+ * of the list, or NULL after the last. */
+const char *text_next_server(const char *list, char *ret_server, size_t size);
+
 #endif

@@ -1,0 +1,33 @@
+/* An LD_PRELOAD module that stands in for the name server. The file $FAKE_NAMES lists the addresses of every name that
+ * ends in .test. If it holds "hang" instead, lookups never end, and if it is empty they fail. */
+#include <dlfcn.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+__attribute__((visibility("default"))) int fake_lookup(const char *host, const char *port,
+	const struct addrinfo *hints, struct addrinfo **ret) __asm__("getaddrinfo");
+
+int fake_lookup(const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **ret)
+{
+	__typeof__(getaddrinfo) *real;
+	*(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
+	struct addrinfo numeric = { .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST };
+	const char *path = getenv("FAKE_NAMES");
+	if (path == NULL || strstr(host, ".test") == NULL || hints->ai_flags & AI_NUMERICHOST)
+		return real(host, port, &numeric, ret);
+	FILE *file = fopen(path, "re");
+	if (file == NULL)
+		return EAI_FAIL;
+	struct addrinfo **end = ret;
+	for (char word[64]; fscanf(file, "%63s", word) == 1;) {
+		while (strcmp(word, "hang") == 0)
+			pause();
+		if (real(word, port, &numeric, end) == 0)
+			end = &(*end)->ai_next;
+	}
+	fclose(file);
+	return end != ret ? 0 : EAI_AGAIN;
+}

@@ -1,0 +1,144 @@
+#!/usr/bin/env python3
+"""test_names.py HOLDER MODULE: one bad address, or a bad name server, is no outage. MODULE is fake_names.c."""
+
+import contextlib
+import json
+import os
+import socket
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
+
+import pandotest  # noqa: E402
+import pki  # noqa: E402
+from command import DEGRADED, TOOL, expect, pando  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+from pandotest import Runner, free_port, wait_until  # noqa: E402
+from programs import Program, Service  # noqa: E402
+from proxy import Proxy  # noqa: E402
+
+
+class Names:
+    def __init__(self, module: str, directory: str):
+        self.directory, self.file = directory, os.path.join(directory, "names")
+        self.env = {"LD_PRELOAD": os.path.abspath(module), "FAKE_NAMES": self.file,
+                    "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+        self.prefix = ["env"] + ["%s=%s" % pair for pair in self.env.items()]
+
+    def answer(self, *words: str) -> None:
+        with open(self.file + ".new", "w", encoding="ascii") as out:
+            out.write(" ".join(words))
+        os.rename(self.file + ".new", self.file)
+
+
+class OnePort(Ensemble):
+    """Members that differ only in their address, as those of a headless service do."""
+
+    port = free_port()
+
+    def place(self, number: int) -> tuple:
+        return "127.0.0.%d" % number, (self.port, free_port(), free_port())
+
+
+def hanging_member(t: Runner, names: Names) -> None:
+    with OnePort(t.server_class) as members:
+        names.answer(*(member.host for member in members))
+        servers = "zk.test:%d" % members.port
+        job = ["sh", "-c", 'echo leading; read line; echo "$line"']
+        read_end, write_end = os.pipe()
+        with Service([*names.prefix, TOOL, "-s", servers, "--session", "15s", "elect", "/e", "--", *job],
+                     stdin=read_end) as scheduler, open(write_end, "w", encoding="ascii") as job_input:
+            scheduler.wait_until(lambda: "leading" in scheduler.output.lines, "the election")
+            hung = next(member for member in members if "to=15000" in member.word("cons"))
+            hung.pause()
+            members.wait_leader(members.others(hung))
+            expect(t, pando("-s", servers, "--timeout", "9s", "ls", "/", **names.env), 0, "zookeeper")
+            expect(t, pando("-s", servers, "status", **names.env), DEGRADED, "no response",
+                   *(member.hosts for member in members))
+            scheduler.wait_until(lambda: "reconnected" in scheduler.output.text(), "the move")
+            print("still leading", file=job_input, flush=True)
+            t.eq(scheduler.process.wait(), 0, "the job ran to its end: " + scheduler.output.text())
+
+
+def bad_name_server(t: Runner, names: Names, holder: str) -> None:
+    names.answer("127.0.0.1")
+    with t.server() as server, Proxy(server.address) as proxy:
+        with Program(*names.prefix, holder, proxy.hosts.replace("127.0.0.1", "zk.test"), "20000") as program:
+            program.line("TAKEN")
+            for answer in ("", "hang"):
+                names.answer(answer)
+                seen = len(program.output.lines)
+                proxy.cut()
+                lines = wait_until(lambda at=seen + 1: program.output.lines[at:], "the event after DOUBT")
+                t.ok(lines[0].startswith("SURE"), "with lookups that %s: %s" % (answer or "fail", lines))
+
+
+def new_address(t: Runner, names: Names, holder: str) -> None:
+    names.answer("127.0.0.2")
+    with t.server() as server, socket.create_server(("127.0.0.2", server.port)) as old:
+        with Program(*names.prefix, holder, "zk.test:%d" % server.port, "20000") as program:
+            old.accept()[0].close()
+            old.close()
+            names.answer("127.0.0.1")
+            t.ok("(127.0.0.1)" in program.line("TAKEN"), "the new address")
+
+
+def shared_timeout(t: Runner) -> None:
+    with contextlib.ExitStack() as stack:
+        silent = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2)]
+        servers = ",".join("%s:%d" % one.getsockname() for one in silent)
+        expect(t, pando("-s", servers, "--timeout", "4s", "ls", "/"), 8, "handshake timed out")
+        for one in silent:
+            one.setblocking(False)
+            one.accept()[0].close()  # raises unless it was tried
+
+
+def blanks(t: Runner, names: Names) -> None:
+    with t.server() as server:
+        servers = "127.0.0.1:%d , %s " % (free_port(), server.hosts)
+        expect(t, pando("-s", servers + "/zookeeper", "ls", "/", **names.env), 0, "quota")
+        expect(t, pando("-s", servers, "status", **names.env), DEGRADED, "standalone")
+        expect(t, pando("-s", server.hosts + " " + server.hosts, "ls", "/", **names.env), 2, "expected HOST:PORT")
+
+
+def two_families(t: Runner, names: Names) -> None:
+    names.answer("::1", "127.0.0.1", "127.0.0.1")
+    with t.server() as server:
+        name = "zk.test:%d" % server.port
+        text = expect(t, pando("-s", name, "-o", "json", "status", **names.env), 0)
+        t.eq([row["server"] for row in json.loads(text)], [name], "the rows")
+
+
+def certificates(t: Runner, names: Names) -> None:
+    names.answer("127.0.0.2", "127.0.0.1")
+    ca, port = pki.CA(names.directory), free_port()
+    member = ca.member("zk", ["zk.test"])
+    env = {"PANDO_CA": ca.cert, "PANDO_CERT": member.cert, "PANDO_KEY": member.key, **names.env}
+    with t.server({**ca.settings(member), "secureClientPort": port, "secureClientPortAddress": "127.0.0.1"}):
+        expect(t, pando("-s", "zk.test:%d" % port, "ls", "/", **env), 0, "zookeeper")
+        expect(t, pando("-s", "zk.test:%d" % port, "status", **env), DEGRADED, "standalone", "127.0.0.2")
+        for command in (["ls", "/"], ["status"]):
+            status, text = pando("-s", "other.test:%d" % port, *command, **env)
+            t.ok(status != 0 and "certificate" in text and "no response" not in text, "another name: " + text)
+
+
+def main() -> None:
+    options, server_class = pandotest.arguments(__doc__, lambda parser: parser.add_argument("paths", nargs=2))
+    runner = Runner(options, server_class)
+    holder, module = options.paths
+    with tempfile.TemporaryDirectory(prefix="pando-names-") as directory:
+        names = Names(module, directory)
+        runner.run("a scheduler keeps leading when its member behind one name hangs", hanging_member, names)
+        runner.run("the last addresses serve while lookups fail or hang", bad_name_server, names, holder)
+        runner.run("a name's new address is found", new_address, names, holder)
+        runner.run("silent servers share --timeout", shared_timeout)
+        runner.run("blanks around servers are ignored", blanks, names)
+        runner.run("status shows a host with IPv4 and IPv6 addresses once", two_families, names)
+        runner.run("certificates are checked against the name", certificates, names)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
