@@ -199,7 +199,7 @@ bool keyring_read(const char *path, struct keyring *ret, struct cipher_error *re
 	bool good = tls_file_read(path, path, &file, &error)
 			    ? keyring_parse(path, file.bytes, file.len, ret, ret_error)
 			    : cipher_fail(ret_error, "%.400s", error.text);
-	if (good && (ret->path = strdup(path)) == NULL) {
+	if (good && (ret->path = tls_file_anchor(path)) == NULL) {
 		keyring_done(ret);
 		good = cipher_fail_memory(ret_error);
 	}

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <openssl/crypto.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -55,6 +57,17 @@ bool tls_file_read(
 	bool ok = read_open_file(fd, what, ret, ret_error);
 	close(fd);
 	return ok;
+}
+
+char *tls_file_anchor(const char *path)
+{
+	char *directory = path[0] != '/' ? getcwd(NULL, 0) : NULL, *whole = NULL;
+	/* A process may be unable to name its directory, or to pass through those above it. */
+	bool usable = directory != NULL && access(directory, X_OK) == 0;
+	if (asprintf(&whole, "%s%s%s", usable ? directory : "", usable ? "/" : "", path) < 0)
+		whole = NULL;
+	free(directory);
+	return whole;
 }
 
 bool tls_read_password(

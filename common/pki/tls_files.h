@@ -21,6 +21,10 @@ bool tls_file_read(
 /* Overwrites and frees the bytes. */
 void tls_file_done(struct tls_file *file);
 
+/* A copy of a path, for free, that names the same file after a chdir. Links are not resolved, since
+ * files are often renewed by changing one. NULL without memory. */
+char *tls_file_anchor(const char *path);
+
 /* Reads a one-line file, without its byte order mark and line ending. The caller wipes the result. */
 bool tls_read_password(
 	const char *path, char ret_password[TLS_PASSWORD_BYTES], struct tls_error *ret_error);

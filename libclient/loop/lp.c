@@ -1,6 +1,7 @@
 #include "libclient/loop/lp.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -46,6 +47,17 @@ void lp_say(struct lp *lp, char *text, ...)
 	va_end(ap);
 }
 
+int lp_fd_copy(int fd) { return fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1); }
+
+int lp_fd_adopt(int fd)
+{
+	if (fd < 0 || fd > STDERR_FILENO)
+		return fd;
+	int copy = lp_fd_copy(fd);
+	close(fd);
+	return copy;
+}
+
 static int watch_fd(struct lp *lp, int op, int fd, uint32_t events, uint32_t what)
 {
 	struct epoll_event e = { .events = events, .data.u32 = what };
@@ -61,9 +73,9 @@ int lp_init(struct lp *lp, const char *servers, const char **ret_chroot)
 	int err = lp_servers_parse(lp, servers, ret_chroot);
 	if (err == 0) {
 		lp_names_init(lp);
-		lp->poll_fd = epoll_create1(EPOLL_CLOEXEC);
-		lp->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-		lp->timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
+		lp->poll_fd = lp_fd_adopt(epoll_create1(EPOLL_CLOEXEC));
+		lp->wake_fd = lp_fd_adopt(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
+		lp->timer_fd = lp_fd_adopt(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK));
 		if (lp->poll_fd < 0 || lp->wake_fd < 0 || lp->timer_fd < 0 ||
 			watch_fd(lp, EPOLL_CTL_ADD, lp->wake_fd, EPOLLIN, POLL_WAKE) != 0 ||
 			watch_fd(lp, EPOLL_CTL_ADD, lp->timer_fd, EPOLLIN, POLL_TIMER) != 0)
@@ -74,19 +86,26 @@ int lp_init(struct lp *lp, const char *servers, const char **ret_chroot)
 	return err;
 }
 
-static void close_fd(int *fd)
+/* A forked child may have a copy, and then close alone would neither take the descriptor out of
+ * poll_fd nor end the connection. For the same reason the child must do nothing but close. */
+static void close_fd(struct lp *lp, int *fd)
 {
-	if (*fd >= 0)
-		close(*fd);
+	if (*fd < 0)
+		return;
+	if (!lp->inherited && fd != &lp->poll_fd)
+		(void)watch_fd(lp, EPOLL_CTL_DEL, *fd, 0, 0);
+	if (!lp->inherited && fd == &lp->sock)
+		(void)shutdown(*fd, SHUT_RDWR);
+	close(*fd);
 	*fd = -1;
 }
 
 void lp_close_fds(struct lp *lp)
 {
-	close_fd(&lp->sock);
-	close_fd(&lp->timer_fd);
-	close_fd(&lp->wake_fd);
-	close_fd(&lp->poll_fd);
+	close_fd(lp, &lp->sock);
+	close_fd(lp, &lp->timer_fd);
+	close_fd(lp, &lp->wake_fd);
+	close_fd(lp, &lp->poll_fd);
 }
 
 void lp_done(struct lp *lp)
@@ -105,7 +124,11 @@ void lp_done(struct lp *lp)
 	*lp = (struct lp){ .poll_fd = -1, .wake_fd = -1, .timer_fd = -1, .sock = -1 };
 }
 
-void lp_wake(const struct lp *lp) { (void)eventfd_write(lp->wake_fd, 1); }
+void lp_wake(const struct lp *lp)
+{
+	LP_NO_CANCEL();
+	(void)eventfd_write(lp->wake_fd, 1);
+}
 
 /* --- connecting */
 
@@ -114,7 +137,7 @@ static void link_close(struct lp *lp)
 	tls_stream_shutdown(lp->tls);
 	tls_stream_free(lp->tls);
 	lp->tls = NULL;
-	close_fd(&lp->sock); /* which takes it out of poll_fd */
+	close_fd(lp, &lp->sock);
 	lp->resolving = false;
 	lp_login_cancel(lp);
 	lp->connecting = lp->open = lp->readable = lp->blocked = lp->wants_room = false;
@@ -170,7 +193,7 @@ static bool dial(struct lp *lp, const struct lp_address *a)
 	const struct sockaddr *to = (const struct sockaddr *)&a->to;
 	int on = 1;
 	(void)getnameinfo(to, a->len, lp->peer, sizeof lp->peer, NULL, 0, NI_NUMERICHOST);
-	lp->sock = socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	lp->sock = lp_fd_adopt(socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
 	if (lp->sock < 0 || watch_fd(lp, EPOLL_CTL_ADD, lp->sock, EPOLLOUT, POLL_SOCKET) != 0)
 		return false;
 	(void)setsockopt(lp->sock, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
@@ -390,9 +413,9 @@ void lp_set_timer(struct lp *lp, const struct cl *cl)
 	if (at_ms >= lp->timer_ms)
 		return;
 	lp->timer_ms = at_ms;
-	struct itimerspec t = { .it_value = { .tv_sec = pause_ms / 1000,
-					.tv_nsec = pause_ms % 1000 * 1000000 + 1 } };
-	(void)timerfd_settime(lp->timer_fd, 0, &t, NULL);
+	struct itimerspec t = { .it_value = { .tv_sec = at_ms / 1000,
+					.tv_nsec = at_ms % 1000 * 1000000 } };
+	(void)timerfd_settime(lp->timer_fd, TFD_TIMER_ABSTIME, &t, NULL);
 }
 
 void lp_last_words(struct lp *lp, struct cl *cl, int patience_ms)

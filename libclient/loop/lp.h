@@ -3,11 +3,12 @@
  *
  *     for (;;) {
  *             lp_turn(lp, cl);        all that there is to do, without waiting
- *             lp_wait(lp, lp_pause_ms(lp, cl));
+ *             lp_set_timer(lp, cl);
+ *             lp_wait(lp, -1);
  *     }
  *
  * All that can wake the client is behind one descriptor (lp->poll_fd): the socket, a wake-up from other
- * threads and, when somebody else's loop does the waiting, a timer. */
+ * threads and a timer. */
 #ifndef PANDO_LIBCLIENT_LP_H
 #define PANDO_LIBCLIENT_LP_H
 
@@ -49,7 +50,7 @@ struct lp {
 	struct tls_config *tls_config; /* owned; NULL for plain connections */
 	struct tls_stream *tls;        /* of sock */
 	uint32_t rejections;           /* servers that are `rejected`; other threads read it */
-	bool own_timer;   /* timer_fd is in use */
+	bool inherited;   /* this is the child of a fork, and the parent still uses all this */
 	int64_t timer_ms; /* for when it is set; INT64_MAX: not */
 	uint32_t link_id; /* the connection that the machine last asked for */
 	bool connecting, open;
@@ -75,8 +76,21 @@ struct lp {
  * */
 int lp_init(struct lp *lp, const char *servers, const char **ret_chroot);
 void lp_done(struct lp *lp);
-/* For the child of a fork: closes its copies of the descriptors, and leaves everything else alone. */
+/* Closes the descriptors, and leaves the memory alone. */
 void lp_close_fds(struct lp *lp);
+
+/* A copy of fd that is closed on exec and is not 0, 1 or 2: a program that has closed those may still
+ * print to them, or replace them. -1 with errno. */
+int lp_fd_copy(int fd);
+/* The same for a new descriptor, or -1, which it takes over. */
+int lp_fd_adopt(int fd);
+
+/* Postpones the calling thread's cancellation to after the enclosing block. It would leave a mutex
+ * locked, or the client's thread with a pointer into a dead stack. */
+#define LP_NO_CANCEL()                                                                             \
+	__attribute__((cleanup(lp_cancel_restore))) int cancel_state;                              \
+	pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state)
+static inline void lp_cancel_restore(const int *state) { pthread_setcancelstate(*state, NULL); }
 
 /* Milliseconds on a clock that goes on while the machine sleeps: a session does not sleep either. */
 int64_t lp_now_ms(void);
@@ -85,7 +99,7 @@ void lp_turn(struct lp *lp, struct cl *cl);
 /* How long lp_wait may wait; -1 for ever. */
 int lp_pause_ms(const struct lp *lp, const struct cl *cl);
 void lp_wait(struct lp *lp, int timeout_ms);
-/* For another's loop: makes poll_fd readable in time. */
+/* Makes poll_fd readable in time. Unlike the timeout of a wait, this counts a suspend of the machine. */
 void lp_set_timer(struct lp *lp, const struct cl *cl);
 /* Ends a wait, now or the next one. Any thread. */
 void lp_wake(const struct lp *lp);

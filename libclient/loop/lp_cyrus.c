@@ -21,6 +21,10 @@ struct lp_mechanism {
 
 static pthread_mutex_t library_lock = PTHREAD_MUTEX_INITIALIZER;
 
+/* The thread that held it at a fork does not exist in the child, which may make clients of its own. */
+static void reset_lock(void) { pthread_mutex_init(&library_lock, NULL); }
+static void watch_forks(void) { (void)pthread_atfork(NULL, NULL, reset_lock); }
+
 bool lp_sasl_is_built(void) { return true; }
 
 /* The name to log in as; and none to act as. */
@@ -143,6 +147,8 @@ static void explain(const struct lp_mechanism *m, int status, char error[LP_ERRO
 bool lp_mechanism_step(struct lp_mechanism **inout, const struct lp_credentials *credentials,
 	struct rt_slice challenge, struct lp_outcome *ret, char error[LP_ERROR_BYTES])
 {
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+	pthread_once(&once, watch_forks);
 	bool first = *inout == NULL;
 	if (first && (*inout = mechanism_new(credentials)) == NULL)
 		return false;

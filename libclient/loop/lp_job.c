@@ -60,7 +60,7 @@ static bool ask_isro(int fd, struct tls_stream *tls)
 
 static bool answers_rw(const struct lp_job *job, const struct lp_address *a)
 {
-	int fd = socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	int fd = lp_fd_adopt(socket(a->to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
 	struct tls_stream *tls = NULL;
 	struct tls_error ignored;
 	if (fd < 0)
@@ -116,7 +116,7 @@ struct lp_job *lp_job_new(const struct lp *lp, const struct lp_server *server,
 	if (job->probe)
 		job->address[0] = *probe;
 	job->tls_config = probe ? tls_config_ref(lp->tls_config) : NULL;
-	job->wake_fd = dup(lp->wake_fd);
+	job->wake_fd = lp_fd_copy(lp->wake_fd);
 	if (job->wake_fd < 0 || !lp_thread_start(job_main, job)) {
 		job->refs = 1;
 		lp_job_free(job);

@@ -1,6 +1,5 @@
 #include "libclient/loop/lp_sasl.h"
 
-#include <fcntl.h>
 #include <pthread.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -131,7 +130,7 @@ struct lp_exchange *lp_exchange_new(
 	pthread_cond_init(&exchange->changed, NULL);
 	exchange->credentials = lp_credentials_new(credentials->user, credentials->password,
 		credentials->service, credentials->host != NULL ? credentials->host : server);
-	exchange->wake_fd = fcntl(wake_fd, F_DUPFD_CLOEXEC, 0);
+	exchange->wake_fd = lp_fd_copy(wake_fd);
 	exchange->refs = 2;
 	if (exchange->credentials != NULL && exchange->wake_fd >= 0 &&
 		lp_thread_start(exchange_main, exchange))

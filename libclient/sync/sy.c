@@ -69,6 +69,7 @@ static int new_failed(int err, const char *text)
 
 int pando_new(const char *servers, struct pando **ret_client)
 {
+	LP_NO_CANCEL();
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	if (ret_client == NULL)
 		return new_failed(PANDO_INVALID, "ret_client is NULL");
@@ -285,7 +286,10 @@ static void *thread_main(void *arg)
 		lp_turn(&c->lp, c->cl);
 		if (cl_over(c->cl))
 			break;
-		lp_wait(&c->lp, lp_pause_ms(&c->lp, c->cl));
+		bool idle = lp_pause_ms(&c->lp, c->cl) != 0;
+		if (idle)
+			lp_set_timer(&c->lp, c->cl);
+		lp_wait(&c->lp, idle ? -1 : 0);
 		pthread_mutex_lock(&c->lock);
 		closing = c->closing;
 		pthread_mutex_unlock(&c->lock);
@@ -318,6 +322,7 @@ static int thread_start(struct pando *c)
 
 static int start(struct pando *c, bool threaded)
 {
+	LP_NO_CANCEL();
 	int err = setting(c, true);
 	if (err == 0)
 		err = tls_prepare(c);
@@ -384,9 +389,12 @@ static void discard(struct pando *c)
 
 static void finish(struct pando *c, enum closing how)
 {
+	LP_NO_CANCEL();
 	int err = handle_check(c);
-	if (err == PANDO_FORKED)
+	if (err == PANDO_FORKED) {
+		c->lp.inherited = true;
 		lp_close_fds(&c->lp); /* everything else may be in the middle of something */
+	}
 	if (err != 0)
 		return;
 	if (c->cl == NULL) {
@@ -431,6 +439,7 @@ int pando_timeout(const struct pando *c)
 
 int pando_process(struct pando *c)
 {
+	LP_NO_CANCEL();
 	int err = handle_check(c);
 	if (err == 0)
 		err = c->cl == NULL ? PANDO_WRONG_TIME

@@ -468,6 +468,7 @@ int pando_watch_add_async(struct pando_watch *watch, const char *path, bool recu
 static bool cancel(
 	struct pando *c, struct cl_post *post, enum post_kind kind, bool dead, int64_t after_ms)
 {
+	LP_NO_CANCEL();
 	bool own = owns(c);
 	pthread_mutex_lock(&c->lock);
 	bool now = own && !post->posted;

@@ -47,6 +47,7 @@ static void bury(struct listeners *all)
 
 void pando_listener_free(struct pando_listener *l)
 {
+	LP_NO_CANCEL();
 	struct pando *c = l != NULL ? l->client : NULL;
 	if (handle_check(c) != 0)
 		return;

@@ -166,6 +166,7 @@ static bool errand_post(struct pando *c, struct errand *e)
 
 int pando_run(struct pando *c, pando_run_fn *fn, void *arg)
 {
+	LP_NO_CANCEL();
 	int where = pando_may_wait(c);
 	if (where == PANDO_INVALID || where == PANDO_FORKED)
 		return where;
@@ -216,6 +217,7 @@ static void wait_done(struct pando *c, const struct pando_reply *reply, void *ar
 
 int call_wait(struct pando *c, struct cl_request *r, int timeout_ms, struct pando_reply **ret_reply)
 {
+	LP_NO_CANCEL();
 	struct wait w = { .wanted = ret_reply != NULL, .block_bytes = cl_reply_bound(r) };
 	int err = pando_may_wait(c);
 	if (err == 0 && w.wanted && w.block_bytes > 0) {

@@ -10,6 +10,7 @@ static int settings_failed(struct pando *c, const struct tls_error *error)
 
 int pando_set_tls(struct pando *c, const struct pando_tls *tls)
 {
+	LP_NO_CANCEL();
 	int err = handle_check(c);
 	if (err != 0)
 		return err;

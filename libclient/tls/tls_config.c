@@ -120,6 +120,21 @@ static bool copy(char **ret, const char *text)
 	return text == NULL || *ret != NULL;
 }
 
+/* After the first load, whose errors name the files as the user did. */
+static bool anchor_paths(struct tls_config *config)
+{
+	bool ok = true;
+	for (int i = 0; ok && i < FILES; i++) {
+		if (config->path[i] == NULL)
+			continue;
+		char *whole = tls_file_anchor(config->path[i]);
+		OPENSSL_free(config->path[i]);
+		ok = copy(&config->path[i], whole) && whole != NULL;
+		free(whole);
+	}
+	return ok || tls_fail(&config->reload_error, "out of memory");
+}
+
 struct tls_config *tls_config_new(const struct pando_tls *settings, struct tls_error *ret_error)
 {
 	if (settings->key_file != NULL && settings->cert_file == NULL) {
@@ -146,7 +161,7 @@ struct tls_config *tls_config_new(const struct pando_tls *settings, struct tls_e
 		reload_if_changed(config);
 	else
 		tls_fail(&config->reload_error, "out of memory");
-	if (config->context != NULL)
+	if (config->context != NULL && anchor_paths(config))
 		return config;
 	*ret_error = config->reload_error;
 	tls_config_unref(config);

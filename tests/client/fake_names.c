@@ -10,7 +10,8 @@
 __attribute__((visibility("default"))) int fake_lookup(const char *host, const char *port,
 	const struct addrinfo *hints, struct addrinfo **ret) __asm__("getaddrinfo");
 
-int fake_lookup(const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **ret)
+int fake_lookup(
+	const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **ret)
 {
 	__typeof__(getaddrinfo) *real;
 	*(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");

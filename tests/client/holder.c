@@ -7,7 +7,8 @@
 
 static void print_event(struct pando_grant *lock, enum pando_grant_event event, void *client)
 {
-	static const char *const names[] = { "", "TAKEN", "DOUBT", "SURE", "LOST", "ASKED", "FAILED" };
+	static const char *const names[] = { "", "TAKEN", "DOUBT", "SURE", "LOST", "ASKED",
+		"FAILED" };
 	char server[300];
 	pando_server(client, server, sizeof server);
 	printf("%s %lld %s\n", names[event], (long long)pando_now(client), server);

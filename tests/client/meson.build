@@ -53,6 +53,12 @@ test('client-names', debian_python, args: [files('test_names.py'), client_holder
   env: {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path()},
   depends: [pandod_exe, pando_exe], suite: ['fast', 'client'], timeout: 600)
 
+# A program that changes the state of its process under the libraries.
+client_guest_exe = executable('client_guest', 'guest.c', dependencies: [recipes_dep, threads_dep],
+  include_directories: root_inc, build_by_default: false)
+test('client-guest', debian_python, args: [files('test_guest.py'), client_guest_exe], env: client_env,
+  depends: pandod_exe, suite: ['fast', 'client'], timeout: 600)
+
 test('client-exports', python, suite: ['fast', 'client'],
   args: [files('test_exports.py', '../../libclient/libpando.map'), client_lib,
     files('../../libclient/include/pando/pando.h', '../../libclient/include/pando/history.h')])

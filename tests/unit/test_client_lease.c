@@ -104,6 +104,19 @@ START_TEST(test_a_read_only_server_does_not_renew_the_session_of_an_ensemble)
 }
 END_TEST
 
+START_TEST(test_every_new_address_gets_its_turn_within_the_lease)
+{
+	enum { COUNT = 6, CURRENT = 2 };
+	unsigned tried = 1U << CURRENT;
+	peer_accept(p, 7, 0);
+	cl_set_servers(p->cl, COUNT, CURRENT, p->now_ms);
+	peer_drop(p);
+	for (; left_ms() > 0 && cl_link(p->cl).server != CURRENT; peer_advance(p, 10))
+		tried |= 1U << cl_link(p->cl).server;
+	ck_assert_uint_eq(tried, (1U << COUNT) - 1);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *s = suite_create("the client's lease");
@@ -116,5 +129,6 @@ int main(void)
 	tcase_add_test(t, test_only_a_whole_round_of_syncs_renews_at_zookeeper);
 	tcase_add_test(t, test_a_cut_off_zookeeper_is_left_in_time_and_a_handshake_renews);
 	tcase_add_test(t, test_a_read_only_server_does_not_renew_the_session_of_an_ensemble);
+	tcase_add_test(t, test_every_new_address_gets_its_turn_within_the_lease);
 	return unit_run(s);
 }
