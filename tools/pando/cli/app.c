@@ -456,6 +456,7 @@ static int new_client(struct app *a, const char *servers, struct source *source,
 			a, USAGE, "%s: expected HOST:PORT[,HOST:PORT...][/chroot]", servers);
 	if (e != PANDO_OK)
 		return app_refused(a, e, NULL);
+	(void)pando_set_connect_timeout(*ret, a->timeout_ms < INT32_MAX ? (int)a->timeout_ms : INT32_MAX);
 	int r = source != NULL ? source_apply(a, source, *ret)
 			       : login_apply(a, login_options(), &a->auth, *ret);
 	if (r != OK) {
