@@ -425,7 +425,8 @@ int pando_cache_on_failure(struct pando_cache *k, pando_failure_fn *fn, void *ar
 
 size_t pando_cache_get(struct pando_cache *k, const char *path, pando_cache_node_fn *fn, void *arg)
 {
-	pthread_mutex_lock(&k->object.mutex);
+	if (!rc_lock(k->object.client, &k->object.mutex))
+		return 0;
 	struct cached *n = cached_find(&k->set, path);
 	if (n != NULL && n->refusal != PANDO_OK)
 		n = NULL;
@@ -438,7 +439,8 @@ size_t pando_cache_get(struct pando_cache *k, const char *path, pando_cache_node
 /* Those of top's children, or of all nodes, in order of their paths. */
 static size_t visit(struct pando_cache *k, const char *parent, pando_cache_node_fn *fn, void *arg)
 {
-	pthread_mutex_lock(&k->object.mutex);
+	if (!rc_lock(k->object.client, &k->object.mutex))
+		return 0;
 	size_t count = 0;
 	struct cached **nodes = cached_sorted(&k->set, parent, &count);
 	for (size_t i = 0; i < count && fn != NULL; i++)

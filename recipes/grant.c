@@ -450,7 +450,10 @@ static int take(struct pando_grant *g, int timeout_ms, struct asking a)
 		return rc == PANDO_OK ? a.result : rc;
 	bool over;
 	do {
+		int cancel_state; /* a cancelled thread would leave its place in the line behind */
+		pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
 		sem_wait(&g->waiter.wake);
+		pthread_setcancelstate(cancel_state, NULL);
 		over = !has_waiter(g);
 		/* With a callback the errand also waits for the event's delivery. Without one it would
 		 * only add two thread switches to every hand-off. */
@@ -488,7 +491,8 @@ int pando_grant_run(struct pando_grant *g, pando_work_fn *work, void *arg)
 
 bool pando_grant_held(struct pando_grant *g)
 {
-	pthread_mutex_lock(&g->mutex);
+	if (!rc_lock(g->client, &g->mutex))
+		return false;
 	bool held = g->held;
 	pthread_mutex_unlock(&g->mutex);
 	return held && pando_session_left(g->client) > 0; /* G1, also before the timer has run */
@@ -496,7 +500,8 @@ bool pando_grant_held(struct pando_grant *g)
 
 int64_t pando_grant_fence(struct pando_grant *g)
 {
-	pthread_mutex_lock(&g->mutex);
+	if (!rc_lock(g->client, &g->mutex))
+		return 0;
 	int64_t fence = g->fence;
 	pthread_mutex_unlock(&g->mutex);
 	return fence;
@@ -504,7 +509,8 @@ int64_t pando_grant_fence(struct pando_grant *g)
 
 int pando_grant_result(struct pando_grant *g)
 {
-	pthread_mutex_lock(&g->mutex);
+	if (!rc_lock(g->client, &g->mutex))
+		return PANDO_FORKED;
 	int result = g->result == PANDO_OK && !g->held ? g->release_refusal : g->result;
 	pthread_mutex_unlock(&g->mutex);
 	return result;
@@ -512,7 +518,8 @@ int pando_grant_result(struct pando_grant *g)
 
 const char *pando_grant_node(struct pando_grant *g)
 {
-	pthread_mutex_lock(&g->mutex);
+	if (!rc_lock(g->client, &g->mutex))
+		return NULL;
 	const char *node = g->node;
 	pthread_mutex_unlock(&g->mutex);
 	return node;
@@ -523,7 +530,8 @@ int pando_multi_check_grant(struct pando_multi *m, struct pando_grant *g)
 	if (g->kind->check != NULL)
 		return g->kind->check(g, m);
 	/* The node's name has a UUID: it is this very grant, or nothing. */
-	pthread_mutex_lock(&g->mutex);
+	if (!rc_lock(g->client, &g->mutex))
+		return pando_multi_check(m, NULL, PANDO_ANY_VERSION); /* as if not held */
 	int rc = pando_multi_check(m, g->node, PANDO_ANY_VERSION);
 	pthread_mutex_unlock(&g->mutex);
 	return rc;

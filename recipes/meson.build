@@ -19,7 +19,9 @@ recipes_simulated_sources = files(
 recipes_sources = recipes_simulated_sources + files('mutex.c', 'rc_system.c')
 recipes_lib = shared_library('pando-recipes', recipes_sources,
   include_directories: [root_inc, recipes_inc], dependencies: [layers_dep, locks_dep, pando_dep, threads_dep],
-  link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'libpando-recipes.map', link_depends: recipes_map,
+  # replies to a freed object may still call into it after a dlclose
+  link_args: ['-Wl,--version-script=' + meson.current_source_dir() / 'libpando-recipes.map', '-Wl,-z,nodelete'],
+  link_depends: recipes_map,
   version: lib_version, soversion: '0', install: true, install_rpath: lib_rpath)
 recipes_dep = declare_dependency(link_with: recipes_lib, include_directories: recipes_inc, dependencies: pando_dep)
 

@@ -98,6 +98,10 @@ struct rc_op *rc_op_answered(void *arg, const struct pando_reply *reply);
 /* Counts a request; when it was not accepted, op is finished with that. False then. */
 bool rc_op_sent(struct rc_op *op, int result);
 
+/* Locks the mutex of an object of that client. False only in the child of a fork, if a thread of the parent had it:
+ * nobody will unlock it, and what it guards may be half changed. */
+bool rc_lock(struct pando *c, pthread_mutex_t *mutex);
+
 /* Initialises a condition variable for rc_wait_until, whose deadlines use the monotonic clock. */
 void rc_cond_init(pthread_cond_t *cond);
 

@@ -171,6 +171,16 @@ int rc_op_left(const struct rc_op *op) { return rc_time_left(op->client, op->unt
 
 /* --- waiting ---------------------------------------------------------------------------------- */
 
+bool rc_lock(struct pando *c, pthread_mutex_t *mutex)
+{
+	if (pando_may_wait(c) != PANDO_FORKED)
+		return pthread_mutex_lock(mutex) == 0;
+	struct timespec until; /* the child's own threads may have it for a moment */
+	clock_gettime(CLOCK_REALTIME, &until);
+	until.tv_sec++;
+	return pthread_mutex_timedlock(mutex, &until) == 0;
+}
+
 void rc_cond_init(pthread_cond_t *cond)
 {
 	pthread_condattr_t attr;
@@ -191,13 +201,15 @@ bool rc_wait_until(
 		until.tv_sec++;
 		until.tv_nsec -= 1000000000L;
 	}
-	int rc = 0;
+	int rc = 0, cancel_state;
+	pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state); /* it would keep the mutex */
 	pthread_mutex_lock(mutex);
 	while (!*done && rc != ETIMEDOUT)
 		rc = timeout_ms <= 0 ? pthread_cond_wait(changed, mutex)
 				     : pthread_cond_timedwait(changed, mutex, &until);
 	bool in_time = *done;
 	pthread_mutex_unlock(mutex);
+	pthread_setcancelstate(cancel_state, NULL);
 	return in_time;
 }
 

@@ -248,7 +248,6 @@ struct pando_services {
 	char *path;
 	pando_services_fn *fn;
 	void *arg;
-	pthread_mutex_t mutex;
 	size_t next; /* to be picked */
 };
 
@@ -289,7 +288,6 @@ struct pando_services *pando_services_new(
 		return rc_new_failed(c);
 	s->fn = fn;
 	s->arg = arg;
-	pthread_mutex_init(&s->mutex, NULL);
 	s->path = rc_join(base, name);
 	struct opening o = { .client = c, .services = s };
 	if (s->path != NULL && pando_run(c, open_at_home, &o) == PANDO_OK && o.opened)
@@ -303,7 +301,6 @@ void pando_services_free(struct pando_services *s)
 	if (s == NULL)
 		return;
 	pando_cache_free(s->cache);
-	pthread_mutex_destroy(&s->mutex);
 	free(s->path);
 	free(s);
 }
@@ -349,9 +346,7 @@ bool pando_services_pick(struct pando_services *s, pando_service_fn *fn, void *a
 	size_t count = pando_services_each(s, NULL, NULL);
 	if (count == 0)
 		return false;
-	pthread_mutex_lock(&s->mutex);
-	size_t next = s->next++ % count;
-	pthread_mutex_unlock(&s->mutex);
+	size_t next = __atomic_fetch_add(&s->next, 1, __ATOMIC_RELAXED) % count;
 	/* One that went in between shortens the list: then the first will do. */
 	struct visiting v = { .fn = fn, .arg = arg, .only = next };
 	pando_cache_children(s->cache, s->path, visit_service, &v);

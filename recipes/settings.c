@@ -2,6 +2,7 @@
  * sees is always one state of them all, never half a change. */
 #include <pando/settings.h>
 #include <errno.h>
+#include <locale.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -120,8 +121,11 @@ static bool has_all_layers(struct pando_settings *s, const struct pando_reply *r
 static void refresh_keyring(struct pando_settings *s)
 {
 	struct cipher_error error;
+	int cancel_state;
+	pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state); /* it would keep the mutex */
 	if (s->secrets.ring != NULL)
 		(void)keyring_refresh(&s->ring, &error);
+	pthread_setcancelstate(cancel_state, NULL);
 }
 
 static void layers_seen(struct pando *c, const struct pando_reply *reply, void *arg)
@@ -254,7 +258,10 @@ int pando_settings_on_failure(struct pando_settings *s, pando_failure_fn *fn, vo
 char *pando_settings_text(struct pando_settings *s, const char *key)
 {
 	size_t budget = TABLE_VALUE_BUDGET_BYTES;
-	pthread_mutex_lock(&s->object.mutex);
+	if (!rc_lock(s->object.client, &s->object.mutex)) {
+		errno = EDEADLK;
+		return NULL;
+	}
 	char *text = table_text(&s->table, key, &budget);
 	if (text == NULL && errno == EBADMSG) {
 		refresh_keyring(s);
@@ -294,7 +301,10 @@ int64_t pando_settings_number(struct pando_settings *s, const char *key, int64_t
 double pando_settings_real(struct pando_settings *s, const char *key, double otherwise)
 {
 	char *text = pando_settings_text(s, key), *end = text;
-	double n = text == NULL ? 0 : strtod(text, &end);
+	locale_t plain = newlocale(LC_ALL_MASK, "C", NULL); /* the program's may have a decimal comma */
+	double n = text == NULL || plain == NULL ? 0 : strtod_l(text, &end, plain);
+	if (plain != NULL)
+		freelocale(plain);
 	if (end == text || *end != 0)
 		n = otherwise;
 	wiped_free(text);
@@ -339,7 +349,8 @@ size_t pando_settings_explain(
 	struct pando_settings *s, const char *key, pando_setting_fn *fn, void *arg)
 {
 	size_t count = 0;
-	pthread_mutex_lock(&s->object.mutex);
+	if (!rc_lock(s->object.client, &s->object.mutex))
+		return 0;
 	size_t size = key != NULL ? 0 : table_size(&s->table), found = 0;
 	const char **keys = size == 0 ? NULL : malloc(size * sizeof *keys);
 	if (key != NULL)

@@ -186,6 +186,9 @@ static void *wait_cancelled(void *second)
 	CHECK_IS(pando_sync(client, "/", PATIENCE), PANDO_OK);
 	CHECK_IS(pando_grant_take(second, 50), PANDO_TIMED_OUT);
 	pando_grant_free(second);
+	struct pando_cache *cache = pando_cache_new(client, "/l", NULL, NULL);
+	CHECK_IS(pando_cache_wait(cache, PATIENCE), PANDO_OK);
+	pando_cache_free(cache);
 	pando_close(open_client());
 	return &events;
 }
