@@ -156,6 +156,12 @@ struct sim_server {
 	} memory;
 	bool broken;            /* an error of the disk ends the process */
 	int64_t stuck_until_us; /* the disk */
+	int64_t hung_until_us;  /* for the state file too */
+	struct sim_frozen {
+		uint64_t applied;
+		int64_t committing_us; /* when it last applied an entry, or had none waiting */
+		int64_t since_us;      /* since when it has stood still behind a working leader */
+	} frozen;
 	bool serves;            /* as its shards were told last */
 	uint64_t leads;         /* term in which it does; 0 when it does not */
 	struct rt_list conns;   /* of clients */

@@ -9,6 +9,7 @@
 #include "tests/lib/make.h"
 #include "tests/sim/sim_reconfig.h"
 
+#define HANG_US (60 * SECOND) /* at most; a member applies a whole window before it freezes */
 #define NARROWEST_BYTES_PER_S INT64_C(16000)
 
 enum fault {
@@ -399,10 +400,28 @@ static void net_fault(
 	}
 }
 
+/* That server's, or now and then all. */
+static void hang_disks(struct sim *sim, const struct sim_server *one)
+{
+	bool all = sim_draw(&sim->faults, 8) == 0;
+	int64_t for_us = sim_draw(&sim->faults, all ? HANG_US / 4 : HANG_US);
+	for (uint32_t id = 1; id <= sim->plan.servers; id++) {
+		if (!all && id != one->id)
+			continue;
+		struct sim_server *s = &sim->servers[id];
+		if (s->stuck_until_us < sim->now_us + for_us)
+			s->stuck_until_us = s->hung_until_us = sim->now_us + for_us;
+		sim_say(sim, "server %u's disk hangs for %lld ms", id, (long long)(for_us / MS));
+	}
+}
+
 static void disk_fault(struct sim *sim, struct sim_server *s, enum fault fault, int64_t some_us)
 {
-	if (fault == FAULT_STUCK) {
-		s->stuck_until_us = sim->now_us + some_us;
+	if (fault == FAULT_STUCK && sim_draw(&sim->faults, 2)) {
+		hang_disks(sim, s);
+	} else if (fault == FAULT_STUCK) {
+		if (s->stuck_until_us < sim->now_us + some_us)
+			s->stuck_until_us = sim->now_us + some_us;
 		sim_say(sim, "server %u's disk is stuck for %lld ms", s->id,
 			(long long)(some_us / MS));
 	} else if (fault == FAULT_BROKEN) {
@@ -563,7 +582,7 @@ void plan_heal(struct sim *sim)
 			sim_at(sim, &s->disk, sim->now_us);
 		if (sim_is_set(&s->store) && !s->store.waits)
 			sim_at(sim, &s->store, sim->now_us);
-		s->stuck_until_us = 0;
+		s->stuck_until_us = s->hung_until_us = 0;
 		memory_heal(s);
 		if (s->p != NULL)
 			data_mend(s);

@@ -184,6 +184,19 @@ static void all_slow(struct sim *sim)
 	pass(sim, 60 * SECOND);
 }
 
+static void hung_followers(struct sim *sim)
+{
+	uint32_t leader = start_founders(sim)->id;
+	for (uint32_t id = 1; id <= sim->plan.servers; id++) {
+		struct sim_server *s = &sim->servers[id];
+		if (id == leader)
+			continue;
+		s->stuck_until_us = s->hung_until_us = sim->now_us + 25 * SECOND;
+		fill_log(sim, 1);
+		pass(sim, 30 * SECOND);
+	}
+}
+
 /* ---- members ---- */
 
 static void reconfigs(struct sim *sim)
@@ -204,6 +217,7 @@ static const struct sim_scenario scenarios[] = {
 	{ "snapshot-among-elections", snapshot_among_elections, 3, 3, 0 },
 	{ "slow-leader", slow_leader, 3, 3, 3 },
 	{ "all-slow", all_slow, 3, 3, 1 },
+	{ "hung-followers", hung_followers, 3, 3, 6 },
 	{ "reconfigs", reconfigs, 3, 4, 1 },
 };
 #define SCENARIOS (sizeof scenarios / sizeof scenarios[0])

@@ -11,6 +11,8 @@
 #include "tests/sim/sim_recorder.h"
 
 #define SLOW_STORE_US (4 * SECOND) /* so long at most takes a turn of the store worker */
+#define LEAVE_US (8 * SECOND) /* twice what the manual promises */
+#define COMMIT_US SECOND      /* a leader that takes longer may be unable to take clients */
 #define SWEEP_US (500 * MS)  /* a shard's loop wakes so often for nothing */
 
 static struct sim_server *server_of(struct sim *sim, const struct sim_event *event)
@@ -125,11 +127,46 @@ static void plan_workers(struct sim_server *s, const struct data_due *due)
 	}
 	if (due->store_letters && !sim_is_set(&s->store)) {
 		bool slow = sim->plan.slow_store && sim_draw(&sim->disk, 20) == 0;
-		sim_after(sim, &s->store, slow ? sim_draw(&sim->disk, SLOW_STORE_US) : disk_us(s));
+		int64_t from_us = s->hung_until_us > sim->now_us ? s->hung_until_us : sim->now_us;
+		sim_at(sim, &s->store,
+			from_us + (slow ? sim_draw(&sim->disk, SLOW_STORE_US) : disk_us(s)));
 	}
 	/* a worker that is at work does not look at the time */
 	wake_at(s, &s->log, sim_is_set(&s->disk) ? INT64_MAX : due->log_ms);
 	wake_at(s, &s->store_due, sim_is_set(&s->store) ? INT64_MAX : due->store_ms);
+}
+
+static bool has_client(const struct sim_server *s)
+{
+	for (const struct inproc_client *c = s->p->clients; c != NULL; c = c->next)
+		if (c->conn != NULL && srv_has_session(c->conn) && !srv_finished(c->conn))
+			return true;
+	return false;
+}
+
+/* No client stays at a frozen member while a current one exists. This looks only at what members have applied and
+ * whom they serve, never at what they say of their readiness. */
+static void check_frozen(struct sim_server *s, const struct node_status *st)
+{
+	struct sim *sim = s->sim;
+	struct sim_frozen *own = &s->frozen;
+	const struct sim_server *leader = server_leader(sim);
+	bool moved = st->applied != own->applied;
+	own->applied = st->applied;
+	if (moved || st->applied == st->last_index)
+		own->committing_us = sim->now_us;
+	if (moved || !server_in_contact(s) || server_is_foreign(s) ||
+		leader->frozen.applied <= st->applied ||
+		sim->now_us - leader->frozen.committing_us > COMMIT_US ||
+		!(server_members(sim) >> s->id & 1))
+		own->since_us = sim->now_us;
+	else if (sim->now_us - own->since_us > LEAVE_US + 10 * progress_round_us(sim) &&
+		 has_client(s))
+		sim_fail(sim,
+			"server %u has been frozen at entry %llu for %lld ms and still has a client, "
+			"while server %u is current",
+			s->id, (unsigned long long)st->applied,
+			(long long)((sim->now_us - own->since_us) / MS), leader->id);
 }
 
 void server_look(struct sim_server *s)
@@ -138,6 +175,7 @@ void server_look(struct sim_server *s)
 	if (!s->up || is_replaced(s)) /* only its shards run, when a client wakes them */
 		return;
 	struct node_status st = note_role(s);
+	check_frozen(s, &st);
 	bool released = data_end_turn(s, &st);
 	admit_tick(&s->admit, p->now_ms);
 	struct data_due due = data_due(s);
