@@ -89,6 +89,9 @@ def commands(t, site):
     expect(t, pando(*site.options, "status"), 0, "standalone")
     expect(t, pando(*site.options, "-o", "json", "top", "--count", "1"), 0, '"serves":true')
     expect(t, pando(*site.options, "lock", "/lock", "--", TOOL, "get", "/secret"), 0, "swordfish")
+    folder, name = os.path.split(site.ca.cert)
+    expect(t, pando(*site.options, "--ca", name, "lock", "/lock", "--", "env", "-C", "/", TOOL, "get", "/secret",
+                    cwd=folder), 0, "swordfish")
     for load in (("mixed", "--size", "1000" if t.real else "400000", "--nodes", "2", "--count", "100"),
                  ("watch", "--count", "2"), ("sessions",)):
         expect(t, pando(*site.options, "-o", "json", "bench", *load, "--connections", "2"), 0, '"errors": 0')

@@ -156,6 +156,14 @@ def a_suspended_job_dies_before_the_expiry(t, server):
             t.eq(other.rest(), ["held"], "what the next holder sees")
         os.killpg(holder.pid, signal.SIGCONT)
         t.eq(holder.wait(), 75, "status")
+    with Holder(server, "lock", *SHORT, "/expiring", *SLEEPER) as holder:
+        holder.pids()
+        until("a waiting pando", lambda: children(server, "/expiring") and state(holder.pid) == "S")
+        os.kill(holder.pid, signal.SIGTSTP)
+        until("the expiry", lambda: not children(server, "/expiring"))
+        os.kill(holder.pid, signal.SIGCONT)
+        until("the last warning", lambda: holder.err.ended)
+        t.ok("lock lost" in holder.err.text() and "keeps running" not in holder.err.text(), holder.err.text())
 
 
 def a_stopped_process_is_not_resumed_after_a_loss(t, server):
@@ -280,6 +288,7 @@ def the_wait_includes_connecting(t, server):
 def bad_options(t, server):
     for option, value in (*(("--forward", v) for v in ("", "KILL", "HUP,", "SIG", "HUPP")), ("--lost-status", "256")):
         Tool(t, server).fails(2, f"{option} {value}: expected", "lock", option, value, "/a", "--", "true")
+    Tool(t, server).fails(2, "put -- before the command", "lock", "/a", "sleep", "1")
 
 
 def changing_a_container_warns(t, server):

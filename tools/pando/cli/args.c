@@ -312,6 +312,10 @@ static int check_arity(struct call *c)
 		return wrong(c, "%s; usage: %s %s",
 			c->n == 0 ? "missing argument" : "too few arguments", c->cmd->name,
 			c->cmd->args);
+	if (max >= 0 && c->n > max && c->rest == NULL && strstr(c->cmd->args, "--") != NULL)
+		return wrong(c,
+			"%.60s: unexpected argument (put -- before the command); usage: %s %s",
+			c->args[max], c->cmd->name, c->cmd->args);
 	if (max >= 0 && c->n > max)
 		return wrong(c, "%.60s: unexpected argument%s; usage: %s %s", c->args[max],
 			max > 0 && strchr(c->args[0], ':') != NULL

@@ -1,8 +1,10 @@
 #include "tools/pando/cli/tls_options.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/pki/secret.h"
 #include "libclient/tls/tls_config.h"
@@ -39,6 +41,21 @@ int tls_options_export(struct app *a, const struct call *c)
 			return app_fail(a, USAGE, "--%s: %s", option->name, strerror(errno));
 	}
 	return OK;
+}
+
+/* Not realpath: a certificate is often renewed by pointing a link elsewhere. */
+void tls_options_make_absolute(void)
+{
+	char here[PATH_MAX], path[PATH_MAX];
+	if (getcwd(here, sizeof here) == NULL)
+		return;
+	for (size_t i = 0; i < sizeof exports / sizeof *exports; i++) {
+		const char *kind = cmd_globals[exports[i].row].value ?: "";
+		const char *name = getenv(exports[i].variable) ?: "";
+		if (strcmp(kind, "FILE") == 0 && *name != 0 && *name != '/' &&
+			snprintf(path, sizeof path, "%s/%s", here, name) < (int)sizeof path)
+			setenv(exports[i].variable, path, 1);
+	}
 }
 
 int tls_options_load(struct app *a, struct tls_config **ret)

@@ -10,6 +10,9 @@ struct tls_config;
 /* Moves the TLS options that were given into the environment. OK, or USAGE after a message. */
 int tls_options_export(struct app *a, const struct call *c);
 
+/* Makes the file names in those variables absolute, for a program that may change its directory. */
+void tls_options_make_absolute(void);
+
 /* The settings, loaded at the first call and kept until exit; *ret is NULL without TLS. OK, or USAGE after a
  * message. Main thread only. */
 int tls_options_load(struct app *a, struct tls_config **ret);

@@ -121,7 +121,8 @@ static void on_event(struct pando_grant *g, enum pando_grant_event event, void *
 		break;
 	case PANDO_GRANT_DOUBT:
 		t->seen.doubt_left_ms = pando_session_left(t->app->main.client);
-		report(t, "connection lost; reconnecting while the command keeps running");
+		if (t->seen.doubt_left_ms > 0)
+			report(t, "connection lost; reconnecting while the command keeps running");
 		break;
 	case PANDO_GRANT_SURE:
 		t->seen.doubt_left_ms = 0;

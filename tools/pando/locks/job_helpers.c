@@ -11,6 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tools/pando/cli/tls_options.h"
 #include "tools/pando/locks/job_signals.h"
 
 /* Only a parent is told that a process is suspended, so the watchdog looks this often. It then waits as long again,
@@ -196,6 +197,7 @@ _Noreturn static void become_helper(struct helper *h, enum job_role role, const 
 _Noreturn static void become_command(const struct job *job, const struct job_command *command)
 {
 	setenv("PANDO_SERVERS", job->app->servers, 1);
+	tls_options_make_absolute();
 	for (size_t i = 0; i < command->env_count; i++)
 		putenv((char *)(uintptr_t)command->env[i]);
 	prctl(PR_SET_PDEATHSIG, (unsigned long)SIGTERM); /* in case no supervisor is left */
