@@ -14,7 +14,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
 
 import pandotest  # noqa: E402
-from command import TOOL, environment  # noqa: E402
+from command import TOOL, environment, expect, pando  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 from terminal import Terminal  # noqa: E402
 from zkwire import NONODE  # noqa: E402
@@ -24,18 +24,19 @@ NAMES = ["two words", "it's", 'say "hi"', "it's \"both\" \\n", "back\\slash\\", 
          "(x)<y>|&;#~", "-rf", "$'x", "b\u00e4ume \u6797", "'", " "]
 
 
-def start(server, args, history=""):
+def start(server, args, history="", editrc=""):
     # libedit does not free the name of a function that was added to it.
     leaks = pathlib.Path(server.folder, "leaks")
     leaks.write_text("leak:wcsdup\n")
+    pathlib.Path(server.folder, ".editrc").write_text(editrc)
     return Terminal(args, environment(
         server, PANDO_HISTORY=str(history), HOME=server.folder, LC_ALL="C.UTF-8", PS1="bash> ", INPUTRC=os.devnull,
         PATH=os.path.dirname(TOOL) + ":" + os.environ["PATH"],
         LSAN_OPTIONS=f"print_suppressions=0:suppressions={leaks}"))
 
 
-def shell(server, history=""):
-    term = start(server, [TOOL, "--session", "10m", "shell"], history)
+def shell(server, history="", editrc=""):
+    term = start(server, [TOOL, "--session", "10m", "--timeout", "15m", "shell"], history, editrc)
     term.prompt()
     return term
 
@@ -94,6 +95,61 @@ def pastes_are_stored_or_refused(t, server, client):
     leave(t, term)
 
 
+def a_paste_is_text_in_every_mode(t, server, client):
+    client.must("create", "/modes")
+    for editrc, keys in ("", "\x02\x1b"), ("", "\x02\x16"), ("bind -v\n", "\x1b"):
+        term = shell(server, editrc=editrc)
+        term.type("set /modes <>" + keys)
+        paste(term, b"bad\rpwd\r")
+        term.expect("\n/\n")
+        term.prompt()
+        t.eq(client.must("get", "/modes")[0], b"<bad>", f"{editrc!r} {keys!r}")
+        enter(term, "get /mod\t", "\n<bad>\n")
+        term.type("\x1b/" if editrc else "\x12")
+        paste(term, b"pw")
+        enter(term, "\r" if editrc else "", "\n/\n")
+        client.must("set", "/modes", b"")
+        leave(t, term)
+
+
+def a_long_paste_is_drawn_once_and_not_saved(t, server, client):
+    history, value = pathlib.Path(server.folder, "long"), b"a\tb" * 2000
+    term = shell(server, history)
+    term.type("create /long ''\x02")
+    paste(term, value + b"\r")
+    t.ok(term.expect("\n/long\n").start() < 4 * len(value), "the length of the echo")
+    term.prompt()
+    leave(t, term)
+    t.ok(client.must("get", "/long")[0] == value, "the value")
+    t.ok("/long" not in history.read_text(), "not in the history file")
+
+
+def a_paste_ends_at_a_refused_or_interrupted_line(t, server, client):
+    term = shell(server)
+    for number, line in enumerate([b'create /script "one', b"cd caf\xe9", b"lock /l -- sh -c 'echo held; exec cat'"]):
+        paste(term, line + b"\rcreate /rest%d\r" % number)
+        if line.startswith(b"lock"):
+            term.expect("\nheld\n")
+            term.type("\x03")
+        term.expect("rest of the paste was not run|\n/rest")
+        term.prompt()
+        enter(term, "pwd", "\n/\n")
+        t.eq(client.err("exists", f"/rest{number}"), NONODE, repr(line))
+    leave(t, term)
+
+
+def redo_does_not_repeat_itself(t, server, client):
+    term = shell(server)
+    enter(term, " redo 1", "itself a redo")
+    leave(t, term)
+
+
+def ctrl_arrows_move_by_words(t, server, client):
+    term = shell(server)
+    enter(term, "create word\x1b[1;5D/\x1b[1;5Cs", "\n/words\n")
+    leave(t, term)
+
+
 def shells_share_their_history(t, server, client):
     history = pathlib.Path(server.folder, "shared")
     terms = [shell(server, history) for _ in range(4)]
@@ -144,7 +200,7 @@ def suspend(t, term, undoes):
 def job_control(t, server, client):
     client.must("create", "/resumed", b"still there")
     term = bash(server)
-    enter(term, "set -b; pando --session 10m shell", "Ctrl-D to exit")
+    enter(term, "pando --session 10m --timeout 15m shell", "Ctrl-D to exit")
     enter(term, "create -e /job", "\n/job\n")
     term.type("\x1c")
     for in_background in False, True:
@@ -152,15 +208,15 @@ def job_control(t, server, client):
         term.expect("get /resu")
         suspend(t, term, "\x1b[?2004l")
         if in_background:
-            term.type("bg\r")
-            term.expect("Stopped")
+            term.type("bg; until jobs -s >~/jobs; test -s ~/jobs; do sleep 0.02; done; echo is' 'stopped\r")
+            term.expect("is stopped")
+            term.prompt()
         term.type("fg\r")
         term.expect("> get /resu")
         t.ok(is_raw(term), "keys are read at once")
         enter(term, "\t", "\nstill there\n")
     suspend(t, term, "\x1b[?2004l")
-    term.type("kill %1\r")
-    term.expect("Exit 143|Terminated")
+    enter(term, "pid=$(jobs -p); kill %1; while kill -0 $pid; do sleep 0.02; done; jobs", "Exit 143|Terminated")
     wait_until(lambda: client.err("exists", "/job") == NONODE, "the end of the killed job's session")
     term.type("pando top\r")
     term.expect("q quits")
@@ -197,7 +253,7 @@ def bash_completes_any_name(t, server, client):
     make_names(client, "/b")
     term = bash(server)
     enter(term, f"source '{COMPLETION}'; unset PANDO_SERVERS", "\n")
-    command = f"pando -s {server.hosts} "
+    command = f"pando --timeout 15m -s {server.hosts} "
     for number in range(len(NAMES)):
         for quote in "", "'", '"':
             enter(term, f"{command}get {quote}/b/{number}/\t\t", f"\nvalue {number}\\.")
@@ -207,11 +263,30 @@ def bash_completes_any_name(t, server, client):
     leave(t, term)
 
 
+def bash_completes_files_and_after_variables(t, server, client):
+    local = pathlib.Path(server.folder, "local-file")
+    local.touch()
+    expect(t, pando(server, "create", "-p", local.with_name("local-node")), 0)
+    term = bash(server)
+    enter(term, f"source '{COMPLETION}'; S=$PANDO_SERVERS; unset PANDO_SERVERS", "\n")
+    stem, servers = f"{server.folder}/local-", "-s " + server.hosts
+    for words, kind in [(f"{servers} lock /l -- {stem}", "file"), (f"{servers} set /a -f {stem}", "file"),
+                        (f"{servers} get /a > {stem}", "file"), (f"-s $S get {stem}", "node"),
+                        ('-s "${S}" get $HOME/local-', "node")]:
+        term.type(f"pando --timeout 15m {words}\t\x01echo '\x05'\r")
+        t.eq(term.expect(r"\npando --timeout .*/local-(\w*) ?\n").group(1), kind, words)
+        term.prompt()
+    leave(t, term)
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server({"maxSessionTimeout": 600000}) as server, server.client(timeout=600000) as client:
         for test in (pastes_are_stored_or_refused, shells_share_their_history, the_history_changes_no_other_file,
-                     job_control, the_prompt_completes_any_name, bash_completes_any_name):
+                     job_control, the_prompt_completes_any_name, bash_completes_any_name,
+                     a_paste_is_text_in_every_mode, a_long_paste_is_drawn_once_and_not_saved,
+                     a_paste_ends_at_a_refused_or_interrupted_line, redo_does_not_repeat_itself,
+                     ctrl_arrows_move_by_words, bash_completes_files_and_after_variables):
             runner.run(test.__name__, test, server, client)
     runner.finish()
 

@@ -7,7 +7,13 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/cwd.h"
 
-enum { PATIENCE_MS = 2000 };
+/* Somebody is waiting at the keyboard, so this is short unless --timeout is very long. */
+static int patience_ms(const struct app *a)
+{
+	enum { MIN_MS = 2000, MAX_MS = 60000, SHARE = 15 };
+	int64_t ms = a->timeout_ms / SHARE;
+	return ms < MIN_MS ? MIN_MS : ms > MAX_MS ? MAX_MS : (int)ms;
+}
 
 static void add(struct candidates *c, const char *head, size_t head_len, const char *tail)
 {
@@ -89,12 +95,12 @@ static void options(const struct opt *opts, const char *word, struct candidates 
 /* One request, without a word about its failure: for a page of children, or without one for the Stat. */
 static struct ask *look(struct app *a, const char *path, const struct pando_page *page)
 {
-	int64_t end = app_now() + PATIENCE_MS;
+	int wait_ms = patience_ms(a);
+	int64_t end = app_now() + wait_ms;
 	struct ask *k = ask_new();
-	int e = page != NULL
-			? pando_children_page_async(
-				  a->main.client, path, page, NULL, PATIENCE_MS, ask_done, k)
-			: pando_exists_async(a->main.client, path, NULL, PATIENCE_MS, ask_done, k);
+	int e = page != NULL ? pando_children_page_async(
+				       a->main.client, path, page, NULL, wait_ms, ask_done, k)
+			     : pando_exists_async(a->main.client, path, NULL, wait_ms, ask_done, k);
 	k->answered = e != PANDO_OK;
 	k->result = e;
 	while (!k->answered && app_now() < end && app_turn(a, (int)(end - app_now() + 1), -1) == OK)
@@ -134,7 +140,8 @@ static void nodes(struct app *a, const char *word, struct candidates *ret)
 	}
 	const char *prefix = slash != NULL ? slash + 1 : word;
 	char *typed = rt_alloc(strlen(word) + 2);
-	snprintf(typed, strlen(word) + 2, "%.*s%s", (int)(prefix - word), word, slash != NULL ? "" : ".");
+	snprintf(typed, strlen(word) + 2, "%.*s%s", (int)(prefix - word), word,
+		slash != NULL ? "" : ".");
 	char *path = cwd_resolve(a->cwd, typed);
 	if (path[1] != 0 && slash != NULL)
 		path[strlen(path) - 1] = 0;
@@ -174,11 +181,30 @@ static bool connected(struct app *a)
 		return a->main.up;
 	int64_t patience = a->timeout_ms;
 	int fd = app_mute(a);
-	a->timeout_ms = PATIENCE_MS;
+	a->timeout_ms = patience_ms(a);
 	int r = app_open(a, &a->main, a->servers);
 	app_unmute(a, fd);
 	a->timeout_ms = patience;
 	return r == OK;
+}
+
+static bool takes_file(const struct opt *opts, const char *word)
+{
+	for (const struct opt *o = opts; word[0] == '-' && o != NULL && o->name != NULL; o++)
+		if (word[1] == '-' ? strcmp(word + 2, o->name) == 0
+				   : word[1] == o->id && word[2] == 0)
+			return o->value != NULL && strncmp(o->value, "FILE", 4) == 0;
+	return false;
+}
+
+/* Whether the next word names a local file, or belongs to the program that the command runs. */
+static bool is_local(const struct cmd *cmd, char *const *before, int n)
+{
+	for (int i = 0; i < n; i++)
+		if (strcmp(before[i], "--") == 0)
+			return strstr(cmd->args, "--") != NULL;
+	return n > 0 &&
+	       (takes_file(cmd->opts, before[n - 1]) || takes_file(cmd_globals, before[n - 1]));
 }
 
 void complete(struct app *a, char *const *before, int n, const char *word, struct candidates *ret)
@@ -194,6 +220,8 @@ void complete(struct app *a, char *const *before, int n, const char *word, struc
 	if (cmd == NULL) {
 		if (n <= 1)
 			commands(a, n == 1 ? before[0] : NULL, word, ret);
+	} else if (is_local(cmd, before, n)) {
+		/* bash then completes file names */
 	} else if (word[0] == '-') {
 		options(cmd->opts, word, ret);
 	} else if (n == 1 && cmd->flags & CMD_SHELL && cmd->args[0] == 0) {
@@ -249,7 +277,9 @@ int complete_words(struct app *a, const struct call *c)
 /* Whether bash gives the character a meaning within that quote, or without one if it is 0. */
 static bool is_special(char c, char quote)
 {
-	const char *specials = quote == '\'' ? "'" : quote == '"' ? "\"\\$`!" : " !\"#$&'()*;<>?[\\]^`{|}~";
+	const char *specials = quote == '\''  ? "'"
+			       : quote == '"' ? "\"\\$`!"
+					      : " !\"#$&'()*;<>?[\\]^`{|}~";
 	return c != 0 && strchr(specials, c) != NULL;
 }
 

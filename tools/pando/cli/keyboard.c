@@ -108,8 +108,11 @@ static size_t decode(const uint8_t *bytes, size_t len, wchar_t *ret)
 	return used == (size_t)-1 || used == 0 ? 1 : used;
 }
 
-static wchar_t next_pasted(struct lines *pasted)
+bool keyboard_has_pasted(const struct keyboard *k) { return k->pasted.at < k->pasted.buf.len; }
+
+wchar_t keyboard_take_pasted(struct keyboard *k)
 {
+	struct lines *pasted = &k->pasted;
 	wchar_t c;
 	size_t used = decode(pasted->buf.p + pasted->at, pasted->buf.len - pasted->at, &c);
 	pasted->at += used > 0 ? used : 1;
@@ -122,9 +125,8 @@ int keyboard_read(struct keyboard *k, wchar_t *ret)
 	for (int r = OK;;) {
 		if (r != OK)
 			return r;
-		k->was_pasted = k->pasted.at < k->pasted.buf.len;
-		if (k->was_pasted) {
-			*ret = next_pasted(&k->pasted);
+		if (keyboard_has_pasted(k)) {
+			*ret = KEYBOARD_PASTE;
 			return OK;
 		}
 		size_t had = k->typed.len, used = decode(k->typed.p, had, ret);

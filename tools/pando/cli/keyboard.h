@@ -11,13 +11,15 @@
 #define KEYBOARD_UNMARK_PASTES "\033[?2004l"
 /* Stands for a byte that is not text. A line that has one must not run. */
 #define KEYBOARD_NOT_TEXT L'\ufffd'
+/* Stands for the text that keyboard_take_pasted returns. It cannot be typed. */
+#define KEYBOARD_PASTE L'\237'
+#define KEYBOARD_PASTE_NAME "\\237" /* in editrc(5) */
 
 struct keyboard {
 	struct app *app;
 	void (*redraw)(struct app *a); /* after a stop, or a change of the window's size */
 	struct rt_buf typed;           /* read, and not returned yet */
 	struct lines pasted; /* the rest of a paste, which lines_ahead can hand to a command */
-	bool was_pasted;     /* the last character */
 };
 
 void keyboard_init(struct keyboard *k, struct app *a, void (*redraw)(struct app *a));
@@ -27,7 +29,12 @@ void keyboard_done(struct keyboard *k);
 void keyboard_discard(struct keyboard *k);
 
 /* Waits for a character, between tty_begin and tty_end, while the clients work. Returns OK, INTERRUPTED, or FAILED at
- * the end of the input. */
+ * the end of the input. The character is KEYBOARD_PASTE until all of a paste has been taken. */
 int keyboard_read(struct keyboard *k, wchar_t *ret);
+
+bool keyboard_has_pasted(const struct keyboard *k);
+
+/* The next character of a paste, which must have one. */
+wchar_t keyboard_take_pasted(struct keyboard *k);
 
 #endif

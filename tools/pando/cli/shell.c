@@ -8,6 +8,7 @@
 #include <wchar.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "tools/config_file/config_file.h"
 #include "tools/pando/cli/complete.h"
 #include "tools/pando/cli/cwd.h"
 #include "tools/pando/cli/groups.h"
@@ -29,6 +30,7 @@ struct shell {
 	bool reading;   /* the prompt is there */
 	bool cancelled; /* Ctrl-C took the line away */
 	bool ends;
+	bool redoing;
 	bool zkcli;                 /* lines are split by zkCli's rules */
 	const struct lines *script; /* NULL at the prompt */
 	int status;                 /* of the last command */
@@ -76,7 +78,11 @@ static void show_cwd(const char *cwd, char *ret, size_t size)
 	const char *end = strlen(cwd) > CWD_SHOWN ? cwd + strlen(cwd) - CWD_SHOWN : cwd;
 	while ((*end & 0xc0) == 0x80) /* not within a character */
 		end++;
-	snprintf(ret, size, "%s%s", end != cwd ? " ..." : cwd[1] != 0 ? " " : "", cwd[1] != 0 ? end : "");
+	snprintf(ret, size, "%s%s",
+		end != cwd    ? " ..."
+		: cwd[1] != 0 ? " "
+			      : "",
+		cwd[1] != 0 ? end : "");
 }
 
 static char *prompt(EditLine *edit)
@@ -103,12 +109,43 @@ static char *prompt(EditLine *edit)
 	return sh->prompt;
 }
 
+/* Not with `edit off`, nor in a search of the history, whose prompt libedit appends to the line after a newline. */
+static bool obeys_bindings(EditLine *edit)
+{
+	const LineInfoW *line = el_wline(edit);
+	int edits = 0;
+	el_get(edit, EL_EDITMODE, &edits);
+	return edits != 0 &&
+	       wmemchr(line->buffer, L'\n', (size_t)(line->lastchar - line->buffer)) == NULL;
+}
+
+/* Inserts a line of a paste. Key by key, it would be commands in vi mode, and each key could redraw the line. */
+static unsigned char on_paste(EditLine *edit, int key)
+{
+	struct shell *sh;
+	el_get(edit, EL_CLIENTDATA, &sh);
+	const LineInfoW *line = el_wline(edit);
+	if (line->cursor > line->buffer && line->cursor[-1] == KEYBOARD_PASTE)
+		el_deletestr(edit, 1); /* Ctrl-V has quoted it */
+	while (keyboard_has_pasted(&sh->keyboard)) {
+		const wchar_t text[] = { keyboard_take_pasted(&sh->keyboard), 0 };
+		if (text[0] == L'\n') {
+			el_wpush(edit, text);
+			break;
+		}
+		MUST(el_winsertstr(edit, text) == 0);
+	}
+	return CC_REFRESH;
+}
+
 /* One character that is typed. While nobody types, the client works: sessions live and events are shown. */
 static int read_character(EditLine *edit, wchar_t *ret)
 {
 	struct shell *sh;
 	el_get(edit, EL_CLIENTDATA, &sh);
 	int r = keyboard_read(&sh->keyboard, ret);
+	if (r == OK && *ret == KEYBOARD_PASTE && !obeys_bindings(edit))
+		*ret = keyboard_take_pasted(&sh->keyboard);
 	sh->cancelled = r == INTERRUPTED;
 	return r == OK ? 1 : sh->cancelled ? -1 : 0;
 }
@@ -149,8 +186,6 @@ static unsigned char on_tab(EditLine *edit, int key)
 {
 	struct shell *sh;
 	el_get(edit, EL_CLIENTDATA, &sh);
-	if (sh->keyboard.was_pasted)
-		return insert_tab(edit);
 	const LineInfo *line = el_line(edit);
 	struct words w;
 	struct candidates c;
@@ -169,7 +204,8 @@ static unsigned char on_tab(EditLine *edit, int key)
 		r = is_text ? insert_tab(edit) : CC_ERROR;
 	} else if (c.n == 1 || same > len) {
 		bool finished = c.n == 1 && c.word[0][same - 1] != '/';
-		replace_word(edit, line->buffer + w.last, typed - w.last, c.word[0], same, finished);
+		replace_word(
+			edit, line->buffer + w.last, typed - w.last, c.word[0], same, finished);
 	} else if (c.partial) {
 		out_str(&sh->app->out, "\ntoo many matches; type more of the name\n");
 		out_flush(&sh->app->out);
@@ -221,6 +257,15 @@ void shell_split(const struct app *a, struct words *ret, const char *line, size_
 		words_split(ret, line, len);
 }
 
+/* What follows a line that cannot be read may be the rest of a value, or depend on that line. */
+static void drop_paste(struct shell *sh)
+{
+	if (!keyboard_has_pasted(&sh->keyboard))
+		return;
+	keyboard_discard(&sh->keyboard);
+	app_warn(sh->app, "the rest of the paste was not run");
+}
+
 static void run_line(struct shell *sh, const char *line, size_t len)
 {
 	struct app *a = sh->app;
@@ -235,10 +280,12 @@ static void run_line(struct shell *sh, const char *line, size_t len)
 			sh->script->name, (unsigned long long)sh->script->number);
 	if (w.open != 0) {
 		sh->status = app_fail(a, USAGE, "unclosed quote (%c)", w.open);
+		drop_paste(sh);
 	} else if (sh->edit != NULL && memmem(line, len, "\ufffd", 3) != NULL) {
 		sh->status = app_fail(a, USAGE,
 			"not run: the line has bytes that are not UTF-8 text, shown as \ufffd; "
 			"correct it, or give the value with -f FILE");
+		drop_paste(sh);
 	} else if (w.n > 0) {
 		struct call c = { .shell = true };
 		bool json = a->out.json;
@@ -248,6 +295,8 @@ static void run_line(struct shell *sh, const char *line, size_t len)
 				      : r; /* quit says nothing about what was before it */
 		a->out.json = json;        /* -o and --timeout are for one command */
 		a->timeout_ms = timeout_ms;
+		if (r == INTERRUPTED)
+			drop_paste(sh);
 		/* a signal that was caught to stop a job was meant for the shell too */
 		sh->ends = sh->ends || app_told_to_end();
 	}
@@ -260,17 +309,22 @@ static int redo(struct app *a, const struct call *c)
 	struct shell *sh = a->shell;
 	HistEvent ev;
 	int64_t n;
+	if (sh->redoing)
+		return app_fail(
+			a, FAILED, "that line is itself a redo; choose another from `history`");
 	if (!text_number(c->args[0], 0, INT32_MAX, &n) || sh->history.lines == NULL)
 		return app_fail(a, USAGE, "%s: expected a line number from `history`", c->args[0]);
 	for (int r = history(sh->history.lines, &ev, H_LAST); r >= 0;
 		r = history(sh->history.lines, &ev, H_PREV)) {
-		if (ev.num != n || strstr(ev.str, "redo") == ev.str)
+		if (ev.num != n)
 			continue;
 		size_t len = strcspn(ev.str, "\n");
 		char *line = strndup(ev.str, len);
 		shell_history_add(&sh->history, a, line);
 		out_fmt(&a->out, "%s\n", line);
+		sh->redoing = true;
 		run_line(sh, line, len);
+		sh->redoing = false;
 		free(line);
 		return sh->status;
 	}
@@ -299,6 +353,19 @@ static const char *read_line(struct shell *sh, int *ret_len)
 	return line;
 }
 
+static void bind_keys(EditLine *edit)
+{
+	el_set(edit, EL_ADDFN, "pando-complete", "complete commands and paths", on_tab);
+	el_set(edit, EL_ADDFN, "pando-paste", "insert pasted text", on_paste);
+	el_set(edit, EL_BIND, "^R", "em-inc-search-prev", NULL);
+	el_set(edit, EL_BIND, "\\e[1;5C", "em-next-word", NULL); /* Ctrl-Right */
+	el_set(edit, EL_BIND, "\\e[1;5D", "ed-prev-word", NULL);
+	el_source(edit, NULL); /* ~/.editrc, where `bind -v` resets all keys */
+	el_set(edit, EL_BIND, "^I", "pando-complete", NULL);
+	el_set(edit, EL_BIND, KEYBOARD_PASTE_NAME, "pando-paste", NULL);
+	el_set(edit, EL_BIND, "-a", KEYBOARD_PASTE_NAME, "pando-paste", NULL);
+}
+
 static void from_terminal(struct shell *sh)
 {
 	struct app *a = sh->app;
@@ -310,10 +377,7 @@ static void from_terminal(struct shell *sh)
 	el_set(sh->edit, EL_PROMPT_ESC, prompt, ESCAPE);
 	el_set(sh->edit, EL_EDITOR, "emacs");
 	el_set(sh->edit, EL_HIST, history, sh->history.lines);
-	el_set(sh->edit, EL_ADDFN, "pando-complete", "complete commands and paths", on_tab);
-	el_set(sh->edit, EL_BIND, "^I", "pando-complete", NULL);
-	el_set(sh->edit, EL_BIND, "^R", "em-inc-search-prev", NULL);
-	el_source(sh->edit, NULL); /* ~/.editrc, as with other programs */
+	bind_keys(sh->edit);
 	el_set(sh->edit, EL_GETCFN, read_character);
 	while (!sh->ends) {
 		int len = 0;
@@ -502,7 +566,8 @@ static const struct opt add_watch_opts[] = {
 static const struct cmd cmds[] = {
 	{ "shell", "[FILE]", "run commands in one session, interactively or from a script",
 		shell_opts, shell, CMD_OFFLINE | CMD_NO_SHELL },
-	{ "cd", "[PATH]", "change the node at which relative paths begin", NULL, cwd_change, CMD_SHELL },
+	{ "cd", "[PATH]", "change the node at which relative paths begin", NULL, cwd_change,
+		CMD_SHELL },
 	{ "pwd", "", "print that node's path", NULL, cwd_print, CMD_SHELL | CMD_OFFLINE },
 	{ "addwatch", "PATH", "set a persistent watch", add_watch_opts, add_watch, CMD_SHELL },
 	{ "removewatches", "PATH", "remove this shell's watches on a path", remove_watches_opts,

@@ -15,7 +15,8 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/config_file/config_file.h"
 
-enum { HISTORY_LINES = 1000 };
+/* Every command rewrites the file, so one pasted megabyte would slow down the next thousand. */
+enum { HISTORY_LINES = 1000, SAVED_LINE_BYTES_MAX = 4096 };
 
 /* What holds a password is not kept. That includes mistyped commands, and passwords where a hash belongs, so this
  * looks for the schemes anywhere in the line. */
@@ -142,7 +143,8 @@ void shell_history_add(struct shell_history *h, struct app *a, const char *line)
 	if (line[strspn(line, " \t\r\n")] == '\0' || is_secret(line))
 		return;
 	history(h->lines, &event, H_ENTER, line);
-	const char *problem = h->file != NULL ? add_to_file(h->file, line) : NULL;
+	bool is_saved = h->file != NULL && strlen(line) <= SAVED_LINE_BYTES_MAX;
+	const char *problem = is_saved ? add_to_file(h->file, line) : NULL;
 	if (problem == NULL)
 		return;
 	app_warn(a, "cannot write the history to %s: %s; name another file in PANDO_HISTORY",
