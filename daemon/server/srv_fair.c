@@ -8,6 +8,7 @@
  *
  * A client of a keyspace may write on several connections, which share one allowance and one turn.
  * Renewals of leases stand apart: a late one loses a lock, so they wait for no other connection.
+ * The entry with a reconfig's outcome counts as one: the change is made, and it is its connection's only write.
  *
  * A heavy write of keys can keep apply busy for a good part of a second. Only one is in flight at
  * a time, whoever sends them, so that is the most that a quiet client finds ahead of it.
@@ -73,7 +74,10 @@ void fair_join(struct srv_conn *c, struct rt_list *siblings)
 	rt_list_append(siblings, &c->fair.sibling);
 }
 
-static bool is_renewal(int32_t op) { return op == WIRE_OP_PANDO_KEYS_RENEW; }
+bool fair_is_exempt(const struct srv_conn *c, int32_t op)
+{
+	return op == WIRE_OP_PANDO_KEYS_RENEW || reconfig_is_answered(c);
+}
 
 static bool is_heavy(int32_t op, uint64_t bytes)
 {
@@ -88,7 +92,7 @@ static void leave_flight(struct srv *s, const struct inflight *w)
 	}
 	if (w->windowed) /* Q1 */
 		window_leave(&s->fair.window, write_cost(w->bytes), s->now_ms);
-	else if (is_renewal(w->op))
+	else if (w->exempt)
 		s->fair.renewals--;
 	else
 		s->fair.allowance_writes--;
@@ -231,7 +235,7 @@ void fair_release_all(struct srv *s)
 bool fair_write_begins(struct srv *s, struct srv_conn *c, int32_t op, uint64_t bytes)
 {
 	struct fair *f = &s->fair;
-	if (is_renewal(op)) {
+	if (fair_is_exempt(c, op)) {
 		f->renewals++;
 		return false;
 	}
@@ -251,7 +255,7 @@ bool fair_write_begins(struct srv *s, struct srv_conn *c, int32_t op, uint64_t b
 void fair_write_ends(struct srv *s, const struct inflight *w)
 {
 	ASSERT(w->windowed ||
-		(is_renewal(w->op) ? s->fair.renewals : s->fair.allowance_writes) > 0);
+		(w->exempt ? s->fair.renewals : s->fair.allowance_writes) > 0);
 	window_note_latency(&s->fair.window, write_cost(w->bytes), s->now_ms - w->since_ms);
 	leave_flight(s, w);
 }

@@ -37,6 +37,7 @@ struct inflight {
 	uint32_t input_us; /* its connection's, when it was proposed */
 	uint32_t number;   /* the lower half of that in its entry */
 	bool windowed;     /* beyond its connection's allowance */
+	bool exempt;       /* see fair_is_exempt */
 };
 
 /* See srv_fair.c. */
@@ -426,6 +427,8 @@ enum served fair_admit_renewal(const struct srv *s, const struct srv_conn *c);
 /* From now on the connection shares its allowance and its turns with the others in that list. */
 void fair_join(struct srv_conn *c, struct rt_list *siblings);
 void fair_wait(struct srv *s, struct srv_conn *c, enum served what);
+/* Whether the write that is being proposed stands outside the limits on all writes. */
+bool fair_is_exempt(const struct srv_conn *c, int32_t op);
 /* Before the connection counts the write; returns inflight.windowed. */
 bool fair_write_begins(struct srv *s, struct srv_conn *c, int32_t op, uint64_t bytes);
 void fair_write_ends(struct srv *s, const struct inflight *w);
@@ -582,6 +585,8 @@ bool ping_may_precede_login(const struct srv *s, const struct srv_conn *c,
 /* srv_reconfig.c */
 enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *r, const struct state *view);
+/* Whether the connection's current request is a reconfig whose outcome is known. */
+bool reconfig_is_answered(const struct srv_conn *c);
 void reconfig_done(struct srv *s);
 
 /* srv_backup.c. frame_bytes: as for sync_passed. */

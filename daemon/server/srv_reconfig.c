@@ -48,6 +48,8 @@ void srv_reconfigured(struct srv *s, uint64_t conn, int32_t err)
 	conn_mark_ready(s, c);
 }
 
+bool reconfig_is_answered(const struct srv_conn *c) { return c->reconfig == ANSWERED; }
+
 void reconfig_done(struct srv *s)
 {
 	while (s->reconfig_count > 0)
@@ -68,7 +70,6 @@ static void answer(struct srv *s, struct srv_conn *c, const struct wire_request_
 		state_node_stat(view, n, &st);
 		a = (struct wire_get_data_response){ state_node_data(n), state_wire_stat(&st) };
 	}
-	c->reconfig = NOT_ASKED;
 	if (number == NULL && e.err != ZK_OK) {
 		reply_error(s, c, h->xid, h->op, e.err);
 		return;
@@ -144,6 +145,8 @@ enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_
 			return WAIT_ANSWER;
 		}
 	}
+	c->reconfig = ANSWERED;
 	answer(s, c, h, numbered ? &number : NULL, view);
+	c->reconfig = NOT_ASKED;
 	return SERVED;
 }

@@ -55,7 +55,7 @@ static void inflight_push(
 	}
 	c->writes[(c->writes_first + c->writes_count++) & (c->writes_cap - 1)] = (struct inflight){
 		.xid = xid, .op = op, .since_ms = s->now_ms, .bytes = bytes, .input_us = c->input_us,
-		.number = (uint32_t)c->number, .windowed = windowed
+		.number = (uint32_t)c->number, .windowed = windowed, .exempt = fair_is_exempt(c, op)
 	};
 	c->writes_bytes += bytes;
 	s->in_flight++;

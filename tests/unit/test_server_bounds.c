@@ -204,6 +204,28 @@ START_TEST(test_connections_take_turns_at_the_room_for_writes)
 }
 END_TEST
 
+START_TEST(test_the_outcome_of_a_reconfig_needs_no_room_among_the_writes)
+{
+	config.writes_in_flight_all = 1;
+	config.reconfig_enabled = true;
+	begin_again();
+	struct zk_client *writer = zk_session(p, 0), *admin = zk_new(p, 0);
+	admin->extended = true;
+	zk_open(admin);
+	inproc_settle(p);
+	zk_set(writer, "/", "x");
+	inproc_io(p, 0);
+	zk_send(admin, WIRE_OP_RECONFIG, rt_slice_str(""));
+	inproc_io(p, 0); /* checks the bounds */
+	inproc_settle(p);
+	struct zk_reply reply;
+	ck_assert(zk_next(admin, &reply));
+	ck_assert_int_eq(reply.err, ZK_MARSHALLING_ERROR);
+	zk_free(writer);
+	zk_free(admin);
+}
+END_TEST
+
 /* c sends an operation with a record of the schema as its body. */
 #define SEND(c, op, record, ...)                                                                   \
 	do {                                                                                       \
@@ -622,6 +644,7 @@ static Suite *suite(void)
 	tcase_add_test(t, test_writes_in_flight_of_a_connection_are_bounded);
 	tcase_add_test(t, test_writes_in_flight_of_all_are_bounded_and_everybody_gets_on);
 	tcase_add_loop_test(t, test_connections_take_turns_at_the_room_for_writes, 0, 2);
+	tcase_add_test(t, test_the_outcome_of_a_reconfig_needs_no_room_among_the_writes);
 	tcase_add_test(t, test_growth_is_refused_in_its_order_and_the_rest_goes_on);
 	tcase_add_test(t, test_sessions_open_and_move_while_growth_is_refused);
 	tcase_add_test(t, test_paths_of_a_sessions_ephemeral_nodes_are_bounded);
