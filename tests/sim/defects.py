@@ -3,7 +3,7 @@
 runs the simulator until it fails: it has to.
 
     defects.py [--servers] [--only WORDS] [--seed SEED] [--count RUNS] [--minutes N] [--quick]
-               [--source DIR] [--build DIR] [--cc COMMAND]
+               [--source DIR] [--build DIR]
 
 The defects of daemon/raft are for sim_raft; with --servers those of whole servers are for sim. Some of them the
 simulator has found when nobody had put them there.
@@ -13,17 +13,13 @@ their names, --seed the first run's; --minutes is for sim.
 
 A defect is a piece of the source and what stands there instead. When the source changes so that the piece is gone,
 this test says so: give the defect its new form. --quick leaves out those in RARE, which take thousands of runs.
-With --servers it runs only those in QUICK_SERVER_DEFECTS, and checks that the others can still be planted.
 """
 import argparse
-import os
-import shlex
-import subprocess
 import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+from plant import Defect, Planter, PlantError, add_options, run
 
 # name, file, what stands there (once), what stands there instead
 DEFECTS = [
@@ -405,73 +401,45 @@ SERVER_DEFECTS = [
     ("recipes: settings miss a change", "recipes/settings.c", "s->paths[i], s->watches[i],", "s->paths[i], NULL,"),
     ("recipes: a disabled instance is offered", "recipes/service.c", " && !s.face.disabled", ""),
 ]
-# Each shows that one part of the simulator works: the real data directory, the model, and the operator's checks.
-QUICK_SERVER_DEFECTS = {
-    "the state file runs ahead of the durable log",
-    "setData accepts a stale version",
-    "a wiped server founds a tree without waiting to be called",
-    "an ensemble id is taken over for a second history",
-}
-assert QUICK_SERVER_DEFECTS <= {defect[0] for defect in SERVER_DEFECTS}
 
 
-def run(command, **more):
-    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **more)
+def all_defects(servers):
+    if servers:
+        return [Defect(*fields) for fields in SERVER_DEFECTS]
+    return [Defect(name, "daemon/raft/" + file, old, new) for name, file, old, new in DEFECTS]
 
 
 def main():
     parser = argparse.ArgumentParser()
-    parser.add_argument("--source", default=HERE + "/../..")
-    parser.add_argument("--build")
-    parser.add_argument("--cc", default="cc")
+    add_options(parser)
     parser.add_argument("--count", type=int, default=100000)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--minutes", type=int, default=0)
-    parser.add_argument("--only", default="")
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--servers", action="store_true")
     args = parser.parse_args()
-    source = os.path.abspath(args.source)
-    build = os.path.abspath(args.build or source + "/build")
-    flags = ["-std=gnu11", "-O2", "-D_GNU_SOURCE", "-DPANDO_CHECKS=0", "-w", "-I" + source, "-I" + build]
-    flags += ["-I" + source + "/" + part + "/include" for part in ("common", "libclient", "recipes")]
     runs = ["--from", str(args.seed)]
-    defects = [(name, "daemon/raft/" + file, old, new) for name, file, old, new in DEFECTS]
     if args.servers:
-        defects = SERVER_DEFECTS
         runs = ["--seed", str(args.seed), "--minutes", str(args.minutes)]
     target = "tests/sim/sim" if args.servers else "tests/sim/sim_raft"
-    link = shlex.split(run(["ninja", "-C", build, "-t", "commands", "-s", target], check=True).stdout)
-    inputs = link[link.index("-o") + 2:]
     missed = 0
     with tempfile.TemporaryDirectory() as folder:
-        for name, file, old, new in defects:
-            if args.only not in name or (args.quick and name in RARE):
+        planter = Planter(args, folder)
+        for defect in all_defects(args.servers):
+            if args.only not in defect.name or (args.quick and defect.name in RARE):
                 continue
             begin = time.time()
-            text = open(os.path.join(source, file)).read()
-            if text.count(old) != 1:
-                print("not ok - %s: %s has %d times: %s" % (name, file, text.count(old), old))
+            try:
+                program = planter.plant(defect, target)
+            except PlantError as error:
+                print("not ok - %s: %s" % (defect.name, error))
                 missed += 1
                 continue
-            if args.quick and args.servers and name not in QUICK_SERVER_DEFECTS:
-                continue
-            path = os.path.join(folder, os.path.basename(file))
-            with open(path, "w") as f:
-                f.write(text.replace(old, new))
-            program = folder + "/sim"
-            # the defective object first: the archive's own is then not taken
-            built = run(args.cc.split() + flags + [path] + inputs + ["-o", program], cwd=build)
-            if built.returncode != 0:
-                print("not ok - %s: does not build\n%s" % (name, built.stdout))
-                missed += 1
-                continue
-            # memory that is let go changes at once
-            ended = run([program, "--count", str(args.count)] + runs, env=dict(os.environ, MALLOC_PERTURB_="165"))
+            ended = run([program, "--count", str(args.count)] + runs)
             found = ended.returncode != 0
             missed += not found
             said = next((line for line in ended.stdout.split("\n") if "failed" in line), ended.stdout.strip())
-            print("%s - %s (%.1f s): %s" % ("ok" if found else "not ok", name, time.time() - begin,
+            print("%s - %s (%.1f s): %s" % ("ok" if found else "not ok", defect.name, time.time() - begin,
                                             said), flush=True)
     return 1 if missed else 0
 

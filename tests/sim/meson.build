@@ -61,7 +61,8 @@ test('sim table', sim_table_exe, timeout: 900)
 # Under ASan, .ci/run runs the first 20 of these and compares them with the plain build's.
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: 'big', timeout: 900)
 foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder', 'second-tree', 'narrow-snapshot',
-    'snapshot-among-elections', 'slow-leader', 'all-slow', 'reconfigs']
+    'backdated-snapshot', 'slow-leader', 'all-slow', 'power-failure', 'full-disk', 'clock-jump', 'recipes',
+    'hung-followers', 'reconfigs']
   test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'big', timeout: 300)
 endforeach
 
@@ -69,13 +70,16 @@ endforeach
 # And would they find a mistake? Builds the core anew with one after the other. Sanitizers and coverage add nothing.
 if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_option('b_coverage')
   test('sim fresh seeds', sim_exe, args: ['--minutes', '10', '--seconds', '600'], suite: ['long'], timeout: 3600)
-  defects_args = ['--source', meson.project_source_root(), '--build', meson.project_build_root(),
-    '--cc', ' '.join(cc.cmd_array())]
+  defects_args = ['--source', meson.project_source_root(), '--build', meson.project_build_root()]
   defects_libs = [sim_raft_exe]
   test('sim raft defects', python, args: files('defects.py') + defects_args + ['--quick'], depends: defects_libs,
     suite: ['ci'], timeout: 1800)
-  test('sim quick defects', python, args: files('defects.py') + defects_args + ['--servers', '--quick', '--seed', '75'],
+  test('sim quick defects', python, args: files('proofs.py') + defects_args + ['invariants', '--quick'],
     depends: sim_exe, suite: ['ci'], timeout: 1800)
+  test('sim regressions', python, args: files('proofs.py') + defects_args + ['regressions'],
+    depends: [sim_exe, golden_raft_exe] + regression_tests, suite: ['ci'], timeout: 1800)
+  test('sim invariants', python, args: files('proofs.py') + defects_args + ['invariants'],
+    depends: [sim_exe, sim_raft_exe], suite: ['long'], timeout: 36000)
   test('sim defects', python, args: files('defects.py') + defects_args + ['--servers'],
     depends: sim_exe, suite: ['long'], timeout: 36000)
   test('sim raft all defects', python, args: files('defects.py') + defects_args + ['--count', '200000'],

@@ -25,6 +25,8 @@ uint32_t recipes_constant(const struct sim *sim, const char *what, uint32_t belo
 bool recipes_are_used_by(const struct sim_client *c)
 {
 	const struct sim *sim = c->sim;
+	if (sim->part->scenario != NULL)
+		return c->id < RECIPE_CLIENTS && sim->part->scenario->workload == SCENARIO_RECIPES;
 	return c->id < RECIPE_CLIENTS && sim->seed % 3 == 2 && sim->seed % 8 != 2 &&
 	       !recorder_is_on(sim);
 }
@@ -42,9 +44,12 @@ void recipes_begin(struct sim_client *c, struct pando *handle)
 	static const char *const choices[] = { "first", "second", "third" };
 	/* A read waits for its connection's writes, so over slow links recipes would hold each other up. */
 	size_t count = !recipes_are_used_by(c) ? 0 : progress_round_us(c->sim) > 0 ? 1 : 3;
+	const uint32_t all = sizeof recipes / sizeof recipes[0];
+	if (count > 0 && c->sim->part->scenario != NULL)
+		count = all;
 	for (size_t i = 0; i < count; i++) {
-		const struct recipe *recipe = recipes[recipes_constant(
-			c->sim, choices[i], sizeof recipes / sizeof recipes[0])];
+		const struct recipe *recipe =
+			recipes[count == all ? i : recipes_constant(c->sim, choices[i], all)];
 		if (find_program(c, recipe) != NULL)
 			continue;
 		struct program *p = rt_calloc(1, recipe->bytes);
@@ -99,8 +104,8 @@ static void show_change(struct sim *sim, const struct mtree_change *change)
 		[WIRE_EVENT_DELETED] = "deletes",
 		[WIRE_EVENT_DATA_CHANGED] = "sets" };
 	const struct mtree_state *node = &change->path->states[change->index];
-	if (!sim->verbose || !recipes_are_used_by(&sim->clients[0]) || node->zxid == 0 ||
-		node->event == WIRE_EVENT_CHILDREN_CHANGED)
+	if (!sim->verbose || sim->plan.clients == 0 || !recipes_are_used_by(&sim->clients[0]) ||
+		node->zxid == 0 || node->event == WIRE_EVENT_CHILDREN_CHANGED)
 		return;
 	sim_say(sim, "entry %lld of session %llx %s %.*s", (long long)node->zxid,
 		(unsigned long long)model_entry(&sim->check.model, node->zxid)->session_id,

@@ -208,7 +208,7 @@ void recorder_new(struct sim_server *s)
 	r->server = s;
 	r->turn.run = run_turn;
 	rt_rand_seed(&r->rand, rt_hash_u64(s->sim->seed, s->id));
-	int64_t bound = draw(r, 6);
+	int64_t bound = s->sim->part->scenario != NULL ? 5 : draw(r, 6);
 	r->max_bytes = bound < 3 ? (uint64_t)(64 + draw(r, 96)) << 10 : AMPLE_BYTES;
 	r->max_age_ms = bound == 3 ? 2000 + draw(r, 20000) : 0;
 	r->excuses.is_bounded = bound <= 3;

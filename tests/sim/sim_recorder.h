@@ -3,7 +3,7 @@
 #define PANDO_SIM_RECORDER_H
 
 #include "daemon/history/history.h"
-#include "tests/sim/sim.h"
+#include "tests/sim/sim_scenarios.h"
 
 struct data;
 
@@ -20,7 +20,8 @@ struct past_excuses {
 
 static inline bool recorder_is_on(const struct sim *sim)
 {
-	return sim->seed % 5 == 3 || sim->part->scenario != NULL;
+	const struct sim_scenario *script = sim->part->scenario;
+	return script != NULL ? script->workload == SCENARIO_HISTORY : sim->seed % 5 == 3;
 }
 
 /* With the server's disk. */

@@ -6,7 +6,10 @@
 #define TEXT_BYTES 1024u
 
 /* By the seed and not by a draw, so that all other runs are what they would be without roles. */
-bool roles_is_admin(const struct sim_client *c) { return c->id == 0 && c->sim->seed % 8 == 2; }
+bool roles_is_admin(const struct sim_client *c)
+{
+	return c->id == 0 && c->sim->seed % 8 == 2 && c->sim->part->scenario == NULL;
+}
 
 static void draw_policy(struct rt_rand *r, bool limits, struct rt_buf *text)
 {

@@ -37,6 +37,36 @@ static struct sim_server *start_founders(struct sim *sim)
 	return await_leader(sim);
 }
 
+/* ---- a scripted client, at the leader ---- */
+
+static const uint8_t zeros[VALUE_BYTES];
+
+static struct inproc_client *open_session(struct sim *sim)
+{
+	struct inproc_client *client = inproc_connect(server_now(await_leader(sim)), 0);
+	make_connect(&client->to_server,
+		&(struct wire_connect_request){ .passwd = rt_slice_of(zeros, 16) }, true);
+	return client;
+}
+
+#define SEND(client, op, record, ...)                                                              \
+	do {                                                                                       \
+		struct rt_buf body;                                                                \
+		rt_buf_init(&body, SIZE_MAX);                                                      \
+		MAKE(&body, record, __VA_ARGS__);                                                  \
+		make_frame(&(client)->to_server, 1, op, make_slice(&body));                        \
+		rt_buf_done(&body);                                                                \
+	} while (0)
+
+/* Waits until all that was sent is done, and frees the client. */
+static void finish_session(struct sim *sim, struct inproc_client *client)
+{
+	make_frame(&client->to_server, 1, WIRE_OP_CLOSE_SESSION, rt_slice_str(""));
+	sim_after(sim, &server_leader(sim)->io[0], 1);
+	AWAIT(sim, client->conn == NULL);
+	inproc_forget(client);
+}
+
 /* ---- bootstrap ---- */
 
 /* Server 1 leads an ensemble of its own, of which nothing is durable. */
@@ -107,26 +137,14 @@ static void second_tree(struct sim *sim)
 /* Makes the leader compact its log, with creations of which at most so many succeed. */
 static void fill_log(struct sim *sim, uint32_t nodes)
 {
-	static const uint8_t zeros[VALUE_BYTES];
-	struct sim_server *leader = await_leader(sim);
-	struct inproc_client *client = inproc_connect(server_now(leader), 0);
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
-	make_connect(&client->to_server,
-		&(struct wire_connect_request){ .passwd = rt_slice_of(zeros, 16) }, true);
+	struct inproc_client *client = open_session(sim);
 	for (uint32_t i = 0; i < LOG_VALUES; i++) {
 		char path[] = { '/', 'B', (char)('a' + i % nodes), '\0' };
-		rt_buf_clear(&body);
-		MAKE(&body, wire_create_request,
+		SEND(client, WIRE_OP_CREATE, wire_create_request,
 			{ rt_slice_str(path), rt_slice_of(zeros, sizeof zeros), make_open_acl(),
 				0 });
-		make_frame(&client->to_server, 1, WIRE_OP_CREATE, make_slice(&body));
 	}
-	make_frame(&client->to_server, 1, WIRE_OP_CLOSE_SESSION, rt_slice_str(""));
-	rt_buf_done(&body);
-	sim_after(sim, &leader->io[0], 1);
-	AWAIT(sim, client->conn == NULL);
-	inproc_forget(client);
+	finish_session(sim, client);
 }
 
 /* Returns a follower that is down, and will need a snapshot. */
@@ -146,6 +164,8 @@ static void narrow_snapshot(struct sim *sim)
 	struct sim_server *follower = leave_follower_behind(sim, LOG_VALUES);
 	sim->plan.narrow = 1U << follower->id;
 	sim->plan.bytes_per_s = 32000;
+	sim->plan.slow = UINT32_MAX;
+	sim->plan.sync_us = 150 * MS;
 	server_start(follower);
 	AWAIT(sim, sim->check.chunks > 0);
 	fill_log(sim, 1);
@@ -153,21 +173,49 @@ static void narrow_snapshot(struct sim *sim)
 	sim->plan.narrow = 0;
 }
 
-/* A snapshot ends among the empty entries of new leaders, so it has an earlier time than its last entry. */
-static void snapshot_among_elections(struct sim *sim)
+/* To so long after the world's beginning. */
+static void set_clocks(struct sim *sim, int64_t us)
 {
-	struct sim_server *follower = leave_follower_behind(sim, 1);
-	for (int i = 0; i < 10; i++) {
-		if (i == 7)
-			server_start(follower);
-		server_hand_over(await_leader(sim));
-		pass(sim, 800 * MS);
-	}
-	AWAIT(sim, sim->check.installs > 0);
-	pass(sim, 300 * SECOND); /* for questions to its history */
+	for (uint32_t id = 1; id <= sim->plan.servers; id++)
+		sim->servers[id].wall_ms = SIM_WALL_MS + (us - sim->now_us) / MS;
 }
 
-/* ---- slow disks ---- */
+/* A snapshot that ends with a new leader's empty entry has the time of the last write. If its receiver has seen a later
+ * one, its history cannot place the times up to the next entry. */
+static void backdated_snapshot(struct sim *sim)
+{
+	struct sim_server *follower = leave_follower_behind(sim, 1);
+	set_clocks(sim, -100 * SECOND);
+	finish_session(sim, open_session(sim));
+	set_clocks(sim, 100 * SECOND);
+	server_hand_over(await_leader(sim));
+	pass(sim, 10 * SECOND);
+	server_start(follower);
+	AWAIT(sim, sim->check.installs > 0);
+	set_clocks(sim, 100 * SECOND + 500 * MS);
+	finish_session(sim, open_session(sim));
+	pass(sim, 1000 * SECOND); /* for questions to its history */
+}
+
+/* ---- disks ---- */
+
+static void power_failure(struct sim *sim)
+{
+	struct sim_server *s = start_founders(sim);
+	pass(sim, 5 * SECOND);
+	for (int i = 0; i < 20; i++) { /* each may keep what was not synced */
+		finish_session(sim, open_session(sim));
+		server_crash(s, SIM_POWER);
+		server_start(s);
+		pass(sim, SECOND);
+	}
+}
+
+static void full_disk(struct sim *sim)
+{
+	data_fill(start_founders(sim), SIM_LOW);
+	pass(sim, 20 * SECOND);
+}
 
 static void slow_leader(struct sim *sim)
 {
@@ -197,7 +245,24 @@ static void hung_followers(struct sim *sim)
 	}
 }
 
-/* ---- members ---- */
+/* ---- workloads ---- */
+
+static void clock_jump(struct sim *sim)
+{
+	struct sim_server *leader = start_founders(sim);
+	struct inproc_client *client = open_session(sim);
+	SEND(client, WIRE_OP_CREATE_TTL, wire_create_ttl_request,
+		{ rt_slice_str("/T"), rt_slice_str(""), make_open_acl(),
+			WIRE_CREATE_MODE_PERSISTENT_WITH_TTL, 8000 });
+	finish_session(sim, client);
+	leader->wall_ms += 3600000;
+}
+
+static void recipes(struct sim *sim)
+{
+	start_founders(sim);
+	pass(sim, 40 * SECOND);
+}
 
 static void reconfigs(struct sim *sim)
 {
@@ -209,16 +274,20 @@ static void reconfigs(struct sim *sim)
 }
 
 static const struct sim_scenario scenarios[] = {
-	{ "lost-first-write", lost_first_write, 1, 1, 1 },
-	{ "founder-joins-its-joiner", founder_joins_its_joiner, 1, 2, 1 },
-	{ "wiped-founder", wiped_founder, 1, 3, 1 },
-	{ "second-tree", second_tree, 1, 3, 1 },
-	{ "narrow-snapshot", narrow_snapshot, 3, 3, 0 },
-	{ "snapshot-among-elections", snapshot_among_elections, 3, 3, 0 },
-	{ "slow-leader", slow_leader, 3, 3, 3 },
-	{ "all-slow", all_slow, 3, 3, 1 },
-	{ "hung-followers", hung_followers, 3, 3, 6 },
-	{ "reconfigs", reconfigs, 3, 4, 1 },
+	{ "lost-first-write", lost_first_write, 1, 1, 1, SCENARIO_PLAIN },
+	{ "founder-joins-its-joiner", founder_joins_its_joiner, 1, 2, 1, SCENARIO_PLAIN },
+	{ "wiped-founder", wiped_founder, 1, 3, 1, SCENARIO_PLAIN },
+	{ "second-tree", second_tree, 1, 3, 1, SCENARIO_PLAIN },
+	{ "narrow-snapshot", narrow_snapshot, 3, 3, 0, SCENARIO_PLAIN },
+	{ "backdated-snapshot", backdated_snapshot, 3, 3, 0, SCENARIO_HISTORY },
+	{ "slow-leader", slow_leader, 3, 3, 3, SCENARIO_PLAIN },
+	{ "all-slow", all_slow, 3, 3, 1, SCENARIO_PLAIN },
+	{ "hung-followers", hung_followers, 3, 3, 6, SCENARIO_PLAIN },
+	{ "power-failure", power_failure, 1, 1, 0, SCENARIO_PLAIN },
+	{ "full-disk", full_disk, 1, 1, 6, SCENARIO_PLAIN },
+	{ "clock-jump", clock_jump, 1, 1, 0, SCENARIO_PLAIN },
+	{ "recipes", recipes, 1, 1, 6, SCENARIO_RECIPES },
+	{ "reconfigs", reconfigs, 3, 4, 1, SCENARIO_PLAIN },
 };
 #define SCENARIOS (sizeof scenarios / sizeof scenarios[0])
 

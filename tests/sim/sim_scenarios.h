@@ -9,6 +9,7 @@ struct sim_scenario {
 	const char *name;
 	void (*play)(struct sim *sim); /* begins with no server started */
 	uint32_t founders, servers, clients;
+	enum { SCENARIO_PLAIN, SCENARIO_HISTORY, SCENARIO_RECIPES } workload;
 };
 
 /* NULL if there is none of that name, after listing all on stderr. */

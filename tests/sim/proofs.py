@@ -1,0 +1,383 @@
+#!/usr/bin/env python3
+"""Shows that checks can fail: plants a defect for each, and requires that very check to report it.
+
+    proofs.py regressions|invariants [--quick] [--only PATTERN] [--source DIR] [--build DIR]
+
+regressions  puts back the bugs that random runs have found. The scripted test of each must fail.
+invariants   breaks each invariant of pando-simulator(7). Seeds are tried in order, and a run that another check ends
+             first does not count. --quick breaks only those that every seed must show, and checks that the others
+             still fit the source and that the manual page lists no invariant without a proof.
+
+The build must have made the programs. --only selects by the names of defects.
+"""
+import argparse
+import re
+import sys
+import tempfile
+from typing import NamedTuple
+
+import defects
+from plant import Defect, Planter, PlantError, add_options, run
+
+KNOWN = {defect.name: defect for defect in defects.all_defects(servers=False) + defects.all_defects(servers=True)}
+SIM = "tests/sim/sim"
+SEEDS = 1000
+
+
+class Runs(NamedTuple):
+    target: str
+    arguments: list[list[str]]
+    scripted: bool  # then all must fail; otherwise one
+    env: tuple[str, ...] = ()
+
+
+def seeds(first=1, step=1, options=()):
+    return Runs(SIM, [[*options, "--seed", str(first + i * step)] for i in range(SEEDS)], False)
+
+
+def scenario(name):
+    return Runs(SIM, [["--scenario", name, "--seed", str(seed)] for seed in (1, 2, 3)], True)
+
+
+def unit(name, *env):
+    return Runs("tests/unit/" + name, [[]], True, env)
+
+
+# Some workloads go by the seed's remainder. Leaving out the other seeds only saves time.
+ANY, KEYS, CONSUL, HISTORY = seeds(), seeds(5, 5), seeds(3, 5), seeds(3, 5)
+TERMINATE, AUDIT, AUDITED_ACLS = seeds(6, 8), seeds(1, 3), seeds(7, 12)
+RECIPES, RECONFIGS = seeds(options=["--scenario", "recipes"]), seeds(options=["--scenario", "reconfigs"])
+RAFT = Runs("tests/sim/sim_raft", [["--from", str(1 + 20 * i), "--count", "20"] for i in range(SEEDS)], False)
+CALM = scenario("reconfigs")
+
+# A proof is the runs, a pattern for their report, and a defect: its name in defects.py, or all its fields.
+REGRESSIONS = [
+    (unit("test_raft_duel"), "not ok.*do_not_overtake", "candidates on slow disks stay in lockstep"),
+    (Runs("tests/golden/golden_raft", [["tests/golden/raft/resync_is_durable.txt"]], True), "no quorum",
+     "a resync is reported as finished before that is durable", "daemon/raft/raft_follow.c",
+     "return under_repair(r) ?", "return r->hs.mend_index != 0 ?"),
+    (unit("test_raft_snapshot"), "not ok.*begins_a_resync", "a resync restarts a snapshot", "daemon/raft/raft_lead.c",
+     "if (p->progress != RAFT_NEEDS_STATE) /* a snapshot goes on", "/*"),
+    (unit("test_meet"), "not ok.*gives_no_founder_a_majority", "a wiped server follows a founder that was cut off",
+     "daemon/node/node_meet.c", "s->counts_me && self->may_found", "s->counts_me"),
+    (unit("test_start", "CK_RUN_CASE=founding"), "not ok.*start_may_found", "a full disk costs the right to found",
+     "daemon/data/data_bootstrap.c", "if (!r->join && !r->conf->db_autocreate)", "if (false)"),
+    (unit("test_history_detail"), "not ok.*before_the_oldest_zxid",
+     "history: folds that begin before the oldest zxid are overlooked"),
+    (unit("test_server_bounds"), "not ok.*take_turns_at_the_room", "the first connections always get to write",
+     "daemon/server/srv_fair.c", "rt_list_append(&f->want_room,",
+     "rt_list_append(c->slot < 2 ? f->want_room.next : &f->want_room,"),
+    (unit("test_node_ensemble"), "not ok.*raised_level", "a feature version is offered before it is committed",
+     "daemon/node/node.c", "n->level : n->applied_level;", "n->level : n->level;"),
+    (unit("test_node_ensemble"), "not ok.*raised_level", "an idle ensemble never commits its feature version",
+     "daemon/node/node_members.c", "	log_level(n);\n", ""),
+    (unit("test_server_bounds"), "not ok.*outcome_of_a_reconfig", "a reconfig's outcome exceeds the limit on writes",
+     "daemon/server/srv_fair.c", " || reconfig_is_answered(c)", ""),
+    # The simulator's own bugs, for which it blamed the server.
+    (unit("test_sim_disk"), "not ok.*outlives_its_name", "an open file loses its inode", "tests/lib/sim_disk.c",
+     "d->inodes[i].held || ", ""),
+    (unit("test_sim_disk"), "not ok.*undo_corruption", "a crash undoes corruption", "tests/lib/sim_disk.c",
+     "w->bytes[at - w->offset] = f->now[at];", ";"),
+    (scenario("lost-first-write"), "history is replaced", "a sole voter has a history before its first write",
+     "tests/sim/sim_server.c", "bool tentative = leads &&", "bool tentative = false &&"),
+    (scenario("founder-joins-its-joiner"), "do not become one ensemble", "the operator leaves joiners stranded",
+     "tests/sim/sim_operator.c", "if (are_all_stranded(sim))", "if (false)"),
+    (scenario("backdated-snapshot"), "only one clock", "a snapshot is taken to have its last entry's time",
+     "tests/sim/sim_past.c", " || is_stamped_early(q, zxid, time_ms)", ""),
+]
+
+EARLY_EXPIRY = Defect("sessions have a quarter of their timeout", "daemon/node/node_clock.c",
+                      "	s->timeout_ms = timeout_ms;", "	s->timeout_ms = timeout_ms /= 4;")
+
+# By the words with which the manual page begins each.
+INVARIANTS = {
+    "From feature version 3 on": [
+        (scenario("clock-jump"), "expires /.* ms to live", "a jump of the wall clock counts as elapsed time"),
+        (scenario("clock-jump"), "TTL node does not expire", "no node expires", "daemon/state/state_ttl.c",
+         "bool over = end_ms <= elapsed_ms;", "bool over = false; end_ms = elapsed_ms + AGAIN_MS;"),
+    ],
+    "A term has one leader": [
+        (RAFT, "and so did server", "half of the voters is a majority"),
+        (RAFT, "are committed|elected without it", "a vote for a log that is behind"),
+        (CALM, "not the log that others have", "a follower changes what it logs", "daemon/raft/raft_follow.c",
+         "		to += e.payload.len;", "		to[DISK_ENTRY_HEADER_BYTES - 1] ^= 1; to += e.payload.len;"),
+    ],
+    "After a crash": [
+        (seeds(options=["--scenario", "power-failure"]), "had synced", "the log is acknowledged before its sync"),
+        (ANY, "state file has entry", "the state file runs ahead of the durable log"),
+    ],
+    "All servers apply": [
+        (RAFT, "applies another entry", "a follower commits what is not the leader's"),
+        (CALM, "has another state", "one member has another digest", "daemon/node/node.c",
+         "	fb->mark.term = n->last_term;", "	fb->mark.term = n->last_term; fb->mark.digest += n->leads;"),
+    ],
+    "An acknowledged write": [
+        (ANY, "that entry is not this write", "a write is acknowledged with the zxid before it",
+         "daemon/server/srv_feed.c", "	reply_write(s, c, r, one.xid);",
+         "struct result x = *r; x.reply_zxid--; reply_write(s, c, &x, one.xid);"),
+        (ANY, "in the model it does not", "a set is applied twice", "daemon/state/state_apply.c",
+         "		write_run(c, &w);\n	r->err", "{ if (op == WIRE_OP_SET_DATA) write_run(c, &w); write_run(c, &w); } r->err"),
+        (ANY, "applied, and refused|was applied, and answered", "an applied write is reported as refused",
+         "daemon/server/srv_feed.c", "	reply_write(s, c, r, one.xid);",
+         "struct result x = *r; if (!c->extended && x.op == WIRE_OP_SET_DATA) x.err = ZK_SYSTEM_ERROR; "
+         "reply_write(s, c, &x, one.xid);"),
+    ],
+    "A session's writes": [
+        (ANY, "is applied after its write", "what a broken connection lost is not sent again"),
+    ],
+    "Every entry changes the tree": [
+        (ANY, "in the model it does not", "setData accepts a stale version"),
+        (ANY, "bytes differ from the model's", "replies have the creation time as mtime"),
+    ],
+    "The log holds each write": [
+        (ANY, "not the write that libpando was given", "libpando sets any version", "libclient/core/cl_request.c",
+         "wire_set_data_request b = { .version = version }", "wire_set_data_request b = { .version = -1 }"),
+        (ANY, "what libpando reports", "libpando mixes up a Stat", "libclient/core/cl_reply.c",
+         "s->version, s->cversion,", "s->cversion, s->version,"),
+    ],
+    "A full disk or memory budget": [
+        (seeds(options=["--scenario", "full-disk"]), "needs no disk space", "a full disk refuses every write",
+         "daemon/server/srv_request.c",
+         "state_grows(op, body) && !access_writes_policy(c, op, body);\n}\n\nbool", "true;\n}\n\nbool"),
+        (ANY, "all disks have room", "growth is always refused", "daemon/server/srv_request.c",
+         "(s->refuse_growth || s->memory.full ||", "(true ||"),
+        (ANY, "memory budget of server", "the memory budget of other members is ignored"),
+    ],
+    "A read shows the tree": [
+        (ANY, "after a sync that stands for|a linearizable read is as of", "a sync does not wait for the leader"),
+        (ANY, "has read index", "fast path: a read index omits announced entries"),
+    ],
+    "A client receives every change": [
+        (ANY, "but not of the", "an event comes behind the answer that shows its change"),
+        (ANY, "is due|but not of the event", "a client that comes back is told nothing",
+         "daemon/server/srv_renew.c", "srv_ring_after(q->s->config.ring, zxid);",
+         "srv_ring_after(q->s->config.ring, q->s->zxid);"),
+    ],
+    "A session does not expire before its timeout": [
+        (ANY, "although it was heard", *EARLY_EXPIRY),
+        (ANY, "still believes in it", *EARLY_EXPIRY),
+        (ANY, "in the model (it changes it|event)", "the end of a session hides its deletions",
+         "daemon/state/state_apply.c", "		op_remove_node(c, all[i].handle, rt_slice_of(path, len));",
+         "uint32_t told = c->fb->change_count; op_remove_node(c, all[i].handle, rt_slice_of(path, len)); "
+         "c->fb->change_count = told;"),
+    ],
+    "The same holds for a session": [
+        (TERMINATE, "before the promise", "a terminated session expires after half its timeout"),
+        (TERMINATE, "although the super user ended", "a terminated session keeps its connection"),
+    ],
+    "A client that is told it holds the lock": [
+        (ANY, "gets the lock that client", "a waiter takes the lock when one of the two before it has gone"),
+        (ANY, "gets the lock with number", "all holders have one token", "recipes/grant.c",
+         "	g->fence = fence;", "	g->fence = 1;"),
+        (ANY, "writes with fencing number", "the check of a fenced write is skipped"),
+        (ANY, "is not told that|before client . is told", "a holder does not watch its session's time",
+         "recipes/grant.c", "pando_timer_start(g->timer, may_shrink &&", "(void)(may_shrink &&"),
+    ],
+    "Servers redial": [
+        (ANY, "never redialled", "nothing is redialled", "daemon/node/node_links.c",
+         "if (!is_silent && !is_unheard(n, l, patience_ms))", "if (true)"),
+        (ANY, "gives up a sound connection", "a connection is redialled every half minute", "daemon/node/node_links.c",
+         "n->now_ms - l->heard_ms >= patience_ms;", "n->now_ms % 30000 < 1000;"),
+    ],
+    "No client stays at a frozen member": [
+        (seeds(options=["--scenario", "hung-followers"]), "has been frozen", "a member never falls behind",
+         "daemon/node/node_readiness.c", "if (y->current && has_fallen_behind(n))", "if (false)"),
+    ],
+    "A semaphore never": [
+        (RECIPES, "holders share", "recipes: a semaphore has one lease too many"),
+        (RECIPES, "read-write lock: it gets a lock", "recipes: a writer does not wait for readers"),
+        (RECIPES, "set of locks: ", "recipes: a set of locks is held with its first"),
+    ],
+    "A queue's item": [
+        (RECIPES, "loses or copies", "recipes: a delayed item is lost"),
+        (RECIPES, "not its own", "recipes: an item is taken without a claim"),
+        (RECIPES, "comes too early", "recipes: a delayed item comes at once"),
+        (RECIPES, "is free", "recipes: the last free item is taken first"),
+    ],
+    "Nobody passes a barrier": [
+        (RECIPES, "never lifted", "recipes: a barrier's waiter passes at any event"),
+        (RECIPES, "were never there", "recipes: a double barrier opens for one member too few"),
+        (RECIPES, "works in round", "recipes: a member leaves a double barrier without waiting"),
+    ],
+    "An addition to a counter": [
+        (RECIPES, "its sum is|has had 0 effects", "recipes: an addition overwrites another"),
+        (RECIPES, "did not expect", "recipes: a swap expects nothing"),
+        (RECIPES, "its cache has", "recipes: a cache changes without an event"),
+        (RECIPES, "half a change", "recipes: a change of settings leaves out a layer", "recipes/settings_past.c",
+         "good = l->touched ?", 'good = l->touched && strcmp(l->name, "web") == 0 ?'),
+        (RECIPES, "not the record", "recipes: a change of settings has the wrong number", "recipes/settings_past.c",
+         "w->number = number_of(reply", "w->number = 1 + number_of(reply"),
+    ],
+    "Once the faults are repaired, every recipe": [
+        (RECIPES, "is stuck at the", "recipes: a cache misses new data"),
+    ],
+    "In one run of five": [
+        (HISTORY, "than it had|is not listed|was not there", "history: folds hide nothing",
+         "daemon/history/history_window.c", "fold_covers(&r->fold, w->zxid)", "false"),
+        (HISTORY, "history.*without a reason", "history: it is pruned without a bound",
+         "daemon/history/history_prune.c", "(h->options.max_age_ms > 0 && head", "(head"),
+        (HISTORY, "keeps no history", "history: it never resumes", "daemon/history/history_prune.c",
+         "		history_resume(h);", "		;"),
+    ],
+    "In one run of three, every server keeps an audit log": [
+        (scenario("narrow-snapshot"), "has left out a change", "audit: creations make no line",
+         "daemon/audit/audit_entry.c", '? "create"', "? NULL"),
+        (AUDIT, "is not the next", "audit: a replay repeats the beginning of an entry", "daemon/audit/audit_queue.c",
+         "? before.more : all;", "? all : all;"),
+        (AUDIT, "names another session", "audit: lines have no session", "daemon/audit/audit_entry.c",
+         "	audit_put_session(out, entry->session_id);\n", ""),
+        (AUDIT, "audit log has a gap", "history: the state file does not wait for it"),
+        (AUDITED_ACLS, "missing from the audit log", "audit: a refused read has no path", "daemon/server/srv_audit.c",
+         "event.path = first;", ";"),
+    ],
+    "A client's reconfig": [
+        (CALM, "does not show its change", "a reconfig is answered at once", "daemon/server/srv_reconfig.c",
+         "write_number);\n			return WAIT_ANSWER;", "write_number); c->reconfig_err = q.config_version != -1 ? "
+         "ZK_BAD_VERSION : denied ? ZK_NO_AUTH : ZK_OK;"),
+        (RECONFIGS, "had to be refused", "anybody may reconfigure", "daemon/server/srv_reconfig.c",
+         "denied ? SRV_RECONFIG_DENIED : write_number", "write_number"),
+        (CALM, "refused without a reason", "nobody may reconfigure", "daemon/server/srv_reconfig.c",
+         "denied ? SRV_RECONFIG_DENIED : write_number", "SRV_RECONFIG_DENIED"),
+    ],
+    "Nobody founds a second ensemble": [
+        (scenario("wiped-founder"), "founds a second", "a wiped server founds a tree without waiting to be called"),
+        (scenario("second-tree"), "serves a second tree",
+         "a second tree is served on after the first has claimed its server"),
+    ],
+    "Unless a fault disturbs a snapshot": [
+        (scenario("narrow-snapshot"), "again, though none was lost", "every acknowledgement rewinds a snapshot",
+         "daemon/raft/raft_snapshot_send.c", "else if (offset < s->sent && overtaken)", "if (offset < s->sent)"),
+        (scenario("narrow-snapshot"), r"queues \d+ ms of a snapshot", "a snapshot ignores its window",
+         "daemon/raft/raft_snapshot_send.c", "least(s->arrived + s->window_bytes, s->limit);",
+         "least(s->sent + s->window_bytes, s->limit);"),
+        (scenario("narrow-snapshot"), "has compacted the log", "the log is compacted during a snapshot transfer"),
+    ],
+    "Every queue stays": [
+        (ANY, "most->writes_in_flight_all", "more writes are on their way than all clients may have"),
+        (RAFT, "flight_bytes|window_bytes", "entries are sent beyond the window"),
+        (scenario("narrow-snapshot"), "pile up", "a slow disk is asked for the same piece again and again"),
+    ],
+    "A run frees": [
+        (CALM, "blocks of memory leak", "a reconfig leaks", "daemon/server/srv_reconfig.c",
+         "	rt_free(s->reconfigs);\n", ""),
+    ],
+    "No two clients believe": [
+        # The checks below catch any fault of a server first, so this one is the simulated client's.
+        (CONSUL, "both believe", "consul: a client outstays its TTL", "tests/sim/sim_consul.c",
+         "s->renewed_us + safe_ms * MS", "INT64_MAX"),
+    ],
+    "A session does not expire before its TTL": [
+        (CONSUL, "of its TTL", "consul: a session that releases its locks expires early"),
+    ],
+    "Nobody acquires a key": [
+        (CONSUL, "of its lock delay", "consul: a deleted key has no lock delay"),
+        (CONSUL, "but the model", "consul: a lock delay lasts until its znode is collected"),
+    ],
+    "Keys and replies follow": [
+        (CONSUL, "but the model", "consul: a lock is taken from its holder"),
+        (CONSUL, "LockIndex does not count", "consul: LockIndex counts a holder twice"),
+    ],
+    "A query's index": [
+        (CONSUL, "index is older|index has gone back", "consul: a deletion does not raise a prefix's index"),
+        (CONSUL, "sleeps through|is not woken", "consul: a deletion wakes no query"),
+    ],
+    "Once the faults are repaired, sessions": [
+        (CONSUL, "session of Consul's does not expire", "keys: a lease never ends"),
+    ],
+    "Writes, and reads that are not serializable": [
+        (KEYS, "linearizable read misses", "keys: a read does not wait for the leader"),
+        (KEYS, "read is not the model's", "keys: a recent past is taken for the present"),
+    ],
+    "A watch gets each": [
+        (KEYS, "another event than the next", "keys: a watch repeats the revision before its start"),
+    ],
+    "A revision is called compacted": [
+        (KEYS, "compacted without a reason", "keys: the window forgets without need"),
+    ],
+    "No lease ends early": [
+        (KEYS, "after its renewal", "keys: a lease ends after half its time"),
+        (KEYS, "a lease does not expire", "keys: a lease never ends"),
+    ],
+    "The servers become one ensemble": [
+        (ANY, "nobody leads|do not become one", "nobody votes", "daemon/raft/raft_elect.c",
+         "h->term == r->hs.term && !behind", "false"),
+    ],
+    "Every member catches up": [
+        (ANY, "does not catch up", "no snapshot is sent", "daemon/raft/raft_snapshot_send.c", "if (p->wanted || ",
+         "if (true || "),
+        (ANY, "no answer", "no write is admitted", "daemon/server/srv_fair.c",
+         "return !s->fair.held && writes_without", "return false && writes_without"),
+    ],
+    "The sessions of dead clients": [
+        (ANY, "sessions live on", "no session expires", *EARLY_EXPIRY[1:3],
+         "	s->timeout_ms = timeout_ms = 100000000;"),
+    ],
+    "A leader that is far slower": [
+        (scenario("slow-leader"), "far slower than the others", "a slow leader stays"),
+        (scenario("all-slow"), "no slower than the others", "every leader takes itself for slow",
+         "daemon/node/node_speed.c", "{ .reason = NODE_NOT_SLOW, .to = server_id }",
+         "{ .reason = NODE_SLOW_DISK, .to = server_id }"),
+    ],
+}
+
+
+def check_lists(planter):
+    """Counts the page's bullets without a proof, the reverse, and what no longer fits the source in defects.py."""
+    page = (planter.source / "man/pando-simulator.7").read_text()
+    bullets = [" ".join(text.split()) for text in page.split("\n.It\n")[1:]]
+    faults = ["no proof for: " + text[:80] for text in bullets if not text.startswith(tuple(INVARIANTS))]
+    faults += ["not in the manual: " + words for words in INVARIANTS if not any(b.startswith(words) for b in bullets)]
+    for defect in defects.all_defects(servers=True):
+        try:
+            planter.text_with(defect)
+        except PlantError as error:
+            faults.append(f"{defect.name}: {error}")
+    for fault in faults:
+        print("not ok - " + fault)
+    return len(faults)
+
+
+def prove(planter, runs, pattern, defect, limit):
+    """Returns whether the check has reported the defect, and the report or what came instead."""
+    program = planter.plant(defect, runs.target)
+    instead = "nothing fails"
+    for arguments in runs.arguments[:limit]:
+        ended = run(["env", *runs.env, program, *arguments], cwd=planter.source)
+        lines = ended.stdout.splitlines() if ended.returncode != 0 else []
+        report = next((line for line in lines if re.search(pattern, line)), None)
+        instead = next((line for line in lines if line != report and re.search("failed|not ok", line)), instead)
+        if (report is None) == runs.scripted:
+            break
+    return report is not None, report or instead
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("what", choices=["regressions", "invariants"])
+    parser.add_argument("--quick", action="store_true")
+    parser.add_argument("--count", type=int, default=SEEDS, help="of runs for one proof, at most")
+    add_options(parser)
+    args = parser.parse_args()
+    with tempfile.TemporaryDirectory() as scratch:
+        planter = Planter(args, scratch)
+        proofs, failures = REGRESSIONS, 0
+        if args.what == "invariants":
+            proofs, failures = [proof for some in INVARIANTS.values() for proof in some], check_lists(planter)
+        for runs, pattern, name, *fields in proofs:
+            if not re.search(args.only, name):
+                continue
+            defect = Defect(name, *fields) if fields else KNOWN[name]
+            try:
+                planter.text_with(defect)
+                if args.quick and not runs.scripted:
+                    continue
+                proven, report = prove(planter, runs, pattern, defect, args.count)
+            except PlantError as error:
+                proven, report = False, error
+            failures += not proven
+            print(f"{'ok' if proven else 'not ok'} - {name}: {report}", flush=True)
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
