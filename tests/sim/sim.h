@@ -442,6 +442,8 @@ void loop_random(struct rt_rand *r);
 void holder_begin(struct sim_client *c);
 void holder_end(struct sim_client *c);
 void holder_act(struct sim_client *c);
+/* Sends a read, and keeps what it holds. */
+void holder_read(struct sim_client *c);
 void holder_received(struct sim_client *c, struct rt_slice bytes);
 void holder_lost(struct sim_client *c);
 int64_t holder_session(const struct sim_client *c);

@@ -53,7 +53,8 @@ static uint32_t fixed_leases(const struct sim *sim)
 static bool holds(const struct grantee *g, const struct grantee *other)
 {
 	return other != NULL && other->has &&
-	       program_is_sure(&g->program, &other->program, other->session_id);
+	       (holder_must_know(other->program.client, other->session_id) ||
+		       program_is_sure(&g->program, &other->program, other->session_id));
 }
 
 /* ---- invariants ---- */

@@ -61,7 +61,7 @@ static void on_node_made(struct pando *client, const struct pando_reply *reply, 
 }
 
 static void on_chatter(struct pando *client, const struct pando_event *event, void *arg) {}
-static void on_watching(struct pando *client, const struct pando_reply *reply, void *arg) {}
+static void ignore_reply(struct pando *client, const struct pando_reply *reply, void *arg) {}
 
 static void make_node(struct holder *h)
 {
@@ -97,7 +97,7 @@ static void taken(struct sim_client *c)
 		prepare_write(h, fence);
 	if (h->chatter == NULL && c->id % 2 == 0) {
 		h->chatter = pando_watch_new(h->client, on_chatter, NULL);
-		(void)pando_watch_add_async(h->chatter, "/k0", true, PANDO_FOREVER, on_watching, NULL);
+		(void)pando_watch_add_async(h->chatter, "/k0", true, PANDO_FOREVER, ignore_reply, NULL);
 	}
 }
 
@@ -174,6 +174,13 @@ void holder_act(struct sim_client *c)
 	} else {
 		(void)pando_grant_ask(h->lock); /* perhaps it waits already */
 	}
+}
+
+void holder_read(struct sim_client *c)
+{
+	loop_enter(c);
+	int rc = pando_exists_async(c->holder->client, SIM_FENCED, NULL, PANDO_FOREVER, ignore_reply, NULL);
+	ASSERT(rc == PANDO_OK);
 }
 
 int64_t holder_session(const struct sim_client *c) { return pando_session_id(c->holder->client); }
