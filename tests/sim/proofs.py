@@ -52,6 +52,10 @@ CALM = scenario("reconfigs")
 
 # A proof is the runs, a pattern for their report, and a defect: its name in defects.py, or all its fields.
 REGRESSIONS = [
+    (scenario("rejected-member"), "still believes", "a refused connection passes for a dead member"),
+    (scenario("replaced-member"), "still believes", "a replacement takes its predecessor for dead"),
+    (scenario("stalled-holder"), "is not told", "a holder is told of its loss only once its connection fails"),
+    (scenario("stalled-links"), "net_has_stall", "a connection is trusted while its peer is heard"),
     (unit("test_raft_duel"), "not ok.*do_not_overtake", "candidates on slow disks stay in lockstep"),
     (Runs("tests/golden/golden_raft", [["tests/golden/raft/resync_is_durable.txt"]], True), "no quorum",
      "a resync is reported as finished before that is durable", "daemon/raft/raft_follow.c",
@@ -174,8 +178,7 @@ INVARIANTS = {
          "recipes/grant.c", "pando_timer_start(g->timer, may_shrink &&", "(void)(may_shrink &&"),
     ],
     "Servers redial": [
-        (ANY, "never redialled", "nothing is redialled", "daemon/node/node_links.c",
-         "if (!is_silent && !is_unheard(n, l, patience_ms))", "if (true)"),
+        (ANY, "never redialled", "a stalled connection is never redialled"),
         (ANY, "gives up a sound connection", "a connection is redialled every half minute", "daemon/node/node_links.c",
          "n->now_ms - l->heard_ms >= patience_ms;", "n->now_ms % 30000 < 1000;"),
     ],

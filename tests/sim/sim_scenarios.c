@@ -273,6 +273,74 @@ static void reconfigs(struct sim *sim)
 	}
 }
 
+/* ---- firewalls and proxies ---- */
+
+/* Returns a client that has just got the lock at a follower, without a grace period, and can reach no other server. */
+static struct sim_client *hold_at_follower(struct sim *sim)
+{
+	struct sim_client *c = &sim->clients[0];
+	c->only = start_founders(sim)->id % sim->plan.servers + 1;
+	do {
+		client_die(c);
+		c->kind = CLIENT_HOLDER;
+		client_begin(c);
+		AWAIT(sim, holder_has_lock(c));
+	} while (c->conn->grace_ms != 0);
+	sim_after(sim, &c->act, PATIENCE_US);
+	c->unreachable = UINT32_MAX;
+	/* Its handshake is old by then, and a server that is cut off still answers its next ping. */
+	pass(sim, c->timeout_ms * MS + SECOND);
+	return c;
+}
+
+static void await_expiry(struct sim_client *c)
+{
+	const struct check_session *session = check_session(c->sim, client_session(c));
+	AWAIT(c->sim, session->closed != 0);
+}
+
+static void rejected_member(struct sim *sim)
+{
+	struct sim_client *c = hold_at_follower(sim);
+	uint32_t blocked[SIM_SERVERS + 1] = { 0 };
+	blocked[c->only] = UINT32_MAX;
+	net_cut(sim, blocked, true);
+	await_expiry(c);
+}
+
+static void replaced_member(struct sim *sim)
+{
+	struct sim_client *c = hold_at_follower(sim);
+	server_replace(&sim->servers[c->only]);
+	server_start(&sim->servers[c->only]);
+	await_expiry(c);
+}
+
+/* Replies to old requests trickle in, so the connection seems well for longer than the session lasts. */
+static void stalled_holder(struct sim *sim)
+{
+	struct sim_client *c = hold_at_follower(sim);
+	for (int64_t quarters = 1; quarters <= 6; quarters++) {
+		net_stall_client(c->conn, 0, quarters * c->timeout_ms * MS / 4);
+		holder_read(c);
+		pass(sim, 10 * MS);
+	}
+	net_stall_client(c->conn, PATIENCE_US, PATIENCE_US);
+	await_expiry(c);
+}
+
+/* One direction of a link, and then all. */
+static void stalled_links(struct sim *sim)
+{
+	start_founders(sim);
+	net_stall(sim, 1, 2, INT64_MAX);
+	AWAIT(sim, !net_has_stall(sim));
+	pass(sim, SECOND);
+	for (uint32_t a = 1; a <= sim->plan.servers; a++)
+		for (uint32_t b = 1; b <= sim->plan.servers; b++)
+			net_stall(sim, a, b, INT64_MAX);
+}
+
 static const struct sim_scenario scenarios[] = {
 	{ "lost-first-write", lost_first_write, 1, 1, 1, SCENARIO_PLAIN },
 	{ "founder-joins-its-joiner", founder_joins_its_joiner, 1, 2, 1, SCENARIO_PLAIN },
@@ -288,6 +356,10 @@ static const struct sim_scenario scenarios[] = {
 	{ "clock-jump", clock_jump, 1, 1, 0, SCENARIO_PLAIN },
 	{ "recipes", recipes, 1, 1, 6, SCENARIO_RECIPES },
 	{ "reconfigs", reconfigs, 3, 4, 1, SCENARIO_PLAIN },
+	{ "rejected-member", rejected_member, 3, 3, 1, SCENARIO_PLAIN },
+	{ "replaced-member", replaced_member, 3, 3, 1, SCENARIO_PLAIN },
+	{ "stalled-holder", stalled_holder, 3, 3, 1, SCENARIO_PLAIN },
+	{ "stalled-links", stalled_links, 3, 3, 1, SCENARIO_PLAIN },
 };
 #define SCENARIOS (sizeof scenarios / sizeof scenarios[0])
 
