@@ -63,7 +63,7 @@ test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: 'big', time
 foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder', 'second-tree', 'narrow-snapshot',
     'rejected-member', 'replaced-member', 'stalled-holder', 'stalled-links',
     'backdated-snapshot', 'slow-leader', 'all-slow', 'power-failure', 'full-disk', 'clock-jump', 'recipes',
-    'hung-followers', 'reconfigs']
+    'hung-followers', 'small-member', 'reconfigs']
   test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'big', timeout: 300)
 endforeach
 

@@ -28,7 +28,6 @@ class Runs(NamedTuple):
     target: str
     arguments: list[list[str]]
     scripted: bool  # then all must fail; otherwise one
-    env: tuple[str, ...] = ()
 
 
 def seeds(first=1, step=1, options=()):
@@ -39,8 +38,8 @@ def scenario(name):
     return Runs(SIM, [["--scenario", name, "--seed", str(seed)] for seed in (1, 2, 3)], True)
 
 
-def unit(name, *env):
-    return Runs("tests/unit/" + name, [[]], True, env)
+def unit(name):
+    return Runs("tests/unit/" + name, [[]], True)
 
 
 # Some workloads go by the seed's remainder. Leaving out the other seeds only saves time.
@@ -64,7 +63,7 @@ REGRESSIONS = [
      "if (p->progress != RAFT_NEEDS_STATE) /* a snapshot goes on", "/*"),
     (unit("test_meet"), "not ok.*gives_no_founder_a_majority", "a wiped server follows a founder that was cut off",
      "daemon/node/node_meet.c", "s->counts_me && self->may_found", "s->counts_me"),
-    (unit("test_start", "CK_RUN_CASE=founding"), "not ok.*start_may_found", "a full disk costs the right to found",
+    (unit("test_founding"), "not ok.*start_may_found", "a full disk costs the right to found",
      "daemon/data/data_bootstrap.c", "if (!r->join && !r->conf->db_autocreate)", "if (false)"),
     (unit("test_history_detail"), "not ok.*before_the_oldest_zxid",
      "history: folds that begin before the oldest zxid are overlooked"),
@@ -74,7 +73,7 @@ REGRESSIONS = [
     (unit("test_node_ensemble"), "not ok.*raised_level", "a feature version is offered before it is committed",
      "daemon/node/node.c", "n->level : n->applied_level;", "n->level : n->level;"),
     (unit("test_node_ensemble"), "not ok.*raised_level", "an idle ensemble never commits its feature version",
-     "daemon/node/node_members.c", "	log_level(n);\n", ""),
+     "daemon/node/node_members.c", "\tlog_level(n);\n", ""),
     (unit("test_server_bounds"), "not ok.*outcome_of_a_reconfig", "a reconfig's outcome exceeds the limit on writes",
      "daemon/server/srv_fair.c", " || reconfig_is_answered(c)", ""),
     # The simulator's own bugs, for which it blamed the server.
@@ -91,7 +90,7 @@ REGRESSIONS = [
 ]
 
 EARLY_EXPIRY = Defect("sessions have a quarter of their timeout", "daemon/node/node_clock.c",
-                      "	s->timeout_ms = timeout_ms;", "	s->timeout_ms = timeout_ms /= 4;")
+                      "\ts->timeout_ms = timeout_ms;", "\ts->timeout_ms = timeout_ms /= 4;")
 
 # By the words with which the manual page begins each.
 INVARIANTS = {
@@ -104,7 +103,7 @@ INVARIANTS = {
         (RAFT, "and so did server", "half of the voters is a majority"),
         (RAFT, "are committed|elected without it", "a vote for a log that is behind"),
         (CALM, "not the log that others have", "a follower changes what it logs", "daemon/raft/raft_follow.c",
-         "		to += e.payload.len;", "		to[DISK_ENTRY_HEADER_BYTES - 1] ^= 1; to += e.payload.len;"),
+         "\t\tto += e.payload.len;", "\t\tto[DISK_ENTRY_HEADER_BYTES - 1] ^= 1; to += e.payload.len;"),
     ],
     "After a crash": [
         (seeds(options=["--scenario", "power-failure"]), "had synced", "the log is acknowledged before its sync"),
@@ -113,16 +112,16 @@ INVARIANTS = {
     "All servers apply": [
         (RAFT, "applies another entry", "a follower commits what is not the leader's"),
         (CALM, "has another state", "one member has another digest", "daemon/node/node.c",
-         "	fb->mark.term = n->last_term;", "	fb->mark.term = n->last_term; fb->mark.digest += n->leads;"),
+         "\tfb->mark.term = n->last_term;", "\tfb->mark.term = n->last_term; fb->mark.digest += n->leads;"),
     ],
     "An acknowledged write": [
         (ANY, "that entry is not this write", "a write is acknowledged with the zxid before it",
-         "daemon/server/srv_feed.c", "	reply_write(s, c, r, one.xid);",
+         "daemon/server/srv_feed.c", "\treply_write(s, c, r, one.xid);",
          "struct result x = *r; x.reply_zxid--; reply_write(s, c, &x, one.xid);"),
         (ANY, "in the model it does not", "a set is applied twice", "daemon/state/state_apply.c",
-         "		write_run(c, &w);\n	r->err", "{ if (op == WIRE_OP_SET_DATA) write_run(c, &w); write_run(c, &w); } r->err"),
+         "\t\twrite_run(c, &w);\n\tr->err", "{ if (op == WIRE_OP_SET_DATA) write_run(c, &w); write_run(c, &w); } r->err"),
         (ANY, "applied, and refused|was applied, and answered", "an applied write is reported as refused",
-         "daemon/server/srv_feed.c", "	reply_write(s, c, r, one.xid);",
+         "daemon/server/srv_feed.c", "\treply_write(s, c, r, one.xid);",
          "struct result x = *r; if (!c->extended && x.op == WIRE_OP_SET_DATA) x.err = ZK_SYSTEM_ERROR; "
          "reply_write(s, c, &x, one.xid);"),
     ],
@@ -145,7 +144,7 @@ INVARIANTS = {
          "state_grows(op, body) && !access_writes_policy(c, op, body);\n}\n\nbool", "true;\n}\n\nbool"),
         (ANY, "all disks have room", "growth is always refused", "daemon/server/srv_request.c",
          "(s->refuse_growth || s->memory.full ||", "(true ||"),
-        (ANY, "memory budget of server", "the memory budget of other members is ignored"),
+        (scenario("small-member"), "memory budget of server", "the memory budget of other members is ignored"),
     ],
     "A read shows the tree": [
         (ANY, "after a sync that stands for|a linearizable read is as of", "a sync does not wait for the leader"),
@@ -161,7 +160,7 @@ INVARIANTS = {
         (ANY, "although it was heard", *EARLY_EXPIRY),
         (ANY, "still believes in it", *EARLY_EXPIRY),
         (ANY, "in the model (it changes it|event)", "the end of a session hides its deletions",
-         "daemon/state/state_apply.c", "		op_remove_node(c, all[i].handle, rt_slice_of(path, len));",
+         "daemon/state/state_apply.c", "\t\top_remove_node(c, all[i].handle, rt_slice_of(path, len));",
          "uint32_t told = c->fb->change_count; op_remove_node(c, all[i].handle, rt_slice_of(path, len)); "
          "c->fb->change_count = told;"),
     ],
@@ -172,7 +171,7 @@ INVARIANTS = {
     "A client that is told it holds the lock": [
         (ANY, "gets the lock that client", "a waiter takes the lock when one of the two before it has gone"),
         (ANY, "gets the lock with number", "all holders have one token", "recipes/grant.c",
-         "	g->fence = fence;", "	g->fence = 1;"),
+         "\tg->fence = fence;", "\tg->fence = 1;"),
         (ANY, "writes with fencing number", "the check of a fenced write is skipped"),
         (ANY, "is not told that|before client . is told", "a holder does not watch its session's time",
          "recipes/grant.c", "pando_timer_start(g->timer, may_shrink &&", "(void)(may_shrink &&"),
@@ -220,7 +219,7 @@ INVARIANTS = {
         (HISTORY, "history.*without a reason", "history: it is pruned without a bound",
          "daemon/history/history_prune.c", "(h->options.max_age_ms > 0 && head", "(head"),
         (HISTORY, "keeps no history", "history: it never resumes", "daemon/history/history_prune.c",
-         "		history_resume(h);", "		;"),
+         "\t\thistory_resume(h);", "\t\t;"),
     ],
     "In one run of three, every server keeps an audit log": [
         (scenario("narrow-snapshot"), "has left out a change", "audit: creations make no line",
@@ -228,14 +227,14 @@ INVARIANTS = {
         (AUDIT, "is not the next", "audit: a replay repeats the beginning of an entry", "daemon/audit/audit_queue.c",
          "? before.more : all;", "? all : all;"),
         (AUDIT, "names another session", "audit: lines have no session", "daemon/audit/audit_entry.c",
-         "	audit_put_session(out, entry->session_id);\n", ""),
+         "\taudit_put_session(out, entry->session_id);\n", ""),
         (AUDIT, "audit log has a gap", "history: the state file does not wait for it"),
         (AUDITED_ACLS, "missing from the audit log", "audit: a refused read has no path", "daemon/server/srv_audit.c",
          "event.path = first;", ";"),
     ],
     "A client's reconfig": [
         (CALM, "does not show its change", "a reconfig is answered at once", "daemon/server/srv_reconfig.c",
-         "write_number);\n			return WAIT_ANSWER;", "write_number); c->reconfig_err = q.config_version != -1 ? "
+         "write_number);\n\t\t\treturn WAIT_ANSWER;", "write_number); c->reconfig_err = q.config_version != -1 ? "
          "ZK_BAD_VERSION : denied ? ZK_NO_AUTH : ZK_OK;"),
         (RECONFIGS, "had to be refused", "anybody may reconfigure", "daemon/server/srv_reconfig.c",
          "denied ? SRV_RECONFIG_DENIED : write_number", "write_number"),
@@ -262,7 +261,7 @@ INVARIANTS = {
     ],
     "A run frees": [
         (CALM, "blocks of memory leak", "a reconfig leaks", "daemon/server/srv_reconfig.c",
-         "	rt_free(s->reconfigs);\n", ""),
+         "\trt_free(s->reconfigs);\n", ""),
     ],
     "No two clients believe": [
         # The checks below catch any fault of a server first, so this one is the simulated client's.
@@ -313,7 +312,7 @@ INVARIANTS = {
     ],
     "The sessions of dead clients": [
         (ANY, "sessions live on", "no session expires", *EARLY_EXPIRY[1:3],
-         "	s->timeout_ms = timeout_ms = 100000000;"),
+         "\ts->timeout_ms = timeout_ms = 100000000;"),
     ],
     "A leader that is far slower": [
         (scenario("slow-leader"), "far slower than the others", "a slow leader stays"),
@@ -345,7 +344,7 @@ def prove(planter, runs, pattern, defect, limit):
     program = planter.plant(defect, runs.target)
     instead = "nothing fails"
     for arguments in runs.arguments[:limit]:
-        ended = run(["env", *runs.env, program, *arguments], cwd=planter.source)
+        ended = run([program, *arguments], cwd=planter.source)
         lines = ended.stdout.splitlines() if ended.returncode != 0 else []
         report = next((line for line in lines if re.search(pattern, line)), None)
         instead = next((line for line in lines if line != report and re.search("failed|not ok", line)), instead)

@@ -21,8 +21,10 @@ static uint64_t chance(const struct sim *sim, uint64_t what)
 int64_t memory_draw_budget(struct sim_server *s)
 {
 	struct sim *sim = s->sim;
+	if (sim->part->scenario != NULL)
+		return !s->memory.tight ? 0 : sim->plan.healed ? AMPLE_BYTES : TIGHT_MIN_BYTES;
 	/* Some never have one, and so do not send LIMITS, like members of release 0.1.0. */
-	if (sim->part->scenario != NULL || chance(sim, 0) % 4 != 0 || chance(sim, s->id) % 5 == 0)
+	if (chance(sim, 0) % 4 != 0 || chance(sim, s->id) % 5 == 0)
 		return 0;
 	uint64_t r = chance(sim, (uint64_t)sim->now_us << 8 | s->id);
 	s->memory.tight = !sim->plan.healed && r % 3 == 0;

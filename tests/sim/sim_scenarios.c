@@ -258,6 +258,14 @@ static void clock_jump(struct sim *sim)
 	leader->wall_ms += 3600000;
 }
 
+static void small_member(struct sim *sim)
+{
+	sim->servers[1].memory.tight = true;
+	start_founders(sim);
+	fill_log(sim, 1);
+	pass(sim, 10 * SECOND);
+}
+
 static void recipes(struct sim *sim)
 {
 	start_founders(sim);
@@ -354,6 +362,7 @@ static const struct sim_scenario scenarios[] = {
 	{ "power-failure", power_failure, 1, 1, 0, SCENARIO_PLAIN },
 	{ "full-disk", full_disk, 1, 1, 6, SCENARIO_PLAIN },
 	{ "clock-jump", clock_jump, 1, 1, 0, SCENARIO_PLAIN },
+	{ "small-member", small_member, 3, 3, 1, SCENARIO_PLAIN },
 	{ "recipes", recipes, 1, 1, 6, SCENARIO_RECIPES },
 	{ "reconfigs", reconfigs, 3, 4, 1, SCENARIO_PLAIN },
 	{ "rejected-member", rejected_member, 3, 3, 1, SCENARIO_PLAIN },

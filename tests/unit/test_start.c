@@ -43,7 +43,6 @@ struct server {
 	uint64_t write;     /* raft's number of the last */
 	bool learn;         /* digests */
 	bool member;        /* of an ensemble */
-	bool bootstraps;    /* with the others, and db.autocreate=false */
 };
 
 /* ---- a server's life ---- */
@@ -73,10 +72,6 @@ static int up(struct server *s, struct sim_disk *disk, struct store_log_tail *re
 		for (uint32_t i = 0; i < 3; i++)
 			s->conf.members[i] =
 				(struct run_conf_member){ .id = i + 1, .text = strdup("a:1:1") };
-	}
-	if (s->bootstraps) {
-		s->conf.peer_port = 1;
-		s->conf.db_autocreate = false;
 	}
 	data_init(&s->run, &s->conf, &s->fs, NULL);
 	s->run.vfs = s->vfs.name;
@@ -954,43 +949,6 @@ START_TEST(test_a_log_is_begun_anew_behind_what_is_durable)
 }
 END_TEST
 
-/* Starts, and founds that ensemble on a disk that fails from that operation on; 0 for never. */
-static int found_ensemble(struct sim_disk *d, uint8_t ensemble, uint64_t failing_op)
-{
-	static struct server s;
-	struct store_log_tail tail;
-	s = (struct server){ .member = true, .bootstraps = true };
-	ck_assert_int_eq(up(&s, d, &tail), 0);
-	ck_assert(s.run.needs_ensemble);
-	ck_assert(start_may_found(&s.run));
-	d->fail_at = failing_op != 0 ? d->ops + failing_op : 0;
-	d->fail_rc = -ENOSPC;
-	d->fail_all = true;
-	int rc = start_begin(&s.run, (uint8_t[STORE_LOG_ID_BYTES]){ ensemble }, false, &err);
-	down(&s);
-	d->fail_at = 0;
-	return rc;
-}
-
-/* The first founding uses up the initialize file and comes to nothing. The second has to replace its log. */
-START_TEST(test_a_founder_that_cannot_replace_its_log_may_still_found)
-{
-	uint64_t op = 0;
-	for (int rc = -1; rc != 0;) {
-		struct sim_disk d;
-		sim_disk_init(&d);
-		struct store_fs fs = sim_disk_fs(&d);
-		ck_assert_int_eq(folder_mark(&fs, FOLDER, FOLDER_INITIALIZE_NAME, 0, &err), 0);
-		ck_assert_int_eq(found_ensemble(&d, 1, 0), 0);
-		ck_assert(!sim_disk_has(&d, FOLDER_INITIALIZE_NAME));
-		rc = found_ensemble(&d, 2, ++op);
-		ck_assert_int_eq(found_ensemble(&d, 3, 0), 0);
-		sim_disk_done(&d);
-	}
-	ck_assert_uint_gt(op, 5);
-}
-END_TEST
-
 int main(void)
 {
 	mallopt(M_TRIM_THRESHOLD,
@@ -1010,9 +968,6 @@ int main(void)
 	tcase_add_test(t, test_crash_before_an_old_file_that_needs_a_rotten_log);
 	tcase_add_test(t, test_a_member_starts_with_damage);
 	tcase_add_test(t, test_a_log_is_begun_anew_behind_what_is_durable);
-	suite_add_tcase(suite, t);
-	t = tcase_create("founding");
-	tcase_add_test(t, test_a_founder_that_cannot_replace_its_log_may_still_found);
 	suite_add_tcase(suite, t);
 	t = tcase_create("rot");
 	tcase_set_timeout(t, 0);
