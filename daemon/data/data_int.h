@@ -40,6 +40,8 @@ bool space_check(struct data *r);
 uint64_t space_batch_bytes(const struct data *r);
 /* How much of the WAL a batch may take without being staged; for the store thread. */
 uint64_t space_wal_bytes(const struct data *r);
+/* How much of it a batch may take that is staged on top of others. */
+uint64_t space_restage_bytes(const struct data *r);
 /* How much of it one step of a merge or a compaction may take. */
 uint64_t space_step_bytes(const struct data *r);
 /* How much an operator has to free when the state file cannot be written. */

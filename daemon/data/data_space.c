@@ -108,6 +108,13 @@ uint64_t space_wal_bytes(const struct data *r)
 		least(reserve_of(r) / 8, bytes / 4));
 }
 
+/* The file grows by no more than the WAL does, so the merge still has its half afterwards. */
+uint64_t space_restage_bytes(const struct data *r)
+{
+	uint64_t bytes = space_free(r, r->conf->data_dir);
+	return least(excess(bytes, reserve_of(r) / 2), bytes / 2);
+}
+
 uint64_t space_step_bytes(const struct data *r)
 {
 	uint64_t bytes = least(reserve_of(r) / 8, space_free(r, r->conf->data_dir) / 4);

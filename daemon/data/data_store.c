@@ -6,6 +6,7 @@
 
 #define CHECKPOINT_WAL_BYTES (8u << 20) /* that wait in the WAL */
 #define WAL_KEEP_BYTES (16u << 20)      /* of its file, while little is written */
+#define SHRUNK_BYTES (512u << 10)
 #define ROOM_EVERY_MS 500
 #define SAY_FULL_EVERY_MS 10000
 #define RETRY_MS 500
@@ -17,6 +18,8 @@
 struct store_worker {
 	struct data *data;
 	bool stopping;
+	bool merging; /* the last turn took a step of a merge */
+	uint64_t checkpointed_bytes; /* the most that the file can have on the disk */
 	struct data_backlog letters;
 	int64_t retry_ms; /* the disk is full: no letter is read until then */
 	bool behind; /* a cut could not be written before the end: no later one may be, it would not fit */
@@ -155,30 +158,39 @@ static void shrink_wal(struct store_worker *t)
 		checkpoint(t, true);
 }
 
-/* Merges the staged rows, if there are any. False: not now. */
-static bool merge(struct store_worker *t)
+/* Merges some staged rows. False if there are none, or it cannot be done now. */
+static bool merge_step(struct store_worker *t)
 {
 	struct data *r = t->data;
 	struct rt_err err;
-	while (t->failure.code == 0 && store_db_is_staged(r->db)) {
-		if (try_again(t, store_db_merge(r->db, space_step_bytes(r), &err),
-			    "cannot write the state file", &err))
-			return false;
-		if (!store_db_is_staged(r->db))
-			checkpoint(t, true);
-		watch_room(t);
-	}
+	if (t->failure.code != 0 || !store_db_is_staged(r->db) ||
+		try_again(t, store_db_merge(r->db, space_step_bytes(r), &err),
+			"cannot write the state file", &err))
+		return false;
+	if (!store_db_is_staged(r->db))
+		checkpoint(t, true);
+	watch_room(t);
 	return t->failure.code == 0;
 }
 
-/* False: not now. */
+/* A merge may rewrite the whole file. On a full disk the log would wait for all of that, so there the batch joins the
+ * staged rows if it fits. Elsewhere it waits, or steady writes would never let the merge end. False: not now. */
 static bool flush(struct store_worker *t, const struct store_write *w)
 {
 	struct data *r = t->data;
 	struct rt_err err;
-	if (!merge(t))
-		return false;
-	int rc = store_db_write_within(r->db, w->cut, space_wal_bytes(r), &err);
+	int rc = PANDO_ENOSPC;
+	while (!atomic_load(&r->gauges.disk_full) && merge_step(t))
+		continue;
+	if (store_db_is_staged(r->db) && t->failure.code == 0)
+		rc = store_db_write_staged(r->db, w->cut, space_restage_bytes(r), &err);
+	if (rc == PANDO_ENOSPC) {
+		while (merge_step(t))
+			continue;
+		if (store_db_is_staged(r->db) || t->failure.code != 0)
+			return false;
+		rc = store_db_write_within(r->db, w->cut, space_wal_bytes(r), &err);
+	}
 	if (rc == 0)
 		compactor_flushed(t->compactor, w);
 	return !try_again(t, rc, "cannot write the state file", &err);
@@ -190,6 +202,8 @@ static bool write_cut(struct store_worker *t, struct store_write *w)
 	struct data *r = t->data;
 	struct store_db_status st;
 	store_db_status(r->db, &st);
+	if (st.wal_pending_bytes == 0 || st.file_bytes > t->checkpointed_bytes)
+		t->checkpointed_bytes = st.file_bytes;
 	/* of before another server's state took the place of this one's */
 	bool old = (uint64_t)store_cut_mark(w->cut)->zxid < st.written_index;
 	if (!old && !t->behind && !flush(t, w)) {
@@ -202,8 +216,10 @@ static bool write_cut(struct store_worker *t, struct store_write *w)
 	if (t->failure.code != 0)
 		return false;
 	store_db_status(r->db, &st);
+	/* only a checkpoint truncates the file */
+	bool shrunk = t->checkpointed_bytes > st.file_bytes + st.file_bytes / 16 + SHRUNK_BYTES;
 	/* little at a time, so that a checkpoint is never long */
-	if (w->checkpoint || st.wal_pending_bytes > CHECKPOINT_WAL_BYTES ||
+	if (w->checkpoint || shrunk || st.wal_pending_bytes > CHECKPOINT_WAL_BYTES ||
 		st.checkpointed_index == 0 || atomic_load(&r->gauges.disk_full))
 		checkpoint(t, atomic_load(&r->gauges.disk_full) ||
 				      wal_is_too_large(r, st.wal_pending_bytes));
@@ -328,7 +344,7 @@ static void do_what_is_due(struct store_worker *t)
 {
 	watch_room(t);
 	free_log(t);
-	(void)merge(t);
+	t->merging = merge_step(t);
 	if (t->failure.code != 0)
 		return;
 	if (run_now_ms() >= t->spare_due_ms)
@@ -381,7 +397,8 @@ int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct
 	if (t->failure.code == 0 && t->stopping) {
 		copy_release_disk(t->copy);
 		compactor_release_disk(t->compactor);
-		(void)merge(t); /* so that an older release can open the file */
+		while (merge_step(t)) /* so that an older release can open the file */
+			continue;
 		shrink_wal(t); /* the next start would read it all */
 	} else if (t->failure.code == 0) {
 		do_what_is_due(t);
@@ -393,7 +410,9 @@ int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct
 
 int64_t store_worker_wake_at_ms(const struct store_worker *t)
 {
-	int64_t ms = compactor_is_busy(t->compactor) ? 0 : backups_wake_at_ms(t->backups);
+	if (t->merging || compactor_is_busy(t->compactor))
+		return 0;
+	int64_t ms = backups_wake_at_ms(t->backups);
 	ms = t->room_due_ms < ms ? t->room_due_ms : ms;
 	return t->letters.first != NULL && t->retry_ms < ms ? t->retry_ms : ms;
 }

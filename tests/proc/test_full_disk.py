@@ -280,6 +280,17 @@ def write_large_nodes(server):
     return filler
 
 
+def an_idle_server_with_free_space_shrinks_too(t):
+    """The delete writes too little for a checkpoint to be due."""
+    with members_on_disks(1, 128) as (server,):
+        filler = write_large_nodes(server)
+        server.terminate(PATIENCE)
+        server.start()
+        wait(lambda: metric(server, "zk_pando_state_index") > 0, "the first checkpoint")
+        filler.remove(t)
+        wait(lambda: state_bytes(server) < 2 * MIB, "the state file to shrink")
+
+
 def a_snapshot_that_does_not_fit_follows_the_tree(t, old):
     with members_on_disks(3, 128) as servers:
         filler = write_large_nodes(servers[0])
@@ -400,7 +411,8 @@ def main():
             t.run("full %s, %d members, %s names, %s nodes, %s, %s" % case, remedy, case)
     for test in (one_entry_touches_every_page, the_log_leaves_the_reserve_alone,
                  a_leader_refills_from_a_disk_that_is_mostly_tree, it_says_how_much_it_needs,
-                 an_old_file_is_converted, a_linked_file_stays_where_it_is):
+                 an_old_file_is_converted, a_linked_file_stays_where_it_is,
+                 an_idle_server_with_free_space_shrinks_too):
         t.run(test.__name__.replace("_", " "), test)
     for old in (False, True):
         t.run("a snapshot that does not fit follows the tree, %s file" % ("old" if old else "new"),

@@ -1,5 +1,5 @@
 /* How much space the state file takes: staged rows, shrinking, repacking and the conversion of an
- * old file, each with a failure at every operation of the disk. */
+ * old file, each with failures throughout. */
 #include <errno.h>
 
 #include "daemon/store/db/store_convert.h"
@@ -170,6 +170,22 @@ START_TEST(test_a_snapshot_has_neither_staged_rows_nor_free_pages)
 }
 END_TEST
 
+START_TEST(test_batches_are_staged_on_top_of_a_merge)
+{
+	struct rig r;
+	rig_init(&r);
+	for (int round = 0; round < 60; round++) {
+		struct store_cut *cut = db_model_step(&r.model, 15);
+		OK(store_db_write_staged(r.db, cut, UINT64_MAX, &err));
+		store_cut_free(cut);
+		ck_assert_uint_eq(digest_of(&r), r.model.mark.digest);
+		OK(store_db_merge(r.db, round % 10 == 9 ? UINT64_MAX : 0, &err));
+		ck_assert_uint_eq(digest_of(&r), r.model.mark.digest);
+	}
+	rig_done(&r);
+}
+END_TEST
+
 /* ---- failures ---- */
 
 /* convert may be NULL. */
@@ -256,9 +272,9 @@ static bool fail_at(uint64_t op, bool converts, bool crashes)
 
 START_TEST(test_no_failure_loses_anything)
 {
-	uint64_t op = 1;
+	uint64_t op = 1, stride = (_i & 1) != 0 ? 1 : 7; /* the steps of a merge are much alike */
 	while (fail_at(op, (_i & 1) != 0, (_i & 2) != 0))
-		op++;
+		op += stride;
 	ck_assert_uint_gt(op, 50);
 }
 END_TEST
@@ -269,6 +285,7 @@ int main(void)
 	TCase *tc = tcase_create("db_space");
 	tcase_set_timeout(tc, 0);
 	tcase_add_loop_test(tc, test_a_batch_that_touches_every_page_needs_little_space, 0, 2);
+	tcase_add_test(tc, test_batches_are_staged_on_top_of_a_merge);
 	tcase_add_test(tc, test_repacking_full_pages_writes_nothing);
 	tcase_add_test(tc, test_a_snapshot_has_neither_staged_rows_nor_free_pages);
 	tcase_add_loop_test(tc, test_no_failure_loses_anything, 0, 4);

@@ -141,7 +141,11 @@ __attribute__((warn_unused_result)) int store_db_write(
 __attribute__((warn_unused_result)) int store_db_write_within(struct store_db *db,
 	const struct store_cut *cut, uint64_t wal_bytes, struct rt_err *ret_err);
 
-/* Whether the file has staged rows. It reads as any other, and a write or a copy merges them first. */
+/* Stages the cut's rows on top of any that are staged already. PANDO_ENOSPC if that reaches wal_bytes. */
+__attribute__((warn_unused_result)) int store_db_write_staged(struct store_db *db,
+	const struct store_cut *cut, uint64_t wal_bytes, struct rt_err *ret_err);
+
+/* Whether the file has staged rows. It reads as any other, and other writes and copies merge them first. */
 bool store_db_is_staged(const struct store_db *db);
 /* While it has: checkpoints, and merges some of them in a transaction. The WAL takes wal_bytes, SQLite's cache and the
  * pages of one row at most. */

@@ -190,6 +190,7 @@ uint64_t store_db_row_bytes(sqlite3_value **columns, int count);
 struct store_db_stage {
 	sqlite3_stmt *put[STORE_TABLES];
 	sqlite3_stmt *drop[STORE_TABLES];
+	sqlite3_stmt *undo_put[STORE_TABLES], *undo_drop[STORE_TABLES]; /* of an earlier batch, by id */
 };
 /* Within a transaction that will end with STORE_DB_FORMAT_STAGED. Returns SQLite's code; _done follows in any case. */
 int store_db_stage_init(struct store_db *db, struct store_db_stage *stage);

@@ -16,7 +16,7 @@
  *     would overlook them refuses the file.
  * S2  The state is T without deleted_T, overlaid with staged_T. A merge takes a row out of those in
  *     the transaction that applies it to T, and so never changes the state.
- * S3  They hold one batch at most, so no id is in both.
+ * S3  No id is in both: a later batch first takes its ids out of them.
  *
  * A row's checksum is that of the overlaid row, and the digest covers the deleted ids. */
 #include "daemon/store/db/store_db_int.h"
@@ -50,7 +50,7 @@ static int prepare_put(struct store_db *db, const struct store_db_table *t, sqli
 {
 	sqlite3_str *sql = sqlite3_str_new(NULL);
 	int number = 2;
-	sqlite3_str_appendf(sql, "INSERT INTO staged_%s SELECT ?1", t->name);
+	sqlite3_str_appendf(sql, "REPLACE INTO staged_%s SELECT ?1", t->name);
 	for (const char *p = t->columns; (p = strchr(p, ',')) != NULL; number++) {
 		p += strspn(p, ", ");
 		sqlite3_str_appendf(sql, ", iif(?%d IS t.%.*s, NULL, coalesce(?%d, " NEW_NULL "))",
@@ -60,28 +60,35 @@ static int prepare_put(struct store_db *db, const struct store_db_table *t, sqli
 	return prepare(db, sql, ret);
 }
 
-static int prepare_drop(struct store_db *db, const struct store_db_table *t, sqlite3_stmt **ret)
+static int prepare_for(struct store_db *db, const char *head, const struct store_db_table *t,
+	const char *tail, sqlite3_stmt **ret)
 {
 	sqlite3_str *sql = sqlite3_str_new(NULL);
-	sqlite3_str_appendf(sql, "INSERT INTO deleted_%s VALUES (?)", t->name);
+	sqlite3_str_appendf(sql, "%s_%s %s", head, t->name, tail);
 	return prepare(db, sql, ret);
 }
 
 int store_db_stage_init(struct store_db *db, struct store_db_stage *stage)
 {
-	ASSERT(!store_db_is_staged(db)); /* S3 */
 	*stage = (struct store_db_stage){ 0 };
 	int rc = store_db_execf(db, "PRAGMA user_version = %d", STORE_DB_FORMAT_STAGED);
 	for (int i = 0; rc == SQLITE_OK && i < STORE_TABLES; i++) {
 		const struct store_db_table *t = &store_db_tables[i];
 		rc = store_db_execf(db,
-			"CREATE TABLE deleted_%s (id INTEGER PRIMARY KEY);"
-			"CREATE TABLE staged_%s (id INTEGER PRIMARY KEY%s)",
+			"CREATE TABLE IF NOT EXISTS deleted_%s (id INTEGER PRIMARY KEY);"
+			"CREATE TABLE IF NOT EXISTS staged_%s (id INTEGER PRIMARY KEY%s)",
 			t->name, t->name, t->columns + strlen("id"));
 		if (rc == SQLITE_OK)
 			rc = prepare_put(db, t, &stage->put[i]);
 		if (rc == SQLITE_OK)
-			rc = prepare_drop(db, t, &stage->drop[i]);
+			rc = prepare_for(
+				db, "REPLACE INTO deleted", t, "VALUES (?)", &stage->drop[i]);
+		if (rc == SQLITE_OK)
+			rc = prepare_for(
+				db, "DELETE FROM staged", t, "WHERE id = ?", &stage->undo_put[i]);
+		if (rc == SQLITE_OK)
+			rc = prepare_for(
+				db, "DELETE FROM deleted", t, "WHERE id = ?", &stage->undo_drop[i]);
 	}
 	return rc;
 }
@@ -91,6 +98,8 @@ void store_db_stage_done(struct store_db_stage *stage)
 	for (int i = 0; i < STORE_TABLES; i++) {
 		(void)sqlite3_finalize(stage->put[i]);
 		(void)sqlite3_finalize(stage->drop[i]);
+		(void)sqlite3_finalize(stage->undo_put[i]);
+		(void)sqlite3_finalize(stage->undo_drop[i]);
 	}
 }
 

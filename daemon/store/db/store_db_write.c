@@ -14,6 +14,12 @@ static int step_once(sqlite3_stmt *s)
 	return rc == SQLITE_DONE ? SQLITE_OK : again != SQLITE_OK ? again : rc;
 }
 
+static int step_for_id(sqlite3_stmt *s, int64_t id)
+{
+	(void)sqlite3_bind_int64(s, 1, id);
+	return step_once(s);
+}
+
 int store_db_step_with(sqlite3_stmt *s, sqlite3_value **values, int count)
 {
 	int rc = SQLITE_OK;
@@ -125,6 +131,7 @@ static int put_row(struct store_db *db, sqlite3_stmt *s, const struct store_row 
 
 struct writing {
 	struct store_db *db;
+	const struct store_db_stage *stage; /* or NULL */
 	sqlite3_stmt **put, **drop; /* by table, for all but new nodes */
 	uint64_t wal_bytes;         /* that those have taken */
 	uint64_t wal_bytes_max;
@@ -154,9 +161,10 @@ static int write_row(void *arg, const struct store_row *r)
 	db->status.rows_put += !r->deleted;
 	if (r->table == STORE_TABLE_NODES && r->fresh) /* these fill pages at the end of the table */
 		return w->together != NULL ? put_together(w, r) : put_row(db, db->put[r->table], r);
-	if (r->deleted)
-		(void)sqlite3_bind_int64(w->drop[r->table], 1, r->id);
-	int rc = r->deleted ? step_once(w->drop[r->table]) : put_row(db, w->put[r->table], r);
+	int rc = r->deleted ? step_for_id(w->drop[r->table], r->id) : put_row(db, w->put[r->table], r);
+	if (rc == SQLITE_OK && w->stage != NULL && store_db_is_staged(db))
+		rc = step_for_id(
+			(r->deleted ? w->stage->undo_put : w->stage->undo_drop)[r->table], r->id);
 	w->wal_bytes = store_db_spilled_bytes(db);
 	return rc == SQLITE_OK && w->wal_bytes >= w->wal_bytes_max ? SQLITE_FULL : rc;
 }
@@ -166,6 +174,7 @@ static int write_rows(struct store_db *db, const struct store_cut *cut,
 	struct store_db_stage *stage, uint64_t wal_bytes_max)
 {
 	struct writing w = { .db = db,
+		.stage = stage,
 		.put = stage != NULL ? stage->put : db->put,
 		.drop = stage != NULL ? stage->drop : db->drop,
 		.wal_bytes_max = wal_bytes_max };
@@ -361,7 +370,8 @@ static int write_in_place(struct store_db *db, const struct store_cut *cut, uint
 	return store_db_end(db, write_rows(db, cut, NULL, wal_bytes), &m, ret_err);
 }
 
-static int write_staged(struct store_db *db, const struct store_cut *cut, struct rt_err *ret_err)
+int store_db_write_staged(struct store_db *db, const struct store_cut *cut, uint64_t wal_bytes,
+	struct rt_err *ret_err)
 {
 	struct store_db_stage stage;
 	int rc = db->found ? store_db_checkpoint(db, true, ret_err) : 0;
@@ -373,7 +383,7 @@ static int write_staged(struct store_db *db, const struct store_cut *cut, struct
 	m.format = STORE_DB_FORMAT_STAGED;
 	rc = store_db_stage_init(db, &stage);
 	if (rc == SQLITE_OK)
-		rc = write_rows(db, cut, &stage, UINT64_MAX);
+		rc = write_rows(db, cut, &stage, wal_bytes);
 	rc = store_db_end(db, rc, &m, ret_err);
 	store_db_stage_done(&stage);
 	return rc;
@@ -388,7 +398,9 @@ int store_db_write_within(struct store_db *db, const struct store_cut *cut, uint
 	struct rt_err *ret_err)
 {
 	int rc = write_in_place(db, cut, wal_bytes, ret_err);
-	return rc == PANDO_ENOSPC && !store_db_is_staged(db) ? write_staged(db, cut, ret_err) : rc;
+	if (rc != PANDO_ENOSPC || store_db_is_staged(db))
+		return rc;
+	return store_db_write_staged(db, cut, UINT64_MAX, ret_err);
 }
 
 /* For the first checkpoint after an open: with an empty WAL, SQLite has nothing to sync, but the
