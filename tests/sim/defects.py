@@ -446,7 +446,7 @@ def main():
                 missed += 1
                 continue
             ended = run([program, "--count", str(args.count)] + runs)
-            found = ended.returncode != 0
+            found = ended.returncode not in (0, 127)  # 127: it could not be loaded
             missed += not found
             said = next((line for line in ended.stdout.split("\n") if "failed" in line), ended.stdout.strip())
             print("%s - %s (%.1f s): %s" % ("ok" if found else "not ok", defect.name, time.time() - begin,

@@ -119,7 +119,8 @@ INVARIANTS = {
          "daemon/server/srv_feed.c", "\treply_write(s, c, r, one.xid);",
          "struct result x = *r; x.reply_zxid--; reply_write(s, c, &x, one.xid);"),
         (ANY, "in the model it does not", "a set is applied twice", "daemon/state/state_apply.c",
-         "\t\twrite_run(c, &w);\n\tr->err", "{ if (op == WIRE_OP_SET_DATA) write_run(c, &w); write_run(c, &w); } r->err"),
+         "\t\twrite_run(c, &w);\n\tr->err",
+         "{ if (op == WIRE_OP_SET_DATA) write_run(c, &w); write_run(c, &w); } r->err"),
         (ANY, "applied, and refused|was applied, and answered", "an applied write is reported as refused",
          "daemon/server/srv_feed.c", "\treply_write(s, c, r, one.xid);",
          "struct result x = *r; if (!c->extended && x.op == WIRE_OP_SET_DATA) x.err = ZK_SYSTEM_ERROR; "
@@ -347,7 +348,8 @@ def prove(planter, runs, pattern, defect, limit):
         ended = run([program, *arguments], cwd=planter.source)
         lines = ended.stdout.splitlines() if ended.returncode != 0 else []
         report = next((line for line in lines if re.search(pattern, line)), None)
-        instead = next((line for line in lines if line != report and re.search("failed|not ok", line)), instead)
+        if lines and report is None:
+            instead = next((line for line in lines if re.search("failed|not ok", line)), lines[-1])
         if (report is None) == runs.scripted:
             break
     return report is not None, report or instead
