@@ -1,7 +1,7 @@
 /* Backup files, for pandod and the pando command. pando-disk(7) specifies the format.
  *
- * A server hands a backup out in parts, neither compressed nor encrypted (daemon/data/data_backup.c). A writer checks
- * each part and stores it; a reader gives back the bytes of the state file.
+ * A server hands a backup out in parts, neither compressed nor encrypted (daemon/disk/data/data_backup.c). A writer
+ * checks each part and stores it; a reader gives back the bytes of the state file.
  *
  * Functions that return an int return 0, or PANDO_E... with a text that names the file. After an error the object can
  * only be freed. */

@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "daemon/node/node.h"
+#include "daemon/core/node/node.h"
 
 #define HEALTH_STUCK_MS 60000
 #define HEALTH_COMMIT_MS 10000

@@ -2,7 +2,7 @@
 #ifndef PANDO_ADMIN_MEMBERS_H
 #define PANDO_ADMIN_MEMBERS_H
 
-#include "daemon/node/node.h"
+#include "daemon/core/node/node.h"
 #include "schema/runtime/rt_buf.h"
 
 /* Appends what keeps the members from following edited lines, if anything does. */

@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 
 #include "daemon/admin/admin.h"
-#include "daemon/http/http_server.h"
+#include "daemon/net/http/http_server.h"
 
 struct monitor;
 

@@ -5,7 +5,7 @@
 
 #include "daemon/admin/admin_timing.h"
 #include "daemon/admin/admin_members.h"
-#include "daemon/node/node.h"
+#include "daemon/core/node/node.h"
 #include "schema/runtime/rt_buf.h"
 
 /* leader, follower, observer or standalone; read-only for a server that lets clients read without a leader; looking for

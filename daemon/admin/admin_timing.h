@@ -2,7 +2,7 @@
 #ifndef PANDO_ADMIN_TIMING_H
 #define PANDO_ADMIN_TIMING_H
 
-#include "daemon/node/node.h"
+#include "daemon/core/node/node.h"
 #include "schema/runtime/rt_buf.h"
 
 /* The largest difference between this server's wall clock and that of a reachable member. */

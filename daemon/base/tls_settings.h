@@ -1,5 +1,5 @@
 /* The TLS settings of the client ports or of the peer port. daemon/conf fills and owns them, and
- * daemon/tls reads them. A string that was not given is NULL. */
+ * daemon/net/tls reads them. A string that was not given is NULL. */
 #ifndef PANDO_BASE_TLS_SETTINGS_H
 #define PANDO_BASE_TLS_SETTINGS_H
 

@@ -1,4 +1,4 @@
-/* The TLS keys, taken together. The files that they name are read by daemon/tls. */
+/* The TLS keys, taken together. The files that they name are read by daemon/net/tls. */
 #include "daemon/conf/conf_int.h"
 
 /* The keys of the clients and of the peers differ only in their prefix. */

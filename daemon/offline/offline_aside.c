@@ -17,7 +17,7 @@
 #include "daemon/offline/offline_found.h"
 #include "daemon/offline/offline_int.h"
 #include "daemon/os/os_clock.h"
-#include "daemon/store/db/store_copy.h"
+#include "daemon/disk/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 
 #define COPY_BYTES (1u << 20)

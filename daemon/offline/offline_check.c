@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "daemon/data/data.h"
+#include "daemon/disk/data/data.h"
 #include "daemon/offline/offline_int.h"
 #include "daemon/os/os_json.h"
 #include "schema/runtime/rt_mem.h"

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "daemon/data/data.h"
+#include "daemon/disk/data/data.h"
 #include "daemon/offline/offline_int.h"
 #include "daemon/offline/offline_zookeeper.h"
 

@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "daemon/base/history_query.h"
+#include "daemon/disk/store/db/store_copy.h"
 #include "daemon/offline/offline_int.h"
-#include "daemon/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 
 struct founding {

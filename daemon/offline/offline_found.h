@@ -16,7 +16,7 @@
 #ifndef PANDO_OFFLINE_FOUND_H
 #define PANDO_OFFLINE_FOUND_H
 
-#include "daemon/data/data.h"
+#include "daemon/disk/data/data.h"
 
 enum founding_mode {
 	/* The directory is created if need be, and must hold no pando data. What an interrupted founding left is

@@ -12,7 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "daemon/data/data.h"
+#include "daemon/disk/data/data.h"
 #include "daemon/offline/offline_found.h"
 #include "daemon/offline/offline_zookeeper.h"
 #include "schema/runtime/rt_hash.h"

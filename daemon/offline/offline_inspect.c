@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "daemon/base/history_query.h"
-#include "daemon/data/data.h"
+#include "daemon/disk/data/data.h"
 #include "daemon/offline/offline_int.h"
 
 #define COPY_BYTES (64u << 20)

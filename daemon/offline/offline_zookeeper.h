@@ -2,7 +2,7 @@
 #ifndef PANDO_OFFLINE_ZOOKEEPER_H
 #define PANDO_OFFLINE_ZOOKEEPER_H
 
-#include "daemon/zookeeper/zk_data.h"
+#include "daemon/offline/zookeeper/zk_data.h"
 
 /* One line that says what the tree holds. */
 void print_census(const struct zk_census *census);

@@ -2,7 +2,7 @@
 #ifndef PANDO_RUN_CONSUL_H
 #define PANDO_RUN_CONSUL_H
 
-#include "daemon/consul/consul.h"
+#include "daemon/front/consul/consul.h"
 #include "daemon/run/run_members.h"
 
 struct run_consul {

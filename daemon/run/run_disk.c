@@ -1,5 +1,5 @@
 /* The log thread and the store thread: each waits for messages or the time, and gives its worker
- * (daemon/data) a turn. */
+ * (daemon/disk/data) a turn. */
 #include "daemon/run/run_int.h"
 
 #include <sched.h>

@@ -2,7 +2,7 @@
 #ifndef PANDO_RUN_ETCD_H
 #define PANDO_RUN_ETCD_H
 
-#include "daemon/etcd/etcd.h"
+#include "daemon/front/etcd/etcd.h"
 
 struct run_etcd {
 	struct run *run;

@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "daemon/admin/admin_monitor.h"
-#include "daemon/api/api.h"
-#include "daemon/http/http_server.h"
-#include "daemon/page/page.h"
+#include "daemon/front/page/page.h"
+#include "daemon/front/v1/api.h"
+#include "daemon/net/http/http_server.h"
 #include "daemon/run/run_consul.h"
 #include "daemon/run/run_etcd.h"
 #include "daemon/run/run_secrets.h"

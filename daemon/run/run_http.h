@@ -1,4 +1,4 @@
-/* The HTTP thread: daemon/http's server, its ports, and the modules that serve its routes. It runs
+/* The HTTP thread: daemon/net/http's server, its ports, and the modules that serve its routes. It runs
  * from before the data is loaded, so that probes are answered during a long start, and ends before
  * the I/O threads do. All calls do nothing if the configuration names no HTTP port. */
 #ifndef PANDO_RUN_HTTP_H

@@ -6,11 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "daemon/auth/auth_digest.h"
-#include "daemon/data/data.h"
-#include "daemon/history/history.h"
+#include "daemon/disk/data/data.h"
+#include "daemon/net/auth/auth_digest.h"
 #include "daemon/offline/offline.h"
 #include "daemon/os/os_say.h"
+#include "daemon/records/history/history.h"
 
 #define HISTORY_BYTES (INT64_C(1) << 40) /* so that nothing is pruned */
 

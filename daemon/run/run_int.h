@@ -26,12 +26,12 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "daemon/audit/audit_thread.h"
-#include "daemon/auth/auth_thread.h"
-#include "daemon/backup/backup_thread.h"
-#include "daemon/channel/channel.h"
-#include "daemon/data/data.h"
-#include "daemon/history/history_thread.h"
+#include "daemon/records/audit/audit_thread.h"
+#include "daemon/net/auth/auth_thread.h"
+#include "daemon/records/backup/backup_thread.h"
+#include "daemon/front/port/channel/channel.h"
+#include "daemon/disk/data/data.h"
+#include "daemon/records/history/history_thread.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_heap.h"
 #include "daemon/os/os_rwlock.h"
@@ -42,9 +42,9 @@
 #include "daemon/run/run_keyspaces.h"
 #include "daemon/run/run_messages.h"
 #include "daemon/run/run_stages.h"
-#include "daemon/server/srv_gate.h"
-#include "daemon/transport/pr.h"
-#include "daemon/transport/tr.h"
+#include "daemon/base/srv_gate.h"
+#include "daemon/net/transport/pr.h"
+#include "daemon/net/transport/tr.h"
 
 /* What every reading thread writes in each turn has cache lines of its own. CPUs fetch them in pairs. */
 #define OWN_CACHE_LINES _Alignas(128)

@@ -1,6 +1,6 @@
 #include "daemon/run/run_int.h"
 
-#include "daemon/state/keys/keyspace.h"
+#include "daemon/core/state/keys/keyspace.h"
 #include "schema/disk_gen.h"
 
 #define SETTLE_MS 2000 /* members that start together have met by then */

@@ -15,7 +15,7 @@
 
 #include "config.h"
 #include "common/pki/secret.h"
-#include "daemon/etcd/etcd.h"
+#include "daemon/front/etcd/etcd.h"
 #include "daemon/offline/offline.h"
 #include "daemon/os/os_limits.h"
 #include "daemon/run/run_inspect.h"

@@ -7,8 +7,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "daemon/net/transport/pr_name.h"
 #include "daemon/run/run_int.h"
-#include "daemon/transport/pr_name.h"
 
 #define RETRY_MS 500
 #define SIGNAL_CHECK_MS 50

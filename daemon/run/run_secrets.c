@@ -1,8 +1,8 @@
 #include "daemon/run/run_secrets.h"
 
 #include "common/pki/secret.h"
+#include "daemon/core/state/view.h"
 #include "daemon/run/run_int.h"
-#include "daemon/state/view.h"
 
 int secrets_open(const struct run_conf *conf, struct run_secrets *ret, struct rt_err *ret_err)
 {

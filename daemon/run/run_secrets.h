@@ -3,8 +3,8 @@
 #define PANDO_RUN_SECRETS_H
 
 #include "common/layers/keyring.h"
-#include "daemon/api/api.h"
 #include "daemon/conf/conf.h"
+#include "daemon/front/v1/api.h"
 
 struct run;
 

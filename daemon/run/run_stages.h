@@ -6,7 +6,7 @@
 #include <stdatomic.h>
 
 #include "daemon/base/histogram.h"
-#include "daemon/node/node.h"
+#include "daemon/core/node/node.h"
 
 #define STAGE_MARKS 64u
 

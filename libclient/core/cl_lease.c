@@ -2,8 +2,8 @@
  *
  * An answer extends the lease from the moment when its request was sent: by the session timeout, or by the grace period
  * if the client has one and the server knows of grace periods. Such a server ends the session early once the connection
- * is closed, and a proxy can close it without this side ever noticing. daemon/node/node_grace.c has the server's half
- * of the argument.
+ * is closed, and a proxy can close it without this side ever noticing. daemon/core/node/node_grace.c has the server's
+ * half of the argument.
  *
  * L1  the server is told of the grace period only when the lease ends within it. A longer lease, which a server without
  *     grace periods has given before a move, has to run down first: the program may be relying on it

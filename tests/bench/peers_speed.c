@@ -17,7 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "daemon/transport/pr.h"
+#include "daemon/net/transport/pr.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_mem.h"
 

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "daemon/state/view.h"
+#include "daemon/core/state/view.h"
 #include "tests/cost/meter.h"
 
 #define KEYS 12000

@@ -1,6 +1,6 @@
 #include "tests/cost/costly_tree.h"
 
-#include "daemon/state/state_import.h"
+#include "daemon/core/state/state_import.h"
 #include "tests/lib/make.h"
 
 #define MEGABYTE 1000000u

@@ -3,7 +3,7 @@
 #ifndef PANDO_TESTS_COSTLY_TREE_H
 #define PANDO_TESTS_COSTLY_TREE_H
 
-#include "daemon/state/state.h"
+#include "daemon/core/state/state.h"
 #include "schema/runtime/rt_buf.h"
 
 /* The ACLs grant everything to this digest id, in their last entry. */

@@ -8,7 +8,7 @@
 /* The process exits with one of these when it is far beyond any bound. */
 enum { METER_RUNAWAY_WORK = 10, METER_RUNAWAY_MEMORY };
 
-/* Basic blocks run in daemon/state and daemon/server since the last call, and one for
+/* Basic blocks run in daemon/core/state and daemon/core/server since the last call, and one for
  * every 16 bytes that anybody has copied or compared. */
 uint64_t meter_take_work(void);
 

@@ -3,7 +3,7 @@
  * apply, as those of another member do. */
 #include "tests/unit/unit.h"
 
-#include "daemon/state/state.h"
+#include "daemon/core/state/state.h"
 #include "schema/errors_gen.h"
 #include "tests/lib/make.h"
 

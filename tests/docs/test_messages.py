@@ -19,7 +19,7 @@ ROOT = pages.ROOT
 STRING = r'"(?:[^"\\\n]|\\.)*"'
 C_SOURCES = [path for part in ("common", "daemon", "libclient", "recipes", "tools")
              for path in sorted(ROOT.glob(part + "/**/*.[ch]"))]
-OPENAPI = ROOT / "daemon/api/openapi.yaml"
+OPENAPI = ROOT / "daemon/front/v1/openapi.yaml"
 KEY_TABLE = ROOT / "daemon/conf/conf_keys.c"
 
 # Words that follow "pando" in a sentence, where it is no command line.
@@ -40,7 +40,7 @@ def messages():
     """(file, text) of whatever has more than one word."""
     for path in C_SOURCES:
         yield from ((path, re.sub(r"\\[nt]", " ", text)) for text in literals(pages.read(path)) if " " in text)
-    for path in ROOT.glob("daemon/page/static/*.js"):
+    for path in ROOT.glob("daemon/front/page/static/*.js"):
         yield from ((path, text) for text in re.findall(r"'((?:[^'\\\n]|\\.)*)'", pages.read(path)) if " " in text)
     for path in (OPENAPI, ROOT / "daemon/conf/pando.conf.sample"):
         yield from ((path, line) for line in pages.read(path).splitlines() if "operationId" not in line)

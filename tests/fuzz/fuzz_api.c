@@ -5,7 +5,7 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "common/text/duration.h"
-#include "daemon/api/api_int.h"
+#include "daemon/front/v1/api_int.h"
 #include "tests/fuzz/small_tree.h"
 
 static bool decodes(int32_t op, const struct rt_buf *body)

@@ -6,7 +6,7 @@
  * connected and asks about a keyspace becomes a caller, as those of etcd's port are. */
 #include "tests/fuzz/fuzz.h"
 
-#include "daemon/state/state.h"
+#include "daemon/core/state/state.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/inproc.h"
 #include "tests/lib/keys_client.h"

@@ -1,6 +1,6 @@
 /* What Consul's clients send. What is accepted becomes a request that apply can decode. */
-#include "daemon/consul/consul_int.h"
-#include "daemon/state/keys/keyspace.h"
+#include "daemon/core/state/keys/keyspace.h"
+#include "daemon/front/consul/consul_int.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -4,7 +4,7 @@
  * one that the server can decode. */
 #include "tests/fuzz/fuzz.h"
 
-#include "daemon/etcd/etcd_codec.h"
+#include "daemon/front/etcd/etcd_codec.h"
 
 enum form { FORM_PROTOBUF, FORM_JSON, FORM_GZIP, FORM_METADATA, FORMS };
 

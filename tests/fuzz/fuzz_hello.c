@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "daemon/base/member.h"
-#include "daemon/node/node_hello.h"
+#include "daemon/core/node/members/node_hello.h"
 #include "schema/runtime/rt_mem.h"
 
 #define SELF 2u

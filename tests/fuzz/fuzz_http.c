@@ -3,8 +3,8 @@
 
 #include <jansson.h>
 
-#include "daemon/http/http_frame.h"
-#include "daemon/http/http_parse.h"
+#include "daemon/net/http/http_frame.h"
+#include "daemon/net/http/http_parse.h"
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
 

@@ -1,7 +1,7 @@
 /* A JAAS file. What is accepted lets somebody log in, and lies within the text. */
 #include <string.h>
 
-#include "daemon/auth/auth_jaas.h"
+#include "daemon/net/auth/auth_jaas.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/fuzz/fuzz.h"
 

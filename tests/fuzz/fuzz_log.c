@@ -6,7 +6,7 @@
  * list of changes, five bytes each: which file, what to do, where (two bytes), and with what. */
 #include "tests/fuzz/fuzz.h"
 
-#include "daemon/store/log/store_log_int.h"
+#include "daemon/disk/store/log/store_log_int.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/sim_disk.h"

@@ -1,7 +1,7 @@
 /* A principal, a line break, and auth_to_local rules. An id is the whole principal or a simple name. */
 #include <string.h>
 
-#include "daemon/auth/auth_principal.h"
+#include "daemon/net/auth/auth_principal.h"
 #include "tests/fuzz/fuzz.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)

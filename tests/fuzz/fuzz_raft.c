@@ -3,7 +3,7 @@
  * has. Whatever they say, no assertion may fail, and nothing that was committed may change. */
 #include "tests/fuzz/fuzz.h"
 
-#include "daemon/raft/raft.h"
+#include "daemon/core/raft/raft.h"
 #include "schema/disk_gen.h"
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_mem.h"

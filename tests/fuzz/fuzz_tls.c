@@ -2,8 +2,8 @@
  * as a secret file, and as the DER of a certificate's subject. A refusal has to name its source. */
 #include "tests/fuzz/fuzz.h"
 
-#include "daemon/tls/tls_identity.h"
-#include "daemon/tls/tls_int.h"
+#include "daemon/net/tls/tls_identity.h"
+#include "daemon/net/tls/tls_int.h"
 #include "schema/runtime/rt_mem.h"
 
 #define WHAT "the file"

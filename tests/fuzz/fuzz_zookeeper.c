@@ -4,8 +4,8 @@
  * length, and the content. For two kinds the checksums are added here, so that mutations get past them. */
 #include <zlib.h>
 
-#include "daemon/zookeeper/zk_data.h"
-#include "daemon/zookeeper/zk_int.h"
+#include "daemon/offline/zookeeper/zk_data.h"
+#include "daemon/offline/zookeeper/zk_int.h"
 #include "schema/errors_gen.h"
 #include "schema/zookeeper_gen.h"
 #include "tests/fuzz/fuzz.h"

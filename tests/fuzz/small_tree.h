@@ -2,7 +2,7 @@
 #ifndef PANDO_TESTS_SMALL_TREE_H
 #define PANDO_TESTS_SMALL_TREE_H
 
-#include "daemon/state/state.h"
+#include "daemon/core/state/state.h"
 
 struct small_tree {
 	struct state *state;

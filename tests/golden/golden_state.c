@@ -32,7 +32,7 @@
  */
 #include <stdlib.h>
 
-#include "daemon/state/state.h"
+#include "daemon/core/state/state.h"
 #include "tests/golden/golden.h"
 #include "tests/lib/make.h"
 

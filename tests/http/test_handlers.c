@@ -1,13 +1,13 @@
-/* What daemon/http promises its handlers: deferred replies, streams, and notice of a closed
+/* What daemon/net/http promises its handlers: deferred replies, streams, and notice of a closed
  * connection. The client is a socket in the same thread. */
 #include <arpa/inet.h>
 #include <event2/event.h>
 #include <signal.h>
 #include <unistd.h>
 
-#include "daemon/http/http_server.h"
+#include "daemon/net/http/http_server.h"
+#include "daemon/net/transport/tr.h"
 #include "daemon/os/os_say.h"
-#include "daemon/transport/tr.h"
 #include "tests/unit/unit.h"
 
 #define BUFFER_BYTES (1u << 20)

@@ -1,7 +1,7 @@
 /* Histograms, stages and health checks, with times that the test makes up. */
 #include "daemon/admin/admin_health.h"
+#include "daemon/core/server/srv.h"
 #include "daemon/run/run_stages.h"
-#include "daemon/server/srv.h"
 #include "tests/unit/unit.h"
 
 START_TEST(test_buckets)

@@ -25,7 +25,7 @@ from ensemble import Ensemble  # noqa: E402
 from history_load import SMALL_HISTORY, flood  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 
-STATIC = os.path.join(pandotest.ROOT, "daemon", "page", "static")
+STATIC = os.path.join(pandotest.ROOT, "daemon", "front", "page", "static")
 OLD_SESSION = -0x0123456789abcdef
 SKIP = "⋯ skipping to another page"
 SCRIPT = "<script>window.hacked=1</script><img src=x onerror=window.hacked=1>"

@@ -3,7 +3,7 @@
 #ifndef PANDO_TESTS_DB_MODEL_H
 #define PANDO_TESTS_DB_MODEL_H
 
-#include "daemon/store/db/store_db.h"
+#include "daemon/disk/store/db/store_db.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_rand.h"
 

@@ -3,9 +3,9 @@
 #ifndef PANDO_TESTS_HISTORY_RIG_H
 #define PANDO_TESTS_HISTORY_RIG_H
 
-#include "daemon/history/history.h"
-#include "daemon/server/srv.h"
-#include "daemon/state/state.h"
+#include "daemon/core/server/srv.h"
+#include "daemon/core/state/state.h"
+#include "daemon/records/history/history.h"
 #include "schema/errors_gen.h"
 #include "tests/lib/make.h"
 

@@ -1,4 +1,4 @@
-"""Calls the data API through web.py, and holds every exchange against daemon/api/openapi.yaml.
+"""Calls the data API through web.py, and holds every exchange against daemon/front/v1/openapi.yaml.
 
 A reply must have a documented status, headers, content type and body, without further members. A request that succeeds
 may use only documented parameters and bodies. `unused` tells what the file describes and no exchange has shown.
@@ -16,7 +16,7 @@ import pandotest
 import web
 import yaml
 
-SPEC_PATH = os.path.join(pandotest.ROOT, "daemon", "api", "openapi.yaml")
+SPEC_PATH = os.path.join(pandotest.ROOT, "daemon", "front", "v1", "openapi.yaml")
 with open(SPEC_PATH, encoding="utf-8") as spec_file:
     SPEC = yaml.safe_load(spec_file)
 STATUSES = SPEC["components"]["schemas"]["Error"]["properties"]["code"]["x-statuses"]

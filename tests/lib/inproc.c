@@ -1,7 +1,7 @@
 #include "tests/lib/inproc_int.h"
 
 #include "daemon/base/proposals.h"
-#include "daemon/node/node_flow.h"
+#include "daemon/core/node/node_flow.h"
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_mem.h"
 

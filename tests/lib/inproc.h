@@ -17,10 +17,10 @@
 #ifndef PANDO_TESTS_INPROC_H
 #define PANDO_TESTS_INPROC_H
 
-#include "daemon/node/node.h"
-#include "daemon/server/srv.h"
-#include "daemon/server/srv_key_history.h"
-#include "daemon/server/srv_ring.h"
+#include "daemon/core/node/node.h"
+#include "daemon/core/server/srv.h"
+#include "daemon/core/recent/srv_key_history.h"
+#include "daemon/core/recent/srv_ring.h"
 #include "schema/runtime/rt_rand.h"
 
 struct inproc_config {
@@ -55,9 +55,10 @@ struct inproc_config {
 	void (*logs)(void *arg, const struct raft_entry *entry);
 	void (*applies)(void *arg, const struct raft_entry *entry);
 	void (*applied)(void *arg, const struct feed_batch *batch);
-	/* Not NULL: the server has a real data directory (daemon/data) in place of the model in inproc_disk.c, and this
-	 * is given the node's effects before its messages leave. Its driver then fills in node, ring, key_history and
-	 * start before inproc_start, frees the first three after inproc_kill, and ends the writes (disk_write_done). */
+	/* Not NULL: the server has a real data directory (daemon/disk/data) in place of the model in inproc_disk.c, and
+	 * this is given the node's effects before its messages leave. Its driver then fills in node, ring,
+	 * key_history and start before inproc_start, frees the first three after inproc_kill, and ends the writes
+	 * (disk_write_done). */
 	void (*effects)(void *arg, const struct node_effects *fx);
 	void *arg;
 };

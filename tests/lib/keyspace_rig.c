@@ -1,6 +1,6 @@
 #include "tests/lib/keyspace_rig.h"
 
-#include "daemon/store/db/store_fold.h"
+#include "daemon/disk/store/db/store_fold.h"
 #include "schema/runtime/rt_mem.h"
 
 #define LISTS_MAX 4096

@@ -3,8 +3,8 @@
 #ifndef PANDO_TESTS_KEYSPACE_RIG_H
 #define PANDO_TESTS_KEYSPACE_RIG_H
 
-#include "daemon/state/keys/keyspace.h"
-#include "daemon/state/state.h"
+#include "daemon/core/state/keys/keyspace.h"
+#include "daemon/core/state/state.h"
 #include "tests/lib/make.h"
 
 #define RIG_HASH "AAAAAAAAAAAAAAAAAAAAAAAAAAA=" /* of every user's digest identity */

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "daemon/store/log/store_log_int.h"
+#include "daemon/disk/store/log/store_log_int.h"
 
 struct history history;
 uint8_t payload[PAYLOAD_MAX];

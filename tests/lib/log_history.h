@@ -5,7 +5,7 @@
 #ifndef PANDO_TESTS_LOG_HISTORY_H
 #define PANDO_TESTS_LOG_HISTORY_H
 
-#include "daemon/store/log/store_log.h"
+#include "daemon/disk/store/log/store_log.h"
 #include "tests/lib/sim_disk.h"
 
 #define SEGMENT 20480u /* three batches and a mark */

@@ -2,7 +2,7 @@
 #ifndef PANDO_TESTS_ONE_NODE_H
 #define PANDO_TESTS_ONE_NODE_H
 
-#include "daemon/node/node.h"
+#include "daemon/core/node/node.h"
 
 #define TICK 100
 #define TIMEOUT 4000

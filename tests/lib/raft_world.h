@@ -7,7 +7,7 @@
 #ifndef PANDO_TESTS_RAFT_WORLD_H
 #define PANDO_TESTS_RAFT_WORLD_H
 
-#include "daemon/raft/raft.h"
+#include "daemon/core/raft/raft.h"
 #include "schema/runtime/rt_blob.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_rand.h"

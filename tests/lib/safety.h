@@ -5,7 +5,7 @@
 #ifndef PANDO_TESTS_SAFETY_H
 #define PANDO_TESTS_SAFETY_H
 
-#include "daemon/raft/raft.h"
+#include "daemon/core/raft/raft.h"
 
 #define SAFETY_UNKNOWN UINT64_MAX
 

@@ -13,7 +13,7 @@
 #ifndef PANDO_TESTS_SIM_DISK_H
 #define PANDO_TESTS_SIM_DISK_H
 
-#include "daemon/store/store_file.h"
+#include "daemon/disk/store/store_file.h"
 #include "schema/runtime/rt_rand.h"
 
 #define SIM_FILES_MAX 384

@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "daemon/store/db/store_db.h"
+#include "daemon/disk/store/db/store_db.h"
 #include "schema/runtime/rt_assert.h"
 
 struct sim_file {

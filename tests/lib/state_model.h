@@ -1,6 +1,6 @@
 /* What a replicated state ought to be, as simply as it can be written: an array of nodes with whole paths, every
  * rule of ZooKeeper's spelled out, a multi undone by going back to a copy of everything. For comparison with
- * daemon/state; ACLs are world:anyone everywhere. */
+ * daemon/core/state; ACLs are world:anyone everywhere. */
 #ifndef PANDO_TESTS_STATE_MODEL_H
 #define PANDO_TESTS_STATE_MODEL_H
 

@@ -28,7 +28,7 @@ from mutants import Mutant, draw, relocate, with_probes
 from variant import Build, Variant
 
 SOURCES = ["common/formats/policy*.c", "common/locks/*.c", "common/past/*.c", "common/text/*.c", "daemon/base/*.c",
-           "daemon/node/**/*.c", "daemon/raft/*.c", "daemon/server/*.c", "daemon/state/**/*.c", "libclient/core/*.c",
+           "daemon/core/**/*.c", "libclient/core/*.c",
            "recipes/*.c", "schema/runtime/*.c"]
 SIMULATOR = "tests/sim/sim"
 LINK_SECONDS = 0.1

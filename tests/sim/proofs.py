@@ -57,25 +57,26 @@ REGRESSIONS = [
     (scenario("stalled-links"), "net_has_stall", "a connection is trusted while its peer is heard"),
     (unit("test_raft_duel"), "not ok.*do_not_overtake", "candidates on slow disks stay in lockstep"),
     (Runs("tests/golden/golden_raft", [["tests/golden/raft/resync_is_durable.txt"]], True), "no quorum",
-     "a resync is reported as finished before that is durable", "daemon/raft/raft_follow.c",
+     "a resync is reported as finished before that is durable", "daemon/core/raft/raft_follow.c",
      "return under_repair(r) ?", "return r->hs.mend_index != 0 ?"),
-    (unit("test_raft_snapshot"), "not ok.*begins_a_resync", "a resync restarts a snapshot", "daemon/raft/raft_lead.c",
+    (unit("test_raft_snapshot"), "not ok.*begins_a_resync", "a resync restarts a snapshot",
+     "daemon/core/raft/raft_lead.c",
      "if (p->progress != RAFT_NEEDS_STATE) /* a snapshot goes on", "/*"),
     (unit("test_meet"), "not ok.*gives_no_founder_a_majority", "a wiped server follows a founder that was cut off",
-     "daemon/node/node_meet.c", "s->counts_me && self->may_found", "s->counts_me"),
+     "daemon/core/node/members/node_meet.c", "s->counts_me && self->may_found", "s->counts_me"),
     (unit("test_founding"), "not ok.*start_may_found", "a full disk costs the right to found",
-     "daemon/data/data_bootstrap.c", "if (!r->join && !r->conf->db_autocreate)", "if (false)"),
+     "daemon/disk/data/data_bootstrap.c", "if (!r->join && !r->conf->db_autocreate)", "if (false)"),
     (unit("test_history_detail"), "not ok.*before_the_oldest_zxid",
      "history: folds that begin before the oldest zxid are overlooked"),
     (unit("test_server_bounds"), "not ok.*take_turns_at_the_room", "the first connections always get to write",
-     "daemon/server/srv_fair.c", "rt_list_append(&f->want_room,",
+     "daemon/core/server/admit/srv_fair.c", "rt_list_append(&f->want_room,",
      "rt_list_append(c->slot < 2 ? f->want_room.next : &f->want_room,"),
     (unit("test_node_ensemble"), "not ok.*raised_level", "a feature version is offered before it is committed",
-     "daemon/node/node.c", "n->level : n->applied_level;", "n->level : n->level;"),
+     "daemon/core/node/node.c", "n->level : n->applied_level;", "n->level : n->level;"),
     (unit("test_node_ensemble"), "not ok.*raised_level", "an idle ensemble never commits its feature version",
-     "daemon/node/node_members.c", "\tlog_level(n);\n", ""),
+     "daemon/core/node/members/node_members.c", "\tlog_level(n);\n", ""),
     (unit("test_server_bounds"), "not ok.*outcome_of_a_reconfig", "a reconfig's outcome exceeds the limit on writes",
-     "daemon/server/srv_fair.c", " || reconfig_is_answered(c)", ""),
+     "daemon/core/server/admit/srv_fair.c", " || reconfig_is_answered(c)", ""),
     # The simulator's own bugs, for which it blamed the server.
     (unit("test_sim_disk"), "not ok.*outlives_its_name", "an open file loses its inode", "tests/lib/sim_disk.c",
      "d->inodes[i].held || ", ""),
@@ -89,20 +90,20 @@ REGRESSIONS = [
      "tests/sim/sim_past.c", " || is_stamped_early(q, zxid, time_ms)", ""),
 ]
 
-EARLY_EXPIRY = Defect("sessions have a quarter of their timeout", "daemon/node/node_clock.c",
+EARLY_EXPIRY = Defect("sessions have a quarter of their timeout", "daemon/core/node/node_clock.c",
                       "\ts->timeout_ms = timeout_ms;", "\ts->timeout_ms = timeout_ms /= 4;")
 
 # By the words with which the manual page begins each.
 INVARIANTS = {
     "From feature version 3 on": [
         (scenario("clock-jump"), "expires /.* ms to live", "a jump of the wall clock counts as elapsed time"),
-        (scenario("clock-jump"), "TTL node does not expire", "no node expires", "daemon/state/state_ttl.c",
+        (scenario("clock-jump"), "TTL node does not expire", "no node expires", "daemon/core/state/state_ttl.c",
          "bool over = end_ms <= elapsed_ms;", "bool over = false; end_ms = elapsed_ms + AGAIN_MS;"),
     ],
     "A term has one leader": [
         (RAFT, "and so did server", "half of the voters is a majority"),
         (RAFT, "are committed|elected without it", "a vote for a log that is behind"),
-        (CALM, "not the log that others have", "a follower changes what it logs", "daemon/raft/raft_follow.c",
+        (CALM, "not the log that others have", "a follower changes what it logs", "daemon/core/raft/raft_follow.c",
          "\t\tto += e.payload.len;", "\t\tto[DISK_ENTRY_HEADER_BYTES - 1] ^= 1; to += e.payload.len;"),
     ],
     "After a crash": [
@@ -111,18 +112,18 @@ INVARIANTS = {
     ],
     "All servers apply": [
         (RAFT, "applies another entry", "a follower commits what is not the leader's"),
-        (CALM, "has another state", "one member has another digest", "daemon/node/node.c",
+        (CALM, "has another state", "one member has another digest", "daemon/core/node/node.c",
          "\tfb->mark.term = n->last_term;", "\tfb->mark.term = n->last_term; fb->mark.digest += n->leads;"),
     ],
     "An acknowledged write": [
         (ANY, "that entry is not this write", "a write is acknowledged with the zxid before it",
-         "daemon/server/srv_feed.c", "\treply_write(s, c, r, one.xid);",
+         "daemon/core/server/srv_feed.c", "\treply_write(s, c, r, one.xid);",
          "struct result x = *r; x.reply_zxid--; reply_write(s, c, &x, one.xid);"),
-        (ANY, "in the model it does not", "a set is applied twice", "daemon/state/state_apply.c",
+        (ANY, "in the model it does not", "a set is applied twice", "daemon/core/state/state_apply.c",
          "\t\twrite_run(c, &w);\n\tr->err",
          "{ if (op == WIRE_OP_SET_DATA) write_run(c, &w); write_run(c, &w); } r->err"),
         (ANY, "applied, and refused|was applied, and answered", "an applied write is reported as refused",
-         "daemon/server/srv_feed.c", "\treply_write(s, c, r, one.xid);",
+         "daemon/core/server/srv_feed.c", "\treply_write(s, c, r, one.xid);",
          "struct result x = *r; if (!c->extended && x.op == WIRE_OP_SET_DATA) x.err = ZK_SYSTEM_ERROR; "
          "reply_write(s, c, &x, one.xid);"),
     ],
@@ -141,9 +142,9 @@ INVARIANTS = {
     ],
     "A full disk or memory budget": [
         (seeds(options=["--scenario", "full-disk"]), "needs no disk space", "a full disk refuses every write",
-         "daemon/server/srv_request.c",
+         "daemon/core/server/srv_request.c",
          "state_grows(op, body) && !access_writes_policy(c, op, body);\n}\n\nbool", "true;\n}\n\nbool"),
-        (ANY, "all disks have room", "growth is always refused", "daemon/server/srv_request.c",
+        (ANY, "all disks have room", "growth is always refused", "daemon/core/server/srv_request.c",
          "(s->refuse_growth || s->memory.full ||", "(true ||"),
         (scenario("small-member"), "memory budget of server", "the memory budget of other members is ignored"),
     ],
@@ -154,14 +155,14 @@ INVARIANTS = {
     "A client receives every change": [
         (ANY, "but not of the", "an event comes behind the answer that shows its change"),
         (ANY, "is due|but not of the event", "a client that comes back is told nothing",
-         "daemon/server/srv_renew.c", "srv_ring_after(q->s->config.ring, zxid);",
+         "daemon/core/server/srv_renew.c", "srv_ring_after(q->s->config.ring, zxid);",
          "srv_ring_after(q->s->config.ring, q->s->zxid);"),
     ],
     "A session does not expire before its timeout": [
         (ANY, "although it was heard", *EARLY_EXPIRY),
         (ANY, "still believes in it", *EARLY_EXPIRY),
         (ANY, "in the model (it changes it|event)", "the end of a session hides its deletions",
-         "daemon/state/state_apply.c", "\t\top_remove_node(c, all[i].handle, rt_slice_of(path, len));",
+         "daemon/core/state/state_apply.c", "\t\top_remove_node(c, all[i].handle, rt_slice_of(path, len));",
          "uint32_t told = c->fb->change_count; op_remove_node(c, all[i].handle, rt_slice_of(path, len)); "
          "c->fb->change_count = told;"),
     ],
@@ -179,12 +180,13 @@ INVARIANTS = {
     ],
     "Servers redial": [
         (ANY, "never redialled", "a stalled connection is never redialled"),
-        (ANY, "gives up a sound connection", "a connection is redialled every half minute", "daemon/node/node_links.c",
+        (ANY, "gives up a sound connection", "a connection is redialled every half minute",
+         "daemon/core/node/node_links.c",
          "n->now_ms - l->heard_ms >= patience_ms;", "n->now_ms % 30000 < 1000;"),
     ],
     "No client stays at a frozen member": [
         (seeds(options=["--scenario", "hung-followers"]), "has been frozen", "a member never falls behind",
-         "daemon/node/node_readiness.c", "if (y->current && has_fallen_behind(n))", "if (false)"),
+         "daemon/core/node/node_readiness.c", "if (y->current && has_fallen_behind(n))", "if (false)"),
     ],
     "A semaphore never": [
         (RECIPES, "holders share", "recipes: a semaphore has one lease too many"),
@@ -216,30 +218,32 @@ INVARIANTS = {
     ],
     "In one run of five": [
         (HISTORY, "than it had|is not listed|was not there", "history: folds hide nothing",
-         "daemon/history/history_window.c", "fold_covers(&r->fold, w->zxid)", "false"),
+         "daemon/records/history/history_window.c", "fold_covers(&r->fold, w->zxid)", "false"),
         (HISTORY, "history.*without a reason", "history: it is pruned without a bound",
-         "daemon/history/history_prune.c", "(h->options.max_age_ms > 0 && head", "(head"),
-        (HISTORY, "keeps no history", "history: it never resumes", "daemon/history/history_prune.c",
+         "daemon/records/history/history_prune.c", "(h->options.max_age_ms > 0 && head", "(head"),
+        (HISTORY, "keeps no history", "history: it never resumes", "daemon/records/history/history_prune.c",
          "\t\thistory_resume(h);", "\t\t;"),
     ],
     "In one run of three, every server keeps an audit log": [
         (scenario("narrow-snapshot"), "has left out a change", "audit: creations make no line",
-         "daemon/audit/audit_entry.c", '? "create"', "? NULL"),
-        (AUDIT, "is not the next", "audit: a replay repeats the beginning of an entry", "daemon/audit/audit_queue.c",
+         "daemon/records/audit/audit_entry.c", '? "create"', "? NULL"),
+        (AUDIT, "is not the next", "audit: a replay repeats the beginning of an entry",
+         "daemon/records/audit/audit_queue.c",
          "? before.more : all;", "? all : all;"),
-        (AUDIT, "names another session", "audit: lines have no session", "daemon/audit/audit_entry.c",
+        (AUDIT, "names another session", "audit: lines have no session", "daemon/records/audit/audit_entry.c",
          "\taudit_put_session(out, entry->session_id);\n", ""),
         (AUDIT, "audit log has a gap", "history: the state file does not wait for it"),
-        (AUDITED_ACLS, "missing from the audit log", "audit: a refused read has no path", "daemon/server/srv_audit.c",
+        (AUDITED_ACLS, "missing from the audit log", "audit: a refused read has no path",
+         "daemon/core/server/srv_audit.c",
          "event.path = first;", ";"),
     ],
     "A client's reconfig": [
-        (CALM, "does not show its change", "a reconfig is answered at once", "daemon/server/srv_reconfig.c",
+        (CALM, "does not show its change", "a reconfig is answered at once", "daemon/core/server/srv_reconfig.c",
          "write_number);\n\t\t\treturn WAIT_ANSWER;", "write_number); c->reconfig_err = q.config_version != -1 ? "
          "ZK_BAD_VERSION : denied ? ZK_NO_AUTH : ZK_OK;"),
-        (RECONFIGS, "had to be refused", "anybody may reconfigure", "daemon/server/srv_reconfig.c",
+        (RECONFIGS, "had to be refused", "anybody may reconfigure", "daemon/core/server/srv_reconfig.c",
          "denied ? SRV_RECONFIG_DENIED : write_number", "write_number"),
-        (CALM, "refused without a reason", "nobody may reconfigure", "daemon/server/srv_reconfig.c",
+        (CALM, "refused without a reason", "nobody may reconfigure", "daemon/core/server/srv_reconfig.c",
          "denied ? SRV_RECONFIG_DENIED : write_number", "SRV_RECONFIG_DENIED"),
     ],
     "Nobody founds a second ensemble": [
@@ -249,9 +253,9 @@ INVARIANTS = {
     ],
     "Unless a fault disturbs a snapshot": [
         (scenario("narrow-snapshot"), "again, though none was lost", "every acknowledgement rewinds a snapshot",
-         "daemon/raft/raft_snapshot_send.c", "else if (offset < s->sent && overtaken)", "if (offset < s->sent)"),
+         "daemon/core/raft/raft_snapshot_send.c", "else if (offset < s->sent && overtaken)", "if (offset < s->sent)"),
         (scenario("narrow-snapshot"), r"queues \d+ ms of a snapshot", "a snapshot ignores its window",
-         "daemon/raft/raft_snapshot_send.c", "least(s->arrived + s->window_bytes, s->limit);",
+         "daemon/core/raft/raft_snapshot_send.c", "least(s->arrived + s->window_bytes, s->limit);",
          "least(s->sent + s->window_bytes, s->limit);"),
         (scenario("narrow-snapshot"), "has compacted the log", "the log is compacted during a snapshot transfer"),
     ],
@@ -261,7 +265,7 @@ INVARIANTS = {
         (scenario("narrow-snapshot"), "pile up", "a slow disk is asked for the same piece again and again"),
     ],
     "A run frees": [
-        (CALM, "blocks of memory leak", "a reconfig leaks", "daemon/server/srv_reconfig.c",
+        (CALM, "blocks of memory leak", "a reconfig leaks", "daemon/core/server/srv_reconfig.c",
          "\trt_free(s->reconfigs);\n", ""),
     ],
     "No two clients believe": [
@@ -302,13 +306,13 @@ INVARIANTS = {
         (KEYS, "a lease does not expire", "keys: a lease never ends"),
     ],
     "The servers become one ensemble": [
-        (ANY, "nobody leads|do not become one", "nobody votes", "daemon/raft/raft_elect.c",
+        (ANY, "nobody leads|do not become one", "nobody votes", "daemon/core/raft/raft_elect.c",
          "h->term == r->hs.term && !behind", "false"),
     ],
     "Every member catches up": [
-        (ANY, "does not catch up", "no snapshot is sent", "daemon/raft/raft_snapshot_send.c", "if (p->wanted || ",
+        (ANY, "does not catch up", "no snapshot is sent", "daemon/core/raft/raft_snapshot_send.c", "if (p->wanted || ",
          "if (true || "),
-        (ANY, "no answer", "no write is admitted", "daemon/server/srv_fair.c",
+        (ANY, "no answer", "no write is admitted", "daemon/core/server/admit/srv_fair.c",
          "return !s->fair.held && writes_without", "return false && writes_without"),
     ],
     "The sessions of dead clients": [
@@ -318,7 +322,7 @@ INVARIANTS = {
     "A leader that is far slower": [
         (scenario("slow-leader"), "far slower than the others", "a slow leader stays"),
         (scenario("all-slow"), "no slower than the others", "every leader takes itself for slow",
-         "daemon/node/node_speed.c", "{ .reason = NODE_NOT_SLOW, .to = server_id }",
+         "daemon/core/node/node_speed.c", "{ .reason = NODE_NOT_SLOW, .to = server_id }",
          "{ .reason = NODE_SLOW_DISK, .to = server_id }"),
     ],
 }

@@ -18,7 +18,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "daemon/store/db/store_db.h"
+#include "daemon/disk/store/db/store_db.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/sim/sim_commit.h"

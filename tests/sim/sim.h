@@ -35,7 +35,7 @@
 #ifndef PANDO_SIM_H
 #define PANDO_SIM_H
 
-#include "daemon/node/node_admit.h"
+#include "daemon/core/node/members/node_admit.h"
 #include "schema/runtime/rt_heap.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_set.h"
@@ -221,10 +221,10 @@ void data_power_fails(struct sim_server *s);
 /* s->data has come from another struct. Its disk does nothing any more. */
 void data_adopt(struct sim_server *s);
 
-/* For other parts of the process, before they call daemon/data. */
+/* For other parts of the process, before they call daemon/disk/data. */
 struct data *data_enter(struct sim_server *s);
 
-/* The core's part, as in daemon/data/data.h. */
+/* The core's part, as in daemon/disk/data/data.h. */
 void data_begin_turn(struct sim_server *s);
 void data_effects(struct sim_server *s, const struct node_effects *fx);
 void data_applied(struct sim_server *s, const struct feed_batch *fb);

@@ -1,5 +1,5 @@
-/* A server's data directory as it ships (daemon/data), on a disk of tests/lib/sim_disk.h, which loses, tears, refuses
- * and rots. This file carries the messages between its parts, and holds them against what was done to the disk.
+/* A server's data directory as it ships (daemon/disk/data), on a disk of tests/lib/sim_disk.h, which loses, tears,
+ * refuses and rots. This file carries the messages between its parts, and holds them against what was done to the disk.
  *
  * A process that ends leaves its disk as the system has it; a machine that does loses of what was not synced whatever
  * it likes; and either may come in the midst of a write. */
@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "daemon/data/data.h"
+#include "daemon/disk/data/data.h"
 #include "daemon/os/os_clock.h"
-#include "daemon/store/db/store_copy.h"
+#include "daemon/disk/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/inproc_int.h"
 #include "tests/lib/sim_vfs.h"

@@ -3,7 +3,7 @@
  * voters, and then it must change nothing; otherwise the members must follow. */
 #include "tests/sim/sim.h"
 
-#include "daemon/node/node_list.h"
+#include "daemon/core/node/members/node_list.h"
 #include "schema/runtime/rt_hash.h"
 
 #define FOLLOW_US (60 * SECOND) /* for a finished rollout, when all is well */

@@ -4,7 +4,7 @@
  * usually commits the missing entries as well. So this looks inside the node. */
 #include "tests/sim/sim.h"
 
-#include "daemon/node/node_int.h"
+#include "daemon/core/node/node_int.h"
 
 void reads_check(struct sim_server *s)
 {

@@ -4,8 +4,8 @@
 
 #include <string.h>
 
-#include "daemon/data/data.h"
-#include "daemon/history/history_int.h"
+#include "daemon/disk/data/data.h"
+#include "daemon/records/history/history_int.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 

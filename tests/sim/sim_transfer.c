@@ -5,7 +5,7 @@
  * X3  the sender keeps the log that follows the snapshot */
 #include "tests/sim/sim.h"
 
-#include "daemon/data/data.h"
+#include "daemon/disk/data/data.h"
 #include "schema/peer_gen.h"
 
 #define QUEUE_US SECOND

@@ -1,5 +1,5 @@
 /* The model's znode tree: ZooKeeper's rules for create, delete, setData and check, written for clarity and sharing no
- * code with daemon/state. It keeps every past state of every path, so it can be read as of any zxid.
+ * code with daemon/core/state. It keeps every past state of every path, so it can be read as of any zxid.
  *
  * It covers what simulated clients use: well-formed paths, no ACLs (but see sim_queries.h) and no quotas. The tree
  * copies paths but not data, which must outlive it. */

@@ -9,12 +9,13 @@ PURE_HEADERS_AND_STDLIB = PURE_HEADERS | {"stdlib.h"}
 RUNTIME = ["schema/runtime/", "schema/errors_gen.h"]
 FLOOR = RUNTIME + ["common/"]
 WIRE, DISK, PEER = "schema/wire_gen.h", "schema/disk_gen.h", "schema/peer_gen.h"
-KEYS, KEYSPACE = "schema/keys_gen.h", "daemon/state/keys/keyspace.h"
-STORE = ["daemon/store/store_file.h", "daemon/store/store_ids.h"]
+KEYS, KEYSPACE = "schema/keys_gen.h", "daemon/core/state/keys/keyspace.h"
+STORE = ["daemon/disk/store/store_file.h", "daemon/disk/store/store_ids.h"]
 # A feature's thread is one file in its directory, and the only one there that may know of threads and clocks.
-THREAD = FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/data/data.h", "daemon/os/"]
-THREADS = ["daemon/%s/%s_thread.%s" % (name, name, kind)
-           for name in ("audit", "auth", "backup", "history") for kind in "ch"] + ["daemon/admin/admin_monitor.h"]
+THREAD = FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/disk/data/data.h", "daemon/os/"]
+THREADS = ["daemon/%s/%s_thread.%s" % (folder, folder.split("/")[1], kind)
+           for folder in ("records/audit", "net/auth", "records/backup", "records/history")
+           for kind in "ch"] + ["daemon/admin/admin_monitor.h"]
 ANY_SYSTEM = None
 
 # Folder: what it may include of the project (a folder ends in /) beside itself, and of the system. The most
@@ -24,71 +25,85 @@ LAYERS = {
     "schema/runtime/": (["schema/runtime/"], PURE_HEADERS_AND_STDLIB | {"sys/auxv.h"}),  # CPU features, for CRC-32C
     "common/": (["schema/", "common/", "pando/types.h", "pando/history_types.h"], ANY_SYSTEM),
     "daemon/base/": (FLOOR, PURE_HEADERS),
-    "daemon/raft/": (FLOOR + ["daemon/base/", DISK, PEER], PURE_HEADERS),
-    "daemon/state/": (FLOOR + ["daemon/base/", "daemon/state/", WIRE, DISK, KEYS], PURE_HEADERS_AND_STDLIB),
-    "daemon/server/": (FLOOR + ["daemon/base/", "daemon/state/view.h", "daemon/state/op_table.def", WIRE, DISK,
+    "daemon/core/raft/": (FLOOR + ["daemon/base/", DISK, PEER], PURE_HEADERS),
+    "daemon/core/state/": (FLOOR + ["daemon/base/", "daemon/core/state/", WIRE, DISK, KEYS], PURE_HEADERS_AND_STDLIB),
+    "daemon/core/recent/": (FLOOR + ["daemon/base/", "daemon/core/state/view.h", KEYSPACE], PURE_HEADERS),
+    "daemon/core/server/": (FLOOR + ["daemon/base/", "daemon/core/recent/", "daemon/core/state/view.h",
+                                     "daemon/core/state/op_table.def", WIRE, DISK,
                                 KEYS, KEYSPACE],
                        PURE_HEADERS),
-    "daemon/node/": (
-        FLOOR + ["daemon/base/", "daemon/raft/", "daemon/state/", "daemon/server/srv.h", WIRE, DISK, PEER],
+    "daemon/core/node/": (
+        FLOOR + ["daemon/base/", "daemon/core/raft/", "daemon/core/state/", "daemon/core/server/srv.h",
+                 WIRE, DISK, PEER],
         PURE_HEADERS,
     ),
     "daemon/os/": (FLOOR, ANY_SYSTEM),
     "daemon/conf/": (FLOOR + ["daemon/base/", "daemon/os/os_say.h", "schema/keys_gen.h"], ANY_SYSTEM),
-    "daemon/auth/": (FLOOR, ANY_SYSTEM),
-    "daemon/tls/": (FLOOR + ["daemon/base/", "daemon/os/"], ANY_SYSTEM),
-    "daemon/store/": (FLOOR, ANY_SYSTEM),
-    "daemon/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
-    "daemon/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
-    "daemon/history/": (FLOOR + ["daemon/base/", "daemon/state/view.h", KEYSPACE, WIRE, DISK], ANY_SYSTEM),
-    "daemon/audit/": (
-        FLOOR + ["daemon/base/", "daemon/auth/auth_digest.h", "daemon/os/os_json.h", "daemon/state/view.h", WIRE, DISK],
+    "daemon/net/auth/": (FLOOR, ANY_SYSTEM),
+    "daemon/net/auth/srv_throttle.": (FLOOR, PURE_HEADERS),
+    "daemon/net/tls/": (FLOOR + ["daemon/base/", "daemon/os/"], ANY_SYSTEM),
+    "daemon/disk/store/": (FLOOR, ANY_SYSTEM),
+    "daemon/disk/store/log/": (FLOOR + STORE + ["daemon/base/limits.h", DISK], ANY_SYSTEM),
+    "daemon/disk/store/db/": (FLOOR + STORE + ["daemon/base/", "daemon/os/os_json.h", DISK], ANY_SYSTEM),
+    "daemon/records/history/": (FLOOR + ["daemon/base/", "daemon/core/state/view.h", KEYSPACE, WIRE, DISK], ANY_SYSTEM),
+    "daemon/records/audit/": (
+        FLOOR + ["daemon/base/", "daemon/net/auth/auth_digest.h", "daemon/os/os_json.h", "daemon/core/state/view.h",
+                 WIRE, DISK],
         ANY_SYSTEM,
     ),
-    "daemon/data/": (
-        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/store/", "daemon/node/",
-                 "daemon/server/srv_key_history.h", "daemon/server/srv_ring.h", DISK],
+    "daemon/disk/data/": (
+        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/disk/store/", "daemon/core/node/",
+                 "daemon/core/recent/srv_key_history.h", "daemon/core/recent/srv_ring.h", DISK],
         ANY_SYSTEM,
     ),
-    "daemon/zookeeper/": (FLOOR + STORE + ["daemon/base/", "daemon/state/", "schema/zookeeper_gen.h"], ANY_SYSTEM),
+    "daemon/offline/zookeeper/": (FLOOR + STORE + ["daemon/base/", "daemon/core/state/",
+                                                   "schema/zookeeper_gen.h"], ANY_SYSTEM),
     "daemon/offline/": (
-        ["daemon/zookeeper/zk_data.h"] +
-        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/data/data.h", "daemon/os/", "daemon/store/", DISK],
+        ["daemon/offline/zookeeper/zk_data.h"] +
+        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/disk/data/data.h", "daemon/os/", "daemon/disk/store/",
+                 DISK],
         ANY_SYSTEM,
     ),
-    "daemon/transport/": (FLOOR + ["daemon/base/", "daemon/os/os_clock.h", "daemon/tls/", "daemon/server/srv.h"],
+    "daemon/net/transport/": (FLOOR + ["daemon/base/", "daemon/os/os_clock.h", "daemon/net/tls/",
+                                       "daemon/core/server/srv.h"],
                           ANY_SYSTEM),
     "daemon/admin/": (
-        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/node/node.h", "daemon/server/srv.h",
-                 "daemon/audit/audit_stats.h", "daemon/history/history_stats.h",
-                 "daemon/etcd/etcd_stats.h", "daemon/http/http_stats.h", "daemon/tls/tls_stats.h", "config.h"],
+        FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/os/", "daemon/core/node/node.h",
+                 "daemon/core/server/srv.h",
+                 "daemon/records/audit/audit_stats.h", "daemon/records/history/history_stats.h",
+                 "daemon/front/etcd/etcd_stats.h", "daemon/net/http/http_stats.h", "daemon/net/tls/tls_stats.h",
+                 "config.h"],
         ANY_SYSTEM,
     ),
-    "daemon/http/": (
-        FLOOR + ["daemon/base/audit_event.h", "daemon/base/limits.h", "daemon/os/", "daemon/server/srv_gate.h",
-                 "daemon/tls/"], ANY_SYSTEM),
-    "daemon/channel/": (FLOOR + ["daemon/server/srv.h"], ANY_SYSTEM),
-    "daemon/port/": (FLOOR + ["daemon/channel/", "daemon/http/http.h", WIRE, "schema/keys_gen.h"], ANY_SYSTEM),
-    "daemon/etcd/": (
-        FLOOR + ["daemon/port/", "daemon/http/http.h", "daemon/http/http_service.h", "daemon/os/os_clock.h",
+    "daemon/net/http/": (
+        FLOOR + ["daemon/base/audit_event.h", "daemon/base/limits.h", "daemon/os/", "daemon/base/srv_gate.h",
+                 "daemon/net/tls/"], ANY_SYSTEM),
+    "daemon/front/port/channel/": (FLOOR + ["daemon/core/server/srv.h"], ANY_SYSTEM),
+    "daemon/front/port/": (FLOOR + ["daemon/front/port/channel/", "daemon/net/http/http.h",
+                                    WIRE, "schema/keys_gen.h"], ANY_SYSTEM),
+    "daemon/front/etcd/": (
+        FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/net/http/http_service.h",
+                 "daemon/os/os_clock.h",
                  "daemon/os/os_json.h", "schema/keys_gen.h"],
         ANY_SYSTEM,
     ),
-    "daemon/consul/": (
-        FLOOR + ["daemon/port/", "daemon/http/http.h", "daemon/http/http_service.h", "daemon/os/os_json.h",
+    "daemon/front/consul/": (
+        FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/net/http/http_service.h",
+                 "daemon/os/os_json.h",
                  "schema/keys_gen.h"],
         ANY_SYSTEM,
     ),
-    "daemon/api/": (
-        FLOOR + ["daemon/port/", "daemon/http/http.h", "daemon/os/os_json.h", "daemon/state/view.h", WIRE, KEYS],
+    "daemon/front/v1/": (
+        FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/os/os_json.h", "daemon/core/state/view.h",
+                 WIRE, KEYS],
         ANY_SYSTEM,
     ),
-    "daemon/audit/audit_thread.": (THREAD + ["config.h"], ANY_SYSTEM),
-    "daemon/auth/auth_thread.": (THREAD + ["daemon/server/srv.h", "daemon/server/srv_throttle.h"], ANY_SYSTEM),
-    "daemon/backup/backup_thread.": (THREAD, ANY_SYSTEM),
-    "daemon/history/history_thread.": (THREAD + ["daemon/auth/auth_digest.h"], ANY_SYSTEM),
-    "daemon/admin/admin_monitor.": (THREAD + ["daemon/http/http_server.h", DISK], ANY_SYSTEM),
-    "daemon/page/": (FLOOR + ["daemon/http/http.h", "daemon/page/page_files.h"], PURE_HEADERS),
+    "daemon/records/audit/audit_thread.": (THREAD + ["config.h"], ANY_SYSTEM),
+    "daemon/net/auth/auth_thread.": (THREAD + ["daemon/core/server/srv.h"], ANY_SYSTEM),
+    "daemon/records/backup/backup_thread.": (THREAD, ANY_SYSTEM),
+    "daemon/records/history/history_thread.": (THREAD + ["daemon/net/auth/auth_digest.h"], ANY_SYSTEM),
+    "daemon/admin/admin_monitor.": (THREAD + ["daemon/net/http/http_server.h", DISK], ANY_SYSTEM),
+    "daemon/front/page/": (FLOOR + ["daemon/net/http/http.h", "daemon/front/page/page_files.h"], PURE_HEADERS),
     "daemon/run/": (FLOOR + ["daemon/", WIRE, DISK, PEER, "config.h"], ANY_SYSTEM),
     "libclient/include/": (["pando/"], PURE_HEADERS_AND_STDLIB | {"event2/event.h"}),
     "libclient/core/": (FLOOR + ["pando/pando.h", "pando/history.h", WIRE, KEYS], PURE_HEADERS_AND_STDLIB),
@@ -103,39 +118,41 @@ LAYERS = {
     ),
 }
 
-PEERS = ["daemon/transport/pr_name.c", "daemon/transport/pr_int.h"]  # who looks up a name may not hold up a server
+# Who looks up a name may not hold up a server.
+PEERS = ["daemon/net/transport/pr_name.c", "daemon/net/transport/pr_int.h"]
 BENCH = ["tools/pando/bench/"]  # its own threads and sockets
 
 # Libraries that only some of the folders with ANY_SYSTEM may know: header's beginning, folders.
 LIBRARIES = {
-    "snappy-c.h": ["daemon/zookeeper/"],
+    "snappy-c.h": ["daemon/offline/zookeeper/"],
     "yaml.h": ["tools/config_file/"],
-    "sqlite3.h": ["daemon/store/db/", "daemon/history/history_file.c"],
-    "nghttp2/": ["daemon/etcd/"],
-    "protobuf-c/": ["daemon/etcd/"],
-    "event2/": ["daemon/api/", "daemon/port/", "daemon/etcd/", "daemon/consul/",
-                "daemon/http/", "daemon/run/run_http.c", "daemon/admin/admin_monitor.c",
-                "daemon/transport/", "libclient/include/"],
-    "zstd.h": ["common/formats/", "daemon/history/history_block.c"],
-    "openssl/": ["common/pki/", "common/formats/", "common/text/base64.c", "daemon/api/", "daemon/http/",
-                 "daemon/port/",
+    "sqlite3.h": ["daemon/disk/store/db/", "daemon/records/history/history_file.c"],
+    "nghttp2/": ["daemon/front/etcd/"],
+    "protobuf-c/": ["daemon/front/etcd/"],
+    "event2/": ["daemon/front/v1/", "daemon/front/port/", "daemon/front/etcd/", "daemon/front/consul/",
+                "daemon/net/http/", "daemon/run/run_http.c", "daemon/admin/admin_monitor.c",
+                "daemon/net/transport/", "libclient/include/"],
+    "zstd.h": ["common/formats/", "daemon/records/history/history_block.c"],
+    "openssl/": ["common/pki/", "common/formats/", "common/text/base64.c", "daemon/front/v1/", "daemon/net/http/",
+                 "daemon/front/port/",
                  "common/layers/",
                  "libclient/tls/", "tools/pando/access/cert.c", "tools/pando/access/cert.h",
                  "tools/pando/access/cert_check.c", "tools/pando/access/cert_issue.c",
-                 "daemon/auth/", "daemon/tls/", "libclient/loop/", "libclient/sync/"],
-    "jansson.h": ["daemon/api/", "daemon/consul/",
-                  "daemon/http/",
+                 "daemon/net/auth/", "daemon/net/tls/", "libclient/loop/", "libclient/sync/"],
+    "jansson.h": ["daemon/front/v1/", "daemon/front/consul/",
+                  "daemon/net/http/",
                   "daemon/os/", "daemon/admin/", "tools/"],
-    "pthread.h": ["daemon/channel/",
+    "pthread.h": ["daemon/front/port/channel/",
                   "libclient/tls/tls_config.c",
-                  "daemon/data/data_load.c", "daemon/os/", "daemon/tls/",
+                  "daemon/disk/data/data_load.c", "daemon/os/", "daemon/net/tls/",
                   "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH + THREADS,
-    "stdatomic.h": ["daemon/data/", "daemon/os/", "daemon/run/", "daemon/tls/",
+    "stdatomic.h": ["daemon/disk/data/", "daemon/os/", "daemon/run/", "daemon/net/tls/",
                     "libclient/loop/", "libclient/sync/", "tools/pando/locks/"] + PEERS + BENCH + THREADS,
 }
 
-# X_int.h is for its own folder only. Others that are not a module's face:
+# X_int.h is for its own folder only. These modules include their subdirectories, which share it:
 PRIVATE_SUFFIX = "_int.h"
+WITH_SUBDIRECTORIES = ["daemon/core/node/", "daemon/core/server/", "recipes/"]
 
 # Libraries of pure modules: name of the archive, archives whose symbols it may use.
 PURE_ARCHIVES = {
@@ -151,12 +168,14 @@ PURE_ARCHIVES = {
     "base": ["rt", "text"],
     "raft": ["rt", "base", "disk", "peer", "errors"],
     "state": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors"],
-    "server": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors", "state"],
+    "recent": ["rt", "text", "base", "state"],
+    "server": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors", "state", "recent"],
     "node": ["rt", "text", "policy", "base", "wire", "disk", "peer", "errors", "raft", "state", "server"],
     "client_core": ["rt", "text", "past_decode", "wire", "keys", "errors"],
 }
 # Of that archive's symbols only those that these headers declare.
-FACES = {("server", "state"): ["daemon/state/view.h", "daemon/state/op_table.h", KEYSPACE]}
+FACES = {("server", "state"): ["daemon/core/state/view.h", "daemon/core/state/op_table.h", KEYSPACE]}
+FACES["recent", "state"] = FACES["server", "state"]
 
 PURE_SYMBOLS = set(
     """memcpy memmove memset memcmp memchr memrchr memmem strlen strnlen strcmp strncmp strchr strcspn strspn
@@ -237,10 +256,10 @@ UNCOMMENTED = {
     "schema/runtime/rt_buf.h": {"rt_buf_char", "rt_buf_u64", "rt_buf_i64"},
     "schema/runtime/rt_mem.h": {"rt_alloc"},
     "schema/runtime/rt_rand.h": {"rt_rand_seed", "rt_rand_u64"},
-    "daemon/server/srv.h": {"srv_has_proposals"},
-    "daemon/state/state_int.h": {"state_stat_of"},
-    "daemon/state/view.h": {"state_node_stat"},
-    "daemon/store/log/store_log_int.h": {"store_log_id_zero"},
+    "daemon/core/server/srv.h": {"srv_has_proposals"},
+    "daemon/core/state/state_int.h": {"state_stat_of"},
+    "daemon/core/state/view.h": {"state_node_stat"},
+    "daemon/disk/store/log/store_log_int.h": {"store_log_id_zero"},
 }
 
 # Words of a workplace, which say nothing to a reader of the sources.

@@ -4,7 +4,7 @@ tidy_args = [
   '--cc', ' '.join(cc.cmd_array()), '--pandod', pandod_exe.full_path(),
 ]
 tidy_libs = [
-  rt_lib, errors_lib, base_lib, raft_lib, state_lib, server_lib, node_lib, client_core_lib,
+  rt_lib, errors_lib, base_lib, raft_lib, state_lib, recent_lib, server_lib, node_lib, client_core_lib,
   text_lib, policy_lib, past_decode_lib,
 ]
 foreach lib : tidy_libs

@@ -69,6 +69,8 @@ def includes(path, text):
             if "/" not in name and not matches(name, project):
                 name = path.rsplit("/", 1)[0] + "/" + name
             same = name.rsplit("/", 1)[0] == path.rsplit("/", 1)[0]
+            if folder in layers.WITH_SUBDIRECTORIES and name.startswith(folder):
+                same = not name.endswith(layers.PRIVATE_SUFFIX) or path.startswith(name.rsplit("/", 1)[0] + "/")
             if name.endswith(layers.PRIVATE_SUFFIX) and not same:
                 yield path, line, "private header", "%s is for its own folder only; include the module's face" % name
             elif not same and not matches(name, project):

@@ -15,7 +15,7 @@ CLEAN = {
     "daemon/main.c": "int main(void) { return 0; }\n",
     "tools/typed.py": "def twice(n: int) -> int:\n    return 2 * n\n",
     "tests/untyped.py": "def twice(n):\n    return 2 * n\n",
-    "daemon/page.js": "export class Page { #body = document.body; get id() { return this.#body?.id; } }\n",
+    "daemon/front/page.js": "export class Page { #body = document.body; get id() { return this.#body?.id; } }\n",
     "tools/lint-exempt.txt": "# a comment\n",
 }
 # For each checker a file that only it objects to, and what it reports.

@@ -2,7 +2,7 @@
 #ifndef PANDO_TESTS_UNIT_DB_H
 #define PANDO_TESTS_UNIT_DB_H
 
-#include "daemon/store/db/store_db.h"
+#include "daemon/disk/store/db/store_db.h"
 #include "tests/lib/db_model.h"
 #include "tests/lib/sim_vfs.h"
 #include "tests/unit/unit.h"

@@ -2,7 +2,7 @@
 #ifndef PANDO_TESTS_KEYS_FIXTURE_H
 #define PANDO_TESTS_KEYS_FIXTURE_H
 
-#include "daemon/state/keys/keyspace.h"
+#include "daemon/core/state/keys/keyspace.h"
 #include "schema/errors_gen.h"
 #include "tests/lib/keys_client.h"
 #include "tests/unit/one_server.h"

@@ -4,7 +4,7 @@
 
 #include "tests/unit/unit.h"
 
-#include "daemon/node/node.h"
+#include "daemon/core/node/node.h"
 #include "schema/peer_gen.h"
 #include "tests/lib/make.h"
 #include "tests/lib/one_node.h"

@@ -1,7 +1,7 @@
 /* Whom an empty server counts as present while it waits to bootstrap. */
 #include "tests/unit/unit.h"
 
-#include "daemon/node/node_hello.h"
+#include "daemon/core/node/members/node_hello.h"
 
 #define START_MS 1000
 #define WAIT_MS 3000

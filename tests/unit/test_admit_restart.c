@@ -1,7 +1,7 @@
 /* When a server whose bootstrap nobody completed restarts itself, and what one says after a restart. */
 #include "tests/unit/unit.h"
 
-#include "daemon/node/node_hello.h"
+#include "daemon/core/node/members/node_hello.h"
 
 #define START_MS 1000
 

@@ -2,7 +2,7 @@
  * the place at which it began, nor behind the block in which it ends. */
 #include <errno.h>
 
-#include "daemon/store/log/store_append.h"
+#include "daemon/disk/store/log/store_append.h"
 #include "tests/lib/sim_disk.h"
 #include "tests/unit/unit.h"
 

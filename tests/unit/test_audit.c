@@ -9,8 +9,8 @@
 
 #include "common/formats/audit_files.h"
 #include "common/formats/audit_verify.h"
-#include "daemon/audit/audit_queue.h"
-#include "daemon/audit/audit_writer.h"
+#include "daemon/records/audit/audit_queue.h"
+#include "daemon/records/audit/audit_writer.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/wire_gen.h"

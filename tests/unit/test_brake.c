@@ -1,5 +1,5 @@
 /* The brake, between clients that write as fast as they may and a state file that is slower. */
-#include "daemon/node/node_brake.h"
+#include "daemon/core/node/node_brake.h"
 #include "tests/unit/unit.h"
 
 #define LIMIT 1000000u

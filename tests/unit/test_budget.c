@@ -1,6 +1,6 @@
 /* How the memory budget is derived and divided, and what it admits. */
 #include "daemon/base/limits.h"
-#include "daemon/node/node_budget.h"
+#include "daemon/core/node/node_budget.h"
 #include "tests/unit/unit.h"
 
 #define MIB (UINT64_C(1) << 20)

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "common/layers/settings_layers.h"
-#include "daemon/api/api_decrypt.h"
+#include "daemon/front/v1/api_decrypt.h"
 #include "tests/unit/unit.h"
 
 #define DIGITS "000102030405060708090a0b0c0d0e0f101112131415161718191A1B1C1D1E1F"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "daemon/store/db/store_copy.h"
+#include "daemon/disk/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/db_model.h"
 #include "tests/lib/sim_vfs.h"

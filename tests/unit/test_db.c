@@ -2,7 +2,7 @@
  * loses, tears or refuses, what is there after a crash is the state at one transaction's end, not
  * older than the last that was said to be durable. test_db_rot has what happens to it on the disk.
  */
-#include "daemon/store/db/store_db.h"
+#include "daemon/disk/store/db/store_db.h"
 
 #include <dirent.h>
 #include <errno.h>

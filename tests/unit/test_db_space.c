@@ -2,8 +2,8 @@
  * old file, each with failures throughout. */
 #include <errno.h>
 
-#include "daemon/store/db/store_convert.h"
-#include "daemon/store/db/store_copy.h"
+#include "daemon/disk/store/db/store_convert.h"
+#include "daemon/disk/store/db/store_copy.h"
 #include "tests/unit/db.h"
 
 #define NODES 4000

@@ -1,5 +1,5 @@
 /* Delegated writes at apply: what tests/api cannot reach, because it takes a day, a full table or an older leader. */
-#include "daemon/state/state.h"
+#include "daemon/core/state/state.h"
 #include "schema/errors_gen.h"
 #include "tests/lib/make.h"
 #include "tests/unit/unit.h"

@@ -2,7 +2,7 @@
  * member of an ensemble. Every disk takes a millisecond, and one more for each DISK_COST_PER_MS. */
 #include "tests/unit/unit.h"
 
-#include "daemon/server/srv_window.h"
+#include "daemon/core/server/admit/srv_window.h"
 #include "tests/lib/inproc_ensemble.h"
 #include "tests/lib/zk_client.h"
 

@@ -2,7 +2,7 @@
 #include "tests/unit/unit.h"
 
 #include "daemon/base/limits.h"
-#include "daemon/node/node_flow.h"
+#include "daemon/core/node/node_flow.h"
 
 #define MIB (UINT64_C(1) << 20)
 

@@ -1,6 +1,6 @@
 /* The fold against a naive model: what cuts say, put into a file one after the other, is always the whole state; rows
  * that the file need not hear of are not in them; and every reference to data is given back. */
-#include "daemon/store/db/store_fold.h"
+#include "daemon/disk/store/db/store_fold.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_rand.h"
 #include "tests/unit/unit.h"

@@ -1,7 +1,7 @@
 /* The data directory of a founder with db.autocreate=false. */
 #include <errno.h>
 
-#include "daemon/data/data_int.h"
+#include "daemon/disk/data/data_int.h"
 #include "tests/lib/sim_vfs.h"
 #include "tests/unit/unit.h"
 

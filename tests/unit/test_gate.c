@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "daemon/base/limits.h"
-#include "daemon/server/srv_gate.h"
+#include "daemon/base/srv_gate.h"
 
 #define ANY_FILES UINT64_MAX
 

@@ -1,7 +1,7 @@
 /* Watches of keyspaces through a shard, one rule a test. */
 #include "tests/unit/keys_fixture.h"
 
-#include "daemon/server/srv_spans.h"
+#include "daemon/core/server/keys/srv_spans.h"
 
 static struct keys_client *eve;
 

@@ -3,7 +3,7 @@
 
 #include "daemon/base/limits.h"
 #include "daemon/base/member.h"
-#include "daemon/server/srv.h"
+#include "daemon/core/server/srv.h"
 #include "schema/disk_gen.h"
 #include "schema/errors_gen.h"
 #include "schema/peer_gen.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "daemon/base/member.h"
-#include "daemon/node/node_lines.h"
+#include "daemon/core/node/members/node_lines.h"
 #include "schema/peer_gen.h"
 
 #define SERVERS_MAX 9

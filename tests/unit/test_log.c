@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "daemon/store/log/store_log_int.h"
+#include "daemon/disk/store/log/store_log_int.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/log_history.h"

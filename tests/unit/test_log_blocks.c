@@ -2,7 +2,7 @@
  * filesystems that need free space to overwrite. */
 #include <errno.h>
 
-#include "daemon/store/log/store_log_int.h"
+#include "daemon/disk/store/log/store_log_int.h"
 #include "tests/lib/log_history.h"
 #include "tests/unit/unit.h"
 

@@ -2,7 +2,7 @@
  * and large ones at random. */
 #include <errno.h>
 
-#include "daemon/store/log/store_log_int.h"
+#include "daemon/disk/store/log/store_log_int.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/log_history.h"
 #include "tests/unit/unit.h"

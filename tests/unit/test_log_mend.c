@@ -1,7 +1,7 @@
 /* Damage to a log that others can mend: whatever bit has changed, whatever file is gone, and wherever a crash comes in
  * between, it opens; it has nothing but what was written, in order, at least up to the state file; and when anything
  * durable may be missing it says so, until it has written that it mends no more. */
-#include "daemon/store/log/store_log_int.h"
+#include "daemon/disk/store/log/store_log_int.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/log_history.h"
 #include "tests/unit/unit.h"

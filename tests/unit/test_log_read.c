@@ -1,6 +1,6 @@
 /* Entries that are taken back; and those that count read back from a log that is written to, for servers that are
  * behind. */
-#include "daemon/store/log/store_log_int.h"
+#include "daemon/disk/store/log/store_log_int.h"
 #include "tests/lib/log_history.h"
 #include "tests/unit/unit.h"
 

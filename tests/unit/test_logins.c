@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "daemon/auth/auth_jaas.h"
-#include "daemon/auth/auth_principal.h"
 #include "daemon/conf/conf.h"
-#include "daemon/server/srv_throttle.h"
+#include "daemon/net/auth/auth_jaas.h"
+#include "daemon/net/auth/auth_principal.h"
+#include "daemon/net/auth/srv_throttle.h"
 
 #define COUNT(table) ((int)(sizeof(table) / sizeof(table)[0]))
 

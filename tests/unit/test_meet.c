@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "daemon/node/node_meet.h"
+#include "daemon/core/node/members/node_meet.h"
 
 static struct meet_server servers[5];
 static uint8_t id[MEET_ID_BYTES];

@@ -2,7 +2,7 @@
  * lines that it writes to dynamicConfigFile. */
 #include "tests/unit/unit.h"
 
-#include "daemon/data/data.h"
+#include "daemon/disk/data/data.h"
 #include "tests/lib/make.h"
 #include "tests/lib/sim_vfs.h"
 

@@ -3,8 +3,8 @@
  * time in which this server stood still taken out. */
 #include "tests/unit/unit.h"
 
-#include "daemon/node/node.h"
-#include "daemon/node/node_clock.h"
+#include "daemon/core/node/node.h"
+#include "daemon/core/node/node_clock.h"
 #include "tests/lib/make.h"
 #include "tests/lib/one_node.h"
 

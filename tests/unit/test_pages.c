@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "daemon/state/state.h"
+#include "daemon/core/state/state.h"
 #include "tests/lib/client_peer.h"
 #include "tests/lib/zk_client.h"
 

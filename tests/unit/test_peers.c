@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "daemon/transport/pr.h"
+#include "daemon/net/transport/pr.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_crc32c.h"

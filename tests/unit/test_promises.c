@@ -2,7 +2,7 @@
  * cannot ask, whatever suggests that this member is dead. */
 #include "tests/unit/unit.h"
 
-#include "daemon/state/view.h"
+#include "daemon/core/state/view.h"
 #include "tests/lib/inproc_ensemble.h"
 #include "tests/lib/inproc_int.h"
 #include "tests/lib/zk_client.h"

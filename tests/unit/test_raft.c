@@ -4,7 +4,7 @@
 
 #include <signal.h>
 
-#include "daemon/raft/raft.h"
+#include "daemon/core/raft/raft.h"
 #include "schema/disk_gen.h"
 
 static struct raft *r;

@@ -1,5 +1,5 @@
 /* Large entries between two raft members: sent once, by reference, and without an election however long they take. */
-#include "daemon/raft/raft.h"
+#include "daemon/core/raft/raft.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/unit/unit.h"
 

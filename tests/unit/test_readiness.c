@@ -3,7 +3,7 @@
 
 #include "daemon/base/contact.h"
 #include "daemon/base/limits.h"
-#include "daemon/state/view.h"
+#include "daemon/core/state/view.h"
 #include "tests/lib/inproc_ensemble.h"
 #include "tests/lib/zk_client.h"
 

@@ -5,7 +5,7 @@
  * The start is the real one (data_start.c). What the threads do while a server runs is done here by one, in an order
  * that makes the two files meet in many ways. Every run of a history makes the same entries, so the digest of the
  * state after each of them is known beforehand. */
-#include "daemon/data/data_int.h"
+#include "daemon/disk/data/data_int.h"
 
 #include <errno.h>
 #include <malloc.h>
@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "daemon/base/proposals.h"
-#include "daemon/store/db/store_copy.h"
+#include "daemon/disk/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
 #include "tests/lib/sim_vfs.h"

@@ -7,7 +7,7 @@
 #include <signal.h>
 #include <stdio.h>
 
-#include "daemon/state/state.h"
+#include "daemon/core/state/state.h"
 #include "schema/runtime/rt_rand.h"
 #include "tests/lib/state_model.h"
 

@@ -5,7 +5,7 @@
  * digest that drifts from what it sums up. */
 #include "tests/unit/unit.h"
 
-#include "daemon/state/state.h"
+#include "daemon/core/state/state.h"
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_rand.h"

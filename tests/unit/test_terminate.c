@@ -1,7 +1,7 @@
 /* When a session that the super user has ended expires, in an ensemble with virtual time. */
 #include "tests/unit/unit.h"
 
-#include "daemon/state/view.h"
+#include "daemon/core/state/view.h"
 #include "tests/lib/inproc_ensemble.h"
 #include "tests/lib/zk_client.h"
 

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "daemon/data/data_int.h"
+#include "daemon/disk/data/data_int.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/make.h"
 #include "tests/unit/unit.h"

@@ -2,7 +2,7 @@
  * the server's limits. Their rules are in tests/proc/behaviour/transactions.py and in the model of test_state.c. */
 #include "tests/unit/unit.h"
 
-#include "daemon/state/state.h"
+#include "daemon/core/state/state.h"
 #include "tests/lib/make.h"
 #include "tests/lib/one_node.h"
 

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "daemon/data/data_int.h"
+#include "daemon/disk/data/data_int.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/sim_vfs.h"
 

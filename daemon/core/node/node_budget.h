@@ -1,0 +1,61 @@
+/* The memory budget (key memoryBudgetBytes): its default, and how it is divided. Pure arithmetic.
+ *
+ * Queues, caches and client buffers each get a share, unless their own key asks for less. The tree gets half of the
+ * rest. The other half is for whatever can be as large as the tree: the snapshot that replaces it, old versions of its
+ * nodes on their way to the state file, the log that a restart replays, and the copies of a large write. */
+#ifndef PANDO_NODE_BUDGET_H
+#define PANDO_NODE_BUDGET_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "daemon/core/state/view.h"
+
+/* The budget for a process that may have so much resident memory (RAM, cgroup) and so much mapped memory (rlimits);
+ * UINT64_MAX for no limit. */
+uint64_t budget_default(uint64_t resident_bytes, uint64_t mapped_bytes);
+
+struct budget {
+	uint64_t total_bytes; /* 0: there is no budget */
+	uint64_t tree_bytes;  /* the tree may grow to this; 0 without a budget */
+	/* These are named after their keys. */
+	uint64_t pending_bytes, pending_log_bytes, pending_rows;
+	uint64_t client_bytes, history_bytes, sessions;
+	uint64_t key_history_bytes; /* 0 without a port for keyspaces */
+	uint64_t recorder_bytes;    /* of the history's queue and queries; 0 without a history */
+	uint64_t audit_bytes;       /* audit.bufferBytes; 0 without an audit log */
+	uint64_t http_bytes;        /* see run_conf_http_limits; 0 without an HTTP port */
+	uint64_t cache_bytes;       /* of applied entries, kept for slow followers */
+	uint64_t
+		window_bytes; /* of entries in flight to one follower, or forwarded to the leader */
+	uint64_t queue_bytes; /* of messages queued for one peer */
+};
+
+/* Divides wanted->total_bytes. Of `wanted`, the fields that have a key are upper bounds and the others are ignored. */
+struct budget budget_divide(const struct budget *wanted);
+
+/* How many TLS connections clients may have. Their state comes out of the clients' share. */
+uint64_t budget_tls_connections(const struct budget *b);
+/* What that share leaves for buffers and watches beside so many of them. */
+uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections);
+
+/* The memory that a tree takes, with its sessions, ACLs and remembered results: an estimate that errs on the high
+ * side, and is the same on every member. */
+uint64_t budget_tree_bytes(const struct state_counts *counts);
+
+/* Whether replaying so much log after a restart would take more memory than this server has for it. */
+bool budget_backlog_too_large(const struct budget *b, uint64_t log_bytes, uint64_t changes);
+
+/* What may be admitted to a tree of a given size. */
+struct budget_verdict {
+	bool full;              /* no write may grow the tree */
+	bool low;               /* that is near */
+	uint64_t request_bytes; /* a larger request may not grow it either */
+	uint64_t
+		in_flight_bytes; /* of one server's writes; they bound how far the limit is overshot */
+};
+/* limit_bytes: 0 for none. Both flags clear a little below where they were set, going by `before`. */
+struct budget_verdict budget_judge(
+	uint64_t tree_bytes, uint64_t limit_bytes, const struct budget_verdict *before);
+
+#endif

@@ -1,0 +1,401 @@
+/* What the leader proposes by itself: the end of sessions that nobody heard of, of containers that are empty, and of
+ * nodes whose time to live is over.
+ *
+ * S1  an expiry is proposed only when the session's deadline has passed, its shard here has let it go or there is
+ *     none, and every other member has said that it does not hear it, or can have told nobody for the session's
+ *     whole timeout that the session lives
+ * S2  a server that has said so answers that client no more: its shard closes the connection first; nor does it say so
+ *     while it has a client whose attach it has not applied yet
+ * S3  what a server heard before it was started again, or was given another's state, it does not know: its clients may
+ *     have spoken, and been answered, until then
+ * S4  a server that has no contact with a leader lets a client go after a third of its timeout (server/srv_contact.c);
+ *     what it answers until then is a promise
+ * S5  only the server that took a session's latest handshake can have its client. Where that server is known, S1 is
+ *     about it alone, so a failed leader does not prolong the sessions of others. Not so right after a move: the
+ *     handshake may be one that the client gave up long ago, while a server that is cut off still answers it
+ * S6  a session that the super user has terminated keeps its client's promise too. That client never came to the new
+ *     generation, so whatever a member has heard of any generation counts, and every member is asked. The question
+ *     proves that the termination is committed: a member that has not applied it yet acts on it all the same
+ * S7  no process is ever known to be dead. A firewall or a proxy refuses connections as a closed port does, and a
+ *     server may have taken the id of one that runs on. A leader talks to one process for each id, so that predecessor
+ *     has had no contact since its successor was admitted, and S4 bounds what it has promised */
+#include "daemon/core/node/node_int.h"
+
+#include "schema/runtime/rt_mem.h"
+
+#define MINUTE_MS 60000
+#define ASK_AGAIN 16 /* a member that does not answer is asked so often in a session's timeout */
+#define SESSIONS_MAX 8192 /* in one message: after a change of leader all may be due together */
+
+struct own_entry *own_begin(uint8_t kind, size_t bytes, struct rt_writer *ret)
+{
+	struct own_entry *x = own_new(DISK_ENTRY_HEADER_BYTES + bytes);
+	*ret = rt_writer_of(x->payload, x->bytes);
+	disk_entry_header_encode(
+		ret, &(struct disk_entry_header){ .kind = kind, .level = DISK_LEVEL });
+	return x;
+}
+
+void own_propose(struct node *n, struct own_entry *x, const struct rt_writer *w)
+{
+	ASSERT(!w->full);
+	ASSERT(w->p == w->end);
+	node_propose(
+		n, x->payload, x->bytes, &x->chunk, (struct feed_origin){ .shard = FEED_NO_SHARD });
+	raft_chunk_unref(&x->chunk);
+}
+
+/* For the history. If the session's member did not answer, only the timeout is certain. */
+static struct disk_entry_silence silence_of(const struct node *n, const struct clock_session *s)
+{
+	bool known = s->server_id == n->config.server_id || s->silent != 0;
+	int64_t silence_ms = known ? n->now_ms - s->alive_ms : s->timeout_ms;
+	return (struct disk_entry_silence){
+		.disconnected = s->grace_ms != 0,
+		.member = s->server_id != CLOCK_ANY_SERVER ? (int32_t)s->server_id : -1,
+		.silence_ms = s->grace_ms != 0 ? s->grace_ms : silence_ms,
+	};
+}
+
+void sessions_expire(struct node *n, const struct clock_session *s)
+{
+	struct rt_writer w;
+	struct disk_entry_silence silence = silence_of(n, s);
+	struct own_entry *x = own_begin(DISK_ENTRY_KIND_SESSION_EXPIRE,
+		DISK_ENTRY_SESSION_EXPIRE_BYTES + DISK_ENTRY_SILENCE_BYTES, &w);
+	disk_entry_session_expire_encode(
+		&w, &(struct disk_entry_session_expire){ s->id, s->generation });
+	disk_entry_silence_encode(&w, &silence);
+	own_propose(n, x, &w);
+	n->expired_sessions++;
+}
+
+/* Proposes the end of containers and nodes with a time to live that are due: as many as fit into this minute, and
+ * not so many in one step that others would wait. */
+static void expire_nodes(struct node *n)
+{
+	int64_t now_ms = n->now_ms;
+	if (n->config.expire_every_ms == 0 || now_ms < n->expire_at_ms || !state_has_due(n->state))
+		return;
+	int64_t time_ms;
+	if (!time_for_expiry(n, &time_ms)) {
+		n->expire_at_ms = now_ms + n->config.tick_ms;
+		return;
+	}
+	if (now_ms - n->expire_minute_ms >= MINUTE_MS) {
+		n->expire_minute_ms = now_ms;
+		n->expire_count = 0;
+	}
+	struct rt_buf path;
+	rt_buf_init(&path, SIZE_MAX);
+	uint32_t left = LIMIT_EXPIRE_STEP;
+	struct disk_entry_node_expire e = { .never_used_ms = n->config.never_used_ms };
+	while (left > 0 && n->expire_count < n->config.expire_per_minute &&
+		(e.node_id = state_next_due(
+			 n->state, time_ms, n->config.never_used_ms, &path)) != 0) {
+		struct rt_writer w;
+		e.path = rt_slice_of(path.p, path.len);
+		struct own_entry *x =
+			own_begin(DISK_ENTRY_KIND_NODE_EXPIRE, disk_entry_node_expire_size(&e), &w);
+		disk_entry_node_expire_encode(&w, &e);
+		own_propose(n, x, &w);
+		n->expire_count++;
+		left--;
+	}
+	rt_buf_done(&path);
+	n->expire_at_ms = left == 0 ? now_ms + 1
+			  : n->expire_count >= n->config.expire_per_minute
+				  ? n->expire_minute_ms + MINUTE_MS
+				  : now_ms + n->config.expire_every_ms;
+}
+
+/* ---- questions ---- */
+
+static void ask_shard(struct node *n, const struct clock_session *s, uint32_t generation)
+{
+	if (n->ask_count == n->ask_cap) {
+		n->ask_cap = n->ask_cap ? n->ask_cap * 2 : 16;
+		n->asks = rt_realloc(n->asks, n->ask_cap * sizeof *n->asks);
+	}
+	n->asks[n->ask_count++] = (struct node_ask){
+		.shard = s->shard, .generation = generation, .session_id = s->id
+	};
+}
+
+/* Until when a server that was last heard then may answer its clients (S4). */
+static int64_t answers_until_ms(int64_t heard_ms, int32_t timeout_ms)
+{
+	return heard_ms + timeout_ms / 3 + 1;
+}
+
+/* The same for one session. Its handshake counts as contact there, and may be newer than all that Raft has heard. */
+static int64_t promised_ms(const struct clock_session *s, uint32_t member, int64_t heard_ms)
+{
+	bool may_have_taken_it = s->server_id == member || s->server_id == CLOCK_ANY_SERVER;
+	return answers_until_ms(
+		may_have_taken_it && s->handshake_ms > heard_ms ? s->handshake_ms : heard_ms, s->timeout_ms);
+}
+
+void sessions_handshake(struct node *n, const struct change_session *x, int64_t now_ms)
+{
+	const struct clock_session *before = clock_find(&n->clock, x->id);
+	if (x->generation == DISK_TERMINATED_GENERATION) { /* S6 */
+		ASSERT(before != NULL);
+		struct clock_session *s = clock_set(
+			&n->clock, x->id, x->generation, x->timeout_ms, before->shard, now_ms);
+		s->heard_ms = now_ms;
+		return;
+	}
+	bool moved = before != NULL && before->server_id != x->server_id;
+	struct clock_session *s =
+		clock_set(&n->clock, x->id, x->generation, x->timeout_ms, x->origin.shard, now_ms);
+	s->server_id = x->server_id;
+	s->handshake_ms = now_ms;
+	if (moved)
+		s->moved_until_ms = answers_until_ms(now_ms, x->timeout_ms) + x->timeout_ms;
+}
+
+/* Whether the session's client is known to be at this server or at a current member (S5). */
+static bool is_located(const struct node *n, const struct clock_session *s)
+{
+	if (s->moved_until_ms != 0 && n->now_ms <= s->moved_until_ms)
+		return false;
+	return s->server_id == n->config.server_id ||
+	       members_place(n, s->server_id) < n->member_count;
+}
+
+/* Members whose word is missing, by their place among them (S1). */
+static uint64_t open_questions(const struct node *n, const struct clock_session *s)
+{
+	uint64_t open = 0;
+	struct raft_peer_status p;
+	bool located = is_located(n, s);
+	for (uint32_t i = 0; i < n->member_count; i++)
+		if ((!located || n->members[i] == s->server_id) && !(s->silent >> i & 1) &&
+			raft_peer_status(n->raft, n->members[i], &p) &&
+			n->now_ms - promised_ms(s, n->members[i], p.heard_ms) <= s->timeout_ms)
+			open |= UINT64_C(1) << i;
+	return open;
+}
+
+/* Whether a process that cannot be asked may have the client: a former member, or this server's predecessor (S7). */
+static bool may_be_out_of_reach(const struct node *n, const struct clock_session *s)
+{
+	return !is_located(n, s) || (s->server_id == n->config.server_id && s->heard_ms == 0);
+}
+
+/* Sessions that are due together are asked about together. */
+struct questions {
+	struct rt_buf of[NODE_MEMBERS_MAX];
+	int32_t count[NODE_MEMBERS_MAX];
+};
+
+static void ask_members(
+	struct node *n, struct questions **q, struct clock_session *s, uint64_t open)
+{
+	if (*q == NULL)
+		*q = rt_calloc(1, sizeof **q);
+	for (uint32_t i = 0; i < n->member_count; i++) {
+		struct rt_buf *b = &(*q)->of[i];
+		if (!(open >> i & 1))
+			continue;
+		if (b->max == 0)
+			rt_buf_init(b, UINT32_MAX / 4);
+		uint8_t *p = rt_buf_grow(b, PEER_ASKED_BYTES);
+		ASSERT(p != NULL);
+		peer_asked_store(p, &(struct peer_asked){ s->id, s->generation });
+		(*q)->count[i]++;
+	}
+	int64_t patience_ms = s->asked++ == 0 ? (int64_t)n->config.tick_ms
+					      : s->timeout_ms / ASK_AGAIN;
+	clock_ask_later(&n->clock, s, n->now_ms + patience_ms);
+}
+
+static void send_questions(struct node *n, struct questions *q)
+{
+	if (q == NULL)
+		return;
+	for (uint32_t i = 0; i < n->member_count; i++) {
+		const uint8_t *p = q->of[i].p;
+		while (q->count[i] > 0) {
+			int32_t some = q->count[i] < SESSIONS_MAX ? q->count[i] : SESSIONS_MAX;
+			uint32_t bytes = (uint32_t)some * PEER_ASKED_BYTES;
+			struct peer_ask m = { { p, bytes, some } };
+			struct rt_writer w =
+				letter_begin(n, n->members[i], PEER_MESSAGE_ASK, peer_ask_size(&m));
+			peer_ask_encode(&w, &m);
+			p += bytes;
+			q->count[i] -= some;
+		}
+		rt_buf_done(&q->of[i]);
+	}
+	rt_free(q);
+}
+
+/* Once for each term: an earlier one's leader may have been deposed long before, without knowing. */
+void sessions_admitted(struct node *n)
+{
+	if (n->first_members == NULL || n->admitted_term == n->now.term)
+		return;
+	n->admitted_term = n->now.term;
+	n->admitted_ms = n->left_ms = n->now_ms; /* S7 */
+}
+
+void sessions_lead(struct node *n)
+{
+	clock_begin(&n->clock, n->now_ms);
+	/* clients get time to set what would be due */
+	n->expire_at_ms = n->now_ms + n->config.expire_every_ms;
+}
+
+void sessions_tick(struct node *n)
+{
+	if (!n->leads || !raft_accepts(n->raft))
+		return;
+	if (n->claims.unconfirmed || n->config.never_expires) {
+		/* no client can be heard, so every deadline is put off */
+		if (clock_next_ms(&n->clock) <= n->now_ms || n->expire_at_ms <= n->now_ms)
+			sessions_lead(n);
+		return;
+	}
+	expire_nodes(n);
+	struct questions *q = NULL;
+	struct clock_session *s;
+	while ((s = clock_pop_due(&n->clock, n->now_ms)) != NULL) {
+		uint64_t open = s->shard == FEED_NO_SHARD ? open_questions(n, s) : 0;
+		int64_t left_ms = answers_until_ms(n->left_ms, s->timeout_ms) + s->timeout_ms;
+		if (s->shard != FEED_NO_SHARD)
+			ask_shard(n, s, s->generation);
+		else if (open == 0 && may_be_out_of_reach(n, s) && n->now_ms <= left_ms)
+			clock_ask_later(&n->clock, s, left_ms);
+		else if (open == 0)
+			sessions_expire(n, s); /* S1 */
+		else
+			ask_members(n, &q, s, open);
+	}
+	send_questions(n, q);
+}
+
+/* ---- answers ---- */
+
+/* of_own_clients: this process has taken their handshakes, so its predecessor does not matter. */
+static void tell_leader(
+	struct node *n, const struct peer_touch *touches, int32_t count, bool of_own_clients)
+{
+	while (n->now.has_leader && !n->leads && count > 0) {
+		int32_t some = count < SESSIONS_MAX ? count : SESSIONS_MAX;
+		size_t bytes = (size_t)some * PEER_TOUCH_BYTES;
+		struct rt_writer w =
+			letter_begin(n, n->now.leader, PEER_MESSAGE_TOUCHED, 4 + bytes);
+		rt_put_i32(&w, some);
+		for (int32_t i = 0; i < some; i++)
+			peer_touch_encode(&w, &touches[i]);
+		ASSERT(!w.full);
+		if (!of_own_clients) {
+			w = letter_more(n, PEER_TOUCHED_MORE_BYTES);
+			peer_touched_more_encode(
+				&w, &(struct peer_touched_more){ n->now_ms - n->admitted_ms });
+		}
+		touches += some;
+		count -= some;
+	}
+}
+
+static bool is_about(const struct clock_session *s, uint32_t generation)
+{
+	return generation == s->generation || generation == DISK_TERMINATED_GENERATION; /* S6 */
+}
+
+/* What a shard says of a session counts only for the attach that it speaks of: a later one knows better. */
+void sessions_touched(struct node *n, const struct node_touch *touches, size_t count)
+{
+	struct peer_touch *told = rt_alloc((count + 1) * sizeof *told);
+	int32_t told_count = 0;
+	for (size_t i = 0; i < count; i++) {
+		const struct node_touch *t = &touches[i];
+		grace_begin(n, t->session_id, t->generation, t->grace_ms);
+		struct clock_session *s = clock_find(&n->clock, t->session_id);
+		if (s == NULL)
+			continue;
+		bool same = is_about(s, t->generation);
+		if ((same || s->generation == DISK_TERMINATED_GENERATION) && t->heard_ms > s->heard_ms)
+			s->heard_ms = t->heard_ms; /* S6 */
+		if (!same)
+			continue;
+		bool due = clock_heard(&n->clock, s, s->heard_ms, n->now_ms);
+		/* nobody is left to ask here */
+		if (!t->here || t->silent)
+			s->shard = FEED_NO_SHARD;
+		else if (due)
+			clock_ask_later(&n->clock, s, n->now_ms + n->config.tick_ms);
+		told[told_count++] = (struct peer_touch){ .session_id = t->session_id,
+			.generation = t->generation,
+			.here = t->here,
+			.silent = t->silent,
+			.ago_ms = s->heard_ms != 0 ? n->now_ms - s->heard_ms : -1 };
+	}
+	tell_leader(n, told, told_count, true);
+	rt_free(told);
+	sessions_tick(n);
+}
+
+void sessions_receive_ask(struct node *n, const struct peer_header *h, struct rt_reader *r)
+{
+	struct peer_ask m;
+	if (peer_ask_decode(r, &m) != 0 || h->term != n->now.term || m.sessions.count <= 0)
+		return;
+	struct rt_reader each = rt_reader_of_vec(m.sessions);
+	struct peer_touch *answers = rt_alloc((size_t)m.sessions.count * sizeof *answers);
+	int32_t count = 0;
+	for (int32_t i = 0; i < m.sessions.count; i++) {
+		struct peer_asked q;
+		if (peer_asked_decode(&each, &q) != 0)
+			break;
+		const struct clock_session *s = clock_find(&n->clock, q.session_id);
+		bool known = s != NULL && s->generation >= q.generation;
+		if (!known && forward_has_attach(n, q.session_id))
+			continue; /* S2 */
+		bool same = s != NULL && is_about(s, q.generation);
+		int64_t heard_ms = same && s->heard_ms > n->knows_ms ? s->heard_ms
+								     : n->knows_ms; /* S3 */
+		if (same && s->shard != FEED_NO_SHARD)
+			ask_shard(n, s, q.generation); /* the leader learns what it says */
+		else
+			answers[count++] = (struct peer_touch){ .session_id = q.session_id,
+				.generation = q.generation,
+				.ago_ms = n->now_ms - heard_ms };
+	}
+	tell_leader(n, answers, count, false);
+	rt_free(answers);
+}
+
+void sessions_receive_touched(struct node *n, const struct peer_header *h, struct rt_reader *r)
+{
+	struct peer_touched m;
+	uint32_t place = members_place(n, h->from);
+	if (peer_touched_decode(r, &m) != 0 || h->term != n->now.term || !n->leads ||
+		place == n->member_count)
+		return;
+	struct peer_touched_more more = { 0 };
+	bool has_predecessor = peer_touched_more_decode(r, &more) == 0 && more.admitted_ago_ms >= 0;
+	uint64_t bit = UINT64_C(1) << place;
+	struct rt_reader each = rt_reader_of_vec(m.sessions);
+	for (int32_t i = 0; i < m.sessions.count; i++) {
+		struct peer_touch t;
+		if (peer_touch_decode(&each, &t) != 0)
+			return;
+		struct clock_session *s = clock_find(&n->clock, t.session_id);
+		if (s == NULL || s->generation != t.generation)
+			continue;
+		/* one whose end is proposed is not queued, and has to stay so */
+		bool queued = s->due.at != 0;
+		if (t.ago_ms >= 0 && queued)
+			clock_heard(&n->clock, s, n->now_ms - t.ago_ms, n->now_ms);
+		if (has_predecessor && queued) /* S7 */
+			clock_postpone(&n->clock, s,
+				answers_until_ms(n->now_ms - more.admitted_ago_ms, s->timeout_ms) + s->timeout_ms);
+		if (!t.here || t.silent)
+			s->silent |= bit;
+	}
+	sessions_tick(n);
+}

@@ -1,0 +1,464 @@
+/* Chunks, and in each of them changes from the front, and from the back the entries of the lists that say who may read,
+ * where not everybody may. A list that stands in the chunk's newest two places is not written again, and neither is the
+ * beginning of a path that the last one written in full has as well. So a change takes some ten bytes, whose form
+ * put_record says; hashes are made again when it is read, which few are.
+ *
+ * R1  chunks [first, first + count) are there, oldest first, none of them empty
+ * R2  everything above `floor` is in them
+ * R3  whoever has read a chunk to its end knows the same last_zxid, last_number and whole as the chunk, so that it can
+ *     go on */
+#include "daemon/core/recent/srv_ring.h"
+
+#include "daemon/core/state/view.h"
+#include "schema/runtime/rt_mem.h"
+
+#define ACL_SLOTS 4096u
+#define LAST_ACL_BYTES 1024u /* a longer one is not kept */
+#define CHUNK_BYTES (8u << 10)
+#define COUNTED_BYTES 40u /* besides its path: see srv_ring_new */
+
+struct chunk {
+	int64_t last_zxid; /* 0 in an empty one: the first is told in full */
+	uint32_t last_number;
+	size_t cap;
+	size_t counted;
+	size_t used;
+	size_t whole; /* where the last path stands that was written in full, and its length */
+	uint32_t whole_len;
+	size_t lists_from; /* they fill the room from here to the end */
+	size_t lists[2];   /* the newest of a node and of a parent; 0 for none */
+	uint8_t bytes[];
+};
+
+/* The first byte of a record: the kind, and what else there is. */
+#define KIND_BITS 7
+#define HAS_PARENT 8
+#define HAS_READERS 16
+#define HAS_PARENT_READERS 32
+#define IS_NEXT 64 /* zxid and number are one more than the last ones, and left out */
+/* That byte and six numbers. */
+#define HEAD_MAX_BYTES (1 + 6 * 10)
+
+struct record {
+	enum change_kind kind;
+	bool has_parent;
+	int64_t zxid;
+	uint32_t number;
+	size_t readers; /* places in the chunk, 0 for none: a change is there before them */
+	size_t parent_readers;
+	uint32_t kept; /* so much of the path is that of the last whole one; 0 when this is one */
+	struct rt_slice rest;
+};
+
+/* What has become of the ACLs of the paths with one hash. */
+struct acl_slot {
+	int64_t unknown_zxid; /* one that is not kept has ended here */
+	int64_t deleted_zxid; /* since then, the nodes that were deleted up to here had last_acl */
+	struct rt_blob *last_acl; /* a reference, or NULL */
+};
+
+struct srv_ring {
+	uint64_t max_bytes;
+	uint64_t hash_seed;
+	uint64_t bytes;
+	uint64_t counted; /* at least as many */
+	int64_t floor;
+	uint64_t first;
+	uint64_t count;
+	uint64_t cap; /* of chunks, a power of two */
+	struct chunk **chunks;
+	int64_t roles_zxid;
+	struct acl_slot *acls; /* ACL_SLOTS of them; NULL until an ACL has ended */
+};
+
+static struct chunk **slot(const struct srv_ring *r, uint64_t number)
+{
+	return &r->chunks[number & (r->cap - 1)];
+}
+
+struct srv_ring *srv_ring_new(uint64_t max_bytes, uint64_t hash_seed, int64_t zxid)
+{
+	struct srv_ring *r = rt_alloc(sizeof *r);
+	*r = (struct srv_ring){ .max_bytes = max_bytes, .hash_seed = hash_seed, .floor = zxid };
+	return r;
+}
+
+void srv_ring_free(struct srv_ring *r)
+{
+	if (r == NULL)
+		return;
+	for (uint64_t i = 0; i < r->count; i++)
+		rt_free(*slot(r, r->first + i));
+	for (size_t i = 0; r->acls != NULL && i < ACL_SLOTS; i++)
+		rt_blob_unref(r->acls[i].last_acl);
+	rt_free(r->acls);
+	rt_free(r->chunks);
+	rt_free(r);
+}
+
+int64_t srv_ring_floor(const struct srv_ring *r) { return r->floor; }
+uint64_t srv_ring_hash_seed(const struct srv_ring *r) { return r->hash_seed; }
+uint64_t srv_ring_bytes(const struct srv_ring *r) { return r->bytes; }
+
+/* What it has taken of max_bytes: all of its memory, and more when that is well used. */
+static size_t chunk_counts(const struct chunk *c)
+{
+	return c->counted > c->cap ? c->counted : c->cap;
+}
+
+/* Takes the oldest chunk away; its memory, or NULL when it is none for everyday use. */
+static struct chunk *drop_first(struct srv_ring *r)
+{
+	struct chunk *c = *slot(r, r->first);
+	r->floor = c->last_zxid; /* R2 */
+	r->bytes -= c->cap;
+	r->counted -= chunk_counts(c);
+	r->first++;
+	r->count--;
+	if (c->cap == CHUNK_BYTES)
+		return c;
+	rt_free(c);
+	return NULL;
+}
+
+static void grow_slots(struct srv_ring *r)
+{
+	uint64_t cap = r->cap ? r->cap * 2 : 16;
+	struct chunk **chunks = rt_alloc(cap * sizeof *chunks);
+	for (uint64_t i = 0; i < r->count; i++)
+		chunks[(r->first + i) & (cap - 1)] = *slot(r, r->first + i);
+	rt_free(r->chunks);
+	r->chunks = chunks;
+	r->cap = cap;
+}
+
+static struct chunk *chunk_new(struct srv_ring *r, size_t need)
+{
+	size_t cap = need > CHUNK_BYTES ? need : CHUNK_BYTES;
+	struct chunk *c = NULL;
+	while (r->count > 0 && r->counted + cap > r->max_bytes) {
+		rt_free(c);
+		c = drop_first(r);
+	}
+	if (c != NULL && cap != CHUNK_BYTES) {
+		rt_free(c);
+		c = NULL;
+	}
+	if (c == NULL)
+		c = rt_alloc(sizeof *c + cap);
+	*c = (struct chunk){ .cap = cap, .lists_from = cap };
+	if (r->count == r->cap)
+		grow_slots(r);
+	*slot(r, r->first + r->count++) = c;
+	r->bytes += cap;
+	r->counted += cap;
+	ASSERT(r->count == 1 || r->bytes <= r->max_bytes);
+	return c;
+}
+
+static struct rt_slice list_at(const struct chunk *c, size_t at)
+{
+	uint32_t len;
+	if (at == 0)
+		return (struct rt_slice){ 0 };
+	memcpy(&len, c->bytes + at, sizeof len);
+	return rt_slice_of(c->bytes + at + sizeof len, len);
+}
+
+static size_t list_room(struct rt_slice list)
+{
+	return list.p != NULL ? sizeof(uint32_t) + list.len : 0;
+}
+
+/* Writes a list unless it is one of the newest two; its place. */
+static size_t put_list(struct chunk *c, struct rt_slice list, int which)
+{
+	if (list.p == NULL)
+		return 0;
+	for (int i = 0; i < 2; i++)
+		if (rt_slice_eq(list_at(c, c->lists[i]), list))
+			return c->lists[i];
+	c->lists_from -= list_room(list);
+	c->lists[which] = c->lists_from;
+	memcpy(c->bytes + c->lists_from, &list.len, sizeof list.len);
+	if (list.len != 0)
+		memcpy(c->bytes + c->lists_from + sizeof list.len, list.p, list.len);
+	return c->lists_from;
+}
+
+/* Seven bits a byte, the lowest first; all but the last have the eighth. */
+static uint8_t *put_number(uint8_t *p, uint64_t v)
+{
+	for (; v > 127; v >>= 7)
+		*p++ = (uint8_t)(v | 128);
+	*p++ = (uint8_t)v;
+	return p;
+}
+
+static uint64_t take_number(const uint8_t **p)
+{
+	uint64_t v = 0;
+	unsigned shift = 0;
+	for (; **p > 127; shift += 7)
+		v |= (uint64_t)(*(*p)++ & 127) << shift;
+	return v | (uint64_t) * (*p)++ << shift;
+}
+
+/* How much of a path the last whole one spares; 0 when it is better to write this one whole. */
+static uint32_t path_kept(const struct chunk *c, struct rt_slice path)
+{
+	const uint8_t *whole = c->bytes + c->whole;
+	uint32_t n = 0, most = path.len < c->whole_len ? path.len : c->whole_len;
+	if (path.len > SRV_RING_ROOM_BYTES)
+		return 0;
+	while (n < most && whole[n] == path.p[n])
+		n++;
+	return n >= path.len / 2 ? n : 0;
+}
+
+static void put_record(struct chunk *c, const struct record *rec)
+{
+	uint8_t *p = c->bytes + c->used;
+	bool next = rec->zxid - 1 == c->last_zxid && rec->number == c->last_number + 1;
+	*p++ = (uint8_t)(rec->kind | (next ? IS_NEXT : 0) | (rec->has_parent ? HAS_PARENT : 0) |
+			 (rec->readers != 0 ? HAS_READERS : 0) |
+			 (rec->parent_readers != 0 ? HAS_PARENT_READERS : 0));
+	if (!next) {
+		p = put_number(p, (uint64_t)(rec->zxid - c->last_zxid));
+		p = put_number(p, rec->number);
+	}
+	if (rec->readers != 0)
+		p = put_number(p, rec->readers);
+	if (rec->parent_readers != 0)
+		p = put_number(p, rec->parent_readers);
+	p = put_number(p, rec->kept);
+	p = put_number(p, rec->rest.len);
+	memcpy(p, rec->rest.p, rec->rest.len);
+	if (rec->kept == 0) {
+		c->whole = (size_t)(p - c->bytes);
+		c->whole_len = rec->rest.len;
+	}
+	c->used = (size_t)(p - c->bytes) + rec->rest.len;
+	c->last_zxid = rec->zxid;
+	c->last_number = rec->number;
+}
+
+/* And moves on behind it. */
+static struct record take_record(const struct chunk *c, struct srv_ring_cursor *at)
+{
+	const uint8_t *p = c->bytes + at->at;
+	uint8_t head = *p++;
+	struct record rec = { .kind = (enum change_kind)(head & KIND_BITS),
+		.has_parent = (head & HAS_PARENT) != 0 };
+	rec.zxid = at->zxid + (head & IS_NEXT ? 1 : (int64_t)take_number(&p));
+	rec.number = head & IS_NEXT ? at->number + 1 : (uint32_t)take_number(&p);
+	if (head & HAS_READERS)
+		rec.readers = take_number(&p);
+	if (head & HAS_PARENT_READERS)
+		rec.parent_readers = take_number(&p);
+	rec.kept = (uint32_t)take_number(&p);
+	rec.rest.len = (uint32_t)take_number(&p);
+	rec.rest.p = p;
+	if (rec.kept == 0)
+		at->whole = (size_t)(p - c->bytes);
+	at->at = (size_t)(p - c->bytes) + rec.rest.len;
+	at->zxid = rec.zxid;
+	at->number = rec.number;
+	return rec;
+}
+
+static bool for_watches(const struct change *ch)
+{
+	return ch->kind == CHANGE_CREATED || ch->kind == CHANGE_DELETED || ch->kind == CHANGE_DATA;
+}
+
+static bool changes_parent(const struct change *ch)
+{
+	return ch->node.parent_id != 0 && ch->kind != CHANGE_DATA;
+}
+
+static void add(struct srv_ring *r, const struct change *ch, uint32_t number)
+{
+	struct rt_slice path = ch->node.path, readers = rt_blob_slice(ch->node.readers),
+			parent_readers = { 0 };
+	if (changes_parent(ch))
+		parent_readers = rt_blob_slice(ch->node.parent_readers);
+	size_t need = HEAD_MAX_BYTES + path.len + list_room(readers) + list_room(parent_readers);
+	struct chunk *c = r->count > 0 ? *slot(r, r->first + r->count - 1) : NULL;
+	if (c == NULL || need > c->lists_from - c->used)
+		c = chunk_new(r, need);
+	size_t counted = chunk_counts(c);
+	uint32_t kept = path_kept(c, path);
+	struct record rec = { .kind = ch->kind,
+		.has_parent = changes_parent(ch),
+		.zxid = ch->zxid,
+		.number = number,
+		.readers = put_list(c, readers, 0),
+		.parent_readers = put_list(c, parent_readers, 1),
+		.kept = kept,
+		.rest = { path.p + kept, path.len - kept } };
+	put_record(c, &rec);
+	c->counted += COUNTED_BYTES + path.len;
+	r->counted += chunk_counts(c) - counted;
+}
+
+/* Path and kind are there; the rest follows from them. */
+static void find_parent(struct srv_happened *h, bool changed, uint64_t hash_seed)
+{
+	struct srv_way way = { 0, hash_seed }, parent = way;
+	for (struct srv_way last = way; srv_way_down(h->path, &way); last = way)
+		parent = last;
+	h->path_hash = (uint32_t)way.hash;
+	if (!changed)
+		return;
+	h->parent = rt_slice_of(h->path.p, parent.len);
+	h->parent_hash = (uint32_t)parent.hash;
+}
+
+bool srv_happened_of(const struct feed_batch *batch, uint32_t number, uint64_t hash_seed,
+	struct srv_happened *ret)
+{
+	const struct change *ch = &batch->changes[number];
+	if (!for_watches(ch))
+		return false;
+	*ret = (struct srv_happened){
+		.kind = ch->kind,
+		.zxid = ch->zxid,
+		.number = number,
+		.path = ch->node.path,
+		.readers = rt_blob_slice(ch->node.readers),
+	};
+	find_parent(ret, changes_parent(ch), hash_seed);
+	if (changes_parent(ch))
+		ret->parent_readers = rt_blob_slice(ch->node.parent_readers);
+	return true;
+}
+
+/* Each change with a long ACL takes a chunk and a copy of its own, and one entry can have tens of
+ * thousands of them. Returns the newest zxid of the batch that later changes would push out of the
+ * ring at once, or 0. */
+static int64_t displaced_zxid(const struct srv_ring *r, const struct feed_batch *batch)
+{
+	uint64_t bytes = 0;
+	for (uint32_t i = batch->change_count; i-- > 0;) {
+		const struct change *ch = &batch->changes[i];
+		if (!for_watches(ch))
+			continue;
+		if (bytes > r->max_bytes)
+			return ch->zxid;
+		size_t lists = rt_blob_slice(ch->node.readers).len;
+		if (changes_parent(ch))
+			lists += rt_blob_slice(ch->node.parent_readers).len;
+		bytes += lists > CHUNK_BYTES / 2 ? lists : 0;
+	}
+	return 0;
+}
+
+/* The ACL of a deleted leaf that never had another is in each of its records anyway. */
+static void note_access(struct srv_ring *r, const struct change *ch)
+{
+	if (!change_is_node(ch) || ch->node.path.p == NULL)
+		return;
+	const struct base_stat *st = &ch->node.stat;
+	if (ch->kind != CHANGE_CREATED && state_change_is_policy(ch))
+		r->roles_zxid = ch->zxid;
+	bool protects = ch->kind == CHANGE_DELETED && ch->node.readers != NULL &&
+			(st->aversion != 0 || st->pzxid != st->czxid || st->cversion != 0);
+	if (ch->kind != CHANGE_ACL && !protects)
+		return;
+	if (r->acls == NULL)
+		r->acls = rt_calloc(ACL_SLOTS, sizeof *r->acls);
+	struct acl_slot *s = &r->acls[srv_path_hash(ch->node.path, r->hash_seed) % ACL_SLOTS];
+	struct rt_slice last = rt_blob_slice(ch->node.readers);
+	if (!protects || last.len > LAST_ACL_BYTES) {
+		s->unknown_zxid = ch->zxid;
+		return;
+	}
+	if (!rt_slice_eq(last, rt_blob_slice(s->last_acl))) {
+		if (s->deleted_zxid > s->unknown_zxid)
+			s->unknown_zxid = s->deleted_zxid;
+		rt_blob_unref(s->last_acl);
+		s->last_acl = rt_blob_ref(ch->node.readers);
+	}
+	s->deleted_zxid = ch->zxid;
+}
+
+struct rt_slice srv_ring_ended_acl(const struct srv_ring *r, uint32_t path_hash, int64_t zxid)
+{
+	const struct acl_slot *s = r->acls != NULL ? &r->acls[path_hash % ACL_SLOTS] : NULL;
+	if (s != NULL && s->unknown_zxid >= zxid)
+		return rt_slice_str("");
+	return rt_blob_slice(s != NULL && s->deleted_zxid >= zxid ? s->last_acl : NULL);
+}
+
+int64_t srv_ring_roles_zxid(const struct srv_ring *r) { return r->roles_zxid; }
+
+void srv_ring_add(struct srv_ring *r, const struct feed_batch *batch)
+{
+	bool replaced = batch->change_count > 0 && batch->changes[0].kind == CHANGE_REPLACED;
+	int64_t lost_zxid = replaced ? batch->last_zxid : displaced_zxid(r, batch);
+	if (replaced || lost_zxid != 0) {
+		while (r->count > 0)
+			rt_free(drop_first(r));
+		r->floor = lost_zxid;
+	}
+	for (uint32_t i = 0; i < batch->change_count; i++) {
+		note_access(r, &batch->changes[i]);
+		if (for_watches(&batch->changes[i]) && batch->changes[i].zxid > lost_zxid)
+			add(r, &batch->changes[i], i);
+	}
+}
+
+struct srv_ring_cursor srv_ring_after(const struct srv_ring *r, int64_t zxid)
+{
+	ASSERT(zxid >= r->floor);
+	uint64_t number = r->first + r->count;
+	while (number > r->first && (*slot(r, number - 1))->last_zxid > zxid)
+		number--;
+	if (number == r->first + r->count && r->count > 0) {
+		const struct chunk *c = *slot(r, number - 1);
+		return (struct srv_ring_cursor){ number - 1, c->used, c->last_zxid, c->last_number,
+			c->whole }; /* R3 */
+	}
+	struct srv_ring_cursor at = { .chunk = number }; /* of what comes next, if nothing has */
+	if (r->count == 0)
+		return at;
+	for (struct srv_ring_cursor next = at; next.zxid <= zxid;) {
+		at = next;
+		(void)take_record(*slot(r, number), &next);
+	}
+	return at;
+}
+
+enum srv_ring_next srv_ring_next(const struct srv_ring *r, struct srv_ring_cursor *at,
+	struct srv_ring_room *room, struct srv_happened *ret)
+{
+	if (at->chunk < r->first)
+		return SRV_RING_LOST;
+	if (at->chunk >= r->first + r->count)
+		return SRV_RING_END;
+	const struct chunk *c = *slot(r, at->chunk);
+	if (at->at == c->used) {
+		if (at->chunk + 1 == r->first + r->count)
+			return SRV_RING_END;
+		*at = (struct srv_ring_cursor){ .chunk = at->chunk + 1 };
+		c = *slot(r, at->chunk); /* R1 */
+	}
+	struct record rec = take_record(c, at);
+	struct rt_slice path = rec.rest;
+	if (rec.kept > 0) {
+		memcpy(room->bytes, c->bytes + at->whole, rec.kept);
+		memcpy(room->bytes + rec.kept, rec.rest.p, rec.rest.len);
+		path = rt_slice_of(room->bytes, rec.kept + rec.rest.len);
+	}
+	*ret = (struct srv_happened){
+		.kind = rec.kind,
+		.zxid = rec.zxid,
+		.number = rec.number,
+		.path = path,
+		.readers = list_at(c, rec.readers),
+		.parent_readers = list_at(c, rec.parent_readers),
+	};
+	find_parent(ret, rec.has_parent, r->hash_seed);
+	return SRV_RING_CHANGE;
+}

@@ -1,0 +1,411 @@
+/* What a caller may see of the history: only what roles and ACLs let it read both then and now. Addresses, identities
+ * and digest hashes need ADMIN in the same way. The caller's identities are today's in both cases. */
+#include "daemon/core/server/history/srv_history_int.h"
+
+bool history_permits_now(struct srv *s, struct srv_conn *c, const struct state *view,
+	uint32_t right, struct rt_slice path)
+{
+	const struct znode *n = state_find(view, path);
+	n = n != NULL ? n : state_find_nearest(view, path);
+	return n != NULL && access_verdict(s, c, right, path) != POLICY_REFUSED &&
+	       read_permitted(s, c, view, n, right);
+}
+
+/* Where ACLs are unknown, only such a caller reads: the super user, or anybody with skipACL. */
+static bool passes_any_acl(const struct srv *s, const struct srv_conn *c)
+{
+	return state_list_permits(
+		rt_slice_str(""), WIRE_PERM_READ, conn_identities(c), s->config.hash_seed);
+}
+
+/* Its czxid is INT64_MAX if there is no such node. */
+static struct base_stat stat_of(const struct state *view, struct rt_slice path)
+{
+	struct base_stat stat = { .czxid = INT64_MAX };
+	const struct znode *n = path.len > 0 ? state_find(view, path) : NULL;
+	if (n != NULL)
+		state_node_stat(view, n, &stat);
+	return stat;
+}
+
+static bool acl_permits(const struct viewer *v, struct rt_vec acl, uint32_t right)
+{
+	struct rt_reader r = rt_reader_of_vec(acl);
+	struct wire_acl a;
+	while (rt_left(&r) > 0 && wire_acl_decode(&r, &a) == 0)
+		if (((uint32_t)a.perms & right) != 0 && rt_slice_is(a.id.scheme, "world") &&
+			rt_slice_is(a.id.id, "anyone"))
+			return true;
+	return state_list_permits(rt_slice_of(acl.p, acl.bytes), right, conn_identities(v->c),
+		v->s->config.hash_seed);
+}
+
+/* Moves on to the next item of the page. What was denied before a recheck stays denied. */
+static void begin_item(struct viewer *v)
+{
+	const struct history_query *q = v->query;
+	size_t item = v->items_seen++;
+	v->has_new_acl_above = false;
+	v->revoked = q->is_recheck && item < q->verdict_count ? q->verdicts[item].denied : 0;
+	for (; v->last_acls_seen < q->last_acl_count; v->last_acls_seen++) {
+		const struct history_last_acl *last = &q->last_acls[v->last_acls_seen];
+		if (last->item != item)
+			break;
+		if ((v->revoked & WIRE_PERM_READ) != 0)
+			continue;
+		ASSERT((size_t)last->entries_at + last->entries_len <= q->acl_entries.len);
+		struct rt_vec acl = { .p = history_slice(&q->acl_entries).p + last->entries_at,
+			.bytes = last->entries_len };
+		if (!acl_permits(v, acl, WIRE_PERM_READ))
+			v->revoked |= WIRE_PERM_READ;
+		if (last->is_own && !acl_permits(v, acl, WIRE_PERM_ADMIN))
+			v->revoked |= WIRE_PERM_ADMIN;
+	}
+}
+
+/* Notes what the caller got of an item, and whether the recorder may have missed the end of an ACL on its path. */
+static void end_item(struct viewer *v, const struct history_query *q, struct rt_slice path,
+	bool is_shown, uint8_t marks)
+{
+	if (q->is_recheck || q->recorded_zxid >= v->s->zxid)
+		return;
+	if (!is_shown ||
+		(stat_of(v->view, path).czxid <= q->recorded_zxid && !v->has_new_acl_above))
+		path.len = 0;
+	v->needs_recheck |= path.len > 0;
+	ASSERT(q->verdict_count + 1 == v->items_seen); /* a recheck finds them by position */
+	uint32_t denied = (marks & WIRE_HISTORY_MARK_REDACTED) != 0 ? WIRE_PERM_ADMIN : 0;
+	history_query_add_verdict(
+		v->query, (struct history_verdict){ is_shown ? denied : WIRE_PERM_READ, path });
+}
+
+static bool had_role(const struct viewer *v, uint32_t right, struct rt_slice path)
+{
+	return policy_judge(v->policy, &v->subject, right, path) != POLICY_REFUSED;
+}
+
+bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, struct rt_vec acl)
+{
+	return (v->revoked & right) == 0 && had_role(v, right, path) &&
+	       acl_permits(v, acl, right) && history_permits_now(v->s, v->c, v->view, right, path);
+}
+
+struct rt_vec viewer_acl(
+	struct viewer *v, unsigned slot, struct rt_vec acl, uint8_t flags, bool is_admin)
+{
+	if ((flags & WIRE_HISTORY_FLAG_ACL) == 0 || acl.count < 0)
+		return (struct rt_vec){ .count = -1 };
+	return is_admin ? acl : read_mask_acl(v->s, acl, &v->masked[slot]);
+}
+
+/* ---- the status ---- */
+
+/* A path that was dropped is a name of the past, with no record to say who could list it. The configuration names those
+ * that are excluded. */
+static struct rt_slice visible_part(struct srv *s, struct srv_conn *c, const struct state *view,
+	const struct wire_history_subtree_gap *g)
+{
+	struct rt_slice path = g->path;
+	for (struct rt_slice up = path_parent(path); up.len > 0; up = path_parent(up)) {
+		struct base_stat stat = stat_of(view, up);
+		bool is_known = g->gap.reason == WIRE_GAP_REASON_EXCLUDED || passes_any_acl(s, c) ||
+				(stat.czxid <= g->gap.after_zxid && stat.aversion == 0);
+		if (!is_known || !history_permits_now(s, c, view, WIRE_PERM_READ, up))
+			path = up;
+	}
+	return path;
+}
+
+int32_t history_filter_status(struct srv *s, struct srv_conn *c, const struct state *view,
+	const struct history_query *q, struct rt_buf *out)
+{
+	struct rt_reader answered = rt_reader_of(q->answer.p, q->answer.len);
+	struct wire_history_status_response a;
+	struct wire_history_subtree_gaps more;
+	if (wire_history_status_response_decode(&answered, &a) != 0 ||
+		wire_history_subtree_gaps_decode(&answered, &more) != 0)
+		return ZK_SYSTEM_ERROR;
+	struct rt_buf shown;
+	rt_buf_init(&shown, SIZE_MAX);
+	struct rt_reader r = rt_reader_of_vec(more.gaps);
+	for (struct wire_history_subtree_gap gap = { 0 };
+		rt_left(&r) > 0 && wire_history_subtree_gap_decode(&r, &gap) == 0;) {
+		gap.path = visible_part(s, c, view, &gap);
+		HISTORY_APPEND(&shown, wire_history_subtree_gap, &gap);
+	}
+	more.gaps = (struct rt_vec){ shown.p, (uint32_t)shown.len, more.gaps.count };
+	HISTORY_APPEND(out, wire_history_status_response, &a);
+	HISTORY_APPEND(out, wire_history_subtree_gaps, &more);
+	rt_buf_done(&shown);
+	return ZK_OK;
+}
+
+/* ---- changes ---- */
+
+static bool may_for_node(
+	const struct viewer *v, uint32_t right, const struct wire_history_change *c)
+{
+	const struct wire_history_version *any = c->before.exists ? &c->before : &c->after;
+	return viewer_may(v, right, c->path, any->acl) &&
+	       (c->kind != WIRE_HISTORY_KIND_ACL || acl_permits(v, c->after.acl, right));
+}
+
+/* Whether a walk of the live tree from the query's top could get to the path: an open node below a closed one is
+ * protected by its name alone. Adds the cost of the lookups to *work_bytes, and refuses a path that is too deep to
+ * check. */
+static bool is_reachable(struct viewer *v, struct rt_slice path, size_t *work_bytes)
+{
+	size_t most = *work_bytes + LIMIT_HISTORY_ANCESTOR_BYTES;
+	for (path = path_parent(path); path.len >= v->query->top_len; path = path_parent(path)) {
+		const struct znode *n = state_find(v->view, path);
+		struct base_stat stat = { 0 };
+		*work_bytes += path.len;
+		if (*work_bytes > most ||
+			(n != NULL && !state_permits_counted(v->view, n, WIRE_PERM_READ,
+					      conn_identities(v->c), work_bytes)))
+			return false;
+		if (n != NULL)
+			state_node_stat(v->view, n, &stat);
+		v->has_new_acl_above |= stat.aversion != 0;
+	}
+	return true;
+}
+
+/* Whether no gap hides an ACL that protects the current item. After is_reachable. */
+static bool are_acls_known(const struct viewer *v, const struct wire_history_change *c)
+{
+	ASSERT(v->items_seen > 0);
+	const struct rt_buf *lens = &v->query->survivor_lens;
+	size_t at = 4 * (v->items_seen - 1);
+	uint32_t len = at < lens->len ? rt_load32(lens->p + at) : 0;
+	if (len == 0 || passes_any_acl(v->s, v->c))
+		return true;
+	return !v->has_new_acl_above &&
+	       stat_of(v->view, rt_slice_of(c->path.p, len)).czxid <= c->zxid;
+}
+
+static bool acl_has_user(const struct viewer *v, struct rt_vec acl, struct rt_slice user)
+{
+	struct rt_reader r = rt_reader_of_vec(acl);
+	for (struct wire_acl a; rt_left(&r) > 0 && wire_acl_decode(&r, &a) == 0;)
+		if (rt_slice_is(a.id.scheme, "digest") &&
+			rt_slice_eq(policy_digest_user(a.id.id), user))
+			return digest_names_user(&v->s->digest_names, a.id.id).len > 0;
+	return false;
+}
+
+/* Release 0.2.0 recorded a credential without a colon as a name. Only the change's ACL can show that a name is one. */
+static void hide_unchecked_names(struct viewer *v, struct wire_history_change *c)
+{
+	if (c->zxid > v->query->unchecked_names_zxid || srv_conn_is_super(v->c))
+		return;
+	struct rt_reader r = rt_reader_of_vec(c->identities);
+	rt_buf_clear(&v->identities);
+	for (struct wire_client_info who;
+		rt_left(&r) > 0 && wire_client_info_decode(&r, &who) == 0;) {
+		if (rt_slice_is(who.auth_scheme, "digest") &&
+			!acl_has_user(v, (c->after.exists ? &c->after : &c->before)->acl, who.user))
+			who.user = rt_slice_str("");
+		HISTORY_APPEND(&v->identities, wire_client_info, &who);
+	}
+	c->identities.p = v->identities.p;
+	c->identities.bytes = (uint32_t)v->identities.len;
+}
+
+/* Removes what the caller may not see of a change. False if that is all of it. */
+static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *c)
+{
+	struct rt_slice root = rt_slice_str("/");
+	bool is_admin;
+	if (c->kind <= WIRE_HISTORY_KIND_ACL) {
+		if (!may_for_node(v, WIRE_PERM_READ, c))
+			return false;
+		is_admin = may_for_node(v, WIRE_PERM_ADMIN, c);
+	} else {
+		if (c->session_id != v->c->session_id &&
+			(!had_role(v, POLICY_MONITOR, root) ||
+				access_verdict(v->s, v->c, POLICY_MONITOR, root) == POLICY_REFUSED))
+			return false;
+		/* The recorder keeps the root's ACL here. */
+		is_admin = viewer_may(v, WIRE_PERM_ADMIN, root, c->before.acl);
+		flags = 0;
+	}
+	/* A standalone server's id would only puzzle the reader. */
+	if (!v->s->config.members_change && c->member == (int32_t)v->s->config.server_id)
+		c->member = -1;
+	if (is_admin)
+		hide_unchecked_names(v, c);
+	history_mark_keyspace(v->view, flags, c->path, &c->before);
+	history_mark_keyspace(v->view, flags, c->path, &c->after);
+	c->before.acl = viewer_acl(v, 0, c->before.acl, flags, is_admin);
+	c->after.acl = viewer_acl(v, 1, c->after.acl, flags, is_admin);
+	if (!is_admin) {
+		c->marks |= WIRE_HISTORY_MARK_REDACTED;
+		c->address = rt_slice_str("");
+		c->identities = (struct rt_vec){ 0 };
+	}
+	return true;
+}
+
+int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, struct rt_buf *out)
+{
+	struct rt_reader asked = rt_reader_of(q->request.p, q->request.len);
+	struct rt_reader answered = rt_reader_of(q->answer.p, q->answer.len);
+	struct wire_history_changes_request request;
+	struct wire_history_changes_response a;
+	if (wire_history_changes_request_decode(&asked, &request) != 0 ||
+		wire_history_changes_response_decode(&answered, &a) != 0)
+		return ZK_SYSTEM_ERROR;
+	struct wire_history_folds folds = { 0 };
+	bool is_partial = (request.flags & WIRE_HISTORY_FLAG_PARTIAL) != 0;
+	if (is_partial && wire_history_folds_decode(&answered, &folds) != 0)
+		return ZK_SYSTEM_ERROR;
+	struct rt_buf shown, shown_folds;
+	rt_buf_init(&shown, SIZE_MAX);
+	rt_buf_init(&shown_folds, SIZE_MAX);
+	struct rt_reader r = rt_reader_of_vec(a.changes), all_folds = rt_reader_of_vec(folds.folds);
+	struct wire_history_change change;
+	bool backwards = (request.flags & WIRE_HISTORY_FLAG_BACKWARDS) != 0;
+	size_t work_bytes = 0;
+	int32_t count = 0;
+	while (rt_left(&r) > 0 && wire_history_change_decode(&r, &change) == 0) {
+		/* Apply waits for the tree's lock. After a recheck, the page ends no later than it did before. */
+		if (work_bytes > LIMIT_HISTORY_ANCESTOR_BYTES ||
+			(q->is_recheck && v->items_seen == q->verdict_count)) {
+			a.stop = WIRE_HISTORY_STOP_MORE;
+			a.next = (struct wire_history_position){ change.zxid,
+				change.index + backwards };
+			a.gap = (struct wire_history_gap){ 0 };
+			break;
+		}
+		begin_item(v);
+		bool is_shown = is_reachable(v, change.path, &work_bytes) &&
+				are_acls_known(v, &change) && redact(v, request.flags, &change);
+		end_item(v, q, change.path, is_shown, change.marks);
+		struct wire_history_fold fold;
+		if ((change.marks & WIRE_HISTORY_MARK_FOLDED) != 0 &&
+			wire_history_fold_decode(&all_folds, &fold) == 0 && is_shown)
+			HISTORY_APPEND(&shown_folds, wire_history_fold, &fold);
+		if (is_shown) {
+			HISTORY_APPEND(&shown, wire_history_change, &change);
+			count++;
+		} else {
+			a.hidden++;
+		}
+	}
+	v->s->turn_bytes += work_bytes;
+	a.changes = (struct rt_vec){ shown.p, (uint32_t)shown.len, count };
+	HISTORY_APPEND(out, wire_history_changes_response, &a);
+	folds.folds = (struct rt_vec){ shown_folds.p, (uint32_t)shown_folds.len,
+		(int32_t)(shown_folds.len / WIRE_HISTORY_FOLD_BYTES) };
+	if (is_partial)
+		HISTORY_APPEND(out, wire_history_folds, &folds);
+	rt_buf_done(&shown_folds);
+	rt_buf_done(&shown);
+	return ZK_OK;
+}
+
+/* ---- nodes ----
+ *
+ * As in a walk of the live tree, a name is shown only if all nodes above it, up to the path asked for, are readable. */
+
+struct listed_nodes {
+	const struct wire_history_nodes_request *request;
+	struct history_cursor cursor;
+	struct rt_slice closed;     /* the last unreadable node */
+	struct rt_slice last, lost; /* the last new path that was listed, and that was left out */
+	struct rt_buf bytes;
+	int32_t count;
+};
+
+/* Whether the root of a gap is gone, and its name may be from a time when an ancestor was closed. Its parent's mark
+ * says that something is unknown anyway. */
+static bool is_lost_name(const struct viewer *v, const struct listed_nodes *l, struct rt_slice path)
+{
+	if (passes_any_acl(v->s, v->c) || state_find(v->view, path) != NULL)
+		return false;
+	for (path = path_parent(path); path.len >= l->request->path.len; path = path_parent(path)) {
+		struct base_stat stat = stat_of(v->view, path);
+		if (stat.czxid > l->request->zxid || stat.aversion != 0)
+			return true;
+	}
+	return false;
+}
+
+static int32_t list_node(struct viewer *v, struct listed_nodes *l, struct wire_history_node *n)
+{
+	if (path_is_within(n->path, l->closed))
+		return ZK_OK;
+	const uint8_t dropped = WIRE_HISTORY_MARK_UNKNOWN_SUBTREE |
+				WIRE_HISTORY_MARK_UNKNOWN_CHILDREN;
+	if ((n->marks & dropped) == dropped) {
+		if (is_lost_name(v, l, n->path)) {
+			l->lost = n->path;
+			return ZK_OK;
+		}
+		n->marks &= (uint8_t)~WIRE_HISTORY_MARK_UNKNOWN_CHILDREN;
+	}
+	bool is_new = history_cursor_precedes(l->cursor, n->path);
+	if ((n->marks & WIRE_HISTORY_MARK_UNREADABLE) == 0 &&
+		viewer_may(v, WIRE_PERM_READ, n->path, n->version.acl)) {
+		bool is_admin = viewer_may(v, WIRE_PERM_ADMIN, n->path, n->version.acl);
+		n->version.acl = viewer_acl(v, 0, n->version.acl, l->request->flags, is_admin);
+		n->marks |= is_admin ? 0 : WIRE_HISTORY_MARK_REDACTED;
+		history_mark_keyspace(v->view, l->request->flags, n->path, &n->version);
+	} else {
+		/* A cursor below it is forged, or a permission has been revoked since the last page. */
+		bool is_skipped = l->cursor.skips_subtree && rt_slice_eq(l->cursor.path, n->path);
+		if (rt_slice_eq(n->path, l->request->path) || (!is_new && !is_skipped))
+			return ZK_NO_AUTH;
+		l->closed = n->path;
+		n->marks = WIRE_HISTORY_MARK_UNREADABLE | WIRE_HISTORY_MARK_REDACTED;
+		n->version = (struct wire_history_version){ .exists = true, .acl.count = -1 };
+	}
+	if (is_new) {
+		HISTORY_APPEND(&l->bytes, wire_history_node, n);
+		l->count++;
+		l->last = n->path;
+	}
+	return ZK_OK;
+}
+
+int32_t viewer_filter_nodes(struct viewer *v, const struct history_query *q, struct rt_buf *out)
+{
+	struct rt_reader asked = rt_reader_of(q->request.p, q->request.len);
+	struct rt_reader answered = rt_reader_of(q->answer.p, q->answer.len);
+	struct wire_history_nodes_request request;
+	struct wire_history_nodes_response a;
+	if (wire_history_nodes_request_decode(&asked, &request) != 0 ||
+		wire_history_nodes_response_decode(&answered, &a) != 0)
+		return ZK_SYSTEM_ERROR;
+	struct listed_nodes l = { .request = &request,
+		.cursor = history_cursor_decode(request.cursor) };
+	struct rt_buf cursor;
+	rt_buf_init(&cursor, SIZE_MAX);
+	rt_buf_init(&l.bytes, SIZE_MAX);
+	int32_t err = ZK_OK;
+	struct rt_reader r = rt_reader_of_vec(a.nodes);
+	struct wire_history_node node;
+	while (err == ZK_OK && rt_left(&r) > 0 && wire_history_node_decode(&r, &node) == 0) {
+		begin_item(v);
+		err = list_node(v, &l, &node);
+		end_item(v, q, node.path, !path_is_within(node.path, l.closed), node.marks);
+	}
+	struct rt_slice next = history_cursor_decode(a.cursor).path;
+	if (l.lost.len > 0 && rt_slice_eq(next, l.lost)) { /* the cursor must not name it either */
+		err = l.last.len == 0 ? ZK_NO_AUTH : err;
+		next = l.last;
+		history_cursor_encode(&cursor, (struct history_cursor){ .path = next });
+		a.cursor = history_slice(&cursor);
+	}
+	if (path_is_within(next, l.closed)) {
+		rt_buf_clear(&cursor);
+		history_cursor_encode(&cursor, (struct history_cursor){ l.closed, true });
+		a.cursor = history_slice(&cursor);
+	}
+	a.nodes = (struct rt_vec){ l.bytes.p, (uint32_t)l.bytes.len, l.count };
+	HISTORY_APPEND(out, wire_history_nodes_response, &a);
+	rt_buf_done(&l.bytes);
+	rt_buf_done(&cursor);
+	return err;
+}

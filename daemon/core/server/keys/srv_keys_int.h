@@ -1,0 +1,174 @@
+/* What the files that serve keyspaces share. */
+#ifndef PANDO_SRV_KEYS_INT_H
+#define PANDO_SRV_KEYS_INT_H
+
+#include "daemon/core/recent/srv_key_history.h"
+#include "daemon/core/server/srv_int.h"
+#include "daemon/core/state/keys/keyspace.h"
+
+/* Copying or checking so many bytes counts as one step. */
+#define KEY_STEP_BYTES 256u
+
+/* The callers' connections that have one peer name. */
+struct key_client {
+	char name[sizeof((struct srv_peer *)NULL)->name];
+	uint32_t conn_count;
+	uint64_t watch_bytes;
+	struct rt_list writers;   /* see fair_join */
+	struct rt_list due;       /* in shard_keys.due_clients while the next list is not empty */
+	struct rt_list due_conns; /* of conn_keys.due */
+};
+
+struct conn_keys {
+	struct srv_conn *conn;
+	struct key_client *client;
+	/* At most one of these is the request at the head of its input. */
+	struct key_read *read;
+	struct lease_read *lease_read;
+
+	struct rt_list watches;
+	uint64_t watch_bytes;
+	struct rt_list due; /* in its client's list while it has notices to come, and room */
+	struct rt_list
+		due_watches; /* that may have something to say, in the order of their turns */
+	struct watched_root
+		*progress_root; /* of a request for the progress of all its watches, or NULL */
+	int64_t latest_start;   /* no watch starts later */
+};
+
+struct shard_keys {
+	struct rt_set clients;
+	struct rt_list due_clients;
+	struct rt_list roots;  /* of struct watched_root */
+	struct rt_set watches; /* by connection and id */
+	uint64_t watches_made;
+	struct acl_memo verdicts; /* empty between holds of the lock */
+	struct rt_buf path;       /* scratch */
+	struct rt_buf events;     /* likewise */
+};
+
+/* One connection's work on one keyspace under one hold of the tree's lock. */
+struct key_hold {
+	struct srv *s;
+	struct srv_conn *c;
+	const struct state *view;
+	const struct keys_space *space;
+	const struct keyspace *ks; /* NULL until the first write */
+	struct keyspace_info info;
+	int64_t slice_steps;
+	int64_t steps; /* that are left of those; can fall below 0 */
+};
+
+/* A long read that loses its place starts again, with slices that are eight times as long. */
+#define KEY_RESTARTS 2u
+static inline void hold_begin_slice(struct key_hold *hold, uint32_t restarts)
+{
+	hold->steps = hold->slice_steps = (int64_t)hold->s->config.key_steps << 3 * restarts;
+}
+
+static inline int64_t hold_steps_taken(const struct key_hold *hold)
+{
+	return hold->slice_steps - hold->steps;
+}
+
+/* How a piece of work has ended. */
+enum key_outcome {
+	KEY_FOUND,
+	KEY_END,
+	KEY_PAUSED,    /* out of steps: call again under a later hold */
+	KEY_FORGOTTEN, /* it needs a revision at or below the window's floor */
+	KEY_DENIED,
+	KEY_TOO_COSTLY, /* the ACLs that it would have to check */
+};
+
+/* srv_keys.c */
+/* The header for an answer or notice. */
+struct keys_header hold_header(const struct key_hold *hold, uint8_t status);
+/* The window's floor. */
+int64_t hold_floor(const struct key_hold *hold);
+/* Whether the tree proves that no key of the span has changed after the revision. */
+bool hold_is_unchanged(struct key_hold *hold, struct keys_span span, int64_t revision);
+/* Whether roles let the connection read the span. */
+bool hold_roles_allow(struct key_hold *hold, struct keys_span span);
+/* The same and the ACLs of what the span holds now: KEY_FOUND, KEY_DENIED or KEY_TOO_COSTLY. */
+enum key_outcome hold_check_span(struct key_hold *hold, struct keys_span span);
+/* Tells the audit log that an ACL has ended a watch of the span. */
+void hold_audit_watch(struct key_hold *hold, struct keys_span span);
+/* Whether an ACL, given as in change_node.readers, lets it read. */
+bool hold_may_read(struct key_hold *hold, struct rt_slice readers);
+/* Whether ACLs let it see that change. */
+bool hold_may_see(struct key_hold *hold, const struct key_change *ch);
+/* Sends a reply with a header, and returns a writer for the `bytes` that follow. */
+struct rt_writer hold_reply(
+	const struct key_hold *hold, int32_t xid, struct keys_header header, size_t bytes);
+/* Answers a request whose outcome is KEY_DENIED or KEY_TOO_COSTLY. */
+void hold_refuse(
+	const struct key_hold *hold, const struct wire_request_header *h, enum key_outcome outcome);
+/* Answers one whose answer would be above answer_bytes_max. */
+void refuse_long_answer(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+uint64_t answer_bytes_max(const struct srv *s);
+/* Answers with MARSHALLING_ERROR. */
+void refuse_malformed(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+/* A writer over so many new bytes of a buffer that has no maximum. */
+static inline struct rt_writer buf_writer(struct rt_buf *b, size_t bytes)
+{
+	return rt_writer_of(rt_buf_grow(b, bytes), bytes);
+}
+/* Appends a record of keys.def to such a buffer. */
+#define BUF_PUT(buf, record, value)                                                                \
+	do {                                                                                       \
+		struct rt_writer writer_ = buf_writer(buf, keys_##record##_size(value));           \
+		keys_##record##_encode(&writer_, value);                                           \
+	} while (0)
+
+/* srv_keys_scan.c: an iterator over a span as it was at a revision, which goes on across holds. */
+struct past_scan {
+	struct keys_span span; /* the caller's, for as long */
+	bool descending;
+	bool wants_pairs;
+	int64_t revision;
+	int64_t count;  /* of the span's keys, once it has returned KEY_FOUND or KEY_END */
+	bool has_count; /* until then, `count` is what the changes seen so far take away */
+	struct key_place next_change;
+	struct rt_buf
+		replaced; /* a heap of the blocks that are still to come, and not in the tree */
+	struct rt_buf last_key; /* that it had come to when it paused */
+
+	/* Of this hold. */
+	bool is_open;
+	struct keyspace_scan live;
+	const struct rt_blob *live_block; /* the next, or NULL */
+	const struct rt_blob *last_block; /* or NULL */
+};
+/* All zeros is a scan that is done. Access to the span is the caller's to check first. */
+void past_scan_begin(struct past_scan *scan, struct keys_span span, int64_t revision,
+	bool descending, bool wants_pairs);
+void past_scan_done(struct past_scan *scan);
+/* KEY_FOUND gives the next pair. The hold may only end after another outcome, or with the scan. */
+enum key_outcome past_scan_next(
+	struct past_scan *scan, struct key_hold *hold, struct keys_pair *ret);
+
+/* srv_keys_read.c and srv_keys_leases.c. They return SERVED, WAIT_VIEW for another slice, or
+ * WAIT_ANSWER when the connection is ready for work that needs no view. */
+enum served key_read_serve(
+	struct key_hold *hold, const struct wire_request_header *h, struct rt_slice body);
+/* That work. */
+enum served key_read_go_on(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+size_t key_read_bytes(const struct key_read *read); /* NULL is fine, in these two */
+void key_read_free(struct key_read *read);
+enum served lease_read_serve(
+	struct key_hold *hold, const struct wire_request_header *h, struct rt_slice body);
+size_t lease_read_bytes(const struct lease_read *read); /* likewise */
+void lease_read_free(struct lease_read *read);
+
+/* srv_keys_watch.c */
+/* Answers a KEYS_WATCH. */
+void key_watch_serve(
+	struct key_hold *hold, const struct wire_request_header *h, struct rt_slice body);
+/* Ends the watch, if the connection has it. */
+void key_watch_cancel(struct srv *s, struct srv_conn *c, int64_t id);
+/* Notes a KEYS_PROGRESS. */
+void key_watch_ask_progress(struct key_hold *hold, int64_t id);
+void key_watches_drop(struct srv *s, struct srv_conn *c);
+
+#endif

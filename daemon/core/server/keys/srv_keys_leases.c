@@ -1,0 +1,176 @@
+/* KEYS_LEASES. A long list comes in slices. Leases have no past revisions, so it has what was there
+ * throughout, and may or may not have what came or went meanwhile. */
+#include "daemon/core/server/keys/srv_keys_int.h"
+
+#include "schema/runtime/rt_mem.h"
+
+struct lease_read {
+	uint32_t restarts;
+	struct rt_buf items; /* encoded: leases, or the keys of one */
+	int32_t count;
+	struct state_place next_lease;
+	struct rt_buf last_key;
+	int64_t granted; /* the revision of the one lease, since its id can be used again */
+};
+
+void lease_read_free(struct lease_read *read)
+{
+	if (read == NULL)
+		return;
+	rt_buf_done(&read->items);
+	rt_buf_done(&read->last_key);
+	rt_free(read);
+}
+
+size_t lease_read_bytes(const struct lease_read *read)
+{
+	return read != NULL ? sizeof *read + read->items.cap + read->last_key.cap : 0;
+}
+
+static struct rt_vec items_of(const struct lease_read *read)
+{
+	return (struct rt_vec){ read->items.p, (uint32_t)read->items.len, read->count };
+}
+
+static void restart(struct lease_read *read)
+{
+	read->restarts++;
+	read->count = 0;
+	rt_buf_clear(&read->items);
+	rt_buf_clear(&read->last_key);
+}
+
+static bool may_read_node(struct key_hold *hold, const struct znode *n)
+{
+	size_t bytes = 0;
+	bool permits = state_permits_counted(
+		hold->view, n, WIRE_PERM_READ, conn_identities(hold->c), &bytes);
+	hold->steps -= (int64_t)(bytes / KEY_STEP_BYTES);
+	return permits;
+}
+
+static enum key_outcome list_leases(struct lease_read *read, struct key_hold *hold)
+{
+	const struct znode *directory = hold->ks != NULL ? keyspace_leases(hold->ks) : NULL;
+	if (directory == NULL)
+		return KEY_END;
+	if (!may_read_node(hold, directory))
+		return KEY_DENIED;
+	if (read->count > 0 && state_child_at(hold->view, read->next_lease) == NULL) {
+		if (read->restarts == KEY_RESTARTS)
+			return KEY_FORGOTTEN;
+		restart(read);
+	}
+	if (read->count == 0)
+		read->next_lease = state_first_place(hold->view, directory);
+	while (read->next_lease.handle != 0) {
+		if (hold->steps <= 0 && read->count > 0)
+			return KEY_PAUSED;
+		const struct znode *n = state_child_at(hold->view, read->next_lease);
+		if (!may_read_node(hold, n))
+			return KEY_DENIED;
+		struct keys_lease_state state = keyspace_lease_state(hold->ks, n, hold->s->wall_ms);
+		BUF_PUT(&read->items, lease_state, &state);
+		read->count++;
+		read->next_lease = state_next_place(hold->view, n);
+		hold->steps -= 2 + state.lease.note.len / KEY_STEP_BYTES;
+	}
+	return KEY_END;
+}
+
+static enum key_outcome list_keys(
+	struct lease_read *read, struct key_hold *hold, const struct keys_lease_state *state)
+{
+	if (read->count > 0 && read->granted != state->revision) {
+		if (read->restarts == KEY_RESTARTS)
+			return KEY_FORGOTTEN;
+		restart(read);
+	}
+	read->granted = state->revision;
+	struct rt_slice after = rt_slice_of(read->last_key.p, read->last_key.len);
+	struct keyspace_scan scan;
+	keyspace_scan_lease(hold->ks, state->lease.id, after.len > 0 ? &after : NULL, &scan);
+	for (const struct rt_blob *block; (block = keyspace_scan_next(&scan)) != NULL;) {
+		struct rt_slice key = keyspace_key(block);
+		if (!hold_roles_allow(hold, (struct keys_span){ .key = key }) ||
+			!hold_may_read(hold, keyspace_scan_readers(&scan)))
+			return KEY_DENIED;
+		struct rt_writer w = buf_writer(&read->items, 4 + (size_t)key.len);
+		rt_put_slice(&w, key);
+		read->count++;
+		hold->steps -= 1 + key.len / KEY_STEP_BYTES;
+		if (hold->steps <= 0) {
+			rt_buf_clear(&read->last_key);
+			rt_buf_slice(&read->last_key, key);
+			return KEY_PAUSED;
+		}
+	}
+	return KEY_END;
+}
+
+/* state: of the one lease that was asked for, or NULL. */
+static void answer(const struct lease_read *read, const struct key_hold *hold, int32_t xid,
+	struct keys_lease_state *state)
+{
+	struct keys_lease_list list = { items_of(read) };
+	if (state != NULL) {
+		state->keys = list.leases;
+		list.leases = (struct rt_vec){ .count = 1 }; /* which follows */
+	}
+	struct rt_writer w = hold_reply(hold, xid, hold_header(hold, KEYS_STATUS_OK),
+		keys_lease_list_size(&list) + (state != NULL ? keys_lease_state_size(state) : 0));
+	keys_lease_list_encode(&w, &list);
+	if (state != NULL)
+		keys_lease_state_encode(&w, state);
+}
+
+static struct lease_read *lease_read_of(struct conn_keys *keys)
+{
+	if (keys->lease_read == NULL) {
+		keys->lease_read = rt_calloc(1, sizeof *keys->lease_read);
+		rt_buf_init(&keys->lease_read->items, SIZE_MAX);
+		rt_buf_init(&keys->lease_read->last_key, SIZE_MAX);
+	}
+	return keys->lease_read;
+}
+
+enum served lease_read_serve(
+	struct key_hold *hold, const struct wire_request_header *h, struct rt_slice body)
+{
+	struct rt_reader r = rt_reader_of(body.p, body.len);
+	struct keys_leases_request q;
+	if (keys_leases_request_decode(&r, &q) != 0) {
+		refuse_malformed(hold->s, hold->c, h);
+		return SERVED;
+	}
+	struct lease_read *read = lease_read_of(hold->c->keys);
+	hold_begin_slice(hold, read->restarts);
+	const struct znode *lease = q.id != 0 ? keyspace_lease_node(hold->ks, q.id) : NULL;
+	struct keys_lease_state state = { 0 };
+	enum key_outcome outcome = KEY_END;
+	if (!access_allows(hold->s, hold->c, POLICY_LOOKUP, q.space.root) ||
+		(lease != NULL && !may_read_node(hold, lease))) {
+		outcome = KEY_DENIED;
+	} else if (q.id == 0) {
+		outcome = list_leases(read, hold);
+	} else if (lease == NULL) {
+		hold_reply(hold, h->xid, hold_header(hold, KEYS_STATUS_LEASE_NOT_FOUND), 0);
+		return SERVED;
+	} else {
+		state = keyspace_lease_state(hold->ks, lease, hold->s->wall_ms);
+		if (q.keys)
+			outcome = list_keys(read, hold, &state);
+	}
+
+	if (outcome == KEY_DENIED)
+		hold_refuse(hold, h, outcome);
+	else if (outcome == KEY_FORGOTTEN)
+		reply_error(hold->s, hold->c, h->xid, h->op, ZK_THROTTLED_OP);
+	else if (read->items.len > answer_bytes_max(hold->s))
+		refuse_long_answer(hold->s, hold->c, h);
+	else if (outcome == KEY_PAUSED)
+		return WAIT_VIEW;
+	else
+		answer(read, hold, h->xid, lease != NULL ? &state : NULL);
+	return SERVED;
+}

@@ -1,0 +1,280 @@
+/* What a watch has to say: its next events, read from the window, or why there are none. */
+#include "daemon/core/server/keys/srv_keys_watch.h"
+
+/* A notice ends with a revision once it has so many bytes of events, and within one at the second size. */
+#define NOTICE_BYTES (64u << 10)
+#define NOTICE_CUT_BYTES LIMIT_TURN_REPLY_BYTES
+
+/* The notice that is being made. Its events are in shard_keys.events. */
+struct draft {
+	int32_t count;
+	int64_t revision; /* of the last event; 0 for none */
+	bool more;
+	/* The same without the events of that revision. */
+	int32_t whole_count;
+	size_t whole_bytes;
+	int64_t whole_revision;
+};
+
+/* Where a watch is in the window, during one hold. */
+struct cursor {
+	uint64_t index; /* of the change at the watch's `next` */
+	bool is_set;
+};
+
+static void send(const struct key_hold *hold, struct keys_header header, struct keys_notice notice)
+{
+	struct rt_writer w =
+		hold_reply(hold, WIRE_XID_KEYS_NOTICE, header, keys_notice_size(&notice));
+	keys_notice_encode(&w, &notice);
+}
+
+void key_notice_send(const struct key_hold *hold, int64_t id, uint8_t kind)
+{
+	struct keys_header header = hold_header(hold, KEYS_STATUS_OK);
+	int64_t first = hold_floor(hold) + 1;
+	if (kind == KEYS_NOTICE_KIND_COMPACTED && first > header.compacted)
+		header.compacted = first;
+	send(hold, header, (struct keys_notice){ .id = id, .kind = kind });
+}
+
+/* ---- events ---- */
+
+static void put_event(struct key_hold *hold, const struct key_watch *w, const struct key_change *ch)
+{
+	struct rt_buf *events = &hold->s->keys->events;
+	size_t from = events->len;
+	bool with_previous = ch->before != NULL && (w->flags & KEYS_WATCH_FLAG_PREVIOUS);
+	struct keys_event event = { .deleted = ch->after == NULL,
+		.previous = { .count = with_previous } };
+	if (event.deleted)
+		event.pair = (struct keys_pair){ .key = keyspace_key(ch->before),
+			.value = rt_slice_str(""),
+			.mod_revision = ch->revision };
+	else
+		event.pair = keyspace_pair(ch->after);
+	BUF_PUT(events, event, &event);
+	if (with_previous) {
+		struct keys_pair previous = keyspace_pair(ch->before);
+		BUF_PUT(events, pair, &previous);
+	}
+	hold->steps -= 1 + (int64_t)((events->len - from) / KEY_STEP_BYTES);
+}
+
+static void add_event(struct draft *draft, struct key_hold *hold, const struct key_watch *w,
+	const struct key_change *ch)
+{
+	if (ch->revision != draft->revision) {
+		draft->whole_count = draft->count;
+		draft->whole_bytes = hold->s->keys->events.len;
+		draft->whole_revision = draft->revision;
+	}
+	if ((w->flags & KEYS_WATCH_FLAG_SIGNAL) == 0)
+		put_event(hold, w, ch);
+	draft->count++;
+	draft->revision = ch->revision;
+}
+
+static void drop_last_revision(struct draft *draft, struct key_hold *hold)
+{
+	draft->count = draft->whole_count;
+	draft->revision = draft->whole_revision;
+	hold->s->keys->events.len = draft->whole_bytes;
+}
+
+/* revision: up to which the watch has been sent everything with this. */
+static void send_events(const struct draft *draft, struct key_hold *hold, const struct key_watch *w,
+	int64_t revision)
+{
+	const struct rt_buf *events = &hold->s->keys->events;
+	struct keys_header header = hold_header(hold, KEYS_STATUS_OK);
+	header.revision = revision;
+	send(hold, header,
+		(struct keys_notice){ .id = w->id,
+			.kind = KEYS_NOTICE_KIND_EVENTS,
+			.more = draft->more,
+			.events = { events->p, (uint32_t)events->len, draft->count } });
+	hold->s->stats.key_events += (uint64_t)draft->count;
+	hold->steps -= 2;
+}
+
+/* ---- the next change ---- */
+
+static bool has_hits(const struct key_watch *w) { return w->hits_taken < w->hit_count; }
+
+static bool concerns(const struct key_watch *w, struct key_hold *hold, const struct key_change *ch)
+{
+	struct rt_slice key = keyspace_key(ch->after != NULL ? ch->after : ch->before);
+	hold->steps -= 1 + key.len / KEY_STEP_BYTES;
+	return keyspace_span_has(w->node.span, key) &&
+	       (w->unproven_revision != 0 || key_watch_wants(w, ch->after == NULL));
+}
+
+/* Finds the watch's next change, which stays the next until `advance`. It does not pause within
+ * the revision `begun`, so a notice is only ever cut before another event. */
+static enum key_outcome peek(struct key_watch *w, struct key_hold *hold, struct cursor *at,
+	int64_t begun, const struct key_change **ret)
+{
+	const struct key_history *history = hold->s->config.key_history;
+	uint32_t id = hold->info.id;
+	if (has_hits(w)) { /* K1 */
+		*ret = key_history_at(
+			history, id, key_history_seek(history, id, w->hits[w->hits_taken]));
+		ASSERT(*ret != NULL && (*ret)->number == w->hits[w->hits_taken].number);
+		return KEY_FOUND;
+	}
+	if (w->is_indexed)
+		return KEY_END;
+	if (!at->is_set)
+		*at = (struct cursor){ key_history_seek(history, id, w->next), true };
+	for (const struct key_change *ch; (ch = key_history_at(history, id, at->index)) != NULL;
+		at->index++) {
+		w->next = (struct key_place){ ch->revision, ch->number };
+		if (concerns(w, hold, ch)) {
+			*ret = ch;
+			return KEY_FOUND;
+		}
+		if (hold->steps <= 0 && ch->revision != begun) {
+			w->next.number++;
+			return KEY_PAUSED;
+		}
+	}
+	return KEY_END;
+}
+
+static void advance(struct key_watch *w, struct cursor *at)
+{
+	if (has_hits(w)) {
+		w->hits_taken++;
+	} else {
+		w->next.number++;
+		at->index++;
+	}
+}
+
+/* ---- before the window ---- */
+
+/* The pair of a watch's one key at the floor shows when it last changed. If that was before the
+ * forgotten revisions, none of them concerned it. If it was the first of them, the pair is their
+ * only event. KEY_END: the watch can go on. */
+static enum key_outcome prove_key(struct draft *draft, struct key_watch *w, struct key_hold *hold)
+{
+	struct cursor at = { 0 };
+	const struct key_change *first = NULL;
+	enum key_outcome outcome = peek(w, hold, &at, 0, &first);
+	if (outcome == KEY_PAUSED)
+		return outcome;
+	struct keyspace_scan scan;
+	keyspace_scan_span(hold->ks, w->node.span, false, NULL, &scan);
+	const struct rt_blob *block = first != NULL ? first->before : keyspace_scan_next(&scan);
+	if (block == NULL)
+		return KEY_FORGOTTEN;
+	struct keys_pair pair = keyspace_pair(block);
+	if (pair.mod_revision > w->unproven_revision)
+		return KEY_FORGOTTEN;
+	if (pair.mod_revision == w->unproven_revision && key_watch_wants(w, false)) {
+		if (pair.version > 1 && (w->flags & KEYS_WATCH_FLAG_PREVIOUS))
+			return KEY_FORGOTTEN;
+		if (first != NULL ? !hold_may_see(hold, first)
+				  : !hold_may_read(hold, keyspace_scan_readers(&scan)))
+			return KEY_DENIED;
+		add_event(draft, hold, w,
+			&(struct key_change){ .revision = pair.mod_revision,
+				.after = (struct rt_blob *)(uintptr_t)block });
+	}
+	w->unproven_revision = 0;
+	return KEY_END;
+}
+
+/* Makes sure that the window has the watch's next change. KEY_END if it has. */
+static enum key_outcome enter_window(
+	struct draft *draft, struct key_watch *w, struct key_hold *hold)
+{
+	if (w->is_indexed && !has_hits(w))
+		return KEY_END;
+	int64_t floor = hold_floor(hold);
+	int64_t next = has_hits(w) ? w->hits[w->hits_taken].revision : w->next.revision;
+	int64_t since = w->unproven_revision != 0 ? w->unproven_revision : next;
+	if (!has_hits(w) && hold_is_unchanged(hold, w->node.span, since - 1)) {
+		key_watch_caught_up(w);
+		return KEY_END;
+	}
+	if (next <= floor) {
+		if (w->is_cut || w->node.span.end.len > 0) /* K3 */
+			return KEY_FORGOTTEN;
+		key_watch_rewind(w, (struct key_place){ floor + 1, 0 });
+		w->unproven_revision = since;
+	}
+	return w->unproven_revision != 0 ? prove_key(draft, w, hold) : KEY_END;
+}
+
+/* ---- a turn ---- */
+
+/* KEY_END if the watch has caught up. KEY_FOUND or KEY_PAUSED if there is more for its next turn. */
+static enum key_outcome fill(struct draft *draft, struct key_watch *w, struct key_hold *hold)
+{
+	const struct rt_buf *events = &hold->s->keys->events;
+	struct cursor at = { 0 };
+	const struct key_change *ch = NULL;
+	while (draft->count == 0 || (w->flags & KEYS_WATCH_FLAG_SIGNAL) == 0) {
+		enum key_outcome outcome = peek(w, hold, &at, draft->revision, &ch);
+		if (outcome != KEY_FOUND)
+			return outcome;
+		bool goes_on = ch->revision == draft->revision;
+		if (goes_on ? events->len >= NOTICE_CUT_BYTES
+			    : draft->count > 0 &&
+					(events->len >= NOTICE_BYTES || hold->steps <= 0)) {
+			draft->more = goes_on;
+			break;
+		}
+		if (!hold_may_see(hold, ch)) {
+			if (goes_on)
+				drop_last_revision(draft, hold);
+			return KEY_DENIED;
+		}
+		add_event(draft, hold, w, ch);
+		advance(w, &at);
+	}
+	return KEY_FOUND;
+}
+
+enum watch_state key_watch_run(struct key_watch *w, struct key_hold *hold)
+{
+	struct draft draft = { 0 };
+	rt_buf_clear(&hold->s->keys->events);
+	enum key_outcome outcome = enter_window(&draft, w, hold);
+	if (outcome == KEY_END)
+		outcome = fill(&draft, w, hold);
+	if (outcome == KEY_DENIED)
+		hold_audit_watch(hold, w->node.span);
+	if (draft.count > 0 && !hold_roles_allow(hold, w->node.span)) {
+		draft.count = 0;
+		outcome = KEY_DENIED;
+	}
+
+	if (draft.count > 0 && (w->flags & KEYS_WATCH_FLAG_SIGNAL)) {
+		key_notice_send(hold, w->id, KEYS_NOTICE_KIND_EVENTS);
+		return WATCH_ENDED;
+	}
+	if (draft.count > 0) {
+		send_events(
+			&draft, hold, w, outcome == KEY_END ? hold->info.revision : draft.revision);
+		w->is_cut = draft.more;
+	}
+	if (outcome == KEY_DENIED) {
+		key_notice_send(hold, w->id, KEYS_NOTICE_KIND_DENIED);
+		return WATCH_ENDED;
+	}
+	if (outcome == KEY_FORGOTTEN) {
+		hold->s->stats.key_history_misses += hold_floor(hold) >= hold->info.compacted;
+		key_notice_send(hold, w->id, KEYS_NOTICE_KIND_COMPACTED);
+		return WATCH_ENDED;
+	}
+	if (outcome != KEY_END)
+		return WATCH_BEHIND;
+	key_watch_caught_up(w);
+	if (w->owes_progress && hold->info.revision >= w->start_revision - 1)
+		key_notice_send(hold, w->id, KEYS_NOTICE_KIND_PROGRESS);
+	w->owes_progress = false;
+	return WATCH_IDLE;
+}

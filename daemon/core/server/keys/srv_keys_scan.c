@@ -1,0 +1,194 @@
+/* A span as it was at revision R consists of two parts that have no key in common:
+ *
+ *   - the keys in the tree whose mod_revision is at most R, and
+ *   - the blocks with such a mod_revision that changes after R have replaced or deleted.
+ *
+ * Under each hold the scan first reads the changes that it has not seen, and keeps the blocks of the
+ * second part in a heap. Then it merges the two. So its cost depends on the changes since R and on
+ * the pairs that are taken, but not on the size of the keyspace.
+ *
+ * The heap has no references. Its blocks live for as long as the window's floor is at most R. */
+#include "daemon/core/server/keys/srv_keys_int.h"
+
+#define HEAP_STEPS 3 /* for the comparisons of one push or pop */
+
+typedef const struct rt_blob *block_ref;
+
+void past_scan_begin(struct past_scan *scan, struct keys_span span, int64_t revision,
+	bool descending, bool wants_pairs)
+{
+	past_scan_done(scan);
+	*scan = (struct past_scan){ .span = span,
+		.descending = descending,
+		.wants_pairs = wants_pairs,
+		.revision = revision,
+		.next_change = { revision + 1, 0 } };
+	rt_buf_init(&scan->replaced, SIZE_MAX);
+	rt_buf_init(&scan->last_key, SIZE_MAX);
+}
+
+void past_scan_done(struct past_scan *scan)
+{
+	rt_buf_done(&scan->replaced);
+	rt_buf_done(&scan->last_key);
+}
+
+static bool key_precedes(const struct past_scan *scan, struct rt_slice a, struct rt_slice b)
+{
+	int order = keyspace_key_order(a, b);
+	return scan->descending ? order > 0 : order < 0;
+}
+
+static bool precedes(const struct past_scan *scan, block_ref a, block_ref b)
+{
+	return key_precedes(scan, keyspace_key(a), keyspace_key(b));
+}
+
+/* ---- the heap ---- */
+
+static block_ref *heap_of(const struct past_scan *scan) { return (void *)scan->replaced.p; }
+
+static size_t heap_count(const struct past_scan *scan)
+{
+	return scan->replaced.len / sizeof(block_ref);
+}
+
+static void heap_push(struct past_scan *scan, block_ref block)
+{
+	size_t at = heap_count(scan);
+	(void)rt_buf_grow(&scan->replaced, sizeof(block_ref));
+	block_ref *heap = heap_of(scan);
+	for (; at > 0 && precedes(scan, block, heap[(at - 1) / 2]); at = (at - 1) / 2)
+		heap[at] = heap[(at - 1) / 2];
+	heap[at] = block;
+}
+
+static block_ref heap_pop(struct past_scan *scan)
+{
+	scan->replaced.len -= sizeof(block_ref);
+	size_t count = heap_count(scan), at = 0;
+	block_ref *heap = heap_of(scan), first = heap[0], last = heap[count];
+	for (size_t child = 1; child < count; child = 2 * at + 1) {
+		child += child + 1 < count && precedes(scan, heap[child + 1], heap[child]);
+		if (!precedes(scan, heap[child], last))
+			break;
+		heap[at] = heap[child];
+		at = child;
+	}
+	heap[at] = last;
+	return first;
+}
+
+/* ---- the changes since the revision ---- */
+
+static struct rt_slice last_key_of(const struct past_scan *scan)
+{
+	return rt_slice_of(scan->last_key.p, scan->last_key.len);
+}
+
+/* False if the reader may not see what the change replaced. */
+static bool take_change(struct past_scan *scan, struct key_hold *hold, const struct key_change *ch)
+{
+	struct rt_slice key = keyspace_key(ch->before != NULL ? ch->before : ch->after);
+	hold->steps -= 1 + key.len / KEY_STEP_BYTES;
+	if (!keyspace_span_has(scan->span, key))
+		return true;
+	if (!scan->has_count)
+		scan->count += (ch->before != NULL) - (ch->after != NULL);
+	if (ch->before == NULL || keyspace_pair(ch->before).mod_revision > scan->revision)
+		return true;
+	if (scan->last_key.len > 0 && !key_precedes(scan, last_key_of(scan), key))
+		return true; /* it has been returned from the tree */
+	if (!hold_may_see(hold, ch))
+		return false;
+	if (scan->wants_pairs) {
+		heap_push(scan, ch->before);
+		hold->steps -= HEAP_STEPS;
+	}
+	return true;
+}
+
+/* KEY_END once it has seen them all. */
+static enum key_outcome catch_up(struct past_scan *scan, struct key_hold *hold)
+{
+	const struct key_history *history = hold->s->config.key_history;
+	if (hold_is_unchanged(hold, scan->span, scan->revision)) {
+		ASSERT(heap_count(scan) == 0);
+		scan->revision = hold->info.revision; /* which the window keeps for longer */
+		scan->next_change = (struct key_place){ scan->revision + 1, 0 };
+		return KEY_END;
+	}
+	if (scan->revision < hold_floor(hold))
+		return KEY_FORGOTTEN;
+	uint64_t first = key_history_seek(history, hold->info.id, scan->next_change), index = first;
+	for (const struct key_change *ch;
+		(ch = key_history_at(history, hold->info.id, index)) != NULL; index++) {
+		if (hold->steps <= 0 && index > first)
+			return KEY_PAUSED;
+		if (!take_change(scan, hold, ch))
+			return KEY_DENIED;
+		scan->next_change = (struct key_place){ ch->revision, ch->number + 1 };
+	}
+	return KEY_END;
+}
+
+/* ---- the merge ---- */
+
+static void open_tree(struct past_scan *scan, struct key_hold *hold)
+{
+	struct rt_slice after = last_key_of(scan);
+	if (keyspace_span_is_single(scan->span)) { /* a lookup is cheaper than the index */
+		scan->live = (struct keyspace_scan){ 0 };
+		scan->live_block = after.len == 0 ? keyspace_get(hold->ks, scan->span.key) : NULL;
+	} else {
+		keyspace_scan_span(hold->ks, scan->span, scan->descending,
+			after.len > 0 ? &after : NULL, &scan->live);
+		scan->live_block = keyspace_scan_next(&scan->live);
+	}
+	if (!scan->has_count)
+		scan->count += (int64_t)scan->live.left + (scan->live_block != NULL);
+	if (!scan->wants_pairs)
+		scan->live_block = NULL;
+	scan->has_count = scan->is_open = true;
+	scan->last_block = NULL;
+}
+
+static enum key_outcome pause_scan(struct past_scan *scan)
+{
+	if (scan->last_block != NULL) {
+		rt_buf_clear(&scan->last_key);
+		rt_buf_slice(&scan->last_key, keyspace_key(scan->last_block));
+	}
+	scan->is_open = false;
+	return KEY_PAUSED;
+}
+
+enum key_outcome past_scan_next(
+	struct past_scan *scan, struct key_hold *hold, struct keys_pair *ret)
+{
+	if (!scan->is_open) {
+		enum key_outcome outcome = catch_up(scan, hold);
+		if (outcome != KEY_END)
+			return outcome;
+		open_tree(scan, hold);
+	}
+	while (scan->live_block != NULL || heap_count(scan) > 0) {
+		/* At least one key in each hold, or steady writes could use up every slice. */
+		if (hold->steps <= 0 && scan->last_block != NULL)
+			return pause_scan(scan);
+		if (heap_count(scan) > 0 &&
+			(scan->live_block == NULL ||
+				!precedes(scan, scan->live_block, heap_of(scan)[0]))) {
+			scan->last_block = heap_pop(scan);
+			hold->steps -= HEAP_STEPS;
+		} else {
+			scan->last_block = scan->live_block;
+			scan->live_block = keyspace_scan_next(&scan->live);
+		}
+		*ret = keyspace_pair(scan->last_block);
+		hold->steps -= 1 + ret->key.len / KEY_STEP_BYTES;
+		if (ret->mod_revision <= scan->revision)
+			return KEY_FOUND;
+	}
+	return KEY_END;
+}

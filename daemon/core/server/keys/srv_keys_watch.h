@@ -1,0 +1,74 @@
+/* A watch of a keyspace: what srv_keys_watch.c, which keeps them, shares with srv_keys_notice.c,
+ * which reads the window for them.
+ *
+ * A watch that has caught up is in an interval tree. The feed finds it there and notes the places of
+ * its next few events. When there is no room for another, it leaves the tree and reads the window
+ * from that place on, until it has caught up again. So a watch costs a write nothing unless the write
+ * concerns it, a slow one costs nothing at all, and one that is rarely concerned does not walk
+ * through everybody else's changes.
+ *
+ * K1  its events to come are hits[hits_taken .. hit_count), and then, unless it is indexed, those
+ *     in the window from `next` on
+ * K2  a watch that has events to come, or owes a progress notice, is in its connection's due_watches
+ * K3  unless it is_cut, no event of the revision of its next one has been sent */
+#ifndef PANDO_SRV_KEYS_WATCH_H
+#define PANDO_SRV_KEYS_WATCH_H
+
+#include "daemon/core/server/keys/srv_keys_int.h"
+#include "daemon/core/server/keys/srv_spans.h"
+
+#define KEY_WATCH_HITS 8u
+
+/* A keyspace that has watches, and need not exist yet. */
+struct watched_root {
+	struct rt_list link;
+	uint64_t refs;
+	struct keys_space space; /* its root is `path` */
+	uint32_t keyspace;       /* as in change_node */
+	struct span_node *index;
+	uint8_t path[];
+};
+
+struct key_watch {
+	struct span_node node; /* its span is in `bytes` */
+	struct rt_list on_conn;
+	struct rt_list due;
+	struct key_watch *next_full; /* while the feed is at a change */
+	struct srv_conn *conn;
+	struct watched_root *root;
+	int64_t id;
+	int64_t start_revision;
+	struct key_place hits[KEY_WATCH_HITS];
+	struct key_place next;
+	/* If not 0, the window has forgotten the changes from this revision up to `next`, and the
+	 * watch's one key has yet to show that they were not its own. */
+	int64_t unproven_revision;
+	uint8_t hits_taken, hit_count;
+	uint8_t idle_visits; /* of the feed, since it last left the index */
+	uint8_t flags;       /* bits of enum keys_watch_flag */
+	bool is_indexed;
+	bool is_cut; /* its last notice had `more` */
+	bool owes_progress;
+	uint8_t bytes[];
+};
+
+/* Whether its filters let such an event through. */
+static inline bool key_watch_wants(const struct key_watch *w, bool deleted)
+{
+	return (w->flags & (deleted ? KEYS_WATCH_FLAG_NO_DELETES : KEYS_WATCH_FLAG_NO_PUTS)) == 0;
+}
+
+/* srv_keys_watch.c */
+/* It has no events to come. */
+void key_watch_caught_up(struct key_watch *w);
+/* It has no hits, and reads the window from that place on. */
+void key_watch_rewind(struct key_watch *w, struct key_place place);
+
+/* srv_keys_notice.c */
+enum watch_state { WATCH_IDLE, WATCH_BEHIND, WATCH_ENDED };
+/* Sends the watch's next notice, as far as the hold's steps allow. The caller frees one that has ended. */
+enum watch_state key_watch_run(struct key_watch *w, struct key_hold *hold);
+/* Sends a notice without events: PROGRESS, COMPACTED or DENIED. */
+void key_notice_send(const struct key_hold *hold, int64_t id, uint8_t kind);
+
+#endif

@@ -1,0 +1,438 @@
+/* The server's shard: the clients of one I/O thread. Pure: bytes and the feed in; bytes, proposals and
+ * questions out. It calls no clock, socket or lock; its driver (daemon/net/transport and daemon/run, or the
+ * simulator) does, like this, once a loop turn:
+ *
+ *     srv_turn(s, now_ms); srv_contact(s, contact_ms, serves)
+ *     for each readable socket:     room = srv_input_room(c, &n); read into it; srv_input(s, c, got)
+ *     for each new batch:           while !srv_feed(s, batch)     watch events and replies to writes
+ *                                           write what is there; srv_shed
+ *     srv_work(s, NULL)             what needs no look at the tree: handshakes, writes
+ *     if srv_wants_view(s):         lock the tree for reading; srv_feed what came meanwhile;
+ *                                   srv_work(s, state); unlock    reads, in atomic step with their watches
+ *     srv_take_proposals(s, ...)    to the core; srv_wants_barrier too
+ *     while c = srv_next_dirty(s):  write srv_output(c); srv_output_sent; close it when srv_finished(c)
+ *
+ * What that order gives: events precede the data that they announce; a client reads its own writes; replies
+ * leave in the order of requests; a reply with zxid z is behind every event up to z.
+ *
+ * How a connection keeps its order without queueing requests: frames stay in its input buffer until their
+ * turn. A write is proposed and counted; a read waits until no write of its connection is on its way, and
+ * what is behind it waits with it. So a connection holds its input buffer, its output buffer and a few bytes
+ * for each write in flight, whatever its client does.
+ *
+ * Ownership: a srv_conn lives from srv_accept to srv_closed; its driver closes the socket and then calls
+ * srv_closed. One thread at a time. */
+#ifndef PANDO_SRV_H
+#define PANDO_SRV_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "daemon/base/audit_event.h"
+#include "daemon/base/digest_names.h"
+#include "daemon/base/feed.h"
+#include "daemon/core/server/srv_latency.h"
+#include "daemon/core/server/admit/srv_tenants.h"
+#include "daemon/core/state/view.h"
+#include "schema/runtime/rt_buf.h"
+
+struct srv;
+struct srv_conn;
+
+/* How clients log in. All zero: addauth works, and nobody has to use it. Lists are separated by commas and outlive
+ * the shard. */
+struct srv_auth_policy {
+	const char *required_schemes; /* a client needs an identity of one of them; NULL: of none */
+	const char *
+		ensemble_names; /* that the scheme `ensemble` accepts; "": any; NULL: no such scheme */
+	bool sasl;              /* else SASL requests are UNIMPLEMENTED */
+	bool keep_failed_sasl; /* a client whose SASL login failed goes on without that identity */
+	bool no_digest;        /* ACLs that name the scheme are refused */
+	digest_is_nameless_fn *is_nameless; /* may be NULL */
+	void (*release)(void *state); /* see srv_auth_set_state */
+};
+
+/* Who may take a backup. */
+enum srv_backup_access {
+	SRV_BACKUP_UNIMPLEMENTED, /* the driver cannot make one */
+	SRV_BACKUP_SUPER,
+	SRV_BACKUP_LOOPBACK, /* loopback connections too */
+};
+
+struct srv_config {
+	uint32_t shard;
+	uint32_t server_id;
+	uint64_t hash_seed;
+	int32_t timeout_min_ms; /* of sessions */
+	int32_t timeout_max_ms;
+	uint32_t frame_bytes;           /* jute.maxbuffer */
+	uint32_t reply_bytes;           /* maxReplyBytes */
+	uint32_t unread_bytes;          /* maxUnreadBytes */
+	uint32_t write_bytes_in_flight; /* of one connection, as the next four */
+	uint32_t watch_bytes;
+	uint32_t identity_bytes; /* at most LIMIT_IDENTITY_BYTES */
+	uint32_t writes_in_flight;
+	uint32_t writes_in_flight_all; /* of this shard */
+	uint32_t renew_steps;          /* of one slice of a client's return, see srv_renew.c */
+	uint32_t key_steps;            /* of one slice of a read of keys, see LIMIT_KEY_STEPS */
+	int64_t zxid;                  /* of the state when the shard begins */
+	const struct srv_ring *ring;   /* shared by all shards, made with the same hash_seed */
+	const struct key_history *key_history; /* shared by all shards */
+	struct tenants *tenants;       /* shared by all shards; NULL: roles' limits are ignored */
+	struct srv_auth_policy auth;
+	bool skip_acl;
+	bool exists_needs_read; /* and so do the events of one-shot watches */
+	bool hide_event_zxid;   /* from all but extended connections */
+	bool reconfig_enabled;
+	enum srv_backup_access backup_access;
+	struct audit_recorder audit;
+	bool history;        /* the driver answers history queries */
+	bool inspect;        /* only the super user is served, and nothing is written */
+	bool members_change; /* there is a core that can do it: else reconfig is UNIMPLEMENTED */
+};
+
+/* Who is at the other end, as text without and with the port. */
+struct srv_peer {
+	char address[48];
+	char name[64];
+	bool loopback; /* a socket of the client port, from this machine; never an HTTP caller */
+	bool secure; /* it came to the port that requires TLS */
+};
+
+struct srv *srv_new(const struct srv_config *config);
+void srv_free(struct srv *s); /* NULL is fine; connections too */
+
+/* Begins a turn: the time for everything until the next. */
+void srv_turn(struct srv *s, int64_t now_ms);
+/* Milliseconds since 1970, before srv_work with a view. Only for the time that a lease has left. */
+void srv_wall_clock(struct srv *s, int64_t wall_ms);
+/* A finer clock, for the latency histograms alone: at the start of a turn, and when its replies are sent. */
+void srv_clock_us(struct srv *s, int64_t now_us);
+
+/* Whom this server serves: without a leader nobody, or, in read-only mode, new clients that allow it and only
+ * read. */
+enum srv_serving { SRV_NOBODY, SRV_READERS, SRV_ALL };
+
+/* When this server last knew of a leader with a majority behind it; INT64_MAX for one that is alone; negative
+ * for one that may vouch for nobody. serves: whether there is one now; handshakes wait for it. Once a turn,
+ * before its input: connections whose sessions it cannot vouch for any more are closed, and handshakes that
+ * wait in vain, so that their clients look for another server in time. Readers are served what this server has,
+ * until there is a leader again. */
+void srv_contact(struct srv *s, int64_t contact_ms, enum srv_serving serves);
+/* Adapts to slow links between the members: the election timeout in force, and the shortest session timeout to grant
+ * (0 for no such limit). See node_status. */
+void srv_link_timing(struct srv *s, int64_t election_ms, int64_t session_floor_ms);
+
+/* Buffers and watches of all connections. srv_shed closes those that hold most until it is at most `bytes`: once a
+ * turn, before its input, and within srv_feed. */
+uint64_t srv_client_bytes(const struct srv *s);
+uint64_t srv_heaviest_bytes(const struct srv *s); /* of the connection that holds most */
+void srv_shed(struct srv *s, uint64_t bytes);
+
+/* A new connection. user is the driver's. */
+struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *user);
+/* An identity that the transport has verified; before any input. False if it does not fit. */
+bool srv_conn_add_identity(struct srv_conn *c, struct rt_slice scheme, struct rt_slice id);
+/* Internal connections, for code in this process (srv_internal.c). A caller's has no session, and
+ * these identities beside its address: encoded disk_identity records, which are taken on trust. A
+ * carrier's begins with a handshake, and lends its session to the callers' writes.
+ * Requests about keyspaces (srv_keys.c) need no carrier, and callers with one peer name are one
+ * client to them. */
+struct srv_conn *srv_accept_caller(
+	struct srv *s, const struct srv_peer *peer, struct rt_slice identities, void *user);
+struct srv_conn *srv_accept_carrier(struct srv *s, void *user);
+/* Whether it is one of those two. */
+bool srv_is_internal(const struct srv_conn *c);
+/* A caller has given up its requests about keys up to the one with this xid. Its xids count up from 1, and wrap after
+ * INT32_MAX. Those that are neither answered nor in the log yet get CONNECTION_LOSS, with no further work. */
+void srv_withdraw(struct srv_conn *c, int32_t xid);
+/* As srv_next_dirty, which never returns an internal connection. */
+struct srv_conn *srv_next_dirty_internal(struct srv *s);
+void *srv_conn_user(const struct srv_conn *c);
+const char *srv_conn_name(const struct srv_conn *c);
+/* Whether its handshake is over, or waits for the log. */
+bool srv_has_session(const struct srv_conn *c);
+/* Before srv_closed, if it was the client that closed or reset the connection: its grace period begins. */
+void srv_peer_closed(struct srv *s, struct srv_conn *c);
+/* The socket is closed: forgets its watches, tells when its session was last heard of, frees it. */
+void srv_closed(struct srv *s, struct srv_conn *c);
+
+/* Where to read to and how much; NULL when nothing may be read now: see srv_reading. */
+uint8_t *srv_input_room(struct srv *s, struct srv_conn *c, size_t *ret_room);
+void srv_input(struct srv *s, struct srv_conn *c, size_t bytes);
+/* Whether the driver should wait for input of this connection. Can change in any call; look after the turn's
+ * work, at connections that srv_next_dirty returns. */
+bool srv_reading(const struct srv_conn *c);
+
+/* A batch of the feed; in order, each until it answers true. False: clients were told so much that it has to be
+ * written to them first, and who takes too little closed (srv_shed); nothing else of this shard may be called before
+ * it is true. So a change that thousands watch costs no more memory than they may hold. */
+bool srv_feed(struct srv *s, const struct feed_batch *batch);
+/* Whether that is little work, with so little output that nothing has to be written between two calls of srv_feed. */
+bool srv_feed_is_light(const struct srv *s, const struct feed_batch *batch);
+
+/* Looks at what has arrived. With view NULL, does what needs no tree and remembers who needs one. With a
+ * view (whose zxid is that of the last batch given to srv_feed), serves up to a turn's worth of reads. */
+void srv_work(struct srv *s, const struct state *view);
+bool srv_wants_view(const struct srv *s);
+
+/* Whether srv_work, with a view or without, has something to do right now. */
+bool srv_has_work(const struct srv *s);
+/* When it will have, even if nothing arrives; INT64_MAX for never. */
+int64_t srv_wake_at_ms(const struct srv *s);
+
+/* A sync waits until all that anybody was told of before it came is applied here; whether it is, only the leader
+ * knows. True when some began to wait since the last call: the driver asks for a barrier with that number, which
+ * grows, and says srv_barrier_passed when it is behind it. All syncs up to that number go on then. */
+bool srv_wants_barrier(struct srv *s, uint64_t *ret_number);
+void srv_barrier_passed(struct srv *s, uint64_t number);
+
+bool srv_has_proposals(const struct srv *s);
+/* Gives out the turn's proposals (base/proposals.h) and takes an empty buffer for the next. False when there
+ * are none: nothing changes hands. */
+bool srv_take_proposals(struct srv *s, struct rt_buf *inout);
+/* While set, no new write is proposed: the core is behind. */
+void srv_hold_writes(struct srv *s, bool hold);
+/* While set, only a few small writes of quiet clients are: the core is falling behind. */
+void srv_throttle_writes(struct srv *s, bool throttle);
+/* Until when this shard has quiet clients, who write little at a time (srv_fair.c). While any shard of any member has,
+ * all are to protect them, by keeping few writes of floods in flight. */
+int64_t srv_quiet_until_ms(const struct srv *s);
+void srv_protect_quiet(struct srv *s, bool protect);
+/* While set, requests that make the tree grow are answered with SYSTEM_ERROR, in their order, and do not reach
+ * the log: the disk has no room but for its reserve. */
+void srv_refuse_growth(struct srv *s, bool refuse);
+/* Whether requests that make the tree grow wait for the audit log, or fail with SYSTEM_ERROR. */
+void srv_audit_pressure(struct srv *s, enum audit_pressure pressure);
+/* What the memory budget allows. Requests that it refuses are treated as with srv_refuse_growth. */
+struct srv_memory {
+	bool full;                /* nothing may make the tree grow */
+	uint64_t request_bytes;   /* nor may a larger request */
+	uint64_t in_flight_bytes; /* of all connections' writes; above it further ones wait */
+	uint64_t reply_bytes;     /* of a multiRead, if that is less than maxReplyBytes; 0 for none */
+};
+void srv_limit_memory(struct srv *s, struct srv_memory memory);
+/* While set, handshakes for a new session are closed without an answer: there are too many. */
+void srv_refuse_sessions(struct srv *s, bool refuse);
+
+/* A connection with output, or finished, or whose srv_reading may have changed; NULL when there is none. */
+struct srv_conn *srv_next_dirty(struct srv *s);
+/* The one that srv_next_dirty would return, without taking it. */
+struct srv_conn *srv_first_dirty(const struct srv *s);
+struct rt_slice srv_output(const struct srv_conn *c);
+void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes);
+/* Nothing more to read or serve: when the output is out, close it. */
+bool srv_finished(const struct srv_conn *c);
+
+/* Sixteen random bytes for each session's password: the driver keeps some in store. */
+size_t srv_random_wanted(const struct srv *s); /* bytes */
+void srv_give_random(struct srv *s, const uint8_t *bytes, size_t n);
+
+/* Sessions that a connection of this shard had, at its end: to be told to the clock. Valid until the next turn. */
+struct srv_touch {
+	int64_t session_id;
+	uint32_t generation;
+	bool here;
+	bool silent;
+	int64_t heard_ms;
+	int32_t grace_ms; /* see node_touch */
+};
+const struct srv_touch *srv_take_touches(struct srv *s, size_t *ret_count);
+/* The clock asks. A connection that was not heard for its session's timeout is closed with that: it is answered
+ * nothing any more, so that its client never believes in a session whose end is on its way. What was read and not
+ * served, because this server was slow, counts as heard now; so does what the socket holds: say so before with
+ * srv_heard. */
+struct srv_touch srv_asked(struct srv *s, int64_t session_id, uint32_t generation);
+/* The connection that has the session, or NULL. */
+struct srv_conn *srv_session_conn(const struct srv *s, int64_t session_id);
+/* There is input that was not read yet. Does not count for a client that does not read its replies. */
+void srv_heard(struct srv *s, struct srv_conn *c);
+
+/* Whether any of its logins has made the connection the super user. */
+bool srv_conn_is_super(const struct srv_conn *c);
+
+/* An addauth or a step of SASL. The driver makes identities of it (that takes cryptography) and answers, in this turn
+ * or a later one; the connection waits meanwhile. The slices and peer are valid until the next call. */
+struct srv_auth {
+	uint64_t conn;
+	struct rt_slice scheme;
+	struct rt_slice credential; /* of SASL: the token */
+	bool sasl;
+	const struct srv_peer *peer;
+	void *state; /* of srv_auth_set_state */
+};
+bool srv_next_auth(struct srv *s, struct srv_auth *ret);
+/* Keeps the driver's state of a login with a connection that has not been released. If it is not NULL when the
+ * connection is freed, it goes to the policy's release. */
+void srv_auth_set_state(struct srv *s, uint64_t conn, void *state);
+/* An identity that the credential proves; any number of times before the answer. False when the connection has too
+ * many: refuse. */
+bool srv_auth_add(struct srv *s, uint64_t conn, struct rt_slice scheme, struct rt_slice id);
+void srv_auth_answer(struct srv *s, uint64_t conn, bool accepted);
+/* The answer to a step of SASL, with the server's token, which may be null. */
+void srv_sasl_answer(struct srv *s, uint64_t conn, bool accepted, struct rt_slice token);
+/* Counts a checked attempt, whether or not its client is still there. */
+void srv_auth_count(struct srv *s, bool failed, bool delayed);
+
+/* A client wants other members: the body of its request, valid until the next call. The driver answers when
+ * what came of it is in the feed, or with the code of the protocol that says why nothing did. ZK_CONNECTION_LOSS:
+ * nobody knows, and the connection ends. */
+#define SRV_RECONFIG_DENIED INT64_MIN
+struct srv_reconfig {
+	uint64_t conn;
+	struct rt_slice request;
+	int64_t session_id;
+	/* 0: of a client that numbers none. SRV_RECONFIG_DENIED: the client lacks permission, so the
+	 * request only gets validated, and ZK_NO_AUTH if it is valid. */
+	int64_t write_number;
+};
+bool srv_next_reconfig(struct srv *s, struct srv_reconfig *ret);
+void srv_reconfigured(struct srv *s, uint64_t conn, int32_t err);
+
+/* A client that may have a backup wants a part of one. The driver answers each request once, with a code of the
+ * protocol. SRV_BACKUP_CLOSED needs no answer: the connection is gone. Look after closing connections too. */
+#define SRV_BACKUP_CLOSED (-1)
+struct srv_backup {
+	uint64_t conn;
+	int64_t part;
+	char peer[64];
+};
+bool srv_next_backup(struct srv *s, struct srv_backup *ret);
+void srv_backup_answer(struct srv *s, uint64_t conn, int32_t err, struct rt_slice part);
+
+/* History queries (base/history_query.h). Each is the driver's until it gives it back, answered, exactly once. */
+struct history_query;
+struct history_query *srv_next_history_query(struct srv *s);
+void srv_history_answer(struct srv *s, struct history_query *q);
+
+/* Four-letter words: the driver gathers what it takes and answers with the whole text. */
+struct srv_word {
+	uint64_t conn;
+	char word[5];
+};
+bool srv_next_word(struct srv *s, struct srv_word *ret);
+void srv_word_answer(struct srv *s, uint64_t conn, struct rt_slice text);
+
+/* Whether access by prefix lets a caller run a command that shows paths or sessions. A refusal, also that of a dry run,
+ * is counted and logged. peer and command are for the log. The view may be of any zxid. */
+bool srv_may_monitor(struct srv *s, const struct state *view, const char *peer,
+	struct rt_vec identities, const char *command);
+/* The same for the connection that waits for the word. */
+bool srv_word_may_monitor(struct srv *s, const struct state *view, const struct srv_word *word);
+/* A line for the log about a refusal or a new policy, valid until the next call. Their rate is limited already. */
+bool srv_next_access_line(struct srv *s, struct rt_slice *ret);
+
+/* Gives the audit log an event, with the session and identities of that connection if it is still there. */
+void srv_audit(struct srv *s, uint64_t conn, const struct audit_event *event);
+/* Gives it the login of a new connection, if srv_conn_add_identity has added a certificate's subject. */
+void srv_audit_certificate(const struct srv *s, const struct srv_conn *c);
+
+/* True when everything that was read has been answered and sent: nothing is lost by closing. */
+bool srv_idle(const struct srv *s);
+
+/* Asserts what must hold between two calls: that what is counted is there, and within its bound. It looks at every
+ * connection: for tests. */
+void srv_check(const struct srv *s);
+
+/* What a person may want to know: one line for the log. */
+struct srv_notice {
+	const char *what; /* static text */
+	char peer[64];
+	int64_t value;
+	bool warn;
+	bool bare; /* there is no value */
+	bool hex;  /* value is a session or zxid: hexadecimal, as everywhere */
+};
+bool srv_next_notice(struct srv *s, struct srv_notice *ret);
+
+/* Counters since the start (or the last reset) and numbers of now. */
+struct srv_stats {
+	uint64_t received;
+	uint64_t sent;
+	uint64_t latency_count;
+	uint64_t latency_sum_ms;
+	uint64_t latency_min_ms;
+	uint64_t latency_max_ms;
+	uint64_t connections; /* now */
+	uint64_t outstanding; /* writes on their way and requests that wait, now */
+	uint64_t syncs;       /* clients whose sync waits for its barrier, now */
+	uint64_t watches;
+	uint64_t watch_paths;
+	uint64_t watching;         /* connections with a watch */
+	uint64_t sessions_refused; /* handshakes answered with "expired" */
+	uint64_t closed_ahead;     /* handshakes that had seen more than this server */
+	uint64_t frames_refused;   /* connections ended for a frame that cannot be framed */
+	uint64_t undecodable;      /* requests answered with MARSHALLING_ERROR */
+	uint64_t access_refused;   /* requests, commands and watch events that no role allowed */
+	uint64_t access_would_refuse; /* the same in a dry run */
+	uint64_t auth_failed;
+	uint64_t auth_delayed;    /* login attempts that waited because of earlier failures */
+	uint64_t auth_missing;    /* connections ended for a request before the required login */
+	uint64_t wrong_ensemble;  /* and for naming another ensemble */
+	uint64_t children_examined; /* for listings, pages and their indexes */
+	uint64_t replies_refused; /* requests answered with SYSTEM_ERROR because of maxReplyBytes */
+	uint64_t growth_refused;  /* requests answered with SYSTEM_ERROR because the disk is full */
+	uint64_t events;          /* watch events sent */
+	uint64_t repeated;        /* writes sent again, and answered as the first time */
+	uint64_t put_off;         /* numbered writes answered with LATER */
+	/* how often a limit bit, beside replies_refused */
+	uint64_t frames_too_long;   /* of frames_refused */
+	uint64_t unread_waits;      /* requests that waited until their client read its replies */
+	uint64_t unread_closed;     /* connections ended because their client did not */
+	uint64_t writes_waited;     /* writes that waited for others of their connection */
+	uint64_t writes_waited_all; /* or of all connections */
+	uint64_t writes_paced;      /* or for the window that protects quiet clients */
+	uint64_t sessions_over;     /* handshakes for a new session, when there were too many */
+	uint64_t cost_refused;      /* requests over a limit of enum cost_limit */
+	uint64_t watches_refused;
+	uint64_t identities_refused;
+	uint64_t shed;   /* connections ended by srv_shed */
+	uint64_t let_go; /* and by srv_contact */
+	uint64_t
+		renewals_past; /* setWatches that were owed something of the past, and got it from the ring */
+	uint64_t renewals_short; /* those for which the ring did not reach back far enough */
+	uint64_t key_watches;    /* of keyspaces, now */
+	uint64_t key_events;     /* sent to those */
+	uint64_t key_steps;      /* keys and past changes that reads and watches have looked at */
+	uint64_t key_history_misses; /* reads and watches that needed a forgotten revision which is not compacted */
+	struct histogram durations[SRV_OP_KINDS]; /* of requests; srst leaves them */
+};
+void srv_stats(const struct srv *s, struct srv_stats *ret);
+void srv_stats_add(struct srv_stats *sum, const struct srv_stats *one);
+
+/* Whether anybody watches anything. */
+bool srv_has_watches(const struct srv *s);
+
+/* What crst and srst begin anew. */
+void srv_reset_conns(struct srv *s);
+void srv_reset_stats(struct srv *s);
+
+/* Calls visit for each watch: the session of its connection, its path, which lives for the call. */
+typedef void srv_watch_fn(void *arg, int64_t session_id, struct rt_slice path);
+void srv_each_watch(const struct srv *s, srv_watch_fn *visit, void *arg);
+
+/* A connection, as `cons` shows it. */
+struct srv_conn_info {
+	struct srv_peer peer;
+	uint32_t outstanding;
+	uint64_t received, sent;
+	int64_t session_id; /* 0: none, and the rest means nothing */
+	int32_t timeout_ms;
+	const char *last_op; /* static */
+	int32_t last_xid;    /* negative: none */
+	int64_t last_zxid, established_wall_ms, last_response_ms;
+	uint64_t latency_last_ms, latency_min_ms, latency_avg_ms, latency_max_ms;
+	/* Its roles that have limits, joined by "+", as far as they fit; and what those have done to it. */
+	char limited_roles[2 * POLICY_NAME_MAX];
+	uint64_t delay_ms;
+	bool held;
+};
+/* Calls visit for each connection. wall_ms: milliseconds since 1970 now. */
+typedef void srv_conn_fn(void *arg, const struct srv_conn_info *info);
+void srv_each_conn(const struct srv *s, int64_t wall_ms, srv_conn_fn *visit, void *arg);
+
+/* Lines of the words that list connections: cons, and stat's shorter ones. wall_ms: milliseconds since 1970 now. */
+void srv_list_conns(const struct srv *s, bool brief, int64_t wall_ms, struct rt_buf *out);
+
+#endif

@@ -1,0 +1,273 @@
+/* Access by prefix in a shard: verdicts on reads, watches and commands, and the report of all refusals.
+ *
+ * Events are sent without the tree's lock, and the tree may be ahead of them. So a shard keeps its own policy, which
+ * follows the feed: a change is judged by the policy as of its zxid, and so is a read. */
+#include "daemon/core/server/srv_int.h"
+
+#include "common/formats/policy_warn.h"
+#include "schema/runtime/rt_mem.h"
+
+/* A client that retries must neither flood the log nor crowd out what a dry run has to say of the others. */
+#define REPEAT_AFTER_MS 60000
+#define REPEAT_SLOTS 256u
+#define LINES_PER_SECOND 10u
+#define SHOWN_BYTES 256u /* of a path, and of the identities */
+#define WAITING_LINES 64u
+
+/* A connection's roles, until the policy changes or it proves another identity. */
+struct conn_roles {
+	uint64_t policy_number;
+	size_t identity_bytes;
+	struct policy_subject subject;
+};
+
+struct access_log {
+	struct {
+		uint64_t key;
+		int64_t at_ms;
+	} said[REPEAT_SLOTS];
+	int64_t second;
+	uint32_t lines_in_second;
+	struct rt_buf lines[WAITING_LINES];
+	uint32_t count;
+	uint32_t taken;
+};
+
+static void set_policy(struct srv *s, const struct rt_slice *text)
+{
+	policy_free(s->policy);
+	s->policy = text != NULL ? policy_parse(*text, NULL) : NULL;
+	ASSERT(text == NULL || s->policy != NULL); /* apply has parsed the same */
+	s->policy_number++;
+	s->policy_known = true;
+	limits_policy_changed(s);
+}
+
+void access_load(struct srv *s, const struct state *view)
+{
+	struct rt_slice text = { 0 };
+	bool exists = state_policy(view) != NULL;
+	if (exists)
+		text = state_node_data(state_find(view, rt_slice_str(POLICY_PATH)));
+	set_policy(s, exists ? &text : NULL);
+}
+
+void access_change(struct srv *s, const struct change *ch)
+{
+	if (!state_change_is_policy(ch))
+		return;
+	struct rt_slice text = rt_blob_slice(ch->node.data);
+	set_policy(s, ch->kind != CHANGE_DELETED ? &text : NULL);
+}
+
+void access_done(struct srv *s)
+{
+	policy_free(s->policy);
+	for (uint32_t i = 0; s->access_log != NULL && i < s->access_log->count; i++)
+		rt_buf_done(&s->access_log->lines[i]);
+	rt_free(s->access_log);
+}
+
+/* --- the log */
+
+static struct access_log *log_of(struct srv *s)
+{
+	if (s->access_log == NULL)
+		s->access_log = rt_calloc(1, sizeof *s->access_log);
+	return s->access_log;
+}
+
+static void put_clipped(struct rt_buf *out, struct rt_slice text)
+{
+	bool clipped = text.len > SHOWN_BYTES;
+	rt_buf_quoted(out, clipped ? rt_slice_of(text.p, SHOWN_BYTES) : text);
+	rt_buf_str(out, clipped ? "..." : "");
+}
+
+/* Begins a line with who it is about; NULL when too many wait. */
+static struct rt_buf *begin_line(struct srv *s, const char *peer, struct rt_vec identities)
+{
+	struct access_log *log = log_of(s);
+	if (log->count == WAITING_LINES)
+		return NULL;
+	struct rt_buf names, *line = &log->lines[log->count++];
+	struct rt_reader r = rt_reader_of_vec(identities);
+	struct disk_identity who;
+	rt_buf_init(&names, SIZE_MAX);
+	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
+		if (rt_slice_is(who.scheme, "ip") || who.id.len == 0)
+			continue; /* the peer's name has the address; markers have no id */
+		rt_buf_str(&names, names.len > 0 ? " " : "");
+		if (rt_slice_is(who.scheme, "digest"))
+			who.id = digest_names_user(&s->digest_names, who.id);
+		policy_show_identity(&names, who.scheme, who.id);
+	}
+	rt_buf_init(line, SIZE_MAX);
+	rt_buf_fmt(line, "%s: ", peer);
+	if (names.len > 0)
+		put_clipped(line, rt_slice_of(names.p, names.len));
+	else
+		rt_buf_str(line, "anonymous");
+	rt_buf_done(&names);
+	return line;
+}
+
+/* Whether a refusal with this key is to be logged now. */
+static bool log_admits(struct access_log *log, uint64_t key, int64_t now_ms)
+{
+	uint32_t slot = (uint32_t)(key >> 32) % REPEAT_SLOTS;
+	if (log->said[slot].key == key && now_ms - log->said[slot].at_ms < REPEAT_AFTER_MS)
+		return false;
+	if (log->second != now_ms / 1000) {
+		log->second = now_ms / 1000;
+		log->lines_in_second = 0;
+	}
+	if (log->lines_in_second == LINES_PER_SECOND)
+		return false;
+	log->lines_in_second++;
+	log->said[slot].key = key;
+	log->said[slot].at_ms = now_ms;
+	return true;
+}
+
+static void count_refusal(struct srv *s, const struct feed_access *what)
+{
+	if (what->refused)
+		s->stats.access_refused++;
+	else
+		s->stats.access_would_refuse++;
+}
+
+/* command: the one that was asked for, or NULL. */
+static void log_refusal(struct srv *s, const char *peer, struct rt_vec identities,
+	const struct feed_access *what, const char *command)
+{
+	struct access_log *log = log_of(s);
+	uint64_t key = rt_hash_u64(what->right * 2 + what->refused, s->config.hash_seed);
+	key = rt_hash(what->path.p, what->path.len, rt_hash(identities.p, identities.bytes, key));
+	if (!log_admits(log, key | 1, s->now_ms))
+		return;
+	struct rt_buf *line = begin_line(s, peer, identities);
+	if (line == NULL)
+		return;
+	rt_buf_fmt(line, ": %s: no role grants %s on ",
+		what->refused ? "access refused" : "access would be refused (dry run)",
+		policy_right_name(what->right));
+	put_clipped(line, what->path);
+	if (command != NULL)
+		rt_buf_fmt(line, ", which the command %s needs", command);
+}
+
+bool srv_next_access_line(struct srv *s, struct rt_slice *ret)
+{
+	struct access_log *log = s->access_log;
+	if (log == NULL)
+		return false;
+	ASSERT(log->taken <= log->count);
+	if (log->taken == log->count) {
+		while (log->count > 0)
+			rt_buf_done(&log->lines[--log->count]);
+		log->taken = 0;
+		return false;
+	}
+	const struct rt_buf *line = &log->lines[log->taken++];
+	*ret = rt_slice_of(line->p, line->len);
+	return true;
+}
+
+static void count_doubtful(void *count, const struct policy_warning *warning)
+{
+	*(uint32_t *)count += !warning->unfinished;
+}
+
+void access_result(struct srv *s, const struct srv_conn *c, const struct result *r)
+{
+	const char *peer = c != NULL ? c->peer.name : "a closed connection";
+	struct rt_vec identities = c != NULL ? conn_identities(c) : (struct rt_vec){ 0 };
+	if (r->access.right != 0) {
+		count_refusal(s, &r->access);
+		if (c != NULL)
+			log_refusal(s, peer, identities, &r->access, NULL);
+	}
+	struct rt_buf *line = r->access.changed ? begin_line(s, peer, identities) : NULL;
+	if (line != NULL)
+		rt_buf_fmt(line, ": changed the access policy at zxid 0x%llx; its mode is %s",
+			(unsigned long long)r->zxid, policy_mode_name(policy_mode(s->policy)));
+	uint32_t doubtful = 0;
+	if (line != NULL && s->policy != NULL)
+		policy_each_warning(s->policy, count_doubtful, &doubtful);
+	if (doubtful > 0)
+		rt_buf_fmt(line,
+			"; %u of its lines cannot mean what they seem to: see pando access list",
+			doubtful);
+}
+
+/* --- verdicts */
+
+const struct policy_subject *access_subject(const struct srv *s, struct srv_conn *c)
+{
+	ASSERT(s->policy != NULL);
+	if (c->roles == NULL)
+		c->roles = rt_calloc(1, sizeof *c->roles);
+	struct conn_roles *roles = c->roles;
+	if (roles->policy_number != s->policy_number || roles->identity_bytes != c->ids.len) {
+		roles->policy_number = s->policy_number;
+		roles->identity_bytes = c->ids.len;
+		policy_subject_of(s->policy, conn_identities(c), &roles->subject);
+	}
+	return &roles->subject;
+}
+
+enum policy_verdict access_verdict(
+	const struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
+{
+	if (s->policy == NULL)
+		return POLICY_ALLOWED;
+	return policy_judge(s->policy, access_subject(s, c), rights, path);
+}
+
+bool access_check(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
+{
+	enum policy_verdict verdict = access_verdict(s, c, rights, path);
+	if (verdict == POLICY_ALLOWED)
+		return true;
+	struct feed_access what = {
+		.right = rights, .refused = verdict == POLICY_REFUSED, .path = path
+	};
+	count_refusal(s, &what);
+	log_refusal(s, c->peer.name, conn_identities(c), &what, NULL);
+	conn_audit_denied(s, c, "role", path, !what.refused);
+	return !what.refused;
+}
+
+bool access_writes_policy(const struct srv_conn *c, int32_t op, struct rt_slice body)
+{
+	struct rt_reader r = rt_reader_of(body.p, body.len);
+	return op_def(op)->has_path && rt_slice_is(rt_get_slice(&r), POLICY_PATH) &&
+	       srv_conn_is_super(c);
+}
+
+bool srv_may_monitor(struct srv *s, const struct state *view, const char *peer,
+	struct rt_vec identities, const char *command)
+{
+	enum policy_verdict verdict = policy_judge_monitor(state_policy(view), identities);
+	if (verdict == POLICY_ALLOWED)
+		return true;
+	struct feed_access what = { .right = POLICY_MONITOR,
+		.refused = verdict == POLICY_REFUSED,
+		.path = rt_slice_str("/") };
+	count_refusal(s, &what);
+	log_refusal(s, peer, identities, &what, command);
+	audit_record(&s->config.audit,
+		&(struct audit_event){ .kind = what.refused ? AUDIT_DENIED : AUDIT_DRY_RUN,
+			.operation = command,
+			.reason = "role",
+			.identities = identities });
+	return !what.refused;
+}
+
+bool srv_word_may_monitor(struct srv *s, const struct state *view, const struct srv_word *word)
+{
+	const struct srv_conn *c = conn_by_token(s, word->conn);
+	return c != NULL && srv_may_monitor(s, view, c->peer.name, conn_identities(c), word->word);
+}

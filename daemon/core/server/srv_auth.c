@@ -1,0 +1,203 @@
+/* Logins as a connection sees them: addauth and SASL requests, and the rule that one must come first.
+ *
+ * A request that the driver has to check stays at the head of the input until it is answered, so it
+ * counts against the client's memory and everything behind it waits. */
+#include "daemon/core/server/srv_int.h"
+
+/* Whether a list, separated by commas and optional blanks, contains the word. */
+static bool list_contains(const char *list, struct rt_slice word)
+{
+	while (*list != '\0') {
+		list += strspn(list, " \t");
+		size_t span = strcspn(list, ","), len = span;
+		while (len > 0 && (list[len - 1] == ' ' || list[len - 1] == '\t'))
+			len--;
+		if (len > 0 && rt_slice_eq(rt_slice_of(list, len), word))
+			return true;
+		list += span + (list[span] == ',');
+	}
+	return false;
+}
+
+bool conn_has_scheme_among(const struct srv_conn *c, const char *schemes)
+{
+	struct rt_reader r = rt_reader_of_vec(conn_identities(c));
+	struct disk_identity who;
+	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0)
+		if (list_contains(schemes, who.scheme))
+			return true;
+	return false;
+}
+
+bool srv_conn_is_super(const struct srv_conn *c) { return policy_is_super(conn_identities(c)); }
+
+bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)
+{
+	const char *required = s->config.auth.required_schemes;
+	if (required == NULL || c->logged_in || op_def(op)->route == OP_ROUTE_LOGIN)
+		return false;
+	c->logged_in = conn_has_scheme_among(c, required);
+	return !c->logged_in;
+}
+
+/* Despite the error's name, ZooKeeper closes only the connection and lets the session time out. */
+void auth_refuse_request(struct srv *s, struct srv_conn *c, const struct wire_request_header *h)
+{
+	s->stats.auth_missing++;
+	conn_audit_denied(s, c, "login_required", (struct rt_slice){ 0 }, false);
+	conn_notice(s, c, "connection closed: request before the required login; opcode", h->op,
+		NOTICE_WARN);
+	reply_begin(s, c, h->xid, 0, ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH, 0);
+	conn_finish(s, c);
+}
+
+bool auth_op(const struct srv *s, int32_t op)
+{
+	return op_def(op)->route == OP_ROUTE_LOGIN && (op != WIRE_OP_SASL || s->config.auth.sasl);
+}
+
+/* Fills in what the request's body says; false if it does not decode. */
+static bool decode_login(int32_t op, struct rt_reader *body, struct srv_auth *ret)
+{
+	struct wire_auth_packet packet;
+	struct wire_sasl_request step;
+	ret->sasl = op == WIRE_OP_SASL;
+	if (ret->sasl) {
+		if (wire_sasl_request_decode(body, &step) != 0)
+			return false;
+		ret->scheme = rt_slice_str("sasl");
+		ret->credential = step.token;
+		return true;
+	}
+	if (wire_auth_packet_decode(body, &packet) != 0 || packet.scheme.p == NULL)
+		return false;
+	ret->scheme = packet.scheme;
+	ret->credential = packet.credential;
+	return true;
+}
+
+/* A wrong name gets no answer: an error would be fatal to the client, which should try its next server. */
+static void check_ensemble_name(
+	struct srv *s, struct srv_conn *c, int32_t xid, struct rt_slice name)
+{
+	const char *names = s->config.auth.ensemble_names;
+	if (name.len == 0 || *names == '\0' || list_contains(names, name)) {
+		reply_begin(s, c, xid, 0, ZK_OK, 0);
+		return;
+	}
+	s->stats.wrong_ensemble++;
+	conn_notice(s, c, "connection closed: client expects another ensemble (ensembleAuthName)",
+		0, NOTICE_WARN_BARE);
+	conn_finish(s, c);
+}
+
+enum served auth_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body)
+{
+	struct srv_auth login;
+	if (!decode_login(h->op, body, &login)) {
+		request_note_undecodable(s, c, h->op);
+		reply_error(s, c, h->xid, h->op, ZK_MARSHALLING_ERROR);
+	} else if (rt_slice_is(login.scheme, "ensemble") && s->config.auth.ensemble_names != NULL) {
+		check_ensemble_name(s, c, h->xid, login.credential);
+	} else if (rt_slice_is(login.scheme, "x509") && conn_has_scheme_among(c, "x509")) {
+		reply_begin(s, c, h->xid, 0, ZK_OK, 0); /* the TLS handshake has proved it */
+	} else {
+		ASSERT(c->phase == CONN_OPEN && rt_list_empty(&c->ready)); /* S1 in srv_conn.c */
+		c->auth_header = *h;
+		c->phase = CONN_AUTH;
+		rt_list_append(&s->want_login, &c->ready);
+		return WAIT_ANSWER;
+	}
+	conn_note_latency(s, c, s->now_ms);
+	return SERVED;
+}
+
+bool srv_next_auth(struct srv *s, struct srv_auth *ret)
+{
+	if (rt_list_empty(&s->want_login))
+		return false;
+	struct srv_conn *c = rt_list_entry(s->want_login.next, struct srv_conn, ready);
+	rt_list_remove(&c->ready);
+	ASSERT(c->phase == CONN_AUTH);
+	const uint8_t *frame = c->in.p + c->in_at;
+	struct rt_reader body = rt_reader_of(frame + 4 + WIRE_REQUEST_HEADER_BYTES,
+		rt_load32(frame) - WIRE_REQUEST_HEADER_BYTES);
+	*ret = (struct srv_auth){ .conn = conn_token(c), .peer = &c->peer, .state = c->auth_state };
+	bool decoded = decode_login(c->auth_header.op, &body, ret);
+	ASSERT(decoded); /* auth_serve has seen it */
+	return true;
+}
+
+void srv_auth_set_state(struct srv *s, uint64_t conn, void *state)
+{
+	struct srv_conn *c = conn_by_token(s, conn);
+	ASSERT(c != NULL);
+	c->auth_state = state;
+}
+
+/* The connection, unless it has ended since it asked. */
+static struct srv_conn *asker(const struct srv *s, uint64_t conn)
+{
+	struct srv_conn *c = conn_by_token(s, conn);
+	return c != NULL && c->phase == CONN_AUTH ? c : NULL;
+}
+
+bool srv_auth_add(struct srv *s, uint64_t conn, struct rt_slice scheme, struct rt_slice id)
+{
+	struct srv_conn *c = asker(s, conn);
+	if (c == NULL || conn_add_identity(c, scheme, id))
+		return true;
+	s->stats.identities_refused++;
+	return false;
+}
+
+void srv_auth_count(struct srv *s, bool failed, bool delayed)
+{
+	s->stats.auth_failed += failed;
+	s->stats.auth_delayed += delayed;
+}
+
+/* As in ZooKeeper, the reply has zxid 0, and a refusal ends the connection but not the session. */
+static void answer(
+	struct srv *s, struct srv_conn *c, int32_t err, const struct wire_sasl_response *step)
+{
+	ASSERT(c->writes_count == 0); /* no reply is overtaken */
+	c->phase = CONN_OPEN;
+	conn_served(s, c, &c->auth_header);
+	conn_note_latency(s, c, s->now_ms);
+	if (err == ZK_OK && !limits_admit_login(s, c))
+		return;
+	if (err == ZK_OK)
+		renew_identified(c);
+	struct rt_writer w = reply_begin(
+		s, c, c->auth_header.xid, 0, err, step != NULL ? wire_sasl_response_size(step) : 0);
+	if (step != NULL)
+		wire_sasl_response_encode(&w, step);
+	if (err != ZK_OK)
+		conn_finish(s, c);
+}
+
+void srv_auth_answer(struct srv *s, uint64_t conn, bool accepted)
+{
+	struct srv_conn *c = asker(s, conn);
+	if (c != NULL)
+		answer(s, c, accepted ? ZK_OK : ZK_AUTH_FAILED, NULL);
+}
+
+void srv_sasl_answer(struct srv *s, uint64_t conn, bool accepted, struct rt_slice token)
+{
+	const struct srv_auth_policy *policy = &s->config.auth;
+	struct srv_conn *c = asker(s, conn);
+	if (c == NULL)
+		return;
+	bool required = policy->required_schemes != NULL &&
+			list_contains(policy->required_schemes, rt_slice_str("sasl"));
+	int32_t err = ZK_OK;
+	if (!accepted && required)
+		err = ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH;
+	else if (!accepted && !policy->keep_failed_sasl)
+		err = ZK_AUTH_FAILED;
+	struct wire_sasl_response step = { .token = accepted ? token : (struct rt_slice){ 0 } };
+	answer(s, c, err, &step);
+}

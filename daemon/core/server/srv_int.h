@@ -1,0 +1,693 @@
+/* Inside of daemon/core/server. */
+#ifndef PANDO_SRV_INT_H
+#define PANDO_SRV_INT_H
+
+#include "daemon/core/server/srv.h"
+#include "daemon/core/recent/srv_ring.h"
+#include "daemon/core/server/admit/srv_window.h"
+#include "schema/disk_gen.h"
+#include "schema/errors_gen.h"
+#include "schema/runtime/rt_heap.h"
+#include "schema/runtime/rt_list.h"
+#include "schema/runtime/rt_set.h"
+#include "schema/wire_gen.h"
+
+/*                 first frame            attach applied
+ *      NEW ──────────────────▶ ATTACHING ──────────────▶ OPEN ──closeSession──▶ CLOSING
+ *       │ four letters                                   │  ▲                     │ applied
+ *       ▼                                         addauth▼  │answer               ▼
+ *      WORD ───── answer ──────────────────────────▶ AUTH ──┘ ── refused ──▶   FINISHED
+ *   anything, on error ───────────────────────────────────────────────────────▶ FINISHED */
+enum conn_phase {
+	CONN_NEW,
+	CONN_WORD,      /* a four-letter word waits for its text */
+	CONN_ATTACHING, /* the handshake's entry is on its way */
+	CONN_OPEN,
+	CONN_AUTH,     /* a credential is being looked at */
+	CONN_CLOSING,  /* the session's end is on its way */
+	CONN_FINISHED, /* flush, then close */
+};
+
+/* A write on its way. */
+struct inflight {
+	int32_t xid;
+	int32_t op;
+	int64_t since_ms;
+	uint32_t bytes; /* of its frame */
+	uint32_t input_us; /* its connection's, when it was proposed */
+	uint32_t number;   /* the lower half of that in its entry */
+	bool windowed;     /* beyond its connection's allowance */
+	bool exempt;       /* see fair_is_exempt */
+};
+
+/* See srv_fair.c. */
+struct conn_fair {
+	struct rt_list quiet; /* in fair.quiet or fair.greeted, or in none */
+	int64_t quiet_until_ms;
+	int64_t flooding_until_ms;
+	int64_t deficit;    /* cost that is left of its turn; negative: owed to others */
+	uint64_t next_cost; /* of the write that waits in fair.want_share */
+	/* The connections on which its client writes, of conn_fair.sibling; NULL if this is the only one. */
+	const struct rt_list *siblings;
+	struct rt_list sibling;
+};
+
+struct fair {
+	struct window window;
+	struct rt_list want_room;      /* with a write within their allowance; longest waiting first */
+	struct rt_list want_share;     /* with one beyond it; in the order of their turns */
+	struct rt_list want_heavy;     /* with a heavy one, while another is in flight */
+	bool has_heavy;
+	const struct srv_conn *served; /* the one that is having its turn now, or NULL */
+	bool share_was_last;
+	bool held, throttled;
+	uint64_t allowance_writes; /* in flight */
+	uint64_t renewals;         /* of leases, likewise */
+	struct rt_list quiet;      /* of conn_fair.quiet */
+	struct rt_list greeted;    /* the same for those that have only shaken hands */
+	int64_t closed_until_ms;   /* quiet_until_ms of those that are gone */
+};
+
+/* See srv_limits.c. */
+struct conn_limits {
+	struct tenant_list tenants;
+	struct rt_heap_item release; /* in limits.held, until its next request may be served */
+	struct tenant *held_by;      /* meanwhile */
+	bool over;                   /* its session is above a limit, and does not count */
+	bool refused;                /* for that, and the connection waits for the session's end */
+	bool charged;                /* its next request has been */
+	size_t scanned_bytes;        /* of its input, from in_at: whole frames without a ping */
+	uint64_t delay_ms;           /* of all its requests */
+};
+
+struct limits {
+	struct tenant_list declared; /* those of the shard's policy */
+	struct rt_set sessions;      /* that count against a tenant */
+	struct rt_heap held;
+};
+
+/* See srv_carrier.c. */
+struct own_carrier {
+	struct srv_conn *conn; /* or NULL */
+	bool used;             /* since the leader last asked about it */
+	struct rt_list dirty;  /* has it, or is empty */
+	struct rt_list waiting;
+};
+
+struct conn_backup {
+	bool used;  /* the driver has to hear of the connection's end */
+	bool waits; /* the request with this xid, for its answer */
+	int32_t xid;
+};
+
+struct conn_history {
+	bool is_asked;                  /* the driver has its request's query */
+	struct history_query *answered; /* or has given it back */
+};
+
+struct srv_conn {
+	struct rt_list
+		ready; /* in srv.ready, or one of its lists that begin with want_, or in none */
+	struct rt_list dirty; /* in srv.dirty, or in none */
+	uint32_t slot;
+	uint32_t slot_life;
+	enum conn_phase phase;
+	bool with_read_only; /* the handshake had the byte */
+	bool may_read_only;  /* and allows a session that can only read */
+	bool read_only;      /* it has one, or its own without a leader that knows of it */
+	bool extended;       /* client and server have agreed on PANDO_PROTOCOL */
+	bool internal;       /* see srv_internal.c */
+	bool for_caller;     /* internal, and no carrier */
+	struct srv_peer peer;
+	void *user;
+	/* While a caller's write is being served: whose session it borrows, and what the entry has before its body. */
+	struct srv_conn *carrier;
+	struct rt_slice delegation;
+
+	struct rt_buf in;
+	size_t in_at; /* consumed */
+	struct rt_buf out;
+	size_t out_at; /* sent */
+	size_t bytes;  /* its part of srv.client_bytes */
+	bool waited;   /* the request at the head of its input, for a limit: counted once */
+
+	int64_t session_id;
+	uint32_t generation;
+	int32_t timeout_ms;
+	int32_t grace_ms;       /* that the client has set on this connection; 0 for none */
+	bool peer_closed;       /* and it has closed it, so that the grace period begins */
+	int64_t last_zxid_seen; /* of the handshake */
+	uint64_t number;        /* of the last write proposed */
+	int64_t heard_ms;
+	uint32_t input_us; /* when it was last read from; see srv_latency.h */
+
+	struct inflight *writes; /* a ring */
+	uint32_t writes_cap;
+	uint32_t writes_first;
+	uint32_t writes_count;
+	uint64_t writes_bytes;
+	struct conn_fair fair;
+	struct conn_limits limits;
+
+	struct rt_buf ids; /* encoded disk_identity */
+	int32_t id_count;
+	struct conn_roles *roles; /* see srv_access.c; NULL until a policy has judged it */
+	uint64_t audited; /* the request, counted as in `received`, whose refusal the audit log has */
+	struct wire_request_header auth_header; /* of the request that waits in CONN_AUTH */
+	void *auth_state;                       /* the driver's */
+	bool logged_in;                         /* with one of the required schemes */
+
+	struct rt_list watches; /* of struct watch */
+	uint64_t watch_count;
+	uint64_t watch_bytes;
+	uint64_t told_event; /* of srv.event_number: the last that it was told of */
+	uint32_t packets;    /* of setWatches that have come */
+	struct renewal
+		*renewal; /* of its watches, from the first setWatches to the next other request */
+	bool asked;       /* it has had a request that was no auth, ping or setWatches */
+
+	uint8_t reconfig; /* of its request: see srv_reconfig.c */
+	int32_t reconfig_err;
+	struct conn_backup backup;
+	struct conn_history history;
+	int32_t withdrawn_xid; /* see srv_withdraw; 0 for none */
+	struct conn_keys *keys;   /* NULL until it uses a keyspace */
+	const char *keys_api;     /* for the audit log, from then on */
+	uint32_t key_watch_count; /* beside watch_count */
+	struct listing *listing; /* of its request, when that is a long one; or NULL */
+	bool awaits_index;       /* its request is for a page, and the index is still being built */
+
+	uint64_t barrier;       /* the newest that a sync of its asked for */
+	size_t barrier_bytes;   /* of its input, from in_at: what had come by then */
+	int64_t waits_since_ms; /* its handshake, or its newest barrier */
+	int64_t attach_ms; /* when its open or attach was proposed; answered, it is a contact with a leader too */
+
+	/* for `cons` */
+	int64_t since_ms;
+	uint64_t received;
+	uint64_t sent;
+	int32_t last_op;
+	int32_t last_xid;
+	int64_t last_zxid;
+	int64_t last_response_ms;
+	uint64_t latency_count;
+	uint64_t latency_sum_ms;
+	uint64_t latency_last_ms;
+	uint64_t latency_min_ms;
+	uint64_t latency_max_ms;
+};
+
+enum watch_kind {
+	WATCH_DATA,       /* one-shot, of exists and getData */
+	WATCH_CHILD,      /* one-shot, of getChildren */
+	WATCH_PERSISTENT, /* all four types of event, of the path alone */
+	WATCH_RECURSIVE,  /* all but CHILDREN_CHANGED, of the path and everything below */
+};
+#define WATCH_KINDS 4u
+#define WATCH_PACKETS ((1u << 30) - 1) /* numbers of packets begin at 1 again after it */
+#define WATCH_LISTS 3u                 /* the last two kinds share one */
+
+struct watch_path;
+
+struct watch {
+	struct rt_list on_path;
+	struct rt_list on_conn;
+	struct srv_conn *conn;
+	struct watch_path *path;
+	uint32_t hash;     /* of (connection, path, kind) */
+	uint32_t kind : 2; /* enum watch_kind */
+	uint32_t
+		packet : 30; /* number of the setWatches that it came with; 0 for another request */
+};
+
+struct watch_path {
+	struct rt_list watches[WATCH_LISTS]; /* by kind */
+	uint32_t hash;
+	uint32_t len;
+	uint8_t path[];
+};
+
+/* What a change is to those who watch one path. */
+struct event {
+	int32_t type;    /* enum wire_event */
+	int64_t zxid;    /* of the change; -1 for what stands for several */
+	uint32_t number; /* as in srv_happened */
+	struct rt_slice path;
+	uint32_t path_hash;
+	struct rt_slice readers; /* as in srv_happened */
+};
+
+#define POOL_BUFFER_BYTES (16u << 10)
+#define POOL_BUFFERS 256u
+#define RANDOM_BYTES 1024u
+#define NOTICES 64u
+
+struct srv {
+	struct srv_config config;
+	struct digest_names digest_names;
+	int64_t now_ms;
+	int64_t wall_ms; /* see srv_wall_clock */
+	int64_t contact_ms;
+	enum srv_serving serves;
+	int64_t contact_due_ms; /* no connection has to be let go before */
+	int64_t election_ms, session_floor_ms; /* see srv_link_timing */
+	int64_t zxid;           /* of the last batch fed */
+	struct rt_list ready;
+	struct rt_list want_view;
+	struct rt_list want_slice;   /* long listings, after all others */
+	struct rt_list want_random;  /* handshakes that wait for a password */
+	struct rt_list want_leader;  /* likewise, for one */
+	struct rt_list want_growth;  /* see srv_audit_pressure */
+	struct rt_list want_login;   /* in CONN_AUTH, and not given to the driver yet */
+	struct rt_list want_barrier; /* syncs; by number of their barriers */
+	uint64_t barrier;            /* the newest that the driver was given */
+	struct rt_list dirty;
+	struct rt_list dirty_internal;
+	uint32_t level;          /* of apply, as of the last batch fed */
+	struct srv_conn **conns; /* by slot */
+	uint32_t *lives;
+	uint32_t conn_cap;
+	uint32_t conn_count;
+	uint32_t free_slot_hint;
+	struct rt_set by_session;
+
+	struct rt_list listings; /* of struct listing */
+	uint32_t listings_complete;
+
+	uint64_t client_bytes; /* buffers and watches, as conn_weigh found them */
+
+	size_t told_bytes; /* of events since the driver was last asked to send them */
+	/* Of the batch that srv_feed is at: what was told of it, and whether part of the next change was. */
+	uint32_t fed_changes;
+	uint32_t fed_results;
+	bool fed_part;
+
+	struct rt_buf proposals;
+	uint64_t in_flight;
+	struct fair fair;
+	enum audit_pressure audit_pressure;
+	bool refuse_growth;
+	struct srv_memory memory;
+	uint64_t in_flight_bytes; /* the sum of the connections' writes_bytes */
+	bool refuse_sessions;
+
+	struct rt_set watch_paths;
+	struct rt_set watches;
+	uint64_t watch_count;
+	uint64_t recursive_count;
+	uint64_t watching;
+	uint64_t event_number;  /* of what is being told, so that nobody is told twice */
+	uint64_t change_number; /* event_number before the newest change was told */
+	struct acl_memo watchers_acls; /* who may see the changes of the batch being fed */
+
+	uint8_t *pool[POOL_BUFFERS];
+	uint32_t pool_count;
+	uint8_t random[RANDOM_BYTES];
+	size_t random_count;
+
+	struct srv_touch *touches;
+	size_t touch_count;
+	size_t touch_cap;
+	struct srv_reconfig *reconfigs;
+	size_t reconfig_count;
+	size_t reconfig_cap;
+	void *reconfig_given; /* the request of the last one that the driver took */
+	struct rt_buf backups; /* of struct srv_backup, oldest first */
+	struct {
+		struct rt_list queries; /* that the driver has not taken yet */
+		size_t count, bytes;    /* of all that it has not answered */
+	} history;
+	struct srv_word *words;
+	size_t word_count;
+	size_t word_cap;
+	struct srv_notice notices[NOTICES];
+	uint32_t notice_count;
+
+	struct policy *policy;  /* as of zxid; NULL for none */
+	bool policy_known;      /* false from the start, and from a snapshot, until the next view */
+	uint64_t policy_number; /* grows with each change */
+	struct access_log *access_log;
+	struct limits limits;
+	struct own_carrier carrier;
+	struct shard_keys *keys; /* NULL until a connection uses a keyspace */
+	uint64_t key_watch_count;
+
+	uint32_t turn_reads;
+	size_t turn_bytes;
+	struct srv_stats stats;
+	struct latency latency;
+};
+
+/* srv_conn.c */
+uint64_t conn_token(const struct srv_conn *c);
+struct srv_conn *conn_by_token(const struct srv *s, uint64_t token);
+struct srv_conn *conn_by_session(const struct srv *s, int64_t session_id);
+void conn_index_session(struct srv *s, struct srv_conn *c);
+void conn_forget_session(struct srv *s, struct srv_conn *c);
+void conn_mark_dirty(struct srv *s, struct srv_conn *c);
+void conn_mark_ready(struct srv *s, struct srv_conn *c);
+/* Nothing more from this connection; what is in its output still goes out. */
+void conn_finish(struct srv *s, struct srv_conn *c);
+/* The same, and what waits for it is dropped: a session that is gone or elsewhere. */
+void conn_cut(struct srv *s, struct srv_conn *c);
+/* Cuts the connection of a terminated session, and reports when its client was last heard. */
+void conn_terminate(struct srv *s, struct srv_conn *c);
+enum notice_kind { NOTICE_INFO, NOTICE_WARN, NOTICE_INFO_HEX, NOTICE_WARN_HEX, NOTICE_WARN_BARE };
+void conn_notice(struct srv *s, const struct srv_conn *c, const char *what, int64_t value,
+	enum notice_kind kind);
+/* False when it has as many as it may have. */
+bool conn_add_identity(struct srv_conn *c, struct rt_slice scheme, struct rt_slice id);
+struct rt_vec conn_identities(const struct srv_conn *c);
+void conn_note_latency(struct srv *s, struct srv_conn *c, int64_t since_ms);
+/* The longest frame that any connection may send: those of keyspaces do not depend on jute.maxbuffer. */
+uint32_t conn_frame_bytes_max(const struct srv *s);
+static inline size_t conn_output_bytes(const struct srv_conn *c) { return c->out.len - c->out_at; }
+
+/* Its memory may have changed. */
+void conn_weigh(struct srv *s, struct srv_conn *c);
+/* Its next request waits because of a limit, which that counts. */
+static inline void conn_note_wait(struct srv_conn *c, uint64_t *counter)
+{
+	*counter += !c->waited;
+	c->waited = true;
+}
+
+/* Takes the first connection out of that list, and serves what can be served of it. */
+void conn_run_first(struct srv *s, struct rt_list *from, const struct state *view);
+/* A request that was answered elsewhere, while it was still in the input: on to the next. */
+void conn_served(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+
+/* srv_reply.c: frames out. room: bytes of the body; returns a writer over exactly that, or one that is full
+ * when the connection was ended because its replies pass every bound. */
+struct rt_writer reply_begin(
+	struct srv *s, struct srv_conn *c, int32_t xid, int64_t zxid, int32_t err, size_t room);
+/* Closes a connection whose replies pile up. */
+void reply_close_unread(struct srv *s, struct srv_conn *c);
+/* The output at which a connection is closed. */
+size_t out_max_bytes(const struct srv *s);
+/* Raises that bound, until the output is drained, if the result of a write would not fit. The write has been applied,
+ * and a client that lost its connection over the result would ask for it again without end. The limits on writes in
+ * flight bound how far this goes. */
+void out_admit_result(struct srv_conn *c, size_t body_bytes);
+void reply_error(struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, int32_t err);
+/* SYSTEM_ERROR for an answer of so many bytes. */
+void reply_too_long(
+	struct srv *s, struct srv_conn *c, const struct wire_request_header *h, size_t bytes);
+void reply_event(struct srv *s, struct srv_conn *c, const struct event *e);
+void out_reserve_buffer(struct srv *s, struct rt_buf *b);
+void out_release_buffer(struct srv *s, struct rt_buf *b);
+
+/* srv_request.c */
+enum served { SERVED, WAIT_WRITES, WAIT_ROOM, WAIT_SHARE, WAIT_GROWTH, WAIT_VIEW, WAIT_ANSWER, WAIT_BARRIER };
+/* What became of a numbered write that this server answers itself: an error_response, and for ZK_OK the
+ * answer's body. It goes through the log, since its number is used up. */
+void propose_outcome(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	const struct wire_write_number *number, struct rt_slice outcome);
+/* Counts and logs that a request is over that limit. Returns the error for the client. */
+int32_t request_refuse_costly(struct srv *s, const struct srv_conn *c, enum cost_limit limit);
+/* Counts and tells that a request is answered with MARSHALLING_ERROR. */
+void request_note_undecodable(struct srv *s, const struct srv_conn *c, int32_t op);
+enum served request_serve(
+	struct srv *s, struct srv_conn *c, struct rt_slice frame, const struct state *view);
+
+/* Proposes a write without a number, refuses it, or says what it waits for. */
+enum served request_serve_write(struct srv *s, struct srv_conn *c,
+	const struct wire_request_header *h, struct rt_slice body);
+
+/* Counts a request that was answered, and keeps it for `cons`. */
+void request_count(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+
+/* srv_fair.c. bytes: the weight of a write while it is in flight. */
+void fair_init(struct srv *s);
+/* SERVED if the write may be proposed now; otherwise WAIT_ROOM or WAIT_SHARE, which go to fair_wait,
+ * or WAIT_ANSWER. */
+enum served fair_admit(struct srv *s, struct srv_conn *c, int32_t op, uint64_t bytes);
+/* The same for the renewal of a lease, which only ever waits for its connection: WAIT_WRITES. */
+enum served fair_admit_renewal(const struct srv *s, const struct srv_conn *c);
+/* From now on the connection shares its allowance and its turns with the others in that list. */
+void fair_join(struct srv_conn *c, struct rt_list *siblings);
+void fair_wait(struct srv *s, struct srv_conn *c, enum served what);
+/* Whether the write that is being proposed stands outside the limits on all writes. */
+bool fair_is_exempt(const struct srv_conn *c, int32_t op);
+/* Before the connection counts the write; returns inflight.windowed. */
+bool fair_write_begins(struct srv *s, struct srv_conn *c, int32_t op, uint64_t bytes);
+void fair_write_ends(struct srv *s, const struct inflight *w);
+void fair_note_handshake(struct srv *s, struct srv_conn *c);
+void fair_conn_done(struct srv *s, struct srv_conn *c);
+/* Serves those that wait, as far as there is room; and whether it would serve anybody. */
+void fair_work(struct srv *s);
+bool fair_has_work(const struct srv *s);
+/* Makes all that wait ready, to ask again. */
+void fair_release_all(struct srv *s);
+void fair_check(const struct srv *s); /* part of srv_check */
+
+/* srv_limits.c */
+/* Finds a connection's tenants: before its first request, and whenever its identities or the policy change. */
+void limits_assign(struct srv *s, struct srv_conn *c);
+void limits_policy_changed(struct srv *s);
+void limits_conn_closed(struct srv *s, struct srv_conn *c); /* while it still has its session */
+void limits_conn_done(struct srv *s, struct srv_conn *c);
+void limits_done(struct srv *s);
+/* Count the connection's session after its handshake, and after a login. False: it is refused. */
+bool limits_admit_session(struct srv *s, struct srv_conn *c);
+bool limits_admit_login(struct srv *s, struct srv_conn *c);
+/* The session counts here no more, if it came with a generation below this. */
+void limits_session_left(struct srv *s, int64_t session_id, uint32_t below_generation);
+void limits_forget_sessions(struct srv *s);
+/* The next three are only for a connection that has tenants. renewed: the watch comes with a setWatches. */
+static inline bool has_limits(const struct srv_conn *c) { return c->limits.tenants.count > 0; }
+bool limits_admit_watch(struct srv *s, struct srv_conn *c, bool renewed);
+void limits_watch_removed(struct srv *s, const struct srv_conn *c);
+/* Whether the request at the head of the input is not to be served now. limits_work ends a wait for a rate. */
+bool limits_hold_request(struct srv *s, struct srv_conn *c, int32_t op, size_t body_bytes);
+bool limits_is_held(const struct srv_conn *c);
+void limits_work(struct srv *s);
+/* Fills in the last part of the info. */
+void limits_describe(const struct srv_conn *c, struct srv_conn_info *info);
+
+/* srv_access.c. rights: as for policy_judge. */
+enum policy_verdict access_verdict(
+	const struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path);
+/* The connection's roles under the shard's policy, which must exist. */
+const struct policy_subject *access_subject(const struct srv *s, struct srv_conn *c);
+/* Whether to go on. A refusal, also that of a dry run, is counted and logged. */
+bool access_check(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path);
+/* The same, without a call where there is no policy. */
+static inline bool access_allows(
+	struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
+{
+	return s->policy == NULL || access_check(s, c, rights, path);
+}
+/* Whether a write is the super user's change of the policy. */
+bool access_writes_policy(const struct srv_conn *c, int32_t op, struct rt_slice body);
+void access_load(struct srv *s, const struct state *view);
+void access_change(struct srv *s, const struct change *ch); /* of a node */
+/* Reports what apply has said of a write. c is NULL when the connection is gone. */
+void access_result(struct srv *s, const struct srv_conn *c, const struct result *r);
+void access_done(struct srv *s);
+
+/* srv_audit.c; without an audit log they do nothing. */
+/* Records the event as this connection's. */
+void conn_audit(const struct srv *s, const struct srv_conn *c, struct audit_event event);
+/* Records that the request being served is refused, or in a dry run would be. path may be null. */
+void conn_audit_denied(
+	const struct srv *s, struct srv_conn *c, const char *reason, struct rt_slice path, bool dry_run);
+/* For a NO_AUTH reply: unless conn_audit_denied has given another reason, an ACL has refused the request. */
+void conn_audit_no_auth(const struct srv *s, struct srv_conn *c, int32_t op);
+
+/* srv_auth.c */
+/* Whether it has an identity of one of these schemes, which are separated by commas. */
+bool conn_has_scheme_among(const struct srv_conn *c, const char *schemes);
+bool auth_op(const struct srv *s, int32_t op);
+/* An addauth or a step of SASL. WAIT_ANSWER when the driver has to check it. */
+enum served auth_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body);
+/* Whether the request needs a login that the connection lacks; and what becomes of it then. */
+bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op);
+void auth_refuse_request(struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+
+/* srv_internal.c, for callers' connections */
+/* Takes the delegation off a request that has one. False when the request is not to be served now, and why. */
+bool internal_unwrap(struct srv *s, struct srv_conn *c, struct wire_request_header *h,
+	struct rt_reader *r, const struct state *view, enum served *ret_served);
+/* Proposes a write in its carrier's session. The op becomes that of the entry. */
+void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, struct rt_slice body);
+/* Serves PANDO_HANDSHAKE. */
+void internal_allow_handshake(
+	struct srv *s, struct srv_conn *c, const struct wire_request_header *h);
+
+/* srv_carrier.c */
+void carrier_shard_init(struct srv *s);
+/* The shard's own carrier; or NULL, and the connection waits until there is one. */
+struct srv_conn *carrier_borrow(struct srv *s, struct srv_conn *c);
+/* Does for it what a driver does for other connections. Only while carrier.dirty is not empty. */
+void carrier_work(struct srv *s);
+/* The leader asks whether its session lives. */
+void carrier_asked(struct srv *s);
+
+/* srv_keys.c. Those that take a connection need one that has `keys`, the others a shard that has. */
+static inline bool op_is_keys(int32_t op)
+{
+	return op >= WIRE_OP_PANDO_KEYS_READ && op <= WIRE_OP_PANDO_KEYS_OPEN; /* all but ATTRIBUTES */
+}
+/* For any connection. frame_bytes: as for sync_passed. */
+enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_slice body, size_t frame_bytes, const struct state *view);
+/* Whether its request is a read that goes on in slices. */
+bool srv_keys_is_reading(const struct srv_conn *c);
+size_t srv_keys_conn_bytes(const struct srv_conn *c);
+void srv_keys_conn_done(struct srv *s, struct srv_conn *c);
+void srv_keys_shard_done(struct srv *s);
+/* srv_keys_watch.c */
+/* Notes which watches the changes of a batch concern. */
+void srv_keys_feed(struct srv *s, const struct feed_batch *batch);
+/* Some of the connection's output has been sent. */
+void srv_keys_output_sent(struct srv *s, struct srv_conn *c);
+bool srv_keys_wants_view(const struct srv *s);
+/* Sends a turn's worth of notices. */
+void srv_keys_work(struct srv *s, const struct state *view);
+
+/* srv_list.c */
+enum listed { LISTED_PART, LISTED_ALL, LISTED_TOO_LONG };
+/* The next part of a listing of node for the request at the head of the input. Once all of it is there, the
+ * connection waits for listings_answer. */
+enum listed listing_slice(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	const struct state *view, const struct znode *node);
+bool listing_is_complete(const struct srv_conn *c); /* of one that has a listing */
+/* Leaves a complete listing's watch, until it turns out that no reply holds the listing. False: as watch_add. */
+bool listing_watch(struct srv *s, struct srv_conn *c, struct rt_slice path);
+size_t listing_bytes(const struct srv_conn *c);
+void listing_drop(struct srv *s, struct srv_conn *c); /* none is fine */
+void listing_change(struct srv *s, const struct change *ch);
+/* Answers those that are complete, without the tree: before the next change. */
+void listings_answer(struct srv *s);
+
+/* srv_page.c: answers a request for a page of children, or sets awaits_index: it is to be served again. */
+void page_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body, const struct state *view);
+
+/* srv_contact.c */
+/* The connection has begun to depend on a leader: its phase or its timeout has changed. */
+void contact_matters(struct srv *s, const struct srv_conn *c);
+/* Whether clients that allow it are served without a leader now. */
+bool contact_reads_only(const struct srv *s);
+/* Whether this server has been without a leader for too long to serve the connection. */
+bool contact_is_lost(const struct srv *s, const struct srv_conn *c);
+
+/* srv_grace.c */
+void ping_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body);
+/* A client with a grace period pings at once, perhaps before its program has logged in. Where a login is required,
+ * such pings are allowed until an ordinary client would send its first. */
+bool ping_may_precede_login(const struct srv *s, const struct srv_conn *c,
+	const struct wire_request_header *h, const struct rt_reader *body);
+
+/* srv_reconfig.c */
+enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *r, const struct state *view);
+/* Whether the connection's current request is a reconfig whose outcome is known. */
+bool reconfig_is_answered(const struct srv_conn *c);
+void reconfig_done(struct srv *s);
+
+/* srv_backup.c. frame_bytes: as for sync_passed. */
+enum served backup_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body, size_t frame_bytes);
+void backup_conn_closed(struct srv *s, const struct srv_conn *c);
+
+/* srv_history.c */
+enum served history_request_serve(struct srv *s, struct srv_conn *c,
+	const struct wire_request_header *h, struct rt_reader *body, const struct state *view);
+size_t history_conn_bytes(const struct srv_conn *c);
+void history_conn_done(struct srv_conn *c);
+void history_shard_done(struct srv *s);
+
+/* srv_sync.c */
+/* Whether the sync at the head of the input, a frame of so many bytes with its length, may be answered; if not, the
+ * connection belongs into want_barrier. */
+bool sync_passed(struct srv *s, struct srv_conn *c, size_t bytes);
+
+/* srv_read.c */
+/* A node's Stat as this connection gets it: on an extended one the owner also says what kind of node it is. */
+struct wire_stat read_stat(
+	const struct srv_conn *c, const struct state *view, const struct znode *n);
+/* The node that a read of the path means, or NULL. As in ZooKeeper, the empty path is the root. */
+const struct znode *read_find(const struct state *view, struct rt_slice path);
+/* The ACL with "x" for the hash of each digest id, in `room`. */
+struct rt_vec read_mask_acl(struct srv *s, struct rt_vec acl, struct rt_buf *room);
+/* Bytes of the names of all children, encoded; counts no further than a reply may be long. */
+size_t read_names_bytes(const struct srv *s, const struct state *view, const struct znode *n);
+/* Their count and the names. */
+void read_put_names(
+	struct srv *s, const struct state *view, const struct znode *n, struct rt_writer *w);
+/* Whether the node's ACL gives the connection one of the permissions. The turn is charged for the check. */
+static inline bool read_permitted(struct srv *s, const struct srv_conn *c, const struct state *view,
+	const struct znode *n, uint32_t perms)
+{
+	return state_permits_counted(view, n, perms, conn_identities(c), &s->turn_bytes);
+}
+void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body, const struct state *view);
+
+/* srv_multi_read.c */
+void multi_read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	const struct rt_reader *body, const struct state *view);
+
+/* srv_handshake.c */
+/* The list in which it has to wait, or NULL when it was served. */
+struct rt_list *handshake_frame(
+	struct srv *s, struct srv_conn *c, struct rt_slice frame, const struct state *view);
+/* Gives a client that waits a session of this connection alone; see contact_reads_only. False without random bytes. */
+bool handshake_read_only(struct srv *s, struct srv_conn *c);
+/* Ends, in the log, a session that has written nothing and whose client is not served here after all. */
+void handshake_close_session(struct srv *s, int64_t session_id, uint32_t generation);
+/* c is NULL when the connection is gone. */
+void handshake_result(struct srv *s, struct srv_conn *c, const struct result *r);
+
+/* srv_watch.c */
+/* False when the connection has as many as it may have. packet: see struct watch. */
+bool watch_add(struct srv *s, struct srv_conn *c, enum watch_kind kind, struct rt_slice path,
+	uint32_t packet);
+/* The connection's, or NULL. */
+struct watch *watch_find(
+	const struct srv *s, const struct srv_conn *c, enum watch_kind kind, struct rt_slice path);
+void watch_remove(struct srv *s, struct watch *w);
+void watch_drop_conn(struct srv *s, struct srv_conn *c);
+/* Tells everybody whom a change concerns. With `only` it is one of the past, and concerns those watches of that
+ * connection for which renew_waits. False when that is enough for now, and it has to be called `again`, before any
+ * other change, once that is sent; never with `only`. */
+bool watch_change(
+	struct srv *s, const struct srv_happened *h, const struct srv_conn *only, bool again);
+/* True only if the change fires at most so many watches. */
+bool watch_concerns_few(const struct srv *s, const struct srv_happened *h, uint32_t most);
+/* Whether a lasting watch of the packets [first, end) tells the connection of such an event. */
+bool watch_covers(struct srv *s, const struct srv_conn *c, const struct event *e,
+	uint32_t first, uint32_t end);
+void watch_done(struct srv *s);
+void watch_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body);
+
+/* srv_renew.c: setWatches and setWatches2. */
+/* WAIT_VIEW when there is more to do than one turn should. */
+enum served renew_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body, const struct state *view);
+/* Whether the watch is told of the past still: what happens now does not concern it yet. */
+bool renew_waits(const struct watch *w);
+/* A one-shot watch has told this, of the past or of now; and whether the connection has been told it for an earlier
+ * packet. */
+void renew_note(struct srv *s, struct srv_conn *c, const struct event *e, bool past);
+/* Whether a lasting watch may be told of the change that is being replayed. If not, and `reports`, its
+ * client is told once that the watched node has changed, as when the ring has lost changes. */
+bool renew_may_replay(struct srv *s, const struct watch *w, const struct event *e, bool reports);
+bool renew_told(struct srv *s, const struct srv_conn *c, const struct event *e);
+/* It may read more now than while earlier packets were told of the past. */
+void renew_identified(struct srv_conn *c);
+/* The client goes on to other requests, or away. */
+void renew_done(struct srv_conn *c);
+size_t renew_bytes(const struct srv_conn *c);
+
+/* Proposes an entry payload of `bytes` bytes, whose result is for the connection of that token (NO_CONN for
+ * nobody): room for the caller to encode into. */
+#define NO_CONN 0u
+struct rt_writer propose_begin(struct srv *s, uint64_t token, uint8_t kind, size_t bytes);
+
+#endif

@@ -1,0 +1,178 @@
+/* Internal connections: how code in this process acts for a caller who has no connection of its
+ * own. Only srv_accept_internal makes one, so nothing that arrives on a socket can assert an
+ * identity or use these operations.
+ *
+ * A caller's connection has the caller's address and identities, and no session. Its requests take
+ * the same path as any client's. Apply recognises a write that was forwarded twice by its session
+ * and number, so each write borrows those from a carrier: an internal connection that has a session
+ * and no identity that counts. */
+#include "daemon/core/server/srv_int.h"
+
+#include "daemon/base/contact.h"
+#include "schema/runtime/rt_mem.h"
+
+static struct srv_conn *accept_internal(struct srv *s, const struct srv_peer *peer, void *user)
+{
+	struct srv_conn *c = srv_accept(s, peer, user);
+	c->internal = true;
+	return c;
+}
+
+struct srv_conn *srv_accept_carrier(struct srv *s, void *user)
+{
+	struct srv_conn *c = accept_internal(s, &(struct srv_peer){ .name = "internal" }, user);
+	c->logged_in = true; /* it only pings; each write is judged by its caller's login */
+	return c;
+}
+
+static bool add_identities(struct srv_conn *c, struct rt_slice identities)
+{
+	struct rt_reader r = rt_reader_of(identities.p, identities.len);
+	while (rt_left(&r) > 0) {
+		struct disk_identity who;
+		if (disk_identity_decode(&r, &who) != 0 ||
+			!conn_add_identity(c, who.scheme, who.id))
+			return false;
+	}
+	return true;
+}
+
+struct srv_conn *srv_accept_caller(
+	struct srv *s, const struct srv_peer *peer, struct rt_slice identities, void *user)
+{
+	struct srv_conn *c = accept_internal(s, peer, user);
+	c->for_caller = true;
+	c->in.max += conn_frame_bytes_max(s) - s->config.frame_bytes;
+	c->phase = CONN_OPEN;
+	/* Without a leader, a connection is served for a third of this: see srv_contact.c. */
+	c->timeout_ms = (int32_t)(3 * contact_timeout_ms(s->session_floor_ms));
+	c->read_only = contact_reads_only(s);
+	if (!add_identities(c, identities)) {
+		s->stats.identities_refused++;
+		reply_error(s, c, 0, WIRE_OP_AUTH, ZK_AUTH_FAILED);
+		conn_finish(s, c);
+	} else if (contact_is_lost(s, c)) {
+		conn_cut(s, c);
+	} else {
+		srv_audit_certificate(s, c);
+		limits_assign(s, c);
+		contact_matters(s, c);
+	}
+	return c;
+}
+
+bool srv_is_internal(const struct srv_conn *c) { return c->internal; }
+
+struct srv_conn *srv_next_dirty_internal(struct srv *s)
+{
+	if (rt_list_empty(&s->dirty_internal))
+		return NULL;
+	struct srv_conn *c = rt_list_entry(s->dirty_internal.next, struct srv_conn, dirty);
+	rt_list_remove(&c->dirty);
+	return c;
+}
+
+/* A read that names a session runs as that session's. */
+static int32_t enter_session(
+	struct srv_conn *c, const struct wire_delegation *d, const struct state *view)
+{
+	if (!state_has_session(view, d->session_id, d->passwd))
+		return ZK_SESSION_EXPIRED;
+	c->session_id = d->session_id;
+	return ZK_OK;
+}
+
+static int32_t find_carrier(struct srv *s, struct srv_conn *c, int64_t carrier_id)
+{
+	struct srv_conn *carrier = conn_by_session(s, carrier_id);
+	if (carrier == NULL || !carrier->internal || carrier->phase != CONN_OPEN)
+		return ZK_SESSION_MOVED;
+	if (c->delegation.len > 0 && s->level < DISK_DELEGATION_LEVEL)
+		return ZK_MARSHALLING_ERROR; /* as apply would answer */
+	c->carrier = carrier;
+	return ZK_OK;
+}
+
+static bool has_effect(const struct wire_delegation *d)
+{
+	return d->session_id != 0 || d->if_mzxid >= 0 || d->key.len > 0;
+}
+
+bool internal_unwrap(struct srv *s, struct srv_conn *c, struct wire_request_header *h,
+	struct rt_reader *r, const struct state *view, enum served *ret_served)
+{
+	ASSERT(c->internal && c->for_caller); /* never for a socket */
+	c->carrier = NULL;
+	if (h->op != WIRE_OP_PANDO_DELEGATED)
+		return true;
+	/* One at a time, so that the errors below keep their place among the replies. */
+	if (c->writes_count > 0) {
+		*ret_served = WAIT_WRITES;
+		return false;
+	}
+
+	int64_t carrier_id = rt_get_i64(r);
+	const uint8_t *from = r->p;
+	struct wire_delegation d;
+	int32_t err = ZK_BAD_ARGUMENTS;
+	if (wire_delegation_decode(r, &d) == 0 && r->p - from <= WIRE_DELEGATION_BYTES_MAX) {
+		h->op = d.op;
+		bool reads = op_def(d.op)->route == OP_ROUTE_READ;
+		if (reads && view == NULL) {
+			*ret_served = WAIT_VIEW;
+			return false;
+		}
+		c->delegation = rt_slice_of(from, has_effect(&d) ? (size_t)(r->p - from) : 0);
+		if (reads)
+			err = enter_session(c, &d, view);
+		else if (d.op != WIRE_OP_CLOSE_SESSION || d.session_id != 0)
+			err = find_carrier(s, c, carrier_id);
+	}
+	if (err == ZK_OK)
+		return true;
+	reply_error(s, c, h->xid, h->op, err);
+	*ret_served = SERVED;
+	return false;
+}
+
+void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, struct rt_slice body)
+{
+	struct srv_conn *carrier = c->carrier;
+	ASSERT(carrier != NULL);
+	ASSERT(carrier->internal && !carrier->for_caller && carrier->session_id != 0);
+	ASSERT(c->writes_count == 0 || op_is_keys(*inout_op));
+	if (c->delegation.len > 0)
+		*inout_op = WIRE_OP_PANDO_DELEGATED;
+	c->number = ++carrier->number;
+	struct rt_vec own = conn_identities(c);
+	struct disk_identity marker = { rt_slice_str(FEED_HTTP_SCHEME), rt_slice_str("") };
+	size_t bytes = disk_identity_size(&marker) + own.bytes;
+	uint8_t *identities = rt_alloc(bytes);
+	struct rt_writer marked = rt_writer_of(identities, bytes);
+	disk_identity_encode(&marked, &marker);
+	rt_put_bytes(&marked, own.p, own.bytes);
+	struct disk_entry_request e = {
+		.session_id = carrier->session_id,
+		.generation = carrier->generation,
+		.number = carrier->number,
+		.identities = { identities, (uint32_t)bytes, own.count + 1 },
+		.op = *inout_op,
+	};
+	struct rt_writer w = propose_begin(s, conn_token(c), DISK_ENTRY_KIND_REQUEST,
+		disk_entry_request_size(&e) + c->delegation.len + body.len);
+	disk_entry_request_encode(&w, &e);
+	rt_put_bytes(&w, c->delegation.p, c->delegation.len);
+	rt_put_bytes(&w, body.p, body.len);
+	ASSERT(!w.full);
+	rt_free(identities);
+}
+
+void internal_allow_handshake(
+	struct srv *s, struct srv_conn *c, const struct wire_request_header *h)
+{
+	ASSERT(c->for_caller);
+	int32_t err = c->read_only ? ZK_NOT_READ_ONLY : ZK_OK;
+	reply_begin(s, c, h->xid, s->zxid, err, 0);
+	if (err == ZK_OK && c->phase == CONN_OPEN)
+		c->phase = CONN_NEW;
+}

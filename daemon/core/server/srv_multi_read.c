@@ -1,0 +1,144 @@
+/* multiRead: getData and getChildren, each with its own outcome. Their watch flags count for
+ * nothing, as in ZooKeeper.
+ *
+ * A few bytes of request can ask for any amount of work, and all of it is done under one hold of
+ * the tree's lock. So a first pass only measures, and stops at a limit before anything is copied. */
+#include "daemon/core/server/srv_int.h"
+
+struct multi_read {
+	struct srv *s;
+	struct srv_conn *c;
+	const struct state *view;
+	struct acl_memo acls;
+	uint64_t children;
+	size_t reply_bytes;
+};
+
+struct part {
+	int32_t op;
+	struct rt_slice path;
+	const struct znode *node;
+	int32_t err;
+	bool refused_by_acl;
+};
+
+/* The next read, or false at the end, or (and r->bad) where something is wrong. */
+static bool next_part(struct rt_reader *r, struct part *ret)
+{
+	struct wire_multi_header h;
+	struct wire_path_watch_request request;
+	if (wire_multi_header_decode(r, &h) != 0 || h.done)
+		return false;
+	if (op_def(h.type)->multi != OP_MULTI_AFTER_IF_OR_READ ||
+		wire_path_watch_request_decode(r, &request) != 0 || request.path.p == NULL) {
+		r->bad = true;
+		return false;
+	}
+	*ret = (struct part){ .op = h.type, .path = request.path };
+	return true;
+}
+
+/* Sets the part's node and error. Both passes come to the same result. */
+static void look_up(struct multi_read *m, struct part *part, bool role_allows)
+{
+	part->node = read_find(m->view, part->path);
+	part->refused_by_acl = role_allows && part->node != NULL &&
+			       !state_permits_memo(m->view, part->node, op_def(part->op)->right,
+				       conn_identities(m->c), &m->acls);
+	part->err = !role_allows || part->refused_by_acl ? ZK_NO_AUTH
+		    : part->node == NULL                 ? ZK_NO_NODE
+							 : ZK_OK;
+}
+
+/* Adds the part to m->reply_bytes, unless it goes over the limit that is returned. */
+static enum cost_limit measure(struct multi_read *m, struct part *part)
+{
+	enum policy_verdict verdict =
+		access_verdict(m->s, m->c, op_def(part->op)->right, part->path);
+	look_up(m, part, verdict != POLICY_REFUSED);
+	/* Each refusal goes to the logs with the client's identities. */
+	if (part->refused_by_acl || verdict != POLICY_ALLOWED)
+		m->acls.checked_bytes += m->c->ids.len;
+	if (m->acls.checked_bytes > WIRE_CHECKED_BYTES_MAX)
+		return COST_CHECKED_BYTES;
+	m->reply_bytes += WIRE_MULTI_HEADER_BYTES;
+	if (part->err != ZK_OK) {
+		m->reply_bytes += WIRE_ERROR_RESPONSE_BYTES;
+	} else if (part->op == WIRE_OP_GET_DATA) {
+		m->reply_bytes += rt_slice_size(state_node_data(part->node)) + WIRE_STAT_BYTES;
+	} else {
+		m->children += (uint32_t)read_stat(m->c, m->view, part->node).num_children;
+		if (m->children > LIMIT_MULTI_READ_CHILDREN)
+			return COST_LISTED_CHILDREN;
+		m->reply_bytes += 4 + read_names_bytes(m->s, m->view, part->node);
+	}
+	/* The HTTP API would refuse more, but only after it has been copied there. */
+	size_t for_api = (size_t)WIRE_TXN_BYTES_MAX + m->s->config.frame_bytes;
+	return m->c->for_caller && m->reply_bytes > for_api ? COST_TXN_BYTES : COST_WITHIN_LIMITS;
+}
+
+static void put_part(struct multi_read *m, struct part *part, struct rt_writer *w)
+{
+	look_up(m, part, access_allows(m->s, m->c, op_def(part->op)->right, part->path));
+	if (part->refused_by_acl)
+		conn_audit_denied(m->s, m->c, "acl", part->path, false);
+	int32_t type = part->err == ZK_OK ? part->op : WIRE_OP_ERROR;
+	wire_multi_header_encode(w, &(struct wire_multi_header){ .type = type, .err = part->err });
+	if (type == WIRE_OP_ERROR)
+		wire_error_response_encode(w, &(struct wire_error_response){ part->err });
+	else if (type == WIRE_OP_GET_DATA)
+		wire_get_data_response_encode(
+			w, &(struct wire_get_data_response){ state_node_data(part->node),
+				   read_stat(m->c, m->view, part->node) });
+	else
+		read_put_names(m->s, m->view, part->node, w);
+}
+
+static void answer(struct multi_read *m, int32_t xid, struct rt_reader parts)
+{
+	struct part part;
+	struct rt_writer w = reply_begin(m->s, m->c, xid, m->s->zxid, ZK_OK, m->reply_bytes);
+	if (w.full)
+		return; /* the connection has been closed */
+	while (next_part(&parts, &part))
+		put_part(m, &part, &w);
+	wire_multi_header_encode(
+		&w, &(struct wire_multi_header){ .type = -1, .done = true, .err = -1 });
+	ASSERT(!w.full && w.p == w.end);
+}
+
+/* Unlike a listing, a multiRead can repeat a node, so the size of the tree does not bound it. */
+static size_t longest_reply(const struct srv *s)
+{
+	uint64_t budget = s->memory.reply_bytes;
+	return budget != 0 && budget < s->config.reply_bytes ? budget : s->config.reply_bytes;
+}
+
+void multi_read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	const struct rt_reader *body, const struct state *view)
+{
+	ASSERT(state_zxid(view) == s->zxid);
+	struct part part;
+	struct rt_reader r = *body;
+	while (next_part(&r, &part))
+		s->turn_reads++;
+	if (r.bad) {
+		request_note_undecodable(s, c, h->op);
+		reply_error(s, c, h->xid, h->op, ZK_MARSHALLING_ERROR);
+		return;
+	}
+	struct multi_read m = { s, c, view, .reply_bytes = WIRE_MULTI_HEADER_BYTES };
+	enum cost_limit limit = COST_WITHIN_LIMITS;
+	r = *body;
+	while (limit == COST_WITHIN_LIMITS && m.reply_bytes <= longest_reply(s) &&
+		next_part(&r, &part))
+		limit = measure(&m, &part);
+	s->turn_bytes += m.acls.checked_bytes + m.children * 4;
+	if (limit != COST_WITHIN_LIMITS)
+		reply_error(s, c, h->xid, h->op, request_refuse_costly(s, c, limit));
+	else if (m.reply_bytes > longest_reply(s))
+		reply_too_long(s, c, h, m.reply_bytes);
+	else
+		answer(&m, h->xid, *body);
+	acl_memo_clear(&m.acls);
+}

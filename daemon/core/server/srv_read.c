@@ -1,0 +1,447 @@
+/* Reads: answered from the tree, in one atomic step with the watches that they leave. */
+#include "daemon/core/server/srv_int.h"
+
+#include "schema/runtime/rt_mem.h"
+
+/* What a read's function needs. */
+struct reading {
+	struct srv *s;
+	struct srv_conn *c;
+	const struct state *view;
+	const struct wire_request_header *h;
+	struct rt_reader *body;
+	uint32_t right; /* that the operation needs */
+};
+
+static struct rt_writer answer(const struct reading *q, size_t room)
+{
+	return reply_begin(q->s, q->c, q->h->xid, q->s->zxid, ZK_OK, room);
+}
+
+static void refuse(const struct reading *q, int32_t err)
+{
+	if (err == ZK_MARSHALLING_ERROR)
+		request_note_undecodable(q->s, q->c, q->h->op);
+	reply_error(q->s, q->c, q->h->xid, q->h->op, err);
+}
+
+struct wire_stat read_stat(
+	const struct srv_conn *c, const struct state *view, const struct znode *n)
+{
+	if (c->extended || c->internal)
+		return state_marked_stat(view, n);
+	struct base_stat st;
+	state_node_stat(view, n, &st);
+	return state_wire_stat(&st);
+}
+
+const struct znode *read_find(const struct state *view, struct rt_slice path)
+{
+	return state_find(view, path.len == 0 ? rt_slice_str("/") : path);
+}
+
+static struct wire_stat stat_of(const struct reading *q, const struct znode *n)
+{
+	return read_stat(q->c, q->view, n);
+}
+
+static bool permitted(const struct reading *q, const struct znode *n, uint32_t perms)
+{
+	return read_permitted(q->s, q->c, q->view, n, perms);
+}
+
+/* Roles come before any look at the tree, so that a refusal is the same whether the node exists or not. True when that
+ * was answered. */
+static bool refused_by_roles(const struct reading *q, uint32_t rights, struct rt_slice path)
+{
+	if (access_allows(q->s, q->c, rights, path))
+		return false;
+	refuse(q, ZK_NO_AUTH);
+	return true;
+}
+
+/* Whether roles keep a detail of an answer from the client; that is no refusal. */
+static bool hidden_by_roles(const struct reading *q, uint32_t rights, struct rt_slice path)
+{
+	return access_verdict(q->s, q->c, rights, path) == POLICY_REFUSED;
+}
+
+/* ClickHouse reads these outside its chroot to learn whether the server is its own Keeper, and gives up on any
+ * error but NO_NODE. */
+static bool is_keeper_probe(const struct reading *q, const struct wire_path_watch_request *r)
+{
+	return q->h->op == WIRE_OP_GET_DATA && !r->watch &&
+	       (rt_slice_is(r->path, "/keeper/feature_flags") ||
+		       rt_slice_is(r->path, "/keeper/api_version") ||
+		       rt_slice_is(r->path, "/keeper/availability_zone") ||
+		       rt_slice_is(r->path, "/keeper/max_request_size"));
+}
+
+/* A path and a watch flag; the node, or NULL when that was answered. */
+static const struct znode *readable_node(
+	const struct reading *q, struct wire_path_watch_request *ret)
+{
+	if (wire_path_watch_request_decode(q->body, ret) != 0 || ret->path.p == NULL) {
+		refuse(q, ZK_MARSHALLING_ERROR);
+		return NULL;
+	}
+	bool probe = is_keeper_probe(q, ret);
+	if (!probe && refused_by_roles(q, q->right, ret->path))
+		return NULL;
+	bool hidden = probe && hidden_by_roles(q, q->right, ret->path);
+	const struct znode *n = hidden ? NULL : read_find(q->view, ret->path);
+	if (n == NULL)
+		refuse(q, ZK_NO_NODE);
+	else if (!permitted(q, n, q->right))
+		refuse(q, ZK_NO_AUTH);
+	else
+		return n;
+	return NULL;
+}
+
+/* exists leaves its watch whether the node is there or not, and asks for no permission unless
+ * existsNeedsRead is set. */
+static void read_exists(const struct reading *q)
+{
+	struct wire_path_watch_request r;
+	if (wire_path_watch_request_decode(q->body, &r) != 0 || r.path.p == NULL) {
+		refuse(q, ZK_MARSHALLING_ERROR);
+		return;
+	}
+	if (refused_by_roles(q, r.watch ? q->right : POLICY_LOOKUP, r.path))
+		return;
+	const struct znode *n = read_find(q->view, r.path);
+	if (n == NULL && memchr(r.path.p, '\0', r.path.len) != NULL) {
+		refuse(q, ZK_BAD_ARGUMENTS); /* ZooKeeper checks this here, and in no other read */
+		return;
+	}
+	if (n != NULL && q->s->config.exists_needs_read && !permitted(q, n, q->right)) {
+		refuse(q, ZK_NO_AUTH);
+		return;
+	}
+	if (r.watch && !watch_add(q->s, q->c, WATCH_DATA, r.path, 0)) {
+		refuse(q, ZK_SYSTEM_ERROR);
+		return;
+	}
+	if (n == NULL) {
+		refuse(q, ZK_NO_NODE);
+		return;
+	}
+	struct rt_writer w = answer(q, WIRE_STAT_BYTES);
+	/* The Stat of an ancestor would show what others do below it. */
+	struct wire_stat st = hidden_by_roles(q, q->right, r.path) ? (struct wire_stat){ 0 }
+								   : stat_of(q, n);
+	wire_stat_encode(&w, &st);
+}
+
+static void read_data(const struct reading *q)
+{
+	struct wire_path_watch_request r;
+	const struct znode *n = readable_node(q, &r);
+	if (n == NULL)
+		return;
+	if (r.watch && !watch_add(q->s, q->c, WATCH_DATA, r.path, 0)) {
+		refuse(q, ZK_SYSTEM_ERROR);
+		return;
+	}
+	struct wire_get_data_response a = { .data = state_node_data(n), .stat = stat_of(q, n) };
+	struct rt_writer w = answer(q, rt_slice_size(a.data) + WIRE_STAT_BYTES);
+	wire_get_data_response_encode(&w, &a);
+}
+
+size_t read_names_bytes(const struct srv *s, const struct state *view, const struct znode *n)
+{
+	size_t names = 0;
+	for (const struct znode *child = state_first_child(view, n);
+		child != NULL && names <= s->config.reply_bytes;
+		child = state_next_sibling(view, child))
+		names += rt_slice_size(state_node_name(child));
+	return names;
+}
+
+void read_put_names(
+	struct srv *s, const struct state *view, const struct znode *n, struct rt_writer *w)
+{
+	struct base_stat stat;
+	state_node_stat(view, n, &stat);
+	s->stats.children_examined += stat.children;
+	rt_put_u32(w, stat.children);
+	for (const struct znode *child = state_first_child(view, n); child != NULL;
+		child = state_next_sibling(view, child))
+		rt_put_slice(w, state_node_name(child));
+}
+
+/* A long listing, of which a turn makes a part. */
+static void read_many_children(
+	const struct reading *q, const struct znode *n, struct rt_slice path, bool watch)
+{
+	switch (listing_slice(q->s, q->c, q->h, q->view, n)) {
+	case LISTED_PART:
+		break;
+	case LISTED_ALL:
+		if (!watch || listing_watch(q->s, q->c, path))
+			break;
+		listing_drop(q->s, q->c);
+		refuse(q, ZK_SYSTEM_ERROR);
+		break;
+	case LISTED_TOO_LONG:
+		listing_drop(q->s, q->c);
+		reply_too_long(q->s, q->c, q->h, q->s->config.reply_bytes);
+		break;
+	}
+}
+
+static void read_children(const struct reading *q)
+{
+	struct wire_path_watch_request r;
+	const struct znode *n = readable_node(q, &r);
+	if (n == NULL) {
+		listing_drop(q->s, q->c);
+		return;
+	}
+	if (q->c->listing != NULL || stat_of(q, n).num_children > (int32_t)LIMIT_SLICE_CHILDREN) {
+		read_many_children(q, n, r.path, r.watch);
+		return;
+	}
+	bool with_stat = q->h->op == WIRE_OP_GET_CHILDREN2;
+	size_t room = 4 + read_names_bytes(q->s, q->view, n) + (with_stat ? WIRE_STAT_BYTES : 0);
+	if (room > q->s->config.reply_bytes) {
+		reply_too_long(q->s, q->c, q->h, room);
+		return;
+	}
+	if (r.watch && !watch_add(q->s, q->c, WATCH_CHILD, r.path, 0)) {
+		refuse(q, ZK_SYSTEM_ERROR);
+		return;
+	}
+	struct rt_writer w = answer(q, room);
+	read_put_names(q->s, q->view, n, &w);
+	if (with_stat) {
+		struct wire_stat st = stat_of(q, n);
+		wire_stat_encode(&w, &st);
+	}
+}
+
+/* Who may not administer the node sees that a digest is there and whose, not the hash. */
+struct rt_vec read_mask_acl(struct srv *s, struct rt_vec acl, struct rt_buf *room)
+{
+	size_t bytes = acl.bytes + (size_t)acl.count * 2 + 1; /* each id may grow by ":x" */
+	rt_buf_clear(room);
+	struct rt_writer w = rt_writer_of(rt_buf_grow(room, bytes), bytes);
+	struct rt_reader list = rt_reader_of_vec(acl);
+	struct wire_acl e;
+	while (rt_left(&list) > 0 && wire_acl_decode(&list, &e) == 0) {
+		bool digest = rt_slice_is(e.id.scheme, "digest");
+		struct rt_slice user = digest ? digest_names_user(&s->digest_names, e.id.id)
+					      : e.id.id;
+		rt_put_i32(&w, e.perms);
+		rt_put_slice(&w, e.id.scheme);
+		rt_put_u32(&w, user.len + (digest ? 2 : 0));
+		rt_put_bytes(&w, user.p, user.len);
+		rt_put_bytes(&w, ":x", digest ? 2 : 0);
+	}
+	ASSERT(!w.full);
+	return (struct rt_vec){ room->p, (uint32_t)(w.p - room->p), acl.count };
+}
+
+static void read_acl(const struct reading *q)
+{
+	struct wire_get_acl_request r;
+	if (wire_get_acl_request_decode(q->body, &r) != 0 || r.path.p == NULL) {
+		refuse(q, ZK_MARSHALLING_ERROR);
+		return;
+	}
+	if (refused_by_roles(q, q->right, r.path))
+		return;
+	const struct znode *n = read_find(q->view, r.path);
+	if (n == NULL) {
+		refuse(q, ZK_NO_NODE);
+		return;
+	}
+	if (!permitted(q, n, q->right)) {
+		refuse(q, ZK_NO_AUTH);
+		return;
+	}
+	struct wire_get_acl_response a = { .acl = state_node_acl(q->view, n),
+		.stat = stat_of(q, n) };
+	struct rt_buf copy;
+	rt_buf_init(&copy, SIZE_MAX);
+	if (!permitted(q, n, WIRE_PERM_ADMIN) || hidden_by_roles(q, WIRE_PERM_ADMIN, r.path))
+		a.acl = read_mask_acl(q->s, a.acl, &copy);
+	struct rt_writer w = answer(q, rt_vec_size(a.acl) + WIRE_STAT_BYTES);
+	wire_get_acl_response_encode(&w, &a);
+	rt_buf_done(&copy);
+}
+
+/* Its barrier is behind it: see srv_sync.c. The view is not older than that. */
+static void read_sync(const struct reading *q)
+{
+	struct wire_sync_request r;
+	if (wire_sync_request_decode(q->body, &r) != 0 || r.path.p == NULL) {
+		refuse(q, ZK_MARSHALLING_ERROR);
+		return;
+	}
+	if (refused_by_roles(q, q->right, r.path))
+		return;
+	struct wire_sync_response a = { .path = r.path };
+	struct rt_writer w = answer(q, wire_sync_response_size(&a));
+	wire_sync_response_encode(&w, &a);
+}
+
+static void read_check(const struct reading *q)
+{
+	struct wire_check_version_request r;
+	if (wire_check_version_request_decode(q->body, &r) != 0 || r.path.p == NULL) {
+		refuse(q, ZK_MARSHALLING_ERROR);
+		return;
+	}
+	if (refused_by_roles(q, q->right, r.path))
+		return;
+	const struct znode *n = read_find(q->view, r.path);
+	if (!state_path_valid(r.path))
+		refuse(q, ZK_BAD_ARGUMENTS);
+	else if (n == NULL)
+		refuse(q, ZK_NO_NODE);
+	else if (!permitted(q, n, q->right))
+		refuse(q, ZK_NO_AUTH);
+	else if (r.version != -1 && r.version != stat_of(q, n).version)
+		refuse(q, ZK_BAD_VERSION);
+	else
+		answer(q, 0);
+}
+
+static void read_multi(const struct reading *q)
+{
+	multi_read_serve(q->s, q->c, q->h, q->body, q->view);
+}
+
+/* A session's own ephemeral nodes, as far as they begin with the text. */
+struct own_list {
+	const struct reading *q;
+	struct rt_slice prefix;
+	struct rt_buf paths;
+	int32_t count;
+};
+
+static void put_own(void *arg, struct rt_slice path)
+{
+	struct own_list *l = arg;
+	l->q->s->turn_bytes += path.len; /* it has been built, whether it is listed or not */
+	if (path.len < l->prefix.len ||
+		(l->prefix.len != 0 && memcmp(path.p, l->prefix.p, l->prefix.len) != 0))
+		return;
+	if (!access_allows(l->q->s, l->q->c, l->q->right, path))
+		return;
+	uint8_t *p = rt_buf_grow(&l->paths, rt_slice_size(path));
+	if (p == NULL)
+		return;
+	struct rt_writer w = rt_writer_of(p, rt_slice_size(path));
+	rt_put_slice(&w, path);
+	l->count++;
+}
+
+static void read_ephemerals(const struct reading *q)
+{
+	struct wire_get_ephemerals_request r;
+	if (wire_get_ephemerals_request_decode(q->body, &r) != 0) {
+		refuse(q, ZK_MARSHALLING_ERROR);
+		return;
+	}
+	struct own_list l = { .q = q, .prefix = r.prefix_path };
+	rt_buf_init(&l.paths, q->s->config.reply_bytes - 4);
+	state_each_own(q->view, q->c->session_id, put_own, &l);
+	if (l.paths.overflow) {
+		reply_too_long(q->s, q->c, q->h, q->s->config.reply_bytes);
+	} else {
+		struct rt_writer w = answer(q, 4 + l.paths.len);
+		rt_put_i32(&w, l.count);
+		rt_put_bytes(&w, l.paths.p, l.paths.len);
+	}
+	rt_buf_done(&l.paths);
+}
+
+static void read_descendants(const struct reading *q)
+{
+	struct wire_get_all_children_number_request r;
+	if (wire_get_all_children_number_request_decode(q->body, &r) != 0 || r.path.p == NULL) {
+		refuse(q, ZK_MARSHALLING_ERROR);
+		return;
+	}
+	if (refused_by_roles(q, q->right, r.path))
+		return;
+	const struct znode *n = read_find(q->view, r.path);
+	if (n == NULL) {
+		refuse(q, ZK_NO_NODE);
+	} else if (!permitted(q, n, q->right)) {
+		refuse(q, ZK_NO_AUTH);
+	} else {
+		struct rt_writer w = answer(q, 4);
+		rt_put_u32(&w, state_descendants(n));
+	}
+}
+
+/* The connection's identities as a person may see them: no hashes, and nothing that only this server knows. */
+static void read_who_am_i(const struct reading *q)
+{
+	struct rt_vec ids = conn_identities(q->c);
+	struct rt_reader r = rt_reader_of_vec(ids);
+	struct disk_identity who;
+	uint8_t list[LIMIT_IDENTITY_BYTES];
+	struct rt_writer l = rt_writer_of(list, sizeof list);
+	int32_t count = 0;
+	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
+		if (rt_slice_is(who.scheme, "skipacl") || rt_slice_is(who.scheme, "nodigest"))
+			continue;
+		wire_client_info_encode(
+			&l, &(struct wire_client_info){ who.scheme,
+				    rt_slice_is(who.scheme, "digest")
+					    ? digest_names_user(&q->s->digest_names, who.id)
+					    : who.id });
+		count++;
+	}
+	ASSERT(!l.full); /* no longer than the identities themselves */
+	struct rt_writer w = answer(q, 4 + (size_t)(l.p - list));
+	rt_put_i32(&w, count);
+	rt_put_bytes(&w, list, (size_t)(l.p - list));
+}
+
+/* What became of a session's numbered writes, for whoever knows its password. */
+static void read_results(const struct reading *q)
+{
+	struct wire_results_request r;
+	struct state_results found;
+	if (wire_results_request_decode(q->body, &r) != 0) {
+		refuse(q, ZK_MARSHALLING_ERROR);
+		return;
+	}
+	if (!state_results(q->view, &r, LIMIT_TURN_REPLY_BYTES, &found)) {
+		refuse(q, ZK_SESSION_EXPIRED);
+		return;
+	}
+	uint8_t *results = rt_alloc(found.bytes + 1);
+	struct rt_writer copy = rt_writer_of(results, found.bytes);
+	state_results_encode(&copy, &found);
+	struct wire_results_response a = { .ended = found.ended,
+		.last_number = found.last_number,
+		.results = { results, (uint32_t)found.bytes, found.count } };
+	size_t bytes = wire_results_response_size(&a);
+	out_admit_result(q->c, bytes);
+	struct rt_writer w = answer(q, bytes);
+	wire_results_response_encode(&w, &a);
+	rt_free(results);
+}
+
+static void read_page(const struct reading *q) { page_serve(q->s, q->c, q->h, q->body, q->view); }
+
+void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body, const struct state *view)
+{
+	static void (*const functions[OP_ROWS])(const struct reading *q) = {
+#define SERVER(by, function, where) function
+#define OP(name, request, server, apply, effect, names) [OP_ROW_##name] = server,
+#include "daemon/core/state/op_table.def"
+#undef OP
+	};
+	const struct op_def *def = op_def(h->op);
+	ASSERT(def->route == OP_ROUTE_READ);
+	functions[def->row](&(struct reading){ s, c, view, h, body, def->right });
+}

@@ -1,0 +1,152 @@
+/* reconfig: a client wants other members. This server looks whether it may; the leader does it; and when that
+ * is applied here, the answer is what getData of the configuration's node says. Until then whatever is behind
+ * it waits. */
+#include "daemon/core/server/srv_int.h"
+#include "schema/runtime/rt_mem.h"
+
+#define CONFIG_NODE "/zookeeper/config"
+
+enum { NOT_ASKED, ASKED, ANSWERED };
+
+static void ask(struct srv *s, struct srv_conn *c, struct rt_slice request, int64_t write_number)
+{
+	if (s->reconfig_count == s->reconfig_cap) {
+		s->reconfig_cap = s->reconfig_cap ? s->reconfig_cap * 2 : 4;
+		s->reconfigs = rt_realloc(s->reconfigs, s->reconfig_cap * sizeof *s->reconfigs);
+	}
+	uint8_t *copy = rt_alloc(request.len + (size_t)1);
+	memcpy(copy, request.p, request.len);
+	s->reconfigs[s->reconfig_count++] = (struct srv_reconfig){ .conn = conn_token(c),
+		.request = rt_slice_of(copy, request.len),
+		.session_id = c->session_id,
+		.write_number = write_number };
+	c->reconfig = ASKED;
+}
+
+bool srv_next_reconfig(struct srv *s, struct srv_reconfig *ret)
+{
+	rt_free(s->reconfig_given);
+	s->reconfig_given = NULL;
+	if (s->reconfig_count == 0)
+		return false;
+	*ret = s->reconfigs[--s->reconfig_count];
+	s->reconfig_given = (void *)(uintptr_t)ret->request.p;
+	return true;
+}
+
+void srv_reconfigured(struct srv *s, uint64_t conn, int32_t err)
+{
+	struct srv_conn *c = conn_by_token(s, conn);
+	if (c == NULL || c->reconfig != ASKED)
+		return;
+	if (err == ZK_CONNECTION_LOSS) {
+		conn_cut(s, c); /* no answer could say it better */
+		return;
+	}
+	c->reconfig = ANSWERED;
+	c->reconfig_err = err;
+	conn_mark_ready(s, c);
+}
+
+bool reconfig_is_answered(const struct srv_conn *c) { return c->reconfig == ANSWERED; }
+
+void reconfig_done(struct srv *s)
+{
+	while (s->reconfig_count > 0)
+		rt_free((void *)(uintptr_t)s->reconfigs[--s->reconfig_count].request.p);
+	rt_free(s->reconfigs);
+	rt_free(s->reconfig_given);
+}
+
+/* What the client is told, in any case: an error, or the node. */
+static void answer(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	const struct wire_write_number *number, const struct state *view)
+{
+	const struct znode *n = state_find(view, rt_slice_str(CONFIG_NODE));
+	struct wire_error_response e = { n != NULL ? c->reconfig_err : ZK_NO_NODE };
+	struct wire_get_data_response a = { 0 };
+	if (e.err == ZK_OK) {
+		struct base_stat st;
+		state_node_stat(view, n, &st);
+		a = (struct wire_get_data_response){ state_node_data(n), state_wire_stat(&st) };
+	}
+	if (number == NULL && e.err != ZK_OK) {
+		reply_error(s, c, h->xid, h->op, e.err);
+		return;
+	}
+	size_t bytes = e.err == ZK_OK ? wire_get_data_response_size(&a) : 0;
+	if (number == NULL) {
+		struct rt_writer w = reply_begin(s, c, h->xid, s->zxid, ZK_OK, bytes);
+		wire_get_data_response_encode(&w, &a);
+		return;
+	}
+	/* its number is used up by whatever the answer is */
+	uint8_t *outcome = rt_alloc(WIRE_ERROR_RESPONSE_BYTES + bytes);
+	struct rt_writer w = rt_writer_of(outcome, WIRE_ERROR_RESPONSE_BYTES + bytes);
+	wire_error_response_encode(&w, &e);
+	if (e.err == ZK_OK)
+		wire_get_data_response_encode(&w, &a);
+	propose_outcome(s, c, h, number, rt_slice_of(outcome, WIRE_ERROR_RESPONSE_BYTES + bytes));
+	rt_free(outcome);
+}
+
+/* Whether it succeeds shows in the feed, on every member, but not who asked. */
+static void audit_request(
+	const struct srv *s, struct srv_conn *c, const struct wire_reconfig_request *q, bool denied)
+{
+	if (denied) {
+		conn_audit_denied(s, c, "acl", rt_slice_str(CONFIG_NODE), false);
+		return;
+	}
+	const struct rt_slice parts[] = { q->joining_servers, q->leaving_servers, q->new_members };
+	static const char *const names[] = { "add ", "remove ", "members " };
+	struct rt_buf detail;
+	rt_buf_init(&detail, SIZE_MAX);
+	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+		if (parts[i].len > 0) {
+			rt_buf_fmt(&detail, "%s%s", detail.len > 0 ? " " : "", names[i]);
+			rt_buf_slice(&detail, parts[i]);
+		}
+	}
+	conn_audit(s, c,
+		(struct audit_event){ .kind = AUDIT_ADMIN,
+			.op = WIRE_OP_RECONFIG,
+			.result = "invoked",
+			.detail = rt_slice_of(detail.p, detail.len) });
+	rt_buf_done(&detail);
+}
+
+enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *r, const struct state *view)
+{
+	struct wire_write_number number;
+	struct wire_reconfig_request q;
+	if (c->writes_count > 0)
+		return WAIT_WRITES;
+	if (c->reconfig == ASKED)
+		return WAIT_ANSWER;
+	if (view == NULL)
+		return WAIT_VIEW;
+	bool numbered = c->extended && wire_write_number_decode(r, &number) == 0;
+	struct rt_slice request = rt_slice_of(r->p, rt_left(r));
+	if (c->reconfig == NOT_ASKED) {
+		const struct znode *n = state_find(view, rt_slice_str(CONFIG_NODE));
+		if (wire_reconfig_request_decode(r, &q) != 0) {
+			c->reconfig_err = ZK_MARSHALLING_ERROR;
+		} else if (!access_allows(s, c, WIRE_PERM_WRITE, rt_slice_str(CONFIG_NODE))) {
+			c->reconfig_err = ZK_NO_AUTH;
+		} else {
+			/* ZooKeeper reports a missing permission only if nothing else is wrong. */
+			bool denied = !s->config.skip_acl && n != NULL &&
+				      !state_permits(view, n, WIRE_PERM_WRITE, conn_identities(c));
+			int64_t write_number = numbered ? number.number : 0;
+			audit_request(s, c, &q, denied);
+			ask(s, c, request, denied ? SRV_RECONFIG_DENIED : write_number);
+			return WAIT_ANSWER;
+		}
+	}
+	c->reconfig = ANSWERED;
+	answer(s, c, h, numbered ? &number : NULL, view);
+	c->reconfig = NOT_ASKED;
+	return SERVED;
+}

@@ -1,0 +1,516 @@
+/* Watches that a client registers again after a reconnect (setWatches, setWatches2), with the zxid of the last
+ * reply that it has. They are armed as of that zxid: first they wait, and what the ring has of the time since runs
+ * through the same matcher as what happens now, in order; with the newest change they are live. So nothing is
+ * missed, and a node that came and went meanwhile is told too.
+ *
+ * Clients split large sets into several packets, which name the same zxid; what one of them has told is not told
+ * again for the next. The answer to a packet carries that zxid as well: a client takes it for what it has seen, and
+ * if its connection broke between two packets, it would otherwise never ask for what the second one is owed.
+ *
+ * A packet is worked off in slices, while its frame waits in the connection's input:
+ *
+ *      ARM ─▶ RUN ─▶ done       ARM    a watch for each path; its node's Stat decides whether the past matters
+ *             │  ▲              RUN    the ring's changes
+ *             ▼  │              CHECK  Stats again, for watches that still wait: when the ring has lost what they
+ *            CHECK                     are owed, or when a node that the client believes in never was there */
+#include "daemon/core/server/srv_int.h"
+
+#include "schema/runtime/rt_mem.h"
+
+#define STEPS_A_READ 4u   /* of a slice count as much as a read */
+#define BYTES_A_STEP 256u /* of paths and ACLs count as a further step */
+
+enum step { ARM, RUN, CHECK };
+enum list { LIST_DATA, LIST_EXIST, LIST_CHILD, LIST_PERSISTENT, LIST_RECURSIVE, LISTS };
+
+static const enum watch_kind kinds[LISTS] = { WATCH_DATA, WATCH_DATA, WATCH_CHILD, WATCH_PERSISTENT,
+	WATCH_RECURSIVE };
+
+/* A vector's strings in the packet, which may move between two slices. */
+struct span {
+	size_t begin;
+	size_t end;
+};
+
+/* Of the path of a replayed event and its ancestors, the length of the longest that the client may not read now, or
+ * perhaps could not then; 0 for none. */
+struct replay_access {
+	uint64_t event_number;
+	uint32_t hidden_len;
+};
+
+struct renewal {
+	/* the client's return */
+	int64_t since;      /* that its packets name */
+	uint32_t first;     /* the packets from this number on do, with the identities of now */
+	uint64_t *told;     /* a set of keys, see told_key; 0 is none */
+	uint32_t told_size; /* a power of two, or 0 */
+	uint32_t told_count;
+	/* the packet that is worked on */
+	bool busy;
+	enum step step;
+	struct span lists[LISTS];
+	enum list list; /* where ARM and CHECK are */
+	size_t place;   /* the next path there; 0 for the first */
+	int64_t from;   /* Stats are compared with it */
+	int64_t begun;  /* what the shard had been fed when that began */
+	int64_t upto;   /* of the last change that was run */
+	bool exact;     /* the ring has everything above `from` */
+	bool missed;    /* something may have happened since */
+	bool doubtful;  /* a watched node is not there, and may never have been */
+	bool refused;   /* a watch of an HTTP caller, for a limit */
+	struct srv_ring_cursor at;
+	const struct state *view; /* while a change is being replayed */
+	struct replay_access access;
+	uint32_t
+		owed; /* watches that may have missed something up to `begun`, and have not fired since */
+};
+
+/* One slice of it. */
+struct slice {
+	struct srv *s;
+	struct srv_conn *c;
+	struct renewal *r;
+	const struct state *view;
+	const uint8_t *body;
+	uint32_t steps; /* left */
+};
+
+bool renew_waits(const struct watch *w)
+{
+	const struct renewal *r = w->conn->renewal;
+	return r != NULL && r->busy && w->packet == w->conn->packets;
+}
+
+size_t renew_bytes(const struct srv_conn *c)
+{
+	return c->renewal != NULL ? c->renewal->told_size * sizeof *c->renewal->told : 0;
+}
+
+void renew_identified(struct srv_conn *c)
+{
+	if (c->renewal != NULL)
+		c->renewal->first = c->packets + 1; /* their lasting watches vouch for nothing */
+}
+
+void renew_done(struct srv_conn *c)
+{
+	if (c->renewal == NULL)
+		return;
+	rt_free(c->renewal->told);
+	rt_free(c->renewal);
+	c->renewal = NULL;
+}
+
+/* --- what was told */
+
+/* Stands for an event: a change, and which of its two. 64 keyed bits: nobody can make two that are the same. */
+static uint64_t told_key(const struct srv *s, const struct event *e)
+{
+	uint64_t which = (uint64_t)e->number * 8 + (uint64_t)e->type;
+	return rt_hash_u64((uint64_t)e->zxid, rt_hash_u64(which, s->config.hash_seed)) | 1;
+}
+
+/* Where the key is, or belongs. */
+static uint64_t *told_slot(const struct renewal *r, uint64_t key)
+{
+	uint32_t i = (uint32_t)(key >> 32) & (r->told_size - 1);
+	while (r->told[i] != 0 && r->told[i] != key)
+		i = (i + 1) & (r->told_size - 1);
+	return &r->told[i];
+}
+
+static void told_grow(struct renewal *r)
+{
+	uint64_t *old = r->told;
+	uint32_t n = r->told_size;
+	r->told_size = n ? n * 2 : 64;
+	r->told = rt_calloc(r->told_size, sizeof *r->told);
+	for (uint32_t i = 0; i < n; i++)
+		if (old[i] != 0)
+			*told_slot(r, old[i]) = old[i];
+	rt_free(old);
+}
+
+void renew_note(struct srv *s, struct srv_conn *c, const struct event *e, bool past)
+{
+	struct renewal *r = c->renewal;
+	if (r == NULL)
+		return;
+	r->owed -= past && e->zxid <= r->begun && r->owed > 0;
+	if (r->told_count * 2 >= r->told_size)
+		told_grow(r);
+	uint64_t key = told_key(s, e), *slot = told_slot(r, key);
+	r->told_count += *slot == 0;
+	*slot = key;
+}
+
+bool renew_told(struct srv *s, const struct srv_conn *c, const struct event *e)
+{
+	const struct renewal *r = c->renewal;
+	if (r->told_count > 0 && *told_slot(r, told_key(s, e)) != 0)
+		return true;
+	return r->first < c->packets && watch_covers(s, c, e, r->first, c->packets);
+}
+
+/* --- who may be told of the past
+ *
+ * Only a client that could read a node then and may read it now, and likewise the nodes above it, up to the watched
+ * one: their ACLs protect its name. The event itself has the node's ACL of that time. */
+
+static struct replay_access judge_replay(
+	struct srv *s, const struct srv_conn *c, const struct event *e)
+{
+	const struct state *view = c->renewal->view;
+	struct replay_access a = { .event_number = s->event_number };
+	size_t most = s->turn_bytes + LIMIT_HISTORY_ANCESTOR_BYTES;
+	bool exists = true;
+	for (struct srv_way way = { 0, s->config.hash_seed }; srv_way_down(e->path, &way);) {
+		const struct znode *n = exists ? state_find(view, rt_slice_of(e->path.p, way.len))
+					       : NULL;
+		struct base_stat stat = { .czxid = INT64_MAX };
+		s->turn_bytes += exists ? way.len : 0;
+		exists = n != NULL;
+		if (exists)
+			state_node_stat(view, n, &stat);
+		if (exists && !read_permitted(s, c, view, n, WIRE_PERM_READ))
+			a.hidden_len = way.len;
+		bool is_known = stat.czxid <= e->zxid
+					? stat.aversion == 0 || way.len == e->path.len
+					: e->type == WIRE_EVENT_DELETED && way.len == e->path.len;
+		struct rt_slice ended =
+			srv_ring_ended_acl(s->config.ring, (uint32_t)way.hash, e->zxid);
+		s->turn_bytes += ended.len;
+		if (!is_known && ended.p != NULL &&
+			!state_list_permits(
+				ended, WIRE_PERM_READ, conn_identities(c), s->config.hash_seed))
+			a.hidden_len = way.len;
+		if (s->turn_bytes > most)
+			break;
+	}
+	if (s->turn_bytes > most || srv_ring_roles_zxid(s->config.ring) > e->zxid)
+		a.hidden_len = e->path.len;
+	return a;
+}
+
+bool renew_may_replay(struct srv *s, const struct watch *w, const struct event *e, bool reports)
+{
+	struct srv_conn *c = w->conn;
+	struct renewal *r = c->renewal;
+	if (r->access.event_number != s->event_number) {
+		r->access = (struct replay_access){ .event_number = s->event_number };
+		if (!srv_conn_is_super(c))
+			r->access = judge_replay(s, c, e);
+	}
+	if (r->access.hidden_len < w->path->len)
+		return true;
+	const struct znode *top = read_find(r->view, rt_slice_of(w->path->path, w->path->len));
+	if (top != NULL && !read_permitted(s, c, r->view, top, WIRE_PERM_READ))
+		return false;
+	struct event reset = { .type = WIRE_EVENT_DATA_CHANGED,
+		.zxid = -1 - (int64_t)c->packets,
+		.number = w->path->hash,
+		.path = rt_slice_of(w->path->path, w->path->len) };
+	if (reports && (r->told_count == 0 || *told_slot(r, told_key(s, &reset)) == 0)) {
+		renew_note(s, c, &reset, false);
+		reset.zxid = -1;
+		reply_event(s, c, &reset);
+	}
+	return false;
+}
+
+/* --- what a node's Stat shows of the time since */
+
+struct shown {
+	const struct znode *node;
+	int32_t event;  /* the one that stands for what happened, or NONE */
+	int32_t event2; /* of a persistent watch's node: its children changed too */
+	bool never; /* what the client believes was not so at that zxid either: no change will tell it */
+	bool missed; /* something may have happened */
+};
+
+/* Whether a node that is not there was not there at that zxid either, nor between: the nearest node above it has had
+ * no child come or go. */
+static bool never_there(const struct state *view, struct rt_slice path, int64_t since)
+{
+	const struct znode *n = state_find_nearest(view, path);
+	if (n == NULL)
+		return true;
+	struct base_stat st;
+	state_node_stat(view, n, &st);
+	return st.pzxid <= since;
+}
+
+static struct shown look(const struct slice *q, enum list list, struct rt_slice path)
+{
+	const int64_t since = q->r->from;
+	struct shown w = { .node = read_find(q->view, path) };
+	struct base_stat st;
+	if (w.node == NULL) {
+		bool believed = list == LIST_DATA || list == LIST_CHILD;
+		bool never = never_there(q->view, path, since);
+		w.never = never && believed;
+		w.missed = !never;
+		if (believed || (!never && list != LIST_EXIST))
+			w.event = WIRE_EVENT_DELETED;
+		return w;
+	}
+	state_node_stat(q->view, w.node, &st);
+	bool came = st.czxid > since, set = st.mzxid > since, children = st.pzxid > since;
+	switch (list) {
+	case LIST_DATA:
+		w.event = set ? WIRE_EVENT_DATA_CHANGED : 0;
+		break;
+	case LIST_EXIST:
+		w.event = WIRE_EVENT_CREATED;
+		w.never = !came;
+		break;
+	case LIST_CHILD:
+		w.event = children ? WIRE_EVENT_CHILDREN_CHANGED : 0;
+		break;
+	case LIST_PERSISTENT:
+		w.event = came ? WIRE_EVENT_CREATED : set ? WIRE_EVENT_DATA_CHANGED : 0;
+		w.event2 = children && !(came && st.children == 0) ? WIRE_EVENT_CHILDREN_CHANGED
+								   : 0;
+		break;
+	case LIST_RECURSIVE:
+		/* nobody knows what happened further down; without a child, nothing did */
+		w.event = set || children || st.children > 0 ? WIRE_EVENT_DATA_CHANGED : 0;
+		break;
+	case LISTS:
+		UNREACHABLE("not a list");
+	}
+	w.missed = w.event != 0 || w.event2 != 0;
+	return w;
+}
+
+static void tell(const struct slice *q, int32_t type, struct rt_slice path)
+{
+	if (type != 0)
+		reply_event(q->s, q->c, &(struct event){ .type = type, .zxid = -1, .path = path });
+}
+
+static void take_step(struct slice *q, size_t bytes)
+{
+	size_t steps = 1 + bytes / BYTES_A_STEP;
+	q->steps -= steps < q->steps ? (uint32_t)steps : q->steps;
+}
+
+/* ARM and CHECK, of one path. */
+static void judge(const struct slice *q, enum list list, struct rt_slice path)
+{
+	struct renewal *r = q->r;
+	enum watch_kind kind = kinds[list];
+	bool one_shot = kind < WATCH_PERSISTENT;
+	struct watch *w = NULL;
+	if (r->step == CHECK) {
+		w = watch_find(q->s, q->c, kind, path);
+		if (w == NULL || !renew_waits(w) || (r->exact && !one_shot))
+			return;
+	}
+	struct shown now = look(q, list, path);
+	r->missed |= now.missed;
+	bool shown = now.node == NULL || (one_shot && !q->s->config.exists_needs_read) ||
+		     read_permitted(q->s, q->c, q->view, now.node, WIRE_PERM_READ);
+	/* Without a role the watch is armed and silent, whether its node exists or not. */
+	shown = access_allows(q->s, q->c, WIRE_PERM_READ, path) && shown;
+	if (one_shot && shown && now.event != 0 && (now.never || !r->exact)) {
+		tell(q, now.event, path);
+		if (w != NULL)
+			watch_remove(q->s, w);
+		return;
+	}
+	r->doubtful |= r->step == ARM && one_shot && now.event == WIRE_EVENT_DELETED;
+	if (!one_shot && shown && !r->exact) {
+		tell(q, now.event, path);
+		tell(q, now.event2, path);
+	}
+	r->owed += now.missed;
+	if (w != NULL || watch_add(q->s, q->c, kind, path, q->c->packets))
+		return;
+	if (q->c->for_caller)
+		r->refused = true;
+	else /* ZooKeeper's clients would ignore an error, and go on without their watch */
+		conn_cut(q->s, q->c);
+}
+
+/* --- the steps */
+
+/* Begins to go through the packet's paths. */
+static void judge_all(struct slice *q, enum step step, int64_t from, bool exact)
+{
+	struct renewal *r = q->r;
+	r->step = step;
+	r->list = LIST_DATA;
+	r->place = 0;
+	r->from = from;
+	r->exact = exact;
+	r->begun = q->s->zxid;
+	r->missed = false;
+}
+
+static void run_from(struct slice *q, int64_t zxid)
+{
+	struct renewal *r = q->r;
+	r->upto = zxid;
+	if (zxid < srv_ring_floor(q->s->config.ring)) {
+		judge_all(q, CHECK, zxid, false);
+		return;
+	}
+	r->step = RUN;
+	r->at = srv_ring_after(q->s->config.ring, zxid);
+}
+
+/* As many of the packet's paths as the slice has steps for; the next step when that was all. */
+static void judge_some(struct slice *q)
+{
+	struct renewal *r = q->r;
+	for (; r->list < LISTS; r->list++) {
+		const struct span *l = &r->lists[r->list];
+		size_t at = r->place != 0 ? r->place : l->begin;
+		struct rt_reader in = rt_reader_of(q->body + at, l->end - at);
+		while (rt_left(&in) > 0 && q->steps > 0 && q->c->phase == CONN_OPEN) {
+			struct rt_slice path = rt_get_slice(&in);
+			size_t turn_bytes = q->s->turn_bytes;
+			if (path.p != NULL)
+				judge(q, r->list, path);
+			take_step(q, path.len + q->s->turn_bytes - turn_bytes);
+		}
+		if (rt_left(&in) > 0) {
+			r->place = (size_t)(in.p - q->body);
+			return;
+		}
+		r->place = 0;
+	}
+	bool past = r->step == ARM && r->exact && r->missed;
+	q->s->stats.renewals_past += past;
+	q->s->stats.renewals_short += !r->exact && r->missed;
+	run_from(q, past ? r->from : r->begun);
+}
+
+/* The ring's changes, one by one. True when there is no more: the watches are live. */
+static bool run_some(struct slice *q)
+{
+	struct renewal *r = q->r;
+	struct srv_happened h;
+	struct srv_ring_room room;
+	while (q->steps > 0) {
+		if (q->c->phase != CONN_OPEN || conn_output_bytes(q->c) > q->s->config.unread_bytes)
+			return false; /* who does not read is told more when it does */
+		if (r->owed == 0 && r->upto < r->begun) {
+			run_from(q, r->begun); /* the rest of the past concerns none of them */
+			return false;
+		}
+		size_t turn_bytes = q->s->turn_bytes;
+		switch (srv_ring_next(q->s->config.ring, &r->at, &room, &h)) {
+		case SRV_RING_CHANGE:
+			r->view = q->view;
+			watch_change(q->s, &h, q->c, false);
+			r->view = NULL;
+			r->upto = h.zxid;
+			take_step(q, (size_t)h.path.len + h.readers.len + h.parent_readers.len +
+					     q->s->turn_bytes - turn_bytes);
+			break;
+		case SRV_RING_LOST:
+			/* of the last zxid not everything may have been run */
+			judge_all(q, CHECK, r->upto - 1, false);
+			return false;
+		case SRV_RING_END:
+			if (!r->doubtful)
+				return true;
+			r->doubtful = false;
+			judge_all(q, CHECK, q->s->zxid, true);
+			return false;
+		}
+	}
+	return false;
+}
+
+static struct span span_of(const uint8_t *body, struct rt_vec v)
+{
+	size_t at = v.count > 0 ? (size_t)(v.p - body) : 0;
+	return (struct span){ at, v.count > 0 ? at + v.bytes : 0 };
+}
+
+/* A new packet; false when it cannot be decoded. */
+static bool begin(struct slice *q, int32_t op, struct rt_reader *body)
+{
+	struct wire_set_watches2 m = { 0 };
+	struct wire_set_watches old;
+	if (op == WIRE_OP_SET_WATCHES2) {
+		if (wire_set_watches2_decode(body, &m) != 0)
+			return false;
+	} else {
+		if (wire_set_watches_decode(body, &old) != 0)
+			return false;
+		m.relative_zxid = old.relative_zxid;
+		m.data_watches = old.data_watches;
+		m.exist_watches = old.exist_watches;
+		m.child_watches = old.child_watches;
+	}
+	struct srv_conn *c = q->c;
+	struct renewal *r = c->renewal;
+	c->packets = c->packets % WATCH_PACKETS + 1;
+	if (r == NULL) {
+		r = c->renewal = rt_calloc(1, sizeof *r);
+		r->since = INT64_MAX;
+	}
+	if (m.relative_zxid < r->since || c->packets < r->first) {
+		/* what the earlier ones have told does not reach back so far */
+		r->since = m.relative_zxid;
+		r->first = c->packets;
+	}
+	r->busy = true;
+	r->owed = 0;
+	r->doubtful = r->refused = false;
+	r->lists[LIST_DATA] = span_of(q->body, m.data_watches);
+	r->lists[LIST_EXIST] = span_of(q->body, m.exist_watches);
+	r->lists[LIST_CHILD] = span_of(q->body, m.child_watches);
+	r->lists[LIST_PERSISTENT] = span_of(q->body, m.persistent_watches);
+	r->lists[LIST_RECURSIVE] = span_of(q->body, m.persistent_recursive_watches);
+	int64_t from = m.relative_zxid < q->s->zxid ? m.relative_zxid : q->s->zxid;
+	q->r = r;
+	judge_all(q, ARM, from, from >= srv_ring_floor(q->s->config.ring));
+	return true;
+}
+
+/* What the client may take for seen: see the head of this file. */
+static int64_t answer_zxid(const struct srv *s, const struct srv_conn *c)
+{
+	return c->asked || c->renewal->since > s->zxid ? s->zxid : c->renewal->since;
+}
+
+enum served renew_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body, const struct state *view)
+{
+	if (view == NULL)
+		return WAIT_VIEW;
+	struct slice q = { .s = s,
+		.c = c,
+		.r = c->renewal,
+		.view = view,
+		.body = body->p,
+		.steps = s->config.renew_steps };
+	if ((q.r == NULL || !q.r->busy) && !begin(&q, h->op, body)) {
+		s->stats.undecodable++;
+		reply_error(s, c, h->xid, h->op, ZK_MARSHALLING_ERROR);
+		return SERVED;
+	}
+	bool done = false;
+	while (!done && q.steps > 0 && c->phase == CONN_OPEN &&
+		conn_output_bytes(c) <= s->config.unread_bytes) {
+		if (q.r->step == RUN)
+			done = run_some(&q);
+		else
+			judge_some(&q);
+	}
+	s->turn_reads += 1 + (s->config.renew_steps - q.steps) / STEPS_A_READ;
+	if (!done && c->phase == CONN_OPEN)
+		return WAIT_VIEW;
+	q.r->busy = false;
+	if (done)
+		reply_begin(s, c, h->xid, answer_zxid(s, c), q.r->refused ? ZK_SYSTEM_ERROR : ZK_OK,
+			0);
+	conn_note_latency(s, c, s->now_ms);
+	return SERVED;
+}

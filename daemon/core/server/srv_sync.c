@@ -1,0 +1,35 @@
+/* sync: whoever reads behind it sees all that anybody had been told of when it was sent. It waits for a barrier; one
+ * covers all syncs of the shard that were there when the driver asked for it, those farther behind in their
+ * connections too. */
+#include "daemon/core/server/srv_int.h"
+
+bool sync_passed(struct srv *s, struct srv_conn *c, size_t bytes)
+{
+	if (bytes <= c->barrier_bytes)
+		return true; /* it was there when the barrier was asked for that another has waited for */
+	c->barrier = s->barrier + 1;
+	c->barrier_bytes = c->in.len - c->in_at;
+	c->waits_since_ms = s->now_ms;
+	return false;
+}
+
+bool srv_wants_barrier(struct srv *s, uint64_t *ret_number)
+{
+	if (rt_list_empty(&s->want_barrier) ||
+		rt_list_entry(s->want_barrier.prev, struct srv_conn, ready)->barrier <= s->barrier)
+		return false;
+	*ret_number = ++s->barrier;
+	return true;
+}
+
+void srv_barrier_passed(struct srv *s, uint64_t number)
+{
+	ASSERT(number <= s->barrier);
+	while (!rt_list_empty(&s->want_barrier)) {
+		struct srv_conn *c = rt_list_entry(s->want_barrier.next, struct srv_conn, ready);
+		if (c->barrier > number)
+			return;
+		rt_list_remove(&c->ready);
+		conn_mark_ready(s, c);
+	}
+}

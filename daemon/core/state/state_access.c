@@ -1,0 +1,171 @@
+/* Access by prefix at apply: who may write where, and the node that holds the policy.
+ *
+ * As a node the policy is replicated, hashed, stored and copied with the rest of the tree. Anybody could create a
+ * node of that name before POLICY_LEVEL, so the name is not enough: the policy's node has an ACL that only
+ * write_policy accepts.
+ *
+ * P1  state.policy is the compiled data of POLICY_PATH if that node has the marking ACL, and NULL otherwise */
+#include "daemon/core/state/state_int.h"
+
+/* One encoded entry: all permissions, for the scheme POLICY_SUPER and the empty id. */
+static const char marking_acl[] = "\0\0\0\x1f"
+				  "\0\0\0\x05" POLICY_SUPER "\0\0\0\0";
+
+struct rt_vec access_marking_acl(void)
+{
+	return (struct rt_vec){ (const uint8_t *)marking_acl, sizeof marking_acl - 1, 1 };
+}
+
+static bool is_marking(struct rt_slice entries)
+{
+	return rt_slice_eq(entries, rt_slice_of(marking_acl, sizeof marking_acl - 1));
+}
+
+bool access_is_marked(const struct state *s, const struct znode *n)
+{
+	return is_marking(rt_blob_slice(s->acls.lists[n->acl]->bytes));
+}
+
+/* Some clients send an empty id as a null one. */
+static bool asks_for_marking(struct rt_vec acl)
+{
+	struct rt_reader r = rt_reader_of_vec(acl);
+	struct wire_acl a;
+	return acl.count == 1 && wire_acl_decode(&r, &a) == 0 &&
+	       (uint32_t)a.perms == POLICY_NODE_RIGHTS && rt_slice_is(a.id.scheme, POLICY_SUPER) &&
+	       a.id.id.len == 0;
+}
+
+const struct policy *state_policy(const struct state *s) { return s->policy; }
+
+bool state_change_is_policy(const struct change *ch)
+{
+	return rt_slice_is(ch->node.path, POLICY_PATH) &&
+	       is_marking(rt_blob_slice(ch->node.readers));
+}
+
+bool access_loaded(struct state *s)
+{
+	ASSERT(s->policy == NULL);
+	const struct znode *n = state_find(s, rt_slice_str(POLICY_PATH));
+	if (n == NULL || !access_is_marked(s, n))
+		return true;
+	s->policy = policy_parse(znode_data(n), NULL);
+	return s->policy != NULL;
+}
+
+/* For the shard that has the client, which counts and logs it. Of a multi, the first. */
+static void note_refusal(const struct op_context *c, enum policy_verdict verdict, uint32_t right,
+	struct rt_slice path)
+{
+	ASSERT(verdict != POLICY_ALLOWED);
+	struct feed_access *note = c->access_note;
+	if (note->right != 0 && verdict != POLICY_REFUSED)
+		return;
+	*note = (struct feed_access){
+		.right = right, .refused = verdict == POLICY_REFUSED, .path = feed_copy(c->fb, path)
+	};
+}
+
+bool access_permits(const struct op_context *c, uint32_t rights, struct rt_slice path)
+{
+	enum policy_verdict verdict = c->subject != NULL
+					      ? policy_judge(c->s->policy, c->subject, rights, path)
+					      : POLICY_ALLOWED;
+	if (verdict != POLICY_ALLOWED)
+		note_refusal(c, verdict, rights, path);
+	return verdict != POLICY_REFUSED;
+}
+
+static int create_policy(const struct op_context *c, struct write *w)
+{
+	struct op_context marking = *c;
+	marking.marks_policy = true;
+	if ((w->op != WIRE_OP_CREATE && w->op != WIRE_OP_CREATE2) ||
+		w->q.create.flags != WIRE_CREATE_MODE_PERSISTENT)
+		return ZK_BAD_ARGUMENTS;
+	return asks_for_marking(w->q.create.acl) ? op_create(&marking, w) : ZK_INVALID_ACL;
+}
+
+/* The super user's write to the policy's node, or below it. A multi could not take a new policy back. */
+static int write_policy(const struct op_context *c, struct write *w)
+{
+	ASSERT(policy_is_super(c->identities));
+	struct policy *next = NULL;
+	bool creates = op_creates(w->op);
+	bool replaces = creates || w->op == WIRE_OP_SET_DATA;
+	if (c->undo || (!replaces && w->op != WIRE_OP_DELETE) ||
+		!rt_slice_is(w->q.path, POLICY_PATH))
+		return ZK_BAD_ARGUMENTS;
+	if (replaces) {
+		next = policy_parse(creates ? w->q.create.data : w->q.set.data, NULL);
+		/* An older member cannot parse a newer statement, and answers just this. */
+		if (next == NULL || policy_level(next) > c->level) {
+			policy_free(next);
+			return ZK_BAD_ARGUMENTS;
+		}
+	}
+	int err = creates ? create_policy(c, w) : next != NULL ? op_set(c, w) : op_delete(c, w);
+	if (err != ZK_OK) {
+		policy_free(next);
+		return err;
+	}
+	policy_free(c->s->policy);
+	c->s->policy = next; /* P1 */
+	const struct znode *n = state_find(c->s, rt_slice_str(POLICY_PATH));
+	ASSERT((n != NULL && access_is_marked(c->s, n)) == (next != NULL));
+	c->access_note->changed = true;
+	return ZK_OK;
+}
+
+static bool concerns_policy(const struct op_context *c, const struct write *w, struct rt_slice path)
+{
+	if (c->s->policy != NULL)
+		return path_is_within(path, rt_slice_str(POLICY_PATH));
+	return rt_slice_is(path, POLICY_PATH) && c->level >= POLICY_LEVEL && op_creates(w->op);
+}
+
+/* Codes zk: OK when the write may go on to its other checks. */
+static int judge_write(const struct op_context *c, const struct write *w, struct rt_slice path)
+{
+	const struct policy *p = c->s->policy;
+	ASSERT(p != NULL); /* a subject is valid only with its policy */
+	bool creates = op_creates(w->op);
+	bool sequential = creates && (w->q.create.flags & WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL);
+	int64_t slash = sequential ? path_last_slash(path) : -1;
+	/* /app with a number behind it is a sibling of /app, so only the parent says where the node will be. */
+	if (slash >= 0)
+		path.len = slash > 0 ? (uint32_t)slash : 1;
+	enum policy_verdict verdict = policy_judge(p, c->subject, op_def(w->op)->right, path);
+	if (verdict == POLICY_ALLOWED)
+		return ZK_OK;
+	/* Clients make sure of a path by creating each of its nodes, and expect this of those that are there. */
+	if (creates && !sequential &&
+		policy_judge(p, c->subject, POLICY_LOOKUP, path) == POLICY_ALLOWED &&
+		tree_find(c->s, path) != 0)
+		return verdict == POLICY_REFUSED ? ZK_NODE_EXISTS : ZK_OK;
+	note_refusal(c, verdict, op_def(w->op)->right, path);
+	return verdict == POLICY_REFUSED ? ZK_NO_AUTH : ZK_OK;
+}
+
+bool access_answers(const struct op_context *c, struct write *w)
+{
+	struct rt_slice path = w->q.path;
+	if (purges_forbid(c, w)) {
+		w->err = ZK_NO_AUTH;
+		return true;
+	}
+	if (!concerns_policy(c, w, path)) {
+		w->err = c->subject != NULL ? judge_write(c, w, path) : ZK_OK;
+		return w->err != ZK_OK;
+	}
+	if (!policy_is_super(c->identities)) {
+		note_refusal(c, POLICY_REFUSED, op_def(w->op)->right, path);
+		w->err = ZK_NO_AUTH;
+		return true;
+	}
+	if (op_def(w->op)->right == OP_RIGHT_READ)
+		return false;
+	w->err = write_policy(c, w);
+	return true;
+}

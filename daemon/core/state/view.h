@@ -1,0 +1,254 @@
+/* Reading the replicated state: what a shard of the server may see of it.
+ *
+ * Everything here is read-only and takes no lock; the caller (daemon/run) holds the tree's lock on the read
+ * side from the first call until it has stopped using every pointer and slice that it was given. A znode
+ * pointer is valid only within one such hold. */
+#ifndef PANDO_STATE_VIEW_H
+#define PANDO_STATE_VIEW_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/formats/policy.h"
+#include "common/text/ip.h"
+#include "common/text/path.h"
+#include "daemon/base/base_stat.h"
+#include "daemon/core/state/op_table.h"
+#include "schema/runtime/rt_names.h"
+#include "schema/wire_gen.h"
+
+struct state;
+struct znode;
+
+/* The index of the newest entry applied. */
+int64_t state_zxid(const struct state *s);
+/* A sum over everything replicated: the same on all servers at the same zxid. */
+uint64_t state_digest(const struct state *s);
+
+/* The node at an absolute path, or NULL. Odd paths are simply not there (ZooKeeper: reads answer NONODE). */
+const struct znode *state_find(const struct state *s, struct rt_slice path);
+/* That node, or of those above it the nearest that is there; NULL for a path that does not begin at the root. Takes
+ * little, however deep the path is. */
+const struct znode *state_find_nearest(const struct state *s, struct rt_slice path);
+
+/* In a tree that no cache holds, a lookup is mostly waiting: for the slot of its path, for the node, for its data. Here
+ * the lookups of paths that come next wait together, at most STATE_EXPECT_MAX of them. Only a hint: nothing is kept. */
+#define STATE_EXPECT_MAX 16u
+void state_expect(const struct state *s, const struct rt_slice *paths, uint32_t count);
+bool state_is_large(const struct state *s); /* otherwise that is not worth while */
+
+void state_node_stat(const struct state *s, const struct znode *n, struct base_stat *ret);
+/* Null and empty data are different. */
+struct rt_slice state_node_data(const struct znode *n);
+/* Last part of the path; empty for the root. */
+struct rt_slice state_node_name(const struct znode *n);
+/* The node's access control list as an encoded vector of wire_acl. */
+struct rt_vec state_node_acl(const struct state *s, const struct znode *n);
+
+/* How many nodes there are under it, at any depth. */
+uint32_t state_descendants(const struct znode *n);
+
+/* Children, in no particular order; NULL at the end. */
+const struct znode *state_first_child(const struct state *s, const struct znode *n);
+const struct znode *state_next_sibling(const struct state *s, const struct znode *n);
+
+/* A child that a reader has come to, to go on from under a later hold of the lock. Meanwhile no child moves: new
+ * ones come before all others. */
+struct state_place {
+	uint32_t handle; /* 0 behind the last */
+	int64_t id;
+};
+struct state_place state_first_place(const struct state *s, const struct znode *n);
+struct state_place state_next_place(const struct state *s, const struct znode *child);
+/* The child, or NULL when it has been deleted. */
+const struct znode *state_child_at(const struct state *s, struct state_place place);
+/* A number that no other node ever has. */
+int64_t state_node_id(const struct znode *n);
+
+/* An iterator over children in order (state_index.c), valid for one hold of the lock. */
+#define STATE_SCAN_CHILDREN 16u  /* so few need no index */
+#define STATE_SORT_CHILDREN 256u /* so many can do without one */
+struct state_children {
+	uint32_t examined; /* children looked at so far, not counting the binary search */
+	int64_t count;     /* of children in the whole range; -1 if only a scan would tell */
+	const struct state *state;
+	const struct rt_name_range *range;
+	const struct child_index *index;
+	uint32_t chunk, slot;
+	uint32_t few[STATE_SORT_CHILDREN];
+};
+/* Positions the iterator at the start of the range, which must outlive it. wanted: how many children the caller will
+ * take at most. False while the index is being built: each call adds a slice to it, so call again under a later hold.
+ * Safe beside other readers. */
+bool state_children_open(const struct state *s, const struct znode *parent,
+	const struct rt_name_range *range, uint32_t wanted, struct state_children *it);
+/* The next child that may be in the range: the caller still applies rt_name_is_selected. NULL at the end. */
+const struct znode *state_children_next(struct state_children *it);
+
+/* Whether somebody with these identities (encoded vector of disk_identity) has any of the permissions
+ * `perms` (bits of enum wire_perm) on the node. */
+bool state_permits(
+	const struct state *s, const struct znode *n, uint32_t perms, struct rt_vec identities);
+
+/* The same by the entries of a list, as a change carries them; what everybody may is not looked at. hash_seed: any that
+ * no client knows. */
+bool state_list_permits(
+	struct rt_slice entries, uint32_t perms, struct rt_vec identities, uint64_t hash_seed);
+
+/* As state_permits, and adds the bytes that it had to look at to *inout_work. */
+bool state_permits_counted(const struct state *s, const struct znode *n, uint32_t perms,
+	struct rt_vec identities, size_t *inout_work);
+
+/* Remembered verdicts. It starts as zeros, and knows an ACL by its address: clear it before one
+ * that it has seen can be freed. */
+struct acl_memo {
+	struct acl_verdict *slots;
+	uint32_t size;
+	uint32_t count;
+	uint64_t checked_bytes; /* of ACLs and identities, for the verdicts that were not known */
+};
+/* As state_list_permits. who: tells apart the clients that share the memo. */
+bool acl_memo_permits(struct acl_memo *m, uint64_t who, struct rt_slice entries, uint32_t perms,
+	struct rt_vec identities, uint64_t hash_seed);
+/* As state_permits, with a memo of one client's. */
+bool state_permits_memo(const struct state *s, const struct znode *n, uint32_t perms,
+	struct rt_vec identities, struct acl_memo *m);
+/* Frees its memory, and leaves it empty. */
+void acl_memo_clear(struct acl_memo *m);
+
+/* The policy of access by prefix, or NULL when there is none. */
+const struct policy *state_policy(const struct state *s);
+/* Whether a change of a node creates, rewrites or deletes the policy. */
+struct change;
+bool state_change_is_policy(const struct change *ch);
+
+/* The purges of the history, as a run of disk_history_purge; null if there has been none. */
+#define PURGES_PATH "/zookeeper/purges"
+struct rt_slice state_purges(const struct state *s);
+
+/* base_stat as the protocol has it. */
+/* -1 for a container, the milliseconds of a node with a time to live, 0 for any other. */
+int64_t state_node_ttl_ms(const struct znode *n);
+struct wire_stat state_wire_stat(const struct base_stat *st);
+/* A node's Stat for clients that know WIRE_OWNER_CONTAINER and WIRE_OWNER_TTL. */
+struct wire_stat state_marked_stat(const struct state *s, const struct znode *n);
+
+/* The body of the reply to a write that succeeded. */
+struct result;
+size_t state_answer_size(const struct result *r);
+void state_answer_encode(struct rt_writer *w, const struct result *r);
+
+/* Whether a write can make the tree or its lists larger: what a server with a full disk refuses. */
+bool state_grows(int32_t op, struct rt_slice body);
+
+/* The fixed limits on what one request may cost. */
+enum cost_limit {
+	COST_WITHIN_LIMITS,
+	COST_ACL_ENTRIES,
+	COST_ACL_BYTES,
+	COST_AUTH_BYTES,
+	COST_CHECKED_BYTES,
+	COST_OLD_DATA_BYTES,
+	COST_TXN_NODES,
+	COST_TXN_BYTES,
+	COST_LISTED_CHILDREN,
+	COST_QUOTA_LEVELS,
+	COST_QUOTA_BYTES,
+	COST_EPHEMERALS,
+	COST_EPHEMERAL_BYTES,
+	/* What a write of a znode may not do in a keyspace. */
+	COST_KEY_NAME,
+	COST_KEY_BYTES,
+	COST_KEY_DEPTH,
+	COST_KEY_MODE,
+	COST_KEY_CHILD,
+	COST_KEY_DIRECTORY_DATA,
+	COST_KEY_COUNTERS,
+	COST_KEY_RESERVED,
+	COST_KEY_ATTRIBUTES,
+	COST_KEY_NO_LEASE,
+	COST_KEY_LEASE_FULL,
+	COST_LIMITS,
+};
+struct cost_limit_def {
+	const char *text;   /* what is wrong */
+	const char *notice; /* for the log, which adds the value */
+	int64_t value;      /* 0 for a rule that has none */
+	int32_t err; /* codes zk */
+};
+/* Of any but COST_WITHIN_LIMITS. Static. */
+const struct cost_limit_def *cost_limit_def(enum cost_limit limit);
+/* The error for a client. ZooKeeper's clients cannot take a code that they do not know. */
+int32_t cost_limit_error(enum cost_limit limit, bool knows_over_limit);
+
+/* The limit that would keep a client from creating such a node; it can have come from an import or an older release. */
+enum cost_limit state_node_limit(const struct state *s, const struct znode *n, struct rt_slice path);
+
+/* What a write counts for in the server's limits, in bytes: the size of its body, and what it does beyond that. */
+struct write_weight {
+	uint64_t memory; /* the most that it can add, with the answers that are kept for retries */
+	uint64_t in_flight; /* against the writes that wait to be applied; at most WIRE_TXN_BYTES_MAX above the body */
+	enum cost_limit limit; /* that the request is over, whatever the tree holds */
+	bool decodes; /* if not, or if it is no write, apply would answer MARSHALLING_ERROR */
+};
+
+/* identities: of the client. data_bytes: the most that a node is expected to hold. */
+struct write_weight state_write_weight(
+	int32_t op, struct rt_slice body, struct rt_vec identities, uint32_t data_bytes);
+
+struct state_counts {
+	uint64_t nodes;
+	uint64_t ephemerals;
+	uint64_t sessions;
+	uint64_t data_bytes;   /* of all data and paths: ZooKeeper's approximate data size */
+	uint64_t acl_bytes;    /* memory of the distinct ACLs */
+	uint64_t index_bytes;  /* memory of the indexes of children; differs between members */
+	uint64_t result_bytes; /* of numbered writes, remembered */
+	uint64_t ended;        /* sessions that are gone, with results that are not */
+	uint64_t keys;         /* idempotency keys, whose results count in result_bytes */
+	uint64_t keyspace_keys;  /* of all keyspaces; they count as nodes too */
+	uint64_t leases;         /* likewise */
+	uint64_t keyspace_bytes; /* memory of those beyond that of nodes; differs between members */
+};
+void state_counts(const struct state *s, struct state_counts *ret);
+
+/* Whether there is such a session, with this password, and the super user has not terminated it. */
+bool state_has_session(const struct state *s, int64_t id, struct rt_slice passwd);
+
+/* Calls visit with the path of each ephemeral node of a session, in no particular order. The slice lives for the
+ * call. */
+typedef void state_path_fn(void *arg, struct rt_slice path);
+void state_each_own(const struct state *s, int64_t session_id, state_path_fn *visit, void *arg);
+
+struct state_session_info {
+	int64_t id;
+	int32_t timeout_ms;
+	uint32_t ephemerals;
+	bool terminated; /* by the super user: it waits for its expiry */
+};
+/* Calls visit for each session with an id of at least `from`, in order of id, until it returns false. */
+typedef bool state_session_info_fn(void *arg, const struct state_session_info *info);
+void state_list_sessions(
+	const struct state *s, int64_t from, state_session_info_fn *visit, void *arg);
+
+/* What a session's numbered writes came to (schema/wire.def, results_response), also for some time after its end.
+ * False for a session that is not known, or a wrong password. */
+struct state_results {
+	bool ended;
+	int64_t last_number;
+	int32_t count; /* from the number asked for on, as many as max_bytes hold, but at least one */
+	size_t bytes; /* that they take */
+	int64_t from;
+	const struct ledger *ledger;
+};
+bool state_results(const struct state *s, const struct wire_results_request *q, size_t max_bytes,
+	struct state_results *ret);
+/* The elements, without their count. */
+void state_results_encode(struct rt_writer *out, const struct state_results *r);
+
+/* Calls visit for each session that has ephemeral nodes, in order of id, with their paths one by one;
+ * path is NULL on the first call for a session. The slices live for the call. */
+typedef void state_ephemeral_fn(void *arg, int64_t session_id, const struct rt_slice *path);
+void state_each_ephemeral(const struct state *s, state_ephemeral_fn *visit, void *arg);
+
+#endif

@@ -1,0 +1,420 @@
+/* The store worker: writes cuts of the fold into the state file, a transaction each, checkpoints it in paced
+ * slices, keeps a spare segment of the log ready, and watches the disk's room. No client waits for it. */
+#include "daemon/disk/data/data_int.h"
+
+#include "schema/runtime/rt_mem.h"
+
+#define CHECKPOINT_WAL_BYTES (8u << 20) /* that wait in the WAL */
+#define WAL_KEEP_BYTES (16u << 20)      /* of its file, while little is written */
+#define SHRUNK_BYTES (512u << 10)
+#define ROOM_EVERY_MS 500
+#define SAY_FULL_EVERY_MS 10000
+#define RETRY_MS 500
+/* Rows of a transaction that make it one of a burst, which leaves memory behind; and for how long there is none until
+ * that goes back to the kernel: sooner, the next one would ask for it again. */
+#define BURST_ROWS 1000u
+#define REST_INTERVALS 30 /* of stateIntervalMs */
+
+struct store_worker {
+	struct data *data;
+	bool stopping;
+	bool merging; /* the last turn took a step of a merge */
+	uint64_t checkpointed_bytes; /* the most that the file can have on the disk */
+	struct data_backlog letters;
+	int64_t retry_ms; /* the disk is full: no letter is read until then */
+	bool behind; /* a cut could not be written before the end: no later one may be, it would not fit */
+	int64_t turn_began_ms;
+	int64_t room_due_ms;
+	int64_t say_due_ms;
+	int64_t spare_due_ms; /* a spare is wanted and could not be made; INT64_MAX for none */
+	int64_t rest_due_ms;  /* when memory is to be given back; INT64_MAX for none */
+	uint64_t free_bytes;
+	struct run_copy *copy; /* of the state, for other servers or from one */
+	struct data_backups *backups;
+	struct data_compactor *compactor;
+	struct say_limiter no_space;
+	struct rt_err failure; /* code 0: none */
+};
+
+/* Below the reserve the tree may not grow; above it, and some more so that it does not flap, it may again. */
+static void watch_room(struct store_worker *t)
+{
+	struct data *r = t->data;
+	int64_t now_ms = run_now_ms();
+	if (now_ms < t->room_due_ms)
+		return;
+	t->room_due_ms = now_ms + ROOM_EVERY_MS;
+	uint64_t log_free = space_free(r, r->log_dir), data_free = space_free(r, r->conf->data_dir);
+	struct store_db_status st = { 0 };
+	store_db_status(r->db, &st);
+	t->free_bytes = log_free < data_free ? log_free : data_free;
+	atomic_store(&r->gauges.state_bytes, st.file_bytes);
+	atomic_store(&r->gauges.wal_bytes, st.wal_bytes);
+	atomic_store(&r->gauges.wal_pending, st.wal_pending_bytes);
+	atomic_store(&r->gauges.free_pages, st.free_bytes);
+	uint64_t reserve = space_least_free(r);
+	atomic_store(&r->gauges.disk_free_bytes, t->free_bytes);
+	atomic_store(&r->gauges.disk_reserve_bytes, reserve);
+	bool was = atomic_load(&r->gauges.disk_full);
+	/* It is of no use to a log on another disk. */
+	uint64_t reclaimable =
+		log_free + reserve / 8 < data_free ? 0 : atomic_load(&r->gauges.reclaimable_bytes);
+	bool full = flow_room_short(t->free_bytes, st.free_bytes + reclaimable, reserve, was);
+	/* without a spare segment deletes and sessions would have nowhere to go */
+	full = full || (t->spare_due_ms != INT64_MAX && atomic_load(&r->gauges.log_spares) == 0);
+	atomic_store(&r->gauges.disk_full, full);
+	if (full && now_ms >= t->say_due_ms) {
+		t->say_due_ms = now_ms + SAY_FULL_EVERY_MS;
+		say(RUN_CONF_ERROR,
+			"the disk is nearly full: %llu bytes are free and the reserve is %llu "
+			"(diskReserveBytes); writes that grow the tree are refused, deletes "
+			"still work; free up space in %s",
+			(unsigned long long)t->free_bytes, (unsigned long long)reserve,
+			r->conf->data_dir);
+	}
+	if (was && !full) {
+		t->say_due_ms = 0;
+		say(RUN_CONF_INFO,
+			"the disk has enough free space again (%llu bytes); accepting writes that grow the tree",
+			(unsigned long long)t->free_bytes);
+	}
+}
+
+static void make_spare(struct store_worker *t)
+{
+	struct data *r = t->data;
+	struct rt_err err;
+	t->spare_due_ms = INT64_MAX;
+	if (atomic_load(&r->gauges.log_oldest_end) != UINT64_MAX && !space_log_may_grow(r)) {
+		t->spare_due_ms = run_now_ms() + SAY_FULL_EVERY_MS; /* D3: the oldest will be one */
+		t->room_due_ms = 0;
+		return;
+	}
+	int rc = store_log_prepare_spare(
+		r->fs, r->log_dir, (uint64_t)r->conf->log_segment_bytes, &err);
+	if (rc == 0)
+		return;
+	say(RUN_CONF_WARN, "cannot preallocate a log segment, so writes will be slower: %s",
+		err.text);
+	if (rc == PANDO_ENOSPC)
+		t->spare_due_ms = run_now_ms() + SAY_FULL_EVERY_MS;
+}
+
+/* Whether to try again: the disk is full, which passes. Everything else ends the server. With a file that is damaged it
+ * would end each time; a member of an ensemble begins without that instead. */
+static bool try_again(struct store_worker *t, int rc, const char *what, struct rt_err *err)
+{
+	if (rc == 0 || rc == PANDO_EAGAIN)
+		return false;
+	if (rc == PANDO_ECORRUPT && start_has_others(t->data->conf) &&
+		start_set_aside(t->data, err) == 0)
+		rt_err_set(&t->failure, rc,
+			"%s: it is corrupt and has been quarantined; this server resyncs at the next start", what);
+	else if (rc != PANDO_ENOSPC)
+		rt_err_set(&t->failure, rc, "%s: %s", what, err->text);
+	if (t->failure.code != 0)
+		return false;
+	t->room_due_ms = 0;
+	copy_release_disk(t->copy); /* D6 */
+	backups_release_disk(t->backups);
+	compactor_release_disk(t->compactor);
+	watch_room(t);
+	say_limited(&t->no_space, run_now_ms(), RUN_CONF_ERROR,
+		"the state file is waiting for disk space: free up %llu bytes in %s; nothing is lost",
+		(unsigned long long)space_missing_bytes(t->data), t->data->conf->data_dir);
+	return true;
+}
+
+static void note_burst(struct store_worker *t, const struct store_cut *cut)
+{
+	if (store_cut_rows(cut) < BURST_ROWS && store_cut_bytes(cut) < CHECKPOINT_WAL_BYTES)
+		return;
+	if (t->rest_due_ms == INT64_MAX)
+		heap_work();
+	t->rest_due_ms = run_now_ms() + REST_INTERVALS * t->data->conf->state_interval_ms;
+}
+
+/* To give a large WAL's room back may stop the whole disk for tens of milliseconds, and the next transaction would take
+ * it again. So it stays for as long as a good part of it is used, and nobody else needs the room. */
+static bool wal_is_too_large(struct data *r, uint64_t used_bytes)
+{
+	struct store_db_status st;
+	store_db_status(r->db, &st);
+	return st.wal_bytes > WAL_KEEP_BYTES &&
+	       (used_bytes < st.wal_bytes / 8 || !store_has_room(r, 2 * st.wal_bytes));
+}
+
+static void checkpoint(struct store_worker *t, bool truncate)
+{
+	struct rt_err err;
+	if (t->failure.code == 0)
+		(void)try_again(t, store_db_checkpoint(t->data->db, truncate, &err),
+			"cannot checkpoint the state file", &err);
+}
+
+static void shrink_wal(struct store_worker *t)
+{
+	if (wal_is_too_large(t->data, 0))
+		checkpoint(t, true);
+}
+
+/* Merges some staged rows. False if there are none, or it cannot be done now. */
+static bool merge_step(struct store_worker *t)
+{
+	struct data *r = t->data;
+	struct rt_err err;
+	if (t->failure.code != 0 || !store_db_is_staged(r->db) ||
+		try_again(t, store_db_merge(r->db, space_step_bytes(r), &err),
+			"cannot write the state file", &err))
+		return false;
+	if (!store_db_is_staged(r->db))
+		checkpoint(t, true);
+	watch_room(t);
+	return t->failure.code == 0;
+}
+
+/* A merge may rewrite the whole file. On a full disk the log would wait for all of that, so there the batch joins the
+ * staged rows if it fits. Elsewhere it waits, or steady writes would never let the merge end. False: not now. */
+static bool flush(struct store_worker *t, const struct store_write *w)
+{
+	struct data *r = t->data;
+	struct rt_err err;
+	int rc = PANDO_ENOSPC;
+	while (!atomic_load(&r->gauges.disk_full) && merge_step(t))
+		continue;
+	if (store_db_is_staged(r->db) && t->failure.code == 0)
+		rc = store_db_write_staged(r->db, w->cut, space_restage_bytes(r), &err);
+	if (rc == PANDO_ENOSPC) {
+		while (merge_step(t))
+			continue;
+		if (store_db_is_staged(r->db) || t->failure.code != 0)
+			return false;
+		rc = store_db_write_within(r->db, w->cut, space_wal_bytes(r), &err);
+	}
+	if (rc == 0)
+		compactor_flushed(t->compactor, w);
+	return !try_again(t, rc, "cannot write the state file", &err);
+}
+
+/* False: not now. */
+static bool write_cut(struct store_worker *t, struct store_write *w)
+{
+	struct data *r = t->data;
+	struct store_db_status st;
+	store_db_status(r->db, &st);
+	if (st.wal_pending_bytes == 0 || st.file_bytes > t->checkpointed_bytes)
+		t->checkpointed_bytes = st.file_bytes;
+	/* of before another server's state took the place of this one's */
+	bool old = (uint64_t)store_cut_mark(w->cut)->zxid < st.written_index;
+	if (!old && !t->behind && !flush(t, w)) {
+		/* what can be given back is given back */
+		checkpoint(t, true);
+		t->behind = atomic_load(&r->gauges.stopping); /* the log has it all */
+		if (!t->behind)
+			return false;
+	}
+	if (t->failure.code != 0)
+		return false;
+	store_db_status(r->db, &st);
+	/* only a checkpoint truncates the file */
+	bool shrunk = t->checkpointed_bytes > st.file_bytes + st.file_bytes / 16 + SHRUNK_BYTES;
+	/* little at a time, so that a checkpoint is never long */
+	if (w->checkpoint || shrunk || st.wal_pending_bytes > CHECKPOINT_WAL_BYTES ||
+		st.checkpointed_index == 0 || atomic_load(&r->gauges.disk_full))
+		checkpoint(t, atomic_load(&r->gauges.disk_full) ||
+				      wal_is_too_large(r, st.wal_pending_bytes));
+	store_db_status(r->db, &st);
+	note_burst(t, w->cut);
+	w->checkpointed_index = st.checkpointed_index;
+	return true;
+}
+
+/* On a full disk the log has to forget what it can before the next entry, and with it the next cut, can come. */
+static void free_log(struct store_worker *t)
+{
+	struct data *r = t->data;
+	struct store_db_status st;
+	if (!atomic_load(&r->gauges.disk_full))
+		return;
+	store_db_status(r->db, &st);
+	if (st.checkpointed_index != st.written_index || st.wal_bytes > WAL_KEEP_BYTES)
+		checkpoint(t, true);
+	if (t->failure.code != 0)
+		return;
+	store_db_status(r->db, &st);
+	atomic_store(&r->gauges.state_index, st.checkpointed_index);
+	data_order(r, DATA_TO_LOG, LOG_RECYCLE);
+}
+
+uint32_t store_pace(void *arg, uint64_t bytes)
+{
+	struct data *r = arg;
+	if (r->store_rested_us == 0)
+		return HURRIED_SLICES; /* a start, or a repair: there are no others yet */
+	/* on a full disk, refused writes are waiting for this work */
+	uint32_t behind =
+		atomic_load(&r->gauges.disk_full) ? BEHIND_FULL : atomic_load(&r->gauges.behind);
+	struct flow_rest rest = flow_rest(run_now_us() - r->store_rested_us, behind);
+	if (!rest.due)
+		return rest.slices;
+	if (rest.rest_us > 0 && r->hooks.rest != NULL && !atomic_load(&r->gauges.stopping))
+		r->hooks.rest(r->hooks.arg, rest.rest_us);
+	r->store_rested_us = run_now_us();
+	return rest.slices;
+}
+
+static void mark_differs(struct data *r, const struct store_differs *mark)
+{
+	struct rt_err err;
+	if (folder_mark(r->fs, r->conf->data_dir, mark->name, mark->number, &err) != 0)
+		say(RUN_CONF_ERROR,
+			"cannot record that this server has diverged, so a restart would serve "
+			"the wrong data; run pandod --set-aside first: %s",
+			err.text);
+}
+
+static void unmark_unconfirmed(const struct data *r)
+{
+	struct rt_err err;
+	if (folder_unmark(r->fs, r->conf->data_dir, FOLDER_UNCONFIRMED_NAME, &err) != 0)
+		say(RUN_CONF_WARN, "%s; delete that file, or every start will wait for a majority",
+			err.text);
+}
+
+static void take_piece(struct store_worker *t, const struct store_arrival *a)
+{
+	compactor_release_disk(t->compactor); /* both use STORE_TAKE_PART */
+	if (copy_take(t->copy, a, &t->failure) == PANDO_ENOSPC &&
+		!atomic_load(&t->data->gauges.stopping))
+		t->retry_ms = run_now_ms() + RETRY_MS;
+}
+
+/* The oldest one. */
+static void read_letter(struct store_worker *t)
+{
+	struct run_letter *letter = t->letters.first;
+	switch ((enum store_letter_kind)letter->kind) {
+	case STORE_WRITE:
+		if (!write_cut(t, (struct store_write *)letter) || t->failure.code != 0) {
+			t->retry_ms = run_now_ms() + RETRY_MS;
+			return;
+		}
+		backlog_take(&t->letters)->kind = CORE_STORED;
+		data_post(t->data, DATA_TO_CORE, letter);
+		return; /* it has gone back */
+	case STORE_SPARE:
+		make_spare(t);
+		break;
+	case STORE_WANT:
+		(void)copy_want(t->copy, &((struct store_want *)letter)->want, &t->failure);
+		break;
+	case STORE_TAKE:
+		take_piece(t, (struct store_arrival *)letter);
+		break;
+	case STORE_RESET:
+		(void)copy_reset(t->copy, &t->failure);
+		break;
+	case STORE_DIFFERS:
+		mark_differs(t->data, (struct store_differs *)letter);
+		break;
+	case STORE_CONFIRMED:
+		unmark_unconfirmed(t->data);
+		break;
+	case STORE_BACKUP:
+		backups_request(t->backups, (struct backup_message *)backlog_take(&t->letters));
+		return;
+	case STORE_STOP:
+		t->stopping = true;
+		break;
+	}
+	rt_free(backlog_take(&t->letters));
+}
+
+static void compact(struct store_worker *t)
+{
+	struct rt_err err;
+	/* Not for a snapshot that is being sent: its receiver may have space only for the smaller file. */
+	bool paused = copy_is_receiving(t->copy) || backups_are_reading(t->backups);
+	if (t->failure.code == 0)
+		(void)try_again(t, compactor_turn(t->compactor, paused, &err),
+			"cannot write the state file", &err);
+}
+
+static void do_what_is_due(struct store_worker *t)
+{
+	watch_room(t);
+	free_log(t);
+	t->merging = merge_step(t);
+	if (t->failure.code != 0)
+		return;
+	if (run_now_ms() >= t->spare_due_ms)
+		make_spare(t);
+	if (run_now_ms() >= t->rest_due_ms) {
+		heap_rest();
+		shrink_wal(t);
+		t->rest_due_ms = INT64_MAX;
+	}
+	copy_tick(t->copy);
+	(void)backups_tick(t->backups, t->turn_began_ms, &t->failure);
+	compact(t);
+}
+
+struct store_worker *store_worker_new(struct data *r)
+{
+	struct store_worker *t = rt_alloc(sizeof *t);
+	*t = (struct store_worker){ .data = r,
+		.spare_due_ms = INT64_MAX,
+		.rest_due_ms = INT64_MAX,
+		.compactor = compactor_new(r),
+		.backups = backups_new(r) };
+	t->copy = copy_new(r, t->backups);
+	return t;
+}
+
+void store_worker_free(struct store_worker *t)
+{
+	if (t == NULL)
+		return;
+	copy_free(t->copy);
+	backups_free(t->backups);
+	compactor_free(t->compactor);
+	data_letters_free(DATA_TO_STORE, t->letters.first);
+	rt_free(t);
+}
+
+int store_worker_turn(struct store_worker *t, struct run_letter *letters, struct rt_err *ret_err)
+{
+	ASSERT(t->failure.code == 0 && !t->stopping);
+	for (struct run_letter *next; letters != NULL; letters = next) {
+		next = letters->next;
+		backlog_add(&t->letters, letters);
+	}
+	t->turn_began_ms = run_now_ms();
+	t->data->store_rested_us = run_now_us();
+	watch_room(t); /* a server that starts on a full disk must know before any long job */
+	while (t->failure.code == 0 && t->letters.first != NULL && run_now_ms() >= t->retry_ms)
+		read_letter(t);
+	if (t->failure.code == 0 && t->stopping) {
+		copy_release_disk(t->copy);
+		compactor_release_disk(t->compactor);
+		while (merge_step(t)) /* so that an older release can open the file */
+			continue;
+		shrink_wal(t); /* the next start would read it all */
+	} else if (t->failure.code == 0) {
+		do_what_is_due(t);
+	}
+	if (t->failure.code != 0)
+		*ret_err = t->failure;
+	return t->failure.code;
+}
+
+int64_t store_worker_wake_at_ms(const struct store_worker *t)
+{
+	if (t->merging || compactor_is_busy(t->compactor))
+		return 0;
+	int64_t ms = backups_wake_at_ms(t->backups);
+	ms = t->room_due_ms < ms ? t->room_due_ms : ms;
+	return t->letters.first != NULL && t->retry_ms < ms ? t->retry_ms : ms;
+}
+
+bool store_worker_stopped(const struct store_worker *t) { return t->stopping; }

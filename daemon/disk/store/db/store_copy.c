@@ -1,0 +1,177 @@
+/* The state file as it stood behind one checkpoint. Only checkpoints write to it, and as a rule to a small part. So it
+ * is read where it is, and a page is put aside just before it is written over.
+ *
+ * The file is read through SQLite's own handle: closing another one of the same file would end the lock on it. */
+#include "daemon/disk/store/db/store_copy.h"
+
+#include <errno.h>
+
+#include "daemon/disk/store/db/store_db_int.h"
+#include "schema/runtime/rt_mem.h"
+
+#define PAGE ((uint64_t)STORE_DB_PAGE_BYTES)
+#define SYNC_PAGES (STORE_DB_SLICE_BYTES / STORE_DB_PAGE_BYTES)
+
+struct store_copy {
+	struct store_db *db; /* NULL: the copy has failed */
+	struct store_copy *next; /* of that db */
+	struct store_fs fs;
+	int file;         /* with the pages that were put aside, in that order */
+	uint32_t aside;   /* how many */
+	uint32_t *places; /* by page: which of them it is, from 1; 0: it stands in the state file */
+	struct store_copy_status status;
+	struct rt_err err;
+};
+
+static void copy_end(struct store_copy *c)
+{
+	struct store_copy **link = &c->db->vfs->copies;
+	while (*link != c)
+		link = &(*link)->next;
+	*link = c->next;
+	c->db = NULL;
+	c->fs.ops->close(c->fs.ctx, c->file);
+	rt_free(c->places);
+}
+
+static int copy_file(struct store_copy *c, const char *folder)
+{
+	int dir = c->fs.ops->dir_open(c->fs.ctx, folder, false);
+	if (dir < 0)
+		return dir;
+	int rc = c->fs.ops->remove(c->fs.ctx, dir, STORE_COPY_NAME); /* a crash came at once */
+	c->file = rc != 0 && rc != -ENOENT ? rc
+					   : c->fs.ops->create(c->fs.ctx, dir, STORE_COPY_NAME);
+	if (c->file >= 0)
+		(void)c->fs.ops->remove(
+			c->fs.ctx, dir, STORE_COPY_NAME); /* its room is free when it is closed */
+	c->fs.ops->close(c->fs.ctx, dir);
+	return c->file < 0 ? c->file : 0;
+}
+
+int store_copy_new(struct store_db *db, const struct store_fs *fs, const char *folder,
+	struct store_copy **ret, struct rt_err *ret_err)
+{
+	int rc = store_db_merge_all(db, ret_err);
+	if (rc == 0)
+		rc = store_db_checkpoint(db, false, ret_err);
+	if (rc != 0)
+		return rc;
+	if (!db->found)
+		return rt_err_set(
+			ret_err, PANDO_ENOENT, "%s: there is no state file yet", db->path);
+	struct store_copy *c = rt_calloc(1, sizeof *c);
+	*c = (struct store_copy){ .fs = *fs,
+		.status = { .index = db->meta.applied_index, .term = db->meta.applied_term } };
+	sqlite3_file *file = store_db_vfs_main(db->vfs);
+	sqlite3_int64 bytes = 0;
+	rc = file->pMethods->xFileSize(file, &bytes);
+	if (rc != SQLITE_OK) {
+		rt_free(c);
+		return store_db_fail(db, rc, "copy", ret_err);
+	}
+	c->status.bytes = (uint64_t)bytes;
+	rc = copy_file(c, folder);
+	if (rc != 0) {
+		rt_free(c);
+		return rt_err_set(ret_err, store_file_code(rc), "%s/%s: cannot create: %s", folder,
+			STORE_COPY_NAME, store_file_text(rc));
+	}
+	c->places = rt_calloc(c->status.bytes / PAGE + 1, sizeof *c->places);
+	c->db = db;
+	c->next = db->vfs->copies;
+	db->vfs->copies = c;
+	*ret = c;
+	return 0;
+}
+
+static void fail_aside(struct store_copy *c, int rc, const char *what)
+{
+	(void)rt_err_set(&c->err, store_file_code(rc), "%s: cannot %s a snapshot: %s", c->db->path,
+		what, store_file_text(rc));
+	copy_end(c);
+}
+
+/* Always all of it, for only then is it compared with what was written. False: the copy has failed. */
+static bool read_page(struct store_copy *c, uint64_t page, uint8_t *ret)
+{
+	if (c->places[page] != 0) {
+		int64_t got = c->fs.ops->pread(
+			c->fs.ctx, c->file, ret, PAGE, (c->places[page] - 1) * PAGE);
+		if (got != (int64_t)PAGE)
+			fail_aside(c, got < 0 ? (int)got : -EIO, "read");
+		return c->db != NULL;
+	}
+	sqlite3_file *file = store_db_vfs_main(c->db->vfs);
+	int rc = file->pMethods->xRead(file, ret, (int)PAGE, (sqlite3_int64)(page * PAGE));
+	if (rc == SQLITE_OK || (rc == SQLITE_IOERR_SHORT_READ && page == c->status.bytes / PAGE))
+		return true;
+	if (c->db->vfs->changed_file != NULL)
+		(void)store_db_fail(c->db, rc, "copy", &c->err); /* for good */
+	else
+		(void)rt_err_set(&c->err, PANDO_EIO, "%s: cannot read at byte %llu", c->db->path,
+			(unsigned long long)(page * PAGE));
+	copy_end(c);
+	return false;
+}
+
+static void put_aside(struct store_copy *c, uint64_t page)
+{
+	uint8_t bytes[PAGE];
+	if (!read_page(c, page, bytes))
+		return;
+	int rc = c->fs.ops->pwrite(c->fs.ctx, c->file, bytes, PAGE, c->aside * PAGE);
+	c->places[page] = ++c->aside;
+	/* Nobody needs them after a crash. But left to itself the kernel writes all of them at once, and the log's next
+	 * sync stands behind that. */
+	if (rc == 0 && c->aside % SYNC_PAGES == 0 && !c->db->vfs->no_sync)
+		rc = c->fs.ops->sync(c->fs.ctx, c->file);
+	if (rc != 0)
+		fail_aside(c, rc, "write");
+}
+
+void store_copy_keep(struct store_copy *copies, uint64_t offset, uint64_t end)
+{
+	/* one that fails leaves the list, but keeps its link */
+	for (struct store_copy *c = copies; c != NULL; c = c->next) {
+		uint64_t stop = end < c->status.bytes ? end : c->status.bytes;
+		for (uint64_t page = offset / PAGE; c->db != NULL && page * PAGE < stop; page++)
+			if (c->places[page] == 0)
+				put_aside(c, page);
+	}
+}
+
+void store_copy_give_up(struct store_copy *c)
+{
+	(void)rt_err_set(&c->err, PANDO_EAGAIN, "%s: closed while a snapshot was being sent", c->db->path);
+	copy_end(c);
+}
+
+void store_copy_status(const struct store_copy *c, struct store_copy_status *ret)
+{
+	*ret = c->status;
+}
+
+int store_copy_read(
+	struct store_copy *c, uint64_t offset, void *ret, size_t len, struct rt_err *ret_err)
+{
+	uint8_t page[PAGE], *to = ret;
+	ASSERT(offset <= c->status.bytes && len <= c->status.bytes - offset);
+	while (len > 0 && c->db != NULL && read_page(c, offset / PAGE, page)) {
+		size_t at = offset % PAGE, n = len < PAGE - at ? len : PAGE - at;
+		memcpy(to, page + at, n);
+		to += n;
+		offset += n;
+		len -= n;
+	}
+	if (c->err.code != 0 && ret_err != NULL)
+		*ret_err = c->err;
+	return c->err.code;
+}
+
+void store_copy_free(struct store_copy *c)
+{
+	if (c != NULL && c->db != NULL)
+		copy_end(c);
+	rt_free(c);
+}

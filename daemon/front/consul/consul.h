@@ -1,0 +1,38 @@
+/* Consul's KV store and sessions, as pando-consul(7) describes them. It translates HTTP requests
+ * into requests about a keyspace (docs/keyspaces.md) and decides nothing. Everything here runs on the
+ * HTTP thread. */
+#ifndef PANDO_CONSUL_H
+#define PANDO_CONSUL_H
+
+#include "daemon/front/port/port_conn.h"
+#include "daemon/net/http/http_service.h"
+
+struct consul;
+
+/* Takes a voter's HOST:PORT, which is valid for the call. */
+typedef void consul_peer_fn(void *sink, struct rt_slice address, bool leads);
+
+/* What it points to must outlive the port. */
+struct consul_options {
+	const char *root, *datacenter, *node_name;
+	bool requires_login; /* a token or a certificate */
+
+	/* Called only after consul_start. */
+	void *arg;
+	bool (*has_leader)(void *arg);
+	const char *(*fault)(void *arg); /* why the keyspace is unusable (static), or NULL */
+	void (*peers)(void *arg, consul_peer_fn *add, void *sink);
+};
+
+/* Adds the routes. Until consul_start they answer that there is no leader. */
+struct consul *consul_new(struct http_server *server, const struct consul_options *options);
+/* For http_server_listen_for. */
+const struct http_service *consul_service(const struct consul *consul);
+/* The shards run. The hub must last until consul_stop. NULL is fine, as for the next two. */
+void consul_start(struct consul *consul, struct port_hub *hub);
+/* After http_server_close. */
+void consul_stop(struct consul *consul);
+/* After http_server_free. */
+void consul_free(struct consul *consul);
+
+#endif

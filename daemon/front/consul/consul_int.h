@@ -1,0 +1,151 @@
+/* Inside of daemon/front/consul.
+ *
+ * consul.c           the port, and the routes that need no keyspace
+ * consul_call.c      one HTTP request: its login, its parameters, its reply and its errors
+ * consul_parse.c     bodies, ids and paths
+ * consul_ops.c       Consul's verbs as a transaction on a keyspace, and its entries as JSON
+ * consul_kv.c        /v1/kv
+ * consul_watch.c     blocking queries
+ * consul_txn.c       /v1/txn
+ * consul_session.c   /v1/session */
+#ifndef PANDO_CONSUL_INT_H
+#define PANDO_CONSUL_INT_H
+
+#include <event2/event.h>
+#include <event2/event_struct.h>
+
+#include "daemon/front/consul/consul.h"
+#include "daemon/front/consul/consul_parse.h"
+#include "daemon/front/port/port_keys.h"
+#include "schema/runtime/rt_list.h"
+
+struct consul {
+	struct http_server *server;
+	struct consul_options options;
+	struct http_service service;
+	struct port *port; /* NULL until consul_start */
+	struct rt_list calls;
+};
+
+struct consul_call;
+typedef void consul_step_fn(struct consul_call *call);
+/* Takes a reply that has succeeded, or whose status the step has asked to see. */
+typedef void consul_reply_fn(struct consul_call *call, struct port_reply *reply);
+
+/* One request, from its handler until one of the consul_reply functions frees it. */
+struct consul_call {
+	struct consul *consul;
+	struct rt_list link;
+	struct http_request *req;
+	struct port_client *client;
+	struct port_login *login;
+	struct port_request request;
+	consul_reply_fn *on_reply;
+	uint8_t expected_status; /* beside OK, for on_reply */
+	bool writes;
+	size_t json_bytes; /* reserved for its parsed body */
+
+	bool stale, consistent;
+	/* Of a blocking query. */
+	uint64_t min_index; /* 0 for any other */
+	int64_t wait_ms;
+	struct event timer;
+	struct port_watcher *watcher; /* NULL until it first waits */
+	consul_step_fn *read_again;
+	bool has_waited;
+	bool catches_up; /* see consul_must_catch_up */
+
+	struct consul_op op;   /* of /v1/kv */
+	struct consul_txn txn; /* of /v1/txn */
+	int64_t lease;         /* of /v1/session; 0 for all */
+};
+
+static inline struct rt_slice consul_slice(const struct rt_buf *b)
+{
+	return b->len > 0 ? rt_slice_of(b->p, b->len) : rt_slice_str("");
+}
+
+/* ---- consul_call.c ---- */
+
+/* A call with the caller's login and the common parameters; NULL if the request has been refused. */
+struct consul_call *consul_call_begin(struct consul *consul, struct http_request *req);
+/* Ends a call whose client is gone. */
+void consul_call_abort(struct consul_call *call);
+/* Whether the query has that parameter, with any value. */
+bool consul_has(const struct consul_call *call, const char *parameter);
+/* Reserves the memory for parsing the body. False if the call has been refused. */
+bool consul_admit_json(struct consul_call *call);
+/* What the call's requests begin with. */
+struct keys_space consul_space(const struct consul_call *call);
+/* Sends the body, which it frees, to the shard. A failure finishes the call, unless it has that status. */
+void consul_send(struct consul_call *call, int32_t op, struct rt_buf *body, uint8_t expected_status,
+	consul_reply_fn *on_reply);
+/* Finishes the call with the error that a failed reply stands for. */
+void consul_reply_failure(struct consul_call *call, const struct port_reply *reply);
+
+/* Starts the body of a reply. */
+void consul_body_init(const struct consul_call *call, struct rt_buf *ret);
+/* Sets the headers that say how fresh a read is. */
+void consul_set_index(struct consul_call *call, int64_t index);
+/* These finish the call. The first frees the body. */
+void consul_reply(struct consul_call *call, int status, const char *type, struct rt_buf *body);
+void consul_reply_bool(struct consul_call *call, bool value);
+void consul_reply_error(struct consul_call *call, const struct consul_error *error);
+__attribute__((format(printf, 3, 4))) void consul_refuse(
+	struct consul_call *call, int status, const char *format, ...);
+/* Finishes a request that has no call, with plain text. */
+void consul_reply_text(struct http_request *req, int status, const char *text);
+
+#define CONSUL_JSON "application/json"
+#define CONSUL_NO_LEADER "No cluster leader"
+
+/* ---- consul_ops.c ---- */
+
+/* The span of a key or of a prefix. It may point into `end`, which is emptied first. */
+struct keys_span consul_span(struct rt_slice key, bool is_prefix, struct rt_buf *end);
+/* Appends a txn_request with one range, which has last_change. */
+void consul_encode_read(struct keys_space space, const struct consul_op *op, uint8_t range_flags,
+	struct rt_buf *out);
+/* Appends the txn_request that runs these operations. */
+void consul_encode_ops(
+	struct keys_space space, const struct consul_op *ops, size_t count, struct rt_buf *out);
+
+struct consul_result {
+	uint8_t failure;     /* enum keys_failure */
+	struct rt_vec pairs; /* that it returns; after a failed check, the key as it is */
+};
+/* Positions a reader at the first result of a reply. */
+struct rt_reader consul_results(struct port_reply *reply);
+/* Reads the result of the next operation, which has that verb. */
+struct consul_result consul_next_result(struct rt_reader *results, enum consul_verb verb);
+/* Appends why an operation has failed, in Consul's words. */
+void consul_format_failure(
+	const struct consul_op *op, const struct consul_result *result, struct rt_buf *out);
+/* Whether that is an error also outside a transaction, where others only make the answer false. */
+bool consul_is_invalid_session(const struct consul_op *op, const struct consul_result *result);
+
+/* Appends a JSON string. */
+void consul_format_string(struct rt_slice text, struct rt_buf *out);
+/* Appends a key's entry as a JSON object. */
+void consul_format_entry(const struct keys_pair *pair, struct rt_buf *out);
+
+/* ---- consul_watch.c ---- */
+
+/* Whether a stale read has to be sent again, because the member's newest index is below the caller's. It
+ * is then linearizable, so an index that is still higher must be another cluster's. */
+bool consul_must_catch_up(struct consul_call *call, int64_t newest_index);
+/* Whether a read that has found this index may be answered. */
+bool consul_is_due(const struct consul_call *call, int64_t index);
+/* Waits until the key or prefix of call->op changes after that revision, or the time is up, and then
+ * calls read_again. */
+void consul_wait(struct consul_call *call, int64_t revision, consul_step_fn *read_again);
+/* Calls read_again after that time, or the query's own if that is shorter. */
+void consul_pause(struct consul_call *call, int64_t ms, consul_step_fn *read_again);
+
+/* ---- The handlers; arg is the port. ---- */
+
+http_handler_fn consul_serve_kv, consul_serve_txn;
+http_handler_fn consul_create_session, consul_renew_session, consul_destroy_session;
+http_handler_fn consul_get_session, consul_list_sessions;
+
+#endif

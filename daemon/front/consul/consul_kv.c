@@ -1,0 +1,236 @@
+/* /v1/kv: reads, listings and single writes. */
+#include "daemon/front/consul/consul_int.h"
+
+#define PLAIN_IN_URL "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._~/"
+
+/* ---- Reads ---- */
+
+static void format_entries(struct rt_reader pairs, struct rt_buf *out)
+{
+	rt_buf_char(out, '[');
+	for (const char *comma = ""; rt_left(&pairs) > 0 && !out->overflow; comma = ",") {
+		struct keys_pair pair;
+		PORT_DECODE(&pairs, keys_pair, &pair);
+		rt_buf_str(out, comma);
+		consul_format_entry(&pair, out);
+	}
+	rt_buf_char(out, ']');
+}
+
+/* With a separator, each key is cut after the first one that follows the prefix. */
+static void format_keys(const struct consul_call *call, struct rt_reader pairs, struct rt_buf *out)
+{
+	const char *separator = consul_has(call, "separator") ? http_query(call->req, "separator")
+							      : http_query(call->req, "seperator");
+	size_t separator_len = separator != NULL ? strlen(separator) : 0;
+	size_t prefix_len = call->op.key.len;
+	struct rt_slice last = { 0 };
+	rt_buf_char(out, '[');
+	while (rt_left(&pairs) > 0 && !out->overflow) {
+		struct keys_pair pair;
+		PORT_DECODE(&pairs, keys_pair, &pair);
+		struct rt_slice key = pair.key;
+		ASSERT(key.len >= prefix_len);
+		const uint8_t *cut = separator_len > 0
+					     ? memmem(key.p + prefix_len, key.len - prefix_len,
+						       separator, separator_len)
+					     : NULL;
+		if (cut != NULL)
+			key = rt_slice_of(key.p, (size_t)(cut - key.p) + separator_len);
+		if (rt_slice_eq(key, last))
+			continue;
+		rt_buf_str(out, last.p != NULL ? "," : "");
+		consul_format_string(key, out);
+		last = key;
+	}
+	rt_buf_char(out, ']');
+}
+
+static void answer_read(struct consul_call *call, struct rt_vec found, struct keys_pair first)
+{
+	bool lists_keys = consul_has(call, "keys");
+	struct rt_buf body;
+	consul_body_init(call, &body);
+	if (found.count <= 0 && !(lists_keys && call->op.key.len == 0)) {
+		consul_reply(call, 404, NULL, &body);
+	} else if (call->op.verb == CONSUL_GET && consul_has(call, "raw")) {
+		rt_buf_slice(&body, first.value);
+		consul_reply(call, 200, "text/plain", &body);
+	} else {
+		if (lists_keys)
+			format_keys(call, rt_reader_of_vec(found), &body);
+		else
+			format_entries(rt_reader_of_vec(found), &body);
+		consul_reply(call, 200, CONSUL_JSON, &body);
+	}
+}
+
+static void send_read(struct consul_call *call);
+
+static void on_read(struct consul_call *call, struct port_reply *reply)
+{
+	if (consul_must_catch_up(call, reply->header.revision)) {
+		send_read(call);
+		return;
+	}
+	struct rt_reader results = consul_results(reply);
+	struct keys_op_result op;
+	struct keys_range_result range;
+	struct keys_pair first = { .mod_revision = 0 };
+	PORT_DECODE(&results, keys_op_result, &op);
+	struct rt_reader body = rt_reader_of(op.body.p, op.body.len);
+	PORT_DECODE(&body, keys_range_result, &range);
+	struct rt_reader pairs = rt_reader_of_vec(range.pairs);
+	bool is_one_key = call->op.verb == CONSUL_GET && rt_left(&pairs) > 0;
+	if (is_one_key)
+		PORT_DECODE(&pairs, keys_pair, &first);
+	/* Patroni compares a key's index with its ModifyIndex. But a restore may have taken that back behind
+	 * the caller's index, and only last_change has risen then. */
+	int64_t index = is_one_key && (uint64_t)first.mod_revision >= call->min_index
+				? first.mod_revision
+				: range.last_change;
+	ASSERT(index > 0 && index <= reply->header.revision);
+	if (!consul_is_due(call, index)) {
+		consul_wait(call, reply->header.revision, send_read);
+		return;
+	}
+	consul_set_index(call, index);
+	answer_read(call, range.pairs, first);
+}
+
+static void send_read(struct consul_call *call)
+{
+	struct rt_buf body;
+	rt_buf_init(&body, SIZE_MAX);
+	consul_encode_read(consul_space(call), &call->op,
+		consul_has(call, "keys") ? KEYS_RANGE_FLAG_KEYS_ONLY : 0, &body);
+	consul_send(call, WIRE_OP_PANDO_KEYS_READ, &body, KEYS_STATUS_OK, on_read);
+}
+
+/* ---- Writes ---- */
+
+static void on_written(struct consul_call *call, struct port_reply *reply)
+{
+	struct rt_reader results = consul_results(reply);
+	struct consul_result result = consul_next_result(&results, call->op.verb);
+	if (!consul_is_invalid_session(&call->op, &result)) {
+		consul_reply_bool(call, result.failure == KEYS_FAILURE_NONE);
+		return;
+	}
+	struct rt_buf text;
+	consul_body_init(call, &text);
+	consul_format_failure(&call->op, &result, &text);
+	consul_reply(call, 500, "text/plain; charset=utf-8", &text);
+}
+
+static bool take_number(const struct consul_call *call, const char *parameter, uint64_t *ret,
+	struct consul_error *ret_error)
+{
+	const char *text = http_query(call->req, parameter);
+	return text == NULL || consul_parse_number(text, ret) ||
+	       consul_fail(ret_error, 500, "Invalid %s: expected an integer from 0 to %llu",
+		       parameter, (unsigned long long)UINT64_MAX);
+}
+
+static bool take_put(struct consul_call *call, struct consul_error *ret_error)
+{
+	struct consul_op *op = &call->op;
+	const char *acquire = http_query(call->req, "acquire");
+	const char *release = http_query(call->req, "release");
+	if (consul_has(call, "cas") + (acquire != NULL) + (release != NULL) > 1)
+		return consul_fail(ret_error, 400,
+			"Conflicting flags: give only one of cas, acquire and release");
+	op->verb = acquire != NULL           ? CONSUL_LOCK
+		   : release != NULL         ? CONSUL_UNLOCK
+		   : consul_has(call, "cas") ? CONSUL_CAS
+					     : CONSUL_SET;
+	op->session = acquire != NULL ? acquire : release != NULL ? release : "";
+	op->value = http_body(call->req);
+	return take_number(call, "flags", &op->flags, ret_error) &&
+	       take_number(call, "cas", &op->index, ret_error);
+}
+
+static bool take_delete(struct consul_call *call, struct consul_error *ret_error)
+{
+	if (consul_has(call, "recurse") && consul_has(call, "cas"))
+		return consul_fail(
+			ret_error, 400, "Conflicting flags: give only one of recurse and cas");
+	call->op.verb = consul_has(call, "recurse") ? CONSUL_DELETE_TREE
+			: consul_has(call, "cas")   ? CONSUL_DELETE_CAS
+						    : CONSUL_DELETE;
+	return take_number(call, "cas", &call->op.index, ret_error);
+}
+
+static void send_write(struct consul_call *call)
+{
+	struct rt_buf body;
+	rt_buf_init(&body, SIZE_MAX);
+	consul_encode_ops(port_space(call->consul->port, false), &call->op, 1, &body);
+	consul_send(call, WIRE_OP_PANDO_KEYS_WRITE, &body, KEYS_STATUS_FAILED, on_written);
+}
+
+/* ---- The route ---- */
+
+static void redirect(struct http_request *req, struct rt_slice path)
+{
+	ASSERT(path.p != NULL);
+	struct rt_buf location;
+	rt_buf_init(&location, SIZE_MAX);
+	for (size_t i = 0; i < path.len; i++)
+		rt_buf_fmt(&location, strchr(PLAIN_IN_URL, path.p[i]) != NULL ? "%c" : "%%%02x",
+			path.p[i]);
+	rt_buf_str(&location, http_query_text(req));
+	rt_buf_char(&location, '\0');
+	if (http_set_header(req, "Location", (const char *)location.p))
+		http_reply(req, 301, NULL, rt_slice_str(""));
+	else
+		consul_reply_text(req, 400, "The URL contains a control character");
+	rt_buf_done(&location);
+}
+
+/* As Consul does, so that a template with a doubled slash reads the key that it has always read.
+ * False if the request has been answered. */
+static bool check_path(struct http_request *req)
+{
+	const char *path = http_path(req);
+	for (const char *c = path; *c != '\0'; c++) {
+		if ((uint8_t)*c < ' ' || *c == 0x7f) {
+			consul_reply_text(req, 400,
+				"The key contains an unprintable character; /v1/txn takes such keys");
+			return false;
+		}
+	}
+	struct rt_buf clean;
+	rt_buf_init(&clean, SIZE_MAX);
+	consul_clean_path(path, &clean);
+	if (*http_subpath(req) == '\0')
+		rt_buf_char(&clean, '/');
+	bool is_clean = rt_slice_is(consul_slice(&clean), path);
+	if (!is_clean)
+		redirect(req, consul_slice(&clean));
+	rt_buf_done(&clean);
+	return is_clean;
+}
+
+void consul_serve_kv(struct http_request *req, void *arg)
+{
+	struct consul_call *call = check_path(req) ? consul_call_begin(arg, req) : NULL;
+	if (call == NULL)
+		return;
+	struct consul_op *op = &call->op;
+	struct consul_error error;
+	bool is_prefix = consul_has(call, "recurse") || consul_has(call, "keys");
+	*op = (struct consul_op){ .verb = is_prefix ? CONSUL_GET_TREE : CONSUL_GET,
+		.key = rt_slice_str(http_subpath(req) + 1),
+		.session = "" };
+	enum http_method method = http_method(req);
+	if ((method == HTTP_PUT && !take_put(call, &error)) ||
+		(method == HTTP_DELETE && !take_delete(call, &error)))
+		consul_reply_error(call, &error);
+	else if (op->key.len == 0 && op->verb != CONSUL_GET_TREE && op->verb != CONSUL_DELETE_TREE)
+		consul_refuse(call, 400, "Missing key name");
+	else if (method == HTTP_GET)
+		send_read(call);
+	else
+		send_write(call);
+}

@@ -1,0 +1,123 @@
+/* /v1/txn: several operations on keys, all or none. */
+#include "daemon/front/consul/consul_int.h"
+
+static bool writes(const struct consul_txn *txn)
+{
+	for (size_t i = 0; i < txn->count; i++)
+		if (txn->ops[i].verb < CONSUL_GET)
+			return true;
+	return false;
+}
+
+/* Collects the elements of Results or of Errors. */
+struct answer {
+	struct rt_buf body, what;
+	bool has_failed;
+	size_t count;
+};
+
+static void answer_init(struct answer *a, const struct consul_call *call, bool has_failed)
+{
+	*a = (struct answer){ .has_failed = has_failed };
+	consul_body_init(call, &a->body);
+	rt_buf_init(&a->what, SIZE_MAX);
+	rt_buf_str(&a->body, has_failed ? "{\"Results\":null,\"Errors\":[" : "{\"Results\":[");
+}
+
+/* Adds the text in a->what as an operation's error. */
+static void add_error(struct answer *a, size_t op_index)
+{
+	rt_buf_fmt(&a->body, "%s{\"OpIndex\":%zu,\"What\":", a->count++ > 0 ? "," : "", op_index);
+	consul_format_string(consul_slice(&a->what), &a->body);
+	rt_buf_char(&a->body, '}');
+	rt_buf_clear(&a->what);
+}
+
+static void add_entries(struct answer *a, struct rt_vec entries)
+{
+	for (struct rt_reader pairs = rt_reader_of_vec(entries);
+		rt_left(&pairs) > 0 && !a->body.overflow;) {
+		struct keys_pair pair;
+		PORT_DECODE(&pairs, keys_pair, &pair);
+		rt_buf_str(&a->body, a->count++ > 0 ? ",{\"KV\":" : "{\"KV\":");
+		consul_format_entry(&pair, &a->body);
+		rt_buf_char(&a->body, '}');
+	}
+}
+
+static void answer_send(struct answer *a, struct consul_call *call)
+{
+	rt_buf_str(&a->body, a->has_failed ? "]}" : "],\"Errors\":null}");
+	rt_buf_done(&a->what);
+	if (!writes(&call->txn))
+		consul_set_index(call, 0);
+	consul_reply(call, a->has_failed ? 409 : 200, CONSUL_JSON, &a->body);
+}
+
+static void on_done(struct consul_call *call, struct port_reply *reply)
+{
+	struct rt_reader results = consul_results(reply);
+	struct answer a;
+	answer_init(&a, call, reply->header.status == KEYS_STATUS_FAILED);
+	for (size_t i = 0; i < call->txn.count; i++) {
+		const struct consul_op *op = &call->txn.ops[i];
+		struct consul_result result = consul_next_result(&results, op->verb);
+		ASSERT(a.has_failed || result.failure == KEYS_FAILURE_NONE);
+		if (result.failure != KEYS_FAILURE_NONE) {
+			consul_format_failure(op, &result, &a.what);
+			add_error(&a, i);
+		} else if (!a.has_failed) {
+			add_entries(&a, result.pairs);
+		}
+	}
+	answer_send(&a, call);
+}
+
+static bool lacks_key(const struct consul_op *op)
+{
+	return op->key.len == 0 && op->verb != CONSUL_DELETE_TREE;
+}
+
+/* Operations that no state could make valid are reported alone. False if there is none. */
+static bool refuse_invalid(struct consul_call *call)
+{
+	struct answer a;
+	answer_init(&a, call, true);
+	for (size_t i = 0; i < call->txn.count; i++) {
+		const struct consul_op *op = &call->txn.ops[i];
+		if (lacks_key(op)) {
+			rt_buf_str(&a.what, "Must provide key");
+		} else if (op->verb == CONSUL_UNKNOWN_VERB) {
+			rt_buf_str(&a.what, "unknown KV verb ");
+			consul_format_string(rt_slice_str(op->verb_text), &a.what);
+		}
+		if (a.what.len > 0)
+			add_error(&a, i);
+	}
+	if (a.count == 0) {
+		rt_buf_done(&a.body);
+		return false;
+	}
+	answer_send(&a, call);
+	return true;
+}
+
+void consul_serve_txn(struct http_request *req, void *arg)
+{
+	struct consul_call *call = consul_call_begin(arg, req);
+	struct consul_error error;
+	if (call == NULL || !consul_admit_json(call))
+		return;
+	if (!consul_txn_parse(http_body(req), &call->txn, &error)) {
+		consul_reply_error(call, &error);
+		return;
+	}
+	if (refuse_invalid(call))
+		return;
+	struct rt_buf body;
+	rt_buf_init(&body, SIZE_MAX);
+	call->stale &= !writes(&call->txn);
+	consul_encode_ops(consul_space(call), call->txn.ops, call->txn.count, &body);
+	consul_send(call, writes(&call->txn) ? WIRE_OP_PANDO_KEYS_WRITE : WIRE_OP_PANDO_KEYS_READ,
+		&body, KEYS_STATUS_FAILED, on_done);
+}

@@ -1,0 +1,68 @@
+/* etcd's v3 API, as pando-etcd(7) describes it: gRPC, and JSON under /v3. It translates calls into
+ * requests about a keyspace (docs/keyspaces.md) and decides nothing. Everything here runs on the HTTP
+ * thread. */
+#ifndef PANDO_ETCD_H
+#define PANDO_ETCD_H
+
+#include "daemon/front/etcd/etcd_stats.h"
+#include "daemon/front/port/port_conn.h"
+#include "daemon/net/http/http_service.h"
+
+struct etcd;
+
+/* How this member stands. */
+struct etcd_node {
+	uint64_t cluster_id;
+	uint32_t server_id;
+	bool has_leader;
+	uint32_t leader_id;
+	const char *not_serving; /* why it cannot write, or NULL; static */
+	const char *fault;       /* why puts fail although it serves, or NULL; static */
+	bool joining;            /* it has yet to catch up with a leader */
+	bool withdrawn;          /* its clients have to go to other members */
+	bool cut_off; /* it has heard of no leader for longer than an election should take */
+	bool observer;
+	bool out_of_space, diverged;
+	uint64_t term, committed, applied, data_bytes;
+};
+
+struct etcd_member {
+	uint32_t server_id;
+	bool observer;
+	struct rt_slice peer_url, client_url; /* empty if unknown */
+};
+
+/* Takes a member, whose texts are valid for the call. */
+typedef void etcd_member_fn(void *sink, const struct etcd_member *member);
+
+/* What it points to must outlive the port. */
+struct etcd_options {
+	const char *root;
+	bool requires_login;     /* a password or a certificate */
+	bool shard_checks_login; /* so that a connection alone proves nothing */
+	uint64_t max_header_bytes;
+	int64_t timeout_ms, idle_timeout_ms; /* as in http_options */
+	int64_t progress_interval_ms;
+
+	void *arg;
+	void (*node)(void *arg, struct etcd_node *ret);
+	/* Only after etcd_start. The authority is the address that the client has called, or "". */
+	void (*members)(void *arg, const char *authority, etcd_member_fn *add, void *sink);
+};
+
+/* 0, or PANDO_EINVAL in a build without the port; the other functions then take only NULL. */
+__attribute__((warn_unused_result)) int etcd_check_built(struct rt_err *ret_err);
+
+/* Adds the routes. Until etcd_start, calls are unavailable. */
+struct etcd *etcd_new(struct http_server *server, const struct etcd_options *options);
+/* For http_server_listen_for. */
+const struct http_service *etcd_service(const struct etcd *etcd);
+/* The shards run. The hub must last until etcd_stop. NULL is fine, as for the next three. */
+void etcd_start(struct etcd *etcd, struct port_hub *hub);
+/* After http_server_close. */
+void etcd_stop(struct etcd *etcd);
+void etcd_free(struct etcd *etcd);
+/* Its counters; zeros for NULL. */
+struct etcd_stats etcd_stats(const struct etcd *etcd);
+
+#endif

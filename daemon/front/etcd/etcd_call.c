@@ -1,0 +1,329 @@
+/* A call's life: its login and deadline, its requests to the shard, its replies and its end. */
+#include "daemon/front/etcd/etcd_int.h"
+
+#define TIMEOUT_MAX_MS (INT64_C(365) * 24 * 3600 * 1000) /* a longer one stands for none */
+
+static void on_deadline(evutil_socket_t fd, short what, void *call)
+{
+	rpc_finish(call, ETCD_STATUS(DEADLINE_EXCEEDED, "context deadline exceeded"));
+}
+
+static struct etcd_status set_deadline(struct rpc *call, struct rt_slice timeout)
+{
+	int64_t ms;
+	if (timeout.p == NULL)
+		return ETCD_OK;
+	if (!etcd_parse_timeout(timeout, &ms))
+		return ETCD_STATUS(INTERNAL, "malformed grpc-timeout");
+	call->timeout_ms = ms;
+	struct timeval after = http_timeval(ms);
+	if (ms <= TIMEOUT_MAX_MS)
+		MUST(evtimer_add(&call->deadline, &after) == 0);
+	return ETCD_OK;
+}
+
+static struct etcd_status log_in(struct rpc *call, const struct rpc_metadata *metadata)
+{
+	if (call->method->ignores_token)
+		return ETCD_OK;
+	struct rt_slice credential = metadata->credential;
+	struct rt_buf decoded;
+	rt_buf_init(&decoded, metadata->token.len);
+	bool valid = metadata->token.len == 0 || etcd_parse_token(metadata->token, &decoded);
+	if (decoded.len > 0)
+		credential = rt_slice_of(decoded.p, decoded.len);
+	if (valid)
+		call->login = port_login_get(call->client, credential);
+	if (decoded.len > 0)
+		explicit_bzero(decoded.p, decoded.len);
+	rt_buf_done(&decoded);
+	return !valid ? ETCD_INVALID_TOKEN : call->login == NULL ? ETCD_TOO_MANY_REQUESTS : ETCD_OK;
+}
+
+static struct etcd_status admit(struct rpc *call, const struct rpc_metadata *metadata)
+{
+	if (metadata->refusal.code != GRPC_OK)
+		return metadata->refusal;
+	if (call->method == NULL)
+		return ETCD_STATUS(
+			UNIMPLEMENTED, "pando: unknown method; pando-etcd(7) lists the calls");
+	if (call->method->handler == NULL)
+		return ETCD_STATUS(UNIMPLEMENTED, call->method->instead);
+	if (call->client == NULL || (call->needs_leader && etcd_node(call->etcd)->cut_off))
+		return ETCD_NO_LEADER;
+	if (call->method->needs_authority) {
+		call->authority = rt_calloc((size_t)metadata->authority.len + 1, 1);
+		if (metadata->authority.len > 0)
+			memcpy(call->authority, metadata->authority.p, metadata->authority.len);
+		call->held = metadata->authority.len;
+	}
+	struct etcd_status status = set_deadline(call, metadata->timeout);
+	return status.code == GRPC_OK ? log_in(call, metadata) : status;
+}
+
+void rpc_begin(struct rpc *call, struct etcd *etcd, const struct transport *transport,
+	struct port_client *client, const struct rpc_metadata *metadata)
+{
+	ASSERT(!call->begun);
+	call->begun = true;
+	call->etcd = etcd;
+	call->transport = transport;
+	call->method = metadata->method;
+	call->client = client;
+	call->needs_leader = metadata->needs_leader;
+	MUST(evtimer_assign(&call->deadline, etcd->base, on_deadline, call) == 0);
+	etcd->stats.calls++;
+	rt_list_append(&etcd->calls, &call->link);
+	etcd_keep_checking(etcd);
+	struct etcd_status status = admit(call, metadata);
+	if (status.code != GRPC_OK)
+		rpc_finish(call, status);
+}
+
+bool rpc_wants_request(const struct rpc *call)
+{
+	return call->begun && !call->ended && !call->requests_ended && !call->busy &&
+	       !call->congested;
+}
+
+void rpc_take_request(struct rpc *call, struct arena *arena, const ProtobufCMessage *request)
+{
+	ASSERT(rpc_wants_request(call) && request->descriptor == call->method->request_type);
+	call->has_request = true;
+	call->requests_ended = call->method->kind != METHOD_BIDIRECTIONAL;
+	call->method->handler(call, arena, request);
+}
+
+void rpc_end_requests(struct rpc *call)
+{
+	ASSERT(rpc_wants_request(call));
+	call->requests_ended = true;
+	if (call->method->kind != METHOD_BIDIRECTIONAL)
+		rpc_finish(call, ETCD_STATUS(INTERNAL, "pando: the call has no request"));
+	else if (!call->has_request)
+		rpc_finish(call, ETCD_OK);
+	else if (call->on_requests_end != NULL)
+		call->on_requests_end(call);
+}
+
+/* ---- The end ---- */
+
+static void release(struct rpc *call, enum etcd_outcome outcome)
+{
+	ASSERT(call->begun && !call->ended);
+	call->ended = true;
+	rt_list_remove(&call->link);
+	evtimer_del(&call->deadline);
+	if (call->clean != NULL)
+		call->clean(call);
+	port_cancel(&call->request);
+	port_watcher_free(call->watcher);
+	port_login_put(call->login);
+	rt_free(call->authority);
+	call->watcher = NULL;
+	call->login = NULL;
+	call->state = NULL;
+	call->authority = NULL;
+	call->held = 0;
+	call->etcd->stats.calls--;
+	call->etcd->stats.ended[outcome]++;
+}
+
+void rpc_cancel(struct rpc *call)
+{
+	if (call->begun && !call->ended)
+		release(call, ETCD_OUTCOME_CANCELLED);
+}
+
+static enum etcd_outcome outcome_of(enum grpc_code code)
+{
+	if (code == GRPC_OK)
+		return ETCD_OUTCOME_OK;
+	if (code == GRPC_DEADLINE_EXCEEDED)
+		return ETCD_OUTCOME_CANCELLED;
+	if (code == GRPC_PERMISSION_DENIED || code == GRPC_UNAUTHENTICATED)
+		return ETCD_OUTCOME_DENIED;
+	return code == GRPC_UNAVAILABLE ? ETCD_OUTCOME_UNAVAILABLE : ETCD_OUTCOME_ERROR;
+}
+
+void rpc_finish(struct rpc *call, struct etcd_status status)
+{
+	release(call, outcome_of(status.code));
+	call->transport->finish(call, status);
+}
+
+/* ---- Replies ---- */
+
+static void set_congested(struct rpc *call, bool congested)
+{
+	call->congested = congested;
+	if (call->watcher != NULL)
+		port_watcher_pause(call->watcher, congested);
+}
+
+void rpc_drained(struct rpc *call)
+{
+	if (call->congested && !call->ended &&
+		call->transport->backlog(call) <= ETCD_BACKLOG_BYTES / 2)
+		set_congested(call, false);
+}
+
+bool rpc_send(struct rpc *call, const ProtobufCMessage *message)
+{
+	ASSERT(!call->ended);
+	if (!call->transport->send(call, message)) {
+		rpc_finish(call,
+			ETCD_STATUS(RESOURCE_EXHAUSTED,
+				"pando: the request was served, but its reply is too large for "
+				"httpMaxBufferBytes or the memory budget; ask for less, or raise them"));
+		return false;
+	}
+	if (!call->congested && call->transport->backlog(call) > ETCD_BACKLOG_BYTES)
+		set_congested(call, true);
+	return true;
+}
+
+void rpc_answer(struct rpc *call, const ProtobufCMessage *message)
+{
+	if (rpc_send(call, message))
+		rpc_finish(call, ETCD_OK);
+}
+
+void rpc_answer_with_header(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	if (!rpc_expect_ok(call, reply))
+		return;
+	Etcdserverpb__CompactionResponse *out = ARENA_NEW(arena, etcdserverpb__compaction_response);
+	out->header = rpc_header(call, arena, reply->header.revision);
+	rpc_answer(call, &out->base);
+}
+
+Etcdserverpb__ResponseHeader *rpc_header(struct rpc *call, struct arena *arena, int64_t revision)
+{
+	const struct etcd_node *node = etcd_node(call->etcd);
+	Etcdserverpb__ResponseHeader *header = ARENA_NEW(arena, etcdserverpb__response_header);
+	header->cluster_id = node->cluster_id;
+	header->member_id = etcd_member_id(node->server_id);
+	header->revision = revision;
+	header->raft_term = node->term;
+	return header;
+}
+
+void rpc_set_busy(struct rpc *call, bool busy)
+{
+	call->busy = busy;
+	if (!busy)
+		call->transport->wake(call);
+}
+
+void rpc_hold(struct rpc *call, size_t bytes)
+{
+	call->held = bytes;
+	call->transport->wake(call);
+}
+
+/* ---- The shard ---- */
+
+struct keys_space rpc_space(const struct rpc *call, bool stale)
+{
+	return port_space(call->etcd->port, stale);
+}
+
+static void take_reply(struct port_request *request, struct port_reply *reply)
+{
+	struct rpc *call = rt_list_entry(request, struct rpc, request);
+	struct arena arena;
+	arena_init(&arena);
+	if (port_reply_is_ok(reply))
+		call->etcd->revision = reply->header.revision;
+	call->on_reply(call, &arena, reply);
+	arena_done(&arena);
+}
+
+/* clientv3 repeats a read a hundred times, at each member in turn. Instant refusals would use that up
+ * in seconds, and waiting for the whole deadline would keep it from a member that has a leader. */
+static int64_t defer_ms(const struct rpc *call)
+{
+	if (call->method->describes_member)
+		return 0;
+	int64_t half_ms = (call->timeout_ms + 1) / 2;
+	return call->writing || half_ms == 0 || half_ms > PORT_DEFER_MS ? PORT_DEFER_MS : half_ms;
+}
+
+void rpc_ask(struct rpc *call, int32_t op, struct rt_slice body, rpc_reply_fn *on_reply)
+{
+	if (body.len > KEYS_REQUEST_BYTES) {
+		rpc_finish(call, ETCD_TOO_LARGE);
+		return;
+	}
+	bool about_watches = op == WIRE_OP_PANDO_KEYS_WATCH || op == WIRE_OP_PANDO_KEYS_UNWATCH ||
+			     op == WIRE_OP_PANDO_KEYS_PROGRESS;
+	call->on_reply = on_reply;
+	call->writing = !about_watches && op != WIRE_OP_PANDO_KEYS_READ &&
+			op != WIRE_OP_PANDO_KEYS_LEASES;
+	call->request.defer_ms = defer_ms(call);
+	if (about_watches)
+		port_watcher_send(call->watcher, op, body, &call->request, take_reply);
+	else
+		port_send(call->login, op, body, &call->request, take_reply);
+}
+
+void rpc_control_watch(struct rpc *call, struct arena *arena, int32_t op, int64_t id)
+{
+	port_watcher_send(call->watcher, op,
+		ARENA_ENCODE(arena, keys_watch_control, rpc_space(call, true), id), NULL, NULL);
+}
+
+void rpc_ask_revision(struct rpc *call, struct arena *arena, rpc_reply_fn *on_reply)
+{
+	rpc_ask(call, WIRE_OP_PANDO_KEYS_READ,
+		ARENA_ENCODE(arena, keys_txn_request, .space = rpc_space(call, true)), on_reply);
+}
+
+void rpc_ask_txn(struct rpc *call, struct arena *arena, const Etcdserverpb__TxnRequest *request,
+	rpc_reply_fn *on_reply)
+{
+	struct etcd_txn translated;
+	struct etcd_status status = etcd_txn_translate(arena, request, &translated);
+	if (status.code != GRPC_OK) {
+		rpc_finish(call, status);
+		return;
+	}
+	rpc_ask(call, translated.writes ? WIRE_OP_PANDO_KEYS_WRITE : WIRE_OP_PANDO_KEYS_READ,
+		ARENA_ENCODE(arena, keys_txn_request, rpc_space(call, translated.serializable),
+			translated.txn),
+		on_reply);
+}
+
+/* clientv3 repeats a read after any Unavailable, and a write after none of these. "no leader" says
+ * that nothing has happened, and ends a watch for good, so it is only for those who ask for it. */
+static struct etcd_status status_of_loss(struct rpc *call)
+{
+	if (call->writing)
+		return ETCD_WRITE_LOST;
+	if (call->needs_leader && etcd_node_now(call->etcd)->cut_off)
+		return ETCD_NO_LEADER;
+	return ETCD_STATUS(UNAVAILABLE, "etcdserver: request timed out");
+}
+
+void rpc_check_member(struct rpc *call, const struct etcd_node *node)
+{
+	if (!call->method->describes_member &&
+		(node->withdrawn || (call->needs_leader && node->cut_off)))
+		rpc_finish(call, status_of_loss(call));
+}
+
+struct etcd_status rpc_status_of(struct rpc *call, const struct port_reply *reply)
+{
+	if (reply->err == ZK_CONNECTION_LOSS)
+		return status_of_loss(call);
+	return reply->err != ZK_OK ? etcd_status_of_error(reply->err)
+				   : etcd_status_of_keys(reply->header.status);
+}
+
+bool rpc_expect_ok(struct rpc *call, const struct port_reply *reply)
+{
+	if (!port_reply_is_ok(reply))
+		rpc_finish(call, rpc_status_of(call, reply));
+	return port_reply_is_ok(reply);
+}

@@ -1,0 +1,181 @@
+/* What is served of the Cluster, Maintenance and Auth services. */
+#include "daemon/front/etcd/etcd_int.h"
+
+#define MEMBERS_MAX 256u /* as many as there are server ids */
+#define ALARM_KINDS 2u
+#define CREDENTIAL_BYTES 4096u /* so that its token fits into a header */
+
+/* ---- MemberList. It needs no login, since clients use it to find where to log in. ---- */
+
+struct member_list {
+	struct arena *arena;
+	Etcdserverpb__MemberListResponse *out;
+	bool shows_peers;
+};
+
+static char **url_list(struct arena *arena, struct rt_slice url, size_t *ret_count)
+{
+	char **list = arena_pointers(arena, 1);
+	list[0] = arena_text(arena, url);
+	*ret_count = url.len > 0;
+	return list;
+}
+
+static void add_member(void *sink, const struct etcd_member *member)
+{
+	struct member_list *list = sink;
+	Etcdserverpb__Member *out = ARENA_NEW(list->arena, etcdserverpb__member);
+	struct rt_buf name;
+	rt_buf_init(&name, SIZE_MAX);
+	rt_buf_fmt(&name, "server.%u", member->server_id);
+	out->id = etcd_member_id(member->server_id);
+	out->name = arena_text(list->arena, rt_slice_of(name.p, name.len));
+	out->islearner = member->observer;
+	out->clienturls = url_list(list->arena, member->client_url, &out->n_clienturls);
+	if (list->shows_peers)
+		out->peerurls = url_list(list->arena, member->peer_url, &out->n_peerurls);
+	rt_buf_done(&name);
+	if (list->out->n_members < MEMBERS_MAX)
+		list->out->members[list->out->n_members++] = out;
+}
+
+void handle_cluster_member_list(struct rpc *call, struct arena *arena, const void *request)
+{
+	const struct etcd_options *options = &call->etcd->options;
+	Etcdserverpb__MemberListResponse *out =
+		ARENA_NEW(arena, etcdserverpb__member_list_response);
+	out->header = rpc_header(call, arena, 0);
+	out->members = arena_pointers(arena, MEMBERS_MAX);
+	options->members(options->arg, call->authority, add_member,
+		&(struct member_list){ arena, out, !options->requires_login });
+	rpc_answer(call, &out->base);
+}
+
+/* ---- Status and alarms ---- */
+
+/* They are wanted most when the member has no leader, and need a login but no access to any key. */
+static bool expect_logged_in(struct rpc *call, const struct port_reply *reply)
+{
+	bool unchecked = reply->err == ZK_CONNECTION_LOSS && call->etcd->options.shard_checks_login;
+	return (!port_refuses_caller(reply->err) && !unchecked) || rpc_expect_ok(call, reply);
+}
+
+static void on_status(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	if (!expect_logged_in(call, reply))
+		return;
+	struct etcd_node node = *etcd_node_now(call->etcd);
+	Etcdserverpb__StatusResponse *out = ARENA_NEW(arena, etcdserverpb__status_response);
+	out->header = rpc_header(call, arena, call->etcd->revision);
+	out->version = arena_text(arena, rt_slice_str(ETCD_VERSION));
+	/* etcdctl divides by it, and the first flush may be still to come. */
+	out->dbsize = out->dbsizeinuse = node.data_bytes > 0 ? (int64_t)node.data_bytes : 1;
+	out->leader = node.has_leader ? etcd_member_id(node.leader_id) : 0;
+	out->raftindex = node.committed;
+	out->raftterm = node.term;
+	out->raftappliedindex = node.applied;
+	out->islearner = node.observer;
+	const char *errors[] = { !node.has_leader ? ETCD_NO_LEADER.text : node.not_serving,
+		node.fault, node.out_of_space ? "alarm:NOSPACE" : NULL,
+		node.diverged ? "alarm:CORRUPT" : NULL };
+	out->errors = arena_pointers(arena, sizeof errors / sizeof errors[0]);
+	for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)
+		if (errors[i] != NULL)
+			out->errors[out->n_errors++] = arena_text(arena, rt_slice_str(errors[i]));
+	rpc_answer(call, &out->base);
+}
+
+void handle_cluster_status(struct rpc *call, struct arena *arena, const void *request)
+{
+	rpc_ask_revision(call, arena, on_status);
+}
+
+static void on_alarms(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	if (!expect_logged_in(call, reply))
+		return;
+	struct etcd_node node = *etcd_node_now(call->etcd);
+	const struct {
+		Etcdserverpb__AlarmType type;
+		bool active;
+	} kinds[ALARM_KINDS] = { { ETCDSERVERPB__ALARM_TYPE__NOSPACE, node.out_of_space },
+		{ ETCDSERVERPB__ALARM_TYPE__CORRUPT, node.diverged } };
+	Etcdserverpb__AlarmResponse *out = ARENA_NEW(arena, etcdserverpb__alarm_response);
+	out->header = rpc_header(call, arena, call->etcd->revision);
+	out->alarms = arena_pointers(arena, ALARM_KINDS);
+	for (size_t i = 0; i < ALARM_KINDS; i++) {
+		if (!kinds[i].active || (call->number != 0 && call->number != kinds[i].type))
+			continue;
+		Etcdserverpb__AlarmMember *alarm = ARENA_NEW(arena, etcdserverpb__alarm_member);
+		alarm->memberid = etcd_member_id(node.server_id);
+		alarm->alarm = kinds[i].type;
+		out->alarms[out->n_alarms++] = alarm;
+	}
+	rpc_answer(call, &out->base);
+}
+
+void handle_cluster_alarm(struct rpc *call, struct arena *arena, const void *request)
+{
+	const Etcdserverpb__AlarmRequest *alarm = request;
+	call->number = alarm->alarm;
+	if (alarm->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET)
+		rpc_ask_revision(call, arena, on_alarms);
+	else
+		rpc_finish(call,
+			ETCD_STATUS(UNIMPLEMENTED,
+				"pando: alarms begin and end with their causes; `pando doctor` shows those"));
+}
+
+/* ---- Authenticate ---- */
+
+static void wipe(struct rt_buf *secret)
+{
+	if (secret->len > 0)
+		explicit_bzero(secret->p, secret->len);
+	rt_buf_done(secret);
+}
+
+static void clean_token(struct rpc *call)
+{
+	wipe(call->state);
+	rt_free(call->state);
+}
+
+static void on_logged_in(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	if (port_refuses_caller(reply->err)) {
+		rpc_finish(call, ETCD_LOGIN_FAILED);
+		return;
+	}
+	if (reply->err == ZK_CONNECTION_LOSS && !rpc_expect_ok(call, reply))
+		return;
+	const struct rt_buf *token = call->state;
+	Etcdserverpb__AuthenticateResponse *out =
+		ARENA_NEW(arena, etcdserverpb__authenticate_response);
+	out->header = rpc_header(call, arena, call->etcd->revision);
+	out->token = arena_text(arena, rt_slice_of(token->p, token->len));
+	rpc_answer(call, &out->base);
+}
+
+void handle_cluster_authenticate(struct rpc *call, struct arena *arena, const void *request)
+{
+	const Etcdserverpb__AuthenticateRequest *login = request;
+	if (login->name[0] == '\0' || strchr(login->name, ':') != NULL ||
+		strlen(login->name) + strlen(login->password) >= CREDENTIAL_BYTES) {
+		rpc_finish(call, ETCD_LOGIN_FAILED);
+		return;
+	}
+	struct rt_buf credential, *token = call->state = rt_alloc(sizeof *token);
+	rt_buf_init(&credential, CREDENTIAL_BYTES);
+	rt_buf_init(token, SIZE_MAX);
+	rt_buf_fmt(&credential, "%s:%s", login->name, login->password);
+	etcd_format_token(rt_slice_of(credential.p, credential.len), token);
+	call->clean = clean_token;
+	call->held = token->len;
+	call->login = port_login_get(call->client, rt_slice_of(credential.p, credential.len));
+	wipe(&credential);
+	if (call->login != NULL)
+		rpc_ask_revision(call, arena, on_logged_in);
+	else
+		rpc_finish(call, ETCD_TOO_MANY_REQUESTS);
+}

@@ -1,0 +1,68 @@
+/* What the port decodes of a client's input, and the requests about keys that it makes of it.
+ * Nothing here knows a connection, so all of it can be fuzzed. Results live in the arena, and may
+ * point into the input. */
+#ifndef PANDO_ETCD_CODEC_H
+#define PANDO_ETCD_CODEC_H
+
+#include "daemon/front/etcd/election.pb-c.h"
+#include "daemon/front/etcd/etcd_arena.h"
+#include "daemon/front/etcd/etcd_status.h"
+#include "daemon/front/etcd/lock.pb-c.h"
+#include "schema/keys_gen.h"
+
+#define ETCD_WRITE_BYTES (3u << 19)   /* of a write as protobuf; etcd's default */
+#define ETCD_MESSAGE_BYTES (2u << 20) /* of any request, likewise */
+#define ETCD_FIELDS_MAX 65536u        /* in one message or JSON body, at all depths */
+#define ETCD_DEPTH_MAX 33u            /* of messages: 16 transactions, each with an operation */
+#define ETCD_TOO_DEEP                                                                              \
+	ETCD_STATUS(INVALID_ARGUMENT, "pando: transactions may be nested at most 16 deep")
+
+/* ---- etcd_protobuf.c ---- */
+
+/* Decodes a message of that type. */
+struct etcd_status etcd_protobuf_decode(struct arena *arena, const ProtobufCMessageDescriptor *type,
+	struct rt_slice bytes, ProtobufCMessage **ret);
+/* Appends what gzip has compressed, unless `out` has no room for it. */
+struct etcd_status etcd_gunzip(struct rt_slice compressed, struct rt_buf *out);
+
+/* ---- etcd_json.c ---- */
+
+/* Decodes the object with which the text begins, and advances the text past it and any blanks.
+ * Unknown members and nulls are ignored. The caller bounds the text by os_json_measure. */
+struct etcd_status etcd_json_decode(struct arena *arena, const ProtobufCMessageDescriptor *type,
+	struct rt_slice *inout_text, ProtobufCMessage **ret);
+/* The text without the blanks at its start. */
+struct rt_slice etcd_json_skip_blanks(struct rt_slice text);
+/* Appends a message as etcd's gateway does: without defaults, and 64-bit numbers as strings. */
+void etcd_json_encode(const ProtobufCMessage *message, struct rt_buf *out);
+
+/* ---- etcd_metadata.c ---- */
+
+/* Reads a grpc-timeout, rounded up. */
+bool etcd_parse_timeout(struct rt_slice text, int64_t *ret_ms);
+/* Appends the token for a "user:password". */
+void etcd_format_token(struct rt_slice credential, struct rt_buf *out);
+/* Appends the "user:password" of a token, which may follow "Bearer ". */
+bool etcd_parse_token(struct rt_slice token, struct rt_buf *out);
+/* Appends a text as grpc-message has it. */
+void etcd_format_message(const char *text, struct rt_buf *out);
+
+/* ---- etcd_txn.c ---- */
+
+struct etcd_txn {
+	struct keys_txn txn;
+	bool writes;       /* it has a put or a delete, in whichever branch */
+	bool serializable; /* it has nothing but ranges that may be stale */
+};
+
+/* Checks a transaction as etcd does before it looks at any key, and translates it. */
+struct etcd_status etcd_txn_translate(
+	struct arena *arena, const Etcdserverpb__TxnRequest *request, struct etcd_txn *ret);
+/* Translates a txn_result. The headers of its operations have only a revision, and its own nothing. */
+Etcdserverpb__TxnResponse *etcd_txn_response(struct arena *arena, struct rt_reader *result);
+/* Translates a pair. */
+Mvccpb__KeyValue *etcd_key_value(struct arena *arena, const struct keys_pair *pair);
+/* Translates an event. */
+Mvccpb__Event *etcd_event(struct arena *arena, const struct keys_event *event);
+
+#endif

@@ -1,0 +1,262 @@
+/* The JSON gateway: each call is a POST under /v3. The body of a stream's request holds all its
+ * messages, and each reply is a line with a "result" or an "error". */
+#include "daemon/front/etcd/etcd_int.h"
+
+#include "daemon/os/os_json.h"
+
+#define JSON_TYPE "application/json"
+#define JSON_CONTAINERS_MAX (ETCD_FIELDS_MAX / 4)
+
+struct gateway_call {
+	struct rpc call;
+	struct rt_list link;
+	struct http_request *req; /* NULL once it is finished */
+	struct port_client *client;
+	struct rt_slice unread; /* of the body */
+	struct rt_buf reply;    /* of a unary call */
+	bool streaming;         /* the headers of the reply are out */
+	struct event work;
+};
+
+static struct gateway_call *gateway_of(const struct rpc *call)
+{
+	return rt_list_entry((uintptr_t)call, struct gateway_call, call);
+}
+
+static void gateway_free(struct gateway_call *g)
+{
+	ASSERT(g->call.ended && g->req == NULL);
+	event_del(&g->work);
+	rt_list_remove(&g->link);
+	port_client_free(g->client);
+	rt_buf_done(&g->reply);
+	rt_free(g);
+}
+
+void gateway_stop(struct etcd *etcd)
+{
+	rt_list_each (&etcd->gateway_calls, link, next)
+		gateway_free(rt_list_entry(link, struct gateway_call, link));
+}
+
+/* ---- Replies ---- */
+
+static void wake(struct rpc *call) { event_active(&gateway_of(call)->work, 0, 0); }
+
+static size_t backlog(const struct rpc *call) { return http_stream_backlog(gateway_of(call)->req); }
+
+static void write_line(struct gateway_call *g, struct rt_buf *line)
+{
+	if (!g->streaming)
+		http_stream_begin(g->req, 200, JSON_TYPE);
+	g->streaming = true;
+	(void)http_stream_write(g->req, rt_slice_of(line->p, line->len)); /* or on_closed follows */
+}
+
+static bool send_reply(struct rpc *call, const ProtobufCMessage *message)
+{
+	struct gateway_call *g = gateway_of(call);
+	bool unary = call->method->kind == METHOD_UNARY;
+	rt_buf_str(&g->reply, unary ? "" : "{\"result\":");
+	etcd_json_encode(message, &g->reply);
+	rt_buf_str(&g->reply, unary ? "" : "}\n");
+	if (g->reply.overflow || unary)
+		return !g->reply.overflow;
+	write_line(g, &g->reply);
+	rt_buf_done(&g->reply);
+	return true;
+}
+
+static void write_stream_error(struct gateway_call *g, struct etcd_status status)
+{
+	json_t *error = json_object(), *line = json_object();
+	os_json_set(error, "grpc_code", json_integer(status.code));
+	os_json_set(error, "http_code", json_integer(grpc_code_http_status(status.code)));
+	os_json_set(error, "message", os_json_text(rt_slice_str(status.text)));
+	os_json_set(line, "error", error);
+	rt_buf_clear(&g->reply);
+	os_json_write(line, OS_JSON_UTF8, &g->reply);
+	rt_buf_char(&g->reply, '\n');
+	write_line(g, &g->reply);
+}
+
+static void reply_error(struct http_request *req, struct etcd_status status)
+{
+	json_t *body = json_object();
+	os_json_set(body, "error", os_json_text(rt_slice_str(status.text)));
+	os_json_set(body, "message", os_json_text(rt_slice_str(status.text)));
+	os_json_set(body, "code", json_integer(status.code));
+	http_reply_json(req, grpc_code_http_status(status.code), body);
+}
+
+static void finish(struct rpc *call, struct etcd_status status)
+{
+	struct gateway_call *g = gateway_of(call);
+	if (g->streaming) {
+		if (status.code != GRPC_OK)
+			write_stream_error(g, status);
+		http_stream_end(g->req);
+	} else if (status.code != GRPC_OK) {
+		reply_error(g->req, status);
+	} else {
+		http_reply(g->req, 200, JSON_TYPE, rt_slice_of(g->reply.p, g->reply.len));
+	}
+	g->req = NULL;
+	rt_buf_done(&g->reply);
+	wake(call);
+}
+
+/* ---- Requests ---- */
+
+static void take_request(struct gateway_call *g)
+{
+	struct rpc *call = &g->call;
+	const ProtobufCMessageDescriptor *type = call->method->request_type;
+	struct arena arena;
+	arena_init(&arena);
+	ProtobufCMessage *request = g->unread.len == 0 ? arena_message(&arena, type) : NULL;
+	struct etcd_status status =
+		request != NULL ? ETCD_OK : etcd_json_decode(&arena, type, &g->unread, &request);
+	if (status.code == GRPC_OK)
+		rpc_take_request(call, &arena, request);
+	else
+		rpc_finish(call, status);
+	arena_done(&arena);
+}
+
+static void work(struct gateway_call *g)
+{
+	struct rpc *call = &g->call;
+	rpc_drained(call);
+	while (rpc_wants_request(call)) {
+		if (g->unread.len == 0 && call->method->kind == METHOD_BIDIRECTIONAL)
+			rpc_end_requests(call);
+		else
+			take_request(g);
+	}
+	if (!call->ended && !http_reserve(g->req, call->held + port_client_weight(g->client)))
+		rpc_finish(call, call->writing ? ETCD_WRITE_LOST : ETCD_TOO_MANY_REQUESTS);
+}
+
+static void on_work(evutil_socket_t fd, short what, void *arg)
+{
+	struct gateway_call *g = arg;
+	if (g->call.ended)
+		gateway_free(g);
+	else
+		work(g);
+}
+
+static void on_drain(struct http_request *req, void *call) { wake(call); }
+
+static void on_closed(struct http_request *req, void *arg)
+{
+	struct gateway_call *g = arg;
+	rpc_cancel(&g->call);
+	http_abort(req);
+	g->req = NULL;
+	gateway_free(g);
+}
+
+static struct rt_slice header_of(const struct http_request *req, const char *name)
+{
+	const char *value = http_header(req, name);
+	return value != NULL ? rt_slice_str(value) : (struct rt_slice){ 0 };
+}
+
+static struct rpc_metadata metadata_of(const struct http_request *req, const struct method *method)
+{
+	struct rpc_metadata metadata = { .method = method,
+		.credential = http_caller(req)->basic,
+		.token = header_of(req, "Grpc-Metadata-Token"),
+		.timeout = header_of(req, "Grpc-Timeout"),
+		.authority = header_of(req, "Host"),
+		.needs_leader = rt_slice_is(header_of(req, "Grpc-Metadata-Hasleader"), "true") };
+	if (metadata.token.p == NULL && metadata.credential.p == NULL)
+		metadata.token = header_of(req, "Authorization");
+	return metadata;
+}
+
+/* The values are freed again before another request runs, and the translation takes less. */
+static struct etcd_status admit_body(struct http_request *req)
+{
+	struct os_json_size size = os_json_measure(http_body(req));
+	if (size.values > ETCD_FIELDS_MAX || size.containers > JSON_CONTAINERS_MAX)
+		return ETCD_TOO_LARGE;
+	return http_reserve(req, size.bytes) ? ETCD_OK : ETCD_TOO_MANY_REQUESTS;
+}
+
+static void serve_call(struct http_request *req, void *arg)
+{
+	static const struct transport transport = { send_reply, finish, backlog, wake };
+	struct etcd *etcd = arg;
+	const struct method *method = method_for_gateway(http_subpath(req));
+	struct etcd_status status =
+		method != NULL ? admit_body(req)
+			       : ETCD_STATUS(NOT_FOUND,
+					 "pando: unknown path; pando-etcd(7) lists the calls");
+	if (status.code != GRPC_OK) {
+		reply_error(req, status);
+		return;
+	}
+	struct gateway_call *g = rt_calloc(1, sizeof *g);
+	g->req = req;
+	g->unread = etcd_json_skip_blanks(http_body(req));
+	if (etcd->port != NULL)
+		g->client = port_client_new(etcd->port, http_caller(req), NULL, NULL);
+	rt_buf_init(&g->reply, etcd_reply_limit(etcd));
+	rt_list_append(&etcd->gateway_calls, &g->link);
+	MUST(event_assign(&g->work, etcd->base, -1, 0, on_work, g) == 0);
+	http_on_close(req, on_closed, g);
+	http_on_drain(req, on_drain, &g->call);
+	struct rpc_metadata metadata = metadata_of(req, method);
+	rpc_begin(&g->call, etcd, &transport, g->client, &metadata);
+	work(g);
+}
+
+static void serve_version(struct http_request *req, void *arg)
+{
+	http_reply(req, 200, JSON_TYPE,
+		rt_slice_str("{\"etcdserver\":\"" ETCD_VERSION
+			     "\",\"etcdcluster\":\"" ETCD_CLUSTER_VERSION "\"}"));
+}
+
+/* With ?serializable=true, Kubernetes' liveness probe asks only whether the process answers. */
+static void serve_health(struct http_request *req, void *etcd)
+{
+	const char *local = http_query(req, "serializable");
+	const struct etcd_node *node = etcd_node_now(etcd);
+	const char *why = node->not_serving != NULL ? node->not_serving : node->fault;
+	if (local != NULL && strcmp(local, "true") == 0)
+		why = NULL;
+	json_t *body = json_object();
+	os_json_set(body, "health", json_string(why == NULL ? "true" : "false"));
+	os_json_set(body, "reason", json_string(why == NULL ? "" : why));
+	http_reply_json(req, why == NULL ? 200 : 503, body);
+}
+
+void gateway_add_routes(struct etcd *etcd)
+{
+	static const struct http_route routes[] = {
+		{ .prefix = "/v3", .methods = HTTP_POST, .handler = serve_call },
+		{ .prefix = "/v3beta", .methods = HTTP_POST, .handler = serve_call },
+		{ .prefix = "/version",
+			.methods = HTTP_GET,
+			.handler = serve_version,
+			.exact = true,
+			.monitoring = true,
+			.any_host = true },
+		{ .prefix = "/health",
+			.methods = HTTP_GET,
+			.handler = serve_health,
+			.exact = true,
+			.monitoring = true,
+			.any_host = true },
+	};
+	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+		struct http_route route = routes[i];
+		route.arg = etcd;
+		route.service = &etcd->service;
+		http_add_route(etcd->server, &route);
+	}
+}

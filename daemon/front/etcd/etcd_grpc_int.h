@@ -1,0 +1,100 @@
+/* gRPC on nghttp2: etcd_grpc.c has the connections, and etcd_grpc_stream.c their streams.
+ *
+ * Everything that a connection holds counts towards the HTTP server's memory limit, which closes the
+ * heaviest. Flow control keeps a client that obeys it well below that. With the session's `budget`:
+ *
+ * G1  a large request gets more than its stream's first window only while it fits into the budget,
+ *     together with the others that do and the requests that the shard has not answered
+ * G2  the connection's window is not renewed while the unanswered requests exceed the budget
+ * G3  the shard's replies are held back while those that the client has not taken exceed it
+ *
+ * nghttp2 closes streams only while it reads or writes. It does either only from the event loop, so
+ * a stream outlives the handler that ends its call. */
+#ifndef PANDO_ETCD_GRPC_INT_H
+#define PANDO_ETCD_GRPC_INT_H
+
+#include <nghttp2/nghttp2.h>
+
+#include "daemon/front/etcd/etcd_int.h"
+
+struct session {
+	struct etcd *etcd;
+	struct rt_list link;
+	struct http_conn *conn;
+	nghttp2_session *h2; /* NULL once it has ended */
+	struct port_client *client;
+	size_t budget;
+	struct rt_list streams;
+	struct rt_list ready;   /* streams for grpc_stream_work */
+	struct rt_list waiting; /* streams with a large request, by G1 */
+	size_t held;            /* by the streams */
+	size_t backlog;         /* of that, replies */
+	size_t large_bytes;     /* of the requests that G1 has admitted */
+	size_t unconsumed;      /* of the connection's window */
+	size_t inflated;        /* by gzip, since it last let others run */
+	bool paused;            /* by G3 */
+	bool has_sent;          /* any reply's bytes, since the last tick */
+	int64_t idle_ms;
+	bool work_due;
+	struct event work, rest, tick;
+};
+
+enum kept_header { KEPT_TOKEN, KEPT_TIMEOUT, KEPT_AUTHORITY, KEPT_HEADERS };
+
+struct stream {
+	struct rpc call;
+	struct session *session;
+	int32_t id;
+	struct rt_list link, ready, waiting;
+	size_t held, backlog; /* as the session has counted them */
+
+	/* The request's headers. */
+	const struct method *method;
+	nghttp2_rcbuf *kept[KEPT_HEADERS];
+	size_t header_bytes;
+	bool is_post, is_grpc, from_browser, needs_leader, gzip, other_encoding;
+
+	struct rt_buf in;
+	size_t in_at;
+	size_t unconsumed;  /* of its window */
+	size_t large_bytes; /* of the request at in_at, if that is large */
+	bool admitted;      /* that one, by G1 */
+	int32_t window;
+	bool in_ended;
+
+	struct rt_buf out;
+	size_t out_at;
+	bool responding; /* the headers are submitted */
+	bool deferred;   /* nghttp2 waits to be told of more */
+	enum grpc_code code;
+	struct rt_buf message; /* of the status, encoded */
+
+	unsigned reading_ticks, writing_ticks; /* for which it has waited for the client */
+};
+
+/* ---- etcd_grpc.c ---- */
+
+/* Has the session's streams served and its output sent, in this iteration of the event loop. */
+void grpc_session_schedule(struct session *session);
+/* Whether it has done so much that it lets other connections run first. */
+bool grpc_session_rests(struct session *session);
+
+/* ---- etcd_grpc_stream.c ---- */
+
+struct stream *grpc_stream_new(struct session *session, int32_t id);
+/* Cancels its call, if that has not ended. */
+void grpc_stream_free(struct stream *stream);
+/* Takes a header of the request. False if there are too many. */
+bool grpc_stream_take_header(struct stream *stream, nghttp2_rcbuf *name, nghttp2_rcbuf *value);
+/* All headers have come. */
+void grpc_stream_begin(struct stream *stream);
+/* Takes bytes of the request's body. */
+void grpc_stream_take_data(struct stream *stream, struct rt_slice bytes);
+/* Gives the call the requests that it wants, and counts what the stream holds. */
+void grpc_stream_work(struct stream *stream);
+/* Admits the large request that it waits with, unless G1 forbids it. */
+bool grpc_stream_admit(struct stream *stream);
+/* Resets it if its client has stalled; once every timeout_ms. */
+void grpc_stream_tick(struct stream *stream);
+
+#endif

@@ -1,0 +1,275 @@
+/* Messages to and from JSON, by their descriptors, for the types of field that our .proto files use.
+ * Replies are written as text at once, which takes a fraction of the memory of jansson's values. */
+#include "daemon/front/etcd/etcd_codec.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/text/base64.h"
+#include "daemon/os/os_json.h"
+#include "schema/runtime/rt_err.h"
+
+#define NAME_BYTES 32 /* of a field's name with its NUL */
+
+static size_t size_of(const ProtobufCFieldDescriptor *field)
+{
+	if (field->type == PROTOBUF_C_TYPE_BYTES)
+		return sizeof(ProtobufCBinaryData);
+	if (field->type == PROTOBUF_C_TYPE_MESSAGE || field->type == PROTOBUF_C_TYPE_STRING)
+		return sizeof(void *);
+	if (field->type == PROTOBUF_C_TYPE_INT64 || field->type == PROTOBUF_C_TYPE_UINT64)
+		return sizeof(int64_t);
+	ASSERT(field->type == PROTOBUF_C_TYPE_BOOL || field->type == PROTOBUF_C_TYPE_ENUM);
+	return sizeof(int);
+}
+
+/* ---- Decoding ---- */
+
+static struct etcd_status invalid(struct arena *arena, const char *what, const char *detail)
+{
+	struct rt_err text;
+	rt_err_set(&text, PANDO_EINVAL, "pando: %s %s", what, detail);
+	return ETCD_STATUS(INVALID_ARGUMENT, arena_text(arena, rt_slice_str(text.text)));
+}
+
+static bool take_number(const json_t *value, int64_t *ret)
+{
+	const char *text = json_string_value(value);
+	if (text == NULL) {
+		*ret = json_integer_value(value);
+		return json_is_integer(value);
+	}
+	const char *digits = text + (text[0] == '-');
+	errno = 0;
+	*ret = strtoll(text, NULL, 10);
+	return errno == 0 && digits[0] != '\0' && digits[strspn(digits, "0123456789")] == '\0';
+}
+
+static bool take_enum(const ProtobufCEnumDescriptor *type, const json_t *value, int *ret)
+{
+	const ProtobufCEnumValue *named = json_is_string(value)
+						  ? protobuf_c_enum_descriptor_get_value_by_name(
+							    type, json_string_value(value))
+						  : NULL;
+	int64_t number = named != NULL ? named->value : 0;
+	if (named == NULL && (!take_number(value, &number) || number != (int)number))
+		return false;
+	*ret = (int)number;
+	return true;
+}
+
+static bool take_bytes(struct arena *arena, const json_t *value, ProtobufCBinaryData *ret)
+{
+	if (!json_is_string(value))
+		return false;
+	size_t len = json_string_length(value), room = len / 4 * 3;
+	/* It is at its maximum, so it never reallocates. */
+	struct rt_buf bytes = { .p = arena_alloc(arena, room), .cap = room, .max = room };
+	bool valid = base64_decode(&bytes, rt_slice_of(json_string_value(value), len));
+	*ret = (ProtobufCBinaryData){ bytes.len, bytes.p };
+	return valid;
+}
+
+/* NULL, or what the value should be. */
+static const char *take_scalar(
+	struct arena *arena, const ProtobufCFieldDescriptor *field, const json_t *value, void *to)
+{
+	if (field->type == PROTOBUF_C_TYPE_BYTES)
+		return take_bytes(arena, value, to) ? NULL : "must be a string in base64";
+	if (field->type == PROTOBUF_C_TYPE_ENUM)
+		return take_enum(field->descriptor, value, to) ? NULL : "has an unknown value";
+	if (field->type == PROTOBUF_C_TYPE_BOOL) {
+		*(protobuf_c_boolean *)to = json_is_true(value);
+		return json_is_boolean(value) ? NULL : "must be true or false";
+	}
+	if (field->type == PROTOBUF_C_TYPE_STRING) {
+		if (!json_is_string(value))
+			return "must be a string";
+		*(char **)to = arena_text(arena, rt_slice_str(json_string_value(value)));
+		return NULL;
+	}
+	ASSERT(field->type == PROTOBUF_C_TYPE_INT64);
+	return take_number(value, to) ? NULL : "must be a 64-bit integer";
+}
+
+static struct etcd_status take_message(struct arena *arena, const ProtobufCMessageDescriptor *type,
+	const json_t *object, unsigned depth, ProtobufCMessage **ret);
+
+static struct etcd_status take_value(struct arena *arena, const ProtobufCFieldDescriptor *field,
+	const json_t *value, unsigned depth, void *to)
+{
+	if (field->type == PROTOBUF_C_TYPE_MESSAGE)
+		return json_is_object(value)
+			       ? take_message(arena, field->descriptor, value, depth + 1, to)
+			       : invalid(arena, field->name, "must be an object");
+	const char *problem = take_scalar(arena, field, value, to);
+	return problem == NULL ? ETCD_OK : invalid(arena, field->name, problem);
+}
+
+static struct etcd_status take_field(struct arena *arena, const ProtobufCFieldDescriptor *field,
+	const json_t *value, unsigned depth, char *message)
+{
+	void *quantifier = message + field->quantifier_offset, *member = message + field->offset;
+	if (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)
+		*(uint32_t *)quantifier = field->id;
+	if (field->label != PROTOBUF_C_LABEL_REPEATED)
+		return take_value(arena, field, value, depth, member);
+	if (!json_is_array(value))
+		return invalid(arena, field->name, "must be an array");
+	size_t count = json_array_size(value);
+	char *elements = arena_alloc(arena, count * size_of(field));
+	*(size_t *)quantifier = count;
+	*(void **)member = elements;
+	struct etcd_status status = ETCD_OK;
+	for (size_t i = 0; i < count && status.code == GRPC_OK; i++)
+		status = take_value(arena, field, json_array_get(value, i), depth,
+			elements + i * size_of(field));
+	return status;
+}
+
+/* A field goes by its own name, or by that in lowerCamelCase. */
+static const json_t *member_for(const json_t *object, const char *name)
+{
+	const json_t *value = json_object_get(object, name);
+	if (value != NULL || strchr(name, '_') == NULL)
+		return value;
+	char camel[NAME_BYTES];
+	size_t len = 0;
+	ASSERT(strlen(name) < sizeof camel);
+	for (const char *c = name; *c != '\0'; c++)
+		if (*c != '_')
+			camel[len++] = (char)(c > name && c[-1] == '_' ? *c - 'a' + 'A' : *c);
+	camel[len] = '\0';
+	return json_object_get(object, camel);
+}
+
+static struct etcd_status take_message(struct arena *arena, const ProtobufCMessageDescriptor *type,
+	const json_t *object, unsigned depth, ProtobufCMessage **ret)
+{
+	if (depth > ETCD_DEPTH_MAX)
+		return ETCD_TOO_DEEP;
+	void *message = arena_message(arena, type);
+	for (unsigned i = 0; i < type->n_fields; i++) {
+		const json_t *value = member_for(object, type->fields[i].name);
+		if (value == NULL || json_is_null(value))
+			continue;
+		struct etcd_status status =
+			take_field(arena, &type->fields[i], value, depth, message);
+		if (status.code != GRPC_OK)
+			return status;
+	}
+	*ret = message;
+	return ETCD_OK;
+}
+
+struct rt_slice etcd_json_skip_blanks(struct rt_slice text)
+{
+	while (text.len > 0 && text.p[0] != '\0' && strchr(" \t\r\n", text.p[0]) != NULL)
+		text = rt_slice_of(text.p + 1, text.len - 1);
+	return text;
+}
+
+struct etcd_status etcd_json_decode(struct arena *arena, const ProtobufCMessageDescriptor *type,
+	struct rt_slice *inout_text, ProtobufCMessage **ret)
+{
+	struct rt_slice text = *inout_text;
+	json_error_t error;
+	json_t *object = json_loadb(
+		text.len > 0 ? (const char *)text.p : "", text.len, JSON_DISABLE_EOF_CHECK, &error);
+	if (object == NULL) {
+		/* What follows quotes the input, which may be a password. */
+		char *quote = strstr(error.text, " near ");
+		if (quote != NULL)
+			*quote = '\0';
+		return invalid(arena, "the body is not JSON:", error.text);
+	}
+	struct etcd_status status = json_is_object(object)
+					    ? take_message(arena, type, object, 1, ret)
+					    : invalid(arena, "the body", "must be a JSON object");
+	json_decref(object);
+	size_t used = (size_t)error.position;
+	ASSERT(used > 0 && used <= text.len);
+	*inout_text = etcd_json_skip_blanks(rt_slice_of(text.p + used, text.len - used));
+	return status;
+}
+
+/* ---- Encoding ---- */
+
+static void put_value(const ProtobufCFieldDescriptor *field, const void *from, struct rt_buf *out)
+{
+	if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
+		etcd_json_encode(*(const ProtobufCMessage *const *)from, out);
+	} else if (field->type == PROTOBUF_C_TYPE_STRING) {
+		os_json_write(os_json_text(rt_slice_str(*(char *const *)from)), OS_JSON_UTF8, out);
+	} else if (field->type == PROTOBUF_C_TYPE_BOOL) {
+		rt_buf_str(out, *(const protobuf_c_boolean *)from ? "true" : "false");
+	} else if (field->type == PROTOBUF_C_TYPE_ENUM) {
+		int number = *(const int *)from;
+		const ProtobufCEnumValue *value =
+			protobuf_c_enum_descriptor_get_value(field->descriptor, number);
+		if (value != NULL)
+			rt_buf_fmt(out, "\"%s\"", value->name);
+		else
+			rt_buf_i64(out, number);
+	} else {
+		rt_buf_char(out, '"');
+		if (field->type == PROTOBUF_C_TYPE_BYTES)
+			base64_encode(out, slice_of_bytes(*(const ProtobufCBinaryData *)from));
+		else if (field->type == PROTOBUF_C_TYPE_UINT64)
+			rt_buf_u64(out, *(const uint64_t *)from);
+		else
+			rt_buf_i64(out, *(const int64_t *)from);
+		rt_buf_char(out, '"');
+	}
+}
+
+static bool is_present(const ProtobufCFieldDescriptor *field, const char *message)
+{
+	const void *quantifier = message + field->quantifier_offset;
+	const void *member = message + field->offset;
+	if (field->label == PROTOBUF_C_LABEL_REPEATED)
+		return *(const size_t *)quantifier > 0;
+	if (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)
+		return *(const uint32_t *)quantifier == field->id;
+	if (field->type == PROTOBUF_C_TYPE_BYTES)
+		return ((const ProtobufCBinaryData *)member)->len > 0;
+	if (field->type == PROTOBUF_C_TYPE_STRING)
+		return (*(char *const *)member)[0] != '\0';
+	static const uint8_t zeros[sizeof(int64_t)];
+	return memcmp(member, zeros, size_of(field)) != 0;
+}
+
+static void put_field(
+	const ProtobufCFieldDescriptor *field, const char *message, struct rt_buf *out)
+{
+	const void *member = message + field->offset;
+	rt_buf_char(out, '"');
+	rt_buf_str(out, field->name);
+	rt_buf_str(out, "\":");
+	if (field->label != PROTOBUF_C_LABEL_REPEATED) {
+		put_value(field, member, out);
+		return;
+	}
+	size_t count = *(const size_t *)(const void *)(message + field->quantifier_offset);
+	const char *elements = *(const char *const *)member;
+	for (size_t i = 0; i < count && !out->overflow; i++) {
+		rt_buf_char(out, i == 0 ? '[' : ',');
+		put_value(field, elements + i * size_of(field), out);
+	}
+	rt_buf_char(out, ']');
+}
+
+void etcd_json_encode(const ProtobufCMessage *message, struct rt_buf *out)
+{
+	const ProtobufCMessageDescriptor *type = message->descriptor;
+	const char *separator = "";
+	rt_buf_char(out, '{');
+	for (unsigned i = 0; i < type->n_fields; i++) {
+		if (!is_present(&type->fields[i], (const char *)message))
+			continue;
+		rt_buf_str(out, separator);
+		put_field(&type->fields[i], (const char *)message, out);
+		separator = ",";
+	}
+	rt_buf_char(out, '}');
+}

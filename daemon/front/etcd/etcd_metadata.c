@@ -1,0 +1,72 @@
+/* The values of gRPC's headers.
+ *
+ * A token is the credential itself, as with HTTP's Basic. clientv3 uses one token for all members in
+ * turn, and members share no secret with which they could sign one. Nor could it be the digest
+ * identity, which ACLs show. So each connection logs in with the token's password, and needs no state. */
+#include "daemon/front/etcd/etcd_codec.h"
+
+#include <strings.h>
+
+#include "common/text/base64.h"
+
+#define TOKEN_PREFIX "pando."
+#define BEARER "Bearer "
+#define TIMEOUT_DIGITS_MAX 8u
+
+bool etcd_parse_timeout(struct rt_slice text, int64_t *ret_ms)
+{
+	static const struct {
+		uint8_t letter;
+		int64_t ms, per;
+	} units[] = { { 'H', 3600000, 1 }, { 'M', 60000, 1 }, { 'S', 1000, 1 }, { 'm', 1, 1 },
+		{ 'u', 1, 1000 }, { 'n', 1, 1000000 } };
+	if (text.len < 2 || text.len > TIMEOUT_DIGITS_MAX + 1)
+		return false;
+	int64_t amount = 0;
+	for (size_t i = 0; i < text.len - 1; i++) {
+		if (text.p[i] < '0' || text.p[i] > '9')
+			return false;
+		amount = amount * 10 + (text.p[i] - '0');
+	}
+	for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
+		if (units[i].letter == text.p[text.len - 1]) {
+			*ret_ms = (amount * units[i].ms + units[i].per - 1) / units[i].per;
+			return true;
+		}
+	}
+	return false;
+}
+
+void etcd_format_token(struct rt_slice credential, struct rt_buf *out)
+{
+	rt_buf_str(out, TOKEN_PREFIX);
+	base64_encode(out, credential);
+}
+
+static bool skip_prefix(struct rt_slice *inout, const char *prefix)
+{
+	size_t len = strlen(prefix);
+	if (inout->len < len || strncasecmp((const char *)inout->p, prefix, len) != 0)
+		return false;
+	*inout = rt_slice_of(inout->p + len, inout->len - len);
+	return true;
+}
+
+bool etcd_parse_token(struct rt_slice token, struct rt_buf *out)
+{
+	size_t begin = out->len;
+	(void)skip_prefix(&token, BEARER);
+	return skip_prefix(&token, TOKEN_PREFIX) && base64_decode(out, token) && out->len > begin &&
+	       memchr(out->p + begin, ':', out->len - begin) != NULL;
+}
+
+void etcd_format_message(const char *text, struct rt_buf *out)
+{
+	static const char digits[] = "0123456789ABCDEF";
+	for (const uint8_t *c = (const uint8_t *)text; *c != '\0'; c++) {
+		if (*c >= ' ' && *c <= '~' && *c != '%')
+			rt_buf_char(out, (char)*c);
+		else
+			rt_buf_fmt(out, "%%%c%c", digits[*c >> 4], digits[*c & 15]);
+	}
+}

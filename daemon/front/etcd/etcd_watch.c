@@ -1,0 +1,389 @@
+/* The Watch service. A stream has one watcher, where its watches go by the client's ids. Its requests
+ * are served one at a time, since clients match the replies to them by their order. */
+#include "daemon/front/etcd/etcd_int.h"
+
+#include "schema/runtime/rt_hash.h"
+
+#define NO_WATCH (-1) /* the id in replies that are about no single watch */
+#define WATCH_BYTES 192u
+
+struct watch {
+	int64_t id;
+	struct rt_list link;
+	bool wants_progress, takes_fragments;
+	bool had_events; /* since the last tick */
+	bool ended;      /* as in etcd, its id is taken until the client cancels it */
+	/* The events of a revision that goes on in the next notice. Nothing else may come between its
+	 * fragments, so they are sent together too. */
+	struct rt_buf partial;
+};
+
+struct watch_stream {
+	struct rt_set by_id;
+	struct rt_list watches;
+	int64_t next_id;
+	struct event tick;
+};
+
+static struct watch_stream *stream_of(const struct rpc *call) { return call->state; }
+
+static uint32_t hash_of(const struct rpc *call, int64_t id)
+{
+	return (uint32_t)rt_hash_u64((uint64_t)id, call->etcd->hash_seed);
+}
+
+static struct watch *watch_find(const struct rpc *call, int64_t id)
+{
+	uint32_t hash = hash_of(call, id), at;
+	struct watch *watch = rt_set_first(&stream_of(call)->by_id, hash, &at);
+	while (watch != NULL && watch->id != id)
+		watch = rt_set_next(&stream_of(call)->by_id, hash, &at);
+	return watch;
+}
+
+static void drop_partial(struct rpc *call, struct watch *watch)
+{
+	call->held -= watch->partial.len;
+	rt_buf_done(&watch->partial);
+}
+
+static void watch_free(struct rpc *call, struct watch *watch)
+{
+	drop_partial(call, watch);
+	call->held -= WATCH_BYTES;
+	call->etcd->stats.watches--;
+	rt_set_remove(&stream_of(call)->by_id, hash_of(call, watch->id), watch);
+	rt_list_remove(&watch->link);
+	rt_free(watch);
+}
+
+static void clean_stream(struct rpc *call)
+{
+	struct watch_stream *stream = stream_of(call);
+	rt_list_each (&stream->watches, link, next)
+		watch_free(call, rt_list_entry(link, struct watch, link));
+	rt_set_done(&stream->by_id);
+	event_del(&stream->tick);
+	rt_free(stream);
+}
+
+/* ---- Replies ---- */
+
+static Etcdserverpb__WatchResponse *response_new(
+	struct rpc *call, struct arena *arena, int64_t id, int64_t revision)
+{
+	Etcdserverpb__WatchResponse *out = ARENA_NEW(arena, etcdserverpb__watch_response);
+	out->header = rpc_header(call, arena, revision);
+	out->watch_id = id;
+	return out;
+}
+
+/* As Go prints a status, which is what clients compare a cancel_reason with. */
+static char *reason_of(struct arena *arena, struct etcd_status status)
+{
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	rt_buf_fmt(
+		&text, "rpc error: code = %s desc = %s", grpc_code_name(status.code), status.text);
+	char *reason = arena_text(arena, rt_slice_of(text.p, text.len));
+	rt_buf_done(&text);
+	return reason;
+}
+
+static void refuse(struct rpc *call, struct arena *arena, int64_t revision, const char *reason)
+{
+	Etcdserverpb__WatchResponse *out = response_new(call, arena, NO_WATCH, revision);
+	out->created = out->canceled = true;
+	out->cancel_reason = arena_text(arena, rt_slice_str(reason));
+	(void)rpc_send(call, &out->base);
+}
+
+/* Sends the next fragment, or all. False if that has ended the call. */
+static bool send_some_events(
+	struct rpc *call, const struct watch *watch, int64_t revision, struct rt_reader *events)
+{
+	size_t count = 0;
+	for (struct rt_reader ahead = *events; rt_left(&ahead) > 0; count++) {
+		struct keys_event event;
+		PORT_DECODE(&ahead, keys_event, &event);
+		if (watch->takes_fragments && count > 0 && ahead.p - events->p > ETCD_WRITE_BYTES)
+			break;
+	}
+	struct arena arena;
+	arena_init(&arena);
+	Etcdserverpb__WatchResponse *out = response_new(call, &arena, watch->id, revision);
+	out->n_events = count;
+	out->events = arena_pointers(&arena, count);
+	for (size_t i = 0; i < count; i++) {
+		struct keys_event event;
+		PORT_DECODE(events, keys_event, &event);
+		out->events[i] = etcd_event(&arena, &event);
+	}
+	out->fragment = rt_left(events) > 0;
+	bool alive = rpc_send(call, &out->base);
+	arena_done(&arena);
+	return alive;
+}
+
+static bool send_events(
+	struct rpc *call, const struct watch *watch, int64_t revision, struct rt_reader events)
+{
+	while (rt_left(&events) > 0)
+		if (!send_some_events(call, watch, revision, &events))
+			return false;
+	return true;
+}
+
+/* Returns the reply that says so, for the caller to complete and send. */
+static Etcdserverpb__WatchResponse *end_watch(
+	struct rpc *call, struct arena *arena, struct watch *watch, int64_t revision)
+{
+	Etcdserverpb__WatchResponse *out = response_new(call, arena, watch->id, revision);
+	out->canceled = true;
+	watch->ended = true;
+	drop_partial(call, watch);
+	return out;
+}
+
+static void take_events(struct rpc *call, struct arena *arena, struct watch *watch,
+	int64_t revision, const struct keys_notice *notice)
+{
+	watch->had_events = true;
+	if (watch->partial.len == 0 && !notice->more) {
+		(void)send_events(call, watch, revision, rt_reader_of_vec(notice->events));
+		return;
+	}
+	if (watch->partial.len + notice->events.bytes > etcd_reply_limit(call->etcd)) {
+		Etcdserverpb__WatchResponse *out = end_watch(call, arena, watch, revision);
+		out->cancel_reason = reason_of(arena,
+			ETCD_STATUS(RESOURCE_EXHAUSTED,
+				"pando: the events of one revision are too large for httpMaxBufferBytes "
+				"or the memory budget; raise them, or watch without prev_kv"));
+		rpc_control_watch(call, arena, WIRE_OP_PANDO_KEYS_UNWATCH, watch->id);
+		(void)rpc_send(call, &out->base);
+		return;
+	}
+	rt_buf_put(&watch->partial, notice->events.p, notice->events.bytes);
+	rpc_hold(call, call->held + notice->events.bytes);
+	if (!notice->more && send_events(call, watch, revision,
+				     rt_reader_of(watch->partial.p, watch->partial.len)))
+		drop_partial(call, watch);
+}
+
+static void take_notice(struct rpc *call, struct arena *arena, const struct keys_header *header,
+	const struct keys_notice *notice)
+{
+	struct watch *watch = watch_find(call, notice->id);
+	if (notice->id != NO_WATCH && (watch == NULL || watch->ended))
+		return;
+	Etcdserverpb__WatchResponse *out;
+	if (notice->kind == KEYS_NOTICE_KIND_PROGRESS) {
+		out = response_new(call, arena, notice->id, header->revision);
+	} else if (notice->kind == KEYS_NOTICE_KIND_EVENTS) {
+		take_events(call, arena, watch, header->revision, notice);
+		return;
+	} else if (notice->kind == KEYS_NOTICE_KIND_COMPACTED) {
+		out = end_watch(call, arena, watch, 0);
+		out->compact_revision = header->compacted;
+	} else {
+		out = end_watch(call, arena, watch, header->revision);
+		out->cancel_reason = reason_of(arena, etcd_status_of_error(ZK_NO_AUTH));
+	}
+	(void)rpc_send(call, &out->base);
+}
+
+static void on_notice(
+	void *call, const struct keys_header *header, const struct keys_notice *notice)
+{
+	struct arena arena;
+	arena_init(&arena);
+	take_notice(call, &arena, header, notice);
+	arena_done(&arena);
+}
+
+static void on_lost(void *call, int32_t err)
+{
+	rpc_finish(call, rpc_status_of(call, &(struct port_reply){ .err = err }));
+}
+
+static void on_tick(evutil_socket_t fd, short what, void *arg)
+{
+	struct rpc *call = arg;
+	/* A client that is not reading would only pile the requests up. */
+	if (call->congested || port_client_bytes(call->client) > ETCD_MESSAGE_BYTES * 2)
+		return;
+	struct arena arena;
+	arena_init(&arena);
+	rt_list_each (&stream_of(call)->watches, link, next) {
+		struct watch *watch = rt_list_entry(link, struct watch, link);
+		if (watch->wants_progress && !watch->had_events && !watch->ended)
+			rpc_control_watch(call, &arena, WIRE_OP_PANDO_KEYS_PROGRESS, watch->id);
+		watch->had_events = false;
+	}
+	arena_done(&arena);
+	call->transport->wake(call);
+}
+
+/* ---- Requests ---- */
+
+static void ask(struct rpc *call, int32_t op, struct rt_slice body, rpc_reply_fn *on_reply)
+{
+	rpc_set_busy(call, true);
+	rpc_ask(call, op, body, on_reply);
+}
+
+static void on_created(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	rpc_set_busy(call, false);
+	struct etcd_status status = rpc_status_of(call, reply);
+	if (status.code == GRPC_UNAVAILABLE) {
+		rpc_finish(call, status);
+	} else if (status.code != GRPC_OK) {
+		watch_free(call, watch_find(call, call->number));
+		refuse(call, arena, call->etcd->revision, reason_of(arena, status));
+	} else {
+		Etcdserverpb__WatchResponse *out =
+			response_new(call, arena, call->number, reply->header.revision);
+		out->created = true;
+		(void)rpc_send(call, &out->base);
+	}
+}
+
+enum refusal { ACCEPTED, EMPTY_RANGE, DUPLICATE_ID, RESERVED_ID };
+
+static void on_refused(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	static const char *const reasons[] = { [EMPTY_RANGE] = "mvcc: watcher range is empty",
+		[DUPLICATE_ID] = "mvcc: duplicate watch ID provided on the WatchStream",
+		[RESERVED_ID] = "pando: a watch cannot have the ID -1" };
+	rpc_set_busy(call, false);
+	refuse(call, arena, call->etcd->revision, reasons[call->number]);
+}
+
+static bool is_empty(struct keys_span span)
+{
+	if (span.end.len == 0 || (span.end.len == 1 && span.end.p[0] == 0))
+		return false;
+	int order = memcmp(
+		span.key.p, span.end.p, span.key.len < span.end.len ? span.key.len : span.end.len);
+	return order > 0 || (order == 0 && span.key.len >= span.end.len);
+}
+
+static enum refusal check_create(const struct rpc *call, struct keys_span span, int64_t id)
+{
+	return is_empty(span)                            ? EMPTY_RANGE
+	       : id == NO_WATCH                          ? RESERVED_ID
+	       : id != 0 && watch_find(call, id) != NULL ? DUPLICATE_ID
+							 : ACCEPTED;
+}
+
+static struct watch *watch_new(struct rpc *call, const Etcdserverpb__WatchCreateRequest *create)
+{
+	struct watch_stream *stream = stream_of(call);
+	struct watch *watch = rt_alloc(sizeof *watch);
+	*watch = (struct watch){ .id = create->watch_id,
+		.wants_progress = create->progress_notify != 0,
+		.takes_fragments = create->fragment != 0 };
+	if (create->watch_id == 0) {
+		while (watch_find(call, stream->next_id) != NULL)
+			stream->next_id++;
+		watch->id = stream->next_id++;
+	}
+	rt_buf_init(&watch->partial, SIZE_MAX);
+	rt_list_append(&stream->watches, &watch->link);
+	rt_set_add(&stream->by_id, hash_of(call, watch->id), watch);
+	call->held += WATCH_BYTES;
+	call->etcd->stats.watches++;
+	struct timeval every = http_timeval(call->etcd->options.progress_interval_ms);
+	if (watch->wants_progress && !evtimer_pending(&stream->tick, NULL))
+		MUST(event_add(&stream->tick, &every) == 0);
+	return watch;
+}
+
+static uint8_t flags_of(const Etcdserverpb__WatchCreateRequest *create)
+{
+	uint8_t flags = create->prev_kv ? KEYS_WATCH_FLAG_PREVIOUS : 0;
+	for (size_t i = 0; i < create->n_filters; i++) {
+		if (create->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT)
+			flags |= KEYS_WATCH_FLAG_NO_PUTS;
+		if (create->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE)
+			flags |= KEYS_WATCH_FLAG_NO_DELETES;
+	}
+	return flags;
+}
+
+static void create_watch(
+	struct rpc *call, struct arena *arena, const Etcdserverpb__WatchCreateRequest *create)
+{
+	/* Without a key it begins at the smallest. */
+	struct keys_span span = { create->key.len > 0 ? slice_of_bytes(create->key)
+						      : rt_slice_of("", 1),
+		slice_of_bytes(create->range_end) };
+	enum refusal refusal = check_create(call, span, create->watch_id);
+	if (refusal != ACCEPTED) {
+		call->number = refusal;
+		rpc_set_busy(call, true);
+		rpc_ask_revision(call, arena, on_refused);
+		return;
+	}
+	int64_t start = create->start_revision >= 0 ? create->start_revision : 1;
+	call->number = watch_new(call, create)->id;
+	/* "From now on" must not begin before a write that another member has acknowledged. */
+	ask(call, WIRE_OP_PANDO_KEYS_WATCH,
+		ARENA_ENCODE(arena, keys_watch_request, rpc_space(call, start != 0), call->number,
+			span, start, flags_of(create)),
+		on_created);
+}
+
+static void on_cancelled(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	if (!rpc_expect_ok(call, reply))
+		return;
+	rpc_set_busy(call, false);
+	watch_free(call, watch_find(call, call->number));
+	Etcdserverpb__WatchResponse *out =
+		response_new(call, arena, call->number, reply->header.revision);
+	out->canceled = true;
+	(void)rpc_send(call, &out->base);
+}
+
+static void on_progress_asked(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	if (rpc_expect_ok(call, reply))
+		rpc_set_busy(call, false);
+}
+
+static void begin_stream(struct rpc *call)
+{
+	static const struct port_watcher_hooks hooks = { on_notice, on_lost };
+	struct watch_stream *stream = call->state = rt_calloc(1, sizeof *stream);
+	rt_set_init(&stream->by_id);
+	rt_list_init(&stream->watches);
+	MUST(event_assign(&stream->tick, call->etcd->base, -1, EV_PERSIST, on_tick, call) == 0);
+	call->clean = clean_stream;
+	call->watcher = port_watcher_new(call->login, &hooks, call);
+	call->held = sizeof *stream;
+}
+
+/* As in etcd, an empty request and the cancellation of an unknown watch get no reply. */
+void handle_watch(struct rpc *call, struct arena *arena, const void *request)
+{
+	const Etcdserverpb__WatchRequest *watch = request;
+	unsigned which = watch->request_union_case;
+	if (call->state == NULL)
+		begin_stream(call);
+	if (which == ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST) {
+		create_watch(call, arena, watch->create_request);
+	} else if (which == ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST) {
+		ask(call, WIRE_OP_PANDO_KEYS_PROGRESS,
+			ARENA_ENCODE(arena, keys_watch_control, rpc_space(call, true), NO_WATCH),
+			on_progress_asked);
+	} else if (which == ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST &&
+		   watch_find(call, watch->cancel_request->watch_id) != NULL) {
+		call->number = watch->cancel_request->watch_id;
+		ask(call, WIRE_OP_PANDO_KEYS_UNWATCH,
+			ARENA_ENCODE(
+				arena, keys_watch_control, rpc_space(call, true), call->number),
+			on_cancelled);
+	}
+}

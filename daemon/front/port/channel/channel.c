@@ -1,0 +1,396 @@
+/* Both ends of the channel, and the two buffers between them. */
+#include "daemon/front/port/channel/channel.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "schema/errors_gen.h"
+#include "schema/runtime/rt_hash.h"
+#include "schema/runtime/rt_list.h"
+#include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_set.h"
+
+#define UNDELIVERED_BYTES (4u << 20) /* above it, the shard hands over no more */
+#define KEPT_BYTES (256u << 10)      /* a larger buffer is freed when it is empty */
+
+enum message_kind { OPEN_CALLER, OPEN_CARRIER, BYTES, PAUSE, RESUME, WITHDRAW, CLOSE };
+
+/* In a batch, each is followed by its bytes. */
+struct message {
+	uint64_t conn;
+	uint32_t kind;
+	uint32_t bytes;
+};
+
+/* The shard's end of a connection. */
+struct link {
+	uint64_t number;
+	struct srv_conn *conn;
+	struct rt_buf input;    /* that the shard has not taken yet */
+	struct rt_list starved; /* in channel.starved while there is some */
+	struct rt_list pending; /* in channel.pending while its output may have to be handed over */
+	bool paused;
+};
+
+struct channel {
+	int fd;
+	void (*wake)(void *arg);
+	void *wake_arg;
+
+	pthread_mutex_t mutex; /* of the next four */
+	struct rt_buf to_shard, to_client;
+	bool shard_waits; /* for room in to_client */
+	bool client_left;
+
+	/* The client's. */
+	uint64_t last_number;
+	struct rt_buf outbox, delivering;
+
+	/* The shard's. */
+	struct srv *shard;
+	struct rt_set links;
+	struct rt_list starved, pending;
+	struct rt_buf receiving, replies;
+};
+
+int channel_new(struct srv *shard, void (*wake)(void *arg), void *wake_arg, struct channel **ret,
+	struct rt_err *ret_err)
+{
+	int fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+	if (fd < 0)
+		return rt_err_set(
+			ret_err, PANDO_EIO, "cannot create an eventfd: %s", strerror(errno));
+	struct channel *ch = rt_alloc(sizeof *ch);
+	*ch = (struct channel){ .fd = fd, .wake = wake, .wake_arg = wake_arg, .shard = shard };
+	pthread_mutex_init(&ch->mutex, NULL);
+	rt_buf_init(&ch->outbox, SIZE_MAX);
+	ch->to_shard = ch->to_client = ch->delivering = ch->receiving = ch->replies = ch->outbox;
+	rt_set_init(&ch->links);
+	rt_list_init(&ch->starved);
+	rt_list_init(&ch->pending);
+	*ret = ch;
+	return 0;
+}
+
+static void link_free(struct link *l)
+{
+	rt_list_remove(&l->starved);
+	rt_list_remove(&l->pending);
+	rt_buf_done(&l->input);
+	rt_free(l);
+}
+
+void channel_free(struct channel *ch)
+{
+	if (ch == NULL)
+		return;
+	uint32_t at = 0;
+	for (struct link *l; (l = rt_set_each(&ch->links, &at)) != NULL;)
+		link_free(l);
+	rt_set_done(&ch->links);
+	rt_buf_done(&ch->to_shard);
+	rt_buf_done(&ch->to_client);
+	rt_buf_done(&ch->outbox);
+	rt_buf_done(&ch->delivering);
+	rt_buf_done(&ch->receiving);
+	rt_buf_done(&ch->replies);
+	pthread_mutex_destroy(&ch->mutex);
+	close(ch->fd);
+	rt_free(ch);
+}
+
+/* ---- Batches ---- */
+
+static void put_header(struct rt_buf *batch, uint64_t conn, enum message_kind kind, size_t bytes)
+{
+	ASSERT(bytes <= UINT32_MAX);
+	rt_buf_put(batch, &(struct message){ conn, kind, (uint32_t)bytes }, sizeof(struct message));
+}
+
+static bool next_message(struct rt_reader *batch, struct message *ret, struct rt_slice *ret_bytes)
+{
+	if (rt_left(batch) == 0)
+		return false;
+	rt_get_bytes(batch, (uint8_t *)ret, sizeof *ret);
+	*ret_bytes = rt_slice_of(rt_take(batch, ret->bytes), ret->bytes);
+	ASSERT(!batch->bad);
+	return true;
+}
+
+static void recycle(struct rt_buf *batch)
+{
+	if (batch->cap > KEPT_BYTES)
+		rt_buf_done(batch);
+	rt_buf_clear(batch);
+}
+
+/* Appends `from` to `to` and empties it. True if `to` was empty, so its reader may be asleep. */
+static bool move_batch(struct rt_buf *to, struct rt_buf *from)
+{
+	if (to->len > 0) {
+		rt_buf_put(to, from->p, from->len);
+		recycle(from);
+		return false;
+	}
+	struct rt_buf empty = *to;
+	*to = *from;
+	*from = empty;
+	return true;
+}
+
+/* ---- The client's end ---- */
+
+uint64_t channel_open_caller(
+	struct channel *ch, const struct srv_peer *peer, struct rt_slice identities)
+{
+	put_header(&ch->outbox, ++ch->last_number, OPEN_CALLER, sizeof *peer + identities.len);
+	rt_buf_put(&ch->outbox, peer, sizeof *peer);
+	rt_buf_slice(&ch->outbox, identities);
+	return ch->last_number;
+}
+
+uint64_t channel_open_carrier(struct channel *ch)
+{
+	put_header(&ch->outbox, ++ch->last_number, OPEN_CARRIER, 0);
+	return ch->last_number;
+}
+
+void channel_send(struct channel *ch, uint64_t conn, struct rt_slice head, struct rt_slice body)
+{
+	put_header(&ch->outbox, conn, BYTES, 4 + (size_t)head.len + body.len);
+	rt_store32(rt_buf_grow(&ch->outbox, 4), head.len + body.len);
+	rt_buf_slice(&ch->outbox, head);
+	rt_buf_slice(&ch->outbox, body);
+}
+
+void channel_pause(struct channel *ch, uint64_t conn, bool paused)
+{
+	put_header(&ch->outbox, conn, paused ? PAUSE : RESUME, 0);
+}
+
+void channel_withdraw(struct channel *ch, uint64_t conn, int32_t xid)
+{
+	put_header(&ch->outbox, conn, WITHDRAW, sizeof xid);
+	rt_store32(rt_buf_grow(&ch->outbox, sizeof xid), (uint32_t)xid);
+}
+
+void channel_close(struct channel *ch, uint64_t conn) { put_header(&ch->outbox, conn, CLOSE, 0); }
+
+void channel_submit(struct channel *ch)
+{
+	if (ch->outbox.len == 0)
+		return;
+	pthread_mutex_lock(&ch->mutex);
+	bool first = move_batch(&ch->to_shard, &ch->outbox);
+	pthread_mutex_unlock(&ch->mutex);
+	if (first)
+		ch->wake(ch->wake_arg);
+}
+
+int channel_fd(const struct channel *ch) { return ch->fd; }
+
+void channel_deliver(struct channel *ch, channel_frame_fn *fn, void *arg)
+{
+	eventfd_t count;
+	(void)eventfd_read(ch->fd, &count); /* fails only if nothing was signalled */
+	pthread_mutex_lock(&ch->mutex);
+	move_batch(&ch->delivering, &ch->to_client);
+	bool shard_waits = ch->shard_waits;
+	ch->shard_waits = false;
+	pthread_mutex_unlock(&ch->mutex);
+	if (shard_waits)
+		ch->wake(ch->wake_arg);
+
+	struct rt_reader batch = rt_reader_of(ch->delivering.p, ch->delivering.len);
+	struct message m;
+	struct rt_slice bytes;
+	while (next_message(&batch, &m, &bytes)) {
+		if (m.kind == CLOSE)
+			fn(arg, m.conn, (struct rt_slice){ 0 });
+		/* A shard's output is always whole frames. */
+		struct rt_reader frames = rt_reader_of(bytes.p, bytes.len);
+		while (rt_left(&frames) > 0) {
+			struct rt_slice frame = rt_get_slice(&frames);
+			ASSERT(frame.p != NULL);
+			fn(arg, m.conn, frame);
+		}
+	}
+	recycle(&ch->delivering);
+}
+
+void channel_leave(struct channel *ch)
+{
+	channel_submit(ch);
+	pthread_mutex_lock(&ch->mutex);
+	ch->client_left = true;
+	pthread_mutex_unlock(&ch->mutex);
+	ch->wake(ch->wake_arg);
+}
+
+/* ---- The shard's end ---- */
+
+static uint32_t link_hash(uint64_t number) { return (uint32_t)rt_hash_u64(number, 0); }
+
+static struct link *link_find(const struct channel *ch, uint64_t number)
+{
+	uint32_t hash = link_hash(number), at;
+	struct link *l = rt_set_first(&ch->links, hash, &at);
+	while (l != NULL && l->number != number)
+		l = rt_set_next(&ch->links, hash, &at);
+	return l;
+}
+
+static void link_open(struct channel *ch, const struct message *m, struct rt_slice bytes)
+{
+	struct link *l = rt_alloc(sizeof *l);
+	*l = (struct link){ .number = m->conn };
+	rt_buf_init(&l->input, SIZE_MAX);
+	rt_list_init(&l->starved);
+	rt_list_init(&l->pending);
+	rt_set_add(&ch->links, link_hash(l->number), l);
+	if (m->kind == OPEN_CARRIER) {
+		l->conn = srv_accept_carrier(ch->shard, l);
+		return;
+	}
+	struct srv_peer peer;
+	memcpy(&peer, bytes.p, sizeof peer);
+	l->conn = srv_accept_caller(
+		ch->shard, &peer, rt_slice_of(bytes.p + sizeof peer, bytes.len - sizeof peer), l);
+}
+
+static void link_close(struct channel *ch, struct link *l)
+{
+	srv_closed(ch->shard, l->conn);
+	rt_set_remove(&ch->links, link_hash(l->number), l);
+	link_free(l);
+}
+
+/* Gives the shard as much as it takes now, and returns how much that was. */
+static size_t offer(struct channel *ch, struct link *l, const uint8_t *p, size_t len)
+{
+	size_t done = 0, room;
+	uint8_t *to;
+	while (done < len && (to = srv_input_room(ch->shard, l->conn, &room)) != NULL) {
+		size_t n = len - done < room ? len - done : room;
+		memcpy(to, p + done, n);
+		srv_input(ch->shard, l->conn, n);
+		done += n;
+	}
+	return done;
+}
+
+static void link_input(struct channel *ch, struct link *l, struct rt_slice bytes)
+{
+	size_t taken = l->input.len == 0 ? offer(ch, l, bytes.p, bytes.len) : 0;
+	rt_buf_put(&l->input, bytes.p + taken, bytes.len - taken);
+	if (l->input.len > 0 && rt_list_empty(&l->starved))
+		rt_list_append(&ch->starved, &l->starved);
+}
+
+static void mark_pending(struct channel *ch, struct link *l)
+{
+	if (rt_list_empty(&l->pending))
+		rt_list_append(&ch->pending, &l->pending);
+}
+
+static void take_message(struct channel *ch, const struct message *m, struct rt_slice bytes)
+{
+	if (m->kind == OPEN_CALLER || m->kind == OPEN_CARRIER) {
+		link_open(ch, m, bytes);
+		return;
+	}
+	struct link *l = link_find(ch, m->conn);
+	if (l == NULL)
+		return; /* the shard has ended it */
+	if (m->kind == BYTES) {
+		link_input(ch, l, bytes);
+	} else if (m->kind == WITHDRAW) {
+		srv_withdraw(l->conn, (int32_t)rt_load32(bytes.p));
+	} else if (m->kind == CLOSE) {
+		link_close(ch, l);
+	} else {
+		l->paused = m->kind == PAUSE;
+		mark_pending(ch, l);
+	}
+}
+
+void channel_receive(struct channel *ch)
+{
+	if (ch == NULL)
+		return;
+	rt_list_each (&ch->starved, it, next) {
+		struct link *l = rt_list_entry(it, struct link, starved);
+		rt_buf_drop(&l->input, offer(ch, l, l->input.p, l->input.len));
+		if (l->input.len == 0) {
+			rt_buf_done(&l->input);
+			rt_list_remove(it);
+		}
+	}
+	pthread_mutex_lock(&ch->mutex);
+	move_batch(&ch->receiving, &ch->to_shard);
+	pthread_mutex_unlock(&ch->mutex);
+	struct rt_reader batch = rt_reader_of(ch->receiving.p, ch->receiving.len);
+	struct message m;
+	struct rt_slice bytes;
+	while (next_message(&batch, &m, &bytes))
+		take_message(ch, &m, bytes);
+	recycle(&ch->receiving);
+}
+
+bool channel_has_work(const struct channel *ch)
+{
+	if (ch == NULL)
+		return false;
+	rt_list_each (&ch->starved, it, next)
+		if (srv_reading(rt_list_entry(it, struct link, starved)->conn))
+			return true;
+	return false;
+}
+
+static void link_output(struct channel *ch, struct link *l, bool client_left)
+{
+	rt_list_remove(&l->pending);
+	struct rt_slice out = srv_output(l->conn);
+	if (out.len > 0) {
+		if (l->paused && !client_left)
+			return;
+		put_header(&ch->replies, l->number, BYTES, out.len);
+		rt_buf_slice(&ch->replies, out);
+		srv_output_sent(ch->shard, l->conn, out.len);
+	}
+	if (srv_finished(l->conn)) {
+		put_header(&ch->replies, l->number, CLOSE, 0);
+		link_close(ch, l);
+	}
+}
+
+void channel_flush(struct channel *ch)
+{
+	if (ch == NULL)
+		return;
+	for (struct srv_conn *c; (c = srv_next_dirty_internal(ch->shard)) != NULL;)
+		mark_pending(ch, srv_conn_user(c));
+	if (rt_list_empty(&ch->pending))
+		return;
+	pthread_mutex_lock(&ch->mutex);
+	bool client_left = ch->client_left;
+	if (client_left)
+		recycle(&ch->to_client);
+	size_t undelivered = ch->to_client.len;
+	pthread_mutex_unlock(&ch->mutex);
+
+	while (!rt_list_empty(&ch->pending) &&
+		(client_left || undelivered + ch->replies.len < UNDELIVERED_BYTES))
+		link_output(ch, rt_list_entry(ch->pending.next, struct link, pending), client_left);
+
+	pthread_mutex_lock(&ch->mutex);
+	ch->shard_waits = !rt_list_empty(&ch->pending);
+	/* The client may have taken everything meanwhile, and must still wake a shard that waits. */
+	bool signal = move_batch(&ch->to_client, &ch->replies) &&
+		      (ch->to_client.len > 0 || ch->shard_waits);
+	pthread_mutex_unlock(&ch->mutex);
+	if (signal)
+		(void)eventfd_write(ch->fd, 1); /* a full counter is readable too */
+}

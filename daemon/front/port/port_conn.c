@@ -1,0 +1,179 @@
+#include "daemon/front/port/port_conn.h"
+
+#include <event2/event.h>
+#include <event2/event_struct.h>
+
+#include "schema/runtime/rt_hash.h"
+#include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_set.h"
+
+struct port_hub {
+	struct event_base *base;
+	struct channel *channel;
+	struct rt_set conns; /* the open ones, by number */
+	struct event submit, deliver;
+	bool submit_due;
+	port_defers_fn *defers; /* may be NULL */
+	void *defers_arg;
+};
+
+static uint32_t hash_of(uint64_t number) { return (uint32_t)rt_hash_u64(number, 0); }
+
+static void submit_soon(struct port_hub *hub)
+{
+	if (!hub->submit_due)
+		event_active(&hub->submit, 0, 0);
+	hub->submit_due = true;
+}
+
+static void on_submit(evutil_socket_t fd, short what, void *arg)
+{
+	struct port_hub *hub = arg;
+	hub->submit_due = false;
+	channel_submit(hub->channel);
+}
+
+static void take_frame(void *arg, uint64_t number, struct rt_slice frame)
+{
+	struct port_hub *hub = arg;
+	uint32_t hash = hash_of(number), at;
+	struct port_conn *conn = rt_set_first(&hub->conns, hash, &at);
+	while (conn != NULL && conn->number != number)
+		conn = rt_set_next(&hub->conns, hash, &at);
+	if (conn == NULL)
+		return;
+	if (frame.p == NULL)
+		port_conn_detach(conn);
+	conn->on_frame(conn, frame);
+}
+
+static void on_deliver(evutil_socket_t fd, short what, void *arg)
+{
+	channel_deliver(((struct port_hub *)arg)->channel, take_frame, arg);
+}
+
+struct port_hub *port_hub_new(struct event_base *base, struct channel *channel)
+{
+	struct port_hub *hub = rt_calloc(1, sizeof *hub);
+	hub->base = base;
+	hub->channel = channel;
+	rt_set_init(&hub->conns);
+	MUST(event_assign(&hub->submit, base, -1, 0, on_submit, hub) == 0);
+	MUST(event_assign(&hub->deliver, base, channel_fd(channel), EV_READ | EV_PERSIST,
+		     on_deliver, hub) == 0);
+	MUST(event_add(&hub->deliver, NULL) == 0);
+	return hub;
+}
+
+void port_hub_free(struct port_hub *hub)
+{
+	if (hub == NULL)
+		return;
+	ASSERT(hub->conns.count == 0);
+	channel_leave(hub->channel);
+	event_del(&hub->submit);
+	event_del(&hub->deliver);
+	rt_set_done(&hub->conns);
+	rt_free(hub);
+}
+
+struct event_base *port_hub_base(const struct port_hub *hub) { return hub->base; }
+
+void port_hub_set_defers(struct port_hub *hub, port_defers_fn *defers, void *arg)
+{
+	hub->defers = defers;
+	hub->defers_arg = arg;
+}
+
+bool port_hub_defers(const struct port_hub *hub, bool stale)
+{
+	return hub->defers != NULL && hub->defers(hub->defers_arg, stale);
+}
+
+void port_caller_init(struct port_caller *caller, const struct http_caller *from)
+{
+	_Static_assert(sizeof caller->peer.address == sizeof from->address, "copied whole");
+	_Static_assert(sizeof caller->peer.name == sizeof from->name, "likewise");
+	*caller = (struct port_caller){ 0 };
+	memcpy(caller->peer.address, from->address, sizeof from->address);
+	memcpy(caller->peer.name, from->name, sizeof from->name);
+	rt_buf_init(&caller->identities, SIZE_MAX);
+	for (size_t i = 0; i < from->identity_count; i++)
+		PORT_PUT(&caller->identities, wire_id, from->identities[i].scheme,
+			from->identities[i].id);
+}
+
+void port_caller_done(struct port_caller *caller) { rt_buf_done(&caller->identities); }
+
+static void attach(
+	struct port_conn *conn, struct port_hub *hub, uint64_t number, port_frame_fn *on_frame)
+{
+	ASSERT(!port_conn_is_open(conn));
+	*conn = (struct port_conn){ .hub = hub, .number = number, .on_frame = on_frame };
+	rt_set_add(&hub->conns, hash_of(number), conn);
+	submit_soon(hub);
+}
+
+void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct port_caller *caller,
+	struct rt_slice credential, port_frame_fn *on_frame)
+{
+	struct rt_slice identities = rt_slice_of(caller->identities.p, caller->identities.len);
+	attach(conn, hub, channel_open_caller(hub->channel, &caller->peer, identities), on_frame);
+	if (credential.p == NULL)
+		return;
+	struct rt_buf login;
+	rt_buf_init(&login, SIZE_MAX);
+	PORT_PUT(&login, wire_auth_packet, 0, rt_slice_str("digest"), credential);
+	port_conn_request(conn, WIRE_XID_AUTH, WIRE_OP_AUTH, rt_slice_of(login.p, login.len));
+	explicit_bzero(login.p, login.len);
+	rt_buf_done(&login);
+}
+
+void port_conn_open_carrier(struct port_conn *conn, struct port_hub *hub, port_frame_fn *on_frame)
+{
+	attach(conn, hub, channel_open_carrier(hub->channel), on_frame);
+}
+
+void port_conn_send(struct port_conn *conn, struct rt_slice head, struct rt_slice body)
+{
+	ASSERT(port_conn_is_open(conn));
+	channel_send(conn->hub->channel, conn->number, head, body);
+	submit_soon(conn->hub);
+}
+
+void port_conn_request(struct port_conn *conn, int32_t xid, int32_t op, struct rt_slice body)
+{
+	uint8_t head[WIRE_REQUEST_HEADER_BYTES];
+	wire_request_header_store(head, &(struct wire_request_header){ xid, op });
+	port_conn_send(conn, rt_slice_of(head, sizeof head), body);
+}
+
+void port_conn_pause(struct port_conn *conn, bool paused)
+{
+	if (!port_conn_is_open(conn))
+		return;
+	channel_pause(conn->hub->channel, conn->number, paused);
+	submit_soon(conn->hub);
+}
+
+void port_conn_withdraw(struct port_conn *conn, int32_t xid)
+{
+	ASSERT(port_conn_is_open(conn));
+	channel_withdraw(conn->hub->channel, conn->number, xid);
+	submit_soon(conn->hub);
+}
+
+void port_conn_close(struct port_conn *conn)
+{
+	if (!port_conn_is_open(conn))
+		return;
+	channel_close(conn->hub->channel, conn->number);
+	submit_soon(conn->hub);
+	port_conn_detach(conn);
+}
+
+void port_conn_detach(struct port_conn *conn)
+{
+	rt_set_remove(&conn->hub->conns, hash_of(conn->number), conn);
+	conn->number = 0;
+}

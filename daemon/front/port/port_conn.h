@@ -1,0 +1,89 @@
+/* Internal connections, for the modules of the HTTP thread that act for callers. They share the
+ * client's end of one channel, which the hub drives from that thread's event loop: what they send in
+ * one iteration reaches the shard as one batch. */
+#ifndef PANDO_PORT_CONN_H
+#define PANDO_PORT_CONN_H
+
+#include "daemon/front/port/channel/channel.h"
+#include "daemon/net/http/http.h"
+#include "schema/wire_gen.h"
+
+/* Appends a generated record, given by its initialisers, to a buffer without a bound:
+ * PORT_PUT(out, keys_span, .key = key). */
+#define PORT_PUT(out, record, ...)                                                                 \
+	do {                                                                                       \
+		struct record value_ = { __VA_ARGS__ };                                            \
+		size_t bytes_ = record##_size(&value_);                                            \
+		struct rt_writer writer_ = rt_writer_of(rt_buf_grow(out, bytes_), bytes_);         \
+		record##_encode(&writer_, &value_);                                                \
+	} while (0)
+
+struct port_hub;
+
+/* The event loop and the channel must outlive the hub. */
+struct port_hub *port_hub_new(struct event_base *base, struct channel *channel);
+/* Leaves the channel, once no connection is open. NULL is fine. */
+void port_hub_free(struct port_hub *hub);
+/* The loop that it was given. */
+struct event_base *port_hub_base(const struct port_hub *hub);
+
+/* Whether a request should wait for the member to be ready. `stale` is for a read that needs no leader. */
+typedef bool port_defers_fn(void *arg, bool stale);
+/* Without this call, none waits. */
+void port_hub_set_defers(struct port_hub *hub, port_defers_fn *defers, void *arg);
+/* Asks that function. */
+bool port_hub_defers(const struct port_hub *hub, bool stale);
+
+/* A caller's address, and the identities that its certificate proves. */
+struct port_caller {
+	struct srv_peer peer;
+	struct rt_buf identities; /* encoded */
+};
+
+/* Copies all but the Basic credentials. */
+void port_caller_init(struct port_caller *caller, const struct http_caller *from);
+void port_caller_done(struct port_caller *caller);
+
+struct port_conn;
+/* Takes a frame without its length, valid for the call. A null one says that the shard has ended
+ * the connection, which is then closed. */
+typedef void port_frame_fn(struct port_conn *conn, struct rt_slice frame);
+
+/* Part of its owner's struct. A zeroed one is closed, and a closed one can be opened again. */
+struct port_conn {
+	struct port_hub *hub;
+	uint64_t number; /* 0 while it is closed */
+	port_frame_fn *on_frame;
+};
+
+/* Whether frames can be sent on it. */
+static inline bool port_conn_is_open(const struct port_conn *conn) { return conn->number != 0; }
+
+/* Opens a caller's connection. Unless the credential is null, it begins with a digest login with
+ * that "user:password", which is checked, throttled and audited as on the client port. The reply has
+ * the xid WIRE_XID_AUTH. */
+void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct port_caller *caller,
+	struct rt_slice credential, port_frame_fn *on_frame);
+/* Opens a carrier's connection: see srv_accept_carrier. */
+void port_conn_open_carrier(struct port_conn *conn, struct port_hub *hub, port_frame_fn *on_frame);
+/* Sends one frame, which is head and then body. */
+void port_conn_send(struct port_conn *conn, struct rt_slice head, struct rt_slice body);
+/* Sends a request_header and that body. */
+void port_conn_request(struct port_conn *conn, int32_t xid, int32_t op, struct rt_slice body);
+/* Stops or resumes the delivery of its frames; some may be on their way. A closed one is fine. */
+void port_conn_pause(struct port_conn *conn, bool paused);
+/* As srv_withdraw. It must be open. */
+void port_conn_withdraw(struct port_conn *conn, int32_t xid);
+/* Closes it, and the shard drops the requests that it has not begun. A closed one is fine. */
+void port_conn_close(struct port_conn *conn);
+/* Closes only this end of a connection that the shard is going to end. */
+void port_conn_detach(struct port_conn *conn);
+
+/* Whether the shard gives this error in place of any reply, and then ends the connection: the login
+ * has failed, or a required one is missing. None of the connection's requests has been served. */
+static inline bool port_refuses_caller(int32_t err)
+{
+	return err == ZK_AUTH_FAILED || err == ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH;
+}
+
+#endif

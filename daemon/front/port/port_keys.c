@@ -1,0 +1,711 @@
+/* A lane is one internal connection with its unanswered requests.
+ *
+ * P1  the shard answers a lane's requests in order, so a reply is for the first of `pending`
+ * P2  a lane with pending requests is open, and in port.waiting
+ * P3  a callback may free the lane, its login and its client: none is touched after one
+ * P4  a lane with deferred requests is in port.deferring, and the poll timer runs
+ * P5  a login lasts until its writes are answered, or the shard would stop counting them */
+#include "daemon/front/port/port_keys.h"
+
+#include <event2/event.h>
+#include <event2/event_struct.h>
+#include <openssl/crypto.h>
+
+#include "schema/runtime/rt_list.h"
+#include "schema/runtime/rt_mem.h"
+
+#define TICK_MS 1000
+#define POLL_MS 25
+#define REQUEST_OVERHEAD_BYTES 128u /* here, in the channel and in the shard */
+#define LANE_BYTES 1024u            /* likewise, without its identities */
+#define CLEANUPS_MAX 4096u
+
+struct port {
+	struct port_hub *hub;
+	struct keys_space space;
+	struct rt_list waiting; /* lanes */
+	struct rt_list cleanups;
+	size_t cleanup_count, client_count;
+	struct event tick;
+	uint64_t ticks;
+	struct rt_list deferring; /* lanes */
+	struct event poll;
+};
+
+struct port_client {
+	struct port *port;
+	struct port_caller caller;
+	struct rt_list logins; /* least recently used first */
+	size_t login_count;
+	struct rt_list lanes;
+	size_t bytes;      /* of pending requests */
+	size_t lane_bytes; /* of all lanes, open or not */
+	bool paused;
+	bool freed; /* by its owner; it goes with its last login */
+	void (*on_answered)(void *arg);
+	void *arg;
+};
+
+enum lane_kind { LANE_READS, LANE_STALE_READS, LANE_WRITES, LANE_RENEWALS, LANE_WATCHES };
+
+struct lane {
+	struct port_conn conn;
+	enum lane_kind kind;
+	struct port_login *login;
+	struct rt_list in_client, waiting, deferring;
+	struct rt_list pending, deferred;
+	struct rt_list *
+		withdrawn; /* the last of `pending` that the shard is to skip, or the list itself */
+	int32_t last_xid;
+	uint64_t progress_tick;
+	bool paused; /* by its watcher */
+};
+
+struct port_login {
+	struct port_client *client;
+	struct rt_list link;
+	size_t users;
+	struct lane lanes[LANE_WATCHES];
+	struct rt_slice credential; /* null, or in `text` */
+	uint8_t text[];
+};
+
+struct port_watcher {
+	struct lane lane;
+	const struct port_watcher_hooks *hooks;
+	void *arg;
+};
+
+struct port_pending {
+	struct rt_list link;
+	struct port_request *request; /* NULL if nobody waits for the reply */
+	size_t bytes;
+	struct deferral *deferral; /* NULL once it is sent */
+	struct lane *lane;         /* while it is in that one's `pending`; else NULL */
+	int32_t xid;
+	/* A write that goes as a SMALL one first is kept for the second attempt. */
+	int32_t op;
+	uint32_t kept_bytes;
+	uint8_t kept[];
+};
+
+struct deferral {
+	int64_t left_ms;
+	int32_t op;
+	bool stale;
+	uint32_t len;
+	uint8_t body[];
+};
+
+struct cleanup {
+	struct port_request request;
+	struct port_login *login;
+	port_undo_fn *undo; /* may be NULL */
+	struct rt_list link;
+};
+
+/* ---- Lanes ---- */
+
+static size_t lane_bytes(const struct lane *lane)
+{
+	return LANE_BYTES + lane->login->credential.len +
+	       lane->login->client->caller.identities.len;
+}
+
+static void lane_init(struct lane *lane, struct port_login *login, enum lane_kind kind)
+{
+	*lane = (struct lane){ .kind = kind, .login = login };
+	rt_list_init(&lane->waiting);
+	rt_list_init(&lane->deferring);
+	rt_list_init(&lane->pending);
+	rt_list_init(&lane->deferred);
+	lane->withdrawn = &lane->pending;
+	rt_list_append(&login->client->lanes, &lane->in_client);
+	login->client->lane_bytes += lane_bytes(lane);
+}
+
+static bool lane_is_paused(const struct lane *lane)
+{
+	return lane->paused || (lane->login->client->paused && lane->kind != LANE_RENEWALS);
+}
+
+static void release_bytes(struct port_client *client, size_t bytes)
+{
+	client->bytes -= bytes;
+	if (bytes > 0 && client->on_answered != NULL)
+		client->on_answered(client->arg);
+}
+
+/* Closes the connection, and moves its requests to `ret_pending`. */
+static void lane_close(struct lane *lane, struct rt_list *ret_pending)
+{
+	size_t bytes = 0;
+	port_conn_close(&lane->conn);
+	rt_list_remove(&lane->waiting);
+	rt_list_init(ret_pending);
+	rt_list_move(ret_pending, &lane->pending);
+	lane->withdrawn = &lane->pending;
+	rt_list_each (ret_pending, link, next) {
+		struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
+		bytes += pending->bytes;
+		pending->lane = NULL;
+	}
+	release_bytes(lane->login->client, bytes);
+}
+
+static void lane_done(struct lane *lane)
+{
+	struct rt_list dropped;
+	rt_list_remove(&lane->deferring);
+	rt_list_move(&lane->pending, &lane->deferred);
+	lane_close(lane, &dropped);
+	rt_list_each (&dropped, link, next) {
+		struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
+		ASSERT(pending->request == NULL);
+		rt_free(pending->deferral);
+		rt_free(pending);
+	}
+	rt_list_remove(&lane->in_client);
+	lane->login->client->lane_bytes -= lane_bytes(lane);
+}
+
+/* Frees a request that is in no list any more, and gives its owner the reply. */
+static void complete(struct port_pending *pending, struct port_reply *reply)
+{
+	struct port_request *request = pending->request;
+	rt_free(pending->deferral);
+	rt_free(pending);
+	if (request == NULL)
+		return;
+	request->pending = NULL;
+	request->on_reply(request, reply);
+}
+
+static void collect(struct port_client *client);
+static void lane_transmit(
+	struct lane *lane, struct port_pending *pending, int32_t op, struct rt_slice body);
+
+/* Has the shard skip the cancelled requests at the front. Those behind a wanted one follow when that is answered. */
+static void lane_withdraw(struct lane *lane)
+{
+	if (lane->kind == LANE_RENEWALS || lane->kind == LANE_WATCHES)
+		return;
+	int32_t xid = 0;
+	for (struct rt_list *link = lane->withdrawn->next; link != &lane->pending;
+		link = link->next) {
+		const struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
+		if (pending->request != NULL)
+			break;
+		xid = pending->xid;
+		lane->withdrawn = link;
+	}
+	if (xid != 0)
+		port_conn_withdraw(&lane->conn, xid);
+}
+
+/* The kept request, with or without the flag. */
+static struct rt_slice priced(struct port_pending *pending, bool is_small)
+{
+	struct rt_reader reader = rt_reader_of(pending->kept, pending->kept_bytes);
+	struct keys_space space;
+	PORT_DECODE(&reader, keys_space, &space);
+	uint8_t *flags = &pending->kept[keys_space_size(&space) - sizeof space.flags];
+	*flags = (uint8_t)(is_small ? *flags | KEYS_SPACE_FLAG_SMALL
+				    : *flags & ~KEYS_SPACE_FLAG_SMALL);
+	return rt_slice_of(pending->kept, pending->kept_bytes);
+}
+
+static void lane_lose(struct lane *lane, int32_t err)
+{
+	struct rt_list failed;
+	lane_close(lane, &failed);
+	if (lane->kind == LANE_WATCHES) {
+		struct port_watcher *watcher = rt_list_entry(lane, struct port_watcher, lane);
+		watcher->hooks->on_lost(watcher->arg, err);
+	} else if (lane->login->client->freed) {
+		collect(lane->login->client);
+	}
+	rt_list_each (&failed, link, next) /* P3 */
+		complete(rt_list_entry(link, struct port_pending, link),
+			&(struct port_reply){ .err = err });
+}
+
+static void take_notice(struct lane *lane, struct rt_reader *body)
+{
+	ASSERT(lane->kind == LANE_WATCHES);
+	struct port_watcher *watcher = rt_list_entry(lane, struct port_watcher, lane);
+	struct keys_header header;
+	struct keys_notice notice;
+	PORT_DECODE(body, keys_header, &header);
+	PORT_DECODE(body, keys_notice, &notice);
+	watcher->hooks->on_notice(watcher->arg, &header, &notice);
+}
+
+static bool means_unavailable(int32_t err)
+{
+	return err == ZK_NOT_READ_ONLY || err == ZK_SESSION_EXPIRED || err == ZK_SESSION_MOVED;
+}
+
+static void take_reply(struct lane *lane, int32_t err, int64_t zxid, struct rt_reader body)
+{
+	ASSERT(!rt_list_empty(&lane->pending)); /* P1 */
+	struct port_pending *pending = rt_list_entry(lane->pending.next, struct port_pending, link);
+	if (lane->withdrawn == &pending->link)
+		lane->withdrawn = &lane->pending;
+	rt_list_remove(&pending->link);
+	if (rt_list_empty(&lane->pending))
+		rt_list_remove(&lane->waiting);
+	lane_withdraw(lane);
+	struct port_reply reply = {
+		.err = means_unavailable(err) ? ZK_CONNECTION_LOSS : err, .zxid = zxid, .body = body
+	};
+	if (err == ZK_OK)
+		PORT_DECODE(&reply.body, keys_header, &reply.header);
+	if (reply.header.status == KEYS_STATUS_NOT_SMALL && pending->request != NULL) {
+		lane_transmit(lane, pending, pending->op, priced(pending, false));
+		return;
+	}
+	release_bytes(lane->login->client, pending->bytes);
+	if (lane->login->client->freed)
+		collect(lane->login->client);
+	complete(pending, &reply);
+}
+
+static void on_frame(struct port_conn *conn, struct rt_slice frame)
+{
+	struct lane *lane = rt_list_entry(conn, struct lane, conn);
+	if (frame.p == NULL) {
+		lane_lose(lane, ZK_CONNECTION_LOSS);
+		return;
+	}
+	struct rt_reader body = rt_reader_of(frame.p, frame.len);
+	struct wire_reply_header header;
+	PORT_DECODE(&body, wire_reply_header, &header);
+	lane->progress_tick = lane->login->client->port->ticks;
+	if (port_refuses_caller(header.err))
+		lane_lose(lane, header.err);
+	else if (header.xid == WIRE_XID_KEYS_NOTICE)
+		take_notice(lane, &body);
+	else if (header.xid > 0)
+		take_reply(lane, header.err, header.zxid, body);
+}
+
+static void lane_open(struct lane *lane)
+{
+	struct port_client *client = lane->login->client;
+	port_conn_open(
+		&lane->conn, client->port->hub, &client->caller, lane->login->credential, on_frame);
+	if (lane_is_paused(lane))
+		port_conn_pause(&lane->conn, true);
+}
+
+static void lane_transmit(
+	struct lane *lane, struct port_pending *pending, int32_t op, struct rt_slice body)
+{
+	struct port *port = lane->login->client->port;
+	if (!port_conn_is_open(&lane->conn))
+		lane_open(lane);
+	if (rt_list_empty(&lane->pending)) {
+		lane->progress_tick = port->ticks;
+		rt_list_append(&port->waiting, &lane->waiting); /* P2 */
+	}
+	rt_list_append(&lane->pending, &pending->link);
+	pending->lane = lane;
+	pending->xid = lane->last_xid = lane->last_xid % INT32_MAX + 1;
+	port_conn_request(&lane->conn, pending->xid, op, body);
+}
+
+/* Whether the member can serve the request from what it has. */
+static bool is_stale(int32_t op, struct rt_slice body)
+{
+	if (op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES &&
+		op != WIRE_OP_PANDO_KEYS_WATCH)
+		return op == WIRE_OP_PANDO_KEYS_UNWATCH || op == WIRE_OP_PANDO_KEYS_PROGRESS;
+	struct rt_reader reader = rt_reader_of(body.p, body.len);
+	struct keys_space space;
+	PORT_DECODE(&reader, keys_space, &space);
+	return (space.flags & KEYS_SPACE_FLAG_STALE) != 0;
+}
+
+static void lane_defer(
+	struct lane *lane, struct port_pending *pending, int32_t op, struct rt_slice body)
+{
+	struct port *port = lane->login->client->port;
+	struct timeval every = http_timeval(POLL_MS);
+	pending->deferral = rt_alloc(sizeof *pending->deferral + body.len);
+	*pending->deferral = (struct deferral){ .left_ms = pending->request->defer_ms,
+		.op = op,
+		.stale = is_stale(op, body),
+		.len = body.len };
+	memcpy(pending->deferral->body, body.p, body.len);
+	if (rt_list_empty(&port->deferring)) /* P4 */
+		MUST(event_add(&port->poll, &every) == 0);
+	if (rt_list_empty(&lane->deferred))
+		rt_list_append(&port->deferring, &lane->deferring);
+	rt_list_append(&lane->deferred, &pending->link);
+}
+
+static void lane_send(struct lane *lane, int32_t op, struct rt_slice body,
+	struct port_request *request, port_reply_fn *on_reply)
+{
+	ASSERT(body.len <= KEYS_REQUEST_BYTES);
+	struct port_client *client = lane->login->client;
+	uint32_t kept_bytes =
+		op == WIRE_OP_PANDO_KEYS_WRITE || op == WIRE_OP_PANDO_KEYS_REVOKE ? body.len : 0;
+	struct port_pending *pending = rt_alloc(sizeof *pending + kept_bytes);
+	*pending = (struct port_pending){ .request = request,
+		.bytes = body.len + REQUEST_OVERHEAD_BYTES,
+		.op = op,
+		.kept_bytes = kept_bytes };
+	if (kept_bytes > 0) {
+		memcpy(pending->kept, body.p, kept_bytes);
+		body = priced(pending, true);
+	}
+	client->bytes += pending->bytes;
+	if (request != NULL) {
+		ASSERT(request->pending == NULL);
+		request->pending = pending;
+		request->on_reply = on_reply;
+	}
+	if (request != NULL && request->defer_ms > 0 &&
+		(!rt_list_empty(&lane->deferred) ||
+			port_hub_defers(client->port->hub, is_stale(op, body))))
+		lane_defer(lane, pending, op, body);
+	else
+		lane_transmit(lane, pending, op, body);
+}
+
+/* Sends the deferred requests that may go, and moves those that are cancelled or overdue to `failed`. */
+static void lane_poll(struct lane *lane, bool defers, bool defers_stale, struct rt_list *failed)
+{
+	rt_list_each (&lane->deferred, link, next) {
+		struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
+		struct deferral *deferral = pending->deferral;
+		bool waits = deferral->stale ? defers_stale : defers;
+		deferral->left_ms -= POLL_MS;
+		if (pending->request == NULL || (waits && deferral->left_ms <= 0)) {
+			rt_list_remove(link);
+			rt_list_append(failed, link);
+			release_bytes(lane->login->client, pending->bytes);
+		} else if (!waits) {
+			rt_list_remove(link);
+			pending->deferral = NULL;
+			lane_transmit(lane, pending, deferral->op,
+				rt_slice_of(deferral->body, deferral->len));
+			rt_free(deferral);
+		}
+	}
+	if (rt_list_empty(&lane->deferred))
+		rt_list_remove(&lane->deferring);
+}
+
+static void on_poll(evutil_socket_t fd, short what, void *arg)
+{
+	struct port *port = arg;
+	bool defers = port_hub_defers(port->hub, false);
+	bool defers_stale = port_hub_defers(port->hub, true);
+	struct rt_list failed;
+	rt_list_init(&failed);
+	rt_list_each (&port->deferring, link, next)
+		lane_poll(
+			rt_list_entry(link, struct lane, deferring), defers, defers_stale, &failed);
+	if (rt_list_empty(&port->deferring))
+		event_del(&port->poll);
+	rt_list_each (&failed, link, next) /* P3 */
+		complete(rt_list_entry(link, struct port_pending, link),
+			&(struct port_reply){ .err = ZK_CONNECTION_LOSS });
+}
+
+static void on_tick(evutil_socket_t fd, short what, void *arg)
+{
+	struct port *port = arg;
+	struct rt_list overdue;
+	rt_list_init(&overdue);
+	port->ticks++;
+	rt_list_each (&port->waiting, link, next) {
+		struct lane *lane = rt_list_entry(link, struct lane, waiting);
+		if (lane_is_paused(lane))
+			lane->progress_tick = port->ticks;
+		if (port->ticks - lane->progress_tick > PORT_PATIENCE_MS / TICK_MS) {
+			rt_list_remove(link);
+			rt_list_append(&overdue, link);
+		}
+	}
+	while (!rt_list_empty(&overdue)) /* P3: a lane that is closed leaves the list */
+		lane_lose(rt_list_entry(overdue.next, struct lane, waiting), ZK_CONNECTION_LOSS);
+}
+
+/* ---- Clients and logins ---- */
+
+struct port_client *port_client_new(struct port *port, const struct http_caller *caller,
+	void (*on_answered)(void *arg), void *arg)
+{
+	struct port_client *client = rt_alloc(sizeof *client);
+	*client = (struct port_client){ .port = port, .on_answered = on_answered, .arg = arg };
+	port_caller_init(&client->caller, caller);
+	rt_list_init(&client->logins);
+	rt_list_init(&client->lanes);
+	port->client_count++;
+	return client;
+}
+
+static void login_free(struct port_login *login)
+{
+	for (size_t i = 0; i < LANE_WATCHES; i++)
+		lane_done(&login->lanes[i]);
+	rt_list_remove(&login->link);
+	login->client->login_count--;
+	explicit_bzero(login->text, login->credential.len);
+	rt_free(login);
+}
+
+static bool is_unused(const struct port_login *login)
+{
+	return login->users == 0 && rt_list_empty(&login->lanes[LANE_WRITES].pending); /* P5 */
+}
+
+/* Frees as much of a freed client as nobody uses. */
+static void collect(struct port_client *client)
+{
+	rt_list_each (&client->logins, link, next) {
+		struct port_login *login = rt_list_entry(link, struct port_login, link);
+		if (is_unused(login))
+			login_free(login);
+	}
+	if (client->login_count > 0)
+		return;
+	client->port->client_count--;
+	port_caller_done(&client->caller);
+	rt_free(client);
+}
+
+void port_client_free(struct port_client *client)
+{
+	if (client == NULL)
+		return;
+	port_client_pause(client, false);
+	client->freed = true;
+	client->on_answered = NULL;
+	collect(client);
+}
+
+size_t port_client_bytes(const struct port_client *client) { return client->bytes; }
+
+size_t port_client_weight(const struct port_client *client)
+{
+	return client->bytes + client->lane_bytes;
+}
+
+void port_client_pause(struct port_client *client, bool paused)
+{
+	if (client->paused == paused)
+		return;
+	client->paused = paused;
+	rt_list_each (&client->lanes, link, next) {
+		struct lane *lane = rt_list_entry(link, struct lane, in_client);
+		port_conn_pause(&lane->conn, lane_is_paused(lane));
+	}
+}
+
+/* In constant time, since a proxy may bring several users' credentials on one connection. */
+static bool has_credential(const struct port_login *login, struct rt_slice credential)
+{
+	if (login->credential.p == NULL || credential.p == NULL)
+		return login->credential.p == credential.p;
+	return login->credential.len == credential.len &&
+	       CRYPTO_memcmp(login->text, credential.p, credential.len) == 0;
+}
+
+static struct port_login *login_new(struct port_client *client, struct rt_slice credential)
+{
+	struct port_login *login = rt_calloc(1, sizeof *login + credential.len);
+	login->client = client;
+	if (credential.p != NULL)
+		login->credential = rt_slice_of(
+			memcpy(login->text, credential.p, credential.len), credential.len);
+	for (size_t i = 0; i < LANE_WATCHES; i++)
+		lane_init(&login->lanes[i], login, (enum lane_kind)i);
+	rt_list_init(&login->link);
+	client->login_count++;
+	return login;
+}
+
+struct port_login *port_login_get(struct port_client *client, struct rt_slice credential)
+{
+	struct port_login *found = NULL, *unused = NULL;
+	for (struct rt_list *link = client->logins.prev; link != &client->logins && found == NULL;
+		link = link->prev) {
+		struct port_login *login = rt_list_entry(link, struct port_login, link);
+		if (has_credential(login, credential))
+			found = login;
+		else if (is_unused(login))
+			unused = login;
+	}
+	if (found == NULL && client->login_count == PORT_LOGINS_MAX) {
+		if (unused == NULL)
+			return NULL;
+		login_free(unused);
+	}
+	if (found == NULL)
+		found = login_new(client, credential);
+	rt_list_remove(&found->link);
+	rt_list_append(&client->logins, &found->link);
+	found->users++;
+	return found;
+}
+
+void port_login_put(struct port_login *login)
+{
+	if (login != NULL && --login->users == 0 && login->client->freed)
+		collect(login->client);
+}
+
+/* ---- Requests ---- */
+
+void port_send(struct port_login *login, int32_t op, struct rt_slice body,
+	struct port_request *request, port_reply_fn *on_reply)
+{
+	bool reads = op == WIRE_OP_PANDO_KEYS_READ || op == WIRE_OP_PANDO_KEYS_LEASES;
+	enum lane_kind kind = is_stale(op, body)               ? LANE_STALE_READS
+			      : reads                          ? LANE_READS
+			      : op == WIRE_OP_PANDO_KEYS_RENEW ? LANE_RENEWALS
+							       : LANE_WRITES;
+	lane_send(&login->lanes[kind], op, body, request, on_reply);
+}
+
+void port_cancel(struct port_request *request)
+{
+	struct port_pending *pending = request->pending;
+	if (pending == NULL)
+		return;
+	pending->request = NULL;
+	request->pending = NULL;
+	if (pending->lane != NULL)
+		lane_withdraw(pending->lane);
+}
+
+static void cleanup_free(struct cleanup *cleanup)
+{
+	port_cancel(&cleanup->request);
+	rt_list_remove(&cleanup->link);
+	cleanup->login->client->port->cleanup_count--;
+	port_login_put(cleanup->login);
+	rt_free(cleanup);
+}
+
+static void on_cleaned_up(struct port_request *request, struct port_reply *reply)
+{
+	struct cleanup *cleanup = rt_list_entry(request, struct cleanup, request);
+	if (cleanup->undo != NULL && port_reply_is_ok(reply))
+		cleanup->undo(cleanup->login, cleanup->login->client->port->space, reply);
+	cleanup_free(cleanup);
+}
+
+/* NULL if there are too many. */
+static struct cleanup *cleanup_new(struct port_login *login)
+{
+	struct port *port = login->client->port;
+	if (port->cleanup_count == CLEANUPS_MAX)
+		return NULL;
+	struct cleanup *cleanup = rt_calloc(1, sizeof *cleanup);
+	cleanup->login = login;
+	login->users++;
+	port->cleanup_count++;
+	rt_list_append(&port->cleanups, &cleanup->link);
+	return cleanup;
+}
+
+void port_send_cleanup(struct port_login *login, int32_t op, struct rt_slice body)
+{
+	struct cleanup *cleanup = cleanup_new(login);
+	if (cleanup == NULL)
+		return;
+	cleanup->request.defer_ms = PORT_PATIENCE_MS;
+	port_send(login, op, body, &cleanup->request, on_cleaned_up);
+}
+
+void port_abandon(struct port_login *login, struct port_request *request, port_undo_fn *undo)
+{
+	struct port_pending *pending = request->pending;
+	ASSERT(pending != NULL);
+	struct cleanup *cleanup = pending->deferral == NULL ? cleanup_new(login) : NULL;
+	if (cleanup == NULL) {
+		port_cancel(request);
+		return;
+	}
+	request->pending = NULL;
+	cleanup->undo = undo;
+	cleanup->request = (struct port_request){ .pending = pending, .on_reply = on_cleaned_up };
+	pending->request = &cleanup->request;
+}
+
+/* ---- Watches ---- */
+
+struct port_watcher *port_watcher_new(
+	struct port_login *login, const struct port_watcher_hooks *hooks, void *arg)
+{
+	struct port_watcher *watcher = rt_alloc(sizeof *watcher);
+	lane_init(&watcher->lane, login, LANE_WATCHES);
+	watcher->hooks = hooks;
+	watcher->arg = arg;
+	return watcher;
+}
+
+void port_watcher_free(struct port_watcher *watcher)
+{
+	if (watcher != NULL)
+		lane_done(&watcher->lane);
+	rt_free(watcher);
+}
+
+void port_watcher_send(struct port_watcher *watcher, int32_t op, struct rt_slice body,
+	struct port_request *request, port_reply_fn *on_reply)
+{
+	lane_send(&watcher->lane, op, body, request, on_reply);
+}
+
+void port_watcher_pause(struct port_watcher *watcher, bool paused)
+{
+	watcher->lane.paused = paused;
+	port_conn_pause(&watcher->lane.conn, lane_is_paused(&watcher->lane));
+}
+
+/* ---- The port ---- */
+
+struct port *port_new(struct port_hub *hub, struct keys_space space)
+{
+	struct port *port = rt_calloc(1, sizeof *port);
+	port->hub = hub;
+	port->space = space;
+	rt_list_init(&port->waiting);
+	rt_list_init(&port->cleanups);
+	rt_list_init(&port->deferring);
+	MUST(event_assign(&port->poll, port_hub_base(hub), -1, EV_PERSIST, on_poll, port) == 0);
+	struct timeval every = http_timeval(TICK_MS);
+	MUST(event_assign(&port->tick, port_hub_base(hub), -1, EV_PERSIST, on_tick, port) == 0);
+	MUST(event_add(&port->tick, &every) == 0);
+	return port;
+}
+
+void port_free(struct port *port)
+{
+	if (port == NULL)
+		return;
+	rt_list_each (&port->cleanups, link, next)
+		cleanup_free(rt_list_entry(link, struct cleanup, link));
+	while (!rt_list_empty(&port->waiting)) /* P5 */
+		lane_lose(rt_list_entry(port->waiting.next, struct lane, waiting),
+			ZK_CONNECTION_LOSS);
+	ASSERT(port->client_count == 0);
+	event_del(&port->tick);
+	event_del(&port->poll);
+	rt_free(port);
+}
+
+struct keys_space port_space(const struct port *port, bool stale)
+{
+	struct keys_space space = port->space;
+	if (stale)
+		space.flags |= KEYS_SPACE_FLAG_STALE;
+	return space;
+}

@@ -1,0 +1,123 @@
+/* What a port needs to ask a shard about a keyspace (docs/keyspaces.md, schema/keys.def).
+ *
+ * A client is one connection to the port, or one HTTP request. It has a login for each credential
+ * that it uses. A login's requests are pipelined on four internal connections, for linearizable reads,
+ * stale reads, writes and renewals, which are opened when they are needed, and again after they are
+ * lost. A watcher is one more, with its watches. The shard counts all of them as one client.
+ *
+ * Callbacks come from the event loop, never from a call to this module, and may call any of its
+ * functions but port_free. */
+#ifndef PANDO_PORT_KEYS_H
+#define PANDO_PORT_KEYS_H
+
+#include "daemon/front/port/port_conn.h"
+#include "schema/keys_gen.h"
+
+#define PORT_PATIENCE_MS 30000 /* a connection whose shard answers nothing for so long is lost */
+#define PORT_DEFER_MS 7000     /* as long as etcd and Consul let a request wait for a leader */
+#define PORT_LOGINS_MAX 64u    /* of one client, in use at a time */
+
+struct port;
+struct port_client;
+struct port_login;
+struct port_watcher;
+
+/* The hub and the space's root must outlive the port. */
+struct port *port_new(struct port_hub *hub, struct keys_space space);
+/* Once all clients are freed and all logins are put back. NULL is fine. */
+void port_free(struct port *port);
+/* What a request's record begins with; `stale` adds the flag STALE. */
+struct keys_space port_space(const struct port *port, bool stale);
+
+/* ---- Clients and logins ---- */
+
+/* on_answered, which may be NULL, is called when port_client_bytes has fallen. As an exception it
+ * may come from a call to this module, and must itself call none. */
+struct port_client *port_client_new(struct port *port, const struct http_caller *caller,
+	void (*on_answered)(void *arg), void *arg);
+/* Its logins stay usable until they are put back. NULL is fine. */
+void port_client_free(struct port_client *client);
+/* The memory of its unanswered requests, cancelled ones included. The port has to bound it. */
+size_t port_client_bytes(const struct port_client *client);
+/* The same with its logins and connections: all that it takes here and in the shard, but for watches. */
+size_t port_client_weight(const struct port_client *client);
+/* Holds back replies and notices, except those to renewals, while the client is not reading. */
+void port_client_pause(struct port_client *client, bool paused);
+
+/* The client as it is with that "user:password", or without one for null. NULL if it has
+ * PORT_LOGINS_MAX others in use. A login that fails shows in the replies to its requests. */
+struct port_login *port_login_get(struct port_client *client, struct rt_slice credential);
+/* Once its requests are answered or cancelled, and its watchers are freed. NULL is fine. */
+void port_login_put(struct port_login *login);
+
+/* ---- Requests ---- */
+
+struct port_reply {
+	/* Codes zk. ZK_CONNECTION_LOSS stands for every way of losing the shard or the leader, and only
+	 * then a write may have been applied nevertheless. */
+	int32_t err;
+	int64_t zxid;              /* that the member had applied; with ZK_OK */
+	struct keys_header header; /* likewise */
+	struct rt_reader body;     /* what follows it; valid for the callback */
+};
+
+/* Whether the request has succeeded. */
+static inline bool port_reply_is_ok(const struct port_reply *reply)
+{
+	return reply->err == ZK_OK && reply->header.status == KEYS_STATUS_OK;
+}
+
+/* Decodes a record of keys.def that this same program has encoded. */
+#define PORT_DECODE(reader, record, ret)                                                           \
+	(*(ret) = (struct record){ 0 },                                                            \
+		record##_decode(reader, ret) == 0 ? (void)0 : UNREACHABLE(#record))
+
+struct port_request;
+typedef void port_reply_fn(struct port_request *request, struct port_reply *reply);
+
+/* Part of its owner's struct, and zeroed at first. It can be used again from its callback on. */
+struct port_request {
+	struct port_pending *pending; /* NULL unless a reply is awaited */
+	port_reply_fn *on_reply;
+	/* Set by the owner: how long it may wait, unsent, for the member to be ready. It then fails with
+	 * ZK_CONNECTION_LOSS. With 0 it goes to the shard in any case. */
+	int64_t defer_ms;
+};
+
+/* Sends one of the operations PANDO_KEYS_..., other than those about watches. The body is its
+ * record, of at most KEYS_REQUEST_BYTES. on_reply is called once, unless the request is cancelled. */
+void port_send(struct port_login *login, int32_t op, struct rt_slice body,
+	struct port_request *request, port_reply_fn *on_reply);
+/* Sends a small write that cleans up after a caller, and may outlive its login. It is dropped if
+ * thousands of them are unanswered. */
+void port_send_cleanup(struct port_login *login, int32_t op, struct rt_slice body);
+typedef void port_undo_fn(
+	struct port_login *login, struct keys_space space, struct port_reply *reply);
+/* Instead of port_cancel, for a write whose reply is awaited: if it succeeds, `undo` gets the reply and
+ * may send a cleanup. It is limited like one. */
+void port_abandon(struct port_login *login, struct port_request *request, port_undo_fn *undo);
+/* Drops the reply, if one is awaited. The shard is told to skip the request, which may still take effect. */
+void port_cancel(struct port_request *request);
+
+/* ---- Watches ---- */
+
+struct port_watcher_hooks {
+	void (*on_notice)(
+		void *arg, const struct keys_header *header, const struct keys_notice *notice);
+	/* All its watches have ended. err is as in port_reply, and its requests then fail with the
+	 * same. The watcher can be used again. */
+	void (*on_lost)(void *arg, int32_t err);
+};
+
+/* The hooks must outlive it. */
+struct port_watcher *port_watcher_new(
+	struct port_login *login, const struct port_watcher_hooks *hooks, void *arg);
+/* Ends its watches, once its requests are answered or cancelled. NULL is fine. */
+void port_watcher_free(struct port_watcher *watcher);
+/* As port_send, for WATCH, UNWATCH and PROGRESS. With a NULL request the reply is dropped. */
+void port_watcher_send(struct port_watcher *watcher, int32_t op, struct rt_slice body,
+	struct port_request *request, port_reply_fn *on_reply);
+/* Holds back its replies and notices; some may be on their way. */
+void port_watcher_pause(struct port_watcher *watcher, bool paused);
+
+#endif

@@ -1,0 +1,113 @@
+/* The API's routes, and its place in the HTTP thread's event loop. */
+#include "daemon/front/v1/api_int.h"
+
+#include "daemon/front/v1/openapi_text.h"
+
+static void serve_nodes(struct http_request *req, void *arg)
+{
+	if (http_method(req) == HTTP_GET)
+		api_get_node(req, arg);
+	else if (http_method(req) == HTTP_PUT)
+		api_put_node(req, arg);
+	else
+		api_delete_node(req, arg);
+}
+
+static void on_identities(struct call *call, struct reply *reply)
+{
+	if (!call_expect_ok(call, reply))
+		return;
+	struct wire_who_am_i_response answer;
+	API_DECODE(reply, who_am_i_response, &answer);
+	struct rt_reader all = rt_reader_of_vec(answer.client_info);
+	struct wire_client_info one;
+	json_t *object = json_object(), *list = json_array();
+	while (rt_left(&all) > 0 && wire_client_info_decode(&all, &one) == 0)
+		os_json_append(list, api_json_identity(one.auth_scheme, one.user));
+	os_json_set(object, "identities", list);
+	call_answer(call, 200, object);
+}
+
+static void serve_whoami(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { NULL };
+	struct call *call = call_new(arg, req, sizeof *call, known);
+	if (call != NULL)
+		call_read(call, WIRE_OP_WHO_AM_I, 0, on_identities);
+}
+
+static void serve_openapi(struct http_request *req, void *arg)
+{
+	http_reply(req, 200, "application/yaml", rt_slice_of(openapi_text, sizeof openapi_text));
+}
+
+static const struct http_route routes[] = {
+	{ .prefix = "/v1/nodes",
+		.methods = HTTP_GET | HTTP_PUT | HTTP_DELETE,
+		.handler = serve_nodes },
+	{ .prefix = "/v1/events", .methods = HTTP_GET, .handler = api_get_events },
+	{ .prefix = "/v1/txn", .methods = HTTP_POST, .handler = api_post_txn, .exact = true },
+	{ .prefix = "/v1/session",
+		.methods = HTTP_GET | HTTP_POST | HTTP_PUT | HTTP_DELETE,
+		.handler = api_session,
+		.exact = true },
+	{ .prefix = "/v1/sessions", .methods = HTTP_DELETE, .handler = api_terminate_session },
+	{ .prefix = "/v1/locks",
+		.methods = HTTP_GET | HTTP_PUT | HTTP_DELETE,
+		.handler = api_lock },
+	{ .prefix = "/v1/elections",
+		.methods = HTTP_GET | HTTP_PUT | HTTP_DELETE,
+		.handler = api_election },
+	{ .prefix = "/v1/config", .methods = HTTP_GET, .handler = api_get_config },
+	{ .prefix = "/v1/history", .methods = HTTP_GET, .handler = api_get_history, .exact = true },
+	{ .prefix = "/v1/history/changes",
+		.methods = HTTP_GET,
+		.handler = api_get_history_changes },
+	{ .prefix = "/v1/history/sessions",
+		.methods = HTTP_GET,
+		.handler = api_get_history_session },
+	{ .prefix = "/v1/history/nodes", .methods = HTTP_GET, .handler = api_get_history_nodes },
+	{ .prefix = "/v1/history/diff", .methods = HTTP_GET, .handler = api_get_history_diff },
+	{ .prefix = "/v1/history/locks", .methods = HTTP_GET, .handler = api_get_history_locks },
+	{ .prefix = "/v1/history/events", .methods = HTTP_GET, .handler = api_get_history_events },
+	{ .prefix = "/v1/history/restore",
+		.methods = HTTP_POST,
+		.handler = api_post_history_restore },
+	{ .prefix = "/v1/whoami", .methods = HTTP_GET, .handler = serve_whoami, .exact = true },
+	{ .prefix = "/v1/openapi.yaml",
+		.methods = HTTP_GET,
+		.handler = serve_openapi,
+		.exact = true },
+};
+
+struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t frame_bytes,
+	bool requires_login, struct api_level level)
+{
+	struct api *api = rt_alloc(sizeof *api);
+	*api = (struct api){ .server = server,
+		.base = http_event_base(server),
+		.hub = hub,
+		.frame_bytes = frame_bytes,
+		.requires_login = requires_login,
+		.level = level };
+	rt_list_init(&api->calls);
+	carrier_init(api);
+	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+		struct http_route route = routes[i];
+		route.arg = api;
+		http_add_route(server, &route);
+	}
+	return api;
+}
+
+void api_set_secrets(struct api *api, struct api_secrets secrets) { api->secrets = secrets; }
+
+void api_stop(struct api *api)
+{
+	if (api == NULL)
+		return;
+	rt_list_each (&api->calls, it, next)
+		call_abort(rt_list_entry(it, struct call, link));
+	carrier_done(api);
+	rt_free(api);
+}

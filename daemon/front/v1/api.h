@@ -1,0 +1,42 @@
+/* The data API under /v1, which openapi.yaml describes. It is a client of this server: each request
+ * gets a connection on the in-process channel, with its caller's address and identities, and speaks
+ * the client protocol there. So ACLs, roles, logins, limits and watches are those of the client
+ * port. Everything here runs on the HTTP thread. */
+#ifndef PANDO_API_H
+#define PANDO_API_H
+
+#include "daemon/front/port/port_conn.h"
+#include "daemon/net/http/http.h"
+
+struct api;
+struct wire_stat;
+
+/* What the ensemble's feature version allows, as far as this member knows. */
+struct api_level {
+	bool (*has_acl_tags)(void *arg); /* see DISK_ACL_TAG_LEVEL */
+	void *arg;
+};
+
+/* Adds the routes. frame_bytes is jute.maxbuffer, and requires_login whether the shard serves only
+ * those who have logged in. The server and the hub must outlive it. */
+struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t frame_bytes,
+	bool requires_login, struct api_level level);
+/* What /v1/config needs to decrypt secrets. */
+struct keyring;
+struct api_secrets {
+	const char *roots; /* httpDecryptRoots; NULL: nothing is decrypted */
+	/* The current keys, valid until the next call. */
+	const struct keyring *(*ring)(void *arg);
+	/* Whether the node is still the one of that Stat, and a caller at that address with a made-up password
+	 * could not read it. */
+	bool (*is_closed)(
+		void *arg, const char *address, const char *path, const struct wire_stat *stat);
+	void *arg;
+};
+/* Switches decryption on. What it points to must outlive the API. */
+void api_set_secrets(struct api *api, struct api_secrets secrets);
+
+/* Aborts the requests that are left, and frees it. The server must take no more. NULL is fine. */
+void api_stop(struct api *api);
+
+#endif

@@ -1,0 +1,482 @@
+/* A call's life, and its connection: requests out, replies and events in. */
+#include "daemon/front/v1/api_int.h"
+#include "schema/keys_gen.h"
+
+#define SLOW_MS 1000
+#define SHORT_BODY_BYTES (32u << 10) /* two paths from a URL of the default size */
+#define CARRIERS_A_WRITE 3
+#define ENVELOPE_BYTES 128 /* around a write's body, at most */
+
+enum { XID_REQUEST = 1, XID_SYNC, XID_CATCH_UP };
+
+/* The server has ended the connection, or has not answered in time. */
+static void call_lost(struct call *call)
+{
+	call->api->caught_up = false;
+	if (call->carrier_id == 0)
+		call_fail_with(call, ZK_CONNECTION_LOSS);
+	else
+		call_fail(call,
+			(struct http_error){ .status = 504,
+				.code = "outcome_unknown",
+				.message =
+					"the write was sent but not confirmed; it may still be applied",
+				.remedy =
+					"repeat it at any member with the same Idempotency-Key, or "
+					"read the node first" });
+}
+
+static void set_deadline(struct call *call, bool slow)
+{
+	struct timeval patience = http_timeval(slow ? API_PATIENCE_MS - SLOW_MS : SLOW_MS);
+	call->slow = slow;
+	MUST(evtimer_add(&call->deadline, &patience) == 0);
+}
+
+/* Quick requests are spared the cost of watching their sockets. Slow ones must not outlive their
+ * clients, or the limit on connections would not bound them. */
+static void on_deadline(evutil_socket_t fd, short what, void *arg)
+{
+	struct call *call = arg;
+	if (call->slow) {
+		call_lost(call);
+	} else if (call->on_close == NULL && http_closed(call->req)) {
+		call_abort(call);
+	} else {
+		if (call->on_close == NULL)
+			call_on_close(call, call_abort);
+		set_deadline(call, true);
+	}
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *arg)
+{
+	struct call *call = arg;
+	call->on_timer(call);
+}
+
+/* A condition that is ignored would make the write unconditional. Only nodes have ETags. */
+static bool has_idle_condition(const struct http_request *req)
+{
+	return http_method(req) != HTTP_GET && strncmp(http_path(req), "/v1/nodes", 9) != 0 &&
+	       (http_header(req, "If-Match") != NULL || http_header(req, "If-None-Match") != NULL);
+}
+
+void *call_new(struct api *api, struct http_request *req, size_t size, const char *const *known)
+{
+	ASSERT(size >= sizeof(struct call));
+	struct call *call = rt_calloc(1, size);
+	call->api = api;
+	call->req = req;
+	call->if_mzxid = -1;
+	rt_list_append(&api->calls, &call->link);
+	rt_list_init(&call->waiting);
+	rt_buf_init(&call->body, SIZE_MAX);
+	MUST(evtimer_assign(&call->timer, api->base, on_timer, call) == 0);
+	MUST(evtimer_assign(&call->deadline, api->base, on_deadline, call) == 0);
+	const char *unknown = http_unknown_query(req, known);
+	if (unknown != NULL)
+		call_refuse(call, "unknown query parameter \"%s\"", unknown);
+	else if (has_idle_condition(req))
+		call_refuse(call, "If-Match and If-None-Match apply only to /v1/nodes");
+	else
+		return call;
+	return NULL;
+}
+
+static void write_ended(struct call *call)
+{
+	call->api->carrier.writes -= call->carrier_id != 0;
+	call->carrier_id = 0;
+}
+
+void call_free(struct call *call)
+{
+	if (call->clean != NULL)
+		call->clean(call);
+	port_conn_close(&call->conn);
+	write_ended(call);
+	evtimer_del(&call->timer);
+	evtimer_del(&call->deadline);
+	rt_list_remove(&call->link);
+	rt_list_remove(&call->waiting);
+	walk_free(call->walk);
+	rt_buf_done(&call->body);
+	rt_buf_done(&call->list.text);
+	rt_free(call->path);
+	rt_free(call);
+}
+
+void call_abort(struct call *call)
+{
+	http_abort(call->req);
+	call_free(call);
+}
+
+static void on_closed(struct http_request *req, void *arg)
+{
+	struct call *call = arg;
+	call->on_close(call);
+}
+
+void call_on_close(struct call *call, call_step_fn *fn)
+{
+	call->on_close = fn;
+	http_on_close(call->req, on_closed, call);
+}
+
+void call_set_timer(struct call *call, int64_t ms, call_step_fn *fn)
+{
+	struct timeval after = http_timeval(ms);
+	call->on_timer = fn;
+	MUST((fn != NULL ? evtimer_add(&call->timer, &after) : evtimer_del(&call->timer)) == 0);
+}
+
+/* ---- Requests ---- */
+
+static void send_frame(struct call *call, int32_t xid, int32_t op, const struct rt_buf *body)
+{
+	port_conn_request(&call->conn, xid, op, rt_slice_of(body->p, body->len));
+}
+
+static port_frame_fn take_frame;
+
+static void connect_caller(struct call *call)
+{
+	const struct http_caller *from = http_caller(call->req);
+	struct port_caller caller;
+	port_caller_init(&caller, from);
+	port_conn_open(&call->conn, call->api->hub, &caller, from->basic, take_frame);
+	port_caller_done(&caller);
+}
+
+/* A client's handshake goes through the log, so it never sees a member that is still catching up.
+ * A call has no handshake, and gets the same from one sync for all. */
+static void send_sync(struct call *call)
+{
+	if (!call->sync && call->api->caught_up)
+		return;
+	struct rt_buf body;
+	rt_buf_init(&body, SIZE_MAX);
+	API_PUT(&body, sync_request, rt_slice_str(call->path != NULL ? call->path : "/"));
+	send_frame(call, call->sync ? XID_SYNC : XID_CATCH_UP, WIRE_OP_SYNC, &body);
+	rt_buf_done(&body);
+	call->sync = false;
+}
+
+static call_reply_fn hand_over, take_write_reply, take_handshake_permit;
+
+/* `take` gets the reply first, and passes it to `next` if the request is then complete. */
+static void begin_request(
+	struct call *call, int32_t op, unsigned flags, call_reply_fn *take, call_reply_fn *next)
+{
+	ASSERT(!call_is_busy(call));
+	set_deadline(call, false);
+	call->op = op;
+	call->flags = flags;
+	call->take = take;
+	call->next = next;
+	if (!port_conn_is_open(&call->conn))
+		connect_caller(call);
+}
+
+static struct wire_delegation delegation_of(const struct call *call)
+{
+	struct wire_delegation d = { .op = call->op, .if_mzxid = -1 };
+	if (call->flags & CALL_SESSION) {
+		d.session_id = call->token.session_id;
+		d.passwd = rt_slice_of(call->token.passwd, sizeof call->token.passwd);
+	}
+	if (call->flags & CALL_FINAL)
+		d.if_mzxid = call->if_mzxid;
+	if ((call->flags & CALL_FINAL) && call->has_key) {
+		d.key = rt_slice_of(call->key, sizeof call->key);
+		d.fingerprint = rt_slice_of(call->fingerprint, sizeof call->fingerprint);
+	}
+	return d;
+}
+
+static void send_delegated(struct call *call)
+{
+	uint8_t head[ENVELOPE_BYTES];
+	struct rt_writer w = rt_writer_of(head, sizeof head);
+	struct wire_delegation d = delegation_of(call);
+	wire_request_header_encode(
+		&w, &(struct wire_request_header){ XID_REQUEST, WIRE_OP_PANDO_DELEGATED });
+	rt_put_i64(&w, call->carrier_id);
+	wire_delegation_encode(&w, &d);
+	ASSERT(!w.full);
+	port_conn_send(&call->conn, rt_slice_of(head, (size_t)(w.p - head)),
+		rt_slice_of(call->body.p, call->body.len));
+}
+
+struct rt_buf *call_body(struct call *call)
+{
+	ASSERT(!call_is_busy(call));
+	rt_buf_clear(&call->body);
+	call->value_bytes = 0;
+	return &call->body;
+}
+
+bool call_body_fits(const struct call *call)
+{
+	size_t bytes = call->body.len + ENVELOPE_BYTES, limit = call->api->frame_bytes;
+	return bytes <= limit ||
+	       (bytes - call->value_bytes <= limit && bytes <= KEYS_REQUEST_BYTES);
+}
+
+static bool check_size(struct call *call)
+{
+	if (call_body_fits(call))
+		return true;
+	call_fail(call,
+		(struct http_error){ .status = 413,
+			.code = "too_large",
+			.message = "the request is larger than jute.maxbuffer allows",
+			.remedy = "send less at a time, or raise jute.maxbuffer on all members" });
+	return false;
+}
+
+/* The handler and the channel each have a copy of the body. A short one is part of what a connection
+ * costs, so that a call can always clean up after itself. */
+static bool check_memory(struct call *call)
+{
+	size_t copies = call->body.len > SHORT_BODY_BYTES ? 2 * call->body.len : 0;
+	return call_reserve(call, call->collected + copies);
+}
+
+static void send_read(
+	struct call *call, int32_t op, unsigned flags, call_reply_fn *take, call_reply_fn *next)
+{
+	if (!check_size(call) || !check_memory(call))
+		return;
+	begin_request(call, op, flags, take, next);
+	send_sync(call);
+	if (flags & CALL_SESSION)
+		send_delegated(call);
+	else
+		send_frame(call, XID_REQUEST, op, &call->body);
+}
+
+void call_read(struct call *call, int32_t op, unsigned flags, call_reply_fn *next)
+{
+	send_read(call, op, flags, hand_over, next);
+}
+
+void call_read_node(
+	struct call *call, int32_t op, struct rt_slice path, bool watch, call_reply_fn *next)
+{
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, path_watch_request, path, watch);
+	call_read(call, op, 0, next);
+}
+
+static void take_watch_reply(struct call *call, struct reply *reply)
+{
+	static const struct http_error refused = { .status = 503,
+		.code = "overloaded",
+		.message = "a role of the caller has reached its limit of watches at this member, "
+			   "or the path exceeds maxWatchBytesPerConnection",
+		.remedy = "end other waits and streams, or try another member; pando top shows "
+			  "the roles" };
+	if (reply->err == ZK_SYSTEM_ERROR)
+		call_fail(call, refused);
+	else
+		hand_over(call, reply);
+}
+
+void call_watch(struct call *call, bool recursive, int64_t since, call_reply_fn *next)
+{
+	struct rt_buf path, *body = call_body(call);
+	rt_buf_init(&path, SIZE_MAX);
+	api_put_slice(&path, rt_slice_str(call->path));
+	struct rt_vec one = { path.p, (uint32_t)path.len, 1 }, none = { 0 };
+	API_PUT(body, set_watches2, .relative_zxid = since,
+		.persistent_watches = recursive ? none : one,
+		.persistent_recursive_watches = recursive ? one : none);
+	rt_buf_done(&path);
+	send_read(call, WIRE_OP_SET_WATCHES2, 0, take_watch_reply, next);
+}
+
+void call_write(struct call *call, int32_t op, unsigned flags, call_reply_fn *next)
+{
+	if (!check_size(call) || !check_memory(call))
+		return;
+	begin_request(call, op, flags, take_write_reply, next);
+	call->carriers_tried = 0;
+	carrier_await(call);
+}
+
+void call_send_write(struct call *call)
+{
+	call->carrier_id = call->api->carrier.session_id;
+	call->api->carrier.writes++;
+	call->carriers_tried++;
+	send_delegated(call);
+}
+
+/* ---- Handshakes ---- */
+
+static void take_handshake_permit(struct call *call, struct reply *reply)
+{
+	if (!call_expect_ok(call, reply))
+		return;
+	struct rt_buf frame;
+	rt_buf_init(&frame, SIZE_MAX);
+	API_PUT(&frame, connect_request, .timeout_ms = call->token.ttl_ms,
+		.session_id = call->token.session_id,
+		.passwd = rt_slice_of(call->token.passwd, sizeof call->token.passwd));
+	port_conn_send(&call->conn, rt_slice_of(frame.p, frame.len), (struct rt_slice){ 0 });
+	rt_buf_done(&frame);
+	call->unframed = true;
+}
+
+void call_handshake(struct call *call, call_reply_fn *next)
+{
+	struct rt_buf *nothing = call_body(call);
+	begin_request(call, WIRE_OP_PANDO_HANDSHAKE, 0, take_handshake_permit, next);
+	send_frame(call, XID_REQUEST, WIRE_OP_PANDO_HANDSHAKE, nothing);
+}
+
+/* ---- Replies ---- */
+
+static void hand_over(struct call *call, struct reply *reply)
+{
+	call_reply_fn *next = call->next;
+	ASSERT(next != NULL);
+	call->next = NULL;
+	evtimer_del(&call->deadline);
+	next(call, reply);
+}
+
+/* By enum wire_outcome. */
+static const struct http_error key_errors[] = {
+	[WIRE_OUTCOME_KEY_REUSED] = { .status = 422,
+		.code = "key_reused",
+		.message = "this Idempotency-Key was used for a different request",
+		.remedy = "give each request a key of its own" },
+	[WIRE_OUTCOME_NO_ROOM_FOR_KEY] = { .status = 429,
+		.code = "too_many_keys",
+		.message =
+			"the write was not applied: the idempotency keys of the last minute fill "
+			"their table of 16 MiB, or the 12 MiB that one address may take",
+		.remedy =
+			"repeat it later with the same key, or put several writes into one transaction" },
+	[WIRE_OUTCOME_ANSWER_NOT_KEPT] = { .status = 409,
+		.code = "already_applied",
+		.message =
+			"the request with this Idempotency-Key has succeeded before, but its reply "
+			"was too long to keep",
+		.remedy = "do not repeat it; read the nodes to see its result" },
+};
+
+/* False when it has answered the caller. */
+static bool take_outcome(struct call *call, struct reply *reply)
+{
+	struct wire_delegated_response response;
+	API_DECODE(reply, delegated_response, &response);
+	reply->op = response.op;
+	switch (response.outcome) {
+	case WIRE_OUTCOME_APPLIED:
+		return true;
+	case WIRE_OUTCOME_REPLAYED:
+		http_set_header(call->req, "Idempotency-Replayed", "true");
+		return true;
+	case WIRE_OUTCOME_NO_SESSION:
+		call_fail_with(call, ZK_SESSION_EXPIRED);
+		return false;
+	default:
+		ASSERT(response.outcome < sizeof key_errors / sizeof key_errors[0]);
+		call_fail(call, key_errors[response.outcome]);
+		return false;
+	}
+}
+
+static void take_write_reply(struct call *call, struct reply *reply)
+{
+	int64_t carrier_id = call->carrier_id;
+	write_ended(call);
+	if (reply->err == ZK_SESSION_EXPIRED || reply->err == ZK_SESSION_MOVED) {
+		carrier_drop(call->api, carrier_id); /* so the write was not applied */
+		if (call->carriers_tried < CARRIERS_A_WRITE)
+			carrier_await(call);
+		else
+			call_fail_with(call, ZK_CONNECTION_LOSS);
+		return;
+	}
+	/* A follower learns of a higher level only from an entry, such as that of a new carrier. */
+	call->api->carrier.used |= reply->err != ZK_MARSHALLING_ERROR;
+	struct wire_delegation d = delegation_of(call);
+	bool has_outcome = d.session_id != 0 || d.if_mzxid >= 0 || d.key.len > 0;
+	if (reply->err != ZK_OK || !has_outcome || take_outcome(call, reply))
+		hand_over(call, reply);
+}
+
+static void take_event(struct call *call, struct reply *reply)
+{
+	struct wire_watcher_event event;
+	API_DECODE(reply, watcher_event, &event);
+	if (call->on_event != NULL)
+		call->on_event(call, event.type, event.path, reply->zxid);
+}
+
+static void take_sync_reply(struct call *call, struct reply *reply)
+{
+	if (call_expect_ok(call, reply))
+		call->api->caught_up = true;
+}
+
+/* Nobody has asked for this sync, so a read-only member that refuses it still serves the request. */
+static void take_catch_up_reply(struct call *call, struct reply *reply)
+{
+	call->api->caught_up = reply->err == ZK_OK;
+}
+
+static void take_login_reply(struct call *call, struct reply *reply)
+{
+	(void)call_expect_ok(call, reply);
+}
+
+static call_reply_fn *handler_of(const struct call *call, int32_t xid)
+{
+	switch (xid) {
+	case XID_REQUEST:
+		return call->take;
+	case XID_SYNC:
+		return take_sync_reply;
+	case XID_CATCH_UP:
+		return take_catch_up_reply;
+	case WIRE_XID_NOTIFICATION:
+		return take_event;
+	default:
+		return take_login_reply;
+	}
+}
+
+static void take_reply(struct call *call, struct reply *reply)
+{
+	struct wire_reply_header header;
+	API_DECODE(reply, reply_header, &header);
+	reply->err = header.err;
+	reply->zxid = header.zxid;
+	if (header.zxid > call->api->zxid)
+		call->api->zxid = header.zxid;
+	if (port_refuses_caller(header.err))
+		call_fail_with(call, header.err);
+	else
+		handler_of(call, header.xid)(call, reply);
+}
+
+static void take_frame(struct port_conn *conn, struct rt_slice frame)
+{
+	struct call *call = rt_list_entry(conn, struct call, conn);
+	if (frame.p == NULL) {
+		call_lost(call);
+		return;
+	}
+	struct reply reply = { .op = call->op, .body = rt_reader_of(frame.p, frame.len) };
+	if (call->unframed)
+		hand_over(call, &reply);
+	else
+		take_reply(call, &reply);
+}

@@ -1,0 +1,41 @@
+#include "daemon/front/v1/api_decrypt.h"
+
+#include "common/text/path.h"
+
+bool decrypt_covers(const char *roots, const char *root)
+{
+	for (const char *at = roots; at != NULL && *at != '\0';) {
+		size_t len = strcspn(at, ", \t");
+		if (path_is_within(rt_slice_str(root), rt_slice_of(at, len)))
+			return true;
+		at += len + (at[len] != '\0');
+	}
+	return false;
+}
+
+enum decrypt_verdict decrypt_judge(const struct http_caller *caller)
+{
+	bool is_loopback = strncmp(caller->address, "127.", 4) == 0 ||
+			   strcmp(caller->address, "::1") == 0;
+	/* First, so that no 401 invites a password over plain HTTP. */
+	if (!caller->secure && !is_loopback)
+		return DECRYPT_NEEDS_HTTPS;
+	if (caller->identity_count > 0)
+		return DECRYPT_ALLOWED;
+	return caller->basic.p != NULL ? DECRYPT_IF_PASSWORD_COUNTS : DECRYPT_NEEDS_LOGIN;
+}
+
+struct http_error decrypt_refusal(enum decrypt_verdict verdict)
+{
+	if (verdict == DECRYPT_NEEDS_HTTPS)
+		return (struct http_error){ .status = 403,
+			.code = "forbidden",
+			.message =
+				"these layers have secrets, which are sent only over HTTPS or loopback",
+			.remedy = "use the port of httpsAddress" };
+	return (struct http_error){ .status = 401,
+		.code = "login_required",
+		.message =
+			"these layers have secrets, which are only for callers who have logged in",
+		.remedy = "log in with Basic authentication or a client certificate" };
+}

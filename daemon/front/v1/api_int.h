@@ -1,0 +1,308 @@
+/* Inside of daemon/front/v1.
+ *
+ * A call is one HTTP request on its way. Its handler makes it with call_new, as the first member of
+ * a struct of its own, and goes from step to step: each sends one request of the client protocol
+ * and names the function that takes the reply. A function that answers the caller also frees the
+ * call, and so does one that reads a parameter and returns false. */
+#ifndef PANDO_API_INT_H
+#define PANDO_API_INT_H
+
+#include <event2/event.h>
+#include <event2/event_struct.h>
+
+#include "daemon/front/v1/api.h"
+#include "daemon/front/v1/api_parse.h"
+#include "daemon/os/os_json.h"
+#include "schema/errors_gen.h"
+#include "schema/runtime/rt_list.h"
+#include "schema/runtime/rt_mem.h"
+
+#define API_PATIENCE_MS 30000     /* for one reply of the server */
+#define API_WAIT_MAX_MS 600000    /* of ?wait */
+#define API_PAGE_DEFAULT 1000     /* names or nodes */
+#define API_PAGE_MAX 10000        /* also the nodes of one recursive delete */
+#define API_PAGE_BYTES (4u << 20) /* a page ends once it has so much */
+#define API_ATTEMPTS 16           /* of a write whose ground others keep changing */
+#define API_JSON_VALUES 65536     /* of a body */
+#define API_JSON_CONTAINERS 8192  /* its objects and arrays */
+#define API_PARENTS_MAX 256       /* that are created one by one */
+#define API_HASH_BYTES 16
+#define API_STREAM_BACKLOG_BYTES (64u << 10) /* above it, a stream waits for its client */
+
+/* The session in which this member's writes travel: see api_carrier.c. */
+struct carrier {
+	struct port_conn conn;
+	int64_t session_id; /* 0 until it is open */
+	uint32_t writes;    /* on their way */
+	bool used;          /* since the last tick */
+	struct rt_list waiting;
+	struct event tick;
+};
+
+struct api {
+	struct http_server *server;
+	struct event_base *base;
+	struct port_hub *hub;
+	uint32_t frame_bytes;
+	bool requires_login;
+	struct api_level level;
+	struct api_secrets secrets;
+	struct rt_list calls;
+	struct carrier carrier;
+	bool caught_up; /* a sync has passed since this member last dropped a connection */
+	int64_t zxid;   /* the newest that a reply has shown */
+};
+
+struct reply {
+	int32_t err; /* codes zk */
+	int64_t zxid;
+	int32_t op; /* whose answer it is: a replayed write may have been another */
+	struct rt_reader body;
+};
+
+struct call;
+typedef void call_step_fn(struct call *call);
+typedef void call_reply_fn(struct call *call, struct reply *reply);
+typedef void call_event_fn(struct call *call, int32_t type, struct rt_slice path, int64_t zxid);
+
+enum call_flag {
+	CALL_SESSION = 1, /* on behalf of call.token's session */
+	CALL_FINAL = 2,   /* the write that the request stands for: its key and if_mzxid apply */
+};
+
+struct call {
+	struct api *api;
+	struct http_request *req;
+	struct rt_list link;
+	struct port_conn conn; /* closed before the first request */
+	char *path;            /* of the node; NULL for a route without one */
+	bool sync;             /* before the next request */
+	/* Bytes that its steps have piled up so far. The next request fails if there is no room. */
+	size_t collected;
+
+	call_event_fn *on_event; /* takes watch events; may be NULL */
+	call_step_fn *on_timer, *on_close;
+	call_step_fn *on_failure;  /* instead of an error, once the reply has begun; else NULL */
+	call_step_fn *clean;       /* frees what the handler's struct owns; may be NULL */
+	const char *outage_remedy; /* replaces that of a 503 or 504; may be NULL */
+	struct event timer, deadline;
+
+	struct api_token token;
+	int64_t if_mzxid; /* for setACL the czxid; -1 for no such condition */
+	bool has_key;
+	uint8_t key[API_HASH_BYTES], fingerprint[API_HASH_BYTES];
+
+	/* The request on its way. */
+	struct rt_buf body;
+	size_t value_bytes; /* of that, the values of keys, which jute.maxbuffer does not limit */
+	int32_t op;
+	unsigned flags;
+	call_reply_fn *take, *next; /* of its reply: in api_call.c, and then in the handler */
+	bool slow;                  /* it has taken a while already */
+	bool unframed;              /* the reply is a connect_response */
+	int64_t carrier_id;         /* of a write that was sent; else 0 */
+	struct rt_list waiting;     /* in carrier.waiting */
+	unsigned carriers_tried;
+
+	/* Of the helpers that take several steps. */
+	struct {
+		int64_t index;
+		int kind;
+		bool changed;
+		call_step_fn *then;
+	} wait;
+	struct {
+		size_t len;
+		bool containers;
+		unsigned steps;
+		call_step_fn *then;
+	} parents;
+	struct walk *walk;
+	call_step_fn *parse;
+	struct {
+		struct rt_buf text;
+		size_t count;
+	} list;
+};
+
+/* ---- api_call.c ---- */
+
+/* A call in `size` zeroed bytes. NULL, and answered, if the request has a query parameter that is
+ * not in `known`, which ends with NULL, or a condition that its route cannot have. */
+void *call_new(struct api *api, struct http_request *req, size_t size, const char *const *known);
+/* Frees a call whose request is finished. */
+void call_free(struct call *call);
+/* Aborts the request. */
+void call_abort(struct call *call);
+/* Has fn called when the client goes away. */
+void call_on_close(struct call *call, call_step_fn *fn);
+/* Has fn called after so long, instead of whatever was set before; NULL for nothing. */
+void call_set_timer(struct call *call, int64_t ms, call_step_fn *fn);
+/* The emptied buffer for the body of the next request. */
+struct rt_buf *call_body(struct call *call);
+/* Whether the server takes a request with that body. */
+bool call_body_fits(const struct call *call);
+/* Sends that body as a request that does not enter the log. */
+void call_read(struct call *call, int32_t op, unsigned flags, call_reply_fn *next);
+/* The same for exists, getData or getChildren2. */
+void call_read_node(
+	struct call *call, int32_t op, struct rt_slice path, bool watch, call_reply_fn *next);
+/* Sets a lasting watch on the call's path, which first reports what has happened after `since`. */
+void call_watch(struct call *call, bool recursive, int64_t since, call_reply_fn *next);
+/* Sends that body as a write. */
+void call_write(struct call *call, int32_t op, unsigned flags, call_reply_fn *next);
+/* For api_carrier.c: sends a write that has waited for the carrier. */
+void call_send_write(struct call *call);
+/* Opens a session, or renews call.token's if that has an id. The reply's body is a connect_response,
+ * and no request can follow. */
+void call_handshake(struct call *call, call_reply_fn *next);
+/* Whether a request is on its way. */
+static inline bool call_is_busy(const struct call *call) { return call->next != NULL; }
+
+/* ---- api_memory.c ---- */
+
+/* As http_reserve, but answers if there is no room. */
+bool call_reserve(struct call *call, size_t bytes);
+/* Whether a page should end here, because of what the call has collected. */
+bool call_page_is_full(const struct call *call);
+/* Calls `parse` once the caller has any login that the server requires, and if there is room for the
+ * values of the JSON body. No handler parses one otherwise. */
+void call_admit_json(struct call *call, call_step_fn *parse);
+/* A reply with a list of many objects is collected as text, which takes a fraction of jansson's memory.
+ * It has the members of `head`, then the list under `key`, then the members of `tail`. Each function
+ * releases its value, and the last answers with 200. */
+void call_list_begin(struct call *call, json_t *head, const char *key);
+void call_list_add(struct call *call, json_t *item);
+void call_list_answer(struct call *call, json_t *tail);
+
+/* ---- api_carrier.c ---- */
+
+void carrier_init(struct api *api);
+/* Closes its session, without waiting. */
+void carrier_done(struct api *api);
+/* Has call_send_write called once there is a session; fails the call if there can be none. */
+void carrier_await(struct call *call);
+/* Forgets the session if it is still that one, because the server does not know it. */
+void carrier_drop(struct api *api, int64_t session_id);
+
+/* ---- api_params.c: each leaves its result alone if the parameter is absent ---- */
+
+/* Sets call.path from the URL. A trailing slash counts only for a sequential node. */
+bool call_take_path(struct call *call, bool sequential);
+/* A parameter without a value, or with true, false, 1 or 0. */
+bool call_flag(struct call *call, const char *name, bool *inout);
+/* A decimal number within bounds. */
+bool call_number(struct call *call, const char *name, int64_t min, int64_t max, int64_t *inout);
+/* A duration within bounds. */
+bool call_duration(
+	struct call *call, const char *name, int64_t min_ms, int64_t max_ms, int64_t *inout_ms);
+/* Refuses each of these parameters, up to a NULL, as one that does not go with `what`. */
+bool call_forbid(struct call *call, const char *const *names, const char *what);
+/* Sets call.sync from ?consistency. */
+bool call_take_consistency(struct call *call);
+/* Sets call.token from the header Pando-Session, which must be there. */
+bool call_take_session(struct call *call);
+/* Reads a session's id from the URL's path, where it must be. */
+bool call_take_session_id(struct call *call, int64_t *ret_id);
+/* Sets call.key and call.fingerprint if there is an Idempotency-Key. `known` as for call_new. */
+bool call_take_key(struct call *call, const char *const *known);
+/* The first bytes of the SHA-256 of `input`, which is wiped and freed. */
+bool call_hash(struct call *call, struct rt_buf *input, uint8_t ret[API_HASH_BYTES]);
+
+/* ---- api_answer.c ---- */
+
+/* Answers with an error. */
+void call_fail(struct call *call, struct http_error error);
+/* Answers 400 with a message in rt_buf_fmt's format. Returns false. */
+__attribute__((format(printf, 2, 3))) bool call_refuse(struct call *call, const char *format, ...);
+/* The error for one of the codes zk, or for ZK_CONNECTION_LOSS before a write was sent. */
+struct http_error call_error_of(const struct call *call, int32_t err);
+/* Answers with that error. */
+void call_fail_with(struct call *call, int32_t err);
+/* Answers that the ensemble's feature version is too low for what the message names. */
+void call_fail_for_level(struct call *call, const char *message);
+/* True for ZK_OK; otherwise answers with the reply's error. */
+bool call_expect_ok(struct call *call, const struct reply *reply);
+/* Answers with a value, which it releases; with 204 and no body for NULL. */
+void call_answer(struct call *call, int status, json_t *value);
+/* Sets the header Pando-Index. */
+void call_set_index(struct call *call, int64_t index);
+/* Sets the header ETag. */
+void call_set_etag(struct call *call, int64_t tag);
+/* Whether an ACL's ETag is its bare version, the only form that members below DISK_ACL_TAG_LEVEL know. */
+bool call_has_bare_acl_etags(const struct call *call);
+/* Sets the ETag for the ACL of that node. */
+void call_set_acl_etag(struct call *call, const struct wire_stat *stat);
+/* {"path": path} */
+json_t *api_json_at(struct rt_slice path);
+/* A Stat; its owner may also say that the node is a container or has a TTL. */
+json_t *api_json_stat(const struct wire_stat *stat);
+/* A session's id in hexadecimal. */
+json_t *api_json_session(int64_t id);
+/* {"scheme": scheme, "id": id} */
+json_t *api_json_identity(struct rt_slice scheme, struct rt_slice id);
+/* Adds "data" for text and null, or "data64" for other bytes. */
+void api_json_set_data(json_t *object, struct rt_slice data);
+
+/* Decodes the body of a reply with ZK_OK, which this same program has encoded. */
+#define API_DECODE(reply, record, ret)                                                             \
+	(*(ret) = (struct wire_##record){ 0 },                                                     \
+		wire_##record##_decode(&(reply)->body, ret) == 0 ? (void)0 : UNREACHABLE(#record))
+
+/* ---- api_wait.c ---- */
+
+enum wait_kind { WAIT_DATA, WAIT_CHILDREN, WAIT_TREE };
+/* Calls `then` once that aspect of call.path has changed after ?index, or ?wait is over; at once
+ * without ?index. */
+void call_wait_for_change(struct call *call, enum wait_kind kind, call_step_fn *then);
+
+/* ---- api_events.c: also for the history's stream ---- */
+
+/* Reads where a stream is to resume, from Last-Event-ID or ?index, and sets call.sync if that may be ahead of this
+ * member. */
+bool call_take_event_id(struct call *call, bool *ret_resumes, struct api_event_id *ret_id);
+/* Sends the headers of a stream. on_drain gets the call. From now on a failure ends the stream. */
+void api_begin_events(struct call *call, http_handler_fn *on_drain);
+/* {"path": path, "zxid": zxid}, without a negative zxid. */
+json_t *api_json_event(struct rt_slice path, int64_t zxid);
+/* Appends an event, whose data are "type" and the members of `details`, which it releases. */
+void api_put_event(struct rt_buf *out, const char *name, json_t *details);
+
+/* ---- api_walk.c ---- */
+
+struct walk_options {
+	struct rt_slice after; /* the path at which an earlier walk stopped; null to begin */
+	int64_t depth;         /* levels below the root */
+	size_t limit;          /* nodes */
+	bool with_data;
+	/* Takes a node, or NULL for one that the caller may not read. False: enough for now. */
+	bool (*visit)(
+		struct call *call, struct rt_slice path, const struct wire_get_data_response *node);
+	/* zxid is that of the first read. last is null if the walk is complete. */
+	void (*done)(struct call *call, int64_t zxid, struct rt_slice last);
+};
+/* Visits call.path and what is below it: parents first, siblings in byte order. Each node is read
+ * on its own. Fails the call if the root cannot be read. */
+void call_walk(struct call *call, const struct walk_options *options);
+/* NULL is fine. */
+void walk_free(struct walk *walk);
+
+/* ---- api_write.c ---- */
+
+/* Creates the node at the first `len` bytes of call.path and those above it, empty and open to all,
+ * as far as they are missing. */
+void call_make_path(struct call *call, size_t len, bool containers, call_step_fn *then);
+/* The error of the operation that failed in a multi's reply, and its place; ZK_OK if none did. */
+int32_t api_multi_error(struct rt_reader body, size_t *ret_index);
+
+/* ---- Handlers; arg is the api ---- */
+
+http_handler_fn api_get_node, api_put_node, api_delete_node;
+http_handler_fn api_post_txn, api_get_events, api_session, api_lock, api_election, api_get_config;
+http_handler_fn api_terminate_session;
+http_handler_fn api_get_history, api_get_history_changes, api_get_history_session,
+	api_get_history_nodes;
+http_handler_fn api_get_history_diff, api_get_history_locks, api_get_history_events,
+	api_post_history_restore;
+
+#endif

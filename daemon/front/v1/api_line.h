@@ -1,0 +1,36 @@
+/* The line of contenders under a lock's node, as the recipes, Curator and kazoo name them. */
+#ifndef PANDO_API_LINE_H
+#define PANDO_API_LINE_H
+
+#include "common/locks/lock_queue.h"
+#include "daemon/front/v1/api_int.h"
+
+struct line {
+	struct rc_place *places; /* in their order */
+	size_t count;
+	char *names;  /* what they point into */
+	size_t bytes; /* that it takes */
+	int64_t index;
+	struct {
+		bool more;     /* there is another page */
+		int32_t count; /* of the places on the other pages; -1 if the server has not said */
+	} rest;
+};
+
+/* Replaces the line with that in a reply to getChildren2 or for a page; a missing node has an empty one. False
+ * when it has failed the call. */
+bool line_take(struct line *line, struct call *call, struct reply *reply);
+void line_done(struct line *line);
+/* Reads a page of the places that a contender with this mark waits for: the first of the line, or with
+ * `before` the nearest before that name. */
+void line_read_page(struct call *call, enum rc_mark mark, struct rt_slice before, int32_t limit,
+	call_reply_fn *next);
+/* Replaces `out` with the path of a node in the call's line, and returns it. */
+struct rt_slice line_path(const struct call *call, const char *name, struct rt_buf *out);
+/* A contender as callers see it. */
+json_t *line_contender_json(
+	struct rt_slice path, enum rc_mark mark, const struct wire_get_data_response *node);
+/* GET of a lock or an election. */
+http_handler_fn line_show;
+
+#endif

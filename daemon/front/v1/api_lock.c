@@ -1,0 +1,541 @@
+/* PUT and DELETE of /v1/locks and /v1/elections. The nodes are those of the recipes and of Curator.
+ * All state is in the tree: a contender's name is derived from its session, so a request at any member
+ * finds the place that an earlier one has taken.
+ *
+ * A request that gives up leaves the line. It must not take a lock away that a retry has meanwhile
+ * been told it holds, so the node's version says which request speaks for it:
+ *
+ * L1  a request creates the node or raises its version, and only then looks at the line
+ * L2  it reports the lock as held only if the node still has that version after the look
+ * L3  it gives up only after a look that found it blocked, or if no request has been told of the
+ *     node, and deletes only that version
+ * L4  once its node is gone it does not join again: its client may have sent DELETE in the belief
+ *     that the request was lost, and would never release what it then acquired */
+#include "daemon/front/v1/api_line.h"
+
+#define ID_MAX_BYTES 1024
+
+struct lock_call {
+	struct call call;
+	const char *infix;
+	enum rc_mark mark;
+	bool kazoo;           /* its node has kazoo's kind of name */
+	bool mixed;           /* it has met a blocker with another kind, */
+	enum rc_family rival; /* which is this */
+	bool stays;           /* in line when it gives up */
+	bool giving_up;       /* its time is over, or its client gone */
+	bool stale;           /* something has changed since the last look */
+	size_t released;      /* places */
+	unsigned attempts;
+	struct rt_buf prefix; /* of its session's names, with a NUL */
+	struct rt_buf node;   /* its path */
+	struct rt_buf scratch;
+	int32_t version;
+	size_t ahead;
+	struct line line; /* the last page that was read */
+};
+
+static struct lock_call *lock_of(struct call *call) { return (struct lock_call *)call; }
+
+static struct rt_slice node_of(const struct lock_call *lock)
+{
+	return rt_slice_of(lock->node.p, lock->node.len);
+}
+
+static const char *infix_of(const struct lock_call *lock)
+{
+	return lock->kazoo ? rc_kazoo_infix(lock->mark) : lock->infix;
+}
+
+static void clean_lock(struct call *call)
+{
+	struct lock_call *lock = lock_of(call);
+	rt_buf_done(&lock->prefix);
+	rt_buf_done(&lock->node);
+	rt_buf_done(&lock->scratch);
+	line_done(&lock->line);
+}
+
+/* Reads its session's places, of which there is at most one unless requests have raced. */
+static void list(struct call *call, call_reply_fn *next)
+{
+	const struct rt_buf *prefix = &lock_of(call)->prefix;
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, children_page_request, .path = rt_slice_str(call->path),
+		.prefix = rt_slice_of(prefix->p, prefix->len - 1));
+	call_read(call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, next);
+}
+
+static void delete_own(struct lock_call *lock, int32_t version, call_reply_fn *next)
+{
+	struct rt_buf *body = call_body(&lock->call);
+	API_PUT(body, delete_request, node_of(lock), version);
+	call_write(&lock->call, WIRE_OP_DELETE, CALL_SESSION, next);
+}
+
+static void fail_conflict(
+	struct call *call, const char *code, const char *message, const char *remedy)
+{
+	call_fail(
+		call, (struct http_error){
+			      .status = 409, .code = code, .message = message, .remedy = remedy });
+}
+
+static void fail_superseded(struct call *call)
+{
+	fail_conflict(call, "superseded",
+		"another request has taken over or removed this session's place in line",
+		"repeat the request if you still want the lock");
+}
+
+/* The reply says whether the session has ended, which also takes its places away. */
+static void check_session(struct call *call, call_reply_fn *next)
+{
+	call_body(call);
+	call_read(call, WIRE_OP_WHO_AM_I, CALL_SESSION, next);
+}
+
+static void on_place_lost(struct call *call, struct reply *reply)
+{
+	if (call_expect_ok(call, reply))
+		fail_superseded(call); /* L4 */
+}
+
+/* ---- Waiting ---- */
+
+static void join(struct call *call);
+static void on_look(struct call *call, struct reply *reply);
+
+static void look(struct call *call)
+{
+	lock_of(call)->stale = false;
+	list(call, on_look);
+}
+
+static json_t *with_warning(const struct lock_call *lock, json_t *object)
+{
+	static const char *const fits[RC_NO_FAMILY] = {
+		[RC_MUTEX] = "/v1/locks without ?mode and ?kazoo",
+		[RC_LATCH] = "/v1/elections without ?kazoo",
+		[RC_READ_WRITE] = "/v1/locks with ?mode and without ?kazoo",
+		[RC_KAZOO] = "?kazoo",
+	};
+	if (lock->mixed)
+		os_json_set(object, "warning",
+			json_sprintf(
+				"a contender is named like those of %s, which would not wait for this one, "
+				"so both may hold at once; use %s on this path",
+				rc_family_users(lock->rival), fits[lock->rival]));
+	return object;
+}
+
+static void fail_busy(struct lock_call *lock)
+{
+	struct http_error error = { .status = 409,
+		.code = "busy",
+		.message = "another holds it, or is ahead in line",
+		.remedy =
+			lock->stays
+				? "repeat the request to keep waiting, or DELETE to leave the line"
+				: "try again, or wait longer with ?wait",
+		.extra = with_warning(lock, json_object()) };
+	os_json_set(error.extra, "ahead", json_integer((json_int_t)lock->ahead));
+	os_json_set(error.extra, "inLine", json_boolean(lock->stays));
+	call_fail(&lock->call, error);
+}
+
+static void on_left(struct call *call, struct reply *reply)
+{
+	if (reply->err == ZK_BAD_VERSION)
+		fail_superseded(call);
+	else if (reply->err == ZK_NO_NODE || call_expect_ok(call, reply))
+		fail_busy(lock_of(call));
+}
+
+/* Its own node, or false if the call has gone another way. */
+static bool take_own(struct call *call, struct reply *reply, struct wire_get_data_response *ret)
+{
+	if (reply->err == ZK_NO_NODE) {
+		check_session(call, on_place_lost);
+		return false;
+	}
+	if (!call_expect_ok(call, reply))
+		return false;
+	API_DECODE(reply, get_data_response, ret);
+	if (ret->stat.version == lock_of(call)->version)
+		return true;
+	fail_superseded(call);
+	return false;
+}
+
+static void on_confirmed(struct call *call, struct reply *reply)
+{
+	struct lock_call *lock = lock_of(call);
+	struct wire_get_data_response own;
+	if (!take_own(call, reply, &own)) /* L2 */
+		return;
+	if (lock->version == 0 && !lock->stays && http_closed(call->req))
+		delete_own(lock, lock->version, on_left); /* L3 */
+	else
+		call_answer(call, 200,
+			with_warning(lock, line_contender_json(node_of(lock), lock->mark, &own)));
+}
+
+/* In the session's name, since one that the super user has ended keeps its nodes for a while. */
+static void confirm(struct lock_call *lock)
+{
+	struct rt_buf *body = call_body(&lock->call);
+	API_PUT(body, path_watch_request, node_of(lock), false);
+	call_read(&lock->call, WIRE_OP_GET_DATA, CALL_SESSION, on_confirmed);
+}
+
+static void on_own_watched(struct call *call, struct reply *reply)
+{
+	struct wire_get_data_response own;
+	if (take_own(call, reply, &own) && lock_of(call)->stale)
+		look(call);
+}
+
+static void on_blocker_watched(struct call *call, struct reply *reply)
+{
+	if (reply->err == ZK_NO_NODE)
+		look(call);
+	else if (call_expect_ok(call, reply))
+		call_read_node(
+			call, WIRE_OP_GET_DATA, node_of(lock_of(call)), true, on_own_watched);
+}
+
+static void on_duplicate_deleted(struct call *call, struct reply *reply)
+{
+	if (reply->err == ZK_NO_NODE || reply->err == ZK_BAD_VERSION)
+		check_session(call, on_place_lost);
+	else if (call_expect_ok(call, reply))
+		join(call);
+}
+
+static struct rt_slice own_name(const struct lock_call *lock)
+{
+	size_t dir_len = strlen(lock->call.path) + 1;
+	return rt_slice_of(lock->node.p + dir_len, lock->node.len - dir_len);
+}
+
+/* The look has found it blocked, and its time is over. */
+static void on_ahead_counted(struct call *call, struct reply *reply)
+{
+	struct lock_call *lock = lock_of(call);
+	if (!line_take(&lock->line, call, reply))
+		return;
+	/* A lower bound if the server has no index to count with. The blocker may have gone since. */
+	lock->ahead =
+		lock->line.count + (size_t)(lock->line.rest.count > 0 ? lock->line.rest.count : 0);
+	if (lock->ahead == 0 && !lock->line.rest.more)
+		look(call);
+	else if (lock->stays)
+		fail_busy(lock);
+	else
+		delete_own(lock, lock->version, on_left); /* L3 */
+}
+
+/* Leaves its path in `scratch`. */
+static void take_blocker(struct lock_call *lock, struct rt_vec names)
+{
+	struct rt_reader reader = rt_reader_of_vec(names);
+	line_path(&lock->call, "", &lock->scratch);
+	rt_buf_slice(&lock->scratch, rt_get_slice(&reader));
+	rt_buf_char(&lock->scratch, '\0');
+	enum rc_family family = rc_place_of((const char *)lock->scratch.p).family;
+	if (family != rc_family_of(infix_of(lock))) {
+		ASSERT(family != RC_NO_FAMILY); /* the page has only contenders */
+		lock->mixed = true;
+		lock->rival = family;
+	}
+}
+
+static void on_blocker_read(struct call *call, struct reply *reply)
+{
+	struct lock_call *lock = lock_of(call);
+	struct wire_children_page_response page = { 0 };
+	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
+		return;
+	if (reply->err == ZK_OK)
+		API_DECODE(reply, children_page_response, &page);
+	if (page.children.count > 0)
+		take_blocker(lock, page.children);
+	/* Every event leads to a new look, so what a blocker leaves in its place is seen. */
+	enum lock_step step =
+		lock_next_step((struct lock_blockers){ .found = (size_t)page.children.count,
+			.unread = page.next.p != NULL,
+			.watched = 1 });
+	if (step == LOCK_READ) {
+		line_read_page(call, lock->mark, page.next, 1, on_blocker_read);
+	} else if (step == LOCK_HOLD) {
+		confirm(lock);
+	} else if (lock->giving_up) {
+		line_read_page(call, RC_EXCLUSIVE, own_name(lock), 1, on_ahead_counted);
+	} else {
+		call_read_node(call, WIRE_OP_EXISTS, rt_slice_str((const char *)lock->scratch.p),
+			true, on_blocker_watched);
+	}
+}
+
+static void on_look(struct call *call, struct reply *reply)
+{
+	struct lock_call *lock = lock_of(call);
+	if (!line_take(&lock->line, call, reply))
+		return;
+	if (lock->line.count == 0)
+		check_session(call, on_place_lost);
+	else if (rt_slice_eq(rt_slice_str(lock->line.places[0].name), own_name(lock)) &&
+		 rc_place_is_ordered(lock->line.places[0]))
+		line_read_page(call, lock->mark, own_name(lock), 1, on_blocker_read);
+	else /* It needs another number; or two requests have joined at once, and the earlier counts. */
+		delete_own(lock, lock->version, on_duplicate_deleted);
+}
+
+static void look_soon(struct call *call)
+{
+	lock_of(call)->stale = true;
+	if (!call_is_busy(call))
+		look(call);
+}
+
+static void on_event(struct call *call, int32_t type, struct rt_slice path, int64_t zxid)
+{
+	look_soon(call);
+}
+
+static void give_up(struct call *call)
+{
+	lock_of(call)->giving_up = true;
+	look_soon(call);
+}
+
+/* ---- Joining the line ---- */
+
+static void on_created(struct call *call, struct reply *reply)
+{
+	struct lock_call *lock = lock_of(call);
+	if (reply->err == ZK_NO_NODE) {
+		call_make_path(call, strlen(call->path), true, join);
+	} else if (call_expect_ok(call, reply)) {
+		struct wire_create2_response made;
+		API_DECODE(reply, create2_response, &made);
+		rt_buf_clear(&lock->node);
+		rt_buf_slice(&lock->node, made.path);
+		lock->version = made.stat.version;
+		look(call);
+	}
+}
+
+static void create_own(struct lock_call *lock)
+{
+	struct call *call = &lock->call;
+	struct api_node node;
+	api_node_init(&node);
+	node.ephemeral = node.sequential = true;
+	rt_buf_slice(&node.data, http_body(call->req));
+	if (node.data.len == 0)
+		rt_buf_str(&node.data, http_caller(call->req)->address);
+	line_path(call, (const char *)lock->prefix.p, &lock->node);
+	rt_buf_str(&lock->node, infix_of(lock));
+	int32_t op = api_node_encode(call_body(call), node_of(lock), &node);
+	api_node_done(&node);
+	call_write(call, op, CALL_SESSION, on_created);
+}
+
+static void on_adopted(struct call *call, struct reply *reply)
+{
+	if (reply->err == ZK_NO_NODE || reply->err == ZK_BAD_VERSION) {
+		join(call);
+	} else if (call_expect_ok(call, reply)) {
+		struct wire_stat stat;
+		API_DECODE(reply, stat, &stat);
+		lock_of(call)->version = stat.version;
+		look(call);
+	}
+}
+
+/* The data stay as they are: they may be Curator's request to let go. */
+static void on_found(struct call *call, struct reply *reply)
+{
+	if (reply->err == ZK_NO_NODE) {
+		join(call);
+		return;
+	}
+	if (!call_expect_ok(call, reply))
+		return;
+	struct wire_get_data_response own;
+	API_DECODE(reply, get_data_response, &own);
+	if (own.stat.ephemeral_owner != call->token.session_id) {
+		fail_conflict(call, "place_taken",
+			"another's node has this session's name in the line",
+			"use a new session, and protect the lock's node with an ACL");
+		return;
+	}
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, set_data_request, node_of(lock_of(call)), own.data, own.stat.version);
+	call_write(call, WIRE_OP_SET_DATA, CALL_SESSION, on_adopted); /* L1 */
+}
+
+static void on_join_listed(struct call *call, struct reply *reply)
+{
+	struct lock_call *lock = lock_of(call);
+	if (!line_take(&lock->line, call, reply))
+		return;
+	if (lock->line.count == 0)
+		create_own(lock);
+	else if (lock->line.places[0].mark != lock->mark ||
+		 (lock->line.places[0].family == RC_KAZOO) != lock->kazoo)
+		fail_conflict(call, "place_taken", "this session is in the line in another mode",
+			"leave the line with DELETE first");
+	else
+		call_read_node(call, WIRE_OP_GET_DATA,
+			line_path(call, lock->line.places[0].name, &lock->node), false, on_found);
+}
+
+static void join(struct call *call)
+{
+	if (lock_of(call)->attempts++ < API_ATTEMPTS)
+		list(call, on_join_listed);
+	else
+		fail_conflict(call, "contended",
+			"others kept changing this session's place in line", "try again");
+}
+
+static bool take_mode(struct lock_call *lock)
+{
+	const char *mode = http_query(lock->call.req, "mode");
+	if (mode == NULL)
+		return true;
+	lock->mark = strcmp(mode, "read") == 0 ? RC_SHARED : RC_EXCLUSIVE;
+	lock->infix = lock->mark == RC_SHARED ? "__READ__" : "__WRIT__";
+	return lock->mark == RC_SHARED || strcmp(mode, "write") == 0 ||
+	       call_refuse(&lock->call, "?mode must be read or write");
+}
+
+static void acquire(struct lock_call *lock)
+{
+	struct call *call = &lock->call;
+	int64_t wait_ms = 0;
+	if (!take_mode(lock) || !call_flag(call, "stay", &lock->stays) ||
+		!call_flag(call, "kazoo", &lock->kazoo) ||
+		!call_duration(call, "wait", 0, API_WAIT_MAX_MS, &wait_ms))
+		return;
+	if (http_body(call->req).len > ID_MAX_BYTES) {
+		call_refuse(
+			call, "the body names the contender, in at most %d bytes", ID_MAX_BYTES);
+		return;
+	}
+	lock->giving_up = wait_ms == 0;
+	call_set_timer(call, wait_ms, wait_ms > 0 ? give_up : NULL);
+	call->on_event = on_event;
+	call_on_close(call, give_up);
+	join(call);
+}
+
+/* ---- Leaving it ---- */
+
+static void release_next(struct lock_call *lock);
+
+static void on_released(struct call *call, struct reply *reply)
+{
+	if (reply->err != ZK_NO_NODE && !call_expect_ok(call, reply))
+		return;
+	lock_of(call)->released++;
+	release_next(lock_of(call));
+}
+
+static void on_not_in_line(struct call *call, struct reply *reply)
+{
+	if (call_expect_ok(call, reply))
+		call_fail(call,
+			(struct http_error){ .status = 404,
+				.code = "not_in_line",
+				.message = "this session neither holds it nor waits for it",
+				.remedy = "check the path; there is nothing to release here" });
+}
+
+/* Works from one listing: a place that is taken after it belongs to a later request. */
+static void release_next(struct lock_call *lock)
+{
+	struct call *call = &lock->call;
+	if (lock->released < lock->line.count) {
+		line_path(call, lock->line.places[lock->released].name, &lock->node);
+		delete_own(lock, -1, on_released);
+	} else if (lock->released > 0) {
+		call_answer(call, 204, NULL);
+	} else {
+		check_session(call, on_not_in_line);
+	}
+}
+
+static void on_release_listed(struct call *call, struct reply *reply)
+{
+	if (line_take(&lock_of(call)->line, call, reply))
+		release_next(lock_of(call));
+}
+
+/* ---- The request ---- */
+
+/* Curator's form, _c_UUID-. Only who has the token can tell the name in advance. */
+static bool derive_prefix(struct lock_call *lock)
+{
+	struct api_token token = lock->call.token;
+	uint8_t uuid[API_HASH_BYTES];
+	struct rt_buf input;
+	token.ttl_ms = 0;
+	rt_buf_init(&input, SIZE_MAX);
+	api_format_token(&input, &token);
+	rt_buf_str(&input, lock->call.path);
+	if (!call_hash(&lock->call, &input, uuid))
+		return false;
+	rt_buf_str(&lock->prefix, "_c_");
+	for (size_t i = 0; i < sizeof uuid; i++)
+		rt_buf_fmt(&lock->prefix, i == 3 || i == 5 || i == 7 || i == 9 ? "%02x-" : "%02x",
+			uuid[i]);
+	rt_buf_put(&lock->prefix, "-", 2);
+	return true;
+}
+
+static void contend(
+	struct http_request *req, void *api, const char *infix, const char *const *known)
+{
+	static const char *const none[] = { NULL };
+	if (http_method(req) == HTTP_GET) {
+		line_show(req, api);
+		return;
+	}
+	bool leaves = http_method(req) == HTTP_DELETE;
+	struct lock_call *lock = call_new(api, req, sizeof *lock, leaves ? none : known);
+	if (lock == NULL)
+		return;
+	struct call *call = &lock->call;
+	rt_buf_init(&lock->prefix, SIZE_MAX);
+	lock->node = lock->scratch = lock->prefix;
+	lock->infix = infix;
+	lock->mark = RC_EXCLUSIVE;
+	call->clean = clean_lock;
+	call->outage_remedy = "repeat the request at any member, or send DELETE: the session may "
+			      "still be in line, or hold the lock";
+	call->sync = true; /* its place may have been taken at another member */
+	if (!call_take_path(call, false) || !call_take_session(call) || !derive_prefix(lock))
+		return;
+	if (call->path[1] == '\0')
+		call_refuse(call, "a lock or an election needs a path below /");
+	else if (leaves)
+		list(call, on_release_listed);
+	else
+		acquire(lock);
+}
+
+void api_lock(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "wait", "stay", "mode", "kazoo", NULL };
+	contend(req, arg, "lock-", known);
+}
+
+void api_election(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "wait", "stay", "kazoo", NULL };
+	contend(req, arg, "latch-", known);
+}

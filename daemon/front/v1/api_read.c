@@ -1,0 +1,269 @@
+/* GET /v1/nodes: a node's data, Stat, ACL, children or subtree. */
+#include "daemon/front/v1/api_int.h"
+
+#define NAME_JSON_BYTES 80 /* about what jansson takes for a string, without its text */
+
+enum view { VIEW_JSON, VIEW_RAW, VIEW_STAT, VIEW_ACL, VIEW_CHILDREN, VIEW_TREE, VIEWS };
+
+struct read_call {
+	struct call call;
+	enum view view;
+	int64_t limit, depth;
+	bool with_data;
+	struct rt_slice after, prefix, contains; /* null for none */
+	json_t *listing;                         /* of children, so far */
+	size_t count;                            /* of the children */
+	size_t bytes; /* of their names, or of a subtree's paths and data */
+};
+
+static struct read_call *read_of(struct call *call) { return (struct read_call *)call; }
+
+static json_t *node_json(struct call *call, const struct wire_stat *stat)
+{
+	json_t *object = api_json_at(rt_slice_str(call->path));
+	os_json_set(object, "stat", api_json_stat(stat));
+	return object;
+}
+
+/* ---- One node ---- */
+
+/* Only raw data can be unchanged: the Stat in the other views moves without the ETag. */
+static void answer_raw(struct call *call, const struct wire_get_data_response *node)
+{
+	const char *condition = http_header(call->req, "If-None-Match");
+	int64_t tag;
+	if (condition != NULL && api_parse_etag(condition, &tag) && tag == node->stat.mzxid) {
+		call_answer(call, 304, NULL);
+		return;
+	}
+	http_reply(call->req, 200, "application/octet-stream", node->data);
+	call_free(call);
+}
+
+static void on_node(struct call *call, struct reply *reply)
+{
+	if (!call_expect_ok(call, reply))
+		return;
+	struct wire_get_data_response node = { 0 };
+	if (reply->op == WIRE_OP_EXISTS)
+		API_DECODE(reply, stat, &node.stat);
+	else
+		API_DECODE(reply, get_data_response, &node);
+	call_set_etag(call, node.stat.mzxid);
+	call_set_index(call, node.stat.mzxid);
+	if (read_of(call)->view == VIEW_RAW) {
+		answer_raw(call, &node);
+		return;
+	}
+	json_t *object = api_json_at(rt_slice_str(call->path));
+	if (reply->op == WIRE_OP_GET_DATA)
+		api_json_set_data(object, node.data);
+	os_json_set(object, "stat", api_json_stat(&node.stat));
+	call_answer(call, 200, object);
+}
+
+static void read_node(struct call *call)
+{
+	call_read_node(call, read_of(call)->view == VIEW_STAT ? WIRE_OP_EXISTS : WIRE_OP_GET_DATA,
+		rt_slice_str(call->path), false, on_node);
+}
+
+static void on_acl(struct call *call, struct reply *reply)
+{
+	if (!call_expect_ok(call, reply))
+		return;
+	struct wire_get_acl_response node;
+	API_DECODE(reply, get_acl_response, &node);
+	json_t *object = node_json(call, &node.stat), *list = json_array();
+	struct rt_reader entries = rt_reader_of_vec(node.acl);
+	struct wire_acl entry;
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	while (rt_left(&entries) > 0 && wire_acl_decode(&entries, &entry) == 0) {
+		rt_buf_clear(&text);
+		api_format_acl(&text, &entry);
+		os_json_append(list, os_json_text(rt_slice_of(text.p, text.len)));
+	}
+	rt_buf_done(&text);
+	os_json_set(object, "acl", list);
+	call_set_acl_etag(call, &node.stat);
+	call_answer(call, 200, object);
+}
+
+static void read_acl(struct call *call)
+{
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, get_acl_request, rt_slice_str(call->path));
+	call_read(call, WIRE_OP_GET_ACL, 0, on_acl);
+}
+
+/* ---- Children ---- */
+
+static call_reply_fn on_children;
+
+static void read_page(struct read_call *read, struct rt_slice after)
+{
+	struct rt_buf *body = call_body(&read->call);
+	API_PUT(body, children_page_request, .path = rt_slice_str(read->call.path),
+		.limit = (int32_t)((size_t)read->limit - read->count), .after = after,
+		.prefix = read->prefix, .contains = read->contains);
+	call_read(&read->call, WIRE_OP_PANDO_CHILDREN_PAGE, 0, on_children);
+}
+
+/* The server's pages can be shorter than ours. The Stat and the index are those of the first, so a caller who waits
+ * with that index hears of any change during the others. */
+static void on_children(struct call *call, struct reply *reply)
+{
+	struct read_call *read = read_of(call);
+	if (!call_expect_ok(call, reply))
+		return;
+	struct wire_children_page_response page;
+	API_DECODE(reply, children_page_response, &page);
+	if (read->listing == NULL) {
+		read->listing = node_json(call, &page.stat);
+		os_json_set(read->listing, "children", json_array());
+		call_set_index(call, page.stat.pzxid);
+	}
+	json_t *children = json_object_get(read->listing, "children");
+	struct rt_reader names = rt_reader_of_vec(page.children);
+	for (; rt_left(&names) > 0; read->count++)
+		os_json_append(children, os_json_text(rt_get_slice(&names)));
+	read->bytes += page.children.bytes;
+	call->collected = read->bytes + read->count * NAME_JSON_BYTES;
+	if (page.next.p != NULL && read->count < (size_t)read->limit &&
+		read->bytes < API_PAGE_BYTES && !call_page_is_full(call)) {
+		read_page(read, page.next);
+		return;
+	}
+	if (page.next.p != NULL)
+		os_json_set(read->listing, "next", os_json_text(page.next));
+	call_answer(call, 200, json_incref(read->listing));
+}
+
+static void clean_children(struct call *call) { json_decref(read_of(call)->listing); }
+
+static void read_children(struct call *call)
+{
+	call->clean = clean_children;
+	call_on_close(call, call_abort);
+	read_page(read_of(call), read_of(call)->after);
+}
+
+/* ---- Subtrees ---- */
+
+static json_t *tree_node_json(const struct read_call *read, struct rt_slice path,
+	const struct wire_get_data_response *node)
+{
+	json_t *object = api_json_at(path);
+	if (node == NULL)
+		os_json_set(object, "error", json_string("forbidden"));
+	if (node != NULL && read->with_data)
+		api_json_set_data(object, node->data);
+	if (node != NULL)
+		os_json_set(object, "stat", api_json_stat(&node->stat));
+	return object;
+}
+
+/* A node that the filter drops has been read all the same, and counts towards the page's end. */
+static bool visit_node(
+	struct call *call, struct rt_slice path, const struct wire_get_data_response *node)
+{
+	struct read_call *read = read_of(call);
+	struct rt_slice wanted = read->contains;
+	const uint8_t *name = (const uint8_t *)memrchr(path.p, '/', path.len) + 1;
+	if (wanted.len == 0 ||
+		memmem(name, (size_t)(path.p + path.len - name), wanted.p, wanted.len) != NULL)
+		call_list_add(call, tree_node_json(read, path, node));
+	read->bytes += path.len + (node != NULL ? node->data.len : 0);
+	return read->bytes < API_PAGE_BYTES && !call_page_is_full(call);
+}
+
+static void on_walked(struct call *call, int64_t zxid, struct rt_slice last)
+{
+	json_t *tail = json_object();
+	if (last.p != NULL)
+		os_json_set(tail, "next", os_json_text(last));
+	call_set_index(call, zxid);
+	call_list_answer(call, tail);
+}
+
+static void read_tree(struct call *call)
+{
+	struct read_call *read = read_of(call);
+	call_list_begin(call, api_json_at(rt_slice_str(call->path)), "nodes");
+	call_on_close(call, call_abort);
+	call_walk(call, &(struct walk_options){ .after = read->after,
+				.depth = read->depth,
+				.limit = (size_t)read->limit,
+				.with_data = read->with_data,
+				.visit = visit_node,
+				.done = on_walked });
+}
+
+/* ---- The request ---- */
+
+static const struct {
+	const char *flag, *name;
+	call_step_fn *read;
+	enum wait_kind wait;
+	const char *foreign[9]; /* parameters that it does not take */
+} views[VIEWS] = {
+#define NOT_PAGED "after", "limit", "prefix", "contains", "depth", "data"
+	[VIEW_JSON] = { NULL, "one node; add ?children or ?tree", read_node, WAIT_DATA,
+		{ NOT_PAGED } },
+	[VIEW_RAW] = { "raw", "?raw", read_node, WAIT_DATA, { NOT_PAGED } },
+	[VIEW_STAT] = { "stat", "?stat", read_node, WAIT_DATA, { NOT_PAGED } },
+	[VIEW_ACL] = { "acl", "?acl", read_acl, WAIT_DATA, { NOT_PAGED, "index", "wait" } },
+	[VIEW_CHILDREN] = { "children", "?children", read_children, WAIT_CHILDREN,
+		{ "depth", "data" } },
+	[VIEW_TREE] = { "tree", "?tree", read_tree, WAIT_TREE, { "prefix" } },
+};
+
+static bool take_view(struct read_call *read)
+{
+	for (enum view view = VIEW_RAW; view < VIEWS; view++) {
+		bool wanted = false;
+		if (!call_flag(&read->call, views[view].flag, &wanted))
+			return false;
+		if (wanted && read->view != VIEW_JSON)
+			return call_refuse(&read->call, "%s does not go with %s", views[view].name,
+				views[read->view].name);
+		read->view = wanted ? view : read->view;
+	}
+	return call_forbid(&read->call, views[read->view].foreign, views[read->view].name);
+}
+
+/* An empty value is as none, so that a loop can begin with one. */
+static struct rt_slice text_parameter(struct call *call, const char *name)
+{
+	const char *value = http_query(call->req, name);
+	return value != NULL && *value != '\0' ? rt_slice_str(value) : (struct rt_slice){ 0 };
+}
+
+void api_get_node(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "raw", "stat", "acl", "children", "tree", "after",
+		"limit", "prefix", "contains", "depth", "data", "consistency", "index", "wait",
+		NULL };
+	struct read_call *read = call_new(arg, req, sizeof *read, known);
+	if (read == NULL)
+		return;
+	struct call *call = &read->call;
+	read->limit = API_PAGE_DEFAULT;
+	read->depth = INT32_MAX;
+	read->with_data = true;
+	read->after = text_parameter(call, "after");
+	read->prefix = text_parameter(call, "prefix");
+	read->contains = text_parameter(call, "contains");
+	if (!call_take_path(call, false) || !take_view(read) || !call_take_consistency(call) ||
+		!call_number(call, "limit", 1, API_PAGE_MAX, &read->limit) ||
+		!call_number(call, "depth", 0, INT32_MAX, &read->depth) ||
+		!call_flag(call, "data", &read->with_data))
+		return;
+	if (read->view == VIEW_TREE && read->after.p != NULL &&
+		!(api_path_is_valid(read->after, false) &&
+			path_is_within(read->after, rt_slice_str(call->path))))
+		call_refuse(call, "?after must be a path in this subtree, as \"next\" is");
+	else
+		call_wait_for_change(call, views[read->view].wait, views[read->view].read);
+}

@@ -1,0 +1,111 @@
+/* /v1/session. An HTTP session is an ordinary one without a connection: a handshake opens it, and each
+ * renewal is a handshake that takes it up and hangs up. Nothing else counts as a sign of life, and no
+ * member keeps anything about it, so the caller may use any of them. */
+#include "daemon/front/v1/api_int.h"
+
+#include <stdlib.h>
+
+#include "schema/runtime/rt_names.h"
+
+#define TTL_DEFAULT_MS 10000
+
+static json_t *session_json(const struct api_token *token)
+{
+	json_t *object = json_object();
+	os_json_set(object, "id", api_json_session(token->session_id));
+	os_json_set(object, "ttlMs", json_integer(token->ttl_ms));
+	return object;
+}
+
+static void on_handshake(struct call *call, struct reply *reply)
+{
+	struct wire_connect_response granted;
+	API_DECODE(reply, connect_response, &granted);
+	if (granted.session_id == 0) {
+		call_fail_with(call, ZK_SESSION_EXPIRED);
+		return;
+	}
+	bool opened = call->token.session_id == 0;
+	struct api_token token = { .session_id = granted.session_id, .ttl_ms = granted.timeout_ms };
+	ASSERT(granted.passwd.len == sizeof token.passwd);
+	memcpy(token.passwd, granted.passwd.p, sizeof token.passwd);
+	json_t *object = session_json(&token);
+	if (opened) {
+		struct rt_buf text;
+		rt_buf_init(&text, SIZE_MAX);
+		api_format_token(&text, &token);
+		os_json_set(object, "token", os_json_text(rt_slice_of(text.p, text.len)));
+		rt_buf_done(&text);
+	}
+	call_answer(call, opened ? 201 : 200, object);
+}
+
+static void open_session(struct call *call)
+{
+	int64_t ttl_ms = TTL_DEFAULT_MS;
+	struct rt_err err;
+	if (!api_parse_session(http_body(call->req), &ttl_ms, &err)) {
+		call_refuse(call, "%s", err.text);
+		return;
+	}
+	call->token.ttl_ms = ttl_ms < INT32_MAX ? (int32_t)ttl_ms : INT32_MAX;
+	call_handshake(call, on_handshake);
+}
+
+static int compare_paths(const void *a, const void *b) { return rt_name_key_compare(a, b); }
+
+static void on_ephemerals(struct call *call, struct reply *reply)
+{
+	if (!call_expect_ok(call, reply))
+		return;
+	struct wire_get_ephemerals_response own;
+	API_DECODE(reply, get_ephemerals_response, &own);
+	size_t count = (size_t)own.ephemerals.count;
+	struct rt_name_key *sorted = rt_calloc(count + 1, sizeof *sorted);
+	struct rt_reader listing = rt_reader_of_vec(own.ephemerals);
+	for (size_t i = 0; i < count; i++)
+		sorted[i] = rt_name_key_of(rt_get_slice(&listing), false);
+	qsort(sorted, count, sizeof *sorted, compare_paths);
+	json_t *object = session_json(&call->token), *paths = json_array();
+	for (size_t i = 0, bytes = 0; i < count && i < API_PAGE_MAX && bytes < API_PAGE_BYTES;
+		i++) {
+		os_json_append(paths, os_json_text(sorted[i].name));
+		bytes += sorted[i].name.len;
+	}
+	rt_free(sorted);
+	os_json_set(object, "numEphemerals", json_integer(own.ephemerals.count));
+	os_json_set(object, "ephemerals", paths);
+	call_answer(call, 200, object);
+}
+
+static void on_closed(struct call *call, struct reply *reply)
+{
+	if (call_expect_ok(call, reply))
+		call_answer(call, 204, NULL);
+}
+
+void api_session(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { NULL };
+	enum http_method method = http_method(req);
+	struct call *call = call_new(arg, req, sizeof *call, known);
+	if (call == NULL || (method != HTTP_POST && !call_take_session(call)))
+		return;
+	struct rt_buf *body = call_body(call);
+	switch (method) {
+	case HTTP_POST:
+		call_admit_json(call, open_session);
+		break;
+	case HTTP_PUT:
+		call_handshake(call, on_handshake);
+		break;
+	case HTTP_GET:
+		call->sync = true; /* it may be newer than what this member has applied */
+		API_PUT(body, get_ephemerals_request, rt_slice_str("/"));
+		call_read(call, WIRE_OP_GET_EPHEMERALS, CALL_SESSION, on_ephemerals);
+		break;
+	case HTTP_DELETE:
+		call_write(call, WIRE_OP_CLOSE_SESSION, CALL_SESSION, on_closed);
+		break;
+	}
+}

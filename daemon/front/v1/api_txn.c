@@ -1,0 +1,164 @@
+/* POST /v1/txn: several writes that are applied together or not at all, or several reads as of one
+ * zxid; or conditions that choose between two lists of both. */
+#include "daemon/core/state/view.h"
+#include "daemon/front/v1/api_int.h"
+
+struct txn_call {
+	struct call call;
+	struct api_txn txn;
+};
+
+static struct api_txn *txn_of(struct call *call) { return &((struct txn_call *)call)->txn; }
+
+static void clean_txn(struct call *call) { api_txn_done(txn_of(call)); }
+
+static const char *next_path(const char *path) { return path + strlen(path) + 1; }
+
+static const char *path_at(const struct api_txn *txn, size_t index)
+{
+	const char *path = (const char *)txn->paths.p;
+	for (size_t i = 0; i < index; i++)
+		path = next_path(path);
+	return path;
+}
+
+/* The operations that ran. */
+struct branch {
+	const char *name; /* NULL without conditions */
+	size_t first;     /* among the paths */
+	size_t count;
+	bool rolled_back;
+};
+
+static void fail_operation(struct call *call, int32_t err, const struct branch *b, size_t index)
+{
+	struct http_error error = call_error_of(call, err);
+	error.path = path_at(txn_of(call), b->first + index);
+	if (err == ZK_NO_NODE)
+		error.message = "the node, or the parent of a new one, does not exist";
+	if (err == ZK_NOT_EMPTY)
+		error.remedy =
+			"delete them in earlier operations; \"recursive\" takes up to 10,000";
+	error.extra = json_object();
+	os_json_set(error.extra, "operation", json_integer((json_int_t)index));
+	if (b->name != NULL)
+		os_json_set(error.extra, "branch", json_string(b->name));
+	call_fail(call, error);
+}
+
+/* Reads which branch ran. False, and answered, if a condition could not be evaluated. */
+static bool take_branch(struct call *call, struct reply *reply, struct branch *ret)
+{
+	const struct api_txn *txn = txn_of(call);
+	struct wire_multi_header header;
+	struct wire_if_response choice;
+	size_t index;
+	API_DECODE(reply, multi_header, &header);
+	API_DECODE(reply, if_response, &choice);
+	bool rolled_back = choice.err != ZK_OK;
+	if (rolled_back && api_multi_error(reply->body, &index) == ZK_OK) {
+		struct http_error error = call_error_of(call, choice.err);
+		error.path = path_at(txn, (size_t)choice.first_false);
+		call_fail(call, error);
+		return false;
+	}
+	if (choice.first_false < 0)
+		*ret = (struct branch){ "then", txn->conditions, txn->then_count, rolled_back };
+	else
+		*ret = (struct branch){ "else", txn->conditions + txn->then_count,
+			txn->count - txn->then_count, rolled_back };
+	return true;
+}
+
+static json_t *take_result(struct call *call, struct reply *reply, const char *path)
+{
+	struct wire_multi_header header;
+	struct wire_create2_response node = { .path = rt_slice_str(path) };
+	struct wire_error_response error;
+	API_DECODE(reply, multi_header, &header);
+	if (op_creates(header.type))
+		API_DECODE(reply, create2_response, &node);
+	json_t *object = api_json_at(node.path);
+	if (header.type == WIRE_OP_ERROR) {
+		API_DECODE(reply, error_response, &error);
+		os_json_set(object, "error", json_string(call_error_of(call, error.err).code));
+		return object;
+	}
+	if (op_def(header.type)->answer == OP_ANSWER_NONE)
+		return object;
+	if (header.type == WIRE_OP_GET_DATA)
+		api_json_set_data(object, rt_get_slice(&reply->body));
+	if (!op_creates(header.type))
+		API_DECODE(reply, stat, &node.stat);
+	os_json_set(object, "stat", api_json_stat(&node.stat));
+	return object;
+}
+
+static void on_done(struct call *call, struct reply *reply)
+{
+	const struct api_txn *txn = txn_of(call);
+	struct branch branch = { .count = txn->count };
+	if (reply->err == ZK_MARSHALLING_ERROR && txn->needs_level) {
+		call_fail_for_level(call,
+			"\"if\", \"parents\", \"recursive\" and \"absent\" need feature version 5");
+		return;
+	}
+	if (!call_expect_ok(call, reply) ||
+		(txn->conditions > 0 && !take_branch(call, reply, &branch)))
+		return;
+	/* Where get is allowed, an error may be only that of a missing node. */
+	bool may_have_failed = txn->conditions > 0 ? branch.rolled_back : txn->op == WIRE_OP_MULTI;
+	size_t index = 0;
+	int32_t err = may_have_failed ? api_multi_error(reply->body, &index) : ZK_OK;
+	if (err != ZK_OK) {
+		fail_operation(call, err, &branch, index);
+		return;
+	}
+	if (txn->op == WIRE_OP_MULTI_READ && rt_left(&reply->body) > API_PAGE_BYTES &&
+		txn->count > 1) {
+		call_fail(call, (struct http_error){ .status = 413,
+					.code = "too_large",
+					.message = "these nodes hold more than 4 MiB together",
+					.remedy = "get fewer of them at a time" });
+		return;
+	}
+	json_t *object = json_object(), *results = json_array();
+	const char *path = path_at(txn, branch.first);
+	for (size_t i = 0; i < branch.count; i++, path = next_path(path))
+		os_json_append(results, take_result(call, reply, path));
+	os_json_set(object, "zxid", json_integer(reply->zxid));
+	if (branch.name != NULL)
+		os_json_set(object, "branch", json_string(branch.name));
+	os_json_set(object, "results", results);
+	call_set_index(call, reply->zxid);
+	call_answer(call, 200, object);
+}
+
+static const char *const known[] = { "consistency", NULL };
+
+static void run_txn(struct call *call)
+{
+	struct api_txn *txn = txn_of(call);
+	struct rt_err err;
+	call->clean = clean_txn;
+	if (!api_parse_txn(http_body(call->req), txn, &err)) {
+		call_refuse(call, "%s", err.text);
+		return;
+	}
+	if (!call_take_consistency(call) || (txn->has_ephemeral && !call_take_session(call)) ||
+		!call_take_key(call, known))
+		return;
+	rt_buf_put(call_body(call), txn->body.p, txn->body.len);
+	if (txn->op == WIRE_OP_MULTI_READ)
+		call_read(call, txn->op, 0, on_done);
+	else
+		call_write(call, txn->op, CALL_FINAL | (txn->has_ephemeral ? CALL_SESSION : 0),
+			on_done);
+}
+
+void api_post_txn(struct http_request *req, void *arg)
+{
+	struct call *call = call_new(arg, req, sizeof(struct txn_call), known);
+	if (call != NULL)
+		call_admit_json(call, run_txn);
+}

@@ -1,0 +1,70 @@
+/* Blocking queries. The call registers a watch as of the caller's index, as a client does after a
+ * reconnect, so it misses no change between two queries, at whichever member. */
+#include "daemon/front/v1/api_int.h"
+
+#define WAIT_DEFAULT_MS 60000
+
+static void stop_waiting(struct call *call)
+{
+	call->wait.changed = true;
+	if (call_is_busy(call))
+		return; /* its reply goes on */
+	call->on_event = NULL;
+	call_set_timer(call, 0, NULL);
+	call->wait.then(call);
+}
+
+static void on_event(struct call *call, int32_t type, struct rt_slice path, int64_t zxid)
+{
+	if ((call->wait.kind == WAIT_DATA && type == WIRE_EVENT_CHILDREN_CHANGED) ||
+		(call->wait.kind == WAIT_CHILDREN && type == WIRE_EVENT_DATA_CHANGED))
+		return;
+	stop_waiting(call);
+}
+
+static void on_watching(struct call *call, struct reply *reply)
+{
+	if (call_expect_ok(call, reply) && call->wait.changed)
+		stop_waiting(call);
+}
+
+/* Reading first refuses a caller at once whom the watch would silently tell nothing. */
+static void on_probed(struct call *call, struct reply *reply)
+{
+	int64_t since = call->wait.index;
+	/* An index from the future is another tree's: the caller needs a new one. */
+	bool over = call->wait.changed || since > reply->zxid ||
+		    (reply->err != ZK_OK && reply->err != ZK_NO_NODE);
+	if (reply->err == ZK_OK && call->wait.kind != WAIT_TREE) {
+		struct wire_get_data_response node;
+		API_DECODE(reply, get_data_response, &node);
+		over |= (call->wait.kind == WAIT_DATA ? node.stat.mzxid : node.stat.pzxid) > since;
+		since = reply->zxid; /* the Stat vouches for the time before */
+	}
+	if (over) {
+		stop_waiting(call);
+		return;
+	}
+	call->on_event = on_event;
+	call_watch(call, call->wait.kind == WAIT_TREE, since, on_watching);
+}
+
+void call_wait_for_change(struct call *call, enum wait_kind kind, call_step_fn *then)
+{
+	int64_t wait_ms = WAIT_DEFAULT_MS;
+	call->wait.index = -1;
+	if (!call_number(call, "index", 0, INT64_MAX, &call->wait.index) ||
+		!call_duration(call, "wait", 0, API_WAIT_MAX_MS, &wait_ms))
+		return;
+	if (call->wait.index < 0) {
+		then(call);
+		return;
+	}
+	call->wait.kind = (int)kind;
+	call->wait.then = then;
+	call->sync |= call->wait.index >
+		      call->api->zxid; /* it may come from a member further ahead */
+	call_on_close(call, call_abort);
+	call_set_timer(call, wait_ms, stop_waiting);
+	call_read_node(call, WIRE_OP_GET_DATA, rt_slice_str(call->path), false, on_probed);
+}

@@ -1,0 +1,484 @@
+/* PUT and DELETE /v1/nodes. A request may take several writes, but at most one of them is
+ * CALL_FINAL and succeeds: that is the one which its Idempotency-Key remembers. */
+#include "daemon/core/state/view.h"
+#include "daemon/front/v1/api_int.h"
+
+#define NO_SUCH_VERSION (-2) /* the write fails, with the errors in their usual order */
+
+struct write_call {
+	struct call call;
+	struct api_node node;
+	int32_t version;
+	bool may_set, may_create, parents, recursive;
+	bool acl_only, json; /* of a PUT */
+	bool stepwise; /* the server could not create the parents, or delete the subtree, at once */
+	bool by_header; /* its condition is one of HTTP's, which fail with 412 */
+	unsigned attempts;
+	struct rt_buf doomed; /* of a recursive delete: each path, then its length; parents first */
+};
+
+static struct write_call *write_of(struct call *call) { return (struct write_call *)call; }
+
+static void clean_write(struct call *call)
+{
+	api_node_done(&write_of(call)->node);
+	rt_buf_done(&write_of(call)->doomed);
+}
+
+static struct write_call *write_new(struct http_request *req, void *api, const char *const *known)
+{
+	struct write_call *write = call_new(api, req, sizeof *write, known);
+	if (write == NULL)
+		return NULL;
+	api_node_init(&write->node);
+	rt_buf_init(&write->doomed, SIZE_MAX);
+	write->version = -1;
+	write->call.clean = clean_write;
+	return write;
+}
+
+static void fail_contended(struct call *call)
+{
+	call_fail(call,
+		(struct http_error){ .status = 409,
+			.code = "contended",
+			.message = "others kept changing these nodes, or some cannot be listed",
+			.remedy = "try again" });
+}
+
+/* False when it has given up. */
+static bool try_again(struct write_call *write)
+{
+	if (++write->attempts < API_ATTEMPTS)
+		return true;
+	fail_contended(&write->call);
+	return false;
+}
+
+static void fail_write(struct write_call *write, int32_t err)
+{
+	struct http_error error = call_error_of(&write->call, err);
+	if (err == ZK_NO_NODE && write->may_create) {
+		error.message = "the node's parent does not exist";
+		error.remedy = "create it first, or add ?parents";
+	} else if (write->by_header && (err == ZK_NO_NODE || err == ZK_NODE_EXISTS)) {
+		error.status = 412;
+	}
+	call_fail(&write->call, error);
+}
+
+/* An ACL's ETag is the node's czxid and aversion. A bare number matches nothing, except while other
+ * members may hand out such ETags. */
+static bool take_acl_tag(struct write_call *write, const char *condition)
+{
+	int64_t bare;
+	if (!api_parse_etag(condition, &bare))
+		return api_parse_acl_etag(condition, &write->call.if_mzxid, &write->version);
+	bool is_version = bare <= INT32_MAX && call_has_bare_acl_etags(&write->call);
+	write->version = is_version ? (int32_t)bare : NO_SUCH_VERSION;
+	return true;
+}
+
+static bool take_node_tag(struct write_call *write, const char *condition)
+{
+	write->version = (int32_t)WIRE_VERSION_BY_MZXID;
+	return api_parse_etag(condition, &write->call.if_mzxid);
+}
+
+/* Reads If-Match and ?version. Every ETag has a zxid, since a version comes round again when a node is
+ * deleted and created again. */
+static bool take_condition(struct write_call *write, bool of_acl, bool *ret_conditional)
+{
+	struct call *call = &write->call;
+	const char *condition = http_header(call->req, "If-Match");
+	int64_t version = -1;
+	if (!call_number(call, "version", 0, INT32_MAX, &version))
+		return false;
+	*ret_conditional = condition != NULL || version >= 0;
+	write->version = (int32_t)version;
+	if (condition == NULL)
+		return true;
+	write->by_header = true;
+	if (version >= 0)
+		return call_refuse(call, "?version does not go with If-Match");
+	return strcmp(condition, "*") == 0 ||
+	       (of_acl ? take_acl_tag(write, condition) : take_node_tag(write, condition)) ||
+	       call_refuse(call, "If-Match must be * or one ETag, with its quotes");
+}
+
+/* ---- Parents ---- */
+
+static size_t parent_len(const char *path, size_t len)
+{
+	return (size_t)((const char *)memrchr(path, '/', len) - path);
+}
+
+static void make_parent(struct call *call);
+
+/* Upwards first: creating a node that exists takes a permission that the caller may lack. */
+static void on_parent(struct call *call, struct reply *reply)
+{
+	if (reply->err == ZK_NO_NODE && call->parents.steps + 1 == API_PARENTS_MAX) {
+		call_fail(call,
+			(struct http_error){ .status = 413,
+				.code = "too_large",
+				.message = "more than 256 of the node's ancestors are missing",
+				.remedy = "create some of them first" });
+	} else if (reply->err == ZK_NO_NODE) {
+		call->parents.len = parent_len(call->path, call->parents.len);
+		call->parents.steps++;
+		make_parent(call);
+	} else if (reply->err != ZK_OK && reply->err != ZK_NODE_EXISTS) {
+		call_fail_with(call, reply->err);
+	} else if (call->parents.steps == 0) {
+		call->parents.then(call);
+	} else {
+		call->parents.len += 1 + strcspn(call->path + call->parents.len + 1, "/");
+		call->parents.steps--;
+		make_parent(call);
+	}
+}
+
+static void make_parent(struct call *call)
+{
+	ASSERT(call->parents.len > 0); /* the root is always there */
+	struct api_node node = { .container = call->parents.containers };
+	struct rt_slice path = rt_slice_of(call->path, call->parents.len);
+	call_write(call, api_node_encode(call_body(call), path, &node), 0, on_parent);
+}
+
+void call_make_path(struct call *call, size_t len, bool containers, call_step_fn *then)
+{
+	call->parents.len = len;
+	call->parents.containers = containers;
+	call->parents.steps = 0;
+	call->parents.then = then;
+	make_parent(call);
+}
+
+/* ---- PUT ---- */
+
+static void answer_written(struct call *call, struct reply *reply)
+{
+	struct wire_create2_response node = { .path = rt_slice_str(call->path) };
+	bool created = op_creates(reply->op);
+	if (created)
+		API_DECODE(reply, create2_response, &node);
+	else
+		API_DECODE(reply, stat, &node.stat);
+	json_t *object = api_json_at(node.path);
+	os_json_set(object, "stat", api_json_stat(&node.stat));
+	if (reply->op == WIRE_OP_SET_ACL)
+		call_set_acl_etag(call, &node.stat);
+	else
+		call_set_etag(call, node.stat.mzxid);
+	call_set_index(call, reply->zxid);
+	call_answer(call, created ? 201 : 200, object);
+}
+
+static void set_node(struct call *call);
+static void create_node(struct call *call);
+static void create_with_parents(struct call *call);
+
+static void on_created(struct call *call, struct reply *reply)
+{
+	struct write_call *write = write_of(call);
+	if (reply->err == ZK_OK) {
+		answer_written(call, reply);
+	} else if (reply->err == ZK_NODE_EXISTS && write->may_set) {
+		if (try_again(write))
+			set_node(call);
+	} else if (reply->err == ZK_NO_NODE && write->parents && !write->stepwise) {
+		create_with_parents(call);
+	} else if (reply->err == ZK_NO_NODE && write->parents) {
+		if (try_again(write))
+			call_make_path(call, parent_len(call->path, strlen(call->path)), false,
+				create_node);
+	} else {
+		fail_write(write, reply->err);
+	}
+}
+
+static void create_node(struct call *call)
+{
+	const struct api_node *node = &write_of(call)->node;
+	call_write(call, api_node_encode(call_body(call), rt_slice_str(call->path), node),
+		CALL_FINAL | (node->ephemeral ? CALL_SESSION : 0), on_created);
+}
+
+/* The ensemble is below DISK_TXN_LEVEL: as the server says it, and as apply does. */
+static bool is_unsupported(int32_t err)
+{
+	return err == ZK_UNIMPLEMENTED || err == ZK_MARSHALLING_ERROR;
+}
+
+static void on_created_with_parents(struct call *call, struct reply *reply)
+{
+	if (is_unsupported(reply->err) || reply->err == ZK_OVER_LIMIT || reply->err == ZK_NO_NODE) {
+		write_of(call)->stepwise = true;
+		create_node(call);
+	} else {
+		on_created(call, reply);
+	}
+}
+
+static void create_with_parents(struct call *call)
+{
+	const struct api_node *node = &write_of(call)->node;
+	call_write(call,
+		api_node_encode_with_parents(call_body(call), rt_slice_str(call->path), node),
+		CALL_FINAL | (node->ephemeral ? CALL_SESSION : 0), on_created_with_parents);
+}
+
+static void on_set(struct call *call, struct reply *reply)
+{
+	if (reply->err == ZK_OK)
+		answer_written(call, reply);
+	else if (reply->err == ZK_NO_NODE && write_of(call)->may_create)
+		create_node(call);
+	else
+		fail_write(write_of(call), reply->err);
+}
+
+static void set_node(struct call *call)
+{
+	struct write_call *write = write_of(call);
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, set_data_request, rt_slice_str(call->path), api_node_data(&write->node),
+		write->version);
+	call_write(call, WIRE_OP_SET_DATA, CALL_FINAL, on_set);
+}
+
+static void write_acl(struct call *call)
+{
+	struct write_call *write = write_of(call);
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, set_acl_request, rt_slice_str(call->path), api_node_acl(&write->node),
+		write->version);
+	call_write(call, WIRE_OP_SET_ACL, CALL_FINAL, on_set);
+}
+
+/* The write is sent even if it must fail, since its Idempotency-Key may have an earlier reply. */
+static void on_acl_read(struct call *call, struct reply *reply)
+{
+	struct wire_get_acl_response node = { .stat.czxid = -1 };
+	if (reply->err == ZK_OK)
+		API_DECODE(reply, get_acl_response, &node);
+	if (node.stat.czxid != call->if_mzxid)
+		write_of(call)->version = NO_SUCH_VERSION;
+	write_acl(call);
+}
+
+static void set_acl(struct write_call *write)
+{
+	static const char *const foreign[] = { "json", "create", "parents", "sequential",
+		"ephemeral", "container", "ttl", NULL };
+	struct call *call = &write->call;
+	if (!call_forbid(call, foreign, "?acl"))
+		return;
+	if (call->if_mzxid < 0) {
+		write_acl(call);
+		return;
+	}
+	/* Below DISK_ACL_TAG_LEVEL apply ignores the czxid, and this read is the only check. */
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, get_acl_request, rt_slice_str(call->path));
+	call->sync = true;
+	call_read(call, WIRE_OP_GET_ACL, 0, on_acl_read);
+}
+
+static bool take_node(struct write_call *write, bool acl_only)
+{
+	struct call *call = &write->call;
+	struct api_node *node = &write->node;
+	struct rt_err err;
+	if (!call_flag(call, "sequential", &node->sequential) ||
+		!call_take_path(call, node->sequential) ||
+		!call_flag(call, "ephemeral", &node->ephemeral) ||
+		!call_flag(call, "container", &node->container) ||
+		!call_duration(call, "ttl", 1, INT64_MAX, &node->ttl_ms) ||
+		(node->ephemeral && !call_take_session(call)))
+		return false;
+	if (!write->json)
+		rt_buf_slice(&node->data, http_body(call->req));
+	return (api_node_is_valid(node, &err) &&
+		       (!write->json ||
+			       api_parse_node(http_body(call->req), acl_only, node, &err))) ||
+	       call_refuse(call, "%s", err.text);
+}
+
+/* What only a new node can be given makes the request a create, so that it is never ignored. */
+static bool take_create_only(struct write_call *write, bool acl_only, bool *ret)
+{
+	const struct api_node *node = &write->node;
+	const char *condition = http_header(write->call.req, "If-None-Match");
+	*ret = false;
+	if (!call_flag(&write->call, "create", ret))
+		return false;
+	if (condition != NULL && (acl_only || strcmp(condition, "*") != 0))
+		return call_refuse(
+			&write->call, "If-None-Match must be *, and only creates a node");
+	write->by_header |= condition != NULL;
+	*ret |= condition != NULL || node->sequential || node->ephemeral || node->container ||
+		node->ttl_ms > 0 || (node->acl_count > 0 && !acl_only);
+	return true;
+}
+
+static const char *const put_parameters[] = { "acl", "container", "create", "ephemeral", "json",
+	"parents", "sequential", "ttl", "version", NULL };
+
+static void put_node(struct call *call)
+{
+	struct write_call *write = write_of(call);
+	bool acl_only = write->acl_only, conditional, create_only;
+	if (!take_node(write, acl_only) || !take_condition(write, acl_only, &conditional) ||
+		!take_create_only(write, acl_only, &create_only) ||
+		!call_flag(call, "parents", &write->parents) ||
+		!call_take_key(call, put_parameters))
+		return;
+	write->may_set = !create_only;
+	write->may_create = !conditional && !acl_only;
+	if (acl_only)
+		set_acl(write);
+	else if (create_only && conditional)
+		call_refuse(call, "a request that creates a node cannot have If-Match or ?version");
+	else if (create_only)
+		create_node(call);
+	else
+		set_node(call);
+}
+
+void api_put_node(struct http_request *req, void *arg)
+{
+	struct write_call *write = write_new(req, arg, put_parameters);
+	if (write == NULL || !call_flag(&write->call, "acl", &write->acl_only) ||
+		!call_flag(&write->call, "json", &write->json))
+		return;
+	write->json |= write->acl_only;
+	if (write->json)
+		call_admit_json(&write->call, put_node);
+	else
+		put_node(&write->call);
+}
+
+/* ---- DELETE ---- */
+
+int32_t api_multi_error(struct rt_reader body, size_t *ret_index)
+{
+	struct wire_multi_header header;
+	struct wire_error_response error;
+	for (*ret_index = 0;
+		wire_multi_header_decode(&body, &header) == 0 && !header.done &&
+		header.type == WIRE_OP_ERROR && wire_error_response_decode(&body, &error) == 0;
+		++*ret_index)
+		if (error.err != ZK_OK)
+			return error.err;
+	return ZK_OK;
+}
+
+static void delete_node(struct call *call);
+
+static void on_subtree_deleted(struct call *call, struct reply *reply)
+{
+	size_t index;
+	int32_t err = reply->err != ZK_OK ? reply->err : api_multi_error(reply->body, &index);
+	if (err == ZK_OK) {
+		call_set_index(call, reply->zxid);
+		call_answer(call, 204, NULL);
+	} else if (err != ZK_NO_NODE && err != ZK_NOT_EMPTY) {
+		fail_write(write_of(call), err);
+	} else if (try_again(write_of(call))) {
+		delete_node(call);
+	}
+}
+
+static bool note_doomed(
+	struct call *call, struct rt_slice path, const struct wire_get_data_response *node)
+{
+	struct rt_buf *doomed = &write_of(call)->doomed;
+	rt_buf_slice(doomed, path);
+	rt_store32(rt_buf_grow(doomed, 4), path.len);
+	return doomed->len < call->api->frame_bytes;
+}
+
+/* One multi, so that a subtree goes whole or not at all. */
+static void delete_subtree(struct call *call, int64_t zxid, struct rt_slice last)
+{
+	struct write_call *write = write_of(call);
+	if (last.p != NULL) {
+		call_fail(call,
+			(struct http_error){ .status = 413,
+				.code = "too_large",
+				.message = "the subtree is too large to delete in one transaction",
+				.remedy = "delete it in parts, or use pando delete -r" });
+		return;
+	}
+	struct rt_buf *body = call_body(call);
+	for (size_t end = write->doomed.len; end > 0;) {
+		uint32_t len = rt_load32(write->doomed.p + end - 4);
+		end -= 4 + (size_t)len;
+		api_put_multi_op(body, WIRE_OP_DELETE);
+		API_PUT(body, delete_request, rt_slice_of(write->doomed.p + end, len),
+			end == 0 ? write->version : -1);
+	}
+	api_put_multi_end(body);
+	call_write(call, WIRE_OP_MULTI, CALL_FINAL, on_subtree_deleted);
+}
+
+static void on_deleted(struct call *call, struct reply *reply);
+
+/* The server's own recursive delete, which other writers cannot get in the way of. Where there is
+ * none, or the subtree is too large for it, the walk has the last word. */
+static void on_removed(struct call *call, struct reply *reply)
+{
+	if (is_unsupported(reply->err) || reply->err == ZK_NOT_EMPTY) {
+		write_of(call)->stepwise = true;
+		delete_node(call);
+	} else {
+		on_deleted(call, reply);
+	}
+}
+
+static void on_deleted(struct call *call, struct reply *reply)
+{
+	struct write_call *write = write_of(call);
+	if (reply->err == ZK_OK) {
+		call_set_index(call, reply->zxid);
+		call_answer(call, 204, NULL);
+	} else if (reply->err == ZK_NOT_EMPTY && write->recursive && write->version == -1 &&
+		   !write->stepwise) {
+		API_PUT(call_body(call), remove_recursive_request, rt_slice_str(call->path),
+			WIRE_TXN_NODES_MAX);
+		call_write(call, WIRE_OP_REMOVE_RECURSIVE, CALL_FINAL, on_removed);
+	} else if (reply->err == ZK_NOT_EMPTY && write->recursive) {
+		rt_buf_clear(&write->doomed);
+		call_walk(call, &(struct walk_options){ .depth = INT64_MAX,
+					.limit = API_PAGE_MAX,
+					.visit = note_doomed,
+					.done = delete_subtree });
+	} else {
+		fail_write(write, reply->err);
+	}
+}
+
+static void delete_node(struct call *call)
+{
+	struct rt_buf *body = call_body(call);
+	API_PUT(body, delete_request, rt_slice_str(call->path), write_of(call)->version);
+	call_write(call, WIRE_OP_DELETE, CALL_FINAL, on_deleted);
+}
+
+void api_delete_node(struct http_request *req, void *arg)
+{
+	static const char *const known[] = { "recursive", "version", NULL };
+	struct write_call *write = write_new(req, arg, known);
+	bool conditional;
+	if (write == NULL || !call_take_path(&write->call, false) ||
+		!call_flag(&write->call, "recursive", &write->recursive) ||
+		!take_condition(write, false, &conditional) || !call_take_key(&write->call, known))
+		return;
+	if (http_header(req, "If-None-Match") != NULL)
+		call_refuse(&write->call, "If-None-Match does not go with DELETE");
+	else
+		delete_node(&write->call);
+}

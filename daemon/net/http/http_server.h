@@ -1,0 +1,68 @@
+/* Setting up and ending an HTTP server, for the owner of its thread. Handlers need only http.h. */
+#ifndef PANDO_HTTP_SERVER_H
+#define PANDO_HTTP_SERVER_H
+
+#include "daemon/base/audit_event.h"
+#include "daemon/net/http/http.h"
+#include "daemon/net/http/http_stats.h"
+#include "daemon/net/tls/tls_context.h"
+
+/* Three quarters of the port's connections: a proxy gets most, but no address gets all. */
+#define HTTP_PER_ADDRESS_AUTO UINT64_MAX
+
+/* What it points to must outlive the server. */
+struct http_options {
+	uint64_t max_connections;             /* of each port */
+	uint64_t max_connections_per_address; /* likewise; 0 for no limit */
+	uint64_t max_files;                   /* the process's limit of descriptors */
+	uint64_t max_header_bytes;            /* the request line and all headers */
+	uint64_t max_body_bytes;
+	uint64_t max_buffer_bytes;   /* requests and unsent replies of all connections */
+	uint64_t max_reserved_bytes; /* see http_reserve */
+	uint64_t max_identity_bytes;
+	int64_t timeout_ms; /* to send a request, and to take any part of a reply */
+	int64_t idle_timeout_ms;
+	const char *hosts;   /* see http_host_allowed */
+	const char *origins; /* see http_origin_listed */
+	struct audit_recorder audit;
+	/* For the ports with TLS. */
+	struct http_tls {
+		struct tls_context *context;
+		enum tls_client_auth client_auth;
+	} tls, monitoring_tls;
+	const char *x509_super_user; /* or NULL */
+};
+
+/* The server borrows the event loop. It has no port and no route yet. */
+struct http_server *http_server_new(struct event_base *base, const struct http_options *options);
+
+enum http_port_flags {
+	HTTP_PORT_TLS = 1,
+	HTTP_PORT_MONITORING = 2, /* serves only the routes for monitoring */
+};
+
+/* Starts the thread for handshakes, which a port with TLS needs, unless it runs. Returns 0, PANDO_EIO
+ * or PANDO_ELIMIT. */
+__attribute__((warn_unused_result)) int http_server_start_tls(
+	struct http_server *server, struct rt_err *ret_err);
+
+/* Serves a listening, non-blocking socket, and takes it over. */
+void http_server_listen(struct http_server *server, int fd, unsigned flags);
+
+/* The same for a port of that service, which with TLS has its own rule on client certificates. */
+void http_server_listen_for(struct http_server *server, int fd, unsigned flags,
+	const struct http_service *service, enum tls_client_auth client_auth);
+
+/* Says that all routes are there. Until then a path without one gets 503 instead of 404. */
+void http_server_started(struct http_server *server);
+
+/* The counters, which live as long as the server. */
+const struct http_stats *http_server_stats(const struct http_server *server);
+
+/* Closes the ports and all connections, and calls the unfinished requests' http_on_close. */
+void http_server_close(struct http_server *server);
+
+/* After http_server_close, once every request is finished. */
+void http_server_free(struct http_server *server);
+
+#endif

@@ -1,0 +1,43 @@
+/* Ports that serve another API than pando's own. Such a port has only the routes that name its
+ * service, and may speak HTTP/2 as well. Admission, TLS, the memory limit, the timeout for stalled
+ * clients and, for HTTP/1, the rules for browsers are those of every port. */
+#ifndef PANDO_HTTP_SERVICE_H
+#define PANDO_HTTP_SERVICE_H
+
+#include "daemon/net/http/http.h"
+
+struct http_conn;
+
+/* Takes over the connections that begin with HTTP/2's preface. All is called from the event loop. */
+struct http_protocol {
+	/* Returns the session that the others get. The caller is valid for the call. */
+	void *(*open)(void *arg, struct http_conn *conn, const struct http_caller *caller);
+	/* Returns how many bytes it has taken. The rest is offered again in a later iteration. */
+	size_t (*input)(void *session, struct rt_slice bytes);
+	/* The kernel has taken all that was written. */
+	void (*drained)(void *session);
+	/* The connection has ended, and must not be used any more. */
+	void (*closed)(void *session);
+};
+
+/* It must outlive the server's ports. */
+struct http_service {
+	const char *no_route_remedy;
+	bool has_tokens;                   /* an Authorization other than Basic is the handler's */
+	const struct http_protocol *http2; /* may be NULL */
+	void *arg;                         /* for its `open` */
+};
+
+/* Queues bytes, which are sent in this iteration of the event loop if the socket takes them. */
+void http_conn_write(struct http_conn *conn, struct rt_slice bytes);
+/* Bytes that the kernel has not taken yet. */
+size_t http_conn_backlog(const struct http_conn *conn);
+/* Says how much the session holds beside those. It counts towards http_buffer_limit, above which
+ * the heaviest connection is closed. */
+void http_conn_hold(struct http_conn *conn, size_t bytes);
+/* Whether the connection is being closed, so that it is pointless to write more. */
+bool http_conn_is_closing(const struct http_conn *conn);
+/* Reads no more, and closes the connection from the event loop once its backlog is sent. */
+void http_conn_finish(struct http_conn *conn);
+
+#endif

@@ -1,0 +1,99 @@
+/* HTTPS handshakes. As on the client port they run on a thread of their own, where addresses take turns
+ * and unfinished ones are bounded. */
+#include "daemon/net/http/http_int.h"
+
+#include <errno.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "daemon/os/os_clock.h"
+#include "schema/errors_gen.h"
+
+static void note_refusal(struct http_conn *conn, const struct tls_refusal *refusal)
+{
+	struct http_server *server = conn->port->server;
+	if (refusal->failure != TLS_FAIL_TIMEOUT && refusal->failure != TLS_FAIL_OVERLOAD)
+		audit_record(&server->options.audit,
+			&(struct audit_event){ .kind = AUDIT_LOGIN_FAILED,
+				.operation = "login",
+				.scheme = "x509",
+				.reason = refusal->text,
+				.address = rt_slice_str(conn->caller.address),
+				.http = true });
+	say_limited(&server->refused, run_now_ms(), RUN_CONF_INFO, "%s: HTTPS handshake failed: %s",
+		conn->caller.name, refusal->text);
+}
+
+static void take_finished(struct http_server *server)
+{
+	for (struct tls_handshake *job; (job = tls_handshaker_next(server->handshaker)) != NULL;) {
+		struct http_conn *conn = job->owner;
+		if (job->outcome == TLS_REFUSED && !conn->doomed)
+			note_refusal(conn, &job->refusal);
+		conn->tls = job->stream;
+		conn->state = CONN_READING;
+		if (job->outcome != TLS_ESTABLISHED || conn->doomed)
+			http_conn_doom(conn);
+		else
+			http_conn_open(conn, job->deadline_ms - run_now_ms());
+	}
+}
+
+static void wake(void *arg) { (void)eventfd_write(((struct http_server *)arg)->handshakes_fd, 1); }
+
+static void on_wake(evutil_socket_t fd, short what, void *arg)
+{
+	eventfd_t count;
+	(void)eventfd_read(fd, &count);
+	take_finished(arg);
+}
+
+int http_server_start_tls(struct http_server *server, struct rt_err *ret_err)
+{
+	if (server->handshaker != NULL)
+		return 0;
+	server->handshakes_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+	if (server->handshakes_fd < 0)
+		return rt_err_set(
+			ret_err, PANDO_EIO, "cannot create an eventfd: %s", strerror(errno));
+	/* Each job names its port's context. */
+	int rc = tls_handshaker_new(NULL, true, wake, server, &server->handshaker, ret_err);
+	if (rc != 0) {
+		close(server->handshakes_fd);
+		return rc;
+	}
+	server->handshakes = event_new(
+		server->base, server->handshakes_fd, EV_READ | EV_PERSIST, on_wake, server);
+	MUST(server->handshakes != NULL && event_add(server->handshakes, NULL) == 0);
+	return 0;
+}
+
+void http_tls_stop(struct http_server *server)
+{
+	if (server->handshaker == NULL)
+		return;
+	tls_handshaker_stop(server->handshaker);
+	take_finished(server);
+	tls_handshaker_free(server->handshaker);
+	server->handshaker = NULL;
+	event_free(server->handshakes);
+	close(server->handshakes_fd);
+}
+
+/* The context resumes no sessions, so none can carry this port's laxer check to the client port. */
+void http_tls_begin(struct http_conn *conn)
+{
+	struct http_server *server = conn->port->server;
+	const struct http_tls *tls = conn->port->flags & HTTP_PORT_MONITORING
+					     ? &server->options.monitoring_tls
+					     : &server->options.tls;
+	conn->state = CONN_HANDSHAKE;
+	conn->handshake.fd = conn->fd;
+	conn->handshake.role = TLS_ACCEPT;
+	conn->handshake.deadline_ms = run_now_ms() + server->options.timeout_ms;
+	conn->handshake.owner = conn;
+	conn->handshake.https = &conn->port->client_auth;
+	conn->handshake.http2 = conn->port->service != NULL && conn->port->service->http2 != NULL;
+	conn->handshake.context = tls->context;
+	tls_handshaker_submit(server->handshaker, &conn->handshake);
+}

@@ -1,8 +1,0 @@
-node_lib = static_library('pando_node',
-  'node.c', 'node_admit.c', 'node_claims.c', 'node_hello.c',
-  'node_clock.c', 'node_digest.c', 'node_flow.c', 'node_forward.c', 'node_meet.c',
-  'node_files.c', 'node_lines.c', 'node_links.c', 'node_list.c', 'node_members.c', 'node_priority.c',
-  'node_budget.c', 'node_memory.c', 'node_readiness.c', 'node_room.c', 'node_sessions.c',
-  'node_grace.c', 'node_leases.c', 'node_probe.c', 'node_quiet.c', 'node_speed.c', 'node_time.c',
-  include_directories: root_inc, dependencies: [raft_dep, state_dep])
-node_dep = declare_dependency(link_with: node_lib, dependencies: [raft_dep, state_dep])
