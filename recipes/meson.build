@@ -14,11 +14,12 @@ recipes_simulated_sources = files(
   'grant.c', 'grant_all.c', 'grant_line.c', 'grant_look.c', 'grant_mixed.c', 'grant_release.c', 'grant_semaphore.c',
   'grant_write.c', 'member.c', 'observer.c', 'queue.c', 'queue_scan.c',
   'rc_base.c', 'rc_claim.c', 'rc_life.c', 'rc_op.c', 'rc_sweep.c', 'rc_write.c',
-  'service.c', 'settings.c', 'settings_acl.c', 'settings_past.c', 'settings_protect.c',
-  'settings_prune.c', 'settings_record.c')
+  'service.c', 'settings/settings.c', 'settings/settings_acl.c', 'settings/settings_past.c',
+  'settings/settings_protect.c',
+  'settings/settings_prune.c', 'settings/settings_record.c')
 recipes_sources = recipes_simulated_sources + files('mutex.c', 'rc_system.c')
 recipes_lib = shared_library('pando-recipes', recipes_sources,
-  include_directories: [root_inc, recipes_inc], dependencies: [layers_dep, locks_dep, pando_dep, threads_dep],
+  include_directories: [root_inc, recipes_inc], dependencies: [settings_dep, locks_dep, pando_dep, threads_dep],
   # replies to a freed object may still call into it after a dlclose
   link_args: ['-Wl,--version-script=' + meson.current_source_dir() / 'libpando-recipes.map', '-Wl,-z,nodelete'],
   link_depends: recipes_map,

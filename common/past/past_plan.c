@@ -3,8 +3,8 @@
  * which no value has more readers than it had then or has now, so a plan can be split. */
 #include <string.h>
 
-#include "common/formats/acl_list.h"
 #include "common/past/past.h"
+#include "common/policy/acl_list.h"
 #include "schema/runtime/rt_mem.h"
 
 enum { SEQUENCE_DIGITS = 10, MAY_DIFFER_IN_ACL = PAST_DIFF_ACL | PAST_DIFF_HIDDEN };

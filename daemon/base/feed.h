@@ -187,7 +187,7 @@ enum result_kind {
 
 /* What access by prefix had to say of a request. */
 struct feed_access {
-	uint32_t right; /* that no role granted (common/formats/policy.h); 0 for none */
+	uint32_t right; /* that no role granted (common/policy/policy.h); 0 for none */
 	bool refused;   /* false in a dry run */
 	bool changed;   /* the request changed the policy */
 	struct rt_slice path;

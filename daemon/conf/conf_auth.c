@@ -1,7 +1,7 @@
 /* The keys that say how clients log in: those that can be given several times, and what they mean together. */
 #include "daemon/conf/conf_int.h"
 
-#include "common/formats/policy_warn.h"
+#include "common/policy/policy_warn.h"
 #include "schema/runtime/rt_mem.h"
 
 #define PROVIDER(kind) "org.apache.zookeeper.server.auth." kind "AuthenticationProvider"

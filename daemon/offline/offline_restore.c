@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "common/formats/backup.h"
+#include "common/backup/backup.h"
 #include "daemon/base/zxid.h"
 #include "daemon/offline/offline.h"
 #include "daemon/offline/offline_found.h"

@@ -2,7 +2,7 @@
 #ifndef PANDO_RUN_SECRETS_H
 #define PANDO_RUN_SECRETS_H
 
-#include "common/layers/keyring.h"
+#include "common/secrets/keyring.h"
 #include "daemon/conf/conf.h"
 #include "daemon/front/v1/api.h"
 

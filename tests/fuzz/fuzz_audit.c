@@ -3,7 +3,7 @@
  * one line of JSON. */
 #include <jansson.h>
 
-#include "common/formats/audit_verify.h"
+#include "common/audit/audit_verify.h"
 #include "daemon/records/audit/audit_format.h"
 #include "schema/runtime/rt_assert.h"
 #include "tests/fuzz/fuzz.h"

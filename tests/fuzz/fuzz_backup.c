@@ -1,6 +1,6 @@
 /* The reader of backup files. Each input is read as it is, and again with its checksums repaired, so that mutations
  * reach the cipher and the decompressor. */
-#include "common/formats/backup.h"
+#include "common/backup/backup.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/layers/settings_layers.h"
-#include "common/layers/spring_cipher.h"
+#include "common/secrets/spring_cipher.h"
+#include "common/settings/settings_layers.h"
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/fuzz/fuzz.h"

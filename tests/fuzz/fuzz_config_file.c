@@ -2,7 +2,7 @@
  * back unchanged from a layer's text, and from the YAML and properties that pando writes. */
 #include <stdlib.h>
 
-#include "common/layers/settings_render.h"
+#include "common/settings/settings_render.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/fuzz/fuzz.h"
 #include "tools/config_file/config_file.h"

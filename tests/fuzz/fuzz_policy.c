@@ -2,7 +2,7 @@
  * the lookups in the sorted rules must find what a walk over all of them finds. */
 #include "tests/fuzz/fuzz.h"
 
-#include "common/formats/policy_warn.h"
+#include "common/policy/policy_warn.h"
 #include "tests/lib/make.h"
 
 #define RULES_TRIED 16u

@@ -24,7 +24,7 @@ fuzz_targets = {
   'backup': [[], [backup_dep]],
   'tls': [[], [tls_dep]],
   'config_file': [files('../../tools/pando/cli/text.c'), [config_file_dep]],
-  'cipher': [[], [layers_dep, rt_dep]],
+  'cipher': [[], [settings_dep, rt_dep]],
   'consul': [[], [consul_dep, state_dep]],
   'jaas': [[], [auth_dep]],
   'principal': [[], [auth_dep]],

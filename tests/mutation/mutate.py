@@ -27,9 +27,9 @@ from typing import Iterator
 from mutants import Mutant, draw, relocate, with_probes
 from variant import Build, Variant
 
-SOURCES = ["common/formats/policy*.c", "common/locks/*.c", "common/past/*.c", "common/text/*.c", "daemon/base/*.c",
+SOURCES = ["common/policy/*.c", "common/locks/*.c", "common/past/*.c", "common/text/*.c", "daemon/base/*.c",
            "daemon/core/**/*.c", "libclient/core/*.c",
-           "recipes/*.c", "schema/runtime/*.c"]
+           "recipes/*.c", "recipes/settings/*.c", "schema/runtime/*.c"]
 SIMULATOR = "tests/sim/sim"
 LINK_SECONDS = 0.1
 MEMORY_BYTES = 8 << 30

@@ -412,7 +412,8 @@ SERVER_DEFECTS = [
     ("recipes: a cache changes without an event", "recipes/cache.c", "	else if (!same)", "	else if (is_new)"),
     ("recipes: a member does not notice the loss of its node", "recipes/member.c",
      "o->path, m->watch,", "o->path, NULL,"),
-    ("recipes: settings miss a change", "recipes/settings.c", "s->paths[i], s->watches[i],", "s->paths[i], NULL,"),
+    ("recipes: settings miss a change", "recipes/settings/settings.c", "s->paths[i], s->watches[i],",
+     "s->paths[i], NULL,"),
     ("recipes: a disabled instance is offered", "recipes/service.c", " && !s.face.disabled", ""),
 ]
 

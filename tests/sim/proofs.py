@@ -208,9 +208,11 @@ INVARIANTS = {
         (RECIPES, "its sum is|has had 0 effects", "recipes: an addition overwrites another"),
         (RECIPES, "did not expect", "recipes: a swap expects nothing"),
         (RECIPES, "its cache has", "recipes: a cache changes without an event"),
-        (RECIPES, "half a change", "recipes: a change of settings leaves out a layer", "recipes/settings_past.c",
+        (RECIPES, "half a change", "recipes: a change of settings leaves out a layer",
+         "recipes/settings/settings_past.c",
          "good = l->touched ?", 'good = l->touched && strcmp(l->name, "web") == 0 ?'),
-        (RECIPES, "not the record", "recipes: a change of settings has the wrong number", "recipes/settings_past.c",
+        (RECIPES, "not the record", "recipes: a change of settings has the wrong number",
+         "recipes/settings/settings_past.c",
          "w->number = number_of(reply", "w->number = 1 + number_of(reply"),
     ],
     "Once the faults are repaired, every recipe": [

@@ -107,7 +107,7 @@ def banned_calls(path, text, used=None):
     """Calls with a better replacement. used: collects the exceptions that were needed."""
     code = strip_c(text)
     for names, instead in layers.BANNED_CALLS.items():
-        if path.startswith(("recipes/", "common/layers/")) and names in layers.LIBC_ALONE:
+        if path.startswith(("recipes/", "common/secrets/", "common/settings/")) and names in layers.LIBC_ALONE:
             continue
         for m in re.finditer(r"(?<![\w.>])(%s)\s*\(" % names, code):
             if (path, m[1]) in layers.ALLOWED_CALLS:

@@ -7,8 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/formats/audit_files.h"
-#include "common/formats/audit_verify.h"
+#include "common/audit/audit_files.h"
+#include "common/audit/audit_verify.h"
 #include "daemon/records/audit/audit_queue.h"
 #include "daemon/records/audit/audit_writer.h"
 #include "schema/errors_gen.h"

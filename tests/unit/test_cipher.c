@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "common/layers/settings_layers.h"
+#include "common/settings/settings_layers.h"
 #include "daemon/front/v1/api_decrypt.h"
 #include "tests/unit/unit.h"
 

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "common/formats/policy.h"
 #include "common/past/past.h"
+#include "common/policy/policy.h"
 #include "schema/runtime/rt_rand.h"
 #include "tests/lib/history_rig.h"
 #include "tests/unit/unit.h"

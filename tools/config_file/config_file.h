@@ -6,7 +6,7 @@
 #ifndef PANDO_CONFIG_FILE_H
 #define PANDO_CONFIG_FILE_H
 
-#include "common/layers/settings_layers.h"
+#include "common/settings/settings_layers.h"
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_err.h"

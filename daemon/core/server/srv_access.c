@@ -4,7 +4,7 @@
  * follows the feed: a change is judged by the policy as of its zxid, and so is a read. */
 #include "daemon/core/server/srv_int.h"
 
-#include "common/formats/policy_warn.h"
+#include "common/policy/policy_warn.h"
 #include "schema/runtime/rt_mem.h"
 
 /* A client that retries must neither flood the log nor crowd out what a dry run has to say of the others. */

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/formats/policy.h"
+#include "common/policy/policy.h"
 #include "schema/wire_gen.h"
 
 /* Whether the request's record begins with the path that it is about. */

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/formats/policy.h"
+#include "common/policy/policy.h"
 #include "common/text/ip.h"
 #include "common/text/path.h"
 #include "daemon/base/base_stat.h"

@@ -5,7 +5,7 @@
  * B2  a copy costs disk space and checkpoint time, so it goes as soon as its last part is read, its client is gone or
  *     silent, or the disk runs short; a member's snapshot never waits for one
  * B3  every transfer that begins is counted once, as completed or as failed */
-#include "common/formats/backup_frame.h"
+#include "common/backup/backup_frame.h"
 #include "daemon/disk/data/data_int.h"
 #include "daemon/disk/store/db/store_copy.h"
 #include "schema/runtime/rt_list.h"

@@ -5,8 +5,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "common/layers/settings_render.h"
-#include "common/layers/wiped_text.h"
+#include "common/secrets/wiped_text.h"
+#include "common/settings/settings_render.h"
 #include "daemon/front/v1/api_decrypt.h"
 
 /* These bound the time for which one request can hold the HTTP thread. */

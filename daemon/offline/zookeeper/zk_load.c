@@ -1,7 +1,7 @@
 /* Chooses the files of a ZooKeeper data directory, and sees to it that they tell one history without a gap. */
 #include <stdlib.h>
 
-#include "common/formats/policy.h"
+#include "common/policy/policy.h"
 #include "common/text/key_path.h"
 #include "daemon/offline/zookeeper/zk_int.h"
 #include "schema/runtime/rt_mem.h"

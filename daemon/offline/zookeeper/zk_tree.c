@@ -1,7 +1,7 @@
 /* Walks of the whole tree: ZooKeeper's digest, and the census. */
 #include <zlib.h>
 
-#include "common/formats/policy.h"
+#include "common/policy/policy.h"
 #include "daemon/core/state/keys/keyspace.h"
 #include "daemon/offline/zookeeper/zk_int.h"
 #include "schema/runtime/rt_mem.h"

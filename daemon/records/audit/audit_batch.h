@@ -6,7 +6,7 @@
 #ifndef PANDO_AUDIT_BATCH_H
 #define PANDO_AUDIT_BATCH_H
 
-#include "common/formats/audit_chain.h"
+#include "common/audit/audit_chain.h"
 
 #define AUDIT_ENSEMBLE_BYTES 16u
 

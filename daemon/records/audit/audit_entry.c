@@ -1,6 +1,6 @@
 #include "daemon/records/audit/audit_entry.h"
 
-#include "common/layers/cipher_text.h"
+#include "common/secrets/cipher_text.h"
 #include "daemon/core/state/view.h"
 #include "schema/disk_gen.h"
 #include "schema/errors_gen.h"

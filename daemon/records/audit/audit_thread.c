@@ -8,7 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/formats/backup.h"
+#include "common/backup/backup.h"
 #include "config.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_say.h"

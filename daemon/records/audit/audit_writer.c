@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/formats/audit_files.h"
+#include "common/audit/audit_files.h"
 #include "daemon/records/audit/audit_format.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_assert.h"

@@ -1,6 +1,6 @@
 #include "daemon/records/history/history_fold.h"
 
-#include "common/formats/policy.h"
+#include "common/policy/policy.h"
 #include "common/text/path.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"

@@ -1,7 +1,7 @@
 /* access: roles with rights on path prefixes, and the identities that they are bound to. */
 #include <string.h>
 
-#include "common/formats/policy_warn.h"
+#include "common/policy/policy_warn.h"
 #include "tools/pando/access/roles.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/lines.h"

@@ -4,9 +4,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/formats/audit_files.h"
-#include "common/formats/audit_verify.h"
-#include "common/formats/backup.h"
+#include "common/audit/audit_files.h"
+#include "common/audit/audit_verify.h"
+#include "common/backup/backup.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/admin/four.h"
 #include "tools/pando/cli/app.h"

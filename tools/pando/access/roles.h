@@ -2,7 +2,7 @@
 #ifndef PANDO_TOOL_ROLES_H
 #define PANDO_TOOL_ROLES_H
 
-#include "common/formats/policy.h"
+#include "common/policy/policy.h"
 #include "tools/pando/cli/app.h"
 
 struct roles {

@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/formats/backup.h"
+#include "common/backup/backup.h"
 #include "tools/pando/cli/app.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/tree/transfer.h"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/formats/policy.h"
+#include "common/policy/policy.h"
 
 #define FIRST_KEY "\nzk_pando_role_sessions_"
 

@@ -6,8 +6,8 @@
 
 #include <pando/settings.h>
 
-#include "common/layers/settings_render.h"
-#include "common/layers/wiped_text.h"
+#include "common/settings/settings_render.h"
+#include "common/secrets/wiped_text.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/threaded.h"

@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
-#include "common/layers/spring_cipher.h"
 #include "common/pki/secret.h"
+#include "common/secrets/spring_cipher.h"
 #include "tools/pando/config/secrets.h"
 
 struct conversion {

@@ -2,7 +2,7 @@
 #ifndef PANDO_TOOL_KEY_USAGE_H
 #define PANDO_TOOL_KEY_USAGE_H
 
-#include "common/layers/keyring.h"
+#include "common/secrets/keyring.h"
 #include "tools/pando/cli/app.h"
 
 /* Any writer can make up names. The ring's always fit. */

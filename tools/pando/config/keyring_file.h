@@ -2,8 +2,8 @@
 #ifndef PANDO_TOOL_KEYRING_FILE_H
 #define PANDO_TOOL_KEYRING_FILE_H
 
-#include "common/layers/keyring.h"
 #include "common/pki/tls_files.h"
+#include "common/secrets/keyring.h"
 #include "tools/pando/cli/app.h"
 
 struct keyring_file {

@@ -3,7 +3,7 @@
 #ifndef PANDO_TOOL_REENCRYPT_H
 #define PANDO_TOOL_REENCRYPT_H
 
-#include "common/layers/keyring.h"
+#include "common/secrets/keyring.h"
 #include "tools/pando/cli/app.h"
 
 struct reencryption {

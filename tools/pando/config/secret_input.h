@@ -2,7 +2,7 @@
 #ifndef PANDO_TOOL_SECRET_INPUT_H
 #define PANDO_TOOL_SECRET_INPUT_H
 
-#include "common/layers/cipher.h"
+#include "common/secrets/cipher.h"
 #include "tools/pando/cli/app.h"
 
 /* `file` is a name, or - or NULL for standard input. If that is a terminal, it asks twice for the secret of `what`.

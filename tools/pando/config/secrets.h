@@ -3,7 +3,7 @@
 #ifndef PANDO_TOOL_SECRETS_H
 #define PANDO_TOOL_SECRETS_H
 
-#include "common/layers/cipher.h"
+#include "common/secrets/cipher.h"
 #include "tools/pando/cli/app.h"
 
 enum { OPT_ENCRYPT = OPT_LONG + 200, OPT_DECRYPT };

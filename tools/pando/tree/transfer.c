@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "common/layers/cipher_text.h"
+#include "common/secrets/cipher_text.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/tree.h"

@@ -8,7 +8,7 @@
 #ifndef PANDO_SRV_TENANTS_H
 #define PANDO_SRV_TENANTS_H
 
-#include "common/formats/policy.h"
+#include "common/policy/policy.h"
 
 struct tenants;
 struct tenant;

@@ -1,0 +1,193 @@
+/* Verdicts. Identities become a set of roles once; a path then costs a binary search for each of its components. */
+#include "common/policy/policy_int.h"
+
+#define CONFIG_NODE "/zookeeper/config"
+
+enum policy_mode policy_mode(const struct policy *p) { return p != NULL ? p->mode : POLICY_OFF; }
+
+const struct policy_rule *policy_rules(const struct policy *p, uint32_t *ret_count)
+{
+	*ret_count = p->rule_count;
+	return p->rules;
+}
+
+/* The first of the rules [low, high) whose target is not before the key. */
+static uint32_t lower_bound(
+	const struct policy *p, uint32_t low, uint32_t high, struct rt_slice key)
+{
+	ASSERT(low <= high && high <= p->rule_count);
+	while (low < high) {
+		uint32_t middle = low + (high - low) / 2;
+		if (policy_order(p->rules[middle].target, key) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+static bool next_identity(struct rt_reader *r, struct disk_identity *ret)
+{
+	return rt_left(r) > 0 && disk_identity_decode(r, ret) == 0;
+}
+
+bool policy_is_super(struct rt_vec identities)
+{
+	struct rt_reader r = rt_reader_of_vec(identities);
+	struct disk_identity who;
+	while (next_identity(&r, &who))
+		if (rt_slice_is(who.scheme, POLICY_SUPER))
+			return true;
+	return false;
+}
+
+bool policy_id_matches(struct rt_slice scheme, struct rt_slice id, struct rt_vec identities)
+{
+	struct rt_reader r = rt_reader_of_vec(identities);
+	struct disk_identity who;
+	struct ip_range range, address;
+	bool is_range = rt_slice_is(scheme, "ip") && ip_parse(id, &range);
+	while (next_identity(&r, &who))
+		if (rt_slice_eq(who.scheme, scheme) &&
+			(is_range ? ip_parse(who.id, &address) && ip_within(&range, &address)
+				  : rt_slice_eq(who.id, id)))
+			return true;
+	return rt_slice_is(scheme, "world");
+}
+
+static void add_role(struct policy_subject *who, uint32_t number)
+{
+	ASSERT(number < POLICY_ROLES_MAX);
+	who->roles[number / 64] |= UINT64_C(1) << number % 64;
+}
+
+static void add_roles_of_name(
+	const struct policy *p, const struct disk_identity *id, struct policy_subject *who)
+{
+	uint8_t bytes[POLICY_TARGET_MAX];
+	struct rt_writer w = rt_writer_of(bytes, sizeof bytes);
+	rt_put_bytes(&w, id->scheme.p, id->scheme.len);
+	rt_put_u8(&w, ':');
+	rt_put_bytes(&w, id->id.p, id->id.len);
+	if (w.full)
+		return; /* longer than any binding */
+	struct rt_slice key = rt_slice_of(bytes, (size_t)(w.p - bytes));
+	for (uint32_t i = lower_bound(p, p->grant_count, p->rule_count, key);
+		i < p->rule_count && rt_slice_eq(p->rules[i].target, key); i++)
+		add_role(who, p->rules[i].role_number);
+}
+
+static void add_roles_of_address(
+	const struct policy *p, struct rt_slice text, struct policy_subject *who)
+{
+	struct ip_range address;
+	if (p->address_count == 0 || !ip_parse(text, &address))
+		return;
+	for (uint32_t i = 0; i < p->address_count; i++)
+		if (ip_within(&p->addresses[i].range, &address))
+			add_role(who, p->addresses[i].role_number);
+}
+
+void policy_subject_of(const struct policy *p, struct rt_vec identities, struct policy_subject *ret)
+{
+	struct rt_reader r = rt_reader_of_vec(identities);
+	struct disk_identity id = { rt_slice_str("world"), rt_slice_str("anyone") };
+	*ret = (struct policy_subject){ .super = policy_is_super(identities) };
+	add_roles_of_name(p, &id, ret);
+	while (next_identity(&r, &id)) {
+		if (rt_slice_is(id.scheme, "ip"))
+			add_roles_of_address(p, id.id, ret);
+		else
+			add_roles_of_name(p, &id, ret);
+	}
+}
+
+static bool begins_with(struct rt_slice text, struct rt_slice start)
+{
+	return text.len >= start.len && memcmp(text.p, start.p, start.len) == 0;
+}
+
+bool policy_covers(struct rt_slice prefix, struct rt_slice path)
+{
+	/* Requests can name what is no path: the root covers that too, and an empty one is above all others. */
+	return rt_slice_is(prefix, "/") ||
+	       path_is_within(path, prefix.len > 0 ? prefix : rt_slice_str("/"));
+}
+
+static bool gives(const struct policy_rule *r, const struct policy_subject *who, uint32_t rights)
+{
+	return (r->rights & rights) != 0 && policy_has_role(who, r);
+}
+
+static const struct policy_rule *grant_on(const struct policy *p, const struct policy_subject *who,
+	uint32_t rights, struct rt_slice prefix)
+{
+	for (uint32_t i = lower_bound(p, 0, p->grant_count, prefix);
+		i < p->grant_count && rt_slice_eq(p->rules[i].target, prefix); i++)
+		if (gives(&p->rules[i], who, rights))
+			return &p->rules[i];
+	return NULL;
+}
+
+/* On the path or one of its ancestors. */
+static const struct policy_rule *grant_above(const struct policy *p,
+	const struct policy_subject *who, uint32_t rights, struct rt_slice path)
+{
+	const struct policy_rule *r = grant_on(p, who, rights, rt_slice_str("/"));
+	for (uint32_t end = 2; r == NULL && end <= path.len && end <= p->longest_prefix; end++)
+		if (end == path.len || path.p[end] == '/')
+			r = grant_on(p, who, rights, rt_slice_of(path.p, end));
+	return r;
+}
+
+/* Any right on nodes, on the path or one of its descendants. */
+static const struct policy_rule *grant_below(
+	const struct policy *p, const struct policy_subject *who, struct rt_slice path)
+{
+	for (uint32_t i = lower_bound(p, 0, p->grant_count, path);
+		i < p->grant_count && begins_with(p->rules[i].target, path); i++)
+		if (gives(&p->rules[i], who, POLICY_NODE_RIGHTS) &&
+			policy_covers(path, p->rules[i].target))
+			return &p->rules[i];
+	return NULL;
+}
+
+const struct policy_rule *policy_find_grant(const struct policy *p,
+	const struct policy_subject *who, uint32_t rights, struct rt_slice path)
+{
+	bool lookup = (rights & POLICY_LOOKUP) != 0;
+	if (path.len == 0)
+		path = rt_slice_str("/");
+	if (rt_slice_is(path, POLICY_PATH))
+		return NULL;
+	const struct policy_rule *r =
+		grant_above(p, who, lookup ? rights | POLICY_NODE_RIGHTS : rights, path);
+	if (r == NULL && lookup)
+		r = grant_below(p, who, path);
+	/* Client libraries watch the member list unasked, so it is open to whoever may use any part of the tree. */
+	if (r == NULL && (lookup || (rights & WIRE_PERM_READ) != 0) &&
+		rt_slice_is(path, CONFIG_NODE))
+		r = grant_below(p, who, rt_slice_str("/"));
+	return r;
+}
+
+enum policy_verdict policy_judge(const struct policy *p, const struct policy_subject *who,
+	uint32_t rights, struct rt_slice path)
+{
+	if (p == NULL || who->super)
+		return POLICY_ALLOWED;
+	if (rt_slice_is(path, POLICY_PATH))
+		return POLICY_REFUSED;
+	if (p->mode == POLICY_OFF || policy_find_grant(p, who, rights, path) != NULL)
+		return POLICY_ALLOWED;
+	return p->mode == POLICY_ENFORCE ? POLICY_REFUSED : POLICY_WOULD_REFUSE;
+}
+
+enum policy_verdict policy_judge_monitor(const struct policy *p, struct rt_vec identities)
+{
+	struct policy_subject who;
+	if (p == NULL)
+		return POLICY_ALLOWED;
+	policy_subject_of(p, identities, &who);
+	return policy_judge(p, &who, POLICY_MONITOR, rt_slice_str("/"));
+}

@@ -1,0 +1,5 @@
+# A test compiles these again with allocations that fail.
+settings_sources = files('settings_render.c', 'settings_text.c')
+settings_lib = static_library('pando_settings', settings_sources, include_directories: root_inc,
+  dependencies: secrets_dep)
+settings_dep = declare_dependency(link_with: settings_lib, include_directories: root_inc, dependencies: secrets_dep)

@@ -1,0 +1,76 @@
+/* Layers as text and in memory. A layer is lines of KEY=VALUE, sorted; blank lines and those that
+ * begin with # are for people. A backslash keeps the next character from meaning anything; \n is a
+ * new line. Needs no client, so the server's HTTP API and the pando command use the same code. */
+#ifndef PANDO_SETTINGS_LAYERS_H
+#define PANDO_SETTINGS_LAYERS_H
+
+#include <stdbool.h>
+#include <stdio.h>
+
+#include "common/secrets/cipher.h"
+
+struct pair {
+	char *key;
+	char *value;
+};
+/* In order of keys, each once. Values are overwritten when they are freed. */
+struct pairs {
+	struct pair *v;
+	size_t count, cap;
+};
+
+void pairs_done(struct pairs *p);
+const char *pairs_get(const struct pairs *p, const char *key); /* NULL: it is not there */
+/* value NULL takes the key out. False: no memory. */
+bool pairs_set(struct pairs *p, const char *key, const char *value);
+/* One line of a layer, without its end. What is none is passed over. False: no memory. */
+bool pairs_line(struct pairs *p, const char *line, size_t len);
+/* A layer's whole text. False: no memory. */
+bool pairs_read(struct pairs *p, const char *text, size_t len);
+void pairs_write(const struct pairs *p, FILE *out);
+
+/* What may be a layer, and a key. */
+bool layer_name_ok(const char *name);
+bool key_ok(const char *key);
+
+/* Whether these can be parts of layers' names; as for layer_names. */
+bool layer_scope_ok(const char *application, const char *const *profiles, const char *label);
+
+/* The names of the layers that a program sees, the nearest first and then NULL. Any argument may be
+ * NULL; profiles ends with NULL. NULL: no memory, or a name that cannot be part of a layer's. */
+char **layer_names(const char *application, const char *const *profiles, const char *label);
+/* The full paths of those layers, and then NULL. `chroot` may be empty. NULL without memory. */
+char **layer_paths(const char *chroot, const char *root, char *const *names);
+/* Frees names or paths. NULL is fine. */
+void layer_names_free(char **names);
+
+/* What a table decrypts with. */
+struct table_secrets {
+	const struct keyring *ring;
+	char **paths;              /* from layer_paths */
+	struct cipher_error error; /* of the latest failure */
+};
+
+/* The layers that a program sees, the nearest first. */
+struct table {
+	struct pairs *layers;
+	size_t count;
+	struct table_secrets *secrets; /* borrowed; NULL leaves encrypted values as they are */
+};
+void table_done(struct table *t);
+/* The nearest value, and which layer has it (ret_layer may be NULL). NULL: none has. */
+const char *table_get(const struct table *t, const char *key, size_t *ret_layer);
+/* References can multiply a text without bound, so expanding them has a budget of bytes to look at: for one value, and
+ * for all of a program's. pando-config(1) states both. */
+#define TABLE_VALUE_BUDGET_BYTES ((size_t)8 << 20)
+#define TABLE_BUDGET_BYTES ((size_t)64 << 20)
+
+/* The same with its references expanded and its secrets decrypted, for free. A secret's clear text is not expanded. It
+ * takes what it spends from *inout_budget. NULL with errno ENOENT if no layer has the key, E2BIG past that budget or
+ * the one for a value, EBADMSG with secrets->error set, or ENOMEM. */
+char *table_text(const struct table *t, const char *key, size_t *inout_budget);
+/* Adds every key with its table_text to *ret, within one budget. 0, -ENOMEM, -EBADMSG, or -E2BIG and in *ret_key the
+ * table's key at which it stopped. */
+int table_resolve(const struct table *t, size_t budget, struct pairs *ret, const char **ret_key);
+
+#endif

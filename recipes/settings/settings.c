@@ -1,0 +1,369 @@
+/* Settings, live. Whatever woke it, all layers are read again, in one request: so what a program
+ * sees is always one state of them all, never half a change. */
+#include <pando/settings.h>
+#include <errno.h>
+#include <locale.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "common/settings/settings_layers.h"
+#include "common/secrets/wiped_text.h"
+#include "recipes/rc_int.h"
+
+struct pando_settings {
+	struct rc_object object;
+	pando_settings_fn *fn;
+	void *arg;
+	char **names; /* of the layers, nearest first */
+	char **paths;
+	struct pando_watch **watches;
+	size_t count;
+	struct pando_multi *all; /* reads them */
+
+	struct table table;
+	struct keyring ring;
+	struct table_secrets secrets; /* its ring is NULL if there is none */
+};
+
+static void settings_destroy(struct rc_object *o)
+{
+	struct pando_settings *s = (struct pando_settings *)o;
+	for (size_t i = 0; i < s->count; i++)
+		free(s->paths[i]);
+	layer_names_free(s->names);
+	free(s->paths);
+	free(s->watches);
+	pando_multi_free(s->all);
+	table_done(&s->table);
+	layer_names_free(s->secrets.paths);
+	keyring_done(&s->ring);
+}
+
+/* --- reading ---------------------------------------------------------------------------------- */
+
+/* Those keys of one state whose values are others in the other, behind what is in *keys. */
+static size_t differing(const struct table *from, const struct table *to, bool only_new,
+	const char **keys, size_t count)
+{
+	size_t budget = TABLE_BUDGET_BYTES; /* past it, every key counts as changed */
+	for (size_t i = 0; i < from->count; i++)
+		for (size_t k = 0; k < from->layers[i].count; k++) {
+			const char *key = from->layers[i].v[k].key;
+			size_t layer;
+			table_get(from, key, &layer);
+			if (layer != i || (only_new && table_get(to, key, NULL) != NULL))
+				continue;
+			char *a = table_text(from, key, &budget), *b = table_text(to, key, &budget);
+			if (a == NULL || b == NULL || strcmp(a, b) != 0)
+				keys[count++] = key;
+			wiped_free(a);
+			wiped_free(b);
+		}
+	return count;
+}
+
+static size_t table_size(const struct table *t)
+{
+	size_t size = 0;
+	for (size_t i = 0; i < t->count; i++)
+		size += t->layers[i].count;
+	return size;
+}
+
+static void tell(struct pando_settings *s, const struct table *before)
+{
+	if (s->fn == NULL || !s->object.running)
+		return;
+	const char **keys = malloc((table_size(before) + table_size(&s->table) + 1) * sizeof *keys);
+	size_t count = 0;
+	if (keys != NULL) {
+		pthread_mutex_lock(&s->object.mutex); /* for the key ring */
+		count = differing(&s->table, before, false, keys, count);
+		count = differing(before, &s->table, true, keys, count);
+		pthread_mutex_unlock(&s->object.mutex);
+	}
+	if (count > 0)
+		s->fn(s, keys, count, s->arg);
+	free(keys);
+}
+
+/* False: no memory. */
+static bool table_read(const struct pando_reply *reply, struct table *ret)
+{
+	*ret = (struct table){ .layers = calloc(reply->parts_count, sizeof(struct pairs)),
+		.count = reply->parts_count };
+	bool good = ret->layers != NULL;
+	for (size_t i = 0; good && i < ret->count; i++)
+		if (reply->parts[i].result == PANDO_OK && reply->parts[i].data != NULL)
+			good = pairs_read(
+				&ret->layers[i], reply->parts[i].data, reply->parts[i].data_len);
+	if (!good && ret->layers != NULL)
+		table_done(ret);
+	return good;
+}
+
+/* Fails if a layer cannot be read, though it may be there: without it, others would show through. */
+static bool has_all_layers(struct pando_settings *s, const struct pando_reply *reply)
+{
+	for (size_t i = 0; i < reply->parts_count && i < s->count; i++) {
+		if (reply->parts[i].result != PANDO_OK && reply->parts[i].result != PANDO_NO_NODE) {
+			rc_object_fail_at(&s->object, reply->parts[i].result, s->paths[i]);
+			return false;
+		}
+	}
+	if (reply->result != PANDO_OK)
+		rc_object_fail(&s->object, reply->result);
+	return reply->result == PANDO_OK;
+}
+
+/* Under the mutex. If the file has become unusable, the keys that were read before stay. */
+static void refresh_keyring(struct pando_settings *s)
+{
+	struct cipher_error error;
+	int cancel_state;
+	pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state); /* it would keep the mutex */
+	if (s->secrets.ring != NULL)
+		(void)keyring_refresh(&s->ring, &error);
+	pthread_setcancelstate(cancel_state, NULL);
+}
+
+static void layers_seen(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	(void)c;
+	struct pando_settings *s = arg;
+	struct table table;
+	RC_HOLD(&s->object.refs);
+	if (!rc_object_answered(&s->object, reply) || !has_all_layers(s, reply))
+		return; /* the last values stay */
+	if (!table_read(reply, &table)) {
+		rc_object_fail(&s->object, PANDO_NO_MEMORY);
+	} else {
+		pthread_mutex_lock(&s->object.mutex);
+		struct table before = s->table;
+		s->table = table;
+		s->table.secrets = s->secrets.ring != NULL ? &s->secrets : NULL;
+		refresh_keyring(s);
+		pthread_mutex_unlock(&s->object.mutex);
+		rc_object_succeed(&s->object);
+		tell(s, &before);
+		table_done(&before);
+	}
+}
+
+static void watch_set(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	if (rc_object_answered(arg, reply) && reply->result != PANDO_OK &&
+		reply->result != PANDO_NO_NODE)
+		rc_object_fail(arg, reply->result);
+}
+
+static void settings_start(struct rc_object *o)
+{
+	struct pando_settings *s = (struct pando_settings *)o;
+	for (size_t i = 0; i < s->count; i++)
+		if (!rc_object_sent(o, pando_exists_async(o->client, s->paths[i], s->watches[i],
+					       PANDO_FOREVER, watch_set, s)))
+			return;
+	rc_object_sent(o, pando_multi_run_async(o->client, s->all, PANDO_FOREVER, layers_seen, s));
+}
+
+/* --- making ----------------------------------------------------------------------------------- */
+
+static bool add_layer(struct pando_settings *s, const char *root, const char *name)
+{
+	char *path;
+	if (asprintf(&path, "%s/layers/%s", root, name) < 0)
+		return false;
+	s->paths[s->count] = path;
+	s->watches[s->count++] = pando_watch_new(s->object.client, rc_object_on_event, s);
+	return s->watches[s->count - 1] != NULL && pando_multi_get(s->all, path) == PANDO_OK;
+}
+
+static void settings_stop(struct rc_object *o)
+{
+	struct pando_settings *s = (struct pando_settings *)o;
+	for (size_t i = 0; i < s->count; i++)
+		pando_watch_free(s->watches[i]);
+}
+
+static const struct rc_class settings_class = {
+	.start = settings_start,
+	.stop = settings_stop,
+	.destroy = settings_destroy,
+};
+
+void pando_settings_free(struct pando_settings *s) { rc_object_free((struct rc_object *)s); }
+
+struct pando_settings *pando_settings_new(struct pando *c, const char *root,
+	const struct pando_settings_scope *scope, pando_settings_fn *fn, void *arg)
+{
+	const char *file = secure_getenv("PANDO_KEYRING");
+	return pando_settings_new_with_keyring(
+		c, root, scope, file != NULL && *file != '\0' ? file : NULL, fn, arg);
+}
+
+struct pando_settings *pando_settings_new_with_keyring(struct pando *c, const char *root,
+	const struct pando_settings_scope *scope, const char *keyring_file, pando_settings_fn *fn,
+	void *arg)
+{
+	static const struct pando_settings_scope shared = { 0 };
+	scope = scope == NULL ? &shared : scope;
+	if (!rc_new_arguments_ok(c, root))
+		return NULL;
+	if (!layer_scope_ok(scope->application, scope->profiles, scope->label))
+		return rc_new_error(PANDO_INVALID,
+			"the scope's application, profiles and label must be layer names without , or @");
+	struct pando_settings *s = rc_object_new(&settings_class, sizeof *s, c, root);
+	if (s == NULL)
+		return NULL;
+	if (keyring_file != NULL && !keyring_read(keyring_file, &s->ring, &s->secrets.error)) {
+		rc_new_error(s->secrets.error.no_memory ? PANDO_NO_MEMORY : PANDO_INVALID,
+			s->secrets.error.text);
+		pando_settings_free(s);
+		return NULL;
+	}
+	s->fn = fn;
+	s->arg = arg;
+	s->names = layer_names(scope->application, scope->profiles, scope->label);
+	size_t layers = 1; /* a scope has at least the shared one */
+	while (s->names != NULL && s->names[layers] != NULL)
+		layers++;
+	s->paths = calloc(layers, sizeof *s->paths);
+	s->watches = calloc(layers, sizeof *s->watches);
+	s->all = pando_multi_new(c);
+	bool good = s->names != NULL && s->paths != NULL && s->watches != NULL && s->all != NULL;
+	for (size_t i = 0; good && i < layers; i++)
+		good = add_layer(s, root, s->names[i]);
+	if (good && keyring_file != NULL) {
+		s->secrets.ring = &s->ring;
+		s->secrets.paths = layer_paths(pando_chroot(c), root, s->names);
+		good = s->secrets.paths != NULL;
+	}
+	return rc_object_start(&s->object, good);
+}
+
+int pando_settings_wait(struct pando_settings *s, int timeout_ms)
+{
+	return rc_object_wait(&s->object, timeout_ms);
+}
+
+int pando_settings_on_failure(struct pando_settings *s, pando_failure_fn *fn, void *arg)
+{
+	return rc_object_on_failure(&s->object, fn, arg);
+}
+
+/* --- values ----------------------------------------------------------------------------------- */
+
+char *pando_settings_text(struct pando_settings *s, const char *key)
+{
+	size_t budget = TABLE_VALUE_BUDGET_BYTES;
+	if (!rc_lock(s->object.client, &s->object.mutex)) {
+		errno = EDEADLK;
+		return NULL;
+	}
+	char *text = table_text(&s->table, key, &budget);
+	if (text == NULL && errno == EBADMSG) {
+		refresh_keyring(s);
+		budget = TABLE_VALUE_BUDGET_BYTES;
+		text = table_text(&s->table, key, &budget);
+	}
+	int error = text == NULL ? errno : 0;
+	if (error == EBADMSG)
+		pando_set_last_error(PANDO_INVALID, s->secrets.error.text);
+	pthread_mutex_unlock(&s->object.mutex);
+	errno = error;
+	return text;
+}
+
+static bool truth(const char *text, bool *ret)
+{
+	static const char *const yes[] = { "true", "yes", "on", "1" };
+	static const char *const no[] = { "false", "no", "off", "0" };
+	for (size_t i = 0; i < sizeof yes / sizeof *yes; i++)
+		if (strcasecmp(text, yes[i]) == 0 || strcasecmp(text, no[i]) == 0) {
+			*ret = strcasecmp(text, yes[i]) == 0;
+			return true;
+		}
+	return false;
+}
+
+int64_t pando_settings_number(struct pando_settings *s, const char *key, int64_t otherwise)
+{
+	char *text = pando_settings_text(s, key), *end = text;
+	int64_t n = text == NULL ? 0 : strtoll(text, &end, 0);
+	if (end == text || *end != 0)
+		n = otherwise;
+	wiped_free(text);
+	return n;
+}
+
+double pando_settings_real(struct pando_settings *s, const char *key, double otherwise)
+{
+	char *text = pando_settings_text(s, key), *end = text;
+	locale_t plain = newlocale(LC_ALL_MASK, "C", NULL); /* the program's may have a decimal comma */
+	double n = text == NULL || plain == NULL ? 0 : strtod_l(text, &end, plain);
+	if (plain != NULL)
+		freelocale(plain);
+	if (end == text || *end != 0)
+		n = otherwise;
+	wiped_free(text);
+	return n;
+}
+
+bool pando_settings_truth(struct pando_settings *s, const char *key, bool otherwise)
+{
+	char *text = pando_settings_text(s, key);
+	bool value = otherwise;
+	if (text != NULL && !truth(text, &value))
+		value = otherwise;
+	wiped_free(text);
+	return value;
+}
+
+static int by_text(const void *a, const void *b)
+{
+	const char *const *x = a, *const *y = b;
+	return strcmp(*x, *y);
+}
+
+static size_t explain_key(
+	const struct pando_settings *s, const char *key, pando_setting_fn *fn, void *arg)
+{
+	size_t count = 0;
+	for (size_t i = 0; i < s->table.count; i++) {
+		const char *value = pairs_get(&s->table.layers[i], key);
+		if (value == NULL)
+			continue;
+		const struct pando_setting one = {
+			.layer = s->names[i], .key = key, .value = value, .used = count == 0
+		};
+		if (fn != NULL)
+			fn(&one, arg);
+		count++;
+	}
+	return count;
+}
+
+size_t pando_settings_explain(
+	struct pando_settings *s, const char *key, pando_setting_fn *fn, void *arg)
+{
+	size_t count = 0;
+	if (!rc_lock(s->object.client, &s->object.mutex))
+		return 0;
+	size_t size = key != NULL ? 0 : table_size(&s->table), found = 0;
+	const char **keys = size == 0 ? NULL : malloc(size * sizeof *keys);
+	if (key != NULL)
+		count = explain_key(s, key, fn, arg);
+	for (size_t i = 0; keys != NULL && i < s->table.count; i++)
+		for (size_t k = 0; k < s->table.layers[i].count; k++)
+			keys[found++] = s->table.layers[i].v[k].key;
+	if (found > 0)
+		qsort(keys, found, sizeof *keys, by_text);
+	for (size_t i = 0; i < found; i++)
+		if (i == 0 || strcmp(keys[i], keys[i - 1]) != 0)
+			count += explain_key(s, keys[i], fn, arg);
+	free(keys);
+	pthread_mutex_unlock(&s->object.mutex);
+	return count;
+}
