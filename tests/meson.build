@@ -1,9 +1,8 @@
 # Each folder that has something to run; none needs the others.
 fs = import('fs')
 subdir('lib')
-foreach folder : ['unit', 'golden', 'fuzz', 'bench', 'proc', 'api', 'container', 'client', 'recipes', 'interop', 'tidy',
-    'sim', 'cost',
-  'http', 'docs', 'install', 'apps']
+foreach folder : ['unit', 'golden', 'fuzz', 'bench', 'proc', 'container', 'client', 'recipes', 'interop', 'tidy',
+    'sim', 'cost', 'docs', 'install', 'apps']
   if fs.is_file(folder / 'meson.build')
     subdir(folder)
   endif

@@ -7,5 +7,5 @@ test('kubernetes', debian_python, args: files('test_kubernetes.py'), env: tool_e
   suite: 'apps', timeout: 900)
 
 # The expectations of the protocol tests, held against ZooKeeper 3.9.
-test('behaviour-zookeeper', debian_python, args: [files('../proc/test_behaviour.py'), '--zookeeper'],
+test('behaviour-zookeeper', debian_python, args: [files('../proc/zookeeper/test_behaviour.py'), '--zookeeper'],
   suite: 'apps', timeout: 900)

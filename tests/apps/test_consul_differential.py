@@ -19,7 +19,7 @@ import re
 import sys
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib")]
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 
 import consul_cluster  # noqa: E402
 import pandotest  # noqa: E402

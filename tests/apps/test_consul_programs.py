@@ -13,7 +13,7 @@ import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib"), str(HERE.parent / "docs")]
+sys.path[:0] = [str(HERE.parent / "lib/python"), str(HERE.parent / "docs")]
 
 import apps  # noqa: E402
 import consul_cluster  # noqa: E402

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib")]
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "lib/python")]
 
 import pandotest
 import zkwire

@@ -11,7 +11,7 @@ import threading
 import time
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
 
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402

@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from typing import Any
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
 
 import pandotest  # noqa: E402
 from command import TOOL  # noqa: E402

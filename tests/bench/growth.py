@@ -14,7 +14,7 @@ import sys
 from functools import partial
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
 
 import compare_report as report  # noqa: E402
 import compare_rows as rows  # noqa: E402

@@ -20,7 +20,7 @@ from collections.abc import Callable
 from typing import Any
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
 
 import history_wire as hw  # noqa: E402
 import pandotest  # noqa: E402

@@ -15,7 +15,7 @@ import sys
 import time
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib")]
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 
 import pandotest  # noqa: E402
 import zkfiles  # noqa: E402

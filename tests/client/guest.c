@@ -1,6 +1,6 @@
 /* guest SERVERS CASE: a program that changes the state of its process under both libraries. test_guest.py prepares
  * its directory, its environment and the tree. */
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 #include <fcntl.h>
 #include <locale.h>

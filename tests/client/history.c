@@ -1,7 +1,7 @@
 /* history SERVERS: the calls of <pando/history.h>, as a program has them. The rest is tested through the command. */
 #include <pando/history.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 /* Three nodes; the zxid of the last. */
 static int64_t make_nodes(struct pando *c)

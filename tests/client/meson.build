@@ -87,6 +87,7 @@ client_history_exe = executable('client_history', 'history.c', dependencies: [pa
 history_env = {'PANDO_PANDOD': pandod_exe.full_path(), 'PANDO_TOOL': pando_exe.full_path(),
   'PANDO_CLIENT_HISTORY': client_history_exe.full_path()}
 foreach name, suites : {'commands': [], 'load': ['big'], 'model': ['big'], 'undo': []}
-  test('history-' + name, debian_python, args: files('../proc/test_history_@0@.py'.format(name)), env: history_env,
+  test('history-' + name, debian_python, args: files('../proc/history/test_history_@0@.py'.format(name)),
+  env: history_env,
     depends: [pandod_exe, pando_exe, client_history_exe], suite: ['fast', 'client'] + suites, timeout: 600)
 endforeach

@@ -8,7 +8,7 @@
 
 #include <pando/libevent.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 enum { VALUE_BYTES = 900000 };
 

@@ -1,7 +1,7 @@
 /* libpando's transactions against a server: transactions HOST:PORT
  *
  * A ZooKeeper must refuse them all, and keep the session. */
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 static const struct pando_acl read_only[] = { { PANDO_READ, "world", "anyone" }, { 0 } };
 

@@ -7,7 +7,7 @@
 #include <pando/cache.h>
 #include <pando/grant.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 static void count_reply(struct pando *c, const struct pando_reply *reply, void *arg)
 {

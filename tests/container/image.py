@@ -63,6 +63,6 @@ class Container:
 
 def zookeeper_volume(folder):
     """A data directory that ZooKeeper wrote."""
-    with tarfile.open(pathlib.Path(pandotest.ROOT, "tests", "proc", "zookeeper", "3.8.0-gzip.tar.xz")) as archive:
+    with tarfile.open(pathlib.Path(pandotest.ROOT, "tests/proc/zookeeper/recorded/3.8.0-gzip.tar.xz")) as archive:
         archive.extractall(folder)
     return folder / "1"

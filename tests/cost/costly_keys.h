@@ -3,7 +3,7 @@
 #ifndef PANDO_TESTS_COSTLY_KEYS_H
 #define PANDO_TESTS_COSTLY_KEYS_H
 
-#include "tests/lib/keys_client.h"
+#include "tests/lib/c/keys_client.h"
 
 struct key_case {
 	const char *name;

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 #define FIELDS_MAX 1024u
 

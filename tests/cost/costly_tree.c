@@ -1,7 +1,7 @@
 #include "tests/cost/costly_tree.h"
 
 #include "daemon/core/state/state_import.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 #define MEGABYTE 1000000u
 #define WIDE_CHILDREN 20000u

@@ -19,7 +19,7 @@
 #include "tests/cost/costly_keys.h"
 #include "tests/cost/costly_request.h"
 #include "tests/cost/meter.h"
-#include "tests/lib/zk_client.h"
+#include "tests/lib/c/zk_client.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define BODY_BYTES 1000000u

@@ -1,7 +1,7 @@
 /* What reads and watches of keyspaces cost, in basic blocks (meter.h): a page does not depend on the
  * size of the keyspace, a write does not depend on others' watches, and no turn is long. Ten
  * times the keys, waiters or watchers cost about ten times the work. */
-#include "tests/unit/keys_fixture.h"
+#include "tests/unit/server/keys_fixture.h"
 
 #include "tests/cost/meter.h"
 

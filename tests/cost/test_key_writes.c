@@ -2,7 +2,7 @@
 #include "tests/unit/unit.h"
 
 #include "schema/runtime/rt_rand.h"
-#include "tests/lib/keyspace_rig.h"
+#include "tests/lib/c/keyspace_rig.h"
 
 #define S rt_slice_str
 #define SPAN(k, e) ((struct keys_span){ S(k), S(e) })

@@ -5,7 +5,7 @@
 
 #include "daemon/core/state/state.h"
 #include "schema/errors_gen.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 #define SESSION ((int64_t)1 << 56 | 1)
 #define LEVEL_AT 1 /* in an entry's payload */

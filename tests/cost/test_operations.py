@@ -19,7 +19,7 @@ from typing import Any
 
 sys.dont_write_bytecode = True
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "lib"))
+sys.path.insert(0, os.path.join(HERE, "..", "lib/python"))
 
 import pandotest  # noqa: E402
 import zkwire  # noqa: E402

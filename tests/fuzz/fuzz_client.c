@@ -4,7 +4,7 @@
  * can be read to its ends. */
 #include "tests/fuzz/fuzz.h"
 
-#include "tests/lib/client_peer.h"
+#include "tests/lib/c/client_peer.h"
 
 static int answers;
 

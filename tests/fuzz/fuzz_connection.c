@@ -8,9 +8,9 @@
 
 #include "daemon/core/state/state.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/inproc.h"
-#include "tests/lib/keys_client.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/inproc.h"
+#include "tests/lib/c/keys_client.h"
+#include "tests/lib/c/make.h"
 
 #define CLIENTS 4
 #define STEPS 400    /* an input of a million steps would only be slow */

@@ -1,9 +1,9 @@
 /* Plays network, disks and time for three honest raft cores: the input says which message arrives next, or twice, or
  * never; whose disk is done; who crashes. The simulator draws that blindly; a fuzzer goes where new branches are.
- * What must hold is that of tests/lib/raft_world.h. */
+ * What must hold is that of tests/lib/c/raft_world.h. */
 #include "tests/fuzz/fuzz.h"
 
-#include "tests/lib/raft_world.h"
+#include "tests/lib/c/raft_world.h"
 
 #define SERVERS 3u
 #define STEPS_MAX 2000u

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "tests/lib/history_rig.h"
+#include "tests/lib/c/history_rig.h"
 
 #define S rt_slice_str
 

@@ -3,7 +3,7 @@
  * again from its rows. */
 #include "tests/fuzz/fuzz.h"
 
-#include "tests/lib/keyspace_rig.h"
+#include "tests/lib/c/keyspace_rig.h"
 
 #define REQUESTS_MAX 16
 

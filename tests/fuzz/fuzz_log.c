@@ -9,7 +9,7 @@
 #include "daemon/disk/store/log/store_log_int.h"
 #include "schema/runtime/rt_crc32c.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/sim_disk.h"
+#include "tests/lib/c/sim_disk.h"
 
 #define PATH "log"
 #define SEGMENT 20480u

@@ -6,8 +6,8 @@
 
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/make.h"
-#include "tests/lib/one_node.h"
+#include "tests/lib/c/make.h"
+#include "tests/lib/c/one_node.h"
 
 #define MEMBERS 5u
 #define MESSAGE_BYTES 2000u

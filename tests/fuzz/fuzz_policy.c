@@ -3,7 +3,7 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "common/policy/policy_warn.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 #define RULES_TRIED 16u
 

@@ -6,7 +6,7 @@
 
 #include "daemon/conf/conf.h"
 #include "tests/fuzz/small_tree.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 enum kind { CONFIGURATION, PATH, ACL, QUOTA, KINDS };
 

@@ -9,7 +9,7 @@
 #include "schema/errors_gen.h"
 #include "schema/zookeeper_gen.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/lib/sim_disk.h"
+#include "tests/lib/c/sim_disk.h"
 
 #define FILES_MAX 6
 

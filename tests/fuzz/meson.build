@@ -20,7 +20,7 @@ fuzz_targets = {
   'hello': [[], [node_dep]],
   'history': [[], [past_dep]],
   'audit': [[], [audit_dep]],
-  'history_queries': [files('../lib/history_rig.c'), [history_dep, server_dep]],
+  'history_queries': [files('../lib/c/history_rig.c'), [history_dep, server_dep]],
   'backup': [[], [backup_dep]],
   'tls': [[], [tls_dep]],
   'config_file': [files('../../tools/pando/cli/text.c'), [config_file_dep]],

@@ -1,6 +1,6 @@
 #include "tests/fuzz/small_tree.h"
 
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 #define TIME_MS 1500000000000
 #define ENTRY_MAX (64u << 20)

@@ -11,7 +11,7 @@
 
 #include "daemon/admin/admin.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/zk_client.h"
+#include "tests/lib/c/zk_client.h"
 
 #define SHARDS 2u
 #define TEXT_MAX (1u << 20)

@@ -40,7 +40,7 @@
 #include "schema/disk_gen.h"
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/raft_world.h"
+#include "tests/lib/c/raft_world.h"
 
 struct scenario {
 	struct world w;

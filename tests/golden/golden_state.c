@@ -34,7 +34,7 @@
 
 #include "daemon/core/state/state.h"
 #include "tests/golden/golden.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 #define OUT_MAX (1u << 20)
 #define CLIENTS 26u

@@ -62,10 +62,10 @@ test('million', debian_python, args: [files('test_million.py')], env: tool_env, 
   suite: ['long', 'interop'], timeout: 3600)
 
 # The pando command, with ZooKeeper as its server.
-test('tool-zookeeper', debian_python, args: [files('../proc/test_tool.py'), '--zookeeper'],
+test('tool-zookeeper', debian_python, args: [files('../proc/command/test_tool.py'), '--zookeeper'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
 
-test('copy-zookeeper', debian_python, args: [files('../proc/test_copy.py'), '--zookeeper'],
+test('copy-zookeeper', debian_python, args: [files('../proc/command/test_copy.py'), '--zookeeper'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
 
 test('curator-moving', debian_python, args: [files('test_moving.py')], env: interop_env, depends: pandod_exe,
@@ -103,3 +103,20 @@ if with_etcd
   test('etcd-tree', debian_python, args: files('test_etcd_tree.py'), env: tool_env, depends: [pandod_exe, pando_exe],
     suite: ['fast', 'interop'], timeout: 600)
 endif
+
+if with_etcd
+  test('keyspace-commands', debian_python, args: files('test_keyspace_commands.py'), env: tool_env,
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'asan'], timeout: 600)
+endif
+
+# Prometheus and ZooKeeper's AdminServer, and those cases of other tests that Java judges.
+foreach name, args : {
+  'http-interop': files('test_monitoring_tools.py'),
+  'http-probes-zookeeper': [files('../proc/monitoring/test_probes.py'), '--zookeeper'],
+  'secrets-zookeeper': [files('../proc/security/test_secrets.py'), '--zookeeper'],
+  'zkcli-habits-java': [files('../proc/command/test_zkcli_habits.py'), '--only', 'agrees'],
+  'container-java': [files('../container/test_entrypoint.py'), '--only', 'java'],
+}
+  test(name, debian_python, args: args, env: tool_env, depends: [pandod_exe, pando_exe],
+    suite: ['interop'] + (name == 'secrets-zookeeper' ? ['long'] : ['fast', 'jars']), timeout: 600)
+endforeach

@@ -15,7 +15,7 @@ import threading
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib")]
+sys.path[:0] = [str(HERE.parent / "lib/python")]
 
 import etcd_cluster  # noqa: E402
 import golang  # noqa: E402

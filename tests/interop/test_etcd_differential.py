@@ -17,7 +17,7 @@ import sys
 import time
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib")]
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 
 import etcd_calls  # noqa: E402
 import etcd_cluster  # noqa: E402

@@ -9,7 +9,7 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
+sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
 
 import pandotest  # noqa: E402
 import zkwire  # noqa: E402

@@ -19,7 +19,7 @@ import threading
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
-sys.path[:0] = [str(HERE.parent / "lib"), str(HERE.parent / "docs")]
+sys.path[:0] = [str(HERE.parent / "lib/python"), str(HERE.parent / "docs")]
 
 import command  # noqa: E402
 import ensemble  # noqa: E402

@@ -11,7 +11,7 @@ from unittest import mock
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib")]
+sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
 
 import jvm  # noqa: E402
 import kdc  # noqa: E402

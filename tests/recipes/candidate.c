@@ -4,7 +4,7 @@
 #include <pando/grant.h>
 #include <signal.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 static const struct pando_acl read_only[] = { { PANDO_READ | PANDO_ADMIN, "world", "anyone" },
 	{ 0 } };

@@ -9,7 +9,7 @@
 #include <pando/grant.h>
 #include <pando/queue.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 #define LENGTH_MAX 10000
 

@@ -15,7 +15,7 @@
 #include <pando/queue.h>
 #include <pando/settings.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 /* Of this thread: so many more until one fails; below 0 none does. */
 static _Thread_local int left = -1;

@@ -74,15 +74,18 @@ test('recipes-crowd-each', debian_python, args: recipes_crowd + ['--actions', '1
 # Beside Apache Curator and kazoo.
 recipes_env.set('PANDO_TOOL', pando_exe.full_path())
 recipes_env.set('PANDO_RECIPES', recipes_lib.full_path())
-test('recipes-mixed', debian_python, args: [files('test_mixed.py'), recipes_member_exe], env: recipes_env,
+test('recipes-mixed', debian_python, args: [files('../interop/test_recipes_mixed.py'), recipes_member_exe],
+  env: recipes_env,
   depends: [pandod_exe, pando_exe, recipes_lib], suite: ['fast', 'recipes', 'interop', 'jars'], timeout: 900)
-test('recipes-shared-paths', debian_python, args: files('test_shared_paths.py'), env: recipes_env,
+test('recipes-shared-paths', debian_python, args: files('../interop/test_recipes_shared_paths.py'), env: recipes_env,
   depends: [pandod_exe, pando_exe, recipes_lib], suite: ['fast', 'recipes', 'interop', 'jars'], timeout: 900)
-test('recipes-shared-paths-zookeeper', debian_python, args: [files('test_shared_paths.py'), '--zookeeper'],
+test('recipes-shared-paths-zookeeper', debian_python, args: [files('../interop/test_recipes_shared_paths.py'),
+  '--zookeeper'],
   env: recipes_env, depends: [pando_exe, recipes_lib], suite: ['long', 'recipes', 'interop', 'jars'], timeout: 900)
 
 # The end of ZooKeeper's sequence counter, and its lack of conditional transactions.
-test('recipes-limits', debian_python, args: files('test_zookeeper_limits.py'), env: recipes_env,
+test('recipes-limits', debian_python, args: files('../interop/test_recipes_zookeeper_limits.py'), env: recipes_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'recipes'], timeout: 600)
-test('recipes-limits-zookeeper', debian_python, args: [files('test_zookeeper_limits.py'), '--zookeeper'],
+test('recipes-limits-zookeeper', debian_python, args: [files('../interop/test_recipes_zookeeper_limits.py'),
+  '--zookeeper'],
   env: recipes_env, depends: pando_exe, suite: ['recipes', 'interop', 'jars'], timeout: 600)

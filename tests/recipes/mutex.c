@@ -13,7 +13,7 @@
 #include <pando/service.h>
 #include <pando/settings.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 #define THREADS 6
 #define ROUNDS 10

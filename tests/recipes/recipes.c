@@ -19,7 +19,7 @@
 #include <pando/service.h>
 #include <pando/settings.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 static void grant_event(struct pando_grant *g, enum pando_grant_event event, void *arg)
 {

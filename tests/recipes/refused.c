@@ -6,7 +6,7 @@
 #include <pando/member.h>
 #include <pando/queue.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 static const struct pando_acl read_only[] = { { PANDO_READ, "world", "anyone" }, { 0 } };
 static const struct pando_acl unreadable[] = { { PANDO_WRITE, "world", "anyone" }, { 0 } };

@@ -6,7 +6,7 @@
 
 #include <pando/settings.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 #define KEY "key a 000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n"
 #define OTHER_KEY "key b 202122232425262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f\n"

@@ -1,7 +1,7 @@
 /* Trying a semaphore while others are acquiring it. */
 #include <pando/grant.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 enum { CONTENDERS = 5 };
 

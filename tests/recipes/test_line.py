@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib")]
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib/python")]
 
 import httpapi  # noqa: E402
 import pandotest  # noqa: E402

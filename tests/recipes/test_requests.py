@@ -8,7 +8,7 @@ import sys
 
 sys.dont_write_bytecode = True
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "lib")]
+sys.path[:0] = [os.path.join(HERE, "..", "lib/python")]
 
 import pandotest  # noqa: E402
 from programs import PATIENCE, Member  # noqa: E402

@@ -11,7 +11,7 @@ import tempfile
 
 sys.dont_write_bytecode = True
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "lib"), os.path.join(HERE, "..", "proc")]
+sys.path[:0] = [os.path.join(HERE, "..", "lib/python"), os.path.join(HERE, "..", "proc/zookeeper")]
 
 from behaviour.once import Once  # noqa: E402
 from ensemble import Ensemble  # noqa: E402

@@ -15,7 +15,7 @@
 #include <pando/queue.h>
 #include <pando/settings.h>
 
-#include "tests/lib/client_check.h"
+#include "tests/lib/c/client_check.h"
 
 enum { STEPS = 8 }; /* round trips after which everything has got where it wants to be */
 

@@ -3,8 +3,8 @@
 #include "tests/unit/unit.h"
 
 #include "schema/peer_gen.h"
-#include "tests/lib/inproc_ensemble.h"
-#include "tests/lib/zk_client.h"
+#include "tests/lib/c/inproc_ensemble.h"
+#include "tests/lib/c/zk_client.h"
 
 enum place { AT_FOLLOWER, AT_LEADER, AT_LEARNER };
 enum oddity { NONE, OLD_LEADER, OLD_FOLLOWER, THIRD_IS_OLD, THIRD_IS_DOWN };

@@ -29,8 +29,8 @@ sim_exe = executable('sim', sim_commit_h,
   'sim_keys.c', 'sim_keys_check.c', 'sim_keys_load.c', 'sim_keys_model.c',
   'sim_audit.c', 'sim_reconfig.c', 'sim_scenarios.c',
   'sim_consul.c', 'sim_consul_model.c',
-  '../lib/inproc.c', '../lib/inproc_disk.c', '../lib/make.c', '../lib/safety.c', '../lib/sim_disk.c',
-  '../lib/sim_vfs.c',
+  '../lib/c/inproc.c', '../lib/c/inproc_disk.c', '../lib/c/make.c', '../lib/c/safety.c', '../lib/c/sim_disk.c',
+  '../lib/c/sim_vfs.c',
   link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
   dependencies: [audit_dep, client_core_dep, data_dep, history_dep],
   include_directories: [root_inc, client_inc, recipes_inc],
@@ -40,7 +40,7 @@ if not get_option('tests')
 endif
 
 # Random runs of whole ensembles in one process, each made again from its seed.
-sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/raft_world.c', '../lib/safety.c',
+sim_raft_exe = executable('sim_raft', 'sim_raft.c', '../lib/c/raft_world.c', '../lib/c/safety.c',
   dependencies: [raft_dep], include_directories: root_inc, build_by_default: false)
 test('sim raft', sim_raft_exe, args: ['--count', '1000'], timeout: 900)
 test('sim raft long', sim_raft_exe, args: ['--count', '200000'], suite: ['long'], timeout: 36000)
@@ -52,7 +52,7 @@ test('sim delays', executable('sim_delays', 'delays.c', dependencies: [check_dep
 
 # Every recipe against every trouble.
 sim_table_exe = executable('sim_table', 'table.c', 'table_rows.c', 'table_scripts.c', 'table_world.c', 'sim_loop.c',
-  '../lib/inproc.c', '../lib/inproc_disk.c',
+  '../lib/c/inproc.c', '../lib/c/inproc_disk.c',
   link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
   dependencies: [client_core_dep, node_dep, server_dep],
   include_directories: [root_inc, client_inc, recipes_inc], build_by_default: false)

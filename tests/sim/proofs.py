@@ -78,9 +78,9 @@ REGRESSIONS = [
     (unit("test_server_bounds"), "not ok.*outcome_of_a_reconfig", "a reconfig's outcome exceeds the limit on writes",
      "daemon/core/server/admit/srv_fair.c", " || reconfig_is_answered(c)", ""),
     # The simulator's own bugs, for which it blamed the server.
-    (unit("test_sim_disk"), "not ok.*outlives_its_name", "an open file loses its inode", "tests/lib/sim_disk.c",
+    (unit("test_sim_disk"), "not ok.*outlives_its_name", "an open file loses its inode", "tests/lib/c/sim_disk.c",
      "d->inodes[i].held || ", ""),
-    (unit("test_sim_disk"), "not ok.*undo_corruption", "a crash undoes corruption", "tests/lib/sim_disk.c",
+    (unit("test_sim_disk"), "not ok.*undo_corruption", "a crash undoes corruption", "tests/lib/c/sim_disk.c",
      "w->bytes[at - w->offset] = f->now[at];", ";"),
     (scenario("lost-first-write"), "history is replaced", "a sole voter has a history before its first write",
      "tests/sim/sim_server.c", "bool tentative = leads &&", "bool tentative = false &&"),

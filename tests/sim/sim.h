@@ -8,7 +8,7 @@
  *     sim_edits.c    an operator who edits server lines
  *     sim_reconfig.c one who sends reconfigs
  *     sim_memory.c   memory budgets
- *     sim_server.c   servers (tests/lib/inproc.h): when each of their threads has its turn
+ *     sim_server.c   servers (tests/lib/c/inproc.h): when each of their threads has its turn
  *     sim_data.c     their data folders
  *     sim_net.c      what lies between servers, and between them and the clients
  *     sim_transfer.c the snapshot chunks on those links
@@ -39,8 +39,8 @@
 #include "schema/runtime/rt_heap.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_set.h"
-#include "tests/lib/inproc.h"
-#include "tests/lib/safety.h"
+#include "tests/lib/c/inproc.h"
+#include "tests/lib/c/safety.h"
 #include "tests/sim/sim_model.h"
 #include "tests/sim/sim_tap.h"
 

@@ -8,7 +8,7 @@
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_load.h"
 #include "tests/sim/sim_queries.h"

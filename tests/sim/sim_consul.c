@@ -3,7 +3,7 @@
 #include "tests/sim/sim_consul.h"
 
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim_keys.h"
 
 #define BODY_BYTES (1U << 16)

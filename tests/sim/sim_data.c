@@ -1,4 +1,4 @@
-/* A server's data directory as it ships (daemon/disk/data), on a disk of tests/lib/sim_disk.h, which loses, tears,
+/* A server's data directory as it ships (daemon/disk/data), on a disk of tests/lib/c/sim_disk.h, which loses, tears,
  * refuses and rots. This file carries the messages between its parts, and holds them against what was done to the disk.
  *
  * A process that ends leaves its disk as the system has it; a machine that does loses of what was not synced whatever
@@ -14,8 +14,8 @@
 #include "daemon/os/os_clock.h"
 #include "daemon/disk/store/db/store_copy.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/inproc_int.h"
-#include "tests/lib/sim_vfs.h"
+#include "tests/lib/c/inproc_int.h"
+#include "tests/lib/c/sim_vfs.h"
 #include "tests/sim/sim_audit.h"
 #include "tests/sim/sim_recorder.h"
 

@@ -5,8 +5,8 @@
 #include <stdio.h>
 
 #include "schema/runtime/rt_hash.h"
-#include "tests/lib/inproc_int.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/inproc_int.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim_reconfig.h"
 
 #define HANG_US (60 * SECOND) /* at most; a member applies a whole window before it freezes */

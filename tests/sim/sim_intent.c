@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 /* ---- requests ---- */
 

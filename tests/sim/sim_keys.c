@@ -6,7 +6,7 @@
 
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim_consul.h"
 
 #define FRAME_BYTES (1u << 20)

@@ -2,7 +2,7 @@
  * often hold and revisions can often be read. */
 #include <stdio.h>
 
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim_keys.h"
 
 #define BODY_BYTES (1u << 16)

@@ -2,7 +2,7 @@
 #include "tests/sim/sim_keys_model.h"
 
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim_tree.h"
 
 #define RESULT_BYTES (1u << 20)

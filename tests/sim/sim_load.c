@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim_recorder.h"
 
 #define FIRST_PARENT 4u

@@ -17,8 +17,8 @@
 #include "schema/peer_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/inproc_int.h"
-#include "tests/lib/old_release.h"
+#include "tests/lib/c/inproc_int.h"
+#include "tests/lib/c/old_release.h"
 #include "tests/sim/sim_keys.h"
 
 #define SILENCE_US (2 * SECOND) /* after which a connection is given up */

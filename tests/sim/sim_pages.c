@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 #define DIGITS 10u /* of a sequence number */
 #define PAGE_BYTES (1u << 20)

@@ -8,8 +8,8 @@
 
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/inproc_int.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/inproc_int.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim_recorder.h"
 
 #define SAME_CLOCK_MS 1000 /* entries that are closer leave no doubt about the times between them */

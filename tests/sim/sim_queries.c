@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "schema/errors_gen.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_recorder.h"

@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/raft_world.h"
+#include "tests/lib/c/raft_world.h"
 
 #define FAULTS_MS 4000
 #define HEAL_MS 60000

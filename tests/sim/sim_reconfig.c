@@ -4,7 +4,7 @@
 
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim_audit.h"
 
 #define XID 1

@@ -1,6 +1,6 @@
 #include "tests/sim/sim_roles.h"
 
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim.h"
 
 #define TEXT_BYTES 1024u

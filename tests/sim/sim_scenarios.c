@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 #define PATIENCE_US (60 * SECOND)
 #define VALUE_BYTES (32U << 10)

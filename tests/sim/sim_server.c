@@ -5,7 +5,7 @@
 #include "schema/disk_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
-#include "tests/lib/inproc_int.h"
+#include "tests/lib/c/inproc_int.h"
 #include "tests/sim/sim_audit.h"
 #include "tests/sim/sim_reconfig.h"
 #include "tests/sim/sim_recorder.h"

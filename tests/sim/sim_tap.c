@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "schema/errors_gen.h"
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 #include "tests/sim/sim_audit.h"
 #include "tests/sim/sim_pages.h"
 #include "tests/sim/sim_queries.h"
@@ -151,8 +151,8 @@ static void check_read(struct exchange *x)
 	bool denied = x->asked.op != WIRE_OP_EXISTS && queries_deny(q.path, WIRE_PERM_READ);
 	expect_code(x, node == NULL ? ZK_NO_NODE : denied ? ZK_NO_AUTH : ZK_OK);
 	if (x->told.err == ZK_NO_AUTH)
-		audit_check_event(
-			x->client->sim, x->client->tap.session_id, AUDIT_DENIED, x->asked.op, q.path);
+		audit_check_event(x->client->sim, x->client->tap.session_id, AUDIT_DENIED,
+			x->asked.op, q.path);
 	struct rt_buf due;
 	rt_buf_init(&due, TAP_BYTES);
 	if (x->told.err == ZK_OK) {

@@ -3,7 +3,7 @@
  * without the wait is exempt. */
 #include "tests/sim/sim.h"
 
-#include "tests/lib/make.h"
+#include "tests/lib/c/make.h"
 
 /* By the seed and not by a draw, so that all other runs are what they would be without it. */
 bool terminate_is_admin(const struct sim_client *c) { return c->id == 0 && c->sim->seed % 8 == 6; }

@@ -237,15 +237,15 @@ FILE_LINES = 1000
 FUNCTION_LINES = 70
 LINE_COLUMNS = 120
 LONG_FILES = {
-    "tests/proc/test_state.py": (1400, "one fixture, and what it is used for"),
-    "tests/unit/test_client.c": (1200, "one fixture, and what it is used for"),
-    "tests/unit/test_log.c": (1300, "likewise"),
+    "tests/proc/store/test_state.py": (1400, "one fixture, and what it is used for"),
+    "tests/unit/client/test_client.c": (1200, "one fixture, and what it is used for"),
+    "tests/unit/store/test_log.c": (1300, "likewise"),
     "man/pando.conf.5": (1540, "every key in one page, where an operator searches for it"),
     "schema/gen.py": (1110, "one program whose parts (parser, C of each kind) read best in a row"),
 }
 LONG_FUNCTIONS = {
-    ("tests/unit/test_db.c", "test_dump"): (73, "one list of what has to stand in it"),
-    ("tests/unit/test_log.c", "test_gap_to_the_state_file"): (80, "a table of cases and what each is told"),
+    ("tests/unit/store/test_db.c", "test_dump"): (73, "one list of what has to stand in it"),
+    ("tests/unit/store/test_log.c", "test_gap_to_the_state_file"): (80, "a table of cases and what each is told"),
 }
 # A picture that stands beside its legend.
 LONG_LINES = {}
@@ -272,9 +272,9 @@ WORKPLACE = {
 }
 # (file, text): the lines that are meant to show such a thing.
 ALLOWED_WORDS = {
-    ("tests/unit/test_log.c", "/tmp/pando-test-log-XXXXXX"),
-    ("tests/unit/test_db.c", "/tmp/pando-test-db-XXXXXX"),
-    ("tests/unit/test_threads.c", "/tmp/pando-test-threads-XXXXXX"),
-    ("tests/unit/test_conf.c", "/tmp/..."),
-    ("tests/unit/test_conf.c", "/tmp/pando-conf-XXXXXX"),
+    ("tests/unit/store/test_log.c", "/tmp/pando-test-log-XXXXXX"),
+    ("tests/unit/store/test_db.c", "/tmp/pando-test-db-XXXXXX"),
+    ("tests/unit/run/test_threads.c", "/tmp/pando-test-threads-XXXXXX"),
+    ("tests/unit/run/test_conf.c", "/tmp/..."),
+    ("tests/unit/run/test_conf.c", "/tmp/pando-conf-XXXXXX"),
 }

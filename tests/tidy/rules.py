@@ -132,15 +132,15 @@ def workplace(path, text):
 # What only one module of tests/lib may do: the pattern, the module, and what everything else does instead.
 RIG = [
     (r"^\s*(from|import) test_\w+", None, "a test file is not a library; move what is shared to tests/lib"),
-    (r"^\s*def pando\(|[\[(]\"PANDO_TOOL\"", "command", "use pando(), Tool or TOOL of tests/lib/command.py"),
-    (r"\bHTTPS?Connection\(|\burlopen\(", "web", "use Port of tests/lib/web.py"),
-    (r"\[\"java\",", "jvm", "use command() of tests/lib/jvm.py"),
+    (r"^\s*def pando\(|[\[(]\"PANDO_TOOL\"", "command", "use pando(), Tool or TOOL of tests/lib/python/command.py"),
+    (r"\bHTTPS?Connection\(|\burlopen\(", "web", "use Port of tests/lib/python/web.py"),
+    (r"\[\"java\",", "jvm", "use command() of tests/lib/python/jvm.py"),
 ]
 
 
 def one_rig(path, text):
     for pattern, module, remedy in RIG:
-        if path != "tests/lib/%s.py" % module:
+        if path != "tests/lib/python/%s.py" % module:
             for m in re.finditer(pattern, text, re.M):
                 yield path, line_of(text, m.end()), "one rig", remedy
 

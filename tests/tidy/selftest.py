@@ -65,7 +65,7 @@ SAMPLES = [
     (rules.one_rig, ("tests/proc/test_a.py", 'os.environ["PANDO_TOOL"]'), True),
     (rules.one_rig, ("tests/proc/test_a.py", "http.client.HTTPSConnection(host)"), True),
     (rules.one_rig, ("tests/proc/test_a.py", 'run(["java", "-cp"])'), True),
-    (rules.one_rig, ("tests/lib/command.py", "def pando(*words):"), False),
+    (rules.one_rig, ("tests/lib/python/command.py", "def pando(*words):"), False),
     (rules.one_rig, ("tests/proc/test_a.py", "from command import pando\ndef test_b(): pando()"), False),
     (rules.workplace, ("a.md", "see issue 12"), True),
     (rules.workplace, ("a.c", "/* Issue #3 */"), True),

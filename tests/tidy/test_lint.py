@@ -86,7 +86,7 @@ class Lint(unittest.TestCase):
 if __name__ == "__main__":
     missing = [name for name in [*CHECKERS[:-1], "npm"] if shutil.which(name) is None]
     if missing:
-        sys.path.insert(0, os.path.join(ROOT, "tests", "lib"))
+        sys.path.insert(0, os.path.join(ROOT, "tests", "lib/python"))
         import pandotest
         pandotest.skip("not installed: " + ", ".join(missing))
     unittest.main()

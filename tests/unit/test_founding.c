@@ -2,7 +2,7 @@
 #include <errno.h>
 
 #include "daemon/disk/data/data_int.h"
-#include "tests/lib/sim_vfs.h"
+#include "tests/lib/c/sim_vfs.h"
 #include "tests/unit/unit.h"
 
 #define FOLDER "/none/data"

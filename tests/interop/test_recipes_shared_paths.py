@@ -1,0 +1,320 @@
+#!/usr/bin/env python3
+"""Locks on a path that Curator or kazoo uses too: Curator's downgrade, kazoo's names, and the warning of a mix."""
+
+import contextlib
+import ctypes
+import json
+import os
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, "..", "lib/python")]
+
+import command  # noqa: E402
+import httpapi  # noqa: E402
+import jvm  # noqa: E402
+import pandotest  # noqa: E402
+from command import PATIENCE, expect, pando  # noqa: E402
+
+EPHEMERAL, EPHEMERAL_SEQUENTIAL = 1, 3
+CREATE, ADMIN, ALL = 4, 16, 31
+REFUSED = 10
+
+
+class Contender:
+    """A pando that prints "in" once it holds, and holds until the end of `with`. `output` has its warnings too."""
+
+    def __init__(self, server, *words):
+        self.process = subprocess.Popen([command.TOOL, *words, "--", "sh", "-c", "echo in; exec cat"],
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                        env=command.environment(server))
+        self.output = pandotest.Output(self.process.stdout)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        # A signal after the job's end would cut short the wait for the release.
+        if not self.holds():
+            self.process.terminate()
+        self.process.stdin.close()
+        self.process.wait(PATIENCE)
+
+    def holds(self):
+        return "in" in self.output.text().splitlines()
+
+    def prints(self, text):
+        return self.output.wait_line(lambda line: text in line, PATIENCE)
+
+    def acquires(self):
+        return self.output.wait_line(lambda line: line == "in", PATIENCE)
+
+
+def until(what, condition):
+    return pandotest.wait_until(condition, what, PATIENCE)
+
+
+def watchers(server, path):
+    """How many connections watch a node."""
+    count, inside = 0, False
+    for line in server.word("wchp").splitlines():
+        count += inside and line.startswith("\t")
+        inside = line == path or (inside and line.startswith("\t"))
+    return count
+
+
+def holders(t, server, path):
+    lines = expect(t, pando(server, "-o", "json", "holders", path), 0).splitlines()
+    return [one["node"] for one in map(json.loads, lines) if one.get("held")]
+
+
+def write_lock(client, path, uuid="5"):
+    client.must("create", path)
+    return client.must("create", "%s/_c_%s-__WRIT__" % (path, uuid), b"writer", flags=EPHEMERAL_SEQUENTIAL)
+
+
+def read_lock_beside(client, writer, uuid):
+    """As Curator does it from 5.5 on."""
+    path = "%s/_c_%s-__READ__%s" % (os.path.dirname(writer), uuid, writer[-10:])
+    return client.must("create", path, b"reader", flags=EPHEMERAL)
+
+
+def writer_waits_for_downgrade(t, server):
+    """The two nodes have one number, and either name may sort first."""
+    for i, (options, uuid) in enumerate([(["-x"], "1"), (["-x"], "9"), ([], "1"), (["--kazoo"], "9")]):
+        path = "/downgrade-%d" % i
+        with server.client() as curator:
+            writer = write_lock(curator, path)
+            with Contender(server, "lock", *options, path) as ours:
+                until("it waits", lambda: watchers(server, writer))
+                reader = read_lock_beside(curator, writer, uuid)
+                t.eq(holders(t, server, path), [writer, reader], "both of Curator's nodes hold")
+                curator.must("delete", writer)
+                until("its next step", lambda: ours.holds() or watchers(server, reader))
+                t.ok(not ours.holds(), "%s waits for the read lock" % options)
+                curator.must("delete", reader)
+                t.ok(ours.acquires(), "and holds after it")
+
+
+def downgrade_two_places_ahead(t, server):
+    """A reader between them is let in, and the writer still waits when that one has left."""
+    with server.client() as curator:
+        writer = write_lock(curator, "/two-ahead")
+        with contextlib.ExitStack() as first:
+            between = first.enter_context(Contender(server, "lock", "-r", "/two-ahead"))
+            until("the reader waits", lambda: watchers(server, writer) == 1)
+            with Contender(server, "lock", "-x", "/two-ahead") as ours:
+                until("the writer waits", lambda: watchers(server, writer) == 2)
+                reader = read_lock_beside(curator, writer, "1")
+                curator.must("delete", writer)
+                t.ok(between.acquires(), "the reader holds beside Curator")
+                first.close()
+                until("the writer's next step", lambda: ours.holds() or watchers(server, reader))
+                t.ok(not ours.holds(), "the writer waits for Curator's read lock")
+                curator.must("delete", reader)
+                t.ok(ours.acquires(), "and holds after it")
+
+
+def downgrade_over_http(t, server):
+    api = server.api
+    for uuid in "1", "9":
+        path = "/http-downgrade-" + uuid
+        target, session = "/locks" + path, api.session()
+        with server.client() as curator:
+            writer = write_lock(curator, path)
+            waiting = api.begin("PUT", target + "?mode=write&wait=10m", b"http", session)
+            until("it waits", lambda: watchers(server, writer))
+            reader = read_lock_beside(curator, writer, uuid)
+            shown = api.get(target + "?limit=0")
+            t.eq(([one["node"] for one in shown["holders"]], shown["numWaiters"]), ([writer, reader], 1), "the queue")
+            t.eq([api.get("%s?fence=%d" % (target, one["fence"])).status for one in shown["holders"]], [200, 200],
+                 "both tokens are current")
+            curator.must("delete", writer)
+            until("it waits for the read lock", lambda: watchers(server, reader))
+            curator.must("delete", reader)
+            released = curator.call("exists", path).value.pzxid
+            t.eq(waiting.reply().status, 200, "it holds after that")
+        tenures = {one["id"]: one for one in api.get("/history/locks%s?consistency=linearizable" % path)["tenures"]}
+        t.eq(tenures["reader"]["acquired"], tenures["reader"]["joined"], "in the history the reader holds at once")
+        t.eq(tenures["http"]["acquired"]["zxid"], released, "and the writer only after it")
+
+
+def downgrade_by_curator(t, server):
+    """Before 5.5 the read node goes to the end of the queue, so only a writer that comes later can see it."""
+    reuses_number = jvm.jars("curator")[0] != jvm.debian("curator-recipes")[0]
+    with subprocess.Popen(jvm.command(os.path.join(HERE, "Downgrade.java"), server.hosts, "/curator"),
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as java, \
+            server.client() as client, contextlib.ExitStack() as stack:
+        def step(said):
+            java.stdin.write(b"\n")
+            t.eq(java.stdout.readline(), said, "Curator's step")
+
+        def node(infix):
+            return "/curator/" + min((name for name in client.must("children", "/curator") if infix in name),
+                                     key=lambda name: name[-10:])
+
+        t.eq(java.stdout.readline(), b"writes\n", "Curator's first step")
+        if not reuses_number:
+            step(b"writes and reads\n")
+        ours = stack.enter_context(Contender(server, "lock", "-x", "/curator"))
+        until("ours waits", lambda: watchers(server, node("__WRIT__")))
+        if reuses_number:
+            step(b"writes and reads\n")
+            t.eq(node("__READ__")[-10:], node("__WRIT__")[-10:], "the numbers of Curator's nodes")
+        step(b"reads\n")
+        until("our next step", lambda: ours.holds() or watchers(server, node("__READ__")))
+        t.ok(not ours.holds(), "ours waits while Curator reads")
+        step(b"")
+        t.ok(ours.acquires(), "and holds afterwards")
+
+
+def warns_of_curator(t, server):
+    """Curator decides: there is a warning exactly if it gets in, and it waits for the command that is named."""
+    commands = ["lock", "lock -r", "lock -x", "elect"]
+    with subprocess.Popen(jvm.command(os.path.join(HERE, "Rival.java"), server.hosts), stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, bufsize=0) as java, server.client() as client:
+        holds = pandotest.Output(java.stdout)
+        for recipe in "mutex", "selector", "latch", "writer":
+            fitting, warnings = [], []
+            for i, words in enumerate(commands):
+                path = "/%s-%d" % (recipe, i)
+                with Contender(server, *words.split(), path) as ours:
+                    t.ok(ours.acquires(), "ours holds")
+                    node = path + "/" + client.must("children", path)[0]
+                    java.stdin.write(("%s %s\n" % (recipe, path)).encode())
+                    until("Curator holds or waits", lambda: path in holds.lines or watchers(server, node) == 2)
+                    beside = path in holds.lines
+                    t.eq("warning" in expect(t, pando(server, "holders", path), 0), beside, path + ": holders warns")
+                    if beside:
+                        warnings.append(ours.prints("warning") or "")
+                    else:
+                        fitting.append(words)
+                        t.ok("warning" not in ours.output.text(), path + ": no warning")
+            t.ok(fitting and warnings, "%s waits for some commands: %s" % (recipe, fitting))
+            for warning in warnings:
+                t.eq([words for words in commands if "`pando %s`" % words in warning], fitting, warning)
+        java.stdin.close()
+        holds.thread.join(PATIENCE)
+
+
+@contextlib.contextmanager
+def kazoo(server):
+    from kazoo.client import KazooClient  # pylint: disable=import-outside-toplevel
+    client = KazooClient(server.hosts, timeout=60)
+    client.start(60)
+    yield client
+    client.stop()
+
+
+def kazoo_names(t, server):
+    with kazoo(server) as client:
+        cases = [(["lock"], client.Lock, False), (["elect"], lambda path: client.Election(path).lock, False),
+                 (["lock", "-x"], client.ReadLock, False), (["lock", "-x"], client.WriteLock, False),
+                 (["lock", "-r"], client.WriteLock, False), (["lock", "-r"], client.ReadLock, True)]
+        for i, (words, make, shares) in enumerate(cases):
+            path = "/kazoo-%d" % i
+            with Contender(server, *words, "--kazoo", path) as ours:
+                t.ok(ours.acquires(), "ours holds")
+                theirs = make(path)
+                t.eq(theirs.acquire(blocking=False), shares, "case %d: kazoo gets in" % i)
+            t.ok(shares or theirs.acquire(timeout=PATIENCE), "kazoo holds")
+            text = expect(t, pando(server, *words, "--kazoo", "-w", "0", path, "--", "true"), 0 if shares else REFUSED)
+            t.ok("warning" not in text + ours.output.text(), "no warning: " + text + ours.output.text())
+
+
+def warns_of_a_mix(t, server):
+    with kazoo(server) as client:
+        with Contender(server, "lock", "/mix") as ours:
+            t.ok(ours.acquires(), "ours holds")
+            theirs = client.Lock("/mix")
+            t.ok(theirs.acquire(blocking=False), "a plain kazoo Lock does not see it")
+            t.ok(ours.prints("use --kazoo"), "the holder warns")
+            expect(t, pando(server, "holders", "/mix"), 0, "warning", "may hold the lock too")
+            expect(t, pando(server, "lock", "--kazoo", "-w", "0", "/mix", "--", "true"), REFUSED, "`pando lock`")
+        with Contender(server, "elect", "/mix") as ours:
+            t.ok(ours.prints(theirs.node), "a waiter warns")
+            theirs.release()
+            t.ok(ours.acquires(), "and holds in its turn")
+            t.eq(ours.output.text().count("warning"), 1, "warnings")
+
+
+def kazoo_names_over_http(t, server):
+    api = server.api
+    with kazoo(server) as client:
+        for route in "/locks", "/elections":
+            path, session = "/kazoo" + route, api.session()
+            theirs = client.Lock(path)
+            t.ok("warning" not in api.put(route + path + "?kazoo", None, session).json, "held, without a warning")
+            t.ok(not theirs.acquire(blocking=False), "kazoo waits")
+            t.eq(api.put(route + path, None, session).code, "place_taken", "asking again with the other kind of name")
+            api.delete(route + path, session)
+            t.ok(theirs.acquire(blocking=False), "kazoo holds")
+            t.ok("warning" not in api.put(route + path + "?kazoo", None, session)["error"], "busy, without a warning")
+            t.ok("?kazoo" in api.put(route + path, None, session)["error"]["warning"], "busy, with one")
+    api.put("/elections/families", None, api.session())
+    t.ok("/v1/elections" in api.put("/locks/families", None, api.session())["error"]["warning"], "beside an election")
+
+
+def kazoo_names_in_the_library(t, server):
+    if pandotest.sanitized(os.environ["PANDO_RECIPES"]):
+        print("# not in this build: Python cannot load a library with a sanitizer")
+        return
+    lib, ours = ctypes.CDLL(os.environ["PANDO_RECIPES"]), ctypes.c_void_p()
+
+    def new(kind, *arguments):
+        function = getattr(lib, "pando_%s_new" % kind)
+        function.restype = ctypes.c_void_p
+        return ctypes.c_void_p(function(ours, *arguments, None))
+
+    t.eq(lib.pando_connect(server.hosts.encode(), 60000, ctypes.byref(ours)), 0, "connected")
+    mutex, lock, semaphore = new("mutex", b"/mutex"), new("write_lock", b"/rw"), new("semaphore", b"/semaphore", 1)
+    t.ok(lib.pando_grant_use_kazoo_names(semaphore) != 0, "a semaphore has no such names")
+    lib.pando_mutex_use_kazoo_names(mutex)
+    t.eq([lib.pando_mutex_lock(mutex, 60000), lib.pando_grant_use_kazoo_names(lock), lib.pando_grant_take(lock, 60000)],
+         [0, 0, 0], "both are held")
+    t.ok(lib.pando_grant_use_kazoo_names(lock) != 0, "names do not change while it is held")
+    with kazoo(server) as client:
+        t.ok(not client.Lock("/mutex").acquire(blocking=False), "kazoo waits for the mutex")
+        t.eq(lib.pando_write_lock_to_read(lock), 0, "downgraded")
+        with client.ReadLock("/rw"):
+            pass
+        t.ok(not client.WriteLock("/rw").acquire(blocking=False), "kazoo's writer waits for our read lock")
+    lib.pando_mutex_free(mutex)
+    lib.pando_grant_free(lock)
+    lib.pando_grant_free(semaphore)
+    lib.pando_close(ours)
+
+
+def services_outlast_refusals(t, server):
+    with server.client() as client, Contender(server, "service", "register", "--id", "a", "/s", "web", "80") as ours:
+        t.ok(ours.acquires(), "it is registered")
+        client.must("create", "/s/web/closed", b"", acl=[(ADMIN, "world", "anyone")])
+        expect(t, pando(server, "service", "list", "/s", "web"), 0, ":80 a", "/s/web/closed is left out")
+        client.must("set_acl", "/s/web", [(ALL & ~CREATE, "world", "anyone")])
+        client.must("delete", "/s/web/a")
+        t.ok(ours.prints("retrying"), "it warns")
+        client.must("set_acl", "/s/web", [(ALL, "world", "anyone")])
+        until("it is back", lambda: "a" in client.must("children", "/s/web"))
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    runner = pandotest.Runner(options, server_class)
+    tests = [writer_waits_for_downgrade, downgrade_two_places_ahead, kazoo_names, warns_of_a_mix,
+             kazoo_names_in_the_library, services_outlast_refusals]
+    if not runner.real:
+        tests += [downgrade_over_http, kazoo_names_over_http]
+    if jvm.missing("curator"):
+        print("# not with Curator itself, which needs %s" % jvm.missing("curator"))
+    else:
+        tests += [downgrade_by_curator, warns_of_curator]
+    with (runner.server({"4lw.commands.whitelist": "*"}) if runner.real else httpapi.serve(runner)) as server:
+        for test in tests:
+            runner.run(test.__name__.replace("_", " "), test, server)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

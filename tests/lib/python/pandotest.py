@@ -1,0 +1,453 @@
+"""Starting, killing and restarting servers for tests, and a small runner.
+
+The server under test is pandod, whose path comes from --pandod, from PANDO_PANDOD or from the build
+folder. With --zookeeper the same tests run against Apache ZooKeeper of the Debian packages, which
+is how their expectations are known to be real; jvm.py says how to choose another release.
+"""
+
+import argparse
+import contextlib
+import os
+import shutil
+import signal
+import socket
+import sqlite3
+import struct
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import traceback
+
+import jvm
+import zkwire
+
+SKIP = 77
+ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "../../.."))
+
+
+_held = []  # sockets that keep the ports given out
+
+
+def free_port():
+    """A port for a server to listen on. It stays bound here, so that the kernel gives it to nobody else
+    meanwhile, neither to another test nor to a client's outgoing connection; a server that sets
+    SO_REUSEADDR can listen on it all the same, again and again. It is held on all addresses, since a
+    server may want another than 127.0.0.1; the socket does not listen, so nothing can reach it."""
+    if socket.has_dualstack_ipv6():
+        sock = socket.socket(socket.AF_INET6)
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+    else:
+        sock = socket.socket()
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    sock.bind(("", 0))
+    _held.append(sock)
+    return sock.getsockname()[1]
+
+
+def wait_until(condition, what, patience=zkwire.PATIENCE, pause=0.01):
+    """Asks condition() again and again until it is true; its value."""
+    deadline = time.monotonic() + patience
+    turn = threading.Event()
+    while True:
+        value = condition()
+        if value:
+            return value
+        if time.monotonic() > deadline:
+            raise TimeoutError("%s: not within %g s" % (what, patience))
+        turn.wait(pause)
+
+
+class Output:
+    """A process's standard error, read by a thread of its own; lines can be waited for."""
+
+    def __init__(self, stream):
+        self.lines = []
+        self.ended = False
+        self.changed = threading.Condition()
+        self.thread = threading.Thread(target=self._read, args=(stream,), daemon=True)
+        self.thread.start()
+
+    def _read(self, stream):
+        with stream:
+            for line in stream:
+                with self.changed:
+                    self.lines.append(line.decode("utf-8", "replace").rstrip("\n"))
+                    self.changed.notify_all()
+        with self.changed:
+            self.ended = True
+            self.changed.notify_all()
+
+    def wait_line(self, wanted, patience):
+        """The first line for which wanted(line); None when the output ended or nothing came in
+        time."""
+        seen = 0
+        deadline = time.monotonic() + patience
+        with self.changed:
+            while True:
+                for line in self.lines[seen:]:
+                    if wanted(line):
+                        return line
+                seen = len(self.lines)
+                if self.ended or not self.changed.wait(max(deadline - time.monotonic(), 0)):
+                    return None
+
+    def text(self):
+        with self.changed:
+            return "\n".join(self.lines)
+
+
+class Server:
+    """What pandod and ZooKeeper have in common: a folder, a port and a process. Usable in
+    `with`."""
+
+    real = False
+    host = "127.0.0.1"
+
+    def __init__(self, settings=None, folder=None, port=None, start=True):
+        self.own_folder = folder is None
+        self.folder = folder or tempfile.mkdtemp(prefix="pando-test-")
+        self.data = os.path.join(self.folder, "data")
+        self.fixed_port = port
+        self.port = port
+        self.settings = dict(settings or {})
+        self.process = None
+        self.output = None
+        self.keep = False
+        self.history = []
+        if start:
+            self.start()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, kind, *_):
+        if kind is not None:
+            self.keep = self.keep or bool(os.environ.get("PANDO_KEEP"))
+            if issubclass(kind, (zkwire.Closed, ConnectionError, TimeoutError)):
+                print("# " + self.last_words().replace("\n", "\n#   "), flush=True)
+        self.close()
+
+    @property
+    def address(self):
+        return (self.host, self.port)
+
+    @property
+    def hosts(self):
+        return "%s:%d" % self.address
+
+    def start(self):
+        """Starts the process and waits until it serves. A port that somebody took meanwhile is
+        given up."""
+        for attempt in range(5):
+            if self.fixed_port is None and self.port is None:
+                self.port = free_port()
+            self.spawn()
+            if self.ready():
+                return self
+            text = self.output.text()
+            self.kill9()
+            if self.fixed_port is not None or "in use" not in text:
+                break
+            self.port = None
+        raise RuntimeError("the server does not start; its output:\n%s" % text)
+
+    def spawn(self, extra=()):
+        self.process = subprocess.Popen(self.command() + list(extra), stdin=subprocess.DEVNULL,
+                                        stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
+                                        cwd=self.folder)
+        self.output = Output(self.process.stderr)
+        self.history.append(self.output)
+
+    def probe(self):
+        """Whether a handshake succeeds."""
+        try:
+            with zkwire.Client(self.address, shake=False) as client:
+                session = client.handshake(timeout=4000)
+                if session is None or session.timeout == 0:
+                    return False
+                client.close_session()
+                return True
+        except (OSError, zkwire.Closed, zkwire.Malformed):
+            return False
+
+    def kill9(self):
+        """kill -9, and waits for the end."""
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+            self.output.thread.join()
+            self.process = None
+
+    def signal(self, number=signal.SIGTERM):
+        self.process.send_signal(number)
+
+    def wait(self, patience=zkwire.PATIENCE):
+        """The exit status, once it has ended."""
+        status = self.process.wait(patience)
+        self.output.thread.join()
+        self.process = None
+        return status
+
+    def terminate(self, patience=zkwire.PATIENCE):
+        """SIGTERM; the exit status."""
+        self.signal()
+        return self.wait(patience)
+
+    def restart(self):
+        """kill -9 and a start on the same folder and port."""
+        self.kill9()
+        return self.start()
+
+    def client(self, **kwargs):
+        kwargs.setdefault("timeout", 30000)
+        return zkwire.Client(self.address, **kwargs)
+
+    def word(self, word, tail=b"\n"):
+        return zkwire.four_letters(self.address, word, tail)
+
+    def minor(self):
+        """Of which ZooKeeper 3.N it knows everything, as it says itself."""
+        return int(self.word("srvr").split("version: 3.", 1)[1].split(".", 1)[0])
+
+    def stderr(self):
+        """All that the processes of this server have said."""
+        return "\n".join(output.text() for output in self.history)
+
+    def last_words(self, lines=20):
+        """Why a connection may be gone: whether the server lives, what it counted, what it said last."""
+        if self.process is None:
+            state = "the server was ended by the test"
+        else:
+            try:  # who loses a connection may notice before the process is quite gone
+                state = "the server ended with status %d" % self.process.wait(2)
+                self.output.thread.join()
+            except subprocess.TimeoutExpired:
+                state = "the server still runs"
+                try:
+                    counts = [line.split("\t") for line in self.word("mntr").splitlines()]
+                    state += "; " + ", ".join(" ".join(pair) for pair in counts if pair[-1].strip("0.") != "")
+                except (OSError, UnicodeDecodeError) as error:
+                    state += ", and does not answer mntr: %r" % error
+        return "\n".join([state + "; it said last:"] + self.stderr().splitlines()[-lines:])
+
+    def end_orderly(self):
+        """Who is killed writes no counters of a build for coverage."""
+        self.struck = True  # an ensemble keeps the last words of members that end by themselves
+        self.signal(signal.SIGCONT)
+        self.signal()
+        try:
+            self.process.wait(60)
+        except subprocess.TimeoutExpired:
+            pass
+
+    def close(self):
+        if self.process is not None:
+            if os.environ.get("PANDO_END") == "orderly":
+                self.end_orderly()
+            self.kill9()
+        if self.own_folder:
+            if self.keep:
+                with open(os.path.join(self.folder, "stderr.txt"), "w", encoding="utf-8") as out:
+                    out.write(self.stderr())
+                print("# kept: %s" % self.folder, flush=True)
+            else:
+                shutil.rmtree(self.folder, ignore_errors=True)
+
+
+class Pandod(Server):
+    path = None
+
+    def command(self):
+        out = [self.path, "--data", self.data, "--listen", "127.0.0.1:%d" % self.port]
+        for key, value in self.settings.items():
+            out += ["--set", "%s=%s" % (key, value)]
+        return out
+
+    def ready(self):
+        self.ready_line = self.output.wait_line(lambda line: "serving" in line, zkwire.PATIENCE)
+        return self.ready_line is not None
+
+
+class ZooKeeper(Server):
+    """Debian's ZooKeeper, or that of PANDO_ZOOKEEPER_JARS, alone, with a folder of its own."""
+
+    real = True
+    memory = "256m"
+    java = []  # more options of the virtual machine
+    more_jars = []
+    missing = staticmethod(jvm.missing)
+
+    def command(self):
+        config = os.path.join(self.folder, "zoo.cfg")
+        settings = {"tickTime": 2000, "maxClientCnxns": 0, "admin.enableServer": "false",
+                    "4lw.commands.whitelist": "*"}
+        settings.update(self.settings)
+        with open(config, "w", encoding="utf-8") as out:
+            out.write("dataDir=%s\nclientPort=%d\nclientPortAddress=%s\n"
+                      % (self.data, self.port, self.host))
+            for key, value in settings.items():
+                out.write("%s=%s\n" % (key, value))
+        properties = {"zookeeper.log.dir": self.folder, "zookeeper.extendedTypesEnabled": "true",
+                      "org.slf4j.simpleLogger.defaultLogLevel": "warn",
+                      "org.slf4j.simpleLogger.log.org.apache.zookeeper.server.PrepRequestProcessor": "info"}
+        # the only way to set these
+        properties.update((key, value) for key, value in settings.items() if key.startswith("znode."))
+        return jvm.command(*self.java, "org.apache.zookeeper.server.quorum.QuorumPeerMain", config,
+                           properties=properties, memory=self.memory, more_jars=self.more_jars)
+
+    def ready(self):
+        # A connection that comes earlier than this line can wedge its start for good; 3.4, which has no
+        # jute.jar, neither writes it nor minds.
+        has_jute = any("jute" in os.path.basename(jar) for jar in jvm.jars("zookeeper"))
+        if has_jute and self.output.wait_line(lambda line: "PrepRequestProcessor" in line, zkwire.PATIENCE) is None:
+            return False
+        try:
+            wait_until(lambda: self.process.poll() is not None or self.probe(),
+                       "ZooKeeper's handshake")
+        except TimeoutError:
+            return False
+        return self.process.poll() is None
+
+
+def metric(server, name):
+    """A number that mntr must report."""
+    for line in server.word("mntr").splitlines():
+        key, _, value = line.partition("\t")
+        if key == name:
+            return int(value)
+    raise AssertionError("no metric %s" % name)
+
+
+def sanitized(path):
+    """Whether a program or library has a sanitizer in it: the memory that it takes is not its own."""
+    with open(path, "rb") as program:
+        text = program.read()
+    return any(name in text for name in (b"__asan_init", b"__tsan_init"))
+
+
+def rot_on_the_way(path):
+    """Changes a state file, of a server that is down, where a start does not see it: in a page that leads to others."""
+    with contextlib.closing(sqlite3.connect(path)) as db:
+        db.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
+        root = db.execute("SELECT rootpage FROM sqlite_master WHERE name = 'nodes'").fetchone()[0]
+    with open(path, "r+b") as f:
+        f.seek((root - 1) * 4096)
+        page = f.read(4096)
+        if page[0] != 5:
+            raise ValueError("%s: there are too few nodes to need such a page" % path)
+        first_cell = struct.unpack_from(">H", page, 12)[0]
+        f.seek((root - 1) * 4096 + first_cell + 4)  # the highest id below it
+        f.write(b"\x01")
+
+
+def find_pandod(given=None):
+    """The path of pandod, or None."""
+    for path in (given, os.environ.get("PANDO_PANDOD"),
+                 os.path.join(ROOT, "build", "daemon", "pandod")):
+        if path:
+            return os.path.abspath(path) if os.path.exists(path) else None
+    return None
+
+
+def skip(reason):
+    """Ends the program: skipped, or failed where a skip is not acceptable."""
+    if os.environ.get("PANDO_REQUIRE_INTEROP") == "1":
+        print("FAILED, not to be skipped here: %s" % reason, flush=True)
+        sys.exit(1)
+    print("SKIPPED: %s" % reason, flush=True)
+    sys.exit(SKIP)
+
+
+def arguments(description, more=None):
+    """Reads the command line and returns (options, server class)."""
+    parser = argparse.ArgumentParser(description=description)
+    parser.add_argument("--pandod",
+                        help="path of the server under test (default: PANDO_PANDOD, then build/)")
+    parser.add_argument("--zookeeper", action="store_true",
+                        help="run against Debian's ZooKeeper instead")
+    parser.add_argument("--only", metavar="TEXT", help="only tests whose name has this text")
+    if more:
+        more(parser)
+    options = parser.parse_args()
+    if options.zookeeper:
+        if ZooKeeper.missing():
+            skip("ZooKeeper needs %s" % ZooKeeper.missing())
+        return options, ZooKeeper
+    Pandod.path = find_pandod(options.pandod)
+    if Pandod.path is None:
+        print("no pandod: name it with --pandod PATH or PANDO_PANDOD", flush=True)
+        sys.exit(1)
+    return options, Pandod
+
+
+class Runner:
+    """Runs test functions and counts. A check that fails is reported and the test goes on: one run
+    shows all.
+
+    The methods that check return whether it held.
+    """
+
+    def __init__(self, options, server_class):
+        self.options = options
+        self.server_class = server_class
+        self.real = server_class.real
+        self.checks = self.tests = self.failed_tests = 0
+        self.failures = []
+        self.name = ""
+
+    def server(self, settings=None, **kwargs):
+        return self.server_class(settings, **kwargs)
+
+    def fail(self, what):
+        line = traceback.extract_stack()
+        where = next((f for f in reversed(line) if os.path.basename(f.filename) != "pandotest.py"),
+                     line[-1])
+        self.failures.append("%s:%d: %s" % (os.path.basename(where.filename), where.lineno, what))
+
+    def ok(self, condition, what):
+        self.checks += 1
+        if not condition:
+            self.fail(what)
+        return bool(condition)
+
+    def eq(self, got, want, what):
+        return self.ok(got == want, "%s: expected %r, got %r" % (what, want, got))
+
+    def among(self, got, choices, what):
+        return self.ok(got in choices, "%s: expected one of %r, got %r" % (what, choices, got))
+
+    def saner(self, got, want, reference, what):
+        """Where this project means to behave better than the reference, both are written down."""
+        return self.eq(got, reference if self.real else want, what)
+
+    def run(self, name, function, *args):
+        """One test; an exception is a failure of it."""
+        if self.options.only and self.options.only not in name:
+            return
+        self.name = name
+        self.tests += 1
+        self.failures = []
+        before, begun = self.checks, time.monotonic()
+        try:
+            function(self, *args)
+        except Exception as error:  # pylint: disable=broad-except
+            trace = traceback.format_exc().rstrip().replace("\n", "\n#   ")
+            self.failures.append("%s: %s\n#   %s" % (type(error).__name__, error, trace))
+        print("%s %d - %s (%d checks, %.2f s)"
+              % ("not ok" if self.failures else "ok", self.tests, name,
+                                                 self.checks - before, time.monotonic() - begun))
+        for failure in self.failures:
+            print("# " + failure)
+        self.failed_tests += bool(self.failures)
+        sys.stdout.flush()
+
+    def finish(self):
+        """Prints the sum and ends the program."""
+        print("%d passed, %d failed (%d checks, %s)"
+              % (self.tests - self.failed_tests, self.failed_tests,
+                                                       self.checks, "ZooKeeper" if self.real
+                 else "pandod"))
+        sys.stdout.flush()
+        sys.exit(1 if self.failed_tests or not self.tests else 0)

@@ -1,0 +1,110 @@
+#!/usr/bin/env python3
+"""The manual pages of the pando command: every command and option of its table is in its page and the other way
+round, and every example prints what the page says. In an example, a line that begins with "$ " is given to bash as
+it stands; the lines behind it are the whole output, where ... is anything."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+from command import TOOL  # noqa: E402
+
+PATIENCE = 300
+MAN = os.path.join(pandotest.ROOT, "man")
+
+
+def read_page(name):
+    with open(os.path.join(MAN, name + ".1"), encoding="utf-8") as page:
+        text = page.read()
+    return text.replace("\\&", "").replace("\\-", "-").replace("\\e", "\\")
+
+
+def described(section):
+    """The options that a section has an .It for."""
+    items = "\n".join(line for line in section.split("\n") if line.startswith(".It Fl"))
+    return set(re.findall(r"Fl Fl ([\w-]+)", items))
+
+
+def check_options(t, where, options, section):
+    names = {o["name"] for o in options}
+    t.eq(sorted(described(section)), sorted(names), "%s: the options with an .It Fl" % where)
+    for option in options:
+        if option["letter"]:
+            t.ok(re.search(r"^\.It Fl %s\b.*Fl Fl %s\b" % (option["letter"], option["name"]), section, re.M),
+                 "%s: .It Fl %s , Fl Fl %s" % (where, option["letter"], option["name"]))
+
+
+def table(t):
+    """The table of commands against the pages."""
+    said = json.loads(subprocess.run([TOOL, "command-table"], stdout=subprocess.PIPE, check=True).stdout)
+    main = read_page("pando")
+    check_options(t, "pando(1)", said["options"], main[:main.index("\n.Ss ")])
+    pages = {c["page"] for c in said["commands"]}
+    for name in pages:
+        sections = dict(re.findall(r"^\.Ss ([^\n]+)\n(.*?)(?=^\.S[sh] |\Z)", read_page(name), re.M | re.S))
+        commands = {c["name"]: c for c in said["commands"] if c["page"] == name}
+        t.eq(sorted(sections), sorted(commands), "%s(1): a .Ss for each command" % name)
+        for command in commands.values():
+            section = sections.get(command["name"], "")
+            usage = "%s%s%s%s" % ("" if command["shellOnly"] else "pando ", command["name"],
+                                  " [OPTION]..." if command["options"] else "",
+                                  " " + command["args"] if command["args"] else "")
+            t.ok("\n.Dl %s\n" % usage in "\n" + section, "%s(1): .Dl %s" % (name, usage))
+            check_options(t, "%s(1), %s" % (name, command["name"]), command["options"], section)
+        if name != "pando":
+            t.ok(".Xr %s 1" % name in main, "pando(1) has %s among SEE ALSO" % name)
+
+
+def examples(name):
+    """(command line, its output) of a page, in order."""
+    for block in re.findall(r"^\.Bd -literal[^\n]*\n(.*?)^\.Ed", read_page(name), re.M | re.S):
+        for part in re.split(r"^\$ ", block, flags=re.M)[1:]:
+            lines = part.split("\n")
+            command = [lines.pop(0)]
+            while lines and lines[0].startswith("> "):
+                command.append(lines.pop(0)[2:])
+            yield "\n".join(command), "\n".join(lines).rstrip("\n")
+
+
+def as_pattern(output):
+    """... is anything, also several lines."""
+    return "(?s:.*?)".join(re.escape(part) for part in output.split("..."))
+
+
+def run_examples(t, name):
+    settings = dict(re.findall(r"^\.Ql (DigestAuthenticationProvider\.superDigest)=(\S+)$", read_page(name), re.M))
+    settings["backupFromLoopback"] = "true"
+    with t.server(settings) as server, tempfile.TemporaryDirectory(prefix="pando-manual-") as folder:
+        env = dict(os.environ, PANDO_SERVERS=server.hosts, TZ="UTC", TERM="dumb",
+                   PATH=os.path.dirname(TOOL) + ":" + os.environ["PATH"])
+        count = 0
+        for command, output in examples(name):
+            done = subprocess.run(["bash", "-c", command], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                                  stderr=subprocess.STDOUT, cwd=folder, env=env, timeout=PATIENCE, check=False)
+            got = done.stdout.decode("utf-8", "replace").rstrip("\n")
+            t.ok(re.fullmatch(as_pattern(output), got), "%s(1): $ %s\nexpected:\n%s\ngot (status %d):\n%s"
+                 % (name, command, output, done.returncode, got))
+            count += 1
+        t.ok(count > 0, "%s(1) has examples" % name)
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    runner = pandotest.Runner(options, server_class)
+    runner.run("the table of commands and the pages", table)
+    for page in sorted(os.listdir(MAN)):
+        if page.startswith("pando-") and page.endswith(".1"):
+            runner.run("examples of " + page, run_examples, page[:-2])
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,295 @@
+#!/usr/bin/env python3
+"""The shell's prompt beside bash's: pastes, the history file, job control, and the completion of awkward names."""
+
+import os
+import pathlib
+import re
+import signal
+import stat
+import sys
+import termios
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+from command import TOOL, environment, expect, pando  # noqa: E402
+from pandotest import wait_until  # noqa: E402
+from terminal import Terminal  # noqa: E402
+from zkwire import NONODE  # noqa: E402
+
+COMPLETION = os.path.join(pandotest.ROOT, "tools", "pando", "cli", "pando.bash")
+NAMES = ["two words", "it's", 'say "hi"', "it's \"both\" \\n", "back\\slash\\", "$HOME`id`!!", "a:b=c@d", "*?[x]{a,b}",
+         "(x)<y>|&;#~", "-rf", "$'x", "b\u00e4ume \u6797", "'", " "]
+
+
+def start(server, args, history="", editrc=""):
+    # libedit does not free the name of a function that was added to it.
+    leaks = pathlib.Path(server.folder, "leaks")
+    leaks.write_text("leak:wcsdup\n")
+    pathlib.Path(server.folder, ".editrc").write_text(editrc)
+    return Terminal(args, environment(
+        server, PANDO_HISTORY=str(history), HOME=server.folder, LC_ALL="C.UTF-8", PS1="bash> ", INPUTRC=os.devnull,
+        PATH=os.path.dirname(TOOL) + ":" + os.environ["PATH"],
+        LSAN_OPTIONS=f"print_suppressions=0:suppressions={leaks}"))
+
+
+def shell(server, history="", editrc=""):
+    term = start(server, [TOOL, "--session", "10m", "--timeout", "15m", "shell"], history, editrc)
+    term.prompt()
+    return term
+
+
+def bash(server):
+    term = start(server, ["/bin/bash", "--norc", "-i"])
+    term.prompt()
+    return term
+
+
+def enter(term, line, output):
+    term.type(line + "\r")
+    term.expect(output)
+    term.prompt()
+
+
+def leave(t, term):
+    term.type("exit\r")
+    t.eq(term.wait(), 0, "exit status")
+
+
+def paste(term, text):
+    os.write(term.fd, b"\x1b[200~" + text + b"\x1b[201~")
+
+
+def is_raw(term):
+    return not termios.tcgetattr(term.fd)[3] & termios.ICANON
+
+
+def pastes_are_stored_or_refused(t, server, client):
+    term = shell(server)
+    client.must("create", "/paste-longer")
+    os.write(term.fd, b'create /unmarked "host\tport"\r')
+    term.expect("\n/unmarked\n")
+    term.prompt()
+    t.eq(client.must("get", "/unmarked")[0], b"host\tport", "without the terminal's marks")
+    paste(term, 'create /paste\t"/pa\t\u00e4\u00a0\u6797"\r\ncreate /second x\rcreate /third '.encode())
+    term.expect("\n/second\n")
+    term.prompt()
+    enter(term, "typed", "\n/third\n")
+    t.eq([client.must("get", path)[0].decode() for path in ("/paste", "/second", "/third")],
+         ["/pa\t\u00e4\u00a0\u6797", "x", "typed"], "three lines")
+    for marked, value in [(False, b"caf\xe9s"), (False, b"caf\xe9"), (True, b"caf\xe9"), (True, b"a\x01b"),
+                          (True, b"a\0b"), (True, b"a\x1b[Db"), (True, b"a\x7f"), (False, b"a\xc2\x88")]:
+        line = b"create /refused " + value
+        paste(term, line) if marked else os.write(term.fd, line)
+        enter(term, "", "not run: .*-f FILE")
+        t.eq(client.err("exists", "/refused"), NONODE, repr(value))
+    paste(term, b"multi\rcreate /half\rcreate /half\r")
+    term.expect("multi\n")
+    wait_until(lambda: not is_raw(term), "multi to read")
+    term.type("\x04")
+    term.prompt()
+    enter(term, "pwd", "\n/\n")
+    t.eq(client.err("exists", "/half"), NONODE, "a pasted multi is one transaction")
+    leave(t, term)
+
+
+def a_paste_is_text_in_every_mode(t, server, client):
+    client.must("create", "/modes")
+    for editrc, keys in ("", "\x02\x1b"), ("", "\x02\x16"), ("bind -v\n", "\x1b"):
+        term = shell(server, editrc=editrc)
+        term.type("set /modes <>" + keys)
+        paste(term, b"bad\rpwd\r")
+        term.expect("\n/\n")
+        term.prompt()
+        t.eq(client.must("get", "/modes")[0], b"<bad>", f"{editrc!r} {keys!r}")
+        enter(term, "get /mod\t", "\n<bad>\n")
+        term.type("\x1b/" if editrc else "\x12")
+        paste(term, b"pw")
+        enter(term, "\r" if editrc else "", "\n/\n")
+        client.must("set", "/modes", b"")
+        leave(t, term)
+
+
+def a_long_paste_is_drawn_once_and_not_saved(t, server, client):
+    history, value = pathlib.Path(server.folder, "long"), b"a\tb" * 2000
+    term = shell(server, history)
+    term.type("create /long ''\x02")
+    paste(term, value + b"\r")
+    t.ok(term.expect("\n/long\n").start() < 4 * len(value), "the length of the echo")
+    term.prompt()
+    leave(t, term)
+    t.ok(client.must("get", "/long")[0] == value, "the value")
+    t.ok("/long" not in history.read_text(), "not in the history file")
+
+
+def a_paste_ends_at_a_refused_or_interrupted_line(t, server, client):
+    term = shell(server)
+    for number, line in enumerate([b'create /script "one', b"cd caf\xe9", b"lock /l -- sh -c 'echo held; exec cat'"]):
+        paste(term, line + b"\rcreate /rest%d\r" % number)
+        if line.startswith(b"lock"):
+            term.expect("\nheld\n")
+            term.type("\x03")
+        term.expect("rest of the paste was not run|\n/rest")
+        term.prompt()
+        enter(term, "pwd", "\n/\n")
+        t.eq(client.err("exists", f"/rest{number}"), NONODE, repr(line))
+    leave(t, term)
+
+
+def redo_does_not_repeat_itself(t, server, client):
+    term = shell(server)
+    enter(term, " redo 1", "itself a redo")
+    leave(t, term)
+
+
+def ctrl_arrows_move_by_words(t, server, client):
+    term = shell(server)
+    enter(term, "create word\x1b[1;5D/\x1b[1;5Cs", "\n/words\n")
+    leave(t, term)
+
+
+def shells_share_their_history(t, server, client):
+    history = pathlib.Path(server.folder, "shared")
+    terms = [shell(server, history) for _ in range(4)]
+    for number, term in enumerate(terms):
+        enter(term, f"create -e /shell{number}", f"\n/shell{number}\n")
+    os.close(terms[0].fd)
+    os.waitpid(terms[0].pid, 0)
+    os.kill(terms[1].pid, signal.SIGTERM)
+    terms[1].wait()
+    leave(t, terms[2])
+    leave(t, terms[3])
+    t.eq(re.findall(r"/shell(\d)", history.read_text()), list("0123"), "lines")
+    t.eq(stat.S_IMODE(history.stat().st_mode), 0o600, "the mode of a new file")
+    wait_until(lambda: not any(name.startswith("shell") for name in client.must("children", "/")), "the sessions' end")
+
+
+def the_history_changes_no_other_file(t, server, client):
+    folder = pathlib.Path(server.folder, "kinds")
+    folder.mkdir()
+    (folder / "foreign").write_text("precious\n")
+    (folder / "regular").touch()
+    os.mkfifo(folder / "pipe")
+    try:
+        os.mknod(folder / "device", stat.S_IFCHR, os.makedev(1, 3))
+    except PermissionError:
+        pass  # then nor could the shell change a device's mode
+    for path in sorted(folder.iterdir()):
+        path.chmod(0o666)
+        before, link = path.stat(), path.with_suffix(".link")
+        link.symlink_to(path)
+        for name in path, link:
+            term = shell(server, name)
+            enter(term, "pwd", "holds something else" if path.name == "foreign" else "pwd\n/\n")
+            leave(t, term)
+            t.eq((path.stat()[:2], link.is_symlink()), (before[:2], True), name.name)
+    t.eq((folder / "foreign").read_text(), "precious\n", "a file that is no history")
+    t.eq((folder / "regular").read_text().count("pwd"), 2, "lines, also through the link")
+
+
+def suspend(t, term, undoes):
+    term.type("\x1a")
+    wait_until(lambda: "Stopped" in term.read(), "the stop")
+    t.ok(undoes in term.text.split("Stopped")[0], f"{undoes!r} before the stop: {term.text!r}")
+    term.expect("Stopped")
+    term.prompt()
+
+
+def job_control(t, server, client):
+    client.must("create", "/resumed", b"still there")
+    term = bash(server)
+    enter(term, "pando --session 10m --timeout 15m shell", "Ctrl-D to exit")
+    enter(term, "create -e /job", "\n/job\n")
+    term.type("\x1c")
+    for in_background in False, True:
+        term.type("get /resu")
+        term.expect("get /resu")
+        suspend(t, term, "\x1b[?2004l")
+        if in_background:
+            term.type("bg; until jobs -s >~/jobs; test -s ~/jobs; do sleep 0.02; done; echo is' 'stopped\r")
+            term.expect("is stopped")
+            term.prompt()
+        term.type("fg\r")
+        term.expect("> get /resu")
+        t.ok(is_raw(term), "keys are read at once")
+        enter(term, "\t", "\nstill there\n")
+    suspend(t, term, "\x1b[?2004l")
+    enter(term, "pid=$(jobs -p); kill %1; while kill -0 $pid; do sleep 0.02; done; jobs", "Exit 143|Terminated")
+    wait_until(lambda: client.err("exists", "/job") == NONODE, "the end of the killed job's session")
+    term.type("pando top\r")
+    term.expect("q quits")
+    suspend(t, term, "\x1b[?25h\x1b[?1049l")
+    term.type("fg\r")
+    term.expect("q quits")
+    term.type("q")
+    term.expect("bash> ")
+    leave(t, term)
+
+
+def make_names(client, root):
+    """Each is the only child of its parent, and has a child whose value is its number."""
+    client.must("create", root)
+    for number, name in enumerate(NAMES):
+        for path in f"{root}/{number}", f"{root}/{number}/{name}":
+            client.must("create", path)
+        client.must("create", f"{path}/{name}", b"value %d." % number)
+    for name in "fork", "fork/a b", "fork/a(c":
+        client.must("create", f"{root}/{name}", name.encode() + b".")
+
+
+def the_prompt_completes_any_name(t, server, client):
+    make_names(client, "/p")
+    term = shell(server)
+    for number in range(len(NAMES)):
+        enter(term, f"get /p/{number}/\t\t", f"\nvalue {number}\\.")
+        enter(term, f"cd /p/{number}", "\n")
+        enter(term, "get \t\t", f"\nvalue {number}\\.")
+    leave(t, term)
+
+
+def bash_completes_any_name(t, server, client):
+    make_names(client, "/b")
+    term = bash(server)
+    enter(term, f"source '{COMPLETION}'; unset PANDO_SERVERS", "\n")
+    command = f"pando --timeout 15m -s {server.hosts} "
+    for number in range(len(NAMES)):
+        for quote in "", "'", '"':
+            enter(term, f"{command}get {quote}/b/{number}/\t\t", f"\nvalue {number}\\.")
+    enter(term, command + "get /b/fork/\t\\(\t", r"\nfork/a\(c\.")
+    enter(term, command + "crea\t--par\t/b/made/here", "\n/b/made/here\n")
+    enter(term, command + "--outp\tjson acl g\t/b/made/\t", '"world:anyone')
+    leave(t, term)
+
+
+def bash_completes_files_and_after_variables(t, server, client):
+    local = pathlib.Path(server.folder, "local-file")
+    local.touch()
+    expect(t, pando(server, "create", "-p", local.with_name("local-node")), 0)
+    term = bash(server)
+    enter(term, f"source '{COMPLETION}'; S=$PANDO_SERVERS; unset PANDO_SERVERS", "\n")
+    stem, servers = f"{server.folder}/local-", "-s " + server.hosts
+    for words, kind in [(f"{servers} lock /l -- {stem}", "file"), (f"{servers} set /a -f {stem}", "file"),
+                        (f"{servers} get /a > {stem}", "file"), (f"-s $S get {stem}", "node"),
+                        ('-s "${S}" get $HOME/local-', "node")]:
+        term.type(f"pando --timeout 15m {words}\t\x01echo '\x05'\r")
+        t.eq(term.expect(r"\npando --timeout .*/local-(\w*) ?\n").group(1), kind, words)
+        term.prompt()
+    leave(t, term)
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    with runner.server({"maxSessionTimeout": 600000}) as server, server.client(timeout=600000) as client:
+        for test in (pastes_are_stored_or_refused, shells_share_their_history, the_history_changes_no_other_file,
+                     job_control, the_prompt_completes_any_name, bash_completes_any_name,
+                     a_paste_is_text_in_every_mode, a_long_paste_is_drawn_once_and_not_saved,
+                     a_paste_ends_at_a_refused_or_interrupted_line, redo_does_not_repeat_itself,
+                     ctrl_arrows_move_by_words, bash_completes_files_and_after_variables):
+            runner.run(test.__name__, test, server, client)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,327 @@
+#!/usr/bin/env python3
+"""pando lock, elect and semaphore when one of their processes is killed or suspended, through outages, and with the
+options for long-running jobs."""
+
+import contextlib
+import itertools
+import os
+import signal
+import socket
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+from command import NO_SERVER, PATIENCE, TOOL, Tool, environment  # noqa: E402
+from jobs import SESSION, SETTINGS, alive, children, default_signals, lose, parent, state, until  # noqa: E402
+from proxy import Proxy  # noqa: E402
+
+SHORT = ["--session", "4s"]
+TERMINATED, KILLED = 128 + signal.SIGTERM, 128 + signal.SIGKILL
+SLEEPER = ["--", "sh", "-c", "echo $$; exec sleep 10000"]
+# Prints its own pid and that of a worker, which is an orphan in another session and ignores SIGTERM.
+WITH_WORKER = ["--", "sh", "-c",
+               """setsid -f sh -c "trap '' TERM; echo $$ \\$\\$; exec sleep 10000"; exec sleep 10000"""]
+# Prints every signal that it gets, until SIGUSR2 or the end of a child that is outside its process group.
+LISTENER = ["--", sys.executable, "-uc", """
+import os, subprocess
+from signal import *
+child = subprocess.Popen(["sleep", "10000"], start_new_session=True)
+wanted = {SIGHUP, SIGINT, SIGTERM, SIGUSR2, SIGCHLD}
+pthread_sigmask(SIG_BLOCK, wanted)
+print(os.getpid())
+while (sig := sigwait(wanted)) not in (SIGUSR2, SIGCHLD):
+    print(sig.name)
+child.kill()
+"""]
+
+
+class Holder:
+    """A pando in a process group of its own. Leaving `with` kills the processes that are left."""
+
+    def __init__(self, server, *args, prefix=()):
+        self.process = subprocess.Popen([*prefix, TOOL, "--session", SESSION, *args], stdin=subprocess.PIPE,
+                                        stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment(server),
+                                        process_group=0, preexec_fn=default_signals)
+        self.pid = self.process.pid
+        self.out, self.err = pandotest.Output(self.process.stdout), pandotest.Output(self.process.stderr)
+        self.lines_read = 0
+        self.pidfds = []
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for pidfd in self.pidfds:
+            with contextlib.suppress(ProcessLookupError):
+                signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+            os.close(pidfd)
+        self.process.kill()
+        self.process.stdin.close()
+        self.wait()
+
+    def line(self):
+        until("a line", lambda: self.out.ended or len(self.out.lines) > self.lines_read)
+        assert len(self.out.lines) > self.lines_read, self.err.text()
+        self.lines_read += 1
+        return self.out.lines[self.lines_read - 1]
+
+    def pids(self):
+        pids = [int(word) for word in self.line().split()]
+        self.pidfds += map(os.pidfd_open, pids)
+        return pids
+
+    def rest(self):
+        until("the end of the output", lambda: self.out.ended)
+        return self.out.lines[self.lines_read:]
+
+    def says(self, text):
+        assert self.err.wait_line(lambda line: text in line, PATIENCE), f"no {text!r} in {self.err.text()!r}"
+
+    def wait(self):
+        return self.process.wait(PATIENCE)
+
+
+def successor(server, path, pids):
+    """Prints those of the processes that exist when it gets the lock."""
+    return Holder(server, "lock", path, "--", "sh", "-c", "for p; do kill -0 $p && echo $p; done; echo held", "-",
+                  *map(str, pids))
+
+
+def supervisors(holder, command):
+    watchdog = parent(command)
+    assert parent(parent(watchdog)) == holder.pid
+    return {"pando": holder.pid, "witness": parent(watchdog), "watchdog": watchdog}
+
+
+def killing_any_process_ends_the_job_first(t, server):
+    three = "witness", "watchdog", "pando"
+    cases = [("command",), ("group",), *itertools.combinations(three, 1), *itertools.combinations(three, 2)]
+    with contextlib.ExitStack() as stack:
+        successors = {}
+        for victims in cases:
+            path = "/killed-" + "-".join(victims)
+            options = [*SHORT, "--grace", "10m"] if {"pando", "group"} & set(victims) else ["--grace", "100ms"]
+            holder = stack.enter_context(Holder(server, "lock", *options, path, *WITH_WORKER))
+            job = holder.pids()
+            targets = {"command": job[0], "group": -holder.pid, **supervisors(holder, job[0])}
+            successors[victims] = stack.enter_context(successor(server, path, job))
+            for victim in victims:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(targets[victim], signal.SIGKILL)
+            for name in "witness", "watchdog":
+                stack.callback(until, f"the {name}'s end", lambda pid=targets[name]: not alive(pid))
+        for victims, process in successors.items():
+            t.eq(process.rest(), ["held"], f"after killing {victims}")
+
+
+def helpers_do_not_look_like_pando(t, server):
+    with Holder(server, "lock", "/names", *SLEEPER) as holder:
+        pids = supervisors(holder, *holder.pids())
+        for role, name in itertools.product(("witness", "watchdog"), ("comm", "cmdline")):
+            with open(f"/proc/{pids[role]}/{name}", encoding="ascii") as file:
+                t.eq(file.read().rstrip("\0\n"), "job-" + role, name)
+        for role in "witness", "watchdog":
+            os.kill(pids[role], signal.SIGSTOP)
+        os.kill(pids["watchdog"], signal.SIGTERM)
+        t.eq(holder.wait(), TERMINATED, "suspended helpers are resumed, and $PPID stands for pando")
+
+
+def suspend(holder, job, kill=os.kill, sig=signal.SIGSTOP):
+    kill(holder.pid, sig)
+    until("a suspended job", lambda: all(state(pid) in ("T", None) for pid in job))
+
+
+def the_job_is_suspended_with_pando(t, server):
+    with Holder(server, "lock", "/suspended", *WITH_WORKER) as holder:
+        job = holder.pids()
+        for kill, sig in itertools.product((os.kill, os.killpg), (signal.SIGSTOP, signal.SIGTSTP)):
+            suspend(holder, job, kill, sig)
+            kill(holder.pid, signal.SIGCONT)
+            until("a running job", lambda: all(state(pid) == "S" for pid in job))
+        suspend(holder, job)
+        lose(server, "/suspended")
+        os.kill(holder.pid, signal.SIGCONT)
+        t.among(holder.wait(), (KILLED, TERMINATED), "after a loss")
+        t.eq([pid for pid in job if alive(pid)], [], "survivors")
+
+
+def a_suspended_job_dies_before_the_expiry(t, server):
+    with Holder(server, "lock", *SHORT, "--lost-status", "75", "/expiring", *WITH_WORKER) as holder:
+        job = holder.pids()
+        os.killpg(holder.pid, signal.SIGSTOP)
+        with successor(server, "/expiring", job) as other:
+            t.eq(other.rest(), ["held"], "what the next holder sees")
+        os.killpg(holder.pid, signal.SIGCONT)
+        t.eq(holder.wait(), 75, "status")
+    with Holder(server, "lock", *SHORT, "/expiring", *SLEEPER) as holder:
+        holder.pids()
+        until("a waiting pando", lambda: children(server, "/expiring") and state(holder.pid) == "S")
+        os.kill(holder.pid, signal.SIGTSTP)
+        until("the expiry", lambda: not children(server, "/expiring"))
+        os.kill(holder.pid, signal.SIGCONT)
+        until("the last warning", lambda: holder.err.ended)
+        t.ok("lock lost" in holder.err.text() and "keeps running" not in holder.err.text(), holder.err.text())
+
+
+def a_stopped_process_is_not_resumed_after_a_loss(t, server):
+    with Holder(server, "lock", "/late", "--", "sh", "-c", "trap : TERM; echo $$; kill -STOP $$; echo late") as holder:
+        job, = holder.pids()
+        until("a suspended job", lambda: state(job) == "T")
+        lose(server, "/late")
+        t.eq((holder.wait(), holder.rest()), (KILLED, []), "status and output")
+
+
+def sigterm_arrives_once(t, server):
+    for kill, inner in itertools.product((os.kill, os.killpg), ([], ["--", TOOL, "lock", "/inner"])):
+        with Holder(server, "lock", "/once", *inner, *LISTENER) as holder:
+            holder.pids()
+            kill(holder.pid, signal.SIGTERM)
+            t.eq((holder.wait(), holder.rest()), (0, ["SIGTERM"]), f"{kill.__name__} {inner}")
+
+
+def sigint_stops_the_job(t, server):
+    for words in ["lock", "/int"], ["barrier", "join", "/party", "1"], ["service", "register", "/services", "a", "1"]:
+        with Holder(server, *words, *SLEEPER) as holder:
+            job, = holder.pids()
+            os.kill(holder.pid, signal.SIGINT)
+            t.eq((holder.wait(), alive(job)), (-signal.SIGINT, False), words[0])
+
+
+def signals_are_forwarded(t, server):
+    words = "elect", "--forward", "hup,SIGUSR2", "/forward", *LISTENER
+    for kill, sig in (os.kill, signal.SIGHUP), (os.killpg, signal.SIGHUP), (os.killpg, signal.SIGINT):
+        with Holder(server, *words) as holder:
+            holder.pids()
+            kill(holder.pid, sig)
+            t.eq(holder.line(), sig.name, kill.__name__)
+            os.kill(holder.pid, signal.SIGUSR2)
+            t.eq((holder.wait(), holder.rest()), (0, []), "nothing else arrives")
+    with Holder(server, "elect", "/forward", *SLEEPER) as leader:
+        leader.pids()
+        with Holder(server, *words[:4], "--", "echo", "leads") as standby:
+            until("a standby", lambda: len(children(server, "/forward")) == 2)
+            os.kill(standby.pid, signal.SIGHUP)
+            leader.process.terminate()
+            t.eq(standby.rest(), ["leads"], "a standby ignores it")
+
+
+def inherited_children_are_left_alone(t, server):
+    job = "trap 'echo cleaned; exit' TERM; echo $$; while :; do sleep 0.05; done"
+    logged = "bash", "-c", 'exec "$@" > >(cat; echo logged)', "-"
+    for cause in "revoke", "witness", "watchdog":
+        with Holder(server, "lock", "/logged", "--", "sh", "-c", job, prefix=logged) as holder:
+            command, = holder.pids()
+            if cause == "revoke":
+                Tool(t, server).must("revoke", "/logged")
+            else:
+                os.kill(supervisors(holder, command)[cause], signal.SIGKILL)
+            t.eq(holder.rest(), ["cleaned", "logged"], cause)
+
+
+def a_process_of_another_user_keeps_the_lock(t, server):
+    with Holder(server, "lock", "--grace", "0", "/user", "--", "sh", "-c",
+                "setpriv --reuid 65534 sh -c 'echo $$ $PPID; exec sleep 10000'; true",
+                prefix=("setpriv", "--bounding-set", "-kill")) as holder:
+        worker, command = holder.pids()
+        Tool(t, server).must("revoke", "/user")
+        holder.says(f"cannot signal process {worker} (")
+        holder.says("Operation not permitted")
+        until("the command's end", lambda: not alive(command))
+        Tool(t, server).fails(10, "held by another", "lock", "-w", "0", "/user", "--", "true")
+        os.kill(worker, signal.SIGKILL)
+        t.eq((holder.wait(), children(server, "/user")), (TERMINATED, []), "released after its end")
+
+
+def wait_all(t, server):
+    with Holder(server, "lock", "--wait-all", "--forward", "HUP", "/all", "--", "sh", "-c",
+                "sleep 10000 & echo $$ $!; read x; exit 3") as holder:
+        command, daemon = holder.pids()
+        holder.process.stdin.close()
+        until("the command's end", lambda: state(command) is None)
+        Tool(t, server).fails(10, "held by another", "lock", "-w", "0", "/all", "--", "true")
+        t.ok(alive(daemon), "the daemon runs on")
+        os.kill(holder.pid, signal.SIGHUP)
+        t.eq(holder.wait(), 3, "the command's status, once the signal has ended the daemon")
+
+
+def again(t, server):
+    tool = Tool(t, server)
+    tool.must("create", "/again")
+    with Holder(server, "elect", "--again", "--lost-status", "75", "/again", "--", "sh", "-c",
+                "echo $PANDO_FENCE; read x; exit 3") as holder:
+        fences = [int(holder.line())]
+        tool.must("revoke", "/again")
+        fences.append(int(holder.line()))
+        tool.must("acl", "set", "/again", "world:anyone:rda")
+        lose(server, "/again")
+        holder.says("permission denied")
+        tool.must("acl", "set", "/again", "world:anyone:cdrwa")
+        fences.append(int(holder.line()))
+        holder.process.stdin.close()
+        t.eq((holder.wait(), fences), (3, sorted(set(fences))), "it ends with its command")
+        holder.says("joining again in 4 s")
+
+
+def a_standby_outlasts_an_outage(t, server):
+    with Holder(server, "elect", "/outage", *SLEEPER) as leader, Proxy(server.address) as proxy:
+        leader.pids()
+        with Holder(proxy, "elect", *SHORT, "--timeout", "4s", "/outage", "--", "echo", "leads") as standby:
+            until("a standby", lambda: len(children(server, "/outage")) == 2)
+            proxy.shut()
+            standby.says("still waiting")
+            leader.process.terminate()
+            until("its session's end", lambda: not children(server, "/outage"))
+            proxy.open.set()
+            t.eq((standby.wait(), standby.rest()), (0, ["leads"]), "in a new session")
+
+
+def the_wait_includes_connecting(t, server):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        for words in ["lock", "/a", "-w", "1s", "--", "true"], ["barrier", "wait", "/a", "-w", "1s"]:
+            Tool(t, server).fails(NO_SERVER, "no response from", "-s", f"127.0.0.1:{silent.getsockname()[1]}",
+                                  "--timeout", "1h", *words)
+
+
+def bad_options(t, server):
+    for option, value in (*(("--forward", v) for v in ("", "KILL", "HUP,", "SIG", "HUPP")), ("--lost-status", "256")):
+        Tool(t, server).fails(2, f"{option} {value}: expected", "lock", option, value, "/a", "--", "true")
+    Tool(t, server).fails(2, "put -- before the command", "lock", "/a", "sleep", "1")
+
+
+def changing_a_container_warns(t, server):
+    tool = Tool(t, server)
+    tool.must("create", "/lasting")
+    with Holder(server, "lock", "/lasting/app/locks/x", *SLEEPER) as holder:
+        holder.pids()
+        tool.fails(0, "/lasting/app is a container", "set", "/lasting/app", "data")
+        tool.fails(0, "/lasting/app is a container", "acl", "set", "/lasting/app", "world:anyone:cdrwa")
+        tool.fails(0, "/lasting/app is a container", "acl", "set", "-R", "/lasting", "world:anyone:cdrwa")
+        tool.fails(0, "/lasting/app is a container", "acl", "set", "/lasting/app", "ip:127.0.0.2:r")
+        tool.must("set", "/lasting", "data")
+        tool.must("acl", "set", "/lasting", "world:anyone:w")
+        tool.must("set", "/lasting", "unreadable")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    runner = pandotest.Runner(options, server_class)
+    tests = [killing_any_process_ends_the_job_first, helpers_do_not_look_like_pando, the_job_is_suspended_with_pando,
+             a_suspended_job_dies_before_the_expiry, a_stopped_process_is_not_resumed_after_a_loss,
+             sigterm_arrives_once, sigint_stops_the_job, signals_are_forwarded, inherited_children_are_left_alone,
+             wait_all, again, a_standby_outlasts_an_outage, the_wait_includes_connecting, bad_options,
+             changing_a_container_warns]
+    if os.geteuid() == 0:
+        tests.append(a_process_of_another_user_keeps_the_lock)
+    else:
+        print("# not root: skipping the job that changes its user")
+    with runner.server(SETTINGS) as server:
+        for test in tests:
+            runner.run(test.__name__.replace("_", " "), test, server)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,164 @@
+#!/usr/bin/env python3
+"""What people type in zkCli.sh means the same in pando shell."""
+
+import os
+import subprocess
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+
+import jvm  # noqa: E402
+import pandotest  # noqa: E402
+from command import PATIENCE, TOOL, Tool, environment  # noqa: E402
+from terminal import Terminal  # noqa: E402
+
+# As typed, and as stored.
+DATA = [('{"host":"a","port":9092}', '{"host":"a","port":9092}'), (r"C:\data\new", r"C:\data\new"),
+        (r"^a\d+$", r"^a\d+$"), ("#ff0000", "#ff0000"), ('"two  words"', "two  words"), ("""'"q"'""", '"q"'),
+        ("it's", "it's"), (r'"a\nb"', r"a\nb"), ('""', ""), ('"end\\"', "end\\")]
+
+
+def creates(parent):
+    return ["create " + parent] + ["create %s/%d %s" % (parent, i, typed) for i, (typed, _) in enumerate(DATA)]
+
+
+def check_stored(t, server, parent):
+    with server.client() as client:
+        for i, (typed, stored) in enumerate(DATA):
+            t.eq(client.must("get", "%s/%d" % (parent, i))[0], stored.encode(), "%s: %s" % (parent, typed))
+
+
+def prompt(server, history=""):
+    leaks = os.path.join(server.folder, "leaks")
+    with open(leaks, "w", encoding="utf-8") as known:
+        known.write("leak:wcsdup\n")  # libedit's
+    term = Terminal([TOOL, "shell"], environment(server, PANDO_HISTORY=history, HOME=server.folder, LC_ALL="C.UTF-8",
+                                                 LSAN_OPTIONS="print_suppressions=0:suppressions=" + leaks))
+    term.prompt()
+    return term
+
+
+def enter(term, line):
+    term.type(line + "\r")
+    term.expect("\n")
+    term.prompt()
+
+
+def scripts(t, server):
+    tool = Tool(t, server)
+    tool.must("shell", "--zkcli", data="\n".join(["# a comment"] + creates("/script")).encode())
+    check_stored(t, server, "/script")
+    tool.must("-server", server.hosts, data="\n".join(creates("/server")).encode(), PANDO_SERVERS="wrong:1")
+    check_stored(t, server, "/server")
+    tool.must("shell", "--zkcli", data="\n".join(["multi"] + creates("/multi")).encode())
+    check_stored(t, server, "/multi")
+
+
+def zkcli_agrees(t, server):
+    if jvm.missing():
+        print("# zkCli.sh is not installed")
+        return
+    subprocess.run(jvm.zkcli("-server", server.hosts), input="\n".join(creates("/zkcli") + [""]).encode(),
+                   capture_output=True, timeout=PATIENCE, check=True, cwd=server.folder)
+    check_stored(t, server, "/zkcli")
+
+
+def at_the_prompt(t, server):
+    term = prompt(server)
+    for line in creates("/prompt"):
+        enter(term, line)
+    term.type("\x04")
+    t.eq(term.wait(), 0, "status")
+    check_stored(t, server, "/prompt")
+
+
+def other_scripts_warn(t, server):
+    tool = Tool(t, server)
+    tool.must("shell", data=b"create /same 'two words'\n# comment\nconfig set app key='a b'\n")
+    for i, (typed, stored) in enumerate([('{"a":1}', "{a:1}"), (r"C:\new", "C:new"), ("#ff0000", None)]):
+        tool.fails(0, "line 2: zkCli would read", "shell", data=("\ncreate /warned%d %s\n" % (i, typed)).encode())
+        t.eq(tool.json("get", "/warned%d" % i)["data"], stored, "the documented quoting")
+
+
+def older_arguments(t, server):
+    tool = Tool(t, server)
+    tool.must("create", "-p", "/old/child")
+    t.eq(tool.must("-server", server.hosts, "-timeout", "5000", "ls", "/old", "true", PANDO_SERVERS="wrong:1"),
+         "child\n", "zkCli's options")
+    t.eq(tool.must("shell", "-server", server.hosts, data=b"ls /old\n", PANDO_SERVERS="wrong:1"), "child\n", "shell")
+    tool.must("set", "/old", "new", "0")
+    tool.fails(5, "/old", "set", "/old", "newer", "0")
+    tool.fails(5, "/old/child", "delete", "/old/child", "7")
+    tool.fails(5, "/old", "setAcl", "/old", "world:anyone:r", "7")
+    tool.must("set", "/old", "5")
+    t.eq(tool.must("get", "/old"), "5", "a number alone is data")
+    tool.must("deleteall", "/old", "-b", "10")
+    tool.fails(3, "/old", "check", "/old")
+    for command in ["config"], ["config", "-c"], ["reconfig", "-add", "server.4=a:1:2;3"]:
+        tool.fails(2, "`members", *command)
+
+
+def watches(t, server):
+    tool = Tool(t, server)
+    tool.must("create", "/w", "x")
+
+    def events(line):
+        script = "ls /w true\nget /w true\n%s\nset /w x\ncreate -s /w/n\nsync\n" % line
+        out = tool.must("shell", "--zkcli", data=script.encode())
+        return [event for event in ("changed", "children") if "  %s " % event in out]
+    for line, want in [("printwatches on", ["changed", "children"]), ("printwatches off", []),
+                       ("removewatches /w -a", []), ("removewatches /w -c", ["changed"]),
+                       ("removewatches -d /w -l", ["children"])]:
+        t.eq(events(line), want, line)
+    t.eq(tool.must("shell", data=b"printwatches off\nprintwatches\n"), "printwatches is off\n", "the setting")
+    tool.fails(3, "no such watch", "shell", data=b"get -w /w\nremovewatches /w -c\n")
+
+
+def history_has_no_passwords(t, server):
+    history = os.path.join(server.folder, "history")
+    with open(history, "w", encoding="utf-8") as old:
+        old.write("_HiStOrY_V2_\ncount\nsetAcl\\040/n\\040auth:ann:hunter2:cdrwa\n")
+    term = prompt(server, history)
+    for line in ["setAcl /n auth:ann:hunter2:cdrwa", "create /n x world:anyone:r,auth:ann:hunter2:cdrwa",
+                 "acl set /n digest:ann:hunter2:r", "acl   id ann:hunter2", "'addauth' digest ann:hunter2",
+                 "adauth digest ann:hunter2", "ls --auth=plain:hunter2", "stat /digest", "setAcl /n auth::r"]:
+        enter(term, line)
+    term.type("\x04")
+    term.wait()
+    with open(history, encoding="utf-8") as kept:
+        text = kept.read()
+    t.ok("hunter2" not in text, "no password: %r" % text)
+    t.ok(all(word in text for word in ("count", "/digest", "auth::r")), "the other lines: %r" % text)
+
+
+def completion(t, server):
+    tool = Tool(t, server)
+    names = ["a%05d" % i for i in range(10050)] + ["b"]
+    tool.must("load", data="".join('{"path":"/many/%s"}\n' % name for name in names).encode())
+    offered = tool.must("complete", "--", "get", "/many/").split()
+    t.eq(os.path.commonprefix(offered), "/many/", "the common prefix of all children")
+    tool.must("create", "/t\u00e4b with\\blank", "found")
+    term = prompt(server)
+    term.type("get /many/\t")
+    term.expect("too many matches")
+    term.type("\x15get /t\u00e4\t\r")
+    term.expect("\nfound\n")
+    term.prompt()
+    term.type("\x04")
+    t.eq(term.wait(), 0, "status")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    runner = pandotest.Runner(options, server_class)
+    with runner.server() as server:
+        for test in (scripts, zkcli_agrees, at_the_prompt, other_scripts_warn, older_arguments, watches,
+                     history_has_no_passwords, completion):
+            runner.run(test.__name__.replace("_", " "), test, server)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

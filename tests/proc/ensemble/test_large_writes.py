@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""Writes as large as the configuration allows reach every member of an ensemble, without an election."""
+
+import os
+import pathlib
+import subprocess
+import sys
+import zlib
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import ensemble  # noqa: E402
+import pandotest  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+
+SESSION_MS = 300000
+LARGE = {"jute.maxbuffer": "100m", "memoryBudgetBytes": "2g"}
+
+
+def value_of(mebibytes):
+    return os.urandom(1 << 20) * mebibytes
+
+
+def holds(t, server, path, value):
+    with server.client(timeout=SESSION_MS) as client:
+        client.must("sync", path)
+        t.eq(zlib.crc32(client.must("get", path)[0]), zlib.crc32(value), f"{path} on server {server.number}")
+
+
+def terms(e):
+    return {server.metric("zk_pando_term") for server in e.running()}
+
+
+def seventy_mebibytes(t):
+    # Long timeouts, so that a loaded test machine causes no election; slow_link covers the timing.
+    with Ensemble(t.server_class, settings={**LARGE, "electionTimeoutMs": 2000}, start=False) as e:
+        small = e[3]
+        small.own = {"jute.maxbuffer": 1048575, "maxReplyBytes": "128m", "logSegmentBytes": "4m"}
+        for server in (e[1], e[2]):
+            server.start()
+        e.wait_leader()
+        small.start()
+        leader = e.wait_whole()
+        follower = next(server for server in e.others(leader) if server is not small)
+        before = terms(e)
+
+        value = value_of(70)
+        with leader.client(timeout=SESSION_MS) as client:
+            client.must("create", "/large", value)
+        holds(t, small, "/large", value)
+
+        # forwarded by a follower, and later read back from the leader's log
+        small.kill9()
+        value = value_of(70)
+        with follower.client(timeout=SESSION_MS) as client:
+            client.must("set", "/large", value)
+        small.start()
+        e.wait_whole()
+        for server in e:
+            holds(t, server, "/large", value)
+        t.ok("installed a snapshot" not in small.stderr(), "it caught up from the log")
+        t.eq(terms(e), before, "the term")
+        t.ok(all("too slowly" not in server.stderr() for server in e), "no connection was dropped")
+
+
+def in_a_snapshot(t):
+    with Ensemble(t.server_class, settings={**LARGE, "logRetainBytes": 0, "electionTimeoutMs": 2000}) as e:
+        leader = e.wait_whole()
+        away = e.others(leader)[0]
+        away.kill9()
+        before = terms(e)
+        value = value_of(70)
+        with leader.client(timeout=SESSION_MS) as client:
+            client.must("create", "/large", value)
+            for _ in range(10):
+                if leader.metric("zk_pando_log_recycled"):
+                    break
+                client.must("set", "/large", value)
+        away.start()
+        e.wait_whole()
+        t.ok("installed a snapshot" in away.stderr(), "it caught up from a snapshot")
+        holds(t, away, "/large", value)
+        t.eq(terms(e), before, "the term")
+
+
+def shaping(device):
+    return f"tc qdisc add dev {device} root tbf rate 32mbit burst 128k latency 50ms".split()
+
+
+def slow_link(t):
+    """Each entry takes several election timeouts to arrive, and the heartbeats queue up behind it."""
+    with Ensemble(t.server_class, settings=LARGE) as e:
+        for server in e:
+            subprocess.run(e.prefix(server.number) + shaping("wire"), check=True)
+        leader = e.wait_whole()
+        follower, other = e.others(leader)
+        other.kill9()  # so that the leader's quorum depends on the busy connection
+        before = terms(e)
+        with follower.client(timeout=SESSION_MS) as client:
+            client.must("create", "/large", value_of(8))
+        t.eq(terms(e), before, "the term")
+        t.eq(leader.mode(), "leader", "the old leader")
+
+
+def main():
+    def more(parser):
+        parser.add_argument("--slow-link", action="store_true", help="only the test that needs network namespaces")
+
+    options, server_class = pandotest.arguments(__doc__, more)
+    runner = pandotest.Runner(options, server_class)
+    if options.slow_link:
+        ensemble.enter()
+        os.environ["PATH"] += ":/usr/sbin:/sbin"
+        if ensemble.uncuttable:
+            pandotest.skip(ensemble.uncuttable)
+        if subprocess.run(shaping("lo"), check=False).returncode != 0:
+            pandotest.skip("this kernel cannot shape traffic")
+        runner.run("a write that takes longer than the election timeout", slow_link)
+    else:
+        runner.run("70 MiB: directly, forwarded, from the log, to a member with small limits", seventy_mebibytes)
+        runner.run("70 MiB in a snapshot", in_a_snapshot)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

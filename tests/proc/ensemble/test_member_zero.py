@@ -1,0 +1,105 @@
+#!/usr/bin/env python3
+"""Ensembles with a member whose server id is 0."""
+
+import os
+import re
+import subprocess
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+from command import TOOL  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+from pandotest import wait_until  # noqa: E402
+from zkwire import BADARGUMENTS  # noqa: E402
+
+SETTINGS = {"reconfigEnabled": "true", "skipACL": "yes"}
+
+
+def write_everywhere(t, e, path):
+    for server in e.running():
+        with server.client() as c:
+            c.must("create", "%s-%d" % (path, server.number))
+    for server in e.running():
+        with server.client() as c:
+            c.must("sync", "/")
+            t.ok(all(c.err("get", "%s-%d" % (path, other.number)) == 0 for other in e.running()),
+                 "server %d has every write" % server.number)
+
+
+def from_zero(t):
+    with Ensemble(t.server_class, count=2, settings=SETTINGS, start=False) as e:
+        e.add(0)
+        for server in e:
+            server.start()
+        e.make_lead(e[0])
+        write_everywhere(t, e, "/led-by-0")
+        t.eq((e[0].metric("zk_pando_server_id"), e[1].metric("zk_pando_leader")), (0, 0), "the ids in mntr")
+        wait_until(lambda: re.search(r"server 0 .*term \d", e[1].stderr()), "a follower to log its leader")
+        with e[1].client() as c:
+            t.ok(c.must("get", "/zookeeper/config")[0].startswith(b"server.0="), "the member list")
+        t.ok(e[1].metric("zk_pando_entry_level") >= 3, "older versions are locked out")
+        e[0].kill9()
+        e.wait_whole()
+        write_everywhere(t, e, "/without-0")
+        wait_until(lambda: "zk_pando_member_0_state\taway" in e.wait_leader().words("mntr"), "member 0 to be missed")
+        status = subprocess.run([TOOL, "-s", e[1].hosts + "," + e[2].hosts, "status"], stdout=subprocess.PIPE,
+                                stderr=subprocess.STDOUT, text=True, check=False)
+        t.ok(status.returncode != 0 and "server 0 " in status.stdout, "pando status: %r" % status.stdout)
+        e[0].wipe()
+        e[0].start()
+        leader = e.wait_whole()
+        write_everywhere(t, e, "/resynced")
+        t.ok("zk_pando_member_0_state\tsynced" in leader.words("mntr"), "the leader's view of member 0")
+        for server in e:
+            server.terminate()
+        # Neither member may start on the other's data.
+        for number, other in ((0, 1), (1, 0)):
+            os.remove(os.path.join(e[other].data, "myid"))
+            done = subprocess.run(e[number].command() + ["--id", str(number), "--data", e[other].data],
+                                  stderr=subprocess.PIPE, text=True, timeout=60, check=False)
+            t.ok(done.returncode == 1 and "server %d" % other in done.stderr, "swapped data: %r" % done.stderr)
+        for server in e:
+            server.start()
+        e.wait_whole()
+        write_everywhere(t, e, "/restarted")
+        t.eq(e.ended, [], "no member exited by itself")
+
+
+def after_upgrade(t):
+    with Ensemble(t.server_class, settings=SETTINGS, start=False) as e:
+        e[3].own = {"entryLevel": 2}
+        for server in e:
+            server.start()
+        e.wait_whole()
+        line = "server.0=127.0.0.1:%d:observer" % pandotest.free_port()
+        with e[1].client() as c:
+            t.eq(c.err("reconfig", line), BADARGUMENTS, "refused while a member is at the old level")
+        e[3].terminate()
+        e[3].own = {}
+        e[3].start()
+        wait_until(lambda: e.wait_whole().metric("zk_pando_entry_level") >= 3, "the new level")
+        zero = e.add(0).start()
+        with e[1].client() as c:
+            c.must("reconfig", "server.0=" + zero.line())
+        e.wait_whole()
+        write_everywhere(t, e, "/with-0")
+        with e[1].client() as c:
+            t.ok(b"server.0=" not in c.must("reconfig", None, "0")[0], "it can be removed again")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    if server_class.real:
+        pandotest.skip("feature versions are pando's own")
+    runner = pandotest.Runner(options, server_class)
+    runner.run("members numbered from 0 lead, follow, resync and restart", from_zero)
+    runner.run("member 0 can be added once all members are upgraded", after_upgrade)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

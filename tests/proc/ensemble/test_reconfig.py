@@ -1,0 +1,136 @@
+#!/usr/bin/env python3
+"""reconfig: its syntax, what it refuses, the order of its checks, and the content of /zookeeper/config."""
+
+import os
+import re
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+from pandotest import free_port  # noqa: E402
+from zkwire import BADARGUMENTS, BADVERSION, NOAUTH, Closed  # noqa: E402
+
+NEWCONFIGNOQUORUM = -13
+SETTINGS = {"reconfigEnabled": "true",
+            "DigestAuthenticationProvider.superDigest": "super:D/InIHSb7yEEbrWz8b9l71RjZJU="}  # super:test
+
+
+def superuser(server):
+    client = server.client()
+    client.must("auth", "digest", b"super:test")
+    return client
+
+
+def config(client):
+    client.must("sync", "/")
+    return client.must("get", "/zookeeper/config")[0].decode()
+
+
+def members(text):
+    return dict(re.findall(r"^server\.(\d+)=(.*)$", text, re.M))
+
+
+def observer(number):
+    return "server.%s=127.0.0.1:%d:%d:observer;%d" % (number, free_port(), free_port(), free_port())
+
+
+def syntax(t, e):
+    with superuser(e[1]) as c:
+        before = config(c)
+        lines = before.splitlines()
+        for what, text in (
+                ("the content of the znode", before),
+                ("commas", ",".join(lines)),
+                ("CRLF, comments and blank lines", "# members\r\n\r\n" + "\r\n".join(lines) + "\r\n"),
+                ("blanks and colons", "\n".join("  " + line.replace("=", " : ") + " " for line in lines)),
+                ("Properties.store's escapes", before.replace(":", "\\:")),
+                ("continued lines", before.replace(";", "\\\n    ;"))):
+            t.eq(members(c.must("reconfig", None, None, text)[0].decode()), members(before), what)
+        port = free_port(), free_port()
+        added = c.must("reconfig", " server.4 = 127.0.0.1:%d:observer ,\nserver.5=127.0.0.1:%d:%d:observer\n"
+                       % (port[0], port[1], port[1]))[0].decode()
+        for number in "45":
+            ports = members(added)[number].split(":")[1:3]
+            t.ok(ports[0] != ports[1], "the election port differs from the peer port: %r" % added)
+        t.eq(members(c.must("reconfig", None, "4, 5")[0].decode()), members(before), "both removed")
+
+
+def refusals(t, e):
+    with superuser(e[2]) as c:
+        before = config(c)
+        taken = "127.0.0.1:%d:1:observer" % e[1].ports[1]
+        for what, request in (
+                ("an id above 255", (observer(300),)),
+                ("the same in a full list", (None, None, before + "\n" + observer(256))),
+                ("another member's address", ("server.4=" + taken,)),
+                ("the same in a full list", (None, None, before + "\nserver.4=" + taken)),
+                ("two new members at one address", ("server.4=localhost:1:observer,server.5=LOCALHOST:1:observer",)),
+                ("another key", (None, None, before + "\ntickTime=1")),
+                ("groups", (None, None, before + "\ngroup.1=1:2:3")),
+                ("only observers", (None, None, before.replace("participant", "observer"))),
+                ("no members", (None, None, "version=1")),
+                ("nothing to add", ("# nobody",)),
+                ("a bad escape", ("server.4=\\u12:1",)),
+                ("a very long line", ("server.4=" + "a" * 100000 + ":1",))):
+            t.eq(c.err("reconfig", *request), BADARGUMENTS, what)
+        t.eq(config(c), before, "nothing has changed")
+
+
+def order_of_checks(t, e):
+    leader = e.wait_whole()
+    follower, stopped = e.others(leader)
+    stopped.terminate()
+    pandotest.wait_until(lambda: leader.metric("zk_followers") == 1, "the leader to miss a follower")
+    for server in (leader, follower):
+        with server.client() as c:
+            before = config(c)
+            t.eq(c.err("reconfig", "some thing", None, None, 1 << 40), BADVERSION, "the version comes first")
+            t.eq(c.err("reconfig", "some thing"), BADARGUMENTS, "then the syntax")
+            t.eq(c.err("reconfig", None, str(follower.number)), NEWCONFIGNOQUORUM, "then the new quorum")
+            t.eq(c.err("reconfig", observer(4)), NOAUTH, "then the ACL")
+            t.eq(c.err("reconfig", None, str(stopped.number)), NOAUTH, "also for a removal")
+            t.eq(c.err("reconfig", observer(999)), NOAUTH, "pando's own limit on ids comes last")
+            t.eq(config(c), before, "nothing has changed")
+
+
+def older_leader(t):
+    with Ensemble(t.server_class, settings={**SETTINGS, "entryLevel": 2}) as e:
+        with e.others(e.wait_whole())[0].client() as c:
+            t.eq(c.err("reconfig", "some thing"), NOAUTH, "the follower refuses it itself")
+
+
+def first_session(t):
+    with Ensemble(t.server_class, start=False) as e:
+        for server in e:
+            server.start()
+
+        def first_read():
+            try:
+                with e[1].client() as c:
+                    return [c.must("get", "/zookeeper/config")[0].decode()]
+            except (OSError, Closed):
+                return None
+        text, = pandotest.wait_until(first_read, "a session", pause=0)
+        t.eq(sorted(members(text)), ["1", "2", "3"], "what the first session reads")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    if server_class.real:
+        pandotest.skip("pando's own limits are tested here too")
+    runner = pandotest.Runner(options, server_class)
+    with Ensemble(server_class, settings=SETTINGS) as e:
+        runner.run("members are given in properties syntax", syntax, e)
+        runner.run("what a configuration file may not say is refused", refusals, e)
+        runner.run("checks come in ZooKeeper's order", order_of_checks, e)
+    runner.run("an older leader is not sent a request without permission", older_leader)
+    runner.run("no session of a new ensemble sees an empty member list", first_session)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

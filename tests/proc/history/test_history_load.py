@@ -1,0 +1,85 @@
+#!/usr/bin/env python3
+"""Undo after large deletes and floods, and around excluded subtrees, with real servers."""
+
+import pathlib
+import random
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import pandotest  # noqa: E402
+from command import expect, pando  # noqa: E402
+
+NO_HISTORY = 12
+
+
+def value(number, size):
+    return random.Random(number).randbytes(size)
+
+
+def large_delete(t):
+    count = 900
+    with t.server() as server, server.client() as client:
+        client.must("create", "/big", b"")
+        for i in range(count):
+            zxid = client.call("create", f"/big/{i}", value(i, 100000)).zxid
+        expect(t, pando(server, "delete", "-r", "/big"), 0)
+        expect(t, pando(server, "why", "/big/7"), 0, "deleted")
+        expect(t, pando(server, "restore", "--at", zxid, "/big"), 0, f"{count + 1} writes")
+        t.ok(all(client.must("get", f"/big/{i}")[0] == value(i, 100000) for i in range(count)), "every value")
+
+
+def flood(t):
+    """One multi that fills half of a small queue is a flood, however slow the machine is."""
+    with t.server({"memoryBudgetBytes": "128m"}) as server, server.client() as client:
+        client.must("create", "/app", b"")
+        client.must("create", "/app/db", b"good")
+        before = client.call("create", "/app/beat", b"first").zxid
+        client.must("set", "/app/db", b"bad", -1)
+        with server.client() as other:
+            other.must("multi", [("set", "/app/beat", b"%d" % i) for i in range(15000)])
+        expect(t, pando(server, "log", "-n", 2, "/app/beat"), 0, "more changes of its data")
+        expect(t, pando(server, "watch", "-n", 15000, "--from", before, "/app/beat"), NO_HISTORY,
+               "only the first was kept")
+        expect(t, pando(server, "restore", "--at", before, "/app"), 0, "2 writes")
+        t.eq([client.must("get", path)[0] for path in ("/app/db", "/app/beat")], [b"good", b"first"], "the values")
+
+
+def thinned(t):
+    with t.server({"history.maxBytes": "16m"}) as server, server.client() as client:
+        client.must("create", "/app", b"")
+        client.must("create", "/app/blob", b"small")
+        before = client.call("create", "/app/db", b"good").zxid
+        zxids = [client.call("set", "/app/blob", value(i, 50000), -1).zxid for i in range(600)]
+        client.must("set", "/app/db", b"bad", -1)
+        expect(t, pando(server, "get", "--at", before, "/app/blob"), 0, "small")
+        within = next(zxid for zxid in zxids if pando(server, "get", "--at", zxid, "/app/blob")[0] != 0)
+        expect(t, pando(server, "get", "--at", within, "/app/blob"), NO_HISTORY, "does not know")
+        expect(t, pando(server, "diff", "--from", within, "/app"), NO_HISTORY, "unknown  /app/blob", "- good")
+        expect(t, pando(server, "restore", "--at", within, "/app"), NO_HISTORY, "skip-unknown    /app/blob", "1 write")
+        t.eq([client.must("get", path)[0] for path in ("/app/db", "/app/blob")], [b"good", value(599, 50000)], "data")
+
+
+def excluded(t):
+    with t.server({"history.exclude": "/app/secrets"}) as server, server.client() as client:
+        for path in "/app", "/app/secrets", "/app/db":
+            before = client.call("create", path, b"old").zxid
+        client.must("create", "/app/secrets/new", b"")
+        client.must("set", "/app/db", b"new", -1)
+        expect(t, pando(server, "history", "status"), 0, "in /app/secrets: history.exclude")
+        expect(t, pando(server, "log", "/app/secrets/new"), NO_HISTORY, "history.exclude")
+        expect(t, pando(server, "tree", "--at", before, "/app"), NO_HISTORY, "db", "incomplete")
+        expect(t, pando(server, "restore", "--at", before, "/app"), NO_HISTORY, "skip-unknown    /app/secrets\n")
+        t.eq((client.must("get", "/app/db")[0], client.must("get", "/app/secrets/new")[0]), (b"old", b""), "data")
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    for case in large_delete, flood, thinned, excluded:
+        t.run(case.__name__.replace("_", " "), case)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()

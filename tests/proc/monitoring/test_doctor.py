@@ -1,0 +1,168 @@
+#!/usr/bin/env python3
+"""pando doctor, on a real ensemble and on its answers with one thing changed at a time."""
+
+import contextlib
+import json
+import os
+import re
+import socketserver
+import sys
+import threading
+import time
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+from command import expect, pando  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+
+DAY = 86400
+# What a well-run ensemble says, in place of whatever this machine measures. None removes a line.
+WELL = {"zk_avg_fsynctime": 1, "zk_pando_fsync_p99_ms": 5, "zk_cnt_fsynctime": 9, "zk_pando_round_trip_ms": 1,
+        "zk_pando_clock_skew_ms": 0, "zk_pando_disk_free_bytes": 1 << 40, "zk_pando_access_mode": 2,
+        "zk_pando_backup_age_ms": 1000, "clientPort": None, "sslQuorum": "yes", "maxSessions": 7,
+        "zk_pando_entry_level": 99, "zk_pando_disk_full": 0, "zk_pando_lines_differ": 0,
+        "4lw.commands.whitelist": "srvr,mntr,conf"}
+WELL_LEADER = {"zk_pando_member_8_round_trip_ms": 1, "zk_pando_member_8_skew_ms": 0}
+# The change at the leader; and the one finding that is not ok, with a part of its message.
+CASES = [
+    ({"zk_avg_fsynctime": 25}, "log-sync", "warning", "25.00 ms on average"),
+    ({"zk_pando_fsync_p99_ms": 500, "zk_max_fsynctime": 900}, "log-sync", "warning", "99% within 500 ms"),
+    ({"zk_avg_fsynctime": 300}, "log-sync", "failed", "300.00 ms"),
+    ({"zk_cnt_fsynctime": 0}, "log-sync", "unknown", "no sync"),
+    ({"zk_pando_member_8_round_trip_ms": 80}, "round-trips", "warning", "server 8: 80 ms"),
+    ({"zk_pando_round_trip_ms": 900}, "round-trips", "failed", "a majority: 900 ms"),
+    ({"zk_pando_member_8_skew_ms": -5000}, "clocks", "warning", "server 8 is 5 s behind"),
+    ({"zk_pando_clock_skew_ms": 90000}, "clocks", "failed", "90 s apart"),
+    ({"Zookeeper version": "3.8.0-pando-9.9.9, built"}, "versions", "warning", "9.9.9 on 127.0.0.1"),
+    ({"maxSessions": 8}, "configuration", "warning", "maxSessions is 8 on"),
+    ({"zk_pando_member_8_state": "away"}, "members", "failed", "server 8 is unreachable"),
+    ({"Writes refused": "the disk is nearly full"}, "members", "failed", "are refused: the disk"),
+    ({"zk_quorum_size": 5}, "members", "unknown", "only 3 of 5"),
+    ({"zk_pando_memory_tree_bytes": 85, "zk_pando_memory_tree_limit_bytes": 100}, "budgets", "warning", "85% of"),
+    ({"zk_open_file_descriptor_count": 99, "zk_max_file_descriptor_count": 100}, "budgets", "failed", "open file"),
+    ({"zk_pando_disk_free_bytes": 3000, "zk_pando_disk_reserve_bytes": 1000}, "budgets", "warning", "stops growing"),
+    ({"zk_pando_disk_full": 1}, "budgets", "failed", "disk is full"),
+    ({"zk_pando_history_recording": 0}, "history", "warning", "records none"),
+    ({"zk_pando_history_gap_age_ms": 120000}, "history", "warning", "2 minutes ago"),
+    ({"zk_pando_access_mode": 1}, "security", "warning", "dry run"),
+    ({"zk_pando_tls_peer_certificate_expiry": int(time.time()) + 10 * DAY}, "security", "warning", "in 10 days"),
+    ({"zk_pando_tls_client_certificate_expiry": int(time.time()) - 2 * DAY}, "security", "failed", "2 days ago"),
+]
+# The same, changed on all servers.
+CASES_OF_ALL = [
+    ({"zk_pando_backup_age_ms": 48 * 3600000}, "backups", "warning", "48 hours"),
+    ({"zk_pando_entry_level": 2}, "versions", "warning", "feature version 2"),
+    ({"unsafeNoFsync": "yes"}, "configuration", "failed", "not synced"),
+    ({"skipACL": "yes"}, "security", "failed", "not checked"),
+    ({"portUnification": "yes"}, "security", "warning", "peer port"),
+    ({"ssl.clientAuth": "want"}, "security", "warning", "need not log in"),
+    ({"httpAddress": "*:8181", "enforce.auth.enabled": "yes"}, "security", "warning", "without TLS"),
+    ({"httpsAddress": "*:8443", "httpsClientAuth": "none"}, "security", "warning", "need not log in"),
+    ({"etcdAddress": "*:2379", "enforce.auth.enabled": "yes"}, "security", "warning", "etcd's API is served without"),
+    ({"etcdAddress": "*:2379", "etcdTls": "yes", "etcdClientAuth": "want"}, "security", "warning", "need not log in"),
+    ({"consulAddress": "*:8500", "enforce.auth.enabled": "yes"}, "security", "warning", "Consul's API is served"),
+]
+
+
+class Replay(socketserver.TCPServer):
+    """Answers four-letter commands as a server once did, with `changes`."""
+
+    class Handler(socketserver.StreamRequestHandler):
+        def handle(self):
+            word = self.rfile.read(4).decode()
+            self.server.asked.add(word)
+            text = self.server.answers[word]
+            for key, value in self.server.changes.items():
+                home, separator = ("mntr", "\t") if key.startswith("zk_") else ("srvr", ": ") if " " in key else (
+                    "conf", "=")
+                if word == home:
+                    text = re.sub(r"(?m)^%s.*\n" % re.escape(key + separator), "", text)
+                    text = text if value is None else "%s%s%s\n%s" % (key, separator, value, text)
+            self.wfile.write(text.encode())
+
+    def __init__(self, server):
+        super().__init__(("127.0.0.1", 0), self.Handler)
+        self.answers = {word: server.word(word) for word in ("srvr", "mntr", "conf")}
+        self.answers["mntr"] = re.sub(r"(?m)^zk_pando_member_.*\n", "", self.answers["mntr"])
+        self.changes, self.asked = {}, set()
+        threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+
+def examine(hosts, *options):
+    status, text = pando("-s", hosts, "-o", "json", "doctor", *options)
+    return status, json.loads(text)["findings"]
+
+
+def real(t, e):
+    _, findings = examine(e.hosts)
+    said = {(f["check"], f["verdict"], f["message"].split(" is ")[0]) for f in findings}
+    for expected in (("configuration", "warning", "jute.maxbuffer"), ("security", "warning", "clients need not log in"),
+                     ("security", "warning", "anybody can run hash, and guess short values in closed nodes with it"),
+                     ("security", "warning", "whoever reaches the peer port can act as a member")):
+        t.ok(expected in said, "%s in %s" % (expected, said))
+    t.eq(len([f for f in findings if f["check"] == "configuration"]), 1, "addresses and directories may differ")
+    t.ok(all((f["remedy"] is None) == (f["verdict"] == "ok") for f in findings), "a remedy for each problem")
+    expect(t, pando("-s", "127.0.0.1:%d" % pandotest.free_port(), "doctor"), 8, "failed", "Remedy: ")
+
+
+def replayed(t, e):
+    with contextlib.ExitStack() as stack:
+        leader = e.wait_whole()
+        replays = [stack.enter_context(Replay(member)) for member in [leader, *e.others(leader)]]
+        hosts = ",".join("%s:%d" % replay.server_address for replay in replays)
+
+        def problems(at_leader, everywhere, *options):
+            for replay in replays:
+                replay.changes = {**WELL, "jute.maxbuffer": 1, **everywhere}
+            replays[0].changes.update({**WELL_LEADER, **at_leader})
+            status, findings = examine(hosts, *options)
+            return status, [f for f in findings if f["verdict"] != "ok"]
+
+        t.eq(problems({}, {}, "--strict"), (0, []), "a well-run ensemble")
+        for cases, everywhere in ((CASES, False), (CASES_OF_ALL, True)):
+            for change, check, verdict, text in cases:
+                status, found = problems({}, change) if everywhere else problems(change, {})
+                t.eq((status, [(f["check"], f["verdict"], text in f["message"]) for f in found]),
+                     (11 if verdict == "failed" else 0, [(check, verdict, True)]), "%s: %s" % (change, found))
+        t.eq(problems(CASES[0][0], {}, "--strict")[0], 11, "--strict")
+        t.eq(replays[0].asked, {"srvr", "mntr", "conf"}, "it only reads")
+
+
+def causes(t, e):
+    """The whitelist is blamed where it is to blame, and only there."""
+    def blamed(findings):
+        return {f["check"] for f in findings if "whitelist" in (f["remedy"] or "") and "hash" not in f["message"]}
+
+    leader = e.wait_whole()
+    for dead in (e.others(leader)[0], leader):  # the second takes the quorum with it
+        dead.kill9()
+        findings = examine(e.hosts)[1]
+        t.eq(blamed(findings), set(), "checks that blame it")
+        t.eq({f["check"] for f in findings if dead.hosts in f["servers"]}, {"members"}, "checks of the dead server")
+    for allowed, checks in (("srvr", {"log-sync", "configuration", "budgets", "backups", "history", "security"}),
+                            ("mntr,conf", {"members"})):
+        with t.server({"4lw.commands.whitelist": allowed}) as server:
+            t.eq(blamed(examine(server.hosts)[1]), checks, "with only " + allowed)
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    with Ensemble(runner.server_class, start=False, settings={"electionTimeoutMs": 2000}) as e:
+        e[2].own["jute.maxbuffer"] = 500000
+        for member in e:
+            member.start()
+        e.wait_whole()
+        runner.run("a real ensemble", real, e)
+        runner.run("each verdict", replayed, e)
+        runner.run("dead servers and whitelists", causes, e)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,161 @@
+#!/usr/bin/env python3
+"""The limits of roles with real processes: the pando command, kazoo, HTTP callers and monitoring."""
+
+import importlib.util
+import os
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+
+import httpapi  # noqa: E402
+import pandotest  # noqa: E402
+import web  # noqa: E402
+from command import Tool  # noqa: E402
+from pandotest import metric, wait_until  # noqa: E402
+
+ROOT = ("--auth", "digest:root:secret")
+ANN = "ann:secret"
+SETTINGS = {"DigestAuthenticationProvider.superDigest": "root:J1scEM42CKaLPP5+ElgpgGsuONg=", "ioThreads": 2}
+ROLES = """mode enforce
+grant all rm /
+bind all world:anyone
+grant shop rwcd /
+bind shop digest:ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM=
+"""
+
+
+def load(t, server, *limits):
+    lines = "".join("  limit  shop\t%s\n" % limit for limit in limits)
+    Tool(t, server).must(*ROOT, "access", "load", "-", data=(ROLES + lines).encode())
+
+
+def anns_client(server):
+    client = server.client(timeout=600000)
+    client.must("auth", "digest", ANN.encode())
+    return client
+
+
+def commands(t, server):
+    tool = Tool(t, server)
+    load(t, server, "sessions  3")
+    for line in ("shop write-bytes 64k", "shop watches 5", "shop watches none", "all requests 1000"):
+        tool.must(*ROOT, "access", "limit", *line.split())
+    for line in ("shop nodes 1", "shop sessions 0", "shop sessions 1k", "shop write-bytes 2000G", "a/b sessions 1"):
+        tool.fails(2, "", *ROOT, "access", "limit", *line.split())
+    tool.fails(1, "there is no role shpo", *ROOT, "access", "limit", "shpo", "sessions", "1")
+    tool.must(*ROOT, "access", "grant", "shop", "a", "/")
+    t.eq(tool.must(*ROOT, "access", "list", "shop").splitlines()[-2:],
+         ["  at most 3 sessions", "  at most 65536 write-bytes a second"], "limits survive other edits")
+    tool.must(*ROOT, "access", "delete", "all")
+    t.eq([(role["name"], role["limits"]) for role in tool.json(*ROOT, "access", "list")["roles"]],
+         [("shop", {"sessions": 3, "write-bytes": 65536})], "a role is deleted with its limits")
+
+
+def monitoring(t, server):
+    tool = Tool(t, server)
+    load(t, server, "write-bytes 1", "watches 7")
+    with anns_client(server) as client:
+        client.must("get", "/", True)
+        for _ in range(2):
+            client.send("create", "/held-", b"x" * 1000, flags=3)
+        for _ in range(50):
+            client.send("set", "/missing", b"")
+        wait_until(lambda: metric(server, "zk_pando_role_held_connections_shop") == 1, "a held connection")
+        role, = tool.json("top", "-n", "1")["roles"]
+        t.eq([role[key] for key in ("name", "sessions", "watches", "held", "limits")],
+             ["shop", 1, 1, 1, {"watches": 7, "write-bytes": 1}], "top as JSON")
+        lines = tool.must("top", "-n", "1").splitlines()
+        t.eq([line.split()[:3] for line in lines if line.startswith("shop")], [["shop", "1", "1/7"]], "top's roles")
+        t.eq([line.split()[-1] for line in lines if "0x%x" % client.session.id in line], ["shop"], "top's clients")
+        port = web.Port(server.api.port)
+        t.ok(b'\npando_role_held_connections{role="shop"} 1\n' in port.get("/metrics").body, "Prometheus")
+        t.eq([each["held_back"] for each in port.command("connections")["connections"] if "limited_roles" in each],
+             [True], "the list of connections")
+        load(t, server)
+        client.call("close")
+        t.eq(len([reply for reply in client.log if reply.xid > 0]), 54, "every request is answered")
+
+
+def http_callers(t, server):
+    ann = server.api.as_caller(ANN)
+    load(t, server, "sessions 1", "watches 1", "requests 2")
+    session = ann.session()
+    t.eq(ann.post("/session", {"ttl": "10m"}).status, 503, "a second session")
+    t.eq(ann.put("/session", None, session).status, 200, "the first is renewed")
+    t.eq(ann.delete("/session", session).status, 204, "and closed")
+    t.eq(ann.delete("/session", ann.session()).status, 204, "which makes room")
+
+    def delayed():
+        t.eq(ann.get("/nodes/").status, 200, "no request fails for a rate")
+        return metric(server, "zk_pando_role_delay_ms_shop") > 0
+    wait_until(delayed, "a delay")
+    with ann.events("/"):
+        wait_until(lambda: metric(server, "zk_pando_role_watches_shop") == 1, "the stream's watch")
+        for target in "/nodes/zookeeper?index=1&wait=10m", "/events/zookeeper":
+            reply = ann.get(target)
+            t.eq((reply.outcome, b"limit of watches" in reply.body), ((503, "overloaded"), True), target)
+
+
+def http_memory_of_others(t):
+    """Writes that are held back keep their memory, which makes the moment long enough to be met."""
+    with httpapi.serve(t, {**SETTINGS, "httpMaxBufferBytes": "4m", "httpMaxBodyBytes": "1m"}) as server:
+        ann, data = server.api.as_caller(ANN), bytes(900000)
+        load(t, server, "write-bytes 1")
+        t.eq(ann.put("/nodes/big", data).status, 201, "the first write is the burst")
+
+        def one_too_many():
+            replies = [write.reply() for write in [ann.begin("PUT", "/nodes/big", data) for _ in range(3)]]
+            return [reply for reply in replies if reply.status != 200]
+        reply, = wait_until(one_too_many, "a refusal")
+        t.eq((reply.outcome, b"httpMaxBufferBytes" in reply.body), ((503, "overloaded"), True), "the third write")
+        load(t, server)
+        t.eq([ann.put("/nodes/big", data).status for _ in range(3)], [200] * 3, "the memory is given back")
+
+
+def kazoo_keeps_its_session(t, server):
+    """The backlog takes longer than the session's timeout, and kazoo's patience with a connection."""
+    from kazoo.client import KazooClient
+    load(t, server, "write-bytes 1")
+    states = []
+    client = KazooClient(hosts=server.hosts, timeout=8, auth_data=[("digest", ANN)])
+    client.add_listener(states.append)
+    client.start(60)
+    session = client.client_id
+    results = [client.create_async("/kazoo-", b"x" * 1000, ephemeral=True, sequence=True) for _ in range(6)]
+    t.eq(len({result.get(120) for result in results}), 6, "all writes succeed")
+    t.ok(metric(server, "zk_pando_role_delay_ms_shop") > 8000, "they were held back")
+    t.eq((client.client_id, states), (session, ["CONNECTED"]), "one session on one connection")
+    client.stop()
+    client.close()
+
+
+def feature_version(t):
+    with t.server({**SETTINGS, "entryLevel": 5}) as server:
+        load(t, server)
+        Tool(t, server).fails(1, "limits need pandod with feature version 6", *ROOT, "access", "limit", "shop",
+                              "sessions", "1")
+
+
+def main():
+    options, server_class = pandotest.arguments(__doc__)
+    if server_class.real:
+        pandotest.skip("roles are pando's own")
+    runner = pandotest.Runner(options, server_class)
+
+    def alone(t, case):
+        with httpapi.serve(t, SETTINGS) as server:
+            case(t, server)
+
+    for case in (commands, monitoring, http_callers):
+        runner.run(case.__name__, alone, case)
+    if importlib.util.find_spec("kazoo"):
+        runner.run("kazoo keeps its session", alone, kazoo_keeps_its_session)
+    runner.run("HTTP memory that other requests hold", http_memory_of_others)
+    runner.run("limits need feature version 6", feature_version)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,73 @@
+#!/usr/bin/env python3
+"""What pandod prints about a configuration, and where it listens."""
+
+import os
+import socket
+import subprocess
+import sys
+import tempfile
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+
+import ensemble  # noqa: E402
+import pandotest  # noqa: E402
+import zkwire  # noqa: E402
+
+
+def check(t, text):
+    with tempfile.TemporaryDirectory() as directory:
+        with open(os.path.join(directory, "zoo.cfg"), "w", encoding="utf-8") as out:
+            out.write(text)
+        return subprocess.run([t.server_class.path, "-c", "zoo.cfg", "--check"], cwd=directory, text=True,
+                              capture_output=True, check=False)
+
+
+def warnings(t):
+    done = check(t, "logLevel=warn\nadminPort=9990\nautopurge.purgeInteval=12\nsnapCount=1\n")
+    t.eq(done.returncode, 0, "status")
+    lines = done.stderr.splitlines()
+    t.eq(len(lines), 2, "two warnings and no notice: %r" % lines)
+    t.ok("zoo.cfg:2: unknown key adminPort" in lines[0], lines[0])
+    t.ok("did you mean autopurge.purgeInterval?" in lines[1], lines[1])
+
+
+def all_problems(t):
+    done = check(t, "skipACL=true\nadminPort=9990\ndataDri=x\nclientPort=70000\nsnapCount=1\n")
+    t.eq((done.returncode, done.stdout), (1, ""), "status and standard output")
+    t.eq([line.split("zoo.cfg:")[1][0] for line in done.stderr.splitlines()], list("1234"), "each problem once")
+
+
+def wildcards(t):
+    for address in ("0.0.0.0", "::", "[0:0:0:0:0:0:0:0]"):
+        with t.server({"clientPortAddress": address}) as server:
+            for host in ("127.0.0.1", "::1"):
+                t.eq(zkwire.four_letters((host, server.port), "ruok"), "imok", "%s through %s" % (address, host))
+
+
+def has_ipv6():
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        return False
+    return True
+
+
+def main():
+    ensemble.enter()  # listening on all addresses must not expose a server
+    options, server_class = pandotest.arguments(__doc__)
+    if server_class.real:
+        pandotest.skip("these are pandod's own messages")
+    runner = pandotest.Runner(options, server_class)
+    runner.run("unknown keys are logged at warning level", warnings)
+    runner.run("--check lists all problems", all_problems)
+    if ensemble.uncuttable is None and has_ipv6():
+        runner.run("either wildcard address serves IPv4 and IPv6", wildcards)
+    else:
+        print("# wildcard addresses are not tested: no network namespace, or no IPv6")
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,198 @@
+#!/usr/bin/env python3
+"""pandod on unkind disks: power loss that garbles a block, copy-on-write filesystems that are full,
+filesystems without a size, and directories that are not durable yet.
+
+--mounts runs the tests that mount a filesystem, and is skipped where that is not permitted.
+"""
+
+import contextlib
+import errno
+import os
+import signal
+import struct
+import subprocess
+import sys
+import tempfile
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+from datadir import BUSY, LAZY, MIB, SYSTEMERROR, check, log_files, run, serve_options  # noqa: E402
+from disks import Faults, small_disk, spawn  # noqa: E402
+from pandotest import metric, wait_until  # noqa: E402
+from zkwire import NODEEXISTS, OK, PATIENCE, Closed  # noqa: E402
+
+
+def create_nodes(client, count):
+    names = ["n%04d" % n for n in range(count)]
+    client.must("create", "/app")
+    for name in names:
+        client.must("create", "/app/" + name, b"data")
+    return names
+
+
+def children(server):
+    with server.client() as c:
+        return sorted(c.must("children", "/app"))
+
+
+def power_loss_garbles_a_block(t):
+    with t.server(LAZY, start=False) as s:
+        faults = Faults(t, s.folder)
+        spawn(s, faults.env)
+        with s.client() as c:
+            acknowledged = create_nodes(c, 55)
+            faults.set("garble /log/log- 0")
+            with contextlib.suppress(Closed, OSError):
+                c.call("create", "/app/unacknowledged")
+        t.eq(s.wait(), -signal.SIGKILL, "the power failed")
+        t.eq(run(*serve_options(s.data, LAZY), env=faults.env)[0], -signal.SIGKILL,
+             "and again, in the first write of the next start")
+        s.start()
+        t.eq(children(s), acknowledged, "acknowledged nodes")
+
+
+def entry_level_keeps_the_old_format(t):
+    def formats(server):
+        found = []
+        for path in log_files(server.data):
+            with open(path, "rb") as segment:
+                found += struct.unpack_from(">I", segment.read(16), 12)
+        return found
+    with t.server(dict(LAZY, entryLevel=2)) as s:
+        with s.client() as c:
+            names = create_nodes(c, 3)
+        s.restart()
+        t.eq(formats(s), [1], "with entryLevel=2")
+        del s.settings["entryLevel"]
+        s.restart()
+        t.eq(children(s), names, "the nodes")
+        t.eq(formats(s), [1, 2], "without it")
+
+
+def lone_writes_are_recycled(t):
+    """Their padding counts towards the next checkpoint, though their payloads are tiny."""
+    with t.server(dict(LAZY, logRetainBytes=0, unsafeNoFsync="yes")) as s, s.client() as c:
+        c.must("create", "/app")
+        for _ in range(3 * LAZY["logSegmentBytes"] // 4096):
+            c.must("set", "/app", b"x")
+        wait_until(lambda: metric(s, "zk_pando_log_recycled") > 0, "a segment to be recycled")
+        t.ok(metric(s, "zk_pando_state_index") > 0, "the state file was checkpointed")
+
+
+def overwriting_needs_space(t):
+    with t.server(BUSY, start=False) as s:
+        faults = Faults(t, s.folder)
+        spawn(s, faults.env)
+        with s.client() as c:
+            names = create_nodes(c, 3)
+            faults.set("write %s %d" % (s.data, errno.ENOSPC))
+            c.send("delete", "/app/" + names[0])
+            t.ok(s.output.wait_line(lambda line: "/log/log-" in line and "No space left" in line, PATIENCE),
+                 "the reason is logged: %r" % s.stderr())
+            t.eq(s.word("ruok"), "imok", "the server runs")
+            faults.set("")
+            t.eq(c.recv().err, OK, "the delete completes when there is space")
+        s.restart()
+        t.eq(children(s), names[1:], "after a restart")
+
+
+def parents_are_synced(t):
+    """A failing sync of a directory shows that it is synced."""
+    for key in ("data", "log"):
+        for parent in ("", "/" + key, "/%s/a" % key):
+            with tempfile.TemporaryDirectory(prefix="pando-test-") as top:
+                top = os.path.realpath(top)
+                faults = Faults(t, top)
+                faults.set("sync %s%s$ %d" % (top, parent, errno.EIO))
+                options = serve_options(top + "/data/a/b", dict(BUSY, dataLogDir=top + "/log/a/b"))
+                for attempt in ("new", "left by a start that failed"):
+                    status, _, err = run(*options, env=faults.env)
+                    t.ok(status == 1 and "sync" in err and "Input/output error" in err,
+                         "%r, %s: %r %r" % (parent, attempt, status, err))
+
+
+def quarantine_is_synced(t):
+    for directory in ("", "/aside-1"):
+        with t.server(BUSY) as s:
+            s.terminate()
+            faults = Faults(t, s.folder)
+            faults.set("sync /data%s$ %d" % (directory, errno.EIO))
+            status, _, err = run("--set-aside", s.data, env=faults.env)
+            t.ok(status == 1 and "Input/output error" in err, "%r: %r %r" % (directory, status, err))
+
+
+def no_size_is_not_full(t):
+    with small_disk(0) as disk, t.server(BUSY, folder=disk) as s, s.client() as c:
+        t.eq(os.statvfs(disk).f_blocks, 0, "the filesystem reports no size")
+        wait_until(lambda: metric(s, "zk_pando_state_bytes") > 0, "free space to be checked")
+        t.eq(metric(s, "zk_pando_disk_full"), 0, "zk_pando_disk_full")
+        t.eq(c.err("create", "/app"), OK, "a create")
+
+
+@contextlib.contextmanager
+def btrfs():
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+        image, disk = os.path.join(folder, "image"), os.path.join(folder, "disk")
+        os.mkdir(disk)
+        with open(image, "wb") as out:
+            out.truncate(128 * MIB)
+        try:
+            for command in (["mkfs.btrfs", "-q", "-m", "single", image], ["mount", "-o", "loop", image, disk]):
+                subprocess.run(command, check=True, capture_output=True)
+        except (OSError, subprocess.CalledProcessError) as error:
+            pandotest.skip("cannot mount btrfs here: %s" % error)
+        try:
+            yield disk
+        finally:
+            subprocess.run(["umount", "-l", disk], check=False)
+
+
+def fill(path):
+    with open(path, "ab", buffering=0) as out:
+        for size in (MIB, 4096, 4096):
+            with contextlib.suppress(OSError):
+                while True:
+                    out.write(b"x" * size)
+            os.fsync(out.fileno())
+
+
+def full_btrfs(t):
+    with btrfs() as disk, t.server(BUSY, folder=disk) as s:
+        ballast = os.path.join(disk, "ballast")
+        with s.client() as c:
+            names = create_nodes(c, 700)  # into a zero-filled segment
+            wait_until(lambda: metric(s, "zk_pando_log_spares") > 0, "a spare segment")
+            fill(ballast)
+            wait_until(lambda: metric(s, "zk_pando_disk_full") == 1, "the server to notice")
+            t.eq(c.err("create", "/more"), SYSTEMERROR, "a create")
+            t.eq({c.err("delete", "/app/" + name) for name in names[:500]}, {OK}, "deletes")
+        s.restart()
+        t.eq(children(s), names[500:], "after a restart on the full disk")
+        os.unlink(ballast)
+        with s.client() as c:
+            wait_until(lambda: c.err("create", "/more") in (OK, NODEEXISTS), "creates to work again")
+        t.eq(s.terminate(), 0, "exit status")
+        check(t, s.data, 0, "afterwards")
+
+
+def main():
+    def more(parser):
+        parser.add_argument("--module", help="faulty_disk.so")
+        parser.add_argument("--mounts", action="store_true", help="the tests that mount filesystems")
+    options, server_class = pandotest.arguments(__doc__, more)
+    t = pandotest.Runner(options, server_class)
+    if options.mounts:
+        tests = [no_size_is_not_full, full_btrfs]
+    else:
+        tests = [power_loss_garbles_a_block, entry_level_keeps_the_old_format, lone_writes_are_recycled,
+                 overwriting_needs_space, parents_are_synced, quarantine_is_synced]
+    for test in tests:
+        t.run(test.__name__.replace("_", " "), test)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()

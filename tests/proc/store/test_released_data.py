@@ -1,0 +1,380 @@
+#!/usr/bin/env python3
+"""What released versions wrote must keep opening, whole.
+
+Each archive in ../released holds the data directories of servers that were killed, and expected.json, the tree and the
+session as that version served them. From 0.2.0 on the directories include a history and an audit log, expected.json
+has what that version's command said about them, and there are two backups. From 0.3.0 on they have both keyspaces with
+leases, a folded history, and an encrypted value with its key ring. Archives are never regenerated. To add those of a
+new release:
+
+    PANDO_TOOL=RELEASED/pando test_released_data.py --pandod RELEASED/pandod --record NAME
+"""
+
+import base64
+import contextlib
+import glob
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tarfile
+import tempfile
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+sys.path.append(os.path.join(sys.path[0], "../../proc/zookeeper"))
+
+import consul_cluster  # noqa: E402
+import ensemble  # noqa: E402
+import etcd_cluster  # noqa: E402
+import pandotest  # noqa: E402
+import web  # noqa: E402
+import zkwire  # noqa: E402
+from behaviour.quotas import set_quota  # noqa: E402
+from command import Tool, expect, pando  # noqa: E402
+from consul_cluster import b64  # noqa: E402
+from datadir import USER, check, pour, private_acl, run, same_tree, snapshot  # noqa: E402
+from logins import SUPER_DIGEST, digest_id  # noqa: E402
+from zkwire import EPHEMERAL, NOAUTH, NONODE, QUOTAEXCEEDED, SEQUENTIAL  # noqa: E402
+
+ARCHIVES = os.path.join(HERE, "..", "released")
+SESSION_MS = 600000
+LONGEST_TTL_MS = (1 << 40) - 1  # 34 years
+SETTINGS = {"logSegmentBytes": 1200000, "jute.maxbuffer": 100000, "maxSessionTimeout": SESSION_MS,
+            "history.maxAgeMs": 0, "audit.enable": "true", SUPER_DIGEST: digest_id(USER)}
+# The state file is written at a clean shutdown only.
+RECORDING = dict(SETTINGS, stateIntervalMs=3600000, logRetainBytes=0)
+# One subtree is in the state file, and the other only in the log.
+ROOTS = ("/flushed", "/logged")
+SECRET = "correct horse"
+OWNER = zkwire.Stat._fields.index("owner")
+# The backups, and the options of pando backup that made them.
+BACKUPS = {"plain.backup": [], "encrypted.backup": ["--compress", "--key-file", "key"]}
+
+
+def with_key(settings, folder):
+    """Writes the key of the audit log and of the encrypted backup."""
+    key = pathlib.Path(folder, "key")
+    key.write_text("0123456789abcdef" * 4)
+    key.chmod(0o600)
+    return {**settings, "audit.keyFile": key}
+
+
+def as_super(server, *words, cwd=None):
+    status, text = pando(server, "--timeout", "120s", *words, cwd=cwd, PANDO_AUTH="digest:" + USER)
+    assert status == 0, (words, text)
+    return text
+
+
+def answer(server, question):
+    """The JSON on standard output. A later release may add warnings, which go to standard error."""
+    status, out, errors = Tool(None, server).run("--timeout", "120s", "-o", "json", *question.split(),
+                                                 PANDO_AUTH="digest:" + USER)
+    assert status == 0, (question, errors)
+    return [json.loads(line) for line in out.splitlines()]
+
+
+def includes(new, old):
+    """Whether JSON says the same as before. It may have gained keys, and its sentences may be reworded."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        return all(key in new and includes(new[key], old[key]) for key in old if key != "text")
+    if isinstance(old, list) and isinstance(new, list):
+        return len(new) == len(old) and all(map(includes, new, old))
+    return new == old
+
+
+def tree_of(server):
+    """The tree in a form that JSON preserves. /zookeeper/config follows the configuration."""
+    return json.loads(json.dumps(
+        {path: node for path, node in snapshot(server).items() if path != "/zookeeper/config"},
+        default=lambda data: base64.b64encode(data).decode()))
+
+
+def populate(client, root):
+    client.must("auth", "digest", USER.encode())
+    client.must("create", root, bytes(range(256)))
+    client.must("create", root + "/null", None)
+    client.must("create", root + "/b\u00e4ume \u6797", b"")
+    client.must("create", root + "/private", b"secret", private_acl()[:1])
+    client.must("set_acl", root + "/null", private_acl())
+    client.must("create", root + "/ephemeral", b"e", flags=EPHEMERAL)
+    client.must("create_container", root + "/container", flags=zkwire.CONTAINER)
+    client.must("create", root + "/container/child")
+    client.must("create_ttl", root + "/ttl", b"t", ttl=LONGEST_TTL_MS)
+    client.must("create", root + "/seq")
+    client.must("create_ttl", root + "/seq/n-", flags=zkwire.TTL_SEQUENTIAL, ttl=LONGEST_TTL_MS)
+    client.must("create", root + "/seq/n-", flags=SEQUENTIAL | EPHEMERAL)
+    client.must("delete", client.must("create", root + "/seq/n-", flags=SEQUENTIAL))
+    client.must("create", root + "/limited")
+    set_quota(client, root + "/limited", b"count=-1,bytes=-1=;byteHardLimit=-1;countHardLimit=2")
+    client.must("multi", [("create", root + "/limited/a", b"1"), ("set", root + "/limited/a", b"2")])
+    client.must("create", root + "/large")
+    for n in range(12):  # into another log segment
+        client.must("set", root + "/large", bytes([n]) * 90000)
+    client.must("set", root + "/large", b"small again")
+    assert client.err("create", root) == zkwire.NODEEXISTS  # failed writes are in the log too
+
+
+def use_the_command(server, root):
+    """Its writes are idempotent ones, whose results the server keeps. Returns questions about their history."""
+    as_super(server, "create", "-p", root + "/tool/a/b", "first")
+    zxid = answer(server, "stat " + root + "/tool/a/b")[0]["mzxid"]
+    as_super(server, "set", root + "/tool/a/b", "second")
+    as_super(server, "delete", "-r", "--atomic", root + "/tool/a")
+    as_super(server, "access", "grant", root[1:], "all", root)
+    as_super(server, "access", "mode", "dry-run")
+    return ["log -r -v %s/tool" % root, "get --at %s %s/tool/a/b" % (zxid, root), "why %s/tool/a/b" % root]
+
+
+def open_ports(servers):
+    """Gives the first server, which has not started, etcd's and Consul's ports."""
+    first = servers[0]
+    first.gateway, first.consul = web.Port(host=first.host), consul_cluster.Client(host=first.host)
+    first.endpoint = first.gateway.address
+    getattr(first, "own", first.settings).update(etcdAddress=first.endpoint, consulAddress=first.consul.address)
+    return servers
+
+
+def etcd(server, call, **fields):
+    reply = etcd_cluster.wait_healthy(server).gateway.request("POST", "/v3/" + call, body=json.dumps(fields))
+    assert reply.status == 200, (call, reply.body)
+    return reply.json
+
+
+def put_keys(server, root):
+    lease = etcd(server, "lease/grant", TTL=86400)["ID"]
+    for name, fields in [(b"plain", {}), (b"plain", {}), (b"\xff\0//=", {}), (b"leased", {"lease": lease}),
+                         (b"gone/a", {}), (b"gone/b/c", {})]:
+        etcd(server, "kv/put", key=b64(root.encode() + b"/" + name), value=b64(name), **fields)
+    etcd(server, "kv/deleterange", key=b64(root.encode() + b"/gone/"), range_end=b64(root.encode() + b"/gone0"),
+         prev_kv=True)
+    server.consul.put(root[1:] + "/flagged", b"value", flags=42)
+    assert server.consul.put(root[1:] + "/locked", b"holder", acquire=server.consul.session(Name=root, TTL="24h"))
+
+
+def keys_of(server):
+    return {"etcd": etcd(server, "kv/range", key=b64(b"\0"), range_end=b64(b"\0"))["kvs"],
+            "leases": sorted(lease["ID"] for lease in etcd(server, "lease/leases").get("leases", [])),
+            "consul": server.consul.must("GET", "kv/", recurse=""),
+            "sessions": sorted([each["ID"], each["Name"]] for each in server.consul.must("GET", "session/list"))}
+
+
+def use_keys_and_secret(t, server, expected, folder):
+    if "keys" not in expected:
+        return
+    keys = keys_of(server)
+    t.ok(includes(keys, expected["keys"]), "expected %r, got %r" % (expected["keys"], keys))
+    for lease in keys["leases"]:
+        etcd(server, "lease/revoke", ID=lease)
+    for session, _ in keys["sessions"]:
+        server.consul.must("PUT", "session/destroy/" + session)
+    left = keys_of(server)
+    t.eq(left["etcd"], [key for key in keys["etcd"] if "lease" not in key], "keys end with their leases")
+    t.eq([key.get("Session") for key in left["consul"]], [None] * 2 * len(ROOTS), "locks end with their sessions")
+    t.eq(as_super(server, "--keyring", "ring", "config", "get", "password", "-a", "mail", cwd=folder).strip(), SECRET,
+         "the encrypted value")
+
+
+def flood(server, client):
+    """Rewrites a node until the history folds its changes. Returns a question whose answer shows that."""
+    question = "log -n 3 /busy"
+    client.must("create", "/busy")
+    while not any("fold" in change for change in answer(server, question)):
+        pour(client, 1000, 90000, ["/busy"])
+    client.must("set", "/busy", b"calm")
+    return "log -n 4 /busy"
+
+
+def record(name, servers, wait_ready, folder):
+    questions = ["access list"]
+    for server in open_ports(servers):
+        server.start()
+    wait_ready()
+    client = servers[0].client(timeout=SESSION_MS)
+    session = client.session
+    questions.append(flood(servers[0], client))
+    pathlib.Path(folder, "secret").write_text(SECRET)
+    as_super(servers[0], "key", "new", "ring", "--name", "first", cwd=folder)
+    as_super(servers[0], *"--keyring ring config set --encrypt mail password -f secret".split(), cwd=folder)
+    for root in ROOTS:
+        populate(client, root)
+        put_keys(servers[0], root)
+        questions += use_the_command(servers[0], root)
+        if root == ROOTS[0]:
+            client.drop()
+            for server in servers:
+                assert server.terminate() == 0
+            for server in servers:
+                server.start()
+            wait_ready()
+            client = resume(servers[0], session.id, session.password)
+    for backup, options in BACKUPS.items():
+        as_super(servers[0], "backup", *options, backup, cwd=folder)
+    expected = {"tree": tree_of(servers[0]), "session": session.id, "password": session.password.hex(),
+                "answers": {question: answer(servers[0], question) for question in questions},
+                "keys": keys_of(servers[0]),
+                "audit heads": [as_super(server, "audit", "head").strip() for server in servers]}
+    for server in servers:
+        server.kill9()
+    with open(os.path.join(servers[0].folder, "expected.json"), "w", encoding="ascii") as out:
+        json.dump(expected, out)
+
+    def anonymous(info):
+        info.uid = info.gid = info.mtime = 0
+        info.uname = info.gname = ""
+        return info
+    with tarfile.open(os.path.join(ARCHIVES, name + ".tar.xz"), "x:xz", preset=9) as archive:
+        archive.add(out.name, "expected.json", filter=anonymous)
+        for file in *BACKUPS, "ring":
+            archive.add(os.path.join(folder, file), file, filter=anonymous)
+        for number, server in enumerate(servers, 1):
+            archive.add(server.data, "%d/data" % number, filter=anonymous)
+
+
+def resume(server, session, password):
+    return server.client(timeout=SESSION_MS, session=session, password=password)
+
+
+@contextlib.contextmanager
+def unpacked(path):
+    with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+        subprocess.run(["tar", "-xJf", path, "--no-same-owner", "-C", folder], check=True)
+        with open(os.path.join(folder, "expected.json"), encoding="ascii") as source:
+            yield folder, json.load(source)
+
+
+def use_every_kind_of_node(t, server, expected):
+    """Checks what a listing of the tree does not show."""
+    with server.client() as c:
+        for root in ROOTS:
+            t.eq(c.err("get", root + "/private"), NOAUTH, "the ACL is enforced")
+            t.eq(c.err("create", root + "/limited/b"), QUOTAEXCEEDED, "the quota is enforced")
+            t.eq(c.must("create", root + "/seq/n-", flags=SEQUENTIAL), root + "/seq/n-0000000003",
+                 "the sequence continues")
+            c.must("delete", root + "/container/child")
+            pandotest.wait_until(lambda: c.err("exists", root + "/container") == NONODE,
+                                 "the empty container to be deleted")
+        with resume(server, expected["session"], bytes.fromhex(expected["password"])) as old:
+            t.eq(old.session.id, expected["session"], "the session is resumed")
+            t.eq(len(old.must("ephemerals", "/")), 2 * len(ROOTS), "its ephemeral nodes")
+            old.close_session()
+        c.must("sync", "/")
+        for root in ROOTS:
+            t.eq(c.err("exists", root + "/ephemeral"), NONODE, "they end with the session")
+        c.close_session()
+
+
+def check_audit_logs(t, servers, expected):
+    """Each chain is intact from its first line, and holds the released head."""
+    for server, head in zip(servers, expected.get("audit heads", ())):
+        expect(t, pando("audit", "verify", "--key-file", "../key", "--first", 1, "--head", head, "data/audit",
+                        cwd=server.folder), 0, "intact")
+
+
+def verify(t, servers, wait_ready, expected):
+    def start_and_compare(want, what):
+        for server in servers:
+            server.start()
+        wait_ready()
+        for server in servers:
+            same_tree(t, tree_of(server), want, what)
+        for question, old in expected.get("answers", {}).items():
+            new = answer(servers[0], question)
+            t.ok(includes(new, old), "%s: pando %s: expected %r, got %r" % (what, question, old, new))
+
+    for server in servers:
+        check(t, server.data, 0, "as released")
+    check_audit_logs(t, servers, expected)
+    if "keys" in expected:
+        open_ports(servers)
+    start_and_compare(expected["tree"], "as released")
+    use_keys_and_secret(t, servers[0], expected, os.path.dirname(servers[0].folder))
+    use_every_kind_of_node(t, servers[0], expected)
+    changed = tree_of(servers[0])
+    for stop in ("kill9", "terminate"):
+        for server in servers:
+            getattr(server, stop)()
+        for server in servers:
+            check(t, server.data, 0, "after " + stop)
+        check_audit_logs(t, servers, expected)
+        start_and_compare(changed, "after " + stop)
+
+
+SERVING = dict(SETTINGS, **{"znode.container.checkIntervalMs": 50})
+
+
+def standalone(t, path):
+    with unpacked(path) as (folder, expected):
+        with t.server(with_key(SERVING, folder), folder=os.path.join(folder, "1"), start=False) as server:
+            verify(t, [server], lambda: None, expected)
+
+
+def three_members(t, path):
+    with unpacked(path) as (folder, expected):
+        folders = {number: os.path.join(folder, str(number)) for number in (1, 2, 3)}
+        with ensemble.Ensemble(t.server_class, settings=with_key(SERVING, folder), start=False,
+                               folders=folders) as e:
+            verify(t, list(e), e.wait_whole, expected)
+            t.eq(e.ended, [], "members that exited by themselves")
+
+
+def restore(t, path):
+    with unpacked(path) as (folder, expected):
+        settings = with_key(SETTINGS, folder)
+        # Sessions end, and their nodes go with them. That changes the Stat and the names of the parents.
+        gone = [node for node, (_, stat, _, _) in expected["tree"].items() if stat[OWNER] == expected["session"]]
+        parents = {os.path.dirname(node) for node in gone}
+        t.eq(len(gone), 2 * len(ROOTS), "ephemeral nodes")
+
+        def lasting(tree):
+            """A restore also raises the revisions, which the keyspaces' own records hold."""
+            return {node: [data, acl] if node in parents else [data, stat, names, acl]
+                    for node, (data, stat, names, acl) in tree.items()
+                    if not node.startswith("/zookeeper/keyspaces/")}
+
+        want = lasting({node: value for node, value in expected["tree"].items() if node not in gone})
+        for backup, options in BACKUPS.items():
+            key = [word for word in options if word != "--compress"]
+            expect(t, pando("backup", "--check", *key, backup, cwd=folder), 0)
+            with t.server(settings, start=False) as server:
+                status, _, errors = run("--data", server.data, "--set", "logSegmentBytes=2m", "--restore", backup, *key,
+                                        "--no-wait", cwd=folder)
+                t.eq(status, 0, "--restore %s, which said %r" % (backup, errors))
+                if "keys" in expected:
+                    open_ports([server])
+                same_tree(t, lasting(tree_of(server.start())), want, backup)
+                use_keys_and_secret(t, server, expected, folder)
+
+
+def main():
+    def more(parser):
+        parser.add_argument("--ensemble", action="store_true", help="test the ensembles' archives")
+        parser.add_argument("--record", metavar="NAME", help="write new archives")
+    options, server_class = pandotest.arguments(__doc__, more)
+    if options.ensemble or options.record:
+        # The data name the members' addresses, which only a private network can provide.
+        ensemble.enter()
+        if ensemble.uncuttable:
+            pandotest.skip(ensemble.uncuttable)
+    if options.record:
+        with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+            with server_class(with_key(RECORDING, folder), start=False) as server:
+                record(options.record + "-standalone", [server], lambda: None, folder)
+        with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
+            with ensemble.Ensemble(server_class, settings=with_key(RECORDING, folder), start=False) as e:
+                record(options.record + "-ensemble", list(e), e.wait_whole, folder)
+        return
+    t = pandotest.Runner(options, server_class)
+    kind, test = ("ensemble", three_members) if options.ensemble else ("standalone", standalone)
+    for path in sorted(glob.glob(os.path.join(ARCHIVES, "*-%s.tar.xz" % kind))):
+        name = os.path.basename(path)
+        t.run(name, test, path)
+        if not name.startswith("0.1.0-"):
+            t.run("the backups in " + name, restore, path)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()

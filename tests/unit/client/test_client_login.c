@@ -1,0 +1,172 @@
+/* The client's SASL login, with the test as both the server and the mechanism. */
+#include "tests/unit/unit.h"
+
+#include "tests/lib/c/client_peer.h"
+
+static const struct rt_slice nothing = { (const uint8_t *)"", 0 };
+static int logins_begun, challenges, refusal;
+
+static void on_login(void *arg, int result, const struct rt_slice *challenge)
+{
+	logins_begun += result == PANDO_OK && challenge == NULL;
+	challenges += challenge != NULL;
+	refusal = result;
+}
+
+static void with_sasl(struct cl_config *config)
+{
+	config->login_fn = on_login;
+	config->renew = true;
+}
+
+static void got_reply(struct pando *c, const struct pando_reply *reply, void *arg)
+{
+	*(int *)arg = reply->result;
+}
+
+static void ignore_event(struct pando *c, const struct pando_event *event, void *arg) {}
+
+/* Its result goes to *got, which is 1 until then. */
+static void exists(struct peer *p, struct pando_watch *watch, int *got)
+{
+	struct cl_request *r;
+	ck_assert_int_eq(cl_make_read(cl_config(p->cl), CL_EXISTS, "/a", watch, &r), 0);
+	*got = 1;
+	cl_request_set(r, 0, got_reply, got);
+	ck_assert_int_eq(cl_submit(p->cl, r, false, p->now_ms), 0);
+}
+
+static void assert_silent(struct peer *p)
+{
+	struct peer_request r;
+	ck_assert(!peer_next(p, &r));
+}
+
+/* Sends one token, and nothing else, and answers it. */
+static void step(struct peer *p, bool complete, int32_t err, struct rt_slice reply)
+{
+	assert_silent(p);
+	cl_login_step(p->cl, rt_slice_str("token"), complete, p->now_ms);
+	int32_t xid = peer_expect(p, WIRE_OP_SASL).xid;
+	assert_silent(p);
+	peer_reply(p, xid, err, PEER_RECORD(sasl_response, .token = reply));
+}
+
+static void log_in(struct peer *p, int64_t session_id)
+{
+	peer_accept(p, session_id, 0);
+	step(p, true, 0, (struct rt_slice){ 0 });
+}
+
+START_TEST(test_every_connection_logs_in_before_watches_and_requests)
+{
+	struct peer *p = peer_new(with_sasl);
+	struct pando_watch *watch = cl_watch_new(NULL, ignore_event, NULL);
+	int got;
+	cl_watch_join(p->cl, watch);
+	exists(p, watch, &got);
+	peer_accept(p, 7, 0);
+	step(p, false, 0, rt_slice_str("challenge"));
+	ck_assert_int_eq(challenges, 1);
+	peer_advance(p, cl_session_timeout_ms(p->cl) / 2); /* a ping would be due */
+	assert_silent(p);
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_CONNECTING);
+	cl_login_step(p->cl, nothing, true, p->now_ms);
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_CONNECTED);
+	peer_expect(p, WIRE_OP_PING);
+	peer_reply(p, peer_expect(p, WIRE_OP_EXISTS).xid, PANDO_NO_NODE, nothing);
+	peer_drop(p);
+	exists(p, NULL, &got);
+	log_in(p, 7);
+	ck_assert_int_eq(logins_begun, 2);
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_RECONNECTED);
+	struct peer_request first;
+	ck_assert(peer_next(p, &first));
+	ck_assert_int_eq(first.xid, WIRE_XID_SET_WATCHES);
+	peer_expect(p, WIRE_OP_EXISTS);
+	peer_free(p);
+}
+END_TEST
+
+/* The server's error, and what the driver is told. Without an error there is no token either. */
+static const int refusals[][2] = { { PANDO_AUTH_FAILED, PANDO_AUTH_FAILED },
+	{ PANDO_UNIMPLEMENTED, PANDO_UNIMPLEMENTED }, { 0, PANDO_UNIMPLEMENTED } };
+
+START_TEST(test_a_first_login_that_fails_stops_the_client)
+{
+	struct peer *p = peer_new(with_sasl);
+	int got;
+	exists(p, NULL, &got);
+	peer_accept(p, 7, 0);
+	step(p, false, refusals[_i][0], (struct rt_slice){ 0 });
+	ck_assert_int_eq(refusal, refusals[_i][1]);
+	ck_assert_int_eq(got, PANDO_AUTH_FAILED);
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_CLOSED);
+	ck_assert(!cl_link(p->cl).wanted);
+	peer_free(p);
+}
+END_TEST
+
+static void await_connection(struct peer *p)
+{
+	for (peer_run(p); !p->open;)
+		peer_advance(p, 100);
+}
+
+START_TEST(test_later_failures_are_retried_and_then_cost_the_session)
+{
+	struct peer *p = peer_new(with_sasl);
+	log_in(p, 7);
+	peer_drop(p);
+	int64_t first_failure_ms = p->now_ms;
+	while (cl_state(p->cl) == PANDO_STATE_SUSPENDED) {
+		ck_assert_int_lt(p->now_ms - first_failure_ms, 3 * cl_session_timeout_ms(p->cl));
+		await_connection(p);
+		peer_accept(p, 7, 0);
+		if (_i == 0)
+			cl_login_failed(p->cl, p->now_ms);
+		else /* a KDC that does not answer */
+			peer_advance(p, cl_due_ms(p->cl) - p->now_ms);
+	}
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_EXPIRED);
+	ck_assert_int_ge(p->now_ms - first_failure_ms, cl_session_timeout_ms(p->cl));
+	await_connection(p);
+	ck_assert_int_eq(peer_handshake(p).session_id, 0);
+	log_in(p, 8);
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_CONNECTED);
+	peer_free(p);
+}
+END_TEST
+
+START_TEST(test_a_write_refused_for_want_of_a_login_leaves_its_number_free)
+{
+	struct peer *p = peer_new(NULL);
+	for (int i = 0; i < 2; i++) {
+		struct cl_request *r;
+		int got = 1;
+		peer_accept(p, 7, 0);
+		ck_assert_int_eq(cl_make_delete(cl_config(p->cl), "/a", -1, &r), 0);
+		cl_request_set(r, 0, got_reply, &got);
+		ck_assert_int_eq(cl_submit(p->cl, r, false, p->now_ms), 0);
+		struct peer_request write = peer_expect(p, WIRE_OP_DELETE);
+		ck_assert_int_eq(write.number, 1);
+		ck_assert_int_eq(write.answered, 1);
+		peer_reply(p, write.xid, PANDO_SESSION_CLOSED_REQUIRE_SASL_AUTH, nothing);
+		ck_assert_int_eq(got, PANDO_SESSION_CLOSED_REQUIRE_SASL_AUTH);
+		peer_drop(p);
+	}
+	peer_free(p);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *s = suite_create("client login");
+	TCase *t = tcase_create("login");
+	suite_add_tcase(s, t);
+	tcase_add_test(t, test_every_connection_logs_in_before_watches_and_requests);
+	tcase_add_loop_test(t, test_a_first_login_that_fails_stops_the_client, 0, 3);
+	tcase_add_loop_test(t, test_later_failures_are_retried_and_then_cost_the_session, 0, 2);
+	tcase_add_test(t, test_a_write_refused_for_want_of_a_login_leaves_its_number_free);
+	return unit_run(s);
+}

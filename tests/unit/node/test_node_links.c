@@ -1,0 +1,131 @@
+/* Which peer connections a node gives up, and which are merely slow. */
+#include "tests/unit/node/node_ensemble.h"
+
+#define PATIENCE_MS 7000
+#define PROBE_EVERY_MS 5000 /* while they are not answered */
+#define LONG_MS 600000
+
+enum speech { SILENT = 0, BYTES = 1, HEARS = 2, DEAF = 4, OLD_PROBES = 8, ACKS = 16, LEADS = 32 };
+
+static struct node_redial redial;
+static bool said_deaf; /* in the node's latest probe to server 1 */
+
+static void set_up(void)
+{
+	begin();
+	join_three();
+	step((struct node_event){ .kind = NODE_TICK });
+	step((struct node_event){ .kind = NODE_CONNECTED, .peer = 1 });
+}
+
+static void say_probe(unsigned speech)
+{
+	uint8_t bytes[200];
+	struct rt_writer w = rt_writer_of(bytes + PEER_HEADER_BYTES, 100);
+	peer_probe_encode(&w, &(struct peer_probe){ now_ms });
+	if (!(speech & OLD_PROBES))
+		peer_probe_more_encode(&w, &(struct peer_probe_more){ speech & DEAF });
+	say(PEER_MESSAGE_PROBE, 0, bytes, &w);
+}
+
+static void say_heartbeat(void)
+{
+	uint8_t bytes[200];
+	struct rt_writer w = rt_writer_of(bytes + PEER_HEADER_BYTES, 100);
+	peer_append_encode(&w, &(struct peer_append){ 0 });
+	say(PEER_MESSAGE_APPEND, 1, bytes, &w);
+}
+
+/* Server 1 goes on like that. The time until the node redials; LONG_MS if it does not. */
+static int64_t redial_ms(unsigned speech)
+{
+	for (int64_t ms = TICK; ms < LONG_MS; ms += TICK) {
+		now_ms += TICK;
+		if (speech & BYTES)
+			step((struct node_event){ .kind = NODE_RECEIVING, .peer = 1 });
+		if (speech & ACKS)
+			say_appended(0);
+		if (speech & LEADS)
+			say_heartbeat();
+		if ((speech & (HEARS | DEAF | OLD_PROBES)) && ms % PROBE_EVERY_MS == 0)
+			say_probe(speech);
+		step((struct node_event){ .kind = NODE_TICK });
+		for (size_t i = 0; i < fx.message_count; i++)
+			if (fx.messages[i].to == 1 &&
+				fx.messages[i].bytes.p[0] == PEER_MESSAGE_PROBE)
+				said_deaf = fx.messages[i]
+						    .bytes.p[PEER_HEADER_BYTES + PEER_PROBE_BYTES];
+		if (fx.redial_count > 0) {
+			redial = fx.redials[0];
+			ck_assert_uint_eq(redial.peer, 1);
+			return ms;
+		}
+	}
+	return LONG_MS;
+}
+
+START_TEST(test_a_silent_peer_is_redialled_once_and_told_so)
+{
+	ck_assert_int_eq(redial_ms(SILENT), PATIENCE_MS);
+	ck_assert(redial.both_ways && !redial.has_worked && said_deaf);
+	ck_assert_int_eq(redial_ms(SILENT), LONG_MS);
+}
+END_TEST
+
+START_TEST(test_a_peer_that_hears_nothing_keeps_its_own_connection)
+{
+	say_probe(HEARS);
+	ck_assert_int_eq(redial_ms(DEAF | LEADS), PATIENCE_MS);
+	ck_assert(!redial.both_ways && redial.has_worked);
+}
+END_TEST
+
+START_TEST(test_a_backlog_in_either_direction_is_waited_for)
+{
+	ck_assert_int_eq(redial_ms(BYTES), LONG_MS);
+	ck_assert(!said_deaf);
+	ck_assert_int_eq(redial_ms(LEADS), LONG_MS);
+	ck_assert_int_eq(redial_ms(HEARS), LONG_MS);
+	ck_assert_int_eq(redial_ms(OLD_PROBES | ACKS), LONG_MS);
+}
+END_TEST
+
+START_TEST(test_an_older_leader_is_given_time_for_forwarded_writes)
+{
+	static const uint8_t data[400000];
+	ck_assert_int_eq(redial_ms(OLD_PROBES | LEADS), 3 * (int64_t)PROBE_EVERY_MS);
+	step((struct node_event){ .kind = NODE_CONNECTED, .peer = 1 });
+	struct rt_buf b;
+	rt_buf_init(&b, 2 * sizeof data);
+	make_request(&b, 0,
+		&(struct disk_entry_request){
+			.session_id = 7, .number = 1, .op = WIRE_OP_SET_DATA },
+		rt_slice_of(data, sizeof data));
+	propose(0, &b);
+	rt_buf_done(&b);
+	int64_t ms = redial_ms(OLD_PROBES | LEADS);
+	ck_assert_int_gt(ms, 100000);
+	ck_assert_int_lt(ms, LONG_MS);
+}
+END_TEST
+
+START_TEST(test_the_nodes_own_pause_is_no_silence_of_its_peer)
+{
+	now_ms += LONG_MS;
+	ck_assert_int_ge(redial_ms(SILENT), PATIENCE_MS);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *s = suite_create("peer connections");
+	TCase *t = tcase_create("redials");
+	suite_add_tcase(s, t);
+	tcase_add_checked_fixture(t, set_up, end);
+	tcase_add_test(t, test_a_silent_peer_is_redialled_once_and_told_so);
+	tcase_add_test(t, test_a_peer_that_hears_nothing_keeps_its_own_connection);
+	tcase_add_test(t, test_a_backlog_in_either_direction_is_waited_for);
+	tcase_add_test(t, test_an_older_leader_is_given_time_for_forwarded_writes);
+	tcase_add_test(t, test_the_nodes_own_pause_is_no_silence_of_its_peer);
+	return unit_run(s);
+}

@@ -1,0 +1,231 @@
+/* How a shard admits requests about keyspaces: who may send them, its carrier, and fairness. */
+#include "tests/unit/server/keys_fixture.h"
+
+static uint64_t sessions(void)
+{
+	struct state_counts counts;
+	state_counts(node_state(p->node), &counts);
+	return counts.sessions;
+}
+
+/* Turns of the shard alone: what it proposes stays in flight. */
+static uint64_t in_flight_after_turns(void)
+{
+	while (inproc_io(p, 0))
+		continue;
+	return shard_stats().outstanding;
+}
+
+START_TEST(test_writes_are_pipelined_and_answered_in_order)
+{
+	put("/k", "0");
+	struct keys_client *other = caller("other", ANN);
+	for (int i = 0; i < 3; i++) {
+		keys_send_put(ann, "/k", "ann");
+		keys_send_put(other, "/o", "other"); /* leaves gaps in the carrier's numbers */
+	}
+	keys_send_put(ann, "", "refused before the log");
+	keys_send_range(ann, &(struct keys_range){ .span = keys_span_of("/k", NULL) });
+	keys_send_put(ann, "/k", "after the read");
+	ck_assert_uint_eq(in_flight_after_turns(), 6);
+	ck_heard(ann, "OK\nOK\nOK\nEMPTY_KEY\nOK /k=ann of 1\nOK\n");
+	ck_heard(other, "OK\nOK\nOK\n");
+}
+END_TEST
+
+START_TEST(test_what_cannot_succeed_does_not_enter_the_log)
+{
+	put("/k", "0");
+	size_t entries = p->log_count;
+	keys_send_put(ann, "", "x");
+	keys_send(ann, WIRE_OP_PANDO_KEYS_WRITE, rt_slice_str("junk"));
+	ann->space.root = rt_slice_str("no/path");
+	keys_send_put(ann, "/k", "x");
+	ck_heard(ann, "EMPTY_KEY\nMARSHALLING_ERROR\nMARSHALLING_ERROR\n");
+	ck_assert_uint_eq(p->log_count, entries);
+}
+END_TEST
+
+START_TEST(test_the_carrier_lasts_while_it_is_used)
+{
+	ck_assert_str_eq(range(ann, (struct keys_range){ .span = ALL_KEYS }), "OK of 0\n");
+	ck_assert_uint_eq(sessions(), 0);
+	for (int i = 0; i < 6; i++) {
+		put("/k", "x");
+		inproc_live(p, 20000);
+		ck_assert_uint_eq(sessions(), 1);
+	}
+	inproc_live(p, 90000);
+	ck_assert_uint_eq(sessions(), 0);
+	for (struct srv_notice notice; srv_next_notice(p->shards[0], &notice);)
+		ck_abort_msg("it did not end quietly: %s", notice.what);
+	put("/k", "y");
+}
+END_TEST
+
+START_TEST(test_writes_outlast_an_election_and_the_limit_of_sessions)
+{
+	srv_refuse_sessions(p->shards[0], true);
+	p->leaderless = true;
+	p->contact_ms = p->now_ms;
+	keys_send_put(ann, "/k", "x");
+	inproc_live(p, 2500); /* longer than a handshake waits */
+	ck_heard(ann, "");
+	p->leaderless = false;
+	p->contact_ms = INT64_MAX;
+	ck_heard(ann, "OK\n");
+}
+END_TEST
+
+START_TEST(test_an_old_ensemble_refuses_writes)
+{
+	keys_begin_with((struct inproc_config){ .level_max = DISK_KEYSPACE_LEVEL - 1 });
+	keys_send_put(ann, "/k", "x");
+	keys_send_grant(ann, 1, 1000);
+	keys_send_range(ann, &(struct keys_range){ .span = ALL_KEYS });
+	ck_heard(ann, "OLD_ENSEMBLE\nOLD_ENSEMBLE\nOK of 0\n");
+}
+END_TEST
+
+START_TEST(test_a_socket_may_only_open_a_keyspace)
+{
+	struct zk_client *c = zk_session(p, 0);
+	struct rt_buf body = { .max = SIZE_MAX };
+	MAKE(&body, keys_open_request, { ann->space, 1000 });
+	for (int32_t op = WIRE_OP_PANDO_KEYS_READ; op <= WIRE_OP_PANDO_KEYS_ATTRIBUTES; op++) {
+		struct zk_reply reply;
+		zk_send(c, op, make_slice(&body));
+		inproc_settle(p);
+		ck_assert(zk_next(c, &reply));
+		ck_assert_int_eq(
+			reply.err, op == WIRE_OP_PANDO_KEYS_OPEN ? ZK_OK : ZK_UNIMPLEMENTED);
+	}
+	ck_assert_int_gt(put("/k", "x"), 1000);
+	rt_buf_done(&body);
+	zk_free(c);
+}
+END_TEST
+
+START_TEST(test_frames_do_not_depend_on_jute_maxbuffer)
+{
+	keys_begin_with(
+		(struct inproc_config){ .frame_bytes = 1024, .reply_bytes = 2048, .random = true });
+	char *value = rt_calloc(1, KEYS_REQUEST_BYTES + 1);
+	memset(value, 'x', 1572864);
+	struct keys_client *watcher = caller("watcher", ANN);
+	keys_send_watch(watcher, 1, ALL_KEYS, 0, KEYS_WATCH_FLAG_PREVIOUS);
+	ck_heard(watcher, "OK\n");
+	put("/k", value);
+	put("/k", value);
+	ck_assert_str_eq(
+		range(ann, (struct keys_range){ .span = ALL_KEYS }), "OK /k=<1572864> of 1\n");
+	ck_heard(watcher, "w1: /k=<1572864>\nw1: /k=<1572864>(<1572864>)\n");
+
+	keys_send(watcher, WIRE_OP_GET_DATA, rt_slice_of(value, 2000));
+	ck_heard(watcher, "CLOSED\n");
+	memset(value, 'x', KEYS_REQUEST_BYTES);
+	keys_send_put(ann, "/k", value);
+	ck_heard(ann, "CLOSED\n");
+	rt_free(value);
+}
+END_TEST
+
+START_TEST(test_a_clients_connections_share_one_allowance)
+{
+	put("/k", "0");
+	srv_throttle_writes(p->shards[0], true);
+	for (uint32_t i = 0; i < 2 * LIMIT_ALLOWANCE_WRITES; i++)
+		keys_send_put(caller("one client", ANN), "/k", "x");
+	ck_assert_uint_eq(in_flight_after_turns(), LIMIT_ALLOWANCE_WRITES);
+	/* It is flooding now, so the next allowance goes to another. */
+	keys_send_put(ann, "/k", "quiet");
+	ck_heard(ann, "OK\n");
+	ck_heard(callers[1], "");
+	srv_throttle_writes(p->shards[0], false);
+	ck_heard(callers[1], "OK\n");
+}
+END_TEST
+
+START_TEST(test_a_clients_connections_share_one_turn)
+{
+	enum { CONNECTIONS = 4, WRITES = 300 };
+	keys_begin_with((struct inproc_config){ .writes_in_flight_all = 32 });
+	put("/k", "0");
+	struct keys_client *many[CONNECTIONS];
+	for (int i = 0; i < CONNECTIONS; i++)
+		many[i] = caller("many", ANN);
+	for (int i = 0; i < WRITES; i++) {
+		keys_send_put(ann, "/k", "x");
+		for (int k = 0; k < CONNECTIONS; k++)
+			keys_send_put(many[k], "/m", "x");
+	}
+	(void)heard(ann);
+	int64_t done_revision = ann->last.header.revision;
+	int meanwhile = 0;
+	for (int k = 0; k < CONNECTIONS; k++)
+		for (struct keys_reply reply; keys_next(many[k], &reply);)
+			meanwhile += reply.header.revision < done_revision;
+	ck_assert_int_gt(meanwhile, WRITES / 2);
+	ck_assert_int_lt(meanwhile, 2 * WRITES);
+}
+END_TEST
+
+START_TEST(test_nothing_holds_a_renewal_back)
+{
+	struct keys_client *eve = caller("eve", EVE), *renewer = caller("eve", EVE);
+	keys_send_grant(ann, 7, 60000);
+	ck_heard(ann, "OK\n");
+	set_policy("grant app rwcda /etcd\nlimit app requests 1\n");
+	for (int i = 0; i < 50; i++)
+		keys_send_put(eve, "/k", "x");
+	inproc_settle(p);
+	ck_assert_uint_lt(strlen(keys_told(eve)), 5 * strlen("OK\n"));
+
+	srv_hold_writes(p->shards[0], true);
+	srv_throttle_writes(p->shards[0], true);
+	srv_refuse_growth(p->shards[0], true);
+	srv_limit_memory(p->shards[0], (struct srv_memory){ .full = true });
+	srv_audit_pressure(p->shards[0], AUDIT_BEHIND);
+	for (int i = 0; i < 4; i++)
+		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
+	ck_assert_uint_eq(in_flight_after_turns(), 1);
+	ck_heard(renewer, "OK\nOK\nOK\nOK\n");
+	keys_send_put(ann, "/k", "x");
+	ck_heard(ann, "SYSTEM_ERROR\n");
+
+	srv_hold_writes(p->shards[0], false);
+	for (uint32_t i = 0; i < 2 * LIMIT_LEASE_RENEWALS; i++)
+		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
+	ck_assert_uint_eq(in_flight_after_turns(), LIMIT_LEASE_RENEWALS);
+}
+END_TEST
+
+START_TEST(test_a_server_without_keyspaces_has_no_window)
+{
+	struct zk_client *c = zk_session(p, 0);
+	zk_create(c, "/a", "x", 0);
+	inproc_settle(p);
+	ck_assert_ptr_null(p->key_history->spaces);
+	zk_free(c);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("serving keyspaces");
+	TCase *all = tcase_create("all");
+	tcase_add_checked_fixture(all, keys_begin, keys_end);
+	tcase_add_test(all, test_writes_are_pipelined_and_answered_in_order);
+	tcase_add_test(all, test_what_cannot_succeed_does_not_enter_the_log);
+	tcase_add_test(all, test_the_carrier_lasts_while_it_is_used);
+	tcase_add_test(all, test_writes_outlast_an_election_and_the_limit_of_sessions);
+	tcase_add_test(all, test_an_old_ensemble_refuses_writes);
+	tcase_add_test(all, test_a_socket_may_only_open_a_keyspace);
+	tcase_add_test(all, test_frames_do_not_depend_on_jute_maxbuffer);
+	tcase_add_test(all, test_a_clients_connections_share_one_allowance);
+	tcase_add_test(all, test_a_clients_connections_share_one_turn);
+	tcase_add_test(all, test_nothing_holds_a_renewal_back);
+	tcase_add_test(all, test_a_server_without_keyspaces_has_no_window);
+	suite_add_tcase(suite, all);
+	return unit_run(suite);
+}

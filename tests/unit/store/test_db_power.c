@@ -1,0 +1,122 @@
+/* The state file when the power fails during a start or the write after it, and garbles the blocks
+ * being written. */
+#include <errno.h>
+
+#include "tests/unit/store/db.h"
+
+/* The WAL keeps its commits after a checkpoint. If a start damaged the later ones, the earlier ones
+ * would hide the newer pages of the file, whose entries the log may no longer have. */
+START_TEST(test_a_start_does_not_endanger_a_checkpoint)
+{
+	struct sim_disk before;
+	struct sim_vfs vfs;
+	struct store_db_meta meta;
+	struct rt_rand rand;
+	rt_rand_seed(&rand, 1);
+	make_disk(&before, 1, 6, false);
+	sim_vfs_init(&vfs, &before);
+	struct store_db_options options = options_of(vfs.name);
+	struct store_db *db = must_open(PATH, &options, &meta);
+	OK(store_db_checkpoint(db, false, &err));
+	store_db_close(db);
+	sim_vfs_done(&vfs);
+	uint64_t checkpointed = meta.meta.applied_index;
+
+	bool interrupted = true;
+	for (uint64_t step = 1; interrupted; step++) {
+		struct sim_disk disk;
+		sim_disk_copy(&disk, &before);
+		sim_vfs_init(&vfs, &disk);
+		options = options_of(vfs.name);
+		disk.fail_at = disk.ops + step;
+		disk.fail_rc = -EIO;
+		disk.fail_all = disk.halts = true;
+		if (store_db_open(PATH, &options, &db, &meta, &err) == 0) {
+			interrupted = store_db_checkpoint(db, false, &err) != 0;
+			store_db_close(db);
+		}
+		sim_disk_crash(
+			&disk, &(struct sim_crash){ .keep = SIM_KEEP_GARBLED, .rand = &rand });
+		uint64_t index = 0;
+		OK(read_back(PATH, &options, &index));
+		ck_assert_uint_eq(index, checkpointed);
+		sim_vfs_done(&vfs);
+		sim_disk_done(&disk);
+	}
+	sim_disk_done(&before);
+}
+END_TEST
+
+/* Opens the file and writes the cut, until the disk stops at that step. False if it got through. */
+static bool interrupt_write(struct sim_disk *disk, const struct store_db_options *options,
+	const struct store_cut *cut, uint64_t step)
+{
+	struct store_db *db;
+	struct store_db_meta meta;
+	disk->fail_at = disk->ops + step;
+	disk->fail_rc = -EIO;
+	disk->fail_all = disk->halts = true;
+	if (store_db_open(PATH, options, &db, &meta, &err) != 0)
+		return true;
+	bool interrupted = store_db_write(db, cut, &err) != 0;
+	store_db_close(db);
+	return interrupted;
+}
+
+/* A power failure takes the padding behind the WAL's last commit, and undoes a truncation. A frame
+ * that is appended then shares its block with that commit. */
+START_TEST(test_the_first_write_does_not_endanger_a_checkpoint)
+{
+	const struct sim_crash lose_unsynced = { .keep = SIM_KEEP_NONE };
+	struct sim_disk before;
+	struct sim_vfs vfs;
+	struct store_db_meta meta;
+	struct db_model model;
+	struct rt_rand rand;
+	rt_rand_seed(&rand, 1);
+	make_disk(&before, 1, 6, false);
+	db_model_init(&model, 1, DATA);
+	for (int i = 0; i < 6; i++)
+		store_cut_free(db_model_step(&model, 30));
+	struct store_cut *cut = db_model_step(&model, 30);
+	sim_disk_crash(&before, &lose_unsynced);
+	sim_vfs_init(&vfs, &before);
+	struct store_db_options options = options_of(vfs.name);
+	struct store_db *db = must_open(PATH, &options, &meta);
+	OK(store_db_checkpoint(db, _i == 1, &err));
+	store_db_close(db);
+	sim_vfs_done(&vfs);
+	sim_disk_crash(&before, &lose_unsynced);
+
+	bool interrupted = true;
+	for (uint64_t step = 1; interrupted; step++) {
+		struct sim_disk disk;
+		sim_disk_copy(&disk, &before);
+		sim_vfs_init(&vfs, &disk);
+		options = options_of(vfs.name);
+		interrupted = interrupt_write(&disk, &options, cut, step);
+		sim_disk_crash(
+			&disk, &(struct sim_crash){ .keep = SIM_KEEP_GARBLED, .rand = &rand });
+		uint64_t index = 0;
+		OK(read_back(PATH, &options, &index));
+		ck_assert_uint_ge(index, interrupted ? meta.meta.applied_index
+						     : (uint64_t)store_cut_mark(cut)->zxid);
+		sim_vfs_done(&vfs);
+		sim_disk_done(&disk);
+	}
+	store_cut_free(cut);
+	db_model_done(&model);
+	sim_disk_done(&before);
+}
+END_TEST
+
+int main(void)
+{
+	Suite *suite = suite_create("db_power");
+	TCase *tc = tcase_create("db_power");
+	tcase_set_timeout(tc, 0);
+	tcase_add_test(tc, test_a_start_does_not_endanger_a_checkpoint);
+	tcase_add_loop_test(tc, test_the_first_write_does_not_endanger_a_checkpoint, 0, 2);
+	suite_add_tcase(suite, tc);
+	return unit_run(suite);
+}
