@@ -8,47 +8,47 @@
 
 #include <stdint.h>
 
-/* --- limits */
+/* --- limits. The defaults are plain decimal numbers, which conf_keys.c turns into text. */
 
 /* Key jute.maxbuffer: a request frame above it ends its connection (ZooKeeper: 0xfffff). */
-#define LIMIT_FRAME_BYTES 1048575u
+#define LIMIT_FRAME_BYTES 1048575
 
 /* Key maxReplyBytes: a reply above it becomes an error; what waits for one client above it ends that
  * connection. Requests' limit does not hold for replies: clients rely on large listings. */
-#define LIMIT_REPLY_BYTES (64u << 20)
+#define LIMIT_REPLY_BYTES 67108864 /* 64 MiB */
 
 /* Key maxUnreadBytes: replies waiting for a client that does not read; above it no more of its requests are looked
  * at. */
-#define LIMIT_UNREAD_BYTES (1u << 20)
+#define LIMIT_UNREAD_BYTES 1048576 /* 1 MiB */
 
 /* Key closeTimeoutMs: how long a connection that is to be closed may take to read its last replies. */
 #define LIMIT_CLOSE_MS 10000
 
 /* Key maxOutstandingPerConnection: writes of one connection on their way; above it its requests wait. */
-#define LIMIT_WRITES_IN_FLIGHT 1024u
+#define LIMIT_WRITES_IN_FLIGHT 1024
 
 /* Key maxOutstandingBytesPerConnection: the bytes of these requests; above it (but for one) further ones wait. */
-#define LIMIT_WRITE_BYTES_IN_FLIGHT (4u << 20)
+#define LIMIT_WRITE_BYTES_IN_FLIGHT 4194304 /* 4 MiB */
 
 /* Key globalOutstandingLimit: writes of all connections on their way; above it their requests wait. */
-#define LIMIT_WRITES_IN_FLIGHT_ALL 100000u
+#define LIMIT_WRITES_IN_FLIGHT_ALL 100000
 
 /* Key maxPendingBytes: entries in memory that are not applied yet; above it shards hold their proposals back. */
-#define LIMIT_PENDING_BYTES (256u << 20)
+#define LIMIT_PENDING_BYTES 268435456 /* 256 MiB */
 
 /* Key maxPendingRows: changes that the state file does not have yet, those that are just being written to it included;
  * above it shards hold their writes back, and a little before that for a part of the time. With more nodes in the state
  * file as many may wait as it has. A start applies them again, at more than a million a second: so it takes as long as
  * the tree is large, whatever was written before. */
-#define LIMIT_PENDING_ROWS 1000000u
+#define LIMIT_PENDING_ROWS 1000000
 
 /* Key maxPendingLogBytes: log that the state file does not have yet, and that can therefore not be let go of; above it
  * shards hold their writes back, so that the data folder has a bound. So much is kept anyway (logRetainBytes). */
-#define LIMIT_PENDING_LOG_BYTES (1u << 30)
+#define LIMIT_PENDING_LOG_BYTES 1073741824 /* 1 GiB */
 
 /* Key maxWatchBytesPerConnection: memory of the watches of one connection, paths included; above it a request that
  * would leave one is refused. */
-#define LIMIT_WATCH_BYTES (32u << 20)
+#define LIMIT_WATCH_BYTES 33554432 /* 32 MiB */
 
 /* Key maxIdentityBytesPerConnection, which can only be less: identities that one connection may gather with addauth;
  * what would pass it is refused. They go into every entry of its writes. */
@@ -56,22 +56,22 @@
 
 /* Key maxClientBytes: buffers and watches of all connections together; above it the connection that holds most of it
  * is closed. Else ten thousand clients could each do what one may. */
-#define LIMIT_CLIENT_BYTES (1u << 30)
+#define LIMIT_CLIENT_BYTES 1073741824 /* 1 GiB */
 
 /* Key memoryBudgetBytes, at least: node/node_budget.h divides it, and caps several of the other limits. */
 #define LIMIT_BUDGET_MIN_BYTES (16 << 20)
 
 /* Key maxSessions: with more, nobody is given a new one; those that are there go on. A session outlives its connection,
  * so that the limit of these does not bound them. */
-#define LIMIT_SESSIONS 1000000u
+#define LIMIT_SESSIONS 1000000
 
 /* Key watchHistoryBytes: what happened to nodes lately, for clients that come back and register their watches again.
  * Whoever was away for longer gets less exact events. */
-#define LIMIT_HISTORY_BYTES (32u << 20)
+#define LIMIT_HISTORY_BYTES 33554432 /* 32 MiB */
 
 /* Key keyHistoryBytes: past revisions of keyspaces. A read or watch that needs an older one is told that it is
  * compacted. */
-#define LIMIT_KEY_HISTORY_BYTES (64u << 20)
+#define LIMIT_KEY_HISTORY_BYTES 67108864 /* 64 MiB */
 
 /* The pairs that a read of keys sorts by something other than their keys, which it does in one go. */
 #define LIMIT_KEY_SORT_BYTES (8u << 20)

@@ -240,7 +240,7 @@ def options(help_text, path, page):
 
 
 def table_keys(source):
-    """(name, aliases, default) of every row of the table of keys."""
+    """(name, aliases, the limit that is its default) of every row of the table of keys."""
     code = strip_c(source, keep_strings=True)
     body = code[code.index("table[] = {") : code.index("\n};", code.index("table[] = {"))]
     string = r'"((?:[^"\\]|\\.)*)"'
@@ -251,8 +251,8 @@ def table_keys(source):
             continue
         alias = re.match(r"\s*((?:%s\s*)+)," % string, m[3])
         aliases = "".join(re.findall(string, alias[1])).split() if alias and m[1] not in ("WORD", "ENTRY") else []
-        used = re.match(r"\s*(?:NULL|%s)\s*,\s*\w+,\s*\w+,\s*[^,]+,\s*[^,]+,\s*%s" % (string, string), m[3], re.S)
-        rows.append((m[2], aliases, used[2] if used and m[1] == "USED" else None))
+        limit = re.search(r"\bDEFAULT\((\w+)\)", m[3])
+        rows.append((m[2], aliases, limit and limit[1]))
     rows += [(n, [], None) for n in re.findall(r"\.name = %s" % string, body)]
     return rows
 
@@ -271,22 +271,16 @@ def keys(source, path, page):
             yield path, number, "manual", "key %s is in no row of conf_keys.c; take it out" % m[1]
 
 
-def limit_value(expression):
-    expression = re.sub(r"\b(0x[0-9a-fA-F]+|\d+)[uUlL]+\b", r"\1", expression)
-    return eval(expression, {"__builtins__": {}}) if re.fullmatch(r"[\d\sxa-fA-F()<>*+-]+", expression) else None
-
-
 def limits(path, text, source, page_path, page):
     """A limit whose comment says "Key NAME" is a key with that default, and in the manual."""
     defaults = {name: default for name, _, default in table_keys(source)}
-    for m in re.finditer(r"/\* Key ([\w.]+): (?:(?!\*/).)*\*/\s*#define (LIMIT_\w+) ([^\n]+)", text, re.S):
-        name, limit, value = m[1], m[2], limit_value(m[3])
+    for m in re.finditer(r"/\* Key ([\w.]+): (?:(?!\*/).)*\*/\s*#define (LIMIT_\w+)", text, re.S):
+        name, limit = m[1], m[2]
         line = line_of(text, m.start(2))
         if name not in defaults:
             yield path, line, "limits", "%s: there is no key %s in conf_keys.c" % (limit, name)
-        elif defaults[name] is not None and value != limit_value(defaults[name]):
-            yield path, line, "limits", "%s is %s, but the key %s has the default %s: make them one" % (
-                limit, value, name, defaults[name])
+        elif defaults[name] != limit:
+            yield path, line, "limits", "the key %s has a default of its own; use DEFAULT(%s)" % (name, limit)
         if not has_word(page, name):
             yield page_path, 1, "manual", "key %s (%s) is not in it" % (name, limit)
 

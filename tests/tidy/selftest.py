@@ -8,7 +8,7 @@ import rules
 
 TABLE = '''static const struct run_conf_key table[] = {
 	USED("dataDir", NULL, PATH, data_dir, 0, 0, "pando-data", "folder"),
-	USED("jute.maxbuffer", "oldName other", BYTES, jute, 1024, 128 << 20, "1048575", "largest"),
+	USED("jute.maxbuffer", "oldName other", BYTES, jute, 1024, 128 << 20, DEFAULT(LIMIT_FRAME), "largest"),
 	WORD("logLevel", log_level, "info", "error|warn", "lines"),
 	IDLE("nio.*", NULL, NULL, JAVA "; write ioThreads"),
 	NOT("ssl.*", NULL, NULL, NO_TLS),
@@ -106,7 +106,7 @@ SAMPLES = [
     (rules.keys, (TABLE, "p.5", PAGE.replace(".It Cm server.N\n", "")), True),
     (rules.keys, (TABLE, "p.5", PAGE + ".It Cm gone\n"), True),
     (rules.limits, ("l.h", "/* Key jute.maxbuffer: x. */\n#define LIMIT_FRAME 1048575u\n", TABLE, "p.5", PAGE), False),
-    (rules.limits, ("l.h", "/* Key jute.maxbuffer: x. */\n#define LIMIT_FRAME (1u << 20)\n", TABLE, "p.5", PAGE), True),
+    (rules.limits, ("l.h", "/* Key jute.maxbuffer: x. */\n#define LIMIT_OTHER 1048575\n", TABLE, "p.5", PAGE), True),
     (rules.limits, ("l.h", "/* Key no.such: x. */\n#define LIMIT_FRAME 1u\n", TABLE, "p.5", PAGE), True),
     (rules.words_and_metrics, (WORDS, "p.8", WORDS_PAGE), False),
     (rules.words_and_metrics, (WORDS, "p.8", WORDS_PAGE.replace("stat ", "")), True),
