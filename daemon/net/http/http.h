@@ -9,6 +9,7 @@
 #ifndef PANDO_HTTP_H
 #define PANDO_HTTP_H
 
+#include <errno.h>
 #include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -21,8 +22,11 @@ struct http_server;
 struct http_service;
 struct http_request;
 
-/* Ends the program if libevent could not allocate: the daemon's policy for memory. */
-#define MUST(condition) ((condition) ? (void)0 : rt_panic(__FILE__, __LINE__, "out of memory"))
+/* Ends the program if a library's call has failed. Unless malloc has left ENOMEM, that is a bug, and is named. */
+#define MUST(condition)                                                                            \
+	((condition) ? (void)0                                                                     \
+		     : rt_panic(__FILE__, __LINE__,                                                \
+			       errno == ENOMEM ? "out of memory" : #condition))
 
 /* A time for libevent. */
 static inline struct timeval http_timeval(int64_t ms)
