@@ -1,8 +1,10 @@
 # Compiler and linker hardening. A flag that the toolchain or the target lacks is left out, and CFLAGS and LDFLAGS come
 # later on the command line, so a distribution's choices win. PIE is b_pie, among the project's default options.
 hardening_args = cc.get_supported_arguments(
-  ['-Werror=format-security', '-fstack-protector-strong'] +
+  ['-fstack-protector-strong'] +
   {'x86_64': ['-fcf-protection=full'], 'aarch64': ['-mbranch-protection=standard']}.get(host_machine.cpu_family(), []))
+# gcc refuses this when it is tried alone, without -Wformat.
+hardening_args += '-Werror=format-security'
 # On some targets clang accepts this flag and then warns that it is unused.
 if cc.has_multi_arguments('-Werror', '-fstack-clash-protection')
   hardening_args += '-fstack-clash-protection'
