@@ -15,7 +15,7 @@ foreach page : [
   'libpando-recipes.3', 'pando_barrier.3', 'pando_cache.3', 'pando_counter.3', 'pando_grant.3', 'pando_member.3',
   'pando_mutex.3', 'pando_queue.3', 'pando_service.3', 'pando_settings.3',
   'pandod.8', 'pandod-offline.8', 'pando.conf.5', 'pando-protocol.7', 'pando-disk.7', 'pando-metrics.7',
-  'pando-consul.7',
+  'pando-consul.7', 'pandod-messages.7',
   'pando-etcd.7',
   'pando-environment.5', 'pando-extensions.7', 'pando-history.7', 'pando-http.7', 'pando-simulator.7',
 ]

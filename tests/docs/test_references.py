@@ -120,7 +120,7 @@ def quoted_messages():
         for block in pages.blocks(page):
             if block.language == "log":
                 yield from ((pages.name(page), line) for line in block.text.splitlines())
-    for name in ("man/pandod.8", "man/pando-disk.7"):
+    for name in ("man/pandod-messages.7", "man/pando-disk.7"):
         section = pages.read(ROOT / name).partition("\n.Sh DIAGNOSTICS\n")[2]
         yield from ((name, line.replace("\\(dq", '\\"')) for line in re.findall(r"^\.It (.*)", section, re.M))
 
