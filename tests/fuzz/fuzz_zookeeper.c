@@ -87,8 +87,12 @@ static struct state *load(struct sim_disk *disk, bool ignore_digest, struct zk_h
 	struct rt_buf notes;
 	struct rt_err err = { 0 };
 	rt_buf_init(&notes, 1u << 16);
-	int rc = zk_load(&(struct zk_source){ &fs, "zk", "zk", ignore_digest, 1 }, &state, ret,
-		&notes, &err);
+	const struct zk_source source = { .fs = &fs,
+		.snapshot_dir = "zk",
+		.log_dir = "zk",
+		.ignore_digest = ignore_digest,
+		.hash_seed = 1 };
+	int rc = zk_load(&source, &state, ret, &notes, &err);
 	rt_buf_done(&notes);
 	ASSERT(rc == 0 ? state != NULL : state == NULL && err.code == rc && err.text[0] != '\0');
 	if (state != NULL)

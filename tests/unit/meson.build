@@ -134,7 +134,7 @@ foreach path, deps : {
   'state/test_state': [state_dep],
   'state/test_txn': [node_dep],
   'store/test_sim_disk': [store_dep],
-  'test_founding': [data_dep],
+  'store/test_founding': [data_dep],
 }
   name = fs.name(path)
   exe = executable(name, path + '.c',
