@@ -15,6 +15,10 @@ def all_pages():
     return sorted(ROOT.glob("*.md")) + sorted(ROOT.glob("docs/*.md"))
 
 
+def manual_pages():
+    return sorted(ROOT.glob("man/*.[1-8]"))
+
+
 def name(page):
     return str(page.relative_to(ROOT))
 

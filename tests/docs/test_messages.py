@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Checks that every command, option, key, variable, metric and document that a message names exists."""
+"""Checks that every command, option, key, variable, metric and document that a message names exists, and
+likewise the commands and options that the guides and manual pages quote."""
 
 import itertools
 import json
@@ -44,6 +45,17 @@ def messages():
         yield from ((path, text) for text in re.findall(r"'((?:[^'\\\n]|\\.)*)'", pages.read(path)) if " " in text)
     for path in (OPENAPI, ROOT / "daemon/conf/pando.conf.sample"):
         yield from ((path, line) for line in pages.read(path).splitlines() if "operationId" not in line)
+
+
+def quoted_commands():
+    """(file, text) of the command lines that the documents quote. Other tests run those that follow a prompt."""
+    for page in pages.all_pages():
+        quotes = re.findall(r"`([^`]+)`", pages.prose(page))
+        quotes += [line for block in pages.blocks(page) if block.language == "sh" for line in block.text.splitlines()]
+        yield from ((page, " ".join(text.split())) for text in quotes if re.match(r"(sudo )?pandod?\s", text))
+    for page in pages.manual_pages():
+        source = pages.read(page).replace("Fl Fl ", "--").replace("Fl ", "-").replace(" Cm ", " ")
+        yield from ((page, text) for text in re.findall(r'^\.(?:Ql|Dl|Ic|Cm|Li|Nm) "?(pandod? .*)', source, re.M))
 
 
 def key_names():
@@ -93,6 +105,11 @@ class Names:
             if re.fullmatch(r"--?[a-zA-Z][\w-]*", word) and word not in allowed:
                 yield "%s ... %s" % (program, word)
 
+    def wrong_commands(self, text):
+        for clause in re.split(r"[.:;,](?:\s|$)", text):
+            for program, rest in re.findall(r"(?<![\w./-])(pandod?)(?=((?: [\w%./=*:-]+)+))", clause):
+                yield from self.wrong_in_command_line(program, rest.split())
+
     def wrong_keys(self, text):
         for word in re.findall(r"(?<![\w./%$-])(?:4lw|[a-zA-Z]\w+)(?:\.[a-zA-Z]\w*)*(?![\w(/%])", text):
             looks_like_one = re.search(r"^[a-z]+[A-Z]|[a-z]\.[a-z]", word) and not re.search(FILE_SUFFIX, word)
@@ -102,10 +119,7 @@ class Names:
     def wrong(self, text):
         """The names in a message that do not exist."""
         text = re.sub(r"%[-+#0-9.*]*(?:ll|l|z)?[a-zA-Z]", "%", text)
-        found = list(self.wrong_keys(text))
-        for clause in re.split(r"[.:;,](?:\s|$)", text):
-            for program, rest in re.findall(r"(?<![\w./-])(pandod?)(?=((?: [\w%./=*:-]+)+))", clause):
-                found += self.wrong_in_command_line(program, rest.split())
+        found = [*self.wrong_keys(text), *self.wrong_commands(text)]
         found += [option for option in re.findall(r"(?<![\w-])--[a-z][a-z-]*(?![\w%*-])", text)
                   if option not in self.options]
         found += [path for path in re.findall(r"\bdocs/[\w-]+\.md", text) if not (ROOT / path).exists()]
@@ -124,6 +138,13 @@ def all_exist(t, names):
     t.ok(count > 2000, "only %d messages were found" % count)
 
 
+def quoted_commands_exist(t, names):
+    quoted = list(quoted_commands())
+    for page, text in quoted:
+        t.eq(list(names.wrong_commands(text)), [], "%s: unknown in %r" % (pages.name(page), text))
+    t.ok(len(quoted) > 250, "only %d commands were found" % len(quoted))
+
+
 def mistakes_are_caught(t, names):
     for text in ("use pando rm -r", "run `pando access remove x`", "try pando ls --ttl 3", "try pando delete -Z",
                  "use pandod --timeout 3", "add --no-such", "raise maxSession", "set ssl.keystore.location",
@@ -138,6 +159,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     names = Names(runner.server_class.path)
     runner.run("what messages name exists", all_exist, names)
+    runner.run("the commands that the documents quote exist", quoted_commands_exist, names)
     runner.run("mistakes are caught", mistakes_are_caught, names)
     runner.finish()
 

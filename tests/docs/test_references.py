@@ -50,6 +50,15 @@ def source_paths(t):
             t.ok((ROOT / path).exists() or (ROOT / "tests" / path).exists(), f"{pages.name(page)}: there is no {path}")
 
 
+def accidental_macros(t):
+    """mdoc takes some English words on a macro line for macros, without a warning: "In use" comes out as "<use>"."""
+    word = re.compile(r" (?:Ad|An|At|Do|So|In(?! \S+\.h\b))(?= |$)|\b(?:It|Ta|Ss|Dq|Ql|Em|Sy) No [a-z]")
+    for page in pages.manual_pages():
+        for line in re.findall(r"^\.[A-Z].*", pages.read(page), re.M):
+            t.ok(not word.search(re.sub(STRING, '""', line)),
+                 f"{pages.name(page)}: put \\& before the word that is also a macro: {line}")
+
+
 def shell_syntax(t):
     """These blocks need root or several hosts, so they are only parsed."""
     for page in pages.all_pages():
@@ -159,6 +168,7 @@ def main():
     runner = pandotest.Runner(options, server_class)
     runner.run("links lead somewhere", links)
     runner.run("source paths exist", source_paths)
+    runner.run("no word of a manual page is taken for a macro", accidental_macros)
     runner.run("shell snippets parse", shell_syntax)
     runner.run("pandod accepts the configurations", configurations)
     runner.run("metrics exist", metrics)
