@@ -9,7 +9,8 @@ test('docs-references', docs_python, args: [files('test_references.py')], env: d
   depends: [pandod_exe, pando_exe], suite: ['fast', 'docs'], timeout: 300)
 test('docs-messages', docs_python, args: [files('test_messages.py')], env: docs_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'docs', 'big'], timeout: 300)
-test('docs-securing', docs_python, args: [files('test_securing.py'), with_sasl ? [] : '--no-sasl'], env: docs_env,
+test('docs-securing', docs_python,
+  args: [files('test_securing.py'), with_sasl ? [] : '--no-sasl', with_etcd ? [] : '--no-etcd'], env: docs_env,
   depends: [pandod_exe, pando_exe], suite: ['fast', 'docs', 'big'], timeout: 600)
 
 # The guides compile with plain cc, which cannot link instrumented libraries.

@@ -45,6 +45,7 @@ class Host(ensemble.PandodMember):
     def __init__(self, *args):
         super().__init__(*args)
         self.http, self.https = pandotest.free_port(), pandotest.free_port()
+        self.api_ports = {"etcd": pandotest.free_port(), "consul": pandotest.free_port()}
         self.conf = pathlib.Path(self.folder, "pando.conf")
 
     def command(self):
@@ -145,10 +146,24 @@ class Application:
             self.t.eq(c.err("set", "/app/alive", when.encode()), 0, f"a write {when}")
 
 
-def live_ensemble(t):
+def put_key(host, api, context=None):
+    """The status of a write on etcd's or Consul's port."""
+    method, path = ("POST", "/v3/kv/put") if api == "etcd" else ("PUT", "/v1/kv/k")
+    url = f"{'https' if context else 'http'}://127.0.0.1:{host.api_ports[api]}{path}"
+    return get(urllib.request.Request(url, b'{"key": "L2s="}', method=method), context)[0]
+
+
+def live_ensemble(t, apis):
+    def for_apis(language):
+        lines = block(section("etcd's and Consul's ports"), language).splitlines()
+        return "\n".join(line for line in lines if any(api in line for api in apis))
+
     with contextlib.ExitStack() as stack:
         site = Site(t, stack, 3)
+        for host in site.hosts:
+            host.add("\n".join(f"{api}Address=127.0.0.1:{host.api_ports[api]}" for api in apis))
         site.start()
+        pandotest.wait_until(lambda: all(put_key(site.hosts[1], api) == 200 for api in apis), "the first keys")
         app = Application(t, site.hosts[1])
 
         def restart(step, edit):
@@ -168,6 +183,8 @@ def live_ensemble(t):
         restart(4, lambda host: host.add(re.search(r"Add `(.*?)`", STEPS[4])[1]))
         restart(5, lambda host: host.remove("^" + re.search(r"Remove `(.*?)`", STEPS[5])[1]))
         site.profile = block(STEPS[6], "sh")
+        restart(6, lambda host: host.add(for_apis("ini")))
+        site.run(for_apis("sh"))
         site.run(block(STEPS[7], "sh"))
         app.check("in the dry run")
         t.ok(site.hosts[1].metric("zk_pando_access_would_refuse"), "the dry run reveals a client without a certificate")
@@ -183,6 +200,12 @@ def live_ensemble(t):
         t.eq(site.shell("pando --cert pki/app.crt --key pki/app.key ls /").returncode, 7, "the application is confined")
         t.ok(site.run("pando audit head"), "the audit log is on")
         check_https(t, site, site.hosts[1])
+        for api in apis:
+            host, probe = site.hosts[1], "/health" if api == "etcd" else "/v1/status/leader"
+            t.eq(put_key(host, api, site.context("app")), 200, f"{api} with the application's certificate")
+            t.eq(put_key(host, api, site.context()), 400 if api == "etcd" else 403, f"{api} without a certificate")
+            t.ok(put_key(host, api) != 200, f"{api} without TLS")
+            t.eq(get(f"https://127.0.0.1:{host.api_ports[api]}{probe}", site.context())[0], 200, f"{api}'s probe")
 
 
 def passwords(t):
@@ -201,11 +224,16 @@ def passwords(t):
         check_https(t, site, host)
 
 
+def add_options(parser):
+    parser.add_argument("--no-sasl", action="store_true", help="the build has no SASL")
+    parser.add_argument("--no-etcd", action="store_true", help="the build does not serve etcd's API")
+
+
 def main():
-    options, server_class = pandotest.arguments(
-        __doc__, lambda parser: parser.add_argument("--no-sasl", action="store_true", help="the build has no SASL"))
+    options, server_class = pandotest.arguments(__doc__, add_options)
     runner = pandotest.Runner(options, server_class)
-    runner.run("the checklist secures a live ensemble, and a session survives it", live_ensemble)
+    runner.run("the checklist secures a live ensemble, and a session survives it", live_ensemble,
+               ["consul"] if options.no_etcd else ["etcd", "consul"])
     if not options.no_sasl:
         runner.run("the password recipe leaves a way into the page and the API", passwords)
     runner.finish()
