@@ -97,8 +97,7 @@ def run_page(t, page):
         for example in re.findall(r"\]\((\S+/examples/\w+\.c)\)", pages.read(page)):
             shutil.copy(page.parent / example, directory)
         if not any(block.language == "console" and re.search(r"\bpandod .*&", block.text) for block in blocks):
-            settings = {"etcdAddress": ports.replace("127.0.0.1:2379")} if "etcdctl" in pages.read(page) else {}
-            ports["2181"] = str(stack.enter_context(t.server(settings)).port)
+            ports["2181"] = str(stack.enter_context(t.server()).port)
         shell = stack.enter_context(contextlib.closing(Shell(str(directory), ports.replace("127.0.0.1:2181"))))
         for block in blocks:
             text = ports.replace(block.text)
