@@ -13,7 +13,7 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.dont_write_bytecode = True
-sys.path[:0] = [HERE, os.path.join(HERE, "../..", "lib/python")]
+sys.path[:0] = [HERE, os.path.join(HERE, "../..", "lib/python"), os.path.join(HERE, "../zookeeper")]
 
 import ensemble  # noqa: E402
 import pandotest  # noqa: E402
