@@ -63,9 +63,8 @@ proc_tests = {
   'state-rot': ['store/test_state_rot.py', ['big']],
 
   'clocks': ['ensemble/test_clocks.py', ['big']],
-  'ensemble': ['ensemble/test_ensemble.py', ['big', 'alone'], bad_disk],
   'ensemble-long': ['ensemble/test_ensemble.py', ['long', 'alone'], bad_disk + an_hour],
-  'ensemble-spaces': ['ensemble/test_ensemble.py', ['big', 'alone'], bad_disk + ['--spaces']],
+  'ensemble-spaces': ['ensemble/test_ensemble.py', ['big'], bad_disk + ['--spaces']],
   'ensemble-spaces-long': ['ensemble/test_ensemble.py', ['long', 'alone'], bad_disk + ['--spaces'] + an_hour],
   'large-writes': ['ensemble/test_large_writes.py', ['big', 'alone']],
   'large-writes-slow-link': ['ensemble/test_large_writes.py', ['big', 'alone'], ['--slow-link']],
@@ -122,6 +121,9 @@ proc_tests = {
   'http-probes': ['monitoring/test_probes.py'],
 }
 # These mostly wait, so they run side by side.
+foreach part : ['1', '2', '3']
+  proc_tests += {'ensemble-' + part: ['ensemble/test_ensemble.py', ['big'], bad_disk + ['--part', part + '/3']]}
+endforeach
 foreach group : ['snapshot', 'slow disk', 'distant leader', 'narrow links', 'stranded']
   proc_tests += {
     'slow-members-' + group.underscorify(): ['ensemble/test_slow_members.py', ['big'], bad_disk + ['--only', group]]}
@@ -141,5 +143,6 @@ endif
 foreach name, row : proc_tests
   suites = row.get(1, [])
   test(name, debian_python, args: files(row[0]) + row.get(2, []), env: faults_env, depends: faults_depends,
-    suite: ['proc'] + suites, timeout: 'long' in suites ? 10000 : 900, is_parallel: 'alone' not in suites)
+    suite: ['proc'] + suites, timeout: 'long' in suites ? 10000 : 900, is_parallel: 'alone' not in suites,
+    priority: 'alone' in suites ? 1 : 0) # first, or each would wait for the others to drain
 endforeach

@@ -79,6 +79,7 @@ class Runner(pandotest.Runner):
 def more(parser):
     parser.add_argument("--spaces", action="store_true",
                         help="the trials that need namespaces; else the others")
+    parser.add_argument("--part", default="1/1", metavar="K/N", help="every Nth trial, from the Kth on")
     parser.add_argument("--module", help="faulty_disk.so, for disks that are slow")
     parser.add_argument("--rounds", type=int, default=1, help="how often each trial hurts; default 1")
     parser.add_argument("--seed", type=int, help="of the storm, to throw the same dice again")
@@ -95,11 +96,12 @@ def main():
             sys.exit(pandotest.SKIP)
     runner = Runner(options, server_class)
     deadline = time.monotonic() + options.seconds
+    part, parts = map(int, options.part.split("/"))
+    rules = sorted((rule for rule in trials.RULES if rule.spaces == options.spaces), key=lambda rule: rule.own)
     try:
         while True:
-            for rule in sorted(trials.RULES, key=lambda rule: rule.own):
-                if rule.spaces == options.spaces:
-                    runner.trial(rule)
+            for rule in rules[part - 1::parts]:
+                runner.trial(rule)
             if time.monotonic() >= deadline or runner.failed_tests:
                 break
     finally:
