@@ -33,6 +33,7 @@ MIB = 1 << 20
 RANGE, PUT, KEEP_ALIVE = "/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put", "/etcdserverpb.Lease/LeaseKeepAlive"
 PROBES = {"isro", "readyz", "etcd", "consul"}
 SMALL_LOG = {"logSegmentBytes": "4m", "logRetainBytes": "4m", "history.enable": "false"}
+FEW_ROWS = {"maxPendingRows": 1000}
 in_background = ThreadPoolExecutor(8).submit
 
 
@@ -171,6 +172,40 @@ def all_disks_hang(t):
         t.eq(writer.recv().err, 0, "the write")
 
 
+def stall_flushes(e, path, writer):
+    """The state files at that path hang, and one write leaves more than FEW_ROWS waiting for them."""
+    e.faults.set("sync %s/state.db hang" % path)
+    writer.must("multi", [("set", "/", b"x")] * 2 * FEW_ROWS["maxPendingRows"])
+
+
+def hung_state_file(t):
+    """It is the leader's, which has to hand over first and then leaves as any follower does."""
+    with three(t, FEW_ROWS) as e:
+        hung = e.wait_leader()
+        with kazoo(hung, e[1]) as first, kazoo(e[1]) as second, e[1].client(timeout=60000) as writer:
+            holder, session = first.Lock("/lock"), first.client_id
+            holder.acquire()
+            stall_flushes(e, hung.data, writer)
+            wait_until(lambda: "write stall" in hung.stderr(), "the stall")
+            released = in_background(holder.release)
+            wait_until(lambda: "has fallen behind" in hung.stderr(), "the member to send its clients away")
+            t.ok(released.result() and first.client_id == session, "the holder moves, and releases the lock")
+            t.ok(second.Lock("/lock").acquire(timeout=60), "the next one gets it")
+        e.wait_leader(e.others(hung))
+        t.eq(passing(hung), set(), "its probes")
+        e.faults.set("")
+        wait_passing(hung, PROBES)
+
+
+def all_state_files_hang(t):
+    with three(t, FEW_ROWS) as e, e[1].client(timeout=60000) as writer:
+        stall_flushes(e, "", writer)
+        wait_until(lambda: all("write stall" in member.stderr() for member in e), "the stalls")
+        time.sleep(6)  # longer than a member may be stuck alone
+        t.eq([member.number for member in e if "has fallen behind" in member.stderr()], [], "members that left")
+        e.faults.set("")
+
+
 def first_stale_answers(member):
     """What each port answers first, once it does."""
     def first(ask):
@@ -282,7 +317,8 @@ def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, add_options))
     etcd_cluster.need(etcdctl="etcd-client")
     logging.disable()  # kazoo logs each connection that breaks
-    ordinary = [hung_follower, all_disks_hang, catching_up, without_quorum, read_only_mode, keyspace_faults]
+    ordinary = [hung_follower, all_disks_hang, hung_state_file, all_state_files_hang, catching_up, without_quorum,
+                read_only_mode, keyspace_faults]
     for test in [without_quorum] if t.options.etcd else [full_follower] if t.options.full else ordinary:
         t.run(test.__name__.replace("_", " "), test)
     t.finish()

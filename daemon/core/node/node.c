@@ -563,6 +563,7 @@ static void step_tick(struct node *n)
 	members_tick(n);
 	priority_tick(n);
 	speed_tick(n);
+	readiness_tick(n);
 	memory_tick(n);
 	quiet_tick(n);
 	room_tick(n);
@@ -577,6 +578,19 @@ static void step_connected(struct node *n, uint32_t peer)
 	digest_soon(n);
 	if (peer == n->forward.leader)
 		forward_again(n);
+}
+
+static void step_receiving(struct node *n, const struct node_event *ev)
+{
+	links_heard(n, ev->peer, 0, (struct rt_reader){ 0 });
+	raft_receiving(n->raft, ev->peer);
+}
+
+static void step_met(struct node *n, const struct node_event *ev)
+{
+	claims_confirm(n);
+	members_met(n, ev->peer, ev->folder_id, (uint32_t)ev->number);
+	files_note(n, ev->peer, ev->message);
 }
 
 static void dispatch(struct node *n, const struct node_event *ev)
@@ -604,11 +618,13 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		step_received(n, ev);
 		break;
 	case NODE_RECEIVING:
-		links_heard(n, ev->peer, 0, (struct rt_reader){ 0 });
-		raft_receiving(n->raft, ev->peer);
+		step_receiving(n, ev);
 		break;
 	case NODE_CLAIMED:
 		claims_note(n, ev->peer, ev->number != 0);
+		break;
+	case NODE_FLUSH_STALL:
+		readiness_note_flush_stall(n, ev->number != 0);
 		break;
 	case NODE_BACKLOG:
 		memory_note_backlog(n, ev->number != 0);
@@ -635,9 +651,7 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		raft_forget(n->raft, ev->index);
 		break;
 	case NODE_MET:
-		claims_confirm(n);
-		members_met(n, ev->peer, ev->folder_id, (uint32_t)ev->number);
-		files_note(n, ev->peer, ev->message);
+		step_met(n, ev);
 		break;
 	case NODE_RECONFIG:
 		members_ask(n, ev);

@@ -119,6 +119,7 @@ enum node_event_kind {
 	NODE_BACKLOG, /* its state file is too far behind for its memory budget (number 1), or is not (0) */
 	NODE_HAND_OVER, /* this server is about to stop: somebody else should lead */
 	NODE_CLAIMED, /* `peer` is of another ensemble, which has this server as a member; number 1: and a quorum */
+	NODE_FLUSH_STALL, /* its clients' writes are stopped until a flush ends (number 1), or are not (0) */
 };
 
 struct node_event {

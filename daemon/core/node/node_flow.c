@@ -154,8 +154,9 @@ struct flow_verdict flow_judge(
 		c->writing && budget_backlog_too_large(&c->limits.budget, v.log_bytes, v.changes);
 	v.hold = brakes(c, &v, changes_max, now_ms) || v.for_entries || v.backlogged ||
 		 st->memory.leader_backlogged;
-	v.stop = v.changes >= changes_max || v.log_bytes >= c->limits.pending_log_bytes ||
-		 own_bytes > STOP_FACTOR * c->limits.pending_bytes || v.backlogged ||
+	v.flush_stalled = v.changes >= changes_max || v.log_bytes >= c->limits.pending_log_bytes ||
+			  v.backlogged;
+	v.stop = v.flush_stalled || own_bytes > STOP_FACTOR * c->limits.pending_bytes ||
 		 st->memory.leader_backlogged;
 	ASSERT(v.hold || !v.stop);
 	bool much = v.changes >= changes_max / 2 || v.log_bytes >= c->limits.pending_log_bytes / 2;

@@ -80,6 +80,7 @@ struct flow_verdict {
 	bool stop;                   /* and not even those */
 	bool for_entries;            /* because of unapplied entries, not the state file */
 	bool backlogged;             /* the state file is too far behind for the memory budget */
+	bool flush_stalled;          /* `stop`, because of this server's own state file */
 	bool news;                   /* and that is worth a line in the log, and a count */
 	uint32_t behind;             /* how far the state file is, up to BEHIND_FULL */
 	uint64_t changes, log_bytes; /* that it does not have */

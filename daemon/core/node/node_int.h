@@ -302,6 +302,8 @@ void speed_tick(struct node *n);
 void speed_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
 /* Whether this server's syncs take far longer than those of a majority. */
 bool speed_disk_is_slow(const struct node *n);
+/* Whether the other voters that have lately reported themselves fit are a majority. Observers get no reports. */
+bool speed_others_are_fit(const struct node *n);
 
 /* ---- node_digest.c ---- */
 
@@ -382,6 +384,8 @@ bool memory_is_understood_by(const struct node *n, uint32_t server_id);
 struct node_readiness {
 	bool current;
 	bool fell_behind; /* it is not, but has been since its start */
+	bool flush_stalled;     /* see NODE_FLUSH_STALL */
+	int64_t flush_stall_ms; /* since when, while the others could do without it */
 	/* Until it is current: */
 	int64_t started_ms;
 	uint64_t read_number; /* of the ReadIndex request under way; 0 for none */
@@ -398,6 +402,10 @@ struct node_readiness {
 
 /* After every event. */
 void readiness_look(struct node *n);
+/* Acts on a flush stall that has lasted too long. */
+void readiness_tick(struct node *n);
+/* NODE_FLUSH_STALL. */
+void readiness_note_flush_stall(struct node *n, bool stalled);
 /* Takes read_number and read_index of raft_effects. */
 void readiness_note_read(struct node *n, uint64_t number, uint64_t index);
 /* Entries have been applied, or a snapshot installed. */

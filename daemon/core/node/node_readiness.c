@@ -8,7 +8,10 @@
  *     without reaching it. A backlog that it is working through is no reason, since the others have the same one
  * Y3  only time in contact counts for that: a member that is cut off, or was paused, knows nothing of the others
  * Y4  nor does it count while the leader cannot commit. When all disks stall, one of them is the first, but no other
- *     member could take its clients: a handshake is a write */
+ *     member could take its clients: a handshake is a write
+ * Y5  a member whose state file hangs goes on applying, but stops its clients' writes, the release of a lock among
+ *     them. After a timeout of that it hands over if it leads, and otherwise has fallen behind until the flush ends.
+ *     Only time counts in which a majority is fit, and so not stalled: a load that stalls all sends nobody away */
 #include "daemon/base/contact.h"
 #include "daemon/core/node/node_int.h"
 
@@ -52,7 +55,10 @@ static void finish_round(struct node *n)
 
 static bool needs_round(const struct node *n)
 {
-	return !n->readiness.current && n->readiness.read_number == 0 && n->now.has_leader;
+	const struct node_readiness *y = &n->readiness;
+	if (y->fell_behind && y->flush_stalled)
+		return false; /* Y5 */
+	return !y->current && y->read_number == 0 && n->now.has_leader;
 }
 
 void readiness_note_read(struct node *n, uint64_t number, uint64_t index)
@@ -110,6 +116,29 @@ void readiness_receive_stalled(struct node *n, const struct peer_header *h)
 {
 	if (h->term == n->now.term)
 		restart_timers(n);
+}
+
+void readiness_note_flush_stall(struct node *n, bool stalled)
+{
+	n->readiness.flush_stalled = stalled;
+	n->readiness.flush_stall_ms = n->now_ms;
+}
+
+/* Y5 */
+void readiness_tick(struct node *n)
+{
+	struct node_readiness *y = &n->readiness;
+	if (!y->flush_stalled || !speed_others_are_fit(n) || !is_in_contact(n))
+		y->flush_stall_ms = n->now_ms;
+	if (n->now_ms - y->flush_stall_ms <= timeout_ms(n))
+		return;
+	y->flush_stall_ms = n->now_ms;
+	if (!n->leads) {
+		y->current = false;
+		y->fell_behind = true;
+	} else if (members_settled(n) && raft_accepts(n->raft)) {
+		priority_hand_over(n);
+	}
 }
 
 void readiness_look(struct node *n)

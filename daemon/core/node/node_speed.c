@@ -71,6 +71,8 @@ static int64_t majority_sync_ms(const struct node *n)
 	return nth_fastest_ms(ms, count, majority(n));
 }
 
+bool speed_others_are_fit(const struct node *n) { return majority_sync_ms(n) >= 0; }
+
 bool speed_disk_is_slow(const struct node *n)
 {
 	if (n->now.sync_ms < SLOWER_MARGIN_MS)

@@ -26,6 +26,7 @@ struct data_core {
 	struct say_limiter hold;
 	struct budget_verdict memory; /* as last published */
 	bool backlogged;              /* as the node knows it */
+	bool flush_stalled;           /* likewise */
 	bool delays;                  /* CORE_DURABLE */
 	uint64_t delayed_write;       /* that the node has not been told of; 0 for none */
 	int64_t delayed_until_ms;
@@ -462,6 +463,10 @@ static void watch_backlog(
 	if (v->backlogged != c->backlogged)
 		step(c->data, &(struct node_event){ .kind = NODE_BACKLOG, .number = v->backlogged });
 	c->backlogged = v->backlogged;
+	if (v->flush_stalled != c->flush_stalled)
+		step(c->data, &(struct node_event){
+				      .kind = NODE_FLUSH_STALL, .number = v->flush_stalled });
+	c->flush_stalled = v->flush_stalled;
 }
 
 bool data_core_end_turn(struct data_core *c, const struct node_status *st)
