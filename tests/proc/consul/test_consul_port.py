@@ -199,7 +199,7 @@ def restored_backup(t):
             command.Tool(t, server).must("backup", backup)
             server.consul.put("k", "lost")
             seen = index_of(server.consul.read("k"))
-        subprocess.run([t.server_class.path, "--data", data, "--restore", backup], capture_output=True,
+        subprocess.run([t.server_class.path, "--data", data, "--restore", backup, "--no-wait"], capture_output=True,
                        timeout=command.PATIENCE, check=True)
         with serving(t, {"dataDir": data}) as server:
             c = server.consul
