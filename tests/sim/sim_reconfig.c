@@ -95,7 +95,7 @@ void reconfig_note_members(struct sim *sim, const struct change *ch)
 	sim->check.entries[ch->zxid].members = check_value(text);
 	for (uint32_t id = 1; id <= sim->plan.servers; id++) {
 		struct sim_reconfig *r = sim->servers[id].reconfig;
-		if (r != NULL && r->session_id != 0 && r->done_zxid == 0 &&
+		if (r != NULL && r->session_id != 0 && r->done_zxid == 0 && text.p != NULL &&
 			(memmem(text.p, text.len, r->line, strlen(r->line)) == NULL) == r->leaves)
 			r->done_zxid = ch->zxid;
 	}
@@ -113,8 +113,8 @@ static const char *find_fault(
 	if (h->err != ZK_OK)
 		return "is refused without a reason"; /* R3 */
 	if (r->is_anonymous || r->is_stale)
-		return "had to be refused"; /* R2 */
-	struct wire_get_data_response a;    /* R1 */
+		return "had to be refused";      /* R2 */
+	struct wire_get_data_response a = { 0 }; /* R1 */
 	if (wire_get_data_response_decode(body, &a) != 0 || a.stat.mzxid > h->zxid ||
 		s->sim->check.entries[a.stat.mzxid].members != check_value(a.data))
 		return "shows members that were never committed";
