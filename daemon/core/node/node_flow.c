@@ -215,10 +215,12 @@ bool flow_room_short(uint64_t free_bytes, uint64_t free_pages, uint64_t least, b
 	return free_bytes < least / 2 || (free_bytes < least && free_bytes + free_pages < least);
 }
 
-/* The store thread looks now and then; a fast disk is full before that. */
+/* The store thread looks now and then; a fast disk is full before that. What is admitted between two looks is written
+ * three times, out of the reserve, so a small reserve needs more looks (D2 of data_space.c). */
 bool flow_room_due(struct flow *c)
 {
-	bool due = c->room_bytes > ROOM_CHECK_BYTES;
+	bool due = c->room_bytes > ROOM_CHECK_BYTES ||
+		   c->room_bytes > flow_least_free(&c->limits, 0, 0) / 32;
 	c->room_bytes = due ? 0 : c->room_bytes;
 	return due;
 }

@@ -136,9 +136,10 @@ uint64_t space_in_flight_bytes(const struct data *r)
 	       greatest(r->conf->member_count, 1);
 }
 
+/* Besides its half of the reserve, the writer keeps all that the unwritten changes will take. */
 bool space_log_may_grow(const struct data *r)
 {
 	uint64_t segments = atomic_load(&r->gauges.disk_full) ? 2 : 1; /* D3 */
 	return space_free(r, r->log_dir) >=
-	       space_least_free(r) / 2 + segments * r->limits.segment_bytes;
+	       space_least_free(r) - reserve_of(r) / 2 + segments * r->limits.segment_bytes;
 }

@@ -298,6 +298,11 @@ END_TEST
 
 START_TEST(test_free_space_is_checked_after_each_mebibyte)
 {
+	flow.limits.reserve_bytes = 4 * MIB; /* or sooner, if that is much of the reserve */
+	flow_logged(&flow, MIB / 4);
+	ck_assert(flow_room_due(&flow));
+
+	flow.limits.reserve_bytes = 144 * MIB;
 	flow_logged(&flow, MIB);
 	ck_assert(!flow_room_due(&flow));
 	flow_logged(&flow, 1);
