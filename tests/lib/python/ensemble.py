@@ -285,7 +285,7 @@ class Ensemble:
                                      else "ended by itself; " + server.last_words(5)
                                      if server.process.poll() is not None
                                      else "stopped" if server.paused
-                                     else server.mode() or "does not serve")
+                                     else server.mode() or "does not serve; " + server.last_words(10))
                          for server in self)
 
     # what befalls it

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Writes as large as the configuration allows reach every member of an ensemble, without an election."""
 
+import contextlib
 import os
 import pathlib
 import subprocess
@@ -15,7 +16,8 @@ import pandotest  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
 
 SESSION_MS = 300000
-LARGE = {"jute.maxbuffer": "100m", "memoryBudgetBytes": "2g"}
+# The state file is synced in slices, hundreds for each value, which takes minutes on a busy disk.
+LARGE = {"jute.maxbuffer": "100m", "memoryBudgetBytes": "2g", "unsafeNoFsync": "yes"}
 
 
 def value_of(mebibytes):
@@ -30,6 +32,17 @@ def holds(t, server, path, value):
 
 def terms(e):
     return {server.metric("zk_pando_term") for server in e.running()}
+
+
+def wait_long(condition, what):
+    pandotest.wait_until(condition, what, patience=SESSION_MS / 1000, pause=0.2)
+
+
+def catch_up(e, member):
+    member.start()
+    with contextlib.suppress(TimeoutError):  # wait_whole says why
+        wait_long(member.mode, "the member to serve")
+    e.wait_whole()
 
 
 def seventy_mebibytes(t):
@@ -55,8 +68,7 @@ def seventy_mebibytes(t):
         value = value_of(70)
         with follower.client(timeout=SESSION_MS) as client:
             client.must("set", "/large", value)
-        small.start()
-        e.wait_whole()
+        catch_up(e, small)
         for server in e:
             holds(t, server, "/large", value)
         t.ok("installed a snapshot" not in small.stderr(), "it caught up from the log")
@@ -73,12 +85,9 @@ def in_a_snapshot(t):
         value = value_of(70)
         with leader.client(timeout=SESSION_MS) as client:
             client.must("create", "/large", value)
-            for _ in range(10):
-                if leader.metric("zk_pando_log_recycled"):
-                    break
-                client.must("set", "/large", value)
-        away.start()
-        e.wait_whole()
+            client.must("set", "/large", value)  # begins the second segment
+        wait_long(lambda: leader.metric("zk_pando_log_recycled"), "the leader to drop the first segment")
+        catch_up(e, away)
         t.ok("installed a snapshot" in away.stderr(), "it caught up from a snapshot")
         holds(t, away, "/large", value)
         t.eq(terms(e), before, "the term")
