@@ -302,8 +302,10 @@ def keyspace_faults(t):
             expect_fault(t, member, port, "the ensemble's feature version is too low")
         del e[3].own["entryLevel"]
         e[3].restart()
+        e.wait_whole()
         for member in e:
             wait_passing(member, PROBES)
+        for member in e:
             etcdctl(member, "put", "k", "v")
 
 

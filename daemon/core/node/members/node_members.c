@@ -634,10 +634,10 @@ void members_tick(struct node *n)
 		tell_leader(n);
 		return;
 	}
+	raise_level(n); /* at once: the key ports' probes pass as soon as the hellos agree */
 	if (n->now_ms < c->look_ms && !any_open(n) && !is_unlisted(n))
 		return;
 	c->look_ms = n->now_ms + LOOK_MS;
-	raise_level(n);
 	log_level(n);
 	bool settled = members_settled(n);
 	for (size_t i = c->count; i-- > 0;) {
