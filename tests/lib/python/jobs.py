@@ -45,10 +45,14 @@ def _stat(pid):
         return stat.read().rsplit(")", 1)[1].split()
 
 
+def is_held_by_tracer(pid):
+    return _stat(pid)[0] == "t"
+
+
 def state(pid):
-    """Its letter in ps(1), or None if it is gone."""
+    """Its letter in ps(1), with T for both kinds of stop, or None if it is gone."""
     try:
-        return _stat(pid)[0]
+        return _stat(pid)[0].replace("t", "T")
     except OSError:
         return None
 

@@ -15,7 +15,8 @@ sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."
 
 import pandotest  # noqa: E402
 from command import NO_SERVER, PATIENCE, TOOL, Tool, environment  # noqa: E402
-from jobs import SESSION, SETTINGS, alive, children, default_signals, lose, parent, state, until  # noqa: E402
+from jobs import (  # noqa: E402
+    SESSION, SETTINGS, alive, children, default_signals, is_held_by_tracer, lose, parent, state, until)
 from proxy import Proxy  # noqa: E402
 
 SHORT = ["--session", "4s"]
@@ -146,6 +147,22 @@ def the_job_is_suspended_with_pando(t, server):
         os.kill(holder.pid, signal.SIGCONT)
         t.among(holder.wait(), (KILLED, TERMINATED), "after a loss")
         t.eq([pid for pid in job if alive(pid)], [], "survivors")
+
+
+def a_resumed_job_waits_until_the_lock_is_checked(t, server):
+    threaded = "import os, threading; threading.Thread(target=lambda: (print(os.getpid()), print(input()))).start()"
+    for lost, outcome in (False, (0, ["ran"])), (True, (KILLED, [])):
+        with Holder(server, "lock", "/resumed", "--", sys.executable, "-uc", threaded) as holder:
+            job, = holder.pids()
+            os.killpg(holder.pid, signal.SIGTSTP)
+            threads = os.listdir(f"/proc/{job}/task")
+            until("a held job", lambda threads=threads: all(is_held_by_tracer(int(tid)) for tid in threads))
+            os.write(holder.process.stdin.fileno(), b"ran\n")
+            os.kill(job, signal.SIGCONT)  # as if `fg` had reached the job long before pando
+            if lost:
+                lose(server, "/resumed")
+            os.kill(holder.pid, signal.SIGCONT)
+            t.eq((holder.wait(), holder.rest()), outcome, f"lost: {lost}")
 
 
 def a_suspended_job_dies_before_the_expiry(t, server):
@@ -312,7 +329,7 @@ def main():
              a_suspended_job_dies_before_the_expiry, a_stopped_process_is_not_resumed_after_a_loss,
              sigterm_arrives_once, sigint_stops_the_job, signals_are_forwarded, inherited_children_are_left_alone,
              wait_all, again, a_standby_outlasts_an_outage, the_wait_includes_connecting, bad_options,
-             changing_a_container_warns]
+             changing_a_container_warns, a_resumed_job_waits_until_the_lock_is_checked]
     if os.geteuid() == 0:
         tests.append(a_process_of_another_user_keeps_the_lock)
     else:

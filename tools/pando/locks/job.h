@@ -25,6 +25,7 @@
  *     A helper is suspended     Its parent resumes it.
  *     pando is suspended        The watchdog suspends whatever still runs, and kills the job at the deadline, so `fg`
  *     (Ctrl-Z, SIGSTOP)         cannot resume it after an expiry. Safety does not depend on noticing the suspension.
+ *                               It also holds the job with ptrace(2) until pando has seen that its node is still there.
  *     pando hangs               The deadline stops moving.
  *
  * What remains needs fencing: all three are killed or paused together, the lock's node is deleted by force, or the

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/ptrace.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -25,6 +26,7 @@ struct helper {
 	int64_t suspended_ms; /* when pando was first seen suspended; 0 while it runs */
 	struct procs
 		frozen; /* by this helper; those that were suspended already are not ours to resume */
+	struct procs seized; /* threads */
 };
 
 static char *title;
@@ -39,6 +41,38 @@ void job_helpers_init(char **argv)
 
 /* ---- supervising ---- */
 
+/* `fg` sends SIGCONT to the whole group, before pando can have looked at the lock. A suspended thread that has a tracer
+ * does not run until the tracer detaches. */
+static void seize(struct helper *h, pid_t pid)
+{
+	struct procs threads = proc_threads(pid);
+	for (size_t i = 0; i < threads.count; i++) {
+		if (ptrace(PTRACE_SEIZE, threads.items[i].pid, NULL, NULL) != 0)
+			continue;
+		/* It may just have been resumed, and only a stopped thread can be detached. */
+		ptrace(PTRACE_INTERRUPT, threads.items[i].pid, NULL, NULL);
+		procs_add(&h->seized, threads.items[i]);
+	}
+	procs_done(&threads);
+}
+
+/* False if the thread has yet to stop. */
+static bool detach(pid_t thread)
+{
+	siginfo_t stop;
+	if (ptrace(PTRACE_GETSIGINFO, thread, NULL, &stop) != 0)
+		return strchr("?Z", proc_read(thread).state) != NULL;
+	long intercepted = stop.si_code >> 8 == PTRACE_EVENT_STOP ? 0 : stop.si_signo;
+	return ptrace(PTRACE_DETACH, thread, NULL, intercepted) == 0;
+}
+
+static void detach_all(struct helper *h)
+{
+	for (size_t i = h->seized.count; i-- > 0;)
+		if (detach(h->seized.items[i].pid))
+			h->seized.items[i] = h->seized.items[--h->seized.count];
+}
+
 static void freeze(struct helper *h)
 {
 	h->job->shared->frozen = true;
@@ -46,8 +80,9 @@ static void freeze(struct helper *h)
 	struct procs list = job_processes(h->job);
 	for (size_t i = 0; i < list.count; i++) {
 		const struct proc *proc = &list.items[i];
-		if (proc->state != 'T' && job_signal(h->job, proc, SIGSTOP) &&
-			!procs_have(&h->frozen, proc->pid))
+		if (proc->state == 'T')
+			seize(h, proc->pid);
+		else if (job_signal(h->job, proc, SIGSTOP) && !procs_have(&h->frozen, proc->pid))
 			procs_add(&h->frozen, *proc);
 	}
 	procs_done(&list);
@@ -56,7 +91,7 @@ static void freeze(struct helper *h)
 /* Children first, so that a shell within the job does not find them suspended. */
 static void thaw(struct helper *h)
 {
-	if (h->frozen.count == 0 || h->job->shared->overdue)
+	if (h->frozen.count + h->seized.count == 0 || h->job->shared->overdue)
 		return;
 	struct procs list = job_processes(h->job);
 	for (size_t i = list.count; i-- > 0;)
@@ -64,6 +99,7 @@ static void thaw(struct helper *h)
 			job_signal(h->job, &list.items[i], SIGCONT);
 	procs_done(&list);
 	procs_done(&h->frozen);
+	detach_all(h);
 }
 
 static void follow_suspension(struct helper *h)
@@ -114,7 +150,9 @@ static void supervise(struct helper *h)
 				job_stop(job, 0);
 			if (job->guarded && !job_is_over(job))
 				wait_ms = job_enforce(job, WATCH_MS); /* J3 */
-			if (job->guarded && !orphaned)
+			if (orphaned)
+				thaw(h);
+			else if (job->guarded)
 				follow_suspension(h);
 		}
 		news = poll(fds, orphaned ? 1 : 2, wait_ms) != 0;

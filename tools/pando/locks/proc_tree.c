@@ -32,21 +32,35 @@ struct proc proc_read(pid_t pid)
 	if (len <= 0 || name == NULL || end == NULL || strlen(end) < 4)
 		return proc;
 	snprintf(proc.name, sizeof proc.name, "%.*s", (int)(end - name - 1), name + 1);
-	proc.state = end[2];
+	proc.state = (char)(end[2] == 't' ? 'T' : end[2]);
 	proc.parent = (pid_t)strtol(end + 3, NULL, 10);
 	return proc;
+}
+
+struct procs proc_threads(pid_t pid)
+{
+	struct procs list = { 0 };
+	char path[40];
+	snprintf(path, sizeof path, "/proc/%d/task", (int)pid);
+	DIR *threads = opendir(path);
+	if (threads == NULL)
+		return list;
+	for (const struct dirent *e; (e = readdir(threads)) != NULL;)
+		if (e->d_name[0] != '.')
+			procs_add(
+				&list, (struct proc){ .pid = (pid_t)strtol(e->d_name, NULL, 10) });
+	closedir(threads);
+	return list;
 }
 
 static void add_children(struct procs *list, pid_t parent)
 {
 	char path[80], word[16];
-	snprintf(path, sizeof path, "/proc/%d/task", (int)parent);
-	DIR *threads = opendir(path);
-	if (threads == NULL)
-		return;
-	for (const struct dirent *e; (e = readdir(threads)) != NULL;) {
-		snprintf(path, sizeof path, "/proc/%d/task/%.20s/children", (int)parent, e->d_name);
-		FILE *children = e->d_name[0] != '.' ? fopen(path, "re") : NULL;
+	struct procs threads = proc_threads(parent);
+	for (size_t i = 0; i < threads.count; i++) {
+		snprintf(path, sizeof path, "/proc/%d/task/%d/children", (int)parent,
+			(int)threads.items[i].pid);
+		FILE *children = fopen(path, "re");
 		if (children == NULL)
 			continue;
 		while (fscanf(children, "%15s", word) == 1) {
@@ -56,7 +70,7 @@ static void add_children(struct procs *list, pid_t parent)
 		}
 		(void)fclose(children);
 	}
-	closedir(threads);
+	procs_done(&threads);
 }
 
 struct procs procs_below(pid_t root)

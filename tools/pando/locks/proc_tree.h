@@ -9,7 +9,7 @@
 struct proc {
 	pid_t pid;
 	pid_t parent; /* 0 if unknown */
-	char state;   /* as in ps(1): T is stopped, Z a zombie; ? if unknown */
+	char state;   /* as in ps(1): T is stopped, also by a tracer, Z a zombie; ? if unknown */
 	char name[16];
 };
 
@@ -25,6 +25,9 @@ struct proc proc_read(pid_t pid);
 /* The descendants of root, parents first, for procs_done. This is no snapshot: a process that is forked or orphaned
  * meanwhile can be missing. Empty without a usable /proc. */
 struct procs procs_below(pid_t root);
+
+/* A process's threads, for procs_done. Only their `pid` is set. */
+struct procs proc_threads(pid_t pid);
 
 void procs_add(struct procs *list, struct proc proc);
 bool procs_have(const struct procs *list, pid_t pid);
