@@ -44,7 +44,7 @@ def unit(name):
 
 # Some workloads go by the seed's remainder. Leaving out the other seeds only saves time.
 ANY, KEYS, CONSUL, HISTORY = seeds(), seeds(5, 5), seeds(3, 5), seeds(3, 5)
-TERMINATE, AUDIT, AUDITED_ACLS = seeds(6, 8), seeds(1, 3), seeds(7, 12)
+TERMINATE, AUDIT, AUDITED_ACLS, BACKUPS = seeds(6, 8), seeds(1, 3), seeds(7, 12), seeds(2, 4)
 RECIPES, RECONFIGS = seeds(options=["--scenario", "recipes"]), seeds(options=["--scenario", "reconfigs"])
 RAFT = Runs("tests/sim/sim_raft", [["--from", str(1 + 20 * i), "--count", "20"] for i in range(SEEDS)], False)
 CALM = scenario("reconfigs")
@@ -247,6 +247,14 @@ INVARIANTS = {
          "denied ? SRV_RECONFIG_DENIED : write_number", "write_number"),
         (CALM, "refused without a reason", "nobody may reconfigure", "daemon/core/server/srv_reconfig.c",
          "denied ? SRV_RECONFIG_DENIED : write_number", "SRV_RECONFIG_DENIED"),
+    ],
+    "A backup": [
+        (BACKUPS, "backup lacks", "backup: it does not wait for the state file", "daemon/disk/data/data_backup.c",
+         "return st.written_index < t->request->index;", "return false;"),
+        (BACKUPS, "backup is not its state", "backup: checkpoints overwrite it", "daemon/disk/store/db/store_copy.c",
+         "if (c->places[page] == 0)", "if (false)"),
+        (BACKUPS, "who may take a backup", "backup: anybody may take one", "daemon/core/server/srv_backup.c",
+         "if (!may_back_up(s, c))", "if (false)"),
     ],
     "Nobody founds a second ensemble": [
         (scenario("wiped-founder"), "founds a second", "a wiped server founds a tree without waiting to be called"),

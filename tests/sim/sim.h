@@ -7,6 +7,7 @@
  *     sim_operator.c what people do to servers, and that there is one tree all the same
  *     sim_edits.c    an operator who edits server lines
  *     sim_reconfig.c one who sends reconfigs
+ *     sim_backup.c   one who takes backups
  *     sim_memory.c   memory budgets
  *     sim_server.c   servers (tests/lib/c/inproc.h): when each of their threads has its turn
  *     sim_data.c     their data folders
@@ -145,6 +146,8 @@ struct sim_server {
 	struct sim_recorder *recorder; /* NULL in a run without histories */
 	struct sim_audit *audit;       /* likewise, without audit logs */
 	struct sim_reconfig *reconfig; /* a client's that is under way; or NULL */
+	struct sim_backup *backup;     /* likewise */
+	int64_t backup_due_us;
 	struct sim_reads reads;
 	int64_t loaded_zxid; /* its state was loaded, at a start or from a snapshot, at this zxid at most */
 	bool forgets_keys;   /* its window of past revisions is small */
@@ -225,6 +228,8 @@ void data_adopt(struct sim_server *s);
 struct data *data_enter(struct sim_server *s);
 
 /* The core's part, as in daemon/disk/data/data.h. */
+struct run_letter;
+void data_tell_core(struct sim_server *s, struct run_letter *letter);
 void data_begin_turn(struct sim_server *s);
 void data_effects(struct sim_server *s, const struct node_effects *fx);
 void data_applied(struct sim_server *s, const struct feed_batch *fb);
@@ -530,7 +535,7 @@ struct sim_check {
 	uint64_t crashes, cuts, strays, redials, replaced;
 	uint64_t chunks, member_lists; /* of snapshots; that any server has taken up */
 	uint64_t folded, dropped; /* changes, by the histories' queues */
-	uint64_t audited, reconfigs;
+	uint64_t audited, reconfigs, backups;
 	struct rt_buf audit_events; /* hashes of those that no client has accounted for */
 	uint64_t thinned; /* segments */
 	uint64_t past_trees, past_times, past_unknown, past_refused;

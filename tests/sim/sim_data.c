@@ -17,6 +17,7 @@
 #include "tests/lib/c/inproc_int.h"
 #include "tests/lib/c/sim_vfs.h"
 #include "tests/sim/sim_audit.h"
+#include "tests/sim/sim_backup.h"
 #include "tests/sim/sim_recorder.h"
 
 #define SEGMENT_BYTES 65536u
@@ -192,7 +193,17 @@ static void hook_step(void *arg, const struct node_event *ev)
 	inproc_step(((struct sim_data *)arg)->s->p, &timed);
 }
 
+static void hook_backup_reply(void *arg, struct backup_message *m)
+{
+	backup_answer(((struct sim_data *)arg)->s, m);
+}
+
 /* ---- the core's part ---- */
+
+void data_tell_core(struct sim_server *s, struct run_letter *letter)
+{
+	hook_post(s->data, DATA_TO_CORE, letter);
+}
 
 static void order(struct sim_data *d, uint32_t *inout_out, uint32_t peer)
 {
@@ -461,7 +472,10 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 	d->conf.entry_level = s->p->config.level_max;
 	d->conf.memory_budget_bytes = memory_draw_budget(s);
 	data_init(r, &d->conf, &d->fs,
-		&(struct data_hooks){ .arg = d, .post = hook_post, .step = hook_step });
+		&(struct data_hooks){ .arg = d,
+			.post = hook_post,
+			.step = hook_step,
+			.backup_reply = hook_backup_reply });
 	r->budget.key_history_bytes = (uint64_t)d->conf.key_history_bytes; /* its callers need no port */
 	r->vfs = d->vfs.name;
 	recorder_open(s, r);

@@ -5,9 +5,9 @@
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/make.h"
+#include "tests/sim/sim_admin.h"
 #include "tests/sim/sim_audit.h"
 
-#define XID 1
 /* The plan has judged the change to be safe when it asked for it, and goes on to break other things. */
 #define HANDSHAKE_US SECOND
 
@@ -21,16 +21,8 @@ struct sim_reconfig {
 	int64_t done_zxid; /* of the first list since then that is as it asked; or 0 */
 };
 
-static void wake_shard(struct sim_server *s)
-{
-	struct sim_event *turn = &s->io[s->reconfig->conn->shard];
-	if (!turn->waits)
-		sim_after(s->sim, turn, 1);
-}
-
 bool reconfig_begin(struct sim_server *s, uint32_t id, const struct wire_reconfig_request *q)
 {
-	static const uint8_t no_password[16];
 	struct rt_rand *rand = &s->sim->load;
 	if (s->reconfig != NULL || server_is_foreign(s))
 		return false;
@@ -45,18 +37,14 @@ bool reconfig_begin(struct sim_server *s, uint32_t id, const struct wire_reconfi
 		memcpy(r->line, q->joining_servers.p,
 			strcspn((const char *)q->joining_servers.p, ";"));
 
-	struct wire_connect_request hello = { .passwd = rt_slice_of(no_password, 16) };
 	struct wire_reconfig_request request = *q;
 	request.config_version = r->is_stale ? INT32_MAX : -1;
 	rt_buf_init(&r->body, SIZE_MAX);
-	if (sim_draw(rand, 2) == 0) { /* as libpando */
-		hello.protocol_version = WIRE_PANDO_PROTOCOL;
+	bool as_libpando = sim_draw(rand, 2) == 0;
+	if (as_libpando)
 		MAKE(&r->body, wire_write_number, { .number = 1 });
-	}
 	MAKE(&r->body, wire_reconfig_request, request);
-	r->conn = inproc_connect(server_now(s), (uint32_t)sim_draw(rand, SIM_SHARDS));
-	make_connect(&r->conn->to_server, &hello, true);
-	wake_shard(s);
+	r->conn = admin_connect(s, as_libpando ? WIRE_PANDO_PROTOCOL : 0);
 	return true;
 }
 
@@ -68,25 +56,6 @@ void reconfig_end(struct sim_server *s)
 	rt_buf_done(&s->reconfig->body);
 	rt_free(s->reconfig);
 	s->reconfig = NULL;
-}
-
-static void send_request(struct sim_server *s, struct rt_reader *handshake)
-{
-	struct sim_reconfig *r = s->reconfig;
-	struct wire_connect_response a = { 0 };
-	if (wire_connect_response_decode(handshake, &a) != 0 || a.session_id == 0)
-		sim_fail(s->sim, "server %u gives its administrator no session", s->id);
-	r->session_id = a.session_id;
-	if (!r->is_anonymous) {
-		struct rt_buf login;
-		rt_buf_init(&login, SIZE_MAX);
-		MAKE(&login, wire_auth_packet,
-			{ 0, rt_slice_str("digest"), rt_slice_str("super:x") });
-		make_frame(&r->conn->to_server, WIRE_XID_AUTH, WIRE_OP_AUTH, make_slice(&login));
-		rt_buf_done(&login);
-	}
-	make_frame(&r->conn->to_server, XID, WIRE_OP_RECONFIG, make_slice(&r->body));
-	wake_shard(s);
 }
 
 void reconfig_note_members(struct sim *sim, const struct change *ch)
@@ -145,8 +114,9 @@ void reconfig_poll(struct sim_server *s)
 		struct rt_reader reply = rt_reader_of(frame.p, frame.len);
 		struct wire_reply_header h;
 		if (r->session_id == 0) {
-			send_request(s, &reply);
-		} else if (wire_reply_header_decode(&reply, &h) == 0 && h.xid == XID) {
+			r->session_id = admin_log_in(s, r->conn, &reply, r->is_anonymous);
+			admin_send(s, r->conn, WIRE_OP_RECONFIG, make_slice(&r->body));
+		} else if (wire_reply_header_decode(&reply, &h) == 0 && h.xid == ADMIN_XID) {
 			check_reply(s, &h, &reply);
 			is_over = true;
 		}

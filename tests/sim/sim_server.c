@@ -7,6 +7,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/inproc_int.h"
 #include "tests/sim/sim_audit.h"
+#include "tests/sim/sim_backup.h"
 #include "tests/sim/sim_reconfig.h"
 #include "tests/sim/sim_recorder.h"
 
@@ -223,6 +224,7 @@ static void run_io(struct sim *sim, struct sim_event *event)
 		soon(s, event);
 	net_flush(s);
 	reconfig_poll(s);
+	backup_poll(s, shard);
 	server_look(s);
 }
 
@@ -448,6 +450,7 @@ static void machine_new(struct sim_server *s)
 		.renew_steps = sim->plan.renew_steps,
 		.key_steps = sim->plan.renew_steps,
 		.reconfig_enabled = true,
+		.backup_access = SRV_BACKUP_SUPER,
 		.stopped = true,
 		.send = hook_send,
 		.logs = hook_logs,
@@ -523,6 +526,7 @@ void server_crash(struct sim_server *s, enum sim_end how)
 		data_end(s, how);
 		inproc_kill(s->p, 0, 0);
 		reconfig_end(s);
+		backup_end(s);
 	}
 	data_close(s);
 	if (how == SIM_POWER)
@@ -542,6 +546,7 @@ void server_replace(struct sim_server *s)
 	recorder_free(s);
 	audit_free(s);
 	reconfig_end(s);
+	backup_end(s);
 	*old = (struct sim_server){ .sim = sim,
 		.id = s->id,
 		.p = s->p,

@@ -79,6 +79,7 @@ static void shards_begin(struct inproc *p)
 			.zxid = state_zxid(node_state(p->node)),
 			.skip_acl = c->skip_acl,
 			.reconfig_enabled = c->reconfig_enabled,
+			.backup_access = c->backup_access,
 			.members_change = c->reconfig_enabled,
 			.audit = c->audit,
 		};

@@ -43,6 +43,7 @@ struct inproc_config {
 	bool read_only_mode;
 	bool provenance; /* see feed_batch */
 	bool reconfig_enabled;
+	enum srv_backup_access backup_access; /* the caller then answers srv_next_backup */
 	struct audit_recorder audit;
 
 	uint32_t server_id;      /* 0 is 1 */

@@ -252,7 +252,7 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 	struct rt_reader asked = rt_reader_of(q->request.p, q->request.len);
 	struct rt_reader answered = rt_reader_of(q->answer.p, q->answer.len);
 	struct wire_history_changes_request request;
-	struct wire_history_changes_response a;
+	struct wire_history_changes_response a = { 0 };
 	if (wire_history_changes_request_decode(&asked, &request) != 0 ||
 		wire_history_changes_response_decode(&answered, &a) != 0)
 		return ZK_SYSTEM_ERROR;
