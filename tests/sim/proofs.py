@@ -265,8 +265,8 @@ INVARIANTS = {
         (scenario("narrow-snapshot"), "again, though none was lost", "every acknowledgement rewinds a snapshot",
          "daemon/core/raft/raft_snapshot_send.c", "else if (offset < s->sent && overtaken)", "if (offset < s->sent)"),
         (scenario("narrow-snapshot"), r"queues \d+ ms of a snapshot", "a snapshot ignores its window",
-         "daemon/core/raft/raft_snapshot_send.c", "least(s->arrived + s->window_bytes, s->limit);",
-         "least(s->sent + s->window_bytes, s->limit);"),
+         "daemon/core/raft/raft_snapshot_send.c", "min_u64(s->arrived + s->window_bytes, s->limit);",
+         "min_u64(s->sent + s->window_bytes, s->limit);"),
         (scenario("narrow-snapshot"), "has compacted the log", "the log is compacted during a snapshot transfer"),
     ],
     "Every queue stays": [

@@ -1,6 +1,7 @@
 #include "daemon/core/node/node_budget.h"
 
 #include "daemon/base/limits.h"
+#include "daemon/base/minmax.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define BASE_BYTES (24 * MIB)      /* code, SQLite, the log's buffers */
@@ -21,15 +22,12 @@
 /* Of one write at the same time: network buffers, entry, log batch, node, and SQLite's row. */
 #define WRITE_COPIES 6u
 
-static uint64_t least(uint64_t a, uint64_t b) { return a < b ? a : b; }
-static uint64_t most(uint64_t a, uint64_t b) { return a > b ? a : b; }
-
 uint64_t budget_default(uint64_t resident_bytes, uint64_t mapped_bytes)
 {
 	uint64_t usable =
-		least(resident_bytes, mapped_bytes - least(mapped_bytes, UNTOUCHED_BYTES));
+		min_u64(resident_bytes, mapped_bytes - min_u64(mapped_bytes, UNTOUCHED_BYTES));
 	/* An eighth is left for the kernel's socket buffers and page cache, and for heap fragmentation. */
-	return most(usable - usable / 8, LIMIT_BUDGET_MIN_BYTES);
+	return max_u64(usable - usable / 8, LIMIT_BUDGET_MIN_BYTES);
 }
 
 struct budget budget_divide(const struct budget *wanted)
@@ -42,27 +40,27 @@ struct budget budget_divide(const struct budget *wanted)
 	b.queue_bytes = QUEUE_BYTES;
 	if (total == 0)
 		return b;
-	b.pending_bytes = least(b.pending_bytes, total / 32);
-	b.client_bytes = least(b.client_bytes, total / CLIENT_FRACTION);
-	b.history_bytes = least(b.history_bytes, total / 32);
-	b.key_history_bytes = least(b.key_history_bytes, total / 32);
-	b.audit_bytes = least(b.audit_bytes, total / 16);
-	b.recorder_bytes = least(b.recorder_bytes, total / 32);
-	b.http_bytes = least(b.http_bytes, total / LIMIT_HTTP_BUDGET_FRACTION);
-	b.cache_bytes = least(b.cache_bytes, total / 32);
-	b.queue_bytes = least(b.queue_bytes, total / 64);
+	b.pending_bytes = min_u64(b.pending_bytes, total / 32);
+	b.client_bytes = min_u64(b.client_bytes, total / CLIENT_FRACTION);
+	b.history_bytes = min_u64(b.history_bytes, total / 32);
+	b.key_history_bytes = min_u64(b.key_history_bytes, total / 32);
+	b.audit_bytes = min_u64(b.audit_bytes, total / 16);
+	b.recorder_bytes = min_u64(b.recorder_bytes, total / 32);
+	b.http_bytes = min_u64(b.http_bytes, total / LIMIT_HTTP_BUDGET_FRACTION);
+	b.cache_bytes = min_u64(b.cache_bytes, total / 32);
+	b.queue_bytes = min_u64(b.queue_bytes, total / 64);
 	/* Shards admit twice pending_bytes; two peers' queues are allocated at twice their contents. */
-	uint64_t buffers = least(BASE_BYTES, total / 4) + 2 * b.pending_bytes + b.client_bytes +
+	uint64_t buffers = min_u64(BASE_BYTES, total / 4) + 2 * b.pending_bytes + b.client_bytes +
 			   b.history_bytes + b.audit_bytes + b.recorder_bytes + b.cache_bytes +
 			   b.key_history_bytes + b.http_bytes + 4 * b.queue_bytes;
 	ASSERT(buffers <= total); /* the shares add up to less than the whole */
-	b.tree_bytes = most((total - buffers) / 2, 1);
+	b.tree_bytes = max_u64((total - buffers) / 2, 1);
 
-	b.window_bytes = least(b.window_bytes, most(b.queue_bytes / 4, LIMIT_APPEND_BYTES));
-	b.queue_bytes = most(b.queue_bytes, QUEUE_MIN_BYTES);
-	b.pending_log_bytes = least(b.pending_log_bytes, most(b.tree_bytes / 2, MIB));
-	b.pending_rows = least(b.pending_rows, most(b.tree_bytes / 2 / ENTRY_BYTES, 1000));
-	b.sessions = least(b.sessions, most(b.tree_bytes / 4 / SESSION_BYTES, SESSIONS_MIN));
+	b.window_bytes = min_u64(b.window_bytes, max_u64(b.queue_bytes / 4, LIMIT_APPEND_BYTES));
+	b.queue_bytes = max_u64(b.queue_bytes, QUEUE_MIN_BYTES);
+	b.pending_log_bytes = min_u64(b.pending_log_bytes, max_u64(b.tree_bytes / 2, MIB));
+	b.pending_rows = min_u64(b.pending_rows, max_u64(b.tree_bytes / 2 / ENTRY_BYTES, 1000));
+	b.sessions = min_u64(b.sessions, max_u64(b.tree_bytes / 4 / SESSION_BYTES, SESSIONS_MIN));
 	return b;
 }
 
@@ -76,9 +74,9 @@ uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections)
 {
 	if (b->total_bytes == 0)
 		return b->client_bytes;
-	uint64_t taken = least(tls_connections, budget_tls_connections(b)) * TLS_CONNECTION_BYTES;
+	uint64_t taken = min_u64(tls_connections, budget_tls_connections(b)) * TLS_CONNECTION_BYTES;
 	ASSERT(taken <= b->total_bytes / CLIENT_FRACTION);
-	return least(b->client_bytes, b->total_bytes / CLIENT_FRACTION - taken);
+	return min_u64(b->client_bytes, b->total_bytes / CLIENT_FRACTION - taken);
 }
 
 uint64_t budget_tree_bytes(const struct state_counts *counts)
@@ -101,13 +99,13 @@ struct budget_verdict budget_judge(
 		return (struct budget_verdict){ .request_bytes = UINT64_MAX,
 			.in_flight_bytes = UINT64_MAX };
 	uint64_t margin = limit_bytes / 64, warning = limit_bytes / 5 * 4;
-	uint64_t left = limit_bytes - least(tree_bytes, limit_bytes);
+	uint64_t left = limit_bytes - min_u64(tree_bytes, limit_bytes);
 	return (struct budget_verdict){
 		.full = left <= (before->full ? margin : 0),
 		.low = tree_bytes >= (before->low ? warning - margin : warning),
-		.request_bytes = least(left + margin, (limit_bytes + left) / WRITE_COPIES),
+		.request_bytes = min_u64(left + margin, (limit_bytes + left) / WRITE_COPIES),
 		/* Several members admit writes at once, and a small node takes more than its request. What a slow
 		 * member admitted may arrive when the others have filled the tree, so that is at most the margin. */
-		.in_flight_bytes = least(left / 8 + margin / 8, margin),
+		.in_flight_bytes = min_u64(left / 8 + margin / 8, margin),
 	};
 }

@@ -11,10 +11,9 @@
  * Both messages are hints. If one is lost, or an older release ignores it, the ordinary path does the work. */
 #include "daemon/core/raft/raft_int.h"
 
-#define VOTERS_MAX 3u /* of which two are a majority */
+#include "daemon/base/minmax.h"
 
-static uint64_t min_index(uint64_t a, uint64_t b) { return a < b ? a : b; }
-static uint64_t max_index(uint64_t a, uint64_t b) { return a > b ? a : b; }
+#define VOTERS_MAX 3u /* of which two are a majority */
 
 /* ---- the leader ---- */
 
@@ -45,7 +44,7 @@ void fast_announce(struct raft *r, struct peer *p)
 	uint64_t index = r->log.durable;
 	ASSERT(p->announced <= r->announced); /* A3 */
 	ASSERT(r->announced <= index);        /* a leader's log only grows */
-	uint64_t known = max_index(r->committed, p->announced);
+	uint64_t known = max_u64(r->committed, p->announced);
 	/* A message costs a system call and a wake-up. For watches alone, that pays only on a slow network. */
 	bool useful = p->awaited > known || r->timing.round_trip_ms > 0;
 	if (index <= known || !useful || !is_quorum_with(r, p))
@@ -59,8 +58,8 @@ void fast_announce(struct raft *r, struct peer *p)
 uint64_t fast_read_index(const struct raft *r)
 {
 	ASSERT(r->role == RAFT_LEADER);
-	ASSERT(r->committed >= r->term_first);        /* Q2 in raft_read.c */
-	return max_index(r->committed, r->announced); /* A3 */
+	ASSERT(r->committed >= r->term_first);      /* Q2 in raft_read.c */
+	return max_u64(r->committed, r->announced); /* A3 */
 }
 
 /* The request's term is the follower's half of the quorum, and still leading in that term is the leader's. */
@@ -73,7 +72,7 @@ void receive_fast_read(struct raft *r, const struct peer_header *h, const struct
 		return; /* Q2 in raft_read.c */
 	p->answered = (struct question){ .life = m->life, .number = m->number };
 	p->answered.index = fast_read_index(r);
-	p->awaited = max_index(p->awaited, p->answered.index);
+	p->awaited = max_u64(p->awaited, p->answered.index);
 	read_reply(r, p->id, &p->answered);
 }
 
@@ -95,7 +94,7 @@ void receive_durable(struct raft *r, const struct peer_header *h, const struct p
 {
 	if (!follow(r, h->from))
 		return;
-	r->leader_durable = max_index(r->leader_durable, m->index);
+	r->leader_durable = max_u64(r->leader_durable, m->index);
 	fast_commit(r);
 }
 
@@ -104,7 +103,7 @@ void fast_commit(struct raft *r)
 	ASSERT(r->role != RAFT_LEADER);
 	if (under_repair(r) || r->installing)
 		return; /* A4; P2 in raft_snapshot_receive.c */
-	uint64_t index = min_index(r->leader_durable, min_index(r->matched, r->log.durable));
+	uint64_t index = min_u64(r->leader_durable, min_u64(r->matched, r->log.durable));
 	if (index > r->committed && log_term(&r->log, index) == r->hs.term) /* A2 */
 		r->committed = index;
 }

@@ -8,6 +8,8 @@
  *     install none before they are, and its disk may hang or be full for good */
 #include "daemon/core/raft/raft_int.h"
 
+#include "daemon/base/minmax.h"
+
 #define WINDOW_FIRST_BYTES (64U << 10)
 #define WINDOW_MIN_BYTES (8U << 10)
 #define CHUNK_BYTES                                                                                \
@@ -17,13 +19,10 @@
 #define CATCH_UP_REJECTIONS 2U     /* likewise */
 #define LOAD_BYTES_PER_MS 1000U    /* of a snapshot, that even a slow member checks and loads */
 
-static uint64_t least(uint64_t a, uint64_t b) { return a < b ? a : b; }
-static uint64_t most(uint64_t a, uint64_t b) { return a > b ? a : b; }
-
 static struct snapshot_sender new_sender(const struct raft *r)
 {
 	return (struct snapshot_sender){ .news_ms = r->now_ms,
-		.window_bytes = least(WINDOW_FIRST_BYTES, r->config.window_bytes),
+		.window_bytes = min_u64(WINDOW_FIRST_BYTES, r->config.window_bytes),
 		.base_ms = INT64_MAX };
 }
 
@@ -39,7 +38,7 @@ void snapshot_begin(struct raft *r, struct peer *p)
 
 uint64_t snapshot_floor(const struct raft *r, const struct peer *p)
 {
-	return most(p->unreadable, r->log.runs[0].first);
+	return max_u64(p->unreadable, r->log.runs[0].first);
 }
 
 /* ---- the window ---- */
@@ -48,7 +47,7 @@ static uint64_t chunk_bytes(const struct snapshot_sender *s)
 {
 	if (s->acknowledged && s->limit == 0)
 		return s->window_bytes;
-	return most(s->window_bytes / WINDOW_CHUNKS, least(s->window_bytes / 4, CHUNK_BYTES));
+	return max_u64(s->window_bytes / WINDOW_CHUNKS, min_u64(s->window_bytes / 4, CHUNK_BYTES));
 }
 
 /* How much may be sent now. */
@@ -58,7 +57,7 @@ static uint64_t sendable_bytes(const struct snapshot_sender *s)
 		return 0;
 	if (s->limit == 0)
 		return s->flight_count == 0 ? chunk_bytes(s) : 0;
-	uint64_t end = least(s->arrived + s->window_bytes, s->limit);
+	uint64_t end = min_u64(s->arrived + s->window_bytes, s->limit);
 	uint64_t bytes = end > s->sent ? end - s->sent : 0;
 	return bytes >= chunk_bytes(s) || s->flight_count == 0 ? bytes : 0;
 }
@@ -75,14 +74,15 @@ static int64_t target_delay_ms(const struct raft *r, const struct snapshot_sende
 static void adjust_window(
 	const struct raft *r, struct snapshot_sender *s, uint64_t acked_bytes, int64_t trip_ms)
 {
-	uint64_t min_bytes = least(WINDOW_MIN_BYTES, r->config.window_bytes);
+	uint64_t min_bytes = min_u64(WINDOW_MIN_BYTES, r->config.window_bytes);
 	/* A delay that persists with the smallest window is the link's own. */
 	if (trip_ms < s->base_ms || s->window_bytes == min_bytes)
 		s->base_ms = trip_ms;
 	int64_t delay_ms = trip_ms - s->base_ms, target_ms = target_delay_ms(r, s);
 	if (delay_ms > target_ms) {
 		uint64_t bytes = acked_bytes * (uint64_t)(delay_ms - target_ms) / (uint64_t)trip_ms;
-		s->window_bytes = most(s->window_bytes - least(bytes, s->window_bytes), min_bytes);
+		s->window_bytes =
+			max_u64(s->window_bytes - min_u64(bytes, s->window_bytes), min_bytes);
 		s->peak_bytes = 0;
 		return;
 	}
@@ -90,8 +90,8 @@ static void adjust_window(
 	if (delay_ms > target_ms / 2)
 		bytes = bytes * (uint64_t)(target_ms - delay_ms) / (uint64_t)trip_ms;
 	/* A window that the disk never filled says nothing about the link. */
-	uint64_t max_bytes = least(2 * s->peak_bytes, r->config.window_bytes);
-	s->window_bytes = most(s->window_bytes, least(s->window_bytes + bytes, max_bytes));
+	uint64_t max_bytes = min_u64(2 * s->peak_bytes, r->config.window_bytes);
+	s->window_bytes = max_u64(s->window_bytes, min_u64(s->window_bytes + bytes, max_bytes));
 }
 
 /* ---- sending ---- */
@@ -149,7 +149,7 @@ static void send_chunk(struct raft *r, struct peer *p, const struct raft_piece *
 		return;
 	ASSERT(s->flight_count < SNAPSHOT_FLIGHTS_MAX);
 	s->flights[s->flight_count++] = (struct snapshot_flight){ s->sent, r->now_ms };
-	s->peak_bytes = most(s->peak_bytes, s->sent - s->arrived);
+	s->peak_bytes = max_u64(s->peak_bytes, s->sent - s->arrived);
 }
 
 /* False if the driver's answer is outdated, or says that there is no snapshot now. */
@@ -191,12 +191,12 @@ void raft_piece(struct raft *r, const struct raft_piece *piece)
 		return;
 	struct snapshot_sender *s = &p->snapshot;
 	/* The window may have shrunk while the driver was reading. */
-	uint64_t end = piece->offset + least(piece->bytes.len, sendable_bytes(s));
+	uint64_t end = piece->offset + min_u64(piece->bytes.len, sendable_bytes(s));
 	uint64_t size = s->limit == 0 ? piece->bytes.len : chunk_bytes(s) + WINDOW_CHUNKS;
 	if (end == s->sent && piece->bytes.len > 0)
 		return;
 	do
-		send_chunk(r, p, piece, (uint32_t)least(size, end - s->sent));
+		send_chunk(r, p, piece, (uint32_t)min_u64(size, end - s->sent));
 	while (s->sent < end);
 }
 
@@ -310,7 +310,7 @@ uint64_t raft_pin(const struct raft *r)
 {
 	uint64_t pin = UINT64_MAX;
 	for (uint32_t i = 0; r->role == RAFT_LEADER && i < r->peer_count; i++)
-		pin = least(pin, first_needed(r->peers[i]));
+		pin = min_u64(pin, first_needed(r->peers[i]));
 	return pin;
 }
 
@@ -328,7 +328,7 @@ uint64_t raft_catch_up_pin(const struct raft *r)
 		if (index == UINT64_MAX)
 			index = oldest;
 		if (index >= oldest || p->progress != RAFT_NEEDS_STATE)
-			pin = least(pin, index);
+			pin = min_u64(pin, index);
 	}
 	return pin;
 }

@@ -9,6 +9,8 @@
 #include "daemon/core/state/keys/keyspace_hooks.h"
 #include "daemon/core/state/state_txn.h"
 
+#include "daemon/base/minmax.h"
+
 #define QUOTA_ROOT "/zookeeper/quota"
 #define QUOTA_ROOT_LEVELS 2u
 
@@ -210,8 +212,6 @@ void txn_expand(struct txn_expansion *sum, const struct write *w)
 		sum->answers += WIRE_TXN_BYTES_MAX;
 }
 
-static uint64_t least(uint64_t a, uint64_t b) { return a < b ? a : b; }
-
 struct write_weight state_write_weight(
 	int32_t op, struct rt_slice body, struct rt_vec identities, uint32_t data_bytes)
 {
@@ -230,14 +230,16 @@ struct write_weight state_write_weight(
 		txn_expand(&sum, &w);
 
 	const uint64_t most = WIRE_TXN_BYTES_MAX;
-	uint64_t acls = least(sum.acls, WIRE_AUTH_BYTES_MAX);
-	uint64_t unknown = least(sum.answers + sum.copies, most) +
-			   least(sum.deletes, (uint64_t)WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT);
+	uint64_t acls = min_u64(sum.acls, WIRE_AUTH_BYTES_MAX);
+	uint64_t unknown =
+		min_u64(sum.answers + sum.copies, most) +
+		min_u64(sum.deletes, (uint64_t)WIRE_TXN_NODES_MAX * LIMIT_TXN_NODE_WEIGHT);
 	uint64_t beyond = sum.parents + sum.keys + acls + unknown / LIMIT_TXN_DISCOUNT;
 	return (struct write_weight){
-		.memory = body.len + least(sum.parents + sum.answers, most) + acls +
-			  least(sum.keys, KEYS_TXN_BYTES) + (uint64_t)sum.parts * LIMIT_PART_WEIGHT,
-		.in_flight = body.len + (sum.is_heavy ? most : least(beyond, most)),
+		.memory = body.len + min_u64(sum.parents + sum.answers, most) + acls +
+			  min_u64(sum.keys, KEYS_TXN_BYTES) +
+			  (uint64_t)sum.parts * LIMIT_PART_WEIGHT,
+		.in_flight = body.len + (sum.is_heavy ? most : min_u64(beyond, most)),
 		.limit = sum.limit,
 		.decodes = decodes,
 	};

@@ -26,13 +26,13 @@
  * The writer then logs how much space it needs. */
 #include "daemon/disk/data/data_int.h"
 
+#include "daemon/base/minmax.h"
+
 #define ROOM_WANTED_MS 60000
 #define STEP_BYTES_MIN (64u << 10)
 #define STEP_BYTES_MAX (4u << 20)
 #define COPIES_OF_A_WRITE 3u /* in the log, the WAL and the file */
 
-static uint64_t least(uint64_t a, uint64_t b) { return a < b ? a : b; }
-static uint64_t greatest(uint64_t a, uint64_t b) { return a > b ? a : b; }
 static uint64_t excess(uint64_t a, uint64_t b) { return a > b ? a - b : 0; }
 
 static uint64_t reserve_of(const struct data *r) { return flow_least_free(&r->limits, 0, 0); }
@@ -88,8 +88,8 @@ bool store_has_room(struct data *r, uint64_t bytes)
 bool space_check(struct data *r)
 {
 	uint64_t bytes = space_free(r, r->conf->data_dir);
-	atomic_store(
-		&r->gauges.disk_free_bytes, least(bytes, atomic_load(&r->gauges.disk_free_bytes)));
+	atomic_store(&r->gauges.disk_free_bytes,
+		min_u64(bytes, atomic_load(&r->gauges.disk_free_bytes)));
 	return flow_room_short(bytes,
 		atomic_load(&r->gauges.free_pages) + atomic_load(&r->gauges.reclaimable_bytes),
 		space_least_free(r), false);
@@ -104,21 +104,21 @@ uint64_t space_wal_bytes(const struct data *r)
 	store_db_status(r->db, &st);
 	uint64_t bytes = space_free(r, r->conf->data_dir);
 	uint64_t allocated = excess(st.wal_bytes, st.wal_pending_bytes);
-	return greatest(excess(bytes, space_least_free(r)) / 2 + allocated / 2,
-		least(reserve_of(r) / 8, bytes / 4));
+	return max_u64(excess(bytes, space_least_free(r)) / 2 + allocated / 2,
+		min_u64(reserve_of(r) / 8, bytes / 4));
 }
 
 /* The file grows by no more than the WAL does, so the merge still has its half afterwards. */
 uint64_t space_restage_bytes(const struct data *r)
 {
 	uint64_t bytes = space_free(r, r->conf->data_dir);
-	return least(excess(bytes, reserve_of(r) / 2), bytes / 2);
+	return min_u64(excess(bytes, reserve_of(r) / 2), bytes / 2);
 }
 
 uint64_t space_step_bytes(const struct data *r)
 {
-	uint64_t bytes = least(reserve_of(r) / 8, space_free(r, r->conf->data_dir) / 4);
-	return greatest(least(bytes, STEP_BYTES_MAX), STEP_BYTES_MIN);
+	uint64_t bytes = min_u64(reserve_of(r) / 8, space_free(r, r->conf->data_dir) / 4);
+	return max_u64(min_u64(bytes, STEP_BYTES_MAX), STEP_BYTES_MIN);
 }
 
 uint64_t space_missing_bytes(const struct data *r)
@@ -133,7 +133,7 @@ uint64_t space_in_flight_bytes(const struct data *r)
 {
 	uint64_t spare = excess(atomic_load(&r->gauges.disk_free_bytes), space_least_free(r));
 	return (spare / 2 + reserve_of(r) / 4) / COPIES_OF_A_WRITE /
-	       greatest(r->conf->member_count, 1);
+	       max_u64(r->conf->member_count, 1);
 }
 
 /* Besides its half of the reserve, the writer keeps all that the unwritten changes will take. */
