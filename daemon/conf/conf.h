@@ -404,4 +404,7 @@ void run_conf_print_value(
  * the same conf. Secrets only when asked for; keys that have no value are left out. */
 void run_conf_print(const struct run_conf *conf, bool with_secrets, struct rt_buf *out);
 
+/* Where the row of this name was given last, or NULL. */
+const char *run_conf_given_at(const struct run_conf *conf, const char *name);
+
 #endif

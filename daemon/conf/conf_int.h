@@ -71,8 +71,6 @@ __attribute__((warn_unused_result)) int run_conf_set_from_file(struct run_conf *
 	const struct run_conf_key *row, const char *path, const char *where, struct rt_buf *notices,
 	struct rt_err *ret_err);
 
-/* Where the row of this name was given last, or NULL. */
-const char *run_conf_given_at(const struct run_conf *conf, const char *name);
 
 /* A line for the notices, which may be NULL. */
 __attribute__((format(printf, 2, 3))) void run_conf_notice(

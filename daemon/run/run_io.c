@@ -174,6 +174,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 		.timeout_max_ms = (int32_t)conf->max_session_timeout_ms,
 		.frame_bytes = (uint32_t)conf->jute_maxbuffer_bytes,
 		.reply_bytes = (uint32_t)conf->max_reply_bytes,
+		.reply_bytes_given = run_conf_given_at(conf, "maxReplyBytes") != NULL,
 		.unread_bytes = (uint32_t)conf->max_unread_bytes,
 		.write_bytes_in_flight = (uint32_t)conf->max_outstanding_bytes,
 		.watch_bytes = (uint32_t)conf->max_watch_bytes,

@@ -26,7 +26,9 @@ void rt_blob_unref(struct rt_blob *b)
 {
 	if (b == NULL)
 		return;
-	ASSERT(b->refs > 0);
-	if (--b->refs == 0)
+	uint32_t refs = rt_blob_refs(b);
+	ASSERT(refs > 0);
+	/* Nobody can race with the only owner, which is spared the locked instruction. */
+	if (refs == 1 || __atomic_sub_fetch(&b->refs, 1, __ATOMIC_ACQ_REL) == 0)
 		free(b);
 }

@@ -1,5 +1,5 @@
 /* Immutable bytes with a reference count, shared by the tree, the feed and whoever reads it. The count is
- * a plain number: only who does the core's turn (in tests: the one thread) may ref and unref; others read. */
+ * atomic: any thread may take a reference while another is certain to last, as the tree's does under its lock. */
 #ifndef PANDO_RT_BLOB_H
 #define PANDO_RT_BLOB_H
 
@@ -20,8 +20,14 @@ struct rt_blob *rt_blob_room(uint32_t len);
 static inline struct rt_blob *rt_blob_ref(struct rt_blob *b)
 {
 	if (b != NULL)
-		b->refs++;
+		__atomic_fetch_add(&b->refs, 1, __ATOMIC_RELAXED);
 	return b;
+}
+
+/* The count, which other threads may be changing unless it is the caller's own 1. */
+static inline uint32_t rt_blob_refs(const struct rt_blob *b)
+{
+	return __atomic_load_n(&b->refs, __ATOMIC_ACQUIRE);
 }
 
 /* NULL is fine. */

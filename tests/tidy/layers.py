@@ -10,6 +10,7 @@ RUNTIME = ["schema/runtime/", "schema/errors_gen.h"]
 FLOOR = RUNTIME + ["common/"]
 WIRE, DISK, PEER = "schema/wire_gen.h", "schema/disk_gen.h", "schema/peer_gen.h"
 KEYS, KEYSPACE = "schema/keys_gen.h", "daemon/core/state/keys/keyspace.h"
+LOAN = "daemon/core/state/keys/key_loan.h"
 STORE = ["daemon/disk/store/store_file.h", "daemon/disk/store/store_ids.h"]
 # A feature's thread is one file in its directory, and the only one there that may know of threads and clocks.
 THREAD = FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/disk/data/data.h", "daemon/os/"]
@@ -78,9 +79,9 @@ LAYERS = {
     "daemon/net/http/": (
         FLOOR + ["daemon/base/audit_event.h", "daemon/base/limits.h", "daemon/os/", "daemon/base/srv_gate.h",
                  "daemon/net/tls/"], ANY_SYSTEM),
-    "daemon/front/port/channel/": (FLOOR + ["daemon/core/server/srv.h"], ANY_SYSTEM),
+    "daemon/front/port/channel/": (FLOOR + ["daemon/core/server/srv.h", LOAN], ANY_SYSTEM),
     "daemon/front/port/": (FLOOR + ["daemon/front/port/channel/", "daemon/net/http/http.h",
-                                    WIRE, "schema/keys_gen.h"], ANY_SYSTEM),
+                                    WIRE, "schema/keys_gen.h", LOAN], ANY_SYSTEM),
     "daemon/front/etcd/": (
         FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/net/http/http_service.h",
                  "daemon/os/os_clock.h",

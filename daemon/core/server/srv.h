@@ -36,6 +36,7 @@
 #include "daemon/core/server/admit/srv_tenants.h"
 #include "daemon/core/state/view.h"
 #include "schema/runtime/rt_buf.h"
+#include "schema/runtime/rt_list.h"
 
 struct srv;
 struct srv_conn;
@@ -68,6 +69,7 @@ struct srv_config {
 	int32_t timeout_max_ms;
 	uint32_t frame_bytes;           /* jute.maxbuffer */
 	uint32_t reply_bytes;           /* maxReplyBytes */
+	bool reply_bytes_given;         /* then it also bounds the pairs that are lent */
 	uint32_t unread_bytes;          /* maxUnreadBytes */
 	uint32_t write_bytes_in_flight; /* of one connection, as the next four */
 	uint32_t watch_bytes;
@@ -147,6 +149,11 @@ bool srv_is_internal(const struct srv_conn *c);
 /* A caller has given up its requests about keys up to the one with this xid. Its xids count up from 1, and wrap after
  * INT32_MAX. Those that are neither answered nor in the log yet get CONNECTION_LOSS, with no further work. */
 void srv_withdraw(struct srv_conn *c, int32_t xid);
+/* While a caller is paused, it gets no notices and none of its reads of keys begins. */
+void srv_pause(struct srv *s, struct srv_conn *c, bool paused);
+/* Appends the loans (key_loan.h) that belong to a caller's output, in order, and gives them away. Each has in frame_at
+ * where its frame begins in srv_output, which the driver must then take whole. */
+void srv_take_loans(struct srv_conn *c, struct rt_list *ret_loans);
 /* As srv_next_dirty, which never returns an internal connection. */
 struct srv_conn *srv_next_dirty_internal(struct srv *s);
 void *srv_conn_user(const struct srv_conn *c);

@@ -171,6 +171,7 @@ struct srv_conn {
 	struct conn_backup backup;
 	struct conn_history history;
 	int32_t withdrawn_xid; /* see srv_withdraw; 0 for none */
+	bool paused;           /* see srv_pause */
 	struct conn_keys *keys;   /* NULL until it uses a keyspace */
 	const char *keys_api;     /* for the audit log, from then on */
 	uint32_t key_watch_count; /* beside watch_count */

@@ -9,7 +9,7 @@ state_sources = files(
   'keys/key_block.c', 'keys/key_index.c', 'keys/keyspace_call.c', 'keys/keyspace_deadline.c',
   'keys/keyspace_duplicates.c', 'keys/keyspace_lease.c', 'keys/keyspace_list.c', 'keys/keyspace_load.c',
   'keys/keyspace_put.c', 'keys/keyspace_range.c', 'keys/keyspace_request.c', 'keys/keyspace_span.c',
-  'keys/keyspace_delete.c', 'keys/keyspace_prune.c', 'keys/keyspace_queue.c',
+  'keys/keyspace_delete.c', 'keys/keyspace_prune.c', 'keys/keyspace_queue.c', 'keys/key_loan.c',
   'keys/keyspace_tree.c', 'keys/keyspace_txn.c', 'keys/keyspace_znode.c',
 )
 state_lib = static_library('pando_state', state_sources,

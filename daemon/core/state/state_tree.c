@@ -393,7 +393,7 @@ struct rt_blob *tree_write(
  * a large heap. One that is freed just before the next is made, it hands straight back. */
 void tree_retire(struct state *s, struct rt_blob *block, size_t path_bytes)
 {
-	if (block->refs == 1 || block->len + path_bytes > RETIRED_BYTES) {
+	if (rt_blob_refs(block) == 1 || block->len + path_bytes > RETIRED_BYTES) {
 		rt_blob_unref(block);
 		return;
 	}

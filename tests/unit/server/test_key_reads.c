@@ -338,6 +338,104 @@ START_TEST(test_a_list_of_leases_survives_their_end)
 }
 END_TEST
 
+static void send_lent_range(struct keys_range q, const char *separator)
+{
+	struct make_list ops;
+	struct rt_buf body = { .max = SIZE_MAX };
+	make_list_init(&ops);
+	keys_add_range(&ops, &q);
+	MAKE(&body, keys_txn_request, { ann->space, { .success = make_vec(&ops) } });
+	MAKE(&body, keys_lending, { rt_slice_str(separator), 1 });
+	keys_send(ann, WIRE_OP_PANDO_KEYS_READ, make_slice(&body));
+	rt_buf_done(&ops.bytes);
+	rt_buf_done(&body);
+}
+
+static struct key_loan *borrow(struct keys_range q, const char *separator)
+{
+	struct rt_list loans;
+	rt_list_init(&loans);
+	ann->link->reads = false;
+	ann->link->window_bytes = 0;
+	send_lent_range(q, separator);
+	inproc_settle(p);
+	srv_take_loans(ann->link->conn, &loans);
+	ann->link->reads = true;
+	ck_assert_ptr_nonnull(strstr(heard(ann), "OK of "));
+	struct key_loan *loan = key_loans_take(&loans);
+	ck_assert(loan != NULL && rt_list_empty(&loans));
+	return loan;
+}
+
+/* Frees the loan. */
+static void ck_lent(struct key_loan *loan, const char *expected)
+{
+	struct rt_buf text = { .max = SIZE_MAX };
+	for (; loan->count > 0; key_loan_pop(loan, 1)) {
+		struct keys_pair pair = key_loan_at(loan, 0).pair;
+		rt_buf_fmt(&text, "%.*s=%.*s ", (int)pair.key.len, pair.key.p, pair.value.len > 0,
+			pair.value.p);
+	}
+	rt_buf_char(&text, '\0');
+	ck_assert_str_eq((const char *)text.p, expected);
+	ck_assert_uint_eq(loan->bytes, 0);
+	rt_buf_done(&text);
+	key_loan_free(loan);
+}
+
+static size_t memory_kb(struct key_loan *loan)
+{
+	while (!key_loan_weigh(loan, &(size_t){ 1 }))
+		continue;
+	return key_loan_memory(loan) / 1000;
+}
+
+START_TEST(test_a_loan_outlives_its_keys_and_is_charged_for_them)
+{
+	static char value[100001];
+	memset(value, 'v', sizeof value - 1);
+	put("/a", value);
+	put("/b", value);
+	struct keys_range all = { .span = ALL_KEYS };
+	struct key_loan *first = borrow(all, ""), *second = borrow(all, "");
+	ck_assert_uint_eq(memory_kb(first), 0);
+	keys_begin_with((struct inproc_config){ 0 });
+	ck_assert_uint_eq(memory_kb(first), 100);
+	ck_lent(second, "/a=v /b=v ");
+	ck_assert_uint_eq(memory_kb(first), 200);
+	ck_lent(first, "/a=v /b=v ");
+}
+END_TEST
+
+START_TEST(test_a_listing_with_a_separator_skips_in_the_index)
+{
+	keys_begin_with((struct inproc_config){ .key_steps = _i == 0 ? 0 : 1 });
+	put("/a", "1");
+	put_many("/a/", 2000, "2");
+	put("/a0", "3");
+	int64_t revision = put_many("/b/c/", 2000, "4");
+	const char *listing = "/a=1 /a/00000=2 /a0=3 /b/c/00000=4 ";
+	uint64_t steps = shard_stats().key_steps;
+	ck_lent(borrow((struct keys_range){ .span = ALL_KEYS }, "/"), listing);
+	ck_assert_uint_lt(shard_stats().key_steps - steps, 100);
+	delete_keys("/a/", "/a/00005");
+	put("/a0", "5");
+	ck_lent(borrow((struct keys_range){ .span = ALL_KEYS, .revision = revision }, "/"),
+		listing);
+}
+END_TEST
+
+START_TEST(test_a_paused_caller_is_lent_nothing)
+{
+	put("/a", "1");
+	srv_pause(p->shards[0], ann->link->conn, true);
+	send_lent_range((struct keys_range){ .span = ALL_KEYS }, "");
+	ck_heard(ann, "");
+	srv_pause(p->shards[0], ann->link->conn, false);
+	ck_heard(ann, "OK of 1\n");
+}
+END_TEST
+
 int main(void)
 {
 	Suite *suite = suite_create("reads of keyspaces");
@@ -355,6 +453,9 @@ int main(void)
 	tcase_add_test(all, test_no_read_shows_or_omits_an_unreadable_key);
 	tcase_add_test(all, test_leases_and_their_keys_come_in_slices);
 	tcase_add_test(all, test_a_list_of_leases_survives_their_end);
+	tcase_add_test(all, test_a_loan_outlives_its_keys_and_is_charged_for_them);
+	tcase_add_loop_test(all, test_a_listing_with_a_separator_skips_in_the_index, 0, 2);
+	tcase_add_test(all, test_a_paused_caller_is_lent_nothing);
 	suite_add_tcase(suite, all);
 	return unit_run(suite);
 }

@@ -62,6 +62,7 @@ static void conn_keys_begin(struct srv *s, struct srv_conn *c)
 	keys->conn = c;
 	keys->client = client_of(s, &c->peer);
 	keys->client->conn_count++;
+	rt_list_init(&keys->loans);
 	rt_list_init(&keys->watches);
 	rt_list_init(&keys->due);
 	rt_list_init(&keys->due_watches);
@@ -80,6 +81,7 @@ void srv_keys_conn_done(struct srv *s, struct srv_conn *c)
 {
 	struct key_client *client = c->keys->client;
 	end_reads(c->keys);
+	key_loans_free(&c->keys->loans);
 	key_watches_drop(s, c);
 	if (--client->conn_count == 0) {
 		rt_set_remove(&s->keys->clients, name_hash(s, client->name), client);
@@ -206,6 +208,33 @@ struct rt_writer hold_reply(
 	return w;
 }
 
+void hold_lend(const struct key_hold *hold, struct key_loan *loan)
+{
+	loan->frame_at = conn_output_bytes(hold->c);
+	hold->c->keys->lent_bytes += loan->bytes;
+	rt_list_append(&hold->c->keys->loans, &loan->link);
+}
+
+void srv_take_loans(struct srv_conn *c, struct rt_list *ret_loans)
+{
+	if (c->keys == NULL)
+		return;
+	if (conn_output_bytes(c) == 0) /* it has been cut */
+		key_loans_free(&c->keys->loans);
+	rt_list_move(ret_loans, &c->keys->loans);
+	c->keys->lent_bytes = 0;
+}
+
+void srv_pause(struct srv *s, struct srv_conn *c, bool paused)
+{
+	c->paused = paused;
+	if (c->keys == NULL || c->phase == CONN_FINISHED)
+		return;
+	srv_keys_output_sent(s, c);
+	if (!paused)
+		conn_mark_ready(s, c);
+}
+
 void hold_refuse(
 	const struct key_hold *hold, const struct wire_request_header *h, enum key_outcome outcome)
 {
@@ -316,6 +345,8 @@ static enum served serve_locally(struct srv *s, struct srv_conn *c, const struct
 	bool syncs = waits_for_barrier(q);
 	if (c->writes_count > 0)
 		return WAIT_WRITES;
+	if (c->paused && h->op == WIRE_OP_PANDO_KEYS_READ && !srv_keys_is_reading(c))
+		return WAIT_ANSWER;
 	if (syncs && c->read_only) {
 		reply_error(s, c, h->xid, h->op, ZK_NOT_READ_ONLY);
 		return SERVED;

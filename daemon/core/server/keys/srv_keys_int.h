@@ -25,6 +25,8 @@ struct conn_keys {
 	/* At most one of these is the request at the head of its input. */
 	struct key_read *read;
 	struct lease_read *lease_read;
+	struct rt_list loans; /* of its output */
+	uint64_t lent_bytes;  /* that copies of those would take */
 
 	struct rt_list watches;
 	uint64_t watch_bytes;
@@ -101,6 +103,8 @@ bool hold_may_see(struct key_hold *hold, const struct key_change *ch);
 /* Sends a reply with a header, and returns a writer for the `bytes` that follow. */
 struct rt_writer hold_reply(
 	const struct key_hold *hold, int32_t xid, struct keys_header header, size_t bytes);
+/* Gives the connection a loan that belongs to the next reply. */
+void hold_lend(const struct key_hold *hold, struct key_loan *loan);
 /* Answers a request whose outcome is KEY_DENIED or KEY_TOO_COSTLY. */
 void hold_refuse(
 	const struct key_hold *hold, const struct wire_request_header *h, enum key_outcome outcome);
@@ -147,6 +151,8 @@ void past_scan_done(struct past_scan *scan);
 /* KEY_FOUND gives the next pair. The hold may only end after another outcome, or with the scan. */
 enum key_outcome past_scan_next(
 	struct past_scan *scan, struct key_hold *hold, struct keys_pair *ret);
+/* After KEY_FOUND in an ascending scan: goes on at a later key, which is the caller's like the span. */
+void past_scan_skip(struct past_scan *scan, struct key_hold *hold, struct rt_slice key);
 
 /* srv_keys_read.c and srv_keys_leases.c. They return SERVED, WAIT_VIEW for another slice, or
  * WAIT_ANSWER when the connection is ready for work that needs no view. */

@@ -5,9 +5,10 @@
 #define NOTICE_BYTES (64u << 10)
 #define NOTICE_CUT_BYTES LIMIT_TURN_REPLY_BYTES
 
-/* The notice that is being made. Its events are in shard_keys.events. */
+/* The notice that is being made. Its events are in shard_keys.events, as struct key_ref. */
 struct draft {
 	int32_t count;
+	size_t bytes;     /* of its events as records */
 	int64_t revision; /* of the last event; 0 for none */
 	bool more;
 	/* The same without the events of that revision. */
@@ -40,25 +41,23 @@ void key_notice_send(const struct key_hold *hold, int64_t id, uint8_t kind)
 
 /* ---- events ---- */
 
-static void put_event(struct key_hold *hold, const struct key_watch *w, const struct key_change *ch)
+static size_t event_bytes(const struct key_item *item)
 {
-	struct rt_buf *events = &hold->s->keys->events;
-	size_t from = events->len;
-	bool with_previous = ch->before != NULL && (w->flags & KEYS_WATCH_FLAG_PREVIOUS);
-	struct keys_event event = { .deleted = ch->after == NULL,
-		.previous = { .count = with_previous } };
-	if (event.deleted)
-		event.pair = (struct keys_pair){ .key = keyspace_key(ch->before),
-			.value = rt_slice_str(""),
-			.mod_revision = ch->revision };
-	else
-		event.pair = keyspace_pair(ch->after);
-	BUF_PUT(events, event, &event);
-	if (with_previous) {
-		struct keys_pair previous = keyspace_pair(ch->before);
-		BUF_PUT(events, pair, &previous);
-	}
-	hold->steps -= 1 + (int64_t)((events->len - from) / KEY_STEP_BYTES);
+	struct keys_event empty = { 0 };
+	return keys_event_size(&empty) - keys_pair_size(&empty.pair) + key_item_bytes(item);
+}
+
+static void put_event(struct draft *draft, struct key_hold *hold, const struct key_watch *w,
+	const struct key_change *ch)
+{
+	struct key_ref ref = { .block = ch->after != NULL ? ch->after : ch->before,
+		.previous = w->flags & KEYS_WATCH_FLAG_PREVIOUS ? ch->before : NULL,
+		.deleted_revision = ch->after != NULL ? 0 : ch->revision };
+	struct key_item item = key_item_of(ref, KEY_LOAN_EVENTS);
+	size_t bytes = event_bytes(&item);
+	rt_buf_put(&hold->s->keys->events, &ref, sizeof ref);
+	draft->bytes += bytes;
+	hold->steps -= 1 + (int64_t)(bytes / KEY_STEP_BYTES);
 }
 
 static void add_event(struct draft *draft, struct key_hold *hold, const struct key_watch *w,
@@ -66,34 +65,55 @@ static void add_event(struct draft *draft, struct key_hold *hold, const struct k
 {
 	if (ch->revision != draft->revision) {
 		draft->whole_count = draft->count;
-		draft->whole_bytes = hold->s->keys->events.len;
+		draft->whole_bytes = draft->bytes;
 		draft->whole_revision = draft->revision;
 	}
 	if ((w->flags & KEYS_WATCH_FLAG_SIGNAL) == 0)
-		put_event(hold, w, ch);
+		put_event(draft, hold, w, ch);
 	draft->count++;
 	draft->revision = ch->revision;
 }
 
-static void drop_last_revision(struct draft *draft, struct key_hold *hold)
+static void drop_last_revision(struct draft *draft)
 {
 	draft->count = draft->whole_count;
 	draft->revision = draft->whole_revision;
-	hold->s->keys->events.len = draft->whole_bytes;
+	draft->bytes = draft->whole_bytes;
+}
+
+static void copy_event(struct rt_writer *out, struct key_ref ref)
+{
+	struct key_item item = key_item_of(ref, KEY_LOAN_EVENTS);
+	keys_event_encode(out,
+		&(struct keys_event){ item.deleted, item.pair, { .count = item.has_previous } });
+	if (item.has_previous)
+		keys_pair_encode(out, &item.previous);
 }
 
 /* revision: up to which the watch has been sent everything with this. */
 static void send_events(const struct draft *draft, struct key_hold *hold, const struct key_watch *w,
 	int64_t revision)
 {
-	const struct rt_buf *events = &hold->s->keys->events;
+	const struct key_ref *refs = (const void *)hold->s->keys->events.p;
 	struct keys_header header = hold_header(hold, KEYS_STATUS_OK);
 	header.revision = revision;
-	send(hold, header,
-		(struct keys_notice){ .id = w->id,
-			.kind = KEYS_NOTICE_KIND_EVENTS,
-			.more = draft->more,
-			.events = { events->p, (uint32_t)events->len, draft->count } });
+	struct keys_notice notice = {
+		.id = w->id, .kind = KEYS_NOTICE_KIND_EVENTS, .more = draft->more
+	};
+	if (w->flags & KEYS_WATCH_FLAG_LEND) {
+		struct key_loan *loan = key_loan_new(KEY_LOAN_EVENTS);
+		for (int32_t i = 0; i < draft->count; i++)
+			key_loan_add(loan, refs[i]);
+		hold_lend(hold, loan);
+		send(hold, header, notice);
+	} else {
+		notice.events.count = draft->count; /* they follow one by one */
+		struct rt_writer out = hold_reply(hold, WIRE_XID_KEYS_NOTICE, header,
+			keys_notice_size(&notice) + draft->bytes);
+		keys_notice_encode(&out, &notice);
+		for (int32_t i = 0; i < draft->count; i++)
+			copy_event(&out, refs[i]);
+	}
 	hold->s->stats.key_events += (uint64_t)draft->count;
 	hold->steps -= 2;
 }
@@ -213,7 +233,6 @@ static enum key_outcome enter_window(
 /* KEY_END if the watch has caught up. KEY_FOUND or KEY_PAUSED if there is more for its next turn. */
 static enum key_outcome fill(struct draft *draft, struct key_watch *w, struct key_hold *hold)
 {
-	const struct rt_buf *events = &hold->s->keys->events;
 	struct cursor at = { 0 };
 	const struct key_change *ch = NULL;
 	while (draft->count == 0 || (w->flags & KEYS_WATCH_FLAG_SIGNAL) == 0) {
@@ -221,15 +240,15 @@ static enum key_outcome fill(struct draft *draft, struct key_watch *w, struct ke
 		if (outcome != KEY_FOUND)
 			return outcome;
 		bool goes_on = ch->revision == draft->revision;
-		if (goes_on ? events->len >= NOTICE_CUT_BYTES
+		if (goes_on ? draft->bytes >= NOTICE_CUT_BYTES
 			    : draft->count > 0 &&
-					(events->len >= NOTICE_BYTES || hold->steps <= 0)) {
+					(draft->bytes >= NOTICE_BYTES || hold->steps <= 0)) {
 			draft->more = goes_on;
 			break;
 		}
 		if (!hold_may_see(hold, ch)) {
 			if (goes_on)
-				drop_last_revision(draft, hold);
+				drop_last_revision(draft);
 			return KEY_DENIED;
 		}
 		add_event(draft, hold, w, ch);

@@ -1,12 +1,15 @@
 /* KEYS_READ: a transaction without writes, evaluated at the revision at which it begins. It is a
  * state machine, so that it can stop wherever its slice ends. The answer grows in its final form.
- * What is long but needs no tree, a sort or a large copy, is done without the lock. */
+ * What is long but needs no tree, a sort or a large copy, is done without the lock.
+ *
+ * A caller can have pairs in key order lent to it (key_loan.h). They then take a pointer each. */
 #include "daemon/core/server/keys/srv_keys_int.h"
 
 #include "schema/runtime/rt_mem.h"
 
 /* Sorting or copying more than this does not happen under the lock. */
 #define LOCKED_BYTES LIMIT_TURN_REPLY_BYTES
+#define LENT_BYTES INT32_MAX /* the longest message of gRPC */
 
 enum read_phase {
 	NEXT_COMPARE, /* of a transaction, or of an operation's guards */
@@ -50,6 +53,13 @@ struct key_read {
 	bool has_collector;
 	struct past_scan scan;
 
+	bool lends;
+	struct keys_lending lending;       /* points into `body` */
+	struct key_loan *loan;             /* of the range that is being collected, or NULL */
+	struct rt_list loans;              /* of the earlier ones */
+	uint64_t lent_bytes, loans_memory; /* of those */
+	struct rt_buf skip_key;            /* the last that the scan has skipped to */
+
 	uint32_t body_bytes;
 	uint8_t body[]; /* a copy, since the connection's input moves */
 };
@@ -59,6 +69,8 @@ static void drop_collector(struct key_read *read)
 	if (read->has_collector)
 		range_collector_done(&read->collector);
 	read->has_collector = false;
+	key_loan_free(read->loan);
+	read->loan = NULL;
 }
 
 void key_read_free(struct key_read *read)
@@ -67,9 +79,16 @@ void key_read_free(struct key_read *read)
 		return;
 	drop_collector(read);
 	past_scan_done(&read->scan);
+	key_loans_free(&read->loans);
+	rt_buf_done(&read->skip_key);
 	rt_buf_done(&read->answer);
 	rt_buf_done(&read->levels);
 	rt_free(read);
+}
+
+static size_t loans_memory(const struct key_read *read)
+{
+	return (size_t)read->loans_memory + (read->loan != NULL ? key_loan_memory(read->loan) : 0);
 }
 
 size_t key_read_bytes(const struct key_read *read)
@@ -77,7 +96,7 @@ size_t key_read_bytes(const struct key_read *read)
 	if (read == NULL)
 		return 0;
 	return sizeof *read + read->body_bytes + read->answer.cap + read->scan.replaced.cap +
-	       (read->has_collector ? read->collector.pairs.cap : 0);
+	       (read->has_collector ? read->collector.pairs.cap : 0) + loans_memory(read);
 }
 
 static void fail_with_status(struct key_read *read, uint8_t status)
@@ -182,6 +201,9 @@ static void begin_range(struct key_read *read, struct key_hold *hold)
 		room = LIMIT_KEY_SORT_BYTES;
 	range_collector_init(&read->collector, q, room);
 	read->has_collector = true;
+	if (read->lends)
+		read->loan = key_loan_new(
+			q->flags & KEYS_RANGE_FLAG_KEYS_ONLY ? KEY_LOAN_KEYS : KEY_LOAN_PAIRS);
 	past_scan_begin(&read->scan, q->span, q->revision > 0 ? q->revision : read->header.revision,
 		range_is_descending(q), (q->flags & KEYS_RANGE_FLAG_COUNT_ONLY) == 0);
 	read->phase = COLLECTING;
@@ -195,8 +217,44 @@ static void begin_range(struct key_read *read, struct key_hold *hold)
 	}
 }
 
+/* Skips the keys that the one just found represents. False if no key can follow them. */
+static bool skip_group(struct key_read *read, struct key_hold *hold, struct rt_slice key)
+{
+	struct rt_buf *next = &read->skip_key;
+	size_t len = key_group_bytes(&read->lending, key);
+	if (len == 0 || read->scan.descending)
+		return true;
+	while (len > 0 && key.p[len - 1] == UINT8_MAX)
+		len--;
+	if (len == 0)
+		return false;
+	rt_buf_clear(next);
+	rt_buf_put(next, key.p, len);
+	next->p[len - 1]++;
+	past_scan_skip(&read->scan, hold, rt_slice_of(next->p, len));
+	return true;
+}
+
+static void lend(struct key_read *read, struct key_hold *hold, const struct keys_pair *pair)
+{
+	const struct srv_config *config = &hold->s->config;
+	if (!range_collector_lend(&read->collector, pair, read->scan.last_block, read->loan) ||
+		!skip_group(read, hold, pair->key))
+		read->phase = COLLECTED;
+	/* max_bytes has the floor that lets one value through. */
+	uint64_t bytes = read->answer.len + read->lent_bytes + read->loan->bytes;
+	if (loans_memory(read) > read->max_bytes || bytes > LENT_BYTES ||
+		(config->reply_bytes_given && bytes > config->reply_bytes &&
+			bytes > read->max_bytes))
+		read->phase = TOO_LONG;
+}
+
 static void collect(struct key_read *read, struct key_hold *hold, const struct keys_pair *pair)
 {
+	if (pair != NULL && read->lends && read->range.sort == KEYS_TARGET_KEY) {
+		lend(read, hold, pair);
+		return;
+	}
 	size_t before = read->collector.pairs.len;
 	if (pair == NULL || !range_collector_add(&read->collector, pair))
 		read->phase = COLLECTED;
@@ -218,6 +276,12 @@ static void finish_range(struct key_read *read)
 	size_t body_at = read->answer.len;
 	BUF_PUT(&read->answer, range_result, &read->result);
 	end_result(read, body_at);
+	if (read->lends) {
+		read->lent_bytes += read->loan->bytes;
+		read->loans_memory = loans_memory(read);
+		rt_list_append(&read->loans, &read->loan->link);
+		read->loan = NULL;
+	}
 	drop_collector(read);
 	read->phase = NEXT_OP;
 }
@@ -288,6 +352,8 @@ static void compare(struct key_read *read, struct key_hold *hold, const struct k
 static void start(struct key_read *read, const struct key_hold *hold)
 {
 	drop_collector(read);
+	key_loans_free(&read->loans);
+	read->lent_bytes = read->loans_memory = 0;
 	rt_buf_clear(&read->answer);
 	rt_buf_clear(&read->levels);
 	read->header = hold_header(hold, KEYS_STATUS_OK);
@@ -354,8 +420,8 @@ static void run_slice(struct key_read *read, struct key_hold *hold)
 }
 
 /* hold needs no view. */
-static enum served answer(const struct key_read *read, const struct key_hold *hold,
-	const struct wire_request_header *h)
+static enum served answer(
+	struct key_read *read, const struct key_hold *hold, const struct wire_request_header *h)
 {
 	if (read->phase < COMPLETE)
 		return WAIT_VIEW;
@@ -365,6 +431,8 @@ static enum served answer(const struct key_read *read, const struct key_hold *ho
 		hold_refuse(hold, h, read->outcome);
 	} else {
 		size_t bytes = read->phase == COMPLETE ? read->answer.len : 0;
+		while (read->phase == COMPLETE && !rt_list_empty(&read->loans))
+			hold_lend(hold, key_loans_take(&read->loans));
 		struct rt_writer w = hold_reply(hold, h->xid, read->header, bytes);
 		rt_put_bytes(&w, read->answer.p, bytes);
 	}
@@ -379,6 +447,8 @@ static struct key_read *key_read_new(const struct key_hold *hold, struct rt_slic
 	memcpy(read->body, body.p, body.len);
 	rt_buf_init(&read->answer, SIZE_MAX);
 	rt_buf_init(&read->levels, SIZE_MAX);
+	rt_buf_init(&read->skip_key, SIZE_MAX);
+	rt_list_init(&read->loans);
 	struct rt_reader r = rt_reader_of(read->body, body.len);
 	struct keyspace_txn_facts facts = { .is_malformed = true };
 	if (keys_txn_request_decode(&r, &read->request) == 0)
@@ -387,6 +457,7 @@ static struct key_read *key_read_new(const struct key_hold *hold, struct rt_slic
 		key_read_free(read);
 		return NULL;
 	}
+	read->lends = hold->c->for_caller && keys_lending_decode(&r, &read->lending) == 0;
 	start(read, hold);
 	if (facts.status != KEYS_STATUS_OK)
 		fail_with_status(read, facts.status);

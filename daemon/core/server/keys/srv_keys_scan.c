@@ -11,6 +11,7 @@
 #include "daemon/core/server/keys/srv_keys_int.h"
 
 #define HEAP_STEPS 3 /* for the comparisons of one push or pop */
+#define SEEK_STEPS 8 /* likewise, of a search in the index */
 
 typedef const struct rt_blob *block_ref;
 
@@ -191,4 +192,21 @@ enum key_outcome past_scan_next(
 			return KEY_FOUND;
 	}
 	return KEY_END;
+}
+
+void past_scan_skip(struct past_scan *scan, struct key_hold *hold, struct rt_slice key)
+{
+	ASSERT(scan->is_open && !scan->descending);
+	if (keyspace_span_is_single(scan->span))
+		return;
+	scan->span.key = key;
+	while (heap_count(scan) > 0 && key_precedes(scan, keyspace_key(heap_of(scan)[0]), key)) {
+		(void)heap_pop(scan);
+		hold->steps -= HEAP_STEPS;
+	}
+	if (scan->live_block != NULL && key_precedes(scan, keyspace_key(scan->live_block), key)) {
+		keyspace_scan_span(hold->ks, scan->span, false, NULL, &scan->live);
+		scan->live_block = keyspace_scan_next(&scan->live);
+		hold->steps -= SEEK_STEPS;
+	}
 }

@@ -7,7 +7,7 @@
 #define ALL_WATCHES (-1) /* as the id of a request for progress */
 #define KNOWN_FLAGS                                                                                \
 	(KEYS_WATCH_FLAG_PREVIOUS | KEYS_WATCH_FLAG_NO_PUTS | KEYS_WATCH_FLAG_NO_DELETES |         \
-		KEYS_WATCH_FLAG_SIGNAL)
+		KEYS_WATCH_FLAG_SIGNAL | KEYS_WATCH_FLAG_LEND)
 #define WATCH_TURNS 8 /* watches that are far behind and have a turn under one hold */
 
 /* ---- roots ---- */
@@ -47,8 +47,8 @@ static void root_unref(struct watched_root *root)
 
 static bool has_room(const struct srv *s, const struct srv_conn *c)
 {
-	size_t unread = conn_output_bytes(c);
-	return c->phase != CONN_FINISHED && unread < LIMIT_TURN_REPLY_BYTES &&
+	uint64_t unread = conn_output_bytes(c) + c->keys->lent_bytes;
+	return c->phase != CONN_FINISHED && !c->paused && unread < LIMIT_TURN_REPLY_BYTES &&
 	       unread <= s->config.unread_bytes;
 }
 

@@ -1,5 +1,6 @@
 /* A trailer is a byte that says which parts there are, the key's length in two bytes, the key, and those parts, as
- * 64-bit numbers. Most keys have only the first. */
+ * 64-bit numbers. Most keys have only the first. Last comes the one thing in a block that changes: the count of its
+ * pins, at the next aligned address. */
 #include "daemon/core/state/keys/key_block.h"
 
 #include "daemon/core/state/keys/keyspace_int.h"
@@ -7,19 +8,26 @@
 enum { CREATED = 1, MODIFIED = 2, LEASED = 4, ATTRIBUTED = 8 };
 #define HEAD_BYTES 3u
 #define NUMBER_BYTES sizeof(int64_t)
+#define PINS_BYTES (2 * (uint32_t)sizeof(uint32_t) - 1) /* with the most padding */
 _Static_assert(KEYS_KEY_BYTES <= UINT16_MAX, "its length has two bytes");
 
 /* Of the numbers of those parts. */
 static uint32_t numbers_bytes(uint32_t parts)
 {
-	uint32_t singles = parts & (CREATED | MODIFIED), doubles = parts & (LEASED | ATTRIBUTED);
-	return (uint32_t)NUMBER_BYTES *
-	       (uint32_t)(__builtin_popcount(singles) + 2 * __builtin_popcount(doubles));
+	uint32_t singles = (uint32_t) !!(parts & CREATED) + !!(parts & MODIFIED);
+	uint32_t doubles = (uint32_t) !!(parts & LEASED) + !!(parts & ATTRIBUTED);
+	return (uint32_t)NUMBER_BYTES * (singles + 2 * doubles);
 }
 
 static struct rt_slice key_of(const uint8_t *trailer)
 {
 	return (struct rt_slice){ trailer + HEAD_BYTES, (uint32_t)trailer[1] << 8 | trailer[2] };
+}
+
+static uint32_t *pins_of(const struct rt_blob *block)
+{
+	uintptr_t last = (uintptr_t)block + keyspace_block_bytes(block) - sizeof(uint32_t);
+	return (uint32_t *)(last - last % sizeof(uint32_t));
 }
 
 struct rt_blob *key_block_new(struct rt_slice name, struct rt_slice data,
@@ -31,7 +39,7 @@ struct rt_blob *key_block_new(struct rt_slice name, struct rt_slice data,
 				  (f->owner != 0 ? LEASED : 0) |
 				  (f->user_flags != 0 || f->lock_index != 0 ? ATTRIBUTED : 0));
 	uint32_t bytes = HEAD_BYTES + f->key.len + numbers_bytes(parts);
-	struct rt_blob *block = block_with_trailer(name, data, written, bytes);
+	struct rt_blob *block = block_with_trailer(name, data, written, bytes + PINS_BYTES);
 	struct rt_writer w = rt_writer_of(block->bytes + block_trailer_at(block), bytes);
 	rt_put_u8(&w, parts);
 	rt_put_u16(&w, (uint16_t)f->key.len);
@@ -49,6 +57,7 @@ struct rt_blob *key_block_new(struct rt_slice name, struct rt_slice data,
 		rt_put_i64(&w, f->lock_index);
 	}
 	ASSERT(!w.full);
+	*pins_of(block) = 0;
 	return block;
 }
 
@@ -100,7 +109,32 @@ size_t keyspace_block_bytes(const struct rt_blob *block)
 {
 	size_t at = block_trailer_at(block);
 	const uint8_t *trailer = block->bytes + at;
-	return sizeof *block + at + HEAD_BYTES + key_of(trailer).len + numbers_bytes(trailer[0]);
+	return sizeof *block + at + HEAD_BYTES + key_of(trailer).len + numbers_bytes(trailer[0]) +
+	       PINS_BYTES;
+}
+
+void key_block_pin(const struct rt_blob *block)
+{
+	if (rt_blob_ref((struct rt_blob *)(uintptr_t)block) != NULL)
+		__atomic_fetch_add(pins_of(block), 1, __ATOMIC_RELAXED);
+}
+
+void key_block_unpin(const struct rt_blob *block)
+{
+	if (block == NULL)
+		return;
+	__atomic_fetch_sub(pins_of(block), 1, __ATOMIC_RELAXED);
+	rt_blob_unref((struct rt_blob *)(uintptr_t)block);
+}
+
+/* Another thread may be between the two counts. That misjudges one block, until the next look. */
+size_t key_block_pin_bytes(const struct rt_blob *block)
+{
+	if (block == NULL)
+		return 0;
+	uint32_t pins = __atomic_load_n(pins_of(block), __ATOMIC_RELAXED);
+	ASSERT(pins > 0);
+	return rt_blob_refs(block) > pins ? 0 : (keyspace_block_bytes(block) + pins - 1) / pins;
 }
 
 struct keys_pair keyspace_pair(const struct rt_blob *block)

@@ -9,6 +9,7 @@
 #define PANDO_STATE_KEYSPACE_H
 
 #include "common/text/key_path.h"
+#include "daemon/core/state/keys/key_loan.h"
 #include "daemon/core/state/view.h"
 #include "schema/keys_gen.h"
 #include "schema/runtime/rt_blob.h"
@@ -162,6 +163,9 @@ void range_collector_init(
 void range_collector_done(struct range_collector *c);
 /* Offers the next pair of the span. Returns false once further ones cannot change the result. */
 bool range_collector_add(struct range_collector *c, const struct keys_pair *pair);
+/* The same for a range in key order whose pairs go to a loan. The caller bounds that. */
+bool range_collector_lend(struct range_collector *c, const struct keys_pair *pair,
+	const struct rt_blob *block, struct key_loan *loan);
 /* The pairs of the range_result, which live as long as the collector. Look at `more` and `too_large` afterwards. */
 struct rt_vec range_collector_finish(struct range_collector *c);
 

@@ -62,6 +62,12 @@ static bool is_within(int64_t revision, int64_t least, int64_t most)
 	return (least == 0 || revision >= least) && (most == 0 || revision <= most);
 }
 
+static bool passes_filters(const struct keys_range *q, const struct keys_pair *pair)
+{
+	return is_within(pair->mod_revision, q->min_mod_revision, q->max_mod_revision) &&
+	       is_within(pair->create_revision, q->min_create_revision, q->max_create_revision);
+}
+
 /* A pair that is being sorted. */
 struct sort_entry {
 	int64_t number;
@@ -123,8 +129,7 @@ bool range_collector_add(struct range_collector *c, const struct keys_pair *pair
 	const struct keys_range *q = &c->range;
 	if (c->too_large || (q->flags & KEYS_RANGE_FLAG_COUNT_ONLY))
 		return false;
-	if (!is_within(pair->mod_revision, q->min_mod_revision, q->max_mod_revision) ||
-		!is_within(pair->create_revision, q->min_create_revision, q->max_create_revision))
+	if (!passes_filters(q, pair))
 		return true;
 	if (!is_sorted(q) && q->limit > 0 && c->count == q->limit) {
 		c->more = true;
@@ -142,6 +147,19 @@ bool range_collector_add(struct range_collector *c, const struct keys_pair *pair
 		 (c->count / 2 >= q->limit && c->count >= SORT_BATCH_PAIRS))
 		sort(c, false);
 	return !c->too_large;
+}
+
+bool range_collector_lend(struct range_collector *c, const struct keys_pair *pair,
+	const struct rt_blob *block, struct key_loan *loan)
+{
+	const struct keys_range *q = &c->range;
+	ASSERT(!is_sorted(q));
+	if (!passes_filters(q, pair))
+		return true;
+	c->more = q->limit > 0 && loan->count == (uint64_t)q->limit;
+	if (!c->more)
+		key_loan_add(loan, (struct key_ref){ .block = block });
+	return !c->more;
 }
 
 struct rt_vec range_collector_finish(struct range_collector *c)
