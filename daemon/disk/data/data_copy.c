@@ -31,6 +31,7 @@ struct run_copy {
 	int64_t asked_ms;
 	uint32_t readers; /* that have been given a first piece, and no last one; rather too many */
 
+	char *take_dir;
 	struct store_take *take;          /* or NULL */
 	struct core_installed *installed; /* what the core will be told; or NULL */
 	int64_t refused_ms;               /* when, if that is a refusal; 0: it is none */
@@ -44,6 +45,7 @@ struct run_copy *copy_new(struct data *r, struct data_backups *backups)
 	struct run_copy *c = rt_calloc(1, sizeof *c);
 	c->data = r;
 	c->backups = backups;
+	c->take_dir = folder_for_snapshots(r->conf->data_dir);
 	return c;
 }
 
@@ -51,6 +53,7 @@ void copy_free(struct run_copy *c)
 {
 	store_copy_free(c->copy);
 	store_take_free(c->take);
+	free(c->take_dir);
 	if (c->installed != NULL)
 		installed_free(c->installed);
 	rt_free(c);
@@ -309,7 +312,7 @@ int copy_take(struct run_copy *c, const struct store_arrival *a, struct rt_err *
 	const struct raft_piece *p = &a->piece;
 	uint64_t offset = 0;
 	ASSERT(c->installed == NULL); /* raft waits for the answer */
-	int rc = c->take != NULL ? 0 : store_take_new(r->fs, r->conf->data_dir, &c->take, &err);
+	int rc = c->take != NULL ? 0 : store_take_new(r->fs, c->take_dir, &c->take, &err);
 	if (rc == 0)
 		rc = store_take_piece(c->take,
 			&(struct store_piece){ p->transfer, p->offset, p->bytes }, &offset, &err);
@@ -338,7 +341,7 @@ int copy_reset(struct run_copy *c, struct rt_err *ret_err)
 	end_copy(c);
 	store_db_close(r->db);
 	r->db = NULL;
-	int rc = store_take_install(r->fs, r->conf->data_dir, &err);
+	int rc = store_take_install(r->fs, c->take_dir, &err);
 	if (rc == 0)
 		rc = start_open_state(r, &c->ids, &meta, &err);
 	if (rc != 0)
@@ -366,12 +369,12 @@ int copy_reset(struct run_copy *c, struct rt_err *ret_err)
 
 /* ---- a start ---- */
 
-static int meta_of(
-	struct data *r, const char *name, struct store_db_meta *ret, struct rt_err *ret_err)
+static int meta_of(struct data *r, const char *folder, const char *name, struct store_db_meta *ret,
+	struct rt_err *ret_err)
 {
 	struct store_db_options o = { .read_only = true, .vfs = r->vfs };
 	struct store_db *db;
-	char *path = folder_join(r->conf->data_dir, name);
+	char *path = folder_join(folder, name);
 	int rc = store_db_open(path, &o, &db, ret, ret_err);
 	free(path);
 	if (rc == 0)
@@ -403,7 +406,7 @@ static int ask_log(struct data *r, const struct disk_meta *next, bool *ret, stru
 	struct store_db_meta old;
 	struct store_log_tail tail;
 	struct rt_err err; /* of two damages the first counts */
-	int rc = meta_of(r, STORE_DB_NAME, &old, ret_err);
+	int rc = meta_of(r, r->conf->data_dir, STORE_DB_NAME, &old, ret_err);
 	if (rc == 0)
 		rc = read_log(r, &old.meta, next, &tail, ret_err);
 	if (rc == 0)
@@ -420,14 +423,13 @@ static int ask_log(struct data *r, const struct disk_meta *next, bool *ret, stru
 	return *ret ? 0 : rc;
 }
 
-int copy_settle(struct data *r, struct rt_err *ret_err)
+static int settle_in(struct data *r, const char *folder, struct rt_err *ret_err)
 {
 	struct store_db_meta next;
 	bool there = false, counts = false;
-	const char *folder = r->conf->data_dir;
 	int rc = store_take_find(r->fs, folder, &there, ret_err);
 	if (rc == 0 && there)
-		rc = meta_of(r, STORE_TAKE_NEXT, &next, ret_err);
+		rc = meta_of(r, folder, STORE_TAKE_NEXT, &next, ret_err);
 	if (rc == 0 && there && next.found)
 		rc = ask_log(r, &next.meta, &counts, ret_err);
 	if (rc == PANDO_ECORRUPT && start_has_others(r->conf))
@@ -441,4 +443,14 @@ int copy_settle(struct data *r, struct rt_err *ret_err)
 		rc = store_take_install(r->fs, folder, ret_err);
 	}
 	return rc == 0 ? store_take_drop(r->fs, folder, ret_err) : rc;
+}
+
+int copy_settle(struct data *r, struct rt_err *ret_err)
+{
+	int rc = settle_in(r, r->conf->data_dir, ret_err);
+	char *folder = folder_for_snapshots(r->conf->data_dir);
+	if (rc == 0 && strcmp(folder, r->conf->data_dir) != 0)
+		rc = settle_in(r, folder, ret_err);
+	free(folder);
+	return rc;
 }

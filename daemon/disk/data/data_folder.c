@@ -29,6 +29,17 @@ char *folder_resolve(const char *dir, const char *name)
 	return target;
 }
 
+char *folder_for_snapshots(const char *dir)
+{
+	char *path = folder_resolve(dir, STORE_DB_NAME), *slash = strrchr(path, '/');
+	if (slash == path || strcmp(slash + 1, STORE_DB_NAME) != 0) {
+		free(path);
+		return folder_join(dir, ".");
+	}
+	*slash = 0;
+	return path;
+}
+
 static int make_folder(const char *dir, bool create, struct rt_err *ret_err)
 {
 	struct stat st;

@@ -36,5 +36,8 @@ bool folder_is_anew(const char *dir);
 char *folder_join(const char *dir, const char *name);
 /* The same, but where that is a link, its target. SQLite keeps a write-ahead log beside the target. */
 char *folder_resolve(const char *dir, const char *name);
+/* Where a snapshot is received and takes the state file's place: `dir`, unless that file is a link to one of the same
+ * name. Beside a target with another name, the snapshot's files could be another server's. The caller frees it. */
+char *folder_for_snapshots(const char *dir);
 
 #endif

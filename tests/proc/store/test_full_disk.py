@@ -325,6 +325,36 @@ def a_linked_file_stays_where_it_is(t):
         t.ok(os.path.islink(link), "the link is still there")
 
 
+def a_snapshot_follows_a_link(t):
+    with members_on_disks(3, 128) as servers:
+        member = servers[2]
+        link, target = os.path.join(member.data, "state.db"), os.path.join(member.folder, "state.db")
+        member.terminate(PATIENCE)
+        os.rename(link, target)
+        os.symlink(target, link)
+        start(servers[:2])
+        filler = write_large_nodes(servers[0])
+        wait(lambda: all(metric(server, "zk_pando_log_recycled") > 0 for server in servers[:2]), "shorter logs")
+        start(servers)
+        t.ok(member.output.wait_line(lambda line: "installed a snapshot" in line, PATIENCE), "a snapshot")
+        t.ok(os.path.islink(link) and os.path.getsize(target) > MIB, "it went to the link's target")
+        filler.remove(t)
+        wait(lambda: os.path.getsize(target) < MIB, "the target to be the file in use")
+
+
+def a_member_with_a_smaller_disk_is_replaced(t):
+    with members_on_disks(3, 128) as servers:
+        if servers[0].ensemble.wait_leader() is servers[2]:
+            servers.reverse()
+        take_room(servers[2].folder, 6 * MIB)
+        filler = write_large_nodes(servers[0])
+        wait(lambda: "the disk is nearly full" in servers[2].stderr(), "the small disk to fill up")
+        filler.remove(t)
+        wait(lambda: all(state_bytes(server) < 2 * MIB for server in servers[:2]), "the others' files to shrink")
+        refill(t, servers, servers[2])
+        recovers(t, servers, filler)
+
+
 def free_what_it_asks_for(server, ballast, pattern):
     line = server.output.wait_line(re.compile(pattern).search, PATIENCE)
     os.truncate(ballast, os.path.getsize(ballast) - int(re.search(pattern, line)[1]) - 4096)
@@ -412,7 +442,8 @@ def main():
     for test in (one_entry_touches_every_page, the_log_leaves_the_reserve_alone,
                  a_leader_refills_from_a_disk_that_is_mostly_tree, it_says_how_much_it_needs,
                  an_old_file_is_converted, a_linked_file_stays_where_it_is,
-                 an_idle_server_with_free_space_shrinks_too):
+                 an_idle_server_with_free_space_shrinks_too, a_snapshot_follows_a_link,
+                 a_member_with_a_smaller_disk_is_replaced):
         t.run(test.__name__.replace("_", " "), test)
     for old in (False, True):
         t.run("a snapshot that does not fit follows the tree, %s file" % ("old" if old else "new"),
