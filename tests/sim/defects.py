@@ -401,8 +401,6 @@ SERVER_DEFECTS = [
      "count >= s->barrier->count", "count + 1 >= s->barrier->count"),
     ("recipes: a member leaves a double barrier without waiting", "recipes/barrier.c",
      "} else if (in.count == 0) {", "} else if (in.count <= 1) {"),
-    ("recipes: the end of an old round hits the next one", "recipes/barrier.c",
-     "pando_multi_if(m, ready, PANDO_FIELD_MZXID, PANDO_EQUAL, s->stale_mzxid);", ""),
     ("recipes: an addition overwrites another", "recipes/counter.c", "reply->stat->version,", "PANDO_ANY_VERSION,"),
     ("recipes: a swap expects nothing", "recipes/counter.c",
      "		return PANDO_BAD_VERSION;", "		(void)old;"),

@@ -78,7 +78,7 @@ if get_option('b_sanitize') == 'none' and not get_option('fuzz') and not get_opt
   test('sim quick defects', python, args: files('proofs.py') + defects_args + ['invariants', '--quick'],
     depends: sim_exe, suite: ['ci'], timeout: 1800)
   test('sim regressions', python, args: files('proofs.py') + defects_args + ['regressions'],
-    depends: [sim_exe, golden_raft_exe] + regression_tests, suite: ['ci'], timeout: 1800)
+    depends: [sim_exe, sim_table_exe, golden_raft_exe] + regression_tests, suite: ['ci'], timeout: 1800)
   test('sim invariants', python, args: files('proofs.py') + defects_args + ['invariants'],
     depends: [sim_exe, sim_raft_exe], suite: ['long'], timeout: 36000)
   test('sim defects', python, args: files('defects.py') + defects_args + ['--servers'],
