@@ -1,4 +1,4 @@
-/* The paths of a keyspace's keys (docs/keyspaces.md). Each key has exactly one path, and no two keys share one.
+/* The paths of a keyspace's keys (docs/internals/keyspaces.md). Each key has exactly one path, and no two share one.
  *
  * Apply uses this mapping, so it can change only with a new feature version. */
 #ifndef PANDO_TEXT_KEY_PATH_H

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Consul's own commands and Traefik's provider on three members, whose leader is killed meanwhile, and the steps of
-docs/consul.md that move keys in. With --consul the members are real ones."""
+docs/start/consul.md that move keys in. With --consul the members are real ones."""
 
 import contextlib
 import json
@@ -123,7 +123,7 @@ def across_a_failover(t):
 
 
 def moving_in(t):
-    steps = next(block.text for block in pages.blocks(pages.ROOT / "docs/consul.md") if "kv export" in block.text)
+    steps = next(block.text for block in pages.blocks(pages.ROOT / "docs/start/consul.md") if "kv export" in block.text)
     with consul_cluster.ConsulCluster(1) as real, consul_cluster.pandod() as server:
         old = real.wait_leader()
         for key, value, flags in ("a", b"\0\xff", 2 ** 64 - 1), ("a/b c", "é".encode(), 0), ("a/", b"", 1):

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """kube-apiserver on three members, driven by kubectl. With --etcd the members are real ones, and the undo of
-docs/etcd.md is left out."""
+docs/start/etcd.md is left out."""
 
 import contextlib
 import json
@@ -144,7 +144,8 @@ def custom_resource(t, k):
 
 def undo(t, k):
     """Runs the guide's commands."""
-    script, = (block.text for block in pages.blocks(pages.ROOT / "docs" / "etcd.md") if "kubectl delete" in block.text)
+    script, = (block.text for block in pages.blocks(pages.ROOT / "docs/start/etcd.md")
+               if "kubectl delete" in block.text)
     before = k.get("configmap", "settings")
     watch = k.watch("%s?watch=1&resourceVersion=%s" % (
         CONFIGMAPS, k.port.get(CONFIGMAPS).json["metadata"]["resourceVersion"]))

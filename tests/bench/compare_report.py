@@ -14,7 +14,7 @@ import jvm
 import pandotest
 
 DOCS = os.path.join(pandotest.ROOT, "docs")
-PAGE = os.path.join(DOCS, "benchmarks.md")
+PAGE = os.path.join(DOCS, "internals/benchmarks.md")
 BEGIN, END = "<!-- written by tests/bench/compare -->\n", "<!-- end -->\n"
 # What a feature costs: the kind of server with it, the kind to compare with, and their names.
 FEATURES = [("pando", "no-history", "with the history", "without"), ("tls", "pando", "over TLS", "plain"),
@@ -172,7 +172,7 @@ def as_json(where, lines):
 
 
 def publish(where, lines, kinds):
-    """Into docs/benchmarks.md and its pictures."""
+    """Into docs/internals/benchmarks.md and its pictures."""
     for name, more in (("speed", True), ("cost", False)):
         with open(os.path.join(DOCS, "images", name + ".svg"), "w", encoding="utf-8") as out:
             out.write(picture.draw([line for line in lines if line.row.more == more and not line.row.only], more,

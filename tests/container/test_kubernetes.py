@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The procedures of docs/containers.md, with this test in the role of the StatefulSet's controller.
+"""The procedures of docs/operate/containers.md, with this test in the role of the StatefulSet's controller.
 
 Variables, names, ports, probes and the start order come from the manifests. Each pod is a process in a private network
 namespace, a hosts file is the DNS, and a folder is the volume.

@@ -12,7 +12,7 @@ Block = collections.namedtuple("Block", "language title text")
 
 
 def all_pages():
-    return sorted(ROOT.glob("*.md")) + sorted(ROOT.glob("docs/*.md"))
+    return sorted(ROOT.glob("*.md")) + sorted(ROOT.glob("docs/*/*.md"))
 
 
 def manual_pages():

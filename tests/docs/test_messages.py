@@ -122,7 +122,7 @@ class Names:
         found = [*self.wrong_keys(text), *self.wrong_commands(text)]
         found += [option for option in re.findall(r"(?<![\w-])--[a-z][a-z-]*(?![\w%*-])", text)
                   if option not in self.options]
-        found += [path for path in re.findall(r"\bdocs/[\w-]+\.md", text) if not (ROOT / path).exists()]
+        found += [path for path in re.findall(r"\bdocs/[\w/-]+\.md", text) if not (ROOT / path).exists()]
         found += [name for name, section in re.findall(r"\b((?:lib)?pando[\w.-]*)\((\d)\)", text)
                   if not (ROOT / "man" / f"{name}.{section}").exists() and name not in self.functions]
         found += [name for name in re.findall(r"\b(?:zk|PANDO(?!_CFG))_\w+(?![\w%*])", text) if name not in self.words]

@@ -39,7 +39,7 @@ def links(t):
                 t.ok(anchor in anchors(target), f"{pages.name(page)}: no heading for {link}")
             if page.name == "README.md":
                 linked.add(target)
-    for page in ROOT.glob("docs/*.md"):
+    for page in ROOT.glob("docs/*/*.md"):
         t.ok(page in linked, f"README.md does not link to {pages.name(page)}")
 
 
@@ -151,14 +151,15 @@ def headline_figures(t):
 
     headline = figures(pages.read(ROOT / "README.md"))
     t.ok(headline, "README.md has headline figures")
-    t.eq(headline - figures(pages.read(ROOT / "docs/benchmarks.md")), set(), "figures that only README.md has")
+    t.eq(headline - figures(pages.read(ROOT / "docs/internals/benchmarks.md")), set(),
+         "figures that only README.md has")
 
 
 def scheduler(t):
     """tests/recipes/test_examples.py kills and pauses the original."""
-    excerpts = [b.text for b in pages.blocks(ROOT / "docs/recipes.md") if b.language == "c" and not b.title]
+    excerpts = [b.text for b in pages.blocks(ROOT / "docs/use/recipes.md") if b.language == "c" and not b.title]
     source = pages.read(ROOT / "recipes/examples/scheduler.c")
-    t.ok(excerpts, "docs/recipes.md has excerpts")
+    t.ok(excerpts, "docs/use/recipes.md has excerpts")
     for excerpt in excerpts:
         t.ok(" ".join(excerpt.split()) in " ".join(source.split()), f"scheduler.c does not contain:\n{excerpt}")
 

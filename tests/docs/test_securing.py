@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Follows the procedures of docs/security.md that need several hosts, with a directory and free ports for each host.
+"""Follows the procedures of docs/operate/security.md that need several hosts, each a directory with free ports.
 
 Commands and keys are taken from the guide as they stand. The servers begin with the packaged configuration."""
 
@@ -24,7 +24,7 @@ import pages  # noqa: E402
 import pandotest  # noqa: E402
 import zkwire  # noqa: E402
 
-GUIDE = pages.read(pages.ROOT / "docs/security.md")
+GUIDE = pages.read(pages.ROOT / "docs/operate/security.md")
 BUILD = pathlib.Path(os.environ.get("PANDO_BUILD", pages.ROOT / "build"))
 
 

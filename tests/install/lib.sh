@@ -50,8 +50,8 @@ readme_example() {
 # check_guides DIRECTORY: the guides are installed there, and every file that they link to is too.
 check_guides() {
 	local page link dead=()
-	[[ -s $1/README.md && -s $1/docs/getting-started.md ]] || fail "$1 has no guides"
-	for page in "$1"/*.md "$1"/docs/*.md; do
+	[[ -s $1/README.md && -s $1/docs/start/getting-started.md ]] || fail "$1 has no guides"
+	for page in "$1"/*.md "$1"/docs/*/*.md; do
 		while read -r link; do
 			[[ $link == *://* || -e ${page%/*}/$link ]] || dead+=("${page##*/}:$link")
 		done < <(grep -oP '\]\(\K[^)#\s]+' "$page")

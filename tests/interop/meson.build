@@ -71,7 +71,7 @@ test('copy-zookeeper', debian_python, args: [files('../proc/command/test_copy.py
 test('curator-moving', debian_python, args: [files('test_moving.py')], env: interop_env, depends: pandod_exe,
   suite: ['fast', 'interop', 'jars'], timeout: 600)
 
-# The steps of docs/migrating.md, with real ZooKeepers and clients.
+# The steps of docs/start/migrating.md, with real ZooKeepers and clients.
 test('migrating', debian_python, args: [files('test_migrating.py')], env: tool_env,
   depends: [pandod_exe, pando_exe],
   suite: ['fast', 'interop', 'jars'], timeout: 900)

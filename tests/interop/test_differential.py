@@ -138,7 +138,7 @@ def null_acl_in_multi(request, pando, real):
     return has_null and all(kind == -1 for kind, _ in pando[3])
 
 
-# How pando-protocol(7), or for 3.9 docs/compatibility.md, begins to explain it, and whether a difference is that one.
+# How pando-protocol(7), or for 3.9 compatibility.md, begins to explain it, and whether a difference is that one.
 ACCEPTED = (
     ("create2 in a multi is answered with type 15", multi_create2),
     ("checkWatches considers only the connection's own watches", check_watches),

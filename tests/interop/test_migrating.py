@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Follows docs/migrating.md: three ZooKeepers under load are replaced by pando on the same ports, and then pando by
+"""Follows migrating.md: three ZooKeepers under load are replaced by pando on the same ports, and then pando by
 ZooKeeper again, while kazoo and Curator clients hold locks and leadership.
 
 The guide's shell blocks are run as they stand, with each member's own directories for the paths. The test itself starts
@@ -50,7 +50,8 @@ class Guide:
     """The shell blocks of the guide, in order."""
 
     def __init__(self, export):
-        self.blocks = [block.text for block in pages.blocks(pages.ROOT / "docs/migrating.md") if block.language == "sh"]
+        self.blocks = [block.text for block in pages.blocks(pages.ROOT / "docs/start/migrating.md")
+                       if block.language == "sh"]
         self.export = export
 
     def take(self, word):

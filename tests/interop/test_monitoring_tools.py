@@ -78,7 +78,8 @@ def rules(t):
     promtool(t, "test", "rules", RULE_TESTS)
     alerts = re.findall(r"- alert: (\w+)", RULES.read_text())
     t.eq(re.findall(r'alertname="(\w+)"', RULE_TESTS.read_text()), alerts, "each alert is tested")
-    t.eq(re.findall(r"^- \*\*(\w+)\*\*", (ROOT / "docs/operating.md").read_text(), re.M), alerts, "and explained")
+    t.eq(re.findall(r"^- \*\*(\w+)\*\*", (ROOT / "docs/operate/operating.md").read_text(), re.M), alerts,
+         "and explained")
 
 
 def dashboard(t):

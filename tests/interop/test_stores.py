@@ -204,7 +204,7 @@ def on_both_servers(t, site):
 
 def guide_certificate(t, site):
     """Since 3.9, ZooKeeper's Java client looks for the name that 127.0.0.1 resolves to."""
-    guide = pki.read(os.path.join(pandotest.ROOT, "docs", "security.md")).decode()
+    guide = pki.read(os.path.join(pandotest.ROOT, "docs/operate/security.md")).decode()
     hosts, folder = re.search(r"--member (127\S+) --out zoo", guide)[1], site.path("guide")
     for words in (("init", folder), ("issue", folder, "server", "--member", hosts), ("issue", folder, "app")):
         expect(t, pando("cert", *words), 0)

@@ -4,7 +4,7 @@
 It draws mutants of the pure modules and the recipes, and skips those that do not compile or leave the object code as
 it was. One survey with probes then finds out which tests and which seeds reach each mutated line. Only those run on
 that mutant, until one fails or the budget is spent. Neither the source nor the build is changed, and neither may
-change meanwhile. docs/testing.md has the latest result.
+change meanwhile. docs/internals/testing.md has the latest result.
 """
 import argparse
 import array

@@ -28,7 +28,7 @@ audit_args = bad_disk + (with_sasl ? ['--sasl'] : [])
 full_disk_args = with_etcd ? [] : ['--no-etcd']
 an_hour = ['--rounds', '5', '--seconds', '3600']
 
-# Name: script, its suites (docs/testing.md), and its arguments.
+# Name: script, its suites (docs/internals/testing.md), and its arguments.
 proc_tests = {
   'behaviour': ['zookeeper/test_behaviour.py'],
   'children-pages': ['zookeeper/test_children_pages.py', ['threads']],

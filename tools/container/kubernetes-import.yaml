@@ -1,4 +1,4 @@
-# Fills the volume of pando-0 from a stopped ZooKeeper's, in place of the bootstrap: see docs/containers.md.
+# Fills the volume of pando-0 from a stopped ZooKeeper's, in place of the bootstrap: see docs/operate/containers.md.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,4 +1,4 @@
-# An ensemble of three for Kubernetes 1.28 or later. It waits to be bootstrapped once: see docs/containers.md.
+# An ensemble of three for Kubernetes 1.28 or later. It waits to be bootstrapped once: see docs/operate/containers.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -45,7 +45,7 @@ def main() -> None:
     source = pathlib.Path(sys.argv[1]).resolve()
     doc = pathlib.Path(os.environ.get("DESTDIR", "") + sys.argv[2])
     os.umask(0o022)
-    for page in sorted(source.glob("*.md")) + sorted(source.glob("docs/*.md")):
+    for page in sorted(source.glob("*.md")) + sorted(source.glob("docs/*/*.md")):
         install_page(page, source, doc)
 
 

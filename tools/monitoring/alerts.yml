@@ -1,5 +1,5 @@
 # Prometheus alert rules for pando. They assume one job for each ensemble, with a name that starts with "pando".
-# docs/operating.md says what to do about each.
+# docs/operate/operating.md says what to do about each.
 groups:
   - name: pando
     rules:

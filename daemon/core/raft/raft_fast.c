@@ -1,5 +1,5 @@
 /* The fast path: with two or three voters, the leader and one follower are a quorum, so that follower can commit an
- * entry, or have a read confirmed, without a second round trip. docs/architecture.md has the safety argument.
+ * entry, or have a read confirmed, without a second round trip. docs/internals/architecture.md has the safety argument.
  *
  * A1  the leader offers the fast path only while it and the follower are a quorum of a committed, non-joint
  *     configuration. The leader alone decides that, since a follower's configuration may be older or newer

@@ -1,4 +1,4 @@
-/* The window of past revisions (docs/keyspaces.md): the latest changes of each keyspace's keys, in
+/* The window of past revisions (docs/internals/keyspaces.md): the latest changes of each keyspace's keys, in
  * order, with references to the blocks that they replaced and made. One for all shards of a server.
  * Pure. It allocates nothing until there is a keyspace.
  *

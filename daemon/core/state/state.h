@@ -2,7 +2,7 @@
  * state_apply, entry after entry, in log order, the same on every server.
  *
  * Apply reads no configuration, clock or program version: whatever depends on them stands in the entry
- * (docs/architecture.md). It cannot fail for local reasons; a refused operation is an answer. What it
+ * (docs/internals/architecture.md). It cannot fail for local reasons; a refused operation is an answer. What it
  * did leaves through the feed batch and in no other way.
  *
  * Life cycle: state_new, any number of state_apply, state_free. One thread at a time; readers (view.h) may

@@ -7,7 +7,7 @@
 #define ROOM_RETRY_MS 200
 #define STOP_PATIENCE_MS 5000
 #define PINNED_RETAIN 2u /* times logRetainBytes: who is farther behind needs the state */
-#define MARK_AFTER_MS 10 /* of idleness: then the last batch is confirmed (docs/architecture.md) */
+#define MARK_AFTER_MS 10 /* of idleness: then the last batch is confirmed (docs/internals/architecture.md) */
 
 struct log_worker {
 	struct data *data;

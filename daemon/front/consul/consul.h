@@ -1,5 +1,5 @@
 /* Consul's KV store and sessions, as pando-consul(7) describes them. It translates HTTP requests
- * into requests about a keyspace (docs/keyspaces.md) and decides nothing. Everything here runs on the
+ * into requests about a keyspace (docs/internals/keyspaces.md) and decides nothing. Everything here runs on the
  * HTTP thread. */
 #ifndef PANDO_CONSUL_H
 #define PANDO_CONSUL_H

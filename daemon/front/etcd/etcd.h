@@ -1,5 +1,5 @@
 /* etcd's v3 API, as pando-etcd(7) describes it: gRPC, and JSON under /v3. It translates calls into
- * requests about a keyspace (docs/keyspaces.md) and decides nothing. Everything here runs on the HTTP
+ * requests about a keyspace (docs/internals/keyspaces.md) and decides nothing. Everything here runs on the HTTP
  * thread. */
 #ifndef PANDO_ETCD_H
 #define PANDO_ETCD_H

@@ -1,4 +1,4 @@
-/* What a port needs to ask a shard about a keyspace (docs/keyspaces.md, schema/keys.def).
+/* What a port needs to ask a shard about a keyspace (docs/internals/keyspaces.md, schema/keys.def).
  *
  * A client is one connection to the port, or one HTTP request. It has a login for each credential
  * that it uses. A login's requests are pipelined on four internal connections, for linearizable reads,

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Quarantined data keeps its history, and pandod --inspect serves it, as docs/incidents.md says."""
+"""Quarantined data keeps its history, and pandod --inspect serves it, as docs/operate/incidents.md says."""
 
 import contextlib
 import functools

@@ -11,7 +11,7 @@
 enum { VALUE_BYTES = 256, LIST_BYTES = 4096 };
 enum { CERTIFICATE_WARN_DAYS = 30, CERTIFICATE_FAIL_DAYS = 3 };
 
-#define SEE_SECURITY "; see docs/security.md"
+#define SEE_SECURITY "; see docs/operate/security.md"
 
 struct value {
 	bool set;
@@ -78,7 +78,7 @@ static void check_feature_version(struct doctor *d)
 	}
 	if (lowest > 0 && lowest < highest)
 		doctor_note(d, VERDICT_WARNING, -1,
-			"upgrade all members, and give them the same entryLevel; see docs/upgrading.md",
+			"upgrade all members, and give them the same entryLevel; see docs/operate/upgrading.md",
 			"the ensemble uses feature version %.0f, although a member supports %.0f",
 			lowest, highest);
 }
@@ -99,8 +99,9 @@ void check_versions(struct doctor *d)
 		add_to_list(&list, d, i, version.text);
 	}
 	if (differ)
-		doctor_note(d, VERDICT_WARNING, -1, "finish the upgrade; see docs/upgrading.md",
-			"they differ: %.*s", (int)list.len, (const char *)list.p);
+		doctor_note(d, VERDICT_WARNING, -1,
+			"finish the upgrade; see docs/operate/upgrading.md", "they differ: %.*s",
+			(int)list.len, (const char *)list.p);
 	else if (first.set)
 		doctor_note(d, VERDICT_OK, -1, NULL, "%s", first.text);
 	else
@@ -176,7 +177,7 @@ void check_configuration(struct doctor *d)
 	rt_buf_init(&text, LIST_BYTES);
 	if (mismatch_describe(&d->health, &text))
 		doctor_note(d, VERDICT_WARNING, -1,
-			"restart those members with the lines from `pando members`; see docs/membership.md",
+			"restart those members with the lines from `pando members`; see docs/operate/membership.md",
 			"%.*s", (int)text.len, (const char *)text.p);
 	rt_buf_done(&text);
 	if (d->count == before && compared > 0)

@@ -56,13 +56,13 @@ static void check_size(struct doctor *d)
 			"only %d of %d voters are examined", d->health.n, voters);
 	if (voters > 0 && voters % 2 == 0)
 		doctor_note(d, VERDICT_WARNING, -1,
-			"use an odd number of voters; see docs/membership.md",
+			"use an odd number of voters; see docs/operate/membership.md",
 			"%d voters survive no more failures than %d", voters, voters - 1);
 }
 
 static void check_port(struct doctor *d, int server, const char *field)
 {
-	static const char remedy[] = "see \"A port is unusable\" in docs/incidents.md";
+	static const char remedy[] = "see \"A port is unusable\" in docs/operate/incidents.md";
 	char fault[200];
 	four_field(&d->health.srvr[server], field, fault, sizeof fault);
 	if (*fault != 0)
@@ -83,20 +83,22 @@ void check_members(struct doctor *d)
 				"check that the server runs, and that -s and the TLS options are right",
 				"%s", s->trouble);
 		else if (!s->serves)
-			doctor_note(d, VERDICT_FAILED, i, "see its log, and docs/incidents.md",
-				"not serving: %s", s->trouble);
+			doctor_note(d, VERDICT_FAILED, i,
+				"see its log, and docs/operate/incidents.md", "not serving: %s",
+				s->trouble);
 		else if (*s->refusing != 0)
-			doctor_note(d, VERDICT_FAILED, i, "see its log, and docs/incidents.md",
+			doctor_note(d, VERDICT_FAILED, i,
+				"see its log, and docs/operate/incidents.md",
 				"writes that grow the tree are refused: %s", s->refusing);
 		check_port(d, i, "etcd port unusable");
 		check_port(d, i, "Consul port unusable");
 	}
 	if (health_conflict(h, text, sizeof text))
-		doctor_note(d, VERDICT_FAILED, -1, "stop the writers, and see docs/incidents.md",
-			"%s", text);
+		doctor_note(d, VERDICT_FAILED, -1,
+			"stop the writers, and see docs/operate/incidents.md", "%s", text);
 	for (int at = 0; health_next_unwell(h, &at, text, sizeof text);)
 		doctor_note(d, VERDICT_FAILED, -1,
-			"start that server, or wait for it; see \"A member is down\" in docs/incidents.md",
+			"start that server, or wait for it; see \"A member is down\" in docs/operate/incidents.md",
 			"%s", text);
 	if (health_status(h) == OK && h->n == 1)
 		doctor_note(d, VERDICT_OK, -1, NULL, "serving as %s", h->servers[0].mode);
@@ -269,7 +271,7 @@ void check_budgets(struct doctor *d)
 void check_backups(struct doctor *d)
 {
 	static const char remedy[] =
-		"set backupDir, or run `pando backup` regularly; see docs/backup.md";
+		"set backupDir, or run `pando backup` regularly; see docs/operate/backup.md";
 	double youngest = -1, ms;
 	for (int i = 0; i < d->health.n; i++)
 		if (doctor_metric(d, i, "zk_pando_backup_age_ms", &ms) &&

@@ -1,4 +1,4 @@
-/* What a command knows about the keyspaces of a tree (docs/keyspaces.md).
+/* What a command knows about the keyspaces of a tree (docs/internals/keyspaces.md).
  *
  * The list is in KEYSPACES_PATH. A chroot or a role can hide that, and the tree then seems to have none. */
 #ifndef PANDO_TOOL_KEYSPACES_H

@@ -1,4 +1,4 @@
-/* Requests about keyspaces (docs/keyspaces.md): who may send them, what is refused before the log,
+/* Requests about keyspaces (docs/internals/keyspaces.md): who may send them, what is refused before the log,
  * and what reads and watches have in common. A caller sends them as they are, and its writes borrow
  * the shard's own carrier, as many at a time as any client's. */
 #include "daemon/core/server/keys/srv_keys_int.h"

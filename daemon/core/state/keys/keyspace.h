@@ -1,4 +1,4 @@
-/* Reading keyspaces (docs/keyspaces.md, schema/keys.def): what apply and the shards share.
+/* Reading keyspaces (docs/internals/keyspaces.md, schema/keys.def): what apply and the shards share.
  *
  * As with view.h, a caller that passes a state or a keyspace holds the tree's lock, and what it gets is valid for that
  * hold. The functions on blocks, spans, comparisons, requests and collectors need no lock.

@@ -37,8 +37,8 @@ class Plain(threading.Thread):
 
 
 def upgrade_script(e):
-    """As it stands in docs/upgrading.md, but for the names of the hosts."""
-    with open(os.path.join(ROOT, "docs", "upgrading.md"), encoding="utf-8") as page:
+    """As it stands in docs/operate/upgrading.md, but for the names of the hosts."""
+    with open(os.path.join(ROOT, "docs/operate/upgrading.md"), encoding="utf-8") as page:
         text = re.search(r"^export PANDO_SERVERS=.*?(?=^```)", page.read(), re.M | re.S)[0]
     for server in e:
         text = text.replace("zoo%d:2181" % server.number, server.hosts)
