@@ -55,17 +55,25 @@ static void check_txn(const struct keys_txn *txn)
 
 static void check_message(struct arena *arena, const ProtobufCMessage *message)
 {
-	struct rt_buf first, second;
-	rt_buf_init(&first, SIZE_MAX);
-	rt_buf_init(&second, SIZE_MAX);
+	struct port_body first, second;
+	port_body_init(&first, NULL, NULL, NULL);
+	port_body_init(&second, NULL, NULL, NULL);
 	etcd_json_encode(message, &first);
-	struct rt_slice text = slice_of(&first);
+	struct rt_slice text = slice_of(&first.text);
 	ProtobufCMessage *again = NULL;
 	ASSERT(etcd_json_decode(arena, message->descriptor, &text, &again).code == GRPC_OK);
 	etcd_json_encode(again, &second);
-	ASSERT(text.len == 0 && rt_slice_eq(slice_of(&first), slice_of(&second)));
-	rt_buf_done(&first);
-	rt_buf_done(&second);
+	ASSERT(text.len == 0 && rt_slice_eq(slice_of(&first.text), slice_of(&second.text)));
+	port_body_done(&first);
+	port_body_done(&second);
+
+	uint8_t *packed = arena_alloc(arena, protobuf_c_message_get_packed_size(again));
+	size_t len = protobuf_c_message_pack(again, packed);
+	/* Only a watch's filters are packed, which no reply has. */
+	if (again->descriptor != &etcdserverpb__watch_request__descriptor)
+		ASSERT(etcd_protobuf_encode(again, &first) == len &&
+			(len == 0 || rt_slice_eq(slice_of(&first.text), rt_slice_of(packed, len))));
+	port_body_done(&first);
 
 	struct etcd_txn translated;
 	if (message->descriptor == &etcdserverpb__txn_request__descriptor &&

@@ -21,14 +21,21 @@ void consul_reply_text(struct http_request *req, int status, const char *text)
 	http_reply(req, status, TEXT, rt_slice_str(text));
 }
 
-/* Frees the call, and returns its request, which is still to be finished. */
-static struct http_request *call_end(struct consul_call *call)
+static void stop_waiting(struct consul_call *call)
 {
-	struct http_request *req = call->req;
 	if (event_initialized(&call->timer))
 		event_del(&call->timer);
 	port_cancel(&call->request);
 	port_watcher_free(call->watcher);
+	call->watcher = NULL;
+}
+
+/* Frees the call, and returns its request, which is still to be finished. */
+static struct http_request *call_end(struct consul_call *call)
+{
+	struct http_request *req = call->req;
+	stop_waiting(call);
+	port_body_done(&call->out);
 	port_login_put(call->login);
 	port_client_free(call->client);
 	consul_txn_done(&call->txn);
@@ -59,15 +66,45 @@ void consul_body_init(const struct consul_call *call, struct rt_buf *ret)
 	rt_buf_init(ret, http_buffer_limit(call->consul->server) / 4 * 3);
 }
 
-void consul_reply(struct consul_call *call, int status, const char *type, struct rt_buf *body)
+static void on_close(struct http_request *req, void *arg) { consul_call_abort(arg); }
+
+static void weigh_body(void *arg)
 {
-	if (body->overflow)
+	struct consul_call *call = arg;
+	if (!http_reserve(call->req, call->json_bytes + port_body_memory(&call->out)))
+		consul_call_abort(call);
+}
+
+static void on_drain(struct http_request *req, void *arg)
+{
+	struct consul_call *call = arg;
+	if (http_closed(req) || port_body_stream(&call->out, req))
+		http_stream_end(call_end(call));
+	else
+		weigh_body(call);
+}
+
+void consul_reply_body(struct consul_call *call, int status, const char *type)
+{
+	if (call->out.text.overflow) {
 		consul_refuse(call, 500,
 			"The reply is too large for httpMaxBufferBytes; ask for a longer prefix%s",
 			call->writes ? ". The transaction has run" : "");
-	else
-		http_reply(call_end(call), status, type, consul_slice(body));
-	rt_buf_done(body);
+	} else if (port_body_reply(&call->out, call->req, status, type)) {
+		call_end(call);
+	} else {
+		stop_waiting(call);
+		http_on_close(call->req, on_close, call);
+		http_on_drain(call->req, on_drain, call);
+		on_drain(call->req, call);
+	}
+}
+
+void consul_reply(struct consul_call *call, int status, const char *type, struct rt_buf *body)
+{
+	port_body_done(&call->out);
+	call->out.text = *body;
+	consul_reply_body(call, status, type);
 }
 
 void consul_reply_bool(struct consul_call *call, bool value)
@@ -310,8 +347,6 @@ static bool take_parameters(struct consul_call *call, struct consul_error *ret_e
 	return take_blocking(call, ret_error);
 }
 
-static void on_close(struct http_request *req, void *arg) { consul_call_abort(arg); }
-
 /* Quick reads are spared the cost of watching their sockets. Slow ones must not outlive their clients. */
 static void on_slow(evutil_socket_t fd, short what, void *arg)
 {
@@ -334,6 +369,8 @@ struct consul_call *consul_call_begin(struct consul *consul, struct http_request
 	struct consul_error error;
 	call->consul = consul;
 	call->req = req;
+	port_body_init(&call->out, port_scale_of(consul->port), weigh_body, call);
+	consul_body_init(call, &call->out.text);
 	rt_list_append(&consul->calls, &call->link);
 	if (!take_parameters(call, &error)) {
 		consul_reply_error(call, &error);

@@ -43,7 +43,8 @@ struct consul_call {
 	consul_reply_fn *on_reply;
 	uint8_t expected_status; /* beside OK, for on_reply */
 	bool writes;
-	size_t json_bytes; /* reserved for its parsed body */
+	size_t json_bytes;    /* reserved for its parsed body */
+	struct port_body out; /* the body of its reply */
 
 	bool stale, consistent;
 	/* Of a blocking query. */
@@ -55,9 +56,10 @@ struct consul_call {
 	bool has_waited;
 	bool catches_up; /* see consul_must_catch_up */
 
-	struct consul_op op;   /* of /v1/kv */
-	struct consul_txn txn; /* of /v1/txn */
-	int64_t lease;         /* of /v1/session; 0 for all */
+	struct consul_op op;         /* of /v1/kv */
+	struct keys_lending lending; /* likewise */
+	struct consul_txn txn;       /* of /v1/txn */
+	int64_t lease;               /* of /v1/session; 0 for all */
 };
 
 static inline struct rt_slice consul_slice(const struct rt_buf *b)
@@ -89,6 +91,8 @@ void consul_body_init(const struct consul_call *call, struct rt_buf *ret);
 void consul_set_index(struct consul_call *call, int64_t index);
 /* These finish the call. The first frees the body. */
 void consul_reply(struct consul_call *call, int status, const char *type, struct rt_buf *body);
+/* With call->out. The call lasts until a long one has been sent. */
+void consul_reply_body(struct consul_call *call, int status, const char *type);
 void consul_reply_bool(struct consul_call *call, bool value);
 void consul_reply_error(struct consul_call *call, const struct consul_error *error);
 __attribute__((format(printf, 3, 4))) void consul_refuse(
@@ -111,13 +115,15 @@ void consul_encode_ops(
 	struct keys_space space, const struct consul_op *ops, size_t count, struct rt_buf *out);
 
 struct consul_result {
-	uint8_t failure;     /* enum keys_failure */
-	struct rt_vec pairs; /* that it returns; after a failed check, the key as it is */
+	uint8_t failure;       /* enum keys_failure */
+	struct rt_vec pairs;   /* that it returns; after a failed check, the key as it is */
+	struct key_loan *loan; /* has them instead, unless it is NULL; the caller's */
 };
 /* Positions a reader at the first result of a reply. */
 struct rt_reader consul_results(struct port_reply *reply);
-/* Reads the result of the next operation, which has that verb. */
-struct consul_result consul_next_result(struct rt_reader *results, enum consul_verb verb);
+/* Reads the result of the next operation, which has that verb. loans: the reply's, or NULL. */
+struct consul_result consul_next_result(
+	struct rt_reader *results, struct rt_list *loans, enum consul_verb verb);
 /* Appends why an operation has failed, in Consul's words. */
 void consul_format_failure(
 	const struct consul_op *op, const struct consul_result *result, struct rt_buf *out);
@@ -127,7 +133,7 @@ bool consul_is_invalid_session(const struct consul_op *op, const struct consul_r
 /* Appends a JSON string. */
 void consul_format_string(struct rt_slice text, struct rt_buf *out);
 /* Appends a key's entry as a JSON object. */
-void consul_format_entry(const struct keys_pair *pair, struct rt_buf *out);
+void consul_format_entry(const struct keys_pair *pair, struct port_body *body);
 
 /* ---- consul_watch.c ---- */
 

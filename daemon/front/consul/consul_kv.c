@@ -5,63 +5,48 @@
 
 /* ---- Reads ---- */
 
-static void format_entries(struct rt_reader pairs, struct rt_buf *out)
-{
-	rt_buf_char(out, '[');
-	for (const char *comma = ""; rt_left(&pairs) > 0 && !out->overflow; comma = ",") {
-		struct keys_pair pair;
-		PORT_DECODE(&pairs, keys_pair, &pair);
-		rt_buf_str(out, comma);
-		consul_format_entry(&pair, out);
-	}
-	rt_buf_char(out, ']');
-}
-
 /* With a separator, each key is cut after the first one that follows the prefix. */
-static void format_keys(const struct consul_call *call, struct rt_reader pairs, struct rt_buf *out)
+static struct keys_lending lending_of(const struct consul_call *call)
 {
 	const char *separator = consul_has(call, "separator") ? http_query(call->req, "separator")
 							      : http_query(call->req, "seperator");
-	size_t separator_len = separator != NULL ? strlen(separator) : 0;
-	size_t prefix_len = call->op.key.len;
-	struct rt_slice last = { 0 };
-	rt_buf_char(out, '[');
-	while (rt_left(&pairs) > 0 && !out->overflow) {
-		struct keys_pair pair;
-		PORT_DECODE(&pairs, keys_pair, &pair);
-		struct rt_slice key = pair.key;
-		ASSERT(key.len >= prefix_len);
-		const uint8_t *cut = separator_len > 0
-					     ? memmem(key.p + prefix_len, key.len - prefix_len,
-						       separator, separator_len)
-					     : NULL;
-		if (cut != NULL)
-			key = rt_slice_of(key.p, (size_t)(cut - key.p) + separator_len);
-		if (rt_slice_eq(key, last))
-			continue;
-		rt_buf_str(out, last.p != NULL ? "," : "");
-		consul_format_string(key, out);
-		last = key;
-	}
-	rt_buf_char(out, ']');
+	return (struct keys_lending){
+		rt_slice_str(separator != NULL && consul_has(call, "keys") ? separator : ""),
+		call->op.key.len
+	};
 }
 
-static void answer_read(struct consul_call *call, struct rt_vec found, struct keys_pair first)
+static void format_key(void *arg, const struct key_item *item, struct port_body *out)
+{
+	const struct consul_call *call = arg;
+	struct rt_slice key = item->pair.key;
+	size_t len = key_group_bytes(&call->lending, key);
+	consul_format_string(len > 0 ? rt_slice_of(key.p, len) : key, &out->text);
+}
+
+static void format_entry(void *arg, const struct key_item *item, struct port_body *out)
+{
+	consul_format_entry(&item->pair, out);
+}
+
+static void format_raw(void *arg, const struct key_item *item, struct port_body *out)
+{
+	port_body_add_value(out, item->pair.value, false);
+}
+
+static void answer_read(struct consul_call *call, struct key_loan *found)
 {
 	bool lists_keys = consul_has(call, "keys");
-	struct rt_buf body;
-	consul_body_init(call, &body);
-	if (found.count <= 0 && !(lists_keys && call->op.key.len == 0)) {
-		consul_reply(call, 404, NULL, &body);
+	if (found->count == 0 && !(lists_keys && call->op.key.len == 0)) {
+		consul_reply_body(call, 404, NULL);
 	} else if (call->op.verb == CONSUL_GET && consul_has(call, "raw")) {
-		rt_buf_slice(&body, first.value);
-		consul_reply(call, 200, "text/plain", &body);
+		port_body_add_loan(&call->out, found, format_raw, "");
+		consul_reply_body(call, 200, "text/plain");
 	} else {
-		if (lists_keys)
-			format_keys(call, rt_reader_of_vec(found), &body);
-		else
-			format_entries(rt_reader_of_vec(found), &body);
-		consul_reply(call, 200, CONSUL_JSON, &body);
+		rt_buf_char(&call->out.text, '[');
+		port_body_add_loan(&call->out, found, lists_keys ? format_key : format_entry, ",");
+		rt_buf_char(&call->out.text, ']');
+		consul_reply_body(call, 200, CONSUL_JSON);
 	}
 }
 
@@ -80,10 +65,12 @@ static void on_read(struct consul_call *call, struct port_reply *reply)
 	PORT_DECODE(&results, keys_op_result, &op);
 	struct rt_reader body = rt_reader_of(op.body.p, op.body.len);
 	PORT_DECODE(&body, keys_range_result, &range);
-	struct rt_reader pairs = rt_reader_of_vec(range.pairs);
-	bool is_one_key = call->op.verb == CONSUL_GET && rt_left(&pairs) > 0;
+	struct rt_list *loans = port_loans(call->consul->port);
+	ASSERT(!rt_list_empty(loans));
+	struct key_loan *found = rt_list_entry(loans->next, struct key_loan, link);
+	bool is_one_key = call->op.verb == CONSUL_GET && found->count > 0;
 	if (is_one_key)
-		PORT_DECODE(&pairs, keys_pair, &first);
+		first = key_loan_at(found, 0).pair;
 	/* Patroni compares a key's index with its ModifyIndex. But a restore may have taken that back behind
 	 * the caller's index, and only last_change has risen then. */
 	int64_t index = is_one_key && (uint64_t)first.mod_revision >= call->min_index
@@ -95,7 +82,7 @@ static void on_read(struct consul_call *call, struct port_reply *reply)
 		return;
 	}
 	consul_set_index(call, index);
-	answer_read(call, range.pairs, first);
+	answer_read(call, found);
 }
 
 static void send_read(struct consul_call *call)
@@ -104,6 +91,8 @@ static void send_read(struct consul_call *call)
 	rt_buf_init(&body, SIZE_MAX);
 	consul_encode_read(consul_space(call), &call->op,
 		consul_has(call, "keys") ? KEYS_RANGE_FLAG_KEYS_ONLY : 0, &body);
+	call->lending = lending_of(call);
+	PORT_PUT(&body, keys_lending, call->lending.separator, call->lending.prefix_bytes);
 	consul_send(call, WIRE_OP_PANDO_KEYS_READ, &body, KEYS_STATUS_OK, on_read);
 }
 
@@ -112,7 +101,7 @@ static void send_read(struct consul_call *call)
 static void on_written(struct consul_call *call, struct port_reply *reply)
 {
 	struct rt_reader results = consul_results(reply);
-	struct consul_result result = consul_next_result(&results, call->op.verb);
+	struct consul_result result = consul_next_result(&results, NULL, call->op.verb);
 	if (!consul_is_invalid_session(&call->op, &result)) {
 		consul_reply_bool(call, result.failure == KEYS_FAILURE_NONE);
 		return;

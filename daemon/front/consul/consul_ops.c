@@ -4,7 +4,6 @@
  * quotes the key as it is, and an operation whose guard fails returns nothing. */
 #include "daemon/front/consul/consul_int.h"
 
-#include "common/text/base64.h"
 #include "daemon/os/os_json.h"
 
 struct keys_span consul_span(struct rt_slice key, bool is_prefix, struct rt_buf *end)
@@ -191,7 +190,7 @@ struct rt_reader consul_results(struct port_reply *reply)
 	return rt_reader_of_vec(result.results);
 }
 
-static struct consul_result next_op_result(struct rt_reader *results)
+static struct consul_result next_op_result(struct rt_reader *results, struct rt_list *loans)
 {
 	struct keys_op_result op;
 	PORT_DECODE(results, keys_op_result, &op);
@@ -201,6 +200,7 @@ static struct consul_result next_op_result(struct rt_reader *results)
 		struct keys_range_result range;
 		PORT_DECODE(&body, keys_range_result, &range);
 		result.pairs = range.pairs;
+		result.loan = key_loans_take(loans);
 	} else if (op.failure == KEYS_FAILURE_NONE && op.kind == KEYS_OP_KIND_PUT) {
 		struct keys_put_result put;
 		PORT_DECODE(&body, keys_put_result, &put);
@@ -209,11 +209,12 @@ static struct consul_result next_op_result(struct rt_reader *results)
 	return result;
 }
 
-struct consul_result consul_next_result(struct rt_reader *results, enum consul_verb verb)
+struct consul_result consul_next_result(
+	struct rt_reader *results, struct rt_list *loans, enum consul_verb verb)
 {
-	struct consul_result result = next_op_result(results);
+	struct consul_result result = next_op_result(results, loans);
 	if (verb == CONSUL_CHECK_SESSION || verb == CONSUL_CHECK_INDEX)
-		result.failure = next_op_result(results).failure;
+		result.failure = next_op_result(results, loans).failure;
 	return result;
 }
 
@@ -236,14 +237,17 @@ static void format_failed_check(
 	const struct consul_op *op, const struct consul_result *result, struct rt_buf *out)
 {
 	const char *what = op->verb == CONSUL_CHECK_INDEX ? "index" : "session";
-	if (result->pairs.count <= 0) {
+	if (result->loan != NULL ? result->loan->count == 0 : result->pairs.count <= 0) {
 		rt_buf_fmt(out, "failed to check %s", what);
 		put_about(out, ", key ", op->key, " doesn't exist");
 		return;
 	}
 	struct rt_reader pairs = rt_reader_of_vec(result->pairs);
 	struct keys_pair pair;
-	PORT_DECODE(&pairs, keys_pair, &pair);
+	if (result->loan != NULL)
+		pair = key_loan_at(result->loan, 0).pair;
+	else
+		PORT_DECODE(&pairs, keys_pair, &pair);
 	rt_buf_fmt(out, "failed %s check", what);
 	put_about(out, " for key ", op->key, ", current ");
 	if (op->verb == CONSUL_CHECK_INDEX) {
@@ -304,14 +308,15 @@ void consul_format_string(struct rt_slice text, struct rt_buf *out)
 }
 
 /* Written as text, since jansson cannot hold all values of Flags. */
-void consul_format_entry(const struct keys_pair *pair, struct rt_buf *out)
+void consul_format_entry(const struct keys_pair *pair, struct port_body *body)
 {
+	struct rt_buf *out = &body->text;
 	rt_buf_fmt(out, "{\"LockIndex\":%lld,\"Key\":", (long long)pair->lock_index);
 	consul_format_string(pair->key, out);
 	rt_buf_fmt(out, ",\"Flags\":%llu,\"Value\":%s", (unsigned long long)pair->user_flags,
 		pair->value.len > 0 ? "\"" : "null");
 	if (pair->value.len > 0) {
-		base64_encode(out, pair->value);
+		port_body_add_value(body, pair->value, true);
 		rt_buf_char(out, '"');
 	}
 	if (pair->lease != 0) {

@@ -11,47 +11,61 @@ static bool writes(const struct consul_txn *txn)
 
 /* Collects the elements of Results or of Errors. */
 struct answer {
-	struct rt_buf body, what;
+	struct port_body *body;
+	struct rt_buf what;
 	bool has_failed;
 	size_t count;
 };
 
-static void answer_init(struct answer *a, const struct consul_call *call, bool has_failed)
+static void answer_init(struct answer *a, struct consul_call *call, bool has_failed)
 {
-	*a = (struct answer){ .has_failed = has_failed };
-	consul_body_init(call, &a->body);
+	*a = (struct answer){ .body = &call->out, .has_failed = has_failed };
 	rt_buf_init(&a->what, SIZE_MAX);
-	rt_buf_str(&a->body, has_failed ? "{\"Results\":null,\"Errors\":[" : "{\"Results\":[");
+	rt_buf_str(
+		&a->body->text, has_failed ? "{\"Results\":null,\"Errors\":[" : "{\"Results\":[");
 }
 
 /* Adds the text in a->what as an operation's error. */
 static void add_error(struct answer *a, size_t op_index)
 {
-	rt_buf_fmt(&a->body, "%s{\"OpIndex\":%zu,\"What\":", a->count++ > 0 ? "," : "", op_index);
-	consul_format_string(consul_slice(&a->what), &a->body);
-	rt_buf_char(&a->body, '}');
+	rt_buf_fmt(&a->body->text, "%s{\"OpIndex\":%zu,\"What\":", a->count++ > 0 ? "," : "",
+		op_index);
+	consul_format_string(consul_slice(&a->what), &a->body->text);
+	rt_buf_char(&a->body->text, '}');
 	rt_buf_clear(&a->what);
 }
 
-static void add_entries(struct answer *a, struct rt_vec entries)
+static void format_result(void *arg, const struct key_item *item, struct port_body *out)
 {
-	for (struct rt_reader pairs = rt_reader_of_vec(entries);
-		rt_left(&pairs) > 0 && !a->body.overflow;) {
-		struct keys_pair pair;
-		PORT_DECODE(&pairs, keys_pair, &pair);
-		rt_buf_str(&a->body, a->count++ > 0 ? ",{\"KV\":" : "{\"KV\":");
-		consul_format_entry(&pair, &a->body);
-		rt_buf_char(&a->body, '}');
+	rt_buf_str(&out->text, "{\"KV\":");
+	consul_format_entry(&item->pair, out);
+	rt_buf_char(&out->text, '}');
+}
+
+static void add_entries(struct answer *a, struct consul_result *result)
+{
+	struct rt_buf *text = &a->body->text;
+	for (struct rt_reader pairs = rt_reader_of_vec(result->pairs);
+		rt_left(&pairs) > 0 && !text->overflow;) {
+		struct key_item item;
+		PORT_DECODE(&pairs, keys_pair, &item.pair);
+		rt_buf_str(text, a->count++ > 0 ? "," : "");
+		format_result(NULL, &item, a->body);
+	}
+	if (result->loan != NULL && result->loan->count > 0) {
+		rt_buf_str(text, a->count++ > 0 ? "," : "");
+		port_body_add_loan(a->body, result->loan, format_result, ",");
+		result->loan = NULL;
 	}
 }
 
 static void answer_send(struct answer *a, struct consul_call *call)
 {
-	rt_buf_str(&a->body, a->has_failed ? "]}" : "],\"Errors\":null}");
+	rt_buf_str(&a->body->text, a->has_failed ? "]}" : "],\"Errors\":null}");
 	rt_buf_done(&a->what);
 	if (!writes(&call->txn))
 		consul_set_index(call, 0);
-	consul_reply(call, a->has_failed ? 409 : 200, CONSUL_JSON, &a->body);
+	consul_reply_body(call, a->has_failed ? 409 : 200, CONSUL_JSON);
 }
 
 static void on_done(struct consul_call *call, struct port_reply *reply)
@@ -61,14 +75,16 @@ static void on_done(struct consul_call *call, struct port_reply *reply)
 	answer_init(&a, call, reply->header.status == KEYS_STATUS_FAILED);
 	for (size_t i = 0; i < call->txn.count; i++) {
 		const struct consul_op *op = &call->txn.ops[i];
-		struct consul_result result = consul_next_result(&results, op->verb);
+		struct consul_result result =
+			consul_next_result(&results, port_loans(call->consul->port), op->verb);
 		ASSERT(a.has_failed || result.failure == KEYS_FAILURE_NONE);
 		if (result.failure != KEYS_FAILURE_NONE) {
 			consul_format_failure(op, &result, &a.what);
 			add_error(&a, i);
 		} else if (!a.has_failed) {
-			add_entries(&a, result.pairs);
+			add_entries(&a, &result);
 		}
+		key_loan_free(result.loan);
 	}
 	answer_send(&a, call);
 }
@@ -95,7 +111,7 @@ static bool refuse_invalid(struct consul_call *call)
 			add_error(&a, i);
 	}
 	if (a.count == 0) {
-		rt_buf_done(&a.body);
+		port_body_done(a.body);
 		return false;
 	}
 	answer_send(&a, call);
@@ -118,6 +134,8 @@ void consul_serve_txn(struct http_request *req, void *arg)
 	rt_buf_init(&body, SIZE_MAX);
 	call->stale &= !writes(&call->txn);
 	consul_encode_ops(consul_space(call), call->txn.ops, call->txn.count, &body);
+	if (!writes(&call->txn))
+		PORT_PUT(&body, keys_lending, .separator = rt_slice_str(""));
 	consul_send(call, writes(&call->txn) ? WIRE_OP_PANDO_KEYS_WRITE : WIRE_OP_PANDO_KEYS_READ,
 		&body, KEYS_STATUS_FAILED, on_done);
 }

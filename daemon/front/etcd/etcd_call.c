@@ -61,6 +61,12 @@ static struct etcd_status admit(struct rpc *call, const struct rpc_metadata *met
 	return status.code == GRPC_OK ? log_in(call, metadata) : status;
 }
 
+static void on_weighed(void *arg)
+{
+	struct rpc *call = arg;
+	call->transport->wake(call);
+}
+
 void rpc_begin(struct rpc *call, struct etcd *etcd, const struct transport *transport,
 	struct port_client *client, const struct rpc_metadata *metadata)
 {
@@ -70,6 +76,7 @@ void rpc_begin(struct rpc *call, struct etcd *etcd, const struct transport *tran
 	call->transport = transport;
 	call->method = metadata->method;
 	call->client = client;
+	port_body_init(&call->out, port_scale_of(etcd->port), on_weighed, call);
 	call->needs_leader = metadata->needs_leader;
 	MUST(evtimer_assign(&call->deadline, etcd->base, on_deadline, call) == 0);
 	etcd->stats.calls++;
@@ -133,6 +140,8 @@ void rpc_cancel(struct rpc *call)
 {
 	if (call->begun && !call->ended)
 		release(call, ETCD_OUTCOME_CANCELLED);
+	if (call->begun)
+		port_body_done(&call->out);
 }
 
 static enum etcd_outcome outcome_of(enum grpc_code code)
@@ -164,21 +173,27 @@ static void set_congested(struct rpc *call, bool congested)
 void rpc_drained(struct rpc *call)
 {
 	if (call->congested && !call->ended &&
-		call->transport->backlog(call) <= ETCD_BACKLOG_BYTES / 2)
+		port_body_bytes(&call->out) <= ETCD_BACKLOG_BYTES / 2)
 		set_congested(call, false);
 }
 
 bool rpc_send(struct rpc *call, const ProtobufCMessage *message)
 {
 	ASSERT(!call->ended);
+	/* A stream's replies copy one value at most, and could not be taken back from behind the earlier ones. */
+	bool is_unary = call->method->kind == METHOD_UNARY;
+	if (is_unary)
+		call->out.text.max = etcd_reply_limit(call->etcd);
 	if (!call->transport->send(call, message)) {
+		if (is_unary)
+			port_body_done(&call->out);
 		rpc_finish(call,
 			ETCD_STATUS(RESOURCE_EXHAUSTED,
 				"pando: the request was served, but its reply is too large for "
 				"httpMaxBufferBytes or the memory budget; ask for less, or raise them"));
 		return false;
 	}
-	if (!call->congested && call->transport->backlog(call) > ETCD_BACKLOG_BYTES)
+	if (!call->congested && port_body_bytes(&call->out) > ETCD_BACKLOG_BYTES)
 		set_congested(call, true);
 	return true;
 }
@@ -289,10 +304,14 @@ void rpc_ask_txn(struct rpc *call, struct arena *arena, const Etcdserverpb__TxnR
 		rpc_finish(call, status);
 		return;
 	}
+	struct rt_buf body;
+	rt_buf_init(&body, SIZE_MAX);
+	PORT_PUT(&body, keys_txn_request, rpc_space(call, translated.serializable), translated.txn);
+	if (call->borrows && !translated.writes)
+		PORT_PUT(&body, keys_lending, .separator = rt_slice_str(""));
 	rpc_ask(call, translated.writes ? WIRE_OP_PANDO_KEYS_WRITE : WIRE_OP_PANDO_KEYS_READ,
-		ARENA_ENCODE(arena, keys_txn_request, rpc_space(call, translated.serializable),
-			translated.txn),
-		on_reply);
+		rt_slice_of(body.p, body.len), on_reply);
+	rt_buf_done(&body);
 }
 
 /* clientv3 repeats a read after any Unavailable, and a write after none of these. "no leader" says

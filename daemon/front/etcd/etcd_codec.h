@@ -5,9 +5,10 @@
 #define PANDO_ETCD_CODEC_H
 
 #include "daemon/front/etcd/election.pb-c.h"
-#include "daemon/front/etcd/etcd_arena.h"
+#include "daemon/front/etcd/etcd_field.h"
 #include "daemon/front/etcd/etcd_status.h"
 #include "daemon/front/etcd/lock.pb-c.h"
+#include "daemon/front/port/port_body.h"
 #include "schema/keys_gen.h"
 
 #define ETCD_WRITE_BYTES (3u << 19)   /* of a write as protobuf; etcd's default */
@@ -25,6 +26,20 @@ struct etcd_status etcd_protobuf_decode(struct arena *arena, const ProtobufCMess
 /* Appends what gzip has compressed, unless `out` has no room for it. */
 struct etcd_status etcd_gunzip(struct rt_slice compressed, struct rt_buf *out);
 
+/* ---- etcd_reply.c ---- */
+
+/* Stands for all of a reply's `kvs` or `events`. Encoding the reply gives the loan to the body. */
+struct etcd_lent {
+	ProtobufCMessage base; /* without a descriptor */
+	struct key_loan *loan; /* not empty */
+	uint64_t bytes;        /* as protobuf, once that is known */
+};
+
+/* A list whose only element is that. */
+void *etcd_lent_list(struct arena *arena, struct key_loan *loan);
+/* Appends a message unless `out` is NULL, and returns its size. */
+uint64_t etcd_protobuf_encode(const ProtobufCMessage *message, struct port_body *out);
+
 /* ---- etcd_json.c ---- */
 
 /* Decodes the object with which the text begins, and advances the text past it and any blanks.
@@ -34,7 +49,7 @@ struct etcd_status etcd_json_decode(struct arena *arena, const ProtobufCMessageD
 /* The text without the blanks at its start. */
 struct rt_slice etcd_json_skip_blanks(struct rt_slice text);
 /* Appends a message as etcd's gateway does: without defaults, and 64-bit numbers as strings. */
-void etcd_json_encode(const ProtobufCMessage *message, struct rt_buf *out);
+void etcd_json_encode(const ProtobufCMessage *message, struct port_body *out);
 
 /* ---- etcd_metadata.c ---- */
 
@@ -63,6 +78,6 @@ Etcdserverpb__TxnResponse *etcd_txn_response(struct arena *arena, struct rt_read
 /* Translates a pair. */
 Mvccpb__KeyValue *etcd_key_value(struct arena *arena, const struct keys_pair *pair);
 /* Translates an event. */
-Mvccpb__Event *etcd_event(struct arena *arena, const struct keys_event *event);
+Mvccpb__Event *etcd_event(struct arena *arena, const struct key_item *event);
 
 #endif

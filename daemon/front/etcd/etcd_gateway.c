@@ -13,7 +13,6 @@ struct gateway_call {
 	struct http_request *req; /* NULL once it is finished */
 	struct port_client *client;
 	struct rt_slice unread; /* of the body */
-	struct rt_buf reply;    /* of a unary call */
 	bool streaming;         /* the headers of the reply are out */
 	struct event work;
 };
@@ -25,11 +24,11 @@ static struct gateway_call *gateway_of(const struct rpc *call)
 
 static void gateway_free(struct gateway_call *g)
 {
-	ASSERT(g->call.ended && g->req == NULL);
+	ASSERT(g->req == NULL);
+	rpc_cancel(&g->call);
 	event_del(&g->work);
 	rt_list_remove(&g->link);
 	port_client_free(g->client);
-	rt_buf_done(&g->reply);
 	rt_free(g);
 }
 
@@ -43,27 +42,19 @@ void gateway_stop(struct etcd *etcd)
 
 static void wake(struct rpc *call) { event_active(&gateway_of(call)->work, 0, 0); }
 
-static size_t backlog(const struct rpc *call) { return http_stream_backlog(gateway_of(call)->req); }
-
-static void write_line(struct gateway_call *g, struct rt_buf *line)
-{
-	if (!g->streaming)
-		http_stream_begin(g->req, 200, JSON_TYPE);
-	g->streaming = true;
-	(void)http_stream_write(g->req, rt_slice_of(line->p, line->len)); /* or on_closed follows */
-}
-
 static bool send_reply(struct rpc *call, const ProtobufCMessage *message)
 {
 	struct gateway_call *g = gateway_of(call);
 	bool unary = call->method->kind == METHOD_UNARY;
-	rt_buf_str(&g->reply, unary ? "" : "{\"result\":");
-	etcd_json_encode(message, &g->reply);
-	rt_buf_str(&g->reply, unary ? "" : "}\n");
-	if (g->reply.overflow || unary)
-		return !g->reply.overflow;
-	write_line(g, &g->reply);
-	rt_buf_done(&g->reply);
+	rt_buf_str(&call->out.text, unary ? "" : "{\"result\":");
+	etcd_json_encode(message, &call->out);
+	if (unary)
+		return !call->out.text.overflow;
+	rt_buf_str(&call->out.text, "}\n");
+	if (!g->streaming)
+		http_stream_begin(g->req, 200, JSON_TYPE);
+	g->streaming = true;
+	wake(call);
 	return true;
 }
 
@@ -74,10 +65,8 @@ static void write_stream_error(struct gateway_call *g, struct etcd_status status
 	os_json_set(error, "http_code", json_integer(grpc_code_http_status(status.code)));
 	os_json_set(error, "message", os_json_text(rt_slice_str(status.text)));
 	os_json_set(line, "error", error);
-	rt_buf_clear(&g->reply);
-	os_json_write(line, OS_JSON_UTF8, &g->reply);
-	rt_buf_char(&g->reply, '\n');
-	write_line(g, &g->reply);
+	os_json_write(line, OS_JSON_UTF8, &g->call.out.text);
+	rt_buf_char(&g->call.out.text, '\n');
 }
 
 static void reply_error(struct http_request *req, struct etcd_status status)
@@ -95,14 +84,13 @@ static void finish(struct rpc *call, struct etcd_status status)
 	if (g->streaming) {
 		if (status.code != GRPC_OK)
 			write_stream_error(g, status);
-		http_stream_end(g->req);
 	} else if (status.code != GRPC_OK) {
 		reply_error(g->req, status);
 	} else {
-		http_reply(g->req, 200, JSON_TYPE, rt_slice_of(g->reply.p, g->reply.len));
+		g->streaming = !port_body_reply(&call->out, g->req, 200, JSON_TYPE);
 	}
-	g->req = NULL;
-	rt_buf_done(&g->reply);
+	if (!g->streaming)
+		g->req = NULL;
 	wake(call);
 }
 
@@ -124,9 +112,25 @@ static void take_request(struct gateway_call *g)
 	arena_done(&arena);
 }
 
+static void on_closed(struct http_request *req, void *arg)
+{
+	struct gateway_call *g = arg;
+	http_abort(req);
+	g->req = NULL;
+	gateway_free(g);
+}
+
 static void work(struct gateway_call *g)
 {
 	struct rpc *call = &g->call;
+	if (g->req != NULL && g->streaming && port_body_stream(&call->out, g->req) && call->ended) {
+		http_stream_end(g->req);
+		g->req = NULL;
+	}
+	if (g->req == NULL) {
+		gateway_free(g);
+		return;
+	}
 	rpc_drained(call);
 	while (rpc_wants_request(call)) {
 		if (g->unread.len == 0 && call->method->kind == METHOD_BIDIRECTIONAL)
@@ -134,29 +138,18 @@ static void work(struct gateway_call *g)
 		else
 			take_request(g);
 	}
-	if (!call->ended && !http_reserve(g->req, call->held + port_client_weight(g->client)))
+	if (g->req == NULL || http_reserve(g->req, call->held + port_client_weight(g->client) +
+							   port_body_memory(&call->out)))
+		return;
+	if (call->ended)
+		on_closed(g->req, g);
+	else
 		rpc_finish(call, call->writing ? ETCD_WRITE_LOST : ETCD_TOO_MANY_REQUESTS);
 }
 
-static void on_work(evutil_socket_t fd, short what, void *arg)
-{
-	struct gateway_call *g = arg;
-	if (g->call.ended)
-		gateway_free(g);
-	else
-		work(g);
-}
+static void on_work(evutil_socket_t fd, short what, void *g) { work(g); }
 
 static void on_drain(struct http_request *req, void *call) { wake(call); }
-
-static void on_closed(struct http_request *req, void *arg)
-{
-	struct gateway_call *g = arg;
-	rpc_cancel(&g->call);
-	http_abort(req);
-	g->req = NULL;
-	gateway_free(g);
-}
 
 static struct rt_slice header_of(const struct http_request *req, const char *name)
 {
@@ -188,7 +181,7 @@ static struct etcd_status admit_body(struct http_request *req)
 
 static void serve_call(struct http_request *req, void *arg)
 {
-	static const struct transport transport = { send_reply, finish, backlog, wake };
+	static const struct transport transport = { send_reply, finish, wake };
 	struct etcd *etcd = arg;
 	const struct method *method = method_for_gateway(http_subpath(req));
 	struct etcd_status status =
@@ -204,7 +197,6 @@ static void serve_call(struct http_request *req, void *arg)
 	g->unread = etcd_json_skip_blanks(http_body(req));
 	if (etcd->port != NULL)
 		g->client = port_client_new(etcd->port, http_caller(req), NULL, NULL);
-	rt_buf_init(&g->reply, etcd_reply_limit(etcd));
 	rt_list_append(&etcd->gateway_calls, &g->link);
 	MUST(event_assign(&g->work, etcd->base, -1, 0, on_work, g) == 0);
 	http_on_close(req, on_closed, g);

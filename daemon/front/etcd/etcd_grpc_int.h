@@ -6,7 +6,7 @@
  * G1  a large request gets more than its stream's first window only while it fits into the budget,
  *     together with the others that do and the requests that the shard has not answered
  * G2  the connection's window is not renewed while the unanswered requests exceed the budget
- * G3  the shard's replies are held back while those that the client has not taken exceed it
+ * G3  the shard's replies are held back while the memory of those that the client has not taken exceeds it
  *
  * nghttp2 closes streams only while it reads or writes. It does either only from the event loop, so
  * a stream outlives the handler that ends its call. */
@@ -62,8 +62,6 @@ struct stream {
 	int32_t window;
 	bool in_ended;
 
-	struct rt_buf out;
-	size_t out_at;
 	bool responding; /* the headers are submitted */
 	bool deferred;   /* nghttp2 waits to be told of more */
 	enum grpc_code code;

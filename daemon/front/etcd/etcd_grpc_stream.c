@@ -19,9 +19,9 @@ static struct stream *stream_of(const struct rpc *call)
 static void weigh(struct stream *stream)
 {
 	struct session *session = stream->session;
+	size_t backlog = port_body_memory(&stream->call.out);
 	size_t held = STREAM_BYTES + (stream->call.begun ? 0 : stream->header_bytes) +
-		      stream->in.len + stream->out.len + stream->call.held;
-	size_t backlog = stream->out.len - stream->out_at;
+		      stream->in.len + backlog + stream->call.held;
 	session->held += held - stream->held;
 	session->backlog += backlog - stream->backlog;
 	stream->held = held;
@@ -55,7 +55,6 @@ struct stream *grpc_stream_new(struct session *session, int32_t id)
 	rt_list_init(&stream->ready);
 	rt_list_init(&stream->waiting);
 	rt_buf_init(&stream->in, SIZE_MAX);
-	rt_buf_init(&stream->out, SIZE_MAX);
 	rt_buf_init(&stream->message, SIZE_MAX);
 	weigh(stream);
 	return stream;
@@ -88,7 +87,6 @@ void grpc_stream_free(struct stream *stream)
 	rt_list_remove(&stream->link);
 	rt_list_remove(&stream->ready);
 	rt_buf_done(&stream->in);
-	rt_buf_done(&stream->out);
 	rt_buf_done(&stream->message);
 	rt_free(stream);
 }
@@ -123,27 +121,21 @@ static ssize_t give_data(nghttp2_session *h2, int32_t id, uint8_t *to, size_t ro
 	nghttp2_data_source *source, void *arg)
 {
 	struct stream *stream = source->ptr;
-	size_t left = stream->out.len - stream->out_at, len = left < room ? left : room;
+	size_t len = port_body_read(&stream->call.out, to, room);
+	uint64_t left = port_body_bytes(&stream->call.out);
 	if (len == 0 && !stream->call.ended) {
 		stream->deferred = true;
 		return NGHTTP2_ERR_DEFERRED;
 	}
-	if (len > 0)
-		memcpy(to, stream->out.p + stream->out_at, len);
-	stream->out_at += len;
 	stream->writing_ticks = 0;
 	stream->session->has_sent = true;
-	if (len == left) {
-		rt_buf_done(&stream->out);
-		stream->out_at = 0;
-	}
 	weigh(stream);
-	if (len == left && stream->call.ended) {
+	if (left == 0 && stream->call.ended) {
 		nghttp2_nv trailers[2];
 		*flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
 		MUST(nghttp2_submit_trailer(h2, id, trailers, status_headers(stream, trailers)) ==
 			0);
-	} else if (stream->call.congested && stream->backlog <= ETCD_BACKLOG_BYTES / 2) {
+	} else if (stream->call.congested && left <= ETCD_BACKLOG_BYTES / 2) {
 		wake(&stream->call);
 	}
 	return (ssize_t)len;
@@ -179,15 +171,15 @@ static void output_changed(struct stream *stream)
 static bool send_reply(struct rpc *call, const ProtobufCMessage *message)
 {
 	struct stream *stream = stream_of(call);
-	size_t len = protobuf_c_message_get_packed_size(message);
-	if (len > etcd_reply_limit(call->etcd))
+	uint64_t len = etcd_protobuf_encode(message, NULL);
+	if (len > INT32_MAX)
 		return false;
-	compact(&stream->out, &stream->out_at);
-	uint8_t *room = rt_buf_grow(&stream->out, PREFIX_BYTES + len);
-	room[0] = 0;
-	rt_store32(room + 1, (uint32_t)len);
-	size_t packed = protobuf_c_message_pack(message, room + PREFIX_BYTES);
-	ASSERT(packed == len);
+	uint8_t *prefix = rt_buf_grow(&call->out.text, PREFIX_BYTES);
+	prefix[0] = 0;
+	rt_store32(prefix + 1, (uint32_t)len);
+	etcd_protobuf_encode(message, &call->out);
+	if (call->out.text.overflow)
+		return false;
 	/* Otherwise it would be sent whole before any later stream's reply. */
 	if (!stream->responding && (len > FRAME_BYTES || call->method->kind != METHOD_UNARY))
 		(void)nghttp2_session_change_extpri_stream_priority(stream->session->h2, stream->id,
@@ -205,8 +197,6 @@ static void finish(struct rpc *call, struct etcd_status status)
 	if (stream->in.len > 0)
 		wake(call); /* to drop it, which its reader may not expect here */
 }
-
-static size_t backlog(const struct rpc *call) { return stream_of(call)->backlog; }
 
 /* ---- Headers ---- */
 
@@ -276,7 +266,7 @@ static struct etcd_status check_headers(const struct stream *stream)
 
 void grpc_stream_begin(struct stream *stream)
 {
-	static const struct transport transport = { send_reply, finish, backlog, wake };
+	static const struct transport transport = { send_reply, finish, wake };
 	struct session *session = stream->session;
 	rpc_begin(&stream->call, session->etcd, &transport, session->client,
 		&(struct rpc_metadata){ .method = stream->method,

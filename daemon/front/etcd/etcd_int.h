@@ -71,8 +71,6 @@ struct transport {
 	bool (*send)(struct rpc *call, const ProtobufCMessage *message);
 	/* The call has ended. The status is valid for this call. */
 	void (*finish)(struct rpc *call, struct etcd_status status);
-	/* Bytes of replies that the client has not taken. */
-	size_t (*backlog)(const struct rpc *call);
 	/* rpc_wants_request or call.held has changed: to be looked at from the event loop. */
 	void (*wake)(struct rpc *call);
 };
@@ -94,11 +92,14 @@ struct rpc {
 	bool begun, ended;
 	bool needs_leader; /* the metadata `hasleader` */
 	bool has_request, requests_ended;
-	bool congested; /* its backlog is too long */
+	struct port_body
+		out;    /* replies that the client has not taken; it outlasts the call's end */
+	bool congested; /* those are too many */
 
 	/* The handler's. */
 	struct port_request request;
 	rpc_reply_fn *on_reply;
+	bool borrows;                 /* its reads get their pairs as loans */
 	bool writing;                 /* the last request was a write */
 	struct port_watcher *watcher; /* paused while the call is congested, and freed with it */
 	bool busy;                    /* it takes no further request now */
@@ -127,7 +128,7 @@ const struct etcd_node *etcd_node_now(struct etcd *etcd);
 void etcd_keep_checking(struct etcd *etcd);
 /* etcd's id for a server, which cannot be 0. */
 uint64_t etcd_member_id(uint32_t server_id);
-/* The largest reply, which must leave room for others. */
+/* The most that a reply may copy, which must leave room for others. */
 size_t etcd_reply_limit(const struct etcd *etcd);
 
 /* ---- etcd_methods.c ---- */
@@ -141,7 +142,8 @@ const struct method *method_for_gateway(const char *path);
 
 /* ---- etcd_call.c, for transports ---- */
 
-/* Begins a zeroed call, which may end at once. The client is NULL before etcd_start. */
+/* Begins a zeroed call, which may end at once. The transport frees it with rpc_cancel.
+ * The client is NULL before etcd_start. */
 void rpc_begin(struct rpc *call, struct etcd *etcd, const struct transport *transport,
 	struct port_client *client, const struct rpc_metadata *metadata);
 /* Whether rpc_take_request or rpc_end_requests may be called now. */
@@ -152,7 +154,7 @@ void rpc_take_request(struct rpc *call, struct arena *arena, const ProtobufCMess
 void rpc_end_requests(struct rpc *call);
 /* The backlog may have fallen. */
 void rpc_drained(struct rpc *call);
-/* Ends a call whose client has gone, without a word to the transport. Any zeroed or ended one is fine. */
+/* Ends a call without a word to the transport, and drops its replies. Any zeroed or ended one is fine. */
 void rpc_cancel(struct rpc *call);
 
 /* Ends the call if the member has withdrawn, or lacks the leader that the call requires. */

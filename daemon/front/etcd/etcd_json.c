@@ -11,18 +11,6 @@
 
 #define NAME_BYTES 32 /* of a field's name with its NUL */
 
-static size_t size_of(const ProtobufCFieldDescriptor *field)
-{
-	if (field->type == PROTOBUF_C_TYPE_BYTES)
-		return sizeof(ProtobufCBinaryData);
-	if (field->type == PROTOBUF_C_TYPE_MESSAGE || field->type == PROTOBUF_C_TYPE_STRING)
-		return sizeof(void *);
-	if (field->type == PROTOBUF_C_TYPE_INT64 || field->type == PROTOBUF_C_TYPE_UINT64)
-		return sizeof(int64_t);
-	ASSERT(field->type == PROTOBUF_C_TYPE_BOOL || field->type == PROTOBUF_C_TYPE_ENUM);
-	return sizeof(int);
-}
-
 /* ---- Decoding ---- */
 
 static struct etcd_status invalid(struct arena *arena, const char *what, const char *detail)
@@ -117,13 +105,13 @@ static struct etcd_status take_field(struct arena *arena, const ProtobufCFieldDe
 	if (!json_is_array(value))
 		return invalid(arena, field->name, "must be an array");
 	size_t count = json_array_size(value);
-	char *elements = arena_alloc(arena, count * size_of(field));
+	char *elements = arena_alloc(arena, count * etcd_field_size(field));
 	*(size_t *)quantifier = count;
 	*(void **)member = elements;
 	struct etcd_status status = ETCD_OK;
 	for (size_t i = 0; i < count && status.code == GRPC_OK; i++)
 		status = take_value(arena, field, json_array_get(value, i), depth,
-			elements + i * size_of(field));
+			elements + i * etcd_field_size(field));
 	return status;
 }
 
@@ -195,10 +183,28 @@ struct etcd_status etcd_json_decode(struct arena *arena, const ProtobufCMessageD
 
 /* ---- Encoding ---- */
 
-static void put_value(const ProtobufCFieldDescriptor *field, const void *from, struct rt_buf *out)
+static void format_pair(void *arg, const struct key_item *item, struct port_body *out)
 {
+	struct arena arena;
+	arena_init(&arena);
+	etcd_json_encode(&etcd_key_value(&arena, &item->pair)->base, out);
+	arena_done(&arena);
+}
+
+static void format_event(void *arg, const struct key_item *item, struct port_body *out)
+{
+	struct arena arena;
+	arena_init(&arena);
+	etcd_json_encode(&etcd_event(&arena, item)->base, out);
+	arena_done(&arena);
+}
+
+static void put_value(
+	const ProtobufCFieldDescriptor *field, const void *from, struct port_body *body)
+{
+	struct rt_buf *out = &body->text;
 	if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-		etcd_json_encode(*(const ProtobufCMessage *const *)from, out);
+		etcd_json_encode(*(const ProtobufCMessage *const *)from, body);
 	} else if (field->type == PROTOBUF_C_TYPE_STRING) {
 		os_json_write(os_json_text(rt_slice_str(*(char *const *)from)), OS_JSON_UTF8, out);
 	} else if (field->type == PROTOBUF_C_TYPE_BOOL) {
@@ -214,7 +220,8 @@ static void put_value(const ProtobufCFieldDescriptor *field, const void *from, s
 	} else {
 		rt_buf_char(out, '"');
 		if (field->type == PROTOBUF_C_TYPE_BYTES)
-			base64_encode(out, slice_of_bytes(*(const ProtobufCBinaryData *)from));
+			port_body_add_value(
+				body, slice_of_bytes(*(const ProtobufCBinaryData *)from), true);
 		else if (field->type == PROTOBUF_C_TYPE_UINT64)
 			rt_buf_u64(out, *(const uint64_t *)from);
 		else
@@ -223,53 +230,41 @@ static void put_value(const ProtobufCFieldDescriptor *field, const void *from, s
 	}
 }
 
-static bool is_present(const ProtobufCFieldDescriptor *field, const char *message)
+static void put_field(const ProtobufCFieldDescriptor *field, const char *values, size_t count,
+	struct port_body *out)
 {
-	const void *quantifier = message + field->quantifier_offset;
-	const void *member = message + field->offset;
-	if (field->label == PROTOBUF_C_LABEL_REPEATED)
-		return *(const size_t *)quantifier > 0;
-	if (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF)
-		return *(const uint32_t *)quantifier == field->id;
-	if (field->type == PROTOBUF_C_TYPE_BYTES)
-		return ((const ProtobufCBinaryData *)member)->len > 0;
-	if (field->type == PROTOBUF_C_TYPE_STRING)
-		return (*(char *const *)member)[0] != '\0';
-	static const uint8_t zeros[sizeof(int64_t)];
-	return memcmp(member, zeros, size_of(field)) != 0;
-}
-
-static void put_field(
-	const ProtobufCFieldDescriptor *field, const char *message, struct rt_buf *out)
-{
-	const void *member = message + field->offset;
-	rt_buf_char(out, '"');
-	rt_buf_str(out, field->name);
-	rt_buf_str(out, "\":");
+	rt_buf_char(&out->text, '"');
+	rt_buf_str(&out->text, field->name);
+	rt_buf_str(&out->text, "\":");
 	if (field->label != PROTOBUF_C_LABEL_REPEATED) {
-		put_value(field, member, out);
+		put_value(field, values, out);
 		return;
 	}
-	size_t count = *(const size_t *)(const void *)(message + field->quantifier_offset);
-	const char *elements = *(const char *const *)member;
-	for (size_t i = 0; i < count && !out->overflow; i++) {
-		rt_buf_char(out, i == 0 ? '[' : ',');
-		put_value(field, elements + i * size_of(field), out);
+	for (size_t i = 0; i < count && !out->text.overflow; i++) {
+		rt_buf_char(&out->text, i == 0 ? '[' : ',');
+		put_value(field, values + i * etcd_field_size(field), out);
 	}
-	rt_buf_char(out, ']');
+	rt_buf_char(&out->text, ']');
 }
 
-void etcd_json_encode(const ProtobufCMessage *message, struct rt_buf *out)
+void etcd_json_encode(const ProtobufCMessage *message, struct port_body *out)
 {
 	const ProtobufCMessageDescriptor *type = message->descriptor;
-	const char *separator = "";
-	rt_buf_char(out, '{');
+	if (type == NULL) {
+		struct key_loan *loan = ((const struct etcd_lent *)(const void *)message)->loan;
+		port_body_add_loan(
+			out, loan, loan->kind == KEY_LOAN_EVENTS ? format_event : format_pair, ",");
+		return;
+	}
+	const char *separator = "", *values;
+	rt_buf_char(&out->text, '{');
 	for (unsigned i = 0; i < type->n_fields; i++) {
-		if (!is_present(&type->fields[i], (const char *)message))
+		size_t count = etcd_field_values(&type->fields[i], message, &values);
+		if (count == 0)
 			continue;
-		rt_buf_str(out, separator);
-		put_field(&type->fields[i], (const char *)message, out);
+		rt_buf_str(&out->text, separator);
+		put_field(&type->fields[i], values, count, out);
 		separator = ",";
 	}
-	rt_buf_char(out, '}');
+	rt_buf_char(&out->text, '}');
 }

@@ -82,11 +82,42 @@ Etcdserverpb__DeleteRangeRequest *kv_txn_delete(struct arena *arena, struct rt_s
 	return request;
 }
 
+/* Gives each range its loan, beginning with `next`, and returns the link after the last. */
+static struct rt_list *attach_loans(
+	struct arena *arena, Etcdserverpb__TxnResponse *txn, struct rt_list *next)
+{
+	for (size_t i = 0; i < txn->n_responses; i++) {
+		Etcdserverpb__ResponseOp *op = txn->responses[i];
+		if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_TXN) {
+			next = attach_loans(arena, op->response_txn, next);
+			continue;
+		}
+		ASSERT(op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE);
+		struct key_loan *loan = rt_list_entry(next, struct key_loan, link);
+		next = next->next;
+		if (loan->count > 0) {
+			op->response_range->kvs = etcd_lent_list(arena, loan);
+			op->response_range->n_kvs = 1;
+		}
+	}
+	return next;
+}
+
+static Etcdserverpb__TxnResponse *response_of(
+	struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	Etcdserverpb__TxnResponse *txn = etcd_txn_response(arena, &reply->body);
+	struct rt_list *loans = port_loans(call->etcd->port);
+	struct rt_list *end = call->writing ? loans->next : attach_loans(arena, txn, loans->next);
+	ASSERT(end == loans);
+	return txn;
+}
+
 static void on_single(struct rpc *call, struct arena *arena, struct port_reply *reply)
 {
 	if (!rpc_expect_ok(call, reply))
 		return;
-	Etcdserverpb__TxnResponse *txn = etcd_txn_response(arena, &reply->body);
+	Etcdserverpb__TxnResponse *txn = response_of(call, arena, reply);
 	ASSERT(txn->n_responses == 1);
 	Etcdserverpb__ResponseOp *op = txn->responses[0];
 	if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE) {
@@ -107,6 +138,7 @@ void handle_kv_single(struct rpc *call, struct arena *arena, const void *request
 {
 	Etcdserverpb__TxnRequest *txn = kv_txn_new(arena);
 	kv_txn_then(arena, txn, request);
+	call->borrows = true;
 	rpc_ask_txn(call, arena, txn, on_single);
 }
 
@@ -114,13 +146,14 @@ static void on_txn(struct rpc *call, struct arena *arena, struct port_reply *rep
 {
 	if (!rpc_expect_ok(call, reply))
 		return;
-	Etcdserverpb__TxnResponse *txn = etcd_txn_response(arena, &reply->body);
+	Etcdserverpb__TxnResponse *txn = response_of(call, arena, reply);
 	txn->header = rpc_header(call, arena, reply->header.revision);
 	rpc_answer(call, &txn->base);
 }
 
 void handle_kv_txn(struct rpc *call, struct arena *arena, const void *request)
 {
+	call->borrows = true;
 	rpc_ask_txn(call, arena, request, on_txn);
 }
 

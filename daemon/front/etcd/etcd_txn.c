@@ -248,13 +248,13 @@ static Mvccpb__KeyValue *only_key_value(struct arena *arena, struct rt_vec pairs
 	return count > 0 ? all[0] : NULL;
 }
 
-Mvccpb__Event *etcd_event(struct arena *arena, const struct keys_event *event)
+Mvccpb__Event *etcd_event(struct arena *arena, const struct key_item *event)
 {
 	Mvccpb__Event *out = ARENA_NEW(arena, mvccpb__event);
 	if (event->deleted)
 		out->type = MVCCPB__EVENT__EVENT_TYPE__DELETE;
 	out->kv = etcd_key_value(arena, &event->pair);
-	out->prev_kv = only_key_value(arena, event->previous);
+	out->prev_kv = event->has_previous ? etcd_key_value(arena, &event->previous) : NULL;
 	return out;
 }
 

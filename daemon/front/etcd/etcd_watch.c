@@ -15,7 +15,7 @@ struct watch {
 	bool ended;      /* as in etcd, its id is taken until the client cancels it */
 	/* The events of a revision that goes on in the next notice. Nothing else may come between its
 	 * fragments, so they are sent together too. */
-	struct rt_buf partial;
+	struct port_part *partial;
 };
 
 struct watch_stream {
@@ -41,15 +41,15 @@ static struct watch *watch_find(const struct rpc *call, int64_t id)
 	return watch;
 }
 
-static void drop_partial(struct rpc *call, struct watch *watch)
+static void drop_partial(struct watch *watch)
 {
-	call->held -= watch->partial.len;
-	rt_buf_done(&watch->partial);
+	key_loan_free(port_body_release(watch->partial));
+	watch->partial = NULL;
 }
 
 static void watch_free(struct rpc *call, struct watch *watch)
 {
-	drop_partial(call, watch);
+	drop_partial(watch);
 	call->held -= WATCH_BYTES;
 	call->etcd->stats.watches--;
 	rt_set_remove(&stream_of(call)->by_id, hash_of(call, watch->id), watch);
@@ -98,40 +98,19 @@ static void refuse(struct rpc *call, struct arena *arena, int64_t revision, cons
 	(void)rpc_send(call, &out->base);
 }
 
-/* Sends the next fragment, or all. False if that has ended the call. */
-static bool send_some_events(
-	struct rpc *call, const struct watch *watch, int64_t revision, struct rt_reader *events)
+/* Moves the events into the list, as one loan for each fragment. */
+static void split(const struct watch *watch, struct key_loan *events, struct rt_list *fragments)
 {
-	size_t count = 0;
-	for (struct rt_reader ahead = *events; rt_left(&ahead) > 0; count++) {
-		struct keys_event event;
-		PORT_DECODE(&ahead, keys_event, &event);
-		if (watch->takes_fragments && count > 0 && ahead.p - events->p > ETCD_WRITE_BYTES)
-			break;
+	while (watch->takes_fragments && events->count > 1 && events->bytes > ETCD_WRITE_BYTES) {
+		struct key_loan *fragment = key_loan_new(KEY_LOAN_EVENTS);
+		struct key_item next;
+		do {
+			key_loan_move(fragment, events, 1);
+			next = key_loan_at(events, 0);
+		} while (fragment->bytes + key_item_bytes(&next) <= ETCD_WRITE_BYTES);
+		rt_list_append(fragments, &fragment->link);
 	}
-	struct arena arena;
-	arena_init(&arena);
-	Etcdserverpb__WatchResponse *out = response_new(call, &arena, watch->id, revision);
-	out->n_events = count;
-	out->events = arena_pointers(&arena, count);
-	for (size_t i = 0; i < count; i++) {
-		struct keys_event event;
-		PORT_DECODE(events, keys_event, &event);
-		out->events[i] = etcd_event(&arena, &event);
-	}
-	out->fragment = rt_left(events) > 0;
-	bool alive = rpc_send(call, &out->base);
-	arena_done(&arena);
-	return alive;
-}
-
-static bool send_events(
-	struct rpc *call, const struct watch *watch, int64_t revision, struct rt_reader events)
-{
-	while (rt_left(&events) > 0)
-		if (!send_some_events(call, watch, revision, &events))
-			return false;
-	return true;
+	rt_list_append(fragments, &events->link);
 }
 
 /* Returns the reply that says so, for the caller to complete and send. */
@@ -141,33 +120,37 @@ static Etcdserverpb__WatchResponse *end_watch(
 	Etcdserverpb__WatchResponse *out = response_new(call, arena, watch->id, revision);
 	out->canceled = true;
 	watch->ended = true;
-	drop_partial(call, watch);
+	drop_partial(watch);
 	return out;
 }
 
 static void take_events(struct rpc *call, struct arena *arena, struct watch *watch,
 	int64_t revision, const struct keys_notice *notice)
 {
+	struct rt_list *loans = port_loans(call->etcd->port);
+	struct key_loan *events = key_loans_take(loans),
+			*earlier = port_body_release(watch->partial);
+	ASSERT(events != NULL);
+	if (earlier != NULL) {
+		key_loan_move(earlier, events, events->count);
+		key_loan_free(events);
+		events = earlier;
+	}
 	watch->had_events = true;
-	if (watch->partial.len == 0 && !notice->more) {
-		(void)send_events(call, watch, revision, rt_reader_of_vec(notice->events));
+	watch->partial = notice->more ? port_body_keep(&call->out, events) : NULL;
+	if (notice->more) {
+		call->transport->wake(call);
 		return;
 	}
-	if (watch->partial.len + notice->events.bytes > etcd_reply_limit(call->etcd)) {
-		Etcdserverpb__WatchResponse *out = end_watch(call, arena, watch, revision);
-		out->cancel_reason = reason_of(arena,
-			ETCD_STATUS(RESOURCE_EXHAUSTED,
-				"pando: the events of one revision are too large for httpMaxBufferBytes "
-				"or the memory budget; raise them, or watch without prev_kv"));
-		rpc_control_watch(call, arena, WIRE_OP_PANDO_KEYS_UNWATCH, watch->id);
-		(void)rpc_send(call, &out->base);
-		return;
+	split(watch, events, loans);
+	rt_list_each (loans, link, next) {
+		Etcdserverpb__WatchResponse *out = response_new(call, arena, watch->id, revision);
+		out->events = etcd_lent_list(arena, rt_list_entry(link, struct key_loan, link));
+		out->n_events = 1;
+		out->fragment = next != loans;
+		if (!rpc_send(call, &out->base))
+			return;
 	}
-	rt_buf_put(&watch->partial, notice->events.p, notice->events.bytes);
-	rpc_hold(call, call->held + notice->events.bytes);
-	if (!notice->more && send_events(call, watch, revision,
-				     rt_reader_of(watch->partial.p, watch->partial.len)))
-		drop_partial(call, watch);
 }
 
 static void take_notice(struct rpc *call, struct arena *arena, const struct keys_header *header,
@@ -289,7 +272,6 @@ static struct watch *watch_new(struct rpc *call, const Etcdserverpb__WatchCreate
 			stream->next_id++;
 		watch->id = stream->next_id++;
 	}
-	rt_buf_init(&watch->partial, SIZE_MAX);
 	rt_list_append(&stream->watches, &watch->link);
 	rt_set_add(&stream->by_id, hash_of(call, watch->id), watch);
 	call->held += WATCH_BYTES;
@@ -302,7 +284,7 @@ static struct watch *watch_new(struct rpc *call, const Etcdserverpb__WatchCreate
 
 static uint8_t flags_of(const Etcdserverpb__WatchCreateRequest *create)
 {
-	uint8_t flags = create->prev_kv ? KEYS_WATCH_FLAG_PREVIOUS : 0;
+	uint8_t flags = KEYS_WATCH_FLAG_LEND | (create->prev_kv ? KEYS_WATCH_FLAG_PREVIOUS : 0);
 	for (size_t i = 0; i < create->n_filters; i++) {
 		if (create->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT)
 			flags |= KEYS_WATCH_FLAG_NO_PUTS;

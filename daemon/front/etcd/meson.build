@@ -22,7 +22,7 @@ if with_etcd
   etcd_lib = static_library('pando_etcd',
     'etcd.c', 'etcd_arena.c', 'etcd_call.c', 'etcd_cluster.c', 'etcd_election.c', 'etcd_gateway.c', 'etcd_grpc.c',
     'etcd_grpc_stream.c', 'etcd_json.c', 'etcd_kv.c', 'etcd_lease.c', 'etcd_lock.c', 'etcd_metadata.c',
-    'etcd_methods.c', 'etcd_protobuf.c', 'etcd_status.c', 'etcd_txn.c', 'etcd_watch.c',
+    'etcd_methods.c', 'etcd_protobuf.c', 'etcd_reply.c', 'etcd_status.c', 'etcd_txn.c', 'etcd_watch.c',
     c_args: '-DHAS_RESET_LIMIT=@0@'.format(etcd_has_reset_limit.to_int()),
     include_directories: root_inc, dependencies: etcd_deps)
 else

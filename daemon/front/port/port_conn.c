@@ -79,6 +79,8 @@ void port_hub_free(struct port_hub *hub)
 
 struct event_base *port_hub_base(const struct port_hub *hub) { return hub->base; }
 
+struct rt_list *port_hub_loans(const struct port_hub *hub) { return channel_loans(hub->channel); }
+
 void port_hub_set_defers(struct port_hub *hub, port_defers_fn *defers, void *arg)
 {
 	hub->defers = defers;

@@ -26,6 +26,8 @@ struct port_hub *port_hub_new(struct event_base *base, struct channel *channel);
 void port_hub_free(struct port_hub *hub);
 /* The loop that it was given. */
 struct event_base *port_hub_base(const struct port_hub *hub);
+/* As channel_loans, during a port_frame_fn. */
+struct rt_list *port_hub_loans(const struct port_hub *hub);
 
 /* Whether a request should wait for the member to be ready. `stale` is for a read that needs no leader. */
 typedef bool port_defers_fn(void *arg, bool stale);

@@ -22,6 +22,7 @@
 
 struct port {
 	struct port_hub *hub;
+	struct port_scale *scale;
 	struct keys_space space;
 	struct rt_list waiting; /* lanes */
 	struct rt_list cleanups;
@@ -676,6 +677,7 @@ struct port *port_new(struct port_hub *hub, struct keys_space space)
 {
 	struct port *port = rt_calloc(1, sizeof *port);
 	port->hub = hub;
+	port->scale = port_scale_new(port_hub_base(hub));
 	port->space = space;
 	rt_list_init(&port->waiting);
 	rt_list_init(&port->cleanups);
@@ -699,6 +701,7 @@ void port_free(struct port *port)
 	ASSERT(port->client_count == 0);
 	event_del(&port->tick);
 	event_del(&port->poll);
+	port_scale_free(port->scale);
 	rt_free(port);
 }
 
@@ -709,3 +712,10 @@ struct keys_space port_space(const struct port *port, bool stale)
 		space.flags |= KEYS_SPACE_FLAG_STALE;
 	return space;
 }
+
+struct port_scale *port_scale_of(const struct port *port)
+{
+	return port != NULL ? port->scale : NULL;
+}
+
+struct rt_list *port_loans(const struct port *port) { return port_hub_loans(port->hub); }

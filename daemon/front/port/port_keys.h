@@ -10,6 +10,7 @@
 #ifndef PANDO_PORT_KEYS_H
 #define PANDO_PORT_KEYS_H
 
+#include "daemon/front/port/port_body.h"
 #include "daemon/front/port/port_conn.h"
 #include "schema/keys_gen.h"
 
@@ -28,6 +29,10 @@ struct port *port_new(struct port_hub *hub, struct keys_space space);
 void port_free(struct port *port);
 /* What a request's record begins with; `stale` adds the flag STALE. */
 struct keys_space port_space(const struct port *port, bool stale);
+/* For the bodies of its calls; NULL gives NULL. */
+struct port_scale *port_scale_of(const struct port *port);
+/* During the callback for a reply or a notice, its loans. Those that are left in the list are freed afterwards. */
+struct rt_list *port_loans(const struct port *port);
 
 /* ---- Clients and logins ---- */
 

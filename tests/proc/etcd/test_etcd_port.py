@@ -234,7 +234,7 @@ def flow_control(t):
             t.eq({writer.finish(stream).status for stream in puts}, {OK}, "large puts at once")
             reads = [writer.open(RANGE, framed([(1, b"k%02d" % i)])) for i in range(36)]
             t.eq({decode(writer.next(stream)[2][0])[5][0] == value for stream in reads}, {True}, "large reads at once")
-            t.eq(writer.call(RANGE, [(1, b"k"), (2, b"l")]).status[0], 8, "a reply that can never fit")
+            t.eq(writer.call(RANGE, [(1, b"k"), (2, b"l"), (6, 3)]).status[0], 8, "a sort that can never fit")
         c.read(unread)
         keys = []
         while len(keys) < 36:

@@ -6,6 +6,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "daemon/core/state/keys/key_loan.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_list.h"
@@ -15,7 +16,8 @@
 #define UNDELIVERED_BYTES (4u << 20) /* above it, the shard hands over no more */
 #define KEPT_BYTES (256u << 10)      /* a larger buffer is freed when it is empty */
 
-enum message_kind { OPEN_CALLER, OPEN_CARRIER, BYTES, PAUSE, RESUME, WITHDRAW, CLOSE };
+/* LOAN says that the next of the loans that travel beside the batch belongs to the next frame. */
+enum message_kind { OPEN_CALLER, OPEN_CARRIER, BYTES, LOAN, PAUSE, RESUME, WITHDRAW, CLOSE };
 
 /* In a batch, each is followed by its bytes. */
 struct message {
@@ -39,20 +41,25 @@ struct channel {
 	void (*wake)(void *arg);
 	void *wake_arg;
 
-	pthread_mutex_t mutex; /* of the next four */
+	pthread_mutex_t mutex; /* of the next six */
 	struct rt_buf to_shard, to_client;
-	bool shard_waits; /* for room in to_client */
+	struct rt_list loans; /* of to_client */
+	uint64_t undelivered; /* its bytes, and those that copies of the loans would take */
+	bool shard_waits;     /* for room in to_client */
 	bool client_left;
 
 	/* The client's. */
 	uint64_t last_number;
 	struct rt_buf outbox, delivering;
+	struct rt_list frame_loans;
 
 	/* The shard's. */
 	struct srv *shard;
 	struct rt_set links;
 	struct rt_list starved, pending;
 	struct rt_buf receiving, replies;
+	struct rt_list reply_loans;
+	uint64_t lent_bytes; /* of those */
 };
 
 int channel_new(struct srv *shard, void (*wake)(void *arg), void *wake_arg, struct channel **ret,
@@ -68,6 +75,9 @@ int channel_new(struct srv *shard, void (*wake)(void *arg), void *wake_arg, stru
 	rt_buf_init(&ch->outbox, SIZE_MAX);
 	ch->to_shard = ch->to_client = ch->delivering = ch->receiving = ch->replies = ch->outbox;
 	rt_set_init(&ch->links);
+	rt_list_init(&ch->loans);
+	rt_list_init(&ch->frame_loans);
+	rt_list_init(&ch->reply_loans);
 	rt_list_init(&ch->starved);
 	rt_list_init(&ch->pending);
 	*ret = ch;
@@ -90,6 +100,7 @@ void channel_free(struct channel *ch)
 	for (struct link *l; (l = rt_set_each(&ch->links, &at)) != NULL;)
 		link_free(l);
 	rt_set_done(&ch->links);
+	key_loans_free(&ch->loans);
 	rt_buf_done(&ch->to_shard);
 	rt_buf_done(&ch->to_client);
 	rt_buf_done(&ch->outbox);
@@ -193,10 +204,14 @@ int channel_fd(const struct channel *ch) { return ch->fd; }
 
 void channel_deliver(struct channel *ch, channel_frame_fn *fn, void *arg)
 {
+	struct rt_list loans;
+	rt_list_init(&loans);
 	eventfd_t count;
 	(void)eventfd_read(ch->fd, &count); /* fails only if nothing was signalled */
 	pthread_mutex_lock(&ch->mutex);
 	move_batch(&ch->delivering, &ch->to_client);
+	rt_list_move(&loans, &ch->loans);
+	ch->undelivered = 0;
 	bool shard_waits = ch->shard_waits;
 	ch->shard_waits = false;
 	pthread_mutex_unlock(&ch->mutex);
@@ -209,16 +224,21 @@ void channel_deliver(struct channel *ch, channel_frame_fn *fn, void *arg)
 	while (next_message(&batch, &m, &bytes)) {
 		if (m.kind == CLOSE)
 			fn(arg, m.conn, (struct rt_slice){ 0 });
+		if (m.kind == LOAN)
+			rt_list_append(&ch->frame_loans, &key_loans_take(&loans)->link);
 		/* A shard's output is always whole frames. */
 		struct rt_reader frames = rt_reader_of(bytes.p, bytes.len);
 		while (rt_left(&frames) > 0) {
 			struct rt_slice frame = rt_get_slice(&frames);
 			ASSERT(frame.p != NULL);
 			fn(arg, m.conn, frame);
+			key_loans_free(&ch->frame_loans);
 		}
 	}
 	recycle(&ch->delivering);
 }
+
+struct rt_list *channel_loans(struct channel *ch) { return &ch->frame_loans; }
 
 void channel_leave(struct channel *ch)
 {
@@ -312,6 +332,7 @@ static void take_message(struct channel *ch, const struct message *m, struct rt_
 		link_close(ch, l);
 	} else {
 		l->paused = m->kind == PAUSE;
+		srv_pause(ch->shard, l->conn, l->paused);
 		mark_pending(ch, l);
 	}
 }
@@ -349,15 +370,38 @@ bool channel_has_work(const struct channel *ch)
 	return false;
 }
 
+static void put_frames(
+	struct channel *ch, uint64_t conn, struct rt_slice frames, struct rt_list *loans)
+{
+	size_t at = 0;
+	while (at < frames.len) {
+		struct key_loan *loan = key_loans_take(loans);
+		size_t end = loan != NULL ? loan->frame_at : frames.len;
+		ASSERT(at <= end && end <= frames.len);
+		put_header(&ch->replies, conn, BYTES, end - at);
+		rt_buf_put(&ch->replies, frames.p + at, end - at);
+		at = end;
+		if (loan == NULL)
+			break;
+		put_header(&ch->replies, conn, LOAN, 0);
+		rt_list_append(&ch->reply_loans, &loan->link);
+		ch->lent_bytes += loan->bytes;
+	}
+	ASSERT(rt_list_empty(loans));
+}
+
 static void link_output(struct channel *ch, struct link *l, bool client_left)
 {
+	struct rt_list loans;
+	rt_list_init(&loans);
 	rt_list_remove(&l->pending);
+	srv_take_loans(l->conn, &loans);
 	struct rt_slice out = srv_output(l->conn);
 	if (out.len > 0) {
-		if (l->paused && !client_left)
+		/* Loans never wait here, since only the client's end counts what they keep alive. */
+		if (l->paused && !client_left && rt_list_empty(&loans))
 			return;
-		put_header(&ch->replies, l->number, BYTES, out.len);
-		rt_buf_slice(&ch->replies, out);
+		put_frames(ch, l->number, out, &loans);
 		srv_output_sent(ch->shard, l->conn, out.len);
 	}
 	if (srv_finished(l->conn)) {
@@ -376,17 +420,22 @@ void channel_flush(struct channel *ch)
 		return;
 	pthread_mutex_lock(&ch->mutex);
 	bool client_left = ch->client_left;
-	if (client_left)
+	if (client_left) {
 		recycle(&ch->to_client);
-	size_t undelivered = ch->to_client.len;
+		key_loans_free(&ch->loans);
+	}
+	uint64_t undelivered = ch->undelivered;
 	pthread_mutex_unlock(&ch->mutex);
 
 	while (!rt_list_empty(&ch->pending) &&
-		(client_left || undelivered + ch->replies.len < UNDELIVERED_BYTES))
+		(client_left || undelivered + ch->replies.len + ch->lent_bytes < UNDELIVERED_BYTES))
 		link_output(ch, rt_list_entry(ch->pending.next, struct link, pending), client_left);
 
 	pthread_mutex_lock(&ch->mutex);
 	ch->shard_waits = !rt_list_empty(&ch->pending);
+	ch->undelivered += ch->replies.len + ch->lent_bytes;
+	ch->lent_bytes = 0;
+	rt_list_move(&ch->loans, &ch->reply_loans);
 	/* The client may have taken everything meanwhile, and must still wake a shard that waits. */
 	bool signal = move_batch(&ch->to_client, &ch->replies) &&
 		      (ch->to_client.len > 0 || ch->shard_waits);

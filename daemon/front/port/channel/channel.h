@@ -45,6 +45,8 @@ int channel_fd(const struct channel *ch);
 typedef void channel_frame_fn(void *arg, uint64_t conn, struct rt_slice frame);
 /* Calls fn for everything that has arrived, in order. */
 void channel_deliver(struct channel *ch, channel_frame_fn *fn, void *arg);
+/* During such a call, the frame's loans (key_loan.h). Those that fn leaves in the list are freed. */
+struct rt_list *channel_loans(struct channel *ch);
 /* Submits for the last time. The shard still serves what it has, and its replies are dropped. */
 void channel_leave(struct channel *ch);
 

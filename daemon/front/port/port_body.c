@@ -1,0 +1,320 @@
+/* A part that is not encoded yet is expanded when it comes to the front: its next piece becomes new parts before it.
+ *
+ * B1  every part has something left, and is freed as soon as it has not
+ * B2  the items of a loan are popped only when the parts made of them are gone, since those may point into them */
+#include "daemon/front/port/port_body.h"
+
+#include <event2/event.h>
+#include <event2/event_struct.h>
+
+#include "common/text/base64.h"
+#include "schema/runtime/rt_mem.h"
+
+#define COPIED_BYTES 2048u /* a shorter value or loan is cheaper to copy than to refer to */
+#define EXPANDED_BYTES                                                                             \
+	12288u             /* at a time; a multiple of 3, so that pieces of base64 fit together */
+#define PIECE_BYTES 32000u /* that HTTP/1 gets ahead of its socket */
+#define WEIGH_MS 50
+#define WEIGH_STEPS 32768u /* about 2 ms */
+
+struct port_scale {
+	struct rt_list parts; /* that have a loan, in the order of their turns */
+	struct event timer;
+};
+
+enum part_kind { PART_BYTES, PART_BASE64, PART_LOAN };
+
+struct port_part {
+	struct rt_list link, on_scale;
+	struct port_body *body;
+	enum part_kind kind;
+	uint64_t bytes; /* these two as the body has counted them */
+	size_t memory;
+
+	struct rt_slice left; /* in `text`, or in a block */
+	struct rt_buf text;
+
+	struct key_loan *loan;
+	port_format_fn *format; /* NULL while it is only kept */
+	const char *between;
+	size_t expanded; /* items, by B2 */
+};
+
+/* ---- Parts ---- */
+
+static void recount(struct port_part *part)
+{
+	uint64_t bytes = part->format != NULL ? part->loan->bytes : part->left.len;
+	size_t memory = sizeof *part + part->text.len +
+			(part->loan != NULL ? key_loan_memory(part->loan) : 0);
+	part->body->parts_bytes += bytes - part->bytes;
+	part->body->parts_memory += memory - part->memory;
+	part->bytes = bytes;
+	part->memory = memory;
+}
+
+static struct port_part *part_new(
+	struct port_body *body, struct rt_list *list, struct port_part contents)
+{
+	struct port_part *part = rt_alloc(sizeof *part);
+	*part = contents;
+	part->body = body;
+	rt_list_append(list, &part->link);
+	rt_list_init(&part->on_scale);
+	recount(part);
+	if (part->loan == NULL)
+		return part;
+	struct timeval every = http_timeval(WEIGH_MS);
+	rt_list_remove(&part->loan->link);
+	rt_list_append(&body->scale->parts, &part->on_scale);
+	if (!evtimer_pending(&body->scale->timer, NULL))
+		MUST(event_add(&body->scale->timer, &every) == 0);
+	return part;
+}
+
+static void part_free(struct port_part *part)
+{
+	part->body->parts_bytes -= part->bytes;
+	part->body->parts_memory -= part->memory;
+	rt_list_remove(&part->link);
+	rt_list_remove(&part->on_scale);
+	rt_buf_done(&part->text);
+	key_loan_free(part->loan);
+	rt_free(part);
+}
+
+/* ---- The scale ---- */
+
+static void on_weigh(evutil_socket_t fd, short what, void *arg)
+{
+	struct port_scale *scale = arg;
+	struct rt_list weighed;
+	rt_list_init(&weighed);
+	for (size_t steps = WEIGH_STEPS; steps > 0 && !rt_list_empty(&scale->parts);) {
+		struct port_part *part =
+			rt_list_entry(scale->parts.next, struct port_part, on_scale);
+		size_t before = part->memory;
+		if (!key_loan_weigh(part->loan, &steps))
+			break;
+		rt_list_remove(&part->on_scale);
+		rt_list_append(&weighed, &part->on_scale);
+		recount(part);
+		if (part->memory != before)
+			part->body->on_weighed(part->body->arg);
+	}
+	rt_list_move(&scale->parts, &weighed);
+	if (rt_list_empty(&scale->parts))
+		event_del(&scale->timer);
+}
+
+struct port_scale *port_scale_new(struct event_base *base)
+{
+	struct port_scale *scale = rt_alloc(sizeof *scale);
+	rt_list_init(&scale->parts);
+	MUST(event_assign(&scale->timer, base, -1, EV_PERSIST, on_weigh, scale) == 0);
+	return scale;
+}
+
+void port_scale_free(struct port_scale *scale)
+{
+	ASSERT(rt_list_empty(&scale->parts));
+	event_del(&scale->timer);
+	rt_free(scale);
+}
+
+/* ---- Filling ---- */
+
+void port_body_init(
+	struct port_body *body, struct port_scale *scale, void (*on_weighed)(void *arg), void *arg)
+{
+	*body = (struct port_body){ .scale = scale, .on_weighed = on_weighed, .arg = arg };
+	rt_buf_init(&body->text, SIZE_MAX);
+	rt_list_init(&body->parts);
+	rt_list_init(&body->kept);
+}
+
+void port_body_done(struct port_body *body)
+{
+	ASSERT(rt_list_empty(&body->kept));
+	rt_list_each (&body->parts, link, next)
+		part_free(rt_list_entry(link, struct port_part, link));
+	rt_buf_done(&body->text);
+}
+
+/* Turns the text into the last part. */
+static void seal(struct port_body *body)
+{
+	struct rt_buf text = body->text;
+	if (text.len == 0)
+		return;
+	part_new(body, &body->parts,
+		(struct port_part){ .left = rt_slice_of(text.p, text.len), .text = text });
+	body->text = (struct rt_buf){ .max = text.max, .overflow = text.overflow };
+}
+
+void port_body_add_value(struct port_body *body, struct rt_slice value, bool in_base64)
+{
+	if (body->defers_values && value.len > COPIED_BYTES) {
+		seal(body);
+		part_new(body, &body->parts,
+			(struct port_part){
+				.kind = in_base64 ? PART_BASE64 : PART_BYTES, .left = value });
+	} else if (in_base64) {
+		base64_encode(&body->text, value);
+	} else {
+		rt_buf_slice(&body->text, value);
+	}
+}
+
+static void format_next(struct port_body *body, struct port_part *part)
+{
+	struct key_item item = key_loan_at(part->loan, part->expanded++);
+	part->format(body->arg, &item, body);
+	if (part->expanded < part->loan->count)
+		rt_buf_str(&body->text, part->between);
+}
+
+void port_body_add_loan(
+	struct port_body *body, struct key_loan *loan, port_format_fn *format, const char *between)
+{
+	struct port_part part = {
+		.kind = PART_LOAN, .loan = loan, .format = format, .between = between
+	};
+	if (loan->bytes > COPIED_BYTES) {
+		seal(body);
+		part_new(body, &body->parts, part);
+		return;
+	}
+	while (part.expanded < loan->count)
+		format_next(body, &part);
+	key_loan_free(loan);
+}
+
+struct port_part *port_body_keep(struct port_body *body, struct key_loan *loan)
+{
+	return part_new(body, &body->kept, (struct port_part){ .kind = PART_LOAN, .loan = loan });
+}
+
+struct key_loan *port_body_release(struct port_part *kept)
+{
+	if (kept == NULL)
+		return NULL;
+	struct key_loan *loan = kept->loan;
+	kept->loan = NULL;
+	part_free(kept);
+	return loan;
+}
+
+/* ---- Emptying ---- */
+
+static struct port_part *first_part(const struct port_body *body)
+{
+	return rt_list_empty(&body->parts)
+		       ? NULL
+		       : rt_list_entry(body->parts.next, struct port_part, link);
+}
+
+static void consume(struct port_part *part, size_t bytes)
+{
+	ASSERT(bytes > 0 && bytes <= part->left.len);
+	part->left = rt_slice_of(part->left.p + bytes, part->left.len - bytes);
+	recount(part);
+	if (part->left.len == 0) /* B1 */
+		part_free(part);
+}
+
+/* B2 */
+static void pop_expanded(struct port_body *body)
+{
+	struct port_part *part = first_part(body);
+	if (part == NULL || part->expanded == 0)
+		return;
+	key_loan_pop(part->loan, part->expanded);
+	part->expanded = 0;
+	recount(part);
+	if (part->loan->count == 0) /* B1 */
+		part_free(part);
+}
+
+/* The whole queue is set aside meanwhile, so that what is appended comes first. */
+static void expand(struct port_body *body, struct port_part *part)
+{
+	struct rt_buf last_text = body->text;
+	struct rt_list later;
+	rt_list_init(&later);
+	rt_list_move(&later, &body->parts);
+	rt_buf_init(&body->text, SIZE_MAX);
+	if (part->kind == PART_BASE64) {
+		size_t len = part->left.len < EXPANDED_BYTES ? part->left.len : EXPANDED_BYTES;
+		base64_encode(&body->text, rt_slice_of(part->left.p, len));
+		consume(part, len);
+	} else {
+		uint64_t enough = port_body_bytes(body) + EXPANDED_BYTES;
+		body->defers_values = true;
+		while (part->expanded < part->loan->count && port_body_bytes(body) < enough)
+			format_next(body, part);
+		body->defers_values = false;
+	}
+	seal(body);
+	rt_list_move(&body->parts, &later);
+	body->text = last_text;
+	pop_expanded(body); /* if they have come to no bytes */
+}
+
+size_t port_body_read(struct port_body *body, uint8_t *to, size_t room)
+{
+	struct rt_writer out = rt_writer_of(to, room);
+	while (room > 0 && port_body_bytes(body) > 0) {
+		struct port_part *part = first_part(body);
+		if (part == NULL && body->text.len <= room) {
+			rt_put_bytes(&out, body->text.p, body->text.len);
+			rt_buf_done(&body->text);
+		} else if (part == NULL) {
+			seal(body);
+		} else if (part->kind != PART_BYTES) {
+			expand(body, part);
+		} else {
+			size_t len = part->left.len < room ? part->left.len : room;
+			rt_put_bytes(&out, part->left.p, len);
+			room -= len;
+			consume(part, len);
+			pop_expanded(body);
+		}
+	}
+	return (size_t)(out.p - to);
+}
+
+uint64_t port_body_bytes(const struct port_body *body)
+{
+	return body->parts_bytes + body->text.len;
+}
+
+size_t port_body_memory(const struct port_body *body)
+{
+	return body->parts_memory + body->text.len;
+}
+
+/* ---- HTTP/1 ---- */
+
+bool port_body_reply(
+	struct port_body *body, struct http_request *req, int status, const char *content_type)
+{
+	uint8_t piece[PIECE_BYTES];
+	struct rt_slice first = rt_slice_of(piece, port_body_read(body, piece, sizeof piece));
+	if (port_body_bytes(body) == 0) {
+		http_reply(req, status, content_type, first);
+		return true;
+	}
+	http_stream_begin(req, status, content_type);
+	(void)http_stream_write(req, first); /* or the handler's on_close follows */
+	return false;
+}
+
+bool port_body_stream(struct port_body *body, struct http_request *req)
+{
+	uint8_t piece[PIECE_BYTES];
+	if (port_body_bytes(body) > 0 && http_stream_backlog(req) < sizeof piece)
+		(void)http_stream_write(
+			req, rt_slice_of(piece, port_body_read(body, piece, sizeof piece)));
+	return port_body_bytes(body) == 0;
+}

@@ -1,0 +1,61 @@
+/* What a call has still to send: a queue of encoded text and of loans (key_loan.h). A loan is encoded only as the
+ * client takes it, a few kilobytes ahead, and long values go out straight from their blocks. So a reply takes
+ * little memory however long it is, and however many clients get the same value. */
+#ifndef PANDO_PORT_BODY_H
+#define PANDO_PORT_BODY_H
+
+#include "daemon/core/state/keys/key_loan.h"
+#include "daemon/net/http/http.h"
+
+/* Finds out, a bounded amount at a time, which blocks only the bodies of one event loop keep alive. */
+struct port_scale;
+struct port_scale *port_scale_new(struct event_base *base);
+/* Once its bodies are done. */
+void port_scale_free(struct port_scale *scale);
+
+struct port_body {
+	struct rt_buf
+		text; /* the end of the queue, to which the owner appends; it may set a maximum */
+
+	struct rt_list parts, kept;
+	uint64_t parts_bytes;
+	size_t parts_memory;
+	bool defers_values;
+	struct port_scale *scale;
+	void (*on_weighed)(void *arg);
+	void *arg;
+};
+
+/* on_weighed is called from the event loop when port_body_memory has changed by itself, and may end the body.
+ * Both it and the scale may be NULL for a body that gets no loan. */
+void port_body_init(
+	struct port_body *body, struct port_scale *scale, void (*on_weighed)(void *arg), void *arg);
+/* Empties it. It can be used again. */
+void port_body_done(struct port_body *body);
+
+/* Appends one item to `out`. arg is the body's. */
+typedef void port_format_fn(void *arg, const struct key_item *item, struct port_body *out);
+/* Appends the items of a loan, which it takes over, with static text between them. */
+void port_body_add_loan(
+	struct port_body *body, struct key_loan *loan, port_format_fn *format, const char *between);
+/* Appends bytes as they are, or in base64. In a port_format_fn they must be the item's. */
+void port_body_add_value(struct port_body *body, struct rt_slice value, bool in_base64);
+/* Has a loan count towards the body's memory before it can be sent. It stays the caller's, who may change it. */
+struct port_part *port_body_keep(struct port_body *body, struct key_loan *loan);
+/* Ends that, before the body is done, and returns the loan. NULL gives NULL. */
+struct key_loan *port_body_release(struct port_part *kept);
+
+/* Takes out as many bytes as there are and fit, and returns how many. */
+size_t port_body_read(struct port_body *body, uint8_t *to, size_t room);
+/* About how many bytes are left; 0 exactly if it is empty. */
+uint64_t port_body_bytes(const struct port_body *body);
+/* The memory that it holds, with its share of the blocks that only loans keep alive. */
+size_t port_body_memory(const struct port_body *body);
+
+/* Finishes the request with a short body, and returns true. For a long one it only begins a stream. */
+bool port_body_reply(
+	struct port_body *body, struct http_request *req, int status, const char *content_type);
+/* Gives the request's stream the next piece, unless that has a backlog. True once the body is empty. */
+bool port_body_stream(struct port_body *body, struct http_request *req);
+
+#endif
