@@ -223,6 +223,8 @@ static bool awaits_flush(const struct data *r, const struct transfer *t)
 	if (t->next_part > 0)
 		return false;
 	ASSERT(t->request != NULL); /* a transfer begins with one */
+	if (store_db_is_staged(r->db))
+		return true; /* a copy would finish the merge, and no flush could pass it */
 	store_db_status(r->db, &st);
 	return st.written_index < t->request->index; /* B1 */
 }

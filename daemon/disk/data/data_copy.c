@@ -118,6 +118,8 @@ static int begin_copy(struct run_copy *c, const struct raft_want *q, struct rt_e
 		return rt_err_set(ret_err, PANDO_EAGAIN,
 			"entry 0x%llx has not been flushed to the state file yet",
 			(unsigned long long)q->index);
+	if (store_db_is_staged(r->db)) /* a copy would finish the merge, and no flush could pass it */
+		return rt_err_set(ret_err, PANDO_EAGAIN, "the state file is still shrinking");
 	/* Every page may change meanwhile, but few do as a rule: so it is tried with less. */
 	if (!store_has_room(r, st.file_bytes)) {
 		backups_release_disk(c->backups);

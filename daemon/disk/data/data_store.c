@@ -173,14 +173,23 @@ static bool merge_step(struct store_worker *t)
 	return t->failure.code == 0;
 }
 
-/* A merge may rewrite the whole file. On a full disk the log would wait for all of that, so there the batch joins the
- * staged rows if it fits. Elsewhere it waits, or steady writes would never let the merge end. False: not now. */
+static uint64_t rows_merged(const struct data *r)
+{
+	struct store_db_status st;
+	store_db_status(r->db, &st);
+	return st.rows_merged;
+}
+
+/* A merge may rewrite the whole file, and writes would stall long before it ends. So the batch joins the staged rows if
+ * it fits. Twice as many are merged first, or steady writes would never let the merge end; but not on a full disk,
+ * where the log is waiting. False: not now. */
 static bool flush(struct store_worker *t, const struct store_write *w)
 {
 	struct data *r = t->data;
 	struct rt_err err;
 	int rc = PANDO_ENOSPC;
-	while (!atomic_load(&r->gauges.disk_full) && merge_step(t))
+	uint64_t due = rows_merged(r) + 2 * store_cut_rows(w->cut);
+	while (!atomic_load(&r->gauges.disk_full) && rows_merged(r) < due && merge_step(t))
 		continue;
 	if (store_db_is_staged(r->db) && t->failure.code == 0)
 		rc = store_db_write_staged(r->db, w->cut, space_restage_bytes(r), &err);

@@ -5,6 +5,7 @@
 
 #include "daemon/disk/data/data_int.h"
 #include "schema/runtime/rt_mem.h"
+#include "tests/lib/c/db_model.h"
 #include "tests/lib/c/sim_vfs.h"
 
 #define SEGMENT_BYTES 16384
@@ -166,6 +167,48 @@ START_TEST(test_the_store_checks_free_space_before_its_first_job)
 }
 END_TEST
 
+/* A batch with one change of each of the first nodes. */
+static struct store_cut *batch_of(int64_t zxid, enum change_kind kind, int64_t nodes)
+{
+	static const uint8_t value[900];
+	struct feed_batch b;
+	feed_init(&b);
+	b.last_zxid = b.mark.zxid = zxid;
+	for (int64_t id = 1; id <= nodes; id++)
+		db_model_tell_node(&b, kind,
+			&(struct disk_nodes){ .id = id,
+				.name = rt_slice_str("n"),
+				.data = rt_slice_of(value, sizeof value) });
+	store_fold_add(data.fold, &b);
+	feed_done(&b);
+	return store_fold_cut(data.fold);
+}
+
+static void flush(struct store_cut *cut)
+{
+	struct store_write *w = rt_calloc(1, sizeof *w);
+	*w = (struct store_write){ .letter.kind = STORE_WRITE, .cut = cut, .live_bytes = 1 };
+	OK(store_worker_turn(store_worker, &w->letter, &err));
+}
+
+START_TEST(test_a_flush_waits_only_for_its_share_of_a_merge)
+{
+	struct store_db_status st;
+	flush(batch_of(1, CHANGE_CREATED, 8000));
+	struct store_cut *deletes = batch_of(2, CHANGE_DELETED, 8000);
+	OK(store_db_write_staged(data.db, deletes, UINT64_MAX, &err));
+	store_cut_free(deletes);
+	struct store_want *want = rt_calloc(1, sizeof *want);
+	*want = (struct store_want){ .letter.kind = STORE_WANT, .want = { .peer = 2, .index = 1 } };
+	OK(store_worker_turn(store_worker, &want->letter, &err));
+	flush(batch_of(3, CHANGE_DATA, 1000));
+	store_db_status(data.db, &st);
+	ck_assert_uint_eq(st.written_index, 3);
+	ck_assert(store_db_is_staged(data.db));
+	ck_assert_uint_ge(st.rows_merged, 2000);
+}
+END_TEST
+
 int main(void)
 {
 	Suite *suite = suite_create("workers");
@@ -175,6 +218,8 @@ int main(void)
 	tcase_add_test(tc, test_a_shutdown_waits_a_while_for_space);
 	tcase_add_test(tc, test_a_shutdown_gives_up_without_acknowledging);
 	tcase_add_test(tc, test_the_store_checks_free_space_before_its_first_job);
+	tcase_add_test(tc, test_a_flush_waits_only_for_its_share_of_a_merge);
+	tcase_set_timeout(tc, 60);
 	suite_add_tcase(suite, tc);
 	return unit_run(suite);
 }

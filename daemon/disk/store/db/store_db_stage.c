@@ -220,6 +220,7 @@ int store_db_merge(struct store_db *db, uint64_t wal_bytes, struct rt_err *ret_e
 		rc = merge_deletes(&m, i);
 	for (int i = 0; rc == SQLITE_OK && !m.spent && i < STORE_TABLES; i++)
 		rc = merge_puts(&m, i);
+	db->status.rows_merged += m.rows;
 	if (rc == SQLITE_OK && !m.spent) {
 		meta.format = DISK_STATE_FORMAT; /* S1 */
 		rc = drop_tables(db);
