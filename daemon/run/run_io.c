@@ -522,7 +522,7 @@ static void turn(struct run_io *io)
 
 static bool work_left(const struct run_io *io)
 {
-	return srv_has_work(io->srv) || channel_has_work(io->channel) || io->asks != NULL ||
+	return srv_has_work(io->srv) || io->asks != NULL ||
 	       atomic_load(&io->fed) != atomic_load(&io->run->feed.tail);
 }
 

@@ -75,10 +75,40 @@ static void check_message(struct arena *arena, const ProtobufCMessage *message)
 			(len == 0 || rt_slice_eq(slice_of(&first.text), rt_slice_of(packed, len))));
 	port_body_done(&first);
 
-	struct etcd_txn translated;
+	bool writes;
+	struct keys_txn_request request = { .space.root = rt_slice_str("/etcd") };
 	if (message->descriptor == &etcdserverpb__txn_request__descriptor &&
-		etcd_txn_translate(arena, (const void *)message, &translated).code == GRPC_OK)
-		check_txn(&translated.txn);
+		etcd_txn_translate((const void *)message, request.space, &first.text, &writes)
+				.code == GRPC_OK) {
+		struct rt_reader r = rt_reader_of(first.text.p, first.text.len);
+		ASSERT(keys_txn_request_decode(&r, &request) == 0 && rt_left(&r) == 0);
+		check_txn(&request.txn);
+	}
+	port_body_done(&first);
+}
+
+static void *allocate(void *arena, size_t bytes) { return arena_alloc(arena, bytes); }
+
+static void release_nothing(void *arena, void *p) {}
+
+/* protobuf-c refuses varints with padding, and loses fields when it merges two values of a message, which only a
+ * ProclaimRequest can have. */
+static void compare_decoders(
+	struct arena *arena, const ProtobufCMessage *ours, struct rt_slice input)
+{
+	ProtobufCAllocator allocator = { allocate, release_nothing, arena };
+	ProtobufCMessage *theirs =
+		protobuf_c_message_unpack(ours->descriptor, &allocator, input.len, input.p);
+	if (theirs == NULL || ours->descriptor == &v3electionpb__proclaim_request__descriptor)
+		return;
+	struct port_body a, b;
+	port_body_init(&a, NULL, NULL, NULL);
+	port_body_init(&b, NULL, NULL, NULL);
+	etcd_json_encode(ours, &a);
+	etcd_json_encode(theirs, &b);
+	ASSERT(rt_slice_eq(slice_of(&a.text), slice_of(&b.text)));
+	port_body_done(&a);
+	port_body_done(&b);
 }
 
 static void check_metadata(struct rt_slice text, struct rt_buf *token)
@@ -116,8 +146,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 			check_message(&arena, message);
 	} else if (form == FORM_PROTOBUF || etcd_gunzip(input, &scratch).code == GRPC_OK) {
 		input = form == FORM_GZIP ? slice_of(&scratch) : input;
-		if (etcd_protobuf_decode(&arena, type, input, &message).code == GRPC_OK)
+		if (etcd_protobuf_decode(&arena, type, input, &message).code == GRPC_OK) {
+			compare_decoders(&arena, message, input);
 			check_message(&arena, message);
+		}
 	}
 	rt_buf_done(&scratch);
 	arena_done(&arena);

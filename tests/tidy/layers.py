@@ -84,7 +84,7 @@ LAYERS = {
                                     WIRE, "schema/keys_gen.h", LOAN], ANY_SYSTEM),
     "daemon/front/etcd/": (
         FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/net/http/http_service.h",
-                 "daemon/os/os_clock.h",
+                 "daemon/os/os_clock.h", "daemon/os/os_say.h",
                  "daemon/os/os_json.h", "schema/keys_gen.h"],
         ANY_SYSTEM,
     ),

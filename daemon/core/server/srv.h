@@ -149,6 +149,9 @@ bool srv_is_internal(const struct srv_conn *c);
 /* A caller has given up its requests about keys up to the one with this xid. Its xids count up from 1, and wrap after
  * INT32_MAX. Those that are neither answered nor in the log yet get CONNECTION_LOSS, with no further work. */
 void srv_withdraw(struct srv_conn *c, int32_t xid);
+/* Instead of srv_input, for all input of an internal connection: one whole frame with its length. The shard takes the
+ * reference and serves the frame where it is. It queues any number of them, so the driver has to bound that. */
+void srv_input_frame(struct srv *s, struct srv_conn *c, struct rt_blob *frame);
 /* While a caller is paused, it gets no notices and none of its reads of keys begins. */
 void srv_pause(struct srv *s, struct srv_conn *c, bool paused);
 /* Appends the loans (key_loan.h) that belong to a caller's output, in order, and gives them away. Each has in frame_at

@@ -64,6 +64,9 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 	s->in_flight -= c->writes_count;
 	s->in_flight_bytes -= c->writes_bytes;
 	s->client_bytes -= c->bytes;
+	while (c->frames != NULL && c->in.p != NULL)
+		internal_next_frame(c);
+	rt_free(c->frames);
 	rt_buf_done(&c->in);
 	rt_buf_done(&c->out);
 	rt_buf_done(&c->ids);
@@ -536,7 +539,10 @@ static void frame_done(struct srv *s, struct srv_conn *c, size_t bytes)
 	if (c->in_at == c->in.len) {
 		c->in_at = 0;
 		c->in.len = 0;
-		out_release_buffer(s, &c->in); /* S4 */
+		if (c->frames != NULL)
+			internal_next_frame(c);
+		else
+			out_release_buffer(s, &c->in); /* S4 */
 	}
 }
 

@@ -105,6 +105,13 @@ struct conn_history {
 	struct history_query *answered; /* or has given it back */
 };
 
+/* While it has any, the connection's `in` points into the first. */
+struct frame_queue {
+	size_t later_bytes; /* of the others */
+	uint32_t first, end, room;
+	struct rt_blob *all[];
+};
+
 struct srv_conn {
 	struct rt_list
 		ready; /* in srv.ready, or one of its lists that begin with want_, or in none */
@@ -126,6 +133,7 @@ struct srv_conn {
 
 	struct rt_buf in;
 	size_t in_at; /* consumed */
+	struct frame_queue *frames; /* see srv_input_frame; NULL unless that is used */
 	struct rt_buf out;
 	size_t out_at; /* sent */
 	size_t bytes;  /* its part of srv.client_bytes */
@@ -690,5 +698,8 @@ size_t renew_bytes(const struct srv_conn *c);
  * nobody): room for the caller to encode into. */
 #define NO_CONN 0u
 struct rt_writer propose_begin(struct srv *s, uint64_t token, uint8_t kind, size_t bytes);
+
+/* srv_internal.c: drops the first of the connection's frames, and makes the next one its input. */
+void internal_next_frame(struct srv_conn *c);
 
 #endif

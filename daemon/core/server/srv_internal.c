@@ -61,6 +61,53 @@ struct srv_conn *srv_accept_caller(
 	return c;
 }
 
+static void show_first_frame(struct srv_conn *c)
+{
+	struct rt_blob *frame = c->frames->all[c->frames->first];
+	c->frames->later_bytes -= frame->len;
+	c->in = (struct rt_buf){
+		.p = frame->bytes, .len = frame->len, .cap = frame->len, .max = frame->len
+	};
+}
+
+void internal_next_frame(struct srv_conn *c)
+{
+	struct frame_queue *q = c->frames;
+	rt_blob_unref(q->all[q->first++]);
+	c->in = (struct rt_buf){ 0 };
+	if (q->first < q->end)
+		show_first_frame(c);
+	else
+		q->first = q->end = 0;
+}
+
+/* Replaces a full queue, or NULL, with one that has room for as many again. */
+static struct frame_queue *with_room(struct frame_queue *old)
+{
+	uint32_t count = old != NULL ? old->end - old->first : 0, room = 2 * count + 2;
+	struct frame_queue *q = rt_alloc(sizeof *q + room * sizeof(struct rt_blob *));
+	*q = (struct frame_queue){
+		.later_bytes = old != NULL ? old->later_bytes : 0, .end = count, .room = room
+	};
+	for (uint32_t i = 0; i < count; i++)
+		q->all[i] = old->all[old->first + i];
+	rt_free(old);
+	return q;
+}
+
+void srv_input_frame(struct srv *s, struct srv_conn *c, struct rt_blob *frame)
+{
+	ASSERT(c->internal && (c->frames != NULL || c->in.p == NULL));
+	ASSERT(frame->len >= 4 && rt_load32(frame->bytes) == frame->len - 4);
+	if (c->frames == NULL || c->frames->end == c->frames->room)
+		c->frames = with_room(c->frames);
+	c->frames->all[c->frames->end++] = frame;
+	c->frames->later_bytes += frame->len;
+	if (c->in.p == NULL)
+		show_first_frame(c);
+	srv_input(s, c, 0);
+}
+
 bool srv_is_internal(const struct srv_conn *c) { return c->internal; }
 
 struct srv_conn *srv_next_dirty_internal(struct srv *s)

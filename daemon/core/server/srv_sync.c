@@ -8,7 +8,7 @@ bool sync_passed(struct srv *s, struct srv_conn *c, size_t bytes)
 	if (bytes <= c->barrier_bytes)
 		return true; /* it was there when the barrier was asked for that another has waited for */
 	c->barrier = s->barrier + 1;
-	c->barrier_bytes = c->in.len - c->in_at;
+	c->barrier_bytes = c->in.len - c->in_at + (c->frames != NULL ? c->frames->later_bytes : 0);
 	c->waits_since_ms = s->now_ms;
 	return false;
 }

@@ -249,19 +249,28 @@ static void take_reply(struct port_request *request, struct port_reply *reply)
 void consul_send(struct consul_call *call, int32_t op, struct rt_buf *body, uint8_t expected_status,
 	consul_reply_fn *on_reply)
 {
+	consul_send_frame(call, op, port_frame_of(consul_slice(body)), expected_status, on_reply);
+	rt_buf_done(body);
+}
+
+void consul_send_frame(struct consul_call *call, int32_t op, struct port_frame frame,
+	uint8_t expected_status, consul_reply_fn *on_reply)
+{
 	call->writes = op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES;
 	/* As in Consul, a stale read waits for no leader. */
 	call->request.defer_ms = call->stale && !call->writes && !call->catches_up ? 0
 										   : PORT_DEFER_MS;
 	call->expected_status = expected_status;
 	call->on_reply = on_reply;
-	if (body->len > KEYS_REQUEST_BYTES)
+	if (port_frame_bytes(&frame) > KEYS_REQUEST_BYTES) {
 		consul_refuse(call, 413,
 			"Request body too large: keys and values may have %u bytes",
 			KEYS_REQUEST_BYTES - 4096);
-	else if (reserve(call, call->json_bytes + body->len))
-		port_send(call->login, op, consul_slice(body), &call->request, take_reply);
-	rt_buf_done(body);
+	} else if (reserve(call, call->json_bytes + frame.bytes.len)) {
+		port_send_frame(call->login, op, frame, &call->request, take_reply);
+		return;
+	}
+	rt_buf_done(&frame.bytes);
 }
 
 /* ---- Beginning ---- */

@@ -82,6 +82,9 @@ struct keys_space consul_space(const struct consul_call *call);
 /* Sends the body, which it frees, to the shard. A failure finishes the call, unless it has that status. */
 void consul_send(struct consul_call *call, int32_t op, struct rt_buf *body, uint8_t expected_status,
 	consul_reply_fn *on_reply);
+/* The same without a copy. */
+void consul_send_frame(struct consul_call *call, int32_t op, struct port_frame frame,
+	uint8_t expected_status, consul_reply_fn *on_reply);
 /* Finishes the call with the error that a failed reply stands for. */
 void consul_reply_failure(struct consul_call *call, const struct port_reply *reply);
 
@@ -100,6 +103,7 @@ __attribute__((format(printf, 3, 4))) void consul_refuse(
 /* Finishes a request that has no call, with plain text. */
 void consul_reply_text(struct http_request *req, int status, const char *text);
 
+#define CONSUL_RECORD_BYTES 256u /* of a usual request to the shard, without values */
 #define CONSUL_JSON "application/json"
 #define CONSUL_NO_LEADER "No cluster leader"
 

@@ -87,13 +87,12 @@ static void on_read(struct consul_call *call, struct port_reply *reply)
 
 static void send_read(struct consul_call *call)
 {
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	struct port_frame frame = port_frame_new(CONSUL_RECORD_BYTES + call->op.value.len);
 	consul_encode_read(consul_space(call), &call->op,
-		consul_has(call, "keys") ? KEYS_RANGE_FLAG_KEYS_ONLY : 0, &body);
+		consul_has(call, "keys") ? KEYS_RANGE_FLAG_KEYS_ONLY : 0, &frame.bytes);
 	call->lending = lending_of(call);
-	PORT_PUT(&body, keys_lending, call->lending.separator, call->lending.prefix_bytes);
-	consul_send(call, WIRE_OP_PANDO_KEYS_READ, &body, KEYS_STATUS_OK, on_read);
+	PORT_PUT(&frame.bytes, keys_lending, call->lending.separator, call->lending.prefix_bytes);
+	consul_send_frame(call, WIRE_OP_PANDO_KEYS_READ, frame, KEYS_STATUS_OK, on_read);
 }
 
 /* ---- Writes ---- */
@@ -152,10 +151,9 @@ static bool take_delete(struct consul_call *call, struct consul_error *ret_error
 
 static void send_write(struct consul_call *call)
 {
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
-	consul_encode_ops(port_space(call->consul->port, false), &call->op, 1, &body);
-	consul_send(call, WIRE_OP_PANDO_KEYS_WRITE, &body, KEYS_STATUS_FAILED, on_written);
+	struct port_frame frame = port_frame_new(CONSUL_RECORD_BYTES + call->op.value.len);
+	consul_encode_ops(port_space(call->consul->port, false), &call->op, 1, &frame.bytes);
+	consul_send_frame(call, WIRE_OP_PANDO_KEYS_WRITE, frame, KEYS_STATUS_FAILED, on_written);
 }
 
 /* ---- The route ---- */

@@ -21,34 +21,37 @@ struct keys_span consul_span(struct rt_slice key, bool is_prefix, struct rt_buf 
 		end->len > 0 ? consul_slice(end) : zero };
 }
 
+/* Operations go straight to `out`, so that a value is copied once. */
 struct encoder {
-	struct rt_buf ops, guards, body, end;
+	struct rt_buf *out;
+	struct rt_buf guards, end;
+	size_t count_at, body_at;
 	int32_t op_count, guard_count;
 };
 
-static void encoder_init(struct encoder *e)
+static void encoder_init(struct encoder *e, struct keys_space space, struct rt_buf *out)
 {
-	*e = (struct encoder){ .op_count = 0 };
-	rt_buf_init(&e->ops, SIZE_MAX);
+	PORT_PUT(out, keys_space, space.root, space.dialect, space.flags);
+	port_put_count(out, 0); /* of comparisons */
+	*e = (struct encoder){ .out = out, .count_at = out->len };
+	port_put_count(out, 0);
 	rt_buf_init(&e->guards, SIZE_MAX);
-	rt_buf_init(&e->body, SIZE_MAX);
 	rt_buf_init(&e->end, SIZE_MAX);
 }
 
-static struct rt_vec vector_of(const struct rt_buf *b, int32_t count)
+static void end_op(struct encoder *e)
 {
-	return (struct rt_vec){ consul_slice(b).p, (uint32_t)b->len, count };
+	if (e->op_count > 0)
+		port_close_buffer(e->out, e->body_at);
 }
 
-static void encoder_finish(struct encoder *e, struct keys_space space, struct rt_buf *out)
+static void encoder_finish(struct encoder *e)
 {
-	struct rt_vec none = vector_of(&e->guards, 0);
-	ASSERT(e->guard_count == 0 && e->body.len == 0);
-	PORT_PUT(out, keys_txn_request, .space = space,
-		.txn = { none, vector_of(&e->ops, e->op_count), none });
-	rt_buf_done(&e->ops);
+	ASSERT(e->guard_count == 0);
+	end_op(e);
+	rt_store32(e->out->p + e->count_at, (uint32_t)e->op_count);
+	port_put_count(e->out, 0); /* of the other branch */
 	rt_buf_done(&e->guards);
-	rt_buf_done(&e->body);
 	rt_buf_done(&e->end);
 }
 
@@ -70,15 +73,17 @@ static void require_key(struct encoder *e, struct rt_slice key)
 	add_guard(e, key, KEYS_TARGET_VERSION, WIRE_COMPARE_RELATION_GREATER, 0);
 }
 
-/* Makes an operation of the guards and the body so far. */
+/* Begins an operation with the guards so far. What is appended next is its body. */
 static void add_op(struct encoder *e, uint8_t kind)
 {
-	PORT_PUT(&e->ops, keys_op, .kind = kind, .guards = vector_of(&e->guards, e->guard_count),
-		.body = consul_slice(&e->body));
+	end_op(e);
+	PORT_PUT(e->out, keys_op, .kind = kind,
+		.guards = { e->guards.p, (uint32_t)e->guards.len, e->guard_count },
+		.body = rt_slice_str(""));
+	e->body_at = e->out->len;
 	e->op_count++;
 	e->guard_count = 0;
 	rt_buf_clear(&e->guards);
-	rt_buf_clear(&e->body);
 }
 
 static int64_t lease_of(const struct consul_op *op)
@@ -91,23 +96,23 @@ static int64_t lease_of(const struct consul_op *op)
 
 static void add_put(struct encoder *e, const struct consul_op *op, uint8_t flags)
 {
-	PORT_PUT(&e->body, keys_put, .key = op->key, .value = op->value,
-		.lease = flags != 0 ? lease_of(op) : 0, .user_flags = op->flags, .flags = flags);
 	add_op(e, KEYS_OP_KIND_PUT);
+	PORT_PUT(e->out, keys_put, .key = op->key, .value = op->value,
+		.lease = flags != 0 ? lease_of(op) : 0, .user_flags = op->flags, .flags = flags);
 }
 
 static void add_delete(struct encoder *e, const struct consul_op *op)
 {
-	PORT_PUT(&e->body, keys_delete,
-		.span = consul_span(op->key, op->verb == CONSUL_DELETE_TREE, &e->end));
 	add_op(e, KEYS_OP_KIND_DELETE);
+	PORT_PUT(e->out, keys_delete,
+		.span = consul_span(op->key, op->verb == CONSUL_DELETE_TREE, &e->end));
 }
 
 static void add_range(struct encoder *e, const struct consul_op *op, uint8_t flags)
 {
-	PORT_PUT(&e->body, keys_range,
-		.span = consul_span(op->key, op->verb == CONSUL_GET_TREE, &e->end), .flags = flags);
 	add_op(e, KEYS_OP_KIND_RANGE);
+	PORT_PUT(e->out, keys_range,
+		.span = consul_span(op->key, op->verb == CONSUL_GET_TREE, &e->end), .flags = flags);
 }
 
 static void add_check(struct encoder *e, const struct consul_op *op, uint8_t target, int64_t number)
@@ -166,19 +171,19 @@ void consul_encode_ops(
 	struct keys_space space, const struct consul_op *ops, size_t count, struct rt_buf *out)
 {
 	struct encoder e;
-	encoder_init(&e);
+	encoder_init(&e, space, out);
 	for (size_t i = 0; i < count; i++)
 		add_verb(&e, &ops[i]);
-	encoder_finish(&e, space, out);
+	encoder_finish(&e);
 }
 
 void consul_encode_read(struct keys_space space, const struct consul_op *op, uint8_t range_flags,
 	struct rt_buf *out)
 {
 	struct encoder e;
-	encoder_init(&e);
+	encoder_init(&e, space, out);
 	add_range(&e, op, range_flags | KEYS_RANGE_FLAG_LAST_CHANGE);
-	encoder_finish(&e, space, out);
+	encoder_finish(&e);
 }
 
 /* ---- Results ---- */

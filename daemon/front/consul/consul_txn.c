@@ -130,12 +130,12 @@ void consul_serve_txn(struct http_request *req, void *arg)
 	}
 	if (refuse_invalid(call))
 		return;
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
+	struct port_frame frame = port_frame_new(CONSUL_RECORD_BYTES);
 	call->stale &= !writes(&call->txn);
-	consul_encode_ops(consul_space(call), call->txn.ops, call->txn.count, &body);
+	consul_encode_ops(consul_space(call), call->txn.ops, call->txn.count, &frame.bytes);
 	if (!writes(&call->txn))
-		PORT_PUT(&body, keys_lending, .separator = rt_slice_str(""));
-	consul_send(call, writes(&call->txn) ? WIRE_OP_PANDO_KEYS_WRITE : WIRE_OP_PANDO_KEYS_READ,
-		&body, KEYS_STATUS_FAILED, on_done);
+		PORT_PUT(&frame.bytes, keys_lending, .separator = rt_slice_str(""));
+	consul_send_frame(call,
+		writes(&call->txn) ? WIRE_OP_PANDO_KEYS_WRITE : WIRE_OP_PANDO_KEYS_READ, frame,
+		KEYS_STATUS_FAILED, on_done);
 }

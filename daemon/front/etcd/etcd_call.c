@@ -2,6 +2,7 @@
 #include "daemon/front/etcd/etcd_int.h"
 
 #define TIMEOUT_MAX_MS (INT64_C(365) * 24 * 3600 * 1000) /* a longer one stands for none */
+#define TXN_BYTES 256u /* at first; a longer record is moved before its value is in it */
 
 static void on_deadline(evutil_socket_t fd, short what, void *call)
 {
@@ -265,6 +266,13 @@ static int64_t defer_ms(const struct rpc *call)
 	return call->writing || half_ms == 0 || half_ms > PORT_DEFER_MS ? PORT_DEFER_MS : half_ms;
 }
 
+static void expect_reply(struct rpc *call, bool writing, rpc_reply_fn *on_reply)
+{
+	call->on_reply = on_reply;
+	call->writing = writing;
+	call->request.defer_ms = defer_ms(call);
+}
+
 void rpc_ask(struct rpc *call, int32_t op, struct rt_slice body, rpc_reply_fn *on_reply)
 {
 	if (body.len > KEYS_REQUEST_BYTES) {
@@ -273,10 +281,9 @@ void rpc_ask(struct rpc *call, int32_t op, struct rt_slice body, rpc_reply_fn *o
 	}
 	bool about_watches = op == WIRE_OP_PANDO_KEYS_WATCH || op == WIRE_OP_PANDO_KEYS_UNWATCH ||
 			     op == WIRE_OP_PANDO_KEYS_PROGRESS;
-	call->on_reply = on_reply;
-	call->writing = !about_watches && op != WIRE_OP_PANDO_KEYS_READ &&
-			op != WIRE_OP_PANDO_KEYS_LEASES;
-	call->request.defer_ms = defer_ms(call);
+	expect_reply(call,
+		!about_watches && op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES,
+		on_reply);
 	if (about_watches)
 		port_watcher_send(call->watcher, op, body, &call->request, take_reply);
 	else
@@ -298,20 +305,22 @@ void rpc_ask_revision(struct rpc *call, struct arena *arena, rpc_reply_fn *on_re
 void rpc_ask_txn(struct rpc *call, struct arena *arena, const Etcdserverpb__TxnRequest *request,
 	rpc_reply_fn *on_reply)
 {
-	struct etcd_txn translated;
-	struct etcd_status status = etcd_txn_translate(arena, request, &translated);
+	struct port_frame frame = port_frame_new(TXN_BYTES);
+	bool writes = false;
+	struct etcd_status status =
+		etcd_txn_translate(request, rpc_space(call, false), &frame.bytes, &writes);
+	if (call->borrows && !writes)
+		PORT_PUT(&frame.bytes, keys_lending, .separator = rt_slice_str(""));
+	if (status.code == GRPC_OK && port_frame_bytes(&frame) > KEYS_REQUEST_BYTES)
+		status = ETCD_TOO_LARGE;
 	if (status.code != GRPC_OK) {
+		rt_buf_done(&frame.bytes);
 		rpc_finish(call, status);
 		return;
 	}
-	struct rt_buf body;
-	rt_buf_init(&body, SIZE_MAX);
-	PORT_PUT(&body, keys_txn_request, rpc_space(call, translated.serializable), translated.txn);
-	if (call->borrows && !translated.writes)
-		PORT_PUT(&body, keys_lending, .separator = rt_slice_str(""));
-	rpc_ask(call, translated.writes ? WIRE_OP_PANDO_KEYS_WRITE : WIRE_OP_PANDO_KEYS_READ,
-		rt_slice_of(body.p, body.len), on_reply);
-	rt_buf_done(&body);
+	expect_reply(call, writes, on_reply);
+	port_send_frame(call->login, writes ? WIRE_OP_PANDO_KEYS_WRITE : WIRE_OP_PANDO_KEYS_READ,
+		frame, &call->request, take_reply);
 }
 
 /* clientv3 repeats a read after any Unavailable, and a write after none of these. "no leader" says

@@ -64,15 +64,10 @@ void etcd_format_message(const char *text, struct rt_buf *out);
 
 /* ---- etcd_txn.c ---- */
 
-struct etcd_txn {
-	struct keys_txn txn;
-	bool writes;       /* it has a put or a delete, in whichever branch */
-	bool serializable; /* it has nothing but ranges that may be stale */
-};
-
-/* Checks a transaction as etcd does before it looks at any key, and translates it. */
-struct etcd_status etcd_txn_translate(
-	struct arena *arena, const Etcdserverpb__TxnRequest *request, struct etcd_txn *ret);
+/* Checks a transaction as etcd does before it looks at any key, and appends it as a txn_request, which is STALE
+ * if all its operations may be. It writes if it has a put or a delete, in whichever branch. */
+struct etcd_status etcd_txn_translate(const Etcdserverpb__TxnRequest *request,
+	struct keys_space space, struct rt_buf *out, bool *ret_writes);
 /* Translates a txn_result. The headers of its operations have only a revision, and its own nothing. */
 Etcdserverpb__TxnResponse *etcd_txn_response(struct arena *arena, struct rt_reader *result);
 /* Translates a pair. */

@@ -1,10 +1,11 @@
 /* Connections with HTTP/2. */
 #include "daemon/front/etcd/etcd_grpc_int.h"
 
-#define STREAMS_MAX 4096u
-#define BUDGET_FRACTION 8u       /* of the HTTP server's memory limit */
-#define WINDOW_BYTES (2u << 20)  /* of a connection, unless its budget is less */
-#define OUTPUT_BYTES (64u << 10) /* that are made ahead of the socket */
+#define UNARY_STREAMS 4096u        /* that other calls leave free */
+#define LASTING_STREAM_BYTES 4096u /* more than an idle watch stream takes */
+#define BUDGET_FRACTION 8u         /* of the HTTP server's memory limit */
+#define WINDOW_BYTES (2u << 20)    /* of a connection, unless its budget is less */
+#define OUTPUT_BYTES (64u << 10)   /* that are made ahead of the socket */
 #define QUEUED_FRAME_BYTES 256u
 #define GATHER_BYTES 32000u /* small frames go to the connection together */
 /* nghttp2's default of 33 a second is too few: each wait for a lock cancels a stream. */
@@ -254,7 +255,8 @@ static void send_settings(struct session *session)
 {
 	/* The priority tree of RFC 7540 lets a client make each small frame costly. */
 	const nghttp2_settings_entry settings[] = {
-		{ NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, STREAMS_MAX },
+		{ NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS,
+			(uint32_t)session->lasting_max + UNARY_STREAMS },
 		{ NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE,
 			(uint32_t)session->etcd->options.max_header_bytes },
 		{ NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1 },
@@ -280,6 +282,7 @@ static void *open_session(void *arg, struct http_conn *conn, const struct http_c
 	session->etcd = etcd;
 	session->conn = conn;
 	session->budget = http_buffer_limit(etcd->server) / BUDGET_FRACTION;
+	session->lasting_max = http_buffer_limit(etcd->server) / LASTING_STREAM_BYTES;
 	session->client = port_client_new(etcd->port, caller, on_answered, session);
 	session->h2 = new_h2(session);
 	rt_list_init(&session->streams);

@@ -25,15 +25,16 @@ struct session {
 	struct port_client *client;
 	size_t budget;
 	struct rt_list streams;
-	struct rt_list ready;   /* streams for grpc_stream_work */
-	struct rt_list waiting; /* streams with a large request, by G1 */
-	size_t held;            /* by the streams */
-	size_t backlog;         /* of that, replies */
-	size_t large_bytes;     /* of the requests that G1 has admitted */
-	size_t unconsumed;      /* of the connection's window */
-	size_t inflated;        /* by gzip, since it last let others run */
-	bool paused;            /* by G3 */
-	bool has_sent;          /* any reply's bytes, since the last tick */
+	size_t stream_count, lasting_max; /* above the second, only unary calls begin */
+	struct rt_list ready;             /* streams for grpc_stream_work */
+	struct rt_list waiting;           /* streams with a large request, by G1 */
+	size_t held;                      /* by the streams */
+	size_t backlog;                   /* of that, replies */
+	size_t large_bytes;               /* of the requests that G1 has admitted */
+	size_t unconsumed;                /* of the connection's window */
+	size_t inflated;                  /* by gzip, since it last let others run */
+	bool paused;                      /* by G3 */
+	bool has_sent;                    /* any reply's bytes, since the last tick */
 	int64_t idle_ms;
 	bool work_due;
 	struct event work, rest, tick;

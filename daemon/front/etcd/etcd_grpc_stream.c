@@ -1,6 +1,7 @@
 /* A stream of HTTP/2 as a call of gRPC: headers, messages with a prefix, and a status in trailers. */
 #include "daemon/front/etcd/etcd_grpc_int.h"
 
+#include "daemon/os/os_clock.h"
 #include "schema/runtime/rt_err.h"
 
 #define PREFIX_BYTES 5u         /* whether a message is compressed, and its length */
@@ -52,6 +53,7 @@ struct stream *grpc_stream_new(struct session *session, int32_t id)
 	stream->id = id;
 	stream->window = NGHTTP2_INITIAL_WINDOW_SIZE;
 	rt_list_append(&session->streams, &stream->link);
+	session->stream_count++;
 	rt_list_init(&stream->ready);
 	rt_list_init(&stream->waiting);
 	rt_buf_init(&stream->in, SIZE_MAX);
@@ -82,6 +84,7 @@ void grpc_stream_free(struct stream *stream)
 	rpc_cancel(&stream->call);
 	drop_headers(stream);
 	end_large_request(stream);
+	stream->session->stream_count--;
 	stream->session->held -= stream->held;
 	stream->session->backlog -= stream->backlog;
 	rt_list_remove(&stream->link);
@@ -264,13 +267,29 @@ static struct etcd_status check_headers(const struct stream *stream)
 	return ETCD_OK;
 }
 
+/* Watches and other lasting calls must leave streams and memory for the connection's short ones. */
+static struct etcd_status check_room(const struct stream *stream)
+{
+	struct session *session = stream->session;
+	if (stream->method == NULL || stream->method->kind == METHOD_UNARY ||
+		session->stream_count <= session->lasting_max)
+		return ETCD_OK;
+	say_limited(&session->etcd->crowded, run_now_ms(), RUN_CONF_WARN,
+		"%s: %s refused: the connection has %zu streams; put several watches on a stream, or raise "
+		"httpMaxBufferBytes or memoryBudgetBytes",
+		port_client_name(session->client), stream->method->grpc_path, session->lasting_max);
+	return ETCD_STATUS(RESOURCE_EXHAUSTED,
+		"pando: this connection has too many streams; put several watches on a stream");
+}
+
 void grpc_stream_begin(struct stream *stream)
 {
 	static const struct transport transport = { send_reply, finish, wake };
 	struct session *session = stream->session;
+	struct etcd_status refusal = check_headers(stream);
 	rpc_begin(&stream->call, session->etcd, &transport, session->client,
 		&(struct rpc_metadata){ .method = stream->method,
-			.refusal = check_headers(stream),
+			.refusal = refusal.code != GRPC_OK ? refusal : check_room(stream),
 			.token = slice_of(stream->kept[KEPT_TOKEN]),
 			.timeout = slice_of(stream->kept[KEPT_TIMEOUT]),
 			.authority = slice_of(stream->kept[KEPT_AUTHORITY]),
@@ -340,6 +359,9 @@ bool grpc_stream_admit(struct stream *stream)
 	stream->admitted = true;
 	session->large_bytes += stream->large_bytes;
 	rt_list_remove(&stream->waiting);
+	/* At once, so that what has come is not moved again and again. */
+	size_t end = stream->in_at + PREFIX_BYTES + stream->large_bytes;
+	(void)rt_buf_reserve(&stream->in, end > stream->in.len ? end - stream->in.len : 0);
 	int32_t window = (int32_t)(stream->large_bytes + LARGE_BYTES);
 	if (window > stream->window) {
 		stream->window = window;

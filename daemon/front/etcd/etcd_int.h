@@ -16,6 +16,7 @@
 #include "daemon/front/etcd/etcd.h"
 #include "daemon/front/etcd/etcd_codec.h"
 #include "daemon/front/port/port_keys.h"
+#include "daemon/os/os_say.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_set.h"
@@ -41,6 +42,7 @@ struct etcd {
 	struct etcd_node node; /* see etcd_node */
 	int64_t node_ms;
 	int64_t revision; /* the last that a reply has shown */
+	struct say_limiter crowded;
 	struct etcd_stats stats;
 };
 

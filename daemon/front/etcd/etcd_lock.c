@@ -69,14 +69,16 @@ static void leave_queue(
 	struct port_login *login, struct keys_space space, struct rt_slice key, int64_t queued)
 {
 	struct arena arena;
-	struct etcd_txn translated;
+	struct rt_buf body;
+	bool writes;
+	rt_buf_init(&body, SIZE_MAX);
 	arena_init(&arena);
 	Etcdserverpb__TxnRequest *txn = kv_txn_new(&arena);
 	kv_txn_require_modified(&arena, txn, key, queued);
 	kv_txn_then(&arena, txn, kv_txn_delete(&arena, key));
-	if (etcd_txn_translate(&arena, txn, &translated).code == GRPC_OK)
-		port_send_cleanup(login, WIRE_OP_PANDO_KEYS_WRITE,
-			ARENA_ENCODE(&arena, keys_txn_request, space, translated.txn));
+	if (etcd_txn_translate(txn, space, &body, &writes).code == GRPC_OK)
+		port_send_cleanup(login, WIRE_OP_PANDO_KEYS_WRITE, rt_slice_of(body.p, body.len));
+	rt_buf_done(&body);
 	arena_done(&arena);
 }
 

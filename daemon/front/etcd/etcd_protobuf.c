@@ -1,5 +1,5 @@
-/* protobuf-c recurses as deep as its input goes, and allocates tens of bytes for each field of two.
- * So a message is first walked here, by its descriptor, and refused if it has too much of either. */
+/* Requests from protobuf, by their descriptors. protobuf-c's own decoder copies every value, recurses as deep as
+ * its input goes, and allocates tens of bytes for each field of two. The fuzzer compares the two. */
 #include "daemon/front/etcd/etcd_codec.h"
 
 #define ZLIB_CONST
@@ -23,77 +23,143 @@ static uint64_t get_varint(struct rt_reader *r)
 	return 0;
 }
 
-/* Skips a field's value, and returns it if it has a length. */
-static struct rt_slice get_value(struct rt_reader *r, unsigned wire_type)
+struct wire_value {
+	unsigned type;
+	uint64_t number;       /* of a varint */
+	struct rt_slice bytes; /* of one with a length */
+};
+
+static struct wire_value get_value(struct rt_reader *r, unsigned type)
 {
-	if (wire_type == PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED) {
+	struct wire_value value = { .type = type };
+	if (type == PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED) {
 		uint64_t len = get_varint(r);
 		r->bad |= len > rt_left(r);
 		if (!r->bad)
-			return rt_slice_of(rt_take(r, (size_t)len), (size_t)len);
-	} else if (wire_type == PROTOBUF_C_WIRE_TYPE_VARINT) {
-		(void)get_varint(r);
-	} else if (wire_type == PROTOBUF_C_WIRE_TYPE_64BIT) {
+			value.bytes = rt_slice_of(rt_take(r, (size_t)len), (size_t)len);
+	} else if (type == PROTOBUF_C_WIRE_TYPE_VARINT) {
+		value.number = get_varint(r);
+	} else if (type == PROTOBUF_C_WIRE_TYPE_64BIT) {
 		(void)rt_take(r, 8);
-	} else if (wire_type == PROTOBUF_C_WIRE_TYPE_32BIT) {
+	} else if (type == PROTOBUF_C_WIRE_TYPE_32BIT) {
 		(void)rt_take(r, 4);
 	} else {
 		r->bad = true;
 	}
-	return (struct rt_slice){ 0 };
+	return value;
 }
 
-static struct etcd_status check(const ProtobufCMessageDescriptor *type, struct rt_slice bytes,
-	unsigned depth, size_t *inout_fields)
+struct decoder {
+	struct arena *arena;
+	size_t fields;
+	unsigned depth;
+};
+
+/* Where the field's next value goes. It is zeroed, unless an earlier one is to be replaced or merged with. */
+static void *place_of(struct decoder *d, const ProtobufCFieldDescriptor *field, char *message)
 {
-	if (depth > ETCD_DEPTH_MAX)
+	void *member = message + field->offset, *quantifier = message + field->quantifier_offset;
+	size_t size = etcd_field_size(field);
+	if (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) {
+		*(uint32_t *)quantifier = field->id;
+		return memset(member, 0, size);
+	}
+	if (field->label != PROTOBUF_C_LABEL_REPEATED)
+		return member;
+	char **list = member;
+	size_t count = (*(size_t *)quantifier)++;
+	if (count == 0)
+		*list = arena_alloc(d->arena, size);
+	else if ((count & (count - 1)) == 0) /* a list's room is a power of two */
+		*list = memcpy(arena_alloc(d->arena, 2 * count * size), *list, count * size);
+	return memset(*list + count * size, 0, size);
+}
+
+static void set_number(const ProtobufCFieldDescriptor *field, void *to, uint64_t number)
+{
+	if (etcd_field_size(field) == sizeof number)
+		*(uint64_t *)to = number;
+	else
+		*(uint32_t *)to = field->type == PROTOBUF_C_TYPE_BOOL ? number != 0
+								      : (uint32_t)number;
+}
+
+static struct etcd_status take_numbers(struct decoder *d, const ProtobufCFieldDescriptor *field,
+	struct wire_value value, char *message)
+{
+	if (value.type == PROTOBUF_C_WIRE_TYPE_VARINT) {
+		set_number(field, place_of(d, field, message), value.number);
+		return ETCD_OK;
+	}
+	if (value.bytes.p == NULL || field->label != PROTOBUF_C_LABEL_REPEATED)
+		return MALFORMED;
+	d->fields += value.bytes.len;
+	if (d->fields > ETCD_FIELDS_MAX)
+		return ETCD_TOO_LARGE;
+	struct rt_reader packed = rt_reader_of(value.bytes.p, value.bytes.len);
+	while (!packed.bad && rt_left(&packed) > 0)
+		set_number(field, place_of(d, field, message), get_varint(&packed));
+	return packed.bad ? MALFORMED : ETCD_OK;
+}
+
+static struct etcd_status take_message(
+	struct decoder *d, struct rt_slice bytes, ProtobufCMessage *message);
+
+static struct etcd_status take_field(struct decoder *d, const ProtobufCFieldDescriptor *field,
+	struct wire_value value, char *message)
+{
+	if (field->type != PROTOBUF_C_TYPE_BYTES && field->type != PROTOBUF_C_TYPE_STRING &&
+		field->type != PROTOBUF_C_TYPE_MESSAGE)
+		return take_numbers(d, field, value, message);
+	if (value.bytes.p == NULL)
+		return MALFORMED;
+	void *to = place_of(d, field, message);
+	if (field->type == PROTOBUF_C_TYPE_BYTES) {
+		*(ProtobufCBinaryData *)to = bytes_of_slice(value.bytes);
+		return ETCD_OK;
+	}
+	if (field->type == PROTOBUF_C_TYPE_STRING) { /* whatever follows a NUL would be lost */
+		*(char **)to = arena_text(d->arena, value.bytes);
+		return memchr(value.bytes.p, '\0', value.bytes.len) != NULL ? MALFORMED : ETCD_OK;
+	}
+	ProtobufCMessage **nested = to;
+	if (*nested == NULL)
+		*nested = arena_message(d->arena, field->descriptor);
+	return take_message(d, value.bytes, *nested);
+}
+
+static struct etcd_status take_message(
+	struct decoder *d, struct rt_slice bytes, ProtobufCMessage *message)
+{
+	if (++d->depth > ETCD_DEPTH_MAX)
 		return ETCD_TOO_DEEP;
 	for (struct rt_reader r = rt_reader_of(bytes.p, bytes.len); rt_left(&r) > 0;) {
 		uint64_t tag = get_varint(&r);
-		struct rt_slice value = get_value(&r, tag & 7);
-		/* protobuf-c would cut a longer tag, and take it for another field than we do */
-		if (r.bad || tag > UINT32_MAX)
+		struct wire_value value = get_value(&r, tag & 7);
+		if (r.bad || tag > UINT32_MAX || tag >> 3 == 0)
 			return MALFORMED;
-		if (++*inout_fields > ETCD_FIELDS_MAX)
+		if (++d->fields > ETCD_FIELDS_MAX)
 			return ETCD_TOO_LARGE;
-		const ProtobufCFieldDescriptor *field =
-			value.p == NULL ? NULL
-					: protobuf_c_message_descriptor_get_field(
-						  type, (unsigned)(tag >> 3));
-		if (field == NULL)
-			continue;
-		if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-			struct etcd_status status =
-				check(field->descriptor, value, depth + 1, inout_fields);
-			if (status.code != GRPC_OK)
-				return status;
-		} else if (field->type == PROTOBUF_C_TYPE_STRING) {
-			if (memchr(value.p, '\0', value.len) != NULL)
-				return MALFORMED; /* the rest would be lost */
-		} else if (field->type != PROTOBUF_C_TYPE_BYTES) {
-			*inout_fields += value.len; /* packed numbers */
-		}
+		const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field(
+			message->descriptor, (unsigned)(tag >> 3));
+		struct etcd_status status =
+			field != NULL ? take_field(d, field, value, (char *)message) : ETCD_OK;
+		if (status.code != GRPC_OK)
+			return status;
 	}
-	return *inout_fields > ETCD_FIELDS_MAX ? ETCD_TOO_LARGE : ETCD_OK;
+	d->depth--;
+	return ETCD_OK;
 }
-
-static void *allocate(void *arena, size_t bytes) { return arena_alloc(arena, bytes); }
-
-static void release_nothing(void *arena, void *p) {}
 
 struct etcd_status etcd_protobuf_decode(struct arena *arena, const ProtobufCMessageDescriptor *type,
 	struct rt_slice bytes, ProtobufCMessage **ret)
 {
-	size_t fields = 0;
-	struct etcd_status status = check(type, bytes, 1, &fields);
-	if (status.code != GRPC_OK)
-		return status;
-	ProtobufCAllocator allocator = { allocate, release_nothing, arena };
-	ProtobufCMessage *message = protobuf_c_message_unpack(type, &allocator, bytes.len, bytes.p);
-	if (message == NULL)
-		return MALFORMED;
-	*ret = message;
-	return ETCD_OK;
+	ProtobufCMessage *message = arena_message(arena, type);
+	struct etcd_status status =
+		take_message(&(struct decoder){ .arena = arena }, bytes, message);
+	if (status.code == GRPC_OK)
+		*ret = message;
+	return status;
 }
 
 struct etcd_status etcd_gunzip(struct rt_slice compressed, struct rt_buf *out)

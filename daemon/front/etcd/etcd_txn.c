@@ -9,7 +9,7 @@
 /* ---- Requests ---- */
 
 struct translation {
-	struct arena *arena;
+	struct rt_buf *out;
 	bool writes;
 	unsigned stale_ranges, other_ops;
 };
@@ -20,7 +20,7 @@ static struct keys_span span_of(ProtobufCBinaryData key, ProtobufCBinaryData end
 }
 
 static struct etcd_status translate_range(
-	struct translation *t, const Etcdserverpb__RangeRequest *range, struct rt_slice *ret)
+	struct translation *t, const Etcdserverpb__RangeRequest *range)
 {
 	/* by etcd's SortTarget */
 	static const uint8_t targets[] = { KEYS_TARGET_KEY, KEYS_TARGET_VERSION,
@@ -34,7 +34,7 @@ static struct etcd_status translate_range(
 	unsigned flags = ((unsigned)range->sort_order == descend ? KEYS_RANGE_FLAG_DESCENDING : 0) |
 			 (range->keys_only ? KEYS_RANGE_FLAG_KEYS_ONLY : 0) |
 			 (range->count_only ? KEYS_RANGE_FLAG_COUNT_ONLY : 0);
-	*ret = ARENA_ENCODE(t->arena, keys_range, .span = span_of(range->key, range->range_end),
+	PORT_PUT(t->out, keys_range, .span = span_of(range->key, range->range_end),
 		.revision = range->revision, .limit = range->limit,
 		.sort = targets[range->sort_target], .flags = (uint8_t)flags,
 		.min_mod_revision = range->min_mod_revision,
@@ -44,8 +44,7 @@ static struct etcd_status translate_range(
 	return ETCD_OK;
 }
 
-static struct etcd_status translate_put(
-	struct translation *t, const Etcdserverpb__PutRequest *put, struct rt_slice *ret)
+static struct etcd_status translate_put(struct translation *t, const Etcdserverpb__PutRequest *put)
 {
 	if (put->key.len == 0)
 		return EMPTY_KEY;
@@ -57,19 +56,18 @@ static struct etcd_status translate_put(
 			 (put->ignore_value ? KEYS_PUT_FLAG_KEEP_VALUE : 0) |
 			 (put->ignore_lease ? KEYS_PUT_FLAG_SAME_LEASE : 0);
 	t->writes = true;
-	*ret = ARENA_ENCODE(t->arena, keys_put, .key = slice_of_bytes(put->key),
+	PORT_PUT(t->out, keys_put, .key = slice_of_bytes(put->key),
 		.value = slice_of_bytes(put->value), .lease = put->lease, .flags = (uint8_t)flags);
 	return ETCD_OK;
 }
 
-static struct etcd_status translate_delete(struct translation *t,
-	const Etcdserverpb__DeleteRangeRequest *request, struct rt_slice *ret)
+static struct etcd_status translate_delete(
+	struct translation *t, const Etcdserverpb__DeleteRangeRequest *request)
 {
 	if (request->key.len == 0)
 		return EMPTY_KEY;
 	t->writes = true;
-	*ret = ARENA_ENCODE(t->arena, keys_delete,
-		.span = span_of(request->key, request->range_end),
+	PORT_PUT(t->out, keys_delete, .span = span_of(request->key, request->range_end),
 		.previous = request->prev_kv != 0);
 	return ETCD_OK;
 }
@@ -105,111 +103,93 @@ static struct etcd_status translate_compare(
 }
 
 static struct etcd_status translate_compares(
-	struct translation *t, const Etcdserverpb__TxnRequest *request, struct rt_vec *ret)
+	struct translation *t, const Etcdserverpb__TxnRequest *request)
 {
-	struct keys_compare *all = arena_alloc(t->arena, request->n_compare * sizeof *all);
-	size_t bytes = 0;
+	port_put_count(t->out, request->n_compare);
 	for (size_t i = 0; i < request->n_compare; i++) {
-		struct etcd_status status = translate_compare(request->compare[i], &all[i]);
+		struct keys_compare c = { 0 };
+		struct etcd_status status = translate_compare(request->compare[i], &c);
 		if (status.code != GRPC_OK)
 			return status;
-		bytes += keys_compare_size(&all[i]);
+		PORT_PUT(t->out, keys_compare, c.span, c.target, c.relation, c.number, c.value);
 	}
-	struct rt_writer w = rt_writer_of(arena_alloc(t->arena, bytes), bytes);
-	*ret = (struct rt_vec){ w.p, (uint32_t)bytes, (int32_t)request->n_compare };
-	for (size_t i = 0; i < request->n_compare; i++)
-		keys_compare_encode(&w, &all[i]);
 	return ETCD_OK;
 }
 
-static struct etcd_status translate_txn(struct translation *t,
-	const Etcdserverpb__TxnRequest *request, size_t max_ops, struct keys_txn *ret);
+static struct etcd_status translate_txn(
+	struct translation *t, const Etcdserverpb__TxnRequest *request, size_t max_ops);
 
-static struct etcd_status translate_op(struct translation *t, const Etcdserverpb__RequestOp *op,
-	size_t max_ops, struct keys_op *ret)
+static struct etcd_status translate_op(
+	struct translation *t, const Etcdserverpb__RequestOp *op, size_t max_ops)
 {
-	unsigned which = op->request_case;
-	bool stale = which == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE &&
-		     op->request_range->serializable;
+	/* by the number of RequestOp's field */
+	static const uint8_t kinds[] = { 0, KEYS_OP_KIND_RANGE, KEYS_OP_KIND_PUT,
+		KEYS_OP_KIND_DELETE, KEYS_OP_KIND_TXN };
+	ASSERT((unsigned)op->request_case < COUNT_OF(kinds));
+	uint8_t kind = kinds[op->request_case];
+	bool stale = kind == KEYS_OP_KIND_RANGE && op->request_range->serializable;
 	t->stale_ranges += stale;
 	t->other_ops += !stale;
-	*ret = (struct keys_op){ 0 };
-	switch (which) {
-	case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
-		ret->kind = KEYS_OP_KIND_RANGE;
-		return translate_range(t, op->request_range, &ret->body);
-	case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
-		ret->kind = KEYS_OP_KIND_PUT;
-		return translate_put(t, op->request_put, &ret->body);
-	case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
-		ret->kind = KEYS_OP_KIND_DELETE;
-		return translate_delete(t, op->request_delete_range, &ret->body);
-	case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN: {
-		struct keys_txn nested = { 0 };
-		struct etcd_status status = translate_txn(t, op->request_txn, max_ops, &nested);
-		ret->kind = KEYS_OP_KIND_TXN;
-		if (status.code == GRPC_OK)
-			ret->body = ARENA_ENCODE(t->arena, keys_txn, nested.compares,
-				nested.success, nested.failure);
-		return status;
-	}
-	default:
-		return etcd_status_of_keys(KEYS_STATUS_KEY_NOT_FOUND); /* as etcd has it */
-	}
+	PORT_PUT(t->out, keys_op, .kind = kind, .body = rt_slice_str(""));
+	size_t body_at = t->out->len;
+	struct etcd_status status =
+		etcd_status_of_keys(KEYS_STATUS_KEY_NOT_FOUND); /* as etcd has it */
+	if (kind == KEYS_OP_KIND_RANGE)
+		status = translate_range(t, op->request_range);
+	else if (kind == KEYS_OP_KIND_PUT)
+		status = translate_put(t, op->request_put);
+	else if (kind == KEYS_OP_KIND_DELETE)
+		status = translate_delete(t, op->request_delete_range);
+	else if (kind == KEYS_OP_KIND_TXN)
+		status = translate_txn(t, op->request_txn, max_ops);
+	port_close_buffer(t->out, body_at);
+	return status;
 }
 
-static struct etcd_status translate_branch(struct translation *t,
-	Etcdserverpb__RequestOp *const *ops, size_t count, size_t max_ops, struct rt_vec *ret)
+static struct etcd_status translate_branch(
+	struct translation *t, Etcdserverpb__RequestOp *const *ops, size_t count, size_t max_ops)
 {
-	struct keys_op *all = arena_alloc(t->arena, count * sizeof *all);
-	size_t bytes = 0;
-	for (size_t i = 0; i < count; i++) {
-		struct etcd_status status = translate_op(t, ops[i], max_ops, &all[i]);
-		if (status.code != GRPC_OK)
-			return status;
-		bytes += keys_op_size(&all[i]);
-	}
-	/* Each level of nesting copies what is below it. */
-	if (bytes > KEYS_REQUEST_BYTES)
-		return ETCD_TOO_LARGE;
-	struct rt_writer w = rt_writer_of(arena_alloc(t->arena, bytes), bytes);
-	*ret = (struct rt_vec){ w.p, (uint32_t)bytes, (int32_t)count };
-	for (size_t i = 0; i < count; i++)
-		keys_op_encode(&w, &all[i]);
-	return ETCD_OK;
+	struct etcd_status status = ETCD_OK;
+	port_put_count(t->out, count);
+	for (size_t i = 0; i < count && status.code == GRPC_OK; i++)
+		status = translate_op(t, ops[i], max_ops);
+	return status;
 }
 
-static struct etcd_status translate_txn(struct translation *t,
-	const Etcdserverpb__TxnRequest *request, size_t max_ops, struct keys_txn *ret)
+static struct etcd_status translate_txn(
+	struct translation *t, const Etcdserverpb__TxnRequest *request, size_t max_ops)
 {
 	size_t ops = request->n_success > request->n_failure ? request->n_success
 							     : request->n_failure;
 	ops = request->n_compare > ops ? request->n_compare : ops;
 	if (ops > max_ops)
 		return etcd_status_of_keys(KEYS_STATUS_TOO_MANY_OPS);
-	struct etcd_status status = translate_compares(t, request, &ret->compares);
+	struct etcd_status status = translate_compares(t, request);
 	if (status.code == GRPC_OK)
-		status = translate_branch(
-			t, request->success, request->n_success, max_ops - ops, &ret->success);
+		status = translate_branch(t, request->success, request->n_success, max_ops - ops);
 	if (status.code == GRPC_OK)
-		status = translate_branch(
-			t, request->failure, request->n_failure, max_ops - ops, &ret->failure);
+		status = translate_branch(t, request->failure, request->n_failure, max_ops - ops);
 	return status;
 }
 
-struct etcd_status etcd_txn_translate(
-	struct arena *arena, const Etcdserverpb__TxnRequest *request, struct etcd_txn *ret)
+struct etcd_status etcd_txn_translate(const Etcdserverpb__TxnRequest *request,
+	struct keys_space space, struct rt_buf *out, bool *ret_writes)
 {
-	struct translation t = { .arena = arena };
-	struct keys_txn txn;
-	struct etcd_status status = translate_txn(&t, request, KEYS_TXN_OPS, &txn);
+	struct translation t = { .out = out };
+	size_t space_at = out->len, space_bytes = keys_space_size(&space);
+	(void)rt_buf_grow(out, space_bytes);
+	struct etcd_status status = translate_txn(&t, request, KEYS_TXN_OPS);
 	if (status.code != GRPC_OK)
 		return status;
 	/* Our encoding is the longer one, so this spares small writes the second measurement. */
-	if (t.writes && keys_txn_size(&txn) > ETCD_WRITE_BYTES &&
-		protobuf_c_message_get_packed_size(&request->base) > ETCD_WRITE_BYTES)
+	if (t.writes && out->len > ETCD_WRITE_BYTES &&
+		etcd_protobuf_encode(&request->base, NULL) > ETCD_WRITE_BYTES)
 		return ETCD_TOO_LARGE;
-	*ret = (struct etcd_txn){ txn, t.writes, t.stale_ranges > 0 && t.other_ops == 0 };
+	if (t.stale_ranges > 0 && t.other_ops == 0)
+		space.flags |= KEYS_SPACE_FLAG_STALE;
+	struct rt_writer w = rt_writer_of(out->p + space_at, space_bytes);
+	keys_space_encode(&w, &space);
+	*ret_writes = t.writes;
 	return ETCD_OK;
 }
 

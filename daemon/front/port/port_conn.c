@@ -136,11 +136,21 @@ void port_conn_open_carrier(struct port_conn *conn, struct port_hub *hub, port_f
 	attach(conn, hub, channel_open_carrier(hub->channel), on_frame);
 }
 
-void port_conn_send(struct port_conn *conn, struct rt_slice head, struct rt_slice body)
+void port_conn_send_frame(struct port_conn *conn, struct rt_blob *frame)
 {
 	ASSERT(port_conn_is_open(conn));
-	channel_send(conn->hub->channel, conn->number, head, body);
+	channel_send(conn->hub->channel, conn->number, frame);
 	submit_soon(conn->hub);
+}
+
+void port_conn_send(struct port_conn *conn, struct rt_slice head, struct rt_slice body)
+{
+	struct rt_blob *frame = rt_blob_room(4 + head.len + body.len);
+	struct rt_writer w = rt_writer_of(frame->bytes, frame->len);
+	rt_put_u32(&w, head.len + body.len);
+	rt_put_bytes(&w, head.p, head.len);
+	rt_put_bytes(&w, body.p, body.len);
+	port_conn_send_frame(conn, frame);
 }
 
 void port_conn_request(struct port_conn *conn, int32_t xid, int32_t op, struct rt_slice body)

@@ -18,6 +18,18 @@
 		record##_encode(&writer_, &value_);                                                \
 	} while (0)
 
+/* For a record that ends with a buffer, and was appended with an empty one: everything since then is that buffer. */
+static inline void port_close_buffer(struct rt_buf *out, size_t record_end)
+{
+	rt_store32(out->p + record_end - 4, (uint32_t)(out->len - record_end));
+}
+
+/* Begins a vector whose elements are appended one by one. */
+static inline void port_put_count(struct rt_buf *out, size_t count)
+{
+	rt_store32(rt_buf_grow(out, 4), (uint32_t)count);
+}
+
 struct port_hub;
 
 /* The event loop and the channel must outlive the hub. */
@@ -68,6 +80,8 @@ void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct p
 	struct rt_slice credential, port_frame_fn *on_frame);
 /* Opens a carrier's connection: see srv_accept_carrier. */
 void port_conn_open_carrier(struct port_conn *conn, struct port_hub *hub, port_frame_fn *on_frame);
+/* As srv_input_frame. */
+void port_conn_send_frame(struct port_conn *conn, struct rt_blob *frame);
 /* Sends one frame, which is head and then body. */
 void port_conn_send(struct port_conn *conn, struct rt_slice head, struct rt_slice body);
 /* Sends a request_header and that body. */

@@ -16,8 +16,9 @@
 
 #define TICK_MS 1000
 #define POLL_MS 25
-#define REQUEST_OVERHEAD_BYTES 128u /* here, in the channel and in the shard */
-#define LANE_BYTES 1024u            /* likewise, without its identities */
+#define REQUEST_OVERHEAD_BYTES 128u                 /* here, in the channel and in the shard */
+#define LANE_BYTES 1024u                            /* likewise, without its identities */
+#define HEAD_BYTES (4u + WIRE_REQUEST_HEADER_BYTES) /* of a frame, before its record */
 #define CLEANUPS_MAX 4096u
 
 struct port {
@@ -81,21 +82,12 @@ struct port_pending {
 	struct rt_list link;
 	struct port_request *request; /* NULL if nobody waits for the reply */
 	size_t bytes;
-	struct deferral *deferral; /* NULL once it is sent */
-	struct lane *lane;         /* while it is in that one's `pending`; else NULL */
-	int32_t xid;
-	/* A write that goes as a SMALL one first is kept for the second attempt. */
+	struct lane *lane; /* while it is in that one's `pending`; else NULL */
+	int32_t xid;       /* 0 until it is sent */
 	int32_t op;
-	uint32_t kept_bytes;
-	uint8_t kept[];
-};
-
-struct deferral {
-	int64_t left_ms;
-	int32_t op;
-	bool stale;
-	uint32_t len;
-	uint8_t body[];
+	/* Shared with the shard from its sending until its reply. It is kept for a SMALL write's second attempt. */
+	struct rt_blob *frame;
+	int64_t defer_ms; /* that are left */
 };
 
 struct cleanup {
@@ -104,6 +96,50 @@ struct cleanup {
 	port_undo_fn *undo; /* may be NULL */
 	struct rt_list link;
 };
+
+/* ---- Frames ---- */
+
+/* The buffer begins with the head of a blob, and becomes one when it is sent. */
+struct port_frame port_frame_new(size_t record_bytes)
+{
+	size_t len = sizeof(struct rt_blob) + HEAD_BYTES;
+	ASSERT(record_bytes <= INT32_MAX);
+	return (struct port_frame){ { .p = (uint8_t *)rt_blob_room(
+					      HEAD_BYTES + (uint32_t)record_bytes),
+		.len = len,
+		.cap = len + record_bytes,
+		.max = SIZE_MAX } };
+}
+
+struct port_frame port_frame_of(struct rt_slice record)
+{
+	struct port_frame frame = port_frame_new(record.len);
+	rt_buf_slice(&frame.bytes, record);
+	return frame;
+}
+
+size_t port_frame_bytes(const struct port_frame *frame)
+{
+	return frame->bytes.len - sizeof(struct rt_blob) - HEAD_BYTES;
+}
+
+static struct rt_blob *blob_of(struct port_frame frame)
+{
+	ASSERT(port_frame_bytes(&frame) <= KEYS_REQUEST_BYTES);
+	struct rt_blob *blob = (void *)frame.bytes.p;
+	blob->len = (uint32_t)(frame.bytes.len - sizeof *blob);
+	rt_store32(blob->bytes, blob->len - 4);
+	return blob;
+}
+
+/* Those of the space with which its record begins. */
+static uint8_t *flags_of(struct rt_blob *frame)
+{
+	struct rt_reader reader = rt_reader_of(frame->bytes + HEAD_BYTES, frame->len - HEAD_BYTES);
+	struct keys_space space;
+	PORT_DECODE(&reader, keys_space, &space);
+	return &frame->bytes[HEAD_BYTES + keys_space_size(&space) - sizeof space.flags];
+}
 
 /* ---- Lanes ---- */
 
@@ -163,7 +199,7 @@ static void lane_done(struct lane *lane)
 	rt_list_each (&dropped, link, next) {
 		struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
 		ASSERT(pending->request == NULL);
-		rt_free(pending->deferral);
+		rt_blob_unref(pending->frame);
 		rt_free(pending);
 	}
 	rt_list_remove(&lane->in_client);
@@ -174,7 +210,7 @@ static void lane_done(struct lane *lane)
 static void complete(struct port_pending *pending, struct port_reply *reply)
 {
 	struct port_request *request = pending->request;
-	rt_free(pending->deferral);
+	rt_blob_unref(pending->frame);
 	rt_free(pending);
 	if (request == NULL)
 		return;
@@ -183,8 +219,7 @@ static void complete(struct port_pending *pending, struct port_reply *reply)
 }
 
 static void collect(struct port_client *client);
-static void lane_transmit(
-	struct lane *lane, struct port_pending *pending, int32_t op, struct rt_slice body);
+static void lane_transmit(struct lane *lane, struct port_pending *pending);
 
 /* Has the shard skip the cancelled requests at the front. Those behind a wanted one follow when that is answered. */
 static void lane_withdraw(struct lane *lane)
@@ -202,18 +237,6 @@ static void lane_withdraw(struct lane *lane)
 	}
 	if (xid != 0)
 		port_conn_withdraw(&lane->conn, xid);
-}
-
-/* The kept request, with or without the flag. */
-static struct rt_slice priced(struct port_pending *pending, bool is_small)
-{
-	struct rt_reader reader = rt_reader_of(pending->kept, pending->kept_bytes);
-	struct keys_space space;
-	PORT_DECODE(&reader, keys_space, &space);
-	uint8_t *flags = &pending->kept[keys_space_size(&space) - sizeof space.flags];
-	*flags = (uint8_t)(is_small ? *flags | KEYS_SPACE_FLAG_SMALL
-				    : *flags & ~KEYS_SPACE_FLAG_SMALL);
-	return rt_slice_of(pending->kept, pending->kept_bytes);
 }
 
 static void lane_lose(struct lane *lane, int32_t err)
@@ -263,7 +286,8 @@ static void take_reply(struct lane *lane, int32_t err, int64_t zxid, struct rt_r
 	if (err == ZK_OK)
 		PORT_DECODE(&reply.body, keys_header, &reply.header);
 	if (reply.header.status == KEYS_STATUS_NOT_SMALL && pending->request != NULL) {
-		lane_transmit(lane, pending, pending->op, priced(pending, false));
+		*flags_of(pending->frame) &= (uint8_t)~KEYS_SPACE_FLAG_SMALL;
+		lane_transmit(lane, pending);
 		return;
 	}
 	release_bytes(lane->login->client, pending->bytes);
@@ -300,8 +324,7 @@ static void lane_open(struct lane *lane)
 		port_conn_pause(&lane->conn, true);
 }
 
-static void lane_transmit(
-	struct lane *lane, struct port_pending *pending, int32_t op, struct rt_slice body)
+static void lane_transmit(struct lane *lane, struct port_pending *pending)
 {
 	struct port *port = lane->login->client->port;
 	if (!port_conn_is_open(&lane->conn))
@@ -313,32 +336,25 @@ static void lane_transmit(
 	rt_list_append(&lane->pending, &pending->link);
 	pending->lane = lane;
 	pending->xid = lane->last_xid = lane->last_xid % INT32_MAX + 1;
-	port_conn_request(&lane->conn, pending->xid, op, body);
+	wire_request_header_store(pending->frame->bytes + 4,
+		&(struct wire_request_header){ pending->xid, pending->op });
+	port_conn_send_frame(&lane->conn, rt_blob_ref(pending->frame));
 }
 
 /* Whether the member can serve the request from what it has. */
-static bool is_stale(int32_t op, struct rt_slice body)
+static bool is_stale(int32_t op, struct rt_blob *frame)
 {
 	if (op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES &&
 		op != WIRE_OP_PANDO_KEYS_WATCH)
 		return op == WIRE_OP_PANDO_KEYS_UNWATCH || op == WIRE_OP_PANDO_KEYS_PROGRESS;
-	struct rt_reader reader = rt_reader_of(body.p, body.len);
-	struct keys_space space;
-	PORT_DECODE(&reader, keys_space, &space);
-	return (space.flags & KEYS_SPACE_FLAG_STALE) != 0;
+	return (*flags_of(frame) & KEYS_SPACE_FLAG_STALE) != 0;
 }
 
-static void lane_defer(
-	struct lane *lane, struct port_pending *pending, int32_t op, struct rt_slice body)
+static void lane_defer(struct lane *lane, struct port_pending *pending)
 {
 	struct port *port = lane->login->client->port;
 	struct timeval every = http_timeval(POLL_MS);
-	pending->deferral = rt_alloc(sizeof *pending->deferral + body.len);
-	*pending->deferral = (struct deferral){ .left_ms = pending->request->defer_ms,
-		.op = op,
-		.stale = is_stale(op, body),
-		.len = body.len };
-	memcpy(pending->deferral->body, body.p, body.len);
+	pending->defer_ms = pending->request->defer_ms;
 	if (rt_list_empty(&port->deferring)) /* P4 */
 		MUST(event_add(&port->poll, &every) == 0);
 	if (rt_list_empty(&lane->deferred))
@@ -346,22 +362,17 @@ static void lane_defer(
 	rt_list_append(&lane->deferred, &pending->link);
 }
 
-static void lane_send(struct lane *lane, int32_t op, struct rt_slice body,
+static void lane_send(struct lane *lane, int32_t op, struct rt_blob *frame,
 	struct port_request *request, port_reply_fn *on_reply)
 {
-	ASSERT(body.len <= KEYS_REQUEST_BYTES);
 	struct port_client *client = lane->login->client;
-	uint32_t kept_bytes =
-		op == WIRE_OP_PANDO_KEYS_WRITE || op == WIRE_OP_PANDO_KEYS_REVOKE ? body.len : 0;
-	struct port_pending *pending = rt_alloc(sizeof *pending + kept_bytes);
+	struct port_pending *pending = rt_alloc(sizeof *pending);
 	*pending = (struct port_pending){ .request = request,
-		.bytes = body.len + REQUEST_OVERHEAD_BYTES,
+		.bytes = frame->len + REQUEST_OVERHEAD_BYTES,
 		.op = op,
-		.kept_bytes = kept_bytes };
-	if (kept_bytes > 0) {
-		memcpy(pending->kept, body.p, kept_bytes);
-		body = priced(pending, true);
-	}
+		.frame = frame };
+	if (op == WIRE_OP_PANDO_KEYS_WRITE || op == WIRE_OP_PANDO_KEYS_REVOKE)
+		*flags_of(frame) |= KEYS_SPACE_FLAG_SMALL;
 	client->bytes += pending->bytes;
 	if (request != NULL) {
 		ASSERT(request->pending == NULL);
@@ -370,10 +381,10 @@ static void lane_send(struct lane *lane, int32_t op, struct rt_slice body,
 	}
 	if (request != NULL && request->defer_ms > 0 &&
 		(!rt_list_empty(&lane->deferred) ||
-			port_hub_defers(client->port->hub, is_stale(op, body))))
-		lane_defer(lane, pending, op, body);
+			port_hub_defers(client->port->hub, is_stale(op, frame))))
+		lane_defer(lane, pending);
 	else
-		lane_transmit(lane, pending, op, body);
+		lane_transmit(lane, pending);
 }
 
 /* Sends the deferred requests that may go, and moves those that are cancelled or overdue to `failed`. */
@@ -381,19 +392,15 @@ static void lane_poll(struct lane *lane, bool defers, bool defers_stale, struct 
 {
 	rt_list_each (&lane->deferred, link, next) {
 		struct port_pending *pending = rt_list_entry(link, struct port_pending, link);
-		struct deferral *deferral = pending->deferral;
-		bool waits = deferral->stale ? defers_stale : defers;
-		deferral->left_ms -= POLL_MS;
-		if (pending->request == NULL || (waits && deferral->left_ms <= 0)) {
+		bool waits = is_stale(pending->op, pending->frame) ? defers_stale : defers;
+		pending->defer_ms -= POLL_MS;
+		if (pending->request == NULL || (waits && pending->defer_ms <= 0)) {
 			rt_list_remove(link);
 			rt_list_append(failed, link);
 			release_bytes(lane->login->client, pending->bytes);
 		} else if (!waits) {
 			rt_list_remove(link);
-			pending->deferral = NULL;
-			lane_transmit(lane, pending, deferral->op,
-				rt_slice_of(deferral->body, deferral->len));
-			rt_free(deferral);
+			lane_transmit(lane, pending);
 		}
 	}
 	if (rt_list_empty(&lane->deferred))
@@ -490,6 +497,8 @@ void port_client_free(struct port_client *client)
 	collect(client);
 }
 
+const char *port_client_name(const struct port_client *client) { return client->caller.peer.name; }
+
 size_t port_client_bytes(const struct port_client *client) { return client->bytes; }
 
 size_t port_client_weight(const struct port_client *client)
@@ -566,12 +575,19 @@ void port_login_put(struct port_login *login)
 void port_send(struct port_login *login, int32_t op, struct rt_slice body,
 	struct port_request *request, port_reply_fn *on_reply)
 {
+	port_send_frame(login, op, port_frame_of(body), request, on_reply);
+}
+
+void port_send_frame(struct port_login *login, int32_t op, struct port_frame frame,
+	struct port_request *request, port_reply_fn *on_reply)
+{
+	struct rt_blob *blob = blob_of(frame);
 	bool reads = op == WIRE_OP_PANDO_KEYS_READ || op == WIRE_OP_PANDO_KEYS_LEASES;
-	enum lane_kind kind = is_stale(op, body)               ? LANE_STALE_READS
+	enum lane_kind kind = is_stale(op, blob)               ? LANE_STALE_READS
 			      : reads                          ? LANE_READS
 			      : op == WIRE_OP_PANDO_KEYS_RENEW ? LANE_RENEWALS
 							       : LANE_WRITES;
-	lane_send(&login->lanes[kind], op, body, request, on_reply);
+	lane_send(&login->lanes[kind], op, blob, request, on_reply);
 }
 
 void port_cancel(struct port_request *request)
@@ -629,7 +645,7 @@ void port_abandon(struct port_login *login, struct port_request *request, port_u
 {
 	struct port_pending *pending = request->pending;
 	ASSERT(pending != NULL);
-	struct cleanup *cleanup = pending->deferral == NULL ? cleanup_new(login) : NULL;
+	struct cleanup *cleanup = pending->xid != 0 ? cleanup_new(login) : NULL;
 	if (cleanup == NULL) {
 		port_cancel(request);
 		return;
@@ -662,7 +678,7 @@ void port_watcher_free(struct port_watcher *watcher)
 void port_watcher_send(struct port_watcher *watcher, int32_t op, struct rt_slice body,
 	struct port_request *request, port_reply_fn *on_reply)
 {
-	lane_send(&watcher->lane, op, body, request, on_reply);
+	lane_send(&watcher->lane, op, blob_of(port_frame_of(body)), request, on_reply);
 }
 
 void port_watcher_pause(struct port_watcher *watcher, bool paused)

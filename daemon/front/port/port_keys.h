@@ -42,6 +42,8 @@ struct port_client *port_client_new(struct port *port, const struct http_caller 
 	void (*on_answered)(void *arg), void *arg);
 /* Its logins stay usable until they are put back. NULL is fine. */
 void port_client_free(struct port_client *client);
+/* Its address and port, for the log. */
+const char *port_client_name(const struct port_client *client);
 /* The memory of its unanswered requests, cancelled ones included. The port has to bound it. */
 size_t port_client_bytes(const struct port_client *client);
 /* The same with its logins and connections: all that it takes here and in the shard, but for watches. */
@@ -92,6 +94,19 @@ struct port_request {
 /* Sends one of the operations PANDO_KEYS_..., other than those about watches. The body is its
  * record, of at most KEYS_REQUEST_BYTES. on_reply is called once, unless the request is cancelled. */
 void port_send(struct port_login *login, int32_t op, struct rt_slice body,
+	struct port_request *request, port_reply_fn *on_reply);
+/* A request whose record is encoded in the very memory from which the shard will serve it. */
+struct port_frame {
+	struct rt_buf bytes; /* append the record; rt_buf_done frees a frame that is not sent */
+};
+/* With room for a record of that size. A longer one is fine, but may be moved. */
+struct port_frame port_frame_new(size_t record_bytes);
+/* With a copy of a record. */
+struct port_frame port_frame_of(struct rt_slice record);
+/* The size of its record so far. */
+size_t port_frame_bytes(const struct port_frame *frame);
+/* As port_send, and takes the frame over. */
+void port_send_frame(struct port_login *login, int32_t op, struct port_frame frame,
 	struct port_request *request, port_reply_fn *on_reply);
 /* Sends a small write that cleans up after a caller, and may outlive its login. It is dropped if
  * thousands of them are unanswered. */

@@ -17,7 +17,7 @@
 #define KEPT_BYTES (256u << 10)      /* a larger buffer is freed when it is empty */
 
 /* LOAN says that the next of the loans that travel beside the batch belongs to the next frame. */
-enum message_kind { OPEN_CALLER, OPEN_CARRIER, BYTES, LOAN, PAUSE, RESUME, WITHDRAW, CLOSE };
+enum message_kind { OPEN_CALLER, OPEN_CARRIER, FRAME, BYTES, LOAN, PAUSE, RESUME, WITHDRAW, CLOSE };
 
 /* In a batch, each is followed by its bytes. */
 struct message {
@@ -30,8 +30,6 @@ struct message {
 struct link {
 	uint64_t number;
 	struct srv_conn *conn;
-	struct rt_buf input;    /* that the shard has not taken yet */
-	struct rt_list starved; /* in channel.starved while there is some */
 	struct rt_list pending; /* in channel.pending while its output may have to be handed over */
 	bool paused;
 };
@@ -56,7 +54,7 @@ struct channel {
 	/* The shard's. */
 	struct srv *shard;
 	struct rt_set links;
-	struct rt_list starved, pending;
+	struct rt_list pending;
 	struct rt_buf receiving, replies;
 	struct rt_list reply_loans;
 	uint64_t lent_bytes; /* of those */
@@ -78,7 +76,6 @@ int channel_new(struct srv *shard, void (*wake)(void *arg), void *wake_arg, stru
 	rt_list_init(&ch->loans);
 	rt_list_init(&ch->frame_loans);
 	rt_list_init(&ch->reply_loans);
-	rt_list_init(&ch->starved);
 	rt_list_init(&ch->pending);
 	*ret = ch;
 	return 0;
@@ -86,11 +83,11 @@ int channel_new(struct srv *shard, void (*wake)(void *arg), void *wake_arg, stru
 
 static void link_free(struct link *l)
 {
-	rt_list_remove(&l->starved);
 	rt_list_remove(&l->pending);
-	rt_buf_done(&l->input);
 	rt_free(l);
 }
+
+static void drop_requests(struct rt_buf *batch);
 
 void channel_free(struct channel *ch)
 {
@@ -101,9 +98,9 @@ void channel_free(struct channel *ch)
 		link_free(l);
 	rt_set_done(&ch->links);
 	key_loans_free(&ch->loans);
-	rt_buf_done(&ch->to_shard);
+	drop_requests(&ch->to_shard);
 	rt_buf_done(&ch->to_client);
-	rt_buf_done(&ch->outbox);
+	drop_requests(&ch->outbox);
 	rt_buf_done(&ch->delivering);
 	rt_buf_done(&ch->receiving);
 	rt_buf_done(&ch->replies);
@@ -128,6 +125,24 @@ static bool next_message(struct rt_reader *batch, struct message *ret, struct rt
 	*ret_bytes = rt_slice_of(rt_take(batch, ret->bytes), ret->bytes);
 	ASSERT(!batch->bad);
 	return true;
+}
+
+/* The reference that a FRAME carries; NULL for any other message. */
+static struct rt_blob *frame_of(const struct message *m, struct rt_slice bytes)
+{
+	struct rt_blob *frame = NULL;
+	if (m->kind == FRAME)
+		memcpy(&frame, bytes.p, sizeof(struct rt_blob *));
+	return frame;
+}
+
+static void drop_requests(struct rt_buf *batch)
+{
+	struct message m;
+	struct rt_slice bytes;
+	for (struct rt_reader r = rt_reader_of(batch->p, batch->len); next_message(&r, &m, &bytes);)
+		rt_blob_unref(frame_of(&m, bytes));
+	rt_buf_done(batch);
 }
 
 static void recycle(struct rt_buf *batch)
@@ -168,12 +183,10 @@ uint64_t channel_open_carrier(struct channel *ch)
 	return ch->last_number;
 }
 
-void channel_send(struct channel *ch, uint64_t conn, struct rt_slice head, struct rt_slice body)
+void channel_send(struct channel *ch, uint64_t conn, struct rt_blob *frame)
 {
-	put_header(&ch->outbox, conn, BYTES, 4 + (size_t)head.len + body.len);
-	rt_store32(rt_buf_grow(&ch->outbox, 4), head.len + body.len);
-	rt_buf_slice(&ch->outbox, head);
-	rt_buf_slice(&ch->outbox, body);
+	put_header(&ch->outbox, conn, FRAME, sizeof(struct rt_blob *));
+	rt_buf_put(&ch->outbox, &frame, sizeof(struct rt_blob *));
 }
 
 void channel_pause(struct channel *ch, uint64_t conn, bool paused)
@@ -266,8 +279,6 @@ static void link_open(struct channel *ch, const struct message *m, struct rt_sli
 {
 	struct link *l = rt_alloc(sizeof *l);
 	*l = (struct link){ .number = m->conn };
-	rt_buf_init(&l->input, SIZE_MAX);
-	rt_list_init(&l->starved);
 	rt_list_init(&l->pending);
 	rt_set_add(&ch->links, link_hash(l->number), l);
 	if (m->kind == OPEN_CARRIER) {
@@ -287,28 +298,6 @@ static void link_close(struct channel *ch, struct link *l)
 	link_free(l);
 }
 
-/* Gives the shard as much as it takes now, and returns how much that was. */
-static size_t offer(struct channel *ch, struct link *l, const uint8_t *p, size_t len)
-{
-	size_t done = 0, room;
-	uint8_t *to;
-	while (done < len && (to = srv_input_room(ch->shard, l->conn, &room)) != NULL) {
-		size_t n = len - done < room ? len - done : room;
-		memcpy(to, p + done, n);
-		srv_input(ch->shard, l->conn, n);
-		done += n;
-	}
-	return done;
-}
-
-static void link_input(struct channel *ch, struct link *l, struct rt_slice bytes)
-{
-	size_t taken = l->input.len == 0 ? offer(ch, l, bytes.p, bytes.len) : 0;
-	rt_buf_put(&l->input, bytes.p + taken, bytes.len - taken);
-	if (l->input.len > 0 && rt_list_empty(&l->starved))
-		rt_list_append(&ch->starved, &l->starved);
-}
-
 static void mark_pending(struct channel *ch, struct link *l)
 {
 	if (rt_list_empty(&l->pending))
@@ -322,10 +311,10 @@ static void take_message(struct channel *ch, const struct message *m, struct rt_
 		return;
 	}
 	struct link *l = link_find(ch, m->conn);
-	if (l == NULL)
-		return; /* the shard has ended it */
-	if (m->kind == BYTES) {
-		link_input(ch, l, bytes);
+	if (l == NULL) { /* the shard has ended it */
+		rt_blob_unref(frame_of(m, bytes));
+	} else if (m->kind == FRAME) {
+		srv_input_frame(ch->shard, l->conn, frame_of(m, bytes));
 	} else if (m->kind == WITHDRAW) {
 		srv_withdraw(l->conn, (int32_t)rt_load32(bytes.p));
 	} else if (m->kind == CLOSE) {
@@ -341,14 +330,6 @@ void channel_receive(struct channel *ch)
 {
 	if (ch == NULL)
 		return;
-	rt_list_each (&ch->starved, it, next) {
-		struct link *l = rt_list_entry(it, struct link, starved);
-		rt_buf_drop(&l->input, offer(ch, l, l->input.p, l->input.len));
-		if (l->input.len == 0) {
-			rt_buf_done(&l->input);
-			rt_list_remove(it);
-		}
-	}
 	pthread_mutex_lock(&ch->mutex);
 	move_batch(&ch->receiving, &ch->to_shard);
 	pthread_mutex_unlock(&ch->mutex);
@@ -358,16 +339,6 @@ void channel_receive(struct channel *ch)
 	while (next_message(&batch, &m, &bytes))
 		take_message(ch, &m, bytes);
 	recycle(&ch->receiving);
-}
-
-bool channel_has_work(const struct channel *ch)
-{
-	if (ch == NULL)
-		return false;
-	rt_list_each (&ch->starved, it, next)
-		if (srv_reading(rt_list_entry(it, struct link, starved)->conn))
-			return true;
-	return false;
 }
 
 static void put_frames(

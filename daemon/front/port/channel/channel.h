@@ -27,8 +27,8 @@ uint64_t channel_open_caller(
 	struct channel *ch, const struct srv_peer *peer, struct rt_slice identities);
 /* Opens a carrier's connection, as srv_accept_carrier does, and returns its number. */
 uint64_t channel_open_carrier(struct channel *ch);
-/* Sends one frame, which is head and then body; this adds the length. */
-void channel_send(struct channel *ch, uint64_t conn, struct rt_slice head, struct rt_slice body);
+/* As srv_input_frame. */
+void channel_send(struct channel *ch, uint64_t conn, struct rt_blob *frame);
 /* Stops or resumes the delivery of a connection's frames. Some may be on their way already. */
 void channel_pause(struct channel *ch, uint64_t conn, bool paused);
 /* As srv_withdraw. It overtakes the requests that wait. */
@@ -56,7 +56,5 @@ void channel_leave(struct channel *ch);
 void channel_receive(struct channel *ch);
 /* Hands the client the shard's output and closes finished connections: wherever tr_flush is due. */
 void channel_flush(struct channel *ch);
-/* Whether channel_receive has input left that the shard would take now. */
-bool channel_has_work(const struct channel *ch);
 
 #endif
