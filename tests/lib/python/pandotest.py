@@ -320,6 +320,14 @@ def metric(server, name):
     raise AssertionError("no metric %s" % name)
 
 
+def peak_bytes(server):
+    """Of resident memory; 0 under a sanitizer, whose own memory would count."""
+    if sanitized(server.path):
+        return 0
+    with open(f"/proc/{server.process.pid}/status", encoding="utf-8") as status:
+        return next(int(line.split()[1]) << 10 for line in status if line.startswith("VmHWM:"))
+
+
 def sanitized(path):
     """Whether a program or library has a sanitizer in it: the memory that it takes is not its own."""
     with open(path, "rb") as program:

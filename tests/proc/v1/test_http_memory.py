@@ -16,21 +16,13 @@ sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."
 import pandotest  # noqa: E402
 import pki  # noqa: E402
 import web  # noqa: E402
-from pandotest import wait_until  # noqa: E402
+from pandotest import peak_bytes, wait_until  # noqa: E402
 
 BUDGET = 128 << 20
 LOGIN = {"Authorization": "Basic YW5uOnB3"}
 LOGIN_LINE = b"Authorization: Basic YW5uOnB3\r\n"
 FLOODER = ("127.0.0.2", 0)
 LONG_HELLO = b"\x16\x03\x01\x00\x04\x01\x02\x00\x00"  # a record with only the header of a ClientHello of 128 KiB
-
-
-def peak_bytes(server):
-    """Of resident memory; 0 under a sanitizer, whose own memory would count."""
-    if pandotest.sanitized(server.path):
-        return 0
-    with open(f"/proc/{server.process.pid}/status", encoding="utf-8") as status:
-        return next(int(line.split()[1]) << 10 for line in status if line.startswith("VmHWM:"))
 
 
 @contextlib.contextmanager
