@@ -98,6 +98,9 @@ static struct node_event event_of(struct run_letter *letter)
 		ev.kind = NODE_BARRIER;
 		ev.shard = ((struct core_barrier *)letter)->shard;
 		ev.number = ((struct core_barrier *)letter)->number;
+	} else if (letter->kind == CORE_LEASES) {
+		ev.kind = NODE_LEASES;
+		ev.lease_query = ((struct core_leases *)letter)->query;
 	} else if (letter->kind == CORE_RECONFIG) {
 		const struct core_reconfig *q = (struct core_reconfig *)letter;
 		ev.kind = NODE_RECONFIG;
@@ -398,6 +401,15 @@ static void tell_passed(struct run *r)
 	}
 }
 
+static void tell_lease_answers(struct run *r)
+{
+	for (struct lease_query *query; (query = node_next_lease_answer(r->data.node)) != NULL;) {
+		struct core_leases *letter = rt_alloc(sizeof *letter);
+		*letter = (struct core_leases){ .letter.kind = IO_LEASES, .query = query };
+		mail_put(&r->ios[query->shard].mail, &letter->letter);
+	}
+}
+
 static void tell_reconfigured(struct run *r)
 {
 	struct node_reconfigured a;
@@ -499,6 +511,7 @@ static void turn(struct core *c, bool stand_in)
 	if (!stand_in || stand_in_may_apply(c))
 		apply_ready(c);
 	tell_passed(r);
+	tell_lease_answers(r);
 	tell_reconfigured(r);
 	feed_let_go(r);
 	heap_look();

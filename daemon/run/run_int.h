@@ -6,6 +6,7 @@
  *
  *   I/O  -> core   proposals, touches          bounded by the writes in flight and the connections
  *   I/O  -> core   a barrier for syncs              one a turn; and back when it is passed
+ *   I/O  -> core   lease queries                    one a connection; and their answers
  *   I/O  -> core   wishes for other members         one a connection; and what came of them
  *   I/O  -> core   requests for parts of backups    one a connection; the store thread answers
  *   core -> I/O    the feed (a ring, not letters), questions about sessions, whether to hold writes

@@ -214,9 +214,11 @@ static void drop_letters(struct run_letter *letter)
 {
 	for (struct run_letter *next; letter != NULL; letter = next) {
 		next = letter->next;
+		if (letter->kind == IO_LEASES)
+			rt_free(((struct core_leases *)letter)->query);
 		if (letter->kind == IO_HISTORY)
 			history_query_free(history_letter_open(letter));
-		else if (letter->kind == IO_ASK || letter->kind == IO_PASSED ||
+		else if (letter->kind == IO_ASK || letter->kind == IO_PASSED || letter->kind == IO_LEASES ||
 			letter->kind == IO_RECONFIGURED || letter->kind == IO_BACKUP)
 			rt_free(letter);
 	}
@@ -371,6 +373,10 @@ static void read_letters(struct run_io *io)
 			srv_barrier_passed(io->srv, ((struct core_barrier *)letter)->number);
 			rt_free(letter);
 			break;
+		case IO_LEASES:
+			srv_lease_answer(io->srv, ((struct core_leases *)letter)->query);
+			rt_free(letter);
+			break;
 		case IO_LOGIN:
 			login_answer(letter);
 			break;
@@ -442,6 +448,15 @@ static void send_barrier(struct run_io *io)
 	mail_put(&io->run->core_mail, &letter->letter);
 }
 
+static void send_lease_queries(struct run_io *io)
+{
+	for (struct lease_query *query; (query = srv_next_lease_query(io->srv)) != NULL;) {
+		struct core_leases *letter = rt_alloc(sizeof *letter);
+		*letter = (struct core_leases){ .letter.kind = CORE_LEASES, .query = query };
+		mail_put(&io->run->core_mail, &letter->letter);
+	}
+}
+
 static void send_reconfig(struct run_io *io, const struct srv_reconfig *q)
 {
 	struct core_reconfig *letter = rt_calloc(1, sizeof *letter + q->request.len);
@@ -509,6 +524,7 @@ static void turn(struct run_io *io)
 	atomic_store_explicit(&io->quiet_until_ms, srv_quiet_until_ms(io->srv), memory_order_relaxed);
 	send_proposals(io);
 	send_barrier(io);
+	send_lease_queries(io);
 	flush(io);
 	send_touches(io);
 	backup_pass_on(io);

@@ -12,6 +12,7 @@ enum core_letter_kind {
 	CORE_PROPOSALS = CORE_DATA_END,
 	CORE_TOUCHES,
 	CORE_BARRIER,
+	CORE_LEASES,
 	CORE_RECONFIG,
 	CORE_HAND_OVER,
 	CORE_STOP
@@ -22,6 +23,7 @@ enum io_letter_kind {
 	IO_GATHER,
 	IO_GATHERED,
 	IO_PASSED,
+	IO_LEASES,
 	IO_LOGIN, /* see auth_thread.h */
 	IO_RECONFIGURED,
 	IO_BACKUP, /* a backup_message that is answered */
@@ -63,6 +65,12 @@ struct core_barrier {
 	struct run_letter letter;
 	uint32_t shard;
 	uint64_t number; /* the shard's, see srv_wants_barrier */
+};
+
+/* To the core as CORE_LEASES, and back as IO_LEASES with the leader's answers. */
+struct core_leases {
+	struct run_letter letter;
+	struct lease_query *query;
 };
 
 struct io_socket {

@@ -217,7 +217,7 @@ static void says_anything(struct rt_reader *rd)
 	uint8_t kind = rt_get_u8(rd), from = rt_get_u8(rd), len = rt_get_u8(rd);
 	struct node_status st;
 	node_status(n, &st);
-	kind = kind >= 240 ? PEER_MESSAGE_CLOSED : kind % 20 < 12 ? kind % 20 : kind % 20 + 20;
+	kind = kind >= 240 ? PEER_MESSAGE_CLOSED + kind % 3 : kind % 20 < 12 ? kind % 20 : kind % 20 + 20;
 	struct rt_writer w = head(bytes, kind, other(from), st.term + (from >= 250));
 	len = len < rt_left(rd) ? len : (uint8_t)rt_left(rd);
 	rt_put_bytes(&w, rt_take(rd, len), len);

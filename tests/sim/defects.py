@@ -331,8 +331,6 @@ SERVER_DEFECTS = [
      "? key_history_floor(hold->s->config.key_history, hold->info.id) : 0", "? hold->info.revision : 0"),
     ("keys: a lease ends after half its time", "daemon/core/state/keys/keyspace_deadline.c",
      "now_ms + l->ttl_ms + 1", "now_ms + l->ttl_ms / 2"),
-    ("keys: an expiry overrules a renewal before it", "daemon/core/state/keys/keyspace_lease.c",
-     " || znode_created(tree_at(c->s, l->node)) != q->renewed_zxid", ""),
     ("keys: a lease never ends", "daemon/core/state/keys/keyspace_deadline.c",
      "now_ms + l->ttl_ms + 1", "now_ms + l->ttl_ms + 100000000"),
     ("history: a fold does not hide its last unknown state", "daemon/records/history/history_window.c",

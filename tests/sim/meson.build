@@ -62,6 +62,7 @@ test('sim table', sim_table_exe, timeout: 900)
 test('sim', sim_exe, args: ['--seed', '1', '--count', '100'], suite: 'big', timeout: 900)
 foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder', 'second-tree', 'narrow-snapshot',
     'rejected-member', 'replaced-member', 'stalled-holder', 'stalled-links',
+    'renewal-in-stall', 'renewal-at-old-leader', 'renewal-at-new-leader', 'renewal-after-revocation',
     'backdated-snapshot', 'slow-leader', 'all-slow', 'power-failure', 'full-disk', 'clock-jump', 'recipes',
     'hung-followers', 'small-member', 'reconfigs']
   test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'big', timeout: 300)

@@ -316,6 +316,14 @@ INVARIANTS = {
     ],
     "No lease ends early": [
         (KEYS, "after its renewal", "keys: a lease ends after half its time"),
+        (scenario("renewal-at-new-leader"), "acknowledged renewal", "renewal: before the term's first entry",
+         "daemon/core/node/node_renewals.c", "n->last_term != n->now.term", "false"),
+        (scenario("renewal-at-old-leader"), "acknowledged renewal", "renewal: without a majority",
+         "daemon/core/node/node_renewals.c", "p->round <= confirmed && ", ""),
+        (scenario("renewal-in-stall"), "acknowledged renewal", "renewal: after the expiry is proposed",
+         "daemon/core/state/keys/keyspace_deadline.c", "l == NULL || l->is_expiring", "l == NULL"),
+        (scenario("renewal-after-revocation"), "after its end", "renewal: ahead of a revocation",
+         "daemon/core/node/node_renewals.c", "revocations[i].id == id", "revocations[i].id == 0"),
         (KEYS, "a lease does not expire", "keys: a lease never ends"),
     ],
     "The servers become one ensemble": [

@@ -5,6 +5,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/make.h"
 #include "tests/sim/sim_keys.h"
+#include "tests/sim/sim_scenarios.h"
 
 #define BODY_BYTES (1U << 16)
 #define NO_CAS (-1)
@@ -52,7 +53,10 @@ struct consul_client {
 };
 
 /* By the seed, like the runs with etcd's dialect in keys_are_used. */
-bool consul_is_on(const struct sim *sim) { return sim->seed % 5 == 3 && sim->seed % 8 != 2; }
+bool consul_is_on(const struct sim *sim)
+{
+	return sim->seed % 5 == 3 && sim->seed % 8 != 2 && !scenario_has_keys(sim);
+}
 
 static int64_t draw(const struct sim_client *c, int64_t below)
 {
@@ -129,6 +133,8 @@ static void ask_about_session(struct sim_client *c, int32_t op, int64_t id)
 {
 	struct rt_buf *body = begin_request(c, op);
 	MAKE(body, keys_lease_request, { space_of(false), id });
+	if (op == WIRE_OP_PANDO_KEYS_RENEW)
+		c->sim->check.consul->sessions[id - 1].promise.asked_us = c->sim->now_us;
 }
 
 static void forget_session(struct sim_client *c)
@@ -427,10 +433,24 @@ static void take_write(struct sim_client *c, int64_t zxid, uint8_t status, struc
 		*s = (struct session){ .granted = q->lease,
 			.renewed_us = q->sent_us,
 			.is_neglected = draw(c, 4) == 0 };
-	else if (q->op == WIRE_OP_PANDO_KEYS_RENEW && status == KEYS_STATUS_OK)
-		s->renewed_us = q->sent_us;
-	else if (q->op == WIRE_OP_PANDO_KEYS_RENEW)
+}
+
+/* C2 */
+static void take_renewal(struct sim_client *c, uint8_t status)
+{
+	const struct request *q = &c->consul->request;
+	struct session *s = &c->consul->session;
+	struct consul_session *due = &c->sim->check.consul->sessions[s->granted.id - 1];
+	if (status != KEYS_STATUS_OK) {
+		require(c, status == KEYS_STATUS_LEASE_NOT_FOUND && due->ended_zxid != 0,
+			"a session that lives is not renewed");
 		forget_session(c);
+		return;
+	}
+	keys_check_renewal(c->sim, &due->granted, &due->promise, q->sent_us);
+	require(c, due->ended_zxid == 0 || due->ended_zxid > q->floor,
+		"a session is renewed after its end");
+	s->renewed_us = q->sent_us;
 }
 
 /* C5 */
@@ -481,7 +501,9 @@ void consul_take_answer(struct sim_client *c, int64_t zxid, struct rt_reader *r)
 	require(c, h.revision == consul_state_at(c->sim->check.consul, h.revision)->revision,
 		"the keyspace has never had the answer's revision");
 	require(c, kmodel_is_write(op) || h.status == KEYS_STATUS_OK, "a query is refused");
-	if (kmodel_is_write(op))
+	if (op == WIRE_OP_PANDO_KEYS_RENEW)
+		take_renewal(c, h.status);
+	else if (kmodel_is_write(op))
 		take_write(c, zxid, h.status, r);
 	else if (op == WIRE_OP_PANDO_KEYS_READ)
 		take_read(c, h.revision, r);
@@ -532,6 +554,7 @@ const char *consul_debt(const struct sim *sim, uint32_t members)
 	for (size_t i = 0; i < m->session_count; i++) {
 		const struct consul_session *s = &m->sessions[i];
 		if (s->renewed_zxid != 0 && s->granted.ttl_ms > 0 &&
+			s->promise.asked_us < sim->check.healed_us &&
 			sim->check.entries[s->renewed_zxid].applied_us < sim->check.healed_us)
 			return "a session of Consul's does not expire";
 	}

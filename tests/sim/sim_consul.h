@@ -54,6 +54,8 @@ struct consul_state {
 struct consul_session {
 	struct keys_lease granted;
 	int64_t renewed_zxid; /* 0 unless it lives */
+	int64_t ended_zxid;
+	struct lease_promise promise;
 };
 
 /* The replies that a write may get. */

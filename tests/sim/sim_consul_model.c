@@ -8,6 +8,7 @@
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/sim/sim_consul.h"
+#include "tests/sim/sim_keys.h"
 
 #define ROUNDING_MS 10 /* each leader and each step of a clock may round by a millisecond */
 #define SESSIONS_PATH SIM_KEYS_ROOT "/%leases/"
@@ -129,6 +130,7 @@ static void end_session(struct step *s, struct consul_session *session)
 {
 	const struct keys_lease *granted = &session->granted;
 	session->renewed_zxid = 0;
+	session->ended_zxid = s->zxid;
 	s->due.ended = granted->id;
 	for (uint32_t k = 0; k < CONSUL_LOCKS; k++) {
 		struct keys_pair pair = s->state.pairs[k];
@@ -159,6 +161,7 @@ static void expire(struct step *s, int64_t id)
 			"entry %lld expires Consul's session %lld after %lld ms of its TTL of %lld",
 			(long long)s->zxid, (long long)id, age_ms,
 			(long long)session->granted.ttl_ms);
+	keys_check_expiry(s->sim, &session->granted, &session->promise, s->zxid);
 	s->sim->check.leases_expired++;
 	end_session(s, session);
 }
@@ -168,7 +171,8 @@ static enum keys_status run_session_request(struct step *s, int32_t op, struct r
 	if (op == WIRE_OP_PANDO_KEYS_GRANT) {
 		struct keys_grant_request q;
 		decoded(keys_grant_request_decode(r, &q));
-		s->model->sessions[q.lease.id - 1] = (struct consul_session){ q.lease, s->zxid };
+		s->model->sessions[q.lease.id - 1] =
+			(struct consul_session){ .granted = q.lease, .renewed_zxid = s->zxid };
 		s->model->exists = true;
 		return KEYS_STATUS_OK;
 	}

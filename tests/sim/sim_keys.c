@@ -8,12 +8,14 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/make.h"
 #include "tests/sim/sim_consul.h"
+#include "tests/sim/sim_scenarios.h"
 
 #define FRAME_BYTES (1u << 20)
 #define PIPELINE 8u
 
 struct request {
 	int32_t xid, op;
+	int64_t sent_us;
 	int64_t floor;  /* the last zxid that anybody had applied when it was sent */
 	uint64_t value; /* the number of the last value that it has */
 	struct rt_buf body;
@@ -37,7 +39,8 @@ struct keys_client {
  * know which writes roles would refuse. */
 bool keys_are_used(const struct sim *sim)
 {
-	return (sim->seed % 5 == 0 && sim->seed % 8 != 2) || consul_is_on(sim);
+	return (sim->seed % 5 == 0 && sim->seed % 8 != 2) || consul_is_on(sim) ||
+	       scenario_has_keys(sim);
 }
 
 bool keys_are_used_by(const struct sim_client *c)
@@ -129,6 +132,7 @@ void keys_send(struct sim_client *c, int32_t op, struct rt_slice body)
 	rt_buf_clear(&q->body);
 	rt_buf_slice(&q->body, body);
 	q->op = op;
+	q->sent_us = c->sim->now_us;
 	q->xid = ++c->xid;
 	q->floor = (int64_t)c->sim->check.applied;
 	q->value = c->writes;
@@ -138,6 +142,8 @@ void keys_send(struct sim_client *c, int32_t op, struct rt_slice body)
 	net_client_send(c->conn, make_slice(&frame));
 	rt_buf_done(&frame);
 }
+
+bool keys_is_idle(const struct sim_client *c) { return c->conn != NULL && c->keys->count == 0; }
 
 static void send_some_request(struct sim_client *c)
 {
@@ -265,6 +271,27 @@ static void check_lease(struct sim_client *c, const struct request *q, int64_t z
 	rt_buf_done(&keys);
 }
 
+/* K5. The member may lag, so a success is about the lease as it has it, which must have lived until the request. */
+static void check_renewal(struct sim_client *c, const struct request *q, int64_t zxid,
+	const struct keys_header *h, struct rt_reader *answer)
+{
+	struct rt_reader r = rt_reader_of(q->body.p, q->body.len);
+	struct keys_lease_request request;
+	int rc = keys_lease_request_decode(&r, &request);
+	ASSERT(rc == 0);
+	struct kmodel_lease *due = kmodel_lease(model_of(c), request.id, zxid);
+	if (due == NULL && zxid >= q->floor && h->status == KEYS_STATUS_LEASE_NOT_FOUND)
+		return;
+	struct keys_lease_state told;
+	if (due == NULL || h->status != KEYS_STATUS_OK ||
+		keys_lease_state_decode(answer, &told) != 0 || told.revision != due->granted_zxid ||
+		told.lease.ttl_ms != due->granted.ttl_ms || told.remaining_ms != told.lease.ttl_ms)
+		wrong(c, h, "the reply to a renewal is not the model's");
+	keys_check_renewal(c->sim, &due->granted, &due->promise, q->sent_us);
+	if (due->ended_zxid != 0 && due->ended_zxid <= q->floor)
+		wrong(c, h, "a lease is renewed after its end");
+}
+
 static void watch_opened(struct sim_client *c, const struct keys_header *h)
 {
 	struct watch *w = &c->keys->watch;
@@ -294,7 +321,9 @@ static void take_answer(
 		wrong(c, &h, "the revision has gone back on one connection");
 	c->keys->revision = h.revision;
 	c->sim->check.key_replies++;
-	if (kmodel_is_write(q->op))
+	if (q->op == WIRE_OP_PANDO_KEYS_RENEW)
+		check_renewal(c, q, zxid, &h, r);
+	else if (kmodel_is_write(q->op))
 		check_write(c, q, zxid, &h, whole);
 	else if (q->op != WIRE_OP_PANDO_KEYS_UNWATCH && q->op != WIRE_OP_PANDO_KEYS_PROGRESS)
 		check_freshness(c, q, &h);

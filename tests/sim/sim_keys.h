@@ -9,7 +9,8 @@
  * K2  a read's reply is the model's at the revision that it names, which is not older than the request unless STALE
  * K3  a watch gets every event of its keys once and in order, also when it is resumed at another member
  * K4  a member calls a revision compacted only if it is, or if the member has had a reason to forget it
- * K5  no lease ends before its time to live has passed since its last renewal, by the world's true time
+ * K5  no lease ends before its time to live has passed since its last acknowledged renewal was sent, by the world's
+ *     true time
  * K6  once all is well, leases that are not renewed end, and watches catch up */
 #ifndef PANDO_SIM_KEYS_H
 #define PANDO_SIM_KEYS_H
@@ -30,6 +31,8 @@ struct inproc_client *keys_connect(const struct sim_client *c, struct inproc *p,
 void keys_act(struct sim_client *c);
 /* For sim_consul.c: sends a request on the client's connection. */
 void keys_send(struct sim_client *c, int32_t op, struct rt_slice body);
+/* Whether the client is connected, and all its requests are answered. */
+bool keys_is_idle(const struct sim_client *c);
 void keys_received(struct sim_client *c, struct rt_slice bytes);
 void keys_lost(struct sim_client *c);
 /* K6: whether the client's watch lacks an event from before that time. It takes any client. */
@@ -52,6 +55,11 @@ bool keys_has_path(struct rt_slice path);
  * whether the change stores a value that a client has sent. */
 bool keys_check_change(struct sim *sim, const struct change *ch);
 void keys_check_entry(struct sim *sim, int64_t zxid);
+/* K5: a renewal that was sent then is acknowledged, or that entry expires the lease. They come in either order. */
+void keys_check_renewal(
+	struct sim *sim, const struct keys_lease *lease, struct lease_promise *p, int64_t sent_us);
+void keys_check_expiry(
+	struct sim *sim, const struct keys_lease *lease, struct lease_promise *p, int64_t zxid);
 /* K4: the greatest revision that the member may call the oldest that it has. */
 int64_t keys_oldest_allowed(const struct sim_server *s);
 /* K6: whether a lease that was last renewed before that time is still there. */

@@ -58,8 +58,34 @@ bool keys_check_change(struct sim *sim, const struct change *ch)
 	return !due->kept_value;
 }
 
-/* K5. The renewal's entry was made after its client had sent it, so this covers all that a client may rely on. */
-static void check_expiry(struct sim *sim, const struct kmodel_lease *lease)
+static void check_promise(
+	struct sim *sim, const struct keys_lease *lease, const struct lease_promise *p)
+{
+	int64_t lived_ms = (p->expired_us - p->confirmed_us) / MS;
+	if (p->expired_us != 0 && p->confirmed_us != 0 &&
+		lived_ms < lease->ttl_ms - check_clocks_ms((int32_t)lease->ttl_ms) - ROUNDING_MS)
+		sim_fail(sim,
+			"lease %lld expires %lld ms after an acknowledged renewal for %lld ms",
+			(long long)lease->id, (long long)lived_ms, (long long)lease->ttl_ms);
+}
+
+void keys_check_renewal(
+	struct sim *sim, const struct keys_lease *lease, struct lease_promise *p, int64_t sent_us)
+{
+	if (sent_us > p->confirmed_us)
+		p->confirmed_us = sent_us;
+	check_promise(sim, lease, p);
+}
+
+void keys_check_expiry(
+	struct sim *sim, const struct keys_lease *lease, struct lease_promise *p, int64_t zxid)
+{
+	p->expired_us = sim->check.entries[zxid].made_us;
+	check_promise(sim, lease, p);
+}
+
+/* K5, also for the grant and for renewals in the log, whether they were acknowledged or not. */
+static void check_expiry(struct sim *sim, struct kmodel_lease *lease)
 {
 	const struct check_entry *entries = sim->check.entries;
 	int64_t ttl_ms = lease->granted.ttl_ms;
@@ -71,6 +97,7 @@ static void check_expiry(struct sim *sim, const struct kmodel_lease *lease)
 			"entry %lld ends lease %lld %lld ms after its renewal, but it has %lld ms to live",
 			(long long)lease->ended_zxid, (long long)lease->granted.id,
 			(long long)lived_ms, (long long)ttl_ms);
+	keys_check_expiry(sim, &lease->granted, &lease->promise, lease->ended_zxid);
 }
 
 void keys_check_entry(struct sim *sim, int64_t zxid)
@@ -101,7 +128,7 @@ bool keys_leases_overdue(struct sim *sim, int64_t since_us)
 {
 	const struct kmodel *m = &sim->check.model.keys;
 	for (size_t i = 0; i < m->lease_count; i++)
-		if (m->leases[i].ended_zxid == 0 &&
+		if (m->leases[i].ended_zxid == 0 && m->leases[i].promise.asked_us < since_us &&
 			sim->check.entries[m->leases[i].renewed_zxid].applied_us < since_us)
 			return true;
 	return false;

@@ -166,7 +166,7 @@ static int32_t draw_lease_request(struct sim *sim, struct rt_buf *body)
 {
 	struct rt_rand *r = &sim->load;
 	int64_t id = draw_lease(r);
-	const struct kmodel_lease *lease = kmodel_lease(&sim->check.model.keys, id, KMODEL_NOW);
+	struct kmodel_lease *lease = kmodel_lease(&sim->check.model.keys, id, KMODEL_NOW);
 	/* Once all is well, half of the leases are left to expire. */
 	if (one_in(r, 5) || (sim->plan.healed && id % 2 == 0)) {
 		MAKE(body, keys_leases_request, { keys_load_space(0), id, true });
@@ -180,7 +180,11 @@ static int32_t draw_lease_request(struct sim *sim, struct rt_buf *body)
 		return WIRE_OP_PANDO_KEYS_GRANT;
 	}
 	MAKE(body, keys_lease_request, { keys_load_space(0), id });
-	return one_in(r, 8) ? WIRE_OP_PANDO_KEYS_REVOKE : WIRE_OP_PANDO_KEYS_RENEW;
+	if (one_in(r, 8))
+		return WIRE_OP_PANDO_KEYS_REVOKE;
+	if (lease != NULL)
+		lease->promise.asked_us = sim->now_us;
+	return WIRE_OP_PANDO_KEYS_RENEW;
 }
 
 int32_t keys_load_request(struct sim_client *c, struct rt_buf *body)

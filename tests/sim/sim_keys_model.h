@@ -25,10 +25,18 @@ struct kmodel_key {
 	size_t latest; /* 1 + the index of its last event */
 };
 
+/* What clients have done to keep a lease, in true time. A renewal need not be an entry. */
+struct lease_promise {
+	int64_t asked_us;     /* when the last renewal was sent */
+	int64_t confirmed_us; /* the same, of those that have been acknowledged */
+	int64_t expired_us;   /* when the entry that expired it was made; 0 for none */
+};
+
 struct kmodel_lease {
 	struct keys_lease granted;
 	int64_t granted_zxid, renewed_zxid;
 	int64_t ended_zxid; /* 0 while it lives */
+	struct lease_promise promise;
 };
 
 struct kmodel_compaction {

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "tests/lib/c/make.h"
+#include "tests/sim/sim_keys.h"
 
 #define PATIENCE_US (60 * SECOND)
 #define VALUE_BYTES (32U << 10)
@@ -349,6 +350,139 @@ static void stalled_links(struct sim *sim)
 			net_stall(sim, a, b, INT64_MAX);
 }
 
+/* ---- renewals ---- */
+
+#define LEASE_ID 2 /* which the load leaves to expire after the repair */
+#define LEASE_US (3 * SECOND)
+
+#define SEND_KEYS(client, op, record, ...)                                                         \
+	do {                                                                                       \
+		struct rt_buf body;                                                                \
+		rt_buf_init(&body, SIZE_MAX);                                                      \
+		MAKE(&body, record, { keys_load_space(0), __VA_ARGS__ });                          \
+		keys_send(client, op, make_slice(&body));                                          \
+		rt_buf_done(&body);                                                                \
+	} while (0)
+
+enum { AT_LEADER, AT_FOLLOWER }; /* the two clients, which send only what the script says */
+
+/* Returns the leader. */
+static struct sim_server *grant_lease(struct sim *sim)
+{
+	client_die(&sim->clients[AT_LEADER]);
+	client_die(&sim->clients[AT_FOLLOWER]);
+	struct sim_server *leader = start_founders(sim);
+	for (uint32_t i = AT_LEADER; i <= AT_FOLLOWER; i++) {
+		struct sim_client *c = &sim->clients[i];
+		c->only = (leader->id - 1 + i) % sim->plan.servers + 1;
+		c->kind = CLIENT_KEYS;
+		client_begin(c);
+		sim_after(sim, &c->act, PATIENCE_US);
+		keys_act(c);
+	}
+	SEND_KEYS(&sim->clients[AT_FOLLOWER], WIRE_OP_PANDO_KEYS_GRANT, keys_grant_request,
+		{ .id = LEASE_ID, .ttl_ms = LEASE_US / MS, .note = rt_slice_str("") });
+	AWAIT(sim, keys_is_idle(&sim->clients[AT_FOLLOWER]));
+	pass(sim, 100 * MS);
+	return leader;
+}
+
+static void renew(struct sim_client *c)
+{
+	SEND_KEYS(c, WIRE_OP_PANDO_KEYS_RENEW, keys_lease_request, LEASE_ID);
+}
+
+static bool lease_lives(struct sim *sim)
+{
+	return kmodel_lease(&sim->check.model.keys, LEASE_ID, KMODEL_NOW) != NULL;
+}
+
+static void await_lease_end(struct sim *sim)
+{
+	AWAIT(sim, !lease_lives(sim));
+	pass(sim, SECOND);
+	for (uint32_t i = AT_LEADER; i <= AT_FOLLOWER; i++)
+		sim_after(sim, &sim->clients[i].act, 1);
+}
+
+static void stall_disks(struct sim *sim, int64_t us)
+{
+	for (uint32_t id = 1; id <= sim->plan.servers; id++)
+		sim->servers[id].stuck_until_us = sim->now_us + us;
+}
+
+static uint64_t last_index(const struct sim_server *s)
+{
+	struct node_status st;
+	node_status(s->p->node, &st);
+	return st.last_index;
+}
+
+/* Renewals are answered while a write waits for all disks. One that comes after the expiry's proposal is not. */
+static void renewal_in_stall(struct sim *sim)
+{
+	struct sim_client *c = &sim->clients[AT_FOLLOWER];
+	grant_lease(sim);
+	stall_disks(sim, 5 * LEASE_US);
+	SEND_KEYS(&sim->clients[AT_LEADER], WIRE_OP_PANDO_KEYS_REVOKE, keys_lease_request,
+		LEASE_ID + 1);
+	for (int i = 0; i < 9; i++) {
+		renew(c);
+		pass(sim, LEASE_US / 3);
+		if (!keys_is_idle(c))
+			sim_fail(sim, "a renewal waits for the disks");
+	}
+	pass(sim, LEASE_US);
+	renew(c);
+	await_lease_end(sim);
+}
+
+/* The others elect a leader at once, long before the old one notices. */
+static void renewal_at_old_leader(struct sim *sim)
+{
+	struct sim_server *leader = grant_lease(sim);
+	uint32_t blocked[SIM_SERVERS + 1] = { 0 };
+	for (uint32_t id = 1; id <= sim->plan.servers; id++)
+		blocked[id] = id == leader->id ? UINT32_MAX : 1U << leader->id;
+	net_cut(sim, blocked, true);
+	for (; leader->leads != 0; pass(sim, 10 * MS))
+		if (keys_is_idle(&sim->clients[AT_LEADER]))
+			renew(&sim->clients[AT_LEADER]);
+	await_lease_end(sim);
+}
+
+/* The new leader has the expiry in its log, and is confirmed sooner than it can commit. */
+static void renewal_at_new_leader(struct sim *sim)
+{
+	struct sim_server *leader = grant_lease(sim);
+	sim->plan.slow = UINT32_MAX;
+	sim->plan.sync_us = 100 * MS;
+	pass(sim, LEASE_US - 300 * MS);
+	uint64_t before = last_index(leader);
+	AWAIT(sim, last_index(leader) > before);
+	pass(sim, 20 * MS);
+	server_crash(leader, SIM_KILLED);
+	renew(&sim->clients[AT_FOLLOWER]);
+	await_lease_end(sim);
+}
+
+/* One follower commits a revocation on the fast path, unknown to the leader, which the other one confirms. */
+static void renewal_after_revocation(struct sim *sim)
+{
+	struct sim_server *leader = grant_lease(sim);
+	uint32_t follower = sim->clients[AT_FOLLOWER].only;
+	uint64_t before = last_index(leader);
+	sim->servers[follower].stuck_until_us = sim->now_us + 50 * MS;
+	sim->servers[follower % sim->plan.servers + 1].stuck_until_us = sim->now_us + 300 * MS;
+	SEND_KEYS(&sim->clients[AT_FOLLOWER], WIRE_OP_PANDO_KEYS_REVOKE, keys_lease_request,
+		LEASE_ID);
+	AWAIT(sim, last_index(leader) > before);
+	net_stall(sim, follower, leader->id, sim->now_us + 300 * MS);
+	AWAIT(sim, keys_is_idle(&sim->clients[AT_FOLLOWER]));
+	renew(&sim->clients[AT_LEADER]);
+	await_lease_end(sim);
+}
+
 static const struct sim_scenario scenarios[] = {
 	{ "lost-first-write", lost_first_write, 1, 1, 1, SCENARIO_PLAIN },
 	{ "founder-joins-its-joiner", founder_joins_its_joiner, 1, 2, 1, SCENARIO_PLAIN },
@@ -368,6 +502,10 @@ static const struct sim_scenario scenarios[] = {
 	{ "rejected-member", rejected_member, 3, 3, 1, SCENARIO_PLAIN },
 	{ "replaced-member", replaced_member, 3, 3, 1, SCENARIO_PLAIN },
 	{ "stalled-holder", stalled_holder, 3, 3, 1, SCENARIO_PLAIN },
+	{ "renewal-in-stall", renewal_in_stall, 3, 3, 2, SCENARIO_KEYS },
+	{ "renewal-at-old-leader", renewal_at_old_leader, 3, 3, 2, SCENARIO_KEYS },
+	{ "renewal-at-new-leader", renewal_at_new_leader, 3, 3, 2, SCENARIO_KEYS },
+	{ "renewal-after-revocation", renewal_after_revocation, 3, 3, 2, SCENARIO_KEYS },
 	{ "stalled-links", stalled_links, 3, 3, 1, SCENARIO_PLAIN },
 };
 #define SCENARIOS (sizeof scenarios / sizeof scenarios[0])
@@ -381,6 +519,11 @@ const struct sim_scenario *scenario_find(const char *name)
 	for (size_t i = 0; i < SCENARIOS; i++)
 		(void)fprintf(stderr, "  %s\n", scenarios[i].name);
 	return NULL;
+}
+
+bool scenario_has_keys(const struct sim *sim)
+{
+	return sim->part->scenario != NULL && sim->part->scenario->workload == SCENARIO_KEYS;
 }
 
 void scenario_plan(struct sim *sim)

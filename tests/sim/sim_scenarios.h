@@ -9,11 +9,13 @@ struct sim_scenario {
 	const char *name;
 	void (*play)(struct sim *sim); /* begins with no server started */
 	uint32_t founders, servers, clients;
-	enum { SCENARIO_PLAIN, SCENARIO_HISTORY, SCENARIO_RECIPES } workload;
+	enum { SCENARIO_PLAIN, SCENARIO_HISTORY, SCENARIO_RECIPES, SCENARIO_KEYS } workload;
 };
 
 /* NULL if there is none of that name, after listing all on stderr. */
 const struct sim_scenario *scenario_find(const char *name);
+/* Whether the run is a scenario whose clients use a keyspace of etcd's. */
+bool scenario_has_keys(const struct sim *sim);
 /* Instead of plan_draw. */
 void scenario_plan(struct sim *sim);
 

@@ -40,6 +40,7 @@ struct node *node_new(const struct node_config *config, struct state *state)
 		n->config.election_ms = LIMIT_ELECTION_MS;
 	clock_init(&n->clock, config->hash_seed);
 	forward_init(n, rt_hash_u64(config->hash_seed, 1));
+	renewals_init(n);
 	n->changes.asker = rt_hash_u64(config->hash_seed, 3) | 1;
 	rt_buf_init(&n->out, UINT32_MAX / 2);
 	files_note(n, config->server_id, config->lines);
@@ -68,6 +69,7 @@ void node_free(struct node *n)
 		return;
 	tail_drop(n);
 	forward_done(n);
+	renewals_done(n);
 	members_done(n);
 	files_done(n);
 	raft_free(n->raft);
@@ -351,6 +353,8 @@ static void step_received(struct node *n, const struct node_event *ev)
 		sessions_receive_touched(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_CLOSED)
 		grace_receive(n, &h, &r);
+	else if (h.kind == PEER_MESSAGE_LEASES || h.kind == PEER_MESSAGE_LEASES_ANSWER)
+		renewals_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_PROBE)
 		probe_receive(n, &h, &r);
 	else if (h.kind == PEER_MESSAGE_PROBED)
@@ -552,12 +556,23 @@ static void step_piece(struct node *n, const struct raft_piece *piece)
 	raft_piece(n->raft, &full);
 }
 
+static void step_snapshot(struct node *n, const struct node_event *ev)
+{
+	if (ev->kind == NODE_PIECE)
+		step_piece(n, ev->piece);
+	else if (ev->kind == NODE_TAKEN)
+		raft_taken(n->raft, ev->transfer, ev->number);
+	else
+		raft_installed(n->raft, false);
+}
+
 static void step_tick(struct node *n)
 {
 	time_tick(n);
 	probe_tick(n);
 	links_tick(n);
 	sessions_tick(n);
+	renewals_tick(n);
 	leases_tick(n);
 	grace_tick(n);
 	members_tick(n);
@@ -614,6 +629,9 @@ static void dispatch(struct node *n, const struct node_event *ev)
 	case NODE_BARRIER:
 		step_barrier(n, ev);
 		break;
+	case NODE_LEASES:
+		renewals_ask(n, ev->lease_query);
+		break;
 	case NODE_RECEIVED:
 		step_received(n, ev);
 		break;
@@ -639,13 +657,9 @@ static void dispatch(struct node *n, const struct node_event *ev)
 		raft_fetched(n->raft, ev->peer, ev->entries, ev->count);
 		break;
 	case NODE_PIECE:
-		step_piece(n, ev->piece);
-		break;
 	case NODE_TAKEN:
-		raft_taken(n->raft, ev->transfer, ev->number);
-		break;
 	case NODE_NOT_TAKEN:
-		raft_installed(n->raft, false);
+		step_snapshot(n, ev);
 		break;
 	case NODE_FORGET:
 		raft_forget(n->raft, ev->index);
@@ -733,6 +747,8 @@ void node_effects(struct node *n, struct node_effects *ret)
 
 int64_t node_wake_at_ms(const struct node *n)
 {
+	if (renewals_are_due(n))
+		return n->now_ms;
 	int64_t due_ms = n->wake_at_ms < n->raft_wake_ms ? n->wake_at_ms : n->raft_wake_ms;
 	if (links_wake_at_ms(n) < due_ms)
 		due_ms = links_wake_at_ms(n);

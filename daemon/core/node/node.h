@@ -119,6 +119,7 @@ enum node_event_kind {
 	NODE_BACKLOG, /* its state file is too far behind for its memory budget (number 1), or is not (0) */
 	NODE_HAND_OVER, /* this server is about to stop: somebody else should lead */
 	NODE_CLAIMED, /* `peer` is of another ensemble, which has this server as a member; number 1: and a quorum */
+	NODE_LEASES, /* a shard's lease_query, which the node takes over: node_next_lease_answer */
 	NODE_FLUSH_STALL, /* its clients' writes are stopped until a flush ends (number 1), or are not (0) */
 };
 
@@ -137,6 +138,7 @@ struct node_event {
 	struct raft_chunk *chunk;
 	const struct node_touch *touches;
 	size_t touch_count;
+	struct lease_query *lease_query;
 	const uint8_t *ensemble_id;
 	bool damaged; /* something durable is missing from the log, or all of it: see raft_recovered */
 	const uint8_t *folder_id;
@@ -199,6 +201,9 @@ void node_effects(struct node *n, struct node_effects *ret);
 /* A barrier that was passed, after node_applied: its shard and number, of each shard the newest; false when there is
  * none. */
 bool node_next_passed(struct node *n, uint32_t *ret_shard, uint64_t *ret_number);
+
+/* A query of NODE_LEASES that is answered, for its shard; NULL when there is none. */
+struct lease_query *node_next_lease_answer(struct node *n);
 
 /* A RECONFIG that is answered, and applied here: the code for its client; false when there is none.
  * ZK_CONNECTION_LOSS: there was no leader for too long, and nobody knows what became of it. */

@@ -4,6 +4,7 @@
  *     node_forward.c    what this server's clients wait for, on its way to the leader
  *     node_sessions.c   who is asked before a session ends, and what the leader proposes by itself
  *     node_grace.c      sessions that end early because their client has closed its connection
+ *     node_renewals.c   renewals of leases, which are no entries
  *     node_clock.c      the deadlines
  *     node_time.c       timestamps of entries, and steps of the wall clock
  *     node_probe.c      round trips to the other members, and their clock skew
@@ -116,6 +117,29 @@ void grace_tick(struct node *n);
 int64_t grace_wake_at_ms(const struct node *n);
 /* The body of a CLOSED. */
 void grace_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
+
+/* ---- node_renewals.c ---- */
+
+struct node_renewals {
+	struct rt_list pending;
+	struct rt_list answered; /* of struct lease_query */
+	uint64_t number;         /* of this server's last query */
+	/* As the leader of that term: the unapplied revocations up to the entry `scanned`. */
+	uint64_t term, scanned;
+	struct revocation *revocations;
+	size_t revocation_count;
+};
+
+void renewals_init(struct node *n);
+void renewals_done(struct node *n);
+/* NODE_LEASES. */
+void renewals_ask(struct node *n, struct lease_query *query);
+/* The body of a LEASES or a LEASES_ANSWER. */
+void renewals_receive(struct node *n, const struct peer_header *h, struct rt_reader *r);
+/* Sends, serves and answers queries. Before leases_tick, so that those that have arrived count. */
+void renewals_tick(struct node *n);
+/* Whether that has work. Its timeouts need no timer of their own, since heartbeats are more frequent. */
+bool renewals_are_due(const struct node *n);
 
 /* ---- node_members.c ---- */
 
@@ -571,6 +595,7 @@ struct node {
 	bool leads;
 	uint64_t elections;
 	struct node_forward forward;
+	struct node_renewals renewals;
 	struct node_changes changes;
 	struct node_files files;
 	struct node_priority priority;

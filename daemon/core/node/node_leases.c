@@ -1,7 +1,8 @@
 /* The leader proposes the end of the keyspaces' leases (daemon/core/state/keys/keyspace_deadline.c has the deadlines).
  *
- * A renewal is an entry, and an expiry names the last one that the leader had applied. So the leader asks no member, as
- * it must for a session: a renewal that was answered is either known to the expiry, or makes apply ignore it. */
+ * It asks no member, as it must for a session, since every renewal comes to it (node_renewals.c). Below
+ * DISK_RENEWAL_LEVEL a renewal is an entry. An expiry names the last of those that the leader had applied, and apply
+ * ignores it after a later one. */
 #include "daemon/core/node/node_int.h"
 
 /* While no client can renew, no time counts. */

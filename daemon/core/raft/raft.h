@@ -167,6 +167,12 @@ void raft_disconnected(struct raft *r, uint32_t peer);
  * twice. All reads since the last raft_effects share one. Answered in raft_effects, sooner or later, as soon
  * as there is a leader; who stops waiting just does. */
 uint64_t raft_read(struct raft *r);
+/* Whether this server is the leader, as far as it knows. */
+bool raft_leads(const struct raft *r);
+/* At the leader: asks the voters whether it still is, which waits for no disk. Returns the round's number. */
+uint64_t raft_begin_round(struct raft *r);
+/* The last round that a majority has answered in this term: no later leader was elected before it began. 0 for none. */
+uint64_t raft_confirmed_round(const struct raft *r);
 
 enum raft_answer {
 	RAFT_DONE = 0,

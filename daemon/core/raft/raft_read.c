@@ -34,6 +34,19 @@ static uint64_t round_of(const struct raft *r, uint32_t id)
 	return p->mending == 0 ? p->round : 0;
 }
 
+bool raft_leads(const struct raft *r) { return r->role == RAFT_LEADER; }
+
+uint64_t raft_begin_round(struct raft *r)
+{
+	ASSERT(raft_leads(r));
+	return ++r->round;
+}
+
+uint64_t raft_confirmed_round(const struct raft *r)
+{
+	return raft_leads(r) ? members_reached(r, members_now(r), round_of) : 0;
+}
+
 static bool is_confirmed(const struct raft *r, const struct question *q)
 {
 	if (q->number == 0 || q->index > r->committed) /* Q4 */

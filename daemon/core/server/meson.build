@@ -7,7 +7,7 @@ server_sources = files(
   'srv_internal.c', 'srv_multi_read.c',
   'admit/srv_fair.c', 'admit/srv_window.c', 'admit/srv_limits.c', 'admit/srv_tenants.c',
   'srv_carrier.c', 'keys/srv_spans.c', 'keys/srv_keys.c', 'keys/srv_keys_leases.c', 'keys/srv_keys_notice.c',
-  'keys/srv_keys_read.c', 'keys/srv_keys_scan.c', 'keys/srv_keys_watch.c',
+  'keys/srv_keys_read.c', 'keys/srv_keys_renew.c', 'keys/srv_keys_scan.c', 'keys/srv_keys_watch.c',
   'history/srv_history.c', 'history/srv_history_access.c', 'history/srv_history_parts.c', 'history/srv_history_live.c',
 )
 server_lib = static_library('pando_server', server_sources,

@@ -198,6 +198,11 @@ int64_t srv_wake_at_ms(const struct srv *s);
 bool srv_wants_barrier(struct srv *s, uint64_t *ret_number);
 void srv_barrier_passed(struct srv *s, uint64_t number);
 
+/* A question for the leader (daemon/base/lease_query.h), which the driver gives to the node; NULL when there is none.
+ * A connection has one at a time. srv_lease_answer takes it back. */
+struct lease_query *srv_next_lease_query(struct srv *s);
+void srv_lease_answer(struct srv *s, struct lease_query *query);
+
 bool srv_has_proposals(const struct srv *s);
 /* Gives out the turn's proposals (base/proposals.h) and takes an empty buffer for the next. False when there
  * are none: nothing changes hands. */

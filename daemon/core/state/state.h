@@ -11,6 +11,7 @@
 #define PANDO_STATE_H
 
 #include "daemon/base/feed.h"
+#include "daemon/base/lease_query.h"
 #include "daemon/core/state/view.h"
 
 /* hash_seed: random, so that no client can choose names that collide; it changes nothing that can be seen.
@@ -55,6 +56,15 @@ int64_t state_lease_deadline_ms(const struct state *s);
 /* Starts leases, and gives out the next whose time is over: once, and again after a while if it is still there. */
 struct disk_entry_lease_expire;
 bool state_next_lease_expiry(struct state *s, int64_t now_ms, struct disk_entry_lease_expire *ret);
+/* Gives the lease its time to live again, and returns that. LEASE_UNCONFIRMED if it does not exist, or if its expiry
+ * has been given out. */
+int64_t state_renew_lease(struct state *s, struct lease_ref lease, int64_t now_ms);
+/* The time until its deadline; LEASE_UNCONFIRMED if it does not exist. */
+int64_t state_lease_remaining_ms(const struct state *s, struct lease_ref lease, int64_t now_ms);
+/* The longest time to live of any lease that is at most limit_ms; 0 for none. */
+int64_t state_longest_lease_ms(const struct state *s, int64_t limit_ms);
+/* The id of the lease that an entry asks to revoke; 0 for any other entry. */
+int64_t state_entry_revokes(struct rt_slice payload);
 /* When the leader is to propose a PRUNE, on the same clock; INT64_MAX if no directory waits for one. */
 int64_t state_prune_at_ms(const struct state *s);
 /* It has. The next is due when that one has been applied, or seems lost. */

@@ -52,7 +52,7 @@ static bool is_unknown_lease(const struct port_reply *reply)
 	return reply->err == ZK_OK && reply->header.status == KEYS_STATUS_LEASE_NOT_FOUND;
 }
 
-/* ---- Renewals. Each is a log entry, so those of a stream are pipelined. ---- */
+/* ---- Renewals. Each goes to the leader, so those of a stream are pipelined. ---- */
 
 struct renewals {
 	struct rt_list all;

@@ -628,6 +628,8 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 	flush_dirty(p, shard, &did);
 	did |= send_touches(p, shard);
 	did |= send_reconfigs(p, shard);
+	for (struct lease_query *q; (q = srv_next_lease_query(s)) != NULL; did = true)
+		inproc_step(p, &(struct node_event){ .kind = NODE_LEASES, .lease_query = q });
 	fill_random(p, shard);
 	srv_check(s);
 	return did || srv_has_work(s);
@@ -657,6 +659,8 @@ static bool pass_barriers(struct inproc *p)
 	bool did = false;
 	for (; node_next_passed(p->node, &shard, &number); did = true)
 		srv_barrier_passed(p->shards[shard], number);
+	for (struct lease_query *q; (q = node_next_lease_answer(p->node)) != NULL; did = true)
+		srv_lease_answer(p->shards[q->shard], q);
 	return did;
 }
 

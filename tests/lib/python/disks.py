@@ -52,6 +52,10 @@ def spawn(s, env):
         raise RuntimeError("the server does not start: %s" % s.output.text())
 
 
+def add_option(parser):
+    parser.add_argument("--module", default=os.environ.get("PANDO_FAULTY_DISK"), help="the built faulty_disk.so")
+
+
 class Faults:
     """Controls faulty_disk.c in the processes that are started with `env`."""
 
@@ -59,6 +63,10 @@ class Faults:
         self.control = os.path.join(folder, "faults")
         self.env = dict(os.environ, LD_PRELOAD=t.options.module, PANDO_FAULTS=self.control)
         self.env["ASAN_OPTIONS"] = self.env.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
+
+    def prefix(self):
+        """The words before a command that give it that environment."""
+        return ["env"] + ["%s=%s" % (key, self.env[key]) for key in ("LD_PRELOAD", "PANDO_FAULTS", "ASAN_OPTIONS")]
 
     def set(self, line):
         with open(self.control + ".new", "w", encoding="utf-8") as out:

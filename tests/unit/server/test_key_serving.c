@@ -172,6 +172,9 @@ END_TEST
 
 START_TEST(test_nothing_holds_a_renewal_back)
 {
+	bool in_log = _i == 0;
+	if (in_log)
+		keys_begin_with((struct inproc_config){ .level_max = DISK_RENEWAL_LEVEL - 1 });
 	struct keys_client *eve = caller("eve", EVE), *renewer = caller("eve", EVE);
 	keys_send_grant(ann, 7, 60000);
 	ck_heard(ann, "OK\n");
@@ -188,7 +191,7 @@ START_TEST(test_nothing_holds_a_renewal_back)
 	srv_audit_pressure(p->shards[0], AUDIT_BEHIND);
 	for (int i = 0; i < 4; i++)
 		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
-	ck_assert_uint_eq(in_flight_after_turns(), 1);
+	ck_assert_uint_eq(in_flight_after_turns(), in_log ? 1 : 0);
 	ck_heard(renewer, "OK\nOK\nOK\nOK\n");
 	keys_send_put(ann, "/k", "x");
 	ck_heard(ann, "SYSTEM_ERROR\n");
@@ -196,7 +199,7 @@ START_TEST(test_nothing_holds_a_renewal_back)
 	srv_hold_writes(p->shards[0], false);
 	for (uint32_t i = 0; i < 2 * LIMIT_LEASE_RENEWALS; i++)
 		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
-	ck_assert_uint_eq(in_flight_after_turns(), LIMIT_LEASE_RENEWALS);
+	ck_assert_uint_eq(in_flight_after_turns(), in_log ? LIMIT_LEASE_RENEWALS : 0);
 }
 END_TEST
 
@@ -224,7 +227,7 @@ int main(void)
 	tcase_add_test(all, test_frames_do_not_depend_on_jute_maxbuffer);
 	tcase_add_test(all, test_a_clients_connections_share_one_allowance);
 	tcase_add_test(all, test_a_clients_connections_share_one_turn);
-	tcase_add_test(all, test_nothing_holds_a_renewal_back);
+	tcase_add_loop_test(all, test_nothing_holds_a_renewal_back, 0, 2);
 	tcase_add_test(all, test_a_server_without_keyspaces_has_no_window);
 	suite_add_tcase(suite, all);
 	return unit_run(suite);

@@ -16,6 +16,7 @@ static struct shard_keys *shard_keys_of(struct srv *s)
 	rt_set_init(&keys->watches);
 	rt_list_init(&keys->due_clients);
 	rt_list_init(&keys->roots);
+	rt_list_init(&keys->lease_queries);
 	rt_buf_init(&keys->path, SIZE_MAX);
 	rt_buf_init(&keys->events, SIZE_MAX);
 	s->keys = keys;
@@ -26,6 +27,8 @@ void srv_keys_shard_done(struct srv *s)
 {
 	struct shard_keys *keys = s->keys;
 	ASSERT(keys->clients.count == 0 && rt_list_empty(&keys->roots));
+	rt_list_each (&keys->lease_queries, link, next)
+		rt_free(rt_list_entry(link, struct lease_query, link));
 	rt_set_done(&keys->clients);
 	rt_set_done(&keys->watches);
 	rt_buf_done(&keys->path);
@@ -82,6 +85,7 @@ void srv_keys_conn_done(struct srv *s, struct srv_conn *c)
 	struct key_client *client = c->keys->client;
 	end_reads(c->keys);
 	key_loans_free(&c->keys->loans);
+	rt_free(c->keys->lease_answers);
 	key_watches_drop(s, c);
 	if (--client->conn_count == 0) {
 		rt_set_remove(&s->keys->clients, name_hash(s, client->name), client);
@@ -130,8 +134,7 @@ bool hold_is_unchanged(struct key_hold *hold, struct keys_span span, int64_t rev
 
 /* ---- access ---- */
 
-/* Valid until the next call. */
-static struct rt_slice path_of(struct key_hold *hold, struct keys_span span)
+struct rt_slice hold_path(struct key_hold *hold, struct keys_span span)
 {
 	struct rt_buf *path = &hold->s->keys->path;
 	rt_buf_clear(path);
@@ -140,10 +143,19 @@ static struct rt_slice path_of(struct key_hold *hold, struct keys_span span)
 	return rt_slice_of(path->p, path->len);
 }
 
+bool hold_node_permits(struct key_hold *hold, const struct znode *n, uint32_t right)
+{
+	size_t bytes = 0;
+	bool permits =
+		state_permits_counted(hold->view, n, right, conn_identities(hold->c), &bytes);
+	hold->steps -= (int64_t)(bytes / KEY_STEP_BYTES);
+	return permits;
+}
+
 bool hold_roles_allow(struct key_hold *hold, struct keys_span span)
 {
 	return hold->s->policy == NULL ||
-	       access_check(hold->s, hold->c, WIRE_PERM_READ, path_of(hold, span));
+	       access_check(hold->s, hold->c, WIRE_PERM_READ, hold_path(hold, span));
 }
 
 void hold_audit_watch(struct key_hold *hold, struct keys_span span)
@@ -154,7 +166,7 @@ void hold_audit_watch(struct key_hold *hold, struct keys_span span)
 		(struct audit_event){ .kind = AUDIT_DENIED,
 			.op = WIRE_OP_PANDO_KEYS_WATCH,
 			.reason = "acl",
-			.path = path_of(hold, span) });
+			.path = hold_path(hold, span) });
 }
 
 enum key_outcome hold_check_span(struct key_hold *hold, struct keys_span span)
@@ -170,7 +182,7 @@ enum key_outcome hold_check_span(struct key_hold *hold, struct keys_span span)
 	if (err == ZK_OK)
 		return KEY_FOUND;
 	if (err == ZK_NO_AUTH)
-		conn_audit_denied(hold->s, hold->c, "acl", path_of(hold, span), false);
+		conn_audit_denied(hold->s, hold->c, "acl", hold_path(hold, span), false);
 	return err == ZK_OVER_LIMIT ? KEY_TOO_COSTLY : KEY_DENIED;
 }
 
@@ -311,6 +323,8 @@ static enum served serve_in_hold(struct key_hold *hold, const struct key_request
 		return key_read_serve(hold, h, q->body);
 	else if (h->op == WIRE_OP_PANDO_KEYS_LEASES)
 		return lease_read_serve(hold, h, q->body);
+	else if (h->op == WIRE_OP_PANDO_KEYS_RENEW)
+		return lease_renew_serve(hold, h, q->body);
 	else
 		key_watch_serve(hold, h, q->body);
 	return SERVED;
@@ -461,7 +475,8 @@ enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_
 		conn_keys_begin(s, c);
 	if (c->for_caller)
 		c->keys_api = q.space.dialect == KEYS_DIALECT_ETCD ? "etcd" : "consul";
-	if (op_def(h->op)->route != OP_ROUTE_WRITE)
+	if (op_def(h->op)->route != OP_ROUTE_WRITE ||
+		(h->op == WIRE_OP_PANDO_KEYS_RENEW && s->level >= DISK_RENEWAL_LEVEL))
 		return serve_locally(s, c, &q, frame_bytes, view);
 
 	/* First, because a shard that has a carrier also knows the ensemble's level. */

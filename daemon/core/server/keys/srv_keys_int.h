@@ -28,6 +28,10 @@ struct conn_keys {
 	struct rt_list loans; /* of its output */
 	uint64_t lent_bytes;  /* that copies of those would take */
 
+	bool asks_leader;                  /* it has a lease query under way */
+	struct lease_query *lease_answers; /* for requests in its input; or NULL */
+	uint32_t next_answer;
+
 	struct rt_list watches;
 	uint64_t watch_bytes;
 	struct rt_list due; /* in its client's list while it has notices to come, and room */
@@ -44,9 +48,10 @@ struct shard_keys {
 	struct rt_list roots;  /* of struct watched_root */
 	struct rt_set watches; /* by connection and id */
 	uint64_t watches_made;
-	struct acl_memo verdicts; /* empty between holds of the lock */
-	struct rt_buf path;       /* scratch */
-	struct rt_buf events;     /* likewise */
+	struct rt_list lease_queries; /* for the driver */
+	struct acl_memo verdicts;     /* empty between holds of the lock */
+	struct rt_buf path;           /* scratch */
+	struct rt_buf events;         /* likewise */
 };
 
 /* One connection's work on one keyspace under one hold of the tree's lock. */
@@ -90,6 +95,10 @@ struct keys_header hold_header(const struct key_hold *hold, uint8_t status);
 int64_t hold_floor(const struct key_hold *hold);
 /* Whether the tree proves that no key of the span has changed after the revision. */
 bool hold_is_unchanged(struct key_hold *hold, struct keys_span span, int64_t revision);
+/* The path by which roles judge the span. Valid until the next call. */
+struct rt_slice hold_path(struct key_hold *hold, struct keys_span span);
+/* Whether the znode's ACL gives the connection that right. */
+bool hold_node_permits(struct key_hold *hold, const struct znode *n, uint32_t right);
 /* Whether roles let the connection read the span. */
 bool hold_roles_allow(struct key_hold *hold, struct keys_span span);
 /* The same and the ACLs of what the span holds now: KEY_FOUND, KEY_DENIED or KEY_TOO_COSTLY. */
@@ -166,6 +175,13 @@ enum served lease_read_serve(
 	struct key_hold *hold, const struct wire_request_header *h, struct rt_slice body);
 size_t lease_read_bytes(const struct lease_read *read); /* likewise */
 void lease_read_free(struct lease_read *read);
+
+/* srv_keys_renew.c. They return SERVED, or what the request has to wait for before it is served again. */
+enum served lease_renew_serve(
+	struct key_hold *hold, const struct wire_request_header *h, struct rt_slice body);
+/* The leader's answer about a lease that is in the tree, for the request being served. It is given out once. */
+enum served lease_ask_leader(struct key_hold *hold, const struct wire_request_header *h, int64_t id,
+	int64_t *ret_remaining_ms);
 
 /* srv_keys_watch.c */
 /* Answers a KEYS_WATCH. */

@@ -11,6 +11,8 @@ struct lease_read {
 	struct state_place next_lease;
 	struct rt_buf last_key;
 	int64_t granted; /* the revision of the one lease, since its id can be used again */
+	int64_t timed;   /* the same, once the leader has said how long it lasts: */
+	int64_t remaining_ms;
 };
 
 void lease_read_free(struct lease_read *read)
@@ -42,11 +44,7 @@ static void restart(struct lease_read *read)
 
 static bool may_read_node(struct key_hold *hold, const struct znode *n)
 {
-	size_t bytes = 0;
-	bool permits = state_permits_counted(
-		hold->view, n, WIRE_PERM_READ, conn_identities(hold->c), &bytes);
-	hold->steps -= (int64_t)(bytes / KEY_STEP_BYTES);
-	return permits;
+	return hold_node_permits(hold, n, WIRE_PERM_READ);
 }
 
 static enum key_outcome list_leases(struct lease_read *read, struct key_hold *hold)
@@ -124,6 +122,24 @@ static void answer(const struct lease_read *read, const struct key_hold *hold, i
 		keys_lease_state_encode(&w, state);
 }
 
+/* Only the leader knows of renewals. Consul's sessions show no remaining time. */
+static enum served find_remaining(struct lease_read *read, struct key_hold *hold,
+	const struct wire_request_header *h, struct keys_lease_state *state)
+{
+	if (hold->s->level < DISK_RENEWAL_LEVEL || hold->space->dialect != KEYS_DIALECT_ETCD ||
+		(hold->space->flags & KEYS_SPACE_FLAG_STALE) != 0)
+		return SERVED;
+	if (read->timed != state->revision) {
+		enum served served =
+			lease_ask_leader(hold, h, state->lease.id, &read->remaining_ms);
+		if (served != SERVED)
+			return served;
+		read->timed = state->revision;
+	}
+	state->remaining_ms = read->remaining_ms;
+	return SERVED;
+}
+
 static struct lease_read *lease_read_of(struct conn_keys *keys)
 {
 	if (keys->lease_read == NULL) {
@@ -158,6 +174,9 @@ enum served lease_read_serve(
 		return SERVED;
 	} else {
 		state = keyspace_lease_state(hold->ks, lease, hold->s->wall_ms);
+		enum served served = find_remaining(read, hold, h, &state);
+		if (served != SERVED)
+			return served;
 		if (q.keys)
 			outcome = list_keys(read, hold, &state);
 	}

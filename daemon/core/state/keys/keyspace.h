@@ -9,6 +9,7 @@
 #define PANDO_STATE_KEYSPACE_H
 
 #include "common/text/key_path.h"
+#include "daemon/base/lease_query.h"
 #include "daemon/core/state/keys/key_loan.h"
 #include "daemon/core/state/view.h"
 #include "schema/keys_gen.h"
@@ -117,9 +118,12 @@ struct rt_slice keyspace_scan_readers(const struct keyspace_scan *scan);
 const struct znode *keyspace_leases(const struct keyspace *ks);
 /* The znode of a lease, on which reading it needs READ; NULL if there is no such lease. ks may be NULL. */
 const struct znode *keyspace_lease_node(const struct keyspace *ks, int64_t id);
+/* What the leader knows a lease by. It must exist. */
+struct lease_ref keyspace_lease_ref(const struct keyspace *ks, int64_t id);
 /* Whether the lease still exists whose keys have this ephemeral owner. */
 bool keyspace_has_owner(const struct keyspace *ks, int64_t owner);
-/* The lease of such a znode, with an empty list of keys. wall_ms: the reader's clock, for remaining_ms. */
+/* The lease of such a znode, with an empty list of keys. wall_ms: the reader's clock, for remaining_ms, which
+ * knows only of the renewals in the log. */
 struct keys_lease_state keyspace_lease_state(
 	const struct keyspace *ks, const struct znode *lease, int64_t wall_ms);
 

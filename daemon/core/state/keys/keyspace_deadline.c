@@ -1,7 +1,8 @@
 /* When leases end, by the leader's monotonic clock. This is no part of the replicated state: apply only notes which
  * leases it has granted or renewed, and the leader then starts their time.
  *
- * D1  a deadline is at least the lease's TTL after the moment at which this member applied its last renewal */
+ * D1  a deadline is at least the lease's TTL after the moment at which this member applied or served its last renewal
+ * D2  an expiry that was given out stands until a renewal in the log has made it void, or this member leads anew */
 #include "daemon/core/state/keys/keyspace_int.h"
 
 /* When an expiry is given out again: its entry may have been lost. */
@@ -29,7 +30,8 @@ void state_suspend_leases(struct state *s)
 static void start(struct keyspaces *all, struct lease *l, int64_t now_ms)
 {
 	rt_list_remove(&l->renewed);
-	if (l->ttl_ms > 0) /* the clock's last millisecond may be nearly over */
+	l->is_expiring = false; /* D2 */
+	if (l->ttl_ms > 0)      /* the clock's last millisecond may be nearly over */
 		rt_heap_put(&all->deadlines, &l->deadline, now_ms + l->ttl_ms + 1);
 }
 
@@ -66,7 +68,47 @@ bool state_next_lease_expiry(struct state *s, int64_t now_ms, struct disk_entry_
 	struct rt_heap *deadlines = &s->keyspaces->deadlines;
 	struct lease *l = rt_list_entry(deadlines->v[0], struct lease, deadline);
 	rt_heap_put(deadlines, &l->deadline, now_ms + AGAIN_MS);
+	l->is_expiring = true;
 	*ret = (struct disk_entry_lease_expire){ l->keyspace->id, l->id,
 		znode_created(tree_at(s, l->node)) };
 	return true;
+}
+
+static struct lease *find(const struct state *s, struct lease_ref lease)
+{
+	const struct keyspace *ks = keyspace_at(s, lease.keyspace);
+	struct lease *l = ks != NULL ? lease_find(ks, lease.id) : NULL;
+	return l != NULL && tree_at(s, l->node)->czxid == lease.granted_zxid ? l : NULL;
+}
+
+int64_t state_renew_lease(struct state *s, struct lease_ref lease, int64_t now_ms)
+{
+	struct lease *l = find(s, lease);
+	if (l == NULL || l->is_expiring) /* D2 */
+		return LEASE_UNCONFIRMED;
+	start(s->keyspaces, l, now_ms);
+	return l->ttl_ms;
+}
+
+int64_t state_lease_remaining_ms(const struct state *s, struct lease_ref lease, int64_t now_ms)
+{
+	const struct lease *l = find(s, lease);
+	if (l == NULL)
+		return LEASE_UNCONFIRMED;
+	if (l->ttl_ms == 0 || s->keyspaces->is_suspended || !rt_list_empty(&l->renewed))
+		return l->ttl_ms;
+	return l->is_expiring || l->deadline.key <= now_ms ? 0 : l->deadline.key - 1 - now_ms;
+}
+
+int64_t state_longest_lease_ms(const struct state *s, int64_t limit_ms)
+{
+	const struct keyspaces *all = s->keyspaces;
+	int64_t ms = 0;
+	for (uint32_t id = 0; all != NULL && id < all->count; id++) {
+		uint32_t at = 0;
+		for (struct lease *l; (l = rt_set_each(&all->v[id]->leases_by_id, &at)) != NULL;)
+			if (l->ttl_ms > ms && l->ttl_ms <= limit_ms)
+				ms = l->ttl_ms;
+	}
+	return ms;
 }

@@ -15,7 +15,7 @@ struct lease {
 	int64_t id;
 	int64_t owner; /* of its keys */
 	int64_t ttl_ms;
-	uint32_t node; /* its counter is the zxid of the grant or the last renewal */
+	uint32_t node; /* its counter is the zxid of the grant or the last renewal in the log */
 	uint32_t keys;
 	uint64_t key_bytes;   /* against KEYS_LEASE_KEY_BYTES */
 	uint64_t value_bytes; /* against KEYS_LEASE_VALUE_BYTES */
@@ -26,6 +26,7 @@ struct lease {
 	int64_t renewed_ms;           /* in elapsed time; an estimate after a start */
 	struct rt_heap_item deadline; /* in keyspaces.deadlines */
 	struct rt_list renewed;       /* in keyspaces.renewed */
+	bool is_expiring;             /* the leader has proposed its expiry */
 };
 
 struct keyspace {

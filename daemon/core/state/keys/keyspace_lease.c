@@ -232,6 +232,13 @@ const struct znode *keyspace_lease_node(const struct keyspace *ks, int64_t id)
 	return l != NULL ? tree_at(ks->state, l->node) : NULL;
 }
 
+struct lease_ref keyspace_lease_ref(const struct keyspace *ks, int64_t id)
+{
+	const struct znode *n = keyspace_lease_node(ks, id);
+	ASSERT(n != NULL);
+	return (struct lease_ref){ ks->id, id, n->czxid };
+}
+
 bool keyspace_has_owner(const struct keyspace *ks, int64_t owner)
 {
 	return lease_find_owner(ks, owner) != NULL;
@@ -393,6 +400,19 @@ static int revoke_lease(struct keys_call *call, const void *request)
 int op_keys_revoke(const struct op_context *c, struct write *w)
 {
 	return call_run(c, w, &w->q.keys_lease.space, revoke_lease, &w->q.keys_lease);
+}
+
+int64_t state_entry_revokes(struct rt_slice payload)
+{
+	struct rt_reader r = rt_reader_of(payload.p, payload.len);
+	struct disk_entry_header h;
+	struct disk_entry_request request;
+	struct keys_lease_request q;
+	if (disk_entry_header_decode(&r, &h) != 0 || h.kind != DISK_ENTRY_KIND_REQUEST ||
+		disk_entry_request_decode(&r, &request) != 0 ||
+		request.op != WIRE_OP_PANDO_KEYS_REVOKE || keys_lease_request_decode(&r, &q) != 0)
+		return 0;
+	return q.id;
 }
 
 static void renew(struct keys_call *call, struct lease *l)

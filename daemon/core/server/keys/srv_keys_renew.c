@@ -1,0 +1,192 @@
+/* Renewals that are no log entries, and a lease's remaining time. The shard checks access, and then asks the leader
+ * (daemon/core/node/node_renewals.c). The requests stay in the connection's input meanwhile, and one query covers
+ * those that are pipelined there.
+ *
+ * A refusal follows a barrier, since this member may not have applied the lease's grant yet. A success needs none. */
+#include "daemon/core/server/keys/srv_keys_int.h"
+
+#include "schema/runtime/rt_mem.h"
+
+/* is_final: the request is answered now, so the roles' refusal is counted and logged. */
+static bool roles_allow(struct key_hold *hold, uint32_t rights, struct rt_slice path, bool is_final)
+{
+	struct srv *s = hold->s;
+	if (is_final || s->policy == NULL)
+		return access_allows(s, hold->c, rights, path);
+	return policy_judge(s->policy, access_subject(s, hold->c), rights, path) != POLICY_REFUSED;
+}
+
+/* A renewal passes every limit, so it looks at one key only: see L2 in keyspace_lease.c. */
+static bool may_renew(struct key_hold *hold, int64_t id, bool is_final)
+{
+	struct rt_slice path = hold->space->root;
+	if (!roles_allow(hold, POLICY_LOOKUP, path, is_final))
+		return false;
+	bool permits = hold_node_permits(hold, keyspace_lease_node(hold->ks, id), WIRE_PERM_WRITE);
+	struct keyspace_scan scan;
+	keyspace_scan_lease(hold->ks, id, NULL, &scan);
+	const struct rt_blob *first = permits ? keyspace_scan_next(&scan) : NULL;
+	if (first != NULL) {
+		path = hold_path(hold, (struct keys_span){ .key = keyspace_key(first) });
+		if (!roles_allow(hold, WIRE_PERM_WRITE, path, is_final))
+			return false;
+		permits = hold_node_permits(hold, state_find(hold->view, path), WIRE_PERM_WRITE);
+	}
+	if (!permits && is_final)
+		conn_audit_denied(hold->s, hold->c, "acl", path, false);
+	return permits;
+}
+
+/* ---- Queries ---- */
+
+/* Adds the requests of that operation which directly follow the one being served. Both operations' records begin with
+ * a lease_request. */
+static uint32_t add_pipelined(struct key_hold *hold, int32_t op, struct lease_item *items)
+{
+	const struct srv_conn *c = hold->c;
+	struct rt_reader input = rt_reader_of(c->in.p + c->in_at, c->in.len - c->in_at);
+	uint32_t count = 1;
+	(void)rt_get_slice(&input);
+	while (count < LEASE_QUERY_ITEMS && hold->steps-- > 0) {
+		struct rt_slice frame = rt_get_slice(&input);
+		struct rt_reader r = rt_reader_of(frame.p, frame.len);
+		struct wire_request_header h;
+		struct keys_lease_request q;
+		if (input.bad || wire_request_header_decode(&r, &h) != 0 || h.op != op ||
+			keys_lease_request_decode(&r, &q) != 0 ||
+			!rt_slice_eq(q.space.root, hold->space->root) ||
+			q.space.dialect != hold->space->dialect ||
+			q.space.flags != hold->space->flags)
+			break;
+		if (keyspace_lease_node(hold->ks, q.id) != NULL &&
+			(!items[0].renews || may_renew(hold, q.id, false)))
+			items[count++] =
+				(struct lease_item){ .lease = keyspace_lease_ref(hold->ks, q.id),
+					.renews = items[0].renews,
+					.xid = h.xid };
+	}
+	return count;
+}
+
+static void ask_leader(
+	struct key_hold *hold, const struct wire_request_header *h, struct lease_ref lease)
+{
+	struct lease_item items[LEASE_QUERY_ITEMS];
+	items[0] = (struct lease_item){
+		.lease = lease, .renews = h->op == WIRE_OP_PANDO_KEYS_RENEW, .xid = h->xid
+	};
+	uint32_t count = add_pipelined(hold, h->op, items);
+	struct lease_query *query = rt_alloc(lease_query_bytes(count));
+	*query = (struct lease_query){
+		.shard = hold->s->config.shard, .conn = conn_token(hold->c), .count = count
+	};
+	memcpy(query->items, items, count * sizeof *items);
+	rt_list_append(&hold->s->keys->lease_queries, &query->link);
+	hold->c->keys->asks_leader = true;
+}
+
+struct lease_query *srv_next_lease_query(struct srv *s)
+{
+	if (s->keys == NULL || rt_list_empty(&s->keys->lease_queries))
+		return NULL;
+	struct lease_query *query =
+		rt_list_entry(s->keys->lease_queries.next, struct lease_query, link);
+	rt_list_remove(&query->link);
+	return query;
+}
+
+void srv_lease_answer(struct srv *s, struct lease_query *query)
+{
+	struct srv_conn *c = conn_by_token(s, query->conn);
+	if (c == NULL || c->phase == CONN_FINISHED) {
+		rt_free(query);
+		return;
+	}
+	ASSERT(c->keys->asks_leader && c->keys->lease_answers == NULL);
+	c->keys->asks_leader = false;
+	c->keys->lease_answers = query;
+	c->keys->next_answer = 0;
+	conn_mark_ready(s, c);
+}
+
+/* Uses up the answers up to that request's; all of them if it has none. */
+static bool take_answer(struct conn_keys *keys, int32_t xid, struct lease_item *ret)
+{
+	while (keys->lease_answers != NULL) {
+		struct lease_item item = keys->lease_answers->items[keys->next_answer++];
+		if (keys->next_answer == keys->lease_answers->count) {
+			rt_free(keys->lease_answers);
+			keys->lease_answers = NULL;
+		}
+		if (item.xid == xid) {
+			*ret = item;
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool barrier_has_passed(struct key_hold *hold)
+{
+	struct srv_conn *c = hold->c;
+	return sync_passed(hold->s, c, 4 + (size_t)rt_load32(c->in.p + c->in_at));
+}
+
+enum served lease_ask_leader(struct key_hold *hold, const struct wire_request_header *h, int64_t id,
+	int64_t *ret_remaining_ms)
+{
+	struct lease_ref lease = keyspace_lease_ref(hold->ks, id);
+	struct lease_item answer;
+	if (hold->c->keys->asks_leader)
+		return WAIT_ANSWER;
+	if (!take_answer(hold->c->keys, h->xid, &answer) ||
+		answer.lease.granted_zxid != lease.granted_zxid) {
+		ask_leader(hold, h, lease);
+		return WAIT_ANSWER;
+	}
+	if (answer.remaining_ms < 0) {
+		hold->c->barrier_bytes = 0; /* an earlier one need not cover the lease's end */
+		(void)barrier_has_passed(hold);
+		return WAIT_BARRIER;
+	}
+	*ret_remaining_ms = answer.remaining_ms;
+	return SERVED;
+}
+
+/* ---- KEYS_RENEW ---- */
+
+enum served lease_renew_serve(
+	struct key_hold *hold, const struct wire_request_header *h, struct rt_slice body)
+{
+	struct rt_reader r = rt_reader_of(body.p, body.len);
+	struct keys_lease_request q;
+	if (keys_lease_request_decode(&r, &q) != 0) {
+		refuse_malformed(hold->s, hold->c, h);
+		return SERVED;
+	}
+	hold_begin_slice(hold, 0);
+	const struct znode *lease = keyspace_lease_node(hold->ks, q.id);
+	int64_t remaining_ms = LEASE_UNCONFIRMED;
+	enum served served = SERVED;
+	if (lease != NULL && may_renew(hold, q.id, false))
+		served = lease_ask_leader(hold, h, q.id, &remaining_ms);
+	else if (!barrier_has_passed(hold))
+		served = WAIT_BARRIER;
+	if (served != SERVED)
+		return served;
+
+	if (lease == NULL) {
+		hold_reply(hold, h->xid, hold_header(hold, KEYS_STATUS_LEASE_NOT_FOUND), 0);
+	} else if (!may_renew(hold, q.id, true)) {
+		hold_refuse(hold, h, KEY_DENIED);
+	} else {
+		ASSERT(remaining_ms >= 0);
+		struct keys_lease_state state =
+			keyspace_lease_state(hold->ks, lease, hold->s->wall_ms);
+		state.remaining_ms = remaining_ms;
+		struct rt_writer w = hold_reply(hold, h->xid, hold_header(hold, KEYS_STATUS_OK),
+			keys_lease_state_size(&state));
+		keys_lease_state_encode(&w, &state);
+	}
+	return SERVED;
+}
