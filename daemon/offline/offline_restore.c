@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "common/backup/backup.h"
+#include "common/text/key_path.h"
 #include "daemon/base/zxid.h"
 #include "daemon/offline/offline.h"
 #include "daemon/offline/offline_found.h"
@@ -10,6 +11,10 @@
 
 /* A clock that is further behind the backup than this is wrong, and would give a zxid floor that is too low. */
 #define CLOCK_SKEW_MAX_MS 60000
+/* The default TTL of etcd's locks, which is above that of Consul's. A backup need not show any lock. */
+#define LOCK_LEASE_MS 60000
+/* Longer leases, such as the hour of Kubernetes' events, let data expire, and are not worth an outage. */
+#define LOCK_LEASE_MAX_MS 300000
 
 struct restore {
 	const struct run_restore *options;
@@ -102,6 +107,10 @@ static int32_t wait_ms(
 	int32_t ms = (int32_t)conf->max_session_timeout_ms;
 	note_timeout(&ms, 0, 0, v->origin.max_session_timeout_ms);
 	state_each_session(state, note_timeout, &ms);
+	/* Leases come back, but not the locks that were acquired after the backup. */
+	if (state_find(state, rt_slice_str(KEYSPACES_PATH)) != NULL)
+		note_timeout(&ms, 0, 0, LOCK_LEASE_MS);
+	note_timeout(&ms, 0, 0, (int32_t)state_longest_lease_ms(state, LOCK_LEASE_MAX_MS));
 	return ms;
 }
 

@@ -213,7 +213,7 @@ static void status_restore_wait(const struct node *n, struct node_status *st)
 	st->contact_ms = -1;
 	if (st->not_serving == NULL)
 		st->not_serving =
-			"this ensemble was restored from a backup, and waits maxSessionTimeout "
+			"this ensemble was restored from a backup, and waits at least maxSessionTimeout "
 			"so that the old sessions' locks lapse";
 }
 
