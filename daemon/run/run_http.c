@@ -16,6 +16,8 @@
 #include "schema/runtime/rt_mem.h"
 
 #define HOSTS_BYTES (1u << 20)
+#define DRAIN_MS 5000
+#define DRAIN_POLL_MS 5
 
 enum http_letter_kind { HTTP_LETTER_STARTED = 1, HTTP_LETTER_GATHERED, HTTP_LETTER_STOP };
 
@@ -40,6 +42,7 @@ struct run_http {
 	struct io_gather *gather;     /* the monitor's, while one is under way */
 	int fds[CONF_HTTP_PORTS_MAX]; /* until the thread takes them over; -1 for none */
 	struct conf_http_port ports[CONF_HTTP_PORTS_MAX];
+	int64_t drain_until_ms;
 	bool stopping;
 };
 
@@ -87,6 +90,20 @@ static void on_stop(struct run_http *h)
 	h->stopping = true;
 }
 
+/* Requests in flight are answered before the stop, for which the shards must still run. */
+static void drain(evutil_socket_t fd, short what, void *arg)
+{
+	struct run_http *h = arg;
+	bool is_drained = api_drain(h->api);
+	is_drained &= etcd_drain(h->etcd);
+	is_drained &= consul_drain(h->consul);
+	struct timeval after = http_timeval(DRAIN_POLL_MS);
+	if (is_drained || run_now_ms() >= h->drain_until_ms)
+		on_stop(h);
+	else
+		MUST(event_base_once(h->base, -1, EV_TIMEOUT, drain, h, &after) == 0);
+}
+
 static void read_letters(struct run_http *h)
 {
 	for (struct run_letter *letter = mail_take(&h->mail), *next; letter != NULL;
@@ -102,7 +119,8 @@ static void read_letters(struct run_http *h)
 			h->gather = NULL;
 			break;
 		case HTTP_LETTER_STOP:
-			on_stop(h);
+			h->drain_until_ms = run_now_ms() + DRAIN_MS;
+			drain(-1, 0, h);
 			break;
 		}
 	}

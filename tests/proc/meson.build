@@ -136,6 +136,7 @@ if with_etcd
     'etcd-port': ['etcd/test_etcd_port.py', ['threads']],
     'keyspace-access': ['etcd/test_keyspace_access.py'],
     'keyspace-costs': ['etcd/test_keyspace_costs.py'],
+    'drain': ['etcd/test_drain.py', ['threads'], bad_disk],
     'renewals': ['etcd/test_renewals.py', ['threads'], bad_disk],
     'keyspace-records': ['etcd/test_keyspace_records.py'],
   }

@@ -30,6 +30,9 @@ struct consul *consul_new(struct http_server *server, const struct consul_option
 const struct http_service *consul_service(const struct consul *consul);
 /* The shards run. The hub must last until consul_stop. NULL is fine, as for the next two. */
 void consul_start(struct consul *consul, struct port_hub *hub);
+/* For an orderly stop, every few milliseconds: answers blocking queries as if their time were up. True once no request
+ * is left. */
+bool consul_drain(struct consul *consul);
 /* After http_server_close. */
 void consul_stop(struct consul *consul);
 /* After http_server_free. */

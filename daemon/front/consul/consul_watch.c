@@ -32,6 +32,15 @@ static void wake(struct consul_call *call, bool is_final)
 
 static void on_timer(evutil_socket_t fd, short what, void *arg) { wake(arg, true); }
 
+bool consul_drain(struct consul *consul)
+{
+	if (consul == NULL)
+		return true;
+	rt_list_each (&consul->calls, link, next)
+		wake(rt_list_entry(link, struct consul_call, link), true);
+	return rt_list_empty(&consul->calls);
+}
+
 static void start_timer(struct consul_call *call, int64_t ms)
 {
 	struct timeval after = http_timeval(ms);

@@ -8,6 +8,7 @@
 #define NODE_KEPT_MS 20     /* every reply's header needs the term, and asking takes locks */
 #define MEMBER_ID_OF_0 256u /* no server has that id */
 #define CHECK_MS 500
+#define DRAIN_GRACE_MS 500 /* for clients to see a GOAWAY, and for streams to come to rest */
 
 int etcd_check_built(struct rt_err *ret_err) { return 0; }
 
@@ -65,6 +66,25 @@ void etcd_start(struct etcd *etcd, struct port_hub *hub)
 		hub, (struct keys_space){ .root = rt_slice_str(etcd->options.root),
 			     .dialect = KEYS_DIALECT_ETCD,
 			     .flags = etcd->options.requires_login ? KEYS_SPACE_FLAG_CLOSED : 0 });
+}
+
+bool etcd_drain(struct etcd *etcd)
+{
+	if (etcd == NULL || etcd->port == NULL)
+		return true;
+	if (etcd->drain_ms == 0)
+		etcd->drain_ms = run_now_ms();
+	bool is_late = run_now_ms() - etcd->drain_ms > DRAIN_GRACE_MS;
+	grpc_drain(etcd, is_late); /* first, so that clients reopen their streams elsewhere */
+	rt_list_each (&etcd->calls, link, next) {
+		struct rpc *call = rt_list_entry(link, struct rpc, link);
+		if (is_late && call->method->kind != METHOD_UNARY)
+			rpc_send_away(call);
+		else if (call->on_stop != NULL)
+			call->on_stop(call);
+	}
+	return rt_list_empty(&etcd->sessions) && rt_list_empty(&etcd->gateway_calls) &&
+	       !port_has_cleanups(etcd->port);
 }
 
 void etcd_stop(struct etcd *etcd)

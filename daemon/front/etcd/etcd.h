@@ -57,8 +57,11 @@ __attribute__((warn_unused_result)) int etcd_check_built(struct rt_err *ret_err)
 struct etcd *etcd_new(struct http_server *server, const struct etcd_options *options);
 /* For http_server_listen_for. */
 const struct http_service *etcd_service(const struct etcd *etcd);
-/* The shards run. The hub must last until etcd_stop. NULL is fine, as for the next three. */
+/* The shards run. The hub must last until etcd_stop. NULL is fine, as for all that follow. */
 void etcd_start(struct etcd *etcd, struct port_hub *hub);
+/* For an orderly stop, every few milliseconds: sends clients away and ends their streams, while calls in flight go on.
+ * True once no call, connection or clean-up is left. */
+bool etcd_drain(struct etcd *etcd);
 /* After http_server_close. */
 void etcd_stop(struct etcd *etcd);
 void etcd_free(struct etcd *etcd);

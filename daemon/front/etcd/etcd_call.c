@@ -162,6 +162,12 @@ void rpc_finish(struct rpc *call, struct etcd_status status)
 	call->transport->finish(call, status);
 }
 
+/* Not in etcd's words, which clientv3 turns into an error of its own that some calls do not repeat. */
+void rpc_send_away(struct rpc *call)
+{
+	rpc_finish(call, ETCD_STATUS(UNAVAILABLE, "pando: this member is stopping"));
+}
+
 /* ---- Replies ---- */
 
 static void set_congested(struct rpc *call, bool congested)

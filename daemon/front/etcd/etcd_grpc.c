@@ -49,6 +49,17 @@ static void end_session(struct session *session)
 	http_conn_finish(session->conn);
 }
 
+static void send_final_goaway(struct session *session)
+{
+	if (session->goaway != GOAWAY_ANNOUNCED)
+		return;
+	session->goaway = GOAWAY_FINAL;
+	MUST(nghttp2_submit_goaway(session->h2, NGHTTP2_FLAG_NONE,
+		     nghttp2_session_get_last_proc_stream_id(session->h2), NGHTTP2_NO_ERROR, NULL,
+		     0) == 0);
+	grpc_session_schedule(session);
+}
+
 /* ---- nghttp2's callbacks ---- */
 
 static struct stream *stream_of(const struct session *session, int32_t id)
@@ -102,6 +113,8 @@ static int on_data(
 
 static int on_frame_received(nghttp2_session *h2, const nghttp2_frame *frame, void *session)
 {
+	if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK))
+		send_final_goaway(session);
 	if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA)
 		return 0;
 	struct stream *stream = stream_of(session, frame->hd.stream_id);
@@ -120,6 +133,9 @@ static int on_frame_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *
 	int32_t id = frame->hd.stream_id;
 	if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR)
 		session->etcd->stats.protocol_errors++;
+	/* Only now, since nghttp2 lets a ping overtake. */
+	if (frame->hd.type == NGHTTP2_GOAWAY && session->goaway == GOAWAY_ANNOUNCED)
+		MUST(nghttp2_submit_ping(h2, NGHTTP2_FLAG_NONE, NULL) == 0);
 	/* The call has ended, so the client need not send the rest. */
 	if (ends_stream(frame) && nghttp2_session_get_stream_remote_close(h2, id) == 0)
 		MUST(nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR) == 0);
@@ -225,6 +241,22 @@ void grpc_close_all(struct etcd *etcd)
 	}
 }
 
+/* RFC 9113, 6.8: the first GOAWAY refuses no stream. The reply to the ping after it follows all streams that the client
+ * had begun, so the second refuses none either. */
+void grpc_drain(struct etcd *etcd, bool is_late)
+{
+	rt_list_each (&etcd->sessions, link, next) {
+		struct session *session = rt_list_entry(link, struct session, link);
+		if (session->h2 != NULL && session->goaway == GOAWAY_NONE) {
+			session->goaway = GOAWAY_ANNOUNCED;
+			MUST(nghttp2_submit_shutdown_notice(session->h2) == 0);
+			grpc_session_schedule(session);
+		} else if (session->h2 != NULL && is_late) {
+			send_final_goaway(session);
+		}
+	}
+}
+
 /* ---- The calls of daemon/net/http ---- */
 
 static nghttp2_session *new_h2(struct session *session)
@@ -274,7 +306,8 @@ static void *open_session(void *arg, struct http_conn *conn, const struct http_c
 {
 	struct etcd *etcd = arg;
 	/* gRPC's clients leave out a member to which they cannot connect, but not one that gives errors. */
-	if (etcd->port == NULL || etcd_node_now(etcd)->joining || etcd->node.withdrawn) {
+	if (etcd->port == NULL || etcd->drain_ms != 0 || etcd_node_now(etcd)->joining ||
+		etcd->node.withdrawn) {
 		http_conn_finish(conn);
 		return NULL;
 	}

@@ -36,6 +36,7 @@ struct session {
 	bool paused;                      /* by G3 */
 	bool has_sent;                    /* any reply's bytes, since the last tick */
 	int64_t idle_ms;
+	enum { GOAWAY_NONE, GOAWAY_ANNOUNCED, GOAWAY_FINAL } goaway; /* see grpc_drain */
 	bool work_due;
 	struct event work, rest, tick;
 };

@@ -41,6 +41,7 @@ struct etcd {
 	uint64_t hash_seed;
 	struct etcd_node node; /* see etcd_node */
 	int64_t node_ms;
+	int64_t drain_ms; /* when etcd_drain was first called; 0 before */
 	int64_t revision; /* the last that a reply has shown */
 	struct say_limiter crowded;
 	struct etcd_stats stats;
@@ -110,6 +111,7 @@ struct rpc {
 	void *state;
 	rpc_step_fn *clean;           /* frees the state when the call ends; may be NULL */
 	rpc_step_fn *on_requests_end; /* may be NULL */
+	rpc_step_fn *on_stop;         /* for each etcd_drain; NULL if the call ends by itself */
 };
 
 /* What a request's headers say. Slices are null where they say nothing. */
@@ -166,6 +168,8 @@ void rpc_check_member(struct rpc *call, const struct etcd_node *node);
 
 /* Ends the call. */
 void rpc_finish(struct rpc *call, struct etcd_status status);
+/* Ends it because the server stops, so that its client tries another. */
+rpc_step_fn rpc_send_away;
 /* Sends a reply. False if that has ended the call. */
 bool rpc_send(struct rpc *call, const ProtobufCMessage *message);
 /* Sends the last reply, and ends the call. */
@@ -239,6 +243,8 @@ method_fn handle_cluster_member_list, handle_cluster_status, handle_cluster_alar
 extern const struct http_protocol grpc_protocol;
 /* Closes all gRPC connections. */
 void grpc_close_all(struct etcd *etcd);
+/* Has all gRPC connections end with their last call. is_late: without waiting for calls that may be on their way. */
+void grpc_drain(struct etcd *etcd, bool is_late);
 /* Adds /v3, /version and /health. */
 void gateway_add_routes(struct etcd *etcd);
 /* Frees the calls that have ended, once all have. */

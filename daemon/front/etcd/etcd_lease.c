@@ -83,6 +83,12 @@ static void finish_if_answered(struct rpc *call)
 		rpc_finish(call, ETCD_OK);
 }
 
+static void on_stop(struct rpc *call)
+{
+	if (((struct renewals *)call->state)->count == 0)
+		rpc_send_away(call);
+}
+
 static void on_renewed(struct port_request *request, struct port_reply *reply)
 {
 	struct renewal *renewal = rt_list_entry(request, struct renewal, request);
@@ -111,6 +117,7 @@ void handle_lease_keep_alive(struct rpc *call, struct arena *arena, const void *
 		renewals = call->state = rt_calloc(1, sizeof *renewals);
 		rt_list_init(&renewals->all);
 		call->clean = clean_renewals;
+		call->on_stop = on_stop;
 		call->on_requests_end = finish_if_answered;
 	}
 	struct renewal *renewal = rt_alloc(sizeof *renewal);

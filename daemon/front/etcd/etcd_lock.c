@@ -204,6 +204,7 @@ static void on_looked(struct rpc *call, struct arena *arena, struct port_reply *
 		return;
 	}
 	c->waiting = true;
+	call->on_stop = rpc_send_away;
 	if (call->watcher == NULL)
 		call->watcher = port_watcher_new(call->login, &hooks, call);
 	struct keys_span span = { slice_of_bytes(ahead->kvs[0]->key), rt_slice_str("") };

@@ -21,6 +21,8 @@ const struct http_service *etcd_service(const struct etcd *etcd)
 
 void etcd_start(struct etcd *etcd, struct port_hub *hub) { ASSERT(etcd == NULL); }
 
+bool etcd_drain(struct etcd *etcd) { return true; }
+
 void etcd_stop(struct etcd *etcd) { ASSERT(etcd == NULL); }
 
 void etcd_free(struct etcd *etcd) { ASSERT(etcd == NULL); }

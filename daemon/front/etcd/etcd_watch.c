@@ -10,6 +10,7 @@
 struct watch {
 	int64_t id;
 	struct rt_list link;
+	int64_t position; /* the revision of its last event, or the one before its start */
 	bool wants_progress, takes_fragments;
 	bool had_events; /* since the last tick */
 	bool ended;      /* as in etcd, its id is taken until the client cancels it */
@@ -22,6 +23,7 @@ struct watch_stream {
 	struct rt_set by_id;
 	struct rt_list watches;
 	int64_t next_id;
+	bool is_ending; /* the server stops, and has asked for the last progress */
 	struct event tick;
 };
 
@@ -142,6 +144,7 @@ static void take_events(struct rpc *call, struct arena *arena, struct watch *wat
 		call->transport->wake(call);
 		return;
 	}
+	watch->position = key_loan_at(events, events->count - 1).pair.mod_revision;
 	split(watch, events, loans);
 	rt_list_each (loans, link, next) {
 		Etcdserverpb__WatchResponse *out = response_new(call, arena, watch->id, revision);
@@ -153,12 +156,29 @@ static void take_events(struct rpc *call, struct arena *arena, struct watch *wat
 	}
 }
 
+/* Only to watches that have asked for progress, since programs take any other reply for a change. And only if it is
+ * news: older clients resume at that revision instead of after it, and would get its events again. */
+static void send_last_progress(struct rpc *call, struct arena *arena, int64_t revision)
+{
+	rt_list_each (&stream_of(call)->watches, link, next) {
+		const struct watch *watch = rt_list_entry(link, struct watch, link);
+		if (watch->wants_progress && !watch->ended && revision > watch->position &&
+			!rpc_send(call, &response_new(call, arena, watch->id, revision)->base))
+			return;
+	}
+	rpc_send_away(call);
+}
+
 static void take_notice(struct rpc *call, struct arena *arena, const struct keys_header *header,
 	const struct keys_notice *notice)
 {
 	struct watch *watch = watch_find(call, notice->id);
 	if (notice->id != NO_WATCH && (watch == NULL || watch->ended))
 		return;
+	if (notice->id == NO_WATCH && stream_of(call)->is_ending) {
+		send_last_progress(call, arena, header->revision);
+		return;
+	}
 	Etcdserverpb__WatchResponse *out;
 	if (notice->kind == KEYS_NOTICE_KIND_PROGRESS) {
 		out = response_new(call, arena, notice->id, header->revision);
@@ -228,6 +248,9 @@ static void on_created(struct rpc *call, struct arena *arena, struct port_reply 
 		Etcdserverpb__WatchResponse *out =
 			response_new(call, arena, call->number, reply->header.revision);
 		out->created = true;
+		struct watch *watch = watch_find(call, call->number);
+		if (watch->position < 0)
+			watch->position = reply->header.revision;
 		(void)rpc_send(call, &out->base);
 	}
 }
@@ -265,6 +288,7 @@ static struct watch *watch_new(struct rpc *call, const Etcdserverpb__WatchCreate
 	struct watch_stream *stream = stream_of(call);
 	struct watch *watch = rt_alloc(sizeof *watch);
 	*watch = (struct watch){ .id = create->watch_id,
+		.position = create->start_revision > 0 ? create->start_revision - 1 : -1,
 		.wants_progress = create->progress_notify != 0,
 		.takes_fragments = create->fragment != 0 };
 	if (create->watch_id == 0) {
@@ -335,6 +359,19 @@ static void on_progress_asked(struct rpc *call, struct arena *arena, struct port
 		rpc_set_busy(call, false);
 }
 
+/* The progress comes after all events that this member has. */
+static void on_stop(struct rpc *call)
+{
+	if (call->busy)
+		return;
+	struct arena arena;
+	arena_init(&arena);
+	stream_of(call)->is_ending = true;
+	rpc_set_busy(call, true);
+	rpc_control_watch(call, &arena, WIRE_OP_PANDO_KEYS_PROGRESS, NO_WATCH);
+	arena_done(&arena);
+}
+
 static void begin_stream(struct rpc *call)
 {
 	static const struct port_watcher_hooks hooks = { on_notice, on_lost };
@@ -343,6 +380,7 @@ static void begin_stream(struct rpc *call)
 	rt_list_init(&stream->watches);
 	MUST(event_assign(&stream->tick, call->etcd->base, -1, EV_PERSIST, on_tick, call) == 0);
 	call->clean = clean_stream;
+	call->on_stop = on_stop;
 	call->watcher = port_watcher_new(call->login, &hooks, call);
 	call->held = sizeof *stream;
 }

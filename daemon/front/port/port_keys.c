@@ -641,6 +641,8 @@ void port_send_cleanup(struct port_login *login, int32_t op, struct rt_slice bod
 	port_send(login, op, body, &cleanup->request, on_cleaned_up);
 }
 
+bool port_has_cleanups(const struct port *port) { return port->cleanup_count > 0; }
+
 void port_abandon(struct port_login *login, struct port_request *request, port_undo_fn *undo)
 {
 	struct port_pending *pending = request->pending;

@@ -111,6 +111,8 @@ void port_send_frame(struct port_login *login, int32_t op, struct port_frame fra
 /* Sends a small write that cleans up after a caller, and may outlive its login. It is dropped if
  * thousands of them are unanswered. */
 void port_send_cleanup(struct port_login *login, int32_t op, struct rt_slice body);
+/* Whether any of those is unanswered. */
+bool port_has_cleanups(const struct port *port);
 typedef void port_undo_fn(
 	struct port_login *login, struct keys_space space, struct port_reply *reply);
 /* Instead of port_cancel, for a write whose reply is awaited: if it succeeds, `undo` gets the reply and

@@ -102,6 +102,20 @@ struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t
 
 void api_set_secrets(struct api *api, struct api_secrets secrets) { api->secrets = secrets; }
 
+bool api_drain(struct api *api)
+{
+	if (api == NULL)
+		return true;
+	rt_list_each (&api->calls, it, next) {
+		struct call *call = rt_list_entry(it, struct call, link);
+		call_step_fn *on_stop = call->on_stop;
+		call->on_stop = NULL;
+		if (on_stop != NULL)
+			on_stop(call);
+	}
+	return rt_list_empty(&api->calls);
+}
+
 void api_stop(struct api *api)
 {
 	if (api == NULL)

@@ -183,6 +183,7 @@ void api_get_events(struct http_request *req, void *arg)
 		!call_take_event_id(call, &stream->resumes, &stream->from))
 		return;
 	call_on_close(call, call_abort);
+	call->on_stop = call_abort;
 	struct rt_buf *body = call_body(call);
 	API_PUT(body, check_version_request, rt_slice_str(call->path), -1);
 	call_read(call, WIRE_OP_CHECK, 0, on_probed);

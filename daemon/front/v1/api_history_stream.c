@@ -154,5 +154,6 @@ void api_get_history_events(struct http_request *req, void *arg)
 		return;
 	v->from = history_position_of(from);
 	call_on_close(call, call_abort);
+	call->on_stop = call_abort;
 	ask_present(call);
 }

@@ -430,6 +430,7 @@ static void acquire(struct lock_call *lock)
 	call_set_timer(call, wait_ms, wait_ms > 0 ? give_up : NULL);
 	call->on_event = on_event;
 	call_on_close(call, give_up);
+	call->on_stop = give_up;
 	join(call);
 }
 

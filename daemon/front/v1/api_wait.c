@@ -7,6 +7,7 @@
 static void stop_waiting(struct call *call)
 {
 	call->wait.changed = true;
+	call->on_stop = NULL;
 	if (call_is_busy(call))
 		return; /* its reply goes on */
 	call->on_event = NULL;
@@ -65,6 +66,7 @@ void call_wait_for_change(struct call *call, enum wait_kind kind, call_step_fn *
 	call->sync |= call->wait.index >
 		      call->api->zxid; /* it may come from a member further ahead */
 	call_on_close(call, call_abort);
+	call->on_stop = stop_waiting;
 	call_set_timer(call, wait_ms, stop_waiting);
 	call_read_node(call, WIRE_OP_GET_DATA, rt_slice_str(call->path), false, on_probed);
 }

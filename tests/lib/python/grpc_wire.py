@@ -72,12 +72,23 @@ class Stream:
             del self.partial[:end]
 
 
+class H2Connection(h2.connection.H2Connection):
+    """h2 takes any GOAWAY for the end, but after one without an error the open streams go on."""
+
+    def _receive_goaway_frame(self, frame):
+        if frame.error_code != 0:
+            return super()._receive_goaway_frame(frame)
+        event = h2.events.ConnectionTerminated()
+        event.error_code = 0
+        return [], [event]
+
+
 class Connection:
     """To a web.Port. It obeys flow control, and sends its streams' data in turn, as Go's client does."""
 
     def __init__(self, port):
         self.sock, self.authority = port.socket(), port.address
-        self.h2 = h2.connection.H2Connection(h2.config.H2Configuration(header_encoding="latin-1"))
+        self.h2 = H2Connection(h2.config.H2Configuration(header_encoding="latin-1"))
         self.h2.initiate_connection()
         self.h2.increment_flow_control_window(1 << 30)
         self.streams, self.goaway, self.closed = {}, None, False
@@ -135,7 +146,7 @@ class Connection:
         elif isinstance(event, h2.events.StreamReset):
             stream.ended, stream.reset = True, event.error_code
         elif isinstance(event, h2.events.ConnectionTerminated):
-            self.goaway, self.closed = event.error_code, True
+            self.goaway, self.closed = event.error_code, event.error_code != 0
 
     def until(self, condition):
         """Exchanges frames until the condition holds or the connection ends; whether it holds."""
