@@ -109,7 +109,15 @@ class Consul(Service):
                               "serf_wan": -1, "dns": -1}}
         config = pathlib.Path(folder, "n%d.json" % number)
         config.write_text(json.dumps(settings))
-        super().__init__([program(), "agent", "-config-file", config], env=environment())
+        self.data, self.command = settings["data_dir"], [program(), "agent", "-config-file", config]
+        self.spawn()
+
+    def spawn(self):
+        super().__init__(self.command, env=environment())
+
+    def terminate(self):
+        self.process.terminate()
+        return self.process.wait(PATIENCE)
 
     def kill9(self):
         self.kill()
@@ -171,6 +179,12 @@ class ConsulCluster(Cluster):
 
     def running(self):
         return [member for member in self if member.process.poll() is None]
+
+    def mend(self):
+        """Starts the members that do not run, and waits until all serve."""
+        for member in set(self) - set(self.running()):
+            member.spawn()
+        wait_serving(self)
 
     def wait_leader(self):
         def leads(member):

@@ -1,0 +1,252 @@
+"""One drill for every real client: faults that an operator expects it to survive, after each of which it must work.
+
+    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
+    with drill.start(t) as site:                 pando with all its ports, or the real server as the control
+        if site.speaks("etcd"):
+            ...                                  start a client on site.cluster.endpoints
+        drill.run(t, site, {"my client": check})
+
+A check takes a word that is new each time, and raises unless its client does its job: sees a change, passes a lock on,
+fails over. It leaves the client idle for the next fault. All checks run at once, and also before the first fault.
+"""
+
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import pathlib
+import shutil
+import subprocess
+import tempfile
+import threading
+import time
+
+import consul_cluster
+import disks
+import etcd_cluster
+import pandotest
+import zkwire
+from consul_cluster import b64
+from ensemble import Ensemble
+from pandotest import wait_until
+
+PATIENCE = 120
+HANG_S = 6  # pando sends the member's clients away after 4
+
+
+def add_options(parser):
+    """With --etcd, --consul and --module."""
+    for module in etcd_cluster, consul_cluster, disks:
+        module.add_option(parser)
+    parser.add_argument("--outage", type=float, default=20, metavar="SECONDS", help="without a quorum")
+
+
+def persist(call, what):
+    """Repeats a call that fails or returns nothing, as it may while a member is away."""
+    def succeeds():
+        with contextlib.suppress(OSError, http.client.HTTPException, zkwire.Closed):
+            return call()
+    return wait_until(succeeds, what, PATIENCE, pause=0.2)
+
+
+def _put_znode(member, key, value):
+    with member.client() as client:
+        done = client.err("set", key, value) == 0 or client.err("create", key, value) == 0
+        client.close_session()
+        return done
+
+
+def _put_etcd(member, key, value):
+    body = json.dumps({"key": b64(key.encode()), "value": b64(value)})
+    return member.gateway.request("POST", "/v3/kv/put", body=body).status == 200
+
+
+def _put_consul(member, key, value):
+    return member.consul.call("PUT", "kv" + key, value).status == 200
+
+
+class Site:
+    """Three members in `cluster`, and what their operator does to them."""
+
+    protocols = ()
+
+    def __init__(self, cluster, faults=None):
+        self.cluster, self.faults = cluster, faults
+
+    def speaks(self, protocol):
+        return protocol in self.protocols
+
+    def leader(self):
+        return persist(self.cluster.wait_leader, "a leader")
+
+    def followers(self):
+        leader = self.leader()
+        return [member for member in self.cluster if member is not leader]
+
+    def put(self, protocol, key, value, member=None):
+        """The key begins with a slash, which Consul's then lacks."""
+        put = {"zookeeper": _put_znode, "etcd": _put_etcd, "consul": _put_consul}[protocol]
+        persist(lambda: put(member or self.leader(), key, value.encode()), "a write of " + key)
+
+    def mend(self):
+        """Starts the members that do not run, and waits until all serve."""
+        self.cluster.mend()
+
+    def wipe(self, member):
+        member.wipe()
+
+    @contextlib.contextmanager
+    def hung_disk(self, member):
+        self.faults.set("sync %s hang" % member.data)
+        try:
+            yield
+        finally:
+            self.faults.set("")
+
+
+class Pando(Site):
+    protocols = ("zookeeper", "etcd", "consul")
+
+    def mend(self):
+        self.cluster.mend()
+        self.cluster.wait_whole()
+
+
+class ZooKeeper(Site):
+    protocols = ("zookeeper",)
+
+
+class GoSite(Site):
+    @contextlib.contextmanager
+    def hung_disk(self, member):
+        """Go makes its own system calls, which no preloaded library sees."""
+        with subprocess.Popen(["strace", "-f", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e",
+                               "inject=fsync,fdatasync:delay_enter=%ds" % HANG_S, "-p", str(member.process.pid)],
+                              stderr=subprocess.PIPE, text=True) as tracer:
+            try:
+                said = tracer.stderr.readline()
+                assert "attached" in said, said
+                yield
+            finally:
+                tracer.terminate()
+
+
+class Etcd(GoSite):
+    protocols = ("etcd",)
+
+    def wipe(self, member):
+        """etcd takes an empty member back only as a new one."""
+        leader = self.leader()
+        listed = etcd_cluster.etcdctl_json(leader, "member", "list")["members"]
+        old = next(one["ID"] for one in listed if one["name"] == member.name)
+        for words in ("remove", "%x" % old), ("add", member.name, "--peer-urls", member.peer_url):
+            wait_until(lambda: etcd_cluster.try_etcdctl(leader, "member", *words)[0] == 0, words[0], pause=1)
+        shutil.rmtree(member.data)
+        member.options += ["--initial-cluster-state", "existing"]
+
+
+class Consul(GoSite):
+    protocols = ("consul",)
+
+    def wipe(self, member):
+        shutil.rmtree(pathlib.Path(member.data, "raft"))
+
+
+@contextlib.contextmanager
+def start(t, settings=None):
+    """The site that the options ask for. The settings are for pando and ZooKeeper."""
+    with contextlib.ExitStack() as stack:
+        if t.options.etcd or t.options.consul:
+            etcd_cluster.need(strace="strace")
+            kind, module = (Etcd, etcd_cluster) if t.options.etcd else (Consul, consul_cluster)
+            yield kind(stack.enter_context(module.start(t)))
+            return
+        faults = disks.Faults(t, stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-")))
+        if t.real:
+            site = ZooKeeper(stack.enter_context(Ensemble(t.server_class, settings=settings, start=False)), faults)
+        else:
+            site = Pando(stack.enter_context(etcd_cluster.PandoCluster(settings, start=False)), faults)
+            for member in site.cluster:
+                consul_cluster.open_port(member, member.own)
+        site.cluster.before = faults.prefix()
+        site.mend()
+        yield site
+
+
+@contextlib.contextmanager
+def _others_write(site, member):
+    """At that member, at least once before and after the block."""
+    done = threading.Event()
+
+    def write():
+        for protocol in site.protocols:
+            site.put(protocol, "/other-%d" % time.monotonic_ns(), "x", member)
+
+    def keep_writing():
+        while not done.wait(0.2):
+            write()
+
+    write()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writer = pool.submit(keep_writing)
+        try:
+            yield
+        finally:
+            done.set()
+        writer.result()
+    write()
+
+
+def no_fault(t, site):
+    site.mend()
+
+
+def a_rolling_restart(t, site):
+    members = list(site.cluster)
+    for member, other in zip(members, members[1:] + members):
+        with _others_write(site, other):
+            member.terminate()
+            site.mend()
+
+
+def a_wiped_member(t, site):
+    member, other = site.followers()
+    with _others_write(site, other):
+        member.kill9()
+        site.wipe(member)
+        site.mend()
+
+
+def a_follower_whose_disk_hangs(t, site):
+    member, other = site.followers()
+    with site.hung_disk(member), _others_write(site, other):
+        time.sleep(HANG_S)
+    site.mend()
+
+
+def no_quorum(t, site):
+    for member in site.leader(), site.followers()[1]:
+        member.kill9()
+    time.sleep(t.options.outage)
+    site.mend()
+
+
+FAULTS = no_fault, a_rolling_restart, a_wiped_member, a_follower_whose_disk_hangs, no_quorum
+
+
+def _step(t, site, fault, checks):
+    fault(t, site)
+    with concurrent.futures.ThreadPoolExecutor(max(len(checks), 1)) as pool:
+        outcomes = {name: pool.submit(check, fault.__name__.replace("_", "-")) for name, check in checks.items()}
+    t.ok(outcomes, "a client is left")
+    for name, outcome in outcomes.items():
+        if not t.ok(outcome.exception() is None, "%s: %r" % (name, outcome.exception())):
+            del checks[name]
+    t.eq(site.cluster.ended, [], "members that exited by themselves")
+
+
+def run(t, site, checks, faults=FAULTS):
+    """A test for each fault. checks: by the names of their clients. One that has failed is left out from then on."""
+    left = dict(checks)
+    for fault in faults:
+        t.run("drill of %s: %s" % (type(site).__name__, fault.__name__.replace("_", " ")), _step, site, fault, left)
