@@ -2,6 +2,7 @@
 
 #include "common/text/path.h"
 #include "daemon/base/limits.h"
+#include "daemon/base/minmax.h"
 
 #include <stdlib.h>
 
@@ -114,62 +115,35 @@ size_t run_conf_http_ports(
 	return ports.count;
 }
 
-/* The memory of an idle connection with its call of the API, and of OpenSSL's and nghttp2's state for one. */
-#define CONNECTION_BYTES (4u << 10)
-#define TLS_BYTES (40u << 10)
-#define HTTP2_BYTES (36u << 10)
 /* Whatever the budget, a node of the default size can be written and read. */
 #define BUFFER_MIN_BYTES (4u << 20)
-#define CONNECTIONS_MIN 32u
 /* A body is parsed into three times its size, and its values take some more. */
 #define RESERVED_PER_BODY 4u
-
-static uint64_t at_most(uint64_t wanted, uint64_t share, uint64_t floor)
-{
-	share = share > floor ? share : floor;
-	return wanted < share ? wanted : share;
-}
-
-/* Buffers and handlers get three eighths of the share each, and connections the rest. */
-static void fit_limits(struct conf_http_limits *l, uint64_t share, uint64_t connection_bytes)
-{
-	uint64_t part = l->reserved_bytes > 0 ? share / 8 * 3 : share / 4 * 3;
-	l->buffer_bytes = at_most(l->buffer_bytes, part, BUFFER_MIN_BYTES);
-	l->reserved_bytes = at_most(l->reserved_bytes, part, BUFFER_MIN_BYTES);
-	l->body_bytes = at_most(l->body_bytes, l->buffer_bytes / 4 * 3, 0);
-	uint64_t left = share - at_most(l->buffer_bytes + l->reserved_bytes, share, 0);
-	uint64_t slots = at_most(l->connections + LIMIT_HTTP_EXTRA_CONNECTIONS,
-		left / connection_bytes, CONNECTIONS_MIN + LIMIT_HTTP_EXTRA_CONNECTIONS);
-	l->connections = slots - LIMIT_HTTP_EXTRA_CONNECTIONS;
-	l->budget_bytes = share;
-	l->reduced = true;
-}
 
 struct conf_http_limits run_conf_http_limits(const struct run_conf *conf)
 {
 	struct conf_http_port ports[CONF_HTTP_PORTS_MAX];
-	struct conf_http_limits l = { .connections = (uint64_t)conf->http.max_connections,
-		.body_bytes = (uint64_t)conf->http.max_body_bytes,
+	struct conf_http_limits l = { .body_bytes = (uint64_t)conf->http.max_body_bytes,
 		.buffer_bytes = (uint64_t)conf->http.max_buffer_bytes };
-	uint64_t connection_bytes = 0; /* of one at each port */
+	size_t count = run_conf_http_ports(conf, ports);
 	bool has_api = false;
-	for (size_t i = run_conf_http_ports(conf, ports); i-- > 0;) {
-		connection_bytes += CONNECTION_BYTES + (ports[i].tls ? TLS_BYTES : 0) +
-				    (ports[i].service == CONF_SERVICE_ETCD ? HTTP2_BYTES : 0);
+	for (size_t i = 0; i < count; i++)
 		has_api |= !ports[i].monitoring;
-	}
-	if (connection_bytes == 0)
-		return l;
-	if (has_api)
-		l.reserved_bytes = l.buffer_bytes > RESERVED_PER_BODY * l.body_bytes
-					   ? l.buffer_bytes
-					   : RESERVED_PER_BODY * l.body_bytes;
-	l.budget_bytes = l.buffer_bytes + l.reserved_bytes +
-			 (l.connections + LIMIT_HTTP_EXTRA_CONNECTIONS) * connection_bytes;
+	uint64_t parsed_bytes = has_api ? max_u64(l.buffer_bytes, RESERVED_PER_BODY * l.body_bytes)
+					: 0;
 	uint64_t share = (uint64_t)conf->memory_budget_bytes / LIMIT_HTTP_BUDGET_FRACTION /
 			 (has_api ? 1 : 2);
-	if (share > 0 && share < l.budget_bytes)
-		fit_limits(&l, share, connection_bytes);
+	/* An eighth more is for idle connections, which borrow the rest of what they need. */
+	l.budget_bytes = count > 0 ? (l.buffer_bytes + parsed_bytes) / 8 * 9 : 0;
+	l.reduced = share > 0 && share < l.budget_bytes;
+	if (l.reduced) {
+		uint64_t part = max_u64(share / 4 * 3 / (has_api ? 2 : 1), BUFFER_MIN_BYTES);
+		parsed_bytes = min_u64(parsed_bytes, part);
+		l.buffer_bytes = min_u64(l.buffer_bytes, part);
+		l.body_bytes = min_u64(l.body_bytes, l.buffer_bytes / 4 * 3);
+		l.budget_bytes = share;
+	}
+	l.work_bytes = l.buffer_bytes + parsed_bytes;
 	return l;
 }
 

@@ -76,12 +76,11 @@ size_t run_conf_http_ports(
 
 /* The limits in force: those of the keys, or less where the memory budget has no room for them. */
 struct conf_http_limits {
-	uint64_t connections; /* of each port */
 	uint64_t body_bytes;
-	uint64_t buffer_bytes;   /* requests and unsent replies */
-	uint64_t reserved_bytes; /* parsed bodies, and replies that are being collected */
-	uint64_t budget_bytes;   /* what HTTP takes of the budget; 0 without a port */
-	bool reduced;            /* by the budget */
+	uint64_t buffer_bytes; /* of one reply */
+	uint64_t work_bytes;   /* all requests, what handlers make of them, and replies */
+	uint64_t budget_bytes; /* what HTTP takes of the budget; 0 without a port */
+	bool reduced;          /* by the budget */
 };
 struct conf_http_limits run_conf_http_limits(const struct run_conf *conf);
 

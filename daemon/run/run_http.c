@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "daemon/admin/admin_monitor.h"
+#include "daemon/base/minmax.h"
 #include "daemon/front/page/page.h"
 #include "daemon/front/v1/api.h"
 #include "daemon/net/http/http_server.h"
@@ -30,6 +31,7 @@ struct run_http {
 	struct event_base *base;
 	struct event *wake;
 	struct rt_buf hosts;
+	struct http_account account;
 	struct http_server *server;
 	struct port_hub *hub; /* NULL until the server has started, as is the next */
 	struct api *api;
@@ -214,6 +216,19 @@ static int open_port(
 	return port->monitoring ? 0 : rc;
 }
 
+static uint64_t spare_bytes(void *arg)
+{
+	const struct run_http *h = arg;
+	const struct run *r = h->run;
+	if (h->hub == NULL) /* the tree is being loaded */
+		return 0;
+	uint64_t client_bytes = 0;
+	for (uint32_t i = 0; i < r->io_count; i++)
+		client_bytes += atomic_load(&r->ios[i].client_bytes);
+	return budget_spare_bytes(&r->data.budget, atomic_load(&r->data.gauges.tree_bytes),
+		client_bytes, tls_context_streams(r->tls.clients));
+}
+
 static struct http_server *new_server(struct run_http *h)
 {
 	const struct run_conf *conf = h->run->conf;
@@ -229,21 +244,25 @@ static struct http_server *new_server(struct run_http *h)
 	struct conf_http_limits limits = run_conf_http_limits(conf);
 	if (limits.reduced)
 		say(RUN_CONF_INFO,
-			"the memory budget limits HTTP to %llu connections a port, %llu bytes of buffers and "
+			"the memory budget limits HTTP to %llu bytes of buffers and "
 			"bodies of %llu bytes",
-			(unsigned long long)limits.connections,
 			(unsigned long long)limits.buffer_bytes,
 			(unsigned long long)limits.body_bytes);
+	h->account = (struct http_account){ .share_bytes =
+						    max_u64(limits.budget_bytes, limits.work_bytes),
+		.max_work_bytes = limits.work_bytes,
+		.spare = spare_bytes,
+		.arg = h };
 	int64_t per_address = conf->http.max_connections_per_address;
 	struct http_options options = {
-		.max_connections = limits.connections,
+		.max_connections = (uint64_t)conf->http.max_connections,
 		.max_connections_per_address = per_address < 0 ? HTTP_PER_ADDRESS_AUTO
 							       : (uint64_t)per_address,
 		.max_files = files.rlim_cur,
 		.max_header_bytes = (uint64_t)conf->http.max_header_bytes,
 		.max_body_bytes = limits.body_bytes,
 		.max_buffer_bytes = limits.buffer_bytes,
-		.max_reserved_bytes = limits.reserved_bytes,
+		.account = &h->account,
 		.max_identity_bytes = (uint64_t)conf->max_identity_bytes,
 		.timeout_ms = conf->http.timeout_ms,
 		.idle_timeout_ms = conf->http.idle_timeout_ms,

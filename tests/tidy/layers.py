@@ -176,7 +176,7 @@ PURE_ARCHIVES = {
     "client_core": ["rt", "text", "past_decode", "wire", "keys", "errors"],
 }
 # Of that archive's symbols only those that these headers declare.
-FACES = {("server", "state"): ["daemon/core/state/view.h", "daemon/core/state/op_table.h", KEYSPACE]}
+FACES = {("server", "state"): ["daemon/core/state/view.h", "daemon/core/state/op_table.h", KEYSPACE, LOAN]}
 FACES["recent", "state"] = FACES["server", "state"]
 
 PURE_SYMBOLS = set(

@@ -79,6 +79,14 @@ uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections)
 	return min_u64(b->client_bytes, b->total_bytes / CLIENT_FRACTION - taken);
 }
 
+uint64_t budget_spare_bytes(const struct budget *b, uint64_t tree_bytes, uint64_t client_bytes,
+	uint64_t tls_connections)
+{
+	uint64_t lendable = budget_client_bytes(b, tls_connections) / 4 * 3;
+	return b->tree_bytes - min_u64(tree_bytes, b->tree_bytes) + lendable -
+	       min_u64(client_bytes, lendable);
+}
+
 uint64_t budget_tree_bytes(const struct state_counts *counts)
 {
 	return counts->data_bytes + counts->acl_bytes + counts->result_bytes + counts->index_bytes +

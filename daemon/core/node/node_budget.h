@@ -38,6 +38,10 @@ struct budget budget_divide(const struct budget *wanted);
 uint64_t budget_tls_connections(const struct budget *b);
 /* What that share leaves for buffers and watches beside so many of them. */
 uint64_t budget_client_bytes(const struct budget *b, uint64_t tls_connections);
+/* What the tree and the clients' share leave unused, for HTTP's connections to borrow. A quarter of the latter is
+ * never lent, since it is needed faster than it could be given back. */
+uint64_t budget_spare_bytes(const struct budget *b, uint64_t tree_bytes, uint64_t client_bytes,
+	uint64_t tls_connections);
 
 /* The memory that a tree takes, with its sessions, ACLs and remembered results: an estimate that errs on the high
  * side, and is the same on every member. */

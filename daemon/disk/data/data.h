@@ -68,6 +68,7 @@ struct data_gauges {
 	atomic_bool hold_writes, stop_writes; /* flow_verdict.hold and .stop */
 	atomic_bool refuse_growth; /* in an ensemble: what the leader says of all disks */
 	atomic_bool memory_full;   /* these three: see data_shard_memory */
+	atomic_ullong tree_bytes; /* as the memory budget counts it */
 	atomic_ullong request_bytes_max, in_flight_bytes_max;
 	atomic_ullong cut_bytes;   /* of the cut that is being written */
 	/* The lowest index that somebody will want from the log, of the core's telling (raft_pin); 0 for none.

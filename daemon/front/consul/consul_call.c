@@ -71,8 +71,7 @@ static void on_close(struct http_request *req, void *arg) { consul_call_abort(ar
 static void weigh_body(void *arg)
 {
 	struct consul_call *call = arg;
-	if (!http_reserve(call->req, call->json_bytes + port_body_memory(&call->out)))
-		consul_call_abort(call);
+	http_hold(call->req, port_body_memory(&call->out));
 }
 
 static void on_drain(struct http_request *req, void *arg)

@@ -138,12 +138,9 @@ static void work(struct gateway_call *g)
 		else
 			take_request(g);
 	}
-	if (g->req == NULL || http_reserve(g->req, call->held + port_client_weight(g->client) +
-							   port_body_memory(&call->out)))
-		return;
-	if (call->ended)
-		on_closed(g->req, g);
-	else
+	if (g->req != NULL)
+		http_hold(g->req, port_body_memory(&call->out));
+	if (!call->ended && !http_reserve(g->req, call->held + port_client_weight(g->client)))
 		rpc_finish(call, call->writing ? ETCD_WRITE_LOST : ETCD_TOO_MANY_REQUESTS);
 }
 

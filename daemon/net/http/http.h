@@ -65,7 +65,7 @@ void http_add_route(struct http_server *server, const struct http_route *route);
 /* The server's event loop, for a handler's own timers and sockets. */
 struct event_base *http_event_base(const struct http_server *server);
 
-/* The most that all requests and unsent replies may take, and so also one reply. */
+/* The most that one reply may take in memory. */
 size_t http_buffer_limit(const struct http_server *server);
 /* The most that all handlers may hold by http_reserve. */
 size_t http_reserve_limit(const struct http_server *server);
@@ -110,9 +110,11 @@ struct rt_slice http_body(struct http_request *req);
 /* ---- Replying ---- */
 
 /* Says how much the handler now holds for the request, such as its parsed body or a reply that it
- * collects in steps. False, and no change, if all unfinished requests together would then hold more
- * than http_reserve_limit. */
+ * collects in steps. False, and no change, if the account (http_account.h) has no room for it. */
 bool http_reserve(struct http_request *req, size_t bytes);
+/* Says how much it holds of a reply that the client has not taken. That is charged to the connection, which may be
+ * closed for it. */
+void http_hold(struct http_request *req, size_t bytes);
 
 /* Sets a header of the reply. The defaults, which this replaces, are Cache-Control: no-store and a
  * Content-Security-Policy that allows nothing. False, and no change, if the value has a control

@@ -13,11 +13,13 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "daemon/base/minmax.h"
 #include "daemon/os/os_clock.h"
 #include "schema/runtime/rt_mem.h"
 
 /* Fewer than may be extra, so that each of those is read before it can make way. */
 #define ACCEPTS_A_ROUND (LIMIT_HTTP_EXTRA_CONNECTIONS / 2)
+#define CONNECTIONS_MIN 32u /* of a port, whatever the others have taken */
 #define LINGER_MS 2000
 #define LINGERING_MAX 64u
 #define RAW_ERROR_BYTES 4096
@@ -42,6 +44,7 @@ void http_conn_doom(struct http_conn *conn)
 	if (conn->state == CONN_HANDSHAKE && !conn->doomed)
 		tls_handshake_cancel(&conn->handshake);
 	conn->doomed = true;
+	http_charge_close(&conn->charge);
 	rt_list_remove(&conn->extra);
 	schedule(conn);
 }
@@ -58,23 +61,9 @@ void http_conn_shed(struct http_conn *conn, const char *why)
 	MUST(evbuffer_drain(output, evbuffer_get_length(output)) == 0);
 }
 
-/* Closes the connection that holds most, unless those that are closing anyway free enough. */
-static void shed_heaviest(struct http_server *server)
+void http_conn_evict(struct http_charge *charge, const char *why)
 {
-	struct http_conn *heaviest = NULL;
-	uint64_t total = 0, most = 0;
-	rt_list_each (&server->conns, link, next) {
-		struct http_conn *conn = rt_list_entry(link, struct http_conn, link);
-		uint64_t bytes = conn->doomed ? 0 : conn->received + conn->unsent;
-		total += bytes;
-		if (bytes > most) {
-			most = bytes;
-			heaviest = conn;
-		}
-	}
-	if (total > server->options.max_buffer_bytes)
-		http_conn_shed(heaviest,
-			"httpMaxBufferBytes, or its share of the memory budget, is used up, and it held the most");
+	http_conn_shed(rt_list_entry(charge, struct http_conn, charge), why);
 }
 
 void http_conn_account(struct http_conn *conn, uint64_t received, uint64_t unsent)
@@ -84,9 +73,7 @@ void http_conn_account(struct http_conn *conn, uint64_t received, uint64_t unsen
 	conn->received = received;
 	conn->unsent = unsent;
 	server->stats.buffer_bytes += received + unsent - before;
-	if (received + unsent > before &&
-		server->stats.buffer_bytes > server->options.max_buffer_bytes)
-		shed_heaviest(server);
+	http_charge_work(&conn->charge, received + unsent + conn->held);
 }
 
 void http_conn_begin_reading(struct http_conn *conn)
@@ -170,13 +157,32 @@ static void trim_extras(struct http_port *port)
 		http_conn_doom(victim);
 }
 
+/* Fits the port's limits to the memory that is left, so that no address gets all of that either. */
+static void fit_gate(struct http_port *port, uint64_t state_bytes)
+{
+	const struct http_options *options = &port->server->options;
+	uint64_t room = http_branch_room(port->server->branch, state_bytes);
+	/* Most descriptors stay for the clients that have sessions to lose. */
+	uint64_t most = min_u64(min_u64(options->max_connections, options->max_files / 4),
+		max_u64(port->gate.total + room, CONNECTIONS_MIN));
+	port->gate.max_cnxns = most;
+	port->gate.max_client_cnxns = options->max_connections_per_address != HTTP_PER_ADDRESS_AUTO
+					      ? options->max_connections_per_address
+					      : max_u64(most * 3 / 4, 1);
+}
+
 /* False if the connection cannot even be an extra one. */
 static bool admit(struct http_conn *conn)
 {
 	struct http_port *port = conn->port;
 	struct http_server *server = port->server;
+	bool has_h2 = port->service != NULL && port->service->http2 != NULL;
+	uint64_t state_bytes = HTTP_CONN_BYTES + (conn->caller.secure ? HTTP_HANDSHAKE_BYTES : 0);
+	fit_gate(port, max_u64(state_bytes, has_h2 ? HTTP_CONN_BYTES + HTTP_H2_BYTES : 0));
+	http_charge_open(&conn->charge, server->branch);
 	conn->admitted = gate_enter(&port->gate, conn->fd, conn->caller.address) == NULL;
 	if (conn->admitted) {
+		http_charge_state(&conn->charge, state_bytes);
 		server->stats.connections++;
 		return true;
 	}
@@ -250,6 +256,8 @@ static void stop_io(struct http_conn *conn)
 	if (conn->bev != NULL)
 		bufferevent_decref(conn->bev);
 	conn->bev = NULL;
+	http_charge_close(&conn->charge);
+	http_conn_hold(conn, 0);
 	http_conn_account(conn, 0, 0);
 }
 

@@ -32,9 +32,18 @@
  * only as a whole. */
 #define HTTP_PIECE_BYTES 32000u
 
+/* The measured state of an idle connection: its own, OpenSSL's after and during the handshake, that for
+ * each of the client's certificates beside its bytes, and nghttp2's. */
+#define HTTP_CONN_BYTES (4u << 10)
+#define HTTP_TLS_BYTES (20u << 10)
+#define HTTP_HANDSHAKE_BYTES (56u << 10)
+#define HTTP_CERTIFICATE_BYTES (4u << 10)
+#define HTTP_H2_BYTES (26u << 10)
+
 struct http_server {
 	struct event_base *base;
 	struct http_options options;
+	struct http_branch *branch;
 	struct http_route *routes;
 	size_t route_count;
 	bool started;
@@ -44,7 +53,6 @@ struct http_server {
 	struct event *handshakes;          /* some have finished */
 	int handshakes_fd;
 	size_t requests;  /* unfinished */
-	size_t reserved;  /* bytes, by those */
 	size_t orphans;   /* those of them whose connection is gone */
 	size_t lingering; /* connections */
 	struct http_stats stats;
@@ -97,11 +105,12 @@ struct http_conn {
 	struct http_caller caller;      /* without identities */
 	struct http_request *request;   /* unfinished, or NULL */
 	struct evhttp_request *sending; /* finished but not yet sent; ours to free if it never is */
-	uint64_t received, unsent;      /* what it counts towards max_buffer_bytes */
-	bool admitted;                  /* by the port's gate */
-	bool doomed;                    /* to be closed by `work` */
-	bool watched;                   /* read even while it is served */
-	void *session;                  /* of the protocol that has taken it over, or NULL */
+	struct http_charge charge;
+	uint64_t received, unsent, held; /* the work that it is charged for */
+	bool admitted;                   /* by the port's gate */
+	bool doomed;                     /* to be closed by `work` */
+	bool watched;                    /* read even while it is served */
+	void *session;                   /* of the protocol that has taken it over, or NULL */
 	bool protocol_known;
 	bool close_when_sent;
 	bool linger;
@@ -148,7 +157,7 @@ void http_conn_send(
 void http_conn_open(struct http_conn *conn, int64_t timeout_ms);
 /* The first byte of a later request has come. */
 void http_conn_begin_reading(struct http_conn *conn);
-/* Sets what it holds, and sheds the heaviest connection if that is too much for all. */
+/* Sets what it holds, for which it or others may be shed. */
 void http_conn_account(struct http_conn *conn, uint64_t received, uint64_t unsent);
 /* Answers input that has not become a request, and then closes the connection. */
 void http_conn_reject(struct http_conn *conn, const struct http_error *error);
@@ -157,6 +166,7 @@ static inline bool http_conn_is_extra(const struct http_conn *conn) { return !co
 extern const struct http_error http_too_many_connections;
 /* Dooms it for the memory that it holds, and logs why. */
 void http_conn_shed(struct http_conn *conn, const char *why);
+http_evict_fn http_conn_evict;
 /* Closes the connection from the event loop. */
 void http_conn_doom(struct http_conn *conn);
 /* Closes and frees it now; not from within evhttp. */

@@ -173,6 +173,7 @@ static void receive(struct http_conn *conn)
 		http_conn_doom(conn);
 	if (got <= 0)
 		return;
+	http_charge_touch(&conn->charge);
 	rt_buf_drop(&conn->in, conn->in_at);
 	conn->in_at = 0;
 	rt_buf_put(&conn->in, bytes, (size_t)got);
@@ -247,6 +248,7 @@ static bool send_all(struct http_conn *conn, struct evbuffer *output)
 			await_room(conn);
 			return false;
 		}
+		http_charge_touch(&conn->charge);
 		MUST(evbuffer_drain(output, (size_t)sent) == 0);
 	}
 	return true;

@@ -28,7 +28,8 @@ static void release(struct http_request *req)
 		explicit_bzero(req->basic.p, req->basic.len);
 	rt_buf_done(&req->basic);
 	http_target_done(&req->target);
-	req->server->reserved -= req->reserved;
+	(void)http_reserve(req, 0);
+	http_hold(req, 0);
 	req->server->requests--;
 	req->server->orphans -= req->conn == NULL;
 	rt_free((void *)(uintptr_t)req->body.p);
@@ -105,12 +106,16 @@ bool http_closed(const struct http_request *req)
 bool http_reserve(struct http_request *req, size_t bytes)
 {
 	struct http_server *server = req->server;
-	size_t others = server->reserved - req->reserved;
-	if (bytes > server->options.max_reserved_bytes - others)
+	if (!http_branch_reserve(server->branch, req->reserved, bytes, http_reserve_limit(server)))
 		return false;
-	server->reserved = others + bytes;
 	req->reserved = bytes;
 	return true;
+}
+
+void http_hold(struct http_request *req, size_t bytes)
+{
+	if (req->conn != NULL)
+		http_conn_hold(req->conn, bytes);
 }
 
 bool http_set_header(struct http_request *req, const char *name, const char *value)

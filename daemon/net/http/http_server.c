@@ -14,6 +14,7 @@ struct http_server *http_server_new(struct event_base *base, const struct http_o
 	struct http_server *server = rt_calloc(1, sizeof *server);
 	server->base = base;
 	server->options = *options;
+	server->branch = http_branch_new(options->account, base, http_conn_evict);
 	rt_list_init(&server->ports);
 	rt_list_init(&server->conns);
 	return server;
@@ -28,7 +29,7 @@ size_t http_buffer_limit(const struct http_server *server)
 
 size_t http_reserve_limit(const struct http_server *server)
 {
-	return server->options.max_reserved_bytes;
+	return server->options.account->max_work_bytes - server->options.max_buffer_bytes;
 }
 
 const struct http_stats *http_server_stats(const struct http_server *server)
@@ -121,13 +122,7 @@ void http_server_listen_for(struct http_server *server, int fd, unsigned flags,
 	evhttp_set_allowed_methods(port->evhttp, UINT16_MAX); /* we refuse them in JSON */
 	evhttp_set_bevcb(port->evhttp, http_conn_accept, port);
 	evhttp_set_gencb(port->evhttp, http_dispatch, port);
-	/* Most descriptors stay for the clients that have sessions to lose. */
-	uint64_t share = options->max_files / 4;
-	uint64_t most = options->max_connections < share ? options->max_connections : share;
-	uint64_t per_address = options->max_connections_per_address;
-	if (per_address == HTTP_PER_ADDRESS_AUTO)
-		per_address = most > 1 ? most * 3 / 4 : 1;
-	gate_init(&port->gate, most, per_address, options->max_files);
+	gate_init(&port->gate, 0, 0, options->max_files); /* its limits follow the memory */
 	rt_list_append(&server->ports, &port->link);
 }
 
@@ -150,6 +145,7 @@ void http_server_free(struct http_server *server)
 {
 	ASSERT(rt_list_empty(&server->ports) && server->requests == 0);
 	http_tls_stop(server); /* if it has never served */
+	http_branch_free(server->branch);
 	rt_free(server->routes);
 	rt_free(server);
 }

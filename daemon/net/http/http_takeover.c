@@ -17,6 +17,8 @@ static void take_over(struct http_conn *conn)
 		http_conn_doom(conn);
 	} else {
 		conn->state = CONN_TAKEN_OVER;
+		http_charge_state(&conn->charge, conn->charge.state_bytes + HTTP_H2_BYTES);
+		http_conn_account(conn, 0, conn->unsent);
 		evtimer_del(conn->deadline);
 		conn->session = protocol_of(conn)->open(conn->port->service->arg, conn, &caller);
 	}
@@ -64,7 +66,9 @@ size_t http_conn_backlog(const struct http_conn *conn) { return conn->unsent; }
 
 void http_conn_hold(struct http_conn *conn, size_t bytes)
 {
-	http_conn_account(conn, bytes, conn->unsent);
+	conn->port->server->stats.buffer_bytes += bytes - conn->held;
+	conn->held = bytes;
+	http_conn_account(conn, conn->received, conn->unsent);
 }
 
 void http_conn_finish(struct http_conn *conn)

@@ -3,6 +3,7 @@
 #include "daemon/net/http/http_int.h"
 
 #include <errno.h>
+#include <openssl/ssl.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -24,6 +25,23 @@ static void note_refusal(struct http_conn *conn, const struct tls_refusal *refus
 		conn->caller.name, refusal->text);
 }
 
+/* OpenSSL keeps a certificate both as it came and parsed. */
+static uint64_t certificate_bytes(const X509 *certificate)
+{
+	int len = certificate != NULL ? i2d_X509(certificate, NULL) : 0;
+	return len > 0 ? HTTP_CERTIFICATE_BYTES + 2 * (uint64_t)len : 0;
+}
+
+static uint64_t state_bytes(const SSL *ssl)
+{
+	const STACK_OF(X509) *chain = SSL_get_peer_cert_chain(ssl);
+	uint64_t bytes = HTTP_CONN_BYTES + HTTP_TLS_BYTES +
+			 certificate_bytes(SSL_get0_peer_certificate(ssl));
+	for (int i = 0; i < sk_X509_num(chain); i++)
+		bytes += certificate_bytes(sk_X509_value(chain, i));
+	return bytes;
+}
+
 static void take_finished(struct http_server *server)
 {
 	for (struct tls_handshake *job; (job = tls_handshaker_next(server->handshaker)) != NULL;) {
@@ -32,10 +50,12 @@ static void take_finished(struct http_server *server)
 			note_refusal(conn, &job->refusal);
 		conn->tls = job->stream;
 		conn->state = CONN_READING;
-		if (job->outcome != TLS_ESTABLISHED || conn->doomed)
+		if (job->outcome != TLS_ESTABLISHED || conn->doomed) {
 			http_conn_doom(conn);
-		else
-			http_conn_open(conn, job->deadline_ms - run_now_ms());
+			continue;
+		}
+		http_charge_state(&conn->charge, state_bytes(tls_stream_ssl(conn->tls)));
+		http_conn_open(conn, job->deadline_ms - run_now_ms());
 	}
 }
 

@@ -183,7 +183,7 @@ def flood(port, frame, count):
 
 
 def floods(t):
-    with serving(t, {"httpMaxBufferBytes": "8m", "httpTimeoutMs": NEVER}) as server, \
+    with serving(t, {"httpMaxBufferBytes": "4m", "httpMaxBodyBytes": "1m", "httpTimeoutMs": NEVER}) as server, \
             Connection(server.etcd) as bystander:
         t.eq(bystander.call(STATUS).status, OK, "before")
         t.ok(flood(server.etcd, b"\0\0\x08\x06\0\0\0\0\0" + bytes(8), 500000), "pings")

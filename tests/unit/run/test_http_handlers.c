@@ -38,6 +38,8 @@ static void hold(struct http_request *req, void *arg)
 
 static void start(int64_t timeout_ms)
 {
+	static struct http_account account = { .share_bytes = UINT32_MAX,
+		.max_work_bytes = BUFFER_BYTES };
 	int fd;
 	ck_assert(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
 	say_init(RUN_CONF_ERROR, RUN_CONF_TEXT);
@@ -47,6 +49,7 @@ static void start(int64_t timeout_ms)
 					       .max_header_bytes = 4096,
 					       .max_body_bytes = 4096,
 					       .max_buffer_bytes = BUFFER_BYTES,
+					       .account = &account,
 					       .timeout_ms = timeout_ms,
 					       .idle_timeout_ms = NEVER_MS,
 					       .hosts = "",

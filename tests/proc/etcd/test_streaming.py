@@ -1,0 +1,240 @@
+#!/usr/bin/env python3
+"""Long replies, many readers and many connections on etcd's and Consul's ports, within a memory budget.
+
+The ordinary run has an eighth of a 1 GiB container's budget. With --full it has all of it, and the sizes to match."""
+
+import base64
+import contextlib
+import hashlib
+import http.client
+import json
+import os
+import random
+import resource
+import socket
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+
+import consul_cluster  # noqa: E402
+import etcd_cluster  # noqa: E402
+import pandotest  # noqa: E402
+import pki  # noqa: E402
+import web  # noqa: E402
+from grpc_wire import Connection, decode, framed  # noqa: E402
+from pandotest import wait_until  # noqa: E402
+
+RANGE, PUT, DELETE, TXN = ("/etcdserverpb.KV/" + name for name in ("Range", "Put", "DeleteRange", "Txn"))
+WATCH = "/etcdserverpb.Watch/Watch"
+OK, EXHAUSTED = (0, ""), 8
+ALL = [(1, b"k"), (2, b"l")]
+VALUE_BYTES = 500000
+NOISE = random.Random(1).randbytes(2 * VALUE_BYTES)
+
+
+def sized(t, ordinary, full):
+    return full if t.options.full else ordinary
+
+
+@contextlib.contextmanager
+def serving(t, settings=None, mebibytes=112):
+    """The server has `stack`, which closes clients after it has stopped."""
+    budget, port = sized(t, mebibytes, 896) << 20, web.Port()
+    server = pandotest.Pandod({"memoryBudgetBytes": budget, "httpAddress": port.address, "httpTimeoutMs": "1h",
+                               "httpIdleTimeoutMs": "1h", "unsafeNoFsync": "yes", **(settings or {})}, start=False)
+    etcd_cluster.open_port(server, server.settings)
+    consul_cluster.open_port(server, server.settings)
+    with server.start(), contextlib.ExitStack() as server.stack:
+        server.http = port
+        wait_until(lambda: port.status("/readyz") == 200, "the start")
+        yield server
+        print("# peak memory %d MiB" % (pandotest.peak_bytes(server) >> 20))
+        t.ok(pandotest.peak_bytes(server) < budget, "the budget holds")
+        t.eq(server.terminate(), 0, "the exit status: " + server.stderr()[-2000:])
+
+
+def shed(server):
+    return server.http.metrics()['pando_limit_hits_total{limit="http_memory"}']
+
+
+def connect(server):
+    c = server.stack.enter_context(Connection(server.gateway))
+    c.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return c
+
+
+def begin(server, port, method, path, body=None):
+    """An HTTP connection whose request has been sent."""
+    connection = server.stack.enter_context(contextlib.closing(port.connection()))
+    connection.sock = port.socket(receive_buffer=1 << 16)
+    connection.request(method, path, body)
+    return connection
+
+
+def pairs_of(count):
+    """Their lengths differ, for base64's padding."""
+    return ((b"k%04d" % i, NOISE[i:i + VALUE_BYTES + i % 3]) for i in range(count))
+
+
+def digests(pairs):
+    return [(key, hashlib.sha1(value).hexdigest()) for key, value in pairs]
+
+
+def grpc_pairs(response):
+    return digests((kv[1][0], kv[5][0]) for kv in map(decode, response[2]))
+
+
+def fill(c, count):
+    for key, value in pairs_of(count):
+        assert (status := c.call(PUT, [(1, key), (2, value)]).status) == OK, (key, status)
+
+
+def begin_range(server):
+    c = connect(server)
+    stream = c.open(RANGE, framed(ALL), reads=False)
+    c.until(lambda: stream.headers)
+    return c, stream
+
+
+def long_ranges_of_etcd(t):
+    count = sized(t, 24, 400)
+    expected = digests(pairs_of(count))
+    with serving(t) as server:
+        writer = connect(server)
+        fill(writer, count)
+        readers = [begin_range(server) for _ in range(6)]
+        gateway = begin(server, server.gateway, "POST", "/v3/kv/range", '{"key": "aw==", "range_end": "bA=="}')
+        response = gateway.getresponse()
+        writer.call(DELETE, [(1, expected[-1][0])])
+        revision = decode(writer.call(PUT, [(1, expected[-2][0]), (2, b"new")]).messages[0][1][0])[3][0]
+        t.eq(writer.call("/etcdserverpb.KV/Compact", [(1, revision)]).status, OK, "their revision is compacted")
+        t.eq(readers[0][0].call(RANGE, [(1, b"x")]).status, OK, "a call beside an unread range")
+        for c, stream in readers[:2]:  # the others are still there at the stop
+            c.read(stream)
+            t.eq(grpc_pairs(c.next(stream)), expected, "the range as it was")
+        t.eq(digests((base64.b64decode(kv["key"]), base64.b64decode(kv["value"])) for kv in json.load(response)["kvs"]),
+             expected, "the same from the gateway")
+        one, sort, none = ([(1, fields)] for fields in ([(1, b"k0001")], ALL + [(3, 1), (6, 3)], [(1, b"x")]))
+        txn = writer.call(TXN, [(2, sort), (2, none), (2, [(4, [(2, one)])]), (2, [(1, ALL + [(3, 3)])])])
+        first, _, nested, last = map(decode, txn.messages[0][3])
+        t.eq([grpc_pairs(decode(op[1][0])) for op in (first, decode(decode(nested[4][0])[3][0]), last)],
+             [expected[:1], expected[1:2], expected[:3]], "ranges in a transaction")
+        t.eq(shed(server), 0, "connections that were closed")
+
+
+def long_listings_of_consul(t):
+    count = sized(t, 24, 400)
+    with serving(t) as server:
+        for key, value in pairs_of(count):
+            server.consul.put(key.decode(), value)
+        in_txn = [result["KV"] for result in server.consul.txn({"Verb": "get-tree", "Key": "k"}).json["Results"]]
+        for entries in server.consul.read("k", recurse="").json, in_txn:
+            t.eq(digests((entry["Key"].encode(), base64.b64decode(entry["Value"])) for entry in entries),
+                 digests(pairs_of(count)), "all entries")
+        t.ok(server.consul.read("k0000", raw="").body == NOISE[:VALUE_BYTES], "a raw value")
+        begin(server, server.consul, "GET", "/v1/kv/k?recurse").getresponse()  # unread at the stop
+
+
+def a_separator_above_many_keys(t):
+    count, key_bytes = sized(t, (1280, 3000), (460800, 90))
+    with serving(t, sized(t, {"maxReplyBytes": "2m"}, {})) as server:
+        for first in range(0, count, 128):
+            operations = ({"Verb": "set", "Key": "vault/sys/%0*d" % (key_bytes, first + i)} for i in range(128))
+            assert server.consul.txn(*operations).status == 200, first
+        t.eq(server.consul.read("vault/", keys="", separator="/").body, b'["vault/sys/"]', "one name")
+        t.eq(server.consul.read("vault/", keys="").status, sized(t, 413, 200), "only an explicit maxReplyBytes limits")
+
+
+def many_watchers_of_a_large_value(t):
+    with serving(t) as server:
+        server.consul.put("k")
+        query = "/v1/kv/k?index=%d" % server.consul.entry("k")["ModifyIndex"]
+        watches, lines, queries = [], [], []
+        for _ in range(sized(t, 20, 150)):
+            c = connect(server)
+            watches.append((c, c.open(WATCH, framed([(1, ALL)]), end=False)))
+            c.next(watches[-1][1])
+            watch = begin(server, server.gateway, "POST", "/v3/watch", '{"create_request": {"key": "aw=="}}')
+            lines.append(watch.getresponse().readline)
+            lines[-1]()
+            queries.append(begin(server, server.consul, "GET", query))
+        connect(server).call(PUT, [(1, b"k"), (2, NOISE)])
+        server.consul.put("k", NOISE)
+        text = consul_cluster.b64(NOISE)
+        t.ok(all(decode(decode(c.next(watch)[11][0])[2][0])[5] == [NOISE] for c, watch in watches), "gRPC")
+        t.ok(all(json.loads(line())["result"]["events"][0]["kv"]["value"] == text for line in lines), "the gateway")
+        t.ok(all(json.load(one.getresponse())[0]["Value"] == text for one in queries), "blocking queries")
+
+
+def readers_that_keep_old_values_alive(t):
+    count = sized(t, 26, 300)
+    with serving(t, {"stateIntervalMs": 100}) as server:
+        writer = connect(server)
+        fill(writer, count)
+        c, stream = begin_range(server)
+        for _ in range(2):
+            fill(writer, count)
+        wait_until(lambda: shed(server) == 1, "the budget to end the read")
+        t.eq((c.finish(stream).messages, c.closed), ([], True), "the stalled reader is closed")
+        t.eq(writer.call(DELETE, ALL).status, OK, "and nobody else")
+
+        def fill_consul():
+            for key, value in pairs_of(count):
+                server.consul.put(key.decode(), value, flags=len(responses))
+        responses = []
+        for _ in range(4):
+            fill_consul()
+            responses.append(begin(server, server.consul, "GET", "/v1/kv/k?recurse").getresponse())
+        wait_until(lambda: shed(server) > 1, "the budget to end a listing")
+        try:
+            t.fail("all listings came: %s" % [len(response.read()) for response in responses])
+        except (http.client.IncompleteRead, ConnectionError):
+            t.ok(True, "its client sees that it is incomplete")
+
+
+def many_watch_streams(t):
+    most = sized(t, 256, 5120)
+    with serving(t, {"httpMaxBufferBytes": most * 4096, "httpMaxBodyBytes": "512k"}) as server:
+        c = connect(server)
+        streams = [c.open(WATCH, framed([(1, ALL)]), end=False) for _ in range(most + 1)]
+        t.ok(all(c.next(stream)[3] == [1] for stream in streams[:most]), "they are created")
+        t.eq(c.finish(streams[-1]).status[0], EXHAUSTED, "one too many")
+        t.ok("Watch refused: the connection has %d streams" % most in server.stderr(), "which is logged")
+        t.eq(c.call(PUT, [(1, b"k")]).status, OK, "other calls go on")
+
+
+def idle_tls_connections(t):
+    count = sized(t, 280, 5000)
+    with tempfile.TemporaryDirectory() as folder:
+        ca = pki.CA(folder)
+        # They stand for as many machines.
+        settings = {"etcdTls": "true", "httpMaxConnectionsPerAddress": 0, **ca.settings(ca.member("server"))}
+        with serving(t, settings, 64) as server:
+            server.gateway.context = ca.context(ca.client("kube"))
+            writer = connect(server)
+            writer.call(PUT, [(1, b"x")])
+            t.eq({connect(server).call(RANGE, ALL).status for _ in range(count - 1)}, {OK}, "all are served")
+            t.eq(server.http.metrics()["pando_etcd_connections"], count, "and stay")
+            t.ok(any(writer.call(PUT, [(1, key), (2, value)]).status[0] == EXHAUSTED for key, value in pairs_of(999)),
+                 "the tree is filled")
+            wait_until(lambda: shed(server) > 0, "the tree to take its memory back")
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(
+        __doc__, lambda parser: parser.add_argument("--full", action="store_true", help="at the size for 1 GiB")))
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if files < sized(t, 4096, 20000):
+        pandotest.skip("a higher limit of open files")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
+    for case in (long_ranges_of_etcd, long_listings_of_consul, a_separator_above_many_keys,
+                 many_watchers_of_a_large_value, readers_that_keep_old_values_alive, many_watch_streams,
+                 idle_tls_connections):
+        t.run(case.__name__.replace("_", " "), case)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
