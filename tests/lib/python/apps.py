@@ -1,6 +1,6 @@
 """Installs and finds the programs of tests/apps/programs.txt.
 
-    apps.py           installs those that are missing, with micromamba
+    apps.py           installs those that are missing, with micromamba or from a release of Debian
     apps.py PACKAGE   prints the directory of one
 """
 
@@ -9,11 +9,13 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import tempfile
 
 import pandotest
 
 TABLE = pathlib.Path(pandotest.ROOT, "tests", "apps", "programs.txt")
 HOME = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "pando", "apps")
+DEBIAN = "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian %s main\n"
 # name: [version, option...]
 PACKAGES = {words[0]: words[1:] for line in TABLE.read_text().splitlines() if (words := line.split("#")[0].split())}
 
@@ -22,8 +24,14 @@ def _prefix(package):
     return HOME / ("%s-%s" % (package, PACKAGES[package][0]))
 
 
+def _is_debians(package):
+    return PACKAGES[package][0].isalpha()
+
+
 def _installed(package):
-    """micromamba writes this record after the package's files."""
+    if _is_debians(package):
+        return _prefix(package).exists()
+    # micromamba writes this record after the package's files.
     return any(_prefix(package).glob("conda-meta/%s-*.json" % _prefix(package).name))
 
 
@@ -34,6 +42,25 @@ def directory(package):
     return _prefix(package)
 
 
+def _unpack(prefix, release, names):
+    """apt gets a state of its own, so this needs no root and leaves the system as it is."""
+    HOME.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=HOME) as name:
+        work = pathlib.Path(name)
+        work.chmod(0o755)  # apt downloads as another user
+        (work / "lists" / "partial").mkdir(parents=True)
+        (work / "sources.list").write_text(DEBIAN % release)
+        places = {"Etc::SourceList": work / "sources.list", "Etc::SourceParts": os.devnull, "Cache": work,
+                  "State::Lists": work / "lists", "State::status": os.devnull}
+        apt = ["apt-get", "-qq", *("-oDir::%s=%s" % place for place in places.items())]
+        for words in ["update"], ["download", *names]:
+            if subprocess.run(apt + words, cwd=work, check=False).returncode != 0:
+                sys.exit("apt-get could not fetch %s of Debian %s; fix the error above" % (names[0], release))
+        for file in work.glob("*.deb"):
+            subprocess.run(["dpkg-deb", "--extract", file, work], check=True)
+        (work / "usr").rename(prefix)
+
+
 def install():
     missing = [package for package in PACKAGES if not _installed(package)]
     if missing and shutil.which("micromamba") is None:
@@ -42,6 +69,9 @@ def install():
     for package in missing:
         version, *options = PACKAGES[package]
         print("Installing %s %s in %s" % (package, version, _prefix(package)), flush=True)
+        if _is_debians(package):
+            _unpack(_prefix(package), version, options)
+            continue
         shutil.rmtree(_prefix(package), ignore_errors=True)
         done = subprocess.run(["micromamba", "create", "--yes", "--quiet", "--override-channels", "-c", "conda-forge",
                                "-p", _prefix(package), *options, "%s==%s" % (package, version)], check=False)
