@@ -6,10 +6,14 @@
 #include <zstd.h>
 
 #include "common/backup/backup_int.h"
+#include "common/backup/backup_trailer.h"
 #include "schema/runtime/rt_mem.h"
 
 #define KNOWN_FLAGS ((uint32_t)(BACKUP_FLAG_ZSTD | BACKUP_FLAG_AES_GCM))
 #define TIME_MAX_MS INT64_C(253402300799999) /* the end of the year 9999 */
+#define BOLT_MAGIC                                                                                 \
+	0xedda0cedu /* of etcd's database, in the byte order of a little-endian machine */
+#define BOLT_MAGIC_AT 16u
 #define USE_ANOTHER "use another copy or an older backup"
 
 struct backup_reader {
@@ -17,7 +21,8 @@ struct backup_reader {
 	const char *name;
 	struct backup_header header;
 	struct backup_position at;
-	struct backup_cipher *cipher; /* NULL: not encrypted */
+	struct backup_cipher *cipher;   /* NULL: not encrypted */
+	struct backup_trailer *trailer; /* NULL: the file cannot have one, or it has been read */
 	bool may_expand;
 	uint8_t payload[BACKUP_CHUNK_PAYLOAD_MAX];
 	uint8_t state[BACKUP_CHUNK_STATE_BYTES];
@@ -32,6 +37,9 @@ static int not_a_backup(const char *name, struct rt_slice bytes, struct rt_err *
 		why = "if it comes from `pando dump`, use `pando load`";
 	else if (bytes.len >= 2 && bytes.p[0] == 0x1f && bytes.p[1] == 0x8b)
 		why = "it is a gzip file, so decompress it first";
+	else if (bytes.len >= BOLT_MAGIC_AT + 4 && rt_load32(bytes.p + BOLT_MAGIC_AT) == BOLT_MAGIC)
+		why = "it is a snapshot of etcd, so restore it into an etcd, "
+		      "and move the keys with `pando keyspace import`";
 	return rt_err_set(ret_err, PANDO_ECORRUPT, "%s: not a pando backup; %s", name, why);
 }
 
@@ -126,6 +134,8 @@ int backup_reader_open(FILE *in, const char *name, const struct secret *key,
 	r->header = header;
 	r->at = (struct backup_position){ .file_bytes = sizeof bytes, .crc = header.crc };
 	r->cipher = NULL;
+	r->trailer = header.flags == 0 ? backup_trailer_new() : NULL;
+	backup_trailer_add(r->trailer, rt_slice_of(bytes, got));
 	r->may_expand = key != NULL; /* the key vouches for the file */
 	rc = open_cipher(r, key, ret_err);
 	if (rc != 0)
@@ -137,8 +147,10 @@ int backup_reader_open(FILE *in, const char *name, const struct secret *key,
 
 void backup_reader_free(struct backup_reader *r)
 {
-	if (r != NULL)
-		backup_cipher_free(r->cipher);
+	if (r == NULL)
+		return;
+	backup_cipher_free(r->cipher);
+	backup_trailer_free(r->trailer);
 	rt_free(r);
 }
 
@@ -158,6 +170,7 @@ static int read_exactly(
 	struct backup_reader *r, uint8_t *ret, size_t len, uint64_t offset, struct rt_err *ret_err)
 {
 	size_t got = fread(ret, 1, len, r->in);
+	backup_trailer_add(r->trailer, rt_slice_of(ret, got));
 	if (got == len)
 		return 0;
 	if (ferror(r->in))
@@ -176,7 +189,14 @@ static int bad_chunk(
 
 static int read_end(struct backup_reader *r, struct rt_err *ret_err)
 {
-	if (getc(r->in) != EOF)
+	uint8_t room[BACKUP_TRAILER_BYTES_MAX];
+	struct rt_slice rest =
+		rt_slice_of(r->payload, fread(r->payload, 1, sizeof room + 1, r->in));
+	bool is_trailer = r->trailer != NULL &&
+			  rt_slice_eq(rest, backup_trailer_finish(r->trailer, room));
+	backup_trailer_free(r->trailer);
+	r->trailer = NULL;
+	if (rest.len > 0 && !is_trailer)
 		return rt_err_set(ret_err, PANDO_ECORRUPT,
 			"%s: unexpected data after the end of the backup, at byte %llu; " USE_ANOTHER,
 			r->name, (unsigned long long)r->at.file_bytes);

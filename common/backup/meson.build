@@ -5,6 +5,6 @@ backup_frame_dep = declare_dependency(link_with: backup_frame_lib, dependencies:
 
 backup_deps = [backup_frame_dep, secret_dep, dependency('libcrypto'), dependency('libzstd', version: '>=1.3')]
 backup_lib = static_library('pando_backup_file',
-  'backup_cipher.c', 'backup_read.c', 'backup_rotate.c', 'backup_write.c',
+  'backup_cipher.c', 'backup_read.c', 'backup_rotate.c', 'backup_trailer.c', 'backup_write.c',
   include_directories: root_inc, dependencies: backup_deps)
 backup_dep = declare_dependency(link_with: backup_lib, dependencies: backup_deps)

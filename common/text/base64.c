@@ -42,3 +42,24 @@ bool base64_decode(struct rt_buf *out, struct rt_slice text)
 	}
 	return !out->overflow;
 }
+
+bool base64_decode_lenient(struct rt_buf *out, struct rt_slice text)
+{
+	if (base64_decode(out, text) || out->overflow)
+		return !out->overflow;
+	uint8_t strict[CHUNK_CHARS];
+	size_t len = 0;
+	for (const uint8_t *c = text.p; c < text.p + text.len; c++) {
+		if (*c == '\r' || *c == '\n')
+			continue;
+		if (len == sizeof strict) {
+			if (strict[len - 1] == '=' || !base64_decode(out, rt_slice_of(strict, len)))
+				return false;
+			len = 0;
+		}
+		strict[len++] = *c == '-' ? '+' : *c == '_' ? '/' : *c;
+	}
+	while (len % 4 != 0)
+		strict[len++] = '=';
+	return base64_decode(out, rt_slice_of(strict, len));
+}

@@ -9,5 +9,7 @@ void base64_encode(struct rt_buf *out, struct rt_slice bytes);
 
 /* Appends the bytes that the text encodes. False if it is anything else, or they do not fit. */
 bool base64_decode(struct rt_buf *out, struct rt_slice text);
+/* The same for text that may have line breaks, lack its padding, or use the alphabet for URLs. */
+bool base64_decode_lenient(struct rt_buf *out, struct rt_slice text);
 
 #endif

@@ -61,7 +61,9 @@ void metrics_print(const struct admin_report *r, struct rt_buf *out);
 void metrics_add_monitor(const struct admin_report *r, json_t *object);
 /* Appends the metrics in Prometheus's text format, version 0.0.4. */
 void metrics_print_prometheus(const struct admin_report *r, struct rt_buf *out);
-/* The same samples as JSON; a new reference. */
+/* Only those that etcd has too, for which any report will do. */
+void metrics_print_etcd(const struct admin_report *r, struct rt_buf *out);
+/* All samples as JSON; a new reference. */
 json_t *metrics_json(const struct admin_report *r);
 
 #endif

@@ -49,6 +49,8 @@ static void visit_rows(const struct metric *rows, size_t count, struct metric_in
 	const struct admin_counters *counters = &in.report->counters;
 	if (((rows->flags & METRIC_ENSEMBLE) && st->role == NODE_ALONE) ||
 		((rows->flags & METRIC_CLIENT_TLS) && !counters->client_tls.configured) ||
+		((rows->flags & METRIC_ETCD_NAME) &&
+			in.report->conf->http.etcd.port.address == NULL) ||
 		((rows->flags & METRIC_AUDIT) && !counters->audit.enabled) ||
 		((rows->flags & METRIC_PEER_TLS) && !counters->peer_tls.configured) ||
 		((rows->flags & (METRIC_LEADER | METRIC_EACH_MEMBER)) && st->role != NODE_LEADER))
@@ -213,13 +215,16 @@ struct families {
 	void *out;
 };
 
-static void each_family_sample(const struct admin_report *r, sample_fn *visit, void *out)
+/* Of the families that have one of those flags, or of all for 0. */
+static void each_family_sample(
+	const struct admin_report *r, unsigned flags, sample_fn *visit, void *out)
 {
 	struct metric_input in = input_of(r);
 	size_t count;
 	const struct metric *rows = metrics_table(&count);
 	for (const struct metric *first = rows; first < rows + count; first++) {
-		if (first->name == NULL || first->help == NULL)
+		if (first->name == NULL || first->help == NULL ||
+			(flags != 0 && !(first->flags & flags)))
 			continue;
 		struct families families = { first, out };
 		size_t len = (size_t)family_len(first);
@@ -237,6 +242,8 @@ static void put_series(struct rt_buf *out, const struct metric *row, const char 
 {
 	rt_buf_fmt(out, "%.*s%s", family_len(row), row->name, suffix);
 	if (label->name[0] == '\0') {
+		if (le != NULL)
+			rt_buf_fmt(out, "{le=\"%s\"}", le);
 		rt_buf_char(out, ' ');
 		return;
 	}
@@ -311,7 +318,12 @@ static void put_prometheus(const struct sample *sample, void *arg)
 
 void metrics_print_prometheus(const struct admin_report *r, struct rt_buf *out)
 {
-	each_family_sample(r, put_prometheus, out);
+	each_family_sample(r, 0, put_prometheus, out);
+}
+
+void metrics_print_etcd(const struct admin_report *r, struct rt_buf *out)
+{
+	each_family_sample(r, METRIC_ETCD_NAME | METRIC_PROCESS, put_prometheus, out);
 }
 
 static void add_histogram(json_t *object, const struct histogram *h)
@@ -358,7 +370,7 @@ static void add_json(const struct sample *sample, void *arg)
 json_t *metrics_json(const struct admin_report *r)
 {
 	json_t *families = json_array(), *object = json_object();
-	each_family_sample(r, add_json, families);
+	each_family_sample(r, 0, add_json, families);
 	os_json_set(object, "metrics", families);
 	return object;
 }

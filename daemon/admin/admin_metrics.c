@@ -160,6 +160,22 @@ static void request_durations(const struct metric_input *in, struct metric_value
 	ret->histogram = &in->report->shards.durations[in->index];
 }
 
+#define ENDED(code) (in->report->etcd_totals.ended[GRPC_##code])
+VALUE(etcd_cancelled, ENDED(CANCELED) + ENDED(DEADLINE_EXCEEDED))
+VALUE(etcd_denied, ENDED(PERMISSION_DENIED) + ENDED(UNAUTHENTICATED))
+VALUE(etcd_errors, ENDED(UNKNOWN) + ENDED(INVALID_ARGUMENT) + ENDED(NOT_FOUND) +
+			   ENDED(RESOURCE_EXHAUSTED) + ENDED(FAILED_PRECONDITION) +
+			   ENDED(OUT_OF_RANGE) + ENDED(UNIMPLEMENTED) + ENDED(INTERNAL))
+VALUE(has_leader, in->status->role != NODE_LOOKING)
+VALUE_IF(tree_limit, in->status->memory.limit_bytes > 0, in->status->memory.limit_bytes)
+TEXT(etcd_version, in->report->conf->http.etcd.version)
+
+static void log_sync_durations(const struct metric_input *in, struct metric_value *ret)
+{
+	ret->absent = in->index > 0;
+	ret->histogram = &in->report->stages[STAGE_LOG_SYNC];
+}
+
 static void stage_durations(const struct metric_input *in, struct metric_value *ret)
 {
 	static const char *const names[STAGES] = { [STAGE_QUEUE] = "queue",
@@ -190,6 +206,11 @@ static void stage_durations(const struct metric_input *in, struct metric_value *
 #define ENSEMBLE METRIC_ENSEMBLE
 #define LEADER METRIC_LEADER
 #define EACH METRIC_EACH_MEMBER
+#define PROCESS METRIC_PROCESS
+#define ETCD METRIC_ETCD_NAME
+#define HANDLED(name, code, help)                                                                  \
+	"grpc_server_handled_total{grpc_code=" name "}", help, ETCD,                               \
+		REPORT(etcd_totals.ended[GRPC_##code])
 #define CLIENT_TLS METRIC_CLIENT_TLS
 #define PEER_TLS METRIC_PEER_TLS
 #define TLS_REFUSED(reason, failure, client_help, peer_help)                                       \
@@ -443,11 +464,11 @@ static const struct metric metrics[] = {
 	{ "zk_pando_fsync_p99_ms", MNTR_ONLY, 0, FN(fsync_p99_ms) },
 
 	/* Resources, and their budgets. */
-	{ "zk_open_file_descriptor_count", "process_open_fds", "Open file descriptors.", 0, FN(open_files) },
+	{ "zk_open_file_descriptor_count", "process_open_fds", "Open file descriptors.", PROCESS, FN(open_files) },
 	{ "zk_max_file_descriptor_count", "process_max_fds", "The limit on file descriptors.",
-		0, FN(file_limit) },
-	{ NULL, "process_resident_memory_bytes", "Resident memory.", 0, FN(resident_bytes) },
-	{ NULL, "process_cpu_seconds_total", "User and system CPU time.", MS, FN(cpu_ms) },
+		PROCESS, FN(file_limit) },
+	{ NULL, "process_resident_memory_bytes", "Resident memory.", PROCESS, FN(resident_bytes) },
+	{ NULL, "process_cpu_seconds_total", "User and system CPU time.", PROCESS | MS, FN(cpu_ms) },
 	{ "zk_connection_rejected", LIMIT("connections"), NULL, 0, RUN(connections_refused) },
 	{ "zk_pando_client_bytes", "pando_memory_client_bytes", "Buffers and watches of all connections.",
 		0, RUN(client_bytes) },
@@ -576,14 +597,41 @@ static const struct metric metrics[] = {
 		0, REPORT(etcd.calls) },
 	{ NULL, "pando_etcd_watches", "Watches of etcd's clients.", 0, REPORT(etcd.watches) },
 	{ NULL, "pando_etcd_calls_total{outcome=ok}", "Calls of etcd's API that have ended.",
-		0, REPORT(etcd.ended[ETCD_OUTCOME_OK]) },
-	{ NULL, "pando_etcd_calls_total{outcome=cancelled}", NULL, 0, REPORT(etcd.ended[ETCD_OUTCOME_CANCELLED]) },
-	{ NULL, "pando_etcd_calls_total{outcome=denied}", NULL, 0, REPORT(etcd.ended[ETCD_OUTCOME_DENIED]) },
-	{ NULL, "pando_etcd_calls_total{outcome=unavailable}", NULL, 0, REPORT(etcd.ended[ETCD_OUTCOME_UNAVAILABLE]) },
-	{ NULL, "pando_etcd_calls_total{outcome=error}", NULL, 0, REPORT(etcd.ended[ETCD_OUTCOME_ERROR]) },
+		0, REPORT(etcd_totals.ended[GRPC_OK]) },
+	{ NULL, "pando_etcd_calls_total{outcome=cancelled}", NULL, 0, FN(etcd_cancelled) },
+	{ NULL, "pando_etcd_calls_total{outcome=denied}", NULL, 0, FN(etcd_denied) },
+	{ NULL, "pando_etcd_calls_total{outcome=unavailable}", NULL, 0, REPORT(etcd_totals.ended[GRPC_UNAVAILABLE]) },
+	{ NULL, "pando_etcd_calls_total{outcome=error}", NULL, 0, FN(etcd_errors) },
 	{ NULL, "pando_etcd_protocol_errors_total", "gRPC connections closed for invalid HTTP/2 or a flood of frames.",
 		0, REPORT(etcd.protocol_errors) },
 	{ NULL, LIMIT("etcd_stream_timeout"), NULL, 0, REPORT(etcd.stalled) },
+
+	/* For etcd's alerts and dashboards. They must need nothing from the shards or the tree. */
+	{ NULL, "etcd_server_version{server_version}", "The setting etcdVersion.",
+		ETCD | METRIC_TEXT, FN(etcd_version) },
+	{ NULL, "etcd_server_has_leader", "1 if this member knows a leader.", ETCD, FN(has_leader) },
+	{ NULL, "etcd_server_is_leader", "1 on the leader.", ETCD, FN(is_leader) },
+	{ NULL, "etcd_server_leader_changes_seen_total", "Terms that have begun.", ETCD, STATUS(elections) },
+	{ NULL, "etcd_server_proposals_failed_total", "Writes of etcd's clients that timed out or lost their leader.",
+		ETCD, REPORT(etcd_totals.failed_writes) },
+	{ NULL, "etcd_disk_wal_fsync_duration_seconds", "Durations of the log's syncs.",
+		ETCD | METRIC_HISTOGRAMS, FN(log_sync_durations) },
+	{ NULL, "etcd_mvcc_db_total_size_in_bytes", "Estimated memory of the tree.", ETCD, STATUS(memory.tree_bytes) },
+	{ NULL, "etcd_server_quota_backend_bytes", "The size at which the tree may not grow.", ETCD, FN(tree_limit) },
+	{ NULL, HANDLED("OK", OK, "Calls of etcd's API that have ended.") },
+	{ NULL, HANDLED("Canceled", CANCELED, NULL) },
+	{ NULL, HANDLED("Unknown", UNKNOWN, NULL) },
+	{ NULL, HANDLED("InvalidArgument", INVALID_ARGUMENT, NULL) },
+	{ NULL, HANDLED("DeadlineExceeded", DEADLINE_EXCEEDED, NULL) },
+	{ NULL, HANDLED("NotFound", NOT_FOUND, NULL) },
+	{ NULL, HANDLED("PermissionDenied", PERMISSION_DENIED, NULL) },
+	{ NULL, HANDLED("ResourceExhausted", RESOURCE_EXHAUSTED, NULL) },
+	{ NULL, HANDLED("FailedPrecondition", FAILED_PRECONDITION, NULL) },
+	{ NULL, HANDLED("OutOfRange", OUT_OF_RANGE, NULL) },
+	{ NULL, HANDLED("Unimplemented", UNIMPLEMENTED, NULL) },
+	{ NULL, HANDLED("Internal", INTERNAL, NULL) },
+	{ NULL, HANDLED("Unavailable", UNAVAILABLE, NULL) },
+	{ NULL, HANDLED("Unauthenticated", UNAUTHENTICATED, NULL) },
 };
 /* clang-format on */
 

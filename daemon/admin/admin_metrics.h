@@ -32,6 +32,8 @@ enum metric_flags {
 		32, /* one for each index until it is absent; `name` ends with the label */
 	METRIC_CLIENT_TLS = 64, /* only with a certificate for clients */
 	METRIC_PEER_TLS = 128,  /* only if the peer port takes TLS */
+	METRIC_ETCD_NAME = 256, /* only with etcdAddress, and served there too */
+	METRIC_PROCESS = 512,   /* also served there */
 	METRIC_AUDIT = 1024,    /* only with an audit log */
 };
 

@@ -1,4 +1,4 @@
-/* The addresses at which etcd's clients reach the members. */
+/* The addresses at which etcd's clients reach the members, and the version that they are told. */
 #include "daemon/conf/conf_int.h"
 
 #define SEPARATORS ", \t"
@@ -99,8 +99,26 @@ void run_conf_etcd_hosts(const struct run_conf *conf, struct rt_buf *out)
 	}
 }
 
+/* Clients parse it as a semantic version, whose numbers have no leading zeros. */
+static bool is_version(const char *text)
+{
+	if (text == NULL || !skip_prefix(&text, "3"))
+		return false;
+	for (int part = 0; part < 2; part++) {
+		size_t digits = skip_prefix(&text, ".") ? strspn(text, "0123456789") : 0;
+		if (digits == 0 || digits > 4 || (digits > 1 && text[0] == '0'))
+			return false;
+		text += digits;
+	}
+	return *text == '\0';
+}
+
 void run_conf_finish_etcd(const struct run_conf *conf, struct run_conf_report *report)
 {
+	if (!is_version(conf->http.etcd.version))
+		run_conf_fail(report,
+			"%s: etcdVersion must have the form 3.MINOR.PATCH, such as 3.5.24",
+			run_conf_given_at(conf, "etcdVersion"));
 	const char *rest = conf->http.etcd.advertise;
 	for (struct rt_slice item; (item = next_item(&rest)).len > 0;) {
 		struct advertised found;

@@ -27,6 +27,7 @@ struct conf_keyspace_port {
 struct conf_etcd {
 	struct conf_keyspace_port port;
 	char *advertise; /* a list; may be NULL */
+	char *version;
 	int64_t progress_interval_ms;
 };
 

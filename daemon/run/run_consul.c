@@ -40,6 +40,20 @@ static void each_peer(void *arg, consul_peer_fn *add, void *sink)
 	rt_free(all);
 }
 
+/* As the other members know it, or else by the machine's name. */
+static void own_host(void *arg, struct rt_buf *out)
+{
+	const struct run_consul *source = arg;
+	struct listed_member *all = rt_calloc(NODE_MEMBERS_MAX, sizeof *all);
+	size_t count = run_list_members(source->run, all);
+	const char *host = source->host_name;
+	for (size_t i = 0; i < count; i++)
+		if (all[i].server_id == source->run->conf->server_id && all[i].host[0] != '\0')
+			host = all[i].host;
+	rt_buf_str(out, host);
+	rt_free(all);
+}
+
 struct consul_options run_consul_options(struct run_consul *source)
 {
 	const struct run_conf *conf = source->run->conf;
@@ -52,5 +66,6 @@ struct consul_options run_consul_options(struct run_consul *source)
 		.arg = source,
 		.has_leader = has_leader,
 		.fault = fault,
+		.own_host = own_host,
 		.peers = each_peer };
 }

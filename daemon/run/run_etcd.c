@@ -3,7 +3,8 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "daemon/admin/admin_report.h"
+#include "daemon/admin/admin.h"
+#include "daemon/admin/admin_health.h"
 #include "daemon/base/contact.h"
 #include "daemon/run/run_etcd.h"
 #include "daemon/run/run_members.h"
@@ -27,6 +28,7 @@ static void read_node(void *arg, struct etcd_node *ret)
 	const struct node_status *status = &report.status;
 	uint32_t own_id = (uint32_t)r->conf->server_id;
 	uint64_t cluster_id = rt_load64(status->ensemble_id);
+	int64_t turn_began_us = atomic_load(&r->stages.turn_began_us);
 	*ret = (struct etcd_node){ .cluster_id = cluster_id != 0 ? cluster_id : 1,
 		.server_id = own_id,
 		.has_leader = status->role != NODE_LOOKING,
@@ -38,6 +40,8 @@ static void read_node(void *arg, struct etcd_node *ret)
 		/* One that has diverged stays reachable, for its alarm. */
 		.withdrawn = status->contact_ms < 0 && status->differs_index == 0,
 		.cut_off = is_cut_off(&report),
+		.stuck = turn_began_us != 0 &&
+			 (run_now_us() - turn_began_us) / 1000 >= HEALTH_STUCK_MS,
 		.observer = status->role == NODE_OBSERVER,
 		.out_of_space = report.growth_refused != NULL,
 		.diverged = status->differs_index != 0,
@@ -78,6 +82,9 @@ static void each_member(void *arg, const char *authority, etcd_member_fn *add, v
 				.authority = authority,
 				.own_name = own_name },
 			&client);
+		/* A standalone server has no port for peers, but tools take a member's first peer URL for granted. */
+		if (peer.len == 0 && count == 1)
+			rt_buf_put(&peer, client.p, client.len);
 		add(sink,
 			&(struct etcd_member){ all[i].server_id, all[i].observer,
 				rt_slice_of(peer.p, peer.len), rt_slice_of(client.p, client.len) });
@@ -87,10 +94,18 @@ static void each_member(void *arg, const char *authority, etcd_member_fn *add, v
 	rt_free(all);
 }
 
+static void print_metrics(void *arg, struct rt_buf *out)
+{
+	struct admin_report report;
+	run_report(((struct run_etcd *)arg)->run, NULL, &report);
+	metrics_print_etcd(&report, out);
+}
+
 struct etcd_options run_etcd_options(struct run_etcd *source)
 {
 	const struct run_conf *conf = source->run->conf;
 	return (struct etcd_options){ .root = conf->http.etcd.port.root,
+		.version = conf->http.etcd.version,
 		.requires_login = run_conf_requires_login(conf, &conf->http.etcd.port),
 		.shard_checks_login = run_conf_required_schemes(conf) != NULL,
 		.max_header_bytes = (uint64_t)conf->http.max_header_bytes,
@@ -99,5 +114,6 @@ struct etcd_options run_etcd_options(struct run_etcd *source)
 		.progress_interval_ms = conf->http.etcd.progress_interval_ms,
 		.arg = source,
 		.node = read_node,
-		.members = each_member };
+		.members = each_member,
+		.metrics = print_metrics };
 }

@@ -3,6 +3,7 @@
 #include "daemon/run/run_int.h"
 
 #include "daemon/admin/admin.h"
+#include "daemon/front/etcd/etcd.h"
 #include "schema/runtime/rt_mem.h"
 
 static void fill_counters(struct run *r, struct admin_counters *ret)
@@ -62,12 +63,14 @@ static void fill_report(struct run *r, struct admin_report *ret)
 		.uptime_ms = (uint64_t)(run_now_ms() - r->start_ms) };
 	run_standing(r, &ret->status);
 	fill_counters(r, &ret->counters);
+	ret->etcd_totals = etcd_totals();
 	ret->etcd_fault = atomic_load(&r->standing.etcd.fault);
 	ret->consul_fault = atomic_load(&r->standing.consul.fault);
 	ret->growth_refused = ret->counters.audit.unavailable ? AUDIT_UNAVAILABLE_TEXT
 			      : data_refuses_growth(&r->data) ? "the disk is nearly full"
-			      : atomic_load(&r->data.gauges.memory_full) ? "the memory budget is used up"
-									 : NULL;
+			      : atomic_load(&r->data.gauges.memory_full)
+				      ? "the memory budget is used up"
+				      : NULL;
 	histogram_add(&ret->stages[STAGE_QUEUE], &r->stages.queue);
 	histogram_add(&ret->stages[STAGE_LOG_SYNC], &r->data.gauges.fsync_durations);
 	histogram_add(&ret->stages[STAGE_QUORUM], &r->stages.quorum);

@@ -134,6 +134,7 @@ endif
 if with_etcd
   proc_tests += {
     'etcd-port': ['etcd/test_etcd_port.py', ['threads']],
+    'etcd-upkeep': ['etcd/test_etcd_upkeep.py', ['threads']],
     'keyspace-access': ['etcd/test_keyspace_access.py'],
     'keyspace-costs': ['etcd/test_keyspace_costs.py'],
     'drain': ['etcd/test_drain.py', ['threads'], bad_disk],

@@ -81,6 +81,7 @@ LAYERS = {
                  "daemon/net/tls/"], ANY_SYSTEM),
     "daemon/front/port/channel/": (FLOOR + ["daemon/core/server/srv.h", LOAN], ANY_SYSTEM),
     "daemon/front/port/": (FLOOR + ["daemon/front/port/channel/", "daemon/net/http/http.h",
+                                    "daemon/os/os_clock.h", "daemon/os/os_say.h",
                                     WIRE, "schema/keys_gen.h", LOAN], ANY_SYSTEM),
     "daemon/front/etcd/": (
         FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/net/http/http_service.h",
@@ -148,7 +149,8 @@ LIBRARIES = {
                   "libclient/tls/tls_config.c",
                   "daemon/disk/data/data_load.c", "daemon/os/", "daemon/net/tls/",
                   "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH + THREADS,
-    "stdatomic.h": ["daemon/disk/data/", "daemon/os/", "daemon/run/", "daemon/net/tls/",
+    "stdatomic.h": ["daemon/front/etcd/etcd_call.c",
+                    "daemon/disk/data/", "daemon/os/", "daemon/run/", "daemon/net/tls/",
                     "libclient/loop/", "libclient/sync/", "tools/pando/locks/"] + PEERS + BENCH + THREADS,
 }
 

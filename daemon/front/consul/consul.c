@@ -54,10 +54,18 @@ static void serve_peers(struct http_request *req, void *arg)
 	http_reply_json(req, 200, peers.all);
 }
 
-/* `consul lock` and `consul watch` read the node's name, and Patroni the shortest TTL. */
+/* `consul lock` and `consul watch` read the node's name, Patroni the shortest TTL, and Vault the address. */
 static void serve_self(struct http_request *req, void *arg)
 {
-	const struct consul_options *options = &((const struct consul *)arg)->options;
+	const struct consul *consul = arg;
+	const struct consul_options *options = &consul->options;
+	if (consul->port == NULL) {
+		consul_reply_text(req, 500, CONSUL_NO_LEADER);
+		return;
+	}
+	struct rt_buf host;
+	rt_buf_init(&host, SIZE_MAX);
+	options->own_host(options->arg, &host);
 	json_t *config = json_object(), *member = json_object(), *self = json_object();
 	os_json_set(config, "Datacenter", os_json_text(rt_slice_str(options->datacenter)));
 	os_json_set(config, "NodeName", os_json_text(rt_slice_str(options->node_name)));
@@ -65,9 +73,33 @@ static void serve_self(struct http_request *req, void *arg)
 	os_json_set(config, "Version", json_string(VERSION));
 	os_json_set(config, "SessionTTLMin", json_integer(CONSUL_TTL_MIN_MS * INT64_C(1000000)));
 	os_json_set(member, "Name", os_json_text(rt_slice_str(options->node_name)));
+	os_json_set(member, "Addr", os_json_text(consul_slice(&host)));
+	rt_buf_done(&host);
 	os_json_set(self, "Config", config);
 	os_json_set(self, "Member", member);
 	http_reply_json(req, 200, self);
+}
+
+static void reply_services(struct consul_call *call)
+{
+	consul_set_index(call, 1);
+	rt_buf_str(&call->out.text, "{\"consul\":[]}");
+	consul_reply_body(call, 200, CONSUL_JSON);
+}
+
+/* Spring's health check. No client can register a service, so the list never changes. */
+static void serve_services(struct http_request *req, void *arg)
+{
+	const struct consul *consul = arg;
+	struct consul_call *call = consul_call_begin(arg, req);
+	if (call == NULL)
+		return;
+	if (!call->stale && !consul->options.has_leader(consul->options.arg))
+		consul_refuse(call, 500, CONSUL_NO_LEADER);
+	else if (call->min_index > 0)
+		consul_pause(call, call->wait_ms, reply_services);
+	else
+		reply_services(call);
 }
 
 static void serve_other(struct http_request *req, void *arg)
@@ -90,6 +122,8 @@ static void add_routes(struct consul *consul)
 		{ "/v1/session/destroy", consul_destroy_session, HTTP_PUT, false },
 		{ "/v1/session/info", consul_get_session, HTTP_GET, false },
 		{ "/v1/session/list", consul_list_sessions, HTTP_GET, true },
+		{ "/v1/session/node", consul_list_node_sessions, HTTP_GET, false },
+		{ "/v1/catalog/services", serve_services, HTTP_GET, true },
 		{ "/v1/status/leader", serve_leader, HTTP_GET, true },
 		{ "/v1/status/peers", serve_peers, HTTP_GET, true },
 		{ "/v1/agent/self", serve_self, HTTP_GET, true },

@@ -21,6 +21,8 @@ struct consul_options {
 	void *arg;
 	bool (*has_leader)(void *arg);
 	const char *(*fault)(void *arg); /* why the keyspace is unusable (static), or NULL */
+	void (*own_host)(
+		void *arg, struct rt_buf *out); /* appends the name or address of this member */
 	void (*peers)(void *arg, consul_peer_fn *add, void *sink);
 };
 

@@ -6,6 +6,7 @@
 
 #include <strings.h>
 
+#include "daemon/front/port/port_log.h"
 #include "daemon/os/os_json.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -16,8 +17,20 @@
 #define TOKEN_USER "token:"
 #define TEXT "text/plain; charset=utf-8"
 
+/* The path up to its third segment. What follows may be a token or a session. */
+static struct rt_slice route_of(const char *path)
+{
+	size_t len = 0;
+	for (int i = 0; i < 3 && path[len] == '/'; i++)
+		len += 1 + strcspn(path + len + 1, "/");
+	return rt_slice_of(path, len);
+}
+
 void consul_reply_text(struct http_request *req, int status, const char *text)
 {
+	if (status >= 400 && status != 404 &&
+		strncmp(text, CONSUL_NO_LEADER, strlen(CONSUL_NO_LEADER)) != 0)
+		port_log_refusal(http_caller(req)->name, "Consul", route_of(http_path(req)), text);
 	http_reply(req, status, TEXT, rt_slice_str(text));
 }
 
@@ -334,7 +347,9 @@ static bool take_blocking(struct consul_call *call, struct consul_error *ret_err
 /* A request for another datacenter or namespace must not be served from this one's keys. */
 static bool take_parameters(struct consul_call *call, struct consul_error *ret_error)
 {
-	static const char *const scopes[] = { "ns", "partition" };
+	static const struct {
+		const char *parameter, *header;
+	} scopes[] = { { "ns", "X-Consul-Namespace" }, { "partition", "X-Consul-Partition" } };
 	const char *datacenter = value_of(call->req, "dc");
 	call->stale = consul_has(call, "stale");
 	call->consistent = consul_has(call, "consistent");
@@ -346,11 +361,14 @@ static bool take_parameters(struct consul_call *call, struct consul_error *ret_e
 			"No path to datacenter; this one is %s, by consulDatacenter",
 			call->consul->options.datacenter);
 	for (size_t i = 0; i < sizeof scopes / sizeof scopes[0]; i++) {
-		const char *scope = value_of(call->req, scopes[i]);
-		if (scope != NULL && strcmp(scope, "default") != 0)
+		if (!consul_is_default_scope(http_header(call->req, scopes[i].header)))
+			return consul_fail(ret_error, 400,
+				"Invalid header: \"%s\" - pando has no namespaces or partitions",
+				scopes[i].header);
+		if (!consul_is_default_scope(http_query(call->req, scopes[i].parameter)))
 			return consul_fail(ret_error, 400,
 				"Invalid query parameter: \"%s\" - pando has no namespaces or partitions",
-				scopes[i]);
+				scopes[i].parameter);
 	}
 	return take_blocking(call, ret_error);
 }

@@ -60,6 +60,7 @@ struct consul_call {
 	struct keys_lending lending; /* likewise */
 	struct consul_txn txn;       /* of /v1/txn */
 	int64_t lease;               /* of /v1/session; 0 for all */
+	const char *node;            /* whose sessions are listed; NULL for all */
 };
 
 static inline struct rt_slice consul_slice(const struct rt_buf *b)
@@ -156,6 +157,6 @@ void consul_pause(struct consul_call *call, int64_t ms, consul_step_fn *read_aga
 
 http_handler_fn consul_serve_kv, consul_serve_txn;
 http_handler_fn consul_create_session, consul_renew_session, consul_destroy_session;
-http_handler_fn consul_get_session, consul_list_sessions;
+http_handler_fn consul_get_session, consul_list_sessions, consul_list_node_sessions;
 
 #endif

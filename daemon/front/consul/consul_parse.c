@@ -40,6 +40,11 @@ bool consul_fail(struct consul_error *ret_error, int status, const char *format,
 	return false;
 }
 
+bool consul_is_default_scope(const char *name)
+{
+	return name == NULL || *name == '\0' || strcmp(name, "default") == 0;
+}
+
 bool consul_parse_number(const char *text, uint64_t *ret)
 {
 	if (*text == '\0' || text[strspn(text, DIGITS)] != '\0')
@@ -145,9 +150,14 @@ static json_t *load(struct rt_slice body, const char *prefix, struct consul_erro
 	json_t *json = json_loadb(text.len > 0 ? (const char *)text.p : "", text.len,
 		JSON_DECODE_ANY | JSON_ALLOW_NUL | JSON_DISABLE_EOF_CHECK, &error);
 	rt_buf_done(&text);
-	if (json == NULL)
-		consul_fail(ret_error, 400, "%s: line %d: %s", prefix, error.line, error.text);
-	return json;
+	if (json != NULL)
+		return json;
+	/* What follows quotes the input, which must stay out of the log. */
+	char *quote = strstr(error.text, " near ");
+	if (quote != NULL)
+		*quote = '\0';
+	consul_fail(ret_error, 400, "%s: line %d: %s", prefix, error.line, error.text);
+	return NULL;
 }
 
 /* As in Go, names match in any case, and null is the same as absent. */
@@ -218,20 +228,14 @@ static enum consul_verb verb_of(const char *text)
 	return (enum consul_verb)i;
 }
 
-/* Go's decoder passes over line breaks, and the base64 command writes them. */
-static bool decode_value(struct rt_buf *out, struct rt_slice text)
+/* A request for another namespace or partition must not be served from the default one's keys. */
+static void check_scope(struct fields *f)
 {
-	struct rt_buf joined;
-	rt_buf_init(&joined, SIZE_MAX);
-	for (size_t at = 0, end; at < text.len; at = end + 1) {
-		for (end = at; end < text.len && text.p[end] != '\r' && text.p[end] != '\n';)
-			end++;
-		if (end > at)
-			rt_buf_put(&joined, text.p + at, end - at);
-	}
-	bool is_valid = joined.len == 0 || base64_decode(out, rt_slice_of(joined.p, joined.len));
-	rt_buf_done(&joined);
-	return is_valid;
+	static const char *const names[] = { "Namespace", "Partition" };
+	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+		if (!consul_is_default_scope(take_text(f, names[i])))
+			note_wrong(
+				f, names[i], "empty, since pando has no namespaces or partitions");
 }
 
 /* The value is appended to txn->values, which can still move: the op gets only its length. */
@@ -250,12 +254,10 @@ static bool take_op(json_t *element, struct consul_txn *txn, struct consul_error
 	op->flags = take_number(&f, "Flags");
 	op->index = take_number(&f, "Index");
 	op->session = take_text(&f, "Session");
-	const char *space = take_text(&f, "Namespace");
-	if (*space != '\0' && strcmp(space, "default") != 0)
-		note_wrong(&f, "Namespace", "empty, since pando has no namespaces");
+	check_scope(&f);
 	size_t begin = txn->values.len;
 	struct rt_slice value = take_bytes(&f, "Value");
-	if (value.len > 0 && !decode_value(&txn->values, value))
+	if (value.len > 0 && !base64_decode_lenient(&txn->values, value))
 		note_wrong(&f, "Value", "base64");
 	op->value.len = (uint32_t)(txn->values.len - begin);
 	if (f.wrong != NULL)
@@ -354,6 +356,7 @@ static bool take_session(json_t *object, const char *default_node, struct rt_buf
 		.lock_delay_ms = take_lock_delay_ms(&f) };
 	bool has_checks = names_a_check(&f, "Checks") || names_a_check(&f, "NodeChecks") ||
 			  names_a_check(&f, "ServiceChecks");
+	check_scope(&f);
 	if (f.wrong != NULL)
 		return consul_fail(ret_error, 400, "Request decode failed: %s must be %s", f.wrong,
 			f.expected);

@@ -82,4 +82,7 @@ void consul_txn_done(struct consul_txn *txn);
 bool consul_session_parse(struct rt_slice body, const char *default_node, struct rt_buf *note,
 	struct keys_lease *ret, struct consul_error *ret_error);
 
+/* Whether the name of a namespace or a partition, which may be NULL, stands for the only one. */
+bool consul_is_default_scope(const char *name);
+
 #endif

@@ -1,6 +1,8 @@
 /* /v1/session. A session is a lease, whose note has what only Consul's clients read. */
 #include "daemon/front/consul/consul_int.h"
 
+#include <strings.h>
+
 #include "daemon/os/os_json.h"
 
 /* Leases cannot be watched, so a blocking query about them is answered after this. */
@@ -23,7 +25,7 @@ static json_t *id_json(int64_t lease)
 	return text;
 }
 
-static void format_session(const struct keys_lease_state *state, struct rt_buf *out)
+static json_t *session_json(const struct keys_lease_state *state)
 {
 	const struct keys_lease *lease = &state->lease;
 	json_t *note = json_loadb((const char *)lease->note.p, lease->note.len, 0, NULL);
@@ -39,7 +41,7 @@ static void format_session(const struct keys_lease_state *state, struct rt_buf *
 	os_json_set(session, "CreateIndex", json_integer(state->revision));
 	os_json_set(session, "ModifyIndex", json_integer(state->revision));
 	json_decref(note);
-	os_json_write(session, OS_JSON_UTF8, out);
+	return session;
 }
 
 /* Answers with the lease_states that the reader has. */
@@ -48,11 +50,18 @@ static void reply_sessions(struct consul_call *call, struct rt_reader states)
 	struct rt_buf body;
 	consul_body_init(call, &body);
 	rt_buf_char(&body, '[');
-	for (const char *comma = ""; rt_left(&states) > 0 && !body.overflow; comma = ",") {
+	for (const char *comma = ""; rt_left(&states) > 0 && !body.overflow;) {
 		struct keys_lease_state state;
 		PORT_DECODE(&states, keys_lease_state, &state);
+		json_t *session = session_json(&state);
+		if (call->node != NULL && strcasecmp(call->node, json_string_value(json_object_get(
+									 session, "Node"))) != 0) {
+			json_decref(session);
+			continue;
+		}
 		rt_buf_str(&body, comma);
-		format_session(&state, &body);
+		os_json_write(session, OS_JSON_UTF8, &body);
+		comma = ",";
 	}
 	rt_buf_char(&body, ']');
 	consul_reply(call, 200, CONSUL_JSON, &body);
@@ -183,6 +192,18 @@ static void list_when_due(struct consul_call *call)
 void consul_get_session(struct http_request *req, void *arg)
 {
 	list_when_due(begin_with_id(req, arg));
+}
+
+void consul_list_node_sessions(struct http_request *req, void *arg)
+{
+	struct consul_call *call = consul_call_begin(arg, req);
+	if (call == NULL)
+		return;
+	call->node = http_subpath(req) + (*http_subpath(req) == '/');
+	if (*call->node == '\0')
+		consul_refuse(call, 400, "Missing node name");
+	else
+		list_when_due(call);
 }
 
 void consul_list_sessions(struct http_request *req, void *arg)

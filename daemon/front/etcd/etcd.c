@@ -41,7 +41,7 @@ struct etcd *etcd_new(struct http_server *server, const struct etcd_options *opt
 		.options = *options,
 		.service = {
 			.no_route_remedy =
-				"this port serves etcd's v3 API: gRPC, /v3, /version and /health; "
+				"this port serves etcd's v3 API: gRPC, /v3, /metrics and probes; "
 				"see pando-etcd(7)",
 			.has_tokens = true,
 			.http2 = &grpc_protocol,

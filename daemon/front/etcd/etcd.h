@@ -21,6 +21,7 @@ struct etcd_node {
 	bool joining;            /* it has yet to catch up with a leader */
 	bool withdrawn;          /* its clients have to go to other members */
 	bool cut_off; /* it has heard of no leader for longer than an election should take */
+	bool stuck;   /* only a restart can help it */
 	bool observer;
 	bool out_of_space, diverged;
 	uint64_t term, committed, applied, data_bytes;
@@ -38,6 +39,7 @@ typedef void etcd_member_fn(void *sink, const struct etcd_member *member);
 /* What it points to must outlive the port. */
 struct etcd_options {
 	const char *root;
+	const char *version;     /* MAJOR.MINOR.PATCH */
 	bool requires_login;     /* a password or a certificate */
 	bool shard_checks_login; /* so that a connection alone proves nothing */
 	uint64_t max_header_bytes;
@@ -48,6 +50,8 @@ struct etcd_options {
 	void (*node)(void *arg, struct etcd_node *ret);
 	/* Only after etcd_start. The authority is the address that the client has called, or "". */
 	void (*members)(void *arg, const char *authority, etcd_member_fn *add, void *sink);
+	/* Appends the metrics that have etcd's names, in Prometheus's format. */
+	void (*metrics)(void *arg, struct rt_buf *out);
 };
 
 /* 0, or PANDO_EINVAL in a build without the port; the other functions then take only NULL. */
@@ -67,5 +71,7 @@ void etcd_stop(struct etcd *etcd);
 void etcd_free(struct etcd *etcd);
 /* Its counters; zeros for NULL. */
 struct etcd_stats etcd_stats(const struct etcd *etcd);
+/* The calls that have ended, on all threads. Any thread may ask. */
+struct etcd_totals etcd_totals(void);
 
 #endif

@@ -1,8 +1,15 @@
 /* A call's life: its login and deadline, its requests to the shard, its replies and its end. */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include <stdatomic.h>
+
 #define TIMEOUT_MAX_MS (INT64_C(365) * 24 * 3600 * 1000) /* a longer one stands for none */
 #define TXN_BYTES 256u /* at first; a longer record is moved before its value is in it */
+
+/* Shared by all threads, so that each can serve /metrics without asking the others. */
+static atomic_ullong ended_calls[GRPC_CODES], failed_writes;
+
+static void end_call(struct rpc *call, struct etcd_status status, struct rt_slice path);
 
 static void on_deadline(evutil_socket_t fd, short what, void *call)
 {
@@ -59,7 +66,11 @@ static struct etcd_status admit(struct rpc *call, const struct rpc_metadata *met
 		call->held = metadata->authority.len;
 	}
 	struct etcd_status status = set_deadline(call, metadata->timeout);
-	return status.code == GRPC_OK ? log_in(call, metadata) : status;
+	if (status.code == GRPC_OK)
+		status = log_in(call, metadata);
+	if (status.code == GRPC_UNAUTHENTICATED && call->method->login_is_optional)
+		return log_in(call, &(struct rpc_metadata){ 0 });
+	return status;
 }
 
 static void on_weighed(void *arg)
@@ -85,7 +96,7 @@ void rpc_begin(struct rpc *call, struct etcd *etcd, const struct transport *tran
 	etcd_keep_checking(etcd);
 	struct etcd_status status = admit(call, metadata);
 	if (status.code != GRPC_OK)
-		rpc_finish(call, status);
+		end_call(call, status, metadata->path);
 }
 
 bool rpc_wants_request(const struct rpc *call)
@@ -116,7 +127,15 @@ void rpc_end_requests(struct rpc *call)
 
 /* ---- The end ---- */
 
-static void release(struct rpc *call, enum etcd_outcome outcome)
+struct etcd_totals etcd_totals(void)
+{
+	struct etcd_totals totals = { .failed_writes = atomic_load(&failed_writes) };
+	for (size_t code = 0; code < GRPC_CODES; code++)
+		totals.ended[code] = atomic_load(&ended_calls[code]);
+	return totals;
+}
+
+static void release(struct rpc *call, enum grpc_code code)
 {
 	ASSERT(call->begun && !call->ended);
 	call->ended = true;
@@ -134,32 +153,51 @@ static void release(struct rpc *call, enum etcd_outcome outcome)
 	call->authority = NULL;
 	call->held = 0;
 	call->etcd->stats.calls--;
-	call->etcd->stats.ended[outcome]++;
+	atomic_fetch_add_explicit(&ended_calls[code], 1, memory_order_relaxed);
+	if (call->writing && (code == GRPC_UNAVAILABLE || code == GRPC_DEADLINE_EXCEEDED))
+		atomic_fetch_add(&failed_writes, 1);
 }
 
 void rpc_cancel(struct rpc *call)
 {
 	if (call->begun && !call->ended)
-		release(call, ETCD_OUTCOME_CANCELLED);
+		release(call, GRPC_CANCELED);
 	if (call->begun)
 		port_body_done(&call->out);
 }
 
-static enum etcd_outcome outcome_of(enum grpc_code code)
+/* The others are results that clients expect, such as a compacted revision, or follow from the member's state. */
+static bool is_refusal(enum grpc_code code)
 {
-	if (code == GRPC_OK)
-		return ETCD_OUTCOME_OK;
-	if (code == GRPC_DEADLINE_EXCEEDED)
-		return ETCD_OUTCOME_CANCELLED;
-	if (code == GRPC_PERMISSION_DENIED || code == GRPC_UNAUTHENTICATED)
-		return ETCD_OUTCOME_DENIED;
-	return code == GRPC_UNAVAILABLE ? ETCD_OUTCOME_UNAVAILABLE : ETCD_OUTCOME_ERROR;
+	return code != GRPC_OK && code != GRPC_UNKNOWN && code != GRPC_DEADLINE_EXCEEDED &&
+	       code != GRPC_NOT_FOUND && code != GRPC_OUT_OF_RANGE && code != GRPC_UNAVAILABLE;
+}
+
+/* A null path stands for the method's. */
+static void log_refusal(const struct rpc *call, struct rt_slice path, const char *why)
+{
+	if (path.p == NULL && call->method != NULL)
+		path = rt_slice_str(call->method->grpc_path);
+	if (call->client != NULL)
+		port_log_refusal(port_client_name(call->client), "etcd", path, why);
+}
+
+void rpc_log_refusal(const struct rpc *call, const char *why)
+{
+	log_refusal(call, (struct rt_slice){ 0 }, why);
+}
+
+static void end_call(struct rpc *call, struct etcd_status status, struct rt_slice path)
+{
+	if (is_refusal(status.code))
+		log_refusal(call, path, status.text);
+	release(call, status.code);
+	call->transport->finish(call, status);
 }
 
 void rpc_finish(struct rpc *call, struct etcd_status status)
 {
-	release(call, outcome_of(status.code));
-	call->transport->finish(call, status);
+	end_call(call, status, (struct rt_slice){ 0 });
 }
 
 /* Not in etcd's words, which clientv3 turns into an error of its own that some calls do not repeat. */

@@ -5,7 +5,14 @@
 #define ALARM_KINDS 2u
 #define CREDENTIAL_BYTES 4096u /* so that its token fits into a header */
 
-/* ---- MemberList. It needs no login, since clients use it to find where to log in. ---- */
+/* Whether the reply to rpc_ask_revision shows that the caller has whatever login the port requires. */
+static bool is_logged_in(const struct rpc *call, const struct port_reply *reply)
+{
+	bool unchecked = reply->err == ZK_CONNECTION_LOSS && call->etcd->options.shard_checks_login;
+	return !port_refuses_caller(reply->err) && !unchecked;
+}
+
+/* ---- MemberList. Only the peer URLs need a login, since clients use the others to find where to log in. ---- */
 
 struct member_list {
 	struct arena *arena;
@@ -39,7 +46,7 @@ static void add_member(void *sink, const struct etcd_member *member)
 		list->out->members[list->out->n_members++] = out;
 }
 
-void handle_cluster_member_list(struct rpc *call, struct arena *arena, const void *request)
+static void on_members(struct rpc *call, struct arena *arena, struct port_reply *reply)
 {
 	const struct etcd_options *options = &call->etcd->options;
 	Etcdserverpb__MemberListResponse *out =
@@ -47,17 +54,21 @@ void handle_cluster_member_list(struct rpc *call, struct arena *arena, const voi
 	out->header = rpc_header(call, arena, 0);
 	out->members = arena_pointers(arena, MEMBERS_MAX);
 	options->members(options->arg, call->authority, add_member,
-		&(struct member_list){ arena, out, !options->requires_login });
+		&(struct member_list){ arena, out, is_logged_in(call, reply) });
 	rpc_answer(call, &out->base);
 }
 
-/* ---- Status and alarms ---- */
+void handle_cluster_member_list(struct rpc *call, struct arena *arena, const void *request)
+{
+	rpc_ask_revision(call, arena, on_members);
+}
+
+/* ---- Status, alarms, metrics and Defragment ---- */
 
 /* They are wanted most when the member has no leader, and need a login but no access to any key. */
 static bool expect_logged_in(struct rpc *call, const struct port_reply *reply)
 {
-	bool unchecked = reply->err == ZK_CONNECTION_LOSS && call->etcd->options.shard_checks_login;
-	return (!port_refuses_caller(reply->err) && !unchecked) || rpc_expect_ok(call, reply);
+	return is_logged_in(call, reply) || rpc_expect_ok(call, reply);
 }
 
 static void on_status(struct rpc *call, struct arena *arena, struct port_reply *reply)
@@ -67,7 +78,7 @@ static void on_status(struct rpc *call, struct arena *arena, struct port_reply *
 	struct etcd_node node = *etcd_node_now(call->etcd);
 	Etcdserverpb__StatusResponse *out = ARENA_NEW(arena, etcdserverpb__status_response);
 	out->header = rpc_header(call, arena, call->etcd->revision);
-	out->version = arena_text(arena, rt_slice_str(ETCD_VERSION));
+	out->version = arena_text(arena, rt_slice_str(call->etcd->options.version));
 	/* etcdctl divides by it, and the first flush may be still to come. */
 	out->dbsize = out->dbsizeinuse = node.data_bytes > 0 ? (int64_t)node.data_bytes : 1;
 	out->leader = node.has_leader ? etcd_member_id(node.leader_id) : 0;
@@ -124,6 +135,31 @@ void handle_cluster_alarm(struct rpc *call, struct arena *arena, const void *req
 		rpc_finish(call,
 			ETCD_STATUS(UNIMPLEMENTED,
 				"pando: alarms begin and end with their causes; `pando doctor` shows those"));
+}
+
+static void on_metrics(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	if (!expect_logged_in(call, reply))
+		return;
+	call->etcd->options.metrics(call->etcd->options.arg, &call->out.text);
+	rpc_finish(call, ETCD_OK);
+}
+
+void handle_metrics(struct rpc *call, struct arena *arena, const void *request)
+{
+	rpc_ask_revision(call, arena, on_metrics);
+}
+
+/* There is nothing to do: the state file reuses freed space, and shrinks by itself. */
+static void on_defragment(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	if (expect_logged_in(call, reply))
+		rpc_answer(call, ARENA_NEW(arena, etcdserverpb__compaction_response));
+}
+
+void handle_defragment(struct rpc *call, struct arena *arena, const void *request)
+{
+	rpc_ask_revision(call, arena, on_defragment);
 }
 
 /* ---- Authenticate ---- */

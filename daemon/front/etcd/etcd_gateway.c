@@ -64,6 +64,7 @@ static void write_stream_error(struct gateway_call *g, struct etcd_status status
 	os_json_set(error, "grpc_code", json_integer(status.code));
 	os_json_set(error, "http_code", json_integer(grpc_code_http_status(status.code)));
 	os_json_set(error, "message", os_json_text(rt_slice_str(status.text)));
+	os_json_set(error, "http_status", json_string(grpc_code_http_phrase(status.code)));
 	os_json_set(line, "error", error);
 	os_json_write(line, OS_JSON_UTF8, &g->call.out.text);
 	rt_buf_char(&g->call.out.text, '\n');
@@ -87,7 +88,9 @@ static void finish(struct rpc *call, struct etcd_status status)
 	} else if (status.code != GRPC_OK) {
 		reply_error(g->req, status);
 	} else {
-		g->streaming = !port_body_reply(&call->out, g->req, 200, JSON_TYPE);
+		const char *type = call->method->text_type != NULL ? call->method->text_type
+								   : JSON_TYPE;
+		g->streaming = !port_body_reply(&call->out, g->req, 200, type);
 	}
 	if (!g->streaming)
 		g->req = NULL;
@@ -157,6 +160,7 @@ static struct rt_slice header_of(const struct http_request *req, const char *nam
 static struct rpc_metadata metadata_of(const struct http_request *req, const struct method *method)
 {
 	struct rpc_metadata metadata = { .method = method,
+		.path = rt_slice_str(http_path(req)),
 		.credential = http_caller(req)->basic,
 		.token = header_of(req, "Grpc-Metadata-Token"),
 		.timeout = header_of(req, "Grpc-Timeout"),
@@ -176,16 +180,16 @@ static struct etcd_status admit_body(struct http_request *req)
 	return http_reserve(req, size.bytes) ? ETCD_OK : ETCD_TOO_MANY_REQUESTS;
 }
 
-static void serve_call(struct http_request *req, void *arg)
+static void serve_method(struct http_request *req, struct etcd *etcd, const struct method *method)
 {
 	static const struct transport transport = { send_reply, finish, wake };
-	struct etcd *etcd = arg;
-	const struct method *method = method_for_gateway(http_subpath(req));
 	struct etcd_status status =
 		method != NULL ? admit_body(req)
 			       : ETCD_STATUS(NOT_FOUND,
 					 "pando: unknown path; pando-etcd(7) lists the calls");
 	if (status.code != GRPC_OK) {
+		port_log_refusal(
+			http_caller(req)->name, "etcd", rt_slice_str(http_path(req)), status.text);
 		reply_error(req, status);
 		return;
 	}
@@ -203,25 +207,20 @@ static void serve_call(struct http_request *req, void *arg)
 	work(g);
 }
 
-static void serve_version(struct http_request *req, void *arg)
+static void serve_call(struct http_request *req, void *etcd)
 {
-	http_reply(req, 200, JSON_TYPE,
-		rt_slice_str("{\"etcdserver\":\"" ETCD_VERSION
-			     "\",\"etcdcluster\":\"" ETCD_CLUSTER_VERSION "\"}"));
+	serve_method(req, etcd, method_for_gateway(http_subpath(req)));
 }
 
-/* With ?serializable=true, Kubernetes' liveness probe asks only whether the process answers. */
-static void serve_health(struct http_request *req, void *etcd)
+/* It is a call, so that its login is checked like any other. */
+static void serve_metrics(struct http_request *req, void *etcd)
 {
-	const char *local = http_query(req, "serializable");
-	const struct etcd_node *node = etcd_node_now(etcd);
-	const char *why = node->not_serving != NULL ? node->not_serving : node->fault;
-	if (local != NULL && strcmp(local, "true") == 0)
-		why = NULL;
-	json_t *body = json_object();
-	os_json_set(body, "health", json_string(why == NULL ? "true" : "false"));
-	os_json_set(body, "reason", json_string(why == NULL ? "" : why));
-	http_reply_json(req, why == NULL ? 200 : 503, body);
+	static const struct method method = { .grpc_path = "/metrics",
+		.request_type = &etcdserverpb__empty_request__descriptor,
+		.handler = handle_metrics,
+		.text_type = "text/plain; version=0.0.4; charset=utf-8",
+		.describes_member = true };
+	serve_method(req, etcd, &method);
 }
 
 void gateway_add_routes(struct etcd *etcd)
@@ -229,15 +228,29 @@ void gateway_add_routes(struct etcd *etcd)
 	static const struct http_route routes[] = {
 		{ .prefix = "/v3", .methods = HTTP_POST, .handler = serve_call },
 		{ .prefix = "/v3beta", .methods = HTTP_POST, .handler = serve_call },
+		{ .prefix = "/metrics",
+			.methods = HTTP_GET,
+			.handler = serve_metrics,
+			.exact = true },
+		{ .prefix = "/livez",
+			.methods = HTTP_GET,
+			.handler = probe_serve_livez,
+			.monitoring = true,
+			.any_host = true },
+		{ .prefix = "/readyz",
+			.methods = HTTP_GET,
+			.handler = probe_serve_readyz,
+			.monitoring = true,
+			.any_host = true },
 		{ .prefix = "/version",
 			.methods = HTTP_GET,
-			.handler = serve_version,
+			.handler = probe_serve_version,
 			.exact = true,
 			.monitoring = true,
 			.any_host = true },
 		{ .prefix = "/health",
 			.methods = HTTP_GET,
-			.handler = serve_health,
+			.handler = probe_serve_health,
 			.exact = true,
 			.monitoring = true,
 			.any_host = true },

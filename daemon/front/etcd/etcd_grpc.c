@@ -11,6 +11,26 @@
 /* nghttp2's default of 33 a second is too few: each wait for a lock cancels a stream. */
 #define RESETS_BURST 20000u
 #define RESETS_PER_S 5000u
+/* It also limits frames for closed streams, and a refused request can have a window's worth on the way. */
+#define GLITCHES_PER_RESET 8u
+
+/* Each limit came with its setter, in 1.57 and 1.67 or as a backport. Without it, these are NULL. */
+typedef void rate_limit_fn(nghttp2_option *option, uint64_t burst, uint64_t rate);
+static rate_limit_fn set_reset_limit
+	__attribute__((weakref("nghttp2_option_set_stream_reset_rate_limit")));
+static rate_limit_fn set_glitch_limit
+	__attribute__((weakref("nghttp2_option_set_glitch_rate_limit")));
+
+void grpc_session_log(const struct session *session, const char *why)
+{
+	port_log_refusal(port_client_name(session->client), "etcd", rt_slice_str("HTTP/2"), why);
+}
+
+static void count_protocol_error(struct session *session, const char *why)
+{
+	session->etcd->stats.protocol_errors++;
+	grpc_session_log(session, why);
+}
 
 void grpc_session_schedule(struct session *session)
 {
@@ -132,7 +152,7 @@ static int on_frame_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *
 	struct session *session = arg;
 	int32_t id = frame->hd.stream_id;
 	if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR)
-		session->etcd->stats.protocol_errors++;
+		count_protocol_error(session, nghttp2_http2_strerror(frame->goaway.error_code));
 	/* Only now, since nghttp2 lets a ping overtake. */
 	if (frame->hd.type == NGHTTP2_GOAWAY && session->goaway == GOAWAY_ANNOUNCED)
 		MUST(nghttp2_submit_ping(h2, NGHTTP2_FLAG_NONE, NULL) == 0);
@@ -274,9 +294,13 @@ static nghttp2_session *new_h2(struct session *session)
 	nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);
 	nghttp2_option_set_no_auto_window_update(option, 1);
 	nghttp2_option_set_no_closed_streams(option, 1);
-#if HAS_RESET_LIMIT
-	nghttp2_option_set_stream_reset_rate_limit(option, RESETS_BURST, RESETS_PER_S);
-#endif
+	/* etcd's clients put URLs and lists into :authority. Nothing is forwarded, and streams check what they use. */
+	nghttp2_option_set_no_http_messaging(option, 1);
+	if (set_reset_limit != NULL)
+		set_reset_limit(option, RESETS_BURST, RESETS_PER_S);
+	if (set_glitch_limit != NULL)
+		set_glitch_limit(option, (uint64_t)GLITCHES_PER_RESET * RESETS_BURST,
+			(uint64_t)GLITCHES_PER_RESET * RESETS_PER_S);
 	MUST(nghttp2_session_server_new2(&h2, callbacks, session, option) == 0);
 	nghttp2_option_del(option);
 	nghttp2_session_callbacks_del(callbacks);
@@ -338,8 +362,9 @@ static size_t take_input(void *arg, struct rt_slice bytes)
 	struct session *session = arg;
 	if (grpc_session_rests(session))
 		return 0;
-	if (nghttp2_session_mem_recv(session->h2, bytes.p, bytes.len) < 0) {
-		session->etcd->stats.protocol_errors++;
+	ssize_t taken = nghttp2_session_mem_recv(session->h2, bytes.p, bytes.len);
+	if (taken < 0) {
+		count_protocol_error(session, nghttp2_strerror((int)taken));
 		end_session(session);
 	} else {
 		grpc_session_schedule(session);

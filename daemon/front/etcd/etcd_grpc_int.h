@@ -41,7 +41,7 @@ struct session {
 	struct event work, rest, tick;
 };
 
-enum kept_header { KEPT_TOKEN, KEPT_TIMEOUT, KEPT_AUTHORITY, KEPT_HEADERS };
+enum kept_header { KEPT_TOKEN, KEPT_TIMEOUT, KEPT_AUTHORITY, KEPT_PATH, KEPT_HEADERS };
 
 struct stream {
 	struct rpc call;
@@ -76,6 +76,8 @@ struct stream {
 
 /* Has the session's streams served and its output sent, in this iteration of the event loop. */
 void grpc_session_schedule(struct session *session);
+/* Logs what is refused before it has become a call. */
+void grpc_session_log(const struct session *session, const char *why);
 /* Whether it has done so much that it lets other connections run first. */
 bool grpc_session_rests(struct session *session);
 

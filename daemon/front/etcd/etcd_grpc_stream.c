@@ -1,7 +1,6 @@
 /* A stream of HTTP/2 as a call of gRPC: headers, messages with a prefix, and a status in trailers. */
 #include "daemon/front/etcd/etcd_grpc_int.h"
 
-#include "daemon/os/os_clock.h"
 #include "schema/runtime/rt_err.h"
 
 #define PREFIX_BYTES 5u         /* whether a message is compressed, and its length */
@@ -219,9 +218,12 @@ static void keep(struct stream *stream, enum kept_header which, nghttp2_rcbuf *v
 	stream->kept[which] = value;
 }
 
+/* As in etcd, whatever follows the type is ignored. */
 static bool is_grpc_type(struct rt_slice type)
 {
-	return rt_slice_is(type, GRPC_TYPE) || rt_slice_is(type, GRPC_TYPE "+proto");
+	size_t len = strlen(GRPC_TYPE);
+	return type.len >= len && memcmp(type.p, GRPC_TYPE, len) == 0 &&
+	       (type.len == len || type.p[len] == '+' || type.p[len] == ';');
 }
 
 bool grpc_stream_take_header(
@@ -230,10 +232,13 @@ bool grpc_stream_take_header(
 	struct etcd *etcd = stream->session->etcd;
 	struct rt_slice name = slice_of(name_buffer), value = slice_of(buffer);
 	stream->header_bytes += (size_t)name.len + value.len + HEADER_OVERHEAD;
-	if (stream->header_bytes > etcd->options.max_header_bytes)
+	if (stream->header_bytes > etcd->options.max_header_bytes) {
+		grpc_session_log(stream->session, "the headers exceed httpMaxHeaderBytes");
 		return false;
+	}
 	if (rt_slice_is(name, ":path")) {
 		stream->method = method_for_grpc(etcd, value);
+		keep(stream, KEPT_PATH, buffer);
 	} else if (rt_slice_is(name, ":method")) {
 		stream->is_post = rt_slice_is(value, "POST");
 	} else if (rt_slice_is(name, ":authority")) {
@@ -274,12 +279,9 @@ static struct etcd_status check_room(const struct stream *stream)
 	if (stream->method == NULL || stream->method->kind == METHOD_UNARY ||
 		session->stream_count <= session->lasting_max)
 		return ETCD_OK;
-	say_limited(&session->etcd->crowded, run_now_ms(), RUN_CONF_WARN,
-		"%s: %s refused: the connection has %zu streams; put several watches on a stream, or raise "
-		"httpMaxBufferBytes or memoryBudgetBytes",
-		port_client_name(session->client), stream->method->grpc_path, session->lasting_max);
 	return ETCD_STATUS(RESOURCE_EXHAUSTED,
-		"pando: this connection has too many streams; put several watches on a stream");
+		"pando: this connection has too many streams; put several watches on a stream, or raise "
+		"httpMaxBufferBytes or memoryBudgetBytes");
 }
 
 void grpc_stream_begin(struct stream *stream)
@@ -290,6 +292,7 @@ void grpc_stream_begin(struct stream *stream)
 	rpc_begin(&stream->call, session->etcd, &transport, session->client,
 		&(struct rpc_metadata){ .method = stream->method,
 			.refusal = refusal.code != GRPC_OK ? refusal : check_room(stream),
+			.path = slice_of(stream->kept[KEPT_PATH]),
 			.token = slice_of(stream->kept[KEPT_TOKEN]),
 			.timeout = slice_of(stream->kept[KEPT_TIMEOUT]),
 			.authority = slice_of(stream->kept[KEPT_AUTHORITY]),
@@ -462,6 +465,7 @@ void grpc_stream_tick(struct stream *stream)
 	if (stream->reading_ticks != STALLED_TICKS && stream->writing_ticks != STALLED_TICKS)
 		return;
 	session->etcd->stats.stalled++;
+	grpc_session_log(session, "a stream has waited for its client for httpTimeoutMs");
 	/* Nothing else can be read in the middle of a block of headers. */
 	if (!stream->call.begun)
 		MUST(nghttp2_session_terminate_session(session->h2, NGHTTP2_ENHANCE_YOUR_CALM) ==

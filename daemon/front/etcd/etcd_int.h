@@ -16,15 +16,10 @@
 #include "daemon/front/etcd/etcd.h"
 #include "daemon/front/etcd/etcd_codec.h"
 #include "daemon/front/port/port_keys.h"
-#include "daemon/os/os_say.h"
+#include "daemon/front/port/port_log.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_set.h"
-
-/* kube-apiserver serves consistent lists from its cache only if progress requests wait for the
- * events before them, and assumes that from this release on. */
-#define ETCD_VERSION "3.5.13"
-#define ETCD_CLUSTER_VERSION "3.5.0"
 
 #define ETCD_BACKLOG_BYTES (256u << 10) /* above it, a stream waits for its client */
 
@@ -43,7 +38,6 @@ struct etcd {
 	int64_t node_ms;
 	int64_t drain_ms; /* when etcd_drain was first called; 0 before */
 	int64_t revision; /* the last that a reply has shown */
-	struct say_limiter crowded;
 	struct etcd_stats stats;
 };
 
@@ -60,13 +54,15 @@ enum method_kind {
 
 struct method {
 	const char *grpc_path;    /* of a service, if it ends with a slash */
-	const char *gateway_path; /* after /v3, likewise */
+	const char *gateway_path; /* after /v3, likewise; NULL if the gateway lacks it */
 	enum method_kind kind;
 	const ProtobufCMessageDescriptor *request_type;
 	method_fn *handler;
-	const char *instead; /* without a handler: the text of its error */
+	const char *instead;   /* without a handler: the text of its error */
+	const char *text_type; /* of a page of the gateway, whose handler writes to call.out */
 	bool ignores_token, needs_authority;
-	bool describes_member; /* so it does not wait for that to be ready */
+	bool login_is_optional; /* so a bad token counts as none */
+	bool describes_member;  /* so it does not wait for that to be ready */
 };
 
 struct transport {
@@ -118,6 +114,7 @@ struct rpc {
 struct rpc_metadata {
 	const struct method *method; /* NULL for an unknown one */
 	struct etcd_status refusal;  /* by the transport, unless it is GRPC_OK */
+	struct rt_slice path;        /* at least of a method that is not served */
 	struct rt_slice token, credential, timeout, authority;
 	bool needs_leader;
 };
@@ -178,6 +175,8 @@ void rpc_answer(struct rpc *call, const ProtobufCMessage *message);
 rpc_reply_fn rpc_answer_with_header;
 /* A reply's header. */
 Etcdserverpb__ResponseHeader *rpc_header(struct rpc *call, struct arena *arena, int64_t revision);
+/* Logs that the call, or one request of its stream, is refused. */
+void rpc_log_refusal(const struct rpc *call, const char *why);
 /* Sets call.busy. */
 void rpc_set_busy(struct rpc *call, bool busy);
 /* Sets call.held. */
@@ -237,6 +236,10 @@ method_fn handle_election_campaign, handle_election_proclaim, handle_election_re
 	handle_election_leader, handle_election_observe;
 method_fn handle_cluster_member_list, handle_cluster_status, handle_cluster_alarm,
 	handle_cluster_authenticate;
+method_fn handle_defragment, handle_hash_kv, handle_snapshot, handle_metrics;
+method_fn handle_health_check, handle_health_watch;
+/* Their arg is the port. */
+http_handler_fn probe_serve_version, probe_serve_health, probe_serve_livez, probe_serve_readyz;
 
 /* ---- Transports ---- */
 
@@ -245,7 +248,7 @@ extern const struct http_protocol grpc_protocol;
 void grpc_close_all(struct etcd *etcd);
 /* Has all gRPC connections end with their last call. is_late: without waiting for calls that may be on their way. */
 void grpc_drain(struct etcd *etcd, bool is_late);
-/* Adds /v3, /version and /health. */
+/* Adds /v3, /metrics and the probes. */
 void gateway_add_routes(struct etcd *etcd);
 /* Frees the calls that have ended, once all have. */
 void gateway_stop(struct etcd *etcd);

@@ -9,7 +9,8 @@
 #include "daemon/os/os_json.h"
 #include "schema/runtime/rt_err.h"
 
-#define NAME_BYTES 32 /* of a field's name with its NUL */
+#define EXACT_MAX 0x1p53 /* from here on, a number with a point may have been rounded */
+#define NAME_BYTES 32    /* of a field's name with its NUL */
 
 /* ---- Decoding ---- */
 
@@ -23,6 +24,11 @@ static struct etcd_status invalid(struct arena *arena, const char *what, const c
 static bool take_number(const json_t *value, int64_t *ret)
 {
 	const char *text = json_string_value(value);
+	if (json_is_real(value)) {
+		double real = json_real_value(value);
+		*ret = real > -EXACT_MAX && real < EXACT_MAX ? (int64_t)real : 0;
+		return (double)*ret == real;
+	}
 	if (text == NULL) {
 		*ret = json_integer_value(value);
 		return json_is_integer(value);
@@ -50,10 +56,10 @@ static bool take_bytes(struct arena *arena, const json_t *value, ProtobufCBinary
 {
 	if (!json_is_string(value))
 		return false;
-	size_t len = json_string_length(value), room = len / 4 * 3;
+	size_t len = json_string_length(value), room = (len + 3) / 4 * 3;
 	/* It is at its maximum, so it never reallocates. */
 	struct rt_buf bytes = { .p = arena_alloc(arena, room), .cap = room, .max = room };
-	bool valid = base64_decode(&bytes, rt_slice_of(json_string_value(value), len));
+	bool valid = base64_decode_lenient(&bytes, rt_slice_of(json_string_value(value), len));
 	*ret = (ProtobufCBinaryData){ bytes.len, bytes.p };
 	return valid;
 }
@@ -209,6 +215,8 @@ static void put_value(
 		os_json_write(os_json_text(rt_slice_str(*(char *const *)from)), OS_JSON_UTF8, out);
 	} else if (field->type == PROTOBUF_C_TYPE_BOOL) {
 		rt_buf_str(out, *(const protobuf_c_boolean *)from ? "true" : "false");
+	} else if (field->type == PROTOBUF_C_TYPE_UINT32) {
+		rt_buf_u64(out, *(const uint32_t *)from);
 	} else if (field->type == PROTOBUF_C_TYPE_ENUM) {
 		int number = *(const int *)from;
 		const ProtobufCEnumValue *value =

@@ -49,28 +49,34 @@ static const struct method methods[] = {
 	SERVED("/v3electionpb.Election/Observe", "/election/observe", REPLY_STREAM,
 		v3electionpb__leader_request, handle_election_observe),
 	SERVED("/etcdserverpb.Cluster/MemberList", "/cluster/member/list", UNARY,
-		etcdserverpb__empty_request, handle_cluster_member_list, .ignores_token = true,
-		.needs_authority = true),
+		etcdserverpb__empty_request, handle_cluster_member_list, .login_is_optional = true,
+		.describes_member = true, .needs_authority = true),
 	SERVED("/etcdserverpb.Maintenance/Status", "/maintenance/status", UNARY,
 		etcdserverpb__empty_request, handle_cluster_status, .describes_member = true),
 	SERVED("/etcdserverpb.Maintenance/Alarm", "/maintenance/alarm", UNARY,
 		etcdserverpb__alarm_request, handle_cluster_alarm, .describes_member = true),
+	SERVED("/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment", UNARY,
+		etcdserverpb__empty_request, handle_defragment, .describes_member = true),
+	SERVED("/etcdserverpb.Maintenance/HashKV", "/maintenance/hashkv", UNARY,
+		etcdserverpb__compaction_request, handle_hash_kv),
+	/* Not in the gateway, where an HTTP proxy would pass for a local caller with backupFromLoopback. */
+	SERVED("/etcdserverpb.Maintenance/Snapshot", NULL, REPLY_STREAM,
+		etcdserverpb__empty_request, handle_snapshot),
+	SERVED("/grpc.health.v1.Health/Check", NULL, UNARY, etcdserverpb__health_check_request,
+		handle_health_check, .ignores_token = true, .describes_member = true),
+	SERVED("/grpc.health.v1.Health/Watch", NULL, REPLY_STREAM,
+		etcdserverpb__health_check_request, handle_health_watch, .ignores_token = true,
+		.describes_member = true),
 	SERVED("/etcdserverpb.Auth/Authenticate", "/auth/authenticate", UNARY,
 		etcdserverpb__authenticate_request, handle_cluster_authenticate,
 		.ignores_token = true),
 
-	ABSENT("/etcdserverpb.Maintenance/Snapshot", "/maintenance/snapshot",
-		"there are no etcd snapshots; use `pando backup`"),
-	ABSENT("/etcdserverpb.Maintenance/Defragment", "/maintenance/defragment",
-		"there is nothing to defragment, since freed space is reused; `pando status` shows the sizes"),
 	ABSENT("/etcdserverpb.Maintenance/Hash", "/maintenance/hash",
-		"members compare their digests themselves; `pando status` shows the result"),
-	ABSENT("/etcdserverpb.Maintenance/HashKV", "/maintenance/hashkv",
-		"members compare their digests themselves; `pando status` shows the result"),
+		"the members' files differ; compare their keys with `etcdctl endpoint hashkv`"),
 	ABSENT("/etcdserverpb.Maintenance/MoveLeader", "/maintenance/transfer-leadership",
 		"leadership follows leaderPriority, and moves when the leader stops; `pando status` shows it"),
 	ABSENT("/etcdserverpb.Maintenance/", "/maintenance/",
-		"this maintenance call is not served; see `pando status` and `pando doctor`"),
+		"this maintenance call is not served; see `pando backup`, `pando status` and `pando doctor`"),
 	ABSENT("/etcdserverpb.Cluster/", "/cluster/",
 		"members are not changed through etcd's API; use `pando members`"),
 	ABSENT("/etcdserverpb.Auth/", "/auth/",
@@ -113,6 +119,8 @@ const struct method *method_for_gateway(const char *path)
 		path += strlen("/kv");
 	for (size_t i = 0; i < METHOD_COUNT; i++) {
 		const char *own = methods[i].gateway_path;
+		if (own == NULL)
+			continue;
 		size_t len = strlen(own);
 		if (strncmp(path, own, len) == 0 && (path[len] == '\0' || own[len - 1] == '/'))
 			return &methods[i];

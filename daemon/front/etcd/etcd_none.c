@@ -27,4 +27,6 @@ void etcd_stop(struct etcd *etcd) { ASSERT(etcd == NULL); }
 
 void etcd_free(struct etcd *etcd) { ASSERT(etcd == NULL); }
 
+struct etcd_totals etcd_totals(void) { return (struct etcd_totals){ 0 }; }
+
 struct etcd_stats etcd_stats(const struct etcd *etcd) { return (struct etcd_stats){ 0 }; }

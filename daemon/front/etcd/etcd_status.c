@@ -77,22 +77,26 @@ struct etcd_status etcd_status_of_keys(unsigned status)
 static const struct {
 	const char *name;
 	int http_status;
+	const char *http_phrase;
 } codes[] = {
-	[GRPC_OK] = { "OK", 200 },
-	[GRPC_UNKNOWN] = { "Unknown", 500 },
-	[GRPC_INVALID_ARGUMENT] = { "InvalidArgument", 400 },
-	[GRPC_DEADLINE_EXCEEDED] = { "DeadlineExceeded", 504 },
-	[GRPC_NOT_FOUND] = { "NotFound", 404 },
-	[GRPC_PERMISSION_DENIED] = { "PermissionDenied", 403 },
-	[GRPC_RESOURCE_EXHAUSTED] = { "ResourceExhausted", 429 },
-	[GRPC_FAILED_PRECONDITION] = { "FailedPrecondition", 412 },
-	[GRPC_OUT_OF_RANGE] = { "OutOfRange", 400 },
-	[GRPC_UNIMPLEMENTED] = { "Unimplemented", 501 },
-	[GRPC_INTERNAL] = { "Internal", 500 },
-	[GRPC_UNAVAILABLE] = { "Unavailable", 503 },
-	[GRPC_UNAUTHENTICATED] = { "Unauthenticated", 401 },
+	[GRPC_OK] = { "OK", 200, "OK" },
+	[GRPC_CANCELED] = { "Canceled", 408, "Request Timeout" },
+	[GRPC_UNKNOWN] = { "Unknown", 500, "Internal Server Error" },
+	[GRPC_INVALID_ARGUMENT] = { "InvalidArgument", 400, "Bad Request" },
+	[GRPC_DEADLINE_EXCEEDED] = { "DeadlineExceeded", 504, "Gateway Timeout" },
+	[GRPC_NOT_FOUND] = { "NotFound", 404, "Not Found" },
+	[GRPC_PERMISSION_DENIED] = { "PermissionDenied", 403, "Forbidden" },
+	[GRPC_RESOURCE_EXHAUSTED] = { "ResourceExhausted", 429, "Too Many Requests" },
+	[GRPC_FAILED_PRECONDITION] = { "FailedPrecondition", 412, "Precondition Failed" },
+	[GRPC_OUT_OF_RANGE] = { "OutOfRange", 400, "Bad Request" },
+	[GRPC_UNIMPLEMENTED] = { "Unimplemented", 501, "Not Implemented" },
+	[GRPC_INTERNAL] = { "Internal", 500, "Internal Server Error" },
+	[GRPC_UNAVAILABLE] = { "Unavailable", 503, "Service Unavailable" },
+	[GRPC_UNAUTHENTICATED] = { "Unauthenticated", 401, "Unauthorized" },
 };
 
 const char *grpc_code_name(enum grpc_code code) { return codes[code].name; }
 
 int grpc_code_http_status(enum grpc_code code) { return codes[code].http_status; }
+
+const char *grpc_code_http_phrase(enum grpc_code code) { return codes[code].http_phrase; }

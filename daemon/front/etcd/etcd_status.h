@@ -7,6 +7,7 @@
 
 enum grpc_code {
 	GRPC_OK = 0,
+	GRPC_CANCELED = 1,
 	GRPC_UNKNOWN = 2,
 	GRPC_INVALID_ARGUMENT = 3,
 	GRPC_DEADLINE_EXCEEDED = 4,
@@ -20,6 +21,8 @@ enum grpc_code {
 	GRPC_UNAVAILABLE = 14,
 	GRPC_UNAUTHENTICATED = 16,
 };
+
+#define GRPC_CODES 17
 
 struct etcd_status {
 	enum grpc_code code;
@@ -48,5 +51,7 @@ struct etcd_status etcd_status_of_keys(unsigned status);
 const char *grpc_code_name(enum grpc_code code);
 /* The status with which the JSON gateway reports it. */
 int grpc_code_http_status(enum grpc_code code);
+/* The reason phrase of that status. */
+const char *grpc_code_http_phrase(enum grpc_code code);
 
 #endif

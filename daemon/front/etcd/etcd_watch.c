@@ -97,6 +97,7 @@ static void refuse(struct rpc *call, struct arena *arena, int64_t revision, cons
 	Etcdserverpb__WatchResponse *out = response_new(call, arena, NO_WATCH, revision);
 	out->created = out->canceled = true;
 	out->cancel_reason = arena_text(arena, rt_slice_str(reason));
+	rpc_log_refusal(call, reason);
 	(void)rpc_send(call, &out->base);
 }
 
@@ -255,12 +256,13 @@ static void on_created(struct rpc *call, struct arena *arena, struct port_reply 
 	}
 }
 
-enum refusal { ACCEPTED, EMPTY_RANGE, DUPLICATE_ID, RESERVED_ID };
+enum refusal { ACCEPTED, EMPTY_RANGE, DUPLICATE_ID, RESERVED_ID, NEGATIVE_START };
 
 static void on_refused(struct rpc *call, struct arena *arena, struct port_reply *reply)
 {
 	static const char *const reasons[] = { [EMPTY_RANGE] = "mvcc: watcher range is empty",
 		[DUPLICATE_ID] = "mvcc: duplicate watch ID provided on the WatchStream",
+		[NEGATIVE_START] = "etcdserver: mvcc: required revision has been compacted",
 		[RESERVED_ID] = "pando: a watch cannot have the ID -1" };
 	rpc_set_busy(call, false);
 	refuse(call, arena, call->etcd->revision, reasons[call->number]);
@@ -325,14 +327,15 @@ static void create_watch(
 	struct keys_span span = { create->key.len > 0 ? slice_of_bytes(create->key)
 						      : rt_slice_of("", 1),
 		slice_of_bytes(create->range_end) };
-	enum refusal refusal = check_create(call, span, create->watch_id);
+	int64_t start = create->start_revision;
+	enum refusal refusal = start < 0 ? NEGATIVE_START
+					 : check_create(call, span, create->watch_id);
 	if (refusal != ACCEPTED) {
 		call->number = refusal;
 		rpc_set_busy(call, true);
 		rpc_ask_revision(call, arena, on_refused);
 		return;
 	}
-	int64_t start = create->start_revision >= 0 ? create->start_revision : 1;
 	call->number = watch_new(call, create)->id;
 	/* "From now on" must not begin before a write that another member has acknowledged. */
 	ask(call, WIRE_OP_PANDO_KEYS_WATCH,

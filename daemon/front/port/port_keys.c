@@ -283,7 +283,7 @@ static void take_reply(struct lane *lane, int32_t err, int64_t zxid, struct rt_r
 	struct port_reply reply = {
 		.err = means_unavailable(err) ? ZK_CONNECTION_LOSS : err, .zxid = zxid, .body = body
 	};
-	if (err == ZK_OK)
+	if (err == ZK_OK && pending->op != WIRE_OP_PANDO_BACKUP)
 		PORT_DECODE(&reply.body, keys_header, &reply.header);
 	if (reply.header.status == KEYS_STATUS_NOT_SMALL && pending->request != NULL) {
 		*flags_of(pending->frame) &= (uint8_t)~KEYS_SPACE_FLAG_SMALL;

@@ -136,7 +136,8 @@ struct port_watcher *port_watcher_new(
 	struct port_login *login, const struct port_watcher_hooks *hooks, void *arg);
 /* Ends its watches, once its requests are answered or cancelled. NULL is fine. */
 void port_watcher_free(struct port_watcher *watcher);
-/* As port_send, for WATCH, UNWATCH and PROGRESS. With a NULL request the reply is dropped. */
+/* As port_send, for WATCH, UNWATCH and PROGRESS, or for PANDO_BACKUP, whose reply has no header.
+ * With a NULL request the reply is dropped. */
 void port_watcher_send(struct port_watcher *watcher, int32_t op, struct rt_slice body,
 	struct port_request *request, port_reply_fn *on_reply);
 /* Holds back its replies and notices; some may be on their way. */

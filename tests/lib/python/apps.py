@@ -2,6 +2,7 @@
 
     apps.py           installs those that are missing, with micromamba or from a release of Debian
     apps.py PACKAGE   prints the directory of one
+    apps.py PACKAGE SCRIPT [ARGUMENT]...   runs a test with that package's programs first in the PATH
 """
 
 import os
@@ -42,6 +43,11 @@ def directory(package):
     return _prefix(package)
 
 
+def prefer(package):
+    """From now on its programs come first in the PATH."""
+    os.environ["PATH"] = "%s:%s" % (directory(package) / "bin", os.environ["PATH"])
+
+
 def _unpack(prefix, release, names):
     """apt gets a state of its own, so this needs no root and leaves the system as it is."""
     HOME.mkdir(parents=True, exist_ok=True)
@@ -80,7 +86,10 @@ def install():
 
 
 if __name__ == "__main__":
-    if len(sys.argv) > 1:
+    if len(sys.argv) > 2:
+        prefer(sys.argv[1])
+        os.execv(sys.executable, [sys.executable, *sys.argv[2:]])
+    elif len(sys.argv) > 1:
         print(directory(sys.argv[1]))
     else:
         install()

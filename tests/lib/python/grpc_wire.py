@@ -88,7 +88,8 @@ class Connection:
 
     def __init__(self, port):
         self.sock, self.authority = port.socket(), port.address
-        self.h2 = H2Connection(h2.config.H2Configuration(header_encoding="latin-1"))
+        self.h2 = H2Connection(h2.config.H2Configuration(
+            header_encoding="latin-1", validate_outbound_headers=False))
         self.h2.initiate_connection()
         self.h2.increment_flow_control_window(1 << 30)
         self.streams, self.goaway, self.closed = {}, None, False

@@ -1,5 +1,6 @@
 """The tests' HTTP client. httpapi.py adds the checks against the OpenAPI file."""
 
+import contextlib
 import functools
 import http.client
 import json
@@ -52,6 +53,13 @@ class Port:
             return Reply(connection.getresponse())
         finally:
             connection.close()
+
+    def offer(self, method, path, headers, body):
+        """As request, for a server that may answer and close before it has read the body."""
+        with contextlib.closing(self.connection()) as connection:
+            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+                connection.request(method, path, body, headers)
+            return Reply(connection.getresponse())
 
     def get(self, path, headers=None):
         return self.request("GET", path, headers)

@@ -60,6 +60,11 @@ def host(number):
     return "192.0.2.%d" % (number or 254)
 
 
+def add_loopback_address(address):
+    """After enter() only."""
+    _ip("addr replace %s/32 dev lo" % address)
+
+
 def _hardware(number):
     return "02:00:00:00:00:%02x" % (number or 254)
 

@@ -43,6 +43,22 @@ def wait_for_watches(server, count):
     wait_until(lambda: pandotest.metric(server, "zk_pando_key_watches") == count, "%d waiting queries" % count)
 
 
+def scopes_and_the_agent(t):
+    with serving(t) as server:
+        c = server.consul
+        for scope in "Namespace", "Partition":
+            t.eq([c.request("PUT", "/v1/kv/a?token=hidden", {"X-Consul-" + scope: "other"}, "1").status,
+                  c.txn({"Verb": "set", "Key": "a", scope: "other"}).status,
+                  c.call("PUT", "session/create", '{"%s": "other"}' % scope).status], [400] * 3, "another " + scope)
+        t.eq(c.entry("a"), None, "the default's key")
+        line = server.output.wait_line(lambda line: "Consul port refused" in line, command.PATIENCE)
+        t.ok("X-Consul-Namespace" in line and "hidden" not in line, line)
+        sessions = [c.session(Node=node) for node in ("a", "b", "b")]
+        t.eq({one["ID"] for one in c.must("GET", "session/node/b")}, set(sessions[1:]), "a node's sessions")
+        t.eq(c.must("GET", "catalog/services", index=1, wait="10ms"), {"consul": []}, "the services")
+        t.ok(c.must("GET", "agent/self")["Member"]["Addr"], "the address")
+
+
 def blocking_queries(t):
     with serving(t) as server, contextlib.ExitStack() as stack:
         c = server.consul
@@ -110,7 +126,7 @@ def refusals(t):
         c = server.consul
         check = {"Verb": "check-index", "Key": "a"}
         for reply, status, text in (
-                (c.call("GET", "catalog/services"), 501, "no catalog"),
+                (c.call("GET", "catalog/nodes"), 501, "no catalog"),
                 (c.call("PUT", "agent/service/register", "{}"), 501, "health checks"),
                 (c.call("GET", "connect/ca/roots"), 501, "service mesh"),
                 (c.call("PUT", "session/create", '{"Checks": ["serfHealth", "web"]}'), 400, "give it a TTL"),
@@ -264,8 +280,8 @@ def configuration(t):
 
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (blocking_queries, lock_delay, refusals, keys_are_znodes, root_made_by_hand, lenient_input,
-                 wiped_server, restored_backup, tokens, tls, configuration):
+    for case in (scopes_and_the_agent, blocking_queries, lock_delay, refusals, keys_are_znodes, root_made_by_hand,
+                 lenient_input, wiped_server, restored_backup, tokens, tls, configuration):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

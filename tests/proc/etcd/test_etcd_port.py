@@ -88,7 +88,7 @@ def nested(depth, innermost):
 def gateway(t):
     with serving(t, {"httpAllowedOrigins": "https://friend.test"}) as server:
         port = server.etcd
-        t.eq(port.get("/version").json, {"etcdserver": "3.5.13", "etcdcluster": "3.5.0"}, "the version")
+        t.eq(port.get("/version").json, {"etcdserver": "3.5.24", "etcdcluster": "3.5.0"}, "the version")
         t.eq(port.get("/health").json["health"], "true", "the health")
         t.ok(int(ask(port, "maintenance/status")["dbSize"]) > 0, "a size that etcdctl can divide by")
         put = ask(port, "kv/put", key=b64("/a"), value=b64("1"), retry=None, other={"x": [1]})
@@ -101,7 +101,7 @@ def gateway(t):
         t.eq(refusal(post(port, "kv/put", "")), (400, 3, "etcdserver: key is not provided"), "no body")
         t.eq(refusal(post(port, "kv/lease/revoke", {"ID": 5})), (404, 5, "etcdserver: requested lease not found"),
              "the older path")
-        for body, text in (("{", "not JSON"), ("[]", "must be a JSON object"), ('{"key": "YQ"}', "key must be"),
+        for body, text in (("{", "not JSON"), ("[]", "must be a JSON object"), ('{"key": "Y"}', "key must be"),
                            ('{"limit": 1.5}', "limit must be"), ('{"limit": "9223372036854775808"}', "limit must be"),
                            ('{"sort_order": "UP"}', "unknown value"), ('{"keys_only": 1}', "true or false"),
                            ('{"x":' + "[" * 5000, "not JSON"), ('{"x":[%s0]}' % ("0," * 70000), "too large")):
@@ -454,6 +454,7 @@ def configuration(t):
     with tempfile.TemporaryDirectory() as folder:
         for words, text in ((["--etcd", "2379"], "etcdAddress=2379 is not an address"),
                             (["-D", "etcdRoot=/"], "cannot hold keys"), (["-D", "etcdRoot=a"], "cannot hold keys"),
+                            *((["-D", "etcdVersion=" + bad], "3.MINOR.PATCH") for bad in ("", "3.6", "3.06.1")),
                             (["-D", "etcdRoot=/zookeeper/a"], "cannot hold keys"),
                             (["-D", "etcdAdvertise=1=a.test"], "not an address that clients can use"),
                             (["-D", "etcdAdvertise=0.0.0.0:2379"], "not an address that clients can use"),
