@@ -137,14 +137,13 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 /* An identity that the transport has verified; before any input. False if it does not fit. */
 bool srv_conn_add_identity(struct srv_conn *c, struct rt_slice scheme, struct rt_slice id);
 /* Internal connections, for code in this process (srv_internal.c). A caller's has no session, and
- * these identities beside its address: encoded disk_identity records, which are taken on trust. A
- * carrier's begins with a handshake, and lends its session to the callers' writes.
- * Requests about keyspaces (srv_keys.c) need no carrier, and callers with one peer name are one
- * client to them. */
+ * these identities beside its address: encoded disk_identity records, which are taken on trust.
+ * Callers with one peer name are one client to the keyspaces (srv_keys.c). */
 struct srv_conn *srv_accept_caller(
 	struct srv *s, const struct srv_peer *peer, struct rt_slice identities, void *user);
-struct srv_conn *srv_accept_carrier(struct srv *s, void *user);
-/* Whether it is one of those two. */
+/* Whether any of a caller's writes has been proposed. If not, none can take effect once it is closed. */
+bool srv_has_written(const struct srv_conn *c);
+/* Whether it is a caller's, or the shard's carrier. */
 bool srv_is_internal(const struct srv_conn *c);
 /* A caller has given up its requests about keys up to the one with this xid. Its xids count up from 1, and wrap after
  * INT32_MAX. Those that are neither answered nor in the log yet get CONNECTION_LOSS, with no further work. */

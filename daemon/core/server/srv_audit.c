@@ -48,7 +48,6 @@ static bool current_request(const struct srv_conn *c, int32_t *ret_op, struct rt
 	if (wire_request_header_decode(&r, &header) != 0)
 		return false;
 	if (c->for_caller && header.op == WIRE_OP_PANDO_DELEGATED) {
-		(void)rt_get_i64(&r); /* the carrier */
 		if (wire_delegation_decode(&r, &delegation) != 0)
 			return false;
 		header.op = delegation.op;

@@ -1,4 +1,4 @@
-/* The shard's own carrier (see srv_internal.c), which lends its session to the writes of keyspaces.
+/* The shard's carrier (see srv_internal.c), which lends its session to the writes of all callers.
  * The first of them opens it, and it is closed once the leader has asked about it twice with no
  * write in between. No driver knows of it: this file plays both its client and its driver. */
 #include "daemon/core/server/srv_int.h"
@@ -25,7 +25,9 @@ static struct rt_writer send_frame(struct srv *s, size_t bytes)
 static void open_carrier(struct srv *s)
 {
 	struct wire_connect_request request = { .timeout_ms = CARRIER_TIMEOUT_MS };
-	s->carrier.conn = srv_accept_carrier(s, NULL);
+	s->carrier.conn = srv_accept(s, &(struct srv_peer){ .name = "internal" }, NULL);
+	s->carrier.conn->internal = true;
+	s->carrier.conn->logged_in = true; /* each write is judged by its caller's login */
 	struct rt_writer w = send_frame(s, wire_connect_request_size(&request));
 	wire_connect_request_encode(&w, &request);
 }

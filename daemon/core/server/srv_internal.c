@@ -1,5 +1,5 @@
 /* Internal connections: how code in this process acts for a caller who has no connection of its
- * own. Only srv_accept_internal makes one, so nothing that arrives on a socket can assert an
+ * own. Only srv_accept_caller makes one, so nothing that arrives on a socket can assert an
  * identity or use these operations.
  *
  * A caller's connection has the caller's address and identities, and no session. Its requests take
@@ -10,20 +10,6 @@
 
 #include "daemon/base/contact.h"
 #include "schema/runtime/rt_mem.h"
-
-static struct srv_conn *accept_internal(struct srv *s, const struct srv_peer *peer, void *user)
-{
-	struct srv_conn *c = srv_accept(s, peer, user);
-	c->internal = true;
-	return c;
-}
-
-struct srv_conn *srv_accept_carrier(struct srv *s, void *user)
-{
-	struct srv_conn *c = accept_internal(s, &(struct srv_peer){ .name = "internal" }, user);
-	c->logged_in = true; /* it only pings; each write is judged by its caller's login */
-	return c;
-}
 
 static bool add_identities(struct srv_conn *c, struct rt_slice identities)
 {
@@ -40,8 +26,8 @@ static bool add_identities(struct srv_conn *c, struct rt_slice identities)
 struct srv_conn *srv_accept_caller(
 	struct srv *s, const struct srv_peer *peer, struct rt_slice identities, void *user)
 {
-	struct srv_conn *c = accept_internal(s, peer, user);
-	c->for_caller = true;
+	struct srv_conn *c = srv_accept(s, peer, user);
+	c->internal = c->for_caller = true;
 	c->in.max += conn_frame_bytes_max(s) - s->config.frame_bytes;
 	c->phase = CONN_OPEN;
 	/* Without a leader, a connection is served for a third of this: see srv_contact.c. */
@@ -108,6 +94,8 @@ void srv_input_frame(struct srv *s, struct srv_conn *c, struct rt_blob *frame)
 	srv_input(s, c, 0);
 }
 
+bool srv_has_written(const struct srv_conn *c) { return c->number != 0; }
+
 bool srv_is_internal(const struct srv_conn *c) { return c->internal; }
 
 struct srv_conn *srv_next_dirty_internal(struct srv *s)
@@ -129,15 +117,18 @@ static int32_t enter_session(
 	return ZK_OK;
 }
 
-static int32_t find_carrier(struct srv *s, struct srv_conn *c, int64_t carrier_id)
+/* With ZK_OK and no c->carrier, the connection waits for one. */
+static int32_t find_carrier(struct srv *s, struct srv_conn *c)
 {
-	struct srv_conn *carrier = conn_by_session(s, carrier_id);
-	if (carrier == NULL || !carrier->internal || carrier->phase != CONN_OPEN)
-		return ZK_SESSION_MOVED;
-	if (c->delegation.len > 0 && s->level < DISK_DELEGATION_LEVEL)
-		return ZK_MARSHALLING_ERROR; /* as apply would answer */
-	c->carrier = carrier;
-	return ZK_OK;
+	if (c->read_only)
+		return ZK_NOT_READ_ONLY;
+	bool was_used = s->carrier.used;
+	c->carrier = carrier_borrow(s, c);
+	if (c->carrier == NULL || c->delegation.len == 0 || s->level >= DISK_DELEGATION_LEVEL)
+		return ZK_OK;
+	/* A follower learns of a higher level only from an entry, such as that of the next carrier. */
+	s->carrier.used = was_used;
+	return ZK_MARSHALLING_ERROR; /* as apply would answer */
 }
 
 static bool has_effect(const struct wire_delegation *d)
@@ -158,7 +149,6 @@ bool internal_unwrap(struct srv *s, struct srv_conn *c, struct wire_request_head
 		return false;
 	}
 
-	int64_t carrier_id = rt_get_i64(r);
 	const uint8_t *from = r->p;
 	struct wire_delegation d;
 	int32_t err = ZK_BAD_ARGUMENTS;
@@ -173,7 +163,11 @@ bool internal_unwrap(struct srv *s, struct srv_conn *c, struct wire_request_head
 		if (reads)
 			err = enter_session(c, &d, view);
 		else if (d.op != WIRE_OP_CLOSE_SESSION || d.session_id != 0)
-			err = find_carrier(s, c, carrier_id);
+			err = find_carrier(s, c);
+		if (!reads && err == ZK_OK && c->carrier == NULL) {
+			*ret_served = WAIT_ANSWER;
+			return false;
+		}
 	}
 	if (err == ZK_OK)
 		return true;

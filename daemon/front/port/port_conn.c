@@ -42,8 +42,10 @@ static void take_frame(void *arg, uint64_t number, struct rt_slice frame)
 		conn = rt_set_next(&hub->conns, hash, &at);
 	if (conn == NULL)
 		return;
-	if (frame.p == NULL)
-		port_conn_detach(conn);
+	if (frame.p == NULL) {
+		conn->wrote_nothing = !channel_has_written(hub->channel);
+		port_conn_close(conn);
+	}
 	conn->on_frame(conn, frame);
 }
 
@@ -131,11 +133,6 @@ void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct p
 	rt_buf_done(&login);
 }
 
-void port_conn_open_carrier(struct port_conn *conn, struct port_hub *hub, port_frame_fn *on_frame)
-{
-	attach(conn, hub, channel_open_carrier(hub->channel), on_frame);
-}
-
 void port_conn_send_frame(struct port_conn *conn, struct rt_blob *frame)
 {
 	ASSERT(port_conn_is_open(conn));
@@ -181,11 +178,6 @@ void port_conn_close(struct port_conn *conn)
 		return;
 	channel_close(conn->hub->channel, conn->number);
 	submit_soon(conn->hub);
-	port_conn_detach(conn);
-}
-
-void port_conn_detach(struct port_conn *conn)
-{
 	rt_set_remove(&conn->hub->conns, hash_of(conn->number), conn);
 	conn->number = 0;
 }

@@ -68,6 +68,7 @@ struct port_conn {
 	struct port_hub *hub;
 	uint64_t number; /* 0 while it is closed */
 	port_frame_fn *on_frame;
+	bool wrote_nothing; /* the shard has ended it before any of its writes was proposed */
 };
 
 /* Whether frames can be sent on it. */
@@ -78,8 +79,6 @@ static inline bool port_conn_is_open(const struct port_conn *conn) { return conn
  * the xid WIRE_XID_AUTH. */
 void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct port_caller *caller,
 	struct rt_slice credential, port_frame_fn *on_frame);
-/* Opens a carrier's connection: see srv_accept_carrier. */
-void port_conn_open_carrier(struct port_conn *conn, struct port_hub *hub, port_frame_fn *on_frame);
 /* As srv_input_frame. */
 void port_conn_send_frame(struct port_conn *conn, struct rt_blob *frame);
 /* Sends one frame, which is head and then body. */
@@ -92,8 +91,6 @@ void port_conn_pause(struct port_conn *conn, bool paused);
 void port_conn_withdraw(struct port_conn *conn, int32_t xid);
 /* Closes it, and the shard drops the requests that it has not begun. A closed one is fine. */
 void port_conn_close(struct port_conn *conn);
-/* Closes only this end of a connection that the shard is going to end. */
-void port_conn_detach(struct port_conn *conn);
 
 /* Whether the shard gives this error in place of any reply, and then ends the connection: the login
  * has failed, or a required one is missing. None of the connection's requests has been served. */

@@ -91,7 +91,6 @@ struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t
 		.requires_login = requires_login,
 		.level = level };
 	rt_list_init(&api->calls);
-	carrier_init(api);
 	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
 		struct http_route route = routes[i];
 		route.arg = api;
@@ -122,6 +121,5 @@ void api_stop(struct api *api)
 		return;
 	rt_list_each (&api->calls, it, next)
 		call_abort(rt_list_entry(it, struct call, link));
-	carrier_done(api);
 	rt_free(api);
 }

@@ -4,7 +4,7 @@
 
 #define SLOW_MS 1000
 #define SHORT_BODY_BYTES (32u << 10) /* two paths from a URL of the default size */
-#define CARRIERS_A_WRITE 3
+#define WRITE_ATTEMPTS 3
 #define ENVELOPE_BYTES 128 /* around a write's body, at most */
 
 enum { XID_REQUEST = 1, XID_SYNC, XID_CATCH_UP };
@@ -13,7 +13,7 @@ enum { XID_REQUEST = 1, XID_SYNC, XID_CATCH_UP };
 static void call_lost(struct call *call)
 {
 	call->api->caught_up = false;
-	if (call->carrier_id == 0)
+	if (call->write_attempts == 0 || call->conn.wrote_nothing)
 		call_fail_with(call, ZK_CONNECTION_LOSS);
 	else
 		call_fail(call,
@@ -70,7 +70,6 @@ void *call_new(struct api *api, struct http_request *req, size_t size, const cha
 	call->req = req;
 	call->if_mzxid = -1;
 	rt_list_append(&api->calls, &call->link);
-	rt_list_init(&call->waiting);
 	rt_buf_init(&call->body, SIZE_MAX);
 	MUST(evtimer_assign(&call->timer, api->base, on_timer, call) == 0);
 	MUST(evtimer_assign(&call->deadline, api->base, on_deadline, call) == 0);
@@ -84,22 +83,14 @@ void *call_new(struct api *api, struct http_request *req, size_t size, const cha
 	return NULL;
 }
 
-static void write_ended(struct call *call)
-{
-	call->api->carrier.writes -= call->carrier_id != 0;
-	call->carrier_id = 0;
-}
-
 void call_free(struct call *call)
 {
 	if (call->clean != NULL)
 		call->clean(call);
 	port_conn_close(&call->conn);
-	write_ended(call);
 	evtimer_del(&call->timer);
 	evtimer_del(&call->deadline);
 	rt_list_remove(&call->link);
-	rt_list_remove(&call->waiting);
 	walk_free(call->walk);
 	rt_buf_done(&call->body);
 	rt_buf_done(&call->list.text);
@@ -203,7 +194,6 @@ static void send_delegated(struct call *call)
 	struct wire_delegation d = delegation_of(call);
 	wire_request_header_encode(
 		&w, &(struct wire_request_header){ XID_REQUEST, WIRE_OP_PANDO_DELEGATED });
-	rt_put_i64(&w, call->carrier_id);
 	wire_delegation_encode(&w, &d);
 	ASSERT(!w.full);
 	port_conn_send(&call->conn, rt_slice_of(head, (size_t)(w.p - head)),
@@ -303,15 +293,7 @@ void call_write(struct call *call, int32_t op, unsigned flags, call_reply_fn *ne
 	if (!check_size(call) || !check_memory(call))
 		return;
 	begin_request(call, op, flags, take_write_reply, next);
-	call->carriers_tried = 0;
-	carrier_await(call);
-}
-
-void call_send_write(struct call *call)
-{
-	call->carrier_id = call->api->carrier.session_id;
-	call->api->carrier.writes++;
-	call->carriers_tried++;
+	call->write_attempts = 1;
 	send_delegated(call);
 }
 
@@ -394,18 +376,15 @@ static bool take_outcome(struct call *call, struct reply *reply)
 
 static void take_write_reply(struct call *call, struct reply *reply)
 {
-	int64_t carrier_id = call->carrier_id;
-	write_ended(call);
+	/* The shard's carrier has ended, so the write was not applied. */
 	if (reply->err == ZK_SESSION_EXPIRED || reply->err == ZK_SESSION_MOVED) {
-		carrier_drop(call->api, carrier_id); /* so the write was not applied */
-		if (call->carriers_tried < CARRIERS_A_WRITE)
-			carrier_await(call);
+		if (call->write_attempts++ < WRITE_ATTEMPTS)
+			send_delegated(call);
 		else
 			call_fail_with(call, ZK_CONNECTION_LOSS);
 		return;
 	}
-	/* A follower learns of a higher level only from an entry, such as that of a new carrier. */
-	call->api->carrier.used |= reply->err != ZK_MARSHALLING_ERROR;
+	call->write_attempts = 0;
 	struct wire_delegation d = delegation_of(call);
 	bool has_outcome = d.session_id != 0 || d.if_mzxid >= 0 || d.key.len > 0;
 	if (reply->err != ZK_OK || !has_outcome || take_outcome(call, reply))

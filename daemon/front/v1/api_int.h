@@ -29,16 +29,6 @@
 #define API_HASH_BYTES 16
 #define API_STREAM_BACKLOG_BYTES (64u << 10) /* above it, a stream waits for its client */
 
-/* The session in which this member's writes travel: see api_carrier.c. */
-struct carrier {
-	struct port_conn conn;
-	int64_t session_id; /* 0 until it is open */
-	uint32_t writes;    /* on their way */
-	bool used;          /* since the last tick */
-	struct rt_list waiting;
-	struct event tick;
-};
-
 struct api {
 	struct http_server *server;
 	struct event_base *base;
@@ -48,7 +38,6 @@ struct api {
 	struct api_level level;
 	struct api_secrets secrets;
 	struct rt_list calls;
-	struct carrier carrier;
 	bool caught_up; /* a sync has passed since this member last dropped a connection */
 	int64_t zxid;   /* the newest that a reply has shown */
 };
@@ -101,9 +90,7 @@ struct call {
 	call_reply_fn *take, *next; /* of its reply: in api_call.c, and then in the handler */
 	bool slow;                  /* it has taken a while already */
 	bool unframed;              /* the reply is a connect_response */
-	int64_t carrier_id;         /* of a write that was sent; else 0 */
-	struct rt_list waiting;     /* in carrier.waiting */
-	unsigned carriers_tried;
+	unsigned write_attempts; /* 0 unless it is a write */
 
 	/* Of the helpers that take several steps. */
 	struct {
@@ -152,8 +139,6 @@ void call_read_node(
 void call_watch(struct call *call, bool recursive, int64_t since, call_reply_fn *next);
 /* Sends that body as a write. */
 void call_write(struct call *call, int32_t op, unsigned flags, call_reply_fn *next);
-/* For api_carrier.c: sends a write that has waited for the carrier. */
-void call_send_write(struct call *call);
 /* Opens a session, or renews call.token's if that has an id. The reply's body is a connect_response,
  * and no request can follow. */
 void call_handshake(struct call *call, call_reply_fn *next);
@@ -175,16 +160,6 @@ void call_admit_json(struct call *call, call_step_fn *parse);
 void call_list_begin(struct call *call, json_t *head, const char *key);
 void call_list_add(struct call *call, json_t *item);
 void call_list_answer(struct call *call, json_t *tail);
-
-/* ---- api_carrier.c ---- */
-
-void carrier_init(struct api *api);
-/* Closes its session, without waiting. */
-void carrier_done(struct api *api);
-/* Has call_send_write called once there is a session; fails the call if there can be none. */
-void carrier_await(struct call *call);
-/* Forgets the session if it is still that one, because the server does not know it. */
-void carrier_drop(struct api *api, int64_t session_id);
 
 /* ---- api_params.c: each leaves its result alone if the parameter is absent ---- */
 

@@ -16,8 +16,9 @@
 #define UNDELIVERED_BYTES (4u << 20) /* above it, the shard hands over no more */
 #define KEPT_BYTES (256u << 10)      /* a larger buffer is freed when it is empty */
 
-/* LOAN says that the next of the loans that travel beside the batch belongs to the next frame. */
-enum message_kind { OPEN_CALLER, OPEN_CARRIER, FRAME, BYTES, LOAN, PAUSE, RESUME, WITHDRAW, CLOSE };
+/* LOAN says that the next of the loans that travel beside the batch belongs to the next frame.
+ * REFUSE is the shard's CLOSE of a connection that has written nothing. */
+enum message_kind { OPEN, FRAME, BYTES, LOAN, PAUSE, RESUME, WITHDRAW, CLOSE, REFUSE };
 
 /* In a batch, each is followed by its bytes. */
 struct message {
@@ -50,6 +51,7 @@ struct channel {
 	uint64_t last_number;
 	struct rt_buf outbox, delivering;
 	struct rt_list frame_loans;
+	bool has_written;
 
 	/* The shard's. */
 	struct srv *shard;
@@ -171,15 +173,9 @@ static bool move_batch(struct rt_buf *to, struct rt_buf *from)
 uint64_t channel_open_caller(
 	struct channel *ch, const struct srv_peer *peer, struct rt_slice identities)
 {
-	put_header(&ch->outbox, ++ch->last_number, OPEN_CALLER, sizeof *peer + identities.len);
+	put_header(&ch->outbox, ++ch->last_number, OPEN, sizeof *peer + identities.len);
 	rt_buf_put(&ch->outbox, peer, sizeof *peer);
 	rt_buf_slice(&ch->outbox, identities);
-	return ch->last_number;
-}
-
-uint64_t channel_open_carrier(struct channel *ch)
-{
-	put_header(&ch->outbox, ++ch->last_number, OPEN_CARRIER, 0);
 	return ch->last_number;
 }
 
@@ -235,7 +231,8 @@ void channel_deliver(struct channel *ch, channel_frame_fn *fn, void *arg)
 	struct message m;
 	struct rt_slice bytes;
 	while (next_message(&batch, &m, &bytes)) {
-		if (m.kind == CLOSE)
+		ch->has_written = m.kind != REFUSE;
+		if (m.kind == CLOSE || m.kind == REFUSE)
 			fn(arg, m.conn, (struct rt_slice){ 0 });
 		if (m.kind == LOAN)
 			rt_list_append(&ch->frame_loans, &key_loans_take(&loans)->link);
@@ -252,6 +249,8 @@ void channel_deliver(struct channel *ch, channel_frame_fn *fn, void *arg)
 }
 
 struct rt_list *channel_loans(struct channel *ch) { return &ch->frame_loans; }
+
+bool channel_has_written(const struct channel *ch) { return ch->has_written; }
 
 void channel_leave(struct channel *ch)
 {
@@ -281,10 +280,6 @@ static void link_open(struct channel *ch, const struct message *m, struct rt_sli
 	*l = (struct link){ .number = m->conn };
 	rt_list_init(&l->pending);
 	rt_set_add(&ch->links, link_hash(l->number), l);
-	if (m->kind == OPEN_CARRIER) {
-		l->conn = srv_accept_carrier(ch->shard, l);
-		return;
-	}
 	struct srv_peer peer;
 	memcpy(&peer, bytes.p, sizeof peer);
 	l->conn = srv_accept_caller(
@@ -306,7 +301,7 @@ static void mark_pending(struct channel *ch, struct link *l)
 
 static void take_message(struct channel *ch, const struct message *m, struct rt_slice bytes)
 {
-	if (m->kind == OPEN_CALLER || m->kind == OPEN_CARRIER) {
+	if (m->kind == OPEN) {
 		link_open(ch, m, bytes);
 		return;
 	}
@@ -376,7 +371,7 @@ static void link_output(struct channel *ch, struct link *l, bool client_left)
 		srv_output_sent(ch->shard, l->conn, out.len);
 	}
 	if (srv_finished(l->conn)) {
-		put_header(&ch->replies, l->number, CLOSE, 0);
+		put_header(&ch->replies, l->number, srv_has_written(l->conn) ? CLOSE : REFUSE, 0);
 		link_close(ch, l);
 	}
 }

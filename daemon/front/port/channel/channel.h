@@ -25,8 +25,6 @@ void channel_free(struct channel *ch);
 /* Opens a caller's connection, as srv_accept_caller does, and returns its number. */
 uint64_t channel_open_caller(
 	struct channel *ch, const struct srv_peer *peer, struct rt_slice identities);
-/* Opens a carrier's connection, as srv_accept_carrier does, and returns its number. */
-uint64_t channel_open_carrier(struct channel *ch);
 /* As srv_input_frame. */
 void channel_send(struct channel *ch, uint64_t conn, struct rt_blob *frame);
 /* Stops or resumes the delivery of a connection's frames. Some may be on their way already. */
@@ -47,6 +45,8 @@ typedef void channel_frame_fn(void *arg, uint64_t conn, struct rt_slice frame);
 void channel_deliver(struct channel *ch, channel_frame_fn *fn, void *arg);
 /* During such a call, the frame's loans (key_loan.h). Those that fn leaves in the list are freed. */
 struct rt_list *channel_loans(struct channel *ch);
+/* During the call with a null frame, srv_has_written of that connection. */
+bool channel_has_written(const struct channel *ch);
 /* Submits for the last time. The shard still serves what it has, and its replies are dropped. */
 void channel_leave(struct channel *ch);
 
