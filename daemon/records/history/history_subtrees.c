@@ -124,7 +124,7 @@ bool subtree_gaps_decode(struct subtree_gaps *gaps, struct rt_slice bytes)
 {
 	struct rt_reader r = rt_reader_of(bytes.p, bytes.len);
 	while (rt_left(&r) > 0) {
-		struct wire_history_subtree_gap g;
+		struct wire_history_subtree_gap g = { 0 };
 		if (wire_history_subtree_gap_decode(&r, &g) != 0 ||
 			g.path.len > LIMIT_HISTORY_GAP_PATH_BYTES)
 			return false;
