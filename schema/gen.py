@@ -15,6 +15,7 @@ The module's name is that of its file and the prefix of every name made. The lan
 
 TYPE is bool, u8, u16, u32, u64, i32, i64, string, buffer, bytes[N], vector<TYPE> or a record. A last field
 may be `optional` (bool or number): it is present when bytes are left. Strings, buffers and vectors may be null.
+A plain field of a record may also be a varint: a u64 of 1 to 10 bytes (runtime/rt_varint.h).
 
 A record of fixed size R has the macro M_R_BYTES. A constant of that name means room kept for the record,
 which may not be less than its size; then the record's own size is M_R_ENCODED_BYTES.
@@ -46,7 +47,7 @@ class Bad(Exception):
 
 
 class Scalar:
-    """A number or truth value of fixed size. load and store are written over p, get and put over r and w."""
+    """A number or truth value. load and store are written over p, get and put over r and w."""
 
     def __init__(self, name, ctype, size, load, store, dump):
         self.name, self.ctype, self.fixed = name, ctype, size
@@ -70,6 +71,7 @@ SCALARS = {t.name: t for t in (
     Scalar('i64', 'int64_t', 8, '(int64_t)rt_load64(%s)', 'rt_store64(%s, (uint64_t)%s);',
            'rt_buf_i64(out, {0});'),
 )}
+VARINT = SCALARS['varint'] = Scalar('varint', 'uint64_t', None, None, None, 'rt_buf_u64(out, {0});')
 
 
 class Slice:
@@ -314,6 +316,8 @@ class Module:
             for i, f in enumerate(r.fields):
                 if f.optional and (i != len(r.fields) - 1 or not isinstance(f.type, Scalar)):
                     self.bad(f.line, 'only a last field that is a number or a bool can be optional')
+                if (f.type is VARINT and (f.optional or r.table)) or f.type.name == 'vector<varint>':
+                    self.bad(f.line, 'a varint can only be a plain field of a record')
                 if f.key and (not r.table or i != 0 or f.type.name != 'i64'):
                     self.bad(f.line, 'a key is an i64, the first field, and in a table')
                 if r.table and (f.optional or isinstance(f.type, (Record, Vector))):
@@ -348,6 +352,8 @@ class Module:
     def encoded_bound(self, t):
         if t.fixed is not None:
             return t.fixed
+        if t is VARINT:
+            return 10
         if isinstance(t, Slice):
             return 4 + RANDOM_SLICE
         if isinstance(t, Vector):
@@ -360,7 +366,7 @@ class Module:
             return t.fixed
         if isinstance(t, Record):
             return sum(self.least(f.type) for f in t.fields)
-        return 4
+        return 1 if t is VARINT else 4
 
     def random_bound(self, t):
         """The scratch that a random value may take."""
@@ -606,6 +612,8 @@ def size_lines(r):
             terms.append('(v->has_%s ? %dU : 0U)' % (f.name, t.fixed))
         elif t.fixed is not None:
             constant += t.fixed
+        elif t is VARINT:
+            terms.append('rt_varint_size(%s)' % v)
         elif isinstance(t, Slice):
             terms.append('rt_slice_size(%s)' % v)
         elif isinstance(t, Vector):
@@ -685,6 +693,8 @@ def module_header(module):
     banner(out, module.path, module.about)
     out('#ifndef PANDO_%s_GEN_H\n#define PANDO_%s_GEN_H\n' % (m.upper(), m.upper()))
     out('#include "schema/errors_gen.h"\n#include "schema/runtime/rt_buf.h"\n#include "schema/runtime/rt_codec.h"')
+    if any(f.type is VARINT for r in module.records for f in r.fields):
+        out('#include "schema/runtime/rt_varint.h"')
     if module.records:
         out(MANUAL.replace('{m}', m).replace('{     }', ' ' * (len(m) + 4)))
     if module.consts:

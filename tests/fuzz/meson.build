@@ -21,6 +21,7 @@ fuzz_targets = {
   'history': [[], [past_dep]],
   'audit': [[], [audit_dep]],
   'history_queries': [files('../lib/c/history_rig.c'), [history_dep, server_dep]],
+  'history_record': [[], [history_dep, schema_random_dep]],
   'backup': [[], [backup_dep]],
   'tls': [[], [tls_dep]],
   'config_file': [files('../../tools/pando/cli/text.c'), [config_file_dep]],

@@ -151,7 +151,7 @@ static void write_lists(struct history *h)
 	rt_buf_clear(&body);
 	subtree_gaps_encode(&h->subtree_gaps, &body);
 	if (body.len > 0)
-		file_require_format(h->file, DISK_HISTORY_FORMAT);
+		file_require_format(h->file, DISK_HISTORY_FOLDS_FORMAT);
 	file_put(h->file, TABLE_META, SUBTREE_GAPS_ID, rt_slice_str(""), history_slice(&body));
 	uint8_t purged[DISK_HISTORY_PURGED_BYTES];
 	disk_history_purged_store(purged, &(struct disk_history_purged){ h->purged_zxid });
@@ -409,7 +409,8 @@ static void begin_entry(struct history *h, const struct wire_history_change *fir
 static void record_changes(struct history *h, const struct history_item *item)
 {
 	struct rt_reader r = rt_reader_of(item->bytes, item->len);
-	for (struct record record; h->file != NULL && record_decode(&r, &record);) {
+	struct record record;
+	for (const uint8_t *p = r.p; h->file != NULL && record_decode(&r, &record); p = r.p) {
 		struct wire_history_change *c = &record.change;
 		if (item->kind == HISTORY_ITEM_LARGE) {
 			c->before.data = item->values[0].data;
@@ -419,8 +420,10 @@ static void record_changes(struct history *h, const struct history_item *item)
 			begin_entry(h, c);
 		if (h->file == NULL)
 			return;
-		purge_change(h, c);
-		block_append(&h->open, &record);
+		if (purge_change(h, c) || item->kind == HISTORY_ITEM_LARGE || record.has_empty_fold)
+			block_append(&h->open, &record);
+		else
+			block_append_encoded(&h->open, &record, rt_slice_of(p, (size_t)(r.p - p)));
 		index_add(h, &record);
 		tombstones_add(h, h->index.open_block, c);
 		if (h->open.records.len >= BLOCK_BYTES)

@@ -37,34 +37,32 @@ static void recycle(struct rt_buf *b)
 	rt_buf_clear(b);
 }
 
-bool record_decode(struct rt_reader *r, struct record *ret)
-{
-	if (rt_left(r) == 0 || disk_history_record_decode(r, &ret->parent) != 0 ||
-		wire_history_change_decode(r, &ret->change) != 0)
-		return false;
-	ret->fold.count = 0;
-	if ((ret->change.marks & WIRE_HISTORY_MARK_FOLDED) != 0 &&
-		wire_history_fold_decode(r, &ret->fold) != 0)
-		return false;
-	if (ret->fold.count == 0) /* nothing came to be folded into it */
-		ret->change.marks &= (uint8_t)~WIRE_HISTORY_MARK_FOLDED;
-	return true;
-}
-
-void block_append(struct block_writer *w, const struct record *record)
+static void note_record(struct block_writer *w, const struct record *record)
 {
 	const struct wire_history_change *c = &record->change;
 	const struct wire_history_fold *fold = &record->fold;
 	ASSERT(((c->marks & WIRE_HISTORY_MARK_FOLDED) != 0) == (fold->count > 0));
-	HISTORY_APPEND(&w->records, disk_history_record, &record->parent);
-	HISTORY_APPEND(&w->records, wire_history_change, c);
-	if (fold->count > 0)
-		HISTORY_APPEND(&w->records, wire_history_fold, fold);
+	w->has_short_records |= record->is_short;
 	if (fold->count > 0 && fold->last_zxid > w->folds.last_zxid)
 		w->folds = (struct disk_history_block_folds){ fold->last_zxid, fold->last_time_ms };
 	w->head.last_zxid = c->zxid;
 	w->head.last_index = c->index;
 	w->head.time_ms = c->time_ms;
+}
+
+void block_append(struct block_writer *w, const struct record *record)
+{
+	size_t room = record_max_bytes(record);
+	size_t bytes = record_encode(record, rt_buf_grow(&w->records, room));
+	w->records.len -= room - bytes;
+	note_record(w, record);
+}
+
+void block_append_encoded(
+	struct block_writer *w, const struct record *record, struct rt_slice bytes)
+{
+	rt_buf_slice(&w->records, bytes);
+	note_record(w, record);
 }
 
 size_t block_put(struct history *h, struct block_writer *w, int64_t id)
@@ -81,8 +79,10 @@ size_t block_put(struct history *h, struct block_writer *w, int64_t id)
 	w->head.stored_bytes = (uint32_t)bytes;
 	disk_history_block_store(head, &w->head);
 	disk_history_block_folds_store(head + DISK_HISTORY_BLOCK_BYTES, &w->folds);
-	if (has_folds)
+	if (w->has_short_records)
 		file_require_format(h->file, DISK_HISTORY_FORMAT);
+	else if (has_folds)
+		file_require_format(h->file, DISK_HISTORY_FOLDS_FORMAT);
 	file_put(h->file, TABLE_BLOCKS, id,
 		rt_slice_of(head, has_folds ? sizeof head : DISK_HISTORY_BLOCK_BYTES),
 		rt_slice_of(h->packed.p, bytes));

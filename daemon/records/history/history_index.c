@@ -12,6 +12,7 @@
 #define POSTINGS_STEP (32u << 10)
 #define BUCKET_POSTINGS 576u /* which fit a page */
 #define BUCKET_BITS_MAX 10u
+#define SEGMENTS_MIN 16u /* in a full file */
 
 /* ---- keys ---- */
 
@@ -135,7 +136,8 @@ static void add_sealed(struct index *x, struct segment segment)
 }
 
 /* A counting sort puts the postings into their buckets. */
-void index_write_postings(struct history *h, struct segment *s, const struct postings *all)
+void index_write_postings(
+	struct history *h, struct segment *s, const struct postings *all, uint64_t block_bytes)
 {
 	uint32_t bits = 0;
 	while (bits < BUCKET_BITS_MAX && all->count >> bits > BUCKET_POSTINGS)
@@ -161,6 +163,8 @@ void index_write_postings(struct history *h, struct segment *s, const struct pos
 			rt_slice_str(""), rt_slice_of(bytes + from, ends[bucket] - from));
 	}
 	s->bucket_bits = bits;
+	s->bytes = block_bytes + (uint64_t)all->block * DISK_HISTORY_BLOCK_BYTES +
+		   all->count * DISK_HISTORY_POSTING_BYTES;
 	h->uncommitted_bytes += all->count * DISK_HISTORY_POSTING_BYTES;
 	rt_free(bytes);
 	rt_free(ends);
@@ -168,12 +172,15 @@ void index_write_postings(struct history *h, struct segment *s, const struct pos
 
 void index_write_segment(struct history *h, const struct segment *s)
 {
-	uint8_t head[DISK_HISTORY_SEGMENT_BYTES + DISK_HISTORY_SEGMENT_FOLDS_BYTES];
+	uint8_t head[DISK_HISTORY_SEGMENT_BYTES + DISK_HISTORY_SEGMENT_FOLDS_BYTES +
+		     DISK_HISTORY_SEGMENT_SIZE_BYTES];
 	disk_history_segment_store(
 		head, &(struct disk_history_segment){ s->end_block, s->bucket_bits });
 	disk_history_segment_folds_store(head + DISK_HISTORY_SEGMENT_BYTES,
 		&(struct disk_history_segment_folds){
 			s->used_end_block, s->fold_zxid, s->is_thinned });
+	disk_history_segment_size_store(head + sizeof head - DISK_HISTORY_SEGMENT_SIZE_BYTES,
+		&(struct disk_history_segment_size){ s->bytes });
 	file_put(h->file, TABLE_SEGMENTS, s->first_block, rt_slice_of(head, sizeof head),
 		rt_slice_str(""));
 }
@@ -185,7 +192,7 @@ static void seal(struct history *h)
 		.used_end_block = h->meta.next_block,
 		.end_block = h->meta.next_block,
 		.fold_zxid = x->open_fold_zxid };
-	index_write_postings(h, &s, &x->postings);
+	index_write_postings(h, &s, &x->postings, x->open_bytes);
 	index_write_segment(h, &s);
 	add_sealed(x, s);
 	h->meta.open_block = x->open_block;
@@ -209,7 +216,7 @@ void index_end_block(struct history *h, uint64_t bytes)
 	if (h->meta.next_block - x->open_block >= SEGMENT_BLOCKS ||
 		x->postings.count >= most_postings(h) ||
 		x->open_bytes + x->postings.count * DISK_HISTORY_POSTING_BYTES >=
-			h->allowed_bytes / 16)
+			h->allowed_bytes / SEGMENTS_MIN)
 		seal(h);
 }
 
@@ -238,8 +245,15 @@ static void load_sealed(struct history *h)
 			    disk_history_segment_folds_decode(&row.head, &folds) != 0) ||
 			folds.used_end_block <= row.id || folds.used_end_block > s.end_block)
 			break;
-		add_sealed(x, (struct segment){ row.id, folds.used_end_block, s.end_block,
-				      folds.fold_zxid, s.bucket_bits, folds.is_thinned });
+		struct disk_history_segment_size size;
+		if (disk_history_segment_size_decode(&row.head, &size) !=
+			0) /* guess that it was full */
+			size.bytes = h->allowed_bytes / SEGMENTS_MIN /
+				     (uint64_t)(s.end_block - row.id) *
+				     (uint64_t)(folds.used_end_block - row.id);
+		add_sealed(
+			x, (struct segment){ row.id, folds.used_end_block, s.end_block,
+				   folds.fold_zxid, s.bucket_bits, folds.is_thinned, size.bytes });
 		id = covered = s.end_block;
 	}
 	x->open_block = h->meta.open_block;

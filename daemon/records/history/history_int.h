@@ -11,7 +11,7 @@
 #define PANDO_HISTORY_INT_H
 
 #include "daemon/records/history/history.h"
-#include "schema/disk_gen.h"
+#include "daemon/records/history/history_record.h"
 #include "schema/errors_gen.h"
 
 #define BLOCK_BYTES (32u << 10) /* of records; one large record makes a larger block */
@@ -84,14 +84,6 @@ struct file_size file_size(struct history_file *f);
 
 /* ---- the history ---- */
 
-struct record {
-	struct disk_history_record parent;
-	struct wire_history_change change;
-	struct wire_history_fold fold; /* its count is 0 if there is none */
-	int64_t block;                 /* where it is, for block_record_at */
-	uint32_t offset;
-};
-
 struct segment {
 	int64_t first_block;
 	int64_t used_end_block; /* H2 */
@@ -99,6 +91,7 @@ struct segment {
 	int64_t fold_zxid; /* how far its folds reach; 0 if it has none */
 	uint32_t bucket_bits;
 	bool is_thinned;
+	uint64_t bytes; /* of its blocks and postings */
 };
 
 /* A key occurs in a block, which is counted from the segment's first. */
@@ -121,6 +114,7 @@ struct block_writer {
 	struct disk_history_block
 		head; /* has the newest record's position and time, also after the block is written */
 	struct disk_history_block_folds folds;
+	bool has_short_records;
 };
 
 struct index {
@@ -251,7 +245,7 @@ void purge_run(struct history *h);
 
 /* ---- history_thin.c ---- */
 
-/* Thins the oldest sealed segment that has not been; false if there is none. */
+/* Thins the oldest sealed segment that has not been; false if the older half of the file has none. */
 bool thin_step(struct history *h);
 
 /* ---- history_time.c ---- */
@@ -267,10 +261,11 @@ int32_t time_resolve(struct history *h, int64_t time_ms, int64_t *ret_zxid);
 
 void blocks_init(struct history *h);
 void blocks_done(struct history *h);
-/* The next record; false at the end, or (and r->bad) if it is malformed. */
-bool record_decode(struct rt_reader *r, struct record *ret);
 void block_append(struct block_writer *w, const struct record *record);
-/* Writes the records, of which there are some, as that block. Returns its size. */
+/* Likewise, given the bytes that it was decoded from. */
+void block_append_encoded(
+	struct block_writer *w, const struct record *record, struct rt_slice bytes);
+/* Writes the records, of which there are some, as that block. Returns the size of its body. */
 size_t block_put(struct history *h, struct block_writer *w, int64_t id);
 /* Writes h->open, if it has records, as the next block. */
 void block_write(struct history *h);
@@ -321,8 +316,10 @@ struct wire_history_position folds_start(struct history *h, int64_t zxid);
 void postings_add(const struct history *h, struct postings *p, const struct record *record);
 void postings_end_block(struct postings *p);
 void postings_done(struct postings *p);
-/* These write a sealed segment's postings, in place of any that it had, and its own row. */
-void index_write_postings(struct history *h, struct segment *s, const struct postings *p);
+/* These write a sealed segment's postings, in place of any that it had, and its own row. The first also sets its size,
+ * given that of its blocks' bodies. */
+void index_write_postings(
+	struct history *h, struct segment *s, const struct postings *p, uint64_t block_bytes);
 void index_write_segment(struct history *h, const struct segment *s);
 /* The last block with a row, at or before this one (H2). */
 int64_t index_used_block(const struct history *h, int64_t block);

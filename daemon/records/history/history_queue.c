@@ -2,7 +2,7 @@
 
 #include "daemon/base/history_query.h"
 #include "daemon/core/state/keys/keyspace.h"
-#include "schema/disk_gen.h"
+#include "daemon/records/history/history_record.h"
 #include "schema/runtime/rt_mem.h"
 
 #define ITEM_BYTES (60u << 10)
@@ -17,6 +17,7 @@ void history_queue_init(struct history_queue *q, const struct history_queue_opti
 		.credit_bytes = LIMIT_HISTORY_BURST_BYTES };
 	subtree_gaps_exclude(&q->excluded, options->exclude);
 	rt_buf_init(&q->policy, SIZE_MAX);
+	rt_buf_init(&q->proved, SIZE_MAX);
 	rt_buf_init(&q->identities, SIZE_MAX);
 }
 
@@ -27,6 +28,7 @@ void history_queue_done(struct history_queue *q)
 	history_queue_collect(q);
 	subtree_gaps_done(&q->excluded);
 	rt_buf_done(&q->policy);
+	rt_buf_done(&q->proved);
 	rt_buf_done(&q->identities);
 }
 
@@ -215,11 +217,13 @@ static uint8_t kind_of(const struct change *ch)
 }
 
 /* Without the address and markers, and without anything that a login could be derived from. */
-static struct rt_vec public_identities(struct history_queue *q, struct rt_vec identities)
+static void set_identities(struct history_queue *q, struct rt_vec identities)
 {
 	struct rt_reader r = rt_reader_of_vec(identities);
 	struct disk_identity who;
-	int32_t count = 0;
+	q->identity_count = 0;
+	rt_buf_clear(&q->proved);
+	rt_buf_put(&q->proved, identities.p, identities.bytes);
 	rt_buf_clear(&q->identities);
 	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
 		struct wire_client_info info = { who.scheme, who.id };
@@ -230,44 +234,65 @@ static struct rt_vec public_identities(struct history_queue *q, struct rt_vec id
 		else if (rt_slice_is(who.scheme, "digest"))
 			info.user = digest_names_user(&q->digest_names, who.id);
 		HISTORY_APPEND(&q->identities, wire_client_info, &info);
-		count++;
+		q->identity_count++;
 	}
-	return (struct rt_vec){ q->identities.p, (uint32_t)q->identities.len, count };
 }
 
-static void describe_node(const struct change *ch, struct wire_history_change *change,
-	struct disk_history_record *record)
+static struct rt_vec public_identities(struct history_queue *q, struct rt_vec identities)
+{
+	if (!rt_slice_eq(rt_slice_of(identities.p, identities.bytes), history_slice(&q->proved)))
+		set_identities(q, identities);
+	return (struct rt_vec){ q->identities.p, (uint32_t)q->identities.len, q->identity_count };
+}
+
+static void describe_node(const struct change *ch, struct record *record)
 {
 	const struct change_node *n = &ch->node;
 	const struct change_past *past = n->past;
+	struct wire_history_change *change = &record->change;
 	change->path = n->path;
-	if (ch->kind != CHANGE_CREATED)
+	if (ch->kind == CHANGE_CREATED)
+		change->before = MISSING_VERSION;
+	else
 		change->before = (struct wire_history_version){ true, past->data, past->acl,
 			state_wire_stat(&past->stat), n->ttl_ms };
-	if (ch->kind != CHANGE_DELETED)
+	if (ch->kind == CHANGE_DELETED)
+		change->after = MISSING_VERSION;
+	else
 		change->after = (struct wire_history_version){ true, rt_blob_slice(n->data),
 			past->new_acl, state_wire_stat(&n->stat), n->ttl_ms };
 	if (n->key != NULL) {
 		keyspace_note_flags(n->key->before, &change->before);
 		keyspace_note_flags(n->key->after, &change->after);
 	}
-	record->parent_pzxid = past->parent_pzxid;
-	record->parent_cversion = past->parent_cversion;
-	record->parent_children = (int32_t)past->parent_children;
+	record->parent = (struct disk_history_record){ past->parent_pzxid, past->parent_cversion,
+		(int32_t)past->parent_children };
 }
 
-/* The record has its fold, if it has one, in its last bytes. Returns where they end. */
-static uint8_t *encode(struct history_item *item, const struct disk_history_record *record,
-	const struct wire_history_change *change, const struct fold_slot *slot)
+/* Everything but the change's kind and index. */
+static void describe(const struct feed_entry *e, struct rt_vec identities, const struct change *ch,
+	struct record *record)
 {
-	struct rt_writer w = rt_writer_of(item->bytes + item->len, item->cap - item->len);
-	disk_history_record_encode(&w, record);
-	wire_history_change_encode(&w, change);
-	if (slot != NULL)
-		wire_history_fold_encode(&w, &slot->fold);
-	ASSERT(!w.full);
-	item->len = (size_t)(w.p - item->bytes);
-	return item->bytes + item->len;
+	struct wire_history_change *change = &record->change;
+	change->zxid = e->zxid;
+	change->time_ms = e->time_ms;
+	change->cause = e->cause;
+	change->marks = e->http ? WIRE_HISTORY_MARK_HTTP : 0;
+	change->op = e->op;
+	change->session_id = e->session_id;
+	change->member = e->member;
+	change->timeout_ms = e->timeout_ms;
+	change->silence_ms = e->silence_ms;
+	change->address = e->address.p != NULL ? e->address : rt_slice_str("");
+	change->identities = identities;
+	if (change_is_node(ch)) {
+		describe_node(ch, record);
+		return;
+	}
+	change->path = rt_slice_str("");
+	change->before = change->after = MISSING_VERSION;
+	change->before.acl = e->root_acl;
+	record->parent = (struct disk_history_record){ 0 };
 }
 
 static struct history_value hold(
@@ -281,19 +306,17 @@ static struct history_value hold(
 	return (struct history_value){ data, rt_blob_ref(block) };
 }
 
-/* False if there is no room for it. */
-static bool queue_record(struct history_queue *q, const struct change *ch,
-	const struct disk_history_record *record, struct wire_history_change change,
+/* False if there is no room for it. Takes large values out of the record. */
+static bool queue_record(struct history_queue *q, const struct change *ch, struct record *record,
 	struct fold_slot *slot)
 {
-	struct rt_slice old = change.before.data, new = change.after.data;
+	struct wire_history_change *change = &record->change;
+	struct rt_slice old = change->before.data, new = change->after.data;
 	uint64_t value_bytes = (uint64_t)old.len + new.len;
 	bool is_large = value_bytes > LARGE_BYTES;
 	if (is_large)
-		change.before.data = change.after.data = (struct rt_slice){ 0 };
-	change.marks |= slot != NULL ? WIRE_HISTORY_MARK_FOLDED : 0;
-	size_t bytes = DISK_HISTORY_RECORD_BYTES + wire_history_change_size(&change) +
-		       (slot != NULL ? WIRE_HISTORY_FOLD_BYTES : 0);
+		change->before.data = change->after.data = (struct rt_slice){ 0 };
+	size_t bytes = record_max_bytes(record);
 	size_t most = q->options.max_bytes > LIMIT_HISTORY_ENTRY_BYTES || q->is_backlogged
 			      ? q->options.max_bytes
 			      : LIMIT_HISTORY_ENTRY_BYTES;
@@ -309,11 +332,15 @@ static bool queue_record(struct history_queue *q, const struct change *ch,
 		   item->cap - item->len < bytes) {
 		item = push(q, HISTORY_ITEM_RECORDS, bytes > ITEM_BYTES / 8 ? bytes : ITEM_BYTES);
 	}
+	if (slot != NULL) {
+		change->marks |= WIRE_HISTORY_MARK_FOLDED;
+		fold_add(slot, change, NULL);
+		record->fold = slot->fold;
+	}
+	record->is_short = q->may_shorten && record_fits_short(change);
+	item->len += record_encode(record, item->bytes + item->len);
 	if (slot != NULL)
-		fold_add(slot, &change, NULL);
-	uint8_t *end = encode(item, record, &change, slot);
-	if (slot != NULL)
-		slot->encoded = end - WIRE_HISTORY_FOLD_BYTES;
+		slot->encoded = item->bytes + item->len - WIRE_HISTORY_FOLD_BYTES;
 	return true;
 }
 
@@ -327,10 +354,10 @@ static bool is_left_out(const struct history_queue *q, struct wire_history_chang
 	       subtree_gaps_find(&q->excluded, path_parent(change->path), 0) != NULL;
 }
 
-static void add_change(struct history_queue *q, const struct change *ch,
-	const struct disk_history_record *record, const struct wire_history_change *change,
+static void add_change(struct history_queue *q, const struct change *ch, struct record *record,
 	const struct history_head *before)
 {
+	const struct wire_history_change *change = &record->change;
 	q->credit_bytes -= (int64_t)wire_history_change_size(change);
 	if (q->folds.slots == NULL && (q->credit_bytes < 0 || q->bytes > q->options.max_bytes / 2))
 		fold_table_init(
@@ -340,7 +367,7 @@ static void add_change(struct history_queue *q, const struct change *ch,
 		fold_add(slot, change, NULL);
 		wire_history_fold_store(slot->encoded, &slot->fold);
 		q->folded_changes++;
-	} else if (queue_record(q, ch, record, *change, slot)) {
+	} else if (queue_record(q, ch, record, slot)) {
 		q->recorded_changes++;
 	} else {
 		const struct wire_history_gap gap = { before->zxid, change->zxid, before->time_ms,
@@ -355,36 +382,19 @@ static void add_change(struct history_queue *q, const struct change *ch,
 static void add_changes(struct history_queue *q, const struct feed_batch *fb,
 	const struct feed_entry *e, const struct history_head *before)
 {
-	static const struct wire_history_version missing = { .acl.count = -1 };
-	struct wire_history_change change = {
-		.zxid = e->zxid,
-		.time_ms = e->time_ms,
-		.cause = e->cause,
-		.marks = e->http ? WIRE_HISTORY_MARK_HTTP : 0,
-		.op = e->op,
-		.session_id = e->session_id,
-		.member = e->member,
-		.timeout_ms = e->timeout_ms,
-		.silence_ms = e->silence_ms,
-		.address = e->address.p != NULL ? e->address : rt_slice_str(""),
-		.identities = public_identities(q, e->identities),
-	};
+	struct rt_vec identities = public_identities(q, e->identities);
+	int32_t index = 0;
 	q->is_backlogged = q->bytes > q->options.max_bytes / 4;
 	for (uint32_t i = e->first_change; i < e->first_change + e->change_count; i++) {
 		const struct change *ch = &fb->changes[i];
-		struct disk_history_record record = { 0 };
-		change.kind = kind_of(ch);
-		if (change.kind == 0)
+		struct record record;
+		record.change.kind = kind_of(ch);
+		if (record.change.kind == 0)
 			continue;
-		change.path = rt_slice_str("");
-		change.before = change.after = missing;
-		if (change_is_node(ch))
-			describe_node(ch, &change, &record);
-		else
-			change.before.acl = e->root_acl;
-		if (!is_left_out(q, &change))
-			add_change(q, ch, &record, &change, before);
-		change.index++;
+		record.change.index = index++;
+		describe(e, identities, ch, &record);
+		if (!is_left_out(q, &record.change))
+			add_change(q, ch, &record, before);
 	}
 }
 
@@ -440,6 +450,7 @@ void history_queue_add(struct history_queue *q, const struct feed_batch *fb,
 	if (fb->last_zxid == 0)
 		return;
 	q->load.applied_zxid = fb->last_zxid;
+	q->may_shorten = fb->mark.level >= DISK_HISTORY_SHORT_LEVEL;
 	q->max_held_bytes = q->options.max_bytes + spare_bytes;
 	/* A debt is bounded, so that a flood's end shows soon. */
 	if (q->credit_bytes < -LIMIT_HISTORY_BURST_BYTES / 8)

@@ -94,7 +94,10 @@ struct history_queue {
 	struct rt_buf policy;    /* the current one's text */
 	bool has_policy;
 	bool policy_is_queued; /* since the last gap */
-	struct rt_buf identities;
+	struct rt_buf proved,
+		identities; /* of the last entry: as it has them, and as they are recorded */
+	int32_t identity_count;
+	bool may_shorten; /* the level allows the short form */
 	struct digest_names digest_names;
 	int64_t purge_zxid; /* the newest that has been queued */
 	uint64_t recorded_changes, folded_changes, dropped_changes;

@@ -32,8 +32,8 @@ static bool offer(struct scan *scan, const struct record *record)
 
 static bool scan_block(struct history *h, struct scan *scan, int64_t block)
 {
-	/* A block ends with the record that fills it, thinning joins two, and every record has two Stats. */
-	uint32_t offsets[2 * BLOCK_BYTES / (2 * WIRE_STAT_BYTES) + 1];
+	/* A block ends with the record that fills it, and thinning joins two. */
+	uint32_t offsets[2 * BLOCK_BYTES / RECORD_BYTES_MIN + 1];
 	size_t count = 0;
 	struct rt_reader r;
 	if (!block_read(h, block, &r))

@@ -1,4 +1,5 @@
 /* Thinning: when space runs out, the busiest paths of a sealed segment lose their detail before anything is pruned.
+ * The newer half of the file is spared, since the last moments are those that somebody is likeliest to undo.
  *
  * A first pass folds the segment in memory, and a second rewrites it without the changes of the folds that save much.
  * The segment keeps its range of block ids, and uses the first of them. */
@@ -82,6 +83,7 @@ static void rewrite(struct thinning *t)
 	struct history *h = t->history;
 	struct segment *s = t->segment;
 	int64_t next = s->first_block;
+	uint64_t bytes = 0;
 	struct rt_reader r;
 	for (int64_t block = s->first_block; block < s->used_end_block && block_read(h, block, &r);
 		block++) {
@@ -89,7 +91,7 @@ static void rewrite(struct thinning *t)
 			keep(t, &record, &s->fold_zxid);
 		bool is_last = block + 1 == s->used_end_block;
 		if (t->out.records.len >= BLOCK_BYTES || (is_last && t->out.records.len > 0)) {
-			block_put(h, &t->out, next++);
+			bytes += block_put(h, &t->out, next++);
 			postings_end_block(&t->postings);
 		}
 	}
@@ -99,19 +101,29 @@ static void rewrite(struct thinning *t)
 	ASSERT(next > s->first_block); /* F1 */
 	file_delete_range(h->file, TABLE_BLOCKS, next, s->used_end_block);
 	s->used_end_block = next;
-	index_write_postings(h, s, &t->postings);
+	index_write_postings(h, s, &t->postings, bytes);
 	windows_drop(h);
-	file_require_format(h->file, DISK_HISTORY_FORMAT);
+	file_require_format(h->file, DISK_HISTORY_FOLDS_FORMAT);
+}
+
+static struct segment *next_segment(const struct history *h)
+{
+	const struct index *x = &h->index;
+	uint64_t older_bytes = 0, all_bytes = x->open_bytes;
+	for (size_t i = 0; i < x->sealed_count; i++)
+		all_bytes += x->sealed[i].bytes;
+	for (size_t i = 0; i < x->sealed_count; i++) {
+		struct segment *s = &x->sealed[i];
+		older_bytes += s->bytes;
+		if (!s->is_thinned && s->first_block >= h->meta.first_block)
+			return older_bytes <= all_bytes / 2 ? s : NULL;
+	}
+	return NULL;
 }
 
 bool thin_step(struct history *h)
 {
-	struct thinning t = { .history = h };
-	for (size_t i = h->index.sealed_count; i-- > 0;) {
-		struct segment *s = &h->index.sealed[i];
-		if (!s->is_thinned && s->first_block >= h->meta.first_block)
-			t.segment = s;
-	}
+	struct thinning t = { .history = h, .segment = next_segment(h) };
 	if (t.segment == NULL)
 		return false;
 	rt_buf_init(&t.out.records, SIZE_MAX);

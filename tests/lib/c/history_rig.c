@@ -48,6 +48,7 @@ void rig_init(struct rig *r)
 {
 	const char *tmp = getenv("TMPDIR");
 	*r = (struct rig){
+		.level = DISK_LEVEL,
 		.options = { .path = r->path,
 			.max_bytes = 64u << 20,
 			.query_bytes = 4u << 20,
@@ -100,6 +101,7 @@ static void apply(struct rig *r, struct rt_slice payload)
 	int rc = state_apply(r->state, &e, &r->batch);
 	ASSERT(rc == 0);
 	state_seal(r->state, &r->batch);
+	r->batch.mark.level = r->level;
 	while (r->shard != NULL && !srv_feed(r->shard, &r->batch))
 		continue;
 	if (r->history != NULL)

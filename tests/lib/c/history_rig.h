@@ -17,6 +17,7 @@ struct rig {
 	int64_t now_ms, wall_ms;
 	int64_t spare_bytes;
 	uint64_t spare_memory_bytes;
+	uint32_t level; /* that the queue is told of; DISK_LEVEL at first */
 
 	struct rt_buf log; /* every entry's payload, as a buffer */
 	struct state *state;

@@ -264,6 +264,49 @@ START_TEST(test_busy_paths_are_thinned_before_an_old_change_is_pruned)
 }
 END_TEST
 
+/* A segment has five rounds, so thinning it leaves a fifth, and in time the file is full of thinned ones. */
+START_TEST(test_a_full_history_still_knows_the_last_moments)
+{
+	enum { NODES = 50, ROUNDS = 500, UNDONE = 20 };
+	int64_t zxids[ROUNDS];
+	rig.options.max_bytes = 2 * MIB;
+	begin();
+	for (int i = 0; i < NODES; i++)
+		create(child("/busy", i), S(""));
+	for (int round = 0; round < ROUNDS; round++, rig.now_ms += 100) {
+		for (int i = 0; i < NODES; i++)
+			zxids[round] = rig_set(&rig, child("/busy", i), noise(200));
+		rig_settle(&rig);
+		if (round == ROUNDS - UNDONE)
+			restart();
+	}
+	ck_assert_int_gt(history_stats(rig.history).oldest_zxid, zxids[0]);
+	for (int round = ROUNDS - UNDONE; round < ROUNDS; round++)
+		ck_assert_mem_eq(tree("/busy/0", zxids[round], 0), "/busy/0=", 8);
+}
+END_TEST
+
+/* SQLite's user_version. */
+static int format_after_restart(void)
+{
+	restart();
+	rt_buf_clear(&text);
+	rig_read_file(&rig, "", &text);
+	return text.p[63];
+}
+
+START_TEST(test_the_format_rises_only_with_the_level)
+{
+	rig.level = DISK_HISTORY_SHORT_LEVEL - 1;
+	int64_t before = begin();
+	ck_assert_int_eq(format_after_restart(), 1);
+	rig.level++;
+	rig_set(&rig, "/busy", S("after"));
+	ck_assert_int_eq(format_after_restart(), DISK_HISTORY_FORMAT);
+	ck_assert_str_eq(tree("/", before, 0), "/app=old /busy=before ");
+}
+END_TEST
+
 /* Pruning the first block raises the oldest zxid to the end of the fold of /app. That of /busy begins before there, in
  * a block that stays, and ends later. */
 START_TEST(test_a_fold_that_begins_before_the_oldest_zxid_still_counts)
@@ -395,6 +438,8 @@ int main(void)
 	tcase_add_test(t, test_a_deletion_takes_no_more_memory_than_it_frees);
 	tcase_add_test(t, test_what_does_not_fit_is_a_gap_of_its_subtree_only);
 	tcase_add_test(t, test_busy_paths_are_thinned_before_an_old_change_is_pruned);
+	tcase_add_test(t, test_a_full_history_still_knows_the_last_moments);
+	tcase_add_test(t, test_the_format_rises_only_with_the_level);
 	tcase_add_test(t, test_a_fold_that_begins_before_the_oldest_zxid_still_counts);
 	tcase_add_test(t, test_an_excluded_subtree_has_no_past_also_once_it_is_included_again);
 	tcase_add_loop_test(

@@ -394,14 +394,15 @@ START_TEST(test_answers_agree_with_a_copy_of_every_tree)
 			rig_start(&rig, stored_zxid);
 		} else if (is_lossy && what < 141) {
 			flood();
-		} else if (is_lossy && what < 144 &&
+		} else if (is_lossy && what < 146 &&
 			   rig_zxid(&rig) > ENTRIES / 4 * 3) { /* for one write the queue is full */
 			rig.queue.bytes += rig.queue_bytes;
 			write_any();
 			rig.queue.bytes -= rig.queue_bytes;
 		}
 	}
-	ck_assert(is_lossy ? marked_nodes > 20 && met_gaps > 5 : oldest_zxid() > 0);
+	ck_assert_msg(is_lossy ? marked_nodes > 20 && met_gaps > 5 : oldest_zxid() > 0,
+		"%u marked nodes, %u gaps", marked_nodes, met_gaps);
 	ck_assert(checked_trees > 30 && checked_lists > (is_lossy ? 10 : 30) &&
 		  (empty_pages > 0 || _i % 2 == 0));
 	for (int64_t zxid = 1; zxid <= rig_zxid(&rig); zxid++)
