@@ -15,17 +15,15 @@ import statistics
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
-from typing import Any
 
 sys.dont_write_bytecode = True
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "lib/python"))
 
 import pandotest  # noqa: E402
-import zkwire  # noqa: E402
-from ensemble import Ensemble  # noqa: E402
 from lockstep import Counts, Scheduler  # noqa: E402
-from pandotest import Pandod, Server  # noqa: E402
+from lockstep_servers import SETTINGS, Session, history_bytes, one_server, three_servers  # noqa: E402
+from pandotest import Pandod  # noqa: E402
 
 GOLDEN = os.path.join(HERE, "operations.txt")
 COLUMNS = {"calls": "system calls", "syncs": "syncs", "messages": "messages", "message_bytes": "their bytes",
@@ -36,31 +34,6 @@ PIPELINED = 100
 WATCHERS = 6
 VALUE = b"x" * 128
 EPHEMERAL_SEQUENTIAL = 3
-START_MS = 5000  # of virtual time, for the bootstrap and the first election
-# The default of ioThreads depends on the machine.
-SETTINGS = {"ioThreads": 1, "maxSessionTimeout": 600000, "maxClientCnxns": 0}
-
-
-class Session:
-    """A client of servers that only run when the scheduler lets them."""
-
-    def __init__(self, scheduler: Scheduler, server: Server, stack: contextlib.ExitStack) -> None:
-        self.scheduler, self.server, self.stack = scheduler, server, stack
-        self.client = stack.enter_context(zkwire.Client(server.address, shake=False))
-        self.client.send_frame(zkwire.connect_request(timeout=600000))
-        scheduler.run()
-        assert self.client.recv_session() is not None, "the handshake was refused"
-        self.value: Any = None
-
-    def call(self, name: str, *args: object, times: int = 1, **kwargs: object) -> Counts:
-        """Sends the request so many times in one packet. Returns the cost, and keeps the last reply in `value`."""
-        self.client.send_bytes(b"".join(self.client.encode(name, *args, **kwargs) for _ in range(times)))
-        counts = self.scheduler.run()
-        for _ in range(times):
-            reply = self.client.recv()
-            assert reply.err == 0, f"{name}{args!r} has failed with {reply.err}"
-            self.value = reply.value
-        return counts
 
 
 # Each takes the session that acts and another one, and returns the cost of one operation.
@@ -122,40 +95,6 @@ OPERATIONS: dict[str, Callable[[Session, Session], Counts]] = {
 }
 
 
-@contextlib.contextmanager
-def one_server(scheduler: Scheduler, settings: dict[str, object]) -> Iterator[list[Server]]:
-    class Preloaded(Pandod):
-        def command(self) -> list[str]:
-            return scheduler.prefix + super().command()
-
-    with Preloaded(settings, port=pandotest.free_port(), start=False) as server:
-        server.spawn()
-        scheduler.adopt()
-        scheduler.advance(START_MS)
-        yield [server]
-
-
-@contextlib.contextmanager
-def three_servers(scheduler: Scheduler, settings: dict[str, object]) -> Iterator[list[Server]]:
-    """The leader first."""
-    def follows(server: Server) -> bool:
-        with zkwire.connect(server.address) as sock:
-            sock.sendall(b"srvr\n")
-            scheduler.run()
-            return b"Mode: leader" not in sock.recv(65536)
-
-    with Ensemble(Pandod, 3, settings, start=False, before=scheduler.prefix) as group:
-        group.use_release(Pandod.path)
-        for server in group:
-            server.start()
-            scheduler.adopt()
-        scheduler.advance(START_MS)
-        servers = sorted(group, key=follows)
-        assert not follows(servers[0]), "no leader was elected"
-        scheduler.order([server.process.pid for server in servers])
-        yield servers
-
-
 # The title, the servers, their settings, and which of them the two sessions use.
 PLACES = [
     ("one server", one_server, {}, 0, 0),
@@ -187,8 +126,23 @@ def measure(module: str) -> Iterator[str]:
                 yield line("  " + name, [statistics.median_low(s[key] for s in samples) for key in COLUMNS])
 
 
+def measure_history(module: str) -> Iterator[str]:
+    """Before compression, whose result depends on the library's version."""
+    yield "\n"
+    yield f"{'the history of one server':32}  bytes per change\n"
+    with contextlib.ExitStack() as stack:
+        scheduler = stack.enter_context(Scheduler(module))
+        server, = stack.enter_context(one_server(scheduler, {**SETTINGS}))
+        actor = Session(scheduler, server, stack)
+        for name, *args in ("create", VALUE), ("set", VALUE), ("delete",):
+            before, _ = history_bytes(scheduler, server)
+            actor.call_each(str(name), [(f"/node{i:02}", *args) for i in range(PIPELINED)])
+            after, _ = history_bytes(scheduler, server)
+            yield f"  a {name:28}{round((after - before) / PIPELINED):18}\n"
+
+
 def test_costs(t: pandotest.Runner) -> None:
-    found = list(measure(t.options.module))
+    found = [*measure(t.options.module), *measure_history(t.options.module)]
     if t.options.rewrite:
         with open(GOLDEN, "w", encoding="utf-8") as out:
             out.writelines(found)
