@@ -183,6 +183,7 @@ enum past_action {
 	PAST_SKIP_CHANGED,   /* of an undo: another has changed it since, or deleted its parent */
 	PAST_SKIP_LEASED,    /* it was a key whose lease has ended */
 	PAST_KEEP_LEASED,    /* it is a key with a lease that it did not have then */
+	PAST_ACTIONS
 };
 
 struct past_step {
@@ -225,6 +226,8 @@ bool past_needs_force(const struct past_plan *plan, const char *path);
 void past_plan_init(struct past_plan *plan, const struct past_state *then,
 	const struct past_state *now, bool has_system_nodes);
 void past_plan_done(struct past_plan *plan);
+/* Adds the steps and counters of a plan for a separate subtree, which must outlive the sum. That starts zeroed. */
+void past_plan_append(struct past_plan *sum, const struct past_plan *part);
 
 /* Whether the step creates or sets a key, or creates a directory of a keyspace. It then also gives a key the lease and
  * flags of `then`, and creates the directories above that are missing. */

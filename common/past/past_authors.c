@@ -18,8 +18,17 @@ bool past_parse_who(const char *text, struct past_who *ret)
 	}
 	if (session_id == 0 && (colon == NULL || colon == text || colon[1] == 0))
 		return false;
-	*ret = (struct past_who){ text, session_id };
+	*ret = (struct past_who){ text, session_id, PAST_WHO_NAMED };
 	return true;
+}
+
+char *past_author_text(const struct pando_change *change)
+{
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	past_put_author(&text, change);
+	rt_buf_char(&text, 0);
+	return (char *)text.p;
 }
 
 enum past_match past_match_who(const struct past_who *who, const struct pando_change *change)
@@ -28,6 +37,14 @@ enum past_match past_match_who(const struct past_who *who, const struct pando_ch
 		return PAST_BY_OTHER;
 	if (who->session_id != 0)
 		return change->session_id == who->session_id ? PAST_BY_AUTHOR : PAST_BY_OTHER;
+	if (who->kind == PAST_WHO_ANYBODY)
+		return PAST_BY_AUTHOR;
+	if (who->kind == PAST_WHO_CLIENT) {
+		char *text = past_author_text(change);
+		bool is_same = strcmp(text, who->text) == 0;
+		rt_free(text);
+		return is_same ? PAST_BY_AUTHOR : PAST_BY_OTHER;
+	}
 	if (change->redacted)
 		return PAST_BY_REDACTED;
 	if (change->address != NULL && strncmp(who->text, "ip:", 3) == 0 &&
@@ -88,21 +105,19 @@ void past_authors_init(
 static struct past_author *author_of(
 	struct past_authors *authors, const struct pando_change *change)
 {
-	struct rt_buf text;
-	rt_buf_init(&text, SIZE_MAX);
-	past_put_author(&text, change);
-	rt_buf_char(&text, 0);
+	char *text = past_author_text(change);
 	size_t at = 0;
-	while (at < authors->count && strcmp(authors->all[at].text, (const char *)text.p) != 0)
+	while (at < authors->count && strcmp(authors->all[at].text, text) != 0)
 		at++;
 	if (at == authors->count && at < PAST_AUTHORS_MAX)
 		authors->all[authors->count++] = (struct past_author){
-			.text = memcpy(rt_alloc(text.len), text.p, text.len),
+			.text = text,
 			.session_id = change->cause == PANDO_CAUSE_REQUEST ? change->session_id : 0,
 			.identities = past_copy_acl(change->identities),
 			.redacted = change->redacted && change->cause == PANDO_CAUSE_REQUEST,
 		};
-	rt_buf_done(&text);
+	else
+		rt_free(text);
 	return at < authors->count ? &authors->all[at] : NULL;
 }
 

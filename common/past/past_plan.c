@@ -340,6 +340,23 @@ void past_plan_done(struct past_plan *plan)
 	rt_free(plan->counters);
 }
 
+void past_plan_append(struct past_plan *sum, const struct past_plan *part)
+{
+	const size_t size = sizeof *sum->steps;
+	size_t notes = sum->step_count - sum->write_count;
+	sum->steps = rt_realloc(sum->steps, (sum->step_count + part->step_count + 1) * size);
+	struct past_step *end = sum->steps + sum->write_count;
+	memmove(end + part->step_count, end, notes * size);
+	memcpy(end, part->steps, part->step_count * size);
+	sum->write_count += part->write_count;
+	sum->step_count += part->step_count;
+	sum->unknown_count += part->unknown_count;
+	sum->counters = rt_realloc(sum->counters,
+		(sum->counter_count + part->counter_count + 1) * sizeof *sum->counters);
+	for (size_t i = 0; i < part->counter_count; i++)
+		sum->counters[sum->counter_count++] = part->counters[i];
+}
+
 bool past_is_key_write(const struct past_step *step)
 {
 	if (step->action == PAST_SET_DATA)

@@ -11,6 +11,11 @@
 struct past_who {
 	const char *text;
 	int64_t session_id; /* 0: the text is an identity */
+	enum {
+		PAST_WHO_NAMED,
+		PAST_WHO_CLIENT, /* the text is from past_author_text instead */
+		PAST_WHO_ANYBODY
+	} kind;
 };
 
 /* Parses a session id such as 0x1f, or SCHEME:ID. The result points to the text. */
@@ -20,6 +25,9 @@ enum past_match { PAST_BY_OTHER, PAST_BY_AUTHOR, PAST_BY_REDACTED };
 
 /* Whose request made the change. What the server does by itself, such as an expiry, is another's. */
 enum past_match past_match_who(const struct past_who *who, const struct pando_change *change);
+
+/* What past_put_author appends, for rt_free. */
+char *past_author_text(const struct pando_change *change);
 
 /* A copy in one block, for rt_free; NULL for NULL. */
 struct pando_acl *past_copy_acl(const struct pando_acl *acl);

@@ -34,7 +34,7 @@ static void use_nodes(const struct pando_history *h)
 		ASSERT((s->action == PAST_CREATE ? s->then : s->now)->stat->ephemeral_owner == 0);
 	past_plan_done(&plan);
 	struct past_undo undo;
-	past_undo_init(&undo, (struct past_who){ "ip:127.0.0.1", 0 }, true);
+	past_undo_init(&undo, (struct past_who){ .text = "ip:127.0.0.1" }, true);
 	for (size_t i = 0; i < h->change_count; i++)
 		(void)past_undo_add(&undo, h->changes[i]);
 	past_undo_plan(&undo, "/l", &then, &now, &plan);

@@ -1,5 +1,6 @@
 """Runs the pando command of this build, in an environment without the caller's PANDO_ variables."""
 
+import contextlib
 import json
 import os
 import subprocess
@@ -47,6 +48,22 @@ class Tool:
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, timeout=PATIENCE, check=False,
                               env=environment(self.server, **env), cwd=self.server.folder)
         return done.returncode, done.stdout, done.stderr
+
+    def answering(self, answer, *args, meanwhile=lambda: None):
+        """As pando(), at a terminal, where it types the answer to a question."""
+        ours, theirs = os.openpty()
+        text = b""
+        with subprocess.Popen([TOOL, *args], stdin=theirs, stdout=theirs, stderr=theirs,
+                              env=environment(self.server, NO_COLOR="1")) as process:
+            os.close(theirs)
+            with contextlib.suppress(OSError):  # the end of a terminal's output
+                while more := os.read(ours, 65536):
+                    text += more
+                    if text.endswith(b"[y/N] "):
+                        meanwhile()
+                        os.write(ours, answer.encode() + b"\n")
+        os.close(ours)
+        return process.returncode, text.decode()
 
     def must(self, *args, **kwargs):
         """Standard output of what has to succeed."""

@@ -34,10 +34,12 @@ int authors_read_undo(struct app *a, struct stretch stretch, struct past_undo *u
 	const struct pando_change *change;
 	int r = OK;
 	while (r == OK && (r = history_next(a, &scan, &change)) == OK && change != NULL)
-		r = take_change(a, undo, change);
+		if (stretch.only == NULL || patterns_match(stretch.only, change->path) > 0)
+			r = take_change(a, undo, change);
 	if (r == NO_HISTORY)
-		app_warn(a, "nothing was restored, since --by needs every change after --at; "
-			    "choose a later point or a smaller subtree");
+		app_warn(a,
+			"nothing was restored, since an undo needs every change after its start; "
+			"choose a later point or a smaller subtree");
 	if (r == OK && scan.hidden > 0)
 		r = app_fail(a, NOT_ALLOWED,
 			"%s: you may not read %zu of the changes in it, so nothing was restored; "

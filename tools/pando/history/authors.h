@@ -4,11 +4,13 @@
 
 #include "common/past/past_undo.h"
 #include "tools/pando/history/history_query.h"
+#include "tools/pando/tree/patterns.h"
 
 /* The changes in a subtree after one zxid, up to and including another. */
 struct stretch {
 	const char *path;
 	int64_t after_zxid, last_zxid;
+	const struct patterns *only; /* or NULL for the whole subtree */
 };
 
 /* Gives the undo every change, or fails with a message: at a gap, or where a change or its author is hidden. */

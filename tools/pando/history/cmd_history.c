@@ -276,12 +276,23 @@ static const struct opt restore_opts[] = {
 		"refuse if the subtree was written after this point" },
 	{ 0 },
 };
+static const struct opt undo_opts[] = {
+	{ OPT_ATOMIC, "atomic", NULL, "refuse if it needs more than one transaction" },
+	{ OPT_BY, "by", "AUTHOR", "only what this session or SCHEME:ID did" },
+	{ 'n', "dry-run", NULL, "only print what would be done" },
+	{ OPT_FROM, "since", POINT,
+		"take back all changes after this point, not only the last act" },
+	{ 'y', "yes", NULL, "do not ask" },
+	{ 0 },
+};
 
 static const struct cmd cmds[] = {
 	{ "why", "[PATH]", "explain who changed a node, who held a lock, or how a session ended",
 		why_opts, why_command, 0 },
 	{ "log", "PATH", "list a node's changes, newest first", log_opts, log_command, 0 },
 	{ "diff", "PATH", "compare a subtree at two points in time", diff_opts, diff_command, 0 },
+	{ "undo", "PATH...", "take back the last act in subtrees, which may have wildcards",
+		undo_opts, undo_command, 0 },
 	{ "restore", "PATH", "return a subtree to an earlier state", restore_opts, restore_command,
 		0 },
 	{ "history status", "", "show how far back the server's history reaches, and its gaps",

@@ -8,6 +8,7 @@ enum { OPT_SESSION = OPT_HISTORY_NEXT, OPT_ATOMIC, OPT_UNCHANGED_SINCE, OPT_BY }
 
 int why_command(struct app *a, const struct call *c);
 int purge_command(struct app *a, const struct call *c);
+int undo_command(struct app *a, const struct call *c);
 int restore_command(struct app *a, const struct call *c);
 
 /* watch --from; ends after `count` changes. */

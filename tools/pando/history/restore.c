@@ -5,6 +5,8 @@
  * catches a new child. Otherwise the history is asked for other writers before each transaction.
  *
  * An undo of one author compares only the nodes that it writes, since the others are their writers' business. */
+#include "tools/pando/history/restore.h"
+
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/history/authors.h"
 #include "tools/pando/history/change.h"
@@ -28,6 +30,7 @@ struct restore {
 	size_t chroot_len;
 	int64_t at, base;
 	int attempt;
+	bool creates_root;
 	struct history_state then, now;
 	struct past_who by;  /* its text is NULL without --by */
 	bool allows_writers; /* to nodes that the plan does not write */
@@ -178,7 +181,7 @@ static void add_write(const struct past_step *step, struct pando_multi *m)
 
 static int fail_transaction(const struct restore *x, const struct ask *k, size_t end)
 {
-	if (past_is_conflict(k->result, x->now.state.count == 0 && x->done == 0))
+	if (past_is_conflict(k->result, x->creates_root && x->done == 0))
 		return CONFLICT;
 	if (k->result == PANDO_TOO_LARGE && x->budget > TRANSACTION_BYTES_MIN)
 		return OVERSIZED;
@@ -251,7 +254,7 @@ static int check_atomic(const struct restore *x, bool required)
 static int run_writes(struct restore *x, bool atomic)
 {
 	int64_t checked = x->base;
-	int r = check_atomic(x, atomic);
+	int r = OK;
 	while (r == OK && x->done < x->plan.write_count) {
 		bool guard_all = x->done == 0 && !x->allows_writers && all_guards_fit(x);
 		int64_t previous = x->last_zxid;
@@ -304,19 +307,19 @@ static int load(const struct restore *x, int64_t zxid, struct history_state *ret
 	return history_state(x->app, query, ret);
 }
 
-static int check_parent(const struct restore *x)
+static int check_parent(struct app *a, const char *path)
 {
-	char *parent = tree_path_copy(x->path);
+	char *parent = tree_path_copy(path);
 	path_up(parent);
 	struct ask *k = ask_new();
 	k->quiet = true;
-	int r = ask_wait(x->app, k,
-		pando_exists_async(x->app->main.client, parent, NULL, 0, ask_done, k), parent);
+	int r = ask_wait(
+		a, k, pando_exists_async(a->main.client, parent, NULL, 0, ask_done, k), parent);
 	if (k->result == PANDO_NO_NODE)
-		app_fail(x->app, NO_NODE,
+		app_fail(a, NO_NODE,
 			"%s no longer exists; restore that instead, or create it first", parent);
 	else if (r == OK && k->reply->stat->ephemeral_owner != 0)
-		r = app_refused(x->app, PANDO_NO_CHILDREN_FOR_EPHEMERALS, x->path);
+		r = app_refused(a, PANDO_NO_CHILDREN_FOR_EPHEMERALS, path);
 	else if (k->answered)
 		r = OK;
 	ask_free(k);
@@ -326,7 +329,7 @@ static int check_parent(const struct restore *x)
 
 static struct stretch stretch_of(const struct restore *x)
 {
-	return (struct stretch){ x->path, x->at, x->base };
+	return (struct stretch){ x->path, x->at, x->base, NULL };
 }
 
 static int plan_undo(struct restore *x)
@@ -359,17 +362,62 @@ static int make_plan(struct restore *x)
 	if (x->now.state.count == 0 && x->then.state.count == 0 && x->undo.change_count == 0)
 		return app_fail(x->app, NO_NODE, "%s: no such node, now or at zxid 0x%llx%s",
 			x->path, (unsigned long long)x->at, keyspace_hint(x->app, x->path));
-	if (x->plan.hidden != NULL)
-		return app_fail(x->app, NOT_ALLOWED,
+	x->creates_root = x->now.state.count == 0 &&
+			  (x->by.text == NULL || x->plan.write_count > 0);
+	return restore_check_plan(x->app, x->path, &x->plan, x->creates_root);
+}
+
+int restore_check_plan(
+	struct app *a, const char *path, const struct past_plan *plan, bool creates_root)
+{
+	if (plan->hidden != NULL)
+		return app_fail(a, NOT_ALLOWED,
 			"%s: you may not read it or its ACL, then or now, so nothing was restored; "
 			"authenticate as someone who may, or restore other subtrees",
-			x->plan.hidden);
-	bool creates_root = x->now.state.count == 0 &&
-			    (x->by.text == NULL || x->plan.write_count > 0);
+			plan->hidden);
 	/* In a keyspace the first write brings its directories back. */
-	bool is_of_keyspace = x->plan.step_count > 0 && x->plan.steps[0].then != NULL &&
-			      x->plan.steps[0].then->key_role != PANDO_ROLE_NONE;
-	return creates_root && x->path[1] != 0 && !is_of_keyspace ? check_parent(x) : OK;
+	bool is_of_keyspace = plan->step_count > 0 && plan->steps[0].then != NULL &&
+			      plan->steps[0].then->key_role != PANDO_ROLE_NONE;
+	return creates_root && path[1] != 0 && !is_of_keyspace ? check_parent(a, path) : OK;
+}
+
+static void steps_json(struct out *o, const struct past_plan *plan)
+{
+	js_key(o, "steps");
+	js_open(o, '[');
+	for (size_t i = 0; i < plan->step_count && out_pace(o) == 0; i++) {
+		js_open(o, '{');
+		js_put_str(o, "action", past_action_name(plan->steps[i].action));
+		js_put_str(o, "path", plan->steps[i].path);
+		if (past_action_reason(plan->steps[i].action) != NULL)
+			js_put_str(o, "reason", past_action_reason(plan->steps[i].action));
+		js_close(o, '}');
+	}
+	js_close(o, ']');
+}
+
+void restore_show_steps(struct out *o, const struct past_plan *plan, size_t limit)
+{
+	if (o->json) {
+		steps_json(o, plan);
+		return;
+	}
+	size_t counts[PAST_ACTIONS] = { 0 };
+	int width = plan->step_count > plan->write_count ? 14 : 7; /* "skip-ephemeral", "set-acl" */
+	for (size_t i = 0; i < plan->step_count && out_pace(o) == 0; i++) {
+		const struct past_step *step = &plan->steps[i];
+		if (counts[step->action]++ >= limit)
+			continue;
+		out_fmt(o, "%-*s  ", width, past_action_name(step->action));
+		out_name(o, step->path);
+		if (past_action_reason(step->action) != NULL)
+			out_fmt(o, "  (%s)", past_action_reason(step->action));
+		out_char(o, '\n');
+	}
+	for (enum past_action action = 0; action < PAST_ACTIONS; action++)
+		if (counts[action] > limit)
+			out_fmt(o, "%-*s  %zu more, which --dry-run lists\n", width,
+				past_action_name(action), counts[action] - limit);
 }
 
 static void report_json(const struct restore *x, bool dry_run, size_t transactions)
@@ -388,17 +436,7 @@ static void report_json(const struct restore *x, bool dry_run, size_t transactio
 	js_put_i64(o, "transactions", (int64_t)transactions);
 	if (x->done > 0)
 		js_put_i64(o, "zxid", x->last_zxid);
-	js_key(o, "steps");
-	js_open(o, '[');
-	for (size_t i = 0; i < x->plan.step_count && out_pace(o) == 0; i++) {
-		js_open(o, '{');
-		js_put_str(o, "action", past_action_name(x->plan.steps[i].action));
-		js_put_str(o, "path", x->plan.steps[i].path);
-		if (past_action_reason(x->plan.steps[i].action) != NULL)
-			js_put_str(o, "reason", past_action_reason(x->plan.steps[i].action));
-		js_close(o, '}');
-	}
-	js_close(o, ']');
+	restore_show_steps(o, &x->plan, SIZE_MAX);
 	if (dry_run)
 		authors_show(o, &x->authors);
 	js_close(o, '}');
@@ -437,14 +475,7 @@ static void report(const struct restore *x, bool dry_run)
 		report_json(x, dry_run, transactions);
 		return;
 	}
-	int width = x->plan.step_count > writes ? 14 : 7; /* of "skip-ephemeral" or "set-acl" */
-	for (size_t i = 0; i < x->plan.step_count && out_pace(o) == 0; i++) {
-		out_fmt(o, "%-*s  ", width, past_action_name(x->plan.steps[i].action));
-		out_name(o, x->plan.steps[i].path);
-		if (past_action_reason(x->plan.steps[i].action) != NULL)
-			out_fmt(o, "  (%s)", past_action_reason(x->plan.steps[i].action));
-		out_char(o, '\n');
-	}
+	restore_show_steps(o, &x->plan, SIZE_MAX);
 	if (writes == 0) {
 		bool leaves = x->by.text != NULL ? x->plan.step_count > 0
 						 : x->plan.unknown_count > 0;
@@ -497,8 +528,10 @@ static int plan_and_run(struct restore *x, const struct call *c, int64_t since)
 		since = since >= 0 || x->allows_writers ? since : x->base;
 		if (r == OK)
 			r = check_forced(x, c);
+		if (r == OK)
+			r = check_atomic(x, call_has(c, OPT_ATOMIC));
 		if (r == OK && call_has(c, 'n'))
-			return check_atomic(x, call_has(c, OPT_ATOMIC));
+			return OK;
 		if (r == OK)
 			r = run_writes(x, call_has(c, OPT_ATOMIC));
 	}
@@ -518,29 +551,81 @@ static int find_authors(struct restore *x)
 	return x->plan.write_count > 0 ? authors_read(x->app, stretch_of(x), &x->authors) : OK;
 }
 
+static struct restore restore_of(struct app *a, const char *path)
+{
+	return (struct restore){ .app = a,
+		.path = path,
+		.chroot_len = strlen(link_chroot(&a->main)),
+		.budget = TRANSACTION_BYTES };
+}
+
+int restore_check_writes(struct app *a, const struct call *c, const char *name,
+	const struct past_plan *plan, size_t *ret_transactions)
+{
+	struct restore x = restore_of(a, name);
+	x.plan = *plan;
+	*ret_transactions = count_transactions(&x);
+	return check_atomic(&x, call_has(c, OPT_ATOMIC));
+}
+
+int restore_write(struct app *a, const struct call *c, const char *name,
+	const struct past_plan *plan, int64_t at, size_t *ret_transactions)
+{
+	struct restore x = restore_of(a, name);
+	x.plan = *plan;
+	x.allows_writers = true;
+	int r = run_writes(&x, call_has(c, OPT_ATOMIC));
+	*ret_transactions = x.transactions;
+	if (r == CONFLICT)
+		r = fail_changed(&x, NULL);
+	if (r != OK && x.done > 0)
+		app_warn(a, "%zu of %zu writes were applied; for the rest, use --since 0x%llx",
+			x.done, plan->write_count, (unsigned long long)at);
+	return r == OK ? raise_counters(&x) : r;
+}
+
+int restore_check_known(struct app *a, const struct past_plan *plan)
+{
+	for (size_t i = plan->write_count; i < plan->step_count; i++)
+		if (plan->steps[i].action == PAST_SKIP_UNKNOWN)
+			return history_fail_unknown(a, plan->steps[i].path,
+				", so the paths marked skip-unknown are not fully restored");
+	return OK;
+}
+
+int restore_check_path(struct app *a, const char *path)
+{
+	const char *chroot = link_chroot(&a->main);
+	if (!past_is_system_node(*chroot != 0 ? chroot : path))
+		return OK;
+	return app_fail(a, USAGE,
+		"/zookeeper cannot be restored; "
+		"read it with `get --at`, and use `quota`, `access` or `reconfig`");
+}
+
+int restore_read_author(struct app *a, const struct call *c, struct past_who *ret)
+{
+	const char *by = call_value(c, OPT_BY);
+	if (by == NULL || past_parse_who(by, ret))
+		return OK;
+	return app_fail(a, USAGE,
+		"--by %s: expected a session id such as 0x1f, or an identity such as digest:ann, "
+		"as `log` shows them",
+		by);
+}
+
 int restore_command(struct app *a, const struct call *c)
 {
-	const char *chroot = link_chroot(&a->main),
-		   *since_text = call_value(c, OPT_UNCHANGED_SINCE);
-	struct restore x = { .app = a, .path = c->args[0], .budget = TRANSACTION_BYTES };
+	const char *by = call_value(c, OPT_BY), *since_text = call_value(c, OPT_UNCHANGED_SINCE);
+	struct restore x = restore_of(a, c->args[0]);
 	int64_t since = -1;
-	x.chroot_len = strlen(chroot);
 	if (!call_has(c, OPT_AT))
 		return app_fail(
 			a, USAGE, "missing --at; say which state to restore, such as --at 10m");
-	if (past_is_system_node(x.chroot_len > 0 ? chroot : x.path))
-		return app_fail(a, USAGE,
-			"/zookeeper cannot be restored; "
-			"read it with `get --at`, and use `quota`, `access` or `reconfig`");
-	const char *by = call_value(c, OPT_BY);
-	if (by != NULL && !past_parse_who(by, &x.by))
-		return app_fail(a, USAGE,
-			"--by %s: expected a session id such as 0x1f, or an identity such as digest:ann, "
-			"as `log` shows them",
-			by);
 	x.allows_writers = by != NULL && since_text == NULL;
 	struct history_clock clock;
-	int r = history_clock(a, &clock);
+	int r = restore_check_path(a, x.path) ?: restore_read_author(a, c, &x.by);
+	r = r ?: history_clock(a, &clock);
 	if (r != OK)
 		return r;
 	x.base = clock.zxid;
@@ -559,10 +644,7 @@ int restore_command(struct app *a, const struct call *c)
 			x.path, by, (unsigned long long)x.at);
 	if (r == OK)
 		report(&x, call_has(c, 'n'));
-	for (size_t i = x.plan.write_count; r == OK && i < x.plan.step_count; i++)
-		if (x.plan.steps[i].action == PAST_SKIP_UNKNOWN)
-			r = history_fail_unknown(a, x.plan.steps[i].path,
-				", so the paths marked skip-unknown are not fully restored");
+	r = r ?: restore_check_known(a, &x.plan);
 	past_authors_done(&x.authors);
 	past_plan_done(&x.plan);
 	past_undo_done(&x.undo);

@@ -1,0 +1,91 @@
+#include "common/past/past_act.h"
+
+#include <search.h>
+#include <string.h>
+
+#include "schema/runtime/rt_assert.h"
+#include "schema/runtime/rt_mem.h"
+
+/* Followed by its path. */
+struct written {
+	const char *path;
+	int64_t zxid;
+};
+
+static int by_path(const void *a, const void *b)
+{
+	const struct written *x = a, *y = b;
+	return strcmp(x->path, y->path);
+}
+
+/* Returns the zxid of the act's last write of the change's node, which may be this one. */
+static int64_t note_write(struct past_act *act, const struct pando_change *change)
+{
+	size_t size = strlen(change->path) + 1;
+	struct written *w = rt_alloc(sizeof *w + size);
+	*w = (struct written){ memcpy(w + 1, change->path, size), change->zxid };
+	struct written **found = tsearch(w, &act->written, by_path);
+	ASSERT(found != NULL); /* out of memory, as in rt_alloc */
+	if (*found != w)
+		rt_free(w);
+	return (*found)->zxid;
+}
+
+/* Locks and heartbeats go on all the time, and would hide every act. */
+static bool changes_data(const struct pando_change *c)
+{
+	const struct pando_past_node *node = c->after != NULL ? c->after : c->before;
+	if (c->cause != PANDO_CAUSE_REQUEST || node == NULL ||
+		node->key_role == PANDO_ROLE_RESERVED)
+		return false;
+	if (node->key_role == PANDO_ROLE_DIRECTORY)
+		return c->kind == PANDO_CHANGE_ACL;
+	if (node->key_role == PANDO_ROLE_KEY && c->kind == PANDO_CHANGE_DELETED)
+		return !past_is_key_contender(node->path, node->stat);
+	if (node->stat->container && c->kind == PANDO_CHANGE_CREATED)
+		return false;
+	return node->stat->ephemeral_owner == 0 &&
+	       (c->before == NULL || c->before->stat->ephemeral_owner == 0);
+}
+
+static void begin(struct past_act *act, const struct pando_change *change)
+{
+	act->author = past_author_text(change);
+	act->who = (struct past_who){ act->author, change->session_id, PAST_WHO_CLIENT };
+	act->last_zxid = change->zxid;
+	act->last_ms = change->time_ms;
+}
+
+bool past_act_may_reach(const struct past_act *act, int64_t time_ms)
+{
+	return act->author == NULL ||
+	       (!act->is_complete && time_ms >= act->first_ms - PAST_ACT_PAUSE_MS);
+}
+
+bool past_act_add(struct past_act *act, const struct pando_change *change)
+{
+	if (!past_act_may_reach(act, change->time_ms))
+		return false;
+	if (!changes_data(change))
+		return act->author != NULL;
+	if (act->author == NULL)
+		begin(act, change);
+	if (past_match_who(&act->who, change) != PAST_BY_AUTHOR)
+		return false;
+	if (change->zxid != act->after_zxid + 1)
+		act->later_zxid = act->after_zxid + 1;
+	unsigned kind = 1U << (change->kind & 31);
+	act->kinds |= change->zxid == act->last_zxid ? kind : 0;
+	act->is_complete = note_write(act, change) != change->zxid ||
+			   (change->session_id == 0 && !(act->kinds & kind));
+	act->after_zxid = (act->is_complete ? act->later_zxid : change->zxid) - 1;
+	if (!act->is_complete)
+		act->first_ms = change->time_ms;
+	return !act->is_complete;
+}
+
+void past_act_done(struct past_act *act)
+{
+	tdestroy(act->written, rt_free);
+	rt_free(act->author);
+}

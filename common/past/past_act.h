@@ -1,0 +1,34 @@
+/* Finding the last act in part of the tree: the changes that a person thinks of as one command, although they may be
+ * thousands of entries of the log.
+ *
+ * An act ends with the newest request that changed data. It reaches back over the same author's entries, until a pause
+ * or until one that wrote a node which the act writes too. So of two writes of one node, and of filling a subtree and
+ * emptying it, only the second is the act. Clients without a session cannot be told apart if they share an address, so
+ * their act also has only one kind of change. */
+#ifndef PANDO_PAST_ACT_H
+#define PANDO_PAST_ACT_H
+
+#include "common/past/past_undo.h"
+
+#define PAST_ACT_PAUSE_MS 5000
+
+/* Starts zeroed. */
+struct past_act {
+	struct past_who who; /* its text is NULL while no act has been found */
+	int64_t after_zxid;  /* the act is the author's changes after this one */
+	int64_t first_ms, last_ms;
+	bool is_complete; /* older changes are not needed */
+	int64_t last_zxid;
+	int64_t later_zxid; /* of the act's entry after the oldest */
+	unsigned kinds;     /* a bit for each enum pando_change_kind of the last entry */
+	char *author;
+	void *written; /* by path */
+};
+
+/* Whether changes of this time are still needed. */
+bool past_act_may_reach(const struct past_act *act, int64_t time_ms);
+/* Takes the changes newest first. Returns whether this one may be part of the act. */
+bool past_act_add(struct past_act *act, const struct pando_change *change);
+void past_act_done(struct past_act *act);
+
+#endif

@@ -1,0 +1,100 @@
+#!/usr/bin/env python3
+"""pando undo: which changes it takes for the last act, its patterns, and its question."""
+
+import base64
+import json
+import pathlib
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import command  # noqa: E402
+import pandotest  # noqa: E402
+import web  # noqa: E402
+import zkwire  # noqa: E402
+
+FAILED, USAGE, NO_NODE, CHANGED = 1, 2, 3, 5
+
+
+def steps(tool, *words):
+    return sorted((step["action"], step["path"]) for step in tool.json("undo", *words)["steps"])
+
+
+def a_large_delete(t, tool, client):
+    client.must("create", "/big", b"top")
+    for first in range(0, 11000, 1000):
+        client.must("multi", [("create", "/big/%d" % i, b"%d" % i) for i in range(first, first + 1000)])
+    tool.must("delete", "-r", "/big")
+    tool.fails(USAGE, "--yes", "undo", "/big")
+    status, _, err = tool.run("undo", "--yes", "/big")
+    t.eq(status, 0, err)
+    t.eq((tool.must("count", "/big"), tool.must("get", "/big/10999")), ("11000\n", "10999"), "all are back")
+
+
+def the_bounds_of_an_act(t, tool, client):
+    for path in ("/app", "/app/a", "/app/b", "/app/c"):
+        client.must("create", path, b"0")
+    client.must("multi", [("set", "/app/a", b"1"), ("set", "/app/c", b"1")])
+    client.must("multi", [("set", "/app/a", b"2"), ("delete", "/app/b")])
+    with tool.server.client() as other:
+        other.must("create", "/app/alive", b"", zkwire.OPEN_ACL, zkwire.EPHEMERAL)
+        t.eq(steps(tool, "-y", "/app"), [("create", "/app/b"), ("set", "/app/a")], "only the second write of a node")
+    t.eq(tool.must("get", "/app/a"), "1", "the value before it")
+    t.eq(steps(tool, "-y", "/app"), [("delete", "/app/b"), ("set", "/app/a")], "the undo of the undo")
+    t.eq(steps(tool, "-n", "/app/b", "/app/c"), [("create", "/app/b")], "one act for all paths")
+    tool.fails(NO_NODE, "no recorded change", "undo", "/ap")
+    tool.fails(USAGE, "/zookeeper", "undo", "/zookeeper/quota")
+
+
+def a_namespace(t, tool, client):
+    def call(verb, **fields):
+        body = json.dumps({name: base64.b64encode(text.encode()).decode() for name, text in fields.items()})
+        t.eq(tool.server.etcd.request("POST", "/v3/kv/" + verb, None, body).status, 200, verb)
+
+    keys = ["/registry/pods/shop/a", "/registry/example.com/things/shop/b", "/registry/namespaces/shop"]
+    for key in keys + ["/registry/pods/shopping/a"]:
+        call("put", key=key, value="active")
+    before = tool.json("history", "status")["newestZxid"]
+    for key in keys + ["/registry/pods/shopping/a"]:
+        call("put", key=key, value="terminating")
+        call("deleterange", key=key)
+    t.eq(steps(tool, "-n", "/etcd/registry/namespaces/shop"), [("create", "/etcd/registry/namespaces/shop=")], "a key")
+    done = tool.json("undo", "-y", "--since", str(before), "/etcd/registry/*/shop", "/etcd/registry/*/*/shop")
+    t.eq(done["transactions"], 1, "all at once")
+    t.eq([tool.must("get", "/etcd%s=" % key) for key in keys], ["active"] * 3, "the values before the first change")
+    tool.fails(NO_NODE, "no such node", "get", "/etcd/registry/pods/shopping/a=")
+
+
+def many_matches(t, tool, client):
+    paths = ["/many/%s%d" % (letter, i) for letter in "ab" for i in range(250)]
+    client.must("multi", [("create", path, b"") for path in ["/many"] + paths])
+    client.must("multi", [("delete", path) for path in paths])
+    t.eq(steps(tool, "-y", "/many/a*"), sorted(("create", path) for path in paths[:250]), "only those that match")
+
+
+def the_question(t, tool, client):
+    tool.must("create", "/asked", "old")
+    tool.must("set", "/asked", "new")
+    command.expect(t, tool.answering("n", "undo", "/asked"), FAILED, "set      /asked", "not confirmed")
+    t.eq(tool.must("get", "/asked"), "new", "after no")
+    result = tool.answering("y", "undo", "/asked", meanwhile=lambda: client.must("set", "/asked", b"newer"))
+    command.expect(t, result, CHANGED, "written meanwhile")
+    command.expect(t, tool.answering("y", "undo", "/asked"), 0, "undone with 1 write")
+    t.eq(tool.must("get", "/asked"), "new", "after yes")
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    port = web.Port()
+    settings = {"unsafeNoFsync": "yes", "maxSessionTimeout": 600000, "etcdAddress": port.address}
+    with t.server(settings) as server, server.client(timeout=600000) as client:
+        server.etcd = port
+        pandotest.wait_until(lambda: port.status("/health") == 200, "the start")
+        for case in (a_large_delete, the_bounds_of_an_act, a_namespace, many_matches, the_question):
+            t.run(case.__name__.replace("_", " "), case, command.Tool(t, server), client)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()

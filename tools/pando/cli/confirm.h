@@ -1,0 +1,13 @@
+/* Asking the user before something that is hard to take back. */
+#ifndef PANDO_CONFIRM_H
+#define PANDO_CONFIRM_H
+
+#include "tools/pando/cli/app.h"
+
+/* Whether somebody can see a question and answer it. */
+bool confirm_is_possible(const struct app *a);
+
+/* OK if the answer is yes; otherwise a status after a message. The session lives meanwhile. */
+int confirm(struct app *a, const char *question);
+
+#endif

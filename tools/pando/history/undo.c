@@ -1,0 +1,282 @@
+/* undo: finds the last act at some paths, plans its reversal in each subtree that it touched, and runs all those plans
+ * as one. The plan that was shown is the one that runs: if its nodes change meanwhile, it fails. */
+#include "common/past/past_act.h"
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/confirm.h"
+#include "tools/pando/history/authors.h"
+#include "tools/pando/history/change.h"
+#include "tools/pando/history/cmd_history.h"
+#include "tools/pando/history/restore.h"
+#include "tools/pando/keyspace/spelling.h"
+
+enum {
+	ROOTS_MAX =
+		200, /* each costs queries, so beyond that it is quicker to read the tops whole */
+	STEPS_ASKED = 20 /* of each action, above the question */
+};
+
+struct subtree {
+	struct history_state then, now;
+	struct past_undo undo;
+	struct past_plan plan;
+};
+
+struct undo {
+	struct app *app;
+	const char *name; /* of the paths, for messages */
+	struct patterns patterns;
+	struct patterns tops;  /* the subtrees in which those can match */
+	struct patterns roots; /* the matches that were changed */
+	bool finds_act;
+	struct past_act act;
+	struct past_who who;
+	int64_t at, base;
+	struct subtree *subtrees;
+	size_t subtree_count;
+	struct past_plan plan; /* points into those */
+	struct past_authors authors;
+};
+
+static bool has_system_nodes(const struct undo *u) { return *link_chroot(&u->app->main) == 0; }
+
+/* ---- What to take back ---- */
+
+static void add_patterns(struct undo *u, const char *path)
+{
+	struct spellings s = spellings_of(&u->app->main, path);
+	for (size_t i = 0; i < s.count; i++) {
+		if (s.count > 1 && !state_path_valid(rt_slice_str(s.path[i])))
+			continue;
+		patterns_add(&u->patterns, s.path[i], strlen(s.path[i]));
+		patterns_add_subtree(&u->tops, s.path[i], pattern_top(s.path[i]));
+	}
+	spellings_done(&s);
+}
+
+static void take_change(struct undo *u, const struct pando_change *change)
+{
+	size_t len = patterns_match(&u->patterns, change->path);
+	if (len == 0 || (has_system_nodes(u) && past_is_system_node(change->path)) ||
+		past_match_who(&u->who, change) == PAST_BY_OTHER)
+		return;
+	if ((!u->finds_act || past_act_add(&u->act, change)) && u->roots.count <= ROOTS_MAX)
+		patterns_add_subtree(&u->roots, change->path, len);
+}
+
+struct cursor {
+	struct history_scan scan;
+	const struct pando_change *change;
+};
+
+static struct cursor *newest_of(struct cursor *all, size_t count)
+{
+	struct cursor *newest = NULL;
+	for (struct cursor *c = all; c < all + count; c++)
+		if (c->change != NULL && (newest == NULL || c->change->zxid > newest->change->zxid))
+			newest = c;
+	return newest;
+}
+
+/* Merges the changes of all tops, newest first. */
+static int find_changes(struct undo *u)
+{
+	size_t count = u->tops.count;
+	struct cursor *all = rt_calloc(count, sizeof *all), *c;
+	int r = OK;
+	for (size_t i = 0; r == OK && i < count; i++) {
+		all[i].scan = (struct history_scan){
+			.query = { .path = u->tops.all[i],
+				.scope = PANDO_SCOPE_SUBTREE,
+				.flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL,
+				.from = position_after(u->at),
+				.to = position_after(u->base) },
+			.strict = !u->finds_act,
+		};
+		r = history_next(u->app, &all[i].scan, &all[i].change);
+	}
+	while (r == OK && (c = newest_of(all, count)) != NULL &&
+		past_act_may_reach(&u->act, c->change->time_ms)) {
+		take_change(u, c->change);
+		r = history_next(u->app, &c->scan, &c->change);
+	}
+	for (size_t i = 0; i < count; i++) {
+		if (r == OK)
+			history_scan_warn(u->app, &all[i].scan, u->roots.count == 0);
+		history_scan_done(&all[i].scan);
+	}
+	rt_free(all);
+	return r;
+}
+
+/* Half an act must not pass for the whole. */
+static int check_act_is_whole(const struct undo *u)
+{
+	struct pando_history *h;
+	int r = history_status(u->app, &h);
+	if (r != OK)
+		return r;
+	bool is_cut = h->oldest_zxid > 0 && h->oldest_zxid == u->at;
+	for (size_t i = 0; i < h->gap_count; i++)
+		is_cut |= h->gaps[i]->last_zxid == u->at;
+	pando_history_free(h);
+	if (!is_cut)
+		return OK;
+	return app_fail(u->app, NO_HISTORY,
+		"%s: the last act may have begun before the history does, so nothing was changed; "
+		"to take back what is recorded, use --since 0x%llx",
+		u->name, (unsigned long long)u->at);
+}
+
+static int find(struct undo *u, const struct call *c)
+{
+	struct app *a = u->app;
+	struct history_clock clock = { 0 };
+	int r = restore_read_author(a, c, &u->who) ?: history_clock(a, &clock);
+	u->base = clock.zxid;
+	if (r == OK && !u->finds_act)
+		r = history_point(a, &clock, "--since", call_value(c, OPT_FROM), &u->at);
+	r = r ?: keyspaces_load(a, &a->main);
+	for (int i = 0; r == OK && i < c->n; i++) {
+		add_patterns(u, c->args[i]);
+		r = restore_check_path(a, c->args[i]);
+	}
+	r = r ?: find_changes(u);
+	if (r == OK && u->roots.count == 0)
+		return app_fail(a, NO_NODE, "%s: no recorded change of data matches; see `log -r`",
+			u->name);
+	if (r != OK || !u->finds_act)
+		return r;
+	u->who = u->act.who;
+	u->at = u->act.after_zxid;
+	return check_act_is_whole(u);
+}
+
+/* ---- The plan ---- */
+
+static struct stretch stretch_of(const struct undo *u, const char *root)
+{
+	return (struct stretch){ root, u->at, u->base, &u->patterns };
+}
+
+static int plan_subtree(struct undo *u, const char *root, struct subtree *s)
+{
+	struct pando_history_query query = { .path = root, .scope = PANDO_SCOPE_SUBTREE };
+	past_undo_init(&s->undo, u->who, has_system_nodes(u));
+	query.zxid = u->at;
+	int r = history_state(u->app, query, &s->then);
+	query.zxid = u->base;
+	query.flags = PANDO_WITH_DATA | PANDO_WITH_ACL;
+	r = r ?: history_state(u->app, query, &s->now);
+	r = r ?: authors_read_undo(u->app, stretch_of(u, root), &s->undo);
+	if (r != OK)
+		return r;
+	past_undo_plan(&s->undo, root, &s->then.state, &s->now.state, &s->plan);
+	r = restore_check_plan(
+		u->app, root, &s->plan, s->now.state.count == 0 && s->plan.write_count > 0);
+	if (r == OK)
+		past_plan_append(&u->plan, &s->plan);
+	return r;
+}
+
+static int make_plan(struct undo *u)
+{
+	const struct patterns *roots = u->roots.count > ROOTS_MAX ? &u->tops : &u->roots;
+	int r = OK;
+	u->subtree_count = roots->count;
+	u->subtrees = rt_calloc(roots->count, sizeof *u->subtrees);
+	/* What went last comes back first: a Kubernetes namespace before its contents. */
+	for (size_t i = 0; r == OK && i < roots->count; i++)
+		r = plan_subtree(u, roots->all[i], &u->subtrees[i]);
+	past_authors_init(&u->authors, &u->plan, &u->who);
+	for (size_t i = 0; r == OK && i < roots->count; i++)
+		r = authors_read(u->app, stretch_of(u, roots->all[i]), &u->authors);
+	return r;
+}
+
+/* ---- Showing and running it ---- */
+
+static void show_plan(const struct undo *u, struct out *o, size_t limit, bool with_authors)
+{
+	if (u->finds_act) {
+		char when[MOMENT_SIZE];
+		moment_text(when, u->act.last_ms);
+		out_fmt(o, "the last act was at %s, by ", when);
+		out_name(o, u->who.text);
+		out_char(o, '\n');
+	}
+	restore_show_steps(o, &u->plan, limit);
+	if (with_authors && !u->finds_act)
+		authors_show(o, &u->authors);
+}
+
+static void report(const struct undo *u, bool dry_run, size_t transactions)
+{
+	struct out *o = &u->app->out;
+	size_t writes = u->plan.write_count;
+	if (o->json) {
+		js_open(o, '{');
+		js_put_i64(o, "at", u->at);
+		js_put_i64(o, "base", u->base);
+		js_put_bool(o, "dryRun", dry_run);
+		js_put_i64(o, "writes", (int64_t)writes);
+		js_put_bool(o, "atomic", transactions <= 1);
+		js_put_i64(o, "transactions", (int64_t)transactions);
+		restore_show_steps(o, &u->plan, SIZE_MAX);
+		authors_show(o, &u->authors);
+		js_close(o, '}');
+		js_end(o);
+	} else if (writes == 0) {
+		out_str(o, u->plan.step_count > 0 ? "nothing else to undo\n" : "nothing to undo\n");
+	} else {
+		out_fmt(o, "%s with %zu write%s in %zu transaction%s\n",
+			dry_run ? "would be undone" : "undone", writes, writes == 1 ? "" : "s",
+			transactions, transactions == 1 ? "" : "s");
+	}
+}
+
+static int run(const struct undo *u, const struct call *c)
+{
+	struct app *a = u->app;
+	bool writes = !call_has(c, 'n') && u->plan.write_count > 0;
+	bool needs_answer = writes && !call_has(c, 'y');
+	bool asks = needs_answer && confirm_is_possible(a);
+	size_t transactions = 0;
+	if (asks)
+		show_plan(u, &a->err, STEPS_ASKED, true);
+	else if (!a->out.json)
+		show_plan(u, &a->out, SIZE_MAX, !call_has(c, 'y'));
+	int r = restore_check_writes(a, c, u->name, &u->plan, &transactions);
+	if (r == OK && needs_answer)
+		r = asks ? confirm(a, "Undo it?")
+			 : app_fail(a, USAGE, "nothing was changed; confirm with --yes");
+	if (r == OK && writes)
+		r = restore_write(a, c, u->name, &u->plan, u->at, &transactions);
+	if (r != OK)
+		return r;
+	report(u, call_has(c, 'n'), transactions);
+	return restore_check_known(a, &u->plan);
+}
+
+int undo_command(struct app *a, const struct call *c)
+{
+	struct undo u = { .app = a,
+		.name = c->n == 1 ? c->args[0] : "these paths",
+		.finds_act = !call_has(c, OPT_FROM),
+		.who = { .kind = PAST_WHO_ANYBODY },
+		.at = -1 };
+	int r = find(&u, c) ?: make_plan(&u) ?: run(&u, c);
+	past_authors_done(&u.authors);
+	past_plan_done(&u.plan);
+	for (size_t i = 0; i < u.subtree_count; i++) {
+		past_plan_done(&u.subtrees[i].plan);
+		past_undo_done(&u.subtrees[i].undo);
+		history_state_done(&u.subtrees[i].then);
+		history_state_done(&u.subtrees[i].now);
+	}
+	rt_free(u.subtrees);
+	past_act_done(&u.act);
+	patterns_done(&u.patterns);
+	patterns_done(&u.tops);
+	patterns_done(&u.roots);
+	return r;
+}
