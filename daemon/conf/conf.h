@@ -192,6 +192,7 @@ struct run_conf {
 	int64_t close_timeout_ms;
 	int64_t watch_history_bytes;
 	int64_t key_history_bytes;
+	int64_t key_archive_bytes;
 	bool watch_event_zxid;
 
 	/* access */

@@ -166,6 +166,8 @@ static const struct run_conf_key table[] = {
 	USED("keyHistoryBytes", NULL, BYTES, key_history_bytes, 1 << 20, INT64_C(1) << 36,
 		DEFAULT(LIMIT_KEY_HISTORY_BYTES),
 		"memory for past revisions of etcd's and Consul's keys"),
+	USED("keyArchiveBytes", NULL, BYTES, key_archive_bytes, 0, INT64_C(1) << 36, "1073741824",
+		"disk space for past revisions of etcd's keys; 0 keeps them only in memory"),
 	USED("watchEventZxid", NULL, BOOL, watch_event_zxid, 0, 0, "yes",
 		"watch events carry the zxid of their change, as in ZooKeeper 3.9"),
 

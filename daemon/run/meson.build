@@ -1,4 +1,4 @@
-run_deps = [audit_thread_dep, auth_thread_dep, backup_thread_dep, history_thread_dep, monitor_dep,
+run_deps = [archive_thread_dep, audit_thread_dep, auth_thread_dep, backup_thread_dep, history_thread_dep, monitor_dep,
   api_dep, etcd_dep, consul_dep, page_dep, data_dep, offline_dep, transport_dep, threads_dep]
 run_lib = static_library('pando_run',
   'run_core.c', 'run_disk.c', 'run_dynamic.c', 'run_early.c',

@@ -27,6 +27,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "daemon/records/archive/archive_thread.h"
 #include "daemon/records/audit/audit_thread.h"
 #include "daemon/net/auth/auth_thread.h"
 #include "daemon/records/backup/backup_thread.h"
@@ -153,6 +154,7 @@ struct run {
 	struct run_stages stages;
 	struct run_port plain_port, secure_port;
 	struct run_tls tls;
+	struct archive_thread *archive; /* or NULL */
 	struct history_thread *history; /* NULL without a history */
 	struct audit_thread *audit;     /* NULL without audit.enable */
 	struct audit_recorder recorder; /* its way in, from any thread */
@@ -276,6 +278,9 @@ void backup_reply(void *arg, struct backup_message *m);
 /* The same two ways for history queries; history_reply is a history_answer_fn. */
 void history_pass_on(struct run_io *io);
 void history_reply(void *arg, uint32_t shard, struct run_letter *letter);
+/* And for pages of the archive. */
+void archive_pass_on(struct run_io *io);
+archive_answer_fn archive_reply;
 
 /* ---- run_names.c ---- */
 

@@ -167,6 +167,7 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 		.hash_seed = r->data.hash_seed,
 		.ring = r->data.ring,
 		.key_history = &r->data.key_history,
+		.archived_root = r->archive != NULL ? conf->http.etcd.port.root : NULL,
 		.tenants = r->clients.tenants,
 		.shard = number,
 		.server_id = (uint32_t)conf->server_id,
@@ -216,7 +217,9 @@ static void drop_letters(struct run_letter *letter)
 		next = letter->next;
 		if (letter->kind == IO_LEASES)
 			rt_free(((struct core_leases *)letter)->query);
-		if (letter->kind == IO_HISTORY)
+		if (letter->kind == IO_ARCHIVE)
+			key_page_free(archive_letter_open(letter));
+		else if (letter->kind == IO_HISTORY)
 			history_query_free(history_letter_open(letter));
 		else if (letter->kind == IO_ASK || letter->kind == IO_PASSED || letter->kind == IO_LEASES ||
 			letter->kind == IO_RECONFIGURED || letter->kind == IO_BACKUP)
@@ -365,6 +368,9 @@ static void read_letters(struct run_io *io)
 			break;
 		case IO_BACKUP:
 			backup_answer(io, (struct backup_message *)letter);
+			break;
+		case IO_ARCHIVE:
+			srv_key_page_answer(io->srv, archive_letter_open(letter));
 			break;
 		case IO_HISTORY:
 			srv_history_answer(io->srv, history_letter_open(letter));
@@ -529,6 +535,7 @@ static void turn(struct run_io *io)
 	send_touches(io);
 	backup_pass_on(io);
 	history_pass_on(io);
+	archive_pass_on(io);
 	fill_random(io);
 	publish(io);
 	int64_t now_us = run_now_us();

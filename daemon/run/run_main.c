@@ -109,6 +109,7 @@ static void run_done(struct run *r)
 	pr_free(r->pr);
 	run_tls_close(&r->tls);
 	audit_thread_free(r->audit);
+	archive_thread_free(r->archive);
 	history_thread_free(r->history);
 	helper_done(&r->clients.helper);
 	tenants_free(r->clients.tenants);
@@ -161,6 +162,7 @@ static int open_features(struct run *r, struct rt_err *ret_err)
 	if (rc != 0)
 		return rc;
 	r->recorder = audit_thread_recorder(r->audit);
+	r->archive = archive_thread_open(&r->data, archive_reply, r);
 	r->history = history_thread_open(conf, &r->data, history_reply, r);
 	run_tls_watch(&r->tls, r->recorder);
 	return 0;
@@ -192,6 +194,7 @@ static int serve(struct run *r, struct rt_err *ret_err)
 	struct state_counts n;
 	state_counts(node_state(r->data.node), &n);
 	int64_t zxid = state_zxid(node_state(r->data.node));
+	archive_thread_start(r->archive);
 	history_thread_start(r->history);
 	core_start(r);
 	os_thread_start(log_main, r, "log", &r->log_thread);
@@ -282,6 +285,7 @@ static void stop(struct run *r)
 	pthread_join(r->log_thread, NULL);
 	data_order(&r->data, DATA_TO_STORE, STORE_STOP);
 	pthread_join(r->store_thread, NULL);
+	archive_thread_stop(r->archive);
 	history_thread_stop(r->history);
 	audit_thread_stop(r->audit);
 }

@@ -27,6 +27,7 @@ enum io_letter_kind {
 	IO_LOGIN, /* see auth_thread.h */
 	IO_RECONFIGURED,
 	IO_BACKUP, /* a backup_message that is answered */
+	IO_ARCHIVE, /* see archive_thread.h */
 	IO_HISTORY, /* see history_thread.h */
 	IO_STOP
 };

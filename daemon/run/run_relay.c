@@ -1,4 +1,4 @@
-/* Backups and history queries on their way between the shards and the threads that answer them. */
+/* Backups and questions about the past, between the shards and the threads that answer them. */
 #include "daemon/run/run_int.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -45,5 +45,18 @@ void history_reply(void *arg, uint32_t shard, struct run_letter *letter)
 {
 	struct run *r = arg;
 	letter->kind = IO_HISTORY;
+	mail_put(&r->ios[shard].mail, letter);
+}
+
+void archive_pass_on(struct run_io *io)
+{
+	for (struct key_page *page; (page = srv_next_key_page(io->srv)) != NULL;)
+		archive_thread_ask(io->run->archive, page);
+}
+
+void archive_reply(void *arg, uint32_t shard, struct run_letter *letter)
+{
+	struct run *r = arg;
+	letter->kind = IO_ARCHIVE;
 	mail_put(&r->ios[shard].mail, letter);
 }

@@ -19,6 +19,7 @@ fuzz_targets = {
   'http': [[], [http_dep]],
   'hello': [[], [node_dep]],
   'history': [[], [past_dep]],
+  'archive': [[], [archive_dep]],
   'audit': [[], [audit_dep]],
   'history_queries': [files('../lib/c/history_rig.c'), [history_dep, server_dep]],
   'history_record': [[], [history_dep, schema_random_dep]],

@@ -139,6 +139,8 @@ if with_etcd
     'keyspace-costs': ['etcd/test_keyspace_costs.py'],
     'drain': ['etcd/test_drain.py', ['threads'], bad_disk],
     'renewals': ['etcd/test_renewals.py', ['threads'], bad_disk],
+    'past-readers': ['etcd/test_past_readers.py', ['big']],
+    'past-revisions': ['etcd/test_past_revisions.py', ['threads']],
     'keyspace-records': ['etcd/test_keyspace_records.py'],
   }
 endif

@@ -327,8 +327,8 @@ SERVER_DEFECTS = [
      "key_history_seek(history, id, w->next), true };",
      "key_history_seek(history, id, (struct key_place){ w->next.revision - (w->next.revision > "
      "hold_floor(hold) + 1), 0 }), true };"),
-    ("keys: the window forgets without need", "daemon/core/server/keys/srv_keys.c",
-     "? key_history_floor(hold->s->config.key_history, hold->info.id) : 0", "? hold->info.revision : 0"),
+    ("keys: the state file overtakes the archive", "daemon/records/archive/archive_tap.c",
+     "if (zxid > t->synced_zxid &&", "if (false &&"),
     ("keys: a lease ends after half its time", "daemon/core/state/keys/keyspace_deadline.c",
      "now_ms + l->ttl_ms + 1", "now_ms + l->ttl_ms / 2"),
     ("keys: a lease never ends", "daemon/core/state/keys/keyspace_deadline.c",

@@ -312,7 +312,7 @@ INVARIANTS = {
         (KEYS, "another event than the next", "keys: a watch repeats the revision before its start"),
     ],
     "A revision is called compacted": [
-        (KEYS, "compacted without a reason", "keys: the window forgets without need"),
+        (KEYS, "compacted without a reason", "keys: the state file overtakes the archive"),
     ],
     "No lease ends early": [
         (KEYS, "after its renewal", "keys: a lease ends after half its time"),

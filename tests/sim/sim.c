@@ -207,7 +207,7 @@ struct totals {
 	uint64_t nodes_expired, grants, items, barriers, updates;
 	uint64_t chunks, stranded, handovers, redials, replaced;
 	uint64_t stalls, joins, rollouts, second_trees, strays, fenced_off, refused, modelled, masks;
-	uint64_t policies, forbidden, terminated, audited, reconfigs, backups;
+	uint64_t policies, forbidden, terminated, audited, reconfigs, backups, key_pages;
 	uint64_t key_replies, key_events, key_compacted, leases_expired;
 	uint64_t consul_locks, consul_delayed, consul_wakes;
 	uint64_t folded, dropped, thinned, past_trees, past_times, past_unknown, past_refused;
@@ -257,6 +257,7 @@ static void add(struct totals *t, const struct sim *sim)
 	t->refused += sim->check.refused;
 	t->terminated += sim->check.terminated;
 	t->audited += sim->check.audited;
+	t->key_pages += sim->check.key_pages;
 	t->backups += sim->check.backups;
 	t->reconfigs += sim->check.reconfigs;
 	t->policies += sim->check.policies;
@@ -387,6 +388,7 @@ static void tell(const struct totals *t)
 		{ t->changes, "changes of members" },
 		{ t->reconfigs, "replies to reconfigs" },
 		{ t->backups, "backups verified" },
+		{ t->key_pages, "pages of archived revisions" },
 		{ t->audited, "audit records" },
 		{ t->locks, "times a lock" },
 		{ t->grants, "times a lease or another kind of lock" },

@@ -148,9 +148,9 @@ struct sim_server {
 	struct sim_reconfig *reconfig; /* a client's that is under way; or NULL */
 	struct sim_backup *backup;     /* likewise */
 	int64_t backup_due_us;
+	struct sim_archive *archive;
+	int64_t snapshot_zxid; /* of the latest that it has received */
 	struct sim_reads reads;
-	int64_t loaded_zxid; /* its state was loaded, at a start or from a snapshot, at this zxid at most */
-	bool forgets_keys;   /* its window of past revisions is small */
 	struct {
 		bool tight;
 		uint64_t limit_bytes; /* of its tree, by its own budget; 0 for none */
@@ -535,7 +535,7 @@ struct sim_check {
 	uint64_t crashes, cuts, strays, redials, replaced;
 	uint64_t chunks, member_lists; /* of snapshots; that any server has taken up */
 	uint64_t folded, dropped; /* changes, by the histories' queues */
-	uint64_t audited, reconfigs, backups;
+	uint64_t audited, reconfigs, backups, key_pages;
 	struct rt_buf audit_events; /* hashes of those that no client has accounted for */
 	uint64_t thinned; /* segments */
 	uint64_t past_trees, past_times, past_unknown, past_refused;

@@ -376,7 +376,6 @@ void check_applied(struct sim_server *s, const struct feed_batch *fb)
 		sim_say(sim, "server %u has taken over the state after entry %lld", s->id,
 			(long long)fb->last_zxid);
 		k->installs++;
-		s->loaded_zxid = fb->last_zxid;
 		return;
 	}
 	uint32_t at = 0;

@@ -16,6 +16,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/inproc_int.h"
 #include "tests/lib/c/sim_vfs.h"
+#include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_audit.h"
 #include "tests/sim/sim_backup.h"
 #include "tests/sim/sim_recorder.h"
@@ -223,6 +224,8 @@ void data_effects(struct sim_server *s, const struct node_effects *fx)
 		order(d, &d->fetching, fx->fetches[i].peer);
 	for (size_t i = 0; i < fx->want_count; i++)
 		order(d, &d->wanting, fx->wants[i].peer);
+	if (fx->take != NULL && fx->take->last && (int64_t)fx->take->index > s->snapshot_zxid)
+		s->snapshot_zxid = (int64_t)fx->take->index;
 	if (fx->take != NULL)
 		order(d, &d->taking, fx->take->peer);
 	data_core_effects(d->core, fx);
@@ -362,8 +365,7 @@ static void configure(struct sim_data *d)
 	c->state_interval_ms = 10 + sim_draw(r, sim_draw(r, 2) ? 200 : 4000);
 	if (s->sim->plan.history_bytes != 0)
 		c->watch_history_bytes = s->sim->plan.history_bytes;
-	d->s->forgets_keys = s->sim->plan.history_bytes != 0;
-	if (s->forgets_keys)
+	if (s->sim->plan.history_bytes != 0)
 		c->key_history_bytes = s->sim->plan.history_bytes / 4;
 	if (!s->sim->plan.throttles)
 		return;
@@ -392,6 +394,7 @@ void data_free(struct sim_server *s)
 {
 	recorder_free(s);
 	audit_free(s);
+	sim_archive_free(s);
 	sim_disk_done(&s->data->disk);
 	run_conf_done(&s->data->conf);
 	rt_free(s->data);
@@ -433,6 +436,7 @@ void data_close(struct sim_server *s)
 		data_letters_free((enum data_queue)to, take(&d->queues[to]));
 	recorder_close(s);
 	audit_close(s);
+	sim_archive_close(s);
 	log_worker_free(d->log);
 	store_worker_free(d->store);
 	data_core_free(d->core);
@@ -478,6 +482,7 @@ bool data_open(struct sim_server *s, const struct admit_hooks *hooks)
 			.backup_reply = hook_backup_reply });
 	r->budget.key_history_bytes = (uint64_t)d->conf.key_history_bytes; /* its callers need no port */
 	r->vfs = d->vfs.name;
+	sim_archive_open(s, r);
 	recorder_open(s, r);
 	audit_open(s, r, d->spoilt || d->doubtful);
 	/* Format 1 does not survive garbled blocks; nor is what it left safe before a start has synced it. */
@@ -619,6 +624,7 @@ void data_end(struct sim_server *s, enum sim_end end)
 void data_power_fails(struct sim_server *s)
 {
 	struct rt_rand *r = &s->sim->disk;
+	sim_archive_power_fails(s);
 	recorder_loses_writes(s);
 	sim_disk_crash(&s->data->disk,
 		&(struct sim_crash){ sim_draw(r, 2) ? SIM_KEEP_RANDOM : SIM_KEEP_NONE, .rand = r });

@@ -419,7 +419,10 @@ static void take_notice(struct sim_client *c, struct rt_reader *r)
 		return;
 	if (!is_open || (notice.id != w->request.id && notice.id != -1))
 		wrong(c, &h, "a notice for a watch that is not open");
-	if (notice.kind == KEYS_NOTICE_KIND_COMPACTED) {
+	if (notice.kind == KEYS_NOTICE_KIND_ELSEWHERE)
+		h.compacted = w->position + 2; /* it needs the same excuse */
+	if (notice.kind == KEYS_NOTICE_KIND_COMPACTED ||
+		notice.kind == KEYS_NOTICE_KIND_ELSEWHERE) {
 		check_compacted(c, &h);
 		if (w->position + 1 >= h.compacted)
 			wrong(c, &h,

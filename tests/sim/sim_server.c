@@ -6,8 +6,10 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/inproc_int.h"
+#include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_audit.h"
 #include "tests/sim/sim_backup.h"
+#include "tests/sim/sim_keys.h"
 #include "tests/sim/sim_reconfig.h"
 #include "tests/sim/sim_recorder.h"
 
@@ -225,6 +227,7 @@ static void run_io(struct sim *sim, struct sim_event *event)
 	net_flush(s);
 	reconfig_poll(s);
 	backup_poll(s, shard);
+	sim_archive_poll(s, shard);
 	server_look(s);
 }
 
@@ -320,7 +323,6 @@ static void run_meet(struct sim *sim, struct sim_event *event)
 		sim_after(sim, &s->start, sim_draw(&sim->disk, SECOND));
 	} else {
 		data_start(s);
-		s->loaded_zxid = (int64_t)node_applied_index(s->p->node);
 		inproc_start(s->p);
 		s->up = true;
 		admit_start(&s->admit, s->p->node, &s->p->start, s->p->now_ms);
@@ -450,6 +452,7 @@ static void machine_new(struct sim_server *s)
 		.renew_steps = sim->plan.renew_steps,
 		.key_steps = sim->plan.renew_steps,
 		.reconfig_enabled = true,
+		.archived_root = keys_are_used(sim) ? SIM_KEYS_ROOT : NULL,
 		.backup_access = SRV_BACKUP_SUPER,
 		.stopped = true,
 		.send = hook_send,
@@ -545,6 +548,7 @@ void server_replace(struct sim_server *s)
 	recorder_close(s);
 	recorder_free(s);
 	audit_free(s);
+	sim_archive_free(s);
 	reconfig_end(s);
 	backup_end(s);
 	*old = (struct sim_server){ .sim = sim,
@@ -555,8 +559,7 @@ void server_replace(struct sim_server *s)
 		.clock_ms = s->clock_ms,
 		.ppm = s->ppm,
 		.wall_ms = s->wall_ms,
-		.loaded_zxid = s->loaded_zxid,
-		.forgets_keys = s->forgets_keys };
+		.snapshot_zxid = s->snapshot_zxid };
 	for (uint32_t i = 0; i < SIM_SHARDS; i++)
 		old->io[i].run = run_io;
 	data_adopt(old);

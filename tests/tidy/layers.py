@@ -15,7 +15,7 @@ STORE = ["daemon/disk/store/store_file.h", "daemon/disk/store/store_ids.h"]
 # A feature's thread is one file in its directory, and the only one there that may know of threads and clocks.
 THREAD = FLOOR + ["daemon/base/", "daemon/conf/conf.h", "daemon/disk/data/data.h", "daemon/os/"]
 THREADS = ["daemon/%s/%s_thread.%s" % (folder, folder.split("/")[1], kind)
-           for folder in ("records/audit", "net/auth", "records/backup", "records/history")
+           for folder in ("records/archive", "records/audit", "net/auth", "records/backup", "records/history")
            for kind in "ch"] + ["daemon/admin/admin_monitor.h"]
 ANY_SYSTEM = None
 
@@ -28,7 +28,7 @@ LAYERS = {
     "daemon/base/": (FLOOR, PURE_HEADERS),
     "daemon/core/raft/": (FLOOR + ["daemon/base/", DISK, PEER], PURE_HEADERS),
     "daemon/core/state/": (FLOOR + ["daemon/base/", "daemon/core/state/", WIRE, DISK, KEYS], PURE_HEADERS_AND_STDLIB),
-    "daemon/core/recent/": (FLOOR + ["daemon/base/", "daemon/core/state/view.h", KEYSPACE], PURE_HEADERS),
+    "daemon/core/recent/": (FLOOR + ["daemon/base/", "daemon/core/state/view.h", KEYSPACE, KEYS, DISK], PURE_HEADERS),
     "daemon/core/server/": (FLOOR + ["daemon/base/", "daemon/core/recent/", "daemon/core/state/view.h",
                                      "daemon/core/state/op_table.def", WIRE, DISK,
                                 KEYS, KEYSPACE],
@@ -100,6 +100,9 @@ LAYERS = {
                  WIRE, KEYS],
         ANY_SYSTEM,
     ),
+    "daemon/records/archive/": (FLOOR + STORE + ["daemon/base/", "daemon/core/recent/key_page.h", KEYSPACE, KEYS, DISK,
+                                                 "daemon/disk/data/data.h"], ANY_SYSTEM),
+    "daemon/records/archive/archive_thread.": (THREAD + ["daemon/core/recent/key_page.h"], ANY_SYSTEM),
     "daemon/records/audit/audit_thread.": (THREAD + ["config.h"], ANY_SYSTEM),
     "daemon/net/auth/auth_thread.": (THREAD + ["daemon/core/server/srv.h"], ANY_SYSTEM),
     "daemon/records/backup/backup_thread.": (THREAD, ANY_SYSTEM),

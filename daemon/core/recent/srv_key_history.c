@@ -1,26 +1,15 @@
 /* Each keyspace has a queue of changes, in chunks, so that none ever moves.
  *
  * H1  changes [first, end) are there, ordered by revision and number
- * H2  every change with a revision above `floor` is among them; one at the floor may still be
- * H3  a later_acl lasts for as long as a change from before it is there */
+ * H2  every change with a revision above `floor` is among them; one at the floor may still be */
 #include "daemon/core/recent/srv_key_history.h"
 
 #include "daemon/core/state/keys/keyspace.h"
-#include "schema/runtime/rt_hash.h"
-#include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
 #define CHUNK_CHANGES 128u
 /* Of a compaction, under one hold of the lock. The rest goes with the following batches. */
 #define TRIM_CHANGES 16384u
-
-struct later_acl {
-	struct rt_list link;
-	int64_t node_id;
-	int64_t revision; /* of the keyspace when it was set */
-	struct rt_blob *readers;
-	uint64_t counted_bytes;
-};
 
 struct space_history {
 	int64_t floor;
@@ -34,7 +23,7 @@ struct space_history {
 	uint64_t bytes;
 	struct key_change **chunks; /* a ring */
 	uint64_t chunk_cap;         /* a power of two */
-	struct rt_list acls;        /* of later_acl, by revision */
+	struct key_guards guards;
 };
 
 static struct key_change **chunk_of(const struct space_history *sp, uint64_t index)
@@ -59,65 +48,34 @@ static void count_bytes(struct key_history *h, struct space_history *sp, int64_t
 	h->bytes += (uint64_t)bytes;
 }
 
-/* ---- ACLs ---- */
+/* ---- changes ---- */
 
-static uint32_t node_hash(const struct key_history *h, int64_t node_id)
+struct key_change key_change_of(const struct change_node *n, uint32_t number)
 {
-	return (uint32_t)rt_hash_u64((uint64_t)node_id, h->hash_seed);
+	return (struct key_change){ .revision = n->key->revision,
+		.number = number,
+		.before = rt_blob_ref(n->key->before),
+		.after = rt_blob_ref(n->key->after),
+		.readers = rt_blob_ref(n->readers) };
 }
 
-static struct later_acl *find_acl(const struct key_history *h, int64_t node_id)
+void key_change_release(const struct key_change *ch)
 {
-	uint32_t hash = node_hash(h, node_id), at;
-	struct later_acl *acl = rt_set_first(&h->acls, hash, &at);
-	while (acl != NULL && acl->node_id != node_id)
-		acl = rt_set_next(&h->acls, hash, &at);
-	return acl;
+	rt_blob_unref(ch->before);
+	rt_blob_unref(ch->after);
+	rt_blob_unref(ch->readers);
 }
 
-static void note_acl(struct key_history *h, struct space_history *sp, const struct change_node *n)
+struct rt_slice key_change_key(const struct key_change *ch)
 {
-	if (keyspace_pair(n->key->after).mod_revision <= sp->floor)
-		return;
-	struct later_acl *acl = find_acl(h, n->id);
-	if (acl == NULL) {
-		acl = rt_calloc(1, sizeof *acl);
-		acl->node_id = n->id;
-		rt_list_init(&acl->link);
-		rt_set_add(&h->acls, node_hash(h, n->id), acl);
-	}
-	rt_list_remove(&acl->link);
-	rt_list_append(&sp->acls, &acl->link);
-	acl->revision = sp->revision;
-	rt_blob_unref(acl->readers);
-	acl->readers = rt_blob_ref(n->readers);
-	/* The znode may have a new block, and then only the window holds the old one. */
-	uint64_t bytes = 2 * sizeof *acl + rt_blob_slice(n->readers).len +
-			 keyspace_block_bytes(n->key->after);
-	if (bytes > acl->counted_bytes) {
-		count_bytes(h, sp, (int64_t)(bytes - acl->counted_bytes));
-		acl->counted_bytes = bytes;
-	}
+	return keyspace_key(ch->after != NULL ? ch->after : ch->before);
 }
 
-static void drop_acls(struct key_history *h, struct space_history *sp)
+/* A block that has left the tree is the `before` of some change. A new key's counts too, so that the
+ * window has no more changes than a read can walk. */
+size_t key_change_bytes(const struct key_change *ch)
 {
-	rt_list_each (&sp->acls, link, next) {
-		struct later_acl *acl = rt_list_entry(link, struct later_acl, link);
-		if (sp->first < sp->end && acl->revision > sp->floor) /* H3 */
-			return;
-		rt_list_remove(link);
-		rt_set_remove(&h->acls, node_hash(h, acl->node_id), acl);
-		count_bytes(h, sp, -(int64_t)acl->counted_bytes);
-		rt_blob_unref(acl->readers);
-		rt_free(acl);
-	}
-}
-
-struct rt_slice key_history_later_readers(const struct key_history *h, const struct key_change *ch)
-{
-	const struct later_acl *acl = h->acls.count > 0 ? find_acl(h, ch->node_id) : NULL;
-	return rt_blob_slice(acl != NULL ? acl->readers : NULL);
+	return sizeof *ch + keyspace_block_bytes(ch->before != NULL ? ch->before : ch->after);
 }
 
 /* ---- the queue ---- */
@@ -137,18 +95,6 @@ static void add_chunk(struct space_history *sp)
 	*chunk_of(sp, sp->end) = rt_alloc(CHUNK_CHANGES * sizeof(struct key_change));
 }
 
-/* A block that only the window holds is the `before` of some change. A new key's counts too, so
- * that the window has no more changes than a read can walk. Neighbours mostly share their ACL. */
-static uint32_t bytes_of(const struct space_history *sp, const struct change_node *n)
-{
-	const struct change_key *key = n->key;
-	size_t bytes = sizeof(struct key_change) +
-		       keyspace_block_bytes(key->before != NULL ? key->before : key->after);
-	if (sp->first == sp->end || change_at(sp, sp->end - 1)->readers != n->readers)
-		bytes += rt_blob_slice(n->readers).len;
-	return (uint32_t)bytes;
-}
-
 static void append(struct key_history *h, struct space_history *sp, const struct change_node *n,
 	uint32_t number)
 {
@@ -156,20 +102,26 @@ static void append(struct key_history *h, struct space_history *sp, const struct
 	/* Reads of the past tell the versions of a key apart by this alone. */
 	ASSERT(n->key->after == NULL ||
 		keyspace_pair(n->key->after).mod_revision == n->key->revision);
-	uint32_t bytes = bytes_of(sp, n);
+	struct key_change ch = key_change_of(n, number);
+	ch.counted_bytes = key_change_bytes(&ch);
+	/* Neighbours mostly share their ACL. */
+	if (sp->first == sp->end || change_at(sp, sp->end - 1)->readers != n->readers)
+		ch.counted_bytes += rt_blob_slice(n->readers).len;
 	if (sp->end % CHUNK_CHANGES == 0)
 		add_chunk(sp);
-	*change_at(sp, sp->end++) = (struct key_change){
-		.revision = n->key->revision,
-		.number = number,
-		.counted_bytes = bytes,
-		.node_id = n->id,
-		.before = rt_blob_ref(n->key->before),
-		.after = rt_blob_ref(n->key->after),
-		.readers = rt_blob_ref(n->readers),
-	};
-	sp->revision = n->key->revision;
-	count_bytes(h, sp, bytes);
+	*change_at(sp, sp->end++) = ch;
+	sp->revision = ch.revision;
+	count_bytes(h, sp, (int64_t)ch.counted_bytes);
+}
+
+/* A key gets a new block with its ACL, and then only the window may hold the one of its last put. */
+static void count_new_block(
+	struct key_history *h, struct space_history *sp, const struct rt_blob *block)
+{
+	if (sp->first == sp->end || keyspace_pair(block).mod_revision <= sp->floor)
+		return;
+	change_at(sp, sp->end - 1)->counted_bytes += keyspace_block_bytes(block);
+	count_bytes(h, sp, (int64_t)keyspace_block_bytes(block));
 }
 
 static void drop_first(struct key_history *h, struct space_history *sp)
@@ -177,13 +129,10 @@ static void drop_first(struct key_history *h, struct space_history *sp)
 	struct key_change *ch = change_at(sp, sp->first);
 	sp->floor = ch->revision; /* H2 */
 	count_bytes(h, sp, -(int64_t)ch->counted_bytes);
-	rt_blob_unref(ch->before);
-	rt_blob_unref(ch->after);
-	rt_blob_unref(ch->readers);
+	key_change_release(ch);
 	if ((sp->first + 1) % CHUNK_CHANGES == 0)
 		rt_free(*chunk_of(sp, sp->first));
 	sp->first++;
-	drop_acls(h, sp);
 }
 
 static void trim_compacted(struct key_history *h, struct space_history *sp)
@@ -225,14 +174,13 @@ static void add_space(struct key_history *h, int64_t revision, int64_t compacted
 	sp->floor = revision > 1 ? revision : 0; /* nothing happens at revision 1 */
 	sp->revision = revision;
 	sp->compacted = compacted;
-	rt_list_init(&sp->acls);
+	sp->guards.revision = revision;
+	rt_buf_init(&sp->guards.list, SIZE_MAX);
 }
 
-void key_history_init(
-	struct key_history *h, uint64_t max_bytes, uint64_t hash_seed, const struct state *state)
+void key_history_init(struct key_history *h, uint64_t max_bytes, const struct state *state)
 {
-	*h = (struct key_history){ .max_bytes = max_bytes, .hash_seed = hash_seed };
-	rt_set_init(&h->acls);
+	*h = (struct key_history){ .max_bytes = max_bytes };
 	for (const struct keyspace *ks; (ks = keyspace_at(state, h->space_count)) != NULL;) {
 		struct keyspace_info info = keyspace_info(ks);
 		add_space(h, info.revision, info.compacted);
@@ -245,15 +193,14 @@ void key_history_done(struct key_history *h)
 		struct space_history *sp = &h->spaces[id];
 		while (sp->first < sp->end)
 			drop_first(h, sp);
-		drop_acls(h, sp);
+		rt_buf_done(&sp->guards.list);
 		if (sp->first % CHUNK_CHANGES != 0)
 			rt_free(*chunk_of(sp, sp->first));
 		rt_free(sp->chunks);
 	}
 	ASSERT(h->bytes == 0);
 	rt_free(h->spaces);
-	rt_set_done(&h->acls);
-	*h = (struct key_history){ .max_bytes = h->max_bytes, .hash_seed = h->hash_seed };
+	*h = (struct key_history){ .max_bytes = h->max_bytes };
 }
 
 static void space_changed(struct key_history *h, const struct change_keyspace *ch)
@@ -265,12 +212,37 @@ static void space_changed(struct key_history *h, const struct change_keyspace *c
 	space_of(h, ch->id)->compacted = ch->compacted;
 }
 
+static void note_guards(
+	struct key_history *h, uint32_t id, const struct change *ch, const struct state *state)
+{
+	struct space_history *sp = space_of(h, id);
+	key_guards_note(&sp->guards, ch, keyspace_info(keyspace_at(state, id)).root, sp->revision);
+}
+
+static void node_changed(
+	struct key_history *h, const struct change *ch, uint32_t number, const struct state *state)
+{
+	const struct change_node *n = &ch->node;
+	if (n->key != NULL && ch->kind == CHANGE_ACL)
+		count_new_block(h, space_of(h, n->keyspace - 1U), n->key->after);
+	else if (n->key != NULL)
+		append(h, space_of(h, n->keyspace - 1U), n, number);
+	/* A new keyspace's root comes before its CHANGE_KEYSPACE. */
+	if (n->keyspace != 0 && n->keyspace <= h->space_count &&
+		(n->readers != NULL || ch->kind == CHANGE_ACL))
+		note_guards(h, n->keyspace - 1U, ch, state);
+	else if (state_change_is_policy(ch) ||
+		 (rt_slice_is(n->path, PURGES_PATH) && state_purges(state).p != NULL))
+		for (uint32_t id = 0; id < h->space_count; id++)
+			note_guards(h, id, ch, state);
+}
+
 void key_history_add(
 	struct key_history *h, const struct feed_batch *batch, const struct state *state)
 {
 	if (batch->change_count > 0 && batch->changes[0].kind == CHANGE_REPLACED) {
 		key_history_done(h);
-		key_history_init(h, h->max_bytes, h->hash_seed, state);
+		key_history_init(h, h->max_bytes, state);
 		return;
 	}
 	if (keyspace_at(state, 0) == NULL)
@@ -286,13 +258,7 @@ void key_history_add(
 			continue;
 		changes_znodes |=
 			!ch->node.is_summarised; /* a PRUNE follows a large revision at once */
-		if (ch->node.key == NULL)
-			continue;
-		struct space_history *sp = space_of(h, ch->node.keyspace - 1U);
-		if (ch->kind == CHANGE_ACL)
-			note_acl(h, sp, &ch->node);
-		else
-			append(h, sp, &ch->node, i);
+		node_changed(h, ch, i, state);
 	}
 	h->batches++;
 	for (uint32_t id = 0; id < h->space_count; id++)
@@ -308,10 +274,20 @@ int64_t key_history_floor(const struct key_history *h, uint32_t id)
 	return space_of(h, id)->floor;
 }
 
+const struct key_guards *key_history_guards(const struct key_history *h, uint32_t id)
+{
+	return &space_of(h, id)->guards;
+}
+
+/* Those of later revisions are true as well, and the replay adds them once more. */
+void key_history_restore_guards(struct key_history *h, uint32_t id, struct rt_slice list)
+{
+	rt_buf_slice(&space_of(h, id)->guards.list, list);
+}
+
 static bool is_before(const struct key_change *ch, struct key_place place)
 {
-	return ch->revision != place.revision ? ch->revision < place.revision
-					      : ch->number < place.number;
+	return key_place_precedes((struct key_place){ ch->revision, ch->number }, place);
 }
 
 uint64_t key_history_seek(const struct key_history *h, uint32_t id, struct key_place place)

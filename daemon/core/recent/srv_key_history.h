@@ -7,8 +7,7 @@
 #ifndef PANDO_SRV_KEY_HISTORY_H
 #define PANDO_SRV_KEY_HISTORY_H
 
-#include "daemon/base/feed.h"
-#include "schema/runtime/rt_set.h"
+#include "daemon/core/recent/key_guards.h"
 
 struct state;
 
@@ -18,29 +17,37 @@ struct key_place {
 	uint32_t number; /* of the change in its batch of the feed */
 };
 
-/* A put or a deletion. It stays where it is, with its blocks, until the floor reaches it. */
+static inline bool key_place_precedes(struct key_place a, struct key_place b)
+{
+	return a.revision != b.revision ? a.revision < b.revision : a.number < b.number;
+}
+
+/* A put or a deletion. In the window it stays where it is, with its blocks, until the floor reaches it. */
 struct key_change {
 	int64_t revision;
 	uint32_t number;
-	uint32_t counted_bytes;
-	int64_t node_id;
+	uint64_t counted_bytes;
 	struct rt_blob *before, *after; /* as in change_key */
 	struct rt_blob *readers;        /* as in change_node */
 };
 
+/* Takes references, which key_change_release drops. */
+struct key_change key_change_of(const struct change_node *n, uint32_t number);
+void key_change_release(const struct key_change *ch);
+struct rt_slice key_change_key(const struct key_change *ch);
+/* The memory that it may be the only one to keep in use, without its ACL. */
+size_t key_change_bytes(const struct key_change *ch);
+
 struct key_history {
 	uint64_t max_bytes;
-	uint64_t bytes; /* an upper bound of the memory that only the window keeps in use */
-	uint64_t hash_seed;
-	uint32_t batches;             /* added so far, modulo 2^32 */
+	uint64_t bytes;   /* an upper bound of the memory that only the window keeps in use */
+	uint32_t batches; /* added so far, modulo 2^32 */
 	struct space_history *spaces; /* by id; NULL while there is no keyspace */
 	uint32_t space_count;
-	struct rt_set acls; /* that keys were given after a change in the window, by node */
 };
 
 /* Starts empty, at the revisions of that state. */
-void key_history_init(
-	struct key_history *h, uint64_t max_bytes, uint64_t hash_seed, const struct state *state);
+void key_history_init(struct key_history *h, uint64_t max_bytes, const struct state *state);
 /* All zeros is fine. */
 void key_history_done(struct key_history *h);
 /* In order, each batch once. state: as the batch has left it. The changes of the latest batch stay
@@ -56,8 +63,9 @@ int64_t key_history_floor(const struct key_history *h, uint32_t id);
 uint64_t key_history_seek(const struct key_history *h, uint32_t id, struct key_place place);
 /* The change with that index; NULL behind the last. */
 const struct key_change *key_history_at(const struct key_history *h, uint32_t id, uint64_t index);
-/* The readers of the last ACL that the change's znode was given, if it was given one. Whoever is
- * shown the change must pass both. */
-struct rt_slice key_history_later_readers(const struct key_history *h, const struct key_change *ch);
+/* They also cover the changes that have left the window. */
+const struct key_guards *key_history_guards(const struct key_history *h, uint32_t id);
+/* At a start: takes the list that the archive has kept. */
+void key_history_restore_guards(struct key_history *h, uint32_t id, struct rt_slice list);
 
 #endif

@@ -80,6 +80,7 @@ struct srv_config {
 	uint32_t key_steps;            /* of one slice of a read of keys, see LIMIT_KEY_STEPS */
 	int64_t zxid;                  /* of the state when the shard begins */
 	const struct srv_ring *ring;   /* shared by all shards, made with the same hash_seed */
+	const char *archived_root; /* of the keyspace whose pages the driver answers, or NULL */
 	const struct key_history *key_history; /* shared by all shards */
 	struct tenants *tenants;       /* shared by all shards; NULL: roles' limits are ignored */
 	struct srv_auth_policy auth;
@@ -201,6 +202,10 @@ void srv_barrier_passed(struct srv *s, uint64_t number);
  * A connection has one at a time. srv_lease_answer takes it back. */
 struct lease_query *srv_next_lease_query(struct srv *s);
 void srv_lease_answer(struct srv *s, struct lease_query *query);
+
+/* Likewise, for the archive (daemon/core/recent/key_page.h). */
+struct key_page *srv_next_key_page(struct srv *s);
+void srv_key_page_answer(struct srv *s, struct key_page *page);
 
 bool srv_has_proposals(const struct srv *s);
 /* Gives out the turn's proposals (base/proposals.h) and takes an empty buffer for the next. False when there

@@ -13,6 +13,7 @@
  *             │  ▲              RUN    the ring's changes
  *             ▼  │              CHECK  Stats again, for watches that still wait: when the ring has lost what they
  *            CHECK                     are owed, or when a node that the client believes in never was there */
+#include "daemon/core/server/srv_past.h"
 #include "daemon/core/server/srv_int.h"
 
 #include "schema/runtime/rt_mem.h"
@@ -32,11 +33,10 @@ struct span {
 	size_t end;
 };
 
-/* Of the path of a replayed event and its ancestors, the length of the longest that the client may not read now, or
- * perhaps could not then; 0 for none. */
+/* The judgement of the event that is being replayed, for all its watches. */
 struct replay_access {
 	uint64_t event_number;
-	uint32_t hidden_len;
+	struct past_case judged;
 };
 
 struct renewal {
@@ -153,44 +153,25 @@ bool renew_told(struct srv *s, const struct srv_conn *c, const struct event *e)
 	return r->first < c->packets && watch_covers(s, c, e, r->first, c->packets);
 }
 
-/* --- who may be told of the past
- *
- * Only a client that could read a node then and may read it now, and likewise the nodes above it, up to the watched
- * one: their ACLs protect its name. The event itself has the node's ACL of that time. */
+/* --- who may be told of the past: srv_past.h. The event itself has its node's ACL of that time. */
 
-static struct replay_access judge_replay(
-	struct srv *s, const struct srv_conn *c, const struct event *e)
+static void see_ended_acl(void *arg, struct past_case *k, struct srv_way level, const struct base_stat *live)
 {
-	const struct state *view = c->renewal->view;
-	struct replay_access a = { .event_number = s->event_number };
-	size_t most = s->turn_bytes + LIMIT_HISTORY_ANCESTOR_BYTES;
-	bool exists = true;
-	for (struct srv_way way = { 0, s->config.hash_seed }; srv_way_down(e->path, &way);) {
-		const struct znode *n = exists ? state_find(view, rt_slice_of(e->path.p, way.len))
-					       : NULL;
-		struct base_stat stat = { .czxid = INT64_MAX };
-		s->turn_bytes += exists ? way.len : 0;
-		exists = n != NULL;
-		if (exists)
-			state_node_stat(view, n, &stat);
-		if (exists && !read_permitted(s, c, view, n, WIRE_PERM_READ))
-			a.hidden_len = way.len;
-		bool is_known = stat.czxid <= e->zxid
-					? stat.aversion == 0 || way.len == e->path.len
-					: e->type == WIRE_EVENT_DELETED && way.len == e->path.len;
-		struct rt_slice ended =
-			srv_ring_ended_acl(s->config.ring, (uint32_t)way.hash, e->zxid);
-		s->turn_bytes += ended.len;
-		if (!is_known && ended.p != NULL &&
-			!state_list_permits(
-				ended, WIRE_PERM_READ, conn_identities(c), s->config.hash_seed))
-			a.hidden_len = way.len;
-		if (s->turn_bytes > most)
-			break;
-	}
-	if (s->turn_bytes > most || srv_ring_roles_zxid(s->config.ring) > e->zxid)
-		a.hidden_len = e->path.len;
-	return a;
+	const struct event *e = arg;
+	bool is_known = live->czxid <= e->zxid && (live->aversion == 0 || level.len == e->path.len);
+	struct rt_slice ended = srv_ring_ended_acl(k->s->config.ring, (uint32_t)level.hash, e->zxid);
+	if (!is_known && ended.p != NULL)
+		past_see_acl(k, level.len, ended);
+}
+
+static struct past_case judge_replay(struct srv *s, const struct srv_conn *c, struct event e)
+{
+	struct past_case k = { .s = s, .c = c, .view = c->renewal->view, .path = e.path };
+	past_see_tree(&k, see_ended_acl, &e);
+	if (srv_ring_roles_zxid(s->config.ring) > e.zxid)
+		past_see_other_roles(&k);
+	s->turn_bytes += k.work_bytes;
+	return k;
 }
 
 bool renew_may_replay(struct srv *s, const struct watch *w, const struct event *e, bool reports)
@@ -200,9 +181,9 @@ bool renew_may_replay(struct srv *s, const struct watch *w, const struct event *
 	if (r->access.event_number != s->event_number) {
 		r->access = (struct replay_access){ .event_number = s->event_number };
 		if (!srv_conn_is_super(c))
-			r->access = judge_replay(s, c, e);
+			r->access.judged = judge_replay(s, c, *e);
 	}
-	if (r->access.hidden_len < w->path->len)
+	if (past_verdict(&r->access.judged, w->path->len) == PAST_SHOWN)
 		return true;
 	const struct znode *top = read_find(r->view, rt_slice_of(w->path->path, w->path->len));
 	if (top != NULL && !read_permitted(s, c, r->view, top, WIRE_PERM_READ))

@@ -609,6 +609,8 @@ void provenance_failure(const struct op_context *c, int32_t op, struct rt_slice 
 void provenance_result(const struct op_context *c, int32_t op, const struct result *r);
 /* The node as it is, before it changes. */
 struct change_past *provenance_past(const struct op_context *c, uint32_t handle);
+/* The same before a new ACL, and in a keyspace even without provenance: the old ACL guards past revisions. */
+struct change_past *provenance_past_acl(const struct op_context *c, uint32_t handle);
 /* Adds the parent's counters, before a child comes or goes. Without a past, makes an empty one. */
 struct change_past *provenance_parent(
 	const struct op_context *c, uint32_t parent, struct change_past *past);

@@ -481,7 +481,7 @@ int op_set_acl(const struct op_context *c, struct write *w)
 		acl_unref(s, acl);
 		return err;
 	}
-	struct change_past *past = provenance_past(c, handle);
+	struct change_past *past = provenance_past_acl(c, handle);
 	provenance_new_acl(c, past, acl);
 	s->digest -= digest_of_stat(s, n);
 	if (c->undo)

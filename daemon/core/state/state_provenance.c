@@ -108,10 +108,8 @@ void provenance_result(const struct op_context *c, int32_t op, const struct resu
 		e->err = r->err;
 }
 
-struct change_past *provenance_past(const struct op_context *c, uint32_t handle)
+static struct change_past *past_of(const struct op_context *c, uint32_t handle)
 {
-	if (c->entry == NULL)
-		return NULL;
 	const struct znode *n = tree_at(c->s, handle);
 	struct change_past *past = feed_past(c->fb);
 	state_stat_of(c->s, n, &past->stat);
@@ -120,6 +118,18 @@ struct change_past *provenance_past(const struct op_context *c, uint32_t handle)
 	past->data = znode_data(n);
 	past->acl = past->new_acl = hold_acl(c, n->acl);
 	return past;
+}
+
+struct change_past *provenance_past(const struct op_context *c, uint32_t handle)
+{
+	return c->entry != NULL ? past_of(c, handle) : NULL;
+}
+
+struct change_past *provenance_past_acl(const struct op_context *c, uint32_t handle)
+{
+	return c->entry != NULL || znode_part(tree_at(c->s, handle)) != PART_NONE
+		       ? past_of(c, handle)
+		       : NULL;
 }
 
 struct change_past *provenance_parent(

@@ -146,6 +146,8 @@ void data_init(struct data *r, const struct run_conf *conf, const struct store_f
 /* Closes and frees whatever is open, after the workers are freed; writes nothing. */
 void data_done(struct data *r);
 
+/* The memory that the tree may have but does not use; UINT64_MAX without a budget. */
+uint64_t data_spare_memory_bytes(const struct data *r, const struct state *view);
 /* Posts a message that is no more than its kind. */
 void data_order(struct data *r, enum data_queue to, int kind);
 /* Whether shards have to refuse writes that make the tree grow; from any thread. */

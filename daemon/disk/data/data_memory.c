@@ -66,3 +66,11 @@ void data_log_budget(const struct data *r)
 		(unsigned long long)b->pending_bytes, (unsigned long long)b->history_bytes,
 		(unsigned long long)b->sessions);
 }
+
+uint64_t data_spare_memory_bytes(const struct data *r, const struct state *view)
+{
+	struct state_counts counts;
+	state_counts(view, &counts);
+	uint64_t limit = r->budget.tree_bytes, used = budget_tree_bytes(&counts);
+	return limit == 0 ? UINT64_MAX : limit > used ? limit - used : 0;
+}

@@ -19,6 +19,7 @@
  * D4  A batch waits until the log has its entries, but D3 counts only those that do not wait.
  * D5  The history shrinks before the reserve is reached, and the audit log stops at half of it. On
  *     a full disk the history holds no batch back, nor does an audit log that cannot be written.
+ *     The archive of revisions shrinks as the history does, and empties itself rather than wait.
  * D6  Snapshots, backups and the conversion of an old file end when the writer runs out of space.
  *
  * So every batch is written, which frees the log's segments and shrinks the file. Two things break

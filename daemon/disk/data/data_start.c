@@ -376,8 +376,7 @@ int start_recover(struct data *r, struct rt_err *ret_err)
 	r->fold = store_fold_new();
 	r->ring = srv_ring_new(r->budget.history_bytes, r->hash_seed,
 		(int64_t)node_applied_index(r->node));
-	key_history_init(
-		&r->key_history, r->budget.key_history_bytes, r->hash_seed, node_state(r->node));
+	key_history_init(&r->key_history, r->budget.key_history_bytes, node_state(r->node));
 	struct recovery v = { .data = r, .ret_err = ret_err, .said_ms = run_now_ms() };
 	feed_init(&v.batch);
 	taps_begin(r, config.wall_ms);

@@ -9,7 +9,7 @@
 
 #include "daemon/base/feed.h"
 
-#define DATA_TAPS_MAX 2u
+#define DATA_TAPS_MAX 3u
 #define DATA_TAP_POLL_MS 5 /* how often a tap that holds a flush back is asked again */
 
 struct data;

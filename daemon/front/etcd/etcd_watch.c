@@ -186,6 +186,10 @@ static void take_notice(struct rpc *call, struct arena *arena, const struct keys
 	} else if (notice->kind == KEYS_NOTICE_KIND_EVENTS) {
 		take_events(call, arena, watch, header->revision, notice);
 		return;
+	} else if (notice->kind == KEYS_NOTICE_KIND_ELSEWHERE) {
+		rpc_finish(call, ETCD_STATUS(UNAVAILABLE,
+					 "pando: this member lacks that revision; try another"));
+		return;
 	} else if (notice->kind == KEYS_NOTICE_KIND_COMPACTED) {
 		out = end_watch(call, arena, watch, 0);
 		out->compact_revision = header->compacted;

@@ -1,9 +1,8 @@
 #include "daemon/records/history/history_subtrees.h"
 
 #include "daemon/base/history_query.h"
+#include "daemon/base/path_list.h"
 #include "schema/runtime/rt_mem.h"
-
-#define LIST_SEPARATORS ", \t"
 
 void subtree_gaps_done(struct subtree_gaps *gaps)
 {
@@ -81,11 +80,8 @@ void subtree_gaps_exclude(struct subtree_gaps *gaps, const char *list)
 {
 	static const struct wire_history_gap open = { .last_zxid = SUBTREE_GAP_OPEN,
 		.reason = WIRE_GAP_REASON_EXCLUDED };
-	while (list != NULL && *(list += strspn(list, LIST_SEPARATORS)) != '\0') {
-		struct rt_slice path = rt_slice_of(list, strcspn(list, LIST_SEPARATORS));
+	for (struct rt_slice path; path_list_next(&list, &path);)
 		subtree_gaps_add(gaps, path, &open, SIZE_MAX);
-		list += path.len;
-	}
 }
 
 const struct subtree_gap *subtree_gaps_find(

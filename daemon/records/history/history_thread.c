@@ -82,10 +82,7 @@ static void tap_begin(void *arg, const struct state *view, int64_t time_ms)
 /* Holding more than the file can take would gain nothing. */
 static uint64_t spare_memory_bytes(const struct history_thread *t, const struct state *view)
 {
-	struct state_counts counts;
-	state_counts(view, &counts);
-	uint64_t limit = t->data->budget.tree_bytes, used = budget_tree_bytes(&counts);
-	uint64_t spare = limit == 0 ? UINT64_MAX : limit > used ? limit - used : 0;
+	uint64_t spare = data_spare_memory_bytes(t->data, view);
 	return spare < t->file_bytes ? spare : t->file_bytes;
 }
 

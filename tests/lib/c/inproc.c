@@ -79,6 +79,7 @@ static void shards_begin(struct inproc *p)
 			.zxid = state_zxid(node_state(p->node)),
 			.skip_acl = c->skip_acl,
 			.reconfig_enabled = c->reconfig_enabled,
+			.archived_root = c->archived_root,
 			.backup_access = c->backup_access,
 			.members_change = c->reconfig_enabled,
 			.audit = c->audit,
@@ -159,7 +160,7 @@ static void node_load(struct inproc *p)
 	p->ring = srv_ring_new(history != 0 ? history : LIMIT_HISTORY_BYTES, p->config.seed, 0);
 	uint64_t keys = p->config.key_history_bytes;
 	p->key_history = rt_alloc(sizeof *p->key_history);
-	key_history_init(p->key_history, keys != 0 ? keys : LIMIT_KEY_HISTORY_BYTES, p->config.seed,
+	key_history_init(p->key_history, keys != 0 ? keys : LIMIT_KEY_HISTORY_BYTES,
 		node_state(p->node));
 	for (size_t i = 0; i < p->log_count; i++) {
 		int rc = node_recover(
@@ -666,10 +667,10 @@ static bool pass_barriers(struct inproc *p)
 
 void inproc_publish(struct inproc *p, struct feed_batch *b)
 {
-	if (p->config.applied != NULL)
-		p->config.applied(p->config.arg, b);
 	srv_ring_add(p->ring, b);
 	key_history_add(p->key_history, b, node_state(p->node));
+	if (p->config.applied != NULL)
+		p->config.applied(p->config.arg, b);
 	p->batches = rt_realloc(p->batches, (p->batch_count + 1) * sizeof *p->batches);
 	p->batches[p->batch_count++] = b;
 }

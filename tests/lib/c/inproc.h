@@ -43,6 +43,7 @@ struct inproc_config {
 	bool read_only_mode;
 	bool provenance; /* see feed_batch */
 	bool reconfig_enabled;
+	const char *archived_root;            /* the caller then answers srv_next_key_page */
 	enum srv_backup_access backup_access; /* the caller then answers srv_next_backup */
 	struct audit_recorder audit;
 

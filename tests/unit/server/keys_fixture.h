@@ -105,7 +105,7 @@ static inline void forget_past(void)
 {
 	uint64_t max_bytes = p->key_history->max_bytes;
 	key_history_done(p->key_history);
-	key_history_init(p->key_history, max_bytes, config.seed, node_state(p->node));
+	key_history_init(p->key_history, max_bytes, node_state(p->node));
 }
 
 static inline struct srv_stats shard_stats(void)

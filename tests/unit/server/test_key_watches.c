@@ -100,25 +100,16 @@ START_TEST(test_compaction_spares_its_own_revision_and_those_who_keep_up)
 }
 END_TEST
 
-START_TEST(test_watches_from_before_a_restart)
+START_TEST(test_watches_from_before_the_window_without_an_archive)
 {
 	put("/busy/gone", "1");
-	int64_t idle = put("/idle/k", "1"), lock = put("/busy/lock", "me");
+	int64_t idle = put("/idle/k", "1");
 	int64_t updated = put("/busy/gone", "2");
 	forget_past();
 	ck_assert_str_eq(watch(1, keys_span_of("/idle/", "/idle0"), idle + 1, 0), "OK\n");
 	ck_assert_str_eq(watch(2, ALL_KEYS, updated, 0), "OK\nw2: COMPACTED\n");
 	ck_assert_int_eq(eve->last.header.compacted, updated + 1);
 	ck_assert_uint_eq(shard_stats().key_history_misses, 1);
-
-	/* A key's own pair shows its last put, but not what that replaced. */
-	struct keys_span gone = keys_span_of("/busy/gone", NULL);
-	ck_assert_str_eq(
-		watch(3, keys_span_of("/busy/lock", NULL), lock, 0), "OK\nw3: /busy/lock=me\n");
-	ck_assert_str_eq(watch(4, gone, updated, KEYS_WATCH_FLAG_PREVIOUS), "OK\nw4: COMPACTED\n");
-	delete_keys("/busy/gone", NULL);
-	ck_assert_str_eq(watch(4, gone, updated, 0), "OK\nw4: /busy/gone=2 -/busy/gone\n");
-	ck_assert_str_eq(watch(5, gone, updated - 1, 0), "OK\nw5: COMPACTED\n");
 	put("/idle/k", "2");
 	ck_heard(eve, "w1: /idle/k=2\n");
 }
@@ -299,7 +290,7 @@ int main(void)
 	tcase_add_test(all, test_a_change_of_the_znode_is_an_event);
 	tcase_add_test(all, test_progress_is_never_ahead_of_events_or_before_the_start);
 	tcase_add_test(all, test_compaction_spares_its_own_revision_and_those_who_keep_up);
-	tcase_add_test(all, test_watches_from_before_a_restart);
+	tcase_add_test(all, test_watches_from_before_the_window_without_an_archive);
 	tcase_add_test(all, test_a_slow_watcher_holds_little_and_is_compacted_in_the_end);
 	tcase_add_test(all, test_a_large_revision_is_cut_even_if_the_window_is_smaller);
 	tcase_add_test(all, test_signals_wake_together_and_only_for_their_span);

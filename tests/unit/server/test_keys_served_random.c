@@ -270,7 +270,9 @@ static void check_read(
 	bool is_compacted = m.is_small && reply->header.compacted > q->sent_revision;
 	for (int i = 0; i < 4; i++) {
 		const struct keys_range *one = &q->read.ranges[i / 2][i % 2];
-		is_denied |= may_deny(r, one->span, q->sent_zxid, reply->zxid);
+		int64_t from = one->revision > 0 && one->revision < q->sent_zxid ? one->revision
+										 : q->sent_zxid;
+		is_denied |= may_deny(r, one->span, from, reply->zxid);
 		is_compacted |= one->revision > 0 && one->revision < reply->header.compacted;
 	}
 	if (reply->err != ZK_OK) {
@@ -361,7 +363,8 @@ static void check_notice(struct reader *r, const struct keys_reply *reply)
 		CHECK(next_event(w) != NULL && next_event(w)->revision <= reply->header.revision);
 		seen.signals++;
 	} else if (notice->kind == KEYS_NOTICE_KIND_DENIED) {
-		CHECK(may_deny(r, w->span, reply->zxid, reply->zxid));
+		CHECK(may_deny(r, w->span, w->position < reply->zxid ? w->position : reply->zxid,
+			reply->zxid));
 		seen.denied_watches++;
 	} else {
 		CHECK(reply->header.compacted > w->position + 1 - w->is_cut);

@@ -2,20 +2,10 @@
  * and digest hashes need ADMIN in the same way. The caller's identities are today's in both cases. */
 #include "daemon/core/server/history/srv_history_int.h"
 
-bool history_permits_now(struct srv *s, struct srv_conn *c, const struct state *view,
-	uint32_t right, struct rt_slice path)
-{
-	const struct znode *n = state_find(view, path);
-	n = n != NULL ? n : state_find_nearest(view, path);
-	return n != NULL && access_verdict(s, c, right, path) != POLICY_REFUSED &&
-	       read_permitted(s, c, view, n, right);
-}
-
 /* Where ACLs are unknown, only such a caller reads: the super user, or anybody with skipACL. */
 static bool passes_any_acl(const struct srv *s, const struct srv_conn *c)
 {
-	return state_list_permits(
-		rt_slice_str(""), WIRE_PERM_READ, conn_identities(c), s->config.hash_seed);
+	return past_acl_permits(s, c, (struct rt_slice){ 0 }, WIRE_PERM_READ);
 }
 
 /* Its czxid is INT64_MAX if there is no such node. */
@@ -30,14 +20,7 @@ static struct base_stat stat_of(const struct state *view, struct rt_slice path)
 
 static bool acl_permits(const struct viewer *v, struct rt_vec acl, uint32_t right)
 {
-	struct rt_reader r = rt_reader_of_vec(acl);
-	struct wire_acl a;
-	while (rt_left(&r) > 0 && wire_acl_decode(&r, &a) == 0)
-		if (((uint32_t)a.perms & right) != 0 && rt_slice_is(a.id.scheme, "world") &&
-			rt_slice_is(a.id.id, "anyone"))
-			return true;
-	return state_list_permits(rt_slice_of(acl.p, acl.bytes), right, conn_identities(v->c),
-		v->s->config.hash_seed);
+	return past_acl_permits(v->s, v->c, rt_slice_of(acl.p, acl.bytes), right);
 }
 
 /* Moves on to the next item of the page. What was denied before a recheck stays denied. */
@@ -87,7 +70,7 @@ static bool had_role(const struct viewer *v, uint32_t right, struct rt_slice pat
 bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, struct rt_vec acl)
 {
 	return (v->revoked & right) == 0 && had_role(v, right, path) &&
-	       acl_permits(v, acl, right) && history_permits_now(v->s, v->c, v->view, right, path);
+	       acl_permits(v, acl, right) && past_permits_now(v->s, v->c, v->view, right, path);
 }
 
 struct rt_vec viewer_acl(
@@ -110,7 +93,7 @@ static struct rt_slice visible_part(struct srv *s, struct srv_conn *c, const str
 		struct base_stat stat = stat_of(view, up);
 		bool is_known = g->gap.reason == WIRE_GAP_REASON_EXCLUDED || passes_any_acl(s, c) ||
 				(stat.czxid <= g->gap.after_zxid && stat.aversion == 0);
-		if (!is_known || !history_permits_now(s, c, view, WIRE_PERM_READ, up))
+		if (!is_known || !past_permits_now(s, c, view, WIRE_PERM_READ, up))
 			path = up;
 	}
 	return path;
@@ -150,25 +133,25 @@ static bool may_for_node(
 	       (c->kind != WIRE_HISTORY_KIND_ACL || acl_permits(v, c->after.acl, right));
 }
 
+static void note_new_acl(
+	void *arg, struct past_case *k, struct srv_way level, const struct base_stat *live)
+{
+	struct viewer *v = arg;
+	if (level.len >= v->query->top_len && level.len < k->path.len)
+		v->has_new_acl_above |= live->aversion != 0;
+}
+
 /* Whether a walk of the live tree from the query's top could get to the path: an open node below a closed one is
  * protected by its name alone. Adds the cost of the lookups to *work_bytes, and refuses a path that is too deep to
  * check. */
 static bool is_reachable(struct viewer *v, struct rt_slice path, size_t *work_bytes)
 {
-	size_t most = *work_bytes + LIMIT_HISTORY_ANCESTOR_BYTES;
-	for (path = path_parent(path); path.len >= v->query->top_len; path = path_parent(path)) {
-		const struct znode *n = state_find(v->view, path);
-		struct base_stat stat = { 0 };
-		*work_bytes += path.len;
-		if (*work_bytes > most ||
-			(n != NULL && !state_permits_counted(v->view, n, WIRE_PERM_READ,
-					      conn_identities(v->c), work_bytes)))
-			return false;
-		if (n != NULL)
-			state_node_stat(v->view, n, &stat);
-		v->has_new_acl_above |= stat.aversion != 0;
-	}
-	return true;
+	struct past_case k = { .s = v->s, .c = v->c, .view = v->view, .path = path };
+	if (path.len <= v->query->top_len)
+		return true;
+	past_see_tree(&k, note_new_acl, v);
+	*work_bytes += k.work_bytes;
+	return past_verdict(&k, v->query->top_len) == PAST_SHOWN;
 }
 
 /* Whether no gap hides an ACL that protects the current item. After is_reachable. */

@@ -3,7 +3,7 @@
 #define PANDO_SRV_HISTORY_INT_H
 
 #include "daemon/base/history_query.h"
-#include "daemon/core/server/srv_int.h"
+#include "daemon/core/server/srv_past.h"
 
 /* A caller, with its roles now and at the time of a page. */
 struct viewer {
@@ -22,11 +22,7 @@ struct viewer {
 };
 
 /* srv_history_access.c */
-/* Whether roles and the ACL give the right on the path now. For a path that has no node, the ACL is that of its nearest
- * ancestor, whose readers may also learn that it is gone. */
-bool history_permits_now(struct srv *s, struct srv_conn *c, const struct state *view,
-	uint32_t right, struct rt_slice path);
-/* The same, both now and then, when the path had this ACL. For the current item of a page. */
+/* Whether the caller has the right on the path now, and had it with this ACL. For the current item of a page. */
 bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, struct rt_vec acl);
 /* An ACL as the caller gets it, in v->masked[slot] if it has to be copied. */
 struct rt_vec viewer_acl(

@@ -17,6 +17,8 @@ static struct shard_keys *shard_keys_of(struct srv *s)
 	rt_list_init(&keys->due_clients);
 	rt_list_init(&keys->roots);
 	rt_list_init(&keys->lease_queries);
+	rt_list_init(&keys->pages);
+	rt_buf_init(&keys->referred, SIZE_MAX);
 	rt_buf_init(&keys->path, SIZE_MAX);
 	rt_buf_init(&keys->events, SIZE_MAX);
 	s->keys = keys;
@@ -29,6 +31,9 @@ void srv_keys_shard_done(struct srv *s)
 	ASSERT(keys->clients.count == 0 && rt_list_empty(&keys->roots));
 	rt_list_each (&keys->lease_queries, link, next)
 		rt_free(rt_list_entry(link, struct lease_query, link));
+	rt_list_each (&keys->pages, link, next)
+		key_page_free(rt_list_entry(link, struct key_page, link));
+	rt_buf_done(&keys->referred);
 	rt_set_done(&keys->clients);
 	rt_set_done(&keys->watches);
 	rt_buf_done(&keys->path);
@@ -74,6 +79,7 @@ static void conn_keys_begin(struct srv *s, struct srv_conn *c)
 
 static void end_reads(struct conn_keys *keys)
 {
+	page_slot_clear(&keys->pages[PAGE_OF_READ]);
 	key_read_free(keys->read);
 	lease_read_free(keys->lease_read);
 	keys->read = NULL;
@@ -198,12 +204,6 @@ bool hold_may_read(struct key_hold *hold, struct rt_slice readers)
 	return permits;
 }
 
-bool hold_may_see(struct key_hold *hold, const struct key_change *ch)
-{
-	return hold_may_read(hold, rt_blob_slice(ch->readers)) &&
-	       hold_may_read(hold, key_history_later_readers(hold->s->config.key_history, ch));
-}
-
 /* ---- answers ---- */
 
 struct rt_writer hold_reply(
@@ -250,10 +250,10 @@ void srv_pause(struct srv *s, struct srv_conn *c, bool paused)
 void hold_refuse(
 	const struct key_hold *hold, const struct wire_request_header *h, enum key_outcome outcome)
 {
-	reply_error(hold->s, hold->c, h->xid, h->op,
-		outcome == KEY_TOO_COSTLY
-			? request_refuse_costly(hold->s, hold->c, COST_CHECKED_BYTES)
-			: ZK_NO_AUTH);
+	int32_t err = outcome == KEY_ELSEWHERE ? ZK_CONNECTION_LOSS : ZK_NO_AUTH;
+	if (outcome == KEY_TOO_COSTLY)
+		err = request_refuse_costly(hold->s, hold->c, COST_CHECKED_BYTES);
+	reply_error(hold->s, hold->c, h->xid, h->op, err);
 }
 
 uint64_t answer_bytes_max(const struct srv *s)

@@ -2,7 +2,7 @@
 #ifndef PANDO_SRV_KEYS_INT_H
 #define PANDO_SRV_KEYS_INT_H
 
-#include "daemon/core/recent/srv_key_history.h"
+#include "daemon/core/recent/key_page.h"
 #include "daemon/core/server/srv_int.h"
 #include "daemon/core/state/keys/keyspace.h"
 
@@ -19,6 +19,14 @@ struct key_client {
 	struct rt_list due_conns; /* of conn_keys.due */
 };
 
+/* A connection has one page of the archive at a time for its read, and one for all its watches. */
+enum { PAGE_OF_READ, PAGE_OF_WATCH, PAGE_SLOTS };
+struct page_slot {
+	bool is_asked;         /* and not answered yet */
+	const void *owner;     /* the scan or watch; NULL if it has ended */
+	struct key_page *page; /* the answer, or NULL */
+};
+
 struct conn_keys {
 	struct srv_conn *conn;
 	struct key_client *client;
@@ -27,6 +35,8 @@ struct conn_keys {
 	struct lease_read *lease_read;
 	struct rt_list loans; /* of its output */
 	uint64_t lent_bytes;  /* that copies of those would take */
+
+	struct page_slot pages[PAGE_SLOTS];
 
 	bool asks_leader;                  /* it has a lease query under way */
 	struct lease_query *lease_answers; /* for requests in its input; or NULL */
@@ -49,6 +59,8 @@ struct shard_keys {
 	struct rt_set watches; /* by connection and id */
 	uint64_t watches_made;
 	struct rt_list lease_queries; /* for the driver */
+	struct rt_list pages;         /* likewise */
+	struct rt_buf referred;       /* see srv_keys_past.c */
 	struct acl_memo verdicts;     /* empty between holds of the lock */
 	struct rt_buf path;           /* scratch */
 	struct rt_buf events;         /* likewise */
@@ -63,7 +75,8 @@ struct key_hold {
 	const struct keyspace *ks; /* NULL until the first write */
 	struct keyspace_info info;
 	int64_t slice_steps;
-	int64_t steps; /* that are left of those; can fall below 0 */
+	int64_t steps;     /* that are left of those; can fall below 0 */
+	int64_t forgotten; /* after KEY_FORGOTTEN: the last revision whose changes cannot be had */
 };
 
 /* A long read that loses its place starts again, with slices that are eight times as long. */
@@ -82,8 +95,10 @@ static inline int64_t hold_steps_taken(const struct key_hold *hold)
 enum key_outcome {
 	KEY_FOUND,
 	KEY_END,
-	KEY_PAUSED,    /* out of steps: call again under a later hold */
-	KEY_FORGOTTEN, /* it needs a revision at or below the window's floor */
+	KEY_PAUSED,    /* out of steps, or waiting for a page: call again under a later hold */
+	KEY_FORGOTTEN, /* it needs a change that is gone, or whose readers are unknown */
+	KEY_ELSEWHERE, /* likewise, but another member may have it */
+	KEY_TOO_LONG,  /* the old values that it would have to hold */
 	KEY_DENIED,
 	KEY_TOO_COSTLY, /* the ACLs that it would have to check */
 };
@@ -107,14 +122,12 @@ enum key_outcome hold_check_span(struct key_hold *hold, struct keys_span span);
 void hold_audit_watch(struct key_hold *hold, struct keys_span span);
 /* Whether an ACL, given as in change_node.readers, lets it read. */
 bool hold_may_read(struct key_hold *hold, struct rt_slice readers);
-/* Whether ACLs let it see that change. */
-bool hold_may_see(struct key_hold *hold, const struct key_change *ch);
 /* Sends a reply with a header, and returns a writer for the `bytes` that follow. */
 struct rt_writer hold_reply(
 	const struct key_hold *hold, int32_t xid, struct keys_header header, size_t bytes);
 /* Gives the connection a loan that belongs to the next reply. */
 void hold_lend(const struct key_hold *hold, struct key_loan *loan);
-/* Answers a request whose outcome is KEY_DENIED or KEY_TOO_COSTLY. */
+/* Answers a request whose outcome is KEY_ELSEWHERE, KEY_DENIED or KEY_TOO_COSTLY. */
 void hold_refuse(
 	const struct key_hold *hold, const struct wire_request_header *h, enum key_outcome outcome);
 /* Answers one whose answer would be above answer_bytes_max. */
@@ -134,17 +147,36 @@ static inline struct rt_writer buf_writer(struct rt_buf *b, size_t bytes)
 		keys_##record##_encode(&writer_, value);                                           \
 	} while (0)
 
+/* srv_keys_past.c */
+/* Whether a reader of the span may see the change (srv_past.h): KEY_FOUND, KEY_DENIED or KEY_FORGOTTEN. is_live: it was
+ * watching when that happened. */
+enum key_outcome hold_check_change(
+	struct key_hold *hold, struct keys_span span, const struct key_change *ch, bool is_live);
+/* Asks the archive for changes up to the window's floor. KEY_PAUSED until the same call gives the answer: KEY_FOUND
+ * with a page for hold_free_page, KEY_FORGOTTEN or KEY_ELSEWHERE. */
+enum key_outcome hold_take_page(struct key_hold *hold, const void *owner,
+	const struct key_page *question, struct key_page **ret);
+/* NULL is fine. */
+void hold_free_page(struct key_hold *hold, struct key_page *page);
+/* Its owner wants no answer any more. */
+void page_slot_clear(struct page_slot *slot);
+
 /* srv_keys_scan.c: an iterator over a span as it was at a revision, which goes on across holds. */
 struct past_scan {
 	struct keys_span span; /* the caller's, for as long */
 	bool descending;
 	bool wants_pairs;
+	/* The caller may set these two after past_scan_begin. */
+	bool needs_no_values;
+	uint64_t most_pairs; /* that it will take; 0 for all */
 	int64_t revision;
 	int64_t count;  /* of the span's keys, once it has returned KEY_FOUND or KEY_END */
 	bool has_count; /* until then, `count` is what the changes seen so far take away */
 	struct key_place next_change;
 	struct rt_buf
-		replaced; /* a heap of the blocks that are still to come, and not in the tree */
+		replaced;     /* a heap of the blocks that are still to come, and not in the tree */
+	uint64_t paged_bytes; /* of those, what came from the archive, at most */
+	struct rt_blob *popped; /* the last one taken from it */
 	struct rt_buf last_key; /* that it had come to when it paused */
 
 	/* Of this hold. */

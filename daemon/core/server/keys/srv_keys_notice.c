@@ -1,4 +1,4 @@
-/* What a watch has to say: its next events, read from the window, or why there are none. */
+/* What a watch has to say: its next events, read from the window or the archive, or why there are none. */
 #include "daemon/core/server/keys/srv_keys_watch.h"
 
 /* A notice ends with a revision once it has so many bytes of events, and within one at the second size. */
@@ -11,6 +11,7 @@ struct draft {
 	size_t bytes;     /* of its events as records */
 	int64_t revision; /* of the last event; 0 for none */
 	bool more;
+	struct key_page *page; /* that has their blocks, or NULL */
 	/* The same without the events of that revision. */
 	int32_t whole_count;
 	size_t whole_bytes;
@@ -33,7 +34,7 @@ static void send(const struct key_hold *hold, struct keys_header header, struct 
 void key_notice_send(const struct key_hold *hold, int64_t id, uint8_t kind)
 {
 	struct keys_header header = hold_header(hold, KEYS_STATUS_OK);
-	int64_t first = hold_floor(hold) + 1;
+	int64_t first = hold->forgotten + 1;
 	if (kind == KEYS_NOTICE_KIND_COMPACTED && first > header.compacted)
 		header.compacted = first;
 	send(hold, header, (struct keys_notice){ .id = id, .kind = kind });
@@ -124,10 +125,9 @@ static bool has_hits(const struct key_watch *w) { return w->hits_taken < w->hit_
 
 static bool concerns(const struct key_watch *w, struct key_hold *hold, const struct key_change *ch)
 {
-	struct rt_slice key = keyspace_key(ch->after != NULL ? ch->after : ch->before);
+	struct rt_slice key = key_change_key(ch);
 	hold->steps -= 1 + key.len / KEY_STEP_BYTES;
-	return keyspace_span_has(w->node.span, key) &&
-	       (w->unproven_revision != 0 || key_watch_wants(w, ch->after == NULL));
+	return keyspace_span_has(w->node.span, key) && key_watch_wants(w, ch->after == NULL);
 }
 
 /* Finds the watch's next change, which stays the next until `advance`. It does not pause within
@@ -172,63 +172,67 @@ static void advance(struct key_watch *w, struct cursor *at)
 	}
 }
 
-/* ---- before the window ---- */
+/* ---- a turn ---- */
 
-/* The pair of a watch's one key at the floor shows when it last changed. If that was before the
- * forgotten revisions, none of them concerned it. If it was the first of them, the pair is their
- * only event. KEY_END: the watch can go on. */
-static enum key_outcome prove_key(struct draft *draft, struct key_watch *w, struct key_hold *hold)
+/* KEY_FOUND if the watch may be shown the change. */
+static enum key_outcome offer(struct draft *draft, const struct key_watch *w, struct key_hold *hold,
+	const struct key_change *ch)
 {
-	struct cursor at = { 0 };
-	const struct key_change *first = NULL;
-	enum key_outcome outcome = peek(w, hold, &at, 0, &first);
-	if (outcome == KEY_PAUSED)
-		return outcome;
-	struct keyspace_scan scan;
-	keyspace_scan_span(hold->ks, w->node.span, false, NULL, &scan);
-	const struct rt_blob *block = first != NULL ? first->before : keyspace_scan_next(&scan);
-	if (block == NULL)
-		return KEY_FORGOTTEN;
-	struct keys_pair pair = keyspace_pair(block);
-	if (pair.mod_revision > w->unproven_revision)
-		return KEY_FORGOTTEN;
-	if (pair.mod_revision == w->unproven_revision && key_watch_wants(w, false)) {
-		if (pair.version > 1 && (w->flags & KEYS_WATCH_FLAG_PREVIOUS))
-			return KEY_FORGOTTEN;
-		if (first != NULL ? !hold_may_see(hold, first)
-				  : !hold_may_read(hold, keyspace_scan_readers(&scan)))
-			return KEY_DENIED;
-		add_event(draft, hold, w,
-			&(struct key_change){ .revision = pair.mod_revision,
-				.after = (struct rt_blob *)(uintptr_t)block });
-	}
-	w->unproven_revision = 0;
-	return KEY_END;
+	enum key_outcome outcome =
+		hold_check_change(hold, w->node.span, ch, ch->revision > w->created_revision);
+	if (outcome == KEY_FOUND)
+		add_event(draft, hold, w, ch);
+	else if (ch->revision == draft->revision)
+		drop_last_revision(draft);
+	return outcome;
 }
 
-/* Makes sure that the window has the watch's next change. KEY_END if it has. */
+/* A page is one notice. A signal needs none: its reader reads again in any case. */
+static enum key_outcome fill_from_archive(
+	struct draft *draft, struct key_watch *w, struct key_hold *hold)
+{
+	if (w->flags & KEYS_WATCH_FLAG_SIGNAL) {
+		hold->forgotten = hold_floor(hold);
+		return KEY_FORGOTTEN;
+	}
+	enum key_outcome outcome = hold_take_page(hold, w,
+		&(struct key_page){ .slot = PAGE_OF_WATCH,
+			.span = w->node.span,
+			.next = w->next,
+			.skips_puts = !key_watch_wants(w, false),
+			.skips_deletes = !key_watch_wants(w, true),
+			.wants_new_values = true,
+			.old_values_until = w->flags & KEYS_WATCH_FLAG_PREVIOUS ? INT64_MAX : 0 },
+		&draft->page);
+	const struct key_change *ch;
+	for (size_t i = 0;
+		outcome == KEY_FOUND && (ch = key_changes_at(&draft->page->changes, i)) != NULL;
+		i++)
+		outcome = offer(draft, w, hold, ch);
+	if (outcome == KEY_FOUND) {
+		w->next = draft->page->next;
+		draft->more = draft->page->is_cut;
+	}
+	return outcome;
+}
+
+/* KEY_END if the window has the watch's next change, or it has none. */
 static enum key_outcome enter_window(
 	struct draft *draft, struct key_watch *w, struct key_hold *hold)
 {
 	if (w->is_indexed && !has_hits(w))
 		return KEY_END;
-	int64_t floor = hold_floor(hold);
-	int64_t next = has_hits(w) ? w->hits[w->hits_taken].revision : w->next.revision;
-	int64_t since = w->unproven_revision != 0 ? w->unproven_revision : next;
-	if (!has_hits(w) && hold_is_unchanged(hold, w->node.span, since - 1)) {
+	struct key_place next = has_hits(w) ? w->hits[w->hits_taken] : w->next;
+	if (!has_hits(w) && hold->c->keys->pages[PAGE_OF_WATCH].owner != w &&
+		hold_is_unchanged(hold, w->node.span, next.revision - 1)) {
 		key_watch_caught_up(w);
 		return KEY_END;
 	}
-	if (next <= floor) {
-		if (w->is_cut || w->node.span.end.len > 0) /* K3 */
-			return KEY_FORGOTTEN;
-		key_watch_rewind(w, (struct key_place){ floor + 1, 0 });
-		w->unproven_revision = since;
-	}
-	return w->unproven_revision != 0 ? prove_key(draft, w, hold) : KEY_END;
+	if (next.revision > hold_floor(hold))
+		return KEY_END;
+	key_watch_rewind(w, next);
+	return fill_from_archive(draft, w, hold);
 }
-
-/* ---- a turn ---- */
 
 /* KEY_END if the watch has caught up. KEY_FOUND or KEY_PAUSED if there is more for its next turn. */
 static enum key_outcome fill(struct draft *draft, struct key_watch *w, struct key_hold *hold)
@@ -246,12 +250,8 @@ static enum key_outcome fill(struct draft *draft, struct key_watch *w, struct ke
 			draft->more = goes_on;
 			break;
 		}
-		if (!hold_may_see(hold, ch)) {
-			if (goes_on)
-				drop_last_revision(draft);
-			return KEY_DENIED;
-		}
-		add_event(draft, hold, w, ch);
+		if ((outcome = offer(draft, w, hold, ch)) != KEY_FOUND)
+			return outcome;
 		advance(w, &at);
 	}
 	return KEY_FOUND;
@@ -275,17 +275,18 @@ enum watch_state key_watch_run(struct key_watch *w, struct key_hold *hold)
 		key_notice_send(hold, w->id, KEYS_NOTICE_KIND_EVENTS);
 		return WATCH_ENDED;
 	}
-	if (draft.count > 0) {
+	if (draft.count > 0)
 		send_events(
 			&draft, hold, w, outcome == KEY_END ? hold->info.revision : draft.revision);
-		w->is_cut = draft.more;
-	}
-	if (outcome == KEY_DENIED) {
-		key_notice_send(hold, w->id, KEYS_NOTICE_KIND_DENIED);
+	hold_free_page(hold, draft.page);
+	if (outcome == KEY_DENIED || outcome == KEY_ELSEWHERE) {
+		key_notice_send(hold, w->id,
+			outcome == KEY_DENIED ? KEYS_NOTICE_KIND_DENIED
+					      : KEYS_NOTICE_KIND_ELSEWHERE);
 		return WATCH_ENDED;
 	}
 	if (outcome == KEY_FORGOTTEN) {
-		hold->s->stats.key_history_misses += hold_floor(hold) >= hold->info.compacted;
+		hold->s->stats.key_history_misses += hold->forgotten >= hold->info.compacted;
 		key_notice_send(hold, w->id, KEYS_NOTICE_KIND_COMPACTED);
 		return WATCH_ENDED;
 	}

@@ -96,6 +96,7 @@ size_t key_read_bytes(const struct key_read *read)
 	if (read == NULL)
 		return 0;
 	return sizeof *read + read->body_bytes + read->answer.cap + read->scan.replaced.cap +
+	       (size_t)read->scan.paged_bytes +
 	       (read->has_collector ? read->collector.pairs.cap : 0) + loans_memory(read);
 }
 
@@ -206,6 +207,11 @@ static void begin_range(struct key_read *read, struct key_hold *hold)
 			q->flags & KEYS_RANGE_FLAG_KEYS_ONLY ? KEY_LOAN_KEYS : KEY_LOAN_PAIRS);
 	past_scan_begin(&read->scan, q->span, q->revision > 0 ? q->revision : read->header.revision,
 		range_is_descending(q), (q->flags & KEYS_RANGE_FLAG_COUNT_ONLY) == 0);
+	read->scan.needs_no_values = (q->flags & KEYS_RANGE_FLAG_KEYS_ONLY) &&
+				     q->sort == KEYS_TARGET_KEY;
+	if (q->limit > 0 && !range_examines_all(q))
+		read->scan.most_pairs =
+			(uint64_t)q->limit + 1; /* which shows that there are more */
 	read->phase = COLLECTING;
 	struct queue_answer queue;
 	if (read->scan.revision == hold->info.revision &&
@@ -369,11 +375,10 @@ static void lose_revision(struct key_read *read, struct key_hold *hold)
 		start(read, hold);
 		return;
 	}
-	int64_t floor = hold_floor(hold);
 	hold->s->stats.key_history_misses += read->scan.revision >= hold->info.compacted;
 	read->header = hold_header(hold, KEYS_STATUS_COMPACTED);
-	if (floor > read->header.compacted)
-		read->header.compacted = floor;
+	if (hold->forgotten > read->header.compacted)
+		read->header.compacted = hold->forgotten;
 	read->phase = HAS_STATUS;
 }
 
@@ -384,7 +389,9 @@ static bool take_pair(struct key_read *read, struct key_hold *hold)
 	enum key_outcome outcome = past_scan_next(&read->scan, hold, &pair);
 	if (outcome == KEY_FORGOTTEN)
 		lose_revision(read, hold);
-	else if (outcome == KEY_DENIED)
+	else if (outcome == KEY_TOO_LONG)
+		read->phase = TOO_LONG;
+	else if (outcome == KEY_DENIED || outcome == KEY_ELSEWHERE)
 		fail_with_outcome(read, outcome);
 	else if (outcome == KEY_PAUSED)
 		return false;
@@ -424,7 +431,7 @@ static enum served answer(
 	struct key_read *read, const struct key_hold *hold, const struct wire_request_header *h)
 {
 	if (read->phase < COMPLETE)
-		return WAIT_VIEW;
+		return hold->c->keys->pages[PAGE_OF_READ].is_asked ? WAIT_ANSWER : WAIT_VIEW;
 	if (read->phase == TOO_LONG) {
 		refuse_long_answer(hold->s, hold->c, h);
 	} else if (read->phase == HAS_OUTCOME) {

@@ -7,13 +7,13 @@
  * second part in a heap. Then it merges the two. So its cost depends on the changes since R and on
  * the pairs that are taken, but not on the size of the keyspace.
  *
- * The heap has no references. Its blocks live for as long as the window's floor is at most R. */
+ * Changes that have left the window come from the archive, a page at a time. */
 #include "daemon/core/server/keys/srv_keys_int.h"
 
 #define HEAP_STEPS 3 /* for the comparisons of one push or pop */
 #define SEEK_STEPS 8 /* likewise, of a search in the index */
 
-typedef const struct rt_blob *block_ref;
+typedef struct rt_blob *block_ref;
 
 void past_scan_begin(struct past_scan *scan, struct keys_span span, int64_t revision,
 	bool descending, bool wants_pairs)
@@ -28,19 +28,13 @@ void past_scan_begin(struct past_scan *scan, struct keys_span span, int64_t revi
 	rt_buf_init(&scan->last_key, SIZE_MAX);
 }
 
-void past_scan_done(struct past_scan *scan)
-{
-	rt_buf_done(&scan->replaced);
-	rt_buf_done(&scan->last_key);
-}
-
 static bool key_precedes(const struct past_scan *scan, struct rt_slice a, struct rt_slice b)
 {
 	int order = keyspace_key_order(a, b);
 	return scan->descending ? order > 0 : order < 0;
 }
 
-static bool precedes(const struct past_scan *scan, block_ref a, block_ref b)
+static bool precedes(const struct past_scan *scan, const struct rt_blob *a, const struct rt_blob *b)
 {
 	return key_precedes(scan, keyspace_key(a), keyspace_key(b));
 }
@@ -80,6 +74,21 @@ static block_ref heap_pop(struct past_scan *scan)
 	return first;
 }
 
+static void heap_done(struct past_scan *scan)
+{
+	for (size_t i = 0; i < heap_count(scan); i++)
+		rt_blob_unref(heap_of(scan)[i]);
+	rt_buf_done(&scan->replaced);
+}
+
+void past_scan_done(struct past_scan *scan)
+{
+	heap_done(scan);
+	rt_blob_unref(scan->popped);
+	scan->popped = NULL;
+	rt_buf_done(&scan->last_key);
+}
+
 /* ---- the changes since the revision ---- */
 
 static struct rt_slice last_key_of(const struct past_scan *scan)
@@ -87,47 +96,93 @@ static struct rt_slice last_key_of(const struct past_scan *scan)
 	return rt_slice_of(scan->last_key.p, scan->last_key.len);
 }
 
-/* False if the reader may not see what the change replaced. */
-static bool take_change(struct past_scan *scan, struct key_hold *hold, const struct key_change *ch)
+/* KEY_FOUND unless the reader cannot be shown what the change replaced. */
+static enum key_outcome take_change(
+	struct past_scan *scan, struct key_hold *hold, const struct key_change *ch)
 {
-	struct rt_slice key = keyspace_key(ch->before != NULL ? ch->before : ch->after);
+	struct rt_slice key = key_change_key(ch);
 	hold->steps -= 1 + key.len / KEY_STEP_BYTES;
 	if (!keyspace_span_has(scan->span, key))
-		return true;
+		return KEY_FOUND;
 	if (!scan->has_count)
 		scan->count += (ch->before != NULL) - (ch->after != NULL);
 	if (ch->before == NULL || keyspace_pair(ch->before).mod_revision > scan->revision)
-		return true;
+		return KEY_FOUND;
 	if (scan->last_key.len > 0 && !key_precedes(scan, last_key_of(scan), key))
-		return true; /* it has been returned from the tree */
-	if (!hold_may_see(hold, ch))
-		return false;
-	if (scan->wants_pairs) {
-		heap_push(scan, ch->before);
+		return KEY_FOUND; /* it has been returned from the tree */
+	enum key_outcome outcome = hold_check_change(hold, scan->span, ch, false);
+	if (outcome == KEY_FOUND && scan->wants_pairs) {
+		heap_push(scan, rt_blob_ref(ch->before));
 		hold->steps -= HEAP_STEPS;
 	}
-	return true;
+	return outcome;
+}
+
+/* Keeps only what a page of a list can need. In order, they are a heap too. */
+static void trim_heap(struct past_scan *scan)
+{
+	struct rt_buf first;
+	rt_buf_init(&first, SIZE_MAX);
+	scan->paged_bytes = 0;
+	for (uint64_t i = 0; i < scan->most_pairs; i++) {
+		block_ref block = heap_pop(scan);
+		scan->paged_bytes += keyspace_block_bytes(block);
+		rt_buf_put(&first, &block, sizeof block);
+	}
+	heap_done(scan);
+	scan->replaced = first;
+}
+
+/* KEY_FOUND after each page. */
+static enum key_outcome take_page(struct past_scan *scan, struct key_hold *hold)
+{
+	struct key_page *page = NULL;
+	enum key_outcome outcome = hold_take_page(hold, scan,
+		&(struct key_page){ .slot = PAGE_OF_READ,
+			.span = scan->span,
+			.next = scan->next_change,
+			.old_values_until =
+				scan->wants_pairs && !scan->needs_no_values ? scan->revision : 0 },
+		&page);
+	if (outcome != KEY_FOUND)
+		return outcome;
+	const struct key_change *ch;
+	for (size_t i = 0; outcome == KEY_FOUND && (ch = key_changes_at(&page->changes, i)) != NULL;
+		i++) {
+		size_t count = heap_count(scan);
+		outcome = take_change(scan, hold, ch);
+		scan->paged_bytes += heap_count(scan) > count ? keyspace_block_bytes(ch->before)
+							      : 0;
+	}
+	scan->next_change = page->next;
+	hold_free_page(hold, page);
+	if (scan->most_pairs > 0 && heap_count(scan) > scan->most_pairs + scan->most_pairs / 4)
+		trim_heap(scan);
+	return scan->paged_bytes > answer_bytes_max(hold->s) ? KEY_TOO_LONG : outcome;
 }
 
 /* KEY_END once it has seen them all. */
 static enum key_outcome catch_up(struct past_scan *scan, struct key_hold *hold)
 {
 	const struct key_history *history = hold->s->config.key_history;
+	enum key_outcome outcome;
 	if (hold_is_unchanged(hold, scan->span, scan->revision)) {
 		ASSERT(heap_count(scan) == 0);
+		page_slot_clear(&hold->c->keys->pages[PAGE_OF_READ]);
 		scan->revision = hold->info.revision; /* which the window keeps for longer */
 		scan->next_change = (struct key_place){ scan->revision + 1, 0 };
 		return KEY_END;
 	}
-	if (scan->revision < hold_floor(hold))
-		return KEY_FORGOTTEN;
+	while (scan->next_change.revision <= hold_floor(hold))
+		if ((outcome = take_page(scan, hold)) != KEY_FOUND)
+			return outcome;
 	uint64_t first = key_history_seek(history, hold->info.id, scan->next_change), index = first;
 	for (const struct key_change *ch;
 		(ch = key_history_at(history, hold->info.id, index)) != NULL; index++) {
 		if (hold->steps <= 0 && index > first)
 			return KEY_PAUSED;
-		if (!take_change(scan, hold, ch))
-			return KEY_DENIED;
+		if ((outcome = take_change(scan, hold, ch)) != KEY_FOUND)
+			return outcome;
 		scan->next_change = (struct key_place){ ch->revision, ch->number + 1 };
 	}
 	return KEY_END;
@@ -180,7 +235,8 @@ enum key_outcome past_scan_next(
 		if (heap_count(scan) > 0 &&
 			(scan->live_block == NULL ||
 				!precedes(scan, scan->live_block, heap_of(scan)[0]))) {
-			scan->last_block = heap_pop(scan);
+			rt_blob_unref(scan->popped);
+			scan->last_block = scan->popped = heap_pop(scan);
 			hold->steps -= HEAP_STEPS;
 		} else {
 			scan->last_block = scan->live_block;
@@ -201,7 +257,7 @@ void past_scan_skip(struct past_scan *scan, struct key_hold *hold, struct rt_sli
 		return;
 	scan->span.key = key;
 	while (heap_count(scan) > 0 && key_precedes(scan, keyspace_key(heap_of(scan)[0]), key)) {
-		(void)heap_pop(scan);
+		rt_blob_unref(heap_pop(scan));
 		hold->steps -= HEAP_STEPS;
 	}
 	if (scan->live_block != NULL && key_precedes(scan, keyspace_key(scan->live_block), key)) {

@@ -49,7 +49,7 @@ static bool has_room(const struct srv *s, const struct srv_conn *c)
 {
 	uint64_t unread = conn_output_bytes(c) + c->keys->lent_bytes;
 	return c->phase != CONN_FINISHED && !c->paused && unread < LIMIT_TURN_REPLY_BYTES &&
-	       unread <= s->config.unread_bytes;
+	       unread <= s->config.unread_bytes && !c->keys->pages[PAGE_OF_WATCH].is_asked;
 }
 
 static bool has_notices(const struct conn_keys *keys)
@@ -120,7 +120,6 @@ void key_watch_caught_up(struct key_watch *w)
 		spans_add(&w->root->index, &w->node);
 	w->is_indexed = true;
 	w->hits_taken = w->hit_count = 0;
-	w->unproven_revision = 0;
 }
 
 void key_watch_rewind(struct key_watch *w, struct key_place place)
@@ -145,6 +144,7 @@ static struct key_watch *watch_new(
 		.root = root_ref(hold),
 		.id = q->id,
 		.start_revision = start_revision,
+		.created_revision = hold->info.revision,
 		.next = { start_revision, 0 },
 		.flags = q->flags,
 	};
@@ -167,6 +167,8 @@ static void watch_free(struct srv *s, struct key_watch *w)
 {
 	struct srv_conn *c = w->conn;
 	uint64_t bytes = watch_bytes(w->node.span);
+	if (c->keys->pages[PAGE_OF_WATCH].owner == w)
+		page_slot_clear(&c->keys->pages[PAGE_OF_WATCH]);
 	leave_index(w);
 	root_unref(w->root);
 	rt_list_remove(&w->due);
@@ -384,7 +386,9 @@ static int64_t run_watch(struct srv *s, struct conn_keys *keys, const struct sta
 	struct key_hold hold = hold_of(s, keys->conn, w->root, view);
 	rt_list_remove(&w->due);
 	enum watch_state state = key_watch_run(w, &hold);
-	if (state == WATCH_BEHIND)
+	if (state == WATCH_BEHIND && keys->pages[PAGE_OF_WATCH].owner == w)
+		rt_list_append(keys->due_watches.next, &w->due); /* first, to take its page */
+	else if (state == WATCH_BEHIND)
 		rt_list_append(&keys->due_watches, &w->due);
 	else if (state == WATCH_ENDED)
 		watch_free(s, w);

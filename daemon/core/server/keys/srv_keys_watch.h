@@ -8,9 +8,8 @@
  * through everybody else's changes.
  *
  * K1  its events to come are hits[hits_taken .. hit_count), and then, unless it is indexed, those
- *     in the window from `next` on
- * K2  a watch that has events to come, or owes a progress notice, is in its connection's due_watches
- * K3  unless it is_cut, no event of the revision of its next one has been sent */
+ *     in the archive and the window from `next` on
+ * K2  a watch that has events to come, or owes a progress notice, is in its connection's due_watches */
 #ifndef PANDO_SRV_KEYS_WATCH_H
 #define PANDO_SRV_KEYS_WATCH_H
 
@@ -38,16 +37,13 @@ struct key_watch {
 	struct watched_root *root;
 	int64_t id;
 	int64_t start_revision;
+	int64_t created_revision; /* the keyspace's then */
 	struct key_place hits[KEY_WATCH_HITS];
 	struct key_place next;
-	/* If not 0, the window has forgotten the changes from this revision up to `next`, and the
-	 * watch's one key has yet to show that they were not its own. */
-	int64_t unproven_revision;
 	uint8_t hits_taken, hit_count;
 	uint8_t idle_visits; /* of the feed, since it last left the index */
 	uint8_t flags;       /* bits of enum keys_watch_flag */
 	bool is_indexed;
-	bool is_cut; /* its last notice had `more` */
 	bool owes_progress;
 	uint8_t bytes[];
 };
@@ -68,7 +64,7 @@ void key_watch_rewind(struct key_watch *w, struct key_place place);
 enum watch_state { WATCH_IDLE, WATCH_BEHIND, WATCH_ENDED };
 /* Sends the watch's next notice, as far as the hold's steps allow. The caller frees one that has ended. */
 enum watch_state key_watch_run(struct key_watch *w, struct key_hold *hold);
-/* Sends a notice without events: PROGRESS, COMPACTED or DENIED. */
+/* Sends a notice without events: PROGRESS, COMPACTED, ELSEWHERE or DENIED. */
 void key_notice_send(const struct key_hold *hold, int64_t id, uint8_t kind);
 
 #endif

@@ -150,6 +150,19 @@ struct keys_pair keyspace_pair(const struct rt_blob *block)
 		.lock_index = f.lock_index };
 }
 
+struct rt_blob *keyspace_block_new(const struct keys_pair *pair)
+{
+	return key_block_new(rt_slice_str(""), pair->value,
+		&(struct written){ .version = (int32_t)((uint32_t)pair->version - 1) },
+		&(struct key_fields){ .key = pair->key,
+			.create_revision = pair->create_revision,
+			.mod_revision = pair->mod_revision,
+			.lease = pair->lease,
+			.owner = pair->lease,
+			.user_flags = pair->user_flags,
+			.lock_index = pair->lock_index });
+}
+
 const struct rt_blob *keyspace_node_block(const struct znode *n)
 {
 	return znode_is_key(n) ? znode_block(n) : NULL;

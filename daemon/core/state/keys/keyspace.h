@@ -46,6 +46,8 @@ static inline struct key_root keyspace_key_root(struct rt_slice root, uint8_t di
 
 /* Its slices point into the block. */
 struct keys_pair keyspace_pair(const struct rt_blob *block);
+/* A block with that pair, which belongs to no znode. */
+struct rt_blob *keyspace_block_new(const struct keys_pair *pair);
 /* The key alone, which is quicker. */
 struct rt_slice keyspace_key(const struct rt_blob *block);
 /* The memory that the block takes. */

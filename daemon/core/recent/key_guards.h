@@ -1,0 +1,41 @@
+/* What protects a keyspace's past besides the ACL in each change and the live tree: ACLs that have ended, changes of
+ * the roles, and purges. It is the evidence for the rule in daemon/core/server/srv_past.h. Pure.
+ *
+ * A deleted znode that only ever had its parent's ACL leaves no guard, since the parent stands for it. So a keyspace
+ * whose ACLs are left alone has none. */
+#ifndef PANDO_KEY_GUARDS_H
+#define PANDO_KEY_GUARDS_H
+
+#include "daemon/base/feed.h"
+#include "schema/runtime/rt_buf.h"
+
+/* The archive stores these numbers. */
+enum key_guard_kind {
+	GUARD_LAST_ACL = 1, /* of a deleted znode */
+	GUARD_OLD_ACL,      /* that a directory had; null if that is unknown */
+	GUARD_ROLES,        /* they were others before */
+	GUARD_PURGE,
+	GUARD_OVERFLOW, /* stands for guards that were dropped */
+};
+
+/* It concerns the changes at and below the path, up to the revision. */
+struct key_guard {
+	uint8_t kind;
+	int64_t revision;
+	struct rt_slice path;
+	struct rt_slice acl; /* a run of wire_acl */
+};
+
+struct key_guards {
+	struct rt_buf list; /* encoded, and bounded */
+	uint64_t version;   /* rises with each change of the list */
+	int64_t revision;   /* nothing about access has changed after it, in the list or the tree */
+};
+
+/* Takes any change of a znode in that keyspace, or of the roles or the purges. revision: the keyspace's after it. */
+void key_guards_note(
+	struct key_guards *guards, const struct change *ch, struct rt_slice root, int64_t revision);
+/* Reads the next of a list; false at its end. */
+bool key_guard_next(struct rt_reader *list, struct key_guard *ret);
+
+#endif

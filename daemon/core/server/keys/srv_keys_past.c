@@ -1,0 +1,185 @@
+/* Past changes of keys: who may see one, and how those that have left the window come from the archive. */
+#include "daemon/core/server/keys/srv_keys_int.h"
+
+#include "daemon/core/server/srv_past.h"
+
+/* A client that is sent to another member may have no other, or they may all lack its revision. */
+#define REFERRALS 10
+#define REFERRAL_EVERY_MS 500 /* closer ones count as one */
+#define REFERRAL_MEMORY_MS 60000
+#define REFERRED_MAX 4096u
+
+/* ---- access ---- */
+
+static void note_forgotten(struct key_hold *hold, int64_t revision)
+{
+	if (revision > hold->forgotten)
+		hold->forgotten = revision;
+}
+
+/* False if nobody may see the change. */
+static bool see_guard(
+	struct past_case *k, struct key_hold *hold, const struct key_guard *g, bool is_live)
+{
+	if (g->acl.p == NULL && g->kind != GUARD_PURGE && is_live)
+		return true;
+	if (g->acl.p == NULL)
+		note_forgotten(hold, g->revision);
+	if (g->kind == GUARD_ROLES)
+		past_see_other_roles(k);
+	else
+		past_see_acl(k, g->kind == GUARD_OLD_ACL ? g->path.len : k->path.len, g->acl);
+	return g->kind != GUARD_PURGE && g->kind != GUARD_OVERFLOW;
+}
+
+enum key_outcome hold_check_change(
+	struct key_hold *hold, struct keys_span span, const struct key_change *ch, bool is_live)
+{
+	const struct key_guards *guards =
+		key_history_guards(hold->s->config.key_history, hold->info.id);
+	if (!hold_may_read(hold, rt_blob_slice(ch->readers)))
+		return KEY_DENIED;
+	if (ch->revision > guards->revision)
+		return KEY_FOUND; /* hold_check_span has seen the rest */
+	uint32_t top_len = hold_path(hold, span).len;
+	struct past_case k = { .s = hold->s,
+		.c = hold->c,
+		.view = hold->view,
+		.path = hold_path(hold, (struct keys_span){ .key = key_change_key(ch) }) };
+	past_see_tree(&k, NULL, NULL);
+	bool is_kept = true;
+	struct rt_reader list = rt_reader_of(guards->list.p, guards->list.len);
+	for (struct key_guard g; key_guard_next(&list, &g);)
+		if (g.revision >= ch->revision && path_is_within(k.path, g.path))
+			is_kept &= see_guard(&k, hold, &g, is_live);
+	hold->steps -= (int64_t)((k.work_bytes + guards->list.len) / KEY_STEP_BYTES);
+	enum past_verdict verdict = past_verdict(&k, top_len);
+	if (verdict == PAST_SHOWN && is_kept)
+		return KEY_FOUND;
+	note_forgotten(hold, ch->revision);
+	return verdict == PAST_DENIED ? KEY_DENIED : KEY_FORGOTTEN;
+}
+
+/* ---- referrals ---- */
+
+struct referred {
+	uint64_t hash;
+	int64_t last_ms;
+	uint32_t count;
+};
+
+static struct referred *find_referred(struct srv *s, uint64_t hash)
+{
+	struct rt_buf *table = &s->keys->referred;
+	struct referred *all = (void *)table->p, *unused = NULL;
+	size_t count = table->len / sizeof *all;
+	for (size_t i = 0; i < count; i++) {
+		if (s->now_ms - all[i].last_ms > REFERRAL_MEMORY_MS)
+			unused = &all[i];
+		else if (all[i].hash == hash)
+			return &all[i];
+	}
+	if (unused == NULL && count < REFERRED_MAX)
+		unused = (void *)rt_buf_grow(table, sizeof *unused);
+	if (unused != NULL)
+		*unused = (struct referred){ hash, s->now_ms, 0 };
+	return unused;
+}
+
+/* Counted by host and revision, since a client comes back on another connection, with all its watches at once. */
+static bool refers(const struct key_hold *hold, int64_t revision)
+{
+	struct srv *s = hold->s;
+	const char *host = hold->c->peer.address;
+	if (!s->config.members_change || revision < hold->info.compacted)
+		return false;
+	struct referred *r = find_referred(
+		s, rt_hash(host, strlen(host), s->config.hash_seed + (uint64_t)revision));
+	if (r != NULL && s->now_ms - r->last_ms >= REFERRAL_EVERY_MS) {
+		r->last_ms = s->now_ms;
+		r->count++;
+	}
+	return r != NULL && r->count < REFERRALS;
+}
+
+/* ---- pages ---- */
+
+void page_slot_clear(struct page_slot *slot)
+{
+	key_page_free(slot->page);
+	slot->page = NULL;
+	slot->owner = NULL;
+}
+
+static void ask(struct key_hold *hold, const struct key_page *question)
+{
+	struct key_page *page = key_page_new(question);
+	page->shard = hold->s->config.shard;
+	page->conn = conn_token(hold->c);
+	page->last_revision = hold_floor(hold);
+	rt_list_append(&hold->s->keys->pages, &page->link);
+}
+
+enum key_outcome hold_take_page(struct key_hold *hold, const void *owner,
+	const struct key_page *question, struct key_page **ret)
+{
+	const char *root = hold->s->config.archived_root;
+	struct page_slot *slot = &hold->c->keys->pages[question->slot];
+	if (root == NULL || !rt_slice_is(hold->info.root, root)) {
+		note_forgotten(hold, hold_floor(hold));
+		return KEY_FORGOTTEN;
+	}
+	if (slot->is_asked)
+		return KEY_PAUSED;
+	if (slot->owner != owner) {
+		page_slot_clear(slot);
+		*slot = (struct page_slot){ .is_asked = true, .owner = owner };
+		ask(hold, question);
+		return KEY_PAUSED;
+	}
+	struct key_page *page = slot->page;
+	*slot = (struct page_slot){ .page = NULL };
+	if (page->status == KEY_PAGE_OK) {
+		*ret = page;
+		return KEY_FOUND;
+	}
+	bool is_missed = page->status == KEY_PAGE_MISSED;
+	note_forgotten(hold, page->floor);
+	key_page_free(page);
+	return is_missed && refers(hold, question->next.revision) ? KEY_ELSEWHERE : KEY_FORGOTTEN;
+}
+
+void hold_free_page(struct key_hold *hold, struct key_page *page)
+{
+	if (page != NULL)
+		acl_memo_clear(&hold->s->keys->verdicts); /* it knows the page's ACLs by address */
+	key_page_free(page);
+}
+
+struct key_page *srv_next_key_page(struct srv *s)
+{
+	if (s->keys == NULL || rt_list_empty(&s->keys->pages))
+		return NULL;
+	struct key_page *page = rt_list_entry(s->keys->pages.next, struct key_page, link);
+	rt_list_remove(&page->link);
+	return page;
+}
+
+void srv_key_page_answer(struct srv *s, struct key_page *page)
+{
+	struct srv_conn *c = conn_by_token(s, page->conn);
+	if (c == NULL || c->phase == CONN_FINISHED) {
+		key_page_free(page);
+		return;
+	}
+	struct page_slot *slot = &c->keys->pages[page->slot];
+	ASSERT(slot->is_asked && slot->page == NULL);
+	slot->is_asked = false;
+	slot->page = page;
+	if (page->slot == PAGE_OF_READ)
+		conn_mark_ready(s, c);
+	else
+		srv_keys_output_sent(s, c);
+	if (slot->owner == NULL)
+		page_slot_clear(slot);
+}

@@ -1,0 +1,50 @@
+/* Who reads the past: the one rule for the history, replayed watch events and past revisions of keys. ACCESS in
+ * pando-history(1) says it for users. A caller is shown a change only if it passes
+ *
+ * Then     the ACL and the roles of that time
+ * Now      today's roles, the ACL of the znode at the path or else of its nearest ancestor, and the last ACL of each
+ *          znode on the path that has been deleted since
+ * Names    the ACLs, then and now, of each znode from the path that it asked about down to that one
+ * Unknown  and where one of those is not known, only if it would pass any
+ *
+ * Each of the three has its own record of what has ended, and gives that as evidence. */
+#ifndef PANDO_SRV_PAST_H
+#define PANDO_SRV_PAST_H
+
+#include "daemon/core/server/srv_int.h"
+
+/* The judgement of one change for one caller. Set the first four fields, and the rest to zero. */
+struct past_case {
+	struct srv *s;
+	const struct srv_conn *c;
+	const struct state *view;
+	struct rt_slice path;
+
+	/* Lengths of the deepest parts of the path that keep the caller out, and that may. */
+	uint32_t denied_len, unknown_len;
+	size_t work_bytes;
+};
+
+enum past_verdict { PAST_SHOWN, PAST_UNKNOWN, PAST_DENIED };
+
+/* For a part of the path, with the Stat of its live znode; czxid is INT64_MAX without one. */
+typedef void past_level_fn(
+	void *arg, struct past_case *k, struct srv_way level, const struct base_stat *live);
+/* Takes the live tree as evidence, from the root down. at_level may be NULL. A path that costs too much is unknown. */
+void past_see_tree(struct past_case *k, past_level_fn *at_level, void *arg);
+/* Takes an ACL that has ended, as a run of wire_acl, or null for an unknown one. len: of its znode's path if it
+ * protects only names, and otherwise of the whole path. */
+void past_see_acl(struct past_case *k, uint32_t len, struct rt_slice acl);
+/* Takes the fact that the roles of that time are unknown. */
+void past_see_other_roles(struct past_case *k);
+/* top_len: of the path that the caller asked about. */
+enum past_verdict past_verdict(const struct past_case *k, uint32_t top_len);
+
+/* Whether a run of wire_acl gives the caller a right. With a null one, whether any would. */
+bool past_acl_permits(
+	const struct srv *s, const struct srv_conn *c, struct rt_slice acl, uint32_t right);
+/* Today's roles, and the znode at the path or its nearest ancestor. */
+bool past_permits_now(struct srv *s, struct srv_conn *c, const struct state *view, uint32_t right,
+	struct rt_slice path);
+
+#endif

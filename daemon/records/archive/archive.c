@@ -1,0 +1,337 @@
+/* What the archive keeps, and for how long. */
+#include "daemon/records/archive/archive_int.h"
+
+#include "common/text/path.h"
+#include "daemon/base/path_list.h"
+#include "daemon/core/state/keys/keyspace.h"
+#include "schema/disk_gen.h"
+#include "schema/runtime/rt_crc32c.h"
+#include "schema/runtime/rt_mem.h"
+
+#define FORMAT 1
+/* The newest segments stay out of the sketch, so that a change while an idle watcher reconnects does not hide that it
+ * was idle until then. */
+#define UNSKETCHED_SEGMENTS 4u
+#define AGE_STEPS 8 /* segments that a trickle of writes fills in max_age_ms */
+
+void archive_load_free(struct archive_load *load)
+{
+	key_changes_done(&load->changes);
+	rt_blob_unref(load->guards);
+	rt_blob_unref(load->purges);
+	rt_free(load);
+}
+
+int64_t archive_newest_purge(struct rt_slice purges)
+{
+	struct rt_reader r = rt_reader_of(purges.p, purges.len);
+	struct disk_history_purge purge;
+	return disk_history_purge_decode(&r, &purge) == 0 ? purge.zxid : 0;
+}
+
+/* Begins again at the head. */
+static void erase(struct archive *a)
+{
+	if (a->dir >= 0)
+		summary_remove(a);
+	segments_remove(a, 0, a->count);
+	rt_buf_clear(&a->out);
+	rt_buf_clear(&a->summary.sketch);
+	a->summary.missed = revision_before(a->head);
+	a->summary.sketched = a->head;
+	a->is_summary_stale = true;
+}
+
+/* Deleting works on a full disk too, and leaves nothing that an unwritten guard or purge should have covered. */
+static void settle_error(struct archive *a)
+{
+	if (a->error == 0)
+		return;
+	a->last_error = a->error;
+	erase(a);
+	a->error = 0;
+}
+
+int archive_take_error(struct archive *a)
+{
+	int error = a->last_error;
+	a->last_error = 0;
+	return error;
+}
+
+/* ---- paths ---- */
+
+/* The keys at and below a path, in `scratch`. False if there can be none. */
+static bool keys_below(
+	const struct archive *a, struct rt_slice path, struct rt_buf *scratch, struct key_set *ret)
+{
+	struct rt_slice root = rt_slice_str(a->options.root);
+	*ret = (struct key_set){ rt_slice_str(""), true };
+	rt_buf_clear(scratch);
+	if (path_is_within(root, path))
+		return true;
+	enum key_path_kind kind =
+		key_of_path(keyspace_key_root(root, KEYS_DIALECT_ETCD), path, scratch);
+	if (scratch->len > 0)
+		*ret = (struct key_set){ rt_slice_of(scratch->p, scratch->len),
+			kind != KEY_PATH_KEY };
+	return kind != KEY_PATH_INVALID;
+}
+
+static void list_excluded(struct archive *a, const char *list)
+{
+	struct key_set keys;
+	for (struct rt_slice path; path_list_next(&list, &path);) {
+		if (!keys_below(a, path, &a->out, &keys))
+			continue;
+		rt_store32(rt_buf_grow(&a->excluded, 4), keys.key.len);
+		rt_buf_slice(&a->excluded, keys.key);
+		rt_buf_char(&a->excluded, (char)keys.is_prefix);
+	}
+	rt_buf_clear(&a->out);
+}
+
+static bool find_excluded(const struct archive *a, struct rt_slice key, struct key_set *ret)
+{
+	for (struct rt_reader r = rt_reader_of(a->excluded.p, a->excluded.len); rt_left(&r) > 0;) {
+		struct key_set keys = { .key = rt_get_slice(&r) };
+		keys.is_prefix = rt_get_bool(&r);
+		if (key_set_has(keys, key)) {
+			*ret = keys;
+			return true;
+		}
+	}
+	return false;
+}
+
+/* ---- pruning ---- */
+
+/* A3, for the first so many segments. */
+static void sketch_segments(struct archive *a, size_t count)
+{
+	struct summary *s = &a->summary;
+	for (size_t i = 0; i < count; i++) {
+		struct key_place end = segment_end(a, i);
+		struct rt_reader frames;
+		struct rt_buf entries;
+		if (!key_place_precedes(s->sketched, end))
+			continue;
+		if (!segment_read(a, i, &frames))
+			s->missed = revision_before(end);
+		rt_buf_init(&entries, SIZE_MAX);
+		for (struct record r; record_next(&frames, &r) && key_place_precedes(r.place, end);)
+			if (r.kind != RECORD_MARK)
+				rt_buf_put(&entries,
+					&(struct sketch_entry){ r.keys, r.place.revision },
+					sizeof(struct sketch_entry));
+		sketch_add(&s->sketch, &entries);
+		s->sketched = end;
+		a->is_summary_stale = true;
+	}
+}
+
+static void drop_segments(struct archive *a, size_t count)
+{
+	sketch_segments(a, count);
+	if (a->is_summary_stale)
+		summary_write(a);
+	segments_remove(a, 0, count);
+}
+
+static bool is_older(const struct segment *s, int64_t age_ms, int64_t wall_ms)
+{
+	return age_ms > 0 && wall_ms - ((int64_t)s->minute + 1) * 60000 > age_ms;
+}
+
+/* The last segment stays, so that the current revision can be watched from. */
+static void prune(struct archive *a, int64_t wall_ms)
+{
+	const struct archive_options *o = &a->options;
+	if (a->count > UNSKETCHED_SEGMENTS)
+		sketch_segments(a, a->count - UNSKETCHED_SEGMENTS);
+	int64_t excess = -o->spare_bytes(o->arg);
+	int64_t over = (int64_t)(a->bytes + o->segment_bytes) - (int64_t)o->max_bytes;
+	if (over > 0 && over > excess) /* some more, since each round syncs the summary */
+		excess = over + (int64_t)o->max_bytes / 16;
+	size_t count = 0;
+	while (count + 1 < a->count &&
+		(excess > 0 || revision_before(segment_end(a, count)) < a->compacted ||
+			is_older(&a->segments[count + 1], o->max_age_ms, wall_ms))) {
+		excess -= excess > 0 ? (int64_t)a->segments[count].bytes : 0;
+		count++;
+	}
+	if (count > 0)
+		drop_segments(a, count);
+}
+
+void archive_maintain(struct archive *a, int64_t wall_ms)
+{
+	if (a->count > 1)
+		prune(a, wall_ms);
+	settle_error(a);
+	rt_buf_done(&a->cache);
+	rt_buf_done(&a->out);
+}
+
+/* All segments go, since rewriting them would take long, and space. In the sketch a prefix swallows the names. */
+static void purge(struct archive *a, struct rt_slice purges)
+{
+	struct rt_reader r = rt_reader_of(purges.p, purges.len);
+	struct rt_buf key, entries;
+	struct sketch_entry purged = { .revision = 0 };
+	rt_buf_init(&key, SIZE_MAX);
+	for (struct disk_history_purge p; disk_history_purge_decode(&r, &p) == 0;) {
+		if (p.zxid <= a->summary.purge_zxid || !keys_below(a, p.path, &key, &purged.keys))
+			continue;
+		drop_segments(a, a->count);
+		rt_buf_init(&entries, SIZE_MAX);
+		rt_buf_put(&entries, &purged, sizeof purged);
+		sketch_add(&a->summary.sketch, &entries);
+	}
+	rt_buf_done(&key);
+	a->summary.purge_zxid = archive_newest_purge(purges);
+}
+
+/* ---- writing ---- */
+
+static void make_room(struct archive *a, struct key_place place, int64_t wall_ms, bool syncs)
+{
+	const struct segment *last = a->file >= 0 ? &a->segments[a->count - 1] : NULL;
+	if (last != NULL && (last->bytes + a->out.len >= a->options.segment_bytes ||
+				    is_older(last, a->options.max_age_ms / AGE_STEPS, wall_ms))) {
+		segment_flush(a, place, syncs);
+		segment_close(a);
+		a->head = place;
+		prune(a, wall_ms);
+	}
+	if (a->file < 0 && a->error == 0)
+		segment_begin(a, a->head, wall_ms);
+}
+
+static void write_changes(
+	struct archive *a, const struct archive_load *load, int64_t wall_ms, bool is_behind)
+{
+	const struct key_change *ch;
+	int64_t revision = 0;
+	for (size_t i = 0; (ch = key_changes_at(&load->changes, i)) != NULL; i++) {
+		struct record r = { .kind = RECORD_CHANGE,
+			.place = { ch->revision, ch->number },
+			.keys.key = key_change_key(ch) };
+		ASSERT(!key_place_precedes(r.place, a->head));
+		make_room(a,
+			ch->revision == revision ? r.place : (struct key_place){ ch->revision, 0 },
+			wall_ms, !is_behind);
+		revision = ch->revision;
+		if (a->error != 0)
+			return;
+		if (find_excluded(a, r.keys.key, &r.keys))
+			r.kind = RECORD_EXCLUDED;
+		record_put(a, &r, r.kind == RECORD_CHANGE ? ch : NULL);
+	}
+}
+
+void archive_write(
+	struct archive *a, const struct archive_load *load, int64_t wall_ms, bool is_behind)
+{
+	struct key_place head = { load->revision + 1, 0 };
+	if (a->dir < 0)
+		files_open(a, true);
+	bool is_new = a->count == 0 || load->is_gap;
+	a->compacted = load->compacted;
+	write_changes(a, load, wall_ms, is_behind);
+	/* The revision of an empty keyspace can be raised, and then there may be no segment to say so. */
+	bool is_gap = load->is_gap || (a->file < 0 && key_place_precedes(a->head, head));
+	a->head = head;
+	segment_flush(a, head, load->syncs && !is_behind);
+	if (is_gap)
+		erase(a);
+	if (load->guards != NULL) {
+		rt_buf_clear(&a->summary.guards);
+		rt_buf_slice(&a->summary.guards, rt_blob_slice(load->guards));
+	}
+	if (load->purges != NULL && a->error == 0)
+		purge(a, rt_blob_slice(load->purges));
+	if (a->error == 0 && (load->guards != NULL || load->purges != NULL ||
+				     (a->is_summary_stale && (is_new || load->syncs))))
+		summary_write(a);
+	settle_error(a);
+}
+
+/* ---- life ---- */
+
+static struct archive *archive_new(const struct archive_options *options)
+{
+	struct archive *a = rt_alloc(sizeof *a);
+	*a = (struct archive){ .options = *options, .file = -1 };
+	rt_buf_init(&a->summary.guards, SIZE_MAX);
+	rt_buf_init(&a->summary.sketch, SIZE_MAX);
+	rt_buf_init(&a->excluded, SIZE_MAX);
+	rt_buf_init(&a->out, SIZE_MAX);
+	rt_buf_init(&a->cache, SIZE_MAX);
+	return a;
+}
+
+/* A1 to A3, after later revisions have been dropped. */
+static bool reaches_head(struct archive *a)
+{
+	struct summary *s = &a->summary;
+	struct rt_reader frames;
+	size_t count = a->count;
+	while (count > 0 && !key_place_precedes(a->segments[count - 1].first, a->head))
+		count--;
+	segments_remove(a, count, a->count - count);
+	if (key_place_precedes(a->head, s->sketched))
+		s->sketched = a->head;
+	return s->missed < a->head.revision && !key_place_precedes(s->sketched, archive_first(a)) &&
+	       (count == 0 || segment_read(a, count - 1, &frames));
+}
+
+struct archive *archive_open(
+	const struct archive_options *options, int64_t revision, struct rt_slice purges)
+{
+	struct archive *a = archive_new(options);
+	a->head = (struct key_place){ revision + 1, 0 };
+	list_excluded(a, options->exclude);
+	a->summary.settings = rt_crc32c(FORMAT, options->root, strlen(options->root) + 1);
+	if (a->excluded.len > 0)
+		a->summary.settings =
+			rt_crc32c(a->summary.settings, a->excluded.p, a->excluded.len);
+	files_open(a, true);
+	if (revision == 1 || !summary_read(a) ||
+		a->summary.purge_zxid < archive_newest_purge(purges) || !reaches_head(a)) {
+		rt_buf_clear(&a->summary.guards);
+		erase(a);
+	}
+	a->summary.purge_zxid = archive_newest_purge(purges);
+	settle_error(a);
+	return a;
+}
+
+void archive_close(struct archive *a)
+{
+	if (a == NULL)
+		return;
+	segment_close(a);
+	if (a->dir >= 0)
+		a->options.fs->ops->close(a->options.fs->ctx, a->dir);
+	rt_buf_done(&a->summary.guards);
+	rt_buf_done(&a->summary.sketch);
+	rt_buf_done(&a->excluded);
+	rt_buf_done(&a->out);
+	rt_buf_done(&a->cache);
+	rt_free(a->segments);
+	rt_free(a);
+}
+
+void archive_remove(const struct store_fs *fs, const char *dir)
+{
+	struct archive *a = archive_new(&(struct archive_options){ .fs = fs, .dir = dir });
+	files_open(a, false);
+	erase(a);
+	archive_close(a);
+}
+
+struct rt_slice archive_guards(const struct archive *a)
+{
+	return rt_slice_of(a->summary.guards.p, a->summary.guards.len);
+}

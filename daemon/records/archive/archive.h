@@ -1,0 +1,71 @@
+/* The archive: the changes of etcd's keys on a member's disk, for reads and watches that begin before the window in
+ * memory (docs/internals/keyspaces.md).
+ *
+ *     apply --feed--> archive_tap --loads--> archive --> segments, and a sketch of the older ones
+ *                              shards --pages--^
+ *
+ * It is expendable: no failure is passed on. What it cannot show to be whole, it reports as missing.
+ * Nothing here starts a thread or reads a clock. One thread at a time. */
+#ifndef PANDO_ARCHIVE_H
+#define PANDO_ARCHIVE_H
+
+#include "daemon/core/recent/key_page.h"
+#include "daemon/disk/store/store_file.h"
+
+#define ARCHIVE_DIR_NAME "revisions"
+
+/* What it points to must outlive the archive. */
+struct archive_options {
+	const struct store_fs *fs;
+	const char *dir;
+	const char *root;    /* of the keyspace */
+	const char *exclude; /* as history.exclude; may be NULL */
+	uint64_t max_bytes;
+	uint64_t segment_bytes;
+	int64_t max_age_ms; /* 0 for no bound */
+	bool unsafe_no_sync;
+	/* How much more of the disk it may take, or if negative, has to give up. */
+	int64_t (*spare_bytes)(void *arg);
+	void *arg;
+};
+
+/* Whole revisions, and how the keyspace stands after them. */
+struct archive_load {
+	uint64_t number; /* from 1 */
+	bool is_gap;     /* what came before it is unknown, and it has no changes */
+	bool syncs;
+	struct rt_buf changes; /* of struct key_change, with references */
+	uint64_t bytes;        /* of memory that those may keep in use */
+	int64_t revision, compacted;
+	struct rt_blob *guards; /* the list of key_guards.h if it has changed; else NULL */
+	struct rt_blob *purges; /* likewise, state_purges */
+};
+void archive_load_free(struct archive_load *load);
+
+struct archive;
+
+/* Opens it for a state with that revision and those purges. Later revisions are dropped, as they will be replayed. */
+struct archive *archive_open(
+	const struct archive_options *options, int64_t revision, struct rt_slice purges);
+/* Writes nothing. NULL is fine. */
+void archive_close(struct archive *a);
+/* Deletes the files of an archive that is no longer kept up. */
+void archive_remove(const struct store_fs *fs, const char *dir);
+/* The guards that it has stored. */
+struct rt_slice archive_guards(const struct archive *a);
+
+/* Afterwards a crash of the process loses nothing of the load, and one of the machine no guard and no purge.
+ * is_behind: many loads are waiting, so segments are not synced. */
+void archive_write(
+	struct archive *a, const struct archive_load *load, int64_t wall_ms, bool is_behind);
+/* Prunes. To be called about once a second. */
+void archive_maintain(struct archive *a, int64_t wall_ms);
+/* Answers the page, from one segment as a rule. */
+void archive_read(struct archive *a, struct key_page *page);
+/* The negative errno of a failure since the last call, which has emptied the archive; 0 for none. */
+int archive_take_error(struct archive *a);
+
+/* The zxid of the newest of state_purges; 0 for none. */
+int64_t archive_newest_purge(struct rt_slice purges);
+
+#endif

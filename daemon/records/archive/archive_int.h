@@ -1,0 +1,96 @@
+/* The inside of the archive. Its files are runs of frames: a CRC-32C, a length, and that many bytes.
+ *
+ * A1  a segment has the changes from its `first` to the next segment's, or to `head`. Later ones in its file are
+ *     ignored, which is how a start drops them. No file is appended to after a start
+ * A2  it is whole if it has a mark at or after that end. Only a whole segment is read
+ * A3  the sketch covers every change after the revision `missed` and before `sketched`, which is no earlier than the
+ *     first segment. So a span that it shows to be idle can skip to there, however much has been pruned */
+#ifndef PANDO_ARCHIVE_INT_H
+#define PANDO_ARCHIVE_INT_H
+
+#include "daemon/records/archive/archive.h"
+#include "daemon/records/archive/archive_sketch.h"
+
+/* Its file is named after `first` and `minute`. */
+struct segment {
+	struct key_place first;
+	uint32_t minute; /* since 1970, in which it was begun */
+	uint64_t bytes;
+};
+
+/* The file "summary". */
+struct summary {
+	uint32_t settings; /* a checksum of the format, the root and history.exclude */
+	int64_t purge_zxid;
+	int64_t missed;
+	struct key_place sketched;
+	struct rt_buf guards, sketch;
+};
+
+enum record_kind { RECORD_MARK = 1, RECORD_CHANGE, RECORD_EXCLUDED };
+
+struct record {
+	uint8_t kind;
+	struct key_place place; /* of a mark: everything before it has been written */
+	struct key_set keys;
+	struct rt_slice readers;
+	struct rt_slice before, after; /* a keys_pair without its key, or null */
+};
+
+struct archive {
+	struct archive_options options;
+	int dir;
+	int file; /* of the last segment; -1 if the next change begins another */
+	int error, last_error;
+	struct segment *segments;
+	size_t count;
+	uint64_t bytes;
+	struct key_place head;
+	int64_t compacted;
+	struct summary summary;
+	bool is_summary_stale;
+	struct rt_buf excluded; /* a run of a key_set's key and is_prefix */
+	struct rt_buf out;      /* records for the last segment */
+	struct rt_buf cache;    /* the sound frames of the segment `cached` */
+	struct segment cached;
+	struct key_place cached_mark;
+};
+
+static inline struct key_place segment_end(const struct archive *a, size_t index)
+{
+	return index + 1 < a->count ? a->segments[index + 1].first : a->head;
+}
+
+/* The first change that a segment has, or would have. */
+static inline struct key_place archive_first(const struct archive *a)
+{
+	return a->count > 0 ? a->segments[0].first : a->head;
+}
+
+/* The last revision that has a change before that place. */
+static inline int64_t revision_before(struct key_place place)
+{
+	return place.revision - (place.number == 0);
+}
+
+/* archive_files.c. A failure to write sets a->error. */
+/* Opens the directory, and lists the segments. */
+void files_open(struct archive *a, bool create);
+void segment_begin(struct archive *a, struct key_place first, int64_t wall_ms);
+/* Writes a->out and a mark to the last segment. */
+void segment_flush(struct archive *a, struct key_place mark, bool syncs);
+void segment_close(struct archive *a);
+/* Deletes so many segments from that index on. */
+void segments_remove(struct archive *a, size_t index, size_t count);
+/* Gives its frames, which are valid until the next call. False unless it is whole (A2). */
+bool segment_read(struct archive *a, size_t index, struct rt_reader *ret);
+/* Appends to a->out. The record's readers, before and after are taken from `ch`, which may be NULL. */
+void record_put(struct archive *a, const struct record *record, const struct key_change *ch);
+/* False at the end. */
+bool record_next(struct rt_reader *frames, struct record *ret);
+/* False if there is no sound one. */
+bool summary_read(struct archive *a);
+void summary_write(struct archive *a);
+void summary_remove(struct archive *a);
+
+#endif

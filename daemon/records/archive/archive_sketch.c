@@ -1,0 +1,119 @@
+#include "daemon/records/archive/archive_sketch.h"
+
+#include <stdlib.h>
+
+#include "daemon/core/state/keys/keyspace.h"
+
+#define ENTRIES_MAX 4096u
+#define KEY_BYTES_MAX 200u
+
+bool key_set_has(struct key_set set, struct rt_slice key)
+{
+	if (set.is_prefix && key.len > set.key.len)
+		key.len = set.key.len;
+	return keyspace_key_order(key, set.key) == 0;
+}
+
+/* Both are intervals, so one has the other's first key. */
+bool key_set_meets(struct key_set set, struct keys_span span)
+{
+	return key_set_has(set, span.key) || keyspace_span_has(span, set.key);
+}
+
+static bool next_entry(struct rt_reader *r, struct sketch_entry *ret)
+{
+	ret->keys.key = rt_get_slice(r);
+	ret->keys.is_prefix = rt_get_bool(r);
+	ret->revision = rt_get_i64(r);
+	return !r->bad;
+}
+
+static void put_entry(struct rt_buf *out, const struct sketch_entry *e)
+{
+	size_t bytes = rt_slice_size(e->keys.key) + 1 + 8;
+	struct rt_writer w = rt_writer_of(rt_buf_grow(out, bytes), bytes);
+	rt_put_slice(&w, e->keys.key);
+	rt_put_bool(&w, e->keys.is_prefix);
+	rt_put_i64(&w, e->revision);
+}
+
+int64_t sketch_last_change(const struct rt_buf *sketch, struct keys_span span)
+{
+	int64_t last = 0;
+	struct rt_reader r = rt_reader_of(sketch->p, sketch->len);
+	for (struct sketch_entry e; next_entry(&r, &e);)
+		if (e.revision > last && key_set_meets(e.keys, span))
+			last = e.revision;
+	return last;
+}
+
+/* A prefix comes before all that it has. */
+static int by_key(const void *a, const void *b)
+{
+	const struct sketch_entry *x = a, *y = b;
+	int order = keyspace_key_order(x->keys.key, y->keys.key);
+	return order != 0 ? order : y->keys.is_prefix - x->keys.is_prefix;
+}
+
+static uint32_t shared_bytes(struct rt_slice a, struct rt_slice b)
+{
+	uint32_t len = 0;
+	while (len < a.len && len < b.len && a.p[len] == b.p[len])
+		len++;
+	return len;
+}
+
+/* Joins sorted entries that overlap, or share so many bytes. Returns how many are left. */
+static size_t join(struct sketch_entry *v, size_t count, uint32_t bytes)
+{
+	struct sketch_entry *last = v;
+	for (const struct sketch_entry *e = v + 1; e < v + count; e++) {
+		if (!key_set_has(last->keys, e->keys.key)) {
+			uint32_t len = shared_bytes(last->keys.key, e->keys.key);
+			if (len < bytes) {
+				*++last = *e;
+				continue;
+			}
+			last->keys = (struct key_set){ { e->keys.key.p, len }, true };
+		}
+		if (e->revision > last->revision)
+			last->revision = e->revision;
+	}
+	return (size_t)(last - v) + 1;
+}
+
+/* The most bytes with which `join` leaves ENTRIES_MAX at most. */
+static uint32_t bytes_to_join(const struct sketch_entry *v, size_t count)
+{
+	size_t neighbours[KEY_BYTES_MAX + 1] = { 0 };
+	for (size_t i = 1; i < count; i++)
+		neighbours[shared_bytes(v[i - 1].keys.key, v[i].keys.key)]++;
+	uint32_t bytes = KEY_BYTES_MAX + 1;
+	while (count > ENTRIES_MAX)
+		count -= neighbours[--bytes];
+	return bytes;
+}
+
+void sketch_add(struct rt_buf *sketch, struct rt_buf *entries)
+{
+	struct rt_buf old = *sketch;
+	struct rt_reader r = rt_reader_of(old.p, old.len);
+	for (struct sketch_entry e; next_entry(&r, &e);)
+		rt_buf_put(entries, &e, sizeof e);
+	struct sketch_entry *v = (void *)entries->p;
+	size_t count = entries->len / sizeof *v;
+	for (size_t i = 0; i < count; i++)
+		if (v[i].keys.key.len > KEY_BYTES_MAX)
+			v[i].keys = (struct key_set){ { v[i].keys.key.p, KEY_BYTES_MAX }, true };
+	if (count > 0) {
+		qsort(v, count, sizeof *v, by_key);
+		count = join(v, count, UINT32_MAX);
+		count = join(v, count, bytes_to_join(v, count));
+	}
+	ASSERT(count <= ENTRIES_MAX);
+	rt_buf_init(sketch, SIZE_MAX);
+	for (size_t i = 0; i < count; i++)
+		put_entry(sketch, &v[i]);
+	rt_buf_done(&old);
+	rt_buf_done(entries);
+}

@@ -1,0 +1,28 @@
+/* When each key last changed, or a later revision, in bounded space. Where there are too many keys, the longest
+ * prefixes that neighbours share stand for them. So a directory of names that never repeat takes one entry, and the
+ * idle keys beside it are still known to be idle. Pure. */
+#ifndef PANDO_ARCHIVE_SKETCH_H
+#define PANDO_ARCHIVE_SKETCH_H
+
+#include "schema/keys_gen.h"
+#include "schema/runtime/rt_buf.h"
+
+/* One key, or all that begin with it. */
+struct key_set {
+	struct rt_slice key;
+	bool is_prefix;
+};
+bool key_set_has(struct key_set set, struct rt_slice key);
+bool key_set_meets(struct key_set set, struct keys_span span);
+
+/* A sketch is a run of these, encoded, disjoint and in order. */
+struct sketch_entry {
+	struct key_set keys;
+	int64_t revision;
+};
+/* Adds a buffer of entries in any order, and frees that. */
+void sketch_add(struct rt_buf *sketch, struct rt_buf *entries);
+/* No key of the span has changed after this revision; 0 if none ever has. */
+int64_t sketch_last_change(const struct rt_buf *sketch, struct keys_span span);
+
+#endif

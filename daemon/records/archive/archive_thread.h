@@ -1,0 +1,26 @@
+/* The archive's thread. All functions but the first take NULL, for a server that keeps no archive. */
+#ifndef PANDO_ARCHIVE_THREAD_H
+#define PANDO_ARCHIVE_THREAD_H
+
+#include "daemon/core/recent/key_page.h"
+#include "daemon/disk/data/data.h"
+
+struct archive_thread;
+
+/* Takes a letter with an answered page to that shard. */
+typedef void archive_answer_fn(void *arg, uint32_t shard, struct run_letter *letter);
+
+/* Between data_init and start_recover. NULL if the configuration wants none; its old files are then deleted. */
+struct archive_thread *archive_thread_open(struct data *data, archive_answer_fn *answer, void *arg);
+/* Until this, the core writes the archive itself. */
+void archive_thread_start(struct archive_thread *t);
+/* After the core and the shards have ended. */
+void archive_thread_stop(struct archive_thread *t);
+void archive_thread_free(struct archive_thread *t);
+
+/* Takes the page over until it is answered. t is not NULL. */
+void archive_thread_ask(struct archive_thread *t, struct key_page *page);
+/* Frees an answer's letter, and returns its page. */
+struct key_page *archive_letter_open(struct run_letter *letter);
+
+#endif

@@ -1,0 +1,153 @@
+/* The input is a script of writes, disk faults, crashes and reads. The archive may refuse a read, but what it returns
+ * is exactly the span's changes. At the end the input is also read as records, a sketch and guards. */
+#include <errno.h>
+
+#include "daemon/core/state/keys/keyspace.h"
+#include "daemon/records/archive/archive_int.h"
+#include "schema/runtime/rt_mem.h"
+#include "tests/fuzz/fuzz.h"
+#include "tests/lib/c/sim_disk.h"
+
+#define REVISIONS 400
+#define KEYS 8u
+
+static const char names[KEYS + 1] = "abcdefgh";
+
+struct world {
+	struct sim_disk disk;
+	struct archive_options options;
+	struct archive *archive;
+	int64_t revision;
+	uint8_t puts[REVISIONS + 1]; /* a bit for each key */
+	int64_t whole_from;          /* since which nothing has gone wrong */
+};
+
+static int64_t spare_bytes(void *arg) { return INT32_MAX; }
+
+static void put(struct world *w, uint8_t keys)
+{
+	struct archive_load *load = rt_calloc(1, sizeof *load);
+	load->revision = ++w->revision;
+	load->syncs = keys % 2 == 0;
+	w->puts[w->revision] = keys;
+	rt_buf_init(&load->changes, SIZE_MAX);
+	for (uint32_t i = 0; i < KEYS; i++) {
+		struct keys_pair pair = { .key = rt_slice_of(names + i, 1),
+			.value = rt_slice_of(names, i),
+			.mod_revision = w->revision };
+		if (keys >> i & 1)
+			rt_buf_put(&load->changes,
+				&(struct key_change){ .revision = w->revision,
+					.number = i,
+					.after = keyspace_block_new(&pair) },
+				sizeof(struct key_change));
+	}
+	archive_write(w->archive, load, 0, false);
+	archive_load_free(load);
+}
+
+static int64_t next_put(const struct world *w, uint32_t key, int64_t revision)
+{
+	while (revision <= w->revision && !(w->puts[revision] >> key & 1))
+		revision++;
+	return revision;
+}
+
+static void watch(struct world *w, uint32_t key, int64_t start)
+{
+	struct key_page q = { .span.key = rt_slice_of(names + key, 1),
+		.next.revision = start,
+		.last_revision = w->revision,
+		.wants_new_values = true };
+	int64_t due = next_put(w, key, start);
+	bool is_kept = start >= w->whole_from && due > w->revision;
+	while (q.status == KEY_PAGE_OK && q.next.revision <= w->revision) {
+		struct key_page *page = key_page_new(&q);
+		archive_read(w->archive, page);
+		const struct key_change *ch;
+		for (size_t i = 0; (ch = key_changes_at(&page->changes, i)) != NULL; i++) {
+			ASSERT(ch->revision == due && rt_slice_eq(key_change_key(ch), q.span.key));
+			ASSERT(rt_slice_eq(
+				keyspace_pair(ch->after).value, rt_slice_of(names, key)));
+			due = next_put(w, key, due + 1);
+		}
+		ASSERT(page->status != KEY_PAGE_OK || key_place_precedes(q.next, page->next));
+		q.next = page->next;
+		q.status = page->status;
+		key_page_free(page);
+	}
+	ASSERT(q.status == KEY_PAGE_OK ? due > w->revision : !is_kept);
+}
+
+/* The state file may be a little older, and the rest is replayed. */
+static void restart(struct world *w, uint8_t how)
+{
+	struct rt_rand rand;
+	rt_rand_seed(&rand, how);
+	archive_close(w->archive);
+	if (how & 4)
+		sim_disk_crash(&w->disk, &(struct sim_crash){ SIM_KEEP_RANDOM, .rand = &rand });
+	int64_t revision = w->revision;
+	w->revision -= revision > 4 ? how % 4 : 0;
+	w->archive = archive_open(&w->options, w->revision, (struct rt_slice){ 0 });
+	if (how % 8 != 0)
+		w->whole_from = revision + 1;
+	while (w->revision < revision)
+		put(w, w->puts[w->revision + 1]);
+}
+
+static void decode(const uint8_t *data, size_t len)
+{
+	struct rt_reader r = rt_reader_of(data, len);
+	for (struct record record; record_next(&r, &record);)
+		(void)key_set_has(record.keys, rt_slice_str(names));
+	r = rt_reader_of(data, len);
+	for (struct key_guard guard; key_guard_next(&r, &guard);)
+		ASSERT(guard.path.len <= len);
+	struct rt_buf sketch, none;
+	rt_buf_init(&sketch, SIZE_MAX);
+	rt_buf_init(&none, SIZE_MAX);
+	rt_buf_put(&sketch, data, len);
+	struct keys_span span = { .key = rt_slice_str("a") };
+	int64_t last = sketch_last_change(&sketch, span);
+	sketch_add(&sketch, &none);
+	ASSERT(sketch_last_change(&sketch, span) >= last);
+	rt_buf_done(&sketch);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
+{
+	struct world *w = rt_calloc(1, sizeof *w);
+	sim_disk_init(&w->disk);
+	struct store_fs fs = sim_disk_fs(&w->disk);
+	w->options = (struct archive_options){ .fs = &fs,
+		.dir = "/data",
+		.root = "/etcd",
+		.max_bytes = 8000,
+		.segment_bytes = 500,
+		.spare_bytes = spare_bytes };
+	w->revision = 1;
+	w->archive = archive_open(&w->options, 1, (struct rt_slice){ 0 });
+	for (struct rt_reader r = rt_reader_of(data, len);
+		rt_left(&r) > 1 && w->revision < REVISIONS;) {
+		uint8_t op = rt_get_u8(&r), arg = rt_get_u8(&r);
+		if (op < 4) {
+			w->disk.fail_at = w->disk.ops + 1 + arg % 12;
+			w->disk.fail_rc = op < 2 ? -ENOSPC : -EIO;
+			put(w, UINT8_MAX);
+			w->disk.fail_at = 0;
+			w->whole_from = w->revision + 1;
+		} else if (op < 12) {
+			restart(w, arg);
+		} else if (op < 128) {
+			put(w, (uint8_t)(1 | arg >> (op < 14 ? 0 : 2)));
+		} else {
+			watch(w, op % KEYS, w->revision - arg % 64 % w->revision);
+		}
+	}
+	archive_close(w->archive);
+	sim_disk_done(&w->disk);
+	rt_free(w);
+	decode(data, len);
+	return 0;
+}

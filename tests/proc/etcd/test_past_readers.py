@@ -1,0 +1,107 @@
+#!/usr/bin/env python3
+"""Every port that shows the past follows one rule. A model of it judges random stories of a key and its directory."""
+
+import pathlib
+import random
+import re
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import httpapi  # noqa: E402
+import pandotest  # noqa: E402
+import web  # noqa: E402
+from command import pando  # noqa: E402
+from etcd_keys import Keys  # noqa: E402
+from logins import digest_id  # noqa: E402
+from zkwire import ALL, OPEN_ACL  # noqa: E402
+
+SUPER, ANN = "super:secret", "ann:secret"
+CLOSED = [(ALL, "digest", digest_id(ANN))]
+STEPS = ["put", "put", "put", "delete", "close", "open", "close directory", "open directory"]
+
+
+class Story:
+    """`public` has the values that a stranger could read at their time, and that no last ACL has hidden since."""
+
+    def __init__(self, client, keys, number, steps):
+        self.key, self.directory = b"/%d/k" % number, "/etcd/%d" % number
+        self.path, self.steps = self.directory + "/k=", steps
+        self.zxid = client.call("create", self.directory).zxid
+        self.values, self.public, self.revisions = set(), set(), []
+        value, is_open, was_set, directory_is_open = None, True, False, True
+        for at, step in enumerate(steps):
+            acl = OPEN_ACL if "open" in step else CLOSED
+            if step == "put":
+                if value is None:
+                    is_open, was_set = directory_is_open, False
+                value = "VALUE-%d" % at
+                self.values.add(value)
+                self.revisions.append(keys.put(self.key, value.encode()))
+            elif "directory" in step:
+                client.must("set_acl", self.directory, acl)
+                directory_is_open = "open" in step
+            elif value is not None and step == "delete":
+                client.must("delete", self.path)
+                self.revisions.append(None)
+                value = None
+                if not is_open and (was_set or directory_is_open):
+                    self.public.clear()
+            elif value is not None:
+                client.must("set_acl", self.path, acl)
+                is_open, was_set = step == "open", True
+            if value is not None and is_open:
+                self.public.add(value)
+        if not (directory_is_open if value is None else is_open):
+            self.public.clear()
+
+    def shown(self, server, keys, login):
+        """The values that each way to the past shows."""
+        api, events = server.api.as_caller(login) if login else server.api, []
+        for at, revision in enumerate(self.revisions):
+            if revision is not None:
+                events.append([])
+                keys.watch(self.key, b"", revision, len(self.revisions) - at, events[-1])
+        texts = {"log": pando(server, *(["--auth", "digest:" + login] if login else []), "log", "-v", self.path)[1],
+                 "HTTP": api.get("/history/changes" + self.path).body,
+                 "range": [keys.range(self.key, b"", revision) for revision in filter(None, self.revisions)],
+                 "watch": events}
+        return {way: set(re.findall(r"VALUE-\d+", repr(text))) for way, text in texts.items()}
+
+
+def stories(t):
+    draw, gateway = random.Random(1), web.Port()
+    plots = [["put", "delete", "put", "close", "delete"], ["put", "put", "delete"]]
+    plots += [["put"] + draw.choices(STEPS, k=7) for _ in range(14)]
+    with httpapi.serve(t, {"DigestAuthenticationProvider.superDigest": digest_id(SUPER),
+                           "etcdAddress": gateway.address}) as server:
+        server.gateway = gateway
+        Keys(server).put(b"/first", b"")
+        client, keys = server.client(), Keys(server, ANN)
+        client.must("auth", "digest", SUPER.encode())
+        told = [Story(client, keys, number, plot) for number, plot in enumerate(plots)]
+        with server.api.events("/etcd?recursive&index=%d" % told[0].zxid) as stream:
+            replayed = {path for _, path in iter(stream.next, ("ready", "/etcd"))}
+        t.ok(told[1].path in replayed, "a replay names an open key")
+        t.eq([story.steps for story in told if story.path in replayed and not story.public], [], "a replay's names")
+        for _ in "from memory", "from the disk":
+            stranger, owner = Keys(server), Keys(server, ANN)
+            for story in told:
+                for way, values in story.shown(server, stranger, None).items():
+                    t.eq(values - story.public, set(), f"{way} to a stranger after {story.steps}")
+                    t.ok(values == story.values or "close" in repr(story.steps), f"{way} of an open key")
+                for way, values in story.shown(server, owner, ANN).items():
+                    t.eq(values, story.values, f"{way} to the owner after {story.steps}")
+            server.terminate()
+            server.start()
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    t.run("stories", stories)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()

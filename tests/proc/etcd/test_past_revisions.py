@@ -1,0 +1,160 @@
+#!/usr/bin/env python3
+"""Past revisions outlive restarts and the window in memory. With --etcd, the first cases run against etcd."""
+
+import os
+import pathlib
+import random
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
+
+import etcd_cluster  # noqa: E402
+import pandotest  # noqa: E402
+from command import expect, pando  # noqa: E402
+from etcd_keys import COMPACTED, UNAVAILABLE, Keys  # noqa: E402
+from logins import digest_id  # noqa: E402
+from pandotest import wait_until  # noqa: E402
+
+SMALL = {"keyHistoryBytes": "1m", "keyArchiveBytes": "16m", "stateIntervalMs": 20, "history.enable": "no"}
+SUPER = "super:secret"
+
+
+def start(t, **settings):
+    return etcd_cluster.Etcd() if t.options.etcd else etcd_cluster.pandod({**SMALL, **settings})
+
+
+def restart(server, end="terminate"):
+    getattr(server, end)()
+    return Keys(etcd_cluster.wait_healthy(server.start()))
+
+
+def files(server):
+    return sorted(pathlib.Path(server.data, "revisions").glob("*-*"), key=lambda f: int(f.name.split("-")[0], 16))
+
+
+def stored(server):
+    return b"".join(file.read_bytes() for file in pathlib.Path(server.data, "revisions").iterdir())
+
+
+def every_revision_is_as_it_was(t):
+    draw, states, events, now = random.Random(1), {}, [], {}
+    with start(t) as server:
+        keys = Keys(server)
+        for step in range(160):
+            if step % 40 == 39:
+                keys = restart(server, draw.choice(["terminate", "kill9"]))
+            if step % 50 == 49:  # one revision of several pages
+                revision = keys.delete(b"/a/", b"/a0")
+                events += [(revision, key, None, now.pop(key)) for key in sorted(now) if key.startswith(b"/a/")]
+            else:
+                key, value = b"/%s/%d" % (draw.choice([b"a", b"b"]), draw.randrange(20)), draw.randbytes(40000)
+                revision = keys.put(key, value)
+                events.append((revision, key, value, now.get(key)))
+                now[key] = value
+            states[revision] = sorted(now.items())
+        keys = restart(server)
+        for revision in draw.sample(sorted(states), 8) + [min(states), max(states)]:
+            state = states[revision]
+            t.ok(keys.range(b"/", b"0", revision) == (state, len(state), False), f"all at {revision}")
+            t.ok(keys.range(b"/", b"0", revision, 3) == (state[:3], len(state), len(state) > 3), "a page")
+        for revision in min(states), draw.choice(sorted(states)), max(states):
+            due = [event for event in events if event[0] >= revision]
+            t.ok(keys.watch(b"/", b"0", revision, len(due)) == due, f"the events from {revision}")
+        keys.compact(max(states))
+        t.eq(keys.range(b"/", b"0", sorted(states)[-2]), COMPACTED, "after a compaction")
+        if not t.options.etcd:
+            wait_until(lambda: len(files(server)) == 1, "the compacted segments to go")
+
+
+def an_idle_watcher_resumes_after_the_retention(t):
+    with start(t, keyArchiveBytes="1m") as server:
+        keys = Keys(server)
+        since = keys.put(b"/idle", b"") + 1
+        keys.put(b"/gone", b"")
+        keys.delete(b"/gone")
+        for batch in range(70):  # more names than the archive remembers one by one
+            keys.put_all({b"/other-%d-%d" % (batch, n): b"x" * 200 for n in range(100)})
+        spans = (b"/flag", b""), (b"/empty/", b"/empty0"), (b"/idle", b"/idlf")
+        revisions = [keys.put(key, b"new") for key, _ in spans]
+        keys = restart(server)
+        for (key, end), revision in zip(spans, revisions):
+            t.eq(keys.watch(key, end, since, 1)[0][:3], (revision, key, b"new"), "its next event")
+        if not t.options.etcd:
+            t.eq(keys.watch(b"/gone", b"", since, 1), COMPACTED, "one that has missed something")
+            t.ok(sum(file.stat().st_size for file in files(server)) <= 1 << 20, "the bound")
+
+
+def a_purge_takes_precedence(t):
+    with start(t, **{"DigestAuthenticationProvider.superDigest": digest_id(SUPER), "history.enable": "yes"}) as server:
+        keys = Keys(server)
+        first = keys.put(b"/db/NAME", b"SECRET")
+        keys = restart(server)
+        t.ok(b"SECRET" in stored(server), "it is archived")
+        second = keys.put(b"/db/NAME", b"harmless")
+        expect(t, pando(server, "--auth", "digest:" + SUPER, "history", "purge", "/etcd/db"), 0)
+        for _ in range(2):
+            t.eq(keys.range(b"/db/NAME", b"", first), COMPACTED, "a read")
+            t.eq(keys.watch(b"/db/NAME", b"", second, 1), COMPACTED, "the previous value")
+            keys = restart(server)
+        t.ok(b"SECRET" not in stored(server) and b"NAME" not in stored(server), "the files")
+        revision = keys.put(b"/flag", b"")
+        t.eq(keys.watch(b"/flag", b"", first, 1)[0][0], revision, "an idle watcher")
+
+
+def excluded_keys_stay_off_the_disk(t):
+    with start(t) as server:
+        Keys(server).put(b"/db/NAME", b"SECRET")
+        server.settings["history.exclude"] = "/etcd/db"
+        keys = restart(server)
+        revision = keys.put_all({b"/a": b"1", b"/db/NAME": b"SECRET"})
+        keys = restart(server)
+        t.ok(b"SECRET" not in stored(server) and b"NAME" not in stored(server), "the files")
+        t.eq(keys.watch(b"/a", b"", revision, 1), [(revision, b"/a", b"1", None)], "another key")
+        t.eq(keys.watch(b"/", b"0", revision, 1), COMPACTED, "no part of a revision")
+        server.settings["keyArchiveBytes"] = 0
+        restart(server)
+        t.eq(stored(server), b"", "an archive that is turned off")
+
+
+def damage_is_a_gap(t):
+    for damage in os.unlink, lambda f: os.truncate(f, 70000), lambda f: f.write_bytes(f.read_bytes().swapcase()):
+        with start(t, keyArchiveBytes="2m") as server:
+            keys = Keys(server)
+            revisions = [keys.put(b"/k", b"x" * 30000) for _ in range(12)]
+            server.terminate()
+            damage(files(server)[1])
+            keys = Keys(server.start())
+            t.eq(keys.watch(b"/k", b"", revisions[0], 9), COMPACTED, "across it")
+            t.eq(keys.watch(b"/k", b"", revisions[-1], 1)[0][0], revisions[-1], "after it")
+
+
+def a_refilled_member_sends_watchers_on(t):
+    log = {"logSegmentBytes": "2m", "logRetainBytes": 0, "jute.maxbuffer": 400000}
+    with etcd_cluster.PandoCluster({**SMALL, **log}) as cluster:
+        keys = Keys(cluster[1])
+        first = keys.put(b"/k", b"1")
+        wait_until(lambda: keys.put(b"/k", b"x" * 200000) and all(m.metric("zk_pando_log_recycled") for m in cluster),
+                   "shorter logs")
+        cluster[3].kill9()
+        cluster[3].wipe()
+        cluster.mend()
+        keys = Keys(cluster[3])
+        t.eq((keys.range(b"/k", b"", first), keys.watch(b"/k", b"", first, 1)), (UNAVAILABLE,) * 2, "at first")
+        wait_until(lambda: keys.watch(b"/k", b"", first, 1) == COMPACTED, "an answer for a client without another",
+                   pause=0.25)
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__, etcd_cluster.add_option))
+    tests = [every_revision_is_as_it_was, an_idle_watcher_resumes_after_the_retention]
+    if not t.options.etcd:
+        tests += [a_purge_takes_precedence, excluded_keys_stay_off_the_disk, damage_is_a_gap,
+                  a_refilled_member_sends_watchers_on]
+    for test in tests:
+        t.run(test.__name__.replace("_", " "), test)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
