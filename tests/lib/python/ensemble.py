@@ -25,6 +25,8 @@ uncuttable = "ensemble.enter() was not called"
 
 FAST = {"tickTime": 200, "initLimit": 50, "syncLimit": 10, "minSessionTimeout": 400,
         "maxSessionTimeout": 600000, "maxClientCnxns": 0, "4lw.commands.whitelist": "*"}
+# For tests that wait for many election timeouts, and that a needless election does not disturb.
+QUICK_ELECTIONS = {"electionTimeoutMs": 250, "heartbeatIntervalMs": 50}
 
 
 def enter():

@@ -117,15 +117,15 @@ def all_slow(t):
                        "syncs of %d ms" % ms)
         before = ["env", "LD_PRELOAD=" + os.path.abspath(t.options.module), "PANDO_FAULTS=" + control,
                   "ASAN_OPTIONS=%s:verify_asan_link_order=0" % os.environ.get("ASAN_OPTIONS", "")]
-        with t.ensemble(before=before) as e:
+        with t.ensemble({"electionTimeoutMs": 300}, before=before) as e:
             with Load(e, clients=2, patience=15.0) as load:
                 first = e.wait_whole()
-                slow(800)
+                slow(480)
                 first.kill9()
                 load.moves_on()
                 leader = e.wait_leader()
                 term = leader.metric("zk_pando_term")
-                slow(1300)
+                slow(780)
                 for _ in range(5):
                     load.moves_on()
                 t.eq(leader.metric("zk_pando_term"), term, "the leader's term")

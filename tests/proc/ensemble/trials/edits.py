@@ -6,6 +6,7 @@ import subprocess
 
 import pandotest
 from command import pando
+from ensemble import QUICK_ELECTIONS
 from pandotest import wait_until
 from roaming import Load
 from trials import rule
@@ -49,7 +50,7 @@ def with_role(server, role):
 def grow_and_shrink(t):
     if t.real:
         return
-    with t.ensemble() as e, Load(e) as load:
+    with t.ensemble(QUICK_ELECTIONS) as e, Load(e) as load:
         e.add(4)
         e.add(5)
         e[4].start()
@@ -86,7 +87,7 @@ def grow_and_shrink(t):
 def replace(t):
     if t.real:
         return
-    with t.ensemble() as e:
+    with t.ensemble(QUICK_ELECTIONS) as e:
         with e[1].client() as client:
             client.must("create", "/kept", b"x")
         e[3].kill9()
@@ -254,7 +255,7 @@ def transfer(t):
 def priority(t):
     if t.real:
         return
-    with t.ensemble(count=5, start=False) as e:
+    with t.ensemble(QUICK_ELECTIONS, count=5, start=False) as e:
         e[4].own = {"leaderPriority": 1}
         e[5].own = {"leaderPriority": 2}
         for n in (1, 2, 3, 4):
