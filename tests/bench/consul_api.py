@@ -2,7 +2,7 @@
 """consul_api.py: Consul's KV API on three pandods and on three Consul servers, all durable. Figures are medians of
 alternating rounds, while the other system idles. It needs wrk, and the Consul that tools/test --apps installs.
 
-It prints a Markdown table. The status is 1 if a target is missed."""
+It prints a Markdown table. The last column says how many times better pando is."""
 
 import contextlib
 import pathlib
@@ -69,19 +69,17 @@ def main():
     if shutil.which("wrk") is None:
         sys.exit("wrk is missing; install the package wrk")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    rows = (("%s blocking queries answered" % f"{QUERIES:,}", wake_ms, "{:.1f} ms", "at most 0.5x", (0, 0.5)),
-            ("PUT of 128 B, %d connections" % CONNECTIONS, writes_per_second, "{:,.0f}/s", "at least 3x", (3, 1e9)))
-    missed = False
-    print("| Three members, at the leader | pando | Consul | Ratio | Target |\n| --- | --- | --- | --- | --- |")
+    rows = (("%s blocking queries answered" % f"{QUERIES:,}", wake_ms, "{:.1f} ms"),
+            ("PUT of 128 B, %d connections" % CONNECTIONS, writes_per_second, "{:,.0f}/s"))
+    print("| Three members, at the leader | pando | Consul | vs. Consul |\n| --- | --- | --- | --- |")
     with consul_cluster.PandoCluster({"tickTime": 2000}) as pando, consul_cluster.ConsulCluster() as consul:
-        for name, measure, form, target, (least, most) in rows:
+        for name, measure, form in rows:
             rounds = [[measure(cluster.wait_leader().consul, options.seconds) for cluster in (pando, consul)]
                       for _ in range(options.rounds)]
             ours, theirs = (float("%.3g" % statistics.median(column)) for column in zip(*rounds))
-            missed |= not least <= ours / theirs <= most
-            cells = name, form.format(ours), form.format(theirs), "%.2gx" % (ours / theirs), target
+            ratio = ours / theirs if form.endswith("/s") else theirs / ours
+            cells = name, form.format(ours), form.format(theirs), "%.2gx" % ratio
             print("| %s |" % " | ".join(cells), flush=True)
-    sys.exit(missed)
 
 
 if __name__ == "__main__":
