@@ -203,6 +203,21 @@ START_TEST(test_nothing_holds_a_renewal_back)
 }
 END_TEST
 
+START_TEST(test_a_lease_is_replaced_while_its_renewals_wait)
+{
+	struct keys_client *renewer = caller("renewer", ANN);
+	keys_send_grant(ann, 7, 60000);
+	ck_heard(ann, "OK\n");
+	ann->space.flags |= KEYS_SPACE_FLAG_SMALL;
+	keys_send_number(ann, WIRE_OP_PANDO_KEYS_REVOKE, 7);
+	keys_send_grant(ann, 7, 1000);
+	for (int i = 0; i < 3; i++)
+		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
+	ck_assert_uint_eq(in_flight_after_turns(), 2);
+	ck_heard(renewer, "OK\nOK\nOK\n");
+}
+END_TEST
+
 START_TEST(test_a_server_without_keyspaces_has_no_window)
 {
 	struct zk_client *c = zk_session(p, 0);
@@ -228,6 +243,7 @@ int main(void)
 	tcase_add_test(all, test_a_clients_connections_share_one_allowance);
 	tcase_add_test(all, test_a_clients_connections_share_one_turn);
 	tcase_add_loop_test(all, test_nothing_holds_a_renewal_back, 0, 2);
+	tcase_add_test(all, test_a_lease_is_replaced_while_its_renewals_wait);
 	tcase_add_test(all, test_a_server_without_keyspaces_has_no_window);
 	suite_add_tcase(suite, all);
 	return unit_run(suite);

@@ -83,6 +83,8 @@ static void ask_leader(
 	memcpy(query->items, items, count * sizeof *items);
 	rt_list_append(&hold->s->keys->lease_queries, &query->link);
 	hold->c->keys->asks_leader = true;
+	rt_free(hold->c->keys->lease_answers); /* it asks about those again */
+	hold->c->keys->lease_answers = NULL;
 }
 
 struct lease_query *srv_next_lease_query(struct srv *s)
