@@ -357,7 +357,7 @@ SERVER_DEFECTS = [
     ("consul: a lock delay lasts until its znode is collected", "daemon/core/state/keys/keyspace_lease.c",
      " && !ttl_over(c->s, delay, c->elapsed_ms, 0)", ""),
     ("consul: a deletion does not raise a prefix's index", "daemon/core/state/keys/keyspace_span.c",
-     "if (znode_kids(outer.v[i])->pzxid > zxid)", "if (is_single && znode_kids(outer.v[i])->pzxid > zxid)"),
+     "if (last_deletion(outer.v[i]) > zxid)", "if (is_single && last_deletion(outer.v[i]) > zxid)"),
     ("consul: a stale read runs ahead of the next index", "daemon/core/server/keys/srv_keys_read.c",
      "int64_t last = keyspace_last_change(hold->ks, q->span);",
      "int64_t last = hold->space->flags & KEYS_SPACE_FLAG_STALE ? INT64_MAX "

@@ -10,6 +10,8 @@ void state_node_describe(const struct state *s, const struct znode *n, struct st
 		.created = k != NULL ? k->created : 0,
 		.ttl_ms = ttl_of(n) };
 	state_stat_of(s, n, &ret->stat);
+	if (k != NULL && k->part != PART_NONE && k->created < 0) /* see keyspace_next_counter */
+		ret->created = ((uint32_t)k->cversion + k->count) / 2;
 	if (znode_is_key(n)) /* ZooKeeper would take its lease for a session that has ended */
 		ret->stat.owner = 0;
 }

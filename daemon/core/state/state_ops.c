@@ -163,7 +163,7 @@ static void child_changed(const struct op_context *c, uint32_t parent, struct ki
 	struct state *s = c->s;
 	const struct znode *p = tree_at(s, parent);
 	s->digest -= digest_of_stat(s, p);
-	k->created += came;
+	k->created = k->part != PART_NONE ? keyspace_next_counter(c, p, came) : k->created + came;
 	k->cversion = plus_one(k->cversion);
 	k->pzxid = c->zxid;
 	s->digest += digest_of_stat(s, p);

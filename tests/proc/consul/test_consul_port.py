@@ -103,6 +103,24 @@ def blocking_queries(t):
         wait_for_watches(server, 1)
 
 
+def index_beside_a_new_key(t):
+    with serving(t) as server:
+        c = server.consul
+        for directory in "config/", "":
+            shop = directory + "shop.yml"
+            c.put(shop + ".old")
+            c.put(shop)
+            index = index_of(c.read(shop, recurse=""))
+            c.put(directory + "mail.yml")
+            t.eq(index_of(c.read(shop, recurse="")), index, "it stays")
+            server.terminate()
+            consul_cluster.wait_serving([server.start()])
+            t.eq(index_of(c.read(shop, recurse="")), index, "also after a restart")
+            c.must("DELETE", "kv/" + shop + ".old")
+            c.put(directory + "web.yml")
+            t.ok(index < index_of(c.read(shop, recurse="")) < index_of(c.read(directory + "web.yml")), "a deletion")
+
+
 def lock_delay(t):
     with serving(t) as server:
         c = server.consul
@@ -281,7 +299,7 @@ def configuration(t):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for case in (scopes_and_the_agent, blocking_queries, lock_delay, refusals, keys_are_znodes, root_made_by_hand,
-                 lenient_input, wiped_server, restored_backup, tokens, tls, configuration):
+                 lenient_input, wiped_server, restored_backup, tokens, tls, configuration, index_beside_a_new_key):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

@@ -17,6 +17,8 @@ void keyspace_link(struct state *s, uint32_t handle);
 void keyspace_unlink(struct state *s, uint32_t handle);
 /* Its block, ACL or pzxid has changed. before: the block that it had, which may be the same, and is still alive. */
 void keyspace_update(struct state *s, uint32_t handle, const struct rt_blob *before);
+/* keyspace_span.c: its counter once a child has come or gone, for a znode whose Stat does not show that yet. */
+int64_t keyspace_next_counter(const struct op_context *c, const struct znode *n, bool came);
 /* For change_node.keyspace. */
 uint8_t keyspace_number(const struct state *s, const struct znode *n);
 /* A key has changed from that block, or NULL: moves the revision if that is due, and describes it for the feed. */

@@ -6,7 +6,8 @@
 
 static bool has_plain_row(const struct disk_nodes *row, enum znode_part part)
 {
-	return row->owner == 0 && (part == PART_DELAY ? row->ttl_ms > 0 : row->ttl_ms == 0);
+	return row->owner == 0 && row->created != INT64_MIN &&
+	       (part == PART_DELAY ? row->ttl_ms > 0 : row->ttl_ms == 0);
 }
 
 struct rt_blob *keyspace_load_block(struct state *s, uint32_t parent, struct rt_slice path,
@@ -82,7 +83,7 @@ static bool make_top(
 	struct state *s, uint32_t handle, enum znode_part part, const struct keyspace *ks)
 {
 	const struct znode *n = tree_at(s, handle);
-	if (znode_is_ephemeral(n) || ttl_of(n) != 0)
+	if (znode_is_ephemeral(n) || ttl_of(n) != 0 || znode_created(n) == INT64_MIN)
 		return false;
 	keyspace_set_part(s, handle, part, ks);
 	return true;

@@ -5,7 +5,7 @@
  * proposes one PRUNE after another until they are gone.
  *
  * The mark is a count of 0 created children in a directory that has had some. A keyspace has no sequential znodes, so
- * nothing else needs that counter. It is stored, digested and rolled back already, and a new child clears it. */
+ * nothing else needs that count. It is stored, digested and rolled back already, and a new child clears it. */
 #include "daemon/core/state/keys/keyspace_int.h"
 
 /* When a PRUNE is proposed again: its entry may have been lost. */

@@ -245,6 +245,24 @@ static void find_outer(
 	rt_buf_done(&path);
 }
 
+/* No child of the directory has been deleted after this zxid, which never falls. */
+static int64_t last_deletion(const struct znode *directory)
+{
+	const struct kids *k = znode_kids(directory);
+	return k->created < 0 ? -k->created : k->pzxid;
+}
+
+/* Consul's clients reload when an index rises, so a new key must not raise its siblings', as pzxid would. A directory
+ * needs no count of created children, and keeps its last deletion there instead, negated to tell the two apart. */
+int64_t keyspace_next_counter(const struct op_context *c, const struct znode *n, bool came)
+{
+	if (c->level < DISK_PRICE_LEVEL ||
+		(znode_part(n) != PART_DIRECTORY && znode_part(n) != PART_ROOT) ||
+		keyspace_of(c->s, n)->stored.dialect != KEYS_DIALECT_CONSUL)
+		return znode_created(n) + came;
+	return came ? -last_deletion(n) : -c->zxid;
+}
+
 static int64_t last_zxid(const struct keyspace *ks, struct keys_span span)
 {
 	bool is_single = keyspace_span_is_single(span);
@@ -255,8 +273,8 @@ static int64_t last_zxid(const struct keyspace *ks, struct keys_span span)
 	find_outer(ks, span, &outer);
 	int64_t zxid = is_single ? 0 : span_summary(ks, span).item.change;
 	for (uint32_t i = 0; i < outer.count; i++)
-		if (znode_kids(outer.v[i])->pzxid > zxid)
-			zxid = znode_kids(outer.v[i])->pzxid;
+		if (last_deletion(outer.v[i]) > zxid)
+			zxid = last_deletion(outer.v[i]);
 	return zxid;
 }
 
