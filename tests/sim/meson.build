@@ -26,13 +26,13 @@ sim_exe = executable('sim', sim_commit_h,
   'sim_grace.c', 'sim_past.c', 'sim_reads.c', 'sim_recorder.c', 'sim_roles.c', 'sim_terminate.c',
   'sim_barrier.c', 'sim_counter.c', 'sim_grants.c', 'sim_group.c', 'sim_pages.c', 'sim_queue.c', 'sim_recipes.c',
   'sim_intent.c', 'sim_queries.c', 'sim_settings.c',
-  'sim_keys.c', 'sim_keys_check.c', 'sim_keys_load.c', 'sim_keys_model.c',
+  'sim_keys.c', 'sim_keys_check.c', 'sim_keys_load.c', 'sim_keys_lock.c', 'sim_keys_model.c',
   'sim_admin.c', 'sim_archive.c', 'sim_audit.c', 'sim_backup.c', 'sim_reconfig.c', 'sim_scenarios.c',
   'sim_consul.c', 'sim_consul_model.c',
   '../lib/c/inproc.c', '../lib/c/inproc_disk.c', '../lib/c/make.c', '../lib/c/safety.c', '../lib/c/sim_disk.c',
   '../lib/c/sim_vfs.c',
   link_with: [sim_recipes_lib, sim_leaks_lib], link_args: sim_wraps,
-  dependencies: [archive_dep, audit_dep, client_core_dep, data_dep, history_dep],
+  dependencies: [archive_dep, audit_dep, client_core_dep, data_dep, dialect_dep, history_dep],
   include_directories: [root_inc, client_inc, recipes_inc],
   install: true, install_dir: get_option('libexecdir') / 'pando') # for pando sim
 if not get_option('tests')
@@ -67,6 +67,8 @@ foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder',
     'hung-followers', 'small-member', 'reconfigs']
   test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'big', timeout: 300)
 endforeach
+test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',
+  timeout: 300)
 
 # Runs that nobody has seen yet: .ci/run has 300 short ones beside its other tests, these are long ones.
 # And would they find a mistake? Builds the core anew with one after the other. Sanitizers and coverage add nothing.

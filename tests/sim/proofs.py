@@ -47,6 +47,8 @@ ANY, KEYS, CONSUL, HISTORY = seeds(), seeds(5, 5), seeds(3, 5), seeds(3, 5)
 TERMINATE, AUDIT, AUDITED_ACLS, BACKUPS = seeds(6, 8), seeds(1, 3), seeds(7, 12), seeds(2, 4)
 RECIPES, RECONFIGS = seeds(options=["--scenario", "recipes"]), seeds(options=["--scenario", "reconfigs"])
 RAFT = Runs("tests/sim/sim_raft", [["--from", str(1 + 20 * i), "--count", "20"] for i in range(SEEDS)], False)
+LOCKS, QUERIES = (seeds(first, 5, ["--scenario", "busy-keys"]) for first in (5, 3))
+CONTENDER = "daemon/core/dialect/etcd_contender.c"
 CALM = scenario("reconfigs")
 
 # A proof is the runs, a pattern for their report, and a defect: its name in defects.py, or all its fields.
@@ -299,6 +301,8 @@ INVARIANTS = {
     ],
     "A query's index": [
         (CONSUL, "index is older|index has gone back", "consul: a deletion does not raise a prefix's index"),
+        (QUERIES, "older than the index", "consul: a stale query does not catch up",
+         "daemon/core/dialect/consul_query.c", "!q->allows_stale || q->catches_up", "true"),
         (CONSUL, "sleeps through|is not woken", "consul: a deletion wakes no query"),
     ],
     "Once the faults are repaired, sessions": [
@@ -325,6 +329,15 @@ INVARIANTS = {
         (scenario("renewal-after-revocation"), "after its end", "renewal: ahead of a revocation",
          "daemon/core/node/node_renewals.c", "revocations[i].id == id", "revocations[i].id == 0"),
         (KEYS, "a lease does not expire", "keys: a lease never ends"),
+    ],
+    "Only the oldest contender": [
+        (LOCKS, "not first in its queue", "dialect: a contender whose key has gone holds the lock", CONTENDER,
+         "ahead.succeeded ? CONTENDER_HOLDING : CONTENDER_EXPIRED", "CONTENDER_HOLDING"),
+        (LOCKS, "loses its lock", "dialect: a late clean-up deletes the key of a later call", CONTENDER,
+         "KEYS_TARGET_MOD_REVISION, queued", "KEYS_TARGET_CREATE_REVISION, queued"),
+        (LOCKS, "loses its lock", "dialect: a holder's repeated call leaves the queue", CONTENDER,
+         "c->must_leave = own.succeeded", "c->must_leave = true"),
+        (LOCKS, "is not woken", "dialect: a waiter watches only from now on", CONTENDER, "c->looked + 1", "0"),
     ],
     "The servers become one ensemble": [
         (ANY, "nobody leads|do not become one", "nobody votes", "daemon/core/raft/raft_elect.c",

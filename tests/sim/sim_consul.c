@@ -2,6 +2,7 @@
  * they believe follows only from their own requests and replies. The invariants are those of sim_consul.h. */
 #include "tests/sim/sim_consul.h"
 
+#include "daemon/core/dialect/consul_query.h"
 #include "schema/runtime/rt_mem.h"
 #include "tests/lib/c/make.h"
 #include "tests/sim/sim_keys.h"
@@ -37,13 +38,15 @@ struct request {
 	uint32_t query;          /* that it reads, */
 	int64_t told_index;      /* and its highest index by then */
 	bool is_stale;
+	bool is_for_wait;
 };
 
 struct wait {
-	enum { WAIT_NONE, WAIT_WANTED, WAIT_OPEN } phase;
+	enum { WAIT_NONE, WAIT_READING, WAIT_WANTED, WAIT_OPEN } phase;
 	uint32_t query;
 	int64_t id;
 	int64_t revision; /* of the read that it follows */
+	struct consul_query rules;
 };
 
 struct consul_client {
@@ -218,6 +221,23 @@ static void read_keys(struct sim_client *c)
 	(void)begin_request(c, WIRE_OP_PANDO_KEYS_READ);
 	q->query = (uint32_t)draw(c, CONSUL_QUERIES);
 	q->is_stale = draw(c, 3) == 0;
+	struct wait *w = &c->consul->wait;
+	if (w->phase == WAIT_NONE) {
+		/* An index that a read has shown, or a write. */
+		int64_t index = draw(c, 4) == 0 ? c->sim->check.consul->told_index[q->query]
+						: last_change(c->sim, q->query, q->floor);
+		w->phase = WAIT_READING;
+		w->query = q->query;
+		w->rules = (struct consul_query){ .min_index = (uint64_t)index,
+			.allows_stale = draw(c, 2) == 0 };
+		if (draw(c, 2) == 0) /* it has hardly any time */
+			consul_query_wake(&w->rules, NULL);
+	}
+	q->is_for_wait = w->phase == WAIT_READING;
+	if (q->is_for_wait) {
+		q->query = w->query;
+		q->is_stale = consul_query_is_local(&w->rules);
+	}
 	q->told_index = c->sim->check.consul->told_index[q->query];
 	struct rt_buf body;
 	rt_buf_init(&body, BODY_BYTES);
@@ -231,7 +251,7 @@ static void read_or_wait(struct sim_client *c)
 {
 	struct wait *w = &c->consul->wait;
 	if (w->phase == WAIT_WANTED) {
-		struct keys_watch_request q = { space_of(draw(c, 2) == 0), ++w->id,
+		struct keys_watch_request q = { space_of(consul_query_is_local(&w->rules)), ++w->id,
 			span_of_query(w->query), w->revision + 1, KEYS_WATCH_FLAG_SIGNAL };
 		struct rt_buf *body = begin_request(c, WIRE_OP_PANDO_KEYS_WATCH);
 		MAKE(body, keys_watch_request, q);
@@ -466,6 +486,28 @@ static void check_index(const struct sim_client *c, int64_t index, int64_t revis
 		*told = index;
 }
 
+/* C5, C6 */
+static void take_blocking_read(struct sim_client *c, struct consul_found found)
+{
+	struct wait *w = &c->consul->wait;
+	const struct consul_state *state = consul_state_at(c->sim->check.consul, found.revision);
+	for (uint32_t k = 0; k < CONSUL_KEYS; k++)
+		if (span_of_query(w->query).end.len == 0 && covers(w->query, k))
+			found.modify_index = state->pairs[k].mod_revision;
+	int64_t index = 0, given = (int64_t)w->rules.min_index;
+	enum consul_step step = consul_query_step(&w->rules, found, &index);
+	if (step == CONSUL_WAIT) {
+		require(c, last_change(c->sim, w->query, found.revision) <= given,
+			"a query waits although its keys have changed");
+		w->phase = WAIT_WANTED;
+		w->revision = found.revision;
+	} else if (step == CONSUL_ANSWER) {
+		require(c, index >= given, "a query's answer is older than the index that it gave");
+		check_index(c, index, found.revision);
+		w->phase = WAIT_NONE;
+	}
+}
+
 static void take_read(struct sim_client *c, int64_t revision, struct rt_reader *r)
 {
 	const struct request *q = &c->consul->request;
@@ -483,9 +525,8 @@ static void take_read(struct sim_client *c, int64_t revision, struct rt_reader *
 			check_pair(c, &pairs, state->pairs[k]);
 	require(c, rt_left(&pairs) == 0, "a reply has a key too many");
 	check_index(c, range.last_change, revision);
-	struct wait *w = &c->consul->wait;
-	if (w->phase == WAIT_NONE)
-		*w = (struct wait){ WAIT_WANTED, q->query, w->id, revision };
+	if (q->is_for_wait)
+		take_blocking_read(c, (struct consul_found){ revision, range.last_change, 0 });
 }
 
 void consul_take_answer(struct sim_client *c, int64_t zxid, struct rt_reader *r)
@@ -530,7 +571,8 @@ void consul_take_notice(struct sim_client *c, struct rt_reader *r)
 		notice.kind == KEYS_NOTICE_KIND_COMPACTED ||
 			(notice.kind == KEYS_NOTICE_KIND_EVENTS && has_changed),
 		"a query is woken without a change of its keys");
-	w->phase = WAIT_NONE;
+	consul_query_wake(&w->rules, &notice);
+	w->phase = WAIT_READING;
 	c->sim->check.consul_wakes++;
 }
 
@@ -575,11 +617,7 @@ const char *consul_debt(const struct sim *sim, uint32_t members)
 
 /* ---- life ---- */
 
-void consul_hung_up(struct sim_client *c)
-{
-	if (c->consul->wait.phase == WAIT_OPEN)
-		c->consul->wait.phase = WAIT_WANTED;
-}
+void consul_hung_up(struct sim_client *c) { c->consul->wait.phase = WAIT_NONE; }
 
 void consul_begin(struct sim_client *c)
 {

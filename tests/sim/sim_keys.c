@@ -16,6 +16,7 @@
 struct request {
 	int32_t xid, op;
 	int64_t sent_us;
+	bool is_for_lock;
 	int64_t floor;  /* the last zxid that anybody had applied when it was sent */
 	uint64_t value; /* the number of the last value that it has */
 	struct rt_buf body;
@@ -33,6 +34,7 @@ struct keys_client {
 	uint32_t first, count;
 	int64_t revision; /* the newest that this connection has been told */
 	struct watch watch;
+	struct locker *locker;
 };
 
 /* By the seed and not by a draw, so that all other runs are what they would be without keyspaces. The model does not
@@ -73,6 +75,7 @@ static void hang_up(struct sim_client *c)
 	rt_buf_clear(&c->in);
 	k->count = 0;
 	k->revision = 0;
+	locker_hung_up(k->locker);
 	if (c->consul != NULL)
 		consul_hung_up(c);
 	if (k->watch.phase != WATCH_NONE)
@@ -132,6 +135,7 @@ void keys_send(struct sim_client *c, int32_t op, struct rt_slice body)
 	rt_buf_clear(&q->body);
 	rt_buf_slice(&q->body, body);
 	q->op = op;
+	q->is_for_lock = false;
 	q->sent_us = c->sim->now_us;
 	q->xid = ++c->xid;
 	q->floor = (int64_t)c->sim->check.applied;
@@ -158,6 +162,21 @@ static void send_some_request(struct sim_client *c)
 	rt_buf_done(&body);
 }
 
+static void send_for_lock(struct sim_client *c)
+{
+	struct keys_client *k = c->keys;
+	struct rt_buf body;
+	rt_buf_init(&body, FRAME_BYTES);
+	int32_t op = locker_request(c, k->locker, &body);
+	if (op != 0) {
+		keys_send(c, op, make_slice(&body));
+		k->requests[(k->first + k->count - 1) % PIPELINE].is_for_lock = true;
+	} else {
+		send_some_request(c);
+	}
+	rt_buf_done(&body);
+}
+
 void keys_act(struct sim_client *c)
 {
 	if (c->conn == NULL)
@@ -167,7 +186,7 @@ void keys_act(struct sim_client *c)
 	else if (c->consul != NULL && c->keys->count == 0 && progress_admits_request(c))
 		consul_act(c);
 	else if (c->consul == NULL && c->keys->count < PIPELINE && progress_admits_request(c))
-		send_some_request(c);
+		(sim_draw(&c->sim->load, 3) == 0 ? send_for_lock : send_some_request)(c);
 }
 
 /* ---- replies ---- */
@@ -327,6 +346,8 @@ static void take_answer(
 		check_write(c, q, zxid, &h, whole);
 	else if (q->op != WIRE_OP_PANDO_KEYS_UNWATCH && q->op != WIRE_OP_PANDO_KEYS_PROGRESS)
 		check_freshness(c, q, &h);
+	if (q->is_for_lock)
+		return; /* the model does not sort */
 	if (q->op == WIRE_OP_PANDO_KEYS_READ)
 		check_read(c, q, &h, rt_slice_of(r->p, rt_left(r)));
 	else if (q->op == WIRE_OP_PANDO_KEYS_LEASES)
@@ -347,6 +368,8 @@ static void take_reply(struct sim_client *c, const struct wire_reply_header *h, 
 	k->first = (k->first + 1) % PIPELINE;
 	k->count--;
 	c->heard_us = c->sim->now_us;
+	if (q->is_for_lock)
+		locker_take_answer(c, k->locker, *r);
 	if (h->err == ZK_OK && c->consul != NULL)
 		consul_take_answer(c, h->zxid, r);
 	else if (h->err == ZK_OK)
@@ -414,6 +437,12 @@ static void take_notice(struct sim_client *c, struct rt_reader *r)
 	struct keys_notice notice;
 	if (keys_header_decode(r, &h) != 0 || keys_notice_decode(r, &notice) != 0 || notice.more)
 		wrong(c, &h, "a malformed notice");
+	if (notice.id > LOCKER_WATCHES) {
+		locker_take_notice(c->keys->locker, notice.id);
+		return;
+	}
+	if (notice.id == -1)
+		locker_check_progress(c, c->keys->locker, h.revision);
 	bool is_open = w->phase == WATCH_OPEN || w->phase == WATCH_CLOSING;
 	if (notice.id == -1 && !is_open)
 		return;
@@ -484,6 +513,7 @@ void keys_begin(struct sim_client *c)
 {
 	keys_end(c);
 	c->keys = rt_calloc(1, sizeof *c->keys);
+	c->keys->locker = locker_new(c);
 	for (uint32_t i = 0; i < PIPELINE; i++)
 		rt_buf_init(&c->keys->requests[i].body, FRAME_BYTES);
 	if (consul_is_on(c->sim))
@@ -494,6 +524,8 @@ void keys_end(struct sim_client *c)
 {
 	for (uint32_t i = 0; c->keys != NULL && i < PIPELINE; i++)
 		rt_buf_done(&c->keys->requests[i].body);
+	if (c->keys != NULL)
+		locker_free(c->keys->locker);
 	rt_free(c->keys);
 	c->keys = NULL;
 	consul_end(c);

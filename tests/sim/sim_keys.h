@@ -2,6 +2,7 @@
  *
  *     sim_keys.c        clients on internal connections, as etcd's port has them, and what they are told
  *     sim_keys_load.c   the requests that they draw
+ *     sim_keys_lock.c   their calls of etcd's Lock
  *     sim_keys_check.c  what entries do to keys and leases
  *     sim_keys_model.c  what they must do
  *
@@ -11,7 +12,8 @@
  * K4  a member calls a revision compacted only if it is, or if the member has had a reason to forget it
  * K5  no lease ends before its time to live has passed since its last acknowledged renewal was sent, by the world's
  *     true time
- * K6  once all is well, leases that are not renewed end, and watches catch up */
+ * K6  once all is well, leases that are not renewed end, and watches catch up
+ * K7  only the oldest contender gets the lock, it is woken for that, and it keeps the lock while its lease lives */
 #ifndef PANDO_SIM_KEYS_H
 #define PANDO_SIM_KEYS_H
 
@@ -46,6 +48,21 @@ struct keys_span keys_load_span(struct rt_rand *r);
 int64_t keys_load_revision(struct sim *sim);
 /* Appends the body of a read or a write, and returns its operation. */
 int32_t keys_load_request(struct sim_client *c, struct rt_buf *body);
+
+/* ---- sim_keys_lock.c ---- */
+
+#define LOCKER_WATCHES (INT64_C(1) << 40) /* its watches' ids are above this */
+
+struct locker *locker_new(const struct sim_client *c);
+void locker_free(struct locker *l);
+/* Appends its next request and returns the operation; 0 for none. */
+int32_t locker_request(struct sim_client *c, struct locker *l, struct rt_buf *body);
+/* What follows the reply's header, which is nothing after an error. */
+void locker_take_answer(struct sim_client *c, struct locker *l, struct rt_reader answer);
+void locker_take_notice(struct locker *l, int64_t id);
+void locker_hung_up(struct locker *l);
+/* All watches of its connection have had their events up to that revision. */
+void locker_check_progress(struct sim_client *c, const struct locker *l, int64_t revision);
 
 /* ---- sim_keys_check.c ---- */
 

@@ -55,7 +55,7 @@ bool keys_check_change(struct sim *sim, const struct change *ch)
 		n->stat.version + 1 != due->pair.version)
 		sim_fail(sim, "entry %lld gives %s another value or Stat than the model does",
 			(long long)ch->zxid, path);
-	return !due->kept_value;
+	return !due->kept_value && due->pair.value.len > 0;
 }
 
 static void check_promise(

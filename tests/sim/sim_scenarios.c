@@ -273,6 +273,17 @@ static void recipes(struct sim *sim)
 	pass(sim, 40 * SECOND);
 }
 
+/* For the seeds that have a keyspace: its clients hardly pause, and one member's are always a little behind. */
+static void busy_keys(struct sim *sim)
+{
+	sim->plan.far = 1U << (start_founders(sim)->id % sim->plan.servers + 1);
+	sim->plan.latency_us = 30 * MS;
+	for (uint32_t i = 0; i < sim->plan.clients; i++)
+		if (sim->clients[i].kind == CLIENT_KEYS)
+			sim->clients[i].pause_us = 10 * MS;
+	pass(sim, 10 * SECOND);
+}
+
 static void reconfigs(struct sim *sim)
 {
 	start_founders(sim);
@@ -498,6 +509,7 @@ static const struct sim_scenario scenarios[] = {
 	{ "clock-jump", clock_jump, 1, 1, 0, SCENARIO_PLAIN },
 	{ "small-member", small_member, 3, 3, 1, SCENARIO_PLAIN },
 	{ "recipes", recipes, 1, 1, 6, SCENARIO_RECIPES },
+	{ "busy-keys", busy_keys, 3, 3, 6, SCENARIO_PLAIN },
 	{ "reconfigs", reconfigs, 3, 4, 1, SCENARIO_PLAIN },
 	{ "rejected-member", rejected_member, 3, 3, 1, SCENARIO_PLAIN },
 	{ "replaced-member", replaced_member, 3, 3, 1, SCENARIO_PLAIN },

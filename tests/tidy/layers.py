@@ -33,6 +33,7 @@ LAYERS = {
                                      "daemon/core/state/op_table.def", WIRE, DISK,
                                 KEYS, KEYSPACE],
                        PURE_HEADERS),
+    "daemon/core/dialect/": (FLOOR + [WIRE, KEYS], PURE_HEADERS),
     "daemon/core/node/": (
         FLOOR + ["daemon/base/", "daemon/core/raft/", "daemon/core/state/", "daemon/core/server/srv.h",
                  WIRE, DISK, PEER],
@@ -84,12 +85,14 @@ LAYERS = {
                                     "daemon/os/os_clock.h", "daemon/os/os_say.h",
                                     WIRE, "schema/keys_gen.h", LOAN], ANY_SYSTEM),
     "daemon/front/etcd/": (
+        ["daemon/core/dialect/"] +
         FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/net/http/http_service.h",
                  "daemon/os/os_clock.h", "daemon/os/os_say.h",
                  "daemon/os/os_json.h", "schema/keys_gen.h"],
         ANY_SYSTEM,
     ),
     "daemon/front/consul/": (
+        ["daemon/core/dialect/"] +
         FLOOR + ["daemon/front/port/", "daemon/net/http/http.h", "daemon/net/http/http_service.h",
                  "daemon/os/os_json.h",
                  "schema/keys_gen.h"],
@@ -177,6 +180,7 @@ PURE_ARCHIVES = {
     "state": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors"],
     "recent": ["rt", "text", "base", "state"],
     "server": ["rt", "text", "policy", "base", "wire", "disk", "keys", "errors", "state", "recent"],
+    "dialect": ["rt", "wire", "keys"],
     "node": ["rt", "text", "policy", "base", "wire", "disk", "peer", "errors", "raft", "state", "server"],
     "client_core": ["rt", "text", "past_decode", "wire", "keys", "errors"],
 }

@@ -94,9 +94,9 @@ static void serve_services(struct http_request *req, void *arg)
 	struct consul_call *call = consul_call_begin(arg, req);
 	if (call == NULL)
 		return;
-	if (!call->stale && !consul->options.has_leader(consul->options.arg))
+	if (!call->query.allows_stale && !consul->options.has_leader(consul->options.arg))
 		consul_refuse(call, 500, CONSUL_NO_LEADER);
-	else if (call->min_index > 0)
+	else if (call->query.min_index > 0)
 		consul_pause(call, call->wait_ms, reply_services);
 	else
 		reply_services(call);

@@ -135,12 +135,12 @@ void consul_set_index(struct consul_call *call, int64_t index)
 	if (index > 0)
 		http_set_header(call->req, "X-Consul-Index", digits);
 	http_set_header(call->req, "X-Consul-KnownLeader",
-		!call->stale || options->has_leader(options->arg) ? "true" : "false");
+		!call->query.allows_stale || options->has_leader(options->arg) ? "true" : "false");
 	http_set_header(call->req, "X-Consul-LastContact", "0");
 	http_set_header(call->req, "X-Consul-Effective-Consistency",
-		call->stale        ? "stale"
-		: call->consistent ? "consistent"
-				   : "leader");
+		call->query.allows_stale ? "stale"
+		: call->consistent       ? "consistent"
+					 : "leader");
 }
 
 /* ---- Failures ---- */
@@ -226,9 +226,7 @@ void consul_reply_failure(struct consul_call *call, const struct port_reply *rep
 
 struct keys_space consul_space(const struct consul_call *call)
 {
-	/* A read after a wait needs no second barrier: the member is at least as far as at the first. */
-	return port_space(
-		call->consul->port, (call->stale && !call->catches_up) || call->watcher != NULL);
+	return port_space(call->consul->port, consul_query_is_local(&call->query));
 }
 
 static bool reserve(struct consul_call *call, size_t bytes)
@@ -270,8 +268,10 @@ void consul_send_frame(struct consul_call *call, int32_t op, struct port_frame f
 {
 	call->writes = op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES;
 	/* As in Consul, a stale read waits for no leader. */
-	call->request.defer_ms = call->stale && !call->writes && !call->catches_up ? 0
-										   : PORT_DEFER_MS;
+	call->request.defer_ms = call->query.allows_stale && !call->writes &&
+						 !call->query.catches_up
+					 ? 0
+					 : PORT_DEFER_MS;
 	call->expected_status = expected_status;
 	call->on_reply = on_reply;
 	if (port_frame_bytes(&frame) > KEYS_REQUEST_BYTES) {
@@ -336,7 +336,7 @@ static bool take_blocking(struct consul_call *call, struct consul_error *ret_err
 	const char *wait = value_of(call->req, "wait"), *index = value_of(call->req, "index");
 	if (wait != NULL && !consul_parse_duration(wait, &call->wait_ms))
 		return consul_fail(ret_error, 400, "Invalid wait time");
-	if (index != NULL && !consul_parse_number(index, &call->min_index))
+	if (index != NULL && !consul_parse_number(index, &call->query.min_index))
 		return consul_fail(ret_error, 400, "Invalid index");
 	call->wait_ms = call->wait_ms == 0            ? DEFAULT_WAIT_MS
 			: call->wait_ms > MAX_WAIT_MS ? MAX_WAIT_MS
@@ -351,9 +351,9 @@ static bool take_parameters(struct consul_call *call, struct consul_error *ret_e
 		const char *parameter, *header;
 	} scopes[] = { { "ns", "X-Consul-Namespace" }, { "partition", "X-Consul-Partition" } };
 	const char *datacenter = value_of(call->req, "dc");
-	call->stale = consul_has(call, "stale");
+	call->query.allows_stale = consul_has(call, "stale");
 	call->consistent = consul_has(call, "consistent");
-	if (call->stale && call->consistent)
+	if (call->query.allows_stale && call->consistent)
 		return consul_fail(ret_error, 400,
 			"Cannot specify ?stale with ?consistent, conflicting semantics.");
 	if (datacenter != NULL && strcmp(datacenter, call->consul->options.datacenter) != 0)
@@ -404,7 +404,7 @@ struct consul_call *consul_call_begin(struct consul *consul, struct http_request
 	}
 	log_in(call);
 	/* A write runs to its end, so that what it holds in the shard stays counted. */
-	if (http_method(req) == HTTP_GET && call->min_index > 0) {
+	if (http_method(req) == HTTP_GET && call->query.min_index > 0) {
 		http_on_close(req, on_close, call);
 	} else {
 		struct timeval after = http_timeval(SLOW_MS);

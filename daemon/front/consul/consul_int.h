@@ -14,6 +14,7 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 
+#include "daemon/core/dialect/consul_query.h"
 #include "daemon/front/consul/consul.h"
 #include "daemon/front/consul/consul_parse.h"
 #include "daemon/front/port/port_keys.h"
@@ -46,15 +47,13 @@ struct consul_call {
 	size_t json_bytes;    /* reserved for its parsed body */
 	struct port_body out; /* the body of its reply */
 
-	bool stale, consistent;
+	struct consul_query query;
+	bool consistent;
 	/* Of a blocking query. */
-	uint64_t min_index; /* 0 for any other */
 	int64_t wait_ms;
 	struct event timer;
 	struct port_watcher *watcher; /* NULL until it first waits */
 	consul_step_fn *read_again;
-	bool has_waited;
-	bool catches_up; /* see consul_must_catch_up */
 
 	struct consul_op op;         /* of /v1/kv */
 	struct keys_lending lending; /* likewise */
@@ -142,11 +141,6 @@ void consul_format_entry(const struct keys_pair *pair, struct port_body *body);
 
 /* ---- consul_watch.c ---- */
 
-/* Whether a stale read has to be sent again, because the member's newest index is below the caller's. It
- * is then linearizable, so an index that is still higher must be another cluster's. */
-bool consul_must_catch_up(struct consul_call *call, int64_t newest_index);
-/* Whether a read that has found this index may be answered. */
-bool consul_is_due(const struct consul_call *call, int64_t index);
 /* Waits until the key or prefix of call->op changes after that revision, or the time is up, and then
  * calls read_again. */
 void consul_wait(struct consul_call *call, int64_t revision, consul_step_fn *read_again);

@@ -54,35 +54,28 @@ static void send_read(struct consul_call *call);
 
 static void on_read(struct consul_call *call, struct port_reply *reply)
 {
-	if (consul_must_catch_up(call, reply->header.revision)) {
-		send_read(call);
-		return;
-	}
 	struct rt_reader results = consul_results(reply);
 	struct keys_op_result op;
 	struct keys_range_result range;
-	struct keys_pair first = { .mod_revision = 0 };
 	PORT_DECODE(&results, keys_op_result, &op);
 	struct rt_reader body = rt_reader_of(op.body.p, op.body.len);
 	PORT_DECODE(&body, keys_range_result, &range);
 	struct rt_list *loans = port_loans(call->consul->port);
 	ASSERT(!rt_list_empty(loans));
 	struct key_loan *found = rt_list_entry(loans->next, struct key_loan, link);
-	bool is_one_key = call->op.verb == CONSUL_GET && found->count > 0;
-	if (is_one_key)
-		first = key_loan_at(found, 0).pair;
-	/* Patroni compares a key's index with its ModifyIndex. But a restore may have taken that back behind
-	 * the caller's index, and only last_change has risen then. */
-	int64_t index = is_one_key && (uint64_t)first.mod_revision >= call->min_index
-				? first.mod_revision
-				: range.last_change;
-	ASSERT(index > 0 && index <= reply->header.revision);
-	if (!consul_is_due(call, index)) {
-		consul_wait(call, reply->header.revision, send_read);
-		return;
+	struct consul_found facts = { reply->header.revision, range.last_change, 0 };
+	if (call->op.verb == CONSUL_GET && found->count > 0)
+		facts.modify_index = key_loan_at(found, 0).pair.mod_revision;
+	int64_t index = 0;
+	enum consul_step step = consul_query_step(&call->query, facts, &index);
+	if (step == CONSUL_READ_AGAIN) {
+		send_read(call);
+	} else if (step == CONSUL_WAIT) {
+		consul_wait(call, facts.revision, send_read);
+	} else {
+		consul_set_index(call, index);
+		answer_read(call, found);
 	}
-	consul_set_index(call, index);
-	answer_read(call, found);
 }
 
 static void send_read(struct consul_call *call)

@@ -162,7 +162,7 @@ static void send_list(struct consul_call *call);
 /* The keyspace's revision does not move when a session without keys ends, but the zxid does. */
 static void on_listed(struct consul_call *call, struct port_reply *reply)
 {
-	if (consul_must_catch_up(call, reply->zxid)) {
+	if (consul_query_must_catch_up(&call->query, reply->zxid)) {
 		send_list(call);
 		return;
 	}
@@ -183,7 +183,7 @@ static void send_list(struct consul_call *call)
 
 static void list_when_due(struct consul_call *call)
 {
-	if (call != NULL && call->min_index > 0)
+	if (call != NULL && call->query.min_index > 0)
 		consul_pause(call, POLL_MS, send_list);
 	else if (call != NULL)
 		send_list(call);

@@ -131,7 +131,7 @@ void consul_serve_txn(struct http_request *req, void *arg)
 	if (refuse_invalid(call))
 		return;
 	struct port_frame frame = port_frame_new(CONSUL_RECORD_BYTES);
-	call->stale &= !writes(&call->txn);
+	call->query.allows_stale &= !writes(&call->txn);
 	consul_encode_ops(consul_space(call), call->txn.ops, call->txn.count, &frame.bytes);
 	if (!writes(&call->txn))
 		PORT_PUT(&frame.bytes, keys_lending, .separator = rt_slice_str(""));

@@ -1,28 +1,12 @@
-/* Blocking queries. One waits with a watch that only signals, and then reads again.
- *
- * After a change under its prefix it is answered whatever the index. A client that still has the
- * index of another cluster then sees it fall and starts afresh, instead of missing every change. */
+/* Blocking queries. One waits with a watch that only signals, and then reads again. */
 #include "daemon/front/consul/consul_int.h"
 
-bool consul_must_catch_up(struct consul_call *call, int64_t newest_index)
-{
-	if (!call->stale || call->catches_up || (uint64_t)newest_index >= call->min_index)
-		return false;
-	call->catches_up = true;
-	return true;
-}
-
-bool consul_is_due(const struct consul_call *call, int64_t index)
-{
-	return call->has_waited || (uint64_t)index > call->min_index;
-}
-
-/* At most one read is under way: a later reason to read is covered by has_waited, or by the
+/* At most one read is under way: a later reason to read is covered by query.is_over, or by the
  * revision from which that read has the call wait again. */
-static void wake(struct consul_call *call, bool is_final)
+static void wake(struct consul_call *call, const struct keys_notice *notice)
 {
 	consul_step_fn *read_again = call->read_again;
-	call->has_waited |= is_final;
+	consul_query_wake(&call->query, notice);
 	call->read_again = NULL;
 	if (read_again != NULL) {
 		port_cancel(&call->request);
@@ -30,14 +14,14 @@ static void wake(struct consul_call *call, bool is_final)
 	}
 }
 
-static void on_timer(evutil_socket_t fd, short what, void *arg) { wake(arg, true); }
+static void on_timer(evutil_socket_t fd, short what, void *arg) { wake(arg, NULL); }
 
 bool consul_drain(struct consul *consul)
 {
 	if (consul == NULL)
 		return true;
 	rt_list_each (&consul->calls, link, next)
-		wake(rt_list_entry(link, struct consul_call, link), true);
+		wake(rt_list_entry(link, struct consul_call, link), NULL);
 	return rt_list_empty(&consul->calls);
 }
 
@@ -55,14 +39,13 @@ void consul_pause(struct consul_call *call, int64_t ms, consul_step_fn *read_aga
 	start_timer(call, ms < call->wait_ms ? ms : call->wait_ms);
 }
 
-/* COMPACTED says only that the member cannot tell; the next read can. */
 static void on_notice(void *arg, const struct keys_header *header, const struct keys_notice *notice)
 {
-	wake(arg, notice->kind != KEYS_NOTICE_KIND_COMPACTED);
+	wake(arg, notice);
 }
 
 /* The member may have installed a snapshot, or lost its leader. The next read shows which. */
-static void on_lost(void *arg, int32_t err) { wake(arg, true); }
+static void on_lost(void *arg, int32_t err) { wake(arg, NULL); }
 
 static void on_watching(struct port_request *request, struct port_reply *reply)
 {
@@ -73,7 +56,7 @@ static void on_watching(struct port_request *request, struct port_reply *reply)
 void consul_wait(struct consul_call *call, int64_t revision, consul_step_fn *read_again)
 {
 	static const struct port_watcher_hooks hooks = { on_notice, on_lost };
-	ASSERT(!call->has_waited && call->read_again == NULL);
+	ASSERT(!call->query.is_over && call->read_again == NULL);
 	if (call->watcher == NULL) {
 		call->watcher = port_watcher_new(call->login, &hooks, call);
 		start_timer(call, call->wait_ms);

@@ -51,6 +51,29 @@ void handle_election_resign(struct rpc *call, struct arena *arena, const void *r
 
 /* ---- Who leads ---- */
 
+static struct rt_slice name_and(struct arena *arena, struct rt_slice name, char last)
+{
+	char *text = arena_text(arena, name);
+	text[name.len] = last;
+	return rt_slice_of(text, (size_t)name.len + 1);
+}
+
+static struct keys_span contenders_span(struct arena *arena, struct rt_slice name)
+{
+	return (struct keys_span){ name_and(arena, name, '/'), name_and(arena, name, '/' + 1) };
+}
+
+static Etcdserverpb__RangeRequest *contenders_first(struct arena *arena, struct rt_slice name)
+{
+	struct keys_span span = contenders_span(arena, name);
+	Etcdserverpb__RangeRequest *range = ARENA_NEW(arena, etcdserverpb__range_request);
+	range->key = bytes_of_slice(span.key);
+	range->range_end = bytes_of_slice(span.end);
+	range->sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
+	range->limit = 1;
+	return range;
+}
+
 static void read_leader(
 	struct rpc *call, struct arena *arena, struct rt_slice name, rpc_reply_fn *on_reply)
 {

@@ -201,27 +201,18 @@ bool rpc_expect_ok(struct rpc *call, const struct port_reply *reply);
 
 /* ---- etcd_kv.c: transactions of the port's own making. They borrow their arguments. ---- */
 
-/* With room for one comparison, and two operations in each branch. */
+/* With room for one comparison and one operation. */
 Etcdserverpb__TxnRequest *kv_txn_new(struct arena *arena);
 /* Adds the comparison that the key was created at that revision; 0 for a missing key. */
 void kv_txn_require_created(
 	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key, int64_t revision);
-/* Likewise, that it was last put at that revision. */
-void kv_txn_require_modified(
-	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key, int64_t revision);
 /* Adds a RangeRequest, PutRequest, DeleteRangeRequest or TxnRequest to the first branch. */
 void kv_txn_then(struct arena *arena, Etcdserverpb__TxnRequest *txn, const void *request);
-/* The same for the other branch. */
-void kv_txn_else(struct arena *arena, Etcdserverpb__TxnRequest *txn, const void *request);
 /* A deletion of one key. */
 Etcdserverpb__DeleteRangeRequest *kv_txn_delete(struct arena *arena, struct rt_slice key);
 
 /* ---- etcd_lock.c ---- */
 
-/* All keys of the lock or election with that name. */
-struct keys_span contenders_span(struct arena *arena, struct rt_slice name);
-/* A read of the oldest of them. */
-Etcdserverpb__RangeRequest *contenders_first(struct arena *arena, struct rt_slice name);
 /* As rpc_expect_ok, with the codes that etcd's Lock and Election services give. */
 bool contender_expect_ok(struct rpc *call, const struct port_reply *reply);
 

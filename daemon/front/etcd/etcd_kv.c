@@ -1,43 +1,24 @@
 /* The KV service. A Range, Put or DeleteRange is a transaction of that one operation. */
 #include "daemon/front/etcd/etcd_int.h"
 
-#define BRANCH_OPS 2u
-
 Etcdserverpb__TxnRequest *kv_txn_new(struct arena *arena)
 {
 	Etcdserverpb__TxnRequest *txn = ARENA_NEW(arena, etcdserverpb__txn_request);
 	txn->compare = arena_pointers(arena, 1);
-	txn->success = arena_pointers(arena, BRANCH_OPS);
-	txn->failure = arena_pointers(arena, BRANCH_OPS);
+	txn->success = arena_pointers(arena, 1);
 	return txn;
-}
-
-static Etcdserverpb__Compare *add_compare(
-	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key)
-{
-	Etcdserverpb__Compare *compare = ARENA_NEW(arena, etcdserverpb__compare);
-	compare->key = bytes_of_slice(key);
-	ASSERT(txn->n_compare == 0);
-	txn->compare[txn->n_compare++] = compare;
-	return compare;
 }
 
 void kv_txn_require_created(
 	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key, int64_t revision)
 {
-	Etcdserverpb__Compare *compare = add_compare(arena, txn, key);
+	Etcdserverpb__Compare *compare = ARENA_NEW(arena, etcdserverpb__compare);
+	ASSERT(txn->n_compare == 0);
+	txn->compare[txn->n_compare++] = compare;
+	compare->key = bytes_of_slice(key);
 	compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE;
 	compare->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_CREATE_REVISION;
 	compare->create_revision = revision;
-}
-
-void kv_txn_require_modified(
-	struct arena *arena, Etcdserverpb__TxnRequest *txn, struct rt_slice key, int64_t revision)
-{
-	Etcdserverpb__Compare *compare = add_compare(arena, txn, key);
-	compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
-	compare->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
-	compare->mod_revision = revision;
 }
 
 static Etcdserverpb__RequestOp *op_for(struct arena *arena, const void *request)
@@ -64,14 +45,8 @@ static Etcdserverpb__RequestOp *op_for(struct arena *arena, const void *request)
 
 void kv_txn_then(struct arena *arena, Etcdserverpb__TxnRequest *txn, const void *request)
 {
-	ASSERT(txn->n_success < BRANCH_OPS);
+	ASSERT(txn->n_success == 0);
 	txn->success[txn->n_success++] = op_for(arena, request);
-}
-
-void kv_txn_else(struct arena *arena, Etcdserverpb__TxnRequest *txn, const void *request)
-{
-	ASSERT(txn->n_failure < BRANCH_OPS);
-	txn->failure[txn->n_failure++] = op_for(arena, request);
 }
 
 Etcdserverpb__DeleteRangeRequest *kv_txn_delete(struct arena *arena, struct rt_slice key)
