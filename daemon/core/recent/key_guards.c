@@ -2,10 +2,10 @@
 
 #include "common/text/key_path.h"
 #include "common/text/path.h"
-#include "daemon/core/state/view.h"
 #include "schema/disk_gen.h"
 
 #define LIST_BYTES (64u << 10)
+#define MERGED_MAX 32u
 
 bool key_guard_next(struct rt_reader *list, struct key_guard *ret)
 {
@@ -26,24 +26,80 @@ static void append(struct rt_buf *list, struct key_guard guard)
 	rt_put_slice(&w, guard.acl);
 }
 
+/* A guard that keeps out at least those whom this one does, and can stand for others like it. */
+static struct key_guard generalise(struct key_guard guard)
+{
+	if (guard.kind == GUARD_ROLES)
+		guard.acl = (struct rt_slice){ 0 };
+	else if (guard.kind != GUARD_PURGE)
+		guard.kind = GUARD_OVERFLOW;
+	return guard;
+}
+
+static bool is_like(const struct key_guard *a, const struct key_guard *b)
+{
+	return a->kind == b->kind && rt_slice_eq(a->acl, b->acl);
+}
+
+static void widen(struct key_guard *guard, const struct key_guard *other)
+{
+	uint32_t shared = 0;
+	while (shared < guard->path.len && shared < other->path.len &&
+		guard->path.p[shared] == other->path.p[shared])
+		shared++;
+	while (guard->path.len > 1 &&
+		(guard->path.len > shared || !path_is_within(other->path, guard->path)))
+		guard->path = path_parent(guard->path);
+	if (other->revision > guard->revision)
+		guard->revision = other->revision;
+}
+
+/* Leaves one guard for each ACL, at the common ancestor of its paths. So deleting thousands of closed keys costs
+ * neither their readers nor other directories their past. */
+static void merge_older_half(struct rt_buf *list)
+{
+	struct key_guard merged[MERGED_MAX], guard;
+	struct key_guard others = { .kind = GUARD_OVERFLOW, .path = rt_slice_str("/") };
+	size_t count = 0, bytes = 0;
+	struct rt_buf old = *list;
+	struct rt_reader rest = rt_reader_of(old.p, old.len);
+	while (rt_left(&rest) > LIST_BYTES / 2 && key_guard_next(&rest, &guard)) {
+		guard = generalise(guard);
+		size_t i = 0, more = (size_t)guard.path.len + guard.acl.len;
+		while (i < count && !is_like(&merged[i], &guard))
+			i++;
+		if (i == count && count < MERGED_MAX && bytes + more <= LIST_BYTES / 4) {
+			merged[count++] = guard;
+			bytes += more;
+		}
+		widen(i < count ? &merged[i] : &others, &guard);
+	}
+	rt_buf_init(list, SIZE_MAX);
+	if (others.revision > 0)
+		append(list, others);
+	for (size_t i = 0; i < count; i++)
+		append(list, merged[i]);
+	rt_buf_put(list, rest.p, rt_left(&rest));
+	rt_buf_done(&old);
+}
+
 static void add(struct key_guards *guards, struct key_guard guard)
 {
-	struct key_guard overflow = { .kind = GUARD_OVERFLOW, .path = rt_slice_str("/") };
 	guards->version++;
 	guards->revision = guard.revision;
-	if (guard.acl.len > LIST_BYTES / 16) { /* one entry can end it many thousand times */
-		overflow.revision = guard.revision;
-		guard = overflow;
+	/* One entry can end an ACL many thousand times. */
+	if (guard.acl.len > LIST_BYTES / (guard.kind == GUARD_ROLES ? 4 : 16)) {
+		guard = generalise(guard);
+		guard.acl = (struct rt_slice){ 0 };
 	}
 	append(&guards->list, guard);
-	if (guards->list.len <= LIST_BYTES)
-		return;
-	struct rt_reader rest = rt_reader_of(guards->list.p, guards->list.len);
-	while (rt_left(&rest) > LIST_BYTES / 2 && key_guard_next(&rest, &guard))
-		if (guard.revision > overflow.revision)
-			overflow.revision = guard.revision;
-	rt_buf_drop(&guards->list, guards->list.len - rt_left(&rest));
-	append(&guards->list, overflow);
+	if (guards->list.len > LIST_BYTES)
+		merge_older_half(&guards->list);
+}
+
+void key_guards_note_roles(struct key_guards *guards, struct rt_slice old_policy, int64_t revision)
+{
+	add(guards, (struct key_guard){ GUARD_ROLES, revision, rt_slice_str("/"), old_policy });
 }
 
 /* The newest purge comes first in its list. */
@@ -63,10 +119,7 @@ void key_guards_note(
 	const struct change_node *n = &ch->node;
 	struct rt_slice acl = rt_blob_slice(n->readers);
 	if (n->keyspace == 0) {
-		if (!state_change_is_policy(ch))
-			note_purge(guards, rt_blob_slice(n->data), root, revision);
-		else if (ch->kind != CHANGE_CREATED)
-			add(guards, (struct key_guard){ GUARD_ROLES, revision, root, { 0 } });
+		note_purge(guards, rt_blob_slice(n->data), root, revision);
 		return;
 	}
 	bool has_own_acl = acl.p != NULL &&

@@ -13,9 +13,9 @@
 enum key_guard_kind {
 	GUARD_LAST_ACL = 1, /* of a deleted znode */
 	GUARD_OLD_ACL,      /* that a directory had; null if that is unknown */
-	GUARD_ROLES,        /* they were others before */
+	GUARD_ROLES, /* in place of an ACL, the text of the policy before; empty for none, null if unknown */
 	GUARD_PURGE,
-	GUARD_OVERFLOW, /* stands for guards that were dropped */
+	GUARD_OVERFLOW, /* stands for dropped guards with that ACL; if null, for any */
 };
 
 /* It concerns the changes at and below the path, up to the revision. */
@@ -27,14 +27,16 @@ struct key_guard {
 };
 
 struct key_guards {
-	struct rt_buf list; /* encoded, and bounded */
+	struct rt_buf list; /* encoded, oldest first, and bounded */
 	uint64_t version;   /* rises with each change of the list */
 	int64_t revision;   /* nothing about access has changed after it, in the list or the tree */
 };
 
-/* Takes any change of a znode in that keyspace, or of the roles or the purges. revision: the keyspace's after it. */
+/* Takes any change of a znode in that keyspace, or of the purges. revision: the keyspace's after it. */
 void key_guards_note(
 	struct key_guards *guards, const struct change *ch, struct rt_slice root, int64_t revision);
+/* Takes a change of the roles. old_policy: as in GUARD_ROLES. */
+void key_guards_note_roles(struct key_guards *guards, struct rt_slice old_policy, int64_t revision);
 /* Reads the next of a list; false at its end. */
 bool key_guard_next(struct rt_reader *list, struct key_guard *ret);
 

@@ -178,6 +178,17 @@ static void add_space(struct key_history *h, int64_t revision, int64_t compacted
 	rt_buf_init(&sp->guards.list, SIZE_MAX);
 }
 
+/* The feed is not followed until there is a keyspace. */
+static void learn_policy(struct key_history *h, const struct state *state)
+{
+	if (h->policy != NULL || h->space_count == 0)
+		return;
+	h->policy =
+		rt_blob_new(state_policy(state) != NULL
+				    ? state_node_data(state_find(state, rt_slice_str(POLICY_PATH)))
+				    : rt_slice_str(""));
+}
+
 void key_history_init(struct key_history *h, uint64_t max_bytes, const struct state *state)
 {
 	*h = (struct key_history){ .max_bytes = max_bytes };
@@ -185,6 +196,7 @@ void key_history_init(struct key_history *h, uint64_t max_bytes, const struct st
 		struct keyspace_info info = keyspace_info(ks);
 		add_space(h, info.revision, info.compacted);
 	}
+	learn_policy(h, state);
 }
 
 void key_history_done(struct key_history *h)
@@ -200,6 +212,7 @@ void key_history_done(struct key_history *h)
 	}
 	ASSERT(h->bytes == 0);
 	rt_free(h->spaces);
+	rt_blob_unref(h->policy);
 	*h = (struct key_history){ .max_bytes = h->max_bytes };
 }
 
@@ -219,6 +232,16 @@ static void note_guards(
 	key_guards_note(&sp->guards, ch, keyspace_info(keyspace_at(state, id)).root, sp->revision);
 }
 
+static void policy_changed(struct key_history *h, const struct change *ch)
+{
+	for (uint32_t id = 0; id < h->space_count; id++)
+		key_guards_note_roles(
+			&h->spaces[id].guards, rt_blob_slice(h->policy), h->spaces[id].revision);
+	rt_blob_unref(h->policy);
+	h->policy = ch->kind != CHANGE_DELETED ? rt_blob_ref(ch->node.data)
+					       : rt_blob_new(rt_slice_str(""));
+}
+
 static void node_changed(
 	struct key_history *h, const struct change *ch, uint32_t number, const struct state *state)
 {
@@ -231,8 +254,9 @@ static void node_changed(
 	if (n->keyspace != 0 && n->keyspace <= h->space_count &&
 		(n->readers != NULL || ch->kind == CHANGE_ACL))
 		note_guards(h, n->keyspace - 1U, ch, state);
-	else if (state_change_is_policy(ch) ||
-		 (rt_slice_is(n->path, PURGES_PATH) && state_purges(state).p != NULL))
+	else if (state_change_is_policy(ch))
+		policy_changed(h, ch);
+	else if (rt_slice_is(n->path, PURGES_PATH) && state_purges(state).p != NULL)
 		for (uint32_t id = 0; id < h->space_count; id++)
 			note_guards(h, id, ch, state);
 }
@@ -260,6 +284,7 @@ void key_history_add(
 			!ch->node.is_summarised; /* a PRUNE follows a large revision at once */
 		node_changed(h, ch, i, state);
 	}
+	learn_policy(h, state);
 	h->batches++;
 	for (uint32_t id = 0; id < h->space_count; id++)
 		trim_compacted(h, &h->spaces[id]);

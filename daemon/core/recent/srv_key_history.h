@@ -44,6 +44,7 @@ struct key_history {
 	uint32_t batches; /* added so far, modulo 2^32 */
 	struct space_history *spaces; /* by id; NULL while there is no keyspace */
 	uint32_t space_count;
+	struct rt_blob *policy; /* for the next GUARD_ROLES */
 };
 
 /* Starts empty, at the revisions of that state. */

@@ -31,6 +31,14 @@ void past_see_acl(struct past_case *k, uint32_t len, struct rt_slice acl)
 		*deepest = len;
 }
 
+void past_see_roles(struct past_case *k, const struct policy *policy)
+{
+	struct policy_subject subject;
+	policy_subject_of(policy, conn_identities(k->c), &subject);
+	if (policy_judge(policy, &subject, WIRE_PERM_READ, k->path) == POLICY_REFUSED)
+		k->denied_len = k->path.len;
+}
+
 void past_see_other_roles(struct past_case *k)
 {
 	if (!srv_conn_is_super(k->c))

@@ -35,6 +35,8 @@ void past_see_tree(struct past_case *k, past_level_fn *at_level, void *arg);
 /* Takes an ACL that has ended, as a run of wire_acl, or null for an unknown one. len: of its znode's path if it
  * protects only names, and otherwise of the whole path. */
 void past_see_acl(struct past_case *k, uint32_t len, struct rt_slice acl);
+/* Takes the policy of that time. */
+void past_see_roles(struct past_case *k, const struct policy *policy);
 /* Takes the fact that the roles of that time are unknown. */
 void past_see_other_roles(struct past_case *k);
 /* top_len: of the path that the caller asked about. */

@@ -9,11 +9,12 @@ import sys
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
 
+import etcd_cluster  # noqa: E402
 import httpapi  # noqa: E402
 import pandotest  # noqa: E402
 import web  # noqa: E402
-from command import pando  # noqa: E402
-from etcd_keys import Keys  # noqa: E402
+from command import expect, pando  # noqa: E402
+from etcd_keys import COMPACTED, DENIED, Keys  # noqa: E402
 from logins import digest_id  # noqa: E402
 from zkwire import ALL, OPEN_ACL  # noqa: E402
 
@@ -97,9 +98,53 @@ def stories(t):
             server.start()
 
 
+def start():
+    return etcd_cluster.pandod({"DigestAuthenticationProvider.superDigest": digest_id(SUPER)})
+
+
+def roles_of_that_time(t):
+    with start() as server:
+        def access(*words):
+            expect(t, pando(server, "--auth", "digest:" + SUPER, "access", *words), 0)
+
+        keys = Keys(server, SUPER)
+        revisions = [keys.put(b"/k0", b"")]
+        access("grant", "app", "r", "/elsewhere")
+        access("bind", "app", "digest:" + digest_id(ANN))
+        access("mode", "enforce")
+        revisions.append(keys.put(b"/k1", b""))
+        access("grant", "app", "r", "/etcd")
+        revisions.append(keys.put(b"/k2", b""))
+        access("grant", "app", "r", "/unrelated")
+        for _ in "from memory", "from the disk":
+            log = pando(server, "--auth", "digest:" + ANN, "log", "-r", "/etcd")[1]
+            for n, is_shown in enumerate([True, False, True]):
+                key = b"/k%d" % n
+                t.eq(Keys(server, ANN).watch(key, b"", revisions[n], 1),
+                     [(revisions[n], key, b"", None)] if is_shown else DENIED, f"a watch of {key}")
+                t.eq(key.decode() in log, is_shown, f"the history of {key}")
+            server.terminate()
+            server.start()
+
+
+def more_last_acls_than_are_kept(t):
+    with start() as server:
+        owner, stranger, client = Keys(server, ANN), Keys(server), server.client()
+        names = [b"/pods/%02d" % n + b"x" * 900 for n in range(100)]
+        revision = owner.put_all(dict.fromkeys(names + [b"/podsy"], b"old"))
+        owner.put_all(dict.fromkeys(names + [b"/podsy"], b"new"))
+        for name in names:
+            client.must("set_acl", "/etcd%s=" % name.decode(), CLOSED)
+        owner.delete(b"/pods/", b"/pods0")
+        t.ok(owner.range(b"/pods/", b"/pods0", revision) == ([(name, b"old") for name in names], 100, False), "owner")
+        t.eq({repr(stranger.range(name, b"", revision)) for name in names}, {str(COMPACTED), str(DENIED)}, "stranger")
+        t.eq(stranger.range(b"/podsy", b"", revision), ([(b"/podsy", b"old")], 1, False), "another key")
+
+
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
-    t.run("stories", stories)
+    for test in stories, roles_of_that_time, more_last_acls_than_are_kept:
+        t.run(test.__name__.replace("_", " "), test)
     t.finish()
 
 

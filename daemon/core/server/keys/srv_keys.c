@@ -34,6 +34,8 @@ void srv_keys_shard_done(struct srv *s)
 	rt_list_each (&keys->pages, link, next)
 		key_page_free(rt_list_entry(link, struct key_page, link));
 	rt_buf_done(&keys->referred);
+	rt_blob_unref(keys->old_policy_text);
+	policy_free(keys->old_policy);
 	rt_set_done(&keys->clients);
 	rt_set_done(&keys->watches);
 	rt_buf_done(&keys->path);

@@ -8,6 +8,7 @@
 #define REFERRAL_EVERY_MS 500 /* closer ones count as one */
 #define REFERRAL_MEMORY_MS 60000
 #define REFERRED_MAX 4096u
+#define PARSED_BYTES_PER_STEP 8u
 
 /* ---- access ---- */
 
@@ -17,19 +18,42 @@ static void note_forgotten(struct key_hold *hold, int64_t revision)
 		hold->forgotten = revision;
 }
 
-/* False if nobody may see the change. */
+/* Changes are judged in order, so one parsed policy serves a long run of them. */
+static void see_roles(struct past_case *k, struct key_hold *hold, struct rt_slice text)
+{
+	struct shard_keys *keys = hold->s->keys;
+	if (text.len > 0 && !rt_slice_eq(text, rt_blob_slice(keys->old_policy_text))) {
+		rt_blob_unref(keys->old_policy_text);
+		policy_free(keys->old_policy);
+		keys->old_policy_text = rt_blob_new(text);
+		keys->old_policy = policy_parse(text, NULL);
+		hold->steps -= text.len / PARSED_BYTES_PER_STEP;
+	}
+	if (text.len > 0 && keys->old_policy != NULL)
+		past_see_roles(k, keys->old_policy);
+	else if (text.len > 0 || text.p == NULL)
+		past_see_other_roles(k);
+}
+
+/* False if the change counts as forgotten. */
 static bool see_guard(
 	struct past_case *k, struct key_hold *hold, const struct key_guard *g, bool is_live)
 {
-	if (g->acl.p == NULL && g->kind != GUARD_PURGE && is_live)
+	bool is_vague = g->acl.p == NULL || g->kind == GUARD_OVERFLOW;
+	if (is_vague && g->kind != GUARD_PURGE && is_live)
 		return true;
-	if (g->acl.p == NULL)
+	if (g->kind == GUARD_OVERFLOW && g->acl.p != NULL &&
+		past_acl_permits(k->s, k->c, g->acl, WIRE_PERM_READ))
+		return true;
+	if (is_vague)
 		note_forgotten(hold, g->revision);
+	if (g->kind == GUARD_PURGE || g->kind == GUARD_OVERFLOW)
+		return false;
 	if (g->kind == GUARD_ROLES)
-		past_see_other_roles(k);
+		see_roles(k, hold, g->acl);
 	else
 		past_see_acl(k, g->kind == GUARD_OLD_ACL ? g->path.len : k->path.len, g->acl);
-	return g->kind != GUARD_PURGE && g->kind != GUARD_OVERFLOW;
+	return true;
 }
 
 enum key_outcome hold_check_change(
@@ -47,11 +71,16 @@ enum key_outcome hold_check_change(
 		.view = hold->view,
 		.path = hold_path(hold, (struct keys_span){ .key = key_change_key(ch) }) };
 	past_see_tree(&k, NULL, NULL);
-	bool is_kept = true;
+	bool is_kept = true, has_roles = false;
 	struct rt_reader list = rt_reader_of(guards->list.p, guards->list.len);
-	for (struct key_guard g; key_guard_next(&list, &g);)
-		if (g.revision >= ch->revision && path_is_within(k.path, g.path))
+	for (struct key_guard g; key_guard_next(&list, &g);) {
+		if (g.revision < ch->revision || !path_is_within(k.path, g.path))
+			continue;
+		/* The first policy to end after the change is the one of its time. */
+		if (g.kind != GUARD_ROLES || !has_roles)
 			is_kept &= see_guard(&k, hold, &g, is_live);
+		has_roles |= g.kind == GUARD_ROLES;
+	}
 	hold->steps -= (int64_t)((k.work_bytes + guards->list.len) / KEY_STEP_BYTES);
 	enum past_verdict verdict = past_verdict(&k, top_len);
 	if (verdict == PAST_SHOWN && is_kept)
