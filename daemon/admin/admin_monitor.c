@@ -79,7 +79,7 @@ static struct reply render(const struct monitor *m, const struct query *query,
 {
 	struct reply reply = { .status = 200, .type = "application/json" };
 	rt_buf_init(&reply.body, buffer_bytes(m) / 2);
-	report->http = *http_server_stats(m->server);
+	report->http = http_server_stats(m->server);
 	if (query->kind == QUERY_PROMETHEUS) {
 		reply.type = "text/plain; version=0.0.4; charset=utf-8";
 		metrics_print_prometheus(report, &reply.body);

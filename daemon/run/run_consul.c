@@ -20,6 +20,8 @@ static const char *fault(void *arg)
 static void each_peer(void *arg, consul_peer_fn *add, void *sink)
 {
 	const struct run_consul *source = arg;
+	if (!http_has_started(source->run))
+		return;
 	struct node_status status;
 	run_standing(source->run, &status);
 	struct listed_member *all = rt_calloc(NODE_MEMBERS_MAX, sizeof *all);

@@ -23,6 +23,11 @@ static bool is_cut_off(const struct admin_report *report)
 static void read_node(void *arg, struct etcd_node *ret)
 {
 	struct run *r = ((struct run_etcd *)arg)->run;
+	if (!http_has_started(r)) {
+		*ret = (struct etcd_node){ .not_serving = "the server is starting",
+			.joining = true };
+		return;
+	}
 	struct admin_report report;
 	run_report(r, NULL, &report);
 	const struct node_status *status = &report.status;

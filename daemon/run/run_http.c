@@ -2,7 +2,7 @@
 
 #include <errno.h>
 #include <event2/event.h>
-#include <sys/eventfd.h>
+#include <semaphore.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -22,30 +22,35 @@
 
 enum http_letter_kind { HTTP_LETTER_STARTED = 1, HTTP_LETTER_GATHERED, HTTP_LETTER_STOP };
 
-struct run_http {
-	struct run *run;
+struct http_thread {
+	struct run_http *all;
+	struct run_io *io; /* a worker's; NULL for the acceptor */
 	pthread_t thread;
 	struct run_mail mail;
 	struct run_letter started, stop;
-	int wake_fd;
 	struct event_base *base;
-	struct event *wake;
+	struct http_server *server;
+	struct etcd *etcd;     /* NULL without etcdAddress */
+	struct consul *consul; /* NULL without consulAddress */
+	struct port_hub *hub;  /* a worker's, once the server has started, as is the next */
+	struct api *api;
+	int64_t drain_until_ms;
+	bool stopped;
+};
+
+struct run_http {
+	struct run *run;
+	struct http_thread threads[1 + LIMIT_IO_THREADS]; /* the acceptor first */
+	size_t thread_count;
+	sem_t acknowledged; /* a thread has acted on its `started` or `stop` */
+	atomic_bool has_started;
 	struct rt_buf hosts;
 	struct http_account account;
-	struct http_server *server;
-	struct port_hub *hub; /* NULL until the server has started, as is the next */
-	struct api *api;
 	struct run_secrets secrets;
-	struct etcd *etcd; /* NULL without etcdAddress */
 	struct run_etcd etcd_source;
-	struct consul *consul; /* NULL without consulAddress */
 	struct run_consul consul_source;
-	struct monitor *monitor;
-	struct io_gather *gather;     /* the monitor's, while one is under way */
-	int fds[CONF_HTTP_PORTS_MAX]; /* until the thread takes them over; -1 for none */
-	struct conf_http_port ports[CONF_HTTP_PORTS_MAX];
-	int64_t drain_until_ms;
-	bool stopping;
+	struct monitor *monitor;  /* the acceptor's */
+	struct io_gather *gather; /* the monitor's, while one is under way */
 };
 
 static bool has_acl_tags(void *run)
@@ -65,104 +70,87 @@ static bool defers(void *run, bool stale)
 }
 
 /* The node and the I/O threads run: modules that need them add their routes here. */
-static void on_started(struct run_http *h)
+static void on_started(struct http_thread *t)
 {
-	const struct run *r = h->run;
-	h->hub = port_hub_new(h->base, r->ios[r->io_count - 1].channel);
-	port_hub_set_defers(h->hub, defers, h->run);
-	h->api = api_start(h->server, h->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
-		run_conf_required_schemes(r->conf) != NULL,
-		(struct api_level){ has_acl_tags, h->run });
-	api_set_secrets(h->api, secrets_for_api(&h->secrets, h->run));
-	etcd_start(h->etcd, h->hub);
-	consul_start(h->consul, h->hub);
-	monitor_started(h->monitor);
-	http_server_started(h->server);
+	struct run *r = t->all->run;
+	http_server_started(t->server);
+	if (t->io == NULL) {
+		monitor_started(t->all->monitor);
+		t->all->has_started = true;
+		return;
+	}
+	t->hub = port_hub_new(t->base, t->io->channel);
+	port_hub_set_defers(t->hub, defers, r);
+	t->api = api_start(t->server, t->hub, (uint32_t)r->conf->jute_maxbuffer_bytes,
+		run_conf_required_schemes(r->conf) != NULL, (struct api_level){ has_acl_tags, r });
+	api_set_secrets(t->api, secrets_for_api(&t->all->secrets));
+	etcd_start(t->etcd, t->hub);
+	consul_start(t->consul, t->hub);
 }
 
 /* The connections are closed first; the modules then finish the requests that they still have. */
-static void on_stop(struct run_http *h)
+static void on_stop(struct http_thread *t)
 {
-	http_server_close(h->server);
-	api_stop(h->api);
-	etcd_stop(h->etcd);
-	consul_stop(h->consul);
-	port_hub_free(h->hub);
-	monitor_stop(h->monitor);
-	h->stopping = true;
+	http_server_close(t->server);
+	api_stop(t->api);
+	etcd_stop(t->etcd);
+	consul_stop(t->consul);
+	port_hub_free(t->hub);
+	if (t->io == NULL)
+		monitor_stop(t->all->monitor);
+	t->stopped = true;
 }
 
 /* Requests in flight are answered before the stop, for which the shards must still run. */
 static void drain(evutil_socket_t fd, short what, void *arg)
 {
-	struct run_http *h = arg;
-	bool is_drained = api_drain(h->api);
-	is_drained &= etcd_drain(h->etcd);
-	is_drained &= consul_drain(h->consul);
+	struct http_thread *t = arg;
+	bool is_drained = http_server_drain(t->server);
+	is_drained &= api_drain(t->api);
+	is_drained &= etcd_drain(t->etcd);
+	is_drained &= consul_drain(t->consul);
 	struct timeval after = http_timeval(DRAIN_POLL_MS);
-	if (is_drained || run_now_ms() >= h->drain_until_ms)
-		on_stop(h);
+	if (is_drained || run_now_ms() >= t->drain_until_ms)
+		on_stop(t);
 	else
-		MUST(event_base_once(h->base, -1, EV_TIMEOUT, drain, h, &after) == 0);
+		MUST(event_base_once(t->base, -1, EV_TIMEOUT, drain, t, &after) == 0);
 }
 
-static void read_letters(struct run_http *h)
+static void read_letters(struct http_thread *t)
 {
-	for (struct run_letter *letter = mail_take(&h->mail), *next; letter != NULL;
+	for (struct run_letter *letter = mail_take(&t->mail), *next; letter != NULL;
 		letter = next) {
 		next = letter->next;
 		switch ((enum http_letter_kind)letter->kind) {
 		case HTTP_LETTER_STARTED:
-			on_started(h);
+			on_started(t);
+			sem_post(&t->all->acknowledged);
 			break;
 		case HTTP_LETTER_GATHERED:
-			monitor_gathered(h->monitor);
-			gather_free(h->run, h->gather);
-			h->gather = NULL;
+			monitor_gathered(t->all->monitor);
+			gather_free(t->all->run, t->all->gather);
+			t->all->gather = NULL;
 			break;
 		case HTTP_LETTER_STOP:
-			h->drain_until_ms = run_now_ms() + DRAIN_MS;
-			drain(-1, 0, h);
+			t->drain_until_ms = run_now_ms() + DRAIN_MS;
+			drain(-1, 0, t);
+			sem_post(&t->all->acknowledged);
 			break;
 		}
 	}
 }
 
-static void listen_on(struct run_http *h, const struct conf_http_port *port, int fd)
-{
-	unsigned flags = (port->tls ? HTTP_PORT_TLS : 0) |
-			 (port->monitoring ? HTTP_PORT_MONITORING : 0);
-	if (port->service != CONF_SERVICE_PANDO)
-		http_server_listen_for(h->server, fd, flags,
-			port->service == CONF_SERVICE_ETCD ? etcd_service(h->etcd)
-							   : consul_service(h->consul),
-			run_conf_client_auth(h->run->conf, port->client_auth));
-	else
-		http_server_listen(h->server, fd, flags);
-}
-
 static void *http_main(void *arg)
 {
-	struct run_http *h = arg;
-	for (size_t i = 0; i < CONF_HTTP_PORTS_MAX; i++)
-		if (h->fds[i] >= 0)
-			listen_on(h, &h->ports[i], h->fds[i]);
-	while (!h->stopping || monitor_busy(h->monitor)) {
-		int flags = EVLOOP_ONCE | (mail_sleep(&h->mail) ? 0 : EVLOOP_NONBLOCK);
-		if (event_base_loop(h->base, flags) < 0)
+	struct http_thread *t = arg;
+	while (!t->stopped || (t->io == NULL && monitor_busy(t->all->monitor))) {
+		int flags = EVLOOP_ONCE | (mail_sleep(&t->mail) ? 0 : EVLOOP_NONBLOCK);
+		if (event_base_loop(t->base, flags) < 0)
 			run_fatal("the HTTP event loop failed: %s", strerror(errno));
-		mail_awake(&h->mail);
-		read_letters(h);
+		mail_awake(&t->mail);
+		read_letters(t);
 	}
 	return NULL;
-}
-
-static void wake(void *arg) { (void)eventfd_write(((struct run_http *)arg)->wake_fd, 1); }
-
-static void on_wake(evutil_socket_t fd, short what, void *arg)
-{
-	eventfd_t count;
-	(void)eventfd_read(fd, &count);
 }
 
 static const char *bind_problem(int code, const struct rt_err *err)
@@ -183,16 +171,35 @@ static const char *protocol_of(const struct conf_http_port *port)
 	return port->tls ? "HTTPS" : "HTTP";
 }
 
+/* Takes over the socket. */
+static int listen_on(
+	struct run_http *h, const struct conf_http_port *port, int fd, struct rt_err *ret_err)
+{
+	const struct run_conf *conf = h->run->conf;
+	struct http_server *acceptor = h->threads[0].server;
+	int rc = port->tls ? http_server_start_tls(acceptor, ret_err) : 0;
+	if (rc != 0) {
+		close(fd);
+		return rc;
+	}
+	unsigned flags = (port->tls ? HTTP_PORT_TLS : 0) |
+			 (port->monitoring ? HTTP_PORT_MONITORING : 0);
+	http_server_listen(acceptor, fd, flags, port->service,
+		port->service != CONF_SERVICE_PANDO ? run_conf_client_auth(conf, port->client_auth)
+		: port->monitoring                  ? run_conf_admin_client_auth(conf)
+						    : run_conf_https_client_auth(conf));
+	return 0;
+}
+
 /* A port of ZooKeeper's that cannot be opened is no error: 8080 is often taken. */
-static int open_port(
-	struct run_http *h, const struct conf_http_port *port, size_t i, struct rt_err *ret_err)
+static int open_port(struct run_http *h, const struct conf_http_port *port, struct rt_err *ret_err)
 {
 	const char *host = port->host[0] != '\0' ? port->host : NULL;
 	bool v6 = strchr(port->host, ':') != NULL;
 	uint16_t bound = port->port;
 	struct rt_err err;
-	int rc = tr_bind(
-		host, port->port, (int)h->run->conf->listen_backlog, &h->fds[i], &bound, &err);
+	int fd;
+	int rc = tr_bind(host, port->port, (int)h->run->conf->listen_backlog, &fd, &bound, &err);
 	struct rt_buf where;
 	rt_buf_init(&where, 2 * sizeof port->host);
 	rt_buf_fmt(&where, v6 ? "[%s]:%u" : "%s:%u", host != NULL ? host : "*", bound);
@@ -211,8 +218,8 @@ static int open_port(
 		h->etcd_source.port = bound;
 	if (port->service == CONF_SERVICE_CONSUL)
 		h->consul_source.port = bound;
-	if (rc == 0 && port->tls)
-		return http_server_start_tls(h->server, ret_err);
+	if (rc == 0)
+		return listen_on(h, port, fd, ret_err);
 	return port->monitoring ? 0 : rc;
 }
 
@@ -220,7 +227,7 @@ static uint64_t spare_bytes(void *arg)
 {
 	const struct run_http *h = arg;
 	const struct run *r = h->run;
-	if (h->hub == NULL) /* the tree is being loaded */
+	if (!h->has_started) /* the tree is being loaded */
 		return 0;
 	uint64_t client_bytes = 0;
 	for (uint32_t i = 0; i < r->io_count; i++)
@@ -229,7 +236,7 @@ static uint64_t spare_bytes(void *arg)
 		client_bytes, tls_context_streams(r->tls.clients));
 }
 
-static struct http_server *new_server(struct run_http *h)
+static struct http_server *new_acceptor(struct run_http *h, struct event_base *base)
 {
 	const struct run_conf *conf = h->run->conf;
 	const struct run_tls *tls = &h->run->tls;
@@ -267,14 +274,13 @@ static struct http_server *new_server(struct run_http *h)
 		.timeout_ms = conf->http.timeout_ms,
 		.idle_timeout_ms = conf->http.idle_timeout_ms,
 		.hosts = (const char *)h->hosts.p,
-		.tls = { tls->clients, run_conf_https_client_auth(conf) },
-		.monitoring_tls = { tls->admin != NULL ? tls->admin : tls->clients,
-			run_conf_admin_client_auth(conf) },
+		.tls = tls->clients,
+		.monitoring_tls = tls->admin != NULL ? tls->admin : tls->clients,
 		.x509_super_user = conf->x509_super_user,
 		.audit = h->run->recorder,
 		.origins = conf->http.allowed_origins != NULL ? conf->http.allowed_origins : "",
 	};
-	return http_server_new(h->base, &options);
+	return http_server_new(base, &options);
 }
 
 static void monitor_gather(void *arg, monitor_part_fn *part, size_t line_bytes)
@@ -283,7 +289,7 @@ static void monitor_gather(void *arg, monitor_part_fn *part, size_t line_bytes)
 	ASSERT(h->gather == NULL);
 	h->gather = rt_calloc(1, sizeof *h->gather);
 	h->gather->part = part;
-	h->gather->reply_to = &h->mail;
+	h->gather->reply_to = &h->threads[0].mail;
 	h->gather->reply_kind = HTTP_LETTER_GATHERED;
 	gather_begin(h->run, h->gather, line_bytes);
 }
@@ -292,7 +298,8 @@ static void monitor_report(void *arg, bool gathered, struct admin_report *ret)
 {
 	struct run_http *h = arg;
 	run_report(h->run, gathered ? h->gather : NULL, ret);
-	ret->etcd = etcd_stats(h->etcd);
+	for (size_t i = 0; i < h->thread_count; i++)
+		etcd_add_stats(h->threads[i].etcd, &ret->etcd);
 }
 
 static void monitor_status(void *arg, struct node_status *ret)
@@ -331,63 +338,60 @@ static struct monitor *new_monitor(struct run_http *h)
 		.audit_unavailable = audit_unavailable,
 		.lock_tree = lock_tree,
 		.unlock_tree = unlock_tree };
-	return monitor_new(&source, h->server);
+	return monitor_new(&source, h->threads[0].server);
 }
 
-static int open_etcd(struct run_http *h, struct rt_err *ret_err)
+/* The acceptor has the services too, for their probes. */
+static int add_thread(struct run_http *h, struct run_io *io, struct rt_err *ret_err)
 {
-	if (h->run->conf->http.etcd.port.address == NULL)
-		return 0;
-	int rc = etcd_check_built(ret_err);
-	if (rc != 0)
-		return rc;
-	h->etcd_source.run = h->run;
-	struct etcd_options options = run_etcd_options(&h->etcd_source);
-	h->etcd = etcd_new(h->server, &options);
-	return 0;
-}
-
-static void open_consul(struct run_http *h)
-{
-	if (h->run->conf->http.consul.port.address == NULL)
-		return;
-	h->consul_source.run = h->run;
-	struct consul_options options = run_consul_options(&h->consul_source);
-	h->consul = consul_new(h->server, &options);
-}
-
-static int open_loop(struct run_http *h, struct rt_err *ret_err)
-{
-	h->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-	h->base = h->wake_fd >= 0 ? event_base_new() : NULL;
-	if (h->base != NULL)
-		h->wake = event_new(h->base, h->wake_fd, EV_READ | EV_PERSIST, on_wake, h);
-	if (h->wake == NULL || event_add(h->wake, NULL) != 0)
-		return rt_err_set(ret_err, PANDO_EIO, "cannot create the HTTP event loop: %s",
+	const struct run_conf *conf = h->run->conf;
+	struct event_config *config = event_config_new();
+	MUST(config != NULL && event_config_set_flag(config, EVENT_BASE_FLAG_NOLOCK) == 0);
+	struct event_base *base = event_base_new_with_config(config);
+	event_config_free(config);
+	if (base == NULL)
+		return rt_err_set(ret_err, PANDO_EIO, "cannot create an HTTP event loop: %s",
 			strerror(errno));
-	h->server = new_server(h);
-	h->monitor = new_monitor(h);
-	page_add_routes(h->server);
-	open_consul(h);
-	return open_etcd(h, ret_err);
+	struct http_thread *t = &h->threads[h->thread_count++];
+	*t = (struct http_thread){ .all = h,
+		.io = io,
+		.base = base,
+		.started.kind = HTTP_LETTER_STARTED,
+		.stop.kind = HTTP_LETTER_STOP };
+	t->server = io != NULL ? http_server_new_worker(base, h->threads[0].server)
+			       : new_acceptor(h, base);
+	mail_init(&t->mail, http_wake, t->server);
+	if (io != NULL)
+		page_add_routes(t->server);
+	else
+		h->monitor = new_monitor(h);
+	if (conf->http.consul.port.address != NULL) {
+		struct consul_options options = run_consul_options(&h->consul_source);
+		t->consul = consul_new(t->server, &options);
+		http_server_set_service(t->server, CONF_SERVICE_CONSUL, consul_service(t->consul));
+	}
+	if (conf->http.etcd.port.address != NULL) {
+		struct etcd_options options = run_etcd_options(&h->etcd_source);
+		t->etcd = etcd_new(t->server, &options);
+		http_server_set_service(t->server, CONF_SERVICE_ETCD, etcd_service(t->etcd));
+	}
+	return 0;
 }
 
 static void http_free(struct run_http *h)
 {
 	monitor_free(h->monitor);
 	secrets_close(&h->secrets);
-	if (h->server != NULL)
-		http_server_free(h->server);
-	etcd_free(h->etcd);
-	consul_free(h->consul);
-	if (h->wake != NULL)
-		event_free(h->wake);
-	if (h->base != NULL)
-		event_base_free(h->base);
-	if (h->wake_fd >= 0)
-		close(h->wake_fd);
+	while (h->thread_count > 0) {
+		struct http_thread *t = &h->threads[--h->thread_count];
+		http_server_free(t->server);
+		etcd_free(t->etcd);
+		consul_free(t->consul);
+		event_base_free(t->base);
+		mail_done(&t->mail);
+	}
 	rt_buf_done(&h->hosts);
-	mail_done(&h->mail);
+	sem_destroy(&h->acknowledged);
 	rt_free(h);
 }
 
@@ -397,48 +401,60 @@ int http_thread_start(struct run *r, struct rt_err *ret_err)
 	size_t count = run_conf_http_ports(r->conf, ports);
 	if (count == 0)
 		return 0;
-	struct run_http *h = rt_alloc(sizeof *h);
-	*h = (struct run_http){
-		.run = r, .started.kind = HTTP_LETTER_STARTED, .stop.kind = HTTP_LETTER_STOP
-	};
-	for (size_t i = 0; i < CONF_HTTP_PORTS_MAX; i++)
-		h->fds[i] = -1;
-	memcpy(h->ports, ports, count * sizeof ports[0]);
-	mail_init(&h->mail, wake, h);
+	bool has_api = false;
+	for (size_t i = 0; i < count; i++)
+		has_api |= !ports[i].monitoring;
+	struct run_http *h = rt_calloc(1, sizeof *h);
+	MUST(sem_init(&h->acknowledged, 0, 0) == 0);
 	rt_buf_init(&h->hosts, HOSTS_BYTES);
 	int rc = secrets_open(r->conf, &h->secrets, ret_err);
+	h->run = h->secrets.run = h->etcd_source.run = h->consul_source.run = r;
+	if (rc == 0 && r->conf->http.etcd.port.address != NULL)
+		rc = etcd_check_built(ret_err);
 	if (rc == 0)
-		rc = open_loop(h, ret_err);
+		rc = add_thread(h, NULL, ret_err);
+	for (size_t i = 0; rc == 0 && has_api && i < r->io_count; i++)
+		rc = add_thread(h, &r->ios[i], ret_err);
 	for (size_t i = 0; rc == 0 && i < count; i++)
-		rc = open_port(h, &ports[i], i, ret_err);
-	int error = rc == 0 ? pthread_create(&h->thread, NULL, http_main, h) : 0;
-	if (error != 0)
-		rc = rt_err_set(
-			ret_err, PANDO_ELIMIT, "cannot start a thread: %s", strerror(error));
-	if (rc == 0) {
-		pthread_setname_np(h->thread, "http");
-		r->http = h;
-		return 0;
+		rc = open_port(h, &ports[i], ret_err);
+	if (rc != 0) {
+		http_free(h);
+		return rc;
 	}
-	for (size_t i = 0; i < count; i++)
-		if (h->fds[i] >= 0)
-			close(h->fds[i]);
-	http_free(h);
-	return rc;
+	r->http = h;
+	for (struct http_thread *t = h->threads; t < h->threads + h->thread_count; t++)
+		os_thread_start(http_main, t, t->io != NULL ? "http-worker" : "http", &t->thread);
+	return 0;
 }
 
+bool http_uses_shards(const struct run *r) { return r->http != NULL && r->http->thread_count > 1; }
+
+static void send_and_wait(struct http_thread *t, struct run_letter *letter)
+{
+	mail_put(&t->mail, letter);
+	while (sem_wait(&t->all->acknowledged) != 0)
+		ASSERT(errno == EINTR);
+}
+
+/* The acceptor is last, so that no probe succeeds before every worker serves. */
 void http_thread_started(struct run *r)
 {
-	if (r->http != NULL)
-		mail_put(&r->http->mail, &r->http->started);
+	for (size_t i = r->http != NULL ? r->http->thread_count : 0; i-- > 0;)
+		send_and_wait(&r->http->threads[i], &r->http->threads[i].started);
 }
 
+bool http_has_started(const struct run *r) { return r->http->has_started; }
+
+/* The acceptor is first, so that no connection comes after a worker has found that none is left. */
 void http_thread_stop(struct run *r)
 {
-	if (r->http == NULL)
+	struct run_http *h = r->http;
+	if (h == NULL)
 		return;
-	mail_put(&r->http->mail, &r->http->stop);
-	pthread_join(r->http->thread, NULL);
-	http_free(r->http);
+	for (size_t i = 0; i < h->thread_count; i++)
+		send_and_wait(&h->threads[i], &h->threads[i].stop);
+	for (size_t i = 0; i < h->thread_count; i++)
+		pthread_join(h->threads[i].thread, NULL);
+	http_free(h);
 	r->http = NULL;
 }

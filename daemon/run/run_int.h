@@ -59,7 +59,7 @@ struct run_io {
 	struct srv *srv;
 	struct tr_loop *loop;
 	struct login_shard *logins;
-	struct channel *channel;     /* of the HTTP API; only the last shard may have one */
+	struct channel *channel;     /* from its HTTP worker, or NULL */
 	atomic_ullong fed;           /* batches of the feed that this shard has seen */
 	atomic_bool watching;        /* it has watches: every batch concerns it */
 	atomic_llong quiet_until_ms; /* see srv_quiet_until_ms */

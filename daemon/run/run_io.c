@@ -204,8 +204,8 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 	int rc = tr_loop_new(io->srv, &hooks, &options, &io->loop, ret_err);
 	mail_init(&io->mail, wake_loop, io);
 	io->logins = logins_attach(r->logins, number, io->srv, &io->mail, IO_LOGIN);
-	if (rc == 0 && r->http != NULL && number == r->io_count - 1)
-		rc = channel_new(io->srv, poke, io, &io->channel, ret_err);
+	if (rc == 0 && http_uses_shards(r))
+		rc = channel_new(io->srv, r->io_count, poke, io, &io->channel, ret_err);
 	return rc;
 }
 

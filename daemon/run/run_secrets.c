@@ -7,7 +7,7 @@
 int secrets_open(const struct run_conf *conf, struct run_secrets *ret, struct rt_err *ret_err)
 {
 	struct cipher_error error;
-	*ret = (struct run_secrets){ .run = NULL };
+	*ret = (struct run_secrets){ .mutex = PTHREAD_MUTEX_INITIALIZER };
 	if (conf->http.keyring == NULL)
 		return 0;
 	secret_forbid_core_dumps();
@@ -22,10 +22,11 @@ int secrets_open(const struct run_conf *conf, struct run_secrets *ret, struct rt
 
 void secrets_close(struct run_secrets *secrets) { keyring_done(&secrets->ring); }
 
-static const struct keyring *current_ring(void *arg)
+static const struct keyring *lock_ring(void *arg)
 {
 	struct run_secrets *secrets = arg;
 	struct cipher_error error;
+	pthread_mutex_lock(&secrets->mutex);
 	bool was_stale = secrets->is_stale;
 	secrets->is_stale = !keyring_refresh(&secrets->ring, &error);
 	if (secrets->is_stale && !was_stale)
@@ -33,6 +34,8 @@ static const struct keyring *current_ring(void *arg)
 			error.text);
 	return &secrets->ring;
 }
+
+static void unlock_ring(void *arg) { pthread_mutex_unlock(&((struct run_secrets *)arg)->mutex); }
 
 static bool may_read(const struct run *r, const struct state *tree, const struct znode *node,
 	struct rt_slice path, struct rt_vec identities)
@@ -68,9 +71,8 @@ static bool is_closed(
 	return closed;
 }
 
-struct api_secrets secrets_for_api(struct run_secrets *secrets, struct run *run)
+struct api_secrets secrets_for_api(struct run_secrets *secrets)
 {
-	secrets->run = run;
-	return (struct api_secrets){ run->conf->http.decrypt_roots, current_ring, is_closed,
-		secrets };
+	return (struct api_secrets){ secrets->run->conf->http.decrypt_roots, lock_ring, unlock_ring,
+		is_closed, secrets };
 }

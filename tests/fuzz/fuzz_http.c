@@ -1,12 +1,16 @@
-/* The framing of HTTP requests, and the text that evhttp hands on: targets, Authorization, Host and Origin. */
+/* HTTP/1 requests, and the text in them: targets, Authorization, Host and Origin. */
 #include "tests/fuzz/fuzz.h"
 
 #include <jansson.h>
 
-#include "daemon/net/http/http_frame.h"
+#include "daemon/base/minmax.h"
+#include "daemon/net/http/http_message.h"
 #include "daemon/net/http/http_parse.h"
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
+
+#define HEAD_BYTES 512u
+#define BODY_BYTES 256u
 
 static void check_utf8(const char *text)
 {
@@ -15,38 +19,42 @@ static void check_utf8(const char *text)
 	json_decref(string);
 }
 
-/* Appends what evhttp gets if the input arrives `step` bytes at a time. False if it is refused. */
-static bool frame(struct rt_slice input, size_t step, struct rt_buf *out)
+/* Parses input that arrives `step` bytes at a time, and returns how much was taken. */
+static size_t parse(struct rt_slice input, size_t step, struct http_message *ret)
 {
-	struct http_framer framer = { .max_line_bytes = input.len };
-	size_t at = 0, arrived = 0;
-	while (at < input.len) {
-		struct http_piece piece =
-			http_frame(&framer, rt_slice_of(input.p + at, arrived - at));
-		if (piece.error != NULL)
-			return false;
-		ASSERT(piece.consumed <= arrived - at && piece.bytes.len <= piece.consumed + 1);
-		rt_buf_slice(out, piece.bytes);
-		at += piece.consumed;
-		if (piece.consumed == 0 && arrived == input.len)
-			break;
-		if (piece.consumed == 0)
-			arrived = input.len - arrived > step ? arrived + step : input.len;
+	size_t at = 0;
+	http_message_init(ret, HEAD_BYTES, BODY_BYTES);
+	while (at < input.len && ret->phase < HTTP_PHASE_COMPLETE) {
+		size_t len = min_u64(step, input.len - at);
+		size_t taken = http_message_parse(ret, rt_slice_of(input.p + at, len));
+		ASSERT(taken > 0 && taken <= len);
+		at += taken;
 	}
-	return true;
+	ASSERT(ret->head.len <= HEAD_BYTES + ret->lines && ret->body.len <= BODY_BYTES);
+	return at;
+}
+
+static bool is_same(const struct rt_buf *a, const struct rt_buf *b)
+{
+	return rt_slice_eq(rt_slice_of(a->p, a->len), rt_slice_of(b->p, b->len));
 }
 
 static void check_framing(struct rt_slice input)
 {
-	struct rt_buf whole, dripped;
-	rt_buf_init(&whole, SIZE_MAX);
-	rt_buf_init(&dripped, SIZE_MAX);
-	bool accepted = frame(input, input.len, &whole);
-	ASSERT(frame(input, 1, &dripped) == accepted);
-	ASSERT(!accepted ||
-		rt_slice_eq(rt_slice_of(whole.p, whole.len), rt_slice_of(dripped.p, dripped.len)));
-	rt_buf_done(&whole);
-	rt_buf_done(&dripped);
+	struct http_message whole, dripped;
+	size_t end = parse(input, input.len, &whole), dripped_end = parse(input, 1, &dripped);
+	ASSERT(whole.phase == dripped.phase && whole.error == dripped.error);
+	ASSERT(is_same(&whole.head, &dripped.head) && is_same(&whole.body, &dripped.body));
+	const char *length = http_message_header(&whole, "content-length");
+	const char *coding = http_message_header(&whole, "transfer-encoding");
+	if (whole.phase == HTTP_PHASE_COMPLETE) {
+		ASSERT(end == dripped_end && *whole.method != '\0' && *whole.target != '\0');
+		ASSERT(coding != NULL ? length == NULL
+				      : whole.body.len ==
+						(length != NULL ? strtoull(length, NULL, 10) : 0));
+	}
+	http_message_done(&whole);
+	http_message_done(&dripped);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -78,8 +86,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	(void)http_host_allowed("a.example.org:80", text);
 	ASSERT(!http_origin_is_own(text, "a.test", true) ||
 		strcasecmp(text, "https://a.test") == 0);
-	ASSERT(!http_origin_listed(text, "https://a.test") ||
-		strcasecmp(text, "https://a.test") == 0);
+	ASSERT(!http_is_listed(text, "https://a.test") || strcasecmp(text, "https://a.test") == 0);
 	rt_free(text);
 	return 0;
 }

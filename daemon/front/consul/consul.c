@@ -25,8 +25,7 @@ static void add_peer(void *sink, struct rt_slice address, bool leads)
 static struct peers list_peers(const struct consul *consul)
 {
 	struct peers peers = { json_array(), NULL };
-	if (consul->port != NULL)
-		consul->options.peers(consul->options.arg, add_peer, &peers);
+	consul->options.peers(consul->options.arg, add_peer, &peers);
 	if (peers.leader == NULL)
 		peers.leader = json_string("");
 	return peers;
@@ -36,8 +35,7 @@ static struct peers list_peers(const struct consul *consul)
 static void serve_leader(struct http_request *req, void *arg)
 {
 	const struct consul *consul = arg;
-	const char *fault = consul->port != NULL ? consul->options.fault(consul->options.arg)
-						 : NULL;
+	const char *fault = consul->options.fault(consul->options.arg);
 	if (fault != NULL) {
 		consul_reply_text(req, 500, fault);
 		return;
@@ -130,12 +128,14 @@ static void add_routes(struct consul *consul)
 		{ "/v1", serve_other, HTTP_GET | HTTP_POST | HTTP_PUT | HTTP_DELETE, false },
 	};
 	for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++)
-		http_add_route(consul->server, &(struct http_route){ .prefix = routes[i].prefix,
-						       .methods = routes[i].methods,
-						       .handler = routes[i].handler,
-						       .arg = consul,
-						       .exact = routes[i].exact,
-						       .service = &consul->service });
+		http_add_route(
+			consul->server, &(struct http_route){ .prefix = routes[i].prefix,
+						.methods = routes[i].methods,
+						.handler = routes[i].handler,
+						.arg = consul,
+						.exact = routes[i].exact,
+						.monitoring = routes[i].handler == serve_leader,
+						.service = &consul->service });
 }
 
 struct consul *consul_new(struct http_server *server, const struct consul_options *options)

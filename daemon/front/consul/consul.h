@@ -17,7 +17,7 @@ struct consul_options {
 	const char *root, *datacenter, *node_name;
 	bool requires_login; /* a token or a certificate */
 
-	/* Called only after consul_start. */
+	/* `fault` and `peers` are for probes, and may be called before consul_start. */
 	void *arg;
 	bool (*has_leader)(void *arg);
 	const char *(*fault)(void *arg); /* why the keyspace is unusable (static), or NULL */

@@ -105,17 +105,20 @@ void etcd_free(struct etcd *etcd)
 	rt_free(etcd);
 }
 
-struct etcd_stats etcd_stats(const struct etcd *etcd)
+void etcd_add_stats(const struct etcd *etcd, struct etcd_stats *inout)
 {
-	return etcd != NULL ? etcd->stats : (struct etcd_stats){ 0 };
+	if (etcd == NULL)
+		return;
+	inout->connections += etcd->stats.connections;
+	inout->calls += etcd->stats.calls;
+	inout->watches += etcd->stats.watches;
+	inout->stalled += etcd->stats.stalled;
+	inout->protocol_errors += etcd->stats.protocol_errors;
 }
 
 const struct etcd_node *etcd_node_now(struct etcd *etcd)
 {
-	if (etcd->port != NULL)
-		etcd->options.node(etcd->options.arg, &etcd->node);
-	else
-		etcd->node = (struct etcd_node){ .not_serving = "the server is starting" };
+	etcd->options.node(etcd->options.arg, &etcd->node);
 	etcd->node_ms = run_now_ms();
 	return &etcd->node;
 }

@@ -69,8 +69,8 @@ bool etcd_drain(struct etcd *etcd);
 /* After http_server_close. */
 void etcd_stop(struct etcd *etcd);
 void etcd_free(struct etcd *etcd);
-/* Its counters; zeros for NULL. */
-struct etcd_stats etcd_stats(const struct etcd *etcd);
+/* Adds its counters. Any thread may ask, and NULL is fine. */
+void etcd_add_stats(const struct etcd *etcd, struct etcd_stats *inout);
 /* The calls that have ended, on all threads. Any thread may ask. */
 struct etcd_totals etcd_totals(void);
 

@@ -29,4 +29,4 @@ void etcd_free(struct etcd *etcd) { ASSERT(etcd == NULL); }
 
 struct etcd_totals etcd_totals(void) { return (struct etcd_totals){ 0 }; }
 
-struct etcd_stats etcd_stats(const struct etcd *etcd) { return (struct etcd_stats){ 0 }; }
+void etcd_add_stats(const struct etcd *etcd, struct etcd_stats *inout) { ASSERT(etcd == NULL); }

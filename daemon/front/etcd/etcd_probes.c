@@ -44,21 +44,6 @@ struct check {
 	const char *failure; /* NULL if it has passed */
 };
 
-/* The parameter may be repeated. */
-static bool is_excluded(const struct http_request *req, const char *name)
-{
-	static const char parameter[] = "exclude=";
-	const size_t skip = strlen(parameter);
-	for (const char *at = http_query_text(req); *at != '\0';) {
-		size_t len = strcspn(++at, "&");
-		if (strncmp(at, parameter, skip) == 0 &&
-			rt_slice_is(rt_slice_of(at + skip, len - skip), name))
-			return true;
-		at += len;
-	}
-	return false;
-}
-
 /* A path that goes on with a check's name runs only that one. */
 static void serve_checks(struct http_request *req, const struct check *checks, size_t count)
 {
@@ -70,7 +55,7 @@ static void serve_checks(struct http_request *req, const struct check *checks, s
 		if (*only != '\0' && strcmp(only + 1, check->name) != 0)
 			continue;
 		found = true;
-		if (is_excluded(req, check->name))
+		if (http_query_has(req, "exclude", check->name))
 			continue;
 		failed |= check->failure != NULL;
 		if (check->failure != NULL)

@@ -1,7 +1,7 @@
 /* The data API under /v1, which openapi.yaml describes. It is a client of this server: each request
  * gets a connection on the in-process channel, with its caller's address and identities, and speaks
  * the client protocol there. So ACLs, roles, logins, limits and watches are those of the client
- * port. Everything here runs on the HTTP thread. */
+ * port. Each HTTP worker has its own. */
 #ifndef PANDO_API_H
 #define PANDO_API_H
 
@@ -25,8 +25,9 @@ struct api *api_start(struct http_server *server, struct port_hub *hub, uint32_t
 struct keyring;
 struct api_secrets {
 	const char *roots; /* httpDecryptRoots; NULL: nothing is decrypted */
-	/* The current keys, valid until the next call. */
-	const struct keyring *(*ring)(void *arg);
+	/* The current keys, for which other threads wait until unlock_ring. */
+	const struct keyring *(*lock_ring)(void *arg);
+	void (*unlock_ring)(void *arg);
 	/* Whether the node is still the one of that Stat, and a caller at that address with a made-up password
 	 * could not read it. */
 	bool (*is_closed)(

@@ -9,7 +9,7 @@
 #include "common/settings/settings_render.h"
 #include "daemon/front/v1/api_decrypt.h"
 
-/* These bound the time for which one request can hold the HTTP thread. */
+/* These bound the time for which one request can hold its thread. */
 enum { PROFILES_MAX = 16, LINES_MAX = 20000, EXPANSION_BYTES = 2 * API_PAGE_BYTES };
 
 struct config_call {
@@ -268,9 +268,10 @@ static bool shows_secret(const struct table *table, size_t layer)
 static void answer_decrypted(struct config_call *config)
 {
 	const struct api_secrets *secrets = &config->call.api->secrets;
-	config->secrets.ring = secrets->ring(secrets->arg);
+	config->secrets.ring = secrets->lock_ring(secrets->arg);
 	config->table.secrets = &config->secrets;
 	answer(config);
+	secrets->unlock_ring(secrets->arg);
 }
 
 /* The path of a layer with a secret to show that any password would open; NULL if there is none. */

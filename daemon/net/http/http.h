@@ -1,6 +1,5 @@
-/* The HTTP server: libevent's evhttp with routing, limits, origin checks and JSON errors. It has no
- * thread or lock. daemon/run/run_http.c runs its event loop, and every function here must be called
- * on that thread.
+/* The HTTP server: routing, limits, origin checks and JSON errors. Each thread of daemon/run/run_http.c
+ * has a server of its own, and every function here must be called on that server's thread.
  *
  * A handler owns its request until it finishes it, with exactly one of http_reply, http_reply_json,
  * http_reply_error, http_stream_end and http_abort. It may do so at once or from any later
@@ -54,9 +53,11 @@ struct http_route {
 	void *arg;
 	const struct http_service *service; /* on whose ports it is served; NULL for pando's own */
 	bool exact;                         /* nothing below the prefix */
-	bool monitoring; /* also served on the ports that are for monitoring only */
-	bool any_host;   /* reveals nothing, so probes may call it by any host name */
-	bool scraped; /* reveals only figures: any host name will do on the ports for monitoring */
+	/* Served by the acceptor (http_server.h), so it must be quick and can use no shard. It is also served above
+	 * the limit of connections, and on the ports that are for monitoring only. */
+	bool monitoring;
+	bool any_host; /* reveals nothing, so probes may call it by any host name */
+	bool scraped;  /* reveals only figures: any host name will do on the ports for monitoring */
 };
 
 /* Adds a copy of the route. */
@@ -98,8 +99,10 @@ const char *http_subpath(const struct http_request *req);
 /* The first header of that name, in any case, or NULL. */
 const char *http_header(const struct http_request *req, const char *name);
 /* A query parameter, decoded and valid UTF-8; "" for one without a value; NULL if it is absent.
- * A request that repeats a parameter reaches no handler. */
+ * Only on a service's port may one be repeated, and then this is the first. */
 const char *http_query(const struct http_request *req, const char *name);
+/* Whether any parameter of that name has that value. */
+bool http_query_has(const struct http_request *req, const char *name, const char *value);
 /* The query as it was sent, from its "?" on; "" if there is none. */
 const char *http_query_text(const struct http_request *req);
 /* The name of a query parameter that is not in `known`, which ends with NULL; else NULL. */

@@ -2,79 +2,100 @@
  * and the credentials. Each check finishes the request if it returns false. */
 #include "daemon/net/http/http_int.h"
 
-#include <event2/http_struct.h>
-#include <event2/keyvalq_struct.h>
 #include <strings.h>
 
+#include "daemon/base/minmax.h"
 #include "daemon/os/os_clock.h"
+
+#define QUOTED_BYTES 200u /* of a client's text in the log */
+
+static void log_refusal(
+	const struct http_request *req, const struct http_error *error, struct rt_slice value)
+{
+	struct rt_buf quoted;
+	rt_buf_init(&quoted, SIZE_MAX);
+	rt_buf_quoted(&quoted, rt_slice_of(value.p, min_u64(value.len, QUOTED_BYTES)));
+	say_limited(&req->server->refused, run_now_ms(), RUN_CONF_WARN,
+		"%s: HTTP request refused: %s (%.*s); %s", req->caller.name, error->message,
+		(int)quoted.len, (const char *)quoted.p, error->remedy);
+	rt_buf_done(&quoted);
+}
+
+/* A service's clients do not know our errors, and seldom show them. The query may hold a token. */
+static bool refuse(struct http_request *req, const struct http_error *error)
+{
+	if (http_conn_service(req->conn) != NULL && error->status < 500)
+		log_refusal(req, error, rt_slice_str(http_path(req)));
+	http_reply_error(req, error);
+	return false;
+}
 
 static bool fail(struct http_request *req, int status, const char *code, const char *message,
 	const char *remedy)
 {
-	http_reply_error(req,
+	return refuse(req,
 		&(struct http_error){
 			.status = status, .code = code, .message = message, .remedy = remedy });
-	return false;
 }
 
-/* Whatever a proxy in front might read differently than evhttp does. */
-static const char *ambiguity(const struct http_request *req)
+/* Makes this the connection's last request, of which no more is read. */
+static struct http_request *cut_short(struct http_request *req)
 {
-	static const char *const single[] = { "Host", "Origin", "Authorization", "Content-Length",
-		"Transfer-Encoding" };
-	unsigned seen = 0;
-	for (const struct evkeyval *header = evhttp_request_get_input_headers(req->ev)->tqh_first;
-		header != NULL; header = header->next.tqe_next) {
-		if (strpbrk(header->key, " \t") != NULL)
-			return "a header's name contains a blank";
-		for (unsigned i = 0; i < sizeof single / sizeof single[0]; i++) {
-			if (strcasecmp(header->key, single[i]) != 0)
-				continue;
-			if (seen & 1u << i)
-				return "a header that may appear only once is repeated";
-			seen |= 1u << i;
-		}
-	}
-	const char *length = http_header(req, "Content-Length");
-	const char *coding = http_header(req, "Transfer-Encoding");
-	if (coding != NULL && (length != NULL || strcasecmp(coding, "chunked") != 0))
-		return "Transfer-Encoding must be chunked, and excludes Content-Length";
-	unsigned bodiless = ~(unsigned)(EVHTTP_REQ_GET | EVHTTP_REQ_POST | EVHTTP_REQ_PUT |
-					EVHTTP_REQ_DELETE | EVHTTP_REQ_OPTIONS | EVHTTP_REQ_PATCH);
-	if ((evhttp_request_get_command(req->ev) & bodiless) &&
-		(coding != NULL || (length != NULL && strcmp(length, "0") != 0)))
-		return "this method takes no body";
-	return NULL;
+	req->message.keeps_alive = false;
+	req->conn->linger = true;
+	return req;
 }
 
-/* The host in an absolute target replaces the header. evhttp takes such a request for one to a proxy,
- * and would go by Proxy-Connection. */
-static void take_absolute_target(struct http_request *req)
+static bool check_framing(struct http_request *req)
 {
-	struct evkeyvalq *headers = evhttp_request_get_input_headers(req->ev);
-	evhttp_remove_header(headers, "Host");
-	MUST(evhttp_add_header(headers, "Host", req->target.host) == 0);
-	req->ev->flags &= ~EVHTTP_PROXY_REQUEST;
+	if (req->message.phase == HTTP_PHASE_MALFORMED)
+		return fail(cut_short(req), 400, "bad_request", req->message.error,
+			"send a well-formed HTTP/1.1 request; for TLS, use the HTTPS port");
+	if (req->message.phase != HTTP_PHASE_TOO_LARGE)
+		return true;
+	/* OpenTofu splits its state when it reads "too large". */
+	return refuse(cut_short(req),
+		&(struct http_error){ .status = 413,
+			.code = "body_too_large",
+			.message =
+				"the body is too large for httpMaxBodyBytes, or its share of the memory budget",
+			.remedy =
+				"send a smaller body, or raise httpMaxBodyBytes or memoryBudgetBytes",
+			.extra = json_pack("{sI}", "limit",
+				(json_int_t)req->server->options.max_body_bytes) });
 }
 
-static bool check_syntax(struct http_request *req)
+static bool check_target(struct http_request *req)
 {
-	const char *bad_target = http_target_parse(evhttp_request_get_uri(req->ev), &req->target);
-	const char *ambiguous = ambiguity(req);
-	/* evhttp ignores Connection: close in the reply to CONNECT and to a proxy request */
-	if (ambiguous != NULL || bad_target != NULL) {
-		http_set_header(req, "Connection", "close");
-		req->conn->close_when_sent = req->conn->linger = true;
-	}
-	if (ambiguous != NULL)
-		return fail(
-			req, 400, "bad_request", ambiguous, "send a well-formed HTTP/1.1 request");
-	if (bad_target != NULL)
-		return fail(req, 400, "bad_url", bad_target,
-			"write the URL in UTF-8, percent-encode %, # and ? in names, and give each "
-			"parameter once");
-	if (req->target.host != NULL)
-		take_absolute_target(req);
+	const char *name = req->message.method;
+	req->method = strcmp(name, "GET") == 0 || strcmp(name, "HEAD") == 0 ? HTTP_GET
+		      : strcmp(name, "POST") == 0                           ? HTTP_POST
+		      : strcmp(name, "PUT") == 0                            ? HTTP_PUT
+		      : strcmp(name, "DELETE") == 0                         ? HTTP_DELETE
+									    : 0;
+	const char *wrong = http_target_parse(req->message.target, &req->target);
+	if (wrong == NULL && req->target.repeats && http_conn_service(req->conn) == NULL)
+		wrong = "the URL repeats a query parameter";
+	return wrong == NULL ||
+	       fail(cut_short(req), 400, "bad_url", wrong,
+		       "write the URL in UTF-8, percent-encode %, # and ? in names, and give each parameter once");
+}
+
+static bool ask_for_body(struct http_request *req)
+{
+	if (http_conn_is_extra(req->conn)) /* no probe has one */
+		return refuse(cut_short(req), &http_too_many_connections);
+	const char *expect = req->message.is_1_0 ? NULL : http_header(req, "Expect");
+	if (expect != NULL && strcasecmp(expect, "100-continue") != 0)
+		return fail(cut_short(req), 417, "bad_request", "Expect is not 100-continue",
+			"leave that header out");
+	if (expect != NULL)
+		http_conn_write(req->conn, rt_slice_str("HTTP/1.1 100 Continue\r\n\r\n"));
+	return true;
+}
+
+static bool check_range(struct http_request *req)
+{
 	/* Ignoring the header would replace the whole with the part. */
 	if (http_method(req) != HTTP_GET && http_header(req, "Content-Range") != NULL)
 		return fail(req, 400, "bad_request", "a write cannot have Content-Range",
@@ -85,32 +106,50 @@ static bool check_syntax(struct http_request *req)
 static bool refuse_foreign(struct http_request *req, const char *code, const char *message,
 	const char *remedy, const char *value)
 {
-	struct rt_buf quoted;
-	rt_buf_init(&quoted, 1024);
-	rt_buf_quoted(&quoted, rt_slice_of(value, strnlen(value, 200)));
-	req->server->stats.foreign_refused++;
+	const struct http_error error = {
+		.status = 403, .code = code, .message = message, .remedy = remedy
+	};
+	req->server->shared->foreign_refused++;
 	audit_record(
 		&req->server->options.audit, &(struct audit_event){ .kind = AUDIT_DENIED,
 						     .operation = "request",
 						     .reason = code,
 						     .address = rt_slice_str(req->caller.address),
 						     .http = true });
-	say_limited(&req->server->refused, run_now_ms(), RUN_CONF_WARN,
-		"%s: HTTP request refused: %s (%.*s); %s", req->caller.name, message,
-		(int)quoted.len, (const char *)quoted.p, remedy);
-	rt_buf_done(&quoted);
-	return fail(req, 403, code, message, remedy);
+	log_refusal(req, &error, rt_slice_str(value));
+	http_reply_error(req, &error);
+	return false;
+}
+
+/* The host in an absolute target replaces the header. */
+static const char *host_of(const struct http_request *req)
+{
+	return req->target.host != NULL ? req->target.host : http_header(req, "Host");
+}
+
+/* A page can leave out Referer and Origin, and in some browsers replace User-Agent. It can change Accept-Language but
+ * not remove it. Node's fetch sends that too, but with Sec-Fetch-Mode, which no page can set, and which no browser
+ * sends without Sec-Fetch-Site or Origin. */
+static bool may_be_browser(const struct http_request *req)
+{
+	const char *agent = http_header(req, "User-Agent");
+	return (agent != NULL && strncasecmp(agent, "Mozilla/", 8) == 0) ||
+	       http_header(req, "Origin") != NULL || http_header(req, "Referer") != NULL ||
+	       http_header(req, "Sec-Fetch-Site") != NULL ||
+	       (http_header(req, "Accept-Language") != NULL &&
+		       http_header(req, "Sec-Fetch-Mode") == NULL);
 }
 
 /* A page whose own name was pointed at this server is same-origin to the browser, and only Host
  * gives it away. Over TLS the certificate has ruled that out. Browsers always send Host. */
 static bool check_host(struct http_request *req, const struct http_route *route)
 {
-	const char *host = http_header(req, "Host");
+	const char *host = host_of(req);
 	bool monitoring = req->conn->port->flags & HTTP_PORT_MONITORING;
 	bool exempt = route != NULL && (route->any_host || (route->scraped && monitoring));
 	if (exempt || host == NULL || req->caller.secure ||
-		http_host_allowed(host, req->server->options.hosts))
+		http_host_allowed(host, req->server->options.hosts) ||
+		(http_conn_service(req->conn) != NULL && !may_be_browser(req)))
 		return true;
 	return refuse_foreign(req, "unknown_host", "the Host header is not a name of this server",
 		"use the server's address, or add the name to httpAllowedHosts", host);
@@ -133,8 +172,8 @@ static bool check_origin(struct http_request *req)
 {
 	static const char message[] = "the request comes from a web page of another origin";
 	static const char remedy[] = "to trust that page, add its origin to httpAllowedOrigins";
-	const char *origin = http_header(req, "Origin"), *host = http_header(req, "Host");
-	if (origin != NULL && http_origin_listed(origin, req->server->options.origins)) {
+	const char *origin = http_header(req, "Origin"), *host = host_of(req);
+	if (origin != NULL && http_is_listed(origin, req->server->options.origins)) {
 		allow_origin(req, origin);
 		return true;
 	}
@@ -176,10 +215,18 @@ static bool answer_preflight(struct http_request *req, const struct http_route *
 static bool check_route(struct http_request *req, const struct http_route *route)
 {
 	bool monitoring = req->conn->port->flags & HTTP_PORT_MONITORING;
-	const struct http_service *service = req->conn->port->service;
+	const struct http_service *service = http_conn_service(req->conn);
 	if (route == NULL && !monitoring && !req->server->started)
 		return fail(req, 503, "starting", "the server is starting",
 			"try again when /readyz answers 200");
+	bool is_options = strcmp(req->message.method, "OPTIONS") == 0;
+	if (is_options && route != NULL && http_header(req, "Origin") != NULL)
+		return answer_preflight(req, route);
+	if (is_options && service != NULL) { /* HAProxy's default check */
+		list_methods(req, "Allow", route != NULL ? route->methods : 0);
+		http_reply(req, 200, NULL, (struct rt_slice){ 0 });
+		return false;
+	}
 	if (route == NULL)
 		return fail(req, 404, "no_route", "nothing is served at this path",
 			service != NULL ? service->no_route_remedy
@@ -189,9 +236,6 @@ static bool check_route(struct http_request *req, const struct http_route *route
 				: "see pando-http(7) for the paths");
 	if (http_method(req) & route->methods)
 		return true;
-	if (evhttp_request_get_command(req->ev) == EVHTTP_REQ_OPTIONS &&
-		http_header(req, "Origin") != NULL)
-		return answer_preflight(req, route);
 	list_methods(req, "Allow", route->methods);
 	return fail(req, 405, "method_not_allowed", "this path does not take that method",
 		"use one of the methods in the Allow header");
@@ -216,7 +260,7 @@ static bool check_credentials(struct http_request *req)
 			"the client certificate gives no usable identity",
 			"use a certificate with a shorter subject, or raise maxIdentityBytesPerConnection");
 	const char *header = http_header(req, "Authorization");
-	const struct http_service *service = req->conn->port->service;
+	const struct http_service *service = http_conn_service(req->conn);
 	if (header == NULL ||
 		(service != NULL && service->has_tokens && strncasecmp(header, "Basic ", 6) != 0))
 		return true;
@@ -228,20 +272,31 @@ static bool check_credentials(struct http_request *req)
 	return true;
 }
 
-void http_dispatch(struct evhttp_request *ev, void *arg)
+static void serve(struct http_request *req)
 {
-	struct http_port *port = arg;
-	struct http_request *req = http_request_new(http_conn_serve(port, ev), ev);
-	if (http_conn_is_extra(req->conn)) {
-		http_set_header(req, "Connection", "close");
-		req->conn->linger = true;
-	}
-	if (!check_syntax(req))
-		return;
-	const struct http_route *route = http_find_route(port, req->target.path);
-	if (!check_host(req, route) || !check_origin(req) || !check_admitted(req, route) ||
-		!check_route(req, route) || !check_credentials(req))
+	req->conn->state = CONN_SERVING;
+	evtimer_del(&req->conn->deadline);
+	if (http_conn_is_extra(req->conn))
+		(void)cut_short(req);
+	const struct http_route *route =
+		http_find_route(req->server, req->conn->port, req->target.path);
+	if (!check_range(req) || !check_host(req, route) || !check_origin(req) ||
+		!check_admitted(req, route) || !check_route(req, route) || !check_credentials(req))
 		return;
 	req->prefix_len = strlen(route->prefix);
 	route->handler(req, route->arg);
+}
+
+void http_dispatch(struct http_request *req)
+{
+	struct http_conn *conn = req->conn;
+	enum http_phase phase = req->message.phase;
+	bool is_new = req->target.path == NULL;
+	if ((is_new && phase != HTTP_PHASE_MALFORMED && !check_target(req)) ||
+		!check_framing(req) || (is_new && http_must_move(conn, req->target.path)))
+		return;
+	if (phase == HTTP_PHASE_COMPLETE)
+		serve(req);
+	else if (conn->state == CONN_HEAD && ask_for_body(req))
+		conn->state = CONN_BODY;
 }

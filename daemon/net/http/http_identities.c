@@ -38,7 +38,7 @@ static bool add(void *arg, struct rt_slice scheme, struct rt_slice id)
 bool http_identities_read(struct http_identities *identities, const struct http_conn *conn,
 	struct http_caller *caller)
 {
-	const struct http_options *options = &conn->port->server->options;
+	const struct http_options *options = &conn->server->options;
 	identities->bytes_left = options->max_identity_bytes;
 	if (caller->secure && !tls_peer_identities(tls_stream_ssl(conn->tls),
 				      options->x509_super_user, add, identities))

@@ -1,26 +1,27 @@
 /* Inside of daemon/net/http.
  *
- * http_server.c    ports and routes
- * http_conn.c      connections: admission, deadlines, memory, closing
+ * http_server.c    servers and routes, and connections on their way between them
+ * http_port.c      listening and admission
+ * http_conn.c      connections: deadlines, memory, closing
  * http_tls.c       their handshakes
- * http_io.c        their bytes, between the socket and evhttp
+ * http_io.c        their bytes
  * http_takeover.c  those that speak HTTP/2
  * http_dispatch.c  what a request must pass before its handler sees it
  * http_request.c   the calls of handlers
  *
- * evhttp frees a connection in the middle of its own calls. So everything that follows from the end
- * of a connection, and every close that we decide, runs later, from the connection's own event. */
+ * Handlers may end a connection in the middle of its own input, and the account may end any. So a connection is
+ * only marked as doomed, and is closed later, from its own event. */
 #ifndef PANDO_HTTP_INT_H
 #define PANDO_HTTP_INT_H
 
 #include <event2/buffer.h>
-#include <event2/bufferevent.h>
 #include <event2/event.h>
-#include <event2/http.h>
+#include <event2/event_struct.h>
+#include <pthread.h>
 
 #include "daemon/base/limits.h"
 #include "daemon/base/srv_gate.h"
-#include "daemon/net/http/http_frame.h"
+#include "daemon/net/http/http_message.h"
 #include "daemon/net/http/http_parse.h"
 #include "daemon/net/http/http_server.h"
 #include "daemon/net/http/http_service.h"
@@ -34,84 +35,97 @@
 
 /* The measured state of an idle connection: its own, OpenSSL's after and during the handshake, that for
  * each of the client's certificates beside its bytes, and nghttp2's. */
-#define HTTP_CONN_BYTES (4u << 10)
+#define HTTP_CONN_BYTES (2u << 10)
 #define HTTP_TLS_BYTES (20u << 10)
 #define HTTP_HANDSHAKE_BYTES (56u << 10)
 #define HTTP_CERTIFICATE_BYTES (4u << 10)
 #define HTTP_H2_BYTES (26u << 10)
 
+/* What an acceptor and its workers have together. */
+struct http_shared {
+	struct http_server *acceptor, *workers[LIMIT_IO_THREADS];
+	unsigned worker_count;
+	pthread_mutex_t mutex;    /* of the ports' gates and the servers' arrivals */
+	_Atomic uint64_t sockets; /* of all connections */
+	_Atomic uint64_t connections, replies[5], connections_refused, timeouts, shed,
+		foreign_refused; /* http_stats */
+};
+
 struct http_server {
 	struct event_base *base;
 	struct http_options options;
+	struct http_shared *shared;
 	struct http_branch *branch;
+	const struct http_service *services[HTTP_SERVICES_MAX];
 	struct http_route *routes;
 	size_t route_count;
-	bool started;
-	struct rt_list ports, conns;
-	struct http_conn *feeding;         /* whose input evhttp is reading */
-	struct tls_handshaker *handshaker; /* NULL without TLS */
-	struct event *handshakes;          /* some have finished */
-	int handshakes_fd;
-	size_t requests;  /* unfinished */
-	size_t orphans;   /* those of them whose connection is gone */
-	size_t lingering; /* connections */
-	struct http_stats stats;
+	bool started, draining, closed;
+	struct rt_list conns, arrivals;
+	struct event wake; /* an eventfd, for arrivals and finished handshakes */
+	int wake_fd;
+	size_t orphans;        /* unfinished requests whose connection is gone */
+	size_t lingering;      /* connections */
+	struct rt_buf scratch; /* for the framing of replies */
+	char date[48];         /* the header, as of date_s */
+	time_t date_s;
 	struct say_limiter refused, trouble;
+
+	/* The acceptor's. */
+	struct rt_list ports;
+	struct tls_handshaker *handshaker; /* NULL without TLS */
+	unsigned next_worker;
 };
 
+/* The acceptor's. Workers read its settings, and leave its gate. */
 struct http_port {
 	struct rt_list link;
 	struct http_server *server;
-	unsigned flags;                     /* enum http_port_flags */
-	const struct http_service *service; /* NULL for pando's own */
+	unsigned flags; /* enum http_port_flags */
+	unsigned service;
 	enum tls_client_auth client_auth;
-	struct evhttp *evhttp;
-	struct evconnlistener *listener;
-	struct event *resume; /* enables the listener again */
-	unsigned accepted;    /* since then */
+	int fd; /* -1 once it is closed */
+	struct event readable, resume;
 	struct run_gate gate;
 	struct rt_list extras; /* connections that the gate has not admitted, oldest first */
 };
 
 enum http_conn_state {
-	CONN_ACCEPTED,   /* evhttp has not told us of its side yet */
 	CONN_HANDSHAKE,  /* the handshaker has the socket */
+	CONN_NEW,        /* its protocol is not known yet */
 	CONN_IDLE,       /* between requests */
-	CONN_READING,    /* a request */
-	CONN_REJECTED,   /* an error is queued, and there is no request */
-	CONN_SERVING,    /* from the handler's call until the reply is out */
+	CONN_HEAD,       /* reading a request's head, or taking that to another server */
+	CONN_BODY,       /* reading its body */
+	CONN_SERVING,    /* the request is its handler's */
+	CONN_SENDING,    /* the rest of the reply */
 	CONN_TAKEN_OVER, /* by its service's HTTP/2 */
-	CONN_CLOSED,     /* evhttp has dropped it */
 	CONN_LINGERING,  /* discarding input, so that no reset destroys the last reply */
 };
 
 struct http_conn {
-	struct rt_list link;
+	struct rt_list link; /* in its server's conns or arrivals */
+	struct http_server *server;
+	struct http_server *destination; /* to which it is about to move, or NULL */
 	struct http_port *port;
 	enum http_conn_state state;
 	int fd;
 	struct tls_stream *tls; /* NULL without TLS */
 	struct tls_handshake handshake;
-	struct bufferevent *bev;         /* evhttp's buffers and callbacks; it has no socket */
-	struct evhttp_connection *evcon; /* NULL in CONN_ACCEPTED and from CONN_CLOSED on */
-	struct event *work, *deadline, *discard;
-	struct event *readable, *more, *writable; /* `more`: input waits in `in` or in `tls` */
-	struct rt_buf in;                         /* evhttp has got it up to in_at */
+	struct event work, deadline, readable, writable;
+	struct event more; /* input waits in `in` or in `tls` */
+	struct rt_buf in;  /* what could not be taken when it came, from in_at on */
 	size_t in_at;
-	struct http_framer framer;
-	uint64_t request_bytes;         /* read since the last reply */
-	int kernel_bytes;               /* unsent in the socket, when last asked */
-	struct rt_list extra;           /* in port.extras */
-	struct http_caller caller;      /* without identities */
-	struct http_request *request;   /* unfinished, or NULL */
-	struct evhttp_request *sending; /* finished but not yet sent; ours to free if it never is */
+	struct evbuffer *out;
+	uint64_t request_bytes;       /* read since the last reply */
+	size_t burst_bytes;           /* sent since the loop last polled it */
+	int kernel_bytes;             /* unsent in the socket, when last asked */
+	struct rt_list extra;         /* in port.extras */
+	struct http_caller caller;    /* without identities */
+	struct http_request *request; /* from CONN_HEAD to CONN_SERVING */
+	void *session;                /* of the protocol that has taken it over, or NULL */
 	struct http_charge charge;
-	uint64_t received, unsent, held; /* the work that it is charged for */
-	bool admitted;                   /* by the port's gate */
-	bool doomed;                     /* to be closed by `work` */
-	bool watched;                    /* read even while it is served */
-	void *session;                   /* of the protocol that has taken it over, or NULL */
-	bool protocol_known;
+	uint64_t held; /* see http_conn_hold */
+	bool admitted; /* by the port's gate */
+	bool doomed;   /* to be closed by `work` */
 	bool close_when_sent;
 	bool linger;
 };
@@ -123,14 +137,15 @@ struct http_identities {
 
 struct http_request {
 	struct http_server *server;
-	struct http_conn *conn;    /* NULL once that is gone */
-	struct evhttp_request *ev; /* ours until it is finished */
+	struct http_conn *conn; /* NULL once that is gone */
+	struct http_message message;
+	enum http_method method; /* 0 for one that no route has */
 	struct http_target target;
 	size_t prefix_len;
 	struct http_caller caller;
 	struct http_identities identities;
 	struct rt_buf basic;
-	struct rt_slice body; /* null until http_body is called */
+	struct rt_buf headers; /* lines of the reply */
 	size_t reserved;
 	bool streaming;
 	http_handler_fn *on_close, *on_drain;
@@ -139,43 +154,56 @@ struct http_request {
 
 /* ---- http_server.c ---- */
 
-/* The route for a path on that port, or NULL. */
-const struct http_route *http_find_route(const struct http_port *port, const char *path);
+/* That server's route for a path on the port, or NULL. */
+const struct http_route *http_find_route(
+	const struct http_server *server, const struct http_port *port, const char *path);
+/* Whether that path, or HTTP/2 for NULL, is another server's to serve. If so, sets conn.destination. */
+bool http_must_move(struct http_conn *conn, const char *path);
+/* Gives the connection to that server's thread. The caller must not touch it again. */
+void http_move(struct http_conn *conn);
 
-/* ---- http_conn.c ---- */
+/* ---- http_port.c ---- */
 
-/* evhttp's bevcb, for each accepted socket; arg is the port. */
-struct bufferevent *http_conn_accept(struct event_base *base, void *arg);
-/* The connection of a request that evhttp has just read, now in CONN_SERVING. */
-struct http_conn *http_conn_serve(struct http_port *port, struct evhttp_request *ev);
-/* Keeps reading while a request is unfinished, so that the client's close is noticed. */
-void http_conn_watch(struct http_conn *conn);
-/* Takes over evhttp's side of a request and sends its reply; with status 0, the end of its stream. */
-void http_conn_send(
-	struct http_conn *conn, struct evhttp_request *ev, int status, const char *reason);
-/* Begins to read requests, the first of which must be complete within that time. */
-void http_conn_open(struct http_conn *conn, int64_t timeout_ms);
-/* The first byte of a later request has come. */
-void http_conn_begin_reading(struct http_conn *conn);
-/* Sets what it holds, for which it or others may be shed. */
-void http_conn_account(struct http_conn *conn, uint64_t received, uint64_t unsent);
-/* Answers input that has not become a request, and then closes the connection. */
-void http_conn_reject(struct http_conn *conn, const struct http_error *error);
+/* Accepts what has connected already, and stops listening. A closed one is fine. */
+void http_port_close(struct http_port *port);
+/* Gives up the connection's place, if it has one. */
+void http_port_leave(struct http_conn *conn);
 /* Whether it is above the port's limits. */
 static inline bool http_conn_is_extra(const struct http_conn *conn) { return !conn->admitted; }
 extern const struct http_error http_too_many_connections;
+
+/* ---- http_conn.c ---- */
+
+/* A connection of the port's server, which takes over the socket. */
+struct http_conn *http_conn_new(struct http_port *port, int fd);
+/* NULL on pando's own ports. */
+static inline const struct http_service *http_conn_service(const struct http_conn *conn)
+{
+	return conn->server->services[conn->port->service];
+}
+/* Puts it into a server's list, loop and branch of the account, and takes it out of them. */
+void http_conn_attach(struct http_conn *conn, struct http_server *server);
+void http_conn_detach(struct http_conn *conn);
+/* Closes it after that time, or sooner if it only delays a stop. */
+void http_conn_set_deadline(struct http_conn *conn, int64_t ms);
+/* Charges what it holds now, for which it or others may be shed. */
+void http_conn_account(struct http_conn *conn);
+/* Has its output sent later in this iteration of the loop. */
+void http_conn_schedule(struct http_conn *conn);
 /* Dooms it for the memory that it holds, and logs why. */
 void http_conn_shed(struct http_conn *conn, const char *why);
 http_evict_fn http_conn_evict;
 /* Closes the connection from the event loop. */
 void http_conn_doom(struct http_conn *conn);
-/* Closes and frees it now; not from within evhttp. */
+/* Closes and frees it now. */
 void http_conn_destroy(struct http_conn *conn);
 
 /* ---- http_tls.c ---- */
 
 /* Lends the socket to the handshaker. Afterwards the connection is opened or doomed. */
 void http_tls_begin(struct http_conn *conn);
+/* Takes back the sockets whose handshakes are over. */
+void http_tls_take_finished(struct http_server *server);
 /* Ends the handshaker, if there is one, and takes all sockets back. */
 void http_tls_stop(struct http_server *server);
 
@@ -186,22 +214,13 @@ void http_io_on_readable(evutil_socket_t fd, short what, void *arg);
 void http_io_on_writable(evutil_socket_t fd, short what, void *arg);
 /* Reads again, from the event loop. */
 void http_io_resume(struct http_conn *conn);
-/* The same for a new request, whose accounts begin with what has come already. */
-void http_io_next_request(struct http_conn *conn);
-/* Takes back what evhttp has got beyond the end of its request. */
-void http_io_request_read(struct http_conn *conn);
-/* Sends as much of the output as the socket takes; not from within evhttp. */
+/* Sends as much of the output as the socket takes; not from within a handler. */
 void http_io_flush(struct http_conn *conn);
-/* evbuffer_add, in pieces of HTTP_PIECE_BYTES. */
-void http_buffer_add(struct evbuffer *buffer, struct rt_slice bytes);
 
 /* ---- http_takeover.c ---- */
 
-/* Looks at a connection's first bytes, and may hand it over or doom it. False if it needs more. */
-bool http_takeover_decide(struct http_conn *conn, struct rt_slice input);
-/* The calls of struct http_protocol. */
-size_t http_takeover_input(struct http_conn *conn, struct rt_slice bytes);
-void http_takeover_drained(struct http_conn *conn);
+/* Looks at the first bytes in CONN_NEW. Unless it needs more, changes the state or moves or dooms the connection. */
+void http_takeover_decide(struct http_conn *conn, struct rt_slice input);
 /* Closes the session, if there is one. */
 void http_takeover_end(struct http_conn *conn);
 
@@ -215,14 +234,13 @@ bool http_identities_read(struct http_identities *identities, const struct http_
 
 /* ---- http_dispatch.c ---- */
 
-/* evhttp's gencb; arg is the port. */
-void http_dispatch(struct evhttp_request *ev, void *arg);
+/* Takes the next step with a request whose parser is past the head: refuses it, has it moved, waits for its body, or
+ * calls its handler. */
+void http_dispatch(struct http_request *req);
 
 /* ---- http_request.c ---- */
 
-/* A request of the connection, without a target yet. */
-struct http_request *http_request_new(struct http_conn *conn, struct evhttp_request *ev);
-/* Appends a whole reply that ends the connection, for errors before there is a request. */
-void http_raw_error(struct http_server *server, const struct http_error *error, struct rt_buf *out);
+/* Gives the connection a request that is still to be read. */
+void http_request_begin(struct http_conn *conn);
 
 #endif

@@ -9,7 +9,7 @@
 
 #define SEPARATORS ", \t"
 
-static int hex_value(char c)
+int http_hex_value(char c)
 {
 	if (c >= '0' && c <= '9')
 		return c - '0';
@@ -24,7 +24,7 @@ static bool is_utf8(const char *text)
 	return string != NULL;
 }
 
-/* In place. evhttp_uridecode would pass bad escapes through, and cut the text at %00. */
+/* In place. */
 static const char *decode(char *text, bool plus_is_blank)
 {
 	char *to = text;
@@ -32,7 +32,8 @@ static const char *decode(char *text, bool plus_is_blank)
 	for (const char *from = text; *from != '\0'; from++) {
 		char c = *from == '+' && plus_is_blank ? ' ' : *from;
 		if (c == '%') {
-			int high = hex_value(from[1]), low = high < 0 ? -1 : hex_value(from[2]);
+			int high = http_hex_value(from[1]),
+			    low = high < 0 ? -1 : http_hex_value(from[2]);
 			if (low < 0)
 				return "a % in the URL is not followed by two hexadecimal digits";
 			c = (char)(high << 4 | low);
@@ -58,8 +59,7 @@ static const char *parse_parameter(char *text, struct http_target *target)
 	if (wrong == NULL)
 		wrong = decode(text, true);
 	for (size_t i = 0; wrong == NULL && i < target->query_count; i++)
-		if (strcmp(target->query[i].name, text) == 0)
-			wrong = "the URL repeats a query parameter";
+		target->repeats |= strcmp(target->query[i].name, text) == 0;
 	target->query[target->query_count].name = text;
 	target->query[target->query_count++].value = value;
 	return wrong;
@@ -102,6 +102,7 @@ const char *http_target_parse(const char *text, struct http_target *ret)
 {
 	split_target(text, ret);
 	ret->query_count = 0;
+	ret->repeats = false;
 	const char *wrong = parse_target(ret);
 	if (wrong != NULL) {
 		ret->path[0] = '\0';
@@ -186,10 +187,10 @@ bool http_origin_is_own(const char *origin, const char *host, bool secure)
 	       strcasecmp(origin + 7, host) == 0;
 }
 
-bool http_origin_listed(const char *origin, const char *list)
+bool http_is_listed(const char *word, const char *list)
 {
 	for (struct rt_slice item; next_item(&list, &item);)
-		if (equals(origin, strlen(origin), item))
+		if (equals(word, strlen(word), item))
 			return true;
 	return false;
 }

@@ -1,4 +1,4 @@
-/* What evhttp leaves to its user: strict decoding of request targets and credentials, and the rules
+/* Strict decoding of request targets and credentials, and the rules
  * on Host and Origin. Only text goes in and out. */
 #ifndef PANDO_HTTP_PARSE_H
 #define PANDO_HTTP_PARSE_H
@@ -14,6 +14,7 @@ struct http_target {
 		const char *name, *value;
 	} query[HTTP_QUERY_MAX];
 	size_t query_count;
+	bool repeats; /* a parameter's name */
 };
 
 /* Decodes "/path?query", or the same after "http://host". Returns NULL, or what is wrong with it
@@ -33,7 +34,10 @@ bool http_host_allowed(const char *host, const char *list);
  * since a proxy may have ended the TLS. */
 bool http_origin_is_own(const char *origin, const char *host, bool secure);
 
-/* Whether the origin is in the list, which is separated by commas or blanks and has no patterns. */
-bool http_origin_listed(const char *origin, const char *list);
+/* Whether the word, in any case, is in a list that is separated by commas or blanks. */
+bool http_is_listed(const char *word, const char *list);
+
+/* The value of a hexadecimal digit, or -1. */
+int http_hex_value(char c);
 
 #endif

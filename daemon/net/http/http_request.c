@@ -1,24 +1,25 @@
 /* The calls of handlers: reading a request, and finishing it. */
 #include "daemon/net/http/http_int.h"
 
-#include <event2/http_struct.h>
+#include <strings.h>
+#include <time.h>
 
 #include "daemon/os/os_json.h"
 #include "schema/runtime/rt_mem.h"
 
-struct http_request *http_request_new(struct http_conn *conn, struct evhttp_request *ev)
+void http_request_begin(struct http_conn *conn)
 {
 	struct http_request *req = rt_calloc(1, sizeof *req);
-	req->server = conn->port->server;
+	req->server = conn->server;
 	req->conn = conn;
-	req->ev = ev;
+	http_message_init(&req->message, req->server->options.max_header_bytes,
+		req->server->options.max_body_bytes);
 	req->caller = conn->caller;
 	http_identities_init(&req->identities);
 	rt_buf_init(&req->basic, req->server->options.max_header_bytes);
-	evhttp_request_own(ev); /* or evhttp would free it with the connection */
+	rt_buf_init(&req->headers, SIZE_MAX);
 	conn->request = req;
-	req->server->requests++;
-	return req;
+	conn->state = CONN_HEAD;
 }
 
 static void release(struct http_request *req)
@@ -28,27 +29,26 @@ static void release(struct http_request *req)
 		explicit_bzero(req->basic.p, req->basic.len);
 	rt_buf_done(&req->basic);
 	http_target_done(&req->target);
+	http_message_done(&req->message);
+	rt_buf_done(&req->headers);
+	if (req->conn != NULL) {
+		req->conn->request = NULL;
+		req->conn->state = CONN_SENDING;
+	}
 	(void)http_reserve(req, 0);
 	http_hold(req, 0);
-	req->server->requests--;
 	req->server->orphans -= req->conn == NULL;
-	rt_free((void *)(uintptr_t)req->body.p);
 	rt_free(req);
 }
 
 const struct http_caller *http_caller(const struct http_request *req) { return &req->caller; }
 
-enum http_method http_method(const struct http_request *req)
-{
-	enum evhttp_cmd_type type = evhttp_request_get_command(req->ev);
-	return type == EVHTTP_REQ_GET || type == EVHTTP_REQ_HEAD ? HTTP_GET
-	       : type == EVHTTP_REQ_POST                         ? HTTP_POST
-	       : type == EVHTTP_REQ_PUT                          ? HTTP_PUT
-	       : type == EVHTTP_REQ_DELETE                       ? HTTP_DELETE
-								 : 0; /* reaches no handler */
-}
+enum http_method http_method(const struct http_request *req) { return req->method; }
 
-const char *http_path(const struct http_request *req) { return req->target.path; }
+const char *http_path(const struct http_request *req)
+{
+	return req->target.path != NULL ? req->target.path : "";
+}
 
 const char *http_subpath(const struct http_request *req)
 {
@@ -57,7 +57,7 @@ const char *http_subpath(const struct http_request *req)
 
 const char *http_header(const struct http_request *req, const char *name)
 {
-	return evhttp_find_header(evhttp_request_get_input_headers(req->ev), name);
+	return http_message_header(&req->message, name);
 }
 
 const char *http_query(const struct http_request *req, const char *name)
@@ -68,9 +68,18 @@ const char *http_query(const struct http_request *req, const char *name)
 	return NULL;
 }
 
+bool http_query_has(const struct http_request *req, const char *name, const char *value)
+{
+	for (size_t i = 0; i < req->target.query_count; i++)
+		if (strcmp(req->target.query[i].name, name) == 0 &&
+			strcmp(req->target.query[i].value, value) == 0)
+			return true;
+	return false;
+}
+
 const char *http_query_text(const struct http_request *req)
 {
-	return strchrnul(evhttp_request_get_uri(req->ev), '?');
+	return strchrnul(req->message.target, '?');
 }
 
 const char *http_unknown_query(const struct http_request *req, const char *const *known)
@@ -87,21 +96,11 @@ const char *http_unknown_query(const struct http_request *req, const char *const
 
 struct rt_slice http_body(struct http_request *req)
 {
-	if (req->body.p != NULL)
-		return req->body;
-	/* evbuffer_pullup would round the size up to a power of two */
-	struct evbuffer *pieces = evhttp_request_get_input_buffer(req->ev);
-	size_t len = evbuffer_get_length(pieces);
-	uint8_t *bytes = rt_alloc(len);
-	MUST(evbuffer_remove(pieces, bytes, len) >= 0);
-	req->body = rt_slice_of(bytes, len);
-	return req->body;
+	const struct rt_buf *body = &req->message.body;
+	return body->len > 0 ? rt_slice_of(body->p, body->len) : rt_slice_str("");
 }
 
-bool http_closed(const struct http_request *req)
-{
-	return req->conn == NULL || req->conn->evcon == NULL || req->conn->doomed;
-}
+bool http_closed(const struct http_request *req) { return req->conn == NULL || req->conn->doomed; }
 
 bool http_reserve(struct http_request *req, size_t bytes)
 {
@@ -118,91 +117,154 @@ void http_hold(struct http_request *req, size_t bytes)
 		http_conn_hold(req->conn, bytes);
 }
 
+/* ---- Replies ---- */
+
+/* The line of the reply with the header that `name` begins with; empty if there is none. */
+static struct rt_slice find_line(const struct rt_buf *lines, const char *name)
+{
+	size_t name_len = (size_t)(strchrnul(name, ':') - name);
+	for (size_t at = 0, len; at < lines->len; at += len) {
+		const char *line = (const char *)lines->p + at;
+		len = (size_t)((const char *)memchr(line, '\n', lines->len - at) + 1 - line);
+		if (len > name_len && line[name_len] == ':' &&
+			strncasecmp(line, name, name_len) == 0)
+			return rt_slice_of(line, len);
+	}
+	return (struct rt_slice){ 0 };
+}
+
+static void put_header(struct rt_buf *out, const char *name, const char *value)
+{
+	rt_buf_str(out, name);
+	rt_buf_str(out, ": ");
+	rt_buf_str(out, value);
+	rt_buf_str(out, "\r\n");
+}
+
 bool http_set_header(struct http_request *req, const char *name, const char *value)
 {
 	for (const char *c = value; *c != '\0'; c++)
 		if ((uint8_t)*c < 0x20 || *c == 0x7f)
 			return false;
-	struct evkeyvalq *headers = evhttp_request_get_output_headers(req->ev);
-	evhttp_remove_header(headers, name);
-	MUST(evhttp_add_header(headers, name, value) == 0);
+	struct rt_buf *lines = &req->headers;
+	struct rt_slice old = find_line(lines, name);
+	if (old.len > 0) {
+		size_t at = (size_t)(old.p - lines->p);
+		lines->len -= old.len;
+		memmove(lines->p + at, old.p + old.len, lines->len - at);
+	}
+	put_header(lines, name, value);
 	return true;
 }
 
-static const struct {
-	const char *name, *value;
-} default_headers[] = {
-	{ "Cache-Control", "no-store" },
-	{ "Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'; sandbox" },
-	{ "Cross-Origin-Resource-Policy", "same-origin" },
-	{ "X-Content-Type-Options", "nosniff" },
+static const char *const default_headers[] = {
+	"Cache-Control: no-store\r\n",
+	"Content-Security-Policy: default-src 'none'; frame-ancestors 'none'; sandbox\r\n",
+	"Cross-Origin-Resource-Policy: same-origin\r\n",
+	"X-Content-Type-Options: nosniff\r\n",
 };
 
-/* Those that evhttp lacks; NULL for the others. */
+/* The phrase is optional, and only for people. */
 static const char *reason_of(int status)
 {
-	return status == 422   ? "Unprocessable Content"
-	       : status == 423 ? "Locked"
-	       : status == 428 ? "Precondition Required"
-	       : status == 429 ? "Too Many Requests"
-	       : status == 507 ? "Insufficient Storage"
-			       : NULL;
+	static const struct {
+		int status;
+		const char *text;
+	} all[] = { { 200, "OK" }, { 201, "Created" }, { 202, "Accepted" }, { 204, "No Content" },
+		{ 301, "Moved Permanently" }, { 304, "Not Modified" }, { 400, "Bad Request" },
+		{ 401, "Unauthorized" }, { 403, "Forbidden" }, { 404, "Not Found" },
+		{ 405, "Method Not Allowed" }, { 408, "Request Timeout" }, { 409, "Conflict" },
+		{ 410, "Gone" }, { 412, "Precondition Failed" },
+		{ 413, "Request Entity Too Large" }, { 417, "Expectation Failed" },
+		{ 422, "Unprocessable Content" }, { 423, "Locked" },
+		{ 428, "Precondition Required" }, { 429, "Too Many Requests" },
+		{ 500, "Internal Server Error" }, { 501, "Not Implemented" },
+		{ 503, "Service Unavailable" }, { 504, "Gateway Timeout" },
+		{ 507, "Insufficient Storage" } };
+	for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
+		if (all[i].status == status)
+			return all[i].text;
+	return "";
 }
 
-static void count_reply(struct http_server *server, int status)
+static const char *date_now(struct http_server *server)
 {
-	ASSERT(status >= 100 && status < 600);
-	server->stats.replies[status / 100 - 1]++;
+	time_t now_s = time(NULL);
+	struct tm utc;
+	if (now_s != server->date_s && gmtime_r(&now_s, &utc) != NULL)
+		(void)evutil_date_rfc1123(server->date, sizeof server->date, &utc);
+	server->date_s = now_s;
+	return server->date;
 }
 
-static void prepare_headers(struct http_request *req, int status, const char *content_type)
+static void send_scratch(struct http_request *req)
 {
-	ASSERT(!req->streaming);
-	struct evkeyvalq *headers = evhttp_request_get_output_headers(req->ev);
-	count_reply(req->server, status);
+	struct rt_buf *text = &req->server->scratch;
+	http_conn_write(req->conn, rt_slice_of(text->p, text->len));
+	rt_buf_clear(text);
+}
+
+/* A negative length is not sent. */
+static void send_head(
+	struct http_request *req, int status, const char *content_type, int64_t length)
+{
+	ASSERT(status >= 200 && status < 600);
+	struct http_message *message = &req->message;
+	struct rt_buf *out = &req->server->scratch;
+	req->server->shared->replies[status / 100 - 1]++;
+	rt_buf_str(out, message->is_1_0 ? "HTTP/1.0 " : "HTTP/1.1 ");
+	rt_buf_fmt(out, "%d %s\r\n", status, reason_of(status));
+	rt_buf_put(out, req->headers.p, req->headers.len);
 	if (content_type != NULL)
-		http_set_header(req, "Content-Type", content_type);
+		put_header(out, "Content-Type", content_type);
 	for (size_t i = 0; i < sizeof default_headers / sizeof default_headers[0]; i++)
-		if (evhttp_find_header(headers, default_headers[i].name) == NULL)
-			MUST(evhttp_add_header(headers, default_headers[i].name,
-				     default_headers[i].value) == 0);
+		if (find_line(&req->headers, default_headers[i]).len == 0)
+			rt_buf_str(out, default_headers[i]);
+	put_header(out, "Date", date_now(req->server));
+	message->keeps_alive &= !req->server->draining;
+	if (!message->keeps_alive || message->is_1_0)
+		put_header(out, "Connection", message->keeps_alive ? "keep-alive" : "close");
+	if (length >= 0) {
+		rt_buf_str(out, "Content-Length: ");
+		rt_buf_i64(out, length);
+		rt_buf_str(out, "\r\n");
+	}
+	rt_buf_str(out, "\r\n");
+	send_scratch(req);
 }
 
 static bool is_head(const struct http_request *req)
 {
-	return evhttp_request_get_command(req->ev) == EVHTTP_REQ_HEAD;
+	return strcmp(req->message.method, "HEAD") == 0;
+}
+
+/* The whole reply is queued, or the connection has ended. */
+static void finish(struct http_request *req)
+{
+	if (req->conn != NULL) {
+		req->conn->close_when_sent = !req->message.keeps_alive;
+		http_conn_schedule(req->conn);
+	}
+	release(req);
 }
 
 void http_abort(struct http_request *req)
 {
-	if (req->conn != NULL) {
-		req->conn->request = NULL;
-		req->conn->sending = req->ev;
+	if (req->conn != NULL)
 		http_conn_doom(req->conn);
-	} else {
-		evhttp_request_free(req->ev);
-	}
 	release(req);
 }
 
 void http_reply(
 	struct http_request *req, int status, const char *content_type, struct rt_slice body)
 {
-	if (http_closed(req)) {
-		http_abort(req);
-		return;
-	}
-	prepare_headers(req, status, content_type);
+	ASSERT(!req->streaming);
 	bool bodiless = status == 204 || status == 304;
-	if (is_head(req) && !bodiless) {
-		char length[24];
-		evutil_snprintf(length, sizeof length, "%u", body.len);
-		http_set_header(req, "Content-Length", length);
-	} else if (body.len > 0 && !bodiless) {
-		http_buffer_add(evhttp_request_get_output_buffer(req->ev), body);
-	}
-	http_conn_send(req->conn, req->ev, status, reason_of(status));
-	release(req);
+	if (!http_closed(req))
+		send_head(req, status, content_type, bodiless ? -1 : (int64_t)body.len);
+	if (!http_closed(req) && !bodiless && !is_head(req))
+		http_conn_write(req->conn, body);
+	finish(req);
 }
 
 void http_reply_json(struct http_request *req, int status, json_t *value)
@@ -258,7 +320,7 @@ static void ask_to_reconnect(struct http_request *req, const struct http_error *
 	struct rt_buf text;
 	rt_buf_init(&text, SIZE_MAX);
 	rt_buf_str(&text, ": ");
-	os_json_write(error_json(error, req->target.path), OS_JSON_UTF8, &text);
+	os_json_write(error_json(error, http_path(req)), OS_JSON_UTF8, &text);
 	rt_buf_str(&text, "\nretry: 1000\n");
 	http_reply(req, 200, "text/event-stream", rt_slice_of(text.p, text.len));
 	rt_buf_done(&text);
@@ -276,22 +338,7 @@ void http_reply_error(struct http_request *req, const struct http_error *error)
 			req, "WWW-Authenticate", "Basic realm=\"pando\", charset=\"UTF-8\"");
 	if (error->status == 429 || error->status == 503)
 		http_set_header(req, "Retry-After", "1");
-	http_reply_json(req, error->status, error_json(error, req->target.path));
-}
-
-void http_raw_error(struct http_server *server, const struct http_error *error, struct rt_buf *out)
-{
-	struct rt_buf body;
-	rt_buf_init(&body, out->max);
-	os_json_write(error_json(error, ""), OS_JSON_UTF8, &body);
-	count_reply(server, error->status);
-	rt_buf_fmt(out,
-		"HTTP/1.1 %d %s\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n"
-		"Connection: close\r\n%s\r\n%.*s\n",
-		error->status, error->status == 503 ? "Service Unavailable" : "Request Refused",
-		body.len + 1, error->status == 503 ? "Retry-After: 1\r\n" : "", (int)body.len,
-		(const char *)body.p);
-	rt_buf_done(&body);
+	http_reply_json(req, error->status, error_json(error, http_path(req)));
 }
 
 void http_on_close(struct http_request *req, http_handler_fn *fn, void *arg)
@@ -299,7 +346,7 @@ void http_on_close(struct http_request *req, http_handler_fn *fn, void *arg)
 	req->on_close = fn;
 	req->on_close_arg = arg;
 	if (fn != NULL && !http_closed(req))
-		http_conn_watch(req->conn);
+		http_io_resume(req->conn);
 }
 
 void http_on_drain(struct http_request *req, http_handler_fn *fn, void *arg)
@@ -308,50 +355,51 @@ void http_on_drain(struct http_request *req, http_handler_fn *fn, void *arg)
 	req->on_drain_arg = arg;
 }
 
+/* HTTP/1.0 has no chunks, so its stream ends with the connection. For HEAD, that tells the handler to stop. */
 void http_stream_begin(struct http_request *req, int status, const char *content_type)
 {
-	prepare_headers(req, status, content_type);
+	ASSERT(!req->streaming);
 	req->streaming = true;
 	if (http_closed(req))
 		return;
-	/* HTTP/1.0 has no chunks, and with keep-alive evhttp would announce an empty body */
-	bool unframed = req->ev->major < 1 || req->ev->minor < 1;
-	while (unframed &&
-		evhttp_remove_header(evhttp_request_get_input_headers(req->ev), "Connection") == 0)
-		continue;
-	if (is_head(req)) {
-		http_set_header(req, "Connection", "close");
-		req->conn->close_when_sent = true;
+	if (req->message.is_1_0 || is_head(req))
+		req->message.keeps_alive = false;
+	else
+		http_set_header(req, "Transfer-Encoding", "chunked");
+	send_head(req, status, content_type, -1);
+	req->conn->close_when_sent = is_head(req);
+	http_io_resume(req->conn);
+}
+
+static void send_chunk(struct http_request *req, struct rt_slice bytes)
+{
+	if (req->message.is_1_0) {
+		http_conn_write(req->conn, bytes);
+		return;
 	}
-	evhttp_send_reply_start(req->ev, status, reason_of(status));
-	http_conn_watch(req->conn);
+	rt_buf_fmt(&req->server->scratch, "%x\r\n", bytes.len);
+	send_scratch(req);
+	http_conn_write(req->conn, bytes);
+	http_conn_write(req->conn, rt_slice_str("\r\n"));
 }
 
 bool http_stream_write(struct http_request *req, struct rt_slice bytes)
 {
 	ASSERT(req->streaming);
-	if (http_closed(req))
-		return false;
-	if (bytes.len > 0 && !is_head(req)) {
-		struct evbuffer *piece = evhttp_request_get_output_buffer(req->ev);
-		http_buffer_add(piece, bytes);
-		evhttp_send_reply_chunk(req->ev, piece);
-	}
+	if (!http_closed(req) && bytes.len > 0)
+		send_chunk(req, bytes);
 	return !http_closed(req);
 }
 
 size_t http_stream_backlog(const struct http_request *req)
 {
-	return req->conn != NULL ? req->conn->unsent : 0;
+	return req->conn != NULL ? http_conn_backlog(req->conn) : 0;
 }
 
 void http_stream_end(struct http_request *req)
 {
 	ASSERT(req->streaming);
-	if (http_closed(req)) {
-		http_abort(req);
-		return;
-	}
-	http_conn_send(req->conn, req->ev, 0, NULL);
-	release(req);
+	if (!http_closed(req))
+		send_chunk(req, (struct rt_slice){ 0 });
+	finish(req);
 }

@@ -1,23 +1,128 @@
-/* Ports and routes. */
+/* Servers and their routes, and connections on their way from one to another. */
 #include "daemon/net/http/http_int.h"
 
-#include <errno.h>
-#include <event2/listener.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
 
-#include "daemon/os/os_clock.h"
+#include "daemon/base/minmax.h"
 #include "schema/runtime/rt_mem.h"
 
-#define ACCEPT_PAUSE_MS 100
+/* ---- Moving ---- */
 
-struct http_server *http_server_new(struct event_base *base, const struct http_options *options)
+bool http_must_move(struct http_conn *conn, const char *path)
+{
+	const struct http_shared *shared = conn->server->shared;
+	struct http_server *acceptor = shared->acceptor;
+	if (shared->worker_count == 0 || http_conn_is_extra(conn) ||
+		(conn->port->flags & HTTP_PORT_MONITORING))
+		return false;
+	const struct http_route *route = path != NULL ? http_find_route(acceptor, conn->port, path)
+						      : NULL;
+	bool is_probe = route != NULL && route->monitoring;
+	if (is_probe == (conn->server == acceptor))
+		return false;
+	conn->destination =
+		is_probe ? acceptor
+			 : shared->workers[acceptor->next_worker++ % shared->worker_count];
+	return true;
+}
+
+void http_wake(void *server) { (void)eventfd_write(((struct http_server *)server)->wake_fd, 1); }
+
+/* On its way a connection is in no branch of the account. All of it counts as state meanwhile, so that admission
+ * stops before too many wait for a busy worker. */
+static uint64_t moving_bytes(const struct http_conn *conn)
+{
+	return conn->charge.state_bytes + conn->charge.work_bytes;
+}
+
+void http_move(struct http_conn *conn)
+{
+	struct http_server *to = conn->destination;
+	ASSERT(!conn->doomed && http_conn_backlog(conn) == 0);
+	http_conn_detach(conn);
+	to->options.account->state_bytes += moving_bytes(conn);
+	pthread_mutex_lock(&to->shared->mutex);
+	bool is_first = rt_list_empty(&to->arrivals);
+	rt_list_append(&to->arrivals, &conn->link);
+	pthread_mutex_unlock(&to->shared->mutex);
+	if (is_first)
+		http_wake(to);
+}
+
+static void take_arrivals(struct http_server *server)
+{
+	struct rt_list arrivals;
+	rt_list_init(&arrivals);
+	pthread_mutex_lock(&server->shared->mutex);
+	rt_list_move(&arrivals, &server->arrivals);
+	pthread_mutex_unlock(&server->shared->mutex);
+	rt_list_each (&arrivals, link, next) {
+		struct http_conn *conn = rt_list_entry(link, struct http_conn, link);
+		rt_list_remove(link);
+		server->options.account->state_bytes -= moving_bytes(conn);
+		http_conn_attach(conn, server);
+		MUST(event_add(&conn->readable, NULL) == 0);
+		event_active(&conn->more, EV_TIMEOUT, 0);
+	}
+}
+
+static void on_wake(evutil_socket_t fd, short what, void *arg)
+{
+	struct http_server *server = arg;
+	eventfd_t count;
+	(void)eventfd_read(fd, &count);
+	if (server->handshaker != NULL)
+		http_tls_take_finished(server);
+	if (!server->closed)
+		take_arrivals(server);
+}
+
+/* ---- Servers ---- */
+
+static struct http_server *server_new(
+	struct event_base *base, const struct http_options *options, struct http_shared *shared)
 {
 	struct http_server *server = rt_calloc(1, sizeof *server);
 	server->base = base;
 	server->options = *options;
+	server->shared = shared;
 	server->branch = http_branch_new(options->account, base, http_conn_evict);
 	rt_list_init(&server->ports);
 	rt_list_init(&server->conns);
+	rt_list_init(&server->arrivals);
+	rt_buf_init(&server->scratch, SIZE_MAX);
+	server->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+	if (server->wake_fd < 0)
+		run_fatal("cannot create an eventfd: %s", strerror(errno));
+	MUST(event_assign(&server->wake, base, server->wake_fd, EV_READ | EV_PERSIST, on_wake,
+		     server) == 0);
+	MUST(event_add(&server->wake, NULL) == 0);
 	return server;
+}
+
+struct http_server *http_server_new(struct event_base *base, const struct http_options *options)
+{
+	struct http_shared *shared = rt_calloc(1, sizeof *shared);
+	pthread_mutex_init(&shared->mutex, NULL);
+	shared->acceptor = server_new(base, options, shared);
+	return shared->acceptor;
+}
+
+struct http_server *http_server_new_worker(struct event_base *base, struct http_server *acceptor)
+{
+	struct http_shared *shared = acceptor->shared;
+	ASSERT(shared->worker_count < LIMIT_IO_THREADS);
+	struct http_server *worker = server_new(base, &acceptor->options, shared);
+	shared->workers[shared->worker_count++] = worker;
+	return worker;
+}
+
+void http_server_set_service(
+	struct http_server *server, unsigned number, const struct http_service *service)
+{
+	ASSERT(number < HTTP_SERVICES_MAX);
+	server->services[number] = service;
 }
 
 struct event_base *http_event_base(const struct http_server *server) { return server->base; }
@@ -32,9 +137,20 @@ size_t http_reserve_limit(const struct http_server *server)
 	return server->options.account->max_work_bytes - server->options.max_buffer_bytes;
 }
 
-const struct http_stats *http_server_stats(const struct http_server *server)
+struct http_stats http_server_stats(const struct http_server *server)
 {
-	return &server->stats;
+	const struct http_shared *shared = server->shared;
+	uint64_t work_bytes = server->options.account->work_bytes;
+	struct http_stats stats = { .connections = shared->connections,
+		.buffer_bytes =
+			work_bytes - min_u64(work_bytes, server->options.account->reserved_bytes),
+		.connections_refused = shared->connections_refused,
+		.timeouts = shared->timeouts,
+		.shed = shared->shed,
+		.foreign_refused = shared->foreign_refused };
+	for (size_t i = 0; i < sizeof stats.replies / sizeof stats.replies[0]; i++)
+		stats.replies[i] = shared->replies[i];
+	return stats;
 }
 
 void http_server_started(struct http_server *server) { server->started = true; }
@@ -46,15 +162,17 @@ void http_add_route(struct http_server *server, const struct http_route *route)
 	server->routes[server->route_count++] = *route;
 }
 
-const struct http_route *http_find_route(const struct http_port *port, const char *path)
+const struct http_route *http_find_route(
+	const struct http_server *server, const struct http_port *port, const char *path)
 {
 	const struct http_route *best = NULL;
 	size_t best_len = 0;
-	for (size_t i = 0; i < port->server->route_count; i++) {
-		const struct http_route *route = &port->server->routes[i];
+	for (size_t i = 0; i < server->route_count; i++) {
+		const struct http_route *route = &server->routes[i];
+		if (route->service != server->services[port->service])
+			continue;
 		size_t len = strlen(route->prefix);
-		if (route->service != port->service || len <= best_len ||
-			strncmp(path, route->prefix, len) != 0 ||
+		if (len <= best_len || strncmp(path, route->prefix, len) != 0 ||
 			((port->flags & HTTP_PORT_MONITORING) && !route->monitoring))
 			continue;
 		if (path[len] == '\0' || (path[len] == '/' && len > 1 && !route->exact)) {
@@ -65,87 +183,51 @@ const struct http_route *http_find_route(const struct http_port *port, const cha
 	return best;
 }
 
-static void on_resume(evutil_socket_t fd, short what, void *arg)
-{
-	struct http_port *port = arg;
-	port->accepted = 0;
-	evconnlistener_enable(port->listener);
-}
+/* ---- The end ---- */
 
-/* evhttp keeps the listener's argument for itself, and the error callback gets that. */
-static _Thread_local struct http_server *listening;
-
-/* Mostly out of descriptors: a level-triggered listener would spin. */
-static void on_accept_error(struct evconnlistener *listener, void *evhttp)
+bool http_server_drain(struct http_server *server)
 {
-	say_limited(&listening->trouble, run_now_ms(), RUN_CONF_ERROR,
-		"cannot accept an HTTP connection: %s", strerror(errno));
-	struct timeval pause = http_timeval(ACCEPT_PAUSE_MS);
-	evconnlistener_disable(listener);
-	rt_list_each (&listening->ports, link, next) {
-		struct http_port *port = rt_list_entry(link, struct http_port, link);
-		if (port->listener == listener)
-			evtimer_add(port->resume, &pause);
+	if (!server->draining) {
+		server->draining = true;
+		rt_list_each (&server->ports, link, next)
+			http_port_close(rt_list_entry(link, struct http_port, link));
+		rt_list_each (&server->conns, link, next) {
+			struct http_conn *conn = rt_list_entry(link, struct http_conn, link);
+			if (conn->state < CONN_BODY)
+				http_conn_set_deadline(conn, server->options.timeout_ms);
+		}
 	}
-}
-
-void http_server_listen(struct http_server *server, int fd, unsigned flags)
-{
-	const struct http_options *options = &server->options;
-	http_server_listen_for(server, fd, flags, NULL,
-		(flags & HTTP_PORT_MONITORING ? options->monitoring_tls : options->tls)
-			.client_auth);
-}
-
-void http_server_listen_for(struct http_server *server, int fd, unsigned flags,
-	const struct http_service *service, enum tls_client_auth client_auth)
-{
-	const struct http_options *options = &server->options;
-	struct http_port *port = rt_calloc(1, sizeof *port);
-	port->server = server;
-	port->flags = flags;
-	port->service = service;
-	port->client_auth = client_auth;
-	rt_list_init(&port->extras);
-	ASSERT(!(flags & HTTP_PORT_TLS) || server->handshaker != NULL);
-	port->evhttp = evhttp_new(server->base);
-	port->resume = evtimer_new(server->base, on_resume, port);
-	port->listener = evconnlistener_new(
-		server->base, NULL, NULL, LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_CLOSE_ON_FREE, 0, fd);
-	MUST(port->evhttp != NULL && port->resume != NULL && port->listener != NULL);
-	MUST(evhttp_bind_listener(port->evhttp, port->listener) != NULL);
-	listening = server;
-	evconnlistener_set_error_cb(port->listener, on_accept_error);
-	evhttp_set_max_headers_size(port->evhttp, (ev_ssize_t)options->max_header_bytes);
-	evhttp_set_max_body_size(port->evhttp, (ev_ssize_t)options->max_body_bytes);
-	evhttp_set_default_content_type(port->evhttp, NULL);
-	evhttp_set_allowed_methods(port->evhttp, UINT16_MAX); /* we refuse them in JSON */
-	evhttp_set_bevcb(port->evhttp, http_conn_accept, port);
-	evhttp_set_gencb(port->evhttp, http_dispatch, port);
-	gate_init(&port->gate, 0, 0, options->max_files); /* its limits follow the memory */
-	rt_list_append(&server->ports, &port->link);
+	return server->shared->sockets == 0;
 }
 
 void http_server_close(struct http_server *server)
 {
+	(void)http_server_drain(server);
+	server->closed = true;
 	http_tls_stop(server);
+	take_arrivals(server);
 	while (!rt_list_empty(&server->conns))
 		http_conn_destroy(rt_list_entry(server->conns.next, struct http_conn, link));
-	rt_list_each (&server->ports, link, next) {
-		struct http_port *port = rt_list_entry(link, struct http_port, link);
-		evhttp_free(port->evhttp);
-		event_free(port->resume);
-		gate_done(&port->gate);
-		rt_free(port);
-	}
-	rt_list_init(&server->ports);
 }
 
 void http_server_free(struct http_server *server)
 {
-	ASSERT(rt_list_empty(&server->ports) && server->requests == 0);
-	http_tls_stop(server); /* if it has never served */
+	http_server_close(server); /* others may have sent it connections since */
+	ASSERT(server->orphans == 0);
+	rt_list_each (&server->ports, link, next) {
+		struct http_port *port = rt_list_entry(link, struct http_port, link);
+		gate_done(&port->gate);
+		rt_free(port);
+	}
+	if (server == server->shared->acceptor) {
+		ASSERT(server->shared->sockets == 0);
+		pthread_mutex_destroy(&server->shared->mutex);
+		rt_free(server->shared);
+	}
+	event_del(&server->wake);
+	close(server->wake_fd);
 	http_branch_free(server->branch);
+	rt_buf_done(&server->scratch);
 	rt_free(server->routes);
 	rt_free(server);
 }

@@ -1,6 +1,7 @@
 /* Ports that serve another API than pando's own. Such a port has only the routes that name its
  * service, and may speak HTTP/2 as well. Admission, TLS, the memory limit, the timeout for stalled
- * clients and, for HTTP/1, the rules for browsers are those of every port. */
+ * clients and, for HTTP/1, the rules for browsers are those of every port. Like the servers that they stand
+ * in for, they answer OPTIONS, take repeated parameters, and let programs use any Host. */
 #ifndef PANDO_HTTP_SERVICE_H
 #define PANDO_HTTP_SERVICE_H
 

@@ -2,17 +2,13 @@
  * and unfinished ones are bounded. */
 #include "daemon/net/http/http_int.h"
 
-#include <errno.h>
 #include <openssl/ssl.h>
-#include <sys/eventfd.h>
-#include <unistd.h>
 
 #include "daemon/os/os_clock.h"
-#include "schema/errors_gen.h"
 
 static void note_refusal(struct http_conn *conn, const struct tls_refusal *refusal)
 {
-	struct http_server *server = conn->port->server;
+	struct http_server *server = conn->server;
 	if (refusal->failure != TLS_FAIL_TIMEOUT && refusal->failure != TLS_FAIL_OVERLOAD)
 		audit_record(&server->options.audit,
 			&(struct audit_event){ .kind = AUDIT_LOGIN_FAILED,
@@ -42,50 +38,30 @@ static uint64_t state_bytes(const SSL *ssl)
 	return bytes;
 }
 
-static void take_finished(struct http_server *server)
+void http_tls_take_finished(struct http_server *server)
 {
 	for (struct tls_handshake *job; (job = tls_handshaker_next(server->handshaker)) != NULL;) {
 		struct http_conn *conn = job->owner;
 		if (job->outcome == TLS_REFUSED && !conn->doomed)
 			note_refusal(conn, &job->refusal);
 		conn->tls = job->stream;
-		conn->state = CONN_READING;
+		conn->state = CONN_NEW;
 		if (job->outcome != TLS_ESTABLISHED || conn->doomed) {
 			http_conn_doom(conn);
 			continue;
 		}
 		http_charge_state(&conn->charge, state_bytes(tls_stream_ssl(conn->tls)));
-		http_conn_open(conn, job->deadline_ms - run_now_ms());
+		http_conn_set_deadline(conn, job->deadline_ms - run_now_ms());
+		http_io_resume(conn);
 	}
-}
-
-static void wake(void *arg) { (void)eventfd_write(((struct http_server *)arg)->handshakes_fd, 1); }
-
-static void on_wake(evutil_socket_t fd, short what, void *arg)
-{
-	eventfd_t count;
-	(void)eventfd_read(fd, &count);
-	take_finished(arg);
 }
 
 int http_server_start_tls(struct http_server *server, struct rt_err *ret_err)
 {
 	if (server->handshaker != NULL)
 		return 0;
-	server->handshakes_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-	if (server->handshakes_fd < 0)
-		return rt_err_set(
-			ret_err, PANDO_EIO, "cannot create an eventfd: %s", strerror(errno));
 	/* Each job names its port's context. */
-	int rc = tls_handshaker_new(NULL, true, wake, server, &server->handshaker, ret_err);
-	if (rc != 0) {
-		close(server->handshakes_fd);
-		return rc;
-	}
-	server->handshakes = event_new(
-		server->base, server->handshakes_fd, EV_READ | EV_PERSIST, on_wake, server);
-	MUST(server->handshakes != NULL && event_add(server->handshakes, NULL) == 0);
-	return 0;
+	return tls_handshaker_new(NULL, true, http_wake, server, &server->handshaker, ret_err);
 }
 
 void http_tls_stop(struct http_server *server)
@@ -93,27 +69,25 @@ void http_tls_stop(struct http_server *server)
 	if (server->handshaker == NULL)
 		return;
 	tls_handshaker_stop(server->handshaker);
-	take_finished(server);
+	http_tls_take_finished(server);
 	tls_handshaker_free(server->handshaker);
 	server->handshaker = NULL;
-	event_free(server->handshakes);
-	close(server->handshakes_fd);
 }
 
 /* The context resumes no sessions, so none can carry this port's laxer check to the client port. */
 void http_tls_begin(struct http_conn *conn)
 {
-	struct http_server *server = conn->port->server;
-	const struct http_tls *tls = conn->port->flags & HTTP_PORT_MONITORING
-					     ? &server->options.monitoring_tls
-					     : &server->options.tls;
+	struct http_server *server = conn->server;
+	const struct http_service *service = http_conn_service(conn);
 	conn->state = CONN_HANDSHAKE;
 	conn->handshake.fd = conn->fd;
 	conn->handshake.role = TLS_ACCEPT;
 	conn->handshake.deadline_ms = run_now_ms() + server->options.timeout_ms;
 	conn->handshake.owner = conn;
 	conn->handshake.https = &conn->port->client_auth;
-	conn->handshake.http2 = conn->port->service != NULL && conn->port->service->http2 != NULL;
-	conn->handshake.context = tls->context;
+	conn->handshake.http2 = service != NULL && service->http2 != NULL;
+	conn->handshake.context = conn->port->flags & HTTP_PORT_MONITORING
+					  ? server->options.monitoring_tls
+					  : server->options.tls;
 	tls_handshaker_submit(server->handshaker, &conn->handshake);
 }

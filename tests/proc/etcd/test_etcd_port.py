@@ -116,7 +116,7 @@ def gateway(t):
         t.eq(port.get("/v1/nodes").error(), (404, "no_route"), "pando's API is not at this port")
         t.eq(post(server.http, "kv/range", {}).error(), (404, "no_route"), "nor etcd's at the other")
         for headers, code in (({"Origin": "https://evil.test"}, "foreign_origin"),
-                              ({"Host": "evil.test"}, "unknown_host")):
+                              ({"Host": "evil.test", "Origin": "http://evil.test"}, "unknown_host")):
             t.eq(post(port, "kv/deleterange", {"key": b64("/a")}, headers).error(), (403, code), "a web page")
         t.eq(ask(port, "kv/range", {"Origin": "https://friend.test"}, key=b64("/a"))["kvs"], [pair], "a trusted one")
 

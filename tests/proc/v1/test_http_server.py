@@ -301,7 +301,7 @@ def https(t):
             t.eq(port(app).get("/metrics", {"Host": "any.test"}).status, 200, "TLS makes any name safe")
             t.eq(port(app).get("/livez", {"Origin": "http://" + port(app).address}).status, 403, "another scheme")
             t.eq(port(app).raw(b"PUT /x HTTP/1.1\r\nContent-Length: 99999999\r\n\r\n").error(),
-                 (413, "body_too_large"), "evhttp's own errors")
+                 (413, "body_too_large"), "the parser's errors")
             for words in (("grant", "watch", "m", "/"), ("bind", "watch", "x509:CN=ops"), ("mode", "enforce")):
                 command.expect(t, command.pando("-s", "127.0.0.1:%d" % secure, "access", *words, PANDO_CA=ca.cert,
                                                 PANDO_CERT=root.cert, PANDO_KEY=root.key), 0)

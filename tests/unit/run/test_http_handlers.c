@@ -58,7 +58,7 @@ static void start(int64_t timeout_ms)
 		server, &(struct http_route){
 				.prefix = "/a", .methods = HTTP_GET | HTTP_PUT, .handler = hold });
 	ck_assert_int_eq(tr_bind("127.0.0.1", 0, 8, &fd, &port, NULL), 0);
-	http_server_listen(server, fd, 0);
+	http_server_listen(server, fd, 0, 0, TLS_AUTH_NEED);
 	client = -1;
 	closes = drains = 0;
 }
@@ -150,7 +150,7 @@ START_TEST(test_request_outlives_its_client)
 	ck_assert(http_closed(held));
 	ck_assert_str_eq(http_header(held, "x-name"), "value");
 	http_reply(held, 200, "text/plain", rt_slice_str("for nobody"));
-	ck_assert_uint_eq(http_server_stats(server)->connections, 0);
+	ck_assert_uint_eq(http_server_stats(server).connections, 0);
 	finish();
 	ck_assert_uint_eq(closes, 1);
 }
@@ -223,8 +223,8 @@ START_TEST(test_stalled_reader_is_shed)
 		step();
 	}
 	RUN_UNTIL(closes > 0);
-	ck_assert_uint_eq(http_server_stats(server)->shed, 1);
-	ck_assert_uint_eq(http_server_stats(server)->buffer_bytes, 0);
+	ck_assert_uint_eq(http_server_stats(server).shed, 1);
+	ck_assert_uint_eq(http_server_stats(server).buffer_bytes, 0);
 	http_stream_end(held);
 	finish();
 }
@@ -246,7 +246,7 @@ START_TEST(test_stalled_reader_times_out)
 			http_stream_write(held, rt_slice_of(block, sizeof block));
 		step();
 	}
-	ck_assert_uint_eq(http_server_stats(server)->shed, 0);
+	ck_assert_uint_eq(http_server_stats(server).shed, 0);
 	http_stream_end(held);
 	finish();
 }
@@ -258,8 +258,8 @@ START_TEST(test_client_leaves_during_a_reply)
 	hang_up();
 	static char body[BUFFER_BYTES / 2];
 	http_reply(held, 200, "text/plain", rt_slice_of(body, sizeof body));
-	RUN_UNTIL(http_server_stats(server)->connections == 0);
-	ck_assert_uint_eq(http_server_stats(server)->buffer_bytes, 0);
+	RUN_UNTIL(http_server_stats(server).connections == 0);
+	ck_assert_uint_eq(http_server_stats(server).buffer_bytes, 0);
 	finish();
 	ck_assert_uint_eq(closes, 0);
 }

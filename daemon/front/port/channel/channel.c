@@ -13,7 +13,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_set.h"
 
-#define UNDELIVERED_BYTES (4u << 20) /* above it, the shard hands over no more */
+#define UNDELIVERED_BYTES (4u << 20) /* of all channels */
 #define KEPT_BYTES (256u << 10)      /* a larger buffer is freed when it is empty */
 
 /* LOAN says that the next of the loans that travel beside the batch belongs to the next frame.
@@ -39,6 +39,7 @@ struct channel {
 	int fd;
 	void (*wake)(void *arg);
 	void *wake_arg;
+	uint64_t max_undelivered; /* above it, the shard hands over no more */
 
 	pthread_mutex_t mutex; /* of the next six */
 	struct rt_buf to_shard, to_client;
@@ -62,8 +63,8 @@ struct channel {
 	uint64_t lent_bytes; /* of those */
 };
 
-int channel_new(struct srv *shard, void (*wake)(void *arg), void *wake_arg, struct channel **ret,
-	struct rt_err *ret_err)
+int channel_new(struct srv *shard, uint32_t shard_count, void (*wake)(void *arg), void *wake_arg,
+	struct channel **ret, struct rt_err *ret_err)
 {
 	int fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
 	if (fd < 0)
@@ -71,6 +72,7 @@ int channel_new(struct srv *shard, void (*wake)(void *arg), void *wake_arg, stru
 			ret_err, PANDO_EIO, "cannot create an eventfd: %s", strerror(errno));
 	struct channel *ch = rt_alloc(sizeof *ch);
 	*ch = (struct channel){ .fd = fd, .wake = wake, .wake_arg = wake_arg, .shard = shard };
+	ch->max_undelivered = UNDELIVERED_BYTES / shard_count;
 	pthread_mutex_init(&ch->mutex, NULL);
 	rt_buf_init(&ch->outbox, SIZE_MAX);
 	ch->to_shard = ch->to_client = ch->delivering = ch->receiving = ch->replies = ch->outbox;
@@ -394,7 +396,8 @@ void channel_flush(struct channel *ch)
 	pthread_mutex_unlock(&ch->mutex);
 
 	while (!rt_list_empty(&ch->pending) &&
-		(client_left || undelivered + ch->replies.len + ch->lent_bytes < UNDELIVERED_BYTES))
+		(client_left ||
+			undelivered + ch->replies.len + ch->lent_bytes < ch->max_undelivered))
 		link_output(ch, rt_list_entry(ch->pending.next, struct link, pending), client_left);
 
 	pthread_mutex_lock(&ch->mutex);
