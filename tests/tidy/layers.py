@@ -151,7 +151,7 @@ LIBRARIES = {
     "jansson.h": ["daemon/front/v1/", "daemon/front/consul/",
                   "daemon/net/http/",
                   "daemon/os/", "daemon/admin/", "tools/"],
-    "pthread.h": ["daemon/front/port/channel/",
+    "pthread.h": ["daemon/front/port/channel/", "daemon/net/http/http_int.h",
                   "libclient/tls/tls_config.c",
                   "daemon/disk/data/data_load.c", "daemon/os/", "daemon/net/tls/",
                   "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH + THREADS,

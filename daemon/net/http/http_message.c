@@ -217,6 +217,7 @@ static size_t parse_line(struct http_message *m, struct rt_slice input)
 	struct rt_slice line = rt_slice_of(input.p, len);
 	if (end == NULL || m->line.len > 0) {
 		rt_buf_slice(&m->line, line);
+		ASSERT(m->line.p != NULL);
 		line = rt_slice_of(m->line.p, m->line.len);
 	}
 	bool has_cr = line.len > 0 && line.p[line.len - 1] == '\r';

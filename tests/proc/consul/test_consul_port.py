@@ -161,7 +161,7 @@ def refusals(t):
                 (c.read("a", dc="dc1"), 500, "east"),
                 (c.read("a", ns="team"), 400, "no namespaces"),
                 (c.request("PUT", "/v1/kv/a", {"Origin": "https://other.example"}, "x"), 403, "foreign_origin"),
-                (c.get("/v1/kv/a", {"Host": "rebound.example"}), 403, "unknown_host"),
+                (c.get("/v1/kv/a", {"Host": "rebound.example", "Accept-Language": "en"}), 403, "unknown_host"),
                 (c.get("/metrics"), 404, "pando-consul(7)")):
             t.ok(reply.status == status and text in reply.body.decode(), "%s: %d %r" % (text, reply.status, reply.body))
         t.eq(c.must("GET", "kv/", keys="", dc="east"), [], "nothing was written")

@@ -21,7 +21,7 @@ except ImportError:
 
 from cases import config, decryption, history, locks, members, nodes, retries, security, sessions, waiting  # noqa: E402
 
-SETTINGS = {"minSessionTimeout": 200, "watchHistoryBytes": 1 << 20}
+SETTINGS = {"minSessionTimeout": 200, "watchHistoryBytes": 1 << 20, "ioThreads": 3}
 
 
 def cases_of(t, module):

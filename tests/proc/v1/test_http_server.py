@@ -24,6 +24,9 @@ LIVEZ = b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"
 CHUNKED = b"PUT /v1/nodes/chunks HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
 BAD_CHUNKS = (b"x\r\n", b"-1\r\n", b"0x1\r\nx\r\n0\r\n\r\n", b"1\r\nxy\r\n0\r\n\r\n", b"1;a\nx\r\n0\r\n\r\n",
               b"1;a\rb\r\nx\r\n0\r\n\r\n", b"1" + b"0" * 16 + b"\r\n\r\n", b"0\r\n" + b"a: b\r\n" * 201)
+BAD_HEADERS = (b"Content-Length: +5", b"Content-Length: 5, 5", b"Content-Length:", b"Content-Length: %d" % (2**64 + 5),
+               b"Content-Length:\r\n 5", b"Transfer-Encoding:\r\n chunked", b" Content-Length: 5", b": x",
+               b"X: x\rContent-Length: 5", b"Content-Length\v: 5")
 NEVER = "1h"
 
 
@@ -48,6 +51,7 @@ def errors(t, port):
                     b"PUT /livez HTTP/1.1\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
                     b"HEAD /livez HTTP/1.1\r\nContent-Length: %d\r\n\r\n" % len(LIVEZ),
                     b"GET /livez HTTP/1.1\r\n\0\r\n", b"GET /livez HTTP/1.1\r\n" + b"a: b\r\n" * 201 + b"\r\n",
+                    *(b"GET /livez HTTP/1.1\r\n%s\r\n\r\n0\r\n\r\n" % header for header in BAD_HEADERS),
                     *(CHUNKED + body for body in BAD_CHUNKS),
                     b"GET http://user@localhost/livez HTTP/1.1\r\n\r\n", b"GET ftp://localhost/livez HTTP/1.1\r\n\r\n",
                     b"CONNECT localhost:1 HTTP/1.1\r\n\r\n"):

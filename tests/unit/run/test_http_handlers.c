@@ -265,6 +265,51 @@ START_TEST(test_client_leaves_during_a_reply)
 }
 END_TEST
 
+static void answer(struct http_request *req, void *arg)
+{
+	http_reply(req, 200, "text/plain", rt_slice_str("alive"));
+}
+
+/* The worker's loop never runs, as under the heaviest load. */
+START_TEST(test_probe_passes_a_stuck_worker)
+{
+	start(NEVER_MS);
+	struct event_base *stuck = event_base_new();
+	struct http_server *worker = http_server_new_worker(stuck, server);
+	http_add_route(server, &(struct http_route){ .prefix = "/probe",
+				       .methods = HTTP_GET,
+				       .handler = answer,
+				       .monitoring = true });
+	connect_and_send("GET /a HTTP/1.1\r\n\r\n");
+	int waiting = client;
+	connect_and_send("GET /probe HTTP/1.0\r\n\r\n");
+	RUN_UNTIL(client_ended);
+	ck_assert_ptr_nonnull(strstr(received, "alive"));
+	ck_assert_ptr_null(held);
+	ck_assert(!http_server_drain(server));
+	http_server_free(worker);
+	ck_assert(http_server_drain(server));
+	event_base_free(stuck);
+	close(waiting);
+	finish();
+}
+END_TEST
+
+START_TEST(test_drain_ends_a_connection_with_its_reply)
+{
+	begin("GET /a HTTP/1.1\r\n\r\n");
+	ck_assert(!http_server_drain(server));
+	http_set_header(held, "Cache-Control", "first");
+	http_set_header(held, "cache-control", "second");
+	answer(held, NULL);
+	RUN_UNTIL(client_ended && http_server_drain(server));
+	ck_assert_ptr_nonnull(strstr(received, "\r\nConnection: close\r\n"));
+	ck_assert_ptr_nonnull(strstr(received, "OK\r\ncache-control: second\r\n"));
+	ck_assert_ptr_null(strstr(received, "Cache-Control"));
+	finish();
+}
+END_TEST
+
 int main(void)
 {
 	Suite *suite = suite_create("http");
@@ -279,6 +324,8 @@ int main(void)
 	tcase_add_test(cases, test_stalled_reader_is_shed);
 	tcase_add_test(cases, test_stalled_reader_times_out);
 	tcase_add_test(cases, test_client_leaves_during_a_reply);
+	tcase_add_test(cases, test_probe_passes_a_stuck_worker);
+	tcase_add_test(cases, test_drain_ends_a_connection_with_its_reply);
 	suite_add_tcase(suite, cases);
 	return unit_run(suite);
 }
