@@ -103,13 +103,20 @@ END_TEST
 START_TEST(test_watches_from_before_the_window_without_an_archive)
 {
 	put("/busy/gone", "1");
-	int64_t idle = put("/idle/k", "1");
+	int64_t idle = put("/idle/k", "1"), lock = put("/busy/lock", "me");
 	int64_t updated = put("/busy/gone", "2");
 	forget_past();
 	ck_assert_str_eq(watch(1, keys_span_of("/idle/", "/idle0"), idle + 1, 0), "OK\n");
 	ck_assert_str_eq(watch(2, ALL_KEYS, updated, 0), "OK\nw2: COMPACTED\n");
 	ck_assert_int_eq(eve->last.header.compacted, updated + 1);
 	ck_assert_uint_eq(shard_stats().key_history_misses, 1);
+
+	/* A key's own pair shows its last put, but not what that replaced. */
+	struct keys_span gone = keys_span_of("/busy/gone", NULL);
+	ck_assert_str_eq(
+		watch(3, keys_span_of("/busy/lock", NULL), lock, 0), "OK\nw3: /busy/lock=me\n");
+	ck_assert_str_eq(watch(4, gone, updated, KEYS_WATCH_FLAG_PREVIOUS), "OK\nw4: COMPACTED\n");
+	ck_assert_str_eq(watch(5, gone, updated - 1, 0), "OK\nw5: COMPACTED\n");
 	put("/idle/k", "2");
 	ck_heard(eve, "w1: /idle/k=2\n");
 }

@@ -216,6 +216,29 @@ static enum key_outcome fill_from_archive(
 	return outcome;
 }
 
+/* A watch of one key from its last put needs no past: the live pair is its only event. False for any other. */
+static bool fill_from_tree(struct draft *draft, struct key_watch *w, struct key_hold *hold)
+{
+	if (w->node.span.end.len > 0 || w->next.number > 0 ||
+		w->next.revision < hold->info.compacted)
+		return false;
+	struct keyspace_scan scan;
+	keyspace_scan_span(hold->ks, w->node.span, false, NULL, &scan);
+	const struct rt_blob *block = keyspace_scan_next(&scan);
+	if (block == NULL || !hold_may_read(hold, keyspace_scan_readers(&scan)))
+		return false;
+	struct keys_pair pair = keyspace_pair(block);
+	if (pair.mod_revision != w->next.revision ||
+		(pair.version > 1 && (w->flags & KEYS_WATCH_FLAG_PREVIOUS)))
+		return false;
+	if (key_watch_wants(w, false))
+		add_event(draft, hold, w,
+			&(struct key_change){ .revision = pair.mod_revision,
+				.after = (struct rt_blob *)(uintptr_t)block });
+	key_watch_caught_up(w);
+	return true;
+}
+
 /* KEY_END if the window has the watch's next change, or it has none. */
 static enum key_outcome enter_window(
 	struct draft *draft, struct key_watch *w, struct key_hold *hold)
@@ -231,7 +254,9 @@ static enum key_outcome enter_window(
 	if (next.revision > hold_floor(hold))
 		return KEY_END;
 	key_watch_rewind(w, next);
-	return fill_from_archive(draft, w, hold);
+	enum key_outcome outcome = fill_from_archive(draft, w, hold);
+	bool is_missing = draft->page == NULL && outcome != KEY_PAUSED;
+	return is_missing && fill_from_tree(draft, w, hold) ? KEY_END : outcome;
 }
 
 /* KEY_END if the watch has caught up. KEY_FOUND or KEY_PAUSED if there is more for its next turn. */

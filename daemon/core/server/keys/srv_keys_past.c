@@ -7,6 +7,8 @@
 #define REFERRALS 10
 #define REFERRAL_EVERY_MS 500 /* closer ones count as one */
 #define REFERRAL_MEMORY_MS 60000
+#define HOST_REFERRALS 20
+#define HOST_MEMORY_MS 2000
 #define REFERRED_MAX 4096u
 #define PARSED_BYTES_PER_STEP 8u
 
@@ -93,7 +95,7 @@ enum key_outcome hold_check_change(
 
 struct referred {
 	uint64_t hash;
-	int64_t last_ms;
+	int64_t last_ms, expiry_ms;
 	uint32_t count;
 };
 
@@ -103,7 +105,7 @@ static struct referred *find_referred(struct srv *s, uint64_t hash)
 	struct referred *all = (void *)table->p, *unused = NULL;
 	size_t count = table->len / sizeof *all;
 	for (size_t i = 0; i < count; i++) {
-		if (s->now_ms - all[i].last_ms > REFERRAL_MEMORY_MS)
+		if (s->now_ms > all[i].expiry_ms)
 			unused = &all[i];
 		else if (all[i].hash == hash)
 			return &all[i];
@@ -111,24 +113,34 @@ static struct referred *find_referred(struct srv *s, uint64_t hash)
 	if (unused == NULL && count < REFERRED_MAX)
 		unused = (void *)rt_buf_grow(table, sizeof *unused);
 	if (unused != NULL)
-		*unused = (struct referred){ hash, s->now_ms, 0 };
+		*unused = (struct referred){ .hash = hash, .last_ms = s->now_ms };
 	return unused;
 }
 
-/* Counted by host and revision, since a client comes back on another connection, with all its watches at once. */
-static bool refers(const struct key_hold *hold, int64_t revision)
+/* Returns how many there have been without a pause of memory_ms. */
+static uint32_t count_referral(const struct key_hold *hold, int64_t revision, int64_t memory_ms)
 {
 	struct srv *s = hold->s;
 	const char *host = hold->c->peer.address;
-	if (!s->config.members_change || revision < hold->info.compacted)
-		return false;
 	struct referred *r = find_referred(
 		s, rt_hash(host, strlen(host), s->config.hash_seed + (uint64_t)revision));
-	if (r != NULL && s->now_ms - r->last_ms >= REFERRAL_EVERY_MS) {
+	if (r == NULL)
+		return UINT32_MAX;
+	r->expiry_ms = s->now_ms + memory_ms;
+	if (s->now_ms - r->last_ms >= REFERRAL_EVERY_MS) {
 		r->last_ms = s->now_ms;
 		r->count++;
 	}
-	return r != NULL && r->count < REFERRALS;
+	return r->count;
+}
+
+/* Counted by host and revision, since a client comes back on another connection. Also by host alone: a referral ends
+ * a whole stream, whose watches would otherwise use up their referrals one after the other. */
+static bool refers(const struct key_hold *hold, int64_t revision)
+{
+	return hold->s->config.members_change && revision >= hold->info.compacted &&
+	       count_referral(hold, 0, HOST_MEMORY_MS) < HOST_REFERRALS &&
+	       count_referral(hold, revision, REFERRAL_MEMORY_MS) < REFERRALS;
 }
 
 /* ---- pages ---- */
