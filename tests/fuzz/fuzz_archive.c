@@ -96,6 +96,21 @@ static void restart(struct world *w, uint8_t how)
 		put(w, w->puts[w->revision + 1]);
 }
 
+/* A snapshot brings a revision that the archive never sees, and the process ends while the archive takes note. */
+static void crash_in_gap(struct world *w, uint8_t ops)
+{
+	w->puts[++w->revision] = UINT8_MAX;
+	w->whole_from = w->revision + 1;
+	w->disk.fail_at = w->disk.ops + 1 + ops;
+	w->disk.fail_rc = -EIO;
+	w->disk.fail_all = w->disk.halts = true;
+	archive_write(w->archive, &(struct archive_load){ .is_gap = true, .revision = w->revision },
+		0, false);
+	w->disk.fail_at = 0;
+	w->disk.fail_all = w->disk.halts = false;
+	restart(w, 0);
+}
+
 static void decode(const uint8_t *data, size_t len)
 {
 	struct rt_reader r = rt_reader_of(data, len);
@@ -139,7 +154,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 			w->whole_from = w->revision + 1;
 		} else if (op < 12) {
 			restart(w, arg);
-		} else if (op < 128) {
+		} else if (op == 127) {
+			crash_in_gap(w, arg % 16);
+		} else if (op < 127) {
 			put(w, (uint8_t)(1 | arg >> (op < 14 ? 0 : 2)));
 		} else {
 			watch(w, op % KEYS, w->revision - arg % 64 % w->revision);

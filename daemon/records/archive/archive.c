@@ -12,6 +12,8 @@
 /* The newest segments stay out of the sketch, so that a change while an idle watcher reconnects does not hide that it
  * was idle until then. */
 #define UNSKETCHED_SEGMENTS 4u
+/* A purge rewrites so many at most and drops the older ones, since the state file waits for it. */
+#define REDACTED_SEGMENTS 32u
 #define AGE_STEPS 8 /* segments that a trickle of writes fills in max_age_ms */
 
 void archive_load_free(struct archive_load *load)
@@ -138,9 +140,46 @@ static void drop_segments(struct archive *a, size_t count)
 	segments_remove(a, 0, count);
 }
 
+/* Leaves of the changes before a revision only their keys, and of those within `purged`, which may be NULL, only that
+ * set. A damaged end goes too, since it may hold anything. */
+static void redact(struct archive *a, size_t index, int64_t revision, const struct key_set *purged)
+{
+	struct rt_reader frames;
+	ASSERT(a->out.len == 0);
+	(void)segment_read(
+		a, index, &frames); /* its marks stay, so it is no more whole than before */
+	bool differs = rt_left(&frames) != a->segments[index].bytes;
+	const uint8_t *frame = frames.p;
+	for (struct record r; record_next(&frames, &r); frame = frames.p) {
+		bool is_purged = purged != NULL && r.kind != RECORD_MARK &&
+				 key_set_has(*purged, r.keys.key) &&
+				 (purged->is_prefix || !r.keys.is_prefix);
+		if (is_purged || (r.kind == RECORD_CHANGE && r.place.revision < revision)) {
+			r.kind = RECORD_EXCLUDED;
+			r.keys = is_purged ? *purged : r.keys;
+			record_put(a, &r, NULL);
+			differs = true;
+		} else {
+			rt_buf_put(&a->out, frame, (size_t)(frames.p - frame));
+		}
+	}
+	if (differs)
+		segment_replace(a, index);
+	rt_buf_clear(&a->out);
+}
+
 static bool is_older(const struct segment *s, int64_t age_ms, int64_t wall_ms)
 {
 	return age_ms > 0 && wall_ms - ((int64_t)s->minute + 1) * 60000 > age_ms;
+}
+
+/* Whether even its newest change is too old. That came before the next segment, and before make_room would end it. */
+static bool has_expired(const struct archive *a, size_t index, int64_t wall_ms)
+{
+	int64_t age_ms = a->options.max_age_ms;
+	const struct segment *s = &a->segments[index];
+	return (index + 1 < a->count && is_older(s + 1, age_ms, wall_ms)) ||
+	       is_older(s, age_ms, wall_ms - age_ms / AGE_STEPS);
 }
 
 /* The last segment stays, so that the current revision can be watched from. */
@@ -156,7 +195,7 @@ static void prune(struct archive *a, int64_t wall_ms)
 	size_t count = 0;
 	while (count + 1 < a->count &&
 		(excess > 0 || revision_before(segment_end(a, count)) < a->compacted ||
-			is_older(&a->segments[count + 1], o->max_age_ms, wall_ms))) {
+			has_expired(a, count, wall_ms))) {
 		excess -= excess > 0 ? (int64_t)a->segments[count].bytes : 0;
 		count++;
 	}
@@ -168,12 +207,16 @@ void archive_maintain(struct archive *a, int64_t wall_ms)
 {
 	if (a->count > 1)
 		prune(a, wall_ms);
+	if (a->count == 1 && a->expired < revision_before(a->head) && has_expired(a, 0, wall_ms)) {
+		a->expired = revision_before(a->head);
+		redact(a, 0, a->expired, NULL);
+	}
 	settle_error(a);
 	rt_buf_done(&a->cache);
 	rt_buf_done(&a->out);
 }
 
-/* All segments go, since rewriting them would take long, and space. In the sketch a prefix swallows the names. */
+/* In the sketch a prefix swallows the names. */
 static void purge(struct archive *a, struct rt_slice purges)
 {
 	struct rt_reader r = rt_reader_of(purges.p, purges.len);
@@ -183,7 +226,10 @@ static void purge(struct archive *a, struct rt_slice purges)
 	for (struct disk_history_purge p; disk_history_purge_decode(&r, &p) == 0;) {
 		if (p.zxid <= a->summary.purge_zxid || !keys_below(a, p.path, &key, &purged.keys))
 			continue;
-		drop_segments(a, a->count);
+		if (a->count > REDACTED_SEGMENTS)
+			drop_segments(a, a->count - REDACTED_SEGMENTS);
+		for (size_t i = 0; i < a->count; i++)
+			redact(a, i, 0, &purged.keys);
 		rt_buf_init(&entries, SIZE_MAX);
 		rt_buf_put(&entries, &purged, sizeof purged);
 		sketch_add(&a->summary.sketch, &entries);
@@ -242,9 +288,10 @@ void archive_write(
 	/* The revision of an empty keyspace can be raised, and then there may be no segment to say so. */
 	bool is_gap = load->is_gap || (a->file < 0 && key_place_precedes(a->head, head));
 	a->head = head;
-	segment_flush(a, head, load->syncs && !is_behind);
-	if (is_gap)
+	if (is_gap) /* no mark, which after a crash would vouch for the missing changes (A2) */
 		erase(a);
+	else
+		segment_flush(a, head, load->syncs && !is_behind);
 	if (load->guards != NULL) {
 		rt_buf_clear(&a->summary.guards);
 		rt_buf_slice(&a->summary.guards, rt_blob_slice(load->guards));

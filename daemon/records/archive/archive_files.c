@@ -9,7 +9,7 @@
 #include "schema/runtime/rt_mem.h"
 
 #define SUMMARY_NAME "summary"
-#define SUMMARY_PART_NAME "summary.part"
+#define PART_NAME "part"
 #define NAME_BYTES 40
 #define FILE_BYTES_MAX (1 << 30) /* a larger one is not ours */
 #define PLACE_BYTES 12u
@@ -47,6 +47,21 @@ static void read_file(const struct archive *a, const char *name, struct rt_buf *
 		FS(a, pread, file, rt_buf_grow(out, (size_t)bytes), (size_t)bytes, 0) != bytes)
 		rt_buf_clear(out);
 	FS(a, close, file);
+}
+
+/* With a->out, which it empties. */
+static void replace_file(struct archive *a, const char *name)
+{
+	remove_file(a, PART_NAME);
+	int file = FS(a, create, a->dir, PART_NAME);
+	if (succeeds(a, file) &&
+		(a->out.len == 0 || succeeds(a, FS(a, pwrite, file, a->out.p, a->out.len, 0))) &&
+		(a->options.unsafe_no_sync || succeeds(a, FS(a, sync, file))) &&
+		succeeds(a, FS(a, rename, a->dir, PART_NAME, name)))
+		sync_dir(a);
+	if (file >= 0)
+		FS(a, close, file);
+	rt_buf_clear(&a->out);
 }
 
 /* ---- frames and records ---- */
@@ -238,6 +253,18 @@ void segments_remove(struct archive *a, size_t index, size_t count)
 	rt_buf_clear(&a->cache);
 }
 
+void segment_replace(struct archive *a, size_t index)
+{
+	char name[NAME_BYTES];
+	struct segment *s = &a->segments[index];
+	if (index + 1 == a->count)
+		segment_close(a);
+	a->bytes = a->bytes - s->bytes + a->out.len;
+	s->bytes = a->out.len;
+	replace_file(a, name_of(s, name));
+	rt_buf_clear(&a->cache);
+}
+
 bool segment_read(struct archive *a, size_t index, struct rt_reader *ret)
 {
 	char name[NAME_BYTES];
@@ -284,10 +311,6 @@ void summary_write(struct archive *a)
 	const struct summary *s = &a->summary;
 	size_t bytes = 4 + 8 + 8 + PLACE_BYTES + 4 + s->guards.len + 4 + s->sketch.len;
 	ASSERT(a->out.len == 0);
-	remove_file(a, SUMMARY_PART_NAME);
-	int file = FS(a, create, a->dir, SUMMARY_PART_NAME);
-	if (!succeeds(a, file))
-		return;
 	struct rt_writer w = frame_begin(&a->out, bytes);
 	rt_put_u32(&w, s->settings);
 	rt_put_i64(&w, s->purge_zxid);
@@ -296,18 +319,13 @@ void summary_write(struct archive *a)
 	rt_put_slice(&w, rt_slice_of(s->guards.p, s->guards.len));
 	rt_put_slice(&w, rt_slice_of(s->sketch.p, s->sketch.len));
 	frame_end(&a->out, bytes);
-	if (succeeds(a, FS(a, pwrite, file, a->out.p, a->out.len, 0)) &&
-		(a->options.unsafe_no_sync || succeeds(a, FS(a, sync, file))) &&
-		succeeds(a, FS(a, rename, a->dir, SUMMARY_PART_NAME, SUMMARY_NAME)))
-		sync_dir(a);
-	FS(a, close, file);
-	rt_buf_clear(&a->out);
+	replace_file(a, SUMMARY_NAME);
 	a->is_summary_stale = false;
 }
 
 void summary_remove(struct archive *a)
 {
-	remove_file(a, SUMMARY_PART_NAME);
+	remove_file(a, PART_NAME);
 	remove_file(a, SUMMARY_NAME);
 	sync_dir(a);
 }

@@ -27,7 +27,7 @@ struct summary {
 	struct rt_buf guards, sketch;
 };
 
-enum record_kind { RECORD_MARK = 1, RECORD_CHANGE, RECORD_EXCLUDED };
+enum record_kind { RECORD_MARK = 1, RECORD_CHANGE, RECORD_EXCLUDED /* or redacted */ };
 
 struct record {
 	uint8_t kind;
@@ -47,6 +47,7 @@ struct archive {
 	uint64_t bytes;
 	struct key_place head;
 	int64_t compacted;
+	int64_t expired; /* the values of earlier revisions have been redacted for their age */
 	struct summary summary;
 	bool is_summary_stale;
 	struct rt_buf excluded; /* a run of a key_set's key and is_prefix */
@@ -82,6 +83,8 @@ void segment_flush(struct archive *a, struct key_place mark, bool syncs);
 void segment_close(struct archive *a);
 /* Deletes so many segments from that index on. */
 void segments_remove(struct archive *a, size_t index, size_t count);
+/* Replaces its file by a->out, in one step. */
+void segment_replace(struct archive *a, size_t index);
 /* Gives its frames, which are valid until the next call. False unless it is whole (A2). */
 bool segment_read(struct archive *a, size_t index, struct rt_reader *ret);
 /* Appends to a->out. The record's readers, before and after are taken from `ch`, which may be NULL. */

@@ -91,15 +91,30 @@ def a_purge_takes_precedence(t):
         first = keys.put(b"/db/NAME", b"SECRET")
         keys = restart(server)
         t.ok(b"SECRET" in stored(server), "it is archived")
-        second = keys.put(b"/db/NAME", b"harmless")
+        second = keys.put_all({b"/db/NAME": b"harmless", b"/dbs": b"kept"})
         expect(t, pando(server, "--auth", "digest:" + SUPER, "history", "purge", "/etcd/db"), 0)
         for _ in range(2):
             t.eq(keys.range(b"/db/NAME", b"", first), COMPACTED, "a read")
             t.eq(keys.watch(b"/db/NAME", b"", second, 1), COMPACTED, "the previous value")
+            t.eq(keys.watch(b"/dbs", b"", first, 1), [(second, b"/dbs", b"kept", None)], "another key")
             keys = restart(server)
         t.ok(b"SECRET" not in stored(server) and b"NAME" not in stored(server), "the files")
         revision = keys.put(b"/flag", b"")
         t.eq(keys.watch(b"/flag", b"", first, 1)[0][0], revision, "an idle watcher")
+
+
+def old_values_expire_on_an_idle_server(t):
+    with start(t) as server:
+        revisions = [Keys(server).put(b"/k", value) for value in (b"SECRET", b"previous", b"current")]
+        server.terminate()
+        for file in files(server):  # a name ends with the minute of its creation
+            place, minute = file.name.rsplit("-", 1)
+            file.rename(file.with_name("%s-%x" % (place, int(minute, 16) - 8 * 24 * 60)))
+        keys = Keys(server.start())
+        wait_until(lambda: keys.range(b"/k", b"", revisions[0]) == COMPACTED, "the first value to expire")
+        keys = restart(server)
+        t.ok(b"SECRET" not in stored(server), "the files")
+        t.eq(keys.watch(b"/k", b"", revisions[2], 1), [(revisions[2], b"/k", b"current", b"previous")], "the last")
 
 
 def excluded_keys_stay_off_the_disk(t):
@@ -150,7 +165,7 @@ def main():
     tests = [every_revision_is_as_it_was, an_idle_watcher_resumes_after_the_retention]
     if not t.options.etcd:
         tests += [a_purge_takes_precedence, excluded_keys_stay_off_the_disk, damage_is_a_gap,
-                  a_refilled_member_sends_watchers_on]
+                  old_values_expire_on_an_idle_server, a_refilled_member_sends_watchers_on]
     for test in tests:
         t.run(test.__name__.replace("_", " "), test)
     t.finish()
