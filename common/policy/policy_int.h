@@ -2,7 +2,7 @@
 #ifndef PANDO_STATE_POLICY_INT_H
 #define PANDO_STATE_POLICY_INT_H
 
-#include "common/policy/policy.h"
+#include "common/policy/accounts.h"
 #include "common/text/ip.h"
 #include "common/text/path.h"
 #include "schema/disk_gen.h"
@@ -28,7 +28,15 @@ struct policy {
 	uint32_t address_count;
 	struct policy_limits *limited; /* NULL for none */
 	uint32_t limited_count;
+	bool binds_account;
 };
+
+/* Takes the text up to the separator, and the separator, from *rest. */
+struct rt_slice policy_take_until(struct rt_slice *rest, char separator);
+/* Whether the text has only ASCII letters, digits and those characters. */
+bool policy_is_alphanumeric_or(struct rt_slice text, const char *others);
+/* Whether a digest id has the form USER:HASH. */
+bool policy_digest_has_hash(struct rt_slice id);
 
 /* Takes the fields of a limit statement. NULL, or what is wrong (static). */
 const char *policy_add_limit(

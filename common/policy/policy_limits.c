@@ -36,6 +36,8 @@ bool policy_limits_apply(const struct policy_limits *l, const struct policy_subj
 
 uint32_t policy_level(const struct policy *p)
 {
+	if (p->binds_account)
+		return ACCOUNTS_LEVEL;
 	return p->limited_count > 0 ? POLICY_LIMITS_LEVEL : POLICY_LEVEL;
 }
 

@@ -57,8 +57,7 @@ bool policy_parse_mode(struct rt_slice name, enum policy_mode *ret)
 	return false;
 }
 
-/* Takes the text up to the separator, and the separator, from *rest. */
-static struct rt_slice take_until(struct rt_slice *rest, char separator)
+struct rt_slice policy_take_until(struct rt_slice *rest, char separator)
 {
 	const uint8_t *end = rest->len > 0 ? memchr(rest->p, separator, rest->len) : NULL;
 	struct rt_slice taken = { rest->p, end != NULL ? (uint32_t)(end - rest->p) : rest->len };
@@ -68,7 +67,7 @@ static struct rt_slice take_until(struct rt_slice *rest, char separator)
 	return taken;
 }
 
-static bool is_alphanumeric_or(struct rt_slice text, const char *others)
+bool policy_is_alphanumeric_or(struct rt_slice text, const char *others)
 {
 	for (uint32_t i = 0; i < text.len; i++) {
 		uint8_t c = text.p[i];
@@ -95,7 +94,7 @@ static bool ends_in_space(struct rt_slice text)
 
 const char *policy_check_role(struct rt_slice name)
 {
-	if (name.len == 0 || name.len > POLICY_NAME_MAX || !is_alphanumeric_or(name, "._-"))
+	if (name.len == 0 || name.len > POLICY_NAME_MAX || !policy_is_alphanumeric_or(name, "._-"))
 		return "a role's name has 1 to " NUMBER(
 			POLICY_NAME_MAX) " letters, digits, dots, underscores or hyphens";
 	return NULL;
@@ -118,17 +117,17 @@ bool policy_split_identity(
 	struct rt_slice identity, struct rt_slice *ret_scheme, struct rt_slice *ret_id)
 {
 	*ret_id = identity;
-	*ret_scheme = take_until(ret_id, ':');
+	*ret_scheme = policy_take_until(ret_id, ':');
 	return ret_scheme->len < identity.len;
 }
 
 /* Any password is accepted for any user, so only the hash proves who it is. Its form is checked to keep a password
  * that was given in its place out of the policy. */
-static bool digest_has_hash(struct rt_slice id)
+bool policy_digest_has_hash(struct rt_slice id)
 {
-	struct rt_slice user = take_until(&id, ':');
+	struct rt_slice user = policy_take_until(&id, ':');
 	return user.len > 0 && id.len >= HASH_CHARS_MIN && id.len % 4 == 0 &&
-	       is_alphanumeric_or(id, "+/=");
+	       policy_is_alphanumeric_or(id, "+/=");
 }
 
 const char *policy_check_identity(struct rt_slice identity)
@@ -142,7 +141,7 @@ const char *policy_check_identity(struct rt_slice identity)
 	if (ends_in_space(id))
 		return "an identity does not end in a space";
 	if (rt_slice_is(scheme, "digest"))
-		return digest_has_hash(id)
+		return policy_digest_has_hash(id)
 			       ? NULL
 			       : "a digest identity is digest:USER:HASH, never the password; "
 				 "pando acl id prints USER:HASH";
@@ -151,12 +150,16 @@ const char *policy_check_identity(struct rt_slice identity)
 					    : "an ip identity is ip:ADDRESS or ip:ADDRESS/BITS";
 	if (rt_slice_is(scheme, "world"))
 		return rt_slice_is(id, "anyone") ? NULL : "the only world identity is world:anyone";
+	if (rt_slice_is(scheme, ACCOUNT_SCHEME))
+		return account_id_valid(id)
+			       ? NULL
+			       : "an account's identity is user:NAME; pando user list prints it";
 	if (rt_slice_is(scheme, "x509") || rt_slice_is(scheme, "sasl"))
 		return NULL;
-	return "the scheme of an identity is x509, sasl, digest, ip or world";
+	return "the scheme of an identity is user, x509, sasl, digest, ip or world";
 }
 
-struct rt_slice policy_digest_user(struct rt_slice id) { return take_until(&id, ':'); }
+struct rt_slice policy_digest_user(struct rt_slice id) { return policy_take_until(&id, ':'); }
 
 void policy_show_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_slice id)
 {
@@ -182,7 +185,7 @@ static bool binds_address(const struct policy_rule *r, struct ip_range *ret)
 
 static const char *parse_grant(struct parser *q, struct policy_rule *r)
 {
-	r->rights = policy_parse_rights(take_until(&r->target, ' '));
+	r->rights = policy_parse_rights(policy_take_until(&r->target, ' '));
 	if (r->rights == 0)
 		return "rights are letters of rwcdam";
 	if ((r->rights & POLICY_MONITOR) != 0 && !rt_slice_is(r->target, "/"))
@@ -203,6 +206,8 @@ static const char *parse_binding(struct parser *q, const struct policy_rule *r)
 	if (binds_address(r, &range) && ++p->address_count > POLICY_ADDRESSES_MAX)
 		return "a policy has at most " NUMBER(
 			POLICY_ADDRESSES_MAX) " bindings of addresses; use ranges";
+	struct rt_slice id = r->target;
+	p->binds_account |= rt_slice_is(policy_take_until(&id, ':'), ACCOUNT_SCHEME);
 	return policy_check_identity(r->target);
 }
 
@@ -213,7 +218,7 @@ static const char *parse_line(struct parser *q, struct rt_slice line)
 	if (line.len == 0 || line.p[0] == '#')
 		return NULL;
 	struct policy_rule r = { .line = line, .target = line };
-	struct rt_slice verb = take_until(&r.target, ' ');
+	struct rt_slice verb = policy_take_until(&r.target, ' ');
 	if (rt_slice_is(verb, "mode")) {
 		if (q->has_mode)
 			return "a policy has only one mode line";
@@ -223,10 +228,10 @@ static const char *parse_line(struct parser *q, struct rt_slice line)
 	bool grant = rt_slice_is(verb, "grant"), limit = rt_slice_is(verb, "limit");
 	if (!grant && !limit && !rt_slice_is(verb, "bind"))
 		return "a line begins with mode, grant, bind, limit or #";
-	r.role = take_until(&r.target, ' ');
+	r.role = policy_take_until(&r.target, ' ');
 	const char *wrong = policy_check_role(r.role);
 	if (limit) {
-		struct rt_slice what = take_until(&r.target, ' ');
+		struct rt_slice what = policy_take_until(&r.target, ' ');
 		return wrong != NULL ? wrong : policy_add_limit(q->policy, r.role, what, r.target);
 	}
 	if (wrong == NULL)
@@ -293,7 +298,7 @@ static struct policy_error compile(struct policy *p, struct rt_slice text)
 	rt_buf_init(&q.rules, SIZE_MAX);
 	for (struct rt_slice rest = { p->text, text.len }; rest.len > 0 && error.what == NULL;) {
 		error.line++;
-		error.what = parse_line(&q, take_until(&rest, '\n'));
+		error.what = parse_line(&q, policy_take_until(&rest, '\n'));
 	}
 	p->rules = (struct policy_rule *)(void *)q.rules.p;
 	if (error.what != NULL)

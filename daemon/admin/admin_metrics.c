@@ -479,6 +479,8 @@ static const struct metric metrics[] = {
 		0, FN(memory_budget) },
 	{ "zk_pando_access_mode", "pando_access_mode", "Roles are off (0), in a dry run (1) or enforced (2).",
 		0, TREE(access_mode) },
+	{ "zk_pando_accounts_required", "pando_accounts_required", "Whether unknown passwords and tokens are refused.",
+		0, TREE(accounts_required) },
 	{ "zk_pando_backups", "pando_backups_total", "Backups that were completed.", 0, RUN(backups) },
 	{ "zk_pando_backup_failures", "pando_backup_failures_total",
 		"Backups that were begun and not completed.", 0, RUN(backup_failures) },
@@ -647,6 +649,7 @@ struct admin_tree admin_tree_of(const struct admin_report *r)
 		return r->tree;
 	struct admin_tree tree = { .zxid = state_zxid(r->state),
 		.digest = state_digest(r->state),
+		.accounts_required = accounts_text_requires(state_accounts(r->state)),
 		.access_mode = policy_mode(state_policy(r->state)) };
 	state_counts(r->state, &tree.counts);
 	return tree;

@@ -40,6 +40,7 @@ struct admin_tree {
 	int64_t zxid;
 	uint64_t digest;
 	uint64_t access_mode; /* enum policy_mode */
+	uint64_t accounts_required;
 };
 
 struct admin_report {

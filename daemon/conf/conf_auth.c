@@ -175,20 +175,25 @@ static bool check_enforced_scheme(
 	const struct run_conf *conf, struct rt_slice scheme, struct run_conf_report *report)
 {
 	const char *at = run_conf_given_at(conf, "enforce.auth.schemes");
-	if (rt_slice_is(scheme, "digest") && !conf->auth.digest_enabled)
+	if ((rt_slice_is(scheme, "digest") || rt_slice_is(scheme, "user")) &&
+		!conf->auth.digest_enabled)
 		run_conf_fail(report,
-			"%s: enforce.auth.schemes has digest, but DigestAuthenticationProvider.enabled "
+			"%s: enforce.auth.schemes has %.*s, but DigestAuthenticationProvider.enabled "
 			"is false; change one of them",
-			at);
+			at, (int)scheme.len, (const char *)scheme.p);
 	else if (rt_slice_is(scheme, "digest") || rt_slice_is(scheme, "ip"))
 		run_conf_warn(report->notices,
 			"%s: enforce.auth.schemes has %.*s, which keeps nobody out: any client can "
-			"have such an identity",
-			at, (int)scheme.len, (const char *)scheme.p);
-	else if (!rt_slice_is(scheme, "sasl") && !rt_slice_is(scheme, "x509"))
+			"have such an identity%s",
+			at, (int)scheme.len, (const char *)scheme.p,
+			rt_slice_is(scheme, "digest")
+				? " unless accounts are required; use the scheme user"
+				: "");
+	else if (!rt_slice_is(scheme, "sasl") && !rt_slice_is(scheme, "x509") &&
+		 !rt_slice_is(scheme, "user"))
 		run_conf_fail(report,
 			"%s: enforce.auth.schemes has the unknown scheme \"%.*s\"; expected sasl, x509, "
-			"digest or ip, separated by commas",
+			"user, digest or ip, separated by commas",
 			at, (int)(scheme.len < 40 ? scheme.len : 40), (const char *)scheme.p);
 	return rt_slice_is(scheme, "sasl");
 }

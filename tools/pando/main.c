@@ -20,6 +20,7 @@ const struct group *const cmd_groups[] = {
 	&group_history,
 	&group_acl,
 	&group_access,
+	&group_user,
 	&group_quota,
 	&group_cert,
 	&group_grant,

@@ -32,8 +32,8 @@
 #include "daemon/base/audit_event.h"
 #include "daemon/base/digest_names.h"
 #include "daemon/base/feed.h"
-#include "daemon/core/server/srv_latency.h"
 #include "daemon/core/server/admit/srv_tenants.h"
+#include "daemon/core/server/srv_latency.h"
 #include "daemon/core/state/view.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_list.h"
@@ -51,7 +51,7 @@ struct srv_auth_policy {
 	bool keep_failed_sasl; /* a client whose SASL login failed goes on without that identity */
 	bool no_digest;        /* ACLs that name the scheme are refused */
 	digest_is_nameless_fn *is_nameless; /* may be NULL */
-	void (*release)(void *state); /* see srv_auth_set_state */
+	void (*release)(void *state);       /* see srv_auth_set_state */
 };
 
 /* Who may take a backup. */
@@ -82,7 +82,7 @@ struct srv_config {
 	const struct srv_ring *ring;   /* shared by all shards, made with the same hash_seed */
 	const char *archived_root; /* of the keyspace whose pages the driver answers, or NULL */
 	const struct key_history *key_history; /* shared by all shards */
-	struct tenants *tenants;       /* shared by all shards; NULL: roles' limits are ignored */
+	struct tenants *tenants; /* shared by all shards; NULL: roles' limits are ignored */
 	struct srv_auth_policy auth;
 	bool skip_acl;
 	bool exists_needs_read; /* and so do the events of one-shot watches */
@@ -100,7 +100,7 @@ struct srv_peer {
 	char address[48];
 	char name[64];
 	bool loopback; /* a socket of the client port, from this machine; never an HTTP caller */
-	bool secure; /* it came to the port that requires TLS */
+	bool secure;   /* it came to the port that requires TLS */
 };
 
 struct srv *srv_new(const struct srv_config *config);
@@ -229,7 +229,7 @@ struct srv_memory {
 	bool full;                /* nothing may make the tree grow */
 	uint64_t request_bytes;   /* nor may a larger request */
 	uint64_t in_flight_bytes; /* of all connections' writes; above it further ones wait */
-	uint64_t reply_bytes;     /* of a multiRead, if that is less than maxReplyBytes; 0 for none */
+	uint64_t reply_bytes; /* of a multiRead, if that is less than maxReplyBytes; 0 for none */
 };
 void srv_limit_memory(struct srv *s, struct srv_memory memory);
 /* While set, handshakes for a new session are closed without an answer: there are too many. */
@@ -279,7 +279,8 @@ struct srv_auth {
 	struct rt_slice credential; /* of SASL: the token */
 	bool sasl;
 	const struct srv_peer *peer;
-	void *state; /* of srv_auth_set_state */
+	void *state;                     /* of srv_auth_set_state */
+	const struct accounts *accounts; /* valid as the slices are; NULL for none */
 };
 bool srv_next_auth(struct srv *s, struct srv_auth *ret);
 /* Keeps the driver's state of a login with a connection that has not been released. If it is not NULL when the
@@ -288,7 +289,15 @@ void srv_auth_set_state(struct srv *s, uint64_t conn, void *state);
 /* An identity that the credential proves; any number of times before the answer. False when the connection has too
  * many: refuse. */
 bool srv_auth_add(struct srv *s, uint64_t conn, struct rt_slice scheme, struct rt_slice id);
+/* The same for digest logins, which last only while the accounts allow them: with the password or token that has this
+ * hash, or as an id that nobody has checked. REVOKED: the accounts have changed since the request. */
+enum srv_login { SRV_LOGIN_ADDED, SRV_LOGIN_REVOKED, SRV_LOGIN_TOO_MANY };
+enum srv_login srv_auth_add_account(struct srv *s, uint64_t conn, struct rt_slice hash);
+enum srv_login srv_auth_add_unchecked(struct srv *s, uint64_t conn, struct rt_slice digest_id);
+/* After a refusal the request may come once more, if this member's accounts were out of date. */
 void srv_auth_answer(struct srv *s, uint64_t conn, bool accepted);
+/* Accepts a password. A caller's reply is a sasl_response with the token that it may use instead. */
+void srv_auth_accept_with_token(struct srv *s, uint64_t conn, struct rt_slice token);
 /* The answer to a step of SASL, with the server's token, which may be null. */
 void srv_sasl_answer(struct srv *s, uint64_t conn, bool accepted, struct rt_slice token);
 /* Counts a checked attempt, whether or not its client is still there. */
@@ -378,17 +387,17 @@ struct srv_stats {
 	uint64_t syncs;       /* clients whose sync waits for its barrier, now */
 	uint64_t watches;
 	uint64_t watch_paths;
-	uint64_t watching;         /* connections with a watch */
-	uint64_t sessions_refused; /* handshakes answered with "expired" */
-	uint64_t closed_ahead;     /* handshakes that had seen more than this server */
-	uint64_t frames_refused;   /* connections ended for a frame that cannot be framed */
-	uint64_t undecodable;      /* requests answered with MARSHALLING_ERROR */
-	uint64_t access_refused;   /* requests, commands and watch events that no role allowed */
+	uint64_t watching;            /* connections with a watch */
+	uint64_t sessions_refused;    /* handshakes answered with "expired" */
+	uint64_t closed_ahead;        /* handshakes that had seen more than this server */
+	uint64_t frames_refused;      /* connections ended for a frame that cannot be framed */
+	uint64_t undecodable;         /* requests answered with MARSHALLING_ERROR */
+	uint64_t access_refused;      /* requests, commands and watch events that no role allowed */
 	uint64_t access_would_refuse; /* the same in a dry run */
 	uint64_t auth_failed;
-	uint64_t auth_delayed;    /* login attempts that waited because of earlier failures */
-	uint64_t auth_missing;    /* connections ended for a request before the required login */
-	uint64_t wrong_ensemble;  /* and for naming another ensemble */
+	uint64_t auth_delayed;      /* login attempts that waited because of earlier failures */
+	uint64_t auth_missing;      /* connections ended for a request before the required login */
+	uint64_t wrong_ensemble;    /* and for naming another ensemble */
 	uint64_t children_examined; /* for listings, pages and their indexes */
 	uint64_t replies_refused; /* requests answered with SYSTEM_ERROR because of maxReplyBytes */
 	uint64_t growth_refused;  /* requests answered with SYSTEM_ERROR because the disk is full */
@@ -414,7 +423,8 @@ struct srv_stats {
 	uint64_t key_watches;    /* of keyspaces, now */
 	uint64_t key_events;     /* sent to those */
 	uint64_t key_steps;      /* keys and past changes that reads and watches have looked at */
-	uint64_t key_history_misses; /* reads and watches that needed a forgotten revision which is not compacted */
+	uint64_t
+		key_history_misses; /* reads and watches that needed a forgotten revision which is not compacted */
 	struct histogram durations[SRV_OP_KINDS]; /* of requests; srst leaves them */
 };
 void srv_stats(const struct srv *s, struct srv_stats *ret);

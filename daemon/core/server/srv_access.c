@@ -50,10 +50,13 @@ void access_load(struct srv *s, const struct state *view)
 	if (exists)
 		text = state_node_data(state_find(view, rt_slice_str(POLICY_PATH)));
 	set_policy(s, exists ? &text : NULL);
+	accounts_set(s, state_accounts(view));
 }
 
 void access_change(struct srv *s, const struct change *ch)
 {
+	if (state_change_is_accounts(ch))
+		accounts_set(s, rt_blob_slice(ch->node.data));
 	if (!state_change_is_policy(ch))
 		return;
 	struct rt_slice text = rt_blob_slice(ch->node.data);
@@ -62,6 +65,7 @@ void access_change(struct srv *s, const struct change *ch)
 
 void access_done(struct srv *s)
 {
+	accounts_free(s->accounts);
 	policy_free(s->policy);
 	for (uint32_t i = 0; s->access_log != NULL && i < s->access_log->count; i++)
 		rt_buf_done(&s->access_log->lines[i]);
@@ -221,6 +225,9 @@ const struct policy_subject *access_subject(const struct srv *s, struct srv_conn
 enum policy_verdict access_verdict(
 	const struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
 {
+	/* Not left to its ACL, which skipACL would open. */
+	if (s->accounts != NULL && rt_slice_is(path, ACCOUNTS_PATH) && !srv_conn_is_super(c))
+		return POLICY_REFUSED;
 	if (s->policy == NULL)
 		return POLICY_ALLOWED;
 	return policy_judge(s->policy, access_subject(s, c), rights, path);
@@ -243,7 +250,9 @@ bool access_check(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_
 bool access_writes_policy(const struct srv_conn *c, int32_t op, struct rt_slice body)
 {
 	struct rt_reader r = rt_reader_of(body.p, body.len);
-	return op_def(op)->has_path && rt_slice_is(rt_get_slice(&r), POLICY_PATH) &&
+	struct rt_slice path = rt_get_slice(&r);
+	return op_def(op)->has_path &&
+	       (rt_slice_is(path, POLICY_PATH) || rt_slice_is(path, ACCOUNTS_PATH)) &&
 	       srv_conn_is_super(c);
 }
 

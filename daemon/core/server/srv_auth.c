@@ -36,7 +36,12 @@ bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)
 	const char *required = s->config.auth.required_schemes;
 	if (required == NULL || c->logged_in || op_def(op)->route == OP_ROUTE_LOGIN)
 		return false;
-	c->logged_in = conn_has_scheme_among(c, required);
+	/* An account's login is a digest login too, and the super user needs no account. */
+	c->logged_in =
+		conn_has_scheme_among(c, required) ||
+		(list_contains(required, rt_slice_str("digest")) &&
+			conn_has_scheme_among(c, ACCOUNT_SCHEME)) ||
+		(list_contains(required, rt_slice_str(ACCOUNT_SCHEME)) && srv_conn_is_super(c));
 	return !c->logged_in;
 }
 
@@ -102,6 +107,14 @@ enum served auth_serve(struct srv *s, struct srv_conn *c, const struct wire_requ
 		check_ensemble_name(s, c, h->xid, login.credential);
 	} else if (rt_slice_is(login.scheme, "x509") && conn_has_scheme_among(c, "x509")) {
 		reply_begin(s, c, h->xid, 0, ZK_OK, 0); /* the TLS handshake has proved it */
+	} else if (!s->policy_known) {
+		return WAIT_VIEW;
+	} else if (c->auth_doubted &&
+		   !sync_passed(s, c, 4 + (size_t)rt_load32(c->in.p + c->in_at))) {
+		return WAIT_BARRIER;
+	} else if (c->auth_doubted && c->auth_accounts_number == s->accounts_number) {
+		reply_begin(s, c, h->xid, 0, ZK_AUTH_FAILED, 0);
+		conn_finish(s, c);
 	} else {
 		ASSERT(c->phase == CONN_OPEN && rt_list_empty(&c->ready)); /* S1 in srv_conn.c */
 		c->auth_header = *h;
@@ -123,7 +136,11 @@ bool srv_next_auth(struct srv *s, struct srv_auth *ret)
 	const uint8_t *frame = c->in.p + c->in_at;
 	struct rt_reader body = rt_reader_of(frame + 4 + WIRE_REQUEST_HEADER_BYTES,
 		rt_load32(frame) - WIRE_REQUEST_HEADER_BYTES);
-	*ret = (struct srv_auth){ .conn = conn_token(c), .peer = &c->peer, .state = c->auth_state };
+	*ret = (struct srv_auth){ .conn = conn_token(c),
+		.peer = &c->peer,
+		.state = c->auth_state,
+		.accounts = s->accounts };
+	c->auth_accounts_number = s->accounts_number;
 	bool decoded = decode_login(c->auth_header.op, &body, ret);
 	ASSERT(decoded); /* auth_serve has seen it */
 	return true;
@@ -164,6 +181,7 @@ static void answer(
 {
 	ASSERT(c->writes_count == 0); /* no reply is overtaken */
 	c->phase = CONN_OPEN;
+	c->auth_doubted = false;
 	conn_served(s, c, &c->auth_header);
 	conn_note_latency(s, c, s->now_ms);
 	if (err == ZK_OK && !limits_admit_login(s, c))
@@ -181,8 +199,24 @@ static void answer(
 void srv_auth_answer(struct srv *s, uint64_t conn, bool accepted)
 {
 	struct srv_conn *c = asker(s, conn);
-	if (c != NULL)
+	if (c == NULL)
+		return;
+	if (accepted || s->accounts == NULL || c->auth_doubted || c->read_only ||
+		s->serves != SRV_ALL) {
 		answer(s, c, accepted ? ZK_OK : ZK_AUTH_FAILED, NULL);
+		return;
+	}
+	/* The password may be newer than this member's accounts, and clients take a refusal as final. */
+	c->auth_doubted = true;
+	c->phase = CONN_OPEN;
+	conn_mark_ready(s, c);
+}
+
+void srv_auth_accept_with_token(struct srv *s, uint64_t conn, struct rt_slice token)
+{
+	struct srv_conn *c = asker(s, conn);
+	if (c != NULL)
+		answer(s, c, ZK_OK, c->for_caller ? &(struct wire_sasl_response){ token } : NULL);
 }
 
 void srv_sasl_answer(struct srv *s, uint64_t conn, bool accepted, struct rt_slice token)

@@ -4,7 +4,7 @@
 /* Of a light batch: about what a few small writes make. */
 #define LIGHT_CHANGES 12u
 #define LIGHT_RESULTS 4u
-#define LIGHT_WATCHES 4u /* of each change */
+#define LIGHT_WATCHES 4u       /* of each change */
 #define LIGHT_KEY_WATCHES 256u /* of the shard; the feed only notes a place in each */
 
 static void session_attached(struct srv *s, const struct change_session *x)
@@ -180,7 +180,7 @@ static bool change_is_light(const struct srv *s, const struct feed_batch *batch,
 	if (!change_is_node(ch))
 		return ch->kind == CHANGE_SESSION_NUMBER || ch->kind == CHANGE_RESULTS ||
 		       ch->kind == CHANGE_RESULTS_DROPPED;
-	if (ch->kind != CHANGE_STAT && state_change_is_policy(ch))
+	if (ch->kind != CHANGE_STAT && (state_change_is_policy(ch) || state_change_is_accounts(ch)))
 		return false;
 	if (ch->node.key != NULL && s->key_watch_count > LIGHT_KEY_WATCHES)
 		return false;

@@ -2,9 +2,9 @@
 #ifndef PANDO_SRV_INT_H
 #define PANDO_SRV_INT_H
 
-#include "daemon/core/server/srv.h"
 #include "daemon/core/recent/srv_ring.h"
 #include "daemon/core/server/admit/srv_window.h"
+#include "daemon/core/server/srv.h"
 #include "schema/disk_gen.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_heap.h"
@@ -33,7 +33,7 @@ struct inflight {
 	int32_t xid;
 	int32_t op;
 	int64_t since_ms;
-	uint32_t bytes; /* of its frame */
+	uint32_t bytes;    /* of its frame */
 	uint32_t input_us; /* its connection's, when it was proposed */
 	uint32_t number;   /* the lower half of that in its entry */
 	bool windowed;     /* beyond its connection's allowance */
@@ -54,9 +54,9 @@ struct conn_fair {
 
 struct fair {
 	struct window window;
-	struct rt_list want_room;      /* with a write within their allowance; longest waiting first */
-	struct rt_list want_share;     /* with one beyond it; in the order of their turns */
-	struct rt_list want_heavy;     /* with a heavy one, while another is in flight */
+	struct rt_list want_room;  /* with a write within their allowance; longest waiting first */
+	struct rt_list want_share; /* with one beyond it; in the order of their turns */
+	struct rt_list want_heavy; /* with a heavy one, while another is in flight */
 	bool has_heavy;
 	const struct srv_conn *served; /* the one that is having its turn now, or NULL */
 	bool share_was_last;
@@ -132,7 +132,7 @@ struct srv_conn {
 	struct rt_slice delegation;
 
 	struct rt_buf in;
-	size_t in_at; /* consumed */
+	size_t in_at;               /* consumed */
 	struct frame_queue *frames; /* see srv_input_frame; NULL unless that is used */
 	struct rt_buf out;
 	size_t out_at; /* sent */
@@ -160,9 +160,13 @@ struct srv_conn {
 	struct rt_buf ids; /* encoded disk_identity */
 	int32_t id_count;
 	struct conn_roles *roles; /* see srv_access.c; NULL until a policy has judged it */
-	uint64_t audited; /* the request, counted as in `received`, whose refusal the audit log has */
+	uint64_t
+		audited; /* the request, counted as in `received`, whose refusal the audit log has */
 	struct wire_request_header auth_header; /* of the request that waits in CONN_AUTH */
 	void *auth_state;                       /* the driver's */
+	struct conn_login *logins;              /* see srv_accounts.c */
+	uint64_t auth_accounts_number;          /* of the accounts that the driver was given */
+	bool auth_doubted;                      /* it has refused the request once */
 	bool logged_in;                         /* with one of the required schemes */
 
 	struct rt_list watches; /* of struct watch */
@@ -178,13 +182,13 @@ struct srv_conn {
 	int32_t reconfig_err;
 	struct conn_backup backup;
 	struct conn_history history;
-	int32_t withdrawn_xid; /* see srv_withdraw; 0 for none */
-	bool paused;           /* see srv_pause */
+	int32_t withdrawn_xid;    /* see srv_withdraw; 0 for none */
+	bool paused;              /* see srv_pause */
 	struct conn_keys *keys;   /* NULL until it uses a keyspace */
 	const char *keys_api;     /* for the audit log, from then on */
 	uint32_t key_watch_count; /* beside watch_count */
-	struct listing *listing; /* of its request, when that is a long one; or NULL */
-	bool awaits_index;       /* its request is for a page, and the index is still being built */
+	struct listing *listing;  /* of its request, when that is a long one; or NULL */
+	bool awaits_index; /* its request is for a page, and the index is still being built */
 
 	uint64_t barrier;       /* the newest that a sync of its asked for */
 	size_t barrier_bytes;   /* of its input, from in_at: what had come by then */
@@ -258,9 +262,9 @@ struct srv {
 	int64_t wall_ms; /* see srv_wall_clock */
 	int64_t contact_ms;
 	enum srv_serving serves;
-	int64_t contact_due_ms; /* no connection has to be let go before */
+	int64_t contact_due_ms;                /* no connection has to be let go before */
 	int64_t election_ms, session_floor_ms; /* see srv_link_timing */
-	int64_t zxid;           /* of the last batch fed */
+	int64_t zxid;                          /* of the last batch fed */
 	struct rt_list ready;
 	struct rt_list want_view;
 	struct rt_list want_slice;   /* long listings, after all others */
@@ -305,8 +309,8 @@ struct srv {
 	uint64_t watch_count;
 	uint64_t recursive_count;
 	uint64_t watching;
-	uint64_t event_number;  /* of what is being told, so that nobody is told twice */
-	uint64_t change_number; /* event_number before the newest change was told */
+	uint64_t event_number;         /* of what is being told, so that nobody is told twice */
+	uint64_t change_number;        /* event_number before the newest change was told */
 	struct acl_memo watchers_acls; /* who may see the changes of the batch being fed */
 
 	uint8_t *pool[POOL_BUFFERS];
@@ -320,7 +324,7 @@ struct srv {
 	struct srv_reconfig *reconfigs;
 	size_t reconfig_count;
 	size_t reconfig_cap;
-	void *reconfig_given; /* the request of the last one that the driver took */
+	void *reconfig_given;  /* the request of the last one that the driver took */
 	struct rt_buf backups; /* of struct srv_backup, oldest first */
 	struct {
 		struct rt_list queries; /* that the driver has not taken yet */
@@ -335,6 +339,8 @@ struct srv {
 	struct policy *policy;  /* as of zxid; NULL for none */
 	bool policy_known;      /* false from the start, and from a snapshot, until the next view */
 	uint64_t policy_number; /* grows with each change */
+	struct accounts *accounts; /* like the policy, and known when that is */
+	uint64_t accounts_number;
 	struct access_log *access_log;
 	struct limits limits;
 	struct own_carrier carrier;
@@ -407,7 +413,16 @@ void out_reserve_buffer(struct srv *s, struct rt_buf *b);
 void out_release_buffer(struct srv *s, struct rt_buf *b);
 
 /* srv_request.c */
-enum served { SERVED, WAIT_WRITES, WAIT_ROOM, WAIT_SHARE, WAIT_GROWTH, WAIT_VIEW, WAIT_ANSWER, WAIT_BARRIER };
+enum served {
+	SERVED,
+	WAIT_WRITES,
+	WAIT_ROOM,
+	WAIT_SHARE,
+	WAIT_GROWTH,
+	WAIT_VIEW,
+	WAIT_ANSWER,
+	WAIT_BARRIER
+};
 /* What became of a numbered write that this server answers itself: an error_response, and for ZK_OK the
  * answer's body. It goes through the log, since its number is used up. */
 void propose_outcome(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
@@ -481,13 +496,13 @@ enum policy_verdict access_verdict(
 const struct policy_subject *access_subject(const struct srv *s, struct srv_conn *c);
 /* Whether to go on. A refusal, also that of a dry run, is counted and logged. */
 bool access_check(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path);
-/* The same, without a call where there is no policy. */
+/* The same, without a call where there are neither roles nor accounts. */
 static inline bool access_allows(
 	struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
 {
-	return s->policy == NULL || access_check(s, c, rights, path);
+	return (s->policy == NULL && s->accounts == NULL) || access_check(s, c, rights, path);
 }
-/* Whether a write is the super user's change of the policy. */
+/* Whether a write is the super user's change of the policy or the accounts. */
 bool access_writes_policy(const struct srv_conn *c, int32_t op, struct rt_slice body);
 void access_load(struct srv *s, const struct state *view);
 void access_change(struct srv *s, const struct change *ch); /* of a node */
@@ -495,12 +510,17 @@ void access_change(struct srv *s, const struct change *ch); /* of a node */
 void access_result(struct srv *s, const struct srv_conn *c, const struct result *r);
 void access_done(struct srv *s);
 
+/* srv_accounts.c */
+/* Takes their new text, or null, and ends the logins that it does not allow. */
+void accounts_set(struct srv *s, struct rt_slice text);
+void accounts_conn_done(struct srv_conn *c);
+
 /* srv_audit.c; without an audit log they do nothing. */
 /* Records the event as this connection's. */
 void conn_audit(const struct srv *s, const struct srv_conn *c, struct audit_event event);
 /* Records that the request being served is refused, or in a dry run would be. path may be null. */
-void conn_audit_denied(
-	const struct srv *s, struct srv_conn *c, const char *reason, struct rt_slice path, bool dry_run);
+void conn_audit_denied(const struct srv *s, struct srv_conn *c, const char *reason,
+	struct rt_slice path, bool dry_run);
 /* For a NO_AUTH reply: unless conn_audit_denied has given another reason, an ACL has refused the request. */
 void conn_audit_no_auth(const struct srv *s, struct srv_conn *c, int32_t op);
 
@@ -537,7 +557,8 @@ void carrier_asked(struct srv *s);
 /* srv_keys.c. Those that take a connection need one that has `keys`, the others a shard that has. */
 static inline bool op_is_keys(int32_t op)
 {
-	return op >= WIRE_OP_PANDO_KEYS_READ && op <= WIRE_OP_PANDO_KEYS_OPEN; /* all but ATTRIBUTES */
+	return op >= WIRE_OP_PANDO_KEYS_READ &&
+	       op <= WIRE_OP_PANDO_KEYS_OPEN; /* all but ATTRIBUTES */
 }
 /* For any connection. frame_bytes: as for sync_passed. */
 enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
@@ -669,8 +690,8 @@ bool watch_change(
 /* True only if the change fires at most so many watches. */
 bool watch_concerns_few(const struct srv *s, const struct srv_happened *h, uint32_t most);
 /* Whether a lasting watch of the packets [first, end) tells the connection of such an event. */
-bool watch_covers(struct srv *s, const struct srv_conn *c, const struct event *e,
-	uint32_t first, uint32_t end);
+bool watch_covers(struct srv *s, const struct srv_conn *c, const struct event *e, uint32_t first,
+	uint32_t end);
 void watch_done(struct srv *s);
 void watch_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body);

@@ -38,8 +38,9 @@ static struct rt_slice child_path(struct page *p, struct rt_slice name)
 /* The Stat alone follows the rules of exists; data and a watch follow those of getData. */
 static bool may_read_child(struct page *p, const struct znode *child)
 {
-	if (p->srv->policy != NULL && !access_check(p->srv, p->conn, WIRE_PERM_READ,
-					      child_path(p, state_node_name(child))))
+	if ((p->srv->policy != NULL || p->srv->accounts != NULL) &&
+		!access_check(
+			p->srv, p->conn, WIRE_PERM_READ, child_path(p, state_node_name(child))))
 		return false;
 	if ((p->request.flags & DETAIL_FLAGS) == WIRE_PAGE_FLAG_STAT &&
 		!p->srv->config.exists_needs_read)

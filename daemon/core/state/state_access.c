@@ -1,8 +1,8 @@
-/* Access by prefix at apply: who may write where, and the node that holds the policy.
+/* Access by prefix at apply: who may write where, and the nodes that hold the policy and the accounts.
  *
  * As a node the policy is replicated, hashed, stored and copied with the rest of the tree. Anybody could create a
  * node of that name before POLICY_LEVEL, so the name is not enough: the policy's node has an ACL that only
- * write_policy accepts.
+ * write_policy accepts. The same goes for the accounts.
  *
  * P1  state.policy is the compiled data of POLICY_PATH if that node has the marking ACL, and NULL otherwise */
 #include "daemon/core/state/state_int.h"
@@ -44,9 +44,31 @@ bool state_change_is_policy(const struct change *ch)
 	       is_marking(rt_blob_slice(ch->node.readers));
 }
 
+struct rt_slice state_accounts(const struct state *s)
+{
+	const struct znode *n = state_find(s, rt_slice_str(ACCOUNTS_PATH));
+	return n != NULL && access_is_marked(s, n) ? znode_data(n) : (struct rt_slice){ 0 };
+}
+
+bool state_change_is_accounts(const struct change *ch)
+{
+	return rt_slice_is(ch->node.path, ACCOUNTS_PATH) &&
+	       is_marking(rt_blob_slice(ch->node.readers));
+}
+
+static bool are_accounts(struct rt_slice text)
+{
+	struct accounts *parsed = accounts_parse(text, NULL);
+	bool valid = parsed != NULL;
+	accounts_free(parsed);
+	return valid;
+}
+
 bool access_loaded(struct state *s)
 {
 	ASSERT(s->policy == NULL);
+	if (state_accounts(s).p != NULL && !are_accounts(state_accounts(s)))
+		return false;
 	const struct znode *n = state_find(s, rt_slice_str(POLICY_PATH));
 	if (n == NULL || !access_is_marked(s, n))
 		return true;
@@ -77,7 +99,7 @@ bool access_permits(const struct op_context *c, uint32_t rights, struct rt_slice
 	return verdict != POLICY_REFUSED;
 }
 
-static int create_policy(const struct op_context *c, struct write *w)
+static int create_marked(const struct op_context *c, struct write *w)
 {
 	struct op_context marking = *c;
 	marking.marks_policy = true;
@@ -105,7 +127,7 @@ static int write_policy(const struct op_context *c, struct write *w)
 			return ZK_BAD_ARGUMENTS;
 		}
 	}
-	int err = creates ? create_policy(c, w) : next != NULL ? op_set(c, w) : op_delete(c, w);
+	int err = creates ? create_marked(c, w) : next != NULL ? op_set(c, w) : op_delete(c, w);
 	if (err != ZK_OK) {
 		policy_free(next);
 		return err;
@@ -116,6 +138,26 @@ static int write_policy(const struct op_context *c, struct write *w)
 	ASSERT((n != NULL && access_is_marked(c->s, n)) == (next != NULL));
 	c->access_note->changed = true;
 	return ZK_OK;
+}
+
+/* The node is never deleted: it remembers which identities have been given out. */
+static int write_accounts(const struct op_context *c, struct write *w)
+{
+	bool creates = op_creates(w->op);
+	if (c->undo || (!creates && w->op != WIRE_OP_SET_DATA) ||
+		!rt_slice_is(w->q.path, ACCOUNTS_PATH) ||
+		!are_accounts(creates ? w->q.create.data : w->q.set.data))
+		return ZK_BAD_ARGUMENTS;
+	return creates ? create_marked(c, w) : op_set(c, w);
+}
+
+static bool concerns_accounts(const struct op_context *c, const struct write *w)
+{
+	if (!path_is_within(w->q.path, rt_slice_str(ACCOUNTS_PATH)))
+		return false;
+	return state_accounts(c->s).p != NULL ||
+	       (rt_slice_is(w->q.path, ACCOUNTS_PATH) && c->level >= ACCOUNTS_LEVEL &&
+		       op_creates(w->op));
 }
 
 static bool concerns_policy(const struct op_context *c, const struct write *w, struct rt_slice path)
@@ -155,7 +197,8 @@ bool access_answers(const struct op_context *c, struct write *w)
 		w->err = ZK_NO_AUTH;
 		return true;
 	}
-	if (!concerns_policy(c, w, path)) {
+	bool of_accounts = concerns_accounts(c, w);
+	if (!of_accounts && !concerns_policy(c, w, path)) {
 		w->err = c->subject != NULL ? judge_write(c, w, path) : ZK_OK;
 		return w->err != ZK_OK;
 	}
@@ -166,6 +209,6 @@ bool access_answers(const struct op_context *c, struct write *w)
 	}
 	if (op_def(w->op)->right == OP_RIGHT_READ)
 		return false;
-	w->err = write_policy(c, w);
+	w->err = of_accounts ? write_accounts(c, w) : write_policy(c, w);
 	return true;
 }

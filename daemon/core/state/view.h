@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/policy/policy.h"
+#include "common/policy/accounts.h"
 #include "common/text/ip.h"
 #include "common/text/path.h"
 #include "daemon/base/base_stat.h"
@@ -121,6 +121,10 @@ const struct policy *state_policy(const struct state *s);
 /* Whether a change of a node creates, rewrites or deletes the policy. */
 struct change;
 bool state_change_is_policy(const struct change *ch);
+/* The text of the accounts; null if there are none. */
+struct rt_slice state_accounts(const struct state *s);
+/* Whether a change of a node creates or rewrites it. */
+bool state_change_is_accounts(const struct change *ch);
 
 /* The purges of the history, as a run of disk_history_purge; null if there has been none. */
 #define PURGES_PATH "/zookeeper/purges"
@@ -174,7 +178,7 @@ struct cost_limit_def {
 	const char *text;   /* what is wrong */
 	const char *notice; /* for the log, which adds the value */
 	int64_t value;      /* 0 for a rule that has none */
-	int32_t err; /* codes zk */
+	int32_t err;        /* codes zk */
 };
 /* Of any but COST_WITHIN_LIMITS. Static. */
 const struct cost_limit_def *cost_limit_def(enum cost_limit limit);
@@ -182,12 +186,14 @@ const struct cost_limit_def *cost_limit_def(enum cost_limit limit);
 int32_t cost_limit_error(enum cost_limit limit, bool knows_over_limit);
 
 /* The limit that would keep a client from creating such a node; it can have come from an import or an older release. */
-enum cost_limit state_node_limit(const struct state *s, const struct znode *n, struct rt_slice path);
+enum cost_limit state_node_limit(
+	const struct state *s, const struct znode *n, struct rt_slice path);
 
 /* What a write counts for in the server's limits, in bytes: the size of its body, and what it does beyond that. */
 struct write_weight {
 	uint64_t memory; /* the most that it can add, with the answers that are kept for retries */
-	uint64_t in_flight; /* against the writes that wait to be applied; at most WIRE_TXN_BYTES_MAX above the body */
+	uint64_t
+		in_flight; /* against the writes that wait to be applied; at most WIRE_TXN_BYTES_MAX above the body */
 	enum cost_limit limit; /* that the request is over, whatever the tree holds */
 	bool decodes; /* if not, or if it is no write, apply would answer MARSHALLING_ERROR */
 };
@@ -200,12 +206,12 @@ struct state_counts {
 	uint64_t nodes;
 	uint64_t ephemerals;
 	uint64_t sessions;
-	uint64_t data_bytes;   /* of all data and paths: ZooKeeper's approximate data size */
-	uint64_t acl_bytes;    /* memory of the distinct ACLs */
-	uint64_t index_bytes;  /* memory of the indexes of children; differs between members */
-	uint64_t result_bytes; /* of numbered writes, remembered */
-	uint64_t ended;        /* sessions that are gone, with results that are not */
-	uint64_t keys;         /* idempotency keys, whose results count in result_bytes */
+	uint64_t data_bytes;     /* of all data and paths: ZooKeeper's approximate data size */
+	uint64_t acl_bytes;      /* memory of the distinct ACLs */
+	uint64_t index_bytes;    /* memory of the indexes of children; differs between members */
+	uint64_t result_bytes;   /* of numbered writes, remembered */
+	uint64_t ended;          /* sessions that are gone, with results that are not */
+	uint64_t keys;           /* idempotency keys, whose results count in result_bytes */
 	uint64_t keyspace_keys;  /* of all keyspaces; they count as nodes too */
 	uint64_t leases;         /* likewise */
 	uint64_t keyspace_bytes; /* memory of those beyond that of nodes; differs between members */

@@ -10,7 +10,7 @@ struct etcd_status etcd_status_of_error(int32_t err)
 	case ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH:
 		return ETCD_STATUS(INVALID_ARGUMENT, "etcdserver: user name is empty");
 	case ZK_AUTH_FAILED:
-		return ETCD_LOGIN_FAILED;
+		return ETCD_INVALID_TOKEN; /* after which clientv3 authenticates again */
 	case ZK_THROTTLED_OP:
 		return ETCD_TOO_MANY_REQUESTS;
 	case ZK_SYSTEM_ERROR:

@@ -33,7 +33,7 @@ struct auth_config {
 enum auth_outcome auth_check(const struct auth_config *config, struct rt_slice scheme,
 	struct rt_slice credential, struct auth_identity *ret, struct rt_err *ret_why);
 
-/* Whether a digest credential has the super user's name. No other one can be a wrong password. */
+/* Whether a digest credential has the super user's name. */
 bool auth_names_super_user(const struct auth_config *config, struct rt_slice credential);
 
 /* Sets *ret_why to `what`, a blank and untrusted text, which is shortened and quoted. */

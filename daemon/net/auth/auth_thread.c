@@ -7,12 +7,13 @@
 #include <string.h>
 
 #include "common/pki/secret.h"
+#include "daemon/net/auth/auth_account.h"
 #include "daemon/net/auth/auth_digest.h"
 #include "daemon/net/auth/auth_sasl.h"
+#include "daemon/net/auth/srv_throttle.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_thread.h"
-#include "daemon/net/auth/srv_throttle.h"
 #include "schema/runtime/rt_mem.h"
 
 enum { LOGIN_CHECK = 1, LOGIN_CANCEL, LOGIN_FREE, LOGIN_STOP };
@@ -38,6 +39,7 @@ struct run_logins {
 
 	/* The login thread's. */
 	struct throttle throttle;
+	struct password_cache *passwords;
 	struct say_limiter failures, trouble;
 };
 
@@ -59,6 +61,7 @@ struct login {
 	struct secret request; /* the scheme, then the credential */
 	uint32_t scheme_len;
 	struct auth_exchange *exchange;
+	struct account_login account;
 
 	bool checked; /* false if it was cancelled; else the rest is set */
 	enum auth_outcome outcome;
@@ -72,6 +75,7 @@ static void login_free(struct login *login)
 	secret_done(&login->request);
 	rt_buf_done(&login->identity.id);
 	rt_buf_done(&login->reply);
+	explicit_bzero(&login->account, sizeof login->account);
 	rt_free(login);
 }
 
@@ -102,8 +106,8 @@ static enum auth_outcome check_sasl(
 	int reloaded = login->exchange == NULL ? auth_sasl_reload(all->sasl, ret_why) : 0;
 	if (reloaded != 0)
 		audit_record(&all->audit, &(struct audit_event){ .kind = AUDIT_ADMIN,
-								.operation = "reloadJaas",
-								.result = reloaded < 0 ? "failure" : NULL });
+						  .operation = "reloadJaas",
+						  .result = reloaded < 0 ? "failure" : NULL });
 	if (reloaded > 0)
 		log_accounts(all);
 	else if (reloaded < 0)
@@ -131,6 +135,11 @@ static void check(struct run_logins *all, struct login *login)
 	login->outcome = login->sasl
 				 ? check_sasl(all, login, credential, &why)
 				 : auth_check(&config, scheme, credential, &login->identity, &why);
+	/* The super user comes first, so that no account can lock it out. */
+	login->account.is_checked &= !login->identity.is_super && login->outcome != AUTH_BROKEN;
+	if (login->account.is_checked)
+		login->outcome =
+			account_login_finish(&login->account, credential, all->passwords, &why);
 	login->checked = true;
 	if (!is_failure(login->outcome))
 		return;
@@ -226,7 +235,8 @@ static struct login *login_new(struct login_shard *io, const struct srv_auth *re
 	return login;
 }
 
-static void send_for_check(struct login_shard *io, const struct srv_auth *request)
+static void send_for_check(
+	struct login_shard *io, const struct srv_auth *request, const struct account_login *account)
 {
 	struct login *login = request->state != NULL ? request->state : login_new(io, request);
 	struct rt_slice scheme = request->scheme, credential = request->credential;
@@ -238,6 +248,7 @@ static void send_for_check(struct login_shard *io, const struct srv_auth *reques
 		memcpy(login->request.p + scheme.len, credential.p, credential.len);
 	login->scheme_len = scheme.len;
 	login->sasl = request->sasl;
+	login->account = *account;
 	login->identity = (struct auth_identity){ .id = login->identity.id };
 	rt_buf_clear(&login->identity.id);
 	rt_buf_clear(&login->reply);
@@ -246,19 +257,35 @@ static void send_for_check(struct login_shard *io, const struct srv_auth *reques
 	post(login, &login->letter, LOGIN_CHECK);
 }
 
-/* False if the connection has no room for it. */
-static bool add_identity(const struct login *login)
+static enum srv_login offer_identity(const struct login *login)
 {
 	const struct auth_identity *who = &login->identity;
-	struct login_shard *io = login->io;
+	struct srv *srv = login->io->srv;
+	struct rt_slice id = rt_slice_of(who->id.p, who->id.len);
+	if (login->account.is_checked)
+		return srv_auth_add_account(
+			srv, login->conn, rt_slice_str(login->account.proved.text));
 	if (who->scheme == NULL)
-		return true;
-	if (!who->id.overflow &&
-		srv_auth_add(io->srv, login->conn, rt_slice_str(who->scheme),
-			rt_slice_of(who->id.p, who->id.len)) &&
-		(!who->is_super || srv_auth_add(io->srv, login->conn, rt_slice_str("super"),
-					   rt_slice_str(""))))
-		return true;
+		return SRV_LOGIN_ADDED;
+	if (who->id.overflow)
+		return SRV_LOGIN_TOO_MANY;
+	if (!login->sasl && !who->is_super)
+		return srv_auth_add_unchecked(srv, login->conn, id);
+	bool fits = srv_auth_add(srv, login->conn, rt_slice_str(who->scheme), id) &&
+		    (!who->is_super || srv_auth_add(srv, login->conn, rt_slice_str("super"),
+					       rt_slice_str("")));
+	return fits ? SRV_LOGIN_ADDED : SRV_LOGIN_TOO_MANY;
+}
+
+/* False if the connection has no room for it, or it was revoked during the check. */
+static bool add_identity(struct login *login)
+{
+	struct login_shard *io = login->io;
+	enum srv_login result = offer_identity(login);
+	if (result == SRV_LOGIN_REVOKED)
+		login->outcome = AUTH_REFUSED;
+	if (result != SRV_LOGIN_TOO_MANY)
+		return result == SRV_LOGIN_ADDED;
 	say_limited(&io->refused, run_now_ms(), RUN_CONF_WARN,
 		"%s: authentication failed: its identities exceed maxIdentityBytesPerConnection",
 		login->peer.name);
@@ -273,12 +300,13 @@ static void audit_login(const struct login *login, bool accepted)
 	if (!failed && (login->outcome == AUTH_CONTINUE || who->scheme == NULL))
 		return;
 	srv_audit(login->io->srv, login->conn,
-		&(struct audit_event){
-			.kind = failed          ? AUDIT_LOGIN_FAILED
-				: who->is_super ? AUDIT_SUPER_LOGIN
-						: AUDIT_LOGIN,
+		&(struct audit_event){ .kind = failed          ? AUDIT_LOGIN_FAILED
+					       : who->is_super ? AUDIT_SUPER_LOGIN
+							       : AUDIT_LOGIN,
 			.operation = "login",
-			.scheme = login->sasl ? "sasl" : who->scheme,
+			.scheme = login->sasl                 ? "sasl"
+				  : login->account.is_checked ? ACCOUNT_SCHEME
+							      : who->scheme,
 			.reason = !failed                                 ? NULL
 				  : login->outcome == AUTH_ACCEPTED_WRONG ? "wrong_super_password"
 				  : login->outcome == AUTH_REFUSED        ? "refused"
@@ -287,13 +315,18 @@ static void audit_login(const struct login *login, bool accepted)
 			.address = rt_slice_str(login->peer.address) });
 }
 
-static void reply(const struct login *login)
+static void reply(struct login *login)
 {
 	struct srv *srv = login->io->srv;
 	bool accepted = login->outcome != AUTH_REFUSED && login->outcome != AUTH_BROKEN &&
 			add_identity(login);
 	srv_auth_count(srv, !accepted || is_failure(login->outcome), login->attempt.delayed);
 	audit_login(login, accepted);
+	if (accepted && login->account.token.text[0] != '\0') {
+		srv_auth_accept_with_token(
+			srv, login->conn, rt_slice_str(login->account.token.text));
+		return;
+	}
 	if (!login->sasl) {
 		srv_auth_answer(srv, login->conn, accepted);
 		return;
@@ -305,22 +338,32 @@ static void reply(const struct login *login)
 	srv_sasl_answer(srv, login->conn, accepted, token);
 }
 
-/* An ordinary digest login is accepted with any password. It is no guess, so it does not queue behind
- * the failures of others at its address. False if the request is for the login thread. */
-static bool accept_at_once(struct login_shard *io, const struct srv_auth *request)
+/* An unchecked digest login is no guess, and a token cannot be guessed, so neither queues behind the failures of
+ * others at its address. A password always does, even a cached one: a quick answer would tell a guesser that it is
+ * right. False if the request is for the login thread, which then needs *account. */
+static bool accept_at_once(
+	struct login_shard *io, const struct srv_auth *request, struct account_login *account)
 {
 	const struct auth_config config = addauth_config(io->all->conf);
-	if (request->sasl || auth_names_super_user(&config, request->credential))
+	if (request->sasl)
 		return false;
 	struct login login = { .io = io, .conn = request->conn, .peer = *request->peer };
+	struct rt_buf *id = &login.identity.id;
 	struct rt_err why;
-	rt_buf_init(&login.identity.id, LIMIT_IDENTITY_BYTES);
+	rt_buf_init(id, LIMIT_IDENTITY_BYTES);
 	login.outcome =
 		auth_check(&config, request->scheme, request->credential, &login.identity, &why);
-	if (login.outcome == AUTH_ACCEPTED)
+	if (login.identity.scheme != NULL)
+		account_login_begin(request->accounts, request->credential,
+			rt_slice_of(id->p, id->len), account);
+	login.account = *account;
+	bool accepted = login.outcome == AUTH_ACCEPTED &&
+			!auth_names_super_user(&config, request->credential) &&
+			(!account->is_checked || account->proved.text[0] != '\0');
+	if (accepted)
 		reply(&login);
-	rt_buf_done(&login.identity.id);
-	return login.outcome == AUTH_ACCEPTED;
+	rt_buf_done(id);
+	return accepted;
 }
 
 void login_ask(struct login_shard *io, const struct srv_auth *request)
@@ -328,8 +371,9 @@ void login_ask(struct login_shard *io, const struct srv_auth *request)
 	if (!rt_slice_is(request->scheme, "ip") &&
 		!atomic_exchange(&io->all->has_seen_credential, true))
 		secret_forbid_core_dumps();
-	if (!accept_at_once(io, request))
-		send_for_check(io, request);
+	struct account_login account = { 0 };
+	if (!accept_at_once(io, request, &account))
+		send_for_check(io, request, &account);
 }
 
 void login_answer(struct run_letter *letter)
@@ -376,6 +420,7 @@ int logins_open(const struct run_conf *conf, struct run_logins **ret, struct rt_
 	struct run_logins *all = *ret = rt_calloc(1, sizeof *all);
 	all->conf = conf;
 	all->sasl = sasl;
+	all->passwords = password_cache_new();
 	mail_init(&all->mail, NULL, NULL);
 	for (size_t i = 0; i < LIMIT_IO_THREADS; i++)
 		rt_list_init(&all->shards[i].logins);
@@ -420,6 +465,7 @@ void logins_free(struct run_logins *logins)
 		rt_list_each (&logins->shards[i].logins, link, next)
 			login_free(rt_list_entry(link, struct login, in_shard));
 	auth_sasl_free(logins->sasl);
+	password_cache_free(logins->passwords);
 	mail_done(&logins->mail);
 	rt_free(logins);
 }

@@ -7,9 +7,9 @@ kerberos_deps = [dependency('krb5-gssapi', required: get_option('sasl')),
 with_sasl = cyrus_dep.found() and kerberos_deps[0].found() and kerberos_deps[1].found()
 summary('SASL', with_sasl, bool_yn: true)
 
-auth_deps = [rt_dep, errors_dep, secret_dep, crypto_dep] + (with_sasl ? [cyrus_dep] + kerberos_deps : [])
+auth_deps = [rt_dep, errors_dep, secret_dep, credentials_dep] + (with_sasl ? [cyrus_dep] + kerberos_deps : [])
 auth_lib = static_library('pando_auth', 'auth.c', 'auth_digest.c', 'auth_jaas.c', 'auth_principal.c', 'srv_throttle.c',
-  with_sasl ? ['auth_kerberos.c', 'auth_sasl.c'] : ['auth_sasl_none.c'],
+  'auth_account.c', with_sasl ? ['auth_kerberos.c', 'auth_sasl.c'] : ['auth_sasl_none.c'],
   include_directories: root_inc, dependencies: auth_deps)
 auth_dep = declare_dependency(link_with: auth_lib, dependencies: auth_deps)
 

@@ -264,6 +264,7 @@ static int check_acl(void *arg, struct rt_slice path, const struct znode *n)
 			l->source->snapshot_dir, load->snapshot->name, (long long)offset,
 			l->compressed ? ZK_DECOMPRESSED : "", zk_quote(path).text);
 	const char *meaning = rt_slice_is(path, POLICY_PATH)      ? "role policy"
+			      : rt_slice_is(path, ACCOUNTS_PATH)  ? "accounts"
 			      : rt_slice_is(path, PURGES_PATH)    ? "list of purges"
 			      : rt_slice_is(path, KEYSPACES_PATH) ? "list of keyspaces"
 								  : NULL;

@@ -13,6 +13,8 @@ int zk_walk(const struct state *s, zk_visit_fn *visit, void *arg)
 		state_policy(s) != NULL ? state_find(s, rt_slice_str(POLICY_PATH)) : NULL;
 	const struct znode *purges =
 		state_purges(s).p != NULL ? state_find(s, rt_slice_str(PURGES_PATH)) : NULL;
+	const struct znode *accounts =
+		state_accounts(s).p != NULL ? state_find(s, rt_slice_str(ACCOUNTS_PATH)) : NULL;
 	const struct znode **parents = NULL; /* of n, below the root */
 	size_t depth = 0, capacity = 0;
 	struct rt_buf path;
@@ -24,7 +26,8 @@ int zk_walk(const struct state *s, zk_visit_fn *visit, void *arg)
 			n = parents[--depth];
 			path.len -= 1 + state_node_name(n).len;
 			n = state_next_sibling(s, n);
-		} else if (n == policy || n == purges || state_serves_keyspaces(n)) {
+		} else if (n == policy || n == purges || n == accounts ||
+			   state_serves_keyspaces(n)) {
 			n = state_next_sibling(s, n);
 		} else {
 			rt_buf_char(&path, '/');

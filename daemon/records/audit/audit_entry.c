@@ -150,6 +150,9 @@ static void put_change(struct audit_format *f, struct rt_buf *out, const struct 
 	} else if (entry->op == WIRE_OP_PANDO_HISTORY_PURGE) {
 		audit_put_what(out, "admin", "purgeHistory", "success");
 		audit_put_text(out, "znode", purged_path(node), TEXT_BYTES);
+	} else if (state_change_is_accounts(change)) {
+		audit_put_what(out, "admin", "setAccounts", "success");
+		audit_put_text(out, "znode", node->path, TEXT_BYTES);
 	} else if (state_change_is_policy(change)) {
 		/* not the text: it binds roles to digest hashes */
 		audit_put_what(out, "admin",

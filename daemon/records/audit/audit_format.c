@@ -179,7 +179,7 @@ void audit_put_users(
 	struct audit_format *f, struct rt_buf *out, struct rt_vec identities, size_t limit)
 {
 	/* Anybody can add digest names, so they come last and cannot push a verified login out. */
-	static const char *const schemes[] = { "super", "x509", "sasl", "digest" };
+	static const char *const schemes[] = { "super", "user", "x509", "sasl", "digest" };
 	struct list list = list_begin(out, "user", limit);
 	for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++)
 		add_users(f, &list, identities, schemes[i]);

@@ -98,7 +98,7 @@ def pandod(settings=None):
 
 
 class Consul(Service):
-    def __init__(self, folder, number, serf_ports):
+    def __init__(self, folder, number, serf_ports, more=None):
         self.consul, self.rpc_port = Client(patience=PATIENCE), pandotest.free_port()
         settings = {"server": True, "bootstrap_expect": len(serf_ports), "node_name": "n%d" % number,
                     "data_dir": os.path.join(folder, "n%d" % number), "bind_addr": web.HOST, "log_level": "err",
@@ -106,7 +106,7 @@ class Consul(Service):
                     "retry_join": ["%s:%d" % (web.HOST, port) for port in serf_ports],
                     "performance": {"raft_multiplier": 1}, "limits": {"http_max_conns_per_client": 5000},
                     "ports": {"http": self.consul.number, "server": self.rpc_port, "serf_lan": serf_ports[number],
-                              "serf_wan": -1, "dns": -1}}
+                              "serf_wan": -1, "dns": -1}, **(more or {})}
         config = pathlib.Path(folder, "n%d.json" % number)
         config.write_text(json.dumps(settings))
         self.data, self.command = settings["data_dir"], [program(), "agent", "-config-file", config]

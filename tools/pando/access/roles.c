@@ -5,42 +5,10 @@
 
 #include "schema/runtime/rt_mem.h"
 
-#define WRITE_ATTEMPTS 100
 #define DIGEST "digest:"
 
-static const struct pando_acl marking_acl[] = { { PANDO_ALL, POLICY_SUPER, "" },
-	{ 0, NULL, NULL } };
-
-/* level: the feature version that the policy needs. */
-static int refused(struct app *a, int result, uint32_t level)
-{
-	if (result == PANDO_NO_AUTH)
-		return app_fail(a, NOT_ALLOWED,
-			"only the super user may read or change roles; configure one on the servers and "
-			"log in as it (see pando-access(1))");
-	if (result == PANDO_INVALID_ACL || (result == PANDO_BAD_ARGUMENTS && level > POLICY_LEVEL))
-		return app_fail(a, FAILED,
-			"%s need pandod with feature version %u on all members; upgrade them, remove "
-			"entryLevel, and check zk_pando_entry_level",
-			level > POLICY_LEVEL ? "limits" : "roles", level);
-	return app_refused(a, result, POLICY_PATH);
-}
-
-static struct ask *quiet_ask(void)
-{
-	struct ask *k = ask_new();
-	k->quiet = true;
-	return k;
-}
-
-/* Waits for a request about the policy's node, which may be missing. */
-static int wait_for(struct app *a, struct ask *k, int accepted)
-{
-	int r = ask_wait(a, k, accepted, POLICY_PATH);
-	if (k->result == PANDO_NO_NODE)
-		return OK;
-	return k->result != PANDO_OK ? refused(a, k->result, POLICY_LEVEL) : r;
-}
+static const struct super_node_kind kind = { POLICY_PATH, "roles", "pando-access(1)", POLICY_LEVEL,
+	"mode off" };
 
 static int by_role(const void *a, const void *b)
 {
@@ -73,57 +41,23 @@ struct policy_limits *roles_limits_of(const struct roles *r, struct rt_slice rol
 	return NULL;
 }
 
-static int compile(struct app *a, struct rt_slice text, struct roles *ret)
+int roles_read(struct app *a, struct roles *ret)
 {
 	struct policy_error error;
-	ret->policy = policy_parse(text, &error);
+	*ret = (struct roles){ 0 };
+	int r = super_node_read(a, &kind, &ret->node);
+	if (r != OK)
+		return r;
+	ret->policy = policy_parse(ret->node.text, &error);
 	if (ret->policy == NULL)
-		return app_fail(a, FAILED,
-			"%s, line %u: %s; upgrade this pando command to the servers' version",
-			POLICY_PATH, error.line, error.what);
+		return super_node_unparsable(a, &ret->node, error);
 	roles_replace(ret, ret->policy);
 	return OK;
 }
 
-int roles_read(struct app *a, struct roles *ret)
-{
-	struct pando *c = a->main.client;
-	const char *chroot = strchr(a->servers, '/');
-	*ret = (struct roles){ 0 };
-	if (chroot != NULL && chroot[1] != '\0')
-		return app_fail(a, USAGE,
-			"roles belong to the whole tree; give the servers without the chroot %s",
-			chroot);
-	struct ask *sync = quiet_ask(), *acl = NULL, *data = NULL;
-	int r = wait_for(a, sync, pando_sync_async(c, "/", 0, ask_done, sync));
-	if (r == OK) {
-		data = quiet_ask();
-		r = wait_for(a, data, pando_get_async(c, POLICY_PATH, NULL, 0, ask_done, data));
-	}
-	if (r == OK) {
-		acl = quiet_ask();
-		r = wait_for(a, acl, pando_get_acl_async(c, POLICY_PATH, 0, ask_done, acl));
-	}
-	ret->exists = r == OK && data->result == PANDO_OK && acl->result == PANDO_OK;
-	if (ret->exists && strcmp(acl->reply->acl[0].scheme, POLICY_SUPER) != 0)
-		r = app_fail(a, FAILED,
-			"%s is an ordinary node, created before the servers knew roles, and has no "
-			"effect; delete it first",
-			POLICY_PATH);
-	if (r == OK && ret->exists) {
-		ret->version = data->reply->stat->version;
-		r = compile(a, rt_slice_of(data->reply->data, data->reply->data_len), ret);
-	} else if (r == OK) {
-		r = compile(a, rt_slice_str("mode off"), ret);
-	}
-	ask_free(sync);
-	ask_free(acl);
-	ask_free(data);
-	return r;
-}
-
 void roles_done(struct roles *r)
 {
+	super_node_done(&r->node);
 	policy_free(r->policy);
 	rt_free(r->rules);
 	rt_free(r->limited);
@@ -164,24 +98,12 @@ static int write_text(struct app *a, const struct roles *old, struct rt_slice te
 		return app_fail(a, REFUSED, "%s", error.what);
 	uint32_t level = policy_level(checked);
 	policy_free(checked);
-	struct pando_node node = { .data = text.p, .data_len = text.len, .acl = marking_acl };
-	struct ask *k = quiet_ask();
-	int accepted = old->exists ? pando_set_async(a->main.client, POLICY_PATH, text.p, text.len,
-					     old->version, 0, ask_done, k)
-				   : pando_create_async(
-					     a->main.client, POLICY_PATH, &node, 0, ask_done, k);
-	int r = ask_wait(a, k, accepted, POLICY_PATH);
-	*ret_raced = k->result == PANDO_BAD_VERSION || k->result == PANDO_NODE_EXISTS ||
-		     k->result == PANDO_NO_NODE;
-	if (k->result != PANDO_OK && !*ret_raced)
-		r = refused(a, k->result, level);
-	ask_free(k);
-	return r;
+	return super_node_write(a, &old->node, text, level, ret_raced);
 }
 
 int roles_change(struct app *a, roles_edit_fn *edit, const void *arg, struct policy **ret)
 {
-	for (int attempt = 0; attempt < WRITE_ATTEMPTS; attempt++) {
+	for (int attempt = 0; attempt < SUPER_NODE_ATTEMPTS; attempt++) {
 		struct roles roles;
 		struct rt_buf text;
 		bool raced = false;

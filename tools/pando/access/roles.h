@@ -2,13 +2,11 @@
 #ifndef PANDO_TOOL_ROLES_H
 #define PANDO_TOOL_ROLES_H
 
-#include "common/policy/policy.h"
-#include "tools/pando/cli/app.h"
+#include "tools/pando/access/super_node.h"
 
 struct roles {
 	struct policy *policy; /* as it was read; an empty one where the servers have none */
-	bool exists;
-	int version; /* of its node */
+	struct super_node node;
 
 	/* What roles_change writes. Rules come by role, grants first, and there is room for one more. */
 	enum policy_mode mode;

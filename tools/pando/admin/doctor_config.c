@@ -248,6 +248,33 @@ static bool needs_certificates(const struct doctor *d, int i)
 	       !value_of(d, i, "httpAddress").set && !lax_https;
 }
 
+/* A port that admits only certificates or SASL logins has let the client in before it can show a password. */
+static void check_passwords(struct doctor *d, int i)
+{
+	static const char *const ports[] = { "clientPort", "secureClientPort", "httpAddress",
+		"httpsAddress", "etcdAddress", "consulAddress" };
+	double required = 0;
+	struct value schemes = value_of(d, i, "enforce.auth.schemes");
+	bool verified = is(d, i, "enforce.auth.enabled", "yes") &&
+			strstr(schemes.text, "digest") == NULL &&
+			strstr(schemes.text, "ip") == NULL;
+	if ((doctor_metric(d, i, "zk_pando_accounts_required", &required) && required > 0) ||
+		verified || needs_certificates(d, i) ||
+		is(d, i, "sessionRequireClientSASLAuth", "yes") ||
+		is(d, i, "DigestAuthenticationProvider.enabled", "no"))
+		return;
+	struct rt_buf list;
+	rt_buf_init(&list, LIST_BYTES);
+	for (size_t k = 0; k < sizeof ports / sizeof ports[0]; k++)
+		if (value_of(d, i, ports[k]).set)
+			rt_buf_fmt(&list, "%s%s", list.len > 0 ? ", " : "", ports[k]);
+	if (list.len > 0)
+		doctor_note(d, VERDICT_WARNING, i,
+			"add accounts, then run `pando user mode required`",
+			"any password is accepted on %.*s", (int)list.len, (const char *)list.p);
+	rt_buf_done(&list);
+}
+
 static void check_access(struct doctor *d, int i)
 {
 	double mode;
@@ -315,6 +342,7 @@ void check_security(struct doctor *d)
 		}
 		check_encryption(d, i);
 		check_access(d, i);
+		check_passwords(d, i);
 		check_certificate(d, i, "client");
 		check_certificate(d, i, "peer");
 	}

@@ -25,6 +25,7 @@ extern const struct group group_settings;
 extern const struct group group_shell;
 extern const struct group group_sim;
 extern const struct group group_together;
+extern const struct group group_user;
 extern const struct group group_watch;
 
 #endif

@@ -77,6 +77,8 @@ static int copy(struct app *a, const struct call *c, const char *path, struct bu
 			losses_add(&losses, LOSS_EPHEMERAL, n->path);
 		else if (strcmp(n->path, TREE_ROLES) == 0)
 			losses_add(&losses, LOSS_ROLES, n->path);
+		else if (strcmp(n->path, "/zookeeper/accounts") == 0)
+			losses_add(&losses, LOSS_ACCOUNTS, n->path);
 		if (n->stat->ephemeral_owner != 0 || tree_is_own(n->path))
 			continue;
 		struct item one = item_of_node(n);

@@ -14,6 +14,7 @@ static const struct {
 	[LOSS_SEQUENCE] = { "sequenceCounters", "the sequence counters of ", "node" },
 	[LOSS_MODE] = { "modes", "the create modes of ", "existing node" },
 	[LOSS_ROLES] = { "roles", "the roles in ", "node" },
+	[LOSS_ACCOUNTS] = { "accounts", "the accounts in ", "node" },
 };
 
 void losses_add(struct losses *l, enum loss_kind kind, const char *path)

@@ -10,6 +10,7 @@ enum loss_kind {
 	LOSS_SEQUENCE,  /* its sequence counter is lower than the source's */
 	LOSS_MODE,      /* it existed already, as another kind of node */
 	LOSS_ROLES,     /* the access policy, which belongs to its ensemble */
+	LOSS_ACCOUNTS,  /* likewise */
 	LOSS_KINDS
 };
 

@@ -9,7 +9,7 @@
 bool tree_is_own(const char *path)
 {
 	return strcmp(path, "/zookeeper/config") == 0 || strcmp(path, TREE_ROLES) == 0 ||
-	       strcmp(path, "/zookeeper/purges") == 0 ||
+	       strcmp(path, "/zookeeper/purges") == 0 || strcmp(path, "/zookeeper/accounts") == 0 ||
 	       path_is_within(rt_slice_str(path), rt_slice_str(KEYSPACES_PATH));
 }
 
@@ -28,7 +28,8 @@ bool tree_is_there(const char *path)
 static bool is_of_quota(const char *path, const char *name)
 {
 	static const char quota[] = "/zookeeper/quota/";
-	return strncmp(path, quota, sizeof quota - 1) == 0 && strcmp(strrchr(path, '/') + 1, name) == 0;
+	return strncmp(path, quota, sizeof quota - 1) == 0 &&
+	       strcmp(strrchr(path, '/') + 1, name) == 0;
 }
 
 bool tree_is_stats(const char *path) { return is_of_quota(path, "zookeeper_stats"); }

@@ -68,7 +68,7 @@ function askToEdit(path, { acl, etag }, done) {
     throw failure;
   };
   dialog(`ACL of ${unmasked(path)}`, [entries, h('div', button('Add an entry', add)), conflict,
-    note('Who is world:anyone, ip:10.0.0.0/8, digest:USER:HASH, x509:SUBJECT, or auth: for your own login. '
+    note('Who is world:anyone, user:NAME, ip:10.0.0.0/8, digest:USER:HASH, x509:SUBJECT, or auth: for your own login. '
       + 'Children keep their ACLs. Unless an entry gives you admin, you cannot change this one again.')],
   { action: 'Save', submit });
 }

@@ -10,7 +10,7 @@ const BYTES_MAX = 256 << 20;
 const PAGE_NODES = 500;
 const PARALLEL = 3;
 const OPEN_ACL = 'world:anyone:cdrwa';
-const ENSEMBLES_OWN = new Set(['/zookeeper/config', '/zookeeper/access']);
+const ENSEMBLES_OWN = new Set(['/zookeeper/config', '/zookeeper/access', '/zookeeper/accounts']);
 const QUOTA_USAGE = /^\/zookeeper\/quota\/.*\/zookeeper_stats$/s; // the server that loads it counts anew
 
 const incomplete = (path, reason, remedy) => new Failure({ message: `nothing was saved: ${reason} ${path}`, remedy });

@@ -1,0 +1,69 @@
+#include "common/accounts/credentials.h"
+
+#include <openssl/evp.h>
+#include <openssl/rand.h>
+
+#define KEY_BYTES (ACCOUNT_HASH_CHARS / 2)
+#define PREFIX_LEN (sizeof CREDENTIAL_TOKEN_PREFIX - 1)
+
+static void put_hex(const uint8_t *bytes, size_t count, char *ret)
+{
+	static const char digits[] = "0123456789abcdef";
+	for (size_t i = 0; i < count; i++) {
+		*ret++ = digits[bytes[i] >> 4];
+		*ret++ = digits[bytes[i] & 15];
+	}
+	*ret = '\0';
+}
+
+/* Wipes the key. */
+static void make_token(uint8_t key[KEY_BYTES], struct credential_token *ret)
+{
+	*ret = (struct credential_token){ CREDENTIAL_TOKEN_PREFIX };
+	put_hex(key, KEY_BYTES, ret->text + PREFIX_LEN);
+	explicit_bzero(key, KEY_BYTES);
+}
+
+bool credential_new_salt(struct credential_salt *ret)
+{
+	uint8_t bytes[ACCOUNT_SALT_CHARS / 2];
+	if (RAND_bytes(bytes, sizeof bytes) != 1)
+		return false;
+	put_hex(bytes, sizeof bytes, ret->text);
+	return true;
+}
+
+bool credential_new_token(struct credential_token *ret)
+{
+	uint8_t key[KEY_BYTES];
+	if (RAND_priv_bytes(key, sizeof key) != 1)
+		return false;
+	make_token(key, ret);
+	return true;
+}
+
+bool credential_derive(struct rt_slice password, struct rt_slice salt, uint32_t iterations,
+	struct credential_token *ret)
+{
+	uint8_t key[KEY_BYTES];
+	if (PKCS5_PBKDF2_HMAC((const char *)password.p, (int)password.len, salt.p, (int)salt.len,
+		    (int)iterations, EVP_sha256(), sizeof key, key) != 1)
+		return false;
+	make_token(key, ret);
+	return true;
+}
+
+bool credential_hash(struct rt_slice token, struct credential_hash *ret)
+{
+	uint8_t hash[EVP_MAX_MD_SIZE];
+	if (EVP_Digest(token.p, token.len, hash, NULL, EVP_sha256(), NULL) != 1)
+		return false;
+	put_hex(hash, KEY_BYTES, ret->text);
+	return true;
+}
+
+bool credential_is_own_token(struct rt_slice token)
+{
+	return token.len == PREFIX_LEN + ACCOUNT_HASH_CHARS &&
+	       memcmp(token.p, CREDENTIAL_TOKEN_PREFIX, PREFIX_LEN) == 0;
+}

@@ -1,0 +1,37 @@
+/* The cryptography of accounts.
+ *
+ * A token is too long to guess, so the accounts hold its SHA-256. A password is turned into a token by
+ * PBKDF2-HMAC-SHA256 with a salt, and stored like one. etcd's Authenticate hands out that token: any member checks it
+ * with one fast hash, it ends with its password, and a copy of the accounts is not enough to make it.
+ *
+ * The functions that make something return false if OpenSSL fails. All texts end in NUL. */
+#ifndef PANDO_CREDENTIALS_H
+#define PANDO_CREDENTIALS_H
+
+#include "common/policy/accounts.h"
+
+#define CREDENTIAL_ITERATIONS 600000u /* for new passwords */
+#define CREDENTIAL_TOKEN_PREFIX "pando_"
+
+struct credential_hash {
+	char text[ACCOUNT_HASH_CHARS + 1];
+};
+struct credential_salt {
+	char text[ACCOUNT_SALT_CHARS + 1];
+};
+struct credential_token {
+	char text[sizeof CREDENTIAL_TOKEN_PREFIX + ACCOUNT_HASH_CHARS];
+};
+
+/* From OpenSSL's random generator. */
+bool credential_new_salt(struct credential_salt *ret);
+bool credential_new_token(struct credential_token *ret);
+/* The token of a password. Slow on purpose. */
+bool credential_derive(struct rt_slice password, struct rt_slice salt, uint32_t iterations,
+	struct credential_token *ret);
+/* What the accounts hold of a token. */
+bool credential_hash(struct rt_slice token, struct credential_hash *ret);
+/* Whether a token has the form of those that are made here. */
+bool credential_is_own_token(struct rt_slice token);
+
+#endif

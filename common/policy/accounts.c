@@ -1,0 +1,242 @@
+#include "common/policy/accounts.h"
+
+#include <stdlib.h>
+
+#include "common/policy/policy_int.h"
+#include "schema/runtime/rt_hash.h"
+#include "schema/runtime/rt_mem.h"
+
+#define REQUIRED "mode required\n"
+#define OPTIONAL "mode optional\n"
+#define MODE_BYTES (sizeof REQUIRED - 1)
+#define SHORTEST_LINE_BYTES (sizeof "user a 1\n" - 1)
+
+struct accounts {
+	bool required;
+	uint8_t *text;
+	struct account_entry *entries;
+	const struct account_entry **sorted; /* by key */
+	uint32_t count;
+};
+
+/* 0 unless it is a positive number of at most nine digits, without a leading zero. */
+static uint32_t parse_number(struct rt_slice text)
+{
+	uint32_t number = 0;
+	for (uint32_t i = 0; i < text.len; i++) {
+		if (i == 9 || text.p[i] < (i == 0 ? '1' : '0') || text.p[i] > '9')
+			return 0;
+		number = number * 10 + (uint32_t)(text.p[i] - '0');
+	}
+	return number;
+}
+
+static bool is_hex(struct rt_slice text, uint32_t len)
+{
+	for (uint32_t i = 0; i < text.len; i++)
+		if (memchr("0123456789abcdef", text.p[i], 16) == NULL)
+			return false;
+	return text.len == len;
+}
+
+bool account_name_valid(struct rt_slice name)
+{
+	return name.len > 0 && name.len <= POLICY_NAME_MAX &&
+	       policy_is_alphanumeric_or(name, "._-@");
+}
+
+bool account_id_valid(struct rt_slice id)
+{
+	struct rt_slice generation = id, name = policy_take_until(&generation, '#');
+	return account_name_valid(name) && (name.len == id.len || parse_number(generation) > 1);
+}
+
+void account_put_id(struct rt_buf *out, const struct account_entry *account)
+{
+	rt_buf_slice(out, account->key);
+	if (account->number > 1)
+		rt_buf_fmt(out, "#%u", account->number);
+}
+
+/* NULL, or what is wrong; likewise below. */
+static const char *parse_line(struct rt_slice rest, struct account_entry *e)
+{
+	struct rt_slice verb = policy_take_until(&rest, ' ');
+	if (rt_slice_is(verb, "map")) {
+		e->kind = ACCOUNT_MAP;
+		e->key = rest;
+		return rest.len <= POLICY_TARGET_MAX && policy_digest_has_hash(rest)
+			       ? NULL
+			       : "expected map USER:HASH";
+	}
+	e->key = policy_take_until(&rest, ' ');
+	e->detail = rest;
+	if (rt_slice_is(verb, "token")) {
+		e->kind = ACCOUNT_TOKEN;
+		return is_hex(e->key, ACCOUNT_HASH_CHARS) && account_name_valid(rest)
+			       ? NULL
+			       : "expected token HASH LABEL";
+	}
+	if (rt_slice_is(verb, "password")) {
+		e->kind = ACCOUNT_PASSWORD;
+		e->number = parse_number(policy_take_until(&e->detail, ':'));
+		bool valid = is_hex(e->key, ACCOUNT_HASH_CHARS) &&
+			     is_hex(e->detail, ACCOUNT_SALT_CHARS) && e->number > 0 &&
+			     e->number <= ACCOUNT_ITERATIONS_MAX;
+		return valid ? NULL : "expected password HASH ITERATIONS:SALT";
+	}
+	if (!rt_slice_is(verb, "user") && !rt_slice_is(verb, "deleted"))
+		return "a line begins with user, deleted, password, token or map";
+	e->kind = rt_slice_is(verb, "user") ? ACCOUNT_USER : ACCOUNT_DELETED;
+	e->number = parse_number(rest);
+	if (rt_slice_is(e->key, ACCOUNT_TOKEN_USER))
+		return "tokens log in with the name " ACCOUNT_TOKEN_USER "; choose another";
+	return account_name_valid(e->key) && e->number > 0 ? NULL
+							   : "expected a name and a generation";
+}
+
+/* The account that is being read. */
+struct parser {
+	struct account_entry *account;
+	uint32_t passwords, maps;
+};
+
+static const char *attach(struct parser *q, struct account_entry *e)
+{
+	if (e->kind == ACCOUNT_USER || e->kind == ACCOUNT_DELETED)
+		*q = (struct parser){ .account = e };
+	if (q->account == NULL)
+		return "this line belongs to no account";
+	e->account = q->account;
+	q->account->end = e + 1;
+	if (e == q->account || e->kind == ACCOUNT_MAP)
+		q->account->map_hash = rt_hash(e->line.p, e->line.len, q->account->map_hash);
+	else if (q->account->kind == ACCOUNT_DELETED)
+		return "a deleted account has no password or token";
+	if (e->kind == ACCOUNT_PASSWORD && ++q->passwords > ACCOUNT_PASSWORDS_MAX)
+		return "an account has at most two passwords; run pando user passwd --drop-old first";
+	if (e->kind == ACCOUNT_MAP && ++q->maps > ACCOUNT_MAPS_MAX)
+		return "an account has at most " NUMBER(ACCOUNT_MAPS_MAX) " digest identities";
+	return NULL;
+}
+
+/* Kinds that share their keys. */
+static int class_of(enum account_kind kind)
+{
+	return kind == ACCOUNT_MAP ? 2 : kind == ACCOUNT_PASSWORD || kind == ACCOUNT_TOKEN;
+}
+
+static int order_of(enum account_kind kind, struct rt_slice key, const struct account_entry *e)
+{
+	int order = class_of(kind) - class_of(e->kind);
+	return order != 0 ? order : policy_order(key, e->key);
+}
+
+static int by_key(const void *a, const void *b)
+{
+	const struct account_entry *const *x = a, *const *y = b;
+	return order_of((*x)->kind, (*x)->key, *y);
+}
+
+static const char *build_index(struct accounts *all)
+{
+	all->sorted = rt_calloc(all->count + 1, sizeof(const struct account_entry *));
+	for (uint32_t i = 0; i < all->count; i++)
+		all->sorted[i] = &all->entries[i];
+	qsort(all->sorted, all->count, sizeof(const struct account_entry *), by_key);
+	for (uint32_t i = 1; i < all->count; i++)
+		if (by_key(&all->sorted[i - 1], &all->sorted[i]) == 0)
+			return "an account has that name, token or digest identity already; see pando user list";
+	return NULL;
+}
+
+bool accounts_text_requires(struct rt_slice text)
+{
+	return text.len >= MODE_BYTES && memcmp(text.p, REQUIRED, MODE_BYTES) == 0;
+}
+
+static struct policy_error compile(struct accounts *all, struct rt_slice text)
+{
+	if (text.len > ACCOUNTS_BYTES_MAX)
+		return (struct policy_error){ 0,
+			"the accounts have at most " NUMBER(ACCOUNTS_BYTES_MAX) " bytes" };
+	all->required = accounts_text_requires(text);
+	if (text.len < MODE_BYTES || (!all->required && memcmp(text.p, OPTIONAL, MODE_BYTES) != 0))
+		return (struct policy_error){ 1, "expected mode optional, or mode required" };
+	if (text.p[text.len - 1] != '\n')
+		return (struct policy_error){ 0, "the last line has no end" };
+	all->text = memcpy(rt_alloc(text.len), text.p, text.len);
+	size_t lines = 1; /* parsing ends at the first that is too short */
+	for (uint32_t i = 0; i < text.len && lines <= text.len / SHORTEST_LINE_BYTES; i++)
+		lines += text.p[i] == '\n';
+	all->entries = rt_calloc(lines, sizeof *all->entries);
+	struct parser q = { 0 };
+	for (struct rt_slice rest = rt_slice_of(all->text + MODE_BYTES, text.len - MODE_BYTES);
+		rest.len > 0;) {
+		ASSERT(all->count < lines);
+		struct account_entry *e = &all->entries[all->count++];
+		struct rt_slice line = policy_take_until(&rest, '\n');
+		e->line = rt_slice_of(line.p, line.len + 1);
+		const char *wrong = parse_line(line, e);
+		if (wrong == NULL)
+			wrong = attach(&q, e);
+		if (wrong != NULL)
+			return (struct policy_error){ all->count + 1, wrong };
+	}
+	return (struct policy_error){ 0, build_index(all) };
+}
+
+struct accounts *accounts_parse(struct rt_slice text, struct policy_error *ret_error)
+{
+	struct accounts *all = rt_calloc(1, sizeof *all);
+	struct policy_error error = compile(all, text);
+	if (error.what == NULL)
+		return all;
+	if (ret_error != NULL)
+		*ret_error = error;
+	accounts_free(all);
+	return NULL;
+}
+
+void accounts_free(struct accounts *all)
+{
+	if (all == NULL)
+		return;
+	rt_free(all->text);
+	rt_free(all->entries);
+	rt_free(all->sorted);
+	rt_free(all);
+}
+
+const struct account_entry *accounts_entries(const struct accounts *all, uint32_t *ret_count)
+{
+	*ret_count = all->count;
+	return all->entries;
+}
+
+bool accounts_are_required(const struct accounts *all) { return all != NULL && all->required; }
+
+/* Its time may tell a guesser the beginning of a hash, which is no help in finding the token. */
+const struct account_entry *accounts_find(
+	const struct accounts *all, enum account_kind kind, struct rt_slice key)
+{
+	for (uint32_t low = 0, high = all != NULL ? all->count : 0; low < high;) {
+		uint32_t middle = low + (high - low) / 2;
+		int order = order_of(kind, key, all->sorted[middle]);
+		if (order == 0)
+			return all->sorted[middle];
+		if (order > 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return NULL;
+}
+
+/* A mapped identity is refused, or a revoked token would still open the ACLs from before its account. */
+bool accounts_admit_unchecked(const struct accounts *all, struct rt_slice digest_id)
+{
+	return !accounts_are_required(all) &&
+	       accounts_find(all, ACCOUNT_USER, policy_digest_user(digest_id)) == NULL &&
+	       accounts_find(all, ACCOUNT_MAP, digest_id) == NULL;
+}

@@ -1,0 +1,69 @@
+/* Accounts: who may log in with which password or token (pando-user(1)).
+ *
+ * They are text, the data of the node ACCOUNTS_PATH. Each line ends in LF, and the last three kinds belong to the
+ * account above them:
+ *
+ *     mode optional|required           the first line
+ *     user NAME GENERATION
+ *     deleted NAME GENERATION          so that the name's next owner gets another identity
+ *     password HASH ITERATIONS:SALT    common/accounts/credentials.h explains the hashes
+ *     token HASH LABEL
+ *     map USER:DIGEST                  a digest identity that the account has as well
+ *
+ * Apply parses the text, so its grammar and bounds may change only with a new apply level. */
+#ifndef PANDO_ACCOUNTS_H
+#define PANDO_ACCOUNTS_H
+
+#include "common/policy/policy.h"
+
+#define ACCOUNTS_PATH "/zookeeper/accounts"
+#define ACCOUNTS_LEVEL 7u /* the first apply level with that node and this scheme */
+#define ACCOUNT_SCHEME "user"
+#define ACCOUNT_TOKEN_USER "token" /* the name with which tokens log in; no account has it */
+
+#define ACCOUNTS_BYTES_MAX 262144
+#define ACCOUNT_PASSWORDS_MAX 2
+#define ACCOUNT_MAPS_MAX 16
+#define ACCOUNT_ITERATIONS_MAX 2000000u
+#define ACCOUNT_HASH_CHARS 64u /* both in lower-case hexadecimal */
+#define ACCOUNT_SALT_CHARS 32u
+
+enum account_kind { ACCOUNT_USER, ACCOUNT_DELETED, ACCOUNT_PASSWORD, ACCOUNT_TOKEN, ACCOUNT_MAP };
+
+/* A line. It and its slices live as long as the accounts. */
+struct account_entry {
+	enum account_kind kind;
+	uint32_t number;        /* a generation, or a password's iterations */
+	struct rt_slice key;    /* a name, a hash or a digest id */
+	struct rt_slice detail; /* a salt or a label */
+	struct rt_slice line;   /* with its LF */
+	/* The account's own line, and the entry after its last. Only the former has `end` and `map_hash`. */
+	const struct account_entry *account, *end;
+	uint64_t map_hash; /* changes with the account's identities */
+};
+
+struct accounts;
+
+/* Compiles a copy of the text. NULL, with *ret_error (may be NULL) set, if it is not valid. */
+struct accounts *accounts_parse(struct rt_slice text, struct policy_error *ret_error);
+void accounts_free(struct accounts *all); /* NULL is fine */
+/* Whether a valid text has the mode `required`. */
+bool accounts_text_requires(struct rt_slice text);
+/* All lines but the first, in order. */
+const struct account_entry *accounts_entries(const struct accounts *all, uint32_t *ret_count);
+
+/* In the rest, `all` may be NULL, for an ensemble without accounts. */
+bool accounts_are_required(const struct accounts *all);
+/* The entry with that key, or NULL. ACCOUNT_USER also finds deleted accounts, and ACCOUNT_TOKEN passwords. */
+const struct account_entry *accounts_find(
+	const struct accounts *all, enum account_kind kind, struct rt_slice key);
+/* Whether a login that no account has checked may have this digest id, as in ZooKeeper. */
+bool accounts_admit_unchecked(const struct accounts *all, struct rt_slice digest_id);
+
+/* Whether it can be the name of an account, or a token's label. */
+bool account_name_valid(struct rt_slice name);
+/* An account's id is NAME in the first generation, and NAME#GENERATION from the second. */
+bool account_id_valid(struct rt_slice id);
+void account_put_id(struct rt_buf *out, const struct account_entry *account);
+
+#endif

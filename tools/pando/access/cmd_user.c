@@ -1,0 +1,486 @@
+/* pando user and pando token. Secrets are hashed here, so none of them reaches the servers' logs. */
+#include "common/accounts/credentials.h"
+#include "tools/pando/access/roles.h"
+#include "tools/pando/access/users.h"
+#include "tools/pando/cli/groups.h"
+#include "tools/pando/config/secret_input.h"
+
+#define DIGEST "digest:"
+
+enum { OPT_NO_PASSWORD = OPT_LONG, OPT_KEEP_OLD, OPT_DROP_OLD };
+enum { SECRET_BYTES_MAX = 1024, TOKEN_BYTES_MIN = 20 };
+
+/* A change of the account that the first argument names. */
+struct edit {
+	const struct call *call;
+	struct rt_buf lines; /* to add to it */
+	uint32_t generation; /* of one that was added */
+};
+
+/* --- arguments and secrets */
+
+static int check_name(struct app *a, const char *name)
+{
+	return account_name_valid(rt_slice_str(name))
+		       ? OK
+		       : app_fail(a, USAGE,
+				 "a name has 1 to %d letters, digits and characters of . _ - @",
+				 POLICY_NAME_MAX);
+}
+
+static int edit_begin(struct app *a, const struct call *c, struct edit *ret)
+{
+	*ret = (struct edit){ .call = c };
+	rt_buf_init(&ret->lines, SIZE_MAX);
+	return check_name(a, c->args[0]);
+}
+
+/* Makes the change if the status so far is OK. */
+static int edit_finish(struct app *a, struct edit *edit, int status, users_edit_fn *apply)
+{
+	int r = status == OK ? users_change(a, apply, edit) : status;
+	rt_buf_done(&edit->lines);
+	return r;
+}
+
+static int openssl_failed(struct app *a)
+{
+	return app_fail(
+		a, FAILED, "OpenSSL cannot make or hash the secret; check its configuration");
+}
+
+/* *ret is the line in *ret_text, which needs clear_text_done in any case. */
+static int read_secret(
+	struct app *a, const struct call *c, struct clear_text *ret_text, struct rt_slice *ret)
+{
+	int r = secret_input(a, call_value(c, 'f'), c->args[0], ret_text);
+	if (r != OK)
+		return r;
+	const char *text = (const char *)ret_text->p;
+	size_t len = strcspn(text, "\r\n");
+	*ret = rt_slice_of(text, len);
+	if (len == 0 || len > SECRET_BYTES_MAX || len + strspn(text + len, "\r\n") != ret_text->len)
+		return app_fail(a, USAGE, "a password or token is one line of 1 to %d bytes",
+			SECRET_BYTES_MAX);
+	return OK;
+}
+
+static int put_password(struct app *a, struct edit *edit)
+{
+	struct clear_text text;
+	struct rt_slice password = { 0 };
+	struct credential_salt salt;
+	struct credential_token token;
+	struct credential_hash hash;
+	int r = read_secret(a, edit->call, &text, &password);
+	if (r == OK && credential_new_salt(&salt) &&
+		credential_derive(
+			password, rt_slice_str(salt.text), CREDENTIAL_ITERATIONS, &token) &&
+		credential_hash(rt_slice_str(token.text), &hash))
+		rt_buf_fmt(&edit->lines, "password %s %u:%s\n", hash.text, CREDENTIAL_ITERATIONS,
+			salt.text);
+	else if (r == OK)
+		r = openssl_failed(a);
+	explicit_bzero(&token, sizeof token);
+	clear_text_done(&text);
+	return r;
+}
+
+static int put_token(struct app *a, struct edit *edit, struct rt_slice token)
+{
+	struct credential_hash hash;
+	if (!credential_hash(token, &hash))
+		return openssl_failed(a);
+	rt_buf_fmt(&edit->lines, "token %s %s\n", hash.text, edit->call->args[1]);
+	return check_name(a, edit->call->args[1]);
+}
+
+/* NULL adds nothing. */
+static int put_map(struct app *a, struct edit *edit, const char *identity)
+{
+	if (identity == NULL)
+		return OK;
+	const char *wrong = strncmp(identity, DIGEST, strlen(DIGEST)) == 0
+				    ? policy_check_identity(rt_slice_str(identity))
+				    : "only a digest identity can be mapped: digest:USER:HASH";
+	if (wrong != NULL)
+		return app_fail(a, USAGE, "%s", wrong);
+	rt_buf_fmt(&edit->lines, "map %s\n", identity + strlen(DIGEST));
+	return OK;
+}
+
+/* --- edits */
+
+static const struct account_entry *named(const struct users *u, const struct edit *edit)
+{
+	return accounts_find(u->accounts, ACCOUNT_USER, rt_slice_str(edit->call->args[0]));
+}
+
+/* Adds the edit's lines to its account, and returns that. NULL, after a message, if there is none. */
+static const struct account_entry *extend(struct app *a, struct users *u, const struct edit *edit)
+{
+	const struct account_entry *account = named(u, edit);
+	if (account == NULL || account->kind == ACCOUNT_DELETED) {
+		(void)app_fail(a, NO_NODE, "there is no account %s; see pando user list",
+			edit->call->args[0]);
+		return NULL;
+	}
+	u->after = account->end - 1;
+	rt_buf_put(&u->added, edit->lines.p, edit->lines.len);
+	return account;
+}
+
+static int add_account(struct app *a, struct users *u, void *arg)
+{
+	struct edit *edit = arg;
+	const char *name = edit->call->args[0];
+	const struct account_entry *old = named(u, edit);
+	if (old != NULL && old->kind == ACCOUNT_USER)
+		return app_fail(a, NODE_EXISTS,
+			"the account %s exists; pando user passwd changes its password", name);
+	/* Keeping them would give the old rights to the new account, and dropping them to the old password. */
+	if (old != NULL && old->end > old + 1)
+		return app_fail(a, NOT_EMPTY,
+			"the deleted account %s still has digest identities; take them out of ACLs and roles, and "
+			"run pando user unmap",
+			name);
+	if (old != NULL)
+		users_drop(u, old);
+	edit->generation = old != NULL ? old->number + 1 : 1;
+	rt_buf_fmt(&u->added, "user %s %u\n", name, edit->generation);
+	rt_buf_put(&u->added, edit->lines.p, edit->lines.len);
+	return OK;
+}
+
+static int delete_account(struct app *a, struct users *u, void *arg)
+{
+	const struct edit *edit = arg;
+	const struct account_entry *account = extend(a, u, edit);
+	if (account == NULL)
+		return NO_NODE;
+	for (const struct account_entry *e = account; e < account->end; e++)
+		if (e->kind != ACCOUNT_MAP)
+			users_drop(u, e);
+	u->after = account;
+	rt_buf_fmt(&u->added, "deleted %s %u\n", edit->call->args[0], account->number);
+	return OK;
+}
+
+static int change_passwords(struct app *a, struct users *u, void *arg)
+{
+	const struct edit *edit = arg;
+	const struct account_entry *account = extend(a, u, edit);
+	if (account == NULL)
+		return NO_NODE;
+	int kept = call_has(edit->call, OPT_KEEP_OLD) ? ACCOUNT_PASSWORDS_MAX
+						      : call_has(edit->call, OPT_DROP_OLD);
+	for (const struct account_entry *e = account->end - 1; e > account; e--) /* newest first */
+		if (e->kind == ACCOUNT_PASSWORD && kept-- <= 0)
+			users_drop(u, e);
+	return OK;
+}
+
+static int add_map(struct app *a, struct users *u, void *arg)
+{
+	return extend(a, u, arg) != NULL ? OK : NO_NODE;
+}
+
+static int remove_maps(struct app *a, struct users *u, void *arg)
+{
+	const struct edit *edit = arg;
+	const struct account_entry *account = named(u, edit);
+	bool found = false;
+	struct rt_buf identity;
+	rt_buf_init(&identity, SIZE_MAX);
+	for (const struct account_entry *e = account; e != NULL && e < account->end; e++) {
+		rt_buf_clear(&identity);
+		rt_buf_str(&identity, DIGEST);
+		rt_buf_slice(&identity, e->key);
+		struct policy_rule binding = { .target = rt_slice_of(identity.p, identity.len) };
+		if (e->kind == ACCOUNT_MAP && roles_binding_is(&binding, edit->call->args[1])) {
+			users_drop(u, e);
+			found = true;
+		}
+	}
+	rt_buf_done(&identity);
+	return found ? OK
+		     : app_fail(a, NO_NODE, "%s does not have that identity; see pando user list",
+			       edit->call->args[0]);
+}
+
+/* Adds the token that the second argument names, or revokes it if the edit has no lines. */
+static int change_token(struct app *a, struct users *u, void *arg)
+{
+	const struct edit *edit = arg;
+	const char *name = edit->call->args[0], *label = edit->call->args[1];
+	const struct account_entry *account = extend(a, u, edit);
+	if (account == NULL)
+		return NO_NODE;
+	bool adds = edit->lines.len > 0;
+	for (const struct account_entry *e = account; e < account->end; e++) {
+		if (e->kind != ACCOUNT_TOKEN || !rt_slice_is(e->detail, label))
+			continue;
+		if (adds)
+			return app_fail(a, NODE_EXISTS,
+				"%s has a token %s; revoke it, or choose another label", name,
+				label);
+		users_drop(u, e);
+		return OK;
+	}
+	return adds ? OK
+		    : app_fail(a, NO_NODE, "%s has no token with that label; see pando user list",
+			      name);
+}
+
+static int set_mode(struct app *a, struct users *u, void *required)
+{
+	u->required = *(bool *)required;
+	return OK;
+}
+
+/* --- output */
+
+static void print_result(struct out *o, const char *key, const char *text)
+{
+	if (!o->json) {
+		out_fmt(o, "%s\n", text);
+		return;
+	}
+	js_open(o, '{');
+	js_put_str(o, key, text);
+	js_close(o, '}');
+	js_end(o);
+}
+
+/* Initialises *ret, which holds the text. */
+static const char *identity_of(const struct account_entry *account, struct rt_buf *ret)
+{
+	rt_buf_init(ret, SIZE_MAX);
+	rt_buf_str(ret, ACCOUNT_SCHEME ":");
+	account_put_id(ret, account);
+	rt_buf_char(ret, '\0');
+	return (const char *)ret->p;
+}
+
+/* Its tokens or digest identities. */
+static void list_entries(
+	struct out *o, const struct account_entry *account, enum account_kind kind, const char *key)
+{
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	if (o->json) {
+		js_key(o, key);
+		js_open(o, '[');
+	}
+	for (const struct account_entry *e = account; e < account->end; e++) {
+		if (e->kind != kind)
+			continue;
+		rt_buf_clear(&text);
+		if (kind == ACCOUNT_MAP)
+			policy_show_identity(&text, rt_slice_str("digest"), e->key);
+		else
+			rt_buf_slice(&text, e->detail);
+		if (o->json) {
+			js_text(o, (const char *)text.p, text.len);
+		} else {
+			out_str(o, kind == ACCOUNT_MAP ? ", also " : ", token ");
+			out_shown(o, (const char *)text.p, text.len);
+		}
+	}
+	if (o->json)
+		js_close(o, ']');
+	rt_buf_done(&text);
+}
+
+static void list_account(struct out *o, const struct account_entry *account)
+{
+	struct rt_buf text;
+	const char *identity = identity_of(account, &text);
+	bool deleted = account->kind == ACCOUNT_DELETED;
+	int passwords = 0;
+	for (const struct account_entry *e = account; e < account->end; e++)
+		passwords += e->kind == ACCOUNT_PASSWORD;
+	if (o->json) {
+		js_open(o, '{');
+		js_put_str(o, "identity", identity);
+		js_put_bool(o, "deleted", deleted);
+		js_put_i64(o, "passwords", passwords);
+	} else {
+		out_fmt(o, "%s  %s", identity,
+			deleted          ? "deleted"
+			: passwords == 0 ? "no password"
+			: passwords == 1 ? "password"
+					 : "two passwords");
+	}
+	list_entries(o, account, ACCOUNT_TOKEN, "tokens");
+	list_entries(o, account, ACCOUNT_MAP, "mapped");
+	if (o->json) {
+		js_close(o, '}');
+		js_end(o);
+	} else {
+		out_char(o, '\n');
+	}
+	rt_buf_done(&text);
+}
+
+/* --- commands */
+
+static int user_list(struct app *a, const struct call *c)
+{
+	struct users users;
+	int r = users_read(a, &users);
+	for (uint32_t i = 0; i < users.count; i++)
+		if (users.entries[i].account == &users.entries[i])
+			list_account(&a->out, &users.entries[i]);
+	users_done(&users);
+	return r;
+}
+
+static int user_add(struct app *a, const struct call *c)
+{
+	if (call_has(c, OPT_NO_PASSWORD) && call_has(c, 'f'))
+		return app_fail(a, USAGE, "give either --no-password or --file");
+	struct edit edit;
+	int r = edit_begin(a, c, &edit);
+	if (r == OK)
+		r = put_map(a, &edit, call_value(c, 'm'));
+	if (r == OK && !call_has(c, OPT_NO_PASSWORD))
+		r = put_password(a, &edit);
+	r = edit_finish(a, &edit, r, add_account);
+	if (r != OK)
+		return r;
+	struct rt_buf text;
+	struct account_entry added = { .key = rt_slice_str(c->args[0]), .number = edit.generation };
+	print_result(&a->out, "identity", identity_of(&added, &text));
+	rt_buf_done(&text);
+	return OK;
+}
+
+static int user_passwd(struct app *a, const struct call *c)
+{
+	bool drops = call_has(c, OPT_DROP_OLD);
+	if (drops && (call_has(c, OPT_KEEP_OLD) || call_has(c, 'f')))
+		return app_fail(a, USAGE, "--drop-old sets no password, and takes no other option");
+	struct edit edit;
+	int r = edit_begin(a, c, &edit);
+	return edit_finish(
+		a, &edit, r == OK && !drops ? put_password(a, &edit) : r, change_passwords);
+}
+
+static int user_delete(struct app *a, const struct call *c)
+{
+	struct edit edit;
+	return edit_finish(a, &edit, edit_begin(a, c, &edit), delete_account);
+}
+
+static int user_map(struct app *a, const struct call *c)
+{
+	struct edit edit;
+	int r = edit_begin(a, c, &edit);
+	return edit_finish(a, &edit, r == OK ? put_map(a, &edit, c->args[1]) : r, add_map);
+}
+
+static int user_unmap(struct app *a, const struct call *c)
+{
+	struct edit edit;
+	int r = edit_begin(a, c, &edit);
+	return edit_finish(a, &edit, r == OK ? roles_check_pattern(a, c->args[1]) : r, remove_maps);
+}
+
+static int user_mode(struct app *a, const struct call *c)
+{
+	if (c->n > 0) {
+		bool required = strcmp(c->args[0], "required") == 0;
+		if (!required && strcmp(c->args[0], "optional") != 0)
+			return app_fail(a, USAGE, "the mode is optional or required");
+		return users_change(a, set_mode, &required);
+	}
+	struct users users;
+	int r = users_read(a, &users);
+	if (r == OK)
+		print_result(&a->out, "mode", users.required ? "required" : "optional");
+	users_done(&users);
+	return r;
+}
+
+static int token_new(struct app *a, const struct call *c)
+{
+	struct edit edit;
+	struct credential_token token;
+	if (!credential_new_token(&token))
+		return openssl_failed(a);
+	int r = edit_begin(a, c, &edit);
+	r = edit_finish(a, &edit, r == OK ? put_token(a, &edit, rt_slice_str(token.text)) : r,
+		change_token);
+	if (r == OK)
+		print_result(&a->out, "token", token.text);
+	explicit_bzero(&token, sizeof token);
+	return r;
+}
+
+static int token_import(struct app *a, const struct call *c)
+{
+	struct edit edit;
+	struct clear_text text = { NULL, 0 };
+	struct rt_slice token = { 0 };
+	int r = edit_begin(a, c, &edit);
+	if (r == OK)
+		r = put_map(a, &edit, call_value(c, 'm'));
+	if (r == OK)
+		r = read_secret(a, c, &text, &token);
+	if (r == OK && (token.len < TOKEN_BYTES_MIN || memchr(token.p, ':', token.len) != NULL))
+		r = app_fail(a, USAGE,
+			"a token has at least %d random characters, and no colon; pando token new makes one",
+			TOKEN_BYTES_MIN);
+	if (r == OK)
+		r = put_token(a, &edit, token);
+	clear_text_done(&text);
+	return edit_finish(a, &edit, r, change_token);
+}
+
+static int token_revoke(struct app *a, const struct call *c)
+{
+	struct edit edit;
+	return edit_finish(a, &edit, edit_begin(a, c, &edit), change_token);
+}
+
+static const struct opt add_opts[] = {
+	{ 'f', "file", "FILE", "read the password from a file" },
+	{ 'm', "map", "ID", "give it this digest identity as well" },
+	{ OPT_NO_PASSWORD, "no-password", NULL, "it logs in with tokens only" },
+	{ 0 },
+};
+
+static const struct opt passwd_opts[] = {
+	{ 'f', "file", "FILE", "read the password from a file" },
+	{ OPT_KEEP_OLD, "keep-old", NULL, "keep the old password valid too" },
+	{ OPT_DROP_OLD, "drop-old", NULL, "only revoke the older of two passwords" },
+	{ 0 },
+};
+
+static const struct opt import_opts[] = {
+	{ 'f', "file", "FILE", "read the token from a file" },
+	{ 'm', "map", "ID", "give the account this digest identity as well" },
+	{ 0 },
+};
+
+static const struct cmd cmds[] = {
+	{ "user list", "", "print the accounts and their tokens' labels", NULL, user_list, 0 },
+	{ "user add", "NAME", "add an account, and print its identity", add_opts, user_add, 0 },
+	{ "user passwd", "NAME", "change an account's password", passwd_opts, user_passwd, 0 },
+	{ "user delete", "NAME", "delete an account, and disconnect its clients", NULL, user_delete,
+		0 },
+	{ "user map", "NAME ID", "give an account a digest identity", NULL, user_map, 0 },
+	{ "user unmap", "NAME ID", "take a digest identity from an account", NULL, user_unmap, 0 },
+	{ "user mode", "[MODE]", "print the mode, or set it: optional or required", NULL, user_mode,
+		0 },
+	{ "token new", "NAME LABEL", "make a token for an account, and print it", NULL, token_new,
+		0 },
+	{ "token import", "NAME LABEL", "give an account an existing token", import_opts,
+		token_import, 0 },
+	{ "token revoke", "NAME LABEL", "revoke a token, and disconnect its clients", NULL,
+		token_revoke, 0 },
+	{ 0 },
+};
+
+const struct group group_user = { "Accounts", "pando-user", cmds, NULL };

@@ -1,0 +1,35 @@
+/* The nodes that only the super user reads and writes: those of the roles and the accounts. Functions return OK, or a
+ * status after a message. */
+#ifndef PANDO_TOOL_SUPER_NODE_H
+#define PANDO_TOOL_SUPER_NODE_H
+
+#include "common/policy/policy.h"
+#include "tools/pando/cli/app.h"
+
+#define SUPER_NODE_ATTEMPTS 100 /* to read, edit and write one */
+
+struct super_node_kind {
+	const char *path;
+	const char *what, *page; /* for messages: a plural, and its manual page */
+	uint32_t level;          /* the first feature version that has it */
+	const char *empty_text;  /* stands for a missing node */
+};
+
+struct super_node {
+	const struct super_node_kind *kind;
+	bool exists;
+	int version;
+	struct rt_slice text; /* until super_node_done */
+	struct ask *data;
+};
+
+/* Reads its current state. *ret needs super_node_done either way. */
+int super_node_read(struct app *a, const struct super_node_kind *kind, struct super_node *ret);
+void super_node_done(struct super_node *node);
+/* Says that this program cannot parse its text. */
+int super_node_unparsable(struct app *a, const struct super_node *node, struct policy_error error);
+/* Writes a text that needs that feature version. *ret_raced: somebody else was first, and nothing was written. */
+int super_node_write(struct app *a, const struct super_node *old, struct rt_slice text,
+	uint32_t level, bool *ret_raced);
+
+#endif
