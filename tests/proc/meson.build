@@ -99,6 +99,7 @@ proc_tests = {
   'config-prune': ['command/test_config_prune.py', ['big']],
   'copy': ['command/test_copy.py', ['big']],
   'hold': ['command/test_hold.py'],
+  'edit-find': ['command/test_edit_find.py'],
   'like-flock': ['command/test_like_flock.py', ['big']],
   'lock-safety': ['command/test_lock_safety.py', ['big']],
   'manual': ['command/test_manual.py', ['big']],

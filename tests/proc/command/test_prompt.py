@@ -279,6 +279,41 @@ def bash_completes_files_and_after_variables(t, server, client):
     leave(t, term)
 
 
+def json_needs_no_quotes(t, server, client):
+    term = shell(server)
+    for i, value in enumerate(['{"owner": "Pat O\'Brien",  "a": [1, {"b": "\\" } \\\\"}]}', "[1, 2]", "{x", "[::1]:80"]):
+        enter(term, f"create /json{i} {value} world:anyone:r", f"\n/json{i}\n")
+        t.eq(client.must("get", f"/json{i}")[0].decode(), value, "stored as typed")
+    leave(t, term)
+
+
+def text_cannot_be_reversed(t, server, client):
+    client.must("create", "/bidi", "a\u202eb\u2066c".encode())
+    client.must("create", "/bidi/x\u202ey")
+    term = shell(server)
+    enter(term, "get /bidi", r"\na\\u202eb\\u2066c\n")
+    enter(term, "get -o json /bidi", r'"a\\u202eb\\u2066c"')
+    enter(term, "ls /bidi", r"\nx\\u202ey\n")
+    leave(t, term)
+    t.eq(pando(server, "ls", "/bidi"), (0, "x\u202ey\n"), "a program gets the name as it is")
+
+
+def an_editor_has_the_terminal(t, server, client):
+    client.must("create", "/edited", b"old")
+    script = pathlib.Path(server.folder, "editor.py")
+    script.write_text("import signal, sys\nsignal.pthread_sigmask(signal.SIG_BLOCK, [2])\nprint('editing')\n"
+                      "signal.sigwait([2])\nopen(sys.argv[1], 'w').write(input('text? '))\n")
+    term = start(server, ["/usr/bin/env", f"VISUAL={sys.executable} {script}", TOOL, "shell"])
+    term.prompt()
+    term.type("edit edited\r")
+    term.expect("editing\n")
+    term.type("\x03")
+    term.expect(r"text\? ")
+    enter(term, "new", "new\n")
+    t.eq(client.must("get", "/edited")[0], b"new", "saved, after a Ctrl-C that the editor has handled")
+    leave(t, term)
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server({"maxSessionTimeout": 600000}) as server, server.client(timeout=600000) as client:
@@ -286,7 +321,8 @@ def main():
                      job_control, the_prompt_completes_any_name, bash_completes_any_name,
                      a_paste_is_text_in_every_mode, a_long_paste_is_drawn_once_and_not_saved,
                      a_paste_ends_at_a_refused_or_interrupted_line, redo_does_not_repeat_itself,
-                     ctrl_arrows_move_by_words, bash_completes_files_and_after_variables):
+                     ctrl_arrows_move_by_words, bash_completes_files_and_after_variables, json_needs_no_quotes,
+                     text_cannot_be_reversed, an_editor_has_the_terminal):
             runner.run(test.__name__, test, server, client)
     runner.finish()
 

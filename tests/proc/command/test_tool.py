@@ -97,7 +97,7 @@ def usage(t, server):
                        ("SCHEME:ID:PERMS", ["create", "/a", "x", "world:anyone"]),
                        ("name the layer first", ["config", "set", "a=1", "b=2"])]:
         tool.fails(2, says, *args)
-    t.ok("create PATH" in tool.must("help"), "help")
+    t.ok("create PATH" in tool.must("help", "nodes"), "help")
     t.ok("--parents" in tool.must("create", "--help"), "help of one")
     tool.fails(2, "usage: pando")
 

@@ -9,7 +9,7 @@ static int help(struct app *a, const struct call *c)
 {
 	int used;
 	if (c->n == 0) {
-		cmd_help_all(&a->out, a->shell);
+		cmd_help_overview(&a->out, a->shell);
 		return OK;
 	}
 	const struct alias *alias = cmd_alias(c->args[0]);
@@ -19,6 +19,10 @@ static int help(struct app *a, const struct call *c)
 	const struct cmd *cmd =
 		cmd_find(alias != NULL ? w.word : c->args, alias != NULL ? w.n : c->n, &used);
 	words_done(&w);
+	/* A word such as "history" is both a group and a command, which may be the shell's alone. */
+	bool is_topic = c->n == 1 && cmd_help_topic(&a->out, c->args[0], a->shell);
+	if (is_topic && (cmd == NULL || (cmd->flags & CMD_SHELL && a->shell == NULL)))
+		return OK;
 	if (cmd == NULL)
 		return app_fail(a, USAGE, "%s%s%s: unknown command; see `%shelp`", c->args[0],
 			c->n > 1 ? " " : "", c->n > 1 ? c->args[1] : "", a->shell ? "" : "pando ");
@@ -46,7 +50,7 @@ static int table(struct app *a, const struct call *c)
 }
 
 static const struct cmd cmds[] = {
-	{ "help", "[COMMAND [WORD]]", "list the commands, or show one command's options", NULL,
+	{ "help", "[COMMAND [WORD]]", "list a group's commands, or a command's options", NULL,
 		help, CMD_OFFLINE },
 	{ "version", "", "print the version", NULL, version, CMD_OFFLINE },
 	{ "complete", "[-- WORD...]", NULL, NULL, complete_words, CMD_OFFLINE },

@@ -1,4 +1,4 @@
-/* Command lines and help, from the tables of commands. */
+/* Command lines, from the tables of commands. */
 #include <stdarg.h>
 #include <string.h>
 
@@ -397,73 +397,7 @@ const char *call_arg(const struct call *c, int i, const char *otherwise)
 	return i < c->n ? c->args[i] : otherwise;
 }
 
-/* ---- Help ---- */
-
-static void help_options(struct out *o, const struct opt *opts)
-{
-	for (const struct opt *p = opts; p != NULL && p->name != NULL; p++) {
-		char left[80];
-		int n = 0;
-		if (p->id < OPT_LONG)
-			n = snprintf(left, sizeof left, "-%c, ", p->id);
-		snprintf(left + n, sizeof left - (size_t)n, "--%s%s%s", p->name,
-			p->value != NULL ? " " : "", p->value != NULL ? p->value : "");
-		out_fmt(o, "  %-32s %s\n", left, p->help);
-	}
-}
-
-void cmd_help_all(struct out *o, bool shell)
-{
-	if (!shell)
-		out_str(o,
-			"usage: pando [-s HOST:PORT[,...][/chroot]] [-o text|json] COMMAND ...\n");
-	const char *title = "";
-	for (const struct group *const *g = cmd_groups; *g != NULL; g++) {
-		for (const struct cmd *c = (*g)->cmds; c->name != NULL; c++) {
-			if (c->flags & (shell ? CMD_NO_SHELL : CMD_SHELL) || c->help == NULL)
-				continue;
-			if (strcmp(title, (*g)->name) != 0) {
-				title = (*g)->name;
-				out_in(o, BOLD, title);
-				out_char(o, '\n');
-			}
-			char left[80];
-			int n = snprintf(left, sizeof left, "%s %s", c->name, c->args);
-			if (n > 32)
-				out_fmt(o, "  %s\n", left);
-			out_fmt(o, "  %-32s %s\n", n > 32 ? "" : left, c->help);
-		}
-	}
-	if (!shell) {
-		out_in(o, BOLD, "Global options\n");
-		help_options(o, cmd_globals);
-	}
-	out_fmt(o, "Use `%s COMMAND` for a command's options%s.\n", shell ? "help" : "pando help",
-		shell ? "; Tab completes commands and paths" : ", or see pando(1)");
-}
-
-void cmd_help_one(struct out *o, const struct cmd *cmd)
-{
-	const char *page = "";
-	for (const struct group *const *g = cmd_groups; *g != NULL; g++) {
-		for (const struct cmd *c = (*g)->cmds; c->name != NULL; c++) {
-			if (c == cmd)
-				page = (*g)->page;
-		}
-	}
-	out_fmt(o, "usage: %s%s%s%s\n%s\n", cmd->name, cmd->opts != NULL ? " [OPTION]..." : "",
-		*cmd->args ? " " : "", cmd->args, cmd->help != NULL ? cmd->help : "");
-	help_options(o, cmd->opts);
-	for (const struct group *const *g = cmd_groups; *g != NULL; g++) {
-		for (const struct alias *a = (*g)->aliases; a != NULL && a->name != NULL; a++) {
-			size_t len = strlen(cmd->name);
-			if (strncmp(a->means, cmd->name, len) == 0 &&
-				(a->means[len] == 0 || a->means[len] == ' '))
-				out_fmt(o, "%s is an alias for `%s`.\n", a->name, a->means);
-		}
-	}
-	out_fmt(o, "See %s(1) for examples.\n", page);
-}
+/* ---- The table for programs ---- */
 
 static void table_options(struct out *o, const struct opt *opts)
 {

@@ -159,8 +159,11 @@ void cmd_arity(const struct cmd *cmd, int *ret_min, int *ret_max);
 /* Whether argument i is a node's path. */
 bool cmd_arg_is_path(const struct cmd *cmd, int i);
 
-/* Help: of all commands (shell: those that make sense there), of one, and the table for programs. */
-void cmd_help_all(struct out *o, bool shell);
+/* Lists the commands of a group, those of two words that begin with `topic`, "all", or the global "options". False if
+ * there are none. shell: those that make sense there. */
+bool cmd_help_topic(struct out *o, const char *topic, bool shell);
+/* Help: the everyday commands and the groups; one command; and the table for programs. */
+void cmd_help_overview(struct out *o, bool shell);
 void cmd_help_one(struct out *o, const struct cmd *cmd);
 void cmd_table(struct out *o);
 

@@ -121,7 +121,8 @@ static bool add_children(struct app *a, const char *path, const struct pando_pag
 	for (size_t i = 0; i < k->reply->names_count; i++) {
 		const char *name = k->reply->names[i];
 		/* whatever is offered is typed, so control characters are not */
-		if (text_printable(name, strlen(name)) && strpbrk(name, "\t\r\n") == NULL)
+		if (text_printable(name, strlen(name)) && text_deceptive(name, strlen(name)) == 0 &&
+			strpbrk(name, "\t\r\n") == NULL)
 			add(ret, word, (size_t)(page->prefix - word), name);
 	}
 	bool more = k->reply->path != NULL;

@@ -35,7 +35,7 @@ static size_t harmless_len(const uint8_t *p, size_t n)
 	size_t len = utf8_len(p, n);
 	if (p[0] == '\r')
 		return n > 1 && p[1] == '\n';
-	return text_printable(p, len) ? len : 0;
+	return text_printable(p, len) && text_deceptive(p, len) == 0 ? len : 0;
 }
 
 /* Escapes the control characters among the bytes that were added since the last call. */
@@ -53,6 +53,8 @@ static void escape_controls(struct out *o)
 		for (size_t i = 0, len; i < n; i += len) {
 			if ((len = harmless_len(rest + i, n - i)) > 0) {
 				out_bytes(o, rest + i, len);
+			} else if (text_deceptive(rest + i, len = utf8_len(rest + i, n - i)) != 0) {
+				out_fmt(o, "\\u%04x", text_deceptive(rest + i, len)); /* valid in JSON too */
 			} else {
 				out_fmt(o, "\\x%02x", rest[i]);
 				len = 1;
@@ -206,7 +208,7 @@ static size_t width_of(const char *s)
 			c = L'?';
 			state = (mbstate_t){ 0 };
 		}
-		int w = wcwidth(c);
+		int w = text_deceptive(s, n) != 0 ? 6 : wcwidth(c);
 		width += w >= 0 ? (size_t)w : 4;
 		s += n;
 		left -= n;

@@ -78,6 +78,8 @@ static void show_cwd(const char *cwd, char *ret, size_t size)
 	const char *end = strlen(cwd) > CWD_SHOWN ? cwd + strlen(cwd) - CWD_SHOWN : cwd;
 	while ((*end & 0xc0) == 0x80) /* not within a character */
 		end++;
+	while (text_deceptive(end, strlen(end)) != 0) /* libedit prints the prompt as it is */
+		end += utf8_len((const uint8_t *)end, strlen(end)) ?: 1;
 	snprintf(ret, size, "%s%s",
 		end != cwd    ? " ..."
 		: cwd[1] != 0 ? " "

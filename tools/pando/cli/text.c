@@ -151,6 +151,17 @@ bool text_printable(const void *p, size_t n)
 	return utf8_valid(p, n);
 }
 
+unsigned text_deceptive(const void *p, size_t n)
+{
+	for (const uint8_t *b = p; n >= 3; b++, n--) {
+		unsigned c = (b[0] & 0x0fu) << 12 | (b[1] & 0x3fu) << 6 | (b[2] & 0x3fu);
+		if (utf8_len(b, n) == 3 && (c == 0x200b || (c >= 0x2028 && c <= 0x202e) || c == 0x2060 ||
+						   (c >= 0x2066 && c <= 0x2069) || c == 0xfeff))
+			return c;
+	}
+	return 0;
+}
+
 /* ---- For people ---- */
 
 void text_time(char *ret, int64_t unix_ms, bool iso)

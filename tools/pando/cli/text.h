@@ -39,6 +39,9 @@ size_t utf8_len(const uint8_t *p, size_t n);
 bool utf8_valid(const void *p, size_t n);
 /* Whether it is UTF-8 that a terminal shows as text: no control characters but tabs and newlines. */
 bool text_printable(const void *p, size_t n);
+/* The first character that reorders the text after it, or that is invisible and makes two names look alike; 0 for none.
+ * The joiners and direction marks that some scripts need do not count. */
+unsigned text_deceptive(const void *p, size_t n);
 
 /* "2026-12-17 14:31:20" in local time, or with iso "2026-12-17T14:31:20.123Z". ret: 32 characters. */
 void text_time(char *ret, int64_t unix_ms, bool iso);

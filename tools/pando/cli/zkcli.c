@@ -23,12 +23,31 @@ static char unescaped(char c)
 	}
 }
 
-static void split(struct words *ret, const char *line, size_t len, bool has_dollar_quotes)
+/* The length of the JSON object or array that the text begins with; 0 if its bracket is never closed. */
+static size_t json_len(const char *text, size_t len)
+{
+	bool in_string = false;
+	for (size_t at = 0, depth = 0; at < len; at++) {
+		char c = text[at];
+		if (c == '"')
+			in_string = !in_string;
+		else if (in_string)
+			at += c == '\\';
+		else if (c == '{' || c == '[')
+			depth++;
+		else if ((c == '}' || c == ']') && --depth == 0)
+			return at + 1;
+	}
+	return 0;
+}
+
+static void split(struct words *ret, const char *line, size_t len, bool at_prompt)
 {
 	/* Every word but the last takes at least two characters of the line. */
 	*ret = (struct words){ .fresh = true };
 	ret->word = rt_calloc(len / 2 + 2, sizeof *ret->word);
 	char *to = ret->text = rt_alloc(len + 2);
+	bool takes_json = at_prompt;
 	for (size_t at = 0; at < len;) {
 		if (is_blank(line[at])) {
 			ret->fresh = true;
@@ -41,11 +60,17 @@ static void split(struct words *ret, const char *line, size_t len, bool has_doll
 		ret->last = at;
 		ret->word[ret->n++] = to;
 		char quote = 0;
-		bool escapes = has_dollar_quotes && len - at >= 2 &&
-			       memcmp(line + at, "$'", 2) == 0;
+		bool escapes = at_prompt && len - at >= 2 && memcmp(line + at, "$'", 2) == 0;
 		at += escapes;
 		if (line[at] == '"' || line[at] == '\'')
 			quote = line[at++];
+		if (quote == 0 && takes_json && (line[at] == '{' || line[at] == '[')) {
+			size_t whole = json_len(line + at, len - at);
+			to = mempcpy(to, line + at, whole);
+			at += whole;
+			takes_json = whole >
+				     0; /* or each further bracket would scan the line again */
+		}
 		while (at < len && (quote != 0 ? line[at] != quote : !is_blank(line[at]))) {
 			*to++ = line[at++];
 			if (escapes && to[-1] == '\\' && at < len && unescaped(line[at]) != 0)
@@ -91,7 +116,7 @@ bool zkcli_differs(const struct words *words, const char *line, size_t len)
 
 const char *prompt_quote(struct rt_buf *out, const char *word, size_t len)
 {
-	bool is_plain = len > 0 && strchr("\"'$", *word) == NULL;
+	bool is_plain = len > 0 && strchr("\"'${[", *word) == NULL;
 	for (size_t i = 0; i < len; i++)
 		is_plain = is_plain && !is_blank(word[i]);
 	const char *quote = memchr(word, '"', len) == NULL ? "\"" : "'";

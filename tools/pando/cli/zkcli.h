@@ -14,7 +14,7 @@ void zkcli_split(struct words *ret, const char *line, size_t len);
 bool zkcli_differs(const struct words *words, const char *line, size_t len);
 
 /* zkcli_split for the prompt, where a word may also be written as $'...', with \', \\, \n and \t. zkCli's rules have no
- * way to write a word with a blank and both kinds of quote. */
+ * way to write a word with a blank and both kinds of quote. Blanks in a JSON object or array do not end a word. */
 void prompt_split(struct words *ret, const char *line, size_t len);
 
 /* Appends the word as prompt_split reads it, except for the closing quote, which it returns ("" for none). */

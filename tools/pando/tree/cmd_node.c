@@ -9,6 +9,8 @@
 #include "tools/pando/history/view.h"
 #include "tools/pando/keyspace/leases.h"
 #include "tools/pando/locks/run.h"
+#include "tools/pando/tree/edit.h"
+#include "tools/pando/tree/find.h"
 #include "tools/pando/tree/ls.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/put.h"
@@ -633,10 +635,13 @@ const struct opt node_check_opts[] = {
 static const struct cmd cmds[] = {
 	{ "ls", "[PATH]", "list a node's children", ls_opts, ls_run, CMD_HERE },
 	{ "tree", "[PATH]", "print a subtree as a diagram", tree_opts, tree, CMD_HERE },
+	{ "find", "[PATH]", "search a subtree by name, value, age, size or owner", find_opts,
+		find_run, CMD_HERE },
 	{ "get", "PATH", "print a node's data", get_opts, get, 0 },
 	{ "stat", "PATH", "print a node's Stat: versions, times and sizes", stat_opts, stat_, 0 },
 	{ "count", "[PATH]", "count a node's descendants", NULL, count, CMD_HERE },
 	{ "set", "PATH [DATA]", "set a node's data", node_set_opts, set, 0 },
+	{ "edit", "PATH", "change a node's data in your editor", NULL, edit_run, 0 },
 	{ "create", "PATH [DATA [ACL]] [-- COMMAND...]", "create a node", node_create_opts, create,
 		CMD_SLASH },
 	{ "delete", "PATH...", "delete nodes", node_delete_opts, delete_, 0 },

@@ -1,0 +1,115 @@
+#!/usr/bin/env python3
+"""pando edit, find and help."""
+
+import os
+import pathlib
+import re
+import shlex
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(HERE, "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+from command import TOOL, Tool  # noqa: E402
+
+PANDO = shlex.quote(TOOL)
+
+
+def editor(tool, script):
+    """The environment for an editor that runs this script, with the file as $1."""
+    drafts = pathlib.Path(tool.server.folder, "my drafts")
+    drafts.mkdir(exist_ok=True)
+    return {"VISUAL": "", "EDITOR": f"sh -c {shlex.quote(script)} editor", "TMPDIR": str(drafts)}
+
+
+def take_drafts(tool):
+    files = list(pathlib.Path(tool.server.folder, "my drafts").iterdir())
+    texts = [file.read_text() for file in files]
+    for file in files:
+        file.unlink()
+    return texts
+
+
+def edit_saves_the_text(t, tool, client):
+    client.must("create", "/a.json")
+    for old, script, new in [(b"5432", 'sed -i s/2/3/ "$1"; echo >> "$1"', b"5433"),
+                             (b"a\n", 'echo b >> "$1"', b"a\nb\n"), (b"a", ': > "$1"', b""),
+                             (None, 'echo $(stat -c %a "$1") ${1##*.} > "$1"', b"600 json")]:
+        client.must("set", "/a.json", old)
+        tool.must("edit", "/a.json", **editor(tool, script))
+        t.eq(client.must("get", "/a.json")[0], new, script)
+    before = client.must("get", "/a.json")
+    tool.must("edit", "/a.json", **editor(tool, 'echo >> "$1"'))
+    t.eq(client.must("get", "/a.json"), before, "an unchanged text is not written")
+    if not tool.server.real:
+        tool.must("create", "-c", "/container")
+        tool.fails(0, "is a container", "edit", "/container", **editor(tool, 'echo x > "$1"'))
+        tool.must("keyspace", "create", "/keys")
+        tool.must("create", "/keys/k=", "old")
+        tool.must("edit", "/keys/k=", **editor(tool, 'echo new > "$1"'))
+        t.eq(tool.must("get", "/keys/k="), "new", "a key")
+        t.eq(tool.must("find", "/keys", "--name", "k"), "/keys/k=\n", "which is found without its =")
+    t.eq(take_drafts(tool), [], "no file is left")
+
+
+def edit_loses_nobodys_text(t, tool, client):
+    for meanwhile, status, left in [(f"{PANDO} set /e theirs", 5, b"theirs"), (f"{PANDO} delete /e", 5, b""),
+                                    (f"{PANDO} delete /e; {PANDO} create /e again", 5, b"again"),
+                                    (f"{PANDO} acl set /e world:anyone:r", 7, b"old"), ("exit 1", 1, b"old")]:
+        client.must("create", "/e", b"old")
+        tool.fails(status, "your text is kept in", "edit", "/e", **editor(tool, f'echo mine > "$1"; {meanwhile}'))
+        t.eq((tool.run("get", "/e")[1], take_drafts(tool)), (left, ["mine\n"]), meanwhile)
+        client.call("delete", "/e")
+    tool.fails(3, "no such node", "edit", "/e", **editor(tool, "true"))
+    client.must("create", "/e", b"\xff\0")
+    tool.fails(1, "not text", "edit", "/e", **editor(tool, "true"))
+
+
+def find_applies_every_test(t, tool, client):
+    for path, data in {"": None, "/a.yml": b"x: 1\nhost: db1\n", "/b": bytes(2000) + b"\xffDB1", "/b/c.yml": b""}.items():
+        client.must("create", "/f" + path, data)
+    client.must("create", "/f/e", b"e", flags=1)
+    owner = re.search(r"ephemeralOwner = (\w+)", tool.must("stat", "/f/e")).group(1)
+    everything = "f a.yml b c.yml e"
+    for options, names in {"": everything, "--name *.yml": "a.yml c.yml", "--name *.YML -i -d 1": "a.yml",
+                           "--value ^host:.db[0-9]$": "a.yml", "--value db1 -i": "a.yml b", "--larger 1k": "b",
+                           "--larger 0 --smaller 15": "e", "--newer 1d": everything, "--older 1d": "",
+                           "--older 0": everything, "--newer 0": "", "--owner any": "e", f"--owner {owner}": "e",
+                           "--owner 0x7654321": ""}.items():
+        t.eq([os.path.basename(path) for path in tool.must("find", "/f", *options.split()).split()], names.split(),
+             options)
+    t.eq(tool.json("find", "/f", "--value", "^e")["data"], "e", "JSON")
+    for option in "--name a/b", "--value (", "--older 7", "--larger big", "--owner me", "-d x":
+        tool.fails(2, option + ": ", "find", *option.split())
+    tool.fails(3, "no such node", "find", "/none")
+    tool.must("acl", "set", "/f/b", "world:anyone:c")
+    t.eq(tool.fails(7, "/f/b", "find", "/f", "--value", ".*"), b"/f\n/f/a.yml\n/f/e\n", "beside a closed node")
+    t.eq(tool.fails(7, "/f/b", "find", "/f", "--older", "1d"), b"", "which is not taken for an old one")
+
+
+def help_leads_to_every_command(t, tool, _):
+    overview = tool.must("--help")
+    t.ok(len(overview.splitlines()) < 24 and max(map(len, overview.splitlines())) <= 80, "one screen:\n" + overview)
+    groups = "".join(tool.must("help", name) for name in re.search(r"Groups:(.*)See", overview, re.S).group(1).split())
+    names = [command["name"] for command in tool.json("command-table")["commands"] if not command["shellOnly"]]
+    for text in groups, tool.must("help", "all"):
+        t.eq([name for name in names if not re.search(rf"^(  |usage: ){name}\b", text, re.M)], [], "not listed")
+    for first, name in {name.split()[0]: name for name in names if " " in name}.items():
+        t.ok(f"\n  {name} " in tool.must("help", first), "help " + first)
+    t.ok("--keyring" in tool.must("help", "options"), "the global options")
+    tool.fails(2, "unknown command", "help", "config", "nothing")
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    with runner.server({"maxSessionTimeout": 600000}) as server, server.client(timeout=600000) as client:
+        for test in (edit_saves_the_text, edit_loses_nobodys_text, find_applies_every_test,
+                     help_leads_to_every_command):
+            runner.run(test.__name__, test, Tool(runner, server), client)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

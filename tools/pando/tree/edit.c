@@ -1,0 +1,170 @@
+/* pando edit. The temporary file is removed only if it holds nothing that would be lost. */
+#include "tools/pando/tree/edit.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "tools/config_file/config_file.h"
+#include "tools/pando/config/secrets.h"
+#include "tools/pando/keyspace/leases.h"
+#include "tools/pando/locks/run.h"
+#include "tools/pando/tree/node.h"
+
+enum { EXTENSION_BYTES_MAX = 12 };
+
+static const char *variable(const char *name)
+{
+	const char *value = getenv(name);
+	return value != NULL && *value != '\0' ? value : NULL;
+}
+
+/* The file is private, and has the node's extension, by which editors choose a syntax. */
+static int write_draft(struct app *a, const char *path, struct rt_slice text, char ret[PATH_MAX])
+{
+	const char *directory = variable("TMPDIR") ?: "/tmp";
+	const char *dot = strrchr(strrchr(path, '/'), '.') ?: ".";
+	size_t letters = strspn(dot + 1, "abcdefghijklmnopqrstuvwxyz");
+	int suffix = letters > 0 && letters < EXTENSION_BYTES_MAX ? (int)letters + 1 : 0;
+	(void)snprintf(ret, PATH_MAX, "%s/pando-edit-XXXXXX%.*s", directory, suffix, dot);
+	int fd = mkostemps(ret, suffix, O_CLOEXEC);
+	if (fd < 0)
+		return app_fail(a, FAILED, "cannot create a file in %s: %s; set TMPDIR", directory,
+			strerror(errno));
+	struct out file;
+	out_init(&file, fd);
+	out_bytes(&file, text.p, text.len);
+	out_done(&file);
+	int error = close(fd) != 0 ? errno : file.error;
+	if (error == 0)
+		return OK;
+	(void)unlink(ret);
+	return app_fail(a, FAILED, "cannot write %s: %s; set TMPDIR", ret, strerror(error));
+}
+
+/* The variable is a shell command, as in EDITOR="code --wait". */
+static int run_editor(struct app *a, char *file)
+{
+	const char *editor = variable("VISUAL") ?: variable("EDITOR") ?: "vi";
+	char shell[] = "/bin/sh", option[] = "-c", *command;
+	/* The trap keeps the shell alive through a Ctrl-C that the editor handles. */
+	MUST(asprintf(&command, "trap : INT QUIT; %s \"$1\"", editor) >= 0);
+	int status = run_program(
+		a, (char *[]){ shell, option, command, shell, file, NULL }, NULL, 0, NULL);
+	free(command);
+	if (app_told_to_end())
+		return INTERRUPTED;
+	app_calm();
+	if (status == 0)
+		return OK;
+	return app_fail(a, FAILED,
+		"the editor (%s) exited with status %d, so the node was not changed; VISUAL or EDITOR chooses it",
+		editor, status);
+}
+
+/* Most editors end the last line, which would turn the value 5432 into another one. */
+static struct rt_slice without_added_newline(const struct rt_buf *draft, struct rt_slice old)
+{
+	size_t len = draft->len;
+	if (len > 0 && draft->p[len - 1] == '\n' && (old.len == 0 || old.p[old.len - 1] != '\n'))
+		len -= len > 1 && draft->p[len - 2] == '\r' ? 2 : 1;
+	return rt_slice_of(draft->p, len);
+}
+
+static int refuse_conflict(struct app *a, const char *path)
+{
+	return app_fail(a, BAD_VERSION,
+		"%s: not saved: somebody changed or deleted the node while you were editing it",
+		path);
+}
+
+/* The version does not show that a node was deleted and created again, but the mzxid does. A server without
+ * conditions can only be asked for it just before the write. */
+static int require_mzxid(struct app *a, struct pando_multi *m, const char *path, int64_t mzxid)
+{
+	if (link_has_transactions(&a->main)) {
+		pando_multi_if(m, path, PANDO_FIELD_MZXID, PANDO_EQUAL, mzxid);
+		return OK;
+	}
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = ask_wait(
+		a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
+	if (k->result == PANDO_NO_NODE || (r == OK && k->reply->stat->mzxid != mzxid))
+		r = refuse_conflict(a, path);
+	else if (k->result != PANDO_OK)
+		r = app_refused(a, k->result, path);
+	ask_free(k);
+	return r;
+}
+
+static int save(struct app *a, const char *path, const struct pando_stat *old, struct rt_slice text)
+{
+	struct pando_multi *m = pando_multi_new(a->main.client);
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = require_mzxid(a, m, path, old->mzxid);
+	if (keyspace_of(&a->main, path) != NULL) /* where values may be larger */
+		pando_multi_set_key(m, path, text.p, text.len, old->version, NULL);
+	else
+		pando_multi_set(m, path, text.p, text.len, old->version);
+	if (r == OK)
+		r = ask_wait(a, k, pando_multi_run_async(a->main.client, m, 0, ask_done, k), path);
+	if (k->result == PANDO_BAD_VERSION || (r == OK && k->reply->number != 0))
+		r = refuse_conflict(a, path);
+	else if (k->result != PANDO_OK)
+		r = app_refused(a, k->result, path);
+	else if (r == OK && old->container)
+		container_warn(a, path);
+	ask_free(k);
+	pando_multi_free(m);
+	return r;
+}
+
+static int edit_node(struct app *a, const char *path, const struct pando_reply *node)
+{
+	struct rt_slice old = rt_slice_of(node->data ?: "", node->data_len);
+	if (memchr(old.p, '\0', old.len) != NULL || !utf8_valid(old.p, old.len))
+		return app_fail(
+			a, FAILED, "%s: the data are not text; use `get` and `set -f FILE`", path);
+	if (cipher_is_secret(node->data, node->data_len))
+		return app_fail(a, FAILED,
+			"%s: the value is encrypted; replace it with `set --encrypt`", path);
+	char file[PATH_MAX];
+	int r = write_draft(a, path, old, file);
+	if (r != OK)
+		return r;
+	r = run_editor(a, file);
+	struct rt_buf draft = { 0 };
+	int reading = r == INTERRUPTED ? r : read_file(a, file, &draft);
+	struct rt_slice text = without_added_newline(&draft, old);
+	bool is_unchanged = reading == OK && rt_slice_eq(text, old);
+	if (r == OK && !is_unchanged)
+		r = reading ?: save(a, path, node->stat, text);
+	if (r == OK || is_unchanged)
+		(void)unlink(file);
+	else if (access(file, F_OK) == 0)
+		app_warn(a, "your text is kept in %s; `set -f` can store it", file);
+	rt_buf_done(&draft);
+	return r;
+}
+
+int edit_run(struct app *a, const struct call *c)
+{
+	const char *path = c->args[0];
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = ask_wait(a, k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k), path);
+	if (k->result == PANDO_NO_NODE)
+		r = keyspace_fail_missing(a, path, true);
+	else if (k->result != PANDO_OK)
+		r = app_refused(a, k->result, path);
+	if (r == OK && names_a_key(path))
+		r = keyspaces_load(a, &a->main);
+	if (r == OK)
+		r = edit_node(a, path, k->reply);
+	ask_free(k);
+	return r;
+}

@@ -1,0 +1,10 @@
+/* pando edit. */
+#ifndef PANDO_TOOL_EDIT_H
+#define PANDO_TOOL_EDIT_H
+
+#include "tools/pando/cli/app.h"
+
+/* Runs the command; an exit status. */
+int edit_run(struct app *a, const struct call *c);
+
+#endif
