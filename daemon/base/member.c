@@ -77,7 +77,7 @@ static int take_host(struct rt_slice *rest, struct rt_slice *ret, struct rt_err 
 	return 0;
 }
 
-static int take_client(struct rt_slice text, struct member *m, struct rt_err *ret_err)
+int member_parse_client(struct rt_slice text, struct member *m, struct rt_err *ret_err)
 {
 	struct rt_slice port = text;
 	if (memchr(text.p, ':', text.len) != NULL) {
@@ -132,7 +132,7 @@ int member_parse(struct rt_slice text, struct member *ret, struct rt_err *ret_er
 		return rt_err_set(ret_err, PANDO_EINVAL, "unexpected '%.*s' after the role" FORM,
 			CUT(server));
 	if (rest.p != NULL)
-		r = take_client(rest, &m, ret_err);
+		r = member_parse_client(rest, &m, ret_err);
 	if (r == 0)
 		*ret = m;
 	return r;

@@ -28,6 +28,10 @@ struct member {
 __attribute__((warn_unused_result)) int member_parse(
 	struct rt_slice text, struct member *ret, struct rt_err *ret_err);
 
+/* Likewise for [clientAddress:]clientPort alone. Sets only the fields that the text has. */
+__attribute__((warn_unused_result)) int member_parse_client(
+	struct rt_slice text, struct member *m, struct rt_err *ret_err);
+
 /* Parses a decimal server id; false unless it is all digits and fits 31 bits. Does not apply
  * MEMBER_ID_MAX. */
 bool member_parse_id(struct rt_slice text, uint32_t *ret);

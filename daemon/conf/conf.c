@@ -355,24 +355,39 @@ static int compare_with_zookeeper(const struct run_conf_key *row, const char *ke
 	return 0;
 }
 
-/* Paths are taken literally, so these slips would silently select another directory. */
-static void note_odd_path(const struct run_conf_key *row, const char *value, const char *where,
-	struct rt_buf *notices)
+/* What a shell or another file format would not take literally; NULL if the value has none of it. */
+static const char *oddity_of(const struct run_conf_key *row, const char *value)
 {
-	if (row->type == RUN_CONF_T_PATH &&
-		(strstr(value, "\xc2\xa0") != NULL || strstr(value, "\xe2\x80\x8b") != NULL ||
-			strstr(value, "\xef\xbb\xbf") != NULL))
+	static const char *const spaces[] = { "\u00a0", "\u200b", "\ufeff" };
+	static const char *const quotes[] = { "\"", "'", "\u201c", "\u201e", "\u2018" };
+	static const char *const comments[] = { " #", "\t#", " ;", "\t;", " //" };
+	for (size_t i = 0; i < sizeof spaces / sizeof *spaces; i++)
+		if (strstr(value, spaces[i]) != NULL)
+			return "a no-break or zero-width space";
+	for (size_t i = 0; i < sizeof quotes / sizeof *quotes; i++)
+		if (strncmp(value, quotes[i], strlen(quotes[i])) == 0)
+			return "quotes";
+	for (size_t i = 0; i < sizeof comments / sizeof *comments; i++)
+		if (strstr(value, comments[i]) != NULL || *value == '#')
+			return "a trailing comment";
+	if (row->secret)
+		return NULL;
+	if (strstr(value, "${") != NULL || *value == '$' || strncmp(value, "~/", 2) == 0)
+		return "a variable or ~";
+	bool is_path = row->type == RUN_CONF_T_PATH || *value == '/';
+	return is_path && strpbrk(value, "*?") != NULL ? "a wildcard" : NULL;
+}
+
+/* Values are taken literally, so these slips would silently select another directory, node or name. */
+static void note_odd_value(const struct run_conf_key *row, const char *key, const char *value,
+	const char *where, struct rt_buf *notices)
+{
+	const char *oddity = oddity_of(row, value);
+	if (oddity != NULL)
 		run_conf_warn(notices,
-			"%s: %s contains a no-break or zero-width space, which is part of the path; "
-			"retype the line if that is not intended",
-			where, row->name);
-	if (row->type == RUN_CONF_T_PATH &&
-		(*value == '"' || *value == '\'' || strstr(value, " #") != NULL ||
-			strstr(value, "\t#") != NULL))
-		run_conf_warn(notices,
-			"%s: %s has quotes or a trailing comment, which become part of the path; "
-			"remove them if that is not intended",
-			where, row->name);
+			"%s: %.*s contains %s, but values are taken literally; correct the line if that "
+			"is not intended",
+			where, CUT(key), oddity);
 }
 
 static bool starts_same(const char *a, const char *b)
@@ -390,7 +405,8 @@ static void note_twice(const struct run_conf *conf, struct run_conf_match m, con
 	size_t n = strlen(m.row->name);
 	if (first == NULL || m.row->name[n - 1] == '*' || m.row->name[n - 1] == 'N')
 		return;
-	if (starts_same(first, where))
+	/* A row without effect can stand for several keys, and overrides nothing. */
+	if (m.row->class == RUN_CONF_USED && starts_same(first, where))
 		run_conf_notice(notices, "%s: duplicate key %s; this line overrides %s", where,
 			m.row->name, first);
 }
@@ -434,7 +450,7 @@ static int assign_text(struct run_conf *conf, const char *key, const char *value
 		r = run_conf_take_member(conf, key, value, where, notices, ret_err);
 		conf->members_incomplete = conf->members_incomplete || r < 0;
 	} else if (m.row->class == RUN_CONF_USED) {
-		note_odd_path(m.row, value, where, notices);
+		note_odd_value(m.row, key, value, where, notices);
 		r = compare_with_zookeeper(m.row, key, value, where, notices, ret_err);
 		if (r == 0 && from_file)
 			r = run_conf_set_from_file(conf, m.row, value, where, notices, ret_err);

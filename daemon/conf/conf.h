@@ -69,6 +69,7 @@ struct run_conf_member {
 	uint16_t peer_port;
 	char *address; /* host:port, where the other servers reach it */
 	char *text;    /* the line's value with all its parts, as member_print makes it */
+	char *secure;  /* its [address:]port for TLS, which is not in `text`; NULL for none */
 	char *at;      /* where it was given */
 };
 

@@ -40,6 +40,10 @@ void run_conf_print_dynamic_line(
 		keep_listeners(conf, &m);
 	rt_buf_fmt(out, "server.%u=", id);
 	member_print(&m, out);
+	for (size_t i = 0; i < conf->member_count; i++)
+		if (conf->members[i].id == id && conf->members[i].secure != NULL)
+			rt_buf_fmt(
+				out, m.client_port < 0 ? ";;%s" : ";%s", conf->members[i].secure);
 	rt_buf_char(out, '\n');
 }
 

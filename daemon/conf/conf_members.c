@@ -11,6 +11,7 @@ static void member_done(struct run_conf_member *m)
 	rt_free(m->host);
 	rt_free(m->address);
 	rt_free(m->text);
+	rt_free(m->secure);
 	rt_free(m->at);
 }
 
@@ -50,6 +51,21 @@ static bool is_member(const struct run_conf *conf, size_t at, uint32_t id)
 	return at < conf->member_count && conf->members[at].id == id;
 }
 
+/* ZooKeeper 3.10 adds a part for TLS, before which the plain one may be empty: HOST:2888:3888;;2281. That part stays
+ * out of the replicated membership, since older members and ZooKeeper's older clients cannot parse it. */
+static int parse_line(
+	const char *line, struct member *ret, const char **ret_secure, struct rt_err *ret_err)
+{
+	const char *plain = strchr(line, ';'), *secure = plain != NULL ? strchr(plain + 1, ';') : NULL;
+	if (secure == NULL)
+		return member_parse(rt_slice_str(line), ret, ret_err);
+	const char *end = secure == plain + 1 ? plain : secure;
+	struct member tls;
+	*ret_secure = secure + 1;
+	return member_parse(rt_slice_of(line, (size_t)(end - line)), ret, ret_err)
+		       ?: member_parse_client(rt_slice_str(secure + 1), &tls, ret_err);
+}
+
 int run_conf_take_member(struct run_conf *conf, const char *key, const char *value,
 	const char *where, struct rt_buf *notices, struct rt_err *ret_err)
 {
@@ -59,7 +75,8 @@ int run_conf_take_member(struct run_conf *conf, const char *key, const char *val
 			"%s: %.*s: the server id must be from 0 to 255", where, CUT(key));
 	struct member m;
 	struct rt_err why;
-	int r = member_parse(rt_slice_str(value), &m, &why);
+	const char *secure = NULL;
+	int r = parse_line(value, &m, &secure, &why);
 	if (r < 0) {
 		struct rt_buf b;
 		rt_buf_init(&b, 4096);
@@ -89,6 +106,7 @@ int run_conf_take_member(struct run_conf *conf, const char *key, const char *val
 		.peer_port = m.peer_port,
 		.address = printed(member_print_address, &m),
 		.text = printed(member_print, &m),
+		.secure = secure != NULL ? run_conf_copy(secure, strlen(secure)) : NULL,
 		.at = run_conf_copy(where, strlen(where)),
 	};
 	return 0;
@@ -267,44 +285,55 @@ static void check_members(const struct run_conf *conf, struct run_conf_report *r
 }
 
 /* Clients are served where the own line says, unless other keys say it. */
-static int finish_client(struct run_conf *conf, struct rt_buf *notices, struct rt_err *ret_err)
+static int take_listener(struct run_conf *conf, const struct member *m, bool is_secure,
+	struct rt_buf *notices, struct rt_err *ret_err)
 {
 	const struct run_conf_member *self = run_conf_self(conf);
-	struct member m;
-	int r = member_parse(rt_slice_str(self->text), &m, ret_err);
-	ASSERT(r == 0);
-	if (m.client_port < 0) {
-		if (run_conf_given_at(conf, "clientPort") == NULL && conf->peer_port != 0 &&
-			conf->secure_port == 0)
-			run_conf_notice(notices,
-				"%s: no client port configured: listening on 127.0.0.1:%ld "
-				"only; set clientPort=%ld to listen on all addresses",
-				self->at, (long)conf->client_port, (long)conf->client_port);
-		return 0;
-	}
-	struct run_conf_match addr = run_conf_lookup("clientPortAddress", 17);
-	struct run_conf_match port = run_conf_lookup("clientPort", 10);
-	const char *port_at = conf->set_at[port.at];
-	if (port_at == NULL) {
-		conf->client_port = m.client_port;
-		run_conf_replace(&conf->set_at[port.at], self->at);
-	} else if (conf->client_port != m.client_port && strncmp(port_at, "--", 2) != 0) {
+	const char *port_key = is_secure ? "secureClientPort" : "clientPort";
+	const char *addr_key = is_secure ? "secureClientPortAddress" : "clientPortAddress";
+	int64_t *port = is_secure ? &conf->secure_port : &conf->client_port;
+	struct run_conf_match addr = run_conf_lookup(addr_key, strlen(addr_key));
+	char **port_at = &conf->set_at[run_conf_place(port_key)];
+	if (*port_at == NULL) {
+		*port = m->client_port;
+		run_conf_replace(port_at, self->at);
+	} else if (*port != m->client_port && strncmp(*port_at, "--", 2) != 0) {
 		/* an option may well ask for another port than the file does */
 		return rt_err_set(ret_err, PANDO_EINVAL,
-			"%s: clientPort=%ld conflicts with client port %ld of server.%u (%s); "
+			"%s: %s=%ld conflicts with client port %ld of server.%u (%s); "
 			"remove one of them",
-			port_at, (long)conf->client_port, (long)m.client_port, (unsigned)self->id,
+			*port_at, port_key, (long)*port, (long)m->client_port, (unsigned)self->id,
 			self->at);
 	}
-	if (conf->set_at[addr.at] != NULL || rt_slice_is(m.client_host, "0.0.0.0"))
+	if (conf->set_at[addr.at] != NULL || rt_slice_is(m->client_host, "0.0.0.0"))
 		return 0; /* the latter is all addresses, IPv6 included, as clientPort alone is */
-	char *text = run_conf_copy((const char *)m.client_host.p, m.client_host.len);
-	r = run_conf_set_used(conf, addr.row, text, self->at, ret_err);
+	char *text = run_conf_copy((const char *)m->client_host.p, m->client_host.len);
+	int r = run_conf_set_used(conf, addr.row, text, self->at, ret_err);
 	rt_free(text);
 	if (r == 0)
 		run_conf_replace(&conf->set_at[addr.at], self->at);
-	run_conf_notice(notices, "%s: listening on the client address of server.%u", self->at,
-		(unsigned)self->id);
+	run_conf_notice(notices, "%s: listening on the %sclient address of server.%u", self->at,
+		is_secure ? "secure " : "", (unsigned)self->id);
+	return r;
+}
+
+static int finish_client(struct run_conf *conf, struct rt_buf *notices, struct rt_err *ret_err)
+{
+	const struct run_conf_member *self = run_conf_self(conf);
+	struct member m, tls = { .client_host = rt_slice_str("0.0.0.0") };
+	int r = member_parse(rt_slice_str(self->text), &m, ret_err);
+	ASSERT(r == 0);
+	if (self->secure != NULL)
+		r = member_parse_client(rt_slice_str(self->secure), &tls, ret_err)
+			    ?: take_listener(conf, &tls, true, notices, ret_err);
+	if (m.client_port >= 0)
+		return r ?: take_listener(conf, &m, false, notices, ret_err);
+	if (run_conf_given_at(conf, "clientPort") == NULL && conf->peer_port != 0 &&
+		conf->secure_port == 0)
+		run_conf_notice(notices,
+			"%s: no client port configured: listening on 127.0.0.1:%ld "
+			"only; set clientPort=%ld to listen on all addresses",
+			self->at, (long)conf->client_port, (long)conf->client_port);
 	return r;
 }
 

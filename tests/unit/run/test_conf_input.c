@@ -110,10 +110,18 @@ static const struct row {
 	{ "zookeeper.quorumListenOnAllIPs=true", "ZooKeeper ignores it in a file" },
 	{ "zookeeper.4lw.commands.whitelist=*", "ZooKeeper ignores it in a file" },
 	{ "dataDir=data\xc2\xa0", "dataDir contains a no-break or zero-width space" },
-	{ "dataDir=\"data\"", "quotes or a trailing comment" },
-	{ "dataLogDir=log # fast disk", "quotes or a trailing comment" },
+	{ "dataDir=\"data\"", "contains quotes" },
+	{ "dataLogDir=log # fast disk", "contains a trailing comment" },
+	{ "history.exclude=/a, /secret/*", "history.exclude contains a wildcard" },
+	{ "etcdRoot=/kv # the keys", "etcdRoot contains a trailing comment" },
+	{ "consulDatacenter=\"east\"", "consulDatacenter contains quotes" },
+	{ "ensembleAuthName=a ; for now", "ensembleAuthName contains a trailing comment" },
+	{ "ssl.keyStore.password='secret'", "password contains quotes" },
+	{ "dataDir=${HOME}/data", "dataDir contains a variable" },
 	{ "skipACL=yes", "ACL checks are off" },
 }, errors[] = {
+	{ "server.1=a:1:2;3;4\nsecureClientPort=5", "secureClientPort=5 conflicts with client port 4" },
+	{ "server.1=a:1:2;3;4;5", "port '4;5' is not a number" },
 	{ "\n\n# x\nDATADIR=x", "zoo.cfg:4: unknown key DATADIR; did you mean dataDir? " },
 	{ "data_dir=x", "did you mean dataDir? " },
 	{ "dataDirectory=x", "did you mean dataDir? " },
@@ -157,6 +165,32 @@ START_TEST(test_set_takes_the_system_property_name_of_skip_acl)
 {
 	ck_assert_int_eq(run_conf_set(&conf, "zookeeper.skipACL=yes", NULL, &err), 0);
 	ck_assert(conf.skip_acl);
+}
+END_TEST
+
+START_TEST(test_the_types_of_two_stores_are_no_duplicates)
+{
+	ck_assert_int_eq(check("ssl.keyStore.type=PEM\nssl.trustStore.type=PEM\n"), 0);
+	ck_assert_str_eq(reported(RUN_CONF_INFO), "");
+}
+END_TEST
+
+START_TEST(test_a_server_line_may_have_a_secure_port)
+{
+	static const char *const lines[] = { "server.1=a:1:2:participant;0.0.0.0:2181;2281\n",
+		"server.1=a:1:2:participant;;[::1]:2281\n" };
+	char text[200];
+	(void)snprintf(
+		text, sizeof text, "%sssl.keyStore.location=k\nssl.clientAuth=none\n", lines[_i]);
+	ck_assert_msg(check(text) == 0, "%s", err.text);
+	ck_assert_int_eq(conf.secure_port, 2281);
+	ck_assert_pstr_eq(conf.secure_addr, _i == 0 ? NULL : "::1");
+	ck_assert(run_conf_has_plain_port(&conf) == (_i == 0));
+	/* Other members do not hear of it, and the file keeps it through a reconfig. */
+	ck_assert_ptr_null(strstr(conf.members[0].text, "2281"));
+	rt_buf_clear(&notices);
+	run_conf_print_dynamic_line(&conf, 1, rt_slice_str(conf.members[0].text), &notices);
+	ck_assert(rt_slice_is(rt_slice_of(notices.p, notices.len), lines[_i]));
 }
 END_TEST
 
@@ -329,6 +363,8 @@ int main(void)
 	tcase_add_loop_test(t, test_warning, 0, COUNT(warnings));
 	tcase_add_loop_test(t, test_error, 0, COUNT(errors));
 	tcase_add_test(t, test_set_takes_the_system_property_name_of_skip_acl);
+	tcase_add_test(t, test_the_types_of_two_stores_are_no_duplicates);
+	tcase_add_loop_test(t, test_a_server_line_may_have_a_secure_port, 0, 2);
 	tcase_add_test(t, test_all_problems_are_listed_in_order);
 	tcase_add_test(t, test_bad_server_line_causes_no_further_errors);
 	tcase_add_test(t, test_errors_are_limited);
