@@ -71,16 +71,27 @@ static yaml_node_t *visit(struct walk *w, int id)
 	return count_node(w->r, line_of(node), &w->nodes) ? node : NULL;
 }
 
+/* Such as 404, -1 or 0.95. */
+static bool is_decimal(struct rt_slice text)
+{
+	static const char digits[] = "0123456789";
+	const char *start = (const char *)text.p, *first = start + (*start == '-' || *start == '+');
+	const char *end = first + strspn(first, digits);
+	if (end > first && *end == '.')
+		end += 1 + strspn(end + 1, digits);
+	return end > first && end == start + text.len;
+}
+
 /* Spring puts a key that is no string in brackets. */
 static bool enter_key(struct config_reader *r, const yaml_node_t *key)
 {
 	struct rt_slice text = text_of(key);
-	bool number = text.len > 0 && strspn((const char *)text.p, "0123456789") == text.len;
+	bool number = is_decimal(text);
 	if (!is_plain(key) || !(number || rt_slice_is(text, "true") || rt_slice_is(text, "false")))
 		return config_enter(r, line_of(key), text);
 	struct rt_buf name;
 	rt_buf_init(&name, SIZE_MAX);
-	rt_buf_fmt(&name, "[%s]", (const char *)text.p);
+	rt_buf_fmt(&name, "[%s]", (const char *)text.p + (text.p[0] == '+'));
 	bool good = config_enter(r, line_of(key), rt_slice_of(name.p, name.len));
 	rt_buf_done(&name);
 	return good;

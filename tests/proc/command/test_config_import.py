@@ -37,6 +37,8 @@ READ = [
       "db.hosts[0]": "a", "db.hosts[1].name": "b", "db.hosts[2][0]": "c", "db.none": "", "errors[404]": "gone",
       "errors.500": "failed", "errors[x.y]": "z", "errors.on": "no", "version": "1.10", "blank": "",
       "text": "two\nlines\n"}, []),
+    ("a.yml", "a: {-1: b, +2: c, 0.95: d, '-3': e, -x: f, 1.2.3: g}",
+     {"a[-1]": "b", "a[2]": "c", "a[0.95]": "d", "a.-3": "e", "a.-x": "f", "a.1.2.3": "g"}, []),
     ("a.yaml", "a: ~\nb: {}\nc: 'null'\n---\n", {"a": "", "c": "null"}, ["a.yaml:1: a: null", "a.yaml:2: b: an empty"]),
     ("a.yml", "a: &x 1\nb: *x\nc: &x {d: &x 2}\ne: *x\n", {"a": "1", "b": "1", "c.d": "2", "e": "2"}, []),
     ("a.yml", "a: !!str null\nb: !!str ~\nc: {!!str 1: x, !!int '2': y, !!str <<: z, !!merge <<: {m: n}}\n"

@@ -480,6 +480,13 @@ def importing_from_spring(t, rig):
                                                     "0123ABCD", "--spring-key-file", rig.file("u.key", "pä ss")))
     t.eq(rig.config("get", "k"), "v\n", "another salt, and a key that is not ASCII")
     rig.config_fails(1, "Spring's key would be stored", *one(FROM_SPRING + "\nencrypt.key=pie", *pie))
+    env = rig.file("other.env", "ENCRYPT_KEY=pie\n")
+    rig.config_fails(1, "ENCRYPT_KEY in other: Spring's key would be stored", "import", env, *pie)
+    rig.config_fails(0, "Spring's key is stored in clear text", "import", env, PANDO_KEYRING="")
+    for value in "{cipher}" + cipher.spring_encrypt("pie", b"v"), None:  # Spring's, and then what that has become
+        text = value or rig.stored("block")["b"]
+        rig.config("import", rig.file("block.yml", f"b: |\n  {text[:-9]}\n  {text[-9:]}\n"), *pie)
+        t.eq(rig.config("get", "-a", "block", "b"), "v\n", "a value in a block of YAML")
     rig.config_fails(1, "RSA", *one("AQB" + base64.b64encode(bytes(range(99))).decode(), *pie))
     rig.config_fails(1, "key or the salt is wrong", *one(cipher.spring_encrypt("pie", b"\xfe\x93 padded well"), *pie))
 

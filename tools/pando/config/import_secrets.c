@@ -1,5 +1,6 @@
 #include "tools/pando/config/import_secrets.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 
 #include "common/pki/secret.h"
@@ -54,24 +55,52 @@ static int convert(struct conversion *c, struct config_layer *layer, struct ciph
 	return r;
 }
 
+/* Spring ignores the case and the separators of a name, so ENCRYPT_KEY is encrypt.key. */
+static bool is_spring_key(const char *name)
+{
+	const char *wanted = "encryptkey";
+	for (; *name != '\0'; name++)
+		if (strchr("._-[]", *name) == NULL && tolower((uint8_t)*name) != *wanted++)
+			return false;
+	return *wanted == '\0';
+}
+
+/* A block of YAML ends in a newline, and may wrap a long value. No ciphertext has white space of its own. */
+static void remove_spaces(char *text)
+{
+	char *to = text;
+	for (; *text != '\0'; text++)
+		if (!isspace((uint8_t)*text))
+			*to++ = *text;
+	*to = '\0';
+}
+
 static int convert_layer(struct conversion *c, struct config_layer *layer, const char *path)
 {
 	int r = OK;
 	for (size_t i = 0; i < layer->values.count; i++) {
-		const char *value = layer->values.v[i].value;
+		char *value = layer->values.v[i].value;
 		struct cipher_place place = { path, layer->values.v[i].key };
 		struct clear_text clear = { NULL, 0 };
 		struct cipher_error error;
-		if (c->has_spring_key && strcmp(place.property, "encrypt.key") == 0)
+		bool is_ours = cipher_is_secret(value, strlen(value));
+		if (is_ours || (c->has_spring_key && spring_is_encrypted(value)))
+			remove_spaces(value);
+		bool is_clear_key = is_spring_key(place.property) && !is_ours && *value != '\0' &&
+				    strncmp(value, "${", 2) != 0;
+		if (c->has_spring_key && is_spring_key(place.property))
 			r = app_fail(c->app, FAILED,
-				"encrypt.key in %s: Spring's key would be stored in clear text; remove it from "
-				"the file",
-				layer->name);
+				"%s in %s: Spring's key would be stored in clear text; remove it from the file",
+				place.property, layer->name);
+		else if (is_clear_key)
+			app_warn(c->app,
+				"%s in %s: Spring's key is stored in clear text, for all who may read the layer",
+				place.property, layer->name);
 		else if (spring_is_encrypted(value) && c->has_spring_key)
 			r = convert(c, layer, place, value) ?: r;
 		else if (spring_is_encrypted(value))
 			c->unconverted++;
-		else if (cipher_is_secret(value, strlen(value)) &&
+		else if (is_ours && c->ring.count > 0 &&
 			 !cipher_decrypt(&c->ring, place, value, strlen(value), &clear, &error))
 			app_warn(c->app, "%s", error.text);
 		clear_text_done(&clear);
@@ -90,7 +119,7 @@ static int convert_layers(struct conversion *c, const char *root, struct config_
 	for (size_t i = 0; i < file->layer_count; i++)
 		r = convert_layer(c, &file->layers[i], paths[i]) ?: r;
 	layer_names_free(paths);
-	if (c->unconverted > 0)
+	if (c->unconverted > 0 && c->ring.count > 0)
 		app_warn(c->app,
 			"{cipher} values that are not pando's stay as they are (%zu here); "
 			"--spring-key-file converts Spring's",
@@ -109,7 +138,7 @@ int import_secrets_convert(
 		a, options->ring_file, converts ? RING_TO_ENCRYPT : RING_IF_GIVEN, &c.ring);
 	if (r == OK && converts)
 		r = read_spring_key(&c, options);
-	if (r == OK && c.ring.count > 0)
+	if (r == OK)
 		r = convert_layers(&c, options->root, file);
 	explicit_bzero(&c.spring_key, sizeof c.spring_key);
 	ring_close(a, &c.ring);
