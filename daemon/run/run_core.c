@@ -136,6 +136,8 @@ static void read_letter(struct core *c, struct run_letter *letter)
 	} else if (letter->kind == CORE_PROPOSALS) {
 		read_proposals(c, (struct run_proposals *)letter);
 		return; /* its entries stand in it */
+	} else if (letter->kind == CORE_SKETCH) {
+		sketch_send(c->run, (struct core_sketch *)letter);
 	} else if (letter->kind < CORE_DATA_END) {
 		data_core_read(c->run->data_core, letter);
 		return;
@@ -252,8 +254,7 @@ static void tell_sessions(struct run *r)
 {
 	struct state_counts counts;
 	state_counts(node_state(r->data.node), &counts);
-	atomic_store(
-		&r->standing.sessions_full, counts.sessions >= r->data.budget.sessions);
+	atomic_store(&r->standing.sessions_full, counts.sessions >= r->data.budget.sessions);
 }
 
 static void apply_some(struct core *c)

@@ -27,26 +27,26 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "daemon/records/archive/archive_thread.h"
-#include "daemon/records/audit/audit_thread.h"
-#include "daemon/net/auth/auth_thread.h"
-#include "daemon/records/backup/backup_thread.h"
-#include "daemon/front/port/channel/channel.h"
+#include "daemon/base/srv_gate.h"
 #include "daemon/disk/data/data.h"
-#include "daemon/records/history/history_thread.h"
+#include "daemon/front/port/channel/channel.h"
+#include "daemon/net/auth/auth_thread.h"
+#include "daemon/net/transport/pr.h"
+#include "daemon/net/transport/tr.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_heap.h"
 #include "daemon/os/os_rwlock.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_thread.h"
+#include "daemon/records/archive/archive_thread.h"
+#include "daemon/records/audit/audit_thread.h"
+#include "daemon/records/backup/backup_thread.h"
+#include "daemon/records/history/history_thread.h"
 #include "daemon/run/run_helper.h"
 #include "daemon/run/run_http.h"
 #include "daemon/run/run_keyspaces.h"
 #include "daemon/run/run_messages.h"
 #include "daemon/run/run_stages.h"
-#include "daemon/base/srv_gate.h"
-#include "daemon/net/transport/pr.h"
-#include "daemon/net/transport/tr.h"
 
 /* What every reading thread writes in each turn has cache lines of its own. CPUs fetch them in pairs. */
 #define OWN_CACHE_LINES _Alignas(128)
@@ -281,6 +281,10 @@ void history_reply(void *arg, uint32_t shard, struct run_letter *letter);
 /* And for pages of the archive. */
 void archive_pass_on(struct run_io *io);
 archive_answer_fn archive_reply;
+/* Its messages go to the core, which sends them, and which picks out those of other members' archives. */
+archive_tell_fn archive_tell;
+void sketch_send(struct run *r, struct core_sketch *letter);
+void sketch_receive(struct run *r, uint32_t from, struct rt_slice message);
 
 /* ---- run_names.c ---- */
 

@@ -13,8 +13,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "config.h"
 #include "common/pki/secret.h"
+#include "config.h"
 #include "daemon/front/etcd/etcd.h"
 #include "daemon/offline/offline.h"
 #include "daemon/os/os_limits.h"
@@ -22,7 +22,7 @@
 #include "daemon/run/run_secrets.h"
 #include "schema/runtime/rt_mem.h"
 
-#define FILES_READY 65536 /* half a mebibyte of the kernel's */
+#define FILES_READY 65536     /* half a mebibyte of the kernel's */
 #define HAND_OVER_ELECTIONS 2 /* election timeouts */
 
 /* A command on a stopped server's data changes it only at its end, so it can simply give up. */
@@ -31,7 +31,8 @@ static bool is_offline;
 static void on_panic(const char *file, int line, const char *what)
 {
 	if (strstr(what, "out of memory") != NULL) {
-		say_last("out of memory at %s:%d; raise this process's memory limit, or lower memoryBudgetBytes",
+		say_last(
+			"out of memory at %s:%d; raise this process's memory limit, or lower memoryBudgetBytes",
 			file, line);
 		if (is_offline)
 			_exit(1);
@@ -162,7 +163,7 @@ static int open_features(struct run *r, struct rt_err *ret_err)
 	if (rc != 0)
 		return rc;
 	r->recorder = audit_thread_recorder(r->audit);
-	r->archive = archive_thread_open(&r->data, archive_reply, r);
+	r->archive = archive_thread_open(&r->data, archive_reply, archive_tell, r);
 	r->history = history_thread_open(conf, &r->data, history_reply, r);
 	run_tls_watch(&r->tls, r->recorder);
 	return 0;

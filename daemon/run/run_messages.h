@@ -5,14 +5,15 @@
 #include <stdatomic.h>
 
 #include "daemon/base/limits.h"
-#include "daemon/disk/data/data_messages.h"
 #include "daemon/core/server/srv.h"
+#include "daemon/disk/data/data_messages.h"
 
 enum core_letter_kind {
 	CORE_PROPOSALS = CORE_DATA_END,
 	CORE_TOUCHES,
 	CORE_BARRIER,
 	CORE_LEASES,
+	CORE_SKETCH,
 	CORE_RECONFIG,
 	CORE_HAND_OVER,
 	CORE_STOP
@@ -26,7 +27,7 @@ enum io_letter_kind {
 	IO_LEASES,
 	IO_LOGIN, /* see auth_thread.h */
 	IO_RECONFIGURED,
-	IO_BACKUP, /* a backup_message that is answered */
+	IO_BACKUP,  /* a backup_message that is answered */
 	IO_ARCHIVE, /* see archive_thread.h */
 	IO_HISTORY, /* see history_thread.h */
 	IO_STOP
@@ -72,6 +73,14 @@ struct core_barrier {
 struct core_leases {
 	struct run_letter letter;
 	struct lease_query *query;
+};
+
+/* From the archive, for another member's. */
+struct core_sketch {
+	struct run_letter letter;
+	uint32_t peer; /* MEMBER_ID_NONE for all */
+	uint32_t bytes;
+	uint8_t message[]; /* room for a peer_header, then a peer_sketch */
 };
 
 struct io_socket {

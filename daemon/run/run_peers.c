@@ -44,6 +44,8 @@ static void on_received(void *arg, uint32_t from, struct rt_slice message)
 	struct run *r = arg;
 	admit_event(&r->admit,
 		&(struct node_event){ .kind = NODE_RECEIVED, .peer = from, .message = message });
+	if (message.len > 0 && message.p[0] == PEER_MESSAGE_SKETCH)
+		sketch_receive(r, from, message);
 }
 
 static void on_receiving(void *arg, uint32_t from)

@@ -15,6 +15,7 @@ static const char names[KEYS + 1] = "abcdefgh";
 
 struct world {
 	struct sim_disk disk;
+	struct store_fs fs;
 	struct archive_options options;
 	struct archive *archive;
 	int64_t revision;
@@ -23,6 +24,29 @@ struct world {
 };
 
 static int64_t spare_bytes(void *arg) { return INT32_MAX; }
+
+static struct world *world_new(int64_t revision)
+{
+	struct world *w = rt_calloc(1, sizeof *w);
+	sim_disk_init(&w->disk);
+	w->fs = sim_disk_fs(&w->disk);
+	w->options = (struct archive_options){ .fs = &w->fs,
+		.dir = "/data",
+		.root = "/etcd",
+		.max_bytes = 8000,
+		.segment_bytes = 500,
+		.spare_bytes = spare_bytes };
+	w->revision = revision;
+	w->archive = archive_open(&w->options, revision, (struct rt_slice){ 0 });
+	return w;
+}
+
+static void world_free(struct world *w)
+{
+	archive_close(w->archive);
+	sim_disk_done(&w->disk);
+	rt_free(w);
+}
 
 static void put(struct world *w, uint8_t keys)
 {
@@ -111,6 +135,23 @@ static void crash_in_gap(struct world *w, uint8_t ops)
 	restart(w, 0);
 }
 
+/* Another member gets a snapshot of an earlier revision, and borrows the sketch. */
+static void lend(struct world *w, uint8_t age)
+{
+	struct world *other = world_new(w->revision - age % 8 % w->revision);
+	struct rt_buf question = { .max = SIZE_MAX }, answer = question;
+	memcpy(other->puts, w->puts, sizeof w->puts);
+	archive_ask_peers(other->archive, &question);
+	archive_hear_peer(w->archive, rt_slice_of(question.p, question.len), &answer);
+	archive_hear_peer(other->archive, rt_slice_of(answer.p, answer.len), &question);
+	other->whole_from = other->revision == w->revision && w->whole_from == 0 ? 0 : INT64_MAX;
+	for (uint32_t key = 0; key < KEYS; key++)
+		watch(other, key, other->revision - age / 8 % other->revision);
+	rt_buf_done(&question);
+	rt_buf_done(&answer);
+	world_free(other);
+}
+
 static void decode(const uint8_t *data, size_t len)
 {
 	struct rt_reader r = rt_reader_of(data, len);
@@ -132,17 +173,7 @@ static void decode(const uint8_t *data, size_t len)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 {
-	struct world *w = rt_calloc(1, sizeof *w);
-	sim_disk_init(&w->disk);
-	struct store_fs fs = sim_disk_fs(&w->disk);
-	w->options = (struct archive_options){ .fs = &fs,
-		.dir = "/data",
-		.root = "/etcd",
-		.max_bytes = 8000,
-		.segment_bytes = 500,
-		.spare_bytes = spare_bytes };
-	w->revision = 1;
-	w->archive = archive_open(&w->options, 1, (struct rt_slice){ 0 });
+	struct world *w = world_new(1);
 	for (struct rt_reader r = rt_reader_of(data, len);
 		rt_left(&r) > 1 && w->revision < REVISIONS;) {
 		uint8_t op = rt_get_u8(&r), arg = rt_get_u8(&r);
@@ -154,6 +185,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 			w->whole_from = w->revision + 1;
 		} else if (op < 12) {
 			restart(w, arg);
+		} else if (op >= 240) {
+			lend(w, arg);
 		} else if (op == 127) {
 			crash_in_gap(w, arg % 16);
 		} else if (op < 127) {
@@ -162,9 +195,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 			watch(w, op % KEYS, w->revision - arg % 64 % w->revision);
 		}
 	}
-	archive_close(w->archive);
-	sim_disk_done(&w->disk);
-	rt_free(w);
+	world_free(w);
 	decode(data, len);
 	return 0;
 }

@@ -104,7 +104,7 @@ LAYERS = {
         ANY_SYSTEM,
     ),
     "daemon/records/archive/": (FLOOR + STORE + ["daemon/base/", "daemon/core/recent/key_page.h", KEYSPACE, KEYS, DISK,
-                                                 "daemon/disk/data/data.h"], ANY_SYSTEM),
+                                                 PEER, "daemon/disk/data/data.h"], ANY_SYSTEM),
     "daemon/records/archive/archive_thread.": (THREAD + ["daemon/core/recent/key_page.h"], ANY_SYSTEM),
     "daemon/records/audit/audit_thread.": (THREAD + ["config.h"], ANY_SYSTEM),
     "daemon/net/auth/auth_thread.": (THREAD + ["daemon/core/server/srv.h"], ANY_SYSTEM),

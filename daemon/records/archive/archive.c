@@ -31,6 +31,12 @@ int64_t archive_newest_purge(struct rt_slice purges)
 	return disk_history_purge_decode(&r, &purge) == 0 ? purge.zxid : 0;
 }
 
+static void miss(struct archive *a, struct key_place until)
+{
+	a->summary.missed = a->summary.sketch_floor = revision_before(until);
+	a->asks_left = PEER_ASKS;
+}
+
 /* Begins again at the head. */
 static void erase(struct archive *a)
 {
@@ -39,7 +45,7 @@ static void erase(struct archive *a)
 	segments_remove(a, 0, a->count);
 	rt_buf_clear(&a->out);
 	rt_buf_clear(&a->summary.sketch);
-	a->summary.missed = revision_before(a->head);
+	miss(a, a->head);
 	a->summary.sketched = a->head;
 	a->is_summary_stale = true;
 }
@@ -108,25 +114,31 @@ static bool find_excluded(const struct archive *a, struct rt_slice key, struct k
 
 /* ---- pruning ---- */
 
+bool segment_sketch(struct archive *a, size_t index, int64_t last, struct rt_buf *sketch)
+{
+	struct key_place end = segment_end(a, index);
+	struct rt_reader frames;
+	struct rt_buf entries;
+	bool is_whole = segment_read(a, index, &frames);
+	rt_buf_init(&entries, SIZE_MAX);
+	for (struct record r; record_next(&frames, &r) && key_place_precedes(r.place, end);)
+		if (r.kind != RECORD_MARK && r.place.revision <= last)
+			rt_buf_put(&entries, &(struct sketch_entry){ r.keys, r.place.revision },
+				sizeof(struct sketch_entry));
+	sketch_add(sketch, &entries);
+	return is_whole;
+}
+
 /* A3, for the first so many segments. */
 static void sketch_segments(struct archive *a, size_t count)
 {
 	struct summary *s = &a->summary;
 	for (size_t i = 0; i < count; i++) {
 		struct key_place end = segment_end(a, i);
-		struct rt_reader frames;
-		struct rt_buf entries;
 		if (!key_place_precedes(s->sketched, end))
 			continue;
-		if (!segment_read(a, i, &frames))
-			s->missed = revision_before(end);
-		rt_buf_init(&entries, SIZE_MAX);
-		for (struct record r; record_next(&frames, &r) && key_place_precedes(r.place, end);)
-			if (r.kind != RECORD_MARK)
-				rt_buf_put(&entries,
-					&(struct sketch_entry){ r.keys, r.place.revision },
-					sizeof(struct sketch_entry));
-		sketch_add(&s->sketch, &entries);
+		if (!segment_sketch(a, i, INT64_MAX, &s->sketch))
+			miss(a, end);
 		s->sketched = end;
 		a->is_summary_stale = true;
 	}
@@ -309,7 +321,7 @@ void archive_write(
 static struct archive *archive_new(const struct archive_options *options)
 {
 	struct archive *a = rt_alloc(sizeof *a);
-	*a = (struct archive){ .options = *options, .file = -1 };
+	*a = (struct archive){ .options = *options, .file = -1, .asks_left = PEER_ASKS };
 	rt_buf_init(&a->summary.guards, SIZE_MAX);
 	rt_buf_init(&a->summary.sketch, SIZE_MAX);
 	rt_buf_init(&a->excluded, SIZE_MAX);

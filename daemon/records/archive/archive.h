@@ -62,6 +62,10 @@ void archive_write(
 void archive_maintain(struct archive *a, int64_t wall_ms);
 /* Answers the page, from one segment as a rule. */
 void archive_read(struct archive *a, struct key_page *page);
+/* Appends a peer_sketch for all other members if it lacks revisions. To be called about once a second. */
+void archive_ask_peers(struct archive *a, struct rt_buf *out);
+/* Takes another member's peer_sketch, and appends the answer if there is one. */
+void archive_hear_peer(struct archive *a, struct rt_slice message, struct rt_buf *out);
 /* The negative errno of a failure since the last call, which has emptied the archive; 0 for none. */
 int archive_take_error(struct archive *a);
 

@@ -300,6 +300,7 @@ bool summary_read(struct archive *a)
 		return false;
 	s->purge_zxid = rt_get_i64(&r);
 	s->missed = rt_get_i64(&r);
+	s->sketch_floor = rt_get_i64(&r);
 	s->sketched = get_place(&r);
 	rt_buf_slice(&s->guards, rt_get_slice(&r));
 	rt_buf_slice(&s->sketch, rt_get_slice(&r));
@@ -309,12 +310,13 @@ bool summary_read(struct archive *a)
 void summary_write(struct archive *a)
 {
 	const struct summary *s = &a->summary;
-	size_t bytes = 4 + 8 + 8 + PLACE_BYTES + 4 + s->guards.len + 4 + s->sketch.len;
+	size_t bytes = 4 + 8 + 8 + 8 + PLACE_BYTES + 4 + s->guards.len + 4 + s->sketch.len;
 	ASSERT(a->out.len == 0);
 	struct rt_writer w = frame_begin(&a->out, bytes);
 	rt_put_u32(&w, s->settings);
 	rt_put_i64(&w, s->purge_zxid);
 	rt_put_i64(&w, s->missed);
+	rt_put_i64(&w, s->sketch_floor);
 	put_place(&w, s->sketched);
 	rt_put_slice(&w, rt_slice_of(s->guards.p, s->guards.len));
 	rt_put_slice(&w, rt_slice_of(s->sketch.p, s->sketch.len));

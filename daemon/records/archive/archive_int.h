@@ -3,13 +3,16 @@
  * A1  a segment has the changes from its `first` to the next segment's, or to `head`. Later ones in its file are
  *     ignored, which is how a start drops them. No file is appended to after a start
  * A2  it is whole if it has a mark at or after that end. Only a whole segment is read
- * A3  the sketch covers every change after the revision `missed` and before `sketched`, which is no earlier than the
+ * A3  the sketch covers every change after `sketch_floor` and before `sketched`, which is no earlier than the
  *     first segment. So a span that it shows to be idle can skip to there, however much has been pruned */
 #ifndef PANDO_ARCHIVE_INT_H
 #define PANDO_ARCHIVE_INT_H
 
 #include "daemon/records/archive/archive.h"
 #include "daemon/records/archive/archive_sketch.h"
+
+/* Questions to the peers after a start, a gap or a missed read. They end, since nobody may have the answer. */
+#define PEER_ASKS 30u
 
 /* Its file is named after `first` and `minute`. */
 struct segment {
@@ -22,7 +25,8 @@ struct segment {
 struct summary {
 	uint32_t settings; /* a checksum of the format, the root and history.exclude */
 	int64_t purge_zxid;
-	int64_t missed;
+	int64_t missed;       /* the last revision that this member never had, or lost */
+	int64_t sketch_floor; /* the same, or earlier with another member's sketch */
 	struct key_place sketched;
 	struct rt_buf guards, sketch;
 };
@@ -50,6 +54,7 @@ struct archive {
 	int64_t expired; /* the values of earlier revisions have been redacted for their age */
 	struct summary summary;
 	bool is_summary_stale;
+	uint32_t asks_left;
 	struct rt_buf excluded; /* a run of a key_set's key and is_prefix */
 	struct rt_buf out;      /* records for the last segment */
 	struct rt_buf cache;    /* the sound frames of the segment `cached` */
@@ -73,6 +78,9 @@ static inline int64_t revision_before(struct key_place place)
 {
 	return place.revision - (place.number == 0);
 }
+
+/* archive.c. Adds a segment's changes up to a revision to the sketch. False unless it is whole. */
+bool segment_sketch(struct archive *a, size_t index, int64_t last, struct rt_buf *sketch);
 
 /* archive_files.c. A failure to write sets a->error. */
 /* Opens the directory, and lists the segments. */

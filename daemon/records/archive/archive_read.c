@@ -90,12 +90,14 @@ void archive_read(struct archive *a, struct key_page *page)
 	struct key_place end = earlier((struct key_place){ page->last_revision + 1, 0 }, a->head);
 	if (page->next.revision < 2) /* nothing happens at revision 1 */
 		page->next = (struct key_place){ 2, 0 };
-	if (page->next.revision > s->missed && key_place_precedes(page->next, s->sketched) &&
+	if (page->next.revision > s->sketch_floor && key_place_precedes(page->next, s->sketched) &&
 		sketch_last_change(&s->sketch, page->span) < page->next.revision)
 		page->next = earlier(s->sketched, end); /* A3 */
 	if (!key_place_precedes(page->next, end))
 		return;
 	if (key_place_precedes(page->next, archive_first(a))) {
+		if (page->next.revision <= s->sketch_floor)
+			a->asks_left = PEER_ASKS;
 		refuse(page, page->next.revision > s->missed ? KEY_PAGE_PRUNED : KEY_PAGE_MISSED,
 			revision_before(archive_first(a)));
 		return;

@@ -117,3 +117,15 @@ void sketch_add(struct rt_buf *sketch, struct rt_buf *entries)
 	rt_buf_done(&old);
 	rt_buf_done(entries);
 }
+
+void sketch_merge(struct rt_buf *sketch, struct rt_slice other, int64_t last)
+{
+	struct rt_buf entries;
+	rt_buf_init(&entries, SIZE_MAX);
+	struct rt_reader r = rt_reader_of(other.p, other.len);
+	for (struct sketch_entry e; next_entry(&r, &e);) {
+		e.revision = e.revision < last ? e.revision : last;
+		rt_buf_put(&entries, &e, sizeof e);
+	}
+	sketch_add(sketch, &entries);
+}

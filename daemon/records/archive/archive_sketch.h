@@ -22,6 +22,8 @@ struct sketch_entry {
 };
 /* Adds a buffer of entries in any order, and frees that. */
 void sketch_add(struct rt_buf *sketch, struct rt_buf *entries);
+/* Adds what another sketch says about the revisions up to `last`. */
+void sketch_merge(struct rt_buf *sketch, struct rt_slice other, int64_t last);
 /* No key of the span has changed after this revision; 0 if none ever has. */
 int64_t sketch_last_change(const struct rt_buf *sketch, struct keys_span span);
 

@@ -130,6 +130,12 @@ void archive_tap_add(struct archive_tap *tap, struct data *data)
 				   tap_allows_flush });
 }
 
+void archive_tap_flush(struct archive_tap *tap)
+{
+	if (tap->load != NULL)
+		send_load(tap);
+}
+
 void archive_tap_done(struct archive_tap *tap)
 {
 	if (tap->load != NULL)

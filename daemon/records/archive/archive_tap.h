@@ -27,6 +27,8 @@ struct archive_tap {
 
 /* Between data_init and start_recover. */
 void archive_tap_add(struct archive_tap *tap, struct data *data);
+/* On the core: sends what it has gathered. */
+void archive_tap_flush(struct archive_tap *tap);
 /* After the core has ended. Closes the archive. */
 void archive_tap_done(struct archive_tap *tap);
 /* On the archive's thread: writes the load, and frees it. */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "daemon/base/member.h"
 #include "daemon/base/minmax.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_say.h"
@@ -13,21 +14,25 @@
 #define MAX_BYTES_MIN (1u << 20)
 #define MAINTAIN_EVERY_MS 1000
 
-/* With neither, the thread is to stop. */
+/* With none of them, the thread is to stop. */
 struct archive_letter {
 	struct run_letter letter;
 	struct archive_load *load;
 	struct key_page *page;
+	struct rt_blob *message;
+	uint32_t peer; /* that sent it */
 };
 
 struct archive_thread {
 	struct archive_tap tap; /* first */
 	archive_answer_fn *answer;
+	archive_tell_fn *tell;
 	void *answer_arg;
 	char *dir;
 	bool is_started;
 	pthread_t thread;
 	struct run_mail mail;
+	int64_t maintain_ms;
 	struct rt_list pages; /* that wait */
 	struct say_limiter failures, gaps;
 };
@@ -48,11 +53,13 @@ struct key_page *archive_letter_open(struct run_letter *letter)
 
 static void write_load(struct archive_thread *t, struct archive_load *load)
 {
-	if (load->is_gap)
+	if (load->is_gap) {
+		t->maintain_ms = 0; /* asks the peers at once */
 		say_limited(&t->gaps, run_now_ms(), RUN_CONF_WARN,
 			"the archive of revisions starts over after revision %lld: this server has "
 			"installed a snapshot, or its disk could not keep up",
 			(long long)load->revision);
+	}
 	archive_tap_write(&t->tap, load, run_wall_ms());
 }
 
@@ -63,6 +70,20 @@ static void send_load(struct archive_tap *tap, struct archive_load *load)
 		mail_put(&t->mail, letter_new(load, NULL));
 	else
 		write_load(t, load);
+}
+
+/* Answers a peer's message, or without one asks them all. */
+static void talk(struct archive_thread *t, uint32_t peer, const struct rt_blob *message)
+{
+	struct rt_buf out;
+	rt_buf_init(&out, SIZE_MAX);
+	if (message != NULL)
+		archive_hear_peer(t->tap.archive, rt_blob_slice(message), &out);
+	else
+		archive_ask_peers(t->tap.archive, &out);
+	if (out.len > 0)
+		t->tell(t->answer_arg, peer, rt_slice_of(out.p, out.len));
+	rt_buf_done(&out);
 }
 
 /* False after the letter that stops it. */
@@ -76,8 +97,11 @@ static bool read_letters(struct archive_thread *t, struct run_letter *letters)
 			write_load(t, letter->load);
 		else if (letter->page != NULL)
 			rt_list_append(&t->pages, &letter->page->link);
+		else if (letter->message != NULL)
+			talk(t, letter->peer, letter->message);
 		else
 			goes_on = false;
+		rt_blob_unref(letter->message);
 		rt_free(letter);
 	}
 	return goes_on;
@@ -86,6 +110,7 @@ static bool read_letters(struct archive_thread *t, struct run_letter *letters)
 static void maintain(struct archive_thread *t)
 {
 	archive_maintain(t->tap.archive, run_wall_ms());
+	talk(t, MEMBER_ID_NONE, NULL);
 	int error = archive_take_error(t->tap.archive);
 	if (error != 0)
 		say_limited(&t->failures, run_now_ms(), RUN_CONF_WARN,
@@ -97,17 +122,17 @@ static void maintain(struct archive_thread *t)
 static void *archive_main(void *arg)
 {
 	struct archive_thread *t = arg;
-	int64_t maintain_ms = 0;
-	while (read_letters(t, mail_wait(&t->mail, rt_list_empty(&t->pages) ? maintain_ms : 0))) {
+	while (read_letters(
+		t, mail_wait(&t->mail, rt_list_empty(&t->pages) ? t->maintain_ms : 0))) {
 		if (!rt_list_empty(&t->pages)) {
 			struct key_page *page = rt_list_entry(t->pages.next, struct key_page, link);
 			rt_list_remove(&page->link);
 			archive_read(t->tap.archive, page);
 			t->answer(t->answer_arg, page->shard, letter_new(NULL, page));
 		}
-		if (run_now_ms() >= maintain_ms) {
+		if (run_now_ms() >= t->maintain_ms) {
 			maintain(t);
-			maintain_ms = run_now_ms() + MAINTAIN_EVERY_MS;
+			t->maintain_ms = run_now_ms() + MAINTAIN_EVERY_MS;
 		}
 	}
 	return NULL;
@@ -115,7 +140,8 @@ static void *archive_main(void *arg)
 
 static int64_t spare_bytes(void *data) { return data_spare_bytes(data); }
 
-struct archive_thread *archive_thread_open(struct data *data, archive_answer_fn *answer, void *arg)
+struct archive_thread *archive_thread_open(
+	struct data *data, archive_answer_fn *answer, archive_tell_fn *tell, void *arg)
 {
 	const struct run_conf *conf = data->conf;
 	uint64_t max_bytes = (uint64_t)conf->key_archive_bytes;
@@ -128,7 +154,7 @@ struct archive_thread *archive_thread_open(struct data *data, archive_answer_fn 
 	max_bytes = max_u64(max_bytes, MAX_BYTES_MIN);
 	struct archive_thread *t = rt_alloc(sizeof *t);
 	*t = (struct archive_thread){
-		.tap.send = send_load, .answer = answer, .answer_arg = arg, .dir = dir
+		.tap.send = send_load, .answer = answer, .tell = tell, .answer_arg = arg, .dir = dir
 	};
 	t->tap.options = (struct archive_options){ .fs = data->fs,
 		.dir = dir,
@@ -179,4 +205,14 @@ void archive_thread_free(struct archive_thread *t)
 void archive_thread_ask(struct archive_thread *t, struct key_page *page)
 {
 	mail_put(&t->mail, letter_new(NULL, page));
+}
+
+void archive_thread_hear(struct archive_thread *t, uint32_t peer, struct rt_slice message)
+{
+	if (t == NULL || !t->is_started || message.len == 0)
+		return;
+	archive_tap_flush(&t->tap); /* the answer needs the latest changes */
+	struct archive_letter *letter = rt_alloc(sizeof *letter);
+	*letter = (struct archive_letter){ .message = rt_blob_new(message), .peer = peer };
+	mail_put(&t->mail, &letter->letter);
 }

@@ -9,9 +9,12 @@ struct archive_thread;
 
 /* Takes a letter with an answered page to that shard. */
 typedef void archive_answer_fn(void *arg, uint32_t shard, struct run_letter *letter);
+/* Sends a copy of a peer_sketch to that member, or with MEMBER_ID_NONE to all. */
+typedef void archive_tell_fn(void *arg, uint32_t peer, struct rt_slice message);
 
 /* Between data_init and start_recover. NULL if the configuration wants none; its old files are then deleted. */
-struct archive_thread *archive_thread_open(struct data *data, archive_answer_fn *answer, void *arg);
+struct archive_thread *archive_thread_open(
+	struct data *data, archive_answer_fn *answer, archive_tell_fn *tell, void *arg);
 /* Until this, the core writes the archive itself. */
 void archive_thread_start(struct archive_thread *t);
 /* After the core and the shards have ended. */
@@ -20,6 +23,8 @@ void archive_thread_free(struct archive_thread *t);
 
 /* Takes the page over until it is answered. t is not NULL. */
 void archive_thread_ask(struct archive_thread *t, struct key_page *page);
+/* On the core: takes a copy of another member's peer_sketch. */
+void archive_thread_hear(struct archive_thread *t, uint32_t peer, struct rt_slice message);
 /* Frees an answer's letter, and returns its page. */
 struct key_page *archive_letter_open(struct run_letter *letter);
 

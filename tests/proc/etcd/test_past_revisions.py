@@ -34,7 +34,11 @@ def files(server):
 
 
 def stored(server):
-    return b"".join(file.read_bytes() for file in pathlib.Path(server.data, "revisions").iterdir())
+    paths = list(pathlib.Path(server.data, "revisions").iterdir())
+    try:
+        return b"".join(file.read_bytes() for file in paths)
+    except FileNotFoundError:  # renamed or pruned meanwhile
+        return stored(server)
 
 
 def every_revision_is_as_it_was(t):
@@ -149,6 +153,8 @@ def a_refilled_member_sends_watchers_on(t):
     with etcd_cluster.PandoCluster({**SMALL, **log}) as cluster:
         keys = Keys(cluster[1])
         first = keys.put(b"/k", b"1")
+        keys.put(b"/gone", b"")
+        keys.delete(b"/gone")
         wait_until(lambda: keys.put(b"/k", b"x" * 200000) and all(m.metric("zk_pando_log_recycled") for m in cluster),
                    "shorter logs")
         cluster[3].kill9()
@@ -156,6 +162,11 @@ def a_refilled_member_sends_watchers_on(t):
         cluster.mend()
         keys = Keys(cluster[3])
         t.eq((keys.range(b"/k", b"", first), keys.watch(b"/k", b"", first, 1)), (UNAVAILABLE,) * 2, "at first")
+        revision = keys.put(b"/flag", b"up")
+        wait_until(lambda: keys.watch(b"/flag", b"", first, 1) == [(revision, b"/flag", b"up", None)],
+                   "an idle watcher to resume", pause=0.25)
+        keys.put(b"/gone", b"back")
+        t.ok(keys.watch(b"/gone", b"", first, 1) in (UNAVAILABLE, COMPACTED), "one that has missed something")
         wait_until(lambda: keys.watch(b"/k", b"", first, 1) == COMPACTED, "an answer for a client without another",
                    pause=0.25)
 
