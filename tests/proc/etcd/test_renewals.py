@@ -22,6 +22,8 @@ from pandotest import wait_until  # noqa: E402
 LEASE = "/etcdserverpb.Lease/Lease"
 ID, TTL = 2, 3  # fields of the replies
 LEASES = 600
+# A connection waits for its first call, and no leader can be elected without disks.
+SETTINGS = {"httpTimeoutMs": 600000, "electionTimeoutMs": 2000}
 
 
 def grant(conn, ttl, ids):
@@ -39,7 +41,7 @@ def remaining(conn, number):
 
 
 def while_all_disks_hang(t):
-    with tempfile.TemporaryDirectory() as folder, etcd_cluster.PandoCluster(start=False) as cluster:
+    with tempfile.TemporaryDirectory() as folder, etcd_cluster.PandoCluster(SETTINGS, start=False) as cluster:
         faults = disks.Faults(t, folder)
         cluster.before = faults.prefix()
         leader = cluster.mend()

@@ -218,6 +218,26 @@ START_TEST(test_a_lease_is_replaced_while_its_renewals_wait)
 }
 END_TEST
 
+START_TEST(test_a_ports_pipelined_renewals_share_one_query)
+{
+	struct keys_client *renewer = caller("renewer", ANN);
+	struct srv *s = p->shards[0];
+	keys_send_grant(ann, 7, 60000);
+	ck_heard(ann, "OK\n");
+	for (int i = 0; i < 50; i++) {
+		struct rt_buf *frame = &renewer->link->to_server;
+		keys_send_number(renewer, WIRE_OP_PANDO_KEYS_RENEW, 7);
+		srv_input_frame(s, renewer->link->conn, rt_blob_new(make_slice(frame)));
+		rt_buf_clear(frame);
+	}
+	srv_work(s, NULL);
+	srv_work(s, node_state(p->node));
+	struct lease_query *query = srv_next_lease_query(s);
+	ck_assert_uint_eq(query->count, 50);
+	srv_lease_answer(s, query);
+}
+END_TEST
+
 START_TEST(test_a_server_without_keyspaces_has_no_window)
 {
 	struct zk_client *c = zk_session(p, 0);
@@ -244,6 +264,7 @@ int main(void)
 	tcase_add_test(all, test_a_clients_connections_share_one_turn);
 	tcase_add_loop_test(all, test_nothing_holds_a_renewal_back, 0, 2);
 	tcase_add_test(all, test_a_lease_is_replaced_while_its_renewals_wait);
+	tcase_add_test(all, test_a_ports_pipelined_renewals_share_one_query);
 	tcase_add_test(all, test_a_server_without_keyspaces_has_no_window);
 	suite_add_tcase(suite, all);
 	return unit_run(suite);

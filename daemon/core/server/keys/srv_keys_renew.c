@@ -46,8 +46,14 @@ static uint32_t add_pipelined(struct key_hold *hold, int32_t op, struct lease_it
 	const struct srv_conn *c = hold->c;
 	struct rt_reader input = rt_reader_of(c->in.p + c->in_at, c->in.len - c->in_at);
 	uint32_t count = 1;
+	const struct frame_queue *queue = c->frames;
+	uint32_t next = queue != NULL ? queue->first + 1 : 0;
 	(void)rt_get_slice(&input);
 	while (count < LEASE_QUERY_ITEMS && hold->steps-- > 0) {
+		if (queue != NULL && next < queue->end) { /* the input then shows only one frame */
+			input = rt_reader_of(queue->all[next]->bytes, queue->all[next]->len);
+			next++;
+		}
 		struct rt_slice frame = rt_get_slice(&input);
 		struct rt_reader r = rt_reader_of(frame.p, frame.len);
 		struct wire_request_header h;
