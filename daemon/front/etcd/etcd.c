@@ -8,7 +8,8 @@
 #define NODE_KEPT_MS 20     /* every reply's header needs the term, and asking takes locks */
 #define MEMBER_ID_OF_0 256u /* no server has that id */
 #define CHECK_MS 500
-#define DRAIN_GRACE_MS 500 /* for clients to see a GOAWAY, and for streams to come to rest */
+#define DRAIN_GRACE_MS 500    /* for clients to see a GOAWAY */
+#define DRAIN_STREAMS_MS 3000 /* for streams to send their last replies */
 
 int etcd_check_built(struct rt_err *ret_err) { return 0; }
 
@@ -74,11 +75,13 @@ bool etcd_drain(struct etcd *etcd)
 		return true;
 	if (etcd->drain_ms == 0)
 		etcd->drain_ms = run_now_ms();
-	bool is_late = run_now_ms() - etcd->drain_ms > DRAIN_GRACE_MS;
-	grpc_drain(etcd, is_late); /* first, so that clients reopen their streams elsewhere */
+	int64_t elapsed_ms = run_now_ms() - etcd->drain_ms;
+	/* First, so that clients reopen their streams elsewhere. */
+	grpc_drain(etcd, elapsed_ms > DRAIN_GRACE_MS);
 	rt_list_each (&etcd->calls, link, next) {
 		struct rpc *call = rt_list_entry(link, struct rpc, link);
-		if (is_late && call->method->kind != METHOD_UNARY)
+		int64_t patience_ms = call->on_stop != NULL ? DRAIN_STREAMS_MS : DRAIN_GRACE_MS;
+		if (elapsed_ms > patience_ms && call->method->kind != METHOD_UNARY)
 			rpc_send_away(call);
 		else if (call->on_stop != NULL)
 			call->on_stop(call);
