@@ -350,10 +350,8 @@ class Module:
             self.take(r.line, r.cname.upper() + '_COLUMNS')
 
     def encoded_bound(self, t):
-        if t.fixed is not None:
-            return t.fixed
-        if t is VARINT:
-            return 10
+        if t.fixed is not None or t is VARINT:
+            return t.fixed or 10
         if isinstance(t, Slice):
             return 4 + RANDOM_SLICE
         if isinstance(t, Vector):

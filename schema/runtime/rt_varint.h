@@ -1,5 +1,5 @@
-/* The type varint of generated codecs: a u64 in LEB128, seven bits a byte from the lowest up. The top bit of a byte says
- * that another follows. Only the shortest encoding of a number is valid. */
+/* The type varint of generated codecs: a u64 in LEB128, seven bits a byte from the lowest up. The top bit of a byte
+ * says that another follows. Only the shortest encoding of a number is valid. */
 #ifndef PANDO_RT_VARINT_H
 #define PANDO_RT_VARINT_H
 

@@ -261,6 +261,7 @@ int32_t time_resolve(struct history *h, int64_t time_ms, int64_t *ret_zxid);
 
 void blocks_init(struct history *h);
 void blocks_done(struct history *h);
+/* Encodes the record, in the form that it names. */
 void block_append(struct block_writer *w, const struct record *record);
 /* Likewise, given the bytes that it was decoded from. */
 void block_append_encoded(

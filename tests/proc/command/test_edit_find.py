@@ -68,7 +68,8 @@ def edit_loses_nobodys_text(t, tool, client):
 
 
 def find_applies_every_test(t, tool, client):
-    for path, data in {"": None, "/a.yml": b"x: 1\nhost: db1\n", "/b": bytes(2000) + b"\xffDB1", "/b/c.yml": b""}.items():
+    nodes = {"": None, "/a.yml": b"x: 1\nhost: db1\n", "/b": bytes(2000) + b"\xffDB1", "/b/c.yml": b""}
+    for path, data in nodes.items():
         client.must("create", "/f" + path, data)
     client.must("create", "/f/e", b"e", flags=1)
     owner = re.search(r"ephemeralOwner = (\w+)", tool.must("stat", "/f/e")).group(1)

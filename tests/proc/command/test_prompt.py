@@ -281,7 +281,8 @@ def bash_completes_files_and_after_variables(t, server, client):
 
 def json_needs_no_quotes(t, server, client):
     term = shell(server)
-    for i, value in enumerate(['{"owner": "Pat O\'Brien",  "a": [1, {"b": "\\" } \\\\"}]}', "[1, 2]", "{x", "[::1]:80"]):
+    values = ['{"owner": "Pat O\'Brien",  "a": [1, {"b": "\\" } \\\\"}]}', "[1, 2]", "{x", "[::1]:80"]
+    for i, value in enumerate(values):
         enter(term, f"create /json{i} {value} world:anyone:r", f"\n/json{i}\n")
         t.eq(client.must("get", f"/json{i}")[0].decode(), value, "stored as typed")
     leave(t, term)
