@@ -106,6 +106,22 @@ static void print_metrics(void *arg, struct rt_buf *out)
 	metrics_print_etcd(&report, out);
 }
 
+static bool read_accounts(void *arg, uint64_t *ret_revision)
+{
+	struct run *r = ((struct run_etcd *)arg)->run;
+	os_rwlock_read(&r->tree);
+	const struct state *tree = node_state(r->data.node);
+	struct rt_slice text = state_accounts(tree);
+	bool required = accounts_text_requires(text);
+	*ret_revision = 1;
+	if (text.p != NULL)
+		*ret_revision = (uint64_t)state_marked_stat(
+			tree, state_find(tree, rt_slice_str(ACCOUNTS_PATH)))
+					.mzxid;
+	os_rwlock_unlock(&r->tree);
+	return required;
+}
+
 struct etcd_options run_etcd_options(struct run_etcd *source)
 {
 	const struct run_conf *conf = source->run->conf;
@@ -120,5 +136,6 @@ struct etcd_options run_etcd_options(struct run_etcd *source)
 		.arg = source,
 		.node = read_node,
 		.members = each_member,
+		.accounts = read_accounts,
 		.metrics = print_metrics };
 }

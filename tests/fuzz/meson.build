@@ -9,6 +9,7 @@ fuzz_targets = {
   'connection': [[], [node_dep, server_dep]],
   'text': [fuzz_tree, [conf_dep, state_dep]],
   'policy': [[], [policy_dep]],
+  'accounts': [[], [policy_dep]],
   'api': [fuzz_tree, [api_dep, state_dep]],
   'client': [[], [client_core_dep]],
   'tls_files': [[], [client_tls_dep]],

@@ -50,6 +50,8 @@ struct etcd_options {
 	void (*node)(void *arg, struct etcd_node *ret);
 	/* Only after etcd_start. The authority is the address that the client has called, or "". */
 	void (*members)(void *arg, const char *authority, etcd_member_fn *add, void *sink);
+	/* Only after etcd_start. Whether accounts are required, and a number that grows when they change. */
+	bool (*accounts)(void *arg, uint64_t *ret_revision);
 	/* Appends the metrics that have etcd's names, in Prometheus's format. */
 	void (*metrics)(void *arg, struct rt_buf *out);
 };

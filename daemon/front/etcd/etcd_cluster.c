@@ -1,6 +1,8 @@
 /* What is served of the Cluster, Maintenance and Auth services. */
 #include "daemon/front/etcd/etcd_int.h"
 
+#include "common/policy/accounts.h"
+
 #define MEMBERS_MAX 256u /* as many as there are server ids */
 #define ALARM_KINDS 2u
 #define CREDENTIAL_BYTES 4096u /* so that its token fits into a header */
@@ -162,7 +164,25 @@ void handle_defragment(struct rpc *call, struct arena *arena, const void *reques
 	rpc_ask_revision(call, arena, on_defragment);
 }
 
-/* ---- Authenticate ---- */
+/* ---- Auth ---- */
+
+static void on_auth_status(struct rpc *call, struct arena *arena, struct port_reply *reply)
+{
+	if (!expect_logged_in(call, reply))
+		return;
+	const struct etcd_options *options = &call->etcd->options;
+	Etcdserverpb__AuthStatusResponse *out =
+		ARENA_NEW(arena, etcdserverpb__auth_status_response);
+	out->header = rpc_header(call, arena, call->etcd->revision);
+	out->enabled = options->accounts(options->arg, &out->authrevision) ||
+		       options->shard_checks_login;
+	rpc_answer(call, &out->base);
+}
+
+void handle_auth_status(struct rpc *call, struct arena *arena, const void *request)
+{
+	rpc_ask_revision(call, arena, on_auth_status);
+}
 
 static void wipe(struct rt_buf *secret)
 {
@@ -177,6 +197,17 @@ static void clean_token(struct rpc *call)
 	rt_free(call->state);
 }
 
+static void replace_token(struct rt_buf *token, const char *of_account)
+{
+	struct rt_buf credential;
+	rt_buf_init(&credential, CREDENTIAL_BYTES);
+	rt_buf_fmt(&credential, ACCOUNT_TOKEN_USER ":%s", of_account);
+	wipe(token);
+	rt_buf_init(token, SIZE_MAX);
+	etcd_format_token(rt_slice_of(credential.p, credential.len), token);
+	wipe(&credential);
+}
+
 static void on_logged_in(struct rpc *call, struct arena *arena, struct port_reply *reply)
 {
 	if (port_refuses_caller(reply->err)) {
@@ -185,7 +216,9 @@ static void on_logged_in(struct rpc *call, struct arena *arena, struct port_repl
 	}
 	if (reply->err == ZK_CONNECTION_LOSS && !rpc_expect_ok(call, reply))
 		return;
-	const struct rt_buf *token = call->state;
+	struct rt_buf *token = call->state;
+	if (*port_login_token(call->login) != '\0')
+		replace_token(token, port_login_token(call->login));
 	Etcdserverpb__AuthenticateResponse *out =
 		ARENA_NEW(arena, etcdserverpb__authenticate_response);
 	out->header = rpc_header(call, arena, call->etcd->revision);

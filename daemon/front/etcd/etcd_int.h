@@ -226,7 +226,7 @@ method_fn handle_lock, handle_unlock;
 method_fn handle_election_campaign, handle_election_proclaim, handle_election_resign,
 	handle_election_leader, handle_election_observe;
 method_fn handle_cluster_member_list, handle_cluster_status, handle_cluster_alarm,
-	handle_cluster_authenticate;
+	handle_auth_status, handle_cluster_authenticate;
 method_fn handle_defragment, handle_hash_kv, handle_snapshot, handle_metrics;
 method_fn handle_health_check, handle_health_watch;
 /* Their arg is the port. */

@@ -1,8 +1,8 @@
 /* The values of gRPC's headers.
  *
- * A token is the credential itself, as with HTTP's Basic. clientv3 uses one token for all members in
- * turn, and members share no secret with which they could sign one. Nor could it be the digest
- * identity, which ACLs show. So each connection logs in with the token's password, and needs no state. */
+ * clientv3 uses one token for all members in turn, so a token is a credential with which each connection logs in. An
+ * account's is derived from its password (common/accounts/credentials.h). Any other has to be the password itself:
+ * members share no secret with which to sign a digest identity, and ACLs show those. */
 #include "daemon/front/etcd/etcd_codec.h"
 
 #include <strings.h>

@@ -67,6 +67,8 @@ static const struct method methods[] = {
 	SERVED("/grpc.health.v1.Health/Watch", NULL, REPLY_STREAM,
 		etcdserverpb__health_check_request, handle_health_watch, .ignores_token = true,
 		.describes_member = true),
+	SERVED("/etcdserverpb.Auth/AuthStatus", "/auth/status", UNARY, etcdserverpb__empty_request,
+		handle_auth_status),
 	SERVED("/etcdserverpb.Auth/Authenticate", "/auth/authenticate", UNARY,
 		etcdserverpb__authenticate_request, handle_cluster_authenticate,
 		.ignores_token = true),
@@ -80,7 +82,7 @@ static const struct method methods[] = {
 	ABSENT("/etcdserverpb.Cluster/", "/cluster/",
 		"members are not changed through etcd's API; use `pando members`"),
 	ABSENT("/etcdserverpb.Auth/", "/auth/",
-		"users and roles are not managed through etcd's API; use `pando access` and `pando acl`"),
+		"users and roles are not managed through etcd's API; use `pando user` and `pando access`"),
 };
 
 #define METHOD_COUNT (sizeof methods / sizeof methods[0])

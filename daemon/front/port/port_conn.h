@@ -93,7 +93,7 @@ void port_conn_withdraw(struct port_conn *conn, int32_t xid);
 void port_conn_close(struct port_conn *conn);
 
 /* Whether the shard gives this error in place of any reply, and then ends the connection: the login
- * has failed, or a required one is missing. None of the connection's requests has been served. */
+ * has failed or been revoked, or a required one is missing. No unanswered request has been served. */
 static inline bool port_refuses_caller(int32_t err)
 {
 	return err == ZK_AUTH_FAILED || err == ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH;

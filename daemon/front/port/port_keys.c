@@ -11,6 +11,7 @@
 #include <event2/event_struct.h>
 #include <openssl/crypto.h>
 
+#include "common/accounts/credentials.h"
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -68,6 +69,7 @@ struct port_login {
 	struct rt_list link;
 	size_t users;
 	struct lane lanes[LANE_WATCHES];
+	struct credential_token token;
 	struct rt_slice credential; /* null, or in `text` */
 	uint8_t text[];
 };
@@ -296,6 +298,14 @@ static void take_reply(struct lane *lane, int32_t err, int64_t zxid, struct rt_r
 	complete(pending, &reply);
 }
 
+static void take_token(struct port_login *login, struct rt_reader *body)
+{
+	struct wire_sasl_response reply;
+	PORT_DECODE(body, wire_sasl_response, &reply);
+	ASSERT(reply.token.p != NULL && reply.token.len == sizeof login->token.text - 1);
+	memcpy(login->token.text, reply.token.p, reply.token.len);
+}
+
 static void on_frame(struct port_conn *conn, struct rt_slice frame)
 {
 	struct lane *lane = rt_list_entry(conn, struct lane, conn);
@@ -309,6 +319,8 @@ static void on_frame(struct port_conn *conn, struct rt_slice frame)
 	lane->progress_tick = lane->login->client->port->ticks;
 	if (port_refuses_caller(header.err))
 		lane_lose(lane, header.err);
+	else if (header.xid == WIRE_XID_AUTH && rt_left(&body) > 0)
+		take_token(lane->login, &body);
 	else if (header.xid == WIRE_XID_KEYS_NOTICE)
 		take_notice(lane, &body);
 	else if (header.xid > 0)
@@ -463,6 +475,7 @@ static void login_free(struct port_login *login)
 		lane_done(&login->lanes[i]);
 	rt_list_remove(&login->link);
 	login->client->login_count--;
+	explicit_bzero(&login->token, sizeof login->token);
 	explicit_bzero(login->text, login->credential.len);
 	rt_free(login);
 }
@@ -563,6 +576,8 @@ struct port_login *port_login_get(struct port_client *client, struct rt_slice cr
 	found->users++;
 	return found;
 }
+
+const char *port_login_token(const struct port_login *login) { return login->token.text; }
 
 void port_login_put(struct port_login *login)
 {

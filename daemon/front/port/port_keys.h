@@ -54,6 +54,8 @@ void port_client_pause(struct port_client *client, bool paused);
 /* The client as it is with that "user:password", or without one for null. NULL if it has
  * PORT_LOGINS_MAX others in use. A login that fails shows in the replies to its requests. */
 struct port_login *port_login_get(struct port_client *client, struct rt_slice credential);
+/* After a reply: the token that stands for its password, or "" if that is not an account's. */
+const char *port_login_token(const struct port_login *login);
 /* Once its requests are answered or cancelled, and its watchers are freed. NULL is fine. */
 void port_login_put(struct port_login *login);
 

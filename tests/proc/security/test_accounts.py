@@ -1,0 +1,175 @@
+#!/usr/bin/env python3
+"""Accounts: the commands, logins on the client port, and the ways to their hashes."""
+
+import json
+import os
+import pathlib
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+import web  # noqa: E402
+import zkwire  # noqa: E402
+from accounts import MARKING, PATH, basic, client, password, store, token  # noqa: E402
+from command import pando  # noqa: E402
+from logins import digest_id  # noqa: E402
+from pandotest import metric, wait_until  # noqa: E402
+from roles import ANN_HASH, SETTINGS, run_as  # noqa: E402
+from zkwire import NOAUTH, OK  # noqa: E402
+
+UUID = "5f0c7a52-9d1e-4b38-a6c4-0e7d2b91f3a8"
+QUICK = {**SETTINGS, "loginFailureDelayMs": 0}
+
+
+def identities(server, credential):
+    """None if the login is refused."""
+    with server.client() as c:
+        if c.err("auth", "digest", credential.encode()) == zkwire.AUTHFAILED:
+            return None
+        return {"%s:%s" % tuple(one) for one in c.must("who_am_i") if one[0] != "ip"}
+
+
+def admin(t, server, line, secret=None, status=0):
+    if secret is not None:
+        name = pathlib.Path(server.folder, "secret")
+        name.write_text(secret + "\n")
+        line += " -f %s" % name
+    return run_as(t, server.hosts, line, status)
+
+
+def passwords(t):
+    with t.server(QUICK) as server:
+        t.ok("only the super user" in run_as(t, server.hosts, "user mode required", 7, None), "a stranger")
+        store(server, "user ann 1", password("old"), mode="optional")
+        t.eq([identities(server, one) for one in ("ann:old", "ann:typo", "ann", "ann:", "bob:any")],
+             [{"user:ann"}, None, None, None, {"digest:bob"}], "optional accounts")
+        old = client(server, "ann:old")
+        old.must("create", "/own", b"", [(31, "auth", "")])
+        admin(t, server, "user passwd --keep-old ann", "new: one")
+        line = admin(t, server, "get " + PATH).splitlines()[3]
+        t.eq(line, password("new: one", 600000, line[-32:]), "the command's hash")
+        new = client(server, "ann:new: one")
+        t.eq([c.err("get", "/own") for c in (old, new)], [OK, OK], "two passwords overlap")
+        old.must("get", "/own", watch=True)
+        admin(t, server, "user passwd --drop-old ann")
+        new.must("set", "/own", b"after")
+        t.ok(old.silent_end(), "the old password's connection ends, without the event")
+        t.eq(identities(server, "ann:old"), None, "and its cached hash does not count")
+        admin(t, server, "user delete ann")
+        t.ok(new.silent_end(), "a deleted account's connection")
+        t.eq(identities(server, "ann:new: one"), None, "and its login")
+        t.eq(admin(t, server, "user add --no-password ann"), "user:ann#2\n", "a recreated name")
+        made = admin(t, server, "token new ann ci").strip()
+        t.eq(client(server, "token:" + made).err("get", "/own"), NOAUTH, "inherits nothing")
+        for line, secret, status in (("user add --no-password ann", None, 4), ("user add a:b", "x", 2),
+                                     ("user add --no-password token", None, 10), ("user add bob", "", 2),
+                                     ("user add bob", "a\nb", 2), ("user delete bob", None, 3),
+                                     ("token new ann ci", None, 4), ("token revoke ann no", None, 3),
+                                     ("token import ann short", "abc", 2), ("token import ann twice", made, 10),
+                                     ("user map ann digest:ann:typo", None, 2), ("user mode on", None, 2)):
+            admin(t, server, line, secret, status)
+        t.eq(json.loads(admin(t, server, "user list -o json")),
+             {"identity": "user:ann#2", "deleted": False, "passwords": 0, "tokens": ["ci"], "mapped": []}, "the list")
+        admin(t, server, "token revoke ann ci")
+        t.eq(identities(server, "token:" + made), None, "a revoked token")
+
+
+def mapping(t):
+    with t.server(QUICK) as server:
+        before = client(server, "token:" + UUID)
+        before.must("create", "/app", b"", [(31, "auth", "")])
+        admin(t, server, "user add --no-password app")
+        admin(t, server, "token import app consul --map digest:" + digest_id("token:" + UUID), UUID)
+        t.eq(identities(server, "token:" + UUID), {"user:app", "digest:token"}, "a token that was taken over")
+        other = client(server, "token:" + admin(t, server, "token new app next").strip())
+        admin(t, server, "token revoke app consul")
+        t.ok(before.silent_end(), "the connection from before the account")
+        t.eq(identities(server, "token:" + UUID), None, "the revoked token does not get its old identity back")
+        t.eq(other.err("get", "/app"), OK, "the old ACL admits the new token")
+        admin(t, server, "user unmap app digest:token")
+        t.ok(other.silent_end(), "until the identity is taken away")
+        admin(t, server, "user map app digest:ann:" + ANN_HASH)
+        admin(t, server, "user delete app")
+        t.eq(identities(server, "ann:secret"), None, "a deleted account's identity")
+        admin(t, server, "user add --no-password app", status=6)
+
+
+def requiring(t):
+    with t.server({**SETTINGS, "loginFailureDelayMs": 50, "enforce.auth.enabled": "true",
+                   "enforce.auth.schemes": "digest"}) as server:
+        warning = "any password is accepted on clientPort"
+        t.ok(warning in str(pando("-s", server.hosts, "doctor")), "the doctor warns")
+        stranger = client(server, "bob:any")
+        store(server, "user root 1", password("other"))
+        t.ok(stranger.silent_end(), "an unchecked login ends")
+        t.ok(warning not in str(pando("-s", server.hosts, "doctor")), "and is content")
+        t.eq(identities(server, "root:other"), {"user:root"}, "an account counts as a digest login")
+        server.settings["enforce.auth.schemes"] = "user"
+        server.restart()
+        t.eq([identities(server, one) for one in ("root:secret", "root:other", "root:typo", "bob:any", "", "token:x")],
+             [{"digest:root", "super:"}, {"user:root"}] + [None] * 4, "after a restart")
+        wait_until(lambda: identities(server, "bob:guess") is None and metric(server, "zk_pando_auth_delayed") > 0,
+                   "the throttle")
+
+
+def side_doors(t):
+    http, line = web.Port(), password("tulip")
+    with tempfile.NamedTemporaryFile("w", buffering=1) as key:
+        key.write("5e" * 32 + "\n")
+        with t.server({**QUICK, "skipACL": "yes", "httpAddress": http.address, "audit.enable": "true",
+                       "audit.keyFile": key.name, "audit.output": "stderr"}) as server:
+            c, secret = server.client(), line.split()[1]
+            t.eq(c.err("create", PATH, b"mode required\n", MARKING), NOAUTH, "creating them")
+            c.must("add_watch", "/", 1)
+            store(server, "user ann 1", line)
+            store(server, "user ann 1", line, token(UUID, "ci"))
+            t.eq([c.err(op, PATH) for op in ("get", "exists", "get_acl", "set", "set_acl", "delete")] +
+                 [c.err("create", PATH + "/child")], [NOAUTH] * 7, "with skipACL")
+            t.eq(c.take_events(), [], "a recursive watch")
+            client(server, "token:" + UUID).must("create", "/by-ann")
+            wait_until(lambda: b'"ann"' in http.get("/v1/history/changes/by-ann").body or
+                       b"user:ann" in http.get("/v1/history/changes/by-ann").body, "the account in the history")
+            for path in ("/v1/nodes" + PATH, "/v1/nodes/zookeeper?tree&data", "/v1/history/changes%s?data" % PATH,
+                         "/v1/history/changes/?scope=tree&data", "/v1/history/nodes/zookeeper?at=now&scope=tree&data"):
+                replies = [http.get(path, basic(who)).body for who in ("ann:tulip", "root:secret")]
+                t.eq([secret.encode() in body for body in replies], [False, True], "%s: %s" % (path, replies[1][:300]))
+            root = client(server, "root:secret")
+            page = zkwire.body_children_page("/zookeeper", flags=zkwire.PAGE_DATA)
+            t.eq([secret in repr(one.must("children_page", body=page)) for one in (c, root)], [False, True], "a page")
+            t.eq([root.err("delete", PATH), root.err("set_acl", PATH), root.err("set", PATH, b"mode on\n")],
+                 [zkwire.BADARGUMENTS] * 3, "not even the super user")
+            t.ok(PATH not in admin(t, server, "dump /") + run_as(t, server.hosts, "dump /", 0, None), "dumps")
+            run_as(t, server.hosts, "backup %s/backup" % server.folder, 7, "digest:ann:tulip")
+            server.terminate()
+            log = server.stderr()
+            t.eq([text in log for text in ("setAccounts", '"user":["user:ann"]', secret, "tulip", UUID)],
+                 [True, True, False, False, False], "the logs")
+
+
+def old_level(t):
+    with t.server({**QUICK, "entryLevel": 6}) as server:
+        for line in ("user mode required", "access bind app user:ann"):
+            t.ok("feature version 7" in admin(t, server, line, status=1), line)
+        with server.client() as c:
+            t.eq(c.err("create", "/a", b"", [(31, "user", "ann")]), zkwire.INVALIDACL, "an ACL")
+            c.must("create", PATH, b"mode required\n")
+        del server.settings["entryLevel"]
+        server.restart()
+        t.eq(identities(server, "bob:any"), {"digest:bob"}, "an ordinary node of that name has no effect")
+        t.ok("delete it first" in admin(t, server, "user list", status=1), "and is pointed out")
+        admin(t, server, "delete " + PATH)
+        admin(t, server, "user mode required")
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    for case in (passwords, mapping, requiring, side_doors, old_level):
+        runner.run(case.__name__.replace("_", " "), case)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()

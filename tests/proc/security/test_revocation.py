@@ -1,0 +1,90 @@
+#!/usr/bin/env python3
+"""Accounts in an ensemble: etcd's token at every member, and a rotation and a revocation under open watches."""
+
+import base64
+import os
+import sys
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
+
+import pandotest  # noqa: E402
+import web  # noqa: E402
+from accounts import basic, client, password, store  # noqa: E402
+from ensemble import Ensemble  # noqa: E402
+from grpc_wire import Connection, decode, framed  # noqa: E402
+from pandotest import metric, wait_until  # noqa: E402
+from roles import SETTINGS, run_as  # noqa: E402
+
+PUT, WATCH, AUTH = "/etcdserverpb.KV/Put", "/etcdserverpb.Watch/Watch", "/etcdserverpb.Auth/"
+EVENTS = 11  # field of a WatchResponse
+
+
+def log_in(c, secret):
+    return {"token": c.call(AUTH + "Authenticate", [(1, b"ann"), (2, secret)]).messages[0][2][0].decode()}
+
+
+def start(port, path, credential):
+    connection = port.connection()
+    connection.request("GET", path, headers=basic(credential))
+    return connection
+
+
+def rotation(t, leader, member):
+    with Connection(leader.etcd) as writer, Connection(member.etcd) as c:
+        old = log_in(writer, b"old password")
+        t.ok(b"old password" not in base64.b64decode(old["token"].partition(".")[2]), "the token has no password")
+        t.eq(c.call(AUTH + "AuthStatus", [], old).messages[0].get(2), [1], "and is valid at another member")
+        watch = c.open(WATCH, framed([(1, [(1, b"k")])]), old, end=False)
+        c.next(watch)
+        events = start(member.http, "/v1/events/etcd/k=", "ann:old password").getresponse()
+        t.eq(events.status, 200, "a stream of events")
+        index = member.consul.get("/v1/kv/k", basic("ann:old password")).headers["X-Consul-Index"]
+        blocking = start(member.consul, "/v1/kv/k?index=" + index, "ann:old password")
+        wait_until(lambda: metric(member, "zk_pando_key_watches") == 2, "the blocking query")
+
+        store(leader, "user ann 1", password("old password"), password("new"))
+        new = log_in(c, b"new")
+        first = decode(writer.call(PUT, [(1, b"k")], new).messages[0][1][0])[3][0]
+        t.ok(EVENTS in c.next(watch), "a watch outlasts the overlap")
+        store(leader, "user ann 1", password("new"))
+        writer.call(PUT, [(1, b"k")], new)
+        c.finish(watch)
+        t.eq((list(watch.messages), watch.status), ([], (16, "etcdserver: invalid auth token")), "but not its password")
+        t.eq(blocking.getresponse().status, 403, "nor does a blocking query")
+        t.ok(b"changed" not in events.read(), "or a stream")
+        resumed = c.open(WATCH, framed([(1, [(1, b"k"), (3, first + 1)])]), new, end=False)
+        c.next(resumed)
+        t.ok(EVENTS in c.next(resumed), "the watch resumes with the new password")
+
+
+def lagging(t, leader, member):
+    """The login is in the member's socket before the entry that makes it right."""
+    for number in range(5):
+        with client(member, "root:secret") as c:
+            member.pause()
+            c.send("auth", "digest", b"ann:%d" % number)
+            store(leader, "user ann 1", password(str(number)))
+            member.resume()
+            t.eq(c.recv().err, 0, "a password that is newer than the member")
+
+
+def main():
+    runner = pandotest.Runner(*pandotest.arguments(__doc__))
+    with Ensemble(runner.server_class, settings=SETTINGS, start=False) as ensemble:
+        for one in ensemble:
+            one.etcd, one.consul, one.http = web.Port(), web.Port(), web.Port()
+            one.own.update(etcdAddress=one.etcd.address, consulAddress=one.consul.address, httpAddress=one.http.address)
+            one.spawn()
+        leader = ensemble.wait_whole()
+        member = ensemble.others(leader)[0]
+        wait_until(lambda: metric(leader, "zk_pando_entry_level") >= 7, "the feature version")
+        store(member, "user ann 1", password("old password"))
+        run_as(runner, leader.hosts, "keyspace create /etcd --acl user:ann:cdrwa")
+        runner.run("a rotation", rotation, leader, member)
+        runner.run("a lagging member", lagging, leader, member)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
