@@ -78,6 +78,7 @@ proc_tests = {
   'timeouts': ['ensemble/test_timeouts.py', ['big']],
 
   'access': ['security/test_access.py'],
+  'accounts': ['security/test_accounts.py', ['threads']],
   'audit': ['security/test_audit.py', ['threads'], audit_args],
   'audit-full': ['security/test_audit.py', ['big'], audit_args + ['--group', 'full']],
   'audit-recovery': ['security/test_audit.py', ['big'], audit_args + ['--group', 'recovery']],
@@ -136,6 +137,7 @@ if with_etcd
   proc_tests += {
     'etcd-port': ['etcd/test_etcd_port.py', ['threads']],
     'etcd-upkeep': ['etcd/test_etcd_upkeep.py', ['threads']],
+    'revocation': ['security/test_revocation.py', ['threads']],
     'keyspace-access': ['etcd/test_keyspace_access.py'],
     'keyspace-costs': ['etcd/test_keyspace_costs.py'],
     'drain': ['etcd/test_drain.py', ['threads'], bad_disk],
