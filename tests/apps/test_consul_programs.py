@@ -17,6 +17,7 @@ sys.path[:0] = [str(HERE.parent / "lib/python"), str(HERE.parent / "docs")]
 
 import apps  # noqa: E402
 import consul_cluster  # noqa: E402
+import drill  # noqa: E402
 import pages  # noqa: E402
 import pandotest  # noqa: E402
 import web  # noqa: E402
@@ -84,6 +85,13 @@ def route(member, name):
     member.consul.put("traefik/http/routers/%s/rule" % name, "Path(`/v1/status/%s`)" % name)
 
 
+def start_traefik(member, proxy, folder):
+    return Service(
+        [TRAEFIK, "--global.checknewversion=false", "--global.sendanonymoususage=false",
+         "--entrypoints.web.address=" + proxy.address, "--providers.consul.endpoints=" + member.consul.address],
+        cwd=folder, env={"HOME": folder})
+
+
 def across_a_failover(t):
     with consul_cluster.start(t) as cluster, contextlib.ExitStack() as stack:
         member, proxy = cluster.follower(), web.Port()
@@ -91,10 +99,7 @@ def across_a_failover(t):
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-"))
         kv_commands(t, member)
         route(member, "leader")
-        traefik = stack.enter_context(Service(
-            [TRAEFIK, "--global.checknewversion=false", "--global.sendanonymoususage=false",
-             "--entrypoints.web.address=" + proxy.address, "--providers.consul.endpoints=" + member.consul.address],
-            cwd=folder, env={"HOME": folder}))
+        traefik = stack.enter_context(start_traefik(member, proxy, folder))
         watch = stack.enter_context(Running(member, "watch", "-type=keyprefix", "-prefix=app/", "cat"))
         watch.wait_for("app/name")
         first = stack.enter_context(Locker(member, "jobs/one"))
@@ -136,10 +141,38 @@ def moving_in(t):
         t.eq((exports[0], len(exports[0])), (exports[1], 3), "the keys")
 
 
+def run_drill(t):
+    """`consul lock` gives up when its agent goes away, so its contenders start after each fault."""
+    with drill.start(t) as site, tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
+        member, proxy = site.followers()[0], web.Port()
+        route(member, "leader")
+        traefik = stack.enter_context(start_traefik(member, proxy, folder))
+        watch = stack.enter_context(Running(member, "watch", "-type=keyprefix", "-prefix=app/", "cat"))
+
+        def sees_a_key(word):
+            site.put("consul", "/app/" + word, "x")
+            watch.wait_for("app/" + word)
+
+        def takes_a_rule(word):
+            site.put("consul", "/traefik/http/routers/leader/rule", "Query(`after`, `%s`)" % word)
+            traefik.wait_until(lambda: proxy.status("/v1/status/peers?after=" + word) == 200, "the new rule")
+
+        def passes_a_lock_on(word):
+            with Locker(member, "job") as first:
+                first.wait_for("holding")
+                with Locker(member, "job") as second:
+                    second.wait_until(lambda: contenders(member) == 2, "both contenders")
+                    first.release()
+                    second.wait_for("holding")
+                    second.release()
+        drill.run(t, site, {"consul watch": sees_a_key, "Traefik": takes_a_rule, "consul lock": passes_a_lock_on})
+
+
 def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, consul_cluster.add_option))
+    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
     t.run("consul kv, lock and watch, and Traefik", across_a_failover)
     t.run("moving in with export and import", moving_in)
+    run_drill(t)
     t.finish()
 
 

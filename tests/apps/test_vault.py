@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Two Vault servers keep their secrets and their lock in the ensemble: as ZooKeeper's clients, behind a digest ACL, as
-etcd's and as Consul's. With --etcd only the second runs, on real members."""
+etcd's and as Consul's. They then go through tests/lib/python/drill.py. With --zookeeper, --etcd or --consul the
+members are real ones."""
 
 import contextlib
 import json
@@ -13,6 +14,7 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 
 import apps  # noqa: E402
 import consul_cluster  # noqa: E402
+import drill  # noqa: E402
 import etcd_cluster  # noqa: E402
 import pandotest  # noqa: E402
 import web  # noqa: E402
@@ -97,15 +99,51 @@ def etcd_storage(t):
 
 
 def consul_storage(t):
-    with consul_cluster.PandoCluster() as e:
+    with consul_cluster.start(t) as e:
         failover(t, e, {"consul": {"address": e.follower().consul.address, "token": LOGIN,
                                    "disable_registration": "true", "consistency_mode": "strong"}})
 
 
+def drilled_pair(stack, folder, storage):
+    """Returns their check: the active one stores a secret and steps down, and the other one then reads it."""
+    pair = [stack.enter_context(Vault(folder, storage)) for _ in range(2)]
+    pair[0].wait_until(pair[0].health, "Vault's port")
+    keys = pair[0].call("PUT", "sys/init", secret_shares=1, secret_threshold=1)
+    pair[0].unseal(keys, ACTIVE)
+    pair[1].unseal(keys, STANDBY)
+    pair[0].call("POST", "sys/mounts/kv", type="kv")
+
+    def hand_over(word):
+        """It may lose its lock at any step, since it notices an outage late."""
+        active, standby = pair if pair[0].health() == ACTIVE else pair[::-1]
+        with contextlib.suppress(AssertionError, TimeoutError):
+            active.call("PUT", "kv/" + word, value=word)
+            active.call("PUT", "sys/step-down")
+            pandotest.wait_until(lambda: standby.health() == ACTIVE, "the standby", 30, pause=0.2)
+            return standby.call("GET", "kv/" + word)["data"] == {"value": word}
+    return lambda word: drill.persist(lambda: hand_over(word), "a handover")
+
+
+def storage_at(cluster, protocol):
+    if protocol == "consul":
+        return {"address": next(iter(cluster)).consul.address, "disable_registration": "true"}
+    if protocol == "etcd":
+        return {"address": ",".join("http://" + member.endpoint for member in cluster), "ha_enabled": "true"}
+    return {"address": cluster.hosts}
+
+
+def run_drill(t):
+    with drill.start(t, SETTINGS) as site, tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
+        drill.run(t, site, {"Vault on " + name: drilled_pair(stack, folder, {name: storage_at(site.cluster, name)})
+                            for name in site.protocols})
+
+
 def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__, etcd_cluster.add_option))
-    for test in [etcd_storage] if t.options.etcd else [zookeeper_storage, etcd_storage, consul_storage]:
+    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
+    real = {zookeeper_storage: t.real, etcd_storage: t.options.etcd, consul_storage: t.options.consul}
+    for test in [test for test, chosen in real.items() if chosen] or real:
         t.run("the standby takes over when the active Vault and the leader die together: " + test.__name__, test)
+    run_drill(t)
     t.finish()
 
 

@@ -109,6 +109,19 @@ if with_etcd
     depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'asan'], timeout: 600)
 endif
 
+# Every client library through the same faults; then with the full outage, and on the real servers.
+if with_etcd and zookeeper_mt_dep.found()
+  zk_watcher_exe = executable('zk_watcher', 'drill/zk_watcher.c', dependencies: [zookeeper_mt_dep, threads_dep],
+    override_options: ['b_sanitize=none'])
+  foreach name, args : {'drill': ['--outage', '6'], 'drill-full': [], 'drill-zookeeper': ['--zookeeper'],
+      'drill-etcd': ['--etcd'], 'drill-consul': ['--consul']}
+    test(name, debian_python, args: [files('test_drill.py'), bad_disk, args],
+      env: go_env + {'PANDO_ZK_WATCHER': zk_watcher_exe.full_path()},
+      depends: [pandod_exe, faulty_disk, zk_watcher_exe], suite: name == 'drill' ? ['fast', 'interop'] : ['apps'],
+      timeout: 1200)
+  endforeach
+endif
+
 # Prometheus and ZooKeeper's AdminServer, and those cases of other tests that Java judges.
 foreach name, args : {
   'http-interop': files('test_monitoring_tools.py'),

@@ -24,7 +24,6 @@ import time
 import consul_cluster
 import disks
 import etcd_cluster
-import pandotest
 import zkwire
 from consul_cluster import b64
 from ensemble import Ensemble

@@ -1,0 +1,106 @@
+#!/usr/bin/env python3
+"""Patroni with a real PostgreSQL goes through tests/lib/python/drill.py, on each of its three stores. After each fault
+its primary is killed, and the replica must take over. --zookeeper, --etcd and --consul are the controls."""
+
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
+
+import drill  # noqa: E402
+import etcd_cluster  # noqa: E402
+import pandotest  # noqa: E402
+import web  # noqa: E402
+from programs import Service  # noqa: E402
+
+BIN = next(pathlib.Path("/usr/lib/postgresql").glob("*/bin/initdb"), pathlib.Path("/none/initdb")).parent
+USER = "postgres" if os.geteuid() == 0 else None  # PostgreSQL refuses to run as root
+
+
+class Patroni(Service):
+    def __init__(self, scope, store):
+        self.api, self.port = web.Port(), pandotest.free_port()
+        self.folder = pathlib.Path(tempfile.mkdtemp(prefix="pando-test-"))
+        address = "%s:%d" % (web.HOST, self.port)
+        (self.folder / "patroni.yml").write_text(json.dumps({
+            "scope": scope, "name": "n%d" % self.port, **store,
+            "restapi": {"listen": self.api.address, "connect_address": self.api.address},
+            "watchdog": {"mode": "off"},
+            "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 2, "retry_timeout": 8}, "initdb": ["no-sync"]},
+            "postgresql": {"listen": address, "connect_address": address, "bin_dir": str(BIN),
+                           "data_dir": str(self.folder / "data"), "basebackup": ["no-sync", {"checkpoint": "fast"}],
+                           "authentication": {"superuser": {"username": "postgres"},
+                                              "replication": {"username": "replicator"}},
+                           "parameters": {"unix_socket_directories": "", "fsync": "off", "shared_buffers": "8MB"}}}))
+        if USER:
+            shutil.chown(self.folder, USER)
+        super().__init__(["patroni", "patroni.yml"], cwd=self.folder, user=USER,
+                         env={"HOME": str(self.folder), "PATH": os.defpath})
+
+    def kill(self):
+        """With its PostgreSQL, which would outlive it."""
+        super().kill()
+        pid_file = self.folder / "data/postmaster.pid"
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            os.kill(abs(int(pid_file.read_text().split()[0])), signal.SIGQUIT)
+            pandotest.wait_until(lambda: not pid_file.exists(), "PostgreSQL to end")
+        shutil.rmtree(self.folder, ignore_errors=True)
+
+    def is_a(self, role):
+        assert self.process.poll() is None, self.output.lines[-5:]
+        return self.api.status("/" + role) == 200
+
+    def runs(self, sql):
+        return subprocess.run([BIN / "psql", "-X", "-h", web.HOST, "-p", str(self.port), "-U", "postgres", "-c", sql],
+                              capture_output=True, check=False).returncode == 0
+
+
+def store_of(cluster, protocol):
+    if protocol == "consul":  # without checks, or Consul would end the sessions of an agent that restarts
+        return {"consul": {"host": next(iter(cluster)).consul.address, "checks": []}}
+    if protocol == "etcd":
+        return {"etcd3": {"hosts": cluster.endpoints}}
+    return {"zookeeper": {"hosts": cluster.hosts.split(",")}}
+
+
+def start_pair(stack, scope, store):
+    """Returns their check."""
+    pair = [stack.enter_context(Patroni(scope, store)) for _ in range(2)]
+
+    def roles():
+        return next((order for order in (pair[:], pair[::-1])
+                     if order[0].is_a("primary") and order[1].is_a("replica")), None)
+
+    def check(word):
+        primary, replica = drill.persist(roles, "a primary and a replica")
+        drill.persist(lambda: primary.runs('CREATE TABLE IF NOT EXISTS "%s" (n int)' % word), "a write")
+        drill.persist(lambda: replica.runs('TABLE "%s"' % word), "its replication")
+        if word == "no-fault":
+            return
+        primary.kill()
+        drill.persist(lambda: replica.is_a("primary") and replica.runs('INSERT INTO "%s" VALUES (1)' % word),
+                      "a failover")
+        pair[:] = replica, stack.enter_context(Patroni(scope, store))
+        drill.persist(roles, "a new replica")
+    return check
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
+    etcd_cluster.need(patroni="patroni", **{str(BIN / "initdb"): "postgresql"})
+    with drill.start(t) as site, contextlib.ExitStack() as stack:
+        drill.run(t, site, {"Patroni on " + protocol: start_pair(stack, protocol, store_of(site.cluster, protocol))
+                            for protocol in site.protocols})
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()

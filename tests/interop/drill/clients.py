@@ -1,0 +1,76 @@
+"""Python's clients in the drill; test_drill.py describes their input and output. The first argument names one.
+
+python3-etcd3 and python3-consul know one member and never reconnect, so these do what their users must."""
+
+import sys
+import threading
+import time
+
+
+def say(*words):
+    sys.stdout.write(" ".join(words) + "\n")
+    sys.stdout.flush()
+
+
+def contend(acquire, release):
+    while sys.stdin.readline():
+        acquire()
+        say("holding")
+        sys.stdin.readline()
+        release()
+
+
+def use_kazoo(hosts, key, path):
+    from kazoo.client import KazooClient
+    retry = {"max_tries": -1, "max_delay": 1}
+    client = KazooClient(hosts, timeout=120, connection_retry=retry, command_retry=retry)
+    client.start(120)
+    client.DataWatch(key, lambda data, stat: say("saw", data.decode()))
+    lock = client.Lock(path)
+    contend(lock.acquire, lock.release)
+
+
+def use_etcd3(endpoint, key):
+    import etcd3
+    import grpc
+    revision = None
+    while True:
+        try:
+            with etcd3.client(*endpoint.split(":"), timeout=10) as client:
+                revision = revision or client.get_response(key).header.revision
+                for event in client.watch(key, start_revision=revision + 1)[0]:
+                    revision = event.mod_revision
+                    say("saw", event.value.decode())
+        except (etcd3.exceptions.ConnectionFailedError, etcd3.exceptions.WatchTimedOut, grpc.RpcError):
+            time.sleep(0.5)
+
+
+def use_consul(address, key, path):
+    import consul
+
+    def persist(call, *arguments, **options):
+        while True:
+            try:
+                return call(*arguments, **options)
+            except (OSError, consul.ConsulException):
+                time.sleep(0.5)
+
+    def entries(name):
+        reader, index = consul.Consul(*address.split(":")), None
+        while True:
+            index, entry = persist(reader.kv.get, name, index=index, wait="10m")
+            yield entry
+
+    def watch():
+        for entry in entries(key[1:]):
+            say("saw", entry["Value"].decode())
+
+    threading.Thread(target=watch, daemon=True).start()
+    client, lock = consul.Consul(*address.split(":")), path[1:]
+    session = client.session.create(ttl=600, checks=[])
+    contend(lambda: any(persist(client.kv.put, lock, "", acquire=session) for _ in entries(lock)),
+            lambda: persist(client.kv.put, lock, "", release=session))
+
+
+if __name__ == "__main__":
+    {"kazoo": use_kazoo, "etcd3": use_etcd3, "consul": use_consul}[sys.argv[1]](*sys.argv[2:])

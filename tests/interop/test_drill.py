@@ -1,0 +1,193 @@
+#!/usr/bin/env python3
+"""The client libraries and shells of all three protocols go through tests/lib/python/drill.py together. With
+--zookeeper, --etcd or --consul, that server's clients do so on real members.
+
+The programs in drill/ take the servers, a key and perhaps a lock. They print "saw VALUE" when the key changes. A line
+of input has them wait for the lock and print "holding", and the next one has them release it."""
+
+import contextlib
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import tempfile
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.dont_write_bytecode = True
+sys.path[:0] = [str(HERE.parent / "lib/python")]
+
+import drill  # noqa: E402
+import etcd_cluster  # noqa: E402
+import golang  # noqa: E402
+import jvm  # noqa: E402
+import pandotest  # noqa: E402
+from consul_cluster import b64  # noqa: E402
+from programs import Service  # noqa: E402
+
+PYTHON = [sys.executable, "-B", HERE / "drill/clients.py"]
+
+
+class Program(Service):
+    def __init__(self, command):
+        environment = {key: value for key, value in etcd_cluster.environment().items() if not key.startswith("CONSUL")}
+        super().__init__(command, stdin=subprocess.PIPE, env=environment, bufsize=0)
+
+    def tell(self, line=""):
+        self.process.stdin.write(line.encode() + b"\n")
+
+    def count(self, text):
+        assert self.process.poll() is None, "it has ended: %r" % self.output.lines[-3:]
+        return sum(text in line for line in self.output.lines)
+
+    def wait_for(self, text, count=1):
+        drill.persist(lambda: self.count(text) >= count, repr(text))
+
+
+class Clients:
+    """Each public method starts programs, and returns their check."""
+
+    def __init__(self, site, stack, protocol):
+        self.site, self.stack, self.protocol = site, stack, protocol
+
+    def _start(self, command):
+        return self.stack.enter_context(Program(command))
+
+    def _ask_etcd(self, call, **keys):
+        body = json.dumps({name: b64(key.encode()) for name, key in keys.items()})
+        return self.site.leader().gateway.request("POST", "/v3/kv/" + call, body=body).json
+
+    def _wait_queued(self, lock):
+        """Clients do not repeat the write that queues them, so no fault may meet it. Consul's locks have no queue."""
+        def contenders():
+            if self.protocol == "etcd":
+                return int(self._ask_etcd("range", key=lock + "/", range_end=lock + "0").get("count", 0))
+            with self.site.leader().client() as client:
+                return len(client.must("children", lock))
+        if self.protocol != "consul":
+            drill.persist(lambda: contenders() == 2, "a waiter")
+
+    def _show(self, key, word, programs):
+        """One write is enough, except at first, when a program may not be watching yet."""
+        def is_watching():
+            self.site.put(self.protocol, key, "hello")
+            return all(program.count("hello") for program in programs)
+        if not programs[0].count("hello"):
+            drill.persist(is_watching, "the watches")
+        self.site.put(self.protocol, key, word)
+        for program in programs:
+            program.wait_for(word)
+        if self.protocol == "etcd":  # an absent key leaves a member least to resume a watch from
+            self._ask_etcd("deleterange", key=key)
+
+    def watcher(self, key, command):
+        self.site.put(self.protocol, key, "first")
+        program = self._start([*command, key])
+        return lambda word: self._show(key, word, [program])
+
+    def contenders(self, key, command):
+        lock = "/lock-" + key[1:]
+        self.site.put(self.protocol, key, "first")
+        pair = [self._start([*command, key, lock]) for _ in range(2)]
+        turns = dict(zip(pair, (1, 0)))
+        pair[0].tell()
+        pair[0].wait_for("holding")
+        pair[1].tell()
+
+        def check(word):
+            holder, waiter = pair
+            self._show(key, word, pair)
+            assert waiter.count("holding") == turns[waiter], "the lock has two holders"
+            turns[waiter] += 1
+            holder.tell()
+            waiter.wait_for("holding", turns[waiter])
+            holder.tell()
+            self._wait_queued(lock)
+            pair.reverse()
+        return check
+
+    def etcdctl_watch(self):
+        """It requires a leader, so etcd too ends it when there is none."""
+        command = etcd_cluster.etcdctl_command(self.site.cluster, "watch", "/flag")
+        runs = [self._start(command)]
+
+        def check(word):
+            if word == "no-quorum" and "etcdserver: no leader" in runs[-1].output.text():
+                runs.append(self._start(command))
+            self._show("/flag", word, runs[-1:])
+        return check
+
+    def etcdctl_lock(self):
+        command = etcd_cluster.etcdctl_command(self.site.cluster, "lock", "--ttl", 120, "/held")
+        line = [self._start(command)]
+        line[0].wait_for("/held/")
+        line.append(self._start(command))
+
+        def check(word):
+            assert [program.count("/held/") for program in line] == [1, 0], "the lock has two holders"
+            line.pop(0).process.send_signal(signal.SIGINT)
+            line[0].wait_for("/held/")
+            line.append(self._start(command))
+            self._wait_queued("/held")
+        return check
+
+    def zkcli(self):
+        shell = self._start(jvm.zkcli("-server", self.site.cluster.hosts, "-timeout", 120000))
+
+        def watch(path):
+            self.site.put(self.protocol, path, "watching " + path)
+            shell.tell("get -w " + path)
+            shell.wait_for("watching " + path)
+            return path
+        watched = [watch("/zkcli")]
+
+        def check(word):
+            self.site.put(self.protocol, watched[-1], word)
+            shell.wait_for("NodeDataChanged path:" + watched[-1])
+            watched.append(watch("/zkcli-" + word))
+        return check
+
+
+def zookeeper_checks(clients, cluster, folder):
+    return {"kazoo": clients.contenders("/kazoo", [*PYTHON, "kazoo", cluster.hosts]),
+            "Curator": clients.contenders("/curator", jvm.command(HERE / "drill/Contender.java", cluster.hosts)),
+            "go-zookeeper": clients.contenders(
+                "/go", [golang.build(HERE / "drill/go_zookeeper.go", folder), cluster.hosts]),
+            "libzookeeper_mt": clients.watcher("/c", [os.environ["PANDO_ZK_WATCHER"], cluster.hosts]),
+            "zkCli": clients.zkcli()}
+
+
+def etcd_checks(clients, cluster, folder):
+    return {"clientv3": clients.contenders(
+                "/clientv3", [golang.build(HERE / "drill/clientv3.go", folder), cluster.endpoints]),
+            "etcdctl watch": clients.etcdctl_watch(),
+            "etcdctl lock": clients.etcdctl_lock(),
+            **{"python3-etcd3 at member %d" % n: clients.watcher("/py%d" % n, [*PYTHON, "etcd3", member.endpoint])
+               for n, member in enumerate(cluster, 1)}}
+
+
+def consul_checks(clients, cluster, folder):
+    return {"python3-consul at member %d" % n:
+            clients.contenders("/py%d" % n, [*PYTHON, "consul", member.consul.address])
+            for n, member in enumerate(cluster, 1)}
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
+    etcd_cluster.need(etcdctl="etcd-client")
+    golang.need("go.etcd.io/etcd/clientv3", "golang-etcd-server-dev")
+    golang.need("github.com/samuel/go-zookeeper", "golang-github-samuel-go-zookeeper-dev")
+    if jvm.missing("curator") or "PANDO_ZK_WATCHER" not in os.environ:
+        pandotest.skip("the drill needs the packages libcurator-recipes-java and libzookeeper-mt-dev")
+    makers = {"zookeeper": zookeeper_checks, "etcd": etcd_checks, "consul": consul_checks}
+    with drill.start(t) as site, tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
+        checks = {}
+        for protocol in site.protocols:
+            checks.update(makers[protocol](Clients(site, stack, protocol), site.cluster, folder))
+        drill.run(t, site, checks)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
