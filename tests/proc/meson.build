@@ -140,6 +140,7 @@ if with_etcd
     'revocation': ['security/test_revocation.py', ['threads']],
     'keyspace-access': ['etcd/test_keyspace_access.py'],
     'keyspace-costs': ['etcd/test_keyspace_costs.py'],
+    'workers': ['etcd/test_workers.py', ['threads']],
     'drain': ['etcd/test_drain.py', ['threads'], bad_disk],
     'renewals': ['etcd/test_renewals.py', ['threads'], bad_disk],
     'past-readers': ['etcd/test_past_readers.py', ['big']],

@@ -79,7 +79,7 @@ LAYERS = {
     ),
     "daemon/net/http/": (
         FLOOR + ["daemon/base/audit_event.h", "daemon/base/limits.h", "daemon/os/", "daemon/base/srv_gate.h",
-                 "daemon/net/tls/"], ANY_SYSTEM),
+                 "daemon/base/minmax.h", "daemon/net/tls/"], ANY_SYSTEM),
     "daemon/front/port/channel/": (FLOOR + ["daemon/core/server/srv.h", LOAN], ANY_SYSTEM),
     "daemon/front/port/": (FLOOR + ["daemon/front/port/channel/", "daemon/net/http/http.h",
                                     "daemon/os/os_clock.h", "daemon/os/os_say.h",
@@ -156,7 +156,7 @@ LIBRARIES = {
                   "libclient/tls/tls_config.c",
                   "daemon/disk/data/data_load.c", "daemon/os/", "daemon/net/tls/",
                   "daemon/run/", "libclient/loop/", "libclient/sync/", "recipes/"] + PEERS + BENCH + THREADS,
-    "stdatomic.h": ["daemon/front/etcd/etcd_call.c",
+    "stdatomic.h": ["daemon/front/etcd/etcd_call.c", "daemon/net/http/http_account.h",
                     "daemon/disk/data/", "daemon/os/", "daemon/run/", "daemon/net/tls/",
                     "libclient/loop/", "libclient/sync/", "tools/pando/locks/"] + PEERS + BENCH + THREADS,
 }

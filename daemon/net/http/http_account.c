@@ -112,7 +112,8 @@ static void on_check(evutil_socket_t fd, short what, void *arg)
 	ask_total(b);
 	while (must_evict(b, b->account->state_bytes, b->state_bytes, state_limit(b)))
 		evict_charge(b, rt_list_entry(b->charges.next, struct http_charge, link),
-			"the tree or other clients need the memory, and it was idle for longest; raise memoryBudgetBytes");
+			"the tree or other clients need the memory, and it was idle for longest; "
+			"raise memoryBudgetBytes");
 	settle_work(b);
 	b->checks = may_have_to_evict(b);
 	if (!b->checks)
