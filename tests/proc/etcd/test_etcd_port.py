@@ -454,7 +454,7 @@ def configuration(t):
     with tempfile.TemporaryDirectory() as folder:
         for words, text in ((["--etcd", "2379"], "etcdAddress=2379 is not an address"),
                             (["-D", "etcdRoot=/"], "cannot hold keys"), (["-D", "etcdRoot=a"], "cannot hold keys"),
-                            *((["-D", "etcdVersion=" + bad], "3.MINOR.PATCH") for bad in ("", "3.6", "3.06.1")),
+                            *((["-D", "etcdVersion=" + bad], "3.MINOR.PATCH") for bad in ("3", "3.6", "3.06.1")),
                             (["-D", "etcdRoot=/zookeeper/a"], "cannot hold keys"),
                             (["-D", "etcdAdvertise=1=a.test"], "not an address that clients can use"),
                             (["-D", "etcdAdvertise=0.0.0.0:2379"], "not an address that clients can use"),

@@ -201,7 +201,7 @@ def many_watch_streams(t):
         streams = [c.open(WATCH, framed([(1, ALL)]), end=False) for _ in range(most + 1)]
         t.ok(all(c.next(stream)[3] == [1] for stream in streams[:most]), "they are created")
         t.eq(c.finish(streams[-1]).status[0], EXHAUSTED, "one too many")
-        t.ok("Watch refused: the connection has %d streams" % most in server.stderr(), "which is logged")
+        pandotest.wait_until(lambda: "this connection has too many streams" in server.stderr(), "a line in the log")
         t.eq(c.call(PUT, [(1, b"k")]).status, OK, "other calls go on")
 
 
