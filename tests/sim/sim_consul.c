@@ -1,5 +1,8 @@
 /* Clients of Consul's sessions, locks and blocking queries. They peek at the model to choose their requests, but what
- * they believe follows only from their own requests and replies. The invariants are those of sim_consul.h. */
+ * they believe follows only from their own requests and replies. The invariants are those of sim_consul.h.
+ *
+ * Clients destroy no session that another still uses, and delete no key that is held. They give up a session whose
+ * release has no answer, since that may still be applied. */
 #include "tests/sim/sim_consul.h"
 
 #include "daemon/core/dialect/consul_query.h"

@@ -5,7 +5,30 @@
  * G3  a client's timeouts are long enough for a commit
  *
  * Distant and narrow links and slow disks stay as they are. Deadlines scale with them, and are generous: a run goes on
- * only until everything is done, so a long deadline costs nothing, and a livelock misses any. */
+ * only until everything is done, so a long deadline costs nothing, and a livelock misses any.
+ *
+ * A deadline is a fixed time, plus some commits at the run's latency, plus the time that its links need for all data.
+ *
+ * What the simulator spares the servers, beyond CAVEATS in pando-simulator(7):
+ *
+ * - Clients' timeouts and grace periods grow with the latency of a commit, since a client that gives up before its
+ *   handshake is committed is never served. With slow links or disks, a client runs one further recipe instead of
+ *   three, and then has no grace period, since its pings wait behind too many requests.
+ * - After the repair, clients are paced to G2: a queue that is fed faster than it drains has no bound on its delay.
+ * - Each contender for the lock lengthens the deadline. They are served in turn, as are queued writes when few may be
+ *   in flight. After the repair they stop giving up, or one might never get its turn.
+ * - Random delays, lost messages and sync times shrink after the repair. They are faults: a sync can take 45 seconds.
+ * - A second ensemble id is no failure until it has a leader (O2 in sim_operator.c).
+ * - The operator wipes a server that has a second history or has taken part in its elections, since no server can know
+ *   which history its users want. The operator wipes all servers if none has data and each has joined a lost ensemble,
+ *   whose founder cannot tell a lost first write from a lost disk.
+ * - An empty joiner may keep the id of a lost ensemble while it is not a member, since only members are called.
+ * - Disks hold about 16 MiB of log, beyond which the leader rightly stops keeping it. Snapshots are too small to show
+ *   a window that is too large; a unit test covers that.
+ * - A pause begins between two iterations of a server's loops. Only the disk workers stall by themselves.
+ * - An address always leads to the one server with that id, and a replaced server never reaches a member again.
+ * - Hellos and clients' bytes take no bandwidth. A queue shared by links would need a model of congestion control.
+ * - Simulated older releases lack the fast path and the snapshot window. */
 #include "tests/sim/sim.h"
 
 #include <stdio.h>

@@ -9,7 +9,11 @@
  * committed and on every member, and every read answered.
  *
  * How much of each happens is drawn for each run, so that some have a quiet network and much of one thing. A failed
- * run says its seed; with --verbose it tells what was done. */
+ * run says its seed; with --verbose it tells what was done.
+ *
+ * Whatever a follower commits first must be on the disks of a quorum, and elections must end even if syncs always take
+ * several election timeouts. A quarter of the runs have syncs that vary. They turn off both of the server's remedies
+ * for failing elections, which would hide defects in the election itself. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

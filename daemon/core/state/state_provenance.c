@@ -1,5 +1,7 @@
 /* Provenance: who asked for an entry and why, and what its changes replaced. It is computed only for a batch that
- * asks for it, and nothing in the state depends on it. */
+ * asks for it, and nothing in the state depends on it.
+ *
+ * The entry of a write through the HTTP API has an empty identity of the scheme "http" first. */
 #include "daemon/core/state/state_int.h"
 
 static struct rt_vec hold_acl(const struct op_context *c, uint32_t number)

@@ -1,5 +1,26 @@
 /* The history's SQLite file. Every table has the same three columns: an id, a small head that begins with two
- * checksums, and a body. SQLite itself has none, and a row that is silently wrong would become a wrong answer. */
+ * checksums, and a body. SQLite itself has none, and a row that is silently wrong would become a wrong answer.
+ *
+ * The first CRC-32C covers the table's number, the id and the rest of the head, and the second the body. SQLite's
+ * user_version is the format. The records are those of schema/disk.def and schema/wire.def:
+ *
+ *     table       id                           head               body
+ *     meta        1                            history_meta       the gaps
+ *     meta        2                                               history_steps
+ *     meta        3                                               history_subtree_gaps
+ *     meta        4                            history_purged
+ *     meta        8                            history_access
+ *     meta        9                                               gaps that hide ACLs
+ *     blocks      consecutive                  history_block      32 KiB of changes
+ *     segments    first block, of up to 8192   history_segment
+ *     postings    first block * 1024 + bucket                     history_postings
+ *     policies    zxid                         1 if there is one  the access policy
+ *     tombstones  first block * 2^24 + bucket                     history_tombstones
+ *
+ * The change of a session has the root's ACL as its old one. The postings of the newest blocks are rebuilt at a start.
+ *
+ * Commits are synced only at checkpoints. The state file waits up to a second for a commit, unless writes are throttled
+ * or somebody needs the flush, so that replaying the log regenerates what a crash of the process has lost. */
 #include "daemon/records/history/history_int.h"
 
 #include <errno.h>

@@ -4,7 +4,12 @@
  *
  * Rows are grouped by the segment that has the deletion, so that writes stay within a small part of the file and rows
  * are pruned with their segment. Within it, a row has the tombstones of the paths whose keys begin with the same bits.
- * Paths with the same key would only hide too much. */
+ * Paths with the same key would only hide too much.
+ *
+ * A deleted node gets a tombstone in two cases: its ACL was changed after its creation and denies somebody the read or
+ * admin permission, or it has ever had children and its ACL denies somebody the read permission. A replaced ACL gets
+ * one too, unless both it and the new one let everybody read; in a multi, so does the new one. Tombstones count towards
+ * the history's size. */
 #include "daemon/records/history/history_int.h"
 
 #include "schema/runtime/rt_hash.h"

@@ -18,7 +18,9 @@
  *     the transaction that applies it to T, and so never changes the state.
  * S3  No id is in both: a later batch first takes its ids out of them.
  *
- * A row's checksum is that of the overlaid row, and the digest covers the deleted ids. */
+ * A row's checksum is that of the overlaid row, and the digest covers the deleted ids.
+ *
+ * In staged_T, 0.5 stands for a column that has become NULL. */
 #include "daemon/disk/store/db/store_db_int.h"
 
 /* Stands for a column that has become NULL. No column holds real numbers. */

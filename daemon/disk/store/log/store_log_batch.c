@@ -1,5 +1,10 @@
 /* Batches as they stand in a segment: their checksums, whether they stand up, and a window for who reads many of
- * them one after the other. */
+ * them one after the other.
+ *
+ * A header without records is a durability marker. It is synced only at a clean shutdown, since losing it merely leaves
+ * the previous batch unconfirmed. In format 2 it ends the segment, and the next batch overwrites it. In format 1,
+ * markers stay between batches, and a clean shutdown writes them until one starts in a different 512-byte sector from
+ * the end of the last records, if the segment has space. */
 #include "daemon/disk/store/log/store_log_int.h"
 
 #include <errno.h>
