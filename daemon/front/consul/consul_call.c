@@ -36,8 +36,7 @@ void consul_reply_text(struct http_request *req, int status, const char *text)
 
 static void stop_waiting(struct consul_call *call)
 {
-	if (event_initialized(&call->timer))
-		event_del(&call->timer);
+	port_wait_done(&call->wait);
 	port_cancel(&call->request);
 	port_watcher_free(call->watcher);
 	call->watcher = NULL;
@@ -106,7 +105,7 @@ void consul_reply_body(struct consul_call *call, int status, const char *type)
 		call_end(call);
 	} else {
 		stop_waiting(call);
-		http_on_close(call->req, on_close, call);
+		port_wait_watch(&call->wait);
 		http_on_drain(call->req, on_drain, call);
 		on_drain(call->req, call);
 	}
@@ -267,6 +266,11 @@ void consul_send_frame(struct consul_call *call, int32_t op, struct port_frame f
 	uint8_t expected_status, consul_reply_fn *on_reply)
 {
 	call->writes = op != WIRE_OP_PANDO_KEYS_READ && op != WIRE_OP_PANDO_KEYS_LEASES;
+	/* A write runs to its end, so that what it holds in the shard stays counted. */
+	if (!call->writes)
+		port_wait_watch_after(&call->wait, SLOW_MS);
+	else
+		port_wait_done(&call->wait);
 	/* As in Consul, a stale read waits for no leader. */
 	call->request.defer_ms = call->query.allows_stale && !call->writes &&
 						 !call->query.catches_up
@@ -373,18 +377,6 @@ static bool take_parameters(struct consul_call *call, struct consul_error *ret_e
 	return take_blocking(call, ret_error);
 }
 
-/* Quick reads are spared the cost of watching their sockets. Slow ones must not outlive their clients. */
-static void on_slow(evutil_socket_t fd, short what, void *arg)
-{
-	struct consul_call *call = arg;
-	if (call->writes)
-		return;
-	if (http_closed(call->req))
-		consul_call_abort(call);
-	else
-		http_on_close(call->req, on_close, call);
-}
-
 struct consul_call *consul_call_begin(struct consul *consul, struct http_request *req)
 {
 	if (consul->port == NULL) {
@@ -395,6 +387,7 @@ struct consul_call *consul_call_begin(struct consul *consul, struct http_request
 	struct consul_error error;
 	call->consul = consul;
 	call->req = req;
+	port_wait_init(&call->wait, http_event_base(consul->server), req, on_close, call);
 	port_body_init(&call->out, port_scale_of(consul->port), weigh_body, call);
 	consul_body_init(call, &call->out.text);
 	rt_list_append(&consul->calls, &call->link);
@@ -403,14 +396,5 @@ struct consul_call *consul_call_begin(struct consul *consul, struct http_request
 		return NULL;
 	}
 	log_in(call);
-	/* A write runs to its end, so that what it holds in the shard stays counted. */
-	if (http_method(req) == HTTP_GET && call->query.min_index > 0) {
-		http_on_close(req, on_close, call);
-	} else {
-		struct timeval after = http_timeval(SLOW_MS);
-		MUST(evtimer_assign(&call->timer, http_event_base(consul->server), on_slow, call) ==
-			0);
-		MUST(evtimer_add(&call->timer, &after) == 0);
-	}
 	return call;
 }

@@ -11,13 +11,11 @@
 #ifndef PANDO_CONSUL_INT_H
 #define PANDO_CONSUL_INT_H
 
-#include <event2/event.h>
-#include <event2/event_struct.h>
-
 #include "daemon/core/dialect/consul_query.h"
 #include "daemon/front/consul/consul.h"
 #include "daemon/front/consul/consul_parse.h"
 #include "daemon/front/port/port_keys.h"
+#include "daemon/front/port/port_wait.h"
 #include "schema/runtime/rt_list.h"
 
 struct consul {
@@ -51,7 +49,7 @@ struct consul_call {
 	bool consistent;
 	/* Of a blocking query. */
 	int64_t wait_ms;
-	struct event timer;
+	struct port_wait wait;
 	struct port_watcher *watcher; /* NULL until it first waits */
 	consul_step_fn *read_again;
 
@@ -139,10 +137,15 @@ void consul_format_string(struct rt_slice text, struct rt_buf *out);
 /* Appends a key's entry as a JSON object. */
 void consul_format_entry(const struct keys_pair *pair, struct port_body *body);
 
+/* ---- consul_kv.c ---- */
+
+/* Finishes a read of /v1/kv with those pairs, which must be in port_loans. */
+void consul_answer_read(struct consul_call *call, int64_t index, struct key_loan *found);
+
 /* ---- consul_watch.c ---- */
 
 /* Waits until the key or prefix of call->op changes after that revision, or the time is up, and then
- * calls read_again. */
+ * calls read_again, unless the change itself is the answer. */
 void consul_wait(struct consul_call *call, int64_t revision, consul_step_fn *read_again);
 /* Calls read_again after that time, or the query's own if that is shorter. */
 void consul_pause(struct consul_call *call, int64_t ms, consul_step_fn *read_again);

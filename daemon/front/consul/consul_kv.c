@@ -34,8 +34,9 @@ static void format_raw(void *arg, const struct key_item *item, struct port_body 
 	port_body_add_value(out, item->pair.value, false);
 }
 
-static void answer_read(struct consul_call *call, struct key_loan *found)
+void consul_answer_read(struct consul_call *call, int64_t index, struct key_loan *found)
 {
+	consul_set_index(call, index);
 	bool lists_keys = consul_has(call, "keys");
 	if (found->count == 0 && !(lists_keys && call->op.key.len == 0)) {
 		consul_reply_body(call, 404, NULL);
@@ -73,8 +74,7 @@ static void on_read(struct consul_call *call, struct port_reply *reply)
 	} else if (step == CONSUL_WAIT) {
 		consul_wait(call, facts.revision, send_read);
 	} else {
-		consul_set_index(call, index);
-		answer_read(call, found);
+		consul_answer_read(call, index, found);
 	}
 }
 

@@ -1,51 +1,54 @@
-/* Blocking queries. One waits with a watch that only signals, and then reads again. */
+/* Blocking queries. One for a prefix waits for a signal, and reads again. One for a key is answered from its event. */
 #include "daemon/front/consul/consul_int.h"
 
-/* At most one read is under way: a later reason to read is covered by query.is_over, or by the
- * revision from which that read has the call wait again. */
-static void wake(struct consul_call *call, const struct keys_notice *notice)
+static void resume(void *arg)
 {
-	consul_step_fn *read_again = call->read_again;
-	consul_query_wake(&call->query, notice);
-	call->read_again = NULL;
-	if (read_again != NULL) {
-		port_cancel(&call->request);
-		read_again(call);
-	}
+	struct consul_call *call = arg;
+	if (call->wait.is_over)
+		consul_query_wake(&call->query, NULL);
+	port_cancel(&call->request);
+	call->read_again(call);
 }
-
-static void on_timer(evutil_socket_t fd, short what, void *arg) { wake(arg, NULL); }
 
 bool consul_drain(struct consul *consul)
 {
 	if (consul == NULL)
 		return true;
 	rt_list_each (&consul->calls, link, next)
-		wake(rt_list_entry(link, struct consul_call, link), NULL);
+		port_wait_wake(&rt_list_entry(link, struct consul_call, link)->wait, true);
 	return rt_list_empty(&consul->calls);
-}
-
-static void start_timer(struct consul_call *call, int64_t ms)
-{
-	struct timeval after = http_timeval(ms);
-	MUST(evtimer_assign(&call->timer, http_event_base(call->consul->server), on_timer, call) ==
-		0);
-	MUST(evtimer_add(&call->timer, &after) == 0);
 }
 
 void consul_pause(struct consul_call *call, int64_t ms, consul_step_fn *read_again)
 {
 	call->read_again = read_again;
-	start_timer(call, ms < call->wait_ms ? ms : call->wait_ms);
+	port_wait_block(&call->wait, ms < call->wait_ms ? ms : call->wait_ms);
+	port_wait_sleep(&call->wait, resume);
 }
 
 static void on_notice(void *arg, const struct keys_header *header, const struct keys_notice *notice)
 {
-	wake(arg, notice);
+	struct consul_call *call = arg;
+	struct rt_list *loans = port_loans(call->consul->port);
+	consul_query_wake(&call->query, notice);
+	if (!rt_list_empty(loans) && !notice->more) {
+		struct key_loan *events = rt_list_entry(loans->next, struct key_loan, link);
+		key_loan_pop(events, events->count - 1);
+		struct key_item last = key_loan_at(events, 0);
+		/* A read at that revision would have found just this pair, and been answered with its index. */
+		if (!last.deleted && (uint64_t)last.pair.mod_revision > call->query.min_index) {
+			consul_answer_read(call, last.pair.mod_revision, events);
+			return;
+		}
+	}
+	port_wait_wake(&call->wait, call->query.is_over);
 }
 
 /* The member may have installed a snapshot, or lost its leader. The next read shows which. */
-static void on_lost(void *arg, int32_t err) { wake(arg, NULL); }
+static void on_lost(void *arg, int32_t err)
+{
+	port_wait_wake(&((struct consul_call *)arg)->wait, true);
+}
 
 static void on_watching(struct port_request *request, struct port_reply *reply)
 {
@@ -56,20 +59,22 @@ static void on_watching(struct port_request *request, struct port_reply *reply)
 void consul_wait(struct consul_call *call, int64_t revision, consul_step_fn *read_again)
 {
 	static const struct port_watcher_hooks hooks = { on_notice, on_lost };
-	ASSERT(!call->query.is_over && call->read_again == NULL);
+	bool is_prefix = call->op.verb == CONSUL_GET_TREE;
+	ASSERT(!call->query.is_over);
 	if (call->watcher == NULL) {
 		call->watcher = port_watcher_new(call->login, &hooks, call);
-		start_timer(call, call->wait_ms);
+		port_wait_block(&call->wait, call->wait_ms);
 	}
 	struct rt_buf end, body;
 	rt_buf_init(&end, SIZE_MAX);
 	rt_buf_init(&body, SIZE_MAX);
 	PORT_PUT(&body, keys_watch_request, .space = consul_space(call),
-		.span = consul_span(call->op.key, call->op.verb == CONSUL_GET_TREE, &end),
-		.start_revision = revision + 1, .flags = KEYS_WATCH_FLAG_SIGNAL);
+		.span = consul_span(call->op.key, is_prefix, &end), .start_revision = revision + 1,
+		.flags = is_prefix ? KEYS_WATCH_FLAG_SIGNAL : KEYS_WATCH_FLAG_LEND);
 	call->read_again = read_again;
 	port_watcher_send(call->watcher, WIRE_OP_PANDO_KEYS_WATCH, consul_slice(&body),
 		&call->request, on_watching);
 	rt_buf_done(&end);
 	rt_buf_done(&body);
+	port_wait_sleep(&call->wait, resume);
 }

@@ -3,15 +3,20 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 
+#include "schema/errors_gen.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/runtime/rt_set.h"
 
+#define TICK_MS 1000
+
 struct port_hub {
 	struct event_base *base;
 	struct channel *channel;
-	struct rt_set conns; /* the open ones, by number */
-	struct event submit, deliver;
+	struct rt_set conns;    /* the open ones, by number */
+	struct rt_list waiting; /* those with unanswered requests */
+	uint64_t ticks;
+	struct event submit, deliver, tick;
 	bool submit_due;
 	port_defers_fn *defers; /* may be NULL */
 	void *defers_arg;
@@ -33,6 +38,53 @@ static void on_submit(evutil_socket_t fd, short what, void *arg)
 	channel_submit(hub->channel);
 }
 
+static void lose(struct port_conn *conn, int32_t err)
+{
+	port_conn_close(conn);
+	conn->hooks->on_lost(conn, err);
+}
+
+static void on_tick(evutil_socket_t fd, short what, void *arg)
+{
+	struct port_hub *hub = arg;
+	struct rt_list overdue;
+	rt_list_init(&overdue);
+	hub->ticks++;
+	rt_list_each (&hub->waiting, link, next) {
+		struct port_conn *conn = rt_list_entry(link, struct port_conn, waiting);
+		if (conn->paused)
+			conn->heard_tick = hub->ticks;
+		if (hub->ticks - conn->heard_tick > PORT_PATIENCE_MS / TICK_MS) {
+			rt_list_remove(link);
+			rt_list_append(&overdue, link);
+		}
+	}
+	while (!rt_list_empty(&overdue)) /* a hook may close others, which then leave the list */
+		lose(rt_list_entry(overdue.next, struct port_conn, waiting), ZK_CONNECTION_LOSS);
+}
+
+static void take_message(struct port_conn *conn, struct rt_reader body)
+{
+	struct wire_reply_header header = { 0 };
+	if (!conn->shakes_hands)
+		PORT_DECODE(&body, wire_reply_header, &header);
+	conn->heard_tick = conn->hub->ticks;
+	if (port_refuses_caller(header.err) ||
+		(header.xid == WIRE_XID_AUTH && header.err != ZK_OK)) {
+		lose(conn, header.err);
+	} else if (header.xid == WIRE_XID_NOTIFICATION || header.xid == WIRE_XID_KEYS_NOTICE) {
+		conn->hooks->on_notice(conn, &header, body);
+	} else if (header.xid == WIRE_XID_AUTH) {
+		if (rt_left(&body) > 0 && conn->hooks->on_token != NULL)
+			conn->hooks->on_token(conn, &header, body);
+	} else if (header.xid > 0 || conn->shakes_hands) {
+		ASSERT(conn->unanswered > 0);
+		if (--conn->unanswered == 0)
+			rt_list_remove(&conn->waiting);
+		conn->hooks->on_reply(conn, &header, body);
+	}
+}
+
 static void take_frame(void *arg, uint64_t number, struct rt_slice frame)
 {
 	struct port_hub *hub = arg;
@@ -44,9 +96,10 @@ static void take_frame(void *arg, uint64_t number, struct rt_slice frame)
 		return;
 	if (frame.p == NULL) {
 		conn->wrote_nothing = !channel_has_written(hub->channel);
-		port_conn_close(conn);
+		lose(conn, ZK_CONNECTION_LOSS);
+	} else {
+		take_message(conn, rt_reader_of(frame.p, frame.len));
 	}
-	conn->on_frame(conn, frame);
 }
 
 static void on_deliver(evutil_socket_t fd, short what, void *arg)
@@ -64,6 +117,10 @@ struct port_hub *port_hub_new(struct event_base *base, struct channel *channel)
 	MUST(event_assign(&hub->deliver, base, channel_fd(channel), EV_READ | EV_PERSIST,
 		     on_deliver, hub) == 0);
 	MUST(event_add(&hub->deliver, NULL) == 0);
+	struct timeval every = http_timeval(TICK_MS);
+	rt_list_init(&hub->waiting);
+	MUST(event_assign(&hub->tick, base, -1, EV_PERSIST, on_tick, hub) == 0);
+	MUST(event_add(&hub->tick, &every) == 0);
 	return hub;
 }
 
@@ -73,6 +130,7 @@ void port_hub_free(struct port_hub *hub)
 		return;
 	ASSERT(hub->conns.count == 0);
 	channel_leave(hub->channel);
+	event_del(&hub->tick);
 	event_del(&hub->submit);
 	event_del(&hub->deliver);
 	rt_set_done(&hub->conns);
@@ -109,26 +167,25 @@ void port_caller_init(struct port_caller *caller, const struct http_caller *from
 
 void port_caller_done(struct port_caller *caller) { rt_buf_done(&caller->identities); }
 
-static void attach(
-	struct port_conn *conn, struct port_hub *hub, uint64_t number, port_frame_fn *on_frame)
-{
-	ASSERT(!port_conn_is_open(conn));
-	*conn = (struct port_conn){ .hub = hub, .number = number, .on_frame = on_frame };
-	rt_set_add(&hub->conns, hash_of(number), conn);
-	submit_soon(hub);
-}
-
 void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct port_caller *caller,
-	struct rt_slice credential, port_frame_fn *on_frame)
+	struct rt_slice credential, const struct port_conn_hooks *hooks)
 {
 	struct rt_slice identities = rt_slice_of(caller->identities.p, caller->identities.len);
-	attach(conn, hub, channel_open_caller(hub->channel, &caller->peer, identities), on_frame);
+	ASSERT(!port_conn_is_open(conn));
+	*conn = (struct port_conn){ .hub = hub,
+		.number = channel_open_caller(hub->channel, &caller->peer, identities),
+		.hooks = hooks };
+	rt_list_init(&conn->waiting);
+	rt_set_add(&hub->conns, hash_of(conn->number), conn);
+	submit_soon(hub);
 	if (credential.p == NULL)
 		return;
 	struct rt_buf login;
 	rt_buf_init(&login, SIZE_MAX);
 	PORT_PUT(&login, wire_auth_packet, 0, rt_slice_str("digest"), credential);
 	port_conn_request(conn, WIRE_XID_AUTH, WIRE_OP_AUTH, rt_slice_of(login.p, login.len));
+	conn->unanswered = 0; /* nobody waits for that reply */
+	rt_list_remove(&conn->waiting);
 	explicit_bzero(login.p, login.len);
 	rt_buf_done(&login);
 }
@@ -136,6 +193,10 @@ void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct p
 void port_conn_send_frame(struct port_conn *conn, struct rt_blob *frame)
 {
 	ASSERT(port_conn_is_open(conn));
+	if (conn->unanswered++ == 0) {
+		conn->heard_tick = conn->hub->ticks;
+		rt_list_append(&conn->hub->waiting, &conn->waiting);
+	}
 	channel_send(conn->hub->channel, conn->number, frame);
 	submit_soon(conn->hub);
 }
@@ -157,10 +218,18 @@ void port_conn_request(struct port_conn *conn, int32_t xid, int32_t op, struct r
 	port_conn_send(conn, rt_slice_of(head, sizeof head), body);
 }
 
+void port_conn_handshake(struct port_conn *conn, struct rt_slice request)
+{
+	ASSERT(conn->unanswered == 0);
+	conn->shakes_hands = true;
+	port_conn_send(conn, request, (struct rt_slice){ 0 });
+}
+
 void port_conn_pause(struct port_conn *conn, bool paused)
 {
 	if (!port_conn_is_open(conn))
 		return;
+	conn->paused = paused;
 	channel_pause(conn->hub->channel, conn->number, paused);
 	submit_soon(conn->hub);
 }
@@ -179,5 +248,6 @@ void port_conn_close(struct port_conn *conn)
 	channel_close(conn->hub->channel, conn->number);
 	submit_soon(conn->hub);
 	rt_set_remove(&conn->hub->conns, hash_of(conn->number), conn);
+	rt_list_remove(&conn->waiting);
 	conn->number = 0;
 }

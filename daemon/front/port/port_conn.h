@@ -1,12 +1,19 @@
-/* Internal connections, for the modules of the HTTP thread that act for callers. They share the
- * client's end of one channel, which the hub drives from that thread's event loop: what they send in
- * one iteration reaches the shard as one batch. */
+/* The client of a shard that all ports use. A connection logs its caller in, sends requests, sorts what comes back
+ * into replies and notices, and gives up on a shard that stays silent. Those of one event loop share a hub, so what
+ * they send in one iteration reaches the shard as one batch. */
 #ifndef PANDO_PORT_CONN_H
 #define PANDO_PORT_CONN_H
 
 #include "daemon/front/port/channel/channel.h"
 #include "daemon/net/http/http.h"
 #include "schema/wire_gen.h"
+
+#define PORT_PATIENCE_MS 30000 /* a connection whose shard answers nothing for so long is lost */
+
+/* Decodes a generated record that this same program has encoded. */
+#define PORT_DECODE(reader, record, ret)                                                           \
+	(*(ret) = (struct record){ 0 },                                                            \
+		record##_decode(reader, ret) == 0 ? (void)0 : UNREACHABLE(#record))
 
 /* Appends a generated record, given by its initialisers, to a buffer without a bound:
  * PORT_PUT(out, keys_span, .key = key). */
@@ -38,7 +45,7 @@ struct port_hub *port_hub_new(struct event_base *base, struct channel *channel);
 void port_hub_free(struct port_hub *hub);
 /* The loop that it was given. */
 struct event_base *port_hub_base(const struct port_hub *hub);
-/* As channel_loans, during a port_frame_fn. */
+/* As channel_loans, during one of a connection's hooks. */
 struct rt_list *port_hub_loans(const struct port_hub *hub);
 
 /* Whether a request should wait for the member to be ready. `stale` is for a read that needs no leader. */
@@ -59,15 +66,28 @@ void port_caller_init(struct port_caller *caller, const struct http_caller *from
 void port_caller_done(struct port_caller *caller);
 
 struct port_conn;
-/* Takes a frame without its length, valid for the call. A null one says that the shard has ended
- * the connection, which is then closed. */
-typedef void port_frame_fn(struct port_conn *conn, struct rt_slice frame);
+/* The body is valid for the call. */
+typedef void port_message_fn(
+	struct port_conn *conn, const struct wire_reply_header *header, struct rt_reader body);
+
+/* Each may close and free the connection. */
+struct port_conn_hooks {
+	port_message_fn *on_reply;  /* in the order of the requests */
+	port_message_fn *on_notice; /* of a watch */
+	/* It has been closed. With another error than ZK_CONNECTION_LOSS, the login has failed or is missing. */
+	void (*on_lost)(struct port_conn *conn, int32_t err);
+	port_message_fn *on_token; /* the reply to a login that has one; may be NULL */
+};
 
 /* Part of its owner's struct. A zeroed one is closed, and a closed one can be opened again. */
 struct port_conn {
 	struct port_hub *hub;
 	uint64_t number; /* 0 while it is closed */
-	port_frame_fn *on_frame;
+	const struct port_conn_hooks *hooks;
+	size_t unanswered;
+	struct rt_list waiting; /* in the hub while there are any */
+	uint64_t heard_tick;
+	bool paused, shakes_hands;
 	bool wrote_nothing; /* the shard has ended it before any of its writes was proposed */
 };
 
@@ -75,16 +95,17 @@ struct port_conn {
 static inline bool port_conn_is_open(const struct port_conn *conn) { return conn->number != 0; }
 
 /* Opens a caller's connection. Unless the credential is null, it begins with a digest login with
- * that "user:password", which is checked, throttled and audited as on the client port. The reply has
- * the xid WIRE_XID_AUTH. */
+ * that "user:password", which is checked, throttled and audited as on the client port. */
 void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct port_caller *caller,
-	struct rt_slice credential, port_frame_fn *on_frame);
-/* As srv_input_frame. */
+	struct rt_slice credential, const struct port_conn_hooks *hooks);
+/* Sends a request as srv_input_frame takes it. Its xid must be positive. */
 void port_conn_send_frame(struct port_conn *conn, struct rt_blob *frame);
 /* Sends one frame, which is head and then body. */
 void port_conn_send(struct port_conn *conn, struct rt_slice head, struct rt_slice body);
 /* Sends a request_header and that body. */
 void port_conn_request(struct port_conn *conn, int32_t xid, int32_t op, struct rt_slice body);
+/* Sends a connect_request as its last. The reply is a connect_response, and gets a header of zeros. */
+void port_conn_handshake(struct port_conn *conn, struct rt_slice request);
 /* Stops or resumes the delivery of its frames; some may be on their way. A closed one is fine. */
 void port_conn_pause(struct port_conn *conn, bool paused);
 /* As srv_withdraw. It must be open. */

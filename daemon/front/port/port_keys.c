@@ -15,7 +15,6 @@
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
-#define TICK_MS 1000
 #define POLL_MS 25
 #define REQUEST_OVERHEAD_BYTES 128u                 /* here, in the channel and in the shard */
 #define LANE_BYTES 1024u                            /* likewise, without its identities */
@@ -29,8 +28,6 @@ struct port {
 	struct rt_list waiting; /* lanes */
 	struct rt_list cleanups;
 	size_t cleanup_count, client_count;
-	struct event tick;
-	uint64_t ticks;
 	struct rt_list deferring; /* lanes */
 	struct event poll;
 };
@@ -60,7 +57,6 @@ struct lane {
 	struct rt_list *
 		withdrawn; /* the last of `pending` that the shard is to skip, or the list itself */
 	int32_t last_xid;
-	uint64_t progress_tick;
 	bool paused; /* by its watcher */
 };
 
@@ -241,8 +237,9 @@ static void lane_withdraw(struct lane *lane)
 		port_conn_withdraw(&lane->conn, xid);
 }
 
-static void lane_lose(struct lane *lane, int32_t err)
+static void lane_lose(struct port_conn *conn, int32_t err)
 {
+	struct lane *lane = rt_list_entry(conn, struct lane, conn);
 	struct rt_list failed;
 	lane_close(lane, &failed);
 	if (lane->kind == LANE_WATCHES) {
@@ -256,14 +253,16 @@ static void lane_lose(struct lane *lane, int32_t err)
 			&(struct port_reply){ .err = err });
 }
 
-static void take_notice(struct lane *lane, struct rt_reader *body)
+static void take_notice(
+	struct port_conn *conn, const struct wire_reply_header *h, struct rt_reader body)
 {
+	struct lane *lane = rt_list_entry(conn, struct lane, conn);
 	ASSERT(lane->kind == LANE_WATCHES);
 	struct port_watcher *watcher = rt_list_entry(lane, struct port_watcher, lane);
 	struct keys_header header;
 	struct keys_notice notice;
-	PORT_DECODE(body, keys_header, &header);
-	PORT_DECODE(body, keys_notice, &notice);
+	PORT_DECODE(&body, keys_header, &header);
+	PORT_DECODE(&body, keys_notice, &notice);
 	watcher->hooks->on_notice(watcher->arg, &header, &notice);
 }
 
@@ -272,8 +271,11 @@ static bool means_unavailable(int32_t err)
 	return err == ZK_NOT_READ_ONLY || err == ZK_SESSION_EXPIRED || err == ZK_SESSION_MOVED;
 }
 
-static void take_reply(struct lane *lane, int32_t err, int64_t zxid, struct rt_reader body)
+static void take_reply(
+	struct port_conn *conn, const struct wire_reply_header *h, struct rt_reader body)
 {
+	struct lane *lane = rt_list_entry(conn, struct lane, conn);
+	int32_t err = h->err;
 	ASSERT(!rt_list_empty(&lane->pending)); /* P1 */
 	struct port_pending *pending = rt_list_entry(lane->pending.next, struct port_pending, link);
 	if (lane->withdrawn == &pending->link)
@@ -282,9 +284,9 @@ static void take_reply(struct lane *lane, int32_t err, int64_t zxid, struct rt_r
 	if (rt_list_empty(&lane->pending))
 		rt_list_remove(&lane->waiting);
 	lane_withdraw(lane);
-	struct port_reply reply = {
-		.err = means_unavailable(err) ? ZK_CONNECTION_LOSS : err, .zxid = zxid, .body = body
-	};
+	struct port_reply reply = { .err = means_unavailable(err) ? ZK_CONNECTION_LOSS : err,
+		.zxid = h->zxid,
+		.body = body };
 	if (err == ZK_OK && pending->op != WIRE_OP_PANDO_BACKUP)
 		PORT_DECODE(&reply.body, keys_header, &reply.header);
 	if (reply.header.status == KEYS_STATUS_NOT_SMALL && pending->request != NULL) {
@@ -298,40 +300,23 @@ static void take_reply(struct lane *lane, int32_t err, int64_t zxid, struct rt_r
 	complete(pending, &reply);
 }
 
-static void take_token(struct port_login *login, struct rt_reader *body)
+static void take_token(
+	struct port_conn *conn, const struct wire_reply_header *h, struct rt_reader body)
 {
+	struct port_login *login = rt_list_entry(conn, struct lane, conn)->login;
 	struct wire_sasl_response reply;
-	PORT_DECODE(body, wire_sasl_response, &reply);
+	PORT_DECODE(&body, wire_sasl_response, &reply);
 	ASSERT(reply.token.p != NULL && reply.token.len == sizeof login->token.text - 1);
 	memcpy(login->token.text, reply.token.p, reply.token.len);
 }
 
-static void on_frame(struct port_conn *conn, struct rt_slice frame)
-{
-	struct lane *lane = rt_list_entry(conn, struct lane, conn);
-	if (frame.p == NULL) {
-		lane_lose(lane, ZK_CONNECTION_LOSS);
-		return;
-	}
-	struct rt_reader body = rt_reader_of(frame.p, frame.len);
-	struct wire_reply_header header;
-	PORT_DECODE(&body, wire_reply_header, &header);
-	lane->progress_tick = lane->login->client->port->ticks;
-	if (port_refuses_caller(header.err))
-		lane_lose(lane, header.err);
-	else if (header.xid == WIRE_XID_AUTH && rt_left(&body) > 0)
-		take_token(lane->login, &body);
-	else if (header.xid == WIRE_XID_KEYS_NOTICE)
-		take_notice(lane, &body);
-	else if (header.xid > 0)
-		take_reply(lane, header.err, header.zxid, body);
-}
-
 static void lane_open(struct lane *lane)
 {
+	static const struct port_conn_hooks hooks = { take_reply, take_notice, lane_lose,
+		take_token };
 	struct port_client *client = lane->login->client;
 	port_conn_open(
-		&lane->conn, client->port->hub, &client->caller, lane->login->credential, on_frame);
+		&lane->conn, client->port->hub, &client->caller, lane->login->credential, &hooks);
 	if (lane_is_paused(lane))
 		port_conn_pause(&lane->conn, true);
 }
@@ -341,10 +326,8 @@ static void lane_transmit(struct lane *lane, struct port_pending *pending)
 	struct port *port = lane->login->client->port;
 	if (!port_conn_is_open(&lane->conn))
 		lane_open(lane);
-	if (rt_list_empty(&lane->pending)) {
-		lane->progress_tick = port->ticks;
+	if (rt_list_empty(&lane->pending))
 		rt_list_append(&port->waiting, &lane->waiting); /* P2 */
-	}
 	rt_list_append(&lane->pending, &pending->link);
 	pending->lane = lane;
 	pending->xid = lane->last_xid = lane->last_xid % INT32_MAX + 1;
@@ -434,25 +417,6 @@ static void on_poll(evutil_socket_t fd, short what, void *arg)
 	rt_list_each (&failed, link, next) /* P3 */
 		complete(rt_list_entry(link, struct port_pending, link),
 			&(struct port_reply){ .err = ZK_CONNECTION_LOSS });
-}
-
-static void on_tick(evutil_socket_t fd, short what, void *arg)
-{
-	struct port *port = arg;
-	struct rt_list overdue;
-	rt_list_init(&overdue);
-	port->ticks++;
-	rt_list_each (&port->waiting, link, next) {
-		struct lane *lane = rt_list_entry(link, struct lane, waiting);
-		if (lane_is_paused(lane))
-			lane->progress_tick = port->ticks;
-		if (port->ticks - lane->progress_tick > PORT_PATIENCE_MS / TICK_MS) {
-			rt_list_remove(link);
-			rt_list_append(&overdue, link);
-		}
-	}
-	while (!rt_list_empty(&overdue)) /* P3: a lane that is closed leaves the list */
-		lane_lose(rt_list_entry(overdue.next, struct lane, waiting), ZK_CONNECTION_LOSS);
 }
 
 /* ---- Clients and logins ---- */
@@ -716,9 +680,6 @@ struct port *port_new(struct port_hub *hub, struct keys_space space)
 	rt_list_init(&port->cleanups);
 	rt_list_init(&port->deferring);
 	MUST(event_assign(&port->poll, port_hub_base(hub), -1, EV_PERSIST, on_poll, port) == 0);
-	struct timeval every = http_timeval(TICK_MS);
-	MUST(event_assign(&port->tick, port_hub_base(hub), -1, EV_PERSIST, on_tick, port) == 0);
-	MUST(event_add(&port->tick, &every) == 0);
 	return port;
 }
 
@@ -729,10 +690,9 @@ void port_free(struct port *port)
 	rt_list_each (&port->cleanups, link, next)
 		cleanup_free(rt_list_entry(link, struct cleanup, link));
 	while (!rt_list_empty(&port->waiting)) /* P5 */
-		lane_lose(rt_list_entry(port->waiting.next, struct lane, waiting),
+		lane_lose(&rt_list_entry(port->waiting.next, struct lane, waiting)->conn,
 			ZK_CONNECTION_LOSS);
 	ASSERT(port->client_count == 0);
-	event_del(&port->tick);
 	event_del(&port->poll);
 	port_scale_free(port->scale);
 	rt_free(port);

@@ -14,9 +14,8 @@
 #include "daemon/front/port/port_conn.h"
 #include "schema/keys_gen.h"
 
-#define PORT_PATIENCE_MS 30000 /* a connection whose shard answers nothing for so long is lost */
-#define PORT_DEFER_MS 7000     /* as long as etcd and Consul let a request wait for a leader */
-#define PORT_LOGINS_MAX 64u    /* of one client, in use at a time */
+#define PORT_DEFER_MS 7000  /* as long as etcd and Consul let a request wait for a leader */
+#define PORT_LOGINS_MAX 64u /* of one client, in use at a time */
 
 struct port;
 struct port_client;
@@ -75,11 +74,6 @@ static inline bool port_reply_is_ok(const struct port_reply *reply)
 {
 	return reply->err == ZK_OK && reply->header.status == KEYS_STATUS_OK;
 }
-
-/* Decodes a record of keys.def that this same program has encoded. */
-#define PORT_DECODE(reader, record, ret)                                                           \
-	(*(ret) = (struct record){ 0 },                                                            \
-		record##_decode(reader, ret) == 0 ? (void)0 : UNREACHABLE(#record))
 
 struct port_request;
 typedef void port_reply_fn(struct port_request *request, struct port_reply *reply);

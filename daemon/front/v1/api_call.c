@@ -9,9 +9,13 @@
 
 enum { XID_REQUEST = 1, XID_SYNC, XID_CATCH_UP };
 
-/* The server has ended the connection, or has not answered in time. */
-static void call_lost(struct call *call)
+static void take_loss(struct port_conn *conn, int32_t err)
 {
+	struct call *call = rt_list_entry(conn, struct call, conn);
+	if (err != ZK_CONNECTION_LOSS) {
+		call_fail_with(call, err);
+		return;
+	}
 	call->api->caught_up = false;
 	if (call->write_attempts == 0 || call->conn.wrote_nothing)
 		call_fail_with(call, ZK_CONNECTION_LOSS);
@@ -26,27 +30,10 @@ static void call_lost(struct call *call)
 					"read the node first" });
 }
 
-static void set_deadline(struct call *call, bool slow)
-{
-	struct timeval patience = http_timeval(slow ? API_PATIENCE_MS - SLOW_MS : SLOW_MS);
-	call->slow = slow;
-	MUST(evtimer_add(&call->deadline, &patience) == 0);
-}
-
-/* Quick requests are spared the cost of watching their sockets. Slow ones must not outlive their
- * clients, or the limit on connections would not bound them. */
-static void on_deadline(evutil_socket_t fd, short what, void *arg)
+static void on_closed(struct http_request *req, void *arg)
 {
 	struct call *call = arg;
-	if (call->slow) {
-		call_lost(call);
-	} else if (call->on_close == NULL && http_closed(call->req)) {
-		call_abort(call);
-	} else {
-		if (call->on_close == NULL)
-			call_on_close(call, call_abort);
-		set_deadline(call, true);
-	}
+	call->on_close(call);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
@@ -72,7 +59,8 @@ void *call_new(struct api *api, struct http_request *req, size_t size, const cha
 	rt_list_append(&api->calls, &call->link);
 	rt_buf_init(&call->body, SIZE_MAX);
 	MUST(evtimer_assign(&call->timer, api->base, on_timer, call) == 0);
-	MUST(evtimer_assign(&call->deadline, api->base, on_deadline, call) == 0);
+	call->on_close = call_abort;
+	port_wait_init(&call->waiting, api->base, req, on_closed, call);
 	const char *unknown = http_unknown_query(req, known);
 	if (unknown != NULL)
 		call_refuse(call, "unknown query parameter \"%s\"", unknown);
@@ -89,7 +77,7 @@ void call_free(struct call *call)
 		call->clean(call);
 	port_conn_close(&call->conn);
 	evtimer_del(&call->timer);
-	evtimer_del(&call->deadline);
+	port_wait_done(&call->waiting);
 	rt_list_remove(&call->link);
 	walk_free(call->walk);
 	rt_buf_done(&call->body);
@@ -104,16 +92,10 @@ void call_abort(struct call *call)
 	call_free(call);
 }
 
-static void on_closed(struct http_request *req, void *arg)
-{
-	struct call *call = arg;
-	call->on_close(call);
-}
-
 void call_on_close(struct call *call, call_step_fn *fn)
 {
 	call->on_close = fn;
-	http_on_close(call->req, on_closed, call);
+	port_wait_watch(&call->waiting);
 }
 
 void call_set_timer(struct call *call, int64_t ms, call_step_fn *fn)
@@ -130,14 +112,15 @@ static void send_frame(struct call *call, int32_t xid, int32_t op, const struct 
 	port_conn_request(&call->conn, xid, op, rt_slice_of(body->p, body->len));
 }
 
-static port_frame_fn take_frame;
+static port_message_fn take_reply, take_event;
 
 static void connect_caller(struct call *call)
 {
+	static const struct port_conn_hooks hooks = { take_reply, take_event, take_loss, NULL };
 	const struct http_caller *from = http_caller(call->req);
 	struct port_caller caller;
 	port_caller_init(&caller, from);
-	port_conn_open(&call->conn, call->api->hub, &caller, from->basic, take_frame);
+	port_conn_open(&call->conn, call->api->hub, &caller, from->basic, &hooks);
 	port_caller_done(&caller);
 }
 
@@ -162,7 +145,7 @@ static void begin_request(
 	struct call *call, int32_t op, unsigned flags, call_reply_fn *take, call_reply_fn *next)
 {
 	ASSERT(!call_is_busy(call));
-	set_deadline(call, false);
+	port_wait_watch_after(&call->waiting, SLOW_MS);
 	call->op = op;
 	call->flags = flags;
 	call->take = take;
@@ -308,9 +291,9 @@ static void take_handshake_permit(struct call *call, struct reply *reply)
 	API_PUT(&frame, connect_request, .timeout_ms = call->token.ttl_ms,
 		.session_id = call->token.session_id,
 		.passwd = rt_slice_of(call->token.passwd, sizeof call->token.passwd));
-	port_conn_send(&call->conn, rt_slice_of(frame.p, frame.len), (struct rt_slice){ 0 });
+	port_conn_handshake(&call->conn, rt_slice_of(frame.p, frame.len));
 	rt_buf_done(&frame);
-	call->unframed = true;
+	call->take = hand_over;
 }
 
 void call_handshake(struct call *call, call_reply_fn *next)
@@ -327,7 +310,6 @@ static void hand_over(struct call *call, struct reply *reply)
 	call_reply_fn *next = call->next;
 	ASSERT(next != NULL);
 	call->next = NULL;
-	evtimer_del(&call->deadline);
 	next(call, reply);
 }
 
@@ -391,71 +373,34 @@ static void take_write_reply(struct call *call, struct reply *reply)
 		hand_over(call, reply);
 }
 
-static void take_event(struct call *call, struct reply *reply)
-{
-	struct wire_watcher_event event;
-	API_DECODE(reply, watcher_event, &event);
-	if (call->on_event != NULL)
-		call->on_event(call, event.type, event.path, reply->zxid);
-}
-
-static void take_sync_reply(struct call *call, struct reply *reply)
-{
-	if (call_expect_ok(call, reply))
-		call->api->caught_up = true;
-}
-
-/* Nobody has asked for this sync, so a read-only member that refuses it still serves the request. */
-static void take_catch_up_reply(struct call *call, struct reply *reply)
-{
-	call->api->caught_up = reply->err == ZK_OK;
-}
-
-static void take_login_reply(struct call *call, struct reply *reply)
-{
-	(void)call_expect_ok(call, reply);
-}
-
-static call_reply_fn *handler_of(const struct call *call, int32_t xid)
-{
-	switch (xid) {
-	case XID_REQUEST:
-		return call->take;
-	case XID_SYNC:
-		return take_sync_reply;
-	case XID_CATCH_UP:
-		return take_catch_up_reply;
-	case WIRE_XID_NOTIFICATION:
-		return take_event;
-	default:
-		return take_login_reply;
-	}
-}
-
-static void take_reply(struct call *call, struct reply *reply)
-{
-	struct wire_reply_header header;
-	API_DECODE(reply, reply_header, &header);
-	reply->err = header.err;
-	reply->zxid = header.zxid;
-	if (header.zxid > call->api->zxid)
-		call->api->zxid = header.zxid;
-	if (port_refuses_caller(header.err))
-		call_fail_with(call, header.err);
-	else
-		handler_of(call, header.xid)(call, reply);
-}
-
-static void take_frame(struct port_conn *conn, struct rt_slice frame)
+static struct call *call_of(struct port_conn *conn, const struct wire_reply_header *header)
 {
 	struct call *call = rt_list_entry(conn, struct call, conn);
-	if (frame.p == NULL) {
-		call_lost(call);
-		return;
-	}
-	struct reply reply = { .op = call->op, .body = rt_reader_of(frame.p, frame.len) };
-	if (call->unframed)
-		hand_over(call, &reply);
-	else
-		take_reply(call, &reply);
+	if (header->zxid > call->api->zxid)
+		call->api->zxid = header->zxid;
+	return call;
+}
+
+static void take_event(
+	struct port_conn *conn, const struct wire_reply_header *header, struct rt_reader body)
+{
+	struct call *call = call_of(conn, header);
+	struct wire_watcher_event event;
+	PORT_DECODE(&body, wire_watcher_event, &event);
+	if (call->on_event != NULL)
+		call->on_event(call, event.type, event.path, header->zxid);
+}
+
+static void take_reply(
+	struct port_conn *conn, const struct wire_reply_header *header, struct rt_reader body)
+{
+	struct call *call = call_of(conn, header);
+	struct reply reply = { header->err, header->zxid, call->op, body };
+	/* Nobody has asked to catch up, so a read-only member that refuses it still serves the request. */
+	if (header->xid == XID_CATCH_UP)
+		call->api->caught_up = reply.err == ZK_OK;
+	else if (header->xid != XID_SYNC)
+		call->take(call, &reply);
+	else if (call_expect_ok(call, &reply))
+		call->api->caught_up = true;
 }

@@ -10,6 +10,7 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 
+#include "daemon/front/port/port_wait.h"
 #include "daemon/front/v1/api.h"
 #include "daemon/front/v1/api_parse.h"
 #include "daemon/os/os_json.h"
@@ -17,7 +18,6 @@
 #include "schema/runtime/rt_list.h"
 #include "schema/runtime/rt_mem.h"
 
-#define API_PATIENCE_MS 30000     /* for one reply of the server */
 #define API_WAIT_MAX_MS 600000    /* of ?wait */
 #define API_PAGE_DEFAULT 1000     /* names or nodes */
 #define API_PAGE_MAX 10000        /* also the nodes of one recursive delete */
@@ -71,11 +71,12 @@ struct call {
 
 	call_event_fn *on_event; /* takes watch events; may be NULL */
 	call_step_fn *on_timer, *on_close;
-	call_step_fn *on_stop; /* for api_drain; NULL if the call ends by itself */
+	call_step_fn *on_stop;     /* for api_drain; NULL if the call ends by itself */
 	call_step_fn *on_failure;  /* instead of an error, once the reply has begun; else NULL */
 	call_step_fn *clean;       /* frees what the handler's struct owns; may be NULL */
 	const char *outage_remedy; /* replaces that of a 503 or 504; may be NULL */
-	struct event timer, deadline;
+	struct event timer;
+	struct port_wait waiting;
 
 	struct api_token token;
 	int64_t if_mzxid; /* for setACL the czxid; -1 for no such condition */
@@ -88,15 +89,12 @@ struct call {
 	int32_t op;
 	unsigned flags;
 	call_reply_fn *take, *next; /* of its reply: in api_call.c, and then in the handler */
-	bool slow;                  /* it has taken a while already */
-	bool unframed;              /* the reply is a connect_response */
-	unsigned write_attempts; /* 0 unless it is a write */
+	unsigned write_attempts;    /* 0 unless it is a write */
 
 	/* Of the helpers that take several steps. */
 	struct {
 		int64_t index;
 		int kind;
-		bool changed;
 		call_step_fn *then;
 	} wait;
 	struct {
@@ -221,9 +219,7 @@ json_t *api_json_identity(struct rt_slice scheme, struct rt_slice id);
 void api_json_set_data(json_t *object, struct rt_slice data);
 
 /* Decodes the body of a reply with ZK_OK, which this same program has encoded. */
-#define API_DECODE(reply, record, ret)                                                             \
-	(*(ret) = (struct wire_##record){ 0 },                                                     \
-		wire_##record##_decode(&(reply)->body, ret) == 0 ? (void)0 : UNREACHABLE(#record))
+#define API_DECODE(reply, record, ret) PORT_DECODE(&(reply)->body, wire_##record, ret)
 
 /* ---- api_wait.c ---- */
 

@@ -4,16 +4,14 @@
 
 #define WAIT_DEFAULT_MS 60000
 
-static void stop_waiting(struct call *call)
+static void resume(void *arg)
 {
-	call->wait.changed = true;
-	call->on_stop = NULL;
-	if (call_is_busy(call))
-		return; /* its reply goes on */
+	struct call *call = arg;
 	call->on_event = NULL;
-	call_set_timer(call, 0, NULL);
 	call->wait.then(call);
 }
+
+static void stop_waiting(struct call *call) { port_wait_wake(&call->waiting, true); }
 
 static void on_event(struct call *call, int32_t type, struct rt_slice path, int64_t zxid)
 {
@@ -25,8 +23,8 @@ static void on_event(struct call *call, int32_t type, struct rt_slice path, int6
 
 static void on_watching(struct call *call, struct reply *reply)
 {
-	if (call_expect_ok(call, reply) && call->wait.changed)
-		stop_waiting(call);
+	if (call_expect_ok(call, reply))
+		port_wait_sleep(&call->waiting, resume);
 }
 
 /* Reading first refuses a caller at once whom the watch would silently tell nothing. */
@@ -34,7 +32,7 @@ static void on_probed(struct call *call, struct reply *reply)
 {
 	int64_t since = call->wait.index;
 	/* An index from the future is another tree's: the caller needs a new one. */
-	bool over = call->wait.changed || since > reply->zxid ||
+	bool over = call->waiting.is_over || since > reply->zxid ||
 		    (reply->err != ZK_OK && reply->err != ZK_NO_NODE);
 	if (reply->err == ZK_OK && call->wait.kind != WAIT_TREE) {
 		struct wire_get_data_response node;
@@ -43,7 +41,7 @@ static void on_probed(struct call *call, struct reply *reply)
 		since = reply->zxid; /* the Stat vouches for the time before */
 	}
 	if (over) {
-		stop_waiting(call);
+		resume(call);
 		return;
 	}
 	call->on_event = on_event;
@@ -65,8 +63,7 @@ void call_wait_for_change(struct call *call, enum wait_kind kind, call_step_fn *
 	call->wait.then = then;
 	call->sync |= call->wait.index >
 		      call->api->zxid; /* it may come from a member further ahead */
-	call_on_close(call, call_abort);
 	call->on_stop = stop_waiting;
-	call_set_timer(call, wait_ms, stop_waiting);
+	port_wait_block(&call->waiting, wait_ms);
 	call_read_node(call, WIRE_OP_GET_DATA, rt_slice_str(call->path), false, on_probed);
 }
