@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -27,6 +28,7 @@
 #define MS INT64_C(1000000)
 #define SECOND (1000 * MS)
 #define WALL_OFFSET (INT64_C(1800000000) * SECOND)
+#define TRACER 0xa7 /* a value of these bytes has its copies counted */
 #define NEVER INT64_MAX
 
 /* Declares wrap_NAME as the symbol NAME, so that its type need not be that of libc's header. */
@@ -45,6 +47,7 @@ enum counter {
 	ALLOCATIONS,
 	LOCKS,
 	THREADS,
+	COPIED_BYTES,
 	COUNTERS
 };
 enum waits_for { FOR_ANYTHING, FOR_SIGNAL, FOR_DISK };
@@ -76,6 +79,8 @@ static struct thread threads[THREADS_MAX];
 static size_t thread_count;
 static struct file files[FILES_MAX];
 static int64_t now_ns;
+static struct dl_find_object
+	nghttp2; /* whose allocations differ between its releases, and are left out */
 /* NULL for a thread that takes no part. */
 static __thread struct thread *self __attribute__((tls_model("initial-exec")));
 
@@ -108,7 +113,8 @@ static struct thread *thread_add(void)
 	const char *path = getenv("LOCKSTEP_SOCKET");
 	if (thread_count == THREADS_MAX || path == NULL || strlen(path) >= sizeof to.sun_path)
 		abort();
-	memcpy(to.sun_path, path, strlen(path));
+	for (size_t i = 0; path[i] != '\0'; i++) /* memcpy is one of the wrappers */
+		to.sun_path[i] = path[i];
 	struct thread *t = &threads[thread_count++];
 	t->scheduler = (int)syscall(SYS_socket, AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
 	if (syscall(SYS_connect, t->scheduler, &to, sizeof to) != 0)
@@ -131,7 +137,11 @@ static void thread_leave(void)
 	(void)syscall(SYS_close, t->scheduler);
 }
 
-__attribute__((constructor)) static void start(void) { thread_enter(thread_add()); }
+__attribute__((constructor)) static void start(void)
+{
+	(void)_dl_find_object(dlsym(RTLD_DEFAULT, "nghttp2_version"), &nghttp2);
+	thread_enter(thread_add());
+}
 
 static void *thread_main(void *arg)
 {
@@ -228,6 +238,14 @@ WRAP(int, pthread_mutex_lock, pthread_mutex_t *mutex)
 		await_turn(FOR_ANYTHING, NEVER);
 	if (self != NULL)
 		resume();
+	return 0;
+}
+
+WRAP(int, sem_wait, sem_t *semaphore)
+{
+	while (sem_trywait(semaphore) != 0)
+		await_turn(FOR_ANYTHING, NEVER);
+	resume();
 	return 0;
 }
 
@@ -355,7 +373,31 @@ WRAP(ssize_t, send, int fd, const void *bytes, size_t len, int flags)
 	return sent;
 }
 
+WRAP(void *, memmove, void *to, const void *from, size_t len)
+{
+	static void *(*real)(void *, const void *, size_t);
+	if (real == NULL)
+		*(void **)&real = dlsym(RTLD_NEXT, "memmove");
+	for (size_t i = 0; i < len; i++)
+		count(COPIED_BYTES, ((const uint8_t *)from)[i] == TRACER);
+	return real(to, from, len);
+}
+
+WRAP(void *, memcpy, void *to, const void *from, size_t len) { return wrap_memmove(to, from, len); }
+
+WRAP(void *, __memcpy_chk, void *to, const void *from, size_t len, size_t room)
+{
+	if (len > room)
+		abort();
+	return wrap_memmove(to, from, len);
+}
+
 /* ---- calls that are only counted ---- */
+
+static bool is_in_nghttp2(const void *code)
+{
+	return code >= nghttp2.dlfo_map_start && code < nghttp2.dlfo_map_end;
+}
 
 /* Integers and pointers travel in the same registers whatever their type, so one signature passes
  * them all on. `real` is the name under which libc has the function. */
@@ -365,7 +407,7 @@ WRAP(ssize_t, send, int fd, const void *bytes, size_t len, int flags)
 		static long (*next)(long, long, long, long, long, long);                           \
 		if (next == NULL)                                                                  \
 			*(void **)&next = dlsym(RTLD_NEXT, real);                                  \
-		count(counter, 1);                                                                 \
+		count(counter, !is_in_nghttp2(__builtin_return_address(0)));                       \
 		return next(a, b, c, d, e, f);                                                     \
 	}
 

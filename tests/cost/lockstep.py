@@ -14,7 +14,9 @@ from collections.abc import Sequence
 
 import zkwire
 
-COUNTERS = ("calls", "syncs", "messages", "message_bytes", "wakeups", "logged_bytes", "allocations", "locks", "threads")
+COUNTERS = ("calls", "syncs", "messages", "message_bytes", "wakeups", "logged_bytes", "allocations", "locks", "threads",
+            "copied_bytes")
+TRACER = b"\xa7"  # copied_bytes counts the copies of values that consist of it
 FOR_ANYTHING, FOR_SIGNAL, FOR_DISK = range(3)
 REPORT = struct.Struct(f"{3 + len(COUNTERS)}q")
 MS = 1_000_000

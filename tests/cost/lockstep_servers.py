@@ -9,6 +9,8 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+import consul_cluster
+import etcd_cluster
 import pandotest
 import zkwire
 from ensemble import Ensemble
@@ -61,13 +63,20 @@ def history_bytes(scheduler: Scheduler, server: Server) -> tuple[int, int]:
     return sum(size[0] for size in sizes), sum(size[1] for size in sizes)
 
 
+def open_ports(server: Server, settings: dict[str, object]) -> None:
+    etcd_cluster.open_port(server, settings)
+    consul_cluster.open_port(server, settings)
+
+
 @contextlib.contextmanager
-def one_server(scheduler: Scheduler, settings: dict[str, object]) -> Iterator[list[Server]]:
+def one_server(scheduler: Scheduler, settings: dict[str, object], ports: bool = False) -> Iterator[list[Server]]:
     class Preloaded(Pandod):
         def command(self) -> list[str]:
             return scheduler.prefix + super().command()
 
     with Preloaded(settings, port=pandotest.free_port(), start=False) as server:
+        if ports:
+            open_ports(server, server.settings)
         server.spawn()
         scheduler.adopt()
         scheduler.advance(START_MS)
@@ -75,7 +84,7 @@ def one_server(scheduler: Scheduler, settings: dict[str, object]) -> Iterator[li
 
 
 @contextlib.contextmanager
-def three_servers(scheduler: Scheduler, settings: dict[str, object]) -> Iterator[list[Server]]:
+def three_servers(scheduler: Scheduler, settings: dict[str, object], ports: bool = False) -> Iterator[list[Server]]:
     """The leader first."""
     def follows(server: Server) -> bool:
         with zkwire.connect(server.address) as sock:
@@ -86,6 +95,8 @@ def three_servers(scheduler: Scheduler, settings: dict[str, object]) -> Iterator
     with Ensemble(Pandod, 3, settings, start=False, before=scheduler.prefix) as group:
         group.use_release(Pandod.path)
         for server in group:
+            if ports:
+                open_ports(server, server.own)
             server.start()
             scheduler.adopt()
         scheduler.advance(START_MS)

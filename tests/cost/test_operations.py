@@ -15,13 +15,15 @@ import statistics
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from typing import Any
 
 sys.dont_write_bytecode = True
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "lib/python"))
 
 import pandotest  # noqa: E402
-from lockstep import Counts, Scheduler  # noqa: E402
+import port_operations  # noqa: E402
+from lockstep import TRACER, Counts, Scheduler  # noqa: E402
 from lockstep_servers import SETTINGS, Session, history_bytes, one_server, three_servers  # noqa: E402
 from pandotest import Pandod  # noqa: E402
 
@@ -108,7 +110,21 @@ def line(title: str, cells: list[object]) -> str:
     return f"{title:32}" + "".join(f"{cell:>{len(name) + 2}}" for cell, name in zip(cells, COLUMNS.values())) + "\n"
 
 
-def measure(module: str) -> Iterator[str]:
+def row(name: str, samples: list[Counts]) -> str:
+    return line("  " + name, [statistics.median_low(s[key] for s in samples) for key in COLUMNS])
+
+
+def measure_ports(module: str, start: Callable[..., Any], at: int) -> Iterator[str]:
+    with Scheduler(module) as scheduler, start(scheduler, {**SETTINGS}, ports=True) as servers, \
+            contextlib.ExitStack() as stack:
+        ports = port_operations.Ports(scheduler, servers[at], stack)
+        for _ in range(WARM_UP):
+            port_operations.put(ports)
+        for name, operation in port_operations.OPERATIONS.items():
+            yield row(name, [operation(ports) for _ in range(SAMPLES)])
+
+
+def measure(module: str, with_ports: bool) -> Iterator[str]:
     yield "# What all members together spend on an operation with 128 bytes of data. test_operations.py explains.\n"
     for title, start, settings, *at in PLACES:
         yield "\n"
@@ -122,8 +138,9 @@ def measure(module: str) -> Iterator[str]:
             for _ in range(WARM_UP):
                 lone_write(actor, other)
             for name, operation in OPERATIONS.items():
-                samples = [operation(actor, other) for _ in range(SAMPLES)]
-                yield line("  " + name, [statistics.median_low(s[key] for s in samples) for key in COLUMNS])
+                yield row(name, [operation(actor, other) for _ in range(SAMPLES)])
+        if with_ports and not settings:
+            yield from measure_ports(module, start, at[0])
 
 
 def measure_history(module: str) -> Iterator[str]:
@@ -142,18 +159,39 @@ def measure_history(module: str) -> Iterator[str]:
 
 
 def test_costs(t: pandotest.Runner) -> None:
-    found = [*measure(t.options.module), *measure_history(t.options.module)]
+    found = [*measure(t.options.module, has_etcd()), *measure_history(t.options.module)]
     if t.options.rewrite:
         with open(GOLDEN, "w", encoding="utf-8") as out:
             out.writelines(found)
     with open(GOLDEN, encoding="utf-8") as golden:
-        difference = "# ".join(difflib.unified_diff(list(golden), found, "operations.txt", "this build", n=7))
+        expected = list(golden)
+    if not has_etcd():
+        expected = [text for text in expected if not text.lstrip().startswith(tuple(port_operations.OPERATIONS))]
+    difference = "# ".join(difflib.unified_diff(expected, found, "operations.txt", "this build", n=7))
     t.ok(not difference, "costs have changed; if that is intended, run this test with --rewrite\n# " + difference)
+
+
+def test_copies(t: pandotest.Runner) -> None:
+    """ZooKeeper's port copies a value once before the log. From there on, all ports' writes are alike."""
+    value = TRACER * 8000
+    with Scheduler(t.options.module) as scheduler, one_server(scheduler, {**SETTINGS}, ports=True) as (server,), \
+            contextlib.ExitStack() as stack:
+        def copies(write: Callable[[], Counts]) -> int:
+            return round(statistics.median_low(write()["copied_bytes"] for _ in range(SAMPLES)) / len(value))
+        session, ports = Session(scheduler, server, stack), port_operations.Ports(scheduler, server, stack)
+        session.call("create", "/node")
+        later = copies(lambda: session.call("set", "/node", value)) - 1
+        t.eq(copies(lambda: port_operations.put(ports, value)) - later, 3, "through gRPC")
+        t.eq(copies(lambda: ports.consul_put(value)) - later, 3, "through Consul's port")
+
+
+def has_etcd() -> bool:
+    return any(name.startswith("nghttp2_") for name in symbols(Pandod.path, "--undefined-only"))
 
 
 def symbols(path: str, which: str) -> set[str]:
     listing = subprocess.run(["nm", "--dynamic", which, path], capture_output=True, text=True, check=True).stdout
-    return {row.split()[-1].partition("@")[0] for row in listing.splitlines()}
+    return {text.split()[-1].partition("@")[0] for text in listing.splitlines()}
 
 
 def test_no_call_is_missed(t: pandotest.Runner) -> None:
@@ -179,6 +217,8 @@ def main() -> None:
         sys.exit(pandotest.SKIP)
     t = pandotest.Runner(options, server_class)
     t.run("the common operations cost what operations.txt says", test_costs)
+    if has_etcd():
+        t.run("a value is copied three times before the log", test_copies)
     t.run("every system call that pandod imports is counted", test_no_call_is_missed)
     t.finish()
 

@@ -138,6 +138,8 @@ if with_etcd
     'etcd-port': ['etcd/test_etcd_port.py', ['threads']],
     'etcd-upkeep': ['etcd/test_etcd_upkeep.py', ['threads']],
     'revocation': ['security/test_revocation.py', ['threads']],
+    'streaming': ['etcd/test_streaming.py', ['threads']],
+    'streaming-full': ['etcd/test_streaming.py', ['long'], ['--full']],
     'keyspace-access': ['etcd/test_keyspace_access.py'],
     'keyspace-costs': ['etcd/test_keyspace_costs.py'],
     'workers': ['etcd/test_workers.py', ['threads']],
