@@ -1,6 +1,5 @@
 /* The archive's files, and their format. */
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "daemon/core/state/keys/keyspace.h"
@@ -159,8 +158,14 @@ bool record_next(struct rt_reader *frames, struct record *ret)
 
 static const char *name_of(const struct segment *s, char name[NAME_BYTES])
 {
-	(void)snprintf(name, NAME_BYTES, "%llx-%x-%x", (unsigned long long)s->first.revision,
-		s->first.number, s->minute);
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	rt_buf_fmt(&text, "%llx-%x-%x", (unsigned long long)s->first.revision, s->first.number,
+		s->minute);
+	ASSERT(text.len < NAME_BYTES);
+	memcpy(name, text.p, text.len);
+	name[text.len] = '\0';
+	rt_buf_done(&text);
 	return name;
 }
 
