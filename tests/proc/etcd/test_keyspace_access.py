@@ -20,8 +20,8 @@ from slow_links import SMALL_LOG  # noqa: E402
 
 RANGE, PUT = "/etcdserverpb.KV/Range", "/etcdserverpb.KV/Put"
 WATCH, LEASE = "/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/Lease"
-OK, DENIED, OUT_OF_RANGE, UNAVAILABLE = 0, 7, 11, 14
-CANCELED, COMPACT_REVISION, CANCEL_REASON, EVENTS = 4, 5, 6, 11  # fields of a WatchResponse
+OK, DENIED, UNAVAILABLE = 0, 7, 14
+CANCELED, CANCEL_REASON, EVENTS = 4, 6, 11  # fields of a WatchResponse
 ANN, BOB, ROOT = (base64.b64encode(name + b":secret").decode() for name in (b"ann", b"bob", b"root"))
 
 
@@ -138,9 +138,9 @@ def snapshot(t):
             t.eq(c.finish(running).status[0], UNAVAILABLE, "a running watch ends, to be resumed")
 
             wait_until(lambda: c.call(RANGE, prefix(b"/busy")).status[0] == OK, "its service")
-            t.eq(c.call(RANGE, prefix(b"/busy") + [(4, before)]).status[0], OUT_OF_RANGE, "a revision that it has lost")
+            t.eq(c.call(RANGE, prefix(b"/busy") + [(4, before)]).status[0], UNAVAILABLE, "a revision that others have")
             busy, idle = (watch(c, prefix(directory) + [(3, before + 1)])[0] for directory in (b"/busy", b"/idle"))
-            t.ok(c.next(busy)[COMPACT_REVISION][0] > before, "a watch that has missed events is compacted")
+            t.eq(c.finish(busy).status[0], UNAVAILABLE, "a watch that has missed events is sent to them")
             put(writer, b"/idle/k")
             t.eq(keys_of(c.next(idle)), [b"/idle/k"], "one that has missed none goes on")
             leases = [c.call(LEASE + "TimeToLive", [(1, lease), (2, 1)]).messages[0] for lease in (1, 2)]
