@@ -67,6 +67,8 @@ foreach name : ['lost-first-write', 'founder-joins-its-joiner', 'wiped-founder',
     'hung-followers', 'small-member', 'reconfigs']
   test('sim ' + name, sim_exe, args: ['--scenario', name, '--seed', '1', '--count', '3'], suite: 'big', timeout: 300)
 endforeach
+test('sim archived-keys', sim_exe, args: ['--scenario', 'archived-keys', '--seed', '5', '--count', '1'], suite: 'big',
+  timeout: 300)
 test('sim busy-keys', sim_exe, args: ['--scenario', 'busy-keys', '--seed', '3', '--count', '3'], suite: 'big',
   timeout: 300)
 

@@ -47,6 +47,7 @@ ANY, KEYS, CONSUL, HISTORY = seeds(), seeds(5, 5), seeds(3, 5), seeds(3, 5)
 TERMINATE, AUDIT, AUDITED_ACLS, BACKUPS = seeds(6, 8), seeds(1, 3), seeds(7, 12), seeds(2, 4)
 RECIPES, RECONFIGS = seeds(options=["--scenario", "recipes"]), seeds(options=["--scenario", "reconfigs"])
 RAFT = Runs("tests/sim/sim_raft", [["--from", str(1 + 20 * i), "--count", "20"] for i in range(SEEDS)], False)
+ARCHIVE = seeds(5, 40, ["--scenario", "archived-keys"])
 LOCKS, QUERIES = (seeds(first, 5, ["--scenario", "busy-keys"]) for first in (5, 3))
 CONTENDER = "daemon/core/dialect/etcd_contender.c"
 CALM = scenario("reconfigs")
@@ -316,7 +317,7 @@ INVARIANTS = {
         (KEYS, "another event than the next", "keys: a watch repeats the revision before its start"),
     ],
     "A revision is called compacted": [
-        (KEYS, "compacted without a reason", "keys: the state file overtakes the archive"),
+        (ARCHIVE, "compacted without a reason", "keys: the state file overtakes the archive"),
     ],
     "No lease ends early": [
         (KEYS, "after its renewal", "keys: a lease ends after half its time"),

@@ -284,6 +284,27 @@ static void busy_keys(struct sim *sim)
 	pass(sim, 10 * SECOND);
 }
 
+/* For the seeds that have etcd's keys. All members restart at once, so that only their archives have the past. */
+static void archived_keys(struct sim *sim)
+{
+	start_founders(sim);
+	for (uint32_t i = 0; i < sim->plan.clients; i++)
+		if (sim->clients[i].kind == CLIENT_KEYS)
+			sim->clients[i].pause_us = 50 * MS;
+	for (uint32_t round = 0; round < 6 || sim->check.key_pages < 10; round++) {
+		if (round == 60)
+			sim_fail(sim, "the scenario hardly reads the archive");
+		pass(sim, 3 * SECOND);
+		for (uint32_t id = 1; id <= sim->plan.servers; id++) {
+			uint32_t how = (round + id) % 3;
+			server_crash(&sim->servers[id], how == 0   ? SIM_STOPPED
+							: how == 1 ? SIM_KILLED
+								   : SIM_POWER);
+			server_start(&sim->servers[id]);
+		}
+	}
+}
+
 static void reconfigs(struct sim *sim)
 {
 	start_founders(sim);
@@ -509,6 +530,7 @@ static const struct sim_scenario scenarios[] = {
 	{ "clock-jump", clock_jump, 1, 1, 0, SCENARIO_PLAIN },
 	{ "small-member", small_member, 3, 3, 1, SCENARIO_PLAIN },
 	{ "recipes", recipes, 1, 1, 6, SCENARIO_RECIPES },
+	{ "archived-keys", archived_keys, 3, 3, 6, SCENARIO_PLAIN },
 	{ "busy-keys", busy_keys, 3, 3, 6, SCENARIO_PLAIN },
 	{ "reconfigs", reconfigs, 3, 4, 1, SCENARIO_PLAIN },
 	{ "rejected-member", rejected_member, 3, 3, 1, SCENARIO_PLAIN },
