@@ -140,14 +140,13 @@ static const struct policy_rule *grant_above(const struct policy *p,
 	return r;
 }
 
-/* Any right on nodes, on the path or one of its descendants. */
-static const struct policy_rule *grant_below(
-	const struct policy *p, const struct policy_subject *who, struct rt_slice path)
+/* On the path or one of its descendants. */
+static const struct policy_rule *grant_below(const struct policy *p,
+	const struct policy_subject *who, uint32_t rights, struct rt_slice path)
 {
 	for (uint32_t i = lower_bound(p, 0, p->grant_count, path);
 		i < p->grant_count && begins_with(p->rules[i].target, path); i++)
-		if (gives(&p->rules[i], who, POLICY_NODE_RIGHTS) &&
-			policy_covers(path, p->rules[i].target))
+		if (gives(&p->rules[i], who, rights) && policy_covers(path, p->rules[i].target))
 			return &p->rules[i];
 	return NULL;
 }
@@ -160,14 +159,16 @@ const struct policy_rule *policy_find_grant(const struct policy *p,
 		path = rt_slice_str("/");
 	if (rt_slice_is(path, POLICY_PATH))
 		return NULL;
-	const struct policy_rule *r =
-		grant_above(p, who, lookup ? rights | POLICY_NODE_RIGHTS : rights, path);
-	if (r == NULL && lookup)
-		r = grant_below(p, who, path);
+	uint32_t within = lookup                                ? POLICY_NODE_RIGHTS
+			  : (rights & POLICY_WRITE_WITHIN) != 0 ? POLICY_WRITE_RIGHTS
+								: 0;
+	const struct policy_rule *r = grant_above(p, who, rights | within, path);
+	if (r == NULL && within != 0)
+		r = grant_below(p, who, within, path);
 	/* Client libraries watch the member list unasked, so it is open to whoever may use any part of the tree. */
 	if (r == NULL && (lookup || (rights & WIRE_PERM_READ) != 0) &&
 		rt_slice_is(path, CONFIG_NODE))
-		r = grant_below(p, who, rt_slice_str("/"));
+		r = grant_below(p, who, POLICY_NODE_RIGHTS, rt_slice_str("/"));
 	return r;
 }
 
@@ -181,6 +182,25 @@ enum policy_verdict policy_judge(const struct policy *p, const struct policy_sub
 	if (p->mode == POLICY_OFF || policy_find_grant(p, who, rights, path) != NULL)
 		return POLICY_ALLOWED;
 	return p->mode == POLICY_ENFORCE ? POLICY_REFUSED : POLICY_WOULD_REFUSE;
+}
+
+bool policy_may_decrypt(const struct policy *p, struct rt_vec identities, struct rt_slice path)
+{
+	struct policy_subject who = { .super = policy_is_super(identities) };
+	if (p == NULL || who.super)
+		return who.super;
+	struct rt_reader r = rt_reader_of_vec(identities);
+	for (struct disk_identity id; next_identity(&r, &id);)
+		if (!rt_slice_is(id.scheme, "ip"))
+			add_roles_of_name(p, &id, &who);
+	for (uint32_t i = 0; i < p->grant_count; i++) {
+		const struct policy_rule *grant = &p->rules[i];
+		if (gives(grant, &who, WIRE_PERM_READ) && policy_covers(grant->target, path) &&
+			(rt_slice_is(grant->role, "decrypt") ||
+				begins_with(grant->role, rt_slice_str("decrypt."))))
+			return true;
+	}
+	return false;
 }
 
 enum policy_verdict policy_judge_monitor(const struct policy *p, struct rt_vec identities)

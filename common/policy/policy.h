@@ -38,6 +38,9 @@ enum policy_mode { POLICY_OFF, POLICY_DRY_RUN, POLICY_ENFORCE };
 /* Never granted, only asked for: to learn whether a node exists. It comes with any right on nodes, for the prefix,
  * what is below it, and its ancestors. */
 #define POLICY_LOOKUP 64u
+/* Likewise: any of POLICY_WRITE_RIGHTS, on the path or somewhere below it. */
+#define POLICY_WRITE_WITHIN 128u
+#define POLICY_WRITE_RIGHTS 14u /* write, create and delete */
 
 enum policy_verdict {
 	POLICY_ALLOWED,
@@ -91,6 +94,11 @@ enum policy_verdict policy_judge(const struct policy *p, const struct policy_sub
 	uint32_t rights, struct rt_slice path);
 /* Whether a caller with these identities may run the commands that show paths or sessions. */
 enum policy_verdict policy_judge_monitor(const struct policy *p, struct rt_vec identities);
+
+/* Whether the server may decrypt the secrets at that path for a caller. Other than the super user, that takes a role
+ * named "decrypt" or "decrypt.*" which may read the path, in any mode. Bindings to world and ip do not count.
+ * It goes by name, since a new right could not be granted before an upgrade is complete. p may be NULL. */
+bool policy_may_decrypt(const struct policy *p, struct rt_vec identities, struct rt_slice path);
 
 /* identities: encoded disk_identity, as a connection has them. */
 void policy_subject_of(

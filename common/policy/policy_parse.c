@@ -39,8 +39,8 @@ void policy_show_rights(uint32_t rights, char ret[POLICY_RIGHTS + 1])
 const char *policy_right_name(uint32_t rights)
 {
 	static const char *const names[] = { "read", "write", "create", "delete", "admin",
-		"monitor", "lookup" };
-	ASSERT(rights != 0 && rights < 2 * POLICY_LOOKUP);
+		"monitor", "lookup", "any write access" };
+	ASSERT(rights != 0 && rights < 2 * POLICY_WRITE_WITHIN);
 	return names[__builtin_ctz(rights)];
 }
 

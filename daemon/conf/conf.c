@@ -714,14 +714,17 @@ static void check_excluded(const struct run_conf *conf, struct run_conf_report *
 	for (size_t count = 1; at != NULL && *(at += strspn(at, ", \t")) != '\0'; count++) {
 		struct rt_slice path = rt_slice_of(at, strcspn(at, ", \t"));
 		at += path.len;
-		if (state_path_valid(path) && path.len > 1 && path.len <= LIMIT_HISTORY_GAP_PATH_BYTES &&
-			!path_is_within(rt_slice_str("/zookeeper/access"), path) && count <= LIMIT_HISTORY_EXCLUDED)
+		if (state_path_valid(path) && path.len > 1 &&
+			path.len <= LIMIT_HISTORY_GAP_PATH_BYTES &&
+			!path_is_within(rt_slice_str("/zookeeper/access"), path) &&
+			count <= LIMIT_HISTORY_EXCLUDED)
 			continue;
 		run_conf_fail(report,
 			"%s: history.exclude cannot have %.*s; give up to %u paths such as /app/heartbeats, of up "
 			"to %u bytes, and neither / nor the roles' node",
-			run_conf_given_at(conf, "history.exclude"), path.len < 200 ? (int)path.len : 200,
-			(const char *)path.p, LIMIT_HISTORY_EXCLUDED, LIMIT_HISTORY_GAP_PATH_BYTES);
+			run_conf_given_at(conf, "history.exclude"),
+			path.len < 200 ? (int)path.len : 200, (const char *)path.p,
+			LIMIT_HISTORY_EXCLUDED, LIMIT_HISTORY_GAP_PATH_BYTES);
 		return;
 	}
 }
@@ -811,7 +814,8 @@ static void print_value(const struct run_conf *conf, const struct run_conf_key *
 		if (field == (const void *)&conf->client_addr && s == NULL)
 			s = "*";
 		if (s != NULL)
-			rt_buf_str(out, row->secret && !secrets ? "***" : s);
+			rt_buf_str(out,
+				!secrets && (row->secret || strstr(s, "digest:") == s) ? "***" : s);
 		return;
 	}
 	case RUN_CONF_T_ENTRY:
@@ -853,7 +857,7 @@ void run_conf_print(const struct run_conf *conf, bool with_secrets, struct rt_bu
 		if (strcmp(rows[i].name, "clientPort") == 0 && !run_conf_has_plain_port(conf))
 			continue;
 		rt_buf_clear(&value);
-		print_value(conf, &rows[i], true, &value);
+		print_value(conf, &rows[i], with_secrets, &value);
 		if (value.len > 0 || rows[i].type == RUN_CONF_T_LIST)
 			print_line(rows[i].name, value.p, value.len, out);
 	}

@@ -20,6 +20,7 @@ enum conf_https_client_auth {
 struct conf_keyspace_port {
 	char *address; /* ADDR:PORT, or NULL */
 	char *root;
+	char *owner; /* SCHEME:ID, or NULL */
 	bool tls;
 	int client_auth; /* enum conf_https_client_auth */
 };

@@ -225,6 +225,8 @@ static const struct run_conf_key table[] = {
 		"ADDR:PORT for etcd's v3 API"),
 	USED("etcdRoot", NULL, STRING, http.etcd.port.root, 0, 0, "/etcd",
 		"znode below which etcd's keys are stored"),
+	USED("etcdOwner", NULL, STRING, http.etcd.port.owner, 0, 0, "",
+		"SCHEME:ID that gets all permissions when etcdRoot is created"),
 	USED("etcdTls", NULL, BOOL, http.etcd.port.tls, 0, 0, "false",
 		"etcdAddress uses TLS, with the client port's certificate"),
 	WORD("etcdClientAuth", http.etcd.port.client_auth, "inherit", "inherit|none|want|need",
@@ -239,6 +241,8 @@ static const struct run_conf_key table[] = {
 		"ADDR:PORT for Consul's KV API"),
 	USED("consulRoot", NULL, STRING, http.consul.port.root, 0, 0, "/consul",
 		"znode below which Consul's keys are stored"),
+	USED("consulOwner", NULL, STRING, http.consul.port.owner, 0, 0, "",
+		"SCHEME:ID that gets all permissions when consulRoot is created"),
 	USED("consulTls", NULL, BOOL, http.consul.port.tls, 0, 0, "false",
 		"consulAddress uses TLS, with the client port's certificate"),
 	WORD("consulClientAuth", http.consul.port.client_auth, "inherit", "inherit|none|want|need",
@@ -749,7 +753,7 @@ static bool is_guard(const struct run_conf_key *row)
 	       run_conf_is_word(
 		       "db.autocreate|dataDir|dataLogDir|datadir.autocreate|initialZxid|dynamicConfigFile|"
 		       "server.N|serverId|standaloneEnabled|entryLevel|unsafeNoFsync|"
-		       "history.enable|audit.enable|audit.dir|audit.retainCount|"
+		       "etcdOwner|consulOwner|history.enable|audit.enable|audit.dir|audit.retainCount|"
 		       "backupDir|backupKeyFile|backupRetainCount|"
 		       "secureClientPort|secureClientPortAddress|client.portUnification|sslQuorum|"
 		       "portUnification|X509AuthenticationProvider.superUser|"

@@ -1,23 +1,34 @@
 /* The keys that etcd's and Consul's ports have alike, but for their addresses: those are HTTP ports like the others. */
 #include "daemon/conf/conf_int.h"
 
+#include "common/policy/policy.h"
 #include "common/text/path.h"
 #include "schema/keys_gen.h"
 
 struct port_keys {
-	const char *address, *root, *tls, *client_auth;
+	const char *address, *root, *tls, *client_auth, *owner;
 	const char *usual_root;
 };
 
 bool run_conf_requires_login(const struct run_conf *conf, const struct conf_keyspace_port *port)
 {
-	return run_conf_required_schemes(conf) != NULL ||
+	return run_conf_required_schemes(conf) != NULL || port->owner != NULL ||
 	       (port->tls && run_conf_client_auth(conf, port->client_auth) == TLS_AUTH_NEED);
 }
 
 static const char *root_of(const struct conf_keyspace_port *port)
 {
 	return port->root != NULL ? port->root : "";
+}
+
+/* NULL, or what is wrong. */
+static const char *check_owner(const char *owner)
+{
+	if (strcmp(owner, "world:anyone") == 0)
+		return "for a keyspace that everybody may use, leave this key out";
+	if (strncmp(owner, "x509:", strlen("x509:")) == 0 && strchr(owner, '=') == NULL)
+		return "an x509 identity is a certificate's whole subject, such as x509:CN=app";
+	return policy_check_identity(rt_slice_str(owner));
 }
 
 static void check_port(const struct run_conf *conf, const struct conf_keyspace_port *port,
@@ -31,6 +42,10 @@ static void check_port(const struct run_conf *conf, const struct conf_keyspace_p
 			"than / and outside /zookeeper, such as %s",
 			run_conf_given_at(conf, keys->root), keys->root, CUT(root_of(port)),
 			KEYS_ROOT_BYTES, keys->usual_root);
+	const char *wrong = port->owner != NULL ? check_owner(port->owner) : NULL;
+	if (wrong != NULL)
+		run_conf_fail(report, "%s: %s: %s", run_conf_given_at(conf, keys->owner),
+			keys->owner, wrong);
 	if (port->address == NULL)
 		return;
 	if (port->tls)
@@ -51,12 +66,12 @@ void run_conf_finish_keyspaces(const struct run_conf *conf, struct run_conf_repo
 	const struct conf_keyspace_port *etcd = &conf->http.etcd.port;
 	const struct conf_keyspace_port *consul = &conf->http.consul.port;
 	check_port(conf, etcd,
-		&(struct port_keys){
-			"etcdAddress", "etcdRoot", "etcdTls", "etcdClientAuth", "/etcd" },
+		&(struct port_keys){ "etcdAddress", "etcdRoot", "etcdTls", "etcdClientAuth",
+			"etcdOwner", "/etcd" },
 		report);
 	check_port(conf, consul,
-		&(struct port_keys){
-			"consulAddress", "consulRoot", "consulTls", "consulClientAuth", "/consul" },
+		&(struct port_keys){ "consulAddress", "consulRoot", "consulTls", "consulClientAuth",
+			"consulOwner", "/consul" },
 		report);
 	struct rt_slice a = rt_slice_str(root_of(etcd)), b = rt_slice_str(root_of(consul));
 	if (etcd->address != NULL && consul->address != NULL && a.len > 1 && b.len > 1 &&

@@ -126,6 +126,13 @@ static void hook_tls_refused(void *arg, const struct srv_peer *peer, const char 
 						 .address = rt_slice_str(peer->address) });
 }
 
+static struct srv_closed_root closed_root(
+	const struct run_conf *conf, const struct conf_keyspace_port *port)
+{
+	return (struct srv_closed_root){ run_conf_requires_login(conf, port) ? port->root : NULL,
+		port->owner };
+}
+
 static void hook_trouble(void *arg, const char *what, int error)
 {
 	struct run_io *io = arg;
@@ -186,6 +193,8 @@ int io_init(struct run *r, uint32_t number, struct rt_err *ret_err)
 		.key_steps = LIMIT_KEY_STEPS,
 		.zxid = state_zxid(node_state(r->data.node)),
 		.auth = logins_policy(conf),
+		.closed_roots = { closed_root(conf, &conf->http.etcd.port),
+			closed_root(conf, &conf->http.consul.port) },
 		.skip_acl = conf->skip_acl,
 		.exists_needs_read = conf->exists_needs_read,
 		.hide_event_zxid = !conf->watch_event_zxid,
@@ -221,8 +230,9 @@ static void drop_letters(struct run_letter *letter)
 			key_page_free(archive_letter_open(letter));
 		else if (letter->kind == IO_HISTORY)
 			history_query_free(history_letter_open(letter));
-		else if (letter->kind == IO_ASK || letter->kind == IO_PASSED || letter->kind == IO_LEASES ||
-			letter->kind == IO_RECONFIGURED || letter->kind == IO_BACKUP)
+		else if (letter->kind == IO_ASK || letter->kind == IO_PASSED ||
+			 letter->kind == IO_LEASES || letter->kind == IO_RECONFIGURED ||
+			 letter->kind == IO_BACKUP)
 			rt_free(letter);
 	}
 }
@@ -505,7 +515,8 @@ static void note_slow_turn(struct run_io *io, int64_t now_us)
 	if (r->conf->slow_turn_ms > 0 && ms >= r->conf->slow_turn_ms) {
 		atomic_fetch_add(&r->counters.slow_turns, 1);
 		say_limited(&io->slow_turn, run_now_ms(), RUN_CONF_WARN,
-			"slow event loop: an iteration of I/O thread %u took %lld ms", io->number, (long long)ms);
+			"slow event loop: an iteration of I/O thread %u took %lld ms", io->number,
+			(long long)ms);
 	}
 }
 
@@ -527,7 +538,8 @@ static void turn(struct run_io *io)
 	if (srv_wants_view(io->srv))
 		serve_reads(io);
 	pass_on(io);
-	atomic_store_explicit(&io->quiet_until_ms, srv_quiet_until_ms(io->srv), memory_order_relaxed);
+	atomic_store_explicit(
+		&io->quiet_until_ms, srv_quiet_until_ms(io->srv), memory_order_relaxed);
 	send_proposals(io);
 	send_barrier(io);
 	send_lease_queries(io);

@@ -1,8 +1,10 @@
 #include "daemon/run/run_int.h"
 
 #include "daemon/core/state/keys/keyspace.h"
+#include "daemon/net/auth/auth_digest.h"
 #include "schema/disk_gen.h"
 
+#define OWNERS_BYTES 512u
 #define SETTLE_MS 2000 /* members that start together have met by then */
 
 #define PORT_KIND(name, dialect, key, page)                                                        \
@@ -36,6 +38,31 @@ static const char *find_fault(const struct run *r, const struct node_status *sta
 						: kind->root_taken;
 }
 
+/* Refusals have the original's words, so this is where an operator learns whom the root admits. False without one. */
+static bool log_owners(const struct run *r, const char *path)
+{
+	const struct state *tree = node_state(r->data.node);
+	const struct znode *root = state_find(tree, rt_slice_str(path));
+	if (root == NULL)
+		return false;
+	struct rt_reader entries = rt_reader_of_vec(state_node_acl(tree, root));
+	struct rt_buf names, quoted;
+	rt_buf_init(&names, OWNERS_BYTES);
+	rt_buf_init(&quoted, SIZE_MAX);
+	for (struct wire_acl a; rt_left(&entries) > 0 && wire_acl_decode(&entries, &a) == 0;) {
+		if (rt_slice_is(a.id.scheme, "digest") && digest_is_nameless(a.id.id))
+			a.id.id.len = 0;
+		rt_buf_str(&names, names.len > 0 ? " " : "");
+		policy_show_identity(&names, a.id.scheme, a.id.id);
+	}
+	rt_buf_quoted(&quoted, rt_slice_of(names.p, names.len));
+	say(RUN_CONF_INFO, "the keyspace %s admits %.*s", path, (int)quoted.len,
+		(const char *)quoted.p);
+	rt_buf_done(&names);
+	rt_buf_done(&quoted);
+	return true;
+}
+
 static void check(const struct run *r, const struct node_status *status,
 	const struct port_kind *kind, const struct conf_keyspace_port *port,
 	struct keyspace_health *health)
@@ -43,6 +70,8 @@ static void check(const struct run *r, const struct node_status *status,
 	if (port->address == NULL)
 		return;
 	const char *fault = find_fault(r, status, kind, port);
+	if (fault == NULL && !health->has_logged_owners && run_conf_requires_login(r->conf, port))
+		health->has_logged_owners = log_owners(r, port->root);
 	if (fault != atomic_load(&health->fault)) {
 		atomic_store(&health->fault, fault);
 		health->since_ms = run_now_ms();

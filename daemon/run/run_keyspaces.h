@@ -13,6 +13,7 @@ struct keyspace_health {
 	_Atomic(const char *) fault; /* static text with the remedy, or NULL; for any thread */
 	const char *logged;
 	int64_t since_ms;
+	bool has_logged_owners;
 };
 
 /* Checks both keyspaces, and logs a change. In each iteration of the core, before its status is published. */

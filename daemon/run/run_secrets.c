@@ -2,6 +2,8 @@
 
 #include "common/pki/secret.h"
 #include "daemon/core/state/view.h"
+#include "daemon/front/port/port_conn.h"
+#include "daemon/net/auth/auth_digest.h"
 #include "daemon/run/run_int.h"
 
 int secrets_open(const struct run_conf *conf, struct run_secrets *ret, struct rt_err *ret_err)
@@ -37,42 +39,41 @@ static const struct keyring *lock_ring(void *arg)
 
 static void unlock_ring(void *arg) { pthread_mutex_unlock(&((struct run_secrets *)arg)->mutex); }
 
-static bool may_read(const struct run *r, const struct state *tree, const struct znode *node,
-	struct rt_slice path, struct rt_vec identities)
+/* whoAmI leaves out the hash of a digest identity, which is all that tells it from a made-up one. */
+static struct rt_vec full_identities(
+	const struct run_conf *conf, struct rt_vec shown, struct rt_slice basic, struct rt_buf *out)
 {
-	const struct policy *policy = state_policy(tree);
-	struct policy_subject subject = { .super = false };
-	if (policy != NULL)
-		policy_subject_of(policy, identities, &subject);
-	return policy_judge(policy, &subject, WIRE_PERM_READ, path) != POLICY_REFUSED &&
-	       (r->conf->skip_acl || state_permits(tree, node, WIRE_PERM_READ, identities));
+	struct rt_reader r = rt_reader_of_vec(shown);
+	struct rt_buf digest;
+	rt_buf_init(&digest, SIZE_MAX);
+	if (basic.p != NULL && run_conf_digest_algorithm(conf) != NULL &&
+		digest_identity(run_conf_digest_algorithm(conf), basic, &digest, NULL) != 0)
+		rt_buf_clear(&digest);
+	for (struct wire_client_info one;
+		rt_left(&r) > 0 && wire_client_info_decode(&r, &one) == 0;)
+		PORT_PUT(out, disk_identity, one.auth_scheme,
+			rt_slice_is(one.auth_scheme, "digest") ? rt_slice_of(digest.p, digest.len)
+							       : one.user);
+	rt_buf_done(&digest);
+	return (struct rt_vec){ out->p, (uint32_t)out->len, shown.count };
 }
 
-static bool is_closed(
-	void *arg, const char *address, const char *path, const struct wire_stat *stat)
+static bool is_granted(void *arg, struct rt_vec shown, struct rt_slice basic, const char *path)
 {
 	struct run *r = ((struct run_secrets *)arg)->run;
-	uint8_t bytes[128];
-	struct rt_writer w = rt_writer_of(bytes, sizeof bytes);
-	disk_identity_encode(
-		&w, &(struct disk_identity){ rt_slice_str("ip"), rt_slice_str(address) });
-	ASSERT(!w.full);
-	struct rt_vec stranger = { bytes, (uint32_t)(w.p - bytes), 1 };
+	struct rt_buf encoded;
+	rt_buf_init(&encoded, SIZE_MAX);
+	struct rt_vec identities = full_identities(r->conf, shown, basic, &encoded);
 	os_rwlock_read(&r->tree);
-	const struct state *tree = node_state(r->data.node);
-	const struct znode *node = state_find(tree, rt_slice_str(path));
-	bool closed = false;
-	if (node != NULL) {
-		struct wire_stat now = state_marked_stat(tree, node);
-		closed = now.czxid == stat->czxid && now.aversion == stat->aversion &&
-			 !may_read(r, tree, node, rt_slice_str(path), stranger);
-	}
+	bool granted = policy_may_decrypt(
+		state_policy(node_state(r->data.node)), identities, rt_slice_str(path));
 	os_rwlock_unlock(&r->tree);
-	return closed;
+	rt_buf_done(&encoded);
+	return granted;
 }
 
 struct api_secrets secrets_for_api(struct run_secrets *secrets)
 {
 	return (struct api_secrets){ secrets->run->conf->http.decrypt_roots, lock_ring, unlock_ring,
-		is_closed, secrets };
+		is_granted, secrets };
 }

@@ -17,6 +17,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 
 import etcd_cluster  # noqa: E402
+import logins  # noqa: E402
 import pandotest  # noqa: E402
 import pki  # noqa: E402
 import web  # noqa: E402
@@ -185,7 +186,7 @@ def certificates_close_the_keys(t):
     with tempfile.TemporaryDirectory() as directory:
         ca = pki.CA(directory)
         settings = {**ca.settings(ca.member("server")), "etcdTls": "true", "etcdClientAuth": "need",
-                    "httpAddress": http.address}
+                    "httpAddress": http.address, "etcdOwner": "x509:CN=apiserver"}
         with etcd_cluster.pandod(settings) as server:
             server.endpoints = "https://" + server.endpoint
             owner, other = (("--cacert", ca.cert, "--cert", who.cert, "--key", who.key)
@@ -199,7 +200,8 @@ def certificates_close_the_keys(t):
 
 def passwords_close_the_keys(t):
     http = web.Port()
-    settings = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest", "httpAddress": http.address}
+    settings = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest", "httpAddress": http.address,
+                "etcdOwner": "digest:" + logins.digest_id("apiserver:hush")}
     with etcd_cluster.pandod(settings) as server, contextlib.ExitStack() as stack:
         def put(value):
             etcdctl(server, "--user", "apiserver:hush", "put", "/registry/secrets/db", value)

@@ -138,6 +138,7 @@ if with_etcd
     'etcd-port': ['etcd/test_etcd_port.py', ['threads']],
     'etcd-upkeep': ['etcd/test_etcd_upkeep.py', ['threads']],
     'revocation': ['security/test_revocation.py', ['threads']],
+    'keyspace-owner': ['etcd/test_keyspace_owner.py'],
     'streaming': ['etcd/test_streaming.py', ['threads']],
     'streaming-full': ['etcd/test_streaming.py', ['long'], ['--full']],
     'keyspace-access': ['etcd/test_keyspace_access.py'],

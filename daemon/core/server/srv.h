@@ -41,6 +41,13 @@
 struct srv;
 struct srv_conn;
 
+/* The root of a port's keyspace, which not everybody may read. */
+struct srv_closed_root {
+	const char *path;  /* NULL for none */
+	const char *owner; /* SCHEME:ID, or NULL */
+};
+#define SRV_CLOSED_ROOTS 2u
+
 /* How clients log in. All zero: addauth works, and nobody has to use it. Lists are separated by commas and outlive
  * the shard. */
 struct srv_auth_policy {
@@ -67,8 +74,9 @@ struct srv_config {
 	uint64_t hash_seed;
 	int32_t timeout_min_ms; /* of sessions */
 	int32_t timeout_max_ms;
-	uint32_t frame_bytes;           /* jute.maxbuffer */
-	uint32_t reply_bytes;           /* maxReplyBytes */
+	uint32_t frame_bytes; /* jute.maxbuffer */
+	uint32_t reply_bytes; /* maxReplyBytes */
+	struct srv_closed_root closed_roots[SRV_CLOSED_ROOTS];
 	bool reply_bytes_given;         /* then it also bounds the pairs that are lent */
 	uint32_t unread_bytes;          /* maxUnreadBytes */
 	uint32_t write_bytes_in_flight; /* of one connection, as the next four */

@@ -193,7 +193,7 @@ static int judge_write(const struct op_context *c, const struct write *w, struct
 bool access_answers(const struct op_context *c, struct write *w)
 {
 	struct rt_slice path = w->q.path;
-	if (purges_forbid(c, w)) {
+	if (purges_forbid(c, w) || quota_forbids(c, w)) {
 		w->err = ZK_NO_AUTH;
 		return true;
 	}

@@ -7,6 +7,7 @@
  * Q1  there is a quota for P as long as one of its two nodes is in the tree
  * Q2  quota->target is the node at P, or 0 when there is none
  * Q3  after each entry of level 2 the stats that it touched are true; older entries leave them alone */
+#include "daemon/core/state/keys/keyspace.h"
 #include "daemon/core/state/state_import.h"
 #include "daemon/core/state/state_int.h"
 #include "schema/runtime/rt_buf.h"
@@ -142,9 +143,32 @@ static bool is_quotas(const struct state *s, const struct znode *n, struct rt_bu
 	bool is = memcmp(ret_path->p, QUOTA_ROOT "/", root + 1) == 0;
 	if (is)
 		rt_buf_drop(ret_path, root);
-	if (is && !path_is_within(rt_slice_of(ret_path->p, ret_path->len), rt_slice_str("/zookeeper")))
+	if (is && !path_is_within(
+			  rt_slice_of(ret_path->p, ret_path->len), rt_slice_str("/zookeeper")))
 		return true;
 	rt_buf_done(ret_path);
+	return false;
+}
+
+/* As in ZooKeeper, QUOTA_ROOT is open to all, which must not let a stranger freeze a keyspace. */
+bool quota_forbids(const struct op_context *c, const struct write *w)
+{
+	const size_t skip = strlen(QUOTA_ROOT);
+	if (c->s->keyspaces == NULL || c->level < KEYS_OWNER_LEVEL ||
+		op_def(w->op)->right == OP_RIGHT_READ ||
+		!path_is_within(w->q.path, rt_slice_str(QUOTA_ROOT)) ||
+		!state_path_valid(w->q.path) || !rt_slice_is(path_name(w->q.path), LIMITS_NAME))
+		return false;
+	struct rt_slice target = rt_slice_of(w->q.path.p + skip, path_parent(w->q.path).len - skip);
+	const struct keyspace *ks;
+	for (uint32_t id = 0; target.len > 0 && (ks = keyspace_at(c->s, id)) != NULL; id++) {
+		struct rt_slice root = keyspace_info(ks).root;
+		struct rt_slice limited = path_is_within(root, target) ? root : target;
+		if (path_is_within(limited, root) &&
+			!(access_permits(c, WIRE_PERM_ADMIN, limited) &&
+				acl_permits(c, state_find_nearest(c->s, limited), WIRE_PERM_ADMIN)))
+			return true;
+	}
 	return false;
 }
 

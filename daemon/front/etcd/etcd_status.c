@@ -63,6 +63,9 @@ static const struct etcd_status of_keys[] = {
 	[KEYS_STATUS_ROOT_OPEN] = { GRPC_FAILED_PRECONDITION,
 		"pando: this port requires a login, but everybody may read etcdRoot; restrict its ACL "
 		"as pando-etcd(7) describes" },
+	[KEYS_STATUS_NO_OWNER] = { GRPC_FAILED_PRECONDITION,
+		"pando: this port requires a login, so its keys need an owner; set etcdOwner, or use "
+		"`pando keyspace create --acl`" },
 	[KEYS_STATUS_TOO_MANY_LEASES] = { GRPC_RESOURCE_EXHAUSTED,
 		"pando: there may be at most 500000 leases; revoke some" },
 };

@@ -28,10 +28,9 @@ struct api_secrets {
 	/* The current keys, for which other threads wait until unlock_ring. */
 	const struct keyring *(*lock_ring)(void *arg);
 	void (*unlock_ring)(void *arg);
-	/* Whether the node is still the one of that Stat, and a caller at that address with a made-up password
-	 * could not read it. */
-	bool (*is_closed)(
-		void *arg, const char *address, const char *path, const struct wire_stat *stat);
+	/* Whether an administrator has granted a caller the secrets of that layer. `shown` are its identities as whoAmI
+	 * gives them, and `basic` its credentials, which the shard has accepted. */
+	bool (*is_granted)(void *arg, struct rt_vec shown, struct rt_slice basic, const char *path);
 	void *arg;
 };
 /* Switches decryption on. What it points to must outlive the API. */

@@ -20,7 +20,6 @@ struct config_call {
 	const char *application, *label, *profiles[PROFILES_MAX + 1];
 	char **names;
 	struct table table;
-	struct wire_stat *stats; /* of the layers */
 	struct table_secrets secrets;
 	int64_t version;
 	struct rt_buf text; /* a layer's path, or a message */
@@ -34,7 +33,6 @@ static void clean_config(struct call *call)
 	rt_free(config->scope);
 	layer_names_free(config->names);
 	table_done(&config->table);
-	rt_free(config->stats);
 	layer_names_free(config->secrets.paths);
 	rt_buf_done(&config->text);
 }
@@ -274,48 +272,32 @@ static void answer_decrypted(struct config_call *config)
 	secrets->unlock_ring(secrets->arg);
 }
 
-/* The path of a layer with a secret to show that any password would open; NULL if there is none. */
-static const char *find_open_layer(const struct config_call *config)
-{
-	const struct api_secrets *secrets = &config->call.api->secrets;
-	const char *address = http_caller(config->call.req)->address;
-	for (size_t i = 0; i < config->table.count; i++)
-		if (shows_secret(&config->table, i) &&
-			!secrets->is_closed(
-				secrets->arg, address, config->secrets.paths[i], &config->stats[i]))
-			return config->secrets.paths[i];
-	return NULL;
-}
-
-static bool is_super_user(struct reply *identities)
-{
-	struct wire_who_am_i_response response;
-	API_DECODE(identities, who_am_i_response, &response);
-	struct rt_reader all = rt_reader_of_vec(response.client_info);
-	struct wire_client_info one;
-	while (rt_left(&all) > 0 && wire_client_info_decode(&all, &one) == 0)
-		if (rt_slice_is(one.auth_scheme, "super"))
-			return true;
-	return false;
-}
-
-/* Any password is a digest login, so it proves something only if it is the super user's or has opened the layers. */
-static void on_password_identities(struct call *call, struct reply *reply)
+/* Being able to read a layer proves nothing: a stranger may have set its ACL, or created it again from a copy. */
+static void on_identities(struct call *call, struct reply *reply)
 {
 	if (!call_expect_ok(call, reply))
 		return;
-	const char *open = is_super_user(reply) ? NULL : find_open_layer(config_of(call));
-	if (open == NULL) {
-		answer_decrypted(config_of(call));
+	struct config_call *config = config_of(call);
+	const struct api_secrets *secrets = &call->api->secrets;
+	struct wire_who_am_i_response who;
+	API_DECODE(reply, who_am_i_response, &who);
+	for (size_t i = 0; i < config->table.count; i++) {
+		const char *path = config->secrets.paths[i];
+		if (!shows_secret(&config->table, i) ||
+			secrets->is_granted(
+				secrets->arg, who.client_info, http_caller(call->req)->basic, path))
+			continue;
+		call_fail(call,
+			(struct http_error){ .status = 403,
+				.code = "forbidden",
+				.path = path,
+				.message =
+					"this layer has secrets, and they have not been granted to this caller",
+				.remedy =
+					"bind the caller to a role named decrypt that may read it; see pando-key(1)" });
 		return;
 	}
-	call_fail(call,
-		(struct http_error){ .status = 403,
-			.code = "forbidden",
-			.path = open,
-			.message = "this layer has secrets, and any password would open it",
-			.remedy =
-				"close it to strangers with an ACL or roles, or use a client certificate" });
+	answer_decrypted(config);
 }
 
 /* A caller who may not see the secrets gets an error: a program would take their encrypted form for the passwords. */
@@ -327,13 +309,12 @@ static void answer_with_secrets(struct config_call *config)
 		any = shows_secret(&config->table, i);
 	config->secrets.paths = layer_paths("", root_of(call), config->names);
 	MUST(config->secrets.paths != NULL);
-	enum decrypt_verdict verdict = any ? decrypt_judge(http_caller(call->req))
-					   : DECRYPT_ALLOWED;
-	if (verdict == DECRYPT_ALLOWED) {
+	enum decrypt_verdict verdict = decrypt_judge(http_caller(call->req));
+	if (!any) {
 		answer_decrypted(config);
-	} else if (verdict == DECRYPT_IF_PASSWORD_COUNTS) {
+	} else if (verdict == DECRYPT_IF_GRANTED) {
 		call_body(call);
-		call_read(call, WIRE_OP_WHO_AM_I, 0, on_password_identities);
+		call_read(call, WIRE_OP_WHO_AM_I, 0, on_identities);
 	} else {
 		call_fail(call, decrypt_refusal(verdict));
 	}
@@ -390,7 +371,6 @@ static bool take_layers(struct config_call *config, struct reply *reply)
 		if (node.data.len > 0)
 			MUST(pairs_read(&config->table.layers[i], (const char *)node.data.p,
 				node.data.len));
-		config->stats[i] = node.stat;
 		if (node.stat.mzxid > config->version)
 			config->version = node.stat.mzxid;
 	}
@@ -476,7 +456,6 @@ static bool take_scope(struct config_call *config)
 			"application, profile and label names cannot be empty, or contain "
 			"/ , @ [ ] or a character that paths cannot have");
 	config->table = (struct table){ calloc(count, sizeof(struct pairs)), count, NULL };
-	config->stats = rt_calloc(count, sizeof *config->stats);
 	MUST(config->table.layers != NULL);
 	return true;
 }

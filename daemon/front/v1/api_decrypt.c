@@ -20,9 +20,8 @@ enum decrypt_verdict decrypt_judge(const struct http_caller *caller)
 	/* First, so that no 401 invites a password over plain HTTP. */
 	if (!caller->secure && !is_loopback)
 		return DECRYPT_NEEDS_HTTPS;
-	if (caller->identity_count > 0)
-		return DECRYPT_ALLOWED;
-	return caller->basic.p != NULL ? DECRYPT_IF_PASSWORD_COUNTS : DECRYPT_NEEDS_LOGIN;
+	return caller->identity_count > 0 || caller->basic.p != NULL ? DECRYPT_IF_GRANTED
+								     : DECRYPT_NEEDS_LOGIN;
 }
 
 struct http_error decrypt_refusal(enum decrypt_verdict verdict)

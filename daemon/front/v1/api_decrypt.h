@@ -10,8 +10,7 @@ bool decrypt_covers(const char *roots, const char *root);
 enum decrypt_verdict {
 	DECRYPT_NEEDS_HTTPS,
 	DECRYPT_NEEDS_LOGIN,
-	DECRYPT_IF_PASSWORD_COUNTS, /* nobody has verified it */
-	DECRYPT_ALLOWED,
+	DECRYPT_IF_GRANTED,
 };
 /* For a caller who may read the layers. */
 enum decrypt_verdict decrypt_judge(const struct http_caller *caller);

@@ -558,8 +558,8 @@ paths:
       summary: Read an application's configuration layers, as of one zxid
       description: >-
         Below the server's httpDecryptRoots, secrets are decrypted. If the reply would have one, the caller must have
-        logged in (else login_required), over HTTPS or loopback (else forbidden). A password counts only if it is the
-        super user's, or the layers with secrets are closed to strangers. A secret that the server's key ring cannot
+        logged in (else login_required), over HTTPS or loopback (else forbidden). It must also be the super user, or
+        have a role for decryption, as pando-key(1) describes. A secret that the server's key ring cannot
         decrypt fails the request with undecryptable.
       parameters:
         - $ref: "#/components/parameters/format"

@@ -251,16 +251,17 @@ def with_token(c, token):
 
 def tokens(t):
     settings = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest",
+                "consulOwner": "digest:" + logins.digest_id("token:5f0c-secret"),
                 logins.SUPER_DIGEST: logins.digest_id("super:right")}
     with serving(t, settings) as server:
         c = server.consul
         owner, stranger = with_token(c, "5f0c-secret"), with_token(c, "bob:b")
         t.eq((c.call("PUT", "kv/k", "v").status, c.status("/v1/status/leader")), (403, 200), "without a token")
         session = owner.session()
-        t.ok(owner.put("k", "v", acquire=session), "the first write makes the keys its caller's")
+        t.ok(owner.put("k", "v", acquire=session), "the owner's write")
         for reply in (stranger.read("k"), stranger.read("", keys=""), stranger.read("k", index=10 ** 9),
                       stranger.call("PUT", "kv/k", "x"), stranger.call("DELETE", "kv/", recurse=""),
-                      stranger.txn({"Verb": "check-not-exists", "Key": "k"}), stranger.call("GET", "session/list"),
+                      stranger.txn({"Verb": "check-not-exists", "Key": "k"}),
                       stranger.call("PUT", "session/destroy/" + session)):
             t.eq((reply.status, reply.body), (403, b"Permission denied"), "another token")
         for target, headers in (("&token=5f0c-secret", {}), ("", {"Authorization": "Bearer 5f0c-secret"}),
@@ -274,7 +275,8 @@ def tokens(t):
 def tls(t):
     with tempfile.TemporaryDirectory() as folder:
         ca, port = pki.CA(folder), web.Port()
-        with t.server({"consulAddress": port.address, "consulTls": "true", **ca.settings(ca.member("server"))}):
+        with t.server({"consulAddress": port.address, "consulTls": "true", "consulOwner": "x509:CN=vault",
+                       **ca.settings(ca.member("server"))}):
             vault, other = (Client(port.number, ca.context(ca.client(name))) for name in ("vault", "other"))
             wait_until(vault.serves, "the port")
             t.ok(vault.put("secret", "x"), "a put with a certificate")

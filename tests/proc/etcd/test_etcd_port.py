@@ -335,7 +335,7 @@ def tls(t):
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
         kube, other = ca.client("kube"), ca.client("other")
-        with serving(t, {"etcdTls": "true", **ca.settings(ca.member("server"))}) as server:
+        with serving(t, {"etcdTls": "true", "etcdOwner": "x509:CN=kube", **ca.settings(ca.member("server"))}) as server:
             def port(who, *protocols):
                 context = ca.context(who)
                 if protocols:
@@ -371,6 +371,7 @@ def required_login(t):
 def log_in(t, audit_key):
     settings = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest", "audit.enable": "true",
                 "audit.keyFile": audit_key, "audit.output": "stderr",
+                "etcdOwner": "digest:" + logins.digest_id("ann:a:b"),
                 logins.SUPER_DIGEST: logins.digest_id("super:right")}
     with serving(t, settings) as server, Connection(server.etcd) as c:
         port, key, missing = server.etcd, [(1, b"/k")], (3, "etcdserver: user name is empty")

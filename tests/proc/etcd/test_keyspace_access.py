@@ -10,6 +10,7 @@ import tempfile
 sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "../..", "lib/python")]
 
+import logins  # noqa: E402
 import pandotest  # noqa: E402
 import roles  # noqa: E402
 import web  # noqa: E402
@@ -150,7 +151,8 @@ def snapshot(t):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     runner.run("a closed keyspace", audited, closed_keyspace,
-               {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"})
+               {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest",
+                "etcdOwner": "digest:" + logins.digest_id("ann:secret")})
     runner.run("a lost role", audited, lost_role, {})
     runner.run("a snapshot", snapshot)
     runner.finish()

@@ -210,7 +210,8 @@ def idle_tls_connections(t):
     with tempfile.TemporaryDirectory() as folder:
         ca = pki.CA(folder)
         # They stand for as many machines.
-        settings = {"etcdTls": "true", "httpMaxConnectionsPerAddress": 0, **ca.settings(ca.member("server"))}
+        settings = {"etcdTls": "true", "httpMaxConnectionsPerAddress": 0, "etcdOwner": "x509:CN=kube",
+                    **ca.settings(ca.member("server"))}
         with serving(t, settings, 64) as server:
             server.gateway.context = ca.context(ca.client("kube"))
             writer = connect(server)

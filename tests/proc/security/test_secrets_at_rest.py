@@ -15,6 +15,7 @@ import tempfile
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib/python"))
 
+import logins  # noqa: E402
 import pandotest  # noqa: E402
 import pki  # noqa: E402
 from command import TOOL, Tool, environment  # noqa: E402
@@ -133,13 +134,14 @@ def nothing_has_a_secret(t):
         out.mkdir()
         ring = cipher.write_ring(private / "ring", {"first": os.urandom(32)}, "first")
         settings = {"httpKeyring": ring, "httpDecryptRoots": "/config", "logLevel": "debug", "audit.enable": "true",
-                    "audit.keyFile": pki.write(str(private / "audit"), os.urandom(32)), "backupFromLoopback": "true"}
+                    "audit.keyFile": pki.write(str(private / "audit"), os.urandom(32)),
+                    logins.SUPER_DIGEST: logins.digest_id("ann:pw")}
         with httpapi.serve(t, settings) as server:
             tool = Tool(t, server)
             write_in_each_way(t, tool, private)
             read_in_each_way(t, tool, private)
-            tool.must("backup", str(out / "plain-backup"))
-            tool.must("backup", "--compress", str(out / "backup"))
+            tool.must("--auth", "digest:ann:pw", "backup", str(out / "plain-backup"))
+            tool.must("--auth", "digest:ann:pw", "backup", "--compress", str(out / "backup"))
             (out / "dump").write_text(tool.must("dump", "/"))
             (out / "changes").write_bytes(tool.run("-o", "json", "log", "-rv", "/")[1])
             t.eq(server.terminate(), 0, "an orderly stop")

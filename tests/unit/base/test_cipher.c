@@ -137,7 +137,7 @@ START_TEST(test_plain_http_from_another_host_gets_no_secret)
 	ck_assert_int_eq(decrypt_judge(&caller), DECRYPT_NEEDS_HTTPS);
 	ck_assert_int_eq(decrypt_refusal(DECRYPT_NEEDS_HTTPS).status, 403);
 	caller.secure = true;
-	ck_assert_int_eq(decrypt_judge(&caller), DECRYPT_IF_PASSWORD_COUNTS);
+	ck_assert_int_eq(decrypt_judge(&caller), DECRYPT_IF_GRANTED);
 	ck_assert_int_eq(
 		decrypt_judge(&(struct http_caller){ .address = "::1" }), DECRYPT_NEEDS_LOGIN);
 	ck_assert_int_eq(

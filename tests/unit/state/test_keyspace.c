@@ -367,9 +367,11 @@ END_TEST
 
 /* --- access */
 
-START_TEST(test_a_closed_root_is_its_first_writers)
+START_TEST(test_a_closed_root_was_its_first_writers)
 {
 	rig.space.flags = KEYS_SPACE_FLAG_CLOSED;
+	IS(RUN(PUT("/a/b")), KEYS_STATUS_NO_OWNER);
+	rig.level = KEYS_OWNER_LEVEL - 1;
 	IS(RUN(PUT("/a/b")), ZK_NO_AUTH);
 	rig_login(&rig, "al");
 	OK(RUN(PUT("/a/b")));
@@ -804,7 +806,7 @@ int main(void)
 	tcase_add_test(etcd, test_what_one_entry_does_is_bounded);
 	tcase_add_test(etcd, test_bytes_are_bounded);
 	tcase_add_test(etcd, test_a_write_weighs_what_it_can_add);
-	tcase_add_test(etcd, test_a_closed_root_is_its_first_writers);
+	tcase_add_test(etcd, test_a_closed_root_was_its_first_writers);
 	tcase_add_test(etcd, test_nothing_tells_of_an_unreadable_key);
 	tcase_add_test(etcd, test_a_lease_deletes_only_for_those_who_may);
 	tcase_add_test(etcd, test_roles_cover_prefixes);

@@ -209,6 +209,11 @@ int keyspace_fail_open(struct app *a, const char *root, enum pando_dialect diale
 			"%s: permission denied; this needs the admin permission on the root, or on / to "
 			"create one",
 			root);
+	case PANDO_INVALID_ACL:
+		return app_fail(a, NOT_ALLOWED,
+			"%s: its port requires a login, but everybody could read the keys; first set %sOwner on "
+			"the servers, or give it an ACL with `keyspace create` or `keyspace close`",
+			root, dialect_name(dialect));
 	case PANDO_UNIMPLEMENTED:
 		return app_fail(
 			a, FAILED, "keyspaces need pandod with feature version 6 on all members");

@@ -307,6 +307,45 @@ static void serve_control(struct key_hold *hold, const struct key_request *q, ui
 	hold_reply(hold, q->header->xid, hold_header(hold, status), 0);
 }
 
+/* Its place in config.closed_roots, or SRV_CLOSED_ROOTS. */
+static size_t closed_root_of(const struct srv *s, const struct keys_space *space)
+{
+	const struct srv_closed_root *roots = s->config.closed_roots;
+	size_t i = 0;
+	while (i < SRV_CLOSED_ROOTS &&
+		(roots[i].path == NULL || !rt_slice_is(space->root, roots[i].path)))
+		i++;
+	return i;
+}
+
+/* A write that may create a closed root, or import into one, carries KEYSPACE_OWNER_MARKER. */
+static enum served serve_write(struct srv *s, struct srv_conn *c, const struct key_request *q)
+{
+	size_t i = closed_root_of(s, &q->space);
+	if (i == SRV_CLOSED_ROOTS ||
+		(q->header->op != WIRE_OP_PANDO_KEYS_OPEN && s->keys->root_exists[i]))
+		return request_serve_write(s, c, q->header, q->body);
+	const char *owner = s->config.closed_roots[i].owner;
+	struct rt_buf marker;
+	rt_buf_init(&marker, SIZE_MAX);
+	rt_buf_fmt(&marker, KEYSPACE_OWNER_MARKER "%s", owner != NULL ? owner : "");
+	size_t own_bytes = c->ids.len;
+	enum served served = SERVED;
+	if (conn_add_identity(c, rt_slice_of(marker.p, marker.len), rt_slice_str(""))) {
+		served = request_serve_write(s, c, q->header, q->body);
+		c->ids.len = own_bytes;
+		c->id_count--;
+	} else {
+		conn_notice(s, c,
+			"connection closed: its identities and the keyspace's owner exceed "
+			"maxIdentityBytesPerConnection",
+			0, NOTICE_WARN_BARE);
+		conn_cut(s, c);
+	}
+	rt_buf_done(&marker);
+	return served;
+}
+
 static enum served serve_in_hold(struct key_hold *hold, const struct key_request *q)
 {
 	const struct wire_request_header *h = q->header;
@@ -314,6 +353,9 @@ static enum served serve_in_hold(struct key_hold *hold, const struct key_request
 	if (status != KEYS_STATUS_OK)
 		hold->ks = NULL;
 	hold->info = keyspace_info(hold->ks);
+	size_t closed = closed_root_of(hold->s, hold->space);
+	if (closed < SRV_CLOSED_ROOTS && hold->ks != NULL)
+		shard_keys_of(hold->s)->root_exists[closed] = true;
 	if (q->refusal != KEYS_STATUS_OK)
 		status = q->refusal;
 
@@ -493,5 +535,5 @@ enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_
 	q.refusal = early_status(s, &q);
 	if (q.refusal != KEYS_STATUS_OK)
 		return serve_locally(s, c, &q, frame_bytes, view);
-	return request_serve_write(s, c, h, body);
+	return serve_write(s, c, &q);
 }

@@ -66,6 +66,8 @@ struct shard_keys {
 	struct acl_memo verdicts;        /* empty between holds of the lock */
 	struct rt_buf path;              /* scratch */
 	struct rt_buf events;            /* likewise */
+
+	bool root_exists[SRV_CLOSED_ROOTS]; /* as a read has seen; no keyspace is ever deleted */
 };
 
 /* One connection's work on one keyspace under one hold of the tree's lock. */

@@ -42,9 +42,11 @@ static void restart(struct lease_read *read)
 	rt_buf_clear(&read->last_key);
 }
 
+/* Leases are shown only to those who could use them. */
 static bool may_read_node(struct key_hold *hold, const struct znode *n)
 {
-	return hold_node_permits(hold, n, WIRE_PERM_READ);
+	return hold_node_permits(hold, n, WIRE_PERM_READ) &&
+	       hold_node_permits(hold, n, POLICY_WRITE_RIGHTS);
 }
 
 static enum key_outcome list_leases(struct lease_read *read, struct key_hold *hold)
@@ -164,7 +166,7 @@ enum served lease_read_serve(
 	const struct znode *lease = q.id != 0 ? keyspace_lease_node(hold->ks, q.id) : NULL;
 	struct keys_lease_state state = { 0 };
 	enum key_outcome outcome = KEY_END;
-	if (!access_allows(hold->s, hold->c, POLICY_LOOKUP, q.space.root) ||
+	if (!access_allows(hold->s, hold->c, POLICY_WRITE_WITHIN, q.space.root) ||
 		(lease != NULL && !may_read_node(hold, lease))) {
 		outcome = KEY_DENIED;
 	} else if (q.id == 0) {

@@ -20,7 +20,7 @@ static bool roles_allow(struct key_hold *hold, uint32_t rights, struct rt_slice 
 static bool may_renew(struct key_hold *hold, int64_t id, bool is_final)
 {
 	struct rt_slice path = hold->space->root;
-	if (!roles_allow(hold, POLICY_LOOKUP, path, is_final))
+	if (!roles_allow(hold, POLICY_WRITE_WITHIN, path, is_final))
 		return false;
 	bool permits = hold_node_permits(hold, keyspace_lease_node(hold->ks, id), WIRE_PERM_WRITE);
 	struct keyspace_scan scan;

@@ -29,6 +29,10 @@ struct keyspace_info {
 
 /* Whether the root is a valid path and the dialect is known. A request without that is malformed. */
 bool keyspace_is_valid(const struct keys_space *space);
+/* Apply cannot read a member's configuration. So a request that may create a root which has to be closed has a marker
+ * among its identities. Its scheme is this, followed by the owner's SCHEME:ID if there is one, and its id is empty. */
+#define KEYSPACE_OWNER_MARKER "owner="
+
 /* Returns OK, ROOT_TAKEN or ROOT_OPEN of enum keys_status. With OK, *ret is NULL until a write creates it. */
 uint8_t keyspace_find(
 	const struct state *s, const struct keys_space *space, const struct keyspace **ret);

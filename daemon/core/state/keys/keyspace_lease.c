@@ -138,10 +138,11 @@ bool lease_takes_value(const struct op_context *c, const struct lease *l,
 	return bytes <= held || l->value_bytes - held + bytes <= KEYS_LEASE_VALUE_BYTES;
 }
 
-/* A lease serves any prefix, so any right within the keyspace is enough for the roles. */
+/* A lease serves any prefix, so write access anywhere within the keyspace is enough for the roles. */
 int lease_permit(const struct op_context *c, const struct keyspace *ks, int32_t op, uint32_t handle)
 {
-	if (access_permits(c, POLICY_LOOKUP, ks->stored.root) &&
+	uint32_t right = c->level >= KEYS_OWNER_LEVEL ? POLICY_WRITE_WITHIN : POLICY_LOOKUP;
+	if (access_permits(c, right, ks->stored.root) &&
 		acl_permits(c, tree_at(c->s, handle), op_def(op)->right))
 		return ZK_OK;
 	provenance_failure(c, op, keyspace_feed_path(c, handle), ZK_NO_AUTH);

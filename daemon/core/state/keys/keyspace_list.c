@@ -104,6 +104,11 @@ static bool can_be_created(const struct state *s, struct rt_slice root)
 	       keyspace_at(s, KEYS_SPACES - 1) == NULL;
 }
 
+static bool is_open(const struct state *s, const struct keyspace *ks)
+{
+	return (s->acls.lists[tree_at(s, ks->root)->acl]->world_perms & WIRE_PERM_READ) != 0;
+}
+
 uint8_t keyspace_find(
 	const struct state *s, const struct keys_space *space, const struct keyspace **ret)
 {
@@ -113,8 +118,7 @@ uint8_t keyspace_find(
 			break;
 	if (ks != NULL ? ks->stored.dialect != space->dialect : !can_be_created(s, space->root))
 		return KEYS_STATUS_ROOT_TAKEN;
-	if (ks != NULL && (space->flags & KEYS_SPACE_FLAG_CLOSED) &&
-		(s->acls.lists[tree_at(s, ks->root)->acl]->world_perms & WIRE_PERM_READ))
+	if (ks != NULL && (space->flags & KEYS_SPACE_FLAG_CLOSED) && is_open(s, ks))
 		return KEYS_STATUS_ROOT_OPEN;
 	*ret = ks;
 	return KEYS_STATUS_OK;
@@ -210,19 +214,42 @@ static struct keyspace *add_listing(const struct op_context *c, const struct key
 	return keyspace_add(s, &stored, listing);
 }
 
-/* With a reference; 0 if the root is to be the caller's, who has not logged in. */
+/* The SCHEME:ID in the request's KEYSPACE_OWNER_MARKER, which may be empty; null without a marker. */
+static struct rt_slice stated_owner(const struct op_context *c)
+{
+	const size_t skip = strlen(KEYSPACE_OWNER_MARKER);
+	struct rt_reader r = rt_reader_of_vec(c->identities);
+	struct disk_identity who;
+	while (c->level >= KEYS_OWNER_LEVEL && rt_left(&r) > 0 &&
+		disk_identity_decode(&r, &who) == 0)
+		if (who.scheme.len >= skip &&
+			memcmp(who.scheme.p, KEYSPACE_OWNER_MARKER, skip) == 0)
+			return rt_slice_of(who.scheme.p + skip, who.scheme.len - skip);
+	return (struct rt_slice){ 0 };
+}
+
+static bool needs_owner(const struct op_context *c, const struct keys_space *space)
+{
+	return c->level >= KEYS_OWNER_LEVEL && (space->flags & KEYS_SPACE_FLAG_CLOSED);
+}
+
+/* With a reference; 0 if no ACL can name the owner. */
 static uint32_t root_acl(
 	const struct op_context *c, const struct keys_space *space, uint32_t parent)
 {
-	if (!(space->flags & KEYS_SPACE_FLAG_CLOSED)) {
-		acl_ref(&c->s->acls, tree_at(c->s, parent)->acl);
-		return tree_at(c->s, parent)->acl;
+	struct wire_acl entry = { .perms = ALL_PERMS };
+	if (!policy_split_identity(stated_owner(c), &entry.id.scheme, &entry.id.id)) {
+		if (!(space->flags & KEYS_SPACE_FLAG_CLOSED)) {
+			acl_ref(&c->s->acls, tree_at(c->s, parent)->acl);
+			return tree_at(c->s, parent)->acl;
+		}
+		entry.id = (struct wire_id){ rt_slice_str("auth"), rt_slice_str("") };
 	}
-	uint8_t bytes[32];
-	struct rt_writer w = rt_writer_of(bytes, sizeof bytes);
-	wire_acl_encode(
-		&w, &(struct wire_acl){ ALL_PERMS, { rt_slice_str("auth"), rt_slice_str("") } });
-	return acl_intern_request(c, (struct rt_vec){ bytes, (uint32_t)(w.p - bytes), 1 });
+	size_t bytes = wire_acl_size(&entry);
+	struct rt_writer w = rt_writer_of(feed_alloc(c->fb, bytes), bytes);
+	struct rt_vec acl = { w.p, (uint32_t)bytes, 1 };
+	wire_acl_encode(&w, &entry);
+	return acl_intern_request(c, acl);
 }
 
 int keyspace_create(
@@ -236,6 +263,8 @@ int keyspace_create(
 		err = quota_judge_create(c, parent, space->root, 0);
 	if (err != ZK_OK)
 		return err;
+	if (needs_owner(c, space) && stated_owner(c).len == 0)
+		return KEYS_STATUS_NO_OWNER;
 	uint32_t acl = root_acl(c, space, parent);
 	if (acl == 0)
 		return ZK_NO_AUTH;
@@ -320,6 +349,12 @@ static int open_keyspace(struct keys_call *call, const void *request)
 	if (outcome == ZK_OK)
 		outcome = call_open(call);
 	struct keyspace *ks = call->keyspace;
+	struct rt_slice owner = stated_owner(c);
+	if (outcome == ZK_OK && call->has_created && owner.len > 0)
+		outcome = permit_on_root(call, WIRE_OP_SET_ACL);
+	/* Only an import asks for a revision. An empty root may be open until its creator has set its ACL. */
+	if (outcome == ZK_OK && owner.p != NULL && q->min_revision > 0 && is_open(c->s, ks))
+		return ZK_INVALID_ACL;
 	if (outcome != ZK_OK || revision_of(ks) >= q->min_revision)
 		return outcome;
 	if (key_index_summary(&ks->index, NULL, NULL).item.keys > 0)

@@ -17,6 +17,10 @@ KEYS = {"one": bytes(range(32)), "two": bytes(range(32, 64))}
 CLEAR = "hunter2 ${port}"
 
 
+def access(t, server, *words):
+    expect(t, pando(server, "--auth", "digest:super:right", "access", *words), 0)
+
+
 @contextlib.contextmanager
 def fixture(t):
     with tempfile.TemporaryDirectory(prefix="pando-test-") as folder:
@@ -28,6 +32,9 @@ def fixture(t):
         with httpapi.serve(t, settings) as server:
             server.ring = ring
             server.carol = httpapi.Api(port, context=ca.context(ca.client("carol")))
+            access(t, server, "grant", "decrypt", "r", "/")
+            access(t, server, "bind", "decrypt", "x509:CN=carol")
+            server.dave = httpapi.Api(port, context=ca.context(ca.client("dave")))
             yield server
             t.eq(server.terminate(), 0, "exit status, which under a sanitizer tells of leaks")
 
@@ -71,22 +78,19 @@ def test_who_has_logged_in(t, server):
         return [caller.get(target).outcome for caller in (server.api, stranger, ann, root)]
     t.eq(outcomes(), [(401, "login_required"), (403, "forbidden"), (403, "forbidden"), 200], "an open layer")
     t.eq(server.api.get(target.replace("mail", "news")).status, 200, "a reply without secrets needs no login")
-    root.put(layer, {"acl": ["ip:127.0.0.0/8:r", f"digest:{digest('ann:pw')}:r"]})
-    t.eq(outcomes()[:2], [(401, "login_required"), (403, "forbidden")], "an address is no login")
-    root.put(layer, {"acl": [f"digest:{digest('ann:pw')}:r"]})
-    t.eq(outcomes(), [(401, "forbidden"), (403, "forbidden"), 200, 200], "a layer with an ACL")
-    t.eq((ann.get(target + "&format=json")["pw"], server.carol.get(target).status), (CLEAR, 403), "which still applies")
-    root.put(layer, {"acl": ["world:anyone:r"]})
-
-    def access(*words):
-        expect(t, pando(server, "--auth", "digest:super:right", "access", *words), 0)
-    access("grant", "team", "r", "/teams")
-    access("bind", "team", "digest:" + digest("ann:pw"))
-    access("mode", "dry-run")
-    t.eq(outcomes()[1:3], [(403, "forbidden")] * 2, "roles in a dry run close nothing")
-    access("mode", "enforce")
-    t.eq(outcomes()[1:3], [(403, "forbidden"), 200], "enforced roles do")
-    access("mode", "off")
+    t.eq(server.dave.get(target).status, 403, "a certificate alone")
+    for role, path, identity in (("team", "/teams", "digest:" + digest("ann:pw")),
+                                 ("decrypt.other", "/teams/other", "digest:" + digest("ann:pw")),
+                                 ("decrypt.login", "/teams/login", "world:anyone"),
+                                 ("decrypt.login", "/teams/login", "ip:127.0.0.1")):
+        access(t, server, "grant", role, "r", path)
+        access(t, server, "bind", role, identity)
+    t.eq(ann.get(target).status, 403, "another role, another path, and bindings that anybody can meet")
+    access(t, server, "bind", "decrypt.login", "digest:" + digest("ann:pw"))
+    t.eq((ann.get(target + "&format=json")["pw"], server.api.as_caller("ann:other").get(target).status), (CLEAR, 403),
+         "a grant, with the right password and a wrong one")
+    t.eq(stranger.put(layer, {"acl": [f"digest:{digest('any:thing')}:r"]}).status, 200, "a stranger takes the layer")
+    t.eq(outcomes()[1:], [(403, "forbidden"), (403, "forbidden"), 200], "which gives no grant, and the ACL applies too")
 
 
 def test_what_cannot_be_decrypted(t, server):

@@ -1,0 +1,136 @@
+#!/usr/bin/env python3
+"""Who gets a new keyspace, and what strangers and readers cannot do to one."""
+
+import json
+import pathlib
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
+
+import consul_cluster  # noqa: E402
+import etcd_cluster  # noqa: E402
+import logins  # noqa: E402
+import pandotest  # noqa: E402
+from command import expect, pando  # noqa: E402
+from consul_cluster import b64  # noqa: E402
+
+OWNER, TYPO, READER, SUPER = "root:right", "root:typo", "reader:r", "super:s"
+REQUIRED = {"enforce.auth.enabled": "true", "enforce.auth.schemes": "digest"}
+NOT_ALLOWED = 7
+
+
+def identity(login):
+    return "digest:" + logins.digest_id(login)
+
+
+OWNED = {"etcdOwner": identity(OWNER), "consulOwner": identity(OWNER)}
+
+
+class Server(pandotest.Pandod):
+    def __init__(self, settings):
+        super().__init__({logins.SUPER_DIGEST: logins.digest_id(SUPER), **settings}, start=False)
+        consul_cluster.open_port(etcd_cluster.open_port(self, self.settings), self.settings)
+        etcd_cluster.wait_healthy(self.start())
+        self.export = pathlib.Path(self.folder, "keys.json")
+        self.export.write_text('{"header": {"revision": 50}, "kvs": [{"key": "L2s=", "value": "dg=="}], "count": 1}')
+
+    def etcd(self, login, path, **fields):
+        return self.gateway.request("POST", "/v3/" + path, {"Authorization": "Basic " + b64(login.encode())},
+                                    json.dumps(fields))
+
+    def kv(self, login, method, path):
+        return self.consul.request(method, "/v1/" + path, {"X-Consul-Token": login})
+
+    def run_as(self, login, *words):
+        return pando(self, "--auth", "digest:" + login, *words)
+
+
+# Each way to create a keyspace: its root, and whether it has succeeded for a login.
+WAYS = {
+    "a put": ("/etcd", lambda s, login: s.etcd(login, "kv/put", key="L2s=").status == 200),
+    "a lease": ("/etcd", lambda s, login: s.etcd(login, "lease/grant", TTL=600).status == 200),
+    "an import": ("/etcd", lambda s, login: s.run_as(login, "keyspace", "import", "/etcd", s.export)[0] == 0),
+    "a session": ("/consul", lambda s, login: s.kv(login, "PUT", "session/create").status == 200),
+    "the command": ("/consul", lambda s, login: s.run_as(login, "keyspace", "create", "/consul")[0] == 0),
+}
+
+
+def the_setting_decides(t):
+    for name, (root, create) in WAYS.items():
+        with Server(OWNED) as s:
+            t.eq([create(s, TYPO), create(s, SUPER)], [False, True], name + " by a stranger and by the super user")
+            t.eq(s.run_as(OWNER, "acl", "get", root), (0, identity(OWNER) + ":cdrwa\n"), "the ACL after " + name)
+            pandotest.wait_until(lambda: root + ' admits "digest:root:x"' in s.stderr(), "the owner in the log")
+            t.ok(logins.digest_id(OWNER) not in s.word("conf") + s.stderr(), "the hash is not shown")
+
+
+def nobody_wins_by_coming_first(t):
+    with Server(REQUIRED) as s:
+        t.eq([name for name, (_, create) in WAYS.items() if name != "the command" and create(s, TYPO)], [], "winners")
+        t.ok("etcdOwner" in s.etcd(OWNER, "kv/put", key="L2s=").json["message"], "etcd's error")
+        t.ok(b"consulOwner" in s.kv(OWNER, "PUT", "kv/k").body, "Consul's error")
+        expect(t, s.run_as(OWNER, "keyspace", "create", "/etcd"), 0)
+        expect(t, s.run_as(OWNER, "keyspace", "import", "/etcd", s.export), NOT_ALLOWED, "everybody could read")
+        expect(t, s.run_as(OWNER, "keyspace", "close", "/etcd"), 0)
+        expect(t, s.run_as(OWNER, "keyspace", "import", "/etcd", s.export), 0)
+        t.eq([s.etcd(login, "kv/put", key="L2s=").status for login in (OWNER, TYPO)], [200, 403], "once it is closed")
+        for owner in "root", "digest:root:hunter2", "world:anyone", "x509:kube":
+            done = subprocess.run([s.path, "--check", "--data", s.data, "--set", "etcdOwner=" + owner],
+                                  capture_output=True, text=True, check=False)
+            t.ok(done.returncode == 1 and "etcdOwner" in done.stderr and "hunter2" not in done.stderr, done.stderr)
+
+
+def read_only_by_role(s):
+    for role, rights, path, login in (("r", "r", "/", READER), ("w", "rwcd", "/etcd/app", OWNER),
+                                      ("w", "rwcd", "/consul/app", OWNER)):
+        yield s.run_as(SUPER, "access", "grant", role, rights, path)
+        yield s.run_as(SUPER, "access", "bind", role, identity(login))
+    yield s.run_as(SUPER, "access", "mode", "enforce")
+
+
+def read_only_by_acl(s):
+    for root in "/etcd", "/consul":
+        yield s.run_as(SUPER, "keyspace", "close", root, "--acl", "%s:r,%s:cdrw" % (identity(READER), identity(OWNER)))
+
+
+def leases_need_write_access(t):
+    for restrict in read_only_by_role, read_only_by_acl:
+        with Server({}) as s:
+            s.etcd(OWNER, "lease/grant", TTL=600, ID=7)
+            session = s.kv(OWNER, "PUT", "session/create").json["ID"]
+            t.eq({status for status, _ in restrict(s)}, {0}, restrict.__name__)
+            for login, status, listed in (READER, 403, 0), (OWNER, 200, 1):
+                t.eq([len(s.kv(login, "GET", "session/" + path).json) for path in ("list", "info/" + session)],
+                     [listed] * 2, "the sessions that %s sees" % login)
+                t.eq([s.kv(login, "PUT", "session/" + path).status
+                      for path in ("create", "renew/" + session, "destroy/" + session)], [status] * 3, login)
+                t.eq([s.etcd(login, "lease/" + call, ID=7, TTL=600).status
+                      for call in ("leases", "timetolive", "keepalive", "revoke", "grant")], [status] * 5, login)
+
+
+def quotas_need_the_admin_right(t):
+    with Server({**OWNED, "consulRoot": "/kv/consul"}) as s:
+        expect(t, pando(s, "create", "-p", "/kv/other"), 0)
+        t.eq(s.kv(OWNER, "PUT", "kv/app/k").status, 200, "a key")
+        for path in "/kv", "/kv/consul", "/kv/consul/app":
+            limits = "/zookeeper/quota%s/zookeeper_limits" % path
+            expect(t, pando(s, "create", "-p", limits, "countHardLimit=1"), NOT_ALLOWED)
+            expect(t, s.run_as(OWNER, "quota", "set", "-N", 100, path), 0)
+            for words in ("set", limits, "count=1"), ("delete", limits), ("delete", "-r", "/zookeeper/quota/kv"):
+                t.ok(pando(s, *words)[0] != 0, "a stranger's %s" % (words,))
+            expect(t, pando(s, "get", limits), 0, "countHardLimit=100")
+            expect(t, s.run_as(OWNER, "quota", "delete", path), 0)
+        expect(t, pando(s, "quota", "set", "-N", 1, "/kv/other"), 0)
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    for test in the_setting_decides, nobody_wins_by_coming_first, leases_need_write_access, quotas_need_the_admin_right:
+        t.run(test.__name__.replace("_", " "), test)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()
