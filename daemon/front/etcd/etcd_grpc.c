@@ -162,6 +162,15 @@ static int on_frame_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *
 	return 0;
 }
 
+/* When Go's client closes a connection, its GOAWAY names a stream of its own, which nghttp2 takes for an error. Only
+ * the first termination counts. */
+static int on_invalid_frame(nghttp2_session *h2, const nghttp2_frame *frame, int error, void *arg)
+{
+	if (frame->hd.type == NGHTTP2_GOAWAY)
+		MUST(nghttp2_session_terminate_session(h2, NGHTTP2_NO_ERROR) == 0);
+	return 0;
+}
+
 static int on_stream_closed(nghttp2_session *h2, int32_t id, uint32_t error, void *session)
 {
 	struct stream *stream = stream_of(session, id);
@@ -290,6 +299,7 @@ static nghttp2_session *new_h2(struct session *session)
 	nghttp2_session_callbacks_set_on_header_callback2(callbacks, on_header);
 	nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
 	nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame_received);
+	nghttp2_session_callbacks_set_on_invalid_frame_recv_callback(callbacks, on_invalid_frame);
 	nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
 	nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);
 	nghttp2_option_set_no_auto_window_update(option, 1);

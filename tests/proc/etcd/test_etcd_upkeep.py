@@ -77,6 +77,9 @@ def refusals(t):
         c.sock.sendall(b"\0\0\1\0\0%sx" % refused.number.to_bytes(4, "big") * 3000)
         t.eq(c.call(STATUS).status, (0, ""), "the connection stays")
         t.eq(server.gateway.metrics()['grpc_server_handled_total{grpc_code="Unimplemented"}'], 1, "the count")
+        c.sock.sendall(b"\0\0\x08\x07\0\0\0\0\0" + b"\0\0\0\1" + bytes(4))
+        c.until(lambda: False)
+        t.eq(c.goaway, 0, "the GOAWAY of Go's client, which names a stream of its own, is no error")
 
 
 def required_login(t):
