@@ -195,6 +195,41 @@ class Comparison:
             places = [(r.status, r.headers["Location"].lower()) for r in self.send("GET", "kv/" + key, keys="")]
             self.t.eq(places[1], places[0], "the redirection of " + key)
 
+    def forms(self):
+        """Headers, methods, encodings and sizes. The statuses must agree, and so must the keys afterwards."""
+        def txn(value, **fields):
+            return json.dumps([{"KV": {"Verb": "set", "Key": "form", "Value": value, **fields}}])
+        for method, path, headers, body in (
+                *(("PUT", "kv/form", {name: value}, name) for name, value in (
+                    ("X-Consul-Namespace", "other"), ("X-Consul-Namespace", ""), ("Host", "consul:8500"),
+                    ("Content-Type", "application/x-www-form-urlencoded"), ("Content-Encoding", "gzip"),
+                    ("Expect", "100-continue"), ("Accept", "text/html"), ("X-Long", "x" * 8000),
+                    ("Authorization", "Negotiate abc"))),
+                ("PUT", "kv/form?ns=other", {}, "x"), ("PUT", "kv/form", {}, [b"in ", b"chunks"]),
+                ("PUT", "kv/form?flags=1&flags=2", {}, "x"), ("PUT", "kv/%66orm?unknown&pretty", {}, "y"),
+                *((method, path, {}, None) for method in ("OPTIONS", "POST", "PATCH")
+                  for path in ("kv/form", "status/leader", "txn")),
+                *(("PUT", "txn", {}, txn(value)) for value in ("YWJj\r\nZA==\n", "Y", "Y Q==", None)),
+                ("PUT", "txn", {}, txn("YQ==").lower()), ("PUT", "txn", {}, txn("YQ==") + " and more"),
+                ("PUT", "kv/form", {}, bytes(512 << 10)), ("PUT", "kv/form", {}, bytes(2 << 20)),
+                *(("PUT", "txn", {}, txn(b64(bytes(size)))) for size in (2000000, 3300000)),
+                ("GET", "session/node/", {}, None)):
+            what = "%s %s %.60r %.60r" % (method, path, headers, body)
+            theirs, ours = (client.offer(method, "/v1/" + path, headers, body) for client in self.clients)
+            self.t.eq(ours.status, theirs.status, what)
+            if b"too large" in theirs.body:  # on which OpenTofu splits its state
+                self.t.ok(b"too large" in ours.body, "%s: %r" % (what, ours.body))
+            self.both("GET", "kv/form")
+
+    def agent(self):
+        self.both("GET", "catalog/services")
+        self.both("GET", "session/node/absent")
+        theirs, ours = (reply.json["Member"] for reply in self.send("GET", "agent/self"))
+        self.t.eq(ours["Addr"], theirs["Addr"], "the agent's address")
+        self.create_session()
+        self.t.ok(self.both("GET", Pair("session/node/" + one["Name"].upper() for one in (theirs, ours))).json,
+                  "the node's sessions")
+
 
 def compare(t):
     with consul_cluster.ConsulCluster(1) as real, consul_cluster.PandoCluster() as cluster:
@@ -203,6 +238,8 @@ def compare(t):
         cluster.kill_leader()
         c.run(t.options.requests // 2)
         c.mistakes()
+        c.forms()
+        c.agent()
         c.delays = True
         c.run(200)
         theirs, ours = zip(*sorted(c.indexes.items()))

@@ -90,6 +90,8 @@ if with_etcd
   # The same requests to pandod and to etcd; a short form, and a long one.
   test('etcd-differential', debian_python, args: files('test_etcd_differential.py'), env: interop_env,
     depends: pandod_exe, suite: ['fast', 'interop'], timeout: 600)
+  test('etcd-forms', debian_python, args: files('test_etcd_forms.py'), env: interop_env,
+    depends: pandod_exe, suite: ['fast', 'interop'], timeout: 600)
   test('etcd-differential-long', debian_python,
     args: [files('test_etcd_differential.py'), '--requests', '100000', '--seed', '2'], env: interop_env,
     depends: pandod_exe, suite: ['long', 'interop'], timeout: 7200)

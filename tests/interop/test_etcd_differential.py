@@ -32,6 +32,7 @@ ACCEPTED = {
     "negative revision": "In a transaction etcd can take a negative revision for compacted. Elsewhere it means now.",
     "written twice": "If a transaction changes a key twice, the second event's prev_kv is the first's pair in pandod, "
                      "and the pair before the transaction in etcd.",
+    "newer gateway": "Debian builds 3.5 with a later gateway, whose errors lack `error` and have 400 in place of 412.",
     "events at the compaction": "etcd forgets the deletions and previous values of the revision that it compacts at.",
 }
 REVISIONS = {"revision", "create_revision", "mod_revision", "compact_revision", "start_revision", *BOUNDS}
@@ -264,6 +265,11 @@ class Comparison:
             self.accept("past in write")
             return
         etcd = self.etcd.call(api, name, fixed)
+        if api == "gateway" and "error" in etcd and "error" in pando and etcd["error"][-1] is None:
+            self.accept("newer gateway")
+            for reply in etcd, pando:
+                code, message, status, *_ = reply["error"]
+                reply["error"] = code, message, 400 if status == 412 else status
         self.same("the reply", self.settle(name, fields, etcd), self.settle(name, fields, pando))
         self.seen[etcd["error"][1] if "error" in etcd else name] += 1
         if name == "Compact" and "error" not in etcd:

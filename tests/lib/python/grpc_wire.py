@@ -1,5 +1,6 @@
 """gRPC frame by frame, for what a real client would not send. Messages are lists of (field number, value)."""
 
+import gzip
 import struct
 
 import pandotest
@@ -68,7 +69,8 @@ class Stream:
     def take(self, data):
         self.partial += data
         while len(self.partial) >= 5 and len(self.partial) >= (end := 5 + int.from_bytes(self.partial[1:5], "big")):
-            self.messages.append(decode(bytes(self.partial[5:end])))
+            message = bytes(self.partial[5:end])
+            self.messages.append(decode(gzip.decompress(message) if self.partial[0] else message))
             del self.partial[:end]
 
 
