@@ -7,8 +7,16 @@ foreach name : ['consul_programs', 'patroni', 'vault']
   test(name, debian_python, args: [files('test_@0@.py'.format(name)), bad_disk], env: proc_env,
     depends: [pandod_exe, faulty_disk], suite: 'apps', timeout: 1200)
 endforeach
-test('kubernetes', debian_python, args: files('test_kubernetes.py'), env: tool_env, depends: [pandod_exe, pando_exe],
-  suite: 'apps', timeout: 900)
+foreach name : ['control_plane', 'kubeadm', 'kubernetes']
+  test(name, debian_python, args: files('test_@0@.py'.format(name)), env: tool_env, depends: [pandod_exe, pando_exe],
+    suite: 'apps', timeout: 1800, is_parallel: name != 'control_plane')
+endforeach
+
+# The comparisons with etcd once more, with release 3.5 as the judge.
+foreach name : ['differential', 'forms']
+  test('etcd-3.5-' + name, debian_python, env: proc_env, depends: pandod_exe, suite: 'apps', timeout: 600,
+    args: ['-B', files('../lib/python/apps.py'), 'etcd', files('../interop/test_etcd_@0@.py'.format(name))])
+endforeach
 
 # The expectations of the protocol tests, held against ZooKeeper 3.9.
 test('behaviour-zookeeper', debian_python, args: [files('../proc/zookeeper/test_behaviour.py'), '--zookeeper'],

@@ -1,90 +1,28 @@
 #!/usr/bin/env python3
-"""kube-apiserver on three members, driven by kubectl. With --etcd the members are real ones, and the undo of
-docs/start/etcd.md is left out."""
+"""kube-apiserver on three members, driven by kubectl. With --etcd the members are real ones."""
 
 import contextlib
 import json
 import pathlib
 import re
-import subprocess
 import sys
-import tempfile
 
 sys.dont_write_bytecode = True
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 
-import apps  # noqa: E402
-import command  # noqa: E402
 import etcd_cluster  # noqa: E402
-import pages  # noqa: E402
+import kube  # noqa: E402
 import pandotest  # noqa: E402
-import pki  # noqa: E402
-import web  # noqa: E402
-from programs import PATIENCE, Service  # noqa: E402
+from kube import configmap  # noqa: E402
+from programs import PATIENCE  # noqa: E402
 
-APISERVER = apps.directory("kubernetes-server") / "bin" / "kube-apiserver"
-KUBECTL = apps.directory("kubernetes-client") / "bin" / "kubectl"
 CONFIGMAPS = "/api/v1/namespaces/shop/configmaps"
-WIDGETS = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-           "metadata": {"name": "widgets.example.com"},
-           "spec": {"group": "example.com", "scope": "Namespaced", "names": {"plural": "widgets", "kind": "Widget"},
-                    "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {
-                        "type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}}
 
 
-def configmap(name, value="1"):
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"value": value}}
-
-
-class Kubernetes:
-    """An API server on loopback, without nodes or controllers, and a kubectl that knows only that one."""
-
+class Kubernetes(kube.ApiServer):
     def __init__(self, stack, cluster):
-        self.stack, self.cluster, self.server = stack, cluster, None
-        self.folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-")))
-        self.ca = pki.CA(str(self.folder))
-        self.serving = self.ca.member("apiserver", key="rsa:2048")
-        admin = self.ca.client("admin", subject="/O=system:masters/CN=admin")
-        self.port = web.Port(context=self.ca.context(admin))
-        (self.folder / "kubeconfig").write_text(json.dumps({
-            "apiVersion": "v1", "kind": "Config", "current-context": "test",
-            "clusters": [{"name": "test", "cluster": {"server": "https://" + self.port.address,
-                                                      "certificate-authority": self.ca.cert}}],
-            "users": [{"name": "admin", "user": {"client-certificate": admin.cert, "client-key": admin.key}}],
-            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin", "namespace": "shop"}}]}))
-        self.env = {"HOME": str(self.folder), "KUBECONFIG": str(self.folder / "kubeconfig")}
-
-    def start(self):
-        self.server = self.stack.enter_context(Service([
-            APISERVER, "--etcd-servers", ",".join("http://" + member.endpoint for member in self.cluster),
-            "--bind-address", web.HOST, "--advertise-address", web.HOST, "--secure-port", str(self.port.number),
-            "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", "10.0.0.0/24",
-            "--tls-cert-file", self.serving.cert, "--tls-private-key-file", self.serving.key,
-            "--client-ca-file", self.ca.cert, "--service-account-issuer", "https://" + self.port.address,
-            "--service-account-key-file", self.serving.cert, "--service-account-signing-key-file", self.serving.key,
-            "--cert-dir", self.folder], env=self.env, cwd=self.folder))
-        self.wait_ready()
-
-    def wait_ready(self):
-        self.server.wait_until(lambda: self.port.status("/readyz") == 200, "the API server")
-
-    def try_kubectl(self, *words, data=None):
-        return subprocess.run([KUBECTL, *words], input=json.dumps(data), capture_output=True, text=True, env=self.env,
-                              timeout=PATIENCE, check=False)
-
-    def kubectl(self, *words, data=None):
-        done = self.try_kubectl(*words, data=data)
-        assert done.returncode == 0, "kubectl %s: %s" % (" ".join(words), done.stderr)
-        return done.stdout
-
-    def get(self, *words):
-        return json.loads(self.kubectl("get", "-o", "json", *words))
-
-    def create(self, *items):
-        self.kubectl("create", "--validate=false", "-f", "-", data={"apiVersion": "v1", "kind": "List", "items": items})
-
-    def watch(self, path):
-        return self.stack.enter_context(Service([KUBECTL, "get", "--raw", path], env=self.env))
+        super().__init__(stack, "--etcd-servers", ",".join("http://" + member.endpoint for member in cluster))
+        self.cluster = cluster
 
 
 def events(watch, count):
@@ -133,28 +71,13 @@ def paged_list_and_watch(t, k):
 
 
 def custom_resource(t, k):
-    k.create(WIDGETS)
+    k.create(kube.definition("Widget"))
     k.kubectl("wait", "--for=condition=Established", "--timeout=%ds" % PATIENCE, "crd/widgets.example.com")
     k.server.wait_until(lambda: k.try_kubectl("get", "widgets").returncode == 0, "the new kind")
     watch = k.watch("/apis/example.com/v1/widgets?watch=1")
     k.create({"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "one"}, "size": 3})
     t.eq(events(watch, 1), [("ADDED", "one")], "its event")
     t.eq(k.get("widget", "one")["size"], 3, "the widget")
-
-
-def undo(t, k):
-    """Runs the guide's commands."""
-    script, = (block.text for block in pages.blocks(pages.ROOT / "docs/start/etcd.md")
-               if "kubectl delete" in block.text)
-    before = k.get("configmap", "settings")
-    watch = k.watch("%s?watch=1&resourceVersion=%s" % (
-        CONFIGMAPS, k.port.get(CONFIGMAPS).json["metadata"]["resourceVersion"]))
-    path = "%s:%s:/usr/bin:/bin" % (KUBECTL.parent, pathlib.Path(command.TOOL).parent)
-    subprocess.run(["bash", "-euo", "pipefail", "-c", script], env=command.environment(k.cluster, PATH=path, **k.env),
-                   stdout=subprocess.DEVNULL, timeout=PATIENCE, check=True)
-    t.eq(events(watch, 2), [("DELETED", "settings"), ("ADDED", "settings")], "what controllers see")
-    after = k.get("configmap", "settings")
-    t.eq((after["data"], after["metadata"]["uid"]), (before["data"], before["metadata"]["uid"]), "the same object")
 
 
 def restart(t, k):
@@ -178,11 +101,11 @@ def restart(t, k):
 
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, etcd_cluster.add_option))
+    kube.isolate()
     with contextlib.ExitStack() as stack:
         k = Kubernetes(stack, stack.enter_context(etcd_cluster.start(t)))
-        for test in create_and_conflict, paged_list_and_watch, custom_resource, undo, restart:
-            if test is not undo or not t.options.etcd:
-                t.run(test.__name__.replace("_", " "), test, k)
+        for test in create_and_conflict, paged_list_and_watch, custom_resource, restart:
+            t.run(test.__name__.replace("_", " "), test, k)
             if t.failed_tests and k.server:  # each step builds on those before it
                 print("\n#   ".join(["# the API server said last:", *k.server.output.lines[-30:]]))
                 break

@@ -1,0 +1,116 @@
+#!/usr/bin/env python3
+"""What docs/start/etcd.md tells an operator of Kubernetes, with its own configuration and commands: kubeadm's
+preflight, the cron jobs, a restore, and the move out to etcd 3.5 and in again."""
+
+import base64
+import contextlib
+import json
+import pathlib
+import random
+import shutil
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
+
+import kube  # noqa: E402
+import pandotest  # noqa: E402
+from kube_store import Store, guide_block  # noqa: E402
+
+AS_API_SERVER = "ETCDCTL_CERT=$pki/../apiserver-etcd-client.crt ETCDCTL_KEY=$pki/../apiserver-etcd-client.key"
+AS_STRANGER = "ETCDCTL_CERT=$pki/peer.crt ETCDCTL_KEY=$pki/peer.key"
+SURVEY = "{0} get --prefix /registry | sha256sum; {0} get --prefix '' --keys-only -w json"
+
+
+class Keys:
+    """The output of SURVEY."""
+
+    def __init__(self, output):
+        self.checksum, listing = output.splitlines()[-2:]
+        listing = json.loads(listing)
+        self.revision, self.count = listing["header"]["revision"], listing["count"]
+        self.oldest = min(pair["mod_revision"] for pair in listing["kvs"])
+
+
+def survey(store):
+    return Keys(store.shell(AS_API_SERVER, SURVEY.format("etcdctl --command-timeout 5m")))
+
+
+def preflight(t, store):
+    """This machine fails the checks for a kubelet and a container runtime, so all failures are made warnings."""
+    def complaints():
+        output = store.first.kubeadm("preflight", "--dry-run", "--ignore-preflight-errors", "all",
+                                     cluster_settings=guide_block("external:"))
+        return [line for line in output.splitlines() if "WARNING ExternalEtcd" in line]
+    t.eq(complaints(), [], "kubeadm's complaints about the store")
+    store.first.terminate()
+    store.first.spawn(["--set", "etcdVersion=3.5.13"])
+    store.mend()
+    t.ok("3.5.13" in "".join(complaints()), "it does check the version")
+
+
+def owner(t, store):
+    """Neither a stranger nor the administrator gets the keys by writing first."""
+    for words in "put /first 1", "snapshot save stolen.db":
+        t.ok("permission denied" in store.shell(AS_STRANGER, "! etcdctl %s 2>&1" % words), "a stranger's " + words)
+    values = random.Random(1)
+    for number in range(2 * t.options.megabytes):
+        pair = {"key": b"/registry/secrets/%d" % number, "value": values.randbytes(500000)}
+        body = json.dumps({name: base64.b64encode(value).decode() for name, value in pair.items()})
+        assert store.first.gateway.request("POST", "/v3/kv/put", body=body).status == 200
+    store.shell(AS_API_SERVER, "etcdctl put /leased 1 --lease $(etcdctl lease grant 3600 | cut -d' ' -f2)")
+    for words in "get /leased", "endpoint hashkv":
+        t.ok("permission denied" in store.shell(AS_STRANGER, "! etcdctl %s 2>&1" % words), "a stranger's " + words)
+
+
+def wipe(store):
+    for member in store:
+        member.kill9()
+        shutil.rmtree(member.data)
+
+
+def cron_jobs_and_restore(t, store):
+    before = survey(store)
+    store.shell(guide_block("today.db"), "pando backup other.db")
+    hashes = [one["HashKV"]["hash"] for one in json.loads(store.shell("etcdctl endpoint hashkv --cluster -w json"))]
+    t.eq(hashes, hashes[:1] * 3, "the members' hashes")
+    members = json.loads(store.shell("etcdctl member list -w json"))["members"]
+    t.eq([one["peerURLs"] for one in members], [["tcp://%s:2380" % member.host] for member in store], "peer URLs")
+    wipe(store)
+    subprocess.run([*store.first.command(), "--restore", "today.db", "--no-wait"], cwd=store.first.folder,
+                   stdout=subprocess.DEVNULL, check=True)
+    store.mend()
+    after = survey(store)
+    t.eq((after.checksum, after.count), (before.checksum, before.count), "the restored keys")
+    t.ok(after.revision > before.revision, "the revision has not gone back")
+
+
+def out_and_in(t, store):
+    functions, first = guide_block("start_spare()"), survey(store)
+    store.shell(functions, guide_block("make-mirror"))
+    moved = Keys(store.shell(functions, "etcdutl snapshot restore etcd.db --data-dir new; start_spare new; echo",
+                             SURVEY.format("on_spare"), "stop_spare"))
+    t.ok("keyspace import" in store.shell("! pando backup --check etcd.db 2>&1"), "etcd's snapshot is recognised")
+    wipe(store)
+    store.mend()
+    store.shell(functions, guide_block("restore etcd.db"))
+    for where, old, new in ("in etcd", first, moved), ("back in pando", moved, survey(store)):
+        t.eq((new.checksum, new.count), (first.checksum, first.count - 1), "the keys without a lease, " + where)
+        t.ok(new.oldest > old.revision, "%s, the oldest key has %d after %d" % (where, new.oldest, old.revision))
+    t.ok("permission denied" in store.shell(AS_STRANGER, "! etcdctl get /registry/secrets/0 2>&1"), "a stranger's get")
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(
+        __doc__, lambda parser: parser.add_argument("--megabytes", type=int, default=200)))
+    kube.isolate()
+    with contextlib.ExitStack() as stack:
+        store = Store(stack, real=False)
+        for test in preflight, owner, cron_jobs_and_restore, out_and_in:
+            t.run(test.__name__.replace("_", " "), test, store)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,92 @@
+"""Kubernetes' control plane for tests, without kubelets. Call isolate() first."""
+
+import json
+import pathlib
+import subprocess
+import tempfile
+
+import apps
+import pandotest
+import pki
+import web
+import wires
+from programs import PATIENCE, Service
+
+PROGRAMS = apps.directory("kubernetes-server") / "bin"
+KUBECTL = apps.directory("kubernetes-client") / "bin" / "kubectl"
+
+
+def isolate():
+    """Leaves this process and its children no network but a loopback of their own."""
+    try:
+        wires.enter()
+    except wires.NotPermitted as why:
+        pandotest.skip("Kubernetes runs only in a network namespace: %s" % why)
+
+
+def configmap(name, value="1"):
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"value": value}}
+
+
+def definition(kind):
+    """Of a custom resource in example.com/v1."""
+    plural = kind.lower() + "s"
+    return {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "metadata": {"name": plural + ".example.com"},
+            "spec": {"group": "example.com", "scope": "Namespaced", "names": {"plural": plural, "kind": kind},
+                     "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {
+                         "type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}}
+
+
+class ApiServer:
+    """One with these options for its store, and a kubectl that knows only this one."""
+
+    def __init__(self, stack, *store_options):
+        self.stack, self.store_options, self.server = stack, store_options, None
+        self.folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-")))
+        self.ca = pki.CA(str(self.folder))
+        self.serving = self.ca.member("apiserver", key="rsa:2048")
+        admin = self.ca.client("admin", subject="/O=system:masters/CN=admin")
+        self.port = web.Port(context=self.ca.context(admin), patience=PATIENCE)
+        (self.folder / "kubeconfig").write_text(json.dumps({
+            "apiVersion": "v1", "kind": "Config", "current-context": "test",
+            "clusters": [{"name": "test", "cluster": {"server": "https://" + self.port.address,
+                                                      "certificate-authority": self.ca.cert}}],
+            "users": [{"name": "admin", "user": {"client-certificate": admin.cert, "client-key": admin.key}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin", "namespace": "shop"}}]}))
+        self.env = {"HOME": str(self.folder), "KUBECONFIG": str(self.folder / "kubeconfig")}
+
+    def run(self, *command):
+        return self.stack.enter_context(Service(command, env=self.env, cwd=self.folder))
+
+    def start(self):
+        self.server = self.run(
+            PROGRAMS / "kube-apiserver", *self.store_options,
+            "--bind-address", web.HOST, "--advertise-address", web.HOST, "--secure-port", str(self.port.number),
+            "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", "10.0.0.0/24",
+            "--tls-cert-file", self.serving.cert, "--tls-private-key-file", self.serving.key,
+            "--client-ca-file", self.ca.cert, "--service-account-issuer", "https://" + self.port.address,
+            "--service-account-key-file", self.serving.cert, "--service-account-signing-key-file", self.serving.key,
+            "--cert-dir", self.folder)
+        self.wait_ready()
+
+    def wait_ready(self):
+        self.server.wait_until(lambda: self.port.status("/readyz") == 200, "the API server")
+
+    def try_kubectl(self, *words, data=None):
+        return subprocess.run([KUBECTL, *words], input=json.dumps(data), capture_output=True, text=True, env=self.env,
+                              timeout=PATIENCE, check=False)
+
+    def kubectl(self, *words, data=None):
+        done = self.try_kubectl(*words, data=data)
+        assert done.returncode == 0, "kubectl %s: %s" % (" ".join(words), done.stderr)
+        return done.stdout
+
+    def get(self, *words):
+        return json.loads(self.kubectl("get", "-o", "json", *words))
+
+    def create(self, *items):
+        self.kubectl("create", "--validate=false", "-f", "-", data={"apiVersion": "v1", "kind": "List", "items": items})
+
+    def watch(self, path):
+        return self.run(KUBECTL, "get", "--raw", path)
