@@ -183,7 +183,10 @@ enum served lease_read_serve(
 			outcome = list_keys(read, hold, &state);
 	}
 
-	if (outcome == KEY_DENIED)
+	/* Consul leaves out the sessions that a token may not see. */
+	if (outcome == KEY_DENIED && q.space.dialect == KEYS_DIALECT_CONSUL)
+		hold_reply(hold, h->xid, hold_header(hold, KEYS_STATUS_LEASE_NOT_FOUND), 0);
+	else if (outcome == KEY_DENIED)
 		hold_refuse(hold, h, outcome);
 	else if (outcome == KEY_FORGOTTEN)
 		reply_error(hold->s, hold->c, h->xid, h->op, ZK_THROTTLED_OP);
