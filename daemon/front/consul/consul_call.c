@@ -205,6 +205,9 @@ static struct refusal refusal_of_status(uint8_t status)
 		[KEYS_STATUS_ROOT_OPEN] = { 500,
 			"This port requires a login, but everybody may read consulRoot; restrict its ACL "
 			"as pando-consul(7) describes" },
+		[KEYS_STATUS_NO_OWNER] = { 500,
+			"This port requires a login, so its keys need an owner; set consulOwner, or use "
+			"`pando keyspace create --acl`" },
 		[KEYS_STATUS_TOO_MANY_LEASES] = { 507,
 			"There may be at most 500000 sessions; destroy some" },
 	};

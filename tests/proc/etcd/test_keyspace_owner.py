@@ -70,6 +70,7 @@ def nobody_wins_by_coming_first(t):
     with Server(REQUIRED) as s:
         t.eq([name for name, (_, create) in WAYS.items() if name != "the command" and create(s, TYPO)], [], "winners")
         t.ok("etcdOwner" in s.etcd(OWNER, "kv/put", key="L2s=").json["message"], "etcd's error")
+        t.ok(b"consulOwner" in s.kv(OWNER, "PUT", "kv/k").body, "Consul's error")
         expect(t, s.run_as(OWNER, "keyspace", "create", "/etcd"), 0)
         expect(t, s.run_as(OWNER, "keyspace", "import", "/etcd", s.export), NOT_ALLOWED, "everybody could read")
         expect(t, s.run_as(OWNER, "keyspace", "close", "/etcd"), 0)
