@@ -21,3 +21,7 @@ endforeach
 # The expectations of the protocol tests, held against ZooKeeper 3.9.
 test('behaviour-zookeeper', debian_python, args: [files('../proc/zookeeper/test_behaviour.py'), '--zookeeper'],
   suite: 'apps', timeout: 900)
+
+# Those of the table of callers, held against etcd and Consul.
+test('callers-real', debian_python, args: [files('../proc/security/test_callers.py'), '--real'], env: tool_env,
+  suite: 'apps', timeout: 600)
