@@ -6,6 +6,7 @@
 #ifndef PANDO_PAST_H
 #define PANDO_PAST_H
 
+#include "common/past/node_class.h"
 #include "common/text/path.h"
 #include "pando/history_types.h"
 #include "schema/runtime/rt_buf.h"
@@ -122,6 +123,16 @@ struct past_tenure *past_tenures(const char *path, const struct pando_change *co
 	size_t change_count, const struct pando_past_node *const *nodes, size_t node_count,
 	size_t *ret_count);
 
+/* Removes the changes of those among the tenures who came and went without holding, and without delaying anybody.
+ * Returns how many remain, in their order. */
+size_t past_drop_requeues(const struct pando_change **changes, size_t count,
+	const struct past_tenure *tenures, size_t tenure_count);
+
+/* Whether a contender has been asked to release its lock, which overwrites its name. If its data were not read, their
+ * length and its version decide. */
+#define PAST_REVOKE_TEXT "__REVOKE__"
+bool past_is_revoked(const struct pando_past_node *contender);
+
 /* ---- past_diff.c ---- */
 
 /* The nodes of a subtree at one zxid, in the order of past_sort. */
@@ -183,6 +194,10 @@ enum past_action {
 	PAST_SKIP_CHANGED,   /* of an undo: another has changed it since, or deleted its parent */
 	PAST_SKIP_LEASED,    /* it was a key whose lease has ended */
 	PAST_KEEP_LEASED,    /* it is a key with a lease that it did not have then */
+	PAST_SKIP_CONTENDER, /* it was a key that contended for a lock */
+	/* The conflicts. A plan that has one runs only if the user says to skip them. */
+	PAST_SKIP_HELD,      /* a session has locked the key */
+	PAST_SKIP_RECREATED, /* the key was deleted and created again */
 	PAST_ACTIONS
 };
 
@@ -205,6 +220,7 @@ struct past_plan {
 	size_t write_count;
 	size_t step_count;
 	size_t unknown_count; /* of those, with PAST_SKIP_UNKNOWN: the restore is then incomplete */
+	size_t conflict_count;
 	struct past_counter *counters; /* the permitted ones first */
 	size_t counter_count;
 	struct past_interim *interims; /* memory that steps point to */
@@ -229,11 +245,13 @@ void past_plan_done(struct past_plan *plan);
 /* Adds the steps and counters of a plan for a separate subtree, which must outlive the sum. That starts zeroed. */
 void past_plan_append(struct past_plan *sum, const struct past_plan *part);
 
-/* Whether the step creates or sets a key, or creates a directory of a keyspace. It then also gives a key the lease and
- * flags of `then`, and creates the directories above that are missing. */
+/* Whether the step creates or sets a key, or creates a directory of a keyspace. It then also gives a key
+ * past_key_owner and the flags of `then`, and creates the directories above that are missing. */
 bool past_is_key_write(const struct past_step *step);
+/* The lease that a restored key gets back, or 0. A lock is never restored. */
+int64_t past_key_owner(const struct pando_past_node *then);
 
-/* Completes "PATH: ..." for the steps that name a leased key; NULL for the others. Static. */
+/* Completes "PATH: ..." for the steps that leave a key; NULL for the others. Static. */
 const char *past_action_reason(enum past_action action);
 
 /* Completes "PATH: ..." if a step was refused with this result because of its lease; otherwise NULL. Static. */

@@ -35,17 +35,16 @@ static int64_t note_write(struct past_act *act, const struct pando_change *chang
 static bool changes_data(const struct pando_change *c)
 {
 	const struct pando_past_node *node = c->after != NULL ? c->after : c->before;
-	if (c->cause != PANDO_CAUSE_REQUEST || node == NULL ||
-		node->key_role == PANDO_ROLE_RESERVED)
+	if (c->cause != PANDO_CAUSE_REQUEST || node == NULL)
 		return false;
+	enum node_class before = node_class_of(c->before), after = node_class_of(c->after);
 	if (node->key_role == PANDO_ROLE_DIRECTORY)
 		return c->kind == PANDO_CHANGE_ACL;
-	if (node->key_role == PANDO_ROLE_KEY && c->kind == PANDO_CHANGE_DELETED)
-		return !past_is_key_contender(node->path, node->stat);
+	if (c->kind == PANDO_CHANGE_DELETED)
+		return node_is_durable(before) || before == NODE_LEASED;
 	if (node->stat->container && c->kind == PANDO_CHANGE_CREATED)
 		return false;
-	return node->stat->ephemeral_owner == 0 &&
-	       (c->before == NULL || c->before->stat->ephemeral_owner == 0);
+	return before == after && node_is_durable(after);
 }
 
 static void begin(struct past_act *act, const struct pando_change *change)

@@ -100,6 +100,7 @@ static const struct pando_past_node *put_node(
 		.redacted = marks & WIRE_HISTORY_MARK_REDACTED,
 		.unreadable = marks & WIRE_HISTORY_MARK_UNREADABLE,
 		.key_role = role_of(v->exists),
+		.is_consul = marks & WIRE_HISTORY_MARK_CONSUL,
 		.lease_ended = v->exists == WIRE_HISTORY_PRESENCE_ORPHANED_KEY,
 		.key_flags = is_key ? (uint64_t)v->ttl_ms : 0 };
 	node.unknown = (marks & WIRE_HISTORY_MARK_UNKNOWN ? PANDO_UNKNOWN_DATA : 0) |

@@ -22,7 +22,7 @@ struct past_interim {
 struct entry {
 	size_t parent;
 	bool ignored; /* a system node, a lease or a lock delay */
-	bool left; /* a leased key that is not written, or a directory that only such keys need */
+	bool left;    /* a key that is not written, or a directory that only such keys need */
 	bool has_left_child, has_wanted_child;
 	bool pinned;       /* it is ephemeral now, or has an ephemeral descendant */
 	bool blocked;      /* it is ephemeral now, or has an ephemeral ancestor */
@@ -53,16 +53,40 @@ static bool has_role(const struct pando_past_node *node, enum pando_key_role rol
 	return node != NULL && node->key_role == role;
 }
 
-static bool has_lost_lease(const struct past_difference *d)
+/* Who has locked a key, then or now, is no difference to restore. */
+static void disregard_lock(struct past_difference *d)
 {
-	return has_role(d->from, PANDO_ROLE_KEY) && d->from->lease_ended;
+	if (!(d->what & PAST_DIFF_ATTRIBUTES) ||
+		(node_class_of(d->from) != NODE_LOCKED && node_class_of(d->to) != NODE_LOCKED))
+		return;
+	struct pando_past_node from = *d->from;
+	struct pando_stat stat = *from.stat;
+	stat.ephemeral_owner = d->to->stat->ephemeral_owner;
+	from.stat = &stat;
+	d->what = past_compare(&from, d->to);
 }
 
-/* To write it would take a lock from its holder. */
-static bool has_new_lease(const struct past_difference *d)
+/* Why a key is not written; PAST_ACTIONS if it may be. */
+static enum past_action reason_to_leave(const struct past_difference *d)
 {
-	int64_t owner = has_role(d->to, PANDO_ROLE_KEY) ? d->to->stat->ephemeral_owner : 0;
-	return owner != 0 && (d->from == NULL || d->from->stat->ephemeral_owner != owner);
+	bool was_key = has_role(d->from, PANDO_ROLE_KEY), is_key = has_role(d->to, PANDO_ROLE_KEY);
+	enum node_class then = was_key ? node_class_of(d->from) : NODE_DATA;
+	enum node_class now = is_key ? node_class_of(d->to) : NODE_DATA;
+	bool differs = d->what & (PAST_DIFF_CREATED | PAST_DIFF_DATA | PAST_DIFF_TYPE);
+	int64_t owner = is_key ? d->to->stat->ephemeral_owner : 0;
+	if (now == NODE_LOCKED)
+		return differs ? PAST_SKIP_HELD : PAST_ACTIONS;
+	if (owner != 0 && (d->from == NULL || d->from->stat->ephemeral_owner != owner))
+		return PAST_KEEP_LEASED;
+	if (was_key && then != NODE_LOCKED && d->from->lease_ended)
+		return PAST_SKIP_LEASED;
+	if (then == NODE_CONTENDER || now == NODE_CONTENDER)
+		return PAST_SKIP_CONTENDER;
+	/* Watchers would take the put for an update of the new object, which has another identity. */
+	if (was_key && is_key && differs && owner == 0 &&
+		d->from->stat->czxid != d->to->stat->czxid)
+		return PAST_SKIP_RECREATED;
+	return PAST_ACTIONS;
 }
 
 static bool is_wanted(const struct past_difference *d)
@@ -94,7 +118,8 @@ static void link_keyspace_entry(struct planner *p, size_t i)
 	struct entry *e = &p->entries[i];
 	e->ignored |= has_role(d->from, PANDO_ROLE_RESERVED) ||
 		      has_role(d->to, PANDO_ROLE_RESERVED);
-	e->left = has_lost_lease(d) || has_new_lease(d) ||
+	disregard_lock(&p->diff[i]);
+	e->left = reason_to_leave(d) != PAST_ACTIONS ||
 		  (has_role(d->from, PANDO_ROLE_DIRECTORY) && d->to == NULL && e->has_left_child &&
 			  !e->has_wanted_child);
 	e->pinned |= d->to != NULL && (e->left || has_role(d->to, PANDO_ROLE_RESERVED));
@@ -166,6 +191,8 @@ static void add_step(struct planner *p, enum past_action action, size_t i)
 	ASSERT(p->plan->step_count <= 4 * p->count);
 	ASSERT(action != PAST_CREATE || is_wanted(d));
 	ASSERT(action != PAST_DELETE || (d->to != NULL && !is_ephemeral(d->to)));
+	ASSERT(action < PAST_ACTIONS);
+	p->plan->conflict_count += action >= PAST_SKIP_HELD;
 	p->plan->steps[p->plan->step_count++] =
 		(struct past_step){ action, d->path, d->from, d->to, false };
 }
@@ -260,7 +287,7 @@ static void add_note(struct planner *p, size_t i)
 	} else if (d->what == 0 || (e->left && has_role(d->from, PANDO_ROLE_DIRECTORY)))
 		return;
 	else if (e->left)
-		add_step(p, has_new_lease(d) ? PAST_KEEP_LEASED : PAST_SKIP_LEASED, i);
+		add_step(p, reason_to_leave(d), i);
 	else if (e->blocked && is_wanted(d))
 		add_step(p, PAST_SKIP_BLOCKED, i);
 	else if (is_ephemeral(d->to))
@@ -350,6 +377,7 @@ void past_plan_append(struct past_plan *sum, const struct past_plan *part)
 	memcpy(end, part->steps, part->step_count * size);
 	sum->write_count += part->write_count;
 	sum->step_count += part->step_count;
+	sum->conflict_count += part->conflict_count;
 	sum->unknown_count += part->unknown_count;
 	sum->counters = rt_realloc(sum->counters,
 		(sum->counter_count + part->counter_count + 1) * sizeof *sum->counters);
@@ -364,19 +392,29 @@ bool past_is_key_write(const struct past_step *step)
 	return step->action == PAST_CREATE && !has_role(step->then, PANDO_ROLE_NONE);
 }
 
+int64_t past_key_owner(const struct pando_past_node *then)
+{
+	return node_class_of(then) == NODE_LEASED ? then->stat->ephemeral_owner : 0;
+}
+
 const char *past_action_reason(enum past_action action)
 {
-	if (action == PAST_SKIP_LEASED)
-		return "not restored, because its lease has ended";
-	return action == PAST_KEEP_LEASED
-		       ? "left as it is, because a lease holds it that it did not have then"
-		       : NULL;
+	static const char *const reasons[PAST_ACTIONS] = {
+		[PAST_SKIP_LEASED] = "not restored, because its lease has ended",
+		[PAST_KEEP_LEASED] =
+			"left as it is, because a lease holds it that it did not have then",
+		[PAST_SKIP_CONTENDER] = "not restored, because it is part of a lock",
+		[PAST_SKIP_HELD] = "conflict: a session has locked it",
+		[PAST_SKIP_RECREATED] =
+			"conflict: it was created again; to get the old one, delete it first",
+	};
+	return reasons[action];
 }
 
 const char *past_lease_refusal(const struct past_step *step, int result)
 {
 	if (result != PANDO_BAD_ARGUMENTS || !past_is_key_write(step) ||
-		step->then->stat->ephemeral_owner == 0)
+		past_key_owner(step->then) == 0)
 		return NULL;
 	return "its lease has just ended or is full, or its lock delay is not over";
 }
@@ -396,6 +434,9 @@ const char *past_action_name(enum past_action action)
 		[PAST_SKIP_CHANGED] = "skip-changed",
 		[PAST_SKIP_LEASED] = "skip-leased",
 		[PAST_KEEP_LEASED] = "keep-leased",
+		[PAST_SKIP_CONTENDER] = "skip-contender",
+		[PAST_SKIP_HELD] = "skip-held",
+		[PAST_SKIP_RECREATED] = "skip-recreated",
 	};
 	return names[action];
 }

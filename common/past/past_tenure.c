@@ -43,6 +43,46 @@ bool past_is_key_contender(const char *path, const struct pando_stat *stat)
 	       past_looks_leased(path, stat->ephemeral_owner);
 }
 
+bool past_is_revoked(const struct pando_past_node *contender)
+{
+	return contender->stat->version > 0 &&
+	       contender->stat->data_length == sizeof PAST_REVOKE_TEXT - 1 &&
+	       place_of(contender->path).mark != RC_OTHER &&
+	       (contender->data == NULL || strcmp(contender->data, PAST_REVOKE_TEXT) == 0);
+}
+
+static int by_address(const void *a, const void *b)
+{
+	uintptr_t x = *(const uintptr_t *)a, y = *(const uintptr_t *)b;
+	return (x > y) - (x < y);
+}
+
+size_t past_drop_requeues(const struct pando_change **changes, size_t count,
+	const struct past_tenure *tenures, size_t tenure_count)
+{
+	uintptr_t *dropped = rt_calloc(2 * tenure_count + 1, sizeof *dropped);
+	size_t dropped_count = 0, kept = 0;
+	int64_t reader_zxid =
+		INT64_MAX; /* at which the next reader joined, whom a waiter may delay */
+	for (size_t i = tenure_count; i-- > 0 && tenures[i].joined != NULL;) {
+		const struct past_tenure *t = &tenures[i];
+		if (!t->held && t->ended != NULL && t->ended->zxid < reader_zxid) {
+			dropped[dropped_count++] = (uintptr_t)t->joined;
+			dropped[dropped_count++] = (uintptr_t)t->ended;
+		} else if (t->shared) {
+			reader_zxid = t->joined->zxid;
+		}
+	}
+	qsort(dropped, dropped_count, sizeof *dropped, by_address);
+	for (size_t i = 0; i < count; i++) {
+		uintptr_t address = (uintptr_t)changes[i];
+		if (bsearch(&address, dropped, dropped_count, sizeof *dropped, by_address) == NULL)
+			changes[kept++] = changes[i];
+	}
+	rt_free(dropped);
+	return kept;
+}
+
 const char *past_tenure_state(const struct past_tenure *t)
 {
 	if (t->ended != NULL)
@@ -89,7 +129,7 @@ static struct contender *add(struct replay *r, const struct pando_past_node *nod
 			.shared = place.mark == RC_SHARED,
 			.session_id = node->stat->ephemeral_owner,
 			.data = node->data,
-			.data_len = node->data_len },
+			.data_len = past_is_revoked(node) ? 0 : node->data_len },
 		.czxid = node->stat->czxid,
 		.place = place,
 	};
@@ -112,6 +152,19 @@ static void dequeue(struct replay *r, const struct pando_change *deletion)
 			strcmp(c->tenure.path, deletion->path) == 0) {
 			c->tenure.ended = deletion;
 			rt_list_remove(at);
+			return;
+		}
+	}
+}
+
+/* One who joined before the first change has its name only in the change that overwrote it. */
+static void keep_name(struct replay *r, const struct pando_past_node *before)
+{
+	for (struct rt_list *at = r->queue.next; at != &r->queue; at = at->next) {
+		struct past_tenure *t = &contender_of(at)->tenure;
+		if (strcmp(t->path, before->path) == 0) {
+			t->data = before->data;
+			t->data_len = before->data_len;
 			return;
 		}
 	}
@@ -222,6 +275,9 @@ struct past_tenure *past_tenures(const char *path, const struct pando_change *co
 			enqueue(&r, joiner);
 		} else if (c->kind == PANDO_CHANGE_DELETED && contends(&r, c->before)) {
 			dequeue(&r, cause = c);
+		} else if (c->kind == PANDO_CHANGE_DATA && past_is_revoked(c->after) &&
+			   !past_is_revoked(c->before)) {
+			keep_name(&r, c->before);
 		}
 		if (cause != NULL && (i + 1 == change_count || changes[i + 1]->zxid != c->zxid)) {
 			grant(&r, cause);

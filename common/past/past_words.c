@@ -255,7 +255,10 @@ static void put_deletion(struct rt_buf *out, const struct pando_change *c)
 	enum past_ending ending = past_ending_of(c);
 	switch (ending) {
 	case PAST_RELEASED:
-		rt_buf_str(out, past_is_contender(c->path) ? "released" : "deleted");
+		if (past_is_revoked(c->before))
+			rt_buf_str(out, "revoked, and given up");
+		else
+			rt_buf_str(out, past_is_contender(c->path) ? "released" : "deleted");
 		rt_buf_str(out, " by its owner, ");
 		put_requester(out, c);
 		break;
@@ -328,7 +331,7 @@ static void put_change(struct rt_buf *out, const struct pando_change *c)
 		put_write(out, "created", c);
 		return;
 	case PANDO_CHANGE_DATA:
-		put_write(out, "changed", c);
+		put_write(out, past_is_revoked(c->after) ? "revoked" : "changed", c);
 		return;
 	case PANDO_CHANGE_ACL:
 		put_write(out, "ACL set", c);

@@ -205,6 +205,8 @@ int cl_make_keyspace_open(const struct cl_config *config, const char *root,
 	enum pando_dialect dialect, int64_t min_revision, struct cl_request **ret);
 int cl_make_keyspace_query(const struct cl_config *config, const char *root,
 	enum pando_dialect dialect, enum pando_keyspace_figure figure, struct cl_request **ret);
+int cl_make_keyspace_flags(const struct cl_config *config, const char *root, const void *key,
+	size_t key_len, struct cl_request **ret);
 int cl_make_reconfig(const struct cl_config *config, const struct pando_members *members,
 	struct cl_request **ret);
 int cl_make_end(const struct cl_config *config, struct cl_request **ret);

@@ -39,34 +39,12 @@ int cl_make_keyspace_open(const struct cl_config *config, const char *root,
 	return err;
 }
 
-enum { COUNT_OP_BYTES = 128 };
-
-/* One operation, which counts all keys. */
-static struct rt_vec count_op(uint8_t room[COUNT_OP_BYTES])
+static int make_read(const struct cl_config *config, const char *root, enum pando_dialect dialect,
+	struct rt_vec operations, struct cl_request **ret)
 {
-	uint8_t range[COUNT_OP_BYTES];
-	const struct rt_slice zero = rt_slice_of("", 1);
-	struct rt_writer inner = rt_writer_of(range, sizeof range);
-	struct rt_writer w = rt_writer_of(room, COUNT_OP_BYTES);
-	keys_range_encode(&inner, &(struct keys_range){ .span = { zero, zero },
-					  .flags = KEYS_RANGE_FLAG_COUNT_ONLY });
-	keys_op_encode(&w, &(struct keys_op){ .kind = KEYS_OP_KIND_RANGE,
-				   .body = rt_slice_of(range, (size_t)(inner.p - range)) });
-	ASSERT(!inner.full && !w.full);
-	return (struct rt_vec){ room, (uint32_t)(w.p - room), 1 };
-}
-
-int cl_make_keyspace_query(const struct cl_config *config, const char *root,
-	enum pando_dialect dialect, enum pando_keyspace_figure figure, struct cl_request **ret)
-{
-	if ((unsigned)figure > PANDO_KEYSPACE_KEYS)
-		return PANDO_INVALID;
 	struct temp t;
 	struct rt_writer w;
-	uint8_t room[COUNT_OP_BYTES];
-	struct keys_txn_request b = { 0 };
-	if (figure == PANDO_KEYSPACE_KEYS)
-		b.txn.success = count_op(room);
+	struct keys_txn_request b = { .txn.success = operations };
 	int err = space_get(&t, config, root, dialect, &b.space);
 	if (err == 0)
 		err = request_new(
@@ -79,7 +57,50 @@ int cl_make_keyspace_query(const struct cl_config *config, const char *root,
 	return err;
 }
 
-static bool get_count(struct rt_vec results, int64_t *ret)
+static int make_range(const struct cl_config *config, const char *root, enum pando_dialect dialect,
+	const struct keys_range *range, struct cl_request **ret)
+{
+	size_t body_bytes = keys_range_size(range);
+	struct keys_op op = { .kind = KEYS_OP_KIND_RANGE, .body = rt_slice_str("") };
+	size_t op_bytes = keys_op_size(&op) + body_bytes;
+	uint8_t *room = cl_alloc(body_bytes + op_bytes);
+	if (room == NULL)
+		return PANDO_NO_MEMORY;
+	struct rt_writer w = rt_writer_of(room, body_bytes + op_bytes);
+	keys_range_encode(&w, range);
+	op.body = rt_slice_of(room, body_bytes);
+	keys_op_encode(&w, &op);
+	ASSERT(!w.full);
+	int err = make_read(config, root, dialect,
+		(struct rt_vec){ room + body_bytes, (uint32_t)op_bytes, 1 }, ret);
+	cl_release(room);
+	return err;
+}
+
+int cl_make_keyspace_query(const struct cl_config *config, const char *root,
+	enum pando_dialect dialect, enum pando_keyspace_figure figure, struct cl_request **ret)
+{
+	const struct rt_slice zero = rt_slice_of("", 1);
+	const struct keys_range all = { .span = { zero, zero },
+		.flags = KEYS_RANGE_FLAG_COUNT_ONLY };
+	if (figure == PANDO_KEYSPACE_REVISION)
+		return make_read(config, root, dialect, (struct rt_vec){ 0 }, ret);
+	return figure == PANDO_KEYSPACE_KEYS ? make_range(config, root, dialect, &all, ret)
+					     : PANDO_INVALID;
+}
+
+int cl_make_keyspace_flags(const struct cl_config *config, const char *root, const void *key,
+	size_t key_len, struct cl_request **ret)
+{
+	if (key == NULL || key_len == 0 || key_len > KEYS_KEY_BYTES)
+		return PANDO_INVALID;
+	const struct keys_range one = { .span = { rt_slice_of(key, key_len), rt_slice_str("") },
+		.flags = KEYS_RANGE_FLAG_KEYS_ONLY };
+	return make_range(config, root, PANDO_DIALECT_CONSUL, &one, ret);
+}
+
+/* The flags of the range's pair; without one, its count. */
+static bool get_figure(struct rt_vec results, int64_t *ret)
 {
 	struct rt_reader r = rt_reader_of_vec(results);
 	struct keys_op_result op;
@@ -89,7 +110,11 @@ static bool get_count(struct rt_vec results, int64_t *ret)
 	r = rt_reader_of(op.body.p, op.body.len);
 	if (keys_range_result_decode(&r, &range) != 0)
 		return false;
-	*ret = range.count;
+	struct keys_pair pair = { 0 };
+	r = rt_reader_of_vec(range.pairs);
+	if (range.pairs.count > 0 && keys_pair_decode(&r, &pair) != 0)
+		return false;
+	*ret = range.pairs.count > 0 ? (int64_t)pair.user_flags : range.count;
 	return true;
 }
 
@@ -104,7 +129,7 @@ bool keys_reply(struct rt_reader *body, int32_t op, struct pando_reply *reply)
 	case KEYS_STATUS_OK:
 		return op == WIRE_OP_PANDO_KEYS_OPEN ||
 		       (keys_txn_result_decode(body, &txn) == 0 &&
-			       (txn.results.count <= 0 || get_count(txn.results, &reply->number)));
+			       (txn.results.count <= 0 || get_figure(txn.results, &reply->number)));
 	case KEYS_STATUS_ROOT_TAKEN:
 		reply->result = PANDO_NODE_EXISTS;
 		return true;

@@ -306,6 +306,22 @@ int pando_keyspace_query_async(struct pando *c, const char *root, enum pando_dia
 	return err ?: call_start(c, r, timeout_ms, done, arg);
 }
 
+int pando_keyspace_flags(struct pando *c, const char *root, const void *key, size_t key_len,
+	int timeout_ms, struct pando_reply **ret_reply)
+{
+	struct cl_request *r;
+	int err = may_wait(c, ret_reply) ?: cl_make_keyspace_flags(&c->config, root, key, key_len, &r);
+	return err ?: call_wait(c, r, timeout_ms, ret_reply);
+}
+
+int pando_keyspace_flags_async(struct pando *c, const char *root, const void *key, size_t key_len,
+	int timeout_ms, pando_done_fn *done, void *arg)
+{
+	struct cl_request *r;
+	int err = started(c) ?: cl_make_keyspace_flags(&c->config, root, key, key_len, &r);
+	return err ?: call_start(c, r, timeout_ms, done, arg);
+}
+
 int pando_history_purge(
 	struct pando *c, const char *path, int timeout_ms, struct pando_reply **ret_reply)
 {

@@ -65,6 +65,9 @@ test('million', debian_python, args: [files('test_million.py')], env: tool_env, 
 test('tool-zookeeper', debian_python, args: [files('../proc/command/test_tool.py'), '--zookeeper'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
 
+test('move-zookeeper', debian_python, args: [files('../proc/command/test_move.py'), '--zookeeper'],
+  env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
+
 test('copy-zookeeper', debian_python, args: [files('../proc/command/test_copy.py'), '--zookeeper'],
   env: tool_env, depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'jars'], timeout: 600)
 
@@ -107,6 +110,8 @@ if with_etcd
 endif
 
 if with_etcd
+  test('key-safety', debian_python, args: files('test_key_safety.py'), env: tool_env,
+    depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'asan'], timeout: 600)
   test('keyspace-commands', debian_python, args: files('test_keyspace_commands.py'), env: tool_env,
     depends: [pandod_exe, pando_exe], suite: ['fast', 'interop', 'asan'], timeout: 600)
 endif

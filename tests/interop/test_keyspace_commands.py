@@ -1,87 +1,31 @@
 #!/usr/bin/env python3
 """The pando command and the HTTP API's restore on keyspaces. etcdctl makes the keys, and judges what became of them."""
 
-import base64
 import contextlib
 import json
 import os
 import pathlib
-import queue
 import struct
 import subprocess
 import sys
-import threading
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
 sys.path.append(os.path.join(sys.path[0], "../../proc/zookeeper"))
 
 import etcd_cluster  # noqa: E402
-import httpapi  # noqa: E402
 import pandotest  # noqa: E402
 import zkwire  # noqa: E402
 from behaviour.once import Once  # noqa: E402
 from command import AHEAD, TOOL, Tool, expect, pando  # noqa: E402
 from etcd_cluster import etcdctl, etcdctl_json  # noqa: E402
+from key_commands import by_command, by_http, grant, pairs, revision, running, serve, zxid  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 
 FAILED, USAGE, NO_NODE, EXISTS, NOT_EMPTY, DENIED, REFUSED = 1, 2, 3, 4, 6, 7, 10
 KEYS_ATTRIBUTES, BAD_ARGUMENTS = 1111, -8
 LARGE = 1536 * 1024 - 100
 ANN = ("--auth", "digest:ann:secret")
-
-
-def serve(t, settings=None):
-    """A pandod with the HTTP API and an etcd port."""
-    endpoint = "127.0.0.1:%d" % pandotest.free_port()
-    server = httpapi.serve(t, {"unsafeNoFsync": "yes", "etcdAddress": endpoint, **(settings or {})})
-    server.endpoints = endpoint
-    return server
-
-
-def zxid(server):
-    with server.client() as client:
-        return client.call("sync", "/").zxid
-
-
-def pairs(server, prefix):
-    """{key: (value, lease)}"""
-    return {base64.b64decode(pair["key"]): (base64.b64decode(pair.get("value", "")), pair.get("lease", 0))
-            for pair in etcdctl_json(server, "get", "--prefix", prefix).get("kvs", [])}
-
-
-def revision(server):
-    return etcdctl_json(server, "get", "x")["header"]["revision"]
-
-
-def grant(server, seconds=600):
-    return etcdctl(server, "lease", "grant", seconds).split()[1]
-
-
-@contextlib.contextmanager
-def running(server, *words):
-    """An etcdctl in the background, as a function that waits for its next line."""
-    lines = queue.Queue()
-    with subprocess.Popen(etcd_cluster.etcdctl_command(server, *words), stdout=subprocess.PIPE, text=True,
-                          stderr=subprocess.DEVNULL, env=etcd_cluster.environment()) as process:
-        reader = threading.Thread(target=lambda: [lines.put(line.rstrip("\n")) for line in process.stdout])
-        reader.start()
-        try:
-            yield lambda: lines.get(timeout=etcd_cluster.PATIENCE)
-        finally:
-            process.kill()
-            reader.join()
-
-
-def by_command(t, server, path, at, by=None):
-    said = expect(t, pando(server, "-o", "json", "restore", "--at", at, *(["--by", by] if by else []), path), 0)
-    return json.loads(said.splitlines()[-1])["steps"]
-
-
-def by_http(t, server, path, at, by=None):
-    reply = server.api.post("/history/restore%s?at=%d%s" % (path, at, "&by=" + by if by else ""))
-    t.eq(reply.status, 200, "the restore of %s: %s" % (path, reply.json))
-    return reply.json["steps"]
 
 
 def restores(t, server, restore, top):
@@ -154,6 +98,7 @@ def consul_flags(t, server, restore, top):
         client.must("delete", path)
     restore(t, server, path, at)
     expect(t, pando(server, "diff", "--from", seven, path), 0, "flags: 7 -> %d" % (2**64 - 1))
+    expect(t, pando(server, "delete", path), 0)
     restore(t, server, path, seven)
     expect(t, pando(server, "diff", "--from", at, path), 0, "flags: %d -> 7" % (2**64 - 1))
 
@@ -177,12 +122,8 @@ def explains_refusals(t, server):
     tool = Tool(t, server)
     tool.must("create", "/etcd/app/config=", "1")
     for status, says, *words in [
-            (NO_NODE, "try /etcd/app/config=", "set", "/etcd/app/config", "2"),
-            (NO_NODE, "try /etcd/app/config=", "get", "/etcd/app/config"),
-            (NO_NODE, "create /etcd/app/new= DATA", "set", "/etcd/app/new", "2"),
-            (NO_NODE, "ends in =", "why", "/etcd/app/config"),
+            (NO_NODE, "create /etcd/app/new DATA", "set", "/etcd/app/new", "2"),
             (FAILED, "as in /etcd/app=", "set", "/etcd/app", "2"),
-            (FAILED, "as in /etcd/app/new=", "create", "/etcd/app/new", "2"),
             (FAILED, "a key has no children", "create", "/etcd/app/config=/x="),
             (FAILED, "%25", "create", "/etcd/new/100%="),
             (FAILED, "not ephemeral", "create", "-e", "/etcd/app/e="),

@@ -15,6 +15,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [os.path.join(os.path.dirname(HERE), "lib/python")]
 
 import browser  # noqa: E402
+import consul_cluster  # noqa: E402
 import httpapi  # noqa: E402
 import pandotest  # noqa: E402
 import web  # noqa: E402
@@ -380,6 +381,49 @@ def locks_and_sessions(t, page, server):
     page.gone("a[href$='/worker']")
 
 
+def locks_of_all_protocols(t, page):
+    """The page and `pando locks` have the rules twice."""
+    consul, etcd = consul_cluster.Client(), web.Port()
+    with httpapi.serve(t, {"consulAddress": consul.address, "etcdAddress": etcd.address}) as server, \
+            server.client(timeout=600000) as client:
+        wait_until(consul.serves, "Consul's port")
+        ann, bob = consul.session(), consul.session()
+        for key, session in [("leader", ann), ("pool/" + ann, ann), ("pool/" + bob, bob)]:
+            consul.put(key, b"ann" if session == ann else b"bob", acquire=session)
+        consul.put("pool/.lock", json.dumps({"Limit": 1, "Holders": {bob: True}}))
+        for lease, key in [(1 << 29, b"vote/20000000"), (1 << 28, b"vote/10000000"), (3, b"members/1")]:
+            text = consul_cluster.b64(key)
+            etcd.request("POST", "/v3/lease/grant", None, json.dumps({"ID": lease, "TTL": 600}))
+            etcd.request("POST", "/v3/kv/put", None, json.dumps({"key": text, "value": text, "lease": lease}))
+        for path in ("/two", "/two/leases", "/two/locks"):
+            client.must("create", path)
+        for name in ("leases/a-lease-", "leases/b-lease-", "locks/c-lock-", "leases/c-lease-"):
+            client.must("create", "/two/" + name, b"__REVOKE__", flags=3)
+        want = [["/consul/leader=", 1, 0, "ann"], ["/consul/pool", 1, 1, "bob"],
+                ["/etcd/~/vote", 1, 1, "vote/20000000"], ["/two", 2, 1, "(asked to release)"]]
+        rows = map(json.loads, Tool(t, server).must("-o", "json", "locks").splitlines())
+        t.eq([[row[key] for key in ("path", "holders", "waiters", "id")] for row in rows], want, "the command")
+        page.load(server.api.port, "locks")
+        page.find(".card", "/two")
+        t.eq(page.run("""return [...document.querySelectorAll('.card')].map(card => [
+            card.querySelector('h2').textContent, card.querySelectorAll('.badge.good').length,
+            parseInt(card.querySelector('header .dim').textContent), card.querySelector('td .name').textContent])"""),
+             want, "the page")
+        for path, holders in [("/consul/leader=", 1), ("/two/leases", 2)]:
+            page.node(path)
+            page.find(".line")
+            t.eq(len(page.texts(".line .badge.good")), holders, "the holders in the pane of " + path)
+        page.open("about:blank")
+
+
+def a_gap_without_times(t, page, server):
+    page.run("""import(new URL('changes.js', document.querySelector('script[type=module]').src)).then(module =>
+        window.said = module.omissions({ gap: { afterTime: 0, lastTime: 0, lastZxid: 15, text: 'of a snapshot' } })
+            .flat().filter(Boolean)[0].textContent)""")
+    page.until("the note", "return window.said")
+    t.ok(page.run("return window.said").startswith("Changes before zxid 0x10 are missing"), "no date")
+
+
 def ending_a_session(t, page):
     with httpapi.serve(t, {"DigestAuthenticationProvider.superDigest": digest("super:right")[7:]}) as server, \
             server.client(timeout=600000) as client:
@@ -740,9 +784,10 @@ def main():
             page.load(server.api.wait_ready().port)
             for case in (files, markup_stays_text, policy_is_enforced, odd_names, formats, secrets, large_numbers,
                          live, conflict, keyboard, themes, many_children, locks_and_sessions, history, history_filter,
-                         acl_editor, export, phone, charts, lost_connection, logins):
+                         a_gap_without_times, acl_editor, export, phone, charts, lost_connection, logins):
                 t.run(case.__name__, checked, case, page, server)
         t.run("role limits", checked, role_limits, page)
+        t.run("locks_of_all_protocols", checked, locks_of_all_protocols, page)
         t.run("ending_a_session", checked, ending_a_session, page)
         t.run("lost_detail", checked, lost_detail, page)
         t.run("members", checked, members, page)

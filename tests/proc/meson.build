@@ -93,11 +93,13 @@ proc_tests = {
   'history-file': ['history/test_history_file.py', ['threads'], bad_disk],
   'history-file-full': ['history/test_history_file.py', ['threads'], ['--full']],
   'history-inspect': ['history/test_history_inspect.py'],
+  'undo': ['history/test_undo.py'],
   'history-purge': ['history/test_history_purge.py'],
   'past-secrets': ['history/test_past_secrets.py'],
 
   'config-import': ['command/test_config_import.py'],
   'config-prune': ['command/test_config_prune.py', ['big']],
+  'move': ['command/test_move.py'],
   'copy': ['command/test_copy.py', ['big']],
   'hold': ['command/test_hold.py'],
   'edit-find': ['command/test_edit_find.py'],

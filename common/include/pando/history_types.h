@@ -30,6 +30,7 @@ struct pando_past_node {
 	enum pando_key_role key_role;
 	bool lease_ended; /* of a key: the lease that its ephemeral_owner stands for has ended since */
 	uint64_t key_flags; /* of a key: Consul's Flags */
+	bool is_consul; /* its keyspace is Consul's; a server before release 0.4.0 does not say */
 };
 
 /* What the history does not know of a node at a zxid. */

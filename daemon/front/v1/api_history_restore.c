@@ -10,7 +10,7 @@ struct states_call {
 	struct history_call history;
 	struct past_state from, to;
 	call_step_fn *compare;
-	bool with_data, dry_run, force;
+	bool with_data, dry_run, force, skips_conflicts;
 	int64_t to_zxid; /* of the state `to` */
 	int attempts;
 	int scan_pages;
@@ -145,8 +145,7 @@ static void put_attributes(
 	struct rt_buf *body, struct rt_slice path, const struct pando_past_node *node)
 {
 	struct keys_attributes_request q = { path,
-		node->key_role == PANDO_ROLE_KEY ? node->stat->ephemeral_owner
-						 : (int64_t)WIRE_OWNER_KEPT,
+		node->key_role == PANDO_ROLE_KEY ? past_key_owner(node) : (int64_t)WIRE_OWNER_KEPT,
 		node->key_flags };
 	api_put_multi_op(body, WIRE_OP_PANDO_KEYS_ATTRIBUTES);
 	struct rt_writer w = api_room(body, keys_attributes_request_size(&q));
@@ -294,6 +293,7 @@ static void answer_plan(struct call *call)
 	os_json_set(object, "writes", json_integer((json_int_t)s->plan.write_count));
 	if (s->zxid != 0)
 		os_json_set(object, "zxid", json_integer(s->zxid));
+	os_json_set(object, "conflicts", json_integer((json_int_t)s->plan.conflict_count));
 	os_json_set(object, "unknown", json_integer((json_int_t)s->plan.unknown_count));
 	if (s->by.text != NULL)
 		os_json_set(object, "by", os_json_text(rt_slice_str(s->by.text)));
@@ -434,6 +434,19 @@ static void answer_dry_run(struct call *call)
 		answer_plan(call);
 }
 
+static void fail_conflict(struct call *call)
+{
+	const struct past_step *step = states_of(call)->plan.steps;
+	while (step->action < PAST_SKIP_HELD)
+		step++;
+	struct http_error error = call_error_of(call, ZK_BAD_VERSION);
+	error.path = step->path;
+	error.message = past_action_reason(step->action);
+	error.remedy =
+		"nothing was restored; ?dry-run lists the conflicts, and ?skip-conflicts writes the rest";
+	call_fail(call, error);
+}
+
 static void restore(struct call *call)
 {
 	struct states_call *s = states_of(call);
@@ -461,6 +474,10 @@ static void restore(struct call *call)
 			: s->plan.deletes_root
 				? "the node did not exist then, so the restore deletes it and all below it"
 				: "restoring / takes every application's nodes back");
+		return;
+	}
+	if (s->plan.conflict_count > 0 && !s->skips_conflicts) {
+		fail_conflict(call);
 		return;
 	}
 	if (s->plan.write_count == 0) {
@@ -584,7 +601,7 @@ static void check_unchanged(struct call *call)
 void api_post_history_restore(struct http_request *req, void *arg)
 {
 	static const char *const known[] = { "at", "by", "dry-run", "force", "if-unchanged-since",
-		NULL };
+		"skip-conflicts", NULL };
 	struct states_call *s = states_new(req, arg, known, check_unchanged);
 	if (s == NULL)
 		return;
@@ -594,6 +611,7 @@ void api_post_history_restore(struct http_request *req, void *arg)
 		return;
 	}
 	if (!call_flag(call, "dry-run", &s->dry_run) || !call_flag(call, "force", &s->force) ||
+		!call_flag(call, "skip-conflicts", &s->skips_conflicts) ||
 		!history_take_point(call, "at", true, &s->history.from) ||
 		!history_take_point(call, "if-unchanged-since", false, &s->history.to))
 		return;

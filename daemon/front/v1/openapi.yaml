@@ -365,6 +365,10 @@ paths:
           in: query
           schema: {type: boolean}
           description: Go ahead although the path is the root, or would itself be deleted.
+        - name: skip-conflicts
+          in: query
+          schema: {type: boolean}
+          description: Leave keys that are locked or were created again. Otherwise they fail the restore with `changed`.
         - name: if-unchanged-since
           in: query
           schema: {$ref: "#/components/schemas/Point"}
@@ -1127,6 +1131,7 @@ components:
         needsForce: {type: boolean}
         writes: {type: integer, description: The steps after so many only tell what is left alone.}
         zxid: {type: integer, description: Of the transaction; absent if none was made.}
+        conflicts: {type: integer, description: Steps that are skip-held or skip-recreated.}
         unknown: {type: integer, description: "Steps that are skip-unknown. Unless it is 0, the restore is incomplete."}
         by: {type: string}
         authors:
@@ -1151,8 +1156,8 @@ components:
               path: {type: string}
               action:
                 enum: [delete, create, set, set-acl, skip-ephemeral, keep-ephemeral, keep-parent, skip-blocked,
-                       skip-unknown, skip-changed, skip-leased, keep-leased]
-              reason: {type: string, description: Why a leased key is not written.}
+                       skip-unknown, skip-changed, skip-leased, keep-leased, skip-contender, skip-held, skip-recreated]
+              reason: {type: string, description: Why a key is not written.}
     Error:
       type: object
       required: [code, message, path, remedy]

@@ -560,6 +560,12 @@ int pando_keyspace_query(struct pando *c, const char *root, enum pando_dialect d
 int pando_keyspace_query_async(struct pando *c, const char *root, enum pando_dialect dialect,
 	enum pando_keyspace_figure figure, int timeout_ms, pando_done_fn *done, void *arg);
 
+/* Reply: number, the bits of the Flags of a key of Consul's, or 0 if there is no such key. Results as above. */
+int pando_keyspace_flags(struct pando *c, const char *root, const void *key, size_t key_len,
+	int timeout_ms, struct pando_reply **ret_reply);
+int pando_keyspace_flags_async(struct pando *c, const char *root, const void *key, size_t key_len,
+	int timeout_ms, pando_done_fn *done, void *arg);
+
 /* --- several operations that are one ---------------------------------------------------------- */
 
 /* All of them are applied, or none. The functions copy what they are given; one that fails

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""pando undo: which changes it takes for the last act, its patterns, and its question."""
+"""pando undo: which changes it takes for the last act, its patterns, and its question. And hard cases of why."""
 
 import base64
 import json
@@ -84,6 +84,29 @@ def the_question(t, tool, client):
     t.eq(tool.must("get", "/asked"), "new", "after yes")
 
 
+def why_after_many_requeues(t, tool, client):
+    def join(number, name):
+        return "create", "/vote/x-lock-%010d" % number, name, zkwire.OPEN_ACL, zkwire.EPHEMERAL
+    client.must("multi", [("create", "/vote", b""), join(0, b"ann"), join(1, b"bob")])
+    tool.must("revoke", "/vote")
+    client.must("delete", join(0, b"")[1])
+    for first in range(2, 5502, 100):
+        joins = [join(number, b"standby") for number in range(first, first + 100)]
+        client.must("multi", joins)
+        client.must("multi", [("delete", one[1]) for one in joins])
+    tenures = tool.json("why", "/vote")["tenures"]
+    t.eq([(one["id"], one["state"]) for one in tenures], [("ann", "ended"), ("bob", "holding")], "the last failover")
+    t.ok(tenures[0]["ended"]["text"].startswith("revoked"), tenures[0]["ended"])
+
+
+def why_after_two_lives_in_one_transaction(t, tool, client):
+    again = [("set", "/twice", b"x"), ("delete", "/twice"), ("create", "/twice", b"")]
+    for operations in (again[2:] + again, again):
+        client.must("multi", operations)
+        story = tool.json("why", "/twice")
+        t.ok(story["changed"] is None and story["deletedBefore"] is not None, story)
+
+
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     port = web.Port()
@@ -91,7 +114,8 @@ def main():
     with t.server(settings) as server, server.client(timeout=600000) as client:
         server.etcd = port
         pandotest.wait_until(lambda: port.status("/health") == 200, "the start")
-        for case in (a_large_delete, the_bounds_of_an_act, a_namespace, many_matches, the_question):
+        for case in (a_large_delete, the_bounds_of_an_act, a_namespace, many_matches, the_question,
+                     why_after_many_requeues, why_after_two_lives_in_one_transaction):
             t.run(case.__name__.replace("_", " "), case, command.Tool(t, server), client)
     t.finish()
 

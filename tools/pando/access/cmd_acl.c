@@ -176,8 +176,8 @@ static const struct opt set_opts[] = {
 };
 
 static const struct cmd cmds[] = {
-	{ "acl get", "PATH", "print a node's ACL", get_opts, acl_get, 0 },
-	{ "acl set", "PATH ACL", "set a node's ACL", set_opts, acl_set, 0 },
+	{ "acl get", "PATH", "print a node's ACL", get_opts, acl_get, CMD_SUBTREE },
+	{ "acl set", "PATH ACL", "set a node's ACL", set_opts, acl_set, CMD_SUBTREE },
 	{ "acl id", "USER:PASSWORD", "print the digest id for a user name and password", NULL,
 		acl_id, CMD_OFFLINE },
 	{ "whoami", "", "print this session's authenticated identities", NULL, whoami, 0 },

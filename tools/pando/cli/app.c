@@ -13,7 +13,7 @@
 #include "tools/pando/cli/login_options.h"
 #include "tools/pando/cli/shell.h"
 #include "tools/pando/cli/tls_options.h"
-#include "tools/pando/keyspace/keyspaces.h"
+#include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/tree/source_options.h"
 
 /* For so long nobody wonders whether it hangs. */
@@ -137,7 +137,7 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 					a->linearizable ||
 						c->global[CMD_GLOBAL_LINEARIZABLE] != NULL);
 			if (r == OK)
-				r = c->cmd->run(a, c);
+				r = spelling_resolve(a, c) ?: c->cmd->run(a, c);
 			app_close_lanes(&a->main); /* the shell goes on without them */
 			app_close(&a->other);
 			rt_free(a->main.keyspaces);

@@ -569,7 +569,7 @@ static const struct cmd cmds[] = {
 	{ "shell", "[FILE]", "run commands in one session, interactively or from a script",
 		shell_opts, shell, CMD_OFFLINE | CMD_NO_SHELL },
 	{ "cd", "[PATH]", "change the node at which relative paths begin", NULL, cwd_change,
-		CMD_SHELL },
+		CMD_SHELL | CMD_SUBTREE },
 	{ "pwd", "", "print that node's path", NULL, cwd_print, CMD_SHELL | CMD_OFFLINE },
 	{ "addwatch", "PATH", "set a persistent watch", add_watch_opts, add_watch, CMD_SHELL },
 	{ "removewatches", "PATH", "remove this shell's watches on a path", remove_watches_opts,

@@ -274,6 +274,8 @@ static const struct opt restore_opts[] = {
 	{ 'n', "dry-run", NULL, "only print what would be done" },
 	{ OPT_UNCHANGED_SINCE, "if-unchanged-since", POINT,
 		"refuse if the subtree was written after this point" },
+	{ OPT_SKIP_CONFLICTS, "skip-conflicts", NULL,
+		"leave the nodes that conflict, and write the rest" },
 	{ 0 },
 };
 static const struct opt undo_opts[] = {
@@ -282,23 +284,31 @@ static const struct opt undo_opts[] = {
 	{ 'n', "dry-run", NULL, "only print what would be done" },
 	{ OPT_FROM, "since", POINT,
 		"take back all changes after this point, not only the last act" },
+	{ OPT_SKIP_CONFLICTS, "skip-conflicts", NULL,
+		"leave the nodes that conflict, and write the rest" },
 	{ 'y', "yes", NULL, "do not ask" },
+	{ 0 },
+};
+static const struct opt purge_opts[] = {
+	{ 'y', "yes", NULL, "do not ask before purging /" },
 	{ 0 },
 };
 
 static const struct cmd cmds[] = {
 	{ "why", "[PATH]", "explain who changed a node, who held a lock, or how a session ended",
-		why_opts, why_command, 0 },
-	{ "log", "PATH", "list a node's changes, newest first", log_opts, log_command, 0 },
-	{ "diff", "PATH", "compare a subtree at two points in time", diff_opts, diff_command, 0 },
+		why_opts, why_command, CMD_SUBTREE | CMD_PAST },
+	{ "log", "PATH", "list a node's changes, newest first", log_opts, log_command,
+		CMD_SUBTREE | CMD_PAST },
+	{ "diff", "PATH", "compare a subtree at two points in time", diff_opts, diff_command,
+		CMD_SUBTREE },
 	{ "undo", "PATH...", "take back the last act in subtrees, which may have wildcards",
 		undo_opts, undo_command, 0 },
 	{ "restore", "PATH", "return a subtree to an earlier state", restore_opts, restore_command,
-		0 },
+		CMD_SUBTREE },
 	{ "history status", "", "show how far back the server's history reaches, and its gaps",
 		NULL, status_command, 0 },
 	{ "history purge", "PATH", "erase a subtree's past values from every member's history",
-		NULL, purge_command, 0 },
+		purge_opts, purge_command, 0 },
 	{ 0 },
 };
 

@@ -4,7 +4,13 @@
 
 #include "tools/pando/history/history_query.h"
 
-enum { OPT_SESSION = OPT_HISTORY_NEXT, OPT_ATOMIC, OPT_UNCHANGED_SINCE, OPT_BY };
+enum {
+	OPT_SESSION = OPT_HISTORY_NEXT,
+	OPT_ATOMIC,
+	OPT_UNCHANGED_SINCE,
+	OPT_BY,
+	OPT_SKIP_CONFLICTS
+};
 
 int why_command(struct app *a, const struct call *c);
 int purge_command(struct app *a, const struct call *c);

@@ -184,13 +184,14 @@ static int ask_any(struct app *a, struct question *q)
 
 static void describe_gap(char *ret, size_t size, const struct pando_gap *gap)
 {
-	char until[MOMENT_SIZE];
+	char until[MOMENT_SIZE] = "an unknown time";
 	if (gap->reason == PANDO_GAP_EXCLUDED) {
 		snprintf(ret, size, "the history has nothing of that subtree%s because %s",
 			gap->is_open ? "" : " from that time", past_gap_text(gap->reason));
 		return;
 	}
-	moment_text(until, gap->last_time_ms);
+	if (gap->last_time_ms > 0)
+		moment_text(until, gap->last_time_ms);
 	if (gap->reason == PANDO_GAP_PURGED) {
 		snprintf(ret, size,
 			"the history has no state of that subtree before zxid 0x%llx (%s) because %s",
@@ -253,8 +254,9 @@ static int fail_out_of_bounds(struct app *a, const struct question *q)
 		return r;
 	const struct pando_history *h = bounds.history;
 	if (h != NULL && q->result == PANDO_HISTORY_PRUNED) {
-		char oldest[MOMENT_SIZE];
-		moment_text(oldest, h->oldest_time_ms);
+		char oldest[MOMENT_SIZE] = "at an unknown time";
+		if (h->oldest_time_ms > 0)
+			moment_text(oldest, h->oldest_time_ms);
 		r = app_fail(a, NO_HISTORY,
 			"too old: this server's history begins at zxid 0x%llx (%s); " OTHER_MEMBERS,
 			(unsigned long long)h->oldest_zxid, oldest);

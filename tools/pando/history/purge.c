@@ -1,5 +1,7 @@
 /* history purge */
+#include "tools/pando/cli/confirm.h"
 #include "tools/pando/history/cmd_history.h"
+#include "tools/pando/keyspace/spelling.h"
 
 static const char *const not_reached[] = {
 	"the present values, which the next change would record again",
@@ -32,12 +34,13 @@ static int explain(struct app *a, int result, const char *path)
 	}
 }
 
-static void show(struct out *o, const char *path, int64_t zxid)
+static void show(struct out *o, const char *path, int64_t zxid, bool is_known)
 {
 	if (o->json) {
 		js_open(o, '{');
 		js_put_str(o, "path", path);
 		js_put_i64(o, "zxid", zxid);
+		js_put_bool(o, "matched", is_known);
 		js_key(o, "notReached");
 		js_open(o, '[');
 		for (const char *const *text = not_reached; *text != NULL; text++)
@@ -47,6 +50,8 @@ static void show(struct out *o, const char *path, int64_t zxid)
 		js_end(o);
 		return;
 	}
+	if (!is_known)
+		return;
 	out_str(o, "purged ");
 	out_name(o, path);
 	out_fmt(o,
@@ -57,17 +62,45 @@ static void show(struct out *o, const char *path, int64_t zxid)
 		out_fmt(o, "  - %s\n", *text);
 }
 
-int purge_command(struct app *a, const struct call *c)
+static int purge(struct app *a, const char *path, bool is_known)
 {
-	const char *path = c->args[0];
 	struct ask *k = ask_new();
 	k->quiet = true;
 	int r = ask_wait(
 		a, k, pando_history_purge_async(a->main.client, path, 0, ask_done, k), path);
 	if (r == OK)
-		show(&a->out, path, k->reply->stat->mzxid);
+		show(&a->out, path, k->reply->stat->mzxid, is_known);
 	else if (k->answered && k->result != PANDO_OK)
 		r = explain(a, k->result, path);
 	ask_free(k);
+	return r;
+}
+
+/* A secret must not survive under another spelling, so every one that matches is purged. */
+int purge_command(struct app *a, const struct call *c)
+{
+	const char *path = c->args[0];
+	int r = keyspaces_load(a, &a->main);
+	if (r == OK && strcmp(path, "/") == 0 && !call_has(c, 'y') && confirm_is_possible(a))
+		r = confirm(
+			a, "Erase the past values of all nodes, so that nothing can be undone?");
+	struct spellings s = spellings_of(&a->main, path);
+	bool has_match = false;
+	for (size_t i = 0; r == OK && i < s.count; i++) {
+		bool is_known;
+		r = spelling_is_known(a, s.path[i], true, &is_known);
+		if (r == OK && is_known)
+			r = purge(a, s.path[i], true);
+		has_match |= is_known;
+	}
+	spellings_done(&s);
+	if (r != OK || has_match)
+		return r;
+	r = purge(a, path, false);
+	if (r == OK)
+		app_warn(a,
+			"%s matches no node and nothing in this member's history; check the path. "
+			"Other members erase what they have at exactly that path",
+			path);
 	return r;
 }

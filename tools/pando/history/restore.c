@@ -11,7 +11,6 @@
 #include "tools/pando/history/authors.h"
 #include "tools/pando/history/change.h"
 #include "tools/pando/history/cmd_history.h"
-#include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/put.h"
 #include "tools/pando/tree/tree.h"
 
@@ -152,8 +151,7 @@ static void add_guard(void *multi, const char *path, enum pando_field field, int
 static void add_key_write(const struct past_step *step, struct pando_multi *m)
 {
 	const struct pando_past_node *then = step->then;
-	const struct pando_key_attributes attributes = { then->stat->ephemeral_owner,
-		then->key_flags };
+	const struct pando_key_attributes attributes = { past_key_owner(then), then->key_flags };
 	if (step->action == PAST_SET_DATA)
 		pando_multi_set_key(
 			m, step->path, then->data, then->data_len, PANDO_ANY_VERSION, &attributes);
@@ -360,8 +358,8 @@ static int make_plan(struct restore *x)
 	if (r != OK)
 		return r;
 	if (x->now.state.count == 0 && x->then.state.count == 0 && x->undo.change_count == 0)
-		return app_fail(x->app, NO_NODE, "%s: no such node, now or at zxid 0x%llx%s",
-			x->path, (unsigned long long)x->at, keyspace_hint(x->app, x->path));
+		return app_fail(x->app, NO_NODE, "%s: no such node, now or at zxid 0x%llx", x->path,
+			(unsigned long long)x->at);
 	x->creates_root = x->now.state.count == 0 &&
 			  (x->by.text == NULL || x->plan.write_count > 0);
 	return restore_check_plan(x->app, x->path, &x->plan, x->creates_root);
@@ -383,6 +381,7 @@ int restore_check_plan(
 
 static void steps_json(struct out *o, const struct past_plan *plan)
 {
+	js_put_i64(o, "conflicts", (int64_t)plan->conflict_count);
 	js_key(o, "steps");
 	js_open(o, '[');
 	for (size_t i = 0; i < plan->step_count && out_pace(o) == 0; i++) {
@@ -518,6 +517,17 @@ static int check_forced(const struct restore *x, const struct call *c)
 		(unsigned long long)x->at);
 }
 
+static int check_conflicts(const struct restore *x, const struct call *c)
+{
+	size_t count = x->plan.conflict_count;
+	if (count == 0 || call_has(c, OPT_SKIP_CONFLICTS))
+		return OK;
+	return app_fail(x->app, call_has(c, 'n') ? OK : BAD_VERSION,
+		"%s: %zu node%s in conflict, so nothing is written; "
+		"--dry-run says which, and --skip-conflicts writes the rest",
+		x->path, count, count == 1 ? " is" : "s are");
+}
+
 static int plan_and_run(struct restore *x, const struct call *c, int64_t since)
 {
 	int r = CONFLICT;
@@ -529,7 +539,7 @@ static int plan_and_run(struct restore *x, const struct call *c, int64_t since)
 		if (r == OK)
 			r = check_forced(x, c);
 		if (r == OK)
-			r = check_atomic(x, call_has(c, OPT_ATOMIC));
+			r = check_conflicts(x, c) ?: check_atomic(x, call_has(c, OPT_ATOMIC));
 		if (r == OK && call_has(c, 'n'))
 			return OK;
 		if (r == OK)
@@ -565,7 +575,7 @@ int restore_check_writes(struct app *a, const struct call *c, const char *name,
 	struct restore x = restore_of(a, name);
 	x.plan = *plan;
 	*ret_transactions = count_transactions(&x);
-	return check_atomic(&x, call_has(c, OPT_ATOMIC));
+	return check_conflicts(&x, c) ?: check_atomic(&x, call_has(c, OPT_ATOMIC));
 }
 
 int restore_write(struct app *a, const struct call *c, const char *name,

@@ -22,7 +22,7 @@ int restore_write(struct app *a, const struct call *c, const char *name,
 /* Fails if the history lacked something that the plan needed. */
 int restore_check_known(struct app *a, const struct past_plan *plan);
 
-/* As the key "steps", or as up to `limit` lines for each action. */
+/* As the keys "conflicts" and "steps", or as up to `limit` lines for each action. */
 void restore_show_steps(struct out *o, const struct past_plan *plan, size_t limit);
 
 #endif

@@ -45,7 +45,7 @@ static void add_patterns(struct undo *u, const char *path)
 {
 	struct spellings s = spellings_of(&u->app->main, path);
 	for (size_t i = 0; i < s.count; i++) {
-		if (s.count > 1 && !state_path_valid(rt_slice_str(s.path[i])))
+		if (!spelling_is_valid(&u->app->main, s.path[i]))
 			continue;
 		patterns_add(&u->patterns, s.path[i], strlen(s.path[i]));
 		patterns_add_subtree(&u->tops, s.path[i], pattern_top(s.path[i]));
@@ -187,6 +187,12 @@ static int make_plan(struct undo *u)
 	/* What went last comes back first: a Kubernetes namespace before its contents. */
 	for (size_t i = 0; r == OK && i < roots->count; i++)
 		r = plan_subtree(u, roots->all[i], &u->subtrees[i]);
+	/* Who asks for an act to be undone expects all of it. */
+	for (size_t i = u->plan.write_count; i < u->plan.step_count; i++) {
+		const struct past_step *step = &u->plan.steps[i];
+		u->plan.conflict_count += step->action == PAST_SKIP_CHANGED &&
+					  node_is_durable(node_class_of(step->then));
+	}
 	past_authors_init(&u->authors, &u->plan, &u->who);
 	for (size_t i = 0; r == OK && i < roots->count; i++)
 		r = authors_read(u->app, stretch_of(u, roots->all[i]), &u->authors);

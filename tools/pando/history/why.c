@@ -34,7 +34,10 @@ static void note_change(struct story *s, const struct pando_change *change)
 	if (s->stat == NULL || node == NULL)
 		return;
 	const struct pando_change **slot = NULL;
-	if (node->stat->czxid != s->stat->czxid)
+	/* One transaction can create a node twice. */
+	bool is_earlier = s->created != NULL && change->zxid == s->created->zxid &&
+			  change->index < s->created->index;
+	if (is_earlier || node->stat->czxid != s->stat->czxid)
 		slot = change->kind == PANDO_CHANGE_DELETED ? &s->deleted_before : NULL;
 	else if (change->kind == PANDO_CHANGE_CREATED)
 		slot = &s->created;
@@ -170,8 +173,8 @@ static int fail_unknown_node(struct app *a, const struct story *s)
 		return app_fail(a, NO_HISTORY,
 			"%s: no such node; the history does not know how it went, or whether there was one",
 			s->path);
-	return app_fail(a, NO_NODE, "%s: no such node, and the history shows no deletion of it%s",
-		s->path, keyspace_hint(a, s->path));
+	return app_fail(
+		a, NO_NODE, "%s: no such node, and the history shows no deletion of it", s->path);
 }
 
 static void show_node(

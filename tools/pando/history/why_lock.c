@@ -4,20 +4,33 @@
 #include "tools/pando/history/cmd_history.h"
 #include "tools/pando/keyspace/leases.h"
 
-enum { PROBE_CHANGES = 100, PROBE_CHILDREN = 1000, NAME_SHOWN = 80 };
+enum { PROBE_CHANGES = 100, PROBE_CHILDREN = 1000, NAME_SHOWN = 80, CHANGES_READ_MAX = 200000 };
 
 /* ---- Loading ---- */
 
-/* The newest changes of the children, oldest first, with no zxid cut in two. */
-static int load_changes(struct app *a, struct lock_history *lock, size_t *ret_count)
+/* Replays the newest changes of the children, with no zxid cut in two. A standby that keeps giving up would fill that
+ * window, so its changes make room for older ones. */
+static int load_tenures(struct app *a, const char *path, struct lock_history *lock)
 {
-	const struct pando_change *change, **all = lock->changes;
-	size_t count = 0;
-	int r;
-	while ((r = history_next(a, &lock->scan, &change)) == OK && change != NULL &&
-		count < PAST_TENURE_CHANGES_MAX)
-		all[count++] = change;
-	*ret_count = past_oldest_first(all, count, change != NULL ? change->zxid : 0);
+	const size_t size = sizeof(const struct pando_change *);
+	const struct pando_change *change, **newest = rt_calloc(PAST_TENURE_CHANGES_MAX, size);
+	const struct past_state *now = &lock->children.state;
+	size_t count = 0, read = 0;
+	int r = history_next(a, &lock->scan, &change);
+	do {
+		for (; r == OK && change != NULL && count < PAST_TENURE_CHANGES_MAX; read++) {
+			newest[count++] = change;
+			r = history_next(a, &lock->scan, &change);
+		}
+		memcpy(lock->changes, newest, count * size);
+		size_t whole =
+			past_oldest_first(lock->changes, count, change != NULL ? change->zxid : 0);
+		rt_free(lock->tenures);
+		lock->tenures = past_tenures(
+			path, lock->changes, whole, now->nodes, now->count, &lock->count);
+		count = past_drop_requeues(newest, count, lock->tenures, lock->count);
+	} while (change != NULL && count < PAST_TENURE_CHANGES_MAX / 2 && read < CHANGES_READ_MAX);
+	rt_free(newest);
 	return r;
 }
 
@@ -73,7 +86,6 @@ int lock_history_load(
 		.flags = PANDO_NEWEST_FIRST,
 		.to = position_after(zxid) };
 	bool is_lock;
-	size_t count;
 	*ret = (struct lock_history){ 0 };
 	int r = probe(a, query, &is_lock);
 	if (r == OK && !is_lock && (child_count > 0 || names_a_key(path)) &&
@@ -84,16 +96,13 @@ int lock_history_load(
 	query.flags |= PANDO_WITH_DATA;
 	ret->scan = (struct history_scan){ .query = query, .keep = &ret->pages };
 	ret->changes = rt_calloc(PAST_TENURE_CHANGES_MAX, sizeof(const struct pando_change *));
-	r = load_changes(a, ret, &count);
 	query.flags = PANDO_WITH_DATA;
 	query.zxid = zxid;
-	if (r == OK)
-		r = history_state(a, query, &ret->children);
+	r = history_state(a, query, &ret->children) ?: load_tenures(a, path, ret);
 	if (r != OK)
 		return r;
 	const struct past_state *now = &ret->children.state;
 	ret->incomplete = ret->scan.hidden + past_hidden_contenders(now->nodes, now->count) > 0;
-	ret->tenures = past_tenures(path, ret->changes, count, now->nodes, now->count, &ret->count);
 	return OK;
 }
 

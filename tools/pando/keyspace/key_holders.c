@@ -6,6 +6,7 @@
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/history/cmd_history.h"
 #include "tools/pando/keyspace/leases.h"
+#include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/tree/tree.h"
 
 enum { VALUE_SHOWN = 80 };
@@ -20,7 +21,7 @@ struct key_lock {
 	const struct keyspace *keyspace;
 	struct contender *all;
 	size_t count;
-	bool is_queue;
+	bool exists, is_queue;
 	char *semaphore; /* the data of Consul's .lock, unless a session holds that; or NULL */
 };
 
@@ -34,6 +35,20 @@ static void add(struct key_lock *lock, const struct walk_node *n)
 		memcpy(c->value, n->data, n->data_len);
 }
 
+static int by_czxid(const void *a, const void *b)
+{
+	const struct contender *x = a, *y = b;
+	return (x->stat.czxid > y->stat.czxid) - (x->stat.czxid < y->stat.czxid);
+}
+
+static void key_lock_done(struct key_lock *lock)
+{
+	for (size_t i = 0; i < lock->count; i++)
+		rt_free(lock->all[i].path);
+	rt_free(lock->all);
+	rt_free(lock->semaphore);
+}
+
 static int read_contenders(struct app *a, const char *path, struct key_lock *lock)
 {
 	struct walk *w = walk_new(a, &a->main, path, WALK_DATA, 1);
@@ -42,25 +57,23 @@ static int read_contenders(struct app *a, const char *path, struct key_lock *loc
 	walk_may_miss(w);
 	lock->is_queue = lock->keyspace->dialect == PANDO_DIALECT_ETCD && !names_a_key(path);
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
+		lock->exists = true;
 		if (n->result != PANDO_OK) { /* it could be the holder */
 			r = app_refused(a, n->result, n->path);
 			break;
 		}
-		if (lock->is_queue ? past_is_key_contender(n->path, n->stat)
-				   : n->stat->ephemeral_owner != 0)
+		if (node_is_of_lock(n->class) ||
+			(n->class == NODE_LEASED &&
+				(n->depth == 0 || past_is_key_contender(n->path, n->stat))))
 			add(lock, n);
 		else if (!lock->is_queue && strcmp(n->name, ".lock=") == 0 && n->data_len > 0 &&
 			 strstr(n->data, "\"Holders\"") != NULL)
 			lock->semaphore = tree_path_copy(n->data);
 	}
 	walk_free(w);
+	if (lock->count > 1)
+		qsort(lock->all, lock->count, sizeof *lock->all, by_czxid);
 	return r;
-}
-
-static int by_czxid(const void *a, const void *b)
-{
-	const struct contender *x = a, *y = b;
-	return (x->stat.czxid > y->stat.czxid) - (x->stat.czxid < y->stat.czxid);
 }
 
 struct moment {
@@ -91,15 +104,51 @@ static struct moment attached_at(struct app *a, const struct contender *c)
 	return found;
 }
 
+static struct moment joined_at(
+	struct app *a, const struct key_lock *lock, const struct contender *c)
+{
+	return lock->is_queue ? (struct moment){ c->stat.czxid, c->stat.ctime } : attached_at(a, c);
+}
+
+static bool holds(const struct key_lock *lock, size_t i, const struct lease_name *lease)
+{
+	return lock->is_queue
+		       ? i == 0
+		       : lock->semaphore == NULL || strstr(lock->semaphore, lease->id) != NULL;
+}
+
+int key_lock_summary(
+	struct app *a, const char *path, struct leases *leases, struct lock_summary *ret)
+{
+	struct key_lock lock = { .keyspace = keyspace_of(&a->main, path) };
+	int r = read_contenders(a, path, &lock);
+	*ret = (struct lock_summary){ 0 };
+	for (size_t i = 0; r == OK && i < lock.count; i++) {
+		const struct contender *c = &lock.all[i];
+		struct lease_name lease =
+			lease_name_of(a, leases, c->path, c->stat.ephemeral_owner, 0);
+		if (!holds(&lock, i, &lease)) {
+			ret->waiters++;
+		} else if (ret->holders++ == 0) {
+			struct moment since = joined_at(a, &lock, c);
+			ret->fence = since.zxid + lock.keyspace->offset;
+			ret->since_ms = since.time_ms;
+			(void)snprintf(ret->id, sizeof ret->id, "%s",
+				c->value[0] != 0     ? c->value
+				: lease.name[0] != 0 ? lease.name
+						     : lease.id);
+		}
+	}
+	key_lock_done(&lock);
+	return r;
+}
+
 static void show(struct app *a, const struct key_lock *lock, size_t i, struct leases *leases)
 {
 	const struct contender *c = &lock->all[i];
 	struct lease_name lease = lease_name_of(a, leases, c->path, c->stat.ephemeral_owner, 0);
-	struct moment since = lock->is_queue ? (struct moment){ c->stat.czxid, c->stat.ctime }
-					     : attached_at(a, c);
-	bool held = lock->is_queue
-			    ? i == 0
-			    : lock->semaphore == NULL || strstr(lock->semaphore, lease.id) != NULL;
+	struct moment since = joined_at(a, lock, c);
+	bool held = holds(lock, i, &lease);
 	int64_t revision = since.zxid + lock->keyspace->offset;
 	struct out *o = &a->out;
 	char when[32];
@@ -188,32 +237,26 @@ int key_revoke(struct app *a, const char *path)
 
 int key_holders(struct app *a, const char *path)
 {
-	struct key_lock lock = { 0 };
-	int r = find_keyspace(a, path, &lock.keyspace);
-	if (lock.keyspace == NULL)
+	const struct keyspace *ks;
+	int r = find_keyspace(a, path, &ks);
+	if (ks == NULL)
 		return r;
-	r = read_contenders(a, path, &lock);
-	/* People leave the = out of a key's name. */
-	if (r == OK && lock.count == 0 && !names_a_key(path) &&
-		strcmp(path, lock.keyspace->root) != 0) {
-		struct rt_buf key;
-		rt_buf_init(&key, SIZE_MAX);
-		rt_buf_fmt(&key, "%s=%c", path, 0);
-		r = read_contenders(a, (const char *)key.p, &lock);
-		rt_buf_done(&key);
-	}
-	if (r == OK && lock.count == 0)
-		r = key_warn_of_delay(a, path);
-	if (lock.count > 1)
-		qsort(lock.all, lock.count, sizeof *lock.all, by_czxid);
+	struct spellings s = spellings_of(&a->main, path);
 	struct leases leases = { 0 };
-	for (size_t i = 0; i < lock.count; i++) {
-		if (r == OK)
-			show(a, &lock, i, &leases);
-		rt_free(lock.all[i].path);
+	size_t count = 0;
+	bool exists = false;
+	for (size_t k = 0; r == OK && count == 0 && k < s.count; k++) {
+		struct key_lock lock = { .keyspace = ks };
+		if (spelling_is_valid(&a->main, s.path[k]))
+			r = read_contenders(a, s.path[k], &lock);
+		for (; r == OK && count < lock.count; count++)
+			show(a, &lock, count, &leases);
+		exists |= lock.exists;
+		key_lock_done(&lock);
 	}
 	leases_done(&leases);
-	rt_free(lock.all);
-	rt_free(lock.semaphore);
-	return r;
+	spellings_done(&s);
+	if (r == OK && !exists && !a->out.json)
+		app_warn(a, "%s matches no key, so nobody holds it; `locks` lists all locks", path);
+	return r == OK && count == 0 ? key_warn_of_delay(a, path) : r;
 }

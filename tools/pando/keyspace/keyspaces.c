@@ -77,6 +77,48 @@ bool keyspace_reserves(const struct link *l, const char *path)
 	return ks != NULL && key_path_is_reserved(rt_slice_str(ks->root), rt_slice_str(path));
 }
 
+/* Appends the key, unless it returns NULL. */
+static const struct keyspace *consul_key(const struct link *l, const char *path, struct rt_buf *out)
+{
+	const struct keyspace *ks = keyspace_of(l, path);
+	bool is_key = ks != NULL && ks->dialect == PANDO_DIALECT_CONSUL &&
+		      key_of_path(keyspace_key_root(ks), rt_slice_str(path), out) == KEY_PATH_KEY;
+	return is_key ? ks : NULL;
+}
+
+bool keyspace_has_flags(const struct link *l, const char *path)
+{
+	struct rt_buf key;
+	rt_buf_init(&key, SIZE_MAX);
+	bool is_key = consul_key(l, path, &key) != NULL;
+	rt_buf_done(&key);
+	return is_key;
+}
+
+int keyspace_ask_flags(const struct link *l, const char *path, pando_done_fn *done, void *arg)
+{
+	struct rt_buf key;
+	rt_buf_init(&key, SIZE_MAX);
+	const struct keyspace *ks = consul_key(l, path, &key);
+	ASSERT(ks != NULL);
+	int accepted =
+		pando_keyspace_flags_async(l->client, ks->root, key.p, key.len, 0, done, arg);
+	rt_buf_done(&key);
+	return accepted;
+}
+
+bool keyspace_hides_flags(struct link *l, int result)
+{
+	if (result != PANDO_UNIMPLEMENTED)
+		return false;
+	if (!l->keyspaces->hides_flags)
+		app_warn(l->app,
+			"%s does not tell Consul's flags, so they are lost in a copy from there; upgrade it",
+			l->servers);
+	l->keyspaces->hides_flags = true;
+	return true;
+}
+
 const char *dialect_name(enum pando_dialect dialect)
 {
 	return dialect == PANDO_DIALECT_ETCD ? "etcd" : "consul";
@@ -136,40 +178,12 @@ bool keyspace_refusal(const struct link *l, const char *path, char *ret, size_t 
 	return true;
 }
 
-const char *keyspace_hint(struct app *a, const char *path)
+int keyspace_fail_set(struct app *a, const char *path)
 {
-	bool may_be_key = !names_a_key(path) && keyspaces_load(a, &a->main) == OK &&
-			  keyspace_of(&a->main, path) != NULL;
-	return may_be_key ? "; the name of a key ends in =" : "";
-}
-
-static bool key_exists(struct app *a, const char *path)
-{
-	size_t size = strlen(path) + 2;
-	char *key = rt_alloc(size);
-	(void)snprintf(key, size, "%s=", path);
-	struct ask *k = ask_new();
-	k->quiet = true;
-	int r = ask_wait(a, k, pando_exists_async(a->main.client, key, NULL, 0, ask_done, k), NULL);
-	ask_free(k);
-	rt_free(key);
-	return r == OK;
-}
-
-int keyspace_fail_missing(struct app *a, const char *path, bool wanted_to_set)
-{
-	const char *mark = names_a_key(path) ? "" : "=";
-	if (link_has_keyspaces(&a->main) && *mark != 0 && key_exists(a, path))
-		return app_fail(a, NO_NODE,
-			"%s: no such node; the name of a key ends in =, so try %s=", path, path);
-	int r = wanted_to_set ? keyspaces_load(a, &a->main) : OK;
-	if (r != OK)
-		return r;
-	if (wanted_to_set && keyspace_of(&a->main, path) != NULL)
-		return app_fail(a, NO_NODE,
-			"%s: no such node; for a new key, use `create %s%s DATA`", path, path,
-			mark);
-	return app_refused(a, PANDO_NO_NODE, path);
+	if (keyspace_of(&a->main, path) == NULL)
+		return app_refused(a, PANDO_NO_NODE, path);
+	return app_fail(
+		a, NO_NODE, "%s: no such node; for a new key, use `create %s DATA`", path, path);
 }
 
 /* ---- Requests ---- */

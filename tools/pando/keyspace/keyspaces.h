@@ -13,12 +13,14 @@ struct keyspace {
 	enum pando_dialect dialect;
 	int64_t offset;    /* a change's revision is its zxid plus this */
 	int64_t compacted; /* 0 for none */
+	bool is_only_here; /* set by surplus_load_keyspaces */
 };
 
 struct keyspaces {
 	struct keyspace all[KEYS_SPACES];
 	size_t count;
-	bool is_denied; /* the caller may not read the list */
+	bool is_denied;   /* the caller may not read the list */
+	bool hides_flags; /* the server does, and the user has been told */
 };
 
 /* Whether the link's server and ensemble have keyspaces. */
@@ -45,6 +47,13 @@ static inline bool names_a_key(const char *path)
 	return path[0] != 0 && path[strlen(path) - 1] == '=';
 }
 
+/* Whether the path is that of a key of Consul's, which has flags. */
+bool keyspace_has_flags(const struct link *l, const char *path);
+/* pando_keyspace_flags_async for such a path. */
+int keyspace_ask_flags(const struct link *l, const char *path, pando_done_fn *done, void *arg);
+/* Whether that result means a server which is too old to tell. Warns of it once. */
+bool keyspace_hides_flags(struct link *l, int result);
+
 /* "etcd" or "consul". */
 const char *dialect_name(enum pando_dialect dialect);
 /* False for any other text. */
@@ -53,11 +62,8 @@ bool dialect_parse(const char *text, enum pando_dialect *ret);
 /* Why a keyspace has refused a write to the path as PANDO_BAD_ARGUMENTS, and the remedy. False outside keyspaces. */
 bool keyspace_refusal(const struct link *l, const char *path, char *ret, size_t size);
 
-/* The end of a message about a path that is unknown: a hint if it may lack the = of a key, or "". Static. */
-const char *keyspace_hint(struct app *a, const char *path);
-
-/* Says that a node is missing, and which key may have been meant. Returns a status. */
-int keyspace_fail_missing(struct app *a, const char *path, bool wanted_to_set);
+/* Says that a node cannot be set because it is missing. Returns a status. */
+int keyspace_fail_set(struct app *a, const char *path);
 
 /* pando_keyspace_open, and keyspaces_load. Sets *ret_result, and says nothing of a refusal. OK, or a status after a
  * message. */

@@ -3,6 +3,7 @@
 #define PANDO_TOOL_LEASES_H
 
 #include "tools/pando/keyspace/keyspaces.h"
+#include "tools/pando/locks/census.h"
 
 struct lease_name {
 	int64_t owner;
@@ -35,6 +36,9 @@ void lease_show_of(struct app *a, const char *path, int64_t owner);
 
 /* The command holders, for a path that has no contenders of ZooKeeper's kind. It prints nothing outside a keyspace. */
 int key_holders(struct app *a, const char *path);
+/* Reads the lock at exactly this path, in a keyspace that has been loaded. OK, or a status after a message. */
+int key_lock_summary(
+	struct app *a, const char *path, struct leases *leases, struct lock_summary *ret);
 /* Warns if the path is a lock of Consul's that is in its lock delay. OK, or a status after a message. */
 int key_warn_of_delay(struct app *a, const char *path);
 /* The command revoke, which in a keyspace fails and names the remedy. Elsewhere it does nothing. */

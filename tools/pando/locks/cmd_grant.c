@@ -9,6 +9,7 @@
 #include "tools/pando/cli/threaded.h"
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/keyspace/leases.h"
+#include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/locks/hold.h"
 
 static struct pando_grant *make_lock(
@@ -63,7 +64,7 @@ static void show_leader(struct app *a, const pando_holder *leader)
 		js_put_i64(o, "fence", fence);
 		js_close(o, '}');
 	} else if (id != NULL) {
-		out_shown(o, id, strlen(id));
+		out_name(o, contender_name(id));
 		out_fmt(o, " leads (%lld)", (long long)fence);
 	} else {
 		out_str(o, "no leader");
@@ -101,9 +102,67 @@ static int listen(struct app *a, const struct call *c)
 	return r != OK ? r : app_refused(a, l.result, c->args[0]);
 }
 
+static void on_key_event(struct pando *c, const struct pando_event *event, void *is_stale)
+{
+	*(bool *)is_stale = true;
+}
+
+/* Replaces the watches, which may have ended with a session, and then reads. */
+static int read_key_leader(struct app *a, const struct spellings *s, struct pando_watch **watches,
+	bool *is_stale, struct lock_summary *ret)
+{
+	struct leases leases = { 0 };
+	int r = OK;
+	for (size_t i = 0; r == OK && ret->holders == 0 && i < s->count; i++) {
+		if (!spelling_is_valid(&a->main, s->path[i]))
+			continue;
+		pando_watch_free(watches[i]);
+		watches[i] = pando_watch_new(a->main.client, on_key_event, is_stale);
+		struct ask *k = ask_new();
+		r = ask_wait(a, k,
+			watches[i] == NULL ? PANDO_NO_MEMORY
+					   : pando_watch_add_async(watches[i], s->path[i], true, 0, ask_done, k),
+			s->path[i]);
+		ask_free(k);
+		r = r ?: key_lock_summary(a, s->path[i], &leases, ret);
+	}
+	leases_done(&leases);
+	return r;
+}
+
+/* As listen, in a keyspace. The election may have yet to begin, under any spelling. */
+static int listen_to_keys(struct app *a, const char *path)
+{
+	struct spellings s = spellings_of(&a->main, path);
+	struct pando_watch *watches[SPELLINGS_MAX] = { 0 };
+	struct lock_summary shown = { .fence = -1 };
+	bool is_stale;
+	int r = OK;
+	while (r == OK) {
+		struct lock_summary now = { 0 };
+		is_stale = false;
+		r = read_key_leader(a, &s, watches, &is_stale, &now);
+		if (r == OK && (now.fence != shown.fence || strcmp(now.id, shown.id) != 0))
+			show_leader(a, now.holders > 0 ? &(pando_holder){ .id = now.id, .fence = now.fence } : NULL);
+		shown = now;
+		while (r == OK && !is_stale)
+			if ((r = app_turn(a, -1, -1)) == NO_SERVER)
+				app_stopped(a, r);
+	}
+	for (size_t i = 0; i < s.count; i++)
+		pando_watch_free(watches[i]);
+	spellings_done(&s);
+	return r;
+}
+
 static int elect(struct app *a, const struct call *c)
 {
-	return call_has(c, 'l') ? listen(a, c) : hold_run(a, c, make_leader);
+	if (!call_has(c, 'l'))
+		return hold_run(a, c, make_leader);
+	int r = keyspaces_load(a, &a->main);
+	if (r != OK)
+		return r;
+	return keyspace_of(&a->main, c->args[0]) != NULL ? listen_to_keys(a, c->args[0]) : listen(a, c);
 }
 
 /* --- who -------------------------------------------------------------------------------------- */
@@ -125,7 +184,7 @@ static void show_holder(struct out *o, const struct pando_holder *h, bool held)
 	}
 	out_in(o, held ? GREEN : DIM, held ? "holds  " : "waits  ");
 	out_fmt(o, "%s  %lld  ", since, (long long)h->fence);
-	out_shown(o, h->id, strlen(h->id));
+	out_name(o, contender_name(h->id));
 	out_fmt(o, "  %s\n", h->node);
 }
 
@@ -166,10 +225,14 @@ static int holders(struct app *a, const struct call *c)
 			"%s: the contenders have different kinds of name, so one that is "
 			"shown as waiting may hold the lock too; see pando-lock(1)",
 			c->args[0]);
-	bool may_be_keys = r == OK && who->count == 0 && has_keyspaces(a, t, c->args[0]);
+	bool is_empty = r == OK && who->count == 0;
+	bool may_be_keys = is_empty && has_keyspaces(a, t, c->args[0]);
 	pando_holders_free(who);
 	pando_close(t);
-	return may_be_keys ? key_holders(a, c->args[0]) : r;
+	r = may_be_keys ? key_holders(a, c->args[0]) : r;
+	if (r == OK && is_empty && a->err.terminal && keyspace_of(&a->main, c->args[0]) == NULL)
+		app_warn(a, "%s: nobody holds it; `locks` lists all locks", c->args[0]);
+	return r;
 }
 
 static int revoke(struct app *a, const struct call *c)
@@ -230,6 +293,8 @@ static const struct cmd cmds[] = {
 		0 },
 	{ "semaphore", "PATH N [-- COMMAND...]", "run a command while holding one of N leases",
 		hold_opts, semaphore, 0 },
+	{ "locks", "[PATH]", "list the locks, elections and semaphores of all protocols", NULL, census_run,
+		CMD_HERE | CMD_SUBTREE },
 	{ "holders", "PATH", "list the holders and waiters of a lock, election or semaphore", NULL,
 		holders, CMD_OFFLINE },
 	{ "revoke", "PATH", "ask the holders to release it", NULL, revoke, CMD_OFFLINE },

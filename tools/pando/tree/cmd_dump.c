@@ -26,8 +26,6 @@ static int dump_line(struct app *a, const struct walk_node *n, bool plain)
 	int r = is_root && !plain ? keyspace_figure(a, &a->main, ks, PANDO_KEYSPACE_REVISION, &revision) : OK;
 	if (r != OK)
 		return r;
-	if (is_root && ks->dialect == PANDO_DIALECT_CONSUL)
-		app_warn(a, "%s: " FLAGS_NOT_COPIED, n->path);
 	bool stats = tree_is_stats(n->path);
 	js_open(o, '{');
 	js_key(o, "path");
@@ -48,9 +46,17 @@ static int dump_line(struct app *a, const struct walk_node *n, bool plain)
 		js_put_str(o, "keyspace", dialect_name(ks->dialect));
 	if (revision >= 0)
 		js_put_i64(o, "revision", revision);
+	if (n->has_flags) {
+		char flags[24];
+		snprintf(flags, sizeof flags, "%llu", (unsigned long long)n->flags);
+		js_put_str(o, "flags", flags);
+	}
 	if (!plain) {
+		struct pando_stat stat = *n->stat;
+		if (n->class == NODE_LOCKED)
+			stat.ephemeral_owner = 0;
 		js_key(o, "stat");
-		stat_json(o, n->stat);
+		stat_json(o, &stat);
 	}
 	js_close(o, '}');
 	js_end(o);
@@ -64,16 +70,15 @@ static int dump(struct app *a, const struct call *c)
 	if (r != OK)
 		return r;
 	struct walk *w =
-		walk_new(a, &a->main, call_arg(c, 0, "/"), WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
+		walk_new(a, &a->main, call_arg(c, 0, "/"), WALK_WHOLE, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	struct progress p;
 	uint64_t count = 0;
-	walk_skip_leases(w);
 	a->hint = "the dump is incomplete";
 	progress_begin(&p, a, "dump", 0);
 	while (hidden == OK && (r = walk_next(w, &n)) == OK && n != NULL &&
 		out_pace(&a->out) == 0) {
-		if (tree_is_own(n->path) || (n->stat->ephemeral_owner != 0 && !ephemerals))
+		if (n->class == NODE_OWN || (!node_is_durable(n->class) && !ephemerals))
 			continue;
 		hidden = tree_readable(a, n);
 		if (hidden == OK)
@@ -249,6 +254,7 @@ static bool next_item(struct app *a, struct source *s, struct item *ret, int *re
 		if (dialect != NULL)
 			(void)dialect_parse(dialect, &ret->dialect);
 		ret->revision = json_integer_value(json_object_get(s->json, "revision"));
+		ret->has_flags = dump_flags(s->json, &ret->flags);
 		const char *problem = NULL;
 		if (ret->path == NULL)
 			problem = "with --as, every path must be below the first line's";
@@ -326,7 +332,8 @@ static const struct opt load_opts[] = {
 };
 
 static const struct cmd cmds[] = {
-	{ "dump", "[PATH]", "print a subtree as JSON Lines, for load", dump_opts, dump, CMD_HERE },
+	{ "dump", "[PATH]", "print a subtree as JSON Lines, for load", dump_opts, dump,
+		CMD_HERE | CMD_SUBTREE },
 	{ "load", "[FILE]", "create the nodes in a dump", load_opts, load, 0 },
 	{ 0 },
 };

@@ -10,6 +10,7 @@
 #include "tools/pando/tree/follow.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/source_options.h"
+#include "tools/pando/tree/surplus.h"
 #include "tools/pando/tree/transfer.h"
 #include "tools/pando/tree/tree.h"
 #include "tools/pando/tree/walk.h"
@@ -45,9 +46,9 @@ static void sum_add(struct sum *s, const struct walk_node *n)
 	s->stamps += stamp_of(n);
 }
 
-static bool is_copied(const struct walk_node *n)
+static bool is_compared(const struct app *a, const struct walk_node *n)
 {
-	return n->stat->ephemeral_owner == 0 && !tree_is_there(n->path);
+	return node_is_durable(n->class) && !tree_is_there(n->path) && !surplus_spares(a, n->path);
 }
 
 static int copy(struct app *a, const struct call *c, const char *path, struct builtins *builtins,
@@ -59,27 +60,27 @@ static int copy(struct app *a, const struct call *c, const char *path, struct bu
 	struct losses losses = { .modes_hidden = !link_is_pandod(&a->other) };
 	int r = tree_zxid(a, &a->other, &losses.source_zxid);
 	if (r == OK)
-		r = keyspaces_load(a, &a->other) ?: keyspaces_load(a, &a->main);
+		r = surplus_load_keyspaces(a);
 	if (r == OK)
 		r = tree_count(a, &a->other, path, &total);
 	if (r == OK)
 		r = node_parents(a, &a->main, path);
 	if (r != OK)
 		return r;
-	struct walk *w = walk_new(a, &a->other, path, WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
-	walk_skip_leases(w);
+	struct walk *w = walk_new(a, &a->other, path, WALK_WHOLE, WALK_ALL_DEPTHS);
 	transfer_init(&t, a, &a->main, policy_of(c), "import", &losses);
 	t.progress.total = total;
 	t.is_moved = strcmp(link_chroot(&a->main), link_chroot(&a->other)) != 0;
+	t.replaces_source = call_has(c, 'd');
 	t.keeps_paths = !t.is_moved;
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
-		if (n->stat->ephemeral_owner != 0)
+		if (!node_is_durable(n->class) && n->class != NODE_OWN)
 			losses_add(&losses, LOSS_EPHEMERAL, n->path);
 		else if (strcmp(n->path, TREE_ROLES) == 0)
 			losses_add(&losses, LOSS_ROLES, n->path);
 		else if (strcmp(n->path, "/zookeeper/accounts") == 0)
 			losses_add(&losses, LOSS_ACCOUNTS, n->path);
-		if (n->stat->ephemeral_owner != 0 || tree_is_own(n->path))
+		if (!node_is_durable(n->class))
 			continue;
 		struct item one = item_of_node(n);
 		losses_see_stat(&losses, n->stat);
@@ -88,7 +89,7 @@ static int copy(struct app *a, const struct call *c, const char *path, struct bu
 			r = transfer_put(&t, &one);
 		if (r != OK)
 			break;
-		if (is_copied(n))
+		if (is_compared(a, n))
 			sum_add(ret, n);
 		else
 			builtins_keep(builtins, &one);
@@ -99,23 +100,37 @@ static int copy(struct app *a, const struct call *c, const char *path, struct bu
 	return r;
 }
 
+static bool is_in_extra(const struct surplus *extra, const struct walk_node *n)
+{
+	char *parent = tree_path_copy(n->path);
+	path_up(parent);
+	bool is_doomed = path_set_has(&extra->doomed, parent);
+	rt_free(parent);
+	return is_doomed;
+}
+
 /* Deletes what is here and not there: both trees come in the same order. */
 static int delete_extra(struct app *a, const char *path)
 {
 	struct walk *there = walk_new(a, &a->other, path, 0, WALK_ALL_DEPTHS);
 	struct walk *here = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
 	const struct walk_node *x, *y;
-	walk_skip_leases(there);
-	walk_skip_leases(here);
 	int r = walk_next(there, &x);
-	struct rt_buf extra;
-	rt_buf_init(&extra, SIZE_MAX / 4);
+	struct surplus extra;
+	uint64_t count = 0;
+	surplus_init(&extra, a);
 	if (r == OK)
 		r = walk_next(here, &y);
 	while (r == OK && y != NULL) {
 		int order = x == NULL ? 1 : path_order(x->path, y->path);
-		if (order > 0 && y->stat->ephemeral_owner == 0 && !tree_is_there(y->path))
-			rt_buf_put(&extra, y->path, y->path_len + 1);
+		if (order > 0 && (y->class == NODE_LOCKED || (y->class == NODE_CONTENDER && is_in_extra(&extra, y))) &&
+			!surplus_spares(a, y->path))
+			r = app_fail(a, BAD_VERSION,
+				"%s: conflict: the source lacks it, but here it is %s, so nothing was deleted; "
+				"see `locks`, and repeat the command when it is free",
+				y->path, node_class_text(y->class));
+		else if (order > 0 && y->class != NODE_EPHEMERAL)
+			surplus_add(&extra, y);
 		if (order <= 0)
 			r = walk_next(there, &x);
 		if (r == OK && order >= 0)
@@ -123,9 +138,9 @@ static int delete_extra(struct app *a, const char *path)
 	}
 	walk_free(there);
 	walk_free(here);
-	if (r == OK && extra.len > 0)
-		r = put_delete(a, &a->main, &extra);
-	rt_buf_done(&extra);
+	if (r == OK)
+		r = surplus_delete(&extra, &count);
+	surplus_done(&extra);
 	return r;
 }
 
@@ -137,10 +152,9 @@ static int verify(struct app *a, const char *path, const struct sum *want)
 	struct walk *w = walk_new(a, &a->main, path, WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
 	int r;
 	walk_may_miss(w);
-	walk_skip_leases(w);
 	progress_begin(&p, a, "verify", want->nodes);
 	while ((r = walk_next(w, &n)) == OK && n != NULL) {
-		if (is_copied(n))
+		if (is_compared(a, n))
 			sum_add(&got, n);
 		progress_show(&p, got.nodes);
 	}
@@ -167,9 +181,8 @@ static int verify_source(struct app *a, const char *path, const struct sum *read
 		return r;
 	struct walk *w = walk_new(a, &a->other, path, 0, WALK_ALL_DEPTHS);
 	walk_may_miss(w);
-	walk_skip_leases(w);
 	while ((r = walk_next(w, &n)) == OK && n != NULL)
-		stamps += is_copied(n) ? stamp_of(n) : 0;
+		stamps += is_compared(a, n) ? stamp_of(n) : 0;
 	walk_free(w);
 	if (r == OK && stamps != read->stamps)
 		return app_fail(a, FAILED,

@@ -9,6 +9,7 @@
 #include "tools/pando/cli/lines.h"
 #include "tools/pando/config/secrets.h"
 #include "tools/pando/cli/shell.h"
+#include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/tree/condition.h"
 #include "tools/pando/tree/node.h"
 
@@ -184,7 +185,7 @@ static int add_line(struct app *a, struct batch *b, const char *text, size_t len
 	else if (w.n > 0 && app_parse(&c, NULL, w.word, w.n) != 0)
 		r = app_fail(a, USAGE, "line %d: %s", line, c.error);
 	else if (w.n > 0)
-		r = add_call(a, b, &c, line);
+		r = spelling_resolve(a, &c) ?: add_call(a, b, &c, line);
 	call_done(&c);
 	words_done(&w);
 	return r;
@@ -196,6 +197,8 @@ static int read_lines(struct app *a, struct batch *b, const char *name)
 	char *text;
 	size_t len;
 	int r = lines_open(a, &lines, name);
+	if (r == OK) /* so that only the lines about keys cost a request */
+		r = keyspaces_load(a, &a->main);
 	b->from_stdin = lines.fd == STDIN_FILENO;
 	if (r == OK && a->err.terminal && isatty(lines.fd) == 1) {
 		out_in(&a->err, DIM, "Enter one operation per line, then Ctrl-D.\n");

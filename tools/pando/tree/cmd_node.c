@@ -8,7 +8,10 @@
 #include "tools/pando/config/secrets.h"
 #include "tools/pando/history/view.h"
 #include "tools/pando/keyspace/leases.h"
+#include "tools/pando/keyspace/spelling.h"
+#include "tools/pando/locks/census.h"
 #include "tools/pando/locks/run.h"
+#include "tools/pando/tree/copy.h"
 #include "tools/pando/tree/edit.h"
 #include "tools/pando/tree/find.h"
 #include "tools/pando/tree/ls.h"
@@ -87,16 +90,6 @@ static int tree(struct app *a, const struct call *c)
 
 /* ---- get, stat, count, check, sync ---- */
 
-/* ask_wait, which also knows the key that a missing node may have been meant for. */
-static int ask_node(struct app *a, struct ask *k, int accepted, const char *path)
-{
-	k->quiet = true;
-	int r = ask_wait(a, k, accepted, path);
-	if (k->result == PANDO_NO_NODE)
-		return keyspace_fail_missing(a, path, false);
-	return k->result != PANDO_OK ? app_refused(a, k->result, path) : r;
-}
-
 static void show_stat(struct app *a, const char *path, const struct pando_stat *stat)
 {
 	stat_show(&a->out, stat);
@@ -118,7 +111,7 @@ static int get_with(struct app *a, const struct call *c, const struct keyring *r
 	if (call_has(c, OPT_AT))
 		r = view_ask(a, c, path, false, k);
 	else
-		r = ask_node(a, k,
+		r = ask_wait(a, k,
 			pando_get_async(a->main.client, path, waiter_watch(w), 0, ask_done, k), path);
 	struct pando_reply node = *k->reply;
 	const struct pando_reply *reply = &node;
@@ -166,7 +159,7 @@ static int stat_(struct app *a, const struct call *c)
 	const char *path = c->args[0];
 	struct waiter *w = waiter_new(a, path, call_has(c, 'w'));
 	struct ask *k = ask_new();
-	int r = ask_node(a, k,
+	int r = ask_wait(a, k,
 		pando_exists_async(a->main.client, path, waiter_watch(w), 0, ask_done, k), path);
 	if (r == OK && a->out.json) {
 		stat_json(&a->out, k->reply->stat);
@@ -280,7 +273,7 @@ static int set_data(struct app *a, const struct call *c, const void *data, size_
 			result = k->result;
 	}
 	if (result == PANDO_NO_NODE) {
-		r = keyspace_fail_missing(a, path, true);
+		r = keyspace_fail_set(a, path);
 	} else if (result != PANDO_OK) {
 		r = app_refused(a, result, path);
 	} else if (r == OK && a->out.json) {
@@ -374,6 +367,23 @@ static bool create_key(struct app *a, const struct made *m, struct ask **ret, in
 	return true;
 }
 
+/* After a refusal: a directory has no data, so the path must be a key as its client spells it. */
+static bool create_as_key(struct app *a, const struct made *m, struct ask **ret, int *ret_status)
+{
+	int result = (*ret)->result;
+	if (m->node.data_len == 0 || names_a_key(m->path) ||
+		(result != PANDO_BAD_ARGUMENTS && result != PANDO_NO_NODE && result != PANDO_NODE_EXISTS &&
+			result != PANDO_TOO_LARGE && result != PANDO_INVALID) ||
+		keyspaces_load(a, &a->main) != OK)
+		return false;
+	struct made key = *m;
+	char *path = spelling_of_new(&a->main, m->path, true, false);
+	key.path = path;
+	bool is_key = create_key(a, &key, ret, ret_status);
+	rt_free(path);
+	return is_key;
+}
+
 /* Reports a refusal. *ret begins as NULL, and is for ask_free. */
 static int create_node(struct app *a, const struct made *m, bool parents, struct ask **ret)
 {
@@ -396,6 +406,8 @@ static int create_node(struct app *a, const struct made *m, bool parents, struct
 		r = create_once(a, m, false, ret);
 	}
 	int result = (*ret)->result;
+	if (create_as_key(a, m, ret, &r))
+		return r;
 	if (result == PANDO_NO_NODE && (at_once || strrchr(m->path, '/') == m->path))
 		app_refused(a, result, "/");
 	else if (result == PANDO_NO_NODE && keyspace_of(&a->main, m->path) != NULL)
@@ -554,8 +566,6 @@ static int delete_one(struct app *a, const struct call *c, const char *path, int
 	}
 	if (k->result == PANDO_NO_NODE && call_has(c, 'f'))
 		r = OK;
-	else if (k->result == PANDO_NO_NODE)
-		r = keyspace_fail_missing(a, path, false);
 	else if (k->result != PANDO_OK)
 		app_refused_place(a, k->result, path);
 	ask_free(k);
@@ -570,6 +580,8 @@ static int delete_(struct app *a, const struct call *c)
 		r = limit_read(a, c, &limit);
 	if (r == OK && version != PANDO_ANY_VERSION && call_has(c, 'r'))
 		r = app_fail(a, USAGE, "-r and -v cannot be combined");
+	for (int i = 0; r == OK && i < c->n && !call_has(c, 'f') && !call_has(c, 'n'); i++)
+		r = census_check_delete(a, c->args[i], call_has(c, 'r'));
 	for (int i = 0; r == OK && i < c->n; i++) {
 		if (strcmp(c->args[i], "/") == 0)
 			r = app_fail(a, USAGE, "cannot delete /; name the nodes below it");
@@ -619,7 +631,7 @@ const struct opt node_create_opts[] = {
 const struct opt node_delete_opts[] = {
 	{ 'a', "atomic", NULL, "with -r: delete in one transaction, or not at all" },
 	{ 'b', "batch", "N", "accepted for zkCli's deleteall; has no effect" },
-	{ 'f', "force", NULL, "ignore missing nodes" },
+	{ 'f', "force", NULL, "ignore missing nodes, and delete locks that are in use" },
 	{ 'l', "limit", "N", "as --atomic, and only if that is at most N nodes" },
 	{ 'n', "dry-run", NULL, "only print what would be deleted" },
 	{ 'r', "recursive", NULL, "delete all descendants too" },
@@ -633,19 +645,21 @@ const struct opt node_check_opts[] = {
 };
 
 static const struct cmd cmds[] = {
-	{ "ls", "[PATH]", "list a node's children", ls_opts, ls_run, CMD_HERE },
-	{ "tree", "[PATH]", "print a subtree as a diagram", tree_opts, tree, CMD_HERE },
+	{ "ls", "[PATH]", "list a node's children", ls_opts, ls_run, CMD_HERE | CMD_SUBTREE },
+	{ "tree", "[PATH]", "print a subtree as a diagram", tree_opts, tree, CMD_HERE | CMD_SUBTREE },
 	{ "find", "[PATH]", "search a subtree by name, value, age, size or owner", find_opts,
-		find_run, CMD_HERE },
-	{ "get", "PATH", "print a node's data", get_opts, get, 0 },
-	{ "stat", "PATH", "print a node's Stat: versions, times and sizes", stat_opts, stat_, 0 },
-	{ "count", "[PATH]", "count a node's descendants", NULL, count, CMD_HERE },
-	{ "set", "PATH [DATA]", "set a node's data", node_set_opts, set, 0 },
-	{ "edit", "PATH", "change a node's data in your editor", NULL, edit_run, 0 },
+		find_run, CMD_HERE | CMD_SUBTREE },
+	{ "get", "PATH", "print a node's data", get_opts, get, CMD_KEY },
+	{ "stat", "PATH", "print a node's Stat: versions, times and sizes", stat_opts, stat_, CMD_SUBTREE },
+	{ "count", "[PATH]", "count a node's descendants", NULL, count, CMD_HERE | CMD_SUBTREE },
+	{ "set", "PATH [DATA]", "set a node's data", node_set_opts, set, CMD_KEY },
+	{ "edit", "PATH", "change a node's data in your editor", NULL, edit_run, CMD_KEY },
 	{ "create", "PATH [DATA [ACL]] [-- COMMAND...]", "create a node", node_create_opts, create,
 		CMD_SLASH },
-	{ "delete", "PATH...", "delete nodes", node_delete_opts, delete_, 0 },
-	{ "check", "PATH", "test whether a node exists", node_check_opts, check, 0 },
+	{ "cp", "PATH PATH", "copy a node or a subtree to a new path", cp_opts, cp_run, 0 },
+	{ "mv", "PATH PATH", "move a node and its descendants to a new path", mv_opts, mv_run, 0 },
+	{ "delete", "PATH...", "delete nodes", node_delete_opts, delete_, CMD_KEY },
+	{ "check", "PATH", "test whether a node exists", node_check_opts, check, CMD_SUBTREE },
 	{ "sync", "[PATH]", "wait until the server has applied all earlier writes", NULL, sync_,
 		0 },
 	{ 0 },

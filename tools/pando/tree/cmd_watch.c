@@ -139,7 +139,7 @@ static const struct opt watch_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "watch", "PATH... [-- COMMAND...]", "print every change, or run a command for each",
-		watch_opts, watch, 0 },
+		watch_opts, watch, CMD_SUBTREE },
 	{ 0 },
 };
 

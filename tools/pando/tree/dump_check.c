@@ -2,7 +2,9 @@
 #include "tools/pando/tree/dump_check.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "tools/pando/cli/text.h"
@@ -24,6 +26,7 @@ static const struct key {
 		"a whole number of milliseconds" },
 	{ "keyspace", TYPE(JSON_STRING), "etcd or consul" },
 	{ "revision", TYPE(JSON_INTEGER), "a whole number" },
+	{ "flags", TYPE(JSON_STRING), "a string of digits" },
 	{ "stat", TYPE(JSON_OBJECT) | TYPE(JSON_NULL), "an object" },
 };
 enum { KEY_COUNT = sizeof keys / sizeof keys[0] };
@@ -70,6 +73,17 @@ int64_t dump_ttl(const json_t *line)
 	return (double)ms < value ? -1 : ms;
 }
 
+bool dump_flags(const json_t *line, uint64_t *ret)
+{
+	const char *text = json_string_value(json_object_get(line, "flags"));
+	if (text == NULL || !isdigit((unsigned char)*text))
+		return false;
+	char *end;
+	errno = 0;
+	*ret = strtoull(text, &end, 10);
+	return errno == 0 && *end == '\0';
+}
+
 /* What the types alone do not catch; NULL if all is well. */
 static const char *check_values(const json_t *line)
 {
@@ -87,6 +101,9 @@ static const char *check_values(const json_t *line)
 	enum pando_dialect dialect;
 	if (keyspace != NULL && !dialect_parse(keyspace, &dialect))
 		return "\"keyspace\" must be etcd or consul";
+	uint64_t flags;
+	if (json_object_get(line, "flags") != NULL && !dump_flags(line, &flags))
+		return "\"flags\" must be a number below 2^64, as a string";
 	if (dump_ttl(line) < 0)
 		return "\"ttl\" must be a whole number of milliseconds";
 	if (dump_ttl(line) > 0 && json_is_true(json_object_get(line, "container")))

@@ -17,4 +17,7 @@ bool dump_key_known(const char *key);
 /* The TTL of a line in milliseconds, from a number or a string of digits: 0 if it has none, -1 if it is invalid. */
 int64_t dump_ttl(const json_t *line);
 
+/* Consul's flags; false if the line has none that are valid. */
+bool dump_flags(const json_t *line, uint64_t *ret);
+
 #endif

@@ -158,7 +158,7 @@ int edit_run(struct app *a, const struct call *c)
 	k->quiet = true;
 	int r = ask_wait(a, k, pando_get_async(a->main.client, path, NULL, 0, ask_done, k), path);
 	if (k->result == PANDO_NO_NODE)
-		r = keyspace_fail_missing(a, path, true);
+		r = keyspace_fail_set(a, path);
 	else if (k->result != PANDO_OK)
 		r = app_refused(a, k->result, path);
 	if (r == OK && names_a_key(path))

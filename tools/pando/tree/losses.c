@@ -14,6 +14,8 @@ static const struct {
 	[LOSS_SEQUENCE] = { "sequenceCounters", "the sequence counters of ", "node" },
 	[LOSS_MODE] = { "modes", "the create modes of ", "existing node" },
 	[LOSS_ROLES] = { "roles", "the roles in ", "node" },
+	[LOSS_HELD] = { "held", "the source's state of ", "locked or leased node" },
+	[LOSS_FLAGS] = { "flags", "the flags of ", "key" },
 	[LOSS_ACCOUNTS] = { "accounts", "the accounts in ", "node" },
 };
 
@@ -42,12 +44,8 @@ static void report_json(const struct losses *l, struct out *o)
 	js_close(o, '}');
 }
 
-void losses_report(const struct losses *l, struct out *o)
+bool losses_list(const struct losses *l, struct out *o)
 {
-	if (o->json) {
-		report_json(l, o);
-		return;
-	}
 	bool any = l->had_stats || l->modes_hidden;
 	if (l->had_stats)
 		out_fmt(o, "not kept: timestamps, zxids and sessions\n");
@@ -66,7 +64,14 @@ void losses_report(const struct losses *l, struct out *o)
 		out_char(o, '\n');
 		any = true;
 	}
-	if (any)
+	return any;
+}
+
+void losses_report(const struct losses *l, struct out *o)
+{
+	if (o->json)
+		report_json(l, o);
+	else if (losses_list(l, o))
 		out_fmt(o,
 			"to copy a whole tree exactly, use pandod --import-zookeeper, or pando backup\n");
 }

@@ -11,6 +11,8 @@ enum loss_kind {
 	LOSS_MODE,      /* it existed already, as another kind of node */
 	LOSS_ROLES,     /* the access policy, which belongs to its ensemble */
 	LOSS_ACCOUNTS,  /* likewise */
+	LOSS_HELD,      /* it differs, but is locked or leased at the destination */
+	LOSS_FLAGS,     /* the destination's node cannot have Consul's flags */
 	LOSS_KINDS
 };
 
@@ -30,6 +32,8 @@ void losses_see_stat(struct losses *l, const struct pando_stat *stat);
 
 /* Prints one line per kind of loss, or with -o json the key notKept of an open object. */
 void losses_report(const struct losses *l, struct out *o);
+/* Only those lines, without the advice that follows them. Returns whether there are any. */
+bool losses_list(const struct losses *l, struct out *o);
 /* Warns if the main link's zxid is below the source's. Returns OK, or a status after a message. */
 int losses_check_fencing(const struct losses *l, struct app *a);
 

@@ -7,6 +7,7 @@
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/builtin.h"
 #include "tools/pando/tree/node.h"
+#include "tools/pando/tree/surplus.h"
 #include "tools/pando/tree/tree.h"
 
 enum { BATCH = 128 }; /* paths read at once; each reply may hold a megabyte */
@@ -40,6 +41,9 @@ void mirror_mark(struct mirror *m, const char *path, bool parent)
 
 static bool has_mode(const struct mirror *m, const struct item *item, const struct pando_stat *copy)
 {
+	enum node_class class = tree_class(&m->app->main, item->path, copy);
+	if (class != NODE_DATA && class != NODE_EPHEMERAL) /* it is not to be replaced anyway */
+		return true;
 	return item_has_mode(item, copy, !m->losses.modes_hidden && link_is_pandod(&m->app->main));
 }
 
@@ -49,8 +53,9 @@ static bool has_mode(const struct mirror *m, const struct item *item, const stru
 static bool differs(
 	const struct mirror *m, const struct walk_node *from, const struct walk_node *to)
 {
-	if (from == NULL || from->stat->ephemeral_owner != 0)
-		return to != NULL && to->stat->ephemeral_owner == 0;
+	if (from == NULL || !node_is_durable(from->class))
+		return to != NULL && node_is_durable(to->class) &&
+		       !surplus_spares(m->app, to->path);
 	if (to == NULL || to->result != PANDO_OK)
 		return true;
 	if (tree_is_stats(from->path))
@@ -59,8 +64,11 @@ static bool differs(
 	if (!item_has_data(&item, to->data, to->data_len) || !item_has_acl(&item, to->acl) ||
 		!has_mode(m, &item, to->stat))
 		return true;
-	if (keyspace_of(&m->app->main, to->path) != NULL) /* where no counter can be raised */
-		return false;
+	/* No counter can be raised in a keyspace. Copying its root checks the revision. */
+	const struct keyspace *ks = keyspace_of(&m->app->main, to->path);
+	if (ks != NULL)
+		return (from->has_flags && to->has_flags && from->flags != to->flags) ||
+		       (!m->has_applied && strcmp(ks->root, to->path) == 0);
 	if (numbers_lag(to->stat, item.children_created))
 		return true;
 	return link_is_pandod(&m->app->main) &&
@@ -119,7 +127,7 @@ static int scan_walks(struct mirror *m, struct walk *source, struct walk *copy)
 			return app_fail(m->app, USAGE,
 				"the source and the destination overlap, so the copy would feed on itself; "
 				"choose a chroot or a path that keeps them apart");
-		if (order <= 0 && from->stat->ephemeral_owner == 0 && !tree_is_own(path))
+		if (order <= 0 && node_is_durable(from->class))
 			r = tree_readable(m->app, from);
 		if (r == OK && differs(m, order <= 0 ? from : NULL, order >= 0 ? to : NULL))
 			mirror_mark(m, path, false);
@@ -134,17 +142,14 @@ static int scan_walks(struct mirror *m, struct walk *source, struct walk *copy)
 int mirror_scan(struct mirror *m)
 {
 	struct app *a = m->app;
-	int r = keyspaces_load(a, &a->other) ?: keyspaces_load(a, &a->main);
+	int r = surplus_load_keyspaces(a);
 	if (r != OK)
 		return r;
 	m->needs_scan = false;
-	struct walk *source =
-		walk_new(a, &a->other, m->root, WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
-	struct walk *copy = walk_new(a, &a->main, m->root, WALK_DATA | WALK_ACL, WALK_ALL_DEPTHS);
+	struct walk *source = walk_new(a, &a->other, m->root, WALK_WHOLE, WALK_ALL_DEPTHS);
+	struct walk *copy = walk_new(a, &a->main, m->root, WALK_WHOLE, WALK_ALL_DEPTHS);
 	walk_may_miss(source);
 	walk_may_miss(copy);
-	walk_skip_leases(source);
-	walk_skip_leases(copy);
 	r = scan_walks(m, source, copy);
 	walk_free(source);
 	walk_free(copy);
@@ -161,14 +166,16 @@ int mirror_scan(struct mirror *m)
 struct probe {
 	const char *path;
 	struct ask *data, *acl, *copy;
+	struct ask *flags; /* NULL if it can have none */
 };
 
 struct applying {
 	struct mirror *mirror;
 	struct transfer transfer;
 	struct builtins builtins;
-	struct rt_buf doomed;    /* for put_delete */
+	struct surplus doomed;
 	const char *last_doomed; /* the root of the last subtree in it, or NULL */
+	bool replaces;           /* one of them is to come back as another kind of node */
 };
 
 static struct ask *quiet_ask(void)
@@ -189,10 +196,14 @@ static void sent(struct ask *k, int accepted)
 
 static struct probe probe_start(struct app *a, const char *path)
 {
-	struct probe p = { path, quiet_ask(), quiet_ask(), quiet_ask() };
+	struct probe p = { path, quiet_ask(), quiet_ask(), quiet_ask(), NULL };
 	sent(p.data, pando_get_async(a->other.client, path, NULL, 0, ask_done, p.data));
 	sent(p.acl, pando_get_acl_async(a->other.client, path, 0, ask_done, p.acl));
 	sent(p.copy, pando_exists_async(a->main.client, path, NULL, 0, ask_done, p.copy));
+	if (keyspace_has_flags(&a->other, path)) {
+		p.flags = quiet_ask();
+		sent(p.flags, keyspace_ask_flags(&a->other, path, ask_done, p.flags));
+	}
 	return p;
 }
 
@@ -202,29 +213,38 @@ static int wait_for(struct app *a, struct ask *k, const char *path)
 	int r = k->answered ? OK : ask_wait(a, k, PANDO_OK, path);
 	if (!k->answered)
 		return r;
-	return k->result == PANDO_OK || k->result == PANDO_NO_NODE
+	return k->result == PANDO_OK || k->result == PANDO_NO_NODE ||
+			       keyspace_hides_flags(&a->other, k->result)
 		       ? OK
 		       : app_refused(a, k->result, path);
+}
+
+static void doom_one(struct applying *x, const struct walk_node *n)
+{
+	if (node_is_of_lock(n->class))
+		losses_add(&x->mirror->losses, LOSS_HELD, n->path);
+	surplus_add(&x->doomed, n);
 }
 
 /* Queues a node of the destination for deletion, with everything below it. */
 static int doom(struct applying *x, const struct probe *p)
 {
 	struct app *a = x->mirror->app;
+	const struct pando_stat *stat = p->copy->reply->stat;
+	if (surplus_spares(a, p->path))
+		return OK;
 	x->last_doomed = p->path;
-	if (p->copy->reply->stat->num_children == 0) {
-		rt_buf_put(&x->doomed, p->path, strlen(p->path) + 1);
-		x->mirror->deleted++;
+	if (stat->num_children == 0) {
+		doom_one(x, &(struct walk_node){ .path = p->path,
+				    .class = tree_class(&a->main, p->path, stat) });
 		return OK;
 	}
 	struct walk *w = walk_new(a, &a->main, p->path, 0, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	int r;
 	walk_may_miss(w);
-	while ((r = walk_next(w, &n)) == OK && n != NULL) {
-		rt_buf_put(&x->doomed, n->path, n->path_len + 1);
-		x->mirror->deleted++;
-	}
+	while ((r = walk_next(w, &n)) == OK && n != NULL)
+		doom_one(x, n);
 	walk_free(w);
 	return r;
 }
@@ -240,18 +260,22 @@ static int apply_probe(struct applying *x, const struct probe *p)
 	if ((p->data->result == PANDO_OK && p->acl->result != PANDO_OK) ||
 		(x->last_doomed != NULL && path_is_below(p->path, x->last_doomed)))
 		return OK;
-	if (p->data->result != PANDO_OK || data->stat->ephemeral_owner != 0)
-		return copy != NULL && copy->ephemeral_owner == 0 && !tree_is_there(p->path)
+	if (p->data->result != PANDO_OK ||
+		!node_is_durable(tree_class(&m->app->other, p->path, data->stat)))
+		return copy != NULL && node_is_durable(tree_class(&m->app->main, p->path, copy)) &&
+				       !tree_is_there(p->path)
 			       ? doom(x, p)
 			       : OK;
 	struct walk_node node = { .path = p->path,
 		.stat = data->stat,
 		.data = data->data,
 		.data_len = data->data_len,
-		.acl = p->acl->reply->acl };
+		.acl = p->acl->reply->acl,
+		.has_flags = p->flags != NULL && p->flags->result == PANDO_OK,
+		.flags = p->flags != NULL ? (uint64_t)p->flags->reply->number : 0 };
 	struct item item = item_of_node(&node);
 	if (copy != NULL && !has_mode(m, &item, copy)) {
-		m->needs_scan = true; /* which then finds the subtree missing */
+		x->replaces = true;
 		return doom(x, p);
 	}
 	if (copy != NULL && tree_is_stats(p->path))
@@ -272,12 +296,13 @@ static int apply_batch(struct applying *x, char *const *paths, size_t count)
 	for (size_t i = 0; i < count; i++)
 		probes[i] = probe_start(a, paths[i]);
 	for (size_t i = 0; i < count; i++) {
-		struct ask *asks[] = { probes[i].data, probes[i].acl, probes[i].copy };
-		for (size_t k = 0; k < 3 && r == OK; k++)
+		struct ask *asks[] = { probes[i].data, probes[i].acl, probes[i].copy,
+			probes[i].flags };
+		for (size_t k = 0; k < 4 && asks[k] != NULL && r == OK; k++)
 			r = wait_for(a, asks[k], paths[i]);
 		if (r == OK)
 			r = apply_probe(x, &probes[i]);
-		for (size_t k = 0; k < 3; k++)
+		for (size_t k = 0; k < 4; k++)
 			ask_free(asks[k]);
 	}
 	return r;
@@ -292,10 +317,11 @@ int mirror_apply(struct mirror *m)
 	struct applying x = { .mirror = m };
 	const char *hint = a->hint;
 	bool differ;
-	int r = keyspaces_load(a, &a->other) ?: keyspaces_load(a, &a->main);
-	rt_buf_init(&x.doomed, SIZE_MAX / 4);
+	int r = surplus_load_keyspaces(a);
+	surplus_init(&x.doomed, a);
 	transfer_init(&x.transfer, a, &a->main, REPLACE, "import", &m->losses);
 	x.transfer.keeps_paths = strcmp(link_chroot(&a->main), link_chroot(&a->other)) == 0;
+	x.transfer.replaces_source = true;
 	x.transfer.conflict = on_conflict;
 	x.transfer.conflict_arg = m;
 	a->hint = hint;
@@ -307,12 +333,16 @@ int mirror_apply(struct mirror *m)
 	m->created += x.transfer.created;
 	m->replaced += x.transfer.replaced;
 	/* Also after a refusal, since deleting may make the room that was missing. */
-	int deleted = r == OK || r == REFUSED ? put_delete(a, &a->main, &x.doomed) : OK;
+	uint64_t count = 0;
+	int deleted = r == OK || r == REFUSED ? surplus_delete(&x.doomed, &count) : OK;
+	m->deleted += count;
+	m->needs_scan |= x.replaces && count > 0; /* which then finds the subtree missing */
 	r = r != OK ? r : deleted;
 	if (r == OK)
 		r = builtins_apply(a, &x.builtins, true, &differ);
 	builtins_done(&x.builtins);
-	rt_buf_done(&x.doomed);
+	m->has_applied |= r == OK;
+	surplus_done(&x.doomed);
 	path_list_done(&list);
 	m->needs_scan = m->needs_scan || r != OK;
 	return r;

@@ -13,7 +13,8 @@ struct mirror {
 	struct app *app;
 	const char *root; /* the caller's */
 	struct path_set dirty;
-	bool needs_scan; /* more may differ than `dirty` names */
+	bool needs_scan;  /* more may differ than `dirty` names */
+	bool has_applied; /* once, without a failure */
 	uint64_t created, replaced, deleted;
 	struct losses losses;
 };

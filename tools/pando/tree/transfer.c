@@ -61,7 +61,7 @@ void progress_end(struct progress *p)
 
 /* ---- One node ---- */
 
-enum stage { CREATE, COMPARE_DATA, COMPARE_ACL, SET_DATA, SET_ACL, RAISE };
+enum stage { CREATE, COMPARE_DATA, COMPARE_FLAGS, COMPARE_ACL, SET_DATA, SET_ACL, RAISE };
 
 /* What must outlive the call: an item, and where its requests are. In one block. */
 struct sent {
@@ -70,6 +70,7 @@ struct sent {
 	bool maybe;   /* a create whose outcome is unknown: what is found may be ours */
 	bool changed; /* a request that replaces something was needed */
 	bool other_data, other_acl;
+	bool is_held; /* in the destination, by a lock or a lease */
 	bool is_key; /* in the destination; it then has no counters to raise */
 	bool is_directory; /* of a keyspace, where a plain create cannot give it the open ACL */
 	bool forbidden; /* the parent refused the create, which says nothing about whether the node exists */
@@ -127,6 +128,8 @@ struct item item_of_node(const struct walk_node *n)
 		.path = n->path, .data = n->data, .data_len = n->data_len, .acl = n->acl
 	};
 	item_set_stat(&item, n->stat);
+	item.has_flags = n->has_flags;
+	item.flags = n->flags;
 	if (tree_is_stats(n->path)) {
 		item.data = TREE_NO_STATS;
 		item.data_len = strlen(TREE_NO_STATS);
@@ -147,10 +150,14 @@ static int send_key(struct put_one *o, const struct item *i, enum stage stage)
 	static const struct pando_acl open[] = { { PANDO_ALL, "world", "anyone" }, { 0 } };
 	struct pando *c = o->put->link->client;
 	struct pando_multi *m = pando_multi_new(c);
-	if (stage == CREATE)
-		pando_multi_create_key(m, o->path, i->data, i->data_len, i->acl ?: open, NULL);
-	else
-		pando_multi_set_key(m, o->path, i->data, i->data_len, PANDO_ANY_VERSION, NULL);
+	const struct pando_key_attributes flags = { .flags = i->flags };
+	const struct pando_key_attributes *attributes = i->has_flags ? &flags : NULL;
+	if (stage == CREATE) {
+		pando_multi_create_key(m, o->path, i->data, i->data_len, i->acl ?: open, attributes);
+	} else {
+		pando_multi_if(m, o->path, PANDO_FIELD_OWNER, PANDO_EQUAL, 0);
+		pando_multi_set_key(m, o->path, i->data, i->data_len, PANDO_ANY_VERSION, attributes);
+	}
 	int accepted = pando_multi_run_async(c, m, 0, put_done, o);
 	pando_multi_free(m);
 	return accepted;
@@ -174,6 +181,8 @@ static int send_stage(struct put_one *o, struct sent *s, enum stage stage)
 	}
 	case COMPARE_DATA:
 		return pando_get_async(c, o->path, NULL, 0, put_done, o);
+	case COMPARE_FLAGS:
+		return keyspace_ask_flags(o->put->link, o->path, put_done, o);
 	case COMPARE_ACL:
 		return pando_get_acl_async(c, o->path, 0, put_done, o);
 	case SET_DATA:
@@ -198,6 +207,12 @@ bool item_has_data(const struct item *item, const void *data, size_t len)
 {
 	return (item->data == NULL) == (data == NULL) && item->data_len == len &&
 	       (len == 0 || memcmp(item->data, data, len) == 0);
+}
+
+bool item_has_secret(const struct item *item)
+{
+	return item->data != NULL &&
+	       memmem(item->data, item->data_len, CIPHER_PREFIX, strlen(CIPHER_PREFIX)) != NULL;
 }
 
 bool item_has_acl(const struct item *item, const struct pando_acl *acl)
@@ -260,6 +275,10 @@ static int compared(
 			s->other_data ? "different data" : "a different ACL");
 		return PANDO_NODE_EXISTS;
 	}
+	if (s->is_held) {
+		losses_add(t->losses, LOSS_HELD, o->path);
+		return PANDO_OK;
+	}
 	s->changed = true;
 	enum stage stage = s->other_data ? SET_DATA : SET_ACL;
 	if (s->other_data)
@@ -275,11 +294,19 @@ static int examined(
 {
 	if (s->stage == COMPARE_DATA) {
 		bool both_reveal = link_is_pandod(o->put->link) && !t->losses->modes_hidden;
-		if (!item_has_mode(&s->item, r->stat, both_reveal))
+		enum node_class class = tree_class(o->put->link, o->path, r->stat);
+		s->is_held = node_is_of_lock(class) || class == NODE_LEASED;
+		if (class != NODE_LOCKED && !item_has_mode(&s->item, r->stat, both_reveal))
 			losses_add(t->losses, LOSS_MODE, o->path);
 		s->other_data = !item_has_data(&s->item, r->data, r->data_len);
+		return next(o, s, s->item.has_flags ? COMPARE_FLAGS : COMPARE_ACL);
+	}
+	if (s->stage == COMPARE_FLAGS) {
+		s->other_data |= (uint64_t)r->number != s->item.flags;
 		return next(o, s, COMPARE_ACL);
 	}
+	if (s->stage == SET_DATA && s->is_key && r->number != 0) /* it has just been locked, or deleted */
+		return next(o, s, COMPARE_DATA);
 	if (s->stage == COMPARE_ACL)
 		s->other_acl = !item_has_acl(&s->item, r->acl);
 	return compared(o, s, t, r->stat);
@@ -297,6 +324,8 @@ static int advance(struct put_one *o, const struct pando_reply *r)
 		s->maybe = s->maybe || s->stage == CREATE;
 		return next(o, s, s->stage);
 	}
+	if (s->stage == COMPARE_FLAGS && keyspace_hides_flags(o->put->link, r->result))
+		return next(o, s, COMPARE_ACL);
 	if (s->stage == RAISE)
 		return raised(o, s, t, r);
 	if (s->stage == CREATE && r->result == PANDO_OK) {
@@ -402,9 +431,13 @@ static bool is_hard_quota(const struct item *one)
 	return false;
 }
 
-/* Makes the destination's node a keyspace too, with a revision no lower. Sets *ret_is_new if it has created one. */
+/* Makes the destination's node a keyspace too, with a revision no lower. Sets *ret_is_new if it has created one.
+ *
+ * The source goes on meanwhile, and a revision cannot be raised once there are keys. So the copy starts further ahead
+ * than the source gets in years. Every revision that a client brings along is then compacted, and it lists again. */
 static int open_keyspace(struct transfer *t, const struct item *root, bool *ret_is_new)
 {
+	const int64_t lead = root->revision > 0 && root->revision < INT64_MAX / 4 ? INT64_C(1) << 40 : 0;
 	struct app *a = t->app;
 	bool exists = keyspace_of(&a->main, root->path) != NULL;
 	if (exists && t->policy == KEEP_NOTHING)
@@ -416,8 +449,15 @@ static int open_keyspace(struct transfer *t, const struct item *root, bool *ret_
 		return OK;
 	}
 	int result = PANDO_OK;
-	int r = put_end(t->put) ?: keyspace_open(a, root->path, root->dialect, root->revision, &result);
-	if (result == PANDO_NOT_EMPTY && t->conflict == NULL)
+	int r = put_end(t->put) ?: keyspace_open(a, root->path, root->dialect, root->revision + lead, &result);
+	if (result == PANDO_NOT_EMPTY)
+		r = keyspace_open(a, root->path, root->dialect, root->revision, &result);
+	if (result == PANDO_NOT_EMPTY && t->replaces_source)
+		return app_fail(a, USAGE,
+			"%s: its revision is below the source's, so watchers that move here would miss changes; "
+			"delete its keys, so that the revision can be raised, and import again",
+			root->path);
+	if (result == PANDO_NOT_EMPTY)
 		app_warn(a, "%s: its revision stays below the source's, because it has keys", root->path);
 	if (result != PANDO_OK && result != PANDO_NOT_EMPTY)
 		return keyspace_fail_open(a, root->path, root->dialect, result);
@@ -439,8 +479,7 @@ static int put_item(struct transfer *t, const struct item *one)
 	if (!is_in_keyspace)
 		numbers_see(t->numbers, one->path, one->children_created);
 	t->hard_quotas += is_hard_quota(one);
-	if (t->is_moved && one->data != NULL &&
-		memmem(one->data, one->data_len, CIPHER_PREFIX, strlen(CIPHER_PREFIX)) != NULL) {
+	if (t->is_moved && item_has_secret(one)) {
 		t->is_moved = false;
 		app_warn(t->app,
 			"%s: secrets do not decrypt at another path; "
@@ -449,6 +488,9 @@ static int put_item(struct transfer *t, const struct item *one)
 	}
 	struct sent *s = o->own = keep(one);
 	s->is_key = is_in_keyspace && names_a_key(one->path);
+	s->item.has_flags = one->has_flags && keyspace_has_flags(t->put->link, one->path);
+	if (one->flags != 0 && !s->item.has_flags)
+		losses_add(t->losses, LOSS_FLAGS, one->path);
 	s->is_directory = is_in_keyspace && !s->is_key;
 	if (is_in_keyspace)
 		s->item.children_created = -1;
@@ -469,11 +511,12 @@ int transfer_put(struct transfer *t, const struct item *one)
 	const struct keyspace *source = keyspace_of(&a->other, one->path);
 	bool is_new = false;
 	int r = OK;
+	const struct keyspace *own = keyspace_of(&a->main, one->path);
+	if (own != NULL && own->is_only_here && t->policy == REPLACE && strcmp(own->root, one->path) == 0)
+		return OK; /* an ordinary node's ACL must not open the keyspace */
 	if (source != NULL && strcmp(source->root, one->path) == 0) {
 		item.dialect = source->dialect;
 		r = keyspace_figure(a, &a->other, source, PANDO_KEYSPACE_REVISION, &item.revision);
-		if (source->dialect == PANDO_DIALECT_CONSUL && !one->exists)
-			app_warn(a, "%s: " FLAGS_NOT_COPIED, one->path);
 	}
 	if (r == OK && item.dialect != 0)
 		r = open_keyspace(t, &item, &is_new);
@@ -533,6 +576,11 @@ int transfer_end(struct transfer *t, int status)
 			"named above and continue with --resume, or use pandod --import-zookeeper or "
 			"pando backup, which keep nodes that are over a limit",
 			t->refused.set.count, (unsigned long long)t->below_refused);
+	if (r == OK && t->conflict == NULL && t->losses->count[LOSS_HELD] > 0)
+		r = app_fail(t->app, BAD_VERSION,
+			"%s: conflict: it is locked or leased here, so it was not replaced; "
+			"see `locks`, and repeat the command when it is free",
+			t->losses->example[LOSS_HELD]);
 	path_set_clear(&t->refused);
 	numbers_free(t->numbers);
 	put_free(t->put);

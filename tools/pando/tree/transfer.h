@@ -21,6 +21,8 @@ struct item {
 	bool exists;               /* probably, in the destination: compare before creating */
 	enum pando_dialect dialect; /* of a keyspace's root; otherwise 0 */
 	int64_t revision;           /* of that keyspace, or 0 */
+	bool has_flags;             /* Consul's */
+	uint64_t flags;
 };
 
 /* Sets what a Stat says of an item: its kind and its counters. */
@@ -29,6 +31,8 @@ void item_set_stat(struct item *item, const struct pando_stat *stat);
 struct item item_of_node(const struct walk_node *n);
 /* Whether its data are these. */
 bool item_has_data(const struct item *item, const void *data, size_t len);
+/* Whether they hold an encrypted value, which is bound to its path. */
+bool item_has_secret(const struct item *item);
 /* Whether a node with this Stat is of the item's kind. both_reveal: both sides show containers and TTLs. */
 bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool both_reveal);
 
@@ -66,6 +70,7 @@ struct transfer {
 	struct losses *losses; /* the caller's */
 	bool is_moved; /* set by the caller if full paths change, which secrets are bound to; until the warning */
 	bool keeps_paths;      /* set by the caller if they do not; only then is a keyspace created */
+	bool replaces_source;  /* set by the caller if clients are to move, so that no revision may fall */
 	bool can_raise;        /* until the destination says otherwise */
 	/* Set for a mirror, which prints no progress or totals, and whose destination may change under it. Called for a
 	 * node that was skipped because it or its parent has just gone. */
@@ -79,7 +84,6 @@ struct transfer {
 	{                                                                                          \
 		'R', "replace", NULL, "overwrite the data and ACL of existing nodes"               \
 	}
-#define FLAGS_NOT_COPIED "Consul's flags are not copied; `consul kv export` and `pando backup` keep them"
 
 enum policy policy_of(const struct call *c);
 

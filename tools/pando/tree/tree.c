@@ -5,12 +5,38 @@
 
 #include "common/text/key_path.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/keyspace/keyspaces.h"
 
 bool tree_is_own(const char *path)
 {
 	return strcmp(path, "/zookeeper/config") == 0 || strcmp(path, TREE_ROLES) == 0 ||
 	       strcmp(path, "/zookeeper/purges") == 0 || strcmp(path, "/zookeeper/accounts") == 0 ||
 	       path_is_within(rt_slice_str(path), rt_slice_str(KEYSPACES_PATH));
+}
+
+enum node_class tree_class(const struct link *l, const char *path, const struct pando_stat *stat)
+{
+	const struct keyspace *ks = keyspace_of(l, path);
+	struct pando_past_node node = { .path = path, .stat = stat };
+	if (tree_is_own(path) || keyspace_reserves(l, path))
+		node.key_role = PANDO_ROLE_RESERVED;
+	else if (ks != NULL)
+		node.key_role = names_a_key(path) ? PANDO_ROLE_KEY : PANDO_ROLE_DIRECTORY;
+	node.is_consul = ks != NULL && ks->dialect == PANDO_DIALECT_CONSUL;
+	return node_class_of(&node);
+}
+
+int tree_stat(
+	struct app *a, struct link *l, const char *path, int *ret_result, struct pando_stat *ret_stat)
+{
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = ask_wait(a, k, pando_exists_async(l->client, path, NULL, 0, ask_done, k), path);
+	*ret_result = k->result;
+	if (r == OK && ret_stat != NULL)
+		*ret_stat = *k->reply->stat;
+	ask_free(k);
+	return *ret_result != PANDO_OK ? OK : r;
 }
 
 char *tree_path_copy(const char *path)

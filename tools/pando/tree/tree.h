@@ -15,6 +15,14 @@ bool tree_is_stats(const char *path);
 bool tree_is_limits(const char *path);
 #define TREE_NO_STATS "count=0,bytes=0"
 
+/* node_class_of, by the keyspaces that have been loaded. */
+enum node_class tree_class(const struct link *l, const char *path, const struct pando_stat *stat);
+
+/* Asks whether a node exists, and says nothing of a refusal. Sets *ret_result, and with PANDO_OK *ret_stat unless that
+ * is NULL. OK, or a status after a message if the wait ended. */
+int tree_stat(
+	struct app *a, struct link *l, const char *path, int *ret_result, struct pando_stat *ret_stat);
+
 /* A copy of a path, for rt_free. */
 char *tree_path_copy(const char *path);
 

@@ -17,6 +17,7 @@
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/keyspace/keyspaces.h"
+#include "tools/pando/tree/tree.h"
 
 enum {
 	WINDOW = 2000,         /* answers on the way */
@@ -57,6 +58,8 @@ struct got {
 	struct dir *kids;      /* NULL: it has none */
 	char **paged;          /* names so far, of a listing that is too long for one reply */
 	size_t paged_count;
+	bool has_flags;
+	uint64_t flags;
 };
 
 /* Nodes whose data are asked for with one request. */
@@ -71,7 +74,7 @@ struct walk {
 	struct link *link;
 	unsigned what;
 	unsigned deepest; /* nothing below this depth */
-	bool may_miss, skips_leases;
+	bool may_miss;
 	bool freed;     /* walk_free was called: the last answer takes the rest away */
 	int error;      /* a request was not accepted: nothing more is asked */
 	struct dir *at; /* where walk_next is */
@@ -385,6 +388,22 @@ static void on_acl(struct pando *c, const struct pando_reply *r, void *arg)
 		ask_more(w);
 }
 
+static void on_flags(struct pando *c, const struct pando_reply *r, void *arg)
+{
+	struct got *g = arg;
+	struct walk *w = g->walk;
+	bool freed = w->freed;
+	static const struct pando_reply none;
+	if (!freed && keyspace_hides_flags(w->link, r->result)) {
+		g->has_flags = false;
+		r = &none;
+	}
+	if (take(g, r))
+		g->flags = (uint64_t)r->number;
+	if (!freed)
+		ask_more(w);
+}
+
 /* The data of a node; alone, or out of a batch. */
 static void data_seen(struct pando *c, const struct pando_reply *r, struct got *g)
 {
@@ -481,6 +500,9 @@ static void ask_for(struct got *g, struct pando *c, struct batch *b)
 		count_request(g, pando_exists_async(c, path, NULL, 0, on_stat, g));
 	if (w->what & WALK_ACL)
 		count_request(g, pando_get_acl_async(c, path, 0, on_acl, g));
+	g->has_flags = w->what & WALK_FLAGS && keyspace_has_flags(w->link, path);
+	if (g->has_flags)
+		count_request(g, keyspace_ask_flags(w->link, path, on_flags, g));
 }
 
 /* The entry whose turn it is to be asked for. */
@@ -600,11 +622,12 @@ static void fill_node(struct walk *w, const struct entry *e)
 		.data = g->data,
 		.data_len = g->data_len,
 		.acl = g->acl,
+		.class = tree_class(w->link, w->path, &g->stat),
+		.has_flags = g->has_flags,
+		.flags = g->flags,
 		.result = only_stat && g->result == PANDO_NO_AUTH ? PANDO_OK : g->result,
 	};
 }
-
-void walk_skip_leases(struct walk *w) { w->skips_leases = true; }
 
 int walk_next(struct walk *w, const struct walk_node **ret)
 {
@@ -623,8 +646,6 @@ int walk_next(struct walk *w, const struct walk_node **ret)
 		fill_node(w, e);
 		e->got = NULL;
 		int result = w->node.result;
-		if (w->skips_leases && keyspace_reserves(w->link, w->node.path))
-			continue;
 		if (result == PANDO_OK || (result == PANDO_NO_AUTH && w->node.depth > 0)) {
 			*ret = &w->node;
 			return OK;

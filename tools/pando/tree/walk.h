@@ -12,9 +12,10 @@
 #ifndef PANDO_WALK_H
 #define PANDO_WALK_H
 
+#include "common/past/node_class.h"
 #include "tools/pando/cli/app.h"
 
-enum { WALK_DATA = 1, WALK_ACL = 2 };
+enum { WALK_DATA = 1, WALK_ACL = 2, WALK_FLAGS = 4, WALK_WHOLE = 7 };
 #define WALK_ALL_DEPTHS UINT32_MAX
 
 struct walk_node {
@@ -27,6 +28,9 @@ struct walk_node {
 	const void *data; /* with WALK_DATA; a zero byte stands behind it */
 	size_t data_len;
 	const struct pando_acl *acl; /* with WALK_ACL; ends with scheme NULL */
+	enum node_class class;       /* by the keyspaces that have been loaded */
+	bool has_flags;              /* with WALK_FLAGS, a key of Consul's has */
+	uint64_t flags;
 	int result; /* PANDO_OK; PANDO_NO_AUTH when something of it may not be read: that is missing then,
 		     * but for stat, of which walk_has_stat tells */
 };
@@ -44,9 +48,6 @@ int walk_next(struct walk *w, const struct walk_node **ret);
 
 /* An empty walk instead of an error when there is no such node. */
 void walk_may_miss(struct walk *w);
-
-/* Leaves out the leases and lock delays of the keyspaces that keyspaces_load has found. */
-void walk_skip_leases(struct walk *w);
 
 void walk_free(struct walk *w);
 

@@ -218,8 +218,8 @@ static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *
 		c->member = -1;
 	if (is_admin)
 		hide_unchecked_names(v, c);
-	history_mark_keyspace(v->view, flags, c->path, &c->before);
-	history_mark_keyspace(v->view, flags, c->path, &c->after);
+	c->marks |= history_mark_keyspace(v->view, flags, c->path, &c->before);
+	c->marks |= history_mark_keyspace(v->view, flags, c->path, &c->after);
 	c->before.acl = viewer_acl(v, 0, c->before.acl, flags, is_admin);
 	c->after.acl = viewer_acl(v, 1, c->after.acl, flags, is_admin);
 	if (!is_admin) {
@@ -334,7 +334,7 @@ static int32_t list_node(struct viewer *v, struct listed_nodes *l, struct wire_h
 		bool is_admin = viewer_may(v, WIRE_PERM_ADMIN, n->path, n->version.acl);
 		n->version.acl = viewer_acl(v, 0, n->version.acl, l->request->flags, is_admin);
 		n->marks |= is_admin ? 0 : WIRE_HISTORY_MARK_REDACTED;
-		history_mark_keyspace(v->view, l->request->flags, n->path, &n->version);
+		n->marks |= history_mark_keyspace(v->view, l->request->flags, n->path, &n->version);
 	} else {
 		/* A cursor below it is forged, or a permission has been revoked since the last page. */
 		bool is_skipped = l->cursor.skips_subtree && rt_slice_eq(l->cursor.path, n->path);

@@ -40,8 +40,9 @@ int32_t viewer_filter_nodes(struct viewer *v, const struct history_query *q, str
 bool history_add_live_nodes(struct srv *s, struct srv_conn *c, const struct state *view,
 	const struct wire_history_nodes_request *request, struct history_query *q);
 
-/* srv_history_parts.c: gives a recorded version the presence that a query with these flags is to see. */
-void history_mark_keyspace(const struct state *view, uint8_t flags, struct rt_slice path,
+/* srv_history_parts.c: gives a recorded version the presence that a query with these flags is to see. Returns
+ * the marks to add. */
+uint8_t history_mark_keyspace(const struct state *view, uint8_t flags, struct rt_slice path,
 	struct wire_history_version *v);
 
 #endif

@@ -19,7 +19,7 @@ static const struct keyspace *keyspace_around(
 	return NULL;
 }
 
-void history_mark_keyspace(const struct state *view, uint8_t flags, struct rt_slice path,
+uint8_t history_mark_keyspace(const struct state *view, uint8_t flags, struct rt_slice path,
 	struct wire_history_version *v)
 {
 	const struct keyspace *ks = v->exists && (flags & WIRE_HISTORY_FLAG_KEY_FLAGS) != 0
@@ -31,7 +31,7 @@ void history_mark_keyspace(const struct state *view, uint8_t flags, struct rt_sl
 		v->ttl_ms = 0;
 	}
 	if (ks == NULL)
-		return;
+		return 0;
 	struct rt_slice root = keyspace_info(ks).root;
 	int64_t owner = v->stat.ephemeral_owner;
 	if (key_path_is_reserved(root, path))
@@ -42,4 +42,5 @@ void history_mark_keyspace(const struct state *view, uint8_t flags, struct rt_sl
 		v->exists = WIRE_HISTORY_PRESENCE_ORPHANED_KEY;
 	else
 		v->exists = WIRE_HISTORY_PRESENCE_FLAGGED_KEY;
+	return keyspace_info(ks).dialect == KEYS_DIALECT_CONSUL ? WIRE_HISTORY_MARK_CONSUL : 0;
 }

@@ -438,7 +438,7 @@ static uint8_t early_status(const struct srv *s, const struct key_request *q)
 	return facts.is_malformed ? KEYS_STATUS_OK : facts.status;
 }
 
-/* What the pando command needs: to open a keyspace, and to read its revision or one count of its keys. */
+/* What the pando command needs: to open a keyspace, and to read its revision, a count, or one key's flags. */
 static bool is_for_any_client(const struct key_request *q)
 {
 	struct rt_reader r = rt_reader_of(q->body.p, q->body.len);
@@ -456,8 +456,10 @@ static bool is_for_any_client(const struct key_request *q)
 	if (keys_op_decode(&r, &op) != 0 || op.kind != KEYS_OP_KIND_RANGE || op.guards.count > 0)
 		return false;
 	r = rt_reader_of(op.body.p, op.body.len);
-	return keys_range_decode(&r, &range) == 0 && range.flags == KEYS_RANGE_FLAG_COUNT_ONLY &&
-	       range.revision == 0;
+	return keys_range_decode(&r, &range) == 0 && range.revision == 0 &&
+	       (range.flags == KEYS_RANGE_FLAG_COUNT_ONLY ||
+		       (range.flags == KEYS_RANGE_FLAG_KEYS_ONLY &&
+			       keyspace_span_is_single(range.span)));
 }
 
 /* False, after the answer, for a request that this connection may not send or that names no keyspace. */

@@ -79,8 +79,9 @@ function gapNote(gap) {
     return note(`Changes ${gap.path ? `in ${unmasked(gap.path)} ` : ''}`
       + `${gap.lastTime ? `before ${dateTime(gap.lastTime)} were` : 'are'} not recorded, because of history.exclude.`);
   }
+  const end = gap.lastTime ? dateTime(gap.lastTime) : `zxid ${hex(BigInt(gap.lastZxid) + 1n)}`;
   return note(`Changes ${gap.afterTime ? `between ${dateTime(gap.afterTime)} and` : 'before'} `
-    + `${dateTime(gap.lastTime)} are missing, because ${gap.text}. Another member may have them.`);
+    + `${end} are missing, because ${gap.text}. Another member may have them.`);
 }
 
 /** What a page or a list of changes does not show. */

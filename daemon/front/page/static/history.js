@@ -54,16 +54,17 @@ async function askToRestore(path, at, done) {
   const url = urlOf('history/restore', path), title = `Restore ${unmasked(path)}?`;
   const { value, failure } = await attempt(request(url, { method: 'POST', query: { at, 'dry-run': true } }));
   if (failure) return dialog(title, problem(failure));
-  const { steps, writes, base, needsForce, unknown } = value.body;
+  const { steps, writes, base, needsForce, unknown, conflicts } = value.body;
   const plan = [steps.length > 0 && table(['Step', 'Node'], steps.slice(0, ROWS_SHOWN)
     .map(step => [badge(step.action),
       [h('span.name', unmasked(step.path)), step.reason && h('span.dim', ` ${step.reason}`)]])),
   someOf(steps, 'step'), authorsView(value.body),
+  conflicts > 0 && h('p.warning', `The restore is incomplete: it skips ${plural(conflicts, 'key')} in conflict.`),
   unknown > 0 && h('p.warning', `The restore is incomplete: the history does not know all of the past of ${
     plural(unknown, 'path')}, marked skip-unknown.`)];
   if (writes === 0) return dialog(title, [plan, note('There is nothing to write.')]);
   const submit = async () => {
-    const query = { at, 'if-unchanged-since': base, force: needsForce };
+    const query = { at, 'if-unchanged-since': base, force: needsForce, 'skip-conflicts': conflicts > 0 };
     const outcome = await attempt(request(url, { method: 'POST', query }));
     if (outcome.failure && !(unknown > 0 && outcome.failure.code === 'incomplete')) throw outcome.failure;
     done();
@@ -71,7 +72,7 @@ async function askToRestore(path, at, done) {
   const warning = needsForce && h('p', h('strong', path === '/' ? 'This takes the nodes of every application back.'
     : 'This node did not exist then, so it is deleted with everything below it.'));
   dialog(title, [warning, plan, note('All writes are made at once. Ephemeral nodes and leases are left alone.')],
-    { action: unknown > 0 ? 'Restore the rest' : 'Restore', kind: 'danger', submit });
+    { action: unknown + conflicts > 0 ? 'Restore the rest' : 'Restore', kind: 'danger', submit });
 }
 
 function differencesTable({ differences, incomplete }) {

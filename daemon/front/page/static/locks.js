@@ -1,12 +1,13 @@
 // Who holds each lock and who waits for it. The server keeps no list of locks: a lock is a directory with contenders.
-import { attempt, get, getNode, urlOf } from './api.js';
+import { attempt, get, getNode, isLeased, urlOf } from './api.js';
 import { badge, card, h, note, patch, pathLink, problem, sessionLink, table } from './dom.js';
 import { age, count, dateTime, plural, unmasked } from './format.js';
+import { keyLine, keyLockOf, keyspaceOf, readKeyspaces } from './keylocks.js';
 import { repeat } from './live.js';
-import { parentOf, treeHref } from './paths.js';
+import { childOf, nameOf, parentOf, treeHref } from './paths.js';
 import { getSession } from './sessions.js';
 
-export const WAITERS_SHOWN = 20;
+const WAITERS_SHOWN = 20;
 const PERIOD_MS = 2000;
 const WALK_PERIOD_MS = 10000;
 const LOCKS_SHOWN = 50;
@@ -15,13 +16,38 @@ const LARGE_SESSIONS_MAX = 20;
 
 // The names of common/locks/rc_places.c.
 export const CONTENDER = /(lock-|latch-|lease-|__WRIT__|__READ__|__r?lock__)-?\d{10,}$/;
+const LEASE = /\/leases\/[^/]*lease--?\d{10,}$/;
 
-/** The table for a reply of /v1/locks. */
+const readQueue = (path, signal) => get(urlOf('locks', path), { limit: WAITERS_SHOWN }, signal);
+
+// Who is next at a semaphore has its node among the leases already, as is_next in recipes/grant_look.c explains.
+async function readSemaphore(path, signal) {
+  const { holders } = await readQueue(childOf(path, 'leases'), signal);
+  if (holders.length === 0 || !LEASE.test(holders[0].node)) return null;
+  const gate = await readQueue(childOf(path, 'locks'), signal), [next] = gate.holders, last = holders.at(-1);
+  if (next?.session === last.session && BigInt(next.fence) < BigInt(last.fence)) holders.pop();
+  return { holders, waiters: [...gate.holders, ...gate.waiters], numWaiters: gate.holders.length + gate.numWaiters };
+}
+
+/** {holders, waiters, numWaiters} of the lock at a path, in any protocol. */
+export async function readLine(path, signal) {
+  const keyspace = keyspaceOf(await readKeyspaces(signal), path);
+  if (keyspace) return keyLine(keyspace, path, WAITERS_SHOWN, signal);
+  const line = await readQueue(path, signal);
+  const isPart = line.holders.length > 0 && ['leases', 'locks'].includes(nameOf(path));
+  if (line.holders.length > 0 && !isPart) return line;
+  return (await attempt(readSemaphore(isPart ? parentOf(path) : path, signal))).value ?? line;
+}
+
+const nameText = id => id === '__REVOKE__' ? '(asked to release)' : unmasked(id.slice(0, 200)) || '(unnamed)';
+
+/** The table for a result of readLine. A key that is locked does not say since when. */
 export function lineTable({ holders, waiters, numWaiters }) {
   const row = (contender, state) => [[state, contender.shared && badge('shared')],
-    h('a.name', { href: treeHref(contender.node) }, unmasked(contender.id.slice(0, 200)) || '(unnamed)'),
-    sessionLink(contender.session), h('span.mono', String(contender.fence)),
-    h('span', { title: dateTime(contender.since) }, age(contender.since))];
+    h('a.name', { href: treeHref(contender.node) }, nameText(contender.id)),
+    isLeased(contender.node, contender.session) ? h('span.mono', contender.lease) : sessionLink(contender.session),
+    h('span.mono', String(contender.fence ?? '')),
+    contender.since && h('span', { title: dateTime(contender.since) }, age(contender.since))];
   return h('div.line', table(['State', 'Contender', 'Session', 'Fencing token>', 'In line for>'], [
     holders.map(holder => row(holder, badge('holds', 'good'))),
     waiters.map((waiter, i) => row(waiter, badge(`waits #${i + 1}`)))].flat()),
@@ -40,7 +66,7 @@ async function scanSessions(signal) {
 
 async function scanTree(root, signal) {
   const { nodes, next } = await getNode(root, { tree: true, data: false, limit: SCAN_MAX }, signal);
-  return { paths: nodes.map(node => node.path), partial: next !== undefined };
+  return { nodes, paths: nodes.map(node => node.path), partial: next !== undefined };
 }
 
 /**
@@ -64,15 +90,35 @@ function scanner(signal) {
   };
 }
 
-async function findLocks(scan, filter, signal) {
-  const { paths, partial } = await scan(filter);
-  const locks = [...new Set(paths.filter(path => CONTENDER.test(path)).map(parentOf))]
-    .filter(path => path.includes(filter)).sort();
+/** Likewise, to the locks of etcd and Consul, which only a walk finds. */
+function keyScanner(signal) {
+  let walk = {};
+  return async filter => {
+    const root = filter.startsWith('/') ? parentOf(filter) : '/';
+    if (root === walk.root && performance.now() < walk.at + WALK_PERIOD_MS) return walk;
+    const found = { root, locks: [], partial: false };
+    for (const keyspace of await readKeyspaces(signal)) {
+      const { value, failure } = await attempt(scanTree(keyspaceOf([keyspace], root) ? root : keyspace.root, signal));
+      if (failure?.isOutage) throw failure;
+      found.locks.push(...(value?.nodes ?? []).map(node => keyLockOf(keyspace, node)).filter(Boolean));
+      found.partial ||= value?.partial;
+    }
+    return walk = { ...found, at: performance.now() };
+  };
+}
+
+function locksOf(paths) {
+  const semaphores = new Set(paths.filter(path => LEASE.test(path)).map(path => parentOf(parentOf(path))));
+  return paths.filter(path => CONTENDER.test(path)).map(parentOf)
+    .map(path => ['leases', 'locks'].includes(nameOf(path)) && semaphores.has(parentOf(path)) ? parentOf(path) : path);
+}
+
+async function findLocks(scans, filter, signal) {
+  const [{ paths, partial }, keys] = await Promise.all(scans.map(scan => scan(filter)));
+  const locks = [...new Set([...locksOf(paths), ...keys.locks])].filter(path => path.includes(filter)).sort();
   const lines = [];
-  for (const path of locks.slice(0, LOCKS_SHOWN)) {
-    lines.push({ path, ...await attempt(get(urlOf('locks', path), { limit: WAITERS_SHOWN }, signal)) });
-  }
-  return { lines, total: locks.length, partial };
+  for (const path of locks.slice(0, LOCKS_SHOWN)) lines.push({ path, ...await attempt(readLine(path, signal)) });
+  return { lines, total: locks.length, partial: partial || keys.partial };
 }
 
 function locksList({ lines, total, partial }) {
@@ -86,13 +132,13 @@ function locksList({ lines, total, partial }) {
 }
 
 export function locksView(root, signal) {
-  const list = h('div.stack'), scan = scanner(signal);
+  const list = h('div.stack'), scans = [scanner(signal), keyScanner(signal)];
   const filter = h('input', {
     type: 'search', 'aria-label': 'Filter', 'data-key': '/', placeholder: 'Filter by path', oninput: () => refresh(),
   });
   root.append(h('div.page.stack', h('div.heading', h('h1.grow', 'Locks'), filter), list));
   const refresh = repeat(signal, PERIOD_MS, async () => {
-    const { value, failure } = await attempt(findLocks(scan, filter.value, signal));
+    const { value, failure } = await attempt(findLocks(scans, filter.value, signal));
     patch(list, failure ? problem(failure) : locksList(value));
   });
 }

@@ -1,13 +1,13 @@
 // The pane of the selected node: data, lock, Stat and ACL, kept current by the node's event stream.
 import { aclCard, readAcl } from './acl.js';
-import { attempt, get, isEphemeral, isLeased, request, urlOf, writeIfUnchanged } from './api.js';
+import { attempt, isEphemeral, isLeased, request, urlOf, writeIfUnchanged } from './api.js';
 import { contentOf, dataView } from './data.js';
 import { badge, button, card, dialog, download, facts, field, h, note, patch, problem, sessionLink } from './dom.js';
 import { Editor, beginDraft, hasDraft } from './editor.js';
 import { askToExport } from './export.js';
 import { count, dateTime, duration, hex, plural, size, unmasked } from './format.js';
 import { follow, repeat } from './live.js';
-import { WAITERS_SHOWN, lineTable } from './locks.js';
+import { lineTable, readLine } from './locks.js';
 import { childOf, historyHref, lineage, nameOf, parentOf, treeHref } from './paths.js';
 
 const PERIOD_MS = 10000; // a change of the ACL causes no event
@@ -100,8 +100,8 @@ export class NodePane {
     const [{ value: node, failure }, acl] =
       await Promise.all([attempt(this.#read()), attempt(readAcl(this.#path, this.#signal))]);
     const children = node?.stat.numChildren ?? 0;
-    const line = children > 0 && children <= LOCK_MAX_CHILDREN
-      && await attempt(get(urlOf('locks', this.#path), { limit: WAITERS_SHOWN }, this.#signal));
+    const mayBeLock = children > 0 ? children <= LOCK_MAX_CHILDREN : isLeased(this.#path, node?.stat.ephemeralOwner);
+    const line = mayBeLock && await attempt(readLine(this.#path, this.#signal));
     if (this.#signal.aborted) return;
     this.#failure = failure;
     // Through an outage, what was read last stays on the screen.

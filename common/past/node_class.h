@@ -1,0 +1,32 @@
+/* What a node is to a tool that copies, restores, moves or deletes it, or that looks for locks. The page has the same
+ * rules in locks.js, and a test compares the two. */
+#ifndef PANDO_NODE_CLASS_H
+#define PANDO_NODE_CLASS_H
+
+#include "pando/history_types.h"
+
+enum node_class {
+	NODE_DATA,
+	NODE_LOCKED,    /* a key of Consul's that a session holds; its value outlasts the lock */
+	NODE_CONTENDER, /* part of a lock, election or semaphore of any protocol */
+	NODE_LEASED,    /* any other key of etcd's with a lease, with which it ends */
+	NODE_EPHEMERAL, /* any other node that ends with a session */
+	NODE_OWN        /* the server's, such as a lease */
+};
+
+/* Goes by the path, the Stat, key_role, is_consul and key_flags. NODE_DATA for NULL. */
+enum node_class node_class_of(const struct pando_past_node *node);
+
+/* Whether a copy has the node's value. It never has the lock. */
+static inline bool node_is_durable(enum node_class c) { return c == NODE_DATA || c == NODE_LOCKED; }
+
+/* Whether overwriting or deleting the node would interfere with a lock, which makes that a conflict. */
+static inline bool node_is_of_lock(enum node_class c)
+{
+	return c == NODE_LOCKED || c == NODE_CONTENDER;
+}
+
+/* Completes "PATH is ...". Static. */
+const char *node_class_text(enum node_class c);
+
+#endif

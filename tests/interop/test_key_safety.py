@@ -1,0 +1,202 @@
+#!/usr/bin/env python3
+"""Copies, restores and moves beside etcd's and Consul's locks, and keys as their clients spell them."""
+
+import base64
+import contextlib
+import hashlib
+import json
+import pathlib
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+
+import consul_cluster  # noqa: E402
+import etcd_cluster  # noqa: E402
+import key_commands as commands  # noqa: E402
+import pandotest  # noqa: E402
+from command import TOOL, Tool, environment, expect, pando  # noqa: E402
+from etcd_cluster import etcdctl  # noqa: E402
+from key_commands import grant, pairs, revision, running, zxid  # noqa: E402
+from pandotest import wait_until  # noqa: E402
+
+FAILED, USAGE, NO_NODE, CONFLICT = 1, 2, 3, 5
+FLAGS = 2**64 - 2
+SUPER = ("--auth", "digest:super:secret")
+
+
+def serve(t):
+    consul = consul_cluster.Client()
+    digest = "super:" + base64.b64encode(hashlib.sha1(b"super:secret").digest()).decode()
+    server = commands.serve(t, {"consulAddress": consul.address, "DigestAuthenticationProvider.superDigest": digest})
+    server.consul = consul
+    consul_cluster.wait_serving([server])
+    return server
+
+
+def entry(server, key):
+    found = server.consul.entry(key)
+    return found and (base64.b64decode(found["Value"] or ""), found["Flags"], found.get("Session"))
+
+
+@contextlib.contextmanager
+def started(server, *words):
+    """The output of a pando in the background."""
+    with subprocess.Popen([TOOL, *words], env=environment(server), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+                          text=True) as process:
+        try:
+            yield process.stdout
+        finally:
+            process.kill()
+
+
+def an_import_spares_other_keyspaces(t, server):
+    etcdctl(server, "put", "/k", "v")
+    server.consul.put("k", b"v")
+    expect(t, pando(server, "create", "/extra"), 0)
+    with t.server() as source:
+        expect(t, pando(source, "create", "/etcd"), 0)
+        with started(server, "import", "--follow", "-i", "100ms", source.hosts) as lines:
+            wait_until(lambda: "in step" in lines.readline(), "the first round")
+        expect(t, pando(server, "stat", "/extra"), NO_NODE)
+        expect(t, pando(server, "import", "--replace", "--delete", source.hosts), 0, "verified")
+    t.eq((pairs(server, ""), entry(server, "k")), ({b"/k": (b"v", 0)}, (b"v", 0, None)), "the keys")
+
+
+def no_revision_falls(t, server):
+    etcdctl(server, "put", "/k", "v")
+    with serve(t) as copy, serve(t) as used, server.client() as client:
+        with started(copy, "import", "--follow", server.hosts):
+            wait_until(lambda: pairs(copy, ""), "the copy", pause=0.1)
+        for _ in range(200):
+            client.must("set", "/etcd/k=", b"w")
+        expect(t, pando(copy, "import", "--replace", "--delete", server.hosts), 0, "verified")
+        t.ok(revision(copy) > revision(server), "the revision")
+        said = etcd_cluster.try_etcdctl(copy, "get", "/k", "--rev", revision(server) + 1)
+        t.ok("compacted" in str(said), "a client that moves is told to list again: %s" % (said,))
+        etcdctl(used, "put", "/own", "v")
+        expect(t, pando(used, "import", "--replace", "--delete", server.hosts), USAGE, "would miss changes")
+        t.eq(list(pairs(used, "")), [b"/own"], "nothing is written where the revision cannot be raised")
+
+
+def a_locked_key_is_copied(t, server):
+    session = server.consul.session()
+    server.consul.put("app/leader", b"one", flags=FLAGS, acquire=session)
+    server.consul.put("app/pool/" + session, acquire=session)
+    with serve(t) as copy:
+        t.eq(Tool(t, copy).run("load", data=Tool(t, server).must("dump", "/consul").encode())[0], 0, "load")
+        t.eq((entry(copy, "app/leader"), entry(copy, "app/pool/" + session)), ((b"one", FLAGS, None), None), "dump")
+        theirs = copy.consul.session()
+        copy.consul.put("only/here", b"v", acquire=theirs)
+        with started(copy, "import", "--follow", "-i", "100ms", server.hosts) as lines:
+            wait_until(lambda: "/consul/only/here=" in lines.readline(), "the conflict")
+            server.consul.put("app/leader", b"one", flags=7)
+            wait_until(lambda: entry(copy, "app/leader") == (b"one", 7, None), "new flags")
+        expect(t, pando(copy, "import", "--replace", "--delete", server.hosts), CONFLICT, "/consul/only/here=")
+        copy.consul.put("app/leader", b"two", acquire=theirs)
+        expect(t, pando(copy, "import", "--replace", server.hosts), CONFLICT, "/consul/app/leader=")
+        t.eq([entry(copy, "app/leader"), entry(copy, "only/here")], [(b"two", 0, theirs), (b"v", 0, theirs)], "locks")
+    expect(t, pando(server, "mv", "/consul/app/leader", "/consul/moved"), CONFLICT, "locked")
+    expect(t, pando(server, "delete", "-r", "/consul/app"), CONFLICT, "--force")
+    expect(t, pando(server, "cp", "/consul/app/leader", "/consul/a/copy"), 0)
+    expect(t, pando(server, "mv", "/consul/a", "/consul/b/c"), 0)
+    t.eq([entry(server, "a/copy"), entry(server, "b/c/copy")], [None, (b"one", 7, None)], "cp and mv")
+
+
+def a_locked_key_is_restored(t, server):
+    consul = server.consul
+    first, second = consul.session(LockDelay="1ms"), consul.session()
+    consul.put("app/leader", b"one", flags=FLAGS, acquire=first)
+    consul.put("app/plain", b"old")
+    at = zxid(server)
+    consul.put("app/leader", b"one", release=first)
+    consul.put("app/leader", b"two", acquire=second)
+    consul.put("app/plain", b"new")
+    expect(t, pando(server, "restore", "--at", at, "/consul/app"), CONFLICT, "--skip-conflicts")
+    expect(t, pando(server, "undo", "-y", "--since", at, "/consul/app"), CONFLICT, "skip-held")
+    t.eq(server.api.post("/history/restore/consul/app?at=%d" % at).code, "changed", "over HTTP")
+    t.eq(entry(server, "app/plain")[0], b"new", "nothing was written")
+    t.eq(server.api.post("/history/restore/consul/app?skip-conflicts&at=%d" % at).json["conflicts"], 1, "skipping")
+    t.eq([entry(server, "app/leader"), entry(server, "app/plain")[0]], [(b"two", 0, second), b"old"], "the rest")
+    for restore in (commands.by_http, commands.by_command, commands.by_command):
+        consul.must("DELETE", "kv/app/leader")
+        restore(t, server, "/consul/app", at)
+        t.eq(entry(server, "app/leader"), (b"one", FLAGS, None), "the value and flags, without the lock")
+        if restore is commands.by_command:
+            consul.must("PUT", "session/destroy/" + first)
+
+
+def no_lock_or_earlier_life_comes_back(t, server):
+    lease = grant(server)
+    etcdctl(server, "put", "/app/lock/" + lease.lstrip("0"), "", "--lease", lease)
+    etcdctl(server, "put", "/app/pod", "first")
+    at = zxid(server)
+    etcdctl(server, "del", "--prefix", "/app/")
+    etcdctl(server, "put", "/app/pod", "second")
+    expect(t, pando(server, "restore", "--at", at, "/etcd/app"), CONFLICT, "1 node is in conflict")
+    expect(t, pando(server, "restore", "--skip-conflicts", "--at", at, "/etcd/app"), 0, "skip-contender",
+           "skip-recreated")
+    t.eq(pairs(server, ""), {b"/app/pod": (b"second", 0)}, "the keys")
+
+
+def locks_are_found(t, server):
+    server.consul.put("job/.lock", acquire=server.consul.session(Name="web-1"))
+    etcdctl(server, "put", "/service/a", "no lock", "--lease", grant(server))
+    expect(t, pando(server, "holders", "/etcd/vote"), 0, "matches no key")
+    with started(server, "elect", "-l", "/etcd/vote") as lines:
+        t.eq(lines.readline(), "no leader\n", "before the election")
+        with running(server, "elect", "vote", "ann") as first:
+            lease = first().rpartition("/")[2]
+            expect(t, pando(server, "holders", "/etcd/vote"), 0, "holds", "ann")
+            rows = [json.loads(line) for line in Tool(t, server).must("-o", "json", "locks").splitlines()]
+            t.eq([(row["protocol"], row["path"], row["id"]) for row in rows],
+                 [("consul", "/consul/job/.lock=", "web-1"), ("etcd", "/etcd/~/vote", "ann")], "locks")
+            t.ok(lines.readline().startswith("ann leads"), "the leader")
+        etcdctl(server, "lease", "revoke", lease)
+        t.eq(lines.readline(), "no leader\n", "after it")
+
+
+def spellings(t, server):
+    tool = Tool(t, server)
+    for key in ("/db", "/db/pw", "bare/key", "/odd/100%", "/url/http://x", "/padded=="):
+        etcdctl(server, "put", key, "old")
+    for key in ("/db", "/db/pw", "bare/key", "/odd/100%", "/url/http://x", "/padded=="):
+        path = "/etcd/" + key.lstrip("/")
+        t.eq(tool.must("get", path), "old", key)
+        at = str(zxid(server))
+        tool.must("set", path, "new")
+        tool.must("multi", data=b"delete " + path.encode())
+        t.eq(tool.must("get", "--at", at, path), "old", "the past of " + key)
+        tool.must("undo", "-y", path)
+        t.eq(pairs(server, key)[key.encode()], (b"new", 0), key)
+    tool.must("create", "/etcd/made/50%", "v")
+    tool.must("mv", "/etcd/bare/key", "/etcd/made/moved")
+    t.eq([list(pairs(server, "/made")), list(pairs(server, "made"))], [[b"/made/50%"], [b"made/moved"]], "new keys")
+    etcdctl(server, "put", "db/pw", "old")
+    tool.fails(USAGE, "/etcd/db/pw= or /etcd/~/db/pw=", "delete", "/etcd/db/pw")
+    etcdctl(server, "del", "db/pw")
+    tool.must(*SUPER, "history", "purge", "/etcd/db/pw")
+    for path in ("/etcd/db/pw=", "/etcd/~/db/pw="):
+        t.ok("old" not in tool.must("log", "-v", path), "the purge of " + path)
+    t.eq(tool.fails(0, "matches no node", *SUPER, "history", "purge", "/etcd/db/typo"), b"", "no word of success")
+    expect(t, tool.answering("n", *SUPER, "history", "purge", "/"), FAILED, "not confirmed")
+    t.ok("old" in tool.must("log", "-v", "/etcd/odd/100%"), "the other keys")
+
+
+def on_a_new_server(t, case):
+    with serve(t) as server:
+        case(t, server)
+
+
+def main():
+    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    etcd_cluster.need(etcdctl="etcd-client")
+    for case in (an_import_spares_other_keyspaces, no_revision_falls, a_locked_key_is_copied, a_locked_key_is_restored,
+                 no_lock_or_earlier_life_comes_back, locks_are_found, spellings):
+        t.run(case.__name__.replace("_", " "), on_a_new_server, case)
+    t.finish()
+
+
+if __name__ == "__main__":
+    main()

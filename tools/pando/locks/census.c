@@ -1,0 +1,185 @@
+#include "tools/pando/locks/census.h"
+
+#include <pando/grant.h>
+
+#include "common/locks/rc_places.h"
+#include "common/past/past.h"
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/cli/confirm.h"
+#include "tools/pando/keyspace/leases.h"
+#include "tools/pando/tree/path_set.h"
+#include "tools/pando/tree/tree.h"
+
+const char *contender_name(const char *data)
+{
+	return strcmp(data, PAST_REVOKE_TEXT) == 0 ? "(asked to release)" : data;
+}
+
+/* ---- Finding them ---- */
+
+/* Cuts the last name off a path if it is this one. */
+static bool cut_name(char *path, const char *name)
+{
+	bool has_it = strcmp(strrchr(path, '/') + 1, name) == 0;
+	if (has_it)
+		path_up(path);
+	return has_it;
+}
+
+/* A semaphore's holders are in PATH/leases, which a walk meets before its waiters in PATH/locks. */
+static void add_lock(struct path_set *locks, struct path_set *semaphores, const struct walk_node *n)
+{
+	char *path = tree_path_copy(n->path);
+	if (n->class == NODE_CONTENDER)
+		path_up(path);
+	if (rc_place_of(n->name).mark == RC_LEASE && cut_name(path, "leases"))
+		path_set_add(semaphores, path);
+	char *above = tree_path_copy(path);
+	if (!cut_name(above, "locks") || !path_set_has(semaphores, above))
+		path_set_add(locks, path);
+	rt_free(above);
+	rt_free(path);
+}
+
+/* Sets *ret_hidden to NOT_ALLOWED, after a message, if part of the subtree cannot be listed. */
+static int find_locks(struct app *a, const char *top, struct path_list *ret, int *ret_hidden)
+{
+	struct path_set locks, semaphores;
+	rt_set_init(&locks.set);
+	rt_set_init(&semaphores.set);
+	struct walk *w = walk_new(a, &a->main, top, 0, WALK_ALL_DEPTHS);
+	const struct walk_node *n;
+	int r;
+	while ((r = walk_next(w, &n)) == OK && n != NULL) {
+		if (node_is_of_lock(n->class))
+			add_lock(&locks, &semaphores, n);
+		else if (n->class != NODE_OWN && tree_whole(a, n) != OK)
+			*ret_hidden = NOT_ALLOWED;
+	}
+	walk_free(w);
+	path_set_clear(&semaphores);
+	*ret = path_set_take(&locks);
+	return r;
+}
+
+/* ---- Reading one ---- */
+
+struct reading {
+	struct ask *ask;
+	struct lock_summary *summary; /* valid until the ask is left */
+};
+
+static void on_holders(struct pando *c, int result, struct pando_holders *who, void *arg)
+{
+	struct reading *x = arg;
+	if (result == PANDO_OK && !x->ask->left && who->count > 0) {
+		const struct pando_holder *first = &who->holders[0];
+		*x->summary = (struct lock_summary){ who->held, who->count - who->held, "",
+			first->fence, first->since };
+		(void)snprintf(
+			x->summary->id, sizeof x->summary->id, "%s", contender_name(first->id));
+	}
+	pando_holders_free(who);
+	ask_done(c, &(struct pando_reply){ .result = result }, x->ask);
+	rt_free(x);
+}
+
+static int read_queue(struct app *a, const char *path, struct lock_summary *ret)
+{
+	struct ask *k = ask_new();
+	struct reading *x = rt_alloc(sizeof *x);
+	*x = (struct reading){ k, ret };
+	int accepted =
+		pando_grant_holders_async(a->main.client, path, PANDO_FOREVER, on_holders, x);
+	if (accepted != PANDO_OK)
+		rt_free(x);
+	int r = ask_wait(a, k, accepted, path);
+	ask_free(k);
+	return r;
+}
+
+static void show(
+	struct out *o, const char *path, const char *protocol, const struct lock_summary *s)
+{
+	char since[32] = "-";
+	bool is_held = s->holders > 0;
+	if (is_held)
+		text_time(since, s->since_ms, o->json);
+	if (o->json) {
+		js_open(o, '{');
+		js_put_str(o, "path", path);
+		js_put_str(o, "protocol", protocol);
+		js_put_i64(o, "holders", (int64_t)s->holders);
+		js_put_i64(o, "waiters", (int64_t)s->waiters);
+		js_put_str(o, "id", is_held ? s->id : NULL);
+		js_put_str(o, "since", is_held ? since : NULL);
+		js_close(o, '}');
+		js_end(o);
+		return;
+	}
+	out_fmt(o, "%-9s  %4zu  %4zu  %-19s  ", protocol, s->holders, s->waiters, since);
+	out_name(o, path);
+	out_str(o, "  ");
+	out_name(o, is_held ? s->id : "");
+	out_char(o, '\n');
+}
+
+int census_run(struct app *a, const struct call *c)
+{
+	struct path_list locks = { 0 };
+	struct leases leases[KEYS_SPACES] = { 0 };
+	int hidden = OK;
+	size_t shown = 0;
+	int r = keyspaces_load(a, &a->main) ?: find_locks(a, call_arg(c, 0, "/"), &locks, &hidden);
+	for (size_t i = 0; r == OK && i < locks.count && out_pace(&a->out) == 0; i++) {
+		const char *path = locks.paths[i];
+		const struct keyspace *ks = keyspace_of(&a->main, path);
+		struct lock_summary s = { 0 };
+		r = ks != NULL ? key_lock_summary(a, path, &leases[ks - a->main.keyspaces->all], &s)
+			       : read_queue(a, path, &s);
+		if (r == NOT_ALLOWED) {
+			hidden = r;
+			r = OK;
+		} else if (r == OK && s.holders + s.waiters > 0) {
+			if (shown++ == 0 && !a->out.json)
+				out_str(&a->out,
+					"PROTOCOL   HOLD  WAIT  SINCE                PATH  HOLDER\n");
+			show(&a->out, path, ks != NULL ? dialect_name(ks->dialect) : "zookeeper",
+				&s);
+		}
+	}
+	if (r == OK && hidden == OK && shown == 0 && !a->out.json)
+		out_str(&a->out, "no locks\n");
+	for (size_t i = 0; i < KEYS_SPACES; i++)
+		leases_done(&leases[i]);
+	path_list_done(&locks);
+	return r != OK ? r : hidden;
+}
+
+/* ---- Before a delete ---- */
+
+/* Scripts that were written for ZooKeeper delete its contenders on purpose, so only a person is asked about those.
+ * What cannot be read here is left for the delete itself to report. */
+int census_check_delete(struct app *a, const char *path, bool is_recursive)
+{
+	bool asks = confirm_is_possible(a);
+	int r = is_recursive || names_a_key(path) ? keyspaces_load(a, &a->main) : OK;
+	if (r != OK || keyspace_within(&a->main, path) != NULL ||
+		(!asks && keyspace_of(&a->main, path) == NULL))
+		return r;
+	struct walk *w = walk_new(a, &a->main, path, 0, is_recursive ? WALK_ALL_DEPTHS : 0);
+	const struct walk_node *n;
+	int fd = app_mute(a);
+	while ((r = walk_next(w, &n)) == OK && n != NULL && !node_is_of_lock(n->class))
+		continue;
+	app_unmute(a, fd);
+	if (r == OK && n != NULL)
+		r = app_fail(a, asks ? OK : BAD_VERSION,
+			    "%s is %s; deleting it can give the lock two holders%s", n->path,
+			    node_class_text(n->class), asks ? "" : ", so that needs --force")
+			    ?: confirm(a, "Delete it anyway?");
+	else
+		r = r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
+	walk_free(w);
+	return r;
+}

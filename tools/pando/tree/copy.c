@@ -1,0 +1,330 @@
+/* cp and mv. The whole source is read and checked first. The steps are then the creates, parents first, and for a move
+ * the deletes, children first. Each step holds only if its source is still as it was read, so a move loses no write,
+ * and wherever a split one stops, every value is in at least one place. */
+#include "tools/pando/tree/copy.h"
+
+#include "common/past/past.h"
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/keyspace/spelling.h"
+#include "tools/pando/tree/node.h"
+#include "tools/pando/tree/transfer.h"
+#include "tools/pando/tree/tree.h"
+
+enum {
+	OPT_SPLIT = OPT_LONG,
+	TRANSACTION_BYTES = 1000000, /* below the default of jute.maxbuffer */
+	STEP_BYTES = 120,            /* besides paths, data and ACL; also covers the reply */
+	HELD_BYTES_MAX = 1 << 30,
+};
+
+struct source_node {
+	char *from, *to;
+	struct item *item;
+	struct pando_stat stat;
+};
+
+struct copy {
+	struct app *app;
+	bool moves;
+	char *from, *to;
+	struct source_node *nodes;
+	size_t count;
+	size_t done; /* steps */
+	size_t transactions;
+	struct losses losses;
+};
+
+static size_t step_count(const struct copy *x) { return x->moves ? 2 * x->count : x->count; }
+
+static const struct source_node *node_of(const struct copy *x, size_t step)
+{
+	return &x->nodes[step < x->count ? step : 2 * x->count - 1 - step];
+}
+
+static size_t step_bytes(const struct copy *x, size_t step)
+{
+	const struct source_node *n = node_of(x, step);
+	size_t chroot = strlen(link_chroot(&x->app->main));
+	size_t bytes = STEP_BYTES + 3 * (chroot + strlen(n->from));
+	if (step >= x->count)
+		return bytes;
+	for (const struct pando_acl *e = n->item->acl; e->scheme != NULL; e++)
+		bytes += 12 + strlen(e->scheme) + strlen(e->id);
+	return bytes + 2 * (chroot + strlen(n->to)) + n->item->data_len;
+}
+
+/* Where the transaction ends that begins with this step. A single node is never split. */
+static size_t transaction_end(const struct copy *x, size_t first)
+{
+	size_t end = first + 1, bytes = step_bytes(x, first);
+	while (end < step_count(x) &&
+		((bytes += step_bytes(x, end)) <= TRANSACTION_BYTES || x->count == 1))
+		end++;
+	return end;
+}
+
+/* ---- Reading and checking ---- */
+
+static void add_node(struct copy *x, const struct walk_node *n)
+{
+	struct item item = item_of_node(n);
+	struct rt_buf to;
+	rt_buf_init(&to, SIZE_MAX);
+	rt_buf_fmt(&to, "%s%s%c", x->to, n->path + strlen(x->from), 0);
+	if ((x->count & (x->count - 1)) == 0)
+		x->nodes = rt_realloc(x->nodes, (2 * x->count + 1) * sizeof *x->nodes);
+	item.has_flags &= keyspace_has_flags(&x->app->main, (const char *)to.p);
+	if (item.flags != 0 && !item.has_flags)
+		losses_add(&x->losses, LOSS_FLAGS, n->path);
+	x->nodes[x->count++] = (struct source_node){ tree_path_copy(n->path), (char *)to.p,
+		item_copy(&item), *n->stat };
+}
+
+static int take_node(struct copy *x, const struct walk_node *n)
+{
+	if (x->moves ? n->class != NODE_DATA : !node_is_durable(n->class) && n->depth == 0)
+		return app_fail(x->app, n->class == NODE_OWN ? USAGE : BAD_VERSION,
+			"%s is %s, so nothing was changed; %s", n->path, node_class_text(n->class),
+			n->class == NODE_OWN ? "name other nodes"
+			: x->moves           ? "stop its client first, or use cp"
+					     : "use get and create for its value");
+	if (!node_is_durable(n->class)) {
+		if (n->class != NODE_OWN)
+			losses_add(&x->losses, LOSS_EPHEMERAL, n->path);
+		return OK;
+	}
+	int r = tree_readable(x->app, n);
+	if (r == OK)
+		add_node(x, n);
+	return r;
+}
+
+static int read_source(struct copy *x)
+{
+	struct walk *w = walk_new(x->app, &x->app->main, x->from, WALK_WHOLE, WALK_ALL_DEPTHS);
+	const struct walk_node *n;
+	size_t bytes = 0;
+	int r = OK;
+	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
+		size_t count = x->count;
+		r = take_node(x, n);
+		bytes += x->count > count ? step_bytes(x, count) : 0;
+		if (bytes > HELD_BYTES_MAX)
+			r = app_fail(x->app, REFUSED,
+				"%s has more than 1 GiB; use `dump` and `load --as`", x->from);
+	}
+	walk_free(w);
+	return r;
+}
+
+static int find_paths(struct copy *x, const struct call *c)
+{
+	struct app *a = x->app;
+	bool is_recursive = x->moves || call_has(c, 'r');
+	struct pando_stat stat = { 0 };
+	int result = PANDO_OK;
+	int r = spelling_find(a, c->args[0], is_recursive ? CMD_SUBTREE : CMD_KEY, &x->from);
+	r = r ?: keyspaces_load(a, &a->main) ?: tree_stat(a, &a->main, x->from, &result, &stat);
+	if (r != OK || result != PANDO_OK)
+		return r ?: app_refused(a, result, x->from);
+	if (!is_recursive && stat.num_children > 0)
+		return app_fail(a, NOT_EMPTY, "%s has children; use -r to copy them too", x->from);
+	bool is_key = keyspace_of(&a->main, x->from) != NULL ? names_a_key(x->from)
+							     : stat.num_children == 0;
+	x->to = spelling_of_new(&a->main, c->args[1], is_key,
+		spelling_is_unslashed(&a->main, x->from) &&
+			!spelling_is_unslashed(&a->main, c->args[0]));
+	if (path_is_within(rt_slice_str(x->to), rt_slice_str(x->from)))
+		return app_fail(
+			a, USAGE, "%s is within %s; choose a path outside it", x->to, x->from);
+	if (*link_chroot(&a->main) == 0 &&
+		(past_is_system_node(x->to) || (x->moves && past_is_system_node(x->from))))
+		return app_fail(a, USAGE, "/zookeeper is the server's own; name other nodes");
+	r = tree_stat(a, &a->main, x->to, &result, NULL);
+	if (r == OK && result == PANDO_OK)
+		return app_fail(a, NODE_EXISTS,
+			"%s already exists; give the whole new path, or delete it first", x->to);
+	return r;
+}
+
+/* ---- Writing ---- */
+
+/* Returns how many parts of the reply it makes. ZooKeeper can only compare versions. */
+static size_t add_step(const struct copy *x, size_t step, struct pando_multi *m)
+{
+	struct link *l = &x->app->main;
+	const struct source_node *n = node_of(x, step);
+	const struct item *i = n->item;
+	bool has_conditions = link_has_transactions(l);
+	if (has_conditions) {
+		pando_multi_if(m, n->from, PANDO_FIELD_MZXID, PANDO_EQUAL, n->stat.mzxid);
+		pando_multi_if(m, n->from, PANDO_FIELD_AVERSION, PANDO_EQUAL, n->stat.aversion);
+	}
+	if (step >= x->count) {
+		pando_multi_delete(m, n->from, n->stat.version);
+		return 1;
+	}
+	if (keyspace_of(l, n->to) != NULL)
+		pando_multi_create_key(m, n->to, i->data, i->data_len, i->acl,
+			i->has_flags ? &(struct pando_key_attributes){ .flags = i->flags } : NULL);
+	else
+		pando_multi_create(m, n->to,
+			&(struct pando_node){ i->data, i->data_len, i->acl,
+				i->container ? PANDO_CONTAINER : 0, i->ttl_ms });
+	if (!has_conditions)
+		pando_multi_check(m, n->from, n->stat.version);
+	return has_conditions ? 1 : 2;
+}
+
+static int fail_changed(const struct copy *x)
+{
+	return app_fail(x->app, BAD_VERSION, "%s was written meanwhile%s", x->from,
+		x->done == 0 ? ", so nothing was changed; try again" : "");
+}
+
+/* `parts` has the number of each step's parts. */
+static int fail_transaction(const struct copy *x, const struct ask *k, const uint8_t *parts)
+{
+	size_t part = 0, step = x->done;
+	while (part < k->reply->parts_count && k->reply->parts[part].result == PANDO_OK)
+		part++;
+	if (part == k->reply->parts_count)
+		return app_refused(x->app, k->result, x->from);
+	for (; step + 1 < step_count(x) && part >= parts[step]; step++)
+		part -= parts[step];
+	bool is_create = step < x->count && part == 0;
+	if (!is_create && (k->result == PANDO_NO_NODE || k->result == PANDO_BAD_VERSION ||
+				  k->result == PANDO_NOT_EMPTY))
+		return fail_changed(x);
+	const char *path = is_create ? node_of(x, step)->to : node_of(x, step)->from;
+	if (k->result == PANDO_NO_NODE)
+		return app_fail(
+			x->app, NO_NODE, "%s: the parent does not exist; create it first", path);
+	return app_refused_place(x->app, k->result, path);
+}
+
+static int run_transaction(struct copy *x, uint8_t *parts)
+{
+	struct pando *client = x->app->main.client;
+	struct pando_multi *m = pando_multi_new(client);
+	size_t end = transaction_end(x, x->done);
+	for (size_t step = x->done; step < end; step++)
+		parts[step] = (uint8_t)add_step(x, step, m);
+	struct ask *k = ask_new();
+	k->quiet = true;
+	int r = ask_wait(x->app, k, pando_multi_run_async(client, m, 0, ask_done, k), x->from);
+	if (k->result != PANDO_OK)
+		r = fail_transaction(x, k, parts);
+	else if (r == OK && k->reply->number != 0)
+		r = fail_changed(x);
+	if (r == OK)
+		x->done = end;
+	ask_free(k);
+	pando_multi_free(m);
+	return r;
+}
+
+static int raise_counters(struct copy *x)
+{
+	struct numbers *numbers = numbers_new();
+	for (size_t i = 0; i < x->count; i++)
+		numbers_see(numbers, x->nodes[i].to, x->nodes[i].item->children_created);
+	int r = numbers_raise(numbers, x->app, &x->app->main, &x->losses);
+	numbers_free(numbers);
+	return r;
+}
+
+static int write_all(struct copy *x)
+{
+	uint8_t *parts = rt_calloc(step_count(x), sizeof *parts);
+	int r = OK;
+	while (r == OK && x->done < step_count(x))
+		r = run_transaction(x, parts);
+	rt_free(parts);
+	if (r != OK && x->done >= x->count)
+		app_warn(x->app,
+			"the copy at %s is whole, but part of %s remains, and may be newer", x->to,
+			x->from);
+	else if (r != OK && x->done > 0)
+		app_warn(x->app, "%s is untouched; delete the incomplete copy at %s, and try again",
+			x->from, x->to);
+	return r == OK && keyspace_of(&x->app->main, x->to) == NULL ? raise_counters(x) : r;
+}
+
+/* ---- The commands ---- */
+
+static bool has_secret(const struct copy *x)
+{
+	for (size_t i = 0; i < x->count; i++)
+		if (item_has_secret(x->nodes[i].item))
+			return true;
+	return false;
+}
+
+static void report(const struct copy *x, bool dry_run)
+{
+	struct out *o = &x->app->out;
+	if (has_secret(x))
+		app_warn(x->app,
+			"secrets do not decrypt at another path; run `pando key rebind %s --from %s`",
+			x->to, x->from);
+	if (o->json) {
+		js_open(o, '{');
+		js_put_str(o, "from", x->from);
+		js_put_str(o, "to", x->to);
+		js_put_bool(o, "dryRun", dry_run);
+		js_put_i64(o, "nodes", (int64_t)x->count);
+		js_put_i64(o, "transactions", (int64_t)x->transactions);
+		losses_report(&x->losses, o);
+		js_close(o, '}');
+		js_end(o);
+		return;
+	}
+	out_fmt(o, "%zu node%s %s%s to ", x->count, x->count == 1 ? "" : "s",
+		dry_run ? "would be " : "", x->moves ? "moved" : "copied");
+	out_name(o, x->to);
+	out_fmt(o, " in %zu transaction%s\n", x->transactions, x->transactions == 1 ? "" : "s");
+	(void)losses_list(&x->losses, o);
+}
+
+static int run(struct app *a, const struct call *c, bool moves)
+{
+	struct copy x = { .app = a, .moves = moves };
+	int r = find_paths(&x, c) ?: read_source(&x);
+	for (size_t step = 0; step < step_count(&x); step = transaction_end(&x, step))
+		x.transactions++;
+	if (r == OK && x.transactions > 1 && !call_has(c, OPT_SPLIT))
+		r = app_fail(a, REFUSED,
+			"%s needs %zu transactions, so others would see it half done; "
+			"stop its writers, and allow that with --split",
+			x.from, x.transactions);
+	if (r == OK && !call_has(c, 'n'))
+		r = write_all(&x);
+	if (r == OK)
+		report(&x, call_has(c, 'n'));
+	for (size_t i = 0; i < x.count; i++) {
+		rt_free(x.nodes[i].from);
+		rt_free(x.nodes[i].to);
+		rt_free(x.nodes[i].item);
+	}
+	rt_free(x.nodes);
+	rt_free(x.from);
+	rt_free(x.to);
+	losses_done(&x.losses);
+	return r;
+}
+
+int cp_run(struct app *a, const struct call *c) { return run(a, c, false); }
+int mv_run(struct app *a, const struct call *c) { return run(a, c, true); }
+
+const struct opt cp_opts[] = {
+	{ 'n', "dry-run", NULL, "only say what would be done" },
+	{ 'r', "recursive", NULL, "copy all descendants too" },
+	{ OPT_SPLIT, "split", NULL, "use several transactions if one is too small" },
+	{ 0 },
+};
+const struct opt mv_opts[] = {
+	{ 'n', "dry-run", NULL, "only say what would be done" },
+	{ OPT_SPLIT, "split", NULL, "use several transactions if one is too small" },
+	{ 0 },
+};

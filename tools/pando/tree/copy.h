@@ -1,0 +1,11 @@
+/* The commands cp and mv. */
+#ifndef PANDO_TOOL_COPY_H
+#define PANDO_TOOL_COPY_H
+
+#include "tools/pando/cli/app.h"
+
+extern const struct opt cp_opts[], mv_opts[];
+int cp_run(struct app *a, const struct call *c);
+int mv_run(struct app *a, const struct call *c);
+
+#endif
