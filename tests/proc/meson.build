@@ -139,6 +139,7 @@ if with_etcd
   proc_tests += {
     'etcd-port': ['etcd/test_etcd_port.py', ['threads']],
     'etcd-upkeep': ['etcd/test_etcd_upkeep.py', ['threads']],
+    'callers': ['security/test_callers.py'],
     'revocation': ['security/test_revocation.py', ['threads']],
     'keyspace-owner': ['etcd/test_keyspace_owner.py'],
     'streaming': ['etcd/test_streaming.py', ['threads']],
