@@ -2,7 +2,7 @@
 """Two API servers, the controller manager and the scheduler, on three members that are configured as in
 docs/start/etcd.md. It prints the figures of that guide. With --etcd the members are etcd 3.5, and the undo is left out.
 
-There is no kubelet: pods are bound to a node that exists only as an object. The full size needs about 8 GB."""
+There is no kubelet: pods are bound to a node that exists only as an object."""
 
 import base64
 import contextlib
@@ -237,11 +237,15 @@ def undo(t, plane):
     before, pods = uids(), plane.wait_for_pods(3)
     since = int(time.time()) + 1
     plane.wait_until(lambda: time.time() > since + 1, "the next second")
-    plane.store.shell(guide_block("kubectl delete").replace("--since 10m", "--yes --since @%d" % since), **api.env)
-    t.eq(plane.must("GET", SHOP)["status"]["phase"], "Active", "the namespace")
+    api.kubectl("delete", "namespace", "shop")
+    for controller in plane.controllers:
+        controller.kill()
+    plane.store.shell(guide_block("pando undo").replace("--since 10m", "--yes --since @%d" % since), **api.env)
+    plane.start_controllers()
     t.eq(plane.wait_for_pods(3), pods, "the deployment's pods")
     t.ok(plane.scale(4) > pods, "which are still its own")
     plane.scale(3)
+    t.eq(plane.must("GET", SHOP)["status"]["phase"], "Active", "the namespace")
     t.eq(uids(), before, "the other objects")
 
 

@@ -88,7 +88,7 @@ struct srv_config {
 	uint32_t key_steps;            /* of one slice of a read of keys, see LIMIT_KEY_STEPS */
 	int64_t zxid;                  /* of the state when the shard begins */
 	const struct srv_ring *ring;   /* shared by all shards, made with the same hash_seed */
-	const char *archived_root; /* of the keyspace whose pages the driver answers, or NULL */
+	const char *archived_root;     /* of the keyspace whose pages the driver answers, or NULL */
 	const struct key_history *key_history; /* shared by all shards */
 	struct tenants *tenants; /* shared by all shards; NULL: roles' limits are ignored */
 	struct srv_auth_policy auth;
