@@ -714,17 +714,14 @@ static void check_excluded(const struct run_conf *conf, struct run_conf_report *
 	for (size_t count = 1; at != NULL && *(at += strspn(at, ", \t")) != '\0'; count++) {
 		struct rt_slice path = rt_slice_of(at, strcspn(at, ", \t"));
 		at += path.len;
-		if (state_path_valid(path) && path.len > 1 &&
-			path.len <= LIMIT_HISTORY_GAP_PATH_BYTES &&
-			!path_is_within(rt_slice_str("/zookeeper/access"), path) &&
-			count <= LIMIT_HISTORY_EXCLUDED)
+		if (state_path_valid(path) && path.len > 1 && path.len <= LIMIT_HISTORY_GAP_PATH_BYTES &&
+			!path_is_within(rt_slice_str("/zookeeper/access"), path) && count <= LIMIT_HISTORY_EXCLUDED)
 			continue;
 		run_conf_fail(report,
 			"%s: history.exclude cannot have %.*s; give up to %u paths such as /app/heartbeats, of up "
 			"to %u bytes, and neither / nor the roles' node",
-			run_conf_given_at(conf, "history.exclude"),
-			path.len < 200 ? (int)path.len : 200, (const char *)path.p,
-			LIMIT_HISTORY_EXCLUDED, LIMIT_HISTORY_GAP_PATH_BYTES);
+			run_conf_given_at(conf, "history.exclude"), path.len < 200 ? (int)path.len : 200,
+			(const char *)path.p, LIMIT_HISTORY_EXCLUDED, LIMIT_HISTORY_GAP_PATH_BYTES);
 		return;
 	}
 }

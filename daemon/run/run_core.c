@@ -254,7 +254,8 @@ static void tell_sessions(struct run *r)
 {
 	struct state_counts counts;
 	state_counts(node_state(r->data.node), &counts);
-	atomic_store(&r->standing.sessions_full, counts.sessions >= r->data.budget.sessions);
+	atomic_store(
+		&r->standing.sessions_full, counts.sessions >= r->data.budget.sessions);
 }
 
 static void apply_some(struct core *c)

@@ -27,26 +27,26 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "daemon/base/srv_gate.h"
-#include "daemon/disk/data/data.h"
-#include "daemon/front/port/channel/channel.h"
+#include "daemon/records/audit/audit_thread.h"
 #include "daemon/net/auth/auth_thread.h"
-#include "daemon/net/transport/pr.h"
-#include "daemon/net/transport/tr.h"
+#include "daemon/records/backup/backup_thread.h"
+#include "daemon/front/port/channel/channel.h"
+#include "daemon/disk/data/data.h"
+#include "daemon/records/history/history_thread.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_heap.h"
 #include "daemon/os/os_rwlock.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_thread.h"
 #include "daemon/records/archive/archive_thread.h"
-#include "daemon/records/audit/audit_thread.h"
-#include "daemon/records/backup/backup_thread.h"
-#include "daemon/records/history/history_thread.h"
 #include "daemon/run/run_helper.h"
 #include "daemon/run/run_http.h"
 #include "daemon/run/run_keyspaces.h"
 #include "daemon/run/run_messages.h"
 #include "daemon/run/run_stages.h"
+#include "daemon/base/srv_gate.h"
+#include "daemon/net/transport/pr.h"
+#include "daemon/net/transport/tr.h"
 
 /* What every reading thread writes in each turn has cache lines of its own. CPUs fetch them in pairs. */
 #define OWN_CACHE_LINES _Alignas(128)

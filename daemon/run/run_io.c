@@ -515,8 +515,7 @@ static void note_slow_turn(struct run_io *io, int64_t now_us)
 	if (r->conf->slow_turn_ms > 0 && ms >= r->conf->slow_turn_ms) {
 		atomic_fetch_add(&r->counters.slow_turns, 1);
 		say_limited(&io->slow_turn, run_now_ms(), RUN_CONF_WARN,
-			"slow event loop: an iteration of I/O thread %u took %lld ms", io->number,
-			(long long)ms);
+			"slow event loop: an iteration of I/O thread %u took %lld ms", io->number, (long long)ms);
 	}
 }
 
@@ -538,8 +537,7 @@ static void turn(struct run_io *io)
 	if (srv_wants_view(io->srv))
 		serve_reads(io);
 	pass_on(io);
-	atomic_store_explicit(
-		&io->quiet_until_ms, srv_quiet_until_ms(io->srv), memory_order_relaxed);
+	atomic_store_explicit(&io->quiet_until_ms, srv_quiet_until_ms(io->srv), memory_order_relaxed);
 	send_proposals(io);
 	send_barrier(io);
 	send_lease_queries(io);

@@ -13,8 +13,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/pki/secret.h"
 #include "config.h"
+#include "common/pki/secret.h"
 #include "daemon/front/etcd/etcd.h"
 #include "daemon/offline/offline.h"
 #include "daemon/os/os_limits.h"
@@ -22,7 +22,7 @@
 #include "daemon/run/run_secrets.h"
 #include "schema/runtime/rt_mem.h"
 
-#define FILES_READY 65536     /* half a mebibyte of the kernel's */
+#define FILES_READY 65536 /* half a mebibyte of the kernel's */
 #define HAND_OVER_ELECTIONS 2 /* election timeouts */
 
 /* A command on a stopped server's data changes it only at its end, so it can simply give up. */
@@ -31,8 +31,7 @@ static bool is_offline;
 static void on_panic(const char *file, int line, const char *what)
 {
 	if (strstr(what, "out of memory") != NULL) {
-		say_last(
-			"out of memory at %s:%d; raise this process's memory limit, or lower memoryBudgetBytes",
+		say_last("out of memory at %s:%d; raise this process's memory limit, or lower memoryBudgetBytes",
 			file, line);
 		if (is_offline)
 			_exit(1);

@@ -5,8 +5,8 @@
 #include <stdatomic.h>
 
 #include "daemon/base/limits.h"
-#include "daemon/core/server/srv.h"
 #include "daemon/disk/data/data_messages.h"
+#include "daemon/core/server/srv.h"
 
 enum core_letter_kind {
 	CORE_PROPOSALS = CORE_DATA_END,

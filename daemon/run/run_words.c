@@ -68,9 +68,8 @@ static void fill_report(struct run *r, struct admin_report *ret)
 	ret->consul_fault = atomic_load(&r->standing.consul.fault);
 	ret->growth_refused = ret->counters.audit.unavailable ? AUDIT_UNAVAILABLE_TEXT
 			      : data_refuses_growth(&r->data) ? "the disk is nearly full"
-			      : atomic_load(&r->data.gauges.memory_full)
-				      ? "the memory budget is used up"
-				      : NULL;
+			      : atomic_load(&r->data.gauges.memory_full) ? "the memory budget is used up"
+									 : NULL;
 	histogram_add(&ret->stages[STAGE_QUEUE], &r->stages.queue);
 	histogram_add(&ret->stages[STAGE_LOG_SYNC], &r->data.gauges.fsync_durations);
 	histogram_add(&ret->stages[STAGE_QUORUM], &r->stages.quorum);

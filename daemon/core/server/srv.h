@@ -32,8 +32,8 @@
 #include "daemon/base/audit_event.h"
 #include "daemon/base/digest_names.h"
 #include "daemon/base/feed.h"
-#include "daemon/core/server/admit/srv_tenants.h"
 #include "daemon/core/server/srv_latency.h"
+#include "daemon/core/server/admit/srv_tenants.h"
 #include "daemon/core/state/view.h"
 #include "schema/runtime/rt_buf.h"
 #include "schema/runtime/rt_list.h"
@@ -58,7 +58,7 @@ struct srv_auth_policy {
 	bool keep_failed_sasl; /* a client whose SASL login failed goes on without that identity */
 	bool no_digest;        /* ACLs that name the scheme are refused */
 	digest_is_nameless_fn *is_nameless; /* may be NULL */
-	void (*release)(void *state);       /* see srv_auth_set_state */
+	void (*release)(void *state); /* see srv_auth_set_state */
 };
 
 /* Who may take a backup. */
@@ -90,7 +90,7 @@ struct srv_config {
 	const struct srv_ring *ring;   /* shared by all shards, made with the same hash_seed */
 	const char *archived_root;     /* of the keyspace whose pages the driver answers, or NULL */
 	const struct key_history *key_history; /* shared by all shards */
-	struct tenants *tenants; /* shared by all shards; NULL: roles' limits are ignored */
+	struct tenants *tenants;       /* shared by all shards; NULL: roles' limits are ignored */
 	struct srv_auth_policy auth;
 	bool skip_acl;
 	bool exists_needs_read; /* and so do the events of one-shot watches */
@@ -108,7 +108,7 @@ struct srv_peer {
 	char address[48];
 	char name[64];
 	bool loopback; /* a socket of the client port, from this machine; never an HTTP caller */
-	bool secure;   /* it came to the port that requires TLS */
+	bool secure; /* it came to the port that requires TLS */
 };
 
 struct srv *srv_new(const struct srv_config *config);
@@ -237,7 +237,7 @@ struct srv_memory {
 	bool full;                /* nothing may make the tree grow */
 	uint64_t request_bytes;   /* nor may a larger request */
 	uint64_t in_flight_bytes; /* of all connections' writes; above it further ones wait */
-	uint64_t reply_bytes; /* of a multiRead, if that is less than maxReplyBytes; 0 for none */
+	uint64_t reply_bytes;     /* of a multiRead, if that is less than maxReplyBytes; 0 for none */
 };
 void srv_limit_memory(struct srv *s, struct srv_memory memory);
 /* While set, handshakes for a new session are closed without an answer: there are too many. */
@@ -395,17 +395,17 @@ struct srv_stats {
 	uint64_t syncs;       /* clients whose sync waits for its barrier, now */
 	uint64_t watches;
 	uint64_t watch_paths;
-	uint64_t watching;            /* connections with a watch */
-	uint64_t sessions_refused;    /* handshakes answered with "expired" */
-	uint64_t closed_ahead;        /* handshakes that had seen more than this server */
-	uint64_t frames_refused;      /* connections ended for a frame that cannot be framed */
-	uint64_t undecodable;         /* requests answered with MARSHALLING_ERROR */
-	uint64_t access_refused;      /* requests, commands and watch events that no role allowed */
+	uint64_t watching;         /* connections with a watch */
+	uint64_t sessions_refused; /* handshakes answered with "expired" */
+	uint64_t closed_ahead;     /* handshakes that had seen more than this server */
+	uint64_t frames_refused;   /* connections ended for a frame that cannot be framed */
+	uint64_t undecodable;      /* requests answered with MARSHALLING_ERROR */
+	uint64_t access_refused;   /* requests, commands and watch events that no role allowed */
 	uint64_t access_would_refuse; /* the same in a dry run */
 	uint64_t auth_failed;
-	uint64_t auth_delayed;      /* login attempts that waited because of earlier failures */
-	uint64_t auth_missing;      /* connections ended for a request before the required login */
-	uint64_t wrong_ensemble;    /* and for naming another ensemble */
+	uint64_t auth_delayed;    /* login attempts that waited because of earlier failures */
+	uint64_t auth_missing;    /* connections ended for a request before the required login */
+	uint64_t wrong_ensemble;  /* and for naming another ensemble */
 	uint64_t children_examined; /* for listings, pages and their indexes */
 	uint64_t replies_refused; /* requests answered with SYSTEM_ERROR because of maxReplyBytes */
 	uint64_t growth_refused;  /* requests answered with SYSTEM_ERROR because the disk is full */
@@ -431,8 +431,7 @@ struct srv_stats {
 	uint64_t key_watches;    /* of keyspaces, now */
 	uint64_t key_events;     /* sent to those */
 	uint64_t key_steps;      /* keys and past changes that reads and watches have looked at */
-	uint64_t
-		key_history_misses; /* reads and watches that needed a forgotten revision which is not compacted */
+	uint64_t key_history_misses; /* reads and watches that needed a forgotten revision which is not compacted */
 	struct histogram durations[SRV_OP_KINDS]; /* of requests; srst leaves them */
 };
 void srv_stats(const struct srv *s, struct srv_stats *ret);

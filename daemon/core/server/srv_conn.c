@@ -41,8 +41,7 @@ struct srv *srv_new(const struct srv_config *config)
 	rt_set_init(&s->by_session);
 	rt_set_init(&s->watch_paths);
 	rt_set_init(&s->watches);
-	s->memory =
-		(struct srv_memory){ .request_bytes = UINT64_MAX, .in_flight_bytes = UINT64_MAX };
+	s->memory = (struct srv_memory){ .request_bytes = UINT64_MAX, .in_flight_bytes = UINT64_MAX };
 	rt_buf_init(&s->proposals, PROPOSALS_MAX);
 	rt_buf_init(&s->backups, SIZE_MAX);
 	return s;
@@ -340,8 +339,7 @@ struct srv_touch srv_asked(struct srv *s, int64_t session_id, uint32_t generatio
 	/* milliseconds are cut: only more than the timeout is certain */
 	t.silent = s->now_ms - c->heard_ms > c->timeout_ms;
 	if (t.silent) {
-		conn_notice(s, c,
-			"connection closed: client was silent for its session timeout; session",
+		conn_notice(s, c, "connection closed: client was silent for its session timeout; session",
 			session_id, NOTICE_INFO_HEX);
 		conn_forget_session(s, c);
 		conn_cut(s, c);
@@ -356,8 +354,7 @@ void conn_mark_dirty(struct srv *s, struct srv_conn *c)
 	if (!c->internal)
 		rt_list_append(&s->dirty, &c->dirty);
 	else
-		rt_list_append(
-			c == s->carrier.conn ? &s->carrier.dirty : &s->dirty_internal, &c->dirty);
+		rt_list_append(c == s->carrier.conn ? &s->carrier.dirty : &s->dirty_internal, &c->dirty);
 }
 
 void conn_mark_ready(struct srv *s, struct srv_conn *c)
@@ -407,8 +404,7 @@ bool srv_next_notice(struct srv *s, struct srv_notice *ret)
 
 struct srv_conn *srv_first_dirty(const struct srv *s)
 {
-	return rt_list_empty(&s->dirty) ? NULL
-					: rt_list_entry(s->dirty.next, struct srv_conn, dirty);
+	return rt_list_empty(&s->dirty) ? NULL : rt_list_entry(s->dirty.next, struct srv_conn, dirty);
 }
 
 struct srv_conn *srv_next_dirty(struct srv *s)
@@ -456,8 +452,7 @@ bool srv_reading(const struct srv_conn *c)
 	size_t need = frame_bytes(c);
 	/* The pings of a connection that is held back have to be found behind its requests. */
 	size_t most = limits_is_held(c) ? c->in.max - LIMIT_READ_BYTES : 0;
-	return input_waiting(c) < LIMIT_READ_BYTES || input_waiting(c) < most ||
-	       need > input_waiting(c);
+	return input_waiting(c) < LIMIT_READ_BYTES || input_waiting(c) < most || need > input_waiting(c);
 }
 
 uint8_t *srv_input_room(struct srv *s, struct srv_conn *c, size_t *ret_room)
@@ -540,8 +535,7 @@ static void frame_done(struct srv *s, struct srv_conn *c, size_t bytes)
 	c->in_at += bytes;
 	c->barrier_bytes -= bytes < c->barrier_bytes ? bytes : c->barrier_bytes;
 	c->waited = c->limits.charged = false;
-	c->limits.scanned_bytes -= bytes < c->limits.scanned_bytes ? bytes
-								   : c->limits.scanned_bytes;
+	c->limits.scanned_bytes -= bytes < c->limits.scanned_bytes ? bytes : c->limits.scanned_bytes;
 	ASSERT(c->in_at <= c->in.len);
 	if (c->in_at == c->in.len) {
 		c->in_at = 0;
@@ -698,7 +692,7 @@ void srv_work(struct srv *s, const struct state *view)
 	limits_work(s);
 	if (!rt_list_empty(&s->carrier.dirty))
 		carrier_work(s);
-	fair_work(s);      /* before anybody else can take the room */
+	fair_work(s); /* before anybody else can take the room */
 	s->turn_bytes = 0; /* what the feed had to say before is no read's doing */
 	while (!rt_list_empty(from) && (view == NULL || !turn_is_full(s)))
 		conn_run_first(s, from, view);
@@ -715,8 +709,8 @@ void srv_work(struct srv *s, const struct state *view)
 bool srv_idle(const struct srv *s)
 {
 	if (srv_has_work(s) || !rt_list_empty(&s->want_random) ||
-		!rt_list_empty(&s->carrier.waiting) || !rt_list_empty(&s->want_barrier) ||
-		s->in_flight > 0 || s->proposals.len > 0)
+		!rt_list_empty(&s->carrier.waiting) ||
+		!rt_list_empty(&s->want_barrier) || s->in_flight > 0 || s->proposals.len > 0)
 		return false;
 	for (uint32_t i = 0; i < s->conn_cap; i++) {
 		const struct srv_conn *c = s->conns[i];

@@ -4,7 +4,7 @@
 /* Of a light batch: about what a few small writes make. */
 #define LIGHT_CHANGES 12u
 #define LIGHT_RESULTS 4u
-#define LIGHT_WATCHES 4u       /* of each change */
+#define LIGHT_WATCHES 4u /* of each change */
 #define LIGHT_KEY_WATCHES 256u /* of the shard; the feed only notes a place in each */
 
 static void session_attached(struct srv *s, const struct change_session *x)

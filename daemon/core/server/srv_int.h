@@ -2,9 +2,9 @@
 #ifndef PANDO_SRV_INT_H
 #define PANDO_SRV_INT_H
 
+#include "daemon/core/server/srv.h"
 #include "daemon/core/recent/srv_ring.h"
 #include "daemon/core/server/admit/srv_window.h"
-#include "daemon/core/server/srv.h"
 #include "schema/disk_gen.h"
 #include "schema/errors_gen.h"
 #include "schema/runtime/rt_heap.h"
@@ -33,7 +33,7 @@ struct inflight {
 	int32_t xid;
 	int32_t op;
 	int64_t since_ms;
-	uint32_t bytes;    /* of its frame */
+	uint32_t bytes; /* of its frame */
 	uint32_t input_us; /* its connection's, when it was proposed */
 	uint32_t number;   /* the lower half of that in its entry */
 	bool windowed;     /* beyond its connection's allowance */
@@ -54,9 +54,9 @@ struct conn_fair {
 
 struct fair {
 	struct window window;
-	struct rt_list want_room;  /* with a write within their allowance; longest waiting first */
-	struct rt_list want_share; /* with one beyond it; in the order of their turns */
-	struct rt_list want_heavy; /* with a heavy one, while another is in flight */
+	struct rt_list want_room;      /* with a write within their allowance; longest waiting first */
+	struct rt_list want_share;     /* with one beyond it; in the order of their turns */
+	struct rt_list want_heavy;     /* with a heavy one, while another is in flight */
 	bool has_heavy;
 	const struct srv_conn *served; /* the one that is having its turn now, or NULL */
 	bool share_was_last;
@@ -160,8 +160,7 @@ struct srv_conn {
 	struct rt_buf ids; /* encoded disk_identity */
 	int32_t id_count;
 	struct conn_roles *roles; /* see srv_access.c; NULL until a policy has judged it */
-	uint64_t
-		audited; /* the request, counted as in `received`, whose refusal the audit log has */
+	uint64_t audited; /* the request, counted as in `received`, whose refusal the audit log has */
 	struct wire_request_header auth_header; /* of the request that waits in CONN_AUTH */
 	void *auth_state;                       /* the driver's */
 	struct conn_login *logins;              /* see srv_accounts.c */
@@ -187,8 +186,8 @@ struct srv_conn {
 	struct conn_keys *keys;   /* NULL until it uses a keyspace */
 	const char *keys_api;     /* for the audit log, from then on */
 	uint32_t key_watch_count; /* beside watch_count */
-	struct listing *listing;  /* of its request, when that is a long one; or NULL */
-	bool awaits_index; /* its request is for a page, and the index is still being built */
+	struct listing *listing; /* of its request, when that is a long one; or NULL */
+	bool awaits_index;       /* its request is for a page, and the index is still being built */
 
 	uint64_t barrier;       /* the newest that a sync of its asked for */
 	size_t barrier_bytes;   /* of its input, from in_at: what had come by then */
@@ -262,9 +261,9 @@ struct srv {
 	int64_t wall_ms; /* see srv_wall_clock */
 	int64_t contact_ms;
 	enum srv_serving serves;
-	int64_t contact_due_ms;                /* no connection has to be let go before */
+	int64_t contact_due_ms; /* no connection has to be let go before */
 	int64_t election_ms, session_floor_ms; /* see srv_link_timing */
-	int64_t zxid;                          /* of the last batch fed */
+	int64_t zxid;           /* of the last batch fed */
 	struct rt_list ready;
 	struct rt_list want_view;
 	struct rt_list want_slice;   /* long listings, after all others */
@@ -309,8 +308,8 @@ struct srv {
 	uint64_t watch_count;
 	uint64_t recursive_count;
 	uint64_t watching;
-	uint64_t event_number;         /* of what is being told, so that nobody is told twice */
-	uint64_t change_number;        /* event_number before the newest change was told */
+	uint64_t event_number;  /* of what is being told, so that nobody is told twice */
+	uint64_t change_number; /* event_number before the newest change was told */
 	struct acl_memo watchers_acls; /* who may see the changes of the batch being fed */
 
 	uint8_t *pool[POOL_BUFFERS];
@@ -324,7 +323,7 @@ struct srv {
 	struct srv_reconfig *reconfigs;
 	size_t reconfig_count;
 	size_t reconfig_cap;
-	void *reconfig_given;  /* the request of the last one that the driver took */
+	void *reconfig_given; /* the request of the last one that the driver took */
 	struct rt_buf backups; /* of struct srv_backup, oldest first */
 	struct {
 		struct rt_list queries; /* that the driver has not taken yet */
@@ -413,16 +412,7 @@ void out_reserve_buffer(struct srv *s, struct rt_buf *b);
 void out_release_buffer(struct srv *s, struct rt_buf *b);
 
 /* srv_request.c */
-enum served {
-	SERVED,
-	WAIT_WRITES,
-	WAIT_ROOM,
-	WAIT_SHARE,
-	WAIT_GROWTH,
-	WAIT_VIEW,
-	WAIT_ANSWER,
-	WAIT_BARRIER
-};
+enum served { SERVED, WAIT_WRITES, WAIT_ROOM, WAIT_SHARE, WAIT_GROWTH, WAIT_VIEW, WAIT_ANSWER, WAIT_BARRIER };
 /* What became of a numbered write that this server answers itself: an error_response, and for ZK_OK the
  * answer's body. It goes through the log, since its number is used up. */
 void propose_outcome(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
@@ -519,8 +509,8 @@ void accounts_conn_done(struct srv_conn *c);
 /* Records the event as this connection's. */
 void conn_audit(const struct srv *s, const struct srv_conn *c, struct audit_event event);
 /* Records that the request being served is refused, or in a dry run would be. path may be null. */
-void conn_audit_denied(const struct srv *s, struct srv_conn *c, const char *reason,
-	struct rt_slice path, bool dry_run);
+void conn_audit_denied(
+	const struct srv *s, struct srv_conn *c, const char *reason, struct rt_slice path, bool dry_run);
 /* For a NO_AUTH reply: unless conn_audit_denied has given another reason, an ACL has refused the request. */
 void conn_audit_no_auth(const struct srv *s, struct srv_conn *c, int32_t op);
 
@@ -557,8 +547,7 @@ void carrier_asked(struct srv *s);
 /* srv_keys.c. Those that take a connection need one that has `keys`, the others a shard that has. */
 static inline bool op_is_keys(int32_t op)
 {
-	return op >= WIRE_OP_PANDO_KEYS_READ &&
-	       op <= WIRE_OP_PANDO_KEYS_OPEN; /* all but ATTRIBUTES */
+	return op >= WIRE_OP_PANDO_KEYS_READ && op <= WIRE_OP_PANDO_KEYS_OPEN; /* all but ATTRIBUTES */
 }
 /* For any connection. frame_bytes: as for sync_passed. */
 enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
@@ -690,8 +679,8 @@ bool watch_change(
 /* True only if the change fires at most so many watches. */
 bool watch_concerns_few(const struct srv *s, const struct srv_happened *h, uint32_t most);
 /* Whether a lasting watch of the packets [first, end) tells the connection of such an event. */
-bool watch_covers(struct srv *s, const struct srv_conn *c, const struct event *e, uint32_t first,
-	uint32_t end);
+bool watch_covers(struct srv *s, const struct srv_conn *c, const struct event *e,
+	uint32_t first, uint32_t end);
 void watch_done(struct srv *s);
 void watch_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body);

@@ -373,8 +373,7 @@ uint64_t acl_auth_bytes(struct rt_vec acl, struct rt_vec identities)
 		if (rt_slice_is(a.id.scheme, "auth"))
 			(void)auth_perms_add(&seen, a.perms);
 	/* The address and the markers are counted too, which saves a walk and errs by a few bytes. */
-	return seen.count *
-	       ((uint64_t)identities.bytes + sizeof a.perms * (uint32_t)identities.count);
+	return seen.count * ((uint64_t)identities.bytes + sizeof a.perms * (uint32_t)identities.count);
 }
 
 uint32_t acl_intern_request(const struct op_context *c, struct rt_vec acl)
@@ -528,8 +527,7 @@ bool acl_permits(const struct op_context *c, const struct znode *n, uint32_t per
 void acl_charge_readers(const struct op_context *c, uint32_t number)
 {
 	if (c->budget != NULL)
-		(void)acl_number_permits(
-			c->s, number, WIRE_PERM_READ, c->identities, &c->budget->acls);
+		(void)acl_number_permits(c->s, number, WIRE_PERM_READ, c->identities, &c->budget->acls);
 	else
 		c->fb->expanded_bytes += list_of(&c->s->acls, number)->entries.bytes;
 }

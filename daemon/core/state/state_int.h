@@ -55,12 +55,12 @@ struct kids {
 	int64_t created; /* ever: the next sequence number */
 	int64_t pzxid;
 	int32_t cversion;
-	uint32_t touched;            /* 1 + its place in state.touched_nodes; 0 for none */
-	uint32_t below;              /* nodes under it, at any depth */
-	uint8_t part;                /* enum znode_part; every part but a key has kids */
-	uint8_t keyspace;            /* as in change_node */
-	uint64_t below_bytes;        /* of their data */
-	struct ttl *ttl;             /* or NULL */
+	uint32_t touched;     /* 1 + its place in state.touched_nodes; 0 for none */
+	uint32_t below;       /* nodes under it, at any depth */
+	uint8_t part;         /* enum znode_part; every part but a key has kids */
+	uint8_t keyspace;     /* as in change_node */
+	uint64_t below_bytes; /* of their data */
+	struct ttl *ttl;      /* or NULL */
 	struct child_index *indexes; /* see state_index.c; mostly NULL */
 };
 
@@ -234,22 +234,22 @@ struct state {
 
 	struct acl_table acls;
 	struct rt_set sessions;
-	struct rt_set ended; /* ledgers of sessions that are gone, by session */
-	struct rt_set keyed; /* those of them that stand for an idempotency key, by key */
+	struct rt_set ended;        /* ledgers of sessions that are gone, by session */
+	struct rt_set keyed;        /* those of them that stand for an idempotency key, by key */
 	struct ended_queue ended_queues[ENDED_QUEUES];
 	struct key_share key_shares[DISK_KEYED_SHARES];
 	uint64_t key_cost; /* of all shares */
 	struct state_counts counts;
-	uint64_t *index_bytes;       /* atomic, and allocated apart: readers change it too */
-	struct rt_heap due;          /* containers and nodes with a time to live: see state_ttl.c */
-	struct rt_set quotas;        /* by path */
-	struct rt_set quota_targets; /* those whose path has a node, by its handle */
+	uint64_t *index_bytes; /* atomic, and allocated apart: readers change it too */
+	struct rt_heap due; /* containers and nodes with a time to live: see state_ttl.c */
+	struct rt_set quotas;          /* by path */
+	struct rt_set quota_targets;   /* those whose path has a node, by its handle */
 	struct rt_list touched_quotas; /* by the entry that is being applied */
 
 	struct rt_blob *members; /* see state_members */
 	int64_t members_zxid;
 	struct state_clock clock;
-	struct policy *policy;       /* see state_access.c */
+	struct policy *policy; /* see state_access.c */
 	struct keyspaces *keyspaces; /* NULL until there is one */
 
 	struct loading *loading; /* while it is read from a state file */
@@ -372,8 +372,7 @@ uint32_t tree_hash(const struct state *s, struct rt_slice path);
 uint32_t tree_insert(struct state *s, uint32_t parent, struct rt_slice path, uint32_t name_at,
 	struct rt_slice data);
 /* The same with its block, which it takes over. */
-uint32_t tree_insert_block(
-	struct state *s, uint32_t parent, struct rt_slice path, struct rt_blob *block);
+uint32_t tree_insert_block(struct state *s, uint32_t parent, struct rt_slice path, struct rt_blob *block);
 /* While a state file is loaded: the same, but neither its parent, the table of paths nor the quotas know the node
  * before tree_loaded has made that table, as large as it has to be; false when a path is there twice. Handles are then
  * in the order of ids, without a gap. */
@@ -518,23 +517,22 @@ struct op_context {
 	int64_t zxid;
 	int64_t time_ms;
 	int64_t elapsed_ms; /* see state_clock.c */
-	uint8_t level;      /* of the entry */
-	uint16_t flags;     /* likewise: bits of enum disk_entry_flag */
+	uint8_t level;  /* of the entry */
+	uint16_t flags; /* likewise: bits of enum disk_entry_flag */
 	struct session *session;
 	struct rt_vec identities;
-	const int64_t *if_mzxid;   /* of a delegated write, see wire_delegation; or NULL */
-	int64_t answered;          /* by a closeSession: see wire_write_number */
-	bool undo;                 /* inside a multi: keep what takes it back */
+	const int64_t *if_mzxid;  /* of a delegated write, see wire_delegation; or NULL */
+	int64_t answered;         /* by a closeSession: see wire_write_number */
+	bool undo;                /* inside a multi: keep what takes it back */
 	struct txn_budget *budget; /* inside a multi; else NULL */
 	const struct policy_subject *subject; /* the client's roles; NULL while they are off */
 	struct feed_access *access_note;      /* of the entry's result */
 	uint8_t *limit_note;                  /* likewise */
 	bool marks_policy;                    /* the node to be created gets the marking ACL */
 	uint32_t inherited_acl;               /* it gets the ACL with this number instead; or 0 */
-	const struct key_put *key_put; /* of a create or setData that stands for a put; or NULL */
-	const struct keys_attributes_request
-		*key_attributes;  /* that follows it in a multi; or NULL */
-	struct feed_entry *entry; /* NULL unless the batch wants provenance */
+	const struct key_put *key_put;        /* of a create or setData that stands for a put; or NULL */
+	const struct keys_attributes_request *key_attributes; /* that follows it in a multi; or NULL */
+	struct feed_entry *entry;             /* NULL unless the batch wants provenance */
 };
 
 /* One write of a client, and what became of it. */
@@ -565,10 +563,10 @@ struct write {
 		struct keys_lease_request keys_lease;
 		struct keys_attributes_request keys_attributes;
 	} q;
-	int64_t ttl_ms;         /* of a createTTL */
-	int err;                /* codes zk; the rest is set when it is OK */
-	struct rt_slice path;   /* that a create made */
-	struct base_stat stat;  /* of a create, setData or setACL */
+	int64_t ttl_ms;        /* of a createTTL */
+	int err;               /* codes zk; the rest is set when it is OK */
+	struct rt_slice path;  /* that a create made */
+	struct base_stat stat; /* of a create, setData or setACL */
 	struct rt_slice answer; /* of a read or a multi, encoded */
 };
 
@@ -602,7 +600,8 @@ void provenance_cause(const struct op_context *c, enum wire_cause cause);
 /* The session opens, attaches or ends. */
 void provenance_session(const struct op_context *c, const struct session *x);
 /* rest: what follows the entry's own record. */
-void provenance_handshake(const struct op_context *c, uint32_t server_id, struct rt_reader *rest);
+void provenance_handshake(
+	const struct op_context *c, uint32_t server_id, struct rt_reader *rest);
 void provenance_expiry(const struct op_context *c, struct rt_reader *rest);
 /* A request of c->session and c->identities is about to run; one of its operations has failed; it has run. */
 void provenance_request(const struct op_context *c);

@@ -143,8 +143,7 @@ static bool is_quotas(const struct state *s, const struct znode *n, struct rt_bu
 	bool is = memcmp(ret_path->p, QUOTA_ROOT "/", root + 1) == 0;
 	if (is)
 		rt_buf_drop(ret_path, root);
-	if (is && !path_is_within(
-			  rt_slice_of(ret_path->p, ret_path->len), rt_slice_str("/zookeeper")))
+	if (is && !path_is_within(rt_slice_of(ret_path->p, ret_path->len), rt_slice_str("/zookeeper")))
 		return true;
 	rt_buf_done(ret_path);
 	return false;

@@ -178,7 +178,7 @@ struct cost_limit_def {
 	const char *text;   /* what is wrong */
 	const char *notice; /* for the log, which adds the value */
 	int64_t value;      /* 0 for a rule that has none */
-	int32_t err;        /* codes zk */
+	int32_t err; /* codes zk */
 };
 /* Of any but COST_WITHIN_LIMITS. Static. */
 const struct cost_limit_def *cost_limit_def(enum cost_limit limit);
@@ -186,14 +186,12 @@ const struct cost_limit_def *cost_limit_def(enum cost_limit limit);
 int32_t cost_limit_error(enum cost_limit limit, bool knows_over_limit);
 
 /* The limit that would keep a client from creating such a node; it can have come from an import or an older release. */
-enum cost_limit state_node_limit(
-	const struct state *s, const struct znode *n, struct rt_slice path);
+enum cost_limit state_node_limit(const struct state *s, const struct znode *n, struct rt_slice path);
 
 /* What a write counts for in the server's limits, in bytes: the size of its body, and what it does beyond that. */
 struct write_weight {
 	uint64_t memory; /* the most that it can add, with the answers that are kept for retries */
-	uint64_t
-		in_flight; /* against the writes that wait to be applied; at most WIRE_TXN_BYTES_MAX above the body */
+	uint64_t in_flight; /* against the writes that wait to be applied; at most WIRE_TXN_BYTES_MAX above the body */
 	enum cost_limit limit; /* that the request is over, whatever the tree holds */
 	bool decodes; /* if not, or if it is no write, apply would answer MARSHALLING_ERROR */
 };
@@ -206,12 +204,12 @@ struct state_counts {
 	uint64_t nodes;
 	uint64_t ephemerals;
 	uint64_t sessions;
-	uint64_t data_bytes;     /* of all data and paths: ZooKeeper's approximate data size */
-	uint64_t acl_bytes;      /* memory of the distinct ACLs */
-	uint64_t index_bytes;    /* memory of the indexes of children; differs between members */
-	uint64_t result_bytes;   /* of numbered writes, remembered */
-	uint64_t ended;          /* sessions that are gone, with results that are not */
-	uint64_t keys;           /* idempotency keys, whose results count in result_bytes */
+	uint64_t data_bytes;   /* of all data and paths: ZooKeeper's approximate data size */
+	uint64_t acl_bytes;    /* memory of the distinct ACLs */
+	uint64_t index_bytes;  /* memory of the indexes of children; differs between members */
+	uint64_t result_bytes; /* of numbered writes, remembered */
+	uint64_t ended;        /* sessions that are gone, with results that are not */
+	uint64_t keys;         /* idempotency keys, whose results count in result_bytes */
 	uint64_t keyspace_keys;  /* of all keyspaces; they count as nodes too */
 	uint64_t leases;         /* likewise */
 	uint64_t keyspace_bytes; /* memory of those beyond that of nodes; differs between members */

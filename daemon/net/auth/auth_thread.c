@@ -10,10 +10,10 @@
 #include "daemon/net/auth/auth_account.h"
 #include "daemon/net/auth/auth_digest.h"
 #include "daemon/net/auth/auth_sasl.h"
-#include "daemon/net/auth/srv_throttle.h"
 #include "daemon/os/os_clock.h"
 #include "daemon/os/os_say.h"
 #include "daemon/os/os_thread.h"
+#include "daemon/net/auth/srv_throttle.h"
 #include "schema/runtime/rt_mem.h"
 
 enum { LOGIN_CHECK = 1, LOGIN_CANCEL, LOGIN_FREE, LOGIN_STOP };
@@ -106,8 +106,8 @@ static enum auth_outcome check_sasl(
 	int reloaded = login->exchange == NULL ? auth_sasl_reload(all->sasl, ret_why) : 0;
 	if (reloaded != 0)
 		audit_record(&all->audit, &(struct audit_event){ .kind = AUDIT_ADMIN,
-						  .operation = "reloadJaas",
-						  .result = reloaded < 0 ? "failure" : NULL });
+								.operation = "reloadJaas",
+								.result = reloaded < 0 ? "failure" : NULL });
 	if (reloaded > 0)
 		log_accounts(all);
 	else if (reloaded < 0)
@@ -300,9 +300,10 @@ static void audit_login(const struct login *login, bool accepted)
 	if (!failed && (login->outcome == AUTH_CONTINUE || who->scheme == NULL))
 		return;
 	srv_audit(login->io->srv, login->conn,
-		&(struct audit_event){ .kind = failed          ? AUDIT_LOGIN_FAILED
-					       : who->is_super ? AUDIT_SUPER_LOGIN
-							       : AUDIT_LOGIN,
+		&(struct audit_event){
+			.kind = failed          ? AUDIT_LOGIN_FAILED
+				: who->is_super ? AUDIT_SUPER_LOGIN
+						: AUDIT_LOGIN,
 			.operation = "login",
 			.scheme = login->sasl                 ? "sasl"
 				  : login->account.is_checked ? ACCOUNT_SCHEME

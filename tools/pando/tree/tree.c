@@ -54,8 +54,7 @@ bool tree_is_there(const char *path)
 static bool is_of_quota(const char *path, const char *name)
 {
 	static const char quota[] = "/zookeeper/quota/";
-	return strncmp(path, quota, sizeof quota - 1) == 0 &&
-	       strcmp(strrchr(path, '/') + 1, name) == 0;
+	return strncmp(path, quota, sizeof quota - 1) == 0 && strcmp(strrchr(path, '/') + 1, name) == 0;
 }
 
 bool tree_is_stats(const char *path) { return is_of_quota(path, "zookeeper_stats"); }
