@@ -5,7 +5,7 @@
  *
  * Records are appended in compressed blocks, and indexed a segment of blocks at a time, so that the file sees only
  * sequential writes. When space runs out, busy paths are thinned, and then the oldest blocks are pruned, as
- * they are by age. pando-disk(7) has the format.
+ * they are by age. history_file.c has the format.
  *
  * The history is expendable: once its file is open, no failure is passed on. It is discarded, and a gap says why.
  *

@@ -1,4 +1,4 @@
-/* The log: a directory of preallocated segments that hold batches of records; pando-disk(7)
+/* The log: a directory of preallocated segments that hold batches of records; schema/disk.def
  * gives every byte.
  *
  * One thread uses a log (the log thread):
