@@ -1,4 +1,19 @@
-/* The core thread: runs the node. Letters in; entries to the log, batches to the feed, questions to shards. */
+/* The core thread: runs the node. Letters in; entries to the log, batches to the feed, questions to shards.
+ *
+ * Waking a thread costs more than a small write does. So when the core is asleep, an I/O thread with a few
+ * proposals, or the log thread after an fsync, runs the core's iteration inline (core_hand). It wakes the core for
+ * whatever is left, and a core that wakes for another reason waits for it to finish. The core is the process's first
+ * thread, because only that thread's heap can be tuned for the tree (os_heap.c).
+ *
+ * Besides their queues, threads share:
+ *
+ * - The tree and the ring of recent changes. One reader-writer lock that prefers the writer. Shards read and the
+ *   core writes. Only daemon/run takes it.
+ * - The change feed, a ring of 32 batches. One is reused when every shard has passed it, and apply waits for that.
+ * - A flush batch. The store thread only reads it. Only the core counts references to znode data.
+ * - Queues, the connection limiter, the tenants, the node's status, standard error. A mutex each. Only the last is
+ *   taken while another is held.
+ * - Counters and flags, such as "throttle writes" and "disk full". Atomics. */
 #include "daemon/run/run_int.h"
 
 #include "daemon/admin/admin_standing.h"

@@ -1,5 +1,5 @@
 /* The fast path: with two or three voters, the leader and one follower are a quorum, so that follower can commit an
- * entry, or have a read confirmed, without a second round trip. docs/internals/architecture.md has the safety argument.
+ * entry, or have a read confirmed, without a second round trip. The safety argument is below.
  *
  * A1  the leader offers the fast path only while it and the follower are a quorum of a committed, non-joint
  *     configuration. The leader alone decides that, since a follower's configuration may be older or newer
@@ -8,7 +8,42 @@
  * A4  a follower under repair may have forgotten a later term, so it is no part of a quorum. It checks that itself,
  *     since the leader may not have heard yet
  *
- * Both messages are hints. If one is lost, or an older release ignores it, the ordinary path does the work. */
+ * Both messages are hints. If one is lost, or an older release ignores it, the ordinary path does the work.
+ *
+ * - A write. The leader sends entries before its own disk has them, and then announces its durable index (DURABLE).
+ *   The follower commits the highest entry that is announced, durable locally, known to match the leader's log, and
+ *   of the current term. It still acknowledges, and the leader commits half a round trip later.
+ * - A sync. The follower sends FAST_READ before its READ. The leader answers with a read index at once, and skips
+ *   the round.
+ *
+ * Where round trips take under a millisecond, only a follower whose clients are waiting gets announcements.
+ *
+ * It is safe for these reasons:
+ *
+ * 1. The commit is one that the leader could have made. The entry is of term T, and was durable on both members
+ *    while each was in term T. That is Raft's commit rule, evaluated by the follower, so every later leader has the
+ *    entry. A follower that has moved to a later term, as it does to vote, discards the announcements of T.
+ * 2. The configuration is the right one. The follower's may be older or newer, so the leader alone decides. No
+ *    announcement covers an uncommitted membership change. A later change follows the announced entries in the log,
+ *    so whoever knows of it has them too.
+ * 3. Reads cover what followers commit. The leader's commit index may now trail a follower's. Every read index, for
+ *    its own clients too, is therefore the larger of its commit index and the highest index announced to anyone in
+ *    this term. Earlier terms are covered once the leader has committed an entry of its own; it answers no read
+ *    before that.
+ * 4. A read index is committed before it is used. An announced entry may yet be lost with its leader, and a read
+ *    that waited for its index could wait for ever. So the answer is held until the index is committed, and the read
+ *    is asked again if the leader changes first. On the ordinary path it is the leader that holds the answer, which
+ *    protects followers on 0.1.0.
+ * 5. A fast read has its quorum. The follower was in term T when it asked, and the leader when it answered, both
+ *    after the read began. A later leader needs the vote of one of them, so none had been elected when the read
+ *    began.
+ * 6. Lost data does no new harm. A follower under repair may have forgotten a later term, and its old leader may not
+ *    know, so the follower itself abstains. If one of the two loses an entry after the commit, the other has it, and
+ *    no election or repair can finish without that other one. An announcement that outlives the leader's disk is
+ *    like a delayed acknowledgement: the repair needs the follower in a later term, where it no longer accepts it.
+ *
+ * A follower can thus reply to a write before the leader has applied it. A client that then moves to the leader sees
+ * the write, because its handshake is a later log entry. tests/sim/delays.c counts the message delays of each case. */
 #include "daemon/core/raft/raft_int.h"
 
 #include "daemon/base/minmax.h"

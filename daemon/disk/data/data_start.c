@@ -1,4 +1,8 @@
-/* A start: the state file's rows, then the log's entries behind them, through the same apply as live ones. */
+/* A start: the state file's rows, then the log's entries behind them, through the same apply as live ones.
+ *
+ * First, a snapshot installation that a crash interrupted is finished or discarded. Backpressure bounds the number
+ * of entries to replay. They are flushed in several batches, so a server that is killed repeatedly still makes
+ * progress. If the start is slow, run_early.c answers four-letter commands meanwhile. */
 #include "daemon/disk/data/data_int.h"
 
 #include <errno.h>

@@ -1,5 +1,9 @@
 /* The store worker: writes cuts of the fold into the state file, a transaction each, checkpoints it in paced
- * slices, keeps a spare segment of the log ready, and watches the disk's room. No client waits for it. */
+ * slices, keeps a spare segment of the log ready, and watches the disk's room. No client waits for it.
+ *
+ * It writes and syncs in slices of 256 KiB and pauses between them, so that the log's fsyncs go first. The pauses
+ * shrink as the backlog grows, and near the limit 32 slices share one fsync. It also returns free heap to the kernel
+ * 30 flush intervals after a burst, unless the process is so large that the pause would look like a failure. */
 #include "daemon/disk/data/data_int.h"
 
 #include "schema/runtime/rt_mem.h"

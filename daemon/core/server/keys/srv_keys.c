@@ -1,6 +1,10 @@
 /* Requests about keyspaces (docs/internals/keyspaces.md): who may send them, what is refused before the log,
  * and what reads and watches have in common. A caller sends them as they are, and its writes borrow
- * the shard's own carrier, as many at a time as any client's. */
+ * the shard's own carrier, as many at a time as any client's.
+ *
+ * Apply may not look at a member's memory or disk, so a write's entry says how long a reply the memory budget
+ * allows, and whether a release may lengthen a value. An entry that is larger than a log segment gets a segment to
+ * itself. */
 #include "daemon/core/server/keys/srv_keys_int.h"
 
 #include "schema/runtime/rt_mem.h"

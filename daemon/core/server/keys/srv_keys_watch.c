@@ -1,5 +1,8 @@
 /* The watches of keyspaces: their life, which of them a change concerns, and whose turn it is.
- * Clients take turns, within a client its connections, and within a connection its watches. */
+ * Clients take turns, within a client its connections, and within a connection its watches.
+ *
+ * Progress is sent when a watch has caught up, or all of a connection's at once. A request for it is dropped while a
+ * watch has yet to reach its start, because clients resume after the revision that it names. */
 #include "daemon/core/server/keys/srv_keys_watch.h"
 
 #include "schema/runtime/rt_mem.h"

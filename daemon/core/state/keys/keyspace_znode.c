@@ -1,5 +1,8 @@
 /* What a create, setData, delete, setACL or raise may do in a keyspace. The puts of KEYS_WRITE come here too, with
- * op_context.key_put; any other write keeps a key's lease and flags, unless a KEYS_ATTRIBUTES follows it. */
+ * op_context.key_put; any other write keeps a key's lease and flags, unless a KEYS_ATTRIBUTES follows it.
+ *
+ * Apply refuses KEYS_ATTRIBUTES outside a keyspace, so a shard can let the values that it follows exceed
+ * jute.maxbuffer without looking at the tree. */
 #include "daemon/core/state/keys/keyspace_int.h"
 
 enum cost_limit key_limit(struct rt_slice key)
