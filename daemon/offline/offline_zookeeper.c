@@ -1,3 +1,7 @@
+/* ZooKeeper itself logs wrong digests, until its leader has no write pending, after a write to the root's data or
+ * ACL, and after a create whose flags contradict its opcode about being a container. The first gets only a note, if
+ * the digest before it is in the replayed logs and matches. An export has no digest, so it suits any
+ * digest.enabled. After an import, zxids start above the low 56 bits of the old session ids. */
 #include "daemon/offline/offline_zookeeper.h"
 
 #include <stdio.h>

@@ -8,7 +8,10 @@
  * V3  a member that has handed over is no successor for a long time, which doubles. So even measurements that mislead
  *     move leadership only once to each member
  * V4  distance is the operator's choice, so the network never outranks leaderPriority. A slow disk does, and keeps a
- *     member from applying for leadership */
+ *     member from applying for leadership
+ *
+ * Members of release 0.2.0 or older report no speeds, and do not count towards the faster majority. A write behind
+ * more than 4 MiB counts with the time that 4 MiB take. */
 #include "daemon/core/node/node_int.h"
 
 #define REPORT_EVERY_MS 1000

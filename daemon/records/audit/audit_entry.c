@@ -1,3 +1,5 @@
+/* When an entry has several lines, the logins are cut after 256 bytes in all but the first, and the ACLs share 256
+ * KiB equally, with at least 256 bytes each. The directories and lock delays of a large write of keys get no lines. */
 #include "daemon/records/audit/audit_entry.h"
 
 #include "common/secrets/cipher_text.h"

@@ -2,7 +2,11 @@
  *
  * A gap can hide that a node was closed and then deleted. So for a change before a gap, each node on its path has to be
  * accounted for: either its deletion is recorded, with its last ACL, or it is still there. The recorder looks for the
- * deletions, from the change's node upwards, and leaves the first node without one for the shard to find alive. */
+ * deletions, from the change's node upwards, and leaves the first node without one for the shard to find alive.
+ *
+ * After a gap, only the super user reads the earlier changes of a node that was deleted in it, or whose ancestor
+ * was, and the earlier names below a node whose ACL has ever changed. An overload counts only if it dropped the
+ * start or the end of an ACL that keeps somebody out. */
 #include "daemon/records/history/history_int.h"
 
 #include "schema/runtime/rt_hash.h"

@@ -1,3 +1,4 @@
+/* A path has at most four folds at a time, so further authors share the fourth. */
 #include "daemon/records/history/history_fold.h"
 
 #include "common/policy/policy.h"

@@ -1,4 +1,9 @@
-/* What any of a job's supervisors can do to it. */
+/* What any of a job's supervisors can do to it.
+ *
+ * While the servers are unreachable, SIGKILL comes a sixteenth of the session timeout, at most a second, before the
+ * earliest possible expiry. SIGTERM comes one grace period before that, but not until half of the time that
+ * remained at the disconnect has passed. Warnings are dropped while standard error is blocked, so that they cannot
+ * delay this. */
 #include "tools/pando/locks/job.h"
 
 #include <errno.h>
