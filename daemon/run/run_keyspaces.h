@@ -3,6 +3,7 @@
 #define PANDO_RUN_KEYSPACES_H
 
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 struct node_status;
