@@ -8,7 +8,7 @@
 #define CLIENT_MAX (1u << 30)
 #define TICK_MS 100
 
-enum letter_kind { LETTER_PROPOSALS, LETTER_TOUCHES };
+enum letter_kind { LETTER_PROPOSALS, LETTER_TOUCHES, LETTER_LEASES };
 
 struct inproc_letter {
 	enum letter_kind kind;
@@ -17,6 +17,7 @@ struct inproc_letter {
 	struct rt_buf buf;
 	struct node_touch *touches;
 	size_t touch_count;
+	struct lease_query *lease_query;
 	struct inproc_letter *next;
 };
 
@@ -24,6 +25,7 @@ static void letter_free(struct inproc_letter *l)
 {
 	rt_buf_done(&l->buf);
 	rt_free(l->touches);
+	rt_free(l->lease_query);
 	rt_free(l);
 }
 
@@ -630,7 +632,7 @@ bool inproc_io(struct inproc *p, uint32_t shard)
 	did |= send_touches(p, shard);
 	did |= send_reconfigs(p, shard);
 	for (struct lease_query *q; (q = srv_next_lease_query(s)) != NULL; did = true)
-		inproc_step(p, &(struct node_event){ .kind = NODE_LEASES, .lease_query = q });
+		letter_new(p, LETTER_LEASES, shard)->lease_query = q;
 	fill_random(p, shard);
 	srv_check(s);
 	return did || srv_has_work(s);
@@ -703,13 +705,16 @@ bool inproc_core(struct inproc *p)
 		struct inproc_letter *l = p->letters;
 		p->letters = l->next;
 		struct node_event ev = { .kind = l->kind == LETTER_PROPOSALS ? NODE_PROPOSALS
+						 : l->kind == LETTER_LEASES  ? NODE_LEASES
 									     : NODE_TOUCHES,
 			.shard = l->shard,
 			.proposals = l->buf.p,
 			.proposals_len = l->buf.len,
 			.chunk = &l->chunk,
 			.touches = l->touches,
-			.touch_count = l->touch_count };
+			.touch_count = l->touch_count,
+			.lease_query = l->lease_query };
+		l->lease_query = NULL; /* the node takes it over */
 		inproc_step(p, &ev);
 		raft_chunk_unref(&l->chunk);
 	}
