@@ -140,7 +140,8 @@ static bool take_replies(struct sim_server *s)
 void backup_poll(struct sim_server *s, uint32_t shard)
 {
 	struct sim *sim = s->sim;
-	if (sim->seed % 4 != 2 || s == &sim->servers[SIM_REPLACED])
+	/* A backup's sessions are entries that a scenario's script does not expect. */
+	if (sim->seed % 4 != 2 || sim->part->scenario != NULL || s == &sim->servers[SIM_REPLACED])
 		return;
 	for (struct srv_backup q; srv_next_backup(s->p->shards[shard], &q);) {
 		struct backup_client client = { .shard = shard, .conn = q.conn };
