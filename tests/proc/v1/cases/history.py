@@ -1,8 +1,10 @@
 """The history: changes, old states, tenures, restores and the stream with values. The server is restarted."""
 
+import base64
 import contextlib
 import datetime
 
+import consul_cluster
 import httpapi
 from cases.nodes import BAD, create
 from cases.security import digest
@@ -117,6 +119,22 @@ def test_restore(t, server):
     then = max(api.put("/nodes/large/%d?parents" % i, b"x" * 600000).index for i in range(2))
     api.delete("/nodes/large?recursive")
     t.eq(api.post("/history/restore/large?at=%d" % then).outcome, (413, "too_large"), "more than one write holds")
+
+
+def test_a_restore_leaves_a_locked_key(t, _):
+    consul = consul_cluster.Client()
+    with httpapi.serve(t, {"consulAddress": consul.address}) as server:
+        server.consul = consul
+        consul_cluster.wait_serving([server])
+        consul.put("app/locked", b"old")
+        consul.put("app/plain", b"old")
+        target = "/history/restore/consul/app?at=%d" % server.api.put("/nodes/mark").index
+        consul.put("app/locked", b"new", acquire=consul.session())
+        consul.put("app/plain", b"new")
+        t.eq(server.api.post(target).code, "changed", "the conflict")
+        t.eq(server.api.post(target + "&skip-conflicts")["conflicts"], 1, "conflicts that were skipped")
+        t.eq([base64.b64decode(consul.entry("app/" + key)["Value"]) for key in ("locked", "plain")],
+             [b"new", b"old"], "the values")
 
 
 def test_a_sweeping_restore_needs_force(t, server):
