@@ -1,5 +1,5 @@
 """What the tidy test holds the sources against, as data: who may include what, which symbols pure code may
-use, and the exceptions, each with its reason. The table of layers is the one of docs/internals/architecture.md."""
+use, and the exceptions, each with its reason."""
 
 # What any code may use: it touches nothing outside of memory.
 PURE_HEADERS = {"limits.h", "stdarg.h", "stdbool.h", "stddef.h", "stdint.h", "string.h"}
