@@ -8,8 +8,12 @@
  * and no identity that counts. */
 #include "daemon/core/server/srv_int.h"
 
+#include "common/policy/accounts.h"
 #include "daemon/base/contact.h"
+#include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
+
+#define KEY_BYTES 16u /* of an idempotency key */
 
 static bool add_identities(struct srv_conn *c, struct rt_slice identities)
 {
@@ -176,13 +180,49 @@ bool internal_unwrap(struct srv *s, struct srv_conn *c, struct wire_request_head
 	return false;
 }
 
+/* Only the shard knows whether a login is an account's, so the port sends two hashes of an idempotency key: with the
+ * credential and without. An account's key is made from the second. A retry may then use another of its passwords, and
+ * the log gets no fast hash of one. The account's name only has to set the result apart from other callers'. */
+static void scope_key(const struct srv_conn *c, struct rt_slice hashes, uint8_t ret[KEY_BYTES])
+{
+	ASSERT(hashes.len == 2 * KEY_BYTES);
+	struct rt_reader r = rt_reader_of_vec(conn_identities(c));
+	memcpy(ret, hashes.p, KEY_BYTES);
+	for (struct disk_identity who; rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0;) {
+		if (!rt_slice_eq(who.scheme, rt_slice_str(ACCOUNT_SCHEME)))
+			continue;
+		for (size_t at = 0; at < KEY_BYTES; at += sizeof(uint64_t))
+			rt_store64(ret + at, rt_load64(hashes.p + KEY_BYTES + at) ^
+						     rt_hash(who.id.p, who.id.len, at));
+	}
+}
+
+/* The request's delegation as the log has it, encoded in `room`; empty if it has none. */
+static struct rt_slice logged_delegation(
+	const struct srv_conn *c, uint8_t room[WIRE_DELEGATION_BYTES_MAX])
+{
+	struct rt_reader r = rt_reader_of(c->delegation.p, c->delegation.len);
+	struct rt_writer w = rt_writer_of(room, WIRE_DELEGATION_BYTES_MAX);
+	struct wire_delegation d;
+	uint8_t key[KEY_BYTES];
+	if (c->delegation.len == 0 || wire_delegation_decode(&r, &d) != 0 ||
+		d.key.len != 2 * KEY_BYTES)
+		return c->delegation;
+	scope_key(c, d.key, key);
+	d.key = rt_slice_of(key, sizeof key);
+	wire_delegation_encode(&w, &d);
+	return rt_slice_of(room, (size_t)(w.p - room));
+}
+
 void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, struct rt_slice body)
 {
 	struct srv_conn *carrier = c->carrier;
 	ASSERT(carrier != NULL);
 	ASSERT(carrier->internal && !carrier->for_caller && carrier->session_id != 0);
 	ASSERT(c->writes_count == 0 || op_is_keys(*inout_op));
-	if (c->delegation.len > 0)
+	uint8_t room[WIRE_DELEGATION_BYTES_MAX];
+	struct rt_slice delegation = logged_delegation(c, room);
+	if (delegation.len > 0)
 		*inout_op = WIRE_OP_PANDO_DELEGATED;
 	c->number = ++carrier->number;
 	struct rt_vec own = conn_identities(c);
@@ -200,9 +240,9 @@ void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, stru
 		.op = *inout_op,
 	};
 	struct rt_writer w = propose_begin(s, conn_token(c), DISK_ENTRY_KIND_REQUEST,
-		disk_entry_request_size(&e) + c->delegation.len + body.len);
+		disk_entry_request_size(&e) + delegation.len + body.len);
 	disk_entry_request_encode(&w, &e);
-	rt_put_bytes(&w, c->delegation.p, c->delegation.len);
+	rt_put_bytes(&w, delegation.p, delegation.len);
 	rt_put_bytes(&w, body.p, body.len);
 	ASSERT(!w.full);
 	rt_free(identities);

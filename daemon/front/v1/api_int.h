@@ -81,7 +81,8 @@ struct call {
 	struct api_token token;
 	int64_t if_mzxid; /* for setACL the czxid; -1 for no such condition */
 	bool has_key;
-	uint8_t key[API_HASH_BYTES], fingerprint[API_HASH_BYTES];
+	uint8_t key[2 * API_HASH_BYTES]; /* with and without the credential: see srv_internal.c */
+	uint8_t fingerprint[API_HASH_BYTES];
 
 	/* The request on its way. */
 	struct rt_buf body;

@@ -111,7 +111,7 @@ static void put_text(struct rt_buf *out, const char *text)
 }
 
 /* The address counts only for an anonymous caller: another may retry from anywhere. */
-static bool hash_key(struct call *call, const char *key)
+static bool hash_key(struct call *call, const char *key, struct rt_slice credential, uint8_t *ret)
 {
 	const struct http_caller *caller = http_caller(call->req);
 	bool anonymous = caller->basic.p == NULL && caller->identity_count == 0;
@@ -121,8 +121,8 @@ static bool hash_key(struct call *call, const char *key)
 	put_text(&input, anonymous ? caller->address : NULL);
 	for (size_t i = 0; i < caller->identity_count; i++)
 		API_PUT(&input, id, caller->identities[i].scheme, caller->identities[i].id);
-	api_put_slice(&input, caller->basic);
-	return call_hash(call, &input, call->key);
+	api_put_slice(&input, credential);
+	return call_hash(call, &input, ret);
 }
 
 static bool hash_request(struct call *call, const char *const *known)
@@ -155,7 +155,9 @@ bool call_take_key(struct call *call, const char *const *known)
 		return call_refuse(
 			call, "Idempotency-Key must have 1 to %d characters", KEY_MAX_BYTES);
 	call->has_key = true;
-	return hash_key(call, key) && hash_request(call, known);
+	return hash_key(call, key, http_caller(call->req)->basic, call->key) &&
+	       hash_key(call, key, rt_slice_str(""), call->key + API_HASH_BYTES) &&
+	       hash_request(call, known);
 }
 
 bool call_take_session_id(struct call *call, int64_t *ret_id)

@@ -149,6 +149,20 @@ def side_doors(t):
                  [True, True, False, False, False], "the logs")
 
 
+def retry_during_a_rotation(t):
+    http = web.Port()
+    with t.server({**QUICK, "httpAddress": http.address}) as server:
+        store(server, "user ann 1", password("old"), password("new"), token(UUID, "ci"), "user bob 1", password("bob"),
+              mode="optional")
+
+        def number(who):
+            reply = http.request("PUT", "/v1/nodes/job-?sequential", headers={"Idempotency-Key": "k", **basic(who)})
+            return int(json.loads(reply.body)["path"][-10:])
+        first = number("ann:old")
+        t.eq([number("ann:new"), number("token:" + UUID)], [first, first], "an account's write is applied once")
+        t.eq([number(who) - first for who in ("bob:bob", "eve:one", "eve:two", "eve:one")], [1, 2, 3, 2], "others")
+
+
 def old_level(t):
     with t.server({**QUICK, "entryLevel": 6}) as server:
         for line in ("user mode required", "access bind app user:ann"):
@@ -166,7 +180,7 @@ def old_level(t):
 
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (passwords, mapping, requiring, side_doors, old_level):
+    for case in (passwords, mapping, requiring, side_doors, retry_during_a_rotation, old_level):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 
