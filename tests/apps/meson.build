@@ -1,9 +1,7 @@
 # Real applications on a pando ensemble, for tools/test --apps. That also runs the suite jars with ZooKeeper 3.9.
-foreach name : ['consul_differential', 'spark']
-  test(name, debian_python, args: files('test_@0@.py'.format(name)), env: proc_env, depends: pandod_exe,
-    suite: 'apps', timeout: 600)
-endforeach
-foreach name : ['consul_programs', 'patroni', 'vault']
+test('consul_differential', debian_python, args: files('test_consul_differential.py'), env: proc_env,
+  depends: pandod_exe, suite: 'apps', timeout: 600)
+foreach name : ['consul_programs', 'patroni', 'spark', 'vault']
   test(name, debian_python, args: [files('test_@0@.py'.format(name)), bad_disk], env: proc_env,
     depends: [pandod_exe, faulty_disk], suite: 'apps', timeout: 1200)
 endforeach

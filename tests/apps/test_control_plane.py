@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Two API servers, the controller manager and the scheduler, on three members that are configured as in
-docs/start/etcd.md. It prints the figures of that guide. With --etcd the members are etcd 3.5, and the undo is left out.
+docs/start/etcd.md. It prints the figures of that guide. With --etcd the members are etcd 3.5, and the undo and the
+wiped member are left out.
 
 There is no kubelet: pods are bound to a node that exists only as an object."""
 
@@ -11,6 +12,7 @@ import json
 import pathlib
 import random
 import re
+import shutil
 import sys
 import threading
 import time
@@ -95,6 +97,12 @@ class Traffic:
     def wait_for(self, more):
         goal = self.count + more
         pandotest.wait_until(lambda: self.count >= goal, "more requests", kube.PATIENCE, pause=0.1)
+
+
+class Site(drill.Etcd):
+    def wipe(self, member):
+        """For pando's members, which rejoin by themselves."""
+        shutil.rmtree(member.data)
 
 
 class ControlPlane:
@@ -192,7 +200,7 @@ def relists_in(t, plane, fault):
     """How many watch caches have listed their keys again because of that fault of the drill."""
     before = plane.cache_fills()
     t.ok(len(before) > 2 * len(plane.kinds), "every custom resource has a cache")
-    fault(t, drill.Etcd(plane.store))
+    fault(t, Site(plane.store))
     plane.check_it_works()
     relists = sum(plane.cache_fills()) - sum(before)
     report("relists", "%d of %d watch caches" % (relists, len(before)))
@@ -207,6 +215,14 @@ def rolling_restart(t, plane):
     report("failed requests", "%d of %d %s" % (len(traffic.failures), traffic.count, set(traffic.failures) or ""))
     if not plane.store.real:
         t.eq((relists, traffic.failures), (0, []), "relists and failed requests")
+
+
+def hung_disk(t, plane):
+    relists_in(t, plane, drill.a_follower_whose_disk_hangs)
+
+
+def wiped_member(t, plane):
+    relists_in(t, plane, drill.a_wiped_member)
 
 
 def no_quorum(t, plane):
@@ -269,8 +285,8 @@ def main():
     with contextlib.ExitStack() as stack:
         plane = ControlPlane(t, stack)
         t.run("fill", fill, plane)
-        tests = [rolling_restart, no_quorum, restart_of_the_api_servers]
-        tests += [] if t.options.etcd else [undo, no_complaints]
+        tests = [rolling_restart, hung_disk, no_quorum, restart_of_the_api_servers]
+        tests += [] if t.options.etcd else [undo, wiped_member, no_complaints]
         for test in [] if t.failed_tests else tests:
             t.run(test.__name__.replace("_", " "), test, plane)
         if t.failed_tests:

@@ -11,6 +11,7 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 
 import apps  # noqa: E402
+import drill  # noqa: E402
 import jvm  # noqa: E402
 import pandotest  # noqa: E402
 import web  # noqa: E402
@@ -45,22 +46,23 @@ class Daemon(Service):
         return [worker["id"] for worker in self.state()["workers"] if worker["state"] == "ALIVE"]
 
 
+def start_master(stack, folder, hosts):
+    return stack.enter_context(Daemon(folder, "master.Master", **{
+        "spark.deploy.recoveryMode": "ZOOKEEPER", "spark.deploy.zookeeper.url": hosts,
+        "spark.master.rest.enabled": "false"}))
+
+
 def failover(t):
     with Ensemble(t.server_class, settings=SETTINGS) as e, contextlib.ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-"))
-
-        def master():
-            return stack.enter_context(Daemon(folder, "master.Master", **{
-                "spark.deploy.recoveryMode": "ZOOKEEPER", "spark.deploy.zookeeper.url": e.hosts,
-                "spark.master.rest.enabled": "false"}))
 
         def stored(path):
             with e.wait_leader().client() as client:
                 return client.must("children", "/spark/" + path)
 
-        first = master()
+        first = start_master(stack, folder, e.hosts)
         first.wait_status("ALIVE")
-        second = master()
+        second = start_master(stack, folder, e.hosts)
         stack.enter_context(Daemon(folder, "worker.Worker", "--work-dir", folder, "--cores", 1,
                                    "spark://%s,%s" % (first.hosts, second.hosts)))
         workers = first.wait_until(first.live_workers, "the worker")
@@ -77,9 +79,30 @@ def failover(t):
         t.eq(e.ended, [], "members that exited by themselves")
 
 
+def run_drill(t):
+    """Spark ends a master that loses its leadership, so the check restarts those."""
+    with drill.start(t, SETTINGS) as site, contextlib.ExitStack() as stack:
+        folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="pando-test-"))
+        masters = []
+
+        def settled():
+            masters[:] = [master for master in masters if master.process.poll() is None]
+            masters.extend([start_master(stack, folder, site.cluster.hosts) for _ in range(2 - len(masters))])
+            by_status = {master.state().get("status"): master for master in masters}
+            return set(by_status) == {"ALIVE", "STANDBY"} and by_status
+
+        def check(word):
+            by_status = drill.persist(settled, "a leader and a standby")
+            by_status["ALIVE"].kill()
+            by_status["STANDBY"].wait_status("ALIVE")
+            drill.persist(settled, "a new standby")
+        drill.run(t, site, {"Spark": check})
+
+
 def main():
-    t = pandotest.Runner(*pandotest.arguments(__doc__))
+    t = pandotest.Runner(*pandotest.arguments(__doc__, drill.add_options))
     t.run("the standby takes over when the master and the ensemble's leader die together", failover)
+    run_drill(t)
     t.finish()
 
 

@@ -108,12 +108,13 @@ class Clients:
         return check
 
     def etcdctl_watch(self):
-        """It requires a leader, so etcd too ends it when there is none."""
+        """It requires a leader, so etcd too ends it when there is none. etcd may also do so in a restart."""
         command = etcd_cluster.etcdctl_command(self.site.cluster, "watch", "/flag")
         runs = [self._start(command)]
 
         def check(word):
-            if word == "no-quorum" and "etcdserver: no leader" in runs[-1].output.text():
+            may_end = word == "no-quorum" or isinstance(self.site, drill.Etcd)
+            if may_end and "etcdserver: no leader" in runs[-1].output.text():
                 runs.append(self._start(command))
             self._show("/flag", word, runs[-1:])
         return check
