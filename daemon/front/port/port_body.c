@@ -305,7 +305,7 @@ bool port_body_reply(
 		http_reply(req, status, content_type, first);
 		return true;
 	}
-	http_stream_begin(req, status, content_type);
+	http_stream_begin_finite(req, status, content_type);
 	(void)http_stream_write(req, first); /* or the handler's on_close follows */
 	return false;
 }

@@ -153,6 +153,9 @@ bool http_closed(const struct http_request *req);
 
 /* Sends the headers of a reply whose body follows in pieces. */
 void http_stream_begin(struct http_request *req, int status, const char *content_type);
+/* The same for a body that is known already, and only too long for one piece. It goes on if the client closes its own
+ * side, and every client can tell if it is cut off. */
+void http_stream_begin_finite(struct http_request *req, int status, const char *content_type);
 /* Sends a piece. False if the connection has ended, or is being ended because the client has left
  * too much unread. */
 bool http_stream_write(struct http_request *req, struct rt_slice bytes);

@@ -39,6 +39,14 @@ void http_conn_hold(struct http_conn *conn, size_t bytes)
 
 /* ---- The end ---- */
 
+void http_conn_set_reset(struct http_conn *conn, bool resets)
+{
+	struct linger option = { .l_onoff = resets };
+	if (resets != conn->resets)
+		(void)setsockopt(conn->fd, SOL_SOCKET, SO_LINGER, &option, sizeof option);
+	conn->resets = resets;
+}
+
 void http_conn_doom(struct http_conn *conn)
 {
 	if (conn->state == CONN_HANDSHAKE && !conn->doomed)

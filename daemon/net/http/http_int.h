@@ -127,6 +127,7 @@ struct http_conn {
 	bool admitted; /* by the port's gate */
 	bool doomed;   /* to be closed by `work` */
 	bool close_when_sent;
+	bool resets; /* see http_conn_set_reset */
 	bool linger;
 };
 
@@ -147,7 +148,7 @@ struct http_request {
 	struct rt_buf basic;
 	struct rt_buf headers; /* lines of the reply */
 	size_t reserved;
-	bool streaming;
+	bool streaming, is_finite;
 	http_handler_fn *on_close, *on_drain;
 	void *on_close_arg, *on_drain_arg;
 };
@@ -188,6 +189,8 @@ void http_conn_detach(struct http_conn *conn);
 void http_conn_set_deadline(struct http_conn *conn, int64_t ms);
 /* Charges what it holds now, for which it or others may be shed. */
 void http_conn_account(struct http_conn *conn);
+/* Whether closing the socket, or the end of the process, resets the connection instead of ending it in order. */
+void http_conn_set_reset(struct http_conn *conn, bool resets);
 /* Has its output sent later in this iteration of the loop. */
 void http_conn_schedule(struct http_conn *conn);
 /* Dooms it for the memory that it holds, and logs why. */

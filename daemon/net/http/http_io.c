@@ -23,8 +23,9 @@ static bool is_reading(const struct http_conn *conn)
  * closed only its own side would lose the reply. */
 static bool wants_input(const struct http_conn *conn)
 {
-	if (conn->state == CONN_SERVING && conn->request->on_close == NULL &&
-		!conn->request->streaming)
+	const struct http_request *req = conn->request;
+	if (conn->state == CONN_SERVING &&
+		(req->streaming ? req->is_finite : req->on_close == NULL))
 		return false;
 	return conn->state != CONN_SENDING && !http_conn_is_closing(conn);
 }
@@ -199,6 +200,7 @@ static void on_sent(struct http_conn *conn)
 {
 	struct http_request *req = conn->request;
 	if (conn->close_when_sent) {
+		http_conn_set_reset(conn, false);
 		conn->linger |= waiting_bytes(conn) > 0;
 		http_conn_doom(conn);
 	} else if (conn->state == CONN_IDLE) {

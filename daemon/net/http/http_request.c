@@ -371,6 +371,14 @@ void http_stream_begin(struct http_request *req, int status, const char *content
 	http_io_resume(req->conn);
 }
 
+void http_stream_begin_finite(struct http_request *req, int status, const char *content_type)
+{
+	req->is_finite = true;
+	http_stream_begin(req, status, content_type);
+	if (!http_closed(req))
+		http_conn_set_reset(req->conn, req->message.is_1_0); /* until all is sent */
+}
+
 static void send_chunk(struct http_request *req, struct rt_slice bytes)
 {
 	if (req->message.is_1_0) {

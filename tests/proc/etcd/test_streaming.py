@@ -137,6 +137,26 @@ def long_listings_of_consul(t):
         begin(server, server.consul, "GET", "/v1/kv/k?recurse").getresponse()  # unread at the stop
 
 
+def the_end_of_a_long_reply(t):
+    def ask(server, version):
+        sock = server.consul.socket(receive_buffer=1 << 16)
+        sock.sendall(b"GET /v1/kv/k?recurse HTTP/%s\r\nHost: localhost\r\n\r\n" % version)
+        sock.recv(1, socket.MSG_PEEK)
+        return sock
+
+    with serving(t) as server:
+        for key, value in pairs_of(24):
+            server.consul.put(key.decode(), value)
+        for version in b"1.0", b"1.1":
+            with ask(server, version) as sock:
+                sock.shutdown(socket.SHUT_WR)
+                t.eq(len(web.read_reply(sock).json), 24, "a client that has closed its side gets all of it")
+        cut = ask(server, b"1.0")
+    with cut, contextlib.suppress(ConnectionResetError):
+        web.read_reply(cut)
+        t.ok(False, "over HTTP/1.0, a reply that was cut off looks complete")
+
+
 def a_separator_above_many_keys(t):
     count, key_bytes = sized(t, (1280, 3000), (460800, 90))
     with serving(t, sized(t, {"maxReplyBytes": "2m"}, {})) as server:
@@ -230,7 +250,7 @@ def main():
     if files < sized(t, 4096, 20000):
         pandotest.skip("a higher limit of open files")
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
-    for case in (long_ranges_of_etcd, long_listings_of_consul, a_separator_above_many_keys,
+    for case in (long_ranges_of_etcd, long_listings_of_consul, the_end_of_a_long_reply, a_separator_above_many_keys,
                  many_watchers_of_a_large_value, readers_that_keep_old_values_alive, many_watch_streams,
                  idle_tls_connections):
         t.run(case.__name__.replace("_", " "), case)
