@@ -708,6 +708,19 @@ static void note_dangers(const struct run_conf *conf, struct rt_buf *notices)
 			run_conf_given_at(conf, "skipACL"));
 }
 
+/* Commands take a key as its client spells it, but a path here is taken literally. */
+static void note_excluded_keys(const struct run_conf *conf, const struct conf_keyspace_port *port,
+	struct rt_slice path, struct rt_buf *notices)
+{
+	if (port->address == NULL || path.len <= strlen(port->root) || path.p[path.len - 1] == '=' ||
+		!path_is_within(path, rt_slice_str(port->root)))
+		return;
+	run_conf_notice(notices,
+		"%s: history.exclude: %.*s covers only the keys below it; a key's own path ends in =, "
+		"as `pando tree %s` shows",
+		run_conf_given_at(conf, "history.exclude"), (int)path.len, (const char *)path.p, port->root);
+}
+
 static void check_excluded(const struct run_conf *conf, struct run_conf_report *report)
 {
 	const char *at = conf->history_exclude;
@@ -715,8 +728,11 @@ static void check_excluded(const struct run_conf *conf, struct run_conf_report *
 		struct rt_slice path = rt_slice_of(at, strcspn(at, ", \t"));
 		at += path.len;
 		if (state_path_valid(path) && path.len > 1 && path.len <= LIMIT_HISTORY_GAP_PATH_BYTES &&
-			!path_is_within(rt_slice_str("/zookeeper/access"), path) && count <= LIMIT_HISTORY_EXCLUDED)
+			!path_is_within(rt_slice_str("/zookeeper/access"), path) && count <= LIMIT_HISTORY_EXCLUDED) {
+			note_excluded_keys(conf, &conf->http.etcd.port, path, report->notices);
+			note_excluded_keys(conf, &conf->http.consul.port, path, report->notices);
 			continue;
+		}
 		run_conf_fail(report,
 			"%s: history.exclude cannot have %.*s; give up to %u paths such as /app/heartbeats, of up "
 			"to %u bytes, and neither / nor the roles' node",

@@ -153,6 +153,15 @@ START_TEST(test_warning)
 }
 END_TEST
 
+START_TEST(test_an_excluded_key_needs_its_own_path)
+{
+	ck_assert_int_eq(
+		check("etcdAddress=127.0.0.1:1\nhistory.exclude=/a,/etcd,/etcd/k=,/etcd/db/pw"), 0);
+	assert_contains(reported(RUN_CONF_INFO), "/etcd/db/pw covers only the keys below it");
+	ck_assert_ptr_null(strstr(reported(RUN_CONF_INFO), "/etcd/k="));
+}
+END_TEST
+
 START_TEST(test_error)
 {
 	ck_assert_msg(check(errors[_i].text) == PANDO_EINVAL, "%s", errors[_i].text);
@@ -363,6 +372,7 @@ int main(void)
 	tcase_add_loop_test(t, test_warning, 0, COUNT(warnings));
 	tcase_add_loop_test(t, test_error, 0, COUNT(errors));
 	tcase_add_test(t, test_set_takes_the_system_property_name_of_skip_acl);
+	tcase_add_test(t, test_an_excluded_key_needs_its_own_path);
 	tcase_add_test(t, test_the_types_of_two_stores_are_no_duplicates);
 	tcase_add_loop_test(t, test_a_server_line_may_have_a_secure_port, 0, 2);
 	tcase_add_test(t, test_all_problems_are_listed_in_order);
