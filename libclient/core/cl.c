@@ -166,8 +166,10 @@ void request_reply(struct cl *cl, struct cl_request *r, const struct pando_reply
 {
 	rt_list_remove(&r->in); /* I3 */
 	bool keep = r->op == WIRE_OP_AUTH && reply->result == PANDO_OK;
-	if (keep)
+	if (keep) {
+		r->flags |= REQUEST_ACCEPTED;
 		rt_list_append(&cl->identities, &r->in);
+	}
 	tell(cl, r, reply);
 	if (!keep)
 		request_drop(cl, r);

@@ -68,6 +68,7 @@ enum {
 	REQUEST_COUNTED = 32,  /* in queue_bytes */
 	REQUEST_AFTER_SYNC =
 		64, /* a read that has to see all that was acknowledged before it was made */
+	REQUEST_ACCEPTED = 128, /* an identity that a server has accepted */
 };
 
 struct cl_request {
@@ -438,6 +439,8 @@ void login_begin(struct cl *cl);
 bool login_take(struct cl *cl, uint8_t *frame, size_t len);
 /* session_lost, for a login that has failed or taken too long. */
 void login_lost(struct cl *cl, const char *why);
+/* After an identity that was once accepted has been refused and dropped. Ends the session if no login is left. */
+void login_revoked(struct cl *cl);
 
 /* cl_session.c: the driver's connection is to be dropped, for that reason, or is gone (NULL). Goes on with
  * the next server. */

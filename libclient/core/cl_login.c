@@ -34,6 +34,28 @@ void login_lost(struct cl *cl, const char *why)
 		session_ended(cl);
 }
 
+static bool has_identity(const struct cl *cl)
+{
+	const struct rt_list *lists[] = { &cl->identities, &cl->sent_auth, &cl->first,
+		&cl->waiting };
+	for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
+		rt_list_each (lists[i], l, next)
+			if (rt_list_entry(l, struct cl_request, in)->op == WIRE_OP_AUTH)
+				return true;
+	return false;
+}
+
+/* No call is waiting for that refusal. If the session went on, it would keep its locks, and its watches would fall
+ * silent, without the program ever learning why. */
+void login_revoked(struct cl *cl)
+{
+	if (cl->config.login_fn != NULL || has_identity(cl) || cl->told_session != cl->session_id)
+		return;
+	session_lost(cl, "the server no longer accepts the login");
+	if (!cl->over)
+		session_ended(cl);
+}
+
 void cl_login_failed(struct cl *cl, int64_t now_ms)
 {
 	cl->now_ms = now_ms;

@@ -517,7 +517,10 @@ bool reply_take(struct cl *cl, uint8_t *frame, size_t len)
 	} else if (r->page_len != 0 && h.err == 0) {
 		page_reply(cl, r, h.zxid, body, body_len);
 	} else {
+		bool is_revoked = r->flags & REQUEST_ACCEPTED && h.err == PANDO_AUTH_FAILED;
 		reply_tell(cl, r, &h, body, body_len);
+		if (is_revoked && !cl->over)
+			login_revoked(cl);
 		if (op == WIRE_OP_CLOSE_SESSION && !cl->over)
 			session_closed(cl, PANDO_CLOSED);
 	}

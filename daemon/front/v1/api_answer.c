@@ -25,7 +25,7 @@ static const struct {
 	{ ZK_SESSION_CLOSED_REQUIRE_SASL_AUTH, 401, "login_required",
 		"this server serves only callers who have logged in",
 		"use Basic authentication or a client certificate; HTTP has no SASL, so "
-		"enforce.auth.schemes must list digest or x509" },
+		"enforce.auth.schemes must list user, digest or x509" },
 	{ ZK_INVALID_ACL, 400, "bad_acl", "the ACL has an unknown scheme or a malformed id",
 		"correct it; the scheme auth also needs a login" },
 	{ ZK_BAD_ARGUMENTS, 400, "bad_request", "the server does not allow this on this path",

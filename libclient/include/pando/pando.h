@@ -501,7 +501,8 @@ int pando_set_acl_async(struct pando *c, const char *path, const struct pando_ac
 
 /* Adds an identity, for this and all later connections: scheme "digest" with "user:password", for
  * one. Also allowed before the start. It counts for requests made after it. PANDO_AUTH_FAILED: the
- * server refuses it; it is forgotten, the others stay. */
+ * server refuses it; it is forgotten, the others stay. If the last one is revoked later, the session
+ * expires. */
 int pando_add_auth(struct pando *c, const char *scheme, const void *credential,
 	size_t credential_len, int timeout_ms);
 int pando_add_auth_async(struct pando *c, const char *scheme, const void *credential,

@@ -14,9 +14,10 @@ import pandotest  # noqa: E402
 import web  # noqa: E402
 import zkwire  # noqa: E402
 from accounts import MARKING, PATH, basic, client, password, store, token  # noqa: E402
-from command import pando  # noqa: E402
+from command import TOOL, pando  # noqa: E402
 from logins import digest_id  # noqa: E402
 from pandotest import metric, wait_until  # noqa: E402
+from programs import Service  # noqa: E402
 from roles import ANN_HASH, SETTINGS, run_as  # noqa: E402
 from zkwire import NOAUTH, OK  # noqa: E402
 
@@ -101,7 +102,7 @@ def requiring(t):
     with t.server({**SETTINGS, "loginFailureDelayMs": 50, "enforce.auth.enabled": "true",
                    "enforce.auth.schemes": "digest"}) as server:
         warning = "any password is accepted on clientPort"
-        t.ok(warning in str(pando("-s", server.hosts, "doctor")), "the doctor warns")
+        t.ok(warning + "\\n" in str(pando("-s", server.hosts, "doctor")), "the doctor warns of the open port")
         stranger = client(server, "bob:any")
         store(server, "user root 1", password("other"))
         t.ok(stranger.silent_end(), "an unchecked login ends")
@@ -149,6 +150,25 @@ def side_doors(t):
                  [True, True, False, False, False], "the logs")
 
 
+def a_revoked_client_ends(t):
+    """The client reconnects by itself, and must not carry on in its session without a login."""
+    for more in {}, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "user"}:
+        with t.server({**QUICK, **more}) as server:
+            store(server, "user ann 1", password("pw"))
+            root = client(server, "root:secret")
+            root.must("create", "/own", b"", [(31, "user", "ann")])
+            words = [TOOL, "-s", server.hosts, "--session", "4s", "--auth", "digest:ann:pw"]
+            with Service([*words, "lock", "/l", "--", "sh", "-c", "echo held; exec sleep 600"]) as holder, \
+                    Service([*words, "watch", "/own"]) as watcher:
+                holder.wait_until(lambda: "held" in holder.output.text(), "the lock")
+                watcher.wait_until(lambda: root.must("set", "/own") and watcher.output.lines, "an event")
+                admin(t, server, "user delete ann")
+                for program in holder, watcher:
+                    wait_until(lambda: "no longer accepts" in program.output.text(), "the reason")
+                    t.ok(program.process.wait(60) != 0, "it fails")
+                wait_until(lambda: root.err("children", "/l") != OK or not root.must("children", "/l"), "the release")
+
+
 def retry_during_a_rotation(t):
     http = web.Port()
     with t.server({**QUICK, "httpAddress": http.address}) as server:
@@ -180,7 +200,7 @@ def old_level(t):
 
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (passwords, mapping, requiring, side_doors, retry_during_a_rotation, old_level):
+    for case in (passwords, mapping, requiring, side_doors, a_revoked_client_ends, retry_during_a_rotation, old_level):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

@@ -481,6 +481,17 @@ START_TEST(test_identities)
 	ck_assert(!peer_next(p, &next));
 	ck_assert_int_eq(g[2].result, PANDO_OK);
 	ck_assert_int_eq(g[0].calls + g[1].calls + g[2].calls, 3);
+	/* One of two may be revoked, as in a rotation. The last takes the session with it. */
+	for (int left = 2; left > 0; left--) {
+		ck_assert_int_eq(cl_session_id(p->cl), 7);
+		peer_drop(p);
+		for (peer_run(p); !p->open;)
+			peer_advance(p, 100);
+		peer_accept(p, 7, -1);
+		(void)peer_expect(p, WIRE_OP_AUTH);
+		peer_reply(p, WIRE_XID_AUTH, ZK_AUTH_FAILED, nothing);
+	}
+	ck_assert_int_eq(cl_state(p->cl), PANDO_STATE_EXPIRED);
 	peer_free(p);
 }
 END_TEST

@@ -266,7 +266,7 @@ static void check_passwords(struct doctor *d, int i)
 	struct rt_buf list;
 	rt_buf_init(&list, LIST_BYTES);
 	for (size_t k = 0; k < sizeof ports / sizeof ports[0]; k++)
-		if (value_of(d, i, ports[k]).set)
+		if (value_of(d, i, ports[k]).set && !is(d, i, ports[k], "0"))
 			rt_buf_fmt(&list, "%s%s", list.len > 0 ? ", " : "", ports[k]);
 	if (list.len > 0)
 		doctor_note(d, VERDICT_WARNING, i,

@@ -413,6 +413,7 @@ static void on_state(struct pando *c, enum pando_state state, void *arg)
 		up) /* behind this it sees what others have seen; not accepted: it stays unused */
 		l->spare = pando_sync_async(c, "/", 0, NULL, NULL) != PANDO_OK;
 	l->up = up;
+	l->has_expired |= state == PANDO_STATE_EXPIRED;
 	if (l == &l->app->main)
 		shell_state(l->app, state);
 }
@@ -655,6 +656,19 @@ static int links_of(struct app *a, struct link *ret[LINKS_MAX])
 	return n;
 }
 
+/* A command only learns that its session has ended. A new one will not help if the reason was the login. */
+static void process(struct app *a, struct link *l)
+{
+	char why[600];
+	l->has_expired = false;
+	pando_process(l->client);
+	if (!l->has_expired)
+		return;
+	pando_trouble(l->client, why, sizeof why);
+	if (strstr(why, " login") != NULL)
+		app_warn(a, "%s; check the credentials", why);
+}
+
 int app_turn(struct app *a, int timeout_ms, int fd)
 {
 	struct link *links[LINKS_MAX];
@@ -690,7 +704,7 @@ int app_turn(struct app *a, int timeout_ms, int fd)
 		return INTERRUPTED;
 	for (int i = 0; i < count; i++)
 		if (fds[i].revents != 0)
-			pando_process(links[i]->client);
+			process(a, links[i]);
 	return OK;
 }
 

@@ -23,6 +23,7 @@ struct link {
 		lanes; /* LINK_LANES more to the same servers, once app_lane has made them, or NULL */
 	struct keyspaces *keyspaces; /* once keyspaces_load has read them, or NULL */
 	unsigned turn; /* whose is next */
+	bool has_expired; /* in this turn */
 	bool spare;    /* a lane that was never up: nothing waits for it */
 };
 enum { LINK_LANES = 11 };
