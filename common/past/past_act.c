@@ -44,7 +44,9 @@ static bool changes_data(const struct pando_change *c)
 		return node_is_durable(before) || before == NODE_LEASED;
 	if (node->stat->container && c->kind == PANDO_CHANGE_CREATED)
 		return false;
-	return before == after && node_is_durable(after);
+	/* A leased key's heartbeats come through etcd's port, whose callers have no session. */
+	return before == after &&
+	       (node_is_durable(after) || (after == NODE_LEASED && c->session_id != 0));
 }
 
 static void begin(struct past_act *act, const struct pando_change *change)

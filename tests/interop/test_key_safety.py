@@ -184,6 +184,33 @@ def spellings(t, server):
     t.ok("old" in tool.must("log", "-v", "/etcd/odd/100%"), "the other keys")
 
 
+def a_trailing_slash(t, server):
+    tool = Tool(t, server)
+    for key in "f/x", "f/x/":
+        server.consul.put(key, key.encode())
+    etcdctl(server, "put", "/d/", "folder")
+    t.eq([tool.must("get", path) for path in ("/consul/f/x", "/consul/f/x/", "/etcd/d/")], ["f/x", "f/x/", "folder"],
+         "it is part of the key")
+    tool.must("cp", "/consul/f/x/", "/consul/copy")
+    t.eq(entry(server, "copy")[0], b"f/x/", "cp")
+    t.eq([step["path"] for step in tool.json("undo", "-n", "/consul/f/x/")["steps"]], ["/consul/f/x/=", "/consul/f/x"],
+         "undo")
+    tool.must("delete", "/consul/f/x/")
+    for words in ["delete"], ["delete", "-r"], ["get"]:
+        tool.fails(NO_NODE, "no such node", *words, "/consul/copy/")
+    tool.fails(NO_NODE, "no such node", "mv", "/consul/copy/", "/consul/moved")
+    t.eq((entry(server, "f/x"), entry(server, "f/x/")), ((b"f/x", 0, None), None), "the other key stays")
+
+
+def a_set_of_a_leased_key_is_an_act(t, server):
+    tool, lease = Tool(t, server), grant(server)
+    etcdctl(server, "put", "/app/k", "good", "--lease", lease)
+    tool.must("create", "/etcd/app/other", "keep")
+    tool.must("set", "/etcd/app/k", "oops")
+    tool.must("undo", "-y", "/etcd/app")
+    t.eq(pairs(server, ""), {b"/app/k": (b"good", int(lease, 16)), b"/app/other": (b"keep", 0)}, "the keys")
+
+
 def on_a_new_server(t, case):
     with serve(t) as server:
         case(t, server)
@@ -193,7 +220,8 @@ def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     etcd_cluster.need(etcdctl="etcd-client")
     for case in (an_import_spares_other_keyspaces, no_revision_falls, a_locked_key_is_copied, a_locked_key_is_restored,
-                 no_lock_or_earlier_life_comes_back, locks_are_found, spellings):
+                 no_lock_or_earlier_life_comes_back, locks_are_found, spellings, a_trailing_slash,
+                 a_set_of_a_leased_key_is_an_act):
         t.run(case.__name__.replace("_", " "), on_a_new_server, case)
     t.finish()
 

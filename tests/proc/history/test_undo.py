@@ -73,6 +73,35 @@ def many_matches(t, tool, client):
     t.eq(steps(tool, "-y", "/many/a*"), sorted(("create", path) for path in paths[:250]), "only those that match")
 
 
+def half_of_a_move(t, tool, client):
+    tool.must("create", "-p", "/m/a/x", "v")
+    tool.must("quota", "set", "-N", "20", "/m/a")
+    command.expect(t, command.pando("-s", tool.server.hosts, "mv", "/m/a", "/m/b"), 0, "quota")
+    tool.fails(USAGE, "also deleted /m/a,", "undo", "-y", "/m/b")
+    tool.must("undo", "-y", "/m/b", "/m/a")
+    t.eq((client.must("children", "/m"), tool.must("get", "/m/a/x")), (["a"], "v"), "both halves")
+
+
+def names_that_look_like_patterns(t, tool, client):
+    client.must("multi", [("create", path, b"") for path in ("/odd", "/odd/a[1]", "/odd/a1")])
+    t.eq(steps(tool, "-n", "/odd/a[1]"), [("delete", "/odd/a[1]")], "an existing name is no pattern")
+    t.eq(steps(tool, "-n", "/odd/a[12]"), [("delete", "/odd/a1")], "another is")
+    t.ok(b"/typo matches no node" in tool.run("undo", "-n", "/odd", "/typo")[2], "a mistyped path among others")
+
+
+def the_rest_of_an_undo(t, tool, client):
+    client.must("create", "/rest")
+    for i in range(4):
+        client.must("create", "/rest/%d" % i, b"x" * 600000)
+    tool.must("delete", *("/rest/%d" % i for i in range(4)))
+    tool.must("quota", "set", "-N", "3", "/rest")
+    advice = tool.run("undo", "-y", "/rest")[2].decode().rpartition("for the rest, use ")[2].split()
+    tool.must("quota", "delete", "/rest")
+    client.must("create", "/rest/colleague")
+    t.eq(tool.run("undo", "-y", *advice, "/rest")[0], 0, advice)
+    t.eq(sorted(client.must("children", "/rest")), ["0", "1", "2", "3", "colleague"], "others' writes stay")
+
+
 def the_question(t, tool, client):
     tool.must("create", "/asked", "old")
     tool.must("set", "/asked", "new")
@@ -110,11 +139,13 @@ def why_after_two_lives_in_one_transaction(t, tool, client):
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     port = web.Port()
-    settings = {"unsafeNoFsync": "yes", "maxSessionTimeout": 600000, "etcdAddress": port.address}
+    settings = {"unsafeNoFsync": "yes", "maxSessionTimeout": 600000, "etcdAddress": port.address,
+                "enforceQuota": "true"}
     with t.server(settings) as server, server.client(timeout=600000) as client:
         server.etcd = port
         pandotest.wait_until(lambda: port.status("/health") == 200, "the start")
-        for case in (a_large_delete, the_bounds_of_an_act, a_namespace, many_matches, the_question,
+        for case in (a_large_delete, the_bounds_of_an_act, a_namespace, many_matches, half_of_a_move,
+                     names_that_look_like_patterns, the_rest_of_an_undo, the_question,
                      why_after_many_requeues, why_after_two_lives_in_one_transaction):
             t.run(case.__name__.replace("_", " "), case, command.Tool(t, server), client)
     t.finish()

@@ -91,7 +91,9 @@ int app_parse(struct call *c, const char *cwd, char *const *words, int n)
 					: "");
 			r = -1;
 		}
-		while (!(c->cmd->flags & CMD_SLASH) && len > 1 && path[len - 1] == '/')
+		/* It may be part of a key, so spelling_resolve takes it away. */
+		bool keeps_slash = c->cmd->flags & (CMD_SLASH | CMD_KEY | CMD_SUBTREE);
+		while (!keeps_slash && len > 1 && path[len - 1] == '/')
 			path[--len] = 0;
 	}
 	return r;

@@ -302,7 +302,7 @@ static const struct cmd cmds[] = {
 	{ "diff", "PATH", "compare a subtree at two points in time", diff_opts, diff_command,
 		CMD_SUBTREE },
 	{ "undo", "PATH...", "take back the last act in subtrees, which may have wildcards",
-		undo_opts, undo_command, 0 },
+		undo_opts, undo_command, CMD_SLASH },
 	{ "restore", "PATH", "return a subtree to an earlier state", restore_opts, restore_command,
 		CMD_SUBTREE },
 	{ "history status", "", "show how far back the server's history reaches, and its gaps",

@@ -40,6 +40,7 @@ struct restore {
 	size_t done;                 /* writes that are applied */
 	size_t transactions;         /* likewise */
 	size_t raised;               /* counters that a transaction has raised */
+	bool is_in_doubt;            /* the last transaction may have been applied as well */
 	int64_t last_zxid;
 };
 
@@ -231,6 +232,7 @@ static int run_transaction(struct restore *x, size_t end, bool guard_all)
 		x->raised = raises;
 		x->transactions++;
 	}
+	x->is_in_doubt = !k->answered || k->result == PANDO_UNKNOWN;
 	ask_free(k);
 	pando_multi_free(m);
 	return r;
@@ -547,11 +549,12 @@ static int plan_and_run(struct restore *x, const struct call *c, int64_t since)
 	}
 	if (r == CONFLICT)
 		r = (x->allows_writers ? OK : check_unchanged(x, x->base)) ?: fail_changed(x, NULL);
-	if (r != OK && x->done > 0)
+	if (r != OK && (x->done > 0 || x->is_in_doubt))
 		app_warn(x->app,
-			"%zu of %zu writes were applied; remove the cause and run it again, "
+			"%s%zu of %zu writes were applied; remove the cause and run it again, "
 			"or undo them with %s 0x%llx",
-			x->done, x->plan.write_count, undo_option(x), (unsigned long long)x->base);
+			x->is_in_doubt ? "at least " : "", x->done, x->plan.write_count,
+			undo_option(x), (unsigned long long)x->base);
 	return r == OK ? raise_counters(x) : r;
 }
 
@@ -579,7 +582,7 @@ int restore_check_writes(struct app *a, const struct call *c, const char *name,
 }
 
 int restore_write(struct app *a, const struct call *c, const char *name,
-	const struct past_plan *plan, int64_t at, size_t *ret_transactions)
+	const struct past_plan *plan, const char *resume, size_t *ret_transactions)
 {
 	struct restore x = restore_of(a, name);
 	x.plan = *plan;
@@ -588,9 +591,9 @@ int restore_write(struct app *a, const struct call *c, const char *name,
 	*ret_transactions = x.transactions;
 	if (r == CONFLICT)
 		r = fail_changed(&x, NULL);
-	if (r != OK && x.done > 0)
-		app_warn(a, "%zu of %zu writes were applied; for the rest, use --since 0x%llx",
-			x.done, plan->write_count, (unsigned long long)at);
+	if (r != OK && (x.done > 0 || x.is_in_doubt))
+		app_warn(a, "%s%zu of %zu writes were applied; for the rest, use %s",
+			x.is_in_doubt ? "at least " : "", x.done, plan->write_count, resume);
 	return r == OK ? raise_counters(&x) : r;
 }
 

@@ -16,9 +16,10 @@ int restore_check_plan(
 /* Refuses what the options do not allow, and warns if the writes will not be atomic. */
 int restore_check_writes(struct app *a, const struct call *c, const char *name,
 	const struct past_plan *plan, size_t *ret_transactions);
-/* Makes the writes, each only if its node is as the plan saw it. `at` is the zxid that they return to. */
+/* Makes the writes, each only if its node is as the plan saw it. `resume` is the options that would finish
+ * them. */
 int restore_write(struct app *a, const struct call *c, const char *name,
-	const struct past_plan *plan, int64_t at, size_t *ret_transactions);
+	const struct past_plan *plan, const char *resume, size_t *ret_transactions);
 /* Fails if the history lacked something that the plan needed. */
 int restore_check_known(struct app *a, const struct past_plan *plan);
 

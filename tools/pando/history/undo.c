@@ -31,6 +31,7 @@ struct undo {
 	struct past_act act;
 	struct past_who who;
 	int64_t at, base;
+	struct rt_buf options; /* that select the same changes in a later call */
 	struct subtree *subtrees;
 	size_t subtree_count;
 	struct past_plan plan; /* points into those */
@@ -41,16 +42,39 @@ static bool has_system_nodes(const struct undo *u) { return *link_chroot(&u->app
 
 /* ---- What to take back ---- */
 
-static void add_patterns(struct undo *u, const char *path)
+/* A path that names a node, now or in the history, is no pattern. */
+static int add_patterns(struct undo *u, const char *path, bool is_alone)
 {
 	struct spellings s = spellings_of(&u->app->main, path);
+	bool is_plain = pattern_top(path) == strlen(path), is_known = is_plain && is_alone;
+	int r = restore_check_path(u->app, s.path[0]);
+	for (size_t i = 0; r == OK && !is_known && i < s.count; i++)
+		r = spelling_is_known(u->app, s.path[i], true, &is_known);
+	if (r == OK && is_plain && !is_known)
+		app_warn(u->app, "%s matches no node, now or in the history", path);
 	for (size_t i = 0; i < s.count; i++) {
+		size_t len = strlen(s.path[i]);
 		if (!spelling_is_valid(&u->app->main, s.path[i]))
 			continue;
-		patterns_add(&u->patterns, s.path[i], strlen(s.path[i]));
-		patterns_add_subtree(&u->tops, s.path[i], pattern_top(s.path[i]));
+		if (is_known)
+			patterns_add_literal(&u->patterns, s.path[i]);
+		else
+			patterns_add(&u->patterns, s.path[i], len);
+		patterns_add_subtree(&u->tops, s.path[i], is_known ? len : pattern_top(s.path[i]));
 	}
 	spellings_done(&s);
+	return r;
+}
+
+/* As closely as --by can name the author. */
+static void note_author(struct undo *u, const struct pando_change *change)
+{
+	if (change->session_id != 0)
+		rt_buf_fmt(&u->options, "--by 0x%llx ", (unsigned long long)change->session_id);
+	else if (change->address != NULL)
+		rt_buf_fmt(&u->options, "--by ip:%s ", change->address);
+	else
+		rt_buf_str(&u->options, "--by AUTHOR ");
 }
 
 static void take_change(struct undo *u, const struct pando_change *change)
@@ -61,6 +85,8 @@ static void take_change(struct undo *u, const struct pando_change *change)
 		return;
 	if ((!u->finds_act || past_act_add(&u->act, change)) && u->roots.count <= ROOTS_MAX)
 		patterns_add_subtree(&u->roots, change->path, len);
+	if (u->act.author != NULL && u->options.len == 0)
+		note_author(u, change);
 }
 
 struct cursor {
@@ -123,8 +149,8 @@ static int check_act_is_whole(const struct undo *u)
 		return OK;
 	return app_fail(u->app, NO_HISTORY,
 		"%s: the last act may have begun before the history does, so nothing was changed; "
-		"to take back what is recorded, use --since 0x%llx",
-		u->name, (unsigned long long)u->at);
+		"to take back what is recorded, use %s",
+		u->name, (const char *)u->options.p);
 }
 
 static int find(struct undo *u, const struct call *c)
@@ -136,19 +162,20 @@ static int find(struct undo *u, const struct call *c)
 	if (r == OK && !u->finds_act)
 		r = history_point(a, &clock, "--since", call_value(c, OPT_FROM), &u->at);
 	r = r ?: keyspaces_load(a, &a->main);
-	for (int i = 0; r == OK && i < c->n; i++) {
-		add_patterns(u, c->args[i]);
-		r = restore_check_path(a, c->args[i]);
-	}
+	for (int i = 0; r == OK && i < c->n; i++)
+		r = add_patterns(u, c->args[i], c->n == 1);
 	r = r ?: find_changes(u);
 	if (r == OK && u->roots.count == 0)
 		return app_fail(a, NO_NODE, "%s: no recorded change of data matches; see `log -r`",
 			u->name);
-	if (r != OK || !u->finds_act)
-		return r;
-	u->who = u->act.who;
-	u->at = u->act.after_zxid;
-	return check_act_is_whole(u);
+	if (u->finds_act) {
+		u->who = u->act.who;
+		u->at = u->act.after_zxid;
+	} else if (call_has(c, OPT_BY)) {
+		rt_buf_str(&u->options, "the same --by and ");
+	}
+	rt_buf_fmt(&u->options, "--since 0x%llx%c", (unsigned long long)u->at, 0);
+	return r == OK && u->finds_act ? check_act_is_whole(u) : r;
 }
 
 /* ---- The plan ---- */
@@ -199,6 +226,43 @@ static int make_plan(struct undo *u)
 	return r;
 }
 
+static bool deletes_elsewhere(const struct undo *u, const struct pando_change *c)
+{
+	return c->kind == PANDO_CHANGE_DELETED && c->before->key_role != PANDO_ROLE_DIRECTORY &&
+	       node_is_durable(node_class_of(c->before)) &&
+	       patterns_match(&u->patterns, c->path) == 0;
+}
+
+/* Undoing only the creates of a move would delete the only copy. */
+static int check_is_no_half_move(const struct undo *u)
+{
+	bool deletes = false;
+	for (size_t i = 0; i < u->plan.write_count; i++)
+		deletes |= u->plan.steps[i].action == PAST_DELETE;
+	if (!deletes || !u->finds_act)
+		return OK;
+	struct history_scan scan = {
+		.query = { .path = "/",
+			.scope = PANDO_SCOPE_SUBTREE,
+			.flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL,
+			.from = position_after(u->act.last_zxid - 1),
+			.to = position_after(u->act.last_zxid) },
+		.optional = true,
+	};
+	const struct pando_change *change;
+	int r;
+	while ((r = history_next(u->app, &scan, &change)) == OK && change != NULL &&
+		!deletes_elsewhere(u, change))
+		continue;
+	if (r == OK && change != NULL)
+		r = app_fail(u->app, USAGE,
+			"%s: the last act also deleted %s, as a move does, so nothing was changed; "
+			"name the source too, or undo only this half with %s",
+			u->name, change->path, (const char *)u->options.p);
+	history_scan_done(&scan);
+	return r;
+}
+
 /* ---- Showing and running it ---- */
 
 static void show_plan(const struct undo *u, struct out *o, size_t limit, bool with_authors)
@@ -232,7 +296,10 @@ static void report(const struct undo *u, bool dry_run, size_t transactions)
 		js_close(o, '}');
 		js_end(o);
 	} else if (writes == 0) {
-		out_str(o, u->plan.step_count > 0 ? "nothing else to undo\n" : "nothing to undo\n");
+		out_str(o,
+			u->plan.step_count > 0
+				? "nothing else to undo\n"
+				: "nothing to undo; for a node that expired, see `why` and `get --at`\n");
 	} else {
 		out_fmt(o, "%s with %zu write%s in %zu transaction%s\n",
 			dry_run ? "would be undone" : "undone", writes, writes == 1 ? "" : "s",
@@ -256,7 +323,8 @@ static int run(const struct undo *u, const struct call *c)
 		r = asks ? confirm(a, "Undo it?")
 			 : app_fail(a, USAGE, "nothing was changed; confirm with --yes");
 	if (r == OK && writes)
-		r = restore_write(a, c, u->name, &u->plan, u->at, &transactions);
+		r = restore_write(
+			a, c, u->name, &u->plan, (const char *)u->options.p, &transactions);
 	if (r != OK)
 		return r;
 	report(u, call_has(c, 'n'), transactions);
@@ -270,7 +338,9 @@ int undo_command(struct app *a, const struct call *c)
 		.finds_act = !call_has(c, OPT_FROM),
 		.who = { .kind = PAST_WHO_ANYBODY },
 		.at = -1 };
-	int r = find(&u, c) ?: make_plan(&u) ?: run(&u, c);
+	rt_buf_init(&u.options, SIZE_MAX);
+	int r = find(&u, c) ?: make_plan(&u) ?: check_is_no_half_move(&u) ?: run(&u, c);
+	rt_buf_done(&u.options);
 	past_authors_done(&u.authors);
 	past_plan_done(&u.plan);
 	for (size_t i = 0; i < u.subtree_count; i++) {

@@ -17,16 +17,25 @@ static void add(struct spellings *s, struct rt_buf *path)
 	rt_buf_clear(path);
 }
 
+char *spelling_trimmed(const char *path)
+{
+	char *copy = tree_path_copy(path);
+	for (size_t len = strlen(copy); len > 1 && copy[len - 1] == '/';)
+		copy[--len] = '\0';
+	return copy;
+}
+
 struct spellings spellings_of(const struct link *l, const char *path)
 {
-	struct spellings s = { { tree_path_copy(path) }, 1 };
-	const struct keyspace *ks = keyspace_of(l, path);
-	if (ks == NULL || strlen(path) <= strlen(ks->root) + 1 || keyspace_reserves(l, path))
+	struct spellings s = { { spelling_trimmed(path) }, 1 };
+	const struct keyspace *ks = keyspace_of(l, s.path[0]);
+	if (ks == NULL || strlen(path) <= strlen(ks->root) + 1 || keyspace_reserves(l, s.path[0]))
 		return s;
 	struct key_root root = keyspace_key_root(ks);
 	struct rt_buf prefix, out;
 	rt_buf_init(&prefix, SIZE_MAX);
 	rt_buf_init(&out, SIZE_MAX);
+	bool has_slash = strcmp(path, s.path[0]) != 0;
 	rt_buf_fmt(&prefix, "%s/", path + root.path.len);
 	if (!names_a_key(path) && state_path_valid(rt_slice_str(path))) {
 		rt_buf_fmt(&out, "%s=", path);
@@ -36,7 +45,7 @@ struct spellings spellings_of(const struct link *l, const char *path)
 		size_t len = prefix.len - skip;
 		key_path(root, rt_slice_of(prefix.p + skip, len - 1), &out);
 		add(&s, &out);
-		key_directory_path(root, rt_slice_of(prefix.p + skip, len), &out);
+		key_directory_path(root, rt_slice_of(prefix.p + skip, len - has_slash), &out);
 		add(&s, &out);
 	}
 	rt_buf_done(&prefix);
@@ -148,7 +157,9 @@ static int may_be_respelled(struct app *a, const char *path, unsigned flags, boo
 int spelling_find(struct app *a, const char *path, unsigned flags, char **ret)
 {
 	bool may_differ;
-	int r = may_be_respelled(a, path, flags, &may_differ);
+	char *trimmed = spelling_trimmed(path);
+	int r = may_be_respelled(a, trimmed, flags, &may_differ);
+	rt_free(trimmed);
 	struct spellings s = spellings_of(&a->main, path);
 	size_t chosen = 0;
 	if (r == OK && may_differ && s.count > 1)

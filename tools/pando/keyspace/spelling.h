@@ -8,11 +8,13 @@
 enum { SPELLINGS_MAX = 6 };
 
 struct spellings {
-	char *path[SPELLINGS_MAX]; /* all different; the first is the path as it was given */
+	char *path[SPELLINGS_MAX]; /* all different; the first is the trimmed path */
 	size_t count;
 };
 
-/* The nodes that a path may mean, by the keyspaces that have been loaded. */
+/* The path without slashes at its end, for rt_free. */
+char *spelling_trimmed(const char *path);
+/* The nodes that a path may mean, by the keyspaces that have been loaded. A slash at its end is part of a key. */
 struct spellings spellings_of(const struct link *l, const char *path);
 void spellings_done(struct spellings *s);
 
@@ -27,7 +29,7 @@ char *spelling_of_new(const struct link *l, const char *path, bool is_key, bool 
 
 /* Whether there is such a node, or with `with_past` a recorded change at or below it. */
 int spelling_is_known(struct app *a, const char *path, bool with_past, bool *ret);
-/* Sets *ret in any case, for rt_free: to the spelling that exists, or else to the path. `flags` are a command's. */
+/* Sets *ret in any case, for rt_free: to the spelling that exists, or else to the first. `flags` are a command's. */
 int spelling_find(struct app *a, const char *path, unsigned flags, char **ret);
 /* Does that to the call's paths, if its command has CMD_KEY or CMD_SUBTREE. */
 int spelling_resolve(struct app *a, struct call *c);

@@ -31,6 +31,7 @@ struct copy {
 	size_t count;
 	size_t done; /* steps */
 	size_t transactions;
+	bool is_in_doubt; /* the last transaction may have been applied as well */
 	struct losses losses;
 };
 
@@ -131,9 +132,11 @@ static int find_paths(struct copy *x, const struct call *c)
 		return app_fail(a, NOT_EMPTY, "%s has children; use -r to copy them too", x->from);
 	bool is_key = keyspace_of(&a->main, x->from) != NULL ? names_a_key(x->from)
 							     : stat.num_children == 0;
-	x->to = spelling_of_new(&a->main, c->args[1], is_key,
+	char *to = spelling_trimmed(c->args[1]);
+	x->to = spelling_of_new(&a->main, to, is_key,
 		spelling_is_unslashed(&a->main, x->from) &&
 			!spelling_is_unslashed(&a->main, c->args[0]));
+	rt_free(to);
 	if (path_is_within(rt_slice_str(x->to), rt_slice_str(x->from)))
 		return app_fail(
 			a, USAGE, "%s is within %s; choose a path outside it", x->to, x->from);
@@ -219,6 +222,7 @@ static int run_transaction(struct copy *x, uint8_t *parts)
 		r = fail_changed(x);
 	if (r == OK)
 		x->done = end;
+	x->is_in_doubt = !k->answered || k->result == PANDO_UNKNOWN;
 	ask_free(k);
 	pando_multi_free(m);
 	return r;
@@ -241,7 +245,11 @@ static int write_all(struct copy *x)
 	while (r == OK && x->done < step_count(x))
 		r = run_transaction(x, parts);
 	rt_free(parts);
-	if (r != OK && x->done >= x->count)
+	if (x->is_in_doubt && x->done < x->count)
+		app_warn(x->app,
+			"the last transaction may have been applied; compare %s with %s before you delete either",
+			x->from, x->to);
+	else if (r != OK && x->done >= x->count)
 		app_warn(x->app,
 			"the copy at %s is whole, but part of %s remains, and may be newer", x->to,
 			x->from);
@@ -259,6 +267,20 @@ static bool has_secret(const struct copy *x)
 		if (item_has_secret(x->nodes[i].item))
 			return true;
 	return false;
+}
+
+static int warn_of_quota(const struct copy *x)
+{
+	struct rt_buf path;
+	int result = PANDO_NO_NODE;
+	rt_buf_init(&path, SIZE_MAX);
+	rt_buf_fmt(&path, "/zookeeper/quota%s%c", x->from, 0);
+	int r = tree_stat(x->app, &x->app->main, (const char *)path.p, &result, NULL);
+	rt_buf_done(&path);
+	if (r == OK && result == PANDO_OK)
+		app_warn(x->app, "quotas stay at %s; see `quota get`, and set them for %s", x->from,
+			x->to);
+	return r;
 }
 
 static void report(const struct copy *x, bool dry_run)
@@ -298,6 +320,8 @@ static int run(struct app *a, const struct call *c, bool moves)
 			"%s needs %zu transactions, so others would see it half done; "
 			"stop its writers, and allow that with --split",
 			x.from, x.transactions);
+	if (r == OK && moves)
+		r = warn_of_quota(&x);
 	if (r == OK && !call_has(c, 'n'))
 		r = write_all(&x);
 	if (r == OK)

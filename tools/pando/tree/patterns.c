@@ -6,10 +6,22 @@
 #include "common/text/path.h"
 #include "schema/runtime/rt_mem.h"
 
+#define SPECIAL "*?[\\"
+
 void patterns_add(struct patterns *list, const char *pattern, size_t len)
 {
 	list->all = rt_realloc(list->all, (list->count + 1) * sizeof *list->all);
 	list->all[list->count++] = memcpy(rt_calloc(1, len + 1), pattern, len);
+}
+
+void patterns_add_literal(struct patterns *list, const char *path)
+{
+	char *quoted = rt_alloc(2 * strlen(path) + 1), *to = quoted;
+	for (; *path != '\0'; *to++ = *path++)
+		if (strchr(SPECIAL, *path) != NULL)
+			*to++ = '\\';
+	patterns_add(list, quoted, (size_t)(to - quoted));
+	rt_free(quoted);
 }
 
 void patterns_add_subtree(struct patterns *list, const char *path, size_t len)
@@ -60,6 +72,6 @@ size_t patterns_match(const struct patterns *list, const char *path)
 
 size_t pattern_top(const char *pattern)
 {
-	size_t plain = strcspn(pattern, "*?[\\");
+	size_t plain = strcspn(pattern, SPECIAL);
 	return pattern[plain] == '\0' ? plain : path_parent(rt_slice_of(pattern, plain + 1)).len;
 }
