@@ -6,10 +6,11 @@
 #include <pthread.h>
 #include <sasl/sasl.h>
 #include <string.h>
+#include <time.h>
 
 #include "libclient/loop/lp_sasl.h"
 
-enum { CALLBACKS = 5 };
+enum { CALLBACKS = 5, EXIT_WAIT_S = 1 };
 
 struct lp_mechanism {
 	sasl_conn_t *conn;
@@ -24,6 +25,17 @@ static pthread_mutex_t library_lock = PTHREAD_MUTEX_INITIALIZER;
 /* The thread that held it at a fork does not exist in the child, which may make clients of its own. */
 static void reset_lock(void) { pthread_mutex_init(&library_lock, NULL); }
 static void watch_forks(void) { (void)pthread_atfork(NULL, NULL, reset_lock); }
+
+/* A login's thread may outlive its client, and Kerberos aborts if it is called after its destructors. This one runs
+ * before those, and keeps the lock for good. A thread that holds the lock for longer is asleep on a KDC that does not
+ * answer, which must not keep the program from ending. */
+__attribute__((destructor)) static void stop_logins(void)
+{
+	struct timespec until;
+	clock_gettime(CLOCK_REALTIME, &until);
+	until.tv_sec += EXIT_WAIT_S;
+	(void)pthread_mutex_timedlock(&library_lock, &until);
+}
 
 bool lp_sasl_is_built(void) { return true; }
 

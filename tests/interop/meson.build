@@ -80,7 +80,10 @@ test('migrating', debian_python, args: [files('test_migrating.py')], env: tool_e
   suite: ['fast', 'interop', 'jars'], timeout: 900)
 
 if with_sasl
-  test('sasl', debian_python, args: [files('test_sasl.py')], env: tool_env, depends: [pandod_exe, pando_exe],
+  slow_exit = shared_module('slow_exit', 'slow_exit.c', name_prefix: '', override_options: ['b_sanitize=none'],
+    dependencies: cc.find_library('dl', required: false), build_by_default: false)
+  test('sasl', debian_python, args: [files('test_sasl.py')], depends: [pandod_exe, pando_exe, slow_exit],
+    env: tool_env + {'PANDO_SLOW_EXIT': slow_exit.full_path()},
     suite: ['fast', 'interop', 'jars'], timeout: 600)
   test('confined', debian_python, args: [files('test_confined.py')], env: tool_env, depends: [pandod_exe, pando_exe],
     suite: ['fast', 'interop', 'jars'], timeout: 900)

@@ -103,6 +103,12 @@ def with_pando(t, realm, server):
     t.ok(line and OTHER_SERVICE in line, "the log has the cause: %s" % line)
 
 
+def exit_during_login(t, realm, server):
+    status, text = pando(server, "--kerberos-service", OTHER_SERVICE, "whoami", KRB5CCNAME=realm.kinit(USER),
+                         LD_PRELOAD=os.environ["PANDO_SLOW_EXIT"])
+    t.ok(status == 7 and "the login thread is held up" in text, "a refusal, not a crash: %d %s" % (status, text))
+
+
 def replay_cache(t, realm):
     """TMPDIR stands in for /var/tmp, which a container's read-only root makes just as unusable."""
     settings = {JAAS: write(realm, "replay.conf", "Server { %s };" % realm.login_module(SERVICE))}
@@ -175,6 +181,7 @@ def main():
         jaas = write(realm, "server.conf", "Server {\n%s\n%s\n};\n" % (realm.login_module(SERVICE), USERS))
         with runner.server({JAAS: jaas, "sessionRequireClientSASLAuth": "true", **PROVIDER}) as server:
             runner.run("the pando command", with_pando, realm, server)
+            runner.run("an exit before the login's thread has ended", exit_during_login, realm, server)
             runner.run("kazoo", with_kazoo, realm, server)
             runner.run("Java", with_java, realm, server)
         runner.run("short names and a superuser", short_names, realm)
