@@ -193,7 +193,7 @@ void server_look(struct sim_server *s)
 		if (p->fed[i] < p->batch_count || p->ask_count > 0 || srv_has_work(p->shards[i]) ||
 			s->serves == p->leaderless || released)
 			soon(s, &s->io[i]);
-		else if (!sim_is_set(&s->io[i]) && !rt_list_empty(&s->conns))
+		else if (!sim_is_set(&s->io[i]) && (!rt_list_empty(&s->conns) || has_client(s)))
 			sim_after(s->sim, &s->io[i], SWEEP_US);
 		int64_t alarm_ms = srv_wake_at_ms(p->shards[i]);
 		if (alarm_ms != INT64_MAX &&
