@@ -84,6 +84,13 @@ START_TEST(test_an_old_ensemble_refuses_writes)
 	keys_send_grant(ann, 1, 1000);
 	keys_send_range(ann, &(struct keys_range){ .span = ALL_KEYS });
 	ck_heard(ann, "OLD_ENSEMBLE\nOLD_ENSEMBLE\nOK of 0\n");
+
+	/* Only after a barrier. */
+	keys_send_put(ann, "/k", "x");
+	while (inproc_io(p, 0))
+		continue;
+	ck_assert_str_eq(keys_told(ann), "");
+	ck_heard(ann, "OLD_ENSEMBLE\n");
 }
 END_TEST
 

@@ -394,6 +394,8 @@ static enum served serve_with_view(
 static bool waits_for_barrier(const struct key_request *q)
 {
 	int32_t op = q->header->op;
+	if (q->refusal == KEYS_STATUS_OLD_ENSEMBLE)
+		return true; /* this member may have missed the end of the upgrade */
 	return (q->space.flags & KEYS_SPACE_FLAG_STALE) == 0 &&
 	       (op == WIRE_OP_PANDO_KEYS_READ || op == WIRE_OP_PANDO_KEYS_LEASES ||
 		       op == WIRE_OP_PANDO_KEYS_WATCH);
