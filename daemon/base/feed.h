@@ -38,7 +38,7 @@ enum change_kind {
 	CHANGE_SESSION_ATTACHED, /* or terminated, by its generation and its entry's cause */
 	CHANGE_SESSION_NUMBER, /* writes of it were applied: the number of the last one */
 	CHANGE_SESSION_CLOSED,
-	CHANGE_LIST_ADDED,   /* an access control list that no node had before */
+	CHANGE_LIST_ADDED,   /* an access control list that no node had before; it replaces any with its number */
 	CHANGE_LIST_DROPPED, /* one that no node has any more */
 	CHANGE_RESULTS, /* results of numbered writes are remembered: a new row, or more in one */
 	CHANGE_RESULTS_DROPPED,

@@ -162,6 +162,19 @@ void loading_done(struct state *s)
 	s->loading = NULL;
 }
 
+/* Releases up to 0.3.0 could leave the row of a dropped ACL in the file. The stored digest does not include it, and so
+ * still proves that no node is missing. The next ACL with that number overwrites the row. */
+static void drop_unused_lists(struct state *s)
+{
+	for (uint32_t i = 1; i < s->acls.cap; i++) {
+		if (s->acls.lists[i] != NULL && s->acls.lists[i]->refs == 0) {
+			acl_ref(&s->acls, i);
+			acl_unref(s, i);
+		}
+	}
+	s->touched_lists.count = 0; /* only entries put changes into the feed */
+}
+
 bool state_loaded(struct state *s, int64_t zxid, int64_t next_node_id, uint64_t digest)
 {
 	bool complete = s->counts.nodes != 0 && last_id(s) < next_node_id;
@@ -173,10 +186,7 @@ bool state_loaded(struct state *s, int64_t zxid, int64_t next_node_id, uint64_t 
 		return false;
 	s->zxid = zxid;
 	s->next_node_id = next_node_id;
-	/* lists that no node has: nothing would ever drop them */
-	for (uint32_t i = 1; i < s->acls.cap; i++)
-		if (s->acls.lists[i] != NULL && s->acls.lists[i]->refs == 0)
-			return false;
+	drop_unused_lists(s);
 	return complete && ledgers_loaded(s) && tree_find(s, rt_slice_str("/zookeeper")) != 0 &&
 	       s->digest == digest;
 }

@@ -200,6 +200,9 @@ static void check_same(struct state *s, struct rows *r, const struct feed_mark *
 	struct state *t = state_new_empty(77);
 	for (size_t i = 0; i < r->list_count; i++)
 		ck_assert(state_load_list(t, &r->lists[i]));
+	struct disk_acls unused = { .id = 300, .entries = r->lists[0].entries };
+	if (mark->zxid % 2 == 0) /* as earlier releases may have left it behind */
+		ck_assert(state_load_list(t, &unused));
 	for (size_t i = 0; i < r->session_count; i++)
 		ck_assert(state_load_session(t, &r->sessions[i]));
 	for (size_t i = 0; i < r->ended_count; i++)

@@ -135,11 +135,11 @@ static void change_session(struct world *w, struct feed_batch *b, size_t i)
 	c->session.number = (uint64_t)t->value;
 }
 
-/* Numbers of lists are used again. */
+/* Numbers of lists are used again, also within a batch, which then tells only of the last list. */
 static void change_list(struct world *w, struct feed_batch *b, size_t i)
 {
 	struct thing *t = &w->lists[i];
-	t->live = !t->live;
+	t->live = rt_rand_below(&w->rnd, 2) == 0;
 	t->value = (int64_t)rt_rand_below(&w->rnd, 1000);
 	t->touched = true;
 	struct change *c = feed_change(b);
@@ -180,7 +180,8 @@ static int take_row(void *arg, const struct store_row *r)
 	int64_t key = r->table * IDS + r->id;
 	ck_assert(w->taken++ == 0 || !w->in_order || key > w->last_key);
 	w->last_key = key;
-	ck_assert(!r->deleted || f->live); /* what the file does not have is not deleted from it */
+	/* what the file does not have is not deleted from it; of a list, the feed does not say */
+	ck_assert(!r->deleted || f->live || r->table == STORE_TABLE_LISTS);
 	f->live = !r->deleted;
 	if (r->deleted)
 		return 0;

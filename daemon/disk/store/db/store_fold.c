@@ -379,7 +379,8 @@ static void fold_session(
 
 static void fold_list(struct store_fold *fold, const struct change_list *c)
 {
-	struct store_row *r = fold_put(fold, STORE_TABLE_LISTS, c->number, true);
+	/* Never fresh: the file may hold an earlier list under this number. */
+	struct store_row *r = fold_put(fold, STORE_TABLE_LISTS, c->number, false);
 	row_drop(r);
 	r->deleted = false;
 	struct store_row_list *l = &r->list;
