@@ -42,7 +42,8 @@ static void follow_members(struct node *n)
 	for (uint32_t i = 0; i < now->count; i++) {
 		const struct probe_peer *known = find(&before, n->members[i]);
 		now->peers[i] = known != NULL ? *known
-					      : (struct probe_peer){ .server_id = n->members[i] };
+					      : (struct probe_peer){ .server_id = n->members[i],
+							.heard_ms = n->now_ms };
 	}
 }
 

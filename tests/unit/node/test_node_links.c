@@ -10,11 +10,19 @@ enum speech { SILENT = 0, BYTES = 1, HEARS = 2, DEAF = 4, OLD_PROBES = 8, ACKS =
 static struct node_redial redial;
 static bool said_deaf; /* in the node's latest probe to server 1 */
 
+static void tick_and_listen(void)
+{
+	step((struct node_event){ .kind = NODE_TICK });
+	for (size_t i = 0; i < fx.message_count; i++)
+		if (fx.messages[i].to == 1 && fx.messages[i].bytes.p[0] == PEER_MESSAGE_PROBE)
+			said_deaf = fx.messages[i].bytes.p[PEER_HEADER_BYTES + PEER_PROBE_BYTES];
+}
+
 static void set_up(void)
 {
 	begin();
 	join_three();
-	step((struct node_event){ .kind = NODE_TICK });
+	tick_and_listen();
 	step((struct node_event){ .kind = NODE_CONNECTED, .peer = 1 });
 }
 
@@ -49,12 +57,7 @@ static int64_t redial_ms(unsigned speech)
 			say_heartbeat();
 		if ((speech & (HEARS | DEAF | OLD_PROBES)) && ms % PROBE_EVERY_MS == 0)
 			say_probe(speech);
-		step((struct node_event){ .kind = NODE_TICK });
-		for (size_t i = 0; i < fx.message_count; i++)
-			if (fx.messages[i].to == 1 &&
-				fx.messages[i].bytes.p[0] == PEER_MESSAGE_PROBE)
-				said_deaf = fx.messages[i]
-						    .bytes.p[PEER_HEADER_BYTES + PEER_PROBE_BYTES];
+		tick_and_listen();
 		if (fx.redial_count > 0) {
 			redial = fx.redials[0];
 			ck_assert_uint_eq(redial.peer, 1);
@@ -69,6 +72,14 @@ START_TEST(test_a_silent_peer_is_redialled_once_and_told_so)
 	ck_assert_int_eq(redial_ms(SILENT), PATIENCE_MS);
 	ck_assert(redial.both_ways && !redial.has_worked && said_deaf);
 	ck_assert_int_eq(redial_ms(SILENT), LONG_MS);
+}
+END_TEST
+
+START_TEST(test_a_new_member_has_not_been_silent)
+{
+	said_deaf = true;
+	tick_and_listen();
+	ck_assert(!said_deaf);
 }
 END_TEST
 
@@ -123,6 +134,7 @@ int main(void)
 	suite_add_tcase(s, t);
 	tcase_add_checked_fixture(t, set_up, end);
 	tcase_add_test(t, test_a_silent_peer_is_redialled_once_and_told_so);
+	tcase_add_test(t, test_a_new_member_has_not_been_silent);
 	tcase_add_test(t, test_a_peer_that_hears_nothing_keeps_its_own_connection);
 	tcase_add_test(t, test_a_backlog_in_either_direction_is_waited_for);
 	tcase_add_test(t, test_an_older_leader_is_given_time_for_forwarded_writes);
