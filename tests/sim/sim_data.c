@@ -408,6 +408,7 @@ void data_lose(struct sim_server *s)
 	sim_disk_done(&d->disk);
 	sim_disk_init(&d->disk);
 	audit_new(s);
+	recorder_loses_disk(s);
 	d->spoilt = d->doubtful = false;
 	d->orderly = true;
 	d->synced = 0;

@@ -301,6 +301,12 @@ void recorder_loses_writes(struct sim_server *s)
 		s->recorder->may_lag = true;
 }
 
+void recorder_loses_disk(struct sim_server *s)
+{
+	if (s->recorder != NULL)
+		s->recorder->consumed_zxid = 0;
+}
+
 void recorder_sees_damage(struct sim_server *s, const char *file)
 {
 	if (s->recorder == NULL)

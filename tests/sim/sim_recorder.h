@@ -35,6 +35,8 @@ void recorder_close(struct sim_server *s);
 
 /* What was done to the disk. */
 void recorder_loses_writes(struct sim_server *s);
+/* The server has an empty disk, and so owes no history of what it had applied. */
+void recorder_loses_disk(struct sim_server *s);
 void recorder_sees_damage(struct sim_server *s, const char *file);
 
 /* ---- sim_past.c ---- */
