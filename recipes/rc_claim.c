@@ -535,4 +535,11 @@ void rc_claim_look(struct rc_claim *k)
 
 const char *rc_claim_name(const struct rc_claim *k) { return k->node + strlen(k->dir) + 1; }
 
-void rc_claim_expired(struct rc_claim *k) { reset(k); }
+void rc_claim_expired(struct rc_claim *k)
+{
+	/* A callback that heard of the expiry first may have asked again. That create belongs to the next session. */
+	if (k->phase == RC_MAKING)
+		rc_claim_drop(k);
+	else
+		reset(k);
+}

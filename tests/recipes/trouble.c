@@ -232,6 +232,44 @@ static void test_session_ends_under_way(void)
 	pando_close(b);
 }
 
+static void ask_on_expiry(struct pando *c, enum pando_state state, void *arg)
+{
+	(void)c;
+	struct pando_grant **grants = arg;
+	for (int i = 0; i < 3 && state == PANDO_STATE_EXPIRED; i++)
+		CHECK_IS(pando_grant_ask(grants[i]), PANDO_OK);
+}
+
+/* These grants are asked for in the next session before they hear of the old one's end themselves. */
+static void test_asked_during_an_expiry(void)
+{
+	static const char *const dirs[] = { "/next/lock", "/next/some/locks", "/next/x" };
+	struct pando *c = open_steps(0), *b = open_client();
+	struct pando_grant *grants[3];
+	struct count k = COUNT_INIT;
+	const struct pando_grant_options options = { .fn = grant_event, .arg = &k };
+	struct pando_listener *first = pando_listener_new(c, ask_on_expiry, grants);
+	struct pando_grant *parts[] = { pando_lock_new(c, "/next/x", NULL),
+		pando_lock_new(c, "/next/y", NULL) };
+	grants[0] = pando_lock_new(c, "/next/lock", &options);
+	grants[1] = pando_semaphore_new(c, "/next/some", 1, &options);
+	grants[2] = pando_all_new(parts, 2, &options);
+	CHECK_IS(pando_create(b, "/next", NULL, 0, NULL), PANDO_OK);
+	CHECK_IS(pando_create(b, "/next/some", NULL, 0, NULL), PANDO_OK);
+	for (int i = 0; i < 3; i++)
+		CHECK_IS(pando_create(b, dirs[i], NULL, 0, NULL), PANDO_OK);
+	end_session_of(c);
+	pump_until(c, &k.kinds[PANDO_GRANT_TAKEN], 3);
+	pando_listener_free(first);
+	for (int i = 0; i < 3; i++)
+		pando_grant_free(grants[i]);
+	settle(c, STEPS);
+	for (int i = 0; i < 3; i++)
+		check_empty(b, dirs[i], 0);
+	pando_close(c);
+	pando_close(b);
+}
+
 static void cache_event(struct pando_cache *k, const struct pando_cache_event *event, void *arg)
 {
 	(void)k;
@@ -827,6 +865,7 @@ int main(int argc, char **argv)
 	servers = argv[1];
 	test_given_up();
 	test_session_ends_under_way();
+	test_asked_during_an_expiry();
 	test_no_other_session();
 	test_closed_in_the_middle();
 	test_closed_while_entering();
