@@ -45,10 +45,19 @@ bool account_name_valid(struct rt_slice name)
 	       policy_is_alphanumeric_or(name, "._-@");
 }
 
+uint32_t account_id_parse(struct rt_slice id, struct rt_slice *ret_name)
+{
+	struct rt_slice digits = id;
+	*ret_name = policy_take_until(&digits, '#');
+	if (!account_name_valid(*ret_name) || parse_number(digits) == 1)
+		return 0;
+	return ret_name->len == id.len ? 1 : parse_number(digits);
+}
+
 bool account_id_valid(struct rt_slice id)
 {
-	struct rt_slice generation = id, name = policy_take_until(&generation, '#');
-	return account_name_valid(name) && (name.len == id.len || parse_number(generation) > 1);
+	struct rt_slice name;
+	return account_id_parse(id, &name) != 0;
 }
 
 void account_put_id(struct rt_buf *out, const struct account_entry *account)
@@ -239,4 +248,30 @@ bool accounts_admit_unchecked(const struct accounts *all, struct rt_slice digest
 	return !accounts_are_required(all) &&
 	       accounts_find(all, ACCOUNT_USER, policy_digest_user(digest_id)) == NULL &&
 	       accounts_find(all, ACCOUNT_MAP, digest_id) == NULL;
+}
+
+static bool is_retired(const struct accounts *all, struct rt_slice id)
+{
+	struct rt_slice name;
+	uint32_t generation = account_id_parse(id, &name);
+	const struct account_entry *account = accounts_find(all, ACCOUNT_USER, name);
+	return account != NULL && generation < account->number + (account->kind == ACCOUNT_DELETED);
+}
+
+struct rt_vec accounts_effective_acl(
+	const struct accounts *all, struct rt_vec acl, struct rt_buf *room)
+{
+	if (all == NULL || acl.bytes == 0)
+		return acl;
+	rt_buf_clear(room);
+	struct rt_writer w = rt_writer_of(rt_buf_grow(room, acl.bytes), acl.bytes);
+	struct rt_reader r = rt_reader_of_vec(acl);
+	struct wire_acl entry;
+	while (rt_left(&r) > 0 && wire_acl_decode(&r, &entry) == 0) {
+		if (rt_slice_is(entry.id.scheme, ACCOUNT_SCHEME) && is_retired(all, entry.id.id))
+			entry.perms = 0;
+		wire_acl_encode(&w, &entry);
+	}
+	ASSERT(!w.full && w.p == room->p + acl.bytes);
+	return (struct rt_vec){ room->p, acl.bytes, acl.count };
 }

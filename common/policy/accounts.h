@@ -59,11 +59,17 @@ const struct account_entry *accounts_find(
 	const struct accounts *all, enum account_kind kind, struct rt_slice key);
 /* Whether a login that no account has checked may have this digest id, as in ZooKeeper. */
 bool accounts_admit_unchecked(const struct accounts *all, struct rt_slice digest_id);
+/* The ACL as it may leave the ensemble: the entries of deleted accounts have no rights. Nobody can use them here, but
+ * in a copy they would go to the next account of that name. The result may point into `room`, which has no bound. */
+struct rt_vec accounts_effective_acl(
+	const struct accounts *all, struct rt_vec acl, struct rt_buf *room);
 
 /* Whether it can be the name of an account, or a token's label. */
 bool account_name_valid(struct rt_slice name);
 /* An account's id is NAME in the first generation, and NAME#GENERATION from the second. */
 bool account_id_valid(struct rt_slice id);
 void account_put_id(struct rt_buf *out, const struct account_entry *account);
+/* The generation of an id, or 0 if it is not valid. */
+uint32_t account_id_parse(struct rt_slice id, struct rt_slice *ret_name);
 
 #endif

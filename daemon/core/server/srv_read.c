@@ -263,13 +263,16 @@ static void read_acl(const struct reading *q)
 	}
 	struct wire_get_acl_response a = { .acl = state_node_acl(q->view, n),
 		.stat = stat_of(q, n) };
-	struct rt_buf copy;
+	struct rt_buf copy, effective;
 	rt_buf_init(&copy, SIZE_MAX);
+	rt_buf_init(&effective, SIZE_MAX);
+	a.acl = accounts_effective_acl(q->s->accounts, a.acl, &effective);
 	if (!permitted(q, n, WIRE_PERM_ADMIN) || hidden_by_roles(q, WIRE_PERM_ADMIN, r.path))
 		a.acl = read_mask_acl(q->s, a.acl, &copy);
 	struct rt_writer w = answer(q, rt_vec_size(a.acl) + WIRE_STAT_BYTES);
 	wire_get_acl_response_encode(&w, &a);
 	rt_buf_done(&copy);
+	rt_buf_done(&effective);
 }
 
 /* Its barrier is behind it: see srv_sync.c. The view is not older than that. */

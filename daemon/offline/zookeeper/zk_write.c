@@ -15,6 +15,7 @@ struct writer {
 	struct zk_map acls;      /* pando's numbers, which serve as ZooKeeper's ids */
 	struct rt_buf acl_table; /* encoded, without its count */
 	int32_t acl_count;
+	struct accounts *accounts; /* NULL for none */
 };
 
 static void flush(struct writer *w)
@@ -70,10 +71,14 @@ static int collect_acl(void *arg, struct rt_slice path, const struct znode *n)
 	if (zk_map_get(&w->acls, node.acl, &unused))
 		return 0;
 	zk_map_put(&w->acls, node.acl, 0);
-	struct zookeeper_cached_acl acl = { node.acl, state_node_acl(w->state, n) };
+	struct rt_buf room;
+	rt_buf_init(&room, SIZE_MAX);
+	struct zookeeper_cached_acl acl = { node.acl,
+		accounts_effective_acl(w->accounts, state_node_acl(w->state, n), &room) };
 	size_t bytes = zookeeper_cached_acl_size(&acl);
 	struct rt_writer out = rt_writer_of(rt_buf_grow(&w->acl_table, bytes), bytes);
 	zookeeper_cached_acl_encode(&out, &acl);
+	rt_buf_done(&room);
 	w->acl_count++;
 	return 0;
 }
@@ -97,7 +102,9 @@ static void write_tree(struct writer *w)
 {
 	zk_map_init(&w->acls, 1);
 	rt_buf_init(&w->acl_table, SIZE_MAX);
+	w->accounts = accounts_parse(state_accounts(w->state), NULL);
 	(void)zk_walk(w->state, collect_acl, w);
+	accounts_free(w->accounts);
 	write_count(w, w->acl_count);
 	rt_buf_put(&w->pending, w->acl_table.p, w->acl_table.len);
 	rt_buf_done(&w->acl_table);

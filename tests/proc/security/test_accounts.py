@@ -4,6 +4,7 @@
 import json
 import os
 import pathlib
+import subprocess
 import sys
 import tempfile
 
@@ -50,7 +51,7 @@ def passwords(t):
         old = client(server, "ann:old")
         old.must("create", "/own", b"", [(31, "auth", "")])
         admin(t, server, "user passwd --keep-old ann", "new: one")
-        line = admin(t, server, "get " + PATH).splitlines()[3]
+        line = admin(t, server, "get " + PATH).splitlines()[-1]
         t.eq(line, password("new: one", 600000, line[-32:]), "the command's hash")
         new = client(server, "ann:new: one")
         t.eq([c.err("get", "/own") for c in (old, new)], [OK, OK], "two passwords overlap")
@@ -76,6 +77,42 @@ def passwords(t):
              {"identity": "user:ann#2", "deleted": False, "passwords": 0, "tokens": ["ci"], "mapped": []}, "the list")
         admin(t, server, "token revoke ann ci")
         t.eq(identities(server, "token:" + made), None, "a revoked token")
+
+
+def copies(t):
+    """In another ensemble, a name begins again with its first generation."""
+    with t.server(QUICK) as source:
+        store(source, "user ann 2", password("pw"), "deleted bob 1", "user cat 1")
+        owners = "ann", "ann#2", "bob", "cat"
+        with client(source, "root:secret") as root:
+            for owner in owners:
+                root.must("create", "/" + owner, b"", [(31, "user", owner)])
+        dump, export = pathlib.Path(source.folder, "dump"), pathlib.Path(source.folder, "export")
+        dump.write_text(admin(t, source, "dump /"))
+
+        def readable(server, login):
+            with client(server, login) as c:
+                return [owner for owner in owners if c.err("get", "/" + owner) == OK]
+
+        def check(copy, way):
+            store(copy, *(line for name in ("ann", "bob", "cat") for line in ("user %s 1" % name, password(name))))
+            t.eq([readable(copy, login) for login in ("ann:ann", "bob:bob", "cat:cat")], [[], [], ["cat"]], way)
+
+        for line in "import " + source.hosts, "load %s" % dump:
+            with t.server(QUICK) as copy:
+                admin(t, copy, line)
+                check(copy, line)
+        with t.server(QUICK) as copy:
+            admin(t, copy, "load %s" % dump)
+            t.eq(admin(t, copy, "user add --generation 2 ann", "pw"), "user:ann#2\n", "the source's identity")
+            t.eq(readable(copy, "ann:pw"), ["ann#2"], "and its nodes")
+        admin(t, source, "user add --no-password --generation 1 bob", status=4)
+        source.terminate()
+        with pandotest.Pandod(QUICK, start=False) as copy:
+            for server, *options in ((source, "--export-zookeeper", export),
+                                     (copy, "--import-zookeeper", export, "--zookeeper-log-dir", export)):
+                subprocess.run([server.path, "--data", server.data, *options], capture_output=True, check=True)
+            check(copy.start(), "an export")
 
 
 def mapping(t):
@@ -200,7 +237,8 @@ def old_level(t):
 
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in (passwords, mapping, requiring, side_doors, a_revoked_client_ends, retry_during_a_rotation, old_level):
+    for case in (passwords, copies, mapping, requiring, side_doors, a_revoked_client_ends, retry_during_a_rotation,
+                 old_level):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

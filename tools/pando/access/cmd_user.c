@@ -7,14 +7,14 @@
 
 #define DIGEST "digest:"
 
-enum { OPT_NO_PASSWORD = OPT_LONG, OPT_KEEP_OLD, OPT_DROP_OLD };
-enum { SECRET_BYTES_MAX = 1024, TOKEN_BYTES_MIN = 20 };
+enum { OPT_NO_PASSWORD = OPT_LONG, OPT_KEEP_OLD, OPT_DROP_OLD, OPT_GENERATION };
+enum { SECRET_BYTES_MAX = 1024, TOKEN_BYTES_MIN = 20, GENERATION_MAX = 1000000 };
 
 /* A change of the account that the first argument names. */
 struct edit {
 	const struct call *call;
 	struct rt_buf lines; /* to add to it */
-	uint32_t generation; /* of one that was added */
+	uint32_t generation; /* of one that is added */
 };
 
 /* --- arguments and secrets */
@@ -144,9 +144,14 @@ static int add_account(struct app *a, struct users *u, void *arg)
 			"the deleted account %s still has digest identities; take them out of ACLs and roles, and "
 			"run pando user unmap",
 			name);
+	uint32_t next = old != NULL ? old->number + 1 : 1;
+	if (!call_has(edit->call, OPT_GENERATION))
+		edit->generation = next;
+	else if (edit->generation < next)
+		return app_fail(a, NODE_EXISTS,
+			"--generation: %s has been deleted here, so the lowest is %u", name, next);
 	if (old != NULL)
 		users_drop(u, old);
-	edit->generation = old != NULL ? old->number + 1 : 1;
 	rt_buf_fmt(&u->added, "user %s %u\n", name, edit->generation);
 	rt_buf_put(&u->added, edit->lines.p, edit->lines.len);
 	return OK;
@@ -340,8 +345,14 @@ static int user_add(struct app *a, const struct call *c)
 {
 	if (call_has(c, OPT_NO_PASSWORD) && call_has(c, 'f'))
 		return app_fail(a, USAGE, "give either --no-password or --file");
+	int64_t generation = 0;
+	if (call_has(c, OPT_GENERATION) &&
+		!text_number(call_value(c, OPT_GENERATION), 1, GENERATION_MAX, &generation))
+		return app_fail(
+			a, USAGE, "--generation: expected a number from 1 to %d", GENERATION_MAX);
 	struct edit edit;
 	int r = edit_begin(a, c, &edit);
+	edit.generation = (uint32_t)generation;
 	if (r == OK)
 		r = put_map(a, &edit, call_value(c, 'm'));
 	if (r == OK && !call_has(c, OPT_NO_PASSWORD))
@@ -446,6 +457,7 @@ static int token_revoke(struct app *a, const struct call *c)
 
 static const struct opt add_opts[] = {
 	{ 'f', "file", "FILE", "read the password from a file" },
+	{ OPT_GENERATION, "generation", "N", "make it user:NAME#N, as in another ensemble" },
 	{ 'm', "map", "ID", "give it this digest identity as well" },
 	{ OPT_NO_PASSWORD, "no-password", NULL, "it logs in with tokens only" },
 	{ 0 },

@@ -157,7 +157,7 @@ static bool take_acl(struct source *s, struct item *ret)
 		rt_buf_str(&text, json_is_string(one) ? json_string_value(one) : "?");
 	}
 	rt_buf_char(&text, 0);
-	s->acl = acl_read((const char *)text.p);
+	s->acl = acl_read_stored((const char *)text.p);
 	rt_buf_done(&text);
 	ret->acl = s->acl;
 	return s->acl != NULL;

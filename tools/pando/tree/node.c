@@ -72,10 +72,10 @@ static bool read_entry(struct pando_acl *ret, const char *text, size_t len, char
 	ret->scheme = *to;
 	ret->id = *to + (id - text) + 1;
 	*to += len + 1;
-	return bits + 1 < text + len;
+	return true;
 }
 
-struct pando_acl *acl_read(const char *text)
+struct pando_acl *acl_read_stored(const char *text)
 {
 	size_t count = 1;
 	for (const char *p = text; *p != 0; p++)
@@ -91,6 +91,12 @@ struct pando_acl *acl_read(const char *text)
 		text += len + 1;
 	}
 	return acl;
+}
+
+struct pando_acl *acl_read(const char *text)
+{
+	bool lacks_perms = strstr(text, ":,") != NULL || (*text != 0 && text[strlen(text) - 1] == ':');
+	return lacks_perms ? NULL : acl_read_stored(text);
 }
 
 void acl_show(struct out *o, const struct pando_acl *one, bool escaped)
