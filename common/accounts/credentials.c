@@ -33,6 +33,11 @@ bool credential_new_salt(struct credential_salt *ret)
 	return true;
 }
 
+bool credential_new_key(struct accounts_key *ret)
+{
+	return RAND_priv_bytes(ret->bytes, sizeof ret->bytes) == 1;
+}
+
 bool credential_new_token(struct credential_token *ret)
 {
 	uint8_t key[KEY_BYTES];

@@ -25,6 +25,7 @@ struct credential_token {
 
 /* From OpenSSL's random generator. */
 bool credential_new_salt(struct credential_salt *ret);
+bool credential_new_key(struct accounts_key *ret);
 bool credential_new_token(struct credential_token *ret);
 /* The token of a password. Slow on purpose. */
 bool credential_derive(struct rt_slice password, struct rt_slice salt, uint32_t iterations,

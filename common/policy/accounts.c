@@ -9,6 +9,10 @@
 #define REQUIRED "mode required\n"
 #define OPTIONAL "mode optional\n"
 #define MODE_BYTES (sizeof REQUIRED - 1)
+#define KEY_VERB "key "
+#define KEY_CHARS (2 * sizeof(struct accounts_key))
+#define KEY_LINE_BYTES (sizeof KEY_VERB + KEY_CHARS)
+#define HEX_DIGITS "0123456789abcdef"
 #define SHORTEST_LINE_BYTES (sizeof "user a 1\n" - 1)
 
 struct accounts {
@@ -34,7 +38,7 @@ static uint32_t parse_number(struct rt_slice text)
 static bool is_hex(struct rt_slice text, uint32_t len)
 {
 	for (uint32_t i = 0; i < text.len; i++)
-		if (memchr("0123456789abcdef", text.p[i], 16) == NULL)
+		if (memchr(HEX_DIGITS, text.p[i], 16) == NULL)
 			return false;
 	return text.len == len;
 }
@@ -164,6 +168,38 @@ bool accounts_text_requires(struct rt_slice text)
 	return text.len >= MODE_BYTES && memcmp(text.p, REQUIRED, MODE_BYTES) == 0;
 }
 
+/* NULL unless the second line is a key. */
+static const uint8_t *key_digits(struct rt_slice text)
+{
+	if (text.len < MODE_BYTES + KEY_LINE_BYTES ||
+		memcmp(text.p + MODE_BYTES, KEY_VERB, strlen(KEY_VERB)) != 0)
+		return NULL;
+	const uint8_t *digits = text.p + MODE_BYTES + strlen(KEY_VERB);
+	return is_hex(rt_slice_of(digits, KEY_CHARS), KEY_CHARS) && digits[KEY_CHARS] == '\n'
+		       ? digits
+		       : NULL;
+}
+
+static int value_of(uint8_t digit) { return digit <= '9' ? digit - '0' : digit - 'a' + 10; }
+
+bool accounts_text_key(struct rt_slice text, struct accounts_key *ret)
+{
+	const uint8_t *digits = key_digits(text);
+	for (size_t i = 0; digits != NULL && i < sizeof ret->bytes; i++)
+		ret->bytes[i] =
+			(uint8_t)(value_of(digits[2 * i]) * 16 + value_of(digits[2 * i + 1]));
+	return digits != NULL;
+}
+
+void accounts_put_head(struct rt_buf *out, bool required, const struct accounts_key *key)
+{
+	rt_buf_str(out, required ? REQUIRED KEY_VERB : OPTIONAL KEY_VERB);
+	for (size_t i = 0; i < sizeof key->bytes; i++)
+		rt_buf_fmt(out, "%c%c", HEX_DIGITS[key->bytes[i] >> 4],
+			HEX_DIGITS[key->bytes[i] & 15]);
+	rt_buf_char(out, '\n');
+}
+
 static struct policy_error compile(struct accounts *all, struct rt_slice text)
 {
 	if (text.len > ACCOUNTS_BYTES_MAX)
@@ -180,8 +216,9 @@ static struct policy_error compile(struct accounts *all, struct rt_slice text)
 		lines += text.p[i] == '\n';
 	all->entries = rt_calloc(lines, sizeof *all->entries);
 	struct parser q = { 0 };
-	for (struct rt_slice rest = rt_slice_of(all->text + MODE_BYTES, text.len - MODE_BYTES);
-		rest.len > 0;) {
+	bool has_key = key_digits(text) != NULL;
+	size_t head = MODE_BYTES + (has_key ? KEY_LINE_BYTES : 0);
+	for (struct rt_slice rest = rt_slice_of(all->text + head, text.len - head); rest.len > 0;) {
 		ASSERT(all->count < lines);
 		struct account_entry *e = &all->entries[all->count++];
 		struct rt_slice line = policy_take_until(&rest, '\n');
@@ -190,7 +227,7 @@ static struct policy_error compile(struct accounts *all, struct rt_slice text)
 		if (wrong == NULL)
 			wrong = attach(&q, e);
 		if (wrong != NULL)
-			return (struct policy_error){ all->count + 1, wrong };
+			return (struct policy_error){ all->count + 1 + has_key, wrong };
 	}
 	return (struct policy_error){ 0, build_index(all) };
 }

@@ -4,6 +4,7 @@
  * account above them:
  *
  *     mode optional|required           the first line
+ *     key HEX                          may be the second: it encrypts etcd's tokens for logins that are no accounts
  *     user NAME GENERATION
  *     deleted NAME GENERATION          so that the name's next owner gets another identity
  *     password HASH ITERATIONS:SALT    common/accounts/credentials.h explains the hashes
@@ -42,6 +43,10 @@ struct account_entry {
 	uint64_t map_hash; /* changes with the account's identities */
 };
 
+struct accounts_key {
+	uint8_t bytes[32];
+};
+
 struct accounts;
 
 /* Compiles a copy of the text. NULL, with *ret_error (may be NULL) set, if it is not valid. */
@@ -49,7 +54,11 @@ struct accounts *accounts_parse(struct rt_slice text, struct policy_error *ret_e
 void accounts_free(struct accounts *all); /* NULL is fine */
 /* Whether a valid text has the mode `required`. */
 bool accounts_text_requires(struct rt_slice text);
-/* All lines but the first, in order. */
+/* Reads a text's key, which the caller wipes. False if it has none. */
+bool accounts_text_key(struct rt_slice text, struct accounts_key *ret);
+/* Appends the lines with the mode and the key. */
+void accounts_put_head(struct rt_buf *out, bool required, const struct accounts_key *key);
+/* The lines after those, in order. */
 const struct account_entry *accounts_entries(const struct accounts *all, uint32_t *ret_count);
 
 /* In the rest, `all` may be NULL, for an ensemble without accounts. */

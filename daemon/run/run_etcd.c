@@ -122,6 +122,15 @@ static bool read_accounts(void *arg, uint64_t *ret_revision)
 	return required;
 }
 
+static bool read_token_key(void *arg, struct accounts_key *ret)
+{
+	struct run *r = ((struct run_etcd *)arg)->run;
+	os_rwlock_read(&r->tree);
+	bool found = accounts_text_key(state_accounts(node_state(r->data.node)), ret);
+	os_rwlock_unlock(&r->tree);
+	return found;
+}
+
 struct etcd_options run_etcd_options(struct run_etcd *source)
 {
 	const struct run_conf *conf = source->run->conf;
@@ -137,5 +146,6 @@ struct etcd_options run_etcd_options(struct run_etcd *source)
 		.node = read_node,
 		.members = each_member,
 		.accounts = read_accounts,
+		.token_key = read_token_key,
 		.metrics = print_metrics };
 }

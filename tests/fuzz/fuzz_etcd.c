@@ -118,9 +118,11 @@ static void check_metadata(struct rt_slice text, struct rt_buf *token)
 	struct rt_buf credential, again;
 	rt_buf_init(&credential, text.len);
 	rt_buf_init(&again, text.len);
-	if (etcd_parse_token(text, &credential)) {
-		etcd_format_token(slice_of(&credential), token);
-		ASSERT(etcd_parse_token(slice_of(token), &again));
+	static const struct accounts_key key = { { 1 } };
+	if (etcd_parse_token(text, &key, &credential)) {
+		ASSERT(etcd_format_token(
+			&credential, credential.len % 2 == 0 ? &key : NULL, token));
+		ASSERT(etcd_parse_token(slice_of(token), &key, &again));
 		ASSERT(rt_slice_eq(slice_of(&credential), slice_of(&again)));
 	}
 	rt_buf_done(&credential);

@@ -4,6 +4,7 @@
 #ifndef PANDO_ETCD_H
 #define PANDO_ETCD_H
 
+#include "common/policy/accounts.h"
 #include "daemon/front/etcd/etcd_stats.h"
 #include "daemon/front/port/port_conn.h"
 #include "daemon/net/http/http_service.h"
@@ -52,6 +53,8 @@ struct etcd_options {
 	void (*members)(void *arg, const char *authority, etcd_member_fn *add, void *sink);
 	/* Only after etcd_start. Whether accounts are required, and a number that grows when they change. */
 	bool (*accounts)(void *arg, uint64_t *ret_revision);
+	/* Only after etcd_start. As accounts_text_key. */
+	bool (*token_key)(void *arg, struct accounts_key *ret);
 	/* Appends the metrics that have etcd's names, in Prometheus's format. */
 	void (*metrics)(void *arg, struct rt_buf *out);
 };

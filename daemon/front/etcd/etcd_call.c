@@ -30,6 +30,16 @@ static struct etcd_status set_deadline(struct rpc *call, struct rt_slice timeout
 	return ETCD_OK;
 }
 
+static bool read_token(
+	const struct etcd_options *options, struct rt_slice token, struct rt_buf *out)
+{
+	struct accounts_key key;
+	bool has_key = etcd_token_is_sealed(token) && options->token_key(options->arg, &key);
+	bool valid = etcd_parse_token(token, has_key ? &key : NULL, out);
+	explicit_bzero(&key, sizeof key);
+	return valid;
+}
+
 static struct etcd_status log_in(struct rpc *call, const struct rpc_metadata *metadata)
 {
 	if (call->method->ignores_token)
@@ -37,7 +47,8 @@ static struct etcd_status log_in(struct rpc *call, const struct rpc_metadata *me
 	struct rt_slice credential = metadata->credential;
 	struct rt_buf decoded;
 	rt_buf_init(&decoded, metadata->token.len);
-	bool valid = metadata->token.len == 0 || etcd_parse_token(metadata->token, &decoded);
+	bool valid = metadata->token.len == 0 ||
+		     read_token(&call->etcd->options, metadata->token, &decoded);
 	if (decoded.len > 0)
 		credential = rt_slice_of(decoded.p, decoded.len);
 	if (valid)

@@ -191,21 +191,29 @@ static void wipe(struct rt_buf *secret)
 	rt_buf_done(secret);
 }
 
-static void clean_token(struct rpc *call)
+static void clean_credential(struct rpc *call)
 {
 	wipe(call->state);
 	rt_free(call->state);
 }
 
-static void replace_token(struct rt_buf *token, const char *of_account)
+/* The call's state is its credential. */
+static bool put_token(const struct rpc *call, struct rt_buf *out)
 {
-	struct rt_buf credential;
-	rt_buf_init(&credential, CREDENTIAL_BYTES);
-	rt_buf_fmt(&credential, ACCOUNT_TOKEN_USER ":%s", of_account);
-	wipe(token);
-	rt_buf_init(token, SIZE_MAX);
-	etcd_format_token(rt_slice_of(credential.p, credential.len), token);
-	wipe(&credential);
+	const struct etcd_options *options = &call->etcd->options;
+	const char *of_account = port_login_token(call->login);
+	struct rt_buf *credential = call->state;
+	if (*of_account != '\0') {
+		wipe(credential);
+		rt_buf_init(credential, CREDENTIAL_BYTES);
+		rt_buf_fmt(credential, ACCOUNT_TOKEN_USER ":%s", of_account);
+		return etcd_format_token(credential, NULL, out);
+	}
+	struct accounts_key key;
+	bool good = etcd_format_token(
+		credential, options->token_key(options->arg, &key) ? &key : NULL, out);
+	explicit_bzero(&key, sizeof key);
+	return good;
 }
 
 static void on_logged_in(struct rpc *call, struct arena *arena, struct port_reply *reply)
@@ -216,13 +224,19 @@ static void on_logged_in(struct rpc *call, struct arena *arena, struct port_repl
 	}
 	if (reply->err == ZK_CONNECTION_LOSS && !rpc_expect_ok(call, reply))
 		return;
-	struct rt_buf *token = call->state;
-	if (*port_login_token(call->login) != '\0')
-		replace_token(token, port_login_token(call->login));
+	struct rt_buf token;
+	rt_buf_init(&token, SIZE_MAX);
+	if (!put_token(call, &token)) {
+		rpc_finish(call,
+			ETCD_STATUS(INTERNAL,
+				"pando: OpenSSL cannot encrypt the token; check its configuration"));
+		return;
+	}
 	Etcdserverpb__AuthenticateResponse *out =
 		ARENA_NEW(arena, etcdserverpb__authenticate_response);
 	out->header = rpc_header(call, arena, call->etcd->revision);
-	out->token = arena_text(arena, rt_slice_of(token->p, token->len));
+	out->token = arena_text(arena, rt_slice_of(token.p, token.len));
+	wipe(&token);
 	rpc_answer(call, &out->base);
 }
 
@@ -234,15 +248,12 @@ void handle_cluster_authenticate(struct rpc *call, struct arena *arena, const vo
 		rpc_finish(call, ETCD_LOGIN_FAILED);
 		return;
 	}
-	struct rt_buf credential, *token = call->state = rt_alloc(sizeof *token);
-	rt_buf_init(&credential, CREDENTIAL_BYTES);
-	rt_buf_init(token, SIZE_MAX);
-	rt_buf_fmt(&credential, "%s:%s", login->name, login->password);
-	etcd_format_token(rt_slice_of(credential.p, credential.len), token);
-	call->clean = clean_token;
-	call->held = token->len;
-	call->login = port_login_get(call->client, rt_slice_of(credential.p, credential.len));
-	wipe(&credential);
+	struct rt_buf *credential = call->state = rt_alloc(sizeof *credential);
+	rt_buf_init(credential, CREDENTIAL_BYTES);
+	rt_buf_fmt(credential, "%s:%s", login->name, login->password);
+	call->clean = clean_credential;
+	call->held = credential->len;
+	call->login = port_login_get(call->client, rt_slice_of(credential->p, credential->len));
 	if (call->login != NULL)
 		rpc_ask_revision(call, arena, on_logged_in);
 	else

@@ -4,6 +4,7 @@
 #ifndef PANDO_ETCD_CODEC_H
 #define PANDO_ETCD_CODEC_H
 
+#include "common/policy/accounts.h"
 #include "daemon/front/etcd/election.pb-c.h"
 #include "daemon/front/etcd/etcd_field.h"
 #include "daemon/front/etcd/etcd_status.h"
@@ -55,12 +56,18 @@ void etcd_json_encode(const ProtobufCMessage *message, struct port_body *out);
 
 /* Reads a grpc-timeout, rounded up. */
 bool etcd_parse_timeout(struct rt_slice text, int64_t *ret_ms);
-/* Appends the token for a "user:password". */
-void etcd_format_token(struct rt_slice credential, struct rt_buf *out);
-/* Appends the "user:password" of a token, which may follow "Bearer ". */
-bool etcd_parse_token(struct rt_slice token, struct rt_buf *out);
 /* Appends a text as grpc-message has it. */
 void etcd_format_message(const char *text, struct rt_buf *out);
+
+/* ---- etcd_token.c. A key may be NULL, and a token may follow "Bearer ". ---- */
+
+/* Appends the token for a "user:password", encrypted if there is a key. False if OpenSSL fails. */
+bool etcd_format_token(
+	const struct rt_buf *credential, const struct accounts_key *key, struct rt_buf *out);
+/* Whether parsing it needs the key. */
+bool etcd_token_is_sealed(struct rt_slice token);
+/* Appends the "user:password" of a token. */
+bool etcd_parse_token(struct rt_slice token, const struct accounts_key *key, struct rt_buf *out);
 
 /* ---- etcd_txn.c ---- */
 

@@ -1,16 +1,6 @@
-/* The values of gRPC's headers.
- *
- * clientv3 uses one token for all members in turn, so a token is a credential with which each connection logs in. An
- * account's is derived from its password (common/accounts/credentials.h). Any other has to be the password itself:
- * members share no secret with which to sign a digest identity, and ACLs show those. */
+/* The values of gRPC's headers. */
 #include "daemon/front/etcd/etcd_codec.h"
 
-#include <strings.h>
-
-#include "common/text/base64.h"
-
-#define TOKEN_PREFIX "pando."
-#define BEARER "Bearer "
 #define TIMEOUT_DIGITS_MAX 8u
 
 bool etcd_parse_timeout(struct rt_slice text, int64_t *ret_ms)
@@ -35,29 +25,6 @@ bool etcd_parse_timeout(struct rt_slice text, int64_t *ret_ms)
 		}
 	}
 	return false;
-}
-
-void etcd_format_token(struct rt_slice credential, struct rt_buf *out)
-{
-	rt_buf_str(out, TOKEN_PREFIX);
-	base64_encode(out, credential);
-}
-
-static bool skip_prefix(struct rt_slice *inout, const char *prefix)
-{
-	size_t len = strlen(prefix);
-	if (inout->len < len || strncasecmp((const char *)inout->p, prefix, len) != 0)
-		return false;
-	*inout = rt_slice_of(inout->p + len, inout->len - len);
-	return true;
-}
-
-bool etcd_parse_token(struct rt_slice token, struct rt_buf *out)
-{
-	size_t begin = out->len;
-	(void)skip_prefix(&token, BEARER);
-	return skip_prefix(&token, TOKEN_PREFIX) && base64_decode(out, token) && out->len > begin &&
-	       memchr(out->p + begin, ':', out->len - begin) != NULL;
 }
 
 void etcd_format_message(const char *text, struct rt_buf *out)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Who gets a new keyspace, and what strangers and readers cannot do to one."""
 
+import base64
 import json
 import pathlib
 import subprocess
@@ -125,9 +126,40 @@ def quotas_need_the_admin_right(t):
         expect(t, pando(s, "quota", "set", "-N", 1, "/kv/other"), 0)
 
 
+def tokens_hide_passwords(t):
+    """Those of logins that are no accounts; the table of callers has the rest."""
+    with etcd_cluster.PandoCluster({logins.SUPER_DIGEST: logins.digest_id(SUPER), **OWNED}) as cluster:
+        first, *others = cluster
+
+        def token_of(login):
+            body = json.dumps(dict(zip(("name", "password"), login.split(":"))))
+            return first.gateway.request("POST", "/v3/auth/authenticate", body=body).json["token"]
+
+        def put(member, token):
+            return member.gateway.request("POST", "/v3/kv/put", {"Authorization": token}, '{"key": "L2s="}').status
+
+        def set_mode(mode):
+            expect(t, pando(first, "--auth", "digest:" + SUPER, "user", "mode", mode), 0)
+            for member in others:
+                expect(t, pando(member, "sync"), 0)
+
+        old = token_of(OWNER)
+        set_mode("optional")
+        tokens = {login: token_of(login) for login in (SUPER, OWNER, TYPO)}
+        t.eq([login for login, token in tokens.items() if login.encode() in base64.b64decode(token.split(".")[1])], [],
+             "passwords in tokens")
+        sealed = tokens[SUPER]
+        altered = sealed[:40] + ("B" if sealed[40:41] == "A" else "A") + sealed[41:]
+        for member in cluster:
+            t.eq([put(member, token) for token in (*tokens.values(), old, altered)], [200, 200, 403, 200, 401], "puts")
+        set_mode("required")
+        t.eq([put(others[0], token) for token in tokens.values()], [200, 401, 401], "once accounts are required")
+
+
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
-    for test in the_setting_decides, nobody_wins_by_coming_first, leases_need_write_access, quotas_need_the_admin_right:
+    for test in (the_setting_decides, nobody_wins_by_coming_first, leases_need_write_access,
+                 quotas_need_the_admin_right, tokens_hide_passwords):
         t.run(test.__name__.replace("_", " "), test)
     t.finish()
 

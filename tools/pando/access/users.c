@@ -1,5 +1,6 @@
 #include "tools/pando/access/users.h"
 
+#include "common/accounts/credentials.h"
 #include "schema/runtime/rt_mem.h"
 
 static const struct super_node_kind kind = { ACCOUNTS_PATH, "accounts", "pando-user(1)",
@@ -37,9 +38,13 @@ void users_drop(struct users *u, const struct account_entry *e)
 
 static int write_users(struct app *a, const struct users *u, bool *ret_raced)
 {
+	struct accounts_key key;
+	if (!accounts_text_key(u->node.text, &key) && !credential_new_key(&key))
+		return app_fail(a, FAILED, "OpenSSL has no random bytes; check its configuration");
 	struct rt_buf out;
 	rt_buf_init(&out, SIZE_MAX);
-	rt_buf_fmt(&out, "mode %s\n", u->required ? "required" : "optional");
+	accounts_put_head(&out, u->required, &key);
+	explicit_bzero(&key, sizeof key);
 	for (uint32_t i = 0; i < u->count; i++) {
 		if (!u->dropped[i])
 			rt_buf_slice(&out, u->entries[i].line);
