@@ -312,3 +312,40 @@ struct rt_vec accounts_effective_acl(
 	ASSERT(!w.full && w.p == room->p + acl.bytes);
 	return (struct rt_vec){ room->p, acl.bytes, acl.count };
 }
+
+/* Empty for NULL. */
+static struct rt_slice lines_of(const struct account_entry *account)
+{
+	if (account == NULL)
+		return rt_slice_str("");
+	struct rt_slice last = account->end[-1].line;
+	return rt_slice_of(account->line.p, (size_t)(last.p + last.len - account->line.p));
+}
+
+static void put_change(struct rt_buf *out, const char *verb, const struct account_entry *account)
+{
+	rt_buf_fmt(out, "%s%s " ACCOUNT_SCHEME ":", out->len > 0 ? ", " : "", verb);
+	account_put_id(out, account);
+}
+
+void accounts_describe_change(
+	const struct accounts *before, const struct accounts *after, struct rt_buf *out)
+{
+	if (accounts_are_required(before) != accounts_are_required(after))
+		rt_buf_str(out, accounts_are_required(after) ? "mode required" : "mode optional");
+	for (uint32_t i = 0; before != NULL && i < before->count; i++) {
+		const struct account_entry *e = &before->entries[i];
+		if (e == e->account && accounts_find(after, ACCOUNT_USER, e->key) == NULL)
+			put_change(out, "deleted", e);
+	}
+	for (uint32_t i = 0; after != NULL && i < after->count; i++) {
+		const struct account_entry *e = &after->entries[i];
+		const struct account_entry *old = accounts_find(before, ACCOUNT_USER, e->key);
+		if (e != e->account || rt_slice_eq(lines_of(old), lines_of(e)))
+			continue;
+		if (old != NULL && rt_slice_eq(old->line, e->line))
+			put_change(out, "changed", e);
+		else
+			put_change(out, e->kind == ACCOUNT_USER ? "added" : "deleted", e);
+	}
+}

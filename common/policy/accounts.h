@@ -72,6 +72,9 @@ bool accounts_admit_unchecked(const struct accounts *all, struct rt_slice digest
  * in a copy they would go to the next account of that name. The result may point into `room`, which has no bound. */
 struct rt_vec accounts_effective_acl(
 	const struct accounts *all, struct rt_vec acl, struct rt_buf *room);
+/* Puts a text such as "mode required, added user:ann" into an empty buffer. It has no secret. */
+void accounts_describe_change(
+	const struct accounts *before, const struct accounts *after, struct rt_buf *out);
 
 /* Whether it can be the name of an account, or a token's label. */
 bool account_name_valid(struct rt_slice name);

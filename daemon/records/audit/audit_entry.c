@@ -36,6 +36,21 @@ static bool terminates(const struct feed_entry *entry, const struct change *chan
 	       entry->cause == WIRE_CAUSE_SESSION_TERMINATED;
 }
 
+static void put_changed_accounts(struct rt_buf *out, const struct change_node *node)
+{
+	struct accounts *before = node->past != NULL ? accounts_parse(node->past->data, NULL)
+						     : NULL;
+	struct accounts *after = accounts_parse(rt_blob_slice(node->data), NULL);
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	accounts_describe_change(before, after, &text);
+	if (text.len > 0)
+		audit_put_text(out, "detail", rt_slice_of(text.p, text.len), TEXT_BYTES);
+	rt_buf_done(&text);
+	accounts_free(before);
+	accounts_free(after);
+}
+
 /* NULL for a change that makes no line. */
 static const char *operation_of(const struct feed_entry *entry, const struct change *change)
 {
@@ -155,6 +170,7 @@ static void put_change(struct audit_format *f, struct rt_buf *out, const struct 
 	} else if (state_change_is_accounts(change)) {
 		audit_put_what(out, "admin", "setAccounts", "success");
 		audit_put_text(out, "znode", node->path, TEXT_BYTES);
+		put_changed_accounts(out, node);
 	} else if (state_change_is_policy(change)) {
 		/* not the text: it binds roles to digest hashes */
 		audit_put_what(out, "admin",

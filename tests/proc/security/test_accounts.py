@@ -181,8 +181,12 @@ def side_doors(t):
                  [zkwire.BADARGUMENTS] * 3, "not even the super user")
             t.ok(PATH not in admin(t, server, "dump /") + run_as(t, server.hosts, "dump /", 0, None), "dumps")
             run_as(t, server.hosts, "backup %s/backup" % server.folder, 7, "digest:ann:tulip")
+            admin(t, server, "user add --no-password bob")
+            admin(t, server, "user delete ann")
             server.terminate()
             log = server.stderr()
+            t.eq([json.loads(one).get("detail") for one in log.splitlines() if "setAccounts" in one],
+                 ["mode required, added user:ann", "changed user:ann", "added user:bob", "deleted user:ann"], "changes")
             t.eq([text in log for text in ("setAccounts", '"user":["user:ann"]', secret, "tulip", UUID)],
                  [True, True, False, False, False], "the logs")
 
