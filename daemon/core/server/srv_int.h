@@ -552,6 +552,11 @@ static inline bool op_is_keys(int32_t op)
 /* For any connection. frame_bytes: as for sync_passed. */
 enum served srv_keys_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_slice body, size_t frame_bytes, const struct state *view);
+typedef enum served serve_write_fn(
+	struct srv *s, struct srv_conn *c, const struct wire_request_header *h, struct rt_slice body);
+/* Calls `serve` for a write to the tree, with KEYSPACE_ROOT_MARKERs if it may change a quota. */
+enum served srv_keys_guard_quotas(struct srv *s, struct srv_conn *c,
+	const struct wire_request_header *h, struct rt_slice body, serve_write_fn *serve);
 /* Whether its request is a read that goes on in slices. */
 bool srv_keys_is_reading(const struct srv_conn *c);
 size_t srv_keys_conn_bytes(const struct srv_conn *c);

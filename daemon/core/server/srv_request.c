@@ -213,16 +213,17 @@ static bool is_too_long(const struct srv *s, struct rt_slice body)
 /* A numbered write: what this server refuses enters the log too, as the refusal that it is, since the number is used
  * up by whatever its answer is. */
 static enum served serve_numbered(
-	struct srv *s, struct srv_conn *c, const struct wire_request_header *h, struct rt_reader *r)
+	struct srv *s, struct srv_conn *c, const struct wire_request_header *h, struct rt_slice rest)
 {
+	struct rt_reader r = rt_reader_of(rest.p, rest.len);
 	struct wire_write_number number;
-	if (wire_write_number_decode(r, &number) != 0 || number.number <= 0) {
+	if (wire_write_number_decode(&r, &number) != 0 || number.number <= 0) {
 		if (c->writes_count > 0)
 			return WAIT_WRITES;
 		undecodable(s, c, h);
 		return SERVED;
 	}
-	struct rt_slice body = rt_slice_of(r->p, rt_left(r));
+	struct rt_slice body = rt_slice_of(r.p, rt_left(&r));
 	if (has_too_many_writes(s, c))
 		return WAIT_WRITES;
 	struct write_weight weight = weight_of(s, c, h->op, body);
@@ -231,7 +232,7 @@ static enum served serve_numbered(
 		return wait;
 	struct wire_error_response refusal = { ZK_OK };
 	if (!write_op(h->op)) {
-		refusal.err = refuse_reconfig(s, c, r);
+		refusal.err = refuse_reconfig(s, c, &r);
 	} else if (!weight.decodes) {
 		request_note_undecodable(s, c, h->op);
 		refusal.err = ZK_MARSHALLING_ERROR;
@@ -418,11 +419,11 @@ enum served request_serve(
 		   s->config.members_change) {
 		served = reconfig_serve(s, c, &h, &r, view);
 	} else if (c->extended && numbered_op(h.op)) {
-		served = serve_numbered(s, c, &h, &r);
+		served = srv_keys_guard_quotas(s, c, &h, rt_slice_of(r.p, rt_left(&r)), serve_numbered);
 	} else if (op_is_keys(h.op)) {
 		served = srv_keys_serve(s, c, &h, rt_slice_of(r.p, rt_left(&r)), 4 + (size_t)frame.len, view);
 	} else if (write_is_served(s, c, def)) {
-		served = request_serve_write(s, c, &h, rt_slice_of(r.p, rt_left(&r)));
+		served = srv_keys_guard_quotas(s, c, &h, rt_slice_of(r.p, rt_left(&r)), request_serve_write);
 	} else if (c->writes_count > 0) {
 		/* Everything else waits for the writes before it: a read must see them and nothing behind it. */
 		return WAIT_WRITES;

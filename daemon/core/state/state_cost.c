@@ -11,7 +11,6 @@
 
 #include "daemon/base/minmax.h"
 
-#define QUOTA_ROOT "/zookeeper/quota"
 #define QUOTA_ROOT_LEVELS 2u
 
 /* Hashing data is so much quicker than applying as many bytes of entries. */

@@ -14,7 +14,6 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 
-#define QUOTA_ROOT "/zookeeper/quota"
 #define LIMITS_NAME "zookeeper_limits"
 #define STATS_NAME "zookeeper_stats"
 
@@ -149,18 +148,43 @@ static bool is_quotas(const struct state *s, const struct znode *n, struct rt_bu
 	return false;
 }
 
+static bool is_keyspace_root(const struct state *s, struct rt_slice path)
+{
+	const struct keyspace *ks;
+	for (uint32_t id = 0; (ks = keyspace_at(s, id)) != NULL; id++)
+		if (rt_slice_eq(keyspace_info(ks).root, path))
+			return true;
+	return false;
+}
+
+/* Whether a quota there would limit a closed keyspace that has yet to be created. */
+static bool limits_future_keyspace(const struct op_context *c, struct rt_slice target)
+{
+	struct rt_reader r = rt_reader_of_vec(c->identities);
+	for (struct rt_slice root; (root = keyspace_next_marker(&r, KEYSPACE_ROOT_MARKER)).p != NULL;)
+		if ((path_is_within(root, target) || path_is_within(target, root)) &&
+			!is_keyspace_root(c->s, root))
+			return true;
+	return false;
+}
+
 /* As in ZooKeeper, QUOTA_ROOT is open to all, which must not let a stranger freeze a keyspace. */
 bool quota_forbids(const struct op_context *c, const struct write *w)
 {
 	const size_t skip = strlen(QUOTA_ROOT);
-	if (c->s->keyspaces == NULL || c->level < KEYS_OWNER_LEVEL ||
+	if (c->level < KEYS_OWNER_LEVEL || !path_is_within(w->q.path, rt_slice_str(QUOTA_ROOT)) ||
 		op_def(w->op)->right == OP_RIGHT_READ ||
-		!path_is_within(w->q.path, rt_slice_str(QUOTA_ROOT)) ||
 		!state_path_valid(w->q.path) || !rt_slice_is(path_name(w->q.path), LIMITS_NAME))
 		return false;
 	struct rt_slice target = rt_slice_of(w->q.path.p + skip, path_parent(w->q.path).len - skip);
+	if (target.len == 0)
+		return false;
+	/* It has no ACL yet, so only those pass who need none. */
+	if (limits_future_keyspace(c, target) &&
+		!state_list_permits(rt_slice_str(""), WIRE_PERM_ADMIN, c->identities, c->s->hash_seed))
+		return true;
 	const struct keyspace *ks;
-	for (uint32_t id = 0; target.len > 0 && (ks = keyspace_at(c->s, id)) != NULL; id++) {
+	for (uint32_t id = 0; (ks = keyspace_at(c->s, id)) != NULL; id++) {
 		struct rt_slice root = keyspace_info(ks).root;
 		struct rt_slice limited = path_is_within(root, target) ? root : target;
 		if (path_is_within(limited, root) &&

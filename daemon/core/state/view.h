@@ -126,6 +126,8 @@ struct rt_slice state_accounts(const struct state *s);
 /* Whether a change of a node creates or rewrites it. */
 bool state_change_is_accounts(const struct change *ch);
 
+#define QUOTA_ROOT "/zookeeper/quota"
+
 /* The purges of the history, as a run of disk_history_purge; null if there has been none. */
 #define PURGES_PATH "/zookeeper/purges"
 struct rt_slice state_purges(const struct state *s);

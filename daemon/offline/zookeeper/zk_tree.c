@@ -134,7 +134,6 @@ static void count_schemes(struct zk_census *c, struct rt_vec acl)
 	}
 }
 
-#define QUOTA_ROOT "/zookeeper/quota"
 #define QUOTA_LIMITS "zookeeper_limits"
 
 static void count_quota(const struct counting *counting, struct rt_slice limits)

@@ -14,6 +14,7 @@ import consul_cluster  # noqa: E402
 import etcd_cluster  # noqa: E402
 import logins  # noqa: E402
 import pandotest  # noqa: E402
+import zkwire  # noqa: E402
 from command import expect, pando  # noqa: E402
 from consul_cluster import b64  # noqa: E402
 
@@ -126,6 +127,22 @@ def quotas_need_the_admin_right(t):
         expect(t, pando(s, "quota", "set", "-N", 1, "/kv/other"), 0)
 
 
+def no_quota_lies_in_wait(t):
+    with Server({**OWNED, "consulRoot": "/kv/consul"}) as s, s.client() as c:
+        for path in "/etcd", "/etcd/app", "/kv":
+            limits = "/zookeeper/quota%s/zookeeper_limits" % path
+            expect(t, pando(s, "create", path), 0)  # as an ordinary node, for the moment
+            expect(t, pando(s, "quota", "set", "-N", 1, path), NOT_ALLOWED)
+            expect(t, pando(s, "create", "-p", limits, "countHardLimit=1"), NOT_ALLOWED)
+            t.eq(c.err("create", limits, b"countHardLimit=1"), zkwire.NOAUTH, "with ZooKeeper's protocol")
+        t.eq([scheme for scheme, _ in c.must("who_am_i")], ["ip"], "its identities afterwards")
+        expect(t, s.run_as(SUPER, "quota", "set", "-N", 100, "/kv"), 0)
+        expect(t, pando(s, "delete", "-r", "/zookeeper/quota/kv"), NOT_ALLOWED)
+        expect(t, pando(s, "create", "-p", "/zookeeper/quota/etcd2/zookeeper_limits", "count=1"), 0)
+        expect(t, pando(s, "delete", "-r", "/etcd"), 0)
+        t.eq(s.etcd(OWNER, "kv/put", key=b64(b"/app/k")).status, 200, "the owner's first put")
+
+
 def tokens_hide_passwords(t):
     """Those of logins that are no accounts; the table of callers has the rest."""
     with etcd_cluster.PandoCluster({logins.SUPER_DIGEST: logins.digest_id(SUPER), **OWNED}) as cluster:
@@ -159,7 +176,7 @@ def tokens_hide_passwords(t):
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     for test in (the_setting_decides, nobody_wins_by_coming_first, leases_need_write_access,
-                 quotas_need_the_admin_right, tokens_hide_passwords):
+                 quotas_need_the_admin_right, no_quota_lies_in_wait, tokens_hide_passwords):
         t.run(test.__name__.replace("_", " "), test)
     t.finish()
 

@@ -322,6 +322,47 @@ static size_t closed_root_of(const struct srv *s, const struct keys_space *space
 	return i;
 }
 
+/* False if that has closed the connection. */
+static bool add_marker(struct srv *s, struct srv_conn *c, const char *kind, const char *value)
+{
+	struct rt_buf marker;
+	rt_buf_init(&marker, SIZE_MAX);
+	rt_buf_fmt(&marker, "%s%s", kind, value);
+	bool fits = conn_add_identity(c, rt_slice_of(marker.p, marker.len), rt_slice_str(""));
+	rt_buf_done(&marker);
+	if (!fits) {
+		conn_notice(s, c,
+			"connection closed: its identities and the keyspace's owner or root exceed "
+			"maxIdentityBytesPerConnection",
+			0, NOTICE_WARN_BARE);
+		conn_cut(s, c);
+	}
+	return fits;
+}
+
+static void drop_markers(struct srv_conn *c, struct rt_vec before)
+{
+	c->ids.len = before.bytes;
+	c->id_count = before.count;
+}
+
+/* Searching the bytes finds every such path in any kind of write, and a false match costs only the markers. */
+enum served srv_keys_guard_quotas(struct srv *s, struct srv_conn *c,
+	const struct wire_request_header *h, struct rt_slice body, serve_write_fn *serve)
+{
+	struct rt_vec own = conn_identities(c);
+	bool is_open = true;
+	for (size_t i = 0; is_open && i < SRV_CLOSED_ROOTS; i++) {
+		const char *root = s->config.closed_roots[i].path;
+		if (root != NULL &&
+			memmem(body.p, body.len, QUOTA_ROOT, strlen(QUOTA_ROOT)) != NULL)
+			is_open = add_marker(s, c, KEYSPACE_ROOT_MARKER, root);
+	}
+	enum served served = is_open ? serve(s, c, h, body) : SERVED;
+	drop_markers(c, own);
+	return served;
+}
+
 /* A write that may create a closed root, or import into one, carries KEYSPACE_OWNER_MARKER. */
 static enum served serve_write(struct srv *s, struct srv_conn *c, const struct key_request *q)
 {
@@ -330,23 +371,11 @@ static enum served serve_write(struct srv *s, struct srv_conn *c, const struct k
 		(q->header->op != WIRE_OP_PANDO_KEYS_OPEN && s->keys->root_exists[i]))
 		return request_serve_write(s, c, q->header, q->body);
 	const char *owner = s->config.closed_roots[i].owner;
-	struct rt_buf marker;
-	rt_buf_init(&marker, SIZE_MAX);
-	rt_buf_fmt(&marker, KEYSPACE_OWNER_MARKER "%s", owner != NULL ? owner : "");
-	size_t own_bytes = c->ids.len;
-	enum served served = SERVED;
-	if (conn_add_identity(c, rt_slice_of(marker.p, marker.len), rt_slice_str(""))) {
-		served = request_serve_write(s, c, q->header, q->body);
-		c->ids.len = own_bytes;
-		c->id_count--;
-	} else {
-		conn_notice(s, c,
-			"connection closed: its identities and the keyspace's owner exceed "
-			"maxIdentityBytesPerConnection",
-			0, NOTICE_WARN_BARE);
-		conn_cut(s, c);
-	}
-	rt_buf_done(&marker);
+	struct rt_vec own = conn_identities(c);
+	enum served served = add_marker(s, c, KEYSPACE_OWNER_MARKER, owner != NULL ? owner : "")
+				     ? request_serve_write(s, c, q->header, q->body)
+				     : SERVED;
+	drop_markers(c, own);
 	return served;
 }
 

@@ -32,6 +32,10 @@ bool keyspace_is_valid(const struct keys_space *space);
 /* Apply cannot read a member's configuration. So a request that may create a root which has to be closed has a marker
  * among its identities. Its scheme is this, followed by the owner's SCHEME:ID if there is one, and its id is empty. */
 #define KEYSPACE_OWNER_MARKER "owner="
+/* Likewise, a write that may change a quota has one for each such root, with the root's path. */
+#define KEYSPACE_ROOT_MARKER "root="
+/* Reads on through identities to the next marker of that kind, and returns its value; null at the end. */
+struct rt_slice keyspace_next_marker(struct rt_reader *identities, const char *kind);
 
 /* Returns OK, ROOT_TAKEN or ROOT_OPEN of enum keys_status. With OK, *ret is NULL until a write creates it. */
 uint8_t keyspace_find(

@@ -214,18 +214,22 @@ static struct keyspace *add_listing(const struct op_context *c, const struct key
 	return keyspace_add(s, &stored, listing);
 }
 
+struct rt_slice keyspace_next_marker(struct rt_reader *identities, const char *kind)
+{
+	const size_t skip = strlen(kind);
+	struct disk_identity who;
+	while (rt_left(identities) > 0 && disk_identity_decode(identities, &who) == 0)
+		if (who.scheme.len >= skip && memcmp(who.scheme.p, kind, skip) == 0)
+			return rt_slice_of(who.scheme.p + skip, who.scheme.len - skip);
+	return (struct rt_slice){ 0 };
+}
+
 /* The SCHEME:ID in the request's KEYSPACE_OWNER_MARKER, which may be empty; null without a marker. */
 static struct rt_slice stated_owner(const struct op_context *c)
 {
-	const size_t skip = strlen(KEYSPACE_OWNER_MARKER);
 	struct rt_reader r = rt_reader_of_vec(c->identities);
-	struct disk_identity who;
-	while (c->level >= KEYS_OWNER_LEVEL && rt_left(&r) > 0 &&
-		disk_identity_decode(&r, &who) == 0)
-		if (who.scheme.len >= skip &&
-			memcmp(who.scheme.p, KEYSPACE_OWNER_MARKER, skip) == 0)
-			return rt_slice_of(who.scheme.p + skip, who.scheme.len - skip);
-	return (struct rt_slice){ 0 };
+	return c->level >= KEYS_OWNER_LEVEL ? keyspace_next_marker(&r, KEYSPACE_OWNER_MARKER)
+					    : (struct rt_slice){ 0 };
 }
 
 static bool needs_owner(const struct op_context *c, const struct keys_space *space)
