@@ -34,6 +34,7 @@ pando_sources = files(
   'pando/tree/cmd_quota.c',
   'pando/tree/cmd_watch.c',
   'pando/tree/condition.c',
+  'pando/tree/conflicts.c',
   'pando/tree/copy.c',
   'pando/tree/dump_check.c',
   'pando/tree/edit.c',

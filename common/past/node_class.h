@@ -26,6 +26,12 @@ static inline bool node_is_of_lock(enum node_class c)
 	return c == NODE_LOCKED || c == NODE_CONTENDER;
 }
 
+/* Whether a copy must not overwrite it: it is part of a lock, or has a lease. */
+static inline bool node_is_held(enum node_class c)
+{
+	return node_is_of_lock(c) || c == NODE_LEASED;
+}
+
 /* Completes "PATH is ...". Static. */
 const char *node_class_text(enum node_class c);
 

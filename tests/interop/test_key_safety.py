@@ -21,7 +21,7 @@ from etcd_cluster import etcdctl  # noqa: E402
 from key_commands import grant, pairs, revision, running, zxid  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 
-FAILED, USAGE, NO_NODE, CONFLICT = 1, 2, 3, 5
+FAILED, USAGE, NO_NODE, EXISTS, CONFLICT = 1, 2, 3, 4, 5
 FLAGS = 2**64 - 2
 SUPER = ("--auth", "digest:super:secret")
 
@@ -102,6 +102,40 @@ def a_locked_key_is_copied(t, server):
     expect(t, pando(server, "cp", "/consul/app/leader", "/consul/a/copy"), 0)
     expect(t, pando(server, "mv", "/consul/a", "/consul/b/c"), 0)
     t.eq([entry(server, "a/copy"), entry(server, "b/c/copy")], [None, (b"one", 7, None)], "cp and mv")
+
+
+def a_copy_is_checked_first(t, server):
+    expect(t, pando(server, "create", "/a"), 0)
+    for key in "a", "m", "n", "z":
+        server.consul.put(key, b"theirs", flags=1)
+    dump = Tool(t, server).must("dump", "/").encode()
+    with serve(t) as copy:
+        tool, session, file = Tool(t, copy), copy.consul.session(), pathlib.Path(copy.folder, "dump")
+
+        def refuses(status, texts, *words, data=dump):
+            before = tool.must("dump", "/")
+            file.write_bytes(data)
+            result = tool.run(*words)
+            t.ok(result[0] == status and all(text in str(result) for text in texts), "%s: %s" % (words, result))
+            t.eq(tool.must("dump", "/"), before, "the tree after %s" % (words,))
+
+        refuses(FAILED, ["nothing was loaded"], "load", "--resume", str(file), data=dump + b"{")
+        copy.consul.put("m", b"ours", flags=1, acquire=session)
+        copy.consul.put("n", b"theirs", flags=2, acquire=session)
+        both = "/consul/m=", "/consul/n=", "2 nodes"
+        for command in ["load", str(file)], ["import", server.hosts]:
+            refuses(EXISTS, ["/consul: already exists"], *command)
+            refuses(EXISTS, both, *command, "--resume")
+            refuses(CONFLICT, both, *command, "--replace")
+        for key in "m", "n", "only":
+            copy.consul.put(key, b"theirs", flags=1, acquire=session)
+        refuses(CONFLICT, ["/consul/only="], "import", "--replace", "--delete", server.hosts)
+        for turn in range(300):
+            server.consul.put("a", b"%d" % turn)
+        refuses(USAGE, ["would miss changes"], "import", "--replace", "--delete", server.hosts)
+        refuses(USAGE, ["would miss changes"], "import", "--follow", server.hosts)
+        tool.must("load", "--replace", str(file))
+        t.eq([entry(copy, key) for key in "mz"], [(b"theirs", 1, session), (b"theirs", 1, None)], "held, but equal")
 
 
 def a_locked_key_is_restored(t, server):
@@ -221,7 +255,7 @@ def main():
     etcd_cluster.need(etcdctl="etcd-client")
     for case in (an_import_spares_other_keyspaces, no_revision_falls, a_locked_key_is_copied, a_locked_key_is_restored,
                  no_lock_or_earlier_life_comes_back, locks_are_found, spellings, a_trailing_slash,
-                 a_set_of_a_leased_key_is_an_act):
+                 a_set_of_a_leased_key_is_an_act, a_copy_is_checked_first):
         t.run(case.__name__.replace("_", " "), on_a_new_server, case)
     t.finish()
 

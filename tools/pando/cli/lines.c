@@ -36,6 +36,17 @@ void lines_close(struct lines *l)
 	rt_buf_done(&l->buf);
 }
 
+int64_t lines_start(const struct lines *l) { return l->buf.len == 0 ? lseek(l->fd, 0, SEEK_CUR) : -1; }
+
+int lines_rewind(struct app *a, struct lines *l, int64_t start)
+{
+	rt_buf_clear(&l->buf);
+	*l = (struct lines){ .name = l->name, .fd = l->fd, .buf = l->buf };
+	if (lseek(l->fd, start, SEEK_SET) < 0)
+		return app_fail(a, FAILED, "%s: cannot read it again: %s", l->name, strerror(errno));
+	return OK;
+}
+
 /* Reads some more behind what is there. */
 static int read_more(struct app *a, struct lines *l)
 {

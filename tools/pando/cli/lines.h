@@ -19,6 +19,11 @@ struct lines {
 int lines_open(struct app *a, struct lines *ret, const char *name);
 void lines_close(struct lines *l);
 
+/* Before anything is read: where the input begins, or -1 if it can be read only once, as a pipe. */
+int64_t lines_start(const struct lines *l);
+/* Goes back there. OK, or FAILED after a message. */
+int lines_rewind(struct app *a, struct lines *l, int64_t start);
+
 /* Standard input goes on with what the shell has read of it and not run yet: puts that into ret. */
 void lines_ahead(struct app *a, struct rt_buf *ret);
 

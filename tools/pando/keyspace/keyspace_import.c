@@ -1,8 +1,6 @@
 /* A file is read twice, so that a fault in it is found before anything is written. A pipe cannot be. */
 #include "tools/pando/keyspace/keyspace_import.h"
 
-#include <unistd.h>
-
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/keyspace/etcd_export.h"
 #include "tools/pando/keyspace/keyspaces.h"
@@ -206,13 +204,9 @@ int keyspace_import(struct app *a, const struct call *c)
 	const struct etcd_export_visitor visitor = { on_header, on_pair, &x };
 	struct lines file;
 	int r = lines_open(a, &file, c->args[1]);
-	off_t start = r == OK && file.buf.len == 0 ? lseek(file.fd, 0, SEEK_CUR) : -1;
-	if (start >= 0 && (r = etcd_export_read(a, &file, &visitor)) == OK) {
-		file.end = false;
-		r = lseek(file.fd, start, SEEK_SET) == start
-			    ? open_target(&x)
-			    : app_fail(a, FAILED, "%s: cannot read it again", file.name);
-	}
+	int64_t start = r == OK ? lines_start(&file) : -1;
+	if (start >= 0 && (r = etcd_export_read(a, &file, &visitor)) == OK)
+		r = lines_rewind(a, &file, start) ?: open_target(&x);
 	if (r == OK)
 		r = write_all(&x, &file, &visitor);
 	lines_close(&file);

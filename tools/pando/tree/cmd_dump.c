@@ -9,6 +9,7 @@
 #include "tools/pando/cli/lines.h"
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/builtin.h"
+#include "tools/pando/tree/conflicts.h"
 #include "tools/pando/tree/dump_check.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/transfer.h"
@@ -104,6 +105,7 @@ struct source {
 	struct pando_acl *acl;
 	struct losses losses;
 	bool modes_seen;   /* a container or a TTL: the dump is not from ZooKeeper */
+	bool is_checking;  /* nothing is written yet */
 	json_t *ignored;   /* the unknown keys that have been reported */
 };
 
@@ -120,9 +122,10 @@ static void forget_line(struct source *s)
 
 static int bad_line(struct app *a, const struct source *s, const char *what)
 {
-	return app_fail(a, FAILED,
-		"%s, line %llu: %s; earlier lines were loaded, so fix it and run again with --resume",
-		s->lines.name, (unsigned long long)s->lines.number, what);
+	return app_fail(a, FAILED, "%s, line %llu: %s; %s", s->lines.name,
+		(unsigned long long)s->lines.number, what,
+		s->is_checking ? "nothing was loaded"
+			       : "earlier lines were loaded, so fix it and run again with --resume");
 }
 
 static bool take_data(struct source *s, struct item *ret)
@@ -275,11 +278,36 @@ static bool next_item(struct app *a, struct source *s, struct item *ret, int *re
 	}
 }
 
+/* A pipe is loaded as it comes: its writer may be waiting for the first nodes. */
+static int check_all(struct app *a, const struct call *c, struct source *s)
+{
+	struct conflicts conflicts;
+	struct progress progress;
+	struct item one;
+	int64_t start = lines_start(&s->lines);
+	if (start < 0)
+		return OK;
+	int r = OK;
+	s->is_checking = true;
+	conflicts_begin(&conflicts, a, policy_of(c));
+	progress_begin(&progress, a, "check", 0);
+	while (r == OK && next_item(a, s, &one, &r)) {
+		r = conflicts_see(&conflicts, &one);
+		progress_show(&progress, s->lines.number);
+	}
+	progress_end(&progress);
+	forget_line(s);
+	losses_done(&s->losses);
+	s->losses = (struct losses){ 0 };
+	s->is_checking = false;
+	return conflicts_end(&conflicts, r) ?: lines_rewind(a, &s->lines, start);
+}
+
 static int load_all(struct app *a, const struct call *c, struct source *s)
 {
 	struct transfer t;
 	struct item one;
-	int r = keyspaces_load(a, &a->main);
+	int r = OK;
 	bool first = true, differ;
 	struct builtins builtins = { 0 };
 	transfer_init(&t, a, &a->main, policy_of(c), "load", &s->losses);
@@ -311,7 +339,7 @@ static int load(struct app *a, const struct call *c)
 	s.ignored = json_object();
 	int r = lines_open(a, &s.lines, call_arg(c, 0, NULL));
 	if (r == OK)
-		r = load_all(a, c, &s);
+		r = keyspaces_load(a, &a->main) ?: check_all(a, c, &s) ?: load_all(a, c, &s);
 	lines_close(&s.lines);
 	json_decref(s.ignored);
 	free(s.top);

@@ -7,6 +7,7 @@
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/keyspace/keyspaces.h"
 #include "tools/pando/tree/builtin.h"
+#include "tools/pando/tree/conflicts.h"
 #include "tools/pando/tree/follow.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/source_options.h"
@@ -51,18 +52,14 @@ static bool is_compared(const struct app *a, const struct walk_node *n)
 	return node_is_durable(n->class) && !tree_is_there(n->path) && !surplus_spares(a, n->path);
 }
 
-static int copy(struct app *a, const struct call *c, const char *path, struct builtins *builtins,
-	struct sum *ret)
+static int copy(struct app *a, const struct call *c, const char *path, int64_t source_zxid,
+	struct builtins *builtins, struct sum *ret)
 {
 	struct transfer t;
 	const struct walk_node *n;
 	uint64_t total;
-	struct losses losses = { .modes_hidden = !link_is_pandod(&a->other) };
-	int r = tree_zxid(a, &a->other, &losses.source_zxid);
-	if (r == OK)
-		r = surplus_load_keyspaces(a);
-	if (r == OK)
-		r = tree_count(a, &a->other, path, &total);
+	struct losses losses = { .modes_hidden = !link_is_pandod(&a->other), .source_zxid = source_zxid };
+	int r = tree_count(a, &a->other, path, &total);
 	if (r == OK)
 		r = node_parents(a, &a->main, path);
 	if (r != OK)
@@ -110,7 +107,7 @@ static bool is_in_extra(const struct surplus *extra, const struct walk_node *n)
 }
 
 /* Deletes what is here and not there: both trees come in the same order. */
-static int delete_extra(struct app *a, const char *path)
+static int delete_extra(struct app *a, const char *path, bool only_checks)
 {
 	struct walk *there = walk_new(a, &a->other, path, 0, WALK_ALL_DEPTHS);
 	struct walk *here = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
@@ -138,9 +135,55 @@ static int delete_extra(struct app *a, const char *path)
 	}
 	walk_free(there);
 	walk_free(here);
-	if (r == OK)
+	if (r == OK && !only_checks)
 		r = surplus_delete(&extra, &count);
 	surplus_done(&extra);
+	return r;
+}
+
+static int see_source(struct app *a, struct conflicts *conflicts, const char *path)
+{
+	struct walk *w = walk_new(a, &a->other, path, WALK_WHOLE, WALK_ALL_DEPTHS);
+	const struct walk_node *n;
+	int r = OK;
+	walk_may_miss(w);
+	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
+		struct item one = item_of_node(n);
+		if (node_is_durable(n->class))
+			r = tree_readable(a, n) ?: conflicts_see(conflicts, &one);
+	}
+	walk_free(w);
+	return r;
+}
+
+/* The source is read only where the destination has something in the way, which usually is nowhere. */
+static int check(struct app *a, const struct call *c, const char *path)
+{
+	struct conflicts conflicts;
+	struct walk *w = walk_new(a, &a->main, path, 0, WALK_ALL_DEPTHS);
+	const struct walk_node *n;
+	char *seen = NULL;
+	bool has_locks = false;
+	int r = OK;
+	walk_may_miss(w);
+	conflicts_begin(&conflicts, a, policy_of(c));
+	while (r == OK && (r = walk_next(w, &n)) == OK && n != NULL) {
+		has_locks |= node_is_of_lock(n->class);
+		if (tree_is_there(n->path) || (seen != NULL && path_is_below(n->path, seen)) ||
+			(conflicts.policy == REPLACE && !node_is_held(n->class)))
+			continue;
+		rt_free(seen);
+		seen = tree_path_copy(n->path);
+		r = see_source(a, &conflicts, seen);
+	}
+	rt_free(seen);
+	walk_free(w);
+	r = conflicts_end(&conflicts, r);
+	if (r == OK && call_has(c, 'd'))
+		r = transfer_check_revisions(a, path);
+	if (r == OK && call_has(c, 'd') && has_locks)
+		r = delete_extra(a, path, true);
+	app_close_lanes(&a->main); /* their servers may lag when the copy is verified */
 	return r;
 }
 
@@ -232,9 +275,12 @@ static int import_once(struct app *a, const struct call *c, const char *path)
 	struct sum sum = { 0 };
 	struct builtins builtins = { 0 };
 	bool differ = false;
-	int r = copy(a, c, path, &builtins, &sum);
+	int64_t zxid;
+	int r = tree_zxid(a, &a->other, &zxid) ?: surplus_load_keyspaces(a) ?: check(a, c, path);
+	if (r == OK)
+		r = copy(a, c, path, zxid, &builtins, &sum);
 	if (r == OK && call_has(c, 'd'))
-		r = delete_extra(a, path);
+		r = delete_extra(a, path, false);
 	if (r == OK)
 		r = verify(a, path, &sum);
 	if (r == OK)

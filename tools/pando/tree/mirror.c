@@ -142,7 +142,7 @@ static int scan_walks(struct mirror *m, struct walk *source, struct walk *copy)
 int mirror_scan(struct mirror *m)
 {
 	struct app *a = m->app;
-	int r = surplus_load_keyspaces(a);
+	int r = surplus_load_keyspaces(a) ?: transfer_check_revisions(a, m->root);
 	if (r != OK)
 		return r;
 	m->needs_scan = false;

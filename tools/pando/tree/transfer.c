@@ -256,6 +256,21 @@ static int raised(
 	return PANDO_OK;
 }
 
+int transfer_fail_conflict(struct app *a, enum policy policy, const char *path, const char *difference)
+{
+	if (policy == KEEP_NOTHING)
+		return app_fail(a, NODE_EXISTS,
+			"%s: already exists; use --resume to accept matching nodes, or --replace to overwrite",
+			path);
+	if (policy == KEEP_SAME)
+		return app_fail(a, NODE_EXISTS, "%s: already exists with %s; use --replace to overwrite it",
+			path, difference);
+	return app_fail(a, BAD_VERSION,
+		"%s: conflict: it is locked or leased here, so it was not replaced; "
+		"see `locks`, and repeat the command when it is free",
+		path);
+}
+
 /* Both were looked at: is there anything to do about it? */
 static int compared(
 	struct put_one *o, struct sent *s, struct transfer *t, const struct pando_stat *stat)
@@ -270,9 +285,8 @@ static int compared(
 		return keep_versions(o, s, t, stat);
 	}
 	if (t->policy != REPLACE) {
-		o->put->status = app_fail(t->app, NODE_EXISTS,
-			"%s: already exists with %s; use --replace to overwrite it", o->path,
-			s->other_data ? "different data" : "a different ACL");
+		o->put->status = transfer_fail_conflict(
+			t->app, KEEP_SAME, o->path, s->other_data ? OTHER_DATA : OTHER_ACL);
 		return PANDO_NODE_EXISTS;
 	}
 	if (s->is_held) {
@@ -295,7 +309,7 @@ static int examined(
 	if (s->stage == COMPARE_DATA) {
 		bool both_reveal = link_is_pandod(o->put->link) && !t->losses->modes_hidden;
 		enum node_class class = tree_class(o->put->link, o->path, r->stat);
-		s->is_held = node_is_of_lock(class) || class == NODE_LEASED;
+		s->is_held = node_is_held(class);
 		if (class != NODE_LOCKED && !item_has_mode(&s->item, r->stat, both_reveal))
 			losses_add(t->losses, LOSS_MODE, o->path);
 		s->other_data = !item_has_data(&s->item, r->data, r->data_len);
@@ -345,9 +359,7 @@ static int advance(struct put_one *o, const struct pando_reply *r)
 		(t->policy != KEEP_NOTHING || s->maybe))
 		return next(o, s, COMPARE_DATA);
 	if (s->stage == CREATE && r->result == PANDO_NODE_EXISTS) {
-		o->put->status = app_fail(t->app, NODE_EXISTS,
-			"%s: already exists; use --resume to accept matching nodes, or --replace to overwrite",
-			o->path);
+		o->put->status = transfer_fail_conflict(t->app, KEEP_NOTHING, o->path, NULL);
 		return r->result;
 	}
 	if (s->stage == CREATE && r->result == PANDO_NO_AUTH && t->policy != KEEP_NOTHING) {
@@ -431,6 +443,32 @@ static bool is_hard_quota(const struct item *one)
 	return false;
 }
 
+static int fail_revision(struct app *a, const char *root)
+{
+	return app_fail(a, USAGE,
+		"%s: its revision is below the source's, so watchers that move here would miss changes; "
+		"delete its keys, so that the revision can be raised, and import again",
+		root);
+}
+
+int transfer_check_revisions(struct app *a, const char *path)
+{
+	int r = OK;
+	for (size_t i = 0; r == OK && i < a->other.keyspaces->count; i++) {
+		const struct keyspace *source = &a->other.keyspaces->all[i];
+		const struct keyspace *own = keyspace_of(&a->main, source->root);
+		if (own == NULL || !path_is_within(rt_slice_str(source->root), rt_slice_str(path)))
+			continue;
+		int64_t keys = 0, theirs = 0, ours = 0;
+		r = keyspace_figure(a, &a->main, own, PANDO_KEYSPACE_KEYS, &keys)
+			    ?: keyspace_figure(a, &a->main, own, PANDO_KEYSPACE_REVISION, &ours)
+			    ?: keyspace_figure(a, &a->other, source, PANDO_KEYSPACE_REVISION, &theirs);
+		if (r == OK && keys > 0 && ours < theirs)
+			r = fail_revision(a, source->root);
+	}
+	return r;
+}
+
 /* Makes the destination's node a keyspace too, with a revision no lower. Sets *ret_is_new if it has created one.
  *
  * The source goes on meanwhile, and a revision cannot be raised once there are keys. So the copy starts further ahead
@@ -453,10 +491,7 @@ static int open_keyspace(struct transfer *t, const struct item *root, bool *ret_
 	if (result == PANDO_NOT_EMPTY)
 		r = keyspace_open(a, root->path, root->dialect, root->revision, &result);
 	if (result == PANDO_NOT_EMPTY && t->replaces_source)
-		return app_fail(a, USAGE,
-			"%s: its revision is below the source's, so watchers that move here would miss changes; "
-			"delete its keys, so that the revision can be raised, and import again",
-			root->path);
+		return fail_revision(a, root->path);
 	if (result == PANDO_NOT_EMPTY)
 		app_warn(a, "%s: its revision stays below the source's, because it has keys", root->path);
 	if (result != PANDO_OK && result != PANDO_NOT_EMPTY)
@@ -577,10 +612,7 @@ int transfer_end(struct transfer *t, int status)
 			"pando backup, which keep nodes that are over a limit",
 			t->refused.set.count, (unsigned long long)t->below_refused);
 	if (r == OK && t->conflict == NULL && t->losses->count[LOSS_HELD] > 0)
-		r = app_fail(t->app, BAD_VERSION,
-			"%s: conflict: it is locked or leased here, so it was not replaced; "
-			"see `locks`, and repeat the command when it is free",
-			t->losses->example[LOSS_HELD]);
+		r = transfer_fail_conflict(t->app, REPLACE, t->losses->example[LOSS_HELD], NULL);
 	path_set_clear(&t->refused);
 	numbers_free(t->numbers);
 	put_free(t->put);

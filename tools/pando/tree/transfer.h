@@ -87,6 +87,13 @@ struct transfer {
 
 enum policy policy_of(const struct call *c);
 
+#define OTHER_DATA "different data"
+#define OTHER_ACL "a different ACL"
+/* Says why the policy refuses an existing node, and returns the status. KEEP_SAME needs one of those differences. */
+int transfer_fail_conflict(struct app *a, enum policy policy, const char *path, const char *difference);
+/* Before an import with replaces_source: fails if a keyspace in the subtree would stay below its source's revision. */
+int transfer_check_revisions(struct app *a, const char *path);
+
 void transfer_init(struct transfer *t, struct app *a, struct link *to, enum policy policy,
 	const char *what, struct losses *losses);
 /* Waits for room, then sends; of a built-in node (builtin.h) only the sequence counter is carried over. OK,

@@ -1,0 +1,132 @@
+#include "tools/pando/tree/conflicts.h"
+
+#include "schema/runtime/rt_mem.h"
+#include "tools/pando/keyspace/keyspaces.h"
+#include "tools/pando/tree/tree.h"
+
+enum { NAMED_MAX = 20 };
+
+/* A node is read in these steps, each with its own callback, until one of them decides. */
+static pando_done_fn on_stat, on_data, on_flags, on_acl;
+
+static void finish(struct put_one *o)
+{
+	put_done(NULL, &(struct pando_reply){ .result = PANDO_OK }, o);
+}
+
+/* NULL if the node is finished. An error is no conflict: the copy reports it, or tries again. */
+static struct conflicts *goes_on(struct put_one *o, int result)
+{
+	if (!o->put->freed && o->put->status == OK && result == PANDO_OK)
+		return o->put->own;
+	finish(o);
+	return NULL;
+}
+
+static void found(struct conflicts *c, struct put_one *o, const char *difference)
+{
+	if (c->count++ < NAMED_MAX)
+		(void)transfer_fail_conflict(c->app, c->policy, o->path, difference);
+	if (c->policy == KEEP_NOTHING) /* so all of its descendants would be named too */
+		o->put->status = NODE_EXISTS;
+	finish(o);
+}
+
+static bool is_absent(const struct conflicts *c, const char *path)
+{
+	return c->absent != NULL && path_is_below(path, c->absent);
+}
+
+static void on_stat(struct pando *client, const struct pando_reply *reply, void *arg)
+{
+	struct put_one *o = arg;
+	struct conflicts *c = goes_on(o, reply->result == PANDO_NO_NODE ? PANDO_OK : reply->result);
+	if (c == NULL)
+		return;
+	if (reply->result == PANDO_NO_NODE) {
+		if (!is_absent(c, o->path)) {
+			rt_free(c->absent);
+			c->absent = tree_path_copy(o->path);
+		}
+		finish(o);
+	} else if (c->policy == KEEP_NOTHING) {
+		found(c, o, NULL);
+	} else if (tree_is_stats(o->path) ||
+		   (c->policy == REPLACE &&
+			   !node_is_held(tree_class(o->put->link, o->path, reply->stat)))) {
+		finish(o);
+	} else {
+		put_sent(o, pando_get_async(client, o->path, NULL, 0, on_data, o));
+	}
+}
+
+static void on_data(struct pando *client, const struct pando_reply *reply, void *arg)
+{
+	struct put_one *o = arg;
+	const struct item *item = o->own;
+	struct conflicts *c = goes_on(o, reply->result);
+	if (c == NULL)
+		return;
+	if (!item_has_data(item, reply->data, reply->data_len))
+		found(c, o, OTHER_DATA);
+	else if (item->has_flags && keyspace_has_flags(o->put->link, o->path))
+		put_sent(o, keyspace_ask_flags(o->put->link, o->path, on_flags, o));
+	else
+		put_sent(o, pando_get_acl_async(client, o->path, 0, on_acl, o));
+}
+
+static void on_flags(struct pando *client, const struct pando_reply *reply, void *arg)
+{
+	struct put_one *o = arg;
+	const struct item *item = o->own;
+	struct conflicts *c = goes_on(o, reply->result);
+	if (c != NULL && (uint64_t)reply->number != item->flags)
+		found(c, o, OTHER_DATA);
+	else if (c != NULL)
+		put_sent(o, pando_get_acl_async(client, o->path, 0, on_acl, o));
+}
+
+static void on_acl(struct pando *client, const struct pando_reply *reply, void *arg)
+{
+	struct put_one *o = arg;
+	struct conflicts *c = goes_on(o, reply->result);
+	if (c != NULL && !item_has_acl(o->own, reply->acl))
+		found(c, o, OTHER_ACL);
+	else if (c != NULL)
+		finish(o);
+}
+
+void conflicts_begin(struct conflicts *c, struct app *a, enum policy policy)
+{
+	*c = (struct conflicts){ .app = a, .policy = policy, .put = put_new(a, &a->main) };
+	c->put->own = c;
+}
+
+int conflicts_see(struct conflicts *c, const struct item *item)
+{
+	if (tree_is_there(item->path) || is_absent(c, item->path))
+		return OK;
+	struct put_one *o = put_begin(c->put, item->path, item->data_len);
+	if (o != NULL) {
+		o->own = item_copy(item);
+		int accepted =
+			pando_exists_async(c->put->link->client, o->path, NULL, 0, on_stat, o);
+		if (accepted == PANDO_TOO_LARGE)
+			finish(o);
+		else
+			put_sent(o, accepted);
+	}
+	return c->put->status;
+}
+
+int conflicts_end(struct conflicts *c, int status)
+{
+	int r = status ?: put_end(c->put);
+	put_free(c->put);
+	rt_free(c->absent);
+	if (r != OK || c->count == 0)
+		return r;
+	return app_fail(c->app, c->policy == REPLACE ? BAD_VERSION : NODE_EXISTS,
+		"%llu node%s in conflict, so nothing was written", (unsigned long long)c->count,
+		c->count == 1 ? " is" : "s are");
+}

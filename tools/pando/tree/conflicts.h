@@ -1,0 +1,23 @@
+/* The check that load and import make before they write: which items would meet a node that the policy does not let
+ * them accept or replace. The destination may change afterwards, so a transfer still judges each node itself. */
+#ifndef PANDO_CONFLICTS_H
+#define PANDO_CONFLICTS_H
+
+#include "tools/pando/tree/transfer.h"
+
+struct conflicts {
+	struct app *app;
+	enum policy policy;
+	struct put *put; /* of reads */
+	char *absent;    /* the root of a subtree that the destination lacks, or NULL */
+	uint64_t count;
+};
+
+/* For the main link, whose keyspaces have been loaded. *c must stay where it is until conflicts_end. */
+void conflicts_begin(struct conflicts *c, struct app *a, enum policy policy);
+/* Starts to compare an item. OK, or a status after a message. */
+int conflicts_see(struct conflicts *c, const struct item *item);
+/* Waits for the answers if `status` is OK, and cleans up. OK if the copy may begin, or a status after a message. */
+int conflicts_end(struct conflicts *c, int status);
+
+#endif
