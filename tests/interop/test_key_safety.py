@@ -161,6 +161,29 @@ def a_locked_key_is_restored(t, server):
             consul.must("PUT", "session/destroy/" + first)
 
 
+def a_held_key_is_not_overwritten(t, server):
+    tool, session, lease = Tool(t, server), server.consul.session(), grant(server)
+    server.consul.put("leader", b"one", acquire=session)
+    etcdctl(server, "put", "/vote/" + lease.lstrip("0"), "one", "--lease", lease)
+
+    def edit(*words):
+        return subprocess.run([TOOL, "edit", *words], env={**environment(server), "VISUAL": "echo edited >"},
+                              stdin=subprocess.DEVNULL, capture_output=True, check=False).returncode
+
+    for path in "/consul/leader=", "/etcd/vote/%s=" % lease.lstrip("0"):
+        tool.fails(CONFLICT, "--force", "set", path, "two")
+        expect(t, tool.answering("n", "set", path, "two"), FAILED, "not confirmed")
+        t.eq(edit(path), CONFLICT, "edit")
+        for line in "set %s two", "delete %s", "delete -r %s":
+            tool.fails(CONFLICT, "--force", "multi", data=(line % path).encode())
+        t.eq(tool.must("get", path), "one", "the holder's value")
+        t.eq(edit("--force", path), 0, "edit --force")
+        tool.must("multi", data=("if data %s = edited\nset %s two" % (path, path)).encode())
+        tool.must("set", "--force", path, "three")
+        t.eq(tool.must("get", path), "three", "on purpose")
+        tool.must("multi", data=b"delete --force " + path.encode())
+
+
 def no_lock_or_earlier_life_comes_back(t, server):
     lease = grant(server)
     etcdctl(server, "put", "/app/lock/" + lease.lstrip("0"), "", "--lease", lease)
@@ -255,7 +278,7 @@ def main():
     etcd_cluster.need(etcdctl="etcd-client")
     for case in (an_import_spares_other_keyspaces, no_revision_falls, a_locked_key_is_copied, a_locked_key_is_restored,
                  no_lock_or_earlier_life_comes_back, locks_are_found, spellings, a_trailing_slash,
-                 a_set_of_a_leased_key_is_an_act, a_copy_is_checked_first):
+                 a_set_of_a_leased_key_is_an_act, a_copy_is_checked_first, a_held_key_is_not_overwritten):
         t.run(case.__name__.replace("_", " "), on_a_new_server, case)
     t.finish()
 

@@ -156,14 +156,16 @@ int census_run(struct app *a, const struct call *c)
 	return r != OK ? r : hidden;
 }
 
-/* ---- Before a delete ---- */
+/* ---- Before a write ---- */
 
-/* Scripts that were written for ZooKeeper delete its contenders on purpose, so only a person is asked about those.
- * What cannot be read here is left for the delete itself to report. */
-int census_check_delete(struct app *a, const char *path, bool is_recursive)
+/* Scripts that were written for ZooKeeper change its contenders on purpose, so only a person is asked about those.
+ * What cannot be read here is left for the write itself to report. */
+int census_check_write(struct app *a, const char *path, enum census_write write)
 {
-	bool asks = confirm_is_possible(a);
-	int r = is_recursive || names_a_key(path) ? keyspaces_load(a, &a->main) : OK;
+	bool asks = confirm_is_possible(a), is_recursive = write == CENSUS_DELETE_SUBTREE;
+	int r = a->main.keyspaces == NULL && (is_recursive || names_a_key(path))
+			? keyspaces_load(a, &a->main)
+			: OK;
 	if (r != OK || keyspace_within(&a->main, path) != NULL ||
 		(!asks && keyspace_of(&a->main, path) == NULL))
 		return r;
@@ -174,10 +176,13 @@ int census_check_delete(struct app *a, const char *path, bool is_recursive)
 		continue;
 	app_unmute(a, fd);
 	if (r == OK && n != NULL)
-		r = app_fail(a, asks ? OK : BAD_VERSION,
-			    "%s is %s; deleting it can give the lock two holders%s", n->path,
-			    node_class_text(n->class), asks ? "" : ", so that needs --force")
-			    ?: confirm(a, "Delete it anyway?");
+		r = app_fail(a, asks ? OK : BAD_VERSION, "%s is %s; %s%s", n->path,
+			    node_class_text(n->class),
+			    write == CENSUS_SET ? "others may take its value for the holder's"
+						: "deleting it can give the lock two holders",
+			    asks ? "" : ", so that needs --force")
+			    ?: confirm(a, write == CENSUS_SET ? "Change it anyway?"
+							      : "Delete it anyway?");
 	else
 		r = r == INTERRUPTED || r == NO_SERVER ? app_stopped(a, r) : OK;
 	walk_free(w);

@@ -10,6 +10,7 @@
 #include "tools/pando/config/secrets.h"
 #include "tools/pando/cli/shell.h"
 #include "tools/pando/keyspace/spelling.h"
+#include "tools/pando/locks/census.h"
 #include "tools/pando/tree/condition.h"
 #include "tools/pando/tree/node.h"
 
@@ -55,6 +56,15 @@ static int add_create(struct app *a, struct batch *b, const struct call *c)
 	return r;
 }
 
+/* A condition on the key shows that the author has thought of its state, and the write may never run. */
+static int check_lock(struct app *a, const struct batch *b, const char *path, enum census_write write)
+{
+	for (size_t i = 0; i < b->conditions; i++)
+		if (strcmp(b->steps[i].path, path) == 0)
+			return OK;
+	return keyspace_of(&a->main, path) != NULL ? census_check_write(a, path, write) : OK;
+}
+
 static int add_set(struct app *a, struct batch *b, const struct call *c, int version)
 {
 	struct rt_buf file = { 0 };
@@ -63,6 +73,8 @@ static int add_set(struct app *a, struct batch *b, const struct call *c, int ver
 	if (call_has(c, OPT_ENCRYPT))
 		return app_fail(a, USAGE, "in a multi, set cannot --encrypt; run it on its own");
 	int r = set_read(a, c, &file, &data, &len);
+	if (r == OK && !call_has(c, OPT_FORCE_SET))
+		r = check_lock(a, b, c->args[0], CENSUS_SET);
 	if (r == OK)
 		pando_multi_set(b->multi, c->args[0], data, len, version);
 	rt_buf_done(&file);
@@ -83,13 +95,16 @@ static int add_check(struct app *a, struct batch *b, const struct call *c, int v
 static int add_delete(struct app *a, struct batch *b, const struct call *c, int version, int line)
 {
 	unsigned limit = 0;
-	if (call_has(c, 'f') || call_has(c, 'n') || c->n > 1 || (call_has(c, 'r') && call_has(c, 'v')))
+	if ((call_has(c, 'f') && keyspace_of(&a->main, c->args[0]) == NULL) || call_has(c, 'n') ||
+		c->n > 1 || (call_has(c, 'r') && call_has(c, 'v')))
 		return app_fail(a, USAGE,
 			"line %d: in a multi, delete takes only one PATH, and -v VERSION or -r", line);
 	/* Under a chroot the server would do it. */
 	if (call_has(c, 'r') && strcmp(c->args[0], "/") == 0)
 		return app_fail(a, USAGE, "line %d: cannot delete /; name the nodes below it", line);
 	int r = limit_read(a, c, &limit);
+	if (r == OK && !call_has(c, 'f'))
+		r = check_lock(a, b, c->args[0], call_has(c, 'r') ? CENSUS_DELETE_SUBTREE : CENSUS_DELETE);
 	if (r == OK && call_has(c, 'r'))
 		pando_multi_delete_recursive(b->multi, c->args[0], limit);
 	else if (r == OK)

@@ -302,6 +302,8 @@ static int set(struct app *a, const struct call *c)
 		data = encrypted;
 		len = strlen(encrypted);
 	}
+	if (r == OK && !call_has(c, OPT_FORCE_SET))
+		r = census_check_write(a, path, CENSUS_SET);
 	if (r == OK) {
 		struct ask *kind = container_ask(a, path);
 		r = set_data(a, c, data, len, version);
@@ -581,7 +583,7 @@ static int delete_(struct app *a, const struct call *c)
 	if (r == OK && version != PANDO_ANY_VERSION && call_has(c, 'r'))
 		r = app_fail(a, USAGE, "-r and -v cannot be combined");
 	for (int i = 0; r == OK && i < c->n && !call_has(c, 'f') && !call_has(c, 'n'); i++)
-		r = census_check_delete(a, c->args[i], call_has(c, 'r'));
+		r = census_check_write(a, c->args[i], call_has(c, 'r') ? CENSUS_DELETE_SUBTREE : CENSUS_DELETE);
 	for (int i = 0; r == OK && i < c->n; i++) {
 		if (strcmp(c->args[i], "/") == 0)
 			r = app_fail(a, USAGE, "cannot delete /; name the nodes below it");
@@ -615,10 +617,12 @@ static const struct opt stat_opts[] = {
 const struct opt node_set_opts[] = {
 	{ OPT_ENCRYPT, "encrypt", NULL, "encrypt a secret from a prompt, standard input or -f" },
 	{ 'f', "file", "FILE", "read the data from a file; - is standard input" },
+	FORCE_SET_OPTION,
 	{ 's', "stat", NULL, "print the new Stat" },
 	{ 'v', "version", "N", "only if the node has this version" },
 	{ 0 },
 };
+static const struct opt edit_opts[] = { FORCE_SET_OPTION, { 0 } };
 const struct opt node_create_opts[] = {
 	{ 'c', "container", NULL, "container node: deleted after its last child is" },
 	{ 'e', "ephemeral", NULL, "ephemeral node: deleted at Ctrl-C, or when COMMAND exits" },
@@ -653,7 +657,7 @@ static const struct cmd cmds[] = {
 	{ "stat", "PATH", "print a node's Stat: versions, times and sizes", stat_opts, stat_, CMD_SUBTREE },
 	{ "count", "[PATH]", "count a node's descendants", NULL, count, CMD_HERE | CMD_SUBTREE },
 	{ "set", "PATH [DATA]", "set a node's data", node_set_opts, set, CMD_KEY },
-	{ "edit", "PATH", "change a node's data in your editor", NULL, edit_run, CMD_KEY },
+	{ "edit", "PATH", "change a node's data in your editor", edit_opts, edit_run, CMD_KEY },
 	{ "create", "PATH [DATA [ACL]] [-- COMMAND...]", "create a node", node_create_opts, create,
 		CMD_SLASH },
 	{ "cp", "PATH PATH", "copy a node or a subtree to a new path", cp_opts, cp_run, CMD_SLASH },

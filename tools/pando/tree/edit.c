@@ -10,6 +10,7 @@
 #include "tools/config_file/config_file.h"
 #include "tools/pando/config/secrets.h"
 #include "tools/pando/keyspace/leases.h"
+#include "tools/pando/locks/census.h"
 #include "tools/pando/locks/run.h"
 #include "tools/pando/tree/node.h"
 
@@ -163,6 +164,8 @@ int edit_run(struct app *a, const struct call *c)
 		r = app_refused(a, k->result, path);
 	if (r == OK && names_a_key(path))
 		r = keyspaces_load(a, &a->main);
+	if (r == OK && !call_has(c, OPT_FORCE_SET))
+		r = census_check_write(a, path, CENSUS_SET);
 	if (r == OK)
 		r = edit_node(a, path, k->reply);
 	ask_free(k);
