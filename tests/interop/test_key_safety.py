@@ -21,7 +21,7 @@ from etcd_cluster import etcdctl  # noqa: E402
 from key_commands import grant, pairs, revision, running, zxid  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 
-FAILED, USAGE, NO_NODE, EXISTS, CONFLICT = 1, 2, 3, 4, 5
+FAILED, USAGE, NO_NODE, EXISTS, CONFLICT, NOT_ALLOWED = 1, 2, 3, 4, 5, 7
 FLAGS = 2**64 - 2
 SUPER = ("--auth", "digest:super:secret")
 
@@ -241,6 +241,35 @@ def spellings(t, server):
     t.ok("old" in tool.must("log", "-v", "/etcd/odd/100%"), "the other keys")
 
 
+def more_spellings(t, server):
+    tool, ring = Tool(t, server), ("--keyring", server.folder + "/ring")
+    for key in "/k", "bare/pw":
+        etcdctl(server, "put", key, "v")
+    once = b"if absent /etcd/new/k\ncreate /etcd/new/k first\nelse\nset /etcd/k again"
+    for _ in range(2):
+        tool.run("multi", data=once)
+    tool.must("multi", data=b"if data /etcd/k = again\nif children /etcd/bare = 1\nset /etcd/k last")
+    t.eq(pairs(server, "/"), {b"/k": (b"last", 0), b"/new/k": (b"first", 0)}, "the conditions of a multi")
+    tool.run(*ring, "key", "new")
+    tool.run(*ring, "set", "--encrypt", "/etcd/bare/pw", data=b"tulip")
+    for old, new in ("/etcd/bare/pw", "/etcd/dir/pw"), ("/etcd/dir", "/etcd/50%"):
+        tool.run("mv", old, new)
+        expect(t, pando(server, *ring, "key", "rebind", new, "--from", old), 0, "1 secret")
+    t.eq(tool.must(*ring, "get", "--decrypt", "/etcd/50%/pw"), "tulip", "after two moves")
+    expect(t, pando(server, *ring, "key", "rotate", "/etcd/50%/pw"), 0)
+    with serve(t) as copy:
+        etcdctl(copy, "put", "/own", "v")
+        expect(t, pando(copy, "import", server.hosts, "/etcd/new/k"), 0, "verified")
+        t.eq(list(pairs(copy, "")), [b"/new/k", b"/own"], "the import of one key")
+    said = tool.must("shell", data=b"addwatch /etcd/k\nset /etcd/k w\nsync\nremovewatches /etcd/k\n")
+    t.ok("/etcd/k=" in said, "a watch: " + said)
+    expect(t, pando(server, *SUPER, "access", "grant", "app", "r", "/etcd/k"), 0, "does not cover /etcd/k=")
+    tool.must("acl", "set", "/etcd/k", "world:anyone:r")
+    expect(t, pando(server, *SUPER, "access", "test", "--rights", "w", "sasl:ann", "/etcd/k"), NOT_ALLOWED)
+    for command in "holders", "revoke":
+        expect(t, pando(server, command, "/typo"), 0, "matches no node")
+
+
 def a_trailing_slash(t, server):
     tool = Tool(t, server)
     for key in "f/x", "f/x/":
@@ -277,7 +306,7 @@ def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__))
     etcd_cluster.need(etcdctl="etcd-client")
     for case in (an_import_spares_other_keyspaces, no_revision_falls, a_locked_key_is_copied, a_locked_key_is_restored,
-                 no_lock_or_earlier_life_comes_back, locks_are_found, spellings, a_trailing_slash,
+                 no_lock_or_earlier_life_comes_back, locks_are_found, spellings, more_spellings, a_trailing_slash,
                  a_set_of_a_leased_key_is_an_act, a_copy_is_checked_first, a_held_key_is_not_overwritten):
         t.run(case.__name__.replace("_", " "), on_a_new_server, case)
     t.finish()

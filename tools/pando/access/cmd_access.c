@@ -2,9 +2,11 @@
 #include <string.h>
 
 #include "common/policy/policy_warn.h"
+#include "schema/runtime/rt_mem.h"
 #include "tools/pando/access/roles.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/lines.h"
+#include "tools/pando/keyspace/spelling.h"
 
 /* ---- warnings ---- */
 
@@ -234,6 +236,18 @@ static void warn_of_missing_parent(struct app *a, const char *prefix)
 	ask_free(k);
 }
 
+/* A grant outlasts the keys of the moment, so those do not decide what its prefix means. */
+static void warn_of_spelling(struct app *a, const char *prefix)
+{
+	char *path;
+	if (spelling_find(a, &a->main, prefix, CMD_SUBTREE, &path) == OK &&
+		strcmp(path, prefix) != 0)
+		app_warn(a,
+			"%s matches no node, and does not cover %s; grant on that path if you meant it",
+			prefix, path);
+	rt_free(path);
+}
+
 static int access_grant(struct app *a, const struct call *c)
 {
 	struct policy_rule grant;
@@ -244,6 +258,8 @@ static int access_grant(struct app *a, const struct call *c)
 		r = change_and_warn(a, add_rule, &grant, &grant);
 	if (r == OK && (grant.rights & PANDO_CREATE) != 0)
 		warn_of_missing_parent(a, c->args[2]);
+	if (r == OK)
+		warn_of_spelling(a, c->args[2]);
 	return r;
 }
 
@@ -491,7 +507,7 @@ static const struct cmd cmds[] = {
 	{ "access load", "FILE", "replace the mode and all roles with those of a file", NULL,
 		access_load, 0 },
 	{ "access test", "ID PATH", "explain what an identity may do with a node", test_opts,
-		access_test, 0 },
+		access_test, CMD_SUBTREE },
 	{ 0 },
 };
 

@@ -80,7 +80,6 @@ int app_parse(struct call *c, const char *cwd, char *const *words, int n)
 		resolve_paths(c, cwd != NULL ? cwd : "/");
 	for (int i = 0; r == 0 && i < c->n; i++) {
 		char *path = c->args[i];
-		size_t len = strlen(path);
 		if (!cmd_arg_is_path(c->cmd, i))
 			continue;
 		if (*path != '/') {
@@ -92,9 +91,8 @@ int app_parse(struct call *c, const char *cwd, char *const *words, int n)
 			r = -1;
 		}
 		/* It may be part of a key, so spelling_resolve takes it away. */
-		bool keeps_slash = c->cmd->flags & (CMD_SLASH | CMD_KEY | CMD_SUBTREE);
-		while (!keeps_slash && len > 1 && path[len - 1] == '/')
-			path[--len] = 0;
+		if (!(c->cmd->flags & (CMD_SLASH | CMD_KEY | CMD_SUBTREE)))
+			path_trim(path);
 	}
 	return r;
 }

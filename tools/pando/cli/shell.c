@@ -17,6 +17,7 @@
 #include "tools/pando/cli/shell_history.h"
 #include "tools/pando/cli/tty.h"
 #include "tools/pando/cli/zkcli.h"
+#include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/tree/watching.h"
 
 enum { OPT_ZKCLI = OPT_LONG };
@@ -522,17 +523,29 @@ static int add_watch(struct app *a, const struct call *c)
 	return r;
 }
 
-static int remove_watches(struct app *a, const struct call *c)
+static bool remove_watches_at(struct app *a, const struct call *c, const char *path)
 {
 	bool children = call_has(c, 'c'), data = call_has(c, 'd'), found = false;
 	bool any = call_has(c, 'a') || (!children && !data);
 	for (struct waiter *w = a->waiters, *next; w != NULL; w = next) {
 		next = w->next;
-		if (strcmp(w->path, c->args[0]) == 0 &&
+		if (strcmp(w->path, path) == 0 &&
 			(any || (!w->lasting && (w->children ? children : data)))) {
 			waiter_free(w);
 			found = true;
 		}
+	}
+	return found;
+}
+
+static int remove_watches(struct app *a, const struct call *c)
+{
+	bool found = remove_watches_at(a, c, c->args[0]);
+	if (!found && a->waiters != NULL && keyspaces_load(a, &a->main) == OK) {
+		struct spellings s = spellings_of(&a->main, c->args[0]);
+		for (size_t i = 1; i < s.count; i++)
+			found |= remove_watches_at(a, c, s.path[i]);
+		spellings_done(&s);
 	}
 	return found ? OK : app_fail(a, NO_NODE, "%s: this shell has no such watch", c->args[0]);
 }
@@ -571,7 +584,8 @@ static const struct cmd cmds[] = {
 	{ "cd", "[PATH]", "change the node at which relative paths begin", NULL, cwd_change,
 		CMD_SHELL | CMD_SUBTREE },
 	{ "pwd", "", "print that node's path", NULL, cwd_print, CMD_SHELL | CMD_OFFLINE },
-	{ "addwatch", "PATH", "set a persistent watch", add_watch_opts, add_watch, CMD_SHELL },
+	{ "addwatch", "PATH", "set a persistent watch", add_watch_opts, add_watch,
+		CMD_SHELL | CMD_SUBTREE },
 	{ "removewatches", "PATH", "remove this shell's watches on a path", remove_watches_opts,
 		remove_watches, CMD_SHELL | CMD_OFFLINE },
 	{ "printwatches", "[on|off]", "turn the printing of watch events on or off", NULL,

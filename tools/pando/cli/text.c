@@ -232,6 +232,13 @@ void path_up(char *path)
 		slash[slash == path] = 0;
 }
 
+char *path_trim(char *path)
+{
+	for (size_t len = strlen(path); len > 1 && path[len - 1] == '/';)
+		path[--len] = 0;
+	return path;
+}
+
 bool text_session_id(const char *text, int64_t *ret)
 {
 	char *end;

@@ -51,6 +51,8 @@ void text_count(char *ret, uint64_t n);
 
 /* Cuts a path to the node above; / stays. */
 void path_up(char *path);
+/* Takes the slashes at its end away, and returns it. */
+char *path_trim(char *path);
 
 /* How many edits (insert, delete, change, swap neighbours) lie between two short words; for "did you mean". */
 unsigned text_distance(const char *a, const char *b);

@@ -1,11 +1,13 @@
 /* key: key rings, and encrypting stored secrets again. */
 #include <time.h>
 
+#include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/config/key_usage.h"
 #include "tools/pando/config/keyring_file.h"
 #include "tools/pando/config/reencrypt.h"
 #include "tools/pando/config/secrets.h"
+#include "tools/pando/keyspace/spelling.h"
 
 #define HEADING "# A key ring of pando; see pando-key(1). Keep it secret, and keep a copy.\n"
 
@@ -172,14 +174,15 @@ static int run_job(struct app *a, const struct call *c, const char *from)
 {
 	struct keyring ring;
 	struct key_usage usage = { .count = 0 };
-	struct reencryption job = {
-		.ring = &ring, .top = c->args[0], .from = from, .dry_run = call_has(c, 'n')
-	};
+	struct reencryption job = { .ring = &ring, .from = from, .dry_run = call_has(c, 'n') };
 	int r = ring_open(a, ring_file(a, c), RING_TO_ENCRYPT, &ring);
 	if (r == OK && from == NULL && ring.encrypting != &ring.keys[ring.count - 1])
 		app_warn(a, "the ring's newest key, %s, does not encrypt yet; see `pando key use`",
 			ring.keys[ring.count - 1].name);
-	r = r ?: app_open(a, &a->main, a->servers) ?: reencrypt(a, &job);
+	char *top = NULL;
+	r = r ?: app_open(a, &a->main, a->servers) ?: spelling_find(a, &a->main, c->args[0], CMD_SUBTREE, &top);
+	job.top = top;
+	r = r ?: reencrypt(a, &job);
 	if (r == OK && from == NULL)
 		r = key_usage_count(a, job.top, &ring, &usage);
 	if (r == OK)
@@ -195,6 +198,7 @@ static int run_job(struct app *a, const struct call *c, const char *from)
 	else if (r == OK && job.failed > 0)
 		r = app_fail(
 			a, FAILED, "%zu of the secrets could not be encrypted again", job.failed);
+	rt_free(top);
 	ring_close(a, &ring);
 	return r;
 }
@@ -204,9 +208,9 @@ static int key_rotate(struct app *a, const struct call *c) { return run_job(a, c
 static int key_rebind(struct app *a, const struct call *c)
 {
 	const char *from = call_value(c, OPT_FROM_PATH);
-	if (from == NULL || !state_path_valid(rt_slice_str(from)))
+	if (from == NULL || *from != '/')
 		return app_fail(a, USAGE,
-			"--from: expected the path that %s was copied from, with its chroot and no trailing /",
+			"--from: expected the path that %s was copied from, with its chroot",
 			c->args[0]);
 	return run_job(a, c, from);
 }
@@ -235,9 +239,9 @@ static const struct cmd cmds[] = {
 		CMD_OFFLINE },
 	{ "key remove", "NAME [FILE]", "delete a key from a ring", NULL, key_remove, CMD_OFFLINE },
 	{ "key rotate", "PATH", "encrypt a subtree's secrets again, and list the keys still needed",
-		rotate_opts, key_rotate, CMD_OFFLINE },
+		rotate_opts, key_rotate, CMD_OFFLINE | CMD_SLASH },
 	{ "key rebind", "PATH", "make secrets decrypt that were copied here from another path",
-		rebind_opts, key_rebind, CMD_OFFLINE },
+		rebind_opts, key_rebind, CMD_OFFLINE | CMD_SLASH },
 	{ 0 },
 };
 

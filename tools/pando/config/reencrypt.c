@@ -8,6 +8,7 @@
 #include "tools/config_file/config_file.h"
 #include "tools/pando/config/config_author.h"
 #include "tools/pando/config/secrets.h"
+#include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/tree.h"
 
@@ -16,7 +17,8 @@ enum { ATTEMPTS = 100 }; /* at a node whose secrets others keep changing */
 /* What is to become of one version of a node. Its whole data has the empty key. */
 struct plan {
 	const char *path;
-	char *full, *former; /* its place, and when rebinding the one that it had */
+	char *full;                   /* its place */
+	const struct spellings *from; /* of the subtree that it was in; none unless rebinding */
 	bool is_layer;
 	struct pairs stored, fresh;
 	struct pairs errors;
@@ -29,11 +31,10 @@ static void plan_clear(struct plan *p)
 	pairs_done(&p->errors);
 }
 
-static char *former_path(const struct reencryption *job, const char *path)
+static char *former_path(const struct reencryption *job, const char *from, const char *path)
 {
 	const char *below = strcmp(job->top, "/") == 0 ? path : path + strlen(job->top);
-	return full_path(
-		strcmp(job->from, "/") == 0 ? "" : job->from, *below != '\0' ? below : "/");
+	return full_path(strcmp(from, "/") == 0 ? "" : from, *below != '\0' ? below : "/");
 }
 
 static void plan_value(const struct reencryption *job, struct plan *p, const char *key,
@@ -49,9 +50,13 @@ static void plan_value(const struct reencryption *job, struct plan *p, const cha
 		     (job->from != NULL || (cipher_text_parse(text, text + len, &value) &&
 						   strcmp(value.key, encrypting->name) == 0));
 	struct cipher_error as_former;
-	if (!good && job->from != NULL)
-		good = cipher_decrypt(job->ring, (struct cipher_place){ p->former, place.property },
+	/* The old key may be gone, so only the ciphertext can tell how it was spelled. */
+	for (size_t i = 0; !good && i < p->from->count; i++) {
+		char *former = former_path(job, p->from->path[i], p->path);
+		good = cipher_decrypt(job->ring, (struct cipher_place){ former, place.property },
 			text, len, &clear, &as_former);
+		rt_free(former);
+	}
 	char *fresh = NULL;
 	if (good && !stays)
 		good = cipher_encrypt(encrypting, place, &clear, &fresh, &error);
@@ -190,11 +195,12 @@ static bool should_retry(int result)
 	       result == PANDO_SESSION_EXPIRED;
 }
 
-static int reencrypt_node(struct app *a, struct reencryption *job, const struct walk_node *n)
+static int reencrypt_node(struct app *a, struct reencryption *job, const struct spellings *from,
+	const struct walk_node *n)
 {
-	struct plan p = { .path = n->path,
-		.full = full_path(link_chroot(&a->main), n->path),
-		.former = job->from != NULL ? former_path(job, n->path) : NULL };
+	struct plan p = {
+		.path = n->path, .full = full_path(link_chroot(&a->main), n->path), .from = from
+	};
 	const struct pando_reply first = {
 		.data = n->data, .data_len = n->data_len, .stat = n->stat
 	};
@@ -223,7 +229,6 @@ static int reencrypt_node(struct app *a, struct reencryption *job, const struct 
 	ask_free(again);
 	plan_clear(&p);
 	rt_free(p.full);
-	rt_free(p.former);
 	return r;
 }
 
@@ -231,8 +236,13 @@ int reencrypt(struct app *a, struct reencryption *job)
 {
 	int64_t zxid;
 	int r = tree_zxid(a, &a->main, &zxid);
+	if (r == OK && job->from != NULL)
+		r = keyspaces_load(a, &a->main);
 	if (r != OK)
 		return r;
+	struct spellings from = { .count = 0 };
+	if (job->from != NULL)
+		from = spellings_of(&a->main, job->from);
 	struct walk *w = walk_new(a, &a->main, job->top, WALK_DATA, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	a->hint = "every secret is intact; run it again to finish";
@@ -240,7 +250,7 @@ int reencrypt(struct app *a, struct reencryption *job)
 		if (tree_is_own(n->path))
 			continue;
 		if (n->result == PANDO_OK) {
-			r = reencrypt_node(a, job, n);
+			r = reencrypt_node(a, job, &from, n);
 		} else {
 			job->unreadable++;
 			app_refused(a, n->result, n->path);
@@ -248,5 +258,6 @@ int reencrypt(struct app *a, struct reencryption *job)
 	}
 	a->hint = NULL;
 	walk_free(w);
+	spellings_done(&from);
 	return r;
 }

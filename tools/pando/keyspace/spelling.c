@@ -17,13 +17,7 @@ static void add(struct spellings *s, struct rt_buf *path)
 	rt_buf_clear(path);
 }
 
-char *spelling_trimmed(const char *path)
-{
-	char *copy = tree_path_copy(path);
-	for (size_t len = strlen(copy); len > 1 && copy[len - 1] == '/';)
-		copy[--len] = '\0';
-	return copy;
-}
+char *spelling_trimmed(const char *path) { return path_trim(tree_path_copy(path)); }
 
 struct spellings spellings_of(const struct link *l, const char *path)
 {
@@ -93,14 +87,15 @@ char *spelling_of_new(const struct link *l, const char *path, bool is_key, bool 
 	return chosen;
 }
 
-int spelling_is_known(struct app *a, const char *path, bool with_past, bool *ret)
+static int is_known_at(struct app *a, struct link *l, const char *path, bool with_past, bool *ret)
 {
 	int result = PANDO_NO_NODE;
-	bool is_valid = spelling_is_valid(&a->main, path);
-	int r = is_valid ? tree_stat(a, &a->main, path, &result, NULL) : OK;
+	bool is_valid = spelling_is_valid(l, path);
+	int r = is_valid ? tree_stat(a, l, path, &result, NULL) : OK;
 	*ret = result == PANDO_OK;
 	if (r != OK || *ret || !with_past || !is_valid)
 		return r;
+	ASSERT(l == &a->main);
 	struct history_scan scan = { .query = { .path = path,
 					     .scope = PANDO_SCOPE_SUBTREE,
 					     .flags = PANDO_NEWEST_FIRST | PANDO_PARTIAL,
@@ -113,15 +108,20 @@ int spelling_is_known(struct app *a, const char *path, bool with_past, bool *ret
 	return r;
 }
 
-/* The path as it was given wins, unless a key is wanted and it is none. Otherwise the kind that is wanted does. */
-static int choose(struct app *a, const struct spellings *s, unsigned flags, size_t *ret)
+int spelling_is_known(struct app *a, const char *path, bool with_past, bool *ret)
 {
-	const struct link *l = &a->main;
+	return is_known_at(a, &a->main, path, with_past, ret);
+}
+
+/* The path as it was given wins, unless a key is wanted and it is none. Otherwise the kind that is wanted does. */
+static int choose(
+	struct app *a, struct link *l, const struct spellings *s, unsigned flags, size_t *ret)
+{
 	bool wants_key = flags & CMD_KEY, has_found = false;
 	for (size_t i = 0; i < s->count; i++) {
 		bool is_known = false, is_key = names_a_key(s->path[i]);
 		int r = is_key || !wants_key
-				? spelling_is_known(a, s->path[i], flags & CMD_PAST, &is_known)
+				? is_known_at(a, l, s->path[i], flags & CMD_PAST, &is_known)
 				: OK;
 		if (r != OK || (is_known && i == 0))
 			return r;
@@ -138,34 +138,47 @@ static int choose(struct app *a, const struct spellings *s, unsigned flags, size
 }
 
 /* Most paths name a node. Those cost one request, and no look at the keyspaces, which a role may forbid. */
-static int may_be_respelled(struct app *a, const char *path, unsigned flags, bool *ret)
+static int may_be_respelled(
+	struct app *a, struct link *l, const char *path, unsigned flags, bool *ret)
 {
 	struct pando_stat stat = { 0 };
 	int result = PANDO_OK;
 	*ret = false;
-	if (!link_has_keyspaces(&a->main) || *link_chroot(&a->main) != 0 ||
-		strrchr(path, '/') == path ||
-		(a->main.keyspaces != NULL && keyspace_of(&a->main, path) == NULL))
+	if (!link_has_keyspaces(l) || *link_chroot(l) != 0 || strrchr(path, '/') == path ||
+		(l->keyspaces != NULL && keyspace_of(l, path) == NULL))
 		return OK;
-	int r = tree_stat(a, &a->main, path, &result, &stat);
+	int r = tree_stat(a, l, path, &result, &stat);
 	*ret = result != PANDO_OK
 		       ? result != PANDO_NO_AUTH
 		       : flags & CMD_KEY && stat.num_children > 0 && stat.data_length == 0;
-	return r == OK && *ret && a->main.keyspaces == NULL ? keyspaces_load(a, &a->main) : r;
+	return r == OK && *ret && l->keyspaces == NULL ? keyspaces_load(a, l) : r;
 }
 
-int spelling_find(struct app *a, const char *path, unsigned flags, char **ret)
+int spelling_find(struct app *a, struct link *l, const char *path, unsigned flags, char **ret)
 {
 	bool may_differ;
 	char *trimmed = spelling_trimmed(path);
-	int r = may_be_respelled(a, trimmed, flags, &may_differ);
+	int r = may_be_respelled(a, l, trimmed, flags, &may_differ);
 	rt_free(trimmed);
-	struct spellings s = spellings_of(&a->main, path);
+	struct spellings s = spellings_of(l, path);
 	size_t chosen = 0;
 	if (r == OK && may_differ && s.count > 1)
-		r = choose(a, &s, flags, &chosen);
+		r = choose(a, l, &s, flags, &chosen);
 	*ret = tree_path_copy(s.path[chosen]);
 	spellings_done(&s);
+	return r;
+}
+
+int spelling_find_key(struct app *a, const char *path, char **ret)
+{
+	bool exists = true;
+	int r = spelling_find(a, &a->main, path, CMD_KEY, ret);
+	if (r == OK && keyspace_of(&a->main, *ret) != NULL)
+		r = spelling_is_known(a, *ret, false, &exists);
+	if (!exists) {
+		rt_free(*ret);
+		*ret = spelling_of_new(&a->main, path, true, false);
+	}
 	return r;
 }
 
@@ -192,7 +205,7 @@ int spelling_resolve(struct app *a, struct call *c)
 	for (int i = 0; r == OK && i < c->n; i++) {
 		if (!cmd_arg_is_path(c->cmd, i))
 			continue;
-		r = spelling_find(a, c->args[i], flags, next);
+		r = spelling_find(a, &a->main, c->args[i], flags, next);
 		c->args[i] = *next++;
 	}
 	for (char **path = old; path != NULL && *path != NULL; path++)

@@ -25,13 +25,15 @@ bool spelling_is_unslashed(const struct link *l, const char *path);
 /* The path for a new key or directory, for rt_free. One that ends in =, or is in no keyspace, stays as it is. */
 char *spelling_of_new(const struct link *l, const char *path, bool is_key, bool is_unslashed);
 
-/* The rest ask the main link, and return OK or a status after a message. */
+/* The rest ask a server, by default on the main link, and return OK or a status after a message. */
 
 /* Whether there is such a node, or with `with_past` a recorded change at or below it. */
 int spelling_is_known(struct app *a, const char *path, bool with_past, bool *ret);
 /* Sets *ret in any case, for rt_free: to the spelling that exists, or else to the first. `flags` are a command's. */
-int spelling_find(struct app *a, const char *path, unsigned flags, char **ret);
-/* Does that to the call's paths, if its command has CMD_KEY or CMD_SUBTREE. */
+int spelling_find(struct app *a, struct link *l, const char *path, unsigned flags, char **ret);
+/* Likewise with CMD_KEY, but a path that matches nothing means the key that `create` would make. */
+int spelling_find_key(struct app *a, const char *path, char **ret);
+/* Applies spelling_find to the call's paths, if its command has CMD_KEY or CMD_SUBTREE. */
 int spelling_resolve(struct app *a, struct call *c);
 
 #endif

@@ -208,6 +208,22 @@ static bool has_keyspaces(struct app *a, struct pando *t, const char *path)
 	return rc == PANDO_OK;
 }
 
+static bool is_missing(struct app *a, struct pando *t, const char *path)
+{
+	return pando_exists(t, path, NULL, (int)a->timeout_ms, NULL) == PANDO_NO_NODE;
+}
+
+/* The status stays 0, because a free lock often has no node. */
+static void warn_of_no_holder(struct app *a, const char *path, bool has_no_node)
+{
+	if (keyspace_of(&a->main, path) != NULL || a->out.json)
+		return;
+	if (has_no_node)
+		app_warn(a, "%s matches no node, so nobody holds it; `locks` lists all locks", path);
+	else if (a->err.terminal)
+		app_warn(a, "%s: nobody holds it; `locks` lists all locks", path);
+}
+
 static int holders(struct app *a, const struct call *c)
 {
 	struct pando *t;
@@ -227,11 +243,12 @@ static int holders(struct app *a, const struct call *c)
 			c->args[0]);
 	bool is_empty = r == OK && who->count == 0;
 	bool may_be_keys = is_empty && has_keyspaces(a, t, c->args[0]);
+	bool has_no_node = is_empty && is_missing(a, t, c->args[0]);
 	pando_holders_free(who);
 	pando_close(t);
 	r = may_be_keys ? key_holders(a, c->args[0]) : r;
-	if (r == OK && is_empty && a->err.terminal && keyspace_of(&a->main, c->args[0]) == NULL)
-		app_warn(a, "%s: nobody holds it; `locks` lists all locks", c->args[0]);
+	if (r == OK && is_empty)
+		warn_of_no_holder(a, c->args[0], has_no_node);
 	return r;
 }
 
@@ -249,10 +266,15 @@ static int revoke(struct app *a, const struct call *c)
 	}
 	if (rc != PANDO_OK)
 		r = app_refused(a, rc, c->args[0]);
-	bool may_be_keys = r == OK && who->count == 0 && has_keyspaces(a, t, c->args[0]);
+	bool is_empty = r == OK && who->count == 0;
+	bool may_be_keys = is_empty && has_keyspaces(a, t, c->args[0]);
+	bool has_no_node = is_empty && is_missing(a, t, c->args[0]);
 	pando_holders_free(who);
 	pando_close(t);
-	return may_be_keys ? key_revoke(a, c->args[0]) : r;
+	r = may_be_keys ? key_revoke(a, c->args[0]) : r;
+	if (r == OK && is_empty)
+		warn_of_no_holder(a, c->args[0], has_no_node);
+	return r;
 }
 
 #define HOLD_OPTS                                                                                  \

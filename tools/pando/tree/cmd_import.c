@@ -5,7 +5,7 @@
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
-#include "tools/pando/keyspace/keyspaces.h"
+#include "tools/pando/keyspace/spelling.h"
 #include "tools/pando/tree/builtin.h"
 #include "tools/pando/tree/conflicts.h"
 #include "tools/pando/tree/follow.h"
@@ -302,16 +302,19 @@ static int import_once(struct app *a, const struct call *c, const char *path)
 
 static int import(struct app *a, const struct call *c)
 {
-	const char *path = call_arg(c, 1, "/");
+	char *path = NULL;
 	struct source source;
 	if (!call_has(c, 'f') && (call_has(c, 'i') || call_has(c, OPT_RESCAN)))
 		return app_fail(a, USAGE, "--interval and --rescan need --follow");
 	int r = source_open(a, c, c->args[0], &source);
 	if (r == OK)
+		r = spelling_find(a, &a->other, call_arg(c, 1, "/"), CMD_SUBTREE, &path);
+	if (r == OK)
 		r = call_has(c, 'f')
 			    ? follow(a, path, call_value(c, 'i'), call_value(c, OPT_RESCAN))
 			    : import_once(a, c, path);
 	source_close(a, &source);
+	rt_free(path);
 	return r;
 }
 
@@ -344,7 +347,7 @@ static const struct opt import_opts[] = {
 
 static const struct cmd cmds[] = {
 	{ "import", "FROM [PATH]", "copy a subtree from other servers and verify it", import_opts,
-		import, 0 },
+		import, CMD_SLASH },
 	{ 0 },
 };
 

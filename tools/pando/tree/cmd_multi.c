@@ -48,10 +48,17 @@ static int add_create(struct app *a, struct batch *b, const struct call *c)
 	int r = made_read(a, c, &m);
 	if (r == OK && c->rest_n > 0)
 		r = app_fail(a, USAGE, "-- COMMAND is not allowed in a multi");
-	if (r == OK && call_has(c, 'p'))
+	char *key = NULL; /* since a directory has no data */
+	if (r == OK && m.node.data_len > 0 && m.node.flags == 0 && m.node.ttl_ms == 0 &&
+		!names_a_key(m.path) && keyspace_of(&a->main, m.path) != NULL)
+		key = spelling_of_new(&a->main, m.path, true, false);
+	if (key != NULL)
+		pando_multi_create_key(b->multi, key, m.node.data, m.node.data_len, m.node.acl, NULL);
+	else if (r == OK && call_has(c, 'p'))
 		pando_multi_create_with_parents(b->multi, m.path, &m.node, NULL);
 	else if (r == OK)
 		pando_multi_create(b->multi, m.path, &m.node);
+	rt_free(key);
 	made_done(&m);
 	return r;
 }
@@ -162,7 +169,7 @@ static bool is_keyword(const char *word)
 
 static int add_keyword(struct app *a, struct batch *b, const struct words *w, int line)
 {
-	const char *word = w->word[0], *path = NULL;
+	const char *word = w->word[0];
 	bool is_if = strcmp(word, "if") == 0, is_else = strcmp(word, "else") == 0;
 	if (b->else_at != 0 || (!is_else && b->n > b->conditions) || (!is_if && b->conditions == 0))
 		return app_fail(a, USAGE,
@@ -170,10 +177,13 @@ static int add_keyword(struct app *a, struct batch *b, const struct words *w, in
 			"then one `else`",
 			line, word);
 	if (is_if) {
+		char *path = NULL;
 		int r = condition_add(a, b->multi, w, line, &path);
+		if (r == OK)
+			add_step(b, line, "if", path);
+		rt_free(path);
 		if (r != OK)
 			return r;
-		add_step(b, line, "if", path);
 		b->conditions++;
 	} else if (w->n > 1) {
 		return app_fail(a, USAGE, "line %d: %s must be alone on its line", line, word);

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "tools/pando/keyspace/spelling.h"
+
 struct name {
 	const char *text;
 	int value;
@@ -39,7 +41,8 @@ static const struct name *find(const struct name *names, const char *text)
 }
 
 /* word: if FIELD PATH OPERATOR VALUE */
-static int add_comparison(struct app *a, struct pando_multi *multi, char *const *word, int line)
+static int add_comparison(
+	struct app *a, struct pando_multi *multi, const char *path, char *const *word, int line)
 {
 	const struct name *field = find(fields, word[1]), *relation = find(relations, word[3]);
 	int64_t number;
@@ -52,10 +55,10 @@ static int add_comparison(struct app *a, struct pando_multi *multi, char *const 
 		return app_fail(
 			a, USAGE, "line %d: %s: expected =, !=, <, <=, > or >=", line, word[3]);
 	if (field == NULL)
-		pando_multi_if_data(multi, word[2], (enum pando_relation)relation->value, word[4],
+		pando_multi_if_data(multi, path, (enum pando_relation)relation->value, word[4],
 			strlen(word[4]));
 	else if (text_number(word[4], INT64_MIN, INT64_MAX, &number))
-		pando_multi_if(multi, word[2], (enum pando_field)field->value,
+		pando_multi_if(multi, path, (enum pando_field)field->value,
 			(enum pando_relation)relation->value, number);
 	else
 		return app_fail(a, USAGE, "line %d: %s: expected a number, as shown by `stat`",
@@ -63,8 +66,8 @@ static int add_comparison(struct app *a, struct pando_multi *multi, char *const 
 	return OK;
 }
 
-int condition_add(struct app *a, struct pando_multi *multi, const struct words *w, int line,
-	const char **ret_path)
+int condition_add(
+	struct app *a, struct pando_multi *multi, const struct words *w, int line, char **ret_path)
 {
 	bool exists = w->n == 3 && strcmp(w->word[1], "exists") == 0;
 	bool absent = w->n == 3 && strcmp(w->word[1], "absent") == 0;
@@ -76,12 +79,13 @@ int condition_add(struct app *a, struct pando_multi *multi, const struct words *
 	const char *path = w->word[2];
 	if (path[0] != '/')
 		return app_fail(a, USAGE, "line %d: %s: paths must begin with /", line, path);
-	int r = OK;
-	if (exists || absent)
-		pando_multi_if(multi, path, PANDO_FIELD_EXISTS, PANDO_EQUAL, exists);
-	else
-		r = add_comparison(a, multi, w->word, line);
-	if (r == OK)
-		*ret_path = path;
+	bool of_children = strcmp(w->word[1], "children") == 0 ||
+			   strcmp(w->word[1], "cversion") == 0 || strcmp(w->word[1], "pzxid") == 0;
+	int r = of_children ? spelling_find(a, &a->main, path, CMD_SUBTREE, ret_path)
+			    : spelling_find_key(a, path, ret_path);
+	if (r == OK && (exists || absent))
+		pando_multi_if(multi, *ret_path, PANDO_FIELD_EXISTS, PANDO_EQUAL, exists);
+	else if (r == OK)
+		r = add_comparison(a, multi, *ret_path, w->word, line);
 	return r;
 }

@@ -4,9 +4,9 @@
 
 #include "tools/pando/cli/app.h"
 
-/* Adds the comparison of a line whose first word is `if`, and sets *ret_path to the word that names
- * its node. OK, or USAGE after a message. */
-int condition_add(struct app *a, struct pando_multi *multi, const struct words *w, int line,
-	const char **ret_path);
+/* Adds the comparison of a line whose first word is `if`, and sets *ret_path to its node, for rt_free
+ * also after a failure. OK, or a status after a message. */
+int condition_add(
+	struct app *a, struct pando_multi *multi, const struct words *w, int line, char **ret_path);
 
 #endif

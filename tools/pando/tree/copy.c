@@ -124,7 +124,8 @@ static int find_paths(struct copy *x, const struct call *c)
 	bool is_recursive = x->moves || call_has(c, 'r');
 	struct pando_stat stat = { 0 };
 	int result = PANDO_OK;
-	int r = spelling_find(a, c->args[0], is_recursive ? CMD_SUBTREE : CMD_KEY, &x->from);
+	int r = spelling_find(
+		a, &a->main, c->args[0], is_recursive ? CMD_SUBTREE : CMD_KEY, &x->from);
 	r = r ?: keyspaces_load(a, &a->main) ?: tree_stat(a, &a->main, x->from, &result, &stat);
 	if (r != OK || result != PANDO_OK)
 		return r ?: app_refused(a, result, x->from);
