@@ -482,7 +482,8 @@ def importing_from_spring(t, rig):
     rig.config_fails(1, "Spring's key would be stored", *one(FROM_SPRING + "\nencrypt.key=pie", *pie))
     env = rig.file("other.env", "ENCRYPT_KEY=pie\n")
     rig.config_fails(1, "ENCRYPT_KEY in other: Spring's key would be stored", "import", env, *pie)
-    rig.config_fails(0, "Spring's key is stored in clear text", "import", env, PANDO_KEYRING="")
+    rig.config_fails(1, "Spring's key would be stored", "import", env, PANDO_KEYRING="")
+    rig.config("import", rig.file("other.properties", "encrypt.key=${KEY}\n"))
     for value in "{cipher}" + cipher.spring_encrypt("pie", b"v"), None:  # Spring's, and then what that has become
         text = value or rig.stored("block")["b"]
         rig.config("import", rig.file("block.yml", f"b: |\n  {text[:-9]}\n  {text[-9:]}\n"), *pie)

@@ -86,15 +86,12 @@ static int convert_layer(struct conversion *c, struct config_layer *layer, const
 		bool is_ours = cipher_is_secret(value, strlen(value));
 		if (is_ours || (c->has_spring_key && spring_is_encrypted(value)))
 			remove_spaces(value);
-		bool is_clear_key = is_spring_key(place.property) && !is_ours && *value != '\0' &&
-				    strncmp(value, "${", 2) != 0;
-		if (c->has_spring_key && is_spring_key(place.property))
+		bool is_clear = !is_ours && !spring_is_encrypted(value) && *value != '\0' &&
+				strncmp(value, "${", 2) != 0;
+		if (is_spring_key(place.property) && (is_clear || c->has_spring_key))
 			r = app_fail(c->app, FAILED,
-				"%s in %s: Spring's key would be stored in clear text; remove it from the file",
-				place.property, layer->name);
-		else if (is_clear_key)
-			app_warn(c->app,
-				"%s in %s: Spring's key is stored in clear text, for all who may read the layer",
+				"%s in %s: Spring's key would be stored in clear text; remove it from the file, "
+				"and use `config set --encrypt` if programs need it",
 				place.property, layer->name);
 		else if (spring_is_encrypted(value) && c->has_spring_key)
 			r = convert(c, layer, place, value) ?: r;
