@@ -54,8 +54,6 @@ static void state_changed(struct pando *c, enum pando_state state, void *arg)
 	if (c->cl != NULL)
 		cl_session_passwd(c->cl, c->passwd);
 	pthread_mutex_unlock(&c->lock);
-	if (c->state_fn != NULL)
-		c->state_fn(c, state, c->state_arg);
 	listeners_tell(c, state);
 }
 

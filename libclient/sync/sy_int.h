@@ -88,7 +88,7 @@ void posts_take(struct pando *c);
 /* The same, for the last time: nothing is posted any more. */
 void posts_end(struct pando *c);
 
-/* Tells all listeners (sy_listen.c); the client's owner only. */
+/* Tells the state callback, and then all listeners (sy_listen.c); the client's owner only. */
 void listeners_tell(struct pando *c, enum pando_state state);
 /* When nobody can use them any more. */
 void listeners_done(struct pando *c);

@@ -2,7 +2,9 @@
  *
  * L1  while somebody walks the list (telling > 0) nobody is taken out of it: the dead wait for the end
  * L2  nobody hears anything after PANDO_STATE_CLOSED, though a callback closed the client in the middle of
- *     another change */
+ *     another change
+ * L3  a listener that the state callback makes hears of that change, unless it is an expiry: whatever begins then
+ *     belongs to the next session */
 #include "libclient/sync/sy_int.h"
 
 struct pando_listener {
@@ -65,6 +67,12 @@ void listeners_tell(struct pando *c, enum pando_state state)
 	struct listeners *all = &c->listeners;
 	pthread_mutex_lock(&c->lock);
 	uint64_t change = ++all->changes;
+	pthread_mutex_unlock(&c->lock);
+	if (c->state_fn != NULL)
+		c->state_fn(c, state, c->state_arg);
+	pthread_mutex_lock(&c->lock);
+	if (state != PANDO_STATE_EXPIRED) /* L3 */
+		change = ++all->changes;
 	all->telling++;
 	struct pando_listener *before = all->running;
 	for (struct rt_list *at = all->live.next; at != &all->live && !all->closed; at = at->next) {

@@ -270,6 +270,42 @@ static void test_asked_during_an_expiry(void)
 	pando_close(b);
 }
 
+struct second_thoughts {
+	struct pando_grant *grant;
+	int connected;
+};
+
+static void ask_and_drop_on_expiry(struct pando *c, enum pando_state state, void *arg)
+{
+	(void)c;
+	struct second_thoughts *x = arg;
+	x->connected += state == PANDO_STATE_CONNECTED;
+	if (state != PANDO_STATE_EXPIRED)
+		return;
+	CHECK_IS(pando_grant_ask(x->grant), PANDO_OK);
+	pando_grant_free(x->grant);
+}
+
+/* The clean-up of that node belongs to the next session, and must not end with the old one. */
+static void test_dropped_during_an_expiry(void)
+{
+	struct pando *c, *b = open_client();
+	struct second_thoughts x = { 0 };
+	CHECK_IS(pando_create(b, "/dropped", NULL, 0, NULL), PANDO_OK);
+	CHECK_IS(pando_new(servers, &c), PANDO_OK);
+	CHECK_IS(pando_set_session_timeout(c, TIMEOUT), PANDO_OK);
+	CHECK_IS(pando_set_state_callback(c, ask_and_drop_on_expiry, &x), PANDO_OK);
+	CHECK_IS(pando_start(c), PANDO_OK);
+	pump_until(c, &x.connected, 1);
+	x.grant = pando_lock_new(c, "/dropped", NULL);
+	end_session_of(c);
+	pump_until(c, &x.connected, 2);
+	settle(c, STEPS);
+	check_empty(b, "/dropped", 0);
+	pando_close(c);
+	pando_close(b);
+}
+
 static void cache_event(struct pando_cache *k, const struct pando_cache_event *event, void *arg)
 {
 	(void)k;
@@ -866,6 +902,7 @@ int main(int argc, char **argv)
 	test_given_up();
 	test_session_ends_under_way();
 	test_asked_during_an_expiry();
+	test_dropped_during_an_expiry();
 	test_no_other_session();
 	test_closed_in_the_middle();
 	test_closed_while_entering();
