@@ -413,6 +413,14 @@ def locks_of_all_protocols(t, page):
             page.node(path)
             page.find(".line")
             t.eq(len(page.texts(".line .badge.good")), holders, "the holders in the pane of " + path)
+        for path, warnings in [("/consul/leader=", 1), ("/etcd/~/vote/10000000=", 1), ("/two/leases", 1),
+                               ("/two/locks/c-lock-0000000000", 1), ("/etcd/~/members/1=", 0)]:
+            page.node(path)
+            page.click("button", "Delete")
+            page.find("dialog")
+            t.eq(len(page.texts("dialog .warning")), warnings, "warnings before deleting " + path)
+            page.click("dialog button", "Cancel")
+            page.gone("dialog")
         page.open("about:blank")
 
 

@@ -6,8 +6,9 @@ import { badge, button, card, dialog, download, facts, field, h, note, patch, pr
 import { Editor, beginDraft, hasDraft } from './editor.js';
 import { askToExport } from './export.js';
 import { count, dateTime, duration, hex, plural, size, unmasked } from './format.js';
+import { keyLockOf, keyspaceOf, readKeyspaces } from './keylocks.js';
 import { follow, repeat } from './live.js';
-import { lineTable, readLine } from './locks.js';
+import { CONTENDER, lineTable, readLine } from './locks.js';
 import { childOf, historyHref, lineage, nameOf, parentOf, treeHref } from './paths.js';
 
 const PERIOD_MS = 10000; // a change of the ACL causes no event
@@ -46,6 +47,12 @@ function askToCreate(parent) {
   { action: 'Create', submit });
 }
 
+async function isPartOfLock(node, signal) {
+  if (!isLeased(node.path, node.stat.ephemeralOwner)) return isEphemeral(node.stat) && CONTENDER.test(node.path);
+  const keyspace = keyspaceOf(await readKeyspaces(signal), node.path);
+  return Boolean(keyspace && keyLockOf(keyspace, node));
+}
+
 function askToDelete(node) {
   const recursive = node.stat.numChildren > 0;
   const submit = async () => {
@@ -53,6 +60,7 @@ function askToDelete(node) {
     location.hash = treeHref(parentOf(node.path));
   };
   dialog(`Delete ${unmasked(node.path)}?`, [
+    node.isOfLock && h('p.warning', 'It is part of a lock that is in use. Deleting it can give the lock two holders.'),
     recursive && [h('p', `This also deletes its ${plural(node.stat.numChildren, 'child', 'children')} and all below.`),
       h('label', h('input', { type: 'checkbox', required: true }), ' Delete the whole subtree')],
     note('Only the history can bring it back, for as long as that is kept.')],
@@ -102,6 +110,7 @@ export class NodePane {
     const children = node?.stat.numChildren ?? 0;
     const mayBeLock = children > 0 ? children <= LOCK_MAX_CHILDREN : isLeased(this.#path, node?.stat.ephemeralOwner);
     const line = mayBeLock && await attempt(readLine(this.#path, this.#signal));
+    if (node) node.isOfLock = line.value?.holders.length > 0 || (await attempt(isPartOfLock(node, this.#signal))).value;
     if (this.#signal.aborted) return;
     this.#failure = failure;
     // Through an outage, what was read last stays on the screen.
