@@ -181,5 +181,7 @@ struct ask *ask_new(void);
 void ask_done(struct pando *c, const struct pando_reply *reply, void *k);
 int ask_wait(struct app *a, struct ask *k, int accepted, const char *path);
 void ask_free(struct ask *k);
+/* After ask_wait: whether a write may or may not have been applied. */
+static inline bool ask_is_in_doubt(const struct ask *k) { return !k->answered || k->result == PANDO_UNKNOWN; }
 
 #endif

@@ -232,7 +232,7 @@ static int run_transaction(struct restore *x, size_t end, bool guard_all)
 		x->raised = raises;
 		x->transactions++;
 	}
-	x->is_in_doubt = !k->answered || k->result == PANDO_UNKNOWN;
+	x->is_in_doubt = ask_is_in_doubt(k);
 	ask_free(k);
 	pando_multi_free(m);
 	return r;

@@ -223,7 +223,7 @@ static int run_transaction(struct copy *x, uint8_t *parts)
 		r = fail_changed(x);
 	if (r == OK)
 		x->done = end;
-	x->is_in_doubt = !k->answered || k->result == PANDO_UNKNOWN;
+	x->is_in_doubt = ask_is_in_doubt(k);
 	ask_free(k);
 	pando_multi_free(m);
 	return r;
