@@ -174,7 +174,10 @@ bool quota_forbids(const struct op_context *c, const struct write *w)
 	const size_t skip = strlen(QUOTA_ROOT);
 	if (c->level < KEYS_OWNER_LEVEL || !path_is_within(w->q.path, rt_slice_str(QUOTA_ROOT)) ||
 		op_def(w->op)->right == OP_RIGHT_READ ||
-		!state_path_valid(w->q.path) || !rt_slice_is(path_name(w->q.path), LIMITS_NAME))
+		!state_path_valid(w->q.path))
+		return false;
+	struct rt_slice name = path_name(w->q.path);
+	if (!rt_slice_is(name, LIMITS_NAME) && !rt_slice_is(name, STATS_NAME))
 		return false;
 	struct rt_slice target = rt_slice_of(w->q.path.p + skip, path_parent(w->q.path).len - skip);
 	if (target.len == 0)

@@ -123,6 +123,7 @@ def quotas_need_the_admin_right(t):
             for words in ("set", limits, "count=1"), ("delete", limits), ("delete", "-r", "/zookeeper/quota/kv"):
                 t.ok(pando(s, *words)[0] != 0, "a stranger's %s" % (words,))
             expect(t, pando(s, "get", limits), 0, "countHardLimit=100")
+            expect(t, pando(s, "delete", limits.replace("_limits", "_stats")), NOT_ALLOWED)
             expect(t, s.run_as(OWNER, "quota", "delete", path), 0)
         expect(t, pando(s, "quota", "set", "-N", 1, "/kv/other"), 0)
 
