@@ -106,6 +106,10 @@ def copies(t):
             admin(t, copy, "load %s" % dump)
             t.eq(admin(t, copy, "user add --generation 2 ann", "pw"), "user:ann#2\n", "the source's identity")
             t.eq(readable(copy, "ann:pw"), ["ann#2"], "and its nodes")
+            admin(t, copy, "user delete ann")
+            admin(t, copy, "load --resume %s" % dump)
+            t.ok("deleted here" in admin(t, copy, "import --replace " + source.hosts, status=1), "why the trees differ")
+            admin(t, copy, "acl set /bob %s,user:cat:r" % admin(t, copy, "acl get /bob").strip())
         admin(t, source, "user add --no-password --generation 1 bob", status=4)
         source.terminate()
         with pandotest.Pandod(QUICK, start=False) as copy:

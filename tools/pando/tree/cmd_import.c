@@ -21,6 +21,7 @@ enum { OPT_RESCAN = OPT_LONG };
 /* What two trees are compared by: every node's path, data and ACL, in any order. */
 struct sum {
 	uint64_t nodes, hash;
+	uint64_t retired; /* ACL entries of deleted accounts */
 	uint64_t
 		stamps; /* of the source alone: a hash of what changes with every write to those nodes */
 };
@@ -41,6 +42,7 @@ static void sum_add(struct sum *s, const struct walk_node *n)
 	for (const struct pando_acl *one = n->acl; one != NULL && one->scheme != NULL; one++) {
 		h = rt_hash(one->scheme, strlen(one->scheme), h + (uint64_t)one->perms);
 		h = rt_hash(one->id, strlen(one->id), h);
+		s->retired += acl_is_retired(one);
 	}
 	s->nodes++;
 	s->hash += h;
@@ -205,6 +207,10 @@ static int verify(struct app *a, const char *path, const struct sum *want)
 	walk_free(w);
 	if (r != OK)
 		return r;
+	if (got.nodes == want->nodes && got.retired > want->retired)
+		return app_fail(a, FAILED,
+			"the trees differ: the source's ACLs name accounts that have been deleted here, and so have "
+			"no rights; see `user list`, and name their successors with `acl set`");
 	if (got.nodes != want->nodes || got.hash != want->hash)
 		return app_fail(a, FAILED,
 			"the trees differ (%llu nodes in the source, %llu in the destination): one was written to, "

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/policy/accounts.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/lines.h"
 
@@ -93,10 +94,21 @@ struct pando_acl *acl_read_stored(const char *text)
 	return acl;
 }
 
+bool acl_is_retired(const struct pando_acl *one)
+{
+	return one->perms == 0 && strcmp(one->scheme, ACCOUNT_SCHEME) == 0;
+}
+
 struct pando_acl *acl_read(const char *text)
 {
-	bool lacks_perms = strstr(text, ":,") != NULL || (*text != 0 && text[strlen(text) - 1] == ':');
-	return lacks_perms ? NULL : acl_read_stored(text);
+	struct pando_acl *acl = acl_read_stored(text);
+	for (const struct pando_acl *one = acl; one != NULL && one->scheme != NULL; one++) {
+		if (one->perms == 0 && !acl_is_retired(one)) {
+			rt_free(acl);
+			return NULL;
+		}
+	}
+	return acl;
 }
 
 void acl_show(struct out *o, const struct pando_acl *one, bool escaped)

@@ -11,8 +11,10 @@ void stat_json(struct out *o, const struct pando_stat *s);
 /* An ACL: SCHEME:ID:PERMS with commas between. A list for libpando in one block, for rt_free; NULL when the text is
  * none. PERMS are letters of cdrwa. */
 struct pando_acl *acl_read(const char *text);
-/* The same for what a server has shown, where PERMS may be empty. */
+/* The same for what a server has shown, where any PERMS may be empty. */
 struct pando_acl *acl_read_stored(const char *text);
+/* Whether the entry is as a server shows that of a deleted account. */
+bool acl_is_retired(const struct pando_acl *one);
 /* One entry, as acl_read takes it; with `escaped`, control characters cannot break the line. */
 void acl_show(struct out *o, const struct pando_acl *one, bool escaped);
 /* A JSON array of such texts. */

@@ -6,6 +6,7 @@
 #include "common/secrets/cipher_text.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/keyspace/keyspaces.h"
+#include "tools/pando/tree/node.h"
 #include "tools/pando/tree/tree.h"
 
 /* ---- Progress ---- */
@@ -220,7 +221,7 @@ bool item_has_acl(const struct item *item, const struct pando_acl *acl)
 	static const struct pando_acl open[] = { { PANDO_ALL, "world", "anyone" }, { 0 } };
 	const struct pando_acl *a = item->acl != NULL ? item->acl : open, *b = acl;
 	for (; a->scheme != NULL && b->scheme != NULL; a++, b++) {
-		if (a->perms != b->perms || strcmp(a->scheme, b->scheme) != 0 ||
+		if ((a->perms != b->perms && !acl_is_retired(b)) || strcmp(a->scheme, b->scheme) != 0 ||
 			strcmp(a->id, b->id) != 0)
 			return false;
 	}

@@ -38,7 +38,7 @@ bool item_has_mode(const struct item *item, const struct pando_stat *stat, bool 
 
 /* A deep copy, except for the path, in one block for rt_free. */
 struct item *item_copy(const struct item *item);
-/* Whether its ACL is this one. */
+/* Whether its ACL is this one of the destination's, where a deleted account shows no rights whatever was set. */
 bool item_has_acl(const struct item *item, const struct pando_acl *acl);
 
 enum policy {
