@@ -170,13 +170,19 @@ def a_held_key_is_not_overwritten(t, server):
         return subprocess.run([TOOL, "edit", *words], env={**environment(server), "VISUAL": "echo edited >"},
                               stdin=subprocess.DEVNULL, capture_output=True, check=False).returncode
 
+    tool.fails(0, "are left out", "-s", server.hosts + "/consul", "dump", "/leader=")
     for path in "/consul/leader=", "/etcd/vote/%s=" % lease.lstrip("0"):
         tool.fails(CONFLICT, "--force", "set", path, "two")
         expect(t, tool.answering("n", "set", path, "two"), FAILED, "not confirmed")
         t.eq(edit(path), CONFLICT, "edit")
         for line in "set %s two", "delete %s", "delete -r %s":
             tool.fails(CONFLICT, "--force", "multi", data=(line % path).encode())
+        root, inner = path[:path.index("/", 1)], path[path.index("/", 1):]
+        line = json.dumps({"path": inner, "data": "two"}).encode()
+        for words in ["set", inner, "two"], ["delete", inner], ["load", "--replace"]:
+            tool.fails(CONFLICT, inner, "-s", server.hosts + root, *words, data=line)
         t.eq(tool.must("get", path), "one", "the holder's value")
+        tool.must("set", "-v", str(tool.json("stat", path)["version"]), path, "compared")
         t.eq(edit("--force", path), 0, "edit --force")
         tool.must("multi", data=("if data %s = edited\nset %s two" % (path, path)).encode())
         tool.must("set", "--force", path, "three")

@@ -31,7 +31,8 @@ int keyspaces_load(struct app *a, struct link *l)
 		l->keyspaces = rt_calloc(1, sizeof *l->keyspaces);
 	struct keyspaces *list = l->keyspaces;
 	int r = OK, result = PANDO_OK;
-	if (list->is_denied || *link_chroot(l) != 0 || !link_has_keyspaces(l))
+	list->is_chrooted = *link_chroot(l) != 0 && link_has_keyspaces(l);
+	if (list->is_denied || list->is_chrooted || !link_has_keyspaces(l))
 		return OK;
 	list->count = 0;
 	/* Their ids count from 0, without gaps. */
@@ -48,6 +49,11 @@ int keyspaces_load(struct app *a, struct link *l)
 	}
 	list->is_denied = result == PANDO_NO_AUTH;
 	return result != PANDO_OK ? OK : r;
+}
+
+bool keyspaces_are_hidden(const struct link *l)
+{
+	return l->keyspaces != NULL && (l->keyspaces->is_denied || l->keyspaces->is_chrooted);
 }
 
 static const struct keyspace *find(const struct link *l, const char *path, bool is_inside)

@@ -20,6 +20,7 @@ struct keyspaces {
 	struct keyspace all[KEYS_SPACES];
 	size_t count;
 	bool is_denied;   /* the caller may not read the list */
+	bool is_chrooted; /* the list is outside its chroot */
 	bool hides_flags; /* the server does, and the user has been told */
 };
 
@@ -29,6 +30,9 @@ bool link_has_keyspaces(struct link *l);
 /* Reads the list into l->keyspaces, where it stays until the command ends. Not for a callback. OK, or a status after a
  * message if the wait ended. */
 int keyspaces_load(struct app *a, struct link *l);
+
+/* After keyspaces_load: whether a chroot or a role hides the list. */
+bool keyspaces_are_hidden(const struct link *l);
 
 /* The keyspace that the path is part of, among those that have been loaded; or NULL. */
 const struct keyspace *keyspace_of(const struct link *l, const char *path);

@@ -158,8 +158,14 @@ int census_run(struct app *a, const struct call *c)
 
 /* ---- Before a write ---- */
 
-/* Scripts that were written for ZooKeeper change its contenders on purpose, so only a person is asked about those.
- * What cannot be read here is left for the write itself to report. */
+/* Scripts that were written for ZooKeeper change its contenders on purpose, so only a person is asked about those. */
+static bool is_in_the_way(const struct app *a, const struct walk_node *n, bool asks)
+{
+	return (node_is_of_lock(n->class) && (asks || names_a_key(n->path))) ||
+	       tree_may_be_locked(&a->main, n);
+}
+
+/* What cannot be read here is left for the write itself to report. */
 int census_check_write(struct app *a, const char *path, enum census_write write)
 {
 	bool asks = confirm_is_possible(a), is_recursive = write == CENSUS_DELETE_SUBTREE;
@@ -167,17 +173,18 @@ int census_check_write(struct app *a, const char *path, enum census_write write)
 			? keyspaces_load(a, &a->main)
 			: OK;
 	if (r != OK || keyspace_within(&a->main, path) != NULL ||
-		(!asks && keyspace_of(&a->main, path) == NULL))
+		(!asks && keyspace_of(&a->main, path) == NULL && !keyspaces_are_hidden(&a->main)))
 		return r;
 	struct walk *w = walk_new(a, &a->main, path, 0, is_recursive ? WALK_ALL_DEPTHS : 0);
 	const struct walk_node *n;
 	int fd = app_mute(a);
-	while ((r = walk_next(w, &n)) == OK && n != NULL && !node_is_of_lock(n->class))
+	while ((r = walk_next(w, &n)) == OK && n != NULL && !is_in_the_way(a, n, asks))
 		continue;
 	app_unmute(a, fd);
 	if (r == OK && n != NULL)
 		r = app_fail(a, asks ? OK : BAD_VERSION, "%s is %s; %s%s", n->path,
-			    node_class_text(n->class),
+			    tree_may_be_locked(&a->main, n) ? "locked or leased"
+							    : node_class_text(n->class),
 			    write == CENSUS_SET ? "others may take its value for the holder's"
 						: "deleting it can give the lock two holders",
 			    asks ? "" : ", so that needs --force")

@@ -74,11 +74,16 @@ static int dump(struct app *a, const struct call *c)
 		walk_new(a, &a->main, call_arg(c, 0, "/"), WALK_WHOLE, WALK_ALL_DEPTHS);
 	const struct walk_node *n;
 	struct progress p;
-	uint64_t count = 0;
+	uint64_t count = 0, doubtful = 0;
 	a->hint = "the dump is incomplete";
 	progress_begin(&p, a, "dump", 0);
 	while (hidden == OK && (r = walk_next(w, &n)) == OK && n != NULL &&
 		out_pace(&a->out) == 0) {
+		if (!ephemerals && tree_may_be_locked(&a->main, n) && doubtful++ == 0)
+			app_warn(a,
+				"%s: this and other locked or leased keys are left out; to copy Consul's, "
+				"use no chroot, and a role that may read " KEYSPACES_PATH,
+				n->path);
 		if (n->class == NODE_OWN || (!node_is_durable(n->class) && !ephemerals))
 			continue;
 		hidden = tree_readable(a, n);

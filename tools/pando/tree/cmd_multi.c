@@ -69,7 +69,7 @@ static int check_lock(struct app *a, const struct batch *b, const char *path, en
 	for (size_t i = 0; i < b->conditions; i++)
 		if (strcmp(b->steps[i].path, path) == 0)
 			return OK;
-	return keyspace_of(&a->main, path) != NULL ? census_check_write(a, path, write) : OK;
+	return names_a_key(path) || write == CENSUS_DELETE_SUBTREE ? census_check_write(a, path, write) : OK;
 }
 
 static int add_set(struct app *a, struct batch *b, const struct call *c, int version)
@@ -80,7 +80,7 @@ static int add_set(struct app *a, struct batch *b, const struct call *c, int ver
 	if (call_has(c, OPT_ENCRYPT))
 		return app_fail(a, USAGE, "in a multi, set cannot --encrypt; run it on its own");
 	int r = set_read(a, c, &file, &data, &len);
-	if (r == OK && !call_has(c, OPT_FORCE_SET))
+	if (r == OK && !call_has(c, OPT_FORCE_SET) && version == PANDO_ANY_VERSION)
 		r = check_lock(a, b, c->args[0], CENSUS_SET);
 	if (r == OK)
 		pando_multi_set(b->multi, c->args[0], data, len, version);
@@ -102,7 +102,8 @@ static int add_check(struct app *a, struct batch *b, const struct call *c, int v
 static int add_delete(struct app *a, struct batch *b, const struct call *c, int version, int line)
 {
 	unsigned limit = 0;
-	if ((call_has(c, 'f') && keyspace_of(&a->main, c->args[0]) == NULL) || call_has(c, 'n') ||
+	bool may_be_keys = keyspace_of(&a->main, c->args[0]) != NULL || keyspaces_are_hidden(&a->main);
+	if ((call_has(c, 'f') && !may_be_keys) || call_has(c, 'n') ||
 		c->n > 1 || (call_has(c, 'r') && call_has(c, 'v')))
 		return app_fail(a, USAGE,
 			"line %d: in a multi, delete takes only one PATH, and -v VERSION or -r", line);

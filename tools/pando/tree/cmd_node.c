@@ -302,7 +302,7 @@ static int set(struct app *a, const struct call *c)
 		data = encrypted;
 		len = strlen(encrypted);
 	}
-	if (r == OK && !call_has(c, OPT_FORCE_SET))
+	if (r == OK && !call_has(c, OPT_FORCE_SET) && version == PANDO_ANY_VERSION)
 		r = census_check_write(a, path, CENSUS_SET);
 	if (r == OK) {
 		struct ask *kind = container_ask(a, path);

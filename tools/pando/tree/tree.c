@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/past/past.h"
 #include "common/text/key_path.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/keyspace/keyspaces.h"
@@ -20,10 +21,15 @@ enum node_class tree_class(const struct link *l, const char *path, const struct 
 	struct pando_past_node node = { .path = path, .stat = stat };
 	if (tree_is_own(path) || keyspace_reserves(l, path))
 		node.key_role = PANDO_ROLE_RESERVED;
-	else if (ks != NULL)
+	else if (ks != NULL || (keyspaces_are_hidden(l) && past_looks_leased(path, stat->ephemeral_owner)))
 		node.key_role = names_a_key(path) ? PANDO_ROLE_KEY : PANDO_ROLE_DIRECTORY;
 	node.is_consul = ks != NULL && ks->dialect == PANDO_DIALECT_CONSUL;
 	return node_class_of(&node);
+}
+
+bool tree_may_be_locked(const struct link *l, const struct walk_node *n)
+{
+	return n->class == NODE_LEASED && keyspaces_are_hidden(l);
 }
 
 int tree_stat(

@@ -17,6 +17,8 @@ bool tree_is_limits(const char *path);
 
 /* node_class_of, by the keyspaces that have been loaded. */
 enum node_class tree_class(const struct link *l, const char *path, const struct pando_stat *stat);
+/* Whether the node may be part of a lock of Consul's, which looks like a leased key while the keyspaces are hidden. */
+bool tree_may_be_locked(const struct link *l, const struct walk_node *n);
 
 /* Asks whether a node exists, and says nothing of a refusal. Sets *ret_result, and with PANDO_OK *ret_stat unless that
  * is NULL. OK, or a status after a message if the wait ended. */
