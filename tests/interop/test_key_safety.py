@@ -256,6 +256,9 @@ def more_spellings(t, server):
         tool.run("multi", data=once)
     tool.must("multi", data=b"if data /etcd/k = again\nif children /etcd/bare = 1\nset /etcd/k last")
     t.eq(pairs(server, "/"), {b"/k": (b"last", 0), b"/new/k": (b"first", 0)}, "the conditions of a multi")
+    tool.must("multi", data=b"create /etcd/brief v\nset /etcd/brief w\ndelete /etcd/brief")
+    tool.fails(EXISTS, "exists", "create", "/etcd/bare/pw", "twin")
+    tool.fails(EXISTS, "exists", "multi", data=b"create /etcd/bare/pw twin")
     tool.run(*ring, "key", "new")
     tool.run(*ring, "set", "--encrypt", "/etcd/bare/pw", data=b"tulip")
     for old, new in ("/etcd/bare/pw", "/etcd/dir/pw"), ("/etcd/dir", "/etcd/50%"):
@@ -264,6 +267,8 @@ def more_spellings(t, server):
     t.eq(tool.must(*ring, "get", "--decrypt", "/etcd/50%/pw"), "tulip", "after two moves")
     expect(t, pando(server, *ring, "key", "rotate", "/etcd/50%/pw"), 0)
     with serve(t) as copy:
+        expect(t, pando(copy, "import", server.hosts, "/etcd/new"), 0, "no keyspace here")
+        expect(t, pando(copy, "delete", "-r", "/etcd"), 0)
         etcdctl(copy, "put", "/own", "v")
         expect(t, pando(copy, "import", server.hosts, "/etcd/new/k"), 0, "verified")
         t.eq(list(pairs(copy, "")), [b"/new/k", b"/own"], "the import of one key")

@@ -169,13 +169,13 @@ int spelling_find(struct app *a, struct link *l, const char *path, unsigned flag
 	return r;
 }
 
-int spelling_find_key(struct app *a, const char *path, char **ret)
+int spelling_find_key(struct app *a, const char *path, bool or_directory, char **ret)
 {
-	bool exists = true;
 	int r = spelling_find(a, &a->main, path, CMD_KEY, ret);
-	if (r == OK && keyspace_of(&a->main, *ret) != NULL)
-		r = spelling_is_known(a, *ret, false, &exists);
-	if (!exists) {
+	bool stays = keyspace_of(&a->main, *ret) == NULL || names_a_key(*ret);
+	if (r == OK && !stays && or_directory)
+		r = spelling_is_known(a, *ret, false, &stays);
+	if (!stays) {
 		rt_free(*ret);
 		*ret = spelling_of_new(&a->main, path, true, false);
 	}

@@ -31,8 +31,8 @@ char *spelling_of_new(const struct link *l, const char *path, bool is_key, bool 
 int spelling_is_known(struct app *a, const char *path, bool with_past, bool *ret);
 /* Sets *ret in any case, for rt_free: to the spelling that exists, or else to the first. `flags` are a command's. */
 int spelling_find(struct app *a, struct link *l, const char *path, unsigned flags, char **ret);
-/* Likewise with CMD_KEY, but a path that matches nothing means the key that `create` would make. */
-int spelling_find_key(struct app *a, const char *path, char **ret);
+/* Likewise with CMD_KEY, but a path that matches no key means a new one. or_directory: unless it is a directory. */
+int spelling_find_key(struct app *a, const char *path, bool or_directory, char **ret);
 /* Applies spelling_find to the call's paths, if its command has CMD_KEY or CMD_SUBTREE. */
 int spelling_resolve(struct app *a, struct call *c);
 

@@ -306,6 +306,20 @@ static int import_once(struct app *a, const struct call *c, const char *path)
 	return r;
 }
 
+/* Its root would be an ordinary node here, which keeps the port from serving. */
+static int warn_of_partial_keyspace(struct app *a, const char *path)
+{
+	int r = keyspaces_load(a, &a->other) ?: keyspaces_load(a, &a->main);
+	const struct keyspace *ks = keyspace_of(&a->other, path);
+	if (r == OK && ks != NULL && strcmp(ks->root, path) != 0 && keyspace_of(&a->main, path) == NULL &&
+		!keyspaces_are_hidden(&a->main))
+		app_warn(a,
+			"%s is no keyspace here, so the keys become ordinary nodes; to serve them, delete it, "
+			"run `keyspace create`, and import again",
+			ks->root);
+	return r;
+}
+
 static int import(struct app *a, const struct call *c)
 {
 	char *path = NULL;
@@ -315,6 +329,8 @@ static int import(struct app *a, const struct call *c)
 	int r = source_open(a, c, c->args[0], &source);
 	if (r == OK)
 		r = spelling_find(a, &a->other, call_arg(c, 1, "/"), CMD_SUBTREE, &path);
+	if (r == OK && strrchr(path, '/') != path)
+		r = warn_of_partial_keyspace(a, path);
 	if (r == OK)
 		r = call_has(c, 'f')
 			    ? follow(a, path, call_value(c, 'i'), call_value(c, OPT_RESCAN))

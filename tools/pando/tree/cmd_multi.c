@@ -13,6 +13,7 @@
 #include "tools/pando/locks/census.h"
 #include "tools/pando/tree/condition.h"
 #include "tools/pando/tree/node.h"
+#include "tools/pando/tree/path_set.h"
 
 /* One line that holds an operation or a condition. */
 struct step {
@@ -29,6 +30,7 @@ struct batch {
 	size_t conditions; /* the first steps */
 	size_t else_at;    /* the first step of that branch; 0 without one */
 	bool from_stdin;
+	struct path_set new_keys; /* that lines create by their clients' spelling */
 };
 
 static void add_step(struct batch *b, int line, const char *verb, const char *path)
@@ -51,8 +53,10 @@ static int add_create(struct app *a, struct batch *b, const struct call *c)
 	char *key = NULL; /* since a directory has no data */
 	if (r == OK && m.node.data_len > 0 && m.node.flags == 0 && m.node.ttl_ms == 0 &&
 		!names_a_key(m.path) && keyspace_of(&a->main, m.path) != NULL)
-		key = spelling_of_new(&a->main, m.path, true, false);
+		r = spelling_find_key(a, m.path, false, &key);
 	if (key != NULL)
+		path_set_add(&b->new_keys, key);
+	if (r == OK && key != NULL)
 		pando_multi_create_key(b->multi, key, m.node.data, m.node.data_len, m.node.acl, NULL);
 	else if (r == OK && call_has(c, 'p'))
 		pando_multi_create_with_parents(b->multi, m.path, &m.node, NULL);
@@ -195,6 +199,22 @@ static int add_keyword(struct app *a, struct batch *b, const struct words *w, in
 	return OK;
 }
 
+/* As add_call. The server cannot resolve a key that an earlier line creates. */
+static int add_spelled_call(struct app *a, struct batch *b, struct call *c, int line)
+{
+	bool is_of_node = c->n > 0 && (c->cmd->flags & (CMD_KEY | CMD_SUBTREE)) && cmd_arg_is_path(c->cmd, 0);
+	char *key = is_of_node ? spelling_of_new(&a->main, c->args[0], true, false) : NULL;
+	int r = spelling_resolve(a, c);
+	bool exists = true;
+	if (r == OK && key != NULL && path_set_has(&b->new_keys, key))
+		r = spelling_is_known(a, c->args[0], false, &exists);
+	if (!exists)
+		c->args[0] = key;
+	r = r ?: add_call(a, b, c, line);
+	rt_free(key);
+	return r;
+}
+
 static int add_line(struct app *a, struct batch *b, const char *text, size_t len, int line)
 {
 	struct words w;
@@ -211,7 +231,7 @@ static int add_line(struct app *a, struct batch *b, const char *text, size_t len
 	else if (w.n > 0 && app_parse(&c, NULL, w.word, w.n) != 0)
 		r = app_fail(a, USAGE, "line %d: %s", line, c.error);
 	else if (w.n > 0)
-		r = spelling_resolve(a, &c) ?: add_call(a, b, &c, line);
+		r = add_spelled_call(a, b, &c, line);
 	call_done(&c);
 	words_done(&w);
 	return r;
@@ -225,6 +245,7 @@ static int read_lines(struct app *a, struct batch *b, const char *name)
 	int r = lines_open(a, &lines, name);
 	if (r == OK) /* so that only the lines about keys cost a request */
 		r = keyspaces_load(a, &a->main);
+	rt_set_init(&b->new_keys.set);
 	b->from_stdin = lines.fd == STDIN_FILENO;
 	if (r == OK && a->err.terminal && isatty(lines.fd) == 1) {
 		out_in(&a->err, DIM, "Enter one operation per line, then Ctrl-D.\n");
@@ -232,6 +253,7 @@ static int read_lines(struct app *a, struct batch *b, const char *name)
 	}
 	while (r == OK && (r = lines_next(a, &lines, &text, &len)) == OK && text != NULL)
 		r = add_line(a, b, text, len, (int)lines.number);
+	path_set_clear(&b->new_keys);
 	lines_close(&lines);
 	return r;
 }

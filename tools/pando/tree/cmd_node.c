@@ -379,9 +379,12 @@ static bool create_as_key(struct app *a, const struct made *m, struct ask **ret,
 		keyspaces_load(a, &a->main) != OK)
 		return false;
 	struct made key = *m;
-	char *path = spelling_of_new(&a->main, m->path, true, false);
+	char *path;
+	int r = spelling_find_key(a, m->path, false, &path);
 	key.path = path;
-	bool is_key = create_key(a, &key, ret, ret_status);
+	if (r != OK)
+		*ret_status = r;
+	bool is_key = r != OK || create_key(a, &key, ret, ret_status);
 	rt_free(path);
 	return is_key;
 }

@@ -82,7 +82,7 @@ int condition_add(
 	bool of_children = strcmp(w->word[1], "children") == 0 ||
 			   strcmp(w->word[1], "cversion") == 0 || strcmp(w->word[1], "pzxid") == 0;
 	int r = of_children ? spelling_find(a, &a->main, path, CMD_SUBTREE, ret_path)
-			    : spelling_find_key(a, path, ret_path);
+			    : spelling_find_key(a, path, true, ret_path);
 	if (r == OK && (exists || absent))
 		pando_multi_if(multi, *ret_path, PANDO_FIELD_EXISTS, PANDO_EQUAL, exists);
 	else if (r == OK)
