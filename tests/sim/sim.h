@@ -281,6 +281,7 @@ struct sim_link {
 	uint32_t from, to;
 	bool blocked;    /* nothing gets from here to there */
 	int64_t calm_us; /* since when that is so */
+	int64_t listed_us; /* since when `from` counts `to` as a member; it neither probes nor answers others */
 	bool rejects;    /* a firewall says so, with resets */
 	int64_t stalled_until_us; /* see net_stall */
 	bool wanted;     /* by the server that sends */

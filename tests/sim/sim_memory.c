@@ -82,6 +82,9 @@ void memory_check(struct sim_server *s, const struct node_status *st, uint64_t l
 		0; /* a reader adds to these, which the node sees only at its next tick */
 	uint64_t tree_bytes = budget_tree_bytes(&counts);
 	s->memory.limit_bytes = limit_bytes;
+	for (uint32_t id = 1; id <= SIM_SERVERS; id++)
+		if (!(s->memory.peers >> id & 1))
+			sim->links[s->id][id].listed_us = sim->now_us;
 	s->memory.peers = 0;
 	for (uint32_t i = 0; i < st->member_count; i++)
 		s->memory.peers |= 1u << st->members[i].server_id;

@@ -383,7 +383,7 @@ static bool is_sound(struct sim *sim, const struct sim_link *l)
 	int64_t since_us = sim->now_us - SOUND_US;
 	return l->open && !l->blocked && l->stalled_until_us < since_us && l->calm_us < since_us &&
 	       l->opened_us < since_us && from->up && from->calm_us < since_us &&
-	       (from->memory.peers >> l->to & 1);
+	       (from->memory.peers >> l->to & 1) && l->listed_us < since_us;
 }
 
 static void hook_redial(void *arg, const struct node_redial *what)
