@@ -277,6 +277,8 @@ def more_spellings(t, server):
     expect(t, pando(server, *SUPER, "access", "grant", "app", "r", "/etcd/k"), 0, "does not cover /etcd/k=")
     tool.must("acl", "set", "/etcd/k", "world:anyone:r")
     expect(t, pando(server, *SUPER, "access", "test", "--rights", "w", "sasl:ann", "/etcd/k"), NOT_ALLOWED)
+    t.eq(["matches no node" in tool.answering("", *SUPER, "access", "test", "sasl:ann", path)[1]
+          for path in ("/etcd/k", "/etcd/typo")], [False, True], "a mistyped path at a terminal")
     for command in "holders", "revoke":
         expect(t, pando(server, command, "/typo"), 0, "matches no node")
 

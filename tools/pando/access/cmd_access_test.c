@@ -3,6 +3,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/access/roles.h"
+#include "tools/pando/keyspace/spelling.h"
 
 struct trial {
 	const struct roles *roles;
@@ -220,7 +221,7 @@ int access_test(struct app *a, const struct call *c)
 	struct roles roles;
 	struct trial t = { .roles = &roles, .path = c->args[1], .parent = parent_of(c->args[1]) };
 	rt_buf_init(&t.identities, UINT32_MAX);
-	r = roles_read(a, &roles);
+	r = roles_read(a, &roles) ?: spelling_warn_if_missing(a, t.path);
 	if (r == OK)
 		r = read_acl(a, t.path, &t.acl);
 	if (r == OK && t.parent != NULL)

@@ -182,6 +182,21 @@ int spelling_find_key(struct app *a, const char *path, bool or_directory, char *
 	return r;
 }
 
+int spelling_warn_if_missing(struct app *a, const char *path)
+{
+	if (!a->err.terminal)
+		return OK;
+	struct spellings s = spellings_of(&a->main, path);
+	int r = OK, result = PANDO_NO_NODE;
+	for (size_t i = 0; r == OK && result == PANDO_NO_NODE && i < s.count; i++)
+		if (spelling_is_valid(&a->main, s.path[i]))
+			r = tree_stat(a, &a->main, s.path[i], &result, NULL);
+	spellings_done(&s);
+	if (r == OK && result == PANDO_NO_NODE)
+		app_warn(a, "%s matches no node yet", path);
+	return r;
+}
+
 static bool has_option(const struct call *c, const char *name)
 {
 	for (const struct opt *o = c->cmd->opts; o != NULL && o->name != NULL; o++)

@@ -33,6 +33,8 @@ int spelling_is_known(struct app *a, const char *path, bool with_past, bool *ret
 int spelling_find(struct app *a, struct link *l, const char *path, unsigned flags, char **ret);
 /* Likewise with CMD_KEY, but a path that matches no key means a new one. or_directory: unless it is a directory. */
 int spelling_find_key(struct app *a, const char *path, bool or_directory, char **ret);
+/* For commands to which a missing node is no error: tells a person at a terminal that the path matches none. */
+int spelling_warn_if_missing(struct app *a, const char *path);
 /* Applies spelling_find to the call's paths, if its command has CMD_KEY or CMD_SUBTREE. */
 int spelling_resolve(struct app *a, struct call *c);
 

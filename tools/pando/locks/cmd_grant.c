@@ -159,7 +159,7 @@ static int elect(struct app *a, const struct call *c)
 {
 	if (!call_has(c, 'l'))
 		return hold_run(a, c, make_leader);
-	int r = keyspaces_load(a, &a->main);
+	int r = keyspaces_load(a, &a->main) ?: spelling_warn_if_missing(a, c->args[0]);
 	if (r != OK)
 		return r;
 	return keyspace_of(&a->main, c->args[0]) != NULL ? listen_to_keys(a, c->args[0]) : listen(a, c);
