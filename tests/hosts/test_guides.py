@@ -17,7 +17,7 @@ import pandotest  # noqa: E402
 from command import expect  # noqa: E402
 from machines import until  # noqa: E402
 
-RELEASE, RELEASE_COMMIT = "0.4.0", "148040fa"
+RELEASE, RELEASE_COMMIT = "0.5.0", "ad922253"
 USER = "ann"
 CONF = "/etc/pando/pando.conf"
 SERVERS = "zoo1:2181,zoo2:2181,zoo3:2181"
