@@ -1,15 +1,23 @@
-/* Each keyspace has a queue of changes, in chunks, so that none ever moves.
+/* Each keyspace has a queue of changes, in chunks, so that none ever moves. A full chunk also lists its changes by
+ * key, so that a reader of a few keys can rule it out with a binary search.
  *
  * H1  changes [first, end) are there, ordered by revision and number
  * H2  every change with a revision above `floor` is among them; one at the floor may still be */
 #include "daemon/core/recent/srv_key_history.h"
 
+#include <stdlib.h>
+
 #include "daemon/core/state/keys/keyspace.h"
 #include "schema/runtime/rt_mem.h"
 
-#define CHUNK_CHANGES 128u
+#define CHUNK_CHANGES 1024u
 /* Of a compaction, under one hold of the lock. The rest goes with the following batches. */
 #define TRIM_CHANGES 16384u
+
+struct chunk {
+	struct key_change changes[CHUNK_CHANGES];
+	uint16_t by_key[CHUNK_CHANGES];
+};
 
 struct space_history {
 	int64_t floor;
@@ -21,19 +29,19 @@ struct space_history {
 	uint64_t first, end;
 	uint64_t batch_first; /* the first change of the batch that is being added */
 	uint64_t bytes;
-	struct key_change **chunks; /* a ring */
-	uint64_t chunk_cap;         /* a power of two */
+	struct chunk **chunks; /* a ring */
+	uint64_t chunk_cap;    /* a power of two */
 	struct key_restrictions restrictions;
 };
 
-static struct key_change **chunk_of(const struct space_history *sp, uint64_t index)
+static struct chunk **chunk_of(const struct space_history *sp, uint64_t index)
 {
 	return &sp->chunks[index / CHUNK_CHANGES & (sp->chunk_cap - 1)];
 }
 
 static struct key_change *change_at(const struct space_history *sp, uint64_t index)
 {
-	return *chunk_of(sp, index) + index % CHUNK_CHANGES;
+	return &(*chunk_of(sp, index))->changes[index % CHUNK_CHANGES];
 }
 
 static struct space_history *space_of(const struct key_history *h, uint32_t id)
@@ -85,14 +93,35 @@ static void add_chunk(struct space_history *sp)
 	uint64_t from = sp->first / CHUNK_CHANGES, to = sp->end / CHUNK_CHANGES;
 	if (to - from == sp->chunk_cap) {
 		uint64_t cap = sp->chunk_cap > 0 ? 2 * sp->chunk_cap : 4;
-		struct key_change **chunks = rt_alloc(cap * sizeof(struct key_change *));
+		struct chunk **chunks = rt_alloc(cap * sizeof(struct chunk *));
 		for (uint64_t i = from; i < to; i++)
 			chunks[i & (cap - 1)] = *chunk_of(sp, i * CHUNK_CHANGES);
 		rt_free(sp->chunks);
 		sp->chunks = chunks;
 		sp->chunk_cap = cap;
 	}
-	*chunk_of(sp, sp->end) = rt_alloc(CHUNK_CHANGES * sizeof(struct key_change));
+	*chunk_of(sp, sp->end) = rt_alloc(sizeof(struct chunk));
+}
+
+struct sort_entry {
+	struct rt_slice key;
+	uint16_t slot;
+};
+
+static int by_key(const void *a, const void *b)
+{
+	const struct sort_entry *x = a, *y = b;
+	return keyspace_key_order(x->key, y->key);
+}
+
+static void sort_chunk(struct chunk *chunk)
+{
+	struct sort_entry entries[CHUNK_CHANGES];
+	for (uint32_t i = 0; i < CHUNK_CHANGES; i++)
+		entries[i] = (struct sort_entry){ key_change_key(&chunk->changes[i]), (uint16_t)i };
+	qsort(entries, CHUNK_CHANGES, sizeof *entries, by_key);
+	for (uint32_t i = 0; i < CHUNK_CHANGES; i++)
+		chunk->by_key[i] = entries[i].slot;
 }
 
 static void append(struct key_history *h, struct space_history *sp, const struct change_node *n,
@@ -110,6 +139,8 @@ static void append(struct key_history *h, struct space_history *sp, const struct
 	if (sp->end % CHUNK_CHANGES == 0)
 		add_chunk(sp);
 	*change_at(sp, sp->end++) = ch;
+	if (sp->end % CHUNK_CHANGES == 0 && sp->end - sp->first >= CHUNK_CHANGES)
+		sort_chunk(*chunk_of(sp, sp->end - 1));
 	sp->revision = ch.revision;
 	count_bytes(h, sp, (int64_t)ch.counted_bytes);
 }
@@ -336,6 +367,28 @@ uint64_t key_history_seek(const struct key_history *h, uint32_t id, struct key_p
 			high = middle;
 	}
 	return low;
+}
+
+uint64_t key_history_skip(const struct key_history *h, uint32_t id, uint64_t index,
+	struct keys_span span, int64_t *steps)
+{
+	const struct space_history *sp = space_of(h, id);
+	ASSERT(index >= sp->first);
+	if (index % CHUNK_CHANGES != 0 || index + CHUNK_CHANGES > sp->end)
+		return index;
+	/* A span is an interval, so if it has any key of the chunk, it has the first that is not below its start. */
+	const struct chunk *chunk = *chunk_of(sp, index);
+	bool is_inside = false;
+	for (uint32_t low = 0, high = CHUNK_CHANGES; low < high && !is_inside; --*steps) {
+		uint32_t middle = (low + high) / 2;
+		struct rt_slice key = key_change_key(&chunk->changes[chunk->by_key[middle]]);
+		is_inside = keyspace_span_has(span, key);
+		if (keyspace_key_order(key, span.key) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return is_inside ? index : index + CHUNK_CHANGES - 1;
 }
 
 const struct key_change *key_history_at(const struct key_history *h, uint32_t id, uint64_t index)

@@ -8,6 +8,7 @@
 #define PANDO_SRV_KEY_HISTORY_H
 
 #include "daemon/core/recent/key_restrictions.h"
+#include "schema/keys_gen.h"
 
 struct state;
 
@@ -64,6 +65,10 @@ int64_t key_history_floor(const struct key_history *h, uint32_t id);
 uint64_t key_history_seek(const struct key_history *h, uint32_t id, struct key_place place);
 /* The change with that index; NULL behind the last. */
 const struct key_change *key_history_at(const struct key_history *h, uint32_t id, uint64_t index);
+/* Passes over changes outside the span, though not over all. Returns the index that it was given, or that of a later
+ * change which is outside the span, like all between them. Takes a step off *steps for each key that it compares. */
+uint64_t key_history_skip(const struct key_history *h, uint32_t id, uint64_t index,
+	struct keys_span span, int64_t *steps);
 /* They also cover the changes that have left the key history. */
 const struct key_restrictions *key_history_restrictions(const struct key_history *h, uint32_t id);
 /* At a start: takes the list that the archive has kept. */

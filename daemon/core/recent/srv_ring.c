@@ -3,10 +3,16 @@
  * beginning of a path that the last one written in full has as well. So a change takes some ten bytes, whose form
  * put_record says; hashes are made again when it is read, which few are.
  *
+ * An inverted index says which chunks concern a path, so that a client does not pay for everybody else's changes. It is
+ * a hash table whose chains run through the chunks, newest first. An entry is stored at the back of the chunk that it
+ * stands for and goes with it, so nothing is ever unlinked: a chain ends where it leaves the ring.
+ *
  * R1  chunks [first, first + count) are there, oldest first, none of them empty
  * R2  everything above `floor` is in them
  * R3  whoever has read a chunk to its end knows the same last_zxid, last_number and whole as the chunk, so that it can
- *     go on */
+ *     go on
+ * R4  for each of its changes, a chunk has index entries for the node, for the parent's children if they changed, and
+ *     for the descendants of the first INDEXED_LEVELS ancestors */
 #include "daemon/core/recent/srv_ring.h"
 
 #include "daemon/core/state/view.h"
@@ -16,6 +22,16 @@
 #define LAST_ACL_BYTES 1024u /* a longer one is not kept */
 #define CHUNK_BYTES (8u << 10)
 #define COUNTED_BYTES 40u /* besides its path: see srv_ring_new */
+#define INDEXED_LEVELS 12u
+#define BYTES_PER_BUCKET 2048u /* of max_bytes */
+#define BUCKETS_MAX (1u << 20)
+/* An index entry's address is its chunk's number and its distance from that chunk's end; 0 is none. The entry holds
+ * some bits of its key, and how far below its own address the next one of the chain is. */
+#define OFFSET_BITS 14
+#define DISTANCE_BITS 40
+#define ENTRIES_MAX_BYTES ((INDEXED_LEVELS + 2) * sizeof(uint64_t))
+/* A filter that has read so many entries for each chunk gives up, since reading the chunks costs little more. */
+#define FILTER_ENTRIES_PER_CHUNK 512u
 
 struct chunk {
 	int64_t last_zxid; /* 0 in an empty one: the first is told in full */
@@ -27,7 +43,15 @@ struct chunk {
 	uint32_t whole_len;
 	size_t lists_from; /* they fill the room from here to the end */
 	size_t lists[2];   /* the newest of a node and of a parent; 0 for none */
+	uint64_t indexed_parent; /* the hash of the last path whose ancestors were indexed here */
 	uint8_t bytes[];
+};
+
+struct srv_ring_filter {
+	uint64_t first_chunk;
+	struct srv_ring_cursor end;
+	uint64_t entries_left; /* at 0, everything counts as selected */
+	uint8_t selected[];    /* a bit for each chunk from the first to that of `end` */
 };
 
 /* The first byte of a record: the kind, and what else there is. */
@@ -67,6 +91,8 @@ struct srv_ring {
 	uint64_t count;
 	uint64_t cap; /* of chunks, a power of two */
 	struct chunk **chunks;
+	uint64_t *buckets;     /* the address of each chain's newest entry */
+	uint32_t bucket_count; /* a power of two */
 	int64_t roles_zxid;
 	struct acl_slot *acls; /* ACL_SLOTS of them; NULL until an ACL has ended */
 };
@@ -80,6 +106,10 @@ struct srv_ring *srv_ring_new(uint64_t max_bytes, uint64_t hash_seed, int64_t zx
 {
 	struct srv_ring *r = rt_alloc(sizeof *r);
 	*r = (struct srv_ring){ .max_bytes = max_bytes, .hash_seed = hash_seed, .floor = zxid };
+	r->bucket_count = 64;
+	while (r->bucket_count < BUCKETS_MAX && r->bucket_count < max_bytes / BYTES_PER_BUCKET)
+		r->bucket_count *= 2;
+	r->buckets = rt_calloc(r->bucket_count, sizeof *r->buckets);
 	return r;
 }
 
@@ -92,6 +122,7 @@ void srv_ring_free(struct srv_ring *r)
 	for (size_t i = 0; r->acls != NULL && i < ACL_SLOTS; i++)
 		rt_blob_unref(r->acls[i].last_acl);
 	rt_free(r->acls);
+	rt_free(r->buckets);
 	rt_free(r->chunks);
 	rt_free(r);
 }
@@ -277,16 +308,89 @@ static bool changes_parent(const struct change *ch)
 	return ch->node.parent_id != 0 && ch->kind != CHANGE_DATA;
 }
 
+/* A walk along the chain of one key, back to the chunk `oldest`. */
+struct chain {
+	uint64_t *bucket;
+	uint64_t tag, address, oldest;
+	uint64_t visited;
+};
+
+static struct chain chain_of(const struct srv_ring *r, uint64_t path_hash, unsigned scope, uint64_t oldest)
+{
+	uint64_t key = rt_hash_u64(path_hash + scope, r->hash_seed);
+	uint64_t *bucket = &r->buckets[key & (r->bucket_count - 1)];
+	return (struct chain){ .bucket = bucket,
+		.tag = key >> DISTANCE_BITS,
+		.address = *bucket,
+		.oldest = oldest > r->first ? oldest : r->first };
+}
+
+/* The next older chunk that has the key; false if there is none. */
+static bool chain_next(const struct srv_ring *r, struct chain *chain, uint64_t *ret_chunk)
+{
+	while (chain->address != 0 && chain->address >> OFFSET_BITS >= chain->oldest) {
+		uint64_t number = chain->address >> OFFSET_BITS, entry;
+		const struct chunk *c = *slot(r, number);
+		memcpy(&entry, c->bytes + c->cap - chain->address % (1u << OFFSET_BITS), sizeof entry);
+		uint64_t distance = entry % (UINT64_C(1) << DISTANCE_BITS);
+		chain->address = distance != 0 ? chain->address - distance : 0;
+		chain->visited++;
+		if (entry >> DISTANCE_BITS == chain->tag) {
+			*ret_chunk = number;
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Gives the newest chunk an entry, unless it has it. */
+static void index_key(struct srv_ring *r, struct chunk *c, uint64_t path_hash, enum srv_ring_scope scope)
+{
+	uint64_t number = r->first + r->count - 1, found;
+	struct chain chain = chain_of(r, path_hash, scope, number);
+	if (chain_next(r, &chain, &found))
+		return;
+	c->lists_from -= sizeof(uint64_t);
+	ASSERT(c->cap - c->lists_from < 1u << OFFSET_BITS);
+	uint64_t address = number << OFFSET_BITS | (c->cap - c->lists_from);
+	uint64_t distance = *chain.bucket >> OFFSET_BITS >= r->first ? address - *chain.bucket : 0;
+	ASSERT(distance >> DISTANCE_BITS == 0);
+	uint64_t entry = chain.tag << DISTANCE_BITS | distance;
+	memcpy(c->bytes + c->lists_from, &entry, sizeof entry);
+	*chain.bucket = address;
+}
+
+/* R4 */
+static void index_change(struct srv_ring *r, struct chunk *c, const struct change *ch)
+{
+	uint64_t ancestors[INDEXED_LEVELS], parent = 0;
+	unsigned levels = 0;
+	struct srv_way way = { 0, r->hash_seed };
+	while (srv_way_down(ch->node.path, &way) && way.len < ch->node.path.len) {
+		parent = way.hash;
+		if (levels < INDEXED_LEVELS)
+			ancestors[levels++] = parent;
+	}
+	index_key(r, c, way.hash, SRV_RING_NODE);
+	if (changes_parent(ch))
+		index_key(r, c, parent, SRV_RING_CHILDREN);
+	for (unsigned i = 0; i < levels && parent != c->indexed_parent; i++)
+		index_key(r, c, ancestors[i], SRV_RING_DESCENDANTS);
+	c->indexed_parent = parent;
+}
+
 static void add(struct srv_ring *r, const struct change *ch, uint32_t number)
 {
 	struct rt_slice path = ch->node.path, readers = rt_blob_slice(ch->node.readers),
 			parent_readers = { 0 };
 	if (changes_parent(ch))
 		parent_readers = rt_blob_slice(ch->node.parent_readers);
-	size_t need = HEAD_MAX_BYTES + path.len + list_room(readers) + list_room(parent_readers);
+	size_t need = HEAD_MAX_BYTES + ENTRIES_MAX_BYTES + path.len + list_room(readers) +
+		      list_room(parent_readers);
 	struct chunk *c = r->count > 0 ? *slot(r, r->first + r->count - 1) : NULL;
-	if (c == NULL || need > c->lists_from - c->used)
+	if (c == NULL || need > c->lists_from - c->used || c->cap - c->lists_from > CHUNK_BYTES)
 		c = chunk_new(r, need);
+	index_change(r, c, ch);
 	size_t counted = chunk_counts(c);
 	uint32_t kept = path_kept(c, path);
 	struct record rec = { .kind = ch->kind,
@@ -409,17 +513,89 @@ void srv_ring_add(struct srv_ring *r, const struct feed_batch *batch)
 	}
 }
 
-struct srv_ring_cursor srv_ring_after(const struct srv_ring *r, int64_t zxid)
+/* The first chunk with a change above the zxid, or the one that is to come. */
+static uint64_t chunk_after(const struct srv_ring *r, int64_t zxid)
 {
 	ASSERT(zxid >= r->floor);
-	uint64_t number = r->first + r->count;
-	while (number > r->first && (*slot(r, number - 1))->last_zxid > zxid)
-		number--;
-	if (number == r->first + r->count && r->count > 0) {
-		const struct chunk *c = *slot(r, number - 1);
-		return (struct srv_ring_cursor){ number - 1, c->used, c->last_zxid, c->last_number,
-			c->whole }; /* R3 */
+	uint64_t low = r->first, high = r->first + r->count;
+	while (low < high) {
+		uint64_t middle = low + (high - low) / 2;
+		if ((*slot(r, middle))->last_zxid > zxid)
+			high = middle;
+		else
+			low = middle + 1;
 	}
+	return low;
+}
+
+/* R3 */
+static struct srv_ring_cursor chunk_end(const struct srv_ring *r, uint64_t number)
+{
+	const struct chunk *c = *slot(r, number);
+	return (struct srv_ring_cursor){ number, c->used, c->last_zxid, c->last_number, c->whole };
+}
+
+struct srv_ring_filter *srv_ring_filter_new(const struct srv_ring *r, int64_t zxid)
+{
+	struct srv_ring_cursor end = srv_ring_after(r, INT64_MAX);
+	uint64_t first = chunk_after(r, zxid), chunks = end.chunk + 1 - first;
+	struct srv_ring_filter *f = rt_calloc(1, sizeof *f + chunks / 8 + 1);
+	f->first_chunk = first;
+	f->end = end;
+	f->entries_left = (chunks + 1) * FILTER_ENTRIES_PER_CHUNK;
+	return f;
+}
+
+bool srv_ring_select(const struct srv_ring *r, struct srv_ring_filter *f, struct rt_slice path,
+	unsigned scopes, size_t *work)
+{
+	struct srv_way way = { 0, r->hash_seed };
+	uint64_t ancestor = 0; /* the deepest that R4 covers; it may be the path itself */
+	for (unsigned level = 0; srv_way_down(path, &way); level++)
+		ancestor = level < INDEXED_LEVELS ? way.hash : ancestor;
+	bool found = false;
+	for (unsigned scope = 1; scope <= scopes && f->entries_left > 0; scope *= 2) {
+		if ((scopes & scope) == 0)
+			continue;
+		struct chain chain =
+			chain_of(r, scope == SRV_RING_DESCENDANTS ? ancestor : way.hash, scope, f->first_chunk);
+		for (uint64_t number; chain_next(r, &chain, &number);) {
+			uint64_t bit = number - f->first_chunk;
+			if (number <= f->end.chunk)
+				f->selected[bit / 8] |= (uint8_t)(1u << bit % 8);
+			found = true;
+		}
+		f->entries_left -= chain.visited < f->entries_left ? chain.visited : f->entries_left;
+		*work += chain.visited;
+	}
+	return found || f->entries_left == 0;
+}
+
+static bool is_filtered_out(const struct srv_ring_filter *f, uint64_t number)
+{
+	uint64_t bit = number - f->first_chunk;
+	return f->entries_left > 0 && number >= f->first_chunk && number <= f->end.chunk &&
+	       (f->selected[bit / 8] & 1u << bit % 8) == 0;
+}
+
+void srv_ring_skip(const struct srv_ring *r, const struct srv_ring_filter *f, struct srv_ring_cursor *at)
+{
+	uint64_t number = at->chunk;
+	if (number < r->first || !is_filtered_out(f, number))
+		return;
+	while (is_filtered_out(f, number + 1))
+		number++;
+	if (number < f->end.chunk)
+		*at = chunk_end(r, number);
+	else if (at->chunk < number || at->at < f->end.at)
+		*at = f->end;
+}
+
+struct srv_ring_cursor srv_ring_after(const struct srv_ring *r, int64_t zxid)
+{
+	uint64_t number = chunk_after(r, zxid);
+	if (number == r->first + r->count && r->count > 0)
+		return chunk_end(r, number - 1);
 	struct srv_ring_cursor at = { .chunk = number }; /* of what comes next, if nothing has */
 	if (r->count == 0)
 		return at;

@@ -102,6 +102,25 @@ enum srv_ring_next {
 enum srv_ring_next srv_ring_next(const struct srv_ring *r, struct srv_ring_cursor *c,
 	struct srv_ring_room *room, struct srv_happened *ret);
 
+/* Which changes a watch on a path can be for, as bits. */
+enum srv_ring_scope {
+	SRV_RING_NODE = 1,
+	SRV_RING_CHILDREN = 2, /* that came or went */
+	SRV_RING_DESCENDANTS = 4
+};
+
+/* The parts of the ring that can concern some watches, between a zxid and the moment when the filter was made. */
+struct srv_ring_filter;
+
+/* One that selects nothing yet, for rt_free. The zxid is not below the floor. */
+struct srv_ring_filter *srv_ring_filter_new(const struct srv_ring *r, int64_t zxid);
+/* Selects the changes in these scopes of the path, and their neighbours. False only if there are none.
+ * Adds the number of index entries that it read to *work. */
+bool srv_ring_select(const struct srv_ring *r, struct srv_ring_filter *f, struct rt_slice path,
+	unsigned scopes, size_t *work);
+/* Moves the cursor over what the filter has not selected. Its zxid is then that of the last change passed. */
+void srv_ring_skip(const struct srv_ring *r, const struct srv_ring_filter *f, struct srv_ring_cursor *at);
+
 /* What a change of a batch is to watches; false when it is nothing. */
 bool srv_happened_of(const struct feed_batch *batch, uint32_t number, uint64_t hash_seed,
 	struct srv_happened *ret);

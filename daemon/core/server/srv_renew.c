@@ -10,7 +10,7 @@
  * A packet is worked off in slices, while its frame waits in the connection's input:
  *
  *      ARM ─▶ RUN ─▶ done       ARM    a watch for each path; its node's Stat decides whether the past matters
- *             │  ▲              RUN    the ring's changes
+ *             │  ▲              RUN    the ring's changes, except those that its index rules out
  *             ▼  │              CHECK  Stats again, for watches that still wait: when the ring has lost what they
  *            CHECK                     are owed, or when a node that the client believes in never was there */
 #include "daemon/core/server/srv_past.h"
@@ -20,12 +20,20 @@
 
 #define STEPS_A_READ 4u   /* of a slice count as much as a read */
 #define BYTES_A_STEP 256u /* of paths and ACLs count as a further step */
+#define ENTRY_BYTES 64u   /* what reading an entry of the ring's index counts as */
 
 enum step { ARM, RUN, CHECK };
 enum list { LIST_DATA, LIST_EXIST, LIST_CHILD, LIST_PERSISTENT, LIST_RECURSIVE, LISTS };
 
 static const enum watch_kind kinds[LISTS] = { WATCH_DATA, WATCH_DATA, WATCH_CHILD, WATCH_PERSISTENT,
 	WATCH_RECURSIVE };
+
+static const unsigned scopes[WATCH_KINDS] = {
+	[WATCH_DATA] = SRV_RING_NODE,
+	[WATCH_CHILD] = SRV_RING_NODE | SRV_RING_CHILDREN,
+	[WATCH_PERSISTENT] = SRV_RING_NODE | SRV_RING_CHILDREN,
+	[WATCH_RECURSIVE] = SRV_RING_NODE | SRV_RING_DESCENDANTS,
+};
 
 /* A vector's strings in the packet, which may move between two slices. */
 struct span {
@@ -60,6 +68,7 @@ struct renewal {
 	bool doubtful;  /* a watched node is not there, and may never have been */
 	bool refused;   /* a watch of an HTTP caller, for a limit */
 	struct srv_ring_cursor at;
+	struct srv_ring_filter *filter; /* NULL if the ring did not reach back far enough */
 	const struct state *view; /* while a change is being replayed */
 	struct replay_access access;
 	uint32_t
@@ -98,6 +107,7 @@ void renew_done(struct srv_conn *c)
 	if (c->renew.renewal == NULL)
 		return;
 	rt_free(c->renew.renewal->told);
+	rt_free(c->renew.renewal->filter);
 	rt_free(c->renew.renewal);
 	c->renew.renewal = NULL;
 }
@@ -277,6 +287,17 @@ static void take_step(struct slice *q, size_t bytes)
 	q->steps -= steps < q->steps ? (uint32_t)steps : q->steps;
 }
 
+/* Has RUN visit the changes that the watch can be for. False if the ring has none. */
+static bool select_changes(const struct slice *q, enum watch_kind kind, struct rt_slice path)
+{
+	if (q->r->step != ARM || q->r->filter == NULL)
+		return true;
+	size_t entries = 0;
+	bool found = srv_ring_select(q->s->config.ring, q->r->filter, path, scopes[kind], &entries);
+	q->s->turn_bytes += entries * ENTRY_BYTES;
+	return found;
+}
+
 /* ARM and CHECK, of one path. */
 static void judge(const struct slice *q, enum list list, struct rt_slice path)
 {
@@ -306,7 +327,7 @@ static void judge(const struct slice *q, enum list list, struct rt_slice path)
 		tell(q, now.event, path);
 		tell(q, now.event2, path);
 	}
-	r->owed += now.missed;
+	r->owed += now.missed && select_changes(q, kind, path);
 	if (w != NULL || watch_add(q->s, q->c, kind, path, q->c->renew.packets))
 		return;
 	if (q->c->for_caller)
@@ -382,6 +403,10 @@ static bool run_some(struct slice *q)
 			run_from(q, r->begun); /* the rest of the past concerns none of them */
 			return false;
 		}
+		if (r->filter != NULL)
+			srv_ring_skip(q->s->config.ring, r->filter, &r->at);
+		if (r->at.zxid > r->upto)
+			r->upto = r->at.zxid;
 		size_t turn_bytes = q->s->turn_bytes;
 		switch (srv_ring_next(q->s->config.ring, &r->at, &room, &h)) {
 		case SRV_RING_CHANGE:
@@ -452,6 +477,7 @@ static bool begin(struct slice *q, int32_t op, struct rt_reader *body)
 	int64_t from = m.relative_zxid < q->s->zxid ? m.relative_zxid : q->s->zxid;
 	q->r = r;
 	judge_all(q, ARM, from, from >= srv_ring_floor(q->s->config.ring));
+	r->filter = r->exact ? srv_ring_filter_new(q->s->config.ring, from) : NULL;
 	return true;
 }
 
@@ -489,6 +515,8 @@ enum served renew_serve(struct srv *s, struct srv_conn *c, const struct wire_req
 	if (!done && c->phase == CONN_OPEN)
 		return WAIT_VIEW;
 	q.r->busy = false;
+	rt_free(q.r->filter);
+	q.r->filter = NULL;
 	if (done)
 		reply_begin(s, c, h->xid, answer_zxid(s, c), q.r->refused ? ZK_SYSTEM_ERROR : ZK_OK,
 			0);

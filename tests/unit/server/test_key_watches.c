@@ -147,6 +147,26 @@ TEST(test_a_large_revision_is_cut_even_if_the_window_is_smaller)
 	ck_assert_uint_le(p->key_history->bytes, 200000);
 }
 
+TEST(test_resumed_watch_does_not_pay_for_the_changes_of_other_keys)
+{
+	enum { OTHERS = 20000 };
+	int64_t revision = put("/a", "1");
+	for (int i = 0; i < OTHERS; i++) {
+		char key[16];
+		(void)snprintf(key, sizeof key,
+			i == OTHERS / 2 ? "/m"
+			: i % 2         ? "/a%d"
+					: "/z%d",
+			i);
+		put(key, "1");
+	}
+	struct srv_stats before = shard_stats();
+	keys_send_watch(ann, 1, keys_span_of("/m", "/n"), revision + 1, 0);
+	inproc_settle(p);
+	ck_assert_uint_eq(shard_stats().key_events - before.key_events, 1);
+	ck_assert_uint_lt(shard_stats().key_steps - before.key_steps, OTHERS / 5);
+}
+
 TEST(test_signals_wake_together_and_only_for_their_span)
 {
 	enum { WAITING = 1000 };

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "schema/runtime/rt_mem.h"
+#include "schema/runtime/rt_rand.h"
 #include "tests/lib/c/zk_client.h"
 
 static struct inproc *p;
@@ -119,7 +120,7 @@ TEST(test_ring_goes_on_from_its_end_and_says_when_a_place_is_lost)
 
 TEST(test_ring_keeps_what_paths_have_in_common_once)
 {
-	enum { ALL = 20000, DEEPEST = SRV_RING_ROOM_BYTES + 100 };
+	enum { ALL = 20000, INDEX_ENTRY_BYTES = 8, DEEPEST = SRV_RING_ROOM_BYTES + 100 };
 	char path[DEEPEST + 20];
 	ring = srv_ring_new(256 << 20, 1, 0);
 	for (int depth = 4; depth < DEEPEST; depth += 101) {
@@ -130,7 +131,7 @@ TEST(test_ring_keeps_what_paths_have_in_common_once)
 			ring_put(from + i, CHANGE_DELETED, path, (size_t)len);
 		}
 		if (depth < (int)SRV_RING_ROOM_BYTES - 10)
-			ck_assert_uint_lt(srv_ring_bytes(ring) - before, ALL * 20);
+			ck_assert_uint_lt(srv_ring_bytes(ring) - before, ALL * (20 + INDEX_ENTRY_BYTES));
 		struct srv_ring_cursor at = srv_ring_after(ring, from);
 		struct srv_happened h;
 		for (int i = 1; i <= ALL; i++) {
@@ -142,6 +143,61 @@ TEST(test_ring_keeps_what_paths_have_in_common_once)
 		}
 		ck_assert(srv_ring_next(ring, &at, &room, &h) == SRV_RING_END);
 	}
+	srv_ring_free(ring);
+}
+
+/* Up to 20 levels, of which the last two vary. */
+static void random_path(struct rt_rand *rand, char *ret)
+{
+	for (uint64_t n = rt_rand_below(rand, 19); n > 0; n--)
+		ret += sprintf(ret, "/0");
+	for (uint64_t n = 1 + rt_rand_below(rand, 2); n > 0; n--)
+		ret += sprintf(ret, "/%d", (int)rt_rand_below(rand, 100));
+}
+
+/* The sum of the zxids of the changes in that scope. f may be NULL. */
+static int64_t sum_in_scope(const struct srv_ring_filter *f, int64_t from, const char *path, unsigned scope)
+{
+	struct srv_ring_cursor at = srv_ring_after(ring, from);
+	size_t len = strlen(path);
+	int64_t sum = 0;
+	for (struct srv_happened h;;) {
+		if (f != NULL)
+			srv_ring_skip(ring, f, &at);
+		if (srv_ring_next(ring, &at, &room, &h) != SRV_RING_CHANGE)
+			return sum;
+		bool is_below = h.path.len > len && h.path.p[len] == '/' && memcmp(h.path.p, path, len) == 0;
+		if (scope == SRV_RING_DESCENDANTS ? is_below
+						  : rt_slice_is(scope == SRV_RING_NODE ? h.path : h.parent, path))
+			sum += h.zxid;
+	}
+}
+
+TEST(test_filter_keeps_all_that_a_full_scan_finds)
+{
+	struct rt_rand rand;
+	rt_rand_seed(&rand, 1);
+	ring = srv_ring_new(300000, 1, 0);
+	char watched[100], path[100];
+	int64_t zxid = 0, hits = 0;
+	for (unsigned round = 0; round < 600; round++) {
+		int64_t from = zxid - (int64_t)rt_rand_below(&rand, zxid < 3000 ? zxid + 1 : 3000);
+		unsigned scope = 1u << round % 3;
+		size_t work = 0;
+		random_path(&rand, watched);
+		struct srv_ring_filter *f = srv_ring_filter_new(ring, from);
+		if (!srv_ring_select(ring, f, rt_slice_str(watched), scope, &work))
+			ck_assert_int_eq(sum_in_scope(NULL, from, watched, scope), 0);
+		for (int i = 0; i < 200; i++) {
+			random_path(&rand, path);
+			ring_put(++zxid, i % 3 == 0 ? CHANGE_DATA : CHANGE_DELETED, path, strlen(path));
+		}
+		int64_t expected = sum_in_scope(NULL, from, watched, scope);
+		ck_assert_int_eq(sum_in_scope(f, from, watched, scope), expected);
+		hits += expected != 0;
+		rt_free(f);
+	}
+	ck_assert_int_gt(hits, 50);
 	srv_ring_free(ring);
 }
 
@@ -422,6 +478,28 @@ TEST(test_ring_that_forgets_during_a_replay_loses_no_node)
 	zk_set(w, "/b", "y");
 	inproc_settle(p);
 	ck_told(c, "EVENT DATA_CHANGED \"/b\"\n");
+	zk_free(w);
+	zk_free(c);
+}
+
+TEST(test_return_does_not_pay_for_the_changes_of_other_nodes)
+{
+	struct zk_client *w = zk_session(p, 0), *c = zk_session(p, 1);
+	static const char *const before[] = { "/app", "/app/busy", "/app/idle", "/app/idle/leaf" };
+	for (size_t i = 0; i < sizeof before / sizeof before[0]; i++)
+		zk_create(w, before[i], "", 0);
+	inproc_settle(p);
+	int64_t since = now();
+	for (unsigned i = 0; i < 30 * LIMIT_RENEW_STEPS; i++)
+		zk_set(w, "/app/busy", "x");
+	zk_set(w, "/app/idle/leaf", "x");
+	zk_create(w, "/app/new", "", 0);
+	inproc_settle(p);
+	renew(c, since,
+		&(struct watched){ .exist = "/app/none", .persistent = "/app", .recursive = "/app/idle" });
+	/* A turn has time for four slices. */
+	inproc_io(p, 1);
+	ck_told(c, "EVENT DATA_CHANGED \"/app/idle/leaf\"\nEVENT CHILDREN_CHANGED \"/app\"\n1 OK\n");
 	zk_free(w);
 	zk_free(c);
 }

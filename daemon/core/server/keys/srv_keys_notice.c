@@ -147,8 +147,11 @@ static enum key_outcome peek(struct key_watch *w, struct key_pass *pass, struct 
 		return KEY_END;
 	if (!at->is_set)
 		*at = (struct cursor){ key_history_seek(history, id, w->next), true };
-	for (const struct key_change *ch; (ch = key_history_at(history, id, at->index)) != NULL;
-		at->index++) {
+	for (;; at->index++) {
+		at->index = key_history_skip(history, id, at->index, w->node.span, &pass->steps);
+		const struct key_change *ch = key_history_at(history, id, at->index);
+		if (ch == NULL)
+			return KEY_END;
 		w->next = (struct key_place){ ch->revision, ch->number };
 		if (concerns(w, pass, ch)) {
 			*ret = ch;
@@ -159,7 +162,6 @@ static enum key_outcome peek(struct key_watch *w, struct key_pass *pass, struct 
 			return KEY_PAUSED;
 		}
 	}
-	return KEY_END;
 }
 
 static void advance(struct key_watch *w, struct cursor *at)

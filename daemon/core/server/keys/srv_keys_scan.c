@@ -176,11 +176,13 @@ static enum key_outcome catch_up(struct past_scan *scan, struct key_pass *pass)
 	while (scan->next_change.revision <= pass_floor(pass))
 		if ((outcome = take_page(scan, pass)) != KEY_FOUND)
 			return outcome;
-	uint64_t first = key_history_seek(history, pass->info.id, scan->next_change), index = first;
-	for (const struct key_change *ch;
-		(ch = key_history_at(history, pass->info.id, index)) != NULL; index++) {
+	uint64_t first = key_history_seek(history, pass->info.id, scan->next_change);
+	for (uint64_t index = first; key_history_at(history, pass->info.id, index) != NULL;
+		index++) {
 		if (pass->steps <= 0 && index > first)
 			return KEY_PAUSED;
+		index = key_history_skip(history, pass->info.id, index, scan->span, &pass->steps);
+		const struct key_change *ch = key_history_at(history, pass->info.id, index);
 		if ((outcome = take_change(scan, pass, ch)) != KEY_FOUND)
 			return outcome;
 		scan->next_change = (struct key_place){ ch->revision, ch->number + 1 };
