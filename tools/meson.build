@@ -16,6 +16,7 @@ pando_sources = files(
   'pando/cli/cwd.c',
   'pando/cli/help.c',
   'pando/cli/keyboard.c',
+  'pando/cli/level.c',
   'pando/cli/lines.c',
   'pando/cli/login_options.c',
   'pando/cli/out.c',

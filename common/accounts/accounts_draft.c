@@ -57,6 +57,31 @@ void accounts_draft_drop_passwords(
 			accounts_draft_drop(d, e);
 }
 
+bool accounts_draft_revokes(const struct accounts_draft *d)
+{
+	for (uint32_t i = 0; i < d->count; i++) {
+		const struct account_entry *e = &d->entries[i];
+		if (d->dropped[i] && (e->kind == ACCOUNT_PASSWORD || e->kind == ACCOUNT_TOKEN) &&
+			!rt_slice_eq(e->line, rt_slice_of(d->added.p, d->added.len)))
+			return true;
+	}
+	return false;
+}
+
+void accounts_draft_set_password(struct accounts_draft *d, const struct account_entry *account,
+	const struct rt_buf *line, bool keeps_others)
+{
+	accounts_draft_extend(d, account, line);
+	for (const struct account_entry *e = account; e < account->end; e++) {
+		if (e->kind != ACCOUNT_PASSWORD)
+			continue;
+		/* In the place of the newest, so that an unchanged password leaves the text as it is. */
+		d->after = e;
+		if (!keeps_others || rt_slice_eq(e->line, rt_slice_of(line->p, line->len)))
+			accounts_draft_drop(d, e);
+	}
+}
+
 void accounts_draft_add(
 	struct accounts_draft *d, const char *name, uint32_t generation, const struct rt_buf *lines)
 {

@@ -34,7 +34,13 @@ void accounts_draft_drop(struct accounts_draft *d, const struct account_entry *e
 void accounts_draft_drop_passwords(
 	struct accounts_draft *d, const struct account_entry *account, int kept);
 
-/* A draft takes only one of the next three. */
+/* Whether a password or token would stop being valid. */
+bool accounts_draft_revokes(const struct accounts_draft *d);
+
+/* A draft takes only one of the next four. */
+/* Makes the password with that line the account's newest, and unless keeps_others, its only one. */
+void accounts_draft_set_password(struct accounts_draft *d, const struct account_entry *account,
+	const struct rt_buf *line, bool keeps_others);
 /* Adds an account with these lines, in place of a deleted one of that name, which must have no other lines. */
 void accounts_draft_add(struct accounts_draft *d, const char *name, uint32_t generation,
 	const struct rt_buf *lines);

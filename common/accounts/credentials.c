@@ -26,22 +26,74 @@ static bool random_text(char ret[ACCOUNT_SALT_CHARS + 1])
 	return true;
 }
 
-static bool put_password(struct rt_slice password, uint32_t iterations, struct rt_buf *out)
+uint32_t credential_copy_passwords(
+	const struct account_entry *account, struct account_password ret[ACCOUNT_PASSWORDS_MAX])
 {
-	struct credential_salt salt;
+	uint32_t count = 0;
+	memset(ret, 0, ACCOUNT_PASSWORDS_MAX * sizeof *ret);
+	for (const struct account_entry *e = account; e != NULL && e < account->end; e++) {
+		if (e->kind != ACCOUNT_PASSWORD)
+			continue;
+		ASSERT(count < ACCOUNT_PASSWORDS_MAX);
+		memcpy(ret[count].hash.text, e->key.p, ACCOUNT_HASH_CHARS);
+		memcpy(ret[count].salt.text, e->detail.p, ACCOUNT_SALT_CHARS);
+		ret[count++].iterations = e->number;
+	}
+	return count;
+}
+
+bool credential_copy_is_current(const struct account_entry *account,
+	const struct account_password copy[ACCOUNT_PASSWORDS_MAX])
+{
+	struct account_password now[ACCOUNT_PASSWORDS_MAX];
+	(void)credential_copy_passwords(account, now);
+	for (size_t i = 0; i < ACCOUNT_PASSWORDS_MAX; i++)
+		if (strcmp(now[i].hash.text, copy[i].hash.text) != 0)
+			return false;
+	return true;
+}
+
+/* Sets the hash that goes with the salt and the iterations. */
+static bool hash_password(struct rt_slice password, struct account_password *stored)
+{
 	struct credential_token token;
-	struct credential_hash hash;
-	bool good = random_text(salt.text) &&
-		    credential_derive(password, rt_slice_str(salt.text), iterations, &token) &&
-		    credential_hash(rt_slice_str(token.text), &hash);
-	if (good)
-		rt_buf_fmt(out, "password %s %u:%s\n", hash.text, iterations, salt.text);
+	bool good = credential_derive(password, rt_slice_str(stored->salt.text), stored->iterations,
+			    &token) &&
+		    credential_hash(rt_slice_str(token.text), &stored->hash);
 	explicit_bzero(&token, sizeof token);
 	return good;
 }
 
-bool credential_put_password(struct rt_slice password, struct rt_buf *out)
+static void put_line(const struct account_password *stored, struct rt_buf *out)
 {
+	rt_buf_fmt(out, "password %s %u:%s\n", stored->hash.text, stored->iterations,
+		stored->salt.text);
+}
+
+static bool put_password(struct rt_slice password, uint32_t iterations, struct rt_buf *out)
+{
+	struct account_password stored = { .iterations = iterations };
+	if (!random_text(stored.salt.text) || !hash_password(password, &stored))
+		return false;
+	put_line(&stored, out);
+	return true;
+}
+
+bool credential_put_password(struct rt_slice password,
+	const struct account_password current[ACCOUNT_PASSWORDS_MAX], struct rt_buf *out)
+{
+	/* Logins try the newest first, which matters if an older release has stored one password twice. */
+	for (size_t i = ACCOUNT_PASSWORDS_MAX; i-- > 0;) {
+		struct account_password given = current[i];
+		if (given.iterations == 0)
+			continue;
+		if (!hash_password(password, &given))
+			return false;
+		if (strcmp(given.hash.text, current[i].hash.text) == 0) {
+			put_line(&given, out);
+			return true;
+		}
+	}
 	return put_password(password, CREDENTIAL_ITERATIONS, out);
 }
 

@@ -27,8 +27,24 @@ struct credential_password {
 	char text[ACCOUNT_SALT_CHARS + 1];
 };
 
-/* Appends the accounts' line for a password. Slow on purpose. */
-bool credential_put_password(struct rt_slice password, struct rt_buf *out);
+/* What the accounts hold of a password. */
+struct account_password {
+	struct credential_hash hash;
+	struct credential_salt salt;
+	uint32_t iterations;
+};
+
+/* Copies the passwords of an account, which may be NULL, and returns their number. The rest of `ret` is zeroed. */
+uint32_t credential_copy_passwords(
+	const struct account_entry *account, struct account_password ret[ACCOUNT_PASSWORDS_MAX]);
+/* Whether such a copy is still that of the account's passwords. */
+bool credential_copy_is_current(const struct account_entry *account,
+	const struct account_password copy[ACCOUNT_PASSWORDS_MAX]);
+
+/* Appends the accounts' line for a password. Slow on purpose. One that is among `current` keeps its line, because
+ * sessions know a password by its hash: a new salt would revoke it. */
+bool credential_put_password(struct rt_slice password,
+	const struct account_password current[ACCOUNT_PASSWORDS_MAX], struct rt_buf *out);
 /* Makes a password of 128 random bits, and appends its line. There is no other way to the fast hash. */
 bool credential_generate_password(struct rt_buf *out, struct credential_password *ret);
 

@@ -150,6 +150,7 @@ if with_etcd
     'etcd-upkeep': ['etcd/test_etcd_upkeep.py', ['threads']],
     'callers': ['security/test_callers.py'],
     'revocation': ['security/test_revocation.py', ['threads']],
+    'access-changes': ['security/test_access_changes.py'],
     'teams': ['security/test_teams.py', ['quick']],
     'keyspace-owner': ['etcd/test_keyspace_owner.py'],
     'streaming': ['etcd/test_streaming.py', ['threads']],

@@ -2,8 +2,6 @@
  * changed with the caller's own login, again if somebody else was first. */
 #include "daemon/front/etcd/etcd_int.h"
 
-#include "daemon/front/etcd/etcd_hasher.h"
-
 #define REQUEST_BYTES_MAX 4096u
 #define WRITES_MAX 100u
 #define POLL_MS 10
@@ -135,7 +133,7 @@ static void attempt(struct rpc *call)
 	struct auth_edit e = { .arena = &arena,
 		.root = rt_slice_str(options->root),
 		.serves_others = old.serves_others,
-		.password_line = state->hasher != NULL ? etcd_hasher_result(state->hasher) : NULL,
+		.hasher = state->hasher,
 		.header = rpc_header(call, &arena, call->etcd->revision) };
 	bool parses =
 		accounts_draft_init(&e.users, text_of(&old.accounts, ACCOUNTS_EMPTY_TEXT), NULL) &&
@@ -149,8 +147,15 @@ static void attempt(struct rpc *call)
 	if (status.code != GRPC_OK) {
 		rpc_finish(call, status);
 	} else if (e.password != NULL) {
-		state->hasher = etcd_hasher_new(e.password);
+		etcd_hasher_free(state->hasher);
+		state->hasher = etcd_hasher_new(e.password, e.account);
 		poll_soon(state);
+	} else if (old.keeps_revoked_sessions && accounts_draft_revokes(&e.users)) {
+		/* etcd's replies have no room for a warning. */
+		rpc_finish(call,
+			ETCD_STATUS(FAILED_PRECONDITION,
+				"pando: below feature version 8 a revocation ends no session, so a lock can get two "
+				"holders; upgrade all members and remove entryLevel, or use `pando user`"));
 	} else if (e.changes_roles || e.changes_users) {
 		write_change(call, &e, &old);
 	} else if (e.reply != NULL) {

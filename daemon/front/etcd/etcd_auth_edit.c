@@ -132,10 +132,10 @@ struct etcd_status auth_user_add(struct auth_edit *e, const void *request)
 		return ETCD_STATUS(FAILED_PRECONDITION,
 			"pando: a deleted account of that name still has digest identities; see `pando user unmap`");
 	bool has_password = q->options == NULL || !q->options->no_password;
-	if (has_password && e->password_line == NULL)
+	if (has_password && e->hasher == NULL)
 		return ask_for_hash(e, q->password);
 	accounts_draft_add(&e->users, q->name, old != NULL ? old->number + 1 : 1,
-		has_password ? e->password_line : &(struct rt_buf){ 0 });
+		has_password ? etcd_hasher_result(e->hasher) : &(struct rt_buf){ 0 });
 	e->changes_users = true;
 	return ETCD_OK;
 }
@@ -146,10 +146,10 @@ struct etcd_status auth_user_change_password(struct auth_edit *e, const void *re
 	const struct account_entry *user = find_user(e, q->name);
 	if (user == NULL)
 		return NO_USER;
-	if (e->password_line == NULL)
+	e->account = user;
+	if (e->hasher == NULL || !etcd_hasher_is_current(e->hasher, user))
 		return ask_for_hash(e, q->password);
-	accounts_draft_drop_passwords(&e->users, user, 0);
-	accounts_draft_extend(&e->users, user, e->password_line);
+	accounts_draft_set_password(&e->users, user, etcd_hasher_result(e->hasher), false);
 	e->changes_users = true;
 	return ETCD_OK;
 }

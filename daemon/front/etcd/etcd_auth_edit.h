@@ -7,18 +7,21 @@
 #include "common/accounts/accounts_draft.h"
 #include "common/policy/policy_draft.h"
 #include "daemon/front/etcd/etcd_codec.h"
+#include "daemon/front/etcd/etcd_hasher.h"
 
 struct auth_edit {
 	struct arena *arena;
 	struct rt_slice root;
-	bool serves_others;                 /* see etcd_access */
-	const struct rt_buf *password_line; /* NULL until the edit has asked for it */
+	bool serves_others; /* see etcd_access */
+	const struct etcd_hasher
+		*hasher; /* that has finished; NULL until the edit has asked for one */
 	Etcdserverpb__ResponseHeader *header;
 	struct accounts_draft users;
 	struct policy_draft roles;
 
 	/* The results. */
-	const char *password; /* to be hashed before the edit is run again */
+	const char *password;                /* to be hashed before the edit is run again */
+	const struct account_entry *account; /* that it is for; NULL for a new one */
 	bool changes_users, changes_roles;
 	const ProtobufCMessage *reply; /* of a call that only reads */
 };

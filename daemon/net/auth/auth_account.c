@@ -61,20 +61,6 @@ static struct rt_slice secret_of(struct rt_slice credential)
 		       : rt_slice_str("");
 }
 
-static void copy_passwords(const struct account_entry *account, struct account_login *login)
-{
-	memcpy(login->name, account->key.p, account->key.len);
-	for (const struct account_entry *e = account; e < account->end; e++) {
-		if (e->kind != ACCOUNT_PASSWORD)
-			continue;
-		ASSERT(login->password_count < ACCOUNT_PASSWORDS_MAX);
-		struct account_password *copy = &login->passwords[login->password_count++];
-		memcpy(copy->hash.text, e->key.p, ACCOUNT_HASH_CHARS);
-		memcpy(copy->salt.text, e->detail.p, ACCOUNT_SALT_CHARS);
-		copy->iterations = e->number;
-	}
-}
-
 /* Takes a password off the list, or all of them if it is the right one. known: its entry in the cache, or NULL. */
 static void try_password(struct account_login *login, uint32_t at, struct rt_slice password,
 	const struct cached_password *known)
@@ -110,7 +96,8 @@ void account_login_begin(const struct accounts *accounts, struct rt_slice creden
 		if (is_beside_account)
 			ret->is_checked = accounts_reserve(accounts, digest_id);
 		if (account != NULL)
-			copy_passwords(account, ret);
+			memcpy(ret->name, account->key.p, account->key.len);
+		ret->password_count = credential_copy_passwords(account, ret->passwords);
 		for (uint32_t i = ret->password_count; i-- > 0 && ret->password_count > 0;)
 			if (ret->passwords[i].iterations == CREDENTIAL_GENERATED_ITERATIONS)
 				try_password(ret, i, secret, NULL);

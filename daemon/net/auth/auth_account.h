@@ -6,12 +6,6 @@
 #include "common/accounts/credentials.h"
 #include "daemon/net/auth/auth.h"
 
-struct account_password {
-	struct credential_hash hash;
-	struct credential_salt salt;
-	uint32_t iterations;
-};
-
 /* All zero for a login that the accounts leave alone. */
 struct account_login {
 	bool is_checked;                /* the login is an account's, or it is refused */

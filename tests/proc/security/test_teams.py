@@ -11,39 +11,13 @@ sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
 
 import pandotest  # noqa: E402
-import web  # noqa: E402
 from accounts import basic, client, password, store  # noqa: E402
 from command import TOOL, pando  # noqa: E402
 from consul_cluster import b64  # noqa: E402
 from grpc_wire import Connection, framed  # noqa: E402
-from roles import ANN_HASH, SETTINGS, run_as  # noqa: E402
+from roles import ANN_HASH  # noqa: E402
+from teams import Site  # noqa: E402
 from zkwire import NOAUTH, OK  # noqa: E402
-
-
-class Site:
-    def __init__(self, t, more=None):
-        self.t, self.etcd, self.consul, self.http = t, web.Port(), web.Port(), web.Port()
-        self.server = t.server({**SETTINGS, "etcdAddress": self.etcd.address, "consulAddress": self.consul.address,
-                                "httpAddress": self.http.address, **(more or {})})
-
-    def run(self, line, *texts, status=0, who="root:secret"):
-        out = run_as(self.t, self.server.hosts, line, status, who and "digest:" + who)
-        self.t.ok(all(text in out for text in texts), "%s: %r lacks one of %r" % (line, out, texts))
-        return out
-
-    def team(self, name):
-        line, = [one for one in self.run("-o json team add " + name).splitlines() if '"password"' in one]
-        return "%s:%s" % (name, json.loads(line)["password"])
-
-    def call(self, path, who, **fields):
-        return self.etcd.request("POST", "/v3/" + path, basic(who), json.dumps(fields))
-
-    def writes(self, who, name):
-        """Whether each way to write below that prefix works."""
-        replies = [self.call("kv/put", who, key=b64(key % name.encode())) for key in (b"/%s/k", b"%s/k")]
-        replies += [self.consul.request("PUT", "/v1/kv/%s/k" % name, {"X-Consul-Token": who or ""}),
-                    self.http.request("PUT", "/v1/nodes/%s/k" % name, basic(who))]
-        return [reply.status < 300 for reply in replies]
 
 
 def confinement(t, more):

@@ -1,11 +1,14 @@
 /* pando user, team and token. Secrets are hashed here, so none of them reaches the servers' logs. */
+#include <ctype.h>
+
 #include "common/accounts/credentials.h"
+#include "common/pki/secret_line.h"
 #include "tools/pando/access/cross_check.h"
 #include "tools/pando/access/team.h"
 #include "tools/pando/access/users.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/level.h"
 #include "tools/pando/config/secret_input.h"
-#include "tools/pando/keyspace/leases.h"
 
 #define DIGEST "digest:"
 
@@ -18,7 +21,10 @@ struct edit {
 	struct rt_buf lines;                   /* to add to it */
 	uint32_t asked_generation, generation; /* of one that is added */
 	struct credential_password generated;  /* or empty */
-	bool revokes;
+	/* A supplied password, the text that holds it, and the account's passwords when it was hashed. */
+	struct rt_slice password;
+	struct clear_text input;
+	struct account_password compared[ACCOUNT_PASSWORDS_MAX];
 };
 
 /* --- arguments and secrets */
@@ -44,8 +50,7 @@ static int edit_finish(struct app *a, struct edit *edit, int status, users_edit_
 {
 	int r = status == OK ? users_change(a, apply, edit) : status;
 	rt_buf_done(&edit->lines);
-	if (r == OK && edit->revokes)
-		leases_warn_of_endless(a);
+	clear_text_done(&edit->input);
 	return r;
 }
 
@@ -63,16 +68,23 @@ static int read_secret(
 	if (r != OK)
 		return r;
 	const char *text = (const char *)ret_text->p;
-	size_t len = strcspn(text, "\r\n");
+	size_t len = ret_text->len;
+	const char *wrong = secret_narrow_to_line(&text, &len);
 	*ret = rt_slice_of(text, len);
-	if (len == 0 || len > ACCOUNT_SECRET_BYTES_MAX ||
-		len + strspn(text + len, "\r\n") != ret_text->len)
+	if (wrong != NULL)
+		return app_fail(a, USAGE, "the input %s", wrong);
+	if (len == 0 || len > ACCOUNT_SECRET_BYTES_MAX)
 		return app_fail(a, USAGE, "a password or token is one line of 1 to %d bytes",
 			ACCOUNT_SECRET_BYTES_MAX);
 	return OK;
 }
 
-static int put_password(struct app *a, struct edit *edit)
+static bool has_outer_blank(struct rt_slice secret)
+{
+	return secret.len > 0 && (isblank(secret.p[0]) || isblank(secret.p[secret.len - 1]));
+}
+
+static int take_password(struct app *a, struct edit *edit)
 {
 	if (call_has(edit->call, 'g') && call_has(edit->call, 'f'))
 		return app_fail(a, USAGE, "give either --generate or --file");
@@ -80,13 +92,21 @@ static int put_password(struct app *a, struct edit *edit)
 		return credential_generate_password(&edit->lines, &edit->generated)
 			       ? OK
 			       : openssl_failed(a);
-	struct clear_text text;
-	struct rt_slice password = { 0 };
-	int r = read_secret(a, edit->call, &text, &password);
-	if (r == OK && !credential_put_password(password, &edit->lines))
-		r = openssl_failed(a);
-	clear_text_done(&text);
+	int r = read_secret(a, edit->call, &edit->input, &edit->password);
+	if (r == OK && has_outer_blank(edit->password))
+		app_warn(a,
+			"the password begins or ends with a blank, which clients have to send too");
 	return r;
+}
+
+/* Adds the line of a supplied password, if there is one. The account is NULL if it is new. */
+static int hash_password(struct app *a, struct edit *edit, const struct account_entry *account)
+{
+	(void)credential_copy_passwords(account, edit->compared);
+	return edit->password.len == 0 ||
+			       credential_put_password(edit->password, edit->compared, &edit->lines)
+		       ? OK
+		       : openssl_failed(a);
 }
 
 static int put_token(struct app *a, struct edit *edit, struct rt_slice token)
@@ -119,17 +139,25 @@ static const struct account_entry *named(const struct accounts_draft *u, const s
 	return accounts_find(u->accounts, ACCOUNT_USER, rt_slice_str(edit->call->args[0]));
 }
 
-/* Adds the edit's lines to its account, and returns that. NULL, after a message, if there is none. */
+/* NULL, after a message, if there is no such account. */
+static const struct account_entry *existing(
+	struct app *a, const struct accounts_draft *u, const struct edit *edit)
+{
+	const struct account_entry *account = named(u, edit);
+	if (account != NULL && account->kind == ACCOUNT_USER)
+		return account;
+	(void)app_fail(
+		a, NO_NODE, "there is no account %s; see pando user list", edit->call->args[0]);
+	return NULL;
+}
+
+/* The same, and adds the edit's lines to the account. */
 static const struct account_entry *extend(
 	struct app *a, struct accounts_draft *u, const struct edit *edit)
 {
-	const struct account_entry *account = named(u, edit);
-	if (account == NULL || account->kind == ACCOUNT_DELETED) {
-		(void)app_fail(a, NO_NODE, "there is no account %s; see pando user list",
-			edit->call->args[0]);
-		return NULL;
-	}
-	accounts_draft_extend(u, account, &edit->lines);
+	const struct account_entry *account = existing(a, u, edit);
+	if (account != NULL)
+		accounts_draft_extend(u, account, &edit->lines);
 	return account;
 }
 
@@ -159,7 +187,6 @@ static int add_account(struct app *a, struct accounts_draft *u, void *arg)
 static int delete_account(struct app *a, struct accounts_draft *u, void *arg)
 {
 	struct edit *edit = arg;
-	edit->revokes = true;
 	const struct account_entry *account = extend(a, u, edit);
 	if (account == NULL)
 		return NO_NODE;
@@ -170,14 +197,21 @@ static int delete_account(struct app *a, struct accounts_draft *u, void *arg)
 static int change_passwords(struct app *a, struct accounts_draft *u, void *arg)
 {
 	struct edit *edit = arg;
-	edit->revokes = !call_has(edit->call, OPT_KEEP_OLD);
-	const struct account_entry *account = extend(a, u, edit);
+	const struct account_entry *account = existing(a, u, edit);
 	if (account == NULL)
 		return NO_NODE;
-	int kept = call_has(edit->call, OPT_KEEP_OLD) ? ACCOUNT_PASSWORDS_MAX
-						      : call_has(edit->call, OPT_DROP_OLD);
-	accounts_draft_drop_passwords(u, account, kept);
-	return OK;
+	if (call_has(edit->call, OPT_DROP_OLD)) {
+		accounts_draft_drop_passwords(u, account, 1);
+		return OK;
+	}
+	/* After a race, the slow hash is repeated only if the other change was to this account's passwords. */
+	if (edit->password.len > 0 && !credential_copy_is_current(account, edit->compared))
+		rt_buf_clear(&edit->lines);
+	int r = edit->lines.len == 0 ? hash_password(a, edit, account) : OK;
+	if (r == OK)
+		accounts_draft_set_password(
+			u, account, &edit->lines, call_has(edit->call, OPT_KEEP_OLD));
+	return r;
 }
 
 static int add_map(struct app *a, struct accounts_draft *u, void *arg)
@@ -217,7 +251,6 @@ static int change_token(struct app *a, struct accounts_draft *u, void *arg)
 	if (account == NULL)
 		return NO_NODE;
 	bool adds = edit->lines.len > 0;
-	edit->revokes = !adds;
 	for (const struct account_entry *e = account; e < account->end; e++) {
 		if (e->kind != ACCOUNT_TOKEN || !rt_slice_is(e->detail, label))
 			continue;
@@ -358,10 +391,15 @@ static int user_add(struct app *a, const struct call *c)
 	if (r == OK)
 		r = put_map(a, &edit, call_value(c, 'm'));
 	if (r == OK && !call_has(c, OPT_NO_PASSWORD))
-		r = put_password(a, &edit);
+		r = take_password(a, &edit) ?: hash_password(a, &edit, NULL);
 	r = edit_finish(a, &edit, r, add_account);
 	if (r != OK)
 		return r;
+	if (!call_has(c, OPT_NO_PASSWORD) && !call_has(c, 'm'))
+		(void)level_warn_below_8(a,
+			"the account cannot write where an ACL names the digest of its password; "
+			"pando user map gives it that identity");
+	users_warn_of_kept_sessions(a);
 	struct rt_buf text;
 	struct account_entry added = { .key = rt_slice_str(c->args[0]), .number = edit.generation };
 	print_added(a, &edit, users_identity(&added, &text));
@@ -400,7 +438,8 @@ static int user_passwd(struct app *a, const struct call *c)
 		return app_fail(a, USAGE, "--drop-old sets no password, and takes no other option");
 	struct edit edit;
 	int r = edit_begin(a, c, &edit);
-	r = edit_finish(a, &edit, r == OK && !drops ? put_password(a, &edit) : r, change_passwords);
+	r = edit_finish(
+		a, &edit, r == OK && !drops ? take_password(a, &edit) : r, change_passwords);
 	if (r == OK && call_has(c, 'g'))
 		print_result(&a->out, "password", edit.generated.text);
 	explicit_bzero(&edit.generated, sizeof edit.generated);
@@ -417,7 +456,10 @@ static int user_map(struct app *a, const struct call *c)
 {
 	struct edit edit;
 	int r = edit_begin(a, c, &edit);
-	return edit_finish(a, &edit, r == OK ? put_map(a, &edit, c->args[1]) : r, add_map);
+	r = edit_finish(a, &edit, r == OK ? put_map(a, &edit, c->args[1]) : r, add_map);
+	if (r == OK)
+		users_warn_of_kept_sessions(a);
+	return r;
 }
 
 static int user_unmap(struct app *a, const struct call *c)
@@ -458,6 +500,14 @@ static int token_new(struct app *a, const struct call *c)
 	return r;
 }
 
+static bool fits_header(struct rt_slice token)
+{
+	for (uint32_t i = 0; i < token.len; i++)
+		if (token.p[i] < ' ' || token.p[i] > '~')
+			return false;
+	return !has_outer_blank(token);
+}
+
 static int token_import(struct app *a, const struct call *c)
 {
 	struct edit edit;
@@ -472,6 +522,10 @@ static int token_import(struct app *a, const struct call *c)
 		r = app_fail(a, USAGE,
 			"a token has at least %d random characters, and no colon; pando token new makes one",
 			TOKEN_BYTES_MIN);
+	if (r == OK && !fits_header(token))
+		r = app_fail(a, USAGE,
+			"the token begins or ends with a blank, or has a character that is not "
+			"printable ASCII; HTTP clients could not send it, so remove that");
 	if (r == OK)
 		r = put_token(a, &edit, token);
 	clear_text_done(&text);

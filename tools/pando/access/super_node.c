@@ -89,6 +89,9 @@ int super_node_write(struct app *a, const struct super_node *old, struct rt_slic
 {
 	const char *path = old->kind->path;
 	struct pando_node node = { .data = text.p, .data_len = text.len, .acl = marking_acl };
+	*ret_raced = false;
+	if (old->exists && rt_slice_eq(text, old->text))
+		return OK;
 	struct ask *k = quiet_ask();
 	int accepted = old->exists
 			       ? pando_set_async(a->main.client, path, text.p, text.len,

@@ -28,7 +28,8 @@ int super_node_read(struct app *a, const struct super_node_kind *kind, struct su
 void super_node_done(struct super_node *node);
 /* Says that this program cannot parse its text. */
 int super_node_unparsable(struct app *a, const struct super_node *node, struct policy_error error);
-/* Writes a text that needs that feature version. *ret_raced: somebody else was first, and nothing was written. */
+/* Writes a text that needs that feature version, unless the node has it already. *ret_raced: somebody else was first,
+ * and nothing was written. */
 int super_node_write(struct app *a, const struct super_node *old, struct rt_slice text,
 	uint32_t level, bool *ret_raced);
 

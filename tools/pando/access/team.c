@@ -2,6 +2,7 @@
 
 #include "common/text/path.h"
 #include "tools/pando/access/cross_check.h"
+#include "tools/pando/cli/level.h"
 #include "tools/pando/keyspace/ports.h"
 
 static const enum pando_dialect dialects[] = { PANDO_DIALECT_ETCD, PANDO_DIALECT_CONSUL };
@@ -168,8 +169,8 @@ static void create_keyspace(struct app *a, const struct keyspace *ks)
 
 void team_create_keyspaces(struct app *a)
 {
-	/* role:any came with the same feature version. */
-	if ((pando_features(a->main.client) & PANDO_AMEND) == 0)
+	if (level_warn_below_8(a, "a team cannot write the first key of etcd's or Consul's port; "
+				  "run pando keyspace create for each port that has none"))
 		return;
 	struct four *servers;
 	int count, r = four_ask(a, "conf", NULL, &servers, &count) ?: keyspaces_load(a, &a->main);

@@ -1,5 +1,8 @@
 #include "tools/pando/access/users.h"
 
+#include "tools/pando/cli/level.h"
+#include "tools/pando/keyspace/leases.h"
+
 static const struct super_node_kind kind = { ACCOUNTS_PATH, "accounts", "pando-user(1)",
 	ACCOUNTS_LEVEL, ACCOUNTS_EMPTY_TEXT };
 
@@ -34,6 +37,22 @@ static int write_users(
 	return r;
 }
 
+void users_warn_of_kept_sessions(struct app *a)
+{
+	(void)level_warn_below_8(a,
+		"a client whose login is now refused is not told that its session ends, and Curator goes on leading "
+		"after its lock has passed to another; stop such clients now");
+}
+
+static void warn_of_survivors(struct app *a, const struct accounts_draft *u)
+{
+	bool revokes = accounts_draft_revokes(u);
+	if (revokes || (u->required && !accounts_are_required(u->accounts)))
+		users_warn_of_kept_sessions(a);
+	if (revokes)
+		leases_warn_of_endless(a);
+}
+
 int users_change(struct app *a, users_edit_fn *edit, void *arg)
 {
 	for (int attempt = 0; attempt < SUPER_NODE_ATTEMPTS; attempt++) {
@@ -45,6 +64,8 @@ int users_change(struct app *a, users_edit_fn *edit, void *arg)
 			r = edit(a, &users, arg);
 		if (r == OK)
 			r = write_users(a, &node, &users, &raced);
+		if (r == OK && !raced)
+			warn_of_survivors(a, &users);
 		accounts_draft_done(&users);
 		super_node_done(&node);
 		if (!raced)

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "tools/pando/admin/mismatch.h"
+#include "tools/pando/cli/level.h"
 
 enum { VALUE_BYTES = 256, LIST_BYTES = 4096 };
 enum { CERTIFICATE_WARN_DAYS = 30, CERTIFICATE_FAIL_DAYS = 3 };
@@ -65,6 +66,14 @@ static void add_to_list(struct rt_buf *list, const struct doctor *d, int server,
 		d->health.servers[server].server);
 }
 
+/* The most important guarantee that a feature version lacks; NULL for the newest. */
+static const char *lacking_at(double level)
+{
+	return level < 8   ? "revoking a password ends no session, so a lock can get two holders"
+	       : level < 9 ? "role:any admits nobody unless roles are enforced"
+			   : NULL;
+}
+
 static void check_feature_version(struct doctor *d)
 {
 	double used, lowest = 0, highest = 0;
@@ -72,8 +81,7 @@ static void check_feature_version(struct doctor *d)
 		double allowed = has_conf(d, i) ? strtod(value_of(d, i, "entryLevel").text, NULL)
 						: 0;
 		highest = allowed > highest ? allowed : highest;
-		if (allowed > 0 && doctor_metric(d, i, "zk_pando_entry_level", &used) &&
-			used > lowest)
+		if (doctor_metric(d, i, "zk_pando_entry_level", &used) && used > lowest)
 			lowest = used;
 	}
 	if (lowest > 0 && lowest < highest)
@@ -81,6 +89,11 @@ static void check_feature_version(struct doctor *d)
 			"upgrade all members, and give them the same entryLevel; see docs/operate/upgrading.md",
 			"the ensemble uses feature version %.0f, although a member supports %.0f",
 			lowest, highest);
+	if (lowest > 0 && lacking_at(lowest) != NULL)
+		doctor_note(d, VERDICT_WARNING, -1,
+			"once you need no way back, " LEVEL_REMEDY
+			"; docs/operate/upgrading.md lists what each version adds",
+			"at feature version %.0f, %s", lowest, lacking_at(lowest));
 }
 
 void check_versions(struct doctor *d)

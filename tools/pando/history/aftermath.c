@@ -1,6 +1,7 @@
 #include "tools/pando/history/aftermath.h"
 
 #include "tools/pando/admin/cons.h"
+#include "tools/pando/cli/level.h"
 #include "tools/pando/history/change.h"
 #include "tools/pando/history/history_query.h"
 #include "tools/pando/tree/losses.h"
@@ -101,6 +102,9 @@ void aftermath_show(struct app *a, struct out *o, const struct past_restore *x)
 {
 	struct losses losses = { .count[LOSS_VERSION] = x->lost_versions,
 		.example[LOSS_VERSION] = x->lost_version };
+	if (x->lost_versions > 0)
+		(void)level_warn_below_8(a,
+			"nodes come back with lower versions, and a stale version check can pass");
 	if (o->json) {
 		js_put_i64(o, "lostVersions", (int64_t)x->lost_versions);
 		js_key(o, "lostEphemerals");

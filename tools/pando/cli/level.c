@@ -1,0 +1,13 @@
+#include "tools/pando/cli/level.h"
+
+bool level_warn_below_8(struct app *a, const char *consequence)
+{
+	/* Only pandod has the first feature, and it announces the second from that version on. */
+	unsigned features = pando_features(a->main.client);
+	if ((features & PANDO_EXACTLY_ONCE) == 0 || (features & PANDO_AMEND) != 0)
+		return false;
+	app_warn(a,
+		"the ensemble is below feature version 8, so %s. To raise the version, " LEVEL_REMEDY,
+		consequence);
+	return true;
+}
