@@ -35,6 +35,7 @@ enum past_ending past_ending_of(const struct pando_change *change)
 	case PANDO_CAUSE_GRACE_EXPIRED:
 		return PAST_GRACE_EXPIRED;
 	case PANDO_CAUSE_SESSION_TERMINATED:
+	case PANDO_CAUSE_WATCH_REFUSED:
 		return PAST_SESSION_TERMINATED;
 	case PANDO_CAUSE_TTL:
 		return PAST_TTL_EXPIRED;
@@ -76,6 +77,7 @@ const char *past_cause_name(enum pando_cause cause)
 		[PANDO_CAUSE_SESSION_EXPIRED] = "session-expired",
 		[PANDO_CAUSE_GRACE_EXPIRED] = "grace-expired",
 		[PANDO_CAUSE_SESSION_TERMINATED] = "session-terminated",
+		[PANDO_CAUSE_WATCH_REFUSED] = "watch-refused",
 		[PANDO_CAUSE_TTL] = "ttl-expired",
 		[PANDO_CAUSE_CONTAINER] = "container-emptied",
 		[PANDO_CAUSE_MEMBERSHIP] = "membership",
@@ -222,7 +224,8 @@ static void put_session_end(struct rt_buf *out, const struct pando_change *c)
 		return;
 	}
 	if (c->cause == PANDO_CAUSE_SESSION_TERMINATED) {
-		rt_buf_str(out, "ended by the super user");
+		/* An expiry does not record who terminated the session. The session's event before it does. */
+		rt_buf_str(out, c->silence_ms >= 0 ? "terminated" : "ended by the super user");
 		past_put_client(out, c);
 		rt_buf_str(out, c->silence_ms >= 0 ? ", and expired after its timeout"
 						   : ", without waiting for its timeout");
@@ -349,7 +352,10 @@ static void put_change(struct rt_buf *out, const struct pando_change *c)
 		put_session_end(out, c);
 		return;
 	case PANDO_CHANGE_SESSION_TERMINATED:
-		rt_buf_str(out, "disconnected for good by the super user");
+		rt_buf_str(out,
+			c->cause == PANDO_CAUSE_WATCH_REFUSED
+				? "disconnected for good, because a limit refused one of its watches"
+				: "disconnected for good by the super user");
 		past_put_client(out, c);
 		rt_buf_str(out, c->http ? " over HTTP" : "");
 		return;

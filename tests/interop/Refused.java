@@ -29,14 +29,26 @@ public class Refused {
         large.start();
         System.out.println("refused latch " + large.await(patience, TimeUnit.SECONDS));
 
+        // A leader whose cache needs too many watches must make way for its standby.
+        CuratorFramework greedy = CuratorFrameworkFactory.newClient(args[0], 10000, 10000, new RetryNTimes(5, 1000));
+        greedy.start();
+        LeaderLatch leader = new LeaderLatch(greedy, "/scheduler");
+        leader.start();
+        leader.await();
+        LeaderLatch standby = new LeaderLatch(client, "/scheduler");
+        standby.start();
+        long session = greedy.getZookeeperClient().getZooKeeper().getSessionId();
+
         CountDownLatch told = new CountDownLatch(1);
-        TreeCache cache = new TreeCache(client, "/registry");
+        TreeCache cache = new TreeCache(greedy, "/registry");
         cache.getListenable().addListener((ignored, event) -> {
-            if (event.getType() == TreeCacheEvent.Type.CONNECTION_SUSPENDED)
+            if (event.getType() == TreeCacheEvent.Type.CONNECTION_LOST)
                 told.countDown();
         });
         cache.start();
         System.out.println("cache is told " + told.await(patience, TimeUnit.SECONDS));
+        System.out.println("standby leads " + standby.await(patience, TimeUnit.SECONDS));
+        System.out.printf("%#x%n", session);
         System.exit(0);
     }
 }

@@ -11,7 +11,7 @@ sys.path[:0] = [str(HERE.parent / "lib/python")]
 
 import jvm  # noqa: E402
 import pandotest  # noqa: E402
-from command import PATIENCE  # noqa: E402
+from command import PATIENCE, expect, pando  # noqa: E402
 from pandotest import metric, wait_until  # noqa: E402
 
 SESSION_MS = 600000
@@ -33,7 +33,11 @@ def recipes(t):
                 t.eq([curator.stdout.readline() for _ in range(2)], ["latch true\n", "node true\n"], "while it is full")
                 wait_until(lambda: metric(server, REFUSED) > 1, "the refusal of the large latch")
                 c.must("multi", [("delete", "/ballast/%d" % i) for i in range(count)])
-                t.eq(curator.stdout.read(), "refused latch true\ncache is told true\n", "afterwards")
+                *said, session = curator.stdout.read().splitlines()
+                t.eq(said, ["refused latch true", "cache is told true", "standby leads true"], "afterwards")
+                report = pando(server, "doctor")[1]
+                t.ok("a client at 127.0.0.1 has exceeded maxWatchBytesPerConnection" in report, report)
+                expect(t, pando(server, "why", "--session", session), 0, "a limit refused one of its watches")
             finally:
                 curator.kill()
 

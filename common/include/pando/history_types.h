@@ -70,10 +70,12 @@ enum pando_cause {
 	PANDO_CAUSE_TTL = 5,
 	PANDO_CAUSE_CONTAINER = 6,  /* it had no children left */
 	PANDO_CAUSE_MEMBERSHIP = 7, /* the ensemble's members changed */
-	/* The super user ended the session. If it waited for its timeout, silence_ms is not -1. */
+	/* The session was terminated. If it waited for its timeout, silence_ms is not -1. */
 	PANDO_CAUSE_SESSION_TERMINATED = 8,
-	PANDO_CAUSE_LEASE_REVOKED = 9, /* a client ended a lease of etcd's or Consul's API */
-	PANDO_CAUSE_LEASE_EXPIRED = 10 /* that lease was not renewed in time */
+	PANDO_CAUSE_LEASE_REVOKED = 9,  /* a client ended a lease of etcd's or Consul's API */
+	PANDO_CAUSE_LEASE_EXPIRED = 10, /* that lease was not renewed in time */
+	/* Only with PANDO_CHANGE_SESSION_TERMINATED: a limit kept a ZooKeeper client from setting a watch. */
+	PANDO_CAUSE_WATCH_REFUSED = 11
 };
 
 /* One change of a node or of a session. */

@@ -354,6 +354,7 @@ struct srv_conn_info {
 	char limited_roles[2 * POLICY_NAME_MAX];
 	uint64_t delay_ms;
 	bool held;
+	const char *refused_by; /* the limit that it last ran into, or NULL */
 	bool admitted; /* it is the super user, or has a role and would keep its logins if accounts were required */
 };
 /* Calls visit for each connection. wall_ms: milliseconds since 1970 now. */

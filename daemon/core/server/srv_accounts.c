@@ -163,13 +163,13 @@ static bool can_propose_logins(const struct srv *s, const struct srv_conn *c)
 }
 
 /* Nobody waits for the entry. It takes a write's number, so no later write is applied without it. */
-static void propose_logins(struct srv *s, struct srv_conn *c, bool is_refused)
+static void propose_logins(struct srv *s, struct srv_conn *c, struct disk_entry_logins logins)
 {
 	struct rt_buf hashes, identities;
 	rt_buf_init(&hashes, SIZE_MAX);
 	rt_buf_init(&identities, SIZE_MAX);
 	accounts_put_logins(c, &hashes);
-	struct disk_entry_logins logins = { rt_slice_of(hashes.p, hashes.len), is_refused };
+	logins.hashes = rt_slice_of(hashes.p, hashes.len);
 	struct disk_entry_request e = { .session_id = c->session_id,
 		.generation = c->generation,
 		.number = ++c->writes.number,
@@ -188,7 +188,7 @@ static void propose_logins(struct srv *s, struct srv_conn *c, bool is_refused)
 void accounts_record_logins(struct srv *s, struct srv_conn *c)
 {
 	if (c->auth.has_new_login && can_propose_logins(s, c))
-		propose_logins(s, c, false);
+		propose_logins(s, c, (struct disk_entry_logins){ 0 });
 }
 
 void accounts_record_all(struct srv *s)
@@ -204,7 +204,23 @@ void accounts_end_session(struct srv *s, struct srv_conn *c)
 	if (can_propose_logins(s, c)) {
 		conn_notice(s, c, "session ended: its login is no longer valid; session",
 			c->session_id, NOTICE_WARN_HEX);
-		propose_logins(s, c, true);
+		propose_logins(s, c, (struct disk_entry_logins){ .is_refused = true });
+	}
+	conn_finish(s, c);
+}
+
+/* Curator's recipes ignore the error, and would go on without the node and its watch. After a mere disconnect they ask
+ * for the same again, so the client would never work, but keep its locks. The session expires after its timeout and
+ * not at once, because the client may not hear of this. */
+void conn_end_for_watches(struct srv *s, struct srv_conn *c)
+{
+	ASSERT(c->refused_by != NULL);
+	if (can_propose_logins(s, c)) {
+		conn_notice(s, c, "session ended: a limit has refused its watches; session",
+			c->session_id, NOTICE_WARN_HEX);
+		propose_logins(s, c,
+			(struct disk_entry_logins){
+				.is_refused = true, .has_lacks_watch = true, .lacks_watch = true });
 	}
 	conn_finish(s, c);
 }

@@ -20,6 +20,11 @@ void callers_add(
 	found->received += c->stats.received;
 	found->sent += c->stats.sent;
 	found->until_ms = now_ms + LISTED_MS;
+	found->is_http |= c->for_caller;
+	if (c->refused_by != NULL) {
+		found->refused_by = c->refused_by;
+		found->refused_until_ms = found->until_ms;
+	}
 	if (!is_admitted)
 		found->stranger_until_ms = found->until_ms;
 }
@@ -32,8 +37,12 @@ void callers_list(const struct srv_callers *callers, int64_t now_ms, struct rt_b
 			continue;
 		rt_buf_fmt(out, strchr(one->peer.address, ':') != NULL ? " /[%s]" : " /%s",
 			one->peer.address);
-		rt_buf_fmt(out, ":0[0](queued=0,recved=%llu,sent=%llu) http%s\n",
+		rt_buf_fmt(out, ":0[0](queued=0,recved=%llu,sent=%llu)%s%s",
 			(unsigned long long)one->received, (unsigned long long)one->sent,
+			one->is_http ? " http" : "",
 			one->stranger_until_ms <= now_ms ? " admitted" : "");
+		if (one->refused_until_ms > now_ms)
+			rt_buf_fmt(out, " refused=%s", one->refused_by);
+		rt_buf_char(out, '\n');
 	}
 }

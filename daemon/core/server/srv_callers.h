@@ -1,5 +1,6 @@
 /* The requests of the HTTP ports' recent callers, by address. Their connections to a shard mostly last for one request,
- * so a listing of connections would miss even the busiest. */
+ * so a listing of connections would miss even the busiest. It would also miss the clients that a limit has
+ * disconnected, so those are here too. */
 #ifndef PANDO_SRV_CALLERS_H
 #define PANDO_SRV_CALLERS_H
 
@@ -14,6 +15,9 @@ struct srv_callers {
 		uint64_t received, sent;
 		int64_t stranger_until_ms; /* for the last that was not as srv_conn_info.admitted */
 		int64_t until_ms;          /* for which it is listed */
+		const char *refused_by;    /* as in srv_conn_info */
+		int64_t refused_until_ms;
+		bool is_http;
 	} all[SRV_CALLERS_MAX];
 };
 

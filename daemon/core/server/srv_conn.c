@@ -258,7 +258,7 @@ void conn_terminate(struct srv *s, struct srv_conn *c)
 void srv_closed(struct srv *s, struct srv_conn *c)
 {
 	limits_conn_closed(s, c);
-	if (c->for_caller)
+	if (c->for_caller || c->refused_by != NULL)
 		callers_add(&s->callers, c, accounts_would_admit(s, c), s->now_ms);
 	if (c->session_id != 0 && conn_by_session(s, c->session_id) == c)
 		touch(s, (struct node_touch){ .session_id = c->session_id,
@@ -487,6 +487,8 @@ static bool next_frame(struct srv *s, struct srv_conn *c, struct rt_slice *ret)
 	if (need - 4 > s->config.frame_bytes && !is_long_keys_frame(s, c)) {
 		s->stats.frames_refused++;
 		s->stats.frames_too_long++;
+		if (c->phase == CONN_OPEN)
+			c->refused_by = "jute.maxbuffer";
 		conn_notice(s, c, "connection closed: frame is longer than jute.maxbuffer; length",
 			(int64_t)(need - 4), NOTICE_WARN);
 		conn_cut(s, c);
@@ -824,6 +826,7 @@ void srv_each_conn(const struct srv *s, int64_t wall_ms, srv_conn_fn *visit, voi
 			.latency_avg_ms =
 				c->stats.latency_count > 0 ? c->stats.latency_sum_ms / c->stats.latency_count : 0,
 			.latency_max_ms = c->stats.latency_max_ms,
+			.refused_by = c->refused_by,
 			.admitted = accounts_would_admit(s, c),
 		};
 		limits_describe(c, &info);
@@ -862,6 +865,8 @@ static void list_conn(void *arg, const struct srv_conn_info *c)
 		rt_buf_str(lines->out, " http");
 	if (!lines->brief && c->admitted)
 		rt_buf_str(lines->out, " admitted");
+	if (!lines->brief && c->refused_by != NULL)
+		rt_buf_fmt(lines->out, " refused=%s", c->refused_by);
 	if (!lines->brief && c->limited_roles[0] != '\0')
 		rt_buf_fmt(lines->out, " roles=%s delay=%llu", c->limited_roles,
 			(unsigned long long)c->delay_ms);

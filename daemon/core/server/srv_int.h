@@ -134,6 +134,8 @@ struct srv_conn {
 	size_t out_at; /* sent */
 	size_t bytes;  /* its part of srv.client_bytes */
 	bool waited;   /* the request at the head of its input, for a limit: counted once */
+	/* The setting that last refused it something which it is likely to ask for again; static text, or NULL. */
+	const char *refused_by;
 
 	int64_t session_id;
 	uint32_t generation;
@@ -547,6 +549,8 @@ void accounts_record_all(struct srv *s);
 struct rt_vec accounts_plain_identities(const struct srv_conn *c, struct rt_buf *room);
 /* Closes a connection that has resumed its session with an invalid login, and has the session terminated. */
 void accounts_end_session(struct srv *s, struct srv_conn *c);
+/* The same for one whose watches exceed a limit that it would meet at every member. */
+void conn_end_for_watches(struct srv *s, struct srv_conn *c);
 /* For srv_conn_info.admitted. */
 bool accounts_would_admit(const struct srv *s, const struct srv_conn *c);
 

@@ -66,7 +66,7 @@ struct renewal {
 	bool exact;     /* the ring has everything above `from` */
 	bool missed;    /* something may have happened since */
 	bool doubtful;  /* a watched node is not there, and may never have been */
-	bool refused;   /* a watch of an HTTP caller, for a limit */
+	bool refused;   /* a watch of libpando or an HTTP caller, for a limit */
 	struct srv_ring_cursor at;
 	struct srv_ring_filter *filter; /* NULL if the ring did not reach back far enough */
 	const struct state *view; /* while a change is being replayed */
@@ -330,9 +330,11 @@ static void judge(const struct slice *q, enum list list, struct rt_slice path)
 	r->owed += now.missed && select_changes(q, kind, path);
 	if (w != NULL || watch_add(q->s, q->c, kind, path, q->c->renew.packets))
 		return;
-	if (q->c->for_caller)
+	if (!conn_is_plain(q->c))
 		r->refused = true;
-	else /* ZooKeeper's clients would ignore an error, and go on without their watch */
+	else if (q->c->watches.too_large)
+		conn_end_for_watches(q->s, q->c);
+	else /* by a role's limit, which spares the watches that the session brings next time */
 		conn_cut(q->s, q->c);
 }
 

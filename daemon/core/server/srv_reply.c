@@ -76,10 +76,8 @@ void reply_error(struct srv *s, struct srv_conn *c, int32_t xid, int32_t op, int
 	reply_begin(s, c, xid, s->zxid, err, 0);
 	c->stats.last_xid = xid;
 	c->stats.last_op = op;
-	/* Curator's caches and latches ignore the error, and would go on without the node and its watch. They do
-	 * report a lost connection, and read again after it. */
 	if (c->watches.too_large && conn_is_plain(c))
-		conn_finish(s, c);
+		conn_end_for_watches(s, c);
 }
 
 void reply_too_long(
@@ -91,6 +89,7 @@ void reply_too_long(
 			: "listing refused: reply is longer than maxReplyBytes; bytes",
 		(int64_t)bytes, NOTICE_WARN);
 	s->stats.replies_refused++;
+	c->refused_by = bytes < s->config.reply_bytes ? "memoryBudgetBytes" : "maxReplyBytes";
 	reply_error(s, c, h->xid, h->op, ZK_SYSTEM_ERROR);
 }
 

@@ -86,12 +86,14 @@ bool watch_add(struct srv *s, struct srv_conn *c, enum watch_kind kind, struct r
 	if (c->watches.bytes + watch_cost(p) > s->config.watch_bytes) {
 		path_release(s, p);
 		c->watches.too_large = true;
+		c->refused_by = "maxWatchBytesPerConnection";
 		s->stats.watches_refused++;
 		conn_notice(s, c, "watch refused: maxWatchBytesPerConnection reached; bytes in use",
 			(int64_t)c->watches.bytes, NOTICE_WARN);
 		return false;
 	}
 	if (has_limits(c) && !limits_admit_watch(s, c, packet != 0)) {
+		c->refused_by = "role";
 		path_release(s, p);
 		return false;
 	}

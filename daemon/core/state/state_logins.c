@@ -128,6 +128,8 @@ void logins_apply(struct op_context *c, const struct disk_entry_request *q, stru
 	provenance_request(c);
 	revoke_session(c, x);
 	provenance_result(c, WIRE_OP_PANDO_TERMINATE_SESSION, &(struct result){ 0 });
+	if (logins.lacks_watch)
+		provenance_cause(c, WIRE_CAUSE_WATCH_REFUSED);
 }
 
 static void review_session(void *arg, int64_t id, uint32_t generation, int32_t timeout_ms)

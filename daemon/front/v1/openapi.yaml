@@ -1089,7 +1089,7 @@ components:
           enum: [created, changed, acl, deleted, session-opened, session-attached, session-terminated, session-ended]
         cause:
           enum: [request, session-closed, session-expired, grace-expired, ttl-expired, container-emptied, membership,
-                 session-terminated, lease-revoked, lease-expired]
+                 session-terminated, lease-revoked, lease-expired, watch-refused]
         ending:
           description: Of a deletion. An ephemeral node that its own session deletes is `released`.
           enum: [released, deleted, deleted-recursively, session-closed, session-expired, grace-expired, ttl-expired,

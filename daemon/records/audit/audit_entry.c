@@ -161,9 +161,10 @@ static void put_change(struct audit_format *f, struct rt_buf *out, const struct 
 	if (terminates(change)) {
 		audit_put_what(out, "admin", operation, "success");
 		audit_put_word(out, "detail",
-			entry->revokes            ? "login_revoked"
-			: entry->change_count > 1 ? "now"
-						  : NULL);
+			entry->cause == WIRE_CAUSE_WATCH_REFUSED ? "watch_refused"
+			: entry->revokes                         ? "login_revoked"
+			: entry->change_count > 1                ? "now"
+								 : NULL);
 	} else if (change_is_session(change)) {
 		audit_put_what(out, "session", operation, "success");
 	} else if (entry->cause == WIRE_CAUSE_MEMBERSHIP) {

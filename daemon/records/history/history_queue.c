@@ -289,7 +289,8 @@ static void describe(const struct feed_entry *e, struct rt_vec identities, const
 		return;
 	}
 	if (e->revokes && ch->session.generation == DISK_TERMINATED_GENERATION) {
-		change->cause = WIRE_CAUSE_SESSION_TERMINATED;
+		if (e->cause != WIRE_CAUSE_WATCH_REFUSED)
+			change->cause = WIRE_CAUSE_SESSION_TERMINATED;
 		change->session_id = ch->session.id;
 		change->timeout_ms = ch->session.timeout_ms;
 	}

@@ -85,7 +85,7 @@ class Replay(socketserver.TCPServer):
 
     def __init__(self, server):
         super().__init__(("127.0.0.1", 0), self.Handler)
-        self.answers = {word: server.word(word) for word in ("srvr", "mntr", "conf")}
+        self.answers = {word: server.word(word) for word in ("srvr", "mntr", "conf", "cons")}
         self.answers["mntr"] = re.sub(r"(?m)^zk_pando_member_.*\n", "", self.answers["mntr"])
         self.changes, self.asked = {}, set()
         threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
@@ -132,7 +132,7 @@ def replayed(t, e):
                 t.eq((status, [(f["check"], f["verdict"], text in f["message"]) for f in found]),
                      (11 if verdict == "failed" else 0, [(check, verdict, True)]), "%s: %s" % (change, found))
         t.eq(problems(CASES[0][0], {}, "--strict")[0], 11, "--strict")
-        t.eq(replays[0].asked, {"srvr", "mntr", "conf"}, "it only reads")
+        t.eq(replays[0].asked, {"srvr", "mntr", "conf", "cons"}, "it only reads")
 
 
 def causes(t, e):
@@ -146,7 +146,7 @@ def causes(t, e):
         findings = examine(e.hosts)[1]
         t.eq(blamed(findings), set(), "checks that blame it")
         t.eq({f["check"] for f in findings if dead.hosts in f["servers"]}, {"members"}, "checks of the dead server")
-    for allowed, checks in (("srvr", {"log-sync", "configuration", "budgets", "backups", "history", "security"}),
+    for allowed, checks in (("srvr", {"log-sync", "configuration", "budgets", "backups", "history", "clients", "security"}),
                             ("", {"members"})):
         with t.server({"4lw.commands.whitelist": allowed}) as server:
             t.eq(blamed(examine(server.hosts)[1]), checks, "with only " + allowed)

@@ -119,7 +119,7 @@ def expires_after_its_timeout(t, server):
         expect(t, end(server, client), 0)
         pandotest.wait_until(lambda: not attaches(server, client) and not exists(server, "/expires"), "the expiry",
                              PATIENCE, 0.1)
-    expect(t, pando(server, "why", "/expires"), 0, "ended by the super user, and expired after its timeout")
+    expect(t, pando(server, "why", "/expires"), 0, "terminated, and expired after its timeout")
     t.eq([(one["event"], one["cause"]) for one in events(t, server, client)][1:],
          [("session-terminated", "session-terminated"), ("session-ended", "session-terminated")], "its history")
     audit_lines(server, operation="delete", znode="/expires", cause="session_terminated")
@@ -135,7 +135,7 @@ def a_stuck_holder(t, server):
         expect(t, pando(server, *SUPER, "sessions", "--end", session), 0)
         expect(t, pando(server, "lock", "/job", "--", "test", "!", "-e", "/proc/%d" % job), 0)
         t.among(holder.wait(PATIENCE), (128 + signal.SIGTERM, 128 + signal.SIGKILL), "the holder's status")
-    expect(t, pando(server, "why", "/job"), 0, "ended by the super user")
+    expect(t, pando(server, "why", "/job"), 0, "was terminated")
 
 
 def kazoo_is_told(t, server):

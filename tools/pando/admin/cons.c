@@ -23,7 +23,7 @@ static bool parse(const char *line, struct cons_line *ret)
 	if (slash == NULL)
 		return false;
 	const char *session = value_of(fields, "sid="), *op = value_of(fields, "lop=");
-	const char *roles = value_of(fields, " roles=");
+	const char *roles = value_of(fields, " roles="), *limit = value_of(fields, " refused=");
 	*ret = (struct cons_line){ .session_id = (int64_t)strtoull(session, NULL, 16),
 		.since_ms = number_of(fields, "est="),
 		.timeout_ms = number_of(fields, "to="),
@@ -36,6 +36,8 @@ static bool parse(const char *line, struct cons_line *ret)
 	(void)snprintf(ret->client, sizeof ret->client, "%.*s", (int)(end - slash - 1), slash + 1);
 	(void)snprintf(ret->last_op, sizeof ret->last_op, "%.*s", (int)strcspn(op, ",)"), op);
 	(void)snprintf(ret->roles, sizeof ret->roles, "%.*s", (int)strcspn(roles, " "), roles);
+	(void)snprintf(
+		ret->refused_by, sizeof ret->refused_by, "%.*s", (int)strcspn(limit, " "), limit);
 	return true;
 }
 

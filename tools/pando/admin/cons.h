@@ -11,6 +11,7 @@ struct cons_line {
 	char client[CONS_CLIENT_SIZE]; /* ADDRESS:PORT */
 	char last_op[24];
 	char roles[CONS_ROLES_SIZE]; /* those that have limits */
+	char refused_by[32];         /* a setting, or "role" */
 	int64_t session_id, since_ms, timeout_ms, received, sent, delay_ms;
 	bool has_session;
 	bool is_http;     /* a caller of an HTTP port; with the port 0, an address's recent calls */

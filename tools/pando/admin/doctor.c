@@ -34,6 +34,7 @@ static const struct {
 	{ "versions", check_versions },
 	{ "configuration", check_configuration },
 	{ "budgets", check_budgets },
+	{ "clients", check_clients },
 	{ "backups", check_backups },
 	{ "history", check_history },
 	{ "security", check_security },
@@ -62,8 +63,9 @@ void doctor_note(struct doctor *d, enum verdict verdict, int server, const char 
 
 void doctor_note_no_reply(struct doctor *d, int server, const char *command)
 {
-	const struct four *reply = strcmp(command, "conf") == 0 ? &d->conf[server]
-								: &d->health.mntr[server];
+	const struct four *reply = strcmp(command, "conf") == 0   ? &d->conf[server]
+				   : strcmp(command, "cons") == 0 ? &d->cons[server]
+								  : &d->health.mntr[server];
 	if (reply->not_allowed)
 		doctor_note(d, VERDICT_UNKNOWN, server, "add it to 4lw.commands.whitelist",
 			"the command %s is not allowed", command);
@@ -154,17 +156,21 @@ static int examine(struct app *a, const struct call *c, struct doctor *d)
 int doctor(struct app *a, const struct call *c)
 {
 	struct doctor d = { 0 };
-	struct four *conf = NULL;
-	int conf_n = 0, status = health_ask(a, &d.health);
+	struct four *conf = NULL, *cons = NULL;
+	int conf_n = 0, cons_n = 0, status = health_ask(a, &d.health);
 	if (status == OK)
 		status = four_ask(a, "conf", d.health.srvr, &conf, &conf_n);
+	if (status == OK)
+		status = four_ask(a, "cons", d.health.srvr, &cons, &cons_n);
 	d.conf = conf;
+	d.cons = cons;
 	if (status == OK)
 		status = examine(a, c, &d);
 	for (size_t i = 0; i < d.count; i++)
 		rt_free(d.findings[i].servers);
 	rt_free(d.findings);
 	four_done(conf, conf_n);
+	four_done(cons, cons_n);
 	health_done(&d.health);
 	return status;
 }

@@ -1,5 +1,5 @@
 /* pando doctor: verdicts and remedies from what the servers say about themselves. It sends only
- * srvr, mntr and conf, so it opens no session and writes nothing. */
+ * srvr, mntr, conf and cons, so it opens no session and writes nothing. */
 #ifndef PANDO_DOCTOR_H
 #define PANDO_DOCTOR_H
 
@@ -9,8 +9,8 @@ enum verdict { VERDICT_OK, VERDICT_UNKNOWN, VERDICT_WARNING, VERDICT_FAILED };
 
 struct doctor {
 	struct health health;
-	const struct four *conf; /* one for each server */
-	const char *check;       /* the one that is running */
+	const struct four *conf, *cons; /* one for each server */
+	const char *check;              /* the one that is running */
 	struct finding *findings;
 	size_t count;
 };
@@ -33,6 +33,7 @@ void check_log_sync(struct doctor *d);
 void check_round_trips(struct doctor *d);
 void check_clocks(struct doctor *d);
 void check_budgets(struct doctor *d);
+void check_clients(struct doctor *d);
 void check_backups(struct doctor *d);
 void check_history(struct doctor *d);
 

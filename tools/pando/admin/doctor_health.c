@@ -3,11 +3,14 @@
 
 #include <string.h>
 
+#include "tools/pando/admin/cons.h"
+
 enum { SERVER_ID_MAX = 255 };
 enum { SYNC_WARN_MS = 20, SYNC_P99_WARN_MS = 250, SYNC_FAIL_MS = 200 };
 enum { ROUND_TRIP_WARN_MS = 50, ROUND_TRIP_FAIL_MS = 500 };
 enum { SKEW_WARN_MS = 1000, SKEW_FAIL_MS = 60000 };
 enum { BUDGET_WARN_PERCENT = 80, BUDGET_FAIL_PERCENT = 95 };
+enum { CLIENTS_NAMED = 10 };
 enum { BACKUP_WARN_HOURS = 26, GAP_WARN_HOURS = 1 };
 
 static bool has_mntr(const struct doctor *d, int server)
@@ -267,6 +270,36 @@ void check_budgets(struct doctor *d)
 	else if (d->count == before)
 		doctor_note(d, VERDICT_OK, -1, NULL, "the fullest is %s, at %.0f%%", fullest->what,
 			most);
+}
+
+static void note_refused_client(struct doctor *d, int server, const struct cons_line *line)
+{
+	const char *port = strrchr(line->client, ':');
+	int host_len = port != NULL ? (int)(port - line->client) : 0;
+	if (strcmp(line->refused_by, "role") == 0)
+		doctor_note(d, VERDICT_WARNING, server,
+			"raise the role's limit with `pando access limit`, and restart that client",
+			"a client at %.*s lacks a watch, because its role has too many", host_len,
+			line->client);
+	else
+		doctor_note(d, VERDICT_WARNING, server,
+			"raise that setting on every member, or make the client ask for less",
+			"a client at %.*s has exceeded %s", host_len, line->client,
+			line->refused_by);
+}
+
+void check_clients(struct doctor *d)
+{
+	size_t before = d->count;
+	for (int i = 0; i < d->health.n; i++) {
+		struct cons_line line;
+		if (d->cons[i].not_allowed)
+			doctor_note_no_reply(d, i, "cons");
+		for (size_t at = 0;
+			d->count - before < CLIENTS_NAMED && cons_next(&d->cons[i], &at, &line);)
+			if (*line.refused_by != 0)
+				note_refused_client(d, i, &line);
+	}
 }
 
 void check_backups(struct doctor *d)

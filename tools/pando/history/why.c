@@ -278,7 +278,7 @@ static void show_session(struct out *o, int64_t id, const struct change_list *ev
 	} else {
 		out_fmt(o, "session 0x%llx %s\n", (unsigned long long)id,
 			ended        ? "has ended"
-			: terminated ? "was ended by the super user, and waits for its timeout"
+			: terminated ? "was terminated, and waits for its timeout"
 				     : "is open");
 	}
 	show_list(o, "events", events);

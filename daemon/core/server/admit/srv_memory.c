@@ -40,6 +40,9 @@ void srv_shed(struct srv *s, uint64_t bytes)
 		conn_notice(s, c,
 			"connection closed: maxClientBytes reached and this client uses the most memory; bytes",
 			(int64_t)c->bytes, NOTICE_WARN);
+		c->refused_by = "maxClientBytes";
+		if (c->watches.bytes > bytes / 2)
+			conn_end_for_watches(s, c);
 		conn_cut(s, c);
 		/* its driver frees the memory when it closes the socket, at its next flush */
 		s->client_bytes -= c->bytes;
