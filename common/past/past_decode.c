@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/text/command_record.h"
 #include "common/text/path.h"
 #include "schema/wire_gen.h"
 
@@ -147,7 +148,14 @@ static const struct pando_change *put_change(
 	c.before = w->before.exists ? put_node(b, c.path, w->marks, &w->before) : NULL;
 	c.after = w->after.exists ? put_node(b, c.path, w->marks, &w->after) : NULL;
 	c.address = w->address.len > 0 ? put_text(b, w->address) : NULL;
-	c.identities = put_acl(b, w->identities, true);
+	struct rt_vec identities = w->identities;
+	struct wire_command record;
+	if (command_take(&identities, &record)) {
+		const struct pando_command command = { record.after_zxid, record.nonce,
+			record.origin, put_text(b, record.verb) };
+		c.command = put(b, &command, sizeof command);
+	}
+	c.identities = put_acl(b, identities, true);
 	const struct pando_fold fold = { f->count, f->last_zxid, f->last_time_ms, f->of_siblings,
 		f->has_other_authors };
 	c.fold = fold.count > 0 ? put(b, &fold, sizeof fold) : NULL;

@@ -185,6 +185,7 @@ static void hook_conditions(struct replica_shard *shard, struct srv_conditions *
 	data_shard_conditions(&r->data, r->io_count, inout);
 	inout->wall_ms = run_wall_ms();
 	inout->audit_pressure = audit_thread_pressure(r->audit);
+	inout->history_is_behind = history_thread_is_behind(r->history);
 	inout->tls_connections = tls_context_streams(r->tls.clients);
 }
 

@@ -223,6 +223,11 @@ int cl_submit(struct cl *cl, struct cl_request *r, bool accepted, int64_t now_ms
 		return err;
 	}
 	r->serial = ++cl->submitted;
+	if (r->op == WIRE_OP_PANDO_COMMAND) {
+		command_begin(cl, r);
+		request_drop(cl, r);
+		return 0;
+	}
 	if (r->op == WIRE_OP_CLOSE_SESSION)
 		cl->ending = true;
 	if (r->timeout_ms != PANDO_FOREVER)
@@ -425,7 +430,7 @@ size_t cl_output(struct cl *cl, const uint8_t **ret_bytes, int64_t now_ms)
 			continue;
 		}
 		struct cl_request *r = next_to_send(cl);
-		if (r == NULL)
+		if (r == NULL || command_holds_back(cl, r))
 			break;
 		if (r->page_len != 0)
 			page_prepare(cl, r);

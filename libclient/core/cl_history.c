@@ -5,7 +5,7 @@
 
 enum {
 	KNOWN_FLAGS = PANDO_WITH_DATA | PANDO_WITH_ACL | PANDO_NEWEST_FIRST | PANDO_PARTIAL |
-		      PANDO_WITH_KEYS | PANDO_WITH_CONTENDERS
+		      PANDO_WITH_KEYS | PANDO_WITH_CONTENDERS | PANDO_WITH_COMMANDS
 };
 
 static int history_request_new(const struct cl_config *config, int32_t op, size_t len,
@@ -62,7 +62,7 @@ int cl_make_history_status(const struct cl_config *config, int64_t time_ms, stru
 int cl_make_history_changes(const struct cl_config *config, const struct pando_history_query *q,
 	struct cl_request **ret)
 {
-	if (!is_valid(q, PANDO_SCOPE_SESSION_ALL))
+	if (!is_valid(q, PANDO_SCOPE_WRITER))
 		return PANDO_INVALID;
 	struct wire_history_changes_request b = { .scope = (uint8_t)q->scope,
 		.flags = (uint8_t)q->flags,
@@ -78,7 +78,8 @@ int cl_make_history_changes(const struct cl_config *config, const struct pando_h
 		};
 	struct temp t = { .p = NULL };
 	struct rt_writer w;
-	int err = q->scope < PANDO_SCOPE_SESSION ? path_get(&t, config, q->path, &b.path) : 0;
+	bool has_path = q->scope != PANDO_SCOPE_SESSION && q->scope != PANDO_SCOPE_SESSION_ALL;
+	int err = has_path ? path_get(&t, config, q->path, &b.path) : 0;
 	if (err == 0)
 		err = history_request_new(config, WIRE_OP_PANDO_HISTORY_CHANGES,
 			wire_history_changes_request_size(&b), ret, &w);

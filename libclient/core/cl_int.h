@@ -314,6 +314,14 @@ struct cl_window {
 	int64_t last_period;             /* answered in the one before */
 };
 
+struct cl_command {
+	struct wire_command record;
+	uint8_t verb[WIRE_COMMAND_VERB_BYTES];
+	uint64_t serial;           /* of the request that began it; 0 for none */
+	uint64_t announced_serial; /* of the command that this connection knows */
+	bool awaits_answer;
+};
+
 struct cl {
 	struct cl_config config;
 	int64_t now_ms;
@@ -367,6 +375,7 @@ struct cl {
 	bool trying;    /* one that is neither is on its way */
 	bool sent_away; /* it closes the connection, because of one that it does not know */
 	struct cl_login login;
+	struct cl_command command;
 	struct cl_window window;
 	struct cl_in in;
 	struct cl_out out;
@@ -446,6 +455,13 @@ bool keys_reply(struct rt_reader *body, int32_t op, struct pando_reply *reply);
 void page_prepare(const struct cl *cl, struct cl_request *r);
 /* As reply_tell, for a page that the server has not refused. */
 void page_reply(struct cl *cl, struct cl_request *r, int64_t zxid, uint8_t *body, size_t len);
+
+/* cl_command.c: takes over the command of a request from cl_make_command. */
+void command_begin(struct cl *cl, const struct cl_request *r);
+/* Whether the request must wait until the server knows its command, which this then announces. */
+bool command_holds_back(struct cl *cl, const struct cl_request *r);
+/* The server's answer to that. False as for reply_take. */
+bool command_answered(struct cl *cl, int32_t err, struct rt_reader *body);
 
 /* cl_login.c: enters CL_LOGIN. */
 void login_begin(struct cl *cl);

@@ -491,6 +491,8 @@ bool reply_take(struct cl *cl, uint8_t *frame, size_t len)
 	cl->heard_ms = cl->now_ms;
 	if (h.xid == WIRE_XID_PING)
 		return take_pong(cl);
+	if (h.xid == WIRE_XID_COMMAND)
+		return command_answered(cl, h.err, &reader);
 	if (h.xid != 0 && h.xid == cl->lease.sync_xid) {
 		lease_sync_answered(cl, h.err);
 		cl->failures = cl->sessions_ended = 0;

@@ -174,6 +174,8 @@ void session_lost(struct cl *cl, const char *why)
 	cl->want_ping = cl->ready = false;
 	cl->numbered = 0;
 	cl->synced = 0;
+	cl->command.announced_serial = 0;
+	cl->command.awaits_answer = false;
 	cl->ops_known = 0;
 	if (!cl->sent_away)
 		cl->ops_unknown = 0;
@@ -404,6 +406,7 @@ static unsigned announced_features(const struct wire_connect_extension *e)
 	       (bits & WIRE_FEATURE_GRACE ? PANDO_GRACE : 0u) |
 	       (bits & WIRE_FEATURE_HISTORY ? PANDO_HISTORY : 0u) |
 	       (bits & WIRE_FEATURE_AMEND ? PANDO_AMEND : 0u) |
+	       (bits & WIRE_FEATURE_COMMANDS ? PANDO_COMMANDS : 0u) |
 	       (bits & WIRE_FEATURE_KEYSPACES ? PANDO_KEYSPACES : 0u);
 }
 

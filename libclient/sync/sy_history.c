@@ -106,3 +106,12 @@ int pando_history_nodes_async(struct pando *c, const struct pando_history_query 
 	int err = may_start(c, done) ?: cl_make_history_nodes(&c->config, query, &r);
 	return err ?: start(c, r, timeout_ms, done, arg);
 }
+
+int pando_set_command(
+	struct pando *c, const char *verb, uint32_t origin, const struct pando_command *resumed)
+{
+	struct cl_request *r;
+	int err = handle_check(c) ?: c->cl == NULL ? PANDO_WRONG_TIME : 0;
+	err = err ?: cl_make_command(&c->config, verb, origin, resumed, &r);
+	return err ?: call_start(c, r, 0, NULL, NULL);
+}

@@ -178,7 +178,7 @@ def api_seeds():
 
 def history_query_seeds():
     yield "status", b"\0" + zkwire.i64(1700000000005)
-    for scope in range(5):
+    for scope in range(7):
         for flags in (3, 7):
             yield f"changes-{scope}-{flags}", (bytes([1, scope, flags]) + zkwire.text("/a") + zkwire.i64(1)
                                                + 2 * (zkwire.i64(0) + zkwire.i32(0)) + 2 * zkwire.i32(2))

@@ -78,6 +78,14 @@ enum pando_cause {
 	PANDO_CAUSE_WATCH_REFUSED = 11
 };
 
+/* A series of writes, as their author has named it with pando_set_command. The first two fields are its id. */
+struct pando_command {
+	int64_t after_zxid; /* all of its writes are later */
+	uint32_t nonce;
+	uint32_t origin;  /* the same for the commands of one terminal or script; 0 for none */
+	const char *verb; /* such as "mv" */
+};
+
 /* One change of a node or of a session. */
 struct pando_change {
 	int64_t zxid;
@@ -97,8 +105,9 @@ struct pando_change {
 	bool recursive;                     /* by a recursive delete outside a transaction */
 	int member;     /* that took the handshake, or last heard from an expired session; or -1 */
 	int timeout_ms; /* of a session that opened, attached or ended */
-	int64_t silence_ms;            /* before a session expired; or -1 */
-	const struct pando_fold *fold; /* NULL for none; only with PANDO_PARTIAL */
+	int64_t silence_ms;                  /* before a session expired; or -1 */
+	const struct pando_fold *fold;       /* NULL for none; only with PANDO_PARTIAL */
+	const struct pando_command *command; /* NULL for none; only with PANDO_WITH_COMMANDS */
 };
 
 /* The place just before one change; {Z + 1, 0} is just after everything of zxid Z. */

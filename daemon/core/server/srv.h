@@ -131,6 +131,7 @@ struct srv_conditions {
 	bool throttle_writes; /* only a few small ones of quiet clients are */
 	bool refuse_growth;   /* the disk is nearly full: what makes the tree grow gets SYSTEM_ERROR */
 	enum audit_pressure audit_pressure; /* whether that waits for the audit log, or fails */
+	bool history_is_behind; /* the writes of recorded commands wait */
 	struct srv_memory memory;
 	uint64_t tls_connections; /* of all shards */
 };

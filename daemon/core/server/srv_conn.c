@@ -56,6 +56,7 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 	watch_drop_conn(s, c);
 	renew_done(c);
 	history_conn_done(c);
+	rt_blob_unref(c->command.marker);
 	listing_drop(s, c);
 	fair_conn_done(s, c);
 	if (c->keys != NULL)
@@ -117,7 +118,7 @@ void srv_turn(struct srv *s, const struct srv_conditions *given)
 	full_turn(s, &before);
 	window_enforce(&s->fair.window, given->protect_quiet);
 	bool audit_changed = given->audit_pressure != before.audit_pressure;
-	if (audit_changed)
+	if (audit_changed || (before.history_is_behind && !given->history_is_behind))
 		rt_list_move(&s->ready, &s->want_growth);
 	if ((audit_changed && given->audit_pressure == AUDIT_UNAVAILABLE) ||
 		(given->refuse_growth && !before.refuse_growth) ||

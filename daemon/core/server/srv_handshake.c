@@ -33,7 +33,8 @@ static bool connect_decode(struct rt_slice frame, struct wire_connect_request *r
 /* The bits of enum wire_feature that this server offers. */
 static uint32_t offered_features(const struct srv *s)
 {
-	uint32_t features = WIRE_FEATURE_PAGES | WIRE_FEATURE_GRACE | WIRE_FEATURE_HISTORY;
+	uint32_t features = WIRE_FEATURE_PAGES | WIRE_FEATURE_GRACE | WIRE_FEATURE_HISTORY |
+			    WIRE_FEATURE_COMMANDS;
 	if (s->level >= DISK_TXN_LEVEL)
 		features |= WIRE_FEATURE_TRANSACTIONS;
 	if (s->level >= DISK_KEYSPACE_LEVEL)

@@ -170,6 +170,10 @@ struct srv_conn {
 		int32_t ms; /* that the client has set on this connection; 0 for none */
 		bool peer_closed; /* and it has closed it, so that the grace period begins */
 	} grace;
+	struct { /* srv_command.c */
+		struct rt_blob *marker; /* for the entries of its writes, or NULL */
+		bool was_announced;
+	} command;
 	struct { /* srv_write.c */
 		struct inflight *ring;
 		uint32_t cap;
@@ -644,6 +648,10 @@ void contact_matters(struct srv *s, const struct srv_conn *c);
 bool contact_reads_only(const struct srv *s);
 /* Whether this server has been without a leader for too long to serve the connection. */
 bool contact_is_lost(const struct srv *s, const struct srv_conn *c);
+
+/* srv_command.c */
+void command_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
+	struct rt_reader *body);
 
 /* srv_grace.c */
 void ping_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,

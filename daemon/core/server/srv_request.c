@@ -45,7 +45,9 @@ static void serve_local(struct srv *s, struct srv_conn *c, const struct wire_req
 	struct rt_reader *body)
 {
 	enum op_route route = op_def(h->op)->route;
-	if (route == OP_ROUTE_PING) {
+	if (h->op == WIRE_OP_PANDO_COMMAND) {
+		command_serve(s, c, h, body);
+	} else if (route == OP_ROUTE_PING) {
 		ping_serve(s, c, h, body);
 	} else if (h->op == WIRE_OP_PANDO_HANDSHAKE && c->for_caller) {
 		internal_allow_handshake(s, c, h);
@@ -102,6 +104,9 @@ static void refuse_short_frame(struct srv *s, struct srv_conn *c, uint32_t len)
 static bool refuse_at_once(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	const struct rt_reader *body)
 {
+	/* The write that follows it is to get the refusal, since that is what its caller waits for. */
+	if (h->op == WIRE_OP_PANDO_COMMAND && !c->command.was_announced)
+		return false;
 	if (auth_is_missing(s, c, h->op) && !ping_may_precede_login(s, c, h, body))
 		auth_refuse_request(s, c, h);
 	else if (s->config.inspect && inspection_error(c, h->op) != ZK_OK)

@@ -24,9 +24,17 @@ static bool lacks_room(const struct srv *s, const struct srv_conn *c, const stru
 		       w->survey.memory > s->given.memory.request_bytes);
 }
 
-static bool waits_for_audit(const struct srv *s, const struct write_request *w)
+static bool is_of_command(const struct srv_conn *c, const struct write_request *w)
 {
-	return s->given.audit_pressure == AUDIT_BEHIND && w->survey.grows;
+	return c->command.marker != NULL && w->header->op != WIRE_OP_CLOSE_SESSION;
+}
+
+/* For the audit log or the history to catch up. */
+static bool waits_for_records(
+	const struct srv *s, const struct srv_conn *c, const struct write_request *w)
+{
+	return (s->given.audit_pressure == AUDIT_BEHIND && w->survey.grows) ||
+	       (s->given.history_is_behind && is_of_command(c, w));
 }
 
 /* ---- proposals ---- */
@@ -183,6 +191,9 @@ static void propose(struct srv *s, struct srv_conn *c, const struct write_reques
 	int32_t op = w->header->op;
 	bool is_open = add_markers(s, c, w) &&
 		       (!c->caller.names_session || add_logins_marker(s, c));
+	/* If its identities leave no room for the marker, the connection's writes have no command. */
+	if (is_open && is_of_command(c, w))
+		(void)conn_add_identity(c, rt_blob_slice(c->command.marker), rt_slice_str(""));
 	if (is_open && c->for_caller && number == NULL) {
 		if (takes_terms(s, op))
 			propose_on_terms(s, c, w);
@@ -279,7 +290,7 @@ enum served write_admit(struct srv *s, struct srv_conn *c, const struct write_re
 		return WAIT_WRITES;
 	if (is_refused(s, c, w))
 		return refuse_in_order(s, c, w);
-	if (waits_for_audit(s, w))
+	if (waits_for_records(s, c, w))
 		return WAIT_GROWTH;
 	enum served wait = op == WIRE_OP_PANDO_KEYS_RENEW
 				   ? fair_admit_renewal(s, c)
@@ -329,7 +340,7 @@ enum served write_serve_numbered(
 		refusal.err = ZK_BAD_ARGUMENTS;
 	} else if (is_refused(s, c, &w)) {
 		refusal.err = refuse(s, c, &w);
-	} else if (waits_for_audit(s, &w)) {
+	} else if (waits_for_records(s, c, &w)) {
 		return WAIT_GROWTH;
 	} else {
 		propose(s, c, &w, &number);

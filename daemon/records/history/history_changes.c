@@ -12,13 +12,38 @@ struct page {
 	struct wire_history_gap gap;
 	struct rt_buf changes, folds;
 	int32_t count, fold_count;
+	/* Changes of the command or the writer that are outside the subtree, or excluded. */
+	int32_t elsewhere_count;
 	struct tombstone_search tombstones;
 	struct incarnations incarnations;
 };
 
+static bool is_by_author(const struct wire_history_changes_request *q)
+{
+	return q->scope == WIRE_HISTORY_SCOPE_COMMAND || q->scope == WIRE_HISTORY_SCOPE_WRITER;
+}
+
+/* For such a query, wherever the change is. */
+static bool has_author(
+	const struct wire_history_changes_request *q, const struct wire_history_change *c)
+{
+	int64_t key;
+	if (!change_is_of_node(c) && c->kind != WIRE_HISTORY_KIND_UNRECORDED)
+		return false;
+	if (q->scope == WIRE_HISTORY_SCOPE_COMMAND)
+		return command_of_change(c, &key) && key == q->session_id;
+	return q->session_id == 0
+		       ? c->zxid == q->from.zxid
+		       : c->session_id == q->session_id && c->cause == WIRE_CAUSE_REQUEST;
+}
+
 static bool matches(
 	const struct wire_history_changes_request *q, const struct wire_history_change *c)
 {
+	if (is_by_author(q))
+		return has_author(q, c);
+	if (c->kind == WIRE_HISTORY_KIND_UNRECORDED)
+		return false;
 	if (!change_is_of_node(c))
 		return q->scope >= WIRE_HISTORY_SCOPE_SESSION && c->session_id == q->session_id;
 	if (q->scope < WIRE_HISTORY_SCOPE_SESSION)
@@ -31,9 +56,12 @@ static bool matches(
 static bool fold_concerns(const struct page *p, const struct record *r)
 {
 	const struct wire_history_changes_request *q = p->request;
-	if (r->fold.count == 0 || q->scope == WIRE_HISTORY_SCOPE_SESSION)
+	if (r->fold.count == 0 || q->scope == WIRE_HISTORY_SCOPE_SESSION ||
+		q->scope == WIRE_HISTORY_SCOPE_COMMAND)
 		return false;
-	if (q->scope == WIRE_HISTORY_SCOPE_SESSION_ALL)
+	if (q->scope == WIRE_HISTORY_SCOPE_WRITER && r->change.session_id == q->session_id)
+		return true;
+	if (q->scope == WIRE_HISTORY_SCOPE_SESSION_ALL || q->scope == WIRE_HISTORY_SCOPE_WRITER)
 		return matches(q, &r->change) || r->fold.has_other_authors;
 	if (!r->fold.of_siblings || !rt_slice_eq(path_parent(r->change.path), path_parent(q->path)))
 		return matches(q, &r->change);
@@ -50,7 +78,15 @@ static struct wire_history_gap gap_of(const struct record *r)
 static struct keys keys_of(const struct history *h, const struct wire_history_changes_request *q)
 {
 	struct keys keys = { 0 };
-	if (q->scope == WIRE_HISTORY_SCOPE_SESSION_ALL)
+	if (q->scope == WIRE_HISTORY_SCOPE_COMMAND) {
+		keys_add_session(h, &keys, KEY_COMMAND, q->session_id);
+		return keys;
+	}
+	if (q->scope == WIRE_HISTORY_SCOPE_WRITER && q->session_id == 0)
+		return keys;
+	bool has_writes = q->scope == WIRE_HISTORY_SCOPE_SESSION_ALL ||
+			  q->scope == WIRE_HISTORY_SCOPE_WRITER;
+	if (has_writes)
 		keys = keys_of_folds(h);
 	if (q->scope == WIRE_HISTORY_SCOPE_SUBTREE)
 		keys = keys_of_subtree(h, q->path);
@@ -60,7 +96,7 @@ static struct keys keys_of(const struct history *h, const struct wire_history_ch
 		keys_add_path(h, &keys, KEY_NODE, q->path);
 	if (q->scope < WIRE_HISTORY_SCOPE_SESSION && q->path.len > 1)
 		keys_add_path(h, &keys, KEY_CHILD_FOLD, path_parent(q->path));
-	if (q->scope == WIRE_HISTORY_SCOPE_SESSION_ALL)
+	if (has_writes)
 		keys_add_session(h, &keys, KEY_ACTOR, q->session_id);
 	if (q->scope == WIRE_HISTORY_SCOPE_CHILDREN)
 		keys_add_path(h, &keys, KEY_CHILD, q->path);
@@ -79,6 +115,13 @@ static bool was_excluded(const struct history *h, const struct wire_history_chan
 	return false;
 }
 
+/* The directories above a subtree come and go with its keys, and hold nothing that an undo could lose. */
+static bool is_bare_ancestor(const struct wire_history_change *c, struct rt_slice top)
+{
+	return change_is_structural(c) && c->path.len < top.len && path_is_within(top, c->path) &&
+	       c->before.stat.data_length == 0 && c->after.stat.data_length == 0;
+}
+
 static bool collect(void *arg, const struct record *record)
 {
 	struct page *p = arg;
@@ -89,8 +132,16 @@ static bool collect(void *arg, const struct record *record)
 		p->gap = gap_of(record);
 		return false;
 	}
-	if (!is_match || was_excluded(p->history, &c))
+	if (!is_match)
 		return true;
+	bool by_author = is_by_author(p->request);
+	if (was_excluded(p->history, &c) ||
+		(by_author && !path_is_within(c.path, p->request->path))) {
+		p->elsewhere_count += by_author && !is_bare_ancestor(&c, p->request->path);
+		return true;
+	}
+	if ((p->request->flags & WIRE_HISTORY_FLAG_COMMANDS) == 0)
+		(void)command_take(&c.identities, &(struct wire_command){ 0 });
 	if (!is_fold)
 		c.marks &= (uint8_t)~WIRE_HISTORY_MARK_FOLDED;
 	if ((p->request->flags & WIRE_HISTORY_FLAG_DATA) == 0)
@@ -148,7 +199,9 @@ static bool gap_concerns(const struct wire_history_changes_request *q, const str
 	if (g->gap.reason == WIRE_GAP_REASON_PURGED) /* it has kept the changes */
 		return false;
 	if (q->scope >= WIRE_HISTORY_SCOPE_SESSION)
-		return is_overload && (path.len == 0 || q->scope == WIRE_HISTORY_SCOPE_SESSION_ALL);
+		return is_overload &&
+		       (path.len == 0 || q->scope == WIRE_HISTORY_SCOPE_SESSION_ALL ||
+			       q->scope == WIRE_HISTORY_SCOPE_WRITER);
 	return path_is_within(q->path, path) || (is_overload && scope_has(q->scope, q->path, path));
 }
 
@@ -177,9 +230,9 @@ static bool visit_earlier(void *arg, const struct record *record)
 static bool begins_in_fold(struct history *h, struct page *p)
 {
 	struct wire_history_position from = p->request->from;
-	if (from.zxid == 0)
+	if (from.zxid == 0 || p->request->scope == WIRE_HISTORY_SCOPE_COMMAND)
 		return false;
-	struct scan earlier = { .keys = p->scan.keys,
+	struct scan earlier = { .keys = is_by_author(p->request) ? keys_of_folds(h) : p->scan.keys,
 		.from = folds_start(h, from.zxid - 1),
 		.to = from,
 		.backwards = true,
@@ -270,6 +323,7 @@ int32_t answer_changes(struct history *h, struct history_query *q, int64_t now_m
 	incarnations_trace(h, &p.incarnations, history_slice(&p.changes), q);
 	struct wire_history_changes_response a = {
 		.changes = { p.changes.p, (uint32_t)p.changes.len, p.count },
+		.hidden = p.elsewhere_count,
 		.stop = p.stop,
 		.next = backwards ? p.scan.to : p.scan.from,
 		.gap = p.stop == WIRE_HISTORY_STOP_GAP ? p.gap : (struct wire_history_gap){ 0 },

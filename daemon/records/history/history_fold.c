@@ -2,6 +2,7 @@
 #include "daemon/records/history/history_fold.h"
 
 #include "common/policy/policy.h"
+#include "common/text/command_record.h"
 #include "common/text/path.h"
 #include "schema/runtime/rt_hash.h"
 #include "schema/runtime/rt_mem.h"
@@ -73,7 +74,7 @@ static uint64_t author_of(uint64_t seed, const struct wire_history_change *c)
 /* F3 */
 static bool is_foldable(const struct wire_history_change *c, bool is_new)
 {
-	if (rt_slice_is(c->path, POLICY_PATH))
+	if (rt_slice_is(c->path, POLICY_PATH) || command_of_change(c, NULL))
 		return false;
 	if (c->kind == WIRE_HISTORY_KIND_DELETED)
 		return is_new && !has_had_children(&c->before.stat) &&

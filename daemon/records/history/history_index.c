@@ -77,6 +77,9 @@ static void post(struct postings *p, uint32_t key)
 void postings_add(const struct history *h, struct postings *p, const struct record *record)
 {
 	const struct wire_history_change *c = &record->change;
+	int64_t command;
+	if (command_of_change(c, &command))
+		post(p, session_key(h, KEY_COMMAND, command));
 	if (!change_is_of_node(c)) {
 		post(p, session_key(h, KEY_SESSION, c->session_id));
 		return;

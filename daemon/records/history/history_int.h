@@ -10,6 +10,7 @@
 #ifndef PANDO_HISTORY_INT_H
 #define PANDO_HISTORY_INT_H
 
+#include "common/text/command_record.h"
 #include "daemon/records/history/history.h"
 #include "daemon/records/history/history_record.h"
 #include "schema/errors_gen.h"
@@ -293,6 +294,7 @@ enum key_kind {
 	KEY_ACTOR,        /* a change by the session, or of its ephemeral node */
 	KEY_FOLD,         /* a fold; the same key for all paths */
 	KEY_CHILD_FOLD,   /* a fold of the changes of its new children */
+	KEY_COMMAND,      /* a change by the command with this command_key */
 };
 
 /* The blocks that have any of these keys; with none, all blocks. */

@@ -1,5 +1,6 @@
 #include "daemon/records/history/history_queue.h"
 
+#include "common/text/command_record.h"
 #include "daemon/base/history_query.h"
 #include "daemon/core/state/keys/keyspace.h"
 #include "daemon/records/history/history_record.h"
@@ -39,6 +40,11 @@ bool history_queue_is_filling(const struct history_queue *q)
 
 bool history_queue_is_folding(const struct history_queue *q) { return q->folds.slots != NULL; }
 
+bool history_queue_delays_commands(const struct history_queue *q)
+{
+	return q->command_bytes > q->options.max_bytes / 8;
+}
+
 struct history_load history_queue_take(struct history_queue *q)
 {
 	struct history_load load = q->load;
@@ -68,6 +74,7 @@ void history_queue_release(struct history_queue *q, struct history_load *load)
 {
 	ASSERT(load->bytes <= q->bytes);
 	q->bytes -= load->bytes;
+	q->command_bytes -= load->command_bytes;
 	history_load_trim(load);
 	for (struct history_item *item; (item = load->items) != NULL;) {
 		load->items = item->next;
@@ -216,15 +223,32 @@ static uint8_t kind_of(const struct change *ch)
 	return (size_t)ch->kind < sizeof kinds ? kinds[ch->kind] : 0;
 }
 
+/* Appends the command that an entry's identities name, if there is one. */
+static bool append_command(struct rt_buf *out, struct rt_vec identities)
+{
+	const size_t len = strlen(COMMAND_MARKER);
+	struct rt_reader r = rt_reader_of_vec(identities);
+	for (struct disk_identity who; rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0;) {
+		if (who.scheme.len <= len || memcmp(who.scheme.p, COMMAND_MARKER, len) != 0)
+			continue;
+		struct wire_client_info info = { rt_slice_str(COMMAND_SCHEME),
+			rt_slice_of(who.scheme.p + len, who.scheme.len - len) };
+		HISTORY_APPEND(out, wire_client_info, &info);
+		return true;
+	}
+	return false;
+}
+
 /* Without the address and markers, and without anything that a login could be derived from. */
 static void set_identities(struct history_queue *q, struct rt_vec identities)
 {
 	struct rt_reader r = rt_reader_of_vec(identities);
 	struct disk_identity who;
-	q->identity_count = 0;
 	rt_buf_clear(&q->proved);
 	rt_buf_put(&q->proved, identities.p, identities.bytes);
 	rt_buf_clear(&q->identities);
+	q->is_of_command = append_command(&q->identities, identities);
+	q->identity_count = q->is_of_command;
 	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
 		struct wire_client_info info = { who.scheme, who.id };
 		if (rt_slice_is(who.scheme, POLICY_SUPER))
@@ -363,7 +387,13 @@ static void add_change(struct history_queue *q, const struct change *ch, struct 
 	const struct history_head *before)
 {
 	const struct wire_history_change *change = &record->change;
-	q->credit_bytes -= (int64_t)wire_history_change_size(change);
+	size_t bytes = wire_history_change_size(change);
+	if (q->is_of_command) {
+		q->command_bytes += bytes;
+		q->load.command_bytes += bytes;
+	} else {
+		q->credit_bytes -= (int64_t)bytes;
+	}
 	if (q->folds.slots == NULL && (q->credit_bytes < 0 || q->bytes > q->options.max_bytes / 2))
 		fold_table_init(
 			&q->folds, q->options.max_bytes / 16, q->options.hash_seed, change->zxid);
@@ -378,6 +408,9 @@ static void add_change(struct history_queue *q, const struct change *ch, struct 
 		const struct wire_history_gap gap = { before->zxid, change->zxid, before->time_ms,
 			change->time_ms, WIRE_GAP_REASON_OVERLOAD };
 		subtree_gaps_add(&q->load.gaps, change->path, &gap, LOAD_GAPS);
+		/* A query for a command cannot tell which subtrees concern it, so it heeds this gap. */
+		if (q->is_of_command)
+			subtree_gaps_add(&q->load.gaps, rt_slice_str(""), &gap, LOAD_GAPS);
 		if (fold_ends_protection(change))
 			subtree_gaps_add(&q->load.acl_gaps, change->path, &gap, LOAD_GAPS);
 		q->dropped_changes++;
@@ -397,11 +430,21 @@ static int32_t op_of(const struct feed_batch *fb, const struct feed_entry *e)
 	return creates && deletes ? WIRE_OP_MULTI : e->op;
 }
 
+/* Keeps only that a command has made the change, so that the rest of it does not pass for the whole. */
+static void make_unrecorded(struct record *record)
+{
+	record->change.kind = WIRE_HISTORY_KIND_UNRECORDED;
+	record->change.path = rt_slice_str("");
+	record->change.before = record->change.after = MISSING_VERSION;
+	record->parent = (struct disk_history_record){ 0 };
+}
+
 static void add_changes(struct history_queue *q, const struct feed_batch *fb,
 	const struct feed_entry *e, const struct history_head *before)
 {
 	struct rt_vec identities = public_identities(q, e->identities);
 	int32_t index = 0, op = op_of(fb, e);
+	bool has_unrecorded = false;
 	q->is_backlogged = q->bytes > q->options.max_bytes / 4;
 	for (uint32_t i = e->first_change; i < e->first_change + e->change_count; i++) {
 		const struct change *ch = &fb->changes[i];
@@ -412,8 +455,13 @@ static void add_changes(struct history_queue *q, const struct feed_batch *fb,
 		record.change.index = index++;
 		record.change.op = op;
 		describe(e, identities, ch, &record);
-		if (!is_left_out(q, &record.change))
-			add_change(q, ch, &record, before);
+		if (is_left_out(q, &record.change)) {
+			if (!q->is_of_command || has_unrecorded)
+				continue;
+			has_unrecorded = true;
+			make_unrecorded(&record);
+		}
+		add_change(q, ch, &record, before);
 	}
 }
 

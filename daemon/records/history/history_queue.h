@@ -3,6 +3,7 @@
  *
  * - Large values are not copied. The queue holds on to the tree's own blocks.
  * - In a flood, changes are folded (history_fold.h), which costs far less than recording them.
+ *   Those of recorded commands are not, since an undo needs them all. Their writers are slowed down instead.
  * - What does not fit even so is dropped, and becomes a gap of the subtrees that it was in.
  *
  * It takes no lock; the driver serialises the calls. Those that say so must come from whoever runs the core, which
@@ -68,7 +69,8 @@ struct history_load {
 	size_t purge_bytes;
 	int64_t applied_zxid; /* below head.zxid while a start replays what is recorded already */
 	size_t bytes;
-	uint64_t held_bytes; /* of the values */
+	uint64_t held_bytes;    /* of the values */
+	uint64_t command_bytes; /* of the changes of recorded commands, with their values */
 };
 
 struct history_queue_options {
@@ -86,6 +88,7 @@ struct history_queue {
 	struct history_item *recorded; /* large items whose blocks are still held */
 	size_t bytes;                  /* also of loads that were taken and not yet released */
 	uint64_t held_bytes;           /* likewise */
+	uint64_t command_bytes;        /* likewise */
 	uint64_t max_held_bytes;
 	bool is_backlogged;   /* before the current entry; if not, see LIMIT_HISTORY_ENTRY_BYTES */
 	int64_t added_ms;     /* when the last batch came */
@@ -97,7 +100,8 @@ struct history_queue {
 	struct rt_buf proved,
 		identities; /* of the last entry: as it has them, and as they are recorded */
 	int32_t identity_count;
-	bool may_shorten; /* the level allows the short form */
+	bool is_of_command; /* that entry */
+	bool may_shorten;   /* the level allows the short form */
 	struct digest_names digest_names;
 	int64_t purge_zxid; /* the newest that has been queued */
 	uint64_t recorded_changes, folded_changes, dropped_changes;
@@ -125,6 +129,8 @@ void history_queue_collect(struct history_queue *q);
  * the longer it stays. */
 bool history_queue_is_filling(const struct history_queue *q);
 bool history_queue_is_folding(const struct history_queue *q);
+/* Whether recorded commands have used up their part of the queue. */
+bool history_queue_delays_commands(const struct history_queue *q);
 
 /* Everything queued. It counts against the bounds until history_queue_release, which frees what is left of it. */
 struct history_load history_queue_take(struct history_queue *q);

@@ -21,7 +21,8 @@
 #define COMMIT_EVERY_MS 100
 #define MAINTAIN_EVERY_MS 250
 #define SERVE_SLICE_MS 20
-#define FLUSH_PATIENCE_MS 1000 /* that the state file waits for the history */
+#define COMMAND_PATIENCE_MS 3000 /* that commands wait for one load to be recorded */
+#define FLUSH_PATIENCE_MS 1000   /* that the state file waits for the history */
 
 struct query_letter {
 	struct run_letter letter;
@@ -44,6 +45,8 @@ struct history_thread {
 	atomic_bool is_folding;
 	atomic_bool has_values; /* that are recorded, and that the core has to release */
 	atomic_llong committed_zxid;
+	/* Until when commands wait; 0 while the queue has room for them. Written under the mutex. */
+	atomic_llong behind_until_ms;
 
 	pthread_mutex_t mutex; /* of the next two */
 	struct history_queue queue;
@@ -86,12 +89,28 @@ static uint64_t spare_memory_bytes(const struct history_thread *t, const struct 
 	return spare < t->file_bytes ? spare : t->file_bytes;
 }
 
+/* Under the mutex. Only progress renews the patience, so a history that is stuck delays commands just once. */
+static void pace_commands(struct history_thread *t, bool has_progressed)
+{
+	if (!history_queue_delays_commands(&t->queue))
+		atomic_store(&t->behind_until_ms, 0);
+	else if (has_progressed || atomic_load(&t->behind_until_ms) == 0)
+		atomic_store(&t->behind_until_ms, run_now_ms() + COMMAND_PATIENCE_MS);
+}
+
+bool history_thread_is_behind(const struct history_thread *t)
+{
+	int64_t until_ms = t != NULL ? atomic_load(&t->behind_until_ms) : 0;
+	return until_ms != 0 && run_now_ms() < until_ms;
+}
+
 static void tap_consume(void *arg, const struct feed_batch *fb, const struct state *view)
 {
 	struct history_thread *t = arg;
 	t->time_ms = fb->last_zxid != 0 ? fb->last_time_ms : t->time_ms;
 	pthread_mutex_lock(&t->mutex);
 	history_queue_add(&t->queue, fb, view, run_now_ms(), spare_memory_bytes(t, view));
+	pace_commands(t, false);
 	bool is_filling = history_queue_is_filling(&t->queue);
 	atomic_store(&t->is_folding, history_queue_is_folding(&t->queue));
 	pthread_mutex_unlock(&t->mutex);
@@ -127,6 +146,7 @@ static void load(struct history_thread *t)
 	history_load_trim(&load);
 	pthread_mutex_lock(&t->mutex);
 	history_queue_release(&t->queue, &load);
+	pace_commands(t, true);
 	pthread_mutex_unlock(&t->mutex);
 	if (load.held_bytes > 0)
 		atomic_store(&t->has_values, true);

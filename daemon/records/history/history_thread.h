@@ -19,6 +19,8 @@ struct history_thread *history_thread_open(
 	const struct run_conf *conf, struct data *data, history_answer_fn *answer, void *arg);
 /* Once the data directory has its ensemble, and the shards exist. */
 void history_thread_start(struct history_thread *t);
+/* Whether the writes of recorded commands should wait. A history that is stuck is not behind. From any thread. */
+bool history_thread_is_behind(const struct history_thread *t);
 /* After the core has ended: records the rest, closes the file and ends the thread. */
 void history_thread_stop(struct history_thread *t);
 void history_thread_free(struct history_thread *t);

@@ -29,8 +29,13 @@ enum pando_history_scope {
 	PANDO_SCOPE_NODE = 0,
 	PANDO_SCOPE_CHILDREN = 1, /* the node and its children */
 	PANDO_SCOPE_SUBTREE = 2,
-	PANDO_SCOPE_SESSION = 3,    /* a session's opening, reconnections and end */
-	PANDO_SCOPE_SESSION_ALL = 4 /* those, its writes, and all changes of its ephemeral nodes */
+	PANDO_SCOPE_SESSION = 3,     /* a session's opening, reconnections and end */
+	PANDO_SCOPE_SESSION_ALL = 4, /* those, its writes, and all changes of its ephemeral nodes */
+	/* One command's changes in the subtree; those elsewhere count as hidden. session_id is the low 64 bits of
+	 * after_zxid << 24 | nonce. This scope and the next need a server with PANDO_COMMANDS. */
+	PANDO_SCOPE_COMMAND = 5,
+	/* Likewise for one session's requests, or with session_id 0 for all changes of one zxid. */
+	PANDO_SCOPE_WRITER = 6
 };
 
 enum pando_history_flag {
@@ -43,7 +48,9 @@ enum pando_history_flag {
 	/* Say what nodes are to their keyspaces. A server without PANDO_KEYSPACES may answer PANDO_BAD_ARGUMENTS. */
 	PANDO_WITH_KEYS = 16,
 	/* With that, also set is_contender. Likewise for a server without PANDO_AMEND. */
-	PANDO_WITH_CONTENDERS = 32
+	PANDO_WITH_CONTENDERS = 32,
+	/* Set each change's command. Likewise for a server without PANDO_COMMANDS. */
+	PANDO_WITH_COMMANDS = 64
 };
 
 /* Set `size` to sizeof the struct, and whatever is not needed to zero. */
@@ -83,6 +90,13 @@ int pando_history_nodes(struct pando *c, const struct pando_history_query *query
 	struct pando_history **ret_history);
 int pando_history_nodes_async(struct pando *c, const struct pando_history_query *query,
 	int timeout_ms, pando_history_fn *done, void *arg);
+
+/* Has the history record the client's later writes as one command, across reconnects and sessions. The verb has up to
+ * 24 lower-case letters, blanks and hyphens; NULL ends the command. `resumed` is NULL, or a command from the history
+ * whose id is to be used again. Call it when no write is outstanding. It does not block, and has no effect below
+ * feature version 9. */
+int pando_set_command(
+	struct pando *c, const char *verb, uint32_t origin, const struct pando_command *resumed);
 
 /* Has every member erase the values that it has recorded in a subtree. For the super user, from feature version 6
  * on. Reply: stat, whose mzxid is the zxid of the purge. */

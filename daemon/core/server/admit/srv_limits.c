@@ -275,14 +275,22 @@ bool limits_delay_request(struct srv *s, struct srv_conn *c, int32_t op, size_t 
 	return limits_is_delayed(c);
 }
 
-int64_t srv_wake_at_ms(const struct srv *s)
+static int64_t next_release_ms(const struct srv *s)
 {
 	return s->limits.delayed.count > 0 ? s->limits.delayed.v[0]->key : INT64_MAX;
 }
 
+/* Nothing announces that the history has caught up or is stuck, so the writes that wait for it poll. */
+int64_t srv_wake_at_ms(const struct srv *s)
+{
+	enum { HISTORY_POLL_MS = 5 };
+	int64_t at_ms = next_release_ms(s), poll_ms = s->now_ms + HISTORY_POLL_MS;
+	return s->given.history_is_behind && poll_ms < at_ms ? poll_ms : at_ms;
+}
+
 void limits_work(struct srv *s)
 {
-	while (srv_wake_at_ms(s) <= s->now_ms) {
+	while (next_release_ms(s) <= s->now_ms) {
 		struct srv_conn *c =
 			rt_list_entry(s->limits.delayed.v[0], struct srv_conn, limits.release);
 		end_delay(s, c);

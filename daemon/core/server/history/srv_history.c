@@ -5,7 +5,8 @@
 
 #define FLAGS                                                                                      \
 	(WIRE_HISTORY_FLAG_DATA | WIRE_HISTORY_FLAG_ACL | WIRE_HISTORY_FLAG_PARTIAL |              \
-		WIRE_HISTORY_FLAG_KEY_FLAGS | WIRE_HISTORY_FLAG_CONTENDERS)
+		WIRE_HISTORY_FLAG_KEY_FLAGS | WIRE_HISTORY_FLAG_CONTENDERS |                       \
+		WIRE_HISTORY_FLAG_COMMANDS)
 
 /* ---- requests ---- */
 
@@ -43,7 +44,7 @@ static int32_t prepare_changes(
 	struct wire_history_changes_request request;
 	if (wire_history_changes_request_decode(&r, &request) != 0)
 		return ZK_MARSHALLING_ERROR;
-	if (request.scope > WIRE_HISTORY_SCOPE_SESSION_ALL ||
+	if (request.scope > WIRE_HISTORY_SCOPE_WRITER ||
 		(request.flags & ~(FLAGS | WIRE_HISTORY_FLAG_BACKWARDS)) != 0 ||
 		!position_valid(request.from) || !position_valid(request.to) || request.limit < 0 ||
 		request.wait_ms < 0)
@@ -56,7 +57,8 @@ static int32_t prepare_changes(
 	/* The client's pings wait behind the request, and it gives up after two thirds of its timeout. */
 	int32_t most_ms = c->timeout_ms / 4;
 	q->wait_until_ms = s->now_ms + (request.wait_ms < most_ms ? request.wait_ms : most_ms);
-	if (request.scope >= WIRE_HISTORY_SCOPE_SESSION) {
+	if (request.scope == WIRE_HISTORY_SCOPE_SESSION ||
+		request.scope == WIRE_HISTORY_SCOPE_SESSION_ALL) {
 		if (request.session_id != c->session_id) /* a session knows its own paths */
 			q->top_len = 1;
 		return check_session(s, c, request.session_id);

@@ -1,5 +1,6 @@
 /* What a caller may see of the history: only what roles and ACLs let it read both then and now. Addresses, identities
  * and digest hashes need ADMIN in the same way. The caller's identities are today's in both cases. */
+#include "common/text/command_record.h"
 #include "daemon/core/server/history/srv_history_int.h"
 
 /* Where ACLs are unknown, only such a caller reads: the super user, or anybody with skipACL. */
@@ -225,7 +226,7 @@ static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *
 	if (!is_admin) {
 		c->marks |= WIRE_HISTORY_MARK_REDACTED;
 		c->address = rt_slice_str("");
-		c->identities = (struct rt_vec){ 0 };
+		c->identities = command_alone(c->identities);
 	}
 	return true;
 }
