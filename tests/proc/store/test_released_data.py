@@ -5,7 +5,9 @@ Each archive in ../released holds the data directories of servers that were kill
 session as that version served them. From 0.2.0 on the directories include a history and an audit log, expected.json
 has what that version's command said about them, and there are two backups. From 0.3.0 on they have both keyspaces with
 leases, a folded history, and an encrypted value with its key ring. From 0.4.0 on they have accounts and tokens, past
-revisions, and a state file that has shrunk. Archives are never regenerated. To add those of a new release:
+revisions, and a state file that has shrunk. From 0.5.0 on they have teams, a session of each, a session that a
+revocation has ended but that has not expired yet, and Spring roots. Archives are never regenerated. To add those of a
+new release:
 
     PANDO_TOOL=RELEASED/pando test_released_data.py --pandod RELEASED/pandod --record NAME
 """
@@ -204,6 +206,55 @@ def use_accounts(t, server, expected):
         t.ok(status == 0 and identity in text if identity else status != 0, "%s: %s" % (login, text))
 
 
+def add_team(server, root):
+    """It has two sessions with an ephemeral node each, and the login of the first is revoked."""
+    name = root[1:] + "-team"
+    password = Tool(None, server).run("team", "add", name, PANDO_AUTH="digest:" + USER)[1].decode().strip()
+    team = {"name": name, "login": f"{name}:{password}"}
+    token = as_super(server, "token", "new", name, "job").split()[0]
+    for state, login in ("revoked", "token:" + token), ("live", team["login"]):
+        client = server.client(timeout=SESSION_MS)
+        client.must("auth", "digest", login.encode())
+        client.must("create", f"/{name}/{state}", flags=EPHEMERAL)
+        team[state] = client.session.id, client.session.password.hex()
+        client.drop()
+    as_super(server, "token", "revoke", name, "job")
+    return team
+
+
+def use_teams(t, server, expected, restored=False):
+    def resumes(session, password):
+        with server.client(shake=False) as client:
+            return client.handshake(timeout=SESSION_MS, session=session, password=bytes.fromhex(password)).timeout > 0
+
+    for team in expected.get("teams", ()):
+        name, login = team["name"], {"PANDO_AUTH": "digest:" + team["login"]}
+        as_super(server, "access", "mode", "enforce")
+        expect(t, pando(server, "create", f"/{name}/new", **login), 0)
+        expect(t, pando(server, "get", ROOTS[0], **login), 7)
+        as_super(server, "access", "mode", "dry-run")
+        t.eq([resumes(*team["revoked"]), resumes(*team["live"])], [False, not restored], "sessions that resume")
+        as_super(server, "user", "passwd", "--generate", name)
+        t.ok(not resumes(*team["live"]), "the session has kept its login, and ends with it")
+
+
+def add_spring_root(server, root, folder):
+    """Returns a question whose answer follows Spring's rules: the list is replaced whole, and yes is true."""
+    repository = pathlib.Path(folder, "repository")
+    repository.mkdir(exist_ok=True)
+    (repository / "application.yml").write_text("hosts: [a, b]\nmax-rows: 1\ntls: yes\n")
+    (repository / "shop-prod.properties").write_text("hosts[0]=c\nmaxRows=2\n")
+    as_super(server, "config", "import", "--spring", "--root", root + "/spring", repository)
+    return f"config explain --root {root}/spring -a shop -p prod"
+
+
+def check_answers(t, server, expected, what, start=""):
+    for question, old in expected.get("answers", {}).items():
+        if question.startswith(start):
+            new = answer(server, question)
+            t.ok(includes(new, old), "%s: pando %s: expected %r, got %r" % (what, question, old, new))
+
+
 def keys_at(server, revision):
     return etcd(server, "kv/range", key=b64(b"\0"), range_end=b64(b"\0"), revision=revision)["kvs"]
 
@@ -229,7 +280,7 @@ def record(name, servers, wait_ready, folder):
         wait_ready()
         return size
 
-    questions, revisions, logins = ["access list", "user list"], [], {}
+    questions, revisions, logins, teams = ["access list", "user list"], [], {}, []
     for server in open_ports(servers):
         server.start()
     wait_ready()
@@ -248,6 +299,8 @@ def record(name, servers, wait_ready, folder):
         populate(client, root)
         revisions += put_keys(servers[0], root)
         logins.update(add_accounts(servers[0], root[1:], folder))
+        teams.append(add_team(servers[0], root))
+        questions.append(add_spring_root(servers[0], root, folder))
         questions += use_the_command(servers[0], root)
         if root == ROOTS[0]:
             client.drop()
@@ -257,9 +310,12 @@ def record(name, servers, wait_ready, folder):
         as_super(servers[0], "backup", *options, backup, cwd=folder)
     expected = {"tree": tree_of(servers[0]), "session": session.id, "password": session.password.hex(),
                 "answers": {question: answer(servers[0], question) for question in questions},
-                "keys": keys_of(servers[0]), "logins": logins,
+                "keys": keys_of(servers[0]), "logins": logins, "teams": teams,
                 "revisions": {revision: keys_at(servers[0], revision) for revision in revisions},
                 "audit heads": [as_super(server, "audit", "head").strip() for server in servers]}
+    # A backup flushes the state file without waiting for the history, so a kill right after it would leave a gap.
+    zxid = client.call("sync", "/").zxid
+    pandotest.wait_until(lambda: pandotest.metric(servers[0], "zk_pando_history_zxid") >= zxid, "the history")
     for server in servers:
         server.kill9()
     with open(os.path.join(servers[0].folder, "expected.json"), "w", encoding="ascii") as out:
@@ -324,9 +380,7 @@ def verify(t, servers, wait_ready, expected):
         wait_ready()
         for server in servers:
             same_tree(t, tree_of(server), want, what)
-        for question, old in expected.get("answers", {}).items():
-            new = answer(servers[0], question)
-            t.ok(includes(new, old), "%s: pando %s: expected %r, got %r" % (what, question, old, new))
+        check_answers(t, servers[0], expected, what)
         for revision, old in expected.get("revisions", {}).items():
             t.eq(keys_at(servers[0], revision), old, "%s: the keys at revision %s" % (what, revision))
 
@@ -338,6 +392,7 @@ def verify(t, servers, wait_ready, expected):
     start_and_compare(expected["tree"], "as released")
     use_keys_and_secret(t, servers[0], expected, os.path.dirname(servers[0].folder))
     use_accounts(t, servers[-1], expected)
+    use_teams(t, servers[0], expected)
     use_every_kind_of_node(t, servers[0], expected)
     changed = tree_of(servers[0])
     for stop in ("kill9", "terminate"):
@@ -371,9 +426,11 @@ def restore(t, path):
     with unpacked(path) as (folder, expected):
         settings = with_key(SETTINGS, folder)
         # Sessions end, and their nodes go with them. That changes the Stat and the names of the parents.
-        gone = [node for node, (_, stat, _, _) in expected["tree"].items() if stat[OWNER] == expected["session"]]
+        sessions = [team[state][0] for team in expected.get("teams", ()) for state in ("revoked", "live")]
+        gone = [node for node, (_, stat, _, _) in expected["tree"].items()
+                if stat[OWNER] in (expected["session"], *sessions)]
         parents = {os.path.dirname(node) for node in gone}
-        t.eq(len(gone), 2 * len(ROOTS), "ephemeral nodes")
+        t.eq(len(gone), 2 * len(ROOTS) + len(sessions), "ephemeral nodes")
 
         def lasting(tree):
             """A restore also raises the revisions, which the keyspaces' own records hold."""
@@ -394,6 +451,8 @@ def restore(t, path):
                 same_tree(t, lasting(tree_of(server.start())), want, backup)
                 use_keys_and_secret(t, server, expected, folder)
                 use_accounts(t, server, expected)
+                use_teams(t, server, expected, restored=True)
+                check_answers(t, server, expected, backup, "config ")
 
 
 def main():
