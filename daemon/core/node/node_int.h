@@ -661,6 +661,8 @@ struct node {
 	uint32_t expire_low;      /* the state_due_count that the last search leaves */
 	uint32_t expire_pending;  /* at most so many expiries are not applied yet; */
 	uint64_t expire_index;    /* the last of them */
+	/* No node expires before this, which is past the wait that follows a restore. */
+	int64_t expire_from_ms;
 };
 
 /* Nothing that this server's state says may be told to anybody. */

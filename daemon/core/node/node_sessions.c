@@ -79,7 +79,18 @@ int64_t sessions_search_at_ms(const struct node *n)
 		return INT64_MAX;
 	bool piles_up = n->config.expire_per_minute == 0 && n->applied >= n->expire_index &&
 			state_due_count(n->state) >= n->expire_low + EXPIRE_BACKLOG;
-	return piles_up ? n->now_ms : n->expire_at_ms;
+	int64_t at_ms = piles_up ? n->now_ms : n->expire_at_ms;
+	return at_ms > n->expire_from_ms ? at_ms : n->expire_from_ms;
+}
+
+/* A restore empties the container of every election, and Curator's LeaderLatch never rejoins one that has gone. So once
+ * the wait is over, clients get as long again to return, and one interval. Every member keeps this time, since any may
+ * lead by then. */
+static void postpone_search_after_restore(struct node *n)
+{
+	const struct clock_session *wait = clock_find(&n->clock, (int64_t)DISK_RESTORE_SESSION);
+	if (wait != NULL)
+		n->expire_from_ms = n->now_ms + wait->timeout_ms + n->config.expire_every_ms;
 }
 
 /* Proposes the end of containers and nodes with a time to live that are due: as many as fit into this minute, and
@@ -276,6 +287,7 @@ void sessions_lead(struct node *n)
 
 void sessions_tick(struct node *n)
 {
+	postpone_search_after_restore(n);
 	if (!n->leads || !raft_accepts(n->raft))
 		return;
 	if (n->claims.unconfirmed || n->config.never_expires) {

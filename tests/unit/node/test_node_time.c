@@ -22,7 +22,7 @@ static void restart_with(struct state *state, uint32_t level_max)
 			     .expire_per_minute = 1000,
 			     .never_used_ms = 2000 },
 		state);
-	start(0);
+	start((uint64_t)state_zxid(state));
 	commit();
 }
 
@@ -284,6 +284,32 @@ TEST(test_merged_epochs_never_expire_a_node_early, .to = 2)
 	}
 	ck_assert(!is_due(time_ms + 4999));
 	ck_assert(is_due(time_ms + 5000 + 1000 * steps));
+}
+
+TEST(test_nodes_outlast_the_wait_after_a_restore_until_clients_can_be_back)
+{
+	enum { WAIT_MS = 5000 };
+	struct rt_buf b;
+	feed_done(&fb);
+	begin();
+	apply_open(3, wall_ms);
+	create_entry(&b, "/container", 0);
+	apply(&b, 3, false, wall_ms);
+	create_entry(&b, "/ttl", 1000);
+	apply(&b, 3, false, wall_ms);
+	feed_clear(&fb);
+	state_leave_ensemble(state, state_zxid(state) + 1, wall_ms, &fb);
+	state_begin_restore_wait(state, WAIT_MS);
+	state_seal(state, &fb);
+	restart_with(state, 0);
+	state = state_new(5);
+	pass(WAIT_MS + 2 * TICK);
+	ck_assert(!state_in_restore_wait(node_state(n)));
+	pass(WAIT_MS - 4 * TICK);
+	ck_assert(exists("/container") && exists("/ttl"));
+	pass(4 * TICK + 2 * CHECK_MS);
+	ck_assert(!exists("/container") && !exists("/ttl"));
+	node_free(n);
 }
 
 TEST(test_new_ensemble_ends_every_session)
