@@ -179,6 +179,8 @@ enum raft_answer {
 
 /* Proposes new members, votes 0 or RAFT_VOTER. Voters change through a joint configuration; it ends by itself. */
 enum raft_answer raft_change(struct raft *r, const struct raft_member *members, uint32_t count);
+/* Sets the apply level in the headers of later member lists, which is 1 at first. Raft does not interpret it. */
+void raft_set_members_level(struct raft *r, uint8_t level);
 /* What raft_change would answer now; nothing is proposed. */
 enum raft_answer raft_check_change(
 	const struct raft *r, const struct raft_member *members, uint32_t count);

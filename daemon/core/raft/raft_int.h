@@ -260,6 +260,8 @@ struct raft {
 	bool has_leader; /* and it is there */
 	int64_t now_ms;
 	int64_t wall_ms;
+	/* Of raft_set_members_level; 0 until then. */
+	uint8_t members_level;
 	bool ticked;         /* since the last effects */
 	int64_t asked_ms;    /* wake_at_ms as last told */
 	int64_t heard_ms;    /* from the leader */

@@ -23,15 +23,18 @@ struct own_chunk {
 
 static void own_release(struct raft_chunk *chunk) { rt_free(chunk); }
 
+void raft_set_members_level(struct raft *r, uint8_t level) { r->members_level = level; }
+
 uint64_t propose_own(struct raft *r, uint8_t kind, struct rt_slice body)
 {
 	uint32_t bytes = DISK_ENTRY_HEADER_BYTES + body.len;
 	struct own_chunk *c = rt_alloc(sizeof *c + bytes);
 	c->chunk = (struct raft_chunk){ .refs = 1, .release = own_release };
 	struct rt_writer w = rt_writer_of(c->payload, bytes);
-	disk_entry_header_encode(
-		&w, &(struct disk_entry_header){
-			    .kind = kind, .level = OWN_LEVEL, .time_ms = r->wall_ms });
+	struct disk_entry_header h = { .kind = kind, .level = OWN_LEVEL, .time_ms = r->wall_ms };
+	if (kind == DISK_ENTRY_KIND_MEMBERS && r->members_level != 0)
+		h.level = r->members_level;
+	disk_entry_header_encode(&w, &h);
 	rt_put_bytes(&w, body.p, body.len);
 	struct rt_slice payload = rt_slice_of(c->payload, bytes);
 	log_append(&r->log, r->hs.term, payload, &c->chunk,

@@ -108,6 +108,9 @@ bool state_loaded(struct state *s, int64_t zxid, int64_t next_node_id, uint64_t 
 /* Who belongs to the ensemble, by the newest entry that said it: entry_members, encoded; null when none ever
  * did. Valid until the next state_apply. *ret_zxid (may be NULL): that entry's; 0 for none. */
 struct rt_slice state_members(const struct state *s, int64_t *ret_zxid);
+/* Whether /zookeeper/config shows client addresses although a participant has none. Only a list that was applied below
+ * MEMBER_CLIENTS_LEVEL does. */
+bool state_shows_partial_addresses(const struct state *s);
 
 /* Nobody belongs to the ensemble any more, as of zxid: a server that is alone has this state. Only where a new ensemble
  * begins from what one server has; no entry does it. Every session ends. */

@@ -498,7 +498,8 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		.fb = fb,
 		.zxid = e->index,
 		.time_ms = h.time_ms,
-		.level = h.level,
+		/* Raft stamps a member list without regard to clock steps, so its level applies to the list alone. */
+		.level = h.kind == DISK_ENTRY_KIND_MEMBERS ? 1 : h.level,
 		.flags = h.flags };
 	provenance_begin(&c);
 	c.elapsed_ms = elapsed_advance(&c);
@@ -517,7 +518,7 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		keyspaces_prune(&c);
 	} else if (h.kind == DISK_ENTRY_KIND_MEMBERS) {
 		provenance_cause(&c, WIRE_CAUSE_MEMBERSHIP);
-		members_apply(&c, body);
+		members_apply(&c, body, h.level);
 	} else if (h.kind == DISK_ENTRY_KIND_REQUEST && q.request.op == WIRE_OP_AUTH &&
 		   h.level >= DISK_REVOCATION_LEVEL && s->accounts != NULL) {
 		logins_apply(&c, &q.request, r);

@@ -723,7 +723,7 @@ void apply_delegated(const struct op_context *carrier, struct rt_slice body, str
 void resolve_if_mzxid(const struct op_context *c, struct write *w);
 
 /* state_members.c */
-void members_apply(const struct op_context *c, struct rt_slice encoded);
+void members_apply(const struct op_context *c, struct rt_slice encoded, uint32_t level);
 
 /* state_ops.c: one operation each. */
 write_fn op_create, op_delete, op_set, op_set_acl, op_check;

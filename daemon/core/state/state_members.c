@@ -13,9 +13,28 @@ struct rt_slice state_members(const struct state *s, int64_t *ret_zxid)
 	return rt_blob_slice(s->members);
 }
 
+/* Curator takes the client addresses in the node for the whole ensemble, however few they are, and keeps its own if
+ * there are none. An observer may go without one: while the ensemble serves, some participant does. */
+static bool lacks_client_address(const struct disk_entry_members *e)
+{
+	struct rt_reader each = rt_reader_of_vec(e->members);
+	struct disk_member m;
+	for (int32_t i = 0; i < e->members.count && disk_member_decode(&each, &m) == 0; i++) {
+		struct rt_reader r = rt_reader_of(m.extra.p, m.extra.len);
+		struct disk_member_extra extra;
+		struct member line;
+		if (disk_member_extra_decode(&r, &extra) != 0 ||
+			member_parse(extra.address, &line, NULL) != 0)
+			continue;
+		if (!line.observer && line.client_port < 0)
+			return true;
+	}
+	return false;
+}
+
 /* One line of the node: server.N= and the address with all its parts. Servers must agree about it: what member_print
  * makes of an address is part of what apply does. */
-static bool print_member(const struct disk_member *m, struct rt_buf *out)
+static bool print_member(const struct disk_member *m, bool with_clients, struct rt_buf *out)
 {
 	struct disk_member_extra extra;
 	struct rt_reader r = rt_reader_of(m->extra.p, m->extra.len);
@@ -23,26 +42,54 @@ static bool print_member(const struct disk_member *m, struct rt_buf *out)
 	if (disk_member_extra_decode(&r, &extra) != 0)
 		return false;
 	rt_buf_fmt(out, "server.%u=", (unsigned)m->server_id);
-	if (member_parse(extra.address, &address, NULL) == 0)
+	if (member_parse(extra.address, &address, NULL) == 0) {
+		if (!with_clients)
+			address.client_port = -1;
 		member_print(&address, out);
-	else
+	} else {
 		rt_buf_slice(out, extra.address);
+	}
 	rt_buf_char(out, '\n');
 	return true;
 }
 
-/* A change on its way is not shown: the old members decide with the new ones until the next entry ends it. */
-static void show(const struct op_context *c, const struct disk_entry_members *e)
+static void print_members(const struct disk_entry_members *e, bool with_clients, struct rt_buf *out)
 {
-	uint32_t handle = tree_find(c->s, rt_slice_str(CONFIG_NODE));
 	struct rt_reader each = rt_reader_of_vec(e->members);
 	struct disk_member m;
+	for (int32_t i = 0; i < e->members.count && disk_member_decode(&each, &m) == 0; i++)
+		(void)print_member(&m, with_clients, out);
+}
+
+/* It compares with the text that apply would write, so one more entry always makes it false. */
+bool state_shows_partial_addresses(const struct state *s)
+{
+	const struct znode *node = state_find(s, rt_slice_str(CONFIG_NODE));
+	if (node == NULL || s->members == NULL)
+		return false;
+	struct rt_slice shown = state_node_data(node);
+	struct rt_reader r = rt_reader_of(s->members->bytes, s->members->len);
+	struct disk_entry_members e;
+	if (shown.len == 0 || memchr(shown.p, ';', shown.len) == NULL ||
+		disk_entry_members_decode(&r, &e) != 0 || !lacks_client_address(&e))
+		return false;
+	struct rt_buf text;
+	rt_buf_init(&text, TEXT_BYTES);
+	print_members(&e, false, &text);
+	bool differs = text.len > shown.len || memcmp(text.p, shown.p, text.len) != 0;
+	rt_buf_done(&text);
+	return differs;
+}
+
+/* A change on its way is not shown: the old members decide with the new ones until the next entry ends it. */
+static void show(const struct op_context *c, const struct disk_entry_members *e, bool with_clients)
+{
+	uint32_t handle = tree_find(c->s, rt_slice_str(CONFIG_NODE));
 	struct rt_buf text;
 	if (e->joint || handle == 0)
 		return;
 	rt_buf_init(&text, TEXT_BYTES);
-	for (int32_t i = 0; i < e->members.count && disk_member_decode(&each, &m) == 0; i++)
-		(void)print_member(&m, &text);
+	print_members(e, with_clients, &text);
 	rt_buf_fmt(&text, "version=%llx", (unsigned long long)c->zxid);
 	/* its version stays -1, as ZooKeeper has it: what counts is the one in the text */
 	rt_blob_unref(op_set_node(c, handle, feed_copy(c->fb, rt_slice_str(CONFIG_NODE)),
@@ -60,7 +107,7 @@ static void keep(struct state *s, int64_t zxid, struct rt_slice encoded)
 	s->digest += digest_of_members(zxid, encoded);
 }
 
-void members_apply(const struct op_context *c, struct rt_slice encoded)
+void members_apply(const struct op_context *c, struct rt_slice encoded, uint32_t level)
 {
 	struct disk_entry_members e;
 	struct rt_reader r = rt_reader_of(encoded.p, encoded.len);
@@ -71,7 +118,7 @@ void members_apply(const struct op_context *c, struct rt_slice encoded)
 	ch->kind = CHANGE_MEMBERS;
 	ch->zxid = c->zxid;
 	ch->members.encoded = feed_copy(c->fb, encoded);
-	show(c, &e);
+	show(c, &e, level < MEMBER_CLIENTS_LEVEL || !lacks_client_address(&e));
 }
 
 static void leave(struct state *s, int64_t zxid, int64_t time_ms, bool ends_sessions, struct feed_batch *fb)

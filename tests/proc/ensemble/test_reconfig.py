@@ -59,6 +59,39 @@ def syntax(t, e):
         t.eq(members(c.must("reconfig", None, "4, 5")[0].decode()), members(before), "both removed")
 
 
+def client_addresses(t, e):
+    with superuser(e[1]) as c:
+        def shown(*request):
+            return c.must("reconfig", *request)[0].count(b";")
+
+        lines = config(c).splitlines()[:3]
+        t.eq(shown(observer(4).split(";")[0]), 3, "an observer needs none")
+        t.eq([shown(line.split(";")[0]) for line in lines], [0, 0, 0], "they are taken away one by one")
+        t.eq(shown(observer(4)), 0, "an observer alone has one")
+        t.eq([shown(line) for line in lines], [0, 0, 4], "they are given one by one")
+        c.must("reconfig", None, "4")
+
+
+def client_addresses_in_files(t):
+    def shown(server):
+        with server.client() as c:
+            return config(c).count(";")
+
+    with Ensemble(t.server_class, settings={"entryLevel": 8}, start=False) as e:
+        e[3].own.update(clientPort=e[3].port, clientPortAddress=e[3].host)
+        for server in e:
+            server.own["server.3"] = e[3].line().split(";")[0]
+        e.mend()
+        del e.settings["entryLevel"]
+        for server in e:
+            t.eq(shown(server), 2, "the old rule holds until the last member is upgraded")
+            server.terminate()
+            e.mend()
+        pandotest.wait_until(lambda: not any(map(shown, e)), "the addresses to go")
+        with e[1].client() as c:
+            t.eq(len({config(c) for _ in range(100)}), 1, "versions of the list from then on")
+
+
 def refusals(t, e):
     with superuser(e[2]) as c:
         before = config(c)
@@ -127,6 +160,8 @@ def main():
         runner.run("members are given in properties syntax", syntax, e)
         runner.run("what a configuration file may not say is refused", refusals, e)
         runner.run("checks come in ZooKeeper's order", order_of_checks, e)
+        runner.run("client addresses are shown only if every participant has one", client_addresses, e)
+    runner.run("an upgrade hides the client addresses of a part of the members", client_addresses_in_files)
     runner.run("an older leader is not sent a request without permission", older_leader)
     runner.run("no session of a new ensemble sees an empty member list", first_session)
     runner.finish()

@@ -630,11 +630,15 @@ void members_tick(struct node *n)
 	look_at_term(n);
 	answer_transfers(n);
 	files_tick(n);
+	if (n->leads)
+		raise_level(n); /* at once: the key ports' probes pass as soon as the hellos agree */
+	/* On followers too, since a new leader may complete a joint change before its first tick. */
+	if (n->level >= MEMBER_CLIENTS_LEVEL)
+		raft_set_members_level(n->raft, MEMBER_CLIENTS_LEVEL);
 	if (!n->leads) {
 		tell_leader(n);
 		return;
 	}
-	raise_level(n); /* at once: the key ports' probes pass as soon as the hellos agree */
 	if (n->now_ms < c->look_ms && !any_open(n) && !is_unlisted(n))
 		return;
 	c->look_ms = n->now_ms + LOOK_MS;
@@ -665,6 +669,7 @@ void members_tick(struct node *n)
 		return; /* a server alone, which no configuration names: its log is its own, and needs no list */
 	bool first = n->now.members_index == 0;
 	if (put_folders(n, &now) || first || list_needs_completion(&now) ||
+		(n->level >= MEMBER_CLIENTS_LEVEL && state_shows_partial_addresses(n->state)) ||
 		(!files_follow(n, &now) && give_vote(n, &now)))
 		(void)list_propose(n->raft, &now); /* whatever hinders it, the next tick tries again */
 }
