@@ -80,7 +80,7 @@ size_t block_put(struct history *h, struct block_writer *w, int64_t id)
 	disk_history_block_store(head, &w->head);
 	disk_history_block_folds_store(head + DISK_HISTORY_BLOCK_BYTES, &w->folds);
 	if (w->has_short_records)
-		file_require_format(h->file, DISK_HISTORY_FORMAT);
+		file_require_format(h->file, DISK_HISTORY_SHORT_FORMAT);
 	else if (has_folds)
 		file_require_format(h->file, DISK_HISTORY_FOLDS_FORMAT);
 	file_put(h->file, TABLE_BLOCKS, id,

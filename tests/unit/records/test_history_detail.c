@@ -297,7 +297,7 @@ TEST(test_the_format_rises_only_with_the_level)
 	ck_assert_int_eq(format_after_restart(), 1);
 	rig.level++;
 	rig_set(&rig, "/busy", S("after"));
-	ck_assert_int_eq(format_after_restart(), DISK_HISTORY_FORMAT);
+	ck_assert_int_eq(format_after_restart(), DISK_HISTORY_SHORT_FORMAT);
 	ck_assert_str_eq(tree("/", before, 0), "/app=old /busy=before ");
 }
 
