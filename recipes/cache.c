@@ -6,7 +6,9 @@
  *     thread without
  * C3  a new reading of everything (round) leaves what it did not meet to be removed at its end
  * C4  a node that cannot be read is kept as a placeholder, with nothing below it. No watch reports a new ACL, so
- *     placeholders are read again with a backoff */
+ *     placeholders are read again with a backoff
+ * C5  data is asked for when its size is known, or when nothing else is on its way. So the replies ahead of a ping are
+ *     bounded in bytes, and loading cannot cost the session. The queue keeps parents ahead of their children */
 #include "recipes/cache_int.h"
 
 #include <stdlib.h>
@@ -14,12 +16,16 @@
 
 #define READS_MAX 512u /* on their way at a time */
 #define RECHECK_MAX_MS 60000 /* C4: many nodes may be closed for good */
+/* C5: for each millisecond of the lease. At 8 Mbit/s, so much data takes a sixteenth of it. */
+#define BYTES_PER_LEASE_MS 64u
 
 /* A node that is to be read: with its children, or (after an event) alone. */
 struct reading {
 	struct pando_cache *cache;
 	struct reading *next;
 	bool deep; /* part of a round */
+	bool is_sized;
+	size_t bytes; /* of its data, if is_sized */
 	char path[];
 };
 
@@ -30,6 +36,7 @@ struct pando_cache {
 	struct pando_watch *watch;
 	struct reading *first, *last; /* that wait for room */
 	size_t left;                  /* readings of this round that are not over */
+	size_t bytes;                 /* of the readings on their way */
 	unsigned round;
 	struct cached_set set;
 	size_t placeholders; /* C4 */
@@ -141,31 +148,24 @@ static void put_placeholder(struct pando_cache *k, const char *path, int refusal
 
 static void read_more(struct pando_cache *k);
 
-/* One of the path, without a place in the list. NULL: no memory. */
-static struct reading *reading_new(struct pando_cache *k, const char *path, bool deep)
+/* NULL without memory, and then the cache has failed. */
+static struct reading *want(struct pando_cache *k, const char *path, bool deep)
 {
 	size_t size = strlen(path) + 1;
 	struct reading *r = malloc(sizeof *r + size);
-	if (r != NULL) {
-		*r = (struct reading){ .cache = k, .deep = deep };
-		memcpy(r->path, path, size);
-	}
-	return r;
-}
-
-static void want(struct pando_cache *k, const char *path, bool deep)
-{
-	struct reading *r = reading_new(k, path, deep);
 	if (r == NULL) {
 		rc_object_fail(&k->object, PANDO_NO_MEMORY);
-		return;
+		return NULL;
 	}
+	*r = (struct reading){ .cache = k, .deep = deep };
+	memcpy(r->path, path, size);
 	k->left += deep;
 	if (k->first == NULL)
 		k->first = r;
 	else
 		k->last->next = r;
 	k->last = r;
+	return r;
 }
 
 static void want_child(struct pando_cache *k, const char *dir, const char *name)
@@ -192,14 +192,6 @@ static bool was_read(struct reading *r, const struct pando_reply *reply)
 	return reply->result == PANDO_OK;
 }
 
-static void take_names(struct reading *r, const struct pando_reply *reply)
-{
-	if (!was_read(r, reply))
-		return;
-	for (size_t i = 0; i < reply->names_count && r->cache->object.running; i++)
-		want_child(r->cache, r->path, reply->names[i]);
-}
-
 static void take_data(struct reading *r, const struct pando_reply *reply)
 {
 	struct pando_cache *k = r->cache;
@@ -215,11 +207,28 @@ static void take_data(struct reading *r, const struct pando_reply *reply)
 		put(k, r->path, reply);
 }
 
+/* The node's Stat, and in a round its children. */
+static void take_names(struct reading *r, const struct pando_reply *reply)
+{
+	if (reply->result != PANDO_OK) {
+		take_data(r, reply);
+		return;
+	}
+	struct reading *data = want(r->cache, r->path, r->deep);
+	if (data == NULL)
+		return;
+	data->is_sized = true;
+	data->bytes = (size_t)reply->stat->data_length;
+	for (size_t i = 0; i < reply->names_count && r->cache->object.running; i++)
+		want_child(r->cache, r->path, reply->names[i]);
+}
+
 static void answered(struct reading *r, const struct pando_reply *reply,
 	void (*take)(struct reading *r, const struct pando_reply *reply))
 {
 	struct pando_cache *k = r->cache;
 	RC_HOLD(&k->object.refs);
+	k->bytes -= r->bytes;
 	if (rc_object_answered(&k->object, reply)) {
 		take(r, reply);
 		if (k->object.running && r->deep && --k->left == 0) {
@@ -242,40 +251,35 @@ static void data_seen(struct pando *c, const struct pando_reply *reply, void *ar
 	answered(arg, reply, take_data);
 }
 
-static bool sent(struct pando_cache *k, struct reading *r, int result)
+static int send_reading(struct pando_cache *k, struct reading *r)
 {
-	if (rc_object_sent(&k->object, result))
-		return true;
-	free(r);
-	return false;
+	struct pando *c = k->object.client;
+	bool is_alone = !r->deep && k->object.calls.waiting == 0 && k->first == NULL;
+	if (r->is_sized || is_alone) /* C5 */
+		return pando_get_async(c, r->path, NULL, PANDO_FOREVER, data_seen, r);
+	if (r->deep)
+		return pando_children_async(c, r->path, NULL, PANDO_FOREVER, names_seen, r);
+	return pando_exists_async(c, r->path, NULL, PANDO_FOREVER, names_seen, r);
+}
+
+/* C5 */
+static bool has_room(const struct pando_cache *k)
+{
+	int grace_ms = pando_session_grace(k->object.client);
+	size_t lease_ms = (size_t)(grace_ms > 0 ? grace_ms : pando_session_timeout(k->object.client));
+	return k->object.calls.waiting < READS_MAX && k->bytes <= lease_ms * BYTES_PER_LEASE_MS;
 }
 
 static void read_more(struct pando_cache *k)
 {
-	while (k->first != NULL && k->object.calls.waiting < READS_MAX && k->object.running) {
+	while (k->first != NULL && k->object.running && has_room(k)) {
 		struct reading *r = k->first;
 		k->first = r->next;
-		struct reading *names = NULL;
-		if (r->deep) {
-			/* the second request has a reading of its own */
-			names = reading_new(k, r->path, true);
-			if (names == NULL) {
-				free(r);
-				rc_object_fail(&k->object, PANDO_NO_MEMORY);
-				return;
-			}
-			k->left++;
-		}
-		if (!sent(k, r,
-			    pando_get_async(k->object.client, r->path, NULL, PANDO_FOREVER,
-				    data_seen, r))) {
-			free(names);
+		if (!rc_object_sent(&k->object, send_reading(k, r))) {
+			free(r);
 			return;
 		}
-		if (names != NULL && !sent(k, names,
-					     pando_children_async(k->object.client, names->path,
-						     NULL, PANDO_FOREVER, names_seen, names)))
-			return;
+		k->bytes += r->bytes;
 	}
 }
 

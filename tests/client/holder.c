@@ -1,9 +1,11 @@
 /* holder SERVERS SESSION_MS [ITEMS]: asks for the lock /l, and prints each event with the time and the server. It also
- * asks for so many other locks at once, and prints ALL when it has them. */
+ * asks for so many other locks at once, and prints ALL when it has them. If ITEMS is a path, it caches that
+ * instead, and prints ALL when the cache is ready. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include <pando/cache.h>
 #include <pando/grant.h>
 
 static void print_event(struct pando_grant *lock, enum pando_grant_event event, void *client)
@@ -36,6 +38,10 @@ int main(int argc, char **argv)
 	struct pando_grant *lock = pando_lock_new(c, "/l", &options);
 	if (lock == NULL || pando_grant_ask(lock) != PANDO_OK)
 		return 1;
+	if (argc > 3 && argv[3][0] == '/' &&
+		pando_cache_wait(pando_cache_new(c, argv[3], NULL, NULL), PANDO_FOREVER) ==
+			PANDO_OK)
+		dprintf(STDOUT_FILENO, "ALL\n");
 	items = argc > 3 ? strtol(argv[3], NULL, 10) : 0;
 	options.fn = count_item;
 	for (long i = 0; i < items; i++) {

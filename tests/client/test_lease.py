@@ -69,6 +69,27 @@ def many_locks(t: Runner, holder: str) -> None:
         t.eq(events(leader), ["TAKEN", "ALL"], "the events")
 
 
+class Slow(Proxy):
+    """Passes replies at 16 Mbit/s."""
+
+    def _to_client(self, server: socket.socket, client: socket.socket) -> None:
+        with contextlib.suppress(OSError):
+            while data := server.recv(65536):
+                client.sendall(data)
+                threading.Event().wait(len(data) / 2e6)
+
+
+def large_cache(t: Runner, holder: str) -> None:
+    """The small values come first, so that the link seems fast."""
+    with t.server() as server, server.client() as client, Slow(server.address) as proxy:
+        client.must("multi", [("create", path) for path in ("/c", *("/c/%d" % i for i in range(1000)))])
+        for i in range(300):
+            client.must("create", "/c/0/%d" % i, bytes(100000))
+        with Program(holder, proxy.hosts, "6000", "/c") as leader:
+            wait_until(lambda: {"ALL", "LOST"} & set(events(leader)), "the cache", 120, pause=0.2)
+            t.eq(events(leader), ["TAKEN", "ALL"], "the events")
+
+
 def time_of(holder: Program, event: str) -> int:
     return int(holder.line(event).split()[1])
 
@@ -106,6 +127,7 @@ def main() -> None:
         runner.run("a holder at a cut-off follower is told before the next one", cut_off_follower, options.holder)
     else:
         runner.run("a holder whose requests stall while events arrive is told", stalled_requests, options.holder)
+    runner.run("a leader loads 30 MB through a slow link, and still leads", large_cache, options.holder)
     runner.finish()
 
 
