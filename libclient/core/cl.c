@@ -90,7 +90,7 @@ const struct cl_config *cl_config(const struct cl *cl) { return &cl->config; }
 void cl_start(struct cl *cl, int64_t now_ms)
 {
 	ASSERT(cl->phase == CL_IDLE);
-	cl->now_ms = now_ms;
+	cl->now_ms = cl->unconnected_since_ms = now_ms;
 	session_connect(cl);
 }
 
@@ -289,7 +289,7 @@ static struct cl_request *next_to_send(struct cl *cl)
 	struct cl_request *r = rt_list_entry(cl->waiting.next, struct cl_request, in);
 	bool full = cl->extended && r->flags & REQUEST_WRITE && cl->numbered >= WIRE_UNANSWERED_MAX;
 	bool wait = is_doubtful(cl, r) && !rt_list_empty(&cl->sent);
-	return full || wait || !send_window_is_open(cl) ? NULL : r;
+	return full || wait || !send_window_is_open(cl, r) ? NULL : r;
 }
 
 static int32_t next_xid(struct cl *cl) { return cl->xid = cl->xid < INT32_MAX ? cl->xid + 1 : 1; }

@@ -71,6 +71,8 @@ enum {
 	REQUEST_ACCEPTED = 128, /* an identity that a server has accepted */
 };
 
+enum window_kind { WINDOW_REQUESTS, WINDOW_REPLIES, WINDOWS };
+
 struct cl_request {
 	struct rt_list in; /* the list that it stands in */
 	struct cl_due due;
@@ -81,7 +83,7 @@ struct cl_request {
 	unsigned needs;  /* bits of enum pando_feature; never sent to a server without them */
 	int64_t sent_ms; /* when it was sent last */
 	uint64_t end_at; /* its last byte among all of the connection */
-	int64_t window_at; /* what cl_window.sent was before it */
+	int64_t window_at[WINDOWS]; /* what cl_window.sent was before it */
 	uint64_t serial; /* in the order in which requests were submitted */
 	struct pando_watch *watch;
 	struct cl_spot *spot;     /* what the watch is to be set on, once this was submitted */
@@ -299,6 +301,7 @@ struct cl_lease {
 	int32_t grace_ms;  /* in force with this server, or the last one; 0 for none */
 	bool announced;    /* a ping on this connection has carried it */
 	bool leaving;      /* the last ping takes it back */
+	bool fell_silent;  /* the last server did, and no other has answered yet */
 	uint8_t doublings; /* of the patience with a silent server */
 	/* The rounds of syncs at a ZooKeeper; see cl_lease.c. */
 	int32_t sync_xid;     /* of the one that is out, or 0 */
@@ -307,7 +310,7 @@ struct cl_lease {
 	int64_t round_due_ms; /* of the next */
 };
 
-/* Counted in units: one for each request, and more for a large one. */
+/* One of the two send windows; see cl_window.c. */
 struct cl_window {
 	int64_t sent;
 	int64_t since_ms, answered_then; /* the beginning of this period */
@@ -334,6 +337,9 @@ struct cl {
 	uint32_t sessions_ended; /* since a request other than a login was last answered */
 	int64_t pause_until_ms;
 	int64_t phase_until_ms; /* opening and shaking take that long at most */
+	int64_t attempt_since_ms;
+	int64_t unconnected_since_ms;
+	int64_t opening_ms; /* that the last connection took to open, which measures the link */
 
 	/* the session */
 	int64_t session_id;
@@ -376,7 +382,7 @@ struct cl {
 	bool sent_away; /* it closes the connection, because of one that it does not know */
 	struct cl_login login;
 	struct cl_command command;
-	struct cl_window window;
+	struct cl_window windows[WINDOWS];
 	struct cl_in in;
 	struct cl_out out;
 
@@ -438,10 +444,10 @@ bool lease_ping_body(struct cl *cl, struct wire_ping_request *ret);
 /* The client closes, and the session is to stay: a last ping cancels the grace period. */
 void lease_leave(struct cl *cl);
 
-/* cl_window.c: a handshake has been answered; a request is being sent; whether another may follow. */
+/* cl_window.c: a handshake has been answered; a request is being sent; whether that one may follow. */
 void send_window_begin(struct cl *cl);
 void send_window_enter(struct cl *cl, struct cl_request *r);
-bool send_window_is_open(struct cl *cl);
+bool send_window_is_open(struct cl *cl, const struct cl_request *r);
 
 /* A Stat as the caller gets it. */
 void reply_stat(const struct cl *cl, const struct wire_stat *s, struct pando_stat *ret);

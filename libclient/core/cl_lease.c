@@ -97,7 +97,7 @@ void lease_begin(struct cl *cl, bool same_session)
 {
 	bool usable = (cl->features & PANDO_GRACE) != 0 && cl->config.grace_ms < cl->timeout_ms;
 	__atomic_store_n(&cl->lease.grace_ms, usable ? cl->config.grace_ms : 0, __ATOMIC_RELAXED);
-	cl->lease.announced = false;
+	cl->lease.announced = cl->lease.fell_silent = false;
 	/* What is left of the lease stays, unless this server has granted a shorter timeout than the last. */
 	int32_t most_ms = (same_session ? cl->timeout_ms : lease_length_ms(cl));
 	if (cl->until_ms > cl->spoke_ms + most_ms)
@@ -139,6 +139,7 @@ int64_t lease_give_up_ms(const struct cl *cl)
 
 void lease_gave_up(struct cl *cl)
 {
+	cl->lease.fell_silent = true;
 	if (cl->lease.doublings < DOUBLINGS_MAX)
 		cl->lease.doublings++;
 }

@@ -26,10 +26,24 @@ static int64_t backoff_ms(struct cl *cl, uint32_t rounds)
 	return ms / 2 + (int64_t)rt_rand_below(&cl->rand, (uint64_t)ms / 2 + 1);
 }
 
+static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
+static int64_t most(int64_t a, int64_t b) { return a > b ? a : b; }
+
+/* Too few addresses for an ensemble. They may be a load balancer's, where each attempt draws a server. */
+static bool may_be_balanced(const struct cl *cl) { return cl->config.servers < 3; }
+
+/* The server that has fallen silent may be drawn again and again, so the rest of the lease must do for many draws. */
+static bool must_redraw(const struct cl *cl)
+{
+	return may_be_balanced(cl) && cl->lease.fell_silent && cl->until_ms > cl->now_ms;
+}
+
 static void attempt_next(struct cl *cl)
 {
 	bool all_failed = cl->failures > cl->config.servers;
 	int64_t pause = all_failed ? backoff_ms(cl, cl->failures / cl->config.servers) : 0;
+	if (must_redraw(cl))
+		pause = least(pause, most(cl->phase_until_ms - cl->now_ms, 0));
 	cl->failures++;
 	cl->phase = CL_PAUSE;
 	cl->pause_until_ms = cl->now_ms + pause;
@@ -43,8 +57,6 @@ void session_shuffle(struct cl *cl)
 		cl->order[at] = i;
 	}
 }
-
-static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
 
 /* The time for one attempt. The servers share each deadline, so that silent ones leave time for the
  * others. It grows with every round in which nobody was that quick. */
@@ -63,6 +75,19 @@ static int64_t attempt_ms(const struct cl *cl)
 	return least(lease_limit_handshake_ms(cl, ms), MAX_MS);
 }
 
+/* Behind a balancer, attempts begin short and grow with the time that they have taken together. So there are many, and
+ * a slow server still gets its time. */
+static void set_attempt_deadline(struct cl *cl)
+{
+	enum { REDRAW_MIN_MS = 200, OPENING_MIN_MS = 1000 };
+	int64_t ms = attempt_ms(cl), spent_ms = cl->attempt_since_ms - cl->unconnected_since_ms;
+	if (must_redraw(cl))
+		ms = least(ms, most(REDRAW_MIN_MS + 3 * cl->opening_ms, spent_ms / 4));
+	else if (may_be_balanced(cl) && cl->phase == CL_OPENING)
+		ms = least(ms, most(OPENING_MIN_MS + cl->opening_ms, spent_ms));
+	cl->phase_until_ms = cl->attempt_since_ms + ms;
+}
+
 void session_connect(struct cl *cl)
 {
 	cl->link.id++;
@@ -71,7 +96,8 @@ void session_connect(struct cl *cl)
 	cl->link.server = cl->order[cl->order_at];
 	cl->order_at = (cl->order_at + 1) % cl->config.servers;
 	cl->phase = CL_OPENING;
-	cl->phase_until_ms = cl->now_ms + attempt_ms(cl);
+	cl->attempt_since_ms = cl->now_ms;
+	set_attempt_deadline(cl);
 }
 
 void cl_set_servers(struct cl *cl, uint32_t count, uint32_t current, int64_t now_ms)
@@ -88,8 +114,10 @@ void cl_set_servers(struct cl *cl, uint32_t count, uint32_t current, int64_t now
 	for (uint32_t i = 0; i < count; i++)
 		if (order[i] == current)
 			cl->order_at = (i + 1) % count; /* all others come first */
-	if (cl->phase == CL_OPENING)
-		cl->phase_until_ms = now_ms + attempt_ms(cl);
+	if (cl->phase == CL_OPENING) {
+		cl->attempt_since_ms = now_ms;
+		set_attempt_deadline(cl);
+	}
 }
 
 void cl_opened(struct cl *cl, int64_t now_ms)
@@ -98,6 +126,9 @@ void cl_opened(struct cl *cl, int64_t now_ms)
 	if (cl->phase != CL_OPENING)
 		return;
 	cl->phase = CL_SHAKING;
+	cl->opening_ms = now_ms - cl->attempt_since_ms;
+	if (may_be_balanced(cl))
+		set_attempt_deadline(cl);
 	cl->spoke_ms = cl->heard_ms = now_ms;
 	/* a session that only a read-only server has seen means nothing to others */
 	bool attach = cl->session_id != 0 && cl->writable_once;
@@ -185,8 +216,10 @@ void session_lost(struct cl *cl, const char *why)
 	keep_identities(cl);
 	drop_all(cl, &cl->first);
 	drop_all(cl, &cl->sent_watch);
-	if (live)
+	if (live) {
 		watch_link_lost(cl);
+		cl->unconnected_since_ms = cl->now_ms;
+	}
 	struct rt_list again;
 	rt_list_init(&again);
 	rt_list_move(&again, &cl->later);

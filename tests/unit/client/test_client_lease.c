@@ -100,6 +100,36 @@ TEST(test_a_read_only_server_does_not_renew_the_session_of_an_ensemble)
 	ck_assert_int_eq(left_ms(), TIMEOUT - 1000);
 }
 
+TEST(test_one_address_is_drawn_many_times_before_a_job_has_to_stop)
+{
+	peer_accept(p, 7, 0);
+	cl_set_servers(p->cl, 1, 0, p->now_ms);
+	while (cl_state(p->cl) == PANDO_STATE_CONNECTED)
+		peer_advance(p, 10);
+	unsigned attempts = 0;
+	for (uint32_t last = 0; left_ms() > TIMEOUT / 6; peer_advance(p, 1)) {
+		struct cl_link link = cl_link(p->cl);
+		attempts += link.wanted && link.id != last;
+		last = link.id;
+	}
+	ck_assert_uint_ge(attempts, 6);
+}
+
+TEST(test_a_burst_of_reads_begins_with_a_few)
+{
+	peer_accept(p, 7, 0);
+	for (int i = 0; i < 300; i++) {
+		struct cl_request *r;
+		ck_assert_int_eq(cl_make_read(cl_config(p->cl), CL_GET, "/a", NULL, &r), 0);
+		cl_request_set(r, PANDO_FOREVER, NULL, NULL);
+		ck_assert_int_eq(cl_submit(p->cl, r, false, p->now_ms), 0);
+	}
+	for (int i = 0; i < 10; i++)
+		peer_expect(p, WIRE_OP_GET_DATA);
+	peer_advance(p, TIMEOUT / 3);
+	peer_expect(p, WIRE_OP_PING);
+}
+
 TEST(test_every_new_address_gets_its_turn_within_the_lease)
 {
 	enum { COUNT = 6, CURRENT = 2 };
