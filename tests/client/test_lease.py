@@ -90,6 +90,17 @@ def large_cache(t: Runner, holder: str) -> None:
             t.eq(events(leader), ["TAKEN", "ALL"], "the events")
 
 
+def long_pipeline(t: Runner) -> None:
+    """Like kazoo, it sends no ping while replies arrive."""
+    with t.server() as server, server.client() as observer, server.client(timeout=4000) as reader:
+        reader.must("create", "/leader", bytes(100000), flags=zkwire.EPHEMERAL)
+        reader.send_bytes(reader.encode("get", "/leader") * 2000)
+        with server.client(timeout=7000) as idle:
+            idle.must("create", "/idle", flags=zkwire.EPHEMERAL)
+            wait_until(lambda: reader.recv_frame() and observer.err("exists", "/idle"), "a timeout", pause=0.02)
+        t.eq(observer.err("exists", "/leader"), 0, "its node")
+
+
 def time_of(holder: Program, event: str) -> int:
     return int(holder.line(event).split()[1])
 
@@ -127,6 +138,7 @@ def main() -> None:
         runner.run("a holder at a cut-off follower is told before the next one", cut_off_follower, options.holder)
     else:
         runner.run("a holder whose requests stall while events arrive is told", stalled_requests, options.holder)
+        runner.run("a client that is still reading its replies keeps its session", long_pipeline)
     runner.run("a leader loads 30 MB through a slow link, and still leads", large_cache, options.holder)
     runner.finish()
 

@@ -396,6 +396,9 @@ void srv_output_sent(struct srv *s, struct srv_conn *c, size_t bytes)
 {
 	ASSERT(bytes <= conn_output_bytes(c));
 	bool paused = conn_output_bytes(c) > s->config.unread_bytes;
+	/* Some clients do not ping while replies arrive, so taking them is their only sign of life. */
+	if (paused && bytes > 0 && frame_waits(c))
+		c->heard_ms = s->now_ms;
 	c->out_at += bytes;
 	if (c->out_at == c->out.len) {
 		c->out_at = 0;
