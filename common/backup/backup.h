@@ -22,6 +22,8 @@ enum { BACKUP_KEY_BYTES_MIN = 32 };
 /* Reads a key file, as secret_read does. Of ASCII text, a byte order mark and the white space around it are dropped;
  * any other file counts byte for byte. PANDO_EINVAL if fewer than BACKUP_KEY_BYTES_MIN are left. */
 int backup_key_read(const char *path, const char *what, struct secret *ret, struct rt_err *ret_err);
+/* A number that tells keys apart without revealing them; never 0, unless OpenSSL fails. */
+uint32_t backup_key_id(const struct secret *key);
 
 /* ---- reading ---- */
 

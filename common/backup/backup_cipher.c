@@ -64,6 +64,16 @@ static bool derive(const struct secret *key, const struct backup_header *h, stru
 	return ok;
 }
 
+/* The key check of a file whose salt is all zeros. */
+uint32_t backup_key_id(const struct secret *key)
+{
+	static const struct backup_header unsalted;
+	struct backup_cipher c = { 0 };
+	uint32_t id = derive(key, &unsalted, &c) ? rt_load32(c.derived + AES_KEY_BYTES) | 1 : 0;
+	OPENSSL_cleanse(&c, sizeof c);
+	return id;
+}
+
 static int cipher_new(const struct secret *key, const struct backup_header *header,
 	struct backup_cipher **ret, struct rt_err *ret_err)
 {

@@ -122,6 +122,21 @@ static void reason(const struct metric_input *in, struct metric_value *ret)
 		standing_put_reason(in->status, ret->text);
 }
 
+/* In brackets, so that a collector never takes a single id for a number. */
+static void voter_ids(const struct metric_input *in, struct metric_value *ret)
+{
+	ret->absent = true;
+	for (uint32_t i = 0; i < in->status->member_count; i++) {
+		const struct node_member *m = &in->status->members[i];
+		if (!m->votes || in->status->role == NODE_ALONE)
+			continue;
+		rt_buf_fmt(ret->text, "%s%u", ret->absent ? "[" : ",", m->server_id);
+		ret->absent = false;
+	}
+	if (!ret->absent)
+		rt_buf_char(ret->text, ']');
+}
+
 static void lines_wait(const struct metric_input *in, struct metric_value *ret)
 {
 	ret->absent = in->status->lines.wait == NODE_LINES_NO_WAIT;
@@ -299,6 +314,7 @@ static const struct metric metrics[] = {
 	{ "zk_pando_lines_differ", "pando_server_lines_differ",
 		"1 if the configured server lines differ from the member list.", 0, FN(lines_differ) },
 	{ "zk_pando_member_N_lines_differ", MNTR_ONLY, EACH, FN(member_lines_differ) },
+	{ "zk_pando_voters", MNTR_ONLY, METRIC_TEXT, FN(voter_ids) },
 	{ "zk_pando_lines_wait", MNTR_ONLY, METRIC_TEXT, FN(lines_wait) },
 	{ "zk_pando_member_N_state", MNTR_ONLY, EACH | METRIC_TEXT, FN(member_state) },
 	{ "zk_pando_member_N_state_code", "pando_member_state",
@@ -486,6 +502,7 @@ static const struct metric metrics[] = {
 		"Backups that were begun and not completed.", 0, RUN(backup_failures) },
 	{ "zk_pando_backup_command_failed", "pando_backup_command_failed",
 		"1 if the last run of backupCommand failed.", 0, RUN(backup_command_failed) },
+	{ "zk_pando_backup_key_id", MNTR_ONLY, 0, RUN(backup_key_id) },
 	{ "zk_pando_backup_age_ms", "pando_backup_age_seconds",
 		"Age of the last backup that this server completed.", MS, FN(backup_age_ms) },
 	{ "zk_pando_history_enabled", "pando_history_enabled", "1 if this server keeps a history.",

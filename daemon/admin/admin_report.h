@@ -24,7 +24,7 @@ struct admin_counters {
 	uint64_t late_handshakes, late_replies, connections_refused;
 	uint64_t client_bytes, client_limit_bytes, session_limit;
 	uint64_t slow_fsyncs, slow_turns, slow_applies, slow_locks;
-	uint64_t backups, backup_failures, backup_age_ms, backup_command_failed;
+	uint64_t backups, backup_failures, backup_age_ms, backup_command_failed, backup_key_id;
 	uint64_t history_gap_age_ms;
 	bool has_backup; /* else there is no age */
 	struct tls_stats client_tls, peer_tls;

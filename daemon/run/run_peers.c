@@ -190,6 +190,12 @@ static bool answers(void *arg, uint32_t id)
 	return pr_status(((struct run *)arg)->pr, id, &st) && st.answers;
 }
 
+static bool rejects(void *arg, uint32_t id)
+{
+	struct pr_status st;
+	return pr_status(((struct run *)arg)->pr, id, &st) && st.rejects;
+}
+
 /* As after a kill: the server has neither voted nor served anybody. */
 static void restart(void *arg)
 {
@@ -277,7 +283,7 @@ int peers_begin(struct run *r, struct rt_err *ret_err)
 	if (r->pr == NULL)
 		return 0;
 	struct admit_hooks hooks = { r, hello, dial, hang_up, connected, answers, restart,
-		core_step, redial };
+		core_step, redial, rejects };
 	start_admit(&r->data, &hooks, &r->admit);
 	return r->data.needs_ensemble ? meet(r, ret_err) : 0;
 }

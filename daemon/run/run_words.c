@@ -39,6 +39,7 @@ static void fill_counters(struct run *r, struct admin_counters *ret)
 		.backups = atomic_load(&r->data.gauges.backups),
 		.backup_failures = atomic_load(&r->data.gauges.backup_failures),
 		.backup_command_failed = backup_thread_command_failed(r->backups),
+		.backup_key_id = backup_thread_key_id(r->backups),
 	};
 	audit_thread_stats(r->audit, &ret->audit);
 	ret->history = history_thread_stats(r->history);

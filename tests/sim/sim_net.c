@@ -425,7 +425,7 @@ static void hook_step(void *arg, const struct node_event *ev)
 struct admit_hooks net_hooks(struct sim_server *s)
 {
 	return (struct admit_hooks){ s, hook_hello, hook_dial, hook_hang_up, hook_connected,
-		hook_answers, hook_restart, hook_step, hook_redial };
+		hook_answers, hook_restart, hook_step, hook_redial, NULL };
 }
 
 void net_server_down(struct sim_server *s)

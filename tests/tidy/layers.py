@@ -124,7 +124,8 @@ LAYERS = {
     "recipes/": (["common/", "pando/"], ANY_SYSTEM),
     "tools/config_file/": (FLOOR + ["tools/pando/cli/text.h"], ANY_SYSTEM),
     "tools/": (
-        FLOOR + ["tools/pando/", "tools/config_file/config_file.h", "pando/", "libclient/tls/", "config.h", KEYS],
+        FLOOR + ["tools/pando/", "tools/config_file/config_file.h", "pando/", "libclient/tls/", "config.h", KEYS,
+                 "tools/setup_scripts.h"],
         ANY_SYSTEM,
     ),
 }

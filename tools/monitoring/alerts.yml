@@ -100,10 +100,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
       - alert: PandoCertificateExpiring
-        expr: pando_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: pando_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} expires within 14 days."
+          summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} expires within 30 days."
       - alert: PandoCaExpiring
         expr: pando_tls_ca_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

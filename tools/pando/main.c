@@ -9,6 +9,7 @@
 #include "schema/runtime/rt_assert.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/app.h"
+#include "tools/pando/cli/default_servers.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/login_options.h"
 #include "tools/pando/locks/job_helpers.h"
@@ -141,7 +142,7 @@ int main(int argc, char **argv)
 	out_init(&a.err, STDERR_FILENO);
 	a.servers = getenv("PANDO_SERVERS");
 	if (a.servers == NULL || *a.servers == 0)
-		a.servers = "127.0.0.1:2181";
+		a.servers = default_servers;
 	a.auth = getenv("PANDO_AUTH");
 	int used = call_globals(&c, argv + 1, argc - 1);
 	int r = used < 0 ? app_fail(&a, USAGE, "%s", c.error)

@@ -95,8 +95,11 @@ static void check_ensemble_name(
 static void decline_sasl(struct srv *s, struct srv_conn *c, int32_t xid)
 {
 	const struct wire_sasl_response no_token = { 0 };
-	conn_notice(s, c, "SASL login not possible: java.security.auth.login.config is not set", 0,
-		NOTICE_WARN_BARE);
+	conn_notice(s, c,
+		"SASL login not possible: java.security.auth.login.config is not set, and accounts do not "
+		"work with SASL; for Kafka, use `pando cert issue` and `pando access bind`, as in "
+		"docs/operate/security.md",
+		0, NOTICE_WARN_BARE);
 	struct rt_writer w = reply_begin(s, c, xid, 0, ZK_OK, wire_sasl_response_size(&no_token));
 	wire_sasl_response_encode(&w, &no_token);
 }

@@ -12,8 +12,7 @@
 #define CIPHERS_1_3 "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 #define CHAIN_BYTES_MAX (32 << 10) /* of the other side's certificates */
 #define ANNOUNCED_CAS_MAX 32       /* more names would swell every handshake */
-#define EXPIRY_WARNING_S (UINT64_C(14) * 24 * 3600)
-#define CA_EXPIRY_WARNING_S (UINT64_C(30) * 24 * 3600)
+#define EXPIRY_WARNING_S (UINT64_C(30) * 24 * 3600)
 
 struct loader {
 	const struct tls_settings *settings;
@@ -86,9 +85,8 @@ static void note_expiry(struct tls_expiry *expiry, X509 *certificate)
 	uint64_t from_s = tls_seconds_of(X509_get0_notBefore(certificate));
 	uint64_t until_s = tls_seconds_of(X509_get0_notAfter(certificate));
 	uint64_t tenth_s = until_s > from_s ? (until_s - from_s) / 10 : 0;
-	uint64_t lead_s = X509_check_ca(certificate) != 0 ? CA_EXPIRY_WARNING_S
-			  : tenth_s < EXPIRY_WARNING_S    ? tenth_s
-							  : EXPIRY_WARNING_S;
+	bool short_lived = X509_check_ca(certificate) == 0 && tenth_s < EXPIRY_WARNING_S;
+	uint64_t lead_s = short_lived ? tenth_s : EXPIRY_WARNING_S;
 	tls_keep_earlier(&expiry->warning_s, until_s > lead_s ? until_s - lead_s : until_s);
 	if (until_s == 0 || (expiry->at_s != 0 && expiry->at_s <= until_s))
 		return;

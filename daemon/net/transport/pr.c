@@ -255,6 +255,7 @@ bool pr_status(const struct pr *p, uint32_t id, struct pr_status *ret)
 		return false;
 	*ret = (struct pr_status){
 		.connected = pr_connected(p, id),
+		.rejects = e->rejects,
 		.answers = e->answers || (e->conn != NULL && (e->conn->state == CONN_GREETS ||
 								     e->conn->state == CONN_OPEN)),
 		.queued_bytes = pr_queue_bytes(&e->out),

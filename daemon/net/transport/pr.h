@@ -146,6 +146,8 @@ void pr_wake(struct pr *p);
 struct pr_status {
 	bool connected;
 	bool answers; /* something listens there, though it may not have said who it is yet */
+	/* Since the way to it was last open, it has refused this server's hello, or TLS between the two has failed. */
+	bool rejects;
 	uint64_t queued_bytes;
 	uint64_t sent_bytes, received_bytes; /* since the start */
 	uint64_t connects;

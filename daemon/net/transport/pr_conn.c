@@ -273,6 +273,7 @@ static void take_refusal(struct conn *c, struct rt_slice words)
 	}
 	pr_tell(c->pr, c->peer->id, "server %u at %s rejected this server: %s", (unsigned)c->peer->id,
 		c->address, text);
+	c->peer->rejects = true;
 	conn_failed(c, 0, "it rejected this server");
 }
 
@@ -388,6 +389,9 @@ static void read_once(struct conn *c)
 		return;
 	if (n <= 0) {
 		int error = n < 0 ? errno : 0;
+		/* In TLS 1.3, the alert about a caller's certificate arrives after the handshake. */
+		if (error == EPROTO && c->peer != NULL && c->state == CONN_GREETS)
+			c->peer->rejects = true;
 		conn_failed(c, error, error == EPROTO ? tls_stream_strerror(c->tls, error) : NULL);
 		return;
 	}

@@ -355,6 +355,7 @@ void peer_greeted(struct peer *e, struct rt_slice hello)
 	e->open_at_once = e->at_once;
 	e->at_once = false;
 	e->failing_ms = 0;
+	e->rejects = false;
 	e->connects++;
 	for (unsigned i = 0; i < PR_TOLD; i++)
 		if (p->told[i].peer == e->id)

@@ -81,6 +81,7 @@ struct peer {
 	int64_t open_ms;    /* since when the way is open */
 	bool open_at_once;  /* it was opened by an attempt at once */
 	int64_t failing_ms; /* since when attempts fail; 0 for not */
+	bool rejects;       /* see struct pr_status */
 	bool answers;       /* the last attempt to connect succeeded, whatever came of it */
 	bool told_away;     /* that it cannot be reached */
 	struct rt_err reason;

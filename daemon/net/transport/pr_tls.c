@@ -118,6 +118,7 @@ static void dialled_is_secure(struct conn *c)
 	struct peer *e = c->peer;
 	if (tls_context_verifies_names(c->pr->config.tls.context) && !names_one_of(c, e->where)) {
 		refuse_name(c, e->id, e->place, &e->reason);
+		e->rejects = true;
 		pr_tell(c->pr, e->id, "rejected server %u at %s: %s", (unsigned)e->id, c->address,
 			e->reason.text);
 		peer_broke(e, 0);
@@ -140,6 +141,7 @@ static void handshake_refused(struct conn *c, const struct tls_refusal *refusal)
 		return;
 	}
 	struct peer *e = c->peer;
+	e->rejects |= refusal->failure != TLS_FAIL_ABORTED;
 	/* A server that restarts causes this too, so it is told only if the server stays unreachable. */
 	if (refusal->failure != TLS_FAIL_ABORTED)
 		pr_tell(p, e->id, "TLS handshake with server %u at %s failed: %s", (unsigned)e->id,

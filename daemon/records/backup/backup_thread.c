@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <sched.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,6 +17,7 @@
 
 #define RETRY_MS 60000       /* after a failure, unless the interval is shorter */
 #define SERVING_POLL_MS 1000 /* while a backup is due and this server does not serve */
+#define KEY_POLL_MS 2000
 
 struct backup_thread {
 	struct backup_thread_options server;
@@ -27,6 +29,7 @@ struct backup_thread {
 	struct rt_buf newest;   /* the path of the newest backup, with a NUL; empty: none */
 	int64_t command_due_ms; /* INT64_MAX: backupCommand has nothing to do */
 	atomic_bool command_failed;
+	_Atomic uint32_t key_id;
 };
 
 /* ---- one periodic backup ---- */
@@ -163,6 +166,49 @@ static int take_backup(struct backup_thread *p, struct rt_err *ret_err)
 	return rc;
 }
 
+/* ---- the key ---- */
+
+/* Logs it if so. */
+static bool newest_needs_another_key(const struct backup_thread *p)
+{
+	const char *path = (const char *)p->newest.p;
+	FILE *in = p->newest.len > 0 && p->key.p != NULL ? fopen(path, "rbe") : NULL;
+	if (in == NULL)
+		return false;
+	struct backup_reader *reader = NULL;
+	struct rt_err err;
+	bool differs = backup_reader_open(in, path, &p->key, &reader, &err) == PANDO_EACCES;
+	backup_reader_free(reader);
+	(void)fclose(in);
+	if (differs)
+		say(RUN_CONF_WARN,
+			"the key in backupKeyFile does not open %s; taking a new backup; keep the previous "
+			"key for the older ones",
+			path);
+	return differs;
+}
+
+/* Returns whether the file has another key now. A pipe cannot be read twice. */
+static bool reload_key(struct backup_thread *p)
+{
+	const char *path = p->server.conf->backup_key_file;
+	struct secret key = { 0 };
+	struct rt_err err;
+	struct stat st;
+	if (path == NULL || (stat(path, &st) == 0 && S_ISFIFO(st.st_mode)))
+		return false;
+	if (backup_key_read(path, "backupKeyFile", &key, &err) != 0) {
+		if (atomic_exchange(&p->key_id, 0) != 0)
+			say(RUN_CONF_ERROR, "backups use a key that is no longer in its file: %s",
+				err.text);
+		return false;
+	}
+	secret_done(&p->key);
+	p->key = key;
+	uint32_t id = backup_key_id(&key);
+	return atomic_exchange(&p->key_id, id) != id;
+}
+
 /* ---- the schedule ---- */
 
 /* A restart neither takes an extra backup, which would rotate a useful one away, nor postpones the next. */
@@ -172,7 +218,7 @@ static int64_t first_due_ms(struct backup_thread *p)
 	struct backup_origin series = own_series(server);
 	int64_t newest_ms = backup_series_newest_ms(server->conf->backup_dir, &series, &p->newest);
 	int64_t age_ms = run_wall_ms() - newest_ms;
-	if (newest_ms == 0 || age_ms < 0)
+	if (newest_ms == 0 || age_ms < 0 || newest_needs_another_key(p))
 		return 0;
 	atomic_store(&server->data->gauges.backup_wall_ms, newest_ms);
 	return run_now_ms() + server->conf->backup_interval_ms - age_ms;
@@ -225,13 +271,15 @@ static void *backup_main(void *arg)
 	/* as the store thread: waking up must not push a client's thread aside */
 	(void)pthread_setschedparam(pthread_self(), SCHED_BATCH, &(struct sched_param){ 0 });
 	for (int64_t due_ms = first_due_ms(p); !atomic_load(&p->stopping);) {
+		if (reload_key(p) && newest_needs_another_key(p))
+			due_ms = 0;
+		int64_t wake_ms = MIN(MIN(due_ms, p->command_due_ms), run_now_ms() + KEY_POLL_MS);
 		if (run_now_ms() >= p->command_due_ms)
 			p->command_due_ms = run_command(p);
 		else if (run_now_ms() >= due_ms)
 			due_ms = run_once(p);
 		else
-			rt_free(mail_wait(
-				&p->mail, due_ms < p->command_due_ms ? due_ms : p->command_due_ms));
+			rt_free(mail_wait(&p->mail, wake_ms));
 	}
 	return NULL;
 }
@@ -259,6 +307,7 @@ int backup_thread_open(const struct backup_thread_options *options, struct backu
 	struct backup_thread *p = rt_calloc(1, sizeof *p);
 	p->server = *options;
 	p->key = key;
+	p->key_id = key.p != NULL ? backup_key_id(&key) : 0;
 	p->client = (struct backup_client){ .shard = BACKUP_PERIODIC, .name = "backupDir" };
 	rt_buf_init(&p->newest, SIZE_MAX);
 	mail_init(&p->mail, NULL, NULL);
@@ -280,6 +329,11 @@ void backup_thread_reply(struct backup_thread *p, struct backup_message *m)
 bool backup_thread_command_failed(struct backup_thread *p)
 {
 	return p != NULL && atomic_load(&p->command_failed);
+}
+
+uint32_t backup_thread_key_id(struct backup_thread *p)
+{
+	return p != NULL ? atomic_load(&p->key_id) : 0;
 }
 
 void backup_thread_stop(struct backup_thread *p)

@@ -33,6 +33,8 @@ void backup_thread_start(struct backup_thread *p);
 void backup_thread_reply(struct backup_thread *p, struct backup_message *m);
 /* Whether the last run of backupCommand failed; from any thread. */
 bool backup_thread_command_failed(struct backup_thread *p);
+/* backup_key_id of the key in backupKeyFile; 0 if there is none or the file has become unusable. From any thread. */
+uint32_t backup_thread_key_id(struct backup_thread *p);
 /* Abandons a backup that is under way, and waits for the thread. Before the core ends. */
 void backup_thread_stop(struct backup_thread *p);
 /* After the store thread has ended. */

@@ -4,6 +4,7 @@
 import json
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -30,7 +31,8 @@ def keys(t, prod):
     for host, check in ("admin", "-verify_hostname"), ("ca.key", "-verify_hostname"), ("2001:db8::1", "-verify_ip"):
         files = prod / "hosts" / host
         t.eq(sorted(path.name for path in files.iterdir()),
-             ["backup.key", "ca.crt", "pando.conf", "server.crt", "server.key"], "what a host gets")
+             ["backup.key", "ca.crt", "install", "pando.conf", "server.crt", "server.key", "servers"],
+             "what a host gets")
         verified = subprocess.run(["openssl", "verify", "-show_chain", "-CAfile", "ca.crt", check, host, "server.crt"],
                                   cwd=files, capture_output=True, text=True, check=True)
         t.ok(re.search("depth=0: CN ?= ?server", verified.stdout), "no host is the super user: " + verified.stdout)
@@ -47,7 +49,7 @@ def again(t, prod):
     append(prod / "ensemble.conf", "tickTime=500\\")
     append(prod / "hosts/b/pando.conf", "leaderPriority=1\n")
     text = expect(t, pando("setup", prod, "d"), 0, "--add 'server.4=d:2888:3888'", "4 voters")
-    t.ok("initialize" not in text, "a later host must not bootstrap")
+    t.ok("bootstrap" not in text, "a later host must not bootstrap")
     t.ok(old_keys.items() < contents(prod).items(), "the keys stay")
     for host in "abcd":
         conf = (prod / "hosts" / host / "pando.conf").read_text()
@@ -59,6 +61,41 @@ def again(t, prod):
     hosts = json.loads(expect(t, pando("-o", "json", "setup", prod, "--lifetime", "900"), 0))["hosts"]
     t.eq([host["files"] for host in hosts], ["unchanged", "unchanged", "changed", "unchanged"], "a renewal")
     expect(t, pando("cert", "check", prod / "hosts/c/server.crt", "--ca", prod / "ca.crt", "--valid-for", "800"), 0)
+
+
+def renewal(t, prod):
+    expect(t, pando("setup", prod, "a", "--lifetime", "29"), 0, "admin.crt expires at", "a/server.crt expires at")
+    for name in "server.crt", "server.key":
+        (prod / "hosts/a" / name).unlink()
+    other = prod.parent / "other"
+    for words in (["issue", prod, "kafka", "--lifetime", "1s"], ["init", other], ["issue", other, "x", "--out", prod],
+                  ["issue", prod, "server", "--member", "a,alias", "--out", prod / "hosts/a", "--lifetime", "1s"]):
+        expect(t, pando("cert", *words), 0)
+    pandotest.wait_until(lambda: pando("setup", prod)[0] != 0, "the expiry", pause=0.2)
+    expect(t, pando("setup", prod), 1, "a/server.crt expired at", "kafka.crt expired at", "--renew")
+    kept = contents(prod, "*.key") | contents(prod, "ca.crt") | contents(prod, "x.crt")
+    text = expect(t, pando("setup", prod, "--renew"), 0, "1, changed", "kafka.crt; give it", "x.crt is not renewed")
+    t.ok("expire" not in text and kept.items() < contents(prod).items(), "only our own certificates change: " + text)
+    for name, *more in ["admin"], ["kafka"], ["hosts/a/server", "--member", "a,alias"]:
+        expect(t, pando("cert", "check", prod / f"{name}.crt", "--key", prod / f"{name}.key", "--ca", prod / "ca.crt",
+                        "--valid-for", "360", *more), 0)
+
+
+def moved(t, prod):
+    expect(t, pando("setup", prod, "a"), 0)
+    new = prod.rename(prod.parent / "it's $new").resolve()
+    for shell in "sh", "bash":
+        said = subprocess.check_output([shell, "-euc", '(. ./admin.env; cd /; printenv PANDO_KEY); :'], cwd=new)
+        t.eq(said.decode(), f"{new}/admin.key\n", shell)
+
+
+def scripts(t, prod):
+    expect(t, pando("setup", prod, "a", "b", "c"), 0)
+    (prod / "install").write_text("mine")
+    (prod / "ensemble.conf").write_text((prod / "ensemble.conf").read_text().replace("server.2=", "#"))
+    expect(t, pando("setup", prod), 0, "install was not written by")
+    t.eq((prod / "install").read_text(), "mine", "the administrator's own script")
+    t.eq(sorted(path.parent.name for path in prod.glob("hosts/*/install")), ["a", "c"], "who is still installed")
 
 
 def lost_files(t, prod):
@@ -95,7 +132,7 @@ def bad_input(t, prod):
 def check_doctor(t, d):
     findings = json.loads(d.shell("pando -o json doctor")[1])["findings"]
     t.eq([f["message"] for f in findings
-          if f["check"] in ("configuration", "security", "backups") and f["verdict"] != "ok"], [], "doctor")
+          if f["check"] in ("setup", "configuration", "security", "backups") and f["verdict"] != "ok"], [], "doctor")
 
 
 def check_ports(t, d, etcd):
@@ -107,8 +144,9 @@ def check_ports(t, d, etcd):
     stranger = "unset PANDO_CERT PANDO_KEY; "
     expect(t, d.shell(stranger + "pando ls /"), 7)
     expect(t, d.shell(stranger + "PANDO_AUTH=digest:any:body pando ls /"), 7)
-    d.run("pando team add app >password")
-    d.until(stranger + "PANDO_AUTH=digest:app:$(cat password) pando create -p /app/a")
+    d.run("pando team add app >app.password")
+    d.until(stranger + "pando --auth-file app.password create -p /app/a")
+    expect(t, d.shell("cp app.password secret; pando --auth-file secret ls /app"), 2, "USER.password")
 
 
 def serves(t, etcd):
@@ -129,18 +167,75 @@ def serves(t, etcd):
         check_doctor(t, d)
 
 
+def rejected_newcomers(t, d):
+    """They have the files `initialize` that the guide of release 0.5.0 created on every host."""
+    newcomers = d[2], d[3]
+    d.run(f"pando setup prod {d[1].host}")
+    d.bootstrap([d[1]])
+    steps = d.run(f"pando create /old yes; pando setup prod {d[2].host} {d[3].host}")
+    for host in newcomers:
+        pathlib.Path(host.data).mkdir()
+        pathlib.Path(host.data, "initialize").touch()
+        host.install().start()
+    pandotest.wait_until(lambda: all("forbids a bootstrap" in host.output.text() for host in newcomers), "their logs")
+    t.eq([host.mode() for host in newcomers], [None, None], "nobody serves a second tree")
+    expect(t, d.shell("pando doctor"), 11, "a listed server rejects this one", "the member list lacks server.3=")
+    for step in re.findall("pando members .*", steps):
+        d.run(step)
+    d.until("pando status --strict")
+    t.eq(d.run(f"pando -s {d[3].host} get /old").strip(), "yes", "they have joined")
+
+
+def another_backup_key(t, d):
+    def newest_opens(key):
+        d.until(f"pando backup --check --key-file {key} $(ls -t {d[1].data}/backups/*.backup | head -n 1)")
+
+    key = pathlib.Path(d[1].folder, "backup.key")
+    newest_opens(key)
+    key.unlink()
+    d.until("pando doctor | grep 'failed.*backups use a key that is no longer in'")
+    key.write_text("a" * 64)
+    newest_opens(key)
+    expect(t, d.shell("pando doctor"), 11, "prod/backup.key does not open the backups")
+    t.ok("keep the previous key" in d[1].output.text(), "the log")
+    d[1].terminate()
+    shutil.copy(d.directory / "backup.key", key)
+    d[1].start()
+    newest_opens("prod/backup.key")
+
+
+def not_installed(t, d):
+    d.until("pando status")
+    append(d.directory / "ensemble.conf", "maxClientCnxns=7\nmaxClientCnxns=500\n")
+    expect(t, (0, d.shell("pando doctor")[1]), 0, "ensemble.conf has changed")
+    text = d.shell("pando setup prod --consul --renew --lifetime 20; pando doctor")[1]
+    expect(t, (0, text), 0, "maxClientCnxns is 0, but 500", "consulAddress is unset", "consulTls is no",
+           "the certificate in use is not", "admin.crt expires at")
+    t.ok("but 7" not in text, "the last line counts")
+    d.shell("pando setup prod --renew --lifetime 1s")
+    d.until("pando doctor | grep -F 'see \"A certificate has expired\"'")
+    expect(t, d.shell("pando doctor"), 8, "admin.crt expired at", "--renew")
+
+
 def main():
     options, server_class = pandotest.arguments(__doc__, lambda p: p.add_argument("--no-etcd", action="store_true"))
     ensemble.enter()
     runner = pandotest.Runner(options, server_class)
     for name, test in (("each host gets its own key, and none of the administrator's", keys),
                        ("another run keeps keys and edits", again),
+                       ("certificates that expire are named, and one command renews them", renewal),
+                       ("admin.env follows its directory", moved),
+                       ("a removed host has no script, and a foreign script stays", scripts),
                        ("shared keys are never made twice, and foreign files stay", lost_files),
                        ("bad hosts and lines are named", bad_input)):
         with tempfile.TemporaryDirectory(prefix="pando-test-") as directory:
             runner.run(name, test, pathlib.Path(directory, "prod"))
     if ensemble.uncuttable is None:
         runner.run("the ensemble is secure, takes backups, and grows", serves, not options.no_etcd)
+        with Deployment(server_class, 3) as d:
+            runner.run("newcomers that a member rejects wait, and then join", rejected_newcomers, d)
+            runner.run("backups use the key in its file, or doctor says otherwise", another_backup_key, d)
+            runner.run("doctor compares the directory with what runs", not_installed, d)
     elif not runner.failed_tests:
         pandotest.skip(ensemble.uncuttable)
     runner.finish()

@@ -51,6 +51,9 @@ def lose_site(t, d):
     expect(t, (0, promote(d)), 0, "LOST", "revoked", "waits 3 s")
     wait_until(lambda: standby.mode() == "leader", "the standby to serve")
     t.eq(d.run(at_standby + "get /value").strip(), "kept", "what it had")
+    members = d.run(at_standby + "members")
+    t.eq(re.findall(r"^server\.(\d).*:participant", members, re.M), [str(STANDBY)], "who votes now")
+    expect(t, (0, members), 0, "server 4 is configured as an observer", "server 1 is configured as a participant")
     with standby.client(last_zxid=lost_zxid) as client:
         t.ok(client.call("set", "/value", b"new").zxid > lost_zxid, "fencing tokens rise")
     expect(t, d.shell(AS_APP + at_standby + "whoami"), 0, "app")  # the guide warns of this

@@ -65,6 +65,31 @@ const char *cert_time(const ASN1_TIME *time, char ret[CERT_TIME_BYTES])
 	return ret;
 }
 
+struct cert_expiry cert_expiry_of(const char *path)
+{
+	struct cert_expiry expiry = { .is_near = true, .is_over = true };
+	struct tls_source source = { .path = path, .needs = TLS_CERTIFICATES };
+	struct tls_bundle bundle = { 0 };
+	struct tls_error error;
+	uint64_t now_s = (uint64_t)time(NULL);
+	bool readable = tls_bundle_read(&source, &bundle, &error);
+	if (!readable)
+		(void)snprintf(expiry.text, sizeof expiry.text, "%.500s", error.text);
+	for (int i = 0; readable && i < sk_X509_num(bundle.certificates); i++) {
+		const ASN1_TIME *end = X509_get0_notAfter(sk_X509_value(bundle.certificates, i));
+		char when[CERT_TIME_BYTES];
+		if (i > 0 && tls_seconds_of(end) >= expiry.at_s)
+			continue;
+		expiry.at_s = tls_seconds_of(end);
+		expiry.is_near = expiry.at_s <= now_s + CERT_WARNING_S;
+		expiry.is_over = expiry.at_s <= now_s;
+		(void)snprintf(expiry.text, sizeof expiry.text, "%.400s %s at %s", path,
+			expiry.is_over ? "expired" : "expires", cert_time(end, when));
+	}
+	tls_bundle_done(&bundle);
+	return expiry;
+}
+
 static const struct opt init_opts[] = {
 	{ CERT_LIFETIME, "lifetime", "TIME", "how long the CA is valid (3650d)" },
 	{ 0 },

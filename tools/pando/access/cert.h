@@ -10,7 +10,7 @@
 
 enum { CERT_LIFETIME = OPT_LONG, CERT_MEMBER, CERT_OUT, CERT_HOST, CERT_VALID_FOR };
 enum { CERT_HOSTS_MAX = 100, CERT_HOST_BYTES = 254, CERT_TIME_BYTES = 32, CERT_DAY_S = 86400 };
-enum { CERT_LIFETIME_S = 365 * CERT_DAY_S };
+enum { CERT_LIFETIME_S = 365 * CERT_DAY_S, CERT_WARNING_S = 30 * CERT_DAY_S };
 
 struct cert_hosts {
 	char host[CERT_HOSTS_MAX][CERT_HOST_BYTES];
@@ -26,6 +26,21 @@ int cert_check(struct app *a, const struct call *c);
 int cert_create_ca(struct app *a, const char *dir);
 int cert_create(struct app *a, const char *ca_dir, const char *name, const struct cert_hosts *hosts,
 	int64_t lifetime_s, const char *out_dir);
+
+/* Appends, as PEM, the certificate of that file with a new period of validity and the same key. If no CA in the
+ * directory's ca.crt has issued it, it appends nothing and warns. Returns an exit status. */
+int cert_renew(struct app *a, const char *ca_dir, const char *path, int64_t lifetime_s,
+	struct rt_buf *out);
+
+/* When the first certificate of a file expires. A file that cannot be read has at_s 0, and counts as expired. */
+struct cert_expiry {
+	uint64_t at_s;
+	/* Within CERT_WARNING_S or over, and over. */
+	bool is_near, is_over;
+	/* For people; it names the file. */
+	char text[512];
+};
+struct cert_expiry cert_expiry_of(const char *path);
 
 /* Appends the comma-separated names and addresses of an option; list may be NULL. OK, or USAGE after a message. */
 int cert_add_hosts(struct app *a, const char *option, const char *list, struct cert_hosts *hosts);

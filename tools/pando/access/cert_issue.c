@@ -1,4 +1,4 @@
-/* cert init and cert issue. */
+/* cert init and cert issue, and renewals. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -310,6 +310,60 @@ int cert_create(struct app *a, const char *ca_dir, const char *name, const struc
 {
 	return issue(a, ca_dir, (struct request){ name, lifetime_s, .hosts = hosts, .quiet = true },
 		out_dir);
+}
+
+/* A file that somebody has dropped into the directory must not gain the CA's signature. */
+static bool is_renewable(X509 *cert, const struct tls_bundle *cas)
+{
+	for (int i = 0; X509_check_ca(cert) == 0 && i < sk_X509_num(cas->certificates); i++)
+		if (X509_verify(cert, X509_get0_pubkey(sk_X509_value(cas->certificates, i))) == 1)
+			return true;
+	return false;
+}
+
+static int sign_again(struct app *a, X509 *cert, const struct request *request, struct rt_buf *out)
+{
+	const struct identity *ca = request->issuer;
+	BIO *pem = BIO_new(BIO_s_mem());
+	X509_EXTENSION_free(
+		X509_delete_ext(cert, X509_get_ext_by_NID(cert, NID_authority_key_identifier, -1)));
+	bool ok = pem != NULL && X509_set_version(cert, X509_VERSION_3) == 1 && set_serial(cert) &&
+		  set_validity(a, cert, request) &&
+		  X509_set_issuer_name(cert, X509_get_subject_name(ca->cert)) == 1 &&
+		  add_extension(cert, ca->cert, NID_authority_key_identifier, "keyid,issuer") &&
+		  X509_sign(cert, ca->key, NULL) > 0 && PEM_write_bio_X509(pem, cert) == 1;
+	if (ok) {
+		char *bytes = NULL;
+		long len = BIO_get_mem_data(pem, &bytes);
+		rt_buf_put(out, bytes, (size_t)len);
+	}
+	BIO_free(pem);
+	return ok ? OK : app_fail(a, FAILED, "cannot make the certificate: %s", tls_reason());
+}
+
+int cert_renew(
+	struct app *a, const char *ca_dir, const char *path, int64_t lifetime_s, struct rt_buf *out)
+{
+	struct identity ca = { 0 };
+	struct tls_bundle cas = { 0 }, keys = { 0 }, old = { 0 };
+	struct tls_source source = { .path = path, .needs = TLS_CERTIFICATES, .wants = TLS_KEYS };
+	struct request request = { .lifetime_s = lifetime_s, .issuer = &ca };
+	struct tls_error error;
+	secret_forbid_core_dumps();
+	int r = load_ca(a, ca_dir, &cas, &keys, &ca);
+	if (r == OK && !tls_bundle_read(&source, &old, &error))
+		r = app_fail(a, FAILED, "%s; restore it from a copy", error.text);
+	X509 *cert = r == OK ? sk_X509_value(old.certificates, 0) : NULL;
+	if (cert != NULL && old.key_count > 0)
+		app_warn(a, "%s is not renewed: move its private key to a file of its own", path);
+	else if (cert != NULL && !is_renewable(cert, &cas))
+		app_warn(a, "%s is not renewed: it is a CA's, or is from another CA", path);
+	else if (cert != NULL)
+		r = sign_again(a, cert, &request, out);
+	tls_bundle_done(&old);
+	tls_bundle_done(&cas);
+	tls_bundle_done(&keys);
+	return r;
 }
 
 int cert_issue(struct app *a, const struct call *c)

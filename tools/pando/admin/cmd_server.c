@@ -9,6 +9,7 @@
 #include "tools/pando/admin/health.h"
 #include "tools/pando/admin/mismatch.h"
 #include "tools/pando/admin/top.h"
+#include "tools/pando/admin/voters.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/tree.h"
@@ -66,6 +67,8 @@ static void status_json(struct out *o, const struct health *h, int i)
 		js_known(o, "term", s->term);
 		js_known(o, "index", s->index);
 		js_known(o, "lag", s->lag);
+		if (i < h->mntr_n && four_number(&h->mntr[i], "zk_quorum_size") > 0)
+			js_put_i64(o, "voters", (int64_t)four_number(&h->mntr[i], "zk_quorum_size"));
 		js_put_str(o, "version", x.version);
 		js_put_str(o, "zxid", x.zxid);
 		js_put_i64(o, "nodes", (int64_t)x.nodes);
@@ -273,6 +276,30 @@ static void explain_transfer(struct app *a, int status, int result, const char *
 			id);
 }
 
+/* The reply to a change shows what was asked for: a new member never has its vote that soon. */
+static void print_members(struct app *a, struct rt_slice configured, bool changed)
+{
+	struct rt_buf current;
+	rt_buf_init(&current, SIZE_MAX);
+	if (changed)
+		rt_buf_slice(&current, configured);
+	else
+		voters_correct_roles(a, configured, &current);
+	if (a->out.json) {
+		js_open(&a->out, '{');
+		js_data(&a->out, "members", configured.p, configured.len);
+		if (!changed && current.len > 0)
+			js_data(&a->out, "current", current.p, current.len);
+		js_close(&a->out, '}');
+		js_end(&a->out);
+	} else if (current.len > 0) {
+		out_data(&a->out, current.p, current.len);
+	} else {
+		out_fmt(&a->out, "standalone server, no ensemble\n");
+	}
+	rt_buf_done(&current);
+}
+
 /* Who belongs to the ensemble; with options: who shall. */
 static int members(struct app *a, const struct call *c)
 {
@@ -318,16 +345,8 @@ static int members(struct app *a, const struct call *c)
 			"reconfiguration is disabled; set reconfigEnabled=true on the servers");
 	else if (k->result != PANDO_OK)
 		app_refused(a, k->result, "/zookeeper/config");
-	if (r == OK && a->out.json) {
-		js_open(&a->out, '{');
-		js_data(&a->out, "members", k->reply->data, k->reply->data_len);
-		js_close(&a->out, '}');
-		js_end(&a->out);
-	} else if (r == OK && k->reply->data_len > 0) {
-		out_data(&a->out, k->reply->data, k->reply->data_len);
-	} else if (r == OK) {
-		out_fmt(&a->out, "standalone server, no ensemble\n");
-	}
+	if (r == OK)
+		print_members(a, rt_slice_of(k->reply->data, k->reply->data_len), change);
 	ask_free(k);
 	return r;
 }

@@ -28,6 +28,7 @@ static const struct {
 	void (*run)(struct doctor *d);
 } checks[] = {
 	{ "members", check_members },
+	{ "setup", check_setup },
 	{ "log-sync", check_log_sync },
 	{ "round-trips", check_round_trips },
 	{ "clocks", check_clocks },
@@ -137,9 +138,10 @@ static int examine(struct app *a, const struct call *c, struct doctor *d)
 	bool answers = false;
 	for (int i = 0; i < d->health.n; i++)
 		answers |= d->health.servers[i].answers || d->health.mntr[i].answer.len > 0;
-	for (size_t i = 0; i < (answers ? sizeof checks / sizeof checks[0] : 1); i++) {
+	for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
 		d->check = checks[i].name;
-		checks[i].run(d);
+		if (answers || checks[i].run == check_members || checks[i].run == check_setup)
+			checks[i].run(d);
 	}
 	enum verdict worst = VERDICT_OK;
 	for (size_t i = 0; i < d->count; i++)
@@ -155,7 +157,7 @@ static int examine(struct app *a, const struct call *c, struct doctor *d)
 
 int doctor(struct app *a, const struct call *c)
 {
-	struct doctor d = { 0 };
+	struct doctor d = { .app = a };
 	struct four *conf = NULL, *cons = NULL;
 	int conf_n = 0, cons_n = 0, status = health_ask(a, &d.health);
 	if (status == OK)

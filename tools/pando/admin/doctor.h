@@ -8,6 +8,7 @@
 enum verdict { VERDICT_OK, VERDICT_UNKNOWN, VERDICT_WARNING, VERDICT_FAILED };
 
 struct doctor {
+	struct app *app;
 	struct health health;
 	const struct four *conf, *cons; /* one for each server */
 	const char *check;              /* the one that is running */
@@ -41,6 +42,9 @@ void check_history(struct doctor *d);
 void check_versions(struct doctor *d);
 void check_configuration(struct doctor *d);
 void check_security(struct doctor *d);
+
+/* doctor_setup.c. It finds the setup directory beside the file in PANDO_CA. */
+void check_setup(struct doctor *d);
 
 extern const struct opt doctor_opts[];
 /* The command. */

@@ -321,9 +321,10 @@ static void check_expiry(struct doctor *d, int i, const char *port, const char *
 	if (!doctor_metric(d, i, name, &expiry))
 		return;
 	double days = (expiry - (double)time(NULL)) / 86400;
+	/* Some sites issue a CRL every day. */
+	int fail_days = strcmp(whose, "CRL") == 0 ? 0 : CERTIFICATE_FAIL_DAYS;
 	if (days < CERTIFICATE_WARN_DAYS)
-		doctor_note(d, days < CERTIFICATE_FAIL_DAYS ? VERDICT_FAILED : VERDICT_WARNING, i,
-			remedy,
+		doctor_note(d, days < fail_days ? VERDICT_FAILED : VERDICT_WARNING, i, remedy,
 			days < 0 ? "the %s port's %s expired %.0f days ago"
 				 : "the %s port's %s expires in %.0f days",
 			port, whose, days < 0 ? -days : days);
@@ -332,9 +333,11 @@ static void check_expiry(struct doctor *d, int i, const char *port, const char *
 static void check_certificate(struct doctor *d, int i, const char *port)
 {
 	check_expiry(d, i, port, "certificate_expiry", "certificate",
-		"replace its files; pandod reloads them" SEE_SECURITY);
+		"run `pando setup DIR --renew` and DIR/install, or replace its files" SEE_SECURITY);
 	check_expiry(d, i, port, "ca_expiry", "trusted CA",
 		"the server's log names it; renew it, or remove it if it is unused" SEE_SECURITY);
+	check_expiry(d, i, port, "crl_expiry", "CRL",
+		"issue a new one, and replace its file" SEE_SECURITY);
 }
 
 void check_security(struct doctor *d)

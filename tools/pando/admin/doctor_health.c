@@ -81,6 +81,10 @@ void check_members(struct doctor *d)
 		if (h->srvr[i].not_allowed)
 			doctor_note(d, VERDICT_FAILED, i, "add it to 4lw.commands.whitelist",
 				"the command srvr is not allowed");
+		else if (!s->answers && strstr(s->trouble, "has expired") != NULL)
+			doctor_note(d, VERDICT_FAILED, i,
+				"see \"A certificate has expired\" in docs/operate/incidents.md",
+				"%s", s->trouble);
 		else if (!s->answers)
 			doctor_note(d, VERDICT_FAILED, i,
 				"check that the server runs, and that -s and the TLS options are right",
@@ -302,11 +306,28 @@ void check_clients(struct doctor *d)
 	}
 }
 
+static void check_backup_key(struct doctor *d, int server)
+{
+	char file[300];
+	double id;
+	four_field(&d->conf[server], "backupDir", file, sizeof file);
+	if (*file != 0)
+		four_field(&d->conf[server], "backupKeyFile", file, sizeof file);
+	if (*file != 0 && doctor_metric(d, server, "zk_pando_backup_key_id", &id) && id == 0)
+		doctor_note(d, VERDICT_FAILED, server,
+			"put the file back, from a copy or another member",
+			"backups use a key that is no longer in %s", file);
+}
+
 void check_backups(struct doctor *d)
 {
 	static const char remedy[] =
 		"set backupDir, or run `pando backup` regularly; see docs/operate/backup.md";
 	double youngest = -1, ms, failed;
+	size_t before = d->count;
+	for (int i = 0; i < d->health.n; i++)
+		check_backup_key(d, i);
+	bool has_keys = d->count == before;
 	for (int i = 0; i < d->health.n; i++)
 		if (doctor_metric(d, i, "zk_pando_backup_command_failed", &failed) && failed > 0)
 			doctor_note(d, VERDICT_WARNING, i, "the server's log has its output",
@@ -327,7 +348,7 @@ void check_backups(struct doctor *d)
 	else if (hours >= BACKUP_WARN_HOURS)
 		doctor_note(
 			d, VERDICT_WARNING, -1, remedy, "the last one is %.0f hours old", hours);
-	else
+	else if (has_keys)
 		doctor_note(
 			d, VERDICT_OK, -1, NULL, "the last one is %.0f minutes old", hours * 60);
 }

@@ -10,6 +10,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/cwd.h"
+#include "tools/pando/cli/default_servers.h"
 #include "tools/pando/cli/login_options.h"
 #include "tools/pando/cli/shell.h"
 #include "tools/pando/cli/tls_options.h"
@@ -127,6 +128,7 @@ int app_run(struct app *a, struct call *c, char *const *words, int n)
 		a->began_ms = app_now();
 		a->connect_ms = connect_limit(c);
 		r = app_globals(a, c);
+		default_servers_resolve(a);
 		if (r == OK && c->global[CMD_GLOBAL_HELP] != NULL) {
 			cmd_help_one(&a->out, c->cmd);
 		} else if (r == OK) {

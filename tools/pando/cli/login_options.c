@@ -114,6 +114,23 @@ int login_read(struct app *a, const struct login *login, int row, struct secret 
 	return OK;
 }
 
+/* `pando team add NAME >NAME.password` leaves a bare password, so the account's name is that of the file. */
+static int complete_password(struct app *a, const char *path, struct secret *auth)
+{
+	const char *name = basename(path), *suffix = strrchr(name, '.');
+	if (suffix == NULL || suffix == name || strcmp(suffix, ".password") != 0)
+		return app_fail(a, USAGE,
+			"%s: expected SCHEME:ID, such as digest:USER:PASSWORD; a file with only a password "
+			"must be named USER.password",
+			path);
+	size_t len = strlen("digest::") + (size_t)(suffix - name) + auth->len;
+	struct secret whole = { .p = rt_alloc(len + 1), .len = len };
+	(void)snprintf(whole.p, len + 1, "digest:%.*s:%s", (int)(suffix - name), name, auth->p);
+	secret_done(auth);
+	*auth = whole;
+	return OK;
+}
+
 /* An option wins over a variable, and PANDO_AUTH over PANDO_AUTH_FILE. */
 static int load_auth(struct app *a, struct login *login, const char **auth)
 {
@@ -121,8 +138,12 @@ static int load_auth(struct app *a, struct login *login, const char **auth)
 		(*auth != NULL && login->given[CMD_GLOBAL_AUTH_FILE] == NULL))
 		return OK;
 	int status = login_read(a, login, CMD_GLOBAL_AUTH_FILE, &login->auth);
+	if (status == OK && strchr(login->auth.p, ':') == NULL)
+		status = complete_password(a, setting(login, CMD_GLOBAL_AUTH_FILE), &login->auth);
 	if (status == OK)
 		*auth = login->auth.p;
+	else
+		secret_done(&login->auth);
 	return status;
 }
 

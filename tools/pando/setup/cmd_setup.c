@@ -1,8 +1,8 @@
 /* pando setup: its options, and what it tells the administrator to do next. */
 #include "tools/pando/cli/groups.h"
-#include "tools/pando/setup/setup_dir.h"
+#include "tools/pando/setup/setup_certs.h"
 
-enum { OPT_ETCD = OPT_LONG, OPT_CONSUL, OPT_OBSERVERS, OPT_LIFETIME };
+enum { OPT_ETCD = OPT_LONG, OPT_CONSUL, OPT_OBSERVERS, OPT_LIFETIME, OPT_RENEW };
 
 static int check_voters(struct app *a, const struct ensemble_conf *conf)
 {
@@ -62,7 +62,7 @@ static void print_json(struct out *o, const struct setup_dir *dir)
 
 static void print_joins(struct out *o, const struct ensemble_conf *conf)
 {
-	out_str(o, "Start pandod on the new hosts. If the ensemble is running, add them to it:\n");
+	out_str(o, "Then add the new hosts to the running ensemble:\n");
 	for (int i = 0; i < conf->count; i++) {
 		if (!conf->hosts[i].added)
 			continue;
@@ -84,19 +84,20 @@ static void print_text(struct out *o, const struct setup_dir *dir)
 	}
 	if (!changed && !added)
 		return;
-	out_str(o, "Copy each directory to its host, and run this in it:\n"
-		   "  sudo install -m 640 -g pando * /etc/pando/\n");
+	if (added)
+		out_fmt(o,
+			"Install them, with pando's packages in the current directory:\n  %s/install *.deb\n",
+			dir->path);
+	else
+		out_fmt(o, "Install the changes:\n  %s/install\n", dir->path);
 	if (dir->is_new)
 		out_fmt(o,
-			"  sudo install -D -m 644 /dev/null /var/lib/pando/initialize\n"
-			"  sudo systemctl enable --now pandod\n"
-			"Then source %s/admin.env here, and run `pando access close` and `pando doctor`.\n"
-			"Keep %s safe: it has the keys of the CA, the super user and the backups.\n",
-			dir->path, dir->path);
+			"Then start the new ensemble:\n  %s/bootstrap\n  . %s/admin.env\n"
+			"  pando access close\n  pando doctor\n"
+			"Keep a copy of %s: it has the keys of the CA, the super user and the backups.\n",
+			dir->path, dir->path, dir->path);
 	else if (added)
 		print_joins(o, &dir->conf);
-	else
-		out_str(o, "If settings have changed, restart the members one at a time.\n");
 }
 
 static int setup(struct app *a, const struct call *c)
@@ -110,8 +111,12 @@ static int setup(struct app *a, const struct call *c)
 		r = apply_options(a, c, &dir.conf);
 	if (r == OK)
 		r = setup_dir_write(&dir);
+	if (r == OK && call_has(c, OPT_RENEW))
+		r = setup_certs_renew(&dir);
 	if (r == OK)
 		(a->out.json ? print_json : print_text)(&a->out, &dir);
+	if (r == OK)
+		r = setup_certs_check(&dir);
 	setup_dir_done(&dir);
 	return r;
 }
@@ -121,6 +126,8 @@ static const struct opt opts[] = {
 	{ OPT_CONSUL, "consul", NULL, "serve Consul's KV API too, on port 8500" },
 	{ OPT_OBSERVERS, "observers", "HOST[,...]", "add these hosts as members that do not vote" },
 	{ OPT_LIFETIME, "lifetime", "TIME", "how long new certificates are valid (365d)" },
+	{ OPT_RENEW, "renew", NULL,
+		"renew the certificates of the hosts, the super user and clients" },
 	{ 0 },
 };
 

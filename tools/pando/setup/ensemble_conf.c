@@ -51,7 +51,7 @@ struct rt_slice ensemble_conf_template(void)
 		"standaloneEnabled=false\n");
 }
 
-static const struct setup_host *find_host(const struct ensemble_conf *conf, const char *name)
+const struct setup_host *ensemble_conf_find_host(const struct ensemble_conf *conf, const char *name)
 {
 	for (int i = 0; i < conf->count; i++)
 		if (strcasecmp(conf->hosts[i].name, name) == 0)
@@ -161,7 +161,7 @@ void ensemble_conf_done(struct ensemble_conf *conf) { rt_buf_done(&conf->text); 
 
 static int add_host(struct app *a, struct ensemble_conf *conf, const char *name, bool observer)
 {
-	const struct setup_host *known = find_host(conf, name);
+	const struct setup_host *known = ensemble_conf_find_host(conf, name);
 	if (known != NULL && known->added)
 		return app_fail(
 			a, USAGE, "%s is named twice; each member needs a host of its own", name);

@@ -34,6 +34,10 @@ int ensemble_conf_init(
 	struct app *a, struct ensemble_conf *conf, const char *path, struct rt_slice text);
 void ensemble_conf_done(struct ensemble_conf *conf);
 
+/* NULL if no server line has that host. */
+const struct setup_host *ensemble_conf_find_host(
+	const struct ensemble_conf *conf, const char *name);
+
 /* Appends server lines for those of these comma-separated hosts that have none. */
 int ensemble_conf_add_hosts(
 	struct app *a, struct ensemble_conf *conf, const char *list, bool observer);

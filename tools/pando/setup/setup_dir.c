@@ -1,5 +1,6 @@
 #include "tools/pando/setup/setup_dir.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -12,21 +13,17 @@
 #include "common/pki/secret.h"
 #include "common/pki/tls_files.h"
 #include "schema/runtime/rt_hex.h"
+#include "tools/setup_scripts.h"
 
 #define OWN_SETTINGS                                                                               \
 	"# Settings of this host alone go below this line, where pando setup keeps them."
 
 enum { BACKUP_KEY_BYTES = 32, DIR_BYTES_MAX = PATH_MAX - 2 * CERT_HOST_BYTES };
 
-struct path {
-	char text[PATH_MAX];
-};
-
-/* A file of that host, or with NULL of the administrator. An empty name gives the directory. */
-static struct path path_of(
+struct setup_path setup_path_of(
 	const struct setup_dir *dir, const struct setup_host *host, const char *name)
 {
-	struct path path;
+	struct setup_path path;
 	int len = host != NULL ? snprintf(path.text, PATH_MAX, "%s/hosts/%s/%s", dir->path,
 					 host->name, name)
 			       : snprintf(path.text, PATH_MAX, "%s/%s", dir->path, name);
@@ -59,11 +56,11 @@ static bool holds(const char *path, struct rt_slice bytes)
 	return same;
 }
 
-/* Creates or replaces a file atomically, with mode 0600. */
-static int write_file(struct setup_dir *dir, const struct setup_host *host, const char *name,
-	struct rt_slice bytes)
+int setup_dir_put(struct setup_dir *dir, const struct setup_host *host, const char *name,
+	struct rt_slice bytes, mode_t mode)
 {
-	struct path path = path_of(dir, host, name), temporary = path_of(dir, host, ".XXXXXX");
+	struct setup_path path = setup_path_of(dir, host, name),
+			  temporary = setup_path_of(dir, host, ".XXXXXX");
 	if (holds(path.text, bytes))
 		return OK;
 	if (host != NULL)
@@ -73,14 +70,49 @@ static int write_file(struct setup_dir *dir, const struct setup_host *host, cons
 		return app_fail(
 			dir->app, FAILED, "cannot write %s: %s", path.text, strerror(errno));
 	errno = ENOSPC; /* which a short write does not set */
-	bool ok = write(fd, bytes.p, bytes.len) == (ssize_t)bytes.len && fsync(fd) == 0 &&
-		  rename(temporary.text, path.text) == 0;
+	bool ok = write(fd, bytes.p, bytes.len) == (ssize_t)bytes.len && fchmod(fd, mode) == 0 &&
+		  fsync(fd) == 0 && rename(temporary.text, path.text) == 0;
 	int error = errno;
 	close(fd);
 	if (ok)
 		return OK;
 	unlink(temporary.text);
 	return app_fail(dir->app, FAILED, "cannot write %s: %s", path.text, strerror(error));
+}
+
+static int write_file(struct setup_dir *dir, const struct setup_host *host, const char *name,
+	struct rt_slice bytes)
+{
+	return setup_dir_put(dir, host, name, bytes, 0600);
+}
+
+/* A file of scripts/. */
+static struct rt_slice script(const char *name)
+{
+	size_t i = 0;
+	while (strcmp(setup_scripts[i].name, name) != 0) {
+		i++;
+		ASSERT(i < sizeof setup_scripts / sizeof setup_scripts[0]);
+	}
+	return rt_slice_of(setup_scripts[i].bytes, setup_scripts[i].size);
+}
+
+/* An administrator may have a script of that name from before pando setup wrote any. */
+static int write_script(
+	struct setup_dir *dir, const struct setup_host *host, const char *name, const char *source)
+{
+	static const char mark[] = "pando setup rewrites it.";
+	struct setup_path path = setup_path_of(dir, host, name);
+	struct tls_file old = { 0 };
+	struct tls_error error;
+	bool is_foreign = tls_file_read(path.text, path.text, &old, &error) &&
+			  memmem(old.bytes, old.len, mark, strlen(mark)) == NULL;
+	tls_file_done(&old);
+	if (!is_foreign)
+		return setup_dir_put(dir, host, name, script(source), 0700);
+	app_warn(dir->app, "%s was not written by pando setup; move it away to get pando's script",
+		path.text);
+	return OK;
 }
 
 static int make_directory(const struct setup_dir *dir, const char *path)
@@ -102,16 +134,14 @@ static int lock(struct setup_dir *dir)
 	return OK;
 }
 
-int setup_dir_init(struct app *a, struct setup_dir *dir, const char *path, int64_t lifetime_s)
+static int load(struct app *a, struct setup_dir *dir, const char *path, bool locked)
 {
-	*dir = (struct setup_dir){
-		.app = a, .path = path, .lifetime_s = lifetime_s, .lock_fd = -1
-	};
+	*dir = (struct setup_dir){ .app = a, .path = path, .lock_fd = -1 };
 	if (*path == 0 || strlen(path) > DIR_BYTES_MAX)
 		return app_fail(a, USAGE, "the name of the directory is empty or too long");
-	if (exists(path) && lock(dir) != OK)
+	if (locked && exists(path) && lock(dir) != OK)
 		return FAILED;
-	struct path conf = path_of(dir, NULL, "ensemble.conf");
+	struct setup_path conf = setup_path_of(dir, NULL, "ensemble.conf");
 	dir->is_new = !exists(conf.text);
 	if (dir->is_new)
 		return ensemble_conf_init(a, &dir->conf, conf.text, ensemble_conf_template());
@@ -121,6 +151,18 @@ int setup_dir_init(struct app *a, struct setup_dir *dir, const char *path, int64
 		r = ensemble_conf_init(a, &dir->conf, conf.text, rt_slice_of(file.bytes, file.len));
 	tls_file_done(&file);
 	return r;
+}
+
+int setup_dir_init(struct app *a, struct setup_dir *dir, const char *path, int64_t lifetime_s)
+{
+	int r = load(a, dir, path, true);
+	dir->lifetime_s = lifetime_s;
+	return r;
+}
+
+int setup_dir_read(struct app *a, struct setup_dir *dir, const char *path)
+{
+	return load(a, dir, path, false);
 }
 
 void setup_dir_done(struct setup_dir *dir)
@@ -150,9 +192,9 @@ static int create_shared_keys(struct setup_dir *dir)
 		return app_fail(
 			dir->app, FAILED, "cannot create %s: %s", dir->path, strerror(errno));
 	int r = dir->lock_fd < 0 ? lock(dir) : OK;
-	if (r == OK && !exists(path_of(dir, NULL, "ca.crt").text))
+	if (r == OK && !exists(setup_path_of(dir, NULL, "ca.crt").text))
 		r = cert_create_ca(dir->app, dir->path);
-	if (r == OK && !exists(path_of(dir, NULL, "backup.key").text))
+	if (r == OK && !exists(setup_path_of(dir, NULL, "backup.key").text))
 		r = create_backup_key(dir);
 	return r;
 }
@@ -160,8 +202,9 @@ static int create_shared_keys(struct setup_dir *dir)
 /* A host's subject is never its name, or a host called admin would be the super user. */
 static int ensure_certificate(struct setup_dir *dir, const struct setup_host *host)
 {
-	struct path cert = path_of(dir, host, host != NULL ? "server.crt" : "admin.crt");
-	struct path key = path_of(dir, host, host != NULL ? "server.key" : "admin.key");
+	struct setup_path cert =
+		setup_path_of(dir, host, host != NULL ? "server.crt" : "admin.crt");
+	struct setup_path key = setup_path_of(dir, host, host != NULL ? "server.key" : "admin.key");
 	struct cert_hosts names = { 0 };
 	if (exists(cert.text) != exists(key.text)) /* D1 */
 		return app_fail(dir->app, FAILED,
@@ -174,13 +217,14 @@ static int ensure_certificate(struct setup_dir *dir, const struct setup_host *ho
 		dir->changed[host - dir->conf.hosts] = true;
 	}
 	return cert_create(dir->app, dir->path, host != NULL ? "server" : "admin", &names,
-		dir->lifetime_s, path_of(dir, host, "").text);
+		dir->lifetime_s, setup_path_of(dir, host, "").text);
 }
 
 static int copy_to_host(
 	struct setup_dir *dir, const struct setup_host *host, const char *name, bool is_key)
 {
-	struct path from = path_of(dir, NULL, name), to = path_of(dir, host, name);
+	struct setup_path from = setup_path_of(dir, NULL, name),
+			  to = setup_path_of(dir, host, name);
 	struct tls_file file = { 0 };
 	int r = read_file(dir, from.text, &file);
 	struct rt_slice bytes = rt_slice_of(file.bytes, file.len);
@@ -223,7 +267,7 @@ static int write_host_conf(struct setup_dir *dir, const struct setup_host *host)
 		host->name, host->id);
 	rt_buf_put(&text, dir->conf.text.p, dir->conf.text.len);
 	rt_buf_char(&text, '\n');
-	int r = append_own_settings(dir, path_of(dir, host, "pando.conf").text, &text);
+	int r = append_own_settings(dir, setup_path_of(dir, host, "pando.conf").text, &text);
 	if (r == OK)
 		r = write_file(dir, host, "pando.conf", rt_slice_of(text.p, text.len));
 	rt_buf_done(&text);
@@ -232,12 +276,58 @@ static int write_host_conf(struct setup_dir *dir, const struct setup_host *host)
 
 static int write_host_keys(struct setup_dir *dir, const struct setup_host *host)
 {
-	int r = make_directory(dir, path_of(dir, host, "").text);
+	int r = make_directory(dir, setup_path_of(dir, host, "").text);
 	if (r == OK)
 		r = copy_to_host(dir, host, "ca.crt", false);
 	if (r == OK)
 		r = copy_to_host(dir, host, "backup.key", true);
 	return r == OK ? ensure_certificate(dir, host) : r;
+}
+
+static void append_servers(const struct ensemble_conf *conf, struct rt_buf *out)
+{
+	for (int i = 0; i < conf->count; i++) {
+		if (i > 0)
+			rt_buf_char(out, ',');
+		setup_host_address(&conf->hosts[i], conf->client_port, out);
+	}
+}
+
+static int write_host_files(struct setup_dir *dir, const struct setup_host *host)
+{
+	struct rt_buf servers;
+	rt_buf_init(&servers, SIZE_MAX);
+	append_servers(&dir->conf, &servers);
+	rt_buf_char(&servers, '\n');
+	int r = write_host_conf(dir, host);
+	if (r == OK)
+		r = write_file(dir, host, "servers", rt_slice_of(servers.p, servers.len));
+	rt_buf_done(&servers);
+	return r == OK ? write_script(dir, host, "install", "install_host.sh") : r;
+}
+
+/* DIR/install must pass over a host whose line is gone. Its keys stay (D1). */
+static int retire_hosts(const struct setup_dir *dir)
+{
+	struct setup_path hosts = setup_path_of(dir, NULL, "hosts");
+	DIR *list = opendir(hosts.text);
+	if (list == NULL)
+		return app_fail(
+			dir->app, FAILED, "cannot list %s: %s", hosts.text, strerror(errno));
+	int r = OK;
+	for (const struct dirent *entry; r == OK && (entry = readdir(list)) != NULL;) {
+		const struct setup_host *host = ensemble_conf_find_host(&dir->conf, entry->d_name);
+		char name[NAME_MAX + sizeof "/install"];
+		if (entry->d_name[0] == '.' ||
+			(host != NULL && strcmp(host->name, entry->d_name) == 0))
+			continue;
+		(void)snprintf(name, sizeof name, "%s/install", entry->d_name);
+		if (unlinkat(dirfd(list), name, 0) != 0 && errno != ENOENT && errno != ENOTDIR)
+			r = app_fail(dir->app, FAILED, "cannot remove %s/%s: %s", hosts.text, name,
+				strerror(errno));
+	}
+	closedir(list);
+	return r;
 }
 
 static void export_path(struct rt_buf *out, const char *variable, const char *dir, const char *name)
@@ -261,13 +351,12 @@ static int write_environment(struct setup_dir *dir)
 	rt_buf_init(&text, SIZE_MAX);
 	rt_buf_str(&text,
 		"# Source this to act as the super user. pando setup rewrites it.\nexport PANDO_SERVERS='");
-	for (int i = 0; i < dir->conf.count; i++) {
-		setup_host_address(&dir->conf.hosts[i], dir->conf.client_port, &text);
-		rt_buf_str(&text, i + 1 < dir->conf.count ? "," : "'\n");
-	}
+	append_servers(&dir->conf, &text);
+	rt_buf_str(&text, "'\n");
 	export_path(&text, "PANDO_CA", absolute, "ca.crt");
 	export_path(&text, "PANDO_CERT", absolute, "admin.crt");
 	export_path(&text, "PANDO_KEY", absolute, "admin.key");
+	rt_buf_slice(&text, script("relocate.sh"));
 	int r = write_file(dir, NULL, "admin.env", rt_slice_of(text.p, text.len));
 	rt_buf_done(&text);
 	return r;
@@ -280,14 +369,20 @@ int setup_dir_write(struct setup_dir *dir)
 	secret_forbid_core_dumps();
 	int r = dir->is_new ? create_shared_keys(dir) : OK;
 	if (r == OK)
-		r = make_directory(dir, path_of(dir, NULL, "hosts").text);
+		r = make_directory(dir, setup_path_of(dir, NULL, "hosts").text);
 	/* Keys first: no configuration may list a host that got no certificate. */
 	for (int i = 0; r == OK && i < conf->count; i++)
 		r = write_host_keys(dir, &conf->hosts[i]);
 	if (r == OK)
 		r = ensure_certificate(dir, NULL);
 	for (int i = 0; r == OK && i < conf->count; i++)
-		r = write_host_conf(dir, &conf->hosts[i]);
+		r = write_host_files(dir, &conf->hosts[i]);
+	if (r == OK)
+		r = retire_hosts(dir);
+	if (r == OK)
+		r = write_script(dir, NULL, "install", "install_all.sh");
+	if (r == OK)
+		r = write_script(dir, NULL, "bootstrap", "bootstrap.sh");
 	if (r == OK)
 		r = write_environment(dir);
 	if (r == OK) /* D2 */

@@ -7,6 +7,9 @@
 #ifndef PANDO_SETUP_DIR_H
 #define PANDO_SETUP_DIR_H
 
+#include <limits.h>
+#include <sys/types.h>
+
 #include "tools/pando/setup/ensemble_conf.h"
 
 struct setup_dir {
@@ -23,7 +26,21 @@ struct setup_dir {
 /* Locks the directory and reads its settings, or takes those of a new ensemble. Creates nothing. `path` must outlive
  * dir. The caller owes setup_dir_done either way. */
 int setup_dir_init(struct app *a, struct setup_dir *dir, const char *path, int64_t lifetime_s);
+/* The same without the lock, for a caller that writes nothing. */
+int setup_dir_read(struct app *a, struct setup_dir *dir, const char *path);
 void setup_dir_done(struct setup_dir *dir);
+
+struct setup_path {
+	char text[PATH_MAX];
+};
+
+/* A file of that host, or with NULL of the administrator. An empty name gives the directory. */
+struct setup_path setup_path_of(
+	const struct setup_dir *dir, const struct setup_host *host, const char *name);
+
+/* Creates or replaces such a file atomically, unless it has these bytes already. */
+int setup_dir_put(struct setup_dir *dir, const struct setup_host *host, const char *name,
+	struct rt_slice bytes, mode_t mode);
 
 /* Makes all files agree with dir->conf, and issues the certificates that are missing. */
 int setup_dir_write(struct setup_dir *dir);

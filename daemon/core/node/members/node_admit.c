@@ -407,9 +407,20 @@ static bool may_have_news(const struct admit *a)
 	return false;
 }
 
+static bool is_rejected(const struct admit *a)
+{
+	const struct admit_hooks *hooks = &a->config.hooks;
+	for (uint32_t i = 0; hooks->rejects != NULL && i < a->config.line_count; i++)
+		if (hooks->rejects(hooks->arg, a->config.lines[i].id))
+			return true;
+	return false;
+}
+
 bool admit_meet(struct admit *a, bool may_found, int64_t now_ms,
 	uint8_t inout_ensemble_id[MEET_ID_BYTES], bool *ret_join)
 {
+	bool rejected = is_rejected(a);
+	may_found = may_found && !rejected; /* B10 */
 	bool changed = may_found != a->may_found;
 	a->may_found = may_found;
 	look_at_meeting(a, now_ms);
@@ -420,6 +431,8 @@ bool admit_meet(struct admit *a, bool may_found, int64_t now_ms,
 	else
 		a->answer = node_meet(a->meeting, a->meeting_count, a->config.server_id, waited_ms,
 			a->config.wait_ms, inout_ensemble_id);
+	if (rejected && meet_waits(a->answer) && a->answer != MEET_SPLIT)
+		a->answer = MEET_REJECTED;
 	*ret_join = a->answer == MEET_JOIN;
 	a->empty_joiner = *ret_join;
 	for (uint32_t i = 0; a->answer == MEET_FOUND && i < a->config.line_count; i++)
@@ -446,6 +459,9 @@ const char *admit_waits_for(const struct admit *a)
 	case MEET_FORBIDDEN:
 		return "the data directory is empty and db.autocreate is false: waiting to join an existing "
 		       "ensemble; to bootstrap a new one, create a file named initialize in each server's dataDir";
+	case MEET_REJECTED:
+		return "the data directory is empty, and a listed server rejects this one, which forbids a "
+		       "bootstrap: add this one with `pando members --add`, or correct the TLS fault in the log";
 	case MEET_UNFINISHED:
 		return "an earlier bootstrap may have completed on a server that is away: waiting for every "
 		       "voting member; if one is gone for good, run pandod --set-aside on the others";

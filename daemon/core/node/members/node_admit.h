@@ -43,6 +43,8 @@ struct admit_hooks {
 	void (*step)(void *arg, const struct node_event *ev);
 	/* Of a connection that is open. */
 	void (*redial)(void *arg, const struct node_redial *what);
+	/* Whether it has rejected this server since it last said hello; NULL if no server does. */
+	bool (*rejects)(void *arg, uint32_t id);
 };
 
 struct admit_config {

@@ -20,7 +20,9 @@
  *     that has never heard of a term has no data and has promised nothing. So it may move to an ensemble that has it
  *     as a member, while it hears nobody with a history under its own id. It never founds, and never votes at once
  * B9  a vote needs a connection in each direction. A founder counts on, and gives way to, only servers with which it
- *     has both. Otherwise its id could take up a majority that elects nobody, while latecomers may not vote (B2) */
+ *     has both. Otherwise its id could take up a majority that elects nobody, while latecomers may not vote (B2)
+ * B10 a listed server that rejects this one cannot say whether it has a history, as when it has not been told of a new
+ *     member yet. Until it has said hello, this one may not found, even if the other has stopped meanwhile */
 #ifndef PANDO_NODE_MEET_H
 #define PANDO_NODE_MEET_H
 
@@ -59,6 +61,7 @@ enum meet_answer {
 	MEET_FEW,        /* for a majority of the voters */
 	MEET_ONE_WAY,    /* for connections in both directions with a majority (B9) */
 	MEET_FORBIDDEN,  /* too few of them may found */
+	MEET_REJECTED,   /* for a server that rejects this one (B10) */
 	MEET_UNFINISHED, /* for all voters (B4) */
 	MEET_MISMATCH,   /* for a majority that it can count (B5) */
 	MEET_PATIENT,    /* for the time (B3), or for a server that is silent */

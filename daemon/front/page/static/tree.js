@@ -3,7 +3,7 @@
 // A directory shows one page of its children, so its size does not matter. The selected node is live through its
 // pane. Other rows are polled for their Stat while they are open or on the screen, and a directory is listed again
 // only when its pzxid has moved. A recursive stream would send every write of a busy ensemble to the browser.
-import { attempt, getNode, isEphemeral, isLeased } from './api.js';
+import { attempt, get, getNode, isEphemeral, isLeased } from './api.js';
 import { h, patch, titleOf } from './dom.js';
 import { hasDraft } from './editor.js';
 import { count, unmasked } from './format.js';
@@ -34,6 +34,8 @@ class Outline {
   #rows = [];
   #entries = new Map(); // by path
   #scrollToCursor = false;
+  // The tops of what the user's roles allow. The way to them is shown where a directory cannot be listed.
+  subtrees = [];
 
   constructor(signal) {
     this.#signal = signal;
@@ -130,13 +132,18 @@ class Outline {
     this.#move(this.#rows.find(row => row.key === childOf(path, forward ? names[0] : names.at(-1))));
   }
 
+  #towardsSubtrees(path) {
+    return [...new Set(this.subtrees.flatMap(lineage))].filter(each => each !== '/' && parentOf(each) === path).sort();
+  }
+
   // The way to the selected node is shown even where it is on another page, or cannot be listed.
   #addRows(path, depth, toSelected) {
     const { page, failure, starts, stat } = this.#entry(path);
     this.#rows.push({ key: path, path, depth, isNode: true });
     if (!opened.has(path)) return;
     const extra = (label, act) => this.#rows.push({ key: `${label}${path}`, path, depth: depth + 1, label, act });
-    const children = page?.children.map(name => childOf(path, name)) ?? [];
+    const children = page?.children.map(name => childOf(path, name)) ?? (failure ? this.#towardsSubtrees(path) : []);
+    const leadsOn = !page && children.length > 0 && !failure.isOutage;
     const pinned = toSelected[depth] === path && toSelected[depth + 1];
     let skipAt = -1; // the child before which the list leaves its page, or returns to it
     if (pinned && !children.includes(pinned) && this.#entry(pinned).stat !== null) {
@@ -151,6 +158,7 @@ class Outline {
       this.#addRows(child, depth + 1, toSelected);
     });
     if (page?.next !== undefined) extra(`Next ${PAGE_NAMES}`, () => this.#turnPage(path, true));
+    if (leadsOn) return;
     if (!page && stat !== null && stat?.numChildren !== 0) extra(failure ? titleOf(failure) : 'Loading…');
   }
 
@@ -268,12 +276,24 @@ function searchBox(outline, signal) {
   return h('aside', { onkeydown }, h('div.search', input), outline.element, results);
 }
 
+/** A team may not read the root, so it starts at its own subtree. */
+async function showSubtrees(outline, signal) {
+  const subtrees = (await attempt(get('v1/whoami', {}, signal))).value?.subtrees ?? [];
+  if (signal.aborted || subtrees.length === 0 || subtrees.includes('/')) return;
+  outline.subtrees = subtrees;
+  for (const path of subtrees.map(parentOf).flatMap(lineage)) opened.add(path);
+  outline.render();
+  const [nearest] = [...subtrees].sort((a, b) => lineage(a).length - lineage(b).length);
+  if (/^(#\/tree\/?)?$/.test(location.hash)) location.replace(treeHref(nearest));
+}
+
 /** Returns a function that shows a path. */
 export function treeView(root, signal) {
   const outline = new Outline(signal), pane = h('div.pane');
   let showing;
   root.append(h('div.split', searchBox(outline, signal), pane));
   outline.element.focus();
+  showSubtrees(outline, signal);
   return path => {
     showing?.abort();
     showing = new AbortController();

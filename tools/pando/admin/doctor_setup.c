@@ -1,0 +1,208 @@
+/* The doctor's check of the files on this machine: its certificates, and the setup directory against what runs. */
+#include "tools/pando/admin/doctor.h"
+
+#include <fnmatch.h>
+#include <libgen.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "common/backup/backup.h"
+#include "common/pki/tls_files.h"
+#include "common/text/properties.h"
+#include "tools/pando/setup/setup_certs.h"
+
+enum { FIELD_BYTES = 512 };
+
+#define INSTALL "run `pando setup DIR`, and then DIR/install"
+#define SEE_LOST "see \"The setup directory is lost\" in docs/operate/incidents.md"
+
+static void note_expiry(struct doctor *d, const char *path, const char *remedy, bool is_vital)
+{
+	struct cert_expiry expiry = cert_expiry_of(path);
+	if (expiry.is_near)
+		doctor_note(d, expiry.is_over && is_vital ? VERDICT_FAILED : VERDICT_WARNING, -1,
+			expiry.at_s != 0 ? remedy : "restore it from a copy", "%s", expiry.text);
+}
+
+static int note_certificate(void *d, const struct setup_cert *cert)
+{
+	note_expiry(d, cert->path, setup_cert_remedy(cert->kind),
+		cert->kind == SETUP_CERT_HOST || cert->kind == SETUP_CERT_ADMIN);
+	return OK;
+}
+
+static bool is_count(const char *text)
+{
+	return text[0] > '0' && text[strspn(text, "0123456789")] == 0;
+}
+
+/* A server prints its settings in a form of its own. Switches, positive numbers and addresses have only one. */
+static bool differs(const char *key, const char *wanted, const char *running)
+{
+	if (strcmp(running, "yes") == 0)
+		return strcasecmp(wanted, "false") == 0 || strcasecmp(wanted, "no") == 0;
+	if (strcmp(running, "no") == 0)
+		return strcasecmp(wanted, "true") == 0 || strcasecmp(wanted, "yes") == 0;
+	bool comparable = (is_count(wanted) && *running != 0) ||
+			  (fnmatch("*Address", key, 0) == 0 && strchr(wanted, ':') != NULL);
+	return comparable && strcmp(wanted, running) != 0;
+}
+
+/* The last line with a key counts. */
+static void find_value(struct rt_slice text, const char *key, char ret[FIELD_BYTES])
+{
+	struct properties reader;
+	properties_init(&reader, text, FIELD_BYTES - 1);
+	for (struct property p; properties_next(&reader, &p);)
+		if (p.error == PROPERTY_OK && rt_slice_is(p.key, key))
+			(void)snprintf(ret, FIELD_BYTES, "%.*s", (int)p.value.len,
+				p.value.len > 0 ? (const char *)p.value.p : "");
+	properties_done(&reader);
+}
+
+static void compare_settings(struct doctor *d, int server, struct rt_slice text)
+{
+	struct properties reader;
+	properties_init(&reader, text, FIELD_BYTES - 1);
+	for (struct property p; properties_next(&reader, &p);) {
+		char key[FIELD_BYTES], wanted[FIELD_BYTES] = "", running[FIELD_BYTES];
+		if (p.error != PROPERTY_OK || p.key.len == 0)
+			continue;
+		(void)snprintf(key, sizeof key, "%.*s", (int)p.key.len, (const char *)p.key.p);
+		find_value(text, key, wanted);
+		four_field(&d->conf[server], key, running, sizeof running);
+		if (differs(key, wanted, running))
+			doctor_note(d, VERDICT_WARNING, server, INSTALL "; if this remains, restart it",
+				"%s is %s, but %s in the setup directory", key,
+				*running != 0 ? running : "unset", wanted);
+	}
+	properties_done(&reader);
+}
+
+static void compare_conf(
+	struct doctor *d, int server, const struct setup_dir *dir, const char *path)
+{
+	struct tls_file file = { 0 };
+	struct tls_error error;
+	if (!tls_file_read(path, path, &file, &error))
+		doctor_note(d, VERDICT_WARNING, -1, INSTALL, "%s", error.text);
+	else if (memmem(file.bytes, file.len, dir->conf.text.p, dir->conf.text.len) == NULL)
+		doctor_note(d, VERDICT_WARNING, -1, INSTALL,
+			"ensemble.conf has changed since pando setup last ran");
+	else
+		compare_settings(d, server, rt_slice_of(file.bytes, file.len));
+	tls_file_done(&file);
+}
+
+static void compare_backup_key(struct doctor *d, int server, const char *path)
+{
+	struct secret key = { 0 };
+	struct rt_err err;
+	double id;
+	if (backup_key_read(path, "the backup key", &key, &err) != 0)
+		doctor_note(d, VERDICT_FAILED, -1, "copy /etc/pando/backup.key from a member", "%s",
+			err.text);
+	else if (doctor_metric(d, server, "zk_pando_backup_key_id", &id) && id > 0 &&
+		 id != backup_key_id(&key))
+		doctor_note(d, VERDICT_FAILED, server, "keep both keys, and " SEE_LOST,
+			"%s does not open the backups that are being taken", path);
+	secret_done(&key);
+}
+
+static void compare_certificate(struct doctor *d, int server, const char *path)
+{
+	double running;
+	if (doctor_metric(d, server, "zk_pando_tls_peer_certificate_expiry", &running) &&
+		running != (double)cert_expiry_of(path).at_s)
+		doctor_note(d, VERDICT_WARNING, server, INSTALL,
+			"the certificate in use is not the one in the setup directory");
+}
+
+static const struct setup_host *host_with_id(const struct ensemble_conf *conf, int id)
+{
+	for (int i = 0; i < conf->count; i++)
+		if (conf->hosts[i].id == id)
+			return &conf->hosts[i];
+	return NULL;
+}
+
+static void compare_members(struct doctor *d, int server, const struct ensemble_conf *conf)
+{
+	for (int id = 0; id <= SETUP_ID_MAX; id++) {
+		const struct setup_host *host = host_with_id(conf, id);
+		char key[32], line[FIELD_BYTES], wanted[FIELD_BYTES] = "";
+		(void)snprintf(key, sizeof key, "server.%d", id);
+		four_field(&d->conf[server], key, line, sizeof line);
+		if (host == NULL && *line != 0)
+			doctor_note(d, VERDICT_WARNING, -1,
+				"remove it with `pando members --remove`, or put its line back",
+				"server %d is a member, but not in ensemble.conf", id);
+		if (host == NULL || (strcasestr(line, host->name) != NULL &&
+					    host->observer == (strstr(line, ":observer") != NULL)))
+			continue;
+		find_value(rt_slice_of(conf->text.p, conf->text.len), key, wanted);
+		doctor_note(d, VERDICT_WARNING, -1,
+			"pass that line to `pando members --add`, or correct ensemble.conf",
+			"the member list lacks %s=%s", key, wanted);
+	}
+}
+
+static void compare_ensembles(struct doctor *d, int one, int other)
+{
+	double a, b;
+	if (doctor_metric(d, one, "zk_pando_ensemble_id", &a) &&
+		doctor_metric(d, other, "zk_pando_ensemble_id", &b) && a != b)
+		doctor_note(d, VERDICT_FAILED, other,
+			"see \"Empty members started a new ensemble\" in docs/operate/incidents.md",
+			"the tree is not that of %s", d->health.servers[one].server);
+}
+
+static void compare_directory(struct doctor *d, const struct setup_dir *dir)
+{
+	size_t before = d->count;
+	int first = -1, compared = 0;
+	(void)setup_certs_each(dir, note_certificate, d);
+	for (int i = 0; i < d->health.n; i++) {
+		const struct setup_host *host =
+			ensemble_conf_find_host(&dir->conf, d->health.srvr[i].to.host);
+		if (host == NULL || !d->health.servers[i].serves)
+			continue;
+		if (d->conf[i].answer.len == 0 || four_not_serving(&d->conf[i])) {
+			doctor_note_no_reply(d, i, "conf");
+			continue;
+		}
+		if (compared++ == 0) {
+			first = i;
+			compare_members(d, i, &dir->conf);
+		}
+		compare_ensembles(d, first, i);
+		compare_conf(d, i, dir, setup_path_of(dir, host, "pando.conf").text);
+		compare_certificate(d, i, setup_path_of(dir, host, "server.crt").text);
+		compare_backup_key(d, i, setup_path_of(dir, NULL, "backup.key").text);
+	}
+	if (d->count == before && compared > 0)
+		doctor_note(d, VERDICT_OK, -1, NULL, "%d of %d hosts agree with %s", compared,
+			dir->conf.count, dir->path);
+}
+
+void check_setup(struct doctor *d)
+{
+	const char *ca = getenv("PANDO_CA") ?: "", *own = getenv("PANDO_CERT") ?: "";
+	char copy[PATH_MAX], conf[PATH_MAX];
+	(void)snprintf(copy, sizeof copy, "%s", ca);
+	const char *path = dirname(copy);
+	(void)snprintf(conf, sizeof conf, "%s/ensemble.conf", path);
+	if (*ca != 0 && access(conf, R_OK) == 0) {
+		struct setup_dir dir;
+		if (setup_dir_read(d->app, &dir, path) == OK)
+			compare_directory(d, &dir);
+		else
+			doctor_note(d, VERDICT_WARNING, -1, "`pando setup DIR` names the fault",
+				"%s cannot be used", conf);
+		setup_dir_done(&dir);
+	}
+	/* One that needs a password cannot be read here. */
+	if (*own != 0 && cert_expiry_of(own).at_s != 0)
+		note_expiry(d, own, "have its CA renew it", true);
+}

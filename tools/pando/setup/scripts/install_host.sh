@@ -1,0 +1,236 @@
+#!/bin/sh
+# usage: install [--restart] [--force] [--here] [PACKAGE.deb...]
+#
+# Installs this directory on the host that it is named after, with ssh and sudo; see pando-setup(1). It can be run any
+# number of times, and never bootstraps an ensemble. pando setup rewrites it.
+set -eu
+export LC_ALL=C
+dir=$(CDPATH='' cd -- "$(dirname -- "$0")" && pwd)
+host=${dir##*/}
+etc=/etc/pando
+# What this script last installed as pando.conf, to tell edits on the host from changes to this directory.
+installed=$etc/.installed.conf
+POSTPONED=75
+PATIENCE_S=600
+
+say() { printf '%s: %s\n' "$host" "$*"; }
+die() {
+	say "$@" >&2
+	exit 1
+}
+
+# ---- On the host, as root ----
+
+# settings FILE: the lines that take a restart. With reconfig, the member list is kept with the data.
+settings() {
+	[ -e "$1" ] || return 0
+	members='^$'
+	! grep -q '^reconfigEnabled=true' "$dir/pando.conf" || members='^server\.[0-9]'
+	grep -av -e '^[[:space:]]*[#!]' -e '^[[:space:]]*$' -e "$members" "$1" || [ $? = 1 ]
+}
+
+trusts() { pando cert check --ca "$1" "$2" >/dev/null 2>&1; }
+
+check_keys() {
+	for file in "$dir"/*.key; do
+		name=${file##*/}
+		[ "$name" = server.key ] || [ ! -e "$etc/$name" ] || cmp -s "$file" "$etc/$name" ||
+			die "$etc/$name is another key, and is never overwritten; nothing was changed." \
+				"If you have made the setup directory again, see \"The setup directory is lost\"" \
+				"in docs/operate/incidents.md"
+	done
+}
+
+# The members change one at a time, so old and new files must admit each other.
+check_trust() {
+	[ -e $etc/server.crt ] || return 0
+	command -v pando >/dev/null ||
+		die "the pando command is needed to check the certificates; install it, or use --force"
+	trusts $etc/ca.crt $etc/server.crt || return 0
+	trusts "$dir/ca.crt" "$dir/server.crt" ||
+		die "server.crt has expired or is not from a CA in ca.crt; run pando setup with --renew"
+	if ! trusts $etc/ca.crt "$dir/server.crt" || ! trusts "$dir/ca.crt" $etc/server.crt; then
+		die "this change of CA would cut the member off; nothing was changed." \
+			"See \"Replace the CA\" in docs/operate/security.md"
+	fi
+}
+
+# A server that was never enabled has only the package's sample.
+check_edits() {
+	is_running || systemctl -q is-enabled pandod 2>/dev/null || return 0
+	edits=$({ settings $installed && settings "$dir/pando.conf" && echo '#' && settings $etc/pando.conf; } |
+		awk -F '[=: ]' '$0 == "#" { own = 1; next } !own { known[$0] }
+			own && !($0 in known) { printf " %s", $1 }')
+	[ -z "$edits" ] || die "$etc/pando.conf has settings that would be lost:$edits." \
+		"Copy them to ensemble.conf and run pando setup, or drop them with --force"
+}
+
+is_running() { systemctl -q is-active pandod; }
+
+require_restart_is_safe() {
+	if is_running && ! $safe && ! $force; then
+		say "$1 needs a restart, and the other members are not known to have a quorum without this one." \
+			"Repeat this when \`pando status\` succeeds, or accept an outage with --force" >&2
+		exit $POSTPONED
+	fi
+}
+
+# Upgrading pando-server restarts it.
+install_packages() {
+	[ $# -gt 0 ] || return 0
+	plan=$(apt-get -s install "$@") || die "$plan"
+	case $plan in *"Inst pando-server "*) require_restart_is_safe "the package" ;; esac
+	DEBIAN_FRONTEND=noninteractive apt-get -qq -o APT::Sandbox::User=root install "$@"
+}
+
+install_files() {
+	for file in "$dir"/*; do
+		name=${file##*/}
+		case $name in
+		install | pando.conf | *.deb) continue ;;
+		ca.crt | servers) mode=644 ;;
+		*) mode=640 ;;
+		esac
+		if cmp -s "$file" "$etc/$name"; then
+			chmod $mode "$etc/$name"
+		else
+			install -m $mode -g pando "$file" $etc/.new
+			sync $etc/.new
+			mv $etc/.new "$etc/$name"
+			say "installed $etc/$name"
+		fi
+	done
+}
+
+# Settings that cannot take effect now are not installed, or the next crash would apply them unseen.
+install_settings() {
+	[ "$(settings "$dir/pando.conf")" = "$(settings $etc/pando.conf)" ] || changed=true
+	if $changed || $restart; then
+		require_restart_is_safe "applying the settings"
+	fi
+	install -m 640 -g pando "$dir/pando.conf" $etc/pando.conf.new
+	if ! report=$(cd / && pandod -c $etc/pando.conf.new --check 2>&1); then
+		rm $etc/pando.conf.new
+		die "the settings were not installed; correct ensemble.conf, and run pando setup: $report"
+	fi
+	cmp -s $etc/pando.conf.new $etc/pando.conf || say "installed $etc/pando.conf"
+	sync $etc/pando.conf.new
+	trap '' HUP INT PIPE
+	mv $etc/pando.conf.new $etc/pando.conf
+	install -m 600 $etc/pando.conf $installed
+}
+
+is_empty() {
+	data=$(sed -n 's|^dataDir=/|/|p' $etc/pando.conf | tail -n 1)
+	[ -n "$data" ] && [ ! -e "$data/state.db" ]
+}
+
+# A member with data may have been stopped for a reason, such as a standby's promotion. An empty one can do no harm.
+run_server() {
+	if is_running && ! $changed && ! $restart; then
+		systemctl reload pandod
+		say "up to date"
+	elif is_running || $restart || is_empty; then
+		systemctl -q enable pandod
+		systemctl restart pandod || die "pandod does not start; see \`journalctl -u pandod\` there"
+		say "pandod has started"
+	else
+		say "up to date, but pandod is stopped; --restart starts it"
+	fi
+}
+
+install_here() {
+	host=$(uname -n)
+	[ "$(id -u)" = 0 ] || die "--here needs root"
+	check_keys
+	if ! $force; then
+		check_trust
+		check_edits
+	fi
+	install_packages "$@"
+	command -v pandod >/dev/null || die "pandod is not installed; name its packages as arguments"
+	[ -d $etc ] || install -d $etc
+	install_files
+	install_settings
+	run_server
+}
+
+# ---- On the administrator's machine ----
+
+# status SERVERS: a line of JSON for each.
+status() { pando -s "$1" -o json status 2>/dev/null | tr -d ' \n' | tr '{' '\n'; }
+serves() { status "$address" | grep -q '"serves":true'; }
+
+# One or two voters never have a quorum without one of them, so there it is enough that all serve.
+can_be_spared() {
+	case $(status "$address") in
+	*'"mode":"observer"'* | *'"mode":"standalone"'* | *'"serves":false'*'"mode"'*) return 0 ;;
+	*'"serves":true'*) ;;
+	*) return 1 ;;
+	esac
+	all=$(status "$PANDO_SERVERS")
+	serving=$(echo "$all" | grep -cE '"serves":true.*"mode":"(leader|follower)"')
+	voters=$(echo "$all" | sed -n 's/.*"voters":\([0-9]*\).*/\1/p' | sort -n | tail -n 1)
+	[ -n "$voters" ] && [ $((serving == voters || 2 * (serving - 1) > voters)) = 1 ]
+}
+
+# sudo needs the terminal for its password, so the files travel first. They wait in memory, where only this user can
+# read them, and are removed whatever happens.
+# shellcheck disable=SC2029 # the remote commands are meant to be put together here
+copy_and_install() {
+	stage=/dev/shm/pando-install-$(od -An -N12 -tx1 /dev/urandom | tr -d ' ')
+	ssh -n "$host" "mkdir -m 700 $stage"
+	trap 'ssh -n "$host" "rm -rf $stage" || say "remove $stage there, which has private keys" >&2' EXIT
+	trap 'exit 130' HUP INT TERM
+	tar -chf - -C "$dir" . | ssh "$host" "tar -xmf - --no-overwrite-dir -C $stage"
+	count=0
+	for package; do
+		count=$((count + 1))
+		ssh "$host" "cat >$stage/$count.deb" <"$package"
+		options="$options $stage/$count.deb"
+	done
+	! can_be_spared || options="--safe $options"
+	terminal=-n
+	[ ! -t 0 ] || terminal=-qt
+	ssh $terminal "$host" "sh -c 'trap \"rm -rf $stage\" EXIT HUP; sudo sh $stage/install --here $options'"
+	trap - EXIT
+}
+
+install_remotely() {
+	[ -e "$dir/../../admin.env" ] || die "this is not in a setup directory; on the host itself, use --here"
+	# shellcheck source=/dev/null
+	. "$dir/../../admin.env"
+	case $host in
+	*:*) address=[$host]:${PANDO_SERVERS##*:} ;;
+	*) address=$host:${PANDO_SERVERS##*:} ;;
+	esac
+	served=false
+	! serves || served=true
+	copy_and_install "$@"
+	deadline=$(($(date +%s) + PATIENCE_S))
+	while $served && ! serves; do
+		[ "$(date +%s)" -lt $deadline ] || die "it has not served for $PATIENCE_S seconds; see \`pando status\`"
+		sleep 1
+	done
+}
+
+here=false restart=false force=false safe=false changed=false options=
+for word; do
+	shift
+	case $word in
+	--here) here=true ;;
+	--restart) restart=true options="$options $word" ;;
+	--force) force=true options="$options $word" ;;
+	--safe) safe=true ;;
+	*.deb)
+		[ -f "$word" ] || die "$word: no such package"
+		set -- "$@" "$(realpath -- "$word")"
+		;;
+	*) die "$word: expected --restart, --force, --here or a .deb file; see pando-setup(1)" ;;
+	esac
+done
+if $here; then
+	install_here "$@"
+else
+	install_remotely "$@"
+fi
