@@ -540,7 +540,8 @@ static void stood(struct pando *c, const struct pando_reply *reply, void *arg)
 	else if (rc == PANDO_NO_NODE && s->dir_result != PANDO_OK)
 		rc = s->dir_result;
 	else if (rc == PANDO_NO_NODE)
-		rc = rc_asked(&s->op.calls, rc_make_dir(c, s->barrier->path, NULL, dir_created, s));
+		rc = rc_asked(&s->op.calls,
+			rc_make_dir(c, s->barrier->path, NULL, true, dir_created, s));
 	else if (rc == PANDO_NODE_EXISTS ||
 		 (rc == PANDO_UNKNOWN && reply->cause == PANDO_CONNECTION_LOST))
 		rc = PANDO_OK; /* its name is ours alone: look whether it is there */

@@ -1,4 +1,4 @@
-/* Looking at what others have, and asking them for it. */
+/* Looking at what others have. */
 #include "recipes/rc_int.h"
 
 #include <pando/grant.h>
@@ -375,18 +375,4 @@ int pando_grant_holders(
 	if (rc == PANDO_OK)
 		*ret_holders = q.holders;
 	return rc;
-}
-
-/* --- asking for it ---------------------------------------------------------------------------- */
-
-int pando_grant_revoke_async(
-	struct pando *c, const char *node, int timeout_ms, pando_result_fn *done, void *arg)
-{
-	static const char revoke[] = "__REVOKE__"; /* Curator's word */
-	return rc_set_async(c, node, revoke, sizeof revoke - 1, timeout_ms, done, arg);
-}
-
-int pando_grant_revoke(struct pando *c, const char *node, int timeout_ms)
-{
-	return rc_wait_path(c, pando_grant_revoke_async, node, timeout_ms);
 }

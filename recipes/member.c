@@ -57,7 +57,7 @@ static int create_dir(struct pando_member *m)
 		return PANDO_NO_NODE; /* the chroot is missing */
 	char *dir = strndup(path, len);
 	int rc = dir == NULL ? PANDO_NO_MEMORY
-			     : rc_make_dir(m->object.client, dir, NULL, dir_created, m);
+			     : rc_make_dir(m->object.client, dir, NULL, false, dir_created, m);
 	free(dir);
 	return rc;
 }

@@ -13,14 +13,18 @@ struct pando_observer {
 	struct pando_watch *watch;
 	char *node;    /* of the first contender; NULL until one is found */
 	int64_t fence; /* of the leader that was last reported; 0 for nobody */
+	/* That report had a request to release in place of the id, so the id is news when it is back. */
+	bool lacked_id;
 };
 
 static void report(struct pando_observer *o, const struct pando_holder *leader)
 {
 	RC_HOLD(&o->object.refs);
 	int64_t fence = leader != NULL ? leader->fence : 0;
-	if (!rc_object_succeed(&o->object) && fence == o->fence)
+	bool lacks_id = leader != NULL && rc_is_revoked(leader->id, strlen(leader->id));
+	if (!rc_object_succeed(&o->object) && fence == o->fence && (lacks_id || !o->lacked_id))
 		return;
+	o->lacked_id = lacks_id;
 	o->fence = fence;
 	o->fn(o, PANDO_OK, leader, o->arg);
 }

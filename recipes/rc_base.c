@@ -138,14 +138,14 @@ int rc_make_path(struct pando *c, const char *path, const struct pando_acl *acl,
 	return create_path(c, path, acl, stays, NULL);
 }
 
-int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, pando_done_fn *done,
-	void *arg)
+int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, bool stays,
+	pando_done_fn *done, void *arg)
 {
 	struct path_creation *creation = malloc(sizeof *creation);
 	if (creation == NULL)
 		return PANDO_NO_MEMORY;
 	*creation = (struct path_creation){ .result = PANDO_NO_NODE, .arg = arg };
-	int rc = create_path(c, path, acl, false, creation);
+	int rc = create_path(c, path, acl, stays, creation);
 	if (rc == PANDO_OK)
 		creation->done = done;
 	else if (creation->pending == 0)

@@ -32,7 +32,6 @@
 
 #define NAME_MAX_BYTES 96u       /* _c_, a UUID, the longest infix and a number of 20 digits */
 #define UNORDERED_NUMBERS 2      /* K6 */
-#define REVOKE_TEXT "__REVOKE__" /* Curator's */
 
 static void join(struct rc_claim *k);
 static void make(struct rc_claim *k);
@@ -350,12 +349,6 @@ static void own_event(struct pando *c, const struct pando_event *event, void *ar
 	}
 }
 
-static bool revocation(const struct pando_reply *reply)
-{
-	return reply->data_len == sizeof REVOKE_TEXT - 1 &&
-	       memcmp(reply->data, REVOKE_TEXT, sizeof REVOKE_TEXT - 1) == 0;
-}
-
 static void own_seen(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	struct rc_claim *k = answered(arg, reply);
@@ -374,8 +367,9 @@ static void own_seen(struct pando *c, const struct pando_reply *reply, void *arg
 		fail(k, reply->result);
 	} else {
 		k->fence = reply->stat->czxid;
-		k->revoked = revocation(reply);
-		if (k->phase == RC_HELD && k->revoked)
+		bool asked = rc_is_revoked(reply->data, reply->data_len);
+		k->revoked |= asked; /* a waiter's id may be put back before it holds */
+		if (k->phase == RC_HELD && asked)
 			k->news(k, RC_ASKED, PANDO_OK);
 	}
 }
@@ -462,7 +456,8 @@ static void created(struct pando *c, const struct pando_reply *reply, void *arg)
 	case PANDO_NO_NODE:
 		if (k->dir_result != PANDO_OK)
 			create_refused(k, k->dir_result);
-		else if (sent(k, rc_make_dir(c, k->dir, k->acl, dir_created, k)))
+		else if (sent(k, rc_make_dir(c, k->dir, k->acl, rc_family_of(k->infix) == RC_KAZOO,
+					 dir_created, k)))
 			make(k);
 		break;
 	case PANDO_UNKNOWN:
@@ -529,6 +524,7 @@ static void join(struct rc_claim *k)
 		memcpy(k->uuid, k->twin->uuid, sizeof k->uuid);
 	else
 		named = rc_uuid(k->uuid);
+	k->uuid[RC_UUID_VERSION_AT] = RC_UUID_OURS;
 	k->fence = 0;
 	k->foreign_state = k->foreign.path != NULL ? RC_FOREIGN_UNKNOWN : RC_FOREIGN_NONE;
 	k->revoked = false;

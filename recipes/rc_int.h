@@ -40,10 +40,11 @@ int64_t rc_wall_ms(void);
  * (where the server knows such nodes). Nothing needs to be waited for: what is asked for later
  * comes later. The result of the asynchronous calls. */
 int rc_make_path(struct pando *c, const char *path, const struct pando_acl *acl, bool stays);
-/* The same for a directory that goes when it is empty, for who would otherwise retry for ever. At home only. It counts
- * as one request, whose reply has only a result: PANDO_OK if the directory may exist now, else why it was refused. */
-int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, pando_done_fn *done,
-	void *arg);
+/* The same for who would otherwise retry for ever. At home only. It counts as one request, whose reply has only a
+ * result: PANDO_OK if the directory may exist now, else why it was refused. A directory that kazoo shares has to stay,
+ * because each of kazoo's recipes creates its path only once. */
+int rc_make_dir(struct pando *c, const char *path, const struct pando_acl *acl, bool stays,
+	pando_done_fn *done, void *arg);
 
 /* Makes the next read show all that was sent before: also to a server of ZooKeeper that the connection broke with,
  * and of which the next server has not heard yet. */
@@ -128,9 +129,6 @@ int rc_wait_path(struct pando *c, rc_path_fn *start, const char *path, int timeo
 
 /* Makes a node, and those above it if they are missing. One that is there already gets the data, if there are any. */
 int rc_put_async(struct pando *c, const char *path, const void *data, size_t data_len,
-	int timeout_ms, pando_result_fn *done, void *arg);
-/* Only if it is there: else PANDO_NO_NODE. */
-int rc_set_async(struct pando *c, const char *path, const void *data, size_t data_len,
 	int timeout_ms, pando_result_fn *done, void *arg);
 /* PANDO_OK also when it was gone already. */
 int rc_delete_async(

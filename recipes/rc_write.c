@@ -49,12 +49,6 @@ static void set_look(struct rc_op *op)
 			       rc_op_left(op), written, op));
 }
 
-int rc_set_async(struct pando *c, const char *path, const void *data, size_t data_len,
-	int timeout_ms, pando_result_fn *done, void *arg)
-{
-	return writing_start(c, path, data, data_len, set_look, timeout_ms, done, arg);
-}
-
 static void deleted(struct pando *c, const struct pando_reply *reply, void *arg)
 {
 	(void)c;

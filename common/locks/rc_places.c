@@ -67,6 +67,17 @@ const char *rc_kazoo_infix(enum rc_mark mark)
 	return mark == RC_SHARED ? KAZOO_READER : KAZOO_WRITER;
 }
 
+bool rc_is_revoked(const char *data, size_t len)
+{
+	return len == strlen(RC_REVOKE_TEXT) && memcmp(data, RC_REVOKE_TEXT, len) == 0;
+}
+
+bool rc_may_be_curators_latch(const char *name)
+{
+	size_t at = strlen("_c_") + RC_UUID_VERSION_AT;
+	return rc_place_of(name).family == RC_LATCH && strlen(name) > at && name[at] == RC_UUID_CURATORS;
+}
+
 /* The digits of the sequence number that ends a name. */
 static const char *number_of(const char *name)
 {

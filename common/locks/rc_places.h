@@ -18,6 +18,14 @@ enum rc_family { RC_MUTEX, RC_LATCH, RC_READ_WRITE, RC_KAZOO, RC_NO_FAMILY };
 #define RC_LEASES "leases"
 #define RC_GATE "locks"
 
+/* Curator's request to release a lock, which replaces the data of the holder's node. */
+#define RC_REVOKE_TEXT "__REVOKE__"
+bool rc_is_revoked(const char *data, size_t len);
+
+/* A name begins with _c_ and a UUID. Curator's has version 4, as did ours up to release 0.5; ours has version 8. */
+enum { RC_UUID_VERSION_AT = 14, RC_UUID_CURATORS = '4', RC_UUID_OURS = '8' };
+bool rc_may_be_curators_latch(const char *name);
+
 struct rc_place {
 	const char *name;
 	enum rc_mark mark;

@@ -1,7 +1,8 @@
-/* Rival HOST:PORT: for each line "mutex|selector|latch|writer PATH" of its input, contends with that recipe of
- * Curator, and prints PATH once it holds. It never lets go. */
+/* Rival HOST:PORT: for each line "mutex|selector|latch|writer|revocable PATH" of its input, contends with that recipe
+ * of Curator, and prints PATH once it holds. Only a revocable mutex ever lets go. */
 
 import java.util.Scanner;
+import java.util.concurrent.Semaphore;
 import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.framework.recipes.leader.LeaderLatch;
@@ -16,8 +17,17 @@ public class Rival {
         switch (recipe) {
         case "mutex": new InterProcessMutex(client, path).acquire(); break;
         case "writer": new InterProcessReadWriteLock(client, path).writeLock().acquire(); break;
+        case "revocable":
+            InterProcessMutex mutex = new InterProcessMutex(client, path);
+            Semaphore asked = new Semaphore(0);
+            mutex.makeRevocable(unused -> asked.release());
+            mutex.acquire();
+            System.out.println(path);
+            asked.acquire();
+            mutex.release();
+            return;
         case "latch":
-            LeaderLatch latch = new LeaderLatch(client, path);
+            LeaderLatch latch = new LeaderLatch(client, path, "host:80");
             latch.start();
             latch.await();
             break;

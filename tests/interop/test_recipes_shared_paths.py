@@ -5,8 +5,10 @@ import contextlib
 import ctypes
 import json
 import os
+import signal
 import subprocess
 import sys
+import threading
 
 sys.dont_write_bytecode = True
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -287,6 +289,111 @@ def kazoo_names_in_the_library(t, server):
     lib.pando_close(ours)
 
 
+def start(server, *words):
+    return subprocess.Popen([command.TOOL, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                            env=command.environment(server))
+
+
+def outcome(process):
+    text = process.communicate(timeout=PATIENCE)[0]
+    return process.returncode, text
+
+
+def first_node(client, path):
+    return path + "/" + min(client.must("children", path), key=lambda name: name[-10:])
+
+
+def revoking_other_clients(t, server):
+    """Each holder has a standby of its own kind."""
+    with subprocess.Popen(jvm.command(os.path.join(HERE, "Rival.java"), server.hosts), stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, bufsize=0) as java, server.client() as client, kazoo(server) as other:
+        holds, leads = pandotest.Output(java.stdout), threading.Event()
+        paths = {recipe: "/revoke-" + recipe for recipe in ("revocable", "mutex", "selector", "latch", "writer")}
+        for recipe, path in paths.items():
+            java.stdin.write(("%s %s\n" % (recipe, path)).encode() * 2)
+            until("Curator holds and waits", lambda: path in holds.lines and len(client.must("children", path)) == 2
+                  and watchers(server, first_node(client, path)))
+        path = paths["kazoo"] = "/revoke-kazoo"
+        other.Election(path, "host:80").lock.acquire()
+        threading.Thread(target=other.Election(path).run, args=[leads.set], daemon=True).start()
+        until("kazoo waits", lambda: watchers(server, first_node(client, path)))
+        nodes = {recipe: first_node(client, path) for recipe, path in paths.items()}
+        ids = {recipe: client.must("get", node)[0] for recipe, node in nodes.items()}
+        for recipe, process in [(recipe, start(server, "revoke", path)) for recipe, path in paths.items()]:
+            text = expect(t, outcome(process), 0)
+            t.eq("restart it" in text, recipe == "latch", recipe + ": a warning about the standby")
+            if recipe != "revocable":
+                t.ok("has not been released" in text, recipe + ": a warning about the holder")
+                t.eq(client.must("get", nodes[recipe])[0], ids[recipe], recipe + ": its id")
+                client.must("delete", nodes[recipe])
+            if recipe == "latch":  # as the warning advises
+                client.must("delete", first_node(client, paths[recipe]))
+                java.stdin.write(b"latch /revoke-latch\n")
+            until(recipe + ": the standby takes over",
+                  leads.is_set if recipe == "kazoo" else lambda: holds.lines.count(paths[recipe]) == 2)
+        java.stdin.close()
+        holds.thread.join(PATIENCE)
+        with Contender(server, "elect", "/revoke-ours") as leader:
+            t.ok(leader.acquires(), "ours leads")
+            with Contender(server, "elect", "/revoke-ours") as standby:
+                until("ours waits", lambda: len(client.must("children", "/revoke-ours")) == 2)
+                t.ok("restart it" not in expect(t, pando(server, "revoke", "/revoke-ours"), 0), "ours needs no restart")
+                t.ok(standby.acquires(), "and takes over")
+
+
+def revoking_loses_no_id(t, server):
+    with server.client() as client:
+        nodes = {path: write_lock(client, path) for path in ("/twice", "/rewritten", "/signalled")}
+        running = [start(server, "revoke", path) for path in ("/twice", *nodes)]
+        until("the requests", lambda: all(client.must("get", node)[1].version for node in nodes.values()))
+        client.must("set", nodes["/rewritten"], b"newer")
+        running[-1].send_signal(signal.SIGTERM)
+        with start(server, "elect", "-l", "/twice") as observer:
+            t.eq([outcome(process)[0] for process in running][:-1], [0, 0, 0], "the statuses")
+            if t.eq([client.must("get", node)[0] for node in nodes.values()], [b"writer", b"newer", b"writer"], "ids"):
+                t.ok(any("writer" in line for line in observer.stdout), "an observer that began meanwhile has the id")
+            observer.terminate()
+
+
+def kazoo_keeps_its_paths(t, server):
+    """Each of its recipes makes sure of its path only once. Here ours creates the path first."""
+    def lock(path):
+        theirs = client.Lock(path)
+        t.ok(not theirs.acquire(blocking=False), path + ": kazoo waits")
+        return lambda: theirs.acquire(blocking=False)
+
+    def meet():
+        barrier.enter()
+        has_entered = barrier.participating
+        barrier.leave()
+        return has_entered
+    with kazoo(server) as client:
+        again = {}
+        for i, words in enumerate((["lock"], ["lock", "-x"], ["elect"])):
+            path = "/lasting/%d" % i
+            with Contender(server, *words, "--kazoo", path) as ours:
+                t.ok(ours.acquires(), "ours holds")
+                again[path] = lock(path)
+        for route in () if t.real else ("/locks", "/elections"):
+            path, session = "/lasting" + route, server.api.session()
+            server.api.put(route + path + "?kazoo", None, session)
+            again[path] = lock(path)
+            server.api.delete(route + path, session)
+        barrier = client.DoubleBarrier("/lasting/barrier", 2)
+        ours = start(server, "barrier", "join", barrier.path, "2")
+        until("ours has joined", lambda: client.exists(barrier.path) and client.get_children(barrier.path))
+        t.eq((meet(), outcome(ours)[0]), (True, 0), "the first round")
+        barrier.num_clients = 1
+        queue = client.LockingQueue("/lasting/queue")
+        expect(t, pando(server, "queue", "put", queue.path, "one"), 0)
+        t.ok(queue.get() and queue.consume(), "kazoo empties the queue")
+        again |= {barrier.path: meet, queue.path: lambda: queue.put(b"two") or queue.get()}
+        expect(t, tries(server, "lock", "/passing/lock"), 0)
+        until("containers have been deleted", lambda: not client.exists("/passing"))
+        for path, use in again.items():
+            t.ok(client.exists(path) and use(), path + " can be used again")
+
+
 def services_outlast_refusals(t, server):
     with server.client() as client, Contender(server, "service", "register", "--id", "a", "/s", "web", "80") as ours:
         t.ok(ours.acquires(), "it is registered")
@@ -391,15 +498,16 @@ def main():
     runner = pandotest.Runner(options, server_class)
     tests = [writer_waits_for_downgrade, downgrade_two_places_ahead, kazoo_names, warns_of_a_mix,
              kazoo_names_in_the_library, services_outlast_refusals, waits_for_foreign_contenders,
-             a_lock_and_a_semaphore_take_turns]
+             a_lock_and_a_semaphore_take_turns, revoking_loses_no_id, kazoo_keeps_its_paths]
     if not runner.real:
         tests += [downgrade_over_http, kazoo_names_over_http, foreign_contenders_over_http]
     if jvm.missing("curator"):
         print("# not with Curator itself, which needs %s" % jvm.missing("curator"))
     else:
-        tests += [downgrade_by_curator, warns_of_curator, waits_for_zookeepers_own_recipes]
-    with (runner.server({"4lw.commands.whitelist": "*"}) if runner.real else
-          httpapi.serve(runner, {"existsNeedsRead": "true"})) as server:
+        tests += [downgrade_by_curator, warns_of_curator, waits_for_zookeepers_own_recipes, revoking_other_clients]
+    settings = {"znode.container.checkIntervalMs": 200}
+    with (runner.server(settings | {"4lw.commands.whitelist": "*"}) if runner.real else
+          httpapi.serve(runner, settings | {"existsNeedsRead": "true"})) as server:
         for test in tests:
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()

@@ -114,7 +114,8 @@ static void check_revocation(const struct grantee *g)
 {
 	const struct mtree_state *node =
 		program_node(&g->program, pando_grant_node(g->grant), MTREE_NOW);
-	if (node != NULL && !rt_slice_is(node->data, "__REVOKE__"))
+	/* The second write puts the id back, which the holder may not have seen yet. */
+	if (node != NULL && !rt_slice_is(node->data, "__REVOKE__") && node->stat.version < 2)
 		program_fail(&g->program, "it is asked to let go, though nobody has asked");
 }
 

@@ -387,7 +387,8 @@ static void on_created(struct call *call, struct reply *reply)
 {
 	struct lock_call *lock = lock_of(call);
 	if (reply->err == ZK_NO_NODE) {
-		call_make_path(call, strlen(call->path), true, join);
+		/* kazoo creates a lock's path only once, so it must not be a container. */
+		call_make_path(call, strlen(call->path), !lock->kazoo, join);
 	} else if (call_expect_ok(call, reply)) {
 		struct wire_create2_response made;
 		API_DECODE(reply, create2_response, &made);

@@ -249,7 +249,9 @@ struct pando_observer *pando_observer_new(
 void pando_observer_free(struct pando_observer *observer);
 
 /* Asks a holder (by its node) to drop what it has: it gets PANDO_GRANT_ASKED, and does what it
- * likes. Curator's holders are asked in the same way. PANDO_NO_NODE: it has nothing any more. */
+ * likes. Curator's holders are asked in the same way. The request replaces the holder's id, so this
+ * waits until the node is gone, for at most 5 seconds or half of the timeout, and otherwise puts the
+ * id back. PANDO_OK in both cases. PANDO_NO_NODE: it has nothing any more. */
 int pando_grant_revoke(struct pando *c, const char *node, int timeout_ms);
 int pando_grant_revoke_async(
 	struct pando *c, const char *node, int timeout_ms, pando_result_fn *done, void *arg);

@@ -1,10 +1,12 @@
 /* lock, elect, semaphore: a program that runs only while something is had. holders, revoke: who has it. */
+#include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <pando/grant.h>
 
 #include "common/locks/rc_places.h"
+#include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/cli/threaded.h"
 #include "tools/pando/keyspace/keyspaces.h"
@@ -252,6 +254,73 @@ static int holders(struct app *a, const struct call *c)
 	return r;
 }
 
+struct revocation {
+	sem_t *ended;
+	int result;
+};
+
+static void on_revoked(struct pando *c, int result, void *arg)
+{
+	struct revocation *one = arg;
+	one->result = result;
+	sem_post(one->ended);
+}
+
+static bool is_revocable(const char *node) { return rc_place_of(node).mark != RC_OTHER; }
+
+static int report_revocation(struct app *a, struct pando *t, const char *node, int result)
+{
+	if (!is_revocable(node))
+		return app_fail(a, FAILED,
+			"%s belongs to a recipe that cannot be revoked; stop its program instead", node);
+	if (result != PANDO_OK && result != PANDO_NO_NODE)
+		return app_refused(a, result, node);
+	if (!is_missing(a, t, node))
+		app_warn(a,
+			"%s has not been released: its program is still stopping, or ignores the request, "
+			"as Curator's and kazoo's elections do; stop such a program instead",
+			node);
+	return OK;
+}
+
+/* LeaderLatch watches the node before its own once, and does not watch it again after a change of its data. */
+static void warn_of_latch(struct app *a, const struct pando_holder *next)
+{
+	if (rc_may_be_curators_latch(strrchr(next->node, '/') + 1))
+		app_warn(a,
+			"%s (%s) is next in line; if that is Curator's LeaderLatch, restart it, because "
+			"the request has used up its watch and it will not take over",
+			next->node, next->id);
+}
+
+/* All at once, since each may take the whole wait. A signal must not end that before the ids are back. */
+static int revoke_all(struct app *a, struct pando *t, const struct pando_holders *who)
+{
+	struct revocation *all = rt_calloc(who->held + 1, sizeof *all);
+	sem_t ended;
+	sem_init(&ended, 0, 0);
+	app_catch();
+	for (size_t i = 0; i < who->held; i++) {
+		const char *node = who->holders[i].node;
+		all[i].ended = &ended;
+		int rc = is_revocable(node)
+				 ? pando_grant_revoke_async(t, node, (int)a->timeout_ms, on_revoked, &all[i])
+				 : PANDO_INVALID;
+		if (rc != PANDO_OK)
+			on_revoked(t, rc, &all[i]);
+	}
+	for (size_t left = who->held; left > 0;)
+		left -= sem_wait(&ended) == 0;
+	int r = app_interrupted() ? INTERRUPTED : OK;
+	for (size_t i = 0; i < who->held; i++)
+		r = report_revocation(a, t, who->holders[i].node, all[i].result) ?: r;
+	if (who->held > 0 && who->held < who->count && all[who->held - 1].result == PANDO_OK)
+		warn_of_latch(a, &who->holders[who->held]);
+	sem_destroy(&ended);
+	rt_free(all);
+	return r;
+}
+
 static int revoke(struct app *a, const struct call *c)
 {
 	struct pando *t;
@@ -260,18 +329,7 @@ static int revoke(struct app *a, const struct call *c)
 	if (r != OK)
 		return r;
 	int rc = pando_grant_holders(t, c->args[0], (int)a->timeout_ms, &who);
-	for (size_t i = 0; rc == PANDO_OK && i < who->held; i++) {
-		if (rc_place_of(who->holders[i].node).mark == RC_OTHER) {
-			r = app_fail(a, FAILED,
-				"%s belongs to a recipe that cannot be revoked; stop its program instead",
-				who->holders[i].node);
-			continue;
-		}
-		rc = pando_grant_revoke(t, who->holders[i].node, (int)a->timeout_ms);
-		rc = rc == PANDO_NO_NODE ? PANDO_OK : rc; /* it has gone by itself */
-	}
-	if (rc != PANDO_OK)
-		r = app_refused(a, rc, c->args[0]);
+	r = rc == PANDO_OK ? revoke_all(a, t, who) : app_refused(a, rc, c->args[0]);
 	bool is_empty = r == OK && who->count == 0;
 	bool may_be_keys = is_empty && has_keyspaces(a, t, c->args[0]);
 	bool has_no_node = is_empty && is_missing(a, t, c->args[0]);
