@@ -7,13 +7,14 @@ import gzip
 import json
 import pathlib
 import sys
+import types
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "lib/python")]
 
 import etcd_cluster  # noqa: E402
 import pandotest  # noqa: E402
-from grpc_wire import Connection, encode, framed  # noqa: E402
+from grpc_wire import Connection, Http2Port, encode, framed  # noqa: E402
 
 PUT = "/etcdserverpb.KV/Put"
 BYTES = bytes(range(256)) * 7
@@ -121,6 +122,10 @@ def main():
         for test in (grpc_headers, grpc_messages, gateway_values, gateway_numbers, gateway_headers, probes,
                      health_service, metric_names):
             t.run(test.__name__.replace("_", " "), test, (etcd, pando))
+        # Without TLS, etcd has its gateway only over HTTP/1.1.
+        over_http2 = types.SimpleNamespace(gateway=Http2Port(pando.gateway.number))
+        for test in gateway_values, gateway_numbers, gateway_headers, probes, metric_names:
+            t.run(test.__name__.replace("_", " ") + " over HTTP/2", test, (etcd, over_http2))
     t.finish()
 
 

@@ -2,7 +2,10 @@
  * inner connection of its own, so the checks, limits and threads are those of any other request.
  *
  * The stream's window bounds the request's bytes here, and READ_AHEAD_BYTES the reply's. The reply is the server's own,
- * and is trusted to be well-formed. */
+ * and is trusted to be well-formed.
+ *
+ * A reply before the end of the request is a refusal. The rest of the body is then read and dropped, until the stream
+ * times out. HTTP/2 allows a reset instead, but curl and Java report that in place of the reply. */
 #include "daemon/front/etcd/etcd_grpc_int.h"
 
 #include <event2/buffer.h>
@@ -94,8 +97,22 @@ static void submit_head(struct bridge *b, char *head)
 	rt_free(all);
 }
 
+static void relay_continue(struct bridge *b)
+{
+	static const char interim[] = "HTTP/1.1 100 Continue\r\n\r\n";
+	const uint8_t *head = evbuffer_pullup(b->reply, sizeof interim - 1);
+	if (head == NULL || memcmp(head, interim, sizeof interim - 1) != 0)
+		return;
+	uint8_t name[] = ":status", value[] = "100";
+	const nghttp2_nv status = { name, value, sizeof name - 1, sizeof value - 1, 0 };
+	MUST(evbuffer_drain(b->reply, sizeof interim - 1) == 0);
+	MUST(nghttp2_submit_headers(b->stream->session->h2, NGHTTP2_FLAG_NONE, b->stream->id, NULL,
+		     &status, 1, NULL) == 0);
+}
+
 static void read_head(struct bridge *b)
 {
+	relay_continue(b);
 	ev_ssize_t end = evbuffer_search(b->reply, "\r\n\r\n", 4, NULL).pos;
 	b->stream->responding = end >= 0 || b->closed;
 	if (end >= 0) {
@@ -144,7 +161,7 @@ void bridge_take_header(struct stream *stream, struct rt_slice name, struct rt_s
 {
 	/* The framing is ours. */
 	if ((name.len > 0 && name.p[0] == ':') || is_hop_by_hop(name) ||
-		rt_slice_is(name, "content-length") || rt_slice_is(name, "expect") ||
+		rt_slice_is(name, "content-length") ||
 		(rt_slice_is(name, "host") && stream->kept[KEPT_AUTHORITY] != NULL))
 		return;
 	stream->has_bad_field |= !nghttp2_check_header_name(name.p, name.len) ||
@@ -204,11 +221,11 @@ struct bridge *bridge_new(struct stream *stream, struct rt_slice method, struct 
 
 void bridge_take_data(struct bridge *bridge, struct rt_slice bytes)
 {
-	if (bytes.len == 0)
+	bridge->stream->unconsumed += bytes.len;
+	if (bytes.len == 0 || bridge->stream->responding)
 		return;
 	MUST(evbuffer_add_printf(bridge->request, "%x\r\n", bytes.len) > 0);
 	put(bridge, bytes, "\r\n");
-	bridge->stream->unconsumed += bytes.len;
 }
 
 void bridge_work(struct bridge *bridge)
@@ -217,7 +234,8 @@ void bridge_work(struct bridge *bridge)
 	if (stream->in_ended && !bridge->request_ended) {
 		bridge->request_ended = true;
 		put(bridge, rt_slice_str("0"), "\r\n\r\n");
-	} else if (stream->unconsumed > 0 && evbuffer_get_length(bridge->request) == 0) {
+	} else if (stream->unconsumed > 0 &&
+		   (stream->responding || evbuffer_get_length(bridge->request) == 0)) {
 		MUST(nghttp2_session_consume_stream(
 			     stream->session->h2, stream->id, stream->unconsumed) == 0);
 		stream->unconsumed = 0;

@@ -156,8 +156,12 @@ static int on_frame_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *
 	/* Only now, since nghttp2 lets a ping overtake. */
 	if (frame->hd.type == NGHTTP2_GOAWAY && session->goaway == GOAWAY_ANNOUNCED)
 		MUST(nghttp2_submit_ping(h2, NGHTTP2_FLAG_NONE, NULL) == 0);
-	/* The call has ended, so the client need not send the rest. */
-	if (ends_stream(frame) && nghttp2_session_get_stream_remote_close(h2, id) == 0)
+	/* The call has ended, so the client need not send the rest. A bridge drops it instead. */
+	const struct stream *stream =
+		ends_stream(frame) && nghttp2_session_get_stream_remote_close(h2, id) == 0
+			? nghttp2_session_get_stream_user_data(h2, id)
+			: NULL;
+	if (stream != NULL && stream->bridge == NULL)
 		MUST(nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR) == 0);
 	return 0;
 }

@@ -470,8 +470,9 @@ void grpc_stream_work(struct stream *stream)
 static bool awaits_request(const struct stream *stream)
 {
 	const struct session *session = stream->session;
+	/* Until it replies, a bridge's connection has its own timeout. */
 	if (!stream->call.begun)
-		return stream->bridge == NULL; /* whose connection has its own timeout */
+		return stream->bridge == NULL || (stream->responding && !stream->in_ended);
 	if (!rpc_wants_request(&stream->call) || !rt_list_empty(&stream->waiting) ||
 		session->unconsumed > 0)
 		return false;

@@ -2,8 +2,10 @@
 
 import gzip
 import struct
+import types
 
 import pandotest
+import web
 
 try:
     import h2.config
@@ -139,7 +141,8 @@ class Connection:
 
     def _take(self, event):
         stream = self.streams.get(getattr(event, "stream_id", None))
-        if isinstance(event, (h2.events.ResponseReceived, h2.events.TrailersReceived)):
+        if isinstance(event, (h2.events.InformationalResponseReceived, h2.events.ResponseReceived,
+                              h2.events.TrailersReceived)):
             stream.headers.update(event.headers)
         elif isinstance(event, h2.events.DataReceived):
             stream.take(event.data)
@@ -178,3 +181,27 @@ class Connection:
     def next(self, stream):
         assert self.until(lambda: stream.messages or stream.ended) and stream.messages, stream.status
         return stream.messages.pop(0)
+
+
+class Http2Port(web.Port):
+    """Makes its requests over HTTP/2. Like Java's client, it waits for a 100 that it has asked for, sends the whole
+    body whatever the reply, and fails on a reset."""
+
+    def request(self, method, path, headers=None, body=None):
+        fields = {name.lower(): value for name, value in (headers or {}).items()}
+        fields[":authority"] = fields.pop("host", self.address)
+        body = b"".join(body) if isinstance(body, list) else body.encode() if isinstance(body, str) else body or b""
+        with Connection(self) as c:
+            stream = c.open(path, headers={":method": method, "content-type": "text/plain", **fields}, end=not body)
+            if "expect" in fields:
+                c.until(lambda: stream.headers)
+            for at in range(0, len(body), 1 << 14):
+                piece = body[at:at + (1 << 14)]
+                c.until(lambda: stream.reset is not None or c.h2.local_flow_control_window(stream.number) >= len(piece))
+                assert stream.reset is None, "the stream was reset"
+                c.h2.send_data(stream.number, piece, end_stream=at + len(piece) == len(body))
+            assert c.finish(stream).reset is None, "the stream was reset"
+        return web.Reply(types.SimpleNamespace(status=int(stream.headers[":status"]), headers=stream.headers,
+                                               read=lambda: bytes(stream.partial)))
+
+    offer = request

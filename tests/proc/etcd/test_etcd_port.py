@@ -21,7 +21,7 @@ import pandotest  # noqa: E402
 import pki  # noqa: E402
 import web  # noqa: E402
 from ensemble import Ensemble  # noqa: E402
-from grpc_wire import Connection, decode, encode, framed  # noqa: E402
+from grpc_wire import Connection, Http2Port, decode, encode, framed  # noqa: E402
 from pandotest import wait_until  # noqa: E402
 
 RANGE, PUT, DELETE, TXN = ("/etcdserverpb.KV/" + name for name in ("Range", "Put", "DeleteRange", "Txn"))
@@ -354,7 +354,6 @@ def json_over_http2(t):
         t.eq(json.loads(c.finish(open_json(c, "kv/range", key)).partial)["kvs"][0]["value"], value, "and reply")
         c.read(watch)
         t.ok(c.until(lambda: value.encode() in watch.partial), "a watch that was not read meanwhile")
-        t.eq(c.finish(open_json(c, "kv/put", "x" * 20000000)).headers[":status"], "413", "too large")
         t.eq(c.finish(open_json(c, "kv/put", key, {"origin": "https://other.test"})).headers[":status"], "403",
              "a web page")
         for headers in {"a": "b\r\nc: d"}, {"a b": "c"}, {":path": "/a b"}, {":method": ""}, {":authority": "a\nb"}:
@@ -367,6 +366,18 @@ def json_over_http2(t):
             if not stream.ended:
                 c.cancel(stream)
         wait_until(lambda: get("/none")[0] == "404", "cancelled streams give their places back")
+
+
+def bodies_over_both_versions(t):
+    small, large, expects = json.dumps({"key": b64("k")}), "x" * 20000000, {"Expect": "100-continue"}
+    with serving(t, {"httpTimeoutMs": NEVER}) as server:
+        for port in server.etcd, Http2Port(server.etcd.number):
+            for headers, body, status in (({}, large, 413), (expects, small, 200), (expects, large, 413),
+                                          ({"Expect": "other"}, small, 417), ({"Content-Range": "0-1"}, small, 400)):
+                t.eq(port.offer("POST", "/v3/kv/put", headers, body).status, status, (type(port).__name__, headers))
+    with serving(t, {"httpTimeoutMs": 1000}) as server, Connection(server.etcd) as c:
+        stream = open_json(c, "kv/put", {}, {"expect": "other"}, end=False)
+        t.ok(c.until(lambda: stream.reset is not None), "a refused request that never ends is reset")
 
 
 def probes_of_a_member_that_does_not_serve(t):
@@ -529,7 +540,8 @@ def configuration(t):
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     for case in (gateway, framing, floods, timeouts, flow_control, fragments_and_progress, locks, elections, tls,
-                 required_login, members, configuration, json_over_http2, probes_of_a_member_that_does_not_serve):
+                 required_login, members, configuration, json_over_http2, bodies_over_both_versions,
+                 probes_of_a_member_that_does_not_serve):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 
