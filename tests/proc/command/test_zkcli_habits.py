@@ -88,6 +88,9 @@ def older_arguments(t, server):
     t.eq(tool.must("-server", server.hosts, "-timeout", "5000", "ls", "/old", "true", PANDO_SERVERS="wrong:1"),
          "child\n", "zkCli's options")
     t.eq(tool.must("shell", "-server", server.hosts, data=b"ls /old\n", PANDO_SERVERS="wrong:1"), "child\n", "shell")
+    script = b"create /ten 10\ncreate /twenty 20\ncreate /none\nget /ten\nget /none\nget /twenty\n"
+    t.eq(tool.must("-server", server.hosts, data=script), "/ten\n/twenty\n/none\n10\nnull\n20\n", "a line each")
+    t.eq(tool.must("shell", data=b"get /ten\n"), "10", "other scripts get only the bytes")
     tool.must("set", "/old", "new", "0")
     tool.fails(5, "/old", "set", "/old", "newer", "0")
     tool.fails(5, "/old/child", "delete", "/old/child", "7")

@@ -250,11 +250,13 @@ static int show_history(struct app *a, const struct call *c)
 
 /* ---- Lines ---- */
 
+bool shell_is_zkcli(const struct app *a) { return a->shell != NULL && a->shell->zkcli; }
+
 void shell_split(const struct app *a, struct words *ret, const char *line, size_t len)
 {
 	if (a->shell != NULL && a->shell->edit != NULL)
 		prompt_split(ret, line, len);
-	else if (a->shell != NULL && a->shell->zkcli)
+	else if (shell_is_zkcli(a))
 		zkcli_split(ret, line, len);
 	else
 		words_split(ret, line, len);

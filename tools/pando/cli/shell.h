@@ -13,6 +13,9 @@ void shell_below(struct app *a);
  * words_split does. */
 void shell_split(const struct app *a, struct words *ret, const char *line, size_t len);
 
+/* Whether this is the prompt, or a script that was written for zkCli. */
+bool shell_is_zkcli(const struct app *a);
+
 /* The connection has changed. */
 void shell_state(struct app *a, enum pando_state state);
 

@@ -4,6 +4,7 @@
 
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/cli/groups.h"
+#include "tools/pando/cli/shell.h"
 #include "tools/pando/config/clear_copies.h"
 #include "tools/pando/config/secrets.h"
 #include "tools/pando/history/view.h"
@@ -101,6 +102,14 @@ static void show_stat(struct app *a, const char *path, const struct pando_stat *
 	out_char(&a->out, '\n');
 }
 
+/* What was written for zkCli reads a line for each value. */
+static void put_raw(struct app *a, const struct pando_reply *node)
+{
+	out_bytes(&a->out, node->data, node->data_len);
+	if (shell_is_zkcli(a))
+		out_str(&a->out, node->data == NULL ? "null\n" : "\n");
+}
+
 /* ring: NULL unless it decrypts. */
 static int get_with(struct app *a, const struct call *c, const struct keyring *ring)
 {
@@ -136,7 +145,7 @@ static int get_with(struct app *a, const struct call *c, const struct keyring *r
 		if (o->terminal || call_has(c, 's'))
 			out_data(o, reply->data, reply->data_len);
 		else
-			out_bytes(o, reply->data, reply->data_len);
+			put_raw(a, reply);
 		if (call_has(c, 's'))
 			show_stat(a, path, reply->stat);
 	}
