@@ -92,7 +92,7 @@ def large_cache(t: Runner, holder: str) -> None:
 
 def long_pipeline(t: Runner) -> None:
     """Like kazoo, it sends no ping while replies arrive."""
-    with t.server() as server, server.client() as observer, server.client(timeout=4000) as reader:
+    with t.server() as server, server.client(timeout=40000) as observer, server.client(timeout=4000) as reader:
         reader.must("create", "/leader", bytes(100000), flags=zkwire.EPHEMERAL)
         reader.send_bytes(reader.encode("get", "/leader") * 2000)
         with server.client(timeout=7000) as idle:

@@ -215,7 +215,7 @@ void accounts_end_session(struct srv *s, struct srv_conn *c)
 void conn_end_for_watches(struct srv *s, struct srv_conn *c)
 {
 	ASSERT(c->refused_by != NULL);
-	if (can_propose_logins(s, c)) {
+	if (s->level >= DISK_WATCH_LIMIT_LEVEL && can_propose_logins(s, c)) {
 		conn_notice(s, c, "session ended: a limit has refused its watches; session",
 			c->session_id, NOTICE_WARN_HEX);
 		propose_logins(s, c,

@@ -520,7 +520,7 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		provenance_cause(&c, WIRE_CAUSE_MEMBERSHIP);
 		members_apply(&c, body, h.level);
 	} else if (h.kind == DISK_ENTRY_KIND_REQUEST && q.request.op == WIRE_OP_AUTH &&
-		   h.level >= DISK_REVOCATION_LEVEL && s->accounts != NULL) {
+		   h.level >= (s->accounts != NULL ? DISK_REVOCATION_LEVEL : DISK_WATCH_LIMIT_LEVEL)) {
 		logins_apply(&c, &q.request, r);
 	} else if (h.kind != DISK_ENTRY_KIND_NOOP) {
 		apply_request(&c, &q.request,

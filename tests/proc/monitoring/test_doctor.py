@@ -146,7 +146,8 @@ def causes(t, e):
         findings = examine(e.hosts)[1]
         t.eq(blamed(findings), set(), "checks that blame it")
         t.eq({f["check"] for f in findings if dead.hosts in f["servers"]}, {"members"}, "checks of the dead server")
-    for allowed, checks in (("srvr", {"log-sync", "configuration", "budgets", "backups", "history", "clients", "security"}),
+    for allowed, checks in (("srvr", {"log-sync", "configuration", "budgets", "backups", "history", "clients",
+                                      "security"}),
                             ("", {"members"})):
         with t.server({"4lw.commands.whitelist": allowed}) as server:
             t.eq(blamed(examine(server.hosts)[1]), checks, "with only " + allowed)
