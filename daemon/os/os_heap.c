@@ -1,4 +1,4 @@
-/* The first thread's heap, in which the tree stands: it grows in large steps, and from some size on in large pages.
+/* The heap, which all threads share: it grows in large steps, and from some size on in large pages.
  * They save most of the time that the kernel takes for a start, and a good part of what looking for nodes costs. */
 #include "daemon/os/os_heap.h"
 
@@ -37,6 +37,9 @@ void heap_init(void)
 {
 	first_thread = true;
 	begin = end = sbrk(0);
+	/* Memory freed in one arena is of no use to another, so each would keep its own peak, and no budget could hold.
+	 * Small blocks still come from a cache of each thread's, without a lock. */
+	mallopt(M_ARENA_MAX, 1);
 	/* buffers of a turn come and go: keep their memory instead of asking the kernel each time; what is larger goes
 	 * back to it when it is freed */
 	mallopt(M_MMAP_THRESHOLD, 128 << 10);
@@ -47,8 +50,6 @@ void heap_init(void)
 void heap_economise(void)
 {
 	economical = true;
-	/* Memory freed in one arena is of no use to another, and stays mapped. */
-	mallopt(M_ARENA_MAX, 1);
 	pthread_attr_t attr;
 	pthread_attr_init(&attr);
 	pthread_attr_setstacksize(&attr, SMALL_STACK_BYTES);

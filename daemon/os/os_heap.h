@@ -10,7 +10,7 @@ void heap_rest(void);
 void heap_work(void);
 /* Like heap_rest, however long that takes: after a whole tree has been freed. */
 void heap_release(void);
-/* Trades some speed for memory: one heap for all threads, small steps, small stacks. Before heap_init. */
+/* Trades some speed for memory: small steps and small stacks. Before heap_init. */
 void heap_economise(void);
 
 #endif
