@@ -152,6 +152,13 @@ static uint64_t rlimit_of(int resource)
 
 uint64_t os_mappable_bytes(void) { return least_of(rlimit_of(RLIMIT_DATA), rlimit_of(RLIMIT_AS)); }
 
+uint64_t os_anonymous_bytes(void)
+{
+	uint64_t pages = read_number("/proc/self", "statm", 1);
+	uint64_t shared = read_number("/proc/self", "statm", 2);
+	return pages > shared ? (pages - shared) * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
+}
+
 uint64_t os_resident_bytes(void)
 {
 	uint64_t pages = read_number("/proc/self", "statm", 1);

@@ -22,5 +22,7 @@ uint64_t os_mappable_bytes(void);
 
 /* Its resident memory; UINT64_MAX when that is not known. */
 uint64_t os_resident_bytes(void);
+/* The part of that which no file backs, and which the kernel therefore cannot reclaim; 0 when that is not known. */
+uint64_t os_anonymous_bytes(void);
 
 #endif

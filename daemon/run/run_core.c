@@ -2,8 +2,7 @@
  *
  * Waking a thread costs more than a small write does. So when the core is asleep, an I/O thread with a few
  * proposals, or the log thread after an fsync, runs the core's iteration inline (core_hand). It wakes the core for
- * whatever is left, and a core that wakes for another reason waits for it to finish. The core is the process's first
- * thread, because only that thread's heap can be tuned for the tree (os_heap.c).
+ * whatever is left, and a core that wakes for another reason waits for it to finish.
  *
  * Besides their queues, threads share:
  *
@@ -17,6 +16,7 @@
 #include "daemon/run/run_int.h"
 
 #include "daemon/admin/admin_standing.h"
+#include "daemon/run/run_memory.h"
 #include "daemon/run/run_notify.h"
 #include "schema/runtime/rt_mem.h"
 
@@ -30,6 +30,7 @@ struct core {
 	int64_t locked_us;
 	struct state *replaced; /* by the snapshot that is being installed */
 	struct standing_teller teller;
+	struct memory_guard memory;
 	struct say_limiter slow_apply, slow_lock, quota;
 };
 
@@ -169,9 +170,11 @@ static void end_batch(void *arg, const struct feed_batch *b)
 	struct core *c = r->core;
 	os_rwlock_unlock(&r->tree);
 	if (c->replaced != NULL) {
+		bool was_stub = state_is_stub(c->replaced);
 		state_free(c->replaced);
 		c->replaced = NULL;
-		heap_release();
+		if (!was_stub)
+			heap_release();
 		return;
 	}
 	int64_t us = run_now_us() - c->locked_us, ms = us / 1000;
@@ -271,6 +274,7 @@ static void turn(struct core *c, bool stand_in)
 	struct node_status st;
 	node_status(r->data.node, &st);
 	tell_standing(r, &st);
+	memory_guard_check(&c->memory, r->data.node, st.memory.tree_bytes);
 	stages_end_turn(&r->stages, &st);
 	standing_tell(&c->teller, &st, run_now_ms());
 	bool released = data_core_end_turn(r->data_core, &st);
@@ -355,6 +359,7 @@ void core_start(struct run *r)
 void *core_main(void *arg)
 {
 	struct core c = { .run = arg };
+	memory_guard_init(&c.memory, &c.run->data.budget);
 	c.run->core = &c;
 	while (!c.stopping) {
 		read_letters(&c, wait_for_work(&c));

@@ -117,7 +117,7 @@ static bool is_closed(const struct run_conf *conf, const struct state *tree)
 		return true;
 	return accounts_text_requires(state_accounts(tree)) && !conf->skip_acl &&
 	       (root != NULL ? !state_permits(tree, root, WIRE_PERM_READ, stranger)
-			     : conf->http.etcd.port.owner != NULL);
+			     : conf->http.etcd.port.owner != NULL || state_is_stub(tree));
 }
 
 static uint32_t subtree_size(const struct state *tree, const char *path)
@@ -133,7 +133,7 @@ static bool serves_others(const struct run_conf *conf, const struct state *tree)
 	for (const char *at = root; *at != '\0'; at++)
 		own += *at == '/'; /* an ancestor */
 	return conf->http.consul.port.address != NULL || subtree_size(tree, "/") > own ||
-	       state_has_client_sessions(tree);
+	       state_has_client_sessions(tree) || state_is_stub(tree);
 }
 
 static void copy_node(

@@ -1,10 +1,19 @@
-/* Settles the memory budget at the start, from the key or from the limits of this process. */
+/* Settles the memory budget at the start, from the key or from the limits of this process, and then checks what the
+ * process really takes. */
+#include "daemon/run/run_memory.h"
+
 #include "daemon/base/minmax.h"
 #include "daemon/os/os_limits.h"
 #include "daemon/run/run_int.h"
 
-/* Below this, what the allocator keeps for each thread would be a large part of the budget. */
+/* Below this, what the allocator keeps in reserve would be a large part of the budget. */
 #define TIGHT_BYTES (UINT64_C(1) << 30)
+
+/* The process is measured so often, and whenever the tree has grown by so much. */
+#define MEASURE_MS 1000
+#define MEASURE_BYTES (1u << 20)
+/* Returning free pages to the kernel stops all threads, so it gets one part in so many of the time. */
+#define RELEASE_DUTY 200
 
 void memory_settle(struct run_conf *conf)
 {
@@ -26,4 +35,44 @@ void memory_settle(struct run_conf *conf)
 			min_u64(shares.client_bytes, LIMIT_CLIENT_BYTES) / 4 * 3);
 	if (budget < TIGHT_BYTES || mapped != UINT64_MAX)
 		heap_economise();
+}
+
+void memory_guard_init(struct memory_guard *g, const struct budget *budget)
+{
+	/* A budget that is set lower than the machine's puts the process in no danger. */
+	uint64_t safe = max_u64(
+		budget->total_bytes, budget_default(os_memory_bytes(), os_mappable_bytes()));
+	*g = (struct memory_guard){ .ceiling_bytes = safe + safe / 32 };
+}
+
+static uint64_t measure(struct memory_guard *g, int64_t now_ms)
+{
+	uint64_t resident = os_anonymous_bytes();
+	if ((resident <= g->ceiling_bytes && g->cap.tree_bytes == 0) || now_ms < g->release_ms)
+		return resident;
+	heap_release();
+	g->release_ms = now_ms + MEASURE_MS + (run_now_ms() - now_ms) * RELEASE_DUTY;
+	return os_anonymous_bytes();
+}
+
+void memory_guard_check(struct memory_guard *g, struct node *node, uint64_t tree_bytes)
+{
+	/* Capping a tiny tree would save nothing. */
+	if (tree_bytes < MEASURE_BYTES && g->cap.tree_bytes == 0)
+		return;
+	int64_t now_ms = run_now_ms();
+	g->tree_bytes = min_u64(g->tree_bytes, tree_bytes);
+	if (now_ms < g->measure_ms && tree_bytes < g->tree_bytes + MEASURE_BYTES)
+		return;
+	g->measure_ms = now_ms + MEASURE_MS;
+	g->tree_bytes = tree_bytes;
+	uint64_t resident = measure(g, now_ms);
+	if (!budget_cap_update(&g->cap, g->ceiling_bytes, resident, tree_bytes))
+		return;
+	node_cap_tree(node, g->cap.tree_bytes);
+	if (g->cap.tree_bytes != 0)
+		say(RUN_CONF_WARN,
+			"this process takes %llu bytes, which is more than its memory budget, so the tree may not grow "
+			"beyond %llu; restart this server to defragment its memory, or give it more",
+			(unsigned long long)resident, (unsigned long long)g->cap.tree_bytes);
 }

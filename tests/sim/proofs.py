@@ -293,6 +293,12 @@ INVARIANTS = {
          "min_u64(s->sent + s->window_bytes, s->limit);"),
         (scenario("narrow-snapshot"), "has compacted the log", "the log is compacted during a snapshot transfer"),
     ],
+    "A member frees its tree": [
+        (scenario("failed-snapshot"), "beside its old tree", "a snapshot is loaded at once",
+         "daemon/disk/data/data_core.c", "? INSTALL_FLUSH : INSTALL_LOAD", "? INSTALL_LOAD : INSTALL_LOAD"),
+        (scenario("failed-snapshot"), "votes without a tree", "a member votes while it loads a snapshot",
+         "daemon/core/raft/raft_elect.c", "  !r->installing;", "  true;"),
+    ],
     "Every queue stays": [
         (ANY, "most->writes_in_flight_all", "more writes are on their way than all clients may have"),
         (RAFT, "flight_bytes|window_bytes", "entries are sent beyond the window"),

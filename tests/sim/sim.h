@@ -190,6 +190,8 @@ struct sim_server {
 	struct rt_list conns;   /* of clients */
 	uint64_t handovers;     /* for being slow, by this process */
 	uint64_t snapshots_ended; /* installed or rejected, in all its lives */
+	uint32_t bad_loads;       /* so many of its next snapshots pass verification, and then fail to load */
+	uint32_t reloads;         /* of its old tree, after that */
 };
 
 void server_init(struct sim *sim, uint32_t id);

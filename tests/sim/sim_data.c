@@ -41,6 +41,7 @@ struct sim_data {
 	struct run_letter *syncing; /* that the log worker has taken for its next turn */
 	bool troubled;              /* its disk was made to fail, or was full */
 	bool was_short;             /* of free space */
+	bool bad_load;              /* the snapshot that it is loading was made to fail */
 	bool resetting;             /* the log may have begun again after a snapshot */
 	/* However slow a disk is, orders for it do not pile up: a bit for each server that one is out for. */
 	uint32_t fetching, wanting, taking;
@@ -137,9 +138,11 @@ static void stored(struct sim_data *d, const struct store_write *w)
 static void installed(struct sim_data *d, const struct core_installed *i)
 {
 	d->s->snapshots_ended++;
-	if (!i->ok && !d->troubled)
+	d->s->reloads += !i->ok && i->state != NULL;
+	if (!i->ok && !d->troubled && !d->bad_load)
 		sim_fail(d->s->sim, "server %u refuses a snapshot, on a disk that is well",
 			d->s->id);
+	d->bad_load = false;
 	if (!i->ok)
 		return;
 	d->resetting = d->doubtful = false;
@@ -177,6 +180,22 @@ static struct run_letter *take(struct run_letter **list)
 	return all;
 }
 
+static void load_begins(struct sim_data *d)
+{
+	struct sim_server *s = d->s;
+	const struct state *state = node_state(d->data.node);
+	if (!state_is_stub(state) && state_zxid(state) != 0)
+		sim_fail(s->sim, "server %u loads a snapshot beside its old tree", s->id);
+	bool at_random = s->sim->part->scenario == NULL && !s->sim->plan.healed &&
+			 sim_draw(&s->sim->disk, 4) == 0;
+	d->bad_load = at_random || s->bad_loads > 0;
+	if (!d->bad_load)
+		return;
+	s->bad_loads -= s->bad_loads > 0;
+	sim_say(s->sim, "server %u's snapshot vanishes while it is loaded", s->id);
+	sim_disk_remove(&d->disk, STORE_TAKE_PART);
+}
+
 static void hook_post(void *arg, enum data_queue to, struct run_letter *letter)
 {
 	struct sim_data *d = arg;
@@ -184,6 +203,8 @@ static void hook_post(void *arg, enum data_queue to, struct run_letter *letter)
 		note_for_core(d, letter);
 	if (to == DATA_TO_LOG && letter->kind == LOG_RESET)
 		d->resetting = true;
+	if (to == DATA_TO_STORE && letter->kind == STORE_LOAD)
+		load_begins(d);
 	letter->next = NULL;
 	append(&d->queues[to], letter);
 }
@@ -261,6 +282,9 @@ bool data_end_turn(struct sim_server *s, const struct node_status *st)
 {
 	struct sim_data *d = enter(s);
 	bool released = data_core_end_turn(d->core, st);
+	if (state_is_stub(node_state(d->data.node)) &&
+		(st->not_serving == NULL || st->may_read || st->in_contact || st->role == NODE_LEADER))
+		sim_fail(s->sim, "server %u serves without a tree", s->id);
 	data_shard_conditions(&d->data, SIM_SHARDS, &s->p->given);
 	memory_check(s, st, d->data.budget.tree_bytes);
 	return released;
@@ -441,7 +465,7 @@ void data_close(struct sim_server *s)
 	d->log = NULL;
 	d->store = NULL;
 	d->core = NULL;
-	d->resetting = false;
+	d->resetting = d->bad_load = false;
 	d->fetching = d->wanting = d->taking = 0;
 	sim_vfs_done(&d->vfs);
 	d->disk.fail_at = 0;

@@ -181,6 +181,26 @@ static void narrow_snapshot(struct sim *sim)
 	sim->plan.narrow = 0;
 }
 
+/* A follower frees its tree for a snapshot that fails to load, and the leader dies meanwhile. No other can be elected
+ * until the follower has its tree back and votes. During the next attempt its power fails. */
+static void failed_snapshot(struct sim *sim)
+{
+	struct sim_server *follower = leave_follower_behind(sim, LOG_VALUES);
+	struct sim_server *leader = await_leader(sim);
+	follower->bad_loads = 2;
+	server_start(follower);
+	AWAIT(sim, follower->bad_loads == 1);
+	server_crash(leader, SIM_KILLED);
+	await_leader(sim);
+	if (follower->reloads != 1)
+		sim_fail(sim, "server %u votes without a tree", follower->id);
+	state_check(node_state(follower->p->node));
+	AWAIT(sim, follower->bad_loads == 0);
+	server_crash(follower, SIM_POWER);
+	server_start(follower);
+	AWAIT(sim, sim->check.installs > 0);
+}
+
 /* To so long after the world's beginning. */
 static void set_clocks(struct sim *sim, int64_t us)
 {
@@ -623,6 +643,7 @@ static const struct sim_scenario scenarios[] = {
 	{ "wiped-founder", wiped_founder, 1, 3, 1, SCENARIO_PLAIN },
 	{ "second-tree", second_tree, 1, 3, 1, SCENARIO_PLAIN },
 	{ "narrow-snapshot", narrow_snapshot, 3, 3, 0, SCENARIO_PLAIN },
+	{ "failed-snapshot", failed_snapshot, 3, 3, 3, SCENARIO_PLAIN },
 	{ "backdated-snapshot", backdated_snapshot, 3, 3, 0, SCENARIO_HISTORY },
 	{ "slow-leader", slow_leader, 3, 3, 3, SCENARIO_PLAIN },
 	{ "all-slow", all_slow, 3, 3, 1, SCENARIO_PLAIN },

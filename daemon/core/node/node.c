@@ -122,7 +122,7 @@ static void recover_later(struct node *n, uint64_t index, uint64_t term, struct 
 		tail_pop(n);
 	/* Entries that the state has are kept only so that others can be sent them; a snapshot will do instead. */
 	if (index <= n->applied && n->config.budget.total_bytes != 0 &&
-		n->tail_count * sizeof *n->tail > n->config.budget.tree_bytes / 2)
+		n->tail_count * sizeof *n->tail > n->config.budget.work_bytes / 2)
 		n->tail_count = 0;
 	if (n->tail_count == n->tail_cap) {
 		n->tail_cap = n->tail_cap ? n->tail_cap * 2 : 1024;
@@ -565,6 +565,7 @@ static void step_snapshot(struct node *n, const struct node_event *ev)
 		raft_taken(n->raft, ev->transfer, ev->number);
 	else
 		raft_installed(n->raft, false);
+	ASSERT(ev->kind != NODE_NOT_TAKEN || !state_is_stub(n->state));
 }
 
 static void step_tick(struct node *n)
@@ -780,6 +781,8 @@ const struct raft_entry *node_entry(const struct node *n, uint64_t index)
 uint64_t node_ready(const struct node *n)
 {
 	uint64_t committed = raft_committed(n->raft);
+	if (n->memory.pauses_apply || state_is_stub(n->state))
+		return 0;
 	return n->applied < committed ? committed - n->applied : n->corrupt;
 }
 
@@ -854,6 +857,29 @@ void node_applied(struct node *n, const struct feed_batch *fb, int64_t now_ms)
 	plan_wake(n, now_ms);
 }
 
+static void publish_replacement(
+	const struct node *n, const struct feed_mark *mark, struct feed_batch *fb)
+{
+	struct change *ch = feed_change(fb);
+	ch->kind = CHANGE_REPLACED;
+	ch->zxid = mark->zxid;
+	fb->last_zxid = mark->zxid;
+	fb->last_time_ms = mark->time_ms;
+	fb->mark = *mark;
+	fb->mark.level = n->applied_level;
+}
+
+struct state *node_swap_state(struct node *n, struct state *state, struct feed_batch *fb)
+{
+	struct state *old = n->state;
+	ASSERT(n->now.installing && state_is_stub(state) != state_is_stub(old));
+	ASSERT(state_zxid(state) == state_zxid(old) && state_digest(state) == state_digest(old));
+	n->state = state;
+	publish_replacement(
+		n, &(struct feed_mark){ .zxid = state_zxid(old), .time_ms = n->time.applied_ms }, fb);
+	return old;
+}
+
 struct state *node_install(
 	struct node *n, struct state *state, const struct feed_mark *mark, struct feed_batch *fb)
 {
@@ -875,13 +901,7 @@ struct state *node_install(
 	clock_clear(&n->clock);
 	state_each_session(state, adopt_session, n);
 	memory_judge(n);
-	struct change *ch = feed_change(fb);
-	ch->kind = CHANGE_REPLACED;
-	ch->zxid = mark->zxid;
-	fb->last_zxid = mark->zxid;
-	fb->last_time_ms = mark->time_ms;
-	fb->mark = *mark;
-	fb->mark.level = n->applied_level;
+	publish_replacement(n, mark, fb);
 	return old;
 }
 

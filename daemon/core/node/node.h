@@ -233,6 +233,14 @@ void node_applied(struct node *n, const struct feed_batch *fb, int64_t now_ms);
  * frees the old state, which is returned, without it. mark: as in the file. */
 struct state *node_install(
 	struct node *n, struct state *state, const struct feed_mark *mark, struct feed_batch *fb);
+/* While a snapshot is being installed: exchanges the state for its stub (state_new_stub), or, before NODE_NOT_TAKEN,
+ * the stub for the reloaded state. Nothing is applied in between. Otherwise like node_install. */
+struct state *node_swap_state(struct node *n, struct state *state, struct feed_batch *fb);
+
+/* While apply is paused, node_ready is 0. */
+void node_pause_apply(struct node *n, bool is_paused);
+/* Lowers this member's limit for the tree below its budget's; 0 lifts that. */
+void node_cap_tree(struct node *n, uint64_t bytes);
 
 /* The log has everything up to here, synced: the state file may not have more. */
 uint64_t node_durable_index(const struct node *n);

@@ -13,6 +13,12 @@
 #define TLS_FRACTION 8u                  /* three quarters of the clients' share */
 #define TLS_CONNECTION_BYTES (32u << 10) /* OpenSSL's state, with the client's certificate */
 
+/* The working space is this fraction of the tree's share, within these bounds. The lower one holds the largest reply,
+ * and the upper one the default backlog. */
+#define WORK_FRACTION 12u
+#define WORK_MIN_BYTES ((uint64_t)LIMIT_REPLY_BYTES)
+#define WORK_MAX_BYTES (2 * (uint64_t)LIMIT_PENDING_LOG_BYTES)
+
 /* Memory beside the path and data, with the allocator's overhead. */
 #define NODE_BYTES 128u
 #define EPHEMERAL_BYTES 48u
@@ -30,11 +36,35 @@ uint64_t budget_default(uint64_t resident_bytes, uint64_t mapped_bytes)
 	return max_u64(usable - usable / 8, LIMIT_BUDGET_MIN_BYTES);
 }
 
+/* It follows from the tree's limit alone, which is all that members tell each other. */
+static uint64_t work_for(uint64_t limit_bytes)
+{
+	uint64_t wanted = max_u64(limit_bytes / WORK_FRACTION, WORK_MIN_BYTES);
+	return min_u64(limit_bytes, min_u64(wanted, WORK_MAX_BYTES));
+}
+
+static uint64_t less(uint64_t bytes, uint64_t taken) { return bytes - min_u64(bytes, taken); }
+
+static uint64_t caches_bytes(const struct budget *b)
+{
+	return b->watch_history_bytes + b->key_history_bytes + b->cache_bytes;
+}
+
+/* Divides what the buffers leave. The caches of a small budget give up nothing, since they are small already. */
+static void divide_rest(struct budget *b, uint64_t rest)
+{
+	uint64_t most = rest + caches_bytes(b) / 4 * 3;
+	uint64_t work = max_u64(most / (WORK_FRACTION + 1) + 1, WORK_MIN_BYTES);
+	b->tree_bytes = max_u64(max_u64(rest / 2, 1), less(most, min_u64(work, WORK_MAX_BYTES)));
+	b->work_bytes = work_for(b->tree_bytes);
+	b->lent_bytes = less(b->tree_bytes + b->work_bytes, rest);
+}
+
 struct budget budget_divide(const struct budget *wanted)
 {
 	uint64_t total = wanted->total_bytes;
 	struct budget b = *wanted;
-	b.tree_bytes = 0;
+	b.tree_bytes = b.work_bytes = b.lent_bytes = 0;
 	b.cache_bytes = LIMIT_ENTRY_CACHE_BYTES;
 	b.window_bytes = LIMIT_APPEND_WINDOW_BYTES;
 	b.queue_bytes = QUEUE_BYTES;
@@ -49,19 +79,40 @@ struct budget budget_divide(const struct budget *wanted)
 	b.http_bytes = min_u64(b.http_bytes, total / LIMIT_HTTP_BUDGET_FRACTION);
 	b.cache_bytes = min_u64(b.cache_bytes, total / 32);
 	b.queue_bytes = min_u64(b.queue_bytes, total / 64);
-	/* Shards admit twice pending_bytes; two peers' queues are allocated at twice their contents. */
-	uint64_t buffers = min_u64(BASE_BYTES, total / 4) + 2 * b.pending_bytes + b.client_bytes +
-			   b.watch_history_bytes + b.audit_bytes + b.recorder_bytes +
-			   b.cache_bytes + b.key_history_bytes + b.http_bytes + 4 * b.queue_bytes;
-	ASSERT(buffers <= total); /* the shares add up to less than the whole */
-	b.tree_bytes = max_u64((total - buffers) / 2, 1);
-
 	b.window_bytes = min_u64(b.window_bytes, max_u64(b.queue_bytes / 4, LIMIT_APPEND_BYTES));
+	/* The window keeps a peer's queue far below its limit. This is for four, allocated at twice their contents. */
+	uint64_t queues = min_u64(4 * b.queue_bytes, 8 * b.window_bytes);
+	/* Shards admit twice pending_bytes. */
+	uint64_t buffers = min_u64(BASE_BYTES, total / 4) + 2 * b.pending_bytes + b.client_bytes +
+			   b.audit_bytes + b.recorder_bytes + b.http_bytes + caches_bytes(&b) +
+			   queues;
+	ASSERT(buffers <= total); /* the shares add up to less than the whole */
+	divide_rest(&b, total - buffers);
+
 	b.queue_bytes = max_u64(b.queue_bytes, QUEUE_MIN_BYTES);
-	b.pending_log_bytes = min_u64(b.pending_log_bytes, max_u64(b.tree_bytes / 2, MIB));
-	b.pending_rows = min_u64(b.pending_rows, max_u64(b.tree_bytes / 2 / ENTRY_BYTES, 1000));
+	b.pending_log_bytes = min_u64(b.pending_log_bytes, max_u64(b.work_bytes / 2, MIB));
+	b.pending_rows = min_u64(b.pending_rows, budget_backlog_changes(&b));
 	b.sessions = min_u64(b.sessions, max_u64(b.tree_bytes / 4 / SESSION_BYTES, SESSIONS_MIN));
 	return b;
+}
+
+uint64_t budget_cache_bytes(const struct budget *b, uint64_t share_bytes, uint64_t tree_bytes)
+{
+	uint64_t taken = less(b->lent_bytes, less(b->tree_bytes, tree_bytes));
+	if (taken == 0)
+		return share_bytes;
+	uint64_t kept_percent = less(caches_bytes(b), taken) * 100 / caches_bytes(b);
+	return share_bytes * kept_percent / 100;
+}
+
+uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes)
+{
+	return less(b->tree_bytes, tree_bytes + b->lent_bytes);
+}
+
+uint64_t budget_reply_bytes(const struct budget *b, uint64_t tree_bytes)
+{
+	return min_u64(b->tree_bytes, b->work_bytes + budget_unused_bytes(b, tree_bytes));
 }
 
 uint64_t budget_tls_connections(const struct budget *b)
@@ -83,8 +134,7 @@ uint64_t budget_spare_bytes(const struct budget *b, uint64_t tree_bytes, uint64_
 	uint64_t tls_connections)
 {
 	uint64_t lendable = budget_client_bytes(b, tls_connections) / 4 * 3;
-	return b->tree_bytes - min_u64(tree_bytes, b->tree_bytes) + lendable -
-	       min_u64(client_bytes, lendable);
+	return budget_unused_bytes(b, tree_bytes) + less(lendable, client_bytes);
 }
 
 uint64_t budget_tree_bytes(const struct state_counts *counts)
@@ -97,7 +147,41 @@ uint64_t budget_tree_bytes(const struct state_counts *counts)
 
 bool budget_backlog_too_large(const struct budget *b, uint64_t log_bytes, uint64_t changes)
 {
-	return b->tree_bytes != 0 && log_bytes + changes * ENTRY_BYTES > b->tree_bytes;
+	return b->work_bytes != 0 && log_bytes + changes * ENTRY_BYTES > b->work_bytes;
+}
+
+/* The excess comes out of the share of unapplied writes, which are stalled by then. */
+static bool overruns(const struct budget *b, uint64_t bytes)
+{
+	return b->work_bytes != 0 &&
+	       bytes > b->work_bytes + max_u64(b->pending_bytes, QUEUE_MIN_BYTES);
+}
+
+bool budget_backlog_overruns(const struct budget *b, uint64_t log_bytes, uint64_t changes)
+{
+	return overruns(b, log_bytes + changes * ENTRY_BYTES);
+}
+
+uint64_t budget_backlog_changes(const struct budget *b)
+{
+	return b->work_bytes != 0 ? max_u64(b->work_bytes / 2 / ENTRY_BYTES, 1000) : UINT64_MAX;
+}
+
+bool budget_old_versions_overrun(const struct budget *b, uint64_t batch_bytes, uint64_t dirty_bytes)
+{
+	return overruns(b, min_u64(batch_bytes, dirty_bytes));
+}
+
+bool budget_cap_update(struct budget_cap *cap, uint64_t ceiling_bytes, uint64_t resident_bytes,
+	uint64_t tree_bytes)
+{
+	uint64_t before = cap->tree_bytes, margin = ceiling_bytes / 256;
+	if (resident_bytes + 4 * margin < ceiling_bytes)
+		*cap = (struct budget_cap){ 0 };
+	else if (resident_bytes > max_u64(ceiling_bytes, cap->resident_bytes + margin))
+		*cap = (struct budget_cap){ before != 0 ? min_u64(before, tree_bytes) : tree_bytes,
+			resident_bytes };
+	return cap->tree_bytes != before;
 }
 
 struct budget_verdict budget_judge(
@@ -111,7 +195,8 @@ struct budget_verdict budget_judge(
 	return (struct budget_verdict){
 		.full = left <= (before->full ? margin : 0),
 		.low = tree_bytes >= (before->low ? warning - margin : warning),
-		.request_bytes = min_u64(left + margin, (limit_bytes + left) / WRITE_COPIES),
+		.request_bytes =
+			min_u64(left + margin, (work_for(limit_bytes) + left) / WRITE_COPIES),
 		/* Several members admit writes at once, and a small node takes more than its request. What a slow
 		 * member admitted may arrive when the others have filled the tree, so that is at most the margin. */
 		.in_flight_bytes = min_u64(left / 8 + margin / 8, margin),

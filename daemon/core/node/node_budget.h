@@ -1,8 +1,9 @@
 /* The memory budget (key memoryBudgetBytes): its default, and how it is divided. Pure arithmetic.
  *
- * Queues, caches and client buffers each get a share, unless their own key asks for less. The tree gets half of the
- * rest. The other half is for whatever can be as large as the tree: the snapshot that replaces it, old versions of its
- * nodes on their way to the state file, the log that a restart replays, and the copies of a large write. */
+ * Queues, caches and client buffers each get a share, unless their own key asks for less. A fixed working space holds
+ * old versions of nodes on their way to the state file, the log that a restart replays, and the copies of a large write
+ * or reply. The tree gets the rest, and as it fills that, it takes back most of the caches' shares too. A snapshot
+ * needs no share, since the old tree is freed before it is loaded. */
 #ifndef PANDO_NODE_BUDGET_H
 #define PANDO_NODE_BUDGET_H
 
@@ -18,6 +19,10 @@ uint64_t budget_default(uint64_t resident_bytes, uint64_t mapped_bytes);
 struct budget {
 	uint64_t total_bytes; /* 0: there is no budget */
 	uint64_t tree_bytes;  /* the tree may grow to this; 0 without a budget */
+	/* The working space; 0 without a budget. */
+	uint64_t work_bytes;
+	/* The part of tree_bytes that the caches use until the tree needs it. */
+	uint64_t lent_bytes;
 	/* These are named after their keys. */
 	uint64_t pending_bytes, pending_log_bytes, pending_rows;
 	uint64_t client_bytes, watch_history_bytes, sessions;
@@ -34,6 +39,13 @@ struct budget {
 /* Divides wanted->total_bytes. Of `wanted`, the fields that have a key are upper bounds and the others are ignored. */
 struct budget budget_divide(const struct budget *wanted);
 
+/* The size of the watch history, the key history or the entry cache beside a tree of that size, given its share. */
+uint64_t budget_cache_bytes(const struct budget *b, uint64_t share_bytes, uint64_t tree_bytes);
+/* What neither such a tree nor the caches use of the tree's share. */
+uint64_t budget_unused_bytes(const struct budget *b, uint64_t tree_bytes);
+/* What one large reply may borrow beside such a tree; 0 without a budget. */
+uint64_t budget_reply_bytes(const struct budget *b, uint64_t tree_bytes);
+
 /* How many TLS connections clients may have. Their state comes out of the clients' share. */
 uint64_t budget_tls_connections(const struct budget *b);
 /* What that share leaves for buffers and watches beside so many of them. */
@@ -49,6 +61,26 @@ uint64_t budget_tree_bytes(const struct state_counts *counts);
 
 /* Whether replaying so much log after a restart would take more memory than this server has for it. */
 bool budget_backlog_too_large(const struct budget *b, uint64_t log_bytes, uint64_t changes);
+/* Whether it is so much more that a follower must stop taking entries. */
+bool budget_backlog_overruns(const struct budget *b, uint64_t log_bytes, uint64_t changes);
+/* The changes that may wait for the state file; UINT64_MAX without a budget. */
+uint64_t budget_backlog_changes(const struct budget *b);
+/* Whether the flush batch that is being written may hold too many old versions, given the size of its rows and of those
+ * that have changed since. The log does not show that, because a short setACL copies a node's whole value. */
+bool budget_old_versions_overrun(
+	const struct budget *b, uint64_t batch_bytes, uint64_t dirty_bytes);
+
+/* The estimate of the tree cannot see a fragmented heap. So while the process is above a ceiling, the tree is capped at
+ * the size that it had when the process last grew. Deleted nodes can be replaced as long as the new ones fit their
+ * gaps. Starts as zeros. */
+struct budget_cap {
+	/* 0: there is no cap. */
+	uint64_t tree_bytes;
+	uint64_t resident_bytes;
+};
+/* Takes a new measurement. Returns whether cap->tree_bytes has changed. */
+bool budget_cap_update(struct budget_cap *cap, uint64_t ceiling_bytes, uint64_t resident_bytes,
+	uint64_t tree_bytes);
 
 /* What may be admitted to a tree of a given size. */
 struct budget_verdict {

@@ -1,6 +1,7 @@
 #include "daemon/core/node/node_flow.h"
 
 #include "daemon/base/limits.h"
+#include "daemon/base/minmax.h"
 
 #define ROOM_CHECK_BYTES (1u << 20)
 #define SMALL_ROW_BYTES 512u /* as store_fold_bytes counts them */
@@ -18,7 +19,8 @@ void flow_init(struct flow *c, const struct flow_limits *limits)
 
 uint64_t flow_changes_max(const struct flow_limits *limits, uint64_t stored_nodes)
 {
-	return stored_nodes > limits->pending_rows ? stored_nodes : limits->pending_rows;
+	return max_u64(limits->pending_rows,
+		min_u64(stored_nodes, budget_backlog_changes(&limits->budget)));
 }
 
 size_t flow_cut_rows(const struct flow_limits *limits)

@@ -53,7 +53,7 @@ void flow_init(struct flow *c, const struct flow_limits *limits);
 
 /* Changes that may wait for the state file. As many as it has nodes, if that is more than what the key
  * maxPendingRows says: these take a start longer than the changes do, and in a large file a row costs nearly as much
- * as a page of it, unless many go together. */
+ * as a page of it, unless many go together. But no more than the memory budget has room for. */
 uint64_t flow_changes_max(const struct flow_limits *limits, uint64_t stored_nodes);
 /* Rows that are worth a transaction of the state file of their own. */
 size_t flow_cut_rows(const struct flow_limits *limits);

@@ -394,6 +394,8 @@ struct node_memory {
 	} peers[NODE_MEMBERS_MAX]; /* as each last said */
 	uint32_t peer_count;
 	bool backlogged;
+	bool pauses_apply;
+	uint64_t cap_bytes; /* see node_cap_tree */
 	int64_t tell_ms; /* when to tell the others again */
 	struct memory_status status;
 };

@@ -3,6 +3,7 @@
  * down still counts, since it has to hold the tree when it returns.
  *
  * Members of release 0.1.0 ignore LIMITS and never send it. They are told through ROOM instead (node_room.c). */
+#include "daemon/base/minmax.h"
 #include "daemon/core/node/node_int.h"
 
 #define TELL_EVERY_MS 1000 /* a message may be lost */
@@ -26,14 +27,22 @@ bool memory_is_understood_by(const struct node *n, uint32_t server_id)
 	return place_of(&n->memory, server_id) < n->memory.peer_count;
 }
 
+static uint64_t own_limit_bytes(const struct node *n)
+{
+	uint64_t limit = n->config.budget.tree_bytes;
+	return n->memory.cap_bytes != 0 ? min_u64(limit, n->memory.cap_bytes) : limit;
+}
+
 void memory_judge(struct node *n)
 {
 	struct node_memory *m = &n->memory;
 	struct memory_status *st = &m->status;
 	struct state_counts counts;
 	state_counts(n->state, &counts);
-	st->tree_bytes = budget_tree_bytes(&counts);
-	st->limit_bytes = n->config.budget.tree_bytes;
+	/* What a stub leaves free is for the snapshot, and must not be lent. */
+	if (!state_is_stub(n->state))
+		st->tree_bytes = budget_tree_bytes(&counts);
+	st->limit_bytes = own_limit_bytes(n);
 	st->limit_server = n->config.server_id;
 	st->leader_backlogged = false;
 	for (uint32_t i = 0; i < m->peer_count; i++) {
@@ -57,7 +66,7 @@ void memory_tell(struct node *n, uint32_t to)
 {
 	if (n->config.budget.tree_bytes == 0 || !is_member(n, to))
 		return;
-	struct peer_limits m = { .tree_bytes = n->config.budget.tree_bytes,
+	struct peer_limits m = { .tree_bytes = own_limit_bytes(n),
 		.backlogged = n->memory.backlogged };
 	struct rt_writer w = letter_begin(n, to, PEER_MESSAGE_LIMITS, peer_limits_size(&m));
 	peer_limits_encode(&w, &m);
@@ -73,8 +82,20 @@ static void tell_all(struct node *n)
 void memory_tick(struct node *n)
 {
 	memory_judge(n);
+	const struct budget *b = &n->config.budget;
+	if (b->lent_bytes != 0)
+		raft_resize_cache(n->raft,
+			budget_cache_bytes(b, b->cache_bytes, n->memory.status.tree_bytes));
 	if (n->now_ms >= n->memory.tell_ms)
 		tell_all(n);
+}
+
+void node_pause_apply(struct node *n, bool is_paused) { n->memory.pauses_apply = is_paused; }
+
+void node_cap_tree(struct node *n, uint64_t bytes)
+{
+	n->memory.cap_bytes = bytes;
+	n->memory.tell_ms = 0;
 }
 
 void memory_note_backlog(struct node *n, bool backlogged)

@@ -228,7 +228,7 @@ static int64_t contact_to_publish_ms(const struct node *n)
 {
 	if (digest_is_wrong(n) || is_out(n) || (n->readiness.fell_behind && is_in_contact(n)))
 		return -1;
-	return n->readiness.current ? raft_contact_ms(n->raft) : 0;
+	return n->readiness.current && !state_is_stub(n->state) ? raft_contact_ms(n->raft) : 0;
 }
 
 static void status_restore_wait(const struct node *n, struct node_status *st)

@@ -161,6 +161,13 @@ static void release(struct raft *r)
 		log_release_first(l);
 }
 
+void raft_resize_cache(struct raft *r, uint64_t bytes)
+{
+	r->config.cache_bytes = bytes;
+	if (r->log.applied_bytes > bytes)
+		release(r);
+}
+
 void raft_durable(struct raft *r, uint64_t write)
 {
 	uint64_t before = r->log.durable;

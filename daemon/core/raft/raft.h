@@ -205,6 +205,8 @@ void raft_abstain(struct raft *r);
 void raft_fetched(struct raft *r, uint32_t peer, const struct raft_entry *entries, uint32_t count);
 /* The log will have no entry up to index any more. */
 void raft_forget(struct raft *r, uint64_t index);
+/* Changes raft_config.cache_bytes. */
+void raft_resize_cache(struct raft *r, uint64_t bytes);
 /* The lowest index that somebody will want from the log; UINT64_MAX for none. */
 uint64_t raft_pin(const struct raft *r);
 /* The same, of the members that are catching up from a snapshot and making progress. Without these entries they would

@@ -230,12 +230,18 @@ void key_history_init(struct key_history *h, uint64_t max_bytes, const struct st
 	learn_policy(h, state);
 }
 
+void key_history_clear(struct key_history *h)
+{
+	for (uint32_t id = 0; id < h->space_count; id++)
+		while (h->spaces[id].first < h->spaces[id].end)
+			drop_first(h, &h->spaces[id]);
+}
+
 void key_history_done(struct key_history *h)
 {
+	key_history_clear(h);
 	for (uint32_t id = 0; id < h->space_count; id++) {
 		struct space_history *sp = &h->spaces[id];
-		while (sp->first < sp->end)
-			drop_first(h, sp);
 		rt_buf_done(&sp->restrictions.list);
 		if (sp->first % CHUNK_CHANGES != 0)
 			rt_free(*chunk_of(sp, sp->first));

@@ -50,6 +50,8 @@ struct key_history {
 
 /* Starts empty, at the revisions of that state. */
 void key_history_init(struct key_history *h, uint64_t max_bytes, const struct state *state);
+/* Forgets all changes, and keeps the restrictions. */
+void key_history_clear(struct key_history *h);
 /* All zeros is fine. */
 void key_history_done(struct key_history *h);
 /* In order, each batch once. state: as the batch has left it. The changes of the latest batch stay

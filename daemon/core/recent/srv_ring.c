@@ -127,6 +127,8 @@ void srv_ring_free(struct srv_ring *r)
 	rt_free(r);
 }
 
+void srv_ring_resize(struct srv_ring *r, uint64_t max_bytes) { r->max_bytes = max_bytes; }
+
 int64_t srv_ring_floor(const struct srv_ring *r) { return r->floor; }
 uint64_t srv_ring_hash_seed(const struct srv_ring *r) { return r->hash_seed; }
 uint64_t srv_ring_bytes(const struct srv_ring *r) { return r->bytes; }

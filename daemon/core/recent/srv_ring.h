@@ -17,6 +17,8 @@ struct srv_ring;
  * common. Its memory is less than that, mostly by far. */
 struct srv_ring *srv_ring_new(uint64_t max_bytes, uint64_t hash_seed, int64_t zxid);
 void srv_ring_free(struct srv_ring *r); /* NULL is fine */
+/* Changes max_bytes. The ring shrinks as further changes are added. */
+void srv_ring_resize(struct srv_ring *r, uint64_t max_bytes);
 /* Copies what a watch could be for. In order, each batch once. */
 void srv_ring_add(struct srv_ring *r, const struct feed_batch *batch);
 

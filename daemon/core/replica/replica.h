@@ -35,7 +35,7 @@ struct replica_hooks {
 	/* Called by the core. */
 	void (*step)(void *arg, const struct node_event *ev); /* node_step, with the time */
 	void (*effects)(void *arg, const struct node_effects *fx);
-	/* Takes the write lock, and fills the batch by installing the snapshot, or else by node_apply. */
+	/* Takes the write lock, and fills the batch by replacing the state, or else by node_apply. */
 	void (*begin_batch)(void *arg, struct feed_batch *b, bool is_snapshot);
 	void (*end_batch)(void *arg, const struct feed_batch *b); /* releases the lock */
 	void (*store_batch)(void *arg, const struct feed_batch *b);
@@ -88,7 +88,7 @@ void replica_add_shard(struct replica *r, struct replica_shard *sh, struct srv_c
 void replica_done(struct replica *r);
 
 /* An iteration of the core is: replica_receive and steps of the node for what has arrived, replica_run, and
- * replica_publish. has_snapshot: one waits to be installed. */
+ * replica_publish. has_snapshot: node_install or node_swap_state is due. */
 void replica_receive(struct replica *r, struct srv_message *m);
 void replica_run(struct replica *r, bool has_snapshot, bool is_inline);
 /* Gives the shards the node's status. has_eased: the driver's conditions have, so they need waking. */

@@ -5,8 +5,6 @@
 
 #define CONTACT_OLD_MS 500
 #define CONTACT_CHECK_MS 100
-#define SMALL_TREE_BYTES (32u << 20)
-#define NODE_BYTES 100u /* beside path and data, roughly */
 
 static int64_t now_ms(const struct replica *r) { return r->hooks.now_us(r->arg) / 1000; }
 
@@ -49,6 +47,21 @@ static struct state_counts counts_of(const struct replica *r)
 	return counts;
 }
 
+static void add_to_caches(struct replica *r, const struct feed_batch *b)
+{
+	const struct budget *budget = r->budget;
+	if (budget->lent_bytes != 0) {
+		struct state_counts counts = counts_of(r);
+		uint64_t tree_bytes = budget_tree_bytes(&counts);
+		srv_ring_resize(r->ring,
+			budget_cache_bytes(budget, budget->watch_history_bytes, tree_bytes));
+		r->key_history->max_bytes =
+			budget_cache_bytes(budget, budget->key_history_bytes, tree_bytes);
+	}
+	srv_ring_add(r->ring, b);
+	key_history_add(r->key_history, b, node_state(r->node));
+}
+
 static void apply_batch(struct replica *r, bool is_snapshot)
 {
 	uint64_t tail = atomic_load(&r->tail);
@@ -58,9 +71,14 @@ static void apply_batch(struct replica *r, bool is_snapshot)
 			     [--r->spare_count]; /* the last one used is still in the CPU's caches */
 	else
 		feed_init(b);
+	uint64_t applied = node_applied_index(r->node);
 	r->hooks.begin_batch(r->arg, b, is_snapshot);
-	srv_ring_add(r->ring, b);
-	key_history_add(r->key_history, b, node_state(r->node));
+	/* A swap changes no data, so only the shards are told. The key history would keep the old values alive. */
+	bool is_swap = is_snapshot && node_applied_index(r->node) == applied;
+	if (is_swap)
+		key_history_clear(r->key_history);
+	else
+		add_to_caches(r, b);
 	/* Before any shard sees the batch, so that whoever comes after the last allowed session is refused. */
 	atomic_store(&r->sessions, counts_of(r).sessions);
 	atomic_store(&r->tail, tail + 1); /* R1 */
@@ -68,7 +86,8 @@ static void apply_batch(struct replica *r, bool is_snapshot)
 	wake_concerned(r, b, tail + 1);
 	if (!is_snapshot)
 		node_applied(r->node, b, now_ms(r));
-	r->hooks.store_batch(r->arg, b);
+	if (!is_swap)
+		r->hooks.store_batch(r->arg, b);
 }
 
 /* Bounded, since a start may leave very many entries, and the other members must hear from this one meanwhile. */
@@ -88,15 +107,6 @@ static void apply_ready(struct replica *r, bool has_snapshot)
 	}
 }
 
-/* Only a few entries, or the thread's own work would wait. And only to a small tree: each thread has its own heap, and
- * a tree that is spread over two may come to take its full size in each. */
-static bool may_apply_inline(const struct replica *r)
-{
-	struct state_counts tree = counts_of(r);
-	return node_ready(r->node) <= LIMIT_STAND_IN_ENTRIES &&
-	       tree.data_bytes + tree.nodes * NODE_BYTES <= SMALL_TREE_BYTES;
-}
-
 void replica_run(struct replica *r, bool has_snapshot, bool is_inline)
 {
 	int64_t quiet_until_ms = 0;
@@ -109,7 +119,8 @@ void replica_run(struct replica *r, bool has_snapshot, bool is_inline)
 		&r->protect_quiet, node_has_quiet_clients(r->node), memory_order_relaxed);
 	r->hooks.step(r->arg, &(struct node_event){ .kind = NODE_TICK });
 	replica_effects(r);
-	if (!is_inline || (!has_snapshot && may_apply_inline(r)))
+	/* Inline only a few entries, or the thread's own work would wait. */
+	if (!is_inline || (!has_snapshot && node_ready(r->node) <= LIMIT_STAND_IN_ENTRIES))
 		apply_ready(r, has_snapshot);
 	route_from_node(r);
 	(void)reclaim_batches(r);

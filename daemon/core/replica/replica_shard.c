@@ -48,9 +48,9 @@ static void shed_clients(struct replica_shard *sh)
 	uint64_t share = flow_client_share(all, r->shard_count, others);
 	if (own <= share)
 		return;
-	/* Where the memory budget has lowered the limit, the largest connection may borrow the tree's reserve.
+	/* Where the memory budget has lowered the limit, the largest connection may borrow the working space.
 	 * Otherwise the children that filled the tree could be neither listed nor deleted. */
-	uint64_t lent = min_u64(all + r->budget->tree_bytes, r->max_client_bytes);
+	uint64_t lent = min_u64(all + sh->given.memory.reply_bytes, r->max_client_bytes);
 	uint64_t ceiling = flow_client_share(lent, r->shard_count, others);
 	srv_shed(sh->srv, min_u64(share + srv_heaviest_bytes(sh->srv), ceiling));
 }

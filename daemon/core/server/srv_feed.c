@@ -51,7 +51,7 @@ static void state_replaced(struct srv *s)
 			c->phase == CONN_FINISHED)
 			continue;
 		conn_notice(s, c,
-			"connection closed: this server has installed a snapshot; session",
+			"connection closed: this server is installing a snapshot; session",
 			c->session_id, NOTICE_INFO_HEX);
 		if (c->session_id != 0 && conn_by_session(s, c->session_id) == c)
 			conn_forget_session(s, c);

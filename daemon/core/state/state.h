@@ -105,6 +105,10 @@ bool state_load_node(struct state *s, const struct disk_nodes *row);
 /* False when the digest of what was loaded is another than the file's, or something is missing. */
 bool state_loaded(struct state *s, int64_t zxid, int64_t next_node_id, uint64_t digest);
 
+/* Stands in for a state that is freed to make room for a snapshot. It has only what monitoring and logins need: the
+ * zxid, the digest, the members, the roles and the accounts. Nothing may be applied to it. For state_free. */
+struct state *state_new_stub(const struct state *from);
+
 /* Who belongs to the ensemble, by the newest entry that said it: entry_members, encoded; null when none ever
  * did. Valid until the next state_apply. *ret_zxid (may be NULL): that entry's; 0 for none. */
 struct rt_slice state_members(const struct state *s, int64_t *ret_zxid);

@@ -255,6 +255,7 @@ struct state {
 	struct keyspaces *keyspaces; /* NULL until there is one */
 
 	struct loading *loading; /* while it is read from a state file */
+	bool is_stub;
 
 	/* What the batch must still tell the state file when it is sealed. */
 	struct touched touched_nodes; /* handles; 0 where the node has gone */

@@ -24,6 +24,8 @@ struct znode;
 int64_t state_zxid(const struct state *s);
 /* A sum over everything replicated: the same on all servers at the same zxid. */
 uint64_t state_digest(const struct state *s);
+/* Whether the tree is missing because a snapshot is being loaded. No client may read such a state. */
+bool state_is_stub(const struct state *s);
 
 /* The node at an absolute path, or NULL. Odd paths are simply not there (ZooKeeper: reads answer NONODE). */
 const struct znode *state_find(const struct state *s, struct rt_slice path);

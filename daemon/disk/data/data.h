@@ -211,11 +211,11 @@ void data_core_read(struct data_core *c, struct run_letter *letter);
 void data_core_begin_turn(struct data_core *c);
 /* Passes on what the node wants from the log and the state file. */
 void data_core_effects(struct data_core *c, const struct node_effects *fx);
-/* Whether a snapshot from another member is on the disk: data_core_install comes before any apply. */
+/* Whether the state is to be replaced, for a snapshot: data_core_install comes before any apply. */
 bool data_core_has_snapshot(const struct data_core *c);
-/* Under the tree's lock: node_install into fb, which is empty. The old state is the caller's. */
+/* Under the tree's lock: node_install or node_swap_state into fb, which is empty. The old state is the caller's. */
 struct state *data_core_install(struct data_core *c, struct feed_batch *fb);
-/* After every batch of node_apply or data_core_install, outside the lock. */
+/* After every batch of node_apply or node_install, outside the lock. */
 void data_core_applied(struct data_core *c, const struct feed_batch *fb);
 /* Last in a turn: flushes to the state file when that is due, and sets the gauges. st: the node's
  * status now. True when writes were held until now and no longer are: shards have to be woken. */

@@ -4,8 +4,12 @@
  * There is one copy at a time, which all that need one share. It ends when nobody has asked for COPY_IDLE_MS, or for
  * COPY_IN_USE_MS behind a last piece: while it lasts checkpoints cost more, and a new one costs little.
  *
- * After the last piece: the file is checked and loaded, and complete under a name of its own; the log begins anew
- * behind it (LOG_RESET, answered by STORE_RESET); it takes the state file's place; the core is given the state. */
+ * After the last piece, the file's checksums are verified. The core flushes its tree and frees it (CORE_UNLOAD,
+ * answered by STORE_LOAD). The file is loaded, which checks its digest, and gets a name of its own. The log begins anew
+ * behind it (LOG_RESET, answered by STORE_RESET); it takes the state file's place; the core is given the state.
+ *
+ * Until LOG_RESET the old state file and log are untouched. So if loading fails, the old tree is read back, and only
+ * then does Raft hear of the failure and vote again. */
 #include "daemon/disk/data/data_int.h"
 
 #include <stdlib.h>
@@ -33,6 +37,8 @@ struct run_copy {
 
 	char *take_dir;
 	struct store_take *take;          /* or NULL */
+	struct store_db *verified;        /* what it has received, until STORE_LOAD; or NULL */
+	uint32_t sender;
 	struct core_installed *installed; /* what the core will be told; or NULL */
 	int64_t refused_ms;               /* when, if that is a refusal; 0: it is none */
 	uint32_t install_count;           /* since this server started */
@@ -52,6 +58,7 @@ struct run_copy *copy_new(struct data *r, struct data_backups *backups)
 void copy_free(struct run_copy *c)
 {
 	store_copy_free(c->copy);
+	store_db_close(c->verified);
 	store_take_free(c->take);
 	free(c->take_dir);
 	if (c->installed != NULL)
@@ -253,11 +260,9 @@ static void tell_taken(struct run_copy *c, uint64_t transfer, uint64_t offset)
 	data_post(c->data, DATA_TO_CORE, &t->letter);
 }
 
-/* Checks and loads what has come, and makes it this server's own. */
-static int complete(struct run_copy *c, struct core_installed *i, struct rt_err *ret_err)
+static int verify(struct run_copy *c, const struct raft_piece *last, struct rt_err *ret_err)
 {
 	struct data *r = c->data;
-	struct store_db *db = NULL;
 	struct store_db_meta meta;
 	struct store_db_options o = {
 		.unsafe_no_sync = r->conf->unsafe_no_fsync,
@@ -266,45 +271,82 @@ static int complete(struct run_copy *c, struct core_installed *i, struct rt_err 
 		.pace_arg = r,
 	};
 	memcpy(o.ids.ensemble_id, c->ids.ensemble_id, sizeof o.ids.ensemble_id);
-	int rc = store_take_open(c->take, &o, &db, &meta, ret_err);
+	int rc = store_take_open(c->take, &o, &c->verified, &meta, ret_err);
 	if (rc != 0)
 		return rc;
-	i->meta = meta.meta;
-	rc = start_load(r, db, &meta.meta, &i->state, ret_err);
-	if (rc != 0) {
-		store_db_close(db);
-		return rc;
-	}
-	return store_take_adopt(c->take, db, &c->ids, ret_err);
+	c->installed->meta = meta.meta;
+	if (meta.meta.applied_index != last->index || meta.meta.applied_term != last->term)
+		return rt_err_set(ret_err, PANDO_ECORRUPT, "its index or term is not the one announced");
+	return 0;
+}
+
+static void end_take(struct run_copy *c)
+{
+	store_db_close(c->verified);
+	c->verified = NULL;
+	store_take_free(c->take);
+	c->take = NULL;
+}
+
+/* copy_tick tells the core. */
+static void reject(struct run_copy *c, const struct rt_err *why)
+{
+	end_take(c);
+	say_limited(&c->refused, run_now_ms(), RUN_CONF_ERROR,
+		"snapshot from server %u rejected: %s; requesting it again", c->sender, why->text);
+	state_free(c->installed->state);
+	c->installed->state = NULL;
+	c->refused_ms = run_now_ms();
 }
 
 static void arrived(struct run_copy *c, const struct raft_piece *piece)
 {
-	struct data *r = c->data;
 	struct rt_err err;
-	struct core_installed *i = rt_calloc(1, sizeof *i);
-	int rc = complete(c, i, &err);
-	if (rc == 0 &&
-		(i->meta.applied_index != piece->index || i->meta.applied_term != piece->term))
-		rc = rt_err_set(&err, PANDO_ECORRUPT, "its index or term is not the one announced");
-	store_take_free(c->take);
-	c->take = NULL;
-	if (rc != 0) {
-		say_limited(&c->refused, run_now_ms(), RUN_CONF_ERROR,
-			"snapshot from server %u rejected: %s; requesting it again",
-			piece->peer, err.text);
-		state_free(i->state);
-		i->state = NULL;
-		c->installed = i;
-		c->refused_ms = run_now_ms();
-		return;
+	c->installed = rt_calloc(1, sizeof *c->installed);
+	c->sender = piece->peer;
+	if (verify(c, piece, &err) == 0)
+		data_order(c->data, DATA_TO_CORE, CORE_UNLOAD);
+	else
+		reject(c, &err);
+}
+
+static int reload(struct run_copy *c, uint64_t index, struct rt_err *ret_err)
+{
+	struct data *r = c->data;
+	const struct disk_meta *meta = store_db_written_meta(r->db);
+	struct rt_err err;
+	/* A server that stops on a full disk skips its last flushes. */
+	int rc = meta->applied_index == index
+			 ? start_load(r, r->db, meta, &c->installed->state, &err)
+			 : rt_err_set(&err, PANDO_ENOSPC, "the disk had no space for its last changes");
+	if (rc != 0)
+		return rt_err_set(ret_err, rc,
+			"cannot reload the state file after rejecting a snapshot (the next start will retry): %s",
+			err.text);
+	return 0;
+}
+
+int copy_load(struct run_copy *c, const struct store_load *order, struct rt_err *ret_err)
+{
+	struct core_installed *i = c->installed;
+	struct rt_err err;
+	ASSERT(c->verified != NULL);
+	int rc = start_load(c->data, c->verified, &i->meta, &i->state, &err);
+	if (rc == 0) {
+		rc = store_take_adopt(c->take, c->verified, &c->ids, &err);
+		c->verified = NULL;
 	}
-	c->installed = i;
+	if (rc != 0) {
+		reject(c, &err);
+		return order->freed_index != 0 ? reload(c, order->freed_index, ret_err) : 0;
+	}
+	end_take(c);
 	struct log_reset *reset = rt_calloc(1, sizeof *reset);
-	*reset = (struct log_reset){
-		.letter.kind = LOG_RESET, .index = piece->index, .term = piece->term
-	};
-	data_post(r, DATA_TO_LOG, &reset->letter);
+	*reset = (struct log_reset){ .letter.kind = LOG_RESET,
+		.index = i->meta.applied_index,
+		.term = i->meta.applied_term };
+	data_post(c->data, DATA_TO_LOG, &reset->letter);
+	return 0;
 }
 
 int copy_take(struct run_copy *c, const struct store_arrival *a, struct rt_err *ret_err)

@@ -7,7 +7,16 @@
 #define BACKLOG_DELAY_MS 250 /* of a follower's acknowledgements: see delay_durable */
 #define RELEASE_ROWS 1000u /* of a cut that is done with, freed in one turn */
 
+/* The core's part in installing a snapshot: see data_copy.c. */
+enum install_step {
+	INSTALL_IDLE,
+	INSTALL_FLUSH,  /* the tree is freed once the state file has all of it */
+	INSTALL_LOAD,   /* the store thread is to be told that it may load */
+	INSTALL_REJECT, /* the old tree is back, and the node is to be told of the failure */
+};
+
 struct data_core {
+	enum install_step install;
 	struct data *data;
 	struct flow flow;
 	bool disk_full; /* as the node knows it */
@@ -29,6 +38,7 @@ struct data_core {
 	bool flush_stalled;           /* likewise */
 	uint64_t store_slices;        /* at the last turn */
 	bool delays;                  /* CORE_DURABLE */
+	bool withholds;               /* and does so until the flush ends */
 	uint64_t delayed_write;       /* that the node has not been told of; 0 for none */
 	int64_t delayed_until_ms;
 };
@@ -143,7 +153,8 @@ void data_core_effects(struct data_core *c, const struct node_effects *fx)
 }
 
 /* A follower cannot stall the writes that it is sent. While its state file is so far behind that a restart would not
- * fit the memory budget, it acknowledges them late, and the leader sends only one window for each delay. */
+ * fit the memory budget, it acknowledges them late, and the leader sends only one window for each delay. If even
+ * that is too fast, it acknowledges nothing. */
 static void delay_durable(struct data_core *c, uint64_t write)
 {
 	if (c->delayed_write == 0)
@@ -159,7 +170,9 @@ static void tell_durable(struct data_core *c, uint64_t write)
 
 static int64_t durable_due_ms(const struct data_core *c)
 {
-	return c->delayed_write == 0 ? INT64_MAX : c->delays ? c->delayed_until_ms : 0;
+	if (c->delayed_write == 0 || (c->delays && c->withholds))
+		return INT64_MAX;
+	return c->delays ? c->delayed_until_ms : 0;
 }
 
 /* The log has let go of its oldest entries. */
@@ -167,6 +180,10 @@ void data_core_begin_turn(struct data_core *c)
 {
 	if (c->delayed_write != 0 && run_now_ms() >= durable_due_ms(c))
 		tell_durable(c, c->delayed_write);
+	if (c->install == INSTALL_REJECT) {
+		c->install = INSTALL_IDLE;
+		step(c->data, &(struct node_event){ .kind = NODE_NOT_TAKEN });
+	}
 	uint64_t first = atomic_load(&c->data->gauges.log_first);
 	if (first <= c->log_first || first - 1 > node_applied_index(c->data->node))
 		return; /* the log may have begun anew behind a state that is not installed yet */
@@ -186,6 +203,7 @@ static void stored(struct data_core *c, const struct store_write *w)
 	store_cut_free(c->releasing); /* hardly ever is there anything left of it */
 	c->releasing = w->cut;
 	atomic_store(&r->gauges.cut_bytes, 0);
+	node_pause_apply(r->node, false);
 	atomic_store(&r->gauges.state_index, w->checkpointed_index);
 	data_order(r, DATA_TO_LOG, LOG_RECYCLE);
 }
@@ -202,7 +220,7 @@ static void fetched(struct data *r, struct core_fetched *f)
 static void installed(struct data_core *c, struct core_installed *i)
 {
 	ASSERT(c->installed == NULL);
-	if (i->ok) {
+	if (i->state != NULL) {
 		c->installed = i;
 		return;
 	}
@@ -244,6 +262,9 @@ void data_core_read(struct data_core *c, struct run_letter *letter)
 		step(r, &(struct node_event){ .kind = NODE_TAKEN,
 				.transfer = ((struct core_taken *)letter)->transfer,
 				.number = ((struct core_taken *)letter)->offset });
+		break;
+	case CORE_UNLOAD:
+		c->install = state_zxid(node_state(r->node)) != 0 ? INSTALL_FLUSH : INSTALL_LOAD;
 		break;
 	case CORE_INSTALLED:
 		installed(c, (struct core_installed *)letter);
@@ -312,19 +333,52 @@ static uint64_t flushable_index(const struct data_core *c)
 
 /* ---- apply ---- */
 
-bool data_core_has_snapshot(const struct data_core *c) { return c->installed != NULL; }
+static bool is_flushed(const struct data_core *c)
+{
+	return !c->flow.writing && c->data->recovered.first == NULL &&
+	       store_fold_zxid(c->data->fold) == 0;
+}
 
-/* Another server's state is in the state file, and the log goes on behind it: now in memory too. */
+bool data_core_has_snapshot(const struct data_core *c)
+{
+	return c->installed != NULL || (c->install == INSTALL_FLUSH && is_flushed(c));
+}
+
+static struct state *unload(struct data_core *c, struct feed_batch *fb)
+{
+	struct node *node = c->data->node;
+	ASSERT(c->install == INSTALL_FLUSH && is_flushed(c));
+	store_cut_free(c->releasing);
+	c->releasing = NULL;
+	c->install = INSTALL_LOAD;
+	return node_swap_state(node, state_new_stub(node_state(node)), fb);
+}
+
+/* At the end of a turn, when the driver has freed the old state. */
+static void order_load(struct data_core *c)
+{
+	const struct state *state = node_state(c->data->node);
+	struct store_load *order = rt_alloc(sizeof *order);
+	*order = (struct store_load){ .letter.kind = STORE_LOAD,
+		.freed_index = state_is_stub(state) ? (uint64_t)state_zxid(state) : 0 };
+	c->install = INSTALL_IDLE;
+	data_post(c->data, DATA_TO_STORE, &order->letter);
+}
+
 struct state *data_core_install(struct data_core *c, struct feed_batch *fb)
 {
 	struct core_installed *i = c->installed;
+	if (i == NULL)
+		return unload(c, fb);
 	struct feed_mark mark = { .zxid = (int64_t)i->meta.applied_index,
 		.term = i->meta.applied_term,
 		.time_ms = i->meta.time_ms,
 		.next_node_id = i->meta.next_node_id,
 		.digest = i->meta.digest,
 		.level = i->meta.level };
-	struct state *old = node_install(c->data->node, i->state, &mark, fb);
+	struct state *old = i->ok ? node_install(c->data->node, i->state, &mark, fb)
+				  : node_swap_state(c->data->node, i->state, fb);
+	c->install = i->ok ? INSTALL_IDLE : INSTALL_REJECT;
 	c->installed = NULL;
 	i->state = NULL;
 	installed_free(i);
@@ -338,6 +392,9 @@ void data_core_applied(struct data_core *c, const struct feed_batch *fb)
 	if (fb->change_count == 0 || fb->changes[0].kind != CHANGE_REPLACED) {
 		store_fold_add(r->fold, fb);
 		end_batch_early(c);
+		node_pause_apply(r->node,
+			budget_old_versions_overrun(&r->budget,
+				atomic_load(&r->gauges.cut_bytes), store_fold_bytes(r->fold)));
 		return;
 	}
 	/* the state file has all of a snapshot already */
@@ -465,6 +522,7 @@ static void watch_backlog(
 {
 	bool follows = st->role == NODE_FOLLOWER || st->role == NODE_OBSERVER;
 	c->delays = v->backlogged && follows && c->held == NULL;
+	c->withholds = budget_backlog_overruns(&c->data->budget, v->log_bytes, v->changes);
 	if (v->backlogged != c->backlogged)
 		step(c->data, &(struct node_event){ .kind = NODE_BACKLOG, .number = v->backlogged });
 	c->backlogged = v->backlogged;
@@ -482,7 +540,11 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 {
 	struct data *r = c->data;
 	int64_t now_ms = run_now_ms();
-	cut_fold(c, c->cut_index < c->backup_index, now_ms);
+	if (c->install == INSTALL_LOAD)
+		order_load(c);
+	if (c->install == INSTALL_FLUSH)
+		c->awaited_index = node_applied_index(r->node);
+	cut_fold(c, c->cut_index < c->backup_index || c->install == INSTALL_FLUSH, now_ms);
 	mark_differs(c, st);
 	note_confirmation(c, st);
 	struct flow_dirty dirty = dirty_of(r);
@@ -504,6 +566,8 @@ bool data_core_end_turn(struct data_core *c, const struct node_status *st)
 
 int64_t data_core_wake_at_ms(const struct data_core *c)
 {
+	if (c->install == INSTALL_REJECT)
+		return 0;
 	int64_t flow_ms = c->releasing != NULL ? 0 : flow_wake_at_ms(&c->flow, run_now_ms());
 	if (c->taps_due_ms != 0 && c->taps_due_ms < flow_ms)
 		flow_ms = c->taps_due_ms;

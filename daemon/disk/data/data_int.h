@@ -99,6 +99,7 @@ void copy_free(struct run_copy *c);
 int copy_want(struct run_copy *c, const struct raft_want *q, struct rt_err *ret_err);
 /* PANDO_ENOSPC is no failure: the piece will come again, and should not at once. */
 int copy_take(struct run_copy *c, const struct store_arrival *a, struct rt_err *ret_err);
+int copy_load(struct run_copy *c, const struct store_load *order, struct rt_err *ret_err);
 int copy_reset(struct run_copy *c, struct rt_err *ret_err); /* the log has begun anew */
 void copy_tick(struct run_copy *c);                         /* time has passed */
 /* Ends the snapshot that is being sent; its receivers start over. */

@@ -51,7 +51,7 @@ void data_shard_conditions(struct data *r, uint32_t shards, struct srv_condition
 	inout->throttle_writes = atomic_load(&r->gauges.hold_writes);
 	inout->refuse_growth = data_refuses_growth(r);
 	inout->memory = (struct srv_memory){ .full = atomic_load(&r->gauges.memory_full),
-		.reply_bytes = r->budget.tree_bytes,
+		.reply_bytes = budget_reply_bytes(&r->budget, atomic_load(&r->gauges.tree_bytes)),
 		.request_bytes = atomic_load(&r->gauges.request_bytes_max),
 		.in_flight_bytes = atomic_load(&r->gauges.in_flight_bytes_max) / shards };
 }
@@ -74,6 +74,7 @@ uint64_t data_spare_memory_bytes(const struct data *r, const struct state *view)
 {
 	struct state_counts counts;
 	state_counts(view, &counts);
-	uint64_t limit = r->budget.tree_bytes, used = budget_tree_bytes(&counts);
-	return limit == 0 ? UINT64_MAX : limit > used ? limit - used : 0;
+	return r->budget.tree_bytes == 0
+		       ? UINT64_MAX
+		       : budget_unused_bytes(&r->budget, budget_tree_bytes(&counts));
 }

@@ -11,6 +11,7 @@
  *   store -> core  this piece                  likewise; or that there is none yet
  *   core -> store  a piece of another's state  one at a time
  *   store -> core  it is kept; or, after the last one, all of it: a new state in memory, and in the state file
+ *   store -> core  free the tree before that   one for each such state; answered by STORE_LOAD
  *   store -> log   begin anew behind that      one for each such state; comes back when it is done
  *   core -> store  that the state is wrong          once
  *   core -> store  a part of a backup wanted   one at a time for each client; answered through data_hooks
@@ -33,6 +34,7 @@ enum core_data_kind {
 	CORE_FETCHED,
 	CORE_PIECE,
 	CORE_TAKEN,
+	CORE_UNLOAD, /* a bare letter */
 	CORE_INSTALLED,
 	CORE_BACKUP,
 	CORE_DATA_END /* the driver's own kinds begin here */
@@ -43,6 +45,7 @@ enum store_letter_kind {
 	STORE_SPARE,
 	STORE_WANT,
 	STORE_TAKE,
+	STORE_LOAD,
 	STORE_RESET,
 	STORE_DIFFERS,
 	STORE_BACKUP,
@@ -112,12 +115,19 @@ struct core_taken {
 	uint64_t offset;
 };
 
+/* There is room in memory for the snapshot. */
+struct store_load {
+	struct run_letter letter;
+	/* Of the state that was freed, all of which is in the state file; 0 if there was none. */
+	uint64_t freed_index;
+};
+
 /* ok: state file and log are that state's, and nothing of before counts: not the fold either. Cuts that are on their
  * way are not written any more, but come back. */
 struct core_installed {
 	struct run_letter letter;
 	bool ok;
-	struct state *state; /* the core's from now on; NULL unless ok */
+	struct state *state; /* the core's from now on; unless ok, the one that was freed, or NULL */
 	struct disk_meta meta;
 };
 void installed_free(struct core_installed *i);

@@ -333,6 +333,9 @@ static void read_letter(struct store_worker *t)
 	case STORE_TAKE:
 		take_piece(t, (struct store_arrival *)letter);
 		break;
+	case STORE_LOAD:
+		(void)copy_load(t->copy, (struct store_load *)letter, &t->failure);
+		break;
 	case STORE_RESET:
 		(void)copy_reset(t->copy, &t->failure);
 		break;

@@ -89,7 +89,6 @@ def under_rlimit(t):
                 client.must("delete", path)
         kept = paths[len(paths) // 10:]
 
-        # The follower holds its old tree while it loads the new one.
         follower = e.others(leader)[0]
         for _ in range(2):
             follower.kill9()

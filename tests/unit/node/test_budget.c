@@ -16,6 +16,12 @@ static struct budget divide(uint64_t total_bytes)
 		.sessions = LIMIT_SESSIONS });
 }
 
+static uint64_t caches_beside(const struct budget *b, uint64_t tree_bytes)
+{
+	return budget_cache_bytes(b, b->watch_history_bytes, tree_bytes) +
+	       budget_cache_bytes(b, b->cache_bytes, tree_bytes);
+}
+
 TEST(test_the_default_follows_the_tightest_limit)
 {
 	ck_assert_uint_eq(budget_default(800 * MIB, UINT64_MAX), 700 * MIB);
@@ -23,14 +29,14 @@ TEST(test_the_default_follows_the_tightest_limit)
 	ck_assert_uint_eq(budget_default(8000 * MIB, MIB), LIMIT_BUDGET_MIN_BYTES);
 }
 
-TEST(test_two_trees_and_all_buffers_fit)
+TEST(test_a_full_tree_and_all_buffers_fit)
 {
 	uint64_t smaller_tree = 0;
 	for (uint64_t total = LIMIT_BUDGET_MIN_BYTES; total <= UINT64_C(1) << 50;
 		total += total / 3) {
 		struct budget b = divide(total);
-		uint64_t used = 2 * b.tree_bytes + 2 * b.pending_bytes + b.client_bytes +
-				b.watch_history_bytes + b.cache_bytes + 4 * b.window_bytes;
+		uint64_t used = b.tree_bytes + b.work_bytes + 2 * b.pending_bytes + b.client_bytes +
+				caches_beside(&b, b.tree_bytes) + 4 * b.window_bytes;
 		ck_assert_uint_lt(used, total);
 		ck_assert_uint_gt(b.tree_bytes, total / 100 * 19);
 		ck_assert_uint_gt(b.tree_bytes, smaller_tree);
@@ -46,10 +52,38 @@ TEST(test_two_trees_and_all_buffers_fit)
 
 TEST(test_ample_memory_changes_no_other_limit)
 {
-	struct budget ample = divide(16384 * MIB), none = divide(0);
+	struct budget ample = divide(32768 * MIB), none = divide(0);
 	ck_assert_uint_eq(none.tree_bytes, 0);
-	ample.total_bytes = ample.tree_bytes = 0;
+	ample.total_bytes = ample.tree_bytes = ample.work_bytes = ample.lent_bytes = 0;
 	ck_assert_mem_eq(&ample, &none, sizeof ample);
+}
+
+TEST(test_the_caches_give_way_to_a_tree_of_half_a_gibibyte)
+{
+	struct budget b = divide(budget_default(1024 * MIB, UINT64_MAX));
+	uint64_t all = b.watch_history_bytes + b.cache_bytes;
+	ck_assert_uint_ge(b.tree_bytes, 512 * MIB);
+	ck_assert_uint_eq(caches_beside(&b, b.tree_bytes / 10 * 9), all);
+	ck_assert_uint_eq(caches_beside(&b, 2 * b.tree_bytes), all / 4);
+	ck_assert_uint_ge(budget_reply_bytes(&b, b.tree_bytes), LIMIT_REPLY_BYTES);
+	for (uint64_t tree = 0; tree <= b.tree_bytes; tree += MIB)
+		ck_assert_uint_le(tree + caches_beside(&b, tree) + budget_unused_bytes(&b, tree),
+			b.tree_bytes + all / 4);
+}
+
+TEST(test_a_process_above_its_ceiling_caps_the_tree)
+{
+	static const struct {
+		uint64_t resident, tree, cap;
+	} steps[] = { { 2560, 900, 0 }, { 2561, 800, 800 }, { 2565, 400, 800 }, { 2580, 500, 500 },
+		{ 2600, 510, 500 }, { 2550, 500, 500 }, { 2500, 500, 0 } };
+	struct budget_cap cap = { 0 };
+	for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+		bool changes = steps[i].cap != cap.tree_bytes;
+		ck_assert(
+			budget_cap_update(&cap, 2560, steps[i].resident, steps[i].tree) == changes);
+		ck_assert_uint_eq(cap.tree_bytes, steps[i].cap);
+	}
 }
 
 TEST(test_the_verdict_does_not_flap)
@@ -80,7 +114,11 @@ TEST(test_a_backlog_must_fit_beside_the_tree)
 {
 	struct budget b = divide(256 * MIB), none = divide(0);
 	ck_assert(!budget_backlog_too_large(&b, b.pending_log_bytes, b.pending_rows));
-	ck_assert(budget_backlog_too_large(&b, b.tree_bytes + 1, 0));
+	ck_assert(budget_backlog_too_large(&b, b.work_bytes + 1, 0));
+	ck_assert(!budget_backlog_overruns(&b, b.work_bytes + 1, 0));
+	ck_assert(budget_backlog_overruns(&b, 2 * b.work_bytes, 0));
+	ck_assert(!budget_old_versions_overrun(&b, 2 * b.work_bytes, MIB));
+	ck_assert(budget_old_versions_overrun(&b, 2 * b.work_bytes, 2 * b.work_bytes));
 	ck_assert(budget_backlog_too_large(&b, 0, LIMIT_PENDING_ROWS));
 	ck_assert(!budget_backlog_too_large(&none, UINT32_MAX, UINT32_MAX));
 }

@@ -178,7 +178,7 @@ TEST(test_every_change_that_a_restart_would_replay_counts)
 
 TEST(test_a_backlog_beyond_the_memory_budget_stalls_writes)
 {
-	flow.limits.budget.tree_bytes = 2 * MIB;
+	flow.limits.budget.work_bytes = 2 * MIB;
 	flow_logged(&flow, 3 * MIB);
 	ck_assert(!judge(&one_row, 0, 0).hold); /* no flush is under way that would end it */
 	flow_write_begins(&flow, 1, 0);

@@ -57,7 +57,7 @@ TEST(test_the_largest_connection_borrows_the_trees_reserve_up_to_the_key, .to = 
 	enum { LITTLE = 100000, MUCH = 10000000 };
 	struct zk_client *c = zk_session(p, 0);
 	p->budget.client_bytes = LITTLE;
-	p->budget.tree_bytes = _i == 1 ? LITTLE : MUCH;
+	p->given.memory.reply_bytes = _i == 1 ? LITTLE : MUCH;
 	p->replica.max_client_bytes = _i == 2 ? LITTLE : MUCH;
 	zk_set(c, "/", big(1000000));
 	inproc_settle(p);

@@ -105,6 +105,9 @@ __attribute__((warn_unused_result)) int store_db_open(const char *path,
 /* Writes nothing: what is in the WAL stays there. NULL is fine. */
 void store_db_close(struct store_db *db);
 
+/* The meta row as of the last transaction; valid until the next. */
+const struct disk_meta *store_db_written_meta(const struct store_db *db);
+
 /* What store_db_load calls for each row; slices live during the call. Anything but 0 ends the load
  * with that code (and *ret_err is the callee's to fill). Any may be NULL. */
 struct store_db_visitor {

@@ -132,6 +132,8 @@ static int load_table(struct load *l, int table, store_db_row_fn *load_row)
 	return store_db_fail(l->db, rc, what, l->err);
 }
 
+const struct disk_meta *store_db_written_meta(const struct store_db *db) { return &db->meta; }
+
 int store_db_load(struct store_db *db, const struct store_db_visitor *visitor, void *arg,
 	struct store_db_counts *ret_counts, struct rt_err *ret_err)
 {
