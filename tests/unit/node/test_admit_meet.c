@@ -80,3 +80,57 @@ TEST(test_a_server_that_stays_away_is_not_waited_for)
 {
 	ck_assert_int_eq(answer_after(WAIT_MS + 3000), MEET_FOUND);
 }
+
+/* A hello from a member of an ensemble on that host, which has a history. */
+static int hear_member(uint32_t id, const char *line, uint32_t dialled)
+{
+	static struct admit other;
+	struct rt_buf bytes;
+	struct rt_err err;
+	uint32_t from;
+	start_empty(&other, id);
+	other.formed = true;
+	other.ensemble_id[0] = 1;
+	for (uint32_t i = 0; i < 3; i++)
+		other.config.lines[i].text = rt_slice_str(line);
+	rt_buf_init(&bytes, 4096);
+	hello_write(&other, NULL, &bytes);
+	int rc = admit_hello(
+		&second, dialled, rt_slice_of(bytes.p, bytes.len), START_MS, &from, &err);
+	rt_buf_done(&bytes);
+	return rc;
+}
+
+static void start_without_permission(void)
+{
+	static const uint8_t none[MEET_ID_BYTES];
+	struct admit_config config = second.config;
+	admit_init(&second, &config);
+	admit_meet_begin(&second, none, none, false, START_MS);
+}
+
+TEST(test_a_call_for_the_former_owner_of_an_address_is_refused)
+{
+	start_without_permission();
+	for (uint32_t id = 3; id <= 4; id++) {
+		ck_assert_int_ne(hear_member(id, "other:2888", MEMBER_ID_NONE), 0);
+		ck_assert_int_eq(answer_after(WAIT_MS), MEET_FEW);
+	}
+	ck_assert_int_eq(hear_member(3, "host:2888", MEMBER_ID_NONE), 0);
+	ck_assert_int_eq(answer_after(WAIT_MS), MEET_JOIN);
+}
+
+TEST(test_an_ensemble_with_other_host_names_is_joined_once_it_answers)
+{
+	start_without_permission();
+	ck_assert_int_eq(hear_member(3, "other:2888", 3), 0);
+	ck_assert_int_eq(hear_member(3, "other:2888", MEMBER_ID_NONE), 0);
+	ck_assert_int_eq(answer_after(WAIT_MS), MEET_JOIN);
+}
+
+TEST(test_a_server_that_would_bootstrap_joins_any_caller)
+{
+	start_empty(&second, 2);
+	ck_assert_int_eq(hear_member(3, "other:2888", MEMBER_ID_NONE), 0);
+	ck_assert_int_eq(answer_after(WAIT_MS), MEET_JOIN);
+}

@@ -231,6 +231,20 @@ static int refuse_foreigner(struct admit *a, const struct hello *h, struct rt_er
 		h->base.from, a->config.server_id);
 }
 
+/* Addresses are reused, so an ensemble that calls an empty server may mean a former member. Its lines then have no
+ * host in common with this server's. The same holds for renamed hosts, but those answer when they are called.
+ * A server that would bootstrap by itself believes every caller, or it might start a second tree (B3). */
+static bool is_misdirected(const struct admit *a, const struct hello *h)
+{
+	bool has_history = h->base.formed || h->base.mending;
+	if (a->node != NULL || !a->started_to_join || !has_history || !h->other_hosts)
+		return false;
+	for (uint32_t i = 0; i < a->meeting_count; i++)
+		if (a->meeting[i].server_id == h->base.from)
+			return a->heard[i].answering_life != h->base.life;
+	return true;
+}
+
 int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_t now_ms,
 	uint32_t *ret_from, struct rt_err *ret_err)
 {
@@ -249,6 +263,11 @@ int admit_hello(struct admit *a, uint32_t dialled, struct rt_slice hello, int64_
 		return rt_err_set(ret_err, PANDO_EINVAL,
 			"another server has this server's id, %u: give one of them another myid",
 			from);
+	if (dialled == MEMBER_ID_NONE && is_misdirected(a, &h))
+		return rt_err_set(ret_err, PANDO_EINVAL,
+			"the server.N lines of server %u and of the empty server %u have no host in common: "
+			"correct them, unless the address has passed to another ensemble",
+			from, a->config.server_id);
 	*ret_from = from;
 	int rc = a->node != NULL ? is_second(a, dialled, &h.base, now_ms, ret_err) : 0;
 	if (rc != 0)
@@ -386,6 +405,7 @@ void admit_meet_begin(struct admit *a, const uint8_t ensemble_id[MEET_ID_BYTES],
 	memcpy(a->ensemble_id, ensemble_id, MEET_ID_BYTES);
 	memcpy(a->folder_id, folder_id, MEET_ID_BYTES);
 	a->may_found = may_found;
+	a->started_to_join = !may_found;
 	a->join = a->config.rejoins;
 	a->meeting_since_ms = now_ms;
 	a->look_ms = now_ms + ASK_AGAIN_MS;

@@ -11,8 +11,8 @@
 #ifndef PANDO_NODE_ADMIT_H
 #define PANDO_NODE_ADMIT_H
 
-#include "daemon/core/node/node.h"
 #include "daemon/core/node/members/node_meet.h"
+#include "daemon/core/node/node.h"
 
 #define ADMIT_LINES_BYTES (8u << 10) /* of server lines in a hello */
 #define ADMIT_LINE_BYTES 640u        /* of one: two host names of full length, and the rest */
@@ -88,6 +88,8 @@ struct admit {
 	} heard[ADMIT_MEETING_MAX];
 	uint32_t meeting_count;
 	int64_t meeting_since_ms;
+	/* It was started without permission to bootstrap. */
+	bool started_to_join;
 	enum meet_answer answer; /* the last one */
 	int64_t majority_ms; /* when this server's ensemble, without a term so far, last looked viable */
 

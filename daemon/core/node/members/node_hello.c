@@ -7,14 +7,26 @@
 
 /* ---- reading ---- */
 
-static void read_lines(struct hello *h)
+static bool has_host(const struct admit_config *config, struct rt_slice host)
 {
+	struct member m;
+	for (size_t i = 0; i < config->line_count; i++)
+		if (member_parse(config->lines[i].text, &m, NULL) == 0 && rt_slice_eq(m.host, host))
+			return true;
+	return false;
+}
+
+static void read_lines(const struct admit *a, struct hello *h)
+{
+	h->other_hosts = h->base.members.len > 0;
 	struct rt_reader r = rt_reader_of(h->base.members.p, h->base.members.len);
 	struct peer_server_line line;
 	while (rt_left(&r) > 0 && peer_server_line_decode(&r, &line) == 0) {
 		struct member m;
 		struct rt_err err;
-		bool votes = member_parse(line.address, &m, &err) != 0 || !m.observer;
+		bool parsed = member_parse(line.address, &m, &err) == 0;
+		bool votes = !parsed || !m.observer;
+		h->other_hosts = h->other_hosts && !(parsed && has_host(&a->config, m.host));
 		h->voters += votes;
 		if (line.server_id != h->base.from)
 			continue;
@@ -51,7 +63,7 @@ bool hello_read(const struct admit *a, struct rt_slice bytes, bool called, struc
 	if (peer_hello_decode(&r, &h.base) != 0 || h.base.protocol != PEER_HELLO_PROTOCOL ||
 		h.base.from > MEMBER_ID_MAX)
 		return false;
-	read_lines(&h);
+	read_lines(a, &h);
 	if (rt_left(&r) == 0) {
 		/* Release 0.1.0 calls only its members, and expects everybody to follow its founding. */
 		h.may_found = true;

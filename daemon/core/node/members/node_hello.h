@@ -17,6 +17,8 @@ struct hello {
 	bool lists_me;  /* its ensemble has the recipient as a member */
 	bool claims_me; /* as an established one, and it has a quorum */
 	bool counts_me; /* it was founded with the recipient's process */
+	/* Its configuration has server lines, and none with a host of the recipient's lines. */
+	bool other_hosts;
 };
 
 /* What `a` makes of a hello; false when it is none. called: it came on a connection that the sender
