@@ -21,11 +21,12 @@ INTEROP_PACKAGES=(chromium chromium-driver prometheus libjetty9-java libjackson2
 	python3-pure-sasl python3-kerberos zookeeper default-jdk-headless
 	libcurator-recipes-java libyaml-snake-java golang-go golang-github-samuel-go-zookeeper-dev
 	etcd-server etcd-client golang-etcd-server-dev python3-etcd3 python3-etcd python3-consul patroni haproxy)
-HOSTS_PACKAGES=(systemd-container debootstrap git iproute2 podman crun iptables)
+HOSTS_PACKAGES=(systemd-container debootstrap git iproute2 podman crun iptables
+	containerd runc containernetworking-plugins conntrack)
 APPS_PACKAGES=(postgresql strace)
 # The services that those packages start. The tests only need their programs.
 declare -A SERVICES=([etcd-server]=etcd [patroni]=patroni [prometheus]=prometheus [krb5-kdc]=krb5-kdc
-	[haproxy]=haproxy [krb5-admin-server]=krb5-admin-server [postgresql]=postgresql)
+	[haproxy]=haproxy [krb5-admin-server]=krb5-admin-server [postgresql]=postgresql [containerd]=containerd)
 
 # Where there is no apt, these stand for the packages of a build: pkg-config's modules, and programs.
 declare -A MODULES=([libevent-dev]=libevent [libsqlite3-dev]=sqlite3 [libssl-dev]=openssl [libjansson-dev]=jansson

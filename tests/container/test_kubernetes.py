@@ -6,6 +6,7 @@ namespace, a hosts file is the DNS, and a folder is the volume.
 """
 
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -29,6 +30,7 @@ OBJECTS = {(o["kind"], o["metadata"]["name"]): o for path in image.FOLDER.glob("
            for o in yaml.safe_load_all(path.read_text())}
 NAME = "pando"
 SET = OBJECTS["StatefulSet", NAME]["spec"]
+MEMBER = OBJECTS["Service", NAME + "-member-0"]["spec"]
 PEERS = OBJECTS["Service", SET["serviceName"]]["spec"]
 (CONTAINER,) = SET["template"]["spec"]["containers"]
 PORTS = {port["name"]: port["containerPort"] for port in CONTAINER["ports"]}
@@ -42,7 +44,7 @@ def wait_until(condition, what):
 class Cluster:
     def __init__(self, folder):
         self.folder, self.wires, self.pods, self.records = folder, wires.Wires(), {}, set()
-        self.config = dict(OBJECTS["ConfigMap", CONTAINER["envFrom"][0]["configMapRef"]["name"]]["data"])
+        self.config = {}
 
     def close(self):
         for pod in self.pods.values():
@@ -56,8 +58,10 @@ class Cluster:
         fields = {"metadata.labels['apps.kubernetes.io/pod-index']": str(index)}
         own = {v["name"]: v["value"] if "value" in v else fields[v["valueFrom"]["fieldRef"]["fieldPath"]]
                for v in container["env"]}
-        return {name: mounts.get(value, value) for name, value in (self.config | own).items()} | {
-            "ZOO_CONF_DIR": str(self.folder)}
+        for source in container.get("envFrom", ()):
+            own = OBJECTS["ConfigMap", source["configMapRef"]["name"]]["data"] | own
+        return {name: re.sub(r"^/\w+", lambda top: mounts[top[0]], value)
+                for name, value in (own | self.config).items()} | {"ZOO_CONF_DIR": str(self.folder)}
 
     def start(self, index):
         if index + 1 not in self.wires.holders:
@@ -71,9 +75,9 @@ class Cluster:
     def publish(self):
         """Names come after their pods. Records are only appended, so that a lookup never sees half a file."""
         for index in set(self.pods) - self.records:
-            if PEERS.get("publishNotReadyAddresses") or self.probe(index):
+            if MEMBER.get("publishNotReadyAddresses") or self.probe(index):
                 with open("/etc/hosts", "a", encoding="ascii") as hosts:
-                    hosts.write(f"{wires.host(index + 1)} {NAME}-{index}.{SET['serviceName']}\n")
+                    hosts.write(f"{wires.host(index + 1)} {NAME}-member-{index}\n")
                 self.records.add(index)
 
     def scale(self, replicas):
@@ -102,19 +106,16 @@ class Cluster:
             self.start(index)
             self.wait_ready(index)
 
-    def list_servers(self, count):
-        line = self.config["ZOO_SERVERS"].split()[0]
+    def list_servers(self, voters, observers=0):
+        roles = ["participant"] * voters + ["observer"] * observers
         self.config["ZOO_SERVERS"] = " ".join(
-            line.replace("server.0", f"server.{i}").replace(f"{NAME}-0", f"{NAME}-{i}") for i in range(count))
+            f"server.{i}={NAME}-member-{i}:2888:3888:{role};2181" for i, role in enumerate(roles))
 
     def ask(self, index, *words):
         return pando("-s", f"{wires.host(index + 1)}:{PORTS['client']}", "--timeout", "60s", *words)
 
     def wait_voters(self, count):
-        def settled():
-            lines = [line for line in self.ask(0, "members")[1].splitlines() if line.startswith("server.")]
-            return len(lines) == count and all(":participant" in line for line in lines)
-        wait_until(settled, f"{count} voters")
+        wait_until(lambda: self.ask(0, "members")[1].count(":participant") == count, f"{count} voters")
 
 
 def bootstrap(t, cluster):
@@ -144,13 +145,15 @@ def scaling(t, cluster):
     cluster.wait_ready()
     cluster.wait_voters(5)
     expect(t, cluster.ask(4, "--linearizable", "get", "/kept"), 0, "yes")
-    cluster.list_servers(3)
-    cluster.replace(2, 1, 0)
-    cluster.scale(3)
-    cluster.wait_voters(3)
+    cluster.list_servers(1, observers=4)
+    cluster.replace(4, 3, 2, 1, 0)
+    cluster.wait_voters(1)
+    cluster.scale(1)
+    expect(t, cluster.ask(0, "set", "/kept", "alone"), 0)
 
 
 def importing(t, cluster):
+    cluster.config.clear()
     cluster.scale(0)
     for volume in cluster.folder.glob("data-*"):
         shutil.rmtree(volume)

@@ -13,3 +13,5 @@ foreach name : ['guides', 'image']
   test('hosts-' + name, python, args: files('test_' + name + '.py'), env: hosts_env, suite: 'hosts',
     is_parallel: false, timeout: 3600)
 endforeach
+test('hosts-chart', debian_python, args: files('test_chart.py'), env: tool_env, depends: [pandod_exe, pando_exe],
+  suite: 'hosts', is_parallel: false, timeout: 7200)

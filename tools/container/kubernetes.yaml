@@ -31,20 +31,22 @@ spec:
     matchLabels:
       app.kubernetes.io/name: pando
 ---
+# A copy of the settings, for jobs such as the import. Editing it does not affect the members.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: pando
 data:
-  # A server's id is its pod's index.
   ZOO_SERVERS: |
-    server.0=pando-0.pando-peers:2888:3888;2181
-    server.1=pando-1.pando-peers:2888:3888;2181
-    server.2=pando-2.pando-peers:2888:3888;2181
+    server.0=pando-member-0:2888:3888;2181
+    server.1=pando-member-1:2888:3888;2181
+    server.2=pando-member-2:2888:3888;2181
   ZOO_DATA_DIR: /data
   ZOO_DATA_LOG_DIR: /data
+  PANDO_CFG_BACKUP_DIR: "/data/backups"
+  PANDO_CFG_BACKUP_RETAIN_COUNT: "6"
   PANDO_CFG_DB_AUTOCREATE: "false"
-  PANDO_CFG_HTTP_ALLOWED_HOSTS: "pando"
+  PANDO_CFG_HTTP_ALLOWED_HOSTS: "pando,*.pando-peers,pando-member-0,pando-member-1,pando-member-2"
   PANDO_CFG_LOG_FORMAT: "json"
   PANDO_CFG_QUORUM_LISTEN_ON_ALL_IPS: "true"
   PANDO_CFG_STANDALONE_ENABLED: "false"
@@ -73,12 +75,66 @@ spec:
     - {name: client, port: 2181, targetPort: client}
     - {name: monitoring, port: 8080, targetPort: monitoring}
 ---
+# This address outlives the pod, so no cached DNS record leads to a former pod, or to somebody else's.
+apiVersion: v1
+kind: Service
+metadata:
+  name: pando-member-0
+  annotations:
+    # It must stay if the change that removes its member is refused.
+    argocd.argoproj.io/sync-options: PruneLast=true
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: pando-0
+  ports:
+    - {name: peer, port: 2888, targetPort: peer}
+    - {name: client, port: 2181, targetPort: client}
+    - {name: monitoring, port: 8080, targetPort: monitoring}
+---
+# This address outlives the pod, so no cached DNS record leads to a former pod, or to somebody else's.
+apiVersion: v1
+kind: Service
+metadata:
+  name: pando-member-1
+  annotations:
+    # It must stay if the change that removes its member is refused.
+    argocd.argoproj.io/sync-options: PruneLast=true
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: pando-1
+  ports:
+    - {name: peer, port: 2888, targetPort: peer}
+    - {name: client, port: 2181, targetPort: client}
+    - {name: monitoring, port: 8080, targetPort: monitoring}
+---
+# This address outlives the pod, so no cached DNS record leads to a former pod, or to somebody else's.
+apiVersion: v1
+kind: Service
+metadata:
+  name: pando-member-2
+  annotations:
+    # It must stay if the change that removes its member is refused.
+    argocd.argoproj.io/sync-options: PruneLast=true
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: pando-2
+  ports:
+    - {name: peer, port: 2888, targetPort: peer}
+    - {name: client, port: 2181, targetPort: client}
+    - {name: monitoring, port: 8080, targetPort: monitoring}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: pando
   annotations:
     pando/members: "3"
+    pando/domain: ""
+    pando/reconfig: "false"
+    pando/template: "1692b2d361558397"
 spec:
   serviceName: pando-peers
   replicas: 3
@@ -93,8 +149,7 @@ spec:
   template:
     metadata:
       annotations:
-        # Pods read their settings only when they start.
-        pando/settings: "89dc624f45b0270d"
+        kubectl.kubernetes.io/default-container: pando
       labels:
         app.kubernetes.io/name: pando
     spec:
@@ -130,13 +185,32 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-          envFrom:
-            - configMapRef: {name: pando}
           env:
             - name: ZOO_MY_ID
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            - name: PANDO_CFG_BACKUP_DIR
+              value: /data/backups
+            - name: PANDO_CFG_BACKUP_RETAIN_COUNT
+              value: "6"
+            - name: PANDO_CFG_DB_AUTOCREATE
+              value: "false"
+            - name: PANDO_CFG_HTTP_ALLOWED_HOSTS
+              value: pando,*.pando-peers,pando-member-0,pando-member-1,pando-member-2
+            - name: PANDO_CFG_LOG_FORMAT
+              value: json
+            - name: PANDO_CFG_QUORUM_LISTEN_ON_ALL_IPS
+              value: "true"
+            - name: PANDO_CFG_STANDALONE_ENABLED
+              value: "false"
+            - name: ZOO_DATA_DIR
+              value: /data
+            - name: ZOO_DATA_LOG_DIR
+              value: /data
+            - name: ZOO_SERVERS
+              value: |
+                server.0=pando-member-0:2888:3888;2181
+                server.1=pando-member-1:2888:3888;2181
+                server.2=pando-member-2:2888:3888;2181
           ports:
             - {name: peer, containerPort: 2888}
             - {name: client, containerPort: 2181}

@@ -1,6 +1,7 @@
 """Installs and finds the programs of tests/apps/programs.txt.
 
     apps.py           installs those that are missing, with micromamba or from a release of Debian
+    apps.py --install PACKAGE...   installs only these
     apps.py PACKAGE   prints the directory of one
     apps.py PACKAGE SCRIPT [ARGUMENT]...   runs a test with that package's programs first in the PATH
 """
@@ -67,11 +68,12 @@ def _unpack(prefix, release, names):
         (work / "usr").rename(prefix)
 
 
-def install():
-    missing = [package for package in PACKAGES if not _installed(package)]
+def install(packages=PACKAGES):
+    missing = [package for package in packages if not _installed(package)]
     if missing and shutil.which("micromamba") is None:
         sys.exit("micromamba is needed to install %s from conda-forge, and is not in the PATH. Install it "
-                 "(https://mamba.readthedocs.io), or run tools/test without --apps." % " and ".join(missing))
+                 "(https://mamba.readthedocs.io), or run tools/test without --apps and --hosts."
+                 % " and ".join(missing))
     for package in missing:
         version, *options = PACKAGES[package]
         print("Installing %s %s in %s" % (package, version, _prefix(package)), flush=True)
@@ -86,7 +88,9 @@ def install():
 
 
 if __name__ == "__main__":
-    if len(sys.argv) > 2:
+    if sys.argv[1:2] == ["--install"]:
+        install(sys.argv[2:])
+    elif len(sys.argv) > 2:
         prefer(sys.argv[1])
         os.execv(sys.executable, [sys.executable, *sys.argv[2:]])
     elif len(sys.argv) > 1:

@@ -14,6 +14,7 @@ from programs import PATIENCE, Service
 
 PROGRAMS = apps.directory("kubernetes-server") / "bin"
 KUBECTL = apps.directory("kubernetes-client") / "bin" / "kubectl"
+SERVICES = "10.96.0.0/16"
 
 
 def isolate():
@@ -63,7 +64,7 @@ class ApiServer:
         self.server = self.run(
             PROGRAMS / "kube-apiserver", *self.store_options,
             "--bind-address", web.HOST, "--advertise-address", web.HOST, "--secure-port", str(self.port.number),
-            "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", "10.0.0.0/24",
+            "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", SERVICES,
             "--tls-cert-file", self.serving.cert, "--tls-private-key-file", self.serving.key,
             "--client-ca-file", self.ca.cert, "--service-account-issuer", "https://" + self.port.address,
             "--service-account-key-file", self.serving.cert, "--service-account-signing-key-file", self.serving.key,

@@ -6,14 +6,25 @@ image:
 
 # The number of voters.
 members: 3
-# The number of pods, if it differs: while scaling, or 0 to stop the ensemble.
+# The number of pods, if it differs: while scaling, or 0 to stop the ensemble. Pods beyond the voters are observers.
 replicas: null
+# With OnDelete, a pod gets new values only when you delete it, and keeping the quorum is up to you.
+updateStrategy: RollingUpdate
+# Stop the ensemble, and run an idle pod on each volume, for pandod's offline commands.
+maintenance: false
+# Have the API server refuse changes that would cost the quorum. This needs Kubernetes 1.30, and the right to create a
+# ValidatingAdmissionPolicy. Default: only if the chart cannot see the cluster, as with helm template and Argo CD.
+admissionPolicy: null
+
 # With false, members may share a node, whose loss can then stop the ensemble.
 onePerNode: true
 nodeSelector: {}
 tolerations: []
 # With "", members get short names, which resolve only in their own namespace.
 clusterDomain: cluster.local
+# Members call each other by the names of their "services", whose addresses never change, or of their "pods".
+# Default: services, but pods with TLS, because the certificate must have the names.
+memberNames: null
 
 # Each member's volume.
 storage:
@@ -27,7 +38,7 @@ resources:
 
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. All ports but the one for monitoring then use TLS, and 8443 serves the
-  # web page and the HTTP API. Choose this when you install.
+  # web page and the HTTP API. Turning TLS on or off needs a stop.
   secret: ""
 
 # These need TLS.
@@ -36,14 +47,15 @@ accounts:
   required: false
   # The subject of the super user's certificate, such as CN=admin.
   superUser: ""
-  # A Secret of names and passwords. At each install and upgrade, a Job adds the accounts that are missing.
+  # A Secret of names and passwords. A pod adds these accounts, and sets their passwords whenever the Secret changes.
   passwordSecret: ""
-  # For that Job, a Secret with the super user's tls.crt, tls.key and ca.crt.
+  # For that pod, a Secret with the super user's tls.crt, tls.key and ca.crt.
   superUserSecret: ""
 
 # etcd's API on port 2379, and Consul's KV API on 8500.
 etcd: false
 consul: false
 
-# Further keys of pando.conf(5), such as {backupDir: /data/backups}. They go into a ConfigMap, so put no secrets here.
+# Further keys of pando.conf(5), such as {maxClientCnxns: 500}. They show in the pods' specs, so put no secrets here.
+# Unless you set backupDir, each member keeps six hourly backups in /data/backups; {backupDir: ""} turns that off.
 settings: {}

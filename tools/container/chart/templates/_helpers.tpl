@@ -7,12 +7,29 @@ app.kubernetes.io/name: {{ include "pando.name" . }}
 {{- end }}
 
 {{- define "pando.replicas" -}}
-{{ ternary .Values.members .Values.replicas (kindIs "invalid" .Values.replicas) }}
+{{ if .Values.maintenance }}0
+{{- else }}{{ ternary .Values.members .Values.replicas (kindIs "invalid" .Values.replicas) }}{{ end }}
 {{- end }}
 
-{{/* What follows a pod's name in its host name. */}}
-{{- define "pando.domain" -}}
-{{ include "pando.name" . }}-peers{{ with .Values.clusterDomain }}.{{ $.Release.Namespace }}.svc.{{ . }}{{ end }}
+{{/* The number of server lines: voters and observers. */}}
+{{- define "pando.servers" -}}
+{{ max .Values.members (.Values.replicas | default 0) }}
+{{- end }}
+
+{{/* --reuse-values brings no defaults for values that the installed chart lacked. */}}
+{{- define "pando.strategy" -}}
+{{ .Values.updateStrategy | default "RollingUpdate" }}
+{{- end }}
+
+{{/* The host in a server line, as a format for the server's id. */}}
+{{- define "pando.host" -}}
+{{- $name := include "pando.name" . }}
+{{- if eq (.Values.memberNames | default (empty .Values.tls.secret | ternary "services" "pods")) "services" }}
+{{- $name }}-member-%d
+{{- else }}
+{{- $name }}-%d.{{ $name }}-peers
+{{- end }}
+{{- with .Values.clusterDomain }}.{{ $.Release.Namespace }}.svc.{{ . }}{{ end }}
 {{- end }}
 
 {{/* All ports but the members' own. */}}
@@ -24,7 +41,7 @@ monitoring: 8080
 {{ if .Values.consul }}consul: 8500{{ end }}
 {{- end }}
 
-{{/* What the members and the Job share. It meets the Pod Security level "restricted". */}}
+{{/* What all pods share. It meets the Pod Security level "restricted". */}}
 {{- define "pando.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -53,4 +70,32 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities:
     drop: [ALL]
+{{- end }}
+
+{{- define "pando.tlsMount" -}}
+{name: tls, mountPath: /tls, readOnly: true}
+{{- end }}
+
+{{- define "pando.tlsVolume" -}}
+{name: tls, secret: {secretName: {{ quote .Values.tls.secret }}, defaultMode: 0440}}
+{{- end }}
+
+{{/* Spreads the pods that have a label. Takes the values and the label. */}}
+{{- define "pando.affinity" -}}
+affinity:
+  podAntiAffinity:
+    {{- if (first .).onePerNode }}
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels:
+            {{ last . }}
+    {{- end }}
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: topology.kubernetes.io/zone
+          labelSelector:
+            matchLabels:
+              {{ last . }}
 {{- end }}

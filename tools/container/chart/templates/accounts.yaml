@@ -1,33 +1,57 @@
 {{- if .Values.accounts.passwordSecret }}
-{{- /* Not a hook: helm would wait for it, while it waits for the bootstrap that follows the install. */}}
-apiVersion: batch/v1
-kind: Job
+{{- /* It keeps running, because nothing tells the chart when the Secret changes. */}}
+apiVersion: apps/v1
+kind: Deployment
 metadata:
-  name: {{ include "pando.name" . }}-accounts-{{ .Release.Revision }}
+  name: {{ include "pando.name" . }}-accounts
 spec:
+  # It starts again after a restore, which may have brought old passwords back.
+  replicas: {{ include "pando.replicas" . | int | min 1 }}
+  selector:
+    matchLabels:
+      {{ include "pando.label" . }}-accounts
   template:
+    metadata:
+      labels:
+        {{ include "pando.label" . }}-accounts
     spec:
-      restartPolicy: OnFailure
+      terminationGracePeriodSeconds: 1
       {{- include "pando.pod" . | nindent 6 }}
       containers:
         - name: accounts
           {{- include "pando.container" . | nindent 10 }}
           args:
-            - sh
+            - bash
             - -ec
             - |
-              cd "$PASSWORDS"
-              for name in *; do
-                # Status 4: it exists.
-                pando --timeout 1h user add --file "./$name" "$name" || [ $? = 4 ]
+              shopt -s nullglob
+              declare -A applied
+              cd /passwords
+              while true; do
+                failed=
+                for name in *; do
+                  password=$(<"./$name")
+                  [[ ${applied[$name]-} != "=$password" ]] || continue
+                  # Status 4: it exists. Setting the password that an account has revokes nothing.
+                  if report=$(pando --timeout 1h user add --file "./$name" -- "$name" 2>&1) ||
+                    { [ $? = 4 ] && report=$(pando --timeout 1h user passwd --file "./$name" -- "$name" 2>&1); }; then
+                    applied[$name]="=$password"
+                    echo "$name has the password in the Secret"
+                  else
+                    failed=yes
+                  fi
+                  [ -z "$report" ] || echo "$name: $report"
+                done
+                # The pod's status then shows the failure.
+                [ -z "$failed" ] || exit 1
+                sleep 5
               done
           env:
             - {name: PANDO_SERVERS, value: {{ include "pando.name" . }}}
-            - {name: PANDO_TLS_NAME, value: {{ include "pando.name" . }}-0.{{ include "pando.domain" . }}}
+            - {name: PANDO_TLS_NAME, value: {{ printf (include "pando.host" .) 0 }}}
             - {name: PANDO_CA, value: /admin/ca.crt}
             - {name: PANDO_CERT, value: /admin/tls.crt}
             - {name: PANDO_KEY, value: /admin/tls.key}
-            - {name: PASSWORDS, value: /passwords}
           resources:
             requests: {cpu: 100m, memory: 64Mi}
             limits: {memory: 64Mi}

@@ -22,6 +22,26 @@ spec:
     {{- range $name, $port := include "pando.ports" . | fromYaml }}
     - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}}
     {{- end }}
+{{- range include "pando.servers" . | int | until }}
+---
+# This address outlives the pod, so no cached DNS record leads to a former pod, or to somebody else's.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "pando.name" $ }}-member-{{ . }}
+  annotations:
+    # It must stay if the change that removes its member is refused.
+    argocd.argoproj.io/sync-options: PruneLast=true
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ include "pando.name" $ }}-{{ . }}
+  ports:
+    - {name: peer, port: 2888, targetPort: peer}
+    {{- range $name, $port := include "pando.ports" $ | fromYaml }}
+    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}}
+    {{- end }}
+{{- end }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
