@@ -13,6 +13,7 @@
 #include "schema/runtime/rt_list.h"
 
 #define HISTORY_FILE_NAME "history.db"
+#define HISTORY_VALUES_SUFFIX "-values"
 
 /* Appends a record of a generated codec to a buffer that has no bound. */
 #define HISTORY_APPEND(buffer, record, value)                                                      \

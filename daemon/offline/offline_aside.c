@@ -132,7 +132,7 @@ int set_data_aside(const struct run_conf *conf)
 {
 	/* the mark last: until then the folder must not serve */
 	static const char *const names[] = { "state.db", "state.db-wal", "state.db-journal",
-		HISTORY_FILE_NAME "-wal", HISTORY_FILE_NAME,
+		HISTORY_FILE_NAME HISTORY_VALUES_SUFFIX, HISTORY_FILE_NAME "-wal", HISTORY_FILE_NAME,
 		"state.part", "state.next", FOLDER_ANEW_NAME, FOLDER_CLAIMED_NAME,
 		FOLDER_UNCONFIRMED_NAME, FOLDER_DIFFERS_NAME };
 	int lock_fds[2] = { -1, -1 }, count = 0;

@@ -112,6 +112,8 @@ static int put_history_aside(const char *dir, int number)
 {
 	int count = 0;
 	int rc = put_aside(dir, HISTORY_FILE_NAME "-wal", number, &count);
+	if (rc == 0)
+		rc = put_aside(dir, HISTORY_FILE_NAME HISTORY_VALUES_SUFFIX, number, &count);
 	return rc != 0 ? rc : put_aside(dir, HISTORY_FILE_NAME, number, &count);
 }
 

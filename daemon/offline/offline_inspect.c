@@ -18,7 +18,7 @@
 #define COPY_BYTES (64u << 20)
 #define OPEN_DIRECTORIES 8
 
-/* Copies a file, or with a suffix its write-ahead log. A file that does not exist is not copied. */
+/* Copies a file, or with a suffix one that belongs to it. A file that does not exist is not copied. */
 static int copy_file(const char *from_dir, const char *to_dir, const char *name, const char *suffix,
 	struct rt_err *ret_err)
 {
@@ -85,6 +85,9 @@ int scratch_copy_history(const struct run_conf *conf, const char *scratch, struc
 	int rc = copy_file(conf->data_dir, scratch, HISTORY_FILE_NAME, "", ret_err);
 	if (rc == 0)
 		rc = copy_file(conf->data_dir, scratch, HISTORY_FILE_NAME, "-wal", ret_err);
+	if (rc == 0)
+		rc = copy_file(
+			conf->data_dir, scratch, HISTORY_FILE_NAME, HISTORY_VALUES_SUFFIX, ret_err);
 	close(lock_fd);
 	return rc;
 }

@@ -1,5 +1,6 @@
 /* The records of a history's block. Whatever the short form accepts comes back from it as the long form has it. */
 #include "daemon/records/history/history_record.h"
+#include "schema/disk_gen_random.h"
 #include "schema/runtime/rt_mem.h"
 #include "schema/wire_gen_random.h"
 #include "tests/fuzz/fuzz.h"
@@ -32,6 +33,8 @@ static void check_round_trip(struct record *record)
 	ASSERT(wire_history_change_equal(&copy.change, &record->change));
 	ASSERT(memcmp(&copy.parent, &record->parent, sizeof copy.parent) == 0);
 	ASSERT(record->fold.count == 0 || wire_history_fold_equal(&copy.fold, &record->fold));
+	ASSERT(record_value_bytes(record) == 0 ||
+		disk_history_references_equal(&copy.values, &record->values));
 	rt_free(bytes);
 }
 

@@ -23,6 +23,7 @@ fuzz_targets = {
   'archive': [[], [archive_dep]],
   'audit': [[], [audit_dep]],
   'history_queries': [files('../lib/c/history_rig.c'), [history_dep, server_dep]],
+  'history_delta': [[], [history_dep]],
   'history_record': [[], [history_dep, schema_random_dep]],
   'backup': [[], [backup_dep]],
   'tls': [[], [tls_dep]],

@@ -52,6 +52,7 @@ unit_tests = {
   'records/test_history_detail': [[history_rig_dep, history_dep, past_dep, server_dep]],
   'records/test_history_random': [[history_rig_dep, history_dep, past_dep, server_dep]],
   'records/test_history_secrets': [[history_rig_dep, history_dep, past_dep, server_dep]],
+  'records/test_history_values': [[history_rig_dep, history_dep, past_dep, server_dep]],
   'records/test_past': [[past_dep]],
   'run/test_conf': [[conf_dep, sample_conf], 'quick'],
   'run/test_conf_input': [[conf_dep]],

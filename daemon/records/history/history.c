@@ -83,6 +83,7 @@ static void forget_file(struct history *h)
 	h->open = (struct block_writer){ .records = h->open.records };
 	rt_buf_clear(&h->open.records);
 	index_reset(h);
+	blobs_reset(&h->blobs);
 	overlays_drop(h);
 }
 
@@ -182,6 +183,7 @@ void history_commit(struct history *h)
 		block_write(h);
 		write_meta(h);
 		file_commit(h->file, prune_wal_bytes(h));
+		blobs_committed(&h->blobs, h->file);
 		history_check(h);
 	}
 	h->is_dirty = false;
@@ -250,7 +252,7 @@ static void read_file(struct history *h)
 	read_lists(h);
 	history_access_read(h);
 	struct file_size size = file_size(h->file);
-	h->bytes = size.bytes + size.wal_bytes;
+	h->bytes = size.bytes + size.wal_bytes + file_values_size(h->file);
 }
 
 static void history_free(struct history *h)
@@ -260,6 +262,7 @@ static void history_free(struct history *h)
 	rt_list_each (&h->ready, link, next)
 		history_query_free(rt_list_entry(link, struct history_query, link));
 	blocks_done(h);
+	values_trim(h);
 	subtree_gaps_done(&h->subtree_gaps);
 	rt_buf_done(&h->policy);
 	rt_buf_done(&h->purges);
@@ -280,6 +283,7 @@ int history_open(const struct history_options *options, struct history **ret,
 	rt_buf_init(&h->policy, SIZE_MAX);
 	rt_buf_init(&h->purges, SIZE_MAX);
 	blocks_init(h);
+	values_trim(h);
 	h->file = file_open(&h->options, false);
 	read_file(h);
 	struct rt_err failure = *file_failure(h->file);
@@ -398,6 +402,7 @@ static void begin_entry(struct history *h, const struct wire_history_change *fir
 		while (prune_step(h))
 			continue;
 		history_commit(h);
+		prune_rebalance(h);
 		h->is_dirty = true;
 	}
 	if (h->file == NULL)
@@ -420,13 +425,15 @@ static void record_changes(struct history *h, const struct history_item *item)
 			begin_entry(h, c);
 		if (h->file == NULL)
 			return;
+		if (item->stores_apart)
+			values_store(h, &record);
 		if (purge_change(h, c) || item->kind == HISTORY_ITEM_LARGE || record.has_empty_fold)
 			block_append(&h->open, &record);
 		else
 			block_append_encoded(&h->open, &record, rt_slice_of(p, (size_t)(r.p - p)));
 		index_add(h, &record);
 		tombstones_add(h, h->index.open_block, c);
-		if (h->open.records.len >= BLOCK_BYTES)
+		if (block_is_full(&h->open))
 			block_write(h);
 	}
 }

@@ -5,7 +5,7 @@
  *
  * Records are appended in compressed blocks, and indexed a segment of blocks at a time, so that the file sees only
  * sequential writes. When space runs out, busy paths are thinned, and then the oldest blocks are pruned, as
- * they are by age. history_file.c has the format.
+ * they are by age. Large values are kept apart from the records (history_values.c). history_file.c has the format.
  *
  * The history is expendable: once its file is open, no failure is passed on. It is discarded, and a gap says why.
  *
@@ -23,7 +23,7 @@
 struct history_options {
 	const char *path;
 	const char *vfs;     /* SQLite's, as for the state file; NULL: the system's */
-	uint64_t max_bytes;  /* of the file and its write-ahead log */
+	uint64_t max_bytes;  /* of all its files */
 	const char *exclude; /* as history.exclude; may be NULL */
 	int64_t max_age_ms;  /* 0 for no bound */
 	size_t query_bytes;  /* memory for queries of past trees that take several requests */

@@ -43,6 +43,8 @@ static void note_record(struct block_writer *w, const struct record *record)
 	const struct wire_history_fold *fold = &record->fold;
 	ASSERT(((c->marks & WIRE_HISTORY_MARK_FOLDED) != 0) == (fold->count > 0));
 	w->has_short_records |= record->is_short;
+	w->value_bytes += record_value_bytes(record);
+	w->added_bytes += record->values.added_bytes;
 	if (fold->count > 0 && fold->last_zxid > w->folds.last_zxid)
 		w->folds = (struct disk_history_block_folds){ fold->last_zxid, fold->last_time_ms };
 	w->head.last_zxid = c->zxid;
@@ -65,6 +67,13 @@ void block_append_encoded(
 	note_record(w, record);
 }
 
+void block_clear(struct block_writer *w)
+{
+	w->folds = (struct disk_history_block_folds){ 0 };
+	w->value_bytes = w->added_bytes = 0;
+	recycle(&w->records);
+}
+
 size_t block_put(struct history *h, struct block_writer *w, int64_t id)
 {
 	ASSERT(w->records.len > 0);
@@ -73,24 +82,28 @@ size_t block_put(struct history *h, struct block_writer *w, int64_t id)
 		w->records.p, w->records.len, COMPRESSION_LEVEL);
 	if (ZSTD_isError(bytes))
 		rt_panic(__FILE__, __LINE__, "out of memory");
-	uint8_t head[DISK_HISTORY_BLOCK_BYTES + DISK_HISTORY_BLOCK_FOLDS_BYTES];
+	uint8_t head[DISK_HISTORY_BLOCK_BYTES + DISK_HISTORY_BLOCK_FOLDS_BYTES +
+		     DISK_HISTORY_BLOCK_VALUES_BYTES];
 	bool has_folds = w->folds.last_zxid != 0;
 	w->head.record_bytes = (uint32_t)w->records.len;
-	w->head.stored_bytes = (uint32_t)bytes;
+	w->head.stored_bytes = (uint32_t)(bytes + w->added_bytes);
 	disk_history_block_store(head, &w->head);
 	disk_history_block_folds_store(head + DISK_HISTORY_BLOCK_BYTES, &w->folds);
+	const size_t values_at = sizeof head - DISK_HISTORY_BLOCK_VALUES_BYTES;
+	disk_history_block_values_store(
+		head + values_at, &(struct disk_history_block_values){ w->value_bytes });
+	size_t head_bytes = has_folds ? values_at : DISK_HISTORY_BLOCK_BYTES;
 	if (w->has_short_records)
 		file_require_format(h->file, DISK_HISTORY_SHORT_FORMAT);
 	else if (has_folds)
 		file_require_format(h->file, DISK_HISTORY_FOLDS_FORMAT);
 	file_put(h->file, TABLE_BLOCKS, id,
-		rt_slice_of(head, has_folds ? sizeof head : DISK_HISTORY_BLOCK_BYTES),
+		rt_slice_of(head, w->value_bytes > 0 ? sizeof head : head_bytes),
 		rt_slice_of(h->packed.p, bytes));
 	h->uncommitted_bytes += bytes;
-	w->folds = (struct disk_history_block_folds){ 0 };
-	recycle(&w->records);
+	block_clear(w);
 	recycle(&h->packed);
-	return bytes;
+	return w->head.stored_bytes;
 }
 
 void block_write(struct history *h)
@@ -122,6 +135,17 @@ bool block_folds(struct history *h, int64_t id, struct disk_history_block_folds 
 	*ret = (struct disk_history_block_folds){ 0 };
 	return get(h, id, SEEK_HEAD_ONLY, &head, &row) &&
 	       (rt_left(&row.head) == 0 || disk_history_block_folds_decode(&row.head, ret) == 0);
+}
+
+uint64_t block_value_bytes(struct history *h, int64_t id)
+{
+	struct disk_history_block head;
+	struct disk_history_block_values values;
+	struct file_row row;
+	bool has_any = get(h, id, SEEK_HEAD_ONLY, &head, &row) &&
+		       rt_take(&row.head, DISK_HISTORY_BLOCK_FOLDS_BYTES) != NULL &&
+		       disk_history_block_values_decode(&row.head, &values) == 0;
+	return has_any ? values.bytes : 0;
 }
 
 static bool unpack(struct history *h, int64_t id)

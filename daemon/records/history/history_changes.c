@@ -144,12 +144,16 @@ static bool collect(void *arg, const struct record *record)
 		(void)command_take(&c.identities, &(struct wire_command){ 0 });
 	if (!is_fold)
 		c.marks &= (uint8_t)~WIRE_HISTORY_MARK_FOLDED;
-	if ((p->request->flags & WIRE_HISTORY_FLAG_DATA) == 0)
+	bool has_data = (p->request->flags & WIRE_HISTORY_FLAG_DATA) != 0;
+	if (!has_data)
 		c.before.data = c.after.data = (struct rt_slice){ 0 };
-	if (p->count > 0 &&
-		(p->count == history_page_limit(p->request->limit) ||
-			tombstones_fill_page(&p->tombstones) ||
-			p->changes.len + wire_history_change_size(&c) > WIRE_HISTORY_PAGE_BYTES))
+	size_t bytes = wire_history_change_size(&c) + (has_data ? record_value_bytes(record) : 0);
+	if (p->count > 0 && (p->count == history_page_limit(p->request->limit) ||
+				    tombstones_fill_page(&p->tombstones) ||
+				    p->changes.len + bytes > WIRE_HISTORY_PAGE_BYTES))
+		return false;
+	if (has_data && (!values_load_old(p->history, record, &c.before.data) ||
+				!values_load_new(p->history, record, &c.after.data)))
 		return false;
 	if (!incarnations_add(p->history, &p->incarnations, &c))
 		return false;

@@ -17,6 +17,12 @@
  *     policies    zxid                         1 if there is one  the access policy
  *     tombstones  first block * 2^24 + bucket                     history_tombstones
  *
+ * The first large value adds three tables, with the value's id, and the values file (history_blobs.h):
+ *
+ *     large_values                             history_value
+ *     extents                                                     history_extents
+ *     tails                                                       what is not in those
+ *
  * The change of a session has the root's ACL as its old one. The postings of the newest blocks are rebuilt at a start.
  *
  * Commits are synced only at checkpoints. The state file waits up to a second for a commit, unless writes are throttled
@@ -39,11 +45,13 @@
 #define SUMS_BYTES 8u
 #define HEAD_BYTES_MAX 256u
 #define COPY_SUFFIX "-copy"
+/* A VFS transfers less than 128 KiB in one call. */
+#define TRANSFER_BYTES (124u << 10)
 
 enum { PUT = SEEKS, DELETE, STATEMENTS };
 
 static const char *const table_names[TABLES] = { "meta", "blocks", "segments", "postings",
-	"policies", "tombstones" };
+	"policies", "tombstones", "large_values", "extents", "tails" };
 
 /* What comes before and after the table's name. */
 static const char *const statement_texts[STATEMENTS][2] = {
@@ -64,17 +72,19 @@ struct history_file {
 	char *wal_path;
 	int wal_fd;
 	uint64_t wal_frames;
-	uint32_t format; /* at least */
+	uint32_t format;
+	char *values_path;
+	/* NULL while there is no such file. */
+	sqlite3_file *values;
+	bool has_unsynced_values, has_value_tables;
 	struct rt_err failure;
 };
 
 const struct rt_err *file_failure(const struct history_file *f) { return &f->failure; }
 
-static bool succeeded(struct history_file *f, int rc)
+/* Records SQLite's result and the system's errno as the failure. Returns false. */
+static bool fail(struct history_file *f, const char *path, int rc, int system)
 {
-	if (rc == SQLITE_OK || rc == SQLITE_ROW || rc == SQLITE_DONE)
-		return true;
-	int system = sqlite3_system_errno(f->sql);
 	bool full = rc == SQLITE_FULL || system == ENOSPC || system == EDQUOT;
 	/* The statements are fixed, so a plain error means that the schema is not ours. */
 	bool corrupt = rc == SQLITE_CORRUPT || rc == SQLITE_NOTADB || rc == SQLITE_ERROR ||
@@ -82,9 +92,33 @@ static bool succeeded(struct history_file *f, int rc)
 	bool has_errno = system != 0 && (rc == SQLITE_CANTOPEN || rc == SQLITE_IOERR);
 	int code = full ? PANDO_ENOSPC : PANDO_EIO;
 	if (f->failure.code == 0)
-		rt_err_set(&f->failure, corrupt ? PANDO_ECORRUPT : code, "%s: %s", f->options->path,
+		rt_err_set(&f->failure, corrupt ? PANDO_ECORRUPT : code, "%s: %s", path,
 			has_errno ? strerror(system) : sqlite3_errstr(rc));
 	return false;
+}
+
+static bool succeeded(struct history_file *f, int rc)
+{
+	return rc == SQLITE_OK || rc == SQLITE_ROW || rc == SQLITE_DONE ||
+	       fail(f, f->options->path, rc, sqlite3_system_errno(f->sql));
+}
+
+/* For a call on the values file. The VFS returns extended result codes. */
+static bool vfs_succeeded(struct history_file *f, int rc)
+{
+	if (rc == SQLITE_OK)
+		return true;
+	if (rc == SQLITE_IOERR_SHORT_READ)
+		return fail(f, f->values_path, SQLITE_CORRUPT, 0);
+	sqlite3_vfs *vfs = sqlite3_vfs_find(f->options->vfs);
+	return fail(f, f->values_path, rc & 0xff, vfs->xGetLastError(vfs, 0, NULL));
+}
+
+void file_corrupt_value(struct history_file *f, int64_t id)
+{
+	if (f->failure.code == 0)
+		rt_err_set(&f->failure, PANDO_ECORRUPT, "%s: value %lld is missing or corrupt",
+			f->values_path, (long long)id);
 }
 
 void file_corrupt(struct history_file *f, enum file_table table, int64_t id)
@@ -148,6 +182,72 @@ static void begin(struct history_file *f)
 		execute(f, "BEGIN");
 }
 
+/* ---- the values file ---- */
+
+static void close_values(struct history_file *f)
+{
+	if (f->values != NULL && f->values->pMethods != NULL)
+		(void)f->values->pMethods->xClose(f->values);
+	rt_free(f->values);
+	f->values = NULL;
+}
+
+/* Opens or creates it; false after a failure. As a journal, it gets the database's owner and mode, and its first sync
+ * includes its directory. */
+static bool open_values(struct history_file *f)
+{
+	if (f->failure.code == 0 && f->values == NULL) {
+		sqlite3_vfs *vfs = sqlite3_vfs_find(f->options->vfs);
+		int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_MAIN_JOURNAL;
+		f->values = rt_calloc(1, (size_t)vfs->szOsFile);
+		if (!vfs_succeeded(f, vfs->xOpen(vfs, f->values_path, f->values, flags, NULL)))
+			close_values(f);
+	}
+	return f->failure.code == 0 && f->values != NULL;
+}
+
+uint64_t file_values_size(struct history_file *f)
+{
+	sqlite3_int64 bytes = 0;
+	if (f->failure.code == 0 && f->values != NULL)
+		vfs_succeeded(f, f->values->pMethods->xFileSize(f->values, &bytes));
+	return (uint64_t)bytes;
+}
+
+static int transfer_bytes(size_t left)
+{
+	return (int)(left < TRANSFER_BYTES ? left : TRANSFER_BYTES);
+}
+
+void file_values_read(struct history_file *f, uint64_t offset, uint8_t *out, size_t bytes)
+{
+	for (size_t at = 0; at < bytes && open_values(f); at += TRANSFER_BYTES)
+		vfs_succeeded(f, f->values->pMethods->xRead(f->values, out + at,
+					 transfer_bytes(bytes - at), (int64_t)(offset + at)));
+}
+
+void file_values_write(struct history_file *f, uint64_t offset, const uint8_t *p, size_t bytes)
+{
+	f->has_unsynced_values = true;
+	for (size_t at = 0; at < bytes && open_values(f); at += TRANSFER_BYTES)
+		vfs_succeeded(f, f->values->pMethods->xWrite(f->values, p + at,
+					 transfer_bytes(bytes - at), (int64_t)(offset + at)));
+}
+
+void file_values_truncate(struct history_file *f, uint64_t bytes)
+{
+	f->has_unsynced_values = true;
+	if (open_values(f))
+		vfs_succeeded(f, f->values->pMethods->xTruncate(f->values, (int64_t)bytes));
+}
+
+static void sync_values(struct history_file *f)
+{
+	if (f->has_unsynced_values && !f->options->unsafe_no_sync && open_values(f))
+		vfs_succeeded(f, f->values->pMethods->xSync(f->values, SQLITE_SYNC_NORMAL));
+	f->has_unsynced_values = false;
+}
+
 /* ---- opening ---- */
 
 static int note_frames(void *arg, sqlite3 *sql, const char *name, int frames)
@@ -156,15 +256,32 @@ static int note_frames(void *arg, sqlite3 *sql, const char *name, int frames)
 	return SQLITE_OK;
 }
 
+static void add_tables(struct history_file *f, enum file_table first, enum file_table end)
+{
+	for (size_t i = first; i < end; i++)
+		execute(f, "CREATE TABLE %s (id INTEGER PRIMARY KEY, head BLOB, body BLOB) STRICT",
+			table_names[i]);
+}
+
+bool file_has_value_tables(const struct history_file *f) { return f->has_value_tables; }
+
+void file_add_value_tables(struct history_file *f)
+{
+	if (f->has_value_tables)
+		return;
+	begin(f);
+	file_require_format(f, DISK_HISTORY_FORMAT);
+	add_tables(f, TABLE_VALUES, TABLES);
+	f->has_value_tables = true;
+}
+
 static void create_tables(struct history_file *f)
 {
 	execute(f,
 		"PRAGMA page_size = %u; PRAGMA journal_mode = MEMORY; PRAGMA auto_vacuum = INCREMENTAL;"
 		"PRAGMA journal_mode = WAL; BEGIN; PRAGMA application_id = %u; PRAGMA user_version = %u",
 		PAGE_BYTES, (unsigned)DISK_HISTORY_APPLICATION_ID, 1u);
-	for (size_t i = 0; i < TABLES; i++)
-		execute(f, "CREATE TABLE %s (id INTEGER PRIMARY KEY, head BLOB, body BLOB) STRICT",
-			table_names[i]);
+	add_tables(f, TABLE_META, TABLE_VALUES);
 }
 
 static void check_header(struct history_file *f)
@@ -182,13 +299,21 @@ static void check_header(struct history_file *f)
 		rt_err_set(&f->failure, PANDO_EFORMAT,
 			"%s was written by a newer version of pandod (format %lld, this one supports %u)",
 			path, (long long)format, (unsigned)DISK_HISTORY_FORMAT);
+	f->format = (uint32_t)format;
+	f->has_value_tables =
+		number(f, "SELECT count(*) FROM sqlite_schema WHERE name = 'large_values'") > 0;
+}
+
+static bool is_missing(const struct history_file *f, const char *path)
+{
+	sqlite3_vfs *vfs = sqlite3_vfs_find(f->options->vfs);
+	int exists = 0;
+	return vfs->xAccess(vfs, path, SQLITE_ACCESS_EXISTS, &exists) == SQLITE_OK && !exists;
 }
 
 static bool exists_in_vfs(struct history_file *f, const char *path)
 {
-	sqlite3_vfs *vfs = sqlite3_vfs_find(f->options->vfs);
-	int exists = 0;
-	if (vfs->xAccess(vfs, path, SQLITE_ACCESS_EXISTS, &exists) == SQLITE_OK && !exists)
+	if (is_missing(f, path))
 		rt_err_set(&f->failure, PANDO_ENOENT, "%s: %s", path, strerror(ENOENT));
 	return f->failure.code == 0;
 }
@@ -217,8 +342,10 @@ struct history_file *file_open(const struct history_options *options, bool creat
 	f->options = options;
 	f->wal_path = sqlite3_mprintf("%s-wal", options->path);
 	f->wal_fd = -1;
-	ASSERT(f->wal_path != NULL);
-	if (!is_accessible(f, f->wal_path, true) || !is_accessible(f, options->path, create))
+	f->values_path = sqlite3_mprintf("%s" HISTORY_VALUES_SUFFIX, options->path);
+	ASSERT(f->wal_path != NULL && f->values_path != NULL);
+	if (!is_accessible(f, f->values_path, true) || !is_accessible(f, f->wal_path, true) ||
+		!is_accessible(f, options->path, create))
 		return f;
 	int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | (create ? SQLITE_OPEN_CREATE : 0);
 	if (!succeeded(f, sqlite3_open_v2(options->path, &f->sql, flags, options->vfs)))
@@ -240,6 +367,8 @@ struct history_file *file_open(const struct history_options *options, bool creat
 		check_header(f);
 	if (!create) /* a rebuilt file starts without it */
 		execute(f, "PRAGMA journal_mode = WAL");
+	if (!is_missing(f, f->values_path))
+		open_values(f);
 	return f;
 }
 
@@ -253,6 +382,8 @@ void file_close(struct history_file *f)
 	(void)sqlite3_close(f->sql);
 	if (f->wal_fd >= 0)
 		close(f->wal_fd);
+	close_values(f);
+	sqlite3_free(f->values_path);
 	sqlite3_free(f->wal_path);
 	rt_free(f);
 }
@@ -261,7 +392,8 @@ void file_remove(const struct history_options *options)
 {
 	sqlite3_vfs *vfs = sqlite3_vfs_find(options->vfs);
 	/* In this order a crash leaves no database that has lost its write-ahead log. SQLite ignores a stale one. */
-	static const char *const suffixes[] = { "", "-wal", "-shm", "-journal", COPY_SUFFIX };
+	static const char *const suffixes[] = { "", "-wal", "-shm", "-journal", COPY_SUFFIX,
+		HISTORY_VALUES_SUFFIX };
 	for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
 		char *name = sqlite3_mprintf("%s%s", options->path, suffixes[i]);
 		ASSERT(name != NULL);
@@ -295,7 +427,8 @@ bool file_quarantine(const char *path)
 		ASSERT(aside != NULL);
 		bool is_made = mkdir(aside, 0700) == 0, is_taken = !is_made && errno == EEXIST;
 		bool is_moved = is_made && move_aside(path, "", aside) &&
-				move_aside(path, "-wal", aside);
+				move_aside(path, "-wal", aside) &&
+				move_aside(path, HISTORY_VALUES_SUFFIX, aside);
 		sqlite3_free(aside);
 		if (!is_taken)
 			return is_moved;
@@ -460,6 +593,7 @@ static void start_writeback(struct history_file *f)
 
 void file_commit(struct history_file *f, uint64_t wal_bytes)
 {
+	sync_values(f);
 	if (f->failure.code == 0 && !sqlite3_get_autocommit(f->sql))
 		execute(f, "COMMIT");
 	if (!is_ready(f))
@@ -473,6 +607,15 @@ void file_commit(struct history_file *f, uint64_t wal_bytes)
 	succeeded(f, sqlite3_wal_checkpoint_v2(f->sql, NULL,
 			     truncate ? SQLITE_CHECKPOINT_TRUNCATE : SQLITE_CHECKPOINT_PASSIVE,
 			     NULL, NULL));
+	f->wal_frames = 0;
+}
+
+/* Syncing the write-ahead log would not do: a torn append could destroy the block that the last commit ends in. */
+void file_sync_commits(struct history_file *f)
+{
+	if (is_ready(f))
+		succeeded(f, sqlite3_wal_checkpoint_v2(
+				     f->sql, NULL, SQLITE_CHECKPOINT_PASSIVE, NULL, NULL));
 	f->wal_frames = 0;
 }
 

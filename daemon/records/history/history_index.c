@@ -271,6 +271,7 @@ void index_load(struct history *h)
 	if (x->is_loaded)
 		return;
 	x->is_loaded = true;
+	blobs_load(&h->blobs, h->file);
 	load_sealed(h);
 	int64_t block = x->open_block > h->meta.first_block ? x->open_block : h->meta.first_block;
 	x->postings.block = (uint32_t)(block - x->open_block);

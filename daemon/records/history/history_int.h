@@ -12,10 +12,13 @@
 
 #include "common/text/command_record.h"
 #include "daemon/records/history/history.h"
+#include "daemon/records/history/history_blobs.h"
 #include "daemon/records/history/history_record.h"
 #include "schema/errors_gen.h"
 
 #define BLOCK_BYTES (32u << 10) /* of records; one large record makes a larger block */
+/* Of the large values that a block refers to, since they are pruned together. */
+#define BLOCK_VALUE_BYTES (256u << 10)
 #define SEGMENT_BLOCKS 8192u
 #define ROW_WORK_BYTES 4096 /* what it costs to fetch a row, in bytes of records */
 #define SEEN_KEYS 1024u
@@ -32,6 +35,10 @@ enum file_table {
 	TABLE_POSTINGS,
 	TABLE_POLICIES,
 	TABLE_TOMBSTONES,
+	/* These exist only after file_add_value_tables. */
+	TABLE_VALUES,
+	TABLE_EXTENTS,
+	TABLE_TAILS,
 	TABLES
 };
 enum file_seek { SEEK_EXACT, SEEK_HEAD_ONLY, SEEK_AT_OR_BEFORE, SEEK_AT_OR_AFTER, SEEKS };
@@ -79,9 +86,22 @@ void file_require_format(struct history_file *f, uint32_t format);
 /* Moves so many bytes of free pages out of the file. */
 void file_vacuum(struct history_file *f, uint64_t bytes);
 
-/* Does not sync. Checkpoints, which does, once the write-ahead log has wal_bytes; with 0, truncates it too. */
+/* Syncs the values file, but not the commit. Checkpoints, which does, once the write-ahead log has wal_bytes; with 0,
+ * truncates it too. */
 void file_commit(struct history_file *f, uint64_t wal_bytes);
+/* Makes all commits so far durable. */
+void file_sync_commits(struct history_file *f);
 struct file_size file_size(struct history_file *f);
+
+/* Adds the tables of large values if they are missing, which raises the format. */
+void file_add_value_tables(struct history_file *f);
+bool file_has_value_tables(const struct history_file *f);
+/* The values file, which the first write creates. These calls leave a file_row valid. */
+uint64_t file_values_size(struct history_file *f);
+void file_values_read(struct history_file *f, uint64_t offset, uint8_t *out, size_t bytes);
+void file_values_write(struct history_file *f, uint64_t offset, const uint8_t *p, size_t bytes);
+void file_values_truncate(struct history_file *f, uint64_t bytes);
+void file_corrupt_value(struct history_file *f, int64_t id);
 
 /* ---- the history ---- */
 
@@ -116,6 +136,8 @@ struct block_writer {
 		head; /* has the newest record's position and time, also after the block is written */
 	struct disk_history_block_folds folds;
 	bool has_short_records;
+	/* The sums of record_value_bytes, and of the space that the records' new values took. */
+	uint64_t value_bytes, added_bytes;
 };
 
 struct index {
@@ -168,6 +190,9 @@ struct history {
 	int64_t unpacked_block;
 	void *compressor, *decompressor;
 	struct index index;
+	/* Loaded with the index. */
+	struct blobs blobs;
+	struct rt_buf value_scratch, old_value, new_value;
 
 	struct rt_list ready, waiting;          /* of queries */
 	int64_t wait_until_ms;                  /* the earliest of those waiting */
@@ -232,6 +257,10 @@ uint64_t prune_wal_bytes(const struct history *h);
 /* Beyond a bound, thins a segment or drops some of the oldest blocks; true if it did. */
 bool prune_step(struct history *h);
 
+/* Commits, and takes up to so many bytes of free pages out of the values file. */
+void prune_free_pages(struct history *h, uint64_t bytes);
+/* Neither file can use the other's free pages, so this returns those while the two exceed the bound. May commit. */
+void prune_rebalance(struct history *h);
 /* Shrinks the file, if need be, until the disk has room for a copy of it. */
 void prune_for_copy(struct history *h);
 
@@ -239,10 +268,27 @@ void prune_for_copy(struct history *h);
 
 /* If a purge that is not done yet covers the change, removes its values and marks it. True if that is news. */
 bool purge_change(const struct history *h, struct wire_history_change *c);
+/* Whether the path is in the subtree of such a purge. */
+bool purge_is_pending(const struct history *h, struct rt_slice path);
 /* Adds the gaps of the purges that are not done yet. */
 void purge_add_gaps(struct history *h);
 /* Carries them out. Only between loads. */
 void purge_run(struct history *h);
+
+/* ---- history_values.c ---- */
+
+/* Replaces the record's large values with references. The record has to go into a block. */
+void values_store(struct history *h, struct record *record);
+/* These drop the references of a record, or of a block that is about to be deleted. They return about how much space
+ * that has freed. */
+uint64_t values_release(struct history *h, struct record *record);
+uint64_t values_release_block(struct history *h, int64_t block);
+/* If the record refers to its old or new value, these set *ret to it, valid until the same function is called again.
+ * False if the file has failed. */
+bool values_load_old(struct history *h, const struct record *record, struct rt_slice *ret);
+bool values_load_new(struct history *h, const struct record *record, struct rt_slice *ret);
+/* Makes the buffers for values empty, and frees their memory. */
+void values_trim(struct history *h);
 
 /* ---- history_thin.c ---- */
 
@@ -267,7 +313,13 @@ void block_append(struct block_writer *w, const struct record *record);
 /* Likewise, given the bytes that it was decoded from. */
 void block_append_encoded(
 	struct block_writer *w, const struct record *record, struct rt_slice bytes);
-/* Writes the records, of which there are some, as that block. Returns the size of its body. */
+static inline bool block_is_full(const struct block_writer *w)
+{
+	return w->records.len >= BLOCK_BYTES || w->value_bytes >= BLOCK_VALUE_BYTES;
+}
+/* Forgets the records. */
+void block_clear(struct block_writer *w);
+/* Writes the records, of which there are some, as that block. Returns its stored_bytes. */
 size_t block_put(struct history *h, struct block_writer *w, int64_t id);
 /* Writes h->open, if it has records, as the next block. */
 void block_write(struct history *h);
@@ -275,6 +327,8 @@ void block_write(struct history *h);
 bool block_head(struct history *h, int64_t id, struct disk_history_block *ret);
 /* Zero if the block has no folds. */
 bool block_folds(struct history *h, int64_t id, struct disk_history_block_folds *ret);
+/* The sum of record_value_bytes. */
+uint64_t block_value_bytes(struct history *h, int64_t id);
 bool block_read(struct history *h, int64_t id, struct rt_reader *ret);
 bool block_record_at(struct history *h, int64_t id, uint32_t offset, struct record *ret);
 /* The first block in [first, end) whose head passes a test that all later ones pass too; end for none. */

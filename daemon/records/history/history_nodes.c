@@ -184,10 +184,16 @@ static struct rt_slice fill(struct merge *m)
 			m->err = ZK_HISTORY_GAP;
 			return m->end;
 		}
-		if (!is_new || (m->request->flags & WIRE_HISTORY_FLAG_DATA) == 0)
+		if (!is_new || (m->request->flags & WIRE_HISTORY_FLAG_DATA) == 0 ||
+			(node.marks & (WIRE_HISTORY_MARK_UNKNOWN |
+					      WIRE_HISTORY_MARK_UNKNOWN_SUBTREE)) != 0) {
 			node.version.data = (struct rt_slice){ 0 };
-		if (is_full(m, wire_history_node_size(&node)))
+			change.values.before = (struct disk_history_reference){ 0 };
+		}
+		if (is_full(m, wire_history_node_size(&node) + change.values.before.bytes))
 			return m->last;
+		if (!values_load_old(m->history, &change, &node.version.data))
+			return m->end;
 		HISTORY_APPEND(&m->nodes, wire_history_node, &node);
 		tombstones_attach(&m->tombstones, change.block != 0 ? &change : NULL);
 		m->count++;

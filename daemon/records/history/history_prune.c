@@ -35,14 +35,22 @@ static void drop_before(struct history *h, int64_t block)
 	h->is_dirty = true;
 }
 
-bool prune_step(struct history *h)
+/* Updates h->bytes, and returns the size of the database alone. */
+static struct file_size measure(struct history *h)
 {
 	struct file_size size = file_size(h->file);
-	uint64_t used = size.bytes - size.free_bytes, dropped = 0;
+	h->bytes = size.bytes + size.wal_bytes + blobs_file_bytes(&h->blobs);
+	return size;
+}
+
+bool prune_step(struct history *h)
+{
+	struct file_size size = measure(h);
+	uint64_t used = h->bytes - size.wal_bytes - size.free_bytes - blobs_free_bytes(&h->blobs);
+	uint64_t dropped = 0;
 	int64_t first = h->meta.first_block, block = first;
 	struct disk_history_block head;
 	struct disk_history_block_folds folds;
-	h->bytes = size.bytes + size.wal_bytes;
 	bool has_expired = first < h->meta.next_block && block_head(h, first, &head) &&
 			   is_expired(h, &head);
 	if (used > target_bytes(h) && !has_expired && thin_step(h))
@@ -54,7 +62,10 @@ bool prune_step(struct history *h)
 		count++) {
 		history_raise_oldest(h, head.last_zxid, head.time_ms);
 		history_raise_oldest(h, folds.last_zxid, folds.last_time_ms); /* H6 */
-		dropped += head.stored_bytes + DISK_HISTORY_BLOCK_BYTES;
+		/* Both are estimates. The larger one errs towards keeping, and the next step measures again. */
+		uint64_t released = values_release_block(h, block);
+		dropped += (released > head.stored_bytes ? released : head.stored_bytes) +
+			   DISK_HISTORY_BLOCK_BYTES;
 		block = index_next_block(h, block);
 	}
 	if (block > first)
@@ -62,11 +73,32 @@ bool prune_step(struct history *h)
 	return block > first;
 }
 
+void prune_free_pages(struct history *h, uint64_t bytes)
+{
+	history_commit(h);
+	if (h->file == NULL || blobs_free_bytes(&h->blobs) == 0)
+		return;
+	blobs_compact(&h->blobs, h->file, bytes);
+	h->is_dirty = true;
+	history_commit(h);
+	if (h->file == NULL)
+		return;
+	blobs_truncate(&h->blobs, h->file);
+	measure(h);
+}
+
 /* Free pages are reused while the history is at its bound. They are returned when it has shrunk. */
 static bool vacuum_step(struct history *h)
 {
-	struct file_size size = file_size(h->file);
-	bool too_large = size.bytes + size.wal_bytes > h->allowed_bytes;
+	struct file_size size = measure(h);
+	bool too_large = h->bytes > h->allowed_bytes;
+	uint64_t values_bytes = blobs_file_bytes(&h->blobs);
+	if (blobs_free_bytes(&h->blobs) >
+		(too_large ? size.free_bytes : values_bytes / 4 + SLACK_BYTES)) {
+		/* Each step reads all extents, so it grows with the file. */
+		prune_free_pages(h, STEP_BYTES + values_bytes / 128);
+		return history_is_usable(h);
+	}
 	if (size.free_bytes <= (too_large ? 0 : size.bytes / 4 + SLACK_BYTES) &&
 		size.wal_bytes <= 2 * prune_wal_bytes(h) + SLACK_BYTES)
 		return false;
@@ -76,9 +108,14 @@ static bool vacuum_step(struct history *h)
 	if (h->file == NULL)
 		return false;
 	file_commit(h->file, 0);
-	size = file_size(h->file);
-	h->bytes = size.bytes + size.wal_bytes;
-	return size.free_bytes > 0;
+	return (measure(h).free_bytes > 0 || (too_large && size.free_bytes > 0)) &&
+	       history_is_usable(h);
+}
+
+void prune_rebalance(struct history *h)
+{
+	while (blobs_file_bytes(&h->blobs) > 0 && h->bytes > h->allowed_bytes && vacuum_step(h))
+		continue;
 }
 
 void prune_for_copy(struct history *h)
@@ -117,6 +154,7 @@ static void share_disk(struct history *h, int64_t spare_bytes)
 bool history_maintain(struct history *h, int64_t wall_ms, int64_t spare_bytes)
 {
 	h->wall_ms = wall_ms;
+	values_trim(h);
 	share_disk(h, spare_bytes);
 	if (h->file == NULL)
 		return false;

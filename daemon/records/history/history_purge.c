@@ -30,6 +30,15 @@ bool purge_change(const struct history *h, struct wire_history_change *c)
 	return false;
 }
 
+bool purge_is_pending(const struct history *h, struct rt_slice path)
+{
+	struct rt_reader r = purges_of(h);
+	for (struct disk_history_purge purge; next_purge(h, &r, &purge);)
+		if (path_is_within(path, purge.path))
+			return true;
+	return false;
+}
+
 void purge_add_gaps(struct history *h)
 {
 	struct rt_reader r = purges_of(h);
@@ -51,15 +60,17 @@ static void purge_block(struct history *h, int64_t block, struct block_writer *o
 	if (!block_read(h, block, &r))
 		return;
 	for (struct record record; record_decode(&r, &record);) {
-		has_changed |= purge_change(h, &record.change);
+		if (purge_change(h, &record.change)) {
+			values_release(h, &record);
+			has_changed = true;
+		}
 		block_append(out, &record);
 	}
 	if (r.bad)
 		file_corrupt(h->file, TABLE_BLOCKS, block);
 	else if (has_changed)
 		block_put(h, out, block);
-	rt_buf_clear(&out->records);
-	out->folds = (struct disk_history_block_folds){ 0 };
+	block_clear(out);
 	h->unpacked_block = 0;
 }
 
@@ -98,7 +109,8 @@ void purge_run(struct history *h)
 	h->is_dirty = true;
 	history_commit(h);
 	prune_for_copy(h);
-	/* Free pages, and the unused parts of others, can have any value that was ever in the file. */
+	/* Free pages, and the unused parts of others, can have any value that was ever in the files. */
+	prune_free_pages(h, UINT64_MAX);
 	if (h->file != NULL)
 		h->file = file_rebuild(h->file);
 	if (!history_check(h) || h->file == NULL)

@@ -298,6 +298,7 @@ static void describe(const struct feed_entry *e, struct rt_vec identities, const
 	struct record *record)
 {
 	struct wire_history_change *change = &record->change;
+	record->values = (struct disk_history_references){ 0 };
 	change->zxid = e->zxid;
 	change->time_ms = e->time_ms;
 	change->cause = e->cause;
@@ -355,6 +356,7 @@ static bool queue_record(struct history_queue *q, const struct change *ch, struc
 	struct history_item *item = q->last;
 	if (is_large) {
 		item = push(q, HISTORY_ITEM_LARGE, bytes);
+		item->stores_apart = q->may_store_apart;
 		item->values[0] = hold(q, old, ch->node.past->block);
 		item->values[1] = hold(q, new, ch->node.data);
 	} else if (item == NULL || item->kind != HISTORY_ITEM_RECORDS ||
@@ -383,6 +385,22 @@ static bool is_left_out(const struct history_queue *q, struct wire_history_chang
 	       subtree_gaps_find(&q->excluded, path_parent(change->path), 0) != NULL;
 }
 
+/* Of the change's values that will be stored apart. They cost the recorder little, so they make a flood only when it
+ * falls behind. */
+static size_t apart_bytes(const struct history_queue *q, const struct wire_history_change *c)
+{
+	if (!q->may_store_apart)
+		return 0;
+	return (size_t)(value_is_large(c->before.data) ? c->before.data.len : 0) +
+	       (value_is_large(c->after.data) ? c->after.data.len : 0);
+}
+
+/* Whether records or values take more than one part in so many of their memory. */
+static bool is_fuller_than(const struct history_queue *q, unsigned parts)
+{
+	return q->bytes > q->options.max_bytes / parts || q->held_bytes > q->max_held_bytes / parts;
+}
+
 static void add_change(struct history_queue *q, const struct change *ch, struct record *record,
 	const struct history_head *before)
 {
@@ -392,9 +410,9 @@ static void add_change(struct history_queue *q, const struct change *ch, struct 
 		q->command_bytes += bytes;
 		q->load.command_bytes += bytes;
 	} else {
-		q->credit_bytes -= (int64_t)bytes;
+		q->credit_bytes -= (int64_t)(bytes - apart_bytes(q, change));
 	}
-	if (q->folds.slots == NULL && (q->credit_bytes < 0 || q->bytes > q->options.max_bytes / 2))
+	if (q->folds.slots == NULL && (q->credit_bytes < 0 || is_fuller_than(q, 2)))
 		fold_table_init(
 			&q->folds, q->options.max_bytes / 16, q->options.hash_seed, change->zxid);
 	struct fold_slot *slot = q->folds.slots != NULL ? fold_find(&q->folds, change) : NULL;
@@ -518,6 +536,7 @@ void history_queue_add(struct history_queue *q, const struct feed_batch *fb,
 		return;
 	q->load.applied_zxid = fb->last_zxid;
 	q->may_shorten = fb->mark.level >= DISK_HISTORY_SHORT_LEVEL;
+	q->may_store_apart = fb->mark.level >= DISK_HISTORY_VALUES_LEVEL;
 	q->max_held_bytes = q->options.max_bytes + spare_bytes;
 	/* A debt is bounded, so that a flood's end shows soon. */
 	if (q->credit_bytes < -LIMIT_HISTORY_BURST_BYTES / 8)
@@ -525,7 +544,7 @@ void history_queue_add(struct history_queue *q, const struct feed_batch *fb,
 	q->credit_bytes += (now_ms - q->added_ms) * LIMIT_HISTORY_BYTES_PER_MS;
 	if (q->credit_bytes > LIMIT_HISTORY_BURST_BYTES)
 		q->credit_bytes = LIMIT_HISTORY_BURST_BYTES;
-	if (q->credit_bytes > LIMIT_HISTORY_BURST_BYTES / 8 && q->bytes <= q->options.max_bytes / 4)
+	if (q->credit_bytes > LIMIT_HISTORY_BURST_BYTES / 8 && !is_fuller_than(q, 4))
 		fold_table_done(&q->folds);
 	q->added_ms = now_ms;
 	follow_purges(q, view);

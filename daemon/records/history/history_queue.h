@@ -46,6 +46,8 @@ struct history_item {
 	struct history_head before; /* what the items before it account for */
 	uint8_t reason;             /* enum wire_gap_reason */
 	bool has_policy;
+	/* The level allows its values to be stored outside its record. */
+	bool stores_apart;
 	struct history_value values[2];
 	size_t len;
 	size_t cap;
@@ -102,6 +104,7 @@ struct history_queue {
 	int32_t identity_count;
 	bool is_of_command; /* that entry */
 	bool may_shorten;   /* the level allows the short form */
+	bool may_store_apart;
 	struct digest_names digest_names;
 	int64_t purge_zxid; /* the newest that has been queued */
 	uint64_t recorded_changes, folded_changes, dropped_changes;

@@ -120,6 +120,10 @@ __attribute__((flatten)) size_t record_encode(const struct record *record, uint8
 {
 	const struct wire_history_change *c = &record->change;
 	struct rt_writer w = rt_writer_of(out, record_max_bytes(record));
+	if (record_value_bytes(record) > 0) {
+		rt_put_u8(&w, DISK_HISTORY_FORM_REFERENCES);
+		disk_history_references_encode(&w, &record->values);
+	}
 	if (record->is_short) {
 		const struct disk_history_short s = shorten(c);
 		disk_history_short_encode(&w, &s);
@@ -150,7 +154,13 @@ bool record_decode(struct rt_reader *r, struct record *ret)
 {
 	if (rt_left(r) == 0)
 		return false;
-	ret->is_short = *r->p == DISK_HISTORY_FORM_SHORT;
+	ret->values = (struct disk_history_references){ 0 };
+	if (*r->p == DISK_HISTORY_FORM_REFERENCES) {
+		(void)rt_get_u8(r);
+		if (disk_history_references_decode(r, &ret->values) != 0)
+			return false;
+	}
+	ret->is_short = rt_left(r) > 0 && *r->p == DISK_HISTORY_FORM_SHORT;
 	if (ret->is_short)
 		decode_short(r, ret);
 	else if (disk_history_record_decode(r, &ret->parent) == 0)

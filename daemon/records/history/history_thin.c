@@ -47,9 +47,11 @@ static bool plan(struct thinning *t)
 			if (t->folds.slots == NULL)
 				fold_table_init(&t->folds, h->options.query_bytes / 4,
 					h->meta.hash_seed, c->zxid);
+			bytes += record_value_bytes(&record);
 			struct fold_slot *slot = fold_find(&t->folds, c);
 			if (slot != NULL && fold_add(slot, c, earlier_fold(&record)))
-				slot->dropped_bytes += left - rt_left(&r);
+				slot->dropped_bytes +=
+					left - rt_left(&r) + record_value_bytes(&record);
 		}
 	}
 	/* The busiest that save nearly all there is to save. */
@@ -66,8 +68,10 @@ static void keep(struct thinning *t, struct record *record, int64_t *inout_fold_
 	struct wire_history_change *c = &record->change;
 	const struct fold_slot *slot = fold_find(&t->folds, c);
 	if (is_busy(t, slot)) {
-		if (slot->fold.zxid != c->zxid || slot->fold.index != c->index)
+		if (slot->fold.zxid != c->zxid || slot->fold.index != c->index) {
+			values_release(t->history, record);
 			return;
+		}
 		c->marks |= WIRE_HISTORY_MARK_FOLDED;
 		record->fold = slot->fold;
 	}
@@ -90,7 +94,7 @@ static void rewrite(struct thinning *t)
 		for (struct record record; record_decode(&r, &record);)
 			keep(t, &record, &s->fold_zxid);
 		bool is_last = block + 1 == s->used_end_block;
-		if (t->out.records.len >= BLOCK_BYTES || (is_last && t->out.records.len > 0)) {
+		if (block_is_full(&t->out) || (is_last && t->out.records.len > 0)) {
 			bytes += block_put(h, &t->out, next++);
 			postings_end_block(&t->postings);
 		}

@@ -7,7 +7,8 @@
 
 #define START_MS INT64_C(1700000000000)
 
-static const char *const suffixes[] = { "", "-wal" };
+static const char *const suffixes[] = { "", "-wal", HISTORY_VALUES_SUFFIX };
+#define FILES (sizeof suffixes / sizeof *suffixes)
 
 static const char *file_name(const struct rig *r, const char *suffix)
 {
@@ -20,7 +21,7 @@ uint64_t rig_disk_bytes(const struct rig *r)
 {
 	uint64_t bytes = 0;
 	struct stat st;
-	for (size_t i = 0; i < 2; i++)
+	for (size_t i = 0; i < FILES; i++)
 		bytes += stat(file_name(r, suffixes[i]), &st) == 0 ? (uint64_t)st.st_size : 0;
 	return bytes;
 }
@@ -85,7 +86,7 @@ void rig_done(struct rig *r)
 	feed_done(&r->batch);
 	rt_buf_done(&r->log);
 	rt_buf_done(&r->reply);
-	for (size_t i = 0; i < 2; i++)
+	for (size_t i = 0; i < FILES; i++)
 		(void)unlink(file_name(r, suffixes[i]));
 	int rc = rmdir(r->dir);
 	ASSERT(rc == 0); /* the history has no other files */
@@ -224,8 +225,8 @@ void rig_start(struct rig *r, int64_t stored_zxid)
 
 void rig_stop(struct rig *r, bool killed)
 {
-	struct rt_buf files[2];
-	for (size_t i = 0; killed && i < 2; i++) {
+	struct rt_buf files[FILES];
+	for (size_t i = 0; killed && i < FILES; i++) {
 		rt_buf_init(&files[i], SIZE_MAX);
 		rig_read_file(r, suffixes[i], &files[i]);
 	}
@@ -233,7 +234,7 @@ void rig_stop(struct rig *r, bool killed)
 	history_close(r->history);
 	r->history = NULL;
 	history_queue_done(&r->queue);
-	for (size_t i = 0; killed && i < 2; i++) {
+	for (size_t i = 0; killed && i < FILES; i++) {
 		rig_write_file(r, suffixes[i], make_slice(&files[i]));
 		rt_buf_done(&files[i]);
 	}

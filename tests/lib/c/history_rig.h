@@ -77,7 +77,7 @@ int32_t rig_nodes(struct rig *r, const struct wire_history_nodes_request *q,
 
 /* The size of the history's files. */
 uint64_t rig_disk_bytes(const struct rig *r);
-/* The content of one of them ("" or "-wal"), appended; and the reverse. */
+/* The content of one of them ("", "-wal" or "-values"), appended; and the reverse. */
 void rig_read_file(const struct rig *r, const char *suffix, struct rt_buf *out);
 void rig_write_file(const struct rig *r, const char *suffix, struct rt_slice bytes);
 

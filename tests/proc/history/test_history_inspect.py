@@ -21,6 +21,8 @@ from ensemble import Ensemble  # noqa: E402
 EPHEMERAL = 1
 NOT_ALLOWED = 7
 SETTINGS = {"minSessionTimeout": 400, "logSegmentBytes": 1200000, "jute.maxbuffer": 100000}
+# It goes into history.db-values, which has to move with history.db.
+LARGE = "lost\n" + os.urandom(10000).hex()
 
 
 def pandod(server, *words):
@@ -55,7 +57,7 @@ def inspected(t, server, name="aside-1"):
 
 def accident(t, server):
     expect(t, pando(server, "create", "/app", "first"), 0)
-    for words in ("create", "/app/gone", "lost"), ("set", "/app", "second"), ("delete", "/app/gone"):
+    for words in ("create", "/app/gone", LARGE), ("set", "/app", "second"), ("delete", "/app/gone"):
         expect(t, pando(server, "--auth", "digest:ann:secret", *words), 0)
 
 
@@ -102,7 +104,7 @@ def new_ensemble(t):
         survivor.start()
         with inspected(t, survivor) as (ask, _):
             expect(t, ask("why", "/app/gone"), 0, "does not exist", "digest:ann")
-            t.ok("gap" not in expect(t, ask("log", "-v", "/app"), 0, "first", "second"), "no gap")
+            t.ok("gap" not in expect(t, ask("log", "-r", "-v", "/app"), 0, "first", "second", "lost"), "no gap")
 
 
 def a_foreign_file(t):
@@ -110,7 +112,8 @@ def a_foreign_file(t):
         accident(t, stranger)
         stranger.terminate()
         server.terminate()
-        shutil.copy(pathlib.Path(stranger.data, "history.db"), server.data)
+        for name in "history.db", "history.db-values":
+            shutil.copy(pathlib.Path(stranger.data, name), server.data)
         server.start()
         with inspected(t, server) as (ask, output):
             t.ok("rely on `pando log` alone" in output.text(), "a warning that it has no tree")

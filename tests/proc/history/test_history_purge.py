@@ -37,7 +37,7 @@ def decompress(frame):
 
 
 def traces(server, values):
-    """How many of the values are in the history's raw bytes, and in its blocks. The server is killed for that."""
+    """How many of the values are in the history's raw bytes, and in its blocks or values file. It kills the server."""
     with server.client() as client:
         client.must("sync", "/")
         zxid = hw.status(client).newest_zxid
@@ -48,6 +48,7 @@ def traces(server, values):
         raw = b"".join(path.read_bytes() for path in files)
         with contextlib.closing(sqlite3.connect(os.path.join(folder, "history.db"))) as db:
             blocks = b"".join(decompress(body) for body, in db.execute("SELECT body FROM blocks"))
+        blocks += b"".join(path.read_bytes() for path in files if path.name == "history.db-values")
     server.start()
     # Random bytes do not compress, but a page's end may cut them in two.
     return tuple(sum(value[:16] in found or value[-16:] in found for value in values) for found in (raw, blocks))

@@ -38,7 +38,7 @@ def special_files(t, path):
 
 def the_server_names_the_file(t):
     for name in ("lock", "state.db", "state.db-wal", "audit/audit.log", "audit/checkpoint", "history.db",
-                 "history.db-wal"):
+                 "history.db-wal", "history.db-values"):
         with t.server(SETTINGS, port=pandotest.free_port(), start=False) as server:
             key = pathlib.Path(server.folder, "key")
             key.touch(0o600)
