@@ -93,6 +93,22 @@ def values_differ(t, server):
     t.ok(0.5 < len(zlib.compress(text)) / len(text) < 0.65, "they compress to about half")
 
 
+def value_kinds(t, server):
+    def written(kind, size):
+        Tool(t, server).must("bench", "--root", "/kinds", "--connections", "1", "--nodes", "2", "--size", str(size),
+                             "--count", "2", "--values", kind, "--keep", "set")
+        with server.client(timeout=LONG_MS) as client:
+            values = [client.must("get", "/kinds/bench-data/n%08d" % i)[0] for i in range(2)]
+        t.eq([len(value) for value in values], [size, size], "sizes")
+        return values
+    t.ok(len(zlib.compress(b"".join(written("random", 1007)))) > 2014, "random bytes do not compress")
+    for size in 32, 1007:
+        first, second = map(json.loads, written("json", size))
+        t.eq([key for key in first if first[key] != second[key]], ["stamp"], "one field differs")
+    Tool(t, server).fails(2, "at least 32", "bench", "--values", "json", "--size", "31", "set")
+    Tool(t, server).fails(2, "expected letters", "bench", "--values", "xml", "set")
+
+
 def watch_latency(t, server):
     found = Tool(t, server).json("bench", "--connections", "3", "--seconds", "0.1", "watch")
     t.ok(found["done"] > 0 and found["done"] % 3 == 0, "whole rounds")
@@ -165,7 +181,7 @@ def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
     with runner.server({"maxSessionTimeout": LONG_MS}) as server:
         for test in (values_differ, watch_latency, probe_moves, probe_times_the_outage, probe_counts, idle_resumes,
-                     refusals):
+                     value_kinds, refusals):
             runner.run(test.__name__.replace("_", " "), test, server)
     runner.finish()
 

@@ -69,6 +69,7 @@ enum {
 	OPT_CONTENDERS,
 	OPT_HOLD,
 	OPT_RESUME,
+	OPT_VALUES,
 };
 
 static const struct opt bench_opts[] = {
@@ -92,6 +93,7 @@ static const struct opt bench_opts[] = {
 	{ OPT_CONTENDERS, "contenders", "N", "lock: contenders in all (one per session)" },
 	{ OPT_HOLD, "hold", "MS", "lock: how long each holder keeps the lock (0)" },
 	{ OPT_RESUME, "resume", NULL, "idle: reconnect when a server fails, and count lost sessions" },
+	{ OPT_VALUES, "values", "KIND", "what is written: letters, random or json (letters)" },
 	{ 0 },
 };
 
@@ -109,6 +111,19 @@ static double number(const struct call *c, int id, double otherwise, double low,
 		exit(USAGE);
 	}
 	return v;
+}
+
+static enum value_kind value_kind(const struct call *c)
+{
+	const char *text = call_value(c, OPT_VALUES);
+	if (text == NULL || strcmp(text, "letters") == 0)
+		return VALUES_LETTERS;
+	if (strcmp(text, "random") == 0)
+		return VALUES_RANDOM;
+	if (strcmp(text, "json") == 0)
+		return VALUES_JSON;
+	fprintf(stderr, "pando bench: --values %s: expected letters, random or json\n", text);
+	exit(USAGE);
 }
 
 static void add_server(struct conf *c, char *host)
@@ -162,6 +177,7 @@ static void read_options(struct options *o, struct app *a, const struct call *c)
 			.connections = (uint32_t)number(c, OPT_CONNECTIONS, lock ? 8 : 64, 1, 1000000),
 			.in_flight = (uint32_t)number(c, OPT_IN_FLIGHT, 32, 1, 65536),
 			.size = (uint32_t)number(c, OPT_SIZE, UINT32_MAX, 0, 64 << 20),
+			.values = value_kind(c),
 			.timeout_ms = (int32_t)number(c, OPT_SESSION, 30000, 100, 1e9),
 			.rate = (uint64_t)number(c, OPT_RATE, 0, 1, 1e9),
 		},
@@ -216,7 +232,7 @@ static uint64_t each_node(const struct options *o, struct bench *b, enum req_typ
 	struct path path = path_of(o, below);
 	struct phase ph = { .share = 1000, .parents = 1, .count = count, .also_ok = also_ok };
 	struct result res;
-	tmpl_make(&ph.t[0], type, path.text, o->conf.size, false);
+	tmpl_make_write(&ph.t[0], type, path.text, &o->conf);
 	bench_run(b, &ph, NULL, 0, &res);
 	tmpl_done(&ph.t[0]);
 	if (res.errors != 0)
@@ -326,7 +342,7 @@ static uint64_t run_data(const struct options *o, struct bench *b)
 	if (strcmp(o->mode, "mixed") != 0)
 		ph.share = strcmp(o->mode, "get") == 0 ? 1000 : 0;
 	tmpl_make(&ph.t[0], REQ_GET, path.text, o->conf.size, false);
-	tmpl_make(&ph.t[1], REQ_SET, path.text, o->conf.size, false);
+	tmpl_make_write(&ph.t[1], REQ_SET, path.text, &o->conf);
 	catch_up(o, b, "/data");
 	rep = report_of(o, "operations");
 	rep.nodes = o->nodes;
@@ -362,7 +378,7 @@ static uint64_t run_new(const struct options *o, struct bench *b, const char *di
 	make_dir(o, b, dir);
 	each_node(o, b, REQ_CREATE, parent, parents, ERR_NODE_EXISTS);
 	*ph = (struct phase){ .share = 1000, .parents = (uint32_t)parents };
-	tmpl_make(&ph->t[0], REQ_CREATE, path.text, o->conf.size, false);
+	tmpl_make_write(&ph->t[0], REQ_CREATE, path.text, &o->conf);
 	rep = report_of(o, "nodes");
 	set_times(o, ph);
 	bench_run(b, ph, o->pids, o->pids_n, &res);
@@ -511,7 +527,7 @@ static uint64_t run_watch(const struct options *o, struct bench *b)
 	catch_up(o, b, "/watched");
 	tmpl_make(&get, REQ_GET, path.text, 0, true);
 	get.reply_len = 0;
-	tmpl_make(&set, REQ_SET, path.text, o->conf.size, false);
+	tmpl_make_write(&set, REQ_SET, path.text, &o->conf);
 	watch_round(w, &get, &set);
 	rep = report_of(o, "events");
 	memset(&w->hist, 0, sizeof w->hist);
@@ -584,7 +600,7 @@ static uint64_t run_probe(const struct options *o, struct bench *b)
 	open_all(o, b, 0);
 	bool own_root = make_root(o, b);
 	make_dir(o, b, name);
-	tmpl_make(&set, REQ_SET, path.text, o->conf.size, false);
+	tmpl_make_write(&set, REQ_SET, path.text, &o->conf);
 	uint64_t failures = resume_probe(b, &set, o->seconds, &rep);
 	tmpl_done(&set);
 	if (!o->keep) {
@@ -672,6 +688,8 @@ static int bench(struct app *a, const struct call *c)
 		return USAGE;
 	if (o.conf.size == UINT32_MAX)
 		o.conf.size = m->size;
+	if (o.conf.values == VALUES_JSON && o.conf.size < JSON_BYTES_MIN)
+		return app_fail(a, USAGE, "--values json needs a --size of at least %d", JSON_BYTES_MIN);
 	if (o.conf.threads > o.conf.connections)
 		o.conf.threads = o.conf.connections;
 	uint32_t files = o.conf.connections * (m->run == run_lock ? LOCK_FILES_PER_SESSION : 1);

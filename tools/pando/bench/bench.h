@@ -88,6 +88,11 @@ struct server {
 	char host[256]; /* as given, for TLS */
 };
 
+enum value_kind { VALUES_LETTERS, VALUES_RANDOM, VALUES_JSON };
+
+/* Shorter values have no room for a document. */
+#define JSON_BYTES_MIN 32
+
 struct conf {
 	struct tls_config *tls;            /* NULL: plain connections */
 	struct server server[SERVERS_MAX]; /* connection i goes to i % servers */
@@ -96,6 +101,7 @@ struct conf {
 	uint32_t connections;
 	uint32_t in_flight;
 	uint32_t size;
+	enum value_kind values;
 	int32_t timeout_ms;
 	uint64_t rate; /* requests a second, of phases that end by time; 0: no bound */
 };
@@ -192,6 +198,8 @@ uint64_t now_ns(void);
 /* Builds a request whose path is `pattern`; "####" in it is the parent, "########" the node. The
  * template owns its memory; tmpl_done frees it. */
 void tmpl_make(struct tmpl *t, enum req_type type, const char *pattern, uint32_t size, bool watch);
+/* A create or setData with the configured values. */
+void tmpl_make_write(struct tmpl *t, enum req_type type, const char *pattern, const struct conf *conf);
 void tmpl_done(struct tmpl *t);
 
 /* Makes the workers and opens every session, at most `window` handshakes at once; extra connections

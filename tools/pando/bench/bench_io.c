@@ -251,6 +251,43 @@ static inline uint32_t rand_below(struct worker *w, uint64_t n)
 	return (uint32_t)(((rand_next(w) >> 32) * n) >> 32);
 }
 
+/* A document begins with the field that changes. */
+#define JSON_HEAD "{\"stamp\":\""
+#define JSON_STAMP "0000000000000000"
+
+/* An object of exactly that size, with as many members as fit: the state of a cluster's replicas. */
+static void put_document(uint8_t *q, uint32_t len)
+{
+	char text[160] = JSON_HEAD JSON_STAMP "\"";
+	memset(q, ' ', len);
+	q[len - 1] = '}';
+	for (size_t at = 0, i = 0, n; at + (n = strlen(text)) < len; at += n, i++) {
+		memcpy(q + at, text, n);
+		unsigned id = (unsigned)(i + 1) * 2654435761u;
+		snprintf(text, sizeof text,
+			",\"replica%zu\":{\"core\":\"%08x\",\"node\":\"host%u.example.net:8983\",\"state\":\"%s\"}",
+			i, id, id % 199, id % 7 != 0 ? "active" : "recovering");
+	}
+}
+
+void tmpl_make_write(struct tmpl *t, enum req_type type, const char *pattern, const struct conf *conf)
+{
+	tmpl_make(t, type, pattern, conf->size, false);
+	if (conf->values != VALUES_JSON || t->value_len == 0)
+		return;
+	put_document(t->p + t->value_at, t->value_len);
+	t->value_at += sizeof JSON_HEAD - 1;
+	t->value_len = sizeof JSON_STAMP - 1;
+}
+
+static void put_random(struct worker *w, uint8_t *q, uint32_t len)
+{
+	for (; len >= 8; q += 8, len -= 8)
+		rt_store64(q, rand_next(w));
+	uint64_t bits = rand_next(w);
+	memcpy(q, &bits, len);
+}
+
 /* Random letters from a to p. They compress to half; a compressor would skip random bytes, at no cost. */
 static inline void put_value(struct worker *w, uint8_t *q, uint32_t len)
 {
@@ -273,7 +310,10 @@ static inline void put_request(
 	rt_store32(q + 4, xid & INT32_MAX);
 	if (t->node_at != 0)
 		put_digits(q, t, w->phase->parents, node);
-	put_value(w, q + t->value_at, t->value_len);
+	if (w->conf->values == VALUES_RANDOM)
+		put_random(w, q + t->value_at, t->value_len);
+	else
+		put_value(w, q + t->value_at, t->value_len);
 	w->out_len += t->len;
 	struct slot *s = &w->slots[c->slot + (xid & w->slot_mask)];
 	s->sent_ns = w->due_ns;
