@@ -1,4 +1,4 @@
-"""For `compare`: the kinds of server, and how each is started."""
+"""For the comparisons with ZooKeeper: the kinds of server, and how each is started."""
 
 import argparse
 import contextlib
@@ -6,13 +6,21 @@ from collections.abc import Iterator
 
 import compare_rows as rows
 import figures
+import jvm
 import pandotest
-from ensemble import Ensemble
+from ensemble import Ensemble, ZooKeeperMember
 from load import Group
 
 SETTINGS = {"no-history": {"history.enable": "false"}}
 # Those that are not here are pandod.
 CLASSES = {"zookeeper": pandotest.ZooKeeper, "floor": rows.Floor}
+
+
+def use_default_java() -> None:
+    """From now on ZooKeeper starts as Debian starts it, not as tests want it."""
+    jvm.OPTIONS.clear()
+    for kind in (pandotest.ZooKeeper, ZooKeeperMember):
+        kind.memory, kind.java = None, []
 
 
 def start_ensemble(kind: str, count: int, options: argparse.Namespace, stack: contextlib.ExitStack) -> Ensemble:

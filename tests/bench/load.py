@@ -6,16 +6,17 @@ import subprocess
 
 
 class Group:
-    """Servers of one kind that run together: one, or an ensemble. `pando` is the command's path."""
+    """Servers of one kind that run together: one, or an ensemble. `pando` is the command's path, and `login` its
+    options for TLS."""
 
-    def __init__(self, kind, servers, ensemble, scale, pando):
+    def __init__(self, kind, servers, ensemble, scale, pando, login=()):
         self.kind, self.servers, self.ensemble = kind, list(servers), ensemble
-        self.scale, self.pando = scale, pando
+        self.scale, self.pando, self.login = scale, pando, login
 
     def command(self, load, *options, among=None):
         """among: the servers that get the load, if not all."""
         hosts = ",".join(server.hosts for server in among or self.servers)
-        return [self.pando, "-s", hosts, "-o", "json", "bench", *map(str, options), load]
+        return [self.pando, "-s", hosts, *self.login, "-o", "json", "bench", *map(str, options), load]
 
     def bench(self, load, *options, among=None):
         """The result, with the CPU time of all servers. A wrong reply raises an exception."""

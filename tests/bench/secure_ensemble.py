@@ -1,0 +1,122 @@
+#!/usr/bin/env python3
+"""The ensemble that `pando setup` makes, beside three ZooKeepers with TLS for clients and between members.
+
+Each member has a network namespace of its own. A run takes under three minutes.
+"""
+
+import contextlib
+import pathlib
+import sys
+from functools import partial
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib/python"))
+
+import command  # noqa: E402
+import compare_kinds  # noqa: E402
+import compare_report  # noqa: E402
+import compare_rows  # noqa: E402
+import ensemble  # noqa: E402
+import figures  # noqa: E402
+import pandotest  # noqa: E402
+from deployment import Deployment  # noqa: E402
+from load import Group  # noqa: E402
+
+LOADS = {
+    "Reads, pipelined": "get",
+    "Writes, pipelined": "set",
+    "Writes, 64 clients": "set --in-flight 1",
+    "Writes of 100 kB of random bytes, 8 clients":
+        "set --in-flight 1 --connections 8 --nodes 8 --size 100000 --values random",
+}
+WARMUP_ROUNDS = 30
+ZOOKEEPER_TLS_PORT = 2281
+# The load is an application with a role, since the super user would skip the access checks.
+APPLICATION = """
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=app -CA prod/ca.crt -CAkey prod/ca.key \
+    -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=clientAuth -keyout prod/app.key -out prod/app.crt
+pando access close
+pando create /bench "" role:app:cdrwa
+pando access grant app all /bench
+pando access bind app x509:CN=app
+"""
+
+
+class SecureZooKeeper(ensemble.ZooKeeperMember):
+    """The load goes to its TLS port. The plain one only tells whether it is ready."""
+
+    @property
+    def hosts(self) -> str:
+        return f"{self.host}:{ZOOKEEPER_TLS_PORT}"
+
+
+class ZooKeepers(ensemble.Ensemble):
+    """On the hosts of a deployment, with their certificates."""
+
+    def __init__(self, site: Deployment) -> None:
+        self.site = site
+        # The hosts' networks exist already.
+        ensemble.uncuttable = "the deployment has the wires"
+        super().__init__(pandotest.ZooKeeper, 0, {
+            **figures.USUAL, "secureClientPort": ZOOKEEPER_TLS_PORT, "sslQuorum": "true",
+            "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
+            # The application's certificate names no host.
+            "ssl.hostnameVerification": "false"}, start=False)
+        self.kind = SecureZooKeeper
+        for host in site:
+            server = self.add(host.number)
+            store = pathlib.Path(server.folder, "server.pem")
+            store.write_bytes(b"".join(pathlib.Path(host.folder, "server." + it).read_bytes() for it in ("key", "crt")))
+            for prefix in "ssl.", "ssl.quorum.":
+                server.own |= {prefix + "keyStore.location": store, prefix + "trustStore.type": "PEM",
+                               prefix + "trustStore.location": pathlib.Path(host.folder, "ca.crt")}
+
+    def place(self, number: int) -> tuple[str, tuple[int, ...]]:
+        host, ports = self.site.place(number)
+        return host, tuple(port + 1 for port in ports)
+
+    def prefix(self, number: int) -> list[str]:
+        return list(self.site.prefix(number))
+
+
+def start(stack: contextlib.ExitStack) -> dict[str, Group]:
+    site = stack.enter_context(Deployment(pandotest.Pandod, 3))
+    site.run("pando setup prod " + " ".join(host.host for host in site))
+    site.bootstrap(list(site))
+    site.run(APPLICATION)
+    theirs = stack.enter_context(ZooKeepers(site))
+    for server in theirs:
+        server.start()
+    theirs.wait_whole()
+    keys = site.directory
+    login = ["--ca", keys / "ca.crt", "--cert", keys / "app.crt", "--key", keys / "app.key"]
+    return {kind: Group(kind, servers, servers, None, command.TOOL, login)
+            for kind, servers in (("pando", site), ("zookeeper", theirs))}
+
+
+def measure(load: str, seconds: float, group: Group) -> figures.Round:
+    return dict(group.bench(*load.split(), "--seconds", seconds, "--warmup", seconds / 8))
+
+
+def main() -> None:
+    options = figures.parser(__doc__, rounds=5, seconds=1.25).parse_args()
+    ensemble.enter()
+    if ensemble.uncuttable:
+        sys.exit(f"the members need network namespaces, so run this as root: {ensemble.uncuttable}")
+    run = figures.Run(options)
+    command.TOOL = run.built("tools/pando")
+    compare_kinds.use_default_java()
+    body = []
+    with contextlib.ExitStack() as stack:
+        groups = start(stack)
+        measure("mixed", WARMUP_ROUNDS * options.seconds, groups["zookeeper"])
+        for name, load in LOADS.items():
+            sides = run.alternate(name, partial(measure, load, options.seconds), groups,
+                                  partial(compare_rows.settle, groups.values()))
+            body.append(figures.row(name, "/s", *figures.values(sides, "per_second")))
+    head = ["Three members with TLS", "pando", compare_report.zookeeper(), "vs. ZooKeeper"]
+    run.finish([*figures.markdown(head, body), f"{options.rounds} rounds of {options.seconds:g} s."])
+
+
+if __name__ == "__main__":
+    main()
