@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The ensemble that `pando setup` makes, beside three ZooKeepers with TLS for clients and between members.
 
-Each member has a network namespace of its own. A run takes under three minutes.
+Each member has a network namespace of its own. A run takes about three minutes.
 """
 
 import contextlib
@@ -29,16 +29,16 @@ LOADS = {
     "Writes of 100 kB of random bytes, 8 clients":
         "set --in-flight 1 --connections 8 --nodes 8 --size 100000 --values random",
 }
-WARMUP_ROUNDS = 30
+WARMUP_ROUNDS = 24
 ZOOKEEPER_TLS_PORT = 2281
 # The load is an application with a role, since the super user would skip the access checks.
 APPLICATION = """
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=app -CA prod/ca.crt -CAkey prod/ca.key \
     -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=clientAuth -keyout prod/app.key -out prod/app.crt
 pando access close
-pando create /bench "" role:app:cdrwa
 pando access grant app all /bench
 pando access bind app x509:CN=app
+pando create /bench
 """
 
 
@@ -95,7 +95,7 @@ def start(stack: contextlib.ExitStack) -> dict[str, Group]:
 
 
 def measure(load: str, seconds: float, group: Group) -> figures.Round:
-    return dict(group.bench(*load.split(), "--seconds", seconds, "--warmup", seconds / 8))
+    return dict(group.bench(*load.split(), "--seconds", seconds, "--warmup", seconds / 4))
 
 
 def main() -> None:
