@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import pty
 import shlex
 import shutil
 import subprocess
@@ -13,7 +14,7 @@ import pandotest
 
 PATIENCE = 120
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-NAMES = ["zoo1", "zoo2", "zoo3", "admin"]
+NAMES = ["zoo1", "zoo2", "zoo3", "admin", "zoo4"]
 INSIDE = "PANDO_TEST_NAMESPACES"
 REBOOTED = 133  # systemd-nspawn's exit status
 
@@ -137,15 +138,33 @@ class Host:
         self._power_off()
         self._boot()
 
-    def run(self, script, user=None):
-        """(exit status, standard output and error as one text). The script ends at the first command that fails."""
+    def _enter(self, script, user):
         shell = ["bash", "-ec", script]
         if user:
             shell = ["runuser", "-l", user, "-c", shlex.join(shell)]
-        done = subprocess.run(["nsenter", "-t", str(self.pid), "-a", "-r", "-w", *shell], env={"PATH": PATH},
+        return ["nsenter", "-t", str(self.pid), "-a", "-r", "-w", *shell]
+
+    def run(self, script, user=None):
+        """(exit status, standard output and error as one text). The script ends at the first command that fails."""
+        done = subprocess.run(self._enter(script, user), env={"PATH": PATH},
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               timeout=2 * PATIENCE, check=False)
         return done.returncode, done.stdout.decode(errors="replace")
+
+    def run_at_terminal(self, script, user, password):
+        """As run, but with a terminal for its input, at which sudo's questions are answered."""
+        keyboard, terminal = pty.openpty()
+        text, answered = b"", 0
+        with subprocess.Popen(["timeout", str(4 * PATIENCE), *self._enter(script, user)], env={"PATH": PATH},
+                              stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+            while chunk := process.stdout.read1():
+                text += chunk
+                if text.count(b"[sudo] password") > answered:
+                    answered += 1
+                    os.write(keyboard, password.encode() + b"\n")
+        os.close(keyboard)
+        os.close(terminal)
+        return process.returncode, text.decode(errors="replace")
 
     def must(self, script, user=None):
         status, text = self.run(script, user)

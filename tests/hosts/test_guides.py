@@ -1,70 +1,50 @@
 #!/usr/bin/env python3
 """The guides' own blocks, run by an administrator with ssh and sudo on three Debian hosts, from the packages."""
 
-import contextlib
 import os
 import pathlib
-import shutil
+import re
 import sys
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("lib/python", "docs")]
 
+import attached  # noqa: E402
 import debian  # noqa: E402
+import first_year  # noqa: E402
 import machines  # noqa: E402
 import pages  # noqa: E402
 import pandotest  # noqa: E402
+from administrator import (RELEASE, RELEASE_COMMIT, SECURED, USER, blocks, complaints, fresh_hosts,  # noqa: E402
+                           give_packages, in_sync)
 from command import expect  # noqa: E402
 from machines import until  # noqa: E402
 
-RELEASE, RELEASE_COMMIT = "0.5.0", "ad922253"
-USER = "ann"
 CONF = "/etc/pando/pando.conf"
-SERVERS = "zoo1:2181,zoo2:2181,zoo3:2181"
+SERVERS = "zoo1.example.net:2181,zoo2.example.net:2181,zoo3.example.net:2181"
 PLAIN = f"export PANDO_SERVERS={SERVERS}\n"
-SECURED = ". prod/admin.env\n"
 DEPLOYING, UPGRADING, RECIPES = "docs/operate/deploying.md", "docs/operate/upgrading.md", "docs/use/recipes.md"
 
 # One session holds a lock throughout, while others write.
 LOAD = """pando lock /load -- sh -ec 'until test -e /stop; do pando create -ps /writes/n >>/written; sleep 0.1; done'"""
 
 
-def give_packages(host, directory):
-    home = host.root / "home" / USER
-    host.must("rm -f *.deb", USER)
-    for package in directory.glob("*.deb"):
-        shutil.copy(package, home)
-
-
-@contextlib.contextmanager
-def fresh_hosts(work):
-    """(the administrator's host, the members). The former has this tree's packages, installed and at hand."""
-    with contextlib.ExitStack() as stack:
-        hosts = []
-        for name in machines.NAMES:
-            machines.overlay(debian.CACHE / "server", work / name, work / f"{name}.overlay")
-            hosts.append(stack.enter_context(machines.Host(name, work / name)))
-            hosts[-1].must(f"useradd -m -s /bin/bash {USER}; echo '{USER} ALL=NOPASSWD: ALL' >/etc/sudoers.d/{USER}")
-        *members, admin = hosts
-        key = admin.must("mkdir .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/*.pub\n"
-                         "echo StrictHostKeyChecking accept-new >.ssh/config; chmod 600 .ssh/config", USER)
-        for host in members:
-            host.must(f"umask 077; mkdir .ssh; echo {key} >.ssh/authorized_keys", USER)
-        admin.must("cp /packages/*.deb .; sudo apt-get install -y ./*.deb", USER)
-        yield admin, members
-
-
-def in_sync(admin, login):
-    until("all members are in sync", lambda: admin.run(login + "pando status", USER)[0] == 0)
-
-
 def setting_up(t, admin, members):
-    report = admin.must(pages.block(DEPLOYING, "pando setup"), USER)
-    t.ok("all 3 servers are serving and in sync" in report, report)
+    """The first host's sudo asks for a password."""
+    (script,) = blocks("deploying", "Three members with systemd")
+    members[0].must(f"echo {USER}:secret | chpasswd; echo '{USER} ALL=PASSWD: ALL' >/etc/sudoers.d/zz")
+    expect(t, admin.run(script, USER), 1, "a password is required")
+    for says in "The ensemble serves", "exists already":
+        t.eq(members[0].must("find /home /tmp /dev/shm -name '*.key'"), "", "private keys that are left behind")
+        report = admin.run_at_terminal(script, USER, "secret")[1]
+        expect(t, (0, report), 0, "[sudo] password", says, "all 3 servers are serving and in sync")
+    members[0].must("rm /etc/sudoers.d/zz")
+    t.eq(complaints(admin), [], "doctor")
     until("systemd knows the roles",
           lambda: sorted(host.show("StatusText") for host in members) == ["follower", "follower", "leader"])
     for host in members:
         expect(t, host.run("sudo pandod --check; sudo systemctl reload pandod", USER), 0, "is good")
+        host.must("pando status; sudo test ! -e /var/lib/pando/initialize", USER)
         until("a backup", lambda: host.run("ls /var/lib/pando/backups/*")[0] == 0)
         t.eq(host.must("journalctl -q -u pandod -p err"), "", "errors in the journal")
     t.ok(admin.run(PLAIN + "pando --timeout 2s ls /", USER)[0] != 0, "a client without TLS is refused")
@@ -124,7 +104,14 @@ def recipe(text):
 
 def install_script(host, path, text):
     host.write(path, f"#!/bin/sh\n{text}\n")
-    host.must(f"chmod +x {path}; id app || useradd -m app")
+    host.must(f"chmod +x {path}")
+
+
+def giving_the_login(admin, members):
+    admin.must(SECURED + "pando team add app >app.password", USER)
+    for host in members:
+        admin.must(f"scp prod/ca.crt app.password {host.name}:", USER)
+        host.must("sudo useradd -m app\n" + recipe("sudo install"), USER)
 
 
 def the_cron_job(t, members):
@@ -154,13 +141,13 @@ def the_service_with_standbys(t, admin, members):
         host.write("/etc/systemd/system/scheduler.service", recipe("[Service]"))
         host.must("systemctl enable --now scheduler")
         host.logs("waiting for its turn", "-u scheduler")
-        until("it is in the queue", lambda: admin.run(PLAIN + "pando holders /app/locks/scheduler")[1].count("zoo")
-              == count)
+        until("it is in the queue", lambda: admin.run(SECURED + "pando holders /app/locks/scheduler", USER)[1]
+              .count("zoo") == count)
     first.logs("scheduling", "-u scheduler")
     for host in members:
         host.must("systemctl reload scheduler")
     first.logs("got HUP", "-u scheduler")
-    admin.must(PLAIN + recipe("pando revoke"), USER)
+    admin.must(SECURED + recipe("pando revoke"), USER)
     second.logs("acquired", "-u scheduler")
     t.ok("acquired" not in third.must("journalctl -u scheduler"), "the third still waits")
     for host in reversed(members):
@@ -171,17 +158,33 @@ def the_service_with_standbys(t, admin, members):
 def a_new_ensemble(t, work):
     with fresh_hosts(work) as (admin, members):
         setting_up(t, admin, members)
-        admin.must(SECURED + pages.block(UPGRADING, "apt-get install"), USER)
+        giving_the_login(admin, members)
+        the_cron_job(t, members)
+        the_service_with_standbys(t, admin, members)
         rebooting(t, admin, members, SECURED)
         purging(t, members[0], ["/etc/pando/backup.key", "/var/lib/pando/state.db"])
+
+
+def one_host_grows_to_three(t, work):
+    """By the commands that pando setup prints."""
+    def follow(hosts):
+        advice = admin.must(f"pando setup prod {hosts}", USER)
+        admin.must(SECURED + "\n".join(re.findall(r"^  (?!pando doctor)(.*)", advice, re.M)), USER)
+
+    with fresh_hosts(work) as (admin, _):
+        follow("zoo1")
+        admin.must(SECURED + "pando create /old yes; prod/install --restart", USER)
+        follow("zoo2 zoo3")
+        in_sync(admin)
+        until("all vote", lambda: admin.must(SECURED + "pando members", USER).count(":participant") == 3)
+        t.eq(admin.must(SECURED + "pando -s zoo3 get /old", USER), "yes", "the tree")
+        t.eq(complaints(admin), [], "doctor")
 
 
 def an_upgraded_ensemble(t, work):
     with fresh_hosts(work) as (admin, members):
         deploying_the_release(t, admin, members)
         upgrading_under_load(t, admin, members)
-        the_cron_job(t, members)
-        the_service_with_standbys(t, admin, members)
         rebooting(t, admin, members, PLAIN)
         purging(t, members[0], ["/var/lib/pando/state.db"])
 
@@ -189,13 +192,15 @@ def an_upgraded_ensemble(t, work):
 def main():
     t = pandotest.Runner(*pandotest.arguments(__doc__, lambda parser: parser.add_argument(
         "--packages", metavar="DIR", help="use these packages instead of building them")))
-    machines.need("systemd-nspawn", "debootstrap", "ip", "git")
+    machines.need("systemd-nspawn", "debootstrap", "ip", "git", "curl")
+    attached.need()
     if machines.INSIDE not in os.environ:  # where there is a network
         debian.released_packages(RELEASE_COMMIT)
         debian.server_root(t.options.packages or debian.build_packages(pandotest.ROOT, debian.CACHE / "current"))
     work = machines.isolate()
-    for case in (a_new_ensemble, an_upgraded_ensemble):
+    for case in (a_new_ensemble, one_host_grows_to_three, an_upgraded_ensemble):
         t.run(case.__name__, case, work / case.__name__)
+    first_year.run(t, work / "first_year")
     t.finish()
 
 

@@ -51,7 +51,7 @@ def rolling_upgrade(t):
             server.own = {"entryLevel": "1"}  # as an older version has it
             server.start()
         e.wait_whole()
-        ssh = 'scp() { :; }\nssh() { echo "$1 $2"; read -r; }\n'
+        ssh = 'scp() { :; }\nssh() { echo "$2 $3"; read -r; }\n'
         environment = {**os.environ, "PATH": os.path.dirname(TOOL) + ":" + os.environ["PATH"], "PANDO_SERVERS": e.hosts}
         restarted = []
         with Load(e) as load, subprocess.Popen(["bash", "-ec", ssh + upgrade_script()], env=environment,

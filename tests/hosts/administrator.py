@@ -1,0 +1,65 @@
+"""An administrator with ssh and sudo on Debian hosts, who runs the guides' blocks."""
+
+import contextlib
+import json
+import re
+import shutil
+
+import debian
+import machines
+import pages
+from machines import until
+
+USER = "ann"
+SECURED = ". prod/admin.env\n"
+RELEASE, RELEASE_COMMIT = "0.5.0", "ad922253"
+
+
+def blocks(guide, title, language="sh"):
+    """The texts of the blocks under that heading of a page in docs/operate."""
+    section = re.split(r"\n##+ ", pages.read(pages.ROOT / f"docs/operate/{guide}.md").split(f"# {title}\n")[1])[0]
+    return [block.text for block in map(pages.block_of, pages.FENCE.finditer(section)) if block.language == language]
+
+
+def home(host):
+    return host.root / "home" / USER
+
+
+def give_packages(host, directory):
+    host.must("rm -f *.deb", USER)
+    for package in directory.glob("*.deb"):
+        shutil.copy(package, home(host))
+
+
+@contextlib.contextmanager
+def fresh_hosts(work, count=3):
+    """(the administrator's host, the members). The former has this tree's packages, installed and at hand."""
+    with contextlib.ExitStack() as stack:
+        hosts = []
+        for name in [f"zoo{n}" for n in range(1, count + 1)] + ["admin"]:
+            machines.overlay(debian.CACHE / "server", work / name, work / f"{name}.overlay")
+            hosts.append(stack.enter_context(machines.Host(name, work / name)))
+            hosts[-1].must(f"useradd -m -s /bin/bash {USER}; echo '{USER} ALL=NOPASSWD: ALL' >/etc/sudoers.d/{USER}")
+        *members, admin = hosts
+        # The default key exchange would take most of the test's CPU time.
+        key = admin.must("umask 077; mkdir .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/*.pub\n"
+                         "echo StrictHostKeyChecking accept-new >.ssh/config\n"
+                         "echo KexAlgorithms ecdh-sha2-nistp256 >>.ssh/config", USER)
+        for host in members:
+            host.must(f"umask 077; mkdir .ssh; echo {key} >.ssh/authorized_keys", USER)
+        admin.must("cp /packages/*.deb .; sudo apt-get install -y ./*.deb", USER)
+        yield admin, members
+
+
+def in_sync(admin, login=SECURED):
+    try:
+        until("all members are in sync", lambda: admin.run(login + "pando status --strict", USER)[0] == 0)
+    except TimeoutError as error:
+        raise TimeoutError(f"{error}\n{admin.run(login + 'pando status', USER)[1]}") from None
+
+
+def complaints(admin):
+    """What `pando doctor` finds, apart from what depends on the machine's speed."""
+    findings = json.loads(admin.run(SECURED + "pando -o json doctor 2>/dev/null", USER)[1])["findings"]
+    return [f"{f['message']}; {f['remedy']}" for f in findings
+            if f["check"] in ("setup", "configuration", "security") and f["verdict"] != "ok"]
