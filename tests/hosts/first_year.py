@@ -206,8 +206,7 @@ def losing_a_site(t, s):
     promote, bring_back = blocks("backup", "Losing a site")
     set_aside, demote = bring_back.replace("far1", "zoo4").splitlines()
     s.spare.must("rm /etc/pando/server.*")
-    advice = s.must("pando setup prod --observers zoo4.example.net\n"
-                    f"cp prod/hosts/{VOTERS[0]}/audit.key prod/hosts/zoo4.example.net 2>/dev/null || true")
+    advice = s.must("pando setup prod --observers zoo4.example.net")
     s.twice("\n".join(re.findall(r"^  (.*)", advice, re.M)))
     s.attach([*VOTERS, "zoo4.example.net"])
     mark = s.apps.mark()

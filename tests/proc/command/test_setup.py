@@ -96,6 +96,10 @@ def scripts(t, prod):
     expect(t, pando("setup", prod), 0, "install was not written by")
     t.eq((prod / "install").read_text(), "mine", "the administrator's own script")
     t.eq(sorted(path.parent.name for path in prod.glob("hosts/*/install")), ["a", "c"], "who is still installed")
+    (prod / "netrc").write_text("machine")
+    append(prod / "ensemble.conf", 'backupCommand=send "/etc/pando/netrc" /etc/pando/ca.key /etc/pando/../x\n')
+    expect(t, pando("setup", prod), 0)
+    t.eq([(prod / "hosts/c" / name).exists() for name in ("netrc", "ca.key")], [True, False], "files of settings")
 
 
 def lost_files(t, prod):

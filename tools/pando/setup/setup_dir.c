@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <sys/file.h>
@@ -12,6 +13,7 @@
 
 #include "common/pki/secret.h"
 #include "common/pki/tls_files.h"
+#include "common/text/properties.h"
 #include "schema/runtime/rt_hex.h"
 #include "tools/setup_scripts.h"
 
@@ -230,7 +232,7 @@ static int copy_to_host(
 	struct rt_slice bytes = rt_slice_of(file.bytes, file.len);
 	if (r == OK && is_key && exists(to.text) && !holds(to.text, bytes)) /* D1 */
 		r = app_fail(dir->app, FAILED,
-			"%s differs from %s; move it away, and keep it for the backups that it opens",
+			"%s differs from %s; move it away, and keep it for the files that it opens",
 			to.text, from.text);
 	if (r == OK)
 		r = write_file(dir, host, name, bytes);
@@ -274,6 +276,37 @@ static int write_host_conf(struct setup_dir *dir, const struct setup_host *host)
 	return r;
 }
 
+/* The administrator's keys stay here, and each host has its own of the others. */
+static bool is_shareable(const char *name)
+{
+	static const char *const patterns[] = { "", ".*", "ca.key*", "admin.*", "server*",
+		"pando.conf", "install", "hosts" };
+	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++)
+		if (fnmatch(patterns[i], name, 0) == 0)
+			return false;
+	return true;
+}
+
+/* Copies DIR/NAME, if it exists, for each /etc/pando/NAME in the value of a setting. */
+static int copy_named_files(
+	struct setup_dir *dir, const struct setup_host *host, struct rt_slice value)
+{
+	static const char etc[] = "/etc/pando/";
+	int r = OK;
+	for (const uint8_t *at; r == OK && value.len > 0 &&
+				(at = memmem(value.p, value.len, etc, strlen(etc))) != NULL;) {
+		char name[NAME_MAX / 2];
+		at += strlen(etc);
+		value = rt_slice_of(at, value.len - (size_t)(at - value.p));
+		(void)snprintf(name, sizeof name, "%.*s", (int)value.len, (const char *)at);
+		name[strcspn(name, " \t\"';|&)")] = 0;
+		if (strchr(name, '/') == NULL && is_shareable(name) &&
+			exists(setup_path_of(dir, NULL, name).text))
+			r = copy_to_host(dir, host, name, fnmatch("*.key", name, 0) == 0);
+	}
+	return r;
+}
+
 static int write_host_keys(struct setup_dir *dir, const struct setup_host *host)
 {
 	int r = make_directory(dir, setup_path_of(dir, host, "").text);
@@ -281,6 +314,12 @@ static int write_host_keys(struct setup_dir *dir, const struct setup_host *host)
 		r = copy_to_host(dir, host, "ca.crt", false);
 	if (r == OK)
 		r = copy_to_host(dir, host, "backup.key", true);
+	struct properties reader;
+	properties_init(
+		&reader, rt_slice_of(dir->conf.text.p, dir->conf.text.len), dir->conf.text.len);
+	for (struct property line; r == OK && properties_next(&reader, &line);)
+		r = copy_named_files(dir, host, line.value);
+	properties_done(&reader);
 	return r == OK ? ensure_certificate(dir, host) : r;
 }
 

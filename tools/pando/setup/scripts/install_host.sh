@@ -92,9 +92,9 @@ install_files() {
 		*) mode=640 ;;
 		esac
 		if cmp -s "$file" "$etc/$name"; then
-			chmod $mode "$etc/$name"
+			chmod "$mode" "$etc/$name"
 		else
-			install -m $mode -g pando "$file" $etc/.new
+			install -m "$mode" -g pando "$file" $etc/.new
 			sync $etc/.new
 			mv $etc/.new "$etc/$name"
 			say "installed $etc/$name"
@@ -120,6 +120,8 @@ install_settings() {
 	install -m 600 $etc/pando.conf $installed
 }
 
+has_failed() { [ "$(systemctl show --value -p ActiveState pandod)" != inactive ]; }
+
 is_empty() {
 	data=$(sed -n 's|^dataDir=/|/|p' $etc/pando.conf | tail -n 1)
 	[ -n "$data" ] && [ ! -e "$data/state.db" ]
@@ -130,7 +132,7 @@ run_server() {
 	if is_running && ! $changed && ! $restart; then
 		systemctl reload pandod
 		say "up to date"
-	elif is_running || $restart || is_empty; then
+	elif is_running || $restart || is_empty || { $changed && has_failed; }; then
 		systemctl -q enable pandod
 		systemctl restart pandod || die "pandod does not start; see \`journalctl -u pandod\` there"
 		say "pandod has started"
