@@ -116,10 +116,12 @@ def the_first_day_again(t, s):
 
 
 def changing_settings(t, s):
-    s.must("cp prod/ensemble.conf good; echo maxClientCnxn=500 >>prod/ensemble.conf")
     before = s.pids()
-    expect(t, s.run(APPLY), 1, "not installed", "maxClientCnxn")
-    s.must("mv good prod/ensemble.conf")
+    for key, value in ("maxClientCnxn", "500"), ("dataLogDir", "/srv"):
+        s.must(f"cp prod/ensemble.conf good; echo {key}={value} >>prod/ensemble.conf")
+        expect(t, s.run(APPLY), 1, "previous settings are back", key)
+        s.members[0].must("pandod --check")
+        s.must("mv good prod/ensemble.conf")
     s.members[0].must("echo logLevel=debug >>/etc/pando/pando.conf")
     expect(t, s.run(APPLY), 1, "would be lost: logLevel")
     s.members[0].must("sed -i /^logLevel/d /etc/pando/pando.conf")

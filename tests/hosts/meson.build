@@ -10,8 +10,8 @@ if get_option('prefix') == '/usr/local'
 endif
 # These share a cache.
 foreach name : ['guides', 'image']
-  test('hosts-' + name, python, args: files('test_' + name + '.py'), env: hosts_env, suite: 'hosts',
-    is_parallel: false, timeout: 3600)
+  test('hosts-' + name, debian_python, args: files('test_' + name + '.py'), env: tool_env, suite: 'hosts',
+    depends: [pandod_exe, pando_exe], is_parallel: false, timeout: 3600)
 endforeach
 test('hosts-chart', debian_python, args: files('test_chart.py'), env: tool_env, depends: [pandod_exe, pando_exe],
   suite: 'hosts', is_parallel: false, timeout: 7200)

@@ -70,6 +70,16 @@ static void begin(void)
 
 TEST_CASE("admit meet", .setup = begin);
 
+static bool is_first(void *arg, uint32_t id) { return id == 1; }
+
+TEST(test_a_rejection_by_a_listed_server_forbids_a_bootstrap)
+{
+	second.config.hooks.rejects = is_first;
+	ck_assert_int_eq(answer_after(WAIT_MS + MEET_SILENT_MS), MEET_REJECTED);
+	second.config.hooks.rejects = never;
+	ck_assert_int_eq(answer_after(WAIT_MS + MEET_SILENT_MS), MEET_FOUND);
+}
+
 /* A founder drops its connections to say hello again, with the new ensemble's id. */
 TEST(test_a_founder_that_is_reconnecting_is_still_followed)
 {

@@ -83,22 +83,25 @@ install_packages() {
 	DEBIAN_FRONTEND=noninteractive apt-get -qq -o APT::Sandbox::User=root install "$@"
 }
 
+# put NAME MODE
+put() {
+	if cmp -s "$dir/$1" "$etc/$1"; then
+		chmod "$2" "$etc/$1"
+	else
+		install -m "$2" -g pando "$dir/$1" $etc/.new
+		sync $etc/.new
+		mv $etc/.new "$etc/$1"
+		say "installed $etc/$1"
+	fi
+}
+
 install_files() {
 	for file in "$dir"/*; do
-		name=${file##*/}
-		case $name in
-		install | pando.conf | *.deb) continue ;;
-		ca.crt | servers) mode=644 ;;
-		*) mode=640 ;;
+		case ${file##*/} in
+		install | pando.conf | *.deb) ;;
+		ca.crt | servers) put "${file##*/}" 644 ;;
+		*) put "${file##*/}" 640 ;;
 		esac
-		if cmp -s "$file" "$etc/$name"; then
-			chmod "$mode" "$etc/$name"
-		else
-			install -m "$mode" -g pando "$file" $etc/.new
-			sync $etc/.new
-			mv $etc/.new "$etc/$name"
-			say "installed $etc/$name"
-		fi
 	done
 }
 
@@ -108,15 +111,16 @@ install_settings() {
 	if $changed || $restart; then
 		require_restart_is_safe "applying the settings"
 	fi
-	install -m 640 -g pando "$dir/pando.conf" $etc/pando.conf.new
-	if ! report=$(cd / && pandod -c $etc/pando.conf.new --check 2>&1); then
-		rm $etc/pando.conf.new
-		die "the settings were not installed; correct ensemble.conf, and run pando setup: $report"
-	fi
-	cmp -s $etc/pando.conf.new $etc/pando.conf || say "installed $etc/pando.conf"
-	sync $etc/pando.conf.new
 	trap '' HUP INT PIPE
-	mv $etc/pando.conf.new $etc/pando.conf
+	rm -f $etc/.previous.conf
+	[ ! -e $etc/pando.conf ] || ln $etc/pando.conf $etc/.previous.conf
+	put pando.conf 640
+	# Only the unit's own file is checked inside the unit's sandbox.
+	if ! report=$(pandod -c $etc/pando.conf --check 2>&1 </dev/null); then
+		cmp -s $etc/.previous.conf $etc/pando.conf || mv $etc/.previous.conf $etc/pando.conf || true
+		die "the previous settings are back. Correct ensemble.conf, and run pando setup: $report"
+	fi
+	rm -f $etc/.previous.conf
 	install -m 600 $etc/pando.conf $installed
 }
 
