@@ -79,6 +79,11 @@ static const char *parse_line(struct rt_slice rest, struct account_entry *e)
 			       ? NULL
 			       : "expected map USER:HASH";
 	}
+	if (rt_slice_is(verb, "certificate")) {
+		e->kind = ACCOUNT_CERTIFICATE;
+		e->key = rest;
+		return NULL;
+	}
 	e->key = policy_take_until(&rest, ' ');
 	e->detail = rest;
 	if (rt_slice_is(verb, "token")) {
@@ -96,7 +101,7 @@ static const char *parse_line(struct rt_slice rest, struct account_entry *e)
 		return valid ? NULL : "expected password HASH ITERATIONS:SALT";
 	}
 	if (!rt_slice_is(verb, "user") && !rt_slice_is(verb, "deleted"))
-		return "a line begins with user, deleted, password, token or map";
+		return "a line begins with user, deleted, password, token, map or certificate";
 	e->kind = rt_slice_is(verb, "user") ? ACCOUNT_USER : ACCOUNT_DELETED;
 	e->number = parse_number(rest);
 	if (rt_slice_is(e->key, ACCOUNT_TOKEN_USER))
@@ -123,6 +128,8 @@ static const char *attach(struct parser *q, struct account_entry *e)
 		q->account->map_hash = rt_hash(e->line.p, e->line.len, q->account->map_hash);
 	else if (q->account->kind == ACCOUNT_DELETED)
 		return "a deleted account has no password or token";
+	if (e->kind == ACCOUNT_CERTIFICATE && !rt_slice_eq(e->key, q->account->key))
+		return "expected certificate NAME, with the account's name";
 	if (e->kind == ACCOUNT_PASSWORD && ++q->passwords > ACCOUNT_PASSWORDS_MAX)
 		return "an account has at most two passwords; run pando user passwd --drop-old first";
 	if (e->kind == ACCOUNT_MAP && ++q->maps > ACCOUNT_MAPS_MAX)
@@ -133,7 +140,9 @@ static const char *attach(struct parser *q, struct account_entry *e)
 /* Kinds that share their keys. */
 static int class_of(enum account_kind kind)
 {
-	return kind == ACCOUNT_MAP ? 2 : kind == ACCOUNT_PASSWORD || kind == ACCOUNT_TOKEN;
+	return (int)(kind == ACCOUNT_DELETED    ? ACCOUNT_USER
+		     : kind == ACCOUNT_PASSWORD ? ACCOUNT_TOKEN
+						: kind);
 }
 
 static int order_of(enum account_kind kind, struct rt_slice key, const struct account_entry *e)
@@ -250,6 +259,14 @@ const struct account_entry *accounts_entries(const struct accounts *all, uint32_
 	return all->entries;
 }
 
+uint32_t accounts_level(const struct accounts *all)
+{
+	for (uint32_t i = 0; i < all->count; i++)
+		if (all->entries[i].kind == ACCOUNT_CERTIFICATE)
+			return ACCOUNT_CERTIFICATE_LEVEL;
+	return ACCOUNTS_LEVEL;
+}
+
 bool accounts_are_required(const struct accounts *all) { return all != NULL && all->required; }
 
 /* Its time may tell a guesser the beginning of a hash, which is no help in finding the token. */
@@ -267,6 +284,28 @@ const struct account_entry *accounts_find(
 			high = middle;
 	}
 	return NULL;
+}
+
+/* A backslash escapes the next character, so O=x\,CN=app has no common name. An account's name needs no escapes.
+ * A subject with several common names has no account. */
+const struct account_entry *accounts_find_subject(
+	const struct accounts *all, struct rt_slice subject)
+{
+	const struct account_entry *found = NULL;
+	uint32_t names = 0;
+	for (uint32_t at = 0, start = 0; subject.len > 0 && at <= subject.len; at++) {
+		if (at < subject.len && subject.p[at] != ',' && subject.p[at] != '+') {
+			at += subject.p[at] == '\\';
+			continue;
+		}
+		struct rt_slice value = rt_slice_of(subject.p + start, at - start);
+		if (rt_slice_is(policy_take_until(&value, '='), "CN")) {
+			found = accounts_find(all, ACCOUNT_CERTIFICATE, value);
+			names++;
+		}
+		start = at + 1;
+	}
+	return found != NULL && names == 1 ? found->account : NULL;
 }
 
 /* A mapped identity is refused, or a revoked token would still open the ACLs from before its account. */
@@ -342,6 +381,9 @@ static void put_lines_beyond(struct rt_buf *out, const struct account_entry *acc
 		if (e->kind == ACCOUNT_MAP)
 			rt_buf_str(
 				out, are_new ? " (mapped an identity)" : " (unmapped an identity)");
+		else if (e->kind == ACCOUNT_CERTIFICATE)
+			rt_buf_str(
+				out, are_new ? " (bound certificates)" : " (unbound certificates)");
 		else if (e->kind == ACCOUNT_PASSWORD)
 			rt_buf_str(out, are_new ? " (new password)" : " (revoked password)");
 		else

@@ -1,6 +1,6 @@
 /* Accounts: who may log in with which password or token (pando-user(1)).
  *
- * They are text, the data of the node ACCOUNTS_PATH. Each line ends in LF, and the last three kinds belong to the
+ * They are text, the data of the node ACCOUNTS_PATH. Each line ends in LF, and the last four kinds belong to the
  * account above them:
  *
  *     mode optional|required           the first line
@@ -10,6 +10,7 @@
  *     password HASH ITERATIONS:SALT    common/accounts/credentials.h explains the hashes
  *     token HASH LABEL
  *     map USER:DIGEST                  a digest identity that the account has as well
+ *     certificate NAME                 on etcd's port, a certificate with the account's name as its CN logs in
  *
  * Apply parses the text, so its grammar and bounds may change only with a new apply level. */
 #ifndef PANDO_ACCOUNTS_H
@@ -18,7 +19,8 @@
 #include "common/policy/policy.h"
 
 #define ACCOUNTS_PATH "/zookeeper/accounts"
-#define ACCOUNTS_LEVEL 7u /* the first apply level with that node and this scheme */
+#define ACCOUNTS_LEVEL 7u            /* the first apply level with that node and this scheme */
+#define ACCOUNT_CERTIFICATE_LEVEL 9u /* and with that line */
 #define ACCOUNT_SCHEME "user"
 #define ACCOUNT_TOKEN_USER "token" /* the name with which tokens log in; no account has it */
 
@@ -29,7 +31,14 @@
 #define ACCOUNT_HASH_CHARS 64u /* both in lower-case hexadecimal */
 #define ACCOUNT_SALT_CHARS 32u
 
-enum account_kind { ACCOUNT_USER, ACCOUNT_DELETED, ACCOUNT_PASSWORD, ACCOUNT_TOKEN, ACCOUNT_MAP };
+enum account_kind {
+	ACCOUNT_USER,
+	ACCOUNT_DELETED,
+	ACCOUNT_PASSWORD,
+	ACCOUNT_TOKEN,
+	ACCOUNT_MAP,
+	ACCOUNT_CERTIFICATE
+};
 
 /* A line. It and its slices live as long as the accounts. */
 struct account_entry {
@@ -60,12 +69,17 @@ bool accounts_text_key(struct rt_slice text, struct accounts_key *ret);
 void accounts_put_head(struct rt_buf *out, bool required, const struct accounts_key *key);
 /* The lines after those, in order. */
 const struct account_entry *accounts_entries(const struct accounts *all, uint32_t *ret_count);
+/* The first apply level that knows all of the lines. */
+uint32_t accounts_level(const struct accounts *all);
 
 /* In the rest, `all` may be NULL, for an ensemble without accounts. */
 bool accounts_are_required(const struct accounts *all);
 /* The entry with that key, or NULL. ACCOUNT_USER also finds deleted accounts, and ACCOUNT_TOKEN passwords. */
 const struct account_entry *accounts_find(
 	const struct accounts *all, enum account_kind kind, struct rt_slice key);
+/* The account that a certificate with this subject (RFC 2253) logs in to on etcd's port, or NULL. */
+const struct account_entry *accounts_find_subject(
+	const struct accounts *all, struct rt_slice subject);
 /* Whether an account has this digest id's name, or has mapped it. */
 bool accounts_reserve(const struct accounts *all, struct rt_slice digest_id);
 /* Whether a login that no account has checked may have this digest id, as in ZooKeeper. */

@@ -1,4 +1,4 @@
-/* Verdicts. Identities become a set of roles once; a path then costs a binary search for each of its components. */
+/* Lookups. Identities become a set of roles once; a path then costs a binary search for each of its components. */
 #include "common/policy/policy_int.h"
 
 #define CONFIG_NODE "/zookeeper/config"
@@ -26,38 +26,6 @@ static uint32_t lower_bound(
 	return low;
 }
 
-static bool next_identity(struct rt_reader *r, struct disk_identity *ret)
-{
-	if (rt_left(r) == 0 || disk_identity_decode(r, ret) != 0)
-		return false;
-	(void)policy_unmark_digest(&ret->scheme, &ret->id);
-	return true;
-}
-
-bool policy_is_super(struct rt_vec identities)
-{
-	struct rt_reader r = rt_reader_of_vec(identities);
-	struct disk_identity who;
-	while (next_identity(&r, &who))
-		if (rt_slice_is(who.scheme, POLICY_SUPER))
-			return true;
-	return false;
-}
-
-bool policy_id_matches(struct rt_slice scheme, struct rt_slice id, struct rt_vec identities)
-{
-	struct rt_reader r = rt_reader_of_vec(identities);
-	struct disk_identity who;
-	struct ip_range range, address;
-	bool is_range = rt_slice_is(scheme, "ip") && ip_parse(id, &range);
-	while (next_identity(&r, &who))
-		if (rt_slice_eq(who.scheme, scheme) &&
-			(is_range ? ip_parse(who.id, &address) && ip_within(&range, &address)
-				  : rt_slice_eq(who.id, id)))
-			return true;
-	return rt_slice_is(scheme, "world");
-}
-
 static void add_role(struct policy_subject *who, uint32_t number)
 {
 	ASSERT(number < POLICY_ROLES_MAX);
@@ -75,7 +43,7 @@ static void add_roles_of_name(
 	if (w.full)
 		return; /* longer than any binding */
 	struct rt_slice key = rt_slice_of(bytes, (size_t)(w.p - bytes));
-	for (uint32_t i = lower_bound(p, p->grant_count, p->rule_count, key);
+	for (uint32_t i = lower_bound(p, p->grant_count + p->range_count, p->rule_count, key);
 		i < p->rule_count && rt_slice_eq(p->rules[i].target, key); i++)
 		add_role(who, p->rules[i].role_number);
 }
@@ -91,18 +59,13 @@ static void add_roles_of_address(
 			add_role(who, p->addresses[i].role_number);
 }
 
-void policy_subject_of(const struct policy *p, struct rt_vec identities, struct policy_subject *ret)
+void policy_add_roles(const struct policy *p, struct rt_slice scheme, struct rt_slice id,
+	struct policy_subject *who)
 {
-	struct rt_reader r = rt_reader_of_vec(identities);
-	struct disk_identity id = { rt_slice_str("world"), rt_slice_str("anyone") };
-	*ret = (struct policy_subject){ .super = policy_is_super(identities) };
-	add_roles_of_name(p, &id, ret);
-	while (next_identity(&r, &id)) {
-		if (rt_slice_is(id.scheme, "ip"))
-			add_roles_of_address(p, id.id, ret);
-		else
-			add_roles_of_name(p, &id, ret);
-	}
+	if (rt_slice_is(scheme, "ip"))
+		add_roles_of_address(p, id, who);
+	else
+		add_roles_of_name(p, &(struct disk_identity){ scheme, id }, who);
 }
 
 static bool begins_with(struct rt_slice text, struct rt_slice start)
@@ -117,23 +80,17 @@ bool policy_covers(struct rt_slice prefix, struct rt_slice path)
 	       path_is_within(path, prefix.len > 0 ? prefix : rt_slice_str("/"));
 }
 
-static bool gives(const struct policy_rule *r, const struct policy_subject *who, uint32_t rights)
-{
-	return (r->rights & rights) != 0 && policy_has_role(who, r);
-}
-
 static const struct policy_rule *grant_on(const struct policy *p, const struct policy_subject *who,
 	uint32_t rights, struct rt_slice prefix)
 {
 	for (uint32_t i = lower_bound(p, 0, p->grant_count, prefix);
 		i < p->grant_count && rt_slice_eq(p->rules[i].target, prefix); i++)
-		if (gives(&p->rules[i], who, rights))
+		if (policy_gives(&p->rules[i], who, rights))
 			return &p->rules[i];
 	return NULL;
 }
 
-/* On the path or one of its ancestors. */
-static const struct policy_rule *grant_above(const struct policy *p,
+const struct policy_rule *policy_grant_above(const struct policy *p,
 	const struct policy_subject *who, uint32_t rights, struct rt_slice path)
 {
 	const struct policy_rule *r = grant_on(p, who, rights, rt_slice_str("/"));
@@ -149,7 +106,8 @@ static const struct policy_rule *grant_below(const struct policy *p,
 {
 	for (uint32_t i = lower_bound(p, 0, p->grant_count, path);
 		i < p->grant_count && begins_with(p->rules[i].target, path); i++)
-		if (gives(&p->rules[i], who, rights) && policy_covers(path, p->rules[i].target))
+		if (policy_gives(&p->rules[i], who, rights) &&
+			policy_covers(path, p->rules[i].target))
 			return &p->rules[i];
 	return NULL;
 }
@@ -165,61 +123,16 @@ const struct policy_rule *policy_find_grant(const struct policy *p,
 	uint32_t within = lookup                                ? POLICY_NODE_RIGHTS
 			  : (rights & POLICY_WRITE_WITHIN) != 0 ? POLICY_WRITE_RIGHTS
 								: 0;
-	const struct policy_rule *r = grant_above(p, who, rights | within, path);
+	const struct policy_rule *r = policy_grant_above(p, who, rights | within, path);
 	if (r == NULL && within != 0)
 		r = grant_below(p, who, within, path);
+	if (r == NULL && p->range_count > 0)
+		r = policy_range_on_path(p, who, rights, within, path);
 	/* Client libraries watch the member list unasked, so it is open to whoever may use any part of the tree. */
 	if (r == NULL && (lookup || (rights & WIRE_PERM_READ) != 0) &&
 		rt_slice_is(path, CONFIG_NODE))
-		r = grant_below(p, who, POLICY_NODE_RIGHTS, rt_slice_str("/"));
+		r = grant_below(p, who, POLICY_NODE_RIGHTS, rt_slice_str("/"))
+			    ?: policy_range_on_path(
+				       p, who, 0, POLICY_NODE_RIGHTS, rt_slice_str("/"));
 	return r;
-}
-
-enum policy_verdict policy_judge(const struct policy *p, const struct policy_subject *who,
-	uint32_t rights, struct rt_slice path)
-{
-	if (p == NULL || who->super)
-		return POLICY_ALLOWED;
-	if (rt_slice_is(path, POLICY_PATH))
-		return POLICY_REFUSED;
-	if (p->mode == POLICY_OFF || policy_find_grant(p, who, rights, path) != NULL)
-		return POLICY_ALLOWED;
-	return p->mode == POLICY_ENFORCE ? POLICY_REFUSED : POLICY_WOULD_REFUSE;
-}
-
-bool policy_reaches(const struct policy *p, struct rt_vec identities, struct rt_slice path)
-{
-	struct policy_subject who;
-	if (p == NULL)
-		return false;
-	policy_subject_of(p, identities, &who);
-	return policy_find_grant(p, &who, POLICY_LOOKUP, path) != NULL;
-}
-
-bool policy_may_decrypt(const struct policy *p, struct rt_vec identities, struct rt_slice path)
-{
-	struct policy_subject who = { .super = policy_is_super(identities) };
-	if (p == NULL || who.super)
-		return who.super;
-	struct rt_reader r = rt_reader_of_vec(identities);
-	for (struct disk_identity id; next_identity(&r, &id);)
-		if (!rt_slice_is(id.scheme, "ip"))
-			add_roles_of_name(p, &id, &who);
-	for (uint32_t i = 0; i < p->grant_count; i++) {
-		const struct policy_rule *grant = &p->rules[i];
-		if (gives(grant, &who, WIRE_PERM_READ) && policy_covers(grant->target, path) &&
-			(rt_slice_is(grant->role, "decrypt") ||
-				begins_with(grant->role, rt_slice_str("decrypt."))))
-			return true;
-	}
-	return false;
-}
-
-enum policy_verdict policy_judge_monitor(const struct policy *p, struct rt_vec identities)
-{
-	struct policy_subject who;
-	if (p == NULL)
-		return POLICY_ALLOWED;
-	policy_subject_of(p, identities, &who);
-	return policy_judge(p, &who, POLICY_MONITOR, rt_slice_str("/"));
 }

@@ -1,7 +1,7 @@
 /* Access by prefix: roles with rights on path prefixes, bound to identities (pando-access(1)).
  *
- * The policy is text, the data of the node POLICY_PATH. This module compiles it and gives verdicts. It knows
- * no tree, so the pando command links it too, and explains a verdict with the code that makes it.
+ * The policy is text, the data of the node POLICY_PATH. These functions compile it and find its grants; access.h makes
+ * verdicts of them.
  *
  * Apply parses the text and judges writes with it. Its grammar, bounds and verdicts may therefore change only
  * with a new apply level. A compiled policy never changes, and any number of threads may read it. */
@@ -13,23 +13,23 @@
 #define POLICY_PATH "/zookeeper/access"
 #define POLICY_LEVEL 4u        /* the first apply level at which that node can be a policy */
 #define POLICY_LIMITS_LEVEL 6u /* and at which a policy can have limits */
+#define POLICY_RANGES_LEVEL 9u /* and grants on ranges of keys */
 /* The scheme of the super user's identity, and of the one entry in the ACL that marks the node as the policy. No
  * other request, at any level, can put it into an ACL. */
 #define POLICY_SUPER "super"
-/* An ACL entry for role:any leaves the decision to the roles. It admits nobody unless they are enforced. */
+/* An ACL entry for role:any leaves the decision to the roles. */
 #define POLICY_ROLE_SCHEME "role"
 #define POLICY_ANY_ROLE "any"
 /* No account has this identity. A binding to it keeps a role that has no other line. */
 #define POLICY_NOBODY "user:token"
-/* Followed by the digest id of an account's password, this is the scheme of a marker: an identity with an empty id,
- * which no release records, or puts into an ACL for `auth`. */
-#define POLICY_OWN_DIGEST "own-digest:"
 /* The scheme under which a client is told, beside its identities, a prefix that it may read. */
 #define POLICY_SUBTREE "subtree"
 
 #define POLICY_BYTES_MAX 262144
 #define POLICY_ROLES_MAX 1024
 #define POLICY_GRANTS_MAX 4096
+/* Every request may be compared with all of these. */
+#define POLICY_RANGES_MAX 256
 #define POLICY_BINDINGS_MAX 4096
 #define POLICY_ADDRESSES_MAX                                                                       \
 	256                /* of the bindings: every request may be compared with all of these */
@@ -58,6 +58,11 @@ enum policy_verdict {
 	POLICY_REFUSED,
 };
 
+/* The keys from one up to another, which is not included. As in etcd, a `to` of one zero byte means no end. */
+struct policy_range {
+	struct rt_slice from, to;
+};
+
 /* A grant or a binding. Its slices live as long as the policy. */
 struct policy_rule {
 	struct rt_slice role;
@@ -65,7 +70,11 @@ struct policy_rule {
 	struct rt_slice line;   /* all of it, without its end */
 	uint32_t rights;        /* 0 for a binding */
 	uint32_t role_number;
+	/* Empty, unless the grant is only on these keys of the keyspace whose root is its target. */
+	struct policy_range keys;
 };
+
+static inline bool policy_is_range(const struct policy_rule *r) { return r->keys.from.len > 0; }
 
 /* What a role can limit. The last two are rates, per second. */
 enum policy_limit { POLICY_SESSIONS, POLICY_WATCHES, POLICY_REQUESTS, POLICY_WRITE_BYTES };
@@ -81,7 +90,6 @@ struct policy_limits {
 
 /* What a policy makes of some identities. It is valid only with that policy. */
 struct policy_subject {
-	bool super;
 	uint64_t roles[POLICY_ROLES_MAX / 64]; /* bits, by role_number */
 };
 
@@ -96,37 +104,8 @@ struct policy;
 struct policy *policy_parse(struct rt_slice text, struct policy_error *ret_error);
 void policy_free(struct policy *p); /* NULL is fine */
 
-/* In the next three, p may be NULL: without a policy everything is allowed. */
+/* p may be NULL, which is like a policy that is off. */
 enum policy_mode policy_mode(const struct policy *p);
-/* Whether the subject has any of `rights` on the path. The empty path is the root. The verdict does not depend on
- * the tree, so it shows nothing of it. Only the super user has rights on POLICY_PATH, in every mode. */
-enum policy_verdict policy_judge(const struct policy *p, const struct policy_subject *who,
-	uint32_t rights, struct rt_slice path);
-/* Whether a caller with these identities may run the commands that show paths or sessions. */
-enum policy_verdict policy_judge_monitor(const struct policy *p, struct rt_vec identities);
-
-/* Whether the server may decrypt the secrets at that path for a caller. Other than the super user, that takes a role
- * named "decrypt" or "decrypt.*" which may read the path, in any mode. Bindings to world and ip do not count.
- * It goes by name, since a new right could not be granted before an upgrade is complete. p may be NULL. */
-bool policy_may_decrypt(const struct policy *p, struct rt_vec identities, struct rt_slice path);
-
-/* identities: encoded disk_identity, as a connection has them. */
-void policy_subject_of(
-	const struct policy *p, struct rt_vec identities, struct policy_subject *ret);
-bool policy_is_super(struct rt_vec identities);
-/* Whether a role gives these identities a right on the path or below it, whatever the mode. p may be NULL. */
-bool policy_reaches(const struct policy *p, struct rt_vec identities, struct rt_slice path);
-
-/* Turns a POLICY_OWN_DIGEST marker into the identity that it matches. False for anything else. */
-static inline bool policy_unmark_digest(struct rt_slice *inout_scheme, struct rt_slice *inout_id)
-{
-	const size_t len = sizeof POLICY_OWN_DIGEST - 1;
-	if (inout_scheme->len <= len || memcmp(inout_scheme->p, POLICY_OWN_DIGEST, len) != 0)
-		return false;
-	*inout_id = rt_slice_of(inout_scheme->p + len, inout_scheme->len - len);
-	*inout_scheme = rt_slice_str("digest");
-	return true;
-}
 
 static inline bool policy_has_role(const struct policy_subject *who, const struct policy_rule *r)
 {
@@ -139,7 +118,7 @@ const struct policy_rule *policy_find_grant(const struct policy *p,
 /* Whether the prefix is the path or one of its ancestors. */
 bool policy_covers(struct rt_slice prefix, struct rt_slice path);
 
-/* All grants by prefix, then all bindings by identity. */
+/* All grants by prefix, then those on ranges, then all bindings by identity. */
 const struct policy_rule *policy_rules(const struct policy *p, uint32_t *ret_count);
 /* The roles that have limits, in the policy_order of their names. p may be NULL. */
 const struct policy_limits *policy_limits(const struct policy *p, uint32_t *ret_count);
@@ -150,15 +129,17 @@ uint32_t policy_level(const struct policy *p);
 /* As memcmp, with a text before those that begin with it. */
 int policy_order(struct rt_slice a, struct rt_slice b);
 
-/* Whether one of the identities is meant by the scheme and id of a binding, or of an ACL entry. */
-bool policy_id_matches(struct rt_slice scheme, struct rt_slice id, struct rt_vec identities);
-
 /* --- words of the text */
 
 /* Each returns NULL, or what is wrong (static). */
 const char *policy_check_role(struct rt_slice name);
 const char *policy_check_prefix(struct rt_slice prefix);
 const char *policy_check_identity(struct rt_slice identity);
+const char *policy_check_range(struct policy_range keys);
+/* Appends a key as one word of printable ASCII, with %XX for other bytes. */
+void policy_show_key(struct rt_buf *out, struct rt_slice key);
+/* Appends what a grant is on: its prefix, or "the keys [FROM, TO) of ROOT". */
+void policy_show_target(struct rt_buf *out, const struct policy_rule *grant);
 /* Splits SCHEME:ID; false without a colon. */
 bool policy_split_identity(
 	struct rt_slice identity, struct rt_slice *ret_scheme, struct rt_slice *ret_id);

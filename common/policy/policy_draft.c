@@ -10,7 +10,7 @@ static int by_role(const void *a, const void *b)
 	if (x->role_number != y->role_number)
 		return x->role_number < y->role_number ? -1 : 1;
 	int order = (x->rights == 0) - (y->rights == 0);
-	return order != 0 ? order : policy_order(x->target, y->target);
+	return order ?: policy_order(x->target, y->target) ?: policy_order(x->keys.from, y->keys.from) ?: policy_order(x->keys.to, y->keys.to);
 }
 
 void policy_draft_replace(struct policy_draft *r, const struct policy *from)
@@ -54,7 +54,8 @@ bool policy_draft_has_role(const struct policy_draft *r, struct rt_slice role)
 bool policy_rule_is_same(const struct policy_rule *x, const struct policy_rule *y)
 {
 	return (x->rights == 0) == (y->rights == 0) && rt_slice_eq(x->role, y->role) &&
-	       rt_slice_eq(x->target, y->target);
+	       rt_slice_eq(x->target, y->target) && rt_slice_eq(x->keys.from, y->keys.from) &&
+	       rt_slice_eq(x->keys.to, y->keys.to);
 }
 
 void policy_draft_add(struct policy_draft *r, const struct policy_rule *rule)
@@ -98,9 +99,17 @@ void policy_draft_print(const struct policy_draft *r, struct rt_buf *text)
 	for (const struct policy_rule *rule = r->rules; rule < r->rules + r->count; rule++) {
 		char rights[POLICY_RIGHTS + 1];
 		policy_show_rights(rule->rights, rights);
-		rt_buf_str(text, rule->rights != 0 ? "grant " : "bind ");
+		rt_buf_str(text, policy_is_range(rule) ? "range "
+				 : rule->rights != 0   ? "grant "
+						       : "bind ");
 		rt_buf_slice(text, rule->role);
 		rt_buf_fmt(text, rule->rights != 0 ? " %s " : "%s ", rights);
+		if (policy_is_range(rule)) {
+			policy_show_key(text, rule->keys.from);
+			rt_buf_char(text, ' ');
+			policy_show_key(text, rule->keys.to);
+			rt_buf_char(text, ' ');
+		}
 		rt_buf_slice(text, rule->target);
 		rt_buf_char(text, '\n');
 	}

@@ -20,8 +20,11 @@ struct policy_address {
 struct policy {
 	enum policy_mode mode;
 	uint8_t *text;
-	struct policy_rule *rules; /* grants, then bindings; each part in policy_order of targets */
-	uint32_t grant_count;
+	/* The decoded keys of the ranges; NULL for none. */
+	uint8_t *keys;
+	/* Grants on prefixes, those on ranges, then bindings; each part in policy_order of first keys and targets. */
+	struct policy_rule *rules;
+	uint32_t grant_count, range_count;
 	uint32_t rule_count;
 	uint32_t longest_prefix;
 	struct policy_address *addresses; /* the bindings of the scheme ip, once more */
@@ -30,6 +33,30 @@ struct policy {
 	uint32_t limited_count;
 	bool binds_account;
 };
+
+/* Whether the rule gives one of the subject's roles any of the rights. */
+static inline bool policy_gives(
+	const struct policy_rule *r, const struct policy_subject *who, uint32_t rights)
+{
+	return (r->rights & rights) != 0 && policy_has_role(who, r);
+}
+
+/* Adds the roles that are bound to an identity. */
+void policy_add_roles(const struct policy *p, struct rt_slice scheme, struct rt_slice id,
+	struct policy_subject *who);
+
+/* The next three return a grant that gives the subject any of the rights, or NULL. */
+/* On the path or one of its ancestors. */
+const struct policy_rule *policy_grant_above(const struct policy *p,
+	const struct policy_subject *who, uint32_t rights, struct rt_slice path);
+/* On the last of the keys, if grants leave no gap among them. */
+const struct policy_rule *policy_cover_range(const struct policy *p,
+	const struct policy_subject *who, uint32_t rights, struct rt_slice root,
+	struct policy_range keys);
+/* Through ranges, on all keys of the path; or with any of rights_within, on some key at or below it. */
+const struct policy_rule *policy_range_on_path(const struct policy *p,
+	const struct policy_subject *who, uint32_t rights, uint32_t rights_within,
+	struct rt_slice path);
 
 /* Takes the text up to the separator, and the separator, from *rest. */
 struct rt_slice policy_take_until(struct rt_slice *rest, char separator);

@@ -30,12 +30,14 @@ const struct policy_limits *policy_limits(const struct policy *p, uint32_t *ret_
 
 bool policy_limits_apply(const struct policy_limits *l, const struct policy_subject *who)
 {
-	return !who->super && l->role_number != POLICY_NO_ROLE &&
+	return l->role_number != POLICY_NO_ROLE &&
 	       (who->roles[l->role_number / 64] >> l->role_number % 64 & 1) != 0;
 }
 
 uint32_t policy_level(const struct policy *p)
 {
+	if (p->range_count > 0)
+		return POLICY_RANGES_LEVEL;
 	if (p->binds_account)
 		return ACCOUNTS_LEVEL;
 	return p->limited_count > 0 ? POLICY_LIMITS_LEVEL : POLICY_LEVEL;

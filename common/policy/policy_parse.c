@@ -2,11 +2,13 @@
  *
  *     mode off|dry-run|enforce
  *     grant ROLE RIGHTS PREFIX
+ *     range ROLE RIGHTS FROM TO ROOT
  *     bind ROLE SCHEME:ID
  *     limit ROLE WHAT NUMBER
  *
  * The last field is the rest of its line, since paths and certificate subjects may contain spaces. */
 #include "common/policy/policy_int.h"
+#include "schema/runtime/rt_hex.h"
 #include "schema/runtime/rt_mem.h"
 
 #include <stdlib.h>
@@ -173,6 +175,7 @@ void policy_show_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_
 struct parser {
 	struct policy *policy;
 	struct rt_buf rules; /* of struct policy_rule */
+	uint32_t text_bytes, key_bytes;
 	bool has_mode;
 };
 
@@ -197,11 +200,45 @@ static const char *parse_grant(struct parser *q, struct policy_rule *r)
 	return policy_check_prefix(r->target);
 }
 
+/* Reverses policy_show_key. No key is longer than its word, so the text's size is room enough for all. */
+static bool parse_key(struct parser *q, struct rt_slice word, struct rt_slice *ret)
+{
+	if (q->policy->keys == NULL)
+		q->policy->keys = rt_alloc(q->text_bytes);
+	uint8_t *key = q->policy->keys + q->key_bytes;
+	uint32_t len = 0;
+	for (uint32_t at = 0; at < word.len; at += word.p[at] == '%' ? 3 : 1, len++) {
+		key[len] = word.p[at];
+		if (word.p[at] == '%' &&
+			(word.len - at < 3 || !rt_hex_decode(word.p + at + 1, 1, key + len)))
+			return false;
+	}
+	q->key_bytes += len;
+	*ret = rt_slice_of(key, len);
+	return true;
+}
+
+static const char *parse_range(struct parser *q, struct policy_rule *r)
+{
+	r->rights = policy_parse_rights(policy_take_until(&r->target, ' '));
+	if (r->rights == 0 || (r->rights & POLICY_MONITOR) != 0)
+		return "rights on a range are letters of rwcda";
+	if (!parse_key(q, policy_take_until(&r->target, ' '), &r->keys.from) ||
+		!parse_key(q, policy_take_until(&r->target, ' '), &r->keys.to))
+		return "in a key, % is followed by two hexadecimal digits";
+	if (r->target.len <= 1)
+		return "expected range ROLE RIGHTS FROM TO ROOT, with a keyspace's root such as /etcd";
+	if (++q->policy->range_count > POLICY_RANGES_MAX)
+		return "a policy has at most " NUMBER(
+			POLICY_RANGES_MAX) " ranges; use prefixes that end in a slash";
+	return policy_check_range(r->keys) ?: policy_check_prefix(r->target);
+}
+
 static const char *parse_binding(struct parser *q, const struct policy_rule *r)
 {
 	struct policy *p = q->policy;
 	struct ip_range range;
-	if (p->rule_count - p->grant_count == POLICY_BINDINGS_MAX)
+	if (p->rule_count - p->grant_count - p->range_count == POLICY_BINDINGS_MAX)
 		return "a policy has at most " NUMBER(POLICY_BINDINGS_MAX) " bindings";
 	if (binds_address(r, &range) && ++p->address_count > POLICY_ADDRESSES_MAX)
 		return "a policy has at most " NUMBER(
@@ -226,8 +263,9 @@ static const char *parse_line(struct parser *q, struct rt_slice line)
 		return q->has_mode ? NULL : "the mode is off, dry-run or enforce";
 	}
 	bool grant = rt_slice_is(verb, "grant"), limit = rt_slice_is(verb, "limit");
-	if (!grant && !limit && !rt_slice_is(verb, "bind"))
-		return "a line begins with mode, grant, bind, limit or #";
+	bool range = rt_slice_is(verb, "range");
+	if (!grant && !range && !limit && !rt_slice_is(verb, "bind"))
+		return "a line begins with mode, grant, bind, limit, range or #";
 	r.role = policy_take_until(&r.target, ' ');
 	const char *wrong = policy_check_role(r.role);
 	if (limit) {
@@ -235,7 +273,9 @@ static const char *parse_line(struct parser *q, struct rt_slice line)
 		return wrong != NULL ? wrong : policy_add_limit(q->policy, r.role, what, r.target);
 	}
 	if (wrong == NULL)
-		wrong = grant ? parse_grant(q, &r) : parse_binding(q, &r);
+		wrong = grant   ? parse_grant(q, &r)
+			: range ? parse_range(q, &r)
+				: parse_binding(q, &r);
 	rt_buf_put(&q->rules, &r, sizeof r);
 	q->policy->rule_count++;
 	return wrong;
@@ -258,6 +298,8 @@ static int by_target(const void *a, const void *b)
 {
 	const struct policy_rule *x = a, *y = b;
 	int order = (x->rights == 0) - (y->rights == 0);
+	if (order == 0)
+		order = policy_order(x->keys.from, y->keys.from);
 	if (order == 0)
 		order = policy_order(x->target, y->target);
 	return order != 0 ? order : policy_order(x->line, y->line);
@@ -293,7 +335,7 @@ static struct policy_error compile(struct policy *p, struct rt_slice text)
 	p->text = rt_alloc(text.len + (size_t)1);
 	if (text.len > 0)
 		memcpy(p->text, text.p, text.len);
-	struct parser q = { .policy = p };
+	struct parser q = { .policy = p, .text_bytes = text.len };
 	struct policy_error error = { 0 };
 	rt_buf_init(&q.rules, SIZE_MAX);
 	for (struct rt_slice rest = { p->text, text.len }; rest.len > 0 && error.what == NULL;) {
@@ -324,6 +366,7 @@ void policy_free(struct policy *p)
 	if (p == NULL)
 		return;
 	rt_free(p->text);
+	rt_free(p->keys);
 	rt_free(p->rules);
 	rt_free(p->addresses);
 	rt_free(p->limited);

@@ -262,7 +262,7 @@ static bool has_monitor_right(
 	struct rt_buf encoded;
 	struct rt_vec identities = identities_of(caller, &encoded);
 	const struct state *tree = m->source.lock_tree(m->source.arg);
-	enum policy_verdict verdict = policy_judge_monitor(state_policy(tree), identities);
+	enum policy_verdict verdict = access_to_monitor(state_policy(tree), identities);
 	m->source.unlock_tree(m->source.arg);
 	rt_buf_done(&encoded);
 	if (verdict == POLICY_ALLOWED)

@@ -214,9 +214,6 @@ struct result {
 	};
 };
 
-/* In an entry of the log, an HTTP request has this as its first identity. It has no id and grants nothing. */
-#define FEED_HTTP_SCHEME "http"
-
 /* The counters that a request has raised; 0 for one that stayed. A request raises those of one node at most. */
 struct feed_raise {
 	struct rt_slice path; /* null if there are none */

@@ -6,6 +6,7 @@
 #include "daemon/admin/admin.h"
 #include "daemon/admin/admin_health.h"
 #include "daemon/base/contact.h"
+#include "daemon/net/auth/auth.h"
 #include "daemon/run/run_etcd.h"
 #include "daemon/run/run_members.h"
 #include "schema/runtime/rt_mem.h"
@@ -113,10 +114,13 @@ static bool is_closed(const struct run_conf *conf, const struct state *tree)
 	struct rt_slice path = rt_slice_str(conf->http.etcd.port.root);
 	const struct znode *root = state_find(tree, path);
 	if (run_conf_required_schemes(conf) != NULL ||
-		(policy_mode(policy) == POLICY_ENFORCE && !policy_reaches(policy, stranger, path)))
+		(policy_mode(policy) == POLICY_ENFORCE && !access_reaches(policy, stranger, path)))
 		return true;
+	struct access_caller nobody = caller_of(stranger);
+	caller_assign_roles(&nobody, policy);
+	struct access access = access_begin(&nobody, POLICY_LOOKUP, path);
 	return accounts_text_requires(state_accounts(tree)) && !conf->skip_acl &&
-	       (root != NULL ? !state_permits(tree, root, WIRE_PERM_READ, stranger)
+	       (root != NULL ? !access_decide(&access, WIRE_PERM_READ, state_acl(tree, root))
 			     : conf->http.etcd.port.owner != NULL || state_is_stub(tree));
 }
 
@@ -189,6 +193,26 @@ static bool read_token_key(void *arg, struct accounts_key *ret)
 	return found;
 }
 
+static bool is_super_user(void *arg, const char *name, const char *password)
+{
+	const struct run_conf *conf = ((struct run_etcd *)arg)->run->conf;
+	const struct auth_config config = { .digest_algorithm = run_conf_digest_algorithm(conf),
+		.super_digest = conf->super_digest };
+	if (password == NULL)
+		return auth_names_super_user(&config, rt_slice_str(name));
+	struct auth_identity who = { 0 };
+	struct rt_buf credential;
+	rt_buf_init(&who.id, SIZE_MAX);
+	rt_buf_init(&credential, SIZE_MAX);
+	rt_buf_fmt(&credential, "%s:%s", name, password);
+	(void)auth_check(&config, rt_slice_str("digest"), rt_slice_of(credential.p, credential.len),
+		&who, NULL);
+	explicit_bzero(credential.p, credential.len);
+	rt_buf_done(&credential);
+	rt_buf_done(&who.id);
+	return who.is_super;
+}
+
 struct etcd_options run_etcd_options(struct run_etcd *source)
 {
 	const struct run_conf *conf = source->run->conf;
@@ -206,5 +230,6 @@ struct etcd_options run_etcd_options(struct run_etcd *source)
 		.is_closed = read_is_closed,
 		.access = read_access,
 		.token_key = read_token_key,
+		.is_super_user = is_super_user,
 		.metrics = print_metrics };
 }

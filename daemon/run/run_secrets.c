@@ -65,7 +65,7 @@ static bool is_granted(void *arg, struct rt_vec shown, struct rt_slice basic, co
 	rt_buf_init(&encoded, SIZE_MAX);
 	struct rt_vec identities = full_identities(r->conf, shown, basic, &encoded);
 	os_rwlock_read(&r->tree);
-	bool granted = policy_may_decrypt(
+	bool granted = access_may_decrypt(
 		state_policy(node_state(r->data.node)), identities, rt_slice_str(path));
 	os_rwlock_unlock(&r->tree);
 	rt_buf_done(&encoded);

@@ -2,7 +2,9 @@
  * the lookups in the sorted rules must find what a walk over all of them finds. */
 #include "tests/fuzz/fuzz.h"
 
+#include "common/policy/access.h"
 #include "common/policy/policy_warn.h"
+#include "common/text/key_path.h"
 #include "tests/lib/c/make.h"
 
 #define RULES_TRIED 16u
@@ -16,6 +18,8 @@ static void compare_lookups(
 	for (const struct policy_rule *r = rules; r < rules + count; r++) {
 		if ((r->rights & POLICY_NODE_RIGHTS) == 0 || !policy_has_role(who, r))
 			continue;
+		if (policy_is_range(r))
+			return;
 		writes |= (r->rights & WIRE_PERM_WRITE) != 0 && policy_covers(r->target, path);
 		looks |= policy_covers(r->target, path) || policy_covers(path, r->target) ||
 			 rt_slice_is(path, "/zookeeper/config");
@@ -24,24 +28,36 @@ static void compare_lookups(
 	ASSERT(looks == (policy_find_grant(p, who, POLICY_LOOKUP, path) != NULL));
 }
 
+/* A grant covers its range, and the path of its first key. */
+static void try_range(const struct access_caller *who, const struct policy_rule *r)
+{
+	struct rt_buf path;
+	rt_buf_init(&path, SIZE_MAX);
+	key_path((struct key_root){ r->target, true }, r->keys.from, &path);
+	ASSERT(access_begin(who, r->rights, rt_slice_of(path.p, path.len)).grant != NULL);
+	ASSERT(access_begin_range(who, r->rights, r->target, r->target, r->keys).grant != NULL);
+	rt_buf_done(&path);
+}
+
 static void try_binding(const struct policy *p, const struct policy_rule *binding)
 {
 	struct rt_slice scheme, id;
 	struct make_list identities;
-	struct policy_subject who;
 	uint32_t count;
 	const struct policy_rule *rules = policy_rules(p, &count);
 	bool split = policy_split_identity(binding->target, &scheme, &id);
 	ASSERT(split);
 	make_list_init(&identities);
 	make_identity(&identities, scheme, id);
-	policy_subject_of(p, make_vec(&identities), &who);
-	ASSERT(!who.super);
-	ASSERT(policy_has_role(&who, binding) ==
-			policy_id_matches(scheme, id, make_vec(&identities)) ||
-		rt_slice_is(scheme, "ip"));
-	for (uint32_t i = 0; i < count && i < RULES_TRIED && rules[i].rights != 0; i++)
-		compare_lookups(p, &who, rules[i].target);
+	struct access_caller who = caller_of(make_vec(&identities));
+	caller_assign_roles(&who, p);
+	ASSERT(!who.is_super);
+	ASSERT(policy_has_role(&who.roles, binding) || rt_slice_is(scheme, "ip"));
+	for (uint32_t i = 0; i < count && i < RULES_TRIED && rules[i].rights != 0; i++) {
+		compare_lookups(p, &who.roles, rules[i].target);
+		if (policy_is_range(&rules[i]) && policy_has_role(&who.roles, &rules[i]))
+			try_range(&who, &rules[i]);
+	}
 	rt_buf_done(&identities.bytes);
 }
 

@@ -34,6 +34,11 @@ role grant-permission shop --prefix readwrite /shop/
 role grant-permission shop readwrite flag
 role grant-permission shop read flag
 role grant-permission none read flag
+role add wide
+role grant-permission wide --prefix read /app
+role grant-permission wide --from-key write x
+role get wide
+role delete wide
 role get shop
 user grant-role app none
 user grant-role none shop
@@ -101,8 +106,6 @@ def its_bounds(t):
         t.eq(etcdctl(server, "role list"), (0, "ann\nr\nroot\n"), "the roles")
         expect(t, etcdctl(server, "put any 1", ann), 0)
         expect(t, etcdctl(server, "role list", ann), 1, "permission denied")
-        for keys in "--prefix /app", "--prefix /", "a c", "--from-key a":
-            expect(t, etcdctl(server, "role grant-permission r read " + keys), 1, "no role can express")
         for line in "user grant-role ann ann", "role delete ann":
             expect(t, etcdctl(server, line), 1, "outside etcdRoot")
         for line in "user add 'a b:pw'", "role add 'a\nmode off'", "user add token --no-password", "auth disable":

@@ -33,7 +33,7 @@ struct srv_closed_root {
 	const char *path;  /* NULL for none */
 	const char *owner; /* SCHEME:ID, or NULL */
 };
-#define SRV_CLOSED_ROOTS 2u
+#define SRV_CLOSED_ROOTS CALLER_CLOSED_ROOTS
 
 /* How clients log in. All zero: addauth works, and nobody has to use it. Lists are separated by commas and outlive
  * the shard. */
@@ -98,6 +98,7 @@ struct srv_peer {
 	char name[64];
 	bool loopback; /* from this machine */
 	bool secure; /* it came to the port that requires TLS */
+	bool logs_in_by_certificate; /* a caller of etcd's port without a token: see ACCOUNT_CERTIFICATE */
 };
 
 struct srv *srv_new(const struct srv_config *config);

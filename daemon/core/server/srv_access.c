@@ -5,7 +5,6 @@
 #include "daemon/core/server/srv_int.h"
 
 #include "common/policy/policy_warn.h"
-#include "common/text/key_path.h"
 #include "schema/runtime/rt_mem.h"
 
 /* A client that retries must neither flood the log nor crowd out what a dry run has to say of the others. */
@@ -14,11 +13,10 @@
 #define LINES_PER_SECOND 10u
 #define SHOWN_BYTES 256u /* of a path, and of the identities */
 
-/* A connection's roles, until the policy changes or it proves another identity. */
-struct conn_roles {
+/* Valid until the policy changes, or the connection's identities grow or move. */
+struct decoded_caller {
 	uint64_t policy_number;
-	size_t identity_bytes;
-	struct policy_subject subject;
+	struct access_caller caller;
 };
 
 struct access_log {
@@ -174,43 +172,44 @@ void access_result(struct srv *s, const struct srv_conn *c, const struct result 
 
 /* --- verdicts */
 
-const struct policy_subject *access_subject(const struct srv *s, struct srv_conn *c)
+const struct access_caller *conn_caller(const struct srv *s, struct srv_conn *c)
 {
-	ASSERT(s->policy != NULL);
-	if (c->roles == NULL)
-		c->roles = rt_calloc(1, sizeof *c->roles);
-	struct conn_roles *roles = c->roles;
-	if (roles->policy_number != s->policy_number || roles->identity_bytes != c->ids.len) {
-		roles->policy_number = s->policy_number;
-		roles->identity_bytes = c->ids.len;
-		policy_subject_of(s->policy, conn_identities(c), &roles->subject);
+	if (c->decoded == NULL)
+		c->decoded = rt_calloc(1, sizeof *c->decoded);
+	struct access_caller *who = &c->decoded->caller;
+	if (c->decoded->policy_number != s->policy_number || who->identities.p != c->ids.p ||
+		who->identities.bytes != c->ids.len) {
+		c->decoded->policy_number = s->policy_number;
+		*who = caller_of(conn_identities(c));
+		who->hash_seed = s->config.hash_seed;
+		who->number = conn_token(c);
+		caller_assign_roles(who, s->policy);
 	}
-	return &roles->subject;
+	who->any_role_needs_enforce = s->level < ACCESS_EVERY_MODE_LEVEL;
+	return who;
 }
 
-enum policy_verdict access_verdict(
-	const struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
+struct access conn_access(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
 {
-	/* Not left to its ACL, which skipACL would open. */
-	if (s->accounts != NULL && rt_slice_is(path, ACCOUNTS_PATH) && !srv_conn_is_super(c))
-		return POLICY_REFUSED;
-	if (s->policy == NULL)
-		return POLICY_ALLOWED;
-	/* Without that list, a team could not tell its keys and their locks from ordinary nodes. */
-	if ((rights == WIRE_PERM_READ || rights == POLICY_LOOKUP) &&
-		path_is_within(path, rt_slice_str(KEYSPACES_PATH)) &&
-		conn_has_scheme_among(c, ACCOUNT_SCHEME))
-		return policy_judge(
-			s->policy, access_subject(s, c), POLICY_LOOKUP, rt_slice_str("/"));
-	return policy_judge(s->policy, access_subject(s, c), rights, path);
+	struct access request =
+		access_begin_read(conn_caller(s, c), s->accounts != NULL, rights, path);
+	request.work_bytes = &s->turn_bytes;
+	return request;
+}
+
+bool conn_may(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path,
+	struct access_acl acl)
+{
+	struct access request = conn_access(s, c, rights, path);
+	return access_decide(&request, rights, acl);
 }
 
 int32_t access_put_subtrees(
 	struct srv *s, struct srv_conn *c, const struct state *view, struct rt_buf *out)
 {
-	if (access_verdict(s, c, WIRE_PERM_READ, rt_slice_str("/")) != POLICY_REFUSED)
+	if (conn_access(s, c, WIRE_PERM_READ, rt_slice_str("/")).roles != POLICY_REFUSED)
 		return 0;
-	const struct policy_subject *who = access_subject(s, c);
+	const struct policy_subject *who = &conn_caller(s, c)->roles;
 	uint32_t rule_count;
 	const struct policy_rule *rules = policy_rules(s->policy, &rule_count);
 	struct wire_client_info last = { rt_slice_str(POLICY_SUBTREE), rt_slice_str("") };
@@ -219,7 +218,7 @@ int32_t access_put_subtrees(
 		const struct policy_rule *rule = &rules[i];
 		s->turn_bytes += rule->line.len;
 		if ((rule->rights & WIRE_PERM_READ) == 0 || !policy_has_role(who, rule) ||
-			rt_slice_eq(rule->target, last.user) ||
+			policy_is_range(rule) || rt_slice_eq(rule->target, last.user) ||
 			state_find(view, rule->target) == NULL ||
 			policy_find_grant(
 				s->policy, who, WIRE_PERM_READ, path_parent(rule->target)) != NULL)
@@ -233,9 +232,9 @@ int32_t access_put_subtrees(
 	return count;
 }
 
-bool access_check(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
+bool access_report(struct srv *s, struct srv_conn *c, enum policy_verdict verdict, uint32_t rights,
+	struct rt_slice path)
 {
-	enum policy_verdict verdict = access_verdict(s, c, rights, path);
 	if (verdict == POLICY_ALLOWED)
 		return true;
 	struct feed_access what = {
@@ -250,7 +249,7 @@ bool access_check(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_
 bool srv_may_monitor(struct srv *s, const struct state *view, const char *peer,
 	struct rt_vec identities, const char *command)
 {
-	enum policy_verdict verdict = policy_judge_monitor(state_policy(view), identities);
+	enum policy_verdict verdict = access_to_monitor(state_policy(view), identities);
 	if (verdict == POLICY_ALLOWED)
 		return true;
 	struct feed_access what = { .right = POLICY_MONITOR,

@@ -12,7 +12,8 @@
 
 enum login_kind {
 	LOGIN_ACCOUNT,
-	LOGIN_OWN_DIGEST, /* of an account's password */
+	LOGIN_OWN_DIGEST,  /* of an account's password */
+	LOGIN_CERTIFICATE, /* its key is the subject */
 	LOGIN_UNCHECKED,
 	LOGIN_BESIDE_ACCOUNT, /* unchecked too */
 };
@@ -58,16 +59,17 @@ void accounts_conn_done(struct srv_conn *c)
 	}
 }
 
-static bool add_identities(struct srv *s, uint64_t conn, const struct account_entry *account)
+static bool add_identities(struct srv *s, struct srv_conn *c, const struct account_entry *account)
 {
 	struct rt_buf id;
 	rt_buf_init(&id, SIZE_MAX);
 	account_put_id(&id, account);
-	bool fits = srv_auth_add(s, conn, rt_slice_str(ACCOUNT_SCHEME), rt_slice_of(id.p, id.len));
+	bool fits = conn_add_identity(c, rt_slice_str(ACCOUNT_SCHEME), rt_slice_of(id.p, id.len));
 	rt_buf_done(&id);
 	for (const struct account_entry *e = account; fits && e < account->end; e++)
 		if (e->kind == ACCOUNT_MAP)
-			fits = srv_auth_add(s, conn, rt_slice_str("digest"), e->key);
+			fits = conn_add_identity(c, rt_slice_str("digest"), e->key);
+	s->stats.identities_refused += !fits;
 	return fits;
 }
 
@@ -75,12 +77,11 @@ static bool add_identities(struct srv *s, uint64_t conn, const struct account_en
  * ports' callers, who make no such ACLs, do without. So does a connection that has no room for it. */
 static void add_own_digest(const struct srv *s, struct srv_conn *c, struct rt_slice digest_id)
 {
-	if (c->for_caller || c->phase != CONN_AUTH ||
-		accounts_find(s->accounts, ACCOUNT_MAP, digest_id) != NULL)
+	if (c->for_caller || accounts_find(s->accounts, ACCOUNT_MAP, digest_id) != NULL)
 		return;
 	struct rt_buf marker;
 	rt_buf_init(&marker, SIZE_MAX);
-	rt_buf_str(&marker, POLICY_OWN_DIGEST);
+	rt_buf_str(&marker, CALLER_OWN_DIGEST);
 	rt_buf_slice(&marker, digest_id);
 	if (conn_add_identity(c, rt_slice_of(marker.p, marker.len), rt_slice_str("")))
 		remember(c, LOGIN_OWN_DIGEST, digest_id, 0);
@@ -94,13 +95,29 @@ enum srv_login srv_auth_add_account(
 	struct srv_conn *c = conn_by_token(s, conn);
 	if (entry == NULL)
 		return SRV_LOGIN_REVOKED;
-	if ((c != NULL && !has_room_for(c, hash)) || !add_identities(s, conn, entry->account))
+	if (c == NULL || c->phase != CONN_AUTH) /* it has ended since it asked */
+		return SRV_LOGIN_ADDED;
+	if (!has_room_for(c, hash) || !add_identities(s, c, entry->account))
 		return SRV_LOGIN_TOO_MANY;
-	if (c != NULL) {
-		c->auth.has_new_login |= remember(c, LOGIN_ACCOUNT, hash, entry->account->map_hash);
-		add_own_digest(s, c, digest_id);
-	}
+	c->auth.has_new_login |= remember(c, LOGIN_ACCOUNT, hash, entry->account->map_hash);
+	add_own_digest(s, c, digest_id);
 	return SRV_LOGIN_ADDED;
+}
+
+void accounts_log_in_certificate(struct srv *s, struct srv_conn *c)
+{
+	if (!c->peer.logs_in_by_certificate)
+		return;
+	struct rt_reader r = rt_reader_of_vec(conn_identities(c));
+	for (struct disk_identity who; rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0;) {
+		if (!rt_slice_is(who.scheme, "x509"))
+			continue;
+		const struct account_entry *account = accounts_find_subject(s->accounts, who.id);
+		/* An identity that does not fit only leaves the caller with fewer rights. */
+		if (account != NULL && remember(c, LOGIN_CERTIFICATE, who.id, account->map_hash))
+			(void)add_identities(s, c, account);
+		return;
+	}
 }
 
 static bool admits(const struct srv *s, enum login_kind kind, struct rt_slice digest_id)
@@ -131,7 +148,7 @@ bool accounts_would_admit(const struct srv *s, const struct srv_conn *c)
 		(c->auth.logins != NULL && !conn_has_scheme_among(c, ACCOUNT_SCHEME)))
 		return false;
 	return srv_conn_is_super(c) ||
-	       policy_reaches(s->policy, conn_identities(c), rt_slice_str("/"));
+	       access_reaches(s->policy, conn_identities(c), rt_slice_str("/"));
 }
 
 struct rt_vec accounts_plain_identities(const struct srv_conn *c, struct rt_buf *room)
@@ -141,7 +158,7 @@ struct rt_vec accounts_plain_identities(const struct srv_conn *c, struct rt_buf 
 	const uint8_t *from = r.p;
 	for (struct disk_identity who; rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0;
 		from = r.p) {
-		if (policy_unmark_digest(&who.scheme, &who.id))
+		if (caller_is_own_digest(who.scheme))
 			continue;
 		rt_buf_put(room, from, (size_t)(r.p - from));
 		count++;
@@ -247,6 +264,10 @@ static void review(struct srv *s, struct srv_conn *c)
 				accounts_find(s->accounts, ACCOUNT_TOKEN, key);
 			is_revoked |= entry == NULL;
 			has_changed |= entry == NULL || entry->account->map_hash != l->map_hash;
+		} else if (l->kind == LOGIN_CERTIFICATE) {
+			const struct account_entry *account =
+				accounts_find_subject(s->accounts, key);
+			has_changed |= account == NULL || account->map_hash != l->map_hash;
 		} else {
 			has_changed |= !admits(
 				s, l->kind, key); /* its password may be the new account's */
@@ -254,6 +275,8 @@ static void review(struct srv *s, struct srv_conn *c)
 	}
 	if (has_changed && c->phase != CONN_FINISHED)
 		end_login(s, c, is_revoked);
+	else
+		accounts_log_in_certificate(s, c);
 }
 
 void accounts_set(struct srv *s, struct rt_slice text)

@@ -29,7 +29,7 @@ bool conn_has_scheme_among(const struct srv_conn *c, const char *schemes)
 	return false;
 }
 
-bool srv_conn_is_super(const struct srv_conn *c) { return policy_is_super(conn_identities(c)); }
+bool srv_conn_is_super(const struct srv_conn *c) { return caller_of(conn_identities(c)).is_super; }
 
 bool auth_is_missing(const struct srv *s, struct srv_conn *c, int32_t op)
 {

@@ -70,7 +70,7 @@ static void conn_free(struct srv *s, struct srv_conn *c)
 	rt_buf_done(&c->in);
 	rt_buf_done(&c->out);
 	rt_buf_done(&c->ids);
-	rt_free(c->roles);
+	rt_free(c->decoded);
 	accounts_conn_done(c);
 	rt_free(c->writes.ring);
 	s->conns[c->slot] = NULL;
@@ -176,9 +176,9 @@ struct srv_conn *srv_accept(struct srv *s, const struct srv_peer *peer, void *us
 	rt_buf_init(&c->ids, s->config.identity_bytes);
 	conn_add_identity(c, rt_slice_str("ip"), rt_slice_str(c->peer.address));
 	if (s->config.skip_acl)
-		conn_add_identity(c, rt_slice_str("skipacl"), rt_slice_str(""));
+		conn_add_identity(c, rt_slice_str(CALLER_SKIP_ACL), rt_slice_str(""));
 	if (s->config.auth.no_digest)
-		conn_add_identity(c, rt_slice_str("nodigest"), rt_slice_str(""));
+		conn_add_identity(c, rt_slice_str(CALLER_NO_DIGEST), rt_slice_str(""));
 	s->conns[c->slot] = c;
 	s->conn_count++;
 	return c;

@@ -41,6 +41,8 @@ static uint32_t offered_features(const struct srv *s)
 		features |= WIRE_FEATURE_KEYSPACES;
 	if (s->level >= DISK_AMEND_LEVEL)
 		features |= WIRE_FEATURE_AMEND;
+	if (s->level >= POLICY_RANGES_LEVEL)
+		features |= WIRE_FEATURE_ROLE_RANGES;
 	return features;
 }
 

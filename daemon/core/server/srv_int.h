@@ -145,7 +145,7 @@ struct srv_conn {
 
 	struct rt_buf ids; /* encoded disk_identity */
 	int32_t id_count;
-	struct conn_roles *roles; /* see srv_access.c; NULL until a policy has judged it */
+	struct decoded_caller *decoded; /* see conn_caller; NULL until that is needed */
 	uint64_t audited; /* the request, counted as in `received`, whose refusal the audit log has */
 
 	struct listing *listing; /* of its request, when that is a long one; or NULL */
@@ -355,7 +355,7 @@ struct srv {
 	uint64_t key_watch_count;
 
 	uint32_t turn_reads;
-	size_t turn_bytes;
+	uint64_t turn_bytes;
 	struct srv_stats stats;
 	struct latency latency;
 	struct srv_callers callers;
@@ -518,19 +518,23 @@ void limits_work(struct srv *s);
 /* Fills in the last part of the info. */
 void limits_describe(const struct srv_conn *c, struct srv_conn_info *info);
 
-/* srv_access.c. rights: as for policy_judge. */
-enum policy_verdict access_verdict(
-	const struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path);
-/* The connection's roles under the shard's policy, which must exist. */
-const struct policy_subject *access_subject(const struct srv *s, struct srv_conn *c);
-/* Whether to go on. A refusal, also that of a dry run, is counted and logged. */
-bool access_check(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path);
-/* The same, without a call where there are neither roles nor accounts. */
+/* srv_access.c */
+/* The connection with its roles under the shard's policy. Valid until either changes. */
+const struct access_caller *conn_caller(const struct srv *s, struct srv_conn *c);
+/* Begins a request of the connection, whose ACLs are charged to the turn. */
+struct access conn_access(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path);
+/* Counts and logs a refusal by roles, also that of a dry run. Returns whether to go on. */
+bool access_report(struct srv *s, struct srv_conn *c, enum policy_verdict verdict, uint32_t rights,
+	struct rt_slice path);
+/* Both, for a request that no ACL applies to. It makes no call where there are neither roles nor accounts. */
 static inline bool access_allows(
 	struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path)
 {
-	return (s->policy == NULL && s->accounts == NULL) || access_check(s, c, rights, path);
+	return (s->policy == NULL && s->accounts == NULL) ||
+	       access_report(s, c, conn_access(s, c, rights, path).roles, rights, path);
 }
+/* Whether it has any of the rights on the path, under that ACL. Nothing is reported. */
+bool conn_may(struct srv *s, struct srv_conn *c, uint32_t rights, struct rt_slice path, struct access_acl acl);
 void access_load(struct srv *s, const struct state *view);
 void access_change(struct srv *s, const struct change *ch); /* of a node */
 /* Reports what apply has said of a write. c is NULL when the connection is gone. */
@@ -542,6 +546,8 @@ void access_done(struct srv *s);
 /* srv_accounts.c */
 /* Takes their new text, or null, and ends the logins that it does not allow. */
 void accounts_set(struct srv *s, struct rt_slice text);
+/* Gives a caller the account that its certificate names, if it may have one. */
+void accounts_log_in_certificate(struct srv *s, struct srv_conn *c);
 void accounts_conn_done(struct srv_conn *c);
 /* Appends the hashes of the passwords and tokens with which it has logged in to accounts. */
 void accounts_put_logins(const struct srv_conn *c, struct rt_buf *out);
@@ -700,12 +706,6 @@ size_t read_names_bytes(const struct srv *s, const struct state *view, const str
 /* Their count and the names. */
 void read_put_names(
 	struct srv *s, const struct state *view, const struct znode *n, struct rt_writer *w);
-/* Whether the node's ACL gives the connection one of the permissions. The turn is charged for the check. */
-static inline bool read_permitted(struct srv *s, const struct srv_conn *c, const struct state *view,
-	const struct znode *n, uint32_t perms)
-{
-	return state_permits_counted(view, n, perms, conn_identities(c), &s->turn_bytes);
-}
 void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
 	struct rt_reader *body, const struct state *view);
 
@@ -741,7 +741,7 @@ bool watch_change(
 /* True only if the change fires at most so many watches. */
 bool watch_concerns_few(const struct srv *s, const struct srv_happened *h, uint32_t most);
 /* Whether a lasting watch of the packets [first, end) tells the connection of such an event. */
-bool watch_covers(struct srv *s, const struct srv_conn *c, const struct event *e,
+bool watch_covers(struct srv *s, struct srv_conn *c, const struct event *e,
 	uint32_t first, uint32_t end);
 void watch_done(struct srv *s);
 void watch_serve(struct srv *s, struct srv_conn *c, const struct wire_request_header *h,
@@ -759,7 +759,7 @@ void renew_note(struct srv *s, struct srv_conn *c, const struct event *e, bool p
 /* Whether a lasting watch may be told of the change that is being replayed. If not, and `reports`, its
  * client is told once that the watched node has changed, as when the ring has lost changes. */
 bool renew_may_replay(struct srv *s, const struct watch *w, const struct event *e, bool reports);
-bool renew_told(struct srv *s, const struct srv_conn *c, const struct event *e);
+bool renew_told(struct srv *s, struct srv_conn *c, const struct event *e);
 /* It may read more now than while earlier packets were told of the past. */
 void renew_identified(struct srv_conn *c);
 /* The client goes on to other requests, or away. */

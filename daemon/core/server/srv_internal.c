@@ -44,6 +44,7 @@ struct srv_conn *srv_accept_caller(
 	} else if (contact_is_lost(s, c)) {
 		conn_cut(s, c);
 	} else {
+		accounts_log_in_certificate(s, c);
 		srv_audit_certificate(s, c);
 		limits_assign(s, c);
 		contact_matters(s, c);
@@ -230,7 +231,7 @@ void internal_propose(struct srv *s, struct srv_conn *c, int32_t *inout_op, stru
 		*inout_op = WIRE_OP_PANDO_DELEGATED;
 	c->writes.number = ++carrier->writes.number;
 	struct rt_vec own = conn_identities(c);
-	struct disk_identity marker = { rt_slice_str(FEED_HTTP_SCHEME), rt_slice_str("") };
+	struct disk_identity marker = { rt_slice_str(CALLER_HTTP), rt_slice_str("") };
 	size_t bytes = disk_identity_size(&marker) + own.bytes;
 	uint8_t *identities = rt_alloc(bytes);
 	struct rt_writer marked = rt_writer_of(identities, bytes);

@@ -38,24 +38,25 @@ static bool next_part(struct rt_reader *r, struct part *ret)
 	return true;
 }
 
-/* Sets the part's node and error. Both passes come to the same result. */
-static void look_up(struct multi_read *m, struct part *part, bool role_allows)
+/* Sets the part's node and error, and returns what the roles say. Both passes come to the same result. */
+static enum policy_verdict look_up(struct multi_read *m, struct part *part)
 {
-	part->node = read_find(m->view, part->path);
-	part->refused_by_acl = role_allows && part->node != NULL &&
-			       !state_permits_memo(m->view, part->node, op_def(part->op)->right,
-				       conn_identities(m->c), &m->acls);
-	part->err = !role_allows || part->refused_by_acl ? ZK_NO_AUTH
-		    : part->node == NULL                 ? ZK_NO_NODE
-							 : ZK_OK;
+	uint32_t right = op_def(part->op)->right;
+	struct access access = conn_access(m->s, m->c, right, part->path);
+	access.memo = &m->acls;
+	part->node = access.roles != POLICY_REFUSED ? read_find(m->view, part->path) : NULL;
+	part->refused_by_acl = part->node != NULL &&
+			       !access_decide(&access, right, state_acl(m->view, part->node));
+	part->err = access.roles == POLICY_REFUSED || part->refused_by_acl ? ZK_NO_AUTH
+		    : part->node == NULL                                   ? ZK_NO_NODE
+									   : ZK_OK;
+	return access.roles;
 }
 
 /* Adds the part to m->reply_bytes, unless it goes over the limit that is returned. */
 static enum cost_limit measure(struct multi_read *m, struct part *part)
 {
-	enum policy_verdict verdict =
-		access_verdict(m->s, m->c, op_def(part->op)->right, part->path);
-	look_up(m, part, verdict != POLICY_REFUSED);
+	enum policy_verdict verdict = look_up(m, part);
 	/* Each refusal goes to the logs with the client's identities. */
 	if (part->refused_by_acl || verdict != POLICY_ALLOWED)
 		m->acls.checked_bytes += m->c->ids.len;
@@ -79,7 +80,7 @@ static enum cost_limit measure(struct multi_read *m, struct part *part)
 
 static void put_part(struct multi_read *m, struct part *part, struct rt_writer *w)
 {
-	look_up(m, part, access_allows(m->s, m->c, op_def(part->op)->right, part->path));
+	(void)access_report(m->s, m->c, look_up(m, part), op_def(part->op)->right, part->path);
 	if (part->refused_by_acl)
 		conn_audit_denied(m->s, m->c, "acl", part->path, false);
 	int32_t type = part->err == ZK_OK ? part->op : WIRE_OP_ERROR;

@@ -38,15 +38,17 @@ static struct rt_slice child_path(struct page *p, struct rt_slice name)
 /* The Stat alone follows the rules of exists; data and a watch follow those of getData. */
 static bool may_read_child(struct page *p, const struct znode *child)
 {
-	if ((p->srv->policy != NULL || p->srv->accounts != NULL) &&
-		!access_check(
-			p->srv, p->conn, WIRE_PERM_READ, child_path(p, state_node_name(child))))
+	bool needs_path = p->srv->policy != NULL || p->srv->accounts != NULL;
+	struct rt_slice path = needs_path ? child_path(p, state_node_name(child)) : p->request.path;
+	struct access access = conn_access(p->srv, p->conn, WIRE_PERM_READ, path);
+	access.work_bytes = NULL; /* the page has a budget of its own */
+	if (!access_report(p->srv, p->conn, access.roles, WIRE_PERM_READ, path))
 		return false;
 	if ((p->request.flags & DETAIL_FLAGS) == WIRE_PAGE_FLAG_STAT &&
 		!p->srv->config.exists_needs_read)
 		return true;
 	p->work_bytes += state_node_acl(p->view, child).bytes;
-	return state_permits(p->view, child, WIRE_PERM_READ, conn_identities(p->conn));
+	return access_decide(&access, WIRE_PERM_READ, state_acl(p->view, child));
 }
 
 static struct wire_child_detail detail_of(struct page *p, const struct znode *child)
@@ -162,12 +164,13 @@ static int32_t accept_request(
 		r->marks.bytes > WIRE_PAGE_MARKS_BYTES_MAX ||
 		(r->watch && r->flags & WIRE_PAGE_FLAG_WATCH_FIRST))
 		return ZK_BAD_ARGUMENTS;
-	if (!access_allows(p->srv, p->conn, WIRE_PERM_READ, r->path))
+	struct access access = conn_access(p->srv, p->conn, WIRE_PERM_READ, r->path);
+	if (!access_report(p->srv, p->conn, access.roles, WIRE_PERM_READ, r->path))
 		return ZK_NO_AUTH;
 	const struct znode *parent = read_find(p->view, r->path);
 	if (parent == NULL)
 		return ZK_NO_NODE;
-	if (!read_permitted(p->srv, p->conn, p->view, parent, WIRE_PERM_READ))
+	if (!access_decide(&access, WIRE_PERM_READ, state_acl(p->view, parent)))
 		return ZK_NO_AUTH;
 	p->range = (struct rt_name_range){ .by_sequence = r->flags & WIRE_PAGE_FLAG_BY_SEQUENCE,
 		.reverse = r->flags & WIRE_PAGE_FLAG_REVERSE,

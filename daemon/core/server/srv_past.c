@@ -1,16 +1,14 @@
 #include "daemon/core/server/srv_past.h"
 
-bool past_acl_permits(
-	const struct srv *s, const struct srv_conn *c, struct rt_slice acl, uint32_t right)
+struct past_case past_begin(
+	struct srv *s, struct srv_conn *c, const struct state *view, struct rt_slice path)
 {
-	acl = acl.p != NULL ? acl : rt_slice_str("");
-	struct rt_reader r = rt_reader_of(acl.p, acl.len);
-	for (struct wire_acl a; rt_left(&r) > 0 && wire_acl_decode(&r, &a) == 0;)
-		if (((uint32_t)a.perms & right) != 0 && rt_slice_is(a.id.scheme, "world") &&
-			rt_slice_is(a.id.id, "anyone"))
-			return true;
-	return state_list_permits(
-		acl, acl_perms_under(s->policy, right), conn_identities(c), s->config.hash_seed);
+	struct past_case k = { .s = s,
+		.access = conn_access(s, c, WIRE_PERM_READ, path),
+		.view = view,
+		.path = path };
+	k.access.work_bytes = NULL; /* the case counts its own */
+	return k;
 }
 
 bool past_permits_now(struct srv *s, struct srv_conn *c, const struct state *view, uint32_t right,
@@ -18,8 +16,7 @@ bool past_permits_now(struct srv *s, struct srv_conn *c, const struct state *vie
 {
 	const struct znode *n = state_find(view, path);
 	n = n != NULL ? n : state_find_nearest(view, path);
-	return n != NULL && access_verdict(s, c, right, path) != POLICY_REFUSED &&
-	       read_permitted(s, c, view, n, right);
+	return n != NULL && conn_may(s, c, right, path, state_acl(view, n));
 }
 
 void past_see_acl(struct past_case *k, uint32_t len, struct rt_slice acl)
@@ -28,26 +25,28 @@ void past_see_acl(struct past_case *k, uint32_t len, struct rt_slice acl)
 	if (len <= *deepest)
 		return;
 	k->work_bytes += acl.len;
-	if (!past_acl_permits(k->s, k->c, acl, WIRE_PERM_READ))
+	if (!access_decide(&k->access, WIRE_PERM_READ, (struct access_acl){ .entries = acl }))
 		*deepest = len;
 }
 
 void past_see_roles(struct past_case *k, const struct policy *policy)
 {
-	struct policy_subject subject;
-	policy_subject_of(policy, conn_identities(k->c), &subject);
-	if (policy_judge(policy, &subject, WIRE_PERM_READ, k->path) == POLICY_REFUSED)
+	struct access_caller then = *k->access.caller;
+	caller_assign_roles(&then, policy);
+	if (access_begin(&then, WIRE_PERM_READ, k->path).roles == POLICY_REFUSED)
 		k->denied_len = k->path.len;
 }
 
 void past_see_other_roles(struct past_case *k)
 {
-	if (!srv_conn_is_super(k->c))
+	if (!k->access.caller->is_super)
 		k->unknown_len = k->path.len;
 }
 
 void past_see_tree(struct past_case *k, past_level_fn *at_level, void *arg)
 {
+	struct access access = k->access;
+	access.work_bytes = &k->work_bytes;
 	bool exists = true, permits = true;
 	for (struct srv_way level = { 0, k->s->config.hash_seed }; srv_way_down(k->path, &level);) {
 		if (k->work_bytes > LIMIT_HISTORY_ANCESTOR_BYTES) {
@@ -61,8 +60,7 @@ void past_see_tree(struct past_case *k, past_level_fn *at_level, void *arg)
 		exists = n != NULL;
 		if (exists) {
 			state_node_stat(k->view, n, &live);
-			permits = state_permits_counted(
-				k->view, n, WIRE_PERM_READ, conn_identities(k->c), &k->work_bytes);
+			permits = access_decide(&access, WIRE_PERM_READ, state_acl(k->view, n));
 		}
 		if (!permits && level.len > k->denied_len) /* its own, or the nearest ancestor's */
 			k->denied_len = level.len;

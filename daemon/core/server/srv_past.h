@@ -13,19 +13,24 @@
 
 #include "daemon/core/server/srv_int.h"
 
-/* The judgement of one change for one caller. Set the first four fields, and the rest to zero. */
+/* The judgement of one change for one caller. */
 struct past_case {
 	struct srv *s;
-	const struct srv_conn *c;
+	/* Today's request to read the path. */
+	struct access access;
 	const struct state *view;
 	struct rt_slice path;
 
 	/* Lengths of the deepest parts of the path that keep the caller out, and that may. */
 	uint32_t denied_len, unknown_len;
-	size_t work_bytes;
+	uint64_t work_bytes;
 };
 
 enum past_verdict { PAST_SHOWN, PAST_UNKNOWN, PAST_DENIED };
+
+/* A case without any evidence. */
+struct past_case past_begin(
+	struct srv *s, struct srv_conn *c, const struct state *view, struct rt_slice path);
 
 /* For a part of the path, with the Stat of its live znode; czxid is INT64_MAX without one. */
 typedef void past_level_fn(
@@ -42,9 +47,6 @@ void past_see_other_roles(struct past_case *k);
 /* top_len: of the path that the caller asked about. */
 enum past_verdict past_verdict(const struct past_case *k, uint32_t top_len);
 
-/* Whether a run of wire_acl gives the caller a right. With a null one, whether any would. */
-bool past_acl_permits(
-	const struct srv *s, const struct srv_conn *c, struct rt_slice acl, uint32_t right);
 /* Today's roles, and the znode at the path or its nearest ancestor. */
 bool past_permits_now(struct srv *s, struct srv_conn *c, const struct state *view, uint32_t right,
 	struct rt_slice path);

@@ -11,6 +11,7 @@ struct reading {
 	const struct wire_request_header *h;
 	struct rt_reader *body;
 	uint32_t right; /* that the operation needs */
+	struct access *access; /* set by refused_by_roles */
 };
 
 static struct rt_writer answer(const struct reading *q, size_t room)
@@ -47,23 +48,18 @@ static struct wire_stat stat_of(const struct reading *q, const struct znode *n)
 
 static bool permitted(const struct reading *q, const struct znode *n, uint32_t perms)
 {
-	return read_permitted(q->s, q->c, q->view, n, perms);
+	return access_decide(q->access, perms, state_acl(q->view, n));
 }
 
 /* Roles come before any look at the tree, so that a refusal is the same whether the node exists or not. True when that
  * was answered. */
 static bool refused_by_roles(const struct reading *q, uint32_t rights, struct rt_slice path)
 {
-	if (access_allows(q->s, q->c, rights, path))
+	*q->access = conn_access(q->s, q->c, rights, path);
+	if (access_report(q->s, q->c, q->access->roles, rights, path))
 		return false;
 	refuse(q, ZK_NO_AUTH);
 	return true;
-}
-
-/* Whether roles keep a detail of an answer from the client; that is no refusal. */
-static bool hidden_by_roles(const struct reading *q, uint32_t rights, struct rt_slice path)
-{
-	return access_verdict(q->s, q->c, rights, path) == POLICY_REFUSED;
 }
 
 /* ClickHouse reads these outside its chroot to learn whether the server is its own Keeper, and gives up on any
@@ -87,9 +83,11 @@ static const struct znode *readable_node(
 	}
 	bool probe = is_keeper_probe(q, ret);
 	q->c->is_clickhouse |= probe;
-	if (!probe && refused_by_roles(q, q->right, ret->path))
+	if (probe)
+		*q->access = conn_access(q->s, q->c, q->right, ret->path);
+	else if (refused_by_roles(q, q->right, ret->path))
 		return NULL;
-	bool hidden = probe && hidden_by_roles(q, q->right, ret->path);
+	bool hidden = q->access->roles == POLICY_REFUSED;
 	const struct znode *n = hidden ? NULL : read_find(q->view, ret->path);
 	if (n == NULL)
 		refuse(q, ZK_NO_NODE);
@@ -130,8 +128,9 @@ static void read_exists(const struct reading *q)
 	}
 	struct rt_writer w = answer(q, WIRE_STAT_BYTES);
 	/* The Stat of an ancestor would show what others do below it. */
-	struct wire_stat st = hidden_by_roles(q, q->right, r.path) ? (struct wire_stat){ 0 }
-								   : stat_of(q, n);
+	struct access_acl acl = q->s->config.exists_needs_read ? state_acl(q->view, n)
+							       : (struct access_acl){ .world_perms = q->right };
+	struct wire_stat st = conn_may(q->s, q->c, q->right, r.path, acl) ? stat_of(q, n) : (struct wire_stat){ 0 };
 	wire_stat_encode(&w, &st);
 }
 
@@ -270,7 +269,7 @@ static void read_acl(const struct reading *q)
 	rt_buf_init(&copy, SIZE_MAX);
 	rt_buf_init(&effective, SIZE_MAX);
 	a.acl = accounts_effective_acl(q->s->accounts, a.acl, &effective);
-	if (!permitted(q, n, WIRE_PERM_ADMIN) || hidden_by_roles(q, WIRE_PERM_ADMIN, r.path))
+	if (!conn_may(q->s, q->c, WIRE_PERM_ADMIN, r.path, state_acl(q->view, n)))
 		a.acl = read_mask_acl(q->s, a.acl, &copy);
 	struct rt_writer w = answer(q, rt_vec_size(a.acl) + WIRE_STAT_BYTES);
 	wire_get_acl_response_encode(&w, &a);
@@ -395,8 +394,7 @@ static void read_who_am_i(const struct reading *q)
 	struct rt_writer l = rt_writer_of(list, sizeof list);
 	int32_t count = 0;
 	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
-		if (rt_slice_is(who.scheme, "skipacl") || rt_slice_is(who.scheme, "nodigest") ||
-			policy_unmark_digest(&who.scheme, &who.id))
+		if (caller_is_marker(who.scheme))
 			continue;
 		wire_client_info_encode(
 			&l, &(struct wire_client_info){ who.scheme,
@@ -457,5 +455,6 @@ void read_serve(struct srv *s, struct srv_conn *c, const struct wire_request_hea
 	};
 	const struct op_def *def = op_def(h->op);
 	ASSERT(def->route == OP_ROUTE_READ);
-	functions[def->row](&(struct reading){ s, c, view, h, body, def->right });
+	struct access access = { .roles = POLICY_REFUSED };
+	functions[def->row](&(struct reading){ s, c, view, h, body, def->right, &access });
 }

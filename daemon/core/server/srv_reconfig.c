@@ -124,8 +124,8 @@ enum served reconfig_serve(struct srv *s, struct srv_conn *c, const struct wire_
 			c->reconfig.err = ZK_NO_AUTH;
 		} else {
 			/* ZooKeeper reports a missing permission only if nothing else is wrong. */
-			bool denied = !s->config.skip_acl && n != NULL &&
-				      !state_permits(view, n, WIRE_PERM_WRITE, conn_identities(c));
+			bool denied = n != NULL &&
+				      !conn_may(s, c, WIRE_PERM_WRITE, rt_slice_str(CONFIG_NODE), state_acl(view, n));
 			int64_t write_number = numbered ? number.number : 0;
 			audit_request(s, c, &q, denied);
 			ask(s, c, request, denied ? SRV_RECONFIG_DENIED : write_number);

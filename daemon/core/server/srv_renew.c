@@ -155,7 +155,7 @@ void renew_note(struct srv *s, struct srv_conn *c, const struct event *e, bool p
 	*slot = key;
 }
 
-bool renew_told(struct srv *s, const struct srv_conn *c, const struct event *e)
+bool renew_told(struct srv *s, struct srv_conn *c, const struct event *e)
 {
 	const struct renewal *r = c->renew.renewal;
 	if (r->told_count > 0 && *told_slot(r, told_key(s, e)) != 0)
@@ -174,9 +174,9 @@ static void see_ended_acl(void *arg, struct past_case *k, struct srv_way level, 
 		past_see_acl(k, level.len, ended);
 }
 
-static struct past_case judge_replay(struct srv *s, const struct srv_conn *c, struct event e)
+static struct past_case judge_replay(struct srv *s, struct srv_conn *c, struct event e)
 {
-	struct past_case k = { .s = s, .c = c, .view = c->renew.renewal->view, .path = e.path };
+	struct past_case k = past_begin(s, c, c->renew.renewal->view, e.path);
 	past_see_tree(&k, see_ended_acl, &e);
 	if (srv_ring_roles_zxid(s->config.ring) > e.zxid)
 		past_see_other_roles(&k);
@@ -190,13 +190,14 @@ bool renew_may_replay(struct srv *s, const struct watch *w, const struct event *
 	struct renewal *r = c->renew.renewal;
 	if (r->access.event_number != s->event_number) {
 		r->access = (struct replay_access){ .event_number = s->event_number };
-		if (!srv_conn_is_super(c))
+		if (!conn_caller(s, c)->is_super)
 			r->access.judged = judge_replay(s, c, *e);
 	}
 	if (past_verdict(&r->access.judged, w->path->len) == PAST_SHOWN)
 		return true;
-	const struct znode *top = read_find(r->view, rt_slice_of(w->path->path, w->path->len));
-	if (top != NULL && !read_permitted(s, c, r->view, top, WIRE_PERM_READ))
+	struct rt_slice watched = rt_slice_of(w->path->path, w->path->len);
+	const struct znode *top = read_find(r->view, watched);
+	if (top != NULL && !conn_may(s, c, WIRE_PERM_READ, watched, state_acl(r->view, top)))
 		return false;
 	struct event reset = { .type = WIRE_EVENT_DATA_CHANGED,
 		.zxid = -1 - (int64_t)c->renew.packets,
@@ -313,7 +314,7 @@ static void judge(const struct slice *q, enum list list, struct rt_slice path)
 	struct shown now = look(q, list, path);
 	r->missed |= now.missed;
 	bool shown = now.node == NULL || (one_shot && !q->s->config.exists_needs_read) ||
-		     read_permitted(q->s, q->c, q->view, now.node, WIRE_PERM_READ);
+		     conn_may(q->s, q->c, WIRE_PERM_READ, path, state_acl(q->view, now.node));
 	/* Without a role the watch is armed and silent, whether its node exists or not. */
 	shown = access_allows(q->s, q->c, WIRE_PERM_READ, path) && shown;
 	if (one_shot && shown && now.event != 0 && (now.never || !r->exact)) {

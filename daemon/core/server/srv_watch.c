@@ -168,23 +168,21 @@ static bool lasting(const struct watch *w) { return w->kind >= WATCH_PERSISTENT;
 /* Who asks for a watch with a read has shown that it may read, or, with exists, need not; a lasting watch shows names
  * and changes that its client never asked for one by one. With existsNeedsRead, no watch may show what exists
  * would refuse; a one-shot watch then stays armed, as its client believes it is. */
-static bool may_read(const struct srv *s, const struct srv_conn *c, const struct event *e)
+static bool may_read(struct srv *s, const struct watch *w, const struct event *e, bool past)
 {
-	return e->readers.p == NULL ||
-	       state_list_permits(e->readers, acl_perms_under(s->policy, WIRE_PERM_READ),
-		       conn_identities(c), s->config.hash_seed);
-}
-
-/* The same for a change of the batch being fed, which keeps its ACLs alive. One entry can have
- * tens of thousands of changes. */
-static bool may_read_now(struct srv *s, const struct srv_conn *c, const struct event *e)
-{
-	if (e->readers.p == NULL || e->readers.len + c->ids.len <= CHEAP_CHECK_BYTES)
-		return may_read(s, c, e);
+	struct srv_conn *c = w->conn;
+	struct rt_slice readers = lasting(w) || s->config.exists_needs_read ? e->readers : (struct rt_slice){ 0 };
+	if (readers.p == NULL)
+		return access_allows(s, c, WIRE_PERM_READ, e->path);
+	struct access access = conn_access(s, c, WIRE_PERM_READ, e->path);
+	access.work_bytes = NULL;
+	/* The batch being fed keeps its ACLs alive, and one entry can have tens of thousands of changes. */
+	if (!past && readers.len + c->ids.len > CHEAP_CHECK_BYTES)
+		access.memo = &s->watchers_acls;
 	if (s->watchers_acls.count >= REMEMBERED_CHECKS)
 		acl_memo_clear(&s->watchers_acls);
-	return acl_memo_permits(&s->watchers_acls, conn_token(c), e->readers,
-		acl_perms_under(s->policy, WIRE_PERM_READ), conn_identities(c), s->config.hash_seed);
+	(void)access_report(s, c, access.roles, WIRE_PERM_READ, e->path);
+	return access_decide(&access, WIRE_PERM_READ, access_readers(readers));
 }
 
 /* Whether what clients were told has to be sent before more of it is made: it is much, or this one has just come half
@@ -204,9 +202,7 @@ static bool fire(struct srv *s, struct watch *w, const struct event *e, bool pas
 	 * last, so the first of them decides for all. */
 	if (lasting(w) && c->watches.told_event >= s->event_number)
 		return true;
-	bool checks_acl = lasting(w) || s->config.exists_needs_read;
-	if ((checks_acl && !(past ? may_read(s, c, e) : may_read_now(s, c, e))) ||
-		!access_allows(s, c, WIRE_PERM_READ, e->path)) {
+	if (!may_read(s, w, e, past)) {
 		if (lasting(w))
 			c->watches.told_event = s->event_number;
 		return true;
@@ -329,10 +325,10 @@ bool watch_concerns_few(const struct srv *s, const struct srv_happened *h, uint3
 	return count <= most;
 }
 
-bool watch_covers(struct srv *s, const struct srv_conn *c, const struct event *e, uint32_t first,
+bool watch_covers(struct srv *s, struct srv_conn *c, const struct event *e, uint32_t first,
 	uint32_t end)
 {
-	if (!may_read(s, c, e))
+	if (!conn_may(s, c, WIRE_PERM_READ, e->path, access_readers(e->readers)))
 		return false;
 	const struct watch_path *p = path_find(s, e->path, e->path_hash);
 	const struct watch *w = p != NULL ? find_at(s, c, p, WATCH_PERSISTENT) : NULL;

@@ -166,8 +166,7 @@ static bool add_logins_marker(struct srv *s, struct srv_conn *c)
 	rt_buf_init(&hashes, SIZE_MAX);
 	accounts_put_logins(c, &hashes);
 	rt_buf_char(&hashes, 0);
-	bool fits = hashes.len == 1 ||
-		    add_marker(s, c, STATE_LOGINS_MARKER, (const char *)hashes.p);
+	bool fits = hashes.len == 1 || add_marker(s, c, CALLER_LOGINS, (const char *)hashes.p);
 	rt_buf_done(&hashes);
 	return fits;
 }
@@ -177,11 +176,11 @@ static bool add_markers(struct srv *s, struct srv_conn *c, const struct write_re
 {
 	for (size_t i = 0; w->survey.names_quota && i < SRV_CLOSED_ROOTS; i++) {
 		const char *root = s->config.closed_roots[i].path;
-		if (root != NULL && !add_marker(s, c, KEYSPACE_ROOT_MARKER, root))
+		if (root != NULL && !add_marker(s, c, CALLER_CLOSED_ROOT, root))
 			return false;
 	}
-	return w->new_root == NULL || add_marker(s, c, KEYSPACE_OWNER_MARKER,
-					      w->new_root->owner != NULL ? w->new_root->owner : "");
+	return w->new_root == NULL ||
+	       add_marker(s, c, CALLER_OWNER, w->new_root->owner != NULL ? w->new_root->owner : "");
 }
 
 static void propose(struct srv *s, struct srv_conn *c, const struct write_request *w,

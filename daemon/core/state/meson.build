@@ -7,7 +7,7 @@ state_sources = files(
   'state_logins.c', 'state_session.c', 'state_stub.c',
   'state_tree.c', 'state_ttl.c',
   'state_compare.c', 'state_txn.c', 'state_view.c', 'state_write.c',
-  'op_table.c', 'state_acl_memo.c', 'state_cost.c', 'state_delegated.c', 'state_provenance.c',
+  'op_table.c', 'state_cost.c', 'state_delegated.c', 'state_provenance.c',
   'keys/key_block.c', 'keys/key_index.c', 'keys/keyspace_call.c', 'keys/keyspace_deadline.c',
   'keys/keyspace_duplicates.c', 'keys/keyspace_lease.c', 'keys/keyspace_list.c', 'keys/keyspace_load.c',
   'keys/keyspace_put.c', 'keys/keyspace_range.c', 'keys/keyspace_request.c', 'keys/keyspace_span.c',

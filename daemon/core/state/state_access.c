@@ -6,7 +6,7 @@
  *
  * P1  state.policy is the compiled data of POLICY_PATH if that node has the marking ACL, and NULL otherwise;
  *     likewise state.accounts */
-#include "daemon/core/state/state_int.h"
+#include "daemon/core/state/state_txn.h"
 
 /* One encoded entry: all permissions, for the scheme POLICY_SUPER and the empty id. */
 static const char marking_acl[] = "\0\0\0\x1f"
@@ -72,47 +72,39 @@ bool access_loaded(struct state *s)
 	return s->policy != NULL;
 }
 
-/* To an older member the marker means nothing, but its bytes count towards limits. So it is spoilt, not removed. */
-struct rt_vec access_known_identities(const struct op_context *c, struct rt_vec identities)
+void op_set_caller(const struct op_context *c, struct rt_vec identities)
 {
-	if (c->level >= DISK_OWN_DIGEST_LEVEL)
-		return identities;
-	uint8_t *copy = NULL;
-	struct rt_reader r = rt_reader_of_vec(identities);
-	for (struct disk_identity who; rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0;) {
-		const uint8_t *scheme = who.scheme.p;
-		if (!policy_unmark_digest(&who.scheme, &who.id))
-			continue;
-		if (copy == NULL)
-			copy = memcpy(feed_alloc(c->fb, identities.bytes), identities.p,
-				identities.bytes);
-		copy[scheme - identities.p] = '-';
-	}
-	return copy != NULL ? (struct rt_vec){ copy, identities.bytes, identities.count }
-			    : identities;
+	*c->caller = caller_of(identities);
+	c->caller->ignores_own_digest = c->level < DISK_OWN_DIGEST_LEVEL;
+	c->caller->any_role_needs_enforce = c->level < ACCESS_EVERY_MODE_LEVEL;
+	c->caller->hash_seed = c->s->hash_seed;
+	caller_assign_roles(c->caller, c->s->policy);
 }
 
 /* For the shard that has the client, which counts and logs it. Of a multi, the first. */
-static void note_refusal(const struct op_context *c, enum policy_verdict verdict, uint32_t right,
+void op_note_roles(const struct op_context *c, enum policy_verdict verdict, uint32_t rights,
 	struct rt_slice path)
 {
-	ASSERT(verdict != POLICY_ALLOWED);
 	struct feed_access *note = c->access_note;
-	if (note->right != 0 && verdict != POLICY_REFUSED)
+	if (verdict == POLICY_ALLOWED || (note->right != 0 && verdict != POLICY_REFUSED))
 		return;
-	*note = (struct feed_access){
-		.right = right, .refused = verdict == POLICY_REFUSED, .path = feed_copy(c->fb, path)
-	};
+	*note = (struct feed_access){ .right = rights,
+		.refused = verdict == POLICY_REFUSED,
+		.path = feed_copy(c->fb, path) };
 }
 
-bool access_permits(const struct op_context *c, uint32_t rights, struct rt_slice path)
+struct access op_metered(const struct op_context *c, struct access request)
 {
-	enum policy_verdict verdict = c->subject != NULL
-					      ? policy_judge(c->s->policy, c->subject, rights, path)
-					      : POLICY_ALLOWED;
-	if (verdict != POLICY_ALLOWED)
-		note_refusal(c, verdict, rights, path);
-	return verdict != POLICY_REFUSED;
+	request.memo = c->budget != NULL ? &c->budget->acls : NULL;
+	request.work_bytes = &c->fb->expanded_bytes;
+	return request;
+}
+
+struct access op_access(const struct op_context *c, uint32_t rights, struct rt_slice path)
+{
+	struct access request = op_metered(c, access_begin(c->caller, rights, path));
+	op_note_roles(c, request.roles, rights, path);
+	return request;
 }
 
 static int create_marked(const struct op_context *c, struct write *w)
@@ -128,7 +120,7 @@ static int create_marked(const struct op_context *c, struct write *w)
 /* The super user's write to the policy's node, or below it. A multi could not take a new policy back. */
 static int write_policy(const struct op_context *c, struct write *w)
 {
-	ASSERT(policy_is_super(c->identities));
+	ASSERT(c->caller->is_super);
 	struct policy *next = NULL;
 	bool creates = op_creates(w->op);
 	bool replaces = creates || w->op == WIRE_OP_SET_DATA;
@@ -150,6 +142,7 @@ static int write_policy(const struct op_context *c, struct write *w)
 	}
 	policy_free(c->s->policy);
 	c->s->policy = next; /* P1 */
+	caller_assign_roles(c->caller, next);
 	const struct znode *n = state_find(c->s, rt_slice_str(POLICY_PATH));
 	ASSERT((n != NULL && access_is_marked(c->s, n)) == (next != NULL));
 	c->access_note->changed = true;
@@ -164,8 +157,11 @@ static int write_accounts(const struct op_context *c, struct write *w)
 		!rt_slice_is(w->q.path, ACCOUNTS_PATH))
 		return ZK_BAD_ARGUMENTS;
 	struct accounts *next = accounts_parse(creates ? w->q.create.data : w->q.set.data, NULL);
-	if (next == NULL)
+	if (next == NULL ||
+		(accounts_level(next) > ACCOUNTS_LEVEL && accounts_level(next) > c->level)) {
+		accounts_free(next);
 		return ZK_BAD_ARGUMENTS;
+	}
 	int err = creates ? create_marked(c, w) : op_set(c, w);
 	if (err == ZK_OK)
 		logins_set_accounts(c, next); /* P1 */
@@ -191,45 +187,54 @@ static bool concerns_policy(const struct op_context *c, const struct write *w, s
 }
 
 /* Codes zk: OK when the write may go on to its other checks. */
-static int judge_write(const struct op_context *c, const struct write *w, struct rt_slice path)
+static int judge_write(const struct op_context *c, const struct write *w, struct access *request)
 {
-	const struct policy *p = c->s->policy;
-	ASSERT(p != NULL); /* a subject is valid only with its policy */
+	struct rt_slice path = w->q.path;
+	if (c->covering != NULL) {
+		*request = *c->covering;
+		return ZK_OK;
+	}
 	bool creates = op_creates(w->op);
 	bool sequential = creates && (w->q.create.flags & WIRE_CREATE_MODE_PERSISTENT_SEQUENTIAL);
 	int64_t slash = sequential ? path_last_slash(path) : -1;
 	/* /app with a number behind it is a sibling of /app, so only the parent says where the node will be. */
 	if (slash >= 0)
 		path.len = slash > 0 ? (uint32_t)slash : 1;
-	enum policy_verdict verdict = policy_judge(p, c->subject, op_def(w->op)->right, path);
-	if (verdict == POLICY_ALLOWED)
+	*request = op_metered(c, access_begin(c->caller, op_def(w->op)->right, path));
+	enum policy_verdict verdict = request->roles;
+	if (c->caller->policy == NULL || request->matches_any_role)
 		return ZK_OK;
 	/* Clients make sure of a path by creating each of its nodes, and expect this of those that are there. */
-	if (creates && !sequential &&
-		policy_judge(p, c->subject, POLICY_LOOKUP, path) == POLICY_ALLOWED &&
-		tree_find(c->s, path) != 0)
-		return verdict == POLICY_REFUSED ? ZK_NODE_EXISTS : ZK_OK;
-	note_refusal(c, verdict, op_def(w->op)->right, path);
+	if (creates && !sequential) {
+		struct access lookup = op_metered(c, access_begin(c->caller, POLICY_LOOKUP, path));
+		if (lookup.grant != NULL && tree_find(c->s, path) != 0) {
+			*request = lookup;
+			return verdict == POLICY_REFUSED ? ZK_NODE_EXISTS : ZK_OK;
+		}
+	}
+	op_note_roles(c, verdict, op_def(w->op)->right, path);
 	return verdict == POLICY_REFUSED ? ZK_NO_AUTH : ZK_OK;
 }
 
-bool access_answers(const struct op_context *c, struct write *w)
+bool access_answers(const struct op_context *c, struct write *w, struct access *room)
 {
 	struct rt_slice path = w->q.path;
+	w->access = room;
 	if (purges_forbid(c, w) || quota_forbids(c, w)) {
 		w->err = ZK_NO_AUTH;
 		return true;
 	}
 	bool of_accounts = concerns_accounts(c, w);
 	if (!of_accounts && !concerns_policy(c, w, path)) {
-		w->err = c->subject != NULL ? judge_write(c, w, path) : ZK_OK;
+		w->err = judge_write(c, w, room);
 		return w->err != ZK_OK;
 	}
-	if (!policy_is_super(c->identities)) {
-		note_refusal(c, POLICY_REFUSED, op_def(w->op)->right, path);
+	if (!c->caller->is_super) {
+		op_note_roles(c, POLICY_REFUSED, op_def(w->op)->right, path);
 		w->err = ZK_NO_AUTH;
 		return true;
 	}
+	*room = op_access(c, op_def(w->op)->right, path);
 	if (op_def(w->op)->right == OP_RIGHT_READ)
 		return false;
 	w->err = of_accounts ? write_accounts(c, w) : write_policy(c, w);

@@ -231,33 +231,6 @@ static const struct scheme *scheme_find(const struct op_context *c, struct rt_sl
 	return NULL;
 }
 
-static bool is_one_of(const struct wire_id *id, struct rt_vec identities)
-{
-	struct disk_identity who;
-	struct rt_reader r = rt_reader_of_vec(identities);
-	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
-		(void)policy_unmark_digest(&who.scheme, &who.id);
-		if (rt_slice_eq(who.scheme, id->scheme) && rt_slice_eq(who.id, id->id))
-			return true;
-	}
-	return false;
-}
-
-/* Apply cannot depend on a member's configuration, so one that has the scheme turned off says so
- * with a marker among the request's identities, as it does for skipACL. */
-static bool digest_is_disabled(const struct op_context *c)
-{
-	struct wire_id marker = { rt_slice_str("nodigest"), rt_slice_str("") };
-	if (c->level < DISK_SCHEMES_LEVEL)
-		return false;
-	if (c->budget == NULL)
-		return is_one_of(&marker, c->identities);
-	if (!c->budget->digest_is_known)
-		c->budget->digest_is_disabled = is_one_of(&marker, c->identities);
-	c->budget->digest_is_known = true;
-	return c->budget->digest_is_disabled;
-}
-
 static bool entry_valid(const struct op_context *c, const struct wire_acl *a, bool no_digest)
 {
 	const struct scheme *scheme = scheme_find(c, a->id.scheme);
@@ -272,14 +245,6 @@ static bool entry_valid(const struct op_context *c, const struct wire_acl *a, bo
 	/* level 1 knew IPv4 only */
 	return c->level >= 2 || scheme->id_valid != ip_id_valid ||
 	       memchr(a->id.id.p, ':', a->id.id.len) == NULL;
-}
-
-bool acl_is_http(struct rt_vec identities)
-{
-	/* The encoded identity with the scheme FEED_HTTP_SCHEME and an empty id. */
-	static const char marker[] = "\0\0\0\x04" FEED_HTTP_SCHEME "\0\0\0\0";
-	return identities.bytes >= sizeof marker - 1 &&
-	       memcmp(identities.p, marker, sizeof marker - 1) == 0;
 }
 
 /* Permissions that `auth` was replaced for. */
@@ -351,7 +316,7 @@ static bool draft_add_auth(const struct op_context *c, struct list_draft *d, int
 {
 	if (!auth_perms_add(&d->auths, perms))
 		return true; /* hundreds of identities are not looked for once more */
-	struct rt_reader r = rt_reader_of_vec(c->identities);
+	struct rt_reader r = rt_reader_of_vec(c->caller->identities);
 	struct disk_identity who;
 	bool any = false;
 	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0) {
@@ -400,7 +365,7 @@ uint32_t acl_intern_request(const struct op_context *c, struct rt_vec acl)
 		return ACL_OPEN;
 	}
 	bool valid = acl.count > 0 && !too_long(acl.count);
-	bool no_digest = digest_is_disabled(c);
+	bool no_digest = c->level >= DISK_SCHEMES_LEVEL && c->caller->lacks_digest_scheme;
 	d.count = 0;
 	d.auths.count = 0;
 	d.limit = too_long(acl.count) ? COST_ACL_ENTRIES : COST_WITHIN_LIMITS;
@@ -424,101 +389,13 @@ uint32_t acl_intern_request(const struct op_context *c, struct rt_vec acl)
 	return number;
 }
 
-/* Whether an entry lets an address in: the only identity that is not compared as text. */
-static bool list_permits_address(struct rt_slice entries, uint32_t perms, struct rt_slice address)
-{
-	struct ip_range range, at;
-	struct wire_acl a;
-	bool is_address = ip_parse(address, &at);
-	struct rt_reader r = rt_reader_of(entries.p, entries.len);
-	while (rt_left(&r) > 0 && wire_acl_decode(&r, &a) == 0) {
-		if (((uint32_t)a.perms & perms) == 0 || !rt_slice_is(a.id.scheme, "ip"))
-			continue;
-		if (is_address && ip_parse(a.id.id, &range) ? ip_within(&range, &at)
-							    : rt_slice_eq(a.id.id, address))
-			return true;
-	}
-	return false;
-}
-
-/* With the scheme, or an ACL could name every identity under another one. */
-static uint64_t id_hash(struct rt_slice scheme, struct rt_slice id, uint64_t hash_seed)
-{
-	return rt_hash(id.p, id.len, hash_seed + (scheme.len > 0 ? scheme.p[0] : 0u));
-}
-
-uint32_t acl_perms_under(const struct policy *policy, uint32_t perms)
-{
-	return policy_mode(policy) == POLICY_ENFORCE ? perms | ACL_ROLES_ARE_ENFORCED : perms;
-}
-
-/* Both lists may have hundreds of elements, and one request may ask tens of thousands of times. So each is walked once:
- * an entry is compared with the identities only if one of them has the same hash. */
-bool state_list_permits(
-	struct rt_slice entries, uint32_t perms, struct rt_vec identities, uint64_t hash_seed)
-{
-	enum { HASHES = 8192 };
-	uint64_t hashes[HASHES / 64] = { 0 };
-	bool any_role = (perms & ACL_ROLES_ARE_ENFORCED) != 0;
-	perms &= ~ACL_ROLES_ARE_ENFORCED;
-	bool any_sasl =
-		false; /* in ZooKeeper, the SASL user named super matches every sasl entry */
-	struct rt_reader ids = rt_reader_of_vec(identities);
-	struct disk_identity who;
-	while (rt_left(&ids) > 0 && disk_identity_decode(&ids, &who) == 0) {
-		if (rt_slice_is(who.scheme, "super") || rt_slice_is(who.scheme, "skipacl"))
-			return true;
-		if (rt_slice_is(who.scheme, "ip")) {
-			if (list_permits_address(entries, perms, who.id))
-				return true;
-			continue;
-		}
-		(void)policy_unmark_digest(&who.scheme, &who.id);
-		any_sasl |= rt_slice_is(who.scheme, "sasl") && rt_slice_is(who.id, "super");
-		uint64_t h = id_hash(who.scheme, who.id, hash_seed) % HASHES;
-		hashes[h / 64] |= UINT64_C(1) << h % 64;
-	}
-	struct rt_reader r = rt_reader_of(entries.p, entries.len);
-	struct wire_acl a;
-	while (rt_left(&r) > 0 && wire_acl_decode(&r, &a) == 0) {
-		if (((uint32_t)a.perms & perms) == 0 || rt_slice_is(a.id.scheme, "ip"))
-			continue;
-		if (any_role && rt_slice_is(a.id.scheme, POLICY_ROLE_SCHEME))
-			return true;
-		if (any_sasl && rt_slice_is(a.id.scheme, "sasl"))
-			return true;
-		uint64_t h = id_hash(a.id.scheme, a.id.id, hash_seed) % HASHES;
-		if ((hashes[h / 64] >> h % 64 & 1) != 0 && is_one_of(&a.id, identities))
-			return true;
-	}
-	return false;
-}
-
-bool state_permits_counted(const struct state *s, const struct znode *n, uint32_t perms,
-	struct rt_vec identities, size_t *inout_work)
-{
-	const struct acl_list *l = list_of(&s->acls, n->acl);
-	if ((l->world_perms & perms) != 0)
-		return true;
-	*inout_work += (size_t)l->entries.bytes + identities.bytes;
-	return state_list_permits(
-		rt_blob_slice(l->bytes), acl_perms_under(s->policy, perms), identities, s->hash_seed);
-}
-
-bool acl_number_permits(const struct state *s, uint32_t number, uint32_t perms,
-	struct rt_vec identities, struct acl_memo *m)
+struct access_acl acl_at(const struct state *s, uint32_t number)
 {
 	const struct acl_list *l = list_of(&s->acls, number);
-	return (l->world_perms & perms) != 0 ||
-	       acl_memo_permits(m, 0, rt_blob_slice(l->bytes), acl_perms_under(s->policy, perms),
-		       identities, s->hash_seed);
+	return (struct access_acl){ rt_blob_slice(l->bytes), l->world_perms };
 }
 
-bool state_permits_memo(const struct state *s, const struct znode *n, uint32_t perms,
-	struct rt_vec identities, struct acl_memo *m)
-{
-	return acl_number_permits(s, n->acl, perms, identities, m);
-}
+struct access_acl state_acl(const struct state *s, const struct znode *n) { return acl_at(s, n->acl); }
 
 struct rt_blob *acl_readers(const struct acl_table *t, uint32_t number)
 {
@@ -528,35 +405,23 @@ struct rt_blob *acl_readers(const struct acl_table *t, uint32_t number)
 
 bool op_permitted(const struct op_context *c, const struct znode *n, const struct write *w)
 {
-	return acl_permits(c, n, op_def(w->op)->right);
-}
-
-bool acl_permits(const struct op_context *c, const struct znode *n, uint32_t perms)
-{
-	if (c->budget != NULL)
-		return acl_number_permits(c->s, n->acl, perms, c->identities, &c->budget->acls);
-	size_t work = 0;
-	bool permitted = state_permits_counted(c->s, n, perms, c->identities, &work);
-	c->fb->expanded_bytes += work;
-	return permitted;
+	return access_decide(w->access, op_def(w->op)->right, state_acl(c->s, n));
 }
 
 void acl_charge_readers(const struct op_context *c, uint32_t number)
 {
-	if (c->budget != NULL)
-		(void)acl_number_permits(c->s, number, WIRE_PERM_READ, c->identities, &c->budget->acls);
-	else
+	if (c->budget == NULL) {
 		c->fb->expanded_bytes += list_of(&c->s->acls, number)->entries.bytes;
+		return;
+	}
+	/* Like the multi's own reads, so that it pays for an ACL only once. */
+	struct access read = { .caller = c->caller,
+		.matches_any_role = policy_mode(c->s->policy) == POLICY_ENFORCE,
+		.memo = &c->budget->acls };
+	(void)access_decide(&read, WIRE_PERM_READ, acl_at(c->s, number));
 }
 
 struct rt_vec state_node_acl(const struct state *s, const struct znode *n)
 {
 	return list_of(&s->acls, n->acl)->entries;
-}
-
-bool state_permits(
-	const struct state *s, const struct znode *n, uint32_t perms, struct rt_vec identities)
-{
-	size_t work = 0;
-	return state_permits_counted(s, n, perms, identities, &work);
 }

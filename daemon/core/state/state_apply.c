@@ -218,7 +218,7 @@ int op_terminate_session(const struct op_context *c, struct write *w)
 {
 	const struct wire_terminate_request *q = &w->q.terminate;
 	struct session *x = session_find(c->s, q->session_id);
-	if (!policy_is_super(c->identities))
+	if (!c->caller->is_super)
 		return ZK_NO_AUTH;
 	if (x == NULL)
 		return ZK_NO_NODE;
@@ -241,13 +241,8 @@ static void run_operation(
 	const struct op_context *entry, int32_t op, struct rt_slice body, struct result *r)
 {
 	struct op_context context = *entry, *c = &context;
-	struct policy_subject subject;
 	c->access_note = &r->access;
 	c->limit_note = &r->limit;
-	if (policy_mode(c->s->policy) != POLICY_OFF) {
-		policy_subject_of(c->s->policy, c->identities, &subject);
-		c->subject = &subject;
-	}
 	if (op == WIRE_OP_PANDO_DELEGATED && c->level >= DISK_DELEGATION_LEVEL &&
 		c->session->ledger == NULL) {
 		apply_delegated(c, body, r);
@@ -377,7 +372,7 @@ static void apply_request(struct op_context *c, const struct disk_entry_request 
 	}
 	session_set_number(c->s, x, q->number);
 	c->session = x;
-	c->identities = access_known_identities(c, q->identities);
+	op_set_caller(c, q->identities);
 	provenance_request(c);
 	if (number != NULL && q->op != WIRE_OP_CLOSE_SESSION) {
 		ledger_begin(c, x);
@@ -494,7 +489,9 @@ int state_apply(struct state *s, const struct state_entry *e, struct feed_batch 
 		return rc;
 	s->zxid = fb->last_zxid = e->index;
 	fb->last_time_ms = h.time_ms;
+	struct access_caller caller = { 0 };
 	struct op_context c = { .s = s,
+		.caller = &caller,
 		.fb = fb,
 		.zxid = e->index,
 		.time_ms = h.time_ms,

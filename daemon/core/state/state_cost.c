@@ -124,7 +124,7 @@ enum cost_limit state_node_limit(const struct state *s, const struct znode *n, s
 int cost_refuse(const struct op_context *c, enum cost_limit limit)
 {
 	*c->limit_note = (uint8_t)limit;
-	return cost_limit_error(limit, c->session->ledger != NULL || acl_is_http(c->identities));
+	return cost_limit_error(limit, c->session->ledger != NULL || c->caller->is_http);
 }
 
 int cost_before_step(const struct op_context *c, const struct write *w)

@@ -18,12 +18,10 @@ static uint64_t cost_of(const struct ledger *l) { return l->bytes + DISK_KEYED_K
 
 uint32_t keys_share_of(const struct op_context *c)
 {
-	struct rt_reader r = rt_reader_of_vec(c->identities);
-	struct disk_identity who;
-	while (rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0)
-		if (rt_slice_is(who.scheme, "ip"))
-			return (uint32_t)(rt_hash(who.id.p, who.id.len, 0) % DISK_KEYED_SHARES);
-	return 0;
+	struct rt_slice address = c->caller->address;
+	return address.p != NULL
+		       ? (uint32_t)(rt_hash(address.p, address.len, 0) % DISK_KEYED_SHARES)
+		       : 0;
 }
 
 bool keys_enter(struct state *s, struct ledger *l, struct rt_slice kept)

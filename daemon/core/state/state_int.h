@@ -461,15 +461,8 @@ void acl_unref(struct state *s, uint32_t number);
 struct rt_blob *acl_readers(const struct acl_table *t, uint32_t number);
 /* The most that the auth entries of a client's ACL expand to, in bytes. */
 uint64_t acl_auth_bytes(struct rt_vec acl, struct rt_vec identities);
-/* Whether the identities are those of an HTTP request. */
-bool acl_is_http(struct rt_vec identities);
-/* As state_permits_memo, by the ACL's number. */
-bool acl_number_permits(const struct state *s, uint32_t number, uint32_t perms,
-	struct rt_vec identities, struct acl_memo *m);
-/* Whether the node's ACL gives the entry's identities any of those permissions. */
-bool acl_permits(const struct op_context *c, const struct znode *n, uint32_t perms);
-/* An entry's identities as its feature version knows them. The result lives as long as the entry is applied. */
-struct rt_vec access_known_identities(const struct op_context *c, struct rt_vec identities);
+/* The ACL with that number, for access_decide. */
+struct access_acl acl_at(const struct state *s, uint32_t number);
 /* Each watcher of a change checks this ACL, so a multi is charged for it as for a check of its own. */
 void acl_charge_readers(const struct op_context *c, uint32_t number);
 #define ACL_OPEN 1u      /* world:anyone:cdrwa */
@@ -525,12 +518,12 @@ struct op_context {
 	uint8_t level;  /* of the entry */
 	uint16_t flags; /* likewise: bits of enum disk_entry_flag */
 	struct session *session;
-	struct rt_vec identities;
+	struct access_caller *caller;    /* without identities unless the entry is a request */
 	const int64_t *if_mzxid;  /* of a delegated write, see wire_delegation; or NULL */
 	int64_t answered;         /* by a closeSession: see wire_write_number */
 	bool undo;                /* inside a multi: keep what takes it back */
 	struct txn_budget *budget; /* inside a multi; else NULL */
-	const struct policy_subject *subject; /* the client's roles; NULL while they are off */
+	const struct access *covering;        /* stands for the roles of each write; or NULL */
 	struct feed_access *access_note;      /* of the entry's result */
 	uint8_t *limit_note;                  /* likewise */
 	bool marks_policy;                    /* the node to be created gets the marking ACL */
@@ -545,6 +538,7 @@ struct op_context {
 /* One write of a client, and what became of it. */
 struct write {
 	int32_t op; /* enum wire_op: one that has an APPLY in op_table.def */
+	const struct access *access; /* while it runs */
 	union {
 		struct rt_slice path; /* the first field of every request that has a PATH there */
 		struct rt_slice body; /* of a multi */
@@ -578,7 +572,7 @@ struct write {
 	struct rt_slice answer; /* of a read or a multi, encoded */
 };
 
-/* state_acl.c: whether the node's ACL gives the entry's identities the right that w needs. */
+/* state_acl.c: access_decide for a running write, and the node whose ACL applies to it. */
 bool op_permitted(const struct op_context *c, const struct znode *n, const struct write *w);
 
 /* state_write.c: decodes the body of w->op; false when it is no such operation, cannot be decoded, or names no
@@ -611,7 +605,7 @@ void provenance_session(const struct op_context *c, const struct session *x);
 void provenance_handshake(
 	const struct op_context *c, uint32_t server_id, struct rt_reader rest);
 void provenance_expiry(const struct op_context *c, struct rt_reader *rest);
-/* A request of c->session and c->identities is about to run; one of its operations has failed; it has run. */
+/* A request of c->session and c->caller is about to run; one of its operations has failed; it has run. */
 void provenance_request(const struct op_context *c);
 void provenance_failure(const struct op_context *c, int32_t op, struct rt_slice path, int32_t err);
 void provenance_result(const struct op_context *c, int32_t op, const struct result *r);
@@ -626,12 +620,18 @@ void provenance_new_acl(const struct op_context *c, struct change_past *past, ui
 
 /* state_access.c */
 /* Judges a write by the client's roles, and performs one that changes the policy. True when w->err is its
- * answer; false when it is still to be done. */
-bool access_answers(const struct op_context *c, struct write *w);
+ * answer; false when it is still to be done. `room` holds w->access. */
+bool access_answers(const struct op_context *c, struct write *w, struct access *room);
 /* Whether the write would change a quota on keys without the admin right on them. */
 bool quota_forbids(const struct op_context *c, const struct write *w);
-/* Whether the client's roles grant any of the rights on the path, or only a dry run would refuse. Notes a refusal. */
-bool access_permits(const struct op_context *c, uint32_t rights, struct rt_slice path);
+/* Decodes the entry's caller, as its feature version knows it. */
+void op_set_caller(const struct op_context *c, struct rt_vec identities);
+/* The same request, with its ACLs charged to the entry. */
+struct access op_metered(const struct op_context *c, struct access request);
+/* Notes in the result that the roles refuse a request or would, if they do. */
+void op_note_roles(const struct op_context *c, enum policy_verdict verdict, uint32_t rights, struct rt_slice path);
+/* access_begin for the entry's caller, with both of those. */
+struct access op_access(const struct op_context *c, uint32_t rights, struct rt_slice path);
 /* The ACL of the policy's node. */
 struct rt_vec access_marking_acl(void);
 /* The end of loading: compiles the policy, if there is one. False when it is invalid. */

@@ -100,13 +100,7 @@ bool logins_of_handshake(const struct op_context *c, struct session *x, struct r
 
 bool logins_of_caller(const struct op_context *c, struct session *x)
 {
-	const uint32_t len = sizeof STATE_LOGINS_MARKER - 1;
-	struct rt_reader r = rt_reader_of_vec(c->identities);
-	for (struct disk_identity who; rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0;)
-		if (who.scheme.len > len && memcmp(who.scheme.p, STATE_LOGINS_MARKER, len) == 0)
-			return add_logins(
-				c, x, rt_slice_of(who.scheme.p + len, who.scheme.len - len));
-	return true;
+	return c->caller->logins.len == 0 || add_logins(c, x, c->caller->logins);
 }
 
 void logins_apply(struct op_context *c, const struct disk_entry_request *q, struct rt_reader body)
@@ -124,7 +118,7 @@ void logins_apply(struct op_context *c, const struct disk_entry_request *q, stru
 			return;
 	}
 	c->session = x;
-	c->identities = q->identities;
+	op_set_caller(c, q->identities);
 	provenance_request(c);
 	revoke_session(c, x);
 	provenance_result(c, WIRE_OP_PANDO_TERMINATE_SESSION, &(struct result){ 0 });

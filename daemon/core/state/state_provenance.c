@@ -72,16 +72,15 @@ void provenance_request(const struct op_context *c)
 	struct feed_entry *e = c->entry;
 	if (e == NULL)
 		return;
-	e->identities = c->identities;
-	e->identities.p = feed_copy(c->fb, rt_slice_of(c->identities.p, c->identities.bytes)).p;
-	e->http = acl_is_http(e->identities);
+	const struct access_caller *who = c->caller;
+	e->identities = who->identities;
+	e->identities.p = feed_copy(c->fb, rt_slice_of(who->identities.p, who->identities.bytes)).p;
+	e->http = who->is_http;
 	/* The session of an HTTP request is only its carrier. */
 	e->session_id = e->http ? 0 : c->session->id;
-	struct rt_reader r = rt_reader_of_vec(e->identities);
-	struct disk_identity who;
-	while (e->address.p == NULL && rt_left(&r) > 0 && disk_identity_decode(&r, &who) == 0)
-		if (rt_slice_is(who.scheme, "ip"))
-			e->address = who.id;
+	if (e->address.p == NULL && who->address.p != NULL)
+		e->address = rt_slice_of(
+			e->identities.p + (who->address.p - who->identities.p), who->address.len);
 }
 
 void provenance_failure(const struct op_context *c, int32_t op, struct rt_slice path, int32_t err)

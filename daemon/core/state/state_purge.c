@@ -55,6 +55,8 @@ static int store_list(const struct op_context *c, struct rt_slice list, struct b
 	struct rt_slice path = rt_slice_str(PURGES_PATH);
 	struct write create = { .op = WIRE_OP_CREATE2, .q.create = { .path = path, .data = list } };
 	struct write set = { .op = WIRE_OP_SET_DATA, .q.set = { path, list, -1 } };
+	struct access access = op_access(c, WIRE_PERM_WRITE, path);
+	create.access = set.access = &access;
 	bool exists = purges_node(c->s) != NULL;
 	int err = exists ? op_set(c, &set) : op_create(&marking, &create);
 	ASSERT(err != ZK_OK || rt_slice_eq(state_purges(c->s), list));
@@ -67,7 +69,7 @@ int op_purge_history(const struct op_context *c, struct write *w)
 {
 	ASSERT(!c->undo); /* a purge cannot be rolled back */
 	struct rt_slice path = w->q.purge.path;
-	if (!policy_is_super(c->identities))
+	if (!c->caller->is_super)
 		return ZK_NO_AUTH;
 	if (path.len == 0 || path.len > DISK_PURGE_PATH_BYTES || !state_path_valid(path))
 		return ZK_BAD_ARGUMENTS;

@@ -160,11 +160,12 @@ static bool is_keyspace_root(const struct state *s, struct rt_slice path)
 /* Whether a quota there would limit a closed keyspace that has yet to be created. */
 static bool limits_future_keyspace(const struct op_context *c, struct rt_slice target)
 {
-	struct rt_reader r = rt_reader_of_vec(c->identities);
-	for (struct rt_slice root; (root = keyspace_next_marker(&r, KEYSPACE_ROOT_MARKER)).p != NULL;)
-		if ((path_is_within(root, target) || path_is_within(target, root)) &&
+	for (size_t i = 0; i < CALLER_CLOSED_ROOTS; i++) {
+		struct rt_slice root = c->caller->closed_roots[i];
+		if (root.p != NULL && (path_is_within(root, target) || path_is_within(target, root)) &&
 			!is_keyspace_root(c->s, root))
 			return true;
+	}
 	return false;
 }
 
@@ -183,16 +184,16 @@ bool quota_forbids(const struct op_context *c, const struct write *w)
 	if (target.len == 0)
 		return false;
 	/* It has no ACL yet, so only those pass who need none. */
-	if (limits_future_keyspace(c, target) &&
-		!state_list_permits(rt_slice_str(""), WIRE_PERM_ADMIN, c->identities, c->s->hash_seed))
+	if (limits_future_keyspace(c, target) && !caller_passes_any_acl(c->caller))
 		return true;
 	const struct keyspace *ks;
 	for (uint32_t id = 0; (ks = keyspace_at(c->s, id)) != NULL; id++) {
 		struct rt_slice root = keyspace_info(ks).root;
 		struct rt_slice limited = path_is_within(root, target) ? root : target;
-		if (path_is_within(limited, root) &&
-			!(access_permits(c, WIRE_PERM_ADMIN, limited) &&
-				acl_permits(c, state_find_nearest(c->s, limited), WIRE_PERM_ADMIN)))
+		if (!path_is_within(limited, root))
+			continue;
+		struct access access = op_access(c, WIRE_PERM_ADMIN, limited);
+		if (!access_decide(&access, WIRE_PERM_ADMIN, state_acl(c->s, state_find_nearest(c->s, limited))))
 			return true;
 	}
 	return false;

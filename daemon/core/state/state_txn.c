@@ -175,9 +175,11 @@ int txn_create_parents(const struct op_context *c, struct write *w)
 		ASSERT(slash > 0); /* the root is never missing */
 		/* As in a put, a role that covers the key need not cover its directories. */
 		struct op_context above = *c;
+		struct access of_key =
+			op_metered(c, access_begin(c->caller, WIRE_PERM_CREATE, node->path));
 		if (c->level >= DISK_ANY_ROLE_LEVEL && c->key_attributes != NULL &&
 			part_holds_keys(znode_part(state_find_nearest(c->s, node->path))))
-			above.subject = NULL;
+			above.covering = &of_key;
 		int err = create_ancestors(&above, q, rt_slice_of(node->path.p, (size_t)slash));
 		if (err != ZK_OK)
 			return err;

@@ -15,10 +15,7 @@ struct txn_budget {
 	uint64_t auth_bytes;
 	uint64_t old_data_bytes;
 	struct acl_memo acls; /* no node's ACL is freed before the multi's end */
-	/* What the identities say of that scheme, so that they are searched only once. */
-	bool digest_is_known;
-	bool digest_is_disabled;
-	bool is_small; /* see SMALL in keys.def */
+	bool is_small;        /* see SMALL in keys.def */
 };
 
 /* What the request may use of that limit. */

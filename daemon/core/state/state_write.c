@@ -95,11 +95,13 @@ static void run_step(const struct op_context *c, struct write *w, write_fn *run)
 {
 	if (c->if_mzxid != NULL)
 		resolve_if_mzxid(c, w);
-	if (!access_answers(c, w)) {
+	struct access access;
+	if (!access_answers(c, w, &access)) {
 		w->err = cost_before_step(c, w);
 		if (w->err == ZK_OK)
 			w->err = cost_after_step(c, run(c, w));
 	}
+	w->access = NULL;
 	if (w->err != ZK_OK)
 		provenance_failure(c, w->op, w->q.path, w->err);
 }

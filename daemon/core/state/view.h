@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/policy/access.h"
 #include "common/policy/accounts.h"
 #include "common/text/ip.h"
 #include "common/text/path.h"
@@ -87,48 +88,13 @@ bool state_children_open(const struct state *s, const struct znode *parent,
 /* The next child that may be in the range: the caller still applies rt_name_is_selected. NULL at the end. */
 const struct znode *state_children_next(struct state_children *it);
 
-/* Whether somebody with these identities (encoded vector of disk_identity) has any of the permissions
- * `perms` (bits of enum wire_perm) on the node. */
-bool state_permits(
-	const struct state *s, const struct znode *n, uint32_t perms, struct rt_vec identities);
+/* The node's ACL, for access_decide. */
+struct access_acl state_acl(const struct state *s, const struct znode *n);
 
-/* The same by the entries of a list, as a change carries them; what everybody may is not looked at. hash_seed: any that
- * no client knows. */
-bool state_list_permits(
-	struct rt_slice entries, uint32_t perms, struct rt_vec identities, uint64_t hash_seed);
-
-/* Among the permissions that state_list_permits is asked for, this lets entries for role:any count. */
-#define ACL_ROLES_ARE_ENFORCED 128u
-/* The permissions, with that bit if it is true of the policy, which may be NULL. */
-uint32_t acl_perms_under(const struct policy *policy, uint32_t perms);
-
-/* Begins the scheme of a marker in a delegated write. The rest is the hashes of its caller's logins. */
-#define STATE_LOGINS_MARKER "logins:"
 /* The upper half of the nonce of a carrier's session (srv_carrier.c). Apply does not look at it. */
 #define STATE_CARRIER_NONCE UINT64_C(0x6361727200000000)
 /* Whether there is a session other than those of carriers. */
 bool state_has_client_sessions(const struct state *s);
-
-/* As state_permits, and adds the bytes that it had to look at to *inout_work. */
-bool state_permits_counted(const struct state *s, const struct znode *n, uint32_t perms,
-	struct rt_vec identities, size_t *inout_work);
-
-/* Remembered verdicts. It starts as zeros, and knows an ACL by its address: clear it before one
- * that it has seen can be freed. */
-struct acl_memo {
-	struct acl_verdict *slots;
-	uint32_t size;
-	uint32_t count;
-	uint64_t checked_bytes; /* of ACLs and identities, for the verdicts that were not known */
-};
-/* As state_list_permits. who: tells apart the clients that share the memo. */
-bool acl_memo_permits(struct acl_memo *m, uint64_t who, struct rt_slice entries, uint32_t perms,
-	struct rt_vec identities, uint64_t hash_seed);
-/* As state_permits, with a memo of one client's. */
-bool state_permits_memo(const struct state *s, const struct znode *n, uint32_t perms,
-	struct rt_vec identities, struct acl_memo *m);
-/* Frees its memory, and leaves it empty. */
-void acl_memo_clear(struct acl_memo *m);
 
 /* The policy of access by prefix, or NULL when there is none. */
 const struct policy *state_policy(const struct state *s);

@@ -71,6 +71,8 @@ struct etcd_options {
 	void (*access)(void *arg, struct etcd_access *ret);
 	/* Only after etcd_start. As accounts_text_key. */
 	bool (*token_key)(void *arg, struct accounts_key *ret);
+	/* Whether that is the name of the configured super user, and unless it is NULL, its password. */
+	bool (*is_super_user)(void *arg, const char *name, const char *password);
 	/* Appends the metrics that have etcd's names, in Prometheus's format. */
 	void (*metrics)(void *arg, struct rt_buf *out);
 };

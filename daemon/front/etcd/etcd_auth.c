@@ -132,7 +132,8 @@ static void attempt(struct rpc *call)
 	options->access(options->arg, &old);
 	struct auth_edit e = { .arena = &arena,
 		.root = rt_slice_str(options->root),
-		.serves_others = old.serves_others,
+		.options = options,
+		.ensemble = &old,
 		.hasher = state->hasher,
 		.header = rpc_header(call, &arena, call->etcd->revision) };
 	bool parses =
@@ -196,7 +197,7 @@ static void on_identified(struct port_request *request, struct port_reply *reply
 	if (!rpc_expect_ok(call, reply))
 		return;
 	PORT_DECODE(&reply->body, wire_who_am_i_response, &who);
-	if (!policy_is_super(who.client_info)) { /* which are encoded as identities are */
+	if (!caller_of(who.client_info).is_super) { /* which are encoded as identities are */
 		refuse_caller(call);
 		return;
 	}

@@ -11,6 +11,16 @@
 #define FOREIGN_ROLE                                                                               \
 	ETCD_STATUS(FAILED_PRECONDITION,                                                           \
 		"pando: that role has rights outside etcdRoot; use `pando access`")
+#define SUPER_PASSWORD                                                                             \
+	ETCD_STATUS(FAILED_PRECONDITION,                                                           \
+		"pando: that is the super user, whose password is configured; set "                \
+		"DigestAuthenticationProvider.superDigest on every member to what "                \
+		"`pando acl id NAME:PASSWORD` prints, restart them, and repeat this call")
+/* etcd says this of its root, which cannot lose its rights either. */
+#define ROOT_STAYS ETCD_STATUS(INVALID_ARGUMENT, "etcdserver: invalid auth management")
+#define NEEDS_LEVEL_9(what, instead)                                                               \
+	ETCD_STATUS(FAILED_PRECONDITION, "pando: " what " needs feature version 9; "               \
+					 "upgrade all members and remove entryLevel, or " instead)
 
 /* ---- Rules ---- */
 
@@ -109,6 +119,12 @@ static struct rt_slice identity_of(const struct auth_edit *e, const struct accou
 	return identity;
 }
 
+/* With a NULL password, by the name alone. */
+static bool is_super_user(const struct auth_edit *e, const char *name, const char *password)
+{
+	return e->options->is_super_user(e->options->arg, name, password);
+}
+
 static struct etcd_status ask_for_hash(struct auth_edit *e, const char *password)
 {
 	if (password[0] == '\0' || strlen(password) > ACCOUNT_SECRET_BYTES_MAX)
@@ -132,10 +148,19 @@ struct etcd_status auth_user_add(struct auth_edit *e, const void *request)
 		return ETCD_STATUS(FAILED_PRECONDITION,
 			"pando: a deleted account of that name still has digest identities; see `pando user unmap`");
 	bool has_password = q->options == NULL || !q->options->no_password;
-	if (has_password && e->hasher == NULL)
+	/* The super user's password is not stored, or it would outlast a change of the configuration. */
+	bool stores_password = has_password && !is_super_user(e, q->name, NULL);
+	if (has_password && !stores_password && !is_super_user(e, q->name, q->password))
+		return SUPER_PASSWORD;
+	if (stores_password && e->hasher == NULL)
 		return ask_for_hash(e, q->password);
+	if (!has_password && e->ensemble->level < ACCOUNT_CERTIFICATE_LEVEL)
+		return NEEDS_LEVEL_9(
+			"a login by common name", "use `pando access bind ROLE x509:SUBJECT`");
 	accounts_draft_add(&e->users, q->name, old != NULL ? old->number + 1 : 1,
-		has_password ? etcd_hasher_result(e->hasher) : &(struct rt_buf){ 0 });
+		stores_password ? etcd_hasher_result(e->hasher) : &(struct rt_buf){ 0 });
+	if (!has_password)
+		rt_buf_fmt(&e->users.added, "certificate %s\n", q->name);
 	e->changes_users = true;
 	return ETCD_OK;
 }
@@ -146,6 +171,15 @@ struct etcd_status auth_user_change_password(struct auth_edit *e, const void *re
 	const struct account_entry *user = find_user(e, q->name);
 	if (user == NULL)
 		return NO_USER;
+	if (is_super_user(e, q->name, NULL)) {
+		/* Any that an account of this name has been given would go on logging in. */
+		accounts_draft_drop_passwords(&e->users, user, 0);
+		e->changes_users = accounts_draft_revokes(&e->users);
+		return is_super_user(e, q->name, q->password) ? ETCD_OK : SUPER_PASSWORD;
+	}
+	if (accounts_find(e->users.accounts, ACCOUNT_CERTIFICATE, user->key) != NULL)
+		return ETCD_STATUS(FAILED_PRECONDITION,
+			"pando: that user logs in by certificate; delete it, and add it with a password");
 	e->account = user;
 	if (e->hasher == NULL || !etcd_hasher_is_current(e->hasher, user))
 		return ask_for_hash(e, q->password);
@@ -160,6 +194,8 @@ struct etcd_status auth_user_delete(struct auth_edit *e, const void *request)
 	const struct account_entry *user = find_user(e, q->name);
 	if (user == NULL)
 		return NO_USER;
+	if (is_super_user(e, q->name, NULL))
+		return ROOT_STAYS;
 	struct rt_slice identity = identity_of(e, user);
 	uint32_t count;
 	const struct policy_rule *rules = policy_rules(e->roles.policy, &count);
@@ -220,6 +256,8 @@ struct etcd_status auth_user_revoke_role(struct auth_edit *e, const void *reques
 	const struct account_entry *user = find_user(e, q->name);
 	if (user == NULL)
 		return NO_USER;
+	if (strcmp(q->role, ROOT_ROLE) == 0 && is_super_user(e, q->name, NULL))
+		return ROOT_STAYS;
 	if (!revoke_rule(e, (struct policy_rule){ .role = rt_slice_str(q->role),
 				    .target = identity_of(e, user) }))
 		return ETCD_STATUS(
@@ -251,6 +289,8 @@ struct etcd_status auth_role_delete(struct auth_edit *e, const void *request)
 		return NO_ROLE;
 	if (is_foreign(e, q->role))
 		return FOREIGN_ROLE;
+	if (strcmp(q->role, ROOT_ROLE) == 0 && e->roles.mode == POLICY_ENFORCE)
+		return ROOT_STAYS;
 	policy_draft_delete_role(&e->roles, rt_slice_str(q->role));
 	e->changes_roles = true;
 	return ETCD_OK;
@@ -280,6 +320,13 @@ struct etcd_status auth_role_list(struct auth_edit *e, const void *request)
 	return list_roles(e, (struct rt_slice){ 0 });
 }
 
+/* In etcd, that role has all keys whatever its permissions are. */
+static bool defines_root_role(const struct auth_edit *e, const struct policy_rule *grant)
+{
+	return rt_slice_is(grant->role, ROOT_ROLE) && !policy_is_range(grant) &&
+	       rt_slice_eq(grant->target, e->root);
+}
+
 struct etcd_status auth_role_grant(struct auth_edit *e, const void *request)
 {
 	const Etcdserverpb__AuthRoleGrantPermissionRequest *q = request;
@@ -287,15 +334,19 @@ struct etcd_status auth_role_grant(struct auth_edit *e, const void *request)
 		return ETCD_STATUS(INVALID_ARGUMENT, "etcdserver: permission not given");
 	if (!has_role(e, q->name))
 		return NO_ROLE;
-	struct policy_rule grant = { .role = rt_slice_str(q->name),
-		.rights = permission_rights(q->perm->permtype),
-		.target = permission_path(e->arena, e->root, slice_of_bytes(q->perm->key),
-			slice_of_bytes(q->perm->range_end)) };
-	if (grant.target.p == NULL)
+	struct policy_rule grant = permission_grant(e->arena, e->root, slice_of_bytes(q->perm->key),
+		slice_of_bytes(q->perm->range_end));
+	grant.role = rt_slice_str(q->name);
+	grant.rights = permission_rights(q->perm->permtype);
+	if (policy_is_range(&grant) && policy_check_range(grant.keys) != NULL)
 		return ETCD_STATUS(INVALID_ARGUMENT,
-			"pando: no role can express that range; grant one key, a prefix that "
-			"ends in a name and a slash (--prefix /app/), or all keys (--prefix '')");
-	put_rule(e, grant);
+			"pando: give a range that ends after its first key, with keys of at most 1024 bytes");
+	if (policy_is_range(&grant) && e->ensemble->level < POLICY_RANGES_LEVEL)
+		return NEEDS_LEVEL_9("that range", "grant a prefix like /app/");
+	if (defines_root_role(e, &grant))
+		add_root_role(e);
+	else
+		put_rule(e, grant);
 	return ETCD_OK;
 }
 
@@ -304,11 +355,13 @@ struct etcd_status auth_role_revoke(struct auth_edit *e, const void *request)
 	const Etcdserverpb__AuthRoleRevokePermissionRequest *q = request;
 	if (!has_role(e, q->role))
 		return NO_ROLE;
-	struct policy_rule grant = { .role = rt_slice_str(q->role),
-		.rights = POLICY_NODE_RIGHTS,
-		.target = permission_path(
-			e->arena, e->root, slice_of_bytes(q->key), slice_of_bytes(q->range_end)) };
-	if (grant.target.p == NULL || !revoke_rule(e, grant))
+	struct policy_rule grant = permission_grant(
+		e->arena, e->root, slice_of_bytes(q->key), slice_of_bytes(q->range_end));
+	grant.role = rt_slice_str(q->role);
+	grant.rights = POLICY_NODE_RIGHTS;
+	if (defines_root_role(e, &grant))
+		return ROOT_STAYS;
+	if (!revoke_rule(e, grant))
 		return ETCD_STATUS(
 			FAILED_PRECONDITION, "etcdserver: permission is not granted to the role");
 	return ETCD_OK;
@@ -320,10 +373,10 @@ struct etcd_status auth_enable(struct auth_edit *e, const void *request)
 {
 	e->changes_users = !e->users.required;
 	e->changes_roles = e->roles.mode != POLICY_ENFORCE;
-	if (policy_reaches(e->roles.policy, (struct rt_vec){ 0 }, e->root))
+	if (access_reaches(e->roles.policy, (struct rt_vec){ 0 }, e->root))
 		return ETCD_STATUS(FAILED_PRECONDITION,
 			"pando: a role gives keys to world:anyone; see `pando access list`");
-	if (e->serves_others && (e->changes_users || e->changes_roles))
+	if (e->ensemble->serves_others && (e->changes_users || e->changes_roles))
 		return ETCD_STATUS(FAILED_PRECONDITION,
 			"pando: that could shut out the clients of other ports; "
 			"use `pando access close`, which lists them first");

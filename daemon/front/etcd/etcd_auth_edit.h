@@ -5,14 +5,17 @@
 #define PANDO_ETCD_AUTH_EDIT_H
 
 #include "common/accounts/accounts_draft.h"
+#include "common/policy/access.h"
 #include "common/policy/policy_draft.h"
+#include "daemon/front/etcd/etcd.h"
 #include "daemon/front/etcd/etcd_codec.h"
 #include "daemon/front/etcd/etcd_hasher.h"
 
 struct auth_edit {
 	struct arena *arena;
 	struct rt_slice root;
-	bool serves_others; /* see etcd_access */
+	const struct etcd_options *options;
+	const struct etcd_access *ensemble;
 	const struct etcd_hasher
 		*hasher; /* that has finished; NULL until the edit has asked for one */
 	Etcdserverpb__ResponseHeader *header;

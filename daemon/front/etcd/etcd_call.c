@@ -65,6 +65,7 @@ static struct etcd_status log_in(struct rpc *call, const struct rpc_metadata *me
 	if (decoded.len > 0)
 		credential = rt_slice_of(decoded.p, decoded.len);
 	call->has_credential = credential.len > 0;
+	port_client_use_certificate(call->client);
 	if (valid)
 		call->login = port_login_get(call->client, credential);
 	if (decoded.len > 0)

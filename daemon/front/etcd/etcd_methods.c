@@ -99,7 +99,8 @@ static const struct method methods[] = {
 	ABSENT("/etcdserverpb.Cluster/", "/cluster/",
 		"members are not changed through etcd's API; use `pando members`"),
 	ABSENT("/etcdserverpb.Auth/AuthDisable", "/auth/disable",
-		"that would open every port; use `pando user mode optional` and `pando access mode off`"),
+		"that would open every port; use `pando user mode optional`, `pando access mode off` "
+		"and, for etcdRoot, `pando acl set -R ROOT world:anyone:cdrwa`"),
 };
 
 #define METHOD_COUNT (sizeof methods / sizeof methods[0])

@@ -18,7 +18,8 @@ static bool is_directory(struct rt_slice key, struct rt_slice end)
 	       end.p[end.len - 1] == '/' + 1 && memcmp(key.p, end.p, key.len - 1) == 0;
 }
 
-struct rt_slice permission_path(
+/* The path whose subtree has exactly the keys of the range. Null if a role can name none. */
+static struct rt_slice subtree_of(
 	struct arena *arena, struct rt_slice root, struct rt_slice key, struct rt_slice end)
 {
 	if (rt_slice_eq(end, zero) && (key.len == 0 || rt_slice_eq(key, zero)))
@@ -35,6 +36,15 @@ struct rt_slice permission_path(
 	rt_buf_done(&text);
 	ASSERT(path.len > root.len && policy_covers(root, path));
 	return policy_check_prefix(path) == NULL ? path : (struct rt_slice){ 0 };
+}
+
+struct policy_rule permission_grant(
+	struct arena *arena, struct rt_slice root, struct rt_slice key, struct rt_slice end)
+{
+	struct rt_slice subtree = subtree_of(arena, root, key, end);
+	if (subtree.p != NULL)
+		return (struct policy_rule){ .target = subtree };
+	return (struct policy_rule){ .target = root, .keys = { key.len > 0 ? key : zero, end } };
 }
 
 uint32_t permission_rights(Etcdserverpb__Permission__Type type)
@@ -62,6 +72,11 @@ Etcdserverpb__Permission *permission_of_grant(
 	out->permtype = !writes ? ETCDSERVERPB__PERMISSION__TYPE__READ
 			: reads ? ETCDSERVERPB__PERMISSION__TYPE__READWRITE
 				: ETCDSERVERPB__PERMISSION__TYPE__WRITE;
+	if (policy_is_range(grant)) {
+		out->key = bytes_of_slice(grant->keys.from);
+		out->range_end = bytes_of_slice(grant->keys.to);
+		return rt_slice_eq(grant->target, root) ? out : NULL;
+	}
 	if (policy_covers(grant->target, root)) {
 		out->key = out->range_end = bytes_of_slice(zero);
 		return out;

@@ -1,12 +1,13 @@
-/* etcd's permissions are on ranges of keys, and a role's grants on subtrees. These translate exactly. */
+/* etcd's permissions are on ranges of keys, and a role's grants on subtrees or ranges. These translate exactly. */
 #ifndef PANDO_ETCD_PERMISSION_H
 #define PANDO_ETCD_PERMISSION_H
 
 #include "common/policy/policy.h"
 #include "daemon/front/etcd/etcd_codec.h"
 
-/* The path, in the arena, whose subtree has exactly the keys of the range. Null if a role can name none. */
-struct rt_slice permission_path(
+/* A grant, without its role and rights, on exactly the keys of the range: on a subtree if there is one, which every
+ * feature version knows. Its texts are the arguments, or in the arena. policy_check_range may refuse its keys. */
+struct policy_rule permission_grant(
 	struct arena *arena, struct rt_slice root, struct rt_slice key, struct rt_slice end);
 /* 0 for an unknown type. */
 uint32_t permission_rights(Etcdserverpb__Permission__Type type);

@@ -172,9 +172,12 @@ void port_conn_open(struct port_conn *conn, struct port_hub *hub, const struct p
 	struct rt_slice credential, const struct port_conn_hooks *hooks)
 {
 	struct rt_slice identities = rt_slice_of(caller->identities.p, caller->identities.len);
+	struct srv_peer peer = caller->peer;
+	/* As in etcd, a token takes the place of the certificate's account. */
+	peer.logs_in_by_certificate &= credential.p == NULL;
 	ASSERT(!port_conn_is_open(conn));
 	*conn = (struct port_conn){ .hub = hub,
-		.number = channel_open_caller(hub->channel, &caller->peer, identities),
+		.number = channel_open_caller(hub->channel, &peer, identities),
 		.hooks = hooks };
 	rt_list_init(&conn->waiting);
 	rt_set_add(&hub->conns, hash_of(conn->number), conn);

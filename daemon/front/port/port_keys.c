@@ -486,6 +486,11 @@ static void collect(struct port_client *client)
 	rt_free(client);
 }
 
+void port_client_use_certificate(struct port_client *client)
+{
+	client->caller.peer.logs_in_by_certificate = true;
+}
+
 void port_client_free(struct port_client *client)
 {
 	if (client == NULL)

@@ -40,6 +40,8 @@ struct rt_list *port_loans(const struct port *port);
  * may come from a call to this module, and must itself call none. */
 struct port_client *port_client_new(struct port *port, const struct http_caller *caller,
 	void (*on_answered)(void *arg), void *arg);
+/* Lets its certificate name an account, as on etcd's port. Call it before the first request. */
+void port_client_use_certificate(struct port_client *client);
 /* Its logins stay usable until they are put back. NULL is fine. */
 void port_client_free(struct port_client *client);
 /* Its address and port, for the log. */

@@ -175,7 +175,7 @@ void rig_login(struct keyspace_rig *r, const char *user)
 {
 	rt_buf_clear(&r->identities.bytes);
 	r->identities.count = 0;
-	make_identity(&r->identities, rt_slice_str(FEED_HTTP_SCHEME), rt_slice_str(""));
+	make_identity(&r->identities, rt_slice_str(CALLER_HTTP), rt_slice_str(""));
 	if (user != NULL && strcmp(user, POLICY_SUPER) == 0)
 		make_identity(&r->identities, rt_slice_str(POLICY_SUPER), rt_slice_str(""));
 	else if (user != NULL)

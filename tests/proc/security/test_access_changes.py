@@ -2,18 +2,23 @@
 """A change of accounts or roles has the effect that was asked for, or says what stands in its way."""
 
 import pathlib
+import re
 import sys
+import tempfile
 
 sys.dont_write_bytecode = True
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / "lib/python")]
 
 import pandotest  # noqa: E402
-from accounts import client, password, store, token  # noqa: E402
+import pki  # noqa: E402
+from accounts import MARKING, PATH, basic, client, password, store, token  # noqa: E402
 from command import pando  # noqa: E402
+from consul_cluster import b64  # noqa: E402
+from logins import digest_id  # noqa: E402
 from teams import Site  # noqa: E402
-from zkwire import OK  # noqa: E402
+from zkwire import BADARGUMENTS, NOAUTH, NODEEXISTS, OK  # noqa: E402
 
-ROOT = "root:secret"
+ROOT, NO_PASSWORD = "root:secret", {"no_password": True}
 
 
 def file_with(s, text):
@@ -67,9 +72,154 @@ def feature_version_7(t):
         t.ok("at feature version 7" in str(pando("-s", s.server.hosts, "doctor")), "the doctor")
 
 
+def grant(s, role, key, end):
+    return s.call("auth/role/grant", ROOT, name=role,
+                  perm={"permType": "READWRITE", "key": b64(key), "range_end": b64(end)})
+
+
+def closed_keys_in_every_mode(t):
+    s = Site(t)
+    with s.server:
+        s.run("access close")
+        shop, other = s.team("shop"), s.team("other")
+        s.writes(shop, "shop")
+        lease = s.call("lease/grant", shop, TTL=600).json["ID"]
+        # The other team has the lease's first and last keys, but not the one between.
+        shared = s.call("lease/grant", ROOT, TTL=600).json["ID"]
+        for key in b"/other/a", b"/shop/b", b"other/c":
+            s.call("kv/put", ROOT, key=b64(key), lease=shared)
+        for mode in "enforce", "dry-run", "off":
+            t.eq(s.run("access mode " + mode), "", "nobody is shut out")
+            for who in shop, other, None:
+                c = client(s.server, who) if who else s.server.client()
+                c.err("add_watch", "/consul/shop", 1)
+                s.run("set /consul/shop/k= new")
+                revision = s.call("kv/put", shop, key=b64(b"/shop/k"), lease=lease).json["header"]["revision"]
+                keys = {"key": b64(b"/shop/"), "range_end": b64(b"/shop0")}
+                can = {"renew": b'"TTL"' in s.call("lease/keepalive", who, ID=lease).body,
+                       "write": any(s.writes(who, "shop")[:3]),
+                       "list": b"shop/k" in s.consul.get("/v1/kv/?keys", basic(who)).body,
+                       "range": s.call("kv/range", who, **keys).status == 200,
+                       "past": s.call("kv/range", who, revision=revision, **keys).status == 200,
+                       "delete": s.call("kv/deleterange", who, key=b64(b"shop/"), range_end=b64(b"shop0")).status < 300,
+                       "get": c.err("get", "/consul/shop/k=") == OK,
+                       "watch": bool(c.take_events()),
+                       "ancestor": c.err("create", "/etcd/~/shop") != NOAUTH}
+                t.eq(can, dict.fromkeys(can, who == shop), "%s in the mode %s" % (who, mode))
+                s.run("log /consul/shop/k=", status=0 if who == shop else 7, who=who)
+            t.eq(client(s.server, shop).err("create", "/etcd/~"), NODEEXISTS, "a client makes sure of its path")
+            t.eq(s.call("kv/put", other, key=b64(b"/other/d"), lease=shared).status, 403, "another's lease")
+
+
+def feature_version_8(t):
+    s = Site(t, {"entryLevel": 8})
+    with s.server, client(s.server, ROOT) as root:
+        t.eq(root.err("create", PATH, b"mode optional\nuser a 1\ncertificate a\n", MARKING), BADARGUMENTS, "a new line")
+        s.run("access close --force")
+        shop = s.team("shop")
+        s.run("access load %s" % file_with(s, "mode enforce\nrange r r a b /etcd"), "feature version 9", status=1)
+        for reply in grant(s, "shop", b"/a", b"/b"), s.call("auth/user/add", ROOT, name="a", options=NO_PASSWORD):
+            t.ok(b"remove entryLevel" in reply.body, reply.body)
+        s.run("access mode dry-run", "would lose /etcd", "remove entryLevel", status=1)
+        t.eq(s.writes(shop, "shop"), [True] * 4, "after the refusal")
+        s.run("access mode off", "role:any admits nobody")
+        t.eq(s.writes(shop, "shop")[:3], [False] * 3, "as an older member applies them")
+        del s.server.settings["entryLevel"]
+        s.server.restart()
+        t.eq(s.writes(shop, "shop"), [True] * 4, "after the remedy")
+
+
+def ranges_on_other_ports(t):
+    s = Site(t)
+    with s.server:
+        s.run("access close")
+        ann = "ann:" + s.run("user add -g ann").strip()
+        s.run("access bind r user:ann")
+        t.eq([grant(s, "r", *keys).status for keys in ((b"/api", b"/apj"), (b"# \n", b"$"))], [200] * 2, "grants")
+        listed = s.run("access list", "rwcd on the keys [/api, /apj) of /etcd", "[%23%20%0A, $)")
+        t.eq(s.run("access load %s" % file_with(s, s.run("get /zookeeper/access"))), "", "the policy's own text")
+        s.server.restart()
+        t.eq(s.run("access list"), listed, "the same roles")
+        lease = s.call("lease/grant", ann, TTL=600).json["ID"]
+        for who, key in (ann, b"/apisix/a"), (ann, b"/api"), (ann, b"#a"), (ROOT, b"/ap/i"):
+            t.eq(s.call("kv/put", who, key=b64(key), lease=lease).status, 200, key)
+        c = client(s.server, ann)
+        for path, reads in {"/apisix": 1, "/apisix/a=": 1, "/api=": 1, "": 0, "/ap": 0, "/~": 0, "/%leases": 0}.items():
+            t.eq(c.err("get", "/etcd" + path), OK if reads else NOAUTH, path)
+            s.run("access test -r r user:ann /etcd" + path, status=0 if reads else 7)
+        t.eq([c.err("exists", path) for path in ("/etcd", "/etcd/~", "/etcd/ap")], [OK, OK, NOAUTH], "lookups")
+        for line in "r b a /etcd", "m a b /etcd", "r a %0 /etcd", "r a b", "r a b /":
+            s.run("access load %s" % file_with(s, "mode off\nrange r " + line), "line 2", status=2)
+
+
+def common_names(t):
+    with tempfile.TemporaryDirectory() as folder:
+        ca = pki.CA(folder)
+        s = Site(t, {**ca.settings(ca.member("server")), "etcdTls": "true", "etcdClientAuth": "want",
+                     "consulTls": "true", "consulClientAuth": "want"})
+        with s.server:
+            s.run("access close")
+            s.etcd.context = ca.context()
+            s.call("auth/user/add", ROOT, name="app", options=NO_PASSWORD)
+            for line in ("user add --no-password old", "access grant r all /", "access bind r user:app",
+                         "access bind r user:old"):
+                s.run(line)
+            s.run("user list", "user:app  no password, certificate")
+            s.server.restart()
+            for number, subject in enumerate(("/CN=app", "/CN=old", "/CN=app/CN=x", "/CN=app,x")):
+                s.etcd.context = s.consul.context = ca.context(ca.client("c%d" % number, subject=subject))
+                t.eq(s.writes(None, "a")[:3], [subject == "/CN=app"] * 2 + [False], subject)
+
+
+def the_super_users_name(t):
+    s = Site(t)
+    with s.server:
+        t.ok(b"superDigest" in s.call("auth/user/add", ROOT, name="root", password="other").body, "etcd's port")
+        s.run("user add -g root", "superDigest")
+        s.run("user passwd -g root", "superDigest", status=1)
+        s.run("user delete root", "stays valid")
+
+
+def computed_acls(t):
+    s = Site(t)
+    with s.server:
+        old = s.team("solr")
+        s.run("access close")
+        client(s.server, old).must("create", "/solr/own", b"", [(31, "digest", digest_id(old))])
+        s.run("access test user:solr /solr/own", "read     depends", digest_id(old))
+        refusal = s.run("user passwd -g --keep-old solr", "/solr/own", "nothing was changed", status=1)
+        s.run(re.search("`pando (.*?)`", refusal)[1])
+        s.run("access test -r rw user:solr /solr/own")
+        new = "solr:" + s.run("user passwd -g --keep-old solr").strip()
+        t.eq([client(s.server, who).err("set", "/solr/own", b"") for who in (old, new)], [OK, OK], "both passwords")
+        s.run("access bind solr digest:" + digest_id(new))
+        s.run("user passwd -g solr", "user map solr digest:" + digest_id(new))
+        s.run("user passwd -g --keep-old --force solr")
+
+
+def who_is_shut_out(t):
+    s = Site(t)
+    with s.server:
+        s.run("user add -g idle")
+        s.run("access close", "user:idle: no role")
+        s.writes(s.team("shop"), "shop")
+        legacy = "digest:" + digest_id("old:x")
+        for line in "access grant ro r /shop", "access bind ro " + legacy, "user map shop " + legacy:
+            t.eq(s.run(line), "", line)
+        s.run("access revoke shop rw /shop", "user:shop loses w on /shop\n")
+        s.run("user unmap shop digest:old", "user:shop loses r on /shop\n")
+        s.run("acl set /shop user:shop:cd", "digest:old:x loses r on /shop", "user:shop loses a on /shop")
+        s.run("keyspace close /consul --acl user:idle:cdrwa", "user:shop loses rwcda on /consul/shop")
+        s.run("access delete shop", "rwcda on /etcd/shop")
+        s.run("user delete shop")
+        s.run("team add other /shop", *(": %s/shop already holds" % at for at in ("", "/etcd", "/etcd/~", "/consul")))
+
+
 def main():
     runner = pandotest.Runner(*pandotest.arguments(__doc__))
-    for case in an_unchanged_password, invisible_characters, feature_version_7:
+    for case in (an_unchanged_password, invisible_characters, feature_version_7, closed_keys_in_every_mode,
+                 feature_version_8, ranges_on_other_ports, common_names, the_super_users_name, computed_acls,
+                 who_is_shut_out):
         runner.run(case.__name__.replace("_", " "), case)
     runner.finish()
 

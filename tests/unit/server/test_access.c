@@ -264,7 +264,7 @@ static enum policy_verdict monitor_verdict(const char *scheme, const char *id)
 	struct make_list ids;
 	make_list_init(&ids);
 	make_identity(&ids, rt_slice_str(scheme), rt_slice_str(id));
-	enum policy_verdict verdict = policy_judge_monitor(policy(), make_vec(&ids));
+	enum policy_verdict verdict = access_to_monitor(policy(), make_vec(&ids));
 	rt_buf_done(&ids.bytes);
 	return verdict;
 }

@@ -562,15 +562,17 @@ TEST(test_permissions_take_little_however_long_both_lists_are)
 			&v, &(struct disk_identity){ rt_slice_str("digest"), rt_slice_str(text) });
 	}
 	struct rt_vec others = { ids, (uint32_t)(v.p - ids), IDENTITIES };
-	for (int i = 0; i < TIMES; i++)
-		REQUIRE(!state_list_permits(entries, WIRE_PERM_READ, others, (uint64_t)i));
+	struct access_caller who = caller_of(others);
+	struct access access = access_begin(&who, WIRE_PERM_READ, rt_slice_str("/"));
+	for (; who.hash_seed < TIMES; who.hash_seed++)
+		REQUIRE(!access_decide(&access, WIRE_PERM_READ, access_readers(entries)));
 	/* and the last one counts as much as the first */
 	uint8_t *last = v.p - 4 - strlen(text);
 	for (int i = 0; i < ENTRIES; i++) {
 		snprintf(text, sizeof text, "user:%024d", i);
 		memcpy(last + 4, text, strlen(text));
-		ck_assert(state_list_permits(entries, WIRE_PERM_READ, others, 1) == (i % 2 == 0));
-		ck_assert(state_list_permits(entries, WIRE_PERM_WRITE, others, 1) == (i % 2 != 0));
+		ck_assert(access_decide(&access, WIRE_PERM_READ, access_readers(entries)) == (i % 2 == 0));
+		ck_assert(access_decide(&access, WIRE_PERM_WRITE, access_readers(entries)) == (i % 2 != 0));
 	}
 }
 

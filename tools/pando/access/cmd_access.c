@@ -72,8 +72,7 @@ static void list_role_json(struct out *o, const struct role *role)
 		policy_show_rights(rule->rights, rights);
 		js_open(o, '{');
 		js_put_str(o, "rights", rights);
-		js_key(o, "prefix");
-		js_text(o, (const char *)rule->target.p, rule->target.len);
+		roles_show_target(o, rule);
 		js_close(o, '}');
 	}
 	js_close(o, ']');
@@ -104,7 +103,7 @@ static void list_role(struct out *o, const struct role *role)
 		policy_show_rights(rule->rights, rights);
 		if (rule->rights != 0) {
 			out_fmt(o, "\n  %s on ", rights);
-			out_shown(o, (const char *)rule->target.p, rule->target.len);
+			roles_show_target(o, rule);
 		} else if (!rt_slice_is(rule->target, POLICY_NOBODY)) {
 			out_str(o, "\n  bound to ");
 			roles_show_identity(o, rule);
@@ -260,7 +259,8 @@ static void warn_of_kept(
 		if (kept[0] != '\0' && rt_slice_eq(r->role, revoked->role) &&
 			(policy_covers(r->target, revoked->target) ||
 				policy_covers(revoked->target, r->target)))
-			app_warn(a, "the role still has %s on %.*s", kept, (int)r->target.len,
+			app_warn(a, "the role still has %s on %s%.*s", kept,
+				policy_is_range(r) ? "a range of keys in " : "", (int)r->target.len,
 				(const char *)r->target.p);
 	}
 }
@@ -423,7 +423,10 @@ static int put_line(struct app *a, const struct lines *from, char *line, struct 
 		return app_fail(a, USAGE, "%s, line %llu: a comment needs a line of its own",
 			from->name, (unsigned long long)from->number);
 	bool four = strncmp(line, "grant", 5) == 0 || strncmp(line, "limit", 5) == 0;
-	int fields = four ? 3 : strncmp(line, "bind", 4) == 0 ? 2 : 1;
+	int fields = strncmp(line, "range", 5) == 0  ? 5
+		     : four                          ? 3
+		     : strncmp(line, "bind", 4) == 0 ? 2
+						     : 1;
 	for (size_t n; fields > 0 && line[n = strcspn(line, BLANKS)] != '\0'; fields--) {
 		rt_buf_fmt(text, "%.*s ", (int)n, line);
 		line += n + strspn(line + n, BLANKS);

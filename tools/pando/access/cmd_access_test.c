@@ -1,6 +1,7 @@
-/* access test: the verdict on each right, by the servers' own code for roles, and by the ACL that applies besides. */
+/* access test: the verdict on each right, by the servers' own code. */
 #include <string.h>
 
+#include "common/text/key_path.h"
 #include "schema/runtime/rt_mem.h"
 #include "tools/pando/access/cross_check.h"
 #include "tools/pando/keyspace/spelling.h"
@@ -10,7 +11,10 @@ struct trial {
 	const char *path;
 	char *parent;             /* NULL for the root */
 	struct rt_buf identities; /* encoded, as a connection has them */
-	struct policy_subject subject;
+	struct access_caller caller;
+	struct accounts_draft users;
+	/* The name of the account that is tested, if it has a password; otherwise empty. */
+	struct rt_slice account;
 	struct ask *acl, *parent_acl;
 };
 
@@ -18,34 +22,30 @@ struct finding {
 	uint32_t right;
 	const struct policy_rule *grant; /* NULL: no role gives it */
 	const char *acl_path;            /* of the node whose ACL refuses it; or NULL */
+	/* It would be allowed if this digest id were that of the account's password; or empty. */
+	struct rt_slice digest_id;
 };
-
-static struct rt_vec identities_of(const struct trial *t)
-{
-	return (struct rt_vec){ .p = t->identities.p, .bytes = (uint32_t)t->identities.len };
-}
 
 /* The identity as it was given, and with the hashes that the policy knows for a digest user. That of an account which
  * is gone stands for nobody. */
 static void assume_identities(
 	struct app *a, struct trial *t, const char *pattern, const char *address)
 {
-	struct accounts_draft users;
-	cross_read_accounts(a, &users);
-	if (cross_check_identity(a, users.accounts, rt_slice_str(pattern))) {
-		cross_put_identities(users.accounts, rt_slice_str(pattern), &t->identities);
+	cross_read_accounts(a, &t->users);
+	if (cross_check_identity(a, t->users.accounts, rt_slice_str(pattern))) {
+		cross_put_identities(t->users.accounts, rt_slice_str(pattern), &t->identities);
 		for (uint32_t i = 0; i < t->roles->count; i++)
 			if (roles_binding_is(&t->roles->rules[i], pattern))
 				cross_put_identities(
 					NULL, t->roles->rules[i].target, &t->identities);
 	}
-	accounts_draft_done(&users);
+	t->account = cross_name_with_password(t->users.accounts, rt_slice_str(pattern));
 	if (address != NULL) {
 		char identity[64];
 		(void)snprintf(identity, sizeof identity, "ip:%s", address);
 		cross_put_identities(NULL, rt_slice_str(identity), &t->identities);
 	}
-	policy_subject_of(t->roles->policy, identities_of(t), &t->subject);
+	t->caller = cross_caller(&t->identities, t->roles->policy);
 }
 
 /* A node that is missing has no ACL to refuse anything. */
@@ -59,27 +59,63 @@ static int read_acl(struct app *a, const char *path, struct ask **ret)
 	return k->result != PANDO_OK ? app_refused(a, k->result, path) : r;
 }
 
-static bool acl_refuses(const struct trial *t, const struct ask *k, uint32_t right)
+static bool is_about_parent(uint32_t right)
 {
-	return k->result == PANDO_OK &&
-	       (cross_acl_perms(k->reply->acl, &t->identities) & right) == 0;
+	return right == PANDO_CREATE || right == PANDO_DELETE;
 }
 
-static struct finding find(const struct trial *t, uint32_t right)
+/* NULL if none applies. */
+static const struct pando_acl *acl_for(const struct trial *t, uint32_t right)
 {
-	struct finding f = { .right = right,
-		.grant = policy_find_grant(
-			t->roles->policy, &t->subject, right, rt_slice_str(t->path)) };
-	if (right == PANDO_CREATE || right == PANDO_DELETE) {
-		if (t->parent != NULL && acl_refuses(t, t->parent_acl, right))
-			f.acl_path = t->parent;
-	} else if ((right & POLICY_NODE_RIGHTS) != 0 && acl_refuses(t, t->acl, right)) {
-		f.acl_path = t->path;
-	}
+	const struct ask *k = is_about_parent(right) ? t->parent_acl : t->acl;
+	return (right & POLICY_NODE_RIGHTS) != 0 && k != NULL && k->result == PANDO_OK
+		       ? k->reply->acl
+		       : NULL;
+}
+
+static struct finding judge(const struct trial *t, const struct access_caller *who, uint32_t right)
+{
+	struct access request = access_begin_read(
+		who, t->users.has_key || t->users.count > 0, right, rt_slice_str(t->path));
+	struct finding f = { .right = right, .grant = request.grant };
+	/* As if a role granted it, to show whether the ACL is a second obstacle. */
+	request.roles = POLICY_ALLOWED;
+	request.matches_any_role = true;
+	if (acl_for(t, right) != NULL && !cross_decide(&request, right, acl_for(t, right)))
+		f.acl_path = is_about_parent(right) ? t->parent : t->path;
 	return f;
 }
 
 static bool is_allowed(const struct finding *f) { return f->grant != NULL && f->acl_path == NULL; }
+
+/* Servers keep no digest of a password, so nobody here can tell whether an identity is that one. */
+static void try_as_own_digest(
+	const struct trial *t, struct rt_slice scheme, struct rt_slice id, struct finding *f)
+{
+	if (is_allowed(f) || !cross_may_be_own_digest(t->users.accounts, t->account, scheme, id))
+		return;
+	struct rt_buf identities;
+	rt_buf_init(&identities, SIZE_MAX);
+	rt_buf_put(&identities, t->identities.p, t->identities.len);
+	cross_put_identity(&identities, scheme, id);
+	struct access_caller who = cross_caller(&identities, t->roles->policy);
+	struct finding with = judge(t, &who, f->right);
+	if (is_allowed(&with))
+		f->digest_id = id;
+	rt_buf_done(&identities);
+}
+
+static struct finding find(const struct trial *t, uint32_t right)
+{
+	struct finding f = judge(t, &t->caller, right);
+	for (const struct pando_acl *e = acl_for(t, right); e != NULL && e->scheme != NULL; e++)
+		try_as_own_digest(t, rt_slice_str(e->scheme), rt_slice_str(e->id), &f);
+	struct rt_slice scheme, id;
+	for (uint32_t i = 0; i < t->roles->count; i++)
+		if (policy_split_identity(t->roles->rules[i].target, &scheme, &id))
+			try_as_own_digest(t, scheme, id, &f);
+	return f;
+}
 
 static void show_finding_json(struct out *o, const struct finding *f)
 {
@@ -89,27 +125,38 @@ static void show_finding_json(struct out *o, const struct finding *f)
 	if (f->grant != NULL) {
 		js_key(o, "role");
 		js_text(o, (const char *)f->grant->role.p, f->grant->role.len);
-		js_key(o, "prefix");
-		js_text(o, (const char *)f->grant->target.p, f->grant->target.len);
+		roles_show_target(o, f->grant);
 	}
-	if (f->acl_path != NULL)
+	if (f->digest_id.len > 0)
+		js_put_bool(o, "dependsOnPassword", true);
+	else if (f->acl_path != NULL)
 		js_put_str(o, "refusedByAclOf", f->acl_path);
 	js_close(o, '}');
 }
 
 static void show_finding(struct out *o, const struct trial *t, const struct finding *f)
 {
+	if (f->digest_id.len > 0) {
+		out_fmt(o, "%-8s depends  allowed with the password for which pando acl id prints ",
+			policy_right_name(f->right));
+		out_shown(o, (const char *)f->digest_id.p, f->digest_id.len);
+		out_char(o, '\n');
+		return;
+	}
 	out_fmt(o, "%-8s %s  ", policy_right_name(f->right), is_allowed(f) ? "allowed" : "refused");
 	if (f->grant != NULL) {
 		char rights[POLICY_RIGHTS + 1];
 		policy_show_rights(f->grant->rights, rights);
 		out_fmt(o, "role %.*s has %s on ", (int)f->grant->role.len,
 			(const char *)f->grant->role.p, rights);
-		out_shown(o, (const char *)f->grant->target.p, f->grant->target.len);
+		roles_show_target(o, f->grant);
 		if (!policy_covers(f->grant->target, rt_slice_str(t->path)))
-			out_str(o, policy_covers(rt_slice_str(t->path), f->grant->target)
-					   ? ", below this path"
-					   : ", and any right on nodes opens the member list");
+			out_str(o,
+				policy_covers(rt_slice_str(t->path), f->grant->target)
+					? ", below this path"
+				: policy_covers(rt_slice_str(KEYSPACES_PATH), rt_slice_str(t->path))
+					? ", and any right opens the list of keyspaces"
+					: ", and any right on nodes opens the member list");
 	} else {
 		out_str(o, "no role grants it");
 	}
@@ -138,7 +185,7 @@ static void show_heading(struct out *o, const struct trial *t)
 				: "");
 	}
 	for (const struct policy_rule *r = roles->rules; r < roles->rules + roles->count; r++) {
-		if (!policy_has_role(&t->subject, r) ||
+		if (!policy_has_role(&t->caller.roles, r) ||
 			(r > roles->rules && r[-1].role_number == r->role_number))
 			continue;
 		shown++;
@@ -225,6 +272,7 @@ int access_test(struct app *a, const struct call *c)
 		if (!show_verdicts(&a->out, &t, rights) && call_has(c, 'r'))
 			r = NOT_ALLOWED;
 	}
+	accounts_draft_done(&t.users);
 	ask_free(t.acl);
 	ask_free(t.parent_acl);
 	rt_free(t.parent);

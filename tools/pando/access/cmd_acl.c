@@ -4,6 +4,7 @@
 
 #include "common/pki/secret.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/access/shut_out.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/tree/node.h"
 #include "tools/pando/tree/put.h"
@@ -76,6 +77,7 @@ static int acl_set(struct app *a, const struct call *c)
 		return app_fail(a, USAGE,
 			"%s: expected an ACL: comma-separated SCHEME:ID:PERMS entries, such as world:anyone:r",
 			c->args[1]);
+	struct ask *before = shut_out_read_acl(a, path);
 	if (call_has(c, 'R')) {
 		r = set_all(a, path, acl, version);
 	} else {
@@ -92,6 +94,7 @@ static int acl_set(struct app *a, const struct call *c)
 		ask_free(k);
 		container_check(a, kind, path, r);
 	}
+	shut_out_by_acl(a, path, call_has(c, 'R'), before);
 	rt_free(acl);
 	return r;
 }

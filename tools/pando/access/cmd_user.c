@@ -4,6 +4,7 @@
 #include "common/accounts/credentials.h"
 #include "common/pki/secret_line.h"
 #include "tools/pando/access/cross_check.h"
+#include "tools/pando/access/own_digests.h"
 #include "tools/pando/access/team.h"
 #include "tools/pando/access/users.h"
 #include "tools/pando/cli/groups.h"
@@ -11,8 +12,11 @@
 #include "tools/pando/config/secret_input.h"
 
 #define DIGEST "digest:"
+#define SUPER_PASSWORD_STAYS                                                                       \
+	"%s is the super user, whose password stays valid until you change "                       \
+	"DigestAuthenticationProvider.superDigest on every member; pando acl id prints its value"
 
-enum { OPT_NO_PASSWORD = OPT_LONG, OPT_KEEP_OLD, OPT_DROP_OLD, OPT_GENERATION };
+enum { OPT_NO_PASSWORD = OPT_LONG, OPT_KEEP_OLD, OPT_DROP_OLD, OPT_GENERATION, OPT_FORCE };
 enum { TOKEN_BYTES_MIN = 20, GENERATION_MAX = 1000000 };
 
 /* A change of the account that the first argument names. */
@@ -25,6 +29,8 @@ struct edit {
 	struct rt_slice password;
 	struct clear_text input;
 	struct account_password compared[ACCOUNT_PASSWORDS_MAX];
+	/* For the digests of its old passwords. */
+	bool has_searched;
 };
 
 /* --- arguments and secrets */
@@ -51,6 +57,10 @@ static int edit_finish(struct app *a, struct edit *edit, int status, users_edit_
 	int r = status == OK ? users_change(a, apply, edit) : status;
 	rt_buf_done(&edit->lines);
 	clear_text_done(&edit->input);
+	if (r == OK && super_user_is_caller(a, edit->call->args[0]))
+		app_warn(a,
+			"the account is separate from the login of that name: " SUPER_PASSWORD_STAYS,
+			edit->call->args[0]);
 	return r;
 }
 
@@ -194,6 +204,36 @@ static int delete_account(struct app *a, struct accounts_draft *u, void *arg)
 	return OK;
 }
 
+static bool replaces_password(const struct edit *edit, const struct account_entry *account)
+{
+	bool has_any = false;
+	for (const struct account_entry *e = account; e < account->end; e++) {
+		if (rt_slice_eq(e->line, rt_slice_of(edit->lines.p, edit->lines.len)))
+			return false;
+		has_any |= e->kind == ACCOUNT_PASSWORD;
+	}
+	return has_any;
+}
+
+/* A rotation promises that clients go on working, so it is refused. A revocation may be urgent, and only warns. */
+static int check_digests(struct app *a, const struct accounts_draft *u, struct edit *edit)
+{
+	if (edit->has_searched || call_has(edit->call, OPT_FORCE))
+		return OK;
+	edit->has_searched = true;
+	size_t count;
+	int r = own_digests_warn(a, u->accounts, edit->call->args[0],
+		edit->password.len > 0 ? edit->password : rt_slice_str(edit->generated.text),
+		&count);
+	if (!call_has(edit->call, OPT_KEEP_OLD))
+		return app_interrupted() ? r : OK;
+	if (r == OK && count > 0)
+		r = app_fail(a, FAILED,
+			"nothing was changed, since the new password could be denied the account's "
+			"own nodes; map those identities, or use --force");
+	return r;
+}
+
 static int change_passwords(struct app *a, struct accounts_draft *u, void *arg)
 {
 	struct edit *edit = arg;
@@ -208,6 +248,8 @@ static int change_passwords(struct app *a, struct accounts_draft *u, void *arg)
 	if (edit->password.len > 0 && !credential_copy_is_current(account, edit->compared))
 		rt_buf_clear(&edit->lines);
 	int r = edit->lines.len == 0 ? hash_password(a, edit, account) : OK;
+	if (r == OK && replaces_password(edit, account))
+		r = check_digests(a, u, edit);
 	if (r == OK)
 		accounts_draft_set_password(
 			u, account, &edit->lines, call_has(edit->call, OPT_KEEP_OLD));
@@ -335,9 +377,12 @@ static void list_account(struct out *o, const struct account_entry *account)
 	struct rt_buf text;
 	const char *identity = users_identity(account, &text);
 	bool deleted = account->kind == ACCOUNT_DELETED;
+	bool by_certificate = false;
 	int passwords = 0;
-	for (const struct account_entry *e = account; e < account->end; e++)
+	for (const struct account_entry *e = account; e < account->end; e++) {
 		passwords += e->kind == ACCOUNT_PASSWORD;
+		by_certificate |= e->kind == ACCOUNT_CERTIFICATE;
+	}
 	if (o->json) {
 		js_open(o, '{');
 		js_put_str(o, "identity", identity);
@@ -350,6 +395,10 @@ static void list_account(struct out *o, const struct account_entry *account)
 			: passwords == 1 ? "password"
 					 : "two passwords");
 	}
+	if (by_certificate && o->json)
+		js_put_bool(o, "etcdCertificate", true);
+	else if (by_certificate)
+		out_str(o, ", certificate on etcd's port");
 	list_entries(o, account, ACCOUNT_TOKEN, "tokens");
 	list_entries(o, account, ACCOUNT_MAP, "mapped");
 	if (o->json) {
@@ -436,6 +485,8 @@ static int user_passwd(struct app *a, const struct call *c)
 	bool drops = call_has(c, OPT_DROP_OLD);
 	if (drops && (call_has(c, OPT_KEEP_OLD) || call_has(c, 'f') || call_has(c, 'g')))
 		return app_fail(a, USAGE, "--drop-old sets no password, and takes no other option");
+	if (super_user_is_caller(a, c->args[0]))
+		return app_fail(a, FAILED, SUPER_PASSWORD_STAYS, c->args[0]);
 	struct edit edit;
 	int r = edit_begin(a, c, &edit);
 	r = edit_finish(
@@ -552,6 +603,7 @@ static const struct opt passwd_opts[] = {
 	{ 'g', "generate", NULL, "make a random password, and print it" },
 	{ OPT_KEEP_OLD, "keep-old", NULL, "keep the old password valid too" },
 	{ OPT_DROP_OLD, "drop-old", NULL, "only revoke the older of two passwords" },
+	{ OPT_FORCE, "force", NULL, "do not look for ACLs with the old password's digest" },
 	{ 0 },
 };
 

@@ -40,7 +40,7 @@ bool cross_check_identity(struct app *a, const struct accounts *all, struct rt_s
 	return false;
 }
 
-static void put_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_slice id)
+void cross_put_identity(struct rt_buf *out, struct rt_slice scheme, struct rt_slice id)
 {
 	size_t bytes = rt_slice_size(scheme) + rt_slice_size(id);
 	struct rt_writer w = rt_writer_of(rt_buf_grow(out, bytes), bytes);
@@ -52,12 +52,31 @@ void cross_put_identities(const struct accounts *all, struct rt_slice identity, 
 {
 	struct rt_slice scheme, id;
 	if (policy_split_identity(identity, &scheme, &id))
-		put_identity(out, scheme, id);
+		cross_put_identity(out, scheme, id);
 	const struct account_entry *account =
 		is_of_account(identity, &id) ? accounts_find_id(all, id) : NULL;
 	for (const struct account_entry *e = account; e != NULL && e < account->end; e++)
 		if (e->kind == ACCOUNT_MAP)
-			put_identity(out, rt_slice_str("digest"), e->key);
+			cross_put_identity(out, rt_slice_str("digest"), e->key);
+}
+
+struct rt_slice cross_name_with_password(const struct accounts *all, struct rt_slice identity)
+{
+	struct rt_slice id;
+	const struct account_entry *account =
+		is_of_account(identity, &id) ? accounts_find_id(all, id) : NULL;
+	for (const struct account_entry *e = account; e != NULL && e < account->end; e++)
+		if (e->kind == ACCOUNT_PASSWORD)
+			return account->key;
+	return rt_slice_str("");
+}
+
+bool cross_may_be_own_digest(const struct accounts *all, struct rt_slice name,
+	struct rt_slice scheme, struct rt_slice id)
+{
+	return name.len > 0 && rt_slice_is(scheme, "digest") &&
+	       rt_slice_eq(policy_digest_user(id), name) &&
+	       accounts_find(all, ACCOUNT_MAP, id) == NULL;
 }
 
 static struct rt_vec vec_of(const struct rt_buf *identities)
@@ -65,15 +84,25 @@ static struct rt_vec vec_of(const struct rt_buf *identities)
 	return (struct rt_vec){ .p = identities->p, .bytes = (uint32_t)identities->len };
 }
 
-uint32_t cross_acl_perms(const struct pando_acl *acl, const struct rt_buf *identities)
+struct access_caller cross_caller(const struct rt_buf *identities, const struct policy *policy)
 {
-	uint32_t perms = 0;
-	for (; acl->scheme != NULL; acl++)
-		if (strcmp(acl->scheme, POLICY_ROLE_SCHEME) == 0 ||
-			policy_id_matches(rt_slice_str(acl->scheme), rt_slice_str(acl->id),
-				vec_of(identities)))
-			perms |= (uint32_t)acl->perms;
-	return perms;
+	struct access_caller who = caller_of(vec_of(identities));
+	caller_assign_roles(&who, policy);
+	return who;
+}
+
+bool cross_decide(const struct access *request, uint32_t perms, const struct pando_acl *acl)
+{
+	struct rt_buf entries;
+	rt_buf_init(&entries, SIZE_MAX);
+	for (; acl->scheme != NULL; acl++) {
+		rt_store32(rt_buf_grow(&entries, sizeof(uint32_t)), (uint32_t)acl->perms);
+		cross_put_identity(&entries, rt_slice_str(acl->scheme), rt_slice_str(acl->id));
+	}
+	bool permits = access_decide(request, perms,
+		(struct access_acl){ .entries = rt_slice_of(entries.p, entries.len) });
+	rt_buf_done(&entries);
+	return permits;
 }
 
 /* An address, or the digest identity of the account's own password, cannot be checked here. */
@@ -89,10 +118,11 @@ static bool may_admit_otherwise(const struct pando_acl *acl, struct rt_slice id)
 	return false;
 }
 
-/* The rules of one role from `grant` to `end` have all its bindings. */
+/* A role's bindings follow its grants. */
 static void check_grant(struct app *a, const struct accounts *all, const struct policy_rule *grant,
-	const struct policy_rule *end, const char *only)
+	const struct policy_draft *roles, const char *only)
 {
+	const struct policy_rule *end = roles->rules + roles->count;
 	char path[POLICY_TARGET_MAX + 1];
 	(void)snprintf(path, sizeof path, "%.*s", SHOWN(grant->target));
 	struct ask *k = NULL;
@@ -109,7 +139,9 @@ static void check_grant(struct app *a, const struct accounts *all, const struct 
 			break;
 		rt_buf_clear(&identities);
 		cross_put_identities(all, r->target, &identities);
-		if ((cross_acl_perms(k->reply->acl, &identities) & grant->rights) == 0 &&
+		struct access_caller who = cross_caller(&identities, roles->policy);
+		struct access request = access_begin(&who, POLICY_LOOKUP, grant->target);
+		if (!cross_decide(&request, grant->rights, k->reply->acl) &&
 			!may_admit_otherwise(k->reply->acl, id))
 			app_warn(a,
 				"%.*s: its role %.*s covers %.*s, but the ACL of %s keeps it out; "
@@ -132,7 +164,7 @@ void cross_check_roles(struct app *a, const char *role, const char *identity)
 			rt_slice_is(r->target, POLICY_NOBODY))
 			continue;
 		if ((r->rights & POLICY_NODE_RIGHTS) != 0)
-			check_grant(a, users.accounts, r, roles.rules + roles.count, identity);
+			check_grant(a, users.accounts, r, &roles, identity);
 		else if (identity == NULL || rt_slice_is(r->target, identity))
 			(void)cross_check_identity(a, users.accounts, r->target);
 	}
@@ -151,7 +183,7 @@ void cross_check_accounts(struct app *a, const struct accounts_draft *users)
 		const char *identity = users_identity(&users->entries[i], &text);
 		rt_buf_init(&identities, SIZE_MAX);
 		cross_put_identities(users->accounts, rt_slice_str(identity), &identities);
-		if (!policy_reaches(roles.policy, vec_of(&identities), rt_slice_str("/")))
+		if (!access_reaches(roles.policy, vec_of(&identities), rt_slice_str("/")))
 			app_warn(a,
 				"%s: no role gives it a right on any node; see pando access bind",
 				identity);

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "tools/pando/access/shut_out.h"
+
 #define DIGEST "digest:"
 
 static const struct super_node_kind kind = { POLICY_PATH, "roles", "pando-access(1)", POLICY_LEVEL,
@@ -48,13 +50,21 @@ int roles_change(struct app *a, roles_edit_fn *edit, const void *arg, struct pol
 		rt_buf_init(&text, SIZE_MAX);
 		int r = read_node(a, &node, &roles);
 		if (r == OK)
-			r = edit(a, &roles, arg);
+			r = edit(a, &roles, arg)
+				    ?: shut_out_check_mode(
+					       a, policy_mode(roles.policy), roles.mode);
 		if (r == OK) {
 			policy_draft_print(&roles, &text);
 			r = write_text(a, &node, rt_slice_of(text.p, text.len), &raced);
 		}
-		if (r == OK && !raced && ret != NULL)
-			*ret = policy_parse(rt_slice_of(text.p, text.len), NULL);
+		if (r == OK && !raced) {
+			struct policy *written = policy_parse(rt_slice_of(text.p, text.len), NULL);
+			shut_out_by_roles(a, roles.policy, written);
+			if (ret != NULL)
+				*ret = written;
+			else
+				policy_free(written);
+		}
 		rt_buf_done(&text);
 		policy_draft_done(&roles);
 		super_node_done(&node);
@@ -105,4 +115,30 @@ void roles_show_identity(struct out *o, const struct policy_rule *binding)
 	else
 		out_shown(o, (const char *)shown.p, shown.len);
 	rt_buf_done(&shown);
+}
+
+static void put_key(struct out *o, const char *name, struct rt_slice key, struct rt_buf *room)
+{
+	rt_buf_clear(room);
+	policy_show_key(room, key);
+	js_key(o, name);
+	js_text(o, (const char *)room->p, room->len);
+}
+
+void roles_show_target(struct out *o, const struct policy_rule *grant)
+{
+	struct rt_buf text;
+	rt_buf_init(&text, SIZE_MAX);
+	if (o->json) {
+		js_key(o, "prefix");
+		js_text(o, (const char *)grant->target.p, grant->target.len);
+	} else {
+		policy_show_target(&text, grant);
+		out_shown(o, (const char *)text.p, text.len);
+	}
+	if (o->json && policy_is_range(grant)) {
+		put_key(o, "fromKey", grant->keys.from, &text);
+		put_key(o, "toKey", grant->keys.to, &text);
+	}
+	rt_buf_done(&text);
 }

@@ -22,6 +22,9 @@ bool roles_binding_is(const struct policy_rule *rule, const char *pattern);
 /* Prints a binding's identity without its hash, as text or as a JSON string. */
 void roles_show_identity(struct out *o, const struct policy_rule *binding);
 
+/* Prints what a grant is on, as text or as members of a JSON object. */
+void roles_show_target(struct out *o, const struct policy_rule *grant);
+
 /* access test; see cmd_access_test.c. */
 int access_test(struct app *a, const struct call *c);
 /* access close; see cmd_access_close.c. */

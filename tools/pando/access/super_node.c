@@ -19,6 +19,7 @@ static int refused(struct app *a, const struct super_node_kind *kind, int result
 			"entryLevel, and check zk_pando_entry_level",
 			level == POLICY_LEVEL          ? "roles"
 			: level == POLICY_LIMITS_LEVEL ? "limits"
+			: level == POLICY_RANGES_LEVEL ? "ranges"
 						       : "accounts",
 			level);
 	return app_refused(a, result, kind->path);
@@ -104,4 +105,22 @@ int super_node_write(struct app *a, const struct super_node *old, struct rt_slic
 		r = refused(a, old->kind, k->result, level);
 	ask_free(k);
 	return r;
+}
+
+bool super_user_is_caller(struct app *a, const char *name)
+{
+	if (!link_is_pandod(&a->main))
+		return false;
+	struct ask *k = quiet_ask();
+	int r = ask_wait(a, k, pando_who_am_i_async(a->main.client, 0, ask_done, k), NULL);
+	bool is_super = false;
+	for (size_t i = 1; r == OK && i < k->reply->acl_count; i++) {
+		/* A password's login adds this identity directly after its own. */
+		const struct pando_acl *one = &k->reply->acl[i], *login = one - 1;
+		is_super |= strcmp(one->scheme, POLICY_SUPER) == 0 &&
+			    (name == NULL || (strcmp(login->scheme, "digest") == 0 &&
+						     strcmp(login->id, name) == 0));
+	}
+	ask_free(k);
+	return is_super;
 }

@@ -33,4 +33,7 @@ int super_node_unparsable(struct app *a, const struct super_node *node, struct p
 int super_node_write(struct app *a, const struct super_node *old, struct rt_slice text,
 	uint32_t level, bool *ret_raced);
 
+/* Whether this command is logged in as the super user; unless `name` is NULL, with a password for that name. */
+bool super_user_is_caller(struct app *a, const char *name);
+
 #endif

@@ -92,6 +92,24 @@ static void warn_of_sharing(struct app *a, const struct team *team, const struct
 	}
 }
 
+/* Giving an application its own data is the usual way to close an ensemble, so this is no error. */
+static void warn_of_data(struct app *a, const struct team *team)
+{
+	for (const char *path = first_path(team); path != NULL; path = next_path(team, path)) {
+		struct ask *k = ask_new();
+		k->quiet = true;
+		int r = ask_wait(
+			a, k, pando_exists_async(a->main.client, path, NULL, 0, ask_done, k), path);
+		if (r == OK && k->result == PANDO_OK &&
+			(k->reply->stat->num_children > 0 || k->reply->stat->data_length > 0))
+			app_warn(a,
+				"%s already holds data, which the team %s now gets; if they are another's, "
+				"move or delete them before you hand out the password",
+				path, team->name);
+		ask_free(k);
+	}
+}
+
 static int rehearse(struct app *a, const struct team *team)
 {
 	struct policy_draft roles;
@@ -192,6 +210,7 @@ int team_establish(struct app *a, struct team *team, const char *identity)
 		return app_fail(a, r,
 			"the account %s may have no role; run pando user delete, and try again",
 			team->name);
+	warn_of_data(a, team);
 	if (policy_mode(written) != POLICY_ENFORCE)
 		app_warn(a, "nobody is confined until you run pando access close");
 	else

@@ -1,5 +1,6 @@
 #include "tools/pando/access/users.h"
 
+#include "tools/pando/access/shut_out.h"
 #include "tools/pando/cli/level.h"
 #include "tools/pando/keyspace/leases.h"
 
@@ -44,13 +45,18 @@ void users_warn_of_kept_sessions(struct app *a)
 		"after its lock has passed to another; stop such clients now");
 }
 
-static void warn_of_survivors(struct app *a, const struct accounts_draft *u)
+static void warn_of_effects(struct app *a, const struct accounts_draft *u)
 {
 	bool revokes = accounts_draft_revokes(u);
 	if (revokes || (u->required && !accounts_are_required(u->accounts)))
 		users_warn_of_kept_sessions(a);
 	if (revokes)
 		leases_warn_of_endless(a);
+	bool unmaps = false;
+	for (uint32_t i = 0; i < u->count; i++)
+		unmaps |= u->dropped[i] && u->entries[i].kind == ACCOUNT_MAP;
+	if (unmaps)
+		shut_out_by_accounts(a, u->accounts);
 }
 
 int users_change(struct app *a, users_edit_fn *edit, void *arg)
@@ -65,7 +71,7 @@ int users_change(struct app *a, users_edit_fn *edit, void *arg)
 		if (r == OK)
 			r = write_users(a, &node, &users, &raced);
 		if (r == OK && !raced)
-			warn_of_survivors(a, &users);
+			warn_of_effects(a, &users);
 		accounts_draft_done(&users);
 		super_node_done(&node);
 		if (!raced)

@@ -11,3 +11,8 @@ bool level_warn_below_8(struct app *a, const char *consequence)
 		consequence);
 	return true;
 }
+
+bool level_is_8(struct app *a)
+{
+	return (pando_features(a->main.client) & (PANDO_AMEND | PANDO_ROLE_RANGES)) == PANDO_AMEND;
+}

@@ -1,6 +1,7 @@
 /* keyspace: the trees under etcd's and Consul's APIs, as a whole. */
 #include "common/policy/policy.h"
 #include "schema/runtime/rt_mem.h"
+#include "tools/pando/access/shut_out.h"
 #include "tools/pando/cli/groups.h"
 #include "tools/pando/keyspace/keyspace_import.h"
 #include "tools/pando/keyspace/keyspaces.h"
@@ -204,7 +205,9 @@ static int replace_acls(
 	rt_set_init(&admitted.set);
 	collect_admitted(a, root, WALK_ALL_DEPTHS, &admitted);
 	struct path_list before = path_set_take(&admitted);
+	struct ask *old_acl = shut_out_read_acl(a, root);
 	int r = keyspace_set_acl(a, root, acl, ret_count);
+	shut_out_by_acl(a, root, true, old_acl);
 	collect_admitted(a, root, 0, &admitted); /* for what `auth` has become */
 	bool by_roles = names(acl, rt_slice_str(POLICY_ROLE_SCHEME), rt_slice_str(POLICY_ANY_ROLE));
 	for (size_t i = 0; r == OK && i < before.count; i++) {
@@ -217,7 +220,7 @@ static int replace_acls(
 		policy_show_identity(&shown, scheme, id);
 		app_warn(a, "%.*s is now shut out of %s%s", (int)shown.len, (const char *)shown.p,
 			root,
-			by_roles ? ", unless an enforced role admits it"
+			by_roles ? ", unless a role admits it"
 				 : "; teams share a keyspace with --acl role:any:cdrwa");
 		rt_buf_done(&shown);
 	}

@@ -325,11 +325,11 @@ void limits_assign(struct srv *s, struct srv_conn *c)
 		return;
 	uint32_t count;
 	const struct policy_limits *limits = policy_limits(s->policy, &count);
-	const struct policy_subject *who = access_subject(s, c);
+	const struct access_caller *who = conn_caller(s, c);
 	struct tenant_list *list = &c->limits.tenants;
 	ASSERT(count == s->limits.declared.count);
 	for (uint32_t i = 0; i < count; i++) {
-		if (!policy_limits_apply(&limits[i], who))
+		if (who->is_super || !policy_limits_apply(&limits[i], &who->roles))
 			continue;
 		list->v = rt_array_grow(list->v, list->count, sizeof(struct tenant *));
 		list->v[list->count++] = s->limits.declared.v[i];

@@ -167,11 +167,10 @@ static int32_t filter(struct srv *s, struct srv_conn *c, const struct state *vie
 	struct policy *then = q->has_policy ? policy_parse(history_slice(&q->policy), NULL) : NULL;
 	if (q->has_policy && then == NULL)
 		return ZK_NO_AUTH;
-	struct viewer v = { .s = s, .c = c, .view = view, .policy = then, .query = q };
+	struct viewer v = { .s = s, .c = c, .view = view, .then = *conn_caller(s, c), .query = q };
 	if (!q->is_recheck)
 		q->verdict_count = 0;
-	if (then != NULL)
-		policy_subject_of(then, conn_identities(c), &v.subject);
+	caller_assign_roles(&v.then, then);
 	rt_buf_init(&v.masked[0], SIZE_MAX);
 	rt_buf_init(&v.masked[1], SIZE_MAX);
 	rt_buf_init(&v.identities, SIZE_MAX);

@@ -3,12 +3,6 @@
 #include "common/text/command_record.h"
 #include "daemon/core/server/history/srv_history_int.h"
 
-/* Where ACLs are unknown, only such a caller reads: the super user, or anybody with skipACL. */
-static bool passes_any_acl(const struct srv *s, const struct srv_conn *c)
-{
-	return past_acl_permits(s, c, (struct rt_slice){ 0 }, WIRE_PERM_READ);
-}
-
 /* Its czxid is INT64_MAX if there is no such node. */
 static struct base_stat stat_of(const struct state *view, struct rt_slice path)
 {
@@ -19,13 +13,13 @@ static struct base_stat stat_of(const struct state *view, struct rt_slice path)
 	return stat;
 }
 
-static bool acl_permits(const struct viewer *v, struct rt_vec acl, uint32_t right)
+static struct access_acl recorded(struct rt_vec acl)
 {
-	return past_acl_permits(v->s, v->c, rt_slice_of(acl.p, acl.bytes), right);
+	return (struct access_acl){ .entries = rt_slice_of(acl.p, acl.bytes) };
 }
 
 /* Moves on to the next item of the page. What was denied before a recheck stays denied. */
-static void begin_item(struct viewer *v)
+static void begin_item(struct viewer *v, struct rt_slice path)
 {
 	const struct history_query *q = v->query;
 	size_t item = v->items_seen++;
@@ -40,9 +34,9 @@ static void begin_item(struct viewer *v)
 		ASSERT((size_t)last->entries_at + last->entries_len <= q->acl_entries.len);
 		struct rt_vec acl = { .p = history_slice(&q->acl_entries).p + last->entries_at,
 			.bytes = last->entries_len };
-		if (!acl_permits(v, acl, WIRE_PERM_READ))
+		if (!conn_may(v->s, v->c, WIRE_PERM_READ, path, recorded(acl)))
 			v->revoked |= WIRE_PERM_READ;
-		if (last->is_own && !acl_permits(v, acl, WIRE_PERM_ADMIN))
+		if (last->is_own && !conn_may(v->s, v->c, WIRE_PERM_ADMIN, path, recorded(acl)))
 			v->revoked |= WIRE_PERM_ADMIN;
 	}
 }
@@ -65,13 +59,14 @@ static void end_item(struct viewer *v, const struct history_query *q, struct rt_
 
 static bool had_role(const struct viewer *v, uint32_t right, struct rt_slice path)
 {
-	return policy_judge(v->policy, &v->subject, right, path) != POLICY_REFUSED;
+	return access_begin(&v->then, right, path).roles != POLICY_REFUSED;
 }
 
 bool viewer_may(const struct viewer *v, uint32_t right, struct rt_slice path, struct rt_vec acl)
 {
 	return (v->revoked & right) == 0 && had_role(v, right, path) &&
-	       acl_permits(v, acl, right) && past_permits_now(v->s, v->c, v->view, right, path);
+	       conn_may(v->s, v->c, right, path, recorded(acl)) &&
+	       past_permits_now(v->s, v->c, v->view, right, path);
 }
 
 struct rt_vec viewer_acl(
@@ -92,7 +87,8 @@ static struct rt_slice visible_part(struct srv *s, struct srv_conn *c, const str
 	struct rt_slice path = g->path;
 	for (struct rt_slice up = path_parent(path); up.len > 0; up = path_parent(up)) {
 		struct base_stat stat = stat_of(view, up);
-		bool is_known = g->gap.reason == WIRE_GAP_REASON_EXCLUDED || passes_any_acl(s, c) ||
+		bool is_known = g->gap.reason == WIRE_GAP_REASON_EXCLUDED ||
+				caller_passes_any_acl(conn_caller(s, c)) ||
 				(stat.czxid <= g->gap.after_zxid && stat.aversion == 0);
 		if (!is_known || !past_permits_now(s, c, view, WIRE_PERM_READ, up))
 			path = up;
@@ -131,7 +127,8 @@ static bool may_for_node(
 {
 	const struct wire_history_version *any = c->before.exists ? &c->before : &c->after;
 	return viewer_may(v, right, c->path, any->acl) &&
-	       (c->kind != WIRE_HISTORY_KIND_ACL || acl_permits(v, c->after.acl, right));
+	       (c->kind != WIRE_HISTORY_KIND_ACL ||
+		       conn_may(v->s, v->c, right, c->path, recorded(c->after.acl)));
 }
 
 static void note_new_acl(
@@ -147,9 +144,9 @@ static void note_new_acl(
  * check. */
 static bool is_reachable(struct viewer *v, struct rt_slice path, size_t *work_bytes)
 {
-	struct past_case k = { .s = v->s, .c = v->c, .view = v->view, .path = path };
 	if (path.len <= v->query->top_len)
 		return true;
+	struct past_case k = past_begin(v->s, v->c, v->view, path);
 	past_see_tree(&k, note_new_acl, v);
 	*work_bytes += k.work_bytes;
 	return past_verdict(&k, v->query->top_len) == PAST_SHOWN;
@@ -162,7 +159,7 @@ static bool are_acls_known(const struct viewer *v, const struct wire_history_cha
 	const struct rt_buf *lens = &v->query->survivor_lens;
 	size_t at = 4 * (v->items_seen - 1);
 	uint32_t len = at < lens->len ? rt_load32(lens->p + at) : 0;
-	if (len == 0 || passes_any_acl(v->s, v->c))
+	if (len == 0 || caller_passes_any_acl(&v->then))
 		return true;
 	return !v->has_new_acl_above &&
 	       stat_of(v->view, rt_slice_of(c->path.p, len)).czxid <= c->zxid;
@@ -181,7 +178,7 @@ static bool acl_has_user(const struct viewer *v, struct rt_vec acl, struct rt_sl
 /* Release 0.2.0 recorded a credential without a colon as a name. Only the change's ACL can show that a name is one. */
 static void hide_unchecked_names(struct viewer *v, struct wire_history_change *c)
 {
-	if (c->zxid > v->query->unchecked_names_zxid || srv_conn_is_super(v->c))
+	if (c->zxid > v->query->unchecked_names_zxid || v->then.is_super)
 		return;
 	struct rt_reader r = rt_reader_of_vec(c->identities);
 	rt_buf_clear(&v->identities);
@@ -208,7 +205,8 @@ static bool redact(struct viewer *v, uint8_t flags, struct wire_history_change *
 	} else {
 		if (c->session_id != v->c->session_id &&
 			(!had_role(v, POLICY_MONITOR, root) ||
-				access_verdict(v->s, v->c, POLICY_MONITOR, root) == POLICY_REFUSED))
+				conn_access(v->s, v->c, POLICY_MONITOR, root).roles ==
+					POLICY_REFUSED))
 			return false;
 		/* The recorder keeps the root's ACL here. */
 		is_admin = viewer_may(v, WIRE_PERM_ADMIN, root, c->before.acl);
@@ -262,7 +260,7 @@ int32_t viewer_filter_changes(struct viewer *v, const struct history_query *q, s
 			a.gap = (struct wire_history_gap){ 0 };
 			break;
 		}
-		begin_item(v);
+		begin_item(v, change.path);
 		bool is_shown = is_reachable(v, change.path, &work_bytes) &&
 				are_acls_known(v, &change) && redact(v, request.flags, &change);
 		end_item(v, q, change.path, is_shown, change.marks);
@@ -306,7 +304,7 @@ struct listed_nodes {
  * says that something is unknown anyway. */
 static bool is_lost_name(const struct viewer *v, const struct listed_nodes *l, struct rt_slice path)
 {
-	if (passes_any_acl(v->s, v->c) || state_find(v->view, path) != NULL)
+	if (caller_passes_any_acl(&v->then) || state_find(v->view, path) != NULL)
 		return false;
 	for (path = path_parent(path); path.len >= l->request->path.len; path = path_parent(path)) {
 		struct base_stat stat = stat_of(v->view, path);
@@ -371,7 +369,7 @@ int32_t viewer_filter_nodes(struct viewer *v, const struct history_query *q, str
 	struct rt_reader r = rt_reader_of_vec(a.nodes);
 	struct wire_history_node node;
 	while (err == ZK_OK && rt_left(&r) > 0 && wire_history_node_decode(&r, &node) == 0) {
-		begin_item(v);
+		begin_item(v, node.path);
 		err = list_node(v, &l, &node);
 		end_item(v, q, node.path, !path_is_within(node.path, l.closed), node.marks);
 	}

@@ -10,8 +10,7 @@ struct viewer {
 	struct srv *s;
 	struct srv_conn *c;
 	const struct state *view;
-	const struct policy *policy; /* then; NULL for none */
-	struct policy_subject subject;
+	struct access_caller then;
 	struct rt_buf masked[2];  /* for viewer_acl */
 	struct rt_buf identities; /* of the current item, if they have to be copied */
 	uint32_t revoked;       /* the rights that ACLs which have ended deny on the current item */

@@ -10,24 +10,38 @@ struct rt_slice pass_path(struct key_pass *pass, struct keys_span span)
 	return rt_slice_of(path->p, path->len);
 }
 
-bool pass_node_permits(struct key_pass *pass, const struct znode *n, uint32_t right)
+bool pass_node_permits(
+	struct key_pass *pass, struct access access, const struct znode *n, uint32_t right)
 {
-	size_t bytes = 0;
-	bool permits =
-		state_permits_counted(pass->view, n, right, conn_identities(pass->c), &bytes);
+	uint64_t bytes = 0;
+	access.work_bytes = &bytes;
+	bool permits = access_decide(&access, right, state_acl(pass->view, n));
 	pass->steps -= (int64_t)(bytes / KEY_STEP_BYTES);
 	return permits;
 }
 
+static struct access begin_read(struct key_pass *pass, struct keys_span span)
+{
+	/* Only roles need the path. */
+	struct rt_slice path = pass->s->policy != NULL ? pass_path(pass, span) : pass->space->root;
+	return keyspace_access(
+		conn_caller(pass->s, pass->c), WIRE_PERM_READ, pass->space, span, path);
+}
+
+static bool report_roles(struct key_pass *pass, struct keys_span span, enum policy_verdict verdict)
+{
+	return verdict == POLICY_ALLOWED ||
+	       access_report(pass->s, pass->c, verdict, WIRE_PERM_READ, pass_path(pass, span));
+}
+
 bool pass_roles_allow(struct key_pass *pass, struct keys_span span)
 {
-	return pass->s->policy == NULL ||
-	       access_check(pass->s, pass->c, WIRE_PERM_READ, pass_path(pass, span));
+	return pass->s->policy == NULL || report_roles(pass, span, begin_read(pass, span).roles);
 }
 
 void pass_audit_watch(struct key_pass *pass, struct keys_span span)
 {
-	if (pass->s->config.audit.record == NULL)
+	if (!pass_roles_allow(pass, span) || pass->s->config.audit.record == NULL)
 		return;
 	conn_audit(pass->s, pass->c,
 		(struct audit_event){ .kind = AUDIT_DENIED,
@@ -37,10 +51,11 @@ void pass_audit_watch(struct key_pass *pass, struct keys_span span)
 }
 
 /* As keyspace_may_read. */
-static int check_acls(struct key_pass *pass, struct keys_span span)
+static int check_acls(struct key_pass *pass, struct access access, struct keys_span span)
 {
 	struct acl_memo memo = { 0 };
-	struct keyspace_reader reader = { .identities = conn_identities(pass->c), .memo = &memo };
+	access.memo = &memo;
+	struct keyspace_reader reader = { .access = access };
 	int err = keyspace_may_read(pass->view, pass->space, pass->ks, span, &reader);
 	pass->steps -= 1 + (int64_t)(reader.examined + memo.checked_bytes / KEY_STEP_BYTES) +
 		       (span.key.len + span.end.len) / KEY_STEP_BYTES;
@@ -50,9 +65,10 @@ static int check_acls(struct key_pass *pass, struct keys_span span)
 
 enum key_outcome pass_check_span(struct key_pass *pass, struct keys_span span)
 {
-	if (!pass_roles_allow(pass, span))
+	struct access access = begin_read(pass, span);
+	if (!report_roles(pass, span, access.roles))
 		return KEY_DENIED;
-	int err = check_acls(pass, span);
+	int err = check_acls(pass, access, span);
 	if (err == ZK_OK)
 		return KEY_FOUND;
 	if (err == ZK_NO_AUTH)
@@ -66,31 +82,26 @@ bool pass_is_listing(const struct key_pass *pass, struct keys_span span)
 	       !keyspace_span_is_single(span);
 }
 
-static enum policy_verdict roles_verdict(struct key_pass *pass, struct keys_span span)
-{
-	return pass->s->policy == NULL
-		       ? POLICY_ALLOWED
-		       : access_verdict(pass->s, pass->c, WIRE_PERM_READ, pass_path(pass, span));
-}
-
 bool pass_lists_all(struct key_pass *pass, struct keys_span span)
 {
-	return roles_verdict(pass, span) == POLICY_ALLOWED && check_acls(pass, span) == ZK_OK;
+	struct access access = begin_read(pass, span);
+	return access.roles == POLICY_ALLOWED && check_acls(pass, access, span) == ZK_OK;
 }
 
 bool pass_lists_key(
 	struct key_pass *pass, struct keys_span span, struct rt_slice key, bool *inout_reported)
 {
 	const struct keys_span single = { .key = key };
-	enum policy_verdict verdict = roles_verdict(pass, single);
-	if (verdict != POLICY_ALLOWED && !*inout_reported) {
+	struct access access = begin_read(pass, single);
+	if (access.roles != POLICY_ALLOWED && !*inout_reported) {
 		*inout_reported = true;
-		(void)pass_roles_allow(pass, single);
+		(void)report_roles(pass, single, access.roles);
 	}
-	if (verdict == POLICY_REFUSED)
+	if (access.roles == POLICY_REFUSED)
 		return false;
 	struct acl_memo memo = { 0 };
-	struct keyspace_reader reader = { .identities = conn_identities(pass->c), .memo = &memo };
+	access.memo = &memo;
+	struct keyspace_reader reader = { .access = access };
 	bool permits = keyspace_may_list(pass->ks, span, key, &reader);
 	pass->steps -= 2 + (int64_t)(2 * reader.examined +
 				     (memo.checked_bytes + 2 * (uint64_t)key.len) / KEY_STEP_BYTES);
@@ -102,15 +113,15 @@ bool pass_lists_key(
 	return permits;
 }
 
-bool pass_may_read(struct key_pass *pass, struct rt_slice readers)
+bool pass_may_read(struct key_pass *pass, struct rt_slice key, struct rt_slice readers)
 {
 	if (readers.p == NULL)
 		return true;
 	struct acl_memo *memo = &pass->s->keys->verdicts;
 	uint64_t checked_bytes = memo->checked_bytes;
-	bool permits = acl_memo_permits(memo, conn_token(pass->c), readers,
-		acl_perms_under(pass->s->policy, WIRE_PERM_READ), conn_identities(pass->c),
-		pass->s->config.hash_seed);
+	struct access access = begin_read(pass, (struct keys_span){ .key = key });
+	access.memo = memo;
+	bool permits = access_decide(&access, WIRE_PERM_READ, access_readers(readers));
 	pass->steps -= (int64_t)((memo->checked_bytes - checked_bytes) / KEY_STEP_BYTES);
 	return permits;
 }

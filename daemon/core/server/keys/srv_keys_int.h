@@ -122,8 +122,9 @@ void conn_keys_end_reads(struct conn_keys *keys);
 /* srv_keys_access.c */
 /* The path by which roles judge the span. Valid until the next call. */
 struct rt_slice pass_path(struct key_pass *pass, struct keys_span span);
-/* Whether the znode's ACL gives the connection that right. */
-bool pass_node_permits(struct key_pass *pass, const struct znode *n, uint32_t right);
+/* access_decide for a znode, charged to the slice. */
+bool pass_node_permits(
+	struct key_pass *pass, struct access access, const struct znode *n, uint32_t right);
 /* Whether roles let the connection read the span. */
 bool pass_roles_allow(struct key_pass *pass, struct keys_span span);
 /* The same and the ACLs of what the span holds now: KEY_FOUND, KEY_DENIED or KEY_TOO_COSTLY. */
@@ -135,10 +136,11 @@ bool pass_lists_all(struct key_pass *pass, struct keys_span span);
 /* Whether a listing shows the key. The first refusal is logged and audited, and sets *inout_reported. */
 bool pass_lists_key(
 	struct key_pass *pass, struct keys_span span, struct rt_slice key, bool *inout_reported);
-/* Tells the audit log that an ACL has ended a watch of the span. */
+/* Tells the audit log that roles or an ACL have ended a watch of the span. */
 void pass_audit_watch(struct key_pass *pass, struct keys_span span);
-/* Whether an ACL, given as in change_node.readers, lets it read. */
-bool pass_may_read(struct key_pass *pass, struct rt_slice readers);
+/* Whether it may read the key under an ACL, given as in change_node.readers. For a key that is open to all, that is
+ * left to pass_roles_allow. */
+bool pass_may_read(struct key_pass *pass, struct rt_slice key, struct rt_slice readers);
 
 /* srv_keys_reply.c */
 /* The header for an answer or notice. */

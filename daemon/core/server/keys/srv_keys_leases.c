@@ -45,8 +45,10 @@ static void restart(struct lease_read *read)
 /* Leases are shown only to those who could use them. */
 static bool may_read_node(struct key_pass *pass, const struct znode *n)
 {
-	return pass_node_permits(pass, n, WIRE_PERM_READ) &&
-	       pass_node_permits(pass, n, POLICY_WRITE_RIGHTS);
+	struct access access =
+		conn_access(pass->s, pass->c, POLICY_WRITE_WITHIN, pass->space->root);
+	return pass_node_permits(pass, access, n, WIRE_PERM_READ) &&
+	       pass_node_permits(pass, access, n, POLICY_WRITE_RIGHTS);
 }
 
 static enum key_outcome list_leases(struct lease_read *read, struct key_pass *pass)
@@ -94,7 +96,7 @@ static enum key_outcome list_keys(
 	for (const struct rt_blob *block; (block = keyspace_scan_next(&scan)) != NULL;) {
 		struct rt_slice key = keyspace_key(block);
 		if (!pass_roles_allow(pass, (struct keys_span){ .key = key }) ||
-			!pass_may_read(pass, keyspace_scan_readers(&scan)))
+			!pass_may_read(pass, key, keyspace_scan_readers(&scan)))
 			return KEY_DENIED;
 		struct rt_writer w = buf_writer(&read->items, 4 + (size_t)key.len);
 		rt_put_slice(&w, key);

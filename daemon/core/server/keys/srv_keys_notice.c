@@ -229,7 +229,8 @@ static bool fill_from_tree(struct draft *draft, struct key_watch *w, struct key_
 	struct keyspace_scan scan;
 	keyspace_scan_span(pass->ks, w->node.span, false, NULL, &scan);
 	const struct rt_blob *block = keyspace_scan_next(&scan);
-	if (block == NULL || !pass_may_read(pass, keyspace_scan_readers(&scan)))
+	if (block == NULL ||
+		!pass_may_read(pass, keyspace_key(block), keyspace_scan_readers(&scan)))
 		return false;
 	struct keys_pair pair = keyspace_pair(block);
 	if (pair.mod_revision != w->next.revision ||

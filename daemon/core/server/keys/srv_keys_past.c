@@ -64,7 +64,7 @@ static bool see_restriction(
 	if (is_vague && g->kind != RESTRICTION_PURGE && is_live)
 		return true;
 	if (g->kind == RESTRICTION_OVERFLOW && g->acl.p != NULL &&
-		past_acl_permits(k->s, k->c, g->acl, WIRE_PERM_READ))
+		access_decide(&k->access, WIRE_PERM_READ, (struct access_acl){ .entries = g->acl }))
 		return true;
 	if (is_vague)
 		note_forgotten(pass, g->revision);
@@ -82,15 +82,13 @@ enum key_outcome pass_check_change(
 {
 	const struct key_restrictions *restrictions =
 		key_history_restrictions(pass->s->config.key_history, pass->info.id);
-	if (!pass_may_read(pass, rt_blob_slice(ch->readers)))
+	if (!pass_may_read(pass, key_change_key(ch), rt_blob_slice(ch->readers)))
 		return KEY_DENIED;
 	if (ch->revision > restrictions->revision)
 		return KEY_FOUND; /* pass_check_span has seen the rest */
 	uint32_t top_len = pass_path(pass, span).len;
-	struct past_case k = { .s = pass->s,
-		.c = pass->c,
-		.view = pass->view,
-		.path = pass_path(pass, (struct keys_span){ .key = key_change_key(ch) }) };
+	struct past_case k = past_begin(pass->s, pass->c, pass->view,
+		pass_path(pass, (struct keys_span){ .key = key_change_key(ch) }));
 	past_see_tree(&k, NULL, NULL);
 	bool is_kept = true, has_roles = false;
 	struct rt_reader list = rt_reader_of(restrictions->list.p, restrictions->list.len);

@@ -7,34 +7,30 @@
 
 #include "schema/runtime/rt_mem.h"
 
-/* is_final: the request is answered now, so the roles' refusal is counted and logged. */
-static bool roles_allow(struct key_pass *pass, uint32_t rights, struct rt_slice path, bool is_final)
+/* is_final: the request is answered now, so a refusal is counted and logged. */
+static bool may_write(struct key_pass *pass, uint32_t rights, struct rt_slice path,
+	const struct znode *n, bool is_final)
 {
-	struct srv *s = pass->s;
-	if (is_final || s->policy == NULL)
-		return access_allows(s, pass->c, rights, path);
-	return policy_judge(s->policy, access_subject(s, pass->c), rights, path) != POLICY_REFUSED;
+	struct access access = conn_access(pass->s, pass->c, rights, path);
+	bool permits = pass_node_permits(pass, access, n, WIRE_PERM_WRITE);
+	if (is_final && access_report(pass->s, pass->c, access.roles, rights, path) && !permits)
+		conn_audit_denied(pass->s, pass->c, "acl", path, false);
+	return permits;
 }
 
 /* A renewal passes every limit, so it looks at one key only: see L2 in keyspace_lease.c. */
 static bool may_renew(struct key_pass *pass, int64_t id, bool is_final)
 {
-	struct rt_slice path = pass->space->root;
-	if (!roles_allow(pass, POLICY_WRITE_WITHIN, path, is_final))
+	if (!may_write(pass, POLICY_WRITE_WITHIN, pass->space->root,
+		    keyspace_lease_node(pass->ks, id), is_final))
 		return false;
-	bool permits = pass_node_permits(pass, keyspace_lease_node(pass->ks, id), WIRE_PERM_WRITE);
 	struct keyspace_scan scan;
 	keyspace_scan_lease(pass->ks, id, NULL, &scan);
-	const struct rt_blob *first = permits ? keyspace_scan_next(&scan) : NULL;
-	if (first != NULL) {
-		path = pass_path(pass, (struct keys_span){ .key = keyspace_key(first) });
-		if (!roles_allow(pass, WIRE_PERM_WRITE, path, is_final))
-			return false;
-		permits = pass_node_permits(pass, state_find(pass->view, path), WIRE_PERM_WRITE);
-	}
-	if (!permits && is_final)
-		conn_audit_denied(pass->s, pass->c, "acl", path, false);
-	return permits;
+	const struct rt_blob *first = keyspace_scan_next(&scan);
+	if (first == NULL)
+		return true;
+	struct rt_slice path = pass_path(pass, (struct keys_span){ .key = keyspace_key(first) });
+	return may_write(pass, WIRE_PERM_WRITE, path, state_find(pass->view, path), is_final);
 }
 
 /* ---- Queries ---- */

@@ -29,13 +29,6 @@ struct keyspace_info {
 
 /* Whether the root is a valid path and the dialect is known. A request without that is malformed. */
 bool keyspace_is_valid(const struct keys_space *space);
-/* Apply cannot read a member's configuration. So a request that may create a root which has to be closed has a marker
- * among its identities. Its scheme is this, followed by the owner's SCHEME:ID if there is one, and its id is empty. */
-#define KEYSPACE_OWNER_MARKER "owner="
-/* Likewise, a write that may change a quota has one for each such root, with the root's path. */
-#define KEYSPACE_ROOT_MARKER "root="
-/* Reads on through identities to the next marker of that kind, and returns its value; null at the end. */
-struct rt_slice keyspace_next_marker(struct rt_reader *identities, const char *kind);
 
 /* Returns OK, ROOT_TAKEN or ROOT_OPEN of enum keys_status. With OK, *ret is NULL until a write creates it. */
 uint8_t keyspace_find(
@@ -86,15 +79,19 @@ int64_t keyspace_last_change(const struct keyspace *ks, struct keys_span span);
  * directory that would hold all its keys. It does not depend on the tree. */
 void keyspace_span_path(const struct keys_space *space, struct keys_span span, struct rt_buf *out);
 
+/* Begins a request for the span, which has that path. */
+struct access keyspace_access(const struct access_caller *who, uint32_t rights,
+	const struct keys_space *space, struct keys_span span, struct rt_slice path);
+
 /* Who wants to read. */
 struct keyspace_reader {
-	struct rt_vec identities;
-	struct acl_memo *memo;
+	/* It must have a memo. */
+	struct access access;
 	uint64_t
 		examined; /* grows by the keys and directories that had to be looked at one by one */
 };
-/* Whether ACLs let the reader read all keys of the span, and the directories that overlap it; roles are the caller's
- * to check. Returns codes zk: OK, NO_AUTH, or OVER_LIMIT once the memo is above WIRE_CHECKED_BYTES_MAX. Takes
+/* Whether the reader may read all keys of the span, and the directories that overlap it.
+ * Returns codes zk: OK, NO_AUTH, or OVER_LIMIT once the memo is above WIRE_CHECKED_BYTES_MAX. Takes
  * logarithmic time where the keys share an ACL. */
 int keyspace_may_read(const struct state *s, const struct keys_space *space,
 	const struct keyspace *ks, struct keys_span span, struct keyspace_reader *reader);
@@ -123,7 +120,7 @@ void keyspace_scan_lease(const struct keyspace *ks, int64_t lease, const struct 
 	struct keyspace_scan *ret);
 /* The next key's block; NULL at the end. */
 const struct rt_blob *keyspace_scan_next(struct keyspace_scan *scan);
-/* The entries of that key's ACL, for state_list_permits; null if everybody may read it. */
+/* The entries of that key's ACL, for access_readers; null if everybody may read it. */
 struct rt_slice keyspace_scan_readers(const struct keyspace_scan *scan);
 
 /* --- leases */

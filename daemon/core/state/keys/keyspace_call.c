@@ -48,7 +48,8 @@ int call_charge_values(struct keys_call *call, uint64_t bytes)
 int call_permit(const struct op_context *c, int32_t op, struct rt_slice path, const struct znode *n)
 {
 	uint32_t right = op_def(op)->right;
-	if (access_permits(c, right, path) && acl_permits(c, n, right))
+	struct access access = op_access(c, right, path);
+	if (access_decide(&access, right, state_acl(c->s, n)))
 		return cost_after_step(c, ZK_OK);
 	provenance_failure(c, op, path, ZK_NO_AUTH);
 	return ZK_NO_AUTH;

@@ -6,8 +6,8 @@
 /* Also where there is nothing to delete, which would otherwise tell so much. */
 static int may_delete(struct keys_call *call, const struct keys_delete *q)
 {
-	struct keyspace_reader reader = { call->context.identities, &call->budget.acls, 0 };
-	int outcome = call_permit_span(call, WIRE_OP_DELETE, q->span);
+	struct keyspace_reader reader = { 0 };
+	int outcome = call_permit_span(call, WIRE_OP_DELETE, q->span, &reader.access);
 	if (outcome == ZK_OK &&
 		!span_directories_permit(call->keyspace, q->span, WIRE_PERM_DELETE, &reader))
 		outcome = call_deny_span(call, WIRE_OP_DELETE, q->span);

@@ -254,7 +254,7 @@ bool txn_has_duplicates(const struct keys_txn *q, uint32_t writes);
 /* --- keyspace_txn.c */
 
 /* Checks the roles for the right of an operation (enum wire_op) on a whole span. */
-int call_permit_span(struct keys_call *call, int32_t op, struct keys_span span);
+int call_permit_span(struct keys_call *call, int32_t op, struct keys_span span, struct access *ret);
 /* Notes the refusal for the audit log, and returns it. */
 int call_deny_span(struct keys_call *call, int32_t op, struct keys_span span);
 /* Checks READ on a span, and charges for its keys if it has to look at each, or if examines_all. */

@@ -142,8 +142,8 @@ bool lease_takes_value(const struct op_context *c, const struct lease *l,
 int lease_permit(const struct op_context *c, const struct keyspace *ks, int32_t op, uint32_t handle)
 {
 	uint32_t right = c->level >= KEYS_OWNER_LEVEL ? POLICY_WRITE_WITHIN : POLICY_LOOKUP;
-	if (access_permits(c, right, ks->stored.root) &&
-		acl_permits(c, tree_at(c->s, handle), op_def(op)->right))
+	struct access access = op_access(c, right, ks->stored.root);
+	if (access_decide(&access, op_def(op)->right, state_acl(c->s, tree_at(c->s, handle))))
 		return ZK_OK;
 	provenance_failure(c, op, keyspace_feed_path(c, handle), ZK_NO_AUTH);
 	return ZK_NO_AUTH;
@@ -170,24 +170,28 @@ static int permit_write(
 	return err;
 }
 
-/* Whether the lease's keys in the span share an ACL, and the roles let the caller write all of it. */
+/* Whether the lease's keys in the span share an ACL, and the caller may write all of it. */
 static bool is_uniform(const struct op_context *c, const struct lease *l, struct keys_span span)
 {
 	const struct keyspace *ks = l->keyspace;
 	struct index_place from = { l->id, span.key, INDEX_KEY },
 			   to = { l->id, span.end, INDEX_KEY };
-	if (key_index_summary(&ks->by_lease, &from, &to).item.acl == INDEX_MIXED_ACLS)
+	uint32_t acl = key_index_summary(&ks->by_lease, &from, &to).item.acl;
+	if (acl == INDEX_MIXED_ACLS)
 		return false;
-	if (c->subject == NULL)
+	if (c->caller->policy == NULL)
 		return true;
+	const struct keys_space space = { ks->stored.root, ks->stored.dialect, 0 };
 	struct rt_buf path;
 	rt_buf_init(&path, SIZE_MAX);
-	keyspace_span_path(
-		&(struct keys_space){ ks->stored.root, ks->stored.dialect, 0 }, span, &path);
-	enum policy_verdict verdict =
-		policy_judge(c->s->policy, c->subject, WIRE_PERM_WRITE, buf_slice(&path));
+	keyspace_span_path(&space, span, &path);
+	struct access access = op_metered(
+		c, keyspace_access(c->caller, WIRE_PERM_WRITE, &space, span, buf_slice(&path)));
 	rt_buf_done(&path);
-	return verdict != POLICY_REFUSED;
+	/* Below that level, an ACL said the same of all keys that the roles let through. */
+	return c->level < ACCESS_EVERY_MODE_LEVEL
+		       ? access.roles != POLICY_REFUSED
+		       : access_decide(&access, WIRE_PERM_WRITE, acl_at(c->s, acl));
 }
 
 /* How many keys, from the one of that rank on, it stands for. The lease's last key is never among them. */

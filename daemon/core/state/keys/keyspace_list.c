@@ -214,22 +214,9 @@ static struct keyspace *add_listing(const struct op_context *c, const struct key
 	return keyspace_add(s, &stored, listing);
 }
 
-struct rt_slice keyspace_next_marker(struct rt_reader *identities, const char *kind)
-{
-	const size_t skip = strlen(kind);
-	struct disk_identity who;
-	while (rt_left(identities) > 0 && disk_identity_decode(identities, &who) == 0)
-		if (who.scheme.len >= skip && memcmp(who.scheme.p, kind, skip) == 0)
-			return rt_slice_of(who.scheme.p + skip, who.scheme.len - skip);
-	return (struct rt_slice){ 0 };
-}
-
-/* The SCHEME:ID in the request's KEYSPACE_OWNER_MARKER, which may be empty; null without a marker. */
 static struct rt_slice stated_owner(const struct op_context *c)
 {
-	struct rt_reader r = rt_reader_of_vec(c->identities);
-	return c->level >= KEYS_OWNER_LEVEL ? keyspace_next_marker(&r, KEYSPACE_OWNER_MARKER)
-					    : (struct rt_slice){ 0 };
+	return c->level >= KEYS_OWNER_LEVEL ? c->caller->owner : (struct rt_slice){ 0 };
 }
 
 static bool needs_owner(const struct op_context *c, const struct keys_space *space)
@@ -241,12 +228,13 @@ static bool needs_owner(const struct op_context *c, const struct keys_space *spa
 static bool is_left_to_roles(
 	const struct op_context *c, const struct keys_space *space, uint32_t parent)
 {
-	return c->level >= DISK_ANY_ROLE_LEVEL && policy_mode(c->s->policy) == POLICY_ENFORCE &&
-	       acl_is_http(c->identities) && stated_owner(c).len == 0 &&
-	       tree_at(c->s, parent)->acl == ACL_OPEN &&
-	       ((space->flags & KEYS_SPACE_FLAG_CLOSED) || state_accounts(c->s).p != NULL) &&
-	       policy_judge(c->s->policy, c->subject, POLICY_WRITE_WITHIN, space->root) ==
-		       POLICY_ALLOWED;
+	bool is_secured =
+		(space->flags & KEYS_SPACE_FLAG_CLOSED) ||
+		(policy_mode(c->s->policy) == POLICY_ENFORCE && state_accounts(c->s).p != NULL);
+	struct access access = access_begin(c->caller, POLICY_WRITE_WITHIN, space->root);
+	return c->level >= DISK_ANY_ROLE_LEVEL && is_secured && c->caller->is_http &&
+	       stated_owner(c).len == 0 && tree_at(c->s, parent)->acl == ACL_OPEN &&
+	       policy_mode(c->s->policy) != POLICY_OFF && access.matches_any_role;
 }
 
 /* With a reference; 0 if no ACL can name the owner. */

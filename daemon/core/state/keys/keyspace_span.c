@@ -291,14 +291,22 @@ int64_t keyspace_last_change(const struct keyspace *ks, struct keys_span span)
 
 /* --- access */
 
+struct access keyspace_access(const struct access_caller *who, uint32_t rights,
+	const struct keys_space *space, struct keys_span span, struct rt_slice path)
+{
+	if (space->dialect != KEYS_DIALECT_ETCD || keyspace_span_is_single(span))
+		return access_begin(who, rights, path);
+	return access_begin_range(
+		who, rights, path, space->root, (struct policy_range){ span.key, span.end });
+}
+
 bool span_directories_permit(const struct keyspace *ks, struct keys_span span, uint32_t perms,
 	struct keyspace_reader *reader)
 {
 	struct outer_directories outer;
 	find_outer(ks, span, &outer);
 	for (uint32_t i = 0; i < outer.count; i++)
-		if (!state_permits_memo(
-			    ks->state, outer.v[i], perms, reader->identities, reader->memo))
+		if (!access_decide(&reader->access, perms, state_acl(ks->state, outer.v[i])))
 			return false;
 	return true;
 }
@@ -316,14 +324,12 @@ bool keyspace_may_list(const struct keyspace *ks, struct keys_span span, struct 
 	rt_buf_done(&path);
 	for (; n != holder; n = tree_at(ks->state, n->parent)) {
 		reader->examined++;
-		if (!state_permits_memo(
-			    ks->state, n, WIRE_PERM_READ, reader->identities, reader->memo))
+		if (!access_decide(&reader->access, WIRE_PERM_READ, state_acl(ks->state, n)))
 			return false;
 	}
 	uint32_t given = common_prefix(span).len;
 	return given == key.len || key.p[given] == '/' ||
-	       state_permits_memo(
-		       ks->state, holder, WIRE_PERM_READ, reader->identities, reader->memo);
+	       access_decide(&reader->access, WIRE_PERM_READ, state_acl(ks->state, holder));
 }
 
 struct read_check {
@@ -343,10 +349,9 @@ static enum index_step check_part(void *arg, const struct index_summary *part)
 	if (part->item.acl == check->last_acl)
 		return INDEX_NEXT;
 	check->last_acl = part->item.acl;
-	if (!acl_number_permits(
-		    check->state, part->item.acl, WIRE_PERM_READ, reader->identities, reader->memo))
+	if (!access_decide(&reader->access, WIRE_PERM_READ, acl_at(check->state, part->item.acl)))
 		check->err = ZK_NO_AUTH;
-	else if (reader->memo->checked_bytes > WIRE_CHECKED_BYTES_MAX)
+	else if (reader->access.memo->checked_bytes > WIRE_CHECKED_BYTES_MAX)
 		check->err = ZK_OVER_LIMIT;
 	return check->err == ZK_OK ? INDEX_NEXT : INDEX_STOP;
 }
@@ -354,14 +359,16 @@ static enum index_step check_part(void *arg, const struct index_summary *part)
 static int may_read_znode(
 	const struct state *s, const struct znode *n, struct keyspace_reader *reader)
 {
-	if (!state_permits_memo(s, n, WIRE_PERM_READ, reader->identities, reader->memo))
+	if (!access_decide(&reader->access, WIRE_PERM_READ, state_acl(s, n)))
 		return ZK_NO_AUTH;
-	return reader->memo->checked_bytes > WIRE_CHECKED_BYTES_MAX ? ZK_OVER_LIMIT : ZK_OK;
+	return reader->access.memo->checked_bytes > WIRE_CHECKED_BYTES_MAX ? ZK_OVER_LIMIT : ZK_OK;
 }
 
 int keyspace_may_read(const struct state *s, const struct keys_space *space,
 	const struct keyspace *ks, struct keys_span span, struct keyspace_reader *reader)
 {
+	if (reader->access.roles == POLICY_REFUSED)
+		return ZK_NO_AUTH;
 	if (ks == NULL) /* as if this request had created it */
 		return space->flags & KEYS_SPACE_FLAG_CLOSED
 			       ? ZK_OK
@@ -372,7 +379,7 @@ int keyspace_may_read(const struct state *s, const struct keys_space *space,
 		return may_read_znode(s, key, reader);
 	if (!span_directories_permit(ks, span, WIRE_PERM_READ, reader))
 		return ZK_NO_AUTH;
-	if (reader->memo->checked_bytes > WIRE_CHECKED_BYTES_MAX)
+	if (reader->access.memo->checked_bytes > WIRE_CHECKED_BYTES_MAX)
 		return ZK_OVER_LIMIT;
 	struct read_check check = { .state = s, .reader = reader };
 	struct bounds b = bounds_of(span);

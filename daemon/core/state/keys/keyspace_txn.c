@@ -22,17 +22,19 @@ struct txn_run {
 	bool has_failed;
 };
 
-int call_permit_span(struct keys_call *call, int32_t op, struct keys_span span)
+int call_permit_span(struct keys_call *call, int32_t op, struct keys_span span, struct access *ret)
 {
 	const struct op_context *c = &call->context;
-	if (c->subject == NULL)
-		return ZK_OK;
+	uint32_t right = op_def(op)->right;
 	struct rt_buf path;
 	rt_buf_init(&path, SIZE_MAX);
-	keyspace_span_path(&call->space, span, &path);
-	bool permits = access_permits(c, op_def(op)->right, buf_slice(&path));
+	if (c->caller->policy != NULL) /* only roles need it */
+		keyspace_span_path(&call->space, span, &path);
+	*ret = op_metered(
+		c, keyspace_access(c->caller, right, &call->space, span, buf_slice(&path)));
+	op_note_roles(c, ret->roles, right, buf_slice(&path));
 	rt_buf_done(&path);
-	return permits ? ZK_OK : call_deny_span(call, op, span);
+	return ret->roles != POLICY_REFUSED ? ZK_OK : call_deny_span(call, op, span);
 }
 
 int call_deny_span(struct keys_call *call, int32_t op, struct keys_span span)
@@ -48,7 +50,8 @@ int call_deny_span(struct keys_call *call, int32_t op, struct keys_span span)
 int call_may_read(struct keys_call *call, struct keys_span span, bool examines_all)
 {
 	const struct op_context *c = &call->context;
-	int outcome = call_permit_span(call, WIRE_OP_GET_DATA, span);
+	struct keyspace_reader reader = { 0 };
+	int outcome = call_permit_span(call, WIRE_OP_GET_DATA, span, &reader.access);
 	if (outcome == ZK_OK && !keyspace_span_is_single(span)) {
 		struct index_summary all = span_summary(call->keyspace, span);
 		bool is_mixed = all.item.acl == INDEX_MIXED_ACLS;
@@ -59,7 +62,6 @@ int call_may_read(struct keys_call *call, struct keys_span span, bool examines_a
 	}
 	if (outcome != ZK_OK)
 		return outcome;
-	struct keyspace_reader reader = { c->identities, &call->budget.acls, 0 };
 	int err = keyspace_may_read(c->s, &call->space, call->keyspace, span, &reader);
 	return err == ZK_NO_AUTH ? call_deny_span(call, WIRE_OP_GET_DATA, span)
 				 : cost_after_step(c, err);
