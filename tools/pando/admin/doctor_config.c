@@ -89,7 +89,7 @@ static void check_feature_version(struct doctor *d)
 			"upgrade all members, and give them the same entryLevel; see docs/operate/upgrading.md",
 			"the ensemble uses feature version %.0f, although a member supports %.0f",
 			lowest, highest);
-	if (lowest > 0 && lacking_at(lowest) != NULL)
+	else if (lowest > 0 && lacking_at(lowest) != NULL)
 		doctor_note(d, VERDICT_WARNING, -1,
 			"once you need no way back, " LEVEL_REMEDY
 			"; docs/operate/upgrading.md lists what each version adds",
