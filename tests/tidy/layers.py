@@ -30,7 +30,7 @@ LAYERS = {
     "daemon/core/raft/": (FLOOR + ["daemon/base/", DISK, PEER], PURE_HEADERS),
     "daemon/core/state/": (FLOOR + ["daemon/base/", "daemon/core/state/", WIRE, DISK, KEYS], PURE_HEADERS_AND_STDLIB),
     "daemon/core/recent/": (FLOOR + ["daemon/base/", "daemon/core/state/view.h", KEYSPACE, KEYS, DISK, ARCHIVE],
-                            PURE_HEADERS),
+                            PURE_HEADERS_AND_STDLIB),
     "daemon/core/server/": (FLOOR + ["daemon/base/", "daemon/core/recent/", "daemon/core/state/view.h",
                                      "daemon/core/state/op_table.def", WIRE, DISK,
                                 KEYS, KEYSPACE],
